@@ -1,6 +1,7 @@
 package master
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,17 +22,11 @@ import (
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/master/core"
-	"mezzo/master/heartbeat"
 	"mezzo/master/loop"
 )
 
-const (
-	// helloTimeout is the time in which an agent must send its Hello, or the next part of it.
-	helloTimeout = 10 * time.Second
-	// closeTimeout is the time that an agent has to read what was sent before its stream was
-	// closed.
-	closeTimeout = 5 * time.Second
-)
+// helloTimeout is the time in which an agent must send its Hello, or the next part of it.
+const helloTimeout = 10 * time.Second
 
 // agentLink implements link.AgentLinkServer, the master's end of the gRPC stream that each agent
 // keeps open. It passes the agent's messages to the loop as events, and sends the agent the messages
@@ -46,8 +41,8 @@ type agentLink struct {
 }
 
 // Attach serves one agent's stream until it ends. Only a limited number of agents may register at
-// once, so the agent first waits for a registration slot. Reading and writing both block, so each
-// runs in its own goroutine; these exit soon after Attach returns.
+// once, so the agent first waits for a registration slot. Reading and writing both block, and only the
+// return of Attach interrupts them. So they run in goroutines of their own, which exit soon after that.
 func (s *agentLink) Attach(stream grpc.BidiStreamingServer[link.FromAgent, link.FromMaster]) error {
 	release, err := s.m.admitter.admit(stream.Context())
 	defer release()
@@ -64,20 +59,10 @@ func (s *agentLink) Attach(stream grpc.BidiStreamingServer[link.FromAgent, link.
 	var feed accessFeed
 	out := s.m.toAgents.NewQueue()
 	defer out.Abort(nil)
-	readDone, writeDone := make(chan error, 1), make(chan error, 1)
-	s.m.streams.Go(func() { readDone <- s.read(l, stream, conn, out, &feed) })
-	s.m.streams.Go(func() { writeDone <- s.write(stream, out, release, &feed) })
-	select {
-	case err = <-readDone:
-		out.Abort(nil) // ends the writer
-	case err = <-writeDone:
-	case <-out.Ended(): // the queue was closed; let the writer send what remains
-		select {
-		case err = <-writeDone:
-		case <-time.After(closeTimeout):
-			err = loop.ErrSlow
-		}
-	}
+	w := &agentWriter{link: s, stream: stream, out: out, readDone: make(chan error, 1)}
+	s.m.streams.Go(func() { w.readDone <- cmp.Or(s.read(l, stream, conn, out, &feed), out.Reason(), io.EOF) })
+	err = w.run(release, &feed)
+	out.Abort(nil)
 	_ = l.Send(core.AgentDisconnected{Conn: conn})
 	return rpcError(err)
 }
@@ -150,54 +135,6 @@ func (s *agentLink) receiveHello(
 			return &assembler.Hello, nil
 		}
 		timer.Reset(helloTimeout)
-	}
-}
-
-// write sends the queued messages until the queue is closed. The first message is the reply
-// to the agent's Hello, so the agent no longer needs its registration slot. The release function
-// frees that slot, and must be idempotent.
-//
-// Heartbeats come from here and not from the loop, so that a busy loop does not alarm the agents.
-func (s *agentLink) write(
-	stream grpc.BidiStreamingServer[link.FromAgent, link.FromMaster], out *loop.AgentQueue, release func(), feed *accessFeed,
-) error {
-	var beats heartbeat.Stream
-	quiet := time.NewTimer(0)
-	quiet.Stop()                      // until the Welcome is sent
-	var accessChanged <-chan struct{} // nil until the Welcome is sent
-	for welcomed := false; ; {
-		select {
-		case <-out.Ready():
-		case <-accessChanged:
-		case <-quiet.C:
-		}
-		release()
-		batch, closed, err := out.Take()
-		for _, m := range batch {
-			welcomed = welcomed || m.GetWelcome() != nil
-			if err := stream.Send(m); err != nil {
-				return err
-			}
-		}
-		if closed {
-			return err
-		}
-		if !welcomed {
-			continue
-		}
-		var update *link.FromMaster
-		if update, accessChanged = feed.next(); update != nil {
-			if err := stream.Send(update); err != nil {
-				return err
-			}
-		}
-		interval := heartbeat.Interval(int(s.streams.Load()))
-		quiet.Reset(interval)
-		if m := beats.Next(len(batch) > 0, interval, s.masters()); m != nil {
-			if err := stream.Send(m); err != nil {
-				return err
-			}
-		}
 	}
 }
 

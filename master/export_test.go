@@ -3,6 +3,7 @@ package master
 import (
 	"context"
 	"sync/atomic"
+	"time"
 
 	"mezzo/master/core"
 	"mezzo/master/httpapi"
@@ -55,3 +56,11 @@ func (m *Master) ReloadWhitelist() error {
 
 // TermOf returns a term that lasts as long as ctx, and saves nothing.
 func TermOf(ctx context.Context) Term { return endlessTerm{ctx} }
+
+// BlockLoop makes the loop of the current term wait until resume is closed. It returns the error of that request.
+func (m *Master) BlockLoop(resume <-chan struct{}) error {
+	return m.loop().Inspect(func(*core.Core) { <-resume })
+}
+
+// SetStuckTimeout must be called before Run.
+func (m *Master) SetStuckTimeout(d time.Duration) { m.stuckTimeout = d }

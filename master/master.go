@@ -86,6 +86,7 @@ type Master struct {
 	current       atomic.Pointer[loop.Loop] // the loop of the current term, or a placeholder in a follower; never nil
 	firstTerm     chan struct{}             // closed when the first term begins
 	firstTermOnce sync.Once                 // closes firstTerm
+	stuckTimeout  time.Duration             // stuckTimeout, except in tests
 
 	// Requests.
 	guard     *guard.Guard    // decides which callers may use the HTTP API
@@ -135,6 +136,7 @@ func New(cfg Config, d Deps) (*Master, error) {
 		advertisedAddr: advertisedAddr(cfg, listener.Addr()),
 		started:        time.Now(),
 		firstTerm:      make(chan struct{}),
+		stuckTimeout:   stuckTimeout,
 		guard:          httpGuard,
 		separateAudit:  separateAudit,
 		toAgents:       loop.NewAgentQueues(),

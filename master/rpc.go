@@ -19,7 +19,7 @@ import (
 // an agent may send before the master reads it. Keep them small: a master may have ten thousand such
 // connections.
 const (
-	agentBufferBytes  = 4 << 10  // for reading
+	agentBufferBytes  = 1 << 10  // for reading; TLS has a buffer of its own
 	agentWriteBytes   = 32 << 10 // a connection has this buffer only while it writes
 	agentWindowBytes  = 1 << 20  // fixed, so that gRPC sends no pings to tune the flow-control window
 	maxAgentStreams   = 16       // per connection; an agent needs one

@@ -98,6 +98,9 @@ func (m *Master) runLoop(ctx context.Context, l *loop.Loop, t Term) (err error) 
 	if r := m.deps.Registrar; r != nil {
 		group.Go(func() error { reportRevocations(termCtx, r, l); return nil })
 	}
+	if m.contender != nil {
+		group.Go(func() error { m.resignIfStuck(termCtx, l, t); return nil })
+	}
 	err = l.Run(termCtx, initial...)
 	cancel()
 	if m.contender != nil { // another master may lead before the components have ended
@@ -108,6 +111,28 @@ func (m *Master) runLoop(ctx context.Context, l *loop.Loop, t Term) (err error) 
 		m.log.Warn("master stopped leading", "id", l.Status().Info.GetId(), "reason", context.Cause(t.Context()))
 	}
 	return err
+}
+
+// stuckTimeout is how long a leader's loop may make no progress. The longest steps, such as the removal of a framework with
+// 100,000 tasks, take a fraction of it.
+const stuckTimeout = 10 * time.Second
+
+// resignIfStuck ends term t if its loop gets stuck before ctx ends. Other goroutines renew the lease and send heartbeats,
+// so no other master would take over. This master contends again only if the loop resumes.
+//
+// The only master of a cluster does not resign, because a new term would only add to its work.
+func (m *Master) resignIfStuck(ctx context.Context, l *loop.Loop, t Term) {
+	for l.AwaitStuck(ctx, m.stuckTimeout) == nil {
+		if m.contender.Alone() {
+			continue
+		}
+		l.Abandon()
+		t.Resign()
+		// This comes last, because the loop may be stuck in a write to the log.
+		m.log.Error("master resigns, because its loop is stuck: save `mezzo profile goroutine "+m.advertised+"` for a bug report, "+
+			"and restart this master", "for", m.stuckTimeout)
+		return
+	}
 }
 
 // loadPollInterval is how often otherLeader checks whether this master has loaded the registry.

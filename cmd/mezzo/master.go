@@ -179,6 +179,9 @@ func (d *masterDaemon) serve(ctx context.Context, deps master.Deps, ens *ensembl
 	}
 	d.services.scheduler.Attach(m)
 	readAPI.Attach(m)
+	if lookupEnv(d.service.p.environ, "GOGC") == "" {
+		go limitHeapGrowth(ctx)
+	}
 	go d.service.systemd.Run(ctx, deps.Log, func(ctx context.Context) error { return errors.Join(ens.Ping(ctx), m.Ping(ctx)) })
 	return m.Run(ctx)
 }

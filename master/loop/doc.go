@@ -20,6 +20,6 @@
 //
 //  1. Only the loop calls core.Step, core.Snapshot and core.NextWake.
 //  2. Only the loop adds to a queue, except in QueryAgent. The stream's goroutine drains the queue, and
-//     discards it (Queue.Abort) when the stream ends.
+//     discards it (Queue.Abort) when the stream ends. Abandon discards the queues of a loop that is stuck.
 //  3. Every goroutine started by Run has ended when Run returns.
 package loop

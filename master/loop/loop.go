@@ -59,9 +59,10 @@ type Loop struct {
 	inbox      chan request
 	agentInbox chan request
 	pings      chan struct{} // unbuffered, so that a send completes only while run waits for work
-	done       chan struct{} // closed when run has returned
 	judged     chan struct{} // see Judged
 	lastSent   time.Time     // request.sent of the last request that the loop took from agentInbox
+
+	lifetime // how far the loop has ended
 
 	steps   atomic.Uint64        // number of events that the core applied
 	cached  atomic.Pointer[View] // the last view given to a reader, possibly stale; nil forces a new one
@@ -83,7 +84,7 @@ func newLoop(c *core.Core, log *slog.Logger, maxWatchers int) *Loop {
 		inbox:      make(chan request, inboxSize),
 		agentInbox: make(chan request, inboxSize),
 		pings:      make(chan struct{}),
-		done:       make(chan struct{}),
+		lifetime:   newLifetime(),
 		judged:     make(chan struct{}, 1),
 		streams:    newStreams(),
 		watchers:   watchers{limit: maxWatchers},
@@ -93,7 +94,8 @@ func newLoop(c *core.Core, log *slog.Logger, maxWatchers int) *Loop {
 // run handles requests until ctx ends or a fatal error occurs, which it returns. On exit it closes
 // all streams, so that frameworks and agents look for the next leader.
 func (l *Loop) run(ctx context.Context) error {
-	defer close(l.done)
+	defer close(l.exited)
+	defer l.markDone()
 	defer l.watchers.close()
 	defer l.streams.close()
 	timer := time.NewTimer(0)
@@ -111,6 +113,9 @@ func (l *Loop) run(ctx context.Context) error {
 		case <-l.gate.Signal(): // a commit finished; performReleased handles the result
 		case <-timer.C:
 			l.apply(request{event: core.Tick{Backlog: l.backlog()}})
+		}
+		if l.abandoned.Err() != nil {
+			return errStuck
 		}
 		l.performReleased()
 		if l.fatal != nil {

@@ -50,7 +50,11 @@ func (l *Loop) Subscribe(call core.SchedulerCall, q *FrameworkQueue) (reply core
 		return reply, nil, err
 	}
 	closed := core.StreamClosed{Stream: call.Stream}
-	return reply, func() { _ = l.Send(closed) }, nil
+	unregisterAbort := context.AfterFunc(l.abandoned, func() { q.Abort(nil) })
+	return reply, func() {
+		unregisterAbort()
+		_ = l.Send(closed)
+	}, nil
 }
 
 // Inspect runs read on the loop and waits for it. read sees the current state, and must not change it.
@@ -81,7 +85,7 @@ func (l *Loop) Attach(hello core.AgentHello, q *AgentQueue) error {
 func (l *Loop) Ping(ctx context.Context) error {
 	select {
 	case l.pings <- struct{}{}:
-	case <-l.done:
+	case <-l.exited:
 	case <-ctx.Done():
 		return ctx.Err()
 	}

@@ -67,7 +67,8 @@ func Load(cfg Config, t Term, log *slog.Logger) (*Loop, error) {
 func Follower(info *v1.MasterInfo, log *slog.Logger) *Loop {
 	l := newLoop(nil, log, 0)
 	l.status.Info = info
-	close(l.done)
+	l.markDone()
+	close(l.exited)
 	return l
 }
 
@@ -95,10 +96,15 @@ type Status struct {
 func (s Status) Leads() bool { return !s.Elected.IsZero() }
 
 // Status describes the master during l's term.
-func (l *Loop) Status() Status { return l.status }
+func (l *Loop) Status() Status {
+	if l.abandoned.Err() != nil {
+		return Status{Info: l.status.Info}
+	}
+	return l.status
+}
 
 // HoldsLease reports whether l belongs to a term whose lease has not expired.
-func (l *Loop) HoldsLease() bool { return l.status.Leads() && !time.Now().After(l.term.Until()) }
+func (l *Loop) HoldsLease() bool { return l.Status().Leads() && !time.Now().After(l.term.Until()) }
 
 // Judged returns a channel that has a value after agents have become suspect or lost, or have come back. It is for one reader.
 func (l *Loop) Judged() <-chan struct{} { return l.judged }
@@ -106,7 +112,7 @@ func (l *Loop) Judged() <-chan struct{} { return l.judged }
 // Metrics returns the sources of metrics that belong to the loop. The caller adds the others.
 func (l *Loop) Metrics() metrics.Sources {
 	s := metrics.Sources{
-		Leads: l.status.Leads(), LoadTime: l.loadTime,
+		Leads: l.Status().Leads(), LoadTime: l.loadTime,
 		Inbox: len(l.inbox) + len(l.agentInbox), Watchers: l.watchers.count.Load(),
 		Cycles: &l.cycles, Delays: &l.delays, Commits: &l.commits,
 	}

@@ -1,6 +1,7 @@
 package loop
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"sync"
@@ -126,7 +127,11 @@ func (l *Loop) Watch(q *WatcherQueue) (v *View, stop func(), err error) {
 	if v, err = l.askForView(q); err != nil {
 		return nil, nil, err
 	}
-	return v, func() { _ = l.send(request{unwatch: true, watcher: q}) }, nil
+	unregisterAbort := context.AfterFunc(l.abandoned, func() { q.Abort(nil) })
+	return v, func() {
+		unregisterAbort()
+		_ = l.send(request{unwatch: true, watcher: q})
+	}, nil
 }
 
 // watch is the loop's side of Watch. It makes the core report changes, and returns a view

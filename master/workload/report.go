@@ -126,7 +126,7 @@ type ReportDiff struct {
 }
 
 // DiffReport returns the tasks and executors in r that the Tracker does not know on the given agent,
-// and sets their agent ID. It does not change the Tracker, and may be called before AddAgent.
+// and sets their agent ID. It adds nothing to the Tracker, and may be called before AddAgent.
 // isCompleted reports whether a framework was removed.
 func (t *Tracker) DiffReport(id ids.AgentID, r *Report, isCompleted func(ids.FrameworkID) bool) ReportDiff {
 	var diff ReportDiff
@@ -140,6 +140,7 @@ func (t *Tracker) DiffReport(id ids.AgentID, r *Report, isCompleted func(ids.Fra
 			diff.Executors = append(diff.Executors, x)
 		}
 	}
+	agentID := id.Proto()
 	for _, task := range r.tasks {
 		switch f := t.frameworks[task.Framework]; {
 		case a != nil && a.tasks[task.key()] != nil: // already known
@@ -148,7 +149,9 @@ func (t *Tracker) DiffReport(id ids.AgentID, r *Report, isCompleted func(ids.Fra
 		case f != nil && f.Task(task.ID) != nil:
 			diff.Elsewhere = append(diff.Elsewhere, f.Task(task.ID))
 		default:
-			task.Agent, task.Info.AgentId = id, id.Proto()
+			task.Agent, task.Info.AgentId = id, agentID
+			t.sharer.shareParts(task.Info)
+			task.Framework = ids.FrameworkID(task.Info.GetFrameworkId().GetValue()) // frees the reported copy
 			diff.Tasks = append(diff.Tasks, task)
 		}
 	}

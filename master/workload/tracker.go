@@ -34,6 +34,7 @@ type Tracker struct {
 	// tasks is the number of tasks of all agents.
 	tasks  int
 	memory memory // enforces cfg's limits by discarding old completed and unreachable tasks
+	sharer sharer // saves memory in the descriptions of reported tasks
 	cfg    Config
 }
 
