@@ -187,7 +187,7 @@ func (s *names) keepStandby(ctx context.Context, sockets standby.Sockets) {
 	case <-s.standbyWanted:
 	}
 	for {
-		err := s.files.Run(ctx, sockets, func() { s.problems.set("standby", nil) })
+		err := s.files.Run(ctx, sockets, s.log, func() { s.problems.set("standby", nil) })
 		if err != nil {
 			s.problems.set("standby", fmt.Errorf("the standby name server is not running, so tasks will get no names while the agent "+
 				"is down; the agent keeps starting it: %w", err))

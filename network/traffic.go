@@ -58,18 +58,26 @@ func (n *Network) recordPings(results map[netip.Prefix]wiring.Echo) {
 	for subnet, echo := range results {
 		n.reach.Record(subnet, echo != wiring.NoEcho)
 	}
-	if n.kernel != nil && n.plan.SetOutages(n.reach.Outages()) {
-		n.log.Info("the agents that this one can't reach have changed; it avoids their backends", "unreachable", n.plan.UnreachableMachines())
-		n.ports.replan(n.plan)
-		_ = n.commit() // an error is one of the problems
+	if n.kernel == nil {
+		return
 	}
+	before := n.plan.UnreachableMachines()
+	if !n.plan.SetOutages(n.reach.Outages()) {
+		return
+	}
+	if now := n.plan.UnreachableMachines(); !slices.Equal(before, now) {
+		n.log.Info("the agents that this one can't reach have changed; it avoids their backends", "unreachable", now)
+	}
+	n.ports.replan(n.plan)
+	_ = n.commit() // an error is one of the problems
 }
 
 // keepResetting resets the TCP connections whose far end is gone. That reads all flows of the machine, so it
-// happens only after a change and while some connection is in doubt, and less often if it takes long.
+// happens only after a change and while some connection is in doubt, and less often if there are many.
 func (n *Network) keepResetting(ctx context.Context) {
 	// Linux answers one prompt of a connection in 500 ms (tcp_invalid_ratelimit).
 	const shortestPause, longestPause = time.Second, time.Minute
+	const pausePerFlow = 200 * time.Microsecond // some twenty times what a flow costs
 	var again <-chan time.Time
 	var pause time.Duration
 	var repeats [2][]wiring.Prompt // those for the flows that the previous checks have deleted
@@ -82,8 +90,7 @@ func (n *Network) keepResetting(ctx context.Context) {
 		case <-again:
 			pause = min(2*pause+shortestPause, longestPause)
 		}
-		began := time.Now()
-		v, err := n.checkConnections()
+		v, flows, err := n.checkConnections()
 		prompts := slices.Concat(v.Reset, v.Check, repeats[0], repeats[1])
 		err = errors.Join(err, datapath.SendPrompts(prompts))
 		n.problems.set("connections", err)
@@ -92,15 +99,16 @@ func (n *Network) keepResetting(ctx context.Context) {
 		if len(prompts) > 0 || err != nil {
 			again = time.After(pause)
 		}
-		rest(ctx, min(max(19*time.Since(began), shortestPause), 5*shortestPause))
+		rest(ctx, max(time.Duration(flows)*pausePerFlow, shortestPause))
 	}
 }
 
-// checkConnections judges the machine's connections, and deletes the flows of the dead ones.
-func (n *Network) checkConnections() (v wiring.Verdicts, err error) {
-	connections, err := datapath.Connections(n.Range())
+// checkConnections judges the machine's connections, and deletes the flows of the dead ones. It also returns the
+// number of all flows.
+func (n *Network) checkConnections() (v wiring.Verdicts, flows int, err error) {
+	connections, flows, err := datapath.Connections(n.Range())
 	if err != nil {
-		return v, err
+		return v, flows, err
 	}
 	n.mu.Lock()
 	if n.kernel != nil && !n.kernel.reload { // otherwise the next load asks for a check
@@ -112,5 +120,5 @@ func (n *Network) checkConnections() (v wiring.Verdicts, err error) {
 		n.log.Info("resetting connections to tasks that have ended or can't be reached", "connections", len(v.Delete))
 		err = datapath.DeleteConnections(v.Delete)
 	}
-	return v, err
+	return v, flows, err
 }

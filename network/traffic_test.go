@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -143,14 +144,15 @@ func TestRebootResets(t *testing.T) {
 	}
 }
 
+func (h *host) unreachable() (machines []netip.Addr) {
+	check(h.t, h.client.Call("Agent.Unreachable", 0, &machines))
+	return machines
+}
+
 // awaitAvoiding waits until the agent counts a peer as unreachable.
 func (h *host) awaitAvoiding(peer *host) {
 	h.t.Helper()
-	testenv.Until(h.t, h.name+" avoids "+peer.name, func() bool {
-		var machines []netip.Addr
-		check(h.t, h.client.Call("Agent.Unreachable", 0, &machines))
-		return len(machines) == 1 && machines[0] == peer.address
-	})
+	testenv.Until(h.t, h.name+" avoids "+peer.name, func() bool { return slices.Contains(h.unreachable(), peer.address) })
 }
 
 // TestUnreachableBackendIsAvoided cuts one direction between two agents. The masters know nothing of it.
@@ -192,4 +194,34 @@ func TestUnreachableBackendIsAvoided(t *testing.T) {
 		w.works()
 	}
 	h1.awaitNoProblem()
+}
+
+// TestOldConnectionIsPinged checks that a pooled connection, which began long ago, puts its peer among those in use.
+func TestOldConnectionIsPinged(t *testing.T) {
+	l := newLab(t, 2, unowned)
+	h := l.hosts[0]
+	client, far := h.task("client", "ann", "a"), l.hosts[1].task("far", "ann", "a")
+	pooled := client.waitFor(far, far)
+	h.kill() // it would build the table again
+	h.sh("nft flush set inet mezzo called")
+	pooled.works()
+	if called := h.sh("nft list set inet mezzo called"); !strings.Contains(called, "10.42.2.0") {
+		t.Errorf("the set lacks the peer:\n%s", called)
+	}
+}
+
+// TestPingsNeedNoFlow drops all that needs a new flow, as a full table of flows does.
+func TestPingsNeedNoFlow(t *testing.T) {
+	l := newLab(t, 2)
+	h1, h2 := l.hosts[0], l.hosts[1]
+	client, far := h1.task("client", "ann", "a"), h2.task("far", "ann", "a")
+	client.waitFor(far, far)
+	h2.cut(h1)
+	h1.awaitAvoiding(h2)
+	for _, h := range l.hosts {
+		h.sh(`nft 'add table ip full; add chain ip full c { type filter hook prerouting priority 0; }
+			add rule ip full c iifname mzvx ct state != untracked drop'`)
+	}
+	h2.heal()
+	testenv.Until(t, "h1 reaches h2 again", func() bool { return len(h1.unreachable()) == 0 })
 }

@@ -13,20 +13,21 @@ import (
 	"mezzo/network/wiring"
 )
 
-// calledSet has the subnets to which a flow has begun within calledFor. Unlike all other sets, the kernel fills it.
+// calledSet has the subnets to which a client has sent within calledFor. Unlike all other sets, the kernel fills it.
 const (
 	calledSet wiring.Set = "called"
 	calledFor            = time.Minute
 )
 
-// noteCalled adds the set, and returns the clause that adds a packet's destination to it.
-func (r *ruleset) noteCalled() clause {
-	r.set(calledSet, key{destination}, nil, number(unix.NFTA_SET_FLAGS, unix.NFT_SET_TIMEOUT|unix.NFT_SET_EVAL))
+// noteCalled returns the clause that adds a packet's destination to the set. The operation "update" also renews an element.
+// "add" only reads an existing one, which is cheap enough for each packet.
+func (r *ruleset) noteCalled(operation uint32) clause {
 	return slices.Concat(destination.and(net.CIDRMask(r.Subnet.Bits(), 32)),
-		encode(&expr.Dynset{SrcRegKey: first, SetName: string(calledSet), Operation: unix.NFT_DYNSET_OP_UPDATE, Timeout: calledFor}))
+		encode(&expr.Dynset{SrcRegKey: first, SetName: string(calledSet), Operation: operation, Timeout: calledFor}))
 }
 
-// CalledPeers returns the subnets to which this machine or one of its tasks has begun a flow within the last minute.
+// CalledPeers returns the subnets to which this machine or one of its tasks has begun a flow within the last minute, or
+// keeps sending on an older one.
 func (h *Host) CalledPeers() (subnets []netip.Prefix, err error) {
 	answers, err := h.netfilter.list(newMessage(unix.NFT_MSG_GETSETELEM, unix.NLM_F_DUMP, "elements of "+string(calledSet),
 		text(unix.NFTA_SET_ELEM_LIST_SET, string(calledSet))))

@@ -90,18 +90,20 @@ func random(limit uint32) field {
 }
 
 var (
-	family      = meta(expr.MetaKeyNFPROTO, 1, 0)
-	inDevice    = meta(expr.MetaKeyIIFNAME, unix.IFNAMSIZ, typeDevice)
-	outDevice   = meta(expr.MetaKeyOIFNAME, unix.IFNAMSIZ, typeDevice)
-	protocol    = meta(expr.MetaKeyL4PROTO, 1, typeProtocol)
-	priority    = meta(expr.MetaKeyPRIORITY, 4, typeClass)
-	user        = meta(expr.MetaKeySKUID, 4, 0)
-	source      = header(expr.PayloadBaseNetworkHeader, 12, 4, typeAddress, nil)
-	destination = header(expr.PayloadBaseNetworkHeader, 16, 4, typeAddress, describe(exprPayload, native(12), native(12))) // ip daddr
-	port        = header(expr.PayloadBaseTransportHeader, 2, 2, typePort, describe(exprPayload, native(11), native(2)))    // th dport
-	tcpFlags    = header(expr.PayloadBaseTransportHeader, 13, 1, 0, nil)
-	flowState   = tracked(expr.CtKeySTATE)
-	flowStatus  = tracked(expr.CtKeySTATUS)
+	family        = meta(expr.MetaKeyNFPROTO, 1, 0)
+	inDevice      = meta(expr.MetaKeyIIFNAME, unix.IFNAMSIZ, typeDevice)
+	outDevice     = meta(expr.MetaKeyOIFNAME, unix.IFNAMSIZ, typeDevice)
+	protocol      = meta(expr.MetaKeyL4PROTO, 1, typeProtocol)
+	priority      = meta(expr.MetaKeyPRIORITY, 4, typeClass)
+	user          = meta(expr.MetaKeySKUID, 4, 0)
+	source        = header(expr.PayloadBaseNetworkHeader, 12, 4, typeAddress, nil)
+	destination   = header(expr.PayloadBaseNetworkHeader, 16, 4, typeAddress, describe(exprPayload, native(12), native(12))) // ip daddr
+	port          = header(expr.PayloadBaseTransportHeader, 2, 2, typePort, describe(exprPayload, native(11), native(2)))    // th dport
+	tcpFlags      = header(expr.PayloadBaseTransportHeader, 13, 1, 0, nil)
+	icmpType      = header(expr.PayloadBaseTransportHeader, 0, 1, 0, nil)
+	flowDirection = tracked(expr.CtKeyDIRECTION)
+	flowState     = tracked(expr.CtKeySTATE)
+	flowStatus    = tracked(expr.CtKeySTATUS)
 
 	called = flowAddress(unix.NFT_CT_DST_IP, original) // the destination before NAT
 )

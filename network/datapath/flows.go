@@ -32,14 +32,10 @@ func deleteFlows(filter netlink.CustomConntrackFilter) error {
 		_, err := netlink.ConntrackDeleteFilters(netlink.ConntrackTable, unix.AF_INET, filter)
 		return nil, err
 	})
-	return explainTracking(err, "delete tracked connections")
-}
-
-func explainTracking(err error, step string) error {
 	if errors.Is(err, unix.EINVAL) { // the answer to a request for an unknown subsystem
 		err = fmt.Errorf("%w (%w)", unix.EOPNOTSUPP, err)
 	}
-	return explain(err, step, "nf_conntrack_netlink")
+	return explain(err, "delete tracked connections", "nf_conntrack_netlink")
 }
 
 // connectionOf converts a flow. ok is false unless it is a TCP connection in which an end may still wait for the other.
@@ -65,27 +61,28 @@ func connectionOf(f *netlink.ConntrackFlow) (c wiring.Connection, ok bool) {
 	return c, true
 }
 
-// Connections returns the TCP connections whose server is in a range. Like DeleteFlows, it reads all flows of the machine.
-func Connections(servers netip.Prefix) (found []wiring.Connection, err error) {
-	flows, err := dump(func() ([]*netlink.ConntrackFlow, error) {
-		return netlink.ConntrackTableList(netlink.ConntrackTable, unix.AF_INET)
-	})
-	for _, f := range flows {
-		if c, ok := connectionOf(f); ok && servers.Contains(c.Server.Addr()) {
+// Connections returns the TCP connections whose server is in a range. Like DeleteFlows, it reads all flows of the machine,
+// and returns their number.
+func Connections(servers netip.Prefix) (found []wiring.Connection, flows int, err error) {
+	// The library would decode all flows at once for a list, but does so one by one for a filter.
+	err = deleteFlows(connectionFilter(func(c wiring.Connection, ok bool) bool {
+		flows++
+		if ok && servers.Contains(c.Server.Addr()) {
 			found = append(found, c)
 		}
-	}
-	return found, explainTracking(err, "list tracked connections")
+		return false
+	}))
+	return found, flows, err
 }
 
-type connectionFilter map[wiring.Connection]bool
+// connectionFilter gets the results of connectionOf.
+type connectionFilter func(c wiring.Connection, ok bool) bool
 
 func (f connectionFilter) MatchConntrackFlow(flow *netlink.ConntrackFlow) bool {
-	c, ok := connectionOf(flow)
-	return ok && f[c]
+	return f(connectionOf(flow))
 }
 
 // DeleteConnections is like DeleteFlows, for results of Connections.
 func DeleteConnections(these map[wiring.Connection]bool) error {
-	return deleteFlows(connectionFilter(these))
+	return deleteFlows(connectionFilter(func(c wiring.Connection, ok bool) bool { return ok && these[c] }))
 }

@@ -61,6 +61,7 @@ func buildRules(cfg Config, cgroup clause) []message {
 	r.set(wiring.Hairpin, key{source, destination}, nil)
 	r.set(wiring.Exposed, key{destination, protocol, port}, nil)
 	r.set(wiring.Agents, key{source}, nil)
+	r.set(calledSet, key{destination}, nil, number(unix.NFTA_SET_FLAGS, unix.NFT_SET_TIMEOUT|unix.NFT_SET_EVAL))
 
 	r.chain("refuse")
 	r.rule("", protocol.is(unix.IPPROTO_TCP), encode(&expr.Reject{Type: unix.NFT_REJECT_TCP_RST}))
@@ -91,6 +92,9 @@ func (r *ruleset) forgeries() {
 
 	r.hook("guard", "filter", unix.NF_INET_PRE_ROUTING, beforeTracking)
 	r.rule("tunnel packet from a task", r.fromOurs, r.toTunnelPort, r.drop)
+	// Pings between agents need no flow, or a tenant that fills the table of flows could make its peers seem dead.
+	own := wiring.HostAddress(r.Subnet).AsSlice()
+	r.rule("ping", r.fromTunnel, isPing(), r.isHostAddress(source), destination.is(own...), untrack)
 	r.rule("", r.fromOurs, r.accept)
 	r.rule("", inDevice.named("lo"), r.accept)
 	r.rule("", r.toTunnelPort, key{source}.in(wiring.Agents), toThisMachine(), untrack, r.accept)
@@ -100,6 +104,7 @@ func (r *ruleset) forgeries() {
 	r.hook("tunnel", "filter", unix.NF_INET_LOCAL_OUT, beforeTracking)
 	r.rule("", r.toTunnelPort, priority.is(native(approved)...), setPriority(constant(first, native(0))), untrack, r.accept)
 	r.rule("tunnel packet from a process", r.toTunnelPort, r.drop)
+	r.rule("ping", isPing(), source.is(own...), destination.within(r.Range), r.isHostAddress(destination), untrack)
 	r.rule("prompt", protocol.is(unix.IPPROTO_TCP), priority.is(native(approved)...), setPriority(constant(first, native(0))), untrack)
 }
 
@@ -118,6 +123,21 @@ func (r *ruleset) icmpErrors() {
 
 func toUDPPort(number uint16) clause {
 	return slices.Concat(protocol.is(unix.IPPROTO_UDP), port.is(portBytes(number)...))
+}
+
+// isPing matches ICMP's echo requests and replies, which have the types 8 and 0.
+func isPing() clause {
+	return slices.Concat(protocol.is(unix.IPPROTO_ICMP), icmpType.masked([]byte{^byte(8)}, expr.CmpOpEq, []byte{0}))
+}
+
+// hostBits is the mask of an address's position in its subnet.
+func (r *ruleset) hostBits() []byte {
+	return binary.BigEndian.AppendUint32(nil, ^binary.BigEndian.Uint32(net.CIDRMask(r.Subnet.Bits(), 32)))
+}
+
+// isHostAddress matches if an address of the range is the first of its subnet.
+func (r *ruleset) isHostAddress(f field) clause {
+	return f.masked(r.hostBits(), expr.CmpOpEq, native(0))
 }
 
 func toThisMachine() clause {
@@ -209,6 +229,8 @@ func (r *ruleset) forwarding() {
 	invalid := flowState.hasAny(expr.CtStateBitINVALID)
 	r.hook("between", "filter", unix.NF_INET_FORWARD, filter)
 	r.rule("tunnel packet by NAT", r.toTunnelPort, r.drop)
+	r.rule("an unused address looks like another tenant's", r.fromTask, outDevice.named(tunnelDevice),
+		flowState.hasAny(expr.CtStateBitNEW), called.within(r.Subnet), goTo("to_tunnel"))
 	r.refuseEndedTasks()
 	r.rule("", r.known, r.accept)
 	r.rule("would reset its connection", r.fromOurs, invalid, r.drop)
@@ -223,11 +245,10 @@ func (r *ruleset) forwarding() {
 	admitted := func(local, other field) clause {
 		return append(setPriority(key{other}.mapped(wiring.Classes)), key{local, priority}.in(wiring.Admits)...)
 	}
-	hostBits := binary.BigEndian.AppendUint32(nil, ^binary.BigEndian.Uint32(net.CIDRMask(r.Subnet.Bits(), 32)))
 	r.chain("to_task")
 	r.rule("", admitted(destination, source), r.accept)
-	r.rule("root on another agent", r.fromTunnel, source.masked(hostBits, expr.CmpOpEq, native(0)), r.accept)
-	r.rule("published port of another agent", r.fromTunnel, source.masked(hostBits, expr.CmpOpEq, hostBits),
+	r.rule("root on another agent", r.fromTunnel, r.isHostAddress(source), r.accept)
+	r.rule("published port of another agent", r.fromTunnel, source.masked(r.hostBits(), expr.CmpOpEq, r.hostBits()),
 		key{destination, protocol, port}.in(wiring.Exposed), r.accept)
 	r.rule("the address had another task", r.forgotten, goTo("refuse"))
 	r.rule("", r.drop)
@@ -263,7 +284,8 @@ func (r *ruleset) host() {
 	r.refuseEndedTasks()
 	r.rule("", r.known, r.accept)
 	r.rule("", r.published, r.accept)
-	r.rule("the task has ended", r.forgotten, goTo("refuse"))
+	r.rule("the relay's task has ended", priority.is(native(wiring.RelayPriority)...), r.forgotten, goTo("refuse"))
+	r.rule("the kernel answers a ping", protocol.is(unix.IPPROTO_ICMP), icmpType.is(0), r.isHostAddress(destination), r.accept)
 	if r.cgroup != nil {
 		r.rule("task on the host's network", r.cgroup, goTo("refuse"))
 	}
@@ -275,7 +297,7 @@ func (r *ruleset) host() {
 // leaving makes replies come back the same way, and lets packets through the gates.
 func (r *ruleset) leaving() {
 	r.hook("leaving", "nat", unix.NF_INET_POST_ROUTING, sourceNAT)
-	r.rule("the agent pings these", outDevice.named(tunnelDevice), protocol.isNot(unix.IPPROTO_ICMP), r.noteCalled())
+	r.rule("the agent pings these", outDevice.named(tunnelDevice), r.noteCalled(unix.NFT_DYNSET_OP_UPDATE))
 	r.rule("hairpin", key{source, destination}.in(wiring.Hairpin), sendFrom(r.Gateway))
 	r.rule("", outDevice.named(tunnelDevice), r.published, sendFrom(wiring.EntryAddress(r.Subnet)))
 	r.rule("relay", outDevice.named(tunnelDevice), priority.is(native(wiring.RelayPriority)...), sendFrom(wiring.EntryAddress(r.Subnet)))
@@ -283,6 +305,7 @@ func (r *ruleset) leaving() {
 	r.rule("", source.within(r.Subnet), destination.outside(r.Range), encode(&expr.Masq{FullyRandom: true}))
 
 	r.hook("approve", "filter", unix.NF_INET_POST_ROUTING, sourceNAT+1)
+	r.rule("the agent pings these", outDevice.named(tunnelDevice), flowDirection.is(original), r.noteCalled(unix.NFT_DYNSET_OP_ADD))
 	r.rule("", r.toOurs, setPriority(constant(first, native(approved))))
 }
 

@@ -68,9 +68,9 @@ func (p *Plan) HasDoubts() bool { return len(p.doubts) > 0 }
 func (p *Plan) Judge(connections []Connection) Verdicts {
 	v := Verdicts{Delete: map[Connection]bool{}}
 	listed := map[netip.Prefix]bool{}
-	published := p.published()
+	known := map[use]bool{}
 	for _, c := range connections {
-		result, prompt, far := p.judge(c, published)
+		result, prompt, far := p.judge(c, known)
 		switch subnet := p.subnetOf(far); {
 		case result == check:
 			v.Check = append(v.Check, prompt)
@@ -96,16 +96,10 @@ func (p *Plan) Judge(connections []Connection) Verdicts {
 }
 
 // judge looks at a connection from its client's side, and then from its server's. It skips a side that is on another agent.
-func (p *Plan) judge(c Connection, published map[netip.AddrPort]bool) (result verdict, prompt Prompt, far netip.Addr) {
+func (p *Plan) judge(c Connection, known map[use]bool) (result verdict, prompt Prompt, far netip.Addr) {
 	client, server := c.Client.Addr(), c.Server.Addr()
 	if !p.inSubnets(client) || p.layout.Subnet.Contains(client) && p.exists(client) {
-		wanted := p.exists(server)
-		if c.Called != c.Server {
-			wanted = p.leadsTo(c.Called, c.Server)
-		} else if c.Caller.Addr() == EntryAddress(p.layout.Subnet) { // a relay has chosen the backend
-			wanted = published[c.Server]
-		}
-		if result = p.judgeEnd(server, wanted, c.Phase); result != keep {
+		if result = p.judgeEnd(server, p.isWanted(c, known), c.Phase); result != keep {
 			return result, Prompt{From: c.Called, To: c.Client}, server
 		}
 	}
@@ -125,7 +119,11 @@ func (p *Plan) judgeEnd(far netip.Addr, wanted bool, phase Phase) verdict {
 		return keep
 	case subnet == p.layout.Subnet && (p.exists(far) || phase != Open):
 		return keep
-	case !routed, !wanted && outage == Lost, !wanted && outage == Unreachable && phase == Opening:
+	case subnet == p.layout.Subnet:
+		return reset
+	case !routed && p.doubts[subnet] > 0: // it was removed; a view from before a restart may just lack a new peer
+		return reset
+	case !wanted && outage == Lost, !wanted && outage == Unreachable && phase == Opening:
 		return reset
 	case phase == Opening:
 		return keep
@@ -154,25 +152,47 @@ func (p *Plan) exists(a netip.Addr) bool {
 	return p.tasks[a] != nil || p.inSubnets(a) && (a == HostAddress(subnet) || a == EntryAddress(subnet))
 }
 
-// published returns the backends that the ports on all addresses use.
-func (p *Plan) published() map[netip.AddrPort]bool {
-	all := map[netip.AddrPort]bool{}
-	for f, backends := range p.frontends {
-		if f.Kind() != Ports {
-			continue
-		}
-		for _, b := range backends {
-			all[b] = true
-		}
+// uses reports whether a frontend now uses a backend. known keeps the answers, because a frontend can have many.
+func (p *Plan) uses(f Frontend, backend netip.AddrPort, known map[use]bool) bool {
+	used, ok := known[use{f, backend}]
+	if !ok {
+		used = slices.Contains(p.frontends[f], backend)
+		known[use{f, backend}] = used
 	}
-	return all
+	return used
 }
 
-// leadsTo reports whether the frontend at an address now uses a backend.
-func (p *Plan) leadsTo(called, backend netip.AddrPort) bool {
-	if p.layout.Services.Contains(called.Addr()) && called.Addr() != p.layout.Gateway {
-		return slices.Contains(p.frontends[Frontend{Addr: called.Addr()}], netip.AddrPortFrom(backend.Addr(), 0))
+type use struct {
+	frontend Frontend // the zero value stands for any port on all addresses
+	backend  netip.AddrPort
+}
+
+// isWanted reports whether a new connection like c could get the same server.
+func (p *Plan) isWanted(c Connection, known map[use]bool) bool {
+	called := c.Called.Addr()
+	switch {
+	case p.layout.Services.Contains(called) && called != p.layout.Gateway:
+		return p.uses(Frontend{Addr: called}, netip.AddrPortFrom(c.Server.Addr(), 0), known)
+	case c.Called != c.Server:
+		port := c.Called.Port()
+		return p.uses(Frontend{called, TCP, port}, c.Server, known) || p.uses(Frontend{Protocol: TCP, Port: port}, c.Server, known)
+	case c.Caller.Addr() == EntryAddress(p.layout.Subnet): // a relay has chosen the backend
+		return p.publishes(c.Server, known)
+	case c.Caller.Addr() == HostAddress(p.layout.Subnet): // root also reaches tasks that the plan does not have
+		return true
 	}
-	return slices.Contains(p.frontends[Frontend{called.Addr(), TCP, called.Port()}], backend) ||
-		slices.Contains(p.frontends[Frontend{Protocol: TCP, Port: called.Port()}], backend)
+	return p.exists(c.Server.Addr())
+}
+
+// publishes is like uses, for any port on all addresses.
+func (p *Plan) publishes(backend netip.AddrPort, known map[use]bool) bool {
+	used, ok := known[use{backend: backend}]
+	if ok {
+		return used
+	}
+	for f, backends := range p.frontends {
+		used = used || f.Kind() == Ports && slices.Contains(backends, backend)
+	}
+	known[use{backend: backend}] = used
+	return used
 }

@@ -134,12 +134,13 @@ func (p *Plan) Usable(backends []netip.AddrPort) []netip.AddrPort {
 	return usable
 }
 
-// UnreachableMachines returns the machines of the peers that have an outage, in no order.
+// UnreachableMachines returns the sorted machines of the peers that have an outage.
 func (p *Plan) UnreachableMachines() (machines []netip.Addr) {
 	for subnet := range p.outages {
 		if machine, ok := p.peers[subnet]; ok {
 			machines = append(machines, machine)
 		}
 	}
+	slices.SortFunc(machines, netip.Addr.Compare)
 	return machines
 }

@@ -72,17 +72,17 @@ func init() {
 	os.Exit(0)
 }
 
-// prepare takes the lock, and gives up all privileges.
+// prepare gives up all privileges, and takes the lock.
 func prepare() error {
-	if err := unix.FcntlFlock(lockFD, unix.F_SETLK, &unix.Flock_t{Type: unix.F_RDLCK}); err != nil {
-		return os.NewSyscallError("lock", err)
-	}
 	_, _, _ = syscall.AllThreadsSyscall(unix.SYS_PRCTL, unix.PR_SET_NO_NEW_PRIVS, 1, 0) // only a build with cgo can't
 	if err := errors.Join(syscall.Setgroups(nil), syscall.Setgid(nobody), syscall.Setuid(nobody)); err != nil {
 		return fmt.Errorf("become the user %d: %w", nobody, err)
 	}
 	// Other processes of that user must not be able to take the sockets, or read the names.
-	return os.NewSyscallError("prctl", unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0))
+	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
+		return os.NewSyscallError("prctl", err)
+	}
+	return os.NewSyscallError("lock", unix.FcntlFlock(lockFD, unix.F_SETLK, &unix.Flock_t{Type: unix.F_RDLCK}))
 }
 
 // send writes to the link. If the agent is gone, the next read shows that.

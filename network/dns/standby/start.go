@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
 	"net/netip"
 	"os"
 	"os/exec"
@@ -62,15 +63,18 @@ func (f Files) find() (pidfd int, found bool) {
 	return pidfd, true
 }
 
-// Run starts a standby on the sockets, and ends the previous one. It calls started, and then shows the standby that
+// Run ends the previous standby, and starts one on the sockets. It calls started, and then shows the standby that
 // the caller is alive. It returns nil when ctx ends, and the standby takes over. Otherwise it returns why there is no standby.
-func (f Files) Run(ctx context.Context, s Sockets, started func()) error {
+func (f Files) Run(ctx context.Context, s Sockets, log *slog.Logger, started func()) error {
 	if err := f.create(); err != nil {
 		return err
 	}
 	var link *os.File
 	var err error
 	for _, argv := range commandLines() {
+		if err != nil {
+			log.Warn("systemd has not started the standby name server; it will end when systemd stops the agent", "err", err)
+		}
 		if link, err = f.start(ctx, s, argv); err == nil || ctx.Err() != nil {
 			break
 		}
@@ -100,26 +104,21 @@ func commandLines() (lines [][]string) {
 	return append(lines, []string{"/proc/self/exe", command})
 }
 
-// start returns the link to a new standby, once that has replaced the previous one.
+// start returns the link to a new standby, once that is ready.
 func (f Files) start(ctx context.Context, s Sockets, argv []string) (link *os.File, err error) {
-	const nextLock = lockFile + ".next"
-	if err := os.Remove(f.path(nextLock)); err != nil && !errors.Is(err, fs.ErrNotExist) { // this ends a standby that has it
+	if err := f.dismiss(); err != nil {
 		return nil, err
 	}
-	if link, err = f.spawn(s, nextLock, argv); err != nil {
+	if link, err = f.spawn(s, argv); err != nil {
 		return nil, err
 	}
-	err = awaitReady(ctx, link)
-	if err == nil {
-		err = f.promote(nextLock)
-	}
-	if err != nil {
+	if err := awaitReady(ctx, link); err != nil {
 		return nil, errors.Join(err, link.Close())
 	}
 	return link, nil
 }
 
-func (f Files) spawn(s Sockets, lockName string, argv []string) (link *os.File, err error) {
+func (f Files) spawn(s Sockets, argv []string) (link *os.File, err error) {
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
 		return nil, os.NewSyscallError("socketpair", err)
@@ -128,7 +127,7 @@ func (f Files) spawn(s Sockets, lockName string, argv []string) (link *os.File, 
 	udp, udpErr := duplicate(s.UDP)
 	tcp, tcpErr := duplicate(s.TCP)
 	dir, dirErr := os.Open(string(f))
-	lock, lockErr := os.OpenFile(f.path(lockName), os.O_RDONLY|os.O_CREATE, 0o600)
+	lock, lockErr := os.OpenFile(f.path(lockFile), os.O_RDONLY|os.O_CREATE, 0o600)
 	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Dir = "/"
 	cmd.Env = []string{variable, "GOMAXPROCS=1"}
@@ -164,18 +163,16 @@ func awaitReady(ctx context.Context, link *os.File) error {
 	return nil
 }
 
-// promote makes a lock file that of the standby, and ends the previous standby.
-func (f Files) promote(lockName string) error {
-	previous, found := f.find()
-	if found {
-		defer unix.Close(previous)
-	}
-	if err := os.Rename(f.path(lockName), f.path(lockFile)); err != nil {
-		return err
-	}
-	if found {
+// dismiss ends the standby, if there is one. Its names are out of date.
+func (f Files) dismiss() error {
+	if previous, found := f.find(); found {
 		_ = unix.PidfdSendSignal(previous, unix.SIGTERM, nil, 0) // it may just have ended
 		_ = unix.PidfdSendSignal(previous, unix.SIGCONT, nil, 0)
+		_ = unix.Close(previous)
+	}
+	// This also ends one that has not taken its lock yet.
+	if err := os.Remove(f.path(lockFile)); !errors.Is(err, fs.ErrNotExist) {
+		return err
 	}
 	return nil
 }
