@@ -29,7 +29,11 @@ func main() {
 
 // write writes the page of one command, such as {"quota", "set"}, and those of all commands below it.
 func write(program, dir string, command []string, summary string) error {
-	cmd := exec.Command(program, slices.Concat(command, []string{"--help-all"})...)
+	helpFlag := "--help-all"
+	if len(command) > 0 && command[0] == "completion" { // Cobra adds this command, without mezzo's flags
+		helpFlag = "--help"
+	}
+	cmd := exec.Command(program, slices.Concat(command, []string{helpFlag})...)
 	cmd.Env = []string{} // the help must not depend on the builder's variables or logins
 	help, err := cmd.Output()
 	if err != nil {

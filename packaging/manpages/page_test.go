@@ -17,7 +17,7 @@ func TestRealHelp(t *testing.T) {
 	if err := write(program, dir, []string{"quota"}, "Show quota"); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"agent", "run"} {
+	for _, name := range []string{"agent", "run", "completion"} {
 		if err := write(program, dir, []string{name}, "Run"); err != nil {
 			t.Fatal(err)
 		}
