@@ -51,27 +51,43 @@ func (r record) save(file string) error {
 func (s System) Enable(d Disk, recordFile string) (m Mechanism, ours bool, err error) {
 	r := s.load(recordFile)
 	earlier := r.Changes[d.Name]
-	if m := d.Mechanism(); m != None {
+	m = d.Mechanism()
+	if m == None {
+		var why string
+		if m, why = choose(d, earlier, s.schedulerRule()); m == None {
+			return None, false, fmt.Errorf("%s: %w", why, errs.Conflict)
+		}
+	} else if earlier != (change{Mechanism: m, Pending: true}) {
 		return m, earlier == change{Mechanism: m}, nil
 	}
-	m, why := choose(d, earlier, s.schedulerRule())
-	if m == None {
-		return None, false, fmt.Errorf("%s: %w", why, errs.Conflict)
+	note := func(c change) error {
+		r.Changes[d.Name] = c
+		return r.save(recordFile)
 	}
-	if m == IOCost {
-		err = s.write(d.Number+" "+costQoS, costQoSFile)
-	} else if err = s.write(string(BFQ), "sys/block", d.Name, "queue/scheduler"); err == nil { // the kernel loads the module
-		// With low_latency, BFQ multiplies the weight of each new process by 30, so a hog that forks would always win.
-		err = s.write("0", "sys/block", d.Name, "queue/iosched/low_latency")
+	// The note comes first. Otherwise, after a crash, the change would look like the operator's.
+	if err = note(change{Mechanism: m, Pending: true}); err == nil {
+		err = s.switchOn(d, m)
 	}
 	if err == nil {
-		r.Changes[d.Name] = change{Mechanism: m}
-		err = r.save(recordFile)
+		err = note(change{Mechanism: m})
 	}
 	if err != nil {
-		return None, false, errors.Join(fmt.Errorf("switch %s on: %w", m, err), s.undo(s.Read(d.Name), m))
+		err = errors.Join(fmt.Errorf("switch %s on: %w", m, err), s.undo(s.Read(d.Name), m))
+		_ = note(change{Mechanism: m, Undone: true}) // if this fails too, the next call tries the change again all the same
+		return None, false, err
 	}
 	return m, true, nil
+}
+
+func (s System) switchOn(d Disk, m Mechanism) error {
+	if m == IOCost {
+		return s.write(d.Number+" "+costQoS, costQoSFile)
+	}
+	if err := s.write(string(BFQ), "sys/block", d.Name, "queue/scheduler"); err != nil { // the kernel loads the module
+		return err
+	}
+	// With low_latency, BFQ multiplies the weight of each new process by 30, so a hog that forks would always win.
+	return s.write("0", "sys/block", d.Name, "queue/iosched/low_latency")
 }
 
 // CompleteWeights sets the BFQ weight of each unit in a systemd slice to match the unit's IOWeight. systemd does that

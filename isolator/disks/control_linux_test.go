@@ -6,9 +6,12 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
+	"syscall"
 	"testing"
 
 	"mezzo/api/errs"
+	"mezzo/internal/testenv"
 )
 
 // fakeSystem is a sysfs in a temporary directory. TestRootIOShares in package cgroups2 uses the kernel's.
@@ -116,6 +119,29 @@ func TestEnableFails(t *testing.T) {
 	s.addDisk("sda", "[mq-deadline] none", 1)
 	s.record = s.path("sys/block/sda/dev/disks.json") // below a file
 	s.enable("sda", None)
+}
+
+// TestEnableIsKilled checks that the next agent process completes a change that was cut short, and knows it as its own.
+func TestEnableIsKilled(t *testing.T) {
+	s := newFakeSystem(t)
+	s.addDisk("sda", "[mq-deadline] none", 1)
+	const lowLatency = "sys/block/sda/queue/iosched/low_latency"
+	if err := errors.Join(os.Remove(s.path(lowLatency)), syscall.Mkfifo(s.path(lowLatency), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	var first sync.WaitGroup
+	first.Go(func() { _, _, _ = s.Enable(s.Read("sda"), s.record) }) // blocks at the pipe
+	testenv.Until(t, "the scheduler is set", func() bool { return s.Read("sda").Mechanism() == BFQ })
+	atKill := readText(s.record)
+	readText(s.path(lowLatency))
+	first.Wait()
+	if err := errors.Join(os.Remove(s.path(lowLatency)), os.WriteFile(s.record, []byte(atKill), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	s.put(lowLatency, "1")
+	if ours, _ := s.enable("sda", BFQ); !ours || readText(s.path(lowLatency)) != "0" {
+		t.Errorf("got ours=%v, and low_latency is %s", ours, readText(s.path(lowLatency)))
+	}
 }
 
 // TestCompleteWeights checks the weights against those that systemd 252 writes, and that one set by hand stays.

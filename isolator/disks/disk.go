@@ -50,7 +50,8 @@ func (d Disk) defaultScheduler() string {
 // change is what Enable has done to a disk since the machine booted.
 type change struct {
 	Mechanism Mechanism `json:"mechanism"`
-	Undone    bool      `json:"undone,omitempty"` // by Restore
+	Undone    bool      `json:"undone,omitempty"`  // by Restore
+	Pending   bool      `json:"pending,omitempty"` // Enable has begun the change, and may have been killed before or after making it
 }
 
 // choose returns the mechanism to switch on for a disk that has none. If the disk must stay unchanged, choose returns
@@ -60,7 +61,7 @@ func choose(d Disk, earlier change, rule string) (m Mechanism, why string) {
 	switch {
 	case d.Queues == 0:
 		return None, "the kernel can't schedule its requests"
-	case earlier.Mechanism != None && !earlier.Undone:
+	case earlier.Mechanism != None && !earlier.Undone && !earlier.Pending:
 		return None, "the operator has switched " + string(earlier.Mechanism) + " off again"
 	case d.CostQoS != "" && earlier.Mechanism != IOCost:
 		return None, "the operator has switched io.cost off"
