@@ -45,9 +45,9 @@ func (t *Tracker) AdoptSizes(a *Agent, r *Report) (undo func()) {
 	}
 }
 
-// SameSize reports whether two tasks have the same amounts of CPUs and memory, and the same limits.
+// SameSize reports whether two tasks have the same CPUs and memory, from the same reservations, and the same limits.
 func SameSize(a, b *Task) bool {
-	return a.Resources.Total("cpus") == b.Resources.Total("cpus") && a.Resources.Total("mem") == b.Resources.Total("mem") &&
+	return resizable(a.Resources).Equal(resizable(b.Resources)) &&
 		maps.EqualFunc(a.Info.GetLimits(), b.Info.GetLimits(), func(x, y *v1.Value_Scalar) bool { return proto.Equal(x, y) })
 }
 

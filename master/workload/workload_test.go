@@ -265,3 +265,15 @@ func TestRandomHistories(t *testing.T) {
 		})
 	})
 }
+
+// TestSameSize checks that equal amounts from different reservations are different sizes. An agent has such a task if it missed
+// two resizes, of which one freed unreserved CPUs and the other took reserved ones.
+func TestSameSize(t *testing.T) {
+	a, b := task("f", "a", "t"), task("f", "a", "t")
+	if !workload.SameSize(a, b) {
+		t.Error("two equal tasks differ")
+	}
+	if b.Resources = resources.MustParse("cpus:0.5;cpus(eng):0.5"); workload.SameSize(a, b) {
+		t.Error("reserved CPUs count as unreserved ones")
+	}
+}
