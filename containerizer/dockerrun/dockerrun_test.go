@@ -39,6 +39,8 @@ func TestParse(t *testing.T) {
 		{"cpus=nan", "", errs.Invalid},
 		{"cpu-shares=0", `"CPUShares":0`, nil},
 		{"cpu-shares=-3", "", errs.Invalid},
+		{"cpuset-cpus=0-3,8", `"CPUs":"0-3,8"`, nil},
+		{"cpuset-cpus=,-", "", errs.Invalid},
 		{"pids-limit=-1", `"Pids":-1`, nil},
 		{"blkio-weight=300", `"IO":{"Weight":300}`, nil},
 		{"blkio-weight=5", "", errs.Invalid},

@@ -5,6 +5,7 @@ import (
 	"math"
 	"net/netip"
 	"path"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -104,9 +105,11 @@ func parseCPUShares(o *Options, value string) error {
 	return nil
 }
 
+var cpuSetPattern = regexp.MustCompile(`^(\d+(-\d+)?(,\d+(-\d+)?)*)?$`)
+
 // parseCPUSet checks only the form of a list of CPUs. The kernel of the agent checks the rest.
 func parseCPUSet(o *Options, value string) error {
-	if len(value) > 1024 || strings.Trim(value, "0123456789,-") != "" {
+	if len(value) > 1024 || !cpuSetPattern.MatchString(value) {
 		return invalid("%.40q is not a list of CPUs, such as 0-3,8", value)
 	}
 	o.CPUs = value

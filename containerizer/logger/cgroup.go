@@ -15,7 +15,7 @@ func InCgroup(argument, dir string) string {
 	return argument + cgroupSeparator + dir
 }
 
-// cutCgroup is the inverse of InCgroup.
+// cutCgroup is the inverse of InCgroup. It does without package strings: see the package comment.
 func cutCgroup(extended string) (argument, dir string) {
 	const prefix = cgroupSeparator + "/sys/"
 	for i := len(extended) - len(prefix); i >= 0; i-- {
