@@ -101,6 +101,7 @@ func (e *containerdEngine) exec(
 	if err != nil {
 		return nil, errors.Join(explainRuntime(errgrpc.ToNative(err), procSpec.Args[0]), p.remove(ctx))
 	}
+	inheritOOMScore(rec, p.pid)
 	close(p.started)
 	if procSpec.ConsoleSize != nil {
 		// The runtime ignores the size in the spec. NotFound means that the process is already gone.

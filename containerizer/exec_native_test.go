@@ -40,6 +40,7 @@ func TestExec(t *testing.T) {
 	t.Run("terminal", e.testTerminal)
 	t.Run("signal and close", e.testSignalAndClose)
 	t.Run("many", e.testMany)
+	t.Run("OOM score", e.testOOMScore)
 	t.Run("the container ends", e.testContainerEnds) // last, because it kills the container
 	if left, err := os.ReadDir(b.ExecDir()); err != nil || len(left) > 0 {
 		t.Errorf("leftover pipes: %v, %v", left, err)
@@ -209,5 +210,24 @@ func (b execTestbed) testContainerEnds(t *testing.T) {
 	}
 	if _, err := b.Exec(b.ctx, b.id, shellExec("true"), containerizer.Streams{}); !errors.Is(err, errs.Conflict) {
 		t.Errorf("Exec in a container that has exited: got %v; want errs.Conflict", err)
+	}
+}
+
+// testOOMScore checks that a process gets the score that the container has now, as after a resize, and not its first one.
+func (b execTestbed) testOOMScore(t *testing.T) {
+	if code, _, stderr := b.run(t, shellExec("echo 321 >/proc/1/oom_score_adj"), nil); code != 0 {
+		t.Fatal(stderr)
+	}
+	input, started := io.Pipe()
+	defer started.Close()
+	var out testenv.Output
+	x, err := b.Exec(b.ctx, b.id, shellExec("read line; cat /proc/self/oom_score_adj"), containerizer.Streams{Stdin: input, Stdout: &out})
+	if err != nil {
+		t.Fatal(err)
+	}
+	started.Close()
+	_, _, err = x.Wait(b.ctx)
+	if err = errors.Join(err, x.Close(b.ctx)); err != nil || out.String() != "321\n" {
+		t.Errorf("got the score %q and %v, want 321", out.String(), err)
 	}
 }
