@@ -68,8 +68,8 @@ type Containers interface {
 	Network(id ids.ContainerID) *tasknet.Namespace
 	// SweepNetworks releases the addresses that CNI plugins hold for removed containers, until ctx ends.
 	SweepNetworks(ctx context.Context)
-	// DiskUsage returns how much a container wrote to its image's file system.
-	DiskUsage(ctx context.Context, id ids.ContainerID) (bytes, files int64, err error)
+	// LayerDir returns the directory with a container's changes to the files of its image, or "".
+	LayerDir(ctx context.Context, id ids.ContainerID) (string, error)
 	// Exec starts an extra process in a running container.
 	Exec(ctx context.Context, id ids.ContainerID, s containerizer.ExecSpec, io containerizer.Streams) (containerizer.Process, error)
 	// Terminal opens the terminal of a container that was launched with one.

@@ -45,7 +45,7 @@ func newDiskWatch(l *loop, d Deps, log *slog.Logger) *diskWatch {
 	w := &diskWatch{inbox: l.inbox, workDir: l.cfg.WorkDir, step: l.step, adopted: make(map[ids.ContainerID]bool)}
 	cfg := diskguard.Config{
 		Log: log, WorkDir: l.cfg.WorkDir, Interval: l.cfg.ContainerDiskWatchInterval, Enforce: l.cfg.EnforceContainerDiskQuota,
-		MaxSetAside: l.cfg.MaxDiskSetAside, Projects: d.Projects, LayerUsage: d.Containers.DiskUsage,
+		MaxSetAside: l.cfg.MaxDiskSetAside, Projects: d.Projects, FindLayer: d.Containers.LayerDir,
 		Exceeded: func(id ids.ContainerID, use diskguard.Use) {
 			w.queue(core.Evict{Container: id, End: diskLimitEnd(use)})
 		},

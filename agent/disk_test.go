@@ -1,12 +1,12 @@
 package agent
 
 // startAgent runs a real agent with fake containers, and the test acts as its master through the
-// stream s (see fake_test.go). Tasks have no disk resource unless a test adds one. Setting
-// layerBytes or layerFiles simulates that every container wrote that much to its image's file
-// system.
+// stream s (see fake_test.go). Tasks have no disk resource unless a test adds one.
 
 import (
+	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -23,6 +23,20 @@ const oneMiBFileLimit = 10_064
 
 func oneMiBDisk() *v1.Resource {
 	return &v1.Resource{Name: proto.String("disk"), Type: v1.Value_SCALAR.Enum(), Scalar: &v1.Value_Scalar{Value: proto.Float64(1)}}
+}
+
+// fillLayer simulates that every container wrote this many files of this size to its image's file system.
+func (f *fakeContainers) fillLayer(t *testing.T, files, bytes int) {
+	t.Helper()
+	dir := t.TempDir()
+	for i := range files {
+		if err := os.WriteFile(filepath.Join(dir, strconv.Itoa(i)), make([]byte, bytes), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.layerDir = dir
 }
 
 // fakeProjects stands in for the file system's project quotas, and records the limits that are set.
@@ -92,9 +106,7 @@ func TestFileQuota(t *testing.T) {
 	s.send(task)
 	s.expect(v1.TaskState_TASK_STARTING)
 	s.expect(v1.TaskState_TASK_RUNNING)
-	a.containers.mu.Lock()
-	a.containers.layerFiles = 20_000 // more than oneMiBFileLimit
-	a.containers.mu.Unlock()
+	a.containers.fillLayer(t, oneMiBFileLimit+1, 0)
 	end := s.expect(v1.TaskState_TASK_FAILED)
 	if end.GetReason() != v1.TaskStatus_REASON_CONTAINER_LIMITATION_DISK ||
 		!strings.Contains(end.GetMessage(), "files of the 10064 allowed for a disk of 1 MiB") {
@@ -124,9 +136,7 @@ func TestDiskQuota(t *testing.T) {
 
 	// Both tasks now use about 3 MiB. Only the limited one fails, and its status names the 1 MiB
 	// limit.
-	a.containers.mu.Lock()
-	a.containers.layerBytes = 3<<20 - 1000
-	a.containers.mu.Unlock()
+	a.containers.fillLayer(t, 1, 3<<20)
 	end := s.expect(v1.TaskState_TASK_FAILED)
 	if end.GetTaskId().GetValue() != "limited" ||
 		end.GetReason() != v1.TaskStatus_REASON_CONTAINER_LIMITATION_DISK ||
@@ -147,9 +157,7 @@ func TestDiskQuota(t *testing.T) {
 	})
 	s = m.accept()
 	s.welcome("a1")
-	b.containers.mu.Lock()
-	b.containers.layerBytes = 5 << 20
-	b.containers.mu.Unlock()
+	b.containers.fillLayer(t, 1, 5<<20)
 	unenforced := runMessage("unenforced", "sleep")
 	unenforced.GetRunTask().Task.Resources = append(unenforced.GetRunTask().Task.Resources, oneMiBDisk())
 	s.send(unenforced)

@@ -56,8 +56,7 @@ type fakeContainers struct {
 	failingExecs    int                                     // this many calls of Exec fail, as on a full disk
 	destroyFailures int                                     // number of upcoming Destroy calls that fail
 	sample          func(containerizer.Spec) isolator.Usage // computes the result of Usage; if nil, the usage is constant
-	layerBytes      int64                                   // the bytes that DiskUsage reports
-	layerFiles      int64                                   // the number of files that DiskUsage reports
+	layerDir        string                                  // the layer of all containers
 	signalFailures  int                                     // number of upcoming Signal calls that fail as if containerd were down
 	recoverFailures int                                     // likewise for Recover
 	silence         atomic.Int64                            // the duration that Silence returns
@@ -180,11 +179,11 @@ func (f *fakeContainers) Destroy(_ context.Context, id ids.ContainerID) error {
 	return nil
 }
 
-func (f *fakeContainers) DiskUsage(_ context.Context, id ids.ContainerID) (bytes, files int64, err error) {
-	_, err = f.find(id)
+func (f *fakeContainers) LayerDir(_ context.Context, id ids.ContainerID) (string, error) {
+	_, err := f.find(id)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.layerBytes, f.layerFiles, err
+	return f.layerDir, err
 }
 
 func (*fakeContainers) FollowNameService(context.Context) {}

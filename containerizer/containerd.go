@@ -100,19 +100,19 @@ func (e *containerdEngine) hostRoot(id ids.ContainerID) string {
 	return filepath.Join(e.cfg.StateDir, "host", string(id))
 }
 
-func (e *containerdEngine) diskUsage(ctx context.Context, id ids.ContainerID) (bytes, files int64, err error) {
+func (e *containerdEngine) layerDir(ctx context.Context, id ids.ContainerID) (string, error) {
 	c, err := e.client.ContainerService().Get(e.context(ctx), string(id))
 	if err != nil {
-		return 0, 0, classify(err)
+		return "", classify(err)
 	}
 	if c.SnapshotKey == "" {
-		return 0, 0, nil // without an image, the container writes to the host's file system
+		return "", nil // without an image, the container writes to the host's file system
 	}
-	u, err := e.snapshots().Usage(e.context(ctx), c.SnapshotKey)
+	mounts, err := e.snapshots().Mounts(e.context(ctx), c.SnapshotKey)
 	if err != nil {
-		return 0, 0, fmt.Errorf("usage of snapshot: %w", classify(err))
+		return "", fmt.Errorf("mounts of snapshot: %w", classify(err))
 	}
-	return u.Size, u.Inodes, nil
+	return snapshot(mounts).upperDir(), nil
 }
 
 func (e *containerdEngine) snapshots() snapshots.Snapshotter {

@@ -58,8 +58,8 @@ type engine interface {
 	setLabel(ctx context.Context, id ids.ContainerID, key, value string) error
 	// usage returns what the container uses now.
 	usage(ctx context.Context, id ids.ContainerID) (isolator.Usage, error)
-	// diskUsage returns how much the container wrote to its image's file system, in bytes and in inodes.
-	diskUsage(ctx context.Context, id ids.ContainerID) (bytes, files int64, err error)
+	// layerDir implements Containerizer.LayerDir.
+	layerDir(ctx context.Context, id ids.ContainerID) (string, error)
 }
 
 // rootfs is a container's root file system before its start.

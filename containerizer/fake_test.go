@@ -242,9 +242,9 @@ func (e *fakeEngine) list(_ context.Context, owner string) ([]record, error) {
 	return all, nil
 }
 
-func (e *fakeEngine) diskUsage(_ context.Context, id ids.ContainerID) (bytes, files int64, err error) {
-	_, err = e.get(id)
-	return 4096, 1, err
+func (e *fakeEngine) layerDir(_ context.Context, id ids.ContainerID) (string, error) {
+	_, err := e.get(id)
+	return "", err
 }
 
 func (e *fakeEngine) usage(_ context.Context, id ids.ContainerID) (isolator.Usage, error) {

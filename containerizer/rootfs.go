@@ -42,6 +42,21 @@ func layerDirs(root rootfs) (dirs []string) {
 	return dirs
 }
 
+// upperDir returns the directory that has the container's changes.
+func (s snapshot) upperDir() string {
+	for _, m := range s {
+		if m.Type == "bind" { // an image without layers needs no overlay
+			return m.Source
+		}
+		for _, option := range m.Options {
+			if dir, ok := strings.CutPrefix(option, "upperdir="); ok {
+				return dir
+			}
+		}
+	}
+	return ""
+}
+
 // accounts returns the contents of the image's /etc/passwd and /etc/group.
 func (s snapshot) accounts(ctx context.Context) (passwd, group []byte, err error) {
 	err = mount.WithReadonlyTempMount(ctx, s, func(dir string) error {

@@ -31,15 +31,16 @@ func (c *Containerizer) Usage(ctx context.Context, id ids.ContainerID) (isolator
 	return u, nil
 }
 
-// DiskUsage returns how much a container wrote to the file system of its image, in bytes and in
-// inodes. Without an image it is 0.
+// LayerDir returns the directory that has a container's changes to the files of its image, or "" if it has no image.
+// The caller measures that directory, because containerd's own measurement fails for a path of more than 4,096 bytes.
 //
 // Errors: errs.NotFound if there is no such container.
-func (c *Containerizer) DiskUsage(ctx context.Context, id ids.ContainerID) (bytes, files int64, err error) {
-	if bytes, files, err = c.engine.diskUsage(ctx, id); err != nil {
-		return 0, 0, fmt.Errorf("disk usage of container %s: %w", id, err)
+func (c *Containerizer) LayerDir(ctx context.Context, id ids.ContainerID) (string, error) {
+	dir, err := c.engine.layerDir(ctx, id)
+	if err != nil {
+		return "", fmt.Errorf("find the layer of container %s: %w", id, err)
 	}
-	return bytes, files, nil
+	return dir, nil
 }
 
 // Directories in Config.StateDir that have a subdirectory for each container.
@@ -49,7 +50,7 @@ const (
 )
 
 // WritableDirs returns the directories in stateDir to which a container can write. They need not exist.
-// DiskUsage does not count them.
+// They are not in its LayerDir.
 func WritableDirs(stateDir string, id ids.ContainerID) []string {
 	return []string{filepath.Join(stateDir, etcDir, string(id)), filepath.Join(stateDir, volumesDir, string(id))}
 }

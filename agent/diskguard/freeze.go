@@ -1,7 +1,10 @@
 package diskguard
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
+	"syscall"
 	"time"
 
 	"mezzo/agent/space"
@@ -17,7 +20,7 @@ func (g *Guard) applyStates(now time.Time) {
 			g.setStopped(e, stop, now)
 		}
 		frozen := state == space.Frozen && e.stopped
-		if frozen == e.reported {
+		if frozen == e.reported || !e.applied {
 			continue
 		}
 		e.reported, g.changed = frozen, true
@@ -45,19 +48,25 @@ func frozenMessage(e *entry, d space.Decision) string {
 		readable.Bytes(float64(used.Bytes)), used.Files, readable.Bytes(float64(e.ReservedBytes)), room)
 }
 
-// setStopped freezes or thaws the cgroups of a target. A target that can't be frozen counts as running.
+// setStopped freezes or thaws the cgroups of a target. A target that the kernel can't freeze counts as running. After any other
+// failure, the next step tries again.
 func (g *Guard) setStopped(e *entry, stop bool, now time.Time) {
 	done := false
-	for _, c := range e.cgroups() {
-		err := c.Set(stop)
-		done = done || err == nil
-		if err != nil && stop {
+	cgroups, failed := e.cgroups()
+	for _, c := range cgroups {
+		switch err := c.Set(stop); {
+		case err == nil:
+			done = true
+		case !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.EROFS) && !errors.Is(err, fs.ErrPermission):
+			failed = err
+		case stop:
 			g.cfg.Log.Warn("can't freeze a container; that needs cgroups v2", "container_id", e.Container, "err", err)
 		}
-		if err != nil && !stop && c.Frozen() {
-			g.cfg.Log.Warn("can't thaw a container; retrying", "container_id", e.Container, "err", err)
-			return
-		}
+	}
+	if failed != nil {
+		g.cfg.Log.Warn("can't freeze or thaw a container; retrying", "container_id", e.Container, "freeze", stop, "err", failed)
+		e.applied, e.stopped = false, e.stopped || stop && done
+		return
 	}
 	if e.stopped {
 		e.stoppedAt = now
@@ -74,7 +83,8 @@ func (g *Guard) awaitStopped() {
 		if !e.stopped {
 			continue
 		}
-		for _, c := range e.cgroups() {
+		cgroups, _ := e.cgroups() // it can't wait for the others
+		for _, c := range cgroups {
 			for !c.Stopped() && time.Now().Before(deadline) {
 				time.Sleep(2 * time.Millisecond)
 			}

@@ -37,8 +37,8 @@ type Config struct {
 	MaxSetAside int64         // see space.Policy
 	Projects    Projects      // nil if the disk has no project quotas
 
-	// LayerUsage returns how much a container wrote to its image's file system.
-	LayerUsage func(context.Context, ids.ContainerID) (bytes, files int64, err error)
+	// FindLayer returns the directory with a container's changes to the files of its image, or "".
+	FindLayer func(context.Context, ids.ContainerID) (string, error)
 	// Exceeded is called after each measurement of a container that exceeds its limit.
 	Exceeded func(ids.ContainerID, Use)
 	// Evict is called for a frozen container whose space is needed for reservations.

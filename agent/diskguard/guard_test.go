@@ -2,6 +2,7 @@ package diskguard
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -28,8 +29,8 @@ func start(t *testing.T, workDir string, target Target, layerErr error) (g *Guar
 	}
 	g = New(Config{
 		Log: slog.New(slog.DiscardHandler), WorkDir: workDir, Interval: 10 * time.Millisecond, Enforce: true,
-		LayerUsage: func(context.Context, ids.ContainerID) (int64, int64, error) { return 0, 0, layerErr },
-		Exceeded:   func(ids.ContainerID, Use) { exceeded.Store(true) },
+		FindLayer: func(context.Context, ids.ContainerID) (string, error) { return "", layerErr },
+		Exceeded:  func(ids.ContainerID, Use) { exceeded.Store(true) },
 	})
 	target.Container, target.Members, target.Dirs = "c", []Member{{Container: "c"}}, []string{filepath.Join(workDir, "sandbox")}
 	g.Set([]Target{target})
@@ -57,7 +58,7 @@ func allocate(t *testing.T, workDir string, mode uint32, bytes int64) {
 func TestPartialMeasurement(t *testing.T) {
 	dir := t.TempDir()
 	allocate(t, dir, 0, 2*mib)
-	_, exceeded := start(t, dir, Target{LimitBytes: mib}, syscall.ENAMETOOLONG)
+	_, exceeded := start(t, dir, Target{LimitBytes: mib}, syscall.EIO)
 	testenv.Until(t, "the task exceeds its limit", exceeded.Load)
 }
 
@@ -96,8 +97,8 @@ func TestLimitFallsDuringMeasurement(t *testing.T) {
 	exceeded := false
 	g := New(Config{
 		Log: slog.New(slog.DiscardHandler), WorkDir: dir, Enforce: true,
-		LayerUsage: func(context.Context, ids.ContainerID) (int64, int64, error) { return 0, 0, nil },
-		Exceeded:   func(ids.ContainerID, Use) { exceeded = true },
+		FindLayer: func(context.Context, ids.ContainerID) (string, error) { return "", nil },
+		Exceeded:  func(ids.ContainerID, Use) { exceeded = true },
 	})
 	alone := Target{Container: "c", Dirs: []string{filepath.Join(dir, "sandbox")}, LimitBytes: mib}
 	withTask := alone
@@ -111,5 +112,30 @@ func TestLimitFallsDuringMeasurement(t *testing.T) {
 	allocate(t, dir, 0, 2*mib)
 	if g.record(t.Context(), g.measure(t.Context(), alone, time.Now())); !exceeded {
 		t.Error("the new limit is not enforced")
+	}
+}
+
+// TestThawIsRetried checks that a container still counts as frozen if the Guard could not even look up its cgroup.
+func TestThawIsRetried(t *testing.T) {
+	frozen := true
+	g := New(Config{
+		Log: slog.New(slog.DiscardHandler), WorkDir: t.TempDir(), SetFrozen: func(_ ids.ContainerID, is bool, _ string) { frozen = is },
+	})
+	target := Target{Container: "c", Members: []Member{{Container: "c", PID: uint32(os.Getpid())}}}
+	g.entries = []*entry{{Target: target, applied: true, stopped: true, reported: true}}
+	var files syscall.Rlimit
+	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files); err != nil {
+		t.Fatal(err)
+	}
+	failed := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Max: files.Max})
+	g.applyStates(time.Now())
+	if err := errors.Join(failed, syscall.Setrlimit(syscall.RLIMIT_NOFILE, &files)); err != nil {
+		t.Fatal(err)
+	}
+	if !frozen || !g.entries[0].stopped {
+		t.Fatal("the container counts as thawed, although the Guard could open no file")
+	}
+	if g.applyStates(time.Now()); frozen || g.entries[0].stopped {
+		t.Error("the Guard did not try again")
 	}
 }

@@ -62,8 +62,8 @@ func (g *Guard) measure(ctx context.Context, t Target, began time.Time) measurem
 	add(sandbox.Use{Bytes: -m.forgiven}, true, nil)
 
 	for _, member := range t.Members {
-		bytes, files, err := g.cfg.LayerUsage(ctx, member.Container)
-		m.layers = m.layers.Plus(sandbox.Use{Bytes: bytes, Files: files})
+		use, err := g.measureLayer(ctx, member.Container)
+		m.layers = m.layers.Plus(use)
 		add(sandbox.Use{}, false, err)
 		roots.Add(fmt.Sprintf("/proc/%d/root", member.PID)) // an overlay has a device of its own
 	}
@@ -82,18 +82,29 @@ func (g *Guard) measure(ctx context.Context, t Target, began time.Time) measurem
 	return m
 }
 
-// cgroups returns the cgroups of the target's containers that still run.
-func (t Target) cgroups() (all []freezer.Cgroup) {
+func (g *Guard) measureLayer(ctx context.Context, id ids.ContainerID) (sandbox.Use, error) {
+	dir, err := g.cfg.FindLayer(ctx, id)
+	if dir == "" {
+		return sandbox.Use{}, err
+	}
+	return sandbox.Size(dir)
+}
+
+// cgroups returns the cgroups of the target's containers that still run. After an error, the list is incomplete.
+func (t Target) cgroups() (all []freezer.Cgroup, failed error) {
 	for _, m := range t.Members {
 		if c, err := freezer.Find(m.Container, m.PID); err == nil {
 			all = append(all, c)
+		} else if !errors.Is(err, errs.NotFound) {
+			failed = err
 		}
 	}
-	return all
+	return all, failed
 }
 
 func (t Target) processes() (pids []int) {
-	for _, c := range t.cgroups() {
+	cgroups, _ := t.cgroups() // the next call finds the others
+	for _, c := range cgroups {
 		pids = append(pids, c.Processes()...)
 	}
 	return pids

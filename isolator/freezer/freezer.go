@@ -9,6 +9,7 @@ package freezer
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -16,6 +17,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"mezzo/api/errs"
 	"mezzo/api/ids"
@@ -31,17 +33,25 @@ func At(path string) Cgroup { return Cgroup(filepath.Join(mountPoint, path)) }
 
 // Find returns the cgroup of the container whose first process is pid.
 //
-// Errors: errs.NotFound if the process has ended, or is not in a cgroup of that container.
+// Errors: errs.NotFound if the process has ended, or is not in a cgroup of that container; others if that is unknown.
 func Find(id ids.ContainerID, pid uint32) (Cgroup, error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid))
-	if err == nil {
-		for _, dir := range candidates(string(text), id) {
-			if _, err := os.Stat(filepath.Join(dir, "cgroup.procs")); err == nil {
-				return Cgroup(dir), nil
-			}
+	for _, dir := range candidates(string(text), id) {
+		if _, err = os.Stat(filepath.Join(dir, "cgroup.procs")); err == nil {
+			return Cgroup(dir), nil
+		} else if !isGone(err) {
+			break
 		}
 	}
-	return "", fmt.Errorf("the cgroup of container %s: %w", id, errs.NotFound)
+	if err == nil || isGone(err) {
+		err = errs.NotFound
+	}
+	return "", fmt.Errorf("the cgroup of container %s: %w", id, err)
+}
+
+// isGone reports whether err means that a process or a cgroup does not exist, or no longer does.
+func isGone(err error) bool {
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ESRCH) || errors.Is(err, syscall.ENODEV)
 }
 
 // candidates returns the directories in which a container's cgroup may be, the best first. text has the format of

@@ -68,6 +68,7 @@ func TestLimit(t *testing.T) {
 	m.startDatabase()
 	for _, hog := range []struct{ name, script string }{
 		{"layer", fill("/junk")},
+		{"beside-a-long-path", `mkdir /a; for i in $(seq 20); do mkdir /b; mv /a /b/$(printf %0250d 0); mv /b /a; done; ` + fill("/junk")},
 		{"deleted-in-layer", "exec 3>/junk; rm /junk; " + fill("/proc/self/fd/3")},
 		{"deleted-in-volume", "exec 3>/data/junk; rm /data/junk; " + fill("/proc/self/fd/3")},
 		{"volume", fill("/data/junk")},
