@@ -57,6 +57,35 @@ func (n neighbour) do(commands string) {
 // isAlive returns a command that succeeds while the task has processes.
 func (n neighbour) isAlive() string { return "grep -qs . " + n.cgroup + "/ctr/cgroup.procs" }
 
+// outlives lets the hog run commands while the agent is down, and fails the test if the kernel kills n instead of the hog.
+func (n neighbour) outlives(hog neighbour, commands string) {
+	n.t.Helper()
+	n.killHard(n.t)
+	hog.begin(commands)
+	n.sh(n.t, "while "+hog.isAlive()+" && "+n.isAlive()+"; do sleep 0.5; done")
+	ctx, cancel := context.WithTimeout(n.t.Context(), n.ScaleTimeout(time.Minute))
+	defer cancel()
+	if err := n.start(ctx, installDir); err != nil {
+		n.t.Fatal(err)
+	}
+	n.do("true")
+}
+
+// changeMachine runs a script that changes what the agent reads only at its start, and restarts the agent. When the test ends,
+// it does the same with the script undo.
+func (s *suite) changeMachine(t *testing.T, script, undo string) {
+	t.Helper()
+	s.sh(t, script)
+	t.Cleanup(func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), s.ScaleTimeout(time.Minute))
+		defer cancel()
+		if _, err := s.node.Output(ctx, "sh", "-c", undo); err != nil || s.stop(ctx) != nil || s.start(ctx, installDir) != nil {
+			t.Error("can't restore the machine", err)
+		}
+	})
+	s.restartHard(t)
+}
+
 // TestMemoryHog checks that a neighbour's page cache does not push out that of a database, and that the agent evicts the
 // neighbour when the database needs its reservation.
 func TestMemoryHog(t *testing.T) {
@@ -64,7 +93,7 @@ func TestMemoryHog(t *testing.T) {
 	s := setup(t)
 	db, hog := s.startNeighbour(t, "cached-db", 700), s.startNeighbour(t, "cache-hog", 32)
 	db.do("scan table 100")
-	hog.do("hold 400; hold 400; hold 350; scan big 300")
+	hog.do("hold 400; hold 400; hold 350; scan big 1000")
 	db.do("scan table 100")
 	if n := stat(t, s.sh(t, "cat "+db.cgroup+"/memory.stat"), "workingset_refault_file"); n*4096 > 10<<20 {
 		t.Errorf("the database had to read %d MiB of its table again", n*4096>>20)
@@ -86,17 +115,42 @@ func TestMemoryHogWithoutAgent(t *testing.T) {
 	s := setup(t)
 	db, hog := s.startNeighbour(t, "large-db", 700), s.startNeighbour(t, "growing-hog", 32)
 	db.do("hold 600")
-	s.killHard(t)
-	hog.begin("while :; do hold 100; done")
-	s.sh(t, "while "+hog.isAlive()+" && "+db.isAlive()+"; do sleep 0.5; done")
-	ctx, cancel := context.WithTimeout(t.Context(), s.ScaleTimeout(time.Minute))
-	defer cancel()
-	if err := s.start(ctx, installDir); err != nil {
-		t.Fatal(err)
-	}
-	db.do("true")
+	db.outlives(hog, "while :; do hold 100; done")
 	if m := s.finalStatus(t, hog.name).GetMessage(); !strings.Contains(m, "ran out of memory") || !strings.Contains(m, "reserved 32 MiB") {
 		t.Errorf("the hog ended with %q, want the kernel's kill and the reservation", m)
+	}
+}
+
+// TestMemoryHogWithSwap checks that the kernel kills a borrower with a large reservation, and not a small task within its own,
+// on a machine with swap. The kernel adds the swap to the scale of OOM scores, although no task may use it.
+func TestMemoryHogWithSwap(t *testing.T) {
+	testenv.Long(t)
+	s := setup(t)
+	s.changeMachine(t, "modprobe zram && echo 4G >/sys/block/zram0/disksize && mkswap /dev/zram0 && swapon /dev/zram0",
+		"swapoff /dev/zram0 && echo 1 >/sys/block/zram0/reset")
+	db, hog := s.startNeighbour(t, "small-db", 64), s.startNeighbour(t, "large-hog", 800)
+	db.do("hold 32")
+	db.outlives(hog, "hold 1700")
+}
+
+// TestCPUHog checks that two tasks share a busy CPU by their reservations, and not by their numbers of processes.
+func TestCPUHog(t *testing.T) {
+	s := setup(t)
+	spin := func(name, cpus, processes string) string {
+		return s.cgroup(t, s.startTask(t, name, []string{"--cpus=" + cpus, "--cpu-limit=2", "--mem=32", "--cpuset-cpus=0", "--kill-grace=1ms"},
+			"sh", "-c", "for i in $(seq "+processes+"); do while :; do :; done & done; wait"))
+	}
+	hog, db := spin("cpu-hog", "0.1", "8"), spin("busy-db", "0.9", "1")
+	seconds := func(cgroup string) float64 { return float64(stat(t, s.sh(t, "cat "+cgroup+"/cpu.stat"), "usage_usec")) / 1e6 }
+	dbBefore, hogBefore := seconds(db), seconds(hog)
+	var dbUsed, hogUsed float64
+	testenv.Until(t, "both tasks together have used 3 s", func() bool {
+		s.sh(t, "sleep 1")
+		hogUsed, dbUsed = seconds(hog)-hogBefore, seconds(db)-dbBefore
+		return dbUsed+hogUsed > 3
+	})
+	if dbUsed < 3*hogUsed {
+		t.Errorf("the database got %.1f s and the hog %.1f s, want about 9 to 1", dbUsed, hogUsed)
 	}
 }
 
@@ -105,16 +159,8 @@ func TestMemoryHogWithoutAgent(t *testing.T) {
 func TestForkHog(t *testing.T) {
 	testenv.Long(t)
 	s := setup(t)
-	before := s.sh(t, "cat /proc/sys/kernel/threads-max; echo 1200 >/proc/sys/kernel/threads-max")
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), s.ScaleTimeout(time.Minute))
-		defer cancel()
-		_, err := s.node.Output(ctx, "sh", "-c", "echo "+before+" >/proc/sys/kernel/threads-max")
-		if err != nil || s.stop(ctx) != nil || s.start(ctx, installDir) != nil {
-			t.Error("can't restore the agent's cap on processes", err)
-		}
-	})
-	s.restartHard(t) // the agent reads the kernel's limit at its start
+	const file = "/proc/sys/kernel/threads-max"
+	s.changeMachine(t, "echo 1200 >"+file, "echo "+s.sh(t, "cat "+file)+" >"+file)
 	db, hog := s.startNeighbour(t, "forking-db", 700), s.startNeighbour(t, "fork-hog", 200)
 	hog.begin("for i in $(seq 850); do sleep 3600 & done")
 	if m := s.finalStatus(t, hog.name).GetMessage(); !strings.Contains(m, "short of processes") {
