@@ -114,8 +114,8 @@ func TestIOHog(t *testing.T) {
 	db, hog := written("db"), written("hog")
 	awaitWritten(db + hog + 60<<20)
 	db, hog = written("db")-db, written("hog")-hog
-	if t.Logf("db wrote %.0f MiB, and hog %.0f", db/(1<<20), hog/(1<<20)); db < hog {
-		t.Errorf("the hog got most of the disk, whose scheduler is %s", s.sh(t, scheduler))
+	if t.Logf("db wrote %.0f MiB, and hog %.0f", db/(1<<20), hog/(1<<20)); db < 3*hog {
+		t.Errorf("want about 10 to 1; the scheduler is %s", s.sh(t, scheduler))
 	}
 	if got := s.sh(t, "cat "+s.cgroup(t, tasks["limited"])+"/io.max"); !strings.Contains(got, "wbps=1048576") {
 		t.Errorf("io.max is %q, want a limit of 1 MiB/s", got)

@@ -141,7 +141,9 @@ func TestCPUHog(t *testing.T) {
 			"sh", "-c", "for i in $(seq "+processes+"); do while :; do :; done & done; wait"))
 	}
 	hog, db := spin("cpu-hog", "0.1", "8"), spin("busy-db", "0.9", "1")
-	seconds := func(cgroup string) float64 { return float64(stat(t, s.sh(t, "cat "+cgroup+"/cpu.stat"), "usage_usec")) / 1e6 }
+	seconds := func(cgroup string) float64 {
+		return float64(stat(t, s.sh(t, "cat "+cgroup+"/cpu.stat"), "usage_usec")) / 1e6
+	}
 	dbBefore, hogBefore := seconds(db), seconds(hog)
 	var dbUsed, hogUsed float64
 	testenv.Until(t, "both tasks together have used 3 s", func() bool {
