@@ -58,7 +58,8 @@ func (s *agentLink) Attach(stream grpc.BidiStreamingServer[link.FromAgent, link.
 	defer s.streams.Add(-1)
 	var feed accessFeed
 	out := s.m.toAgents.NewQueue()
-	defer out.Abort(nil)
+	unregisterAbort := l.AfterAbandon(func() { out.Abort(loop.ErrStopped) })
+	defer unregisterAbort()
 	w := &agentWriter{link: s, stream: stream, out: out, readDone: make(chan error, 1)}
 	s.m.streams.Go(func() { w.readDone <- cmp.Or(s.read(l, stream, conn, out, &feed), out.Reason(), io.EOF) })
 	err = w.run(release, &feed)

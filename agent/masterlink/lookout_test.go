@@ -130,8 +130,8 @@ func TestLargeClusterAsksNothing(t *testing.T) {
 	})
 }
 
-// TestBusyLeaderCausesFewQuestions checks that an agent which waits a minute in a leader's queue asks each follower at most
-// ten times. At the pace of its first questions, it would ask about 40 times.
+// TestBusyLeaderCausesFewQuestions checks that an agent which waits a minute in a leader's queue asks each follower about
+// 15 times. At the pace of its first questions, it would ask about 40 times.
 func TestBusyLeaderCausesFewQuestions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var asked atomic.Int64
@@ -140,8 +140,8 @@ func TestBusyLeaderCausesFewQuestions(t *testing.T) {
 			return views{b: a, c: a}.ask(ctx, addr)
 		})
 		watch(l, a, nil, time.Hour, time.Minute)
-		if n := asked.Load(); n < 4 || n > 20 {
-			t.Errorf("%d questions to two followers, want 4 to 20", n)
+		if n := asked.Load(); n < 24 || n > 36 {
+			t.Errorf("%d questions to two followers, want 24 to 36", n)
 		}
 	})
 }

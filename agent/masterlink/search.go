@@ -49,7 +49,7 @@ func (s search) run(ctx context.Context) (verdict, error) {
 // poll asks one master until its answer is a reason to give up the stream, or ctx ends.
 func (s search) poll(ctx context.Context, addr string) (verdict, error) {
 	retry := liveness.NewRetry(backoff.Policy{Min: s.interval / 2, Max: s.interval})
-	for failures, confirmations := 0, 0; ; {
+	for failures, confirmed := 0, false; ; {
 		began := time.Now()
 		limited, cancel := context.WithTimeout(ctx, link.FindLeaderWait+liveness.Patience(failures))
 		reply, err := s.ask(limited, addr)
@@ -65,8 +65,11 @@ func (s search) poll(ctx context.Context, addr string) (verdict, error) {
 			return verdict{leader: addr, same: true}, pause.For(ctx, s.interval<<min(s.replaced, maxDoublings))
 		case reply.GetLeader() != "" && s.isSilent(reply.GetLeader()):
 			// The silent master still leads, so it is probably busy. Each question costs a handshake, and all agents ask.
-			wait = wait<<min(confirmations, maxSlowdowns) + min(took, liveness.Suspect)
-			confirmations++
+			if confirmed {
+				wait = max(wait, busyPause)
+			}
+			wait += min(took, liveness.Suspect)
+			confirmed = true
 		case reply.GetLeads():
 			return verdict{leader: addr}, nil // this address is known to work from here
 		default:
@@ -78,8 +81,9 @@ func (s search) poll(ctx context.Context, addr string) (verdict, error) {
 	}
 }
 
-// maxSlowdowns is how often the time between two questions about a busy leader doubles.
-const maxSlowdowns = 3
+// busyPause is the shortest time between two questions about a leader that was confirmed twice. It must be short enough
+// that the agent reaches the next leader before that one judges it lost.
+const busyPause = 2 * liveness.Suspect
 
 // maxDoublings lets the time that a stream gets to deliver grow to at least two minutes.
 const maxDoublings = 6

@@ -190,6 +190,7 @@ func (c *Core) tick(backlog time.Duration) {
 	}
 	c.timers.Fire(caughtUp)
 	tickPresence(c, backlog)
+	c.routes.SetBacklog(backlog)
 	sendRoutes(c)
 	if c.cycle.IsRequested() && !c.waitsForAgents() && !c.cycle.Earliest(len(c.agents)).After(caughtUp) {
 		c.makeOffers()

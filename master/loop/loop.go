@@ -60,7 +60,7 @@ type Loop struct {
 	agentInbox chan request
 	pings      chan struct{} // unbuffered, so that a send completes only while run waits for work
 	judged     chan struct{} // see Judged
-	lastSent   time.Time     // request.sent of the last request that the loop took from agentInbox
+	lastSent   time.Time     // no request in agentInbox was sent before this time
 
 	lifetime // how far the loop has ended
 
@@ -101,6 +101,7 @@ func (l *Loop) run(ctx context.Context) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
+		idle := len(l.agentInbox) == 0
 		select {
 		case <-ctx.Done():
 			return nil
@@ -111,7 +112,10 @@ func (l *Loop) run(ctx context.Context) error {
 			l.handle(r)
 		case <-l.pings:
 		case <-l.gate.Signal(): // a commit finished; performReleased handles the result
-		case <-timer.C:
+		case fired := <-timer.C:
+			if idle { // an earlier message would have ended the select
+				l.lastSent = fired
+			}
 			l.apply(request{event: core.Tick{Backlog: l.backlog()}})
 		}
 		if l.abandoned.Err() != nil {

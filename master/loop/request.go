@@ -50,7 +50,7 @@ func (l *Loop) Subscribe(call core.SchedulerCall, q *FrameworkQueue) (reply core
 		return reply, nil, err
 	}
 	closed := core.StreamClosed{Stream: call.Stream}
-	unregisterAbort := context.AfterFunc(l.abandoned, func() { q.Abort(nil) })
+	unregisterAbort := l.AfterAbandon(func() { q.Abort(nil) })
 	return reply, func() {
 		unregisterAbort()
 		_ = l.Send(closed)

@@ -62,8 +62,8 @@ func (l *Loop) AwaitStuck(ctx context.Context, limit time.Duration) error {
 func (l *Loop) Abandon() {
 	l.markAbandoned()
 	l.markDone()
-	l.streams.welcomed.Range(func(_, a any) bool {
-		a.(*agentStream).Abort(ErrStopped)
-		return true
-	})
 }
+
+// AfterAbandon calls f in a goroutine of its own if the loop is abandoned before stop is called. The callers of Attach use it
+// to end their streams.
+func (l *Loop) AfterAbandon(f func()) (stop func() bool) { return context.AfterFunc(l.abandoned, f) }

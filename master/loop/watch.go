@@ -1,7 +1,6 @@
 package loop
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"sync"
@@ -127,7 +126,7 @@ func (l *Loop) Watch(q *WatcherQueue) (v *View, stop func(), err error) {
 	if v, err = l.askForView(q); err != nil {
 		return nil, nil, err
 	}
-	unregisterAbort := context.AfterFunc(l.abandoned, func() { q.Abort(nil) })
+	unregisterAbort := l.AfterAbandon(func() { q.Abort(nil) })
 	return v, func() {
 		unregisterAbort()
 		_ = l.send(request{unwatch: true, watcher: q})

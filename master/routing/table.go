@@ -135,6 +135,9 @@ func (t *Table) TakeChanges() []registry.Change {
 	return changes
 }
 
+// SetBacklog records how long messages from or to agents have been waiting in the master.
+func (t *Table) SetBacklog(d time.Duration) { t.feed.SetBacklog(d) }
+
 // NextWake returns when Tick has work to do, or false if it has none.
 func (t *Table) NextWake() (time.Time, bool) {
 	if len(t.leased)+len(t.services.byName) == 0 {

@@ -77,6 +77,7 @@ type Feed struct {
 	queue   []*Subscriber // the subscribers that can be sent an Update now, in order; those with queued set
 	inRound int           // how many of the first of them belong to the current round
 	slice   slice         // the Updates that were sent last
+	backlog time.Duration // see SetBacklog
 
 	// waiting has the subscribers with unconfirmed reports. recheck is set if one of these may be complete now.
 	waiting map[*Subscriber]bool
@@ -145,6 +146,10 @@ func (f *Feed) Hold(until time.Time) {
 	}
 }
 
+// SetBacklog records how long messages from or to agents have been waiting in the master. A slice waits that much longer
+// for its acknowledgements.
+func (f *Feed) SetBacklog(d time.Duration) { f.backlog = d }
+
 // NextWake returns when Flush has work to do, or false if it has none.
 func (f *Feed) NextWake() (at time.Time, ok bool) {
 	consider := func(applies bool, t time.Time) {
@@ -154,7 +159,7 @@ func (f *Feed) NextWake() (at time.Time, ok bool) {
 	}
 	consider(f.recheck, f.notBefore)
 	consider(f.needsRound(), f.roundTime())
-	consider(len(f.queue) > 0, f.slice.nextTime())
+	consider(len(f.queue) > 0, f.sliceTime())
 	consider(len(f.waiting) > 0, f.deadline)
 	if at.Before(f.notBefore) {
 		at = f.notBefore
@@ -174,10 +179,10 @@ func (f *Feed) roundTime() time.Time {
 	return f.gatherStart.Add(wait)
 }
 
-// nextTime returns when the next slice may be sent; zero if at once.
-func (s slice) nextTime() time.Time {
-	if s.awaited > 0 {
-		return s.deadline
+// sliceTime returns when the next slice may be sent; zero if at once.
+func (f *Feed) sliceTime() time.Time {
+	if f.slice.awaited > 0 {
+		return f.slice.deadline.Add(f.backlog)
 	}
 	return time.Time{}
 }
@@ -194,7 +199,7 @@ func (f *Feed) Flush(now time.Time) (out []Message) {
 		f.beginRound()
 	}
 	bytes := 0
-	if len(f.queue) > 0 && !now.Before(f.slice.nextTime()) {
+	if len(f.queue) > 0 && !now.Before(f.sliceTime()) {
 		out, bytes = f.nextSlice(now)
 	}
 	confirmations, checks := f.confirm(now)

@@ -127,3 +127,32 @@ func TestDeadAgentsDoNotStopARound(t *testing.T) {
 		t.Errorf("%d agents got the change, want 3,000", len(c.updates))
 	}
 }
+
+// TestSlicesDoNotPileUp checks that no further slice follows one that still waits in the master.
+func TestSlicesDoNotPileUp(t *testing.T) {
+	c := newCluster(2000)
+	c.change()
+	c.pass(260*time.Millisecond, 0)
+	for waited := time.Duration(0); waited < time.Second; waited += 10 * time.Millisecond {
+		c.SetBacklog(waited)
+		c.pass(10*time.Millisecond, 0)
+	}
+	if len(c.inFlight) != 500 {
+		t.Errorf("%d Updates are in flight, want one slice of 500", len(c.inFlight))
+	}
+}
+
+// TestUpdateHasAllTopics checks that an Update also has the changes of other topics that wait for the next round.
+func TestUpdateHasAllTopics(t *testing.T) {
+	c, peers := newCluster(600), feed.Topic{Kind: routes.Topic_PEERS}
+	for _, s := range c.agents {
+		c.Subscribe(s, peers)
+	}
+	c.change()
+	c.pass(260*time.Millisecond, 0)
+	c.Put(peers, feed.PeerItem(&routes.Peer{}))
+	c.pass(100*time.Millisecond, 0)
+	if n := len(c.inFlight); n != 600 || len(c.inFlight[n-1].Update.GetParts()) != 2 {
+		t.Errorf("%d Updates, want 600, of which the last has both topics", n)
+	}
+}

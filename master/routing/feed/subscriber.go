@@ -212,6 +212,15 @@ func (f *Feed) nextUpdate(now time.Time, s *Subscriber) (u *routes.Update, bytes
 
 // fillBacklog adds the parts that bring all topics of s up to date.
 func (f *Feed) fillBacklog(s *Subscriber) {
+	if len(s.stale) == 0 {
+		return
+	}
+	// Add the changes that wait for the next round. Otherwise an endpoint could arrive long before its peer.
+	for name := range s.wants {
+		if first := f.topics[name].firstChange; first != 0 {
+			s.mark(name, first)
+		}
+	}
 	for _, name := range slices.SortedFunc(maps.Keys(s.stale), compareTopics) {
 		digest, has := s.has[name]
 		switch t := f.topics[name]; {
