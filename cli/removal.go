@@ -28,7 +28,9 @@ type removal struct {
 	voters  []string  // the addresses of all masters that have a vote before the removal
 	silent  []string  // those of them that don't answer
 	revoked bool      // a certificate of the machine was revoked earlier
-	seen    time.Time // when a valid certificate of its agents was last used; zero if the leader has not seen one
+	seen    time.Time // when one of the certificates to revoke was last used; zero if the leader has not seen that
+	// awaited are the agents that are not unreachable yet, and that are on the machine or, for lack of an address, may be.
+	awaited []views.Agent
 }
 
 // members is what the masters know of all machines.
@@ -57,10 +59,11 @@ func hostOf(address string) string {
 	return strings.ToLower(address)
 }
 
-// isReused reports whether a registered agent with another name than host has the IP address of a dead one now.
-func (m *members) isReused(address, host string) bool {
+// isReused reports whether an agent with another name has had the IP address of an unreachable agent more recently.
+func (m *members) isReused(dead *views.Agent) bool {
 	return slices.ContainsFunc(m.agents, func(a views.Agent) bool {
-		return a.Address != "" && hostOf(a.Address) == hostOf(address) && !strings.EqualFold(a.Host, host)
+		isNewer := a.Address != "" || a.Since.After(dead.Since)
+		return isNewer && hostOf(cmp.Or(a.Address, a.LastAddress)) == hostOf(dead.LastAddress) && !strings.EqualFold(a.Host, dead.Host)
 	})
 }
 
@@ -78,7 +81,7 @@ func (m *members) find(ref string, keepMaster bool) *removal {
 		if !strings.EqualFold(a.Host, hosts[0]) && hostOf(cmp.Or(a.Address, a.LastAddress)) != hosts[0] {
 			continue
 		}
-		if m.isReused(a.LastAddress, a.Host) {
+		if m.isReused(&a) {
 			a.LastAddress = ""
 		}
 		own := []string{strings.ToLower(a.Host), hostOf(cmp.Or(a.Address, a.LastAddress))}
@@ -103,20 +106,43 @@ func (m *members) find(ref string, keepMaster bool) *removal {
 		}
 	}
 	for _, c := range m.certificates {
-		switch {
-		case !isHere(hostOf(c.GetName())):
-		case c.GetRevoked():
+		isMaster := c.GetKind() == "master"
+		if !isHere(hostOf(c.GetName())) || isMaster && keepMaster {
+			continue
+		}
+		if c.GetRevoked() {
 			r.revoked = true
-		case c.GetKind() == "master":
+			continue
+		}
+		if isMaster {
 			addMaster(c.GetName())
-		default:
+		} else {
 			r.Certificates = append(r.Certificates, c.GetId())
-			if seen := c.GetLastSeen(); seen != nil && timeFromInfo(seen).After(r.seen) {
-				r.seen = timeFromInfo(seen)
-			}
+		}
+		if seen := c.GetLastSeen(); seen != nil && timeFromInfo(seen).After(r.seen) {
+			r.seen = timeFromInfo(seen)
 		}
 	}
+	r.awaited = slices.DeleteFunc(slices.Clone(r.Agents), func(a views.Agent) bool { return a.State == views.AgentUnreachable })
+	if len(r.Agents) == 0 && len(r.Masters) > 0 {
+		r.awaited = slices.DeleteFunc(slices.Clone(m.agents), func(a views.Agent) bool { return a.State != views.AgentReconnecting })
+	}
 	return r
+}
+
+// recentReport is how long after its last use a certificate shows that its machine is alive.
+const recentReport = time.Minute
+
+// hasReported reports whether the machine has used a certificate recently, and after its agents became unreachable.
+func (r *removal) hasReported(now time.Time) bool {
+	return len(r.awaited) == 0 && now.Sub(r.seen) < recentReport &&
+		!slices.ContainsFunc(r.Agents, func(a views.Agent) bool { return a.Since.After(r.seen) })
+}
+
+// equal reports whether two removals have the same parts.
+func (r *removal) equal(other *removal) bool {
+	return slices.Equal(r.Masters, other.Masters) && slices.Equal(r.Certificates, other.Certificates) &&
+		slices.EqualFunc(r.Agents, other.Agents, func(a, b views.Agent) bool { return a.ID == b.ID && a.State == b.State })
 }
 
 // addTasksOf adds the tasks that a project has on the machine. A leader that was elected after the loss does not know them.

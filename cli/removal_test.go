@@ -3,7 +3,9 @@ package cli
 import (
 	"fmt"
 	"testing"
+	"time"
 
+	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/views"
 )
@@ -45,5 +47,33 @@ func TestFindMachine(t *testing.T) {
 	}
 	if r := all.find("h2", true /* keepMaster */); len(r.Masters) > 0 || len(r.Agents) != 1 {
 		t.Errorf("with --keep-master: got %+v, want only the agent", r)
+	}
+}
+
+// TestDoubtsAboutAMachine checks the cases in which a silent machine is not known to be dead, or its address not to be its own.
+func TestDoubtsAboutAMachine(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	lastSeen := &v1.TimeInfo{Nanoseconds: new(now.Add(-20 * time.Second).UnixNano())}
+	unreachable := func(host string, d time.Duration) views.Agent {
+		return views.Agent{ID: host, Host: host, LastAddress: "10.0.0.2:5051", State: views.AgentUnreachable, Since: now.Add(-d)}
+	}
+	for name, row := range map[string]struct {
+		ref    string
+		agents []views.Agent
+		want   string // the numbers of masters, agents and awaited agents, and whether it has reported
+	}{
+		"a master that restarts":         {"10.0.0.2", nil, "1 0 0 true"},
+		"an agent without an address":    {"10.0.0.2", []views.Agent{{Host: "h2", State: views.AgentReconnecting}}, "1 0 1 false"},
+		"a report before the loss":       {"h2", []views.Agent{unreachable("h2", time.Second)}, "1 1 0 false"},
+		"a report after the loss":        {"h2", []views.Agent{unreachable("h2", time.Hour)}, "1 1 0 true"},
+		"another machine has its IP now": {"h2", []views.Agent{unreachable("h2", time.Hour), unreachable("h5", 0)}, "0 1 0 false"},
+	} {
+		all := members{agents: row.agents, certificates: []*master.Response_GetAuthority_Machine{
+			{Id: new("m2"), Kind: new("master"), Name: new("10.0.0.2:5050"), LastSeen: lastSeen},
+		}}
+		r := all.find(row.ref, false /* keepMaster */)
+		if got := fmt.Sprint(len(r.Masters), len(r.Agents), len(r.awaited), r.hasReported(now)); got != row.want {
+			t.Errorf("%s: got %s, want %s", name, got, row.want)
+		}
 	}
 }

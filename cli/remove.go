@@ -10,7 +10,6 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -56,7 +55,7 @@ func removeMachineCommand(d Deps) *cobra.Command {
 			}
 			r.print(shown, d.Now())
 			if !*yes {
-				err = m.confirm(ctx)
+				err = m.confirm(ctx, r)
 			}
 			if err == nil {
 				err = m.remove(ctx, r)
@@ -105,12 +104,11 @@ func (m *remover) prepare(ctx context.Context) (*removal, error) {
 		if err != nil {
 			return nil, err
 		}
-		i := slices.IndexFunc(r.Agents, func(a views.Agent) bool { return a.State != views.AgentUnreachable })
-		if i < 0 {
+		if len(r.awaited) == 0 {
 			return r, m.addLosses(ctx, r)
 		}
 		notice.remind("%s is %s; waiting until it returns, or until the leader marks it unreachable",
-			oneLine(r.Agents[i].Host), r.Agents[i].State)
+			oneLine(r.awaited[0].Host), r.awaited[0].State)
 		if err := pause.For(ctx, maxPollInterval); err != nil {
 			return nil, err
 		}
@@ -156,9 +154,6 @@ func (m *remover) readMembers(ctx context.Context) (*members, error) {
 	return &members{agents.Items, replicas, authority.GetGetAuthority().GetMachines()}, nil
 }
 
-// recentReport is how long after its last use a certificate shows that its machine is alive.
-const recentReport = time.Minute
-
 // checkSilent returns an error if a daemon of the machine answers the leader, or this command. The second catches a machine
 // that is only cut off from the masters.
 func (m *remover) checkSilent(ctx context.Context, r *removal, all *members) error {
@@ -180,8 +175,8 @@ func (m *remover) checkSilent(ctx context.Context, r *removal, all *members) err
 			orEmpty(len(r.Agents) > 0, ". To remove only its agent, add --keep-master"))
 	case i >= 0:
 		return fmt.Errorf("%s is not dead: its agent answers at %s. %s", m.ref, addresses[i], retire)
-	case len(r.Agents) == 0 && m.d.Now().Sub(r.seen) < recentReport:
-		return fmt.Errorf("%s is not dead: it has used its certificate %s ago. %s", m.ref, age(m.d.Now(), r.seen), retire)
+	case r.hasReported(m.d.Now()):
+		return fmt.Errorf("%s may be alive: it used its certificate %s ago; try again in a minute", m.ref, age(m.d.Now(), r.seen))
 	}
 	return nil
 }
@@ -230,7 +225,7 @@ func (m *remover) addLosses(ctx context.Context, r *removal) error {
 }
 
 // confirm asks the user, and then checks that the machine has not returned meanwhile.
-func (m *remover) confirm(ctx context.Context) error {
+func (m *remover) confirm(ctx context.Context, shown *removal) error {
 	if m.d.Keyboard == nil {
 		return fmt.Errorf("nothing has changed; to remove %s, add --yes", m.ref)
 	}
@@ -248,7 +243,10 @@ func (m *remover) confirm(ctx context.Context) error {
 			return errors.New("nothing has changed")
 		}
 	}
-	_, err := m.inspect(ctx)
+	current, err := m.inspect(ctx)
+	if err == nil && !current.equal(shown) {
+		return fmt.Errorf("the state of %s has changed meanwhile, so nothing was removed; repeat the command", m.ref)
+	}
 	return err
 }
 

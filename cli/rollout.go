@@ -70,10 +70,13 @@ type rollout struct {
 	began   time.Time         // when the waiting began
 	changed time.Time         // when the last line was added to seen
 	moving  map[string]bool   // the IDs of the tasks that a rebalance has wanted to move
+	adopted map[string]uint64 // the versions of the rollouts that an earlier command has begun, by service; see adopt
 }
 
 func newRollout(d Deps, op *operator, plan *services.Plan) *rollout {
-	return &rollout{d: d, op: op, plan: plan, shown: map[string]string{}, seen: map[string]bool{}, moving: map[string]bool{}}
+	return &rollout{
+		d: d, op: op, plan: plan, shown: map[string]string{}, seen: map[string]bool{}, moving: map[string]bool{}, adopted: map[string]uint64{},
+	}
 }
 
 // verdict is how far a change has got.
@@ -119,6 +122,7 @@ func (r *rollout) judge(ctx context.Context) (done bool, err error) {
 	active, rolling, idle := false, false, isIdle(r.plan)
 	for _, c := range r.plan.Changes {
 		s := r.service(c.Service)
+		c = r.adopt(c, s)
 		v, text := judgeChange(c, s)
 		if c.Action == services.Adjust && s != nil {
 			v, text = r.judgeMoves(s, v, text)

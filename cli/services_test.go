@@ -135,11 +135,12 @@ func TestWaitsOnlyForChanges(t *testing.T) {
 		"an earlier rollout":              {services.Update, services.Unchanged, unplaced, "true <nil>"},
 		"a repeat during a rollout":       {services.Unchanged, services.Unchanged, unplaced, "false <nil>"},
 		"a repeat during a restart":       {services.Unchanged, services.Unchanged, restarting, "false <nil>"},
-		"no ready replica":                {services.Update, services.Unchanged, lost, "true no replica of other is ready"},
-		"no ready replica, and no change": {services.Unchanged, services.Unchanged, lost, "true no replica of other is ready"},
+		"a restart":                       {services.Update, services.Unchanged, restarting, "true <nil>"},
+		"no ready replica":                {services.Update, services.Unchanged, lost, "true other is down"},
+		"no ready replica, and no change": {services.Unchanged, services.Unchanged, lost, "true other is down"},
 		"a short life in a crash loop": {
 			services.Update, services.Unchanged, services.Service{State: services.Failing, Desired: 1, Ready: 1, Failing: 1, Rollout: done},
-			"true no replica of other",
+			"true other is down or keeps failing",
 		},
 		"some replicas are ready": {
 			services.Update, services.Unchanged, services.Service{State: services.Degraded, Desired: 2, Ready: 1, Rollout: done}, "true <nil>",
@@ -156,6 +157,21 @@ func TestWaitsOnlyForChanges(t *testing.T) {
 		over, err := r.judge(t.Context())
 		if got := fmt.Sprint(over, " ", err); !strings.HasPrefix(got, row.want) {
 			t.Errorf("%s: got %q, want %q", name, got, row.want)
+		}
+	}
+}
+
+// TestRepeatedUpReportsRollback checks the exit code of a command that only waits for the rollout of an earlier one.
+func TestRepeatedUpReportsRollback(t *testing.T) {
+	plan := &services.Plan{Changes: []services.Change{{Service: "web", Action: services.Unchanged, Version: 2}}}
+	r := newRollout(Deps{}, &operator{progress: func(string, ...any) {}}, plan)
+	rollout := &services.Rollout{Version: 2, Outcome: services.InProgress}
+	web := services.Service{Name: "web", State: services.Healthy, Desired: 1, Ready: 1, Rollout: rollout}
+	for _, outcome := range []services.Outcome{services.InProgress, services.RolledBack} {
+		rollout.Outcome = outcome
+		want := map[services.Outcome]verdict{services.InProgress: pending, services.RolledBack: failed}[outcome]
+		if got, text := judgeChange(r.adopt(plan.Changes[0], &web), &web); got != want {
+			t.Errorf("%s: got verdict %d (%s), want %d", outcome, got, text, want)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -8,8 +9,8 @@ import (
 	"mezzo/api/services"
 )
 
-// returnTime is how long a command that changes nothing waits for a service without a ready replica to start a task. It
-// covers a failover, and the restart of services whose tasks an operator has torn down.
+// returnTime is how long after its submission a command gives an unchanged service without a ready replica to start a
+// task. It covers a failover, and the restart of services whose tasks an operator has torn down.
 const returnTime = 5 * time.Second
 
 // isIdle reports whether a plan changes nothing.
@@ -17,8 +18,20 @@ func isIdle(plan *services.Plan) bool {
 	return !slices.ContainsFunc(plan.Changes, func(c services.Change) bool { return c.Action != services.Unchanged })
 }
 
+// adopt returns the change by which to judge a service. If the plan is idle, and a rollout of the service is or was in
+// progress during the wait, the user has repeated an earlier command. That rollout then counts as this command's update.
+func (r *rollout) adopt(c services.Change, s *services.Service) services.Change {
+	if s != nil && s.Rollout != nil && s.Rollout.Outcome == services.InProgress && s.NextRun.IsZero() && isIdle(r.plan) {
+		r.adopted[c.Service] = cmp.Or(r.adopted[c.Service], s.Rollout.Version)
+	}
+	if version := r.adopted[c.Service]; version != 0 {
+		c.Action, c.Version = services.Update, version
+	}
+	return c
+}
+
 // judgeUnchanged is judgeChange for a service that the plan leaves alone. The command does not wait for such a service,
-// but fails if it has no ready replica. Only a repeated command, whose plan is idle, waits for what an earlier one has begun.
+// but fails if it has no ready replica. Only a command whose plan is idle waits for a task that is starting.
 // waited is the time since the submission.
 func judgeUnchanged(s *services.Service, idle bool, waited time.Duration) verdict {
 	rolling := s.Rollout != nil && s.Rollout.Outcome == services.InProgress
@@ -29,20 +42,22 @@ func judgeUnchanged(s *services.Service, idle bool, waited time.Duration) verdic
 	switch {
 	case !s.NextRun.IsZero():
 		return succeeded
-	case idle && (rolling || crashing && s.Ready > 0): // its probation ends within a minute, one way or the other
+	case idle && crashing && s.Ready > 0: // its probation ends within a minute, one way or the other
 		return pending
 	case s.State == services.Failed || crashing && !rolling:
 		return failed
 	case rolling || isJob(s) || s.Ready > 0 || s.Desired == 0 || s.State == services.Completed:
 		return succeeded
-	case idle && (starting || waited < returnTime):
+	case starting && !idle:
+		return succeeded
+	case starting || waited < returnTime:
 		return pending
 	}
 	return failed
 }
 
-// notReadyError is the error for the unchanged services of a project that have no ready replica.
+// notReadyError is the error for the unchanged services of a project that have no ready replica, or only short-lived ones.
 func notReadyError(project string, names []string) error {
-	return fmt.Errorf("no replica of %s is ready, although this command has not changed it; `mezzo describe %s/%s` shows why",
+	return fmt.Errorf("%s is down or keeps failing, although this command has not changed it; `mezzo describe %s/%s` shows why",
 		abridged(names, 5), project, names[0])
 }

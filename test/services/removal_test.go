@@ -56,7 +56,7 @@ func TestRemoveDeadMachine(t *testing.T) {
 				t.Errorf("%s suggests another name: %s", line, out)
 			}
 		}
-		admin.Fails("mezzo up", "no replica of db is ready")
+		admin.Fails("mezzo up", "db is down")
 		n.Expect("the preview", admin.Fails(remove, "nothing has changed"), `master +`+dead.IP+`:5050, with its vote`, `agent +`+dead.Name,
 			`certificate +\S{26}`, `volume +shop_data of team default, used by shop/db`, `task +shop/db`)
 		admin.Succeeds("mezzo replog status", dead.IP)

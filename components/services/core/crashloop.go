@@ -15,6 +15,10 @@ func (sl *slot) beginProbation(t *task) {
 	if !t.Running.IsZero() && t.Ended.Sub(t.Running) < goodRun {
 		life = t.Ended.Sub(t.Running)
 	}
+	if sl.Probation == 0 {
+		sl.Crashes = 0
+	}
+	sl.Crashes++
 	sl.Probation = min(max(2*life, sl.service.current.spec.Update.Monitor.D()), goodRun)
 }
 
@@ -28,9 +32,10 @@ func (sl *slot) endProbation(keeper *task) {
 
 func (sl *slot) onProbation() bool { return sl.Probation > 0 && sl.Done == "" && !sl.Retired }
 
-// inCrashLoop reports whether the replica is on probation, and has failed twice in a row or waits out its back-off.
+// inCrashLoop reports whether the replica has crashed again during its probation, or waits out the back-off after
+// a task that crashed at its start.
 func (sl *slot) inCrashLoop() bool {
-	return sl.onProbation() && (sl.Failures > 1 || sl.NotBefore.After(sl.service.core.now))
+	return sl.onProbation() && (sl.Crashes > 1 || sl.failing(sl.service.core.now) && !sl.Last.Proven)
 }
 
 // probationText explains why a service whose tasks are all ready is not healthy yet.

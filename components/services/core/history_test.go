@@ -126,6 +126,7 @@ func parseService(text string) spec.Service {
 			"device":      func() { s.Task.Options = []spec.Option{{Key: "device", Value: "/dev/video0"}} },
 			"max":         func() { s.Placement.MaxPerAgent = n },
 			"restart":     func() { s.Restart.Condition = spec.Condition(value) },
+			"pause":       func() { s.Restart.Delay = d },
 			"attempts":    func() { s.Restart.MaxAttempts = n },
 			"order":       func() { s.Update.Order = spec.Order(value) },
 			"parallel":    func() { s.Update.Parallelism = n },

@@ -37,7 +37,7 @@ type slotRecord struct {
 	// Reserved is the size of its latest task.
 	Reserved sizing.Size `json:"reserved,omitzero"`
 
-	// Failures, NotBefore, Done and Probation apply to tasks with this Template.
+	// Failures, NotBefore, Done, Probation and Crashes apply to tasks with this Template.
 	Template  string      `json:"template,omitempty"`
 	Failures  int         `json:"failures,omitempty"` // in a row
 	NotBefore time.Time   `json:"not_before,omitzero"`
@@ -45,6 +45,7 @@ type slotRecord struct {
 	Restarts  int         `json:"restarts,omitempty"`
 	// Probation is how long a task must be ready before the replica is healthy again; 0 unless it has crashed. See crashloop.go.
 	Probation time.Duration `json:"probation,omitempty"`
+	Crashes   int           `json:"crashes,omitempty"` // since the probation began, or since a user has asked for a retry
 
 	// Turn is the ID of the last rollout that let it change to the current version, and FailedIn that of the last one
 	// in which it failed. Busy is set from the turn of a slot that had a ready task until its new task is proven.
@@ -109,6 +110,7 @@ func (sl *slot) retire() {
 func (sl *slot) retry() {
 	if sl.Done == api.GaveUp || sl.Done == "" && sl.Failures > 0 {
 		sl.Failures, sl.NotBefore, sl.Done = 0, time.Time{}, ""
+		sl.Crashes = 0
 		sl.save()
 	}
 }
@@ -169,7 +171,7 @@ func (sl *slot) restart(t *task, how ending, grows bool) {
 	}
 	sl.Failures++
 	sl.delay(sl.Failures, policy.Delay.D())
-	if how != killed {
+	if how != killed && !grows {
 		sl.beginProbation(t)
 	}
 	usedUp := policy.MaxAttempts > 0 && sl.Failures > policy.MaxAttempts
