@@ -207,60 +207,57 @@ func (c *Config) Validate() error {
 	return errors.Join(problems...)
 }
 
-// coreConfig returns the configuration of the core for one term. seed seeds the allocator's random
-// choices.
-func (m *Master) coreConfig(info *v1.MasterInfo, seed uint64) core.Config {
+// Core returns the configuration of the core for one term, without Release, ProofKey and MasterNetworks, which
+// are no settings. seed seeds the allocator's random choices.
+func (c *Config) Core(info *v1.MasterInfo, seed uint64) core.Config {
 	return core.Config{
 		Master:                          info,
-		Release:                         m.deps.Version.GetGitTag(),
 		Heartbeat:                       httpapi.HeartbeatInterval,
-		AllocationInterval:              m.cfg.AllocationInterval,
-		OfferTimeout:                    m.cfg.OfferTimeout,
-		ContendedOfferTimeout:           m.cfg.ContendedOfferTimeout,
-		ShareByUser:                     m.cfg.ShareByUser,
-		LogOffers:                       m.cfg.LogOffers,
-		AgentPingTimeout:                m.cfg.AgentPingTimeout,
-		MaxAgentPingTimeouts:            m.cfg.MaxAgentPingTimeouts,
-		AgentLostTimeout:                m.cfg.AgentLostTimeout,
-		MaxUsageSamplesPerSecond:        m.cfg.MaxUsageSamplesPerSecond,
-		ProofKey:                        m.deps.proofKey(),
-		RootSubmissions:                 m.cfg.RootSubmissions,
-		Roles:                           m.cfg.Roles,
-		NetworkRange:                    m.cfg.NetworkRange,
-		MasterNetworks:                  m.networks(),
-		Allocator:                       m.allocatorConfig(seed),
-		Weights:                         m.cfg.Weights,
-		AgentReregisterTimeout:          m.cfg.AgentReregisterTimeout,
-		RecoveryAgentRemovalLimit:       m.cfg.RecoveryAgentRemovalLimit,
-		AgentRemovalGap:                 m.cfg.AgentRemovalGap,
-		RegistryGCInterval:              m.cfg.RegistryGCInterval,
-		RegistryMaxAgentAge:             m.cfg.RegistryMaxAgentAge,
-		MaxFrameworksPerPrincipal:       m.cfg.MaxFrameworksPerPrincipal,
-		MaxCompletedFrameworks:          m.cfg.MaxCompletedFrameworks,
-		MaxCompletedTasksPerFramework:   m.cfg.MaxCompletedTasksPerFramework,
-		MaxUnreachableTasksPerFramework: m.cfg.MaxUnreachableTasksPerFramework,
-		RegistryMaxAgentCount:           m.cfg.RegistryMaxAgentCount,
+		AllocationInterval:              c.AllocationInterval,
+		OfferTimeout:                    c.OfferTimeout,
+		ContendedOfferTimeout:           c.ContendedOfferTimeout,
+		ShareByUser:                     c.ShareByUser,
+		LogOffers:                       c.LogOffers,
+		AgentPingTimeout:                c.AgentPingTimeout,
+		MaxAgentPingTimeouts:            c.MaxAgentPingTimeouts,
+		AgentLostTimeout:                c.AgentLostTimeout,
+		MaxUsageSamplesPerSecond:        c.MaxUsageSamplesPerSecond,
+		RootSubmissions:                 c.RootSubmissions,
+		Roles:                           c.Roles,
+		NetworkRange:                    c.NetworkRange,
+		Allocator:                       c.allocatorConfig(seed),
+		Weights:                         c.Weights,
+		AgentReregisterTimeout:          c.AgentReregisterTimeout,
+		RecoveryAgentRemovalLimit:       c.RecoveryAgentRemovalLimit,
+		AgentRemovalGap:                 c.AgentRemovalGap,
+		RegistryGCInterval:              c.RegistryGCInterval,
+		RegistryMaxAgentAge:             c.RegistryMaxAgentAge,
+		MaxFrameworksPerPrincipal:       c.MaxFrameworksPerPrincipal,
+		MaxCompletedFrameworks:          c.MaxCompletedFrameworks,
+		MaxCompletedTasksPerFramework:   c.MaxCompletedTasksPerFramework,
+		MaxUnreachableTasksPerFramework: c.MaxUnreachableTasksPerFramework,
+		RegistryMaxAgentCount:           c.RegistryMaxAgentCount,
 	}
 }
 
 // allocatorConfig returns the configuration of the allocator, with defaults for unset fields.
-func (m *Master) allocatorConfig(seed uint64) allocator.Config {
-	c := allocator.Config{
+func (c *Config) allocatorConfig(seed uint64) allocator.Config {
+	a := allocator.Config{
 		Seed:                             seed,
-		MinRefuse:                        m.cfg.AllocationInterval,
-		WholeAgents:                      m.cfg.WholeAgents,
-		EarmarkFor:                       m.cfg.EarmarkTimeout,
-		OffersNeedCPUs:                   m.cfg.OffersNeedCPUs,
-		MinOfferShare:                    m.cfg.MinOfferShare,
-		MinAllocatableResources:          m.cfg.MinAllocatableResources,
-		GPUsForAll:                       !m.cfg.FilterGPUResources,
-		Region:                           m.cfg.Domain.GetFaultDomain().GetRegion().GetName(),
-		FairSharingExcludedResourceNames: m.cfg.FairSharingExcludedResourceNames,
-		RoleSorter:                       m.cfg.RoleSorter,
-		FrameworkSorter:                  m.cfg.FrameworkSorter,
+		MinRefuse:                        c.AllocationInterval,
+		WholeAgents:                      c.WholeAgents,
+		EarmarkFor:                       c.EarmarkTimeout,
+		OffersNeedCPUs:                   c.OffersNeedCPUs,
+		MinOfferShare:                    c.MinOfferShare,
+		MinAllocatableResources:          c.MinAllocatableResources,
+		GPUsForAll:                       !c.FilterGPUResources,
+		Region:                           c.Domain.GetFaultDomain().GetRegion().GetName(),
+		FairSharingExcludedResourceNames: c.FairSharingExcludedResourceNames,
+		RoleSorter:                       c.RoleSorter,
+		FrameworkSorter:                  c.FrameworkSorter,
 	}
-	c.SetDefaults()
-	return c
+	a.SetDefaults()
+	return a
 }
 
 // guardConfig returns the access settings, with the master's host name and advertised IP added to

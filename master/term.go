@@ -70,8 +70,10 @@ func (m *Master) load(info *v1.MasterInfo, t Term) (*loop.Loop, error) {
 		return nil, err
 	}
 	seed := binary.BigEndian.Uint64(id[:8]) // for the allocator; the master ID is a random UUID
+	cfg := m.cfg.Core(info, seed)
+	cfg.Release, cfg.ProofKey, cfg.MasterNetworks = m.deps.Version.GetGitTag(), m.deps.proofKey(), m.networks()
 	return loop.Load(loop.Config{
-		Core:         m.coreConfig(info, seed),
+		Core:         cfg,
 		StoreTimeout: m.cfg.RegistryStoreTimeout,
 		MaxWatchers:  m.cfg.MaxOperatorEventStreamSubscribers,
 		EventOf:      httpapi.EventOf,

@@ -8,25 +8,20 @@ import (
 	"sync/atomic"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"mezzo/access"
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	wire "mezzo/api/mesos/v1/scheduler"
-	api "mezzo/api/services"
 	"mezzo/client/election"
 	"mezzo/client/scheduler"
 	"mezzo/components/inprocess"
 	"mezzo/components/services/core"
+	"mezzo/components/services/messages"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/pause"
 )
-
-// failoverTimeout is how long the masters keep the tasks of a framework that is not subscribed: for ever, in effect.
-const failoverTimeout = 100 * 365 * 24 * time.Hour
 
 // frameworkRemoved is the text with which a master refuses a framework after its teardown.
 const frameworkRemoved = "Framework has been removed"
@@ -48,20 +43,7 @@ type framework struct {
 
 // frameworkInfo describes the tenant's framework.
 func (t *tenant) frameworkInfo() *v1.FrameworkInfo {
-	info := &v1.FrameworkInfo{
-		Id: &v1.FrameworkID{Value: proto.String(t.header.Framework)}, Name: proto.String(api.FrameworkName), Roles: []string{t.team},
-		Principal:       proto.String(t.principal()),
-		User:            proto.String(""), // every task has an image, which names the user
-		FailoverTimeout: proto.Float64(failoverTimeout.Seconds()), Checkpoint: proto.Bool(true),
-	}
-	for _, c := range []v1.FrameworkInfo_Capability_Type{
-		v1.FrameworkInfo_Capability_MULTI_ROLE, v1.FrameworkInfo_Capability_RESERVATION_REFINEMENT, v1.FrameworkInfo_Capability_PARTITION_AWARE,
-		v1.FrameworkInfo_Capability_TASK_KILLING_STATE, v1.FrameworkInfo_Capability_GPU_RESOURCES, v1.FrameworkInfo_Capability_REGION_AWARE,
-		v1.FrameworkInfo_Capability_REVOCABLE_RESOURCES,
-	} {
-		info.Capabilities = append(info.Capabilities, &v1.FrameworkInfo_Capability{Type: c.Enum()})
-	}
-	return info
+	return messages.Framework(t.header.Framework, t.team)
 }
 
 // startFramework subscribes the tenant's framework, whose ID must be saved, and keeps it subscribed.

@@ -108,6 +108,20 @@ func writeTasks(w *documents.Writer, s *core.Snapshot) {
 // writeAgents writes the fields of a Response.GetAgents.
 func writeAgents(w *documents.Writer, s *core.Snapshot) {
 	w.Agents("agents", s.Agents)
+	w.Fields(absentAgents(s))
+}
+
+// Agents returns the answer to GET_AGENTS as a message, which shares parts of s.
+func Agents(s *core.Snapshot) *master.Response_GetAgents {
+	all := absentAgents(s)
+	for i := range s.Agents {
+		all.Agents = append(all.Agents, showAgent(&s.Agents[i]))
+	}
+	return all
+}
+
+// absentAgents returns the answer to GET_AGENTS without the registered agents.
+func absentAgents(s *core.Snapshot) *master.Response_GetAgents {
 	rest := &master.Response_GetAgents{RecoveredAgents: s.Recovered}
 	for i := range s.Unreachable {
 		rest.UnreachableAgents = append(rest.UnreachableAgents, showUnreachable(&s.Unreachable[i]))
@@ -115,7 +129,7 @@ func writeAgents(w *documents.Writer, s *core.Snapshot) {
 	for _, a := range s.Suspects {
 		rest.SuspectAgents = append(rest.SuspectAgents, &master.Response_GetAgents_SuspectAgent{AgentId: a.ID.Proto(), Lost: &a.Lost})
 	}
-	w.Fields(rest)
+	return rest
 }
 
 // respondLegacy calls write to build a document in legacyFormat, and sends it as the response. The

@@ -1,0 +1,97 @@
+// Package messages turns the decisions of the services' core into parts of calls to the master. Package services
+// sends them, and so does the simulation of the cluster.
+//
+//mezzo:pure package
+package messages
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"mezzo/api/errs"
+	"mezzo/api/ids"
+	"mezzo/api/labels"
+	v1 "mezzo/api/mesos/v1"
+	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/api/teams"
+	"mezzo/client/scheduler"
+	"mezzo/components/services/core"
+	"mezzo/components/services/taskinfo"
+)
+
+// failoverTimeout is how long the masters keep the tasks of a framework that is not subscribed: for ever, in effect.
+const failoverTimeout = 100 * 365 * 24 * time.Hour
+
+// drainNotice is how long a drain waits for the core to move a task.
+const drainNotice = "5m"
+
+// Framework describes the framework of a team.
+func Framework(id, team string) *v1.FrameworkInfo {
+	info := &v1.FrameworkInfo{
+		Id: &v1.FrameworkID{Value: &id}, Name: proto.String(api.FrameworkName), Roles: []string{team},
+		Principal:       proto.String(teams.Principal(team)),
+		User:            proto.String(""), // every task has an image, which names the user
+		FailoverTimeout: proto.Float64(failoverTimeout.Seconds()), Checkpoint: proto.Bool(true),
+	}
+	for _, c := range []v1.FrameworkInfo_Capability_Type{
+		v1.FrameworkInfo_Capability_MULTI_ROLE, v1.FrameworkInfo_Capability_RESERVATION_REFINEMENT, v1.FrameworkInfo_Capability_PARTITION_AWARE,
+		v1.FrameworkInfo_Capability_TASK_KILLING_STATE, v1.FrameworkInfo_Capability_GPU_RESOURCES, v1.FrameworkInfo_Capability_REGION_AWARE,
+		v1.FrameworkInfo_Capability_REVOCABLE_RESOURCES,
+	} {
+		info.Capabilities = append(info.Capabilities, &v1.FrameworkInfo_Capability{Type: c.Enum()})
+	}
+	return info
+}
+
+// Tasks returns the tasks for one agent, and the launches that can't be built. secret is as in taskinfo.Launch.
+func Tasks(a core.Accept, secret func(spec.Secret) *v1.Secret) (tasks []*v1.TaskInfo, refused []core.Refused) {
+	for _, l := range a.Launches {
+		launch := taskinfo.Launch{
+			Task: l.Task, Agent: a.Agent, Host: a.Host, Project: l.Project, Service: l.Spec, Version: l.Version, Slot: l.Slot, Run: l.Run,
+			Resources: l.Resources, Size: l.Size, Existing: l.Existing, OneOff: l.OneOff,
+			Secret: secret, Labels: map[string]string{},
+		}
+		if l.Moves {
+			launch.Labels[labels.DrainNotice] = drainNotice
+		}
+		build := taskinfo.Build
+		if l.Pull {
+			build = taskinfo.BuildPull
+		}
+		if info, err := build(launch); err != nil {
+			refused = append(refused, core.Refused{Task: l.Task, Reason: errs.Text(err)})
+		} else {
+			tasks = append(tasks, info)
+		}
+	}
+	return tasks, refused
+}
+
+// Resizes returns the operations that resize tasks.
+func Resizes(resizes []core.Resize) (all []*v1.Offer_Operation) {
+	for _, r := range resizes {
+		limits := map[string]float64{"cpus": cmp.Or(r.Size.CPULimit, math.Inf(1)), "mem": cmp.Or(r.Size.MemLimitMB, math.Inf(1))}
+		all = append(all, scheduler.Resize(ids.TaskID(r.Task).Proto(), map[string]float64{"cpus": r.Size.CPUs, "mem": r.Size.MemMB}, limits))
+	}
+	return all
+}
+
+// Operations returns the operations of an ACCEPT, given the result of Tasks. Without any, decline the offers instead.
+func Operations(a core.Accept, tasks []*v1.TaskInfo) []*v1.Offer_Operation {
+	operations := Resizes(a.Resizes) // after the launches, which name the resources that they take
+	if len(tasks) > 0 {
+		launch := &v1.Offer_Operation{Type: v1.Offer_Operation_LAUNCH.Enum(), Launch: &v1.Offer_Operation_Launch{TaskInfos: tasks}}
+		operations = slices.Insert(operations, 0, launch)
+	}
+	return operations
+}
+
+// Filter returns the filter for each answer to an offer.
+func Filter() *v1.Filters {
+	return &v1.Filters{RefuseSeconds: proto.Float64(core.RefuseFor.Seconds())}
+}
