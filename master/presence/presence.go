@@ -37,6 +37,9 @@ const (
 	beatsPerSecond = 2000
 	// returnsPerSweep is how many agents a leader is expected to register in one sweep, at least.
 	returnsPerSweep = 500
+	// maxAwaited is after how many sweeps a new leader suspects a missing agent even though others still return. It does
+	// not apply to a cluster that is so large that its agents beat less often.
+	maxAwaited = 5
 	// together is how many sweeps apart two agents may fall silent for one cause to be likely, beyond one beat.
 	together = 4
 	// steadyAfter is how many sweeps must lie between two returns of an agent for the second to delay other verdicts.
@@ -225,7 +228,7 @@ func (t *Tracker) isSilent(a *agent) bool {
 	case closed:
 		return t.sweeps-a.heard > missedBeats
 	case awaited:
-		return !t.areReturning()
+		return !t.areReturning() || t.beat() == 1 && t.sweeps >= maxAwaited+len(t.agents)/returnsPerSweep
 	case mute:
 	}
 	return false

@@ -133,14 +133,14 @@ func TestVerdicts(t *testing.T) {
 			c.await("d", "e")
 			c.pass(3)
 			c.connect("d")
-		}, "e suspect at 7, e lost at 10"},
+		}, "e suspect at 5, e lost at 10"},
 		{"agents return slowly to a new leader", func(c *cluster) {
 			c.await("d", "e", "f", "g", "h")
 			for _, id := range []ids.AgentID{"d", "e", "f", "g"} {
 				c.pass(3)
 				c.connect(id)
 			}
-		}, "h suspect at 16, h lost at 16"},
+		}, "e suspect at 5, f suspect at 5, g suspect at 5, h suspect at 5, e present at 7, f present at 10, g present at 13, h lost at 16"},
 		{"the last leader had given one up, and another dies with that leader", func(c *cluster) {
 			c.Await("d", presence.Judgement{Verdict: presence.Lost})
 			c.await("e")
@@ -179,7 +179,7 @@ func TestLargeCluster(t *testing.T) {
 		c.connect(name(i))
 	}
 	c.pass(20)
-	if want := []string{"a0 suspect at 9", "a0 lost at 10"}; !slices.Equal(c.log, want) {
+	if want := []string{"a0 suspect at 7", "a0 lost at 10"}; !slices.Equal(c.log, want) {
 		t.Errorf("got %q, want %q", c.log, want)
 	}
 	for i := 1000; i < 10_000; i++ {

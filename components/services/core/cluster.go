@@ -24,6 +24,8 @@ type cluster struct {
 	nodes map[string]*node // by ID: the agents that the master lists, and those that have a task
 	list  []*node          // the same, sorted by ID; nil if it must be made again
 	known bool             // an Agents event has arrived
+	// awaiting is set while the record awaitingKey exists, and wasAwaiting if this Core began with it.
+	awaiting, wasAwaiting bool
 	// largest has, for each resource, the most that one agent has.
 	largest resources.Quantities
 	offered []*node // the nodes that have offers
@@ -162,6 +164,7 @@ func (c *Core) setAgents(list *master.Response_GetAgents) {
 		absent[k.node(a.GetAgentId().GetValue(), a.GetHostname()).ID] = true
 	}
 	verdicts := verdictsOf(list)
+	noteAwaited(c, list, verdicts)
 	for _, n := range k.sorted() {
 		if n.judge(c.now, verdicts[n.ID]) {
 			changed = append(changed, n)

@@ -57,6 +57,29 @@ func verdictsOf(list *master.Response_GetAgents) map[string]verdict {
 	return all
 }
 
+// awaitingKey names a record that exists while the leader waits for an agent with tasks, and has not judged it yet.
+const awaitingKey = "awaiting/agents"
+
+// noteAwaited keeps the record awaitingKey. If the last leader has left it, the agents that are still missing count as
+// suspect at once. Otherwise each of a series of brief leaders would show the tasks of a dead machine as ready.
+func noteAwaited(c *Core, list *master.Response_GetAgents, verdicts map[string]verdict) {
+	k, awaiting := &c.cluster, false
+	for _, info := range list.GetRecoveredAgents() {
+		if n := k.nodes[info.GetId().GetValue()]; verdicts[n.ID] == present && len(n.tasks) > 0 {
+			awaiting = true
+			if k.wasAwaiting {
+				verdicts[n.ID] = suspect
+			}
+		}
+	}
+	if awaiting && !k.awaiting {
+		c.store.put(awaitingKey, true)
+	} else if !awaiting && k.awaiting {
+		c.store.put(awaitingKey, nil)
+	}
+	k.awaiting = awaiting
+}
+
 // judge records a verdict, and reports whether it is new.
 func (a *presence) judge(now time.Time, v verdict) bool {
 	before := a.verdict

@@ -23,6 +23,7 @@ import (
 //	volume/NAME
 //	result/ID                       of a one-off job; until its end it is a service whose PROJECT is empty
 //	abandoned/TASK                  the ID of its agent
+//	awaiting/agents                 see noteAwaited
 //
 // A record is the JSON of the exported fields of its type. Those may be added, but must never change their meaning.
 
@@ -87,6 +88,8 @@ type loader struct{ core *Core }
 func (l loader) restore(records map[string][]byte) error {
 	c := l.core
 	keys := sorted.Keys(records)
+	c.cluster.awaiting = records[awaitingKey] != nil
+	c.cluster.wasAwaiting = c.cluster.awaiting
 	for _, kind := range []string{"abandoned", "result", "project", "volume", "service", "version", "run", "slot"} {
 		for _, key := range keys {
 			if path, ok := strings.CutPrefix(key, kind+"/"); ok {
