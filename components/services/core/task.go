@@ -251,7 +251,7 @@ const (
 	unlaunched                // the master or the agent refused it; it never ran
 	dropped                   // its offer was no longer valid; it never ran
 	taken                     // by the cluster: its agent was drained, or does not have it
-	vanished                  // with its agent, which was rebooted or removed; it may have run unseen
+	vanished                  // by the cluster, as with a rebooted or removed agent; it may have run unseen
 )
 
 func (t *task) endingOf(status *v1.TaskStatus) ending {
@@ -270,6 +270,9 @@ func (t *task) endingOf(status *v1.TaskStatus) ending {
 		return vanished
 	case state == v1.TaskState_TASK_GONE, t.drained,
 		reason == v1.TaskStatus_REASON_AGENT_DRAINING, reason == v1.TaskStatus_REASON_CONTAINER_PREEMPTED:
+		if t.Running.IsZero() && mayHaveStarted(t, status) {
+			return vanished
+		}
 		return taken
 	case reason == v1.TaskStatus_REASON_CONTAINER_LIMITATION_MEMORY:
 		return outOfMemory
@@ -277,6 +280,13 @@ func (t *task) endingOf(status *v1.TaskStatus) ending {
 		return killed
 	}
 	return crashed
+}
+
+// mayHaveStarted reports whether the program of a task that was never seen running may have started all the same. A task
+// that is killed during its launch skips TASK_RUNNING, and an answer to RECONCILE skips all updates that still wait.
+func mayHaveStarted(t *task, end *v1.TaskStatus) bool {
+	return t.State == v1.TaskState_TASK_KILLING ||
+		end.GetReason() == v1.TaskStatus_REASON_RECONCILIATION && end.GetState() != v1.TaskState_TASK_GONE
 }
 
 // refuse ends a task that never left the scheduler.
