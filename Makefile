@@ -234,8 +234,9 @@ bench: build ## run benchmarks; BENCH=allocator, parts, replog, launch, run, api
 	@test/bench.sh $(BENCH)
 
 FUZZTIME ?= 20s
-sim: ## simulate SEEDS (10000) random histories of the replicated log, starting with seed FIRST (1)
+sim: ## simulate 10,000 histories of the replicated log, and FAULTS (1000000) faults of whole clusters; or SEEDS of each, from seed FIRST (1)
 	go test ./replog/paxos -run TestSim -timeout 0 -seeds $(or $(SEEDS),10000) -first $(or $(FIRST),1)
+	go test ./test/sim -v -count=1 -run TestRandomStories -timeout 0 $(if $(SEEDS),-seeds $(SEEDS),-faults $(or $(FAULTS),1000000)) -first $(or $(FIRST),1)
 
 fuzz: ## run each fuzz test for FUZZTIME (20s)
 	@test/fuzz.sh $(FUZZTIME)

@@ -1,0 +1,234 @@
+package sim
+
+import (
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"mezzo/agent/core"
+	"mezzo/api/features"
+	"mezzo/api/ids"
+	"mezzo/api/link"
+	v1 "mezzo/api/mesos/v1"
+)
+
+// agent is one process of an agent. It stands in for the loop and the journal of package agent.
+type agent struct {
+	*process
+	w      *world     // the world that it is in
+	host   *machine   // its machine
+	core   *core.Core // makes all decisions
+	routes *router    // its part of the cluster network
+	uplink *attempt   // nil while it is detached
+	wake   alarm
+
+	changes    []change      // the records to write
+	waiting    []core.Effect // the effects that wait for that
+	committing bool          // the loop waits for the disk
+	inbox      []func()      // what has arrived meanwhile
+	stopping   bool          // the loop has ended, and the process waits for the master to save its announcement
+}
+
+func startAgent(m *machine) {
+	scalar := func(name string, amount float64) *v1.Resource {
+		return &v1.Resource{Name: &name, Type: v1.Value_SCALAR.Enum(), Scalar: &v1.Value_Scalar{Value: &amount}}
+	}
+	a := &agent{process: newProcess(m.w.clock), w: m.w, host: m}
+	m.agent = a
+	a.core = core.New(core.Config{
+		Agent: &v1.AgentInfo{
+			Id: m.disk.agentID, Hostname: &m.name, Port: new(int32(5051)),
+			Resources: []*v1.Resource{scalar("cpus", 32), scalar("mem", 64<<10), scalar("disk", 1<<20)},
+		},
+		Address: m.ip + ":5051", IP: m.ip, NewID: m.chance.id, ShutdownGrace: 5 * time.Second, WorkDir: "/var/lib/mezzo",
+		CheckURIs: func([]*v1.CommandInfo_URI) error { return nil }, MaxCompletedFrameworks: 2, MaxCompletedTasksPerFramework: 2,
+	})
+	a.wake = alarm{owner: a.process, ring: func() { a.tell(core.Tick{}) }}
+	a.routes = newRouter(a)
+	a.post(a.recover)
+	startLinker(a)
+}
+
+// recover restores the core from the disk, and destroys the containers that it does not expect.
+func (a *agent) recover() {
+	m := a.host
+	r := m.disk.load(a.w)
+	r.Rebooted = m.disk.agentID != nil && m.disk.boot != m.boots
+	var adopted []*container
+	for i := range r.Tasks {
+		t := &r.Tasks[i]
+		c := m.container(ids.ContainerID(t.Task.GetContainerId()))
+		if c != nil && c.started && t.Life.GetContainerMayExist() && t.Life.GetCompletedAt() == 0 {
+			t.Found, t.Networks = true, c.networks
+			adopted = append(adopted, c)
+		}
+	}
+	for _, c := range m.containers {
+		if !slices.Contains(adopted, c) {
+			c.stop()
+		}
+	}
+	m.containers = adopted
+	a.routes.restore()
+	effects, problems := a.core.Recover(a.w.now, r)
+	for _, err := range problems {
+		a.w.must(err)
+	}
+	a.routes.syncEndpoints()
+	a.enqueue(effects)
+}
+
+// post makes the loop run a job.
+func (a *agent) post(job func()) {
+	if a.stopping {
+		return
+	}
+	if a.committing {
+		a.inbox = append(a.inbox, job)
+		return
+	}
+	job()
+	a.flush()
+}
+
+// tell passes an event to the core.
+func (a *agent) tell(ev core.Event) { a.post(func() { a.step(ev) }) }
+
+func (a *agent) step(ev core.Event) { a.enqueue(a.core.Step(a.w.now, ev)) }
+
+func (a *agent) enqueue(effects []core.Effect) {
+	for _, effect := range effects {
+		switch e := effect.(type) {
+		case core.Save:
+			c := change{key: e.Key}
+			if e.Record != nil {
+				c.value = a.w.encode(e.Record)
+			}
+			a.changes = append(a.changes, c)
+		case core.Trace:
+			a.w.logLine("agent", a.host, e.Line)
+		default:
+			a.waiting = append(a.waiting, e)
+		}
+	}
+}
+
+// flush saves the changes, and then performs the effects that wait for them.
+func (a *agent) flush() {
+	if len(a.changes) > 0 {
+		a.committing = true
+		a.w.notice("sync", a.host)
+		a.after(a.host.chance.between(200*time.Microsecond, 50*time.Millisecond), a.committed)
+		return
+	}
+	for _, e := range a.waiting {
+		if !a.routes.holds(e) {
+			a.perform(e)
+		}
+	}
+	a.waiting = a.waiting[:0]
+	for _, e := range a.routes.sync() {
+		a.perform(e)
+	}
+	a.wake.follow(a.core.NextWake())
+}
+
+func (a *agent) committed() {
+	a.host.disk.apply(a.changes)
+	a.changes, a.committing = nil, false
+	a.flush()
+	inbox := a.inbox
+	a.inbox = nil
+	a.post(func() {
+		for _, job := range inbox {
+			job()
+		}
+	})
+}
+
+// interruptCommit decides the fate of a commit that the process does not live to finish.
+func (a *agent) interruptCommit() {
+	if a.host.chance.oneIn(2) {
+		a.host.disk.apply(a.changes)
+	}
+}
+
+func (a *agent) perform(effect core.Effect) {
+	switch e := effect.(type) {
+	case core.Send:
+		a.send(e.Message)
+	case core.Launch:
+		launch(a, e)
+	case core.Adopt:
+		a.host.container(e.Container).watch(a)
+	case core.Act:
+		act(a, e)
+	case core.Resize:
+		resize(a, e)
+	case core.Probe:
+		check(a, e)
+	case core.CheckPorts: // every program listens on its ports
+		a.after(time.Millisecond, func() { a.tell(core.PortsChecked{Container: e.Container}) })
+	case core.Ended:
+		a.host.disk.history[e.Task.Info.GetTaskId().GetValue()] = true
+	case core.Exit:
+		a.w.fail(Broken, "the agent on %s exits: %s", a.host.name, e.Why)
+	default:
+		a.w.fail(Broken, "the simulation lacks the agent's effect %T", e)
+	}
+}
+
+func (a *agent) send(m *link.FromAgent) {
+	if a.uplink != nil {
+		a.uplink.send(m)
+	}
+}
+
+func (a *agent) hello() *link.Hello {
+	h := a.core.Hello()
+	h.Routes, h.Features, h.Generation = a.routes.resume(), features.Link.Handshake(""), 1
+	h.Beats = true
+	if change := a.w.options.Hello; change != nil {
+		change(h)
+	}
+	return h
+}
+
+func (a *agent) attached(at *attempt, w *link.Welcome) {
+	a.host.disk.agentID, a.host.disk.boot = proto.CloneOf(w.GetAgentId()), a.host.boots
+	a.post(func() {
+		a.uplink = at
+		a.routes.attached()
+		a.step(core.Attached{Welcome: w})
+	})
+}
+
+func (a *agent) received(m *link.FromMaster) {
+	if u := m.GetRoutes(); u != nil {
+		a.routes.update(u)
+		return
+	}
+	a.step(core.Message{Message: m})
+}
+
+// stop announces a restart, and calls exit when the master has closed the stream, or after a second.
+func (a *agent) stop(exit func()) {
+	a.post(func() {
+		if a.uplink == nil {
+			a.after(0, exit)
+		} else {
+			a.send(&link.FromAgent{Message: &link.FromAgent_Restart{Restart: &link.Restart{}}})
+			a.uplink.stream.peer.broken = exit
+			a.after(time.Second, exit)
+		}
+		a.stopping = true
+	})
+}
+
+func (a *agent) detached() {
+	a.w.logf("agent %s: detached", a.host.name)
+	a.uplink = nil
+	a.routes.detached()
+	a.step(core.Detached{})
+}

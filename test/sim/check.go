@@ -1,0 +1,271 @@
+package sim
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/components/services/taskinfo"
+	"mezzo/internal/sorted"
+)
+
+// Kind is a promise that the cluster can break.
+type Kind string
+
+// The kinds of violations.
+const (
+	TwoWriters    Kind = "two writers"
+	SecondCopy    Kind = "a second copy despite at_most_once"
+	RanTwice      Kind = "a job ran twice"
+	Lost          Kind = "something acknowledged is lost"
+	FalseReady    Kind = "false ready"
+	FalseRoute    Kind = "traffic to a dead task"
+	SentToSuspect Kind = "a task was sent to a suspect agent"
+	SlowRepair    Kind = "slow repair"
+	Restless      Kind = "no rest"
+	Broken        Kind = "a core failed" // it panicked, broke an invariant of its own, or refused a valid call
+	Invalid       Kind = "the story is invalid"
+)
+
+// Violation is a broken promise.
+type Violation struct {
+	Kind Kind
+	At   time.Duration // since the beginning of the story
+	Text string
+}
+
+func (v *Violation) String() string {
+	return fmt.Sprintf("%s at %.3f s: %s", v.Kind, v.At.Seconds(), v.Text)
+}
+
+// Bounds are the promised times. A field that is 0 gets its default. Ready and Suspect count only while a master leads.
+type Bounds struct {
+	Ready   time.Duration // how long a task counts as ready after its end, or the last message of its agent; 10 s
+	Suspect time.Duration // how long after its last message an agent gets new tasks; 6 s
+	Repair  time.Duration // how long after a power loss in a calm cluster all replicas that can move run again; 15 s
+	Rest    time.Duration // how long after the last fault the cluster is at rest; 3 min
+}
+
+func (b *Bounds) setDefaults() {
+	b.Ready, b.Suspect = cmp.Or(b.Ready, 10*time.Second), cmp.Or(b.Suspect, 6*time.Second)
+	b.Repair, b.Rest = cmp.Or(b.Repair, 15*time.Second), cmp.Or(b.Rest, 3*time.Minute)
+}
+
+// checks compares what the cores do and show with what has really happened. Its times are those of replicatedLog.led.
+type checks struct {
+	w        *world
+	tasks    map[string]*launched // by ID
+	starts   map[string]int       // how often each completion of a job has started
+	homes    map[string]*machine  // where each volume has been written
+	contacts []contact            // by the index of the machine
+	steps    int                  // how many steps there have been, other than waits
+	placings int                  // how many tasks have been sent, other than those of schedules
+}
+
+// contact is what leaders have heard of an agent.
+type contact struct {
+	last  time.Duration
+	term  *term         // the leader that heard it last
+	since time.Duration // since when that one has heard it without a long pause
+}
+
+// launched is the truth about a task that a leader has sent to an agent.
+type launched struct {
+	id, service string
+	info        *v1.TaskInfo
+	container   *container    // nil until its program starts
+	began       time.Duration // when that was, since the beginning of the story
+	ended       time.Duration // when the program ended
+	succeeded   bool          // it exited with 0
+}
+
+func (t *launched) label(key string) string {
+	for _, l := range t.info.GetLabels().GetLabels() {
+		if l.GetKey() == key {
+			return l.GetValue()
+		}
+	}
+	return ""
+}
+
+// number returns a label as a number; 0 if the task lacks it.
+func (t *launched) number(key string) int {
+	n, _ := strconv.Atoi(t.label(key))
+	return n
+}
+
+func newChecks(w *world) *checks {
+	c := &checks{
+		w: w, tasks: map[string]*launched{}, starts: map[string]int{}, homes: map[string]*machine{}, contacts: make([]contact, len(w.machines)),
+	}
+	w.outside.every(time.Second, c.checkReady)
+	w.outside.every(3*time.Second, c.checkRoutes)
+	w.outside.every(17*time.Second, c.checkCores)
+	return c
+}
+
+// heard notes a message of the agent on m.
+func (c *checks) heard(t *term, m *machine, hello bool) {
+	if t != c.w.log.leader {
+		return
+	}
+	now, k := c.w.log.led(), &c.contacts[m.index]
+	if hello || now-k.last > 2*time.Second {
+		k.since = now
+	}
+	k.last, k.term = now, t
+}
+
+// placed checks a leader's decision to send a task to m.
+func (c *checks) placed(t *term, m *machine, info *v1.TaskInfo) {
+	w, id := c.w, info.GetTaskId().GetValue()
+	task := c.tasks[id]
+	if task == nil { // a one-off job keeps its ID when it is launched again
+		task = &launched{id: id, service: strings.TrimPrefix(info.GetName(), project+"/"), info: info}
+		c.tasks[id] = task
+	}
+	if task.label(labelEvery) == "" {
+		c.placings++
+	}
+	if t != w.log.leader {
+		return // the task is never sent
+	}
+	w.logf("master %s: sends %s to %s", t.host.name, id, m.name)
+	if silence := w.log.led() - c.contacts[m.index].last; silence > w.options.Bounds.Suspect {
+		w.fail(SentToSuspect, "%s is sent to %s, which has been silent for %v", id, m.name, silence.Round(time.Millisecond))
+	}
+	if d := w.user.draining; d != nil && d.host == m && d.accepted && !d.over {
+		w.fail(Lost, "%s is sent to %s, which is drained", id, m.name)
+	}
+}
+
+// started checks a program that has just started, and writes to the volumes.
+func (c *checks) started(started *container, volumes []string) {
+	w, t := c.w, started.task
+	if t.container != nil {
+		w.fail(RanTwice, "%s has started on %s, and now on %s", t.id, t.container.host.name, started.host.name)
+	}
+	t.container, t.began, started.volumes = started, w.elapsed, volumes
+	for _, name := range volumes {
+		for _, other := range w.running() {
+			if other != started && slices.Contains(other.volumes, name) {
+				w.fail(TwoWriters, "%s on %s and %s on %s write to %s", other.task.id, other.host.name, t.id, started.host.name, name)
+			}
+		}
+		if home := c.homes[name]; home != nil && home != started.host {
+			w.fail(Lost, "%s starts on %s with an empty volume; the data of %s is on %s", t.id, started.host.name, name, home.name)
+		}
+		c.homes[name] = started.host
+	}
+	for _, other := range w.running() {
+		o := other.task
+		if o != t && o.label(labelOnce) != "" && t.label(labelOnce) != "" && o.service == t.service &&
+			o.label(taskinfo.LabelSlot) == t.label(taskinfo.LabelSlot) {
+			w.fail(SecondCopy, "%s starts on %s, but %s still runs on %s", t.id, started.host.name, o.id, other.host.name)
+		}
+	}
+	if job := t.label(labelJob); job != "" {
+		completion := job + " " + t.label(taskinfo.LabelSlot)
+		if t.label(labelEvery) != "" {
+			completion += " " + t.label(taskinfo.LabelRun)
+		}
+		if c.starts[completion]++; c.starts[completion] > 1+t.number(labelRetries) {
+			w.fail(RanTwice, "%s is attempt %d of %s, which allows %d retries", t.id, c.starts[completion], t.service, t.number(labelRetries))
+		}
+	}
+}
+
+// whyNotReady returns why a task must not count as ready, or "".
+func (c *checks) whyNotReady(id string) string {
+	t, now, bound := c.tasks[id], c.w.log.led(), c.w.options.Bounds.Ready
+	if t == nil || t.container == nil {
+		return "it has never started"
+	}
+	if dead := now - t.ended; !t.container.running && dead > bound {
+		return fmt.Sprintf("it ended %v ago", dead.Round(time.Millisecond))
+	}
+	if silence := now - c.contacts[t.container.host.index].last; silence > bound {
+		return fmt.Sprintf("%s has been silent for %v", t.container.host.name, silence.Round(time.Millisecond))
+	}
+	return ""
+}
+
+// checkReady checks the status that users see.
+func (c *checks) checkReady() {
+	t := c.w.leader()
+	if t == nil || t.tenant.busy { // a request would wait
+		return
+	}
+	for _, p := range t.tenant.core.Projects(c.w.now, "", "") {
+		for _, s := range p.Services {
+			for _, task := range s.Tasks {
+				if !task.Ready {
+					continue
+				}
+				if why := c.whyNotReady(task.ID); why != "" {
+					c.w.fail(FalseReady, "%s is %s with %d of %d ready, and %s is one of them, but %s", s.Name, s.State, s.Ready, s.Desired, task.ID, why)
+				}
+			}
+		}
+	}
+}
+
+// checkRoutes checks the views of the agents that have been in touch with the leader for some time.
+func (c *checks) checkRoutes() {
+	w, now := c.w, c.w.log.led()
+	for _, m := range w.machines {
+		k := c.contacts[m.index]
+		attached := m.agent != nil && !m.agent.frozen && m.agent.uplink != nil && k.term == w.leader()
+		if !attached || now-k.last > 2*time.Second || now-k.since < w.options.Bounds.Ready {
+			continue
+		}
+		for _, network := range m.agent.routes.snapshot.Networks() {
+			for e := range network.Endpoints() {
+				if !e.Ready || e.Suspect {
+					continue
+				}
+				if why := c.whyNotReady(e.Owner.ID); why != "" {
+					w.fail(FalseRoute, "%s sends traffic to %s, but %s", m.name, e.Owner.ID, why)
+				}
+			}
+		}
+	}
+}
+
+// checkCores checks the invariants that the cores state themselves.
+func (c *checks) checkCores() {
+	if t := c.w.leader(); t != nil {
+		c.w.must(t.core.Check())
+	}
+	for _, m := range c.w.machines {
+		if m.agent != nil {
+			c.w.must(m.agent.core.Check())
+		}
+	}
+}
+
+// expectRepair is called before m loses power. If that is the first fault and the cluster is at rest, the other machines
+// must soon run all replicas that can move, unless something else happens.
+func (c *checks) expectRepair(m *machine) {
+	w, steps := c.w, c.steps
+	if w.result.Faults > 0 || len(w.machines) < 3 || w.whyRestless(0) != "" {
+		return
+	}
+	w.after(w.options.Bounds.Repair, func() {
+		if c.steps != steps || m.faults.off == 0 {
+			return
+		}
+		running := w.runningByService()
+		for _, name := range sorted.Keys(w.user.file) {
+			s := w.user.file[name]
+			if s.Job == nil && len(s.Task.Mounts) == 0 && s.AtMostOnce == nil && len(running[name]) < s.Replicas {
+				w.fail(SlowRepair, "%d of %d replicas of %s run, %v after %s lost power",
+					len(running[name]), s.Replicas, name, w.options.Bounds.Repair, m.name)
+			}
+		}
+	})
+}

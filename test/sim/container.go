@@ -1,0 +1,217 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"mezzo/agent/core"
+	"mezzo/agent/probe"
+	"mezzo/agent/task"
+	"mezzo/agent/traffic"
+	"mezzo/api/ids"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/components/services/taskinfo"
+)
+
+// container is a model of a container. The labels of its task say what its program does; see parseService.
+type container struct {
+	id       ids.ContainerID // the agent has chosen it
+	host     *machine        // its machine
+	task     *launched       // what it runs
+	memBytes int64           // its limit
+	address  netip.Addr      // invalid until it has joined the cluster network
+	networks []*v1.NetworkInfo
+	volumes  []string // those that its program writes to
+
+	aborted          bool   // the agent has given up the launch
+	started, running bool   // its program has started, and has not ended
+	exitCode         int    // of a program that has ended
+	watcher          *agent // the process that waits for its exit, or nil
+}
+
+func (m *machine) container(id ids.ContainerID) *container {
+	for _, c := range m.containers {
+		if c.id == id {
+			return c
+		}
+	}
+	return nil
+}
+
+// launcher takes a container through the stages of its launch, within the agent's process.
+type launcher struct {
+	*container
+	agent  *agent
+	effect core.Launch
+}
+
+func launch(a *agent, e core.Launch) {
+	c := &container{id: e.Container, host: a.host, task: a.w.checks.tasks[string(e.Owner.Task)], memBytes: e.Owner.Limits.MemLimitBytes}
+	a.host.containers = append(a.host.containers, c)
+	l := launcher{c, a, e}
+	gone := func() bool {
+		return !slices.ContainsFunc(e.After, func(id ids.ContainerID) bool { return a.host.container(id) != nil })
+	}
+	l.await(gone, time.Hour, l.pull)
+}
+
+// await calls next when a condition holds, or after a time. An aborted launch fails instead.
+func (l launcher) await(condition func() bool, limit time.Duration, next func()) {
+	deadline := l.agent.w.elapsed + limit
+	var poll func(time.Duration)
+	poll = func(pause time.Duration) {
+		l.agent.after(pause, func() {
+			switch {
+			case l.aborted:
+				l.fail(errors.New("the launch was aborted"), nil)
+			case condition() || l.agent.w.elapsed >= deadline:
+				next()
+			default:
+				poll(min(2*pause, 250*time.Millisecond))
+			}
+		})
+	}
+	poll(5 * time.Millisecond)
+}
+
+func (l launcher) fail(err error, exitCode *int) {
+	l.remove()
+	l.agent.tell(core.LaunchFailed{Container: l.id, Err: err, ExitCode: exitCode})
+}
+
+// pull prepares the volumes, and gets the image.
+func (l launcher) pull() {
+	plan, volumes := &l.effect.Plan, l.host.disk.volumes
+	for _, name := range plan.NamedVolumes {
+		if !volumes[name] && slices.Contains(plan.ExistingVolumes, name) {
+			l.fail(fmt.Errorf("volume %s is missing", name), nil)
+			return
+		}
+		volumes[name] = true
+	}
+	l.agent.after(l.host.chance.between(20*time.Millisecond, 2*time.Second), func() {
+		if l.task.label(taskinfo.LabelPullOnly) != "" {
+			l.fail(errors.New("no such command"), new(127))
+			return
+		}
+		l.await(func() bool { return l.agent.routes.view.Config().Subnet.IsValid() }, 10*time.Second, l.connect)
+	})
+}
+
+// connect gives the container an address, and waits until the other agents know it.
+func (l launcher) connect() {
+	a := l.agent
+	subnet := a.routes.view.Config().Subnet
+	if !subnet.IsValid() {
+		l.fail(errors.New("the agent has no subnet"), nil)
+		return
+	}
+	for taken := true; taken; {
+		l.host.addresses++
+		address := subnet.Addr().As4()
+		address[3] += byte(2 + l.host.addresses%100)
+		taken = slices.ContainsFunc(l.host.containers, func(c *container) bool { return c.address == netip.AddrFrom4(address) })
+		l.address = netip.AddrFrom4(address)
+	}
+	addresses := []*v1.NetworkInfo_IPAddress{{Protocol: v1.NetworkInfo_IPv4.Enum(), IpAddress: new(l.address.String())}}
+	for _, name := range l.effect.Plan.Spec.Network.Request.NetworkNames() {
+		l.networks = append(l.networks, &v1.NetworkInfo{Name: &name, IpAddresses: addresses})
+	}
+	a.post(func() {
+		a.routes.syncEndpoints()
+		number := a.routes.tracker.Number()
+		l.await(func() bool { return a.routes.tracker.IsConfirmed(number) }, traffic.Patience, l.start)
+	})
+}
+
+// start runs the program. The agent learns of that a moment later.
+func (l launcher) start() {
+	w, c := l.agent.w, l.container
+	c.started, c.running = true, true
+	w.logf("%s starts on %s", c.task.id, c.host.name)
+	w.checks.started(c, l.effect.Plan.NamedVolumes)
+	if takes, err := time.ParseDuration(c.task.label(labelTakes)); err == nil {
+		w.after(takes, func() { c.exit(c.task.number(labelExit)) })
+	}
+	w.notice("start", c.host)
+	l.agent.after(c.host.chance.between(time.Millisecond, 50*time.Millisecond), func() {
+		l.agent.tell(core.Launched{Container: c.id, PID: 1, User: "0", Networks: c.networks})
+		c.watch(l.agent)
+	})
+}
+
+// watch makes an agent wait for the exit of c.
+func (c *container) watch(a *agent) {
+	if c.watcher = a; !c.running {
+		a.after(time.Millisecond, func() { a.tell(core.Exited{Container: c.id, Exit: task.Exited{Code: c.exitCode}}) })
+	}
+}
+
+// exit ends the program with an exit code, if it runs.
+func (c *container) exit(code int) {
+	if !c.running {
+		return
+	}
+	c.stop()
+	c.exitCode = code
+	c.task.succeeded = code == 0
+	c.host.w.notice("exit", c.host)
+	if c.watcher != nil {
+		c.watch(c.watcher)
+	}
+}
+
+// stop ends the program without a word to the agent.
+func (c *container) stop() {
+	if c.running {
+		c.running = false
+		c.task.ended = c.host.w.log.led()
+		c.host.w.logf("%s ends on %s", c.task.id, c.host.name)
+	}
+}
+
+func (c *container) remove() {
+	c.stop()
+	c.host.containers = slices.DeleteFunc(c.host.containers, func(other *container) bool { return other == c })
+}
+
+func act(a *agent, e core.Act) {
+	c, chance := a.host.container(e.Container), a.host.chance
+	switch {
+	case e.Do == task.Destroy:
+		a.after(chance.between(5*time.Millisecond, 300*time.Millisecond), func() {
+			if c != nil {
+				c.remove()
+			}
+			a.tell(core.Destroyed{Container: e.Container})
+		})
+	case c == nil:
+	case e.Do == task.AbortLaunch:
+		c.aborted = true
+	case e.Do == task.SendKILL:
+		a.after(time.Millisecond, func() { c.exit(137) })
+	case c.task.label(labelStubborn) == "":
+		a.w.after(chance.between(time.Millisecond, time.Second), func() { c.exit(143) })
+	}
+}
+
+func resize(a *agent, e core.Resize) {
+	if c := a.host.container(e.Container); c != nil {
+		a.after(a.host.chance.between(time.Millisecond, 50*time.Millisecond), func() {
+			c.memBytes = e.Limits.MemLimitBytes
+			a.tell(core.Resized{Container: e.Container, Limits: e.Limits})
+		})
+	}
+}
+
+// check runs a health check, which passes while the program runs.
+func check(a *agent, e core.Probe) {
+	a.after(5*time.Millisecond, func() {
+		c := a.host.container(e.Container)
+		outcome := probe.Outcome{Done: true, OK: c != nil && c.running}
+		a.tell(core.Probed{Container: e.Container, Kind: e.Kind, Number: e.Attempt.Number, Outcome: outcome})
+	})
+}

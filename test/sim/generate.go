@@ -1,0 +1,111 @@
+package sim
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"time"
+)
+
+// generator invents a story.
+type generator struct {
+	random
+	story   Story
+	weights []int         // of the operations; many are 0, so that stories differ more than their steps do
+	pace    time.Duration // the longest usual wait
+	there   bool          // the last step was an await
+}
+
+// Generate returns the story of a seed.
+func Generate(seed uint64) Story {
+	g := &generator{random: newRandom(seed, "story"), story: Story{Seed: seed}}
+	g.story.Machines = pick(g.random, 3, 3, 3, 3, 4, 5)
+	g.pace = pick(g.random, 3*time.Second, 10*time.Second, 10*time.Second, 40*time.Second)
+	for _, o := range operations {
+		g.weights = append(g.weights, o.weight*pick(g.random, 0, 1, 1, 3))
+	}
+	g.add("up SERVICE")
+	g.add("up SERVICE")
+	g.add("up JOB")
+	if g.oneIn(4) { // see checks.expectRepair
+		g.add("wait 30s")
+		g.add("power-off HOST 2m")
+		g.add("wait " + pick(g.random, "20s", "20s", "20s", "100s"))
+	}
+	for range 10 + g.IntN(40) {
+		g.add(g.choose())
+		switch n := g.IntN(1000); {
+		case n < 350:
+			g.add("await EVENT")
+		case n < 900:
+			g.add("wait " + g.duration(100*time.Millisecond, g.pace))
+		case n == 900: // beyond the timeouts of ten minutes
+			g.add("wait 11m")
+		}
+	}
+	return g.story
+}
+
+// choose returns the usage of a random operation.
+func (g *generator) choose() string {
+	for {
+		if i := g.IntN(len(operations)); g.IntN(25) < g.weights[i] || g.oneIn(1000) && operations[i].weight > 0 {
+			return operations[i].usage
+		}
+	}
+}
+
+var placeholder = regexp.MustCompile(`[A-Z]+`)
+
+func (g *generator) add(usage string) {
+	step := Step(strings.Fields(placeholder.ReplaceAllStringFunc(usage, g.fill)))
+	g.story.Steps = append(g.story.Steps, step)
+	g.there = step[0] == "await"
+}
+
+// fill returns a random value for a word in capitals of an operation's usage.
+func (g *generator) fill(word string) string {
+	some := func(options ...string) string { return " " + pick(g.random, options...) }
+	switch word {
+	case "HOST":
+		if g.there && !g.oneIn(4) {
+			g.there = false
+			return "there"
+		}
+		return pick(g.random, "leader", fmt.Sprint("h", 1+g.IntN(g.story.Machines)), fmt.Sprint("h", 1+g.IntN(g.story.Machines)))
+	case "DURATION":
+		if g.oneIn(50) {
+			return "15m"
+		}
+		return g.duration(100*time.Millisecond, 4*g.pace)
+	case "MOMENT":
+		return g.duration(500*time.Millisecond, 15*time.Second)
+	case "EVENT":
+		return pick(g.random, awaitable...)
+	case "NUMBER":
+		return fmt.Sprint(g.IntN(6))
+	case "MEGABYTES":
+		return pick(g.random, "32", "64", "128", "256")
+	case "NAME":
+		return pick(g.random, "web", "web", "web", "db", "db", "db", "mon", "solo", "batch", "tick", "cron")
+	case "SERVICE":
+		web := "web replicas=" + pick(g.random, "1", "2", "3") + some("", "port=8080") + some("", "", "stop-first")
+		service := pick(g.random, web, web, "db volume", "db volume", "mon global", "solo at-most-once")
+		return service + some("", "check") + some("", "", "", "stubborn")
+	case "JOB":
+		job := pick(g.random, "batch", "batch replicas=2", "batch volume", "tick every=20s", "tick every=20s volume",
+			"cron every=20s at-most-once")
+		return job + " " + g.fill("PROGRAM") + some("", "", "retries=2")
+	case "PROGRAM":
+		return "takes=" + g.duration(100*time.Millisecond, 20*time.Second) + some("", "", "", "exit=1") + some("", "", "", "stubborn")
+	}
+	panic("no value for " + word)
+}
+
+func (g *generator) duration(low, high time.Duration) string {
+	d := g.between(low, high)
+	if d > 3*time.Second {
+		return d.Round(time.Second).String()
+	}
+	return d.Round(100 * time.Millisecond).String()
+}

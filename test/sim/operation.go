@@ -1,0 +1,133 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// operation is a kind of step.
+type operation struct {
+	// usage is the name, and the arguments. Generate fills in those in capitals: see generator.fill.
+	usage string
+	// weight says how often Generate chooses it.
+	weight int
+	// play performs a step. It must do nothing if the step makes no sense, because Shrink removes earlier ones.
+	play func(*world, arguments)
+}
+
+// operations lists all that a story can do. A HOST is h1, h2 and so on, or "leader", or "there" for the place of the last
+// await. A fault with a DURATION ends after that time, or with the story.
+var operations = []operation{
+	{"wait DURATION", 0, func(w *world, a arguments) { w.pass(a.duration(0)) }},
+	{"await EVENT", 0, await},
+
+	// What users do.
+	{"up SERVICE", 3, up},
+	{"up JOB", 4, up},
+	{"update NAME image=NUMBER", 4, update},
+	{"resize NAME mem=MEGABYTES", 2, update},
+	{"scale NAME NUMBER", 2, scale},
+	{"restart NAME", 1, restart},
+	{"down NAME", 1, down},
+	{"run PROGRAM", 4, run},
+	{"drain HOST DURATION", 1, drain},
+
+	// Faults.
+	{"power-off HOST DURATION", 8, powerOff},
+	{"power-off all DURATION", 1, powerOff},
+	{"kill-agent HOST DURATION", 6, onHosts(func(f *faults) *int { return &f.agentDown })},
+	{"kill-master HOST DURATION", 6, onHosts(func(f *faults) *int { return &f.masterDown })},
+	{"restart-agent HOST DURATION", 4, restartAgent},
+	{"freeze-agent HOST DURATION", 5, onHosts(func(f *faults) *int { return &f.agentFrozen })},
+	{"freeze-master HOST DURATION", 5, onHosts(func(f *faults) *int { return &f.masterFrozen })},
+	{"isolate HOST DURATION", 6, isolate},
+	{"cut HOST HOST DURATION", 4, cut(true)},
+	{"cut-one-way HOST HOST DURATION", 4, cut(false)},
+	{"flap HOST MOMENT MOMENT NUMBER", 3, flap},
+	{"crash NAME", 5, crash},
+}
+
+func (o operation) name() string {
+	name, _, _ := strings.Cut(o.usage, " ")
+	return name
+}
+
+func (w *world) perform(step Step) {
+	i := slices.IndexFunc(operations, func(o operation) bool { return o.name() == step[0] })
+	if i < 0 {
+		w.fail(Invalid, "there is no operation %q", step[0])
+	}
+	if step[0] != "wait" {
+		w.checks.steps++
+	}
+	operations[i].play(w, arguments{w, step})
+}
+
+// maxAwait is how long await waits for an event that does not come.
+const maxAwait = 3 * time.Second
+
+// await waits for an event, so that the next step strikes in the middle of something.
+func await(w *world, a arguments) {
+	if w.awaited = a.word(0); !slices.Contains(awaitable, w.awaited) {
+		a.invalid(fmt.Errorf("want one of %v", awaitable))
+	}
+	w.pass(maxAwait)
+}
+
+// awaitable lists the events for await: a leader is elected, proposes an entry of the log, or sends a task; an agent begins to
+// write its checkpoint; a program starts, or exits.
+var awaitable = []string{"election", "commit", "launch", "sync", "start", "exit"}
+
+// arguments reads the arguments of a step. An invalid one ends the story.
+type arguments struct {
+	w    *world
+	step Step
+}
+
+func (a arguments) invalid(err error) {
+	if err != nil {
+		a.w.fail(Invalid, "%s: %v", a.step, err)
+	}
+}
+
+func (a arguments) word(i int) string {
+	if i+1 >= len(a.step) {
+		a.w.fail(Invalid, "%s: an argument is missing", a.step)
+	}
+	return a.step[i+1]
+}
+
+func (a arguments) duration(i int) time.Duration {
+	d, err := time.ParseDuration(a.word(i))
+	a.invalid(err)
+	return d
+}
+
+func (a arguments) number(i int) int { return a.parseNumber(a.word(i)) }
+
+func (a arguments) parseNumber(text string) int {
+	n, err := strconv.Atoi(text)
+	a.invalid(err)
+	return n
+}
+
+// hosts returns no machine if the cluster lacks the one that is named.
+func (a arguments) hosts(i int) []*machine {
+	w, name := a.w, a.word(i)
+	switch m := w.machine(name); {
+	case m != nil:
+		return []*machine{m}
+	case name == "all":
+		return w.machines
+	case name == "there":
+		return []*machine{w.there}
+	case name == "leader" && w.log.leader != nil:
+		return []*machine{w.log.leader.host}
+	case name != "leader" && !strings.HasPrefix(name, "h"):
+		w.fail(Invalid, "%s: %q is no host", a.step, name)
+	}
+	return nil
+}

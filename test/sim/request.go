@@ -1,0 +1,203 @@
+package sim
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"mezzo/api/ids"
+	v1 "mezzo/api/mesos/v1"
+	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/components/services/core"
+	mastercore "mezzo/master/core"
+)
+
+// The labels by which a container knows what to do, and the checks know what to expect.
+const (
+	labelTakes    = "takes"        // after this time the program exits; without it, it runs for ever
+	labelExit     = "exit"         // with this code
+	labelStubborn = "stubborn"     // it ignores SIGTERM
+	labelRetries  = "retries"      // as in its job
+	labelOnce     = "at-most-once" // as in its service
+	labelJob      = "job"          // differs for each step that describes a job
+	labelEvery    = "every"        // its job has a schedule
+)
+
+// describe applies options such as "replicas=3" to a service.
+func describe(s *spec.Service, options []string, a arguments) {
+	for _, option := range options {
+		key, value, _ := strings.Cut(option, "=")
+		switch key {
+		case "image":
+			s.Task.Image.Name = s.Name + ":" + value
+		case "replicas":
+			s.Replicas = a.parseNumber(value)
+		case "global":
+			s.Global, s.Replicas = true, 0
+		case "mem":
+			s.Task.Size.MemMB, s.Task.Size.MemLimitMB = int64(a.parseNumber(value)), int64(a.parseNumber(value))
+		case "check":
+			s.Task.Health = &spec.Health{TCPPort: 80}
+		case "port":
+			s.Task.Ports = []spec.Port{{Published: a.parseNumber(value), Target: 80}}
+		case "stop-first":
+			s.Update.Order = spec.StopFirst
+		case "volume":
+			s.Task.Mounts = []spec.Mount{{Kind: spec.VolumeMount, Source: s.Name + "_data", Target: "/data"}}
+		case labelOnce:
+			s.AtMostOnce, s.Task.Labels[key] = new(true), "true"
+		case labelTakes, labelExit, labelStubborn, labelRetries, labelEvery:
+			s.Task.Labels[key] = "true"
+			if value != "" {
+				s.Task.Labels[key] = value
+			}
+		default:
+			a.invalid(fmt.Errorf("there is no option %q", key))
+		}
+	}
+}
+
+// parseService returns a service with options. One that takes some time is a job.
+func parseService(name string, options []string, a arguments) *spec.Service {
+	s := &spec.Service{Name: name, Replicas: 1, Task: spec.Task{Size: spec.Size{CPUMilli: 100}, Labels: map[string]string{}}}
+	describe(s, append([]string{"image=0", "mem=64"}, options...), a)
+	if labels := s.Task.Labels; labels[labelTakes] != "" {
+		a.w.user.made++
+		labels[labelJob] = strconv.Itoa(a.w.user.made)
+		s.Job = &spec.Job{}
+		if retries := labels[labelRetries]; retries != "" {
+			s.Job.Retries = a.parseNumber(retries)
+		}
+		if every := labels[labelEvery]; every != "" {
+			s.Job.Schedule = "@every " + every
+		}
+	}
+	return s
+}
+
+// up submits a service or a job, as a file that has only this one.
+func up(w *world, a arguments) { submit(w, parseService(a.word(0), a.step[2:], a), a) }
+
+// update changes some options of a service.
+func update(w *world, a arguments) {
+	if s := w.user.file[a.word(0)]; s != nil && s.Job == nil {
+		s = s.Clone()
+		if s.Task.Labels == nil {
+			s.Task.Labels = map[string]string{}
+		}
+		describe(s, a.step[2:], a)
+		submit(w, s, a)
+	}
+}
+
+func submit(w *world, s *spec.Service, a arguments) {
+	p := spec.Project{Name: project, Services: []spec.Service{*s}}
+	for _, name := range s.Task.Volumes() {
+		p.Volumes = append(p.Volumes, spec.Volume{Name: name})
+	}
+	p.SetDefaults()
+	if problems := p.Validate(); len(problems) > 0 {
+		a.invalid(fmt.Errorf("%v", problems))
+	}
+	p.Seal([]byte("salt"))
+	w.user.change(s.Name, p.Services[0].Clone(), func(c *core.Core) error {
+		_, err := c.Submit(w.now, api.Submission{Project: p}, author)
+		return err
+	})
+}
+
+// command gives a command for a service that exists. after is as for user.change.
+func command(w *world, name string, cmd api.Command, after *spec.Service) {
+	cmd.Scope = api.Scope{Project: project, Service: name}
+	w.user.change(name, after, func(c *core.Core) error {
+		_, err := c.Command(w.now, cmd, author)
+		return err
+	})
+}
+
+func scale(w *world, a arguments) {
+	if s := w.user.file[a.word(0)]; s != nil && s.Job == nil && !s.Global {
+		s = s.Clone()
+		if s.Replicas = a.number(1); len(s.Task.Mounts) > 0 {
+			s.Replicas %= 2 // further replicas would share the volume on purpose
+		}
+		command(w, s.Name, api.Command{Verb: api.Scale, Replicas: &s.Replicas}, s)
+	}
+}
+
+func restart(w *world, a arguments) {
+	if s := w.user.file[a.word(0)]; s != nil && s.Job == nil {
+		command(w, s.Name, api.Command{Verb: api.Restart}, s)
+	}
+}
+
+func down(w *world, a arguments) {
+	if s := w.user.file[a.word(0)]; s != nil {
+		command(w, s.Name, api.Command{Verb: api.Down}, nil)
+	}
+}
+
+// run submits a one-off job, as `mezzo run --detach` does.
+func run(w *world, a arguments) {
+	u := w.user
+	s := parseService(fmt.Sprint("run", u.made+1), append([]string{"takes=1s"}, a.step[1:]...), a)
+	sub := &api.OneOffSubmission{ID: s.Name, Job: spec.OneOff{Name: s.Name, Task: s.Task}}
+	u.add(&request{acknowledged: func() { u.oneOffs = append(u.oneOffs, sub.ID) }, apply: func(c *core.Core) error {
+		if _, known := c.OneOffs().Get(sub.ID); known {
+			return nil
+		}
+		job, err := c.OneOffs().Plan(sub)
+		if err == nil {
+			c.OneOffs().Submit(w.now, sub, job, author, nil)
+		}
+		return err
+	}})
+}
+
+// drainage is an operator who drains a machine, and reactivates it later.
+type drainage struct {
+	w        *world
+	host     *machine
+	operator *process // repeats each call until a leader has accepted it
+	asked    *term    // the leader that has a call; nil if none has
+	accepted bool     // the drain is acknowledged
+	over     bool     // it is time to reactivate
+}
+
+// drain drains a machine for a time, unless another drain is under way.
+func drain(w *world, a arguments) {
+	hosts := a.hosts(0)
+	if w.user.draining != nil || len(hosts) != 1 || hosts[0].disk.agentID == nil {
+		return
+	}
+	d := &drainage{w: w, host: hosts[0], operator: newProcess(w.clock)}
+	w.user.draining = d
+	w.until(a.duration(1), func() { d.over = true })
+	d.operator.every(time.Second, d.call)
+	d.call()
+}
+
+func (d *drainage) call() {
+	t, agent := d.w.leader(), ids.AgentID(d.host.disk.agentID.GetValue())
+	if t == nil || t == d.asked || d.accepted && !d.over {
+		return
+	}
+	d.asked = t
+	reactivates := d.accepted
+	var call mastercore.Event = mastercore.DrainAgent{Agent: agent, Config: &v1.DrainConfig{}}
+	if reactivates {
+		call = mastercore.SetDeactivated{Agent: agent}
+	}
+	t.step(call, func(err error) {
+		d.asked = nil
+		switch {
+		case !reactivates:
+			d.w.must(err)
+			d.accepted = true
+		case err == nil && !d.operator.dead: // otherwise it is still draining
+			d.operator.dead, d.w.user.draining = true, nil
+		}
+	})
+}

@@ -1,0 +1,160 @@
+package sim
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"time"
+
+	v1 "mezzo/api/mesos/v1"
+	operator "mezzo/api/mesos/v1/master"
+	api "mezzo/api/services"
+	"mezzo/components/services/core"
+)
+
+const (
+	// team owns all services of a story, and project is the name of their project.
+	team, project = "sim", "app"
+	// observeInterval is the time between two GET_AGENTS of the services.
+	observeInterval = 2 * time.Second
+)
+
+// tenant runs the core of the services in one term. It stands in for the loop and the observer of package services.
+type tenant struct {
+	*term
+	core      *core.Core // makes all decisions
+	framework framework  // its subscription
+	wake      alarm      // when the core wants the next Flush
+
+	inbox    []func()         // what has arrived while the loop was busy
+	busy     bool             // the loop waits for a commit, or for the answer to a call
+	dirty    bool             // the core has changed since the last Flush
+	unacked  []*v1.TaskStatus // the updates that it has handled since then
+	answers  []func()         // tell users that their requests are saved
+	observer alarm
+	informed bool   // the core has got the agents
+	seen     []byte // as it last got them
+}
+
+func startTenant(leader *term) *tenant {
+	w := leader.w
+	t := &tenant{term: leader, dirty: true}
+	t.framework = framework{tenant: t, id: w.log.framework}
+	var err error
+	t.core, err = core.New(core.Config{Seed: leader.chance.Uint64()}, maps.Clone(w.log.services))
+	w.must(err)
+	w.user.checkSaved(t.core)
+	t.wake = alarm{owner: t.process, ring: func() { t.post(func() { t.dirty = true }) }}
+	t.observer = alarm{owner: t.process, ring: t.observe}
+	t.observer.setAfter(time.Millisecond)
+	t.every(followUpInterval, t.framework.followUp)
+	return t
+}
+
+// observe gives the core the list of agents, if that has changed.
+func (t *tenant) observe() {
+	agents := t.agents()
+	for _, a := range agents.GetAgents() {
+		a.AllocatedResources, a.OfferedResources = nil, nil
+	}
+	if change := t.w.options.Agents; change != nil {
+		change(agents)
+	}
+	answer := t.w.encode(agents)
+	t.pass(func() {
+		if t.observer.due.IsZero() {
+			t.observer.setAfter(observeInterval)
+		}
+		t.post(func() {
+			if !t.informed || !bytes.Equal(answer, t.seen) {
+				t.informed, t.seen = true, answer
+				t.handle(core.Agents{Agents: decode[operator.Response_GetAgents](t.w, answer)})
+			}
+		})
+	})
+}
+
+// hurry makes the observer look again soon.
+func (t *tenant) hurry() { t.observer.setAfter(time.Millisecond) }
+
+// post makes the loop call apply.
+func (t *tenant) post(apply func()) {
+	t.inbox = append(t.inbox, apply)
+	if !t.busy {
+		t.busy = true
+		t.after(timerSlack, t.work)
+	}
+}
+
+func (t *tenant) handle(e core.Event) {
+	t.core.Handle(t.w.now, e)
+	t.dirty = true
+}
+
+// work is one turn of the loop. Each branch that waits for something calls work again.
+func (t *tenant) work() {
+	if !t.dirty {
+		for _, answer := range t.answers {
+			answer()
+		}
+		t.answers = nil
+		if t.followCore() {
+			return
+		}
+		inbox := t.inbox
+		t.inbox = nil
+		for _, apply := range inbox {
+			apply()
+		}
+	}
+	if t.dirty {
+		t.settle()
+		return
+	}
+	t.busy = false
+}
+
+// followCore subscribes if the core has work, and removes the framework if it has none. It reports whether the loop must wait.
+func (t *tenant) followCore() bool {
+	f := &t.framework
+	switch empty := t.core.Empty(); {
+	case empty && f.id != "":
+		f.tearDown(func() {
+			t.handle(core.Disconnected{})
+			t.work()
+		})
+		return true
+	case !empty && f.stream == "" && t.informed:
+		f.subscribe()
+	}
+	return false
+}
+
+// settle saves what has changed, and then performs the core's effects.
+func (t *tenant) settle() {
+	w, f := t.w, &t.framework
+	t.dirty = false
+	effects := t.core.Flush(w.now)
+	if f.id == "" && !t.core.Empty() {
+		f.id = fmt.Sprintf("%s%08x", api.FrameworkPrefix, t.chance.Uint32())
+	}
+	id, unacked := f.id, t.unacked
+	t.unacked = nil
+	perform := func() {
+		t.wake.set(effects.Wake)
+		for _, e := range effects.Events {
+			w.logf("services: %s %s %s", e.Service, e.Task, e.Message)
+		}
+		f.perform(&effects, unacked, t.work)
+	}
+	if len(effects.Save) == 0 && id == w.log.framework {
+		perform()
+		return
+	}
+	w.log.append(t.term, entry{done: perform, apply: func() {
+		w.log.framework = id
+		for _, r := range effects.Save {
+			w.log.write(w.log.services, r.Key, r.Value)
+		}
+	}})
+}

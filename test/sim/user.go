@@ -1,0 +1,111 @@
+package sim
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"mezzo/api/errs"
+	"mezzo/api/grant"
+	"mezzo/api/services/spec"
+	"mezzo/components/services/core"
+	"mezzo/internal/sorted"
+)
+
+// user makes requests one after the other. It reaches every machine, and repeats a request until a leader answers.
+type user struct {
+	w        *world
+	requests []*request // without an answer; the first is under way
+	asked    *term      // the leader that has the first; nil if none has
+
+	file    map[string]*spec.Service // the services as the steps so far describe them, by name
+	made    int                      // how many jobs the steps have described
+	crashed map[string]bool          // the services of which a step has crashed a task
+
+	// What leaders have acknowledged.
+	services map[string]*promise // by name
+	oneOffs  []string            // IDs
+	draining *drainage           // nil unless a step has drained a machine, which is not active again yet
+}
+
+// promise is the state of a service after an acknowledged request.
+type promise struct {
+	spec *spec.Service // nil if it was removed
+	at   time.Duration
+}
+
+// request is a change of the services.
+type request struct {
+	service      string // the name of the one that it changes; empty for a one-off job
+	apply        func(*core.Core) error
+	acknowledged func()
+	attempts     int
+}
+
+var author = core.Author{Name: "ann", Grant: grant.Everything()}
+
+func newUser(w *world) *user {
+	u := &user{w: w, file: map[string]*spec.Service{}, crashed: map[string]bool{}, services: map[string]*promise{}}
+	w.outside.every(time.Second, u.ask)
+	return u
+}
+
+func (u *user) add(r *request) {
+	u.requests = append(u.requests, r)
+	u.ask()
+}
+
+// ask gives the first request to the leader, unless that has it.
+func (u *user) ask() {
+	t := u.w.leader()
+	if len(u.requests) == 0 || t == nil || t == u.asked {
+		return
+	}
+	u.asked = t
+	r := u.requests[0]
+	t.tenant.post(func() {
+		if u.asked != t {
+			return
+		}
+		// An earlier attempt may have removed the service.
+		if err := r.apply(t.tenant.core); r.attempts == 0 || !errors.Is(err, errs.NotFound) {
+			u.w.must(err)
+		}
+		r.attempts++
+		t.tenant.dirty = true
+		t.tenant.answers = append(t.tenant.answers, func() {
+			if u.asked == t {
+				u.requests, u.asked = u.requests[1:], nil
+				r.acknowledged()
+				u.ask()
+			}
+		})
+	})
+}
+
+// change asks for a change, after which a service has the given description, or is removed if that is nil.
+func (u *user) change(name string, after *spec.Service, apply func(*core.Core) error) {
+	if u.file[name] = after; after == nil {
+		delete(u.file, name)
+	}
+	u.add(&request{service: name, apply: apply, acknowledged: func() { u.services[name] = &promise{after, u.w.elapsed} }})
+}
+
+// checkSaved checks that the core of a new leader has all that was acknowledged.
+func (u *user) checkSaved(c *core.Core) {
+	for _, id := range u.oneOffs {
+		if _, ok := c.OneOffs().Get(id); !ok && u.w.elapsed < time.Hour {
+			u.w.fail(Lost, "the new leader does not know the one-off job %s", id)
+		}
+	}
+	for _, name := range sorted.Keys(u.services) {
+		want, got := u.services[name].spec, c.Spec(project, name)
+		switch {
+		case len(u.requests) > 0 && u.requests[0].service == name: // it may or may not be saved
+		case (want == nil) != (got == nil):
+			u.w.fail(Lost, "the new leader has the service %s: %t, but the last answer said: %t", name, got != nil, want != nil)
+		case want != nil && !slices.ContainsFunc(c.Specs(), func(s *spec.Service) bool { return s.Hash() == want.Hash() }):
+			u.w.fail(Lost, "the new leader lacks the last version of %s", name)
+		}
+	}
+}
