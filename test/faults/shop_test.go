@@ -26,7 +26,7 @@ type shop struct {
 }
 
 // databaseServer matches the main process of PostgreSQL.
-const databaseServer = "^postgres *$"
+const databaseServer = "^postgres -c "
 
 // startShop returns once all users are served.
 func startShop(t *testing.T, n *netns.Network, postgres string) *shop {

@@ -62,7 +62,9 @@ func (c *threeAgents) on(a *netns.Host) *threeAgents {
 	}
 	c.Mezzo("agents", "reactivate", a.Name)
 	for _, other := range netns.Without(c.Agents, a) {
-		c.Mezzo("agents", "deactivate", other.Name)
+		if other.HasPower() { // a silent agent gets no task anyway
+			c.Mezzo("agents", "deactivate", other.Name)
+		}
 	}
 	c.offered = a
 	return c

@@ -151,7 +151,8 @@ func isNeeded() bool {
 		return false
 	}
 	devices, err := net.Interfaces()
-	return err != nil || slices.ContainsFunc(devices, func(d net.Interface) bool { return strings.HasPrefix(d.Name, wiring.TaskDevicePrefix) })
+	leadsToTask := func(d net.Interface) bool { return strings.HasPrefix(d.Name, wiring.TaskDevicePrefix) }
+	return err != nil || slices.ContainsFunc(devices, leadsToTask)
 }
 
 // start begins to serve, unless the standby already does.

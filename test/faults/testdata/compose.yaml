@@ -10,6 +10,14 @@ services:
   db:
     image: ${POSTGRES}
     restart: always
+    # PostgreSQL would sync a thousand files one by one, at its first start and after each crash. That takes minutes on a busy machine.
+    entrypoint:
+      - bash
+      - -c
+      - |
+        initdb() { command initdb --no-sync "$$@" && sync --file-system "$$PGDATA"; }
+        export -f initdb
+        exec entrypoint postgres -c recovery_init_sync_method=syncfs
     environment: {POSTGRES_PASSWORD: opensesame}
     volumes: ["data:/var/lib/postgresql/data"]
   client:
