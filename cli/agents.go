@@ -134,7 +134,7 @@ func printAgentState(d Deps, op *operator, o *options, a *views.Agent) error {
 }
 
 // registeredStates selects the agents that are registered.
-const registeredStates = "active,deactivated,draining,drained,sick,disconnected"
+const registeredStates = "active,deactivated,draining,drained,sick,suspect,disconnected"
 
 // findAgent returns the registered agent that ref identifies by ID, host name or ID prefix. If a new leader still expects
 // that agent, it waits for it as a command does for an election.

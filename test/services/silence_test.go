@@ -60,6 +60,8 @@ func TestSilentAgents(t *testing.T) {
 		shows("services", `shop/web +degraded +2/3 .* on a1 is unknown`)
 		frozen.Freeze()
 		shows("agents", `a2 .* SUSPECT`)
+		c.Mezzo("agents", "deactivate", "a2") // An operator can still manage it.
+		c.Mezzo("agents", "reactivate", "a2")
 		shows("ps", `shop.single\S+ .*UNKNOWN .*a2`)
 		shows("network services", `shop/single +\S+ +1/3`)
 		c.Until("the frozen agent's replica runs elsewhere", func() bool { return count(healthy, "100001") == 2 })
