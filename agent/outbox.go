@@ -73,7 +73,7 @@ func (o *outbox) take() []*link.FromAgent {
 	return batch
 }
 
-// sendAll writes queued messages to s until ctx is done or a write fails. If it has sent nothing for the time beat, it
+// sendAll writes queued messages to s until ctx is done or a write fails. If it has sent nothing for the duration beat, it
 // sends a link.Beat, provided that isAlive returns true. It sends none if beat is 0.
 func (o *outbox) sendAll(ctx context.Context, s stream, beat time.Duration, isAlive func() bool) error {
 	quiet := time.NewTimer(beat)

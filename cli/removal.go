@@ -29,7 +29,7 @@ type removal struct {
 	silent  []string  // those of them that don't answer
 	revoked bool      // a certificate of the machine was revoked earlier
 	seen    time.Time // when one of the certificates to revoke was last used; zero if the leader has not seen that
-	// awaited are the agents that are not unreachable yet, and that are on the machine or, for lack of an address, may be.
+	// awaited lists the machine's agents that are not unreachable yet, including any without an address that may be on it.
 	awaited []views.Agent
 }
 

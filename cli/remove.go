@@ -81,7 +81,7 @@ type remover struct {
 	keepMaster bool
 }
 
-// explainNoQuorum adds to the error for a cluster without a leader why that prevents a removal.
+// explainNoQuorum extends the error for a cluster without a leader: it explains why that prevents a removal.
 func explainNoQuorum(err error) error {
 	if e, ok := errors.AsType[*client.NoLeaderError](err); ok && e.Search != nil && e.Search.Up > 0 {
 		return fmt.Errorf("%w. A removal needs a quorum; if too many masters are lost for good, see `mezzo replog recover --help`", err)
@@ -89,7 +89,7 @@ func explainNoQuorum(err error) error {
 	return err
 }
 
-// prepare returns the removal of the machine once its agents are unreachable. It is empty if an earlier one is complete.
+// prepare returns the removal of the machine once its agents are unreachable. The result is empty if the machine is already removed.
 func (m *remover) prepare(ctx context.Context) (*removal, error) {
 	me, err := view[views.Caller](ctx, m.op, "me", nil)
 	if err != nil {
@@ -154,8 +154,8 @@ func (m *remover) readMembers(ctx context.Context) (*members, error) {
 	return &members{agents.Items, replicas, authority.GetGetAuthority().GetMachines()}, nil
 }
 
-// checkSilent returns an error if a daemon of the machine answers the leader, or this command. The second catches a machine
-// that is only cut off from the masters.
+// checkSilent returns an error if a daemon of the machine answers the leader or this command. The command's own check catches
+// a machine that is only cut off from the masters.
 func (m *remover) checkSilent(ctx context.Context, r *removal, all *members) error {
 	const retire = "To retire a machine, drain it, stop its daemons, and repeat this command"
 	var addresses []string // of the agents, and then of the masters
@@ -250,8 +250,8 @@ func (m *remover) confirm(ctx context.Context, shown *removal) error {
 	return err
 }
 
-// remove makes the changes. The vote goes first, because the masters refuse that if it would cost them their quorum. The
-// agent goes last, because a repeat needs its address to find the other parts.
+// remove makes the changes. It removes the vote first, because the masters refuse that if it would cost them their quorum. It
+// removes the agent last, because a repeated command needs the agent's address to find the other parts.
 func (m *remover) remove(ctx context.Context, r *removal) error {
 	failed := func(step string, err error) error {
 		return fmt.Errorf("%s: %w; repeat the command to finish the removal", step, err)

@@ -9,8 +9,8 @@ import (
 	"mezzo/api/services"
 )
 
-// returnTime is how long after its submission a command gives an unchanged service without a ready replica to start a
-// task. It covers a failover, and the restart of services whose tasks an operator has torn down.
+// returnTime is how long an unchanged service without a ready replica may take to start a task, counted from the submission.
+// It covers a failover, and the restart of services whose tasks an operator has torn down.
 const returnTime = 5 * time.Second
 
 // isIdle reports whether a plan changes nothing.

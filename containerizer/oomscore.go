@@ -15,8 +15,8 @@ import (
 const maxRescored = 64
 
 // inheritOOMScore gives an extra process, and the children that it already has, the oom_score_adj of its container's first
-// process. The runtime gives it the score with which the container was created, and runc ignores any other in the process's
-// spec. That score is wrong after a resize, and the kernel kills the whole container with any of its processes.
+// process. The runtime gives the extra process the score with which the container was created, and runc ignores any other in the process's
+// spec. That score is wrong after a resize, and the kernel kills the whole container if it kills any of its processes.
 func inheritOOMScore(rec record, pid uint32) {
 	score, err := os.ReadFile(oomScoreFile(rec.pid))
 	if has, _ := os.ReadFile(oomScoreFile(pid)); err != nil || bytes.Equal(has, score) {

@@ -20,7 +20,7 @@ type agentWriter struct {
 	stream   grpc.BidiStreamingServer[link.FromAgent, link.FromMaster]
 	out      *loop.AgentQueue
 	readDone chan error       // gets the error, never nil, with which the stream's reader ends
-	overdue  <-chan time.Time // fires closeTimeout after send has found out closed; nil before that
+	overdue  <-chan time.Time // fires closeTimeout after send has noticed that out is closed; nil before that
 }
 
 // run sends the queued messages until the queue is closed or the reader has ended. The first message is the reply

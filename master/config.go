@@ -207,8 +207,8 @@ func (c *Config) Validate() error {
 	return errors.Join(problems...)
 }
 
-// Core returns the configuration of the core for one term, without Release, ProofKey and MasterNetworks, which
-// are no settings. seed seeds the allocator's random choices.
+// Core returns the configuration of the core for one term, without Release, ProofKey and MasterNetworks, which are not
+// settings. seed seeds the allocator's random choices.
 func (c *Config) Core(info *v1.MasterInfo, seed uint64) core.Config {
 	return core.Config{
 		Master:                          info,

@@ -86,7 +86,7 @@ type Master struct {
 	current       atomic.Pointer[loop.Loop] // the loop of the current term, or a placeholder in a follower; never nil
 	firstTerm     chan struct{}             // closed when the first term begins
 	firstTermOnce sync.Once                 // closes firstTerm
-	stuckTimeout  time.Duration             // at first the constant; only resignIfStuck uses it
+	stuckTimeout  time.Duration             // starts as the constant stuckTimeout; only resignIfStuck uses it
 
 	// Requests.
 	guard     *guard.Guard    // decides which callers may use the HTTP API

@@ -107,7 +107,7 @@ func (s *names) saveMasters() {
 	}
 }
 
-// saveClients passes the clients on to the standby, and has that started. The caller holds the Network's lock.
+// saveClients passes the clients on to the standby, and requests its start. The caller holds the Network's lock.
 func (s *names) saveClients() {
 	clients := map[netip.Addr]zone.Client{}
 	s.clientsMu.RLock()
@@ -163,7 +163,7 @@ func (s *names) start(gateway netip.Addr) (map[wiring.Protocol]uint16, error) {
 	return s.ports, nil
 }
 
-// sockets returns those of the previous agent's standby, in which queries may be waiting, or else new ones.
+// sockets returns the sockets of the previous agent's standby, in which queries may be waiting, or else new ones.
 func (s *names) sockets(gateway netip.Addr) (sockets standby.Sockets, err error) {
 	if inherited, ok := s.files.Inherit(gateway); ok {
 		wake(s.standbyWanted) // that standby would go on serving old names

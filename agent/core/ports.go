@@ -35,7 +35,7 @@ type PortsChecked struct {
 func (CheckPorts) isEffect()  {}
 func (PortsChecked) isEvent() {}
 
-// portWatch schedules the checks of a task's published ports. The zero value makes none.
+// portWatch schedules the checks of a task's published ports. The zero value schedules no checks.
 type portWatch struct {
 	ports   []request.Port
 	wait    time.Duration // before the next check; 0 until the task runs

@@ -83,7 +83,7 @@ func (g *Guard) awaitStopped() {
 		if !e.stopped {
 			continue
 		}
-		cgroups, _ := e.cgroups() // it can't wait for the others
+		cgroups, _ := e.cgroups() // act now on the cgroups that were found
 		for _, c := range cgroups {
 			for !c.Stopped() && time.Now().Before(deadline) {
 				time.Sleep(2 * time.Millisecond)

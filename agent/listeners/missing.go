@@ -9,7 +9,7 @@ import (
 	"mezzo/api/network/request"
 )
 
-// maxNamed limits the ports in each part of a text.
+// maxNamed limits how many ports each part of Missing's text names.
 const maxNamed = 4
 
 // Missing describes the targets of ports that no socket serves, such as "nothing listens on port 80, only on 8000". It

@@ -10,7 +10,7 @@ import (
 )
 
 // By default, Go lets a heap double between two garbage collections. A master with a large heap collects after
-// heapHeadroom bytes instead. It waits for at least minGCPercent of the heap, so that the collector's share of the CPUs is
+// heapHeadroom bytes instead. It lets the heap grow by at least minGCPercent, so that the collector's share of the CPUs is
 // bounded.
 const (
 	heapHeadroom = 350 << 20

@@ -69,7 +69,7 @@ type Master interface {
 	http.Handler
 	Guard() *guard.Guard
 	Tasks(wanted func(*v1.FrameworkInfo) bool, visit func(*v1.Task)) error // the live tasks of some frameworks
-	// Judged has a value after agents have become suspect or lost, or have come back.
+	// Judged receives a value after agents have become suspect or lost, or have come back.
 	Judged() <-chan struct{}
 }
 

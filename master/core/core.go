@@ -181,7 +181,7 @@ const backlogPoll = 100 * time.Millisecond
 
 // tick fires the timers that are due, and runs the allocator if a run was requested and may start.
 //
-// Both go by the time up to which the master has caught up with its messages. So no timeout expires while the answer
+// Both use the time up to which the master has caught up with its messages. So no timeout expires while the answer
 // waits in the master, and a master that is behind sends fewer pings and makes offers less often.
 func (c *Core) tick(backlog time.Duration) {
 	caughtUp := c.now.Add(-backlog)

@@ -33,7 +33,7 @@ func restorePresence(c *Core) *presence.Tracker {
 	return t
 }
 
-// tickPresence looks for silent agents. It announces changes only then, so that a thousand of them cost their readers one look.
+// tickPresence looks for silent agents. It announces changes only after such a search, so that readers handle a thousand changes at once.
 func tickPresence(c *Core, backlog time.Duration) {
 	due := c.presence.Tick(c.now, backlog)
 	followPresence(c)

@@ -28,7 +28,7 @@ type termStart struct {
 	restored bool
 	// recovered is the number of agents that an earlier master had registered.
 	recovered int
-	// lastReturn is when the last of them reregistered, or at if none has.
+	// lastReturn is when the last of them reregistered, or equals the field at if none has.
 	lastReturn time.Time
 	// holdsOffers is cleared once waitsForAgents has been false, so that a late agent does not begin the wait again.
 	holdsOffers bool

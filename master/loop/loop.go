@@ -62,7 +62,7 @@ type Loop struct {
 	judged     chan struct{} // see Judged
 	lastSent   time.Time     // no request in agentInbox was sent before this time
 
-	lifetime // how far the loop has ended
+	lifetime // whether the loop has been abandoned or has exited
 
 	steps   atomic.Uint64        // number of events that the core applied
 	cached  atomic.Pointer[View] // the last view given to a reader, possibly stale; nil forces a new one

@@ -12,7 +12,7 @@ import (
 // errStuck is the result of a loop that has resumed after Abandon.
 var errStuck = fmt.Errorf("the master's loop was stuck: %w", errs.Unavailable)
 
-// lifetime tells other goroutines how far a loop has ended.
+// lifetime lets other goroutines see whether a loop has been abandoned or has exited.
 type lifetime struct {
 	done          chan struct{}      // closed when run has returned or the loop is abandoned; requests then fail
 	markDone      func()             // closes done; idempotent

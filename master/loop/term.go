@@ -106,7 +106,7 @@ func (l *Loop) Status() Status {
 // HoldsLease reports whether l belongs to a term whose lease has not expired.
 func (l *Loop) HoldsLease() bool { return l.Status().Leads() && !time.Now().After(l.term.Until()) }
 
-// Judged returns a channel that has a value after agents have become suspect or lost, or have come back. It is for one reader.
+// Judged returns a channel that receives a value after agents have become suspect or lost, or have come back. It is for one reader.
 func (l *Loop) Judged() <-chan struct{} { return l.judged }
 
 // Metrics returns the sources of metrics that belong to the loop. The caller adds the others.

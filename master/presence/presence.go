@@ -9,9 +9,9 @@
 // after Mesos's agent timeout, which the master's core applies.
 //
 // A suspect agent does not become lost if it has announced a restart, or if another one fell silent at about the same
-// time. The network is the likelier cause then.
+// time. In the second case, the network is the likelier cause.
 //
-// Silence is counted in sweeps, and a sweep counts only if the master is on time. So a busy master blames no agent.
+// Silence is counted in sweeps, and a sweep counts only if the master is on time. So a master's own delay makes no agent suspect.
 // docs/design/051-dead-machines.md gives the reasons.
 //
 //mezzo:pure package
@@ -37,10 +37,10 @@ const (
 	beatsPerSecond = 2000
 	// returnsPerSweep is how many agents a leader is expected to register in one sweep, at least.
 	returnsPerSweep = 500
-	// maxAwaited is after how many sweeps a new leader suspects a missing agent even though others still return. It does
+	// maxAwaited is the number of sweeps after which a new leader suspects a missing agent even though others still return. It does
 	// not apply to a cluster that is so large that its agents beat less often.
 	maxAwaited = 5
-	// together is how many sweeps apart two agents may fall silent for one cause to be likely, beyond one beat.
+	// Two agents that fall silent at most together sweeps plus one beat apart probably do so for the same reason.
 	together = 4
 	// steadyAfter is how many sweeps must lie between two returns of an agent for the second to delay other verdicts.
 	steadyAfter = 60
@@ -101,7 +101,7 @@ type Tracker struct {
 	cfg       Config
 	agents    map[ids.AgentID]*agent
 	nextSweep time.Time
-	sweeps    int // those that have counted
+	sweeps    int // the number of sweeps that have counted
 	// lastReturn is the sweep in which an awaited or suspect agent last came back. Others may follow it.
 	lastReturn int
 	changes    []Change
@@ -117,7 +117,7 @@ func (t *Tracker) Await(id ids.AgentID, j Judgement) {
 	t.agents[id] = &agent{Change: Change{id, j}, returned: -steadyAfter}
 }
 
-// Connect records that an agent has a new stream, and returns the longest silence that it may keep there. If beats is
+// Connect records that an agent has a new stream, and returns how long it may be silent on that stream. If beats is
 // false, the agent promises nothing, and the result is 0.
 func (t *Tracker) Connect(id ids.AgentID, beats bool) time.Duration {
 	a := t.agents[id]

@@ -21,7 +21,7 @@ const (
 	keepScarceSubnet = time.Minute
 )
 
-// sweep acts on the passing of time.
+// sweep does the periodic work, such as handling what has expired.
 func (t *Table) sweep(now time.Time) {
 	var due []*node
 	for _, n := range t.leased {

@@ -37,7 +37,7 @@ func Probe(ctx context.Context, own netip.Prefix, peers []netip.Prefix, mtu int,
 	// The large ping must not be split, whatever the kernel has learned about the path.
 	controlErr := raw.Control(func(fd uintptr) {
 		err = errors.Join(unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, unix.IP_MTU_DISCOVER, unix.IP_PMTUDISC_PROBE),
-			unix.SetsockoptInt(int(fd), unix.SOL_RAW, unix.ICMP_FILTER, ^(1<<ipv4.ICMPTypeEchoReply))) // others' pings would fill the socket
+			unix.SetsockoptInt(int(fd), unix.SOL_RAW, unix.ICMP_FILTER, ^(1<<ipv4.ICMPTypeEchoReply))) // other pings would fill the socket
 	})
 	if err := errors.Join(err, controlErr); err != nil {
 		return nil, err

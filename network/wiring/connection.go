@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// This file finds the TCP connections whose far end may be gone. A client that waits for an answer sends nothing, so
-// nobody could reset its connection. The agent therefore prompts the near end: it sends it a segment with a wrong
-// sequence number, which TCP answers with an ACK. What becomes of that ACK decides:
+// This file finds the TCP connections whose far end may be gone. A client that waits for an answer sends nothing, so there is
+// no packet to answer with a reset. The agent therefore prompts the near end: it sends it a segment with a wrong sequence
+// number, which TCP answers with an ACK. What becomes of that ACK decides:
 //
 //	the far task lives                 it ignores the ACK
 //	it has ended, and its agent knows  that agent's table answers with a reset
@@ -109,7 +109,7 @@ func (p *Plan) judge(c Connection, known map[use]bool) (result verdict, prompt P
 	return result, Prompt{From: c.Caller, To: c.Server}, client
 }
 
-// judgeEnd decides by the far end of a connection. wanted is true if a new connection could have the same.
+// judgeEnd decides by the far end of a connection. wanted is true if a new connection could have the same far end.
 func (p *Plan) judgeEnd(far netip.Addr, wanted bool, phase Phase) verdict {
 	subnet := p.subnetOf(far)
 	_, routed := p.peers[subnet]
@@ -129,7 +129,7 @@ func (p *Plan) judgeEnd(far netip.Addr, wanted bool, phase Phase) verdict {
 		return keep
 	case p.doubts[subnet] > 0:
 		return check
-	case phase == HalfClosed: // most likely the far task has closed it, and a reset could discard its last words
+	case phase == HalfClosed: // most likely the far task has closed it, and a reset could discard its last data
 		return keep
 	case !wanted, p.doubts[single(far)] > 0, p.doubts[p.layout.Range] > 0:
 		return check

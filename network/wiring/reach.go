@@ -15,7 +15,7 @@ const (
 	pingsUntilLost = 10
 )
 
-// Outage says for how long a peer has not answered.
+// Outage indicates how long a peer has not answered.
 type Outage int
 
 // The zero Outage is that of a peer that answers, or is not pinged.
@@ -122,7 +122,8 @@ func (p *Plan) SetOutages(outages map[netip.Prefix]Outage) (changed bool) {
 	return true
 }
 
-// Usable returns the backends that this agent can reach, or all if it reaches none: a ping can be wrong, and a refusal helps nobody.
+// Usable returns the backends that this agent can reach, or all if it reaches none: a ping can be wrong, and refusing the
+// connection would not help the client.
 func (p *Plan) Usable(backends []netip.AddrPort) []netip.AddrPort {
 	if len(p.outages) == 0 {
 		return backends

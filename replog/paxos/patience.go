@@ -3,9 +3,9 @@ package paxos
 // This file keeps a busy leader from being replaced.
 //
 // A lease is short, so that a dead leader is replaced soon. But a leader that is short of CPU time sends its heartbeats
-// late, and an election would only pass the load on to the next leader, with the work of a failover on top. Such a
-// leader shows itself by renewals that come late before one comes too late. So each replica remembers the longest
-// recent gap between two renewals, and waits in proportion to it:
+// late, and an election would only pass the load on to the next leader, with the work of a failover on top. The renewals of
+// such a leader usually come late several times before one misses the lease. So each replica remembers the longest recent gap
+// between two renewals, and waits in proportion to it:
 //
 //	gap, in ticks        2 or 3 (normal)   4    6    11 or more
 //	patience, in ticks   0                 6    18   48

@@ -24,7 +24,7 @@ var applicationFaults = []struct {
 	{"power_loss_in_update", powerLossInUpdate},
 }
 
-// TestApplication tells each story to the usual small cluster: three machines, each a master and an agent, closed, with
+// TestApplication runs each story on the usual small cluster: three machines, each a master and an agent, closed, with
 // default timeouts. It runs a Compose application, and prints what the application's users saw.
 func TestApplication(t *testing.T) {
 	postgres := apps.Image(t, apps.Postgres)

@@ -164,7 +164,7 @@ func (c *container) exit(code int) {
 	}
 }
 
-// stop ends the program without a word to the agent.
+// stop ends the program without notifying the agent.
 func (c *container) stop() {
 	if c.running {
 		c.running = false

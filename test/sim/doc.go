@@ -2,7 +2,7 @@
 // the real cores of the master, the services and the agents, and from the agents' real views of the cluster network. The
 // clock, the network, the disks, the containers and the replicated log are models. docs/design/055-simulation.md gives the reasons.
 //
-// Generate turns a seed into a Story, Play runs it and checks the cluster's promises, and Shrink makes a story that fails short:
+// Generate turns a seed into a Story, Play runs it and checks the cluster's promises, and Shrink shortens a story that fails:
 //
 //	seed 7 machines 3
 //	up web replicas=3
@@ -18,7 +18,7 @@
 //
 //   - operation.go lists the steps. request.go has those of users, and fault.go the faults.
 //   - check.go and rest.go have the promises.
-//   - master.go, tenant.go, framework.go, agent.go, link.go and router.go stand in for the shells. They must follow when
+//   - master.go, tenant.go, framework.go, agent.go, link.go and router.go stand in for the shells. Update them when
 //     a shell changes what it passes between two cores.
 //   - clock.go, network.go, log.go, machine.go, disk.go and container.go are the models.
 //

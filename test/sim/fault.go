@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// strike raises some counters of faults for a time.
+// strike increments some fault counters for a time.
 func (w *world) strike(d time.Duration, counters ...*int) {
 	if len(counters) == 0 {
 		return
@@ -31,7 +31,7 @@ func (w *world) until(d time.Duration, end func()) {
 			end()
 		}
 	}
-	if w.healed { // the end of the story has overtaken a step
+	if w.healed { // the story has ended before this step
 		d = 0
 	}
 	w.after(d, once)

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// random is a source of chance. Each part of the world has its own, so that a story without some of its steps still
+// random is a source of random numbers. Each part of the world has its own, so that a story without some of its steps still
 // gives the other parts the same delays and IDs.
 type random struct{ *rand.Rand }
 

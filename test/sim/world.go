@@ -33,7 +33,7 @@ type Result struct {
 	Violation *Violation    // nil if all checks have passed
 	Faults    int           // how many faults have struck
 	Elapsed   time.Duration // simulated
-	// Digest covers the time and the bytes of every message and record. Two plays of a story have the same.
+	// Digest covers the time and the bytes of every message and record. Two runs of a story have the same digest.
 	Digest uint32
 }
 

@@ -24,7 +24,7 @@ type cluster struct {
 	nodes map[string]*node // by ID: the agents that the master lists, and those that have a task
 	list  []*node          // the same, sorted by ID; nil if it must be made again
 	known bool             // an Agents event has arrived
-	// awaiting is set while the record awaitingKey exists, and wasAwaiting if this Core began with it.
+	// awaiting is set while the record awaitingKey exists, and wasAwaiting is set if it existed when this Core started.
 	awaiting, wasAwaiting bool
 	// largest has, for each resource, the most that one agent has.
 	largest resources.Quantities

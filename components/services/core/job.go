@@ -96,7 +96,7 @@ func (j job) mayOverlap() bool {
 	return len(active) < maxActiveRuns
 }
 
-// lostTaskOf returns a task of a run that has only lost tasks left, beside which the next run may start. Otherwise it returns nil.
+// lostTaskOf returns one of a run's tasks if only lost tasks are left and the next run may start beside them. Otherwise it returns nil.
 func (j job) lostTaskOf(r *run) (lost *task) {
 	for _, sl := range j.slots {
 		if sl.Run != r.Number || sl.Retired {

@@ -13,7 +13,7 @@ import (
 )
 
 // Misfits returns a warning for each service of a project whose replicas would not all find an agent even in an empty cluster.
-// It is no method of Core, because the core of a team's first project has not seen the agents yet.
+// It is not a method of Core, because the core of a team's first project has not seen the agents yet.
 func Misfits(project *spec.Project, agents *master.Response_GetAgents) (warnings []string) {
 	var nodes []*node
 	for _, a := range agents.GetAgents() {

@@ -435,7 +435,7 @@ func (s *service) unbalanced() (tasks []*task, receivers map[string]bool) {
 	return tasks, placement.Receivers(candidates)
 }
 
-// rebalance lets the results of unbalanced move.
+// rebalance allows tasks, as found by unbalanced, to move to the agents in receivers for a limited time.
 func rebalance(s *service, tasks []*task, receivers map[string]bool) {
 	wait := rebalanceTime
 	if s.current.spec.Update.Order == spec.StopFirst {

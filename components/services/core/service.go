@@ -71,7 +71,7 @@ type census struct {
 	// inFlight slots use up Update.Parallelism: their new task has not proven itself yet.
 	inFlight          int
 	failed            int // in the current rollout
-	stranded          int // of a global service: their agent is missing
+	stranded          int // slots of a global service whose agent is missing
 	unplaced          int // wait for an offer, and have no task
 	completed, gaveUp int // are not restarted
 	// unconfirmed is set if the master has not reported the state of each task yet.

@@ -12,8 +12,8 @@ import (
 	"mezzo/api/services/spec"
 )
 
-// The master judges silent agents (package master/presence), and this file draws the consequences. Nothing of it is
-// stored in a task's record, because the next leader knows the verdicts too.
+// The master judges silent agents (package master/presence), and this file acts on its verdicts. They are not stored in a
+// task's record, because the next leader knows the verdicts too.
 //
 //	suspect   the agent gets no task, and its tasks count as unknown
 //	lost      its tasks also count as lost, and so are replaced, if they may run twice
@@ -25,7 +25,7 @@ type verdict int
 const (
 	present verdict = iota
 	suspect
-	missing // the master thinks it lost
+	missing // the master considers the agent lost
 	unreachable
 )
 
@@ -96,7 +96,7 @@ func (a *presence) judge(now time.Time, v verdict) bool {
 	return v != before
 }
 
-// steadyAt returns from when replicas may move back to the agent.
+// steadyAt returns the time from which replicas may move back to the agent.
 func (a *presence) steadyAt() time.Time {
 	return a.back.Add(steadyTime << min(max(a.losses-1, 0), maxDoublings))
 }
@@ -107,7 +107,7 @@ func (a *presence) flaps(now time.Time) bool { return a.losses > 1 && now.Before
 // unknown reports whether nobody can confirm the task's state.
 func (t *task) unknown() bool { return t.node.verdict != present }
 
-// available reports whether the task is known to be ready, and stays.
+// available reports whether the task is known to be ready, and is not about to stop.
 func (t *task) available() bool { return t.serving() && !t.unknown() }
 
 // lost reports whether the core no longer waits for the task's agent. The task may still run.
@@ -141,7 +141,7 @@ func (t *task) giveUp() {
 	t.forget()
 }
 
-// noteSilence reports the tasks of a service whose agents have just fallen silent, and finds those that bind it.
+// noteSilence reports the tasks of a service whose agents have just fallen silent, and finds its binding tasks (see binding).
 func noteSilence(s *service) {
 	s.binders = nil
 	for _, sl := range s.slots {
@@ -157,7 +157,7 @@ func noteSilence(s *service) {
 	}
 }
 
-// twin returns a lost task that the slot's next task would be a second copy of, if the service forbids that, or nil.
+// twin returns the lost task that the slot's next task would duplicate, if the service forbids a second copy. Otherwise it returns nil.
 func (sl *slot) twin() *task {
 	for _, t := range sl.service.binders {
 		if t.slot == sl || t.slot.Retired && (t.slot.Number == sl.Number || sl.Run != 0) {
@@ -167,7 +167,7 @@ func (sl *slot) twin() *task {
 	return nil
 }
 
-// stranded reports whether the slot has tasks, and only on missing agents.
+// stranded reports whether the slot has tasks, and all of them are on missing agents.
 func (sl *slot) stranded() bool {
 	return len(sl.Tasks) > 0 && !slices.ContainsFunc(sl.Tasks, func(t *task) bool { return t.node.verdict < missing })
 }
@@ -217,7 +217,7 @@ func (o oneOff) showSilence(t *task) {
 	o.changed()
 }
 
-// noteRunTwice tells the user which of the services that a plan starts may have a task twice.
+// noteRunTwice tells the user which of the services that a plan starts may run two copies of a task.
 func noteRunTwice(p *proposal, specs []spec.Service) {
 	started := map[string]bool{}
 	for _, c := range p.plan.Changes {

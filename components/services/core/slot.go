@@ -32,7 +32,7 @@ type slotRecord struct {
 	Retired bool        `json:"retired,omitempty"`
 	Tasks   []*task     `json:"tasks,omitempty"` // the oldest first; replaced, never changed in place
 	Last    *taskRecord `json:"last,omitempty"`  // the last task that ended, unless the core stopped it
-	// Left is the ID of the agent on which it has lost a task, until the replicas have spread again.
+	// Left is the ID of the agent on which the slot has lost a task, until the replicas have spread again.
 	Left string `json:"left,omitempty"`
 	// Reserved is the size of its latest task.
 	Reserved sizing.Size `json:"reserved,omitzero"`

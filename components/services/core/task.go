@@ -107,7 +107,7 @@ func (t *task) ref() TaskRef { return TaskRef{t.ID, t.Agent} }
 // unreachable reports whether the master has said that the task's agent is out of reach. The task may still run.
 func (t *taskRecord) unreachable() bool { return isLost(t.State) }
 
-// serving reports whether the task was ready at its last status, and stays. See also available.
+// serving reports whether the task was ready at its last status, and is not about to stop. See also available.
 func (t *taskRecord) serving() bool { return !t.Ready.IsZero() && !t.Stopping }
 
 // stop kills the task.

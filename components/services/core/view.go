@@ -142,7 +142,7 @@ func (t *taskRecord) show(slot, restarts int) api.Task {
 	}
 }
 
-// show is like taskRecord.show, but does not claim what nobody can confirm.
+// show is like taskRecord.show, but does not report a state that can't be confirmed.
 func (t *task) show(slot, restarts int) api.Task {
 	out := t.taskRecord.show(slot, restarts)
 	if t.unknown() && !t.unreachable() {

@@ -84,7 +84,7 @@ var serviceProblems = map[string]string{
 	"degraded": "is degraded", "failing": "keeps failing", "failed": "has failed", "rolling_back": "is rolling back", "waiting": "waits",
 }
 
-// addServices leaves out a degraded or failing service if addTasks has reported its crash loop, because that leads to the log.
+// addServices leaves out a degraded or failing service if addTasks has reported its crash loop, because that entry leads to the log.
 func (all findings) addServices(s *Sight, list []Service, groups map[groupKey]group) {
 	for i := range list {
 		x := &list[i]

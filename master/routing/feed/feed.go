@@ -13,10 +13,10 @@
 // Later changes take the same path. Agents that start from the same digest share one encoding. An agent has at
 // most one Update in flight, so a slow one gets fewer and larger Updates instead of a growing queue.
 //
-// Changes go out in rounds. Before a round the Feed waits for further changes, the longer the more agents the round
-// will reach, so a burst of changes costs each agent one message. It then sends the round in slices, and each slice
-// waits for the acknowledgements of the one before. So a busy master sends more slowly, and never has thousands of
-// goroutines to run at once. They would delay the heartbeats that renew its lease.
+// Changes go out in rounds. Before a round the Feed waits for further changes. It waits longer if the round will reach more
+// agents, so a burst of changes costs each agent one message. It then sends the round in slices, and each slice waits for the
+// acknowledgements of the one before. So a busy master sends more slowly, and never has thousands of goroutines to run at
+// once. They would delay the heartbeats that renew its lease.
 //
 //	change  change  change
 //	├─ gather, up to 250 ms ─┤ 500 Updates ┄ 250 acknowledged ┤ 500 Updates ┄ …
@@ -75,7 +75,7 @@ type Feed struct {
 	gatherStart  time.Time            // when the Feed began to gather changes for it; zero before that
 
 	queue   []*Subscriber // the subscribers that can be sent an Update now, in order; those with queued set
-	inRound int           // how many of the first of them belong to the current round
+	inRound int           // how many subscribers at the front of queue belong to the current round
 	slice   slice         // the Updates that were sent last
 	backlog time.Duration // see SetBacklog
 

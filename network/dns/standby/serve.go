@@ -21,7 +21,7 @@ import (
 	"mezzo/network/wiring"
 )
 
-// A process is a standby if it has this only argument, and this variable.
+// A process is a standby if this is its only argument, and it has this environment variable.
 const (
 	command  = "standby-name-server"
 	variable = "MEZZO_STANDBY=1"
@@ -74,7 +74,7 @@ func init() {
 
 // prepare gives up all privileges, and takes the lock.
 func prepare() error {
-	_, _, _ = syscall.AllThreadsSyscall(unix.SYS_PRCTL, unix.PR_SET_NO_NEW_PRIVS, 1, 0) // only a build with cgo can't
+	_, _, _ = syscall.AllThreadsSyscall(unix.SYS_PRCTL, unix.PR_SET_NO_NEW_PRIVS, 1, 0) // fails only in a build with cgo
 	if err := errors.Join(syscall.Setgroups(nil), syscall.Setgid(nobody), syscall.Setuid(nobody)); err != nil {
 		return fmt.Errorf("become the user %d: %w", nobody, err)
 	}
@@ -131,7 +131,7 @@ func (s *standby) hearsAgent(limit time.Duration) bool {
 	return !s.alone
 }
 
-// readable waits until a read from one of the descriptors would not block. A negative timeout is none.
+// readable waits until a read from one of the descriptors would not block. A negative timeout means no limit.
 func readable(timeoutMillis int, fds ...int32) bool {
 	polls := make([]unix.PollFd, len(fds))
 	for i, fd := range fds {

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Sockets are the descriptors of a name server's bound sockets. They are no os.Files, because Go would then wake a
+// Sockets are the descriptors of a name server's bound sockets. They are not os.Files, because Go would then wake a
 // standby at rest for each query.
 type Sockets struct{ UDP, TCP int }
 
