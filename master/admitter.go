@@ -54,6 +54,9 @@ const (
 
 const reasonOverloaded = "too many agents are registering"
 
+// errLoading is the result of a lookup that has ended before the elected master was ready.
+var errLoading error = refusal{reason: "this master is elected, but still loads the registry"}
+
 func newAdmitter(otherLeader func(context.Context) (string, error)) *admitter {
 	return &admitter{
 		otherLeader: otherLeader, refusalSlots: make(chan struct{}, maxRefusals), timeout: registerTimeout,
@@ -70,6 +73,10 @@ func (a *admitter) enter(ctx context.Context) (release func(), err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, maxAdmissionWait, refusal{reason: reasonOverloaded})
 	defer cancel()
 	leader, err := a.findLeader(ctx)
+	// A refused agent would return with a TLS handshake, and thousands of those slow the loading down.
+	for errors.Is(err, errLoading) {
+		leader, err = a.findLeader(ctx)
+	}
 	if err == nil && leader != "" {
 		err = refusal{reason: "this master does not lead", leader: leader}
 	}
@@ -97,6 +104,9 @@ func (a *admitter) findLeader(ctx context.Context) (addr string, err error) {
 	})
 	select {
 	case found := <-lookup:
+		if errors.Is(found.Err, errLoading) {
+			return "", errLoading
+		}
 		if found.Err != nil {
 			return "", refusal{reason: "no master leads: " + errs.Text(found.Err)}
 		}

@@ -77,3 +77,20 @@ func TestAgentsWaitForTheElection(t *testing.T) {
 		}
 	}
 }
+
+// TestAgentsWaitWhileTheLeaderLoads checks that an agent is not refused if loading the registry outlasts several lookups.
+func TestAgentsWaitWhileTheLeaderLoads(t *testing.T) {
+	lookups := 0
+	a := newAdmitter(func(context.Context) (string, error) {
+		lookups++
+		if lookups < 3 {
+			return "", errLoading
+		}
+		return "", nil
+	})
+	release, err := a.enter(t.Context())
+	defer release()
+	if err != nil || lookups != 3 {
+		t.Errorf("got %v after %d lookups, want admission after 3", err, lookups)
+	}
+}

@@ -143,15 +143,20 @@ const loadPollInterval = 10 * time.Millisecond
 
 // otherLeader returns the leader's address, or "" if this master is the leader and is ready to
 // register agents. It blocks until one of the two is true.
+//
+// Errors: errLoading if ctx ends while this master is elected; those of Contender.OtherLeader.
 func (m *Master) otherLeader(ctx context.Context) (addr string, err error) {
-	for !m.loop().Status().Leads() {
-		if addr, err = m.contender.OtherLeader(ctx); addr != "" || err != nil {
+	for elected := false; !m.loop().Status().Leads(); elected = true {
+		switch addr, err = m.contender.OtherLeader(ctx); {
+		case elected && err != nil && ctx.Err() != nil:
+			return "", errLoading
+		case addr != "" || err != nil:
 			return addr, err
 		}
 		select { // this master was elected, but is still loading the registry
 		case <-time.After(loadPollInterval):
 		case <-ctx.Done():
-			return "", context.Cause(ctx)
+			return "", errLoading
 		}
 	}
 	return "", nil
