@@ -5,8 +5,10 @@ package listeners
 import (
 	"bufio"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net/netip"
 	"os"
 	"strconv"
@@ -36,7 +38,7 @@ func Read(path string, withUDP bool) (all []Socket, err error) {
 	err = setns.Network(path, func() error {
 		for _, name := range tables {
 			f, err := os.Open("/proc/thread-self/net/" + name)
-			if os.IsNotExist(err) && strings.HasSuffix(name, "6") { // the kernel has no IPv6
+			if errors.Is(err, fs.ErrNotExist) && strings.HasSuffix(name, "6") { // the kernel has no IPv6
 				continue
 			}
 			if err != nil {

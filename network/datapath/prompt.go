@@ -1,8 +1,8 @@
 package datapath
 
 import (
+	"crypto/rand"
 	"encoding/binary"
-	"math/rand/v2"
 	"os"
 	"slices"
 
@@ -37,7 +37,9 @@ func SendPrompts(prompts []wiring.Prompt) error {
 func promptPacket(p wiring.Prompt) []byte {
 	const headerSize, timeToLive = 20, 64
 	addresses := slices.Concat(p.From.Addr().AsSlice(), p.To.Addr().AsSlice())
-	tcp := binary.BigEndian.AppendUint64(slices.Concat(portBytes(p.From.Port()), portBytes(p.To.Port())), rand.Uint64())
+	numbers := make([]byte, 8) // of the sequence and of the acknowledgement
+	_, _ = rand.Read(numbers)  // never fails
+	tcp := slices.Concat(portBytes(p.From.Port()), portBytes(p.To.Port()), numbers)
 	tcp = append(tcp, headerSize/4<<4, flagACK, 0xff, 0xff, 0, 0, 0, 0)
 	sum := uint32(unix.IPPROTO_TCP + headerSize)
 	for word := range slices.Chunk(slices.Concat(addresses, tcp), 2) {
