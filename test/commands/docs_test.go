@@ -71,7 +71,8 @@ func TestDocs(t *testing.T) {
 		t.Fatalf("found too few commands in maintenance.md: %q", maintenance)
 	}
 	for _, line := range maintenance {
-		if !strings.HasPrefix(line, "mezzo ") {
+		// Removing a machine needs a dead one: see TestRemoveDeadMachine in test/services.
+		if !strings.HasPrefix(line, "mezzo ") || strings.HasPrefix(line, "mezzo agents rm ") {
 			continue
 		}
 		runLine(line)
