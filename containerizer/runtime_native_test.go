@@ -80,7 +80,8 @@ func TestSwitchRuntime(t *testing.T) {
 			t.Fatalf("with %s: recovered %v, %v", next.Name, taken, err)
 		}
 		code, stdout, stderr := execTestbed{b, t.Context(), s.ID}.run(t, shellExec("cat /proc/self/oom_score_adj"), nil)
-		if stdout != "0\n" {
+		// The process starts with 0, and then gets its container's score. That is 1 if an old crun has created the container.
+		if stdout != "0\n" && stdout != "1\n" {
 			t.Errorf("with %s: the OOM score of an exec: %d, %q, %q", next.Name, code, stdout, stderr)
 		}
 		if err := b.Signal(t.Context(), s.ID, syscall.SIGTERM); err != nil {
