@@ -18,15 +18,15 @@ import (
 // removal is what `mezzo agents rm` removes of one machine, and what is lost with it. It is also the command's JSON.
 type removal struct {
 	Machine      string         `json:"machine"`      // as the user has named it
-	Agents       []views.Agent  `json:"agents"`       // those that are still listed
-	Masters      []string       `json:"masters"`      // the addresses of those that still have a vote or a certificate
+	Agents       []views.Agent  `json:"agents"`       // the agents that the leader still lists
+	Masters      []string       `json:"masters"`      // the addresses of the masters that still have a vote or a certificate
 	Certificates []string       `json:"certificates"` // the IDs of the agents' certificates that are still valid
 	Volumes      []views.Volume `json:"volumes"`      // of projects and runs
-	Tasks        []views.Task   `json:"tasks"`        // that were last seen running there
-	Removed      bool           `json:"removed"`      // false if the command has only shown this
+	Tasks        []views.Task   `json:"tasks"`        // the tasks that were last seen running on the machine
+	Removed      bool           `json:"removed"`      // false if the command has changed nothing
 
 	voters  []string  // the addresses of all masters that have a vote before the removal
-	silent  []string  // those of them that don't answer
+	silent  []string  // the voters that don't answer
 	revoked bool      // a certificate of the machine was revoked earlier
 	seen    time.Time // when one of the certificates to revoke was last used; zero if the leader has not seen that
 	// awaited lists the machine's agents that are not unreachable yet, including any without an address that may be on it.
@@ -206,7 +206,7 @@ func (r *removal) print(w io.Writer, now time.Time) {
 	}
 }
 
-// printNextSteps says what is left to do after the removal.
+// printNextSteps prints advice for the admin after the removal.
 func (r *removal) printNextSteps(w io.Writer) {
 	n, silent := r.remainingVoters()
 	if len(r.Masters) > 0 && n%2 == 0 {

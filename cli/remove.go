@@ -115,7 +115,8 @@ func (m *remover) prepare(ctx context.Context) (*removal, error) {
 	}
 }
 
-// inspect returns what is left of the machine. It fails if the machine answers, or if the masters can't do without it.
+// inspect returns the agents, masters and certificates that the cluster still lists for the machine. It fails if the
+// machine answers, or if the other masters would have no quorum.
 func (m *remover) inspect(ctx context.Context) (*removal, error) {
 	all, err := m.readMembers(ctx)
 	if err != nil {

@@ -42,7 +42,7 @@ func judgeUnchanged(s *services.Service, idle bool, waited time.Duration) verdic
 	switch {
 	case !s.NextRun.IsZero():
 		return succeeded
-	case idle && crashing && s.Ready > 0: // its probation ends within a minute, one way or the other
+	case idle && crashing && s.Ready > 0: // within a minute, the replica either recovers or crashes again
 		return pending
 	case s.State == services.Failed || crashing && !rolling:
 		return failed

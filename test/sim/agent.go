@@ -24,7 +24,7 @@ type agent struct {
 	wake   alarm
 
 	changes    []change      // the records to write
-	waiting    []core.Effect // the effects that wait for that
+	waiting    []core.Effect // the effects that wait until the records are written
 	committing bool          // the loop waits for the disk
 	inbox      []func()      // what has arrived meanwhile
 	stopping   bool          // the loop has ended, and the process waits for the master to save its announcement
@@ -147,7 +147,7 @@ func (a *agent) committed() {
 	})
 }
 
-// interruptCommit decides the fate of a commit that the process does not live to finish.
+// interruptCommit decides whether a commit reaches the disk if the process dies during it.
 func (a *agent) interruptCommit() {
 	if a.host.chance.oneIn(2) {
 		a.host.disk.apply(a.changes)

@@ -70,15 +70,15 @@ type checks struct {
 type contact struct {
 	last  time.Duration
 	term  *term         // the leader that heard it last
-	since time.Duration // since when that one has heard it without a long pause
+	since time.Duration // since when that leader has heard the agent without a long pause
 }
 
-// launched is the truth about a task that a leader has sent to an agent.
+// launched records what has really happened to a task that a leader has sent to an agent.
 type launched struct {
 	id, service string
 	info        *v1.TaskInfo
 	container   *container    // nil until its program starts
-	began       time.Duration // when that was, since the beginning of the story
+	began       time.Duration // when its program started, since the beginning of the story
 	ended       time.Duration // when the program ended
 	succeeded   bool          // it exited with 0
 }

@@ -24,7 +24,7 @@ type container struct {
 	memBytes int64           // its limit
 	address  netip.Addr      // invalid until it has joined the cluster network
 	networks []*v1.NetworkInfo
-	volumes  []string // those that its program writes to
+	volumes  []string // the volumes that its program writes to
 
 	aborted          bool   // the agent has given up the launch
 	started, running bool   // its program has started, and has not ended

@@ -24,7 +24,7 @@ type replicatedLog struct {
 	terms    int           // how many there have been
 	quorate  bool          // the leader talks to a majority
 	changed  time.Duration // when quorate last changed
-	ledUntil time.Duration // for how long it had been true by then, in total
+	ledUntil time.Duration // the total time for which quorate was true before its last change
 	election alarm
 	pending  []entry // not committed yet
 	commit   alarm
@@ -120,7 +120,7 @@ func (l *replicatedLog) elect() {
 	l.review()
 }
 
-// append proposes an entry. That of a former leader never commits.
+// append proposes an entry. An entry of a former leader never commits.
 func (l *replicatedLog) append(t *term, e entry) {
 	if t == l.leader {
 		l.pending = append(l.pending, e)

@@ -18,7 +18,7 @@ import (
 
 // term is one period in which a master leads. It stands in for packages master/loop and master/gate.
 type term struct {
-	*process        // a part of the master's
+	*process        // a part of the master's process
 	w        *world // the world that it is in
 	host     *machine
 	chance   random
@@ -29,8 +29,8 @@ type term struct {
 	stores, saved int      // how many Store effects there were, and how many are committed
 	held          []output // the outputs that wait for a commit or for the lease, in order
 
-	streams  map[core.ConnID]*stream // those that it has admitted
-	lastConn core.ConnID             // the number of the newest
+	streams  map[core.ConnID]*stream // the streams that it has admitted
+	lastConn core.ConnID             // the number of the newest stream
 }
 
 // output is something that a leader may do only when the state that it depends on is saved.

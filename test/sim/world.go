@@ -48,7 +48,7 @@ type world struct {
 
 	machines []*machine     // h1 first
 	log      *replicatedLog // it also knows the leader
-	terms    []*term        // the leader's, and those of masters that have not noticed the end of theirs
+	terms    []*term        // the current term, and earlier terms whose masters still believe that they lead
 	user     *user          // makes the requests
 	checks   *checks        // knows what has really happened
 
