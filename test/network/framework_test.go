@@ -27,6 +27,7 @@ type launcher struct {
 	queue  chan *v1.TaskInfo
 
 	mu       sync.Mutex
+	tasks    map[string]*v1.TaskInfo   // as the test has described them, by task ID
 	statuses map[string]*v1.TaskStatus // the newest, by task ID
 }
 
@@ -37,7 +38,7 @@ const mappedPort = 31080
 func startLauncher(t *testing.T, c *netns.Cluster) *launcher {
 	info := schedulertest.Info("launcher")
 	info.Checkpoint = new(true)
-	l := &launcher{queue: make(chan *v1.TaskInfo, 1000), statuses: map[string]*v1.TaskStatus{}}
+	l := &launcher{queue: make(chan *v1.TaskInfo, 1000), tasks: map[string]*v1.TaskInfo{}, statuses: map[string]*v1.TaskStatus{}}
 	l.client = c.Scheduler(scheduler.Config{Framework: info})
 	schedulertest.Run(t, l.client, scheduler.Handler{Offers: l.offers, Update: l.update})
 	return l
@@ -60,18 +61,27 @@ func (l *launcher) offers(ctx context.Context, offers []*v1.Offer) error {
 			continue
 		}
 		for i, task := range tasks {
-			task.AgentId = o.GetAgentId()
-			task.Resources = append(task.Resources, resources[i]...)
+			tasks[i] = proto.CloneOf(task)
+			tasks[i].AgentId = o.GetAgentId()
+			tasks[i].Resources = append(tasks[i].Resources, resources[i]...)
 		}
 		_ = l.client.Launch(ctx, o, tasks...) // a lost launch gets a status
 	}
 	return nil
 }
 
+// update keeps a status. It queues a task again whose launch has not reached the agent, which happens if the launcher
+// accepts an offer just after a test has killed that agent.
 func (l *launcher) update(_ context.Context, s *v1.TaskStatus) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.statuses[s.GetTaskId().GetValue()] = s
+	id := s.GetTaskId().GetValue()
+	isLost := s.GetState() == v1.TaskState_TASK_LOST || s.GetState() == v1.TaskState_TASK_DROPPED
+	if isLost && l.statuses[id] == nil && s.GetSource() == v1.TaskStatus_SOURCE_MASTER {
+		l.queue <- l.tasks[id]
+		return nil
+	}
+	l.statuses[id] = s
 	return nil
 }
 
@@ -86,6 +96,9 @@ func (l *launcher) launch(t *testing.T, id, text string) {
 	if err := (prototext.UnmarshalOptions{AllowPartial: true}).Unmarshal([]byte(text), task); err != nil {
 		t.Fatal(err)
 	}
+	l.mu.Lock()
+	l.tasks[id] = task
+	l.mu.Unlock()
 	l.queue <- task
 }
 
