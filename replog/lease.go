@@ -30,6 +30,19 @@ func TickFor(lease time.Duration) time.Duration { return lease / paxos.DefaultLe
 
 func leaseOf(tick time.Duration) time.Duration { return tick * paxos.DefaultLeaseTicks }
 
+// Go runs goroutines in the order in which they become ready, so a heartbeat can wait for all others, and for a garbage
+// collection that scans their stacks. A process that is short of CPU time has stalled for half of this estimate.
+const (
+	freeGoroutines     = 1000 // that many cause no stall that matters
+	leewayPerGoroutine = 250 * time.Microsecond
+	maxLeeway          = 10 * time.Second
+)
+
+// leewayFor returns how long a process with that many goroutines may stall although it makes progress; see paxos.SetLeeway.
+func leewayFor(goroutines int) time.Duration {
+	return min(time.Duration(max(0, goroutines-freeGoroutines))*leewayPerGoroutine, maxLeeway)
+}
+
 // checkTick returns an error if the sender of the first message of a stream has another tick.
 //
 // Errors: errs.Conflict.

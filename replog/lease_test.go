@@ -1,12 +1,15 @@
 package replog
 
 import (
+	"context"
 	"errors"
+	"math"
 	"strings"
 	"testing"
 	"time"
 
 	api "mezzo/api/replog"
+	"mezzo/internal/testenv"
 	"mezzo/replog/paxos"
 )
 
@@ -54,4 +57,64 @@ func TestLeaseAfterStall(t *testing.T) {
 	if want := uint64(stallTicks + paxos.DefaultLeaseTicks); err != nil || granted < want {
 		t.Errorf("the lease ends at tick %d, want at least %d; error %v", granted, want, err)
 	}
+}
+
+// contend makes all replicas but the leader contend, and returns a channel that gets the terms of those that win.
+func (e *ensemble) contend(leader int) <-chan *Term {
+	terms := make(chan *Term, len(e.nodes))
+	for i, r := range e.nodes {
+		if log := r.log; i != leader {
+			go func() {
+				if term, err := log.Elect(e.t.Context()); err == nil {
+					terms <- term
+				}
+			}()
+			testenv.Until(e.t, "the replica contends", func() (contends bool) {
+				return log.do(e.t.Context(), func(lp *loop) { contends = lp.electing != nil || lp.term != nil }) == nil && contends
+			})
+		}
+	}
+	return terms
+}
+
+// TestLoadedLeaderSurvivesStall checks that the leader in a process with many goroutines keeps its term in a stall of
+// more than a lease. It is not parallel, because the goroutines would give the replicas of other tests leeway too.
+func TestLoadedLeaderSurvivesStall(t *testing.T) {
+	for range freeGoroutines + maxLeeway/leewayPerGoroutine {
+		go func() { <-t.Context().Done() }()
+	}
+	e := newEnsemble(t, 3, Config{})
+	leader, term := e.elect()
+	terms := e.contend(leader)
+	stalled, resume := context.WithCancel(t.Context())
+	defer resume()
+	e.nodes[leader].log.calls <- func(*loop) { <-stalled.Done() }
+	follower := e.nodes[(leader+1)%3].log
+	testenv.Until(t, "the lease has been over for half a lease, or another replica leads", func() (over bool) {
+		_ = follower.do(t.Context(), func(lp *loop) {
+			over = time.Since(lp.started) > time.Duration(lp.core.GrantedLease())*e.cfg.Tick+leaseOf(e.cfg.Tick)/2
+		})
+		return over || len(terms) > 0
+	})
+	resume()
+	appendAll(t, term, "in the same term")
+}
+
+// TestDeadLeaderGetsNoLeeway checks that followers replace a leader that has announced years of leeway, once its port is closed.
+func TestDeadLeaderGetsNoLeeway(t *testing.T) {
+	t.Parallel()
+	e := newEnsemble(t, 3, Config{})
+	leader, term := e.elect()
+	terms, dead := e.contend(leader), e.nodes[leader]
+	dead.log.calls <- func(lp *loop) {
+		for _, r := range e.nodes {
+			if r != dead {
+				last := lp.core.WithHeader(r.addr, paxos.Message{Type: paxos.Accept, Ballot: term.ballot, Leeway: math.MaxUint32})
+				lp.post(t.Context(), []paxos.Message{last})
+			}
+		}
+		dead.server.Stop()
+		<-t.Context().Done()
+	}
+	testenv.Until(t, "another replica leads", func() bool { return len(terms) > 0 })
 }

@@ -30,11 +30,13 @@ const maxPeers = 4 * paxos.MaxMembers
 
 // peer sends messages to one other replica over a gRPC stream, in its own goroutine.
 type peer struct {
-	addr   string
-	tick   time.Duration      // this replica's Config.Tick
-	queue  chan paxos.Message // closed when the log's loop ends
-	bytes  atomic.Int64       // size of the messages in queue
-	warned bool               // the current outage was logged; owned by run
+	addr  string
+	tick  time.Duration      // this replica's Config.Tick
+	queue chan paxos.Message // closed when the log's loop ends
+	// onBroken, unless nil, is called when the other side has ended a stream or refused one.
+	onBroken func()
+	bytes    atomic.Int64 // size of the messages in queue
+	warned   bool         // the current outage was logged; owned by run
 }
 
 // entryOverhead is the approximate size of an entry without its data, in bytes.
@@ -109,6 +111,9 @@ func (p *peer) send(ctx context.Context, client api.ReplicaClient, d Deps) {
 		err := p.stream(ctx, client, d.Release)
 		if errors.Is(err, ErrClosed) || ctx.Err() != nil {
 			return
+		}
+		if p.onBroken != nil {
+			p.onBroken()
 		}
 		p.warn(d, err)
 		if !p.discard(ctx) {

@@ -13,6 +13,7 @@ func encode(m paxos.Message) *api.Message {
 	p := &api.Message{
 		Type: uint32(m.Type), From: m.From[:], Addr: m.Addr, Ensemble: m.Ensemble[:], Chosen: m.Chosen, Ballot: uint64(m.Ballot),
 		Low: m.Low, High: m.High, Begin: m.Begin, Stamp: m.Stamp, Voters: uint32(m.Voters), Gap: m.Gap, Doubt: m.Doubt,
+		Leeway: m.Leeway,
 	}
 	for _, e := range m.Entries {
 		p.Entries = append(p.Entries, &api.Entry{Position: e.Position, Ballot: uint64(e.Ballot), Kind: uint32(e.Kind), Data: e.Data})
@@ -39,6 +40,7 @@ func decode(p *api.Message) (paxos.Message, error) {
 		Type: paxos.Type(p.GetType()), From: paxos.ID(p.GetFrom()), Addr: p.GetAddr(), Ensemble: paxos.ID(p.GetEnsemble()),
 		Chosen: p.GetChosen(), Ballot: paxos.Ballot(p.GetBallot()), Low: p.GetLow(), High: p.GetHigh(),
 		Begin: p.GetBegin(), Stamp: p.GetStamp(), Voters: int(p.GetVoters()), Gap: p.GetGap(), Doubt: p.GetDoubt(),
+		Leeway: p.GetLeeway(),
 	}
 	for _, e := range p.GetEntries() {
 		// Nop is the first kind, and Members the last.

@@ -42,6 +42,7 @@ type Message struct {
 	Entries  []*Entry               `protobuf:"bytes,13,rep,name=entries,proto3" json:"entries,omitempty"`
 	Members  []byte                 `protobuf:"bytes,14,opt,name=members,proto3" json:"members,omitempty"` // a membership, encoded as in a log entry; empty: none
 	Doubt    uint64                 `protobuf:"varint,15,opt,name=doubt,proto3" json:"doubt,omitempty"`
+	Leeway   uint32                 `protobuf:"varint,16,opt,name=leeway,proto3" json:"leeway,omitempty"`
 	// The features that the sender understands, and those it requires of the receiver.
 	// Only the first message of a stream has them.
 	Features *features.Set `protobuf:"bytes,30,opt,name=features,proto3" json:"features,omitempty"`
@@ -182,6 +183,13 @@ func (x *Message) GetMembers() []byte {
 func (x *Message) GetDoubt() uint64 {
 	if x != nil {
 		return x.Doubt
+	}
+	return 0
+}
+
+func (x *Message) GetLeeway() uint32 {
+	if x != nil {
+		return x.Leeway
 	}
 	return 0
 }
@@ -740,7 +748,7 @@ var File_replog_replog_proto protoreflect.FileDescriptor
 
 const file_replog_replog_proto_rawDesc = "" +
 	"\n" +
-	"\x13replog/replog.proto\x12\x0fmezzo.replog.v1\x1a\x17features/features.proto\"\xc2\x03\n" +
+	"\x13replog/replog.proto\x12\x0fmezzo.replog.v1\x1a\x17features/features.proto\"\xda\x03\n" +
 	"\aMessage\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\rR\x04type\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\fR\x04from\x12\x12\n" +
@@ -757,7 +765,8 @@ const file_replog_replog_proto_rawDesc = "" +
 	"\x03gap\x18\f \x01(\bR\x03gap\x120\n" +
 	"\aentries\x18\r \x03(\v2\x16.mezzo.replog.v1.EntryR\aentries\x12\x18\n" +
 	"\amembers\x18\x0e \x01(\fR\amembers\x12\x14\n" +
-	"\x05doubt\x18\x0f \x01(\x04R\x05doubt\x122\n" +
+	"\x05doubt\x18\x0f \x01(\x04R\x05doubt\x12\x16\n" +
+	"\x06leeway\x18\x10 \x01(\rR\x06leeway\x122\n" +
 	"\bfeatures\x18\x1e \x01(\v2\x16.mezzo.features.v1.SetR\bfeatures\x12\x1d\n" +
 	"\n" +
 	"tick_nanos\x18\x1f \x01(\x03R\ttickNanos\"c\n" +

@@ -13,7 +13,7 @@ import (
 // its leader until the lease ends, because that leader relies on being the only one.
 func (c *Core) mayPromise(m Message) bool {
 	if c.role == leading && m.From != c.cfg.ID {
-		return c.now >= c.contactEnd()+c.patience.ticks(c.now)
+		return c.now >= c.contactEnd()+c.patience.ticks(c.now, c.patience.leeway)
 	}
 	return c.now >= c.leaseEnd || m.From == c.leader
 }
@@ -34,7 +34,7 @@ func (c *Core) handlePrepare(m Message) {
 		c.unsaved = true
 		// Give the candidate time to win, as Raft does. A competitor with a higher ballot would end its
 		// term as soon as it begins.
-		c.electionAt = max(c.electionAt, c.now+c.cfg.LeaseTicks/2+c.jitter())
+		c.electionAt = max(c.electionAt, c.now+c.cfg.LeaseTicks/2+uint64(c.patience.leeway)+c.jitter())
 	}
 	c.sendAfterSave(m.Addr, Message{Type: Promise, Ballot: m.Ballot, Entries: c.accepted.sorted(), Doubt: c.doubt.nonce})
 }
@@ -82,7 +82,8 @@ func (c *Core) handleAccept(m Message) {
 	c.elections = 0
 	c.patience.graceUsed = false
 	c.leaseEnd, c.deferredPreVote = c.now+c.cfg.LeaseTicks, candidacy{}
-	c.electionAt = c.leaseEnd + c.patience.ticks(c.now) + c.electionDelay()
+	c.patience.withLeader = c.patience.ticks(c.now, m.Leeway)
+	c.electionAt = patienceEnd(c) + c.electionDelay()
 	reply := Message{Type: Accepted, Ballot: m.Ballot, Stamp: m.Stamp}
 	reply.Doubt = c.doubt.askForEnd(m)
 	if len(m.Entries) == 0 { // a heartbeat

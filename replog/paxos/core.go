@@ -226,7 +226,7 @@ func (c *Core) Tick(now uint64) {
 		c.bootstrap()
 	}
 	c.sayHello()
-	if c.deferredPreVote.addr != "" && c.now >= c.leaseEnd {
+	if c.deferredPreVote.addr != "" && c.now >= patienceEnd(c) {
 		c.send(c.deferredPreVote.addr, Message{Type: PreVoteOK, Ballot: c.deferredPreVote.ballot, Doubt: c.doubt.nonce})
 		c.deferredPreVote = candidacy{}
 	}
@@ -285,6 +285,7 @@ func (c *Core) Step(m Message) {
 		// If the current leader resigns, its lease ends now.
 		if m.Ballot == c.run.ballot && m.From == c.leader {
 			c.leaseEnd, c.electionAt = c.now, c.now+c.electionDelay()
+			c.patience.withLeader = 0
 		}
 	}
 }

@@ -89,7 +89,7 @@
 // replica that restarts may have granted a lease before, so it waits for a full one. If no quorum
 // answers, the leader is no longer certain and must not act, but it stays the leader for
 // two more lease periods (abandonLeases), in case the others are only slow. All replicas wait longer
-// if renewals have recently come late (patience.go).
+// if the leader is busy, or renewals have recently come late (patience.go).
 //
 // # Changes of the membership
 //

@@ -61,7 +61,7 @@ func (d *doubt) askForEnd(m Message) uint64 {
 // Before the term has begun, more inherited entries may follow a membership change.
 func (c *Core) answerDoubt(m Message) {
 	if b, _ := c.Elected(); b != 0 && m.Doubt != 0 {
-		c.send(m.Addr, Message{Type: Accept, Ballot: c.ballot, Stamp: c.now, Doubt: m.Doubt, High: c.end})
+		c.send(m.Addr, Message{Type: Accept, Ballot: c.ballot, Stamp: c.now, Doubt: m.Doubt, High: c.end, Leeway: c.patience.leeway})
 	}
 }
 

@@ -63,12 +63,12 @@ type candidacy struct {
 	ballot Ballot
 }
 
-// handlePreVote grants a PreVote unless another leader's lease forbids it. Leases expire at slightly
+// handlePreVote grants a PreVote unless this replica still waits for another leader. Leases expire at slightly
 // different times, so the first candidate often asks a tick too early. If the lease is about to
-// expire, Tick therefore grants the PreVote when it does. Without this, the candidate would lose its
+// expire, Tick therefore grants the PreVote when the wait ends. Without this, the candidate would lose its
 // turn (see electionDelay).
 func (c *Core) handlePreVote(m Message) {
-	if c.mayPromise(m) {
+	if c.mayPromise(m) && (c.now >= patienceEnd(c) || m.From == c.leader || m.From == c.cfg.ID) {
 		c.send(m.Addr, Message{Type: PreVoteOK, Ballot: m.Ballot, Doubt: c.doubt.nonce})
 		return
 	}
@@ -174,7 +174,7 @@ func (c *Core) leadIfPromised() {
 		}
 	}
 	c.become(leading, c.ballot)
-	c.elections = 0
+	c.elections, c.patience.withLeader = 0, 0
 	c.leader, c.leaderAddr = c.cfg.ID, c.cfg.Addr // so that electionDelay lets the others go first afterwards
 	c.end = c.state.Chosen                        // the position of the next proposal
 	// No voter has been sent, or has saved, an entry of this term yet.

@@ -70,7 +70,7 @@ func (c *Core) tickLeader() {
 
 // heartbeat sends an Accept without entries. It renews the lease and reports what is chosen.
 func (c *Core) heartbeat(addr string) {
-	c.send(addr, Message{Type: Accept, Ballot: c.ballot, Stamp: c.now})
+	c.send(addr, Message{Type: Accept, Ballot: c.ballot, Stamp: c.now, Leeway: c.patience.leeway})
 }
 
 // replicate sends each voter the proposed entries that it was not sent yet, in messages of about
@@ -87,7 +87,7 @@ func (c *Core) replicate() {
 			continue
 		}
 		for v.next < c.end {
-			m := Message{Type: Accept, Ballot: c.ballot, Low: v.next, Stamp: c.now}
+			m := Message{Type: Accept, Ballot: c.ballot, Low: v.next, Stamp: c.now, Leeway: c.patience.leeway}
 			for bytes := 0; v.next < c.end && (bytes == 0 || bytes < c.cfg.BatchBytes); v.next++ {
 				e := c.accepted.entries[v.next]
 				m.Entries = append(m.Entries, e)
@@ -209,7 +209,7 @@ func (c *Core) abandonAt() uint64 {
 	if b, _ := c.Elected(); b == 0 {
 		return c.contactEnd()
 	}
-	return c.contactEnd() + abandonLeases*c.cfg.LeaseTicks + c.patience.ticks(c.now)
+	return c.contactEnd() + abandonLeases*c.cfg.LeaseTicks + c.patience.ticks(c.now, c.patience.leeway)
 }
 
 // Resign ends this replica's term or candidacy, and it does not contend any more. The others need

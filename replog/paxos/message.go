@@ -71,6 +71,7 @@ type Message struct {
 	Low, High uint64     // a range of positions, [Low, High)
 	Begin     uint64     // the sender's first position that is not truncated
 	Stamp     uint64     // tick at which the leader sent the Accept; its lease is measured from then
+	Leeway    uint32     // in Accept, the leader's leeway in ticks; see SetLeeway
 	Voters    int        // the number of voters that the sender is configured with
 	Gap       bool       // nothing was accepted, because earlier entries are missing
 	Entries   []Entry    // the entries that are proposed, reported or chosen

@@ -10,7 +10,11 @@ package paxos
 //	gap, in ticks        2 or 3 (normal)   4    6    11 or more
 //	patience, in ticks   0                 6    18   48
 //
-// A follower starts an election that much later. A leader refuses other candidates and keeps its term that much longer.
+// A stall can also come without warning. So the shell estimates how long its process may stall (the leeway), each Accept
+// carries the leader's leeway, and that adds to the patience.
+//
+// A follower starts an election, and agrees to one, that much later. A leader refuses other candidates and keeps its term
+// that much longer. A follower has no patience with a leader whose connection was closed, as it is when a process dies.
 // The lease itself stays as it is, so patience has no effect on safety.
 
 const (
@@ -27,6 +31,9 @@ const (
 // patience is what a replica remembers of recent delays.
 type patience struct {
 	end uint64 // the tick at which the patience with late renewals has shrunk to nothing
+	// leeway is this replica's own, and withLeader how long it waits for its leader after the end of the lease. Both are in ticks.
+	leeway     uint32
+	withLeader uint64
 	// graceUsed is set when the election was delayed by graceTicks because this replica had been
 	// paused. Only the next Accept resets it, so that a replica that is always slow does not
 	// postpone elections forever.
@@ -41,5 +48,22 @@ func (p *patience) noteRenewal(now, gap, leaseTicks uint64) {
 	}
 }
 
-// ticks returns how much longer than usual the replica now waits for the renewal of a lease.
-func (p *patience) ticks(now uint64) uint64 { return (max(p.end, now) - now) / patienceDecay }
+// ticks returns how much longer than usual the replica now waits for the renewal of a lease, if the leader has that leeway.
+func (p *patience) ticks(now uint64, leeway uint32) uint64 {
+	return (max(p.end, now)-now)/patienceDecay + uint64(leeway)
+}
+
+// patienceEnd returns the tick at which a follower stops waiting for its leader.
+func patienceEnd(c *Core) uint64 { return c.leaseEnd + c.patience.withLeader }
+
+// SetLeeway sets for how many ticks the process of replica c may stall because of its load.
+func SetLeeway(c *Core, ticks uint32) { c.patience.leeway = ticks }
+
+// Disconnected records that the replica at addr has closed or refused a connection. If that is the leader, replica c waits
+// only for the end of the lease.
+func Disconnected(c *Core, addr string) {
+	if addr == c.leaderAddr && c.role == follower && c.patience.withLeader > 0 {
+		c.patience.withLeader = 0
+		c.electionAt = min(c.electionAt, max(c.leaseEnd, c.now)+c.electionDelay())
+	}
+}

@@ -59,3 +59,47 @@ func TestPatienceEnds(t *testing.T) {
 		}
 	}
 }
+
+// newLeewayLeader returns three contenders, of which a leads and has announced that it may stall for 100 ticks.
+func newLeewayLeader(t *testing.T) *script {
+	s := newContenders(t)
+	SetLeeway(s.nodes[0].core, 100)
+	s.live(4, s.nodes)
+	return s
+}
+
+// TestLeewayCoversFirstStall checks that a leader with leeway survives a long stall that comes without warning, but no longer one.
+func TestLeewayCoversFirstStall(t *testing.T) {
+	for ticks, survives := range map[int]bool{100: true, 100 + DefaultLeaseTicks + 2: false} {
+		if got := stallLeader(newLeewayLeader(t), ticks); got != survives {
+			t.Errorf("after a stall of %d ticks, the leader has its term: %v", ticks, got)
+		}
+	}
+}
+
+// TestOneImpatientFollowerElectsNobody checks that a leader with leeway survives a stall although one follower has lost its
+// connection.
+func TestOneImpatientFollowerElectsNobody(t *testing.T) {
+	s := newLeewayLeader(t)
+	Disconnected(s.nodes[1].core, "a")
+	if !stallLeader(s, 90) {
+		t.Error("the leader lost its term")
+	}
+}
+
+// TestDisconnectEndsPatience checks that a leader with leeway whose process has died is replaced after one lease, but not sooner.
+func TestDisconnectEndsPatience(t *testing.T) {
+	s := newLeewayLeader(t)
+	s.nodes[0].core = nil
+	for _, n := range s.nodes[1:] {
+		Disconnected(n.core, "a")
+	}
+	s.live(DefaultLeaseTicks-heartbeatTicks-1, s.nodes[1:])
+	if s.nodes[1].term != 0 {
+		t.Fatal("b leads during the lease of a")
+	}
+	s.live(heartbeatTicks+3, s.nodes[1:])
+	if s.nodes[1].term == 0 {
+		t.Error("b does not lead after the lease of a")
+	}
+}

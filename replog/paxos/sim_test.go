@@ -470,7 +470,7 @@ func (s *sim) mayWipe(victim *node) bool {
 // disturb injects a random fault, or repairs one.
 func (s *sim) disturb() {
 	n := s.nodes[s.rng.IntN(len(s.nodes))]
-	switch s.rng.IntN(16) {
+	switch s.rng.IntN(17) {
 	case 0, 1:
 		if n.core != nil {
 			s.trace("%.1f %s crashes", s.now, n.addr)
@@ -510,6 +510,11 @@ func (s *sim) disturb() {
 	case 15:
 		if s.rng.IntN(4) == 0 {
 			s.cutPower()
+		}
+	case 16: // the load changes, and a connection breaks
+		if n.core != nil {
+			SetLeeway(n.core, s.rng.Uint32N(40))
+			Disconnected(n.core, s.nodes[s.rng.IntN(len(s.nodes))].addr)
 		}
 	}
 }
