@@ -15,6 +15,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/link"
+	"mezzo/internal/liveness"
 	"mezzo/master/admission"
 )
 
@@ -42,9 +43,9 @@ type admitter struct {
 }
 
 const (
-	// maxAdmissionWait limits the total time that an agent waits. It must stay below 20 s, after
-	// which an agent of release 0.1.0 closes a connection on which nothing has arrived.
-	maxAdmissionWait = 18 * time.Second
+	// maxAdmissionWait limits the total time that an agent waits. It is nearly as long as the agent waits for its Welcome,
+	// because an agent that is sent away returns with a TLS handshake, which costs more than its registration.
+	maxAdmissionWait = liveness.CallTimeout - registerTimeout
 	// registerTimeout is how long an agent may hold a registration slot. After that the slot goes to
 	// the next agent in line, even if the registration has not finished.
 	registerTimeout = 3 * time.Second
@@ -60,7 +61,7 @@ var errLoading error = refusal{reason: "this master is elected, but still loads 
 func newAdmitter(otherLeader func(context.Context) (string, error)) *admitter {
 	return &admitter{
 		otherLeader: otherLeader, refusalSlots: make(chan struct{}, maxRefusals), timeout: registerTimeout,
-		line: admission.New(admission.Config{}), turns: map[admission.ID]chan struct{}{},
+		line: admission.New(admission.Config{MaxWait: maxAdmissionWait}), turns: map[admission.ID]chan struct{}{},
 	}
 }
 

@@ -130,20 +130,27 @@ func TestLargeClusterAsksNothing(t *testing.T) {
 	})
 }
 
-// TestBusyLeaderCausesFewQuestions checks that an agent which waits a minute in a leader's queue asks each follower about
-// 15 times. At the pace of its first questions, it would ask about 40 times.
+// TestBusyLeaderCausesFewQuestions checks that an agent whose leader is silent for a minute asks each follower about 15 times,
+// and only 4 times from the leader's queue. At the pace of its first questions, it would ask about 40 times.
 func TestBusyLeaderCausesFewQuestions(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var asked atomic.Int64
-		l := newLookout(t, "a,b,c", func(ctx context.Context, addr string) (*link.FindLeaderReply, error) {
-			asked.Add(1)
-			return views{b: a, c: a}.ask(ctx, addr)
+	for name, tc := range map[string]struct {
+		first    []*link.FromMaster
+		min, max int64
+	}{"attached": {opening(2 * time.Second), 24, 36}, "in the queue": {nil, 8, 8}} {
+		synctest.Test(t, func(t *testing.T) {
+			var asked atomic.Int64
+			l := newLookout(t, "a,b,c", func(ctx context.Context, addr string) (*link.FindLeaderReply, error) {
+				if addr != a {
+					asked.Add(1)
+				}
+				return views{b: a, c: a}.ask(ctx, addr)
+			})
+			watch(l, a, tc.first, time.Hour, time.Minute)
+			if n := asked.Load(); n < tc.min || n > tc.max {
+				t.Errorf("%s: %d questions to two followers, want %d to %d", name, n, tc.min, tc.max)
+			}
 		})
-		watch(l, a, nil, time.Hour, time.Minute)
-		if n := asked.Load(); n < 24 || n > 36 {
-			t.Errorf("%d questions to two followers, want 24 to 36", n)
-		}
-	})
+	}
 }
 
 // TestDetectLearnedMasters checks that an agent also tries the masters that its list lacks.

@@ -65,7 +65,9 @@ func (s search) poll(ctx context.Context, addr string) (verdict, error) {
 			return verdict{leader: addr, same: true}, pause.For(ctx, s.interval<<min(s.replaced, maxDoublings))
 		case reply.GetLeader() != "" && s.isSilent(reply.GetLeader()):
 			// The silent master still leads, so it is probably busy. Each question costs a handshake, and all agents ask.
-			if confirmed {
+			if !s.attached {
+				wait = max(wait, queuePause)
+			} else if confirmed {
 				wait = max(wait, busyPause)
 			}
 			wait += min(took, liveness.Suspect)
@@ -84,6 +86,9 @@ func (s search) poll(ctx context.Context, addr string) (verdict, error) {
 // busyPause is the shortest time between two questions about a leader that was confirmed twice. It must be short enough
 // that the agent reaches the next leader before that one judges it lost.
 const busyPause = 2 * liveness.Suspect
+
+// queuePause is that time for an agent in the leader's queue. Its questions would cost the masters more than its registration.
+const queuePause = liveness.CallTimeout / 2
 
 // maxDoublings lets the time that a stream gets to deliver grow to at least two minutes.
 const maxDoublings = 6
