@@ -39,7 +39,8 @@ import (
 )
 
 const (
-	// Patience is how long a confirmation waits for an agent that is disconnected or does not acknowledge.
+	// Patience is how long a confirmation waits for an agent that is disconnected or does not acknowledge. It counts
+	// from the end of the round.
 	Patience = 3 * time.Second
 
 	updateBytes = 1 << 20  // the size at which an Update ends; it can exceed that by one part
@@ -76,6 +77,7 @@ type Feed struct {
 
 	queue   []*Subscriber // the subscribers that can be sent an Update now, in order; those with queued set
 	inRound int           // how many subscribers at the front of queue belong to the current round
+	round   []*topic      // the topics whose roundChange is set
 	slice   slice         // the Updates that were sent last
 	backlog time.Duration // see SetBacklog
 
@@ -202,6 +204,9 @@ func (f *Feed) Flush(now time.Time) (out []Message) {
 	if len(f.queue) > 0 && !now.Before(f.sliceTime()) {
 		out, bytes = f.nextSlice(now)
 	}
+	if f.inRound == 0 {
+		f.endRound()
+	}
 	confirmations, checks := f.confirm(now)
 	out = append(out, confirmations...)
 	pause := time.Duration(len(out))*pausePerMessage + time.Duration(bytes)*pausePerByte + time.Duration(checks)*pausePerCheck
@@ -218,8 +223,9 @@ func (f *Feed) beginRound() {
 				f.enqueue(s)
 			}
 		}
-		t.firstChange = 0
+		t.roundChange, t.firstChange = t.firstChange, 0
 	}
+	f.round = f.changed
 	for s := range f.resubscribed {
 		f.enqueue(s)
 	}
@@ -227,6 +233,14 @@ func (f *Feed) beginRound() {
 	clear(f.resubscribed)
 	f.changed, f.reach, f.gatherStart = nil, 0, time.Time{}
 	f.inRound = len(f.queue)
+}
+
+// endRound records that the last slice of a round has been sent.
+func (f *Feed) endRound() {
+	for _, t := range f.round {
+		t.roundChange = 0
+	}
+	f.round = nil
 }
 
 // nextSlice returns the Updates for the first subscribers in the queue, and the size of their parts.
@@ -264,10 +278,7 @@ func (f *Feed) confirm(now time.Time) (out []Message, checks int) {
 				continue
 			}
 			lag, known := lags[name]
-			switch {
-			case t.firstChange != 0 && t.firstChange <= r.clock: // its round has not begun
-				lag = t.firstChange
-			case !known:
+			if !known {
 				for s := range t.subscribers {
 					lag = earliest(lag, s.lag(now))
 				}
@@ -280,9 +291,16 @@ func (f *Feed) confirm(now time.Time) (out []Message, checks int) {
 	}
 	for _, s := range slices.SortedFunc(maps.Keys(f.waiting), compareSubscribers) {
 		var confirmed uint64
-		for len(s.reports) > 0 && (!now.Before(s.reports[0].deadline) || isEverywhere(s.reports[0])) {
-			confirmed = s.reports[0].number
-			s.reports = s.reports[1:]
+		for ; len(s.reports) > 0; s.reports = s.reports[1:] {
+			r := &s.reports[0]
+			if f.isUnsent(*r) { // the master's own delay does not count
+				r.deadline = now.Add(Patience)
+				break
+			}
+			if now.Before(r.deadline) && !isEverywhere(*r) {
+				break
+			}
+			confirmed = r.number
 		}
 		if confirmed != 0 {
 			out = append(out, Message{s.agent, &routes.Update{Confirmed: confirmed}})
@@ -294,6 +312,18 @@ func (f *Feed) confirm(now time.Time) (out []Message, checks int) {
 		}
 	}
 	return out, checks + checksPerWaiter*len(f.waiting)
+}
+
+// isUnsent reports whether a change that r waits for belongs to a round that has not begun, or has slices left.
+func (f *Feed) isUnsent(r report) bool {
+	for name := range r.topics {
+		if t := f.topics[name]; t != nil {
+			if oldest := earliest(t.firstChange, t.roundChange); oldest != 0 && oldest <= r.clock {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // earliest returns the smaller of two readings of the clock, of which 0 means none.

@@ -118,6 +118,19 @@ func TestBusyMasterSendsSlowly(t *testing.T) {
 	}
 }
 
+// TestSlowRoundDelaysConfirmation checks that a report is confirmed only when all agents have its change, even if the master
+// needs three times Patience to send it.
+func TestSlowRoundDelaysConfirmation(t *testing.T) {
+	c := newCluster(10_000)
+	c.SetBacklog(time.Second)
+	c.change()
+	c.Await(c.now, c.agents["a0"], 1, map[feed.Topic]bool{published: true})
+	c.pass(11*time.Second, 1)
+	if c.confirmedAfter != 10_000 {
+		t.Errorf("the report was confirmed after %d agents had acknowledged its change, want 10,000", c.confirmedAfter)
+	}
+}
+
 // TestDeadAgentsDoNotStopARound checks that all agents get an Update although none acknowledges it.
 func TestDeadAgentsDoNotStopARound(t *testing.T) {
 	c := newCluster(3000)

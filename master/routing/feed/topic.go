@@ -90,6 +90,8 @@ type topic struct {
 	log []change
 	// firstChange is the Feed's clock at the oldest change that the subscribers are not yet marked with; 0 if there is none.
 	firstChange uint64
+	// roundChange is what firstChange was when the current round began; 0 if no round with this topic is under way.
+	roundChange uint64
 	// parts caches the results of partsFrom until the next change.
 	parts map[uint64][][]byte
 }
@@ -133,6 +135,10 @@ func (t *topic) set(k key, item *Item) bool {
 // partBytes is the size at which a part ends. It can exceed that by one item.
 const partBytes = 256 << 10
 
+// minCacheSubscribers is how many subscribers a topic needs to cache its parts. The caches of thousands of small networks would
+// take more memory than their items.
+const minCacheSubscribers = 16
+
 // partsFrom returns the encoded Parts that bring a copy of the topic with the given digest up to date.
 func (t *topic) partsFrom(digest uint64) [][]byte {
 	if parts, ok := t.parts[digest]; ok {
@@ -170,6 +176,9 @@ func (t *topic) partsFrom(digest uint64) [][]byte {
 		}
 		parts[len(parts)-1] = append(parts[len(parts)-1], item.encoded...)
 		bytes -= len(item.encoded)
+	}
+	if len(t.subscribers) < minCacheSubscribers {
+		return parts
 	}
 	if t.parts == nil {
 		t.parts = map[uint64][][]byte{}
