@@ -7,8 +7,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/encoding"
 	grpcproto "google.golang.org/grpc/encoding/proto"
-	"google.golang.org/grpc/mem"
-	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/link"
 	replica "mezzo/api/replog"
@@ -20,11 +18,15 @@ import (
 // connections.
 const (
 	agentBufferBytes  = 1 << 10  // for reading; TLS has a buffer of its own
-	agentWriteBytes   = 32 << 10 // a connection has this buffer only while it writes
+	agentWriteBytes   = 16 << 10 // one TLS record; a connection has this buffer only while it writes
 	agentWindowBytes  = 1 << 20  // fixed, so that gRPC sends no pings to tune the flow-control window
 	maxAgentStreams   = 16       // per connection; an agent needs one
 	maxRPCHeaderBytes = 64 << 10
 )
+
+// replicaWindowBytes lets a leader send all its entries at once. With gRPC's initial 64 KiB, the heartbeats behind a large
+// entry would wait for several round trips between two busy processes.
+const replicaWindowBytes = 16 << 20
 
 // newServers returns the master's two gRPC servers, which share one TCP port. The first offers every
 // service, to agents and other clients. The second gets the connections that identify themselves as
@@ -38,7 +40,8 @@ func newServers(agents link.AgentLinkServer, d Deps) (all, replicas *grpc.Server
 		grpc.ReadBufferSize(agentBufferBytes), grpc.WriteBufferSize(agentWriteBytes),
 		grpc.ForceServerCodecV2(exactCodec{encoding.GetCodecV2(grpcproto.Name)}))
 	link.RegisterAgentLinkServer(all, agents)
-	replicas = rpc.NewServer(guard, grpc.MaxRecvMsgSize(replica.MaxMessageBytes), grpc.MaxHeaderListSize(maxRPCHeaderBytes))
+	replicas = rpc.NewServer(guard, grpc.MaxRecvMsgSize(replica.MaxMessageBytes), grpc.MaxHeaderListSize(maxRPCHeaderBytes),
+		grpc.StaticStreamWindowSize(replicaWindowBytes), grpc.StaticConnWindowSize(replicaWindowBytes))
 	if d.Replica != nil {
 		replica.RegisterReplicaServer(all, d.Replica)
 		replica.RegisterReplicaServer(replicas, d.Replica)
@@ -47,20 +50,6 @@ func newServers(agents link.AgentLinkServer, d Deps) (all, replicas *grpc.Server
 		replica.RegisterStateServer(all, d.State)
 	}
 	return all, replicas
-}
-
-// exactCodec encodes each message into a buffer of its own size. gRPC's codec clears and holds 1 MiB for any message
-// above 32 KiB, and a change of the cluster network can send one to every agent.
-type exactCodec struct{ encoding.CodecV2 }
-
-// Marshal implements encoding.CodecV2.
-func (c exactCodec) Marshal(v any) (mem.BufferSlice, error) {
-	m, ok := v.(proto.Message)
-	if !ok {
-		return c.CodecV2.Marshal(v)
-	}
-	data, err := proto.Marshal(m)
-	return mem.BufferSlice{mem.SliceBuffer(data)}, err
 }
 
 // ServeHTTP implements http.Handler: it serves the HTTP API, and gRPC.

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
@@ -27,10 +29,11 @@ const (
 
 // member is a simulated agent's part in the cluster network. It keeps only the digests of its view.
 type member struct {
-	hello     *link.Hello
-	updates   atomic.Int64 // the number of Updates with parts that it has got
-	updatedAt atomic.Int64 // when it got the last one, in Unix nanoseconds
-	confirmed chan uint64  // gets the numbers of its confirmed reports, if there is room
+	hello     []byte         // the encoded fields of its Hello that never change
+	resume    *routes.Resume // the rest, without the versions; guarded by mu
+	updates   atomic.Int64   // the number of Updates with parts that it has got
+	updatedAt atomic.Int64   // when it got the last one, in Unix nanoseconds
+	confirmed chan uint64    // gets the numbers of its confirmed reports, if there is room
 
 	mu       sync.Mutex
 	stream   *stream           // the one that it last got the plan on
@@ -72,21 +75,65 @@ func newMember(h *link.Hello, n, all int) (*member, error) {
 			Address: subnet.GetAddress() + 1 + uint32(k), Ready: true,
 		})
 	}
-	return &member{hello: h, versions: map[string][]byte{}, confirmed: make(chan uint64, 1)}, nil
+	m := &member{resume: h.Routes, versions: map[string][]byte{}, confirmed: make(chan uint64, 1)}
+	h.Routes = nil
+	var err error
+	m.hello, err = proto.Marshal(h)
+	return m, err
+}
+
+// The numbers of the fields that simulated agents encode or decode themselves, to save CPU time.
+var (
+	helloField    = fieldNumber(&link.FromAgent{}, "hello")
+	resumeField   = fieldNumber(&link.Hello{}, "routes")
+	versionsField = fieldNumber(&routes.Resume{}, "versions")
+	updateField   = fieldNumber(&link.FromMaster{}, "routes")
+	partsField    = fieldNumber(&routes.Update{}, "parts")
+)
+
+func fieldNumber(m proto.Message, name protoreflect.Name) protowire.Number {
+	return m.ProtoReflect().Descriptor().Fields().ByName(name).Number()
+}
+
+func appendField(b []byte, field protowire.Number, content []byte) []byte {
+	return protowire.AppendBytes(protowire.AppendTag(b, field, protowire.BytesType), content)
 }
 
 func (m *member) encodeHello() ([]byte, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.hello.Routes.Versions = nil
-	for _, encoded := range m.versions {
-		v := &routes.Version{}
-		if err := proto.Unmarshal(encoded, v); err != nil {
-			return nil, err
-		}
-		m.hello.Routes.Versions = append(m.hello.Routes.Versions, v)
+	resume, err := proto.Marshal(m.resume)
+	for _, v := range m.versions {
+		resume = appendField(resume, versionsField, v)
 	}
-	return encode(&link.FromAgent{Message: &link.FromAgent_Hello{Hello: m.hello}})
+	return withLength(appendField(make([]byte, messagePrefix), helloField, appendField(slices.Clip(m.hello), resumeField, resume))), err
+}
+
+// decode decodes a message of the master. The parts of an Update share memory with b.
+func decode(b []byte) (*link.FromMaster, error) {
+	m := &link.FromMaster{}
+	if field, _, _ := protowire.ConsumeTag(b); field != updateField {
+		return m, proto.Unmarshal(b, m)
+	}
+	var parts [][]byte
+	var rest []byte
+	for b = firstField(b); len(b) > 0; {
+		field, _, size := protowire.ConsumeField(b)
+		switch {
+		case size < 0:
+			return nil, protowire.ParseError(size)
+		case field == partsField:
+			parts = append(parts, firstField(b))
+		default:
+			rest = append(rest, b[:size]...)
+		}
+		b = b[size:]
+	}
+	u := &routes.Update{}
+	err := proto.Unmarshal(rest, u)
+	u.Parts = parts
+	m.Message = &link.FromMaster_Routes{Routes: u}
+	return m, err
 }
 
 func sendReport(s *stream, r *routes.Report) error {
@@ -122,7 +169,7 @@ func (m *member) update(s *stream, u *routes.Update) error {
 	return sendReport(s, &routes.Report{Applied: u.GetNumber()})
 }
 
-// firstField returns the content of an encoded message's first field, which must be a message too.
+// firstField returns the content of an encoded message's first field, which must be a message or bytes.
 func firstField(message []byte) []byte {
 	_, _, tag := protowire.ConsumeTag(message)
 	content, _ := protowire.ConsumeBytes(message[tag:])
@@ -133,7 +180,7 @@ func firstField(message []byte) []byte {
 func (m *member) join(s *stream, o *routes.Owner, start func() error) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	resume := m.hello.GetRoutes()
+	resume := m.resume
 	resume.Number++
 	m.joined++
 	l := &routes.Local{Owner: o, Address: resume.GetSubnet().GetAddress() + m.joined}
@@ -143,7 +190,7 @@ func (m *member) join(s *stream, o *routes.Owner, start func() error) error {
 
 // start reports that the tasks whose addresses are confirmed run and are ready. The caller holds m.mu.
 func (m *member) start(s *stream, confirmed uint64) error {
-	for resume := m.hello.GetRoutes(); len(m.joining) > 0 && m.joining[0].report <= confirmed; m.joining = m.joining[1:] {
+	for resume := m.resume; len(m.joining) > 0 && m.joining[0].report <= confirmed; m.joining = m.joining[1:] {
 		j := m.joining[0]
 		j.local.Ready = true
 		resume.Number++
@@ -158,7 +205,7 @@ func (m *member) start(s *stream, confirmed uint64) error {
 // toggle withdraws a task or brings it back, and waits until the master has confirmed that.
 func (m *member) toggle(ctx context.Context, task int) error {
 	m.mu.Lock()
-	resume := m.hello.GetRoutes()
+	resume := m.resume
 	resume.Number++
 	l := resume.GetLocals()[task]
 	l.Ready = !l.GetReady()

@@ -71,8 +71,13 @@ func (a *agent) connect(ctx context.Context, addr string, hello []byte) (*stream
 func encode(m proto.Message) ([]byte, error) {
 	b := make([]byte, messagePrefix, messagePrefix+proto.Size(m))
 	b, err := proto.MarshalOptions{UseCachedSize: true}.MarshalAppend(b, m)
+	return withLength(b), err
+}
+
+// withLength fills in the prefix of a message.
+func withLength(b []byte) []byte {
 	binary.BigEndian.PutUint32(b[1:], uint32(len(b)-messagePrefix))
-	return b, err
+	return b
 }
 
 func (s *stream) flush() error {
@@ -119,8 +124,7 @@ func (s *stream) send(m *link.FromAgent) error {
 func (s *stream) recv() (*link.FromMaster, error) {
 	for {
 		if end := s.messageEnd(); end > 0 {
-			m := &link.FromMaster{}
-			err := proto.Unmarshal(s.in[messagePrefix:end], m)
+			m, err := decode(s.in[messagePrefix:end])
 			s.in = s.in[end:]
 			if len(s.in) == 0 {
 				s.in = nil // release the buffer
@@ -168,6 +172,9 @@ func (s *stream) handleFrame(f http2.Frame) error {
 		}
 		_ = s.frames.WritePing(true, f.Data)
 	case *http2.DataFrame:
+		if len(s.in) == 0 && len(f.Data()) >= messagePrefix { // make room for the whole message
+			s.in = make([]byte, 0, messagePrefix+binary.BigEndian.Uint32(f.Data()[1:]))
+		}
 		s.in = append(s.in, f.Data()...)
 		s.used += len(f.Data())
 		if s.used < windowBytes/2 { // refill the window only once half is used
