@@ -32,6 +32,9 @@ const (
 	HoldDeactivated  Hold = "deactivated"
 	HoldDraining     Hold = "draining"
 	HoldUnlisted     Hold = "not on the whitelist"
+	// HoldLost also takes the agent's allocations out of all quotas, so that a role at its limit can replace its tasks.
+	// If the agent returns, the role may exceed its limit until enough tasks have ended.
+	HoldLost Hold = "lost"
 )
 
 // HoldSick returns the hold for an agent that reports these types of conditions.
@@ -42,6 +45,7 @@ func HoldSick(types string) Hold { return Hold("sick (" + types + ")") }
 type agent struct {
 	Agent
 	holds []string // the Holds in force, sorted; nothing is offered while there is one
+	lost  bool     // holds contains HoldLost
 
 	// allocations holds the resources that each framework is offered or uses on this agent. Each
 	// resource carries the role that it is allocated to. The frameworks need not be registered with
@@ -120,7 +124,7 @@ func (a *Allocator) AddAgent(info Agent, used map[ids.FrameworkID]resources.Reso
 	for _, f := range slices.Sorted(maps.Keys(used)) {
 		a.setAllocation(ag, f, used[f])
 		for role, part := range used[f].Allocations() {
-			a.consume(role, part, 1) // counts toward the role's quota
+			a.consume(ag, role, part, 1) // counts toward the role's quota
 		}
 		if fw := a.frameworks[f]; fw != nil {
 			a.chargeAll(fw, used[f]) // counts toward the framework's share
@@ -184,6 +188,11 @@ func (a *Allocator) SetHold(id ids.AgentID, why Hold, on bool) error {
 		slices.Sort(ag.holds)
 	}
 	a.countFree(ag, 1)
+	if why == HoldLost {
+		a.countAllocated(ag, -1)
+		ag.lost = on
+		a.countAllocated(ag, 1)
+	}
 	ag.skipVersion = 0
 	return nil
 }

@@ -74,7 +74,7 @@ func (a *Allocator) allocate(ag *agent, f ids.FrameworkID, current, added resour
 	ag.allocated = ag.allocated.Add(added.NonShared().Unallocated()) // shared volumes always stay free
 	fw := a.frameworks[f]
 	for role, part := range added.Allocations() {
-		a.consume(role, part, 1)
+		a.consume(ag, role, part, 1)
 		if fw != nil { // only registered frameworks have a share
 			a.charge(a.client(fw, role), chargeable(part), current)
 		}
@@ -88,7 +88,7 @@ func (a *Allocator) deallocate(ag *agent, f ids.FrameworkID, res, remaining reso
 	ag.allocated = ag.allocated.Minus(ag.stripAllocationRoles(res.NonShared()))
 	fw := a.frameworks[f]
 	for role, part := range res.Allocations() {
-		a.consume(role, part, -1)
+		a.consume(ag, role, part, -1)
 		if fw != nil { // only registered frameworks have a share
 			a.refund(fw.clients[role], part, remaining)
 		}

@@ -97,7 +97,9 @@ func (a *Allocator) checkAgent(ag *agent, counts *recount) error {
 	for f, allocation := range ag.allocations {
 		allocated = allocated.Add(allocation.NonShared().Unallocated())
 		for role, part := range allocation.Allocations() {
-			counts.consume(role, nonRevocableQuantities(part.NonShared()))
+			if !ag.lost {
+				counts.consume(role, nonRevocableQuantities(part.NonShared()))
+			}
 			if fw := a.frameworks[f]; fw == nil {
 				continue // a removed framework's resources stay allocated until they are released
 			} else if c := fw.clients[role]; c == nil {

@@ -41,6 +41,7 @@ type world struct {
 type modelAgent struct {
 	Agent
 	active bool // not on hold
+	lost   bool // its hold is HoldLost
 	used   map[ids.FrameworkID]resources.Resources
 }
 
@@ -149,7 +150,7 @@ func (w *world) consumed(role string, extra map[string]resources.Quantities) res
 	for _, ag := range w.agents {
 		for _, used := range ag.used {
 			for r, part := range used.NonRevocable().NonShared().Allocations() {
-				if within(r) {
+				if within(r) && !ag.lost {
 					sum = sum.Add(part.Quantities())
 				}
 			}
@@ -564,11 +565,12 @@ func (p *pair) removeAgent(t *rapid.T) {
 func (p *pair) setHold(t *rapid.T) {
 	id, known := p.anyAgent(t)
 	active := rapid.Bool().Draw(t, "on")
+	lost := !active && rapid.Bool().Draw(t, "lost")
 	p.callBoth(t, known != nil, func(a *Allocator) error {
-		return a.SetHold(id, HoldDraining, !active)
+		return errors.Join(a.SetHold(id, HoldDraining, !active && !lost), a.SetHold(id, HoldLost, lost))
 	})
 	if known != nil {
-		known.active = active
+		known.active, known.lost = active, lost
 	}
 }
 

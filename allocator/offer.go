@@ -33,7 +33,7 @@ func (a *Allocator) offer(ag *agent, c *client, part resources.Resources) {
 	priorAllocation := ag.allocations[c.framework.ID]
 	a.charge(c, ag.lastOffer.amount, priorAllocation)
 	a.setAllocation(ag, c.framework.ID, priorAllocation.Add(allocated))
-	a.consume(c.role.path, part, 1) // 1 adds, -1 subtracts
+	a.consume(ag, c.role.path, part, 1) // 1 adds, -1 subtracts
 	ag.allocated = ag.allocated.Add(nonShared)
 	stillFree, _ := ag.free.Sub(nonShared) // cannot fail: part was taken from ag.free
 	a.setFree(ag, stillFree)

@@ -39,14 +39,26 @@ func underQuota(item *resources.Resource) bool {
 	return item.Kind() == resources.KindScalar && !item.Revocable() && !item.Shared()
 }
 
-// consume adds resources to what a role consumes if sign is 1, and removes them if it is -1.
-func (a *Allocator) consume(role string, res resources.Resources, sign resources.Scalar) {
+// consume adds resources of an agent to what a role consumes if sign is 1, and removes them if it is -1. It ignores a lost agent.
+func (a *Allocator) consume(ag *agent, role string, res resources.Resources, sign resources.Scalar) {
+	if ag.lost {
+		return
+	}
 	if !a.ledger.IsEmpty() { // some role has a quota
 		a.eligibilityVersion++ // a role that consumes less may be offered other agents
 	}
 	for item := range res.All() {
 		if underQuota(&item) {
 			a.ledger.Consume(role, a.ledger.Names.Of(item.Name()), sign*item.Scalar())
+		}
+	}
+}
+
+// countAllocated calls consume for all allocations on an agent.
+func (a *Allocator) countAllocated(ag *agent, sign resources.Scalar) {
+	for _, f := range a.FrameworksOn(ag.ID) {
+		for role, part := range ag.allocations[f].Allocations() {
+			a.consume(ag, role, part, sign)
 		}
 	}
 }

@@ -52,19 +52,22 @@ func followPresence(c *Core) {
 			continue
 		}
 		c.judged = true
-		suspect := ch.Verdict != presence.Present
-		c.routes.SetSuspect(c.now, ch.Agent, suspect)
+		c.routes.SetSuspect(c.now, ch.Agent, ch.Verdict != presence.Present)
 		if a := c.agents[ch.Agent]; a != nil {
-			setSuspect(c, a, suspect)
+			setVerdict(c, a, ch.Verdict)
 		}
 		traceVerdict(c, ch, before)
 	}
 }
 
-func setSuspect(c *Core, a *agent, suspect bool) {
-	a.Suspect = suspect
-	must(c.alloc.SetHold(a.ID, allocator.HoldSuspect, suspect))
-	if !suspect {
+func setVerdict(c *Core, a *agent, v presence.Verdict) {
+	a.Suspect = v != presence.Present
+	must(c.alloc.SetHold(a.ID, allocator.HoldSuspect, v == presence.Suspect))
+	must(c.alloc.SetHold(a.ID, allocator.HoldLost, v == presence.Lost))
+	if v == presence.Lost { // Roles that were at their limit may now get offers of the other agents.
+		c.cycle.RequestAll(c.now)
+	}
+	if !a.Suspect {
 		c.cycle.Request(c.now, a.ID)
 		c.reclaimer.released(a.ID)
 		return

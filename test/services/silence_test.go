@@ -17,16 +17,16 @@ services:
   web:
     image: %s
     command: [sleep, "100001"]
-    deploy: {replicas: 3, update_config: {monitor: 200ms}}
+    deploy: &deploy {replicas: 3, update_config: {monitor: 200ms}, resources: {reservations: {cpus: "0.1"}}}
   single:
     image: %[1]s
     command: [sleep, "100002"]
-    deploy: {replicas: 3, update_config: {monitor: 200ms}}
+    deploy: *deploy
     x-mezzo: {at_most_once: true}
 `
 
 // TestSilentAgents stops one agent as an upgrade does, and then freezes another. The agent timeout is too long to matter.
-// Only the replica of the frozen agent that may run twice gets a second task.
+// Only the replica of the frozen agent that may run twice gets a second task, although its team has used up its quota.
 func TestSilentAgents(t *testing.T) {
 	t.Parallel()
 	netns.Run(t, func(n *netns.Network) {
@@ -53,6 +53,7 @@ func TestSilentAgents(t *testing.T) {
 		c.Until("each agent has two tasks", func() bool {
 			return count(stopped, "10000") == 2 && count(frozen, "10000") == 2 && count(healthy, "10000") == 2
 		})
+		c.Mezzo("quota", "set", "default", "--limit=cpus:0.6", "--force")
 		before := stopped.Processes("^sleep 10000")
 
 		stopped.Daemon.Signal(syscall.SIGTERM)
