@@ -161,8 +161,9 @@ func TestUpdateHasAllTopics(t *testing.T) {
 	for _, s := range c.agents {
 		c.Subscribe(s, peers)
 	}
+	c.pass(time.Second, 600) // the round of the new subscriptions
 	c.change()
-	c.pass(260*time.Millisecond, 0)
+	c.pass(140*time.Millisecond, 0) // until the first slice has gone out
 	c.Put(peers, feed.PeerItem(&routes.Peer{}))
 	c.pass(100*time.Millisecond, 0)
 	if n := len(c.inFlight); n != 600 || len(c.inFlight[n-1].Update.GetParts()) != 2 {
