@@ -30,7 +30,6 @@ package feed
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"time"
 
@@ -78,8 +77,10 @@ type Feed struct {
 	queue   []*Subscriber // the subscribers that can be sent an Update now, in order; those with queued set
 	inRound int           // how many subscribers at the front of queue belong to the current round
 	round   []*topic      // the topics whose roundChange is set
-	slice   slice         // the Updates that were sent last
-	backlog time.Duration // see SetBacklog
+	// nextRound is the number of the next round with changes that will end. It counts from 1.
+	nextRound uint64
+	slice     slice         // the Updates that were sent last
+	backlog   time.Duration // see SetBacklog
 
 	// waiting has the subscribers with unconfirmed reports. recheck is set if one of these may be complete now.
 	waiting map[*Subscriber]bool
@@ -104,7 +105,9 @@ type Message struct {
 
 // New returns a Feed without topics.
 func New() *Feed {
-	return &Feed{topics: map[Topic]*topic{}, clock: 1, resubscribed: map[*Subscriber]bool{}, waiting: map[*Subscriber]bool{}}
+	return &Feed{
+		topics: map[Topic]*topic{}, clock: 1, nextRound: 1, resubscribed: map[*Subscriber]bool{}, waiting: map[*Subscriber]bool{},
+	}
 }
 
 func (f *Feed) topic(name Topic) *topic {
@@ -237,6 +240,9 @@ func (f *Feed) beginRound() {
 
 // endRound records that the last slice of a round has been sent.
 func (f *Feed) endRound() {
+	if len(f.round) > 0 {
+		f.nextRound++
+	}
 	for _, t := range f.round {
 		t.roundChange = 0
 	}
@@ -289,12 +295,12 @@ func (f *Feed) confirm(now time.Time) (out []Message, checks int) {
 		}
 		return everywhere
 	}
-	for _, s := range slices.SortedFunc(maps.Keys(f.waiting), compareSubscribers) {
+	for s := range f.waiting {
 		var confirmed uint64
 		for ; len(s.reports) > 0; s.reports = s.reports[1:] {
 			r := &s.reports[0]
-			if f.isUnsent(*r) { // the master's own delay does not count
-				r.deadline = now.Add(Patience)
+			if r.unsentIn == f.nextRound || f.isUnsent(*r) { // the master's own delay does not count
+				r.unsentIn, r.deadline = f.nextRound, now.Add(Patience)
 				break
 			}
 			if now.Before(r.deadline) && !isEverywhere(*r) {
@@ -311,6 +317,7 @@ func (f *Feed) confirm(now time.Time) (out []Message, checks int) {
 			f.deadline = s.reports[0].deadline
 		}
 	}
+	slices.SortFunc(out, func(a, b Message) int { return cmp.Compare(a.Agent, b.Agent) }) // the order of a map is random
 	return out, checks + checksPerWaiter*len(f.waiting)
 }
 

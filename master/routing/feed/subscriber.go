@@ -40,6 +40,7 @@ type report struct {
 	topics   map[Topic]bool // the topics that it concerns
 	clock    uint64         // the Feed's clock after its changes
 	deadline time.Time
+	unsentIn uint64 // it can't be confirmed before the round with this number ends; 0 if that is not known
 }
 
 // NewSubscriber returns a disconnected subscriber without topics.
