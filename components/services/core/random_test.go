@@ -26,10 +26,11 @@ var (
 //
 //   - The core never kills the only ready task of a replica of "web", which always has room to start first.
 //   - A completion of a job succeeds at most once, unless its agent was lost or its framework torn down.
-//   - When the faults end, a good file brings every service to rest, with exactly its tasks.
+//   - When the faults end, a good file brings every service to rest, with exactly its tasks. Only a volume whose
+//     first task may have run unseen needs a command.
 //   - A new leader then shows the same state and does nothing, and `down` leaves only the volumes.
 func TestRandomHistories(t *testing.T) {
-	for seed := *firstSeed; seed < *firstSeed+*seeds && !t.Failed(); seed++ {
+	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { playRandom(t, rand.New(rand.NewPCG(uint64(seed), 0))) })
 	}
 }
@@ -142,8 +143,16 @@ func playRandom(t *testing.T, r *rand.Rand) {
 		}
 	}
 	do("down once")
-	do("up prune web replicas=3 check image=ok:9 after=db:healthy , db volume=data image=ok:9 , any replicas=2 max=1 , mon global")
+	const good = "up prune web replicas=3 check image=ok:9 after=db:healthy , db volume=data image=ok:9 , any replicas=2 max=1 , mon global"
+	do(good)
 	do("pass 30m")
+	if isInDoubt(w, "data") { // The user does what the agent's error says.
+		do("down db")
+		do("pass 1m")
+		do("remove_volume data")
+		do(good)
+		do("pass 30m")
+	}
 	checkAtRest(w, map[string]int{"web": 3, "db": 1, "any": 2, "mon": 4})
 
 	// Resizes overtake each other, are lost and are rolled back, while leaders die.
@@ -164,6 +173,13 @@ func playRandom(t *testing.T, r *rand.Rand) {
 	if len(keys) > 0 || len(w.tasks) > 0 || !w.core.Empty() {
 		w.fatalf("%d tasks and the records %v remain after down", len(w.tasks), keys)
 	}
+}
+
+// isInDoubt reports whether no task has made a volume, but the core can't know that: one of its tasks vanished, and
+// its agent has a new ID now. The core then refuses to start with an empty volume.
+func isInDoubt(w *world, name string) bool {
+	v := w.core.volumes[name]
+	return w.created[name] == 0 && v != nil && v.Touched && !slices.ContainsFunc(w.agents, func(m *machine) bool { return m.id == v.Agent })
 }
 
 func checkAtRest(w *world, want map[string]int) {
