@@ -50,7 +50,7 @@ func (e *Endpoint) member() *wiring.Member {
 }
 
 // Connect gives an endpoint the device eth0 with an address, and forwards its ports. It starts the network if needed,
-// and waits up to 10 s for the agent's subnet. After an error, the endpoint is not connected.
+// and waits up to view.SubnetPatience for the agent's subnet. After an error, the endpoint is not connected.
 //
 // Errors: errs.Exhausted if the subnet has no free address; errs.Conflict if a port is in use, the machine uses the
 // cluster's range, or another agent has the machine's network; errs.Unsupported if the kernel lacks a feature;

@@ -258,7 +258,6 @@ func (n *Network) Close() error {
 
 // awaitSubnet returns once the masters have given the agent a subnet.
 func (n *Network) awaitSubnet(ctx context.Context) error {
-	const patience = 10 * time.Second
 	n.mu.Lock()
 	placed := n.placed
 	n.mu.Unlock()
@@ -267,7 +266,7 @@ func (n *Network) awaitSubnet(ctx context.Context) error {
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)
-	case <-time.After(patience):
+	case <-time.After(view.SubnetPatience):
 		return errNoSubnet
 	}
 }

@@ -219,6 +219,7 @@ func (c *Core) attach(a *agent, conn ConnID, h *hello) bool {
 			c.send(f, updateEvent(f.Work.StateOf(c.now, t, v1.TaskStatus_REASON_AGENT_REREGISTERED, "the agent came back with the task")))
 		}
 	}
+	announceReportedEnds(c, a, h.report)
 	for _, t := range diff.Elsewhere {
 		c.trace(Warn, "task reported by two agents", "task_id", string(t.ID), "agent_id", string(a.ID), "other_agent_id", string(t.Agent))
 	}

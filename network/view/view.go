@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/tidwall/btree"
 	"google.golang.org/protobuf/proto"
@@ -13,6 +14,11 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/routes"
 )
+
+// SubnetPatience is how long a launch waits for the agent's subnet. The master sends a task only to an agent that has one, but
+// a partition or a failover can delay that message. The wait is longer than the default deadline of an update, so that
+// such a fault does not roll the update back.
+const SubnetPatience = 15 * time.Minute
 
 // View is what one agent knows of the cluster network. Create it with New. It is not safe for concurrent use.
 type View struct {

@@ -79,15 +79,16 @@ func fieldsOf(s *spec.Service) map[string]field {
 	return fields
 }
 
+// unescape restores the characters that JSON escapes for HTML, because people read the text.
+var unescape = strings.NewReplacer(`\\`, `\\`, `\u003c`, "<", `\u003e`, ">", `\u0026`, "&")
+
 // flatten adds the members of a JSON object to fields, or any other value as one field.
 func flatten(fields map[string]field, name string, data []byte) {
 	var members map[string]json.RawMessage
-	if json.Unmarshal(data, &members) != nil {
+	if data[0] != '{' && data[0] != 'n' || json.Unmarshal(data, &members) != nil { // null has no members
 		if !strings.HasPrefix(name, "task.labels") {
 			name = strings.TrimPrefix(name, "task.")
 		}
-		// JSON escapes these characters for HTML, but people read the text.
-		unescape := strings.NewReplacer(`\\`, `\\`, `\u003c`, "<", `\u003e`, ">", `\u0026`, "&")
 		fields[name] = field{text: unescape.Replace(string(bytes.Trim(data, `"`)))}
 		return
 	}

@@ -62,6 +62,7 @@ type task struct {
 	asked      time.Time       // when it was launched, or last reconciled for lack of a status
 	doubted    bool            // its agent does not know it, and the shell looks for its record; only for a one-off job
 	drained    bool            // the master has announced that it will kill the task
+	over       bool            // the master has announced its end, but the update that says how it ended is still to come
 	rebalance  time.Time       // until then, the task should move to an agent with fewer replicas
 	receivers  map[string]bool // the IDs of those agents; shared, and never changed
 	progress   string          // how far its agent has got with the start, such as "Pulling the image: 2 of 6 MiB"
@@ -139,6 +140,10 @@ func (c *Core) update(status *v1.TaskStatus) {
 		return
 	}
 	t := c.tasks[status.GetTaskId().GetValue()]
+	if t != nil && isLive(status.GetState()) && status.GetReason() == v1.TaskStatus_REASON_EXECUTOR_TERMINATED {
+		t.expectEnd()
+		return
+	}
 	if t != nil && isLive(status.GetState()) {
 		t.noteSize(status)
 	}
@@ -213,7 +218,7 @@ func (t *task) lives(status *v1.TaskStatus) {
 		t.Running = c.now
 		t.useVolumes()
 	}
-	if t.State != v1.TaskState_TASK_RUNNING || t.Unhealthy || t.Frozen {
+	if t.State != v1.TaskState_TASK_RUNNING || t.Unhealthy || t.Frozen || t.over {
 		t.Ready = time.Time{}
 	} else if t.Ready.IsZero() {
 		t.Ready = c.now
@@ -222,6 +227,16 @@ func (t *task) lives(status *v1.TaskStatus) {
 	if t.taskRecord != before {
 		t.slot.save()
 		s.unsettle()
+	}
+}
+
+// expectEnd handles the master's notice that the task has ended. Older updates may still arrive, and must not make it ready.
+func (t *task) expectEnd() {
+	t.over = true
+	if !t.Ready.IsZero() {
+		t.Ready = time.Time{}
+		t.slot.save()
+		t.slot.service.unsettle()
 	}
 }
 
