@@ -11,6 +11,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/components/services/taskinfo"
 	"mezzo/internal/sorted"
+	"mezzo/master/workload"
 )
 
 // Kind is a promise that the cluster can break.
@@ -81,6 +82,9 @@ type launched struct {
 	began       time.Duration // when its program started, since the beginning of the story
 	ended       time.Duration // when the program ended
 	succeeded   bool          // it exited with 0
+
+	reportedTo *term         // the last leader that has got a message with its end; nil if none has
+	reported   time.Duration // when that leader first got one
 }
 
 func (t *launched) label(key string) string {
@@ -118,6 +122,13 @@ func (c *checks) heard(t *term, m *machine, hello bool) {
 		k.since = now
 	}
 	k.last, k.term = now, t
+}
+
+// learned notes a state of a task that a leader has got from its agent.
+func (c *checks) learned(t *term, id *v1.TaskID, state v1.TaskState) {
+	if task := c.tasks[id.GetValue()]; task != nil && task.reportedTo != t && t == c.w.log.leader && workload.IsTerminal(state) {
+		task.reportedTo, task.reported = t, c.w.log.led()
+	}
 }
 
 // placed checks a leader's decision to send a task to m.
@@ -179,16 +190,22 @@ func (c *checks) started(started *container, volumes []string) {
 	}
 }
 
+// reactionTime is how long a leader may take to act on the report of a task's end. It covers two slow commits.
+const reactionTime = time.Second
+
 // whyNotReady returns why a task must not count as ready, or "".
 func (c *checks) whyNotReady(id string) string {
 	t, now, bound := c.tasks[id], c.w.log.led(), c.w.options.Bounds.Ready
 	if t == nil || t.container == nil {
 		return "it has never started"
 	}
-	if dead := now - t.ended; !t.container.running && dead > bound {
+	// An agent that returns from a silence counts as present before it has reported all that happened meanwhile.
+	k := c.contacts[t.container.host.index]
+	excused := now-k.since <= bound && (t.reportedTo != c.w.log.leader || now-t.reported <= reactionTime)
+	if dead := now - t.ended; !t.container.running && dead > bound && !excused {
 		return fmt.Sprintf("it ended %v ago", dead.Round(time.Millisecond))
 	}
-	if silence := now - c.contacts[t.container.host.index].last; silence > bound {
+	if silence := now - k.last; silence > bound {
 		return fmt.Sprintf("%s has been silent for %v", t.container.host.name, silence.Round(time.Millisecond))
 	}
 	return ""
@@ -200,7 +217,7 @@ func (c *checks) checkReady() {
 	if t == nil || t.tenant.busy { // a request would wait
 		return
 	}
-	for _, p := range t.tenant.core.Projects(c.w.now, "", "") {
+	for _, p := range t.tenant.status() {
 		for _, s := range p.Services {
 			for _, task := range s.Tasks {
 				if !task.Ready {

@@ -14,6 +14,7 @@ import (
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/components/services/taskinfo"
+	"mezzo/network/view"
 )
 
 // container is a model of a container. The labels of its task say what its program does; see parseService.
@@ -97,7 +98,7 @@ func (l launcher) pull() {
 			l.fail(errors.New("no such command"), new(127))
 			return
 		}
-		l.await(func() bool { return l.agent.routes.view.Config().Subnet.IsValid() }, 10*time.Second, l.connect)
+		l.await(func() bool { return l.agent.routes.view.Config().Subnet.IsValid() }, view.SubnetPatience, l.connect)
 	})
 }
 

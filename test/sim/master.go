@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -208,7 +209,11 @@ func (s *stream) greet(hello *link.Hello) {
 	if t, from := s.term, s.peer.host; !t.dead {
 		s.greeted = true
 		t.w.checks.heard(t, from, true /* hello */)
+		for _, task := range hello.GetTasks() {
+			t.w.checks.learned(t, task.GetTaskId(), task.GetState())
+		}
 		t.step(core.AgentHello{Conn: s.conn, IP: from.ip, Machine: "machine-" + from.name, Hello: hello}, nil)
+		t.w.notice("hello", from)
 	}
 }
 
@@ -216,6 +221,9 @@ func (s *stream) greet(hello *link.Hello) {
 func (s *stream) read(m *link.FromAgent) {
 	if t := s.term; !t.dead {
 		t.w.checks.heard(t, s.peer.host, false /* hello */)
+		if u := m.GetStatusUpdate(); u != nil {
+			t.w.checks.learned(t, u.GetStatus().GetTaskId(), cmp.Or(u.GetLatest(), u.GetStatus()).GetState())
+		}
 		t.step(core.AgentMessage{Conn: s.conn, Message: m}, nil)
 	}
 }

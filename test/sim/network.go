@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"hash/crc32"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -115,10 +116,15 @@ func (s *socket) retransmit(wait time.Duration) {
 	})
 }
 
-// encode returns the bytes of a message, and adds them to the digest of the story.
-func (w *world) encode(m proto.Message) []byte {
+func (w *world) marshal(m proto.Message) []byte {
 	data, err := proto.MarshalOptions{Deterministic: true, AllowPartial: true}.Marshal(m)
 	w.must(err)
+	return data
+}
+
+// encode returns the bytes of a record, and adds them to the digest of the story.
+func (w *world) encode(m proto.Message) []byte {
+	data := w.marshal(m)
 	w.record(data)
 	if w.options.Verbose {
 		w.logf("%T %v", m, m)
@@ -135,10 +141,19 @@ func decode[T any, M interface {
 	return m
 }
 
-// transfer returns the copy of a message that its receiver gets.
+// transfer returns the message as its receiver gets it; see Options.Encode.
 func transfer[T any, M interface {
 	*T
 	proto.Message
 }](w *world, m M) M {
-	return decode[T, M](w, w.encode(m))
+	w.record(nil)
+	if w.options.Verbose {
+		w.logf("%T %v", m, m)
+	}
+	if !w.options.Encode {
+		return m
+	}
+	data := w.marshal(m)
+	w.result.MessageDigest = crc32.Update(w.result.MessageDigest, crc32.IEEETable, data)
+	return decode[T, M](w, data)
 }

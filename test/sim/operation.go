@@ -77,9 +77,9 @@ func await(w *world, a arguments) {
 	w.pass(maxAwait)
 }
 
-// awaitable lists the events for await: a leader is elected, proposes an entry of the log, or sends a task; an agent begins to
-// write its checkpoint; a program starts, or exits.
-var awaitable = []string{"election", "commit", "launch", "sync", "start", "exit"}
+// awaitable lists the events for await: a leader is elected, proposes an entry of the log, or sends a task; an agent's
+// Hello arrives, or the agent begins to write its checkpoint; a program starts, or exits.
+var awaitable = []string{"election", "commit", "launch", "hello", "sync", "start", "exit"}
 
 // arguments reads the arguments of a step. An invalid one ends the story.
 type arguments struct {

@@ -102,7 +102,7 @@ func submit(w *world, s *spec.Service, a arguments) {
 		a.invalid(fmt.Errorf("%v", problems))
 	}
 	p.Seal([]byte("salt"))
-	w.user.change(s.Name, p.Services[0].Clone(), func(c *core.Core) error {
+	w.user.change(s.Name, "", p.Services[0].Clone(), func(c *core.Core) error {
 		_, err := c.Submit(w.now, api.Submission{Project: p}, author)
 		return err
 	})
@@ -111,7 +111,7 @@ func submit(w *world, s *spec.Service, a arguments) {
 // command gives a command for a service that exists. after is as for user.change.
 func command(w *world, name string, cmd api.Command, after *spec.Service) {
 	cmd.Scope = api.Scope{Project: project, Service: name}
-	w.user.change(name, after, func(c *core.Core) error {
+	w.user.change(name, cmd.Verb, after, func(c *core.Core) error {
 		_, err := c.Command(w.now, cmd, author)
 		return err
 	})

@@ -86,7 +86,7 @@ func (w *world) whyRestless(healed time.Duration) string {
 		default:
 			// A crash fails an update, and so may faults that last beyond its deadline.
 			mayFail := u.crashed[name] || healed-want.at > spec.DefaultDeadline.D()-time.Minute
-			why = w.whyUnsettled(want.spec, s, running[name], mayFail)
+			why = w.whyUnsettled(want, s, running[name], mayFail)
 		}
 		if why != "" {
 			return fmt.Sprintf("%s: %s; it is %s, with %d of %d ready (%s)", name, why, s.State, s.Ready, s.Desired, s.Message)
@@ -139,11 +139,12 @@ func (w *world) whyUnfinished(want *spec.Service, shown api.Service, running []*
 }
 
 // whyUnsettled returns why a service is not at rest, or "". If its update may fail, any version will do.
-func (w *world) whyUnsettled(want *spec.Service, shown api.Service, running []*container, mayFail bool) string {
+func (w *world) whyUnsettled(p *promise, shown api.Service, running []*container, mayFail bool) string {
+	want := p.spec
 	replicas := want.Replicas
 	if want.Global {
 		replicas = len(w.machines)
-	} else if mayFail && shown.Rollout.Outcome == api.RolledBack { // the earlier version has its own number
+	} else if mayFail && (shown.Rollout.Outcome == api.RolledBack || p.restarted) { // the earlier version has its own number
 		replicas = shown.Desired
 	}
 	if len(running) != replicas || shown.Ready != replicas {

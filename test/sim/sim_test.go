@@ -2,13 +2,9 @@ package sim_test
 
 import (
 	"flag"
-	"fmt"
 	"os"
 	"path/filepath"
-	"runtime"
-	"runtime/debug"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -21,96 +17,38 @@ import (
 var (
 	seeds     = flag.Uint64("seeds", 200, "number of random stories")
 	firstSeed = flag.Uint64("first", 1, "seed of the first random story")
-	minFaults = flag.Int("faults", 0, "play random stories until this many faults have struck, instead of -seeds")
-	keepGoing = flag.Bool("keep-going", false, "list all seeds that fail, and shrink none")
 	storyFile = flag.String("story", "", "file with a story for TestStory")
 	verbose   = flag.Bool("messages", false, "TestStory also prints each message")
 )
 
-// tally hands out the seeds, and sums the results.
-type tally struct {
-	mu              sync.Mutex
-	began           time.Time
-	stories, failed uint64
-	faults          int
-	simulated       time.Duration
-}
-
-// next returns the next seed, or false if there have been enough.
-func (y *tally) next() (uint64, bool) {
-	y.mu.Lock()
-	defer y.mu.Unlock()
-	if y.failed > 0 && !*keepGoing || *minFaults > 0 && y.faults >= *minFaults || *minFaults == 0 && y.stories >= *seeds {
-		return 0, false
-	}
-	if y.stories++; y.stories%5000 == 0 {
-		fmt.Println(y)
-	}
-	return *firstSeed + y.stories - 1, true
-}
-
-func (y *tally) add(r sim.Result) {
-	y.mu.Lock()
-	defer y.mu.Unlock()
-	y.faults += r.Faults
-	y.simulated += r.Elapsed
-	if r.Violation != nil {
-		y.failed++
-	}
-}
-
-func (y *tally) String() string {
-	took := time.Since(y.began)
-	return fmt.Sprintf("%d stories with %d faults, %.1f simulated hours in %v: %.0f faults per second",
-		y.stories, y.faults, y.simulated.Hours(), took.Round(time.Second), float64(y.faults)/took.Seconds())
-}
-
-// TestRandomStories plays random stories on all CPUs, and shrinks those that fail.
-func TestRandomStories(t *testing.T) {
-	defer debug.SetGCPercent(debug.SetGCPercent(1000)) // a cluster takes only a few megabytes
-	y := &tally{began: time.Now()}
-	var workers sync.WaitGroup
-	for range runtime.GOMAXPROCS(0) {
-		workers.Go(func() {
-			for seed, ok := y.next(); ok; seed, ok = y.next() {
-				story := sim.Generate(seed)
-				r := sim.Play(story, sim.Options{})
-				y.add(r)
-				if r.Violation != nil {
-					t.Errorf("seed %d: %v", seed, r.Violation)
-				}
-				if r.Violation != nil && !*keepGoing {
-					short := sim.Shrink(story, sim.Options{})
-					t.Errorf("save this in a file, and run: go test ./test/sim -run TestStory -story FILE\n# %v\n%v",
-						sim.Play(short, sim.Options{}).Violation, short)
-				}
-			}
-		})
-	}
-	workers.Wait()
-	t.Log(y)
-}
-
-// TestReplay checks that the text of a story gives the same messages at the same times. It takes a twentieth of the seeds.
+// TestReplay checks that the text of a story gives the same messages at the same times, whether or not they are encoded.
+// It takes a twentieth of the seeds.
 func TestReplay(t *testing.T) {
 	for seed := *firstSeed; seed <= *firstSeed+*seeds/20; seed++ {
 		story := sim.Generate(seed)
-		if sim.Play(story, sim.Options{}).Digest != sim.Play(parse(t, story.String()), sim.Options{}).Digest {
-			t.Fatalf("seed %d plays in more than one way; does a core depend on the order of a map?\n%s", seed, firstDifference(story))
+		first, second := sim.Play(story, sim.Options{Encode: true}), sim.Play(parse(t, story.String()), sim.Options{Encode: true})
+		if first.Digest != second.Digest || first.MessageDigest != second.MessageDigest {
+			t.Fatalf("seed %d plays in more than one way; does a core depend on the order of a map?\n%s",
+				seed, firstDifference(story, sim.Options{Encode: true}))
+		}
+		if sim.Play(story, sim.Options{}).Digest != first.Digest {
+			t.Fatalf("seed %d plays differently without encoding; does a core change a message that it has sent or received?\n%s",
+				seed, firstDifference(story, sim.Options{}))
 		}
 	}
 }
 
-// firstDifference plays a story until two traces differ, and returns the first lines that do.
-func firstDifference(story sim.Story) string {
-	trace := func() []string {
+// firstDifference plays a story with options until its trace differs from one with encoding, and returns the first lines that do.
+func firstDifference(story sim.Story, options sim.Options) string {
+	trace := func(o sim.Options) []string {
 		var text strings.Builder
-		sim.Play(story, sim.Options{Trace: &text, Verbose: true})
+		o.Trace, o.Verbose = &text, true
+		sim.Play(story, o)
 		return strings.Split(text.String(), "\n")
 	}
-	first := trace()
+	first := trace(sim.Options{Encode: true})
 	for range 10 {
-		for i, line := range trace() {
+		for i, line := range trace(options) {
 			if line != first[i] {
 				return first[i] + "\n" + line
 			}

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	v1 "mezzo/api/mesos/v1"
-	operator "mezzo/api/mesos/v1/master"
 	api "mezzo/api/services"
 	"mezzo/components/services/core"
 )
@@ -34,6 +33,8 @@ type tenant struct {
 	observer alarm
 	informed bool   // the core has got the agents
 	seen     []byte // as it last got them
+
+	shown []api.Project // the status that users see; nil until it is needed, and after each Flush
 }
 
 func startTenant(leader *term) *tenant {
@@ -68,10 +69,19 @@ func (t *tenant) observe() {
 		t.post(func() {
 			if !t.informed || !bytes.Equal(answer, t.seen) {
 				t.informed, t.seen = true, answer
-				t.handle(core.Agents{Agents: decode[operator.Response_GetAgents](t.w, answer)})
+				t.handle(core.Agents{Agents: transfer(t.w, agents)})
 			}
 		})
 	})
+}
+
+// status returns the status of the services. It asks the core once after each Flush, because which tasks are ready
+// does not change in between.
+func (t *tenant) status() []api.Project {
+	if t.shown == nil {
+		t.shown = t.core.Projects(t.w.now, "", "")
+	}
+	return t.shown
 }
 
 // hurry makes the observer look again soon.
@@ -133,7 +143,7 @@ func (t *tenant) followCore() bool {
 // settle saves what has changed, and then performs the core's effects.
 func (t *tenant) settle() {
 	w, f := t.w, &t.framework
-	t.dirty = false
+	t.dirty, t.shown = false, nil
 	effects := t.core.Flush(w.now)
 	if f.id == "" && !t.core.Empty() {
 		f.id = fmt.Sprintf("%s%08x", api.FrameworkPrefix, t.chance.Uint32())

@@ -7,6 +7,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/grant"
+	api "mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/components/services/core"
 	"mezzo/internal/sorted"
@@ -31,7 +32,9 @@ type user struct {
 // promise is the state of a service after an acknowledged request.
 type promise struct {
 	spec *spec.Service // nil if it was removed
-	at   time.Duration
+	at   time.Duration // when the user last submitted it; a command does not submit it
+
+	restarted bool // a restart has followed, whose rollout hides the outcome of the one before
 }
 
 // request is a change of the services.
@@ -84,11 +87,18 @@ func (u *user) ask() {
 }
 
 // change asks for a change, after which a service has the given description, or is removed if that is nil.
-func (u *user) change(name string, after *spec.Service, apply func(*core.Core) error) {
+// verb is empty for a submission.
+func (u *user) change(name string, verb api.Verb, after *spec.Service, apply func(*core.Core) error) {
 	if u.file[name] = after; after == nil {
 		delete(u.file, name)
 	}
-	u.add(&request{service: name, apply: apply, acknowledged: func() { u.services[name] = &promise{after, u.w.elapsed} }})
+	u.add(&request{service: name, apply: apply, acknowledged: func() {
+		p := &promise{spec: after, at: u.w.elapsed}
+		if before := u.services[name]; verb != "" {
+			p.at, p.restarted = before.at, before.restarted || verb == api.Restart
+		}
+		u.services[name] = p
+	}})
 }
 
 // checkSaved checks that the core of a new leader has all that was acknowledged.
@@ -104,7 +114,8 @@ func (u *user) checkSaved(c *core.Core) {
 		case len(u.requests) > 0 && u.requests[0].service == name: // it may or may not be saved
 		case (want == nil) != (got == nil):
 			u.w.fail(Lost, "the new leader has the service %s: %t, but the last answer said: %t", name, got != nil, want != nil)
-		case want != nil && !slices.ContainsFunc(c.Specs(), func(s *spec.Service) bool { return s.Hash() == want.Hash() }):
+		case want == nil || got.Hash() == want.Hash():
+		case !slices.ContainsFunc(c.Specs(), func(s *spec.Service) bool { return s.Name == name && s.Hash() == want.Hash() }):
 			u.w.fail(Lost, "the new leader lacks the last version of %s", name)
 		}
 	}

@@ -19,6 +19,9 @@ type Options struct {
 	Trace   io.Writer // gets a line for each thing that happens; nil: none does
 	Verbose bool      // the trace also has each message, and each change of the log
 	Bounds  Bounds
+	// Encode gives each receiver a decoded copy of a message, as in a real cluster. Otherwise it gets the sender's, which is
+	// faster. TestReplay checks that a story plays the same in both ways.
+	Encode bool
 
 	// Master, unless nil, changes the masters' settings.
 	Master func(*master.Config)
@@ -33,8 +36,10 @@ type Result struct {
 	Violation *Violation    // nil if all checks have passed
 	Faults    int           // how many faults have struck
 	Elapsed   time.Duration // simulated
-	// Digest covers the time and the bytes of every message and record. Two runs of a story have the same digest.
+	// Digest covers the time of every message, and the time and the bytes of every record. Two runs of a story have the same.
 	Digest uint32
+	// MessageDigest covers the bytes of every message. It is 0 without Options.Encode.
+	MessageDigest uint32
 }
 
 // world is a cluster with its user.
