@@ -189,7 +189,9 @@ func (j *judge) agents(c *Cluster) {
 }
 
 func (j *judge) replicas(c *Cluster) {
-	if c.LeaderError != "" {
+	// A master that the others refuse sees no leader, although the cluster may have one.
+	refuses := func(r Replica) bool { return strings.Contains(r.Problem, "remote error: tls: bad certificate") }
+	if c.LeaderError != "" && !slices.ContainsFunc(c.Replicas, refuses) {
 		j.add(Failure, "replica.leaderless", "", "", "%s", c.LeaderError)
 	}
 	names := map[string]string{}
@@ -211,6 +213,8 @@ func (j *judge) replicas(c *Cluster) {
 			voters = len(r.Voters)
 		}
 		switch {
+		case refuses(r):
+			j.add(Failure, "replica.refused", name, r.Addr, "it runs, but refuses the certificate of the master that was asked")
 		case r.Role == "unreachable":
 			j.add(Failure, "replica.down", name, r.Addr, "%s", r.Problem)
 		case r.Problem != "":
@@ -222,7 +226,9 @@ func (j *judge) replicas(c *Cluster) {
 	}
 	if voters > 0 {
 		j.saw("replica", "%s", count(voters, "voter"))
-		if voters%2 == 0 {
+		if voters == 2 {
+			j.add(Warning, "replica.even", "", "", "2 masters vote, and both must run: the cluster has no leader if either fails")
+		} else if voters%2 == 0 {
 			j.add(Warning, "replica.even", "", "", "%d masters vote, and %d of them must run", voters, voters/2+1)
 		}
 	}

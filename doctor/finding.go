@@ -175,6 +175,10 @@ var kinds = map[string]struct{ consequence, fix string }{
 	"replica.down": {
 		"The cluster survives one failure fewer. If half of the masters are missing, none leads.",
 		"Start that master, or let the others reach it. If its machine is lost for good, run `mezzo agents rm MACHINE`, and join a new one."},
+	"replica.refused": {
+		"The master with that certificate takes no part in the cluster. The others may be working well.",
+		"Run `mezzo authority` on a machine that refuses. If it lists the certificate as revoked, as after `mezzo agents rm`, " +
+			"switch that master's machine off, or join it again as docs/join.md describes."},
 	"replica.lagging": {
 		"If another master fails, changes wait until this one has caught up.",
 		"Run the check again in a minute. If it still lags, look at its disk, its network and its log."},
@@ -183,7 +187,7 @@ var kinds = map[string]struct{ consequence, fix string }{
 		"Do what its message says; docs/replog.md explains how to repair a replica."},
 	"replica.even": {
 		"An even number of masters survives no more failures than one master fewer.",
-		"Add or remove one master."},
+		"Join another master: `sudo mezzo token master` prints the command. Or remove one, as docs/replog.md describes."},
 	"version.mixed": {
 		"That is fine during an upgrade, but new features work only when all machines have them.",
 		"Finish the upgrade, as docs/upgrades.md describes."},

@@ -199,6 +199,10 @@ var cases = []struct {
 	{"a sick agent", func(w *world) { w.a2.Conditions = []string{"x"} }, "failure agent.sick a2"},
 	{"no agents", func(w *world) { w.Cluster.Daemons = w.Cluster.Daemons[:3] }, "warning agent.none"},
 	{"no leader", func(w *world) { w.Cluster.Daemons, w.Cluster.LeaderError = w.Cluster.Daemons[:3], "x" }, "failure replica.leaderless"},
+	{"a removed master returns", func(w *world) {
+		w.Cluster.Daemons, w.Cluster.LeaderError = w.Cluster.Daemons[:3], "x"
+		w.Cluster.Replicas[2].Role, w.Cluster.Replicas[2].Problem = "unreachable", "remote error: tls: bad certificate"
+	}, "failure replica.refused m3"},
 	{"a busy log", func(w *world) { w.Cluster.Replicas[0].End = 9000 }, ""},
 	{"a replica lags", func(w *world) { w.Cluster.Replicas[2].End = 99 }, "warning replica.lagging m3"},
 	{"a damaged replica", func(w *world) { w.Cluster.Replicas[2].Problem = "x" }, "failure replica.problem m3"},
@@ -224,6 +228,16 @@ func TestFindings(t *testing.T) {
 				t.Errorf("%s: %+v lacks a text, or its check in %v", c.name, f, r.Checks)
 			}
 		}
+	}
+}
+
+// TestTwoMasters checks what an admin reads after `mezzo agents rm` has removed one of three masters.
+func TestTwoMasters(t *testing.T) {
+	w := newWorld()
+	w.Cluster.Replicas[0].Voters = []string{"m1:5050", "m2:5050"}
+	f := Judge(w.Facts, nil).Findings[0]
+	if !strings.Contains(f.Detail, "no leader if either fails") || !strings.Contains(f.Fix, "mezzo token master") {
+		t.Errorf("the finding lacks the risk or the command: %+v", f)
 	}
 }
 
