@@ -43,7 +43,8 @@ runs, and runs as the agent's user, usually root, unless you set --user. It has 
 The task is a job of your team, and runs at most once. It has the volumes, the network, the
 options and the size of a service: unless you name a size, it reserves 0.1 CPUs and 256MiB,
 and may use any idle CPU and 4GiB. It survives a failover of the master. If no master leads
-for --master-timeout, the command exits with 125.
+for --master-timeout, the command exits with 125. For work that should be repeated after a
+failure, write a job with x-mezzo.retries in a Compose file, and use mezzo up.
 
 The task has an address of its own, and your team's other tasks in its network reach it by
 its --service or --name. With --network shop_default it reaches the services of project shop.
