@@ -219,7 +219,8 @@ func describeTask(t *views.TaskDetail) *description {
 	x.addFact("State", state)
 	isExit := t.BuiltIn && t.Reason == "command_executor_failed" // Mesos's name for an exit code other than 0
 	x.addFact("Reason", orEmpty(t.HasEnded() && !isExit, stateWord(t.Reason)))
-	x.addFact("Message", orEmpty(t.HasEnded() || t.State == views.TaskWaiting, t.Message))
+	needsReason := slices.Contains([]views.TaskState{views.TaskWaiting, views.TaskUnknown, views.TaskUnreachable}, t.State)
+	x.addFact("Message", orEmpty(t.HasEnded() || needsReason, t.Message))
 	x.addFact("Runs", t.Runs)
 	x.addFact("User", t.User)
 	x.addFact("Agent", nameAndID(t.Host, t.Agent))

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/url"
 	"slices"
@@ -94,6 +95,10 @@ func askAgentsForVolumes(
 	}
 	answers, problems := make([]*agent.Response, len(agents)), make([]error, len(agents))
 	inParallel(len(agents), func(i int) {
+		if !isConnected(&agents[i]) {
+			problems[i] = errors.New("it does not answer the leader")
+			return
+		}
 		answers[i], problems[i] = op.agentClient(&agents[i]).Call(ctx, &agent.Call{Type: agent.Call_GET_VOLUMES.Enum()})
 	})
 	for i, a := range agents {

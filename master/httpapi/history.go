@@ -178,7 +178,9 @@ func selectHistoryAgents(s *core.Snapshot, requestedIDs []*v1.AgentID) (targets,
 	for i := range s.Agents {
 		info := s.Agents[i].Info
 		registeredAddrs[hostPortOf(info.GetHostname(), info.GetPort())] = true
-		if wanted(info.GetId()) {
+		if wanted(info.GetId()) && s.Agents[i].Suspect {
+			unheard = append(unheard, entry(info.GetId(), info.Hostname, "it does not answer"))
+		} else if wanted(info.GetId()) {
 			targets = append(targets, entry(info.GetId(), info.Hostname, ""))
 		}
 	}

@@ -64,6 +64,11 @@ func TestSilentAgents(t *testing.T) {
 		c.Mezzo("agents", "deactivate", "a2") // An operator can still manage it.
 		c.Mezzo("agents", "reactivate", "a2")
 		shows("ps", `shop.single\S+ .*UNKNOWN .*a2`)
+		// These commands name a suspect agent instead of waiting for it.
+		c.Client.Shell().Succeeds("mezzo ps --all", "a2 (it does not answer)")
+		c.Client.Shell().Succeeds("mezzo volumes --all", "agent a2: it does not answer the leader")
+		unknown := regexp.MustCompile(`(shop.single\S+) .*a2`).FindStringSubmatch(c.Mezzo("ps"))[1]
+		shows("describe task "+unknown, `Message: +its agent does not answer`)
 		shows("network services", `shop/single +\S+ +1/3`)
 		c.Until("the frozen agent's replica runs elsewhere", func() bool { return count(healthy, "100001") == 2 })
 		shows("services", `shop/web +degraded +2/3`, `shop/single +degraded +1/3`)
