@@ -30,7 +30,8 @@ type State string
 // The states of services and jobs. Healthy, Scheduled, Completed and Failed are stable.
 const (
 	Waiting     State = "waiting"      // for a dependency, a place, a volume or a permission: see Service.Message
-	Starting    State = "starting"     // its first tasks are not all ready yet; for a job: it runs
+	Starting    State = "starting"     // its first tasks are not all ready yet; for a job: none of its tasks runs yet
+	Running     State = "running"      // a task of a job runs
 	Updating    State = "updating"     // a new version replaces the old one
 	RollingBack State = "rolling_back" // the old version replaces a bad one
 	Healthy     State = "healthy"      // all replicas are ready, in the current version

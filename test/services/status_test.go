@@ -46,6 +46,7 @@ func TestStatusTellsTheTruth(t *testing.T) {
 		broken.Succeeds("mezzo up -d && mezzo jobs run -d stuck")
 		until(list, `app/crash +failing +\d/1 +1 +\S+ +- +[3-9] `)
 		until(list, `app/web +healthy .*nothing listens on port 80, only on 8000`)
+		until(list, `app/stuck +running`)
 		n.Expect("ps", c.Mezzo("ps"), `^app.nowhere.1 +WAITING .* fails the constraint`)
 		n.Expect("metrics", get("/services/metrics"), `service_state\{.*"crash",state="failing".* 1`, `service_restarts\{.*"crash".* [1-9]`,
 			`service_replicas_failing\{.*"crash".* 1`, `service_replicas_not_listening\{.*"web".* 1`)
@@ -59,7 +60,7 @@ func TestStatusTellsTheTruth(t *testing.T) {
 
 		// This waits neither for the run of stuck nor for the rollout of nowhere, which would take ten minutes.
 		mended := broken.With("LISTEN=80").With("CRASH=sleep 9999")
-		n.Expect("up", mended.Succeeds("mezzo up --timeout=2m"), `app/crash +healthy`, `app/web +healthy`, `app/stuck +starting`)
+		n.Expect("up", mended.Succeeds("mezzo up --timeout=2m"), `app/crash +healthy`, `app/web +healthy`, `app/stuck +running`)
 		mended.Succeeds("mezzo down app/nowhere")
 		until(func() string { return get("/views/attention?current=true") }, `^\{"problems":\[(\{"kind":"(agent_slow|stalled)"[^\]]*)?\]`)
 	})

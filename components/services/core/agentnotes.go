@@ -2,6 +2,8 @@ package core
 
 import (
 	"fmt"
+	"strings"
+	"time"
 
 	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
@@ -21,14 +23,27 @@ func (t *task) takeNotes(status *v1.TaskStatus) {
 	}
 }
 
+// listenTime is how long a program may take to open its first port before that counts as a problem.
+const listenTime = time.Minute
+
+// hasClosedPort reports whether the task does not listen on a published port, and a slow start does not explain that.
+// A program that listens "only" on another port or address has started already.
+func (t *task) hasClosedPort() bool {
+	return t.NotListening != "" && (strings.Contains(t.NotListening, " only ") || t.slot.service.core.now.Sub(t.Running) >= listenTime)
+}
+
 // closedPortText describes a ready task that does not listen on a published port. It is empty if there is none.
-func (s status) closedPortText() string {
+func (s status) closedPortText() (text string) {
 	for _, sl := range s.slots {
 		if t := sl.staying(); t != nil && t.serving() && t.NotListening != "" {
-			return fmt.Sprintf("task on %s refuses connections to a published port: %s", t.Host, t.NotListening)
+			text = fmt.Sprintf("task on %s refuses connections to a published port: %s", t.Host, t.NotListening)
+			if t.hasClosedPort() {
+				return text
+			}
+			text += "; it may still be starting"
 		}
 	}
-	return ""
+	return text
 }
 
 // startText describes a task that does not run yet, with the progress of its pull.

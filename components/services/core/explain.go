@@ -52,11 +52,18 @@ func (s status) summarize() api.State {
 }
 
 func (j job) summarizeJob() api.State {
-	last := j.lastRun()
+	last, active := j.lastRun(), len(j.activeRuns()) > 0
+	has := func(is func(*task) bool) bool {
+		return slices.ContainsFunc(j.slots, func(sl *slot) bool { return sl.staying() != nil && is(sl.staying()) })
+	}
 	switch {
-	case len(j.activeRuns()) > 0 && j.status().idle():
+	case active && j.status().idle():
 		return api.Waiting
-	case len(j.activeRuns()) > 0:
+	case active && has((*task).unknown):
+		return api.Degraded
+	case active && has(func(t *task) bool { return t.State == v1.TaskState_TASK_RUNNING }):
+		return api.Running
+	case active:
 		return api.Starting
 	case j.current.schedule != nil:
 		return api.Scheduled

@@ -43,7 +43,7 @@ import (
 //	job …                                            see playOneOff
 //	watch SERVICE                                    status then shows the fewest ready tasks since now
 //	states SERVICE DURATION                          passes the time, and shows each change of the service's state
-//	status | restarts | runs | versions SERVICE | size SERVICE | rest
+//	status | restarts | closed_ports SERVICE | runs | versions SERVICE | size SERVICE | rest
 func TestHistories(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		var w *world
@@ -356,6 +356,8 @@ func (w *world) show(verb, name string) {
 		for _, t := range w.core.Projects(w.now, "", "")[0].Services[0].Tasks {
 			w.print("restarts: %d, in a task that is %s", t.Restarts, t.State)
 		}
+	case "closed_ports":
+		w.print("%d tasks count as not listening", w.core.Projects(w.now, "", name)[0].Services[0].NotListening)
 	case "status":
 		for _, p := range w.core.Projects(w.now, "", "") {
 			for _, s := range p.Services {

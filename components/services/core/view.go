@@ -101,7 +101,7 @@ func (s status) show() api.Service {
 			if shown.Ready && current {
 				out.UpToDate++
 			}
-			if shown.Ready && t.NotListening != "" {
+			if shown.Ready && t.hasClosedPort() {
 				out.NotListening++
 			}
 		}

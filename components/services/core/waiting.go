@@ -56,6 +56,9 @@ func (s status) waitingReplicas() (all []api.WaitingTask) {
 		w.ID, w.Name = fmt.Sprintf("%s.%s.%d", s.Project, s.Name, sl.Number), s.title()
 		w.Project, w.Slot, w.Since = s.Project, sl.Number, cmp.Or(sl.since, s.Rollout.Started)
 		all = append(all, w)
+		if sl.twin() != nil && s.blocked() == "" {
+			all[len(all)-1].Why = sl.whyUnplaced()
+		}
 	}
 	return all
 }
