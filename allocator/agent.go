@@ -189,9 +189,9 @@ func (a *Allocator) SetHold(id ids.AgentID, why Hold, on bool) error {
 	}
 	a.countFree(ag, 1)
 	if why == HoldLost {
-		a.countAllocated(ag, -1)
+		countAllocated(a, ag, -1)
 		ag.lost = on
-		a.countAllocated(ag, 1)
+		countAllocated(a, ag, 1)
 	}
 	ag.skipVersion = 0
 	return nil
