@@ -31,7 +31,7 @@ func TickFor(lease time.Duration) time.Duration { return lease / paxos.DefaultLe
 func leaseOf(tick time.Duration) time.Duration { return tick * paxos.DefaultLeaseTicks }
 
 // Go runs goroutines in the order in which they become ready, so a heartbeat can wait for all others, and for a garbage
-// collection that scans their stacks. A process that is short of CPU time has stalled for half of this estimate.
+// collection that scans their stacks. A process that is short of CPU time has stalled for two thirds of this estimate.
 const (
 	freeGoroutines     = 1000 // that many cause no stall that matters
 	leewayPerGoroutine = 250 * time.Microsecond

@@ -65,5 +65,8 @@ func Disconnected(c *Core, addr string) {
 	if addr == c.leaderAddr && c.role == follower && c.patience.withLeader > 0 {
 		c.patience.withLeader = 0
 		c.electionAt = min(c.electionAt, max(c.leaseEnd, c.now)+c.electionDelay())
+		if c.electionDelay() == 0 { // it is the turn of c, although another replica has noticed first
+			c.deferredPreVote = candidacy{}
+		}
 	}
 }

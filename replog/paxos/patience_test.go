@@ -103,3 +103,16 @@ func TestDisconnectEndsPatience(t *testing.T) {
 		t.Error("b does not lead after the lease of a")
 	}
 }
+
+// TestLateDisconnectKeepsTheTurn checks that b succeeds a, as agents expect, even if c notices the death of a much earlier.
+func TestLateDisconnectKeepsTheTurn(t *testing.T) {
+	s := newLeewayLeader(t)
+	s.nodes[0].core = nil
+	for _, n := range []*node{s.nodes[2], s.nodes[1]} {
+		Disconnected(n.core, "a")
+		s.live(3*DefaultLeaseTicks, s.nodes[1:])
+	}
+	if s.nodes[1].term == 0 {
+		t.Errorf("b does not lead; the term of c is %x", s.nodes[2].term)
+	}
+}
