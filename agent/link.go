@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
@@ -27,7 +28,7 @@ import (
 const (
 	// welcomeTimeout is how long a master may take to answer a Hello. It allows for the time that
 	// agents are queued after a master failover.
-	welcomeTimeout = liveness.CallTimeout
+	welcomeTimeout = liveness.StallTimeout
 )
 
 var errMasterTimeout = errors.New("timed out waiting for a message from the master")
@@ -230,7 +231,9 @@ func masterCredentials(identity func() *authority.Identity) grpc.DialOption {
 // dialMaster returns a dialer for real masters. A master serves gRPC and HTTP on the same port, and
 // distinguishes them by the first bytes of a connection.
 func dialMaster(credentials grpc.DialOption, ready *masterlink.StandbyPool) dialer {
-	options := append(link.DialOptions(), credentials, grpc.WithContextDialer(ready.Dial))
+	// A master sends nothing while the agent is in its queue, so gRPC counts that time as a part of connecting.
+	patient := grpc.WithConnectParams(grpc.ConnectParams{Backoff: backoff.DefaultConfig, MinConnectTimeout: welcomeTimeout})
+	options := append(link.DialOptions(), credentials, grpc.WithContextDialer(ready.Dial), patient)
 	return func(ctx context.Context, addr string) (stream, func(), error) {
 		conn, err := rpc.NewClient(addr, options...)
 		if err != nil {

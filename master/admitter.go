@@ -45,7 +45,7 @@ type admitter struct {
 const (
 	// maxAdmissionWait limits the total time that an agent waits. It is nearly as long as the agent waits for its Welcome,
 	// because an agent that is sent away returns with a TLS handshake, which costs more than its registration.
-	maxAdmissionWait = liveness.CallTimeout - registerTimeout
+	maxAdmissionWait = liveness.StallTimeout - registerTimeout
 	// registerTimeout is how long an agent may hold a registration slot. After that the slot goes to
 	// the next agent in line, even if the registration has not finished.
 	registerTimeout = 3 * time.Second

@@ -10,6 +10,7 @@ import (
 
 	"mezzo/access/channel"
 	"mezzo/api/preface"
+	"mezzo/internal/liveness"
 	"mezzo/master/httpapi"
 )
 
@@ -73,7 +74,7 @@ func (p *port) run(ctx context.Context) {
 // client began to wait for an answer.
 func (p *port) accept(ctx context.Context, raw net.Conn) (c *channel.Conn, began time.Time, err error) {
 	began = time.Now()
-	handshaking, cancel := context.WithTimeout(ctx, maxAdmissionWait)
+	handshaking, cancel := context.WithTimeout(ctx, liveness.CallTimeout)
 	c, err = channel.Accept(handshaking, raw, p.channel)
 	cancel()
 	if err != nil || !c.IsStandby() {

@@ -46,7 +46,7 @@ const (
 	maxConcurrentAttaches = 64
 	// answerTimeout is how long a master may take to answer a registration, and backoffFactor scales
 	// the delay between attempts. Both match the real agent.
-	answerTimeout = liveness.CallTimeout
+	answerTimeout = liveness.StallTimeout
 	backoffFactor = time.Second
 )
 
