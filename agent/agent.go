@@ -96,10 +96,7 @@ type Deps struct {
 	Version    *v1.VersionInfo    // this program's build; its version is "x.y.z"
 	Debug      http.Handler       // serves /debug to administrators; may be nil
 
-	// Pool caps all containers together. It is nil if the agent has no cgroups. Protect must be set with it: it protects the
-	// memory that the agent offers from the machine's other programs.
-	Pool    Pool
-	Protect func(ctx context.Context, offeredBytes int64) error
+	Protection // of tasks from their neighbours
 
 	// ClusterRange returns the addresses of the cluster network, or the zero value while the machine is not in it.
 	// Tasks must not reach them through their URIs and checks. It may be nil.
@@ -264,6 +261,7 @@ func (a *Agent) assemble(ctx context.Context, d Deps) error {
 	if a.loop.usage.pool, err = newPoolGuard(ctx, a.loop, d, info.GetResources()); err != nil {
 		return err
 	}
+	a.loop.usage.io = newIOGuard(a.log, d)
 	d.User = nil // a caller in another network namespace is never one of this machine's users
 	a.inside = a.secure(a.loop.containers.inside, d)
 	a.vitals = &health.Reader{WorkDir: a.cfg.WorkDir, Containerd: d.Containerd}
@@ -487,6 +485,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 		return nil
 	})
 	err = g.Wait()
+	a.loop.usage.io.stop()
 	a.server.Close(context.WithoutCancel(ctx))
 	return err
 }

@@ -1,9 +1,12 @@
 package agent
 
 import (
+	"cmp"
+
 	"mezzo/agent/contention"
 	"mezzo/api/ids"
 	"mezzo/api/link"
+	"mezzo/api/usage"
 	"mezzo/isolator"
 	"mezzo/isolator/node"
 )
@@ -25,5 +28,15 @@ func addContention(report *link.Usage, f *contention.Finder, pairs []samplePair,
 	found := f.Find(samples, machine)
 	for _, u := range report.Containers {
 		u.Contention = found[ids.ContainerID(u.GetContainerId().GetValue())]
+	}
+}
+
+// addIOCaps adds to report the caps that slow its containers, or their task groups.
+func addIOCaps(report *link.Usage, caps map[ids.ContainerID]int64, c *containers) {
+	for _, u := range report.Containers {
+		id := ids.ContainerID(u.GetContainerId().GetValue())
+		if bytes, ok := caps[cmp.Or(c.all[id].Group, id)]; ok {
+			u.Contention = &usage.Contention{Causes: u.GetContention().GetCauses(), IoCapBytes: new(uint64(bytes))}
+		}
 	}
 }

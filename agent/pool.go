@@ -16,8 +16,20 @@ import (
 	"mezzo/api/readable"
 	"mezzo/api/resources"
 	"mezzo/isolator"
+	"mezzo/isolator/disks"
 	"mezzo/isolator/node"
 )
+
+// Protection has the dependencies with which an agent protects tasks from their neighbours. The zero value protects none.
+type Protection struct {
+	// Pool caps all containers together. It is nil if the agent has no cgroups. Protect must be set with it: it protects the
+	// memory that the agent offers from the machine's other programs.
+	Pool    Pool
+	Protect func(ctx context.Context, offeredBytes int64) error
+	// Disks are those on which the agent slows borrowers while other tasks wait. It needs Pool and IOCapper for that.
+	Disks    []disks.Disk
+	IOCapper IOCapper
+}
 
 // Pool is the cgroup that holds all containers of an agent. *cgroups2.Isolator implements it, and describes the methods.
 type Pool interface {

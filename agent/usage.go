@@ -40,6 +40,7 @@ type usageMeter struct {
 	groups  map[ids.ContainerID]*isolator.Usage // newest samples of task groups
 	oversub oversubscription                    // offers unused CPUs and memory as revocable, and takes them back
 	pool    *poolGuard                          // protects reservations of memory; nil without cgroups
+	io      *ioGuard                            // protects the shares of disks; nil without --io_control=auto
 	stalls  contention.Finder                   // finds the containers that wait because of a neighbour
 }
 
@@ -51,7 +52,8 @@ type samples struct {
 	containers map[ids.ContainerID]isolator.Usage // includes task groups
 	node       node.Sample
 	nodeErr    error
-	pool       *poolSample // nil without cgroups
+	pool       *poolSample               // nil without cgroups
+	ioCaps     map[ids.ContainerID]int64 // bytes per second, of the containers and task groups that the ioGuard slows
 }
 
 // sample samples every running container and the machine, in a worker.
@@ -97,6 +99,7 @@ func (m *usageMeter) read(running []ids.ContainerID) samples {
 		}
 	}
 	m.pool.read(&s)
+	s.ioCaps = m.io.add(s)
 	s.node, s.nodeErr = node.Read(os.DirFS("/proc"))
 	return s
 }
@@ -134,6 +137,7 @@ func (m *usageMeter) handleSamples(s samples) {
 		}
 	}
 	addContention(report, &m.stalls, pairs, nodeBefore, s.node)
+	addIOCaps(report, s.ioCaps, m.containers)
 	if due {
 		m.send(report)
 	}

@@ -20,3 +20,12 @@ type DiskLimits struct {
 	ReadBytes, WriteBytes int64  // per second
 	ReadCalls, WriteCalls int64  // per second
 }
+
+// IOWeight returns a number that is proportional to the container's share of a busy disk, before IOLimits.Weight lowers it.
+func (l Limits) IOWeight() float64 {
+	const lowest = 10
+	if l.Revocable {
+		return lowest
+	}
+	return float64(max(l.CPURequestMilli, lowest))
+}

@@ -77,7 +77,7 @@ func (f *Finder) Find(samples []Sample, m Machine) map[ids.ContainerID]*usage.Co
 	for _, s := range samples {
 		allIO += f.rates[s.ID].io
 		if f.rates[s.ID].io >= 1 { // an idle container lends its share
-			allWeights += ioWeight(s.Limits)
+			allWeights += s.Limits.IOWeight()
 		}
 	}
 	found := map[ids.ContainerID]*usage.Contention{}
@@ -94,7 +94,7 @@ func (f *Finder) Find(samples []Sample, m Machine) map[ids.ContainerID]*usage.Co
 		io, waiting := f.rates[s.ID].io, pressureOf(s.After.IOPressure).SomeAvg10
 		// A container that keeps a disk busy also waits for it.
 		return claim{
-			excess: io - allIO*ioWeight(s.Limits)/max(allWeights, 1), large: io >= minCauseIO && waiting >= ioWait,
+			excess: io - allIO*s.Limits.IOWeight()/max(allWeights, 1), large: io >= minCauseIO && waiting >= ioWait,
 			waits: waiting >= ioWait && !s.After.IO.Limited,
 		}
 	})
@@ -182,9 +182,6 @@ func reserved(l isolator.Limits, request float64) float64 {
 	}
 	return request
 }
-
-// ioWeight is proportional to the container's I/O weight.
-func ioWeight(l isolator.Limits) float64 { return max(reserved(l, float64(l.CPURequestMilli)), 10) }
 
 // pressureOf returns *p, or no pressure if the kernel does not measure it.
 func pressureOf(p *isolator.Pressure) isolator.Pressure {

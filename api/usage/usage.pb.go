@@ -724,7 +724,10 @@ type Contention struct {
 	// Set if the container waits for this resource because of a neighbour.
 	Stalled *Contention_Resource `protobuf:"varint,1,opt,name=stalled,enum=mezzo.usage.v1.Contention_Resource" json:"stalled,omitempty"`
 	// The resources for which other containers wait because of this one.
-	Causes        []Contention_Resource `protobuf:"varint,2,rep,name=causes,enum=mezzo.usage.v1.Contention_Resource" json:"causes,omitempty"`
+	Causes []Contention_Resource `protobuf:"varint,2,rep,name=causes,enum=mezzo.usage.v1.Contention_Resource" json:"causes,omitempty"`
+	// Set while the agent holds the container to this many bytes per second on a disk,
+	// because it took more than its share while others waited.
+	IoCapBytes    *uint64 `protobuf:"varint,3,opt,name=io_cap_bytes,json=ioCapBytes" json:"io_cap_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -771,6 +774,13 @@ func (x *Contention) GetCauses() []Contention_Resource {
 		return x.Causes
 	}
 	return nil
+}
+
+func (x *Contention) GetIoCapBytes() uint64 {
+	if x != nil && x.IoCapBytes != nil {
+		return *x.IoCapBytes
+	}
+	return 0
 }
 
 // ContainerUsage is one sample of one container.
@@ -1382,11 +1392,13 @@ const file_usage_usage_proto_rawDesc = "" +
 	"\n" +
 	"used_bytes\x18\x01 \x01(\x04R\tusedBytes\x12#\n" +
 	"\rrequest_bytes\x18\x02 \x01(\x04R\frequestBytes\x12\x16\n" +
-	"\x06frozen\x18\x03 \x01(\bR\x06frozen\"\xbe\x01\n" +
+	"\x06frozen\x18\x03 \x01(\bR\x06frozen\"\xe0\x01\n" +
 	"\n" +
 	"Contention\x12=\n" +
 	"\astalled\x18\x01 \x01(\x0e2#.mezzo.usage.v1.Contention.ResourceR\astalled\x12;\n" +
-	"\x06causes\x18\x02 \x03(\x0e2#.mezzo.usage.v1.Contention.ResourceR\x06causes\"4\n" +
+	"\x06causes\x18\x02 \x03(\x0e2#.mezzo.usage.v1.Contention.ResourceR\x06causes\x12 \n" +
+	"\fio_cap_bytes\x18\x03 \x01(\x04R\n" +
+	"ioCapBytes\"4\n" +
 	"\bResource\x12\v\n" +
 	"\aUNKNOWN\x10\x00\x12\a\n" +
 	"\x03CPU\x10\x01\x12\n" +

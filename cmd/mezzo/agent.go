@@ -29,6 +29,7 @@ import (
 	"mezzo/internal/flags"
 	"mezzo/internal/loglevel"
 	"mezzo/internal/workformat"
+	"mezzo/isolator/disks"
 	"mezzo/isolator/projquota"
 )
 
@@ -136,11 +137,11 @@ func newAgent(p process, name string) *service {
 		if err != nil {
 			return err
 		}
-		io.apply(m, cfg.WorkDir, log) // first, because the cgroups get BFQ's weight file only when its module is loaded
+		guarded := io.apply(m, cfg.WorkDir, log) // first, because the cgroups get BFQ's weight file only when its module is loaded
 		a, err := m.newAgent(ctx, cfg, agentDeps{
 			detector: detector, flags: s.flags.Values(), logLevel: s.logLevel, logFile: s.logFile(),
 			joined: joined, site: secure.site, plain: secure.plain, adminUID: -1,
-			debug: s.debugAPI(authority.Agent, cfg.WorkDir, cfg.WorkDir),
+			debug: s.debugAPI(authority.Agent, cfg.WorkDir, cfg.WorkDir), disks: guarded,
 		})
 		if err != nil {
 			return errors.Join(err, m.stopIfUnused(ctx))
@@ -279,6 +280,7 @@ type agentDeps struct {
 	plain    channel.Networks   // clients that may connect without TLS
 	adminUID int                // may use the admin socket, besides root and the agent's own user; -1 for none
 	debug    http.Handler       // serves /debug
+	disks    []disks.Disk       // as in agent.Deps
 	// user returns the name of the local user behind a connection if that user needs no login; see
 	// channel.Config. Only `mezzo local` sets it.
 	user func(net.Conn) string
@@ -322,6 +324,7 @@ func (m *machine) newAgent(ctx context.Context, cfg agent.Config, d agentDeps) (
 	}
 	if limits != nil {
 		deps.Pool, deps.Protect = limits, m.protect
+		deps.Disks, deps.IOCapper = d.disks, limits
 	}
 	if d.joined != nil {
 		deps.Identity = d.joined.Identity

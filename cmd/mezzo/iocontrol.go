@@ -17,8 +17,8 @@ func (c *ioControl) add(s *flags.Set) {
 	text := "off"
 	s.Var("io_control",
 		"Whether to make the kernel divide busy disks by the tasks' reservations: auto or off. auto switches on BFQ, or "+
-			"io.cost for NVMe, for the disks of --work_dir and containerd, unless the operator has configured them. off undoes "+
-			"that. `mezzo init` and `mezzo join` set auto.",
+			"io.cost for NVMe, for the disks of --work_dir and containerd, unless the operator has configured them. It also slows "+
+			"a task above its share of these disks while others wait. off undoes that. `mezzo init` and `mezzo join` set auto.",
 		func(v string) error {
 			if v != "auto" && v != "off" {
 				return fmt.Errorf("want auto or off: %w", errs.Invalid)
@@ -29,7 +29,8 @@ func (c *ioControl) add(s *flags.Set) {
 }
 
 // apply changes the disks of m as the flag says, and logs the result. A failure only makes isolation weaker.
-func (c *ioControl) apply(m *machine, workDir string, log *slog.Logger) {
+// It returns the disks on which the agent may slow borrowers.
+func (c *ioControl) apply(m *machine, workDir string, log *slog.Logger) []disks.Disk {
 	log = log.With("component", "isolator")
 	record := filepath.Join(workDir, "meta", "disks.json")
 	if !c.auto || m.cfg.isolation == isolationNone {
@@ -40,9 +41,10 @@ func (c *ioControl) apply(m *machine, workDir string, log *slog.Logger) {
 		if err != nil {
 			log.Warn("can't restore the settings of a disk; a reboot does", "err", err)
 		}
-		return
+		return nil
 	}
-	for _, d := range disks.Host.Under(append([]string{workDir}, m.daemon.Dirs()...)...) {
+	all := disks.Host.Under(append([]string{workDir}, m.daemon.Dirs()...)...)
+	for _, d := range all {
 		switch mechanism, ours, err := disks.Host.Enable(d, record); {
 		case err != nil:
 			log.Warn("one task can slow down all others on this disk: see docs/isolation.md", "disk", d.Name, "why", errs.Text(err))
@@ -55,4 +57,5 @@ func (c *ioControl) apply(m *machine, workDir string, log *slog.Logger) {
 	if err := disks.Host.CompleteWeights("mezzo.slice"); err != nil {
 		log.Warn("can't give a master on this machine its I/O weight; restarting it does", "err", err)
 	}
+	return all
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 
 	"mezzo/api/errs"
@@ -15,8 +16,11 @@ import (
 // outlives the container's processes (see the package comment).
 type domain struct {
 	// These never change.
-	dir       string
-	ioLimited bool // as in isolator.DiskIO
+	dir        string
+	diskLimits []isolator.DiskLimits // the container's own; a task group has none
+
+	ioMu     sync.Mutex // held while CapIO writes
+	ioLifted bool       // the container is ending, and gets no more caps; guarded by ioMu
 
 	// Guarded by Isolator.mu.
 	limits    isolator.Limits // the container's limits, with defaults filled in
@@ -36,7 +40,7 @@ func (d *domain) usage(u *isolator.Usage) error {
 	if err != nil {
 		return err
 	}
-	u.IO.Limited = d.ioLimited
+	u.IO.Limited = slices.ContainsFunc(d.diskLimits, hasRate)
 	return r.read(u)
 }
 

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"mezzo/api/errs"
@@ -90,7 +89,7 @@ func (i *Isolator) register(c isolator.Container) (*domain, error) {
 	defer i.mu.Unlock()
 	d := i.domains[c.ID]
 	if d == nil {
-		d = &domain{dir: dir, nested: c.Parent != "", ioLimited: slices.ContainsFunc(c.IO.Disks, hasRate)}
+		d = &domain{dir: dir, nested: c.Parent != "", diskLimits: c.IO.Disks}
 		i.domains[c.ID] = d
 	}
 	if d.dir != dir {

@@ -59,6 +59,7 @@ func (i *Isolator) ReleaseHelpers(id ids.ContainerID) error {
 	if err != nil {
 		return err
 	}
+	d.refuseIOCaps()
 	noQuota := Setting{File: cpuMaxFile, Value: cpuMax(isolator.Unlimited, periodMicros)}
 	return errors.Join(apply(d.dir, []Setting{noQuota}, i.host.PageBytes), liftIOLimits(d.dir))
 }

@@ -49,14 +49,31 @@ func diskSettings(device string, l isolator.Limits, d isolator.DiskLimits, h Hos
 	if !hasRate(d) {
 		return s
 	}
+	return append(s, Setting{File: ioMaxFile, Value: ioMaxLine(device, d)})
+}
+
+// ioMaxLine returns the line of io.max that sets all rates of one disk, in the form in which the kernel prints it.
+func ioMaxLine(device string, d isolator.DiskLimits) string {
 	rate := func(n int64) string {
 		if n <= 0 {
 			return "max"
 		}
 		return strconv.FormatInt(n, 10)
 	}
-	return append(s, Setting{File: ioMaxFile, Value: fmt.Sprintf("%s rbps=%s wbps=%s riops=%s wiops=%s",
-		device, rate(d.ReadBytes), rate(d.WriteBytes), rate(d.ReadCalls), rate(d.WriteCalls))})
+	return fmt.Sprintf("%s rbps=%s wbps=%s riops=%s wiops=%s",
+		device, rate(d.ReadBytes), rate(d.WriteBytes), rate(d.ReadCalls), rate(d.WriteCalls))
+}
+
+// capped returns d with at most this many bytes per second in each direction, and writes per second. 0 means no limit.
+func capped(d isolator.DiskLimits, bytes, writeCalls int64) isolator.DiskLimits {
+	lower := func(a, b int64) int64 {
+		if a <= 0 || b <= 0 {
+			return max(a, b)
+		}
+		return min(a, b)
+	}
+	d.ReadBytes, d.WriteBytes, d.WriteCalls = lower(d.ReadBytes, bytes), lower(d.WriteBytes, bytes), lower(d.WriteCalls, writeCalls)
+	return d
 }
 
 // parseIOStat fills in the I/O counters of u from io.stat, which is nil if the controller is off. The file has a line
@@ -65,8 +82,8 @@ func diskSettings(device string, l isolator.Limits, d isolator.DiskLimits, h Hos
 //	8:0 rbytes=1459200 wbytes=314773504 rios=192 wios=353 dbytes=0 dios=0
 //
 // A request to a volume of LVM appears for that volume, and again for the disk below it. So parseIOStat leaves out the
-// devices for which isStacked reports true.
-func parseIOStat(data []byte, isStacked func(device []byte) bool, u *isolator.Usage) {
+// devices for which skip reports true.
+func parseIOStat(data []byte, skip func(device []byte) bool, u *isolator.Usage) {
 	u.IO.Traffic, u.IO.Calls = isolator.Traffic{Measured: data != nil}, 0
 	counts := false
 	for len(data) > 0 {
@@ -77,7 +94,7 @@ func parseIOStat(data []byte, isStacked func(device []byte) bool, u *isolator.Us
 		key, value, isCounter := bytes.Cut(data[:end], []byte{'='})
 		data = data[min(end+1, len(data)):]
 		if !isCounter && len(key) > 0 {
-			counts = !isStacked(key)
+			counts = !skip(key)
 		}
 		var sum *uint64
 		switch string(key) {

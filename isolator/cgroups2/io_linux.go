@@ -46,7 +46,7 @@ func liftIOLimits(dir string) error {
 	data, err := os.ReadFile(filepath.Join(dir, ioMaxFile))
 	for line := range strings.Lines(string(data)) {
 		device, _, _ := strings.Cut(line, " ")
-		err = errors.Join(err, write(dir, ioMaxFile, device+" rbps=max wbps=max riops=max wiops=max"))
+		err = errors.Join(err, write(dir, ioMaxFile, ioMaxLine(device, isolator.DiskLimits{})))
 	}
 	return ignoreGone(err)
 }

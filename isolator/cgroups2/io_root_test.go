@@ -3,10 +3,12 @@
 package cgroups2
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -118,4 +120,42 @@ func TestRootIOLimit(t *testing.T) {
 	if got := readTrimmed(t, filepath.Join(i.root, string(c.ID), ioMaxFile)); got != "" {
 		t.Errorf("after the kill, io.max is %q", got)
 	}
+}
+
+// TestRootIOCap checks that a cap slows a container, and that neither a cap nor its end changes the container's own limits.
+func TestRootIOCap(t *testing.T) {
+	disk := addSlowDisk(t).Number
+	i := realIsolator(t)
+	c := isolatortest.Container("capped")
+	c.IO.Disks = []isolator.DiskLimits{{Path: slowDisk, WriteBytes: 4 * mib, ReadCalls: 50}}
+	if err := i.Prepare(t.Context(), c, isolatortest.Spec()); err != nil {
+		t.Fatal(err)
+	}
+	const own = "rbps=max wbps=4194304 riops=50 wiops=max"
+	check := func(what string, err error, want string) {
+		t.Helper()
+		got := strings.TrimPrefix(readTrimmed(t, filepath.Join(i.root, string(c.ID), ioMaxFile)), disk+" ")
+		if err != nil || got != want {
+			t.Fatalf("%s: the error is %v, and io.max is %q, want %q", what, err, got, want)
+		}
+	}
+	check("a high cap", i.CapIO(c.ID, disk, 8*mib, 9), "rbps=8388608 wbps=4194304 riops=50 wiops=9")
+	check("no cap", i.CapIO(c.ID, disk, 0, 0), own)
+	check("a low cap", i.CapIO(c.ID, disk, mib, 0), "rbps=1048576 wbps=1048576 riops=50 wiops=max")
+
+	start := time.Now()
+	startHelper(t, i, c.ID, "write "+slowDisk+" 1").waitReady(t)
+	var io isolator.DiskIO
+	testenv.Until(t, "2 MiB are written", func() bool { io, _ = i.DiskIO(c.ID, disk); return io.OutBytes >= 2*mib })
+	// A slow machine only raises the allowance.
+	if allowed := uint64((time.Since(start).Seconds() + 0.5) * mib); io.OutBytes > allowed {
+		t.Errorf("wrote %d bytes, want at most %d", io.OutBytes, allowed)
+	}
+	if other, err := i.DiskIO(c.ID, "8:99"); err != nil || other.Calls > 0 {
+		t.Errorf("another disk has %+v and the error %v", other, err)
+	}
+
+	_, err := i.Recover(t.Context(), []isolator.Container{c})
+	check("after a restart", err, own)
+	check("after the kill", errors.Join(i.Kill(t.Context(), c.ID), i.CapIO(c.ID, disk, mib, 0)), "")
 }

@@ -243,6 +243,9 @@ func (i *Isolator) Kill(ctx context.Context, id ids.ContainerID) error {
 	if err != nil {
 		return err
 	}
+	if d, err := i.findContainer(id); err == nil { // an orphan has no record
+		d.refuseIOCaps()
+	}
 	return killExceptHelpers(ctx, dir)
 }
 

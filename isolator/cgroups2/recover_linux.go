@@ -16,7 +16,7 @@ import (
 // Recover rebuilds the Isolator's state after an agent restart. known lists the containers that the
 // agent still has. Recover registers those whose domain (outer cgroup) exists, and returns the IDs
 // of all other domains as orphans. The containers' limits are still in the kernel, and only this
-// package changes them, so they are not rewritten.
+// package changes them, so they are not rewritten. Recover lifts the caps of CapIO.
 func (i *Isolator) Recover(_ context.Context, known []isolator.Container) ([]ids.ContainerID, error) {
 	knownTopDirs, orphans, err := i.registerAll(known)
 	if err != nil {
@@ -59,7 +59,8 @@ func (i *Isolator) registerAll(known []isolator.Container) (topDirs map[string]b
 			if _, err := os.Stat(dir); err != nil {
 				continue // its cgroup no longer exists
 			}
-			if _, err := i.register(c); err != nil {
+			d, err := i.register(c)
+			if err != nil {
 				return nil, nil, err
 			}
 			// Reducing a memory limit lowers memory.high temporarily. If the agent crashed at that point, the
@@ -69,6 +70,7 @@ func (i *Isolator) registerAll(known []isolator.Container) (topDirs map[string]b
 			}
 			// BFQ's weight file is new if this start of the agent has loaded BFQ. A disk that is gone must not stop the agent.
 			_ = i.limitIO(dir, c.Limits, c.IO)
+			_ = d.liftIOCaps()
 			// A domain is at <root>/<group>/<ID>, at <root>/<ID>, or inside its parent's domain.
 			switch {
 			case c.Group != nil:
@@ -118,6 +120,7 @@ func (i *Isolator) recoverInner() (orphans []ids.ContainerID, err error) {
 		}
 	}
 	for _, g := range groups {
+		_ = g.liftIOCaps() // as for a container
 		if err := i.limitGroup(g, true /* shrink */); err != nil && !errors.Is(err, errs.NotFound) {
 			return nil, err
 		}

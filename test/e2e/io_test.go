@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -59,7 +60,8 @@ func TestFetcherIsCharged(t *testing.T) {
 }
 
 // TestIOHog runs an agent with --io_control=auto on a slow disk. A service with a reservation must get most of that disk,
-// although a service without one has 16 writers, and `mezzo top` must name that service. A third has a blkio_config.
+// although a service without one has 16 writers. When the first only commits, the agent must cap the second, so that the
+// disk's queue empties. Without the cap, `mezzo top` must name the second as the cause. A third has a blkio_config.
 func TestIOHog(t *testing.T) {
 	testenv.Long(t) // TestKernel checks the shares without an agent
 	s := setup(t).secondCluster(t, "io")
@@ -83,7 +85,9 @@ func TestIOHog(t *testing.T) {
 		" --port=5061 --containerd=private --resources='cpus:2;mem:1000' --work_dir=" + s.work + "/agent"
 	s.sh(t, startAgent+" --io_control=auto")
 
-	const write = "while :; do dd if=/dev/zero of=/tmp/$$i bs=256k count=16 oflag=direct conv=notrunc 2>/dev/null; done"
+	const dd = "dd if=/dev/zero of=/tmp/$$i oflag=direct conv=notrunc 2>/dev/null "
+	const write = "(until [ -e $$MESOS_SANDBOX/commit ]; do " + dd + "bs=256k count=16; done; " +
+		"while sleep 0.2; do " + dd + "bs=4k count=8; done)"
 	service := func(name, writers, more string) string {
 		return fmt.Sprintf("  %s: {image: '%s', network_mode: host, stop_grace_period: 1s, %s,\n"+
 			"    command: [sh, -c, 'for i in $$(seq %s); do %s & done; wait']}\n", name, plainImage, more, writers, write)
@@ -117,18 +121,36 @@ func TestIOHog(t *testing.T) {
 	if t.Logf("db wrote %.0f MiB, and hog %.0f", db/(1<<20), hog/(1<<20)); db < 3*hog {
 		t.Errorf("want about 10 to 1; the scheduler is %s", s.sh(t, scheduler))
 	}
-	if got := s.sh(t, "cat "+s.cgroup(t, tasks["limited"])+"/io.max"); !strings.Contains(got, "wbps=1048576") {
-		t.Errorf("io.max is %q, want a limit of 1 MiB/s", got)
-	}
 
-	// Without the flag, the agent restores the scheduler. The hog is the cause of db's stall before and after that.
-	s.sh(t, "systemctl stop mezzo-e2e-agent; "+startAgent)
-	testenv.Until(t, "top names the hog, and BFQ is off", func() bool {
+	stall := func(name string) string {
 		var top struct{ Tasks views.List[views.Task] }
-		_ = json.Unmarshal([]byte(s.mezzo(t, "top", "-o", "json", "--filter=io/db").stdout), &top)
-		return len(top.Tasks.Items) == 1 && top.Tasks.Items[0].Stall != nil &&
-			strings.HasSuffix(top.Tasks.Items[0].Stall.Message, "because of io/hog.") && !strings.Contains(s.sh(t, scheduler), "[bfq]")
+		_ = json.Unmarshal([]byte(s.mezzo(t, "top", "-o", "json", "--filter=io/"+name).stdout), &top)
+		if len(top.Tasks.Items) != 1 || top.Tasks.Items[0].Stall == nil {
+			return ""
+		}
+		return top.Tasks.Items[0].Stall.Message
+	}
+	hogMax, limitedMax := s.cgroup(t, tasks["hog"])+"/io.max", s.cgroup(t, tasks["limited"])+"/io.max"
+	s.sh(t, "touch "+s.sandbox(t, tasks["db"])+"/commit")
+	// Without a cap, each of the hog's 16 writers has a request in the disk's queue.
+	testenv.Until(t, "the disk's queue is short, and top says that the hog has a cap", func() bool {
+		const longest = "for i in $(seq 20); do read r w </sys/block/nullb0/inflight; echo $w; sleep 0.05; done | sort -n | tail -n 1"
+		queue, err := strconv.Atoi(s.sh(t, longest))
+		return err == nil && queue < 8 && strings.HasPrefix(stall("hog"), "Its agent holds it to")
 	})
+	t.Log(s.mezzo(t, "top").stdout)
+	awaitWritten(written("db") + written("hog") + 10<<20)
+
+	// The cap outlives a crash. Without the flag, the next agent lifts it, and restores the scheduler.
+	s.sh(t, "until grep -q rbps=[0-9] "+hogMax+"; do sleep 1; done; systemctl kill --kill-who=main -s KILL mezzo-e2e-agent; "+
+		"while systemctl status mezzo-e2e-agent >/dev/null || [ $? != 4 ]; do sleep 0.2; done; "+startAgent)
+	testenv.Until(t, "top names the hog, and the cap and BFQ are off", func() bool {
+		return strings.HasSuffix(stall("db"), "because of io/hog.") && s.sh(t, "cat "+hogMax) == "" &&
+			!strings.HasPrefix(stall("hog"), "Its agent holds it to") && !strings.Contains(s.sh(t, scheduler), "[bfq]")
+	})
+	if got := s.sh(t, "cat "+limitedMax); !strings.Contains(got, "rbps=max wbps=1048576") {
+		t.Errorf("io.max is %q, want only a limit of 1 MiB/s", got)
+	}
 	if chosen, _, _ := strings.Cut(before, "]"); !strings.Contains(s.sh(t, scheduler), chosen+"]") {
 		t.Errorf("the scheduler was %s, and is %s", before, s.sh(t, scheduler))
 	}

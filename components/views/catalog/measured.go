@@ -27,6 +27,7 @@ type measured struct {
 	io, network       flows     // as in api.Usage
 	hasIO, hasNetwork bool      // the sample has them
 	stalled, causes   contended // as in usage.Contention; stalled has at most one resource
+	ioCapBytes        float32   // as in usage.Contention
 }
 
 // optional has the values of api.Usage.Unknown.

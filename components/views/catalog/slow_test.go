@@ -43,7 +43,11 @@ func TestStall(t *testing.T) {
 			t.Errorf("%s shows bob's task to ann: %s", path, answer)
 		}
 	}
-	c.report(0, 0, c.sample(victim, 0.1))
+	hog.Contention, hog.Timestamp = &usage.Contention{IoCapBytes: new(uint64(4 << 20))}, new(hog.GetTimestamp()+1)
+	c.report(0, 0, c.sample(victim, 0.1), hog)
 	c.pass(time.Second)
+	if stall := must(c.Task(tenant("bob"), &Query{ID: "backup"}, nil)).Stall; stall == nil || !strings.Contains(stall.Message, "4MiB/s") {
+		t.Errorf("bob sees %+v, want the cap of his task", stall)
+	}
 	equal(t, "the problems afterwards", c.problems(admin()), "\n")
 }

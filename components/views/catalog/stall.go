@@ -24,6 +24,7 @@ func (m *measured) setTrafficAndStall(u *usage.ContainerUsage) {
 	m.hasIO, m.io = u.GetIo() != nil, flowsOf(u.GetIo().GetRead(), u.GetIo().GetWritten())
 	m.hasNetwork, m.network = u.GetNetwork() != nil, flowsOf(u.GetNetwork().GetReceived(), u.GetNetwork().GetSent())
 	m.stalled, m.causes = contendedOf(u.GetContention().GetStalled()), contendedOf(u.GetContention().GetCauses()...)
+	m.ioCapBytes = float32(u.GetContention().GetIoCapBytes())
 }
 
 func (t *task) isStalled() bool { return t.live && t.used.stalled != 0 }
@@ -39,8 +40,13 @@ func (m *measured) waits() (resource, words string, share float32) {
 	return "io", "disks", m.ioPressure
 }
 
-// stall describes how a neighbour slows the task down, or returns nil. It names the neighbour only to a caller that may see it.
+// stall describes how a neighbour or an I/O cap slows the task down, or returns nil. It names the neighbour only to a caller
+// that may see it.
 func (t *task) stall(s *Sight) *api.Stall {
+	if t.live && t.used.ioCapBytes > 0 {
+		return &api.Stall{Resource: "io", Message: "Its agent holds it to " + readable.Bytes(float64(t.used.ioCapBytes)) +
+			"/s on a disk, because it took more than its share while others waited. Reserve more CPUs to raise its share."}
+	}
 	if !t.isStalled() {
 		return nil
 	}
