@@ -164,7 +164,11 @@ func (t *Tracker) hear(a *agent, j Judgement) {
 func (t *Tracker) Disconnect(id ids.AgentID) {
 	a := t.agents[id]
 	if a.Verdict == Present { // The wait for its next beat must not use up its time to reconnect.
-		a.heard = max(a.heard, t.sweeps-1)
+		heard := t.sweeps - 1
+		if a.link == beating { // But it is suspect no later than if the stream had stayed open.
+			heard = min(heard, a.heard+missedBeats*(a.beat-1))
+		}
+		a.heard = max(a.heard, heard)
 	}
 	a.link = closed
 }

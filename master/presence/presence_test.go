@@ -76,6 +76,11 @@ func TestVerdicts(t *testing.T) {
 			c.pass(3)
 			c.connect("a")
 		}, ""},
+		{"an agent hangs, and is then killed", func(c *cluster) {
+			c.silence("a")
+			c.pass(3)
+			c.Disconnect("a")
+		}, "a suspect at 4, a lost at 10"},
 		{"an agent announces a restart", func(c *cluster) {
 			c.silence("a")
 			c.AnnounceRestart("a")

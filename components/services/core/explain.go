@@ -195,7 +195,9 @@ const lookingForRoom = "looking for room"
 // whyUnplaced returns why no agent takes the task that the slot wants.
 func (sl *slot) whyUnplaced() string {
 	k := &sl.service.core.cluster
-	if t := sl.twin(); t != nil {
+	if t := sl.twin(); t != nil && !t.lost() && !t.unknown() {
+		return fmt.Sprintf("its earlier task is still stopping on %s, and it runs at most once", t.Host)
+	} else if t != nil {
 		return fmt.Sprintf("its task may still run on %s, which does not answer, and it runs at most once", t.Host)
 	}
 	needs, members, anchor := sl.demand()

@@ -91,3 +91,12 @@ func (w *world) stopOrphans(m *machine) {
 		}
 	}
 }
+
+// markRepeatable sets mayRepeat for the tasks whose services allow a second copy now.
+func (w *world) markRepeatable() {
+	for _, p := range w.tasks {
+		if s := w.core.Spec(p.Project, p.Spec.Name); s != nil && !s.IsAtMostOnce() {
+			p.mayRepeat = true
+		}
+	}
+}

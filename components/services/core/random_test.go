@@ -143,7 +143,9 @@ func playRandom(t *testing.T, r *rand.Rand) {
 		}
 	}
 	do("down once")
-	const good = "up prune web replicas=3 check image=ok:9 after=db:healthy , db volume=data image=ok:9 , any replicas=2 max=1 , mon global"
+	// A replica of "any" must fit beside the others, and an automatic size would keep the last one.
+	const good = "up prune web replicas=3 check image=ok:9 after=db:healthy , db volume=data image=ok:9 , " +
+		"any replicas=2 max=1 mem=400 , mon global"
 	do(good)
 	do("pass 30m")
 	if isInDoubt(w, "data") { // The user does what the agent's error says.

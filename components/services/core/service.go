@@ -46,7 +46,7 @@ type service struct {
 	lastSlot uint64     // the highest ID of a slot
 	volumes  []*volume  // those that have it as a user
 
-	binders   []*task // its lost tasks, if it is at most once; from the last time that it was settled
+	binders   []*task // its lost and retired tasks, if it is at most once; from the last time that it was settled
 	displaced bool    // a slot may have Left set
 
 	unsettled bool      // it is in Core.unsettled

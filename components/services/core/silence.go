@@ -150,14 +150,15 @@ func noteSilence(s *service) {
 				t.report("is in an unknown state: its agent does not answer")
 			}
 			t.wasUnknown = t.unknown()
-			if t.lost() && t.atMostOnce() {
+			if (t.lost() || sl.Retired && sl.Run == 0) && t.atMostOnce() {
 				s.binders = append(s.binders, t)
 			}
 		}
 	}
 }
 
-// twin returns the lost task that the slot's next task would duplicate, if the service forbids a second copy. Otherwise it returns nil.
+// twin returns the task that the slot's next task would duplicate, if the service forbids a second copy. Otherwise it returns nil.
+// That task is lost, or it still stops after the service was scaled down.
 func (sl *slot) twin() *task {
 	for _, t := range sl.service.binders {
 		if t.slot == sl || t.slot.Retired && (t.slot.Number == sl.Number || sl.Run != 0) {

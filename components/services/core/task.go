@@ -300,8 +300,9 @@ func (t *task) endingOf(status *v1.TaskStatus) ending {
 // mayHaveStarted reports whether the program of a task that was never seen running may have started all the same. A task
 // that is killed during its launch skips TASK_RUNNING, and an answer to RECONCILE skips all updates that still wait.
 func mayHaveStarted(t *task, end *v1.TaskStatus) bool {
-	return t.State == v1.TaskState_TASK_KILLING ||
-		end.GetReason() == v1.TaskStatus_REASON_RECONCILIATION && end.GetState() != v1.TaskState_TASK_GONE
+	// The master also answers TASK_GONE for a task that it does not know. That answer names no container.
+	known := end.GetState() != v1.TaskState_TASK_GONE || end.GetContainerStatus() != nil
+	return t.State == v1.TaskState_TASK_KILLING || end.GetReason() == v1.TaskStatus_REASON_RECONCILIATION && known
 }
 
 // refuse ends a task that never left the scheduler.

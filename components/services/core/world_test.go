@@ -98,6 +98,7 @@ type process struct {
 	usedMB          uint64
 	waiting         *Resize // the agent repeats it once the task uses less
 	orphan          bool    // its framework was torn down, so the master does not know it
+	mayRepeat       bool    // its service has allowed a second copy since its launch, so the core may have forgotten it
 }
 
 func (p *process) ready() bool { return p.state == v1.TaskState_TASK_RUNNING && p.healthy && !p.killed }
@@ -273,7 +274,8 @@ func (w *world) launch(l Launch, m *machine) {
 		if other.agent == m && w.core.tasks[other.Task] != nil && !other.orphan { // A lost task that was given up is killed when it returns.
 			beside++
 		}
-		if other.Slot == l.Slot && l.Spec.IsAtMostOnce() && other.Spec.IsAtMostOnce() && other.agent.lost && !other.orphan {
+		forgotten := other.mayRepeat && w.core.tasks[other.Task] == nil
+		if other.Slot == l.Slot && l.Spec.IsAtMostOnce() && other.Spec.IsAtMostOnce() && other.agent.lost && !other.orphan && !forgotten {
 			w.fatalf("%s is a second copy of %s", p.name(), other.name())
 		}
 		volumes := l.Spec.Task.Volumes()
@@ -432,6 +434,7 @@ func (w *world) step() bool {
 
 // flush performs the effects of one Flush, unless the leader dies.
 func (w *world) flush(offers map[string]*machine, arrived []update) {
+	w.markRepeatable()
 	fx := w.core.Flush(w.now)
 	for _, ev := range fx.Events {
 		if t := w.core.tasks[ev.Task]; t != nil && w.onStop != nil && strings.Contains(ev.Message, " stops: ") {
