@@ -131,12 +131,12 @@ func TestLargeClusterAsksNothing(t *testing.T) {
 }
 
 // TestBusyLeaderCausesFewQuestions checks that an agent whose leader is silent for a minute asks each follower about 15 times,
-// and only 4 times from the leader's queue. At the pace of its first questions, it would ask about 40 times.
+// and only 7 times from the leader's queue. At the pace of its first questions, it would ask about 40 times.
 func TestBusyLeaderCausesFewQuestions(t *testing.T) {
 	for name, tc := range map[string]struct {
 		first    []*link.FromMaster
 		min, max int64
-	}{"attached": {opening(2 * time.Second), 24, 36}, "in the queue": {nil, 8, 8}} {
+	}{"attached": {opening(2 * time.Second), 24, 36}, "in the queue": {nil, 12, 14}} {
 		synctest.Test(t, func(t *testing.T) {
 			var asked atomic.Int64
 			l := newLookout(t, "a,b,c", func(ctx context.Context, addr string) (*link.FindLeaderReply, error) {
@@ -151,6 +151,22 @@ func TestBusyLeaderCausesFewQuestions(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestLeaderFreezesBeforeWelcome checks that an agent of a small cluster reaches the next leader before that one judges it lost.
+func TestLeaderFreezesBeforeWelcome(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		elected := time.Now().Add(3 * time.Second)
+		l := newLookout(t, "a,b,c", func(ctx context.Context, addr string) (*link.FindLeaderReply, error) {
+			if time.Now().Before(elected) {
+				return views{b: a, c: a}.ask(ctx, addr)
+			}
+			return views{b: c, c: c}.ask(ctx, addr)
+		})
+		if got := watch(l, a, nil, time.Hour, 9*time.Second); got != c {
+			t.Errorf("6 s after the election, the agent goes to %q, want %s", got, c)
+		}
+	})
 }
 
 // TestDetectLearnedMasters checks that an agent also tries the masters that its list lacks.

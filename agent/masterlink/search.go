@@ -49,7 +49,7 @@ func (s search) run(ctx context.Context) (verdict, error) {
 // poll asks one master until its answer is a reason to give up the stream, or ctx ends.
 func (s search) poll(ctx context.Context, addr string) (verdict, error) {
 	retry := liveness.NewRetry(backoff.Policy{Min: s.interval / 2, Max: s.interval})
-	for failures, confirmed := 0, false; ; {
+	for failures, confirmations := 0, 0; ; {
 		began := time.Now()
 		limited, cancel := context.WithTimeout(ctx, link.FindLeaderWait+liveness.Patience(failures))
 		reply, err := s.ask(limited, addr)
@@ -65,13 +65,13 @@ func (s search) poll(ctx context.Context, addr string) (verdict, error) {
 			return verdict{leader: addr, same: true}, pause.For(ctx, s.interval<<min(s.replaced, maxDoublings))
 		case reply.GetLeader() != "" && s.isSilent(reply.GetLeader()):
 			// The silent master still leads, so it is probably busy. Each question costs a handshake, and all agents ask.
-			if !s.attached {
+			if !s.attached && (s.interval > liveness.Suspect || confirmations >= quickConfirmations) {
 				wait = max(wait, queuePause)
-			} else if confirmed {
+			} else if confirmations > 0 {
 				wait = max(wait, busyPause)
 			}
 			wait += min(took, liveness.Suspect)
-			confirmed = true
+			confirmations++
 		case reply.GetLeads():
 			return verdict{leader: addr}, nil // this address is known to work from here
 		default:
@@ -87,8 +87,12 @@ func (s search) poll(ctx context.Context, addr string) (verdict, error) {
 // that the agent reaches the next leader before that one judges it lost.
 const busyPause = 2 * liveness.Suspect
 
-// queuePause is that time for an agent in the leader's queue. Its questions would cost the masters more than its registration.
-const queuePause = liveness.CallTimeout / 2
+// queuePause replaces busyPause for an agent in the leader's queue, because its questions cost more than its registration.
+// An agent that knows of no large cluster first needs quickConfirmations: its leader may have just frozen.
+const (
+	queuePause         = liveness.CallTimeout / 2
+	quickConfirmations = 3
+)
 
 // maxDoublings lets the time that a stream gets to deliver grow to at least two minutes.
 const maxDoublings = 6
