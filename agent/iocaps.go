@@ -37,7 +37,7 @@ type guardedDisk struct {
 	policy iocap.Policy
 	tasks  map[string]iocap.Task // of the newest round
 	calls  map[string]uint64     // the requests of these tasks to all disks
-	caps   map[string]iocap.Cap  // those that the kernel may have
+	capped map[string]bool       // the tasks for which the kernel may have a cap
 	broken bool                  // the kernel can't throttle this disk
 }
 
@@ -48,7 +48,7 @@ func newIOGuard(log *slog.Logger, d Deps) *ioGuard {
 	}
 	g := &ioGuard{log: log, capper: d.IOCapper}
 	for _, disk := range d.Disks {
-		g.disks = append(g.disks, &guardedDisk{Disk: disk})
+		g.disks = append(g.disks, &guardedDisk{Disk: disk, capped: map[string]bool{}})
 	}
 	return g
 }
@@ -56,14 +56,15 @@ func newIOGuard(log *slog.Logger, d Deps) *ioGuard {
 // add passes a round of samples to the policies, and writes their caps. It returns the lowest cap that binds each container or
 // task group. It is called from a worker.
 func (g *ioGuard) add(s samples) map[ids.ContainerID]int64 {
-	if g == nil || s.pool == nil {
+	if g == nil {
 		return nil
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	binding := map[ids.ContainerID]int64{}
 	for _, d := range g.disks {
-		if d.broken {
+		if d.broken || s.pool == nil { // Without samples, no cap could rise.
+			g.write(d, nil)
 			continue
 		}
 		sample, err := g.read(d, s)
@@ -118,28 +119,31 @@ func (g *ioGuard) read(d *guardedDisk, s samples) (iocap.Sample, error) {
 }
 
 // write makes caps the only caps of a disk. It repeats those that have not changed, because a resize overwrites them.
+// If it can't lift a cap, the next call tries again.
 func (g *ioGuard) write(d *guardedDisk, caps map[string]iocap.Cap) {
-	set := func(id string, bytes, writeCalls int64) {
+	set := func(id string, bytes, writeCalls int64) (done bool) {
 		err := g.capper.CapIO(ids.ContainerID(id), d.Number, bytes, writeCalls)
 		d.broken = d.broken || errors.Is(err, errs.Unsupported)
 		if err != nil && !errors.Is(err, errs.NotFound) {
 			g.log.Warn("can't change a container's I/O cap", "container_id", id, "disk", d.Name, "err", err)
+			return errors.Is(err, errs.Unsupported)
 		}
+		return true
 	}
-	for id := range d.caps {
-		if _, stays := caps[id]; !stays {
+	for id := range d.capped {
+		if _, stays := caps[id]; !stays && set(id, 0, 0) {
 			g.log.Info("I/O cap lifted", "container_id", id, "disk", d.Name)
-			set(id, 0, 0)
+			delete(d.capped, id)
 		}
 	}
 	for id, c := range caps {
-		if _, had := d.caps[id]; !had {
+		if !d.capped[id] {
+			d.capped[id] = true
 			g.log.Info("I/O capped, because others wait for the disk", "container_id", id, "disk", d.Name,
 				"per_second", readable.Bytes(float64(c.Bytes)))
 		}
 		set(id, c.Bytes, c.WriteCalls(disks.Host.SplitBytes(d.Name)))
 	}
-	d.caps = caps
 }
 
 // stop lifts all caps, because a stopped agent can't raise them.

@@ -119,7 +119,7 @@ func runCommand(d Deps) *cobra.Command {
 	f.StringVar(&s.mem, "mem", "",
 		"`amount` of memory reserved, in MiB or with a unit (64, 64MiB, 1GiB); also the limit unless --mem-limit is set\n"+
 			"(default: automatic)")
-	f.StringVar(&s.disk, "disk", "", "`amount` of disk reserved, written like --mem")
+	f.StringVar(&s.disk, "disk", "", "`amount` of disk reserved, and the limit; written like --mem")
 	f.StringVar(&s.cpuLimit, "cpu-limit", "", "maximum CPUs that the task may use: a `number`, or none for no limit")
 	f.StringVar(&s.memLimit, "mem-limit", "", "maximum memory that the task may use: an `amount` like --mem, or none for no limit")
 	f.StringArrayVarP(&s.env, "env", "e", nil, "set an environment variable, `KEY=VALUE`; KEY alone copies yours; can be repeated")

@@ -99,7 +99,7 @@ type member struct {
 	use, bytes   float64 // moving averages per second; use includes callBytes
 	lastBytes    float64 // per second, in the newest round
 	lastWaits    float64 // the share of the newest round in which it waited
-	requestBytes float64 // the mean size of its requests: on average, or in the last round that had some if that is less
+	requestBytes float64 // the mean size of its requests: the lower of the moving average and the last round with requests
 
 	cap         float64       // bytes per second; 0 if there is none
 	cut, bound  time.Time     // when the cap was last lowered, and when it last bound

@@ -43,7 +43,7 @@ func (m *measured) waits() (resource, words string, share float32) {
 // stall describes how a neighbour or an I/O cap slows the task down, or returns nil. It names the neighbour only to a caller
 // that may see it.
 func (t *task) stall(s *Sight) *api.Stall {
-	if t.live && t.used.ioCapBytes > 0 {
+	if t.live && t.used.ioCapBytes > 0 && (!t.isStalled() || t.used.stalled == contendedOf(usage.Contention_IO)) {
 		return &api.Stall{Resource: "io", Message: "Its agent holds it to " + readable.Bytes(float64(t.used.ioCapBytes)) +
 			"/s on a disk, because it took more than its share while others waited. Reserve more CPUs to raise its share."}
 	}
