@@ -272,4 +272,5 @@ func (n *Network) awaitSubnet(ctx context.Context) error {
 }
 
 var errNoSubnet = fmt.Errorf("the masters have given this agent no subnet of the cluster network: "+
-	"if their log says that all subnets are in use, start them with a larger --network_range: %w", errs.Unavailable)
+	"check with `mezzo doctor` that it reaches them; if `mezzo network subnets` shows no free subnet, "+
+	"start them with a larger --network_range: %w", errs.Unavailable)

@@ -43,6 +43,7 @@ func (s *server) Deliver(stream api.Replica_DeliverServer) error {
 		if err != nil {
 			return status.Error(codes.InvalidArgument, err.Error())
 		}
+		m.Leeway = min(m.Leeway, uint32(maxLeeway/s.l.cfg.Tick)) // One wrong value must not prevent elections for good.
 		select {
 		case s.l.inbox <- m:
 		case <-s.l.ended:

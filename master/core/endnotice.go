@@ -14,7 +14,7 @@ import (
 // task has ended while its framework still gets TASK_RUNNING, and a partition can make that last. The scheduler of
 // services must not count such a task as ready. It gets a notice: TASK_RUNNING with REASON_EXECUTOR_TERMINATED.
 
-// announceIfOutdated sends the notice if a status says that a task runs which has ended. It must precede that status.
+// announceIfOutdated sends the notice if a status reports an ended task as running. The notice must precede that status.
 func announceIfOutdated(c *Core, f *framework.Member, s *v1.TaskStatus) {
 	if s.GetState() != v1.TaskState_TASK_RUNNING {
 		return

@@ -57,7 +57,7 @@ type Core struct {
 	// leaseEnd is the tick before which this replica promises nothing to anybody but that leader.
 	leaseEnd uint64
 	// deferredPreVote is a PreVote that arrived shortly before leaseEnd and will be answered at
-	// leaseEnd. It is zero if there is none, or if the leader has renewed its lease since.
+	// patienceEnd. It is zero if there is none, or if the leader has renewed its lease since.
 	deferredPreVote candidacy
 	// patience delays elections while the leader or this replica is slow.
 	patience patience

@@ -31,7 +31,7 @@ const (
 // patience is what a replica remembers of recent delays.
 type patience struct {
 	end uint64 // the tick at which the patience with late renewals has shrunk to nothing
-	// leeway is this replica's own, and withLeader how long it waits for its leader after the end of the lease. Both are in ticks.
+	// leeway is how long this replica may stall. withLeader is how long it waits for its leader after the lease. Both are in ticks.
 	leeway     uint32
 	withLeader uint64
 	// graceUsed is set when the election was delayed by graceTicks because this replica had been
@@ -65,7 +65,7 @@ func Disconnected(c *Core, addr string) {
 	if addr == c.leaderAddr && c.role == follower && c.patience.withLeader > 0 {
 		c.patience.withLeader = 0
 		c.electionAt = min(c.electionAt, max(c.leaseEnd, c.now)+c.electionDelay())
-		if c.electionDelay() == 0 { // it is the turn of c, although another replica has noticed first
+		if c.electionDelay() == 0 { // c is next to campaign, even if another replica has noticed first
 			c.deferredPreVote = candidacy{}
 		}
 	}

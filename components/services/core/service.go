@@ -46,7 +46,7 @@ type service struct {
 	lastSlot uint64     // the highest ID of a slot
 	volumes  []*volume  // those that have it as a user
 
-	binders   []*task // its lost and retired tasks, if it is at most once; from the last time that it was settled
+	binders   []*task // the lost and retired tasks of an at-most-once service, as of its last settling
 	displaced bool    // a slot may have Left set
 
 	unsettled bool      // it is in Core.unsettled

@@ -140,7 +140,9 @@ func (c *Core) update(status *v1.TaskStatus) {
 		return
 	}
 	t := c.tasks[status.GetTaskId().GetValue()]
-	if t != nil && isLive(status.GetState()) && status.GetReason() == v1.TaskStatus_REASON_EXECUTOR_TERMINATED {
+	// An executor can send that reason too, but its updates have a UUID.
+	isNotice := status.GetReason() == v1.TaskStatus_REASON_EXECUTOR_TERMINATED && len(status.GetUuid()) == 0
+	if t != nil && isLive(status.GetState()) && isNotice {
 		t.expectEnd()
 		return
 	}
