@@ -776,8 +776,10 @@ type Hello struct {
 	// The IPv4 networks that the machine has routes to, which the cluster network's range should avoid. Empty once
 	// the agent has a subnet.
 	MachineNetworks []*routes.Prefix `protobuf:"bytes,161,rep,name=machine_networks,json=machineNetworks,proto3" json:"machine_networks,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Unset if the agent can't have the cluster network at all.
+	Tunnel        *routes.Tunnel `protobuf:"bytes,162,opt,name=tunnel,proto3" json:"tunnel,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Hello) Reset() {
@@ -918,6 +920,13 @@ func (x *Hello) GetRoutes() *routes.Resume {
 func (x *Hello) GetMachineNetworks() []*routes.Prefix {
 	if x != nil {
 		return x.MachineNetworks
+	}
+	return nil
+}
+
+func (x *Hello) GetTunnel() *routes.Tunnel {
+	if x != nil {
+		return x.Tunnel
 	}
 	return nil
 }
@@ -2775,7 +2784,7 @@ const file_link_link_proto_rawDesc = "" +
 	"\theartbeat\x18( \x01(\v2\x18.mezzo.link.v1.HeartbeatH\x00R\theartbeat\x12/\n" +
 	"\x06access\x18d \x01(\v2\x15.mezzo.link.v1.AccessH\x00R\x06access\x122\n" +
 	"\x06routes\x18\xa0\x01 \x01(\v2\x17.mezzo.routes.v1.UpdateH\x00R\x06routesB\t\n" +
-	"\amessage\"\xde\x05\n" +
+	"\amessage\"\x90\x06\n" +
 	"\x05Hello\x12)\n" +
 	"\x05agent\x18\x01 \x01(\v2\x13.mesos.v1.AgentInfoR\x05agent\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x18\n" +
@@ -2800,7 +2809,8 @@ const file_link_link_proto_rawDesc = "" +
 	"conditions\x12%\n" +
 	"\x0eaccess_version\x18d \x01(\x04R\raccessVersion\x120\n" +
 	"\x06routes\x18\xa0\x01 \x01(\v2\x17.mezzo.routes.v1.ResumeR\x06routes\x12C\n" +
-	"\x10machine_networks\x18\xa1\x01 \x03(\v2\x17.mezzo.routes.v1.PrefixR\x0fmachineNetworks\"K\n" +
+	"\x10machine_networks\x18\xa1\x01 \x03(\v2\x17.mezzo.routes.v1.PrefixR\x0fmachineNetworks\x120\n" +
+	"\x06tunnel\x18\xa2\x01 \x01(\v2\x17.mezzo.routes.v1.TunnelR\x06tunnel\"K\n" +
 	"\tHelloPart\x12*\n" +
 	"\x05hello\x18\x01 \x01(\v2\x14.mezzo.link.v1.HelloR\x05hello\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\bR\x04last\"\xca\x02\n" +
@@ -2991,24 +3001,25 @@ var file_link_link_proto_goTypes = []any{
 	(*condition.Condition)(nil),     // 44: mezzo.condition.v1.Condition
 	(*routes.Resume)(nil),           // 45: mezzo.routes.v1.Resume
 	(*routes.Prefix)(nil),           // 46: mezzo.routes.v1.Prefix
-	(*v1.AgentID)(nil),              // 47: mesos.v1.AgentID
-	(*v1.MasterInfo)(nil),           // 48: mesos.v1.MasterInfo
-	(*v1.FrameworkID)(nil),          // 49: mesos.v1.FrameworkID
-	(*v1.TaskStatus)(nil),           // 50: mesos.v1.TaskStatus
-	(*usage.NodeUsage)(nil),         // 51: mezzo.usage.v1.NodeUsage
-	(*usage.ContainerUsage)(nil),    // 52: mezzo.usage.v1.ContainerUsage
-	(*v1.Resource)(nil),             // 53: mesos.v1.Resource
-	(*v1.TaskInfo)(nil),             // 54: mesos.v1.TaskInfo
-	(*grant.Grant)(nil),             // 55: mezzo.grant.v1.Grant
-	(*v1.TaskGroupInfo)(nil),        // 56: mesos.v1.TaskGroupInfo
-	(*v1.ExecutorID)(nil),           // 57: mesos.v1.ExecutorID
-	(*v1.TaskID)(nil),               // 58: mesos.v1.TaskID
-	(*v1.KillPolicy)(nil),           // 59: mesos.v1.KillPolicy
-	(*v1.OperationID)(nil),          // 60: mesos.v1.OperationID
-	(*v1.OperationStatus)(nil),      // 61: mesos.v1.OperationStatus
-	(*history.Query)(nil),           // 62: mezzo.history.v1.Query
-	(*history.Record)(nil),          // 63: mezzo.history.v1.Record
-	(*v1.Value_Scalar)(nil),         // 64: mesos.v1.Value.Scalar
+	(*routes.Tunnel)(nil),           // 47: mezzo.routes.v1.Tunnel
+	(*v1.AgentID)(nil),              // 48: mesos.v1.AgentID
+	(*v1.MasterInfo)(nil),           // 49: mesos.v1.MasterInfo
+	(*v1.FrameworkID)(nil),          // 50: mesos.v1.FrameworkID
+	(*v1.TaskStatus)(nil),           // 51: mesos.v1.TaskStatus
+	(*usage.NodeUsage)(nil),         // 52: mezzo.usage.v1.NodeUsage
+	(*usage.ContainerUsage)(nil),    // 53: mezzo.usage.v1.ContainerUsage
+	(*v1.Resource)(nil),             // 54: mesos.v1.Resource
+	(*v1.TaskInfo)(nil),             // 55: mesos.v1.TaskInfo
+	(*grant.Grant)(nil),             // 56: mezzo.grant.v1.Grant
+	(*v1.TaskGroupInfo)(nil),        // 57: mesos.v1.TaskGroupInfo
+	(*v1.ExecutorID)(nil),           // 58: mesos.v1.ExecutorID
+	(*v1.TaskID)(nil),               // 59: mesos.v1.TaskID
+	(*v1.KillPolicy)(nil),           // 60: mesos.v1.KillPolicy
+	(*v1.OperationID)(nil),          // 61: mesos.v1.OperationID
+	(*v1.OperationStatus)(nil),      // 62: mesos.v1.OperationStatus
+	(*history.Query)(nil),           // 63: mezzo.history.v1.Query
+	(*history.Record)(nil),          // 64: mezzo.history.v1.Record
+	(*v1.Value_Scalar)(nil),         // 65: mesos.v1.Value.Scalar
 }
 var file_link_link_proto_depIdxs = []int32{
 	4,  // 0: mezzo.link.v1.FromAgent.hello:type_name -> mezzo.link.v1.Hello
@@ -3053,65 +3064,66 @@ var file_link_link_proto_depIdxs = []int32{
 	44, // 39: mezzo.link.v1.Hello.conditions:type_name -> mezzo.condition.v1.Condition
 	45, // 40: mezzo.link.v1.Hello.routes:type_name -> mezzo.routes.v1.Resume
 	46, // 41: mezzo.link.v1.Hello.machine_networks:type_name -> mezzo.routes.v1.Prefix
-	4,  // 42: mezzo.link.v1.HelloPart.hello:type_name -> mezzo.link.v1.Hello
-	47, // 43: mezzo.link.v1.Welcome.agent_id:type_name -> mesos.v1.AgentID
-	48, // 44: mezzo.link.v1.Welcome.master:type_name -> mesos.v1.MasterInfo
-	43, // 45: mezzo.link.v1.Welcome.features:type_name -> mezzo.features.v1.Set
-	49, // 46: mezzo.link.v1.StatusUpdate.framework_id:type_name -> mesos.v1.FrameworkID
-	50, // 47: mezzo.link.v1.StatusUpdate.status:type_name -> mesos.v1.TaskStatus
-	50, // 48: mezzo.link.v1.StatusUpdate.latest:type_name -> mesos.v1.TaskStatus
-	51, // 49: mezzo.link.v1.Usage.node:type_name -> mezzo.usage.v1.NodeUsage
-	52, // 50: mezzo.link.v1.Usage.containers:type_name -> mezzo.usage.v1.ContainerUsage
-	53, // 51: mezzo.link.v1.Oversubscribed.resources:type_name -> mesos.v1.Resource
-	44, // 52: mezzo.link.v1.Conditions.conditions:type_name -> mezzo.condition.v1.Condition
-	41, // 53: mezzo.link.v1.RunTask.framework:type_name -> mesos.v1.FrameworkInfo
-	54, // 54: mezzo.link.v1.RunTask.task:type_name -> mesos.v1.TaskInfo
-	20, // 55: mezzo.link.v1.RunTask.proofs:type_name -> mezzo.link.v1.Proofs
-	18, // 56: mezzo.link.v1.RunTask.secrets:type_name -> mezzo.link.v1.Secret
-	55, // 57: mezzo.link.v1.RunTask.grant:type_name -> mezzo.grant.v1.Grant
-	41, // 58: mezzo.link.v1.RunTaskGroup.framework:type_name -> mesos.v1.FrameworkInfo
-	42, // 59: mezzo.link.v1.RunTaskGroup.executor:type_name -> mesos.v1.ExecutorInfo
-	56, // 60: mezzo.link.v1.RunTaskGroup.group:type_name -> mesos.v1.TaskGroupInfo
-	20, // 61: mezzo.link.v1.RunTaskGroup.proofs:type_name -> mezzo.link.v1.Proofs
-	18, // 62: mezzo.link.v1.RunTaskGroup.secrets:type_name -> mezzo.link.v1.Secret
-	55, // 63: mezzo.link.v1.RunTaskGroup.grant:type_name -> mezzo.grant.v1.Grant
-	49, // 64: mezzo.link.v1.ShutdownExecutor.framework_id:type_name -> mesos.v1.FrameworkID
-	57, // 65: mezzo.link.v1.ShutdownExecutor.executor_id:type_name -> mesos.v1.ExecutorID
-	49, // 66: mezzo.link.v1.ExecutorMessage.framework_id:type_name -> mesos.v1.FrameworkID
-	57, // 67: mezzo.link.v1.ExecutorMessage.executor_id:type_name -> mesos.v1.ExecutorID
-	49, // 68: mezzo.link.v1.ExecutorExited.framework_id:type_name -> mesos.v1.FrameworkID
-	57, // 69: mezzo.link.v1.ExecutorExited.executor_id:type_name -> mesos.v1.ExecutorID
-	49, // 70: mezzo.link.v1.KillTask.framework_id:type_name -> mesos.v1.FrameworkID
-	58, // 71: mezzo.link.v1.KillTask.task_id:type_name -> mesos.v1.TaskID
-	59, // 72: mezzo.link.v1.KillTask.kill_policy:type_name -> mesos.v1.KillPolicy
-	49, // 73: mezzo.link.v1.ResizeTask.framework_id:type_name -> mesos.v1.FrameworkID
-	58, // 74: mezzo.link.v1.ResizeTask.task_id:type_name -> mesos.v1.TaskID
-	53, // 75: mezzo.link.v1.ResizeTask.resources:type_name -> mesos.v1.Resource
-	35, // 76: mezzo.link.v1.ResizeTask.limits:type_name -> mezzo.link.v1.ResizeTask.LimitsEntry
-	20, // 77: mezzo.link.v1.ResizeTask.proofs:type_name -> mezzo.link.v1.Proofs
-	49, // 78: mezzo.link.v1.Acknowledge.framework_id:type_name -> mesos.v1.FrameworkID
-	58, // 79: mezzo.link.v1.Acknowledge.task_id:type_name -> mesos.v1.TaskID
-	49, // 80: mezzo.link.v1.ResendUpdates.framework_id:type_name -> mesos.v1.FrameworkID
-	49, // 81: mezzo.link.v1.ShutdownFramework.framework_id:type_name -> mesos.v1.FrameworkID
-	49, // 82: mezzo.link.v1.ApplyOperation.framework_id:type_name -> mesos.v1.FrameworkID
-	60, // 83: mezzo.link.v1.ApplyOperation.operation_id:type_name -> mesos.v1.OperationID
-	53, // 84: mezzo.link.v1.ApplyOperation.from:type_name -> mesos.v1.Resource
-	53, // 85: mezzo.link.v1.ApplyOperation.to:type_name -> mesos.v1.Resource
-	49, // 86: mezzo.link.v1.OperationUpdate.framework_id:type_name -> mesos.v1.FrameworkID
-	61, // 87: mezzo.link.v1.OperationUpdate.status:type_name -> mesos.v1.OperationStatus
-	49, // 88: mezzo.link.v1.AcknowledgeOperation.framework_id:type_name -> mesos.v1.FrameworkID
-	62, // 89: mezzo.link.v1.HistoryQuery.query:type_name -> mezzo.history.v1.Query
-	63, // 90: mezzo.link.v1.HistoryAnswer.records:type_name -> mezzo.history.v1.Record
-	64, // 91: mezzo.link.v1.ResizeTask.LimitsEntry.value:type_name -> mesos.v1.Value.Scalar
-	2,  // 92: mezzo.link.v1.AgentLink.Attach:input_type -> mezzo.link.v1.FromAgent
-	0,  // 93: mezzo.link.v1.AgentLink.FindLeader:input_type -> mezzo.link.v1.FindLeaderRequest
-	3,  // 94: mezzo.link.v1.AgentLink.Attach:output_type -> mezzo.link.v1.FromMaster
-	1,  // 95: mezzo.link.v1.AgentLink.FindLeader:output_type -> mezzo.link.v1.FindLeaderReply
-	94, // [94:96] is the sub-list for method output_type
-	92, // [92:94] is the sub-list for method input_type
-	92, // [92:92] is the sub-list for extension type_name
-	92, // [92:92] is the sub-list for extension extendee
-	0,  // [0:92] is the sub-list for field type_name
+	47, // 42: mezzo.link.v1.Hello.tunnel:type_name -> mezzo.routes.v1.Tunnel
+	4,  // 43: mezzo.link.v1.HelloPart.hello:type_name -> mezzo.link.v1.Hello
+	48, // 44: mezzo.link.v1.Welcome.agent_id:type_name -> mesos.v1.AgentID
+	49, // 45: mezzo.link.v1.Welcome.master:type_name -> mesos.v1.MasterInfo
+	43, // 46: mezzo.link.v1.Welcome.features:type_name -> mezzo.features.v1.Set
+	50, // 47: mezzo.link.v1.StatusUpdate.framework_id:type_name -> mesos.v1.FrameworkID
+	51, // 48: mezzo.link.v1.StatusUpdate.status:type_name -> mesos.v1.TaskStatus
+	51, // 49: mezzo.link.v1.StatusUpdate.latest:type_name -> mesos.v1.TaskStatus
+	52, // 50: mezzo.link.v1.Usage.node:type_name -> mezzo.usage.v1.NodeUsage
+	53, // 51: mezzo.link.v1.Usage.containers:type_name -> mezzo.usage.v1.ContainerUsage
+	54, // 52: mezzo.link.v1.Oversubscribed.resources:type_name -> mesos.v1.Resource
+	44, // 53: mezzo.link.v1.Conditions.conditions:type_name -> mezzo.condition.v1.Condition
+	41, // 54: mezzo.link.v1.RunTask.framework:type_name -> mesos.v1.FrameworkInfo
+	55, // 55: mezzo.link.v1.RunTask.task:type_name -> mesos.v1.TaskInfo
+	20, // 56: mezzo.link.v1.RunTask.proofs:type_name -> mezzo.link.v1.Proofs
+	18, // 57: mezzo.link.v1.RunTask.secrets:type_name -> mezzo.link.v1.Secret
+	56, // 58: mezzo.link.v1.RunTask.grant:type_name -> mezzo.grant.v1.Grant
+	41, // 59: mezzo.link.v1.RunTaskGroup.framework:type_name -> mesos.v1.FrameworkInfo
+	42, // 60: mezzo.link.v1.RunTaskGroup.executor:type_name -> mesos.v1.ExecutorInfo
+	57, // 61: mezzo.link.v1.RunTaskGroup.group:type_name -> mesos.v1.TaskGroupInfo
+	20, // 62: mezzo.link.v1.RunTaskGroup.proofs:type_name -> mezzo.link.v1.Proofs
+	18, // 63: mezzo.link.v1.RunTaskGroup.secrets:type_name -> mezzo.link.v1.Secret
+	56, // 64: mezzo.link.v1.RunTaskGroup.grant:type_name -> mezzo.grant.v1.Grant
+	50, // 65: mezzo.link.v1.ShutdownExecutor.framework_id:type_name -> mesos.v1.FrameworkID
+	58, // 66: mezzo.link.v1.ShutdownExecutor.executor_id:type_name -> mesos.v1.ExecutorID
+	50, // 67: mezzo.link.v1.ExecutorMessage.framework_id:type_name -> mesos.v1.FrameworkID
+	58, // 68: mezzo.link.v1.ExecutorMessage.executor_id:type_name -> mesos.v1.ExecutorID
+	50, // 69: mezzo.link.v1.ExecutorExited.framework_id:type_name -> mesos.v1.FrameworkID
+	58, // 70: mezzo.link.v1.ExecutorExited.executor_id:type_name -> mesos.v1.ExecutorID
+	50, // 71: mezzo.link.v1.KillTask.framework_id:type_name -> mesos.v1.FrameworkID
+	59, // 72: mezzo.link.v1.KillTask.task_id:type_name -> mesos.v1.TaskID
+	60, // 73: mezzo.link.v1.KillTask.kill_policy:type_name -> mesos.v1.KillPolicy
+	50, // 74: mezzo.link.v1.ResizeTask.framework_id:type_name -> mesos.v1.FrameworkID
+	59, // 75: mezzo.link.v1.ResizeTask.task_id:type_name -> mesos.v1.TaskID
+	54, // 76: mezzo.link.v1.ResizeTask.resources:type_name -> mesos.v1.Resource
+	35, // 77: mezzo.link.v1.ResizeTask.limits:type_name -> mezzo.link.v1.ResizeTask.LimitsEntry
+	20, // 78: mezzo.link.v1.ResizeTask.proofs:type_name -> mezzo.link.v1.Proofs
+	50, // 79: mezzo.link.v1.Acknowledge.framework_id:type_name -> mesos.v1.FrameworkID
+	59, // 80: mezzo.link.v1.Acknowledge.task_id:type_name -> mesos.v1.TaskID
+	50, // 81: mezzo.link.v1.ResendUpdates.framework_id:type_name -> mesos.v1.FrameworkID
+	50, // 82: mezzo.link.v1.ShutdownFramework.framework_id:type_name -> mesos.v1.FrameworkID
+	50, // 83: mezzo.link.v1.ApplyOperation.framework_id:type_name -> mesos.v1.FrameworkID
+	61, // 84: mezzo.link.v1.ApplyOperation.operation_id:type_name -> mesos.v1.OperationID
+	54, // 85: mezzo.link.v1.ApplyOperation.from:type_name -> mesos.v1.Resource
+	54, // 86: mezzo.link.v1.ApplyOperation.to:type_name -> mesos.v1.Resource
+	50, // 87: mezzo.link.v1.OperationUpdate.framework_id:type_name -> mesos.v1.FrameworkID
+	62, // 88: mezzo.link.v1.OperationUpdate.status:type_name -> mesos.v1.OperationStatus
+	50, // 89: mezzo.link.v1.AcknowledgeOperation.framework_id:type_name -> mesos.v1.FrameworkID
+	63, // 90: mezzo.link.v1.HistoryQuery.query:type_name -> mezzo.history.v1.Query
+	64, // 91: mezzo.link.v1.HistoryAnswer.records:type_name -> mezzo.history.v1.Record
+	65, // 92: mezzo.link.v1.ResizeTask.LimitsEntry.value:type_name -> mesos.v1.Value.Scalar
+	2,  // 93: mezzo.link.v1.AgentLink.Attach:input_type -> mezzo.link.v1.FromAgent
+	0,  // 94: mezzo.link.v1.AgentLink.FindLeader:input_type -> mezzo.link.v1.FindLeaderRequest
+	3,  // 95: mezzo.link.v1.AgentLink.Attach:output_type -> mezzo.link.v1.FromMaster
+	1,  // 96: mezzo.link.v1.AgentLink.FindLeader:output_type -> mezzo.link.v1.FindLeaderReply
+	95, // [95:97] is the sub-list for method output_type
+	93, // [93:95] is the sub-list for method input_type
+	93, // [93:93] is the sub-list for extension type_name
+	93, // [93:93] is the sub-list for extension extendee
+	0,  // [0:93] is the sub-list for field type_name
 }
 
 func init() { file_link_link_proto_init() }

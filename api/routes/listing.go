@@ -7,12 +7,13 @@ type Listing struct {
 	Range        netip.Prefix    `json:"range"`
 	ServiceRange netip.Prefix    `json:"service_range"`
 	MaxSubnets   int             `json:"max_subnets"`
-	Subnets      []ListedSubnet  `json:"subnets"`   // sorted by address
-	Services     []ListedService `json:"services"`  // sorted by principal, role and name
-	Addresses    []ListedAddress `json:"addresses"` // sorted by address
-	Ports        []ListedPort    `json:"ports"`     // sorted by number
-	Reserved     []ReservedPorts `json:"reserved"`  // sorted by number
-	Problems     []ListedProblem `json:"problems"`  // sorted by port and text
+	Encryption   string          `json:"encryption"` // of the traffic between agents: "on", "off", "unavailable" or "undecided"
+	Subnets      []ListedSubnet  `json:"subnets"`    // sorted by address
+	Services     []ListedService `json:"services"`   // sorted by principal, role and name
+	Addresses    []ListedAddress `json:"addresses"`  // sorted by address
+	Ports        []ListedPort    `json:"ports"`      // sorted by number
+	Reserved     []ReservedPorts `json:"reserved"`   // sorted by number
+	Problems     []ListedProblem `json:"problems"`   // sorted by port and text
 }
 
 // ListedProblem is a fault of connected agents.

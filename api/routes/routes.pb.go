@@ -26,6 +26,63 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Encryption indicates how packets travel between agents. See docs/design/060-encryption.md.
+type Encryption int32
+
+const (
+	// No agent has connected yet. In a Plan with a range, it means clear text.
+	Encryption_UNDECIDED Encryption = 0
+	// WireGuard.
+	Encryption_ON Encryption = 1
+	// Clear text, because an operator wants that. Only this value ends the encryption on an agent.
+	Encryption_OFF Encryption = 2
+	// Clear text, because the cluster's first agent had no WireGuard.
+	Encryption_UNAVAILABLE Encryption = 3
+)
+
+// Enum value maps for Encryption.
+var (
+	Encryption_name = map[int32]string{
+		0: "UNDECIDED",
+		1: "ON",
+		2: "OFF",
+		3: "UNAVAILABLE",
+	}
+	Encryption_value = map[string]int32{
+		"UNDECIDED":   0,
+		"ON":          1,
+		"OFF":         2,
+		"UNAVAILABLE": 3,
+	}
+)
+
+func (x Encryption) Enum() *Encryption {
+	p := new(Encryption)
+	*p = x
+	return p
+}
+
+func (x Encryption) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Encryption) Descriptor() protoreflect.EnumDescriptor {
+	return file_routes_routes_proto_enumTypes[0].Descriptor()
+}
+
+func (Encryption) Type() protoreflect.EnumType {
+	return &file_routes_routes_proto_enumTypes[0]
+}
+
+func (x Encryption) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Encryption.Descriptor instead.
+func (Encryption) EnumDescriptor() ([]byte, []int) {
+	return file_routes_routes_proto_rawDescGZIP(), []int{0}
+}
+
 type Topic_Kind int32
 
 const (
@@ -62,11 +119,11 @@ func (x Topic_Kind) String() string {
 }
 
 func (Topic_Kind) Descriptor() protoreflect.EnumDescriptor {
-	return file_routes_routes_proto_enumTypes[0].Descriptor()
+	return file_routes_routes_proto_enumTypes[1].Descriptor()
 }
 
 func (Topic_Kind) Type() protoreflect.EnumType {
-	return &file_routes_routes_proto_enumTypes[0]
+	return &file_routes_routes_proto_enumTypes[1]
 }
 
 func (x Topic_Kind) Number() protoreflect.EnumNumber {
@@ -75,7 +132,7 @@ func (x Topic_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Topic_Kind.Descriptor instead.
 func (Topic_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_routes_routes_proto_rawDescGZIP(), []int{10, 0}
+	return file_routes_routes_proto_rawDescGZIP(), []int{11, 0}
 }
 
 // Prefix is a range of addresses.
@@ -134,10 +191,11 @@ func (x *Prefix) GetBits() uint32 {
 // Plan divides the cluster's range of addresses.
 type Plan struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// All addresses of the cluster network.
+	// All addresses of the cluster network. Unset in the registry until an agent has a subnet.
 	Range *Prefix `protobuf:"bytes,1,opt,name=range,proto3" json:"range,omitempty"`
 	// The part of range that has the addresses of services. Its first address after the base is the gateway.
-	Services      *Prefix `protobuf:"bytes,2,opt,name=services,proto3" json:"services,omitempty"`
+	Services      *Prefix    `protobuf:"bytes,2,opt,name=services,proto3" json:"services,omitempty"`
+	Encryption    Encryption `protobuf:"varint,3,opt,name=encryption,proto3,enum=mezzo.routes.v1.Encryption" json:"encryption,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -186,12 +244,21 @@ func (x *Plan) GetServices() *Prefix {
 	return nil
 }
 
+func (x *Plan) GetEncryption() Encryption {
+	if x != nil {
+		return x.Encryption
+	}
+	return Encryption_UNDECIDED
+}
+
 // Peer is an agent that has a subnet.
 type Peer struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Subnet *Prefix                `protobuf:"bytes,1,opt,name=subnet,proto3" json:"subnet,omitempty"`
 	// The IP address of its machine, in 4 or 16 bytes.
-	Host          []byte `protobuf:"bytes,2,opt,name=host,proto3" json:"host,omitempty"`
+	Host []byte `protobuf:"bytes,2,opt,name=host,proto3" json:"host,omitempty"`
+	// Its public key for WireGuard, in 32 bytes. Empty if the cluster does not encrypt, or the agent can't.
+	Key           []byte `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -240,6 +307,59 @@ func (x *Peer) GetHost() []byte {
 	return nil
 }
 
+func (x *Peer) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+// Tunnel is the part of a Hello that describes the agent's end of the tunnel.
+type Tunnel struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in Peer. Empty if the agent's kernel has no WireGuard.
+	Key           []byte `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Tunnel) Reset() {
+	*x = Tunnel{}
+	mi := &file_routes_routes_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Tunnel) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Tunnel) ProtoMessage() {}
+
+func (x *Tunnel) ProtoReflect() protoreflect.Message {
+	mi := &file_routes_routes_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Tunnel.ProtoReflect.Descriptor instead.
+func (*Tunnel) Descriptor() ([]byte, []int) {
+	return file_routes_routes_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Tunnel) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
 // Lease records which agent has a subnet.
 type Lease struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -255,7 +375,7 @@ type Lease struct {
 
 func (x *Lease) Reset() {
 	*x = Lease{}
-	mi := &file_routes_routes_proto_msgTypes[3]
+	mi := &file_routes_routes_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -267,7 +387,7 @@ func (x *Lease) String() string {
 func (*Lease) ProtoMessage() {}
 
 func (x *Lease) ProtoReflect() protoreflect.Message {
-	mi := &file_routes_routes_proto_msgTypes[3]
+	mi := &file_routes_routes_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -280,7 +400,7 @@ func (x *Lease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lease.ProtoReflect.Descriptor instead.
 func (*Lease) Descriptor() ([]byte, []int) {
-	return file_routes_routes_proto_rawDescGZIP(), []int{3}
+	return file_routes_routes_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Lease) GetAgentId() string {
@@ -322,7 +442,7 @@ type Membership struct {
 
 func (x *Membership) Reset() {
 	*x = Membership{}
-	mi := &file_routes_routes_proto_msgTypes[4]
+	mi := &file_routes_routes_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -334,7 +454,7 @@ func (x *Membership) String() string {
 func (*Membership) ProtoMessage() {}
 
 func (x *Membership) ProtoReflect() protoreflect.Message {
-	mi := &file_routes_routes_proto_msgTypes[4]
+	mi := &file_routes_routes_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -347,7 +467,7 @@ func (x *Membership) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Membership.ProtoReflect.Descriptor instead.
 func (*Membership) Descriptor() ([]byte, []int) {
-	return file_routes_routes_proto_rawDescGZIP(), []int{4}
+	return file_routes_routes_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Membership) GetNetwork() string {
@@ -377,7 +497,7 @@ type Owner struct {
 
 func (x *Owner) Reset() {
 	*x = Owner{}
-	mi := &file_routes_routes_proto_msgTypes[5]
+	mi := &file_routes_routes_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -389,7 +509,7 @@ func (x *Owner) String() string {
 func (*Owner) ProtoMessage() {}
 
 func (x *Owner) ProtoReflect() protoreflect.Message {
-	mi := &file_routes_routes_proto_msgTypes[5]
+	mi := &file_routes_routes_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -402,7 +522,7 @@ func (x *Owner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Owner.ProtoReflect.Descriptor instead.
 func (*Owner) Descriptor() ([]byte, []int) {
-	return file_routes_routes_proto_rawDescGZIP(), []int{5}
+	return file_routes_routes_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Owner) GetFrameworkId() []byte {
@@ -442,7 +562,7 @@ type Published struct {
 
 func (x *Published) Reset() {
 	*x = Published{}
-	mi := &file_routes_routes_proto_msgTypes[6]
+	mi := &file_routes_routes_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -454,7 +574,7 @@ func (x *Published) String() string {
 func (*Published) ProtoMessage() {}
 
 func (x *Published) ProtoReflect() protoreflect.Message {
-	mi := &file_routes_routes_proto_msgTypes[6]
+	mi := &file_routes_routes_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -467,7 +587,7 @@ func (x *Published) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Published.ProtoReflect.Descriptor instead.
 func (*Published) Descriptor() ([]byte, []int) {
-	return file_routes_routes_proto_rawDescGZIP(), []int{6}
+	return file_routes_routes_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Published) GetPort() uint32 {
@@ -517,7 +637,7 @@ type NamedPort struct {
 
 func (x *NamedPort) Reset() {
 	*x = NamedPort{}
-	mi := &file_routes_routes_proto_msgTypes[7]
+	mi := &file_routes_routes_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -529,7 +649,7 @@ func (x *NamedPort) String() string {
 func (*NamedPort) ProtoMessage() {}
 
 func (x *NamedPort) ProtoReflect() protoreflect.Message {
-	mi := &file_routes_routes_proto_msgTypes[7]
+	mi := &file_routes_routes_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -542,7 +662,7 @@ func (x *NamedPort) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamedPort.ProtoReflect.Descriptor instead.
 func (*NamedPort) Descriptor() ([]byte, []int) {
-	return file_routes_routes_proto_rawDescGZIP(), []int{7}
+	return file_routes_routes_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *NamedPort) GetName() string {
@@ -607,7 +727,7 @@ type Endpoint struct {
 
 func (x *Endpoint) Reset() {
 	*x = Endpoint{}
-	mi := &file_routes_routes_proto_msgTypes[8]
+	mi := &file_routes_routes_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -619,7 +739,7 @@ func (x *Endpoint) String() string {
 func (*Endpoint) ProtoMessage() {}
 
 func (x *Endpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_routes_routes_proto_msgTypes[8]
+	mi := &file_routes_routes_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -632,7 +752,7 @@ func (x *Endpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Endpoint.ProtoReflect.Descriptor instead.
 func (*Endpoint) Descriptor() ([]byte, []int) {
-	return file_routes_routes_proto_rawDescGZIP(), []int{8}
+	return file_routes_routes_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Endpoint) GetId() uint64 {
@@ -790,7 +910,7 @@ type Service struct {
 
 func (x *Service) Reset() {
 	*x = Service{}
-	mi := &file_routes_routes_proto_msgTypes[9]
+	mi := &file_routes_routes_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -802,7 +922,7 @@ func (x *Service) String() string {
 func (*Service) ProtoMessage() {}
 
 func (x *Service) ProtoReflect() protoreflect.Message {
-	mi := &file_routes_routes_proto_msgTypes[9]
+	mi := &file_routes_routes_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -815,7 +935,7 @@ func (x *Service) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Service.ProtoReflect.Descriptor instead.
 func (*Service) Descriptor() ([]byte, []int) {
-	return file_routes_routes_proto_rawDescGZIP(), []int{9}
+	return file_routes_routes_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Service) GetTenant() []byte {
@@ -865,7 +985,7 @@ type Topic struct {
 
 func (x *Topic) Reset() {
 	*x = Topic{}
-	mi := &file_routes_routes_proto_msgTypes[10]
+	mi := &file_routes_routes_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -877,7 +997,7 @@ func (x *Topic) String() string {
 func (*Topic) ProtoMessage() {}
 
 func (x *Topic) ProtoReflect() protoreflect.Message {
-	mi := &file_routes_routes_proto_msgTypes[10]
+	mi := &file_routes_routes_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -890,7 +1010,7 @@ func (x *Topic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Topic.ProtoReflect.Descriptor instead.
 func (*Topic) Descriptor() ([]byte, []int) {
-	return file_routes_routes_proto_rawDescGZIP(), []int{10}
+	return file_routes_routes_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Topic) GetKind() Topic_Kind {
@@ -926,7 +1046,7 @@ type Version struct {
 
 func (x *Version) Reset() {
 	*x = Version{}
-	mi := &file_routes_routes_proto_msgTypes[11]
+	mi := &file_routes_routes_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -938,7 +1058,7 @@ func (x *Version) String() string {
 func (*Version) ProtoMessage() {}
 
 func (x *Version) ProtoReflect() protoreflect.Message {
-	mi := &file_routes_routes_proto_msgTypes[11]
+	mi := &file_routes_routes_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -951,7 +1071,7 @@ func (x *Version) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Version.ProtoReflect.Descriptor instead.
 func (*Version) Descriptor() ([]byte, []int) {
-	return file_routes_routes_proto_rawDescGZIP(), []int{11}
+	return file_routes_routes_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Version) GetTopic() *Topic {
@@ -990,7 +1110,7 @@ type Part struct {
 
 func (x *Part) Reset() {
 	*x = Part{}
-	mi := &file_routes_routes_proto_msgTypes[12]
+	mi := &file_routes_routes_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1002,7 +1122,7 @@ func (x *Part) String() string {
 func (*Part) ProtoMessage() {}
 
 func (x *Part) ProtoReflect() protoreflect.Message {
-	mi := &file_routes_routes_proto_msgTypes[12]
+	mi := &file_routes_routes_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1015,7 +1135,7 @@ func (x *Part) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Part.ProtoReflect.Descriptor instead.
 func (*Part) Descriptor() ([]byte, []int) {
-	return file_routes_routes_proto_rawDescGZIP(), []int{12}
+	return file_routes_routes_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Part) GetVersion() *Version {
@@ -1102,7 +1222,7 @@ type Update struct {
 
 func (x *Update) Reset() {
 	*x = Update{}
-	mi := &file_routes_routes_proto_msgTypes[13]
+	mi := &file_routes_routes_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1114,7 +1234,7 @@ func (x *Update) String() string {
 func (*Update) ProtoMessage() {}
 
 func (x *Update) ProtoReflect() protoreflect.Message {
-	mi := &file_routes_routes_proto_msgTypes[13]
+	mi := &file_routes_routes_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1127,7 +1247,7 @@ func (x *Update) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Update.ProtoReflect.Descriptor instead.
 func (*Update) Descriptor() ([]byte, []int) {
-	return file_routes_routes_proto_rawDescGZIP(), []int{13}
+	return file_routes_routes_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Update) GetNumber() uint64 {
@@ -1185,7 +1305,7 @@ type Local struct {
 
 func (x *Local) Reset() {
 	*x = Local{}
-	mi := &file_routes_routes_proto_msgTypes[14]
+	mi := &file_routes_routes_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1197,7 +1317,7 @@ func (x *Local) String() string {
 func (*Local) ProtoMessage() {}
 
 func (x *Local) ProtoReflect() protoreflect.Message {
-	mi := &file_routes_routes_proto_msgTypes[14]
+	mi := &file_routes_routes_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1210,7 +1330,7 @@ func (x *Local) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Local.ProtoReflect.Descriptor instead.
 func (*Local) Descriptor() ([]byte, []int) {
-	return file_routes_routes_proto_rawDescGZIP(), []int{14}
+	return file_routes_routes_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Local) GetOwner() *Owner {
@@ -1251,7 +1371,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_routes_routes_proto_msgTypes[15]
+	mi := &file_routes_routes_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1263,7 +1383,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_routes_routes_proto_msgTypes[15]
+	mi := &file_routes_routes_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1276,7 +1396,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_routes_routes_proto_rawDescGZIP(), []int{15}
+	return file_routes_routes_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Report) GetNumber() uint64 {
@@ -1317,7 +1437,7 @@ type Problems struct {
 
 func (x *Problems) Reset() {
 	*x = Problems{}
-	mi := &file_routes_routes_proto_msgTypes[16]
+	mi := &file_routes_routes_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1329,7 +1449,7 @@ func (x *Problems) String() string {
 func (*Problems) ProtoMessage() {}
 
 func (x *Problems) ProtoReflect() protoreflect.Message {
-	mi := &file_routes_routes_proto_msgTypes[16]
+	mi := &file_routes_routes_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1342,7 +1462,7 @@ func (x *Problems) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problems.ProtoReflect.Descriptor instead.
 func (*Problems) Descriptor() ([]byte, []int) {
-	return file_routes_routes_proto_rawDescGZIP(), []int{16}
+	return file_routes_routes_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Problems) GetProblems() []*Problem {
@@ -1366,7 +1486,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_routes_routes_proto_msgTypes[17]
+	mi := &file_routes_routes_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1378,7 +1498,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_routes_routes_proto_msgTypes[17]
+	mi := &file_routes_routes_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1391,7 +1511,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_routes_routes_proto_rawDescGZIP(), []int{17}
+	return file_routes_routes_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Problem) GetText() string {
@@ -1423,16 +1543,18 @@ type Resume struct {
 	Locals []*Local `protobuf:"bytes,2,rep,name=locals,proto3" json:"locals,omitempty"`
 	// The topics in the agent's view.
 	Versions []*Version `protobuf:"bytes,3,rep,name=versions,proto3" json:"versions,omitempty"`
-	// For masters that have lost their registry: the agent's subnet, and the services of its endpoints.
+	// For masters that have lost their registry: the agent's subnet, the services of its endpoints, and
+	// whether it encrypts.
 	Subnet        *Prefix    `protobuf:"bytes,4,opt,name=subnet,proto3" json:"subnet,omitempty"`
 	Services      []*Service `protobuf:"bytes,5,rep,name=services,proto3" json:"services,omitempty"`
+	Encrypted     bool       `protobuf:"varint,6,opt,name=encrypted,proto3" json:"encrypted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Resume) Reset() {
 	*x = Resume{}
-	mi := &file_routes_routes_proto_msgTypes[18]
+	mi := &file_routes_routes_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1444,7 +1566,7 @@ func (x *Resume) String() string {
 func (*Resume) ProtoMessage() {}
 
 func (x *Resume) ProtoReflect() protoreflect.Message {
-	mi := &file_routes_routes_proto_msgTypes[18]
+	mi := &file_routes_routes_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1457,7 +1579,7 @@ func (x *Resume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resume.ProtoReflect.Descriptor instead.
 func (*Resume) Descriptor() ([]byte, []int) {
-	return file_routes_routes_proto_rawDescGZIP(), []int{18}
+	return file_routes_routes_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Resume) GetNumber() uint64 {
@@ -1495,6 +1617,13 @@ func (x *Resume) GetServices() []*Service {
 	return nil
 }
 
+func (x *Resume) GetEncrypted() bool {
+	if x != nil {
+		return x.Encrypted
+	}
+	return false
+}
+
 // Saved is the file in which an agent keeps its view for its next process.
 type Saved struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1506,7 +1635,7 @@ type Saved struct {
 
 func (x *Saved) Reset() {
 	*x = Saved{}
-	mi := &file_routes_routes_proto_msgTypes[19]
+	mi := &file_routes_routes_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1518,7 +1647,7 @@ func (x *Saved) String() string {
 func (*Saved) ProtoMessage() {}
 
 func (x *Saved) ProtoReflect() protoreflect.Message {
-	mi := &file_routes_routes_proto_msgTypes[19]
+	mi := &file_routes_routes_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1531,7 +1660,7 @@ func (x *Saved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saved.ProtoReflect.Descriptor instead.
 func (*Saved) Descriptor() ([]byte, []int) {
-	return file_routes_routes_proto_rawDescGZIP(), []int{19}
+	return file_routes_routes_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Saved) GetView() *Update {
@@ -1555,13 +1684,19 @@ const file_routes_routes_proto_rawDesc = "" +
 	"\x13routes/routes.proto\x12\x0fmezzo.routes.v1\"6\n" +
 	"\x06Prefix\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\aR\aaddress\x12\x12\n" +
-	"\x04bits\x18\x02 \x01(\rR\x04bits\"j\n" +
+	"\x04bits\x18\x02 \x01(\rR\x04bits\"\xa7\x01\n" +
 	"\x04Plan\x12-\n" +
 	"\x05range\x18\x01 \x01(\v2\x17.mezzo.routes.v1.PrefixR\x05range\x123\n" +
-	"\bservices\x18\x02 \x01(\v2\x17.mezzo.routes.v1.PrefixR\bservices\"K\n" +
+	"\bservices\x18\x02 \x01(\v2\x17.mezzo.routes.v1.PrefixR\bservices\x12;\n" +
+	"\n" +
+	"encryption\x18\x03 \x01(\x0e2\x1b.mezzo.routes.v1.EncryptionR\n" +
+	"encryption\"]\n" +
 	"\x04Peer\x12/\n" +
 	"\x06subnet\x18\x01 \x01(\v2\x17.mezzo.routes.v1.PrefixR\x06subnet\x12\x12\n" +
-	"\x04host\x18\x02 \x01(\fR\x04host\"\x8b\x01\n" +
+	"\x04host\x18\x02 \x01(\fR\x04host\x12\x10\n" +
+	"\x03key\x18\x03 \x01(\fR\x03key\"\x1a\n" +
+	"\x06Tunnel\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\fR\x03key\"\x8b\x01\n" +
 	"\x05Lease\x12\x19\n" +
 	"\bagent_id\x18\x01 \x01(\tR\aagentId\x12)\n" +
 	"\x04peer\x18\x02 \x01(\v2\x15.mezzo.routes.v1.PeerR\x04peer\x12\x1d\n" +
@@ -1660,16 +1795,23 @@ const file_routes_routes_proto_rawDesc = "" +
 	"\aProblem\x12\x12\n" +
 	"\x04text\x18\x01 \x01(\tR\x04text\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\rR\x04port\x12\x10\n" +
-	"\x03udp\x18\x03 \x01(\bR\x03udp\"\xed\x01\n" +
+	"\x03udp\x18\x03 \x01(\bR\x03udp\"\x8b\x02\n" +
 	"\x06Resume\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12.\n" +
 	"\x06locals\x18\x02 \x03(\v2\x16.mezzo.routes.v1.LocalR\x06locals\x124\n" +
 	"\bversions\x18\x03 \x03(\v2\x18.mezzo.routes.v1.VersionR\bversions\x12/\n" +
 	"\x06subnet\x18\x04 \x01(\v2\x17.mezzo.routes.v1.PrefixR\x06subnet\x124\n" +
-	"\bservices\x18\x05 \x03(\v2\x18.mezzo.routes.v1.ServiceR\bservices\"d\n" +
+	"\bservices\x18\x05 \x03(\v2\x18.mezzo.routes.v1.ServiceR\bservices\x12\x1c\n" +
+	"\tencrypted\x18\x06 \x01(\bR\tencrypted\"d\n" +
 	"\x05Saved\x12+\n" +
 	"\x04view\x18\x01 \x01(\v2\x17.mezzo.routes.v1.UpdateR\x04view\x12.\n" +
-	"\x06locals\x18\x02 \x03(\v2\x16.mezzo.routes.v1.LocalR\x06localsB\x12Z\x10mezzo/api/routesb\x06proto3"
+	"\x06locals\x18\x02 \x03(\v2\x16.mezzo.routes.v1.LocalR\x06locals*=\n" +
+	"\n" +
+	"Encryption\x12\r\n" +
+	"\tUNDECIDED\x10\x00\x12\x06\n" +
+	"\x02ON\x10\x01\x12\a\n" +
+	"\x03OFF\x10\x02\x12\x0f\n" +
+	"\vUNAVAILABLE\x10\x03B\x12Z\x10mezzo/api/routesb\x06proto3"
 
 var (
 	file_routes_routes_proto_rawDescOnce sync.Once
@@ -1683,65 +1825,68 @@ func file_routes_routes_proto_rawDescGZIP() []byte {
 	return file_routes_routes_proto_rawDescData
 }
 
-var file_routes_routes_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_routes_routes_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_routes_routes_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_routes_routes_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_routes_routes_proto_goTypes = []any{
-	(Topic_Kind)(0),    // 0: mezzo.routes.v1.Topic.Kind
-	(*Prefix)(nil),     // 1: mezzo.routes.v1.Prefix
-	(*Plan)(nil),       // 2: mezzo.routes.v1.Plan
-	(*Peer)(nil),       // 3: mezzo.routes.v1.Peer
-	(*Lease)(nil),      // 4: mezzo.routes.v1.Lease
-	(*Membership)(nil), // 5: mezzo.routes.v1.Membership
-	(*Owner)(nil),      // 6: mezzo.routes.v1.Owner
-	(*Published)(nil),  // 7: mezzo.routes.v1.Published
-	(*NamedPort)(nil),  // 8: mezzo.routes.v1.NamedPort
-	(*Endpoint)(nil),   // 9: mezzo.routes.v1.Endpoint
-	(*Service)(nil),    // 10: mezzo.routes.v1.Service
-	(*Topic)(nil),      // 11: mezzo.routes.v1.Topic
-	(*Version)(nil),    // 12: mezzo.routes.v1.Version
-	(*Part)(nil),       // 13: mezzo.routes.v1.Part
-	(*Update)(nil),     // 14: mezzo.routes.v1.Update
-	(*Local)(nil),      // 15: mezzo.routes.v1.Local
-	(*Report)(nil),     // 16: mezzo.routes.v1.Report
-	(*Problems)(nil),   // 17: mezzo.routes.v1.Problems
-	(*Problem)(nil),    // 18: mezzo.routes.v1.Problem
-	(*Resume)(nil),     // 19: mezzo.routes.v1.Resume
-	(*Saved)(nil),      // 20: mezzo.routes.v1.Saved
+	(Encryption)(0),    // 0: mezzo.routes.v1.Encryption
+	(Topic_Kind)(0),    // 1: mezzo.routes.v1.Topic.Kind
+	(*Prefix)(nil),     // 2: mezzo.routes.v1.Prefix
+	(*Plan)(nil),       // 3: mezzo.routes.v1.Plan
+	(*Peer)(nil),       // 4: mezzo.routes.v1.Peer
+	(*Tunnel)(nil),     // 5: mezzo.routes.v1.Tunnel
+	(*Lease)(nil),      // 6: mezzo.routes.v1.Lease
+	(*Membership)(nil), // 7: mezzo.routes.v1.Membership
+	(*Owner)(nil),      // 8: mezzo.routes.v1.Owner
+	(*Published)(nil),  // 9: mezzo.routes.v1.Published
+	(*NamedPort)(nil),  // 10: mezzo.routes.v1.NamedPort
+	(*Endpoint)(nil),   // 11: mezzo.routes.v1.Endpoint
+	(*Service)(nil),    // 12: mezzo.routes.v1.Service
+	(*Topic)(nil),      // 13: mezzo.routes.v1.Topic
+	(*Version)(nil),    // 14: mezzo.routes.v1.Version
+	(*Part)(nil),       // 15: mezzo.routes.v1.Part
+	(*Update)(nil),     // 16: mezzo.routes.v1.Update
+	(*Local)(nil),      // 17: mezzo.routes.v1.Local
+	(*Report)(nil),     // 18: mezzo.routes.v1.Report
+	(*Problems)(nil),   // 19: mezzo.routes.v1.Problems
+	(*Problem)(nil),    // 20: mezzo.routes.v1.Problem
+	(*Resume)(nil),     // 21: mezzo.routes.v1.Resume
+	(*Saved)(nil),      // 22: mezzo.routes.v1.Saved
 }
 var file_routes_routes_proto_depIdxs = []int32{
-	1,  // 0: mezzo.routes.v1.Plan.range:type_name -> mezzo.routes.v1.Prefix
-	1,  // 1: mezzo.routes.v1.Plan.services:type_name -> mezzo.routes.v1.Prefix
-	1,  // 2: mezzo.routes.v1.Peer.subnet:type_name -> mezzo.routes.v1.Prefix
-	3,  // 3: mezzo.routes.v1.Lease.peer:type_name -> mezzo.routes.v1.Peer
-	6,  // 4: mezzo.routes.v1.Endpoint.owner:type_name -> mezzo.routes.v1.Owner
-	5,  // 5: mezzo.routes.v1.Endpoint.networks:type_name -> mezzo.routes.v1.Membership
-	7,  // 6: mezzo.routes.v1.Endpoint.published:type_name -> mezzo.routes.v1.Published
-	8,  // 7: mezzo.routes.v1.Endpoint.ports:type_name -> mezzo.routes.v1.NamedPort
-	3,  // 8: mezzo.routes.v1.Endpoint.peer:type_name -> mezzo.routes.v1.Peer
-	5,  // 9: mezzo.routes.v1.Service.networks:type_name -> mezzo.routes.v1.Membership
-	0,  // 10: mezzo.routes.v1.Topic.kind:type_name -> mezzo.routes.v1.Topic.Kind
-	11, // 11: mezzo.routes.v1.Version.topic:type_name -> mezzo.routes.v1.Topic
-	12, // 12: mezzo.routes.v1.Part.version:type_name -> mezzo.routes.v1.Version
-	9,  // 13: mezzo.routes.v1.Part.endpoints:type_name -> mezzo.routes.v1.Endpoint
-	10, // 14: mezzo.routes.v1.Part.services:type_name -> mezzo.routes.v1.Service
-	3,  // 15: mezzo.routes.v1.Part.peers:type_name -> mezzo.routes.v1.Peer
-	2,  // 16: mezzo.routes.v1.Update.plan:type_name -> mezzo.routes.v1.Plan
-	3,  // 17: mezzo.routes.v1.Update.self:type_name -> mezzo.routes.v1.Peer
-	6,  // 18: mezzo.routes.v1.Local.owner:type_name -> mezzo.routes.v1.Owner
-	15, // 19: mezzo.routes.v1.Report.locals:type_name -> mezzo.routes.v1.Local
-	17, // 20: mezzo.routes.v1.Report.problems:type_name -> mezzo.routes.v1.Problems
-	18, // 21: mezzo.routes.v1.Problems.problems:type_name -> mezzo.routes.v1.Problem
-	15, // 22: mezzo.routes.v1.Resume.locals:type_name -> mezzo.routes.v1.Local
-	12, // 23: mezzo.routes.v1.Resume.versions:type_name -> mezzo.routes.v1.Version
-	1,  // 24: mezzo.routes.v1.Resume.subnet:type_name -> mezzo.routes.v1.Prefix
-	10, // 25: mezzo.routes.v1.Resume.services:type_name -> mezzo.routes.v1.Service
-	14, // 26: mezzo.routes.v1.Saved.view:type_name -> mezzo.routes.v1.Update
-	15, // 27: mezzo.routes.v1.Saved.locals:type_name -> mezzo.routes.v1.Local
-	28, // [28:28] is the sub-list for method output_type
-	28, // [28:28] is the sub-list for method input_type
-	28, // [28:28] is the sub-list for extension type_name
-	28, // [28:28] is the sub-list for extension extendee
-	0,  // [0:28] is the sub-list for field type_name
+	2,  // 0: mezzo.routes.v1.Plan.range:type_name -> mezzo.routes.v1.Prefix
+	2,  // 1: mezzo.routes.v1.Plan.services:type_name -> mezzo.routes.v1.Prefix
+	0,  // 2: mezzo.routes.v1.Plan.encryption:type_name -> mezzo.routes.v1.Encryption
+	2,  // 3: mezzo.routes.v1.Peer.subnet:type_name -> mezzo.routes.v1.Prefix
+	4,  // 4: mezzo.routes.v1.Lease.peer:type_name -> mezzo.routes.v1.Peer
+	8,  // 5: mezzo.routes.v1.Endpoint.owner:type_name -> mezzo.routes.v1.Owner
+	7,  // 6: mezzo.routes.v1.Endpoint.networks:type_name -> mezzo.routes.v1.Membership
+	9,  // 7: mezzo.routes.v1.Endpoint.published:type_name -> mezzo.routes.v1.Published
+	10, // 8: mezzo.routes.v1.Endpoint.ports:type_name -> mezzo.routes.v1.NamedPort
+	4,  // 9: mezzo.routes.v1.Endpoint.peer:type_name -> mezzo.routes.v1.Peer
+	7,  // 10: mezzo.routes.v1.Service.networks:type_name -> mezzo.routes.v1.Membership
+	1,  // 11: mezzo.routes.v1.Topic.kind:type_name -> mezzo.routes.v1.Topic.Kind
+	13, // 12: mezzo.routes.v1.Version.topic:type_name -> mezzo.routes.v1.Topic
+	14, // 13: mezzo.routes.v1.Part.version:type_name -> mezzo.routes.v1.Version
+	11, // 14: mezzo.routes.v1.Part.endpoints:type_name -> mezzo.routes.v1.Endpoint
+	12, // 15: mezzo.routes.v1.Part.services:type_name -> mezzo.routes.v1.Service
+	4,  // 16: mezzo.routes.v1.Part.peers:type_name -> mezzo.routes.v1.Peer
+	3,  // 17: mezzo.routes.v1.Update.plan:type_name -> mezzo.routes.v1.Plan
+	4,  // 18: mezzo.routes.v1.Update.self:type_name -> mezzo.routes.v1.Peer
+	8,  // 19: mezzo.routes.v1.Local.owner:type_name -> mezzo.routes.v1.Owner
+	17, // 20: mezzo.routes.v1.Report.locals:type_name -> mezzo.routes.v1.Local
+	19, // 21: mezzo.routes.v1.Report.problems:type_name -> mezzo.routes.v1.Problems
+	20, // 22: mezzo.routes.v1.Problems.problems:type_name -> mezzo.routes.v1.Problem
+	17, // 23: mezzo.routes.v1.Resume.locals:type_name -> mezzo.routes.v1.Local
+	14, // 24: mezzo.routes.v1.Resume.versions:type_name -> mezzo.routes.v1.Version
+	2,  // 25: mezzo.routes.v1.Resume.subnet:type_name -> mezzo.routes.v1.Prefix
+	12, // 26: mezzo.routes.v1.Resume.services:type_name -> mezzo.routes.v1.Service
+	16, // 27: mezzo.routes.v1.Saved.view:type_name -> mezzo.routes.v1.Update
+	17, // 28: mezzo.routes.v1.Saved.locals:type_name -> mezzo.routes.v1.Local
+	29, // [29:29] is the sub-list for method output_type
+	29, // [29:29] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_routes_routes_proto_init() }
@@ -1754,8 +1899,8 @@ func file_routes_routes_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_routes_routes_proto_rawDesc), len(file_routes_routes_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   20,
+			NumEnums:      2,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -55,7 +55,8 @@ type Viewer struct {
 func (c Contents) List(v Viewer) routes.Listing {
 	l := routes.Listing{
 		Range: c.plan.record.GetRange().Net(), ServiceRange: c.plan.record.GetServices().Net(), MaxSubnets: c.plan.subnets,
-		Subnets: []routes.ListedSubnet{}, Addresses: []routes.ListedAddress{},
+		Encryption: c.plan.record.GetEncryption().Word(),
+		Subnets:    []routes.ListedSubnet{}, Addresses: []routes.ListedAddress{},
 	}
 	for _, lease := range c.leases {
 		l.Subnets = append(l.Subnets, c.listSubnet(lease))
