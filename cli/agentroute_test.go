@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"mezzo/api/views"
 	"mezzo/api/web"
 	"mezzo/client"
 	"mezzo/internal/pause"
@@ -77,6 +78,20 @@ type slowWriter struct {
 func (w *slowWriter) Write(b []byte) (int, error) {
 	<-time.After(w.delay)
 	return w.Buffer.Write(b)
+}
+
+// TestErrorOfSilentAgent checks that a failed call blames the agent only if the leader does not hear it either.
+func TestErrorOfSilentAgent(t *testing.T) {
+	for state, blamed := range map[views.AgentState]bool{views.AgentActive: false, views.AgentSuspect: true, views.AgentDisconnected: true} {
+		masters := knownMasters(func() []string { return []string{"m1:5050"} })
+		hc := &http.Client{Transport: &twoWays{direct: refused, relay: refused}}
+		op := &operator{client: client.New(client.Config{Masters: masters, HTTP: hc, LeaderTimeout: time.Minute})}
+		a := &views.Agent{ID: "a1", Host: "h2", Address: "10.0.0.1:5051", State: state}
+		_, _, err := op.agentClient(a).Read(t.Context(), client.Request{Path: "/state"})
+		if !isTransient(err) || strings.Contains(err.Error(), "h2 answers neither you nor the leader") != blamed {
+			t.Errorf("the agent is %s: %v", state, err)
+		}
+	}
 }
 
 // TestOutputOfEndedTask checks that `mezzo run` gets all output of a short task on whichever way works, however slowly,

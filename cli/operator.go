@@ -89,7 +89,30 @@ func isTransient(err error) bool { return client.IsTransient(err) }
 func (o *operator) agentClient(a *views.Agent) *client.Agent {
 	to := o.client.Agent(a.ID, a.Address)
 	to.Warn = o.progress
+	if a.State == views.AgentSuspect || a.State == views.AgentDisconnected {
+		to.HTTP.Transport = toSilentAgent{to.HTTP.Transport, a.Host}
+	}
 	return to
+}
+
+// toSilentAgent is the transport to an agent that the leader does not hear. The agent may still answer the user. If it does
+// not, the error says that the fault lies with the agent, and not with the user's network.
+type toSilentAgent struct {
+	http.RoundTripper
+	host string
+}
+
+func (t toSilentAgent) RoundTrip(r *http.Request) (*http.Response, error) {
+	resp, err := t.RoundTripper.RoundTrip(r)
+	if err != nil && r.Context().Err() == nil {
+		err = fmt.Errorf("%s answers neither you nor the leader; `mezzo agents` shows when it is back: %w", t.host, err)
+	}
+	return resp, err
+}
+
+// CloseIdleConnections passes the call of http.Client on.
+func (t toSilentAgent) CloseIdleConnections() {
+	(&http.Client{Transport: t.RoundTripper}).CloseIdleConnections()
 }
 
 // agentHTTP returns the HTTP client that reaches an agent.
