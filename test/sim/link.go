@@ -129,7 +129,7 @@ func (at *attempt) search() {
 	case leader != nil && at.welcomed && a.host.talksTo(leader):
 		at.doubted = true
 		at.silence.setAfter(liveness.Suspect << min(at.replaced, 6))
-	case !at.welcomed && a.w.elapsed-at.began >= liveness.CallTimeout:
+	case !at.welcomed && a.w.elapsed-at.began >= liveness.StallTimeout:
 		at.end(nil)
 	default:
 		at.silence.setAfter(a.host.chance.between(liveness.Suspect/2, liveness.Suspect))
