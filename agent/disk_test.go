@@ -14,8 +14,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"mezzo/agent/sandbox"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/internal/tenantfs"
 )
 
 // oneMiBFileLimit is how many files sandbox.Limit allows for oneMiBDisk: 10,000 plus 64 per MiB.
@@ -42,7 +42,7 @@ func (f *fakeContainers) fillLayer(t *testing.T, files, bytes int) {
 // fakeProjects stands in for the file system's project quotas, and records the limits that are set.
 type fakeProjects struct {
 	mu     sync.Mutex
-	limits map[string]sandbox.Use // by the directory's base name, which is the container ID
+	limits map[string]tenantfs.Use // by the directory's base name, which is the container ID
 }
 
 // Count returns arbitrary numbers, which no test checks.
@@ -57,7 +57,7 @@ func (p *fakeProjects) Limit(dir string, bytes, inodes int64) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if _, known := p.limits[filepath.Base(dir)]; !known {
-		p.limits[filepath.Base(dir)] = sandbox.Use{Bytes: bytes, Files: inodes}
+		p.limits[filepath.Base(dir)] = tenantfs.Use{Bytes: bytes, Files: inodes}
 	}
 	return nil
 }
@@ -66,7 +66,7 @@ func (p *fakeProjects) Limit(dir string, bytes, inodes int64) error {
 // that a task without a disk resource gets no limit of its own.
 func TestProjectQuota(t *testing.T) {
 	m := startMaster(t)
-	p := &fakeProjects{limits: make(map[string]sandbox.Use)}
+	p := &fakeProjects{limits: make(map[string]tenantfs.Use)}
 	f := newFakeContainers()
 	f.projects = p
 	a, err := newAgentOn(t, m.addr, f, func(c *Config) { c.EnforceContainerDiskQuota = true })
@@ -85,7 +85,7 @@ func TestProjectQuota(t *testing.T) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	got := p.limits[string(a.containers.containerOf("limited"))]
-	want := sandbox.Use{Bytes: 1 << 20, Files: oneMiBFileLimit}
+	want := tenantfs.Use{Bytes: 1 << 20, Files: oneMiBFileLimit}
 	if len(p.limits) != 1 || got != want {
 		t.Errorf("got quotas %v, want only one, of 1 MiB, for the limited task", p.limits)
 	}

@@ -16,8 +16,8 @@ import (
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	"mezzo/api/usage"
-	"mezzo/internal/files"
 	"mezzo/internal/pause"
+	"mezzo/internal/tenantfs/files"
 )
 
 // recorder is the part of the loop that maintains the task history. When a task ends, it writes a

@@ -3,7 +3,6 @@ package agent
 import (
 	"fmt"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 	"mezzo/agent/task"
 	"mezzo/api/resources"
 	"mezzo/internal/diskspace"
+	"mezzo/internal/tenantfs"
 )
 
 // collector is the part of the loop that garbage-collects old sandboxes.
@@ -126,7 +126,7 @@ func (g *collector) emptyTrash(v *core.View) {
 	trash := sandbox.ListTrash(g.workDir, total)
 	g.workers.Go(func() {
 		for _, dir := range trash {
-			if err := os.RemoveAll(dir); err != nil {
+			if err := tenantfs.RemoveAll(dir); err != nil {
 				g.log.Warn("can't delete all files of a removed volume", "err", err)
 			}
 		}

@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"mezzo/internal/tarball"
 	"mezzo/internal/tasktool"
+	"mezzo/internal/tenantfs/tarball"
 )
 
 const cpLong = `Copy a file or a directory from a running task to this machine, or the other way.

@@ -2,8 +2,8 @@ package containerizer
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,6 +12,7 @@ import (
 	"mezzo/containerizer/seed"
 	"mezzo/images/bundles"
 	"mezzo/internal/lanes"
+	"mezzo/internal/tenantfs"
 )
 
 // bundlesDir is the directory in StateDir with the unpacked bundles.
@@ -76,12 +77,10 @@ func (b bundleStore) seedOne(ctx context.Context, owner string, m Mount, acct ac
 	}
 	return b.Copy(ctx, owner, ref.Digest, func(dir string) error {
 		from, found := filepath.Join(dir, ref.Path), false
-		err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error { // follows no symlink
-			if err != nil {
-				return err
-			}
-			found = found || path == from && e.IsDir()
-			return os.Lchown(path, int(acct.UID), int(acct.GID))
+		err := tenantfs.Walk(ctx, dir, func(e *tenantfs.Entry) error {
+			path, err := e.Path()
+			found = found || e.IsDir() && filepath.Join(dir, path) == from // so no symlink is on the way
+			return errors.Join(err, e.Chown(int(acct.UID), int(acct.GID)))
 		})
 		if err != nil {
 			return err

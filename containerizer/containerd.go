@@ -26,6 +26,7 @@ import (
 	"mezzo/containerizer/ociruntime"
 	"mezzo/images"
 	"mezzo/internal/pause"
+	"mezzo/internal/tenantfs"
 	"mezzo/isolator"
 	"mezzo/isolator/freezer"
 )
@@ -166,13 +167,18 @@ func (e *containerdEngine) create(ctx context.Context, ctr createRequest) (uint3
 			return 0, "", err
 		}
 	}
-	req.Rootfs = mount.ToProto(root)
+	req.Rootfs = mount.ToProto(tenantfs.AsRoot(root))
 	resp, err := e.createTask(ctx, req)
 	if err != nil {
 		return 0, "", explainRuntime(errgrpc.ToNative(err), ctr.spec.Process.Args[0])
 	}
 	if err := lookUpCommand(resp.Pid, ctr.spec.Process); err != nil {
 		return 0, "", err
+	}
+	if ctr.image != "" {
+		if err := tenantfs.DenyDevices(resp.Pid); err != nil {
+			return 0, "", fmt.Errorf("mount the container's root without devices: %w", err)
+		}
 	}
 	if size := ctr.spec.Process.ConsoleSize; size != nil {
 		// The runtime ignores the size in the spec.
@@ -298,10 +304,10 @@ func (e *containerdEngine) remove(ctx context.Context, id ids.ContainerID) error
 	if err := ignoreNotFound(e.client.ContainerService().Delete(ctx, string(id))); err != nil {
 		return fmt.Errorf("delete record: %w", err)
 	}
-	if err := ignoreNotFound(e.snapshots().Remove(ctx, string(id))); err != nil {
+	if err := e.removeSnapshot(ctx, id); err != nil {
 		return fmt.Errorf("remove snapshot: %w", err)
 	}
-	if err := os.RemoveAll(string(e.cfg.initDir(id))); err != nil {
+	if err := tenantfs.RemoveAll(string(e.cfg.initDir(id))); err != nil {
 		return err
 	}
 	if err := e.images.Unpin(ctx, string(id)); err != nil {
@@ -311,6 +317,22 @@ func (e *containerdEngine) remove(ctx context.Context, id ids.ContainerID) error
 		return err
 	}
 	return errors.Join(e.cfg.stagingDir(id).release(), removeHostRoot(e.hostRoot(id)))
+}
+
+// removeSnapshot removes a container's snapshot, if it has one. It deletes the container's files itself: containerd needs a
+// descriptor for each level of a tree, and would fail at a deep one in each of its collections. If ctx ends first, the next
+// call continues.
+func (e *containerdEngine) removeSnapshot(ctx context.Context, id ids.ContainerID) error {
+	mounts, err := e.snapshots().Mounts(ctx, string(id))
+	if err != nil {
+		return ignoreNotFound(err)
+	}
+	for _, dir := range writableDirs(mounts) {
+		if err := tenantfs.Empty(ctx, dir); err != nil && ctx.Err() != nil { // other errors must not keep the container
+			return err
+		}
+	}
+	return ignoreNotFound(e.snapshots().Remove(ctx, string(id)))
 }
 
 // deleteTask deletes a container's process in containerd. It retries for a while, because after a

@@ -24,6 +24,7 @@ import (
 	"mezzo/containerizer/daemon"
 	"mezzo/internal/diskspace"
 	"mezzo/internal/tasktool"
+	"mezzo/internal/tenantfs"
 )
 
 // containerdProcess is an extra process: one that Exec started in a running container. It implements
@@ -292,14 +293,14 @@ func (p *containerdProcess) remove(ctx context.Context) error {
 		err = errors.Join(err, p.io.Close())
 	}
 	if p.lifeline != nil {
-		err = errors.Join(err, os.RemoveAll(p.lifeline.Name()))
+		err = errors.Join(err, tenantfs.RemoveAll(p.lifeline.Name()))
 	}
 	p.removed = true
 	close(p.removedCh)
 	if p.dir == "" {
 		return err
 	}
-	return errors.Join(err, os.RemoveAll(p.dir))
+	return errors.Join(err, tenantfs.RemoveAll(p.dir))
 }
 
 // removeTimeout bounds the removal of a process, including all retries.

@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"slices"
 
 	"golang.org/x/sys/unix"
 
 	"mezzo/internal/atomicfile"
+	"mezzo/internal/tenantfs"
 )
 
 // populateEarly fetches the sandbox's files before the mount sources are opened, if a source may be one of
@@ -75,17 +75,18 @@ func moveInto(ctx context.Context, volume source, sandbox, dir string, acct acco
 		return err
 	}
 	defer to.Close()
-	err = fs.WalkDir(from.FS(), dir, func(name string, entry fs.DirEntry, err error) error {
-		if err := errors.Join(err, ctx.Err()); err != nil || name == dir {
+	err = tenantfs.WalkIn(ctx, from, dir, func(entry *tenantfs.Entry) error {
+		dest, err := entry.Path()
+		if err != nil || entry.IsTop() {
 			return err
 		}
-		dest := name[len(dir)+1:]
+		name := dir + "/" + dest
 		if entry.IsDir() {
 			return mkdirAllFor(to, dest, acct)
 		}
 		// Tasks that share the volume may fetch the same file at the same time.
 		return atomicfile.Replace(to, dest, sandbox, func(temp string) error {
-			if entry.Type() == fs.ModeSymlink {
+			if entry.IsSymlink() {
 				return copySymlink(from, name, to, temp, acct)
 			}
 			return copyFile(from, name, to, temp, acct)
@@ -94,7 +95,7 @@ func moveInto(ctx context.Context, volume source, sandbox, dir string, acct acco
 	if err != nil {
 		return err
 	}
-	return from.RemoveAll(dir)
+	return tenantfs.RemoveAllIn(from, dir)
 }
 
 // copySymlink copies the symlink name to dest, for a user.

@@ -11,7 +11,7 @@ import (
 
 	"mezzo/containerizer/imagescan"
 	"mezzo/containerizer/logger"
-	"mezzo/internal/files"
+	"mezzo/internal/tenantfs/files"
 )
 
 // Where mezzo is stricter than Docker, a program fails with the kernel's error, such as "operation not

@@ -1,7 +1,6 @@
 package containerizer
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"os"
@@ -9,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/containerd/containerd/v2/core/mount"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	specs "github.com/opencontainers/runtime-spec/specs-go"
 
@@ -31,7 +29,7 @@ func (c *Config) imageVolumesDir(id ids.ContainerID) string {
 
 // withImageVolumes returns a copy of s with mounts for the image's VOLUMEs appended. makeVolumes creates
 // their sources in dir.
-func withImageVolumes(ctx context.Context, s *Spec, config *ocispec.ImageConfig, root rootfs, dir string) (*Spec, error) {
+func withImageVolumes(s *Spec, config *ocispec.ImageConfig, root rootfs, dir string) (*Spec, error) {
 	image, hasImage := root.(snapshot)
 	if !hasImage || len(config.Volumes) == 0 {
 		return s, nil
@@ -41,7 +39,7 @@ func withImageVolumes(ctx context.Context, s *Spec, config *ocispec.ImageConfig,
 	}
 	extended := *s
 	extended.Mounts = slices.Clone(s.Mounts)
-	err := mount.WithReadonlyTempMount(ctx, image, func(mounted string) error {
+	err := image.examine(func(mounted string) error {
 		for i, target := range uncoveredVolumes(s, slices.Collect(maps.Keys(config.Volumes)), mounted) {
 			m := Mount{Source: filepath.Join(dir, strconv.Itoa(i)), Target: target, CreateSource: true, CopyFromImage: true}
 			extended.Mounts = append(extended.Mounts, m)

@@ -172,7 +172,7 @@ func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 	declared := s // the digest must not depend on the image
 	s = withoutMissingTimeZone(s)
 	ownMounts := len(s.Mounts)
-	if s, err = withImageVolumes(ctx, s, base.config, base.root, c.cfg.imageVolumesDir(s.ID)); err != nil {
+	if s, err = withImageVolumes(s, base.config, base.root, c.cfg.imageVolumesDir(s.ID)); err != nil {
 		return Launched{}, err
 	}
 	if len(s.Mounts) > ownMounts {

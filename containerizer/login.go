@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"syscall"
 
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
@@ -13,7 +11,8 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/images"
-	"mezzo/internal/files"
+	"mezzo/internal/tenantfs"
+	"mezzo/internal/tenantfs/files"
 )
 
 // Mesos fetches the URIs of a DOCKER container first, and then pulls its image with the login that it
@@ -107,19 +106,10 @@ func chownFetched(sandbox string, from, to account) error {
 	if from.UID == to.UID && from.GID == to.GID {
 		return nil
 	}
-	root, err := os.OpenRoot(sandbox)
-	if err != nil {
-		return err
-	}
-	defer root.Close()
-	return fs.WalkDir(root.FS(), ".", func(name string, _ fs.DirEntry, err error) error {
-		if err != nil {
-			return err
+	return tenantfs.Walk(context.Background(), sandbox, func(e *tenantfs.Entry) error {
+		if e.Stat.Uid != from.UID {
+			return nil
 		}
-		info, err := root.Lstat(name)
-		if err != nil || info.Sys().(*syscall.Stat_t).Uid != from.UID {
-			return err
-		}
-		return root.Lchown(name, int(to.UID), int(to.GID))
+		return e.Chown(int(to.UID), int(to.GID))
 	})
 }

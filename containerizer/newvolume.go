@@ -8,13 +8,12 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/containerd/containerd/v2/core/mount"
-	copies "github.com/containerd/continuity/fs"
 	"golang.org/x/sys/unix"
 
 	"mezzo/api/ids"
 	"mezzo/containerizer/imagescan"
 	"mezzo/containerizer/seed"
+	"mezzo/internal/tenantfs"
 )
 
 // makeVolumes creates the missing source directories of mounts that have CreateSource set. Each is
@@ -43,7 +42,7 @@ func makeVolumes(ctx context.Context, s *Spec, root rootfs, acct account) error 
 // the container's user.
 func makeVolume(ctx context.Context, id ids.ContainerID, m Mount, root rootfs, acct account) error {
 	tmp := m.Source + "." + string(id)
-	if err := os.RemoveAll(tmp); err != nil { // an earlier attempt may have left it
+	if err := tenantfs.RemoveAll(tmp); err != nil { // an earlier attempt may have left it
 		return err
 	}
 	copied, err := false, error(nil)
@@ -61,27 +60,32 @@ func makeVolume(ctx context.Context, id ids.ContainerID, m Mount, root rootfs, a
 	if errors.Is(err, unix.EEXIST) { // another container created it first
 		err = nil
 	}
-	return errors.Join(err, os.RemoveAll(tmp))
+	return errors.Join(err, tenantfs.RemoveAll(tmp))
 }
 
 // copyOut copies a directory of the image, with owners and modes, to a new one on the host.
 // copied is false if the image has no such directory.
 func (s snapshot) copyOut(ctx context.Context, from, to string) (copied bool, err error) {
-	err = s.withDir(ctx, from, func(path string) error {
+	parent, err := os.OpenRoot(filepath.Dir(to))
+	if err != nil {
+		return false, err
+	}
+	defer parent.Close()
+	err = s.withDir(from, func(path string) error {
 		copied = true
-		return copies.CopyDir(to, path)
+		return tenantfs.Copy(ctx, path, parent, filepath.Base(to))
 	})
 	return copied, err
 }
 
 // withDir calls use with a path on the host for a directory of the image, if the image has that directory.
-func (s snapshot) withDir(ctx context.Context, name string, use func(path string) error) error {
-	return mount.WithReadonlyTempMount(ctx, s, func(dir string) error {
+func (s snapshot) withDir(name string, use func(path string) error) error {
+	return s.examine(func(dir string) error {
 		resolved, err := imagescan.Resolve(dir, name)
 		if err != nil {
 			return err
 		}
-		path := filepath.Join(dir, resolved)
+		path := dir + resolved
 		if st, err := os.Stat(path); err != nil || !st.IsDir() {
 			return nil // the container would see no directory there, either
 		}
@@ -123,5 +127,5 @@ func (c *Containerizer) seedVolume(ctx context.Context, f source, image snapshot
 	if wanted, err := seed.Wanted(volume, acct.UID, acct.GID); err != nil || !wanted {
 		return err
 	}
-	return image.withDir(ctx, f.Target, func(path string) error { return seed.Fill(ctx, volume, path) })
+	return image.withDir(f.Target, func(path string) error { return seed.Fill(ctx, volume, path) })
 }

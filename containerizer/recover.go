@@ -5,10 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 
 	"mezzo/api/ids"
+	"mezzo/internal/tenantfs"
 	"mezzo/isolator"
 )
 
@@ -22,10 +22,10 @@ import (
 // Errors: after any error, nothing was taken over; call Recover again.
 func (c *Containerizer) Recover(ctx context.Context, known []ids.ContainerID) (takenOver, orphans []ids.ContainerID, err error) {
 	// The pipes of the previous agent's Exec calls can't be reused.
-	if err := os.RemoveAll(c.cfg.execDir()); err != nil {
+	if err := tenantfs.RemoveAll(c.cfg.execDir()); err != nil {
 		return nil, nil, fmt.Errorf("remove pipes of an earlier run: %w", err)
 	}
-	if err := os.RemoveAll(c.cfg.toolCopy()); err != nil {
+	if err := tenantfs.RemoveAll(c.cfg.toolCopy()); err != nil {
 		return nil, nil, fmt.Errorf("remove the tool of an earlier run: %w", err)
 	}
 	// The networks come first, because running tasks wait for their name server.

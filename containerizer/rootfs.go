@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/containerd/containerd/v2/core/mount"
@@ -15,6 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mezzo/api/errs"
+	"mezzo/containerizer/daemon"
+	"mezzo/internal/tenantfs"
 )
 
 // snapshot is the rootfs of a container with an image: the mounts of its containerd snapshot.
@@ -57,9 +60,14 @@ func (s snapshot) upperDir() string {
 	return ""
 }
 
+// examine calls use with a path to the snapshot's files, which ends with a slash. No other process can reach them.
+func (s snapshot) examine(use func(dir string) error) error {
+	return tenantfs.Examine(filepath.Join(daemon.RunDir, "images"), s, use)
+}
+
 // accounts returns the contents of the image's /etc/passwd and /etc/group.
-func (s snapshot) accounts(ctx context.Context) (passwd, group []byte, err error) {
-	err = mount.WithReadonlyTempMount(ctx, s, func(dir string) error {
+func (s snapshot) accounts(context.Context) (passwd, group []byte, err error) {
+	err = s.examine(func(dir string) error {
 		passwd, group, err = readAccounts(dir)
 		return err
 	})

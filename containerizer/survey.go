@@ -8,7 +8,6 @@ import (
 	"math"
 	"sync"
 
-	"github.com/containerd/containerd/v2/core/mount"
 	"github.com/moby/sys/user"
 
 	"mezzo/api/errs"
@@ -68,7 +67,7 @@ func (c *surveys) get(ctx context.Context, chainID string, root rootfs) (survey,
 // survey examines the image. It ignores missing or malformed account files, because root can run without them.
 func (s snapshot) survey(ctx context.Context) (survey, error) {
 	found := survey{superuser: superuser}
-	err := mount.WithReadonlyTempMount(ctx, s, func(dir string) (err error) {
+	err := s.examine(func(dir string) (err error) {
 		if found.Findings, err = imagescan.Scan(ctx, dir); err != nil {
 			return err
 		}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"syscall"
 	"time"
@@ -14,6 +13,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/ids"
+	"mezzo/internal/tenantfs"
 )
 
 // drainTimeout bounds the wait for a container's remaining output after it has exited. The logger
@@ -188,7 +188,7 @@ func (c *Containerizer) remove(ctx context.Context, id ids.ContainerID, entry *l
 		return errors.Join(killErr, err)
 	}
 	return errors.Join(killErr, c.isolators.Cleanup(ctx, id), c.marks.remove(id), c.cfg.secretsDir(id).release(),
-		c.etc.Remove(string(id)), os.RemoveAll(c.cfg.imageVolumesDir(id)), c.bundles.Release(string(id)),
+		c.etc.Remove(string(id)), tenantfs.RemoveAll(c.cfg.imageVolumesDir(id)), c.bundles.Release(string(id)),
 		c.networks.store.Leave(ctx, id))
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"mezzo/containerizer/hostids"
 	"mezzo/containerizer/lowports"
+	"mezzo/internal/tenantfs"
 )
 
 // This file builds the root file system of a container that runs in a user namespace (see userns.go).
@@ -173,8 +174,8 @@ func probeUserNamespaces(stateDir string, log *slog.Logger) error {
 	staging := stagingDir(filepath.Join(dir, "staging"))
 	defer func() { // a failure to clean up must not turn user namespaces off
 		err := errors.Join(mount.UnmountAll(dir+"/root", unix.MNT_DETACH), staging.release())
-		if err == nil { // else RemoveAll would descend into a mount
-			err = os.RemoveAll(dir)
+		if err == nil {
+			err = tenantfs.RemoveAll(dir)
 		}
 		if err != nil {
 			log.Warn("can't clean up after trying user namespaces", "dir", dir, "err", err)

@@ -2,6 +2,7 @@ package images
 
 import (
 	"archive/tar"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -15,11 +16,11 @@ import (
 	"github.com/containerd/containerd/v2/core/content"
 	ctdimages "github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/containerd/v2/core/images/archive"
-	"github.com/containerd/containerd/v2/pkg/archive/compression"
 	"github.com/containerd/errdefs"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"mezzo/api/errs"
+	"mezzo/internal/tenantfs/tarball"
 )
 
 // labelFile is the image label that holds the fingerprint of the archive from which the image was
@@ -71,16 +72,19 @@ func fileFingerprint(st fs.FileInfo) string {
 
 // importStream imports an image from an archive and stores it under the name in ref.
 func (s *Store) importStream(ctx context.Context, ref Ref, r io.Reader, labels map[string]string) (img Image, err error) {
-	uncompressed, err := compression.DecompressStream(r)
+	uncompressed, err := tarball.DecompressImage(r)
 	if err != nil {
 		return Image{}, fmt.Errorf("read archive: %w: %w", err, errs.Corrupt)
 	}
 	defer uncompressed.Close()
 	err = s.withLease(ctx, func(ctx context.Context) error {
 		store := s.client.ContentStore()
-		index, err := archive.ImportIndex(ctx, prefixedIngests{Store: store, prefix: rand.Text()}, uncompressed)
+		reading, cancel := context.WithTimeoutCause(ctx, s.cfg.Unpack.Time, s.guard.tooCostly("the import takes too long"))
+		defer cancel()
+		limited := io.LimitReader(uncompressed, s.cfg.Unpack.Bytes) // a longer archive counts as cut off
+		index, err := archive.ImportIndex(reading, prefixedIngests{Store: store, prefix: rand.Text()}, limited)
 		if err != nil {
-			return classifyArchive(err)
+			return classifyArchive(cmp.Or(context.Cause(reading), err))
 		}
 		target, err := s.selectImage(ctx, store, index, ref.member)
 		if err != nil {

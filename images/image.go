@@ -86,7 +86,7 @@ func (s *Store) ensureUnpacked(ctx context.Context, rec ctdimages.Image) (Image,
 		return Image{}, classify(err)
 	}
 	err = s.withLease(ctx, func(ctx context.Context) error {
-		return containerd.NewImage(s.client, rec).Unpack(ctx, s.cfg.Snapshotter)
+		return containerd.NewImage(s.client, rec).Unpack(ctx, s.cfg.Snapshotter, s.guard.payerOf(ctx).labelSnapshots)
 	})
 	if err != nil {
 		return Image{}, fmt.Errorf("unpack: %w", classify(err))

@@ -32,7 +32,7 @@ func (p Progress) String() string {
 	}
 	switch {
 	case p.Queued:
-		return "Waiting for other pulls from the same registry (the agent's --max_pulls)"
+		return "Waiting for your other pulls from the same registry (the agent's --max_pulls)"
 	case p.Problem != "":
 		return text + ": " + p.Problem
 	case p.unpacking():

@@ -13,7 +13,6 @@ package images
 // although that is stored, and the pull fails.
 
 import (
-	"bufio"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -23,13 +22,13 @@ import (
 	"github.com/containerd/containerd/v2/core/content"
 	ctdimages "github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/containerd/v2/core/remotes"
-	"github.com/containerd/containerd/v2/pkg/archive/compression"
 	"github.com/containerd/containerd/v2/pkg/labels"
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"mezzo/api/errs"
+	"mezzo/internal/tenantfs/tarball"
 )
 
 // labelPublic marks a blob that a registry has delivered without a task's Credentials.
@@ -144,15 +143,12 @@ func (p *proof) download(ctx context.Context, desc ocispec.Descriptor, size int6
 	return nil
 }
 
-// tarBlock is the size of the smallest tar archive that is not empty, in bytes. The name of a snapshot is the
-// hash of a shorter text: its parent's name and its layer's diff ID. If that text counted as a layer, an image
-// with only this layer would get the snapshot.
-//
-// Source: OCI image specification, "Layer ChainID".
-const tarBlock = 512
-
 // checkLayer checks a layer's blob, and that it unpacks to diffID. containerd notes the diff ID of each
 // layer that it has unpacked, so this rarely has to read the layer.
+//
+// The name of a snapshot is the hash of a short text: its parent's name and its layer's diff ID (OCI image specification,
+// "Layer ChainID"). If that text counted as a layer, an image with only this layer would get the snapshot. inspect refuses
+// it, because it is not a tar archive.
 func (p *proof) checkLayer(ctx context.Context, layer ocispec.Descriptor, diffID digest.Digest) error {
 	if err := diffID.Validate(); err != nil {
 		return fmt.Errorf("the image's configuration lists the layer %.80q: %w: %w", diffID, err, errs.Invalid)
@@ -161,23 +157,9 @@ func (p *proof) checkLayer(ctx context.Context, layer ocispec.Descriptor, diffID
 	if err != nil || info.Labels[labels.LabelUncompressed] == diffID.String() {
 		return err
 	}
-	stored, err := p.store.client.ContentStore().ReaderAt(ctx, layer)
-	if err != nil {
-		return err
-	}
-	defer stored.Close()
-	unpacked, err := compression.DecompressStream(bufio.NewReaderSize(content.NewReader(stored), 1<<20))
-	if err != nil {
-		return err
-	}
-	defer unpacked.Close()
 	digester := digest.Canonical.Digester()
-	size, err := io.Copy(digester.Hash(), unpacked)
-	if err != nil {
+	if err := p.store.guard.inspect(ctx, layer, digester.Hash(), func(context.Context, tarball.Cost) error { return nil }); err != nil {
 		return err
-	}
-	if size > 0 && size < tarBlock {
-		return fmt.Errorf("layer %s is not a tar archive: %w", layer.Digest, errs.Invalid)
 	}
 	got := digester.Digest()
 	if got != diffID {

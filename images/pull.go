@@ -98,12 +98,12 @@ func (s *Store) pullWithRetries(ctx context.Context, job pullJob, report func(Pr
 	}
 }
 
-// takeSlot waits until fewer than Config.MaxPulls fetches use the registry of ref. release is idempotent.
+// takeSlot waits until fewer than Config.MaxPulls of the payer's fetches use the registry of ref. release is idempotent.
 func (s *Store) takeSlot(ctx context.Context, ref Ref, report func(Progress)) (release func(), err error) {
 	stop := repeat(ctx, func(context.Context) { report(Progress{Queued: true}) })
 	defer stop()
 	registry, _, _ := strings.Cut(ref.name, "/") // "file:" for all archives
-	return s.slots.Enter(ctx, registry)
+	return s.slots.Enter(ctx, s.guard.payerOf(ctx).key+" "+registry)
 }
 
 // pullOnce makes one attempt to pull an image. The tracker lists the attempt's downloads. It is
@@ -153,6 +153,7 @@ func (s *Store) pullOnce(
 		containerd.WithImageHandler(ctdimages.HandlerFunc(t.Handle)),
 		containerd.WithPullLabels(map[string]string{labelRestricted: "true"}),
 		containerd.WithPullUnpack,
+		containerd.WithUnpackOpts([]containerd.UnpackOpt{s.guard.payerOf(ctx).labelSnapshots}),
 		containerd.WithPullSnapshotter(s.cfg.Snapshotter),
 	)
 	if err == nil {

@@ -25,6 +25,7 @@ import (
 	"mezzo/internal/lanes"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
+	"mezzo/internal/tenantfs/tarball"
 )
 
 // Config configures a Store.
@@ -40,7 +41,11 @@ type Config struct {
 	// DockerConfig is the path of a docker client's config.json with credentials. Empty: none.
 	DockerConfig string
 
-	MaxPulls int // maximum number of concurrent pulls per registry, without stalled ones; default 3
+	// MaxPulls is how many images each principal may pull from one registry at once, without stalled pulls, and how many
+	// layers it may unpack at once; default 3.
+	MaxPulls int
+	// Unpack limits the layers of one image together. Its time does not include downloads. Set all of its fields or none.
+	Unpack tarball.Limits
 	// StallTimeout is how long a request may receive little or no data; default liveness.StallTimeout.
 	StallTimeout time.Duration
 	// Backoff spaces the attempts of a pull; zero means backoff.External.
@@ -76,6 +81,9 @@ func (c *Config) SetDefaults() {
 	if c.MaxPulls == 0 {
 		c.MaxPulls = 3
 	}
+	if c.Unpack == (tarball.Limits{}) {
+		c.Unpack = defaultUnpack
+	}
 	if c.PruneGrace == 0 {
 		c.PruneGrace = time.Minute
 	}
@@ -103,14 +111,15 @@ type Deps struct {
 //
 // Concurrency: all methods may be called concurrently.
 type Store struct {
-	cfg      Config // never changes
-	client   *containerd.Client
+	cfg      Config             // never changes
+	client   *containerd.Client // obeys guard
 	log      *slog.Logger
 	platform platforms.MatchComparer // matches this machine's platform
 	flights  flights                 // fetches under way; concurrent callers for the same image share one
 	cache    imageCache              // image metadata by digest
 	uses     *uses                   // when images were used, and which ones launches are about to pin
-	slots    *lanes.Lanes            // one semaphore per registry, so that a slow registry does not delay the others
+	slots    *lanes.Lanes            // by principal and registry, so that neither a tenant nor a slow registry delays the others
+	guard    *guard                  // limits downloads and unpacking
 
 	dirs     []string      // where containerd stores images
 	leases   sync.Map      // the IDs of the leases of fetches under way
@@ -128,9 +137,8 @@ func New(cfg Config, d Deps) (*Store, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	return &Store{
+	s := &Store{
 		cfg:      cfg,
-		client:   d.Client,
 		log:      d.Log.With("component", "images"),
 		platform: platforms.Default(),
 		uses:     newUses(cfg.PruneGrace),
@@ -138,7 +146,10 @@ func New(cfg Config, d Deps) (*Store, error) {
 		slots:    lanes.New(cfg.MaxPulls),
 
 		clusterRange: d.ClusterRange,
-	}, nil
+	}
+	var err error
+	s.guard, s.client, err = newGuard(cfg, d)
+	return s, err
 }
 
 // Policy is the pull policy. It decides whether Ensure may use a local image without contacting the
@@ -155,8 +166,8 @@ const (
 // with the progress of a fetch, a few times a second at most, from another goroutine and never
 // after Ensure has returned. report may be nil.
 //
-// Errors: they name the reference. Their classes are errs.Invalid (reference or credentials),
-// errs.NotFound, errs.Corrupt, errs.Exhausted (disk full) and errs.Unavailable (registry or
+// Errors: they name the reference. Their classes are errs.Invalid (reference, credentials or size),
+// errs.NotFound, errs.Corrupt, errs.Exhausted (the disk or the principal's share of it) and errs.Unavailable (registry or
 // containerd).
 func (s *Store) Ensure(ctx context.Context, name string, p Policy, who Requester, report func(Progress)) (Image, error) {
 	given, err := ParseRef(name)
@@ -171,7 +182,9 @@ func (s *Store) Ensure(ctx context.Context, name string, p Policy, who Requester
 	}
 	ctx = s.context(ctx)
 	s.uses.beginEnsure(ctx, ref.name)
-	img, err := s.withRoom(ctx, func() (Image, error) { return s.ensure(ctx, ref, p, who, report) })
+	img, err := s.withRoom(ctx, func() (Image, error) {
+		return s.ensure(s.guard.withPayer(ctx, who.Principal), ref, p, who, report)
+	})
 	s.uses.endEnsure(ref.name, err == nil)
 	if err != nil {
 		return Image{}, fmt.Errorf("image %s: %w", given, classify(err))
@@ -199,7 +212,7 @@ func (s *Store) ensure(ctx context.Context, ref Ref, p Policy, who Requester, re
 	}
 	job := pullJob{ref: ref, creds: who.Credentials, once: earlier.Ref != ""}
 	id := fmt.Sprintf("%s %t %s", ref.name, job.once, job.creds) // callers with different credentials must not share a fetch
-	img, err := s.flights.do(ctx, id, report, func(ctx context.Context, report func(Progress)) (Image, error) {
+	img, err := s.flights.do(ctx, s.guard.flightID(ctx, id), report, func(ctx context.Context, report func(Progress)) (Image, error) {
 		return s.pull(ctx, job, report)
 	})
 	switch {
@@ -215,7 +228,7 @@ func (s *Store) ensure(ctx context.Context, ref Ref, p Policy, who Requester, re
 // ensureArchive imports an archive. The policy does not matter, because importArchive checks whether the
 // file has changed.
 func (s *Store) ensureArchive(ctx context.Context, ref Ref, report func(Progress)) (Image, error) {
-	return s.flights.do(ctx, ref.name, report, func(ctx context.Context, report func(Progress)) (Image, error) {
+	return s.flights.do(ctx, s.guard.flightID(ctx, ref.name), report, func(ctx context.Context, report func(Progress)) (Image, error) {
 		release, err := s.takeSlot(ctx, ref, report)
 		if err != nil {
 			return Image{}, err
@@ -232,7 +245,7 @@ func (s *Store) Import(ctx context.Context, name string, r io.Reader) (Image, er
 	if err != nil {
 		return Image{}, err
 	}
-	img, err := s.importStream(s.context(ctx), ref, r, nil)
+	img, err := s.importStream(s.guard.withPayer(s.context(ctx), ""), ref, r, nil)
 	if err != nil {
 		return Image{}, fmt.Errorf("import image %s: %w", ref, classify(err))
 	}

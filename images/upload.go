@@ -36,7 +36,7 @@ func (s *Store) ensureUpload(ctx context.Context, ref Ref, who Requester, report
 	if img, _, err := s.findLocal(ctx, ref, who.Principal); !errors.Is(err, errs.NotFound) {
 		return img, err
 	}
-	return s.flights.do(ctx, ref.name, report, func(ctx context.Context, report func(Progress)) (Image, error) {
+	return s.flights.do(ctx, s.guard.flightID(ctx, ref.name), report, func(ctx context.Context, report func(Progress)) (Image, error) {
 		at, err := who.Masters.locate(ctx, who.Principal, "/"+ref.upload.Name+"/manifests/"+ref.upload.Digest.String())
 		if err != nil {
 			return Image{}, err

@@ -25,6 +25,7 @@ import (
 	"mezzo/agent/space"
 	"mezzo/api/ids"
 	"mezzo/internal/diskspace"
+	"mezzo/internal/tenantfs"
 )
 
 // Config configures a Guard. The Guard calls Exceeded, Evict and SetFrozen on its own goroutine, so they must not block.
@@ -70,7 +71,7 @@ type Member struct {
 
 // Use is the newest measurement of a Target.
 type Use struct {
-	Used       sandbox.Use
+	Used       tenantfs.Use
 	LimitBytes int64 // 0 if there is no limit
 	Frozen     bool
 }
@@ -317,7 +318,7 @@ func (g *Guard) pace(now time.Time) time.Duration {
 func (g *Guard) containers() []space.Container {
 	all := make([]space.Container, len(g.entries))
 	for i, e := range g.entries {
-		var volumes sandbox.Use
+		var volumes tenantfs.Use
 		for _, use := range e.last.volumes {
 			volumes = volumes.Plus(use)
 		}

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"mezzo/agent/openfiles"
-	"mezzo/agent/sandbox"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
+	"mezzo/internal/tenantfs"
 	"mezzo/isolator/freezer"
 )
 
@@ -20,17 +20,17 @@ type measurement struct {
 	err          error // why a part is missing
 	limitBytes   int64 // of the target when the measurement began
 
-	total    sandbox.Use            // what counts towards its limit
-	local    sandbox.Use            // the part of total that is on the disk of the work_dir
-	volumes  map[string]sandbox.Use // the volumes on that disk, by their directories
-	layers   sandbox.Use            // the part of total that is in its layers
-	forgiven int64                  // preallocated bytes that volumes includes, but total and local don't (see maxSpare)
+	total    tenantfs.Use            // what counts towards its limit
+	local    tenantfs.Use            // the part of total that is on the disk of the work_dir
+	volumes  map[string]tenantfs.Use // the volumes on that disk, by their directories
+	layers   tenantfs.Use            // the part of total that is in its layers
+	forgiven int64                   // preallocated bytes that volumes includes, but total and local don't (see maxSpare)
 }
 
 // measure adds up what a target uses. It runs in a worker.
 func (g *Guard) measure(ctx context.Context, t Target, began time.Time) measurement {
-	m := measurement{container: t.Container, began: began, limitBytes: t.LimitBytes, volumes: make(map[string]sandbox.Use)}
-	add := func(use sandbox.Use, local bool, err error) {
+	m := measurement{container: t.Container, began: began, limitBytes: t.LimitBytes, volumes: make(map[string]tenantfs.Use)}
+	add := func(use tenantfs.Use, local bool, err error) {
 		m.total = m.total.Plus(use)
 		if local {
 			m.local = m.local.Plus(use)
@@ -42,13 +42,13 @@ func (g *Guard) measure(ctx context.Context, t Target, began time.Time) measurem
 	deleted := openfiles.Deleted(t.processes(), t.Dirs[0]) // first, or a file that is deleted meanwhile would count twice
 	var spare int64
 	for _, dir := range t.Dirs {
-		use, beyond, err := sandbox.SizeAndSpare(dir)
+		use, beyond, err := tenantfs.SizeAndSpare(dir)
 		add(use, true, err)
 		spare += beyond
 	}
 	roots, elsewhere := make(openfiles.Devices), make(openfiles.Devices)
 	for _, dir := range t.Volumes {
-		use, beyond, err := sandbox.SizeAndSpare(dir)
+		use, beyond, err := tenantfs.SizeAndSpare(dir)
 		local := g.device.Has(dir)
 		add(use, local, err)
 		if local {
@@ -59,12 +59,12 @@ func (g *Guard) measure(ctx context.Context, t Target, began time.Time) measurem
 		}
 	}
 	m.forgiven = min(spare, maxSpare(t.ReservedBytes))
-	add(sandbox.Use{Bytes: -m.forgiven}, true, nil)
+	add(tenantfs.Use{Bytes: -m.forgiven}, true, nil)
 
 	for _, member := range t.Members {
 		use, err := g.measureLayer(ctx, member.Container)
 		m.layers = m.layers.Plus(use)
-		add(sandbox.Use{}, false, err)
+		add(tenantfs.Use{}, false, err)
 		roots.Add(fmt.Sprintf("/proc/%d/root", member.PID)) // an overlay has a device of its own
 	}
 	for device, use := range deleted {
@@ -82,12 +82,12 @@ func (g *Guard) measure(ctx context.Context, t Target, began time.Time) measurem
 	return m
 }
 
-func (g *Guard) measureLayer(ctx context.Context, id ids.ContainerID) (sandbox.Use, error) {
+func (g *Guard) measureLayer(ctx context.Context, id ids.ContainerID) (tenantfs.Use, error) {
 	dir, err := g.cfg.FindLayer(ctx, id)
 	if dir == "" {
-		return sandbox.Use{}, err
+		return tenantfs.Use{}, err
 	}
-	return sandbox.Size(dir)
+	return tenantfs.Size(dir)
 }
 
 // cgroups returns the cgroups of the target's containers that still run. After an error, the list is incomplete.

@@ -9,6 +9,7 @@ import (
 
 	"mezzo/agent/sandbox"
 	"mezzo/agent/space"
+	"mezzo/internal/tenantfs"
 )
 
 // This file lets a file system with project quotas refuse writes at once, which measuring can't do.
@@ -101,9 +102,9 @@ func (g *Guard) updateQuotas(e *entry) {
 	if p == nil || e.last.began.IsZero() {
 		return
 	}
-	own := e.last.local.Plus(sandbox.Use{Bytes: e.last.forgiven})
+	own := e.last.local.Plus(tenantfs.Use{Bytes: e.last.forgiven})
 	for dir, used := range e.last.volumes {
-		own = sandbox.Use{Bytes: own.Bytes - used.Bytes, Files: own.Files - used.Files}
+		own = tenantfs.Use{Bytes: own.Bytes - used.Bytes, Files: own.Files - used.Files}
 		var more space.Use // the most that one of the volume's users may still write
 		unlimited := false
 		for _, user := range g.entries {
@@ -119,7 +120,7 @@ func (g *Guard) updateQuotas(e *entry) {
 }
 
 // setQuota lets the project of dir grow by more. A limit counts from the measured use, so that what was written since then counts too.
-func (g *Guard) setQuota(dir string, used sandbox.Use, more space.Use, unlimited bool) {
+func (g *Guard) setQuota(dir string, used tenantfs.Use, more space.Use, unlimited bool) {
 	if unlimited {
 		g.logQuota(g.cfg.Projects.Allow(dir, more.Bytes, more.Files))
 		return

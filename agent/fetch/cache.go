@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mezzo/api/errs"
+	"mezzo/internal/tenantfs"
 )
 
 const (
@@ -80,7 +81,7 @@ func openCache(dir string, maxBytes int64, log *slog.Logger) (*cache, error) {
 	}
 	for _, e := range existing {
 		if e.Name() == cacheFiles || strings.HasPrefix(e.Name(), clientDirPrefix) {
-			if err := root.RemoveAll(e.Name()); err != nil {
+			if err := tenantfs.RemoveAllIn(root, e.Name()); err != nil {
 				return nil, err
 			}
 		}

@@ -23,6 +23,7 @@ import (
 	"time"
 
 	"mezzo/api/errs"
+	"mezzo/internal/tenantfs/tarball"
 )
 
 // modified is the arbitrary modification time of all archive members.
@@ -120,7 +121,7 @@ func unpack(t testing.TB, sandboxDir, name string, content []byte) error {
 	defer root.Close()
 	x := &extraction{
 		ctx: t.Context(), sandbox: sandbox{root},
-		dir: filepath.Dir(name), bytesLeft: 1000, filesLeft: 20, meter: newMeter(),
+		dir: filepath.Dir(name), limits: tarball.Limits{Bytes: 1000, Entries: 20}, meter: newMeter(),
 	}
 	return x.run(uri{dest: name, archive: archiveOf(name)}, file)
 }
@@ -246,7 +247,7 @@ func TestExtractRefuses(t *testing.T) {
 	badZip := zipOf(t, regFile("x", "x"))
 	badZip[bytes.Index(badZip, []byte("PK\x01\x02"))+16] ^= 1 // the CRC in the central directory entry
 	encryptedZip := zipOf(t, regFile("x", "x"))
-	encryptedZip[bytes.Index(encryptedZip, []byte("PK\x01\x02"))+8] |= zipFlagEncrypted // the flags in the central directory entry
+	encryptedZip[bytes.Index(encryptedZip, []byte("PK\x01\x02"))+8] |= 1 /* encrypted */ // the flags in the central directory entry
 	for _, tc := range []struct {
 		name, archive string
 		data          []byte
@@ -357,7 +358,7 @@ func TestExtractIsInterrupted(t *testing.T) {
 	cause := errors.New("the task was killed")
 	ctx, cancel := context.WithCancelCause(t.Context())
 	x := &extraction{ctx: ctx, sandbox: sandbox{root},
-		dir: ".", bytesLeft: 1 << 30, filesLeft: 10, meter: newMeter()}
+		dir: ".", limits: tarball.Limits{Bytes: 1 << 30, Entries: 10}, meter: newMeter()}
 	source := filepath.Join(t.TempDir(), "source")
 	if err := os.WriteFile(source, gzipOf(t, make([]byte, 8<<20)), 0o600); err != nil {
 		t.Fatal(err)

@@ -1,19 +1,9 @@
 package fetch
 
 import (
-	"archive/tar"
-	"bufio"
-	"bytes"
-	"compress/bzip2"
-	"compress/gzip"
-	"errors"
-	"io"
 	"path"
 	"slices"
 	"strings"
-
-	"github.com/klauspost/compress/zstd"
-	"github.com/mikelolasagasti/xz"
 )
 
 // A file's name decides whether it is unpacked, so that a .jar stays as it is. Its content decides how,
@@ -42,77 +32,4 @@ func archiveOf(name string) archiveKind {
 		return singleFile
 	}
 	return notArchive
-}
-
-// format is what the first bytes of a file reveal.
-type format int
-
-const (
-	unknownFormat format = iota
-	tarFormat
-	zipFormat
-	gzipFormat
-	bzip2Format
-	xzFormat
-	zstdFormat
-)
-
-// magicNumbers maps the first bytes of a file to its format. None is a prefix of another.
-var magicNumbers = map[string]format{
-	"PK\x03\x04": zipFormat, "PK\x05\x06": zipFormat, // the second is an empty archive
-	"\x1f\x8b": gzipFormat, "BZh": bzip2Format, "\xfd7zXZ\x00": xzFormat,
-	"\x28\xb5\x2f\xfd": zstdFormat, "\x50\x2a\x4d\x18": zstdFormat, // pzstd begins with the second
-}
-
-// formatOf returns the format of a stream without consuming it.
-func formatOf(r *bufio.Reader) format {
-	head, _ := r.Peek(r.Size()) // the caller meets any error when it reads
-	// Try tar first: it begins with a member's name, which may look like a magic number.
-	if _, err := tar.NewReader(bytes.NewReader(head)).Next(); err == nil {
-		return tarFormat
-	}
-	for magic, f := range magicNumbers {
-		if bytes.HasPrefix(head, []byte(magic)) {
-			return f
-		}
-	}
-	return unknownFormat
-}
-
-// maxDictionary limits the dictionary of xz and zstd, and thus the decoder's memory, in bytes. It is
-// enough for the output of `xz -9` and `zstd -19`.
-const maxDictionary = 64 << 20
-
-// decompress returns the content of a stream in format f. It is r's own if f is no compression.
-func (f format) decompress(r io.Reader) (io.ReadCloser, error) {
-	switch f {
-	case gzipFormat:
-		z, err := gzip.NewReader(r)
-		return &paddedGzipReader{z}, err
-	case bzip2Format:
-		return io.NopCloser(bzip2.NewReader(r)), nil
-	case xzFormat:
-		z, err := xz.NewReader(r, maxDictionary)
-		return io.NopCloser(z), err
-	case zstdFormat:
-		z, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(maxDictionary))
-		if err != nil {
-			return nil, err
-		}
-		return z.IOReadCloser(), nil
-	default:
-		return io.NopCloser(r), nil
-	}
-}
-
-// paddedGzipReader ignores trailing bytes after the end of a gzip stream. Some tools append such
-// padding, and the gzip command ignores it too.
-type paddedGzipReader struct{ *gzip.Reader }
-
-func (p *paddedGzipReader) Read(b []byte) (int, error) {
-	n, err := p.Reader.Read(b)
-	if errors.Is(err, gzip.ErrHeader) { // gzip.Reader tried to parse the padding as another stream
-		err = io.EOF
-	}
-	return n, err
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net/url"
 	"os"
 	"os/exec"
@@ -16,6 +15,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/internal/liveness/transfer"
+	"mezzo/internal/tenantfs"
 )
 
 const (
@@ -103,11 +103,9 @@ func isClientVariable(name string) bool {
 // under a temporary name.
 func dirSize(dir string) (n int64) {
 	// Errors are ignored: a file that is renamed during the walk is counted by the next poll.
-	_ = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
-		if err == nil && d.Type().IsRegular() {
-			if st, err := d.Info(); err == nil {
-				n += st.Size()
-			}
+	_ = tenantfs.Walk(context.Background(), dir, func(e *tenantfs.Entry) error {
+		if e.IsRegular() {
+			n += e.Stat.Size
 		}
 		return nil
 	})

@@ -22,6 +22,7 @@ import (
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/internal/liveness/backoff"
+	"mezzo/internal/tenantfs"
 )
 
 // action is what a worker does with a URI.
@@ -66,7 +67,7 @@ type stepIO struct {
 }
 
 const (
-	// workerMemory limits a worker, in bytes. The largest need is a zip file's directory (maxZipDirectory).
+	// workerMemory limits a worker, in bytes. The largest need is a zip file's directory.
 	workerMemory = 1 << 30
 	// workerGrace is how long a canceled worker may take to remove its partial file before it is killed.
 	workerGrace = 5 * time.Second
@@ -92,7 +93,7 @@ func (f *Fetcher) run(ctx context.Context, j Job, u uri, a action, conn stepIO) 
 		if s.Jail.Visible, err = os.MkdirTemp(f.cfg.CacheDir, clientDirPrefix); err != nil {
 			return err
 		}
-		defer func() { err = errors.Join(err, os.RemoveAll(s.Jail.Visible)) }()
+		defer func() { err = errors.Join(err, tenantfs.RemoveAll(s.Jail.Visible)) }()
 		if err := os.Chown(s.Jail.Visible, int(s.Jail.UID), int(s.Jail.GID)); err != nil {
 			return err
 		}

@@ -14,6 +14,7 @@ import (
 	"mezzo/agent/fetch/jail"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/internal/pause"
+	"mezzo/internal/tenantfs/tarball"
 )
 
 // workerName is the program name that makes this program a worker.
@@ -107,6 +108,7 @@ func (w *worker) perform(ctx context.Context) error {
 	if w.Action == copyFromCache {
 		return s.writeFile(w.uri, func(to target) error { return copyAll(ctx, to, source, nil) })
 	}
-	x := &extraction{ctx: ctx, sandbox: s, dir: path.Dir(w.uri.dest), bytesLeft: w.MaxExtractBytes, filesLeft: w.MaxFiles, meter: w.meter}
+	limits := tarball.Limits{Bytes: w.MaxExtractBytes, Entries: int64(w.MaxFiles), Time: maxExtractTime}
+	x := &extraction{ctx: ctx, sandbox: s, dir: path.Dir(w.uri.dest), limits: limits, meter: w.meter}
 	return x.run(w.uri, source)
 }

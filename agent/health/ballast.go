@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"mezzo/internal/diskspace"
+	"mezzo/internal/tenantfs"
 )
 
 // This file keeps a few useless files in an agent's work_dir. On a full disk the agent deletes
@@ -50,7 +51,7 @@ func FillBallast(workDir string) error {
 func DropBallast(workDir string) bool {
 	for n := range pieces {
 		dir := piecePath(workDir, n)
-		if _, err := os.Stat(dir); err == nil && os.RemoveAll(dir) == nil {
+		if _, err := os.Stat(dir); err == nil && tenantfs.RemoveAll(dir) == nil {
 			diskspace.Settle(workDir)
 			return true
 		}

@@ -27,7 +27,7 @@ import (
 	"mezzo/containerizer/dockerrun"
 	"mezzo/internal/httpserve"
 	"mezzo/internal/liveness"
-	"mezzo/internal/tarball"
+	"mezzo/internal/tenantfs/tarball"
 )
 
 // archiveAPI serves backup.VolumePath, which exports and imports volumes.
@@ -239,7 +239,7 @@ func (s archiveAPI) importVolume(w http.ResponseWriter, r *http.Request, v backu
 		name = backup.ImportName(v.Name)
 	}
 	err := sandbox.ImportNamed(s.WorkDir, owner, name, func(dir string) error {
-		return tarball.UnpackVolume(steadyBody{r, http.NewResponseController(w)}, dir, s.ImportHeadroom)
+		return tarball.UnpackVolume(r.Context(), steadyBody{r, http.NewResponseController(w)}, dir, s.ImportHeadroom)
 	})
 	if err == nil {
 		s.Guard.AuditChange(r, "imported "+describeVolume(v))

@@ -13,7 +13,7 @@ import (
 	"mezzo/agent/workdir"
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/files"
+	"mezzo/internal/tenantfs/files"
 )
 
 // logPath is the virtual path under which the /files endpoints serve the agent's own log.

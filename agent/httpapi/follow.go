@@ -11,7 +11,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/containerizer/logger"
-	"mezzo/internal/files"
+	"mezzo/internal/tenantfs/files"
 )
 
 const (

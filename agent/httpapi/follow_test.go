@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"mezzo/api/mesos/v1/agent"
-	"mezzo/internal/files"
+	"mezzo/internal/tenantfs/files"
 	"mezzo/internal/testenv"
 )
 

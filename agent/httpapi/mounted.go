@@ -7,7 +7,7 @@ import (
 	"mezzo/agent/workdir"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/resources"
-	"mezzo/internal/files"
+	"mezzo/internal/tenantfs/files"
 )
 
 // throughVolumes returns where a file of a sandbox really is. Volumes are mounted only in the container, so

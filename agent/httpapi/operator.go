@@ -20,8 +20,8 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/mesosjson"
-	"mezzo/internal/files"
 	"mezzo/internal/httpserve"
+	"mezzo/internal/tenantfs/files"
 )
 
 const (

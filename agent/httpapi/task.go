@@ -17,8 +17,8 @@ import (
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/web"
-	"mezzo/internal/files"
 	"mezzo/internal/httpserve"
+	"mezzo/internal/tenantfs/files"
 )
 
 // taskAPI serves the paths below /task, which name a task instead of a directory or a container.

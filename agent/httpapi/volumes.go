@@ -17,6 +17,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/teams"
+	"mezzo/internal/tenantfs"
 )
 
 // namedVolume identifies a named volume: a directory that the agent creates when a container first
@@ -68,7 +69,7 @@ func (s *Server) getVolumes(snap *Snapshot) (*agent.Response_GetVolumes, error) 
 		out := &agent.Response_GetVolumes_Volume{
 			AgentId: snap.Agent.GetId(), Name: &v.Name, Role: &v.Role, Principal: &v.Principal, UsedBy: used[namedVolume{v.Owner, v.Name}],
 		}
-		if size, err := sandbox.Size(v.Path); err == nil { // an error means that the volume is being removed
+		if size, err := tenantfs.Size(v.Path); err == nil { // an error means that the volume is being removed
 			out.SizeBytes = proto.Uint64(uint64(size.Bytes))
 		}
 		resp.Volumes = append(resp.Volumes, out)

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mezzo/agent/sandbox"
+	"mezzo/internal/tenantfs"
 )
 
 // fileID identifies a file on the machine.
@@ -93,15 +93,15 @@ const maxSearched = 200_000
 //
 // It leaves out files that were last written before the directory sandboxDir was created. The container has not written
 // those: they are files of its image, or libraries of the host that an upgrade has replaced.
-func Deleted(pids []int, sandboxDir string) map[uint64]sandbox.Use {
-	sums := make(map[uint64]sandbox.Use)
+func Deleted(pids []int, sandboxDir string) map[uint64]tenantfs.Use {
+	sums := make(map[uint64]tenantfs.Use)
 	start, _, _ := stat(unix.AT_FDCWD, sandboxDir) // without a time of creation, all files count
 	seen := make(map[fileID]bool)
 	count := func(path string) {
 		st, id, ok := regularFile(path)
 		if ok && st.Nlink == 0 && !seen[id] && max(st.Btime.Sec, st.Mtime.Sec) >= start.Btime.Sec {
 			seen[id] = true
-			sums[id.dev] = sums[id.dev].Plus(sandbox.Use{Bytes: int64(st.Blocks) * 512, Files: 1})
+			sums[id.dev] = sums[id.dev].Plus(tenantfs.Use{Bytes: int64(st.Blocks) * 512, Files: 1})
 		}
 	}
 	open, mapped := scan{maxSearched}, scan{maxSearched}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"mezzo/agent/workdir"
+	"mezzo/internal/tenantfs"
 )
 
 // Collected summarizes one call of Collect.
@@ -55,7 +56,7 @@ func Collect(workDir string, inUse map[string]bool, maxAge time.Duration, now ti
 			c.Oldest = max(c.Oldest, age)
 			continue
 		}
-		if err := root.RemoveAll(sandbox); err != nil {
+		if err := tenantfs.RemoveAllIn(root, sandbox); err != nil {
 			c.Failed++
 			problems = append(problems, err)
 			continue

@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"slices"
 
 	"mezzo/api/errs"
 	"mezzo/internal/atomicfile"
 	"mezzo/internal/inode"
 	"mezzo/internal/pristine"
+	"mezzo/internal/tenantfs"
 )
 
 // This file handles volumes that are whole MOUNT disks. The path of such a disk exists even while the
@@ -42,18 +42,8 @@ func WipeDisk(ctx context.Context, path string, known inode.Info) error {
 	if known.ID != "" && root.ID != known.ID && filled {
 		return fmt.Errorf("%q is not the disk of the destroyed volume; mount that disk, or an empty one: %w", path, errs.Conflict)
 	}
-	entries, err := os.ReadDir(path)
-	if err != nil {
+	if err := tenantfs.Empty(ctx, path+"/"); err != nil { // the next volume's tasks see this error, which names no old file
 		return fmt.Errorf("wipe a destroyed volume: %w", err)
-	}
-	for _, e := range entries {
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
-		if err := os.RemoveAll(filepath.Join(path, e.Name())); err != nil {
-			// The next volume's tasks see this error, so it must not name the old files.
-			return fmt.Errorf("wipe the destroyed volume at %q: %w", path, errors.Unwrap(err))
-		}
 	}
 	// The next volume must not inherit the owner and mode that this one's tasks set.
 	return errors.Join(os.Chown(path, os.Geteuid(), os.Getegid()), os.Chmod(path, pristine.ClosedMode), atomicfile.SyncDir(path))

@@ -14,6 +14,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/internal/atomicfile"
 	"mezzo/internal/pristine"
+	"mezzo/internal/tenantfs"
 )
 
 // ImportNamed creates a named volume with the files that fill writes into a directory, and syncs. The name must be valid.
@@ -39,7 +40,7 @@ func ImportNamed(workDir string, o workdir.Owner, name string, fill func(dir str
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(staging)
+	defer tenantfs.RemoveAll(staging)
 	data := filepath.Join(staging, "data")
 	if err := errors.Join(os.Mkdir(data, pristine.Mode), os.Chmod(data, pristine.Mode)); err != nil {
 		return err

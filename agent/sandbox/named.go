@@ -12,6 +12,7 @@ import (
 
 	"mezzo/agent/workdir"
 	"mezzo/api/errs"
+	"mezzo/internal/tenantfs"
 )
 
 // Named volumes, as in docker's `--volume name:/path`, are created on first use and outlive the tasks
@@ -110,7 +111,7 @@ func RemoveNamed(workDir string, o workdir.Owner, name string) (deleteData func(
 		err = fmt.Errorf("volume %q of role %q and principal %q: %w", name, o.Role, o.Principal, errs.NotFound)
 	}
 	if err != nil {
-		return nil, errors.Join(err, os.RemoveAll(trash))
+		return nil, errors.Join(err, tenantfs.RemoveAll(trash))
 	}
-	return func() error { return os.RemoveAll(trash) }, nil
+	return func() error { return tenantfs.RemoveAll(trash) }, nil
 }

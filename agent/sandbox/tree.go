@@ -10,6 +10,7 @@ import (
 	"mezzo/agent/workdir"
 	"mezzo/internal/atomicfile"
 	"mezzo/internal/pristine"
+	"mezzo/internal/tenantfs"
 )
 
 const (
@@ -71,7 +72,7 @@ func Remove(workDir, dir string) (err error) {
 		return fmt.Errorf("remove sandbox %q: %w", dir, err)
 	}
 	defer func() { err = errors.Join(err, root.Close()) }()
-	if err := root.RemoveAll(dir); err != nil {
+	if err := tenantfs.RemoveAllIn(root, dir); err != nil {
 		return fmt.Errorf("remove sandbox %q: %w", dir, err)
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 	"mezzo/agent/workdir"
 	"mezzo/internal/atomicfile"
 	"mezzo/internal/pristine"
+	"mezzo/internal/tenantfs"
 )
 
 // MakeVolume creates the directory of a new persistent volume. If the directory exists, the volume was
@@ -105,5 +106,5 @@ func RemoveVolume(path string, replace bool, now time.Time) (deleteData func() e
 	if err := atomicfile.SyncDir(filepath.Dir(path)); err != nil && (!replace || !errors.Is(err, fs.ErrNotExist)) {
 		return nil, fmt.Errorf("remove volume %q: %w", path, err)
 	}
-	return func() error { return os.RemoveAll(trash) }, nil
+	return func() error { return tenantfs.RemoveAll(trash) }, nil
 }

@@ -16,7 +16,7 @@ import (
 	"unicode/utf8"
 
 	"mezzo/api/errs"
-	"mezzo/internal/files"
+	"mezzo/internal/tenantfs/files"
 )
 
 const (

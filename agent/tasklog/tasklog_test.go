@@ -10,7 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"mezzo/internal/files"
+	"mezzo/internal/tenantfs/files"
 )
 
 // logger writes and rotates a stream as containerizer/logger does.

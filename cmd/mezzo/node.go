@@ -97,7 +97,8 @@ func (c *nodeConfig) add(s *flags.Set) {
 			"0.15, or 0 to remove none), image_disk_watch_interval and excluded_images.",
 		c.setImageGC, func() string { return c.imageGC })
 	c.network.add(s)
-	s.Int(&c.images.MaxPulls, "max_pulls", "Number of images to pull from one registry at the same time. Stalled pulls don't count.")
+	s.Int(&c.images.MaxPulls, "max_pulls",
+		"Number of images that each principal can pull from one registry at the same time. Stalled pulls don't count.")
 }
 
 func (c *nodeConfig) setIsolation(v string) error {

@@ -22,6 +22,7 @@ import (
 	"syscall"
 
 	"mezzo/internal/atomicfile"
+	"mezzo/internal/tenantfs"
 )
 
 // Names of the files, both in /etc and in a container's directory.
@@ -91,7 +92,7 @@ func (s *Store) Write(container, hostname string, o Overrides, owner int) error 
 func (s *Store) Remove(container string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return os.RemoveAll(filepath.Join(s.dir, container))
+	return tenantfs.RemoveAll(filepath.Join(s.dir, container))
 }
 
 // Refresh passes changes of the host's files on to all containers. If there are none, it only reads

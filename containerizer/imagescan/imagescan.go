@@ -6,16 +6,14 @@ package imagescan
 import (
 	"context"
 	"encoding/binary"
-	"errors"
-	"io/fs"
 	"maps"
-	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/containerd/containerd/v2/pkg/cap"
-	"golang.org/x/sys/unix"
 
 	"mezzo/containerizer/hostids"
+	"mezzo/internal/tenantfs"
 )
 
 // maxPrograms bounds Findings.Programs. Real images have a handful.
@@ -39,40 +37,30 @@ type Program struct {
 func Scan(ctx context.Context, root string) (Findings, error) {
 	var found Findings
 	high := make(map[uint32]bool)
-	err := filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
-		var st unix.Stat_t
-		if err == nil {
-			err = unix.Lstat(path, &st)
-		}
-		// An overlay can list a whiteout, which then does not exist.
-		if errors.Is(err, unix.ENAMETOOLONG) || errors.Is(err, fs.ErrNotExist) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		for _, id := range []uint32{st.Uid, st.Gid} {
+	err := tenantfs.Walk(ctx, root, func(e *tenantfs.Entry) error {
+		for _, id := range []uint32{e.Stat.Uid, e.Stat.Gid} {
 			if id >= hostids.Size && len(high) <= hostids.Size {
 				high[id] = true
 			}
 		}
-		if entry.Type().IsRegular() && st.Mode&0o111 != 0 && len(found.Programs) < maxPrograms {
-			if names := capabilities(path); len(names) > 0 {
-				found.Programs = append(found.Programs, Program{entry.Name(), names})
+		if e.IsRegular() && e.Stat.Mode&0o111 != 0 && len(found.Programs) < maxPrograms {
+			if names := capabilities(e); len(names) > 0 {
+				found.Programs = append(found.Programs, Program{e.Name, names})
 			}
 		}
-		return ctx.Err()
+		return nil
 	})
 	found.HighIDs = slices.Sorted(maps.Keys(high))
+	slices.SortStableFunc(found.Programs, func(a, b Program) int { return strings.Compare(a.Name, b.Name) })
 	return found, err
 }
 
 // capabilities returns the permitted capabilities of a file; none if its attribute is missing or malformed.
 //
 // Source: linux/capability.h, struct vfs_ns_cap_data. The permitted set is in its second and fourth word.
-func capabilities(path string) []string {
+func capabilities(e *tenantfs.Entry) []string {
 	var data [24]byte
-	if _, err := unix.Lgetxattr(path, "security.capability", data[:]); err != nil {
+	if _, err := e.Attribute("security.capability", data[:]); err != nil {
 		return nil
 	}
 	names, _ := cap.FromBitmap(uint64(binary.LittleEndian.Uint32(data[4:])) | uint64(binary.LittleEndian.Uint32(data[12:]))<<32)

@@ -23,6 +23,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mezzo/internal/pristine"
+	"mezzo/internal/tenantfs"
 )
 
 const (
@@ -85,19 +86,19 @@ func Fill(ctx context.Context, volume *os.Root, from string) error {
 	if err := errors.Join(volume.Chown(".", uid, int(st.Gid)), volume.Chmod(".", info.Mode())); err != nil {
 		return err
 	}
-	return volume.RemoveAll(copied)
+	return tenantfs.RemoveAllIn(volume, copied)
 }
 
 // stage performs steps 1 and 2, unless there is nothing to copy.
 func stage(ctx context.Context, volume *os.Root, from string) error {
-	if err := volume.RemoveAll(copying); err != nil {
+	if err := tenantfs.RemoveAllIn(volume, copying); err != nil {
 		return err
 	}
 	if entries, err := os.ReadDir(from); err != nil || len(entries) == 0 {
 		return err
 	}
-	if err := copyTree(ctx, volume, from); err != nil {
-		return errors.Join(err, volume.RemoveAll(copying))
+	if err := tenantfs.Copy(ctx, from, volume, copying); err != nil {
+		return errors.Join(err, tenantfs.RemoveAllIn(volume, copying))
 	}
 	dir, err := volume.Open(".")
 	if err != nil {
@@ -127,54 +128,4 @@ func moveUp(volume *os.Root) error {
 		}
 	}
 	return err
-}
-
-// copyTree copies the directory from to the volume's subdirectory. It leaves out devices, pipes, sockets
-// and the setuid and setgid bits of files.
-func copyTree(ctx context.Context, volume *os.Root, from string) error {
-	type inode struct{ device, number uint64 }
-	copies := make(map[inode]string) // keeps hard links, so that the copy is no larger than the image
-	return filepath.Walk(from, func(source string, info fs.FileInfo, err error) error {
-		if err := errors.Join(err, ctx.Err()); err != nil {
-			return err
-		}
-		dest := filepath.Join(copying, source[len(from):])
-		st := info.Sys().(*syscall.Stat_t)
-		id := inode{st.Dev, st.Ino}
-		switch {
-		case info.IsDir():
-			err = errors.Join(volume.Mkdir(dest, 0o700), volume.Chmod(dest, info.Mode()))
-		case info.Mode().Type() == fs.ModeSymlink:
-			var target string
-			if target, err = os.Readlink(source); err == nil {
-				err = volume.Symlink(target, dest)
-			}
-		case !info.Mode().IsRegular():
-			return nil
-		case copies[id] != "":
-			return volume.Link(copies[id], dest)
-		default:
-			copies[id] = dest
-			err = copyFile(volume, source, dest, info)
-		}
-		if err != nil {
-			return err
-		}
-		return volume.Lchown(dest, int(st.Uid), int(st.Gid))
-	})
-}
-
-// copyFile copies a regular file with its permissions and modification time.
-func copyFile(volume *os.Root, source, dest string, info fs.FileInfo) error {
-	in, err := os.Open(source)
-	if err != nil {
-		return err
-	}
-	defer in.Close()
-	out, err := volume.OpenFile(dest, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(out, in)
-	return errors.Join(err, out.Chmod(info.Mode().Perm()), out.Close(), volume.Chtimes(dest, info.ModTime(), info.ModTime()))
 }

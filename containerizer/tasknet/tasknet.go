@@ -27,6 +27,7 @@ import (
 	"mezzo/api/network/request"
 	"mezzo/containerizer/hostids"
 	"mezzo/internal/lanes"
+	"mezzo/internal/tenantfs"
 	"mezzo/network"
 	"mezzo/network/cni"
 )
@@ -186,7 +187,7 @@ func (s *Store) Leave(ctx context.Context, member ids.ContainerID) error {
 	if err := s.dismantle(ctx, owner); err != nil {
 		return err
 	}
-	if err := os.RemoveAll(s.path(owner)); err != nil {
+	if err := tenantfs.RemoveAll(s.path(owner)); err != nil {
 		return err
 	}
 	s.remember(owner, record{})

@@ -34,6 +34,7 @@ import (
 	"mezzo/internal/bundle"
 	"mezzo/internal/diskspace"
 	"mezzo/internal/lanes"
+	"mezzo/internal/tenantfs"
 )
 
 // Source downloads bundles. *images.Masters implements it.
@@ -102,10 +103,10 @@ func (c *Cache) unpack(ctx context.Context, owner string, d digest.Digest, modes
 	if err != nil {
 		return classify(err)
 	}
-	defer func() { err = classify(errors.Join(err, os.RemoveAll(tmp))) }()
+	defer func() { err = classify(errors.Join(err, tenantfs.RemoveAll(tmp))) }()
 	files := filepath.Join(tmp, "files")
 	err = c.source.ReadBundle(ctx, owner, d, func(archive io.Reader) error {
-		if err := errors.Join(os.RemoveAll(files), os.MkdirAll(files, 0o700), os.Chmod(files, 0o755)); err != nil {
+		if err := errors.Join(tenantfs.RemoveAll(files), os.MkdirAll(files, 0o700), os.Chmod(files, 0o755)); err != nil {
 			return err
 		}
 		return bundle.Unpack(archive, files, modes)
@@ -119,7 +120,7 @@ func (c *Cache) unpack(ctx context.Context, owner string, d digest.Digest, modes
 // tmpName returns a new path in DIR/tmp.
 func (c *Cache) tmpName() (path string, err error) {
 	tmp := filepath.Join(c.dir, "tmp")
-	c.cleanTmp.Do(func() { err = os.RemoveAll(tmp) })
+	c.cleanTmp.Do(func() { err = tenantfs.RemoveAll(tmp) })
 	return filepath.Join(tmp, rand.Text()), errors.Join(err, os.MkdirAll(tmp, 0o700))
 }
 
@@ -130,12 +131,11 @@ const maxSingleSyncs = 100
 func seal(files string) error {
 	const block = 4096
 	size, paths := int64(0), []string{filepath.Dir(files)}
-	err := filepath.Walk(files, func(path string, info fs.FileInfo, err error) error {
-		if err == nil {
-			size += info.Size() + block
-			if info.Mode().Type() != fs.ModeSymlink {
-				paths = append(paths, path)
-			}
+	err := tenantfs.Walk(context.Background(), files, func(e *tenantfs.Entry) error {
+		size += e.Stat.Size + block
+		path, err := e.Path()
+		if !e.IsSymlink() && len(paths) <= maxSingleSyncs {
+			paths = append(paths, filepath.Join(files, path))
 		}
 		return err
 	})
@@ -175,12 +175,12 @@ func (c *Cache) Release(container string) error {
 	for _, key := range keys {
 		_ = os.Chtimes(filepath.Join(c.dir, "trees", key.Name()), time.Time{}, time.Now()) // its download may have failed
 	}
-	if err := errors.Join(err, os.RemoveAll(pins)); err != nil {
+	if err := errors.Join(err, tenantfs.RemoveAll(pins)); err != nil {
 		return err
 	}
 	moved, err := c.moveSurplus()
 	for _, path := range moved {
-		err = errors.Join(err, os.RemoveAll(path))
+		err = errors.Join(err, tenantfs.RemoveAll(path))
 	}
 	return err
 }
@@ -218,14 +218,11 @@ func (c *Cache) moveSurplus() (moved []string, err error) {
 // unusedTrees returns the trees without a pin.
 func (c *Cache) unusedTrees() (unused []fs.FileInfo, err error) {
 	pinned := map[string]bool{}
-	err = filepath.WalkDir(filepath.Join(c.dir, "pins"), func(_ string, e fs.DirEntry, err error) error {
-		if errors.Is(err, fs.ErrNotExist) { // another container is being released
-			return nil
+	err = tenantfs.Walk(context.Background(), filepath.Join(c.dir, "pins"), func(e *tenantfs.Entry) error {
+		if !e.IsDir() {
+			pinned[e.Name] = true
 		}
-		if err == nil && !e.IsDir() {
-			pinned[e.Name()] = true
-		}
-		return err
+		return nil
 	})
 	if err != nil {
 		return nil, err

@@ -2,6 +2,7 @@ package bundle
 
 import (
 	"archive/tar"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -11,7 +12,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/uploads"
-	"mezzo/internal/tarball"
+	"mezzo/internal/tenantfs/tarball"
 )
 
 // Modes selects the permissions of unpacked files.
@@ -26,6 +27,9 @@ const (
 // maxDepth limits how deeply directories nest.
 const maxDepth = 64
 
+// limits are those of a bundle. An entry for the top directory comes in addition.
+var limits = tarball.Limits{Bytes: uploads.MaxBundleBytes, Entries: uploads.MaxBundleEntries + 1, Time: time.Hour}
+
 // Unpack extracts a tar archive into the empty directory dir. The archive may be hostile. Unpack creates only
 // files, directories and symlinks, without special bits, and within the limits in package uploads. It never
 // replaces a file and never writes through a symlink. After an error, dir may contain a part of the archive.
@@ -39,7 +43,7 @@ func Unpack(r io.Reader, dir string, modes Modes) error {
 	defer root.Close()
 	u := &unpacker{modes: modes, seen: map[string]bool{}}
 	err = tarball.Extract(io.LimitReader(r, uploads.MaxBundleBytes), root, tarball.Options{
-		Admit: u.admit, Count: u.count, ExactModes: true, OpenEnded: true,
+		Admit: u.admit, ExactModes: true, OpenEnded: true, Budget: tarball.NewBudget(context.Background(), limits),
 	})
 	switch {
 	case errors.Is(err, tarball.ErrNotTar):
@@ -52,11 +56,8 @@ func Unpack(r io.Reader, dir string, modes Modes) error {
 
 // unpacker applies the rules for bundles to the entries of one archive.
 type unpacker struct {
-	modes   Modes
-	seen    map[string]bool // the paths of its files and symlinks
-	headers int             // entries so far
-	created int             // files, symlinks and directories, also those without an entry
-	bytes   int64           // of all files
+	modes Modes
+	seen  map[string]bool // the paths of its files and symlinks
 }
 
 // entryPath returns the clean path of an entry.
@@ -92,15 +93,7 @@ func (u *unpacker) admit(h *tar.Header) error {
 		return fmt.Errorf("a bundle can contain only files, directories and symlinks: %w", errs.Invalid)
 	}
 	h.Mode, h.ModTime = u.perm(h.Mode), time.Time{} // a bundle has no times
-	u.bytes += min(max(h.Size, 0), uploads.MaxBundleBytes+1)
-	err = checkLimits(u.headers, u.bytes)
-	u.headers++
-	return err
-}
-
-func (u *unpacker) count() error {
-	u.created++
-	return checkLimits(u.created, 0)
+	return nil
 }
 
 // perm returns the permissions for an entry with this mode.

@@ -1,4 +1,4 @@
-// Package setns runs a function in another network namespace.
+// Package setns runs a function in another network or mount namespace.
 package setns
 
 import (
@@ -20,6 +20,26 @@ func Network(path string, f func() error) error {
 	return onSpareThread(func() error {
 		if err := unix.Setns(int(ns.Fd()), unix.CLONE_NEWNET); err != nil {
 			return fmt.Errorf("join the task's network: %w", err)
+		}
+		return f()
+	})
+}
+
+// Mounts calls f in the mount namespace at path, such as /proc/PID/ns/mnt. Paths lead to that namespace's files there, so
+// f should use only descriptors.
+func Mounts(path string, f func() error) error {
+	ns, err := os.Open(path)
+	if err != nil {
+		return fmt.Errorf("open the task's mounts: %w", err)
+	}
+	defer ns.Close() // read-only
+	return onSpareThread(func() error {
+		err := unix.Unshare(unix.CLONE_FS) // the other threads must keep their root directory
+		if err == nil {
+			err = unix.Setns(int(ns.Fd()), unix.CLONE_NEWNS)
+		}
+		if err != nil {
+			return fmt.Errorf("join the task's mounts: %w", err)
 		}
 		return f()
 	})

@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"mezzo/api/errs"
-	"mezzo/internal/tarball"
+	"mezzo/internal/tenantfs/tarball"
 )
 
 // top is the name of the copied file or directory in an archive. The receiver chooses the real name, so the sender

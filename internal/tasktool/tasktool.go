@@ -15,7 +15,7 @@ import (
 	"io"
 
 	"mezzo/api/errs"
-	"mezzo/internal/tarball"
+	"mezzo/internal/tenantfs/tarball"
 )
 
 // Name is the name under which mezzo's binary runs Main, and Path is where a container has it.

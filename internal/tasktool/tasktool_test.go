@@ -16,7 +16,7 @@ import (
 	"testing"
 
 	"mezzo/api/errs"
-	"mezzo/internal/tarball"
+	"mezzo/internal/tenantfs/tarball"
 )
 
 func must(t *testing.T, errs ...error) {

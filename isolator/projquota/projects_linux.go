@@ -1,6 +1,7 @@
 package projquota
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mezzo/api/errs"
+	"mezzo/internal/tenantfs"
 )
 
 // Range is the inclusive range of project IDs that this package may use. IDs outside it are left to
@@ -194,29 +196,28 @@ func (p *Projects) Count() (total, free int, err error) {
 // itself must come last, so that after an interruption it still has its old ID and the next Assign
 // starts over. Links that a task puts there meanwhile can't lead it out of dir.
 func assign(dir string, id uint32) error {
-	root, err := os.OpenRoot(dir)
-	if err != nil {
-		return err
-	}
-	defer root.Close()
-	err = fs.WalkDir(root.FS(), ".", func(path string, e fs.DirEntry, err error) error {
-		if err == nil && path != "." && (e.IsDir() || e.Type().IsRegular()) {
-			err = setProject(root, path, id, e.IsDir())
-		}
-		if errors.Is(err, fs.ErrNotExist) {
+	err := tenantfs.Walk(context.Background(), dir+"/", func(e *tenantfs.Entry) error {
+		if e.IsTop() || !e.IsDir() && !e.IsRegular() {
 			return nil
 		}
-		return err
+		open := func(string, int, os.FileMode) (*os.File, error) { return e.Open() }
+		if err := setProject(open, e.Name, id, e.IsDir()); !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		return nil
 	})
 	if err != nil {
 		return err
 	}
-	return setProject(root, ".", id, true)
+	return setProject(os.OpenFile, dir+"/", id, true)
 }
 
+// opener opens a file, as os.OpenFile does.
+type opener func(string, int, os.FileMode) (*os.File, error)
+
 // setProject sets the project of one file. New files in a directory inherit it.
-func setProject(root *os.Root, path string, id uint32, isDir bool) error {
-	return withAttributes(root.OpenFile, path, func(fd uintptr, x *fsxattr) error {
+func setProject(open opener, path string, id uint32, isDir bool) error {
+	return withAttributes(open, path, func(fd uintptr, x *fsxattr) error {
 		x.projid = id
 		if isDir {
 			x.xflags |= projectInherits
@@ -236,7 +237,7 @@ func projectID(path string) (id uint32, err error) {
 
 // withAttributes opens a file, without following a symlink, and passes its descriptor and attributes to
 // the callback.
-func withAttributes(open func(string, int, os.FileMode) (*os.File, error), path string, do func(fd uintptr, x *fsxattr) error) error {
+func withAttributes(open opener, path string, do func(fd uintptr, x *fsxattr) error) error {
 	f, err := open(path, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return err

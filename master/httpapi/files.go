@@ -10,7 +10,7 @@ import (
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
-	"mezzo/internal/files"
+	"mezzo/internal/tenantfs/files"
 )
 
 // logPath is the virtual path of the master's log in the files API (/files/…, LIST_FILES and

@@ -10,8 +10,8 @@ import (
 	"mezzo/access/enroll"
 	"mezzo/access/guard"
 	"mezzo/api/web"
-	"mezzo/internal/files"
 	"mezzo/internal/httpserve"
+	"mezzo/internal/tenantfs/files"
 )
 
 // routes returns the handlers of the API, by path. All paths are also served below /master, and

@@ -85,7 +85,7 @@ func (u *unpacker) end(err error) error {
 
 // read adds the entries of a tar stream.
 func (u *unpacker) read(r io.Reader) error {
-	u.in = &endWatcher{r: r}
+	u.in = &endWatcher{r: u.Budget.Reader(r)}
 	for archive := tar.NewReader(u.in); ; {
 		u.in.zeros = 0
 		h, err := archive.Next()
@@ -166,10 +166,8 @@ func (u *unpacker) place(name string) (string, error) {
 
 // charge is called before a file, directory or link is created.
 func (u *unpacker) charge() error {
-	if u.Count != nil {
-		if err := u.Count(); err != nil {
-			return err
-		}
+	if err := u.Budget.addCreated(1); err != nil {
+		return err
 	}
 	return u.reserve(entryBytes)
 }
@@ -187,6 +185,9 @@ func (u *unpacker) extract(h *tar.Header, content io.Reader) error {
 		if err := u.Admit(h); err != nil {
 			return err
 		}
+	}
+	if err := u.Budget.addEntry(h); err != nil {
+		return err
 	}
 	if h.Typeflag == tar.TypeXGlobalHeader { // git archive writes such a comment
 		return nil
@@ -370,6 +371,13 @@ func (u *unpacker) fill(f *os.File, size int64, content io.Reader) error {
 	for done := int64(0); ; {
 		n, err := io.ReadFull(content, u.buf)
 		ended := err == io.EOF || err == io.ErrUnexpectedEOF // a wrapped one reports damage
+		undeclared := int64(0)
+		if size < 0 {
+			undeclared = int64(n)
+		}
+		if err := u.Budget.addBytes(undeclared); err != nil { // it also checks the time, which holes take without a read
+			return err
+		}
 		switch {
 		case ended && done+int64(n) < size:
 			return ErrCutOff

@@ -1,6 +1,7 @@
-// Package tarball copies a file or a directory tree through a tar stream. Write and Extract serve `mezzo cp`. PackVolume and
+// Package tarball packs, unpacks and checks tenants' archives. Write and Extract serve `mezzo cp`. PackVolume and
 // UnpackVolume add what the export and import of a volume need: gzip, owners and a check of the disk. The fetcher
-// and package bundle unpack through Extract too, and add their own limits with Options.
+// and package bundle unpack through Extract too. InspectLayer checks a layer of an image before containerd unpacks it.
+// A Budget limits the size, the entries and the time of each.
 //
 // Both the tree and the stream may be hostile, and the caller may be root. All access goes through an os.Root, so no symlink
 // leads out of the tree, even if another process changes it meanwhile. Memory use is bounded, however many files there are.
@@ -31,8 +32,8 @@ type Options struct {
 
 	// Admit gets each entry first, and may refuse it, or change its mode and time. It may be nil.
 	Admit func(*tar.Header) error
-	// Count is called before each file, directory or link is created, and may refuse that. It may be nil.
-	Count func() error
+	// Budget limits the archive. It is nil only where callers unpack for themselves, with their own resources.
+	Budget *Budget
 
 	ExactModes bool  // set the archive's permissions, whatever the umask, also on directories that exist below the root
 	OpenEnded  bool  // accept an archive that stops between two entries

@@ -1,4 +1,4 @@
-package sandbox
+package tenantfs
 
 import (
 	"errors"
@@ -66,7 +66,7 @@ func TestSizeOfDeepTree(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer root.Close()
-	const depth = 100 // a path of 5100 bytes, with more directories than Size keeps open (maxOpenLevels)
+	const depth = 100 // a path of 5100 bytes, with more directories than a walk keeps open (maxOpenLevels)
 	chain := strings.Repeat(strings.Repeat("x", 50)+"/", depth)
 	for _, dir := range []string{chain + "a/" + chain, chain + "b/" + chain} {
 		if err := errors.Join(root.MkdirAll(dir, 0o700), root.WriteFile(dir+"data", make([]byte, 4<<20), 0o600)); err != nil {

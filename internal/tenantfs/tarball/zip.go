@@ -1,16 +1,17 @@
-package fetch
+package tarball
 
 import (
 	"archive/tar"
 	"archive/zip"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"math"
 	"os"
 	"strings"
 
-	"mezzo/internal/tarball"
+	"mezzo/api/errs"
 )
 
 // maxZipDirectory limits the size of a zip file's central directory, which archive/zip loads into
@@ -20,9 +21,14 @@ const maxZipDirectory = 64 << 20
 // zipFlagEncrypted is the header flag of a password-protected member.
 const zipFlagEncrypted = 1
 
-// addZip passes the members of a zip file to add. As with tar, if several members have the same
-// name, the last one wins.
-func addZip(file *os.File, add tarball.AddFunc) error {
+// ExtractZip is like Extract for a zip file. As with tar, if several members have the same name, the last one wins.
+//
+// Errors: those of Extract; errs.Corrupt; errs.Unsupported.
+func ExtractZip(file *os.File, root *os.Root, o Options) error {
+	return ExtractEntries(root, o, func(add AddFunc) error { return addZip(file, add) })
+}
+
+func addZip(file *os.File, add AddFunc) error {
 	st, err := file.Stat()
 	if err != nil {
 		return err
@@ -41,32 +47,32 @@ func addZip(file *os.File, add tarball.AddFunc) error {
 	return nil
 }
 
-// maxLinkBytes is enough to show that the target of a symlink is longer than PATH_MAX.
-const maxLinkBytes = 4097
+// maxTargetBytes is enough to show that the target of a symlink is longer than PATH_MAX.
+const maxTargetBytes = 4097
 
 // addZipMember passes the file, directory or symlink that m describes to add. The target of a symlink
 // is stored as the member's content.
-func addZipMember(m *zip.File, add tarball.AddFunc) error {
+func addZipMember(m *zip.File, add AddFunc) error {
 	mode := m.Mode()
 	h := &tar.Header{Typeflag: tar.TypeDir, Name: m.Name, Mode: int64(mode.Perm()), ModTime: m.Modified}
 	switch {
 	case m.Flags&zipFlagEncrypted != 0:
-		return unsupported("%q is encrypted", m.Name)
+		return fmt.Errorf("%q is encrypted: %w", m.Name, errs.Unsupported)
 	case mode.IsDir() || strings.HasSuffix(m.Name, "/"):
 		return add(h, nil)
 	case mode&fs.ModeSymlink == 0 && !mode.IsRegular():
-		return invalid("%q is a device or a pipe", m.Name)
+		return fmt.Errorf("%q is a device or a pipe: %w", m.Name, errs.Invalid)
 	}
 	r, err := m.Open()
 	if errors.Is(err, zip.ErrAlgorithm) {
-		return unsupported("%q is compressed by method %d", m.Name, m.Method)
+		return fmt.Errorf("%q is compressed by method %d: %w", m.Name, m.Method, errs.Unsupported)
 	}
 	if err != nil {
 		return decodeError(err)
 	}
 	defer r.Close()
 	if mode&fs.ModeSymlink != 0 {
-		target, err := io.ReadAll(io.LimitReader(r, maxLinkBytes))
+		target, err := io.ReadAll(io.LimitReader(r, maxTargetBytes))
 		if err != nil {
 			return decodeError(err)
 		}
@@ -74,21 +80,10 @@ func addZipMember(m *zip.File, add tarball.AddFunc) error {
 		return add(h, nil)
 	}
 	if h.Mode == 0 {
-		h.Mode = fileMode // the archive does not record permissions
+		h.Mode = 0o644 // the archive does not record permissions
 	}
 	h.Typeflag, h.Size = tar.TypeReg, int64(min(m.UncompressedSize64, math.MaxInt64)) // r fails if there is more
-	return add(h, memberReader{r})
-}
-
-// memberReader reads the content of a member, and passes errors through decodeError.
-type memberReader struct{ io.Reader }
-
-func (c memberReader) Read(p []byte) (int, error) {
-	n, err := c.Reader.Read(p)
-	if err != nil && !errors.Is(err, io.EOF) {
-		err = decodeError(err)
-	}
-	return n, err
+	return add(h, decodingReader{r})
 }
 
 // limitedReaderAt fails once its byte limit is exceeded. A negative value of remaining disables the
@@ -106,7 +101,7 @@ func (f *limitedReaderAt) ReadAt(p []byte, offset int64) (int, error) {
 	f.remaining -= n
 	if f.remaining < 0 {
 		f.remaining = 0 // a negative value would disable the limit for later reads
-		return 0, invalid("the zip file's central directory is too large")
+		return 0, fmt.Errorf("the zip file's central directory is too large: %w", errs.Invalid)
 	}
 	return n, err
 }

@@ -3,6 +3,7 @@ package tarball
 import (
 	"compress/flate"
 	"compress/gzip"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -40,17 +41,20 @@ func PackVolume(w io.Writer, root *os.Root, live bool) error {
 // no limit.
 const maxVolumeHoles = 1 << 40
 
+// volumeLimits are those of an import. The disk limits its size.
+var volumeLimits = Limits{Entries: 1 << 30, Time: 24 * time.Hour}
+
 // UnpackVolume fills dir from a .tar.gz, and syncs it. dir must be an empty directory that no task can reach. UnpackVolume
 // leaves the fraction minFree of the disk and of its inodes free. After an error, the caller removes dir.
 //
 // Errors: errs.Invalid if the archive is damaged or has a forbidden entry; errs.Exhausted; those of r and of the file system.
-func UnpackVolume(r io.Reader, dir string, minFree float64) error {
+func UnpackVolume(ctx context.Context, r io.Reader, dir string, minFree float64) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return err
 	}
 	defer root.Close()
-	switch err := unpackCompressed(r, root, &headroom{dir: dir, minFree: minFree}); {
+	switch err := unpackCompressed(ctx, r, root, &headroom{dir: dir, minFree: minFree}); {
 	case diskspace.IsFull(err):
 		return fmt.Errorf("the agent's disk is full: choose another agent: %w", errs.Exhausted)
 	case isDamage(err):
@@ -66,17 +70,17 @@ func UnpackVolume(r io.Reader, dir string, minFree float64) error {
 	return os.NewSyscallError("syncfs", unix.Syncfs(int(f.Fd())))
 }
 
-func unpackCompressed(r io.Reader, root *os.Root, room *headroom) error {
+func unpackCompressed(ctx context.Context, r io.Reader, root *os.Root, room *headroom) error {
 	content, err := gzip.NewReader(r)
 	if err != nil {
 		return err
 	}
-	u := newUnpacker(root, Options{ExactModes: true, MaxHoles: maxVolumeHoles})
+	u := newUnpacker(root, Options{ExactModes: true, MaxHoles: maxVolumeHoles, Budget: NewBudget(ctx, volumeLimits)})
 	u.owners, u.reserve = true, room.reserve
 	if err := u.end(u.read(content)); err != nil {
 		return err
 	}
-	_, err = io.Copy(io.Discard, content) // gzip compares its checksum at the end
+	_, err = io.Copy(io.Discard, u.Budget.Reader(content)) // gzip compares its checksum at the end
 	return err
 }
 
