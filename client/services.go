@@ -1,7 +1,9 @@
 package client
 
 import (
+	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"net/url"
 	"strconv"
@@ -25,8 +27,11 @@ func (s *Services) Plan(ctx context.Context, sub *services.Submission) (*service
 }
 
 // Submit makes sub the desired state of its project. It returns when that is saved, before the tasks have changed.
+// It chooses an ID if sub has none.
 func (s *Services) Submit(ctx context.Context, sub *services.Submission) (*services.Plan, error) {
-	return fetch[services.Plan](ctx, s.c, Request{Path: services.SubmitPath, JSON: sub, Repeatable: sub.IfRevision == nil})
+	named := *sub
+	named.ID = cmp.Or(sub.ID, rand.Text())
+	return fetch[services.Plan](ctx, s.c, Request{Path: services.SubmitPath, JSON: &named, Repeatable: sub.IfRevision == nil})
 }
 
 // Do sends a command. It returns when the command is saved, before the tasks have changed.

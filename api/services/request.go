@@ -22,6 +22,9 @@ const AllTeams = "*"
 type Submission struct {
 	Team    string       `json:"team,omitempty"` // as in Scope
 	Project spec.Project `json:"project"`        // may carry values of secrets, which no answer contains
+	// ID makes the submission safe to repeat: without it, a repetition runs a job or an update again that has failed
+	// meanwhile. The client chooses it at random, as for a OneOffSubmission.
+	ID string `json:"id,omitempty"`
 	// Prune removes the project's services that Project lacks. Otherwise they stay as they are.
 	Prune bool `json:"prune,omitempty"`
 	// Keep names services that stay as they are although Project lacks them, such as those in inactive profiles.

@@ -102,8 +102,10 @@ func submit(w *world, s *spec.Service, a arguments) {
 		a.invalid(fmt.Errorf("%v", problems))
 	}
 	p.Seal([]byte("salt"))
+	w.user.submissions++
+	id := fmt.Sprint("up", w.user.submissions)
 	w.user.change(s.Name, "", p.Services[0].Clone(), func(c *core.Core) error {
-		_, err := c.Submit(w.now, api.Submission{Project: p}, author)
+		_, err := c.Submit(w.now, api.Submission{ID: id, Project: p}, author)
 		return err
 	})
 }

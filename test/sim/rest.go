@@ -142,9 +142,10 @@ func (w *world) whyUnfinished(want *spec.Service, shown api.Service, running []*
 func (w *world) whyUnsettled(p *promise, shown api.Service, running []*container, mayFail bool) string {
 	want := p.spec
 	replicas := want.Replicas
+	returned := shown.Rollout.Outcome == api.RolledBack || shown.Rollout.Outcome == api.GaveUp && shown.Version != shown.Rollout.Version
 	if want.Global {
 		replicas = len(w.machines)
-	} else if mayFail && (shown.Rollout.Outcome == api.RolledBack || p.restarted) { // the earlier version has its own number
+	} else if mayFail && (returned || p.restarted) { // the earlier version has its own number
 		replicas = shown.Desired
 	}
 	if len(running) != replicas || shown.Ready != replicas {

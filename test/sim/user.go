@@ -23,6 +23,8 @@ type user struct {
 	made    int                      // how many jobs the steps have described
 	crashed map[string]bool          // the services of which a step has crashed a task
 
+	submissions int // how many it has made, without repetitions
+
 	// What leaders have acknowledged.
 	services map[string]*promise // by name
 	oneOffs  []string            // IDs

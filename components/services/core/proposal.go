@@ -28,6 +28,8 @@ type proposal struct {
 	refusal  Refusal
 	steps    []func()
 	rewrites []Rewrite
+
+	submission string // Submission.ID; empty for a command
 }
 
 func (c *Core) propose(project string) *proposal {

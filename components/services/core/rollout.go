@@ -20,6 +20,8 @@ type rollout struct {
 	Policy  spec.Update `json:"policy"`
 	Outcome api.Outcome `json:"outcome"`
 	Message string      `json:"message,omitempty"` // why it failed
+	// Submission is the ID of the submission that began it, if that had one.
+	Submission string `json:"submission,omitempty"`
 
 	Started  time.Time `json:"started"`
 	Progress time.Time `json:"progress"` // Policy.Deadline counts from here

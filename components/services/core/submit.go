@@ -31,6 +31,10 @@ func (c *Core) proposeSubmission(sub api.Submission) *proposal {
 	if !p.checkRevision(sub.IfRevision) {
 		return p
 	}
+	if p.submission = sub.ID; sub.ID != "" && !spec.IsID(sub.ID) {
+		p.refuse(errs.Invalid, "", "id: %.130q can't be used; choose up to %d random letters, digits, ., - and _", sub.ID, spec.MaxIDBytes)
+		return p
+	}
 	named := map[string]bool{}
 	for i := range sub.Project.Services {
 		named[sub.Project.Services[i].Name] = true
@@ -103,6 +107,10 @@ func (p *proposal) proposeService(next *spec.Service, data []byte, replaced bool
 	if s != nil {
 		change.Version = s.LastVersion + 1
 	}
+	if s != nil && !s.Removed && p.submission != "" && p.submission == s.Rollout.Submission {
+		p.add(api.Change{Service: s.Name, Action: api.Adjust, Version: s.Rollout.Version, Notes: []string{"was submitted already"}}, nil)
+		return
+	}
 	same := s.has(data)
 	if !same {
 		p.rewrites = append(p.rewrites, Rewrite{Service: next.Name})
@@ -166,7 +174,7 @@ func (p *proposal) proposeService(next *spec.Service, data []byte, replaced bool
 		} else {
 			s.begin(v, v.spec.Update)
 		}
-		s.Replicas = replicas
+		s.Replicas, s.Rollout.Submission = replicas, p.submission
 		s.retry()
 	})
 }
@@ -196,6 +204,7 @@ func (p *proposal) create(project, name string, data []byte) {
 	v := s.addVersion(data, false)
 	startOver(s)
 	s.begin(v, v.spec.Update)
+	s.Rollout.Submission = p.submission
 }
 
 // startOver leaves the service with only its versions and its stopping tasks. The caller must begin a rollout.
