@@ -199,9 +199,9 @@ func certifiedMachines(ctx context.Context, op *operator, _ string) ([]cobra.Com
 func TokenRotateCommand(d Deps, joinCommand func(kind, masters, token string) string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rotate [agent|master]",
-		Short: "Replace the join token and invalidate the old one",
-		Long: "Replace the join token for agents, or for masters, and print the line with which a machine joins\n" +
-			"from now on. Nobody can join with the old token any more. Machines that joined are not affected.",
+		Short: "End all join tokens of one kind, and print a new one",
+		Long: "End all join tokens for agents, or for masters, before they expire. Print the line with which a machine\n" +
+			"joins during the next 24 hours. Machines that joined are not affected.",
 		Example: "  mezzo token rotate\n  mezzo token rotate master",
 		Args:    cobra.MatchAll(cobra.MaximumNArgs(1), cobra.OnlyValidArgs), ValidArgs: []string{"agent", "master"},
 	}

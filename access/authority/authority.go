@@ -226,14 +226,22 @@ func (a *Authority) RotateToken(k Kind) *Authority {
 	return b
 }
 
-// Token returns the token with which machines of kind k join. It is not stored but derived from the
-// signing root's secret, k and k's generation.
-func (a *Authority) Token(k Kind) Token {
+// The time for which a new join token is valid, unless the operator chooses another, and the most that it may be.
+const (
+	TokenLife    = 24 * time.Hour
+	MaxTokenLife = 366 * 24 * time.Hour
+)
+
+// Token returns a token with which machines of kind k join until it expires. It is not stored but derived from the
+// signing root's secret, k, k's generation and that time.
+func (a *Authority) Token(k Kind, expires time.Time) Token {
 	r := a.roots[a.signer]
+	t := Token{Kind: k, fingerprint: fingerprint(r.certificate)}
+	binary.BigEndian.PutUint32(t.expires[:], uint32(expires.Unix()))
 	mac := hmac.New(sha256.New, r.secret[:])
 	_ = binary.Write(mac, binary.BigEndian, a.generations[k]) // writing to a hash never fails
+	mac.Write(t.expires[:])
 	mac.Write([]byte(k))
-	t := Token{Kind: k, fingerprint: fingerprint(r.certificate)}
 	copy(t.secret[:], mac.Sum(nil))
 	return t
 }
@@ -241,14 +249,18 @@ func (a *Authority) Token(k Kind) Token {
 // Admit verifies a join token and returns the kind of machine that may join with it.
 //
 // Errors: errs.Invalid; the text explains how to get a valid token.
-func (a *Authority) Admit(t Token) (Kind, error) {
-	want := a.Token(t.Kind)
+func (a *Authority) Admit(t Token, now time.Time) (Kind, error) {
+	want := a.Token(t.Kind, t.Expires())
 	if t.fingerprint != want.fingerprint {
 		return "", fmt.Errorf("the join token belongs to another cluster, or was issued before the authority was rotated; "+
 			"get a new one with `mezzo token %s`: %w", t.Kind, errs.Invalid)
 	}
 	if subtle.ConstantTimeCompare(t.secret[:], want.secret[:]) != 1 {
 		return "", fmt.Errorf("the join token is not valid any more; get a new one with `mezzo token %s`: %w", t.Kind, errs.Invalid)
+	}
+	if !now.Before(t.Expires()) {
+		return "", fmt.Errorf("the join token expired at %s; get a new one with `mezzo token %s`, whose --ttl sets how long it is valid: %w",
+			t.Expires().Format(time.RFC3339), t.Kind, errs.Invalid)
 	}
 	return t.Kind, nil
 }
@@ -270,7 +282,13 @@ func (r root) tokenKey() (ed25519.PrivateKey, error) {
 type Token struct {
 	Kind        Kind
 	fingerprint [16]byte // identifies the authority's root certificate
-	secret      [16]byte // proves that the machine may join
+	expires     [4]byte  // in seconds since 1970, big-endian
+	secret      [16]byte // proves that the machine may join, and that expires is unchanged
+}
+
+// Expires returns the time from which masters refuse the token, in UTC.
+func (t Token) Expires() time.Time {
+	return time.Unix(int64(binary.BigEndian.Uint32(t.expires[:])), 0).UTC()
 }
 
 var encoding = base32.StdEncoding.WithPadding(base32.NoPadding)
@@ -278,7 +296,7 @@ var encoding = base32.StdEncoding.WithPadding(base32.NoPadding)
 // String returns the text that operators copy. It includes the secret.
 func (t Token) String() string {
 	return strings.ToLower("mezzo-" + string(t.Kind) + "-" + encoding.EncodeToString(t.fingerprint[:]) + "-" +
-		encoding.EncodeToString(t.secret[:]))
+		encoding.EncodeToString(slices.Concat(t.expires[:], t.secret[:])))
 }
 
 // Cluster returns the part of the token that is no secret: it identifies the authority's root certificate.
@@ -287,7 +305,7 @@ func (t Token) Cluster() string { return strings.ToLower(encoding.EncodeToString
 // IsFor reports whether the token belongs to the authority with this root certificate.
 func (t Token) IsFor(root *x509.Certificate) bool { return t.fingerprint == fingerprint(root) }
 
-// ParseToken parses the format that Token.String returns: mezzo-KIND-FINGERPRINT-SECRET.
+// ParseToken parses the format that Token.String returns: mezzo-KIND-FINGERPRINT-SECRET. SECRET begins with the expiry.
 //
 // Errors: errs.Invalid. The error text never contains the token.
 func ParseToken(text string) (Token, error) {
@@ -297,10 +315,12 @@ func ParseToken(text string) (Token, error) {
 		t.Kind = Kind(strings.ToLower(parts[1]))
 		hash, err1 := encoding.DecodeString(parts[2])
 		secret, err2 := encoding.DecodeString(parts[3])
-		wellFormed := err1 == nil && err2 == nil && len(hash) == len(t.fingerprint) && len(secret) == len(t.secret)
+		wellFormed := err1 == nil && err2 == nil && len(hash) == len(t.fingerprint) &&
+			len(secret) == len(t.expires)+len(t.secret) && len(parts[3]) == encoding.EncodedLen(len(secret))
 		if wellFormed && (t.Kind == Master || t.Kind == Agent) {
 			copy(t.fingerprint[:], hash)
-			copy(t.secret[:], secret)
+			copy(t.expires[:], secret)
+			copy(t.secret[:], secret[len(t.expires):])
 			return t, nil
 		}
 	}

@@ -102,10 +102,10 @@ func TestMutualTLS(t *testing.T) {
 		server, client *tls.Config
 		want           string // substring of the expected error, or "" if the client connects anonymously
 	}{
-		"a new machine joins": {authority.Server(master), authority.Joining(ours.Token(authority.Agent)), ""},
-		"joining a foreign master": {authority.Server(foreignMaster), authority.Joining(ours.Token(authority.Agent)),
+		"a new machine joins": {authority.Server(master), authority.Joining(ours.Token(authority.Agent, tomorrow)), ""},
+		"joining a foreign master": {authority.Server(foreignMaster), authority.Joining(ours.Token(authority.Agent, tomorrow)),
 			"not part of the cluster"},
-		"joining through an agent":     {authority.Server(agent), authority.Joining(ours.Token(authority.Agent)), "not a master"},
+		"joining through an agent":     {authority.Server(agent), authority.Joining(ours.Token(authority.Agent, tomorrow)), "not a master"},
 		"agent calls a foreign master": {authority.Server(foreignMaster), authority.Client(agent, authority.Master), "not part of this cluster"},
 		"agent poses as a master":      {authority.Server(agent), authority.Client(agent, authority.Master), "not a master"},
 		"foreign client certificate":   {authority.Server(master), foreignClient(foreignMaster, master), "certificate"},
@@ -134,12 +134,12 @@ func TestMutualTLS(t *testing.T) {
 // cluster and kind of machine, and is invalidated only by rotating that kind's token.
 func TestTokens(t *testing.T) {
 	a, other := newAuthority(t), newAuthority(t)
-	text := a.Token(authority.Agent).String()
+	text := a.Token(authority.Agent, tomorrow).String()
 	agentToken, err := authority.ParseToken(" " + text + "\n")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if kind, err := a.Admit(agentToken); err != nil || kind != authority.Agent {
+	if kind, err := a.Admit(agentToken, time.Now()); err != nil || kind != authority.Agent {
 		t.Errorf("Admit(agent token) = %v, %v, want agent", kind, err)
 	}
 	// The text has the form mezzo-KIND-FINGERPRINT-SECRET.
@@ -147,18 +147,18 @@ func TestTokens(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if kind, err := a.Admit(asMaster); !errors.Is(err, errs.Invalid) {
+	if kind, err := a.Admit(asMaster, time.Now()); !errors.Is(err, errs.Invalid) {
 		t.Errorf("agent token relabeled as master: got %q, %v, want errs.Invalid", kind, err)
 	}
-	if _, err := other.Admit(agentToken); !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), "another cluster") {
+	if _, err := other.Admit(agentToken, time.Now()); !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), "another cluster") {
 		t.Errorf("Admit by another cluster: got %v, want errs.Invalid", err)
 	}
-	masterToken := a.Token(authority.Master)
+	masterToken := a.Token(authority.Master, tomorrow)
 	a = a.RotateToken(authority.Agent)
-	if _, err := a.Admit(masterToken); err != nil {
+	if _, err := a.Admit(masterToken, time.Now()); err != nil {
 		t.Errorf("master token rejected after rotating the agent token: %v", err)
 	}
-	if _, err := a.Admit(agentToken); !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), "mezzo token agent") {
+	if _, err := a.Admit(agentToken, time.Now()); !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), "mezzo token agent") {
 		t.Errorf("Admit of the replaced token: got %v, want errs.Invalid and a hint", err)
 	}
 	for _, bad := range []string{"", "mezzo", "mezzo-agent-a-b", text + "a", strings.Replace(text, "agent", "god", 1)} {
@@ -193,10 +193,10 @@ func TestSeal(t *testing.T) {
 	}
 	// Join tokens are derived from the signing root's secret, so equal tokens show that the secret
 	// survived. Advance makes the new root the signer.
-	if reopened.Token(authority.Master) != a.Token(authority.Master) {
+	if reopened.Token(authority.Master, tomorrow) != a.Token(authority.Master, tomorrow) {
 		t.Error("the join token of the old root changed")
 	}
-	if reopened.Advance(time.Now()).Token(authority.Agent) != a.Advance(time.Now()).Token(authority.Agent) {
+	if reopened.Advance(time.Now()).Token(authority.Agent, tomorrow) != a.Advance(time.Now()).Token(authority.Agent, tomorrow) {
 		t.Error("the join token of the new root changed")
 	}
 	if !reopened.Revoked("stolen") {
@@ -297,4 +297,28 @@ func foreignClient(foreign, trusted func() *authority.Identity) *tls.Config {
 	c := authority.Client(trusted, authority.Master)
 	c.GetClientCertificate = authority.Client(foreign, authority.Master).GetClientCertificate
 	return c
+}
+
+// tomorrow is the expiry of the join tokens in these tests.
+var tomorrow = time.Now().Add(authority.TokenLife)
+
+func TestTokenExpires(t *testing.T) {
+	a := newAuthority(t)
+	token := a.Token(authority.Agent, tomorrow)
+	if _, err := a.Admit(token, tomorrow.Add(-time.Minute)); err != nil {
+		t.Errorf("a minute before the expiry: %v", err)
+	}
+	if _, err := a.Admit(token, tomorrow); !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), "expired") {
+		t.Errorf("at the expiry: got %v, want a refusal", err)
+	}
+	// The first six characters of the secret are a part of the expiry. A thief replaces them with those of a later token.
+	text, later := token.String(), a.Token(authority.Agent, tomorrow.Add(time.Hour)).String()
+	secret := strings.LastIndex(text, "-") + 1
+	forged, err := authority.ParseToken(later[:secret+6] + text[secret+6:])
+	if err != nil || !forged.Expires().After(tomorrow) {
+		t.Fatalf("the forged token expires at %v: %v", forged.Expires(), err)
+	}
+	if _, err := a.Admit(forged, tomorrow); !errors.Is(err, errs.Invalid) {
+		t.Errorf("with a changed expiry: got %v, want errs.Invalid", err)
+	}
 }

@@ -19,8 +19,8 @@ func FuzzParseToken(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	f.Add(a.Token(authority.Agent).String())
-	f.Add(strings.ToUpper(a.Token(authority.Master).String()))
+	f.Add(a.Token(authority.Agent, tomorrow).String())
+	f.Add(strings.ToUpper(a.Token(authority.Master, tomorrow).String()))
 	f.Add("mezzo-agent--")
 	f.Fuzz(func(t *testing.T, text string) {
 		token, err := authority.ParseToken(text)

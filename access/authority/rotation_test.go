@@ -65,7 +65,7 @@ func TestRotation(t *testing.T) {
 	if err == nil {
 		t.Error("an agent with a certificate of the old authority could connect")
 	}
-	if _, err := done.Admit(stable.Token(authority.Agent)); !errors.Is(err, errs.Invalid) ||
+	if _, err := done.Admit(stable.Token(authority.Agent, tomorrow), time.Now()); !errors.Is(err, errs.Invalid) ||
 		!strings.Contains(err.Error(), "mezzo token agent") {
 		t.Errorf("join token from before the rotation: got %v, want errs.Invalid", err)
 	}

@@ -12,11 +12,11 @@ import (
 	"mezzo/api/errs"
 )
 
-// RotateToken replaces the join token for machines of kind k, and returns the new token. Like the
+// RotateToken ends all join tokens for machines of kind k, and returns a new one. Like the
 // other methods in this file, it serves an operator's call and works only on the leader.
 func (g *Registrar) RotateToken(ctx context.Context, k authority.Kind) (authority.Token, error) {
 	err := g.update(ctx, func(a *authority.Authority) (*authority.Authority, error) { return a.RotateToken(k), nil })
-	return g.Authority().Token(k), err
+	return g.Authority().Token(k, time.Now().Add(authority.TokenLife)), err
 }
 
 // Rotate begins to replace the cluster's certificate authority, or speeds up a rotation that is

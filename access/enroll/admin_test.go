@@ -38,7 +38,7 @@ func TestRevokeFormerMachines(t *testing.T) {
 	leader, log := startLeader(t, enroll.Member{Kind: authority.Agent, ID: "scrapped", Name: "host9", Left: true})
 	var former [2]*server // masters that have no vote
 	for i := range former {
-		former[i] = startMaster(t, joinCluster(t, leader.Authority().Token(authority.Master), leader.addr), log)
+		former[i] = startMaster(t, joinCluster(t, leader.Authority().Token(authority.Master, tomorrow), leader.addr), log)
 		testenv.Until(t, "the leader knows the master", func() bool { return leader.Authority().MasterAt(former[i].addr) != "" })
 		former[i].stop()
 	}
@@ -81,7 +81,7 @@ func TestNameInUse(t *testing.T) {
 			t.Fatal(err)
 		}
 		body, _ := json.Marshal(map[string]any{
-			"token": leader.Authority().Token(authority.Agent).String(), "request": string(csr), "names": []string{name},
+			"token": leader.Authority().Token(authority.Agent, tomorrow).String(), "request": string(csr), "names": []string{name},
 		})
 		r, w := httptest.NewRequest(http.MethodPost, "/join", bytes.NewReader(body)), httptest.NewRecorder()
 		r.RemoteAddr = from + ":1"

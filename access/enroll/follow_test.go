@@ -171,8 +171,8 @@ func TestSharedAuthority(t *testing.T) {
 	}
 	log := &fakeLog{changed: make(chan struct{})}
 	first := startMaster(t, founder, log)
-	second := startMaster(t, joinCluster(t, first.Authority().Token(authority.Master), first.addr), log)
-	oldToken := first.Authority().Token(authority.Agent)
+	second := startMaster(t, joinCluster(t, first.Authority().Token(authority.Master, tomorrow), first.addr), log)
+	oldToken := first.Authority().Token(authority.Agent, tomorrow)
 	if _, err := first.RotateToken(t.Context(), authority.Agent); !errors.Is(err, errs.Unavailable) {
 		t.Errorf("RotateToken without a leader: got %v, want errs.Unavailable", err)
 	}
@@ -197,12 +197,12 @@ func TestSharedAuthority(t *testing.T) {
 	// A third agent can join at once: a follower that lacks the new token redirects to the leader.
 	joinCluster(t, newToken, second.addr)
 	testenv.Until(t, "the second master refuses the old join token", func() bool {
-		_, err := second.Authority().Admit(oldToken)
+		_, err := second.Authority().Admit(oldToken, time.Now())
 		return err != nil
 	})
 	testenv.Until(t, "the second master has saved the new token", func() bool {
 		a, _, err := second.machine.Authority()
-		return err == nil && a.Token(authority.Agent) == newToken
+		return err == nil && a.Token(authority.Agent, newToken.Expires()) == newToken
 	})
 	_, err = enroll.Open(t.Context(), enroll.Config{
 		Dir: t.TempDir(), Masters: func() []string { return []string{second.addr} }, Token: oldToken.String(), Log: discardLogger(),

@@ -62,7 +62,7 @@ func TestJoin(t *testing.T) {
 	addr, a := startCluster(t)
 	cfg := enroll.Config{
 		Dir: filepath.Join(t.TempDir(), "identity"), Names: []string{"host1"}, Masters: func() []string { return []string{addr} },
-		Token: a.Token(authority.Agent).String(), Log: discardLogger(),
+		Token: a.Token(authority.Agent, tomorrow).String(), Log: discardLogger(),
 	}
 	joined, err := enroll.Open(t.Context(), cfg)
 	if err != nil {
@@ -95,12 +95,12 @@ func TestJoin(t *testing.T) {
 	defer cancel()
 	second, err := enroll.Open(ctx, enroll.Config{
 		Dir: t.TempDir(), Masters: func() []string { return masters },
-		Token: a.Token(authority.Master).String(), Log: discardLogger(),
+		Token: a.Token(authority.Master, tomorrow).String(), Log: discardLogger(),
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if b, _, err := second.Authority(); err != nil || b.Token(authority.Agent) != a.Token(authority.Agent) {
+	if b, _, err := second.Authority(); err != nil || b.Token(authority.Agent, tomorrow) != a.Token(authority.Agent, tomorrow) {
 		t.Errorf("the second master can't open the authority: %v", err)
 	}
 }
@@ -135,7 +135,7 @@ func TestRenew(t *testing.T) {
 func TestNewName(t *testing.T) {
 	addr, a := startCluster(t)
 	m, err := enroll.Open(t.Context(), enroll.Config{
-		Dir: agedIdentityDir(t, a, 1), Names: []string{"renamed"}, Token: a.Token(authority.Agent).String(),
+		Dir: agedIdentityDir(t, a, 1), Names: []string{"renamed"}, Token: a.Token(authority.Agent, tomorrow).String(),
 		Masters: func() []string { return []string{addr} }, Log: discardLogger(),
 	})
 	if err != nil {
@@ -154,7 +154,7 @@ func TestNewName(t *testing.T) {
 func TestJoinErrors(t *testing.T) {
 	addr, a := startCluster(t)
 	_, other := startCluster(t)
-	agentToken := a.Token(authority.Agent).String()
+	agentToken := a.Token(authority.Agent, tomorrow).String()
 	for name, row := range map[string]struct {
 		token string
 		want  string
@@ -163,7 +163,7 @@ func TestJoinErrors(t *testing.T) {
 		"not a token":    {"x", "not a join token"},
 		"a wrong secret": {agentToken[:len(agentToken)-4] + "aaaa", "not valid any more"}, // a token ends with its secret
 		// The machine does not trust the master, so it retries until the deadline.
-		"token of another cluster": {other.Token(authority.Agent).String(), "deadline"},
+		"token of another cluster": {other.Token(authority.Agent, tomorrow).String(), "deadline"},
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		_, err := enroll.Open(ctx, enroll.Config{
@@ -214,7 +214,7 @@ func TestReservedNames(t *testing.T) {
 		{"192.0.2.1:1", "agent1.invalid", http.StatusOK},
 		{"127.0.0.1:1", "Master1.invalid", http.StatusOK},
 	} {
-		body, err := json.Marshal(map[string]any{"token": a.Token(authority.Agent).String(), "request": string(csr), "names": []string{row.name}})
+		body, err := json.Marshal(map[string]any{"token": a.Token(authority.Agent, tomorrow).String(), "request": string(csr), "names": []string{row.name}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -271,7 +271,7 @@ func TestRejoinAfterExpiry(t *testing.T) {
 	_, other := startCluster(t)
 	for signer, keepsID := range map[*authority.Authority]bool{ours: true, other: false} {
 		m, err := enroll.Open(t.Context(), enroll.Config{
-			Dir: agedIdentityDir(t, signer, 100), Token: ours.Token(authority.Agent).String(),
+			Dir: agedIdentityDir(t, signer, 100), Token: ours.Token(authority.Agent, tomorrow).String(),
 			Masters: func() []string { return []string{addr} }, Log: discardLogger(),
 		})
 		if err != nil {
@@ -297,7 +297,7 @@ func TestExpiryInRenewal(t *testing.T) {
 	// The 90-day certificate has two seconds left. No master is known before it expires, so renewal fails.
 	var expiry time.Time
 	m, err := enroll.Open(t.Context(), enroll.Config{
-		Dir: identityDir(t, a, time.Now().Add(2*time.Second-90*24*time.Hour)), Token: a.Token(authority.Agent).String(), Log: discardLogger(),
+		Dir: identityDir(t, a, time.Now().Add(2*time.Second-90*24*time.Hour)), Token: a.Token(authority.Agent, tomorrow).String(), Log: discardLogger(),
 		Masters: func() []string {
 			if time.Now().After(expiry) {
 				return []string{addr}
@@ -352,3 +352,6 @@ func TestNamesInRenewal(t *testing.T) {
 		t.Errorf("HasName(host1) = %t, HasName(host2) = %t, want true, false", hasHost1, hasHost2)
 	}
 }
+
+// tomorrow is the expiry of the join tokens in these tests.
+var tomorrow = time.Now().Add(authority.TokenLife)

@@ -122,7 +122,7 @@ func (g *Registrar) admit(a *authority.Authority, req certRequest, r *http.Reque
 	if err != nil {
 		return authority.Machine{}, err
 	}
-	kind, err := a.Admit(token)
+	kind, err := a.Admit(token, time.Now())
 	// A machine that proves its earlier identity keeps its ID. It still needs a valid token, so
 	// both paths must return Admit's error.
 	if previous, ok := a.Recognize(req.Before, []byte(req.Request)); ok && previous.Kind == kind {

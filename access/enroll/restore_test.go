@@ -36,11 +36,11 @@ func TestRestore(t *testing.T) {
 	backedUp, sealKey, err := founder.Authority()
 	check(err)
 	lost := lead(founder)
-	later := joinCluster(t, backedUp.Token(authority.Master), lost.addr)
+	later := joinCluster(t, backedUp.Token(authority.Master, tomorrow), lost.addr)
 	var address atomic.Pointer[string]
 	address.Store(&lost.addr)
 	agent, err := enroll.Open(t.Context(), enroll.Config{
-		Dir: t.TempDir(), Masters: func() []string { return []string{*address.Load()} }, Token: backedUp.Token(authority.Agent).String(),
+		Dir: t.TempDir(), Masters: func() []string { return []string{*address.Load()} }, Token: backedUp.Token(authority.Agent, tomorrow).String(),
 		Log: discardLogger(),
 	})
 	check(err)

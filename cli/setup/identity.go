@@ -74,7 +74,7 @@ func (r *run) checkCluster() error {
 		if err != nil {
 			return err
 		}
-		if !a.knows(own.Token(authority.Agent)) {
+		if !a.knows(own.Token(authority.Agent, time.Now())) {
 			return r.otherCluster(a, "its master")
 		}
 	}
@@ -203,7 +203,7 @@ func (r *run) enroll(ctx context.Context, d *daemon, dir string) error {
 		if err != nil {
 			return err
 		}
-		token = a.Token(d.kind)
+		token = a.Token(d.kind, time.Now().Add(authority.TokenLife))
 	}
 	cfg.Token = token.String()
 	fmt.Fprintf(r.Progress, "asking for the %s's certificate\n", d.kind)

@@ -97,7 +97,7 @@ func printWelcome(w io.Writer, c *master.Config, ownAddr, masters string, toJour
 	}
 	var lines [2]string // how to add an agent, and a master
 	for i, kind := range []authority.Kind{authority.Agent, authority.Master} {
-		token, err := joinToken(c.WorkDir, kind)
+		token, err := joinToken(c.WorkDir, kind, authority.TokenLife)
 		if err != nil {
 			return err
 		}
@@ -116,6 +116,7 @@ Add an agent:
   %s
 Add a master:
   %s
+A join token expires after 24 hours. For a new one, run: sudo mezzo token
 Use the cluster on this machine, where root needs no login:
   sudo mezzo ps
 Let in a colleague, who then logs in on any machine with the secret that this prints:

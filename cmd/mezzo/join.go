@@ -226,7 +226,7 @@ func joinCommandLine(masters, token string) string {
 
 // printFirstSteps prints how to go on after `mezzo init`.
 func printFirstSteps(p process, r setup.Result) error {
-	token, err := joinToken(r.MasterDir, authority.Agent)
+	token, err := joinToken(r.MasterDir, authority.Agent, authority.TokenLife)
 	if err != nil {
 		return err
 	}
@@ -241,6 +241,7 @@ func printFirstSteps(p process, r setup.Result) error {
 	_, err = fmt.Fprintf(p.stdout, `
 To add a machine that runs tasks, run there:
   %s
+The token expires after 24 hours. For a new one, run: sudo mezzo token
 To survive the loss of a master, add two more. This prints the command for them:
   sudo mezzo token master
 Use the cluster on this machine, where root needs no login:

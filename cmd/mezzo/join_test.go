@@ -60,7 +60,7 @@ func (m testMachine) files() string {
 
 func (m testMachine) token(k authority.Kind) authority.Token {
 	m.t.Helper()
-	text, err := joinToken(m.dir+"/master", k)
+	text, err := joinToken(m.dir+"/master", k, time.Hour)
 	token, err2 := authority.ParseToken(text)
 	if err = errors.Join(err, err2); err != nil {
 		m.t.Fatal(err)
@@ -184,11 +184,17 @@ func TestJoin(t *testing.T) {
 	master := startDaemon(t, nil, "mezzo", "master", "--config="+first.dir+"/master.conf")
 	testenv.Until(t, "the master asks for a login", func() bool { return anonymousStatus(t, first.addr) == http.StatusUnauthorized })
 
-	guess, err := authority.ParseToken("mezzo-agent-" + token.Cluster() + "-" + strings.Repeat("a", 26))
+	guess, err := authority.ParseToken("mezzo-agent-" + token.Cluster() + "-" + strings.Repeat("a", 32))
 	if err != nil {
 		t.Fatal(err)
 	}
 	m.keeps(m.join(first.addr, guess, setup.Options{}), "not valid any more")
+	text, err := joinToken(first.dir+"/master", authority.Agent, -time.Second)
+	expired, err2 := authority.ParseToken(text)
+	if err = errors.Join(err, err2); err != nil {
+		t.Fatal(err)
+	}
+	m.keeps(m.join(first.addr, expired, setup.Options{}), "the join token expired at")
 	m.keeps(m.join(first.addr, other.token(authority.Agent), setup.Options{}), "the token is not for the cluster at "+first.addr)
 	m.keeps(m.join(first.addr, token, setup.Options{NoAgent: true}), "needs the token for masters")
 	m.keeps(m.join(first.addr, token, withSettings("master.cluster=x")), "sets up no master")

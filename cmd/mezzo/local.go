@@ -277,7 +277,7 @@ func (l *local) newAgents(ctx context.Context, masterAddr string, machine *machi
 		}
 		secure := secureConfig{enabled: l.secure.enabled}
 		if secure.enabled {
-			if secure.joinToken, err = joinToken(l.master.WorkDir, authority.Agent); err != nil {
+			if secure.joinToken, err = joinToken(l.master.WorkDir, authority.Agent, authority.TokenLife); err != nil {
 				return nil, err
 			}
 		}

@@ -210,28 +210,36 @@ func (s *secureConfig) setUpMaster(
 func tokenCommand(p process, d cli.Deps) *cobra.Command {
 	var dir string
 	var quiet bool
+	var ttl time.Duration
 	c := &cobra.Command{
 		Use:   "token [agent|master]",
 		Short: "Print the command that joins a machine to the cluster",
 		Long: "Prints the command that makes a machine join the cluster, with its join token.\n" +
 			"Run it as root on a master. Treat the token like a password:\n" +
-			"a machine that joins can read what the tasks on it use. If others may have seen a token,\n" +
-			"replace it with `mezzo token rotate`.",
+			"a machine that joins can read what the tasks on it use. Each call prints a new token, with which\n" +
+			"any number of machines can join until it expires. If others may have seen a token, end all of them\n" +
+			"with `mezzo token rotate`.",
 		Example: "  sudo mezzo token            # for agents\n" +
 			"  sudo mezzo token master     # for further masters\n" +
 			"  sudo mezzo token -q         # only the token, for scripts\n" +
-			"  mezzo token rotate          # replaces the one for agents",
+			"  sudo mezzo token --ttl=720h # valid for 30 days\n" +
+			"  mezzo token rotate          # ends those for agents",
 		Args: cobra.MatchAll(cobra.MaximumNArgs(1), cobra.OnlyValidArgs), ValidArgs: []string{"agent", "master"},
 		RunE: func(_ *cobra.Command, args []string) error {
 			kind := authority.Agent
 			if len(args) > 0 {
 				kind = authority.Kind(args[0])
 			}
-			return printToken(p, dir, kind, quiet)
+			if ttl < time.Second || ttl > authority.MaxTokenLife {
+				return fmt.Errorf("--ttl must be between 1s and %.0fh, which is a year: %w", authority.MaxTokenLife.Hours(), errs.Invalid)
+			}
+			return printToken(p, dir, kind, ttl, quiet)
 		},
 	}
 	c.Flags().StringVar(&dir, "work-dir", "", "the master's --work_dir (default: the one in "+setup.ConfigDir+", or /var/lib/mezzo/master)")
 	c.Flags().BoolVarP(&quiet, "quiet", "q", false, "print only the token")
+	c.Flags().DurationVar(&ttl, "ttl", authority.TokenLife, "`time` until the token expires, at most a year")
+	_ = c.RegisterFlagCompletionFunc("ttl", cobra.NoFileCompletions)
 	c.AddCommand(cli.TokenRotateCommand(d, func(kind, masters, token string) string {
 		if wasSetUp(authority.Master) || wasSetUp(authority.Agent) {
 			return joinCommandLine(masters, token)
@@ -243,11 +251,11 @@ func tokenCommand(p process, d cli.Deps) *cobra.Command {
 
 // printToken prints the token of the master whose work_dir is dir, or of the one in /etc/mezzo if dir is empty. If
 // `mezzo init` or `mezzo join` has set up that master, it prints a `mezzo join` line, and otherwise that of a daemon.
-func printToken(p process, dir string, kind authority.Kind, quiet bool) error {
+func printToken(p process, dir string, kind authority.Kind, ttl time.Duration, quiet bool) error {
 	set, _ := loadDaemon(p, authority.Master) // a wrong line does not hide work_dir
 	configured := set.Values()["work_dir"]
 	dir = cmp.Or(dir, configured)
-	token, err := joinToken(dir, kind)
+	token, err := joinToken(dir, kind, ttl)
 	if err != nil {
 		return err
 	}
@@ -255,6 +263,7 @@ func printToken(p process, dir string, kind authority.Kind, quiet bool) error {
 		_, err = fmt.Fprintln(p.stdout, token)
 		return err
 	}
+	fmt.Fprintf(p.stderr, "mezzo: this token expires on %s\n", time.Now().Add(ttl).Format("2006-01-02 at 15:04 MST"))
 	masters, err := os.ReadFile(mastersFile(dir))
 	if err != nil { // the master is starting
 		host, _ := os.Hostname()
@@ -283,9 +292,9 @@ func joinLine(kind, masters, token string) string {
 	return fmt.Sprintf("mezzo %s %s=%s --join=%s", kind, flag, masters, token)
 }
 
-// joinToken returns the join token for masters or agents, depending on kind. dir is a master's
+// joinToken returns a join token for masters or agents that is valid for ttl. dir is a master's
 // work_dir.
-func joinToken(dir string, kind authority.Kind) (string, error) {
+func joinToken(dir string, kind authority.Kind, ttl time.Duration) (string, error) {
 	m, err := enroll.Open(context.Background(), enroll.Config{Dir: identityDir(dir, authority.Master), Log: slog.New(slog.DiscardHandler)})
 	if errors.Is(err, errs.NotFound) || errors.Is(err, fs.ErrNotExist) {
 		return "", fmt.Errorf("%s has no authority: run this on a master, and name its --work-dir. "+
@@ -301,5 +310,5 @@ func joinToken(dir string, kind authority.Kind) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return a.Token(kind).String(), nil
+	return a.Token(kind, time.Now().Add(ttl)).String(), nil
 }

@@ -76,7 +76,7 @@ func TestRestore(t *testing.T) {
 		t.Errorf("got the notes %q, and %v", record.Notes, CheckWorkDir(to.WorkDir))
 	}
 	after, afterKey, err := must(enroll.Open(t.Context(), enroll.Config{Dir: to.Identity})).Authority()
-	if err != nil || afterKey != key || after.Signer() != before.Signer() || after.Token(authority.Master) == before.Token(authority.Master) {
+	if err != nil || afterKey != key || after.Signer() != before.Signer() || after.Token(authority.Master, tomorrow) == before.Token(authority.Master, tomorrow) {
 		t.Errorf("want the same keys and a new join token: %v", err)
 	}
 
@@ -153,3 +153,6 @@ func TestRestoreFollowsNoLink(t *testing.T) {
 		t.Errorf("got %v, and outside the work_dir: %v", err, lost)
 	}
 }
+
+// tomorrow is the expiry of the join tokens in these tests.
+var tomorrow = time.Now().Add(authority.TokenLife)

@@ -80,7 +80,7 @@ func (c *Cluster) Flags(k authority.Kind) []string {
 	if c == nil {
 		return []string{"--insecure"}
 	}
-	flags := []string{"--join=" + c.authority.Token(k).String()}
+	flags := []string{"--join=" + c.authority.Token(k, time.Now().Add(authority.TokenLife)).String()}
 	if k == authority.Master {
 		flags = append(flags, "--credentials="+filepath.Join(c.dir, "logins"), "--acls="+rules)
 	}
