@@ -84,6 +84,7 @@ var MasterPaths = map[string]Path{
 	"/roles":         {Area: Read},
 	"/usage":         {Area: Read},
 	"/network":       {Area: Read},
+	"/limits":        {Area: Read},
 	"/quota":         {Area: Read},
 	"/weights":       {Area: Read},
 

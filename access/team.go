@@ -8,6 +8,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/grant"
+	"mezzo/api/ledger"
 	"mezzo/api/teams"
 )
 
@@ -161,5 +162,22 @@ func (p *Policy) decideForTeam(d *Decision) {
 			d.Allowed = allowed
 			d.rule = p.rules.lists[n.Action][number-1].name
 		}
+	}
+}
+
+// Account returns the account that pays for the requests of c. named is the team that a request names, or "". A member
+// spends the account of one of its teams, so more members get a team nothing. Each other login has its own.
+func (p *Policy) Account(c Caller, named string) string {
+	switch own := p.teams.ByLogin[c.Principal]; {
+	case c.Owner() == "" && p.teams.Closed:
+		return ledger.Strangers
+	case p.teams.Names == nil && p.teams.Closed && (c.Level == Member || c.IsTeam()):
+		return ledger.AllTeams
+	case c.Level != Member || len(own) == 0:
+		return c.Owner()
+	case slices.Contains(own, named):
+		return teams.Principal(named)
+	default:
+		return teams.Principal(own[0])
 	}
 }

@@ -1,6 +1,7 @@
 package allocator
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 
@@ -9,6 +10,7 @@ import (
 	"mezzo/allocator/sorter"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
+	"mezzo/api/ledger"
 	"mezzo/api/resources"
 	"mezzo/api/resources/quota"
 	"mezzo/internal/minheap"
@@ -92,6 +94,7 @@ func New(cfg Config) (*Allocator, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("allocator: %w", err)
 	}
+	cfg.Filters = cmp.Or(cfg.Filters, ledger.Settings(nil).Pool(ledger.Filters))
 	random := rand.New(rand.NewPCG(cfg.Seed, 0))
 	totals := sorter.NewTotals(cfg.FairSharingExcludedResourceNames...)
 	a := &Allocator{

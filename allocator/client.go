@@ -29,6 +29,9 @@ type client struct {
 	// refusals still carry the old generation, and are therefore ignored. No two clients ever have
 	// the same generation.
 	generation uint64
+	// expiryCount is the number of entries of this generation in Allocator.expiries. payer is the account that is charged for them.
+	expiryCount int64
+	payer       string
 
 	answers          // what they reveal about its needs
 	earmark *earmark // nil if no agent is earmarked for it

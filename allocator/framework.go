@@ -16,6 +16,7 @@ import (
 // UpdateFramework.
 type Framework struct {
 	ID         ids.FrameworkID
+	Account    string   // pays for its refusals
 	Roles      []string // the roles that it is subscribed in
 	Suppressed []string // those of Roles for which it wants no offers now
 	// Groups are the nested groups that the framework belongs to, the outermost first: for example its

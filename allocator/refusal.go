@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"mezzo/allocator/internal/bitset"
+	"mezzo/api/ledger"
 	"mezzo/api/resources"
 )
 
@@ -46,6 +47,9 @@ func (a *Allocator) refuse(now time.Time, ag *agent, c *client, res resources.Re
 	if res.Equal(ag.Total) {
 		res = ag.Total // share the memory instead of retaining an equal copy
 	}
+	if a.cfg.Filters.Room(c.framework.Account) == 0 {
+		d = 0
+	}
 	d = min(max(d, a.cfg.MinRefuse), MaxRefuse)
 	i := slices.IndexFunc(ag.refusals, func(o *refusal) bool { return o.resources.Equal(res) })
 	if i < 0 {
@@ -65,10 +69,28 @@ func (a *Allocator) refuse(now time.Time, ag *agent, c *client, res resources.Re
 	// Purge stale entries. Otherwise a client that repeatedly refuses for a year and then revives
 	// could grow the heap without bound.
 	if a.expiries.Len() >= a.purgeThreshold {
-		a.expiries.Filter((*expiry).inForce)
+		a.expiries.Filter(func(e *expiry) bool {
+			if !e.inForce() {
+				e.refund(a.cfg.Filters)
+			}
+			return e.inForce()
+		})
 		a.purgeThreshold = max(1024, 2*a.expiries.Len())
 	}
 	a.expiries.Push(expiry{endsAt: now.Add(d), refusal: ref, client: c, generation: c.generation})
+	if c.expiryCount == 0 {
+		c.payer = c.framework.Account
+	}
+	c.expiryCount++
+	a.cfg.Filters.Add(c.payer, 1)
+}
+
+// refund ends the charge for an entry that leaves the heap, unless clearRefusals has done that.
+func (e *expiry) refund(filters *ledger.Pool) {
+	if e.generation == e.client.generation {
+		e.client.expiryCount--
+		filters.Add(e.client.payer, -1)
+	}
 }
 
 // expire ends the refusals and earmarks that have expired by now, and drops stale entries from the top
@@ -76,6 +98,7 @@ func (a *Allocator) refuse(now time.Time, ag *agent, c *client, res resources.Re
 func (a *Allocator) expire(now time.Time) {
 	a.earmarks.expire(now)
 	for e := a.expiries.Min(); e != nil && (!e.endsAt.After(now) || !e.inForce()); e = a.expiries.Min() {
+		e.refund(a.cfg.Filters)
 		switch e := a.expiries.Pop(); {
 		case !e.inForce(): // stale
 		case e.refusal.repeats[e.client] > 0: // another entry keeps the refusal in force
@@ -93,6 +116,7 @@ func (a *Allocator) NextWake() (time.Time, bool) {
 		if e.inForce() {
 			return e.endsAt, true
 		}
+		e.refund(a.cfg.Filters)
 		a.expiries.Pop()
 	}
 	return time.Time{}, false
@@ -110,6 +134,8 @@ func (a *Allocator) clearRefusals(c *client) {
 			}
 		}
 	}
+	a.cfg.Filters.Add(c.payer, -c.expiryCount)
+	c.expiryCount = 0
 	a.lastGeneration++
 	c.generation = a.lastGeneration // marks the client's entries in a.expiries as stale
 }

@@ -13,6 +13,7 @@ import (
 	"mezzo/access/limits"
 	"mezzo/allocator"
 	"mezzo/api/errs"
+	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/resources"
 	"mezzo/master/core"
@@ -74,13 +75,13 @@ type Config struct {
 	MaxCompletedTasksPerFramework   int // how many completed tasks are remembered for each framework
 	MaxUnreachableTasksPerFramework int // how many unreachable tasks are remembered for each framework
 
-	MaxFrameworksPerPrincipal int           // how many frameworks one principal may have registered; 0: any number
-	Limits                    limits.Config // each principal's call rate, memory for calls, and open streams
+	AccountLimits ledger.Settings // the limits of accounts that differ from their defaults
+	RateLimits    *v1.RateLimits  // how many calls frameworks may send; nil: any number
 
 	Guard   guard.Config // which callers may do what; Hostname and AdvertiseIP are added to its Hosts
 	Warning string       // shown on the web page; empty: none
 
-	MaxOperatorEventStreamSubscribers int // beyond this, the principal with the most subscriptions loses its oldest
+	MaxOperatorEventStreamSubscribers int // beyond this, the account with the most subscriptions loses its oldest
 	MaxUsageSamplesPerSecond          int // limit for all agents together: with more tasks, agents report less often
 }
 
@@ -97,8 +98,6 @@ func Default() Config {
 		Port: DefaultPort, RootSubmissions: true, FilterGPUResources: true, OfferTimeout: DefaultOfferTimeout,
 		ShareByUser: true, EarmarkTimeout: 10 * time.Second, ContendedOfferTimeout: 5 * time.Second, OffersNeedCPUs: true,
 		AgentLostTimeout: 10 * time.Second,
-		// Allow more streams than frameworks: dead connections and operator subscriptions count too.
-		MaxFrameworksPerPrincipal: 1000, Limits: limits.Config{Bytes: 256 << 20, Streams: 2000},
 	}
 	c.SetDefaults()
 	return c
@@ -184,9 +183,7 @@ func (c *Config) Validate() error {
 	check(c.MaxOperatorEventStreamSubscribers > 0,
 		"max_operator_event_stream_subscribers %d is not positive", c.MaxOperatorEventStreamSubscribers)
 	check(c.MaxUsageSamplesPerSecond > 0, "max_usage_samples_per_second %d is not positive", c.MaxUsageSamplesPerSecond)
-	check(c.MaxFrameworksPerPrincipal >= 0, "max_frameworks_per_principal %d is negative", c.MaxFrameworksPerPrincipal)
-	check(c.Limits.Streams >= 0, "max_streams_per_principal %d is negative", c.Limits.Streams)
-	if err := limits.CheckRates(c.Limits.Rates); err != nil {
+	if err := limits.CheckRates(c.RateLimits); err != nil {
 		problems = append(problems, fmt.Errorf("rate_limits: %w", err))
 	}
 	if c.NetworkRange.IsValid() {
@@ -232,7 +229,7 @@ func (c *Config) Core(info *v1.MasterInfo, seed uint64) core.Config {
 		AgentRemovalGap:                 c.AgentRemovalGap,
 		RegistryGCInterval:              c.RegistryGCInterval,
 		RegistryMaxAgentAge:             c.RegistryMaxAgentAge,
-		MaxFrameworksPerPrincipal:       c.MaxFrameworksPerPrincipal,
+		Limits:                          c.AccountLimits,
 		MaxCompletedFrameworks:          c.MaxCompletedFrameworks,
 		MaxCompletedTasksPerFramework:   c.MaxCompletedTasksPerFramework,
 		MaxUnreachableTasksPerFramework: c.MaxUnreachableTasksPerFramework,
@@ -258,6 +255,14 @@ func (c *Config) allocatorConfig(seed uint64) allocator.Config {
 	}
 	a.SetDefaults()
 	return a
+}
+
+// accountLimits returns the limits of a master that stores teams or does not.
+func (c *Config) accountLimits(storesTeams bool) ledger.Settings {
+	if login := c.Guard.Login; !storesTeams && (login.Read || login.Write || login.Schedulers) {
+		return c.AccountLimits.JoinTeams()
+	}
+	return c.AccountLimits
 }
 
 // guardConfig returns the access settings, with the master's host name and advertised IP added to

@@ -7,6 +7,7 @@ import (
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/master/core"
+	"mezzo/master/loop"
 )
 
 // Containers calls visit for each task that may be running and for each executor, with the principal of its
@@ -16,7 +17,7 @@ import (
 func (m *Master) Containers(visit func(principal string, c *v1.ContainerInfo)) error {
 	l := m.loop()
 	l.DropView() // the caller must see the latest launch
-	view, err := l.View()
+	view, err := l.View(loop.OwnAccount)
 	if err != nil {
 		return err
 	}
@@ -42,7 +43,7 @@ func (m *Master) Containers(visit func(principal string, c *v1.ContainerInfo)) e
 // Errors: errs.Unavailable unless this master leads.
 func (m *Master) Tasks(wanted func(*v1.FrameworkInfo) bool, visit func(*v1.Task)) error {
 	var found []*v1.Task
-	err := m.loop().Inspect(func(c *core.Core) { found = core.LiveTasks(c, wanted) })
+	err := m.loop().Inspect(loop.OwnAccount, func(c *core.Core) { found = core.LiveTasks(c, wanted) })
 	for _, t := range found {
 		visit(t)
 	}

@@ -19,7 +19,7 @@ func (m *Master) ForgetStreams() {
 // FreezeView makes readers get the current view even after the state has changed, as they do for a
 // while in a large cluster.
 func (m *Master) FreezeView() error {
-	v, err := m.loop().View()
+	v, err := m.loop().View("")
 	if err == nil {
 		m.api, err = m.newAPI(func() httpapi.Loop { return frozenLoop{m.loop(), v} })
 	}
@@ -32,7 +32,7 @@ type frozenLoop struct {
 	view *loop.View
 }
 
-func (l frozenLoop) View() (*loop.View, error) { return l.view, nil }
+func (l frozenLoop) View(string) (*loop.View, error) { return l.view, nil }
 
 // CountWork adds to n each request of the API to the loop whose cost depends on the size of the cluster.
 func (m *Master) CountWork(n *atomic.Int64) {
@@ -44,9 +44,12 @@ type countingLoop struct {
 	n *atomic.Int64
 }
 
-func (l countingLoop) View() (*loop.View, error)             { l.n.Add(1); return l.Loop.View() }
-func (l countingLoop) DropView()                             { l.n.Add(1); l.Loop.DropView() }
-func (l countingLoop) Ask(ev core.Event) (core.Reply, error) { l.n.Add(1); return l.Loop.Ask(ev) }
+func (l countingLoop) View(a string) (*loop.View, error) { l.n.Add(1); return l.Loop.View(a) }
+func (l countingLoop) DropView()                         { l.n.Add(1); l.Loop.DropView() }
+func (l countingLoop) Ask(a string, ev core.Event) (core.Reply, error) {
+	l.n.Add(1)
+	return l.Loop.Ask(a, ev)
+}
 
 // ReloadWhitelist reads the whitelist again without informing the loop, as happens between terms.
 func (m *Master) ReloadWhitelist() error {
@@ -59,7 +62,7 @@ func TermOf(ctx context.Context) Term { return endlessTerm{ctx} }
 
 // BlockLoop makes the loop of the current term wait until resume is closed. It returns the error of that request.
 func (m *Master) BlockLoop(resume <-chan struct{}) error {
-	return m.loop().Inspect(func(*core.Core) { <-resume })
+	return m.loop().Inspect("", func(*core.Core) { <-resume })
 }
 
 // SetStuckTimeout must be called before Run.

@@ -3,6 +3,7 @@ package master_test
 // These tests check the per-principal limits that keep one tenant from exhausting the master.
 
 import (
+	"io"
 	"net/http"
 	"strings"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/codec"
+	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
 	"mezzo/internal/testenv"
@@ -26,7 +28,7 @@ func TestRateLimits(t *testing.T) {
 	m := startMaster(t, func(c *master.Config) {
 		login(c)
 		// A capacity of 0 lets no call wait, so a call above the rate is rejected at once.
-		c.Limits.Rates = &v1.RateLimits{Limits: []*v1.RateLimit{{
+		c.RateLimits = &v1.RateLimits{Limits: []*v1.RateLimit{{
 			Principal: proto.String("web"), Qps: proto.Float64(0.001), Capacity: proto.Uint64(0),
 		}}}
 	})
@@ -56,7 +58,7 @@ func TestRateLimits(t *testing.T) {
 // capacity is configured.
 func TestRateLimitQueuesCalls(t *testing.T) {
 	m := startMaster(t, func(c *master.Config) {
-		c.Limits.Rates = &v1.RateLimits{AggregateDefaultQps: proto.Float64(20)}
+		c.RateLimits = &v1.RateLimits{AggregateDefaultQps: proto.Float64(20)}
 	})
 	s := subscribe(t, m, codec.JSON, &v1.FrameworkInfo{})
 	for range 5 {
@@ -70,7 +72,7 @@ func TestStreamLimitPerPrincipal(t *testing.T) {
 	login := withLogins(t, "")
 	m := startMaster(t, func(c *master.Config) {
 		login(c)
-		c.Limits.Streams = 1
+		c.AccountLimits = ledger.Settings{"streams": 1}
 	})
 	web := subscribe(t, m, codec.JSON, &v1.FrameworkInfo{}, "web", "w")
 	trySubscribe := func(login string) int {
@@ -90,4 +92,53 @@ func TestStreamLimitPerPrincipal(t *testing.T) {
 	}
 	_ = web.resp.Body.Close()
 	testenv.Until(t, "the slot of the closed stream to be free", func() bool { return trySubscribe("web:w") == http.StatusOK })
+}
+
+// TestRequestsOfOneAccount checks that an account with too many requests in progress is refused with the fix, that another is
+// served, and that each sees only its own use.
+func TestRequestsOfOneAccount(t *testing.T) {
+	login := withLogins(t, "")
+	m := startMaster(t, func(c *master.Config) {
+		login(c)
+		c.AccountLimits = ledger.Settings{"requests": 2}
+	})
+	limitsOf := func(login string) (*http.Response, string) {
+		return do(t, http.MethodGet, "http://"+login+"@"+m.Addr()+"/limits", nil, nil)
+	}
+	subscribe(t, m, codec.JSON, &v1.FrameworkInfo{}, "web", "w")
+	subscribe(t, m, codec.JSON, &v1.FrameworkInfo{}, "web", "w")
+	if resp, text := limitsOf("web:w"); resp.StatusCode != http.StatusTooManyRequests || !strings.Contains(text, "raise requests@web") {
+		t.Errorf("a third request of web: %s: %s", resp.Status, text)
+	}
+	if _, text := limitsOf("ads:a"); !strings.Contains(text, `"account":"ads","limit":"requests"`) || strings.Contains(text, "web") {
+		t.Errorf("ads must see its own account alone: %s", text)
+	}
+	if _, text := limitsOf("ann:x"); !strings.Contains(text, `"account":"web","limit":"frameworks","unit":"count","used":2`) {
+		t.Errorf("a viewer must see all accounts: %s", text)
+	}
+}
+
+// TestCallMemoryOfOneAccount checks that a large call that never ends keeps only its own account from sending more.
+func TestCallMemoryOfOneAccount(t *testing.T) {
+	login := withLogins(t, "")
+	m := startMaster(t, func(c *master.Config) {
+		login(c)
+		c.AccountLimits = ledger.Settings{"call_memory.total": 1 << 20}
+	})
+	call := `{"type":"GET_HEALTH"` + strings.Repeat(" ", 900<<10)
+	unfinished, more := io.Pipe()
+	defer more.Close()
+	go func() {
+		if resp, err := http.Post("http://web:w@"+m.Addr()+"/api/v1", "application/json", unfinished); err == nil {
+			_ = resp.Body.Close()
+		}
+	}()
+	_, _ = more.Write([]byte(call))
+	testenv.Until(t, "the call to be charged", func() bool { return m.Ledger().Shared(ledger.CallMemory).All() > 800<<10 })
+	for login, want := range map[string]int{"web:w": http.StatusServiceUnavailable, "ads:a": http.StatusOK} {
+		header := map[string]string{"Content-Type": "application/json"}
+		if resp, text := post(t, "http://"+login+"@"+m.Addr()+"/api/v1", header, []byte(call[:100<<10]+"}")); resp.StatusCode != want {
+			t.Errorf("%s gets %s, want %d: %s", login, resp.Status, want, text)
+		}
+	}
 }

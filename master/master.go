@@ -22,6 +22,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/access/keeper"
 	"mezzo/access/openid"
+	"mezzo/api/ledger"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/preface"
@@ -90,6 +91,7 @@ type Master struct {
 
 	// Requests.
 	guard     *guard.Guard    // decides which callers may use the HTTP API
+	ledger    *ledger.Ledger  // what each account uses outside the core
 	api       *httpapi.Server // the HTTP API
 	whitelist *whitelist      // nil: the resources of all agents are offered
 
@@ -138,6 +140,7 @@ func New(cfg Config, d Deps) (*Master, error) {
 		firstTerm:      make(chan struct{}),
 		stuckTimeout:   stuckTimeout,
 		guard:          httpGuard,
+		ledger:         ledger.New(cfg.accountLimits(d.Keeper != nil)),
 		separateAudit:  separateAudit,
 		toAgents:       loop.NewAgentQueues(),
 	}
@@ -180,9 +183,9 @@ func (m *Master) newAPI(current func() httpapi.Loop) (*httpapi.Server, error) {
 	c, d := &m.cfg, &m.deps
 	return httpapi.New(httpapi.Config{
 		Advertised: m.advertised, Started: m.started, SeparateAudit: m.separateAudit,
-		Cluster: c.Cluster, Warning: c.Warning, Roles: c.Roles, Limits: c.Limits,
+		Cluster: c.Cluster, Warning: c.Warning, Roles: c.Roles, Rates: c.RateLimits,
 	}, httpapi.Deps{
-		Loop: current, Election: m.contender, Guard: m.guard, Log: m.log, LogLevel: d.LogLevel, LogFile: d.LogFile,
+		Loop: current, Election: m.contender, Guard: m.guard, Ledger: m.ledger, Log: m.log, LogLevel: d.LogLevel, LogFile: d.LogFile,
 		Keeper: d.Keeper, Registrar: d.Registrar, OpenID: d.OpenID, SealKey: d.SealKey, Flags: d.Flags, Version: d.Version, Routes: d.Routes,
 		Page: d.Page, Identity: d.Identity, Standbys: d.Channel.Standbys.Count, Metrics: d.Metrics,
 	})
@@ -194,6 +197,9 @@ func (m *Master) loop() *loop.Loop { return m.current.Load() }
 
 // Guard returns the guard of the HTTP API, with which Deps.Routes and Deps.Components authorize their callers.
 func (m *Master) Guard() *guard.Guard { return m.guard }
+
+// Ledger returns the accounts, to which Deps.Routes and Deps.Components charge what they keep and do.
+func (m *Master) Ledger() *ledger.Ledger { return m.ledger }
 
 // Snapshot returns the whole state, which must not be changed, for Deps.Routes and Deps.Components. It has all changes
 // that were made before the call.

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"mezzo/api/errs"
+	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/master/core"
 	"mezzo/master/httpapi"
@@ -71,11 +72,13 @@ func (m *Master) load(info *v1.MasterInfo, t Term) (*loop.Loop, error) {
 	}
 	seed := binary.BigEndian.Uint64(id[:8]) // for the allocator; the master ID is a random UUID
 	cfg := m.cfg.Core(info, seed)
+	cfg.Limits = m.ledger.Settings()
 	cfg.Release, cfg.ProofKey, cfg.MasterNetworks = m.deps.Version.GetGitTag(), m.deps.proofKey(), m.networks()
 	return loop.Load(loop.Config{
 		Core:         cfg,
 		StoreTimeout: m.cfg.RegistryStoreTimeout,
 		MaxWatchers:  m.cfg.MaxOperatorEventStreamSubscribers,
+		Writes:       m.ledger.Meter(ledger.LogWrites),
 		EventOf:      httpapi.EventOf,
 	}, t, m.log)
 }

@@ -18,6 +18,7 @@ import (
 	"mezzo/access/channel"
 	"mezzo/access/guesses"
 	"mezzo/api/errs"
+	"mezzo/api/teams"
 	"mezzo/api/web"
 	"mezzo/internal/httpserve"
 	"mezzo/internal/loglevel"
@@ -139,6 +140,14 @@ func Caller(ctx context.Context) access.Caller {
 	return c
 }
 
+type accountKey struct{}
+
+// Account returns the account that pays for the request with this context; see access.Policy.Account.
+func Account(ctx context.Context) string {
+	account, _ := ctx.Value(accountKey{}).(string)
+	return account
+}
+
 // Enter authenticates a request, and checks that the caller has the login and the permission that
 // endpoint p requires. It returns the request with the caller in its context. If a check fails,
 // Enter writes the error response and returns nil.
@@ -157,7 +166,8 @@ func (g *Guard) Enter(w http.ResponseWriter, r *http.Request, p access.Path) *ht
 		g.Unauthorized(w, r, err)
 		return nil
 	}
-	r = r.WithContext(context.WithValue(r.Context(), callerKey{}, c))
+	account := g.Policy().Account(c, r.Header.Get(teams.Header))
+	r = r.WithContext(context.WithValue(context.WithValue(r.Context(), callerKey{}, c), accountKey{}, account))
 	if !g.LoggedIn(w, r, p.Area) {
 		return nil
 	}

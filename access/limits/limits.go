@@ -1,5 +1,4 @@
-// Package limits bounds what one principal may use of a master, so that enough is left for the
-// others: calls per second, memory for in-flight calls, and open streams.
+// Package limits bounds how many calls per second the frameworks of a principal may send. Package ledger has the other limits.
 //
 // Rates are configured with --rate_limits, as in Mesos. Calls that exceed the rate wait in a FIFO
 // queue. If the queue is at capacity, further calls are rejected.
@@ -7,8 +6,6 @@
 //	the principal spark may send 10 calls per second, and 2 calls may wait
 //	  → of 4 calls that come at once, the first is served, two wait for 0.1 and 0.2 s,
 //	    and the last is refused
-//
-// Calls never wait for memory or streams: a call that would exceed those limits is refused at once.
 //
 //mezzo:pure package
 package limits
@@ -22,14 +19,6 @@ import (
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 )
-
-// Config holds the limits of a master. Callers without a principal are subject only to the default
-// rate (aggregate_default_qps), which they share with all principals that Rates does not name.
-type Config struct {
-	Rates   *v1.RateLimits // how many calls frameworks may send; nil: unlimited
-	Bytes   int64          // memory for one principal's in-flight calls; 0: unlimited
-	Streams int            // how many streams one principal may have open; 0: unlimited
-}
 
 // DefaultCapacity is how many calls may wait if the operator sets a rate without a capacity.
 const DefaultCapacity = 1000
@@ -60,20 +49,18 @@ func CheckRates(rates *v1.RateLimits) error {
 	return nil
 }
 
-// Tracker accounts for each principal's usage and enforces a Config. Its methods come in pairs:
-// Arrive and Leave for the call rate, Take and Return for memory, Open and Close for streams. It
-// never blocks, and is not safe for concurrent use.
+// Tracker enforces --rate_limits. Callers without a principal share the default rate (aggregate_default_qps) with all
+// principals that the rates don't name. It never blocks, and is not safe for concurrent use.
 type Tracker struct {
-	cfg        Config
 	queues     map[string]*queue // one for each principal that Rates names; a nil queue is unlimited
 	others     *queue            // shared by all other frameworks; nil: unlimited
 	principals map[string]*usage // idle ones are evicted when the map reaches evictionThreshold
 }
 
-// New returns an empty Tracker. The rates must have passed CheckRates.
-func New(cfg Config) *Tracker {
-	t := &Tracker{cfg: cfg, queues: map[string]*queue{}, principals: map[string]*usage{}}
-	if r := cfg.Rates; r != nil {
+// New returns an empty Tracker. The rates, which may be nil, must have passed CheckRates.
+func New(r *v1.RateLimits) *Tracker {
+	t := &Tracker{queues: map[string]*queue{}, principals: map[string]*usage{}}
+	if r != nil {
 		for _, l := range r.GetLimits() {
 			t.queues[l.GetPrincipal()] = newQueue(l.Qps, l.Capacity)
 		}
@@ -113,8 +100,6 @@ func (t *Tracker) queueOf(principal string) *queue {
 // usage holds the counters of one principal.
 type usage struct {
 	received, processed uint64 // calls that were not refused, and those of them that no longer wait
-	bytes               int64  // memory used by its in-flight calls
-	streams             int    // number of its open streams
 }
 
 // evictionThreshold is the number of tracked principals at which the Tracker evicts the idle ones.
@@ -126,7 +111,7 @@ func (t *Tracker) usageOf(principal string) *usage {
 	if u == nil {
 		if len(t.principals) >= evictionThreshold {
 			for name, old := range t.principals {
-				if old.bytes == 0 && old.streams == 0 && old.received == old.processed {
+				if old.received == old.processed {
 					delete(t.principals, name)
 				}
 			}
@@ -174,55 +159,6 @@ func (t *Tracker) senders(principal string) string {
 func (t *Tracker) Leave(principal string) {
 	t.queueOf(principal).waiting--
 	t.usageOf(principal).processed++
-}
-
-// Take adds n bytes to the memory that a principal's calls use. An API call may take its memory in
-// several steps, and alreadyTaken is its total so far. If no other call of the principal uses
-// memory, Take succeeds however large the call is.
-//
-// Errors: errs.Exhausted if the principal's calls use too much.
-func (t *Tracker) Take(principal string, alreadyTaken, n int64) error {
-	if principal == "" {
-		return nil
-	}
-	u := t.usageOf(principal)
-	if others := u.bytes - alreadyTaken; t.cfg.Bytes > 0 && others > 0 && u.bytes+n > t.cfg.Bytes {
-		return fmt.Errorf("%s has large calls under way, which use %d MB of the %d MB that it may use: "+
-			"wait for their answers, or raise --max_call_bytes_per_principal: %w",
-			principal, others>>20, t.cfg.Bytes>>20, errs.Exhausted)
-	}
-	u.bytes += n
-	return nil
-}
-
-// Return releases n bytes that Take added.
-func (t *Tracker) Return(principal string, n int64) {
-	if principal != "" {
-		t.usageOf(principal).bytes -= n
-	}
-}
-
-// Open adds an open stream. The caller must call Close when the stream ends.
-//
-// Errors: errs.Exhausted if the principal has too many.
-func (t *Tracker) Open(principal string) error {
-	if principal == "" {
-		return nil
-	}
-	u := t.usageOf(principal)
-	if t.cfg.Streams > 0 && u.streams >= t.cfg.Streams {
-		return fmt.Errorf("%s has %d open streams, which is the limit: close some, or raise --max_streams_per_principal: %w",
-			principal, u.streams, errs.Exhausted)
-	}
-	u.streams++
-	return nil
-}
-
-// Close removes an open stream.
-func (t *Tracker) Close(principal string) {
-	if principal != "" {
-		t.usageOf(principal).streams--
-	}
 }
 
 // Count is the number of calls that a principal's frameworks sent.

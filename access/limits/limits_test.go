@@ -25,13 +25,13 @@ func matchesError(err error, want string) bool {
 // full. "free" is listed without a rate and so is unlimited; unlisted principals share the default
 // queue. All calls in the table arrive at the same instant.
 func TestRates(t *testing.T) {
-	tracker := limits.New(limits.Config{Rates: &v1.RateLimits{
+	tracker := limits.New(&v1.RateLimits{
 		Limits: []*v1.RateLimit{
 			{Principal: proto.String("spark"), Qps: proto.Float64(10), Capacity: proto.Uint64(2)},
 			{Principal: proto.String("free")},
 		},
 		AggregateDefaultQps: proto.Float64(1), AggregateDefaultCapacity: proto.Uint64(1),
-	}})
+	})
 	now := time.Unix(1e9, 0)
 	for n, row := range []struct {
 		principal string
@@ -84,52 +84,5 @@ func TestWrongRates(t *testing.T) {
 		if err := limits.CheckRates(rates); !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v: %v, want %s", rates, err, want)
 		}
-	}
-}
-
-// TestBytes checks that a principal's concurrent calls share one memory limit, which a call may
-// exceed if it is the only one. Anonymous callers are exempt.
-func TestBytes(t *testing.T) {
-	tracker := limits.New(limits.Config{Bytes: 100 << 20})
-	// take requests moreMB for a call that already has heldMB; a new call has 0. want is a substring
-	// of the expected error, or "" for success.
-	take := func(principal string, heldMB, moreMB int64, want string) {
-		t.Helper()
-		err := tracker.Take(principal, heldMB<<20, moreMB<<20)
-		if !matchesError(err, want) {
-			t.Errorf("%d MB more for %s: %v, want %q", moreMB, principal, err, want)
-		}
-	}
-	take("ann", 0, 60, "")
-	take("ann", 60, 90, "")                       // the same call grows beyond the limit
-	take("ann", 0, 1, "use 150 MB of the 100 MB") // a second call is rejected
-	take("bob", 0, 1, "")
-	take("", 0, 1000, "")
-	tracker.Return("ann", 150<<20)
-
-	// Two calls reach the limit together, so neither may grow.
-	take("ann", 0, 50, "")
-	take("ann", 0, 50, "")
-	take("ann", 50, 1, "use 50 MB") // the error reports what the other call uses
-}
-
-// TestStreams checks that the stream limit applies per principal, that anonymous callers are exempt,
-// and that Close frees a slot.
-func TestStreams(t *testing.T) {
-	tracker := limits.New(limits.Config{Streams: 1})
-	if err := tracker.Open("ann"); err != nil {
-		t.Error(err)
-	}
-	if err := tracker.Open("ann"); !errors.Is(err, errs.Exhausted) || !strings.Contains(err.Error(), "--max_streams_per_principal") {
-		t.Errorf("second stream: got %v, want errs.Exhausted", err)
-	}
-	for _, other := range []string{"bob", "", ""} {
-		if err := tracker.Open(other); err != nil {
-			t.Errorf("%q: %v", other, err)
-		}
-	}
-	tracker.Close("ann")
-	if err := tracker.Open("ann"); err != nil {
-		t.Errorf("Open after Close: %v", err)
 	}
 }

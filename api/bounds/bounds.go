@@ -33,7 +33,7 @@ type Limit struct {
 	Response  string // the response to a sender that exceeds the limit, for docs/compat.md
 }
 
-// The limits. OnAgent, InCluster and Pending apply to many messages together (see CheckTotal). Their
+// The limits. OnAgent and Pending apply to many messages together (see CheckTotal). Their
 // Elements field limits the number of tasks and executors, or of updates.
 var (
 	Call = Limit{
@@ -77,17 +77,11 @@ var (
 		Response: "TASK_ERROR",
 	}
 	OnAgent = Limit{
-		Name:      "all tasks and executors of one framework on one agent",
+		Name:      "all tasks and executors of one account on one agent",
 		Bytes:     128 * MiB,
 		Elements:  20_000,
 		Rationale: "a task counts until its terminal update is acknowledged",
 		Response:  "TASK_ERROR",
-	}
-	InCluster = Limit{
-		Name:     "all tasks and executors of one framework",
-		Bytes:    1024 * MiB,
-		Elements: 500_000,
-		Response: "TASK_ERROR",
 	}
 	Status = Limit{
 		Name:      "TaskStatus without data",
@@ -131,7 +125,7 @@ var (
 // All returns the limits, in the order of docs/compat.md.
 func All() []Limit {
 	return []Limit{
-		Call, Framework, Task, TaskData, Executor, Group, OnAgent, InCluster, Status, StatusData, Pending, Message, Operation, Reserved,
+		Call, Framework, Task, TaskData, Executor, Group, OnAgent, Status, StatusData, Pending, Message, Operation, Reserved,
 	}
 }
 

@@ -12,6 +12,7 @@
 //	Room      the rule
 //	Limit     one shared limit, and the refusal that names it
 //	Pool      what each account holds of one limit; pure, for cores
+//	Pools     the Pools of a core
 //	Shared    a Pool for concurrent use
 //	Meter     a limit on work per second
 //	Queue     serves the account that has had the least work done; pure

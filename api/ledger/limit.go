@@ -55,11 +55,29 @@ type Limit struct {
 	Total  int64            // for all accounts together, or Unlimited
 	// OpenToAnonymous applies only Total to the account without a name. In an open cluster, that account has all callers.
 	OpenToAnonymous bool
+	// JoinsTeams charges all teams to the account AllTeams; see Settings.JoinTeams.
+	JoinsTeams bool
+}
+
+// Two accounts have names that no login and no team can have.
+const (
+	// AllTeams is the account of all teams in a cluster in which each member can make up teams.
+	AllTeams = "team:*"
+	// Strangers is the account of callers without a login in a cluster that asks for logins.
+	Strangers = "login:none"
+)
+
+// Account returns the account that pays for a principal.
+func (l *Limit) Account(principal string) string {
+	if l.JoinsTeams && teams.Of(principal) != "" {
+		return AllTeams
+	}
+	return principal
 }
 
 // Of returns the ceiling of an account.
 func (l *Limit) Of(account string) int64 {
-	if n, ok := l.Others[account]; ok {
+	if n, ok := l.Others[l.Account(account)]; ok {
 		return n
 	}
 	if account == "" && l.OpenToAnonymous {
@@ -81,7 +99,7 @@ func (l *Limit) Check(account string, held, all, n int64) error {
 	if n <= l.Room(account, held, all) {
 		return nil
 	}
-	return &Error{Limit: *l, Account: account, Held: held, All: all, Wanted: n}
+	return &Error{Limit: *l, Account: l.Account(account), Held: held, All: all, Wanted: n}
 }
 
 // Error is the refusal of a Limit. It has the class errs.Exhausted.

@@ -26,6 +26,7 @@ func NewMeter(l Limit) *Meter { return &Meter{limit: l, paidAt: map[string]time.
 // Spend records work of an account.
 func (m *Meter) Spend(now time.Time, account string, n int64) {
 	const minEntries, maxCostSeconds = 1024, 3600
+	account = m.limit.Account(account)
 	rate := m.limit.Of(account)
 	if n <= 0 || rate >= Unlimited {
 		return
@@ -47,7 +48,7 @@ func (m *Meter) Spend(now time.Time, account string, n int64) {
 func (m *Meter) Delay(now time.Time, account string) time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if at := m.paidAt[account]; at.After(now) {
+	if at := m.paidAt[m.limit.Account(account)]; at.After(now) {
 		return max(0, at.Sub(now)-Burst)
 	}
 	return 0

@@ -24,21 +24,22 @@ func NewPool(l Limit) *Pool { return &Pool{limit: l, held: map[string]int64{}} }
 func (p *Pool) Limit() Limit { return p.limit }
 
 // Held returns what an account holds.
-func (p *Pool) Held(account string) int64 { return p.held[account] }
+func (p *Pool) Held(account string) int64 { return p.held[p.limit.Account(account)] }
 
 // All returns what all accounts hold together.
 func (p *Pool) All() int64 { return p.all }
 
 // Room returns how much more an account can get.
-func (p *Pool) Room(account string) int64 { return p.limit.Room(account, p.held[account], p.all) }
+func (p *Pool) Room(account string) int64 { return p.limit.Room(account, p.Held(account), p.all) }
 
 // Check returns an *Error unless an account has room for n more. It changes nothing.
 func (p *Pool) Check(account string, n int64) error {
-	return p.limit.Check(account, p.held[account], p.all, n)
+	return p.limit.Check(account, p.Held(account), p.all, n)
 }
 
 // Add charges n to an account, or refunds it if it is negative. It ignores the limit, so it also records what exists already.
 func (p *Pool) Add(account string, n int64) {
+	account = p.limit.Account(account)
 	p.all += n
 	if held := p.held[account] + n; held != 0 {
 		p.held[account] = held
@@ -61,6 +62,34 @@ func (p *Pool) Uses() []Use {
 	all := make([]Use, 0, len(p.held))
 	for account, held := range p.held {
 		all = append(all, p.limit.use(account, held, p.all))
+	}
+	return all
+}
+
+// Pools has the pools of one core. The parts of the core share it, so that they charge the same memory.
+type Pools struct {
+	settings Settings
+	byKind   map[Kind]*Pool
+}
+
+// NewPools returns pools of which nothing is in use.
+func NewPools(s Settings) *Pools { return &Pools{settings: s, byKind: map[Kind]*Pool{}} }
+
+// Of returns the pool of a limit. If ps is nil, it returns a new pool with the default limit.
+func (ps *Pools) Of(k Kind) *Pool {
+	if ps == nil {
+		return Settings(nil).Pool(k)
+	}
+	if ps.byKind[k] == nil {
+		ps.byKind[k] = ps.settings.Pool(k)
+	}
+	return ps.byKind[k]
+}
+
+// Uses returns the entries of all pools, in no order.
+func (ps *Pools) Uses() (all []Use) {
+	for _, p := range ps.byKind {
+		all = append(all, p.Uses()...)
 	}
 	return all
 }

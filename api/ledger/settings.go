@@ -4,6 +4,7 @@ package ledger
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -100,6 +101,17 @@ const totalSuffix = ".total"
 // of one account, or KIND.total. With nil, all limits have their defaults.
 type Settings map[string]int64
 
+// joinsTeams is the key that JoinTeams sets. Describe refuses it, so no flag can.
+const joinsTeams = "(teams)"
+
+// JoinTeams returns s with one account for all teams. A cluster that stores no teams needs that, because its members could
+// otherwise get any number of accounts.
+func (s Settings) JoinTeams() Settings {
+	joined := Settings{joinsTeams: 1}
+	maps.Copy(joined, s)
+	return joined
+}
+
 // Describe returns the default of the limit that a key of Settings changes.
 //
 // Errors: errs.Invalid, with the valid names.
@@ -129,7 +141,7 @@ func (k Kind) IsRate() bool { return k == SchedulerTime || k == LogWrites }
 func (s Settings) Limit(k Kind) Limit {
 	all := Defaults()
 	l := all[slices.IndexFunc(all, func(l Limit) bool { return l.Kind == k })]
-	l.Others = map[string]int64{}
+	l.Others, l.JoinsTeams = map[string]int64{}, s[joinsTeams] != 0
 	for key, n := range s {
 		n = min(n, Unlimited)
 		switch rest, ok := strings.CutPrefix(key, string(k)); {

@@ -98,6 +98,11 @@ func New(s Settings) *Ledger {
 // Settings returns the settings, which must not be changed.
 func (l *Ledger) Settings() Settings { return l.settings }
 
+// Account returns the account that pays for a principal.
+func (l *Ledger) Account(principal string) string {
+	return l.shared[Requests].pool.limit.Account(principal)
+}
+
 // Shared returns the pool of a limit that is no rate.
 func (l *Ledger) Shared(k Kind) *Shared { return l.shared[k] }
 

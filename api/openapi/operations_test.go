@@ -99,6 +99,7 @@ var operations = map[string][]operation{
 		{"discover", "GET /cluster", "Get the masters and the certificates of their authority", "", "", "discovery.Cluster", public},
 		{"get_description", "GET /openapi.json", "Get this description", "", "", "map[string]any", public},
 		{"get_network", "GET /network", "List the subnets, addresses and ports of the cluster network", "", "", "routes.Listing", 0},
+		{"get_limits", "GET /limits", "List what accounts use of the limits of the masters", "", "", "ledger.Report", 0},
 		{"get_replicas", "GET /log/status", "List the replicas of the masters' log", "", "", "[]main.replicaStatus", 0},
 		{"change_voters", "POST /log/members", "Add or remove one voter of the masters' log", "add remove", "", "", 0},
 		{"take_backup", "POST /backup", "Download a backup", "", "", "application/x-tar", 0},

@@ -228,6 +228,7 @@ func commonMasterFlags(s *flags.Set, c *master.Config) {
 	s.String(&c.Cluster, "cluster", "Display name of the cluster.")
 	offeringFlags(s, c)
 	registryFlags(s, c)
+	accountLimitsFlag(s, c)
 	s.Var("network_range",
 		"IPv4 range of the cluster network, which must not overlap the machines' own networks. Each agent gets a /24 of it. "+
 			"Without it, the cluster keeps its range: "+routing.DefaultRange().String()+", or another if its machines use that.",
@@ -251,7 +252,7 @@ func commonMasterFlags(s *flags.Set, c *master.Config) {
 		"Number of unreachable tasks to remember for each framework.")
 	s.Int(&c.MaxOperatorEventStreamSubscribers, "max_operator_event_stream_subscribers",
 		"Number of clients that may subscribe to the operator event stream at the same time. When one more "+
-			"subscribes, the principal with the most subscriptions loses its oldest one.")
+			"subscribes, the account with the most subscriptions loses its oldest one.")
 	s.Int(&c.MaxUsageSamplesPerSecond, "max_usage_samples_per_second",
 		"Number of usage samples that all agents together may send per second. With more tasks than that, "+
 			"each agent reports less often than every second.")

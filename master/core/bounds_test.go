@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/bounds"
+	"mezzo/api/ledger"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
@@ -146,13 +147,13 @@ func TestLargeReservation(t *testing.T) {
 	if got := reserve(60_000); !strings.Contains(got, "OPERATION_ERROR") || !strings.Contains(got, bounds.Operation.Name) {
 		t.Errorf("reservation with a 120 kB label, want OPERATION_ERROR: %.500s", got)
 	}
-	limit := bounds.Reserved.Bytes / 60_100 // Each reservation takes its label and about 100 bytes more.
+	limit := bounds.Reserved.Bytes * 3 / 4 / 60_100 // One role gets three quarters. A reservation takes its label and about 100 bytes.
 	for n := range limit {
 		if got := reserve(n); !strings.Contains(got, "ApplyOperation") {
 			t.Fatalf("reservation %d: %.500s", n, got)
 		}
 	}
-	if got := reserve(limit); !strings.Contains(got, "OPERATION_ERROR") || !strings.Contains(got, bounds.Reserved.Name) {
+	if got := reserve(limit); !strings.Contains(got, "OPERATION_ERROR") || !strings.Contains(got, "shorter labels") {
 		t.Errorf("reservation over the limit, want OPERATION_ERROR: %.500s", got)
 	}
 }
@@ -185,10 +186,10 @@ func TestTaskMemory(t *testing.T) {
 	}
 }
 
-// TestMaxFrameworks checks that once MaxFrameworks is reached, a new framework can subscribe only by
+// TestMaxFrameworks checks that once the total is reached, a new framework can subscribe only by
 // displacing a disconnected framework that has no tasks.
 func TestMaxFrameworks(t *testing.T) {
-	f := newLimitsFixtureWith(t, core.Config{MaxFrameworks: 2})
+	f := newLimitsFixtureWith(t, core.Config{Limits: ledger.Settings{"frameworks.total": 2}})
 	subscribe := func(stream string) string {
 		f.out.Reset()
 		f.step(core.SchedulerCall{Stream: core.StreamID(stream), Call: &scheduler.Call{
@@ -202,7 +203,7 @@ func TestMaxFrameworks(t *testing.T) {
 	if got := subscribe("s2"); !strings.Contains(got, "SUBSCRIBED") {
 		t.Errorf("the second framework was rejected: %s", got)
 	}
-	if got := subscribe("s3"); !strings.Contains(got, "the master has 2 frameworks") {
+	if got := subscribe("s3"); !strings.Contains(got, "all accounts have 2 of 2") {
 		t.Errorf("the third framework was not rejected: %s", got)
 	}
 	// Both frameworks disconnect, but only s1's has a task. The clock does not advance after that,
@@ -213,18 +214,18 @@ func TestMaxFrameworks(t *testing.T) {
 	if got := subscribe("s4"); !strings.Contains(got, "SUBSCRIBED") {
 		t.Errorf("a new framework did not displace an idle one: %s", got)
 	}
-	if got := subscribe("s5"); !strings.Contains(got, "the master has 2 frameworks") {
+	if got := subscribe("s5"); !strings.Contains(got, "all accounts have 2 of 2") {
 		t.Errorf("a new framework must not displace one that has a task: %s", got)
 	}
 }
 
-// TestFrameworksOfOnePrincipal checks that MaxFrameworksPerPrincipal applies to each principal
+// TestFrameworksOfOnePrincipal checks that the ceiling on frameworks applies to each principal
 // separately, and not to frameworks without a principal.
 func TestFrameworksOfOnePrincipal(t *testing.T) {
-	w := newWorld(t, core.Config{MaxFrameworksPerPrincipal: 1})
+	w := newWorld(t, core.Config{Limits: ledger.Settings{"frameworks": 1}})
 	for _, row := range []struct{ stream, principal, want string }{
 		{"s1", "ann", "SUBSCRIBED"},
-		{"s2", "ann", "ann has 1 frameworks, which is the limit"},
+		{"s2", "ann", "the account of ann has 1, and its limit is 1"},
 		{"s3", "bob", "SUBSCRIBED"},
 		{"s4", "", "SUBSCRIBED"},
 		{"s5", "", "SUBSCRIBED"},

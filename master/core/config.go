@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"mezzo/allocator"
+	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/master/policy"
 )
@@ -52,8 +53,8 @@ type Config struct {
 	RegistryGCInterval        time.Duration // time between two searches for agents past RegistryMaxAgentAge
 	RegistryMaxAgentAge       time.Duration // how long an unreachable or gone agent is remembered
 
-	MaxFrameworks                   int // how many frameworks may be registered; 0: DefaultMaxFrameworks
-	MaxFrameworksPerPrincipal       int // the same for each principal; 0: no limit. Frameworks without a principal don't count
+	Limits ledger.Settings // the limits of accounts that differ from their defaults
+
 	MaxCompletedFrameworks          int // how many completed frameworks are remembered
 	MaxCompletedTasksPerFramework   int // how many completed tasks are remembered for each framework
 	MaxUnreachableTasksPerFramework int // how many unreachable tasks are remembered for each framework

@@ -1,12 +1,12 @@
 package core
 
 import (
-	"cmp"
 	"fmt"
 	"time"
 
 	"mezzo/allocator"
 	"mezzo/api/ids"
+	"mezzo/api/ledger"
 	"mezzo/internal/timers"
 	"mezzo/master/framework"
 	"mezzo/master/maintenance"
@@ -81,27 +81,29 @@ type timerQueue struct {
 	postponedUntil time.Time
 }
 
-// DefaultMaxFrameworks is the default of Config.MaxFrameworks.
-const DefaultMaxFrameworks = 10_000
+// Accounts returns what each account holds of the core's limits. Only the core's goroutine may use the result.
+func Accounts(c *Core) *ledger.Pools { return c.frameworks.Accounts() }
 
 // New returns a core that takes over from earlier masters. stored is the registry as they left it.
 func New(now time.Time, cfg Config, stored *registry.State) (*Core, error) {
+	accounts := ledger.NewPools(cfg.Limits)
+	cfg.Allocator.Filters = accounts.Of(ledger.Filters)
 	alloc, err := allocator.New(cfg.Allocator)
 	if err != nil {
 		return nil, fmt.Errorf("create core: %w", err)
 	}
 	c := &Core{
-		cfg:        cfg,
-		alloc:      alloc,
-		policy:     policy.New(cfg.Roles),
-		roster:     roster.New(cfg.RegistryMaxAgentCount),
-		schedule:   maintenance.NewSchedule(),
-		inverse:    maintenance.NewInverseOffers(),
-		operations: operation.NewTracker(cfg.Master.GetId()),
-		cycle:      offer.NewCycle(cfg.AllocationInterval),
+		cfg:      cfg,
+		alloc:    alloc,
+		policy:   policy.New(cfg.Roles),
+		roster:   roster.New(cfg.RegistryMaxAgentCount),
+		schedule: maintenance.NewSchedule(),
+		inverse:  maintenance.NewInverseOffers(),
+		cycle:    offer.NewCycle(cfg.AllocationInterval),
 		workload: workload.New(workload.Config{
 			MaxCompleted:   cfg.MaxCompletedTasksPerFramework,
 			MaxUnreachable: cfg.MaxUnreachableTasksPerFramework,
+			Accounts:       accounts,
 			MaxMemory:      cfg.MaxTaskMemory,
 		}),
 		signer:      proof.NewSigner(cfg.ProofKey),
@@ -115,13 +117,15 @@ func New(now time.Time, cfg Config, stored *registry.State) (*Core, error) {
 		now:         now,
 	}
 	c.frameworks = framework.NewTracker(framework.Config{
-		MaxRegistered:   cmp.Or(cfg.MaxFrameworks, DefaultMaxFrameworks),
-		MaxPerPrincipal: cfg.MaxFrameworksPerPrincipal,
-		MaxCompleted:    cfg.MaxCompletedFrameworks,
-		AllowsRole:      c.policy.Allows,
-		AllowsRoot:      cfg.RootSubmissions,
-		Proves:          c.signer != nil,
-		Paused:          stored.Restored,
+		Accounts:     accounts,
+		MaxCompleted: cfg.MaxCompletedFrameworks,
+		AllowsRole:   c.policy.Allows,
+		AllowsRoot:   cfg.RootSubmissions,
+		Proves:       c.signer != nil,
+		Paused:       stored.Restored,
+	})
+	c.operations = operation.NewTracker(cfg.Master.GetId(), accounts, func(id ids.FrameworkID) string {
+		return c.FrameworkInfo(id).GetPrincipal()
 	})
 	c.offers = offer.NewTracker(&c.timers.Queue, cfg.OfferTimeout, c.rescind)
 	c.offers.Review(cfg.ContendedOfferTimeout, func(o *offer.Offer) { rescindIfWanted(c, o) })

@@ -185,7 +185,7 @@ func (acc *acceptance) checkLaunch(l *launch) error {
 	if err := acc.reclaimer.checkPinned(acc, l); err != nil {
 		return err
 	}
-	// Enforce the limits on the number and total size of the framework's tasks.
+	// Enforce the limits on the number and total size of the account's tasks.
 	if err := workload.CheckLoad(acc.framework.Work, &acc.agent.work, addedExecutor, l.infos...); err != nil {
 		return err
 	}

@@ -41,6 +41,9 @@ func (c *Core) convert(acc *acceptance, op *v1.Offer_Operation) {
 		err = operation.CheckSize(op, a.Total, conversion)
 	}
 	if err == nil {
+		err = c.operations.Check(f.ID, op)
+	}
+	if err == nil {
 		err = c.reclaimer.checkReserve(acc, conversion.From)
 	}
 	if err == nil {

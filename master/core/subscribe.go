@@ -85,7 +85,7 @@ func (c *Core) subscribe(s StreamID, call *scheduler.Call_Subscribe) {
 // registerFramework adds a framework that subscribes for the first time. If a limit on the number of
 // frameworks has been reached, it removes an idle framework to make room, or fails if there is none.
 func (c *Core) registerFramework(d framework.Description) (*framework.Member, error) {
-	idle, err := c.frameworks.Removable(d.Info.GetPrincipal())
+	idle, err := c.frameworks.Removable(d)
 	if err != nil {
 		return nil, err
 	}

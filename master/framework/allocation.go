@@ -27,6 +27,7 @@ var allocatorCaps = map[v1.FrameworkInfo_Capability_Type]allocator.Caps{
 func (f *Framework) ForAllocator(byUser bool) allocator.Framework {
 	out := allocator.Framework{
 		ID:                      f.ID,
+		Account:                 f.Info.GetPrincipal(),
 		Roles:                   slices.Clone(f.Roles()),
 		Suppressed:              slices.Clone(f.Suppressed),
 		MinAllocatableResources: map[string]resources.Alternatives{},

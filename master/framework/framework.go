@@ -58,6 +58,8 @@ type Member struct {
 	// framework may have tasks on agents that have not reregistered yet. Unlike Recovered, Inherited
 	// stays set after the framework subscribes.
 	Inherited bool
+
+	cost cost // what its account pays for it; only the Tracker changes it
 }
 
 // New returns a framework that has just registered. It is not connected yet.

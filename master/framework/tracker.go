@@ -13,6 +13,7 @@ import (
 
 	"mezzo/api/ids"
 	"mezzo/api/labels"
+	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/teams"
 	"mezzo/internal/recent"
@@ -21,14 +22,11 @@ import (
 
 // Config determines which frameworks may subscribe, and how many.
 type Config struct {
-	MaxRegistered int
-	// MaxPerPrincipal is how many frameworks of one principal can be registered; 0 means no limit. Frameworks
-	// without a principal don't count.
-	MaxPerPrincipal int
-	MaxCompleted    int                    // how many completed frameworks are remembered
-	AllowsRole      func(role string) bool // reports whether a role may be used in this cluster
-	AllowsRoot      bool                   // Frameworks may run as root.
-	Proves          bool                   // This master gives proofs with its launches, and says so in its records.
+	Accounts     *ledger.Pools          // pay for the registered frameworks; nil: the default limits apply
+	MaxCompleted int                    // how many completed frameworks are remembered
+	AllowsRole   func(role string) bool // reports whether a role may be used in this cluster
+	AllowsRoot   bool                   // Frameworks may run as root.
+	Proves       bool                   // This master gives proofs with its launches, and says so in its records.
 	// Paused is set during the pause after a restore. Frameworks that have not returned are then saved as connected, so
 	// that their failover timeouts begin when the pause ends.
 	Paused bool
@@ -46,6 +44,8 @@ type Tracker struct {
 	completed *recent.Map[ids.FrameworkID, *Member]
 	// changed contains the frameworks whose registry record may be stale.
 	changed map[ids.FrameworkID]bool
+
+	count, roles, memory *ledger.Pool // the sums of the registered frameworks' costs
 }
 
 // NewTracker returns a Tracker without frameworks.
@@ -54,8 +54,9 @@ func NewTracker(cfg Config) *Tracker {
 		cfg:        cfg,
 		registered: map[ids.FrameworkID]*Member{},
 		streams:    map[StreamID]*Member{},
-		completed:  recent.NewMap[ids.FrameworkID, *Member](cfg.MaxCompleted),
+		completed:  recent.NewMap[ids.FrameworkID, *Member](cfg.MaxCompleted + 1), // Complete chooses which to forget
 		changed:    map[ids.FrameworkID]bool{},
+		count:      cfg.Accounts.Of(ledger.Frameworks), roles: cfg.Accounts.Of(ledger.Roles), memory: cfg.Accounts.Of(ledger.Memory),
 	}
 }
 
@@ -85,7 +86,7 @@ func (t *Tracker) Completed() iter.Seq2[ids.FrameworkID, *Member] { return t.com
 // CheckSubscribe checks the description in a SUBSCRIBE call. It returns the registered framework with the same id, or
 // nil if the framework is new.
 //
-// Errors: errs.Invalid if the framework may not subscribe.
+// Errors: errs.Invalid if the framework may not subscribe; errs.Exhausted.
 func (t *Tracker) CheckSubscribe(d Description) (*Member, error) {
 	if err := d.check(t.cfg.AllowsRole, t.cfg.AllowsRoot); err != nil {
 		return nil, err
@@ -102,7 +103,10 @@ func (t *Tracker) CheckSubscribe(d Description) (*Member, error) {
 	if f != nil && teams.Of(f.Info.GetPrincipal()) != "" && memberOf(f.Info) != memberOf(d.Info) {
 		return nil, invalid("another member of the team has subscribed this framework")
 	}
-	return f, nil
+	if f != nil {
+		return f, t.checkGrowth(f.cost, costOf(d.Info, d.Constraints))
+	}
+	return nil, nil
 }
 
 // memberOf returns the member that subscribes a team's framework.
@@ -118,39 +122,6 @@ const frameworkRemoved = "Framework has been removed"
 // this leader. Only such a framework may change its principal when it subscribes. This lets it keep
 // its id and its tasks when an operator restarts the masters with logins required.
 func (f *Member) mayAdoptPrincipal() bool { return f.Recovered && f.Info.GetPrincipal() == "" }
-
-// Removable returns the framework to remove before the given principal can register a new one, or
-// nil if there is room already. It picks the idle framework that has been disconnected the longest.
-// If the principal has reached its own limit, only that principal's frameworks are considered.
-//
-// Errors: errs.Invalid if a limit is reached and no framework can be removed.
-func (t *Tracker) Removable(principal string) (*Member, error) {
-	ofPrincipal := func(f *Member) bool { return f.Info.GetPrincipal() == principal }
-	if limit := t.cfg.MaxPerPrincipal; limit > 0 && principal != "" {
-		count := 0
-		for f := range t.All() {
-			if ofPrincipal(f) {
-				count++
-			}
-		}
-		if count >= limit {
-			idle := t.longestIdle(ofPrincipal)
-			if idle == nil {
-				return nil, invalid("%s has %d frameworks, which is the limit: "+
-					"end some, or ask the operator to raise --max_frameworks_per_principal", principal, count)
-			}
-			return idle, nil
-		}
-	}
-	if len(t.registered) < t.cfg.MaxRegistered {
-		return nil, nil
-	}
-	idle := t.longestIdle(func(*Member) bool { return true })
-	if idle == nil {
-		return nil, invalid("the master has %d frameworks, which is the limit", len(t.registered))
-	}
-	return idle, nil
-}
 
 // longestIdle returns the candidate that has been disconnected the longest, or nil if there is none.
 // A candidate is a disconnected framework that has no tasks or executors and passes the filter.
@@ -172,6 +143,7 @@ func (t *Tracker) longestIdle(filter func(*Member) bool) *Member {
 // Add adds a registered framework.
 func (t *Tracker) Add(f *Member) {
 	t.registered[f.ID] = f
+	t.charge(f, costOf(f.Info, f.Constraints))
 	t.changed[f.ID] = true
 }
 
@@ -207,6 +179,7 @@ func (t *Tracker) Describe(f *Member, d Description) {
 	f.Constraints = d.Constraints
 	f.Suppressed = distinct(d.Suppressed)
 	f.Work.Describe(info)
+	t.charge(f, costOf(info, d.Constraints))
 	t.changed[f.ID] = true
 }
 
@@ -218,20 +191,28 @@ func (t *Tracker) CheckUpdate(f *Member, d Description) error {
 	if err := d.check(t.cfg.AllowsRole, t.cfg.AllowsRoot); err != nil {
 		return err
 	}
-	return f.checkImmutable(d.Info)
+	if err := f.checkImmutable(d.Info); err != nil {
+		return err
+	}
+	return t.checkGrowth(f.cost, costOf(d.Info, d.Constraints))
 }
 
 // Complete marks a disconnected framework as completed, with now as the time of its removal. If that exceeds
-// Config.MaxCompleted, Complete forgets the oldest completed framework and returns it. Otherwise it returns nil.
+// Config.MaxCompleted, Complete forgets the oldest completed framework of the account that has the most, and returns it.
+// Otherwise it returns nil.
 func (t *Tracker) Complete(now time.Time, f *Member) (forgotten *Member) {
 	f.Unregistered = now
 	delete(t.registered, f.ID)
 	t.changed[f.ID] = true
-	if evicted := t.completed.Put(f.ID, f); evicted != nil {
-		t.changed[evicted.Key] = true
-		return evicted.Value
+	t.charge(f, cost{})
+	t.completed.Put(f.ID, f)
+	if t.completed.Len() <= t.cfg.MaxCompleted {
+		return nil
 	}
-	return nil
+	forgotten = t.oldestOfLargest()
+	t.completed.Remove(forgotten.ID)
+	t.changed[forgotten.ID] = true
+	return forgotten
 }
 
 // Check verifies that exactly the connected frameworks are indexed by stream, and that none is both

@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"mezzo/api/ids"
+	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/master/framework"
 	"mezzo/master/registry"
@@ -29,7 +30,8 @@ func describe(id string) framework.Description {
 // newTracker returns a Tracker that rejects the role "secret" and, by default, the user root.
 func newTracker(maxRegistered int) *framework.Tracker {
 	return framework.NewTracker(framework.Config{
-		MaxRegistered: maxRegistered, MaxCompleted: 2, AllowsRole: func(role string) bool { return role != "secret" },
+		Accounts:     ledger.NewPools(ledger.Settings{"frameworks": int64(maxRegistered)}),
+		MaxCompleted: 2, AllowsRole: func(role string) bool { return role != "secret" },
 	})
 }
 
@@ -98,7 +100,7 @@ func TestTracker(t *testing.T) {
 			all := tracker.Sorted()
 			if len(all) == 0 || rapid.Bool().Draw(t, "new") {
 				// Subscribe a new framework. At the limit, a disconnected one must be evicted first.
-				if idle, err := tracker.Removable("p"); err != nil {
+				if idle, err := tracker.Removable(describe("")); err != nil {
 					continue // at the limit, and no framework can be evicted
 				} else if idle != nil {
 					tracker.Complete(now, idle)

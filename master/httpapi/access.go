@@ -28,12 +28,13 @@ func (s *Server) withGuard(handlers map[string]http.HandlerFunc) map[string]http
 	out := make(map[string]http.HandlerFunc, len(handlers))
 	for path, next := range handlers {
 		rule, known := access.MasterPaths[path]
+		charged := s.limiter.charge(rule.Area, next)
 		out[path] = func(w http.ResponseWriter, r *http.Request) {
 			if !known {
 				httpserve.Refuse(w, http.StatusForbidden, "access to %s is denied: the path has no entry in access.MasterPaths", path)
 				return
 			}
-			s.deps.Guard.Serve(w, r, rule, next)
+			s.deps.Guard.Serve(w, r, rule, charged)
 		}
 	}
 	return out
@@ -52,7 +53,7 @@ func (h *operatorAPI) mayCall(w http.ResponseWriter, r *http.Request, call *mast
 	if !h.guard.LoggedIn(w, r, area) {
 		return false
 	}
-	lookup := &clusterLookup{loop: h.loop()}
+	lookup := &clusterLookup{loop: h.loop(), account: guard.Account(r.Context())}
 	needs, known := access.MasterCall(call, lookup) // the permissions that the call requires
 	if lookup.err != nil {
 		fail(w, lookup.err)
@@ -75,8 +76,9 @@ func (h *operatorAPI) mayCall(w http.ResponseWriter, r *http.Request, call *mast
 // because a stale snapshot would yield an empty name for a new ID, and so bypass a rule that forbids
 // the real name.
 type clusterLookup struct {
-	loop Loop
-	err  error // the first failure of a lookup; if it is set, the call must be rejected
+	loop    Loop
+	account string // pays for the lookups
+	err     error  // the first failure of a lookup; if it is set, the call must be rejected
 }
 
 // Framework implements access.Cluster.
@@ -97,7 +99,7 @@ func (c *clusterLookup) Hostname(id ids.AgentID) (hostname string) {
 // inspect runs the function on the loop and waits for it, unless an earlier lookup failed.
 func (c *clusterLookup) inspect(read func(*core.Core)) {
 	if c.err == nil {
-		c.err = c.loop.Inspect(read)
+		c.err = c.loop.Inspect(c.account, read)
 	}
 }
 

@@ -56,7 +56,8 @@ func (h *agentRelay) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	var agent core.AgentLocation
-	if err := h.loop().Inspect(func(c *core.Core) { agent = c.LocateAgent(ids.AgentID(id)) }); err != nil {
+	account := guard.Account(r.Context())
+	if err := h.loop().Inspect(account, func(c *core.Core) { agent = c.LocateAgent(ids.AgentID(id)) }); err != nil {
 		fail(w, err)
 		return
 	}
@@ -70,7 +71,7 @@ func (h *agentRelay) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	c := guard.Caller(r.Context())
-	t := relay.Target{Address: agent.Address, Path: path, Caller: c.Owner()}
+	t := relay.Target{Address: agent.Address, Path: path, Account: account}
 	if h.logins.registrar != nil {
 		t.Machine = agent.Machine
 	}

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"context"
 	"errors"
 	"io"
 	"log/slog"
@@ -28,7 +29,7 @@ const (
 
 // fail writes an error response for err, with the HTTP status of err's class.
 func fail(w http.ResponseWriter, err error) {
-	if errors.As(err, &limitError{}) { // the principal exceeded its own limits
+	if isOwnLimit(err) {
 		w.Header().Set("Retry-After", "1")
 		httpserve.Refuse(w, http.StatusTooManyRequests, "%s", errs.Text(err))
 		return
@@ -43,7 +44,7 @@ func fail(w http.ResponseWriter, err error) {
 // callReader reads the calls of both v1 APIs, within the limits on their memory and rate.
 type callReader struct {
 	log         *slog.Logger   // gets diagnostics
-	limiter     *limiter       // bounds what each principal uses
+	limiter     *limiter       // bounds what each account uses
 	intake      *intake.Intake // bounds the memory of calls under way
 	subscribers sync.Map       // core.StreamID → subscriber, while the stream is open
 }
@@ -75,9 +76,8 @@ func (h *callReader) decode(
 			codec.JSON.ContentType(), codec.Protobuf.ContentType())
 		return nil
 	}
-	// Charge the body's memory to the principal as well as to the master's total.
-	principal, _ := h.accountedPrincipal(r)
-	c, err := h.intake.Read(http.MaxBytesReader(w, r.Body, int64(bounds.Call.Bytes)), h.limiter.account(principal))
+	// Charge the body's memory to the account as well as to the master's total.
+	c, err := h.intake.Read(http.MaxBytesReader(w, r.Body, int64(bounds.Call.Bytes)), callMemory{h.limiter.callMemory, h.accountOf(r)})
 	if err != nil {
 		failRead(w, err)
 		return nil
@@ -86,12 +86,25 @@ func (h *callReader) decode(
 		c.Done()
 		return nil
 	}
-	if err := c.Decode(r.Context(), in, call); err != nil {
+	if err := h.decodeInTurn(r.Context(), c, in, call); err != nil {
 		c.Done()
 		fail(w, err)
 		return nil
 	}
 	return c
+}
+
+// decodeInTurn decodes a call. An account decodes few large ones at a time, so that it can't take all CPUs.
+func (h *callReader) decodeInTurn(ctx context.Context, c *intake.Call, in codec.Codec, call proto.Message) error {
+	const smallBytes = 4 << 10
+	if len(c.Body) > smallBytes {
+		leave, err := h.limiter.enter(ctx, h.limiter.decoders)
+		if err != nil {
+			return err
+		}
+		defer leave()
+	}
+	return c.Decode(ctx, in, call)
 }
 
 // failRead answers a request whose body could not be read.

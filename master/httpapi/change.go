@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 
+	"mezzo/access/guard"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/api/mesos/v1/master"
@@ -54,7 +55,7 @@ func (h *operatorAPI) change(w http.ResponseWriter, r *http.Request, call *maste
 		if !h.mayCall(w, r, call) {
 			return
 		}
-		_, err = h.loop().Ask(ev)
+		_, err = h.loop().Ask(guard.Account(r.Context()), ev)
 	}
 	switch {
 	case errors.Is(err, errs.Conflict): // operators get 409; fail() would send 403, as Mesos does to schedulers

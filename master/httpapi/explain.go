@@ -22,7 +22,7 @@ func (h *operatorAPI) explain(ctx context.Context, call *master.Call_Explain) (*
 	if call == nil {
 		return nil, fmt.Errorf("explain is missing: %w", errs.Invalid)
 	}
-	reply, err := h.loop().Ask(core.Explain{
+	reply, err := h.loop().Ask(guard.Account(ctx), core.Explain{
 		Framework: ids.FrameworkID(call.GetFrameworkId().GetValue()),
 		Role:      call.GetRole(),
 		Agent:     ids.AgentID(call.GetAgentId().GetValue()),
@@ -47,7 +47,7 @@ var detailsWithoutRoles = map[allocator.Why]string{
 // counts, which still tell the caller why it waits.
 func (h *operatorAPI) hideOthers(ctx context.Context, e *master.Response_Explain) error {
 	policy, caller := h.guard.Policy(), guard.Caller(ctx)
-	lookup := &clusterLookup{loop: h.loop()}
+	lookup := &clusterLookup{loop: h.loop(), account: guard.Account(ctx)}
 	for _, holder := range e.GetHolders() {
 		user, principal := lookup.Framework(ids.FrameworkID(holder.GetFrameworkId().GetValue()))
 		if !policy.Allows(caller, access.Need{Action: access.ViewFrameworks, Object: access.Object{Value: user, Owner: principal}}) {

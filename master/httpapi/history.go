@@ -113,7 +113,7 @@ func (h *historyReader) getHistory(ctx context.Context, call *master.Call_GetHis
 		return nil, fmt.Errorf("%d other GET_HISTORY calls are under way: %w", maxHistoryCalls, errs.Exhausted)
 	}
 	l := h.loop()
-	s, err := readAll(l)
+	s, err := readAll(ctx, l)
 	if err != nil {
 		return nil, err
 	}

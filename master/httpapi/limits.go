@@ -1,65 +1,159 @@
 package httpapi
 
 import (
+	"context"
+	"errors"
+	"fmt"
 	"net/http"
+	"strconv"
 	"sync"
 	"time"
 
+	"mezzo/access"
 	"mezzo/access/guard"
 	"mezzo/access/limits"
-	"mezzo/api/intake"
+	"mezzo/api/errs"
+	"mezzo/api/ledger"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/internal/lanes"
 	"mezzo/master/core"
 	"mezzo/master/loop"
 )
 
-// limiter enforces the per-principal limits on call rate, memory and open streams. It wraps
-// limits.Tracker in a mutex, and is safe for concurrent use.
+// limiter charges requests to their accounts, and enforces --rate_limits. It is safe for concurrent use.
 type limiter struct {
+	guard                                 *guard.Guard
+	ledger                                *ledger.Ledger
+	requests, streams, callMemory, unsent *ledger.Shared // those of the ledger
+	reads, decoders                       *lanes.Lanes   // by account: the work of handlers whose cost grows with their input
+
 	mu      sync.Mutex
-	tracker *limits.Tracker
+	tracker *limits.Tracker // guarded by mu
 }
 
-func newLimiter(c limits.Config) *limiter { return &limiter{tracker: limits.New(c)} }
+// laneWidth is how many answers one account may compute at a time, and how many large calls it may decode. It is below
+// maxHistoryCalls, so that one account can't take all of those.
+const laneWidth = 2
 
-// account returns the account that is charged for the memory of a principal's calls.
-func (l *limiter) account(principal string) intake.Account { return account{l, principal} }
-
-// account implements intake.Account.
-type account struct {
-	limiter   *limiter
-	principal string
-}
-
-// Take charges n more bytes to the principal. The first argument is what the same call was charged
-// before. It matters because a call may exceed the limit if no other call of the principal uses
-// memory.
-func (a account) Take(charged, n int64) error {
-	a.limiter.mu.Lock()
-	defer a.limiter.mu.Unlock()
-	return asLimitError(a.limiter.tracker.Take(a.principal, charged, n))
-}
-
-// Return refunds n bytes.
-func (a account) Return(n int64) {
-	a.limiter.mu.Lock()
-	defer a.limiter.mu.Unlock()
-	a.limiter.tracker.Return(a.principal, n)
-}
-
-// open counts a stream of a principal until done is called.
-//
-// Errors: errs.Exhausted if the principal has too many.
-func (l *limiter) open(principal string) (done func(), err error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if err := l.tracker.Open(principal); err != nil {
-		return nil, asLimitError(err)
+func newLimiter(g *guard.Guard, l *ledger.Ledger, rates *v1.RateLimits) *limiter {
+	return &limiter{
+		guard: g, ledger: l, requests: l.Shared(ledger.Requests), streams: l.Shared(ledger.Streams),
+		callMemory: l.Shared(ledger.CallMemory), unsent: l.Shared(ledger.Unsent),
+		reads: lanes.New(laneWidth), decoders: lanes.New(laneWidth), tracker: limits.New(rates),
 	}
-	return func() {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		l.tracker.Close(principal)
-	}, nil
+}
+
+// charge returns a handler that counts each request of next while it is in progress. The guard must run before it.
+//
+// It does not count strangers on public paths. They share one account, so each of them could stop all logins and joins.
+func (l *limiter) charge(area access.Area, next http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if area != access.Public || guard.Caller(r.Context()).Owner() != "" {
+			done, err := l.requests.Open(guard.Account(r.Context()))
+			if err != nil {
+				fail(w, err)
+				return
+			}
+			defer done()
+		}
+		next(w, r)
+	}
+}
+
+// enter waits for a place in the lane of the account of ctx. The callers of an open cluster share one account, and don't wait.
+//
+// Errors: errs.Unavailable if ctx ends.
+func (l *limiter) enter(ctx context.Context, all *lanes.Lanes) (leave func(), err error) {
+	account := guard.Account(ctx)
+	if account == "" {
+		return func() {}, nil
+	}
+	if leave, err = all.Enter(ctx, account); err != nil {
+		return nil, fmt.Errorf("the request ended while it waited for others of its account: %w", errs.Unavailable)
+	}
+	return leave, nil
+}
+
+// inTurn returns a handler for a read whose cost grows with the cluster. An account computes few such answers at a time, so
+// the reads of others never queue behind many of them.
+func (l *limiter) inTurn(next http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		leave, err := l.enter(r.Context(), l.reads)
+		if err != nil {
+			fail(w, err)
+			return
+		}
+		defer leave()
+		a := &answerWriter{ResponseWriter: w, leave: leave, account: guard.Account(r.Context())}
+		if !seesAll(l.guard.Policy(), guard.Caller(r.Context())) { // the others share their large answers
+			a.unsent = l.unsent
+			defer func() { l.unsent.Add(a.account, -a.charged) }()
+		}
+		next(a, r)
+	}
+}
+
+// answerWriter ends a turn once the answer is computed, so that a slow client does not delay the other reads of its
+// account. It charges the answer's memory instead. If the account has no room for that, the turn lasts until the answer is sent.
+type answerWriter struct {
+	http.ResponseWriter
+	leave   func() // ends the turn; nil after the first Write
+	account string
+	unsent  *ledger.Shared // nil: the answer is free
+	charged int64
+}
+
+func (a *answerWriter) Write(b []byte) (int, error) {
+	if leave := a.leave; leave != nil {
+		a.leave = nil
+		announced, _ := strconv.ParseInt(a.Header().Get("Content-Length"), 10, 64)
+		switch size := max(announced, int64(len(b))); {
+		case a.unsent == nil:
+			leave()
+		case announced == 0 && a.Header().Get("Content-Encoding") != "": // the handler is still compressing
+		case a.unsent.Take(a.account, size) == nil:
+			a.charged = size
+			leave()
+		}
+	}
+	return a.ResponseWriter.Write(b)
+}
+
+// Unwrap serves http.ResponseController.
+func (a *answerWriter) Unwrap() http.ResponseWriter { return a.ResponseWriter }
+
+// callMemory implements intake.Account.
+type callMemory struct {
+	pool    *ledger.Shared
+	account string
+}
+
+func (c callMemory) Take(charged, n int64) error { return c.pool.TakeFor(c.account, charged, n) }
+func (c callMemory) Return(n int64)              { c.pool.Add(c.account, -n) }
+
+// accountOf returns the account that pays for the memory of a call. In an open cluster, that is the one of the framework
+// whose stream the call names.
+func (h *callReader) accountOf(r *http.Request) string {
+	if account := guard.Account(r.Context()); account != "" {
+		return account
+	}
+	principal, _ := h.accountedPrincipal(r)
+	return principal
+}
+
+// limits serves GET /limits: what the caller's accounts use, or all accounts whose frameworks it may see.
+func (h *endpoints) limits(w http.ResponseWriter, r *http.Request) {
+	own := guard.Account(r.Context())
+	var ofCore []ledger.Use
+	if err := h.loop().Inspect(own, func(c *core.Core) { ofCore = core.Accounts(c).Uses() }); err != nil {
+		fail(w, err)
+		return
+	}
+	policy, caller := h.guard.Policy(), guard.Caller(r.Context())
+	all := policy.AllowsAllObjects(caller, access.ViewFrameworks)
+	respondJSON(w, r, h.deps.Ledger.Report(time.Now(), ofCore, func(account string) bool {
+		return account != loop.OwnAccount && (all || account == own || policy.Owns(caller, account))
+	}))
 }
 
 // counts returns the call counters of each principal, for metrics.
@@ -69,7 +163,7 @@ func (l *limiter) counts() map[string]limits.Count {
 	return l.tracker.Counts()
 }
 
-// accountedPrincipal returns the principal whose limits apply to a request: the authenticated
+// accountedPrincipal returns the principal whose rate applies to a request: the authenticated
 // caller, or else the owner of the stream in the Mesos-Stream-Id header. known is false if the
 // request has neither.
 func (h *callReader) accountedPrincipal(r *http.Request) (principal string, known bool) {
@@ -95,7 +189,7 @@ func (h *callReader) throttle(w http.ResponseWriter, r *http.Request) bool {
 	l.mu.Unlock()
 	if err != nil {
 		h.log.Debug("call refused", "principal", principal, "err", err)
-		fail(w, asLimitError(err))
+		fail(w, limitError{err})
 		return false
 	}
 	if wait == 0 {
@@ -120,16 +214,14 @@ func (h *callReader) throttle(w http.ResponseWriter, r *http.Request) bool {
 	}
 }
 
-// limitError marks an error caused by a principal exceeding its own limits. Its HTTP status is 429
-// instead of 503, because the master itself is not overloaded.
+// limitError marks a refusal by --rate_limits.
 type limitError struct{ error }
 
 func (e limitError) Unwrap() error { return e.error }
 
-// asLimitError wraps an error of package limits in a limitError. It returns nil if err is nil.
-func asLimitError(err error) error {
-	if err == nil {
-		return nil
-	}
-	return limitError{err}
+// isOwnLimit reports whether a caller has exceeded a limit of its own. The HTTP status is then 429 instead of 503, because
+// the master itself is not overloaded.
+func isOwnLimit(err error) bool {
+	e, ofLedger := errors.AsType[*ledger.Error](err)
+	return ofLedger && e.IsOwn() || errors.As(err, &limitError{})
 }

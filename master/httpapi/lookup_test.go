@@ -16,7 +16,7 @@ import (
 // busyLoop is a Loop whose inbox is full.
 type busyLoop struct{ Loop }
 
-func (busyLoop) Inspect(func(*core.Core)) error { return errs.Exhausted }
+func (busyLoop) Inspect(string, func(*core.Core)) error { return errs.Exhausted }
 
 // TestLookupFails checks that a call is rejected if the master is too busy to look up the agent or
 // framework that it names. mayCall needs the lookup because ACLs match host names and principals,

@@ -1,6 +1,9 @@
 package httpapi
 
 import (
+	"context"
+
+	"mezzo/access/guard"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	"mezzo/master/core"
@@ -13,18 +16,18 @@ import (
 // Loop is the handlers' access to the cluster's state. [loop.Loop] implements and documents it.
 type Loop interface {
 	// Changing, reading and following the state.
-	Ask(core.Event) (core.Reply, error)
-	View() (*loop.View, error)
+	Ask(account string, ev core.Event) (core.Reply, error)
+	View(account string) (*loop.View, error)
 	Watch(*loop.WatcherQueue) (v *loop.View, stop func(), err error)
 
 	// The forms of Ask for frameworks.
-	Call(core.SchedulerCall, loop.LaunchValues) error
-	Subscribe(core.SchedulerCall, *loop.FrameworkQueue) (reply core.Reply, stop func(), err error)
+	Call(account string, call core.SchedulerCall, values loop.LaunchValues) error
+	Subscribe(account string, call core.SchedulerCall, q *loop.FrameworkQueue) (reply core.Reply, stop func(), err error)
 
 	// What a view lacks: the very latest state, secrets, and the agents' history.
 	DropView()
-	Inspect(func(*core.Core)) error
-	WithVault(func(*vault.Vault) ([]registry.Change, error)) error
+	Inspect(account string, read func(*core.Core)) error
+	WithVault(account string, use func(*vault.Vault) ([]registry.Change, error)) error
 	QueryAgent(ids.AgentID, *link.HistoryQuery) error
 
 	// The loop itself.
@@ -33,8 +36,8 @@ type Loop interface {
 }
 
 // readAll returns a recent snapshot of the whole state; use stateReader.read to filter it for a caller.
-func readAll(l Loop) (*core.Snapshot, error) {
-	v, err := l.View()
+func readAll(ctx context.Context, l Loop) (*core.Snapshot, error) {
+	v, err := l.View(guard.Account(ctx))
 	if err != nil {
 		return nil, err
 	}

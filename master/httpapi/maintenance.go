@@ -60,7 +60,7 @@ func showMaintenance(s *core.Snapshot) *maintenance.ClusterStatus {
 
 // getSchedule serves GET /maintenance/schedule.
 func (h *endpoints) getSchedule(w http.ResponseWriter, r *http.Request) {
-	s, err := readAll(h.loop())
+	s, err := readAll(r.Context(), h.loop())
 	if err != nil {
 		fail(w, err)
 		return

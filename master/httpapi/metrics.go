@@ -26,7 +26,7 @@ type meters struct {
 	cfg      *Config      // the settings
 	loop     func() Loop  // returns the current loop
 	reader   *stateReader // decides what a caller may see
-	limiter  *limiter     // bounds what each principal uses
+	limiter  *limiter     // bounds what each account uses
 	election Election     // nil: this master always leads
 	standbys func() int   // Deps.Standbys
 
@@ -42,7 +42,7 @@ func (h *meters) metricsSnapshot(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	s, err := h.snapshot()
+	s, err := h.snapshot(r.Context())
 	if err != nil {
 		fail(w, err)
 		return
@@ -51,16 +51,16 @@ func (h *meters) metricsSnapshot(w http.ResponseWriter, r *http.Request) {
 }
 
 // snapshot returns the state for metrics. It is empty if this master is a follower.
-func (h *meters) snapshot() (*core.Snapshot, error) {
+func (h *meters) snapshot(ctx context.Context) (*core.Snapshot, error) {
 	if l := h.loop(); l.Status().Leads() {
-		return readAll(l)
+		return readAll(ctx, l)
 	}
 	return &core.Snapshot{}, nil
 }
 
 // prometheus serves GET /metrics.
 func (h *meters) prometheus(w http.ResponseWriter, r *http.Request) {
-	s, err := h.snapshot()
+	s, err := h.snapshot(r.Context())
 	if err != nil {
 		fail(w, err)
 		return

@@ -44,13 +44,13 @@ func (s *Server) mount(route Route) error {
 		return errors.New("declare who may call it: set Access.Area to Read, Write or Schedulers, or set Public")
 	}
 	s.onFollowers[route.Path] = route.OnFollowers
-	admitted := func(w http.ResponseWriter, r *http.Request) {
+	admitted := s.limiter.charge(area, func(w http.ResponseWriter, r *http.Request) {
 		mayChange := r.Method != http.MethodGet && r.Method != http.MethodHead
 		if area == access.Read && mayChange && !s.deps.Guard.LoggedIn(w, r, access.Write) {
 			return
 		}
 		route.Handler.ServeHTTP(w, r)
-	}
+	})
 	s.handlers[route.Path] = func(w http.ResponseWriter, r *http.Request) { s.deps.Guard.Serve(w, r, route.Access, admitted) }
 	return nil
 }

@@ -18,7 +18,7 @@ import (
 // network serves /network: the subnets, and the services, addresses and ports of the tasks that the caller may see.
 func (h *endpoints) network(w http.ResponseWriter, r *http.Request) {
 	var contents routing.Contents
-	if err := h.reader.loop().Inspect(func(c *core.Core) { contents = core.Network(c) }); err != nil {
+	if err := h.reader.loop().Inspect(guard.Account(r.Context()), func(c *core.Core) { contents = core.Network(c) }); err != nil {
 		fail(w, err)
 		return
 	}

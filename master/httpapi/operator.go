@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/access/guard"
+	"mezzo/api/codec"
 	"mezzo/api/errs"
 	"mezzo/api/legacy"
 	v1 "mezzo/api/mesos/v1"
@@ -87,6 +88,11 @@ func (h *operatorAPI) serve(w http.ResponseWriter, r *http.Request) {
 		h.watch(w, r, responseCodec)
 		return
 	}
+	h.calls.limiter.inTurn(func(w http.ResponseWriter, r *http.Request) { h.read(w, r, call, responseCodec) })(w, r)
+}
+
+// read answers a call that only reads.
+func (h *operatorAPI) read(w http.ResponseWriter, r *http.Request, call *master.Call, responseCodec codec.Codec) {
 	if sharedAnswers[call.GetType()] != nil { // a large response, which is encoded once for many callers
 		h.reader.respondShared(w, r, call.GetType(), responseCodec)
 		return
@@ -146,7 +152,7 @@ func (h *operatorAPI) answer(ctx context.Context, call *master.Call) (*master.Re
 	case master.Call_GET_AUTHORITY:
 		return h.getAuthority(ctx)
 	case master.Call_GET_METRICS:
-		s, err := readAll(h.loop()) // the totals cover the whole cluster
+		s, err := readAll(ctx, h.loop()) // the totals cover the whole cluster
 		if err != nil {
 			return nil, err
 		}
@@ -155,7 +161,7 @@ func (h *operatorAPI) answer(ctx context.Context, call *master.Call) (*master.Re
 	case master.Call_EXPLAIN:
 		return h.explain(ctx, call.GetExplain())
 	case master.Call_GET_SECRETS:
-		return h.secrets.listSecrets(guard.Caller(ctx))
+		return h.secrets.listSecrets(guard.Account(ctx), guard.Caller(ctx))
 	case master.Call_GET_HISTORY:
 		return h.history.getHistory(ctx, call.GetGetHistory())
 	default:

@@ -9,6 +9,7 @@ import (
 
 	"mezzo/access/enroll"
 	"mezzo/access/guard"
+	"mezzo/api/ledger"
 	"mezzo/api/web"
 	"mezzo/internal/httpserve"
 	"mezzo/internal/tenantfs/files"
@@ -22,27 +23,30 @@ import (
 //
 // Every path also needs an entry in access.MasterPaths, or all requests for it are rejected.
 func (s *Server) routes() map[string]http.HandlerFunc {
-	e, accounts := s.endpoints, s.accounts
+	e, accounts, inTurn := s.endpoints, s.accounts, s.limiter.inTurn
 	return map[string]http.HandlerFunc{
 		"/api/v1":           s.operator.serve,
 		"/api/v1/scheduler": s.scheduler.serve,
 		"/health":           e.health,
 		"/version":          e.version,
 		"/flags":            e.flags,
-		"/metrics/snapshot": s.meters.metricsSnapshot,
-		"/metrics":          s.meters.prometheus,
-		"/state":            e.state,
-		"/state-summary":    e.stateSummary,
+		"/metrics/snapshot": inTurn(s.meters.metricsSnapshot),
+		"/metrics":          inTurn(s.meters.prometheus),
+		"/state":            inTurn(e.state),
+		"/state-summary":    inTurn(e.stateSummary),
 		"/help":             s.help,
 		"/system/stats":     s.meters.systemStats,
-		"/slaves":           e.slaves,
-		"/frameworks":       e.frameworks,
-		"/tasks":            e.tasks,
-		"/roles":            e.roles,
-		"/quota":            methods(map[string]http.HandlerFunc{"GET": e.getQuota, "POST": e.postQuota, "DELETE": e.deleteQuota}),
-		"/weights":          methods(map[string]http.HandlerFunc{"GET": e.getWeights, "PUT": e.putWeights}),
-		"/usage":            e.usage,
-		"/network":          e.network,
+		"/slaves":           inTurn(e.slaves),
+		"/frameworks":       inTurn(e.frameworks),
+		"/tasks":            inTurn(e.tasks),
+		"/roles":            inTurn(e.roles),
+		"/quota": methods(map[string]http.HandlerFunc{
+			"GET": inTurn(e.getQuota), "POST": e.postQuota, "DELETE": e.deleteQuota,
+		}),
+		"/weights":  methods(map[string]http.HandlerFunc{"GET": inTurn(e.getWeights), "PUT": e.putWeights}),
+		"/usage":    inTurn(e.usage),
+		"/network":  inTurn(e.network),
+		ledger.Path: methods(map[string]http.HandlerFunc{"GET": inTurn(e.limits)}),
 
 		"/files/browse":   s.files.fileHandler(serveBrowse),
 		"/files/read":     s.files.fileHandler(readFile),
@@ -50,7 +54,7 @@ func (s *Server) routes() map[string]http.HandlerFunc {
 		"/files/debug":    s.files.debugFiles,
 
 		"/maintenance/schedule": methods(map[string]http.HandlerFunc{"GET": e.getSchedule, "POST": e.postSchedule}),
-		"/maintenance/status":   methods(map[string]http.HandlerFunc{"GET": e.maintenanceStatus}),
+		"/maintenance/status":   methods(map[string]http.HandlerFunc{"GET": inTurn(e.maintenanceStatus)}),
 		"/machine/down":         methods(map[string]http.HandlerFunc{"POST": e.machineDown}),
 		"/machine/up":           methods(map[string]http.HandlerFunc{"POST": e.machineUp}),
 

@@ -66,7 +66,7 @@ func (h *schedulerAPI) serve(w http.ResponseWriter, r *http.Request) {
 	if !subscribed {
 		// Without a subscription, the call cannot be authorized. Pass it to the core only to get the
 		// precise error: the core rejects every call that is marked Unchecked.
-		fail(w, h.loop().Call(core.SchedulerCall{Stream: stream, Call: call, Unchecked: true}, nil))
+		fail(w, h.loop().Call(guard.Account(r.Context()), core.SchedulerCall{Stream: stream, Call: call, Unchecked: true}, nil))
 		return
 	}
 	// forbidden holds the denied tasks and operations of an ACCEPT; the core applies the others.
@@ -88,7 +88,7 @@ func (h *schedulerAPI) serve(w http.ResponseWriter, r *http.Request) {
 		if call.GetType() == scheduler.Call_ACCEPT {
 			event.Grant, event.Grants = policy.Grant(caller), guard.Grants(r.Context())
 		}
-		err = h.loop().Call(event, values)
+		err = h.loop().Call(h.calls.limiter.ledger.Account(f.principal), event, values)
 	}
 	if err != nil {
 		fail(w, err)
@@ -118,16 +118,17 @@ func (h *schedulerAPI) subscribe(w http.ResponseWriter, r *http.Request, call *s
 	if !h.maySubscribe(w, r, info) {
 		return
 	}
-	release, err := h.calls.limiter.open(info.GetPrincipal())
+	account := h.calls.limiter.ledger.Account(info.GetPrincipal())
+	release, err := h.calls.limiter.streams.Open(account)
 	if err != nil {
 		fail(w, err)
 		return
 	}
 	defer release()
 	id := core.StreamID(uuid.NewString())
-	events := h.toFrameworks.NewQueue()
+	events := h.toFrameworks.NewQueueOf(account)
 	defer events.Abort(nil)
-	reply, unsubscribe, err := h.loop().Subscribe(core.SchedulerCall{Stream: id, Call: call}, events)
+	reply, unsubscribe, err := h.loop().Subscribe(account, core.SchedulerCall{Stream: id, Call: call}, events)
 	if err != nil {
 		fail(w, err)
 		return

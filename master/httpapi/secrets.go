@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -92,7 +93,7 @@ func (h *secretStore) takeSecrets(
 	caller, policy := guard.Caller(r.Context()), h.guard.Policy()
 	cache := map[vault.ID][]byte{}
 	for _, l := range extractLaunches(accept, values) {
-		err := h.resolveSecrets(policy, caller, owner, l, values[l.key], cache)
+		err := h.resolveSecrets(r.Context(), policy, caller, owner, l, values[l.key], cache)
 		if errors.Is(err, errs.Exhausted) || errors.Is(err, errs.Unavailable) { // the framework can retry the call
 			return nil, nil, err
 		}
@@ -107,7 +108,8 @@ func (h *secretStore) takeSecrets(
 // holds l's inline secrets. It reads none of them unless the caller may use them all. cache holds
 // the secrets already read for this call.
 func (h *secretStore) resolveSecrets(
-	policy *access.Policy, caller access.Caller, owner string, l launch, values secrets.Values, cache map[vault.ID][]byte,
+	ctx context.Context, policy *access.Policy, caller access.Caller, owner string, l launch, values secrets.Values,
+	cache map[vault.ID][]byte,
 ) error {
 	if err := values.Check(); err != nil {
 		return err
@@ -120,7 +122,7 @@ func (h *secretStore) resolveSecrets(
 			if s.GetType() != v1.Secret_REFERENCE {
 				continue
 			}
-			value, err := h.secret(owner, s.GetReference(), cache)
+			value, err := h.secret(guard.Account(ctx), owner, s.GetReference(), cache)
 			if err != nil {
 				return err
 			}
@@ -161,7 +163,7 @@ func (l launch) forbid(forbidden map[proto.Message]string, reason string) map[pr
 //
 // Errors: errs.NotFound and errs.Invalid, with advice for the user; errs.Unavailable if this master
 // stops leading.
-func (h *secretStore) secret(owner string, ref *v1.Secret_Reference, cache map[vault.ID][]byte) ([]byte, error) {
+func (h *secretStore) secret(account, owner string, ref *v1.Secret_Reference, cache map[vault.ID][]byte) ([]byte, error) {
 	var id vault.ID
 	id.Principal, id.Name = secrets.Split(ref.GetName(), owner) // "PRINCIPAL/NAME", or the owner's "NAME"
 	value, ok := cache[id]
@@ -171,7 +173,7 @@ func (h *secretStore) secret(owner string, ref *v1.Secret_Reference, cache map[v
 			return nil, err
 		}
 		var s *stored.Secret
-		err = h.loop().WithVault(func(v *vault.Vault) ([]registry.Change, error) {
+		err = h.loop().WithVault(account, func(v *vault.Vault) ([]registry.Change, error) {
 			s = v.Get(id)
 			return nil, nil
 		})
@@ -253,7 +255,7 @@ func (h *secretStore) changeSecret(w http.ResponseWriter, r *http.Request, call 
 		return
 	}
 	if err == nil {
-		err = h.loop().WithVault(func(v *vault.Vault) ([]registry.Change, error) {
+		err = h.loop().WithVault(guard.Account(r.Context()), func(v *vault.Vault) ([]registry.Change, error) {
 			c, err := change(v)
 			if err != nil {
 				return nil, err
@@ -285,9 +287,9 @@ func (h *secretStore) seal(id vault.ID, value []byte) (*stored.Secret, error) {
 }
 
 // listSecrets answers GET_SECRETS with the secrets that the caller may see.
-func (h *secretStore) listSecrets(caller access.Caller) (*master.Response, error) {
+func (h *secretStore) listSecrets(account string, caller access.Caller) (*master.Response, error) {
 	var all []*stored.Secret
-	err := h.loop().WithVault(func(v *vault.Vault) ([]registry.Change, error) {
+	err := h.loop().WithVault(account, func(v *vault.Vault) ([]registry.Change, error) {
 		all = v.All()
 		return nil, nil
 	})

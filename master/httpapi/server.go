@@ -12,11 +12,11 @@ import (
 	"mezzo/access/enroll"
 	"mezzo/access/guard"
 	"mezzo/access/keeper"
-	"mezzo/access/limits"
 	"mezzo/access/openid"
 	"mezzo/access/session"
 	"mezzo/api/errs"
 	"mezzo/api/intake"
+	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/internal/deadline"
 	"mezzo/internal/liveness"
@@ -29,20 +29,21 @@ import (
 
 // Config holds the master's settings that the API applies or shows.
 type Config struct {
-	Advertised    string        // the address by which others reach this master, "ip:port"
-	Started       time.Time     // when this master was created
-	Cluster       string        // human-readable name of the cluster
-	Warning       string        // shown on the web page; empty: none
-	Roles         []string      // the roles that frameworks may use; empty: all
-	Limits        limits.Config // each principal's call rate, memory for calls, and open streams
-	SeparateAudit bool          // audit lines go to a logger of their own, not to the master's log
+	Advertised    string         // the address by which others reach this master, "ip:port"
+	Started       time.Time      // when this master was created
+	Cluster       string         // human-readable name of the cluster
+	Warning       string         // shown on the web page; empty: none
+	Roles         []string       // the roles that frameworks may use; empty: all
+	Rates         *v1.RateLimits // how many calls frameworks may send; nil: any number
+	SeparateAudit bool           // audit lines go to a logger of their own, not to the master's log
 }
 
-// Deps holds what the master provides to its API. Loop, Guard and Log are required.
+// Deps holds what the master provides to its API. Loop, Guard, Ledger and Log are required.
 type Deps struct {
 	Loop      func() Loop        // returns the loop of the current term, or a follower's placeholder
 	Election  Election           // nil: this master always leads
 	Guard     *guard.Guard       // decides who may do what
+	Ledger    *ledger.Ledger     // the accounts that pay for requests
 	Log       *slog.Logger       // the master's log
 	LogLevel  *loglevel.Level    // the level of Log; nil: clients can't change it
 	LogFile   string             // the file of Log, which clients may read; empty: none
@@ -83,6 +84,7 @@ type Server struct {
 	deps     Deps                        // the parts that the master provides
 	handlers map[string]http.HandlerFunc // the guarded handlers, by path
 	handler  http.Handler                // dispatches to them, with read and write deadlines
+	limiter  *limiter                    // charges requests to their accounts
 	// onFollowers has Route.OnFollowers for each mounted route, by path.
 	onFollowers map[string]bool
 
@@ -107,16 +109,18 @@ const slowClientTimeout = liveness.CallTimeout
 //
 // Errors: errs.Invalid if one of d.Routes is invalid.
 func New(cfg Config, d Deps) (*Server, error) {
-	s := &Server{cfg: cfg, deps: d, onFollowers: map[string]bool{}}
+	s := &Server{cfg: cfg, deps: d, onFollowers: map[string]bool{}, limiter: newLimiter(d.Guard, d.Ledger, cfg.Rates)}
 	reader := &stateReader{loop: d.Loop, guard: d.Guard, documents: documents.NewCache()}
-	calls := &callReader{log: d.Log, limiter: newLimiter(cfg.Limits), intake: intake.New(maxInFlightCallBytes)}
+	calls := &callReader{log: d.Log, limiter: s.limiter, intake: intake.New(maxInFlightCallBytes)}
 	secrets := &secretStore{loop: d.Loop, guard: d.Guard, key: d.SealKey}
 	s.logins = &logins{guard: d.Guard, registrar: d.Registrar, openID: d.OpenID}
 	s.accounts = keeper.NewAPI(d.Keeper, d.Guard)
 	s.sessions = &sessions{
 		cfg: &s.cfg, version: d.Version.GetVersion(), guard: d.Guard, logins: s.logins, accounts: s.accounts, tickets: session.NewTickets(),
 	}
-	s.toAgents = &agentRelay{loop: d.Loop, guard: d.Guard, logins: s.logins, agents: relay.NewAgents(d.tlsTo(authority.Agent))}
+	s.toAgents = &agentRelay{
+		loop: d.Loop, guard: d.Guard, logins: s.logins, agents: relay.NewAgents(d.tlsTo(authority.Agent), d.Ledger.Shared(ledger.Relays)),
+	}
 	s.toLeader = relay.NewLeader(d.tlsTo(authority.Master), func() string { return d.Election.Leader() })
 	s.files = &logFiles{logFile: d.LogFile}
 	s.meters = &meters{
@@ -124,11 +128,12 @@ func New(cfg Config, d Deps) (*Server, error) {
 	}
 	s.history = &historyReader{loop: d.Loop, reader: reader, queries: newHistoryQueries()}
 	s.scheduler = &schedulerAPI{
-		cfg: &s.cfg, loop: d.Loop, guard: d.Guard, log: d.Log, calls: calls, secrets: secrets, toFrameworks: loop.NewFrameworkQueues(),
+		cfg: &s.cfg, loop: d.Loop, guard: d.Guard, log: d.Log, calls: calls, secrets: secrets,
+		toFrameworks: loop.NewFrameworkQueues(s.limiter.unsent),
 	}
 	s.operator = &operatorAPI{
 		cfg: &s.cfg, deps: &s.deps, loop: d.Loop, guard: d.Guard, log: d.Log, reader: reader, calls: calls, secrets: secrets,
-		meters: s.meters, files: s.files, history: s.history, toWatchers: loop.NewWatcherQueues(),
+		meters: s.meters, files: s.files, history: s.history, toWatchers: loop.NewWatcherQueues(s.limiter.unsent),
 	}
 	s.endpoints = &endpoints{cfg: &s.cfg, deps: &s.deps, loop: d.Loop, guard: d.Guard, reader: reader, operator: s.operator}
 

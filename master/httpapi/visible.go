@@ -32,7 +32,7 @@ type stateReader struct {
 
 // read returns a recent snapshot, filtered to what the caller of ctx may see.
 func (h *stateReader) read(ctx context.Context) (*core.Snapshot, error) {
-	s, err := readAll(h.loop())
+	s, err := readAll(ctx, h.loop())
 	if err != nil {
 		return nil, err
 	}
@@ -41,7 +41,7 @@ func (h *stateReader) read(ctx context.Context) (*core.Snapshot, error) {
 
 // document encodes what the caller of ctx may see of a recent snapshot. See documentOf for caching.
 func (h *stateReader) document(ctx context.Context, f *documents.Format, name string, write documentWriter) (*documents.Document, error) {
-	all, err := h.loop().View()
+	all, err := h.loop().View(guard.Account(ctx))
 	if err != nil {
 		return nil, err
 	}

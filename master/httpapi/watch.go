@@ -44,14 +44,14 @@ func EventOf(e core.Effect) *master.Event {
 
 // watch serves an operator's SUBSCRIBE call until either side ends it.
 func (h *operatorAPI) watch(w http.ResponseWriter, r *http.Request, out codec.Codec) {
-	caller := guard.Caller(r.Context())
-	release, err := h.calls.limiter.open(caller.Principal) // counts against the principal's limit on open streams
+	caller, account := guard.Caller(r.Context()), guard.Account(r.Context())
+	release, err := h.calls.limiter.streams.Open(account)
 	if err != nil {
 		fail(w, err)
 		return
 	}
 	defer release()
-	events := &loop.WatcherQueue{Queue: h.toWatchers.NewQueue(), Principal: caller.Principal}
+	events := &loop.WatcherQueue{Queue: h.toWatchers.NewQueueOf(account), Account: account}
 	defer events.Abort(nil)
 	v, unwatch, err := h.loop().Watch(events)
 	if err != nil {
@@ -60,10 +60,7 @@ func (h *operatorAPI) watch(w http.ResponseWriter, r *http.Request, out codec.Co
 	}
 	defer unwatch()
 	s := &watcherStream{openStream(w, out), h.guard, caller}
-	first, err := h.reader.documentOf(r.Context(), v, v1Formats[out], "SUBSCRIBED", writeSubscribed)
-	if err == nil {
-		err = s.writeEncoded(first.Bytes())
-	}
+	err = h.sendSubscribed(r, s, v)
 	if err == nil {
 		err = s.heartbeat() // at once, as in Mesos
 	}
@@ -76,6 +73,21 @@ func (h *operatorAPI) watch(w http.ResponseWriter, r *http.Request, out codec.Co
 	case err != nil:
 		h.log.Debug("operator's subscription gone", "peer", r.RemoteAddr, "err", err)
 	}
+}
+
+// sendSubscribed sends a watcher its first event, which is as large as /state. It counts as a read of the account until
+// the client has it.
+func (h *operatorAPI) sendSubscribed(r *http.Request, s *watcherStream, v *loop.View) error {
+	leave, err := h.calls.limiter.enter(r.Context(), h.calls.limiter.reads)
+	if err != nil {
+		return err
+	}
+	defer leave()
+	first, err := h.reader.documentOf(r.Context(), v, v1Formats[s.codec], "SUBSCRIBED", writeSubscribed)
+	if err != nil {
+		return err
+	}
+	return s.writeEncoded(first.Bytes())
 }
 
 // watcherStream writes the events of one subscription.

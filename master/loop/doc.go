@@ -13,6 +13,9 @@
 // the bounded queue of its framework, agent or operator (master/outbox); the goroutine of that
 // stream encodes and writes it. A queue that overflows ends its stream.
 //
+// Calls, agents and timers get equal parts of the loop's time while they all have work. So do the accounts among the
+// calls (package ledger).
+//
 // Reads (state, metrics, pages for tools) are served from an immutable snapshot that the loop
 // takes on demand. The reader's goroutine encodes it.
 //

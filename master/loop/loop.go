@@ -8,14 +8,24 @@ import (
 	"time"
 
 	"mezzo/api/errs"
+	"mezzo/api/ledger"
 	"mezzo/master/core"
 	"mezzo/master/gate"
 	"mezzo/master/metrics"
+	"mezzo/master/registry"
 	"mezzo/master/vault"
 )
 
-// inboxSize bounds the requests that wait for the loop, in each of its two inboxes.
-const inboxSize = 4096
+// agentInboxSize bounds the messages of agents that wait for the loop.
+const agentInboxSize = 4096
+
+// The sources of work. Those that have some get equal parts of the loop's time. So a tenant that keeps the allocator busy
+// with REVIVE, or its agents with status updates, takes nothing from the calls of others.
+const (
+	fromCalls  = "calls"
+	fromAgents = "agents"
+	fromTimers = "timers"
+)
 
 var (
 	errBusy = fmt.Errorf("master is too busy, try again: %w", errs.Exhausted)
@@ -35,6 +45,9 @@ type output struct {
 	view    *View
 	viewer  chan<- *View  // gets the view; nil if the output is an effect
 	watcher *WatcherQueue // if set, gets the events that follow the view
+
+	account string // with saved: the account whose changes precede this output
+	saved   int64  // their bytes; if it is positive, the output is only that news
 }
 
 // Loop is the event loop of one term, and the only user of that term's core. Handlers submit
@@ -53,14 +66,14 @@ type Loop struct {
 	gate     *gate.Gate[output] // delays outputs until the changes before them are saved
 	log      *slog.Logger       // the master's log
 
-	// Calls and reads use inbox, and fail with errBusy when it is full. Agents, and other callers of
-	// Send, use agentInbox and block instead. The inboxes are separate so that a flood of agent
-	// messages cannot crowd out calls.
-	inbox      chan request
+	// Calls and reads use inbox, and fail with errBusy when their account has too many there. Agents, and other
+	// callers of Send, use agentInbox and block instead.
+	inbox      *inbox
 	agentInbox chan request
-	pings      chan struct{} // unbuffered, so that a send completes only while run waits for work
-	judged     chan struct{} // see Judged
-	lastSent   time.Time     // no request in agentInbox was sent before this time
+	fromAgent  request                // the oldest message of agentInbox, which has left the channel; its event is nil if there is none
+	turns      ledger.Queue[struct{}] // has one item for each source that has work
+	pings      chan struct{}          // unbuffered, so that a send completes only between two requests
+	judged     chan struct{}          // see Judged
 
 	lifetime // whether the loop has been abandoned or has exited
 
@@ -76,13 +89,13 @@ type Loop struct {
 	fatal     error        // ends the loop
 }
 
-func newLoop(c *core.Core, log *slog.Logger, maxWatchers int) *Loop {
+func newLoop(c *core.Core, log *slog.Logger, maxWatchers int, writes *ledger.Meter) *Loop {
 	return &Loop{
 		core:       c,
 		log:        log,
 		deferred:   LaunchValues{},
-		inbox:      make(chan request, inboxSize),
-		agentInbox: make(chan request, inboxSize),
+		inbox:      newInbox(writes),
+		agentInbox: make(chan request, agentInboxSize),
 		pings:      make(chan struct{}),
 		lifetime:   newLifetime(),
 		judged:     make(chan struct{}, 1),
@@ -100,24 +113,13 @@ func (l *Loop) run(ctx context.Context) error {
 	defer l.streams.close()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	for {
-		idle := len(l.agentInbox) == 0
-		select {
-		case <-ctx.Done():
-			return nil
-		case r := <-l.inbox:
-			l.handle(r)
-		case r := <-l.agentInbox:
-			l.lastSent = r.sent
-			l.handle(r)
-		case <-l.pings:
-		case <-l.gate.Signal(): // a commit finished; performReleased handles the result
-		case fired := <-timer.C:
-			if idle { // an earlier message would have ended the select
-				l.lastSent = fired
-			}
-			l.apply(request{event: core.Tick{Backlog: l.backlog()}})
+	for l.findWork(time.Now()); ctx.Err() == nil; {
+		source, _, busy := l.turns.Pop()
+		if !busy {
+			l.wait(ctx, timer)
 		}
+		start := time.Now()
+		l.serve(source, start)
 		if l.abandoned.Err() != nil {
 			return errStuck
 		}
@@ -125,21 +127,81 @@ func (l *Loop) run(ctx context.Context) error {
 		if l.fatal != nil {
 			return l.fatal
 		}
-		wait := time.Until(l.core.NextWake())
-		if l.gate.HasPending() { // outputs may be waiting for a renewal of the leader's lease, which nothing signals
-			wait = min(wait, gate.RetryAfter)
+		end := time.Now()
+		l.findWork(end) // before Done, which must know whether other sources have waited
+		if busy {
+			l.turns.Done(source, int64(end.Sub(start)))
 		}
-		timer.Reset(wait)
+	}
+	return nil
+}
+
+// findWork adds the sources that have work to l.turns, and answers a ping.
+func (l *Loop) findWork(now time.Time) {
+	select {
+	case <-l.pings:
+	default:
+	}
+	if l.fromAgent.event == nil {
+		select {
+		case l.fromAgent = <-l.agentInbox:
+		default:
+		}
+	}
+	add := func(source string, hasWork bool) {
+		if hasWork && l.turns.LenOf(source) == 0 {
+			l.turns.Push(source, struct{}{})
+		}
+	}
+	add(fromCalls, l.inbox.isReady())
+	add(fromAgents, l.fromAgent.event != nil)
+	add(fromTimers, !l.core.NextWake().After(now))
+}
+
+// wait blocks until there may be something to do. No source may have work.
+func (l *Loop) wait(ctx context.Context, timer *time.Timer) {
+	wait := time.Until(l.core.NextWake())
+	if l.gate.HasPending() { // outputs may be waiting for a renewal of the leader's lease, which nothing signals
+		wait = min(wait, gate.RetryAfter)
+	}
+	timer.Reset(wait)
+	select {
+	case <-ctx.Done():
+	case <-l.inbox.ready:
+	case l.fromAgent = <-l.agentInbox:
+	case <-l.pings:
+	case <-l.gate.Signal(): // a commit finished; performReleased handles the result
+	case <-timer.C:
 	}
 }
 
-// backlog returns how long the oldest output has waited in the gate, or the oldest message in agentInbox, whichever is
-// longer. A channel doesn't show its next element, so the age of the one before it serves as an upper bound.
+// serve does the next piece of work of a source. It does nothing if source is empty.
+func (l *Loop) serve(source string, start time.Time) {
+	switch source {
+	case fromCalls:
+		account, r := l.inbox.take()
+		l.inbox.stored = 0
+		l.handle(r)
+		end := time.Now()
+		l.inbox.done(end, account, end.Sub(start), l.inbox.stored)
+		if l.inbox.stored > 0 {
+			l.performOrHold(output{account: account, saved: l.inbox.stored})
+		}
+	case fromAgents:
+		r := l.fromAgent
+		l.fromAgent = request{}
+		l.handle(r)
+	case fromTimers:
+		l.apply(request{event: core.Tick{Backlog: l.backlog()}})
+	}
+}
+
+// backlog returns how long the oldest output has waited in the gate, or the oldest message of an agent, whichever is longer.
 func (l *Loop) backlog() time.Duration {
-	if len(l.agentInbox) == 0 {
+	if l.fromAgent.event == nil {
 		return l.gate.Delay()
 	}
-	return max(l.gate.Delay(), time.Since(l.lastSent))
+	return max(l.gate.Delay(), time.Since(l.fromAgent.sent))
 }
 
 func (l *Loop) handle(r request) {
@@ -156,7 +218,7 @@ func (l *Loop) handle(r request) {
 	case r.vault != nil:
 		changes, err := r.vault(l.vault)
 		if len(changes) > 0 {
-			l.gate.Store(changes)
+			l.store(changes)
 		}
 		l.performOrHold(output{effect: core.Reply{Err: err}, reply: r.reply})
 	default:
@@ -193,7 +255,7 @@ func (l *Loop) step(r request) {
 	for _, e := range effects {
 		switch e := e.(type) {
 		case core.Store:
-			l.gate.Store(e.Changes)
+			l.store(e.Changes)
 		case core.LaunchDeferred:
 			l.deferred.update(e, r.values)
 		default:
@@ -201,6 +263,14 @@ func (l *Loop) step(r request) {
 			l.performOrHold(output{effect: l.deferred.addTo(r.values.addTo(e)), reply: r.reply})
 		}
 	}
+}
+
+// store begins to save changes, and counts their bytes.
+func (l *Loop) store(changes []registry.Change) {
+	for _, c := range changes {
+		l.inbox.stored += int64(changeOverhead + len(c.Name) + len(c.Value))
+	}
+	l.gate.Store(changes)
 }
 
 // performOrHold performs o immediately if all earlier changes are saved and this master is certain
@@ -225,6 +295,10 @@ func (l *Loop) performReleased() {
 
 // perform carries out an output that has passed the gate. It never waits for a peer.
 func (l *Loop) perform(o output) {
+	if o.saved > 0 {
+		l.inbox.saved(time.Now(), o.account, o.saved)
+		return
+	}
 	if o.viewer != nil {
 		if o.watcher != nil {
 			l.watchers.add(o.watcher)

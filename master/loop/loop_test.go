@@ -17,40 +17,44 @@ import (
 // and all waiting requests must fail when the loop exits. The loop never runs, so the inboxes fill
 // up.
 func TestInboxes(t *testing.T) {
-	l := newLoop(nil, slog.New(slog.DiscardHandler), 0)
+	l := newLoop(nil, slog.New(slog.DiscardHandler), 0, nil)
 
 	// Fill the agent inbox, which send uses.
 	message := request{event: core.AgentMessage{}}
-	for range inboxSize {
+	const share = maxWaiting * 3 / 4
+	for range agentInboxSize {
 		if err := l.send(message); err != nil {
 			t.Fatal(err)
 		}
 	}
-	results := make(chan error, 2+inboxSize)
+	results := make(chan error, 2+share)
 	go func() { results <- l.send(message) }() // blocks, because the agent inbox is full
 
-	// Fill l.inbox with one read and inboxSize-1 calls, which all wait for their replies.
+	// Fill an account's part of l.inbox with one read and many calls, which all wait for their replies.
 	go func() {
-		_, err := l.View()
+		_, err := l.View("ann")
 		results <- err
 	}()
-	for range inboxSize - 1 {
-		go func() { _, err := l.Ask(core.SetWeights{}); results <- err }()
+	for range share - 1 {
+		go func() { _, err := l.Ask("ann", core.SetWeights{}); results <- err }()
 	}
-	for len(l.inbox) < inboxSize { // spin until all of them are queued
+	for l.inbox.len() < share { // spin until all of them are queued
 		select {
 		case err := <-results:
 			t.Fatalf("a request returned before the inbox was full: %v", err)
 		default:
 		}
 	}
-	if _, err := l.Ask(core.SetWeights{}); !errors.Is(err, errs.Exhausted) {
+	if _, err := l.Ask("ann", core.SetWeights{}); !errors.Is(err, errs.Exhausted) {
 		t.Errorf("full inbox: got %v, want errs.Exhausted", err)
 	}
+	if err := l.inbox.put("bob", request{}); err != nil {
+		t.Errorf("another account: %v", err)
+	}
 
-	// Simulate the exit of the loop. The blocked send and the inboxSize queued requests must fail.
+	// Simulate the exit of the loop. The blocked send and the queued requests must fail.
 	close(l.done)
-	for range inboxSize + 1 {
+	for range share + 1 {
 		if err := <-results; !errors.Is(err, ErrStopped) {
 			t.Errorf("after the loop exited: got %v, want ErrStopped", err)
 		}
@@ -62,7 +66,7 @@ func TestPing(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := newLoop(nil, log, 0).Ping(ended); err == nil {
+	if err := newLoop(nil, log, 0, nil).Ping(ended); err == nil {
 		t.Error("a loop that does not run has answered")
 	}
 	if err := Follower(nil, log).Ping(t.Context()); err != nil {
@@ -74,12 +78,18 @@ func TestPing(t *testing.T) {
 // making the loop take another one earlier. The test plays the loop's part.
 func TestCurrentView(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := newLoop(nil, slog.New(slog.DiscardHandler), 0)
+		l := newLoop(nil, slog.New(slog.DiscardHandler), 0, nil)
 		stale, current := &View{step: 1, reuseUntil: time.Now().Add(time.Second)}, &View{step: 2}
 		l.steps.Store(2)
 		go func() {
-			(<-l.inbox).view <- stale
-			r := <-l.inbox
+			next := func() request {
+				<-l.inbox.ready
+				account, r := l.inbox.take()
+				l.inbox.release(account, 0)
+				return r
+			}
+			next().view <- stale
+			r := next()
 			if time.Now().Before(stale.reuseUntil) {
 				t.Error("the loop was asked again while the view is reused")
 			}

@@ -49,12 +49,12 @@ func TestLoopWaitsForCommit(t *testing.T) {
 	// Set a weight (in thousandths), and start a read while the commit is pending. Both must block.
 	answered, seen := make(chan error, 1), make(chan *core.Snapshot, 1)
 	go func() {
-		_, err := l.Ask(core.SetWeights{Weights: map[string]policy.Weight{"web": 2000}})
+		_, err := l.Ask("", core.SetWeights{Weights: map[string]policy.Weight{"web": 2000}})
 		answered <- err
 	}()
 	finishCommit := <-term.commits
 	go func() {
-		v, _ := l.View()
+		v, _ := l.View("")
 		seen <- v.Snapshot()
 	}()
 	select {
@@ -76,7 +76,7 @@ func TestLoopWaitsForCommit(t *testing.T) {
 
 	// Fail the commit of a second change.
 	go func() {
-		_, err := l.Ask(core.SetWeights{Weights: map[string]policy.Weight{"web": 3000}})
+		_, err := l.Ask("", core.SetWeights{Weights: map[string]policy.Weight{"web": 3000}})
 		answered <- err
 	}()
 	finishCommit = <-term.commits

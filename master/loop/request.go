@@ -34,38 +34,41 @@ type request struct {
 }
 
 // Ask applies ev and waits for the reply, which arrives once the resulting changes are saved. Like all
-// methods that wait for a reply, it fails immediately with errs.Exhausted if the inbox is full.
-func (l *Loop) Ask(ev core.Event) (core.Reply, error) { return l.ask(request{event: ev}) }
+// methods that wait for a reply, it fails immediately with errs.Exhausted if the account, which pays for the
+// work, has too many requests in the inbox.
+func (l *Loop) Ask(account string, ev core.Event) (core.Reply, error) {
+	return l.ask(account, request{event: ev})
+}
 
 // Call is Ask for a framework's call. The tasks that it launches get their secrets from values.
-func (l *Loop) Call(call core.SchedulerCall, values LaunchValues) error {
-	_, err := l.ask(request{event: call, values: values})
+func (l *Loop) Call(account string, call core.SchedulerCall, values LaunchValues) error {
+	_, err := l.ask(account, request{event: call, values: values})
 	return err
 }
 
 // Subscribe is Ask for a framework's SUBSCRIBE call. The framework's events go to q. If Subscribe
 // succeeds, the caller must call stop when the stream ends.
-func (l *Loop) Subscribe(call core.SchedulerCall, q *FrameworkQueue) (reply core.Reply, stop func(), err error) {
-	if reply, err = l.ask(request{event: call, framework: q}); err != nil {
+func (l *Loop) Subscribe(account string, call core.SchedulerCall, q *FrameworkQueue) (reply core.Reply, stop func(), err error) {
+	if reply, err = l.ask(account, request{event: call, framework: q}); err != nil {
 		return reply, nil, err
 	}
 	closed := core.StreamClosed{Stream: call.Stream}
 	unregisterAbort := l.AfterAbandon(func() { q.Abort(nil) })
 	return reply, func() {
 		unregisterAbort()
-		_ = l.Send(closed)
+		l.inbox.close(account, request{event: closed})
 	}, nil
 }
 
 // Inspect runs read on the loop and waits for it. read sees the current state, and must not change it.
-func (l *Loop) Inspect(read func(*core.Core)) error {
-	_, err := l.ask(request{inspect: read})
+func (l *Loop) Inspect(account string, read func(*core.Core)) error {
+	_, err := l.ask(account, request{inspect: read})
 	return err
 }
 
 // WithVault runs use on the loop, and waits until the changes that it returns are saved.
-func (l *Loop) WithVault(use func(*vault.Vault) ([]registry.Change, error)) error {
-	_, err := l.ask(request{vault: use})
+func (l *Loop) WithVault(account string, use func(*vault.Vault) ([]registry.Change, error)) error {
+	_, err := l.ask(account, request{vault: use})
 	return err
 }
 
@@ -92,19 +95,27 @@ func (l *Loop) Ping(ctx context.Context) error {
 	return nil
 }
 
-func (l *Loop) ask(r request) (core.Reply, error) {
+func (l *Loop) ask(account string, r request) (core.Reply, error) {
 	reply := make(chan core.Reply, 1)
 	r.reply = reply
-	select {
-	case l.inbox <- r:
-	default:
-		return core.Reply{}, errBusy
+	if err := l.submit(account, r); err != nil {
+		return core.Reply{}, err
 	}
 	select {
 	case answer := <-reply:
 		return answer, answer.Err
 	case <-l.done:
 		return core.Reply{}, ErrStopped
+	}
+}
+
+// submit adds a request to the inbox, unless the loop has ended.
+func (l *Loop) submit(account string, r request) error {
+	select {
+	case <-l.done:
+		return ErrStopped
+	default:
+		return l.inbox.put(account, r)
 	}
 }
 

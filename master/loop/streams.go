@@ -8,6 +8,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/ids"
+	"mezzo/api/ledger"
 	"mezzo/api/link"
 	"mezzo/api/mesos/v1/scheduler"
 	"mezzo/master/core"
@@ -23,8 +24,8 @@ type (
 
 // NewFrameworkQueues returns the group that creates the outgoing queues to frameworks and limits
 // their total size.
-func NewFrameworkQueues() *outbox.Group[*scheduler.Event] {
-	return &outbox.Group[*scheduler.Event]{Size: func(ev *scheduler.Event) int { return proto.Size(ev) }}
+func NewFrameworkQueues(unsent *ledger.Shared) *outbox.Group[*scheduler.Event] {
+	return &outbox.Group[*scheduler.Event]{Unsent: unsent, Size: func(ev *scheduler.Event) int { return proto.Size(ev) }}
 }
 
 // agentQueueScale multiplies the size limit of an agent's queue. An overflow closes the agent's

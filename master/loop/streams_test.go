@@ -13,7 +13,7 @@ import (
 
 // TestQueryAgent checks that a query reaches the agent's newest stream, after its Welcome, although the loop never runs.
 func TestQueryAgent(t *testing.T) {
-	l := newLoop(nil, slog.New(slog.DiscardHandler), 0)
+	l := newLoop(nil, slog.New(slog.DiscardHandler), 0, nil)
 	queues := map[core.ConnID]*AgentQueue{}
 	hello := func(conn core.ConnID) {
 		queues[conn] = NewAgentQueues().NewQueue()

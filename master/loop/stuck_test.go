@@ -32,7 +32,7 @@ func TestOnlyALoopWithoutProgressIsStuck(t *testing.T) {
 				t.Fatal(err)
 			}
 			for range tc.requests {
-				l.inbox <- request{inspect: func(*core.Core) { <-time.After(tc.each) }}
+				_ = l.inbox.put("", request{inspect: func(*core.Core) { <-time.After(tc.each) }})
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()

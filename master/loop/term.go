@@ -1,6 +1,7 @@
 package loop
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -8,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/master/core"
@@ -30,7 +32,8 @@ type Term interface {
 type Config struct {
 	Core         core.Config   // configures the term's core
 	StoreTimeout time.Duration // how long saving a change may take before the loop exits
-	MaxWatchers  int           // beyond this, the principal with the most watchers loses its oldest
+	MaxWatchers  int           // beyond this, the account with the most watchers loses its oldest
+	Writes       *ledger.Meter // limits each account's writes to the log; nil: a meter of this term alone
 
 	// EventOf returns the event that tells watchers of an effect, or nil if there is none.
 	EventOf func(core.Effect) *master.Event
@@ -52,9 +55,9 @@ func Load(cfg Config, t Term, log *slog.Logger) (*Loop, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := newLoop(c, log, cfg.MaxWatchers)
+	l := newLoop(c, log, cfg.MaxWatchers, cmp.Or(cfg.Writes, ledger.NewMeter(cfg.Core.Limits.Limit(ledger.LogWrites))))
 	l.watchers.eventOf = cfg.EventOf
-	l.vault = vault.New(saved.Secrets)
+	l.vault = vault.New(saved.Secrets, core.Accounts(c))
 	l.gate = gate.New[output](t, cfg.StoreTimeout, l.commits.Add)
 	l.status = Status{Info: cfg.Core.Master, Elected: now}
 	l.loadTime = now.Sub(start)
@@ -65,7 +68,7 @@ func Load(cfg Config, t Term, log *slog.Logger) (*Loop, error) {
 // Follower returns the placeholder that serves as the current loop between terms. It has no core
 // and is marked as done, so all requests to it fail with ErrStopped.
 func Follower(info *v1.MasterInfo, log *slog.Logger) *Loop {
-	l := newLoop(nil, log, 0)
+	l := newLoop(nil, log, 0, nil)
 	l.status.Info = info
 	l.markDone()
 	close(l.exited)
@@ -113,7 +116,7 @@ func (l *Loop) Judged() <-chan struct{} { return l.judged }
 func (l *Loop) Metrics() metrics.Sources {
 	s := metrics.Sources{
 		Leads: l.Status().Leads(), LoadTime: l.loadTime,
-		Inbox: len(l.inbox) + len(l.agentInbox), Watchers: l.watchers.count.Load(),
+		Inbox: l.inbox.len() + len(l.agentInbox), Watchers: l.watchers.count.Load(),
 		Cycles: &l.cycles, Delays: &l.delays, Commits: &l.commits,
 	}
 	if s.Leads {

@@ -49,18 +49,18 @@ func (l *Loop) newView() *View {
 }
 
 // View returns a recent view. If the cached view is still current, the loop is not involved.
-func (l *Loop) View() (*View, error) {
+func (l *Loop) View(account string) (*View, error) {
 	if v := l.cached.Load(); v != nil && v.step == l.steps.Load() {
 		return v, nil
 	}
-	return l.askForView(nil)
+	return l.askForView(account, nil)
 }
 
 // CurrentView returns a view with all changes that were made before the call. It waits while an older view is reused,
 // so its callers share the next one, and don't add to the loop's work.
 func (l *Loop) CurrentView() (*View, error) {
 	for step := l.steps.Load(); ; {
-		v, err := l.View()
+		v, err := l.View(OwnAccount)
 		if err != nil || v.step >= step {
 			return v, err
 		}
@@ -76,12 +76,10 @@ func (l *Loop) CurrentView() (*View, error) {
 func (l *Loop) DropView() { l.cached.Store(nil) }
 
 // askForView gets a view from the loop, and subscribes watcher, if any, to the changes that follow it.
-func (l *Loop) askForView(watcher *WatcherQueue) (*View, error) {
+func (l *Loop) askForView(account string, watcher *WatcherQueue) (*View, error) {
 	answer := make(chan *View, 1)
-	select {
-	case l.inbox <- request{view: answer, watcher: watcher}:
-	default: // the inbox is full
-		return nil, errBusy
+	if err := l.submit(account, request{view: answer, watcher: watcher}); err != nil {
+		return nil, err
 	}
 	select {
 	case v := <-answer:

@@ -10,6 +10,7 @@ import (
 
 	"mezzo/api/codec"
 	"mezzo/api/errs"
+	"mezzo/api/ledger"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/master/core"
 	"mezzo/master/outbox"
@@ -24,12 +25,12 @@ var errTooManyWatchers = fmt.Errorf("evicted by a newer subscriber; raise --max_
 // WatcherQueue holds the events that have not yet been sent to one watcher.
 type WatcherQueue struct {
 	*outbox.Queue[*WatcherEvent]
-	Principal string // the principal of the watcher; empty if it did not log in
+	Account string // pays for the watcher
 }
 
 // NewWatcherQueues returns the group of the outgoing queues to watchers.
-func NewWatcherQueues() *outbox.Group[*WatcherEvent] {
-	return &outbox.Group[*WatcherEvent]{Size: func(ev *WatcherEvent) int { return ev.size }}
+func NewWatcherQueues(unsent *ledger.Shared) *outbox.Group[*WatcherEvent] {
+	return &outbox.Group[*WatcherEvent]{Unsent: unsent, Size: func(ev *WatcherEvent) int { return ev.size }}
 }
 
 // WatcherEvent is an event shared by all watchers. It is encoded lazily, at most once per format.
@@ -65,17 +66,17 @@ type watchers struct {
 	eventOf func(core.Effect) *master.Event // see Config.EventOf
 }
 
-// add subscribes q to all future events. If that exceeds the limit, the principal with the most
+// add subscribes q to all future events. If that exceeds the limit, the account with the most
 // watchers loses its oldest one, so that a tenant cannot displace the watchers of others.
 func (w *watchers) add(q *WatcherQueue) {
 	w.queues = append(w.queues, q)
 	for len(w.queues) > w.limit {
 		count := map[string]int{}
 		for _, other := range w.queues {
-			count[other.Principal]++
+			count[other.Account]++
 		}
 		// MaxFunc returns the first of several maximal elements, which is the oldest.
-		oldest := slices.MaxFunc(w.queues, func(a, b *WatcherQueue) int { return count[a.Principal] - count[b.Principal] })
+		oldest := slices.MaxFunc(w.queues, func(a, b *WatcherQueue) int { return count[a.Account] - count[b.Account] })
 		oldest.Abort(errTooManyWatchers)
 		w.remove(oldest)
 	}
@@ -123,13 +124,13 @@ func (w *watchers) close() {
 // Watch returns the current state and subscribes q to all later changes. If it succeeds, the caller
 // must eventually call stop.
 func (l *Loop) Watch(q *WatcherQueue) (v *View, stop func(), err error) {
-	if v, err = l.askForView(q); err != nil {
+	if v, err = l.askForView(q.Account, q); err != nil {
 		return nil, nil, err
 	}
 	unregisterAbort := l.AfterAbandon(func() { q.Abort(nil) })
 	return v, func() {
 		unregisterAbort()
-		_ = l.send(request{unwatch: true, watcher: q})
+		l.inbox.close(q.Account, request{unwatch: true, watcher: q})
 	}, nil
 }
 

@@ -2,11 +2,15 @@ package operation
 
 import (
 	"fmt"
+	"maps"
+	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/bounds"
 	"mezzo/api/errs"
+	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/reservations"
 	"mezzo/api/resources"
@@ -159,7 +163,36 @@ func CheckSize(op *v1.Offer_Operation, total resources.Resources, c resources.Co
 	if size := proto.Size(&v1.AgentInfo{Resources: after.Proto()}); size > bounds.Reserved.Bytes {
 		return fmt.Errorf("%w; unreserve some, or give them shorter labels", bounds.Reserved.CheckSize(size))
 	}
+	return checkShare(total, after)
+}
+
+// checkShare returns an error if one role's reservations and volumes grow beyond their part of bounds.Reserved. A reservation
+// need not name its principal, and a login can make up roles below its own, so the account is the first part of the role.
+func checkShare(before, after resources.Resources) error {
+	limit := ledger.Limit{
+		What: "space for the descriptions of an agent's reservations and volumes", Unit: ledger.Bytes,
+		Each: ledger.Unlimited, Total: int64(bounds.Reserved.Bytes), Fix: "unreserve some, or give them shorter labels",
+	}
+	held, all := reservedBytes(before)
+	wanted, _ := reservedBytes(after)
+	for _, role := range slices.Sorted(maps.Keys(wanted)) {
+		if err := limit.Check(role, held[role], all, wanted[role]-held[role]); role != "" && err != nil {
+			return err
+		}
+	}
 	return nil
+}
+
+// reservedBytes returns the encoded size of res by the first part of the role that it is reserved to, and in all.
+func reservedBytes(res resources.Resources) (byRole map[string]int64, all int64) {
+	byRole = map[string]int64{}
+	for r := range res.All() {
+		role, _, _ := strings.Cut(r.ReservedTo(), "/")
+		size := int64(proto.Size(r.Proto()))
+		byRole[role] += size
+		all += size
+	}
+	return byRole, all
 }
 
 // Unallocated returns c without allocation info, which is the form that applies to an agent's total resources.

@@ -7,7 +7,10 @@ import (
 	"slices"
 	"strconv"
 
+	"google.golang.org/protobuf/proto"
+
 	"mezzo/api/ids"
+	"mezzo/api/ledger"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
@@ -26,6 +29,9 @@ type Operation struct {
 	Statuses  []*v1.OperationStatus // at least one, the oldest first
 
 	seq uint64 // sequence number assigned by Start; 0 if an earlier master started it
+
+	account string // pays for it
+	bytes   int64  // the memory that it is charged for
 }
 
 // Latest returns the newest status.
@@ -54,11 +60,26 @@ type Tracker struct {
 	started uint64 // number of operations that this master has started
 	// agents indexes the operations by agent and UUID. The inner maps are never empty.
 	agents map[ids.AgentID]map[string]*Operation
+
+	count, memory *ledger.Pool
+	accountOf     func(ids.FrameworkID) string
 }
 
 // NewTracker returns an empty Tracker. The UUIDs of operations are derived from the master's id, so that id must be unique.
-func NewTracker(master string) *Tracker {
-	return &Tracker{master: master, agents: map[ids.AgentID]map[string]*Operation{}}
+// accountOf returns the account of a framework.
+func NewTracker(master string, accounts *ledger.Pools, accountOf func(ids.FrameworkID) string) *Tracker {
+	return &Tracker{
+		master: master, agents: map[ids.AgentID]map[string]*Operation{},
+		count: accounts.Of(ledger.Operations), memory: accounts.Of(ledger.Memory), accountOf: accountOf,
+	}
+}
+
+// Check returns an error unless the account of a framework has room for another operation.
+//
+// Errors: errs.Exhausted.
+func (t *Tracker) Check(framework ids.FrameworkID, op *v1.Offer_Operation) error {
+	account := t.accountOf(framework)
+	return cmp.Or(t.count.Check(account, 1), t.memory.Check(account, ledger.Footprint(op, proto.Size(op))))
 }
 
 // Start adds a pending operation. framework is empty for an operator's operation.
@@ -77,6 +98,11 @@ func (t *Tracker) Start(framework ids.FrameworkID, agent ids.AgentID, op *v1.Off
 func (t *Tracker) put(o *Operation) {
 	if t.agents[o.Agent] == nil {
 		t.agents[o.Agent] = map[string]*Operation{}
+	}
+	if t.agents[o.Agent][o.UUID] == nil {
+		o.account, o.bytes = t.accountOf(o.Framework), ledger.Footprint(o.Info, proto.Size(o.Info))
+		t.count.Add(o.account, 1)
+		t.memory.Add(o.account, o.bytes)
 	}
 	t.agents[o.Agent][o.UUID] = o
 }
@@ -131,6 +157,10 @@ func (t *Tracker) Acknowledged(framework ids.FrameworkID, call *scheduler.Call_A
 
 // Remove stops tracking an operation.
 func (t *Tracker) Remove(o *Operation) {
+	if t.agents[o.Agent][o.UUID] != nil {
+		t.count.Add(o.account, -1)
+		t.memory.Add(o.account, -o.bytes)
+	}
 	delete(t.agents[o.Agent], o.UUID)
 	if len(t.agents[o.Agent]) == 0 {
 		delete(t.agents, o.Agent)

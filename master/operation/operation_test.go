@@ -94,7 +94,7 @@ func TestParseFor(t *testing.T) {
 // duplicate updates are ignored. It compares the Tracker with a plain list over random steps.
 func TestTracker(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		tracker := operation.NewTracker(masterID)
+		tracker := operation.NewTracker(masterID, nil, func(ids.FrameworkID) string { return "" })
 		var model []*operation.Operation // the newest version of each operation, in the order of Start
 		find := func(uuid string) int {
 			return slices.IndexFunc(model, func(o *operation.Operation) bool { return o.UUID == uuid })
@@ -152,7 +152,7 @@ func TestTracker(t *testing.T) {
 // TestUpdatesOfEarlierMasters checks that the Tracker adopts an unknown operation that an agent
 // reports, but only if the update is well-formed and needs an acknowledgement.
 func TestUpdatesOfEarlierMasters(t *testing.T) {
-	tracker := operation.NewTracker(masterID)
+	tracker := operation.NewTracker(masterID, nil, func(ids.FrameworkID) string { return "" })
 	// An operation's UUID must have 16 bytes. A status needs an acknowledgement only if it has a
 	// UUID of its own.
 	uuid := []byte("0123456789abcdef")
@@ -187,7 +187,7 @@ func TestNotices(t *testing.T) {
 	withID := func(id string) *v1.Offer_Operation {
 		return &v1.Offer_Operation{Type: v1.Offer_Operation_RESERVE.Enum(), Id: &v1.OperationID{Value: &id}}
 	}
-	tracker := operation.NewTracker(masterID)
+	tracker := operation.NewTracker(masterID, nil, func(ids.FrameworkID) string { return "" })
 	known := tracker.Start("f", "S1", withID("known"))
 	tracker.Start("f", "S1", withID("lost"))
 	tracker.Start("f", "S1", &v1.Offer_Operation{Type: v1.Offer_Operation_RESERVE.Enum()})

@@ -14,6 +14,8 @@ package outbox
 import (
 	"sync"
 	"sync/atomic"
+
+	"mezzo/api/ledger"
 )
 
 // Limits on queued messages, in bytes of their protobuf encoding.
@@ -21,7 +23,7 @@ const (
 	// MaxQueueBytes is the limit for one Queue. It is large enough for the response to a framework
 	// that asks about 200,000 tasks at once.
 	MaxQueueBytes = 64 << 20
-	// MaxGroupBytes is a soft limit for all queues of a Group. While it is exceeded, the limit per
+	// MaxGroupBytes is a soft limit for all queues of a Group without accounts. While it is exceeded, the limit per
 	// Queue drops to FairQueueBytes, so that slow peers cannot starve the others.
 	MaxGroupBytes  = 256 << 20
 	FairQueueBytes = 1 << 20
@@ -31,16 +33,20 @@ const (
 
 // Group is a set of queues whose bytes are bounded together.
 type Group[M any] struct {
-	Size  func(M) int  // size of a message in bytes
-	Scale int          // multiplies MaxQueueBytes, MaxGroupBytes and FairQueueBytes; 0 means 1
-	bytes atomic.Int64 // size of the messages in all queues of the group
+	Size  func(M) int // size of a message in bytes
+	Scale int         // multiplies MaxQueueBytes, MaxGroupBytes and FairQueueBytes; 0 means 1
+	// Unsent, if it is set, takes the place of MaxGroupBytes. Only the queues of an account that has used up its part are
+	// then held to FairQueueBytes.
+	Unsent *ledger.Shared
+	bytes  atomic.Int64 // size of the messages in all queues of the group
 }
 
 // Queue buffers the messages for one peer. All methods are safe for concurrent use.
 type Queue[M any] struct {
-	group *Group[M]
-	ready chan struct{} // holds one token while there is something to take
-	ended chan struct{} // closed when the queue is closed
+	group   *Group[M]
+	account string        // pays for the waiting messages
+	ready   chan struct{} // holds one token while there is something to take
+	ended   chan struct{} // closed when the queue is closed
 
 	mu      sync.Mutex
 	waiting []entry[M] // oldest first
@@ -56,8 +62,11 @@ type entry[M any] struct {
 }
 
 // NewQueue returns an empty queue.
-func (g *Group[M]) NewQueue() *Queue[M] {
-	return &Queue[M]{group: g, ready: make(chan struct{}, 1), ended: make(chan struct{})}
+func (g *Group[M]) NewQueue() *Queue[M] { return g.NewQueueOf("") }
+
+// NewQueueOf returns an empty queue whose messages are charged to an account in g.Unsent.
+func (g *Group[M]) NewQueueOf(account string) *Queue[M] {
+	return &Queue[M]{group: g, account: account, ready: make(chan struct{}, 1), ended: make(chan struct{})}
 }
 
 // Bytes returns the size of all messages queued in the group.
@@ -74,17 +83,22 @@ func (q *Queue[M]) Push(m M) bool {
 	if q.closed {
 		return true
 	}
-	limit := q.group.scale() * MaxQueueBytes
-	if q.group.Bytes()+int64(size) > int64(q.group.scale()*MaxGroupBytes) {
-		limit = q.group.scale() * FairQueueBytes
-	}
-	if q.bytes > 0 && q.bytes+size > limit {
+	scale, after := q.group.scale(), q.bytes+size
+	if q.bytes > 0 && (after > scale*MaxQueueBytes || after > scale*FairQueueBytes && q.isCrowded(size)) {
 		return false
 	}
 	q.waiting = append(q.waiting, entry[M]{m, size})
 	q.addBytesLocked(size)
 	q.signal()
 	return true
+}
+
+// isCrowded reports whether the group, or the queue's account, has no room for size more bytes.
+func (q *Queue[M]) isCrowded(size int) bool {
+	if g := q.group; g.Unsent != nil {
+		return g.Unsent.Check(q.account, int64(size)) != nil
+	}
+	return q.group.Bytes()+int64(size) > int64(q.group.scale()*MaxGroupBytes)
 }
 
 // PushOrDrop is a best-effort Push for messages that may be lost. To leave room for the messages
@@ -105,6 +119,9 @@ func (q *Queue[M]) PushOrDrop(m M) {
 func (q *Queue[M]) addBytesLocked(size int) {
 	q.bytes += size
 	q.group.bytes.Add(int64(size))
+	if q.group.Unsent != nil {
+		q.group.Unsent.Add(q.account, int64(size))
+	}
 }
 
 // Close closes the queue gracefully: Take still returns the queued messages, and then reports

@@ -12,17 +12,11 @@ import (
 	"slices"
 
 	"mezzo/api/errs"
+	"mezzo/api/ledger"
 	pb "mezzo/api/registry"
 	"mezzo/api/secrets"
 	"mezzo/api/teams"
 	"mezzo/master/registry"
-)
-
-const (
-	// MaxPerPrincipal is how many secrets one principal can have.
-	MaxPerPrincipal = 500
-	// maxBytes limits the total size of the encrypted values, because every master keeps them in memory.
-	maxBytes = 256 << 20
 )
 
 // ID identifies a secret.
@@ -31,17 +25,16 @@ type ID struct{ Principal, Name string }
 // String returns "principal/name", the form in which tasks of other principals refer to the secret.
 func (i ID) String() string { return i.Principal + "/" + i.Name }
 
-// Vault is the in-memory index of a cluster's secrets. It enforces the limits above, and leaves
+// Vault is the in-memory index of a cluster's secrets. It charges them to their principals, and leaves
 // encryption, authorization and saving to its callers.
 type Vault struct {
-	secrets map[ID]*pb.Secret
-	count   map[string]int // number of secrets, by principal
-	bytes   int            // size of all encrypted values
+	secrets      map[ID]*pb.Secret
+	count, bytes *ledger.Pool // the number of secrets, and the size of their encrypted values
 }
 
 // New returns a vault that contains the secrets loaded from the registry.
-func New(saved []*pb.Secret) *Vault {
-	v := &Vault{secrets: map[ID]*pb.Secret{}, count: map[string]int{}}
+func New(saved []*pb.Secret, accounts *ledger.Pools) *Vault {
+	v := &Vault{secrets: map[ID]*pb.Secret{}, count: accounts.Of(ledger.Secrets), bytes: accounts.Of(ledger.SecretSpace)}
 	for _, s := range saved {
 		v.set(s)
 	}
@@ -53,8 +46,8 @@ func idOf(s *pb.Secret) ID { return ID{s.GetPrincipal(), s.GetName()} }
 func (v *Vault) set(s *pb.Secret) {
 	v.drop(idOf(s))
 	v.secrets[idOf(s)] = s
-	v.count[s.GetPrincipal()]++
-	v.bytes += len(s.GetSealed())
+	v.count.Add(s.GetPrincipal(), 1)
+	v.bytes.Add(s.GetPrincipal(), int64(len(s.GetSealed())))
 }
 
 func (v *Vault) drop(id ID) {
@@ -63,11 +56,8 @@ func (v *Vault) drop(id ID) {
 		return
 	}
 	delete(v.secrets, id)
-	v.bytes -= len(s.GetSealed())
-	v.count[id.Principal]--
-	if v.count[id.Principal] == 0 {
-		delete(v.count, id.Principal)
-	}
+	v.count.Add(id.Principal, -1)
+	v.bytes.Add(id.Principal, -int64(len(s.GetSealed())))
 }
 
 // Put stores a secret, replacing any with the same ID. It returns the registry change to save.
@@ -81,13 +71,11 @@ func (v *Vault) Put(s *pb.Secret) (registry.Change, error) {
 		return registry.Change{}, err
 	}
 	old := v.secrets[idOf(s)]
-	switch {
-	case old == nil && v.count[s.GetPrincipal()] >= MaxPerPrincipal:
-		return registry.Change{}, fmt.Errorf("too many secrets: the limit is %d per principal; remove some: %w",
-			MaxPerPrincipal, errs.Exhausted)
-	case v.bytes-len(old.GetSealed())+len(s.GetSealed()) > maxBytes:
-		return registry.Change{}, fmt.Errorf("the secrets of all principals would exceed %d MiB; remove some: %w",
-			maxBytes>>20, errs.Exhausted)
+	if err := v.count.Check(s.GetPrincipal(), 1); old == nil && err != nil {
+		return registry.Change{}, err
+	}
+	if err := v.bytes.Check(s.GetPrincipal(), int64(len(s.GetSealed())-len(old.GetSealed()))); err != nil {
+		return registry.Change{}, err
 	}
 	v.set(s)
 	return registry.Secret(s.GetPrincipal(), s.GetName(), s), nil

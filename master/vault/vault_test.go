@@ -6,15 +6,18 @@ import (
 	"testing"
 
 	"mezzo/api/errs"
+	"mezzo/api/ledger"
 	pb "mezzo/api/registry"
 	"mezzo/master/registry"
 	"mezzo/master/vault"
 )
 
+const perAccount = 500 // docs/limits.md
+
 // TestVault checks storing, replacing and removing secrets at the per-principal limit. It then
 // checks that a new leader restores the secrets from the saved changes.
 func TestVault(t *testing.T) {
-	v, saved := vault.New(nil), map[string][]byte{}
+	v, saved := vault.New(nil, nil), map[string][]byte{}
 	// put stores a secret and applies the change to saved, the simulated registry. The vault never
 	// decrypts a value, so any string will do as the sealed (encrypted) value.
 	put := func(principal, name, sealed string) error {
@@ -26,7 +29,7 @@ func TestVault(t *testing.T) {
 	}
 
 	// Bring principal "web" to its limit.
-	for i := range vault.MaxPerPrincipal {
+	for i := range perAccount {
 		if err := put("web", fmt.Sprint("s", i), "x"); err != nil {
 			t.Fatal(err)
 		}
@@ -64,9 +67,9 @@ func TestVault(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	restored := vault.New(state.Secrets)
+	restored := vault.New(state.Secrets, nil)
 	before, after := v.All(), restored.All()
-	const want = vault.MaxPerPrincipal + 2 // those of "web", plus one each of "" and "ann"
+	const want = perAccount + 2 // those of "web", plus one each of "" and "ann"
 	if len(before) != want || len(after) != want {
 		t.Fatalf("%d secrets before the failover and %d after it, want %d", len(before), len(after), want)
 	}
@@ -78,5 +81,21 @@ func TestVault(t *testing.T) {
 	}
 	if restored.Get(vault.ID{Principal: "web", Name: "s1"}) != nil {
 		t.Error("a removed secret was restored")
+	}
+}
+
+// TestSpace checks that a principal who takes all the space it can leaves some for another.
+func TestSpace(t *testing.T) {
+	v := vault.New(nil, ledger.NewPools(ledger.Settings{"secret_space.total": 1000}))
+	put := func(principal string, n int) error {
+		_, err := v.Put(&pb.Secret{Principal: principal, Name: fmt.Sprint("s", n), Sealed: make([]byte, 50)})
+		return err
+	}
+	n := 0
+	for put("greedy", n) == nil {
+		n++
+	}
+	if err := put("modest", 0); err != nil || n != 15 {
+		t.Errorf("after %d secrets of one principal, want 15, another gets %v", n, err)
 	}
 }

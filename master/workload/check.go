@@ -3,6 +3,7 @@ package workload
 import (
 	"errors"
 	"fmt"
+	"maps"
 
 	"mezzo/api/ids"
 	"mezzo/api/resources"
@@ -13,7 +14,7 @@ import (
 // It scans every task, so it is meant for tests only.
 func (t *Tracker) Check() error {
 	var problems []error
-	tasks, loads := 0, map[ids.FrameworkID]load{}
+	tasks, all, loads := 0, load{}, map[ids.FrameworkID]load{}
 	for _, id := range sorted.Keys(t.agents) {
 		problems = append(problems, t.checkAgent(t.agents[id], loads))
 	}
@@ -24,6 +25,10 @@ func (t *Tracker) Check() error {
 			problems = append(problems, fmt.Errorf("framework %s: actual load is %v, but its counter is %v", id, loads[id], f.load))
 		}
 		tasks += f.tasks.Len()
+		all = all.add(f.load)
+	}
+	if int64(all.count) != t.taskPool.All() {
+		problems = append(problems, fmt.Errorf("there are %d tasks and executors, but accounts pay for %d", all.count, t.taskPool.All()))
 	}
 	if tasks != t.tasks {
 		problems = append(problems, fmt.Errorf("there are %d tasks, but %d are counted", tasks, t.tasks))
@@ -44,14 +49,14 @@ func (t *Tracker) checkAgent(a *Agent, clusterLoads map[ids.FrameworkID]load) er
 		if task.Live() {
 			used = used.Add(task.Resources)
 		}
-		agentLoads[key.framework] = agentLoads[key.framework].add(load{count: 1, bytes: task.Bytes})
+		agentLoads[key.framework] = agentLoads[key.framework].add(task.load())
 	}
 	for key, x := range a.executors {
 		if t.frameworks[key.framework] == nil || x.Agent != a.id {
 			return fmt.Errorf("executor %s of agent %s has no framework", key.executor, a.id)
 		}
 		used = used.Add(x.Resources)
-		agentLoads[key.framework] = agentLoads[key.framework].add(load{count: 1, bytes: x.Bytes})
+		agentLoads[key.framework] = agentLoads[key.framework].add(x.load())
 	}
 	if !used.Equal(a.Used) {
 		return fmt.Errorf("agent %s counts %v as used, but its tasks and executors use %v", a.id, a.Used, used)
@@ -59,11 +64,16 @@ func (t *Tracker) checkAgent(a *Agent, clusterLoads map[ids.FrameworkID]load) er
 	if len(agentLoads) != len(a.loads) {
 		return fmt.Errorf("%d frameworks have a load on agent %s, but %d are counted", len(agentLoads), a.id, len(a.loads))
 	}
+	shares := map[payer]load{}
 	for f, l := range agentLoads {
+		addTo(shares, t.frameworks[f].payer(), l)
 		if a.loads[f] != l {
 			return fmt.Errorf("framework %s: actual load is %v on agent %s, but its counter is %v", f, l, a.id, a.loads[f])
 		}
 		clusterLoads[f] = clusterLoads[f].add(l)
+	}
+	if !maps.Equal(shares, a.shares) {
+		return fmt.Errorf("agent %s has the shares %v, but counts %v", a.id, shares, a.shares)
 	}
 	return nil
 }

@@ -114,7 +114,7 @@ func (t *Tracker) AddExecutor(x *Executor) {
 	f, a := t.frameworks[x.Framework], t.agents[x.Agent]
 	f.agents[a.id] = true // the agents that f has ever used, so RemoveExecutor does not undo this
 	a.executors[x.key()] = x
-	t.addLoad(a, f, load{count: 1, bytes: x.Bytes})
+	t.addLoad(a, f, x.load())
 	a.Used = a.Used.Add(x.Resources)
 }
 
@@ -122,6 +122,6 @@ func (t *Tracker) AddExecutor(x *Executor) {
 func (t *Tracker) RemoveExecutor(x *Executor) {
 	f, a := t.frameworks[x.Framework], t.agents[x.Agent]
 	delete(a.executors, x.key())
-	t.addLoad(a, f, load{count: -1, bytes: -x.Bytes})
+	t.addLoad(a, f, x.load().negated())
 	a.Used = a.Used.MustSub(x.Resources)
 }

@@ -1,51 +1,132 @@
 package workload
 
 import (
+	"cmp"
 	"fmt"
 
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/bounds"
+	"mezzo/api/ids"
+	"mezzo/api/ledger"
+	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 )
 
-// load is the number of a framework's tasks and executors, and the total size of their descriptions.
-// It is tracked per agent and for the whole cluster so that CheckLoad can enforce limits. A task
-// counts until its framework has acknowledged the terminal update.
-type load struct{ count, bytes int }
-
-func (l load) add(o load) load { return load{l.count + o.count, l.bytes + o.bytes} }
-
-// addLoad adds delta, which may be negative, to f's load on agent a and to its cluster-wide load.
-func (t *Tracker) addLoad(a *Agent, f *Framework, delta load) {
-	if sum := a.loads[f.id].add(delta); sum.count == 0 {
-		delete(a.loads, f.id)
-	} else {
-		a.loads[f.id] = sum
-	}
-	f.load = f.load.add(delta)
+// load is the number of some tasks and executors, the encoded size of their descriptions, and an estimate of their memory.
+// A task counts until its framework has acknowledged the terminal update.
+type load struct {
+	count, bytes int
+	memory       int64
 }
 
-// CheckLoad returns an error if launching tasks on agent a would take framework f over a limit. x is the new
-// executor that is launched with them, or nil. The limits keep an agent's Hello message, which lists its
-// tasks and executors when it registers, small enough for a master to accept.
+func (l load) add(o load) load {
+	return load{l.count + o.count, l.bytes + o.bytes, l.memory + o.memory}
+}
+func (l load) negated() load { return load{-l.count, -l.bytes, -l.memory} }
+
+func (t *Task) load() load     { return load{1, t.Bytes, t.infoMemory + t.statusMemory} }
+func (x *Executor) load() load { return load{1, x.Bytes, ledger.Footprint(x.Info, x.Bytes)} }
+
+// statusMemory estimates the memory of a task's statuses.
+func statusMemory(list []*v1.TaskStatus) (bytes int64) {
+	for _, s := range list {
+		bytes += ledger.Footprint(s, proto.Size(s))
+	}
+	return bytes
+}
+
+// payer is what has a share of an agent: an account, or a framework that has no principal.
+type payer struct {
+	account   string
+	framework ids.FrameworkID
+}
+
+func (f *Framework) payer() payer {
+	if f.account == "" {
+		return payer{framework: f.id}
+	}
+	return payer{account: f.account}
+}
+
+// addLoad adds delta, which may be negative, to f's load on agent a, to its cluster-wide load, and to its account.
+func (t *Tracker) addLoad(a *Agent, f *Framework, delta load) {
+	addTo(a.loads, f.id, delta)
+	addTo(a.shares, f.payer(), delta)
+	a.load = a.load.add(delta)
+	f.load = f.load.add(delta)
+	t.charge(f, delta)
+}
+
+func addTo[K comparable](loads map[K]load, key K, delta load) {
+	if sum := loads[key].add(delta); sum.count == 0 {
+		delete(loads, key)
+	} else {
+		loads[key] = sum
+	}
+}
+
+func (t *Tracker) charge(f *Framework, delta load) {
+	t.taskPool.Add(f.account, int64(delta.count))
+	t.memoryPool.Add(f.account, delta.memory)
+}
+
+// setAccount moves all that f has to the account of a principal. A framework gets one when its cluster is closed.
+func (t *Tracker) setAccount(f *Framework, principal string) {
+	limit := t.taskPool.Limit()
+	account := limit.Account(principal)
+	if account == f.account {
+		return
+	}
+	before := f.payer()
+	remembered := f.remembered.Bytes()
+	t.memory.add(f, -remembered)
+	t.charge(f, f.load.negated())
+	f.account = account
+	t.charge(f, f.load)
+	t.memory.add(f, remembered)
+	for id := range f.agents {
+		if a := t.agents[id]; a != nil {
+			addTo(a.shares, before, a.loads[f.id].negated())
+			addTo(a.shares, f.payer(), a.loads[f.id])
+		}
+	}
+}
+
+const loadFix = "acknowledge terminal status updates, or wait for tasks to end"
+
+// What all accounts together may have on one agent. These limits keep its Hello, which lists its tasks and executors when it
+// registers, small enough for a master to accept. bounds.OnAgent is the ceiling of each account.
+var (
+	countOnAgent = ledger.Limit{What: "tasks and executors on this agent", Each: ledger.Unlimited, Total: 100_000, Fix: loadFix}
+	bytesOnAgent = ledger.Limit{
+		What: "descriptions of tasks and executors on this agent", Unit: ledger.Bytes,
+		Each: ledger.Unlimited, Total: link.MaxHelloBytes * 3 / 4, Fix: loadFix,
+	}
+)
+
+// CheckLoad returns an error if launching tasks on agent a would take the account of framework f over a limit. x is the new
+// executor that is launched with them, or nil.
 //
 // Errors: errs.Exhausted.
 func CheckLoad(f *Framework, a *Agent, x *Executor, tasks ...*v1.TaskInfo) error {
-	delta := load{count: len(tasks)}
-	for _, t := range tasks {
-		delta.bytes += proto.Size(t)
+	t := f.tracker
+	var delta load
+	for _, info := range tasks {
+		size := proto.Size(info)
+		delta = delta.add(load{1, size, ledger.Footprint(info, size)})
 	}
 	if x != nil {
-		delta = delta.add(load{count: 1, bytes: x.Bytes})
+		delta = delta.add(x.load())
 	}
-	onAgent, inCluster := a.loads[f.id].add(delta), f.load.add(delta)
-	err := bounds.OnAgent.CheckTotal(onAgent.count, onAgent.bytes)
-	if err == nil {
-		err = bounds.InCluster.CheckTotal(inCluster.count, inCluster.bytes)
+	held := a.shares[f.payer()]
+	if err := bounds.OnAgent.CheckTotal(held.count+delta.count, held.bytes+delta.bytes); err != nil {
+		return fmt.Errorf("%w; %s", err, loadFix)
 	}
-	if err != nil {
-		return fmt.Errorf("%w; acknowledge terminal status updates, or wait for tasks to end", err)
-	}
-	return nil
+	return cmp.Or(
+		countOnAgent.Check(f.account, int64(held.count), int64(a.load.count), int64(delta.count)),
+		bytesOnAgent.Check(f.account, int64(held.bytes), int64(a.load.bytes), int64(delta.bytes)),
+		t.taskPool.Check(f.account, int64(delta.count)),
+		t.memoryPool.Check(f.account, delta.memory),
+	)
 }

@@ -14,14 +14,38 @@ import (
 // memory limits the memory that the master spends on remembered tasks, which are the completed and
 // the unreachable ones. There are three limits: the number of such tasks per framework, the size of
 // each task (maxRememberedBytes), and the total size over all frameworks. When the total is
-// exceeded, the framework that uses the most bytes loses its oldest task.
+// exceeded, the account that uses the most bytes loses the oldest task of its largest framework.
 type memory struct {
-	maxCompleted int                        // how many completed tasks are remembered per framework
-	bytes        *recent.Budget[*Framework] // adds up the sizes per framework (in f.remembered) and in total
+	maxCompleted int                      // how many completed tasks are remembered per framework
+	bytes        *recent.Budget[*history] // adds up the sizes per account and in total
+	accounts     map[string]*history      // those that have remembered tasks
+}
+
+// history has the sizes of one account's remembered tasks.
+type history struct {
+	all        recent.Account[*history]
+	frameworks *recent.Budget[*Framework] // adds up the sizes in f.remembered; its limit is 0, so it always names the largest
+}
+
+// add changes the size of the remembered tasks of f.
+func (m *memory) add(f *Framework, bytes int) {
+	h := m.accounts[f.account]
+	if h == nil {
+		h = &history{frameworks: recent.New[*Framework](0)}
+		h.all.Key = h
+		m.accounts[f.account] = h
+	}
+	h.frameworks.Add(f.remembered, bytes)
+	m.bytes.Add(&h.all, bytes)
+	if h.all.Bytes() == 0 {
+		delete(m.accounts, f.account)
+	}
 }
 
 func newMemory(cfg Config) memory {
-	return memory{maxCompleted: cfg.MaxCompleted, bytes: recent.New[*Framework](cmp.Or(cfg.MaxMemory, DefaultMaxMemory))}
+	return memory{
+		maxCompleted: cfg.MaxCompleted, bytes: recent.New[*history](cmp.Or(cfg.MaxMemory, DefaultMaxMemory)), accounts: map[string]*history{},
+	}
 }
 
 const (
@@ -75,7 +99,7 @@ func (f *Framework) IsUnreachable(id ids.TaskID) bool { return f.unreachable.Has
 func (m *memory) addCompleted(f *Framework, t *Task) {
 	t = t.shorten()
 	f.completed = append(f.completed, t)
-	m.bytes.Add(f.remembered, t.Bytes)
+	m.add(f, t.Bytes)
 	if len(f.completed) > m.maxCompleted {
 		m.removeOldestCompleted(f)
 	}
@@ -86,9 +110,9 @@ func (m *memory) addCompleted(f *Framework, t *Task) {
 func (m *memory) addUnreachable(f *Framework, t *Task) {
 	m.removeUnreachable(f, t.ID)
 	t = t.shorten()
-	m.bytes.Add(f.remembered, t.Bytes)
+	m.add(f, t.Bytes)
 	if evicted := f.unreachable.Put(t.ID, t); evicted != nil { // The map holds at most Config.MaxUnreachable tasks.
-		m.bytes.Add(f.remembered, -evicted.Value.Bytes)
+		m.add(f, -evicted.Value.Bytes)
 	}
 	m.evict()
 }
@@ -96,27 +120,27 @@ func (m *memory) addUnreachable(f *Framework, t *Task) {
 // removeUnreachable removes a task from the unreachable ones of f, if it is there.
 func (m *memory) removeUnreachable(f *Framework, id ids.TaskID) {
 	if t, ok := f.unreachable.Get(id); ok {
-		m.bytes.Add(f.remembered, -t.Bytes)
+		m.add(f, -t.Bytes)
 		f.unreachable.Remove(id)
 	}
 }
 
 // removeOldestCompleted removes the oldest completed task of f. There must be one.
 func (m *memory) removeOldestCompleted(f *Framework) {
-	m.bytes.Add(f.remembered, -f.completed[0].Bytes)
+	m.add(f, -f.completed[0].Bytes)
 	f.completed[0] = nil // Let the task be garbage collected.
 	f.completed = f.completed[1:]
 }
 
 // forget stops counting the remembered tasks of f against the memory limit. It leaves the tasks in
 // f, which the caller must discard.
-func (m *memory) forget(f *Framework) { m.bytes.Add(f.remembered, -f.remembered.Bytes()) }
+func (m *memory) forget(f *Framework) { m.add(f, -f.remembered.Bytes()) }
 
-// evict removes remembered tasks until the rest fit the memory limit. It takes them from the framework that uses the
+// evict removes remembered tasks until the rest fit the memory limit. It takes them from the account that uses the
 // most memory, completed tasks before unreachable ones.
 func (m *memory) evict() {
 	for largest := m.bytes.NextToEvict(); largest != nil; largest = m.bytes.NextToEvict() {
-		if f := largest.Key; len(f.completed) > 0 {
+		if f := largest.Key.frameworks.NextToEvict().Key; len(f.completed) > 0 {
 			m.removeOldestCompleted(f)
 		} else {
 			m.removeUnreachable(f, f.unreachable.Oldest())

@@ -9,6 +9,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/ids"
+	"mezzo/api/ledger"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/resources"
@@ -84,6 +85,7 @@ func parseTask(info *v1.Task) (*Task, error) {
 		State:     info.GetState(),
 		Statuses:  info.GetStatuses(),
 	}
+	t.infoMemory = ledger.Footprint(info, t.Bytes)
 	if info.StatusUpdateUuid != nil {
 		t.UpdateState = info.GetStatusUpdateState()
 		t.UpdateUUID = info.GetStatusUpdateUuid()

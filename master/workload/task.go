@@ -5,6 +5,7 @@ import (
 
 	"mezzo/api/bounds"
 	"mezzo/api/ids"
+	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/resources"
 	"mezzo/api/usage"
@@ -13,6 +14,7 @@ import (
 // Task is the master's record of a task. It is immutable once added to a Tracker, which replaces it
 // with a modified copy on every update.
 type Task struct {
+	// These identify it.
 	ID        ids.TaskID
 	Framework ids.FrameworkID
 	Agent     ids.AgentID
@@ -36,10 +38,13 @@ type Task struct {
 	// its final sample. Full reports are stored with the agent instead, so read usage through the
 	// type Usages, which picks the newer sample.
 	Usage *usage.ContainerUsage
+
+	infoMemory, statusMemory int64 // what its account pays for the description, and for Statuses
 }
 
 // NewTask returns a task in TASK_STAGING. The caller must have validated info.
 func NewTask(f ids.FrameworkID, info *v1.TaskInfo, res resources.Resources) *Task {
+	size := proto.Size(info)
 	return &Task{
 		ID:        ids.TaskID(info.GetTaskId().GetValue()),
 		Framework: f,
@@ -58,9 +63,10 @@ func NewTask(f ids.FrameworkID, info *v1.TaskInfo, res resources.Resources) *Tas
 			KillPolicy:  info.KillPolicy,
 			Limits:      info.Limits,
 		},
-		Bytes:     proto.Size(info),
-		Resources: res,
-		State:     v1.TaskState_TASK_STAGING,
+		Bytes:      size,
+		infoMemory: ledger.Footprint(info, size),
+		Resources:  res,
+		State:      v1.TaskState_TASK_STAGING,
 	}
 }
 
@@ -158,5 +164,6 @@ func (t *Task) withStatus(status *v1.TaskStatus, newestState v1.TaskState) *Task
 		u.State = newestState
 	}
 	u.Statuses = bounds.RecordStatus(t.Statuses, status) // appends to a copy, and limits its size
+	u.statusMemory = statusMemory(u.Statuses)
 	return &u
 }

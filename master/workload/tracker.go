@@ -10,6 +10,7 @@ import (
 	"github.com/tidwall/btree"
 
 	"mezzo/api/ids"
+	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/resources"
 	"mezzo/internal/recent"
@@ -21,6 +22,8 @@ type Config struct {
 	MaxCompleted   int // number of completed tasks for each framework
 	MaxUnreachable int // number of unreachable tasks for each framework
 	MaxMemory      int // bytes, for all frameworks; 0: DefaultMaxMemory
+
+	Accounts *ledger.Pools // pay for the other tasks, and for executors; nil: the default limits apply
 }
 
 // Tracker records the tasks and executors of the whole cluster for the master's core. Each task is
@@ -36,6 +39,8 @@ type Tracker struct {
 	memory memory // enforces cfg's limits by discarding old completed and unreachable tasks
 	sharer sharer // saves memory in the descriptions of reported tasks
 	cfg    Config
+
+	taskPool, memoryPool *ledger.Pool // have the sums of the frameworks' loads
 }
 
 // New returns a Tracker without frameworks and agents.
@@ -45,6 +50,8 @@ func New(cfg Config) *Tracker {
 		agents:     map[ids.AgentID]*Agent{},
 		memory:     newMemory(cfg),
 		cfg:        cfg,
+		taskPool:   cfg.Accounts.Of(ledger.Tasks),
+		memoryPool: cfg.Accounts.Of(ledger.Memory),
 	}
 }
 
@@ -53,9 +60,11 @@ func (t *Tracker) Len() int { return t.tasks }
 
 // Framework contains the current and the remembered tasks of one framework. Only its Tracker changes it.
 type Framework struct {
-	id ids.FrameworkID
+	id      ids.FrameworkID
+	tracker *Tracker
 	// Describe derives these two fields from the FrameworkInfo.
-	partitionAware bool // The framework has the PARTITION_AWARE capability.
+	account        string // pays for its tasks and executors
+	partitionAware bool   // The framework has the PARTITION_AWARE capability.
 
 	// tasks contains the framework's tasks on registered agents. It is a copy-on-write B-tree, so
 	// that Copy takes constant time.
@@ -79,6 +88,7 @@ type Framework struct {
 func (t *Tracker) AddFramework(info *v1.FrameworkInfo) *Framework {
 	f := &Framework{
 		id:          ids.FrameworkID(info.GetId().GetValue()),
+		tracker:     t,
 		agents:      map[ids.AgentID]bool{},
 		unreachable: recent.NewMap[ids.TaskID, *Task](t.cfg.MaxUnreachable),
 	}
@@ -90,6 +100,7 @@ func (t *Tracker) AddFramework(info *v1.FrameworkInfo) *Framework {
 
 // Describe updates f from a new FrameworkInfo.
 func (f *Framework) Describe(info *v1.FrameworkInfo) {
+	f.tracker.setAccount(f, info.GetPrincipal())
 	f.partitionAware = slices.ContainsFunc(info.GetCapabilities(), func(c *v1.FrameworkInfo_Capability) bool {
 		return c.GetType() == v1.FrameworkInfo_Capability_PARTITION_AWARE
 	})
@@ -141,6 +152,9 @@ type Agent struct {
 	executors map[executorKey]*Executor
 	// loads counts the tasks and executors of each framework on this agent; it has no zero entries.
 	loads map[ids.FrameworkID]load
+	// shares has the same by payer, and load is the sum of all.
+	shares map[payer]load
+	load   load
 	// kills maps each task with a kill request to the last request, so that the core
 	// can repeat the request when the agent reregisters.
 	kills map[taskKey]Kill
@@ -153,6 +167,7 @@ func (t *Tracker) AddAgent(id ids.AgentID, a *Agent) {
 		tasks:     map[taskKey]*Task{},
 		executors: map[executorKey]*Executor{},
 		loads:     map[ids.FrameworkID]load{},
+		shares:    map[payer]load{},
 		kills:     map[taskKey]Kill{},
 	}
 	t.agents[id] = a
@@ -227,7 +242,7 @@ func (t *Tracker) Add(task *Task) {
 	f.agents[a.id] = true
 	t.replace(a, task)
 	t.tasks++
-	t.addLoad(a, f, load{count: 1, bytes: task.Bytes})
+	t.addLoad(a, f, task.load())
 	if task.Live() {
 		a.Used = a.Used.Add(task.Resources)
 	}
@@ -235,18 +250,23 @@ func (t *Tracker) Add(task *Task) {
 
 // replace stores task in its agent and its framework, overwriting any earlier version.
 func (t *Tracker) replace(a *Agent, task *Task) {
+	f := t.frameworks[task.Framework]
+	if old := a.tasks[task.key()]; old != nil && old.statusMemory != task.statusMemory {
+		t.addLoad(a, f, load{memory: task.statusMemory - old.statusMemory})
+	}
 	a.tasks[task.key()] = task
-	t.frameworks[task.Framework].tasks.Set(task.ID, task)
+	f.tasks.Set(task.ID, task)
 }
 
 // drop removes a task from its agent and its framework.
 func (t *Tracker) drop(task *Task) {
 	f, a := t.frameworks[task.Framework], t.agents[task.Agent]
+	counted := a.tasks[task.key()].load() // task may be another version
 	delete(a.tasks, task.key())
 	delete(a.kills, task.key())
 	f.tasks.Delete(task.ID)
 	t.tasks--
-	t.addLoad(a, f, load{count: -1, bytes: -task.Bytes})
+	t.addLoad(a, f, counted.negated())
 }
 
 // CompareTasks orders tasks by framework and id.

@@ -232,7 +232,7 @@ func (c *checker) useSignOn() {
 
 func (c *checker) useCluster(cluster *native.Cluster) {
 	native.NewUser(c.t, cluster.Master).Must(c.t, "image", "push", strings.TrimPrefix(cluster.Image, "file://"), "box:1")
-	c.succeed("GET /cluster", "GET /openapi.json", "GET /network", "GET /log/status", "POST /backup", "GET /backup/status",
+	c.succeed("GET /cluster", "GET /openapi.json", "GET /network", "GET /limits", "GET /log/status", "POST /backup", "GET /backup/status",
 		"POST /backup/resume?dry_run=true", "GET /v2/_uploads",
 		"GET /debug/facts", "GET /debug/log", "GET /debug/pprof/heap", "GET /debug/pprof/goroutine?debug=1")
 	c.expect(http.StatusOK, "POST /debug/probe", fmt.Sprintf("[%q]", cluster.Agents[0]))

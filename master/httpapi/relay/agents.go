@@ -12,15 +12,10 @@ import (
 	"time"
 
 	"mezzo/access/authority"
+	"mezzo/api/ledger"
 	"mezzo/api/web"
 	"mezzo/internal/httpserve"
 	"mezzo/internal/recent"
-)
-
-// Limits on the requests that a master relays at the same time.
-const (
-	maxPerCaller = 256
-	maxRequests  = 4096
 )
 
 // maxMachines is the number of agents to which idle connections stay open.
@@ -29,19 +24,18 @@ const maxMachines = 64
 // Agents relays requests to agents. An agent may be hostile, and its responses appear in the origin of the web page,
 // so only harmless headers and types pass. Agents is safe for concurrent use.
 type Agents struct {
-	tls   *tls.Config     // verifies that a server is an agent; nil if the master has no certificate
-	plain *http.Transport // to agents without a certificate
+	tls      *tls.Config     // verifies that a server is an agent; nil if the master has no certificate
+	plain    *http.Transport // to agents without a certificate
+	requests *ledger.Shared  // those in progress
 
 	mu sync.Mutex
 	// secure has a transport for each recent Target.Machine, so that no connection serves two of them.
-	secure   *recent.Map[string, *http.Transport]
-	byCaller map[string]int // the requests in progress; no entry is 0
-	total    int            // their sum
+	secure *recent.Map[string, *http.Transport]
 }
 
 // NewAgents returns a relay that verifies agents with cfg, which is nil if the master has no certificate.
-func NewAgents(cfg *tls.Config) *Agents {
-	return &Agents{tls: cfg, plain: newTransport(nil), secure: recent.NewMap[string, *http.Transport](maxMachines), byCaller: map[string]int{}}
+func NewAgents(cfg *tls.Config, requests *ledger.Shared) *Agents {
+	return &Agents{tls: cfg, plain: newTransport(nil), secure: recent.NewMap[string, *http.Transport](maxMachines), requests: requests}
 }
 
 // transportTo returns the transport for a Target.Machine. It checks the machine during the handshake, because another
@@ -79,7 +73,7 @@ type Target struct {
 	Address string // the agent's "host:port"
 	Machine string // the ID in its certificate; empty if it has none, and speaks plain HTTP
 	Path    string // the path at the agent
-	Caller  string // names the caller, for its limit
+	Account string // pays for the request
 	Token   string // the caller's token for this agent; may be empty
 }
 
@@ -93,13 +87,13 @@ var requestHeaders = []string{
 
 // Serve relays r to an agent.
 func (a *Agents) Serve(w http.ResponseWriter, r *http.Request, t Target) {
-	if !a.count(t.Caller, +1) {
+	done, err := a.requests.Open(t.Account)
+	if err != nil {
 		w.Header().Set("Retry-After", "5")
-		httpserve.Refuse(w, http.StatusTooManyRequests, "a master relays at most %d requests of one caller and %d in all: "+
-			"close some logs or terminals", maxPerCaller, maxRequests)
+		httpserve.Fail(w, err)
 		return
 	}
-	defer a.count(t.Caller, -1)
+	defer done()
 	if strings.HasPrefix(r.Header.Get("Content-Type"), recordIO) {
 		defer streamInput(w, r)()
 	}
@@ -120,21 +114,6 @@ func (a *Agents) Serve(w http.ResponseWriter, r *http.Request, t Target) {
 		},
 		check: disarm,
 	}.serve(w, r)
-}
-
-// count adds n to the requests of a caller, unless that exceeds a limit.
-func (a *Agents) count(caller string, n int) (ok bool) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.byCaller[caller]+n > maxPerCaller || a.total+n > maxRequests {
-		return false
-	}
-	a.total += n
-	a.byCaller[caller] += n
-	if a.byCaller[caller] == 0 {
-		delete(a.byCaller, caller)
-	}
-	return true
 }
 
 // streamInput prepares for a request whose body is the input of a process, which may be idle for hours and may outlast

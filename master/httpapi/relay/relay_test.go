@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"mezzo/api/ledger"
 	"mezzo/api/web"
 )
 
@@ -37,7 +38,7 @@ func get(t *testing.T, addr string, header http.Header) *http.Response {
 
 // TestHostileAgent checks that an agent learns none of the caller's credentials, and can't act in the master's origin.
 func TestHostileAgent(t *testing.T) {
-	a := NewAgents(nil)
+	a := NewAgents(nil, relays())
 	for status, want := range map[int]int{200: 200, 401: 403, 302: 502, 407: 502} {
 		agent := serve(t, func(w http.ResponseWriter, r *http.Request) {
 			got := fmt.Sprint(r.Header)
@@ -67,16 +68,18 @@ func TestHostileAgent(t *testing.T) {
 	}
 }
 
-func TestLimitPerCaller(t *testing.T) {
-	a := NewAgents(nil)
+func relays() *ledger.Shared { return ledger.New(nil).Shared(ledger.Relays) }
+
+func TestLimitPerAccount(t *testing.T) {
+	a := NewAgents(nil, relays())
 	agent := serve(t, func(w http.ResponseWriter, r *http.Request) {
 		_ = http.NewResponseController(w).Flush()
 		<-r.Context().Done()
 	})
 	master := serve(t, func(w http.ResponseWriter, r *http.Request) {
-		a.Serve(w, r, Target{Address: agent, Path: "/x", Caller: r.Header.Get("Caller")})
+		a.Serve(w, r, Target{Address: agent, Path: "/x", Account: r.Header.Get("Caller")})
 	})
-	a.count("ann", maxPerCaller-1)
+	a.requests.Add("ann", ledger.Settings{}.Limit(ledger.Relays).Each-1)
 	for _, row := range []struct {
 		caller string
 		want   int
@@ -124,7 +127,8 @@ func TestNoCertificateIsLent(t *testing.T) {
 		t.Errorf("got %d %s", w.Code, w.Body)
 	}
 	w = httptest.NewRecorder()
-	NewAgents(cfg).Serve(w, httptest.NewRequest(http.MethodGet, "/", nil), Target{Address: addr, Machine: "m1", Path: "/", Token: "for-m1"})
+	to := Target{Address: addr, Machine: "m1", Path: "/", Token: "for-m1"}
+	NewAgents(cfg, relays()).Serve(w, httptest.NewRequest(http.MethodGet, "/", nil), to)
 	if w.Code != http.StatusBadGateway || !strings.Contains(w.Body.String(), "answers there instead") {
 		t.Errorf("another machine at the agent's address: %d %s", w.Code, w.Body)
 	}

@@ -1,0 +1,58 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"mezzo/api/ledger"
+	"mezzo/client"
+)
+
+// limitsCommand returns `mezzo limits`, which shows what accounts use of the masters.
+func limitsCommand(d Deps) *cobra.Command {
+	const long = `All that the masters keep or do for a team, or for a login that is no member, is charged
+to its account. You see your own accounts, and an admin sees all. A limit that an account
+does not use has no row. For a limit per second, USED is the spent part of two minutes' worth.
+
+An admin changes the limits with the masters' --account_limits: see docs/limits.md.`
+	list := operatorCommand(d, &cobra.Command{
+		Use:     "ls",
+		Short:   "List what each account uses, and its limits",
+		Long:    long,
+		Example: "  mezzo limits ls",
+		Args:    noArgs,
+	}, func(ctx context.Context, op *operator, o *options, _ []string) error {
+		var report ledger.Report
+		body, err := op.client.Read(ctx, client.Request{Path: ledger.Path})
+		if err == nil {
+			err = json.Unmarshal(body, &report)
+		}
+		if err != nil {
+			return fmt.Errorf("list the limits: %w", err)
+		}
+		if o.json() {
+			return op.printAny(report)
+		}
+		return limitsTable(d, report)
+	})
+	return commandGroup(&cobra.Command{
+		Use:     "limits",
+		Short:   "Show what teams and logins use of the masters",
+		Long:    long,
+		Example: "  mezzo limits ls",
+	}, list)
+}
+
+func limitsTable(d Deps, report ledger.Report) error {
+	w := newTable(d.Stdout, "ACCOUNT", "LIMIT", "USED", "ALLOWED", "USED BY ALL", "TOTAL")
+	for _, u := range report.Uses {
+		amount := ledger.Unit(u.Unit).Format
+		bound := func(n *int64) string { return amount(*cmp.Or(n, new(int64(ledger.Unlimited)))) }
+		w.row(cmp.Or(u.Account, "(no login)"), u.Limit, amount(u.Used), bound(u.Allowed), amount(u.UsedByAll), bound(u.Total))
+	}
+	return w.flush()
+}

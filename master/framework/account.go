@@ -1,0 +1,81 @@
+package framework
+
+import (
+	"cmp"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"mezzo/api/ledger"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mesos/v1/scheduler"
+)
+
+// cost is what a registered framework is charged. The zero value is nothing.
+type cost struct {
+	account             string
+	count, roles, bytes int64 // of ledger.Frameworks, ledger.Roles and ledger.Memory
+}
+
+// costOf returns the cost of a framework. A role counts once for each of its parts, as the allocator has a node for each.
+func costOf(info *v1.FrameworkInfo, constraints *scheduler.OfferConstraints) cost {
+	c := cost{account: info.GetPrincipal(), count: 1}
+	for _, role := range rolesOf(info) {
+		c.roles += int64(1 + strings.Count(role, "/"))
+	}
+	c.bytes = ledger.Footprint(info, proto.Size(info)) + ledger.Footprint(constraints, proto.Size(constraints))
+	return c
+}
+
+// Accounts returns Config.Accounts.
+func (t *Tracker) Accounts() *ledger.Pools { return t.cfg.Accounts }
+
+// charge replaces the cost of f.
+func (t *Tracker) charge(f *Member, c cost) {
+	add := func(c cost, sign int64) {
+		t.count.Add(c.account, sign*c.count)
+		t.roles.Add(c.account, sign*c.roles)
+		t.memory.Add(c.account, sign*c.bytes)
+	}
+	add(f.cost, -1)
+	add(c, 1)
+	f.cost = c
+}
+
+// checkGrowth returns an error unless an account has room for the roles and the memory that after has beyond before. So a
+// framework can always subscribe again as it was.
+func (t *Tracker) checkGrowth(before, after cost) error {
+	return cmp.Or(t.roles.Check(after.account, after.roles-before.roles), t.memory.Check(after.account, after.bytes-before.bytes))
+}
+
+// Removable returns the framework to remove before a new one can register, or nil if there is room already. It picks the
+// idle framework of the same account that has been disconnected the longest, and never one of another account.
+//
+// Errors: errs.Exhausted if a limit is reached and no framework can be removed.
+func (t *Tracker) Removable(d Description) (*Member, error) {
+	c, limit := costOf(d.Info, d.Constraints), t.count.Limit()
+	full := t.count.Check(c.account, 1)
+	if full == nil {
+		return nil, t.checkGrowth(cost{}, c)
+	}
+	idle := t.longestIdle(func(f *Member) bool { return limit.Account(f.cost.account) == limit.Account(c.account) })
+	if idle == nil {
+		return nil, full
+	}
+	return idle, t.checkGrowth(idle.cost, c)
+}
+
+// oldestOfLargest returns the oldest completed framework of the account that has the most.
+func (t *Tracker) oldestOfLargest() (oldest *Member) {
+	limit, counts := t.count.Limit(), map[string]int{}
+	account := func(f *Member) string { return limit.Account(f.Info.GetPrincipal()) }
+	for _, f := range t.completed.All() {
+		counts[account(f)]++
+	}
+	for _, f := range t.completed.All() {
+		if oldest == nil || counts[account(f)] > counts[account(oldest)] {
+			oldest = f
+		}
+	}
+	return oldest
+}
