@@ -21,6 +21,7 @@ import (
 	"mezzo/allocator"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
+	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mesosjson"
@@ -43,8 +44,9 @@ type viewedMaster struct {
 	guard *guard.Guard
 }
 
-func (m viewedMaster) Guard() *guard.Guard { return m.guard }
-func (m viewedMaster) Advertised() string  { return "master:5050" }
+func (viewedMaster) Ledger() *ledger.Ledger { return ledger.New(nil) }
+func (m viewedMaster) Guard() *guard.Guard  { return m.guard }
+func (m viewedMaster) Advertised() string   { return "master:5050" }
 
 // Snapshot fails if the test refuses GET_STATE.
 func (m viewedMaster) Snapshot() (*core.Snapshot, error) {

@@ -89,7 +89,8 @@ func Defaults() []Limit {
 		{Kind: NetworkNames, What: "space for long names of tasks and services, counted once for each network", Unit: Bytes,
 			Each: 32 * mb, Total: 512 * mb, Fix: "use fewer networks and shorter aliases, end some tasks and wait for an hour"},
 
-		{Kind: SchedulerTime, What: "time of the scheduler of services", Unit: Nanoseconds, Each: int64(time.Second / 2), Total: Unlimited},
+		open(Limit{Kind: SchedulerTime, What: "time of the scheduler of services", Unit: Nanoseconds, Each: int64(time.Second / 2),
+			Total: Unlimited}),
 		open(Limit{Kind: LogWrites, What: "writes to the masters' log", Unit: Bytes, Each: 4 * mb, Total: Unlimited}),
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"mezzo/access/authority"
 	"mezzo/access/enroll"
 	"mezzo/access/guard"
+	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/uploads"
 	"mezzo/client/election"
@@ -34,8 +35,6 @@ type uploadsFeature struct {
 // add sets the defaults of u and registers its flags.
 func (u *uploadsFeature) add(s *flags.Set) {
 	u.cfg = uploads.Default()
-	s.Bytes(&u.cfg.QuotaBytes, "uploads_quota", "Space for the uploaded images and files of one team or framework. 0B allows no uploads.")
-	s.Bytes(&u.cfg.MaxBytes, "uploads_max_size", "Space for the uploads of all owners together. Each master keeps a copy of them.")
 	s.Bytes(&u.cfg.MinFreeBytes, "uploads_min_free", "Space that uploads must leave free on the master's disk, which also holds the log.")
 	s.Duration(&u.cfg.GCDelay, "uploads_gc_delay", "How long to keep an upload after the last tag, task or service that referred to it.")
 }
@@ -49,6 +48,7 @@ func (u *uploadsFeature) start(
 	u.store, err = uploads.Open(u.cfg, uploads.Deps{
 		Log: d.Log, Variables: ens.State(), Masters: ens.Masters, TLS: tlsToMasters(machine), NeedCertificates: d.RequiresMachineCerts(),
 		Guard: func() *guard.Guard { return u.master.Guard() }, Uses: u.uses,
+		Ledger: func() *ledger.Ledger { return u.master.Ledger() },
 	})
 	if err != nil {
 		return nil, err

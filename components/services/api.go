@@ -77,6 +77,10 @@ func (s *Scheduler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case current == nil:
 		s.refuse(w, r, errNotLeading)
 	default:
+		if err := s.budget.admit(r.Context()); err != nil {
+			s.refuse(w, r, err)
+			return
+		}
 		answer, err := e.serve(current, w, r)
 		if err == nil && answer != nil {
 			err = httpserve.JSON(w, r, answer)
@@ -132,7 +136,7 @@ func (t *term) authorize(r *http.Request, scope *api.Scope, a access.Action) err
 
 // readChange decodes the body of a POST. The caller must call done when it no longer needs the result.
 func (t *term) readChange(w http.ResponseWriter, r *http.Request, into any) (done func(), err error) {
-	done, err = t.bodies.Enter(r.Context(), guard.Caller(r.Context()).Owner())
+	done, err = t.bodies.Enter(r.Context(), guard.Account(r.Context()))
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", err, errs.Unavailable)
 	}

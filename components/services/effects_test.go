@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"log/slog"
 	"net/http"
 	"sync"
 	"testing"
@@ -74,8 +73,7 @@ func performAt(t *testing.T, m *slowMaster) func(n int) (took time.Duration, ok 
 	own, _ := election.Parse(inprocess.Addr)
 	anyone := func(context.Context) (access.Caller, error) { return access.Caller{}, nil }
 	inProcess := inprocess.Master{Handler: m}.HTTP(anyone)
-	one := &tenant{log: slog.New(slog.DiscardHandler)}
-	one.core, _ = core.New(core.Config{}, nil)
+	one, _ := tenantsWith(nil)
 	one.header.Framework = "f"
 	client, err := scheduler.New(scheduler.Config{Master: own, Framework: one.frameworkInfo(), HTTP: inProcess})
 	if err != nil {

@@ -3,6 +3,7 @@ package services
 import (
 	"crypto/rand"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -28,10 +29,13 @@ type eventLog struct {
 	added chan struct{} // closed and replaced when last grows
 
 	forgotten time.Time // of the latest event that has left the ring; zero if none has
+	// spared has the latest events of each team that have left the ring, and that the log lacks. So a team with many events
+	// can't erase the recent history of another.
+	spared map[string][]api.Event
 }
 
 func newEventLog() *eventLog {
-	return &eventLog{epoch: rand.Text()[:10] + "-", added: make(chan struct{})}
+	return &eventLog{epoch: rand.Text()[:10] + "-", added: make(chan struct{}), spared: map[string][]api.Event{}}
 }
 
 func (l *eventLog) id(number uint64) string { return l.epoch + strconv.FormatUint(number, 10) }
@@ -59,12 +63,31 @@ func (l *eventLog) publish(team string, events []api.Event) {
 			l.ring = append(l.ring, e)
 		} else {
 			l.forgotten = l.ring[l.last%keptEvents].Time
+			l.spare(l.ring[l.last%keptEvents])
 			l.ring[l.last%keptEvents] = e
 		}
 		l.last++
 	}
 	close(l.added)
 	l.added = make(chan struct{})
+}
+
+// spare keeps an event that leaves the ring. The caller holds l.mu.
+func (l *eventLog) spare(e api.Event) {
+	if e.Team != "" && !isStored(e) {
+		all := append(l.spared[e.Team], e)
+		l.spared[e.Team] = all[max(0, len(all)-maxEventsOfKind):]
+	}
+}
+
+// sparedOf returns the spared events of a team, or of all teams, in no order.
+func (l *eventLog) sparedOf(team string) []api.Event {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if team == api.AllTeams {
+		return slices.Concat(slices.Collect(maps.Values(l.spared))...)
+	}
+	return slices.Clone(l.spared[team])
 }
 
 // forgottenUntil returns the time of the latest event that l no longer has.
@@ -78,6 +101,7 @@ func (l *eventLog) forgottenUntil() time.Time {
 func (l *eventLog) forget(team string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	delete(l.spared, team)
 	for i, e := range l.ring {
 		if e.Team == team {
 			l.ring[i] = api.Event{ID: e.ID, Time: e.Time}
@@ -145,30 +169,4 @@ func (l *eventLog) after(id string) page {
 		p.more = now
 	}
 	return p
-}
-
-// maxStreams limits the streams of events that one principal has open.
-const maxStreams = 100
-
-// streamCount counts the open streams of each principal. The zero value has none.
-type streamCount struct {
-	mu   sync.Mutex
-	open map[string]int
-}
-
-// add changes the count of a principal by 1 or -1. It returns false, and changes nothing, if that would exceed the limit.
-func (c *streamCount) add(principal string, n, limit int) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.open[principal]+n > limit {
-		return false
-	}
-	if c.open == nil {
-		c.open = map[string]int{}
-	}
-	c.open[principal] += n
-	if c.open[principal] == 0 {
-		delete(c.open, principal)
-	}
-	return true
 }

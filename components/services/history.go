@@ -100,9 +100,12 @@ func hashOf(name string) string {
 	return hex.EncodeToString(sum[:16])
 }
 
+// isStored reports whether the log keeps events of this kind.
+func isStored(e api.Event) bool { return e.Kind == api.ChangeEvent || e.Kind == api.RolloutEvent }
+
 // eventRecords returns the changes of the log that store those of events that it keeps, and drop older ones.
 func (t *tenant) eventRecords(events []api.Event) (changes []core.Record) {
-	events = slices.DeleteFunc(slices.Clone(events), func(e api.Event) bool { return e.Kind != api.ChangeEvent && e.Kind != api.RolloutEvent })
+	events = slices.DeleteFunc(slices.Clone(events), func(e api.Event) bool { return !isStored(e) })
 	if len(events) == 0 {
 		return nil
 	}
@@ -134,7 +137,7 @@ func (t *tenant) eventRecords(events []api.Event) (changes []core.Record) {
 	return changes
 }
 
-// earlierEvents returns the wanted events of a scope that the log has and the leader's memory lacks, the oldest first.
+// earlierEvents returns the wanted events of a scope that have left the ring or were never in it, the oldest first.
 func (t *term) earlierEvents(scope api.Scope, wanted func(api.Event) bool) (all []api.Event) {
 	prefix := t.deps.Prefix + eventPrefix
 	if scope.Team != api.AllTeams {
@@ -142,6 +145,7 @@ func (t *term) earlierEvents(scope api.Scope, wanted func(api.Event) bool) (all 
 	}
 	variables, project := t.deps.Ensemble.State().All(prefix), hashOf(scope.Project)
 	forgotten := t.events.forgottenUntil()
+	all = slices.DeleteFunc(t.events.sparedOf(scope.Team), func(e api.Event) bool { return !wanted(e) })
 	for _, v := range variables {
 		var e storedEvent
 		if scope.Project != "" && !strings.HasSuffix(v.Name(), project) || json.Unmarshal(v.Value(), &e) != nil {

@@ -21,9 +21,6 @@ import (
 	"mezzo/components/services/core"
 )
 
-// maxWatches limits the watches of one-off jobs that one login has open. Each `mezzo run` in the foreground has one.
-const maxWatches = 4096
-
 func (t *term) serveOneOffSubmission(w http.ResponseWriter, r *http.Request) (any, error) {
 	var s api.OneOffSubmission
 	done, err := t.readChange(w, r, &s)
@@ -199,17 +196,18 @@ type watcher struct {
 // serveOneOffWatch streams the states of a job until it has ended. If the stream ends before that, the client opens another one.
 func (t *term) serveOneOffWatch(w http.ResponseWriter, r *http.Request) (any, error) {
 	q, c := r.URL.Query(), guard.Caller(r.Context())
-	if !t.watches.add(c.Owner(), 1, maxWatches) {
-		return nil, fmt.Errorf("%s watches %d runs already; end some, or use --detach: %w", c, maxWatches, errs.Unavailable)
+	done, err := t.budget.streams.Open(guard.Account(r.Context()))
+	if err != nil {
+		return nil, err
 	}
-	defer t.watches.add(c.Owner(), -1, maxWatches)
+	defer done()
 	id, watch := q.Get("id"), &watcher{attached: q.Get("attach") == "true", updates: make(chan api.OneOff, 16)}
 	action := access.ViewServices
 	if watch.attached { // it keeps the job alive
 		action = access.ManageServices
 	}
 	var owner *tenant
-	err := t.withOneOff(r, q.Get("team"), id, action, func(one *tenant, job api.OneOff) {
+	err = t.withOneOff(r, q.Get("team"), id, action, func(one *tenant, job api.OneOff) {
 		owner = one
 		watch.updates <- job
 		one.watches().set(id, append(one.watchers[id], watch))

@@ -63,8 +63,9 @@ type records struct {
 	secret string // the prefix of the secrets' variables
 	event  string // the prefix of the events' variables
 
-	saved map[string]state.Variable // all of the tenant's variables, by name
-	bytes int                       // the size of their values
+	saved     map[string]state.Variable // all of the tenant's variables, by name
+	bytes     int                       // the size of their values
+	uncharged int64                     // the bytes of the writes that the team has not paid for yet
 }
 
 // loadRecords returns the records of a tenant. There are none if it is new.
@@ -116,6 +117,7 @@ var errNotSaved = errors.New("the change was not saved")
 func (r *records) commit(ctx context.Context, changes []core.Record) error {
 	var txn state.Txn
 	for _, c := range changes {
+		r.uncharged += int64(len(c.Key) + len(c.Value))
 		old := r.saved[c.Key]
 		switch {
 		case c.Value != nil:

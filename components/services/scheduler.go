@@ -13,6 +13,7 @@ import (
 
 	"mezzo/access/guard"
 	"mezzo/api/errs"
+	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/uploads"
 	"mezzo/components/services/taskinfo"
@@ -68,6 +69,7 @@ type Deps struct {
 type Master interface {
 	http.Handler
 	Guard() *guard.Guard
+	Ledger() *ledger.Ledger
 	Tasks(wanted func(*v1.FrameworkInfo) bool, visit func(*v1.Task)) error // the live tasks of some frameworks
 	// Judged receives a value after agents have become suspect or lost, or have come back.
 	Judged() <-chan struct{}
@@ -80,11 +82,10 @@ type Scheduler struct {
 	deps   Deps
 	master Master
 	guard  *guard.Guard
+	budget budget
 
 	current atomic.Pointer[term] // nil unless this master leads, and has loaded the tenants
-	bodies  *lanes.Lanes         // limits the requests of each principal that are in memory
-	streams streamCount          // the open streams of events
-	watches streamCount          // the open watches of one-off jobs
+	bodies  *lanes.Lanes         // limits the requests of each account that are in memory
 	masters *http.Client         // calls the leader for a client that follows no redirects
 	agents  *http.Client
 }
@@ -119,6 +120,7 @@ func (s *Scheduler) peerURL(addr, path string) string {
 func (s *Scheduler) Attach(m Master) {
 	s.master = m
 	s.guard = m.Guard()
+	s.budget = newBudget(m.Ledger())
 	s.guard.Attach(s)
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"mezzo/access/guard"
 	"mezzo/api/errs"
 	"mezzo/api/features"
 	v1 "mezzo/api/mesos/v1"
@@ -58,6 +59,8 @@ type memory struct {
 	blocked    string           // the reason of the core's last Blocked event
 	seen       observation      // what the core has got from the observer
 	sweepIsDue bool             // some of the tenant's secrets may be unused
+	charged    int64            // the bytes of memory that the team's account pays for
+	measured   time.Time        // when charged was set
 
 	recorded []api.Event                     // what users have done since the last settle
 	holders  map[*spec.Service]powers.Holder // the versions that the last index had, to spare describing them again
@@ -67,11 +70,14 @@ type memory struct {
 // request is a function that runs on a tenant's goroutine. If it sets tenant.dirty, done gets its result after
 // the commit.
 type request struct {
-	run  func(*tenant) error
-	done chan error // has room for the one result
+	account string // pays for the time of run
+	run     func(*tenant) error
+	done    chan error // has room for the one result
 }
 
-func newRequest(f func(*tenant) error) *request { return &request{run: f, done: make(chan error, 1)} }
+func newRequest(ctx context.Context, f func(*tenant) error) *request {
+	return &request{account: guard.Account(ctx), run: f, done: make(chan error, 1)}
+}
 
 var errTenantGone = errors.New("the tenant has ended")
 
@@ -86,7 +92,7 @@ func newTenant(t *term, team string) *tenant {
 //
 // Errors: errTenantGone, or errs.Unavailable if ctx ends, in both cases before f has begun.
 func (t *tenant) do(ctx context.Context, f func(*tenant) error) error {
-	r := newRequest(f)
+	r := newRequest(ctx, f)
 	select {
 	case t.requests <- r:
 		return <-r.done
@@ -146,6 +152,7 @@ func (t *tenant) serve(ctx context.Context, r *request) (err error) {
 		}
 		t.stopFramework()
 		t.watches().drop()
+		t.chargeMemory(0)
 	}()
 	if err := t.load(); err != nil {
 		return err
@@ -156,7 +163,9 @@ func (t *tenant) serve(ctx context.Context, r *request) (err error) {
 			return err
 		}
 		if r != nil { // a request sees nothing that is not saved
+			start := time.Now()
 			result := r.run(t)
+			t.term.budget.spend(r.account, start)
 			if errors.Is(result, errNotSaved) {
 				return result
 			}
@@ -224,14 +233,22 @@ func (t *tenant) await(ctx context.Context) (*request, error) {
 	if t.framework != nil {
 		inbox = t.framework.inbox
 	}
+	t.term.budget.writes.Spend(time.Now(), t.principal(), t.records.uncharged)
+	t.records.uncharged = 0
+	observed := t.observed
+	var rested <-chan time.Time
+	if delay := t.term.budget.delay(t.principal()); delay > 0 { // the scheduler rests, but still answers requests
+		wake, observed, inbox, rested = nil, nil, nil, time.After(delay)
+	}
 	select {
 	case <-ctx.Done():
 		return nil, errNotLeading
 	case r := <-t.requests:
 		return r, nil
+	case <-rested:
 	case <-wake:
 		t.dirty = true
-	case <-t.observed:
+	case <-observed:
 		t.observe()
 		return nil, t.secrets().sweep(ctx)
 	case apply := <-inbox:
@@ -246,7 +263,9 @@ func (t *tenant) await(ctx context.Context) (*request, error) {
 
 // handle passes an event to the core.
 func (t *tenant) handle(e core.Event) {
-	t.core.Handle(time.Now(), e)
+	start := time.Now()
+	t.core.Handle(start, e)
+	t.term.budget.spend(t.principal(), start)
 	t.dirty = true
 }
 
@@ -256,7 +275,12 @@ func (t *tenant) handle(e core.Event) {
 func (t *tenant) settle(ctx context.Context) error {
 	for t.dirty { // perform may report refused launches to the core
 		t.dirty = false
-		effects := t.core.Flush(time.Now())
+		start := time.Now()
+		effects := t.core.Flush(start)
+		if start.Sub(t.measured) >= measureInterval {
+			t.measure()
+		}
+		t.term.budget.spend(t.principal(), start)
 		if t.header.Framework == "" && !t.core.Empty() {
 			t.header.Framework = api.FrameworkPrefix + uuid.NewString()
 		}

@@ -115,7 +115,7 @@ func (t *term) each(ctx context.Context, match func(team string) bool, read func
 // Errors: that of f; errs.Conflict if there are too many tenants; errs.Unavailable.
 func (t *term) with(ctx context.Context, team string, f func(*tenant) error) error {
 	for {
-		r := newRequest(f)
+		r := newRequest(ctx, f)
 		existing, err := t.findOrStart(team, r)
 		switch {
 		case err != nil:

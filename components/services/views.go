@@ -156,10 +156,11 @@ func (t *term) serveEvents(w http.ResponseWriter, r *http.Request) (any, error) 
 		}
 		return api.Events{Events: events}, nil
 	}
-	if !t.streams.add(c.Owner(), 1, maxStreams) {
-		return nil, fmt.Errorf("%s has %d streams of events open; close some: %w", c, maxStreams, errs.Unavailable)
+	done, err := t.budget.streams.Open(guard.Account(r.Context()))
+	if err != nil {
+		return nil, err
 	}
-	defer t.streams.add(c.Owner(), -1, maxStreams)
+	defer done()
 	control, lines := http.NewResponseController(w), json.NewEncoder(w)
 	_ = control.SetReadDeadline(time.Time{}) // the stream outlasts it
 	w.Header().Set("Content-Type", "application/x-ndjson")

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"mezzo/access/guard"
+	"mezzo/api/ledger"
 	"mezzo/api/uploads"
 	"mezzo/client/push"
 	"mezzo/internal/testenv"
@@ -110,7 +111,8 @@ func startCluster(t testing.TB) *cluster {
 		cfg.Dir, cfg.MinFreeBytes = t.TempDir(), 0
 		m.Store = must(Open(cfg, Deps{
 			Log: quiet, Variables: c.log, Masters: func() []string { return c.addresses(m) }, Guard: func() *guard.Guard { return open },
-			Uses: func(context.Context) ([]uploads.Use, error) { return nil, nil },
+			Ledger: sync.OnceValue(func() *ledger.Ledger { return ledger.New(nil) }),
+			Uses:   func(context.Context) ([]uploads.Use, error) { return nil, nil },
 		}))
 		server := httptest.NewServer(m)
 		t.Cleanup(server.Close)

@@ -163,6 +163,15 @@ func (k *disk) checkRoom(n int64) error {
 	return nil
 }
 
+// room returns how many more bytes uploads can take of the disk, or 0 if that is unknown.
+func (k *disk) room() int64 {
+	space, err := diskspace.Of(k.dir)
+	if err != nil {
+		return 0
+	}
+	return int64(space.FreeBytes) - k.minFree
+}
+
 const minFreeInodes = 1000
 
 // diskError adds the class errs.Exhausted to the error of a full disk.

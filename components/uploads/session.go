@@ -11,6 +11,7 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"mezzo/api/errs"
+	"mezzo/api/ledger"
 	"mezzo/components/uploads/catalog"
 )
 
@@ -24,18 +25,15 @@ type session struct {
 	idle     time.Time // since when no request uses it; zero during a request. Guarded by sessions.mu.
 }
 
-// sessions lists the uploads under way. The zero value is ready to use.
+// sessions lists the uploads under way.
 type sessions struct {
+	open    *ledger.Shared // counts them
 	mu      sync.Mutex
 	byOwner map[string]map[string]*session // and then by ID
 }
 
-const (
-	// maxSessions limits the uploads of one principal that are under way.
-	maxSessions = 32
-	// sessionIdle is how long a session waits for its next request.
-	sessionIdle = 2 * time.Minute
-)
+// sessionIdle is how long a session waits for its next request.
+const sessionIdle = 2 * time.Minute
 
 // begin returns a new session that is in use. The caller must call pause or end.
 //
@@ -48,9 +46,9 @@ func (t *term) begin(owner string) (*session, error) {
 	all, s := &t.sessions, &session{term: t, id: rand.Text(), owner: owner, partial: p}
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	if len(all.byOwner[owner]) >= maxSessions {
+	if err := all.open.Take(owner, 1); err != nil {
 		p.discard()
-		return nil, fmt.Errorf("a principal may have %d uploads under way: try again in a few minutes: %w", maxSessions, errs.Exhausted)
+		return nil, err
 	}
 	if all.byOwner == nil {
 		all.byOwner = map[string]map[string]*session{}
@@ -90,6 +88,9 @@ func (s *session) pause() {
 func (s *session) end() {
 	all := &s.term.sessions
 	all.mu.Lock()
+	if all.byOwner[s.owner][s.id] != nil {
+		all.open.Add(s.owner, -1)
+	}
 	delete(all.byOwner[s.owner], s.id)
 	if len(all.byOwner[s.owner]) == 0 {
 		delete(all.byOwner, s.owner)
@@ -124,10 +125,17 @@ func (s *session) Write(b []byte) (int, error) {
 	if s.term.ctx.Err() != nil {
 		return 0, errNotLeading
 	}
-	if err := s.term.with(func(c *catalog.Catalog) error { return c.Reserve(s.owner, int64(len(b))) }); err != nil {
+	n, free := int64(len(b)), s.term.store.disk.room()
+	err := s.term.with(func(c *catalog.Catalog) error {
+		if err := c.FitsDisk(s.owner, n, free); err != nil && n <= free { // a full disk has an error of its own
+			return err
+		}
+		return c.Reserve(s.owner, n)
+	})
+	if err != nil {
 		return 0, err
 	}
-	s.reserved += int64(len(b))
+	s.reserved += n
 	return s.partial.Write(b)
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 
 	"mezzo/access/guard"
 	"mezzo/api/errs"
+	"mezzo/api/ledger"
 	"mezzo/api/uploads"
 	"mezzo/internal/liveness"
 	"mezzo/replog/state"
@@ -21,15 +23,13 @@ import (
 // Config configures a Store.
 type Config struct {
 	Dir          string        // holds the blobs; it is created with the first one
-	QuotaBytes   int64         // limits the uploads of one principal
-	MaxBytes     int64         // limits the uploads of all principals together
 	MinFreeBytes int64         // the space that uploads leave free on the disk
 	GCDelay      time.Duration // how long an upload stays after the last thing that referred to it
 }
 
 // Default returns the default settings, without Dir.
 func Default() Config {
-	return Config{QuotaBytes: 20 << 30, MaxBytes: 100 << 30, MinFreeBytes: 2 << 30, GCDelay: time.Hour}
+	return Config{MinFreeBytes: 2 << 30, GCDelay: time.Hour}
 }
 
 // Validate returns an error if c is invalid.
@@ -65,12 +65,15 @@ type Deps struct {
 	NeedCertificates bool
 	// Guard returns the master's guard. The Store calls it only while it serves a request.
 	Guard func() *guard.Guard
+	// Ledger returns the master's accounts. The Store calls it only while it leads.
+	Ledger func() *ledger.Ledger
 	// Uses returns all that tasks and services refer to. While it fails, nothing is collected.
 	Uses func(ctx context.Context) ([]uploads.Use, error)
 }
 
 // Store is one master's part of the store. All methods are safe for concurrent use.
 type Store struct {
+	// Open sets these, and they never change.
 	cfg    Config
 	deps   Deps
 	log    *slog.Logger
@@ -82,6 +85,8 @@ type Store struct {
 	nudge  chan struct{}                  // makes Maintain begin a round
 	ctx    context.Context                // of the work that outlives a request
 	stop   context.CancelFunc             // ends ctx
+
+	reporting sync.Once // adds the space of uploads to the ledger's report
 }
 
 // Open returns a Store. It removes the partial files of an earlier process. The caller must run Maintain.

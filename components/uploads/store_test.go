@@ -20,6 +20,7 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"mezzo/api/errs"
+	"mezzo/api/ledger"
 	"mezzo/api/uploads"
 	"mezzo/client/push"
 	"mezzo/images"
@@ -200,7 +201,7 @@ func TestAbandonedSessions(t *testing.T) {
 	c := startCluster(t)
 	leader := c.masters[0]
 	var session string
-	for range maxSessions {
+	for range ledger.Settings.Limit(nil, ledger.UploadSessions).Each {
 		_, session = c.send(http.MethodPost, "/v2/x/blobs/uploads/", "")
 		c.send(http.MethodPatch, session, "some bytes")
 	}
@@ -208,6 +209,11 @@ func TestAbandonedSessions(t *testing.T) {
 		t.Errorf("one session too many: %d", status)
 	}
 	term := leader.term.Load()
+	if other, err := term.begin("another"); err != nil {
+		t.Errorf("a session of another account: %v", err)
+	} else {
+		other.pause()
+	}
 	term.expireSessions(0)
 	if left := must(os.ReadDir(leader.disk.partialDir())); len(left) > 0 || !term.catalog.Empty() {
 		t.Errorf("%d files or their quota are left", len(left))

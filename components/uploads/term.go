@@ -11,6 +11,7 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"mezzo/api/errs"
+	"mezzo/api/ledger"
 	"mezzo/api/uploads"
 	"mezzo/components/uploads/catalog"
 	"mezzo/internal/pause"
@@ -35,10 +36,23 @@ type term struct {
 // changedVariable gets a new version with each change of the catalog, for Maintain to wait on.
 const changedVariable = catalog.Prefix + "changed"
 
+// uses returns the space that each account takes, or nothing unless this master leads.
+func (s *Store) uses() []ledger.Use {
+	t := s.term.Load()
+	if t == nil {
+		return nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.catalog.Uses()
+}
+
 // Lead accepts uploads and collects garbage until ctx ends. Run it during each term in which this master leads.
 func (s *Store) Lead(ctx context.Context, w Writer) {
-	limits := catalog.Limits{OwnerBytes: s.cfg.QuotaBytes, TotalBytes: s.cfg.MaxBytes}
-	t := &term{store: s, ctx: ctx, writer: w, catalog: catalog.New(limits)}
+	accounts := s.deps.Ledger()
+	s.reporting.Do(func() { accounts.Include(s.uses) })
+	t := &term{store: s, ctx: ctx, writer: w, catalog: catalog.New(accounts.Settings().Limit(ledger.Uploads))}
+	t.sessions.open = accounts.Shared(ledger.UploadSessions)
 	for _, v := range s.deps.Variables.All(catalog.Prefix) {
 		change, err := catalog.Decode(v.Name(), v.Value())
 		if err == nil {

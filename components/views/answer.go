@@ -70,7 +70,7 @@ func reuse[V any](c *call, m *memo[V], key string, compute func() result[V]) (V,
 //
 // Errors: that of f, or of c.ctx.
 func read[V any](c *call, f func(*catalog.Catalog) (V, error)) (v V, err error) {
-	if turnErr := c.callers.inTurn(c.ctx, c.caller.Owner(), func() {
+	if turnErr := inTurn(c.ctx, c.turns, func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		v, err = f(c.catalog)

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"mezzo/api/mesos/v1/master"
+	"mezzo/internal/lanes"
 )
 
 // How long a lane rests, as a multiple of the time that its last call took.
@@ -17,18 +18,20 @@ const (
 )
 
 // lane paces calls of the operator API whose cost grows with the cluster. It makes one at a time, and rests after each.
-// Principals take turns, so the many pages of one don't delay the others much.
+// Accounts take turns, so the many pages of one don't delay the others much.
 type lane struct {
-	rest    int           // see explainRest
-	busy    chan struct{} // has a value during a call, and the rest after it
-	callers callers
+	rest  int           // see explainRest
+	busy  chan struct{} // has a value during a call, and the rest after it
+	turns *lanes.Lanes
 }
 
-func newLane(rest int) *lane { return &lane{rest: rest, busy: make(chan struct{}, 1)} }
+func newLane(rest int) *lane {
+	return &lane{rest: rest, busy: make(chan struct{}, 1), turns: lanes.New(1)}
+}
 
 // operate is c.operate, as soon as the lane is free.
 func (l *lane) operate(c *call, request *master.Call) (resp *master.Response, err error) {
-	if turnErr := l.callers.inTurn(c.ctx, c.caller.Owner(), func() {
+	if turnErr := inTurn(c.ctx, l.turns, func() {
 		select {
 		case l.busy <- struct{}{}:
 		case <-c.ctx.Done():

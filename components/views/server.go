@@ -11,6 +11,7 @@ import (
 
 	"mezzo/access/guard"
 	"mezzo/api/errs"
+	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/services"
 	api "mezzo/api/views"
@@ -32,6 +33,7 @@ type Config struct {
 type Master interface {
 	http.Handler
 	Guard() *guard.Guard
+	Ledger() *ledger.Ledger
 	Advertised() string
 	Snapshot() (*core.Snapshot, error) // has all changes that were made before the call
 }
@@ -120,7 +122,7 @@ func (t *term) serveGet(w http.ResponseWriter, r *http.Request, name string) err
 		w.WriteHeader(http.StatusNotModified)
 		return nil
 	}
-	release, err := t.callers.hold(guard.Caller(r.Context()).Owner(), a)
+	release, err := t.hold(r.Context(), a)
 	if err != nil {
 		w.Header().Del("ETag")
 		return err

@@ -22,22 +22,27 @@ import (
 
 	"mezzo/access/guard"
 	"mezzo/api/ids"
+	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/views"
 	"mezzo/internal/pause"
 	"mezzo/master/core"
 )
 
+const watchesOfAccount = 256
+
 // fakeMaster has a number of agents, and answers /services with an empty status.
 type fakeMaster struct {
+	ledger            *ledger.Ledger
 	guard             *guard.Guard
 	agents, snapshots atomic.Int64
 	frameworks, calls atomic.Int64           // its frameworks are f0, f1 …; calls counts those of the operator API
 	volumes           atomic.Pointer[string] // the answer to /services/volumes; nil: 404
 }
 
-func (m *fakeMaster) Guard() *guard.Guard { return m.guard }
-func (m *fakeMaster) Advertised() string  { return "m1:5050" }
+func (m *fakeMaster) Guard() *guard.Guard    { return m.guard }
+func (m *fakeMaster) Ledger() *ledger.Ledger { return m.ledger }
+func (m *fakeMaster) Advertised() string     { return "m1:5050" }
 
 // callTime is how long a call of the operator API takes. Its answer is empty.
 const callTime = 100 * time.Millisecond
@@ -84,7 +89,7 @@ func lead(t *testing.T, agents int64) (s *Server, m *fakeMaster, resign func()) 
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, m = New(Config{}, log), &fakeMaster{guard: g}
+	s, m = New(Config{}, log), &fakeMaster{guard: g, ledger: ledger.New(ledger.Settings{"watches": watchesOfAccount})}
 	m.agents.Store(agents)
 	s.Attach(m)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -195,7 +200,7 @@ func TestPace(t *testing.T) {
 		if n := perMinute(); n > 30 {
 			t.Errorf("%d snapshots without a page", n)
 		}
-		for range maxWatchesOfPrincipal {
+		for range watchesOfAccount {
 			watch(t, s, url.Values{"get": {"me"}}) // these clients never read
 		}
 		if n := perMinute(); n < 55 || n > 61 {
@@ -203,6 +208,9 @@ func TestPace(t *testing.T) {
 		}
 		if w := get(s, "watch?get=me"); w.Code != http.StatusTooManyRequests {
 			t.Errorf("one more watch: %d", w.Code)
+		}
+		if err := m.ledger.Shared(ledger.Watches).Check("another", 1); err != nil {
+			t.Errorf("a watch of another account: %v", err)
 		}
 	})
 }
@@ -312,8 +320,8 @@ func TestUnreadAnswersAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, _, resign := lead(t, 1)
 		defer resign()
-		others := &s.current.Load().callers
-		others.change("", func(p *principal) { p.unsentBytes += maxUnsentBytes - 3*smallAnswerBytes })
+		unsent, others := s.current.Load().unsent, ledger.Settings.Limit(nil, ledger.Unsent).Total-3*smallAnswerBytes
+		unsent.Add("", others)
 		in, out := io.Pipe()
 		ctx, leave := context.WithCancel(t.Context())
 		q := url.Values{"get": {"/services?large=1", "/services?large=2", "/services?large=3"}}
@@ -334,9 +342,8 @@ func TestUnreadAnswersAreBounded(t *testing.T) {
 		leave()
 		_ = in.Close()
 		synctest.Wait()
-		others.change("", func(p *principal) { p.unsentBytes -= maxUnsentBytes - 3*smallAnswerBytes })
-		if left := others.all; len(left) > 0 {
-			t.Errorf("after the watch, its principal has %+v", left[""])
+		if left := unsent.All() - others; left != 0 {
+			t.Errorf("after the watch, its account is charged %d bytes", left)
 		}
 	})
 }

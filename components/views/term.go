@@ -5,8 +5,10 @@ import (
 	"sync"
 	"time"
 
+	"mezzo/api/ledger"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/components/views/catalog"
+	"mezzo/internal/lanes"
 	"mezzo/internal/pause"
 )
 
@@ -33,10 +35,11 @@ const waitingPatience = time.Second
 // term has the state of the API for one term of leadership.
 type term struct {
 	*Server
-	ctx     context.Context // ends with the term
-	began   time.Time
-	callers callers
-	woken   chan struct{} // has a value if the first watch has been opened
+	ctx             context.Context // ends with the term
+	began           time.Time
+	turns           *lanes.Lanes   // lets one request of each account use the catalog, or wait for it
+	watches, unsent *ledger.Shared // those of the ledger
+	woken           chan struct{}  // has a value if the first watch has been opened
 
 	// updating has a value while one goroutine updates the catalog, or waits until it may.
 	updating chan struct{}
@@ -64,6 +67,7 @@ func newTerm(ctx context.Context, s *Server) *term {
 		Server: s, ctx: ctx, began: now, catalog: catalog.New(now, s.cfg.Roles),
 		woken: make(chan struct{}, 1), updating: make(chan struct{}, 1), ticked: make(chan struct{}),
 		explaining: newLane(explainRest), askingAll: newLane(askingAllRest),
+		turns: lanes.New(1), watches: s.master.Ledger().Shared(ledger.Watches), unsent: s.master.Ledger().Shared(ledger.Unsent),
 	}
 }
 
@@ -74,7 +78,7 @@ func (t *term) run() {
 		rows := time.Duration(t.catalog.Size())
 		t.mu.Unlock()
 		interval := min(max(minIdleInterval, rows*idleIntervalPerRow), maxIdleInterval)
-		if t.callers.watching() {
+		if t.watches.All() > 0 {
 			interval = max(minWatchedInterval, rows*agePerRow)
 		}
 		select {

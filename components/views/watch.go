@@ -37,7 +37,8 @@ func (t *term) serveWatch(w http.ResponseWriter, r *http.Request) error {
 		return fmt.Errorf("a watch has only the parameters get, up to %d times, and have: %w", api.MaxWatched, errs.Invalid)
 	}
 	caller := guard.Caller(r.Context())
-	first, done, err := t.callers.open(caller.Owner())
+	first := t.watches.All() == 0
+	done, err := t.watches.Open(guard.Account(r.Context()))
 	if err != nil {
 		return err
 	}
@@ -91,7 +92,7 @@ func (t *term) follow(ctx context.Context, caller access.Caller, text string, ha
 			if c.first && slices.Contains(have, a.tag) {
 				c.answer = nil
 			}
-			if t.offer(ctx, caller, c, changes) {
+			if t.offer(ctx, c, changes) {
 				sent = a.tag
 			}
 		}
@@ -104,11 +105,11 @@ func (t *term) follow(ctx context.Context, caller access.Caller, text string, ha
 }
 
 // offer passes c to the watch's writer. It returns false if ctx ends first, or if the caller's clients have too much to read.
-func (t *term) offer(ctx context.Context, caller access.Caller, c change, changes chan<- change) bool {
+func (t *term) offer(ctx context.Context, c change, changes chan<- change) bool {
 	c.release = func() {}
 	if c.answer != nil {
 		var err error
-		if c.release, err = t.callers.hold(caller.Owner(), c.answer); err != nil {
+		if c.release, err = t.hold(ctx, c.answer); err != nil {
 			return false
 		}
 	}

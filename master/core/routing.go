@@ -17,6 +17,7 @@ import (
 func restoreRoutes(c *Core, stored *registry.State) *routing.Table {
 	t := routing.New(c.now, routing.Config{
 		Range: c.cfg.NetworkRange, Avoid: c.cfg.MasterNetworks, MasterPort: uint16(c.cfg.Master.GetPort()), Restored: stored.Restored,
+		Accounts: Accounts(c),
 		State: func(id ids.AgentID) roster.State {
 			a := c.roster.Get(id)
 			if a.State == roster.Unreachable && c.roster.IsRevoked(a.Machine) { // it must not stay in the tenants' networks

@@ -110,7 +110,7 @@ func (t *Table) setRecord(now time.Time, e *endpoint, r *routes.Endpoint) {
 	e.record = r
 	n.count(old, -1)
 	n.count(r, 1)
-	t.services.bulk.add(cmp.Or(r, old).Principal(), endpointBulk(r)-endpointBulk(old))
+	t.services.bulk.Add(cmp.Or(r, old).Principal(), int64(endpointBulk(r)-endpointBulk(old)))
 	wasLive, isLive := old != nil && !old.GetEnded(), r != nil && !r.GetEnded()
 	if wasLive {
 		t.ports.release(e, old)

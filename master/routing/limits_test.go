@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mezzo/api/errs"
+	"mezzo/api/ledger"
 )
 
 func TestLocalPortLimit(t *testing.T) {
@@ -62,5 +63,38 @@ func TestLongNamesInManyNetworks(t *testing.T) {
 			_, err = w.launch(a, "ann", "again", next(n))
 			w.must(err)
 		})
+	}
+}
+
+// TestAccountsShare lets principals take all they can of a limit, one after the other. Each must still get some.
+func TestAccountsShare(t *testing.T) {
+	var names strings.Builder
+	for n := range 16 {
+		fmt.Fprintf(&names, " alias=%s%d", strings.Repeat("a", 60), n)
+	}
+	for n := range 8 {
+		fmt.Fprintf(&names, " net=n%d", n)
+	}
+	n := 0
+	for refusal, words := range map[string]func() string{
+		"service addresses":     func() string { return fmt.Sprint("service=s", n) },
+		"published_ports.total": func() string { return fmt.Sprintf("publish=%d:80", 10_000+n) },
+		"network_names.total":   names.String,
+	} {
+		w := newWorld(t, 1, "10.64.0.0/22")
+		w.cfg.Accounts = ledger.NewPools(ledger.Settings{"published_ports.total": 128, "network_names.total": 200 << 10})
+		w.failOver()
+		w.reconnect()
+		for _, principal := range []string{"a", "b", "c", "d", "e"} {
+			got := -1
+			var err error
+			for ; err == nil && got < 300; got++ {
+				n++
+				_, err = w.launch(w.agents[0], principal, fmt.Sprint("t", n), words())
+			}
+			if got == 0 || !errors.Is(err, errs.Exhausted) || !strings.Contains(err.Error(), refusal) {
+				t.Errorf("%s gets %d, and then %v; want some, and then a refusal with %q", principal, got, err, refusal)
+			}
+		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/errs"
+	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/resources"
 	"mezzo/api/routes"
@@ -20,9 +21,7 @@ import (
 )
 
 const (
-	// maxEverywhere limits the ports that one principal publishes on every agent. Each costs every agent a socket.
-	maxEverywhere = 1024
-	// maxLocal limits those that it publishes on one agent alone. They could take all ports of outgoing connections.
+	// maxLocal limits the ports that one principal publishes on one agent alone. They could take all ports of outgoing connections.
 	maxLocal   = 1024
 	sshPort    = 22
 	tunnelPort = 4789 // the default port of VXLAN
@@ -65,7 +64,7 @@ func holderOf(r *routes.Endpoint) holder {
 type ports struct {
 	everywhere map[portID]map[*endpoint]bool           // all endpoints of one port have the same holder
 	local      map[portID]map[*node]map[*endpoint]bool // the claims of one agent's port, on any of its addresses
-	counts     map[string]int                          // the number of ports in everywhere, by principal
+	counts     *ledger.Pool                            // the number of ports in everywhere; each costs every agent a socket
 	reserved   *reserved                               // nil if an agent has come or gone since it was computed
 }
 
@@ -75,8 +74,11 @@ type reserved struct {
 	offered resources.Ranges  // their resources "ports"
 }
 
-func newPorts() ports {
-	return ports{everywhere: map[portID]map[*endpoint]bool{}, local: map[portID]map[*node]map[*endpoint]bool{}, counts: map[string]int{}}
+func newPorts(accounts *ledger.Pools) ports {
+	return ports{
+		everywhere: map[portID]map[*endpoint]bool{}, local: map[portID]map[*node]map[*endpoint]bool{},
+		counts: accounts.Of(ledger.PublishedPorts),
+	}
 }
 
 func (ps *ports) isAnyEverywhere() bool { return len(ps.everywhere) > 0 }
@@ -87,7 +89,7 @@ func (ps *ports) claim(e *endpoint, r *routes.Endpoint) {
 		if !p.GetLocal() {
 			if ps.everywhere[id] == nil {
 				ps.everywhere[id] = map[*endpoint]bool{}
-				ps.counts[r.Principal()]++
+				ps.counts.Add(r.Principal(), 1)
 			}
 			ps.everywhere[id][e] = true
 			continue
@@ -118,11 +120,7 @@ func (ps *ports) release(e *endpoint, r *routes.Endpoint) {
 		delete(ps.everywhere[id], e)
 		if claims, ok := ps.everywhere[id]; ok && len(claims) == 0 {
 			delete(ps.everywhere, id)
-			principal := r.Principal()
-			ps.counts[principal]--
-			if ps.counts[principal] == 0 {
-				delete(ps.counts, principal)
-			}
+			ps.counts.Add(r.Principal(), -1)
 		}
 	}
 }
@@ -209,11 +207,7 @@ func (t *Table) checkPorts(c Claim, r *routes.Endpoint, held []*v1.Resource) err
 	for _, other := range c.records {
 		added += len(other.GetPublished())
 	}
-	if t.ports.counts[r.Principal()]+added > maxEverywhere {
-		return fmt.Errorf("a principal can publish %d ports on every agent: publish fewer, or use mezzo.publish_local: %w",
-			maxEverywhere, errs.Exhausted)
-	}
-	return nil
+	return t.ports.counts.Check(r.Principal(), int64(added))
 }
 
 // checkLocalPorts returns an error if record r, beside those of the claim, gives its principal more than maxLocal.

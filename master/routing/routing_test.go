@@ -280,7 +280,7 @@ func TestPortLimit(t *testing.T) {
 		_, err := w.launch(w.agents[0], "ann", fmt.Sprint(i), words)
 		w.must(err)
 	}
-	w.refused(w.agents[0], "ann", "publish=8080:80", errs.Exhausted, "1024 ports")
+	w.refused(w.agents[0], "ann", "publish=8080:80", errs.Exhausted, "its limit is 1024")
 	w.run(w.agents[0], "bob", "bob", "publish=8080:80")
 }
 
@@ -358,7 +358,7 @@ func TestServiceOutlivesItsTasks(t *testing.T) {
 	for i := range 64 {
 		w.destroy(w.run(a, "ann", "job", fmt.Sprint("service=s", i)))
 	}
-	w.refused(a, "ann", "service=more", errs.Exhausted, "can have 64 services")
+	w.refused(a, "ann", "service=more", errs.Exhausted, "its limit is 64")
 	w.run(a, "bob", "bobs", "service=more")
 	w.pass(1, time.Hour)
 	w.run(a, "ann", "more", "service=more")

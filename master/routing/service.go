@@ -13,14 +13,13 @@ import (
 	"github.com/tidwall/btree"
 
 	"mezzo/api/errs"
+	"mezzo/api/ledger"
 	"mezzo/api/routes"
 	"mezzo/master/registry"
 	"mezzo/master/routing/feed"
 )
 
 const (
-	// maxServices limits the services of one principal, in all its roles. In a small range the limit is a quarter of the addresses.
-	maxServices = 8192
 	// maxNames limits the networks and aliases that the tasks of one service have together.
 	maxNames = 1024
 	// keepService is how long a service without tasks keeps its address, and keepScarceService how long if its principal
@@ -76,13 +75,14 @@ type services struct {
 	byName    map[serviceName]*service
 	addresses map[uint32]bool
 	accounts  map[string]*account // by principal; each has a service
-	bulk      bulk                // also has that of endpoints
+	counts    *ledger.Pool        // their number
+	bulk      *ledger.Pool        // also has that of endpoints
 	restoring bool                // the counts of aliases are incomplete
 }
 
-func newServices(p plan, f *feed.Feed, save func(registry.Change)) services {
+func newServices(p plan, f *feed.Feed, save func(registry.Change), accounts *ledger.Pools) services {
 	return services{
-		plan: p, feed: f, save: save, restoring: true, bulk: bulk{},
+		plan: p, feed: f, save: save, restoring: true, counts: accounts.Of(ledger.ServiceAddresses), bulk: accounts.Of(ledger.NetworkNames),
 		byName: map[serviceName]*service{}, addresses: map[uint32]bool{}, accounts: map[string]*account{},
 	}
 }
@@ -119,6 +119,7 @@ func (ss *services) add(r *routes.Service) {
 		}, btree.Options{NoLocks: true})}
 	}
 	ss.accounts[principal].count++
+	ss.counts.Add(principal, 1)
 	ss.setRecord(s, r)
 }
 
@@ -129,6 +130,7 @@ func (ss *services) remove(r *routes.Service) {
 	delete(ss.addresses, r.GetAddress())
 	principal := principalOf(name.tenant)
 	ss.accounts[principal].count--
+	ss.counts.Add(principal, -1)
 	if ss.accounts[principal].count == 0 {
 		delete(ss.accounts, principal)
 	}
@@ -147,7 +149,7 @@ func (ss *services) setRecord(s *service, r *routes.Service) {
 		idle.Set(r)
 	}
 	s.record = r
-	ss.bulk.add(principalOf(tenant), serviceBulk(r)-serviceBulk(old))
+	ss.bulk.Add(principalOf(tenant), int64(serviceBulk(r)-serviceBulk(old)))
 	if r != nil {
 		s.item = feed.ServiceItem(r)
 	}
@@ -201,15 +203,17 @@ func (ss *services) settle(now time.Time, s *service) {
 	ss.save(registry.Service(r.GetAddress(), r))
 }
 
-func (ss *services) limit() int { return min(maxServices, ss.plan.services/4) }
+// limit returns the limit on services. In a small range, an account gets at most a quarter of the addresses, unless an admin
+// has named it.
+func (ss *services) limit() *ledger.Limit {
+	l := ss.counts.Limit()
+	l.Each, l.Total = min(l.Each, int64(ss.plan.services/4)), int64(ss.plan.services-firstService)
+	return &l
+}
 
 // room returns how many more services a principal can have without giving up an idle one.
 func (ss *services) room(principal string) int {
-	room := min(ss.limit(), ss.plan.services-firstService-len(ss.addresses))
-	if a := ss.accounts[principal]; a != nil {
-		room = min(room, ss.limit()-a.count)
-	}
-	return room
+	return int(ss.limit().Room(principal, ss.counts.Held(principal), ss.counts.All()))
 }
 
 // spare returns up to n services that a principal can give up, the longest idle first.
@@ -252,7 +256,7 @@ func (ss *services) check(now time.Time, records []*routes.Endpoint) error {
 		}
 	}
 	principal := principalOf(string(records[0].GetTenant()))
-	if err := ss.bulk.check(principal, ss.addedBulk(records, added)); err != nil {
+	if err := ss.bulk.Check(principal, int64(ss.addedBulk(records, added))); err != nil {
 		return err
 	}
 	room, needed, idle := ss.room(principal), 0, 0
@@ -266,12 +270,12 @@ func (ss *services) check(now time.Time, records []*routes.Endpoint) error {
 	if needed <= room || len(ss.spare(now, principal, needed-room+idle)) == needed-room+idle {
 		return nil
 	}
-	if len(ss.addresses)+needed > ss.plan.services-firstService {
-		return fmt.Errorf("all %d service addresses of the cluster are in use: reuse the name of a service (see `mezzo network services`), "+
-			"or ask an operator for a larger --network_range: %w", ss.plan.services-firstService, errs.Exhausted)
+	l, held := ss.limit(), ss.counts.Held(principal)
+	if held+int64(needed) <= l.Of(principal) { // no setting changes the total
+		l.Kind = ""
+		l.Fix += ", or ask an admin for a larger --network_range"
 	}
-	return fmt.Errorf("a principal can have %d services, and one counts until it has had no tasks for an hour: "+
-		"reuse the name of a service (see `mezzo network services`), or end some: %w", ss.limit(), errs.Exhausted)
+	return l.Check(principal, held, ss.counts.All(), int64(needed))
 }
 
 // addedBulk returns the bulk of new endpoints, and of the names that they add to their services.
@@ -311,7 +315,7 @@ func (ss *services) expire(now time.Time) {
 	var expired []*routes.Service
 	for principal, a := range ss.accounts {
 		keep := keepService
-		if ss.bulk.isScarce(principal) {
+		if ss.isScarce(principal) {
 			keep = keepScarceService
 		}
 		a.idle.Scan(func(r *routes.Service) bool {

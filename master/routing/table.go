@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/ids"
+	"mezzo/api/ledger"
 	"mezzo/api/routes"
 	"mezzo/master/registry"
 	"mezzo/master/roster"
@@ -27,6 +28,7 @@ type Config struct {
 	// Restored is set if the records come from a backup. What a returning agent reports then takes precedence over the
 	// records of agents that have not returned.
 	Restored bool
+	Accounts *ledger.Pools // pay for services, ports and long names; nil: the default limits apply
 }
 
 // Table is the state of the cluster network. Create it with New. It is not safe for concurrent use.
@@ -68,14 +70,14 @@ var (
 func New(now time.Time, cfg Config, stored registry.Network) *Table {
 	t := &Table{
 		cfg: cfg, feed: feed.New(), nodes: map[ids.AgentID]*node{}, leased: map[int]*node{}, endpoints: map[uint64]*endpoint{},
-		ports: newPorts(), start: now, nextSweep: now.Add(sweepInterval), hadPlan: stored.Plan != nil,
+		ports: newPorts(cfg.Accounts), start: now, nextSweep: now.Add(sweepInterval), hadPlan: stored.Plan != nil,
 	}
 	r := stored.Plan.GetRange().Net()
 	if CheckRange(r) != nil || cfg.Range.IsValid() && len(stored.Endpoints) == 0 {
 		r = cmp.Or(cfg.Range, DefaultRange())
 	}
 	t.plan, t.hasPlan = newPlan(r), t.hadPlan
-	t.services = newServices(t.plan, t.feed, t.save)
+	t.services = newServices(t.plan, t.feed, t.save, cfg.Accounts)
 	t.restore(now, stored)
 	if !cfg.Range.IsValid() && !t.hasPlan && len(t.leased)+len(t.services.byName) == 0 {
 		t.choice = candidates()

@@ -19,7 +19,7 @@ func TestUploads(t *testing.T) {
 		testenv.NeedProgram(t, program)
 	}
 	netns.Run(t, func(n *netns.Network) {
-		c := netns.StartCluster(n, netns.Options{Agents: 1, MasterFlags: []string{"--uploads_quota=16MB"}})
+		c := netns.StartCluster(n, netns.Options{Agents: 1, MasterFlags: []string{"--account_limits=uploads=16MB"}})
 		laptop := n.AddHost("laptop", 256)
 		ann, bob := addUser(t, c, laptop, "ann"), addUser(t, c, laptop, "bob")
 		n.Until("three masters vote", func() bool { return len(ann.list().Masters) == 3 })
@@ -106,7 +106,7 @@ func tenants(ann, bob user) {
 
 func limits(ann, bob user) {
 	ann.writeImage("large.tar", "large", "large", 17<<20)
-	ann.Fails("mezzo image push large.tar", "quota of 16", "mezzo image rm")
+	ann.Fails("mezzo image push large.tar", "its limit is 16", "mezzo image rm")
 	// A client that announces no size is stopped on the way, and leaves nothing behind.
 	bob.Run(bob.curl("/v2/x/blobs/uploads/?digest=sha256:$(sha256sum <large.tar | cut -c-64)") + " --data-binary @large.tar")
 	leader := bob.c.Leader()

@@ -19,16 +19,10 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"mezzo/api/errs"
-	"mezzo/api/readable"
+	"mezzo/api/ledger"
 	"mezzo/api/teams"
 	"mezzo/api/uploads"
 )
-
-// Limits bound the bytes of uploads. A blob counts once for each principal that has it.
-type Limits struct {
-	OwnerBytes int64 // of one principal
-	TotalBytes int64 // of all of them
-}
 
 // Limits on what one principal adds to the log.
 const (
@@ -38,10 +32,9 @@ const (
 
 // Catalog holds the uploads of all principals.
 type Catalog struct {
-	limits Limits
 	owners map[string]*shelf
 	holds  map[digest.Digest]int // how many principals have a blob, plus the uploads that are about to add it
-	bytes  int64                 // the sum of the shelves' bytes and reserved
+	bytes  *ledger.Pool          // has the shelves' bytes and reserved. A blob counts once for each principal that has it
 }
 
 // shelf holds the uploads of one principal.
@@ -57,8 +50,8 @@ type shelf struct {
 }
 
 // New returns an empty catalog.
-func New(l Limits) *Catalog {
-	return &Catalog{limits: l, owners: map[string]*shelf{}, holds: map[digest.Digest]int{}}
+func New(space ledger.Limit) *Catalog {
+	return &Catalog{bytes: ledger.NewPool(space), owners: map[string]*shelf{}, holds: map[digest.Digest]int{}}
 }
 
 // shelf returns the uploads of an owner for reading. It is empty for an unknown one.
@@ -76,9 +69,9 @@ func (c *Catalog) change(owner string, f func(*shelf)) {
 		s = &shelf{blobs: map[digest.Digest]Blob{}, tags: map[string]Tag{}, used: map[digest.Digest]time.Time{}}
 		c.owners[owner] = s
 	}
-	c.bytes -= s.bytes + s.reserved
+	before := s.bytes + s.reserved
 	f(s)
-	c.bytes += s.bytes + s.reserved
+	c.bytes.Add(owner, s.bytes+s.reserved-before)
 	if len(s.blobs) == 0 && len(s.tags) == 0 && s.reserved == 0 {
 		delete(c.owners, owner)
 	}
@@ -130,19 +123,22 @@ func (c *Catalog) Needs(d digest.Digest) bool { return c.holds[d] > 0 }
 //
 // Errors: errs.Exhausted.
 func (c *Catalog) Fits(owner string, n int64) error {
-	s := c.shelf(owner)
-	text := func(n int64) string { return readable.Bytes(float64(n)) }
-	switch used := s.bytes + s.reserved; {
-	case n > c.limits.OwnerBytes-used:
-		return fmt.Errorf("the uploads of %s use %s of their quota of %s, so %s more don't fit: remove some with `mezzo image rm`, "+
-			"or raise the masters' --uploads_quota: %w",
-			teams.Describe(owner), text(used), text(c.limits.OwnerBytes), text(n), errs.Exhausted)
-	case n > c.limits.TotalBytes-c.bytes:
-		return fmt.Errorf("the cluster's uploads have reached their limit of %s: remove some with `mezzo image rm`, "+
-			"or raise the masters' --uploads_max_size: %w", text(c.limits.TotalBytes), errs.Exhausted)
-	}
-	return nil
+	return c.bytes.Check(owner, n)
 }
+
+// FitsDisk is Fits for the disk, which may be smaller than the total. free is how much more all uploads could take of it.
+//
+// Errors: errs.Exhausted.
+func (c *Catalog) FitsDisk(owner string, n, free int64) error {
+	disk := ledger.Limit{
+		What: "the leader's disk for uploads", Unit: ledger.Bytes, Each: ledger.Unlimited, Total: c.bytes.All() + free,
+		Fix: "remove some with `mezzo image rm`, or ask an admin to free some space",
+	}
+	return disk.Check(owner, c.bytes.Held(owner), c.bytes.All(), n)
+}
+
+// Uses returns the space that each account takes.
+func (c *Catalog) Uses() []ledger.Use { return c.bytes.Uses() }
 
 // Reserve counts n bytes of an upload under way against the limits, until Unreserve.
 //

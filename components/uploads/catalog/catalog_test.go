@@ -15,10 +15,11 @@ import (
 	"pgregory.net/rapid"
 
 	"mezzo/api/errs"
+	"mezzo/api/ledger"
 	"mezzo/api/uploads"
 )
 
-var limits = Limits{OwnerBytes: 1000, TotalBytes: 1500}
+var limits = ledger.Settings{"uploads": 1000, "uploads.total": 1500}.Limit(ledger.Uploads)
 
 const delay = time.Hour
 
@@ -142,7 +143,7 @@ func TestHistories(t *testing.T) {
 		}
 		w.save(t, w.Collect(w.now, delay, nil))
 		w.save(t, w.Collect(w.now.Add(delay), delay, nil))
-		if !w.Empty() || len(w.log) > 0 || len(w.holds) > 0 || w.bytes != 0 {
+		if !w.Empty() || len(w.log) > 0 || len(w.holds) > 0 || w.bytes.All() != 0 {
 			t.Fatalf("garbage is left: %q, %d bytes", w.log, w.bytes)
 		}
 	})
@@ -156,17 +157,28 @@ func TestQuota(t *testing.T) {
 		bytes int64
 		want  string // in the error
 	}{
-		{"ann", 300, ""}, {"ann", 101, "--uploads_quota"}, {"ann", 1 << 62, "--uploads_quota"},
-		{"bob", 601, "--uploads_max_size"}, {"bob", 600, ""}, {"ann", 1, "--uploads_max_size"},
+		{"ann", 300, ""}, {"ann", 101, "raise uploads@ann"}, {"ann", 1 << 62, "raise uploads@ann"},
+		{"bob", 301, "raise uploads.total"}, {"bob", 300, ""}, {"ann", 1, "raise uploads.total"}, {"cal", 100, ""},
 	} {
 		err := c.Reserve(step.owner, step.bytes)
 		if errors.Is(err, errs.Exhausted) != (step.want != "") || !strings.Contains(fmt.Sprint(err), step.want) {
 			t.Errorf("%+v: %v", step, err)
 		}
 	}
-	c.Unreserve("bob", 600)
+	c.Unreserve("bob", 300)
 	if err := c.Reserve("ann", 100); err != nil {
 		t.Error(err)
+	}
+}
+
+// TestSmallDisk checks that a principal can't take all of a disk that is smaller than its ceiling.
+func TestSmallDisk(t *testing.T) {
+	c, free := New(limits), int64(400)
+	for c.FitsDisk("ann", 10, free) == nil && c.Reserve("ann", 10) == nil {
+		free -= 10
+	}
+	if err := c.FitsDisk("bob", 50, free); err != nil || free != 100 {
+		t.Errorf("%d bytes stay free, want 100, and another principal gets %v", free, err)
 	}
 }
 

@@ -17,7 +17,8 @@ func (c *Catalog) List(visible func(owner string) bool) uploads.List {
 	for _, owner := range slices.Sorted(maps.Keys(c.owners)) {
 		if s := c.owners[owner]; visible(owner) {
 			list.Uploads = append(list.Uploads, s.list(owner)...)
-			list.Owners = append(list.Owners, uploads.Owner{Owner: owner, Bytes: s.bytes, QuotaBytes: c.limits.OwnerBytes})
+			space := c.bytes.Limit()
+			list.Owners = append(list.Owners, uploads.Owner{Owner: owner, Bytes: s.bytes, QuotaBytes: space.Of(owner)})
 		}
 	}
 	return list

@@ -1,0 +1,83 @@
+package services
+
+import (
+	"log/slog"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"mezzo/api/ledger"
+	api "mezzo/api/services"
+	"mezzo/components/services/core"
+)
+
+// tenantsWith returns two tenants without services, whose loops don't run.
+func tenantsWith(limits ledger.Settings) (greedy, modest *tenant) {
+	s := New(Default(), Deps{Log: slog.New(slog.DiscardHandler)})
+	s.budget = newBudget(ledger.New(limits))
+	add := func(team string) *tenant {
+		one := newTenant(&term{Scheduler: s}, team)
+		one.records = &records{}
+		one.core, _ = core.New(core.Config{}, nil)
+		return one
+	}
+	return add("greedy"), add("modest")
+}
+
+// TestSchedulerRests checks, on a fake clock, that a team that has used up its time or its writes schedules nothing until its
+// rate has paid for that, but answers requests, and that another team goes on.
+func TestSchedulerRests(t *testing.T) {
+	for _, kind := range []ledger.Kind{ledger.SchedulerTime, ledger.LogWrites} {
+		synctest.Test(t, func(t *testing.T) {
+			greedy, modest := tenantsWith(ledger.Settings{string(kind): 1000})
+			const spent = 1000 * 130 // ten seconds beyond the burst
+			if kind == ledger.LogWrites {
+				greedy.records.uncharged = spent
+			} else {
+				greedy.term.budget.spend(greedy.principal(), time.Now().Add(-spent))
+			}
+			untilItSchedules := func(one *tenant) time.Duration {
+				start := time.Now()
+				for one.wake = start; !one.dirty; {
+					if r, _ := one.await(t.Context()); r != nil {
+						r.done <- r.run(one)
+					}
+				}
+				return time.Since(start)
+			}
+			if d := untilItSchedules(modest); d != 0 {
+				t.Errorf("%s: another team waits for %v", kind, d)
+			}
+			start := time.Now()
+			go func() {
+				if err := greedy.do(t.Context(), func(*tenant) error { return nil }); err != nil || time.Since(start) != 0 {
+					t.Errorf("%s: a request waits for %v: %v", kind, time.Since(start), err)
+				}
+			}()
+			if d := untilItSchedules(greedy); d != 10*time.Second {
+				t.Errorf("%s: the team rests for %v, want 10s", kind, d)
+			}
+		})
+	}
+}
+
+// TestMemoryOfOneTeam checks that a team that grows as long as it may leaves room for another.
+func TestMemoryOfOneTeam(t *testing.T) {
+	greedy, modest := tenantsWith(ledger.Settings{"service_memory.total": 1000})
+	for greedy.checkSpace() == nil && greedy.records.bytes < 2000 {
+		greedy.records.bytes += 50
+	}
+	if err := modest.checkSpace(); err != nil || greedy.records.bytes != 750 {
+		t.Errorf("one team has %d bytes, want 750, and another gets %v", greedy.records.bytes, err)
+	}
+}
+
+// TestEventsOfOneTeam checks that a flood of one team's events leaves another its recent ones.
+func TestEventsOfOneTeam(t *testing.T) {
+	l := newEventLog()
+	l.publish("modest", []api.Event{{Kind: api.TaskEvent, Task: "t"}})
+	l.publish("greedy", make([]api.Event, 2*keptEvents))
+	if got := l.sparedOf("modest"); len(got) != 1 || len(l.sparedOf(api.AllTeams)) != 1+maxEventsOfKind {
+		t.Errorf("the other team has %v, and all teams have %d", got, len(l.sparedOf(api.AllTeams)))
+	}
+}
