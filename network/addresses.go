@@ -48,15 +48,22 @@ func (a *addresses) take() (netip.Addr, error) {
 		return next, err
 	}
 	if !clean {
-		err := datapath.DeleteFlows(func(f wiring.Flow) bool { return a.pool.Free(f.Client) || a.pool.Free(f.Server.Addr()) })
-		if err != nil {
+		if err := a.sweep(); err != nil {
 			return netip.Addr{}, err
 		}
-		a.pool.Swept()
 	}
 	a.pool.Take(next)
 	a.save(next)
 	return next, nil
+}
+
+// sweep deletes the flows of all free addresses.
+func (a *addresses) sweep() error {
+	err := datapath.DeleteFlows(func(f wiring.Flow) bool { return a.pool.Free(f.Client) || a.pool.Free(f.Server.Addr()) })
+	if err == nil {
+		a.pool.Swept()
+	}
+	return err
 }
 
 func (a *addresses) release(address netip.Addr) {

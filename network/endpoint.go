@@ -52,7 +52,7 @@ func (e *Endpoint) member() *wiring.Member {
 // Connect gives an endpoint the device eth0 with an address, and forwards its ports. It starts the network if needed,
 // and waits up to view.SubnetPatience for the agent's subnet. After an error, the endpoint is not connected.
 //
-// Errors: errs.Exhausted if the subnet has no free address; errs.Conflict if a port is in use, the machine uses the
+// Errors: errs.Exhausted if the subnet has no address for the account; errs.Conflict if a port is in use, the machine uses the
 // cluster's range, or another agent has the machine's network; errs.Unsupported if the kernel lacks a feature;
 // errs.Unavailable if the agent has no subnet; errs.Exists if the ID is connected.
 func (n *Network) Connect(ctx context.Context, e Endpoint) (Attachment, error) {
@@ -83,6 +83,9 @@ func (n *Network) connect(e Endpoint) (*Attachment, error) {
 	}
 	if err := n.start(); err != nil {
 		return nil, fmt.Errorf("%s: %w", request.Unavailable, err)
+	}
+	if err := checkAddresses(n, e.Tenant); err != nil {
+		return nil, err
 	}
 	address, err := n.kernel.addresses.take()
 	if err != nil {

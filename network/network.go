@@ -54,6 +54,8 @@ type Config struct {
 	// Period is the time between two rounds of probes and repairs. Peers that are in use are pinged five times as often.
 	// 0 means 5 s.
 	Period time.Duration
+	// MaxFlows is the number of tracked flows that accounts share. 0 means the kernel's nf_conntrack_max.
+	MaxFlows int
 	// UnownedTable lets other programs change the nftables table, as they always can before Linux 6.9.
 	UnownedTable bool
 }

@@ -35,6 +35,7 @@ func (u *upkeep) start(n *Network) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	u.cancel = cancel
+	u.group.Go(func() { keepSharing(ctx, n) })
 	for _, work := range []func(context.Context){n.keepRepaired, n.keepFlowsRight, n.keepProbing, n.keepReaching, n.keepResetting} {
 		u.group.Go(func() { work(ctx) })
 	}

@@ -13,7 +13,7 @@ import (
 	"mezzo/network/wiring"
 )
 
-// calledSet has the subnets to which a client has sent within calledFor. Unlike all other sets, the kernel fills it.
+// calledSet has the subnets to which a client has sent within calledFor. The kernel fills it.
 const (
 	calledSet wiring.Set = "called"
 	calledFor            = time.Minute

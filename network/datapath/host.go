@@ -47,6 +47,8 @@ type Config struct {
 	DNSPorts map[wiring.Protocol]uint16
 	// TaskCgroup is the cgroup v2 directory that contains all tasks, or empty.
 	TaskCgroup string
+	// MaxFlows replaces the size of the kernel's table of flows, unless it is 0.
+	MaxFlows int
 	// Unowned leaves the table open to other programs, as it always is before Linux 6.9.
 	Unowned bool
 	// Changed gets a value, if it has room, when another program has changed any nftables rules.

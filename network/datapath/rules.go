@@ -72,6 +72,7 @@ func buildRules(cfg Config, cgroup clause) []message {
 	r.frontends()
 	r.forwarding()
 	r.host()
+	r.shares()
 	r.leaving()
 	return slices.Concat(r.sets, r.chains, r.rules)
 }
@@ -324,7 +325,7 @@ func (r *ruleset) set(name wiring.Set, k, value key, more ...[]byte) {
 	case k[len(k)-1].kind == typeInteger:
 		hints = userdata.Append(hints, userdata.NFTNL_UDATA_SET_KEY_TYPEOF, k.typeOf())
 		hints = userdata.Append(hints, userdata.NFTNL_UDATA_SET_DATA_TYPEOF, value.typeOf())
-	case name == wiring.Classes:
+	case name == wiring.Classes || name == wiring.Payers:
 		const hostByteOrder = 1
 		hints = userdata.AppendUint32(hints, userdata.NFTNL_UDATA_SET_DATABYTEORDER, hostByteOrder)
 	}

@@ -21,7 +21,8 @@ import (
 // Source: linux, include/uapi/linux/netfilter/nf_tables.h.
 const tableOwner, tablePersist = 2, 4
 
-const tableModules = "nf_tables nf_conntrack nft_chain_nat nft_ct nft_fib_inet nft_masq nft_nat nft_numgen nft_reject_inet nft_socket"
+const tableModules = "nf_tables nf_conntrack nft_chain_nat nft_ct nft_fib_inet nft_limit nft_masq nft_nat nft_numgen nft_reject_inet " +
+	"nft_socket"
 
 // removeTable deletes the table, whether or not it exists.
 func removeTable() []message {

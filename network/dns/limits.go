@@ -5,6 +5,9 @@ import (
 	"sync"
 
 	"golang.org/x/time/rate"
+
+	"mezzo/api/ledger"
+	"mezzo/network/wiring"
 )
 
 // The rate of queries of one task. AWS allows a machine about as many.
@@ -21,25 +24,19 @@ const (
 	connections             // TCP connections
 )
 
-// ceilings says how much work of each kind can go on at once. A tenant with many tasks can't use it all up.
-var ceilings = [...]struct{ task, tenant, all int }{
-	forwards:    {task: 128, tenant: 512, all: 2048},
-	connections: {task: 32, tenant: 128, all: 512},
+// ceilings says how much work of each kind can go on at once. Accounts share all by the rule of package ledger.
+var ceilings = [...]struct{ task, account, all int64 }{
+	forwards:    {task: 128, account: 512, all: 2048},
+	connections: {task: 32, account: 128, all: 512},
 }
 
-// account names a counter of limits. It has an address, a tenant, or neither for the sum of all tasks.
-type account struct {
-	kind     kind
-	addr     netip.Addr
-	tenant   string
-	isTenant bool
-}
-
-// limits keeps one task from using up the server. The zero value is ready for concurrent use.
+// limits keeps one task or account from using up the server. The zero value is ready for concurrent use. The kernel limits
+// the rate of each account's UDP queries.
 type limits struct {
 	mu    sync.Mutex
 	rates map[netip.Addr]*rate.Limiter // only of tasks, so the agent's subnet bounds it
-	busy  map[account]int              // has no zeros
+	// These count the work of each kind that is going on. They are nil until the first of that kind.
+	ofTasks, ofAccounts [len(ceilings)]*ledger.Pool
 }
 
 // allowQuery counts a query of the task with this address, and reports whether it is within the rate.
@@ -57,29 +54,24 @@ func (l *limits) allowQuery(addr netip.Addr) bool {
 
 // enter admits one piece of work, unless a ceiling is reached. The caller calls leave when the work is done.
 func (l *limits) enter(k kind, c client) (leave func(), ok bool) {
-	task, tenant, all := account{kind: k, addr: c.addr}, account{kind: k, tenant: c.Tenant, isTenant: true}, account{kind: k}
+	task, account := c.addr.String(), wiring.Account(c.Tenant)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if most := ceilings[k]; l.busy[task] >= most.task || l.busy[tenant] >= most.tenant || l.busy[all] >= most.all {
+	if most := ceilings[k]; l.ofTasks[k] == nil {
+		l.ofTasks[k] = ledger.NewPool(ledger.Limit{Each: most.task, Total: ledger.Unlimited})
+		l.ofAccounts[k] = ledger.NewPool(ledger.Limit{Each: most.account, Total: most.all, OpenToAnonymous: true})
+	}
+	if l.ofTasks[k].Room(task) == 0 || l.ofAccounts[k].Room(account) == 0 {
 		return nil, false
 	}
-	l.add(1, task, tenant, all)
+	add := func(n int64) {
+		l.ofTasks[k].Add(task, n)
+		l.ofAccounts[k].Add(account, n)
+	}
+	add(1)
 	return func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.add(-1, task, tenant, all)
+		add(-1)
 	}, true
-}
-
-// add changes counters. The caller holds l.mu.
-func (l *limits) add(n int, accounts ...account) {
-	if l.busy == nil {
-		l.busy = make(map[account]int)
-	}
-	for _, a := range accounts {
-		l.busy[a] += n
-		if l.busy[a] == 0 {
-			delete(l.busy, a)
-		}
-	}
 }

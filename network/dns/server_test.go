@@ -294,10 +294,10 @@ func TestFollowsResolvConf(t *testing.T) {
 // TestGreedyTask checks that a task which uses up its forwards and connections leaves room for others.
 func TestGreedyTask(t *testing.T) {
 	s := newSite(t, nil, nil)
-	busy := func(k kind) int {
+	busy := func(k kind) int64 {
 		s.limits.mu.Lock()
 		defer s.limits.mu.Unlock()
-		return s.limits.busy[account{kind: k}]
+		return s.limits.ofAccounts[k].All()
 	}
 	conn := s.dial("udp", task)
 	for i := range 2 * ceilings[forwards].task {
@@ -325,22 +325,27 @@ func TestGreedyTask(t *testing.T) {
 		}
 	}
 	s.Close()
-	if len(s.limits.busy) > 0 {
-		t.Errorf("after Close, still counted: %v", s.limits.busy)
+	if n := busy(forwards) + busy(connections); n > 0 {
+		t.Errorf("after Close, still counted: %d", n)
 	}
 }
 
-// TestTenantCeiling checks that many tasks of one tenant can't use up the forwards of all.
-func TestTenantCeiling(t *testing.T) {
+// TestAccountsShare checks that many tasks in many roles get an account no more forwards, and that several greedy accounts
+// leave some for the next.
+func TestAccountsShare(t *testing.T) {
 	var l limits
-	admitted := 0
-	for i := range ceilings[forwards].all {
-		if _, ok := l.enter(forwards, client{zone.Client{Tenant: "a"}, routes.Addr(uint32(1 + i))}); ok {
-			admitted++
+	task := uint32(0)
+	for _, account := range []string{"a", "b", "c", "d", "e", "f"} {
+		admitted := int64(0)
+		for range ceilings[forwards].all {
+			task++
+			if _, ok := l.enter(forwards, client{zone.Client{Tenant: fmt.Sprint("role", task, " ", account)}, routes.Addr(task)}); ok {
+				admitted++
+			}
 		}
-	}
-	if _, ok := l.enter(forwards, client{zone.Client{Tenant: "b"}, routes.Addr(1 << 20)}); !ok || admitted != ceilings[forwards].tenant {
-		t.Errorf("one tenant got %d, and another one more: %v", admitted, ok)
+		if admitted == 0 || admitted > ceilings[forwards].account {
+			t.Errorf("account %s got %d", account, admitted)
+		}
 	}
 }
 

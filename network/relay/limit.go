@@ -1,34 +1,15 @@
 package relay
 
-import "sync"
+import "mezzo/api/ledger"
 
-// Limit bounds the connections and UDP flows of all relays that share it. Further ones are closed or dropped. The
-// ports of one principal get at most half of what the others leave, so it can't use up all. It is safe for concurrent use.
-type Limit struct {
-	mu   sync.Mutex
-	free int
-	used map[string]int // by principal; has no zeros
+// Limit bounds the connections and UDP flows of all relays that share it. Further ones are closed or dropped. Principals
+// share it by the rule of package ledger. It is safe for concurrent use.
+type Limit struct{ shared *ledger.Shared }
+
+// NewLimit returns a limit of n, of which one principal gets at most half.
+func NewLimit(n int) *Limit {
+	return &Limit{ledger.NewShared(ledger.Limit{Each: int64(n+1) / 2, Total: int64(n)})}
 }
 
-// NewLimit returns a limit of n.
-func NewLimit(n int) *Limit { return &Limit{free: n, used: map[string]int{}} }
-
-func (l *Limit) take(principal string) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.used[principal] >= l.free {
-		return false
-	}
-	l.free--
-	l.used[principal]++
-	return true
-}
-
-func (l *Limit) release(principal string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.free++
-	if l.used[principal]--; l.used[principal] == 0 {
-		delete(l.used, principal)
-	}
-}
+func (l *Limit) take(principal string) bool { return l.shared.Take(principal, 1) == nil }
+func (l *Limit) release(principal string)   { l.shared.Add(principal, -1) }

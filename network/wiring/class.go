@@ -36,6 +36,7 @@ func (p *Plan) SetRemote(a netip.Addr, m *Member) {
 // SetLocal notes a task of this agent; nil removes it.
 func (p *Plan) SetLocal(a netip.Addr, m *Member) {
 	p.setTask(a, m, true)
+	p.setPayer(a, m)
 	p.elements.include(Sources, deviceField(a)+addressField(a), m != nil)
 	p.elements.include(Hairpin, addressField(a)+addressField(a), m != nil)
 	if m == nil {

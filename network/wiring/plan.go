@@ -9,6 +9,7 @@ import (
 type Plan struct {
 	layout   Layout   // fixed
 	elements elements // follow from the fields below
+	accounts          // share the table of flows
 
 	classes   map[string]map[string]*class // by tenant and class.name; each has a task
 	lastClass int                          // the highest number that a class ever had

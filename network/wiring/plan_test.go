@@ -69,7 +69,7 @@ func TestPlanFollowsTheModel(t *testing.T) {
 		p, k := New(testLayout), kernel{}
 		members, backends, peers := map[netip.Addr]*Member{}, map[Frontend][]string{}, map[netip.Prefix]netip.Addr{}
 		member := rapid.Ptr(rapid.Custom(func(t *rapid.T) Member {
-			return Member{rapid.SampledFrom([]string{"ann", "bob"}).Draw(t, "tenant"),
+			return Member{rapid.SampledFrom([]string{"* ann", "* bob", "* "}).Draw(t, "tenant"),
 				rapid.SliceOfN(rapid.SampledFrom([]string{"a", "b", "c"}), 1, 3).Draw(t, "networks")}
 		}), true)
 		t.Repeat(map[string]func(*rapid.T){

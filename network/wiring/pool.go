@@ -29,6 +29,9 @@ func NewPool(subnet netip.Prefix, stamps []uint64) *Pool {
 	return p
 }
 
+// Size returns the number of addresses for tasks.
+func (p *Pool) Size() int { return len(p.busy) - 2 }
+
 // Next returns the address for the next task. If clean is false, the caller must first delete the flows
 // of all free addresses, and call Swept.
 //
@@ -42,7 +45,7 @@ func (p *Pool) Next() (a netip.Addr, clean bool, err error) {
 	}
 	if best == 0 {
 		return a, false, fmt.Errorf("all %d addresses of this agent's subnet %s are in use: run the task on another agent, "+
-			"in a group, which shares one address, or on the host's network: %w", len(p.busy)-2, p.subnet, errs.Exhausted)
+			"in a group, which shares one address, or on the host's network: %w", p.Size(), p.subnet, errs.Exhausted)
 	}
 	return nth(p.subnet, best), p.clean[best], nil
 }

@@ -1,0 +1,96 @@
+package network
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"mezzo/api/ledger"
+	"mezzo/network/datapath"
+	"mezzo/network/wiring"
+)
+
+// checkAddresses returns an error unless the account of a tenant may have another address of the subnet. The caller holds n.mu.
+//
+// Errors: errs.Exhausted.
+func checkAddresses(n *Network, tenant string) error {
+	limit := ledger.Limit{
+		What: "addresses of this agent's subnet", Each: ledger.Unlimited, Total: int64(n.kernel.addresses.pool.Size()), OpenToAnonymous: true,
+		Fix: "run the task on another agent, or in a group, which shares one address",
+	}
+	account, held := wiring.Account(tenant), int64(0)
+	for _, a := range n.endpoints {
+		if wiring.Account(a.Tenant) == account {
+			held++
+		}
+	}
+	if all := int64(len(n.endpoints)); all < limit.Total { // a full pool has an error of its own
+		return limit.Check(account, held, all, 1)
+	}
+	return nil
+}
+
+// keepSharing stops the new flows of the accounts that have used up their part of the table of flows; see package wiring.
+// It reads the flows only while the table is half full, and during at most half of the time.
+func keepSharing(ctx context.Context, n *Network) {
+	var full map[wiring.Share]bool
+	for pause := n.cfg.Period / 5; rest(ctx, pause); {
+		began, before := time.Now(), full
+		flows, size := datapath.FlowTable()
+		size = cmp.Or(n.cfg.MaxFlows, size)
+		full = nil
+		var census *wiring.Census
+		if size > 0 && flows > size/2 {
+			census = takeCensus(n)
+		}
+		if census != nil {
+			full = census.Full(size)
+		}
+		for share := range full {
+			if !before[share] {
+				n.log.Warn("an account has used up its tracked connections, and gets no new ones; net.netfilter.nf_conntrack_max sets the total",
+					"account", share.Account, "through_published_ports", share.Visitors, "connections", census.Flows[share], "total", size)
+			}
+		}
+		if sweep := census != nil && census.Orphans > wiring.SmallShare(size); sweep || len(full)+len(before) > 0 {
+			setFull(n, full, sweep)
+		}
+		pause = max(n.cfg.Period/5, time.Since(began))
+	}
+}
+
+// takeCensus counts all flows of the machine. It returns nil if the network is not started, or if that fails.
+func takeCensus(n *Network) (census *wiring.Census) {
+	n.mu.Lock()
+	if n.kernel != nil {
+		census = n.plan.NewCensus()
+	}
+	n.mu.Unlock()
+	if census == nil {
+		return nil
+	}
+	err := datapath.DeleteFlows(func(f wiring.Flow) bool {
+		census.Add(f)
+		return false
+	})
+	if err != nil {
+		n.log.Debug("counting the tracked connections failed", "err", err)
+		return nil
+	}
+	return census
+}
+
+// setFull tells the kernel which shares are used up. With sweep, it also deletes the flows of tasks that have ended, which
+// would otherwise stay for days, and count against no account.
+func setFull(n *Network, full map[wiring.Share]bool, sweep bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.kernel == nil {
+		return
+	}
+	n.plan.SetFull(full)
+	_ = n.commit() // an error is one of the problems
+	if sweep {
+		_ = n.kernel.addresses.sweep() // the next census tries again
+	}
+}
