@@ -356,6 +356,7 @@ func (a *Agent) initLoopParts(d Deps) error {
 	}
 	l.executors = &executors{
 		inbox: l.inbox, log: a.log, core: l.core, step: l.step, streams: make(map[ids.ContainerID]chan *executor.Event),
+		unread: newUnread(),
 	}
 	l.checks = &checks{
 		inbox: l.inbox, log: a.log, daemon: d.Containers, containerd: d.Containerd, step: l.step, slots: lanes.New(maxConcurrentProbes),

@@ -9,7 +9,7 @@ import (
 )
 
 // TestOutbox checks that a flood of executor messages neither closes the stream nor displaces status
-// updates.
+// updates or another tenant's messages.
 func TestOutbox(t *testing.T) {
 	// The outbox calls fail to close the stream when it overflows. Nothing drains it in this test.
 	ctx, fail := context.WithCancelCause(t.Context())
@@ -18,8 +18,9 @@ func TestOutbox(t *testing.T) {
 		ExecutorMessage: &link.ExecutorMessage{Data: make([]byte, bounds.Message.Bytes)},
 	}}
 	for range 2 * maxQueued { // twice the outbox's capacity
-		o.send(message)
+		o.offer("greedy", message)
 	}
+	o.offer("modest", message)
 	const updates = 10_000 // as if that many tasks had an unacknowledged update
 	for range updates {
 		o.send(&link.FromAgent{Message: &link.FromAgent_StatusUpdate{}})
@@ -27,8 +28,8 @@ func TestOutbox(t *testing.T) {
 	if ctx.Err() != nil {
 		t.Fatal("the outbox overflowed and closed the stream")
 	}
-	// The outbox keeps at most maxExecutorBytes of executor messages, and drops the rest.
-	if n := len(o.take()); n < updates || n > updates+maxExecutorBytes/bounds.Message.Bytes {
-		t.Errorf("%d messages are queued, want all updates and a bounded number of executor messages", n)
+	// The outbox keeps two of the first account's messages, which fill its 32 MiB, and that of the second.
+	if n := len(o.take()); n != updates+3 {
+		t.Errorf("%d messages are queued, want all updates and 3 executor messages", n)
 	}
 }

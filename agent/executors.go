@@ -27,6 +27,7 @@ type executors struct {
 	core    *core.Core
 	step    func(core.Event)                         // applies an event to the core; call it only on the loop
 	streams map[ids.ContainerID]chan *executor.Event // one per subscribed executor; closed by hangUp
+	unread  *unread
 }
 
 // find returns the container of the executor that makes a call.
@@ -117,6 +118,7 @@ func (x *executors) hangUp(id ids.ContainerID) {
 // Unsubscribe ends a stream whose connection has ended.
 func (x *executors) Unsubscribe(s <-chan *executor.Event) {
 	x.postResult(func() {
+		x.unread.forget(s)
 		for id, current := range x.streams {
 			if current == s {
 				x.hangUp(id)
@@ -165,10 +167,10 @@ func (x *executors) withSubscribed(ctx context.Context, c *executor.Call, do fun
 }
 
 // send queues an event for an executor without blocking. If the queue is full, it closes the stream,
-// so that the executor resubscribes and catches up.
+// so that the executor resubscribes and catches up. Messages are best effort, and are dropped if their tenant has too many unread.
 func (x *executors) send(e core.ToExecutor) {
 	s := x.streams[e.Container]
-	if s == nil {
+	if s == nil || !x.unread.admit(s, x.core.PrincipalIn(e.Container), e.Event) {
 		return
 	}
 	select {

@@ -27,7 +27,7 @@ func TestCanceledSubscribe(t *testing.T) {
 		})
 		x := &executors{
 			inbox: newInbox(), core: c, step: func(ev core.Event) { c.Step(time.Now(), ev) },
-			streams: map[ids.ContainerID]chan *executor.Event{},
+			streams: map[ids.ContainerID]chan *executor.Event{}, unread: newUnread(),
 		}
 		defer x.close()
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync"
 
+	"mezzo/agent/httpapi"
 	"mezzo/api/errs"
 )
 
@@ -27,6 +28,7 @@ var errStopped = fmt.Errorf("the agent has stopped: %w", errs.Unavailable)
 // the loop could end up waiting for itself.
 type inbox struct {
 	jobs  chan func()
+	turns *turns        // the jobs of the API's callers
 	pings chan struct{} // unbuffered; the loop receives from it even while it takes no jobs
 	done  chan struct{} // closed once the loop takes no more jobs
 
@@ -36,7 +38,7 @@ type inbox struct {
 }
 
 func newInbox() *inbox {
-	i := &inbox{jobs: make(chan func(), inboxSize), pings: make(chan struct{}), done: make(chan struct{})}
+	i := &inbox{jobs: make(chan func(), inboxSize), turns: newTurns(), pings: make(chan struct{}), done: make(chan struct{})}
 	i.ctx, i.stop = context.WithCancel(context.Background())
 	return i
 }
@@ -48,10 +50,18 @@ func (i *inbox) close() {
 	i.workers.Wait()
 }
 
-// post queues job for the loop. It blocks while the queue is full, but does not wait for job to run.
+// post queues job for the loop. It blocks while the queue is full, but does not wait for job to run. The job of an
+// API request waits for its account's turn instead, and is skipped if ctx has ended by then.
 //
-// Errors: errStopped; ctx.Err().
+// Errors: errStopped; errs.Exhausted; ctx.Err().
 func (i *inbox) post(ctx context.Context, job func()) error {
+	if account, ok := httpapi.AccountOf(ctx); ok {
+		return i.turns.add(account, func() {
+			if ctx.Err() == nil {
+				job()
+			}
+		})
+	}
 	select {
 	case i.jobs <- job:
 		return nil

@@ -11,6 +11,7 @@ import (
 	"mezzo/agent/core"
 	"mezzo/agent/task"
 	"mezzo/api/errs"
+	"mezzo/api/ids"
 )
 
 // exitTimeout is how long an agent with DestroyOnExit waits for its containers to exit at shutdown.
@@ -63,15 +64,18 @@ func (l *loop) run(ctx context.Context) error {
 	l.resume() // queue the effects of the recovery
 	// Flush before every wait. It is flush that sets l.exit, when it performs a core.Exit.
 	for l.flush(); l.exit == nil; l.flush() {
-		jobs := l.jobs
+		jobs, turns := l.jobs, l.turns.ready
 		if l.journal.full() {
-			jobs = nil // too many effects wait for a failing disk; take no jobs until a commit succeeds
+			jobs, turns = nil, nil // too many effects wait for a failing disk; take no jobs until a commit succeeds
 		}
 		l.lastIdle.Store(new(time.Now()))
 		select {
 		case job := <-jobs:
 			job()
 			l.drain() // run more queued jobs, so that they share one commit
+		case <-turns:
+			l.drain() // a caller must see all that was posted before its request
+			l.turns.run()
 		case <-l.pings:
 		case <-l.journal.retry(): // flush retries the commit
 		case <-wake.C:
@@ -186,7 +190,11 @@ func (l *loop) perform(e core.Effect) {
 func (l *loop) dispatch(e core.Effect) {
 	switch e := e.(type) {
 	case core.Send:
-		l.master.send(e.Message)
+		if x := e.Message.GetExecutorMessage(); x != nil {
+			l.master.offer(l.core.Principal(ids.FrameworkID(x.GetFrameworkId().GetValue())), e.Message)
+		} else {
+			l.master.send(e.Message)
+		}
 	case core.Launch:
 		l.containers.launch(e)
 	case core.Adopt:

@@ -241,11 +241,12 @@ func TestInterruptedVolumeRemoval(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	// A restart deletes both leftovers. "@r" is the directory for the named volumes of role r.
+	// A restart deletes both leftovers.
 	run(func(*masterStream) {})
-	for dir, want := range map[string]string{roleDir: lookalike, workdir.NamedRoot(work): "@r"} {
-		if left, err := os.ReadDir(dir); err != nil || len(left) != 1 || left[0].Name() != want {
-			t.Errorf("%s contains %v (error: %v), want only %s", dir, left, err, want)
-		}
+	if left, err := os.ReadDir(roleDir); err != nil || len(left) != 1 || left[0].Name() != lookalike {
+		t.Errorf("%s contains %v (error: %v), want only %s", roleDir, left, err, lookalike)
+	}
+	if left, err := os.ReadDir(workdir.NamedRoot(work)); err != nil || len(left) > 0 {
+		t.Errorf("of the named volumes, %v are left (error: %v)", left, err)
 	}
 }

@@ -7,16 +7,18 @@ import (
 	"sync"
 	"time"
 
+	"mezzo/api/ledger"
 	"mezzo/api/link"
 )
 
-const (
-	// maxQueued limits the length of the queue. It is large because after a reconnect the core
-	// resends the pending status update of every task at once (at most one per task).
-	maxQueued = 1 << 18
-	// maxExecutorMessages and maxExecutorBytes limit the ExecutorMessages in the queue.
-	maxExecutorMessages = 1 << 10
-	maxExecutorBytes    = 32 << 20
+// maxQueued limits the length of the queue. It is large because after a reconnect the core
+// resends the pending status update of every task at once (at most one per task).
+const maxQueued = 1 << 18
+
+// The limits for the ExecutorMessages in the queue, and for the size of their data.
+var (
+	executorMessageLimit = ledger.Limit{Each: 1024, Total: 4096}
+	executorBytesLimit   = ledger.Limit{Each: 32 << 20, Total: 128 << 20}
 )
 
 var errOutboxFull = errors.New("too many messages are queued for the master")
@@ -33,26 +35,37 @@ type outbox struct {
 
 	mu               sync.Mutex
 	queue            []*link.FromAgent
-	executorMessages int // number of ExecutorMessages in queue
-	executorBytes    int // size of their data
+	executorMessages *ledger.Pool // the ExecutorMessages in queue; nil if there are none
+	executorBytes    *ledger.Pool // the size of their data
 }
 
 func newOutbox(done <-chan struct{}, fail context.CancelCauseFunc) *outbox {
 	return &outbox{fail: fail, done: done, wake: make(chan struct{}, 1)}
 }
 
-// send queues m. It drops an executor message that would exceed the limits for such messages. If the
-// whole queue is full, it closes the stream.
+// offer queues an executor's message, unless its account has no room for it.
+func (o *outbox) offer(account string, m *link.FromAgent) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.executorMessages == nil {
+		o.executorMessages, o.executorBytes = ledger.NewPool(executorMessageLimit), ledger.NewPool(executorBytesLimit)
+	}
+	size := int64(len(m.GetExecutorMessage().GetData()))
+	if o.executorMessages.Room(account) > 0 && o.executorBytes.Take(account, size) == nil {
+		o.executorMessages.Add(account, 1)
+		o.add(m)
+	}
+}
+
+// send queues m. If the queue is full, it closes the stream.
 func (o *outbox) send(m *link.FromAgent) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if x := m.GetExecutorMessage(); x != nil {
-		if o.executorMessages >= maxExecutorMessages || o.executorBytes+len(x.GetData()) > maxExecutorBytes {
-			return
-		}
-		o.executorMessages++
-		o.executorBytes += len(x.GetData())
-	}
+	o.add(m)
+}
+
+// add is send for a caller that holds o.mu.
+func (o *outbox) add(m *link.FromAgent) {
 	if len(o.queue) >= maxQueued {
 		o.fail(errOutboxFull)
 		return
@@ -69,7 +82,7 @@ func (o *outbox) take() []*link.FromAgent {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	batch := o.queue
-	o.queue, o.executorMessages, o.executorBytes = nil, 0, 0
+	o.queue, o.executorMessages, o.executorBytes = nil, nil, nil
 	return batch
 }
 

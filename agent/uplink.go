@@ -23,6 +23,13 @@ func (u *uplink) send(m *link.FromAgent) {
 	}
 }
 
+// offer is like send for an executor's message, which is dropped if its account has too many in the queue.
+func (u *uplink) offer(account string, m *link.FromAgent) {
+	if u.stream != nil {
+		u.stream.offer(account, m)
+	}
+}
+
 // announceTimeout is how long an agent that stops waits for the master to save its link.Restart.
 const announceTimeout = time.Second
 

@@ -52,10 +52,18 @@ func newSpec(
 	return o, err
 }
 
+// maxTerminals is the number of pseudoterminals that a container can have. All come from one table of the kernel.
+const maxTerminals = 256
+
 // mounts returns the container's mounts: the kernel's file systems, the sandbox, and those of the Spec.
 func mounts(s *Spec, opened sources, staging stagingDir, defaults []specs.Mount, hidden []string) ([]specs.Mount, error) {
 	// containerd's default tmpfs on /run would hide the files that the image or the host has there.
 	list := slices.DeleteFunc(defaults, func(m specs.Mount) bool { return m.Destination == "/run" })
+	for i, m := range list {
+		if m.Type == "devpts" {
+			list[i].Options = append(slices.Clip(m.Options), fmt.Sprint("max=", maxTerminals))
+		}
+	}
 	list = append(list, specs.Mount{
 		Destination: "/sys/fs/cgroup", Type: "cgroup", Source: "cgroup",
 		Options: []string{"ro", "nosuid", "noexec", "nodev"},

@@ -167,7 +167,7 @@ func (c *Containerizer) authorize(s *Spec, base *launchBase, ctr createRequest) 
 		Accounts: base.accounts, UserNamespaces: c.hostIDs != nil, LowestID: hostids.Lowest, HighestID: hostids.Highest,
 		Own:  append(withSymlinkTargets(own), ctr.staging.sys(), stagedInit(ctr.staging)),
 		Lent: lentFiles(s), Bundles: withSymlinkTargets(base.bundles), Hidden: c.hidden, Rlimits: s.Terms.Rlimits,
-		Network: networkFacts(base.network), Staged: make(map[string]speccheck.Source, len(ctr.sources)),
+		Network: networkFacts(base.network), UsersPath: ctr.staging.users(), Staged: make(map[string]speccheck.Source, len(ctr.sources)),
 	}
 	f.Devices = speccheck.Devices(c.isolators.Lent(s.ID))
 	for i, source := range ctr.sources {

@@ -1,13 +1,13 @@
 package containerizer
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 
-	"github.com/containerd/containerd/v2/core/mount"
 	"github.com/containerd/containerd/v2/pkg/cap"
 	specs "github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
@@ -37,7 +37,7 @@ const (
 // means that the container has no user namespace and uses the host's IDs.
 type userMapping struct {
 	ids       hostids.Mapping
-	namespace *os.File // a user namespace with this mapping, for mounts
+	namespace *os.File // a user namespace with this mapping, for mounts, and for the container unless its network has one
 	// sysctls are the container's IPC kernel parameters. The agent sets them itself, because before
 	// Linux 6.9 the runtime can't do so from a user namespace.
 	sysctls map[string]string
@@ -45,9 +45,13 @@ type userMapping struct {
 
 // newUserMapping returns a userMapping with these IDs. The caller must close it.
 func newUserMapping(ids hostids.Mapping) (*userMapping, error) {
-	namespace, err := mount.GetUsernsFD(ids.String(), ids.String())
+	var namespace *os.File
+	err := hostids.NewNamespaces(ids, 0, func(dir string) (err error) {
+		namespace, err = os.Open(dir + "/user")
+		return err
+	})
 	if err != nil {
-		return nil, fmt.Errorf("create a user namespace (does sysctl user.max_user_namespaces allow any?): %w", err)
+		return nil, fmt.Errorf("create a user namespace: %w", err)
 	}
 	return &userMapping{ids: ids, namespace: namespace, sysctls: make(map[string]string)}, nil
 }
@@ -227,7 +231,8 @@ func (u *userMapping) applyTo(o *specs.Spec, s *Spec, staging stagingDir, networ
 		raiseRlimits(o.Process, s.Capabilities)
 	}
 	shared := u.sharedUsers(network)
-	o.Linux.Namespaces = append(o.Linux.Namespaces, specs.LinuxNamespace{Type: specs.UserNamespace, Path: shared})
+	// The runtime must not create the namespace, because root would own it (see hostids.Mapping.Owner).
+	o.Linux.Namespaces = append(o.Linux.Namespaces, specs.LinuxNamespace{Type: specs.UserNamespace, Path: cmp.Or(shared, staging.users())})
 	o.Linux.UIDMappings = u.ids
 	o.Linux.GIDMappings = slices.Clone(o.Linux.UIDMappings)
 	// Move the IPC sysctls from the spec to u.sysctls, for finishSetup to apply.

@@ -26,11 +26,20 @@ import (
 // sys returns the path at which bindRoot mounts the host's /sys, read-only and without submounts.
 func (d stagingDir) sys() string { return filepath.Join(string(d), "sys") }
 
-// bindRoot bind-mounts /sys and the image's layers in d, the layers with the ID mapping u. It
+// users returns the path at which bindRoot mounts the container's user namespace.
+func (d stagingDir) users() string { return filepath.Join(string(d), "users") }
+
+// bindRoot bind-mounts u's namespace, /sys and the image's layers in d, the layers with the ID mapping u. It
 // returns the image's mounts, rewritten to use the mapped layers.
 func (d stagingDir) bindRoot(image snapshot, u *userMapping) (snapshot, error) {
 	if err := os.MkdirAll(string(d), 0o700); err != nil {
 		return nil, err
+	}
+	if err := os.WriteFile(d.users(), nil, 0o600); err != nil {
+		return nil, err
+	}
+	if err := unix.Mount(fmt.Sprint("/proc/self/fd/", u.namespace.Fd()), d.users(), "", unix.MS_BIND, ""); err != nil {
+		return nil, os.NewSyscallError("mount", err)
 	}
 	const readOnlyNoDev = unix.MOUNT_ATTR_RDONLY | unix.MOUNT_ATTR_NODEV
 	sys := unix.MountAttr{Attr_set: readOnlyNoDev | unix.MOUNT_ATTR_NOSUID | unix.MOUNT_ATTR_NOEXEC}

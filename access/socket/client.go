@@ -74,6 +74,9 @@ type Peer struct {
 	inode uint32
 }
 
+// UID returns the user that owns the socket.
+func (p Peer) UID() int { return p.uid }
+
 // PeerOf returns the socket of a connection's client. Both addresses are "ip:port". It returns false if the
 // client is on another machine.
 func PeerOf(client, server string) (Peer, bool) {

@@ -51,15 +51,16 @@ func (c *Core) Check() error {
 		assert(o.childPlace().Parent == id, "container %s is found as %s", o.childPlace().Parent, id)
 	}
 	problems = append(problems, c.nested.Check())
-	// Completed tasks count against a memory budget. f.memory is f's account, and its Key names the owner.
+	total := 0
 	for _, f := range slices.Concat(c.frameworks, c.completed) {
 		actual := 0
 		for _, e := range f.completed {
 			actual += e.bytes
 		}
-		accounted := f.memory.Bytes()
-		assert(accounted == actual && f.memory.Key == f, "framework %s keeps %d bytes, but %d are accounted for", f.id(), actual, accounted)
+		assert(f.completedBytes == actual, "framework %s keeps %d bytes, but %d are accounted for", f.id(), actual, f.completedBytes)
+		total += actual
 	}
+	assert(c.completedBytes == total, "completed tasks take %d bytes, but %d are accounted for", total, c.completedBytes)
 	assert(len(c.completed) <= c.cfg.MaxCompletedFrameworks, "%d completed frameworks", len(c.completed))
 	for _, f := range c.completed {
 		assert(len(f.tasks) == 0, "completed framework %s has live tasks", f.id())

@@ -1,15 +1,17 @@
 package core
 
 import (
+	"cmp"
+	"slices"
+
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/bounds"
-	"mezzo/internal/recent"
 )
 
 // The agent remembers a limited number of completed tasks (see Config), and limits their size, too: each
-// is shortened to completedTaskBytes, and all together take at most maxCompletedBytes. Above that, the
-// framework that takes the most memory loses its oldest task. The history of ended tasks for `mezzo
+// is shortened to completedTaskBytes, and all together take at most maxCompletedBytes. Above that, the principal
+// that takes the most memory loses the oldest task of its largest framework. The history of ended tasks for `mezzo
 // describe` is separate: it is on disk and has other limits.
 
 const (
@@ -17,9 +19,6 @@ const (
 	completedTaskBytes    = 64 * bounds.KiB
 	completedTaskOverhead = 2 * bounds.KiB // size of a taskEntry without its messages
 )
-
-// memoryShare tracks how much of maxCompletedBytes one framework's completed tasks use.
-type memoryShare = recent.Account[*framework]
 
 // addCompleted adds a task to its framework's completed tasks, and evicts old ones if a limit is
 // exceeded.
@@ -32,13 +31,14 @@ func (c *Core) addCompleted(e *taskEntry) {
 	e.bytes = completedTaskOverhead + proto.Size(e.info) + proto.Size(e.cachedProto)
 	f := e.framework
 	f.completed = append(f.completed, e)
-	c.memory.Add(f.memory, e.bytes)
+	f.completedBytes += e.bytes
+	c.completedBytes += e.bytes
 	if len(f.completed) > c.cfg.MaxCompletedTasksPerFramework {
 		c.forgetOldest(f)
 	}
-	// While the total exceeds maxCompletedBytes, evict from the framework that uses the most.
-	for largest := c.memory.NextToEvict(); largest != nil; largest = c.memory.NextToEvict() {
-		c.forgetOldest(largest.Key)
+	for c.completedBytes > maxCompletedBytes {
+		own := ofLargestPrincipal(slices.Concat(c.frameworks, c.completed), func(f *framework) int { return f.completedBytes })
+		c.forgetOldest(slices.MaxFunc(own, func(a, b *framework) int { return cmp.Compare(a.completedBytes, b.completedBytes) }))
 	}
 }
 
@@ -47,7 +47,8 @@ func (c *Core) addCompleted(e *taskEntry) {
 func (c *Core) forgetOldest(f *framework) {
 	e := f.completed[0]
 	f.completed[0], f.completed = nil, f.completed[1:] // nil lets the task be garbage collected
-	c.memory.Add(f.memory, -e.bytes)
+	f.completedBytes -= e.bytes
+	c.completedBytes -= e.bytes
 	e.forgotten = true
 	c.markUnsaved(e)
 }

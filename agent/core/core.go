@@ -15,7 +15,6 @@ import (
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/recent"
 	"mezzo/internal/trace"
 )
 
@@ -68,8 +67,9 @@ type Core struct {
 	containers map[ids.ContainerID]parentOwner // all live tasks, executors and task groups, by their container
 	nested     *nested.Tree                    // nested and standalone containers, launched through the API
 	operations operation.Tracker               // operation statuses that the master has not acknowledged
-	memory     *recent.Budget[*framework]      // bytes that completed tasks take, by framework
 	counters   Counters                        // totals for the metrics, since this process started
+
+	completedBytes int // the sum over all frameworks; at most maxCompletedBytes between steps
 
 	lastArrived int64            // the newest number given to a task or an executor; see nextArrival
 	unsaved     []checkpointable // objects whose records on disk are out of date, each once; empty between steps
@@ -94,7 +94,7 @@ type stopping struct {
 func New(cfg Config) *Core {
 	return &Core{
 		cfg: cfg, agent: cfg.Agent, containers: make(map[ids.ContainerID]parentOwner),
-		nested: nested.New(), memory: recent.New[*framework](maxCompletedBytes),
+		nested: nested.New(),
 	}
 }
 

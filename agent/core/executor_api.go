@@ -107,23 +107,10 @@ func (c *Core) CheckUpdate(container ids.ContainerID, s *v1.TaskStatus) error {
 	if err := bounds.CheckStatus(s); err != nil {
 		return err
 	}
-	if err := e.checkPending(s); err != nil && !task.Terminal(s.GetState()) {
+	if err := e.checkPending(c.frameworks, s); err != nil && !task.Terminal(s.GetState()) {
 		return fmt.Errorf("task %q: %w; send it again when the framework has acknowledged some", e.id(), err)
 	}
 	return nil
-}
-
-// checkPending refuses an update if it would exceed the limit on updates that the framework has not
-// acknowledged.
-//
-// Errors: errs.Exhausted.
-func (e *taskEntry) checkPending(s *v1.TaskStatus) error {
-	count, bytes := 1, proto.Size(s) // s itself, plus the queues of all the framework's tasks
-	for _, o := range e.framework.tasks {
-		count += o.stream.Pending()
-		bytes += o.stream.Bytes()
-	}
-	return bounds.Pending.CheckTotal(count, bytes)
 }
 
 // findSentTask returns a task that was sent to the executor, live or completed; nil if there is none.
@@ -152,7 +139,7 @@ func (c *Core) handleExecutorUpdate(x *executor, s *v1.TaskStatus) {
 		return // CheckUpdate has already rejected such updates
 	}
 	if e.life.State() != task.Done && !e.stream.Seen(id) {
-		if e.checkPending(s) != nil { // over the limit; CheckUpdate lets only a terminal update get here
+		if e.checkPending(c.frameworks, s) != nil { // over the limit; CheckUpdate lets only a terminal update get here
 			s = bounds.CutStatus(s) // keep only the essential fields
 		}
 		full := proto.CloneOf(s)

@@ -17,17 +17,12 @@ type framework struct {
 	executors []*executor       // executors that exist or have tasks, in order of arrival
 	tasks     []*taskEntry      // live tasks, in order of arrival
 	completed []*taskEntry      // completed tasks, the oldest first; at most MaxCompletedTasksPerFramework
-	memory    *memoryShare      // bytes that the completed tasks use, out of a budget for all frameworks
+
+	completedBytes int // the memory that the completed tasks take
 
 	removed   bool // the master shut it down: its tasks are killed, and their updates are not sent
 	unsaved   bool // it has changed, and is queued for the next checkpoint
 	forgotten bool // it was evicted from the completed frameworks: the next checkpoint deletes its record
-}
-
-func newFramework() *framework {
-	f := &framework{memory: &memoryShare{}}
-	f.memory.Key = f // over budget, tasks are evicted from the owner of the largest share
-	return f
 }
 
 func (f *framework) id() string { return f.info.GetId().GetValue() }
@@ -82,7 +77,7 @@ func (c *Core) ensureFramework(info *v1.FrameworkInfo) *framework {
 		}
 		return f
 	}
-	f := newFramework()
+	f := &framework{}
 	for i, previous := range c.completed {
 		if previous.id() == info.GetId().GetValue() {
 			// A framework can reuse an ID that the master has forgotten. If the ID belonged to
@@ -91,8 +86,7 @@ func (c *Core) ensureFramework(info *v1.FrameworkInfo) *framework {
 			for previous.hasOtherPrincipal(info) && len(previous.completed) > 0 {
 				c.forgetOldest(previous)
 			}
-			f.completed, f.memory = previous.completed, previous.memory
-			f.memory.Key = f
+			f.completed, f.completedBytes = previous.completed, previous.completedBytes
 			for _, e := range f.completed {
 				e.framework = f
 			}
@@ -139,7 +133,7 @@ func (e *taskEntry) canRetire() bool {
 }
 
 // completeIfIdle moves a framework without tasks and executors to the completed ones. If there are
-// too many of those, it evicts the oldest with its tasks.
+// too many of those, it evicts the oldest of the principal that has the most, with its tasks.
 func (c *Core) completeIfIdle(f *framework) {
 	if len(f.tasks) > 0 || len(f.executors) > 0 || !slices.Contains(c.frameworks, f) {
 		return
@@ -147,13 +141,13 @@ func (c *Core) completeIfIdle(f *framework) {
 	c.frameworks = without(c.frameworks, f)
 	c.completed = append(c.completed, f)
 	for len(c.completed) > c.cfg.MaxCompletedFrameworks {
-		oldest := c.completed[0]
+		oldest := ofLargestPrincipal(c.completed, func(*framework) int { return 1 })[0]
 		for len(oldest.completed) > 0 {
 			c.forgetOldest(oldest)
 		}
 		oldest.forgotten = true
 		c.markUnsaved(oldest)
-		c.completed = c.completed[1:]
+		c.completed = without(c.completed, oldest)
 	}
 }
 

@@ -65,6 +65,9 @@ func (c *Core) planNested(call *agent.Call_LaunchContainer, g *grant.Grant) (*ne
 		if err := c.nested.CheckRoom(child.Outermost); err != nil {
 			return nil, effect, err
 		}
+		if err := c.checkNestedShare(child.Outermost); err != nil {
+			return nil, effect, err
+		}
 		if f := c.findFramework(child.Framework); f != nil {
 			params.Framework = f.info
 		}

@@ -60,7 +60,7 @@ func (c *Core) Recover(now time.Time, r Recovered) (effects []Effect, problems [
 			problems = append(problems, fmt.Errorf("recover framework: %w: %w", err, errs.Corrupt))
 			continue
 		}
-		restored := newFramework()
+		restored := &framework{}
 		restored.info, restored.removed = f.GetInfo(), f.GetRemoved()
 		c.frameworks = append(c.frameworks, restored)
 	}

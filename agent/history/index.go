@@ -24,7 +24,7 @@ type Entry struct {
 	Task      string // the task's id
 	Name      string // the task's name
 	Framework string
-	Role      string
+	Account   string // the principal of its framework; without one, its role
 	Ended     time.Time
 	Bytes     int // size of the record
 }
@@ -36,11 +36,11 @@ type Index struct {
 	limits     Limits
 	all        map[string]*Entry // by container
 	frameworks map[string]*group // the same entries, grouped by framework
-	roles      map[string]*group // the same entries, grouped by role
+	accounts   map[string]*group // the same entries, grouped by account
 	bytes      int               // size of all entries
 }
 
-// group contains the entries of one framework or role. A group is removed when it becomes empty.
+// group contains the entries of one framework or account. A group is removed when it becomes empty.
 type group struct {
 	entries *btree.BTreeG[*Entry] // the oldest first
 	bytes   int                   // size of entries
@@ -48,7 +48,7 @@ type group struct {
 
 // New returns an empty index.
 func New(l Limits) *Index {
-	return &Index{limits: l, all: map[string]*Entry{}, frameworks: map[string]*group{}, roles: map[string]*group{}}
+	return &Index{limits: l, all: map[string]*Entry{}, frameworks: map[string]*group{}, accounts: map[string]*group{}}
 }
 
 // compareEnded orders entries by the time at which their task ended, oldest first.
@@ -58,20 +58,20 @@ func compareEnded(a, b *Entry) int {
 
 // Add adds a record, or replaces the one of the same container, and then enforces the size limits. A
 // framework over its limit loses its oldest records. If the total is still too large, so does the
-// role that uses the most space. Add returns the containers of the dropped records, possibly
+// account that uses the most space. Add returns the containers of the dropped records, possibly
 // including e's. The caller must delete those records.
 func (x *Index) Add(e Entry) (dropped []string) {
 	x.Remove(e.Container)
 	x.all[e.Container] = &e
 	x.bytes += e.Bytes
 	addToGroup(x.frameworks, e.Framework, &e)
-	addToGroup(x.roles, e.Role, &e)
+	addToGroup(x.accounts, e.Account, &e)
 	// The group is looked up in each iteration, because dropping its last entry deletes it.
 	for f := x.frameworks[e.Framework]; f != nil && f.bytes > x.limits.FrameworkBytes; f = x.frameworks[e.Framework] {
 		dropped = append(dropped, x.dropOldest(f))
 	}
 	for x.bytes > x.limits.TotalBytes {
-		dropped = append(dropped, x.dropOldest(x.largestRole()))
+		dropped = append(dropped, x.dropOldest(x.largestAccount()))
 	}
 	return dropped
 }
@@ -80,8 +80,8 @@ func (x *Index) Add(e Entry) (dropped []string) {
 // containers. The caller must delete the records.
 func (x *Index) Expire(now time.Time) (dropped []string) {
 	cutoff := now.Add(-x.limits.MaxAge)
-	for _, role := range slices.Sorted(maps.Keys(x.roles)) {
-		for r := x.roles[role]; r != nil && r.oldest().Ended.Before(cutoff); r = x.roles[role] {
+	for _, account := range slices.Sorted(maps.Keys(x.accounts)) {
+		for r := x.accounts[account]; r != nil && r.oldest().Ended.Before(cutoff); r = x.accounts[account] {
 			dropped = append(dropped, x.dropOldest(r))
 		}
 	}
@@ -97,7 +97,7 @@ func (x *Index) Remove(container string) {
 	delete(x.all, container)
 	x.bytes -= e.Bytes
 	removeFromGroup(x.frameworks, e.Framework, e)
-	removeFromGroup(x.roles, e.Role, e)
+	removeFromGroup(x.accounts, e.Account, e)
 }
 
 // Has reports whether there is a record of a container.
@@ -111,7 +111,7 @@ func (x *Index) Bytes() int { return x.bytes }
 
 // Newest returns the latest end time of any recorded task, or the zero time if the index is empty.
 func (x *Index) Newest() (t time.Time) {
-	for _, r := range x.roles {
+	for _, r := range x.accounts {
 		if e, _ := r.entries.Max(); e.Ended.After(t) {
 			t = e.Ended
 		}
@@ -119,23 +119,23 @@ func (x *Index) Newest() (t time.Time) {
 	return t
 }
 
-// dropOldest removes the oldest record of a framework or role, and returns its container.
+// dropOldest removes the oldest record of a framework or account, and returns its container.
 func (x *Index) dropOldest(g *group) string {
 	container := g.oldest().Container
 	x.Remove(container)
 	return container
 }
 
-// largestRole returns the group of the role whose records use the most space. Ties go to the name
+// largestAccount returns the group of the account whose records use the most space. Ties go to the name
 // that sorts first.
-func (x *Index) largestRole() *group {
+func (x *Index) largestAccount() *group {
 	largest := ""
-	for role, r := range x.roles {
-		if l := x.roles[largest]; l == nil || r.bytes > l.bytes || r.bytes == l.bytes && role < largest {
-			largest = role
+	for account, r := range x.accounts {
+		if l := x.accounts[largest]; l == nil || r.bytes > l.bytes || r.bytes == l.bytes && account < largest {
+			largest = account
 		}
 	}
-	return x.roles[largest]
+	return x.accounts[largest]
 }
 
 func (g *group) oldest() *Entry {

@@ -63,12 +63,12 @@ func (m *model) add(e history.Entry) (dropped []string) {
 	for m.bytes(everything) > m.limits.TotalBytes {
 		largest, largestBytes := "", 0
 		for _, o := range m.all {
-			b := m.bytes(func(p history.Entry) bool { return p.Role == o.Role })
-			if b > largestBytes || b == largestBytes && o.Role < largest {
-				largest, largestBytes = o.Role, b
+			b := m.bytes(func(p history.Entry) bool { return p.Account == o.Account })
+			if b > largestBytes || b == largestBytes && o.Account < largest {
+				largest, largestBytes = o.Account, b
 			}
 		}
-		dropped = append(dropped, m.dropOldest(func(o history.Entry) bool { return o.Role == largest }))
+		dropped = append(dropped, m.dropOldest(func(o history.Entry) bool { return o.Account == largest }))
 	}
 	return dropped
 }
@@ -115,7 +115,7 @@ func TestIndex(t *testing.T) {
 				n := rapid.IntRange(0, 30).Draw(t, "container")
 				e := history.Entry{
 					Container: fmt.Sprint("c", n), Task: fmt.Sprint(pick("task", "x-", "y-"), n), Name: pick("name", "x", "y"),
-					Framework: role + pick("framework", "1", "2"), Role: role,
+					Framework: role + pick("framework", "1", "2"), Account: role,
 					Ended: now.Add(-time.Duration(rapid.IntRange(0, 3).Draw(t, "seconds ago")) * time.Second),
 					Bytes: rapid.IntRange(1, 50).Draw(t, "bytes"),
 				}
@@ -152,4 +152,20 @@ func TestIndex(t *testing.T) {
 			},
 		})
 	})
+}
+
+// TestHistoryIsShared checks that a principal with many roles and frameworks loses its own records, and not those of another.
+func TestHistoryIsShared(t *testing.T) {
+	x := history.New(history.Limits{MaxAge: time.Hour, FrameworkBytes: 100, TotalBytes: 100})
+	add := func(container, principal string, bytes int) {
+		task := &v1.Task{FrameworkId: &v1.FrameworkID{Value: &container}}
+		x.Add(history.EntryOf(&pb.Record{ContainerId: &container, Principal: &principal, Role: &container, Task: task}, bytes))
+	}
+	add("kept", "modest", 10)
+	for i := range 200 {
+		add(fmt.Sprint(i), "greedy", 1)
+	}
+	if !x.Has("kept") || x.Bytes() > 100 {
+		t.Errorf("the other principal's record is kept: %t; all have %d bytes", x.Has("kept"), x.Bytes())
+	}
 }

@@ -13,7 +13,7 @@ import (
 // newest first. It also reports whether the list was truncated to q's limit.
 func (x *Index) Select(q *pb.Query) (containers []string, truncated bool) {
 	var found []*Entry
-	// visit appends the matching entries of one framework or role to found. g is nil for a framework
+	// visit appends the matching entries of one framework or account to found. g is nil for a framework
 	// without records.
 	visit := func(g *group) {
 		if g == nil {
@@ -33,7 +33,7 @@ func (x *Index) Select(q *pb.Query) (containers []string, truncated bool) {
 	if q.FrameworkId != nil {
 		visit(x.frameworks[q.GetFrameworkId().GetValue()])
 	} else {
-		for _, r := range x.roles { // every entry belongs to exactly one role
+		for _, r := range x.accounts { // every entry belongs to exactly one account
 			visit(r)
 		}
 	}

@@ -2,6 +2,7 @@
 package history
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -78,7 +79,7 @@ func EntryOf(r *pb.Record, bytes int) Entry {
 		Task:      r.GetTask().GetTaskId().GetValue(),
 		Name:      r.GetTask().GetName(),
 		Framework: r.GetTask().GetFrameworkId().GetValue(),
-		Role:      r.GetRole(),
+		Account:   cmp.Or(r.GetPrincipal(), r.GetRole()),
 		Ended:     time.Unix(0, r.GetEnded().GetNanoseconds()),
 		Bytes:     bytes,
 	}

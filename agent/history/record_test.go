@@ -1,6 +1,7 @@
 package history_test
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"strings"
 	"testing"
@@ -50,7 +51,7 @@ func TestRecord(t *testing.T) {
 		t.Errorf("the record contains a secret:\n%s", text)
 	}
 	// The end time is the timestamp of the last status. The size, 10, is arbitrary.
-	if e := history.EntryOf(r, 10); e.Ended.UnixMilli() != 1001250 || e.Role != "eng" || e.Task != "web-1" {
+	if e := history.EntryOf(r, 10); e.Ended.UnixMilli() != 1001250 || e.Account != cmp.Or(r.GetPrincipal(), "eng") || e.Task != "web-1" {
 		t.Errorf("EntryOf = %+v, want task web-1 of role eng, ended at 1001.25 s", e)
 	}
 }

@@ -24,12 +24,16 @@ func (s *Server) withGuard(handlers map[string]http.HandlerFunc) map[string]http
 	out := make(map[string]http.HandlerFunc, len(handlers))
 	for path, next := range handlers {
 		rule, known := access.AgentPaths[path]
+		if path != "/health" { // it answers at once, and a flood of other anonymous requests must not fail it
+			next = s.charged(next)
+		}
 		out[path] = func(w http.ResponseWriter, r *http.Request) {
 			if !known {
 				httpserve.Refuse(w, http.StatusForbidden, "access to %s is denied: the path has no entry in access.AgentPaths", path)
 				return
 			}
-			s.Guard.Serve(w, r, s.beforeDecoding(r, rule), next)
+			r, checked := s.beforeDecoding(r, rule)
+			s.Guard.Serve(w, r, checked, next)
 		}
 	}
 	return out

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"mezzo/access"
-	"mezzo/access/guard"
 	"mezzo/agent/launch"
 	"mezzo/agent/sandbox"
 	"mezzo/agent/task"
@@ -44,10 +43,10 @@ func (s archiveAPI) serve(w http.ResponseWriter, r *http.Request) {
 		httpserve.Refuse(w, http.StatusMethodNotAllowed, "expecting GET or PUT, not %.20s", r.Method)
 		return
 	}
-	// Each transfer takes a CPU, so a caller gets one at a time.
-	caller := guard.Caller(r.Context()).Owner()
+	// Each transfer takes a CPU, so an account gets one at a time.
+	caller := accountIn(r.Context())
 	if _, busy := s.transfers.LoadOrStore(caller, true); busy {
-		s.fail(w, r, fmt.Errorf("another export or import of yours is under way on this agent; wait for it: %w", errs.Exhausted))
+		s.fail(w, r, fmt.Errorf("another export or import of yours or of your team is under way on this agent; wait for it: %w", errs.Exhausted))
 		return
 	}
 	defer s.transfers.Delete(caller)

@@ -16,6 +16,8 @@ import (
 	"mezzo/api/codec"
 	"mezzo/api/errs"
 	"mezzo/api/grant"
+	"mezzo/api/ids"
+	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 )
@@ -28,6 +30,8 @@ import (
 type containerCalls struct {
 	core      Core
 	snapshot  func(context.Context) (*Snapshot, error)
+	viewOf    func(context.Context, ids.ContainerID) (*core.View, error) // see Config
+	watchers  *ledger.Shared                                             // the inotify instances of followers
 	sessions  *session.Sessions
 	terminals Processes                                                  // opens the terminals of containers' first processes
 	authorize func(http.ResponseWriter, *http.Request, *agent.Call) bool // false: denied, and the error response is written

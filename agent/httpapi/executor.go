@@ -11,6 +11,7 @@ import (
 	"mezzo/api/codec"
 	"mezzo/api/errs"
 	"mezzo/api/intake"
+	"mezzo/api/ledger"
 	"mezzo/api/mesos/v1/executor"
 	"mezzo/api/recordio"
 	"mezzo/internal/httpserve"
@@ -19,10 +20,10 @@ import (
 const (
 	// executorHeartbeat is the time between two heartbeats on an executor's stream (mesos slave/constants.hpp).
 	executorHeartbeat = 30 * time.Minute
-	// callMemoryLimit is the size of each of two memory budgets for executors' calls: one for
+	// callMemoryBytes is the size of each of two memory budgets for calls: one for
 	// request bodies, and one for decoded calls. It is large because a SUBSCRIBE contains all
 	// unacknowledged updates.
-	callMemoryLimit = 256 << 20
+	callMemoryBytes = 256 << 20
 )
 
 // Executors passes the calls of custom executors to the agent's core. Package agent implements it.
@@ -68,8 +69,8 @@ func (s *Server) executorAPI(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "Expecting 'Content-Type' of application/json or application/x-protobuf", http.StatusUnsupportedMediaType)
 		return
 	}
-	// The body counts against callMemoryLimit until body.Done is called.
-	body, err := s.intake.Read(http.MaxBytesReader(w, r.Body, int64(bounds.Call.Bytes)), nil)
+	// The body counts against callMemoryBytes until body.Done is called.
+	body, err := s.intake.Read(http.MaxBytesReader(w, r.Body, int64(bounds.Call.Bytes)), s.accounts.memoryOf(r))
 	if tooBig := (*http.MaxBytesError)(nil); errors.As(err, &tooBig) {
 		httpserve.Refuse(w, http.StatusRequestEntityTooLarge, "%s: more than the %d bytes allowed", bounds.Call.Name, tooBig.Limit)
 		return
@@ -82,6 +83,10 @@ func (s *Server) executorAPI(w http.ResponseWriter, r *http.Request) {
 	if err = body.Decode(r.Context(), in, call); err == nil {
 		err = checkExecutorCall(call)
 	}
+	if errors.As(err, new(*ledger.Error)) {
+		s.fail(w, r, err)
+		return
+	}
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
@@ -90,6 +95,7 @@ func (s *Server) executorAPI(w http.ResponseWriter, r *http.Request) {
 	if r == nil || !s.authorizeExecutor(w, r, call) {
 		return
 	}
+	r = r.WithContext(WithAccount(r.Context(), s.findAccount(r))) // the caller may be known only now
 	switch call.GetType() {
 	case executor.Call_SUBSCRIBE:
 		s.serveExecutor(w, r, call, body)

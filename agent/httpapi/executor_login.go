@@ -49,14 +49,15 @@ type InsideAddr struct {
 	Namespace string // the path at which that namespace is pinned
 }
 
-// beforeDecoding returns what the guard checks of a request before its handler runs.
-func (s *Server) beforeDecoding(r *http.Request, rule access.Path) access.Path {
+// beforeDecoding returns what the guard checks of a request before its handler runs. It adds the user of a local executor without a
+// token to the request.
+func (s *Server) beforeDecoding(r *http.Request, rule access.Path) (*http.Request, access.Path) {
 	if rule.Area == access.Executors {
-		if _, ok := s.tokenlessPeer(r); ok {
-			return access.Path{Area: access.Public} // logInExecutor makes up for it
+		if peer, ok := s.tokenlessPeer(r); ok {
+			return r.WithContext(context.WithValue(r.Context(), peerKey{}, peer.UID())), access.Path{Area: access.Public} // see logInExecutor
 		}
 	}
-	return rule
+	return r, rule
 }
 
 // logInExecutor returns r with the caller whose token is in the environment of the calling process, if r has

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"context"
 	"errors"
 	"io"
 	"math"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"mezzo/api/errs"
+	"mezzo/api/ids"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/containerizer/logger"
 	"mezzo/internal/tenantfs/files"
@@ -28,7 +30,11 @@ const (
 // ends the stream and returns nil.
 func (s *containerCalls) follow(w http.ResponseWriter, r *http.Request, c listedContainer, tailBytes uint64) error {
 	root := c.sandbox(s.workDir)
-	changes := newWriteWatcher()
+	changes := &writeWatcher{} // without inotify, the files are only polled
+	if done, err := s.watchers.Open(accountIn(r.Context())); err == nil {
+		defer done()
+		changes = newWriteWatcher()
+	}
 	defer changes.close()
 	followers := []*fileFollower{
 		{place: files.Place{Root: root, Rel: logger.Stdout}, stream: agent.ProcessIO_Data_STDOUT, changes: changes},
@@ -65,11 +71,9 @@ func (s *containerCalls) follow(w http.ResponseWriter, r *http.Request, c listed
 			}
 		case <-poll.C:
 			// Check for the container's end before reading the files, so that the last read sees all output.
-			snap, err := s.snapshot(r.Context())
-			if err != nil {
+			if ended, err = s.isGone(r.Context(), c.id); err != nil {
 				return nil
 			}
-			ended = !snap.exists(c.id)
 			for _, f := range followers {
 				if f.advance(out.data) != nil {
 					return nil
@@ -84,6 +88,15 @@ func (s *containerCalls) follow(w http.ResponseWriter, r *http.Request, c listed
 		}
 	}
 	return nil
+}
+
+// isGone reports whether a container no longer exists. While that of a task or an executor does, it takes no snapshot.
+func (s *containerCalls) isGone(ctx context.Context, id ids.ContainerID) (bool, error) {
+	if view, err := s.viewOf(ctx, id); err != nil || (&Snapshot{View: view}).exists(id) {
+		return false, err
+	}
+	snap, err := s.snapshot(ctx)
+	return err == nil && !snap.exists(id), err
 }
 
 // fileFollower reads one output file across log rotations: when the file is full, the logger renames

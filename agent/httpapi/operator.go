@@ -3,7 +3,6 @@ package httpapi
 import (
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"net/http"
 	"slices"
@@ -17,6 +16,7 @@ import (
 	"mezzo/agent/task"
 	"mezzo/api/codec"
 	"mezzo/api/errs"
+	"mezzo/api/intake"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/mesosjson"
@@ -58,7 +58,11 @@ func (s *Server) operator(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "Expecting 'Content-Type' of application/json or application/x-protobuf", http.StatusUnsupportedMediaType)
 		return
 	}
-	call, status, err := readCall(w, r, in)
+	body, err := s.intake.Read(http.MaxBytesReader(w, r.Body, maxCallBytes), s.accounts.memoryOf(r))
+	if err == nil {
+		defer body.Done() // a stream keeps its call
+	}
+	call, status, err := parseCall(body, err, in)
 	if err != nil {
 		http.Error(w, err.Error(), status)
 		return
@@ -82,14 +86,17 @@ func (s *Server) operator(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// readCall reads and checks a call. If it returns an error, status is the one to answer with.
-func readCall(w http.ResponseWriter, r *http.Request, in codec.Codec) (call *agent.Call, status int, err error) {
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxCallBytes))
+// parseCall decodes and checks a call, unless readErr is set. If it returns an error, status is the one to answer with.
+func parseCall(body *intake.Call, readErr error, in codec.Codec) (call *agent.Call, status int, err error) {
+	err = readErr
 	if tooBig := (*http.MaxBytesError)(nil); errors.As(err, &tooBig) {
 		return nil, http.StatusRequestEntityTooLarge, fmt.Errorf("call of more than %d bytes: %w", maxCallBytes, errs.Exhausted)
 	}
+	if errors.Is(err, errs.Exhausted) {
+		return nil, http.StatusTooManyRequests, err
+	}
 	if err == nil {
-		call, err = decodeCall(in, body)
+		call, err = decodeCall(in, body.Body)
 	}
 	if err == nil {
 		err = checkCall(call)
@@ -170,6 +177,13 @@ func (s *Server) answer(w http.ResponseWriter, r *http.Request, call *agent.Call
 	handler, ok := readHandlers[call.GetType()]
 	if !ok {
 		return fmt.Errorf("call %s: %w", call.GetType(), errs.Unsupported)
+	}
+	if call.GetType() == agent.Call_GET_VOLUMES {
+		leave, err := s.measuring.Enter(r.Context(), accountIn(r.Context()))
+		if err != nil {
+			return err
+		}
+		defer leave()
 	}
 	snap, err := s.visible(r.Context())
 	if err != nil {

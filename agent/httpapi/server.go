@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"mezzo/access"
 	"mezzo/access/guard"
 	"mezzo/agent/core"
 	"mezzo/agent/session"
@@ -23,6 +24,7 @@ import (
 	"mezzo/api/refusal"
 	"mezzo/api/web"
 	"mezzo/internal/httpserve"
+	"mezzo/internal/lanes"
 	"mezzo/internal/loglevel"
 	"mezzo/internal/prom"
 	"mezzo/network"
@@ -82,10 +84,10 @@ type Server struct {
 	Config
 	start      time.Time // when the agent started
 	containers *containerCalls
-	intake     *intake.Intake // bounds the memory for executors' calls
-	volumesMu  sync.Mutex     // serializes GET_VOLUMES, which walks all files of the volumes
-	transfers  sync.Map       // has the owner of each caller whose export or import of a volume is in progress
-	logs       logCount       // the requests for web.LogPath that are in progress
+	accounts   *accounts
+	intake     *intake.Intake // bounds the memory for calls
+	measuring  *lanes.Lanes   // serializes the GET_VOLUMES of an account, each of which walks all files of its volumes
+	transfers  sync.Map       // has each account whose export or import of a volume is in progress
 
 	once     sync.Once
 	handlers map[string]http.HandlerFunc // by path; built on the first request
@@ -93,10 +95,12 @@ type Server struct {
 
 // New returns a Server. The caller must call Close when it is done with it.
 func New(c Config) *Server {
-	s := &Server{Config: c, start: time.Now(), intake: intake.New(callMemoryLimit)}
+	s := &Server{Config: c, start: time.Now(), intake: intake.New(callMemoryBytes), measuring: lanes.New(1)}
+	s.accounts = newAccounts(c.Guard == nil || !c.Guard.Requires(access.Read))
 	s.containers = &containerCalls{
 		core: c.Core, snapshot: c.Snapshot, sessions: session.New(c.Processes.Exec), terminals: c.Processes,
 		authorize: s.authorizeCall, grant: s.grantFor, workDir: c.WorkDir, log: c.Log,
+		viewOf: c.ViewOf, watchers: s.accounts.watchers,
 	}
 	return s
 }

@@ -70,7 +70,7 @@ func (s *containerCalls) startSession(ctx context.Context, call *agent.Call) (*s
 	if spec.Grant, err = s.grant(ctx, call); err != nil {
 		return nil, nil, err
 	}
-	return s.sessions.Launch(ctx, sessionKey(id), parent.id, spec)
+	return s.sessions.Launch(ctx, accountIn(ctx), sessionKey(id), parent.id, spec)
 }
 
 // closeSession ends a session whose caller is done with it.

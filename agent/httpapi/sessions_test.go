@@ -67,7 +67,7 @@ func TestInputConnectionIsNotReused(t *testing.T) {
 	s := newTestServer(t)
 	allow := func(http.ResponseWriter, *http.Request, *agent.Call) bool { return true }
 	calls := &containerCalls{sessions: session.New(runExited), authorize: allow, grant: s.grantFor, log: s.Log}
-	if _, _, err := calls.sessions.Launch(t.Context(), "shell", "task", containerizer.ExecSpec{}); err != nil {
+	if _, _, err := calls.sessions.Launch(t.Context(), "", "shell", "task", containerizer.ExecSpec{}); err != nil {
 		t.Fatal(err)
 	}
 	server := httptest.NewServer(http.HandlerFunc(calls.attachInput))

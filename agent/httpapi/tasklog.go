@@ -13,12 +13,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/coder/websocket"
 
-	"mezzo/access/guard"
 	"mezzo/agent/task"
 	"mezzo/agent/tasklog"
 	"mezzo/api/errs"
@@ -36,31 +34,7 @@ const (
 	logInterval = 200 * time.Millisecond
 	// maxCatchUp is how many chunks of each stream a log sends before it counts as live, even if the task writes faster.
 	maxCatchUp = 16 << 10
-	// maxLogsOfCaller is how many logs one caller may have open. A task can make each of them keep 128 files open.
-	maxLogsOfCaller = 256
 )
-
-// logCount counts the open logs of each caller. The zero value is ready for use.
-type logCount struct {
-	mu   sync.Mutex
-	open map[string]int // no entry is 0
-}
-
-// add adds n to the logs of a caller, unless that exceeds maxLogsOfCaller.
-func (c *logCount) add(caller string, n int) (ok bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.open[caller]+n > maxLogsOfCaller {
-		return false
-	}
-	if c.open == nil {
-		c.open = map[string]int{}
-	}
-	if c.open[caller] += n; c.open[caller] == 0 {
-		delete(c.open, caller)
-	}
-	return true
-}
 
 // taskLog is a task's output, opened as a request asks for it.
 type taskLog struct {
@@ -238,11 +212,11 @@ func (s taskAPI) openTail(r *http.Request) (*taskLog, error) {
 
 // taskLog serves web.LogPath.
 func (s taskAPI) taskLog(w http.ResponseWriter, r *http.Request) error {
-	caller := guard.Caller(r.Context()).String()
-	if !s.logs.add(caller, +1) {
-		return fmt.Errorf("%s has %d logs open on this agent; close some: %w", caller, maxLogsOfCaller, errs.Exhausted)
+	done, err := s.accounts.logs.Open(accountIn(r.Context()))
+	if err != nil {
+		return err
 	}
-	defer s.logs.add(caller, -1)
+	defer done()
 	if r.Header.Get("Upgrade") != "" {
 		s.logOnSocket(w, r)
 		return nil

@@ -53,10 +53,7 @@ func (s *Snapshot) namedInUse() map[namedVolume][]string {
 }
 
 // getVolumes answers GET_VOLUMES with the named volumes that the caller may see, and their sizes.
-// Calls are serialized, because measuring a volume walks all its files.
 func (s *Server) getVolumes(snap *Snapshot) (*agent.Response_GetVolumes, error) {
-	s.volumesMu.Lock()
-	defer s.volumesMu.Unlock()
 	all, err := sandbox.ListNamed(s.WorkDir)
 	if err != nil {
 		return nil, err

@@ -7,11 +7,13 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 
 	"golang.org/x/sys/unix"
 
 	"mezzo/agent/workdir"
 	"mezzo/api/errs"
+	"mezzo/api/ledger"
 	"mezzo/internal/tenantfs"
 )
 
@@ -22,14 +24,36 @@ import (
 // namedPattern matches the directories of named volumes, except those that are being removed.
 const namedPattern = "@*/@*/*"
 
-// MaxNamed is how many named volumes an agent may have.
-const MaxNamed = 1000
+// namedLimit shares the named volumes of an agent among principals.
+var namedLimit = ledger.Limit{
+	What: "named volumes on this agent", Each: ledger.Unlimited, Total: 1000, OpenToAnonymous: true, Fix: namedFix,
+}
+
+const namedFix = "remove some that are not needed, with `mezzo volumes rm`"
+
+// namedMu is held from the count of the volumes until a new one exists, and while their owners' directories are removed.
+var namedMu sync.Mutex
+
+// checkNamedShare returns an error unless the principal of ownerDir may have another volume. It counts those of all its roles.
+func checkNamedShare(root, ownerDir string) error {
+	all, err := fs.Glob(os.DirFS(root), namedPattern)
+	if err != nil {
+		return err
+	}
+	held := int64(0)
+	for _, volumeDir := range all {
+		if filepath.Base(filepath.Dir(volumeDir)) == filepath.Base(ownerDir) {
+			held++
+		}
+	}
+	return namedLimit.Check(workdir.NamedOwner("@", filepath.Base(ownerDir)).Principal, held, int64(len(all)), 1)
+}
 
 // EnsureNamed creates the directory of a named volume, unless it exists. ownerDir is its parent,
 // <NamedRoot>/@<role>/@<principal>. minFree is the fraction of the disk, from 0 to 1, that must be
 // free to create a volume.
 //
-// Errors: errs.Exhausted if the disk is too full or the agent already has MaxNamed volumes.
+// Errors: errs.Exhausted if the disk is too full or the principal has its share of the volumes.
 func EnsureNamed(workDir, ownerDir, name string, minFree float64) error {
 	volumeDir := filepath.Join(ownerDir, name)
 	if _, err := os.Lstat(volumeDir); err == nil {
@@ -42,17 +66,17 @@ func EnsureNamed(workDir, ownerDir, name string, minFree float64) error {
 	if err := os.Mkdir(root, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("make volume %q: %w", name, err)
 	}
-	const hint = "remove some that are not needed, with `mezzo volumes rm`"
-	if all, err := fs.Glob(os.DirFS(root), namedPattern); err != nil || len(all) >= MaxNamed {
-		return errors.Join(err, fmt.Errorf("make volume %q: the agent already has %d named volumes; %s: %w",
-			name, len(all), hint, errs.Exhausted))
+	namedMu.Lock()
+	defer namedMu.Unlock()
+	if err := checkNamedShare(root, ownerDir); err != nil {
+		return fmt.Errorf("make volume %q: %w", name, err)
 	}
 	var st unix.Statfs_t
 	if err := unix.Statfs(root, &st); err != nil {
 		return fmt.Errorf("make volume %q: %w", name, err)
 	}
 	if float64(st.Bavail) < minFree*float64(st.Blocks) {
-		return fmt.Errorf("make volume %q: less than %.0f%% of the agent's disk is free; %s: %w", name, 100*minFree, hint, errs.Exhausted)
+		return fmt.Errorf("make volume %q: less than %.0f%% of the agent's disk is free; %s: %w", name, 100*minFree, namedFix, errs.Exhausted)
 	}
 	if err := os.MkdirAll(volumeDir, 0o700); err != nil {
 		return fmt.Errorf("make volume %q: %w", name, err)
@@ -113,5 +137,9 @@ func RemoveNamed(workDir string, o workdir.Owner, name string) (deleteData func(
 	if err != nil {
 		return nil, errors.Join(err, tenantfs.RemoveAll(trash))
 	}
+	namedMu.Lock()
+	defer namedMu.Unlock()
+	_ = os.Remove(filepath.Dir(volumeDir)) // both fail unless they are empty
+	_ = os.Remove(filepath.Dir(filepath.Dir(volumeDir)))
 	return func() error { return tenantfs.RemoveAll(trash) }, nil
 }

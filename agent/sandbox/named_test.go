@@ -15,7 +15,7 @@ import (
 // TestNamed checks named volumes, as in docker's `--volume name:/path`, whose data is in
 // volumes/named/@<role>/@<principal>/<name>/data. Each owner must get a separate directory, even if
 // its role or principal contains slashes or "..", or is very long. The test also checks listing,
-// removal, and the limits on disk space and on the number of volumes.
+// removal, and the limit on disk space.
 func TestNamed(t *testing.T) {
 	dir := t.TempDir()
 	owners := []workdir.Owner{
@@ -93,11 +93,27 @@ func TestNamed(t *testing.T) {
 		!strings.Contains(err.Error(), "mezzo volumes") {
 		t.Errorf("on a full disk: got %v, want errs.Exhausted with a hint", err)
 	}
-	// The volumes of the other owners count toward the limit too, so the last call must fail.
-	for i := range MaxNamed {
-		err = EnsureNamed(dir, workdir.NamedVolumesDir(dir, owners[0]), fmt.Sprint("v", i), 0)
-	}
-	if !errors.Is(err, errs.Exhausted) {
-		t.Errorf("creating more than %d volumes: got %v, want errs.Exhausted", MaxNamed, err)
+}
+
+// TestNamedVolumesAreShared lets one principal take all the volumes that it can, in several roles.
+func TestNamedVolumesAreShared(t *testing.T) {
+	defer func(total int64) { namedLimit.Total = total }(namedLimit.Total)
+	namedLimit.Total = 40
+	dir := t.TempDir()
+	for _, row := range []struct {
+		principal string
+		want      int
+	}{{"greedy", 30}, {"second", 5}} {
+		for i := 0; ; i++ {
+			owner := workdir.Owner{Role: fmt.Sprint("r", i%3), Principal: row.principal}
+			err := EnsureNamed(dir, workdir.NamedVolumesDir(dir, owner), fmt.Sprint(i), 0)
+			if err == nil {
+				continue
+			}
+			if i != row.want || !errors.Is(err, errs.Exhausted) || !strings.Contains(err.Error(), row.principal) {
+				t.Errorf("%s got %d volumes, want %d: %v", row.principal, i, row.want, err)
+			}
+			break
+		}
 	}
 }

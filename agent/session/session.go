@@ -32,7 +32,7 @@ type Chunk struct {
 type Runner func(ctx context.Context, id ids.ContainerID, s containerizer.ExecSpec, io containerizer.Streams) (containerizer.Process, error)
 
 // maxEnded is the number of ended sessions that are kept so that callers can still get their exit
-// codes.
+// codes. Above it, the account with the most loses its oldest.
 const maxEnded = 256
 
 // Sessions tracks the extra processes that callers of the agent's HTTP API run in containers. It is
@@ -42,7 +42,7 @@ type Sessions struct {
 
 	mu    sync.Mutex          // guards the fields below and Session.proc
 	byID  map[string]*Session // starting, running and recently ended sessions
-	ended []string            // IDs of ended sessions, oldest first; at most maxEnded
+	ended []*Session          // oldest first; at most maxEnded
 }
 
 // New returns an empty set of sessions, which start their processes with run.
@@ -52,6 +52,8 @@ func New(run Runner) *Sessions { return &Sessions{run: run, byID: make(map[strin
 type Session struct {
 	ID     string          // a nested container's ID to the API, which is why errors say "container"
 	Parent ids.ContainerID // the container it runs in
+
+	account string // of the caller that launched it
 
 	proc  containerizer.Process // nil while Launch is starting the process
 	stdin *io.PipeWriter
@@ -77,10 +79,11 @@ type Reader struct {
 //
 // Errors: errs.Exists if the ID is in use, and any error from the Runner.
 func (ss *Sessions) Launch(
-	ctx context.Context, id string, parent ids.ContainerID, spec containerizer.ExecSpec,
+	ctx context.Context, account, id string, parent ids.ContainerID, spec containerizer.ExecSpec,
 ) (*Session, *Reader, error) {
 	stdinReader, stdin := io.Pipe()
 	s := &Session{ID: id, Parent: parent, stdin: stdin, done: make(chan struct{}), readers: make(map[*Reader]struct{})}
+	s.account = account
 	s.first = s.Subscribe()
 	if err := ss.add(s); err != nil {
 		return nil, nil, err
@@ -99,7 +102,7 @@ func (ss *Sessions) Launch(
 		_ = stdinReader.CloseWithError(io.ErrClosedPipe) // makes Input fail; always returns nil
 		// The order matters. Once s.end has run, a caller may Remove the session and launch another
 		// with the same ID, which a late markEnded would list as ended.
-		ss.markEnded(id)
+		ss.markEnded(s)
 		s.end(code, unknown || err != nil)
 	}()
 	return s, s.first, nil
@@ -121,20 +124,26 @@ func (ss *Sessions) drop(s *Session) {
 	defer ss.mu.Unlock()
 	if ss.byID[s.ID] == s {
 		delete(ss.byID, s.ID)
-		ss.ended = slices.DeleteFunc(ss.ended, func(id string) bool { return id == s.ID })
+		ss.ended = slices.DeleteFunc(ss.ended, func(other *Session) bool { return other == s })
 	}
 }
 
-// markEnded records that a session has ended, and forgets the oldest ended session if there are more
-// than maxEnded.
-func (ss *Sessions) markEnded(id string) {
+// markEnded records that a session has ended, and forgets another if there are more than maxEnded.
+func (ss *Sessions) markEnded(s *Session) {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
-	ss.ended = append(ss.ended, id)
-	if len(ss.ended) > maxEnded {
-		delete(ss.byID, ss.ended[0])
-		ss.ended = ss.ended[1:]
+	ss.ended = append(ss.ended, s)
+	if len(ss.ended) <= maxEnded {
+		return
 	}
+	counts, most := map[string]int{}, 0
+	for _, other := range ss.ended {
+		counts[other.account]++
+		most = max(most, counts[other.account])
+	}
+	i := slices.IndexFunc(ss.ended, func(other *Session) bool { return counts[other.account] == most })
+	delete(ss.byID, ss.ended[i].ID)
+	ss.ended = slices.Delete(ss.ended, i, i+1)
 }
 
 // Find returns a running or recently ended session.

@@ -75,11 +75,11 @@ func readAll(r *Reader) (stdout, stderr string) {
 // that was closed does not block the others, and the exit code is available afterwards.
 func TestSession(t *testing.T) {
 	sessions := New(runFake)
-	s, r, err := sessions.Launch(t.Context(), "s1", "c1", containerizer.ExecSpec{Value: "x"})
+	s, r, err := sessions.Launch(t.Context(), "", "s1", "c1", containerizer.ExecSpec{Value: "x"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := sessions.Launch(t.Context(), "s1", "c1", containerizer.ExecSpec{}); !errors.Is(err, errs.Exists) {
+	if _, _, err := sessions.Launch(t.Context(), "", "s1", "c1", containerizer.ExecSpec{}); !errors.Is(err, errs.Exists) {
 		t.Errorf("Launch with a duplicate ID: got %v, want errs.Exists", err)
 	}
 	second := s.Subscribe()
@@ -131,7 +131,7 @@ func TestSession(t *testing.T) {
 // found afterwards.
 func TestFailedLaunch(t *testing.T) {
 	sessions := New(runFake)
-	if _, _, err := sessions.Launch(t.Context(), "s1", "c1", containerizer.ExecSpec{Value: "fail"}); !errors.Is(err, errs.Conflict) {
+	if _, _, err := sessions.Launch(t.Context(), "", "s1", "c1", containerizer.ExecSpec{Value: "fail"}); !errors.Is(err, errs.Conflict) {
 		t.Errorf("Launch: got %v, want errs.Conflict", err)
 	}
 	if _, err := sessions.Find("s1"); !errors.Is(err, errs.NotFound) {
@@ -144,7 +144,11 @@ func TestFailedLaunch(t *testing.T) {
 func TestEndedSessionsAreBounded(t *testing.T) {
 	sessions := New(runFake)
 	for i := range maxEnded + 10 {
-		s, r, err := sessions.Launch(t.Context(), strings.Repeat("x", i+1), "c1", containerizer.ExecSpec{})
+		account := "greedy"
+		if i == 0 {
+			account = "modest"
+		}
+		s, r, err := sessions.Launch(t.Context(), account, strings.Repeat("x", i+1), "c1", containerizer.ExecSpec{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -154,7 +158,10 @@ func TestEndedSessionsAreBounded(t *testing.T) {
 		<-s.Done()
 		r.Close()
 	}
-	s, _, err := sessions.Launch(t.Context(), "last", "c1", containerizer.ExecSpec{})
+	if _, err := sessions.Find("x"); err != nil {
+		t.Errorf("the sessions of another account have displaced the first: %v", err)
+	}
+	s, _, err := sessions.Launch(t.Context(), "", "last", "c1", containerizer.ExecSpec{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -173,7 +180,7 @@ func TestReusedID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sessions := New(runFake)
 		launch := func(id string) *Session {
-			s, _, err := sessions.Launch(t.Context(), id, "c1", containerizer.ExecSpec{})
+			s, _, err := sessions.Launch(t.Context(), "", id, "c1", containerizer.ExecSpec{})
 			if err != nil {
 				t.Fatal(err)
 			}

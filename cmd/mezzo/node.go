@@ -26,6 +26,7 @@ import (
 	"mezzo/isolator"
 	"mezzo/isolator/cgroups2"
 	"mezzo/isolator/devices"
+	"mezzo/isolator/node"
 	"mezzo/isolator/security"
 	"mezzo/network"
 )
@@ -152,6 +153,8 @@ func (c nodeConfig) open(ctx context.Context, dir string, workDirs []string, log
 		return nil, err
 	} else if m.cgroups, err = cgroups2.SetUpRoot(ctx); err != nil {
 		return nil, err
+	} else if err := node.WidenTables("/proc"); err != nil {
+		log.Warn("one task can take all terminals or all contexts for asynchronous I/O of this machine", "err", err)
 	}
 	containerd := daemon.Config{Address: c.containerd, Dir: filepath.Join(dir, "containerd"), AutoRestart: true}
 	containerd.Running = func() (all []string, _ error) {

@@ -14,10 +14,12 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"strings"
 	"sync"
 	"time"
 
 	"mezzo/api/errs"
+	"mezzo/api/ledger"
 	"mezzo/internal/atomicfile"
 )
 
@@ -32,6 +34,9 @@ const (
 	Lowest  = 0x00080000
 	Highest = 0x6fffffff
 )
+
+// slots is the number of ranges.
+const slots = (Highest - Lowest + 1) / Size
 
 // Table records which range belongs to which tenant. It is safe for concurrent use.
 type Table struct {
@@ -70,21 +75,47 @@ func Open(path string) (*Table, error) {
 	return t, nil
 }
 
+// rangeLimit shares the ranges among principals, which can have any number of roles.
+var rangeLimit = ledger.Limit{
+	What: "ranges of user IDs on this agent", Each: 1024, Total: slots, OpenToAnonymous: true,
+	Fix: "use fewer roles; a role's range is free an hour after its last launch, once its tasks have ended",
+}
+
+// principalOf returns the principal of a tenant, whose name is "ROLE PRINCIPAL". A role has no spaces.
+func principalOf(tenant string) string {
+	_, principal, _ := strings.Cut(strings.TrimPrefix(tenant, highPrefix), " ")
+	return principal
+}
+
+// chooseFor returns the first ID of a free range, if the tenant's principal may have another. t.mu must be held.
+func (t *Table) chooseFor(tenant string) (uint32, error) {
+	principal, held := principalOf(tenant), int64(0)
+	for other := range t.ranges {
+		if principalOf(other) == principal {
+			held++
+		}
+	}
+	if err := rangeLimit.Check(principal, held, int64(len(t.ranges)), 1); err != nil {
+		return 0, err
+	}
+	return choose(tenant, t.ranges, t.reserved)
+}
+
 // First returns the first ID of a tenant's range, and assigns a free range to a new tenant. If none
-// is free, it reclaims the ranges of idle tenants.
+// is available, it reclaims the ranges of idle tenants.
 //
 // Errors: errs.Exhausted if no range is available.
 func (t *Table) First(tenant string) (uint32, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.lastLookup[tenant] = time.Now()
 	if first, ok := t.ranges[tenant]; ok {
+		t.lastLookup[tenant] = time.Now()
 		return first, nil
 	}
-	first, err := choose(tenant, t.ranges, t.reserved)
+	first, err := t.chooseFor(tenant)
 	if errors.Is(err, errs.Exhausted) {
 		if err = t.reclaimIdle(); err == nil {
-			first, err = choose(tenant, t.ranges, t.reserved)
+			first, err = t.chooseFor(tenant)
 		}
 	}
 	if err != nil {
@@ -95,6 +126,7 @@ func (t *Table) First(tenant string) (uint32, error) {
 		delete(t.ranges, tenant)
 		return 0, fmt.Errorf("IDs of containers' users: %w", err)
 	}
+	t.lastLookup[tenant] = time.Now()
 	return first, nil
 }
 
@@ -130,7 +162,6 @@ func (t *Table) save() error {
 // choose returns the first ID of a free range. It probes linearly from a hash of the tenant's name,
 // so a tenant nearly always gets the same range on every machine, even after the file has been lost.
 func choose(tenant string, taken map[string]uint32, reserved []span) (uint32, error) {
-	const slots = (Highest - Lowest + 1) / Size
 	used := make(map[uint32]bool, len(taken))
 	for _, first := range taken {
 		used[first] = true

@@ -135,3 +135,21 @@ func TestChoose(t *testing.T) {
 		t.Errorf("got %v, want %v", err, errs.Exhausted)
 	}
 }
+
+// TestRangesAreShared lets a principal take ranges for new roles until it is refused.
+func TestRangesAreShared(t *testing.T) {
+	defer func(n int64) { rangeLimit.Each = n }(rangeLimit.Each)
+	rangeLimit.Each = 4
+	table := mustOpen(t, filepath.Join(t.TempDir(), "ids"))
+	table.proc = t.TempDir()
+	for i := range 3 { // a high ID needs a second range
+		if _, err := table.Mapping(fmt.Sprint("role", i, " greedy"), []uint32{Size}); errors.Is(err, errs.Exhausted) != (i == 2) {
+			t.Errorf("role %d: %v", i, err)
+		}
+	}
+	for _, tenant := range []string{"role0 greedy", "role0 modest"} {
+		if _, err := table.First(tenant); err != nil {
+			t.Errorf("%s: %v", tenant, err)
+		}
+	}
+}

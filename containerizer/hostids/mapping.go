@@ -27,6 +27,9 @@ type Mapping []specs.LinuxIDMapping
 // a line has up to 28 (user_namespaces(7)).
 const maxExtents = 128
 
+// highPrefix comes before a tenant's name for its second range. That name begins with a role, so never with a slash.
+const highPrefix = "/high "
+
 // Mapping returns the mapping for a container of the tenant. It has all IDs below Size, and the needed ones.
 //
 // Errors: errs.Invalid if the needed IDs don't fit; those of First.
@@ -43,7 +46,7 @@ func (t *Table) Mapping(tenant string, needed []uint32) (Mapping, error) {
 	if len(high) == 0 {
 		return m, nil
 	}
-	second, err := t.First("/high " + tenant) // a tenant's name begins with its role, so never with a slash
+	second, err := t.First(highPrefix + tenant)
 	if err != nil {
 		return nil, err
 	}
@@ -85,15 +88,6 @@ func (m Mapping) HostID(id uint32) (uint32, bool) {
 		}
 	}
 	return 0, false
-}
-
-// String returns the mapping as containerd reads it: "container:host:size,…".
-func (m Mapping) String() string {
-	entries := make([]string, len(m))
-	for i, e := range m {
-		entries[i] = fmt.Sprintf("%d:%d:%d", e.ContainerID, e.HostID, e.Size)
-	}
-	return strings.Join(entries, ",")
 }
 
 // ParseMapping parses the text of /proc/PID/uid_map.

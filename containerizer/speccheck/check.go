@@ -44,7 +44,8 @@ type Facts struct {
 	// Rlimits has the agent's own hard limits, by names such as RLIMIT_NOFILE. A missing limit has no bound.
 	Rlimits map[string]uint64
 
-	Network Network // the namespaces that the container may join
+	Network   Network // the namespaces of its network, which the container may join
+	UsersPath string  // the user namespace that the agent has made for the container alone
 }
 
 // Network describes the network namespace that the agent has made for the container or its group. It is the

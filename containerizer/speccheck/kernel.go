@@ -77,15 +77,16 @@ func (c checker) inOwnNetwork() bool {
 	return c.f.Network.Path != "" && hasNamespace(c.s, specs.NetworkNamespace)
 }
 
-// namespaces checks that the container has namespaces of its own. It may join only those of its network.
+// namespaces checks that the container has namespaces of its own. It may join only those that the agent has made for it.
 func (c checker) namespaces() error {
 	for _, n := range c.s.Linux.Namespaces {
 		known := slices.Contains(private, n.Type) || n.Type == specs.NetworkNamespace || n.Type == specs.UserNamespace
 		allowed := specs.LinuxNamespace{Type: n.Type}
-		if n.Type == specs.NetworkNamespace {
+		switch {
+		case n.Type == specs.NetworkNamespace:
 			allowed.Path = c.f.Network.Path
-		} else if n.Type == specs.UserNamespace && n.Path != "" {
-			allowed.Path = c.f.Network.UsersPath
+		case n.Type == specs.UserNamespace && (n.Path == c.f.UsersPath || n.Path == c.f.Network.UsersPath):
+			allowed.Path = n.Path
 		}
 		if !known || n != allowed {
 			return refuse("has the %s namespace %q", n.Type, n.Path)

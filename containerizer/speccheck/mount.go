@@ -19,7 +19,7 @@ var mountOptions = map[string][]string{
 	"tmpfs":  {"nosuid", "nodev", "noexec", "exec", "ro", "rw", "strictatime", "mode", "size", "uid", "gid"},
 	"proc":   {"nosuid", "nodev", "noexec"},
 	"mqueue": {"nosuid", "nodev", "noexec"},
-	"devpts": {"nosuid", "noexec", "newinstance", "ptmxmode", "mode", "gid"},
+	"devpts": {"nosuid", "noexec", "newinstance", "ptmxmode", "mode", "gid", "max"},
 	"sysfs":  {"nosuid", "nodev", "noexec", "ro", "rw"},
 	"cgroup": {"nosuid", "nodev", "noexec", "ro", "rw", "relatime"},
 }

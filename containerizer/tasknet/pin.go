@@ -5,60 +5,38 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"runtime"
-	"syscall"
 
 	"golang.org/x/sys/unix"
 
+	"mezzo/containerizer/hostids"
 	"mezzo/internal/setns"
 )
 
 // pin creates the namespaces of n, and mounts them in n.Dir.
 //
 // Only the user namespace that owns a network namespace may mount its sysfs or configure it, and the owner is
-// fixed at creation. A thread can't create a user namespace, so a child process creates both. The child never
-// runs: tracing stops it at its exec.
+// fixed at creation. So pin creates both together.
 func pin(n *Namespace) error {
-	attr := &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWNET, Ptrace: true, Pdeathsig: syscall.SIGKILL}
 	pins := []string{netPin}
 	if n.Users != nil {
 		pins = append(pins, userPin)
-		attr.Cloneflags |= unix.CLONE_NEWUSER
-		attr.GidMappingsEnableSetgroups = true
-		for _, m := range n.Users {
-			attr.UidMappings = append(attr.UidMappings,
-				syscall.SysProcIDMap{ContainerID: int(m.ContainerID), HostID: int(m.HostID), Size: int(m.Size)})
-		}
-		attr.GidMappings = attr.UidMappings
 	}
-	runtime.LockOSThread() // the child dies with the thread that has started it
-	defer runtime.UnlockOSThread()
-	pid, err := syscall.ForkExec("/proc/self/exe", []string{"mezzo-namespaces"}, &syscall.ProcAttr{Sys: attr})
+	err := hostids.NewNamespaces(n.Users, unix.CLONE_NEWNET, func(dir string) error {
+		for _, name := range pins {
+			target := filepath.Join(n.Dir, name)
+			if err := os.WriteFile(target, nil, 0o600); err != nil {
+				return err
+			}
+			if err := unix.Mount(filepath.Join(dir, name), target, "", unix.MS_BIND, ""); err != nil {
+				return os.NewSyscallError("mount", err)
+			}
+		}
+		return nil
+	})
 	if err != nil {
-		return fmt.Errorf("%w; check the sysctls user.max_net_namespaces and user.max_user_namespaces", err)
-	}
-	defer killAndReap(pid)
-	for _, name := range pins {
-		target := filepath.Join(n.Dir, name)
-		if err := os.WriteFile(target, nil, 0o600); err != nil {
-			return err
-		}
-		if err := unix.Mount(fmt.Sprintf("/proc/%d/ns/%s", pid, name), target, "", unix.MS_BIND, ""); err != nil {
-			return os.NewSyscallError("mount", err)
-		}
+		return err
 	}
 	return setns.Network(n.Path(), configure)
-}
-
-func killAndReap(pid int) {
-	_ = unix.Kill(pid, unix.SIGKILL) // it is our child, and not reaped yet
-	for {
-		var status unix.WaitStatus
-		_, err := unix.Wait4(pid, &status, 0, nil)
-		if again := errors.Is(err, unix.EINTR) || err == nil && status.Stopped(); !again {
-			return
-		}
-	}
 }
 
 // sysctls let every user of a container listen on low ports and use ping, as under Docker. The agent writes

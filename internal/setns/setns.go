@@ -17,7 +17,7 @@ func Network(path string, f func() error) error {
 		return fmt.Errorf("open the task's network: %w", err)
 	}
 	defer ns.Close() // read-only
-	return onSpareThread(func() error {
+	return OnSpareThread(func() error {
 		if err := unix.Setns(int(ns.Fd()), unix.CLONE_NEWNET); err != nil {
 			return fmt.Errorf("join the task's network: %w", err)
 		}
@@ -33,7 +33,7 @@ func Mounts(path string, f func() error) error {
 		return fmt.Errorf("open the task's mounts: %w", err)
 	}
 	defer ns.Close() // read-only
-	return onSpareThread(func() error {
+	return OnSpareThread(func() error {
 		err := unix.Unshare(unix.CLONE_FS) // the other threads must keep their root directory
 		if err == nil {
 			err = unix.Setns(int(ns.Fd()), unix.CLONE_NEWNS)
@@ -45,9 +45,9 @@ func Mounts(path string, f func() error) error {
 	})
 }
 
-// onSpareThread calls f on a thread that ends afterwards. That is never the main thread, which can't end, and
+// OnSpareThread calls f on a thread that ends afterwards. That is never the main thread, which can't end, and
 // whose namespace /proc/self shows.
-func onSpareThread(f func() error) error {
+func OnSpareThread(f func() error) error {
 	result := make(chan error)
 	go func() {
 		runtime.LockOSThread()
@@ -56,7 +56,7 @@ func onSpareThread(f func() error) error {
 			return
 		}
 		defer runtime.UnlockOSThread()
-		result <- onSpareThread(f) // this goroutine occupies the main thread meanwhile
+		result <- OnSpareThread(f) // this goroutine occupies the main thread meanwhile
 	}()
 	return <-result
 }

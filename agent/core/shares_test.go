@@ -1,0 +1,120 @@
+package core
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"mezzo/api/bounds"
+	"mezzo/api/errs"
+	"mezzo/api/grant"
+	"mezzo/api/ids"
+	"mezzo/api/link"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mesos/v1/agent"
+)
+
+func newAttachedCore() *Core {
+	c := newTestCore()
+	c.cfg.ExecutorRegistrationTimeout = time.Minute
+	n := 0
+	c.cfg.NewID = func() [16]byte { n++; return [16]byte{14: byte(n >> 8), 15: byte(n)} }
+	c.Step(epoch, Attached{&link.Welcome{AgentId: ids.AgentID("a1").Proto()}})
+	return c
+}
+
+func frameworkOf(principal string, n int) *v1.FrameworkInfo {
+	return &v1.FrameworkInfo{Id: ids.FrameworkID(fmt.Sprint(principal, n)).Proto(), Principal: &principal}
+}
+
+// subscribeExecutor starts a custom executor with the task "t", and returns its container.
+func subscribeExecutor(t *testing.T, c *Core, f *v1.FrameworkInfo) ids.ContainerID {
+	t.Helper()
+	x := &v1.ExecutorInfo{ExecutorId: ids.ExecutorID("e").Proto(), Command: &v1.CommandInfo{Value: new("x")}}
+	c.Step(epoch, runTask(&link.RunTask{
+		Framework: f, Task: &v1.TaskInfo{TaskId: ids.TaskID("t").Proto(), AgentId: ids.AgentID("a1").Proto(), Executor: x},
+	}))
+	container, _, err := c.ExecutorContainer(ids.FrameworkID(f.GetId().GetValue()), "e")
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.Step(epoch, Launched{Container: container, PID: 1})
+	c.Step(epoch, ExecutorSubscribed{Container: container})
+	return container
+}
+
+// TestPendingUpdatesAreShared checks that more frameworks get a principal no more unacknowledged updates.
+func TestPendingUpdatesAreShared(t *testing.T) {
+	c := newAttachedCore()
+	defer func(n int64) { pendingBytesLimit.Each = n }(pendingBytesLimit.Each)
+	pendingBytesLimit.Each = 7 * bounds.MiB / 2
+	send := func(principal string, n int) error {
+		container := subscribeExecutor(t, c, frameworkOf(principal, n))
+		s := &v1.TaskStatus{
+			TaskId: ids.TaskID("t").Proto(), State: v1.TaskState_TASK_RUNNING.Enum(), Uuid: fmt.Appendf(nil, "%016d", n),
+			Data: make([]byte, bounds.MiB),
+		}
+		err := c.CheckUpdate(container, s)
+		if err == nil {
+			c.Step(epoch, ExecutorUpdate{Container: container, Status: s})
+		}
+		return err
+	}
+	for n := range 5 {
+		if err := send("greedy", n); errors.Is(err, errs.Exhausted) != (n >= 3) {
+			t.Errorf("the update of framework %d: %v", n, err)
+		}
+	}
+	if err := send("modest", 0); err != nil {
+		t.Error(err)
+	}
+}
+
+// TestNestedContainersAreShared lets principals nest all the containers that they can, in several executors each.
+func TestNestedContainersAreShared(t *testing.T) {
+	c := newAttachedCore()
+	defer func(n int64) { nestedLimit.Total = n }(nestedLimit.Total)
+	nestedLimit.Total = 16
+	for _, row := range []struct {
+		principal string
+		want      int
+	}{{"greedy", 12}, {"second", 2}} {
+		got := 0
+		for n := range 20 {
+			id := &v1.ContainerID{Value: new("inner"), Parent: subscribeExecutor(t, c, frameworkOf(row.principal, n)).Proto()}
+			call := &agent.Call_LaunchContainer{ContainerId: id, Command: &v1.CommandInfo{Value: new("x")}}
+			effects := c.Step(epoch, LaunchContainer{Call: 1, What: call, Grant: grant.Everything()})
+			if slices.ContainsFunc(effects, func(e Effect) bool { _, ok := e.(Launch); return ok }) {
+				got++
+			}
+		}
+		if got != row.want {
+			t.Errorf("%s got %d nested containers, want %d", row.principal, got, row.want)
+		}
+	}
+}
+
+// TestCompletedTasksAreShared checks that a principal with many small frameworks loses its own completed tasks, and not those
+// of another. One run exceeds the number of frameworks, and the other the memory.
+func TestCompletedTasksAreShared(t *testing.T) {
+	for _, maxFrameworks := range []int{5, 1000} {
+		c := newAttachedCore()
+		c.cfg.MaxCompletedFrameworks, c.cfg.MaxCompletedTasksPerFramework = maxFrameworks, 100
+		labels := &v1.Labels{Labels: []*v1.Label{{Key: new(strings.Repeat("x", 60*bounds.KiB))}}}
+		complete := func(f *v1.FrameworkInfo, tasks int) {
+			for n := range tasks {
+				failAndAcknowledge(c, f, &v1.TaskInfo{TaskId: ids.TaskID(fmt.Sprint(n)).Proto(), AgentId: ids.AgentID("a1").Proto(), Labels: labels})
+			}
+		}
+		complete(frameworkOf("modest", 0), 20)
+		for n := range 60 {
+			complete(frameworkOf("greedy", n), 10)
+		}
+		if f := c.View().Completed[0]; f.Info.GetPrincipal() != "modest" || len(f.Completed) != 20 || c.Check() != nil {
+			t.Errorf("the oldest framework is %s, with %d tasks; want modest0, with 20 (%v)", f.Info.GetId(), len(f.Completed), c.Check())
+		}
+	}
+}

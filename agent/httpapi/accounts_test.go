@@ -1,0 +1,147 @@
+package httpapi
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+
+	"mezzo/access"
+	"mezzo/access/guard"
+	"mezzo/api/ids"
+	"mezzo/internal/testenv"
+)
+
+// newClosedServer returns a test server that needs logins. A token is the name of a login, or "container:ID". All logins are
+// admins, so that each can use the server's one task.
+func newClosedServer(t *testing.T) (s *Server, running ids.ContainerID) {
+	t.Helper()
+	s = newTestServer(t)
+	s.WorkDir = t.TempDir()
+	s.containers.workDir = s.WorkDir
+	quiet := slog.New(slog.DiscardHandler)
+	var err error
+	s.Guard, err = guard.New(guard.Config{Login: guard.Logins{Read: true, Write: true, Executors: true}}, guard.Deps{
+		Log: quiet, Audit: quiet, Token: func(text string) (access.Caller, error) {
+			if id, ok := strings.CutPrefix(text, "container:"); ok {
+				return access.Caller{Container: &access.Container{ID: ids.ContainerID(id)}}, nil
+			}
+			return access.Caller{Principal: text, Level: access.Admin}, nil
+		},
+	})
+	snap, snapErr := s.Snapshot(t.Context())
+	if err != nil || snapErr != nil {
+		t.Fatal(err, snapErr)
+	}
+	s.accounts = newAccounts(false)
+	s.containers.watchers = s.accounts.watchers
+	task := snap.Frameworks[0].Tasks[len(snap.Frameworks[0].Tasks)-1]
+	if err := os.MkdirAll(task.Run.Path(s.WorkDir), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	return s, task.Container
+}
+
+// serveAs answers a GET, or a POST if there is a body, and returns the status.
+func serveAs(ctx context.Context, s *Server, token, target string, body io.Reader) int {
+	r, w := httptest.NewRequestWithContext(ctx, http.MethodGet, target, body), httptest.NewRecorder()
+	if body != nil {
+		r.Method = http.MethodPost
+	}
+	r.Header.Set("Authorization", "Bearer "+token)
+	r.Header.Set("Content-Type", "application/json")
+	s.ServeHTTP(w, r)
+	return w.Code
+}
+
+// stalled is the rest of a body that never arrives.
+type stalled struct{ context.Context }
+
+func (s stalled) Read([]byte) (int, error) {
+	<-s.Done()
+	return 0, s.Err()
+}
+
+// TestRequestsAreShared lets the principal p keep open all the requests of a kind that it can, partly with the token of its
+// container. It must then be refused, but not another login, and not after its requests have ended.
+func TestRequestsAreShared(t *testing.T) {
+	defer func(n int64) { callMemoryLimit.Each = n }(callMemoryLimit.Each)
+	callMemoryLimit.Each = 1 << 20
+	large := `{"type": "GET_VERSION"}` + strings.Repeat(" ", 128<<10)
+	for _, row := range []struct {
+		name, target, body string
+		most               int64
+	}{
+		{"logs", "/task/log?framework=f1&task=run", "", logLimit.Each},
+		{"requests", "/api/v1", `{"type": "GET_VERSION"}`, requestLimit.Each},
+		{"memory", "/api/v1", large, 8},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s, container := newClosedServer(t)
+			ctx, leave := context.WithCancel(t.Context())
+			for i := range row.most {
+				if row.body == "" {
+					go serveAs(ctx, s, "p", row.target+"&follow=1", nil)
+				} else {
+					go serveAs(ctx, s, []string{"p", "container:" + string(container)}[i%2], row.target,
+						io.MultiReader(strings.NewReader(row.body), stalled{ctx}))
+				}
+				synctest.Wait()
+			}
+			want := func(login string, status int) {
+				var body io.Reader
+				if row.body != "" {
+					body = strings.NewReader(row.body + strings.Repeat(" ", 128<<10))
+				}
+				if got := serveAs(t.Context(), s, login, row.target, body); got != status {
+					t.Errorf("%s: %s gets the status %d, want %d", row.name, login, got, status)
+				}
+			}
+			want("p", http.StatusTooManyRequests)
+			want("other", http.StatusOK)
+			leave()
+			synctest.Wait()
+			want("p", http.StatusOK)
+		})
+	}
+}
+
+// TestFollowersLeaveInotify checks that the followers of output don't take the inotify instances of the machine's root.
+func TestFollowersLeaveInotify(t *testing.T) {
+	s, container := newClosedServer(t)
+	ctx, leave := context.WithCancel(t.Context())
+	var followers sync.WaitGroup
+	defer followers.Wait()
+	defer leave()
+	const n = 40
+	call := fmt.Sprintf(`{"type": "ATTACH_CONTAINER_OUTPUT", "attach_container_output": {"container_id": {"value": %q}}}`, container)
+	snap, _ := s.Snapshot(ctx) // newClosedServer has checked it
+	stdout := filepath.Join(snap.Frameworks[0].Tasks[len(snap.Frameworks[0].Tasks)-1].Run.Path(s.WorkDir), "stdout")
+	if err := os.WriteFile(stdout, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for range n {
+		followers.Go(func() { serveAs(ctx, s, "p", "/api/v1", strings.NewReader(call)) })
+	}
+	open := func(name string) (count int) {
+		fds, _ := filepath.Glob("/proc/self/fd/*")
+		for _, fd := range fds {
+			if to, _ := os.Readlink(fd); to == name {
+				count++
+			}
+		}
+		return count
+	}
+	testenv.Until(t, "all followers have opened the output", func() bool { return open(stdout) >= n })
+	if got := open("anon_inode:inotify"); got > int(watcherLimit.Each) {
+		t.Errorf("%d followers of one login have %d inotify instances", n, got)
+	}
+}

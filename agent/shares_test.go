@@ -1,0 +1,63 @@
+package agent
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"mezzo/agent/httpapi"
+	"mezzo/api/bounds"
+	"mezzo/api/mesos/v1/executor"
+)
+
+// TestLoopServesAccountsInTurn gives the loop 200 slow jobs of one account, and then a job of another.
+func TestLoopServesAccountsInTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		i := newInbox()
+		defer i.close()
+		slow, before := 0, -1
+		post := func(ctx context.Context, account string, job func()) {
+			if err := i.post(httpapi.WithAccount(ctx, account), job); err != nil {
+				t.Fatal(err)
+			}
+		}
+		canceled, cancel := context.WithCancel(t.Context())
+		post(canceled, "greedy", func() { t.Error("the job of a canceled request ran") })
+		cancel()
+		for range 200 {
+			post(t.Context(), "greedy", func() { slow++; <-time.After(time.Second) })
+		}
+		post(t.Context(), "modest", func() { before = slow })
+		for slow < 200 {
+			<-i.turns.ready
+			i.turns.run()
+		}
+		if before < 0 || before > 1 {
+			t.Errorf("the second account waited for %d jobs of the first, want at most 1", before)
+		}
+	})
+}
+
+// TestUnreadMessagesAreShared sends messages of the largest size to executors that don't read them.
+func TestUnreadMessagesAreShared(t *testing.T) {
+	u := newUnread()
+	message := &executor.Event{Message: &executor.Event_Message{Data: make([]byte, bounds.Message.Bytes)}}
+	fill := func(account string) chan *executor.Event {
+		stream := make(chan *executor.Event, executorQueue)
+		for len(stream) < executorQueue && u.admit(stream, account, message) {
+			stream <- message
+		}
+		return stream
+	}
+	first := fill("greedy")
+	wantEqual(t, "messages for the first executor", len(first), 8)
+	wantEqual(t, "messages for another of the same tenant", len(fill("greedy")), 0)
+	wantEqual(t, "a kill is admitted", u.admit(first, "greedy", &executor.Event{Kill: &executor.Event_Kill{}}), true)
+	first <- nil
+	wantEqual(t, "messages for another tenant", len(fill("second")), 8)
+	<-first
+	wantEqual(t, "messages after one was read", len(fill("greedy")), 1)
+	u.forget(first)
+	wantEqual(t, "messages after the first stream has ended", len(fill("greedy")), 7)
+}
