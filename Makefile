@@ -87,7 +87,7 @@ tested = $$(go list -f "{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end
 
 # The end-to-end tests use the machines of MEZZO_E2E_CLUSTER or Vagrant if there are any, and otherwise a VM of their own.
 OWN_VM = $(if $(MEZZO_E2E_CLUSTER)$(wildcard .e2e/vagrant/*.json),,yes)
-VM_UP = $(if $(OWN_VM),test/e2e/vm/host-deps.sh && go run ./test/e2e/vm up,true)
+VM_UP = $(if $(OWN_VM),test/e2e/vm/host-deps.sh && go run ./test/e2e/vm up $(if $(NODES),-n $(NODES)),true)
 VM_DOWN = $(if $(KEEP)$(MEZZO_E2E_CLUSTER),true,go run ./test/e2e/vm down)
 
 test: ## run the unit tests, and one end-to-end story for each capability, also in a VM
@@ -164,7 +164,7 @@ test-long: deps build ## run what `make test-all` leaves out: Spark, 200 contain
 	containerd2=$$(test/containerd2.sh); \
 	( set +e; $(GOTEST) -run '$(call long,$(NATIVE_TESTS))' $$(git grep -l 'testenv\.Long(t)' -- $(NATIVE_TESTS) | sed 's|^|./|; s|/[^/]*$$||' | sort -u); \
 	  MEZZO_TEST_CONTAINERD=$$containerd2 $(GOTEST) ./containerizer/... ./images/... ) | $(REPORT)
-	$(MAKE) e2e RUN='$(call long,test/e2e)'
+	$(MAKE) e2e NODES=2 RUN='$(call long,test/e2e)'
 
 shop: build ## run nginx, an app, redis and PostgreSQL from a Compose file through updates, a drain and a lost leader
 	@test/deps.sh native

@@ -36,6 +36,8 @@ type Network interface {
 	SaveView(saved []byte) error
 	// MachineNetworks returns the networks that the cluster's range should avoid.
 	MachineNetworks() []netip.Prefix
+	// PublicKey returns the agent's key for WireGuard, or the zero value if it can't encrypt. renew makes it a new one.
+	PublicKey(renew bool) routes.Key
 	// Problems returns what is wrong with the network. It does not wait for the kernel.
 	Problems() []network.Problem
 	// WatchProblems sets a function that is called when the problems change. It must not block.
@@ -80,6 +82,7 @@ type updates struct {
 	changed, unsaved bool      // the view has changes that the worker has not been given, to apply and to save
 	received         uint64    // the number of an Update among them, to acknowledge on the current stream; 0: none
 	nextSave         time.Time // the earliest time of the next save
+	encrypted        bool      // the saved view is that of an encrypted cluster
 	retry            time.Time // when to apply the whole view; zero unless the last change has failed
 }
 
@@ -128,6 +131,7 @@ func (r *router) restore() {
 		return
 	}
 	r.view = restored
+	r.updates.encrypted = restored.Config().Encrypted
 	// The kernel still sends traffic to these. The first sync corrects them.
 	var endpoints []traffic.Endpoint
 	for _, l := range saved.GetLocals() {
@@ -223,7 +227,8 @@ func (r *router) resetTimer() {
 // startWorker saves the view and applies its changes, if there is a need and the previous worker has finished.
 func (r *router) startWorker(now time.Time) {
 	u := &r.updates
-	retry, save := !u.retry.IsZero() && !now.Before(u.retry), u.unsaved && !now.Before(u.nextSave)
+	switched := u.encrypted != r.view.Config().Encrypted
+	retry, save := !u.retry.IsZero() && !now.Before(u.retry), switched || u.unsaved && !now.Before(u.nextSave)
 	if u.busy || !u.changed && !retry && !save {
 		return
 	}
@@ -237,11 +242,15 @@ func (r *router) startWorker(now time.Time) {
 		start := time.Now()
 		saved = r.export()
 		u.unsaved = false
+		u.encrypted = change.Config.Encrypted
 		u.nextSave = now.Add(savePauseFactor * time.Since(start))
 	}
 	u.busy, u.changed = true, false
 	u.received = 0
 	r.workers.Go(func() {
+		if switched {
+			r.dropSaved()
+		}
 		r.save(saved)
 		err := r.apply(change)
 		r.postResult(func() {
@@ -279,6 +288,18 @@ func (r *router) export() *routes.Saved {
 		return nil
 	}
 	return &routes.Saved{View: all, Locals: r.tracker.All()}
+}
+
+// dropSaved removes the saved view, and waits for the disk. If a view from before the cluster began to encrypt outlived a
+// crash or a full disk, the next process would send clear text.
+func (r *router) dropSaved() {
+	err := os.Remove(r.path)
+	if err == nil {
+		err = atomicfile.SyncDir(filepath.Dir(r.path))
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		r.log.Warn("can't remove the saved view of the cluster network", "err", err)
+	}
 }
 
 // save writes the view, unless it is nil. It does not wait for the disk: after a crash of the machine no task is left
@@ -323,6 +344,15 @@ func (r *router) machineNetworks() (networks []*routes.Prefix) {
 		networks = append(networks, routes.NewPrefix(p))
 	}
 	return networks
+}
+
+// tunnel returns the agent's end of the tunnel for a Hello. It asks the kernel, so it must not run on the loop. An agent without
+// an ID gets a new key each time, because a master may have registered an earlier Hello under an ID that never arrived.
+func (r *router) tunnel(h *link.Hello) *routes.Tunnel {
+	if r.network == nil {
+		return nil
+	}
+	return &routes.Tunnel{Key: r.network.PublicKey(h.GetAgent().GetId() == nil).Bytes()}
 }
 
 // attached sends what has changed since the Hello.

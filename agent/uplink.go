@@ -64,6 +64,7 @@ func (l *loop) hello(ctx context.Context) (*link.Hello, error) {
 		h.Beats = true
 		h.Generation = l.home.generation
 		h.MachineNetworks = l.routes.machineNetworks()
+		h.Tunnel = l.routes.tunnel(h)
 	}
 	return h, err
 }

@@ -136,8 +136,13 @@ func printNetworkSubnets(d Deps, l routes.Listing) error {
 	if err := w.flush(); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(d.Stdout, "\n%d of %d subnets in %v are in use. Services have their addresses in %v.\n",
-		len(l.Subnets), l.MaxSubnets, l.Range, l.ServiceRange)
+	traffic := "clear text"
+	if l.Encryption == routes.Encryption_ON.Word() {
+		traffic = "encrypted"
+	}
+	_, err := fmt.Fprintf(d.Stdout, "\n%d of %d subnets in %v are in use. Services have their addresses in %v.\n"+
+		"Traffic between agents is %s.\n",
+		len(l.Subnets), l.MaxSubnets, l.Range, l.ServiceRange, traffic)
 	return err
 }
 

@@ -4,9 +4,12 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
+
+	"mezzo/api/routes"
 )
 
 // A clock is skewed if it surely differs by slightSkew. At brokenSkew, short-lived tokens expire too early.
@@ -30,6 +33,7 @@ func (j *judge) cluster(c *Cluster) {
 	}
 	j.ports(c)
 	j.tunnels(c)
+	j.encryption(c)
 	j.clocks(c.Daemons)
 	j.agents(c)
 	j.replicas(c)
@@ -124,6 +128,26 @@ func (j *judge) tunnels(c *Cluster) {
 	}
 	for _, p := range c.Problems {
 		j.add(Failure, "network.problem", someOf(p.Agents), p.Text, "%s", p.Text)
+	}
+}
+
+// encryption warns of clear text, unless no agent can have a peer on another machine.
+func (j *judge) encryption(c *Cluster) {
+	isOnNetwork := func(d Daemon) bool {
+		a, _ := netip.ParseAddrPort(d.Addr) // a host name counts
+		return d.Role == Agent && !a.Addr().IsLoopback()
+	}
+	const clearText = "traffic between tasks on different agents is clear text"
+	switch {
+	case c.Encryption == routes.Encryption_ON.Word():
+		j.saw("network", "encrypted")
+	case c.Encryption == "" || !slices.ContainsFunc(c.Daemons, isOnNetwork):
+	case c.Encryption == routes.Encryption_OFF.Word():
+		j.add(Warning, "network.clear", "", "", clearText+" (--network_encryption=off)")
+	case c.Encryption == routes.Encryption_UNAVAILABLE.Word():
+		j.add(Warning, "network.clear", "", "", clearText+", because the cluster's first agent had no WireGuard")
+	default:
+		j.add(Warning, "network.clear", "", "", clearText)
 	}
 }
 

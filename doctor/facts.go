@@ -188,6 +188,8 @@ type Cluster struct {
 	Tunnels   []Tunnel               `json:"tunnels,omitempty"`
 	Problems  []routes.ListedProblem `json:"network_problems,omitempty"` // as the agents report them
 	Unchecked []string               `json:"unchecked,omitempty"`
+	// Encryption is that of routes.Listing, or empty if the leader has not answered.
+	Encryption string `json:"network_encryption,omitempty"`
 }
 
 // Daemon is a master or an agent of a Cluster.

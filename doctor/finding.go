@@ -156,7 +156,11 @@ var kinds = map[string]struct{ consequence, fix string }{
 		"Give all machines and switches on the way the same MTU (`ip link`), and don't block ICMP."},
 	"mtu.tunnel": {
 		"Connections between tasks open and then hang, as soon as they carry more than a little data.",
-		"Give all machines and switches the same MTU. Or set --network_mtu on all agents to 50 less than the smallest, and restart their tasks."},
+		"Give all machines and switches the same MTU. Or set --network_mtu on all agents to 60 less than the smallest " +
+			"(50 without encryption), and restart their tasks."},
+	"network.clear": {
+		"Anyone on the path between two agents can read the packets of their tasks, and forge some.",
+		"Check that `modprobe wireguard` works on all agents, and restart all masters with --network_encryption=on. Traffic pauses briefly."},
 	"network.problem": {
 		"Some tasks can't be reached through the cluster network.",
 		"Do what the agent's message says. `mezzo network problems` shows whether it has helped."},

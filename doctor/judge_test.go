@@ -192,6 +192,7 @@ var cases = []struct {
 	{"a black hole for large packets", func(w *world) { w.cut("a2", w.m2, SmallsOnly) }, "failure mtu.path a2"},
 	{"a blocked tunnel", func(w *world) { w.Cluster.Tunnels[1].Largest = 0 }, "failure tunnel.blocked a2"},
 	{"a narrow tunnel", func(w *world) { w.Cluster.Tunnels[0].Largest = 1492 }, "failure mtu.tunnel a1"},
+	{"clear text", func(w *world) { w.Cluster.Encryption = "unavailable" }, "warning network.clear"},
 	{"two tunnel ports", func(w *world) { w.a2.Machine.Tunnel.Port = 4790 }, "failure tunnel.ports"},
 	{"a network problem", func(w *world) { w.Cluster.Problems = []routes.ListedProblem{{Text: "x", Agents: []string{"a2"}}} },
 		"failure network.problem a2"},

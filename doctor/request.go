@@ -20,6 +20,8 @@ type TrialStep struct {
 	Last   bool         `json:"last,omitempty"`
 	Self   netip.Addr   `json:"self"` // the address at which other agents reach this one
 	SendTo []netip.Addr `json:"send_to,omitempty"`
+	// Encrypted is true if the cluster uses WireGuard, which adds more to each packet.
+	Encrypted bool `json:"encrypted,omitempty"`
 }
 
 // Validate returns an error of class errs.Invalid unless s has a few IPv4 addresses.

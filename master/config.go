@@ -16,6 +16,7 @@ import (
 	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/resources"
+	"mezzo/api/routes"
 	"mezzo/master/core"
 	"mezzo/master/httpapi"
 	"mezzo/master/policy"
@@ -44,6 +45,8 @@ type Config struct {
 	Roles           []string // the roles that frameworks may use; empty: all
 
 	NetworkRange netip.Prefix // the addresses of the cluster network; zero: the range that it has, or a free one
+	// NetworkEncryption is ON or OFF. With the zero value, the cluster keeps what it has, and a new one follows its first agent.
+	NetworkEncryption routes.Encryption
 
 	Domain    *v1.DomainInfo           // region and zone of this master; nil: unknown
 	Whitelist string                   // file with the hosts whose agents are offered; empty: all are
@@ -222,6 +225,7 @@ func (c *Config) Core(info *v1.MasterInfo, seed uint64) core.Config {
 		RootSubmissions:                 c.RootSubmissions,
 		Roles:                           c.Roles,
 		NetworkRange:                    c.NetworkRange,
+		NetworkEncryption:               c.NetworkEncryption,
 		Allocator:                       c.allocatorConfig(seed),
 		Weights:                         c.Weights,
 		AgentReregisterTimeout:          c.AgentReregisterTimeout,

@@ -140,7 +140,7 @@ func TestNewSubnet(t *testing.T) {
 func TestBadPeer(t *testing.T) {
 	l := newLab(t, 2)
 	client, far := l.hosts[0].task("client", "ann", "a"), l.hosts[1].task("far", "ann", "a")
-	for _, machine := range []string{"0.0.0.0", "224.0.0.1", "255.255.255.255", "127.0.0.1", "2001:db8::1"} {
+	for _, machine := range []string{"0.0.0.0", "224.0.0.1", "255.255.255.255", "127.0.0.1", "10.42.9.1", "2001:db8::1"} {
 		l.tell(view.Change{Peers: []view.Peer{{Subnet: netip.MustParsePrefix("10.42.9.0/24"), Host: ip(machine)}}})
 		if routes := l.hosts[0].sh("ip route"); strings.Contains(routes, "10.42.9.0") {
 			t.Errorf("with the machine %s:\n%s", machine, routes)
@@ -214,8 +214,9 @@ func TestTunnelProblems(t *testing.T) {
 	h1, h2 := l.hosts[0], l.hosts[1]
 	client := h1.task("client", "ann", "a")
 	h2.task("far", "ann", "a")
-	if got := client.sh("ip link show eth0"); !strings.Contains(got, "mtu 1450") {
-		t.Errorf("got %s, want 50 less than the host's 1500", got)
+	mtu := map[bool]string{false: "1450", true: "1440"}[*encryptAll]
+	if got := client.sh("ip link show eth0"); !strings.Contains(got, "mtu "+mtu) {
+		t.Errorf("got %s, want %s of the host's 1500", got, mtu)
 	}
 	h2.sh(`nft 'add table ip wall; add chain ip wall c { type filter hook input priority 0; }; add rule ip wall c udp dport 4789 drop'`)
 	h1.awaitProblem("from 192.0.2.2: if that agent is running, allow UDP port 4789")
@@ -225,7 +226,7 @@ func TestTunnelProblems(t *testing.T) {
 	l.bridge.sh("ip link set p2 mtu 1400")
 	h1.kill()
 	h1.start()
-	h1.awaitProblem("small packets reach 192.0.2.2 through the tunnel, but those of 1450 bytes get lost")
+	h1.awaitProblem("small packets reach 192.0.2.2 through the tunnel, but those of " + mtu + " bytes get lost")
 	h1.awaitProblem("--network_mtu")
 }
 

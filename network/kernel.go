@@ -41,6 +41,7 @@ func (n *Network) startIfNeeded() {
 	default:
 		n.problems.set("start", nil)
 	}
+	n.closeClearTunnel()
 }
 
 // fence keeps the machine's processes out of the other agents' tunnels while it has a subnet, but no network.
@@ -78,10 +79,14 @@ func (n *Network) start() (err error) {
 		return err
 	}
 	n.names.saveClients()
+	var key *datapath.PrivateKey
+	if n.place.Encrypted {
+		key = n.key.get(false)
+	}
 	k.host, err = datapath.Open(datapath.Config{
 		Layout: layout(n.place), Owner: n.cfg.Dir, Machine: n.place.Host, TunnelPort: uint16(n.cfg.TunnelPort), MTU: n.cfg.MTU,
 		NoOffload: n.cfg.NoOffload, DNSPorts: dnsPorts, TaskCgroup: n.cfg.TaskCgroup, Unowned: n.cfg.UnownedTable,
-		Changed: n.upkeep.changed, MaxFlows: n.cfg.MaxFlows,
+		Changed: n.upkeep.changed, MaxFlows: n.cfg.MaxFlows, Key: key,
 	})
 	if err != nil {
 		return err
@@ -106,7 +111,8 @@ func (n *Network) start() (err error) {
 	n.problems.set("start", nil)
 	n.problems.set("firewall", datapath.OpenFirewall(context.Background(), n.place.Gateway))
 	n.upkeep.start(n)
-	n.log.Info("the cluster network is up", "subnet", n.place.Subnet, "mtu", k.host.MTU(), "tasks", len(n.endpoints))
+	n.log.Info("the cluster network is up", "subnet", n.place.Subnet, "mtu", k.host.MTU(), "encrypted", n.place.Encrypted,
+		"tasks", len(n.endpoints))
 	return nil
 }
 
@@ -162,6 +168,7 @@ func (n *Network) load(k *kernel) error {
 		n.plan.SuspectAll()
 		wake(n.upkeep.stale)
 		wake(n.upkeep.doubts)
+		wake(n.upkeep.newPeers)
 	}
 	return err
 }
@@ -183,6 +190,9 @@ func (n *Network) commit() error {
 	}
 	if n.plan.HasStale() {
 		wake(n.upkeep.stale)
+	}
+	if k.host.HasNewPeers() {
+		wake(n.upkeep.newPeers)
 	}
 	if n.plan.HasDoubts() {
 		wake(n.upkeep.doubts)

@@ -21,6 +21,7 @@ import (
 	"testing"
 	"time"
 
+	"mezzo/api/routes"
 	"mezzo/internal/testenv"
 	"mezzo/network/nettest"
 	"mezzo/network/view"
@@ -89,6 +90,11 @@ func (a *Agent) Unreachable(_ int, out *[]netip.Addr) error {
 	return nil
 }
 
+func (a *Agent) PublicKey(renew bool, out *routes.Key) error {
+	*out = a.n.PublicKey(renew)
+	return nil
+}
+
 func (a *Agent) Recover(live []Attachment, _ *int) error { return a.n.Recover(live) }
 func (a *Agent) Disconnect(id string, _ *int) error      { return a.n.Disconnect(id) }
 func (a *Agent) Close(int, *int) error                   { return a.n.Close() }
@@ -121,6 +127,7 @@ type host struct {
 	lab     *lab
 	cfg     Config
 	place   view.Config
+	key     routes.Key
 	records map[string]Attachment
 	process *exec.Cmd
 	client  *rpc.Client // nil while the agent is down
@@ -153,7 +160,8 @@ func newLab(t *testing.T, agents int, adjust ...func(*host)) *lab {
 		h := &host{node: l.machine(fmt.Sprint("h", i), i), lab: l, records: map[string]Attachment{}}
 		h.cfg = Config{Dir: t.TempDir(), Period: 200 * time.Millisecond}
 		h.place = view.Config{Range: netip.MustParsePrefix("10.42.0.0/15"), Services: netip.MustParsePrefix("10.43.0.0/16"),
-			Gateway: gateway, Subnet: netip.MustParsePrefix(fmt.Sprintf("10.42.%d.0/24", i)), Host: h.address}
+			Gateway: gateway, Subnet: netip.MustParsePrefix(fmt.Sprintf("10.42.%d.0/24", i)), Host: h.address, Encrypted: *encryptAll}
+		h.giveKey()
 		for _, f := range adjust {
 			f(h)
 		}
@@ -210,13 +218,21 @@ func (h *host) launch() {
 	check(h.t, h.Do(h.process.Start))
 	h.client = jsonrpc.NewClient(conn)
 	h.must("New", h.cfg)
+	h.must("Apply", h.wholeView())
+}
+
+func (h *host) wholeView() view.Change {
 	l := h.lab
 	all := view.Change{All: true, Config: h.place, Members: slices.Collect(maps.Values(l.members)),
 		Frontends: slices.Collect(maps.Values(l.services)), Ports: slices.Collect(maps.Values(l.ports))}
 	for _, peer := range l.hosts {
-		all.Peers = append(all.Peers, view.Peer{Subnet: peer.place.Subnet, Host: peer.address})
+		all.Peers = append(all.Peers, peer.peer())
 	}
-	h.must("Apply", all)
+	return all
+}
+
+func (h *host) peer() view.Peer {
+	return view.Peer{Subnet: h.place.Subnet, Host: h.address, Key: h.key}
 }
 
 func (h *host) kill() {

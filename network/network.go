@@ -29,7 +29,7 @@ import (
 	"mezzo/network/wiring"
 )
 
-// DefaultTunnelPort is the UDP port of VXLAN.
+// DefaultTunnelPort is the UDP port of the tunnel, with VXLAN and with WireGuard.
 const DefaultTunnelPort = 4789
 
 const (
@@ -42,7 +42,7 @@ const (
 type Config struct {
 	// Dir is for the network's own files. It is created when needed.
 	Dir string
-	// MTU is that of tasks, in bytes. 0 means 50 less than that of the device with the agent's address.
+	// MTU is that of tasks, in bytes. 0 means that of the device with the agent's address, less datapath.Overhead.
 	MTU int
 	// TunnelPort is a UDP port, the same on all agents. 0 means DefaultTunnelPort.
 	TunnelPort int
@@ -71,6 +71,7 @@ type Network struct {
 	log       *slog.Logger // never nil
 	problems  *problems    // has its own lock
 	names     *names       // has its own lock, because queries must not wait for the kernel
+	key       keyFile      // has its own lock
 	upkeep    upkeep       // the background work
 	addresses atomic.Value // a copy of place.Range
 
@@ -107,7 +108,10 @@ func New(cfg Config, d Deps) (*Network, error) {
 	cfg.Period = cmp.Or(cfg.Period, defaultPeriod)
 	n := &Network{
 		cfg: cfg, log: d.Log, problems: &problems{log: d.Log, current: map[string]Problem{}},
-		upkeep: upkeep{changed: make(chan struct{}, 1), stale: make(chan struct{}, 1), doubts: make(chan struct{}, 1)},
+		upkeep: upkeep{
+			changed: make(chan struct{}, 1), stale: make(chan struct{}, 1), doubts: make(chan struct{}, 1), newPeers: make(chan struct{}, 1),
+		},
+		key:    keyFile{log: d.Log, path: filepath.Join(dir, "wireguard.key")},
 		placed: make(chan struct{}), endpoints: map[string]*Attachment{},
 	}
 	n.names = &names{
@@ -138,10 +142,10 @@ func (n *Network) Apply(c view.Change) error {
 		return err
 	}
 	for _, subnet := range c.RemovedPeers {
-		n.plan.SetPeer(subnet, netip.Addr{})
+		n.plan.SetPeer(subnet, wiring.Peer{})
 	}
 	for _, p := range c.Peers {
-		n.plan.SetPeer(p.Subnet, p.Host)
+		n.plan.SetPeer(p.Subnet, wiring.Peer{Machine: p.Host, Key: p.Key})
 	}
 	for _, a := range c.RemovedMembers {
 		n.plan.SetRemote(a, nil)

@@ -7,6 +7,7 @@ import (
 	"math"
 	"net"
 	"net/netip"
+	"os"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -57,7 +58,9 @@ func TestWhoReachesWhat(t *testing.T) {
 	h2.as(1000).expect("192.0.2.2:8080", "far sees %s", h2)
 	h1.as(1000).expect("192.0.2.1:8080", "far sees 10.42.1.255")
 	h1.as(1000).expect("127.0.0.1:8080", "far sees 10.42.1.255")
-	h2.as(1000).expect("[::1]:8080", "far sees %s", gateway)
+	if _, err := os.Stat("/proc/net/if_inet6"); err == nil { // the VM of test/e2e has no IPv6
+		h2.as(1000).expect("[::1]:8080", "far sees %s", gateway)
+	}
 
 	other.cannotReach(near, near)
 	other.cannotReach(far, far)

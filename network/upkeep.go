@@ -9,16 +9,18 @@ import (
 	"time"
 
 	"mezzo/network/datapath"
+	"mezzo/network/view"
 	"mezzo/network/wiring"
 )
 
 // upkeep runs a Network's background work, from the time that the agent has a subnet.
 type upkeep struct {
-	changed chan struct{} // has a value after another program has changed nftables
-	stale   chan struct{} // has a value if UDP flows may lead to the wrong place
-	doubts  chan struct{} // has a value if TCP connections may have lost their far end
-	cancel  context.CancelFunc
-	group   sync.WaitGroup
+	changed  chan struct{} // has a value after another program has changed nftables
+	stale    chan struct{} // has a value if UDP flows may lead to the wrong place
+	doubts   chan struct{} // has a value if TCP connections may have lost their far end
+	newPeers chan struct{} // has a value if WireGuard may have peers to greet
+	cancel   context.CancelFunc
+	group    sync.WaitGroup
 }
 
 func wake(c chan<- struct{}) {
@@ -36,7 +38,9 @@ func (u *upkeep) start(n *Network) {
 	ctx, cancel := context.WithCancel(context.Background())
 	u.cancel = cancel
 	u.group.Go(func() { keepSharing(ctx, n) })
-	for _, work := range []func(context.Context){n.keepRepaired, n.keepFlowsRight, n.keepProbing, n.keepReaching, n.keepResetting} {
+	for _, work := range []func(context.Context){
+		n.keepRepaired, n.keepFlowsRight, n.keepProbing, n.keepReaching, n.keepResetting, n.keepGreeting,
+	} {
 		u.group.Go(func() { work(ctx) })
 	}
 }
@@ -144,9 +148,9 @@ func (n *Network) takeStale() (wiring.Stale, bool) {
 func (n *Network) keepProbing(ctx context.Context) {
 	var paths wiring.Paths
 	for rest(ctx, n.cfg.Period) {
-		own, peers, mtu := n.activePeers()
+		place, peers, mtu := n.activePeers()
 		if due := paths.Next(peers); len(due) > 0 {
-			results, err := datapath.Probe(ctx, own, due, mtu, min(n.cfg.Period, 2*time.Second))
+			results, err := datapath.Probe(ctx, place.Subnet, due, mtu, min(n.cfg.Period, 2*time.Second))
 			if err != nil {
 				n.log.Debug("probing the cluster network failed", "err", err)
 				continue
@@ -160,17 +164,17 @@ func (n *Network) keepProbing(ctx context.Context) {
 				"in all firewalls, and give all agents the same --network_tunnel_port", n.cfg.TunnelPort)))
 		n.problems.set("mtu", aboutMachines(paths.Faulty(wiring.SmallEcho), fmt.Sprintf(
 			"small packets reach %%s through the tunnel, but those of %d bytes get lost: start all agents with a --network_mtu "+
-				"that is %d less than the smallest MTU between them, and restart their tasks", mtu, datapath.Overhead)))
+				"that is %d less than the smallest MTU between them, and restart their tasks", mtu, datapath.Overhead(place.Encrypted))))
 	}
 }
 
-func (n *Network) activePeers() (own netip.Prefix, peers map[netip.Prefix]netip.Addr, mtu int) {
+func (n *Network) activePeers() (place view.Config, peers map[netip.Prefix]netip.Addr, mtu int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.kernel == nil {
-		return own, nil, 0
+		return place, nil, 0
 	}
-	return n.place.Subnet, n.plan.ActivePeers(), n.kernel.host.MTU()
+	return n.place, n.plan.ActivePeers(), n.kernel.host.MTU()
 }
 
 func (n *Network) unreachableMachines() []netip.Addr {

@@ -27,5 +27,8 @@ func (k Key) Bytes() []byte {
 // Word returns e as Listing has it.
 func (e Encryption) Word() string { return strings.ToLower(e.String()) }
 
+// NoWireGuard is the reason for which an encrypted cluster refuses a machine.
+const NoWireGuard = "the cluster encrypts the traffic between tasks, but the agent's kernel has no WireGuard"
+
 // InstallWireGuard is the fix for a machine whose kernel has no WireGuard.
 const InstallWireGuard = "run `modprobe wireguard` there, or boot a kernel that has this module (Linux 5.6 or later), and restart the agent"

@@ -26,7 +26,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Encryption indicates how packets travel between agents. See docs/design/060-encryption.md.
+// Encryption indicates how packets travel between agents. See docs/design/060-encrypted-network.md.
 type Encryption int32
 
 const (

@@ -16,10 +16,11 @@ import (
 
 // Machine is the machine that is set up. Only one process at a time may call Init or Join.
 type Machine struct {
-	ConfigDir string    // normally the constant ConfigDir
-	Program   string    // the path of mezzo, for Result.Commands
-	Progress  io.Writer // gets a line for each change and each wait
-	Units     Units     // nil if systemd does not run
+	ConfigDir    string      // normally the constant ConfigDir
+	Program      string      // the path of mezzo, for Result.Commands
+	Progress     io.Writer   // gets a line for each change and each wait
+	HasWireGuard func() bool // reports whether the kernel has it
+	Units        Units       // nil if systemd does not run
 
 	// NewFlags returns the flags of a daemon, and a function that checks them once they are parsed.
 	NewFlags func(authority.Kind) (set *flags.Set, check func() error)
@@ -45,6 +46,8 @@ type Result struct {
 	Commands []string `json:"commands"`
 	Master   string   `json:"master,omitempty"` // "host:port" of this machine's master; "" if only an agent was set up
 	Voters   []string `json:"voters,omitempty"` // the masters that vote; empty unless this machine's master runs
+	// Encryption is that of routes.Listing: the cluster's, or what it will be once the daemons run. Only Init sets it.
+	Encryption string `json:"encryption,omitempty"`
 
 	MasterDir string `json:"-"` // the work_dir of this machine's master
 }
@@ -58,6 +61,7 @@ type run struct {
 	masters       []string         // the addresses that Join was given; nil in Init
 	token         *authority.Token // nil in Init
 	master, agent *daemon          // both are loaded, also if only one is wanted
+	isNewCluster  bool             // Init has found no master here
 	wanted        []*daemon        // those to set up, the master first
 }
 
@@ -68,6 +72,9 @@ type run struct {
 func (m *Machine) Init(ctx context.Context, o Options) (Result, error) {
 	r := &run{Machine: m, Options: o}
 	err := r.do(ctx)
+	if err == nil {
+		r.result.Encryption = r.encryption(ctx)
+	}
 	return r.result, err
 }
 
@@ -75,7 +82,7 @@ func (m *Machine) Init(ctx context.Context, o Options) (Result, error) {
 // sets up an agent; with one for masters, a master and an agent. The masters must answer only if it needs a
 // certificate, or if their addresses are new.
 //
-// Errors: those of Init; errs.Invalid if the masters refuse the token.
+// Errors: those of Init; errs.Invalid if the masters refuse the token; errs.Unsupported if they need WireGuard.
 func (m *Machine) Join(ctx context.Context, masters []string, token authority.Token, o Options) (Result, error) {
 	r := &run{Machine: m, Options: o, masters: masters, token: &token}
 	err := r.do(ctx)
@@ -87,6 +94,7 @@ func (r *run) do(ctx context.Context) error {
 	if err := r.load(); err != nil {
 		return err
 	}
+	r.isNewCluster = r.token == nil && r.master.machine == nil
 	if err := r.checkCluster(); err != nil {
 		return err
 	}

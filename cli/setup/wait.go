@@ -97,13 +97,13 @@ func getJSON(ctx context.Context, from client.Daemon, transport http.RoundTrippe
 
 // awaitDaemon is await for a daemon that systemd runs. It gives up if the daemon keeps failing, and adds the end of its
 // log to any error.
-func (r *run) awaitDaemon(ctx context.Context, d *daemon, poll func() (missing string)) error {
+func (r *run) awaitDaemon(ctx context.Context, d *daemon, poll func() (missing string, err error)) error {
 	unit := Unit(d.kind)
 	before := math.MaxInt // the lowest count of restarts so far; systemd resets it only when the start begins
 	err := r.await(ctx, func() (string, error) {
-		missing := poll()
-		if missing == "" {
-			return "", nil
+		missing, err := poll()
+		if missing == "" || err != nil {
+			return missing, err
 		}
 		if err := r.checkNotRevoked(ctx, d); err != nil {
 			return missing, err
@@ -164,8 +164,8 @@ func (r *run) isOwnMaster(c *x509.Certificate) bool {
 // awaitMaster waits until the master has the log, and its vote if one is due. isNew is true if it has just joined.
 func (r *run) awaitMaster(ctx context.Context, isNew bool) error {
 	p := replicaProgress{addr: r.result.Master}
-	err := r.awaitDaemon(ctx, r.master, func() string {
-		return p.missing(r.Replicas(ctx, p.addr, r.master.machine.Identity()))
+	err := r.awaitDaemon(ctx, r.master, func() (string, error) {
+		return p.missing(r.Replicas(ctx, p.addr, r.master.machine.Identity())), nil
 	})
 	if err != nil {
 		return err
@@ -180,19 +180,28 @@ func (r *run) awaitMaster(ctx context.Context, isNew bool) error {
 
 // awaitAgent waits until the agent has registered with the leader. It asks the agent through root's socket.
 func (r *run) awaitAgent(ctx context.Context) error {
-	addr := net.JoinHostPort("127.0.0.1", r.agent.flag("port"))
-	return r.awaitDaemon(ctx, r.agent, func() string {
-		path := socket.Find(ctx, addr)
-		transport := liveness.Transport(nil)
-		transport.DisableKeepAlives = true
-		transport.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) { return liveness.Dial(ctx, "unix", path) }
+	checkKernel := r.watchForRefusal(ctx)
+	return r.awaitDaemon(ctx, r.agent, func() (string, error) {
 		var metrics map[string]float64
-		if path == "" || getJSON(ctx, client.Daemon{Addr: addr}, transport, "/metrics/snapshot", &metrics) != nil {
-			return "the agent starts"
+		if askAsRoot(ctx, r.agent, "/metrics/snapshot", &metrics) != nil {
+			return "the agent starts", nil
 		}
 		if metrics["slave/registered"] != 1 {
-			return "the agent registers with the leading master"
+			return "the agent registers with the leading master", checkKernel()
 		}
-		return ""
+		return "", nil
 	})
+}
+
+// askAsRoot gets a path of one of this machine's daemons through root's socket.
+func askAsRoot(ctx context.Context, d *daemon, path string, into any) error {
+	addr := net.JoinHostPort("127.0.0.1", d.flag("port"))
+	file := socket.Find(ctx, addr)
+	if file == "" {
+		return fmt.Errorf("the %s has no socket: %w", d.kind, errs.Unavailable)
+	}
+	transport := liveness.Transport(nil)
+	transport.DisableKeepAlives = true
+	transport.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) { return liveness.Dial(ctx, "unix", file) }
+	return getJSON(ctx, client.Daemon{Addr: addr}, transport, path, into)
 }

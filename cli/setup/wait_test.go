@@ -17,6 +17,7 @@ import (
 	"mezzo/access/authority"
 	"mezzo/access/enroll"
 	"mezzo/api/errs"
+	"mezzo/api/routes"
 	"mezzo/internal/flags"
 )
 
@@ -78,9 +79,9 @@ func TestRevokedMachineDoesNotWait(t *testing.T) {
 		m := &Machine{Units: runningUnits{}, Progress: io.Discard, IdentityDir: func(string, authority.Kind) string { return cfg.Dir }}
 		r := &run{Machine: m, masters: c.masters, master: &daemon{machine: own}}
 		missing := "the agent registers"
-		err := r.awaitDaemon(t.Context(), d, func() (now string) {
+		err := r.awaitDaemon(t.Context(), d, func() (now string, _ error) {
 			now, missing = missing, ""
-			return now
+			return now, nil
 		})
 		if !errors.Is(err, c.want) || err != nil && !strings.Contains(err.Error(), cfg.Dir) {
 			t.Errorf("%s: got %v, want %v", name, err, c.want)
@@ -103,4 +104,28 @@ func serveAlert(t *testing.T) string {
 		}
 	}()
 	return l.Addr().String()
+}
+
+// loggingUnits has a log that grows by one of its lines with each call.
+type loggingUnits struct {
+	runningUnits
+	lines []string
+	calls int
+}
+
+func (u *loggingUnits) Log(context.Context, string) string {
+	u.calls++
+	return strings.Join(u.lines[:u.calls], "\n")
+}
+
+func TestMachineWithoutWireGuardDoesNotWait(t *testing.T) {
+	units := &loggingUnits{lines: []string{"yesterday: " + routes.NoWireGuard, "today: started", "today: " + routes.NoWireGuard}}
+	r := &run{Machine: &Machine{Units: units, HasWireGuard: func() bool { return false }}, agent: &daemon{kind: authority.Agent}}
+	check := r.watchForRefusal(t.Context())
+	if err := check(); err != nil {
+		t.Errorf("an old refusal counts: %v", err)
+	}
+	if err := check(); !errors.Is(err, errs.Unsupported) || !strings.Contains(err.Error(), "modprobe wireguard") {
+		t.Errorf("got %v, want the fix", err)
+	}
 }

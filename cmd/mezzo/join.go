@@ -17,10 +17,12 @@ import (
 	"mezzo/access/authority"
 	"mezzo/access/channel"
 	"mezzo/api/errs"
+	"mezzo/api/routes"
 	"mezzo/cli/setup"
 	"mezzo/client/election"
 	"mezzo/internal/dirlock"
 	"mezzo/internal/flags"
+	"mezzo/network/datapath"
 )
 
 // setupOptions are the flags that `mezzo init` and `mezzo join` share.
@@ -197,6 +199,7 @@ func newSetupMachine(p process) *setup.Machine {
 	program, _ := os.Executable() // without it, the commands say "mezzo"
 	return &setup.Machine{
 		ConfigDir: setup.ConfigDir, Program: program, Progress: p.stderr, Units: setup.Systemd(), IdentityDir: identityDir,
+		HasWireGuard: datapath.HasWireGuard,
 		NewFlags: func(k authority.Kind) (*flags.Set, func() error) {
 			s := newDaemon(p, k)
 			return s.flags, s.check
@@ -238,6 +241,7 @@ func printFirstSteps(p process, r setup.Result) error {
 	if len(r.Commands) == 0 {
 		fmt.Fprintf(p.stdout, "The cluster runs, and this machine is its master at %s.\n", r.Master)
 	}
+	fmt.Fprint(p.stdout, encryptionText(r.Encryption))
 	_, err = fmt.Fprintf(p.stdout, `
 To add a machine that runs tasks, run there:
   %s
@@ -251,6 +255,25 @@ Let in a colleague, who then logs in on any machine with the secret that this pr
   mezzo login --master=%s ann
 `, line, masters)
 	return err
+}
+
+// encryptionText returns what `mezzo init` prints about a setup.Result.Encryption.
+func encryptionText(encryption string) string {
+	const (
+		clearText = "Traffic between tasks on different machines is CLEAR TEXT"
+		fix       = "To encrypt it, give all agents a kernel with WireGuard, and all masters --network_encryption=on (docs/network.md).\n"
+	)
+	switch encryption {
+	case routes.Encryption_ON.Word():
+		return "Traffic between tasks is encrypted, so every agent needs a kernel with WireGuard.\n"
+	case routes.Encryption_OFF.Word():
+		return clearText + ", because of --network_encryption=off.\n"
+	case routes.Encryption_UNAVAILABLE.Word():
+		return clearText + ", because the first agent's kernel has no WireGuard.\n" + fix
+	case routes.Encryption_UNDECIDED.Word():
+		return clearText + ", unless the first agent that joins has WireGuard.\n"
+	}
+	return "`sudo mezzo network subnets` shows whether the traffic between tasks is encrypted.\n"
 }
 
 // joinedText returns what `mezzo join` prints when the machine is in the cluster.

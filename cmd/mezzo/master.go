@@ -234,6 +234,7 @@ func commonMasterFlags(s *flags.Set, c *master.Config) {
 			"Without it, the cluster keeps its range: "+routing.DefaultRange().String()+", or another if its machines use that.",
 		func(v string) error { return c.NetworkRange.UnmarshalText([]byte(v)) },
 		func() string { return string(c.NetworkRange.AppendTo(nil)) })
+	encryptionFlag(s, &c.NetworkEncryption)
 	s.Duration(&c.AgentPingTimeout, "agent_ping_timeout",
 		"Time between two pings of an agent, and how long the master waits for each answer.")
 	s.Alias("slave_ping_timeout", "agent_ping_timeout")

@@ -5,9 +5,11 @@ import (
 	"errors"
 	"net/netip"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"mezzo/agent"
+	"mezzo/api/routes"
 	"mezzo/internal/flags"
 	"mezzo/network"
 	"mezzo/network/cni"
@@ -25,16 +27,34 @@ func (c *networkConfig) add(s *flags.Set) {
 	c.cni.Timeout = cni.DefaultTimeout
 	c.cluster.TunnelPort = network.DefaultTunnelPort
 	c.offload = true
-	s.Int(&c.cluster.MTU, "network_mtu", "MTU of tasks in the cluster network, in bytes. 0 is 50 less than that of the agent's own device.")
-	s.Int(&c.cluster.TunnelPort, "network_tunnel_port", "UDP port of the VXLAN tunnels between agents. All agents must have the same.")
+	s.Int(&c.cluster.MTU, "network_mtu",
+		"MTU of tasks in the cluster network, in bytes. 0 is 60 less than that of the agent's own device, or 50 less without encryption.")
+	s.Int(&c.cluster.TunnelPort, "network_tunnel_port", "UDP port of the tunnels between agents. All agents must have the same.")
 	s.Bool(&c.offload, "network_checksum_offload",
-		"Let the network card compute the checksums of packets in the tunnels. Turn it off only if its driver gets them wrong.")
+		"Let the network card compute the checksums of packets in unencrypted tunnels. Turn it off only if its driver gets them wrong.")
 	s.Path(&c.cni.ConfigDir, "network_cni_config_dir",
 		"Directory with a file for each of the site's own CNI networks. The network mezzo needs none.")
 	s.Var("network_cni_plugins_dir", "Directories with the plugins of these networks, separated by colons.",
 		func(v string) error { c.cni.PluginDirs = filepath.SplitList(v); return nil },
 		func() string { return strings.Join(c.cni.PluginDirs, ":") })
 	s.Duration(&c.cni.Timeout, "network_cni_timeout", "How long one run of a CNI plugin may take.")
+}
+
+// encryptionFlag registers the masters' --network_encryption.
+func encryptionFlag(s *flags.Set, e *routes.Encryption) {
+	words := []string{routes.Encryption_UNDECIDED: "auto", routes.Encryption_ON: "on", routes.Encryption_OFF: "off"}
+	s.Var("network_encryption",
+		"Encrypt the traffic between tasks with WireGuard: on, off or auto. With auto, the cluster keeps its setting, "+
+			"and a new one encrypts if the kernel of its first agent can. Give all masters the same.",
+		func(v string) error {
+			i := slices.Index(words, v)
+			if i < 0 {
+				return errors.New("want on, off or auto")
+			}
+			*e = routes.Encryption(i)
+			return nil
+		},
+		func() string { return words[*e] })
 }
 
 // newNetworks returns the cluster network and the CNI networks of one agent. They change nothing on the machine until

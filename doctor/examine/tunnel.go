@@ -53,7 +53,8 @@ func (t *Trials) Step(s Settings, step doctor.TrialStep) (r doctor.TrialResult, 
 	if step.Last {
 		t.end(step.Number)
 	}
-	r.Needed, err = datapath.SendTrial(datapath.Config{Machine: step.Self, TunnelPort: s.TunnelPort, MTU: s.MTU}, step.Number, step.SendTo)
+	cfg := datapath.Config{Machine: step.Self, TunnelPort: s.TunnelPort, MTU: s.MTU}
+	r.Needed, err = datapath.SendTrial(cfg, step.Encrypted, step.Number, step.SendTo)
 	return r, err
 }
 

@@ -272,5 +272,6 @@ func (s *survey) network(ctx context.Context) []routes.ListedSubnet {
 		s.skip("the cluster network: %v", err)
 	}
 	s.facts.Problems = l.Problems
+	s.facts.Encryption = l.Encryption
 	return l.Subnets
 }

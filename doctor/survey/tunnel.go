@@ -81,6 +81,7 @@ func (s *survey) tryGroup(ctx context.Context, group []*member) {
 	var random [4]byte
 	_, _ = rand.Read(random[:]) // it never fails
 	step := doctor.TrialStep{Number: binary.BigEndian.Uint32(random[:]), First: true}
+	step.Encrypted = s.facts.Encryption == routes.Encryption_ON.Word()
 	s.step(ctx, group, step)
 	step.First = false
 	for round := 0; round < sendRounds && s.step(ctx, group, step); round++ {

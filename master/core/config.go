@@ -7,6 +7,7 @@ import (
 	"mezzo/allocator"
 	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/routes"
 	"mezzo/master/policy"
 )
 
@@ -41,8 +42,9 @@ type Config struct {
 	RootSubmissions bool     // Frameworks may run as root.
 	Roles           []string // the only roles that may be used; empty: any role
 
-	NetworkRange   netip.Prefix   // the addresses of the cluster network; see routing.Config
-	MasterNetworks []netip.Prefix // the networks of the masters' machines, which a chosen range avoids
+	NetworkRange      netip.Prefix      // the addresses of the cluster network; see routing.Config
+	NetworkEncryption routes.Encryption // see routing.Config
+	MasterNetworks    []netip.Prefix    // the networks of the masters' machines, which a chosen range avoids
 
 	Allocator allocator.Config         // the allocator's settings
 	Weights   map[string]policy.Weight // the roles' weights, used only if the registry has none

@@ -16,6 +16,7 @@ import (
 	"mezzo/internal/sorted"
 	"mezzo/master/maintenance"
 	"mezzo/master/roster"
+	"mezzo/master/routing"
 	"mezzo/master/workload"
 )
 
@@ -46,6 +47,9 @@ func (c *Core) agentHello(ev AgentHello) {
 	former, err := c.checkMachine(h, before)
 	if err == nil {
 		err = c.checkReport(h, before)
+	}
+	if err == nil && id == "" {
+		err = routing.CheckNewAgent(c.routes, h.GetTunnel())
 	}
 	if err != nil {
 		c.refuseAgent(ev.Conn, ev.Hello, err)

@@ -17,7 +17,8 @@ import (
 func restoreRoutes(c *Core, stored *registry.State) *routing.Table {
 	t := routing.New(c.now, routing.Config{
 		Range: c.cfg.NetworkRange, Avoid: c.cfg.MasterNetworks, MasterPort: uint16(c.cfg.Master.GetPort()), Restored: stored.Restored,
-		Accounts: Accounts(c),
+		Accounts:   Accounts(c),
+		Encryption: c.cfg.NetworkEncryption,
 		State: func(id ids.AgentID) roster.State {
 			a := c.roster.Get(id)
 			if a.State == roster.Unreachable && c.roster.IsRevoked(a.Machine) { // it must not stay in the tenants' networks
@@ -30,6 +31,9 @@ func restoreRoutes(c *Core, stored *registry.State) *routing.Table {
 		c.trace(Warn, "--network_range is ignored while tasks are in the cluster network: end them, and restart the masters",
 			"range", t.Range().String())
 	}
+	if stored.Network.Plan.GetEncryption() == routes.Encryption_ON && routing.Encryption(t) != routes.Encryption_ON {
+		c.trace(Warn, "--network_encryption=off: traffic between tasks is clear text from now on")
+	}
 	return t
 }
 
@@ -37,7 +41,7 @@ func restoreRoutes(c *Core, stored *registry.State) *routing.Table {
 func connectRoutes(c *Core, a *agent, h *hello) {
 	described := routing.Agent{
 		ID: a.ID, Info: a.Info, IP: a.IP, Port: uint16(a.url.GetAddress().GetPort()),
-		Resume: h.GetRoutes(), Networks: h.GetMachineNetworks(), IsLive: a.runs,
+		Resume: h.GetRoutes(), Tunnel: h.GetTunnel(), Networks: h.GetMachineNetworks(), IsLive: a.runs,
 	}
 	if c.signer == nil || c.start.incomplete { // proofs don't cover the networks and ports of a task
 		described.Describe = func(o *routes.Owner) (routing.Launch, bool) { return describeLaunch(c, a, o) }

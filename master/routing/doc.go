@@ -26,6 +26,7 @@
 //  2. An endpoint's address is in its agent's subnet, and all endpoints with one address have the same tenant.
 //  3. The service of an endpoint that has not ended exists.
 //  4. All claims of a port on one agent have the same holder.
+//  5. No two subnets have the same key.
 //
 //mezzo:pure package
 package routing

@@ -1,7 +1,6 @@
 package routing
 
 import (
-	"bytes"
 	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
@@ -83,7 +82,7 @@ func (t *Table) update(now time.Time, e *endpoint, s state) {
 	n, r := e.node, e.record
 	s.ready = s.ready && !s.ended && s.address != 0 && !r.GetOwner().GetExecutor()
 	suspect := s.ready && n.silent
-	if s == stateOf(r) && suspect == r.GetSuspect() && bytes.Equal(r.GetPeer().GetHost(), n.lease.GetPeer().GetHost()) {
+	if s == stateOf(r) && suspect == r.GetSuspect() && isSameEnd(r.GetPeer(), n.lease.GetPeer()) {
 		if (e.item != nil) != (s.address != 0 && !n.hidden) {
 			t.setRecord(now, e, r)
 		}

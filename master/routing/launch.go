@@ -76,7 +76,7 @@ func fillClaim(t *Table, now time.Time, l Launch, c Claim) (Claim, error) {
 	if len(c.records) == 0 {
 		return Claim{}, nil
 	}
-	if err := c.node.whyUnfit(); err != nil {
+	if err := t.keys.whyUnfit(c.node); err != nil && (!c.running || c.node.lease == nil) { // a running task may get its network back
 		return Claim{}, err
 	}
 	if c.node.lease == nil {

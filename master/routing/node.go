@@ -24,6 +24,7 @@ type node struct {
 	info *v1.AgentInfo // nil unless it is registered with this master
 	port uint16        // the port of its API
 	host netip.Addr    // the address of its machine
+	key  routes.Key    // the one in its latest Hello to this master
 
 	connected bool // it has a stream to this master
 	returned  bool // it has connected in this term
@@ -56,6 +57,7 @@ type Agent struct {
 	IP       string           // the address of its machine
 	Port     uint16           // the port of its API
 	Resume   *routes.Resume   // from its Hello; may be nil
+	Tunnel   *routes.Tunnel   // from its Hello; may be nil
 	Networks []*routes.Prefix // those that its machine has routes to
 
 	// IsLive reports whether the master counts a task or an executor as running on the agent.
@@ -77,11 +79,14 @@ func (t *Table) Connect(now time.Time, a Agent) {
 	}
 	n.info, n.port = a.Info, a.Port
 	n.host, _ = netip.ParseAddr(a.IP)
+	n.key = routes.KeyOf(a.Tunnel.GetKey())
+	decideFor(t, now, a)
 	n.connected, n.returned = true, true
 	n.problems = nil
 	t.ports.reserved = nil
 	t.chooseFor(a)
-	if n.lease == nil && n.whyUnfit() == nil && (a.Resume != nil || t.ports.isAnyEverywhere()) {
+	// An agent that is in the network gets a subnet even if it can't encrypt, so that it learns to stop its clear text.
+	if n.lease == nil && n.host.Is4() && (a.Resume != nil || t.ports.isAnyEverywhere() && t.keys.whyUnfit(n) == nil) {
 		t.adoptSubnet(now, n, a.Resume.GetSubnet())
 		_ = t.ensureLease(now, n) // a launch on the agent reports that the subnets have run out
 	}
@@ -91,6 +96,7 @@ func (t *Table) Connect(now time.Time, a Agent) {
 	n.silent, n.hidden = false, false
 	t.changeLease(n, func(l *routes.Lease) {
 		l.LostSince, l.GoneSince = 0, 0
+		l.Peer.Key = t.keys.keyFor(n).Bytes()
 		if n.host.Is4() {
 			l.Peer.Host = n.host.AsSlice()
 		}
@@ -129,10 +135,13 @@ func (t *Table) adoptSubnet(now time.Time, n *node, subnet *routes.Prefix) {
 func (c Config) isOutdated(n *node) bool { return c.Restored && !n.returned }
 
 // whyUnfit returns an error if n can't be in the cluster network.
-func (n *node) whyUnfit() error {
+func (k *keyring) whyUnfit(n *node) error {
 	if !n.host.Is4() {
 		return fmt.Errorf(request.Unavailable+": it needs IPv4 between agents, but agent %s has the address %v: "+
 			"start it with an IPv4 address in --ip or --advertise_ip: %w", n.info.GetHostname(), n.host, errs.Unsupported)
+	}
+	if why := k.whyKeyless(n); why != "" {
+		return fmt.Errorf(request.Unavailable+": on agent %s, %s: %w", n.info.GetHostname(), why, errs.Unsupported)
 	}
 	return nil
 }
@@ -174,7 +183,7 @@ func (t *Table) leaseAll(now time.Time) {
 		return
 	}
 	for _, id := range sorted.Keys(t.nodes) {
-		if n := t.nodes[id]; n.connected && n.host.Is4() && t.ensureLease(now, n) != nil {
+		if n := t.nodes[id]; n.connected && t.keys.whyUnfit(n) == nil && t.ensureLease(now, n) != nil {
 			return
 		}
 	}
@@ -185,7 +194,8 @@ func (t *Table) lease(now time.Time, n *node, index int) {
 		t.hasPlan = true
 		t.save(registry.Plan(t.plan.record))
 	}
-	t.addLease(now, n, index, &routes.Lease{AgentId: string(n.id), Peer: &routes.Peer{Subnet: t.plan.subnet(index), Host: n.host.AsSlice()}})
+	peer := &routes.Peer{Subnet: t.plan.subnet(index), Host: n.host.AsSlice(), Key: t.keys.keyFor(n).Bytes()}
+	t.addLease(now, n, index, &routes.Lease{AgentId: string(n.id), Peer: peer})
 	t.save(registry.Lease(n.id, n.lease))
 	t.openStream(n, nil)
 }
@@ -193,6 +203,7 @@ func (t *Table) lease(now time.Time, n *node, index int) {
 func (t *Table) addLease(now time.Time, n *node, index int, l *routes.Lease) {
 	t.leased[index] = n
 	n.lease = l
+	t.keys.moveKey(n, nil, l)
 	n.endpoints, n.tenants = map[uint64]*endpoint{}, map[uint32]tenantCount{}
 	n.silent = n.isLost()
 	n.hidden = n.isLost() && now.Sub(time.Unix(0, l.GetLostSince())) >= hideAfter
@@ -215,19 +226,26 @@ func (t *Table) changeLease(n *node, change func(*routes.Lease)) {
 	before := n.lease
 	n.lease = proto.CloneOf(before)
 	change(n.lease)
-	moved := !bytes.Equal(before.GetPeer().GetHost(), n.lease.GetPeer().GetHost())
+	moved := !isSameEnd(before.GetPeer(), n.lease.GetPeer())
 	if !moved && before.GetLostSince() == n.lease.GetLostSince() && before.GetGoneSince() == n.lease.GetGoneSince() {
 		n.lease = before
 		return
 	}
+	t.keys.moveKey(n, before, n.lease)
 	t.save(registry.Lease(n.id, n.lease))
 	t.publishPeer(n)
+}
+
+// isSameEnd reports whether two versions of a peer have the same machine and key.
+func isSameEnd(a, b *routes.Peer) bool {
+	return bytes.Equal(a.GetHost(), b.GetHost()) && bytes.Equal(a.GetKey(), b.GetKey())
 }
 
 // release frees the subnet of an agent that is gone.
 func (t *Table) release(n *node) {
 	index, _ := t.plan.indexOf(n.lease.GetPeer().GetSubnet())
 	delete(t.leased, index)
+	t.keys.moveKey(n, n.lease, nil)
 	t.firstFree = min(t.firstFree, index)
 	delete(t.nodes, n.id)
 	t.feed.Unsubscribe(n.subscriber, publishedTopic)
@@ -237,6 +255,10 @@ func (t *Table) release(n *node) {
 // openStream starts to send Updates to a connected agent that has these versions of topics.
 func (t *Table) openStream(n *node, versions []*routes.Version) {
 	t.feed.Connect(n.subscriber, versions)
+	greet(t, n)
+}
+
+func greet(t *Table, n *node) {
 	t.feed.Greet(n.subscriber, &routes.Update{Plan: t.plan.record, Self: n.lease.GetPeer()})
 }
 

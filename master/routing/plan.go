@@ -37,15 +37,16 @@ func CheckRange(r netip.Prefix) error {
 
 // plan divides a range: the services come first, and the subnets follow.
 type plan struct {
-	record   *routes.Plan // never changed
+	record   *routes.Plan // replaced, never changed
 	base     uint32       // the first address of the range
 	services int          // the number of addresses in the services' part, including the base and the gateway
 	subnets  int          // the number of subnets
 }
 
-func newPlan(r netip.Prefix) plan {
+func newPlan(r netip.Prefix, e routes.Encryption) plan {
 	services := netip.PrefixFrom(r.Addr(), min(r.Bits()+serviceShare, subnetBits))
-	p := plan{record: &routes.Plan{Range: routes.NewPrefix(r), Services: routes.NewPrefix(services)}, base: routes.Number(r.Addr())}
+	p := plan{base: routes.Number(r.Addr())}
+	p.record = &routes.Plan{Range: routes.NewPrefix(r), Services: routes.NewPrefix(services), Encryption: e}
 	p.services = 1 << (32 - services.Bits())
 	p.subnets = (1<<(32-r.Bits()) - p.services) / subnetSize
 	return p

@@ -15,23 +15,29 @@ func boundProblems(reported []*routes.Problem) (kept []*routes.Problem) {
 	return kept
 }
 
-// outsiders returns the host names of the connected agents that lack the ports which all agents should have, by the reason.
+// outsiders returns the host names of the connected agents that can't encrypt, or lack the ports which all agents should
+// have, by the text of that problem.
 func (t *Table) outsiders() map[string][]string {
-	byReason := map[string][]string{}
-	if !t.ports.isAnyEverywhere() {
-		return byReason
-	}
+	const noPorts = "this agent forwards no published port; "
+	byText := map[string][]string{}
+	anyEverywhere := t.ports.isAnyEverywhere()
 	for _, n := range t.nodes {
-		if !n.connected || n.lease != nil {
+		text := t.keys.whyKeyless(n)
+		switch {
+		case !n.connected:
 			continue
+		case text != "":
+			text = "this agent is cut off from the cluster network; " + text
+		case n.lease != nil || !anyEverywhere:
+			continue
+		case n.host.Is4():
+			text = noPorts + "all subnets are in use: mark agents that will not return as gone, or give the masters a larger --network_range"
+		default:
+			text = noPorts + "the cluster network needs IPv4: start it with such an address in --ip or --advertise_ip"
 		}
-		reason := "all subnets are in use: mark agents that will not return as gone, or give the masters a larger --network_range"
-		if !n.host.Is4() {
-			reason = "the cluster network needs IPv4: start it with such an address in --ip or --advertise_ip"
-		}
-		byReason[reason] = append(byReason[reason], n.info.GetHostname())
+		byText[text] = append(byText[text], n.info.GetHostname())
 	}
-	return byReason
+	return byText
 }
 
 // listProblems returns each problem once, with the agents that have it. That of a port names its holder, so v gets
@@ -65,8 +71,8 @@ func (c Contents) listProblems(ports []routes.ListedPort, v Viewer) []routes.Lis
 			listed[i].Agents = append(listed[i].Agents, cmp.Or(c.hostnames[agent], agent))
 		}
 	}
-	for reason, agents := range c.outsiders {
-		listed = append(listed, routes.ListedProblem{Text: "this agent forwards no published port; " + reason, Agents: slices.Clone(agents)})
+	for text, agents := range c.outsiders {
+		listed = append(listed, routes.ListedProblem{Text: text, Agents: slices.Clone(agents)})
 	}
 	for _, p := range listed {
 		slices.Sort(p.Agents)

@@ -29,12 +29,14 @@ type Config struct {
 	// records of agents that have not returned.
 	Restored bool
 	Accounts *ledger.Pools // pay for services, ports and long names; nil: the default limits apply
+	// Encryption is ON or OFF if the operator has set it. Otherwise the cluster keeps what it has.
+	Encryption routes.Encryption
 }
 
 // Table is the state of the cluster network. Create it with New. It is not safe for concurrent use.
 type Table struct {
 	cfg  Config     // never changed
-	plan plan       // the division of the range; never changed once hasPlan is true
+	plan plan       // the division of the range; only its encryption changes once hasPlan is true
 	feed *feed.Feed // has the current records of endpoints, services and peers
 
 	// choice has the ranges that the first subnet may still come from, the best first. It is nil if the range is given.
@@ -44,12 +46,13 @@ type Table struct {
 	// leased has the nodes with a subnet, by the subnet's index. All indexes below firstFree are in use.
 	leased    map[int]*node
 	firstFree int
+	keys      keyring // the keys in their leases
 
 	endpoints map[uint64]*endpoint // by ID
 	services  services
 	ports     ports
 
-	// hadPlan is true if the registry had a plan when the term began at start.
+	// hadPlan is true if the registry had a plan with a range when the term began at start.
 	// hasPlan is true if it has one now.
 	hadPlan, hasPlan bool
 	start            time.Time
@@ -70,15 +73,17 @@ var (
 func New(now time.Time, cfg Config, stored registry.Network) *Table {
 	t := &Table{
 		cfg: cfg, feed: feed.New(), nodes: map[ids.AgentID]*node{}, leased: map[int]*node{}, endpoints: map[uint64]*endpoint{},
-		ports: newPorts(cfg.Accounts), start: now, nextSweep: now.Add(sweepInterval), hadPlan: stored.Plan != nil,
+		ports: newPorts(cfg.Accounts), start: now, nextSweep: now.Add(sweepInterval), hadPlan: stored.Plan.GetRange() != nil,
+		keys: keyring{holders: map[routes.Key]*node{}},
 	}
 	r := stored.Plan.GetRange().Net()
 	if CheckRange(r) != nil || cfg.Range.IsValid() && len(stored.Endpoints) == 0 {
 		r = cmp.Or(cfg.Range, DefaultRange())
 	}
-	t.plan, t.hasPlan = newPlan(r), t.hadPlan
+	t.plan, t.hasPlan = newPlan(r, stored.Plan.GetEncryption()), t.hadPlan
 	t.services = newServices(t.plan, t.feed, t.save, cfg.Accounts)
 	t.restore(now, stored)
+	setEncryption(t, now, cmp.Or(cfg.Encryption, Encryption(t)))
 	if !cfg.Range.IsValid() && !t.hasPlan && len(t.leased)+len(t.services.byName) == 0 {
 		t.choice = candidates()
 		t.avoid(cfg.Avoid)

@@ -17,6 +17,9 @@ func (t *Table) Verify(isLive func(ids.AgentID, *routes.Owner) bool) error {
 		if i, ok := t.plan.indexOf(n.lease.GetPeer().GetSubnet()); !ok || i != index || t.nodes[n.id] != n {
 			problems = append(problems, fmt.Errorf("agent %s does not have subnet %d", n.id, index))
 		}
+		if key := routes.KeyOf(n.lease.GetPeer().GetKey()); key.IsValid() && t.keys.holders[key] != n {
+			problems = append(problems, fmt.Errorf("agent %s has the key of another", n.id))
+		}
 	}
 	if len(t.services.addresses) != len(t.services.byName) {
 		problems = append(problems, fmt.Errorf("%d services have %d addresses", len(t.services.byName), len(t.services.addresses)))
@@ -44,8 +47,8 @@ func (t *Table) Verify(isLive func(ids.AgentID, *routes.Owner) bool) error {
 
 // Records returns all records that the registry should have. It is meant for tests only.
 func (t *Table) Records() (all []registry.Change) {
-	if t.hasPlan {
-		all = append(all, registry.Plan(t.plan.record))
+	if t.hasPlan || Encryption(t) != routes.Encryption_UNDECIDED {
+		all = append(all, registry.Plan(storedPlan(t)))
 	}
 	for _, n := range t.leased {
 		all = append(all, registry.Lease(n.id, n.lease))

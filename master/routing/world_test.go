@@ -40,6 +40,7 @@ type agent struct {
 	state    roster.State
 	view     *view.View
 	networks []*routes.Prefix // those of its machine
+	tunnel   *routes.Tunnel   // for its Hello
 	// kernel is the sum of the view's Changes: a line of text for each peer, member, frontend and port.
 	kernel map[string]string
 
@@ -140,7 +141,7 @@ func (w *world) sortedTasks() (all []*task) {
 func (w *world) connect(a *agent) {
 	w.disconnect(a)
 	described := routing.Agent{
-		ID: a.id, IP: a.ip, Port: 5051, Networks: a.networks, IsLive: w.isLive,
+		ID: a.id, IP: a.ip, Port: 5051, Networks: a.networks, Tunnel: a.tunnel, IsLive: w.isLive,
 		Info: &v1.AgentInfo{Hostname: proto.String(string(a.id)), Resources: resources.MustParse("ports:[31000-32000]").Proto()},
 	}
 	if a.view.Config().Subnet.IsValid() {

@@ -99,6 +99,7 @@ var (
 	source        = header(expr.PayloadBaseNetworkHeader, 12, 4, typeAddress, nil)
 	destination   = header(expr.PayloadBaseNetworkHeader, 16, 4, typeAddress, describe(exprPayload, native(12), native(12))) // ip daddr
 	port          = header(expr.PayloadBaseTransportHeader, 2, 2, typePort, describe(exprPayload, native(11), native(2)))    // th dport
+	sourcePort    = header(expr.PayloadBaseTransportHeader, 0, 2, typePort, nil)
 	tcpFlags      = header(expr.PayloadBaseTransportHeader, 13, 1, 0, nil)
 	icmpType      = header(expr.PayloadBaseTransportHeader, 0, 1, 0, nil)
 	flowDirection = tracked(expr.CtKeyDIRECTION)

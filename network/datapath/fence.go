@@ -38,8 +38,8 @@ func Fence(machine netip.Addr, tunnelPort uint16, renew bool) (err error) {
 	}
 	built, shared := false, false
 	for _, link := range links {
+		built = built || link.Attrs().Name == tunnelDevice
 		if v, ok := link.(*netlink.Vxlan); ok {
-			built = built || v.Name == tunnelDevice
 			shared = shared || v.Name != tunnelDevice && v.Port == int(tunnelPort)
 		}
 	}

@@ -1,6 +1,6 @@
 // Package datapath builds an agent's part of the cluster network in the kernel, over netlink: a routed veth
-// pair for each task, a VXLAN tunnel to the other agents, and one nftables table. Package wiring decides
-// what they contain. All of it outlives the agent.
+// pair for each task, a tunnel to the other agents (WireGuard or VXLAN), and one nftables table. Package wiring
+// decides what they contain. All of it outlives the agent.
 //
 //	task ─ eth0 ═ mzt0a2a0102 ─┐            ┌─ mzvx ═ UDP 4789 ═ other agents
 //	task ─ eth0 ═ mzt0a2a0103 ─┴─ routing ──┴─ the host's devices, with NAT
@@ -24,7 +24,7 @@ import (
 	"mezzo/network/wiring"
 )
 
-// The names of our devices begin with devicePrefix.
+// The names of our devices begin with devicePrefix. Both kinds of tunnel have the same name, so no machine can have both.
 const (
 	devicePrefix = "mz"
 	tunnelDevice = devicePrefix + "vx"
@@ -37,11 +37,13 @@ type Config struct {
 	Owner string
 	// Machine is the address at which other agents reach this one.
 	Machine netip.Addr
-	// TunnelPort is the UDP port of VXLAN, the same on all agents.
+	// TunnelPort is the UDP port of the tunnel, the same on all agents.
 	TunnelPort uint16
+	// Key makes the tunnel WireGuard. If it is nil, the tunnel is VXLAN, which is clear text.
+	Key *PrivateKey
 	// MTU is that of tasks, in bytes. If it is 0, it follows from the device that has the address Machine.
 	MTU int
-	// NoOffload makes the kernel compute the checksums of packets in the tunnel.
+	// NoOffload makes the kernel compute the checksums of packets in a VXLAN tunnel.
 	NoOffload bool
 	// DNSPorts are the ports of Gateway to which port 53 leads. Their sockets must have IP_TRANSPARENT.
 	DNSPorts map[wiring.Protocol]uint16
@@ -62,9 +64,10 @@ type Host struct {
 	netfilter *netfilterSocket
 	gate      *ebpf.Program
 	watch     *watch
-	tunnel    int  // the device's index, once Load has succeeded
-	owned     bool // other programs can't change the table
-	fenced    bool // Remove leaves a fence
+	wireGuard *wireGuard // nil without cfg.Key
+	tunnel    int        // the device's index, once Load has succeeded
+	owned     bool       // other programs can't change the table
+	fenced    bool       // Remove leaves a fence
 }
 
 // Open prepares to build the network. It changes nothing on the machine.
@@ -89,7 +92,12 @@ func Open(cfg Config) (_ *Host, err error) {
 	if h.gate, err = loadGate(); err != nil {
 		return nil, err
 	}
-	return h, h.findUnderlay()
+	if cfg.Key != nil {
+		if h.wireGuard, err = openWireGuard(); err != nil {
+			return nil, err
+		}
+	}
+	return h, h.findUnderlay(cfg.Key != nil)
 }
 
 // MTU returns that of tasks, in bytes.
@@ -138,6 +146,9 @@ func (h *Host) Close() error {
 	if h.links != nil {
 		h.links.Close()
 	}
+	if h.wireGuard != nil {
+		all = append(all, h.wireGuard.client.Close())
+	}
 	if h.watch != nil {
 		all = append(all, h.watch.close())
 	}
@@ -154,7 +165,7 @@ func (h *Host) Remove() error {
 	if h.fenced {
 		table = append(table, fence(h.cfg.TunnelPort)...)
 	}
-	return errors.Join(deleteDevice(tunnelDevice), h.removeRoutes(), h.netfilter.commit(table))
+	return errors.Join(deleteDevice(tunnelDevice), h.removeRoutes(func(netlink.Route) bool { return true }), h.netfilter.commit(table))
 }
 
 // Discard is Remove for the network of an earlier process. Other agents may still know the machine, so it leaves a Fence.

@@ -54,11 +54,24 @@ func (h *Host) routes() ([]netlink.Route, error) {
 	})
 }
 
-// removeRoutes deletes our routes.
-func (h *Host) removeRoutes() error {
+// sink returns the route that drops the packets for the cluster's range while the tunnel is missing or down. They would
+// otherwise leave by the default route, in clear text. It belongs to no device, so it outlives the tunnel.
+func sink(addresses netip.Prefix) *netlink.Route {
+	const metric = 1000 // the tunnel's route has 0
+	return &netlink.Route{Dst: ipNet(addresses), Type: unix.RTN_BLACKHOLE, Priority: metric, Protocol: routeProtocol}
+}
+
+// addSink adds the sink, and removes that of any earlier range.
+func (h *Host) addSink() error {
+	return errors.Join(h.links.RouteReplace(sink(h.cfg.Range)),
+		h.removeRoutes(func(r netlink.Route) bool { return r.Type == unix.RTN_BLACKHOLE && prefix(r.Dst) != h.cfg.Range }))
+}
+
+// removeRoutes deletes those of our routes that match.
+func (h *Host) removeRoutes(matches func(netlink.Route) bool) error {
 	all, err := h.routes()
 	for _, r := range all {
-		if r.Protocol == routeProtocol {
+		if r.Protocol == routeProtocol && matches(r) {
 			route := &netlink.Route{Dst: r.Dst, Protocol: routeProtocol, Scope: r.Scope, Type: r.Type}
 			err = errors.Join(err, ignoreMissing(h.links.RouteDel(route)))
 		}

@@ -98,12 +98,18 @@ func (r *ruleset) forgeries() {
 	r.rule("ping", r.fromTunnel, isPing(), r.isHostAddress(source), destination.is(own...), untrack)
 	r.rule("", r.fromOurs, r.accept)
 	r.rule("", inDevice.named("lo"), r.accept)
+	if r.Key != nil { // WireGuard knows its peers by their keys, and can't choose the address from which it sends
+		r.rule("", r.toTunnelPort, toThisMachine(), untrack, r.accept)
+	}
 	r.rule("", r.toTunnelPort, key{source}.in(wiring.Agents), toThisMachine(), untrack, r.accept)
 	r.rule("tunnel packet from a stranger", r.toTunnelPort, r.drop)
 
 	// A tunnel packet has the priority of the packet in it, which the chain "approve" has set.
 	r.hook("tunnel", "filter", unix.NF_INET_LOCAL_OUT, beforeTracking)
 	r.rule("", r.toTunnelPort, priority.is(native(approved)...), setPriority(constant(first, native(0))), untrack, r.accept)
+	if r.Key != nil { // WireGuard resets the priority, but no process can have its port
+		r.rule("", protocol.is(unix.IPPROTO_UDP), sourcePort.is(portBytes(r.TunnelPort)...), untrack, r.accept)
+	}
 	r.rule("tunnel packet from a process", r.toTunnelPort, r.drop)
 	r.rule("ping", isPing(), source.is(own...), destination.within(r.Range), r.isHostAddress(destination), untrack)
 	r.rule("prompt", protocol.is(unix.IPPROTO_TCP), priority.is(native(approved)...), setPriority(constant(first, native(0))), untrack)
@@ -307,7 +313,8 @@ func (r *ruleset) leaving() {
 
 	r.hook("approve", "filter", unix.NF_INET_POST_ROUTING, sourceNAT+1)
 	r.rule("the agent pings these", outDevice.named(tunnelDevice), flowDirection.is(original), r.noteCalled(unix.NFT_DYNSET_OP_ADD))
-	r.rule("", r.toOurs, setPriority(constant(first, native(approved))))
+	r.rule("", r.toOurs, setPriority(constant(first, native(approved))), r.accept)
+	r.rule("another route leads past the tunnel", destination.within(r.Range), outDevice.isNot([]byte("lo\x00")...), r.drop)
 }
 
 // set adds a set, or a map if value is not nil.

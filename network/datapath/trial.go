@@ -2,12 +2,14 @@ package datapath
 
 // Probe needs a tunnel at both ends, and can't tell which direction fails. A trial works before any task has asked for
 // the network: one agent sends UDP packets to the tunnel's port of another, which watches for them. Firewalls treat
-// them like the tunnel's own packets. They have another VXLAN network identifier, so a tunnel drops them.
+// them like the tunnel's own packets. They have another VXLAN network identifier, and no type that WireGuard knows,
+// so a tunnel drops them.
 
 import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"os"
 	"slices"
@@ -29,9 +31,9 @@ const (
 var trialSizes = []int{100, 576, 1280, 1380, 1400, 1420, 1450, 1460, 1480, 1492, 1500, 8900, 9000}
 
 // SendTrial sends packets of several sizes to the tunnel's port of each peer, and returns the largest size: that of the
-// largest IP packets of the tunnel, in bytes. It uses only Machine, TunnelPort and MTU of cfg. A packet that the
-// machine refuses to send counts as lost.
-func SendTrial(cfg Config, number uint32, peers []netip.Addr) (largest int, err error) {
+// largest IP packets of the tunnel, in bytes. It uses only Machine, TunnelPort and MTU of cfg. encrypted is
+// the kind of tunnel to expect, if the machine has none yet. A packet that the machine refuses to send counts as lost.
+func SendTrial(cfg Config, encrypted bool, number uint32, peers []netip.Addr) (largest int, err error) {
 	h := &Host{cfg: cfg}
 	if h.links, err = netlink.NewHandle(unix.NETLINK_ROUTE); err != nil {
 		return 0, err
@@ -39,11 +41,12 @@ func SendTrial(cfg Config, number uint32, peers []netip.Addr) (largest int, err 
 	defer h.links.Close()
 	if tunnel, err := h.links.LinkByName(tunnelDevice); err == nil {
 		h.cfg.MTU = tunnel.Attrs().MTU
+		_, encrypted = tunnel.(*netlink.Wireguard)
 	}
-	if err := h.findUnderlay(); err != nil {
+	if err := h.findUnderlay(encrypted); err != nil {
 		return 0, err
 	}
-	largest = max(h.cfg.MTU+Overhead, trialSizes[0])
+	largest = max(h.cfg.MTU+Overhead(encrypted), trialSizes[0])
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
 		return 0, err
@@ -143,6 +146,9 @@ func PortTaken(port uint16) bool {
 	links, _ := dump(netlink.LinkList) // the sockets below still tell
 	ours := false
 	for _, link := range links {
+		if w, ok := link.(*netlink.Wireguard); ok && w.Name == tunnelDevice && w.Flags&net.FlagUp != 0 {
+			ours = true
+		}
 		if v, ok := link.(*netlink.Vxlan); ok && v.Port == int(port) {
 			if v.Name != tunnelDevice {
 				return true

@@ -18,11 +18,17 @@ import (
 )
 
 const (
-	tunnelID = 0x6d7a // the VXLAN network identifier
-	// Overhead is the number of bytes that the tunnel adds to a packet: IP, UDP, VXLAN and Ethernet headers.
-	Overhead    = 50
+	tunnelID    = 0x6d7a // the VXLAN network identifier
 	ethernetMTU = 1500
 )
+
+// Overhead returns the number of bytes that the tunnel adds to a packet.
+func Overhead(encrypted bool) int {
+	if encrypted {
+		return udpOverhead + 16 + 16 // WireGuard's header, and its tag
+	}
+	return udpOverhead + 8 + 14 // the headers of VXLAN and Ethernet
+}
 
 // The second byte of our MAC addresses. An IP address follows, so no agent has to ask for one. They are set
 // when a device is created, because udev replaces an address that the kernel chose.
@@ -36,7 +42,7 @@ func mac(kind byte, a netip.Addr) net.HardwareAddr { return append([]byte{2, kin
 
 // findUnderlay sets the MTU, and unsets Machine unless the tunnel can send from it. An agent behind NAT does
 // not have the address that it advertises, and `mezzo local` has only loopback.
-func (h *Host) findUnderlay() error {
+func (h *Host) findUnderlay(encrypted bool) error {
 	addresses, err := dump(func() ([]netlink.Addr, error) { return h.links.AddrList(nil, netlink.FAMILY_V4) })
 	if err != nil {
 		return err
@@ -60,7 +66,7 @@ func (h *Host) findUnderlay() error {
 	if link, err := h.links.LinkByIndex(device); err == nil && device > 1 {
 		mtu = link.Attrs().MTU
 	}
-	h.cfg.MTU = cmp.Or(h.cfg.MTU, mtu-Overhead)
+	h.cfg.MTU = cmp.Or(h.cfg.MTU, mtu-Overhead(encrypted))
 	return nil
 }
 
@@ -72,7 +78,10 @@ func (h *Host) buildTunnel() error {
 		return err
 	}
 	h.tunnel = link.Attrs().Index
-	err = errors.Join(h.links.LinkSetAlias(link, h.cfg.Owner), h.links.LinkSetMTU(link, h.cfg.MTU), setOffload(!h.cfg.NoOffload))
+	err = errors.Join(h.links.LinkSetAlias(link, h.cfg.Owner), h.links.LinkSetMTU(link, h.cfg.MTU), h.addSink())
+	if h.wireGuard == nil {
+		err = errors.Join(err, setOffload(!h.cfg.NoOffload))
+	}
 	if err != nil {
 		return fmt.Errorf("configure %s: %w", tunnelDevice, err)
 	}
@@ -95,34 +104,47 @@ func (h *Host) portInUse() error {
 		"start all agents with another --network_tunnel_port: %w", h.cfg.TunnelPort, errs.Conflict)
 }
 
-// tunnelDevice returns the device, which it replaces if it was made for another subnet, address or port.
+// tunnelDevice returns the device, which it replaces if it is of the other kind, or was made for other settings.
 func (h *Host) tunnelDevice(own netip.Addr) (netlink.Link, error) {
-	want := &netlink.Vxlan{LinkAttrs: netlink.NewLinkAttrs(), VxlanId: tunnelID, Port: int(h.cfg.TunnelPort)}
-	want.SrcAddr = h.cfg.Machine.AsSlice()
-	want.Name = tunnelDevice
-	want.HardwareAddr = mac(macOfTunnel, own)
 	all, err := dump(h.links.LinkList)
 	if err != nil {
 		return nil, err
 	}
-	var found *netlink.Vxlan
+	var found netlink.Link
 	for _, link := range all {
 		v, ok := link.(*netlink.Vxlan)
 		switch {
-		case ok && v.Name == tunnelDevice:
-			found = v
-		case ok && v.Port == want.Port: // the kernel would let both share the port, but our rules don't
+		case link.Attrs().Name == tunnelDevice:
+			found = link
+		case ok && v.Port == int(h.cfg.TunnelPort): // the kernel would let two of VXLAN share the port, but our rules don't
 			return nil, h.portInUse()
 		}
 	}
-	if found != nil && found.Port == want.Port && address(found.SrcAddr) == h.cfg.Machine &&
-		slices.Equal(found.HardwareAddr, want.HardwareAddr) {
+	if h.wireGuard != nil {
+		return h.wireGuardDevice(found, own)
+	}
+	want := &netlink.Vxlan{LinkAttrs: netlink.NewLinkAttrs(), VxlanId: tunnelID, Port: int(h.cfg.TunnelPort)}
+	want.SrcAddr = h.cfg.Machine.AsSlice()
+	want.Name = tunnelDevice
+	want.HardwareAddr = mac(macOfTunnel, own)
+	v, ok := found.(*netlink.Vxlan)
+	if ok && v.Port == want.Port && address(v.SrcAddr) == h.cfg.Machine && slices.Equal(v.HardwareAddr, want.HardwareAddr) {
 		return found, nil
 	}
-	if err := deleteDevice(tunnelDevice); err != nil {
-		return nil, err
+	return want, explain(h.replaceDevice(found, want), "create a VXLAN device", "vxlan")
+}
+
+// replaceDevice deletes the old tunnel, unless that is nil, and creates the next.
+func (h *Host) replaceDevice(old, next netlink.Link) error {
+	if old != nil {
+		if err := errors.Join(h.addSink(), deleteDevice(tunnelDevice)); err != nil {
+			return err
+		}
 	}
-	return want, explain(h.links.LinkAdd(want), "create a VXLAN device", "vxlan")
+	if err := h.links.LinkAdd(next); err != nil {
+		return err
+	}
+	return h.links.LinkSetAlias(next, h.cfg.Owner) // at once, so that the owner removes it after a later error
 }
 
 // setOffload does what `ethtool -K mzvx tx on` or `off` does.
@@ -162,11 +184,14 @@ func (h *Host) peerEntries(subnet netip.Prefix, machine netip.Addr) (route *netl
 	return route, neighbour, forwarding
 }
 
-func (h *Host) changePeers(peers map[netip.Prefix]netip.Addr) error {
-	for subnet, machine := range peers {
+func (h *Host) changePeers(peers map[netip.Prefix]wiring.Peer) error {
+	if h.wireGuard != nil {
+		return h.wireGuard.change(peers, h.cfg.TunnelPort)
+	}
+	for subnet, p := range peers {
 		var err error
-		if machine.IsValid() {
-			route, neighbour, forwarding := h.peerEntries(subnet, machine)
+		if p.Machine.IsValid() {
+			route, neighbour, forwarding := h.peerEntries(subnet, p.Machine)
 			err = errors.Join(h.links.NeighSet(forwarding), h.links.NeighSet(neighbour), h.links.RouteReplace(route))
 		} else {
 			route, neighbour, forwarding := h.peerEntries(subnet, netip.IPv4Unspecified()) // stands for any machine
@@ -181,19 +206,22 @@ func (h *Host) changePeers(peers map[netip.Prefix]netip.Addr) error {
 }
 
 // replacePeers adds the peers, and removes the entries of all others.
-func (h *Host) replacePeers(peers map[netip.Prefix]netip.Addr) error {
+func (h *Host) replacePeers(peers map[netip.Prefix]wiring.Peer) error {
+	if h.wireGuard != nil {
+		return h.wireGuard.load(peers, h.cfg.TunnelPort)
+	}
 	forwarding, err := dump(func() ([]netlink.Neigh, error) { return h.links.NeighList(h.tunnel, unix.AF_BRIDGE) })
 	if err != nil {
 		return err
 	}
-	gone := map[netip.Prefix]netip.Addr{}
+	gone := map[netip.Prefix]wiring.Peer{}
 	for _, entry := range forwarding { // this entry of a peer is added first and removed last
 		if len(entry.HardwareAddr) != 6 {
 			continue
 		}
 		subnet := netip.PrefixFrom(address(net.IP(entry.HardwareAddr[2:])), h.cfg.Subnet.Bits()).Masked()
-		if !peers[subnet].IsValid() {
-			gone[subnet] = netip.Addr{}
+		if !peers[subnet].Machine.IsValid() {
+			gone[subnet] = wiring.Peer{}
 		}
 	}
 	return errors.Join(h.changePeers(gone), h.changePeers(peers))

@@ -1,6 +1,10 @@
 package view
 
-import "net/netip"
+import (
+	"net/netip"
+
+	"mezzo/api/routes"
+)
 
 // Config is the agent's place in the cluster network. The zero value means that it has none.
 type Config struct {
@@ -10,12 +14,15 @@ type Config struct {
 	// Subnet has the addresses of this agent's containers. The agent may use any of them for itself.
 	Subnet netip.Prefix
 	Host   netip.Addr // the address of this machine, to which other agents send tunnel packets
+	// Encrypted is true if the tunnel must be WireGuard.
+	Encrypted bool
 }
 
 // Peer is another agent that this one exchanges tunnel packets with.
 type Peer struct {
 	Subnet netip.Prefix
 	Host   netip.Addr // the address of its machine; two peers can have the same
+	Key    routes.Key // the zero value if the cluster does not encrypt, or that agent can't
 }
 
 // NetworkID identifies one network of one tenant. Two containers may connect to each other if they have one in common.

@@ -68,7 +68,7 @@ type derived struct {
 	addresses index[serviceID, serviceCopy]
 	names     map[uint32]map[*topic]serviceID
 
-	hosts map[netip.Prefix]map[netip.Addr]int // how many items name each machine as that of a subnet
+	hosts map[netip.Prefix]map[Peer]int // how many items name each machine and key as those of a subnet
 
 	// What take must compute again. With all, it reports everything.
 	all            bool
@@ -89,7 +89,7 @@ func newDerived() derived {
 	d := derived{
 		entries: map[entryID]entry{}, own: index[Owner, entryID]{}, byAddress: index[uint32, entryID]{},
 		byService: index[serviceID, entryID]{}, byPort: index[PortID, entryID]{}, addresses: index[serviceID, serviceCopy]{},
-		names: map[uint32]map[*topic]serviceID{}, hosts: map[netip.Prefix]map[netip.Addr]int{},
+		names: map[uint32]map[*topic]serviceID{}, hosts: map[netip.Prefix]map[Peer]int{},
 		peers: map[netip.Prefix]Peer{}, frontends: map[uint32]Frontend{}, ports: map[PortID]Port{},
 	}
 	d.resetDirty()
@@ -165,12 +165,13 @@ func (d *derived) removeService(t *topic, s *routes.Service) {
 }
 
 func (d *derived) countPeer(p *routes.Peer, n int) {
-	subnet, host := p.GetSubnet().Net(), p.HostAddr()
-	if !subnet.IsValid() || !host.IsValid() {
+	subnet := p.GetSubnet().Net()
+	host := Peer{subnet, p.HostAddr(), routes.KeyOf(p.GetKey())}
+	if !subnet.IsValid() || !host.Host.IsValid() {
 		return
 	}
 	if d.hosts[subnet] == nil {
-		d.hosts[subnet] = map[netip.Addr]int{}
+		d.hosts[subnet] = map[Peer]int{}
 	}
 	d.hosts[subnet][host] += n
 	if d.hosts[subnet][host] == 0 {
@@ -224,8 +225,10 @@ func (d *derived) takePeers(c *Change) {
 			}
 			continue
 		}
-		// All items agree on the machine, because the master changes them in one Update.
-		p := Peer{subnet, slices.MinFunc(slices.Collect(maps.Keys(d.hosts[subnet])), netip.Addr.Compare)}
+		// All items agree on the machine and the key, because the master changes them in one Update.
+		p := slices.MinFunc(slices.Collect(maps.Keys(d.hosts[subnet])), func(a, b Peer) int {
+			return cmp.Or(a.Host.Compare(b.Host), slices.Compare(a.Key[:], b.Key[:]))
+		})
 		if p != old {
 			d.peers[subnet] = p
 			c.Peers = append(c.Peers, p)

@@ -86,6 +86,8 @@ func (v *View) Apply(u *routes.Update) error {
 		v.configure(Config{
 			Range: plan.GetRange().Net(), Services: services, Gateway: services.Addr().Next(),
 			Subnet: u.GetSelf().GetSubnet().Net(), Host: u.GetSelf().HostAddr(),
+			// Masters that have lost their records must not end the encryption. Only an operator can.
+			Encrypted: plan.GetEncryption() == routes.Encryption_ON || v.config.Encrypted && plan.GetEncryption() != routes.Encryption_OFF,
 		})
 	}
 	if u.GetMore() {
@@ -264,7 +266,7 @@ func (v *View) sortedTopics() []*topic {
 // discards an unfinished series of Updates.
 func (v *View) Resume() *routes.Resume {
 	v.pending = nil
-	r := &routes.Resume{Subnet: routes.NewPrefix(v.config.Subnet)}
+	r := &routes.Resume{Subnet: routes.NewPrefix(v.config.Subnet), Encrypted: v.config.Encrypted}
 	for _, t := range v.sortedTopics() {
 		r.Versions = append(r.Versions, &routes.Version{Topic: t.id.proto(), Digest: t.digest})
 	}
@@ -287,6 +289,9 @@ func (v *View) Export() (*routes.Update, error) {
 	u := &routes.Update{
 		Plan: &routes.Plan{Range: routes.NewPrefix(v.config.Range), Services: routes.NewPrefix(v.config.Services)},
 		Self: &routes.Peer{Subnet: routes.NewPrefix(v.config.Subnet), Host: v.config.Host.AsSlice()},
+	}
+	if v.config.Encrypted {
+		u.Plan.Encryption = routes.Encryption_ON
 	}
 	for _, t := range v.sortedTopics() {
 		encoded, err := proto.Marshal(&routes.Part{

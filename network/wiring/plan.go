@@ -3,6 +3,8 @@ package wiring
 import (
 	"maps"
 	"net/netip"
+
+	"mezzo/api/routes"
 )
 
 // Plan is what one agent's kernel should hold. All addresses are IPv4.
@@ -20,12 +22,18 @@ type Plan struct {
 	frontends map[Frontend][]netip.AddrPort // those of them that are in use, by slot
 	stale     map[Frontend]bool             // frontends whose UDP flows may lead to the wrong place
 
-	peers        map[netip.Prefix]netip.Addr // the other agents' machines, by subnet
-	changedPeers map[netip.Prefix]netip.Addr // as peers, since the last call of Changes
-	machines     map[netip.Addr]int          // the number of subnets that each value of peers has
-	outages      map[netip.Prefix]Outage     // the peers that this agent can't reach
+	peers        map[netip.Prefix]Peer   // the other agents, by subnet
+	changedPeers map[netip.Prefix]Peer   // as peers, since the last call of Changes
+	machines     map[netip.Addr]int      // the number of subnets that each machine of peers has
+	outages      map[netip.Prefix]Outage // the peers that this agent can't reach
 
 	doubts map[netip.Prefix]int // a task's address, a subnet or the whole range: how often to check its connections
+}
+
+// Peer is another agent's end of the tunnel.
+type Peer struct {
+	Machine netip.Addr
+	Key     routes.Key // in an encrypted cluster, a peer without one can't be reached
 }
 
 // New returns an empty plan.
@@ -33,7 +41,7 @@ func New(layout Layout) *Plan {
 	return &Plan{
 		layout: layout, elements: elements{wanted: map[elementKey]string{}},
 		classes: map[string]map[string]*class{}, tasks: map[netip.Addr]*class{}, frontends: map[Frontend][]netip.AddrPort{},
-		peers: map[netip.Prefix]netip.Addr{}, machines: map[netip.Addr]int{}, exposed: map[netip.Addr][]string{},
+		peers: map[netip.Prefix]Peer{}, machines: map[netip.Addr]int{}, exposed: map[netip.Addr][]string{},
 		offered: map[Frontend][]netip.AddrPort{}, doubts: map[netip.Prefix]int{},
 	}
 }
@@ -42,8 +50,8 @@ func New(layout Layout) *Plan {
 type Changes struct {
 	// Remove and Add belong in one transaction, in this order.
 	Remove, Add []Element
-	// Peers maps subnets to their machines. The zero address removes a subnet.
-	Peers map[netip.Prefix]netip.Addr
+	// Peers maps subnets to their agents. The zero value removes a subnet.
+	Peers map[netip.Prefix]Peer
 }
 
 // Changes returns what has changed since the last call of Changes or All.
@@ -64,16 +72,16 @@ func (p *Plan) All() Changes {
 	return c
 }
 
-// SetPeer routes another agent's subnet to its machine. The zero address removes the subnet, and so does any
-// other that can't be another machine's.
-func (p *Plan) SetPeer(subnet netip.Prefix, machine netip.Addr) {
-	if !machine.Is4() || !machine.IsGlobalUnicast() && !machine.IsLinkLocalUnicast() {
-		machine = netip.Addr{}
+// SetPeer routes another agent's subnet to its machine. The zero value removes the subnet, and so does any
+// address that can't be another machine's. One in the cluster's range would lead the tunnel into itself.
+func (p *Plan) SetPeer(subnet netip.Prefix, peer Peer) {
+	if m := peer.Machine; !m.Is4() || !m.IsGlobalUnicast() && !m.IsLinkLocalUnicast() || p.layout.Range.Contains(m) {
+		peer = Peer{}
 	}
-	old := p.peers[subnet]
-	if old == machine || subnet.Overlaps(p.layout.Subnet) {
+	if p.peers[subnet] == peer || subnet.Overlaps(p.layout.Subnet) {
 		return
 	}
+	old, machine := p.peers[subnet].Machine, peer.Machine
 	if old.IsValid() {
 		delete(p.peers, subnet)
 		p.doubt(subnet)
@@ -84,14 +92,14 @@ func (p *Plan) SetPeer(subnet netip.Prefix, machine netip.Addr) {
 		}
 	}
 	if machine.IsValid() {
-		p.peers[subnet] = machine
+		p.peers[subnet] = peer
 		p.machines[machine]++
 		p.elements.put(Agents, addressField(machine), "")
 	}
 	if p.changedPeers == nil {
-		p.changedPeers = map[netip.Prefix]netip.Addr{}
+		p.changedPeers = map[netip.Prefix]Peer{}
 	}
-	p.changedPeers[subnet] = machine
+	p.changedPeers[subnet] = peer
 }
 
 // ActivePeers returns the peers that run a task in the cluster network. Others may not have built their
@@ -100,8 +108,8 @@ func (p *Plan) ActivePeers() map[netip.Prefix]netip.Addr {
 	active := map[netip.Prefix]netip.Addr{}
 	for a := range p.tasks {
 		subnet := p.subnetOf(a)
-		if machine, ok := p.peers[subnet]; ok {
-			active[subnet] = machine
+		if peer, ok := p.peers[subnet]; ok {
+			active[subnet] = peer.Machine
 		}
 	}
 	return active

@@ -89,7 +89,7 @@ func TestPlanFollowsTheModel(t *testing.T) {
 			"peer": func(t *rapid.T) {
 				subnet := rapid.SampledFrom(subnets).Draw(t, "subnet")
 				peers[subnet] = rapid.SampledFrom(machines).Draw(t, "machine")
-				p.SetPeer(subnet, peers[subnet])
+				p.SetPeer(subnet, Peer{Machine: peers[subnet]})
 			},
 			"frontend": func(t *rapid.T) {
 				f := rapid.SampledFrom(frontends).Draw(t, "frontend")
@@ -139,7 +139,7 @@ func TestPlanFollowsTheModel(t *testing.T) {
 			p.RemoveFrontend(f)
 		}
 		for _, subnet := range subnets {
-			p.SetPeer(subnet, netip.Addr{})
+			p.SetPeer(subnet, Peer{})
 		}
 		k.apply(t, p.Changes())
 		if len(k)+len(p.classes) > 0 {

@@ -45,12 +45,12 @@ func (r *Reach) Next(p *Plan, inUse []netip.Prefix) []netip.Prefix {
 	known := r.peers
 	r.peers = map[netip.Prefix]pinged{}
 	for _, subnet := range inUse {
-		if machine, ok := p.peers[subnet]; ok {
-			r.peers[subnet] = pinged{machine: machine}
+		if peer, ok := p.peers[subnet]; ok {
+			r.peers[subnet] = pinged{machine: peer.Machine}
 		}
 	}
 	for subnet, state := range known {
-		if _, used := r.peers[subnet]; state.machine == p.peers[subnet] && (used || state.misses > 0 || state.outage != 0) {
+		if _, used := r.peers[subnet]; state.machine == p.peers[subnet].Machine && (used || state.misses > 0 || state.outage != 0) {
 			r.peers[subnet] = state
 		}
 	}
@@ -138,8 +138,8 @@ func (p *Plan) Usable(backends []netip.AddrPort) []netip.AddrPort {
 // UnreachableMachines returns the sorted machines of the peers that have an outage.
 func (p *Plan) UnreachableMachines() (machines []netip.Addr) {
 	for subnet := range p.outages {
-		if machine, ok := p.peers[subnet]; ok {
-			machines = append(machines, machine)
+		if peer, ok := p.peers[subnet]; ok {
+			machines = append(machines, peer.Machine)
 		}
 	}
 	slices.SortFunc(machines, netip.Addr.Compare)

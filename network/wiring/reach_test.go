@@ -9,7 +9,7 @@ import (
 func TestReach(t *testing.T) {
 	p, r := New(testLayout), Reach{}
 	peer := p.subnetOf(EntryAddress(testLayout.Subnet).Next())
-	p.SetPeer(peer, ip("192.0.2.2"))
+	p.SetPeer(peer, Peer{Machine: ip("192.0.2.2")})
 	if due := r.Next(p, nil); len(due) > 0 {
 		t.Errorf("an unused peer is pinged: %v", due)
 	}
@@ -40,7 +40,7 @@ func TestReachOfManyPeers(t *testing.T) {
 	for subnet := testLayout.Subnet; len(peers) < 3*pingsPerRound-2; {
 		subnet = p.subnetOf(EntryAddress(subnet).Next())
 		peers = append(peers, subnet)
-		p.SetPeer(subnet, ip("192.0.2.2"))
+		p.SetPeer(subnet, Peer{Machine: ip("192.0.2.2")})
 	}
 	seen := map[netip.Prefix]bool{}
 	for range pingsUntilChange {
@@ -62,7 +62,7 @@ func TestReachOfManyPeers(t *testing.T) {
 func TestChecksComeToRest(t *testing.T) {
 	p := New(testLayout)
 	client, server := HostAddress(testLayout.Subnet).Next(), EntryAddress(testLayout.Subnet).Next().Next()
-	p.SetPeer(p.subnetOf(server), ip("192.0.2.2"))
+	p.SetPeer(p.subnetOf(server), Peer{Machine: ip("192.0.2.2")})
 	m := &Member{Tenant: "ann", Networks: []string{"a"}}
 	p.SetLocal(client, m)
 	p.SetRemote(server, m)

@@ -15,7 +15,7 @@ import (
 )
 
 // noise are the findings that depend on the machine that runs the test.
-const noise = "--ignore=cgroups,clock.unsynchronized,runtime.vulnerable,fsync,userns"
+const noise = "--ignore=cgroups,clock.unsynchronized,runtime.vulnerable,fsync,userns,network.clear"
 
 type lab struct {
 	*netns.Cluster

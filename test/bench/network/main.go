@@ -1,5 +1,6 @@
 // Command network measures an agent's side of the cluster network: connecting a task, beside Debian's CNI plugins;
-// changing one of many services; and throughput, beside the host's. It runs in network namespaces of its own.
+// changing one of many services; throughput, beside the host's; and WireGuard beside VXLAN. It runs in network namespaces
+// of its own.
 //
 // CPU times are those of this process and its children. Kernel threads, which free deleted devices, are not counted.
 package main
@@ -22,10 +23,12 @@ import (
 )
 
 var (
-	tasks    = flag.Int("tasks", 30, "the number of tasks that each kind of network connects; at most 200")
-	services = flag.Int("services", 5000, "the larger number of services")
-	stream   = flag.Duration("stream", time.Second, "how long each of the five streams on a path lasts")
-	plugins  = flag.String("plugins", "/usr/lib/cni", "the directory of the CNI plugins")
+	tasks       = flag.Int("tasks", 30, "the number of tasks that each kind of network connects; at most 200")
+	services    = flag.Int("services", 5000, "the larger number of services")
+	stream      = flag.Duration("stream", time.Second, "how long each of the five streams on a path lasts")
+	peers       = flag.Int("peers", 10_000, "the number of other agents, in the comparison of the tunnels; at most 40,000")
+	onlyTunnels = flag.Bool("tunnels", false, "only compare WireGuard with VXLAN")
+	plugins     = flag.String("plugins", "/usr/lib/cni", "the directory of the CNI plugins")
 )
 
 const insideVariable = "MEZZO_BENCH_INSIDE"
@@ -55,6 +58,10 @@ func main() {
 	must(peer.Shell("ip link set lo up; ip link set eth0 up; ip addr add 192.0.2.2/24 dev eth0"))
 
 	bare := measureStream(nil, peer, "192.0.2.2") // before the host has any rules
+	tunnels(dir, peer)
+	if *onlyTunnels {
+		return
+	}
 	n := must(network.New(network.Config{Dir: dir}, network.Deps{Log: slog.New(slog.DiscardHandler)}))
 	apply(n, view.Change{All: true})
 	check(n.Recover(nil))

@@ -11,9 +11,7 @@ import (
 	"time"
 
 	"mezzo/network"
-	"mezzo/network/datapath"
 	"mezzo/network/nettest"
-	"mezzo/network/view"
 	"mezzo/network/wiring"
 )
 
@@ -23,39 +21,22 @@ type speed struct {
 	roundTrip               time.Duration
 }
 
+var member = wiring.Member{Tenant: "bench", Networks: []string{"mezzo"}}
+
+func connectTask(n *network.Network, id string) (*nettest.Space, netip.Addr) {
+	s := must(nettest.New())
+	e := network.Endpoint{ID: id, Namespace: s.Path(), Tenant: member.Tenant, Networks: member.Networks}
+	return s, must(n.Connect(context.Background(), e)).Address
+}
+
 // throughput measures one TCP stream on each path. bare is the result between the two hosts without any rules.
 func throughput(n *network.Network, peer *nettest.Space, bare speed) {
-	member := &wiring.Member{Tenant: "bench", Networks: []string{"mezzo"}}
-	connect := func(id string) (*nettest.Space, netip.Addr) {
-		s := must(nettest.New())
-		e := network.Endpoint{ID: id, Namespace: s.Path(), Tenant: member.Tenant, Networks: member.Networks}
-		return s, must(n.Connect(context.Background(), e)).Address
-	}
-	client, clientAddress := connect("client")
+	client, clientAddress := connectTask(n, "client")
 	defer client.Close()
-	near, nearAddress := connect("near")
+	near, nearAddress := connectTask(n, "near")
 	defer near.Close()
-
-	// The second host needs no agent, only what one leaves in the kernel.
-	far, farAddress, machine := must(nettest.New()), netip.MustParseAddr("10.42.2.1"), netip.MustParseAddr("192.0.2.2")
+	far, farAddress := farTask(n, peer, clientAddress, nil)
 	defer far.Close()
-	layout := wiring.Layout{Range: place.Range, Services: place.Services, Gateway: place.Gateway}
-	layout.Subnet = netip.MustParsePrefix("10.42.2.0/24")
-	plan := wiring.New(layout)
-	plan.SetPeer(place.Subnet, place.Host)
-	plan.SetRemote(clientAddress, member)
-	plan.SetLocal(farAddress, member)
-	check(peer.Do(func() error {
-		host := must(datapath.Open(datapath.Config{Layout: layout, Machine: machine, TunnelPort: network.DefaultTunnelPort}))
-		check(host.Load(plan.All()))
-		check(host.Attach(far.Path(), farAddress))
-		return host.Close()
-	}))
-	apply(n, view.Change{
-		Peers:     []view.Peer{{Subnet: layout.Subnet, Host: machine}},
-		Members:   []view.Member{{Address: farAddress, Tenant: member.Tenant, Networks: member.Networks}},
-		Frontends: []view.Frontend{{Address: netip.MustParseAddr("10.43.0.10"), Backends: []netip.Addr{farAddress}}},
-	})
 
 	w := table("one TCP stream, median of 5\tGbit/s\tGbit per CPU second\tof the host's\tround trip")
 	defer w.Flush()

@@ -10,7 +10,7 @@ export DEBIAN_FRONTEND=noninteractive
 running() { [ -d /run/systemd/system ]; }
 
 miss=
-for p in containerd runc busybox-static iproute2 kmod procps dbus openssh-server ca-certificates; do
+for p in containerd runc busybox-static iproute2 kmod procps dbus openssh-server ca-certificates nftables tcpdump; do
 	dpkg-query -W -f='${Status}' "$p" 2>/dev/null | grep -q ' installed$' || miss="$miss $p"
 done
 if [ -n "$miss" ]; then

@@ -1,0 +1,107 @@
+package routing
+
+import (
+	"fmt"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"mezzo/api/errs"
+	"mezzo/api/routes"
+	"mezzo/internal/sorted"
+	"mezzo/master/registry"
+)
+
+// This file decides whether the cluster encrypts, and passes on the agents' keys. See docs/design/060-encrypted-network.md.
+
+// Encryption returns how packets travel between agents.
+func Encryption(t *Table) routes.Encryption { return t.plan.record.GetEncryption() }
+
+// keyring has the agents' public keys.
+type keyring struct {
+	needed  bool                 // the cluster encrypts
+	holders map[routes.Key]*node // the nodes whose lease has a key
+}
+
+// decideFor revises the cluster's encryption for an agent that has connected, unless the operator has set it. The first
+// agent of a new cluster decides. If the records are lost or old, an agent that encrypts already takes precedence.
+func decideFor(t *Table, now time.Time, a Agent) {
+	hasKey := routes.KeyOf(a.Tunnel.GetKey()).IsValid()
+	switch {
+	case t.cfg.Encryption != routes.Encryption_UNDECIDED:
+	case a.Resume.GetEncrypted() && (t.cfg.Restored || !t.hadPlan):
+		setEncryption(t, now, routes.Encryption_ON)
+	case Encryption(t) != routes.Encryption_UNDECIDED, t.hasPlan, a.Tunnel == nil, a.Resume.GetSubnet() != nil:
+	case hasKey:
+		setEncryption(t, now, routes.Encryption_ON)
+	default:
+		setEncryption(t, now, routes.Encryption_UNAVAILABLE)
+	}
+}
+
+// setEncryption stores a change, and passes it on to the connected agents. The others get it when they connect.
+func setEncryption(t *Table, now time.Time, e routes.Encryption) {
+	t.keys.needed = e == routes.Encryption_ON
+	if e == Encryption(t) {
+		return
+	}
+	t.plan.record = proto.CloneOf(t.plan.record)
+	t.plan.record.Encryption = e
+	t.save(registry.Plan(storedPlan(t)))
+	for _, index := range sorted.Keys(t.leased) {
+		if n := t.leased[index]; n.connected {
+			t.changeLease(n, func(l *routes.Lease) { l.Peer.Key = t.keys.keyFor(n).Bytes() })
+			t.restamp(now, n)
+			greet(t, n)
+		}
+	}
+}
+
+// storedPlan returns the registry's record of the plan. It has no range while that may still change.
+func storedPlan(t *Table) *routes.Plan {
+	if !t.hasPlan {
+		return &routes.Plan{Encryption: Encryption(t)}
+	}
+	return t.plan.record
+}
+
+// keyFor returns the key that other agents get for n, if any. A key belongs to the first agent that has named it: WireGuard
+// knows a peer by its key, so an agent could otherwise cut off another by naming the same.
+func (k *keyring) keyFor(n *node) routes.Key {
+	if holder := k.holders[n.key]; !k.needed || holder != nil && holder != n {
+		return routes.Key{}
+	}
+	return n.key
+}
+
+// moveKey updates the holders for a change of n's lease. Either lease may be nil.
+func (k *keyring) moveKey(n *node, before, after *routes.Lease) {
+	if key := routes.KeyOf(before.GetPeer().GetKey()); k.holders[key] == n {
+		delete(k.holders, key)
+	}
+	if key := routes.KeyOf(after.GetPeer().GetKey()); key.IsValid() {
+		k.holders[key] = n
+	}
+}
+
+// whyKeyless returns why a connected agent can't take part in an encrypted cluster, with the fix, or "".
+func (k *keyring) whyKeyless(n *node) string {
+	switch {
+	case !k.needed || k.keyFor(n).IsValid():
+		return ""
+	case n.key.IsValid():
+		return "another agent has its key: delete network/wireguard.key in its work_dir, and restart it"
+	}
+	return routes.NoWireGuard + ": " + routes.InstallWireGuard
+}
+
+// CheckNewAgent returns an error if an agent that has no ID yet may not join. tunnel is from its Hello.
+//
+// Errors: errs.Unsupported.
+func CheckNewAgent(t *Table, tunnel *routes.Tunnel) error {
+	if t.keys.needed && tunnel != nil && !routes.KeyOf(tunnel.GetKey()).IsValid() {
+		return fmt.Errorf("%s: %s. To allow clear text instead, restart all masters with --network_encryption=off: %w",
+			routes.NoWireGuard, routes.InstallWireGuard, errs.Unsupported)
+	}
+	return nil
+}
