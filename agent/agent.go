@@ -32,6 +32,7 @@ import (
 	"mezzo/agent/health"
 	"mezzo/agent/httpapi"
 	"mezzo/agent/masterlink"
+	"mezzo/agent/sandbox"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
@@ -352,7 +353,7 @@ func (a *Agent) initLoopParts(d Deps) error {
 	l.containers.onExit = l.usage.reportFinal
 	l.sandboxes = &collector{
 		inbox: l.inbox, log: a.log, workDir: cfg.WorkDir, delay: cfg.GCDelay, headroom: cfg.GCDiskHeadroom,
-		archive: records, step: l.step,
+		archive: records, step: l.step, projects: d.Projects, garbage: sandbox.Collector{WorkDir: cfg.WorkDir},
 	}
 	l.executors = &executors{
 		inbox: l.inbox, log: a.log, core: l.core, step: l.step, streams: make(map[ids.ContainerID]chan *executor.Event),
@@ -426,9 +427,6 @@ func (a *Agent) Addr() string { return a.listener.Addr().String() }
 // only a few of the reports are forwarded to the framework.
 func (a *Agent) Progress(id ids.ContainerID, p images.Progress) {
 	a.loop.containers.reportProgress(id, p.String())
-	if p.Problem != "" {
-		a.loop.containers.yieldSlot(id)
-	}
 }
 
 // AddWritable makes a new directory of the container with this sandbox count towards the container's project quota.

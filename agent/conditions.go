@@ -54,7 +54,7 @@ func (c *conditions) watch(v *health.Reader) {
 	read := func() health.Reading {
 		r := v.Read()
 		guarded := c.disk()
-		r.FrozenTasks = guarded.Frozen > 0
+		r.FrozenTasks = guarded.Filling
 		if len(r.Disks) > 0 && r.Disks[0].Dir == v.WorkDir { // space that belongs to reservations is no room for new tasks
 			r.Disks[0].FreeBytes -= min(r.Disks[0].FreeBytes, uint64(guarded.ReleasedBytes))
 		}

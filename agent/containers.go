@@ -21,6 +21,7 @@ import (
 	"mezzo/containerizer/tasknet"
 	"mezzo/internal/lanes"
 	"mezzo/internal/pause"
+	"mezzo/internal/tenantfs"
 	"mezzo/isolator"
 )
 
@@ -60,10 +61,8 @@ type containers struct {
 	onExit   func(ids.ContainerID, *container, isolator.Usage) // receives a container's final usage
 	slots    *lanes.Lanes                                      // per-principal semaphore, so one tenant can't delay another's launches
 	all      map[ids.ContainerID]*container                    // from Launch or Adopt until LaunchFailed or Destroyed
-	// open is like slots, but a launch keeps its place while its download is stalled.
+	// open is like slots, but a launch keeps its place while it waits.
 	open *lanes.Lanes
-	// releases has the function that frees the slot of each launch under way, by container ID.
-	releases sync.Map
 }
 
 // container is one container, from the decision to launch it until it is destroyed.
@@ -144,15 +143,13 @@ func (s *containers) start(ctx context.Context, e core.Launch) (containerizer.La
 		return containerizer.Launched{}, err
 	}
 	defer leave()
-	release, err := s.slots.Enter(ctx, e.Plan.Principal)
-	if err != nil {
+	slot := &launchSlot{slots: s.slots, principal: e.Plan.Principal}
+	if err := slot.take(ctx); err != nil {
 		return containerizer.Launched{}, err
 	}
-	defer release()
-	s.releases.Store(e.Container, release)
-	defer s.releases.Delete(e.Container)
+	defer slot.yield()
 	p := e.Plan
-	p.Spec.Principal = p.Principal
+	p.Spec.Principal, p.Spec.WhileWaiting = p.Principal, slot.whileWaiting
 	dirs := p.Dirs
 	if len(p.URIs) > 0 { // a volume's source may turn out to be a fetched file, so its directory has to wait
 		dirs = slices.DeleteFunc(slices.Clone(dirs), func(d string) bool { return d != workdir.Tmp })
@@ -175,19 +172,31 @@ func (s *containers) start(ctx context.Context, e core.Launch) (containerizer.La
 			return containerizer.Launched{}, err
 		}
 	}
-	s.disk.prepare(e)
+	ctx, done, err := s.disk.admit(ctx, e)
+	if err != nil {
+		return containerizer.Launched{}, err
+	}
+	defer done()
 	if len(p.URIs) > 0 {
 		p.Spec.PopulateMemBytes = fetch.MemoryFor(p.URIs)
 		// The containerizer calls this function during the launch, once it knows the container's user.
 		p.Spec.PopulateSandbox = func(ctx context.Context, user containerizer.SandboxUser) error {
-			if err := s.fetchURIs(ctx, p, user); err != nil {
+			if err := s.fetchURIs(ctx, p, user, slot.yield); err != nil {
+				return err
+			}
+			if err := slot.take(ctx); err != nil {
 				return err
 			}
 			return sandbox.AddDirs(p.Spec.Sandbox, p.Dirs)
 		}
 	}
 	p.Spec.NetworkReady = func(ctx context.Context, ns *tasknet.Namespace) error { return s.networkReady(ctx, e, ns) }
-	return s.launchWithRetry(ctx, p.Spec)
+	launched, err := s.launchWithRetry(ctx, p.Spec)
+	if cause := context.Cause(ctx); err != nil && errors.Is(cause, errs.Exhausted) {
+		// What the launch has written would keep the disk full until the next collection.
+		return launched, errors.Join(cause, tenantfs.Empty(context.WithoutCancel(ctx), p.Spec.Sandbox))
+	}
+	return launched, err
 }
 
 // awaitGone blocks until the containers in e.After are gone. It is called from a worker.
@@ -234,6 +243,9 @@ func (s *containers) makeSandbox(e core.Launch, subdirs []string) error {
 		return sandbox.MakeAt(s.workDir, e.Dir, subdirs, e.Run, e.Plan.ParentDirs)
 	}
 	_, err := sandbox.Make(s.workDir, e.Run, subdirs, e.Plan.ParentDirs)
+	if err == nil {
+		sandbox.NotePrincipal(s.workDir, e.Run, e.Plan.Principal)
+	}
 	return err
 }
 
@@ -257,14 +269,6 @@ func (s *containers) launchWithRetry(ctx context.Context, spec containerizer.Spe
 		if pause.For(ctx, retryPause) != nil {
 			return launched, err
 		}
-	}
-}
-
-// yieldSlot lets the next launch begin while this one waits for a stalled download. Any goroutine may
-// call it.
-func (s *containers) yieldSlot(id ids.ContainerID) {
-	if release, ok := s.releases.Load(id); ok {
-		release.(func())()
 	}
 }
 

@@ -19,7 +19,6 @@ import (
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/containerizer"
-	"mezzo/images"
 	"mezzo/internal/diskspace"
 	"mezzo/internal/lanes"
 	"mezzo/internal/pause"
@@ -29,21 +28,13 @@ import (
 // TestStalledPullsDontBlockLaunches fills all launch slots with tasks whose pull never ends.
 func TestStalledPullsDontBlockLaunches(t *testing.T) {
 	m := startMaster(t)
-	a := startAgent(t, m.addr, nil)
+	startAgent(t, m.addr, nil)
 	s := m.accept()
 	s.welcome("a1")
 	for i := range maxLaunches {
 		s.run(ids.TaskID(fmt.Sprint("stalled", i)), "pull")
 		s.nextUpdate() // without an acknowledgement, the task sends no new ones
 	}
-	testenv.Until(t, "all pulls have stalled", func() bool {
-		n := 0
-		for id := range a.loop.containers.releases.Range {
-			a.Progress(id.(ids.ContainerID), images.Progress{Problem: "stalled"})
-			n++
-		}
-		return n == maxLaunches
-	})
 	s.run("healthy", "sleep")
 	testenv.Until(t, "the healthy task runs", func() bool {
 		u := s.nextUpdate()
@@ -55,11 +46,11 @@ func TestStalledPullsDontBlockLaunches(t *testing.T) {
 // launcher is a containerizer that can only launch.
 type launcher struct {
 	Containers
-	launch func(context.Context, ids.ContainerID) error
+	launch func(context.Context, containerizer.Spec) error
 }
 
 func (l launcher) Launch(ctx context.Context, s containerizer.Spec) (containerizer.Launched, error) {
-	return containerizer.Launched{}, l.launch(ctx, s.ID)
+	return containerizer.Launched{}, l.launch(ctx, s)
 }
 
 func TestStalledLaunchesAreBounded(t *testing.T) {
@@ -67,17 +58,15 @@ func TestStalledLaunchesAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var open atomic.Int64
 		s := &containers{workDir: work, disk: &diskWatch{guard: diskguard.New(diskguard.Config{})}, slots: lanes.New(1), open: lanes.New(3)}
-		s.daemon = launcher{launch: func(ctx context.Context, id ids.ContainerID) error {
+		s.daemon = launcher{launch: func(ctx context.Context, spec containerizer.Spec) error {
 			open.Add(1)
-			s.yieldSlot(id)
-			<-ctx.Done()
-			return ctx.Err()
+			return spec.WhileWaiting(ctx, func() error { <-ctx.Done(); return ctx.Err() })
 		}}
 		for _, id := range []ids.ContainerID{"a", "b", "c", "d", "e"} {
 			e := core.Launch{Container: id, Dir: "containers/" + string(id), Plan: launch.Plan{Spec: containerizer.Spec{ID: id}}}
 			go func() { _, _ = s.start(t.Context(), e) }()
 		}
-		synctest.Wait()
+		<-time.After(time.Minute)
 		if n := open.Load(); n != 3 {
 			t.Errorf("%d launches are under way, want 3", n)
 		}
@@ -89,7 +78,7 @@ func TestRestartDuringLongPull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		restarted := false
 		s := &containers{inbox: &inbox{}, log: slog.New(slog.DiscardHandler)}
-		s.daemon = launcher{launch: func(ctx context.Context, _ ids.ContainerID) error {
+		s.daemon = launcher{launch: func(ctx context.Context, _ containerizer.Spec) error {
 			if restarted {
 				return nil
 			}

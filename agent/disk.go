@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"path/filepath"
@@ -45,7 +46,7 @@ func newDiskWatch(l *loop, d Deps, log *slog.Logger) *diskWatch {
 	w := &diskWatch{inbox: l.inbox, workDir: l.cfg.WorkDir, step: l.step, adopted: make(map[ids.ContainerID]bool)}
 	cfg := diskguard.Config{
 		Log: log, WorkDir: l.cfg.WorkDir, Interval: l.cfg.ContainerDiskWatchInterval, Enforce: l.cfg.EnforceContainerDiskQuota,
-		MaxSetAside: l.cfg.MaxDiskSetAside, Projects: d.Projects, FindLayer: d.Containers.LayerDir,
+		Share: l.cfg.Guard.Login.Write, MaxSetAside: l.cfg.MaxDiskSetAside, Projects: d.Projects, FindLayer: d.Containers.LayerDir,
 		Exceeded: func(id ids.ContainerID, use diskguard.Use) {
 			w.queue(core.Evict{Container: id, End: diskLimitEnd(use)})
 		},
@@ -151,6 +152,7 @@ func (w *diskWatch) target(v *core.View, m diskguard.Member, r workdir.Run, limi
 
 // addResources adds the volumes and the reservation of a task or an executor to t.
 func (w *diskWatch) addResources(t *diskguard.Target, f *v1.FrameworkInfo, c *v1.ContainerInfo, allocated []*v1.Resource) {
+	t.Principal = f.GetPrincipal()
 	ownerDir := workdir.NamedVolumesDir(w.workDir, workdir.OwnerOf(f, allocated))
 	t.Volumes = append(t.Volumes, namedVolumeDirs(ownerDir, launch.NamedVolumes(c))...)
 	all, _ := resources.FromProto(allocated) // a task with invalid resources was refused when it arrived
@@ -174,16 +176,20 @@ func namedVolumeDirs(ownerDir string, names []string) (dirs []string) {
 	return dirs
 }
 
-// prepare sets the project quotas for a launch, if the disk has them. It is called from a worker.
-func (w *diskWatch) prepare(e core.Launch) {
-	if e.Owner.Nested { // its files count towards its parent
-		return
-	}
+// admit asks the guard whether a launch may begin, and sets its project quotas if the disk has them. It is called from a worker.
+// The results are those of diskguard.Guard.Admit.
+func (w *diskWatch) admit(ctx context.Context, e core.Launch) (_ context.Context, done func(), err error) {
 	volumes := namedVolumeDirs(e.Plan.NamedDir, e.Plan.NamedVolumes)
 	for _, v := range e.Plan.Volumes {
 		volumes = append(volumes, v.Host)
 	}
-	w.guard.Prepare(e.Plan.Spec.Sandbox, volumes, e.DiskBytes)
+	if !e.Owner.Nested { // the files of a nested container count towards its parent
+		w.guard.Prepare(e.Plan.Spec.Sandbox, volumes, e.DiskBytes)
+	}
+	return w.guard.Admit(ctx, diskguard.Launch{
+		Principal: e.Plan.Principal, ReservedBytes: e.DiskBytes, Volumes: volumes, Nested: e.Owner.Nested,
+		Dirs: append(containerizer.WritableDirs(workdir.ContainerizerDir(w.workDir), e.Container), e.Plan.Spec.Sandbox),
+	})
 }
 
 // diskUsage returns the disk space of a container for its usage report, or nil if it has not been measured.

@@ -49,6 +49,7 @@ type fakeProjects struct {
 func (p *fakeProjects) Count() (total, free int, err error) { return 5001, 5000, nil }
 
 func (p *fakeProjects) Assign(string, bool) error        { return nil }
+func (p *fakeProjects) HasOwn(string) bool               { return false }
 func (p *fakeProjects) Join(_, _ string) error           { return nil }
 func (p *fakeProjects) Allow(string, int64, int64) error { return nil }
 

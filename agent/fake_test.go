@@ -89,7 +89,7 @@ func (f *fakeContainers) Launch(ctx context.Context, s containerizer.Spec) (cont
 	switch word {
 	case "pull":
 		f.mu.Unlock()
-		<-ctx.Done()
+		_ = s.WhileWaiting(ctx, func() error { <-ctx.Done(); return ctx.Err() })
 		f.mu.Lock()
 		return containerizer.Launched{}, ctx.Err()
 	case "fail":

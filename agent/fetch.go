@@ -18,7 +18,7 @@ import (
 // fetchURIs downloads the URIs of a container's command into its sandbox. The containerizer calls it
 // during the launch, through Spec.PopulateSandbox. Progress is reported
 // to the framework and also written to the sandbox's stderr file.
-func (s *containers) fetchURIs(ctx context.Context, p launch.Plan, user containerizer.SandboxUser) error {
+func (s *containers) fetchURIs(ctx context.Context, p launch.Plan, user containerizer.SandboxUser, stalled func()) error {
 	note := func(text string) {
 		s.reportProgress(p.Spec.ID, text)
 		s.logToSandbox(p.Spec.Sandbox, text)
@@ -27,7 +27,7 @@ func (s *containers) fetchURIs(ctx context.Context, p launch.Plan, user containe
 		Sandbox: p.Spec.Sandbox, Principal: p.Principal, UID: user.UID, GID: user.GID,
 		User:   cmp.Or(p.Spec.User, strconv.FormatUint(uint64(user.UID), 10)),
 		Hidden: append([]string{s.workDir}, user.Hidden...), OwnNetwork: p.Spec.NoNetwork || s.daemon.Network(p.Spec.ID) != nil,
-		ClusterRange: s.clusterRange(), URIs: p.URIs, Progress: note, Stalled: func() { s.yieldSlot(p.Spec.ID) },
+		ClusterRange: s.clusterRange(), URIs: p.URIs, Progress: note, Stalled: stalled,
 		Charge: user.Charge,
 	}
 	if user.Namespace != nil {

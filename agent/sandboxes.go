@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mezzo/agent/core"
+	"mezzo/agent/diskguard"
 	"mezzo/agent/history"
 	"mezzo/agent/httpapi"
 	"mezzo/agent/sandbox"
@@ -26,6 +27,9 @@ type collector struct {
 	headroom float64          // fraction of the disk, from 0 to 1, that sandboxes should leave free
 	archive  *history.Archive // the history of ended tasks
 	step     func(core.Event) // applies an event to the core; call it only on the loop
+
+	projects diskguard.Projects // may be nil
+	garbage  sandbox.Collector  // only the worker of the collection uses it
 
 	busy  bool // a collection is under way
 	stats httpapi.Sandboxes
@@ -54,7 +58,17 @@ func (g *collector) collect(v *core.View) {
 		if err := g.archive.Expire(time.Now()); err != nil {
 			g.log.Warn("can't remove old records of ended tasks", "err", err)
 		}
-		c, err := sandbox.Collect(g.workDir, inUse, maxAge, listed)
+		rules := sandbox.Rules{InUse: inUse, Now: listed, MaxAge: func(freed tenantfs.Use) time.Duration {
+			then := space
+			then.FreeBytes = min(space.Bytes, space.FreeBytes+uint64(freed.Bytes))
+			then.FreeInodes = min(space.Inodes, space.FreeInodes+uint64(freed.Files))
+			return maxSandboxAge(g.delay, g.headroom, 1-then.Free())
+		}}
+		if g.projects != nil { // a sandbox keeps its project ID, so garbage must leave a quarter of them to new tasks
+			total, free, _ := g.projects.Count() // after an error, both are 0
+			rules.MissingProjects, rules.HasProject = total/4-free, g.projects.HasOwn
+		}
+		c, err := g.garbage.Collect(rules)
 		if err != nil {
 			g.log.Warn("can't remove some sandboxes", "err", err)
 		}

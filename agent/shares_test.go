@@ -2,13 +2,21 @@ package agent
 
 import (
 	"context"
+	"fmt"
+	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"mezzo/agent/core"
 	"mezzo/agent/httpapi"
 	"mezzo/api/bounds"
+	"mezzo/api/ids"
+	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/executor"
+	"mezzo/internal/lanes"
+	"mezzo/internal/testenv"
 )
 
 // TestLoopServesAccountsInTurn gives the loop 200 slow jobs of one account, and then a job of another.
@@ -60,4 +68,43 @@ func TestUnreadMessagesAreShared(t *testing.T) {
 	wantEqual(t, "messages after one was read", len(fill("greedy")), 1)
 	u.forget(first)
 	wantEqual(t, "messages after the first stream has ended", len(fill("greedy")), 7)
+}
+
+// TestLaunchesAreShared lets one principal start more endless launches than it may have under way.
+func TestLaunchesAreShared(t *testing.T) {
+	m := startMaster(t)
+	startAgent(t, m.addr, nil)
+	s := m.accept()
+	s.welcome("a1")
+	for i := range maxOpenLaunches + 1 {
+		s.run(ids.TaskID(fmt.Sprint("stalled", i)), "pull")
+		s.nextUpdate() // without an acknowledgement, the task sends no new ones
+	}
+	other := runMessage("other", "sleep")
+	other.GetRunTask().Framework.Id, other.GetRunTask().Framework.Principal = ids.FrameworkID("f2").Proto(), new("modest")
+	s.send(other)
+	testenv.Until(t, "the task of another principal runs", func() bool {
+		u := s.nextUpdate()
+		s.ack(u)
+		return u.GetStatus().GetState() == v1.TaskState_TASK_RUNNING
+	})
+}
+
+// TestChecksAreShared lets the checks of one principal hang after they have got their slots.
+func TestChecksAreShared(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &checks{inbox: newInbox(), slots: lanes.New(maxConcurrentProbes)}
+		defer c.close()
+		var began atomic.Int64
+		c.stoppedSince = func(ids.ContainerID, time.Time) bool {
+			began.Add(1)
+			<-c.ctx.Done()
+			return true
+		}
+		for _, principal := range append(slices.Repeat([]string{"greedy"}, 2*maxConcurrentProbes), "modest") {
+			c.attempt(core.Probe{Principal: principal})
+			synctest.Wait()
+		}
+		wantEqual(t, "checks that have begun", began.Load(), maxConcurrentProbes+1)
+	})
 }

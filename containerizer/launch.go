@@ -202,7 +202,10 @@ func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
 		return Launched{}, err
 	}
 	defer users.close()
-	if base.network, err = c.joinNetwork(ctx, s, users, c.hostIDs); err != nil {
+	if err := s.await(ctx, func() (err error) {
+		base.network, err = c.joinNetwork(ctx, s, users, c.hostIDs)
+		return err
+	}); err != nil {
 		return Launched{}, err
 	}
 
@@ -388,7 +391,11 @@ func (c *Containerizer) ensureImage(ctx context.Context, s *Spec) (images.Image,
 		policy = images.Always
 	}
 	who := images.Requester{Principal: s.Principal, Credentials: s.ImageLogin, Masters: c.uploads}
-	img, err := c.engine.image(ctx, s.Image, policy, who, func(p images.Progress) { c.progress(s.ID, p) })
+	var img images.Image
+	err := s.await(ctx, func() (err error) {
+		img, err = c.engine.image(ctx, s.Image, policy, who, func(p images.Progress) { c.progress(s.ID, p) })
+		return err
+	})
 	return img, img.Config, err
 }
 

@@ -85,6 +85,9 @@ type Spec struct {
 	// again if the launch is retried.
 	Network      *tasknet.Spec
 	NetworkReady func(context.Context, *tasknet.Namespace) error
+	// WhileWaiting must call wait, which is a step that can wait long for other machines: the pull of the image, or the joining
+	// of a network. It may be nil.
+	WhileWaiting func(ctx context.Context, wait func() error) error `json:"-"`
 
 	// StopSignal is sent to the main process in place of SIGTERM. 0: the image's, or SIGTERM.
 	StopSignal int
@@ -154,4 +157,12 @@ type Termination struct {
 	Limitation *isolator.Limitation // the limit that ended it; nil if none did
 	Hint       string               // names a setting that may have made the command fail; usually empty
 	Usage      isolator.Usage       // measured after the exit; zero if that failed
+}
+
+// await runs a step of the launch through s.WhileWaiting.
+func (s *Spec) await(ctx context.Context, wait func() error) error {
+	if s.WhileWaiting == nil {
+		return wait()
+	}
+	return s.WhileWaiting(ctx, wait)
 }

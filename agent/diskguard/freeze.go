@@ -37,6 +37,11 @@ func (g *Guard) applyStates(now time.Time) {
 
 // frozenMessage says why a task is frozen, and how to release it.
 func frozenMessage(e *entry, d space.Decision) string {
+	if !d.Short && d.Spent[e.Principal] {
+		return fmt.Sprintf("Frozen because %s. This task grew most: it uses %s in %d files, and has reserved %s. It continues by itself "+
+			"when the disk has more room: %s", spentMessage(e.Principal, d.Held[e.Principal]), readable.Bytes(float64(e.last.total.Bytes)),
+			e.last.total.Files, readable.Bytes(float64(e.ReservedBytes)), shareFix)
+	}
 	room := "more inodes are"
 	if d.Needed > 0 {
 		room = "another " + readable.Bytes(float64(d.Needed)) + " is"

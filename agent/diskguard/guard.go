@@ -11,6 +11,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -30,11 +31,12 @@ import (
 
 // Config configures a Guard. The Guard calls Exceeded, Evict and SetFrozen on its own goroutine, so they must not block.
 type Config struct {
-	Log         *slog.Logger
-	WorkDir     string
+	Log         *slog.Logger  // the agent's log
+	WorkDir     string        // the agent's work_dir
 	LayerDirs   []string      // where containerd stores the containers' layers
 	Interval    time.Duration // time between two measurements of a container while the disk has room
 	Enforce     bool          // false: only measure
+	Share       bool          // stop a tenant before it fills the disk; needs callers to have logins
 	MaxSetAside int64         // see space.Policy
 	Projects    Projects      // nil if the disk has no project quotas
 
@@ -51,6 +53,7 @@ type Config struct {
 // Target is a running task or custom executor. The Guard measures and freezes it together with its nested containers.
 type Target struct {
 	Container ids.ContainerID
+	Principal string   // of its framework
 	Members   []Member // the container itself, and those nested in it
 	Dirs      []string // its sandbox (first), and the other directories that disappear with it
 	Volumes   []string // the directories of its named and persistent volumes
@@ -86,12 +89,15 @@ func (u Use) ExceedsLimit() bool {
 type Status struct {
 	Containers    map[ids.ContainerID]Use // those that have been measured
 	Frozen        int                     // the number of frozen containers
+	Filling       bool                    // containers are frozen because a disk is nearly full, and not only for their tenant's share
 	SetAsideBytes int64                   // the space that the Guard holds
 	MissingBytes  int64                   // the part of the reservations that it does not hold
 	// ReleasedBytes is the part of the free space that belongs to reservations. It is 0 unless the disk is short.
 	ReleasedBytes int64
 
 	lend      space.Use                     // see space.Decision
+	held      map[string]space.Use          // likewise
+	spent     map[string]bool               // likewise
 	stoppedAt map[ids.ContainerID]time.Time // see entry; far in the future while the container is stopped
 }
 
@@ -108,23 +114,30 @@ type Guard struct {
 	hurry    chan struct{}
 	measured chan measurement
 	workers  sync.WaitGroup
+	outside  // has locks of its own
 
 	// Only Run's goroutine uses the fields below.
-	entries         []*entry // the targets, oldest first
-	policy          space.Policy
-	layerPolicy     space.Policy   // for the disk of layerDir, on which nothing is set aside
-	decision        space.Decision // the newest, for both disks
-	sharedForLayers int64          // the shared bytes on the disk of layerDir
-	lend            space.Use      // the room for borrowers when all quotas were last updated
-	setAside        setAside
-	room            int64     // the free bytes at the latest step, including those of setAside
-	shrankAt        time.Time // when room last fell
-	hurriedAt       time.Time // of the latest call of Hurry
-	changed         bool      // the entries have changed since the status was published
-	hasTargets      bool      // Set has been called
+	entries    []*entry // the targets, oldest first
+	policy     space.Policy
+	layers     layerDisk      // the disk of layerDir
+	decision   space.Decision // the newest, for both disks
+	lend       space.Use      // the room for borrowers when all quotas were last updated
+	setAside   setAside
+	room       int64     // the free bytes at the latest step, including those of setAside
+	shrankAt   time.Time // when room last fell
+	hurriedAt  time.Time // of the latest call of Hurry
+	changed    bool      // the entries have changed since the status was published
+	hasTargets bool      // Set has been called
 	// overcommitted is true while the marker file exists (see noteMissing).
 	overcommitted bool
 	named         ids.ContainerID // the container that nameLargest logged last
+}
+
+// layerDisk is the state of the disk of the layers, if that is not the disk of the work_dir. Nothing is set aside there.
+type layerDisk struct {
+	policy space.Policy
+	shared int64 // see space.Decision
+	short  bool
 }
 
 // entry is what the Guard knows about a Target.
@@ -151,8 +164,8 @@ func (e *entry) use() Use {
 func New(cfg Config) *Guard {
 	g := &Guard{
 		cfg: cfg, device: make(openfiles.Devices), policy: space.Policy{MaxSetAside: cfg.MaxSetAside},
-		layerPolicy: space.Policy{MaxSetAside: 1},
-		wake:        make(chan struct{}, 1), hurry: make(chan struct{}, 1), measured: make(chan measurement),
+		layers: layerDisk{policy: space.Policy{MaxSetAside: 1}},
+		wake:   make(chan struct{}, 1), hurry: make(chan struct{}, 1), measured: make(chan measurement),
 		setAside: setAside{dir: filepath.Join(cfg.WorkDir, "meta")},
 	}
 	g.device.Add(cfg.WorkDir)
@@ -208,6 +221,9 @@ func (g *Guard) Run(ctx context.Context) {
 	defer g.setAside.close()
 	defer g.workers.Wait()
 	defer g.endPauses()
+	if g.cfg.Share && g.cfg.Enforce {
+		g.workers.Go(func() { g.watchIdleVolumes(ctx) })
+	}
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -260,6 +276,7 @@ func (g *Guard) updateEntries(ctx context.Context) {
 			g.updateExtension(ctx, e)
 		}
 	}
+	g.idle.setInUse(targets)
 	g.hasTargets, g.changed = true, true
 }
 
@@ -276,7 +293,7 @@ func (g *Guard) step(ctx context.Context) time.Duration {
 	}
 	g.room = room
 	if g.cfg.Enforce {
-		g.decision = g.policy.Step(now, space.Disk{Space: disk, SetAside: g.setAside.bytes}, g.containers())
+		g.decision = g.policy.Step(now, space.Disk{Space: disk, SetAside: g.setAside.bytes, Idle: g.idle.byTenant()}, g.containers())
 		g.addLayerDisk(now)
 	}
 	g.followLend() // before a container is thawed, which would otherwise find its quota used up
@@ -286,7 +303,7 @@ func (g *Guard) step(ctx context.Context) time.Duration {
 	}
 	g.startMeasurements(ctx, now, room)
 	g.resizeFile(disk)
-	if g.changed || g.decision.Short || before.Short {
+	if g.changed || g.layers.short || g.decision.Short || before.Short || !maps.Equal(g.decision.Spent, before.Spent) {
 		g.noteMissing()
 		g.nameLargest(disk)
 		g.publish(room)
@@ -309,7 +326,7 @@ func (g *Guard) pace(now time.Time) time.Duration {
 	}
 	shared := g.decision.Shared
 	if g.layerDir != "" {
-		shared = min(shared, g.sharedForLayers)
+		shared = min(shared, g.layers.shared)
 	}
 	return min(slowest, max(fastest, time.Duration(shared/bytesPerMilli)*time.Millisecond))
 }
@@ -327,7 +344,7 @@ func (g *Guard) containers() []space.Container {
 			inherited = e.last.local
 		}
 		all[i] = space.Container{
-			ID: e.Container, Reserved: e.ReservedBytes, Pledged: e.pledged, Frozen: e.Frozen,
+			ID: e.Container, Tenant: g.tenantOf(e.Principal), Reserved: e.ReservedBytes, Pledged: e.pledged, Frozen: e.Frozen,
 			Stopping:   e.Stopping && !e.use().ExceedsLimit(), // such a container gets SIGKILL, for which it need not run
 			MeasuredAt: e.last.began, Used: space.Use(e.last.local), Inherited: space.Use(inherited),
 			Disposable: e.last.local.Bytes - volumes.Bytes,
@@ -348,12 +365,13 @@ func (g *Guard) addLayerDisk(now time.Time) {
 	all := g.containers()
 	for i, e := range g.entries {
 		c := &all[i]
+		c.Tenant = ""
 		c.Used, c.Inherited, c.Disposable = space.Use(e.last.layers), space.Use{}, 0
 		if e.Adopted {
 			c.Inherited = c.Used
 		}
 	}
-	layers, d := g.layerPolicy.Step(now, space.Disk{Space: disk}, all), &g.decision
+	layers, d := g.layers.policy.Step(now, space.Disk{Space: disk}, all), &g.decision
 	if len(layers.States) > 0 {
 		for id, state := range d.States {
 			layers.States[id] = max(state, layers.States[id])
@@ -363,7 +381,7 @@ func (g *Guard) addLayerDisk(now time.Time) {
 	if layers.MeasureAfter.After(d.MeasureAfter) {
 		d.MeasureAfter = layers.MeasureAfter
 	}
-	g.sharedForLayers = layers.Shared
+	g.layers.shared, g.layers.short = layers.Shared, layers.Short
 }
 
 // maxGrowth limits how much the file grows in one step, because the Guard does nothing else meanwhile.
@@ -457,7 +475,7 @@ func (g *Guard) nameLargest(disk diskspace.Space) {
 func (g *Guard) publish(room int64) {
 	s := &Status{
 		Containers: make(map[ids.ContainerID]Use, len(g.entries)), stoppedAt: make(map[ids.ContainerID]time.Time),
-		SetAsideBytes: g.setAside.bytes, MissingBytes: g.decision.Missing, lend: g.lend,
+		SetAsideBytes: g.setAside.bytes, MissingBytes: g.decision.Missing, lend: g.lend, held: g.decision.Held, spent: g.decision.Spent,
 	}
 	if g.setAside.lastErr != "" || g.inMemory() {
 		s.MissingBytes += max(0, g.decision.Owed-g.setAside.bytes)
@@ -478,5 +496,6 @@ func (g *Guard) publish(room int64) {
 			s.stoppedAt[e.Container] = e.stoppedAt
 		}
 	}
+	s.Filling = s.Frozen > 0 && (g.decision.Short || g.layers.short)
 	g.status.Store(s)
 }

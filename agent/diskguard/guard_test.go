@@ -10,10 +10,12 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/internal/diskspace"
 	"mezzo/internal/testenv"
@@ -137,5 +139,50 @@ func TestThawIsRetried(t *testing.T) {
 	}
 	if g.applyStates(time.Now()); frozen || g.entries[0].stopped {
 		t.Error("the Guard did not try again")
+	}
+}
+
+// TestLaunchIsStopped lets a launch write without end, like the download of an endless URI.
+func TestLaunchIsStopped(t *testing.T) {
+	for _, share := range []bool{false, true} {
+		dir := testenv.SmallDisk(t, 64)
+		synctest.Test(t, func(t *testing.T) {
+			g := New(Config{WorkDir: dir, Enforce: true, Share: share})
+			admit := func(principal, sandbox string) context.Context {
+				ctx, done, err := g.Admit(t.Context(), Launch{Principal: principal, Dirs: []string{sandbox}})
+				if err != nil {
+					t.Fatal(err)
+				}
+				t.Cleanup(done)
+				return ctx
+			}
+			greedy, modest := admit("greedy", dir+"/sandbox"), admit("modest", dir+"/small")
+			for n := int64(1); greedy.Err() == nil; n++ {
+				allocate(t, dir, 0, n*mib) // fails the test on a full disk
+				if err := os.WriteFile(dir+"/small", make([]byte, n<<10), 0o600); err != nil {
+					t.Fatal(err)
+				}
+				<-time.After(time.Second)
+			}
+			space, _ := diskspace.Of(dir)
+			if !errors.Is(context.Cause(greedy), errs.Exhausted) || modest.Err() != nil || space.FreeBytes > 10*mib != share {
+				t.Errorf("share %t: %d bytes are free; the launches ended with %v and %v", share, space.FreeBytes, context.Cause(greedy), modest.Err())
+			}
+		})
+	}
+}
+
+// TestMeasurementsAreShared checks that the containers of one principal can't take all turns of the measurer.
+func TestMeasurementsAreShared(t *testing.T) {
+	dir := t.TempDir()
+	g := New(Config{WorkDir: dir})
+	for range 10 * maxUrgent {
+		g.entries = append(g.entries, &entry{Target: Target{Principal: "greedy", Dirs: []string{dir}}})
+	}
+	modest := &entry{Target: Target{Principal: "modest", Dirs: []string{dir}}}
+	g.entries = append(g.entries, modest)
+	t.Cleanup(g.workers.Wait)
+	if g.startMeasurements(t.Context(), time.Now(), 0); modest.measuring.IsZero() {
+		t.Error("the container of the second principal is not measured")
 	}
 }

@@ -110,7 +110,7 @@ func (t Target) processes() (pids []int) {
 	return pids
 }
 
-// Numbers of measurements that run at once: normally, and while the disk is short.
+// Numbers of measurements that run at once for one principal: normally, and while the disk is short.
 const (
 	maxRoutine = 2
 	maxUrgent  = 16
@@ -120,10 +120,10 @@ const (
 
 // startMeasurements starts a worker for each target that is due.
 func (g *Guard) startMeasurements(ctx context.Context, now time.Time, room int64) {
-	busy := 0
+	busy := make(map[string]int) // by principal
 	for _, e := range g.entries {
 		if now.Sub(e.measuring) < slotTime {
-			busy++
+			busy[e.Principal]++
 		}
 	}
 	for _, e := range g.entries {
@@ -133,11 +133,11 @@ func (g *Guard) startMeasurements(ctx context.Context, now time.Time, room int64
 		if urgent {
 			slots = maxUrgent
 		}
-		if !e.measuring.IsZero() || busy >= slots || !g.isDue(e, now, room) {
+		if !e.measuring.IsZero() || busy[e.Principal] >= slots || !g.isDue(e, now, room) {
 			continue
 		}
 		e.measuring, e.mostRoom = now, room
-		busy++
+		busy[e.Principal]++
 		target := e.Target
 		g.workers.Go(func() {
 			select {

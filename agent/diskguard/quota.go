@@ -28,6 +28,8 @@ type Projects interface {
 	Limit(dir string, bytes, inodes int64) error
 	// Allow lets a directory's project, if it has one, grow by this much.
 	Allow(dir string, bytes, inodes int64) error
+	// HasOwn reports whether a directory has a project of its own.
+	HasOwn(dir string) bool
 	Count() (total, free int, err error)
 }
 

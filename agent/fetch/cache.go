@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mezzo/api/errs"
+	"mezzo/api/ledger"
 	"mezzo/internal/tenantfs"
 )
 
@@ -23,12 +24,18 @@ const (
 	clientDirPrefix = "download-" // prefix of the Hadoop client's temporary directories in Config.CacheDir
 )
 
+const (
+	maxIdleEntries = 10_000 // so that empty files can't take memory and inodes without end
+	entryBytes     = 4096   // what an entry counts for its principal besides its content
+)
+
 // cache is a size-limited LRU cache of downloaded files on disk. The Fetcher uses it for URIs whose
 // cache field is set.
 //
 // A caller pins an entry with acquire, reads it with open, and unpins it with release. Concurrent
 // callers share one download, and pinned entries are never evicted. Space is reserved as the bytes
-// arrive, because the size of a download is not always known in advance.
+// arrive, because the size of a download is not always known in advance. To make room, the principal
+// that has the most loses its least recently used entry, and a principal never displaces one that has less.
 type cache struct {
 	root     *os.Root // directory of the files
 	maxBytes int64    // limit on the total size of the files
@@ -36,6 +43,7 @@ type cache struct {
 
 	mu      sync.Mutex        // guards the fields below
 	used    int64             // bytes of all files, complete or not; at most maxBytes
+	held    *ledger.Pool      // what each principal has of used, plus entryBytes for each entry
 	lastID  int64             // counter from which file names are generated
 	entries map[string]*entry // complete files, and downloads that a caller still waits for
 	idle    *list.List        // complete, unpinned entries, most recently used first
@@ -43,11 +51,12 @@ type cache struct {
 
 // entry is one file of the cache.
 type entry struct {
-	key    string             // in cache.entries
-	name   string             // of the file in cache.root
-	meter  *meter             // progress of the download
-	cancel context.CancelFunc // aborts the download
-	done   chan struct{}      // closed once the download is over
+	principal string
+	key       string             // in cache.entries
+	name      string             // of the file in cache.root
+	meter     *meter             // progress of the download
+	cancel    context.CancelFunc // aborts the download
+	done      chan struct{}      // closed once the download is over
 
 	// Guarded by cache.mu:
 	pins     int           // number of callers that are using or waiting for the entry
@@ -93,7 +102,9 @@ func openCache(dir string, maxBytes int64, log *slog.Logger) (*cache, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &cache{root: files, maxBytes: maxBytes, log: log, entries: make(map[string]*entry), idle: list.New()}, nil
+	return &cache{
+		root: files, maxBytes: maxBytes, log: log, entries: make(map[string]*entry), idle: list.New(), held: ledger.NewPool(ledger.Limit{}),
+	}, nil
 }
 
 // acquire returns the complete entry for key, pinned until the caller releases it. On a cache miss
@@ -101,11 +112,13 @@ func openCache(dir string, maxBytes int64, log *slog.Logger) (*cache, error) {
 // only when all of them have given up. Progress is reported through m.
 //
 // Errors: errFull if the cache has no room, an error from fill, or the cause of ctx's cancellation.
-func (c *cache) acquire(ctx context.Context, key string, m *meter, fill func(context.Context, target, *meter) error) (*entry, error) {
+func (c *cache) acquire(
+	ctx context.Context, principal, key string, m *meter, fill func(context.Context, target, *meter) error,
+) (*entry, error) {
 	c.mu.Lock()
 	e := c.entries[key]
 	if e == nil {
-		e = c.add(ctx, key, m, fill)
+		e = c.add(ctx, principal, key, m, fill)
 	}
 	e.pins++
 	if e.idleElem != nil {
@@ -129,12 +142,17 @@ func (c *cache) acquire(ctx context.Context, key string, m *meter, fill func(con
 }
 
 // add creates an entry and starts its download in a new goroutine. The caller must hold mu.
-func (c *cache) add(ctx context.Context, key string, m *meter, fill func(context.Context, target, *meter) error) *entry {
+func (c *cache) add(ctx context.Context, principal, key string, m *meter, fill func(context.Context, target, *meter) error) *entry {
 	// Detach from the first caller's context, because it may give up while others are still waiting.
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	c.lastID++
 	e := &entry{key: key, name: strconv.FormatInt(c.lastID, 10), meter: m, cancel: cancel, done: make(chan struct{})}
+	e.principal = principal
 	c.entries[key] = e
+	c.held.Add(principal, entryBytes)
+	if c.idle.Len() >= maxIdleEntries {
+		c.evictFor(principal)
+	}
 	go func() {
 		defer cancel()
 		err := c.write(ctx, e, fill)
@@ -179,6 +197,7 @@ func (r *reservingWriter) Write(p []byte) (int, error) {
 func (r *reservingWriter) Truncate(size int64) error {
 	r.c.mu.Lock()
 	r.c.used -= r.e.size - size
+	r.c.held.Add(r.e.principal, size-r.e.size)
 	r.e.size = size
 	r.c.mu.Unlock()
 	return r.target.Truncate(size)
@@ -193,16 +212,30 @@ func (c *cache) reserve(e *entry, n int64) bool {
 		return false // it would not fit into an empty cache
 	}
 	for c.used+n > c.maxBytes {
-		oldest := c.idle.Back()
-		if oldest == nil {
+		if !c.evictFor(e.principal) {
 			return false
 		}
-		c.log.Debug("dropped from the cache", "file", oldest.Value.(*entry).name)
-		c.drop(oldest.Value.(*entry))
 	}
 	c.used += n
+	c.held.Add(e.principal, n)
 	e.size += n
 	return true
+}
+
+// evictFor drops an idle entry for the sake of a principal, and reports whether it could. c.mu must be held.
+func (c *cache) evictFor(principal string) bool {
+	var victim *entry
+	most := c.held.Held(principal) - 1
+	for at := c.idle.Back(); at != nil; at = at.Prev() {
+		if e := at.Value.(*entry); c.held.Held(e.principal) > most {
+			victim, most = e, c.held.Held(e.principal)
+		}
+	}
+	if victim != nil {
+		c.log.Debug("dropped from the cache", "file", victim.name)
+		c.drop(victim)
+	}
+	return victim != nil
 }
 
 // release unpins an entry. If the last caller releases it during the download, release cancels the
@@ -256,6 +289,7 @@ func (c *cache) drop(e *entry) {
 		c.log.Error("can't remove from the cache", "file", e.name, "err", err)
 	}
 	c.used -= e.size
+	c.held.Add(e.principal, -e.size-entryBytes)
 	e.size = 0
 }
 

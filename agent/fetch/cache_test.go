@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
@@ -188,7 +189,7 @@ func fillZeros(n int) func(context.Context, target, *meter) error {
 // TestCachePins checks that an entry can be evicted only after it has been released.
 func TestCachePins(t *testing.T) {
 	c := newCache(t, 20) // fits two entries; acquire pins an entry until it is released
-	get := func(key string) (*entry, error) { return c.acquire(t.Context(), key, newMeter(), fillZeros(10)) }
+	get := func(key string) (*entry, error) { return c.acquire(t.Context(), "", key, newMeter(), fillZeros(10)) }
 	a, err := get("a")
 	if err != nil {
 		t.Fatal(err)
@@ -235,14 +236,14 @@ func TestCacheSingleFlight(t *testing.T) {
 		firstCtx, cancelFirst := context.WithCancel(t.Context())
 		firstErr := make(chan error)
 		go func() {
-			_, err := c.acquire(firstCtx, "a", newMeter(), fill)
+			_, err := c.acquire(firstCtx, "", "a", newMeter(), fill)
 			firstErr <- err
 		}()
 		<-started
 		waiterErrs := make(chan error)
 		for range 5 {
 			go func() {
-				e, err := c.acquire(t.Context(), "a", newMeter(), fill)
+				e, err := c.acquire(t.Context(), "", "a", newMeter(), fill)
 				if err == nil {
 					c.release(e)
 				}
@@ -274,10 +275,10 @@ func TestCacheFailureIsNotKept(t *testing.T) {
 		_, err := w.Write(make([]byte, 10))
 		return errors.Join(err, errs.Unavailable)
 	}
-	if _, err := c.acquire(t.Context(), "a", newMeter(), failingFill); !errors.Is(err, errs.Unavailable) || c.used != 0 {
+	if _, err := c.acquire(t.Context(), "", "a", newMeter(), failingFill); !errors.Is(err, errs.Unavailable) || c.used != 0 {
 		t.Errorf("failed download: got %v with %d bytes used, want errs.Unavailable and 0", err, c.used)
 	}
-	if _, err := c.acquire(t.Context(), "a", newMeter(), fillZeros(5)); err != nil {
+	if _, err := c.acquire(t.Context(), "", "a", newMeter(), fillZeros(5)); err != nil {
 		t.Error(err)
 	}
 }
@@ -299,7 +300,7 @@ func TestCacheStress(t *testing.T) {
 				if random.IntN(4) == 0 {
 					go cancel()
 				}
-				e, err := c.acquire(ctx, fmt.Sprint(n), newMeter(), fillZeros(n*3))
+				e, err := c.acquire(ctx, "", fmt.Sprint(n), newMeter(), fillZeros(n*3))
 				if err == nil {
 					f, err := c.open(e)
 					if err != nil {
@@ -333,5 +334,28 @@ func TestCacheStress(t *testing.T) {
 	files, err := os.ReadDir(c.root.Name())
 	if err != nil || len(files) != len(c.entries) {
 		t.Errorf("%d files for %d entries, %v", len(files), len(c.entries), err)
+	}
+}
+
+// TestCacheIsShared checks that a principal which keeps adding files displaces its own, and not the older one of another.
+func TestCacheIsShared(t *testing.T) {
+	c, err := openCache(t.TempDir()+"/cache", 100, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	add := func(principal, key string) {
+		e, err := c.acquire(t.Context(), principal, key, newMeter(), fillZeros(10))
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.release(e)
+	}
+	add("modest", "first")
+	for i := range 30 {
+		add("greedy", fmt.Sprint(i))
+	}
+	add("modest", "second")
+	if c.entries["first"] == nil || c.used > 100 {
+		t.Errorf("the other principal's file is cached: %t; the cache has %d bytes", c.entries["first"] != nil, c.used)
 	}
 }

@@ -180,7 +180,7 @@ func (f *Fetcher) fetchURI(ctx context.Context, dir *os.File, j Job, u uri) erro
 func (f *Fetcher) fetchContent(ctx context.Context, dir *os.File, j Job, u uri, m *meter) (*os.File, error) {
 	if u.useCache && f.cache != nil {
 		// acquire calls the function on a cache miss, and protects the entry from eviction until release.
-		e, err := f.cache.acquire(ctx, j.cacheKey(u), m, func(ctx context.Context, w target, m *meter) error {
+		e, err := f.cache.acquire(ctx, j.Principal, j.cacheKey(u), m, func(ctx context.Context, w target, m *meter) error {
 			return f.run(ctx, j, u, downloadToCache, stepIO{sink: w, meter: m})
 		})
 		switch {

@@ -2,13 +2,19 @@ package sandbox
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"sync"
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"mezzo/agent/workdir"
+	"mezzo/api/ids"
+	"mezzo/internal/tenantfs"
+	"mezzo/internal/testenv"
 )
 
 // TestCollect checks that Collect removes old, unused sandboxes and their empty parents, keeps those
@@ -60,7 +66,7 @@ func TestCollect(t *testing.T) {
 
 	// The map lists the sandboxes in use. With a maximum age of 10 hours, "old" and "alone" are
 	// removed. "young" and the one with recent output are pending: unused, but not yet old enough.
-	got, err := Collect(work, map[string]bool{used: true, group.Path(work): true}, 10*time.Hour, now)
+	got, err := collect(work, map[string]bool{used: true, group.Path(work): true}, 10*time.Hour, now)
 	if err != nil || got.Removed != 2 || got.Pending != 2 || got.Failed != 0 || got.Oldest.Round(time.Minute) != time.Hour {
 		t.Errorf("Collect = %+v, %v; want 2 removed and 2 pending, the oldest for 1h", got, err)
 	}
@@ -75,14 +81,14 @@ func TestCollect(t *testing.T) {
 	}
 
 	// A day later, with nothing in use, the other four are removed.
-	got, err = Collect(work, nil, 10*time.Hour, now.Add(24*time.Hour))
+	got, err = collect(work, nil, 10*time.Hour, now.Add(24*time.Hour))
 	if err != nil || got.Removed != 4 {
 		t.Errorf("collecting everything: got %+v, %v; want 4 removed", got, err)
 	}
 	if left, err := os.ReadDir(filepath.Join(work, "slaves")); err != nil || len(left) > 0 {
 		t.Errorf("slaves/ contains %v, %v; want it empty", left, err)
 	}
-	if _, err := Collect(filepath.Join(work, "none"), nil, 0, now); err == nil {
+	if _, err := collect(filepath.Join(work, "none"), nil, 0, now); err == nil {
 		t.Error("Collect succeeded with a nonexistent work_dir")
 	}
 }
@@ -99,7 +105,7 @@ func TestCollectIgnoresFutureDates(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if c, err := Collect(work, nil, 0, time.Now().Add(time.Minute)); err != nil || c.Removed != 1 {
+	if c, err := collect(work, nil, 0, time.Now().Add(time.Minute)); err != nil || c.Removed != 1 {
 		t.Errorf("got %+v, %v; want one sandbox removed", c, err)
 	}
 }
@@ -127,5 +133,44 @@ func TestMakeDuringPrune(t *testing.T) {
 			t.Fatal(err)
 		}
 		_ = root.RemoveAll(run.Runs()) // the pruner may be faster
+	}
+}
+
+func collect(workDir string, inUse map[string]bool, maxAge time.Duration, now time.Time) (Collected, error) {
+	return (&Collector{WorkDir: workDir}).Collect(Rules{InUse: inUse, Now: now, MaxAge: func(tenantfs.Use) time.Duration { return maxAge }})
+}
+
+// TestGarbageIsShared checks that a principal's garbage costs it its own sandboxes when the disk or the project IDs run out, and
+// not the older and larger one of another principal.
+func TestGarbageIsShared(t *testing.T) {
+	fullUnlessFreed := func(freed tenantfs.Use) time.Duration { return time.Duration(freed.Bytes>>20) * time.Hour }
+	for name, r := range map[string]Rules{
+		"disk": {MaxAge: fullUnlessFreed},
+		"projects": {
+			MaxAge: func(tenantfs.Use) time.Duration { return time.Hour }, MissingProjects: 8, HasProject: func(string) bool { return true },
+		},
+	} {
+		work := t.TempDir()
+		leave := func(principal string, n, bytes int) string {
+			run := workdir.Run{Agent: "a", Framework: ids.FrameworkID(fmt.Sprint(principal, n)), Executor: "e", Container: "c"}
+			path, err := Make(work, run, nil, nil)
+			if err != nil || os.WriteFile(path+"/stdout", make([]byte, bytes), 0o600) != nil {
+				t.Fatal(err)
+			}
+			NotePrincipal(work, run, principal)
+			return path
+		}
+		kept := leave("modest", 0, 1<<20)
+		if unix.Setxattr(work+"/slaves", principalAttribute, []byte("x"), 0) != nil {
+			testenv.Skip(t, "needs a temporary directory with extended attributes")
+		}
+		for n := range 10 {
+			leave("greedy", n, 512<<10)
+		}
+		r.Now = time.Now().Add(time.Minute)
+		c, err := (&Collector{WorkDir: work}).Collect(r)
+		if _, statErr := os.Stat(kept); err != nil || statErr != nil || c.Removed < 8 {
+			t.Errorf("%s: %+v, %v; the other principal's sandbox: %v", name, c, err, statErr)
+		}
 	}
 }

@@ -32,12 +32,15 @@ func (p *Policy) hasShrunk(room, allowance Use) bool {
 func (p *Policy) freezeFastest(all []*account, shared, unit Use) {
 	allowance := p.allowance(all, shared, unit)
 	if p.shortBytes {
-		freezeAbove(all, allowance.Bytes, func(a *account) int64 { return a.Used.Bytes - max(a.base.Bytes, a.Reserved) })
+		freezeAbove(all, allowance.Bytes, (*account).grownBytes)
 	}
 	if p.shortFiles {
-		freezeAbove(all, allowance.Files, func(a *account) int64 { return a.Used.Files - a.base.Files })
+		freezeAbove(all, allowance.Files, (*account).grownFiles)
 	}
 }
+
+func (a *account) grownBytes() int64 { return a.Used.Bytes - max(a.base.Bytes, a.Reserved) }
+func (a *account) grownFiles() int64 { return a.Used.Files - a.base.Files }
 
 func freezeAbove(all []*account, allowance int64, growth func(*account) int64) {
 	growing := slices.DeleteFunc(slices.Clone(all), func(a *account) bool { return a.Frozen || !a.borrows() || growth(a) <= 0 })

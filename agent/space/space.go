@@ -7,6 +7,7 @@
 // All thresholds are multiples of a unit: 128 MiB, or 2 % of a small disk (see health.Minimum).
 //
 //	shared space    what happens
+//	below 32 units  a tenant that has three times as much is frozen if it grows (see share.go)
 //	above 8 units   new reservations are set aside
 //	below 4 units   the disk is short until 6 units are free again, and then all containers are thawed
 //	while short     if the borrowers have grown by more than is left, the one that grew most is frozen
@@ -51,6 +52,13 @@ const MaxPause = 10 * time.Second
 type Disk struct {
 	diskspace.Space
 	SetAside int64 // the bytes in the preallocated file, which Space counts as used
+	// Idle has the size of each tenant's volumes that no running container uses.
+	Idle map[string]Use
+}
+
+func unitOf(d Disk) Use {
+	bytes, files := health.Minimum(d.Space)
+	return Use{int64(bytes), int64(files)}
 }
 
 // Use is an amount on the disk.
@@ -59,8 +67,9 @@ type Use struct{ Bytes, Files int64 }
 // Container is what the policy needs to know about a running container.
 type Container struct {
 	ID       ids.ContainerID
-	Reserved int64 // in bytes
-	Stopping bool  // it was asked to end, and can do that only while it is thawed
+	Tenant   string // the account of its principal; empty if it has no share
+	Reserved int64  // in bytes
+	Stopping bool   // it was asked to end, and can do that only while it is thawed
 
 	// These describe a container when the policy first sees it.
 	Pledged bool // an earlier agent process had set its whole reservation aside
@@ -90,7 +99,10 @@ type Decision struct {
 	MeasureAfter time.Time
 	Evict        ids.ContainerID // the container to kill; usually empty
 
-	Short   bool
+	Held  map[string]Use  // what each tenant uses beyond its reservations
+	Spent map[string]bool // the tenants that have used up their share
+
+	Short   bool  // too little is left to share
 	Shared  int64 // the bytes that are free and belong to no reservation
 	Owed    int64 // the bytes that are set aside for reservations, or were and have been released
 	Missing int64 // the bytes of reservations that are not set aside, for lack of room or because of Policy.MaxSetAside
@@ -105,6 +117,7 @@ type Policy struct {
 	MaxSetAside int64 // the most bytes to set aside for reservations; 0: no limit
 
 	accounts               map[ids.ContainerID]*account
+	spent                  map[string]bool // see Decision; replaced, never changed
 	shortBytes, shortFiles bool
 	pausedAt               time.Time // when the file last had to shrink for lack of free space
 	pausedBefore           time.Time // the value of pausedAt before that, if it belongs to the same shortage
@@ -134,8 +147,7 @@ func (a *account) owed() int64 {
 
 // Step returns the decision for the current state of the disk and of all running containers.
 func (p *Policy) Step(now time.Time, d Disk, containers []Container) Decision {
-	unitBytes, unitFiles := health.Minimum(d.Space)
-	unit := Use{int64(unitBytes), int64(unitFiles)}
+	unit := unitOf(d)
 	room := Use{int64(d.FreeBytes) + d.SetAside, int64(d.FreeInodes)}
 	all := p.update(containers)
 	forDaemons := unit.Bytes / 2
@@ -148,12 +160,18 @@ func (p *Policy) Step(now time.Time, d Disk, containers []Container) Decision {
 	if !p.short() {
 		p.pausedAt, p.pausedBefore = time.Time{}, time.Time{}
 	}
+	held := p.judgeShares(all, d.Idle, shared, unit)
 	for _, a := range all {
-		a.rebase(p.short())
+		a.rebase(p.short() || p.spent[a.Tenant])
 	}
 	if p.short() {
 		p.freezeFastest(all, shared, unit)
 		if !wasShort || p.hasShrunk(room, p.allowance(all, shared, unit)) {
+			p.measureAfter, p.mark = now, room
+		}
+	} else if slices.ContainsFunc(all, func(a *account) bool { return a.Tenant != "" }) {
+		p.freezeBeyondShare(all, unit)
+		if p.needsShareMeasurement(room, shared, unit) {
 			p.measureAfter, p.mark = now, room
 		}
 	}
@@ -168,7 +186,7 @@ func (p *Policy) Step(now time.Time, d Disk, containers []Container) Decision {
 		setAside = min(owed, d.SetAside)
 	}
 	return Decision{
-		States: p.states(now, all), SetAside: setAside, MeasureAfter: p.measureAfter,
+		States: p.states(now, all), SetAside: setAside, MeasureAfter: p.measureAfter, Held: held, Spent: p.spent,
 		Evict: p.victim(now, all, room.Bytes, owed-forDaemons, unit.Bytes),
 		Short: p.short(), Shared: max(0, shared.Bytes), Owed: owed - forDaemons, Missing: missing,
 		Needed: max(0, shortUntil*unit.Bytes-shared.Bytes),
@@ -243,7 +261,7 @@ func (p *Policy) judgeShortage(all []*account, shared, unit Use) {
 }
 
 // rebase updates a.base, from which the container's growth is counted. It also thaws the container if the disk is no longer
-// short, or if the container is back within its reservation.
+// short for its tenant, or if the container is back within its reservation.
 func (a *account) rebase(short bool) {
 	switch {
 	case !a.measured():

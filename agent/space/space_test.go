@@ -22,6 +22,7 @@ type world struct {
 	free       int64 // in bytes
 	freeInodes int64
 	containers []*container
+	idle       map[string]Use
 }
 
 // container is a Container with its real use.
@@ -61,7 +62,7 @@ func (w *world) step() {
 	}
 	space := diskspace.Space{Bytes: 100 * gib, FreeBytes: uint64(max(0, w.free)), Inodes: 6e6, FreeInodes: uint64(w.freeInodes)}
 	held := w.SetAside
-	w.Decision = w.Step(w.now, Disk{space, held}, all)
+	w.Decision = w.Step(w.now, Disk{space, held, w.idle}, all)
 	w.free += held - w.SetAside
 }
 
@@ -230,4 +231,32 @@ func TestStopping(t *testing.T) {
 	w.write(hog, unit)
 	w.settle()
 	w.expect(t, hog, Frozen)
+}
+
+// TestTenantLeavesRoom lets a tenant write until it is stopped, with and without old volumes. The disk must not get short.
+func TestTenantLeavesRoom(t *testing.T) {
+	for _, idle := range []int64{0, 45 * gib} {
+		w := newWorld(50*gib - idle)
+		w.idle = map[string]Use{"greedy": {Bytes: idle}}
+		hog, quiet, other := w.add("hog", 0), w.add("quiet", 0), w.add("other", 0)
+		hog.Tenant, quiet.Tenant, other.Tenant = "greedy", "greedy", "modest"
+		for w.write(hog, 64*mib) > 0 {
+			w.write(quiet, 4096)
+			w.settle()
+		}
+		w.expect(t, hog, Frozen)
+		w.expect(t, quiet, Running)
+		if w.Short || w.free < 3*gib || w.free > 4*gib || !w.Spent["greedy"] {
+			t.Fatalf("%d MiB are left, want almost 4 GiB: %+v", w.free/mib, w.Decision)
+		}
+		for range 32 {
+			w.write(other, 64*mib)
+			w.settle()
+			w.expect(t, other, Running)
+			w.expect(t, hog, Frozen)
+		}
+		w.free += 5 * gib
+		w.settle()
+		w.expect(t, hog, Running)
+	}
 }

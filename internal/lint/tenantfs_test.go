@@ -13,7 +13,8 @@ import (
 	"testing"
 )
 
-// fileRules lists what only package tenantfs may call. Each pattern matches "IMPORT/PATH.Name", or ".Name" for a method.
+// fileRules lists what only package tenantfs may call. Each pattern matches "IMPORT/PATH.Name", or ".Name" for a method
+// or a field. A call of a method also matches ".Name()", and one that starts a program "run PROGRAM".
 var fileRules = []struct {
 	kind, instead string
 	pattern       *regexp.Regexp
@@ -22,9 +23,13 @@ var fileRules = []struct {
 	{"walk", "tenantfs.Walk, Size or Copy", regexp.MustCompile(`^(path/filepath|io/fs)\.Walk(Dir)?$|^os\.CopyFS$|/continuity/fs\.`)},
 	{"mount", "tenantfs.Examine", regexp.MustCompile(
 		`/core/mount\.(All|With\w*TempMount)$|/pkg/oci\.With(User\w*|AdditionalGIDs|AppendAdditionalGroups|ImageConfig\w*)$|` +
-			`^(syscall|.*/unix)\.(Mount|Fsmount|MoveMount)$`)},
+			`^(syscall|.*/unix)\.(Mount|Fsopen|Fsmount|OpenTree|MoveMount|MountSetattr|SYS_\w*MOUNT\w*)$|^\.Mount\(\)$`)},
 	{"unpack", "package tarball, with a Budget", regexp.MustCompile(
-		`(^archive/(tar|zip)|compress/(gzip|bzip2|flate|zlib|zstd)|/xz)\.(New|Open)Reader$|/pkg/archive\.Apply$|\.DecompressStream$`)},
+		`(^archive/(tar|zip)|compress/\w+|/xz|/lzma)\.(New|Open)Reader\w*$|/pkg/archive\.Apply$|\.DecompressStream$`)},
+	{"pull", "images.Store, whose client checks each layer", regexp.MustCompile(
+		`/v2/client\.(WithPullUnpack|NewImage\w*)$|/core/(unpack|transfer)[./]|/pkg/rootfs\.|^\.(Pull|DiffService|TransferService)\(\)$`)},
+	{"run", "package tenantfs", regexp.MustCompile(`^run (.*/)?(rm|cp|du|find|chown|chmod|mount|tar|unzip|gzip|xz|zstd)$`)},
+	{"hide", "a named import", regexp.MustCompile(`^dot import$`)},
 }
 
 // ownFiles lists the code that may break a rule, because it touches no file of a tenant as root.
@@ -33,11 +38,13 @@ var ownFiles = []struct {
 	places []string // files or directories
 	reason string
 }{
-	{"remove walk mount unpack", []string{"test", "internal/testenv", "images/imagetest", "containerizer/daemon/daemontest"},
+	{"remove walk mount unpack pull run", []string{"test", "internal/testenv", "images/imagetest", "containerizer/daemon/daemontest"},
 		"only tests use them"},
 	{"remove walk unpack", []string{"cli", "client", "internal/bundle/pack.go"}, "they run as the user, on the user's own files"},
 	{"remove unpack", []string{"api/backup", "components/backup"}, "an admin restores the masters' own files"},
 	{"remove", []string{"components/uploads/disk.go", "network/cni/record.go"}, "flat directories that the daemon has written"},
+	{"pull", []string{"images/guard.go", "images/image.go", "images/pull.go"}, "they use the client that checks each layer"},
+	{"mount", []string{"components/services/taskinfo/volume.go"}, "a method that describes a volume"},
 	{"remove", []string{"allocator"}, "a method of a set"},
 	{"walk", []string{"isolator/cgroups2", "isolator/freezer", "ui/serve"}, "cgroups, and the embedded page"},
 	{"mount", []string{"containerizer/source.go", "containerizer/staging.go", "containerizer/userns_rootfs.go", "agent/fetch/jail"},
@@ -52,7 +59,7 @@ func TestTenantFiles(t *testing.T) {
 	within := func(file, place string) bool { return file == place || strings.HasPrefix(file, place+"/") }
 	needed := map[string]bool{}
 	for _, p := range packages(t) {
-		for _, full := range p.files(p.GoFiles) {
+		for _, full := range sourcesOf(t, p.files(p.GoFiles)) {
 			file := path.Join(p.relPath(), filepath.Base(full))
 			if within(file, "internal/tenantfs") {
 				continue
@@ -78,14 +85,28 @@ func TestTenantFiles(t *testing.T) {
 	}
 }
 
-// TestFileCallsAreFound checks that neither a renamed import nor a method hides a call.
+// sourcesOf returns a package's files, with those that build tags leave out, but without tests.
+func sourcesOf(t *testing.T, built []string) []string {
+	t.Helper()
+	if len(built) == 0 {
+		return nil
+	}
+	all, err := filepath.Glob(filepath.Join(filepath.Dir(built[0]), "*.go"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return slices.DeleteFunc(all, func(name string) bool { return strings.HasSuffix(name, "_test.go") })
+}
+
+// TestFileCallsAreFound checks that neither an import nor a method nor another program hides a call.
 func TestFileCallsAreFound(t *testing.T) {
 	const source = `package p
-		import (m "github.com/containerd/containerd/v2/core/mount"; "archive/tar"; "io/fs"; "mezzo/internal/tenantfs")
-		var _ = []any{m.WithReadonlyTempMount, root.RemoveAll, fs.WalkDir, tar.NewReader, tar.NewWriter, tenantfs.RemoveAll, store.Walk}`
+		import (m "github.com/containerd/containerd/v2/core/mount"; "archive/tar"; "io/fs"; "mezzo/internal/tenantfs"; "os/exec"; . "os")
+		var _ = []any{m.WithReadonlyTempMount, root.RemoveAll, fs.WalkDir, tar.NewReader, tar.NewWriter, tenantfs.RemoveAll, store.Walk}
+		var _ = []any{snapshot[0].Mount(dir), source.Mount, client.Pull(ctx, ref), exec.CommandContext(ctx, "/bin/rm", "-r"), exec.Command("ip")}`
 	var got []string
 	findFileCalls(t, "p.go", source, func(_ token.Position, _ string, rule int) { got = append(got, fileRules[rule].kind) })
-	if want := []string{"mount", "remove", "walk", "unpack"}; !slices.Equal(got, want) {
+	if want := []string{"hide", "mount", "remove", "walk", "unpack", "mount", "pull", "run"}; !slices.Equal(got, want) {
 		t.Errorf("found %v, want %v", got, want)
 	}
 }
@@ -98,6 +119,13 @@ func findFileCalls(t *testing.T, file string, source any, report func(pos token.
 	if err != nil {
 		t.Fatal(err)
 	}
+	check := func(n ast.Node, name string) {
+		for i, rule := range fileRules {
+			if rule.pattern.MatchString(name) {
+				report(fset.Position(n.Pos()), name, i)
+			}
+		}
+	}
 	imported := map[string]string{} // paths by name
 	for _, i := range f.Imports {
 		importPath, _ := strconv.Unquote(i.Path.Value)
@@ -105,20 +133,34 @@ func findFileCalls(t *testing.T, file string, source any, report func(pos token.
 		if i.Name != nil {
 			name = i.Name.Name
 		}
+		if name == "." {
+			check(i, "dot import")
+		}
 		imported[name] = importPath
 	}
-	for n := range ast.Preorder(f) {
-		sel, ok := n.(*ast.SelectorExpr)
+	nameOf := func(e ast.Expr) string {
+		sel, ok := e.(*ast.SelectorExpr)
 		if !ok {
-			continue
+			return ""
 		}
-		name := "." + sel.Sel.Name
 		if x, ok := sel.X.(*ast.Ident); ok {
-			name = imported[x.Name] + name
+			return imported[x.Name] + "." + sel.Sel.Name
 		}
-		for i, rule := range fileRules {
-			if rule.pattern.MatchString(name) {
-				report(fset.Position(sel.Pos()), name, i)
+		return "." + sel.Sel.Name
+	}
+	for n := range ast.Preorder(f) {
+		switch n := n.(type) {
+		case *ast.SelectorExpr:
+			check(n, nameOf(n))
+		case *ast.CallExpr:
+			name := nameOf(n.Fun)
+			if strings.HasPrefix(name, ".") {
+				check(n, name+"()")
+			}
+			for _, arg := range n.Args {
+				if text, ok := arg.(*ast.BasicLit); ok && strings.HasPrefix(name, "os/exec.") {
+					check(n, "run "+strings.Trim(text.Value, "\"`"))
+				}
 			}
 		}
 	}

@@ -21,10 +21,24 @@ func Size(path string) (Use, error) {
 	return use, err
 }
 
+// Measure is like Size, but adds to a sum, and stops when ctx ends. After an error, it has added a part.
+func Measure(ctx context.Context, path string, sum *Use) error {
+	use, _, err := measure(ctx, path)
+	*sum = sum.Plus(use)
+	return err
+}
+
 // SizeAndSpare is like Size. It also returns how many of the bytes are preallocated beyond the ends of files.
 func SizeAndSpare(path string) (use Use, spareBytes int64, err error) {
+	if use, spareBytes, err = measure(context.Background(), path); err != nil {
+		return Use{}, 0, err
+	}
+	return use, spareBytes, nil
+}
+
+func measure(ctx context.Context, path string) (use Use, spareBytes int64, err error) {
 	counted := make(map[fileID]bool) // files with several hard links
-	err = Walk(context.Background(), path, func(e *Entry) error {
+	err = Walk(ctx, path, func(e *Entry) error {
 		if e.Stat.Nlink > 1 && !e.IsDir() {
 			if counted[idOf(&e.Stat)] {
 				return nil
@@ -39,7 +53,7 @@ func SizeAndSpare(path string) (use Use, spareBytes int64, err error) {
 		return nil
 	})
 	if err != nil {
-		return Use{}, 0, fmt.Errorf("measure %q: %w", path, err)
+		return use, spareBytes, fmt.Errorf("measure %q: %w", path, err)
 	}
 	return use, spareBytes, nil
 }

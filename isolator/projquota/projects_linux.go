@@ -142,6 +142,12 @@ func (p *Projects) Allow(dir string, bytes, inodes int64) error {
 	return nil
 }
 
+// HasOwn reports whether dir has a project of its own, which its removal frees.
+func (p *Projects) HasOwn(dir string) bool {
+	id, err := p.projectOf(dir)
+	return err == nil && id > p.ids.First
+}
+
 // projectOf returns the project ID of dir, or 0 if that is not in the range.
 func (p *Projects) projectOf(dir string) (uint32, error) {
 	id, err := projectID(dir)

@@ -2,6 +2,7 @@ package diskspace
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -144,4 +145,33 @@ func TestChecksOnFullDisk(t *testing.T) {
 	allocate() // takes what the agent has released
 	before := m.lines("web", "/dev/shm/checks")
 	m.until("the checks go on", func() bool { return m.lines("web", "/dev/shm/checks") > before+3 })
+}
+
+// TestTenantLeavesRoom lets a task without a disk size write to a volume until it is stopped. Another team must still get a task that
+// can write, also when only the volume is left.
+func TestTenantLeavesRoom(t *testing.T) {
+	t.Parallel()
+	m := newMachine(t)
+	// The hog waits until the agent has seen what it wrote, because a loaded machine may delay the agent for seconds.
+	m.start("hog", "sleep 1000", "-v", "junk:/data")
+	for n := 0; !m.usage("hog").Frozen; n++ {
+		if out, err := m.try("exec", "hog", "fallocate", "-l", "16M", fmt.Sprint("/data/", n)); err != nil && !strings.Contains(out, "frozen") {
+			t.Fatal(out)
+		}
+		var st unix.Statfs_t
+		if err := unix.Statfs(m.disk, &st); err != nil || int64(st.Bavail)*st.Bsize < 50<<20 {
+			t.Fatalf("the hog has filled the disk (%v)", err)
+		}
+		if int64(st.Bavail)*st.Bsize < 250<<20 {
+			m.until("the hog is measured", func() bool { u := m.usage("hog"); return u.Frozen || int64(u.DiskBytes) >= int64(n+1)<<24 })
+		}
+	}
+	m.await("must leave the rest of the disk to others", "describe", "hog")
+	m.mezzo("team", "add", "other")
+	m.mezzo("run", "--team=other", "--image="+m.Image, "--", "sh", "-c", "head -c 4000000 /dev/zero >/file")
+
+	m.mezzo("kill", "hog")
+	m.await("KILLED", "ps", "-a")
+	m.await("must leave the rest of the disk to others", "run", "--image="+m.Image, "--", "true")
+	m.mezzo("run", "--disk=10", "--image="+m.Image, "-v", "other:/data", "--", "true")
 }

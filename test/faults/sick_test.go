@@ -28,8 +28,10 @@ func TestFullFileSystems(t *testing.T) {
 
 		c.Mezzo("run", "-d", "--wait=1h", "--name=hog", "--host-files", "--", "sh", "-c", "seq 20000 | xargs touch 2>/dev/null; exec sleep 600")
 		await("Frozen because", "describe", "hog")
-		await("DISK_FULL", "agents", "-o", "json")
-		c.Until("the agent names the task", func() bool { return strings.Contains(a.Log(), "largest running container") })
+		if !strings.Contains(c.Mezzo("describe", "hog"), "leave the rest of the disk to others") { // else the agent stopped it early
+			await("DISK_FULL", "agents", "-o", "json")
+			c.Until("the agent names the task", func() bool { return strings.Contains(a.Log(), "largest running container") })
+		}
 		c.Mezzo("kill", "hog")
 		c.Mezzo("run", "--host-files", "--", "true")
 	})

@@ -1,0 +1,222 @@
+package diskguard
+
+// This file measures what a tenant has on the disk outside its running containers: its volumes that are not in use, and the files
+// of its launches. Package space has the rule.
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"mezzo/agent/sandbox"
+	"mezzo/agent/space"
+	"mezzo/api/errs"
+	"mezzo/api/readable"
+	"mezzo/api/teams"
+	"mezzo/internal/diskspace"
+	"mezzo/internal/pause"
+	"mezzo/internal/tenantfs"
+)
+
+// tenantOf returns the name under which a principal has a share of the disk, or "" if it has none.
+func (g *Guard) tenantOf(principal string) string {
+	if !g.cfg.Share {
+		return ""
+	}
+	return principal
+}
+
+const shareFix = "remove volumes or tasks, or give the task a disk size"
+
+func spentMessage(principal string, held space.Use) string {
+	return fmt.Sprintf("%.300s uses %s in %d files on this agent without a reservation, and must leave the rest of the disk to others",
+		teams.Describe(principal), readable.Bytes(float64(held.Bytes)), held.Files)
+}
+
+// outside is what tenants have on the disk outside the targets.
+type outside struct {
+	idle     idleVolumes
+	launches launches
+}
+
+// idleVolumes has the sizes of the named volumes that no target uses. The zero value is empty. It is safe for concurrent use.
+type idleVolumes struct {
+	mu    sync.Mutex
+	inUse map[string]bool        // by directory; replaced, never changed
+	known map[string]*idleVolume // by directory; has none of inUse
+}
+
+// idleVolume is the size of a volume since it was last used.
+type idleVolume struct {
+	principal string
+	data      os.FileInfo // of its directory "data", which an import creates anew
+	use       space.Use   // zero while it is being measured
+}
+
+// setInUse forgets the sizes of the targets' volumes, which can change.
+func (v *idleVolumes) setInUse(targets []Target) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.inUse = make(map[string]bool)
+	for _, t := range targets {
+		for _, dir := range t.Volumes {
+			v.inUse[dir] = true
+			delete(v.known, dir)
+		}
+	}
+}
+
+// forget has volumes measured again.
+func (v *idleVolumes) forget(dirs []string) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for _, dir := range dirs {
+		delete(v.known, dir)
+	}
+}
+
+func (v *idleVolumes) byTenant() map[string]space.Use {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	sums := make(map[string]space.Use)
+	for _, volume := range v.known {
+		sums[volume.principal] = sums[volume.principal].Plus(volume.use)
+	}
+	return sums
+}
+
+// update forgets the volumes that no longer exist, and returns those that must be measured, by directory.
+func (v *idleVolumes) update(existing map[string]*idleVolume) map[string]*idleVolume {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	known, due := make(map[string]*idleVolume), make(map[string]*idleVolume)
+	for dir, volume := range existing {
+		switch old := v.known[dir]; {
+		case v.inUse[dir]:
+		case old != nil && os.SameFile(old.data, volume.data) && old.data.ModTime().Equal(volume.data.ModTime()):
+			known[dir] = old
+		default:
+			known[dir], due[dir] = volume, volume
+		}
+	}
+	v.known = known
+	return due
+}
+
+// watchIdleVolumes measures each named volume once after each use, until ctx ends. It takes at most a tenth of a CPU.
+func (g *Guard) watchIdleVolumes(ctx context.Context) {
+	for cost := time.Duration(0); pause.For(ctx, max(min(g.cfg.Interval, 2*time.Second), 10*cost)) == nil; {
+		began := time.Now()
+		named, _ := sandbox.ListNamed(g.cfg.WorkDir) // the next round tries again
+		existing := make(map[string]*idleVolume)
+		for _, n := range named {
+			if data, err := os.Lstat(n.Path); err == nil && n.Principal != "" && g.device.Has(n.Path) {
+				existing[filepath.Dir(n.Path)] = &idleVolume{principal: n.Principal, data: data}
+			}
+		}
+		for dir, volume := range g.idle.update(existing) {
+			var use space.Use
+			_ = tenantfs.Measure(ctx, dir, (*tenantfs.Use)(&use)) // a part is better than nothing
+			g.idle.mu.Lock()
+			volume.use = use
+			g.idle.mu.Unlock()
+		}
+		cost = time.Since(began)
+	}
+}
+
+// Launch is a container that is being created. The agent downloads its URIs and fills its volumes before it becomes a Target.
+type Launch struct {
+	Principal     string
+	ReservedBytes int64
+	Dirs          []string // its sandbox, and the other directories that disappear with it
+	Volumes       []string // as in Target
+	Nested        bool     // it shares the size of its parent
+}
+
+// launches has what each launch has written beyond its reservation. The zero value is empty. It is safe for concurrent use.
+type launches struct {
+	mu      sync.Mutex
+	written map[*Launch]space.Use
+}
+
+// set records what a launch has written, and returns the sum for its principal.
+func (all *launches) set(l *Launch, use space.Use) (sum space.Use) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if all.written == nil {
+		all.written = make(map[*Launch]space.Use)
+	}
+	all.written[l] = use
+	for other, theirs := range all.written {
+		if other.Principal == l.Principal {
+			sum = sum.Plus(theirs)
+		}
+	}
+	if use == (space.Use{}) {
+		delete(all.written, l)
+	}
+	return sum
+}
+
+// Admit returns the context for a launch, which is canceled if the launch is about to fill the disk, or to exceed its
+// tenant's share. Its cause is then an errs.Exhausted. The caller must call done when the launch is over.
+//
+// Errors: errs.Exhausted if the launch has no reservation, and its tenant has used up its share.
+func (g *Guard) Admit(ctx context.Context, l Launch) (_ context.Context, done func(), err error) {
+	if s := g.Status(); s.spent[l.Principal] && l.ReservedBytes == 0 && !l.Nested {
+		return nil, nil, fmt.Errorf("%s: %s: %w", spentMessage(l.Principal, s.held[l.Principal]), shareFix, errs.Exhausted)
+	}
+	if !g.cfg.Enforce {
+		return ctx, func() {}, nil
+	}
+	for _, dir := range l.Volumes {
+		if g.device.Has(dir) && isEmpty(dir) { // the agent fills no others
+			l.Dirs = append(l.Dirs, dir)
+		}
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	var watcher sync.WaitGroup
+	watcher.Go(func() { cancel(g.watchLaunch(ctx, &l)) })
+	return ctx, func() {
+		cancel(nil)
+		watcher.Wait()
+		g.idle.forget(l.Volumes) // a short task may never become a target
+	}, nil
+}
+
+// watchLaunch measures a launch until ctx ends, or returns the reason why it must stop.
+func (g *Guard) watchLaunch(ctx context.Context, l *Launch) error {
+	const fastest = 200 * time.Millisecond
+	defer g.launches.set(l, space.Use{})
+	var before tenantfs.Use
+	for cost := time.Duration(0); pause.For(ctx, max(fastest, 10*cost)) == nil; {
+		began := time.Now()
+		var use tenantfs.Use
+		for _, dir := range l.Dirs {
+			_ = tenantfs.Measure(ctx, dir, &use) // a part is better than nothing
+		}
+		beyond := space.Use{Bytes: max(0, use.Bytes-l.ReservedBytes), Files: use.Files}
+		if l.ReservedBytes > 0 {
+			beyond.Files = max(0, use.Files-sandbox.Limit(l.ReservedBytes).Files)
+		}
+		written, status := g.launches.set(l, beyond), g.Status()
+		var held *space.Use
+		if g.tenantOf(l.Principal) != "" {
+			held = new(status.held[l.Principal])
+		}
+		disk, err := diskspace.Of(g.cfg.WorkDir)
+		disk.FreeBytes -= min(disk.FreeBytes, uint64(status.ReleasedBytes))
+		grows := beyond != space.Use{} && (use.Bytes > before.Bytes || use.Files > before.Files)
+		if err == nil && grows && space.MustStopLaunch(space.Disk{Space: disk}, written, held) {
+			return fmt.Errorf("the task's URIs and new volumes take %s in %d files, and the agent's disk has only %s left for all tenants: "+
+				"fetch less, or give the task a larger disk size: %w",
+				readable.Bytes(float64(use.Bytes)), use.Files, readable.Bytes(float64(disk.FreeBytes)), errs.Exhausted)
+		}
+		before, cost = use, time.Since(began)
+	}
+	return nil
+}

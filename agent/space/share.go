@@ -1,0 +1,80 @@
+package space
+
+// A disk that is short takes the whole agent from all tenants. So the policy stops a tenant earlier, by the rule of package
+// ledger: of what its borrowers use and what is free together, it must leave a quarter to others. On a large disk that would waste
+// too much, so the rule applies only to the last shareBelow units, which are 4 GiB.
+
+import "mezzo/api/ledger"
+
+const shareBelow = 32
+
+// Plus returns the sum of u and v.
+func (u Use) Plus(v Use) Use { return Use{u.Bytes + v.Bytes, u.Files + v.Files} }
+
+// exceedsShare reports whether a tenant that holds an amount must not take more of what is free.
+func exceedsShare(held, free, unit int64) bool {
+	free = max(0, free)
+	return free < shareBelow*unit && held > shortBelow*unit && ledger.Room(held, free, held+free) == 0
+}
+
+// judgeShares finds the tenants that have used up their share, and returns what each holds. Such a tenant needs a third more free
+// space before it can go on.
+func (p *Policy) judgeShares(all []*account, idle map[string]Use, shared, unit Use) map[string]Use {
+	held := make(map[string]Use)
+	for tenant, use := range idle {
+		held[tenant] = use
+	}
+	for _, a := range all {
+		if a.Tenant != "" && a.borrows() {
+			held[a.Tenant] = held[a.Tenant].Plus(Use{max(0, a.Used.Bytes-a.Reserved), a.Used.Files})
+		}
+	}
+	before := p.spent
+	p.spent = make(map[string]bool)
+	for tenant, use := range held {
+		free := shared
+		if before[tenant] {
+			free = Use{free.Bytes / 4 * 3, free.Files / 4 * 3}
+		}
+		if exceedsShare(use.Bytes, free.Bytes, unit.Bytes) || exceedsShare(use.Files, free.Files, unit.Files) {
+			p.spent[tenant] = true
+		}
+	}
+	return held
+}
+
+// freezeBeyondShare freezes the borrowers of tenants that have used up their share. Those of one tenant may together grow by
+// another unit, so one that only writes its log keeps running.
+func (p *Policy) freezeBeyondShare(all []*account, unit Use) {
+	byTenant := make(map[string][]*account)
+	for _, a := range all {
+		if p.spent[a.Tenant] {
+			byTenant[a.Tenant] = append(byTenant[a.Tenant], a)
+		}
+	}
+	for _, own := range byTenant {
+		freezeAbove(own, unit.Bytes, (*account).grownBytes)
+		freezeAbove(own, max(unit.Files, minAllowanceFiles), (*account).grownFiles)
+	}
+}
+
+// needsShareMeasurement reports whether so much has been written that a tenant may have used up its share.
+func (p *Policy) needsShareMeasurement(room, shared, unit Use) bool {
+	return shared.Bytes < shareBelow*unit.Bytes && p.mark.Bytes-room.Bytes > unit.Bytes ||
+		shared.Files < shareBelow*unit.Files && p.mark.Files-room.Files > unit.Files
+}
+
+// MustStopLaunch reports whether the launches of a tenant must stop writing to a disk. written is what they have written beyond
+// their reservations. held is what the tenant has besides, and nil if it has no share. A small launch never has to stop.
+func MustStopLaunch(d Disk, written Use, held *Use) bool {
+	unit := unitOf(d)
+	stop := func(written, held, free, unit int64, hasShare bool) bool {
+		return written > unit/8 && (free < shortUntil*unit || hasShare && exceedsShare(held+written, free, unit))
+	}
+	var other Use
+	if held != nil {
+		other = *held
+	}
+	return stop(written.Bytes, other.Bytes, int64(d.FreeBytes), unit.Bytes, held != nil) ||
+		stop(written.Files, other.Files, int64(d.FreeInodes), unit.Files, held != nil)
+}
