@@ -20,7 +20,7 @@ type recount struct {
 
 // consume adds q to the consumption of a role and its ancestors.
 func (counts *recount) consume(role string, q resources.Quantities) {
-	for ; role != ""; role = parentOf(role) {
+	for ; role != ""; role = resources.Parent(role) {
 		counts.consumed[role] = counts.consumed[role].Add(q)
 	}
 }

@@ -33,7 +33,7 @@ func (l Loans) Keep(role string, amount resources.Quantities) bool {
 func (l Loans) Wanted() map[string]bool {
 	wanted := map[string]bool{}
 	for path, r := range l.a.roles {
-		for ; r.activeCount > 0 && path != "" && !wanted[path]; path = parentOf(path) {
+		for ; r.activeCount > 0 && path != "" && !wanted[path]; path = resources.Parent(path) {
 			wanted[path] = true
 		}
 	}

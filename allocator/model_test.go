@@ -174,8 +174,8 @@ func (w *world) consumed(role string, extra map[string]resources.Quantities) res
 func (w *world) unsatisfied(role string, extra map[string]resources.Quantities) resources.Quantities {
 	children := map[string]bool{}
 	for r := range w.quotas {
-		for ; r != ""; r = parentOf(r) {
-			if parentOf(r) == role {
+		for ; r != ""; r = resources.Parent(r) {
+			if resources.Parent(r) == role {
 				children[r] = true
 			}
 		}
@@ -225,7 +225,7 @@ func (w *world) limitTo(role string, part resources.Resources) resources.Resourc
 			if x > 0 {
 				extra = resources.Quantities{{Name: item.Name(), Amount: x}}
 			}
-			for n := role; n != ""; n = parentOf(n) {
+			for n := role; n != ""; n = resources.Parent(n) {
 				if reservedTo == n || strings.HasPrefix(reservedTo, n+"/") {
 					break // reservations of n and its descendants already count toward n's quota
 				}
@@ -622,8 +622,8 @@ func (w *world) invalidQuota(changed map[string]Quota, force bool) string {
 	sum = func(role string) resources.Quantities {
 		children := map[string]bool{}
 		for r := range w.quotas {
-			for ; r != ""; r = parentOf(r) {
-				if parentOf(r) == role {
+			for ; r != ""; r = resources.Parent(r) {
+				if resources.Parent(r) == role {
 					children[r] = true
 				}
 			}
@@ -641,7 +641,7 @@ func (w *world) invalidQuota(changed map[string]Quota, force bool) string {
 			if guaranteed[role].Get(l.Name) > l.Amount {
 				return "guaranteed above limit"
 			}
-			for ancestor := parentOf(role); ancestor != ""; ancestor = parentOf(ancestor) {
+			for ancestor := resources.Parent(role); ancestor != ""; ancestor = resources.Parent(ancestor) {
 				ancestorQuota := w.quotas[ancestor]
 				if ancestorLimit, ok := ancestorQuota.LimitOf(l.Name); ok && l.Amount > ancestorLimit {
 					return "limit above an ancestor's limit"

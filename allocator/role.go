@@ -1,9 +1,8 @@
 package allocator
 
 import (
-	"strings"
-
 	"mezzo/allocator/sorter"
+	"mezzo/api/resources"
 	"mezzo/api/resources/quota"
 )
 
@@ -45,11 +44,8 @@ func (a *Allocator) Shares() []Share {
 		for path != "" && !known[path] {
 			known[path] = true
 			out = append(out, Share{path, a.roleOrder.Dominant(path)})
-			path = parentOf(path)
+			path = resources.Parent(path)
 		}
 	}
 	return out
 }
-
-// parentOf returns the path of the role above: "eng" for "eng/web", "" for "eng".
-func parentOf(role string) string { return role[:max(0, strings.LastIndexByte(role, '/'))] }

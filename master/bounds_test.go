@@ -253,7 +253,9 @@ func TestHelloInParts(t *testing.T) {
 // an agent with every task.
 func TestLargeFramework(t *testing.T) {
 	m := startMaster(t, nil)
-	s := openScheduler(t, m, codec.JSON, &v1.FrameworkInfo{User: proto.String("u"), Name: proto.String(strings.Repeat("x", 300_000))})
+	s := openScheduler(t, m, codec.JSON, &v1.FrameworkInfo{User: proto.String("u"), Name: proto.String("n"),
+		Labels: &v1.Labels{Labels: []*v1.Label{{Key: new("k"), Value: new(strings.Repeat("x", 300_000))}}},
+	})
 	// The limit is 256 KiB (bounds.Framework). The error states the actual size, a little over
 	// 300000 bytes.
 	if ev := s.next(); !strings.Contains(ev.GetError().GetMessage(), "FrameworkInfo: too large: 300") {

@@ -22,7 +22,7 @@ func TestRefusedTaskShowsItsReason(t *testing.T) {
 	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{User: proto.String("joe"), Name: proto.String("web")}, "web", "w")
 	offer := s.offer()
 	s.acceptTasks(offer, nil, &v1.TaskInfo{
-		Name: proto.String(strings.Repeat("n", 50_000)), TaskId: &v1.TaskID{Value: proto.String("refused-1")}, AgentId: offer.GetAgentId(),
+		Name: proto.String(strings.Repeat("n", 4000)), TaskId: &v1.TaskID{Value: proto.String("refused-1")}, AgentId: offer.GetAgentId(),
 		Resources: parseResources(t, "cpus:1"), Command: &v1.CommandInfo{Value: proto.String("true")},
 	})
 	s.awaitState("refused-1", v1.TaskState_TASK_ERROR)

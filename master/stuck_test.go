@@ -25,8 +25,9 @@ type countedTerm struct {
 func (t countedTerm) Resign() { t.resigned.Add(1) }
 
 // TestStuckLeaderResigns checks what a leader does while its loop is still blocked: it gives up its term, ends the streams,
-// redirects callers, and leaves systemd's watchdog unanswered. When the loop resumes, the master can lead again.
+// redirects callers, fails /health, and leaves systemd's watchdog unanswered. When the loop resumes, the master can lead again.
 func TestStuckLeaderResigns(t *testing.T) {
+	t.Parallel()
 	election := manualElection{terms: make(chan master.Term)}
 	m := newMaster(t, nil, func(d *master.Deps) { d.Contender = election })
 	m.SetStuckTimeout(3 * time.Second)
@@ -62,7 +63,10 @@ func TestStuckLeaderResigns(t *testing.T) {
 		t.Error("the stuck master answers a ping")
 	}
 
+	testenv.Until(t, "/health fails", func() bool { status, _ := fetch(t, m, "/health"); return status == http.StatusServiceUnavailable })
+
 	resume()
+	testenv.Until(t, "/health succeeds", func() bool { status, _ := fetch(t, m, "/health"); return status == http.StatusOK })
 	election.terms <- master.TermOf(t.Context())
 	awaitStatus("the master leads again", http.StatusOK)
 }

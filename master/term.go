@@ -13,6 +13,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/internal/liveness"
 	"mezzo/master/core"
 	"mezzo/master/httpapi"
 	"mezzo/master/loop"
@@ -120,7 +121,7 @@ func (m *Master) runLoop(ctx context.Context, l *loop.Loop, t Term) (err error) 
 
 // stuckTimeout is how long a leader's loop may make no progress. The longest steps, such as the removal of a framework with
 // 100,000 tasks, take a fraction of it.
-const stuckTimeout = 10 * time.Second
+const stuckTimeout = liveness.StuckAfter
 
 // resignIfStuck ends term t if its loop gets stuck before ctx ends. Other goroutines renew the lease and send heartbeats,
 // so no other master would take over. This master contends again only if the loop resumes.

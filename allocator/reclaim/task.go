@@ -3,7 +3,6 @@ package reclaim
 import (
 	"cmp"
 	"slices"
-	"strings"
 	"time"
 
 	"mezzo/api/resources"
@@ -61,7 +60,7 @@ func Classify(guarantees map[string]Guarantee, tasks []*Task) {
 	for _, t := range tasks {
 		t.safeIn = ""
 		t.partlyIn = ""
-		for role := t.Role; role != ""; role = Parent(role) {
+		for role := t.Role; role != ""; role = resources.Parent(role) {
 			if _, ok := guarantees[role]; ok {
 				within[role] = append(within[role], t)
 			}
@@ -150,6 +149,3 @@ func (t *Task) YieldsTo(owner string) bool {
 func (t *Task) isPartlySafe(owner string) bool {
 	return t.partlyIn != "" && !resources.Within(owner, t.partlyIn)
 }
-
-// Parent returns the role above a role: "eng" for "eng/web", "" for "eng".
-func Parent(role string) string { return role[:max(0, strings.LastIndexByte(role, '/'))] }

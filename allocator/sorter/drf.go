@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"mezzo/api/bounds"
 	"mezzo/api/resources"
 )
 
@@ -38,36 +39,49 @@ func NewDRF[T any](t *Totals) *DRF[T] {
 // until it was charged as often as its siblings.
 func (s *DRF[T]) Add(path string, client T) *Node[T] {
 	n := s.root
-	for part := range strings.SplitSeq(path, "/") {
+	for name, prefix := range levels(path) {
 		if n.leaf {
 			n = s.insertAbove(n)
 		}
-		n = s.child(n, part)
+		n = s.child(n, name, prefix)
 	}
 	if len(n.children) > 0 {
 		// Only leaves can be clients, so a client at an inner node becomes its child with the name
 		// "".
-		n = s.child(n, "")
+		n = s.child(n, "", n.path)
 	}
 	n.leaf, n.client = true, client
 	return n
 }
 
+// levels yields the name and the path of each node from the top down to path. All are substrings of path, so no node copies
+// its ancestors' names. What lies below the deepest level that a role may have is one node.
+func levels(path string) iter.Seq2[string, string] {
+	return func(yield func(name, prefix string) bool) {
+		start := 0
+		for range bounds.MaxRoleDepth {
+			length := strings.IndexByte(path[start:], '/')
+			if length < 0 {
+				break
+			}
+			if !yield(path[start:start+length], path[:start+length]) {
+				return
+			}
+			start += length + 1
+		}
+		yield(path[start:], path)
+	}
+}
+
 // child returns the child of n with this name, creating it if necessary. A new child starts with the
 // smallest chargeCount of its active siblings; see Add.
-func (s *DRF[T]) child(n *Node[T], name string) *Node[T] {
+func (s *DRF[T]) child(n *Node[T], name, path string) *Node[T] {
 	if c := n.children[name]; c != nil {
 		return c
 	}
-	c := &Node[T]{name: name, path: n.path, depth: n.depth + 1, weight: WeightUnit}
-	if name != "" {
-		if n != s.root {
-			c.path += "/"
-		}
-		c.path += name
-		if w := s.weights[c.path]; w != 0 {
-			c.weight = w
-		}
+	c := &Node[T]{name: name, path: path, depth: n.depth + 1, weight: WeightUnit}
+	if w := s.weights[path]; w != 0 && name != "" {
+		c.weight = w
 	}
 	for i, slot := range n.order {
 		if count := n.slots.At(slot).chargeCount; i == 0 || count < c.chargeCount {
@@ -261,8 +275,8 @@ func (s *DRF[T]) Dominant(path string) Share {
 // find returns the node at path, or nil.
 func (s *DRF[T]) find(path string) *Node[T] {
 	n := s.root
-	for part := range strings.SplitSeq(path, "/") {
-		n = n.children[part]
+	for name := range levels(path) {
+		n = n.children[name]
 		if n == nil {
 			return nil
 		}

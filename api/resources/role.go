@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"mezzo/api/bounds"
 	"mezzo/api/errs"
 )
 
@@ -12,7 +13,7 @@ const DefaultRole = "*"
 
 // ValidateRole returns an error unless role is a path such as "eng/web", or DefaultRole. Components
 // must not be empty, ".", ".." or "*", begin with a dash, or contain white space or a delete
-// character.
+// character. It does not apply bounds.Role, because stored roles must stay readable.
 //
 // Errors: errs.Invalid, with the role.
 // Source: mesos docs on roles; the characters are those of common/roles.cpp.
@@ -36,7 +37,7 @@ func ValidateRole(role string) error {
 		default:
 			continue
 		}
-		return fmt.Errorf("role %q: %s: %w", role, why, errs.Invalid)
+		return fmt.Errorf("role %.300q: %s: %w", role, why, errs.Invalid)
 	}
 	return nil
 }
@@ -46,4 +47,18 @@ func ValidateRole(role string) error {
 func Within(role, ancestor string) bool {
 	return strings.HasPrefix(role, ancestor) &&
 		(len(role) == len(ancestor) || role[len(ancestor)] == '/')
+}
+
+// Parent returns the role above: "eng" for "eng/web", and "" for "eng". It always obeys bounds.Role: the parent of a role
+// that was stored before it had a bound is its nearest ancestor within the bound. So every walk up the tree is short.
+func Parent(role string) string {
+	head := role[:min(len(role), bounds.MaxRoleBytes+1)]
+	end := max(0, strings.LastIndexByte(head, '/'))
+	if end < 2*bounds.MaxRoleDepth { // too short to be too deep
+		return head[:end]
+	}
+	for extra := strings.Count(head, "/") - bounds.MaxRoleDepth; extra > 0; extra-- {
+		end = strings.LastIndexByte(head[:end], '/')
+	}
+	return head[:end]
 }

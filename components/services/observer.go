@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -171,7 +170,7 @@ func (o *observer) measure(ctx context.Context, into *observation) error {
 // quota returns, for each resource, the limit of a role or its ancestors that leaves the least room.
 func (m *measurement) quota(role string) core.Quota {
 	q := core.Quota{Limit: map[string]resources.Scalar{}, Consumed: map[string]resources.Scalar{}}
-	for ; role != ""; role = role[:max(0, strings.LastIndexByte(role, '/'))] {
+	for ; role != ""; role = resources.Parent(role) {
 		for name, amount := range m.quotas[role].Limit {
 			limit, limitErr := resources.ScalarOf(amount)
 			consumed, err := resources.ScalarOf(m.quotas[role].Consumed[name])

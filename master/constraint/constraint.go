@@ -10,10 +10,16 @@ import (
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/pattern"
 )
 
 // maxPredicates is how many predicates one framework can have, in all its roles together.
 const maxPredicates = 1000
+
+// maxPatternCost limits the regular expressions of one framework. It has room for 400 such as "db-.*".
+//
+// Mesos differs: it allows 100 instructions of RE2 for each expression, and any number of expressions.
+var maxPatternCost = pattern.Cost{Work: 1_000_000, Size: 20_000, Steps: 40_000}
 
 // Constraint selects the agents whose offers a framework wants in one role. It accepts an agent if
 // all predicates of at least one group are true. It is immutable.
@@ -24,12 +30,12 @@ type Constraint struct {
 
 var _ allocator.Constraint = (*Constraint)(nil)
 
-// Compile returns the constraint of each role that has one.
+// Compile returns the constraint of each role that has one. That can take some 50 ms, so the master's loop must not call it.
 //
 // Errors: errs.Invalid names the role, and the indexes of the group and the predicate.
 func Compile(c *scheduler.OfferConstraints) (map[string]*Constraint, error) {
 	out := map[string]*Constraint{}
-	b := budget{predicates: maxPredicates, instructions: maxTotalInstructions}
+	b := budget{predicates: maxPredicates, patterns: pattern.Budget{Limit: maxPatternCost}}
 	for _, role := range slices.Sorted(maps.Keys(c.GetRoleConstraints())) {
 		compiled, err := compile(c.GetRoleConstraints()[role].GetGroups(), &b)
 		if err != nil {
@@ -40,9 +46,12 @@ func Compile(c *scheduler.OfferConstraints) (map[string]*Constraint, error) {
 	return out, nil
 }
 
-// budget tracks how many more predicates and regular expression instructions a framework may use.
+// budget tracks how many more predicates and regular expressions a framework may use.
 // All of its roles share one budget.
-type budget struct{ predicates, instructions int }
+type budget struct {
+	predicates int
+	patterns   pattern.Budget
+}
 
 // compile compiles the groups of one role and charges them to b.
 func compile(groups []*scheduler.OfferConstraints_RoleConstraints_Group, b *budget) (*Constraint, error) {
@@ -80,19 +89,25 @@ func compile(groups []*scheduler.OfferConstraints_RoleConstraints_Group, b *budg
 // evaluating the same constraint twice.
 func (c *Constraint) Key() string { return c.key }
 
-// maxReasons limits the number of reasons that Rejects lists.
-const maxReasons = 3
+// Rejects lists at most maxReasons different reasons, from the first maxExplained groups.
+const (
+	maxReasons   = 3
+	maxExplained = 10
+)
 
 // Rejects returns why the constraint rejects an agent, by describing the first false predicate of
 // each group. It returns "" if the agent is accepted.
 func (c *Constraint) Rejects(agent *allocator.Agent) string {
 	var reasons []string
-	for _, group := range c.groups {
+	for g, group := range c.groups {
 		i := slices.IndexFunc(group, func(p predicate) bool { return !p.isTrue(agent) })
 		if i < 0 {
 			return ""
 		}
-		if why := group[i].rejection(agent); len(reasons) < maxReasons && !slices.Contains(reasons, why) {
+		if g >= maxExplained || len(reasons) == maxReasons {
+			continue
+		}
+		if why := group[i].rejection(agent); !slices.Contains(reasons, why) {
 			reasons = append(reasons, why)
 		}
 	}

@@ -127,10 +127,9 @@ func TestCompileErrors(t *testing.T) {
 		{`[` + groupOf("a", `"text_matches":{"regex":"a)|(b"}`) + `]`, "unexpected )"},
 		{`[` + groupOf("a", `"text_not_matches":{"regex":"(?=x)"}`) + `]`, "invalid or unsupported"},
 
-		// Size limits: 2000 instructions and 4096 bytes per regular expression, 1000 predicates and
-		// 20,000 instructions per framework.
-		{`[` + groupOf("a", `"text_matches":{"regex":"(?:abc){900}"}`) + `]`, "too large"},
-		{`[` + groupOf("a", `"text_matches":{"regex":"`+strings.Repeat("x", 5000)+`"}`) + `]`, "5000 bytes"},
+		// The limits of a framework.
+		{`[` + groupOf("a", `"text_matches":{"regex":"(?i)`+strings.Repeat("[B-\U0001e942]", 9)+`"}`) + `]`, "too long to parse"},
+		{`[` + groupOf("a", `"text_matches":{"regex":"(.*){900}"}`) + `]`, "too long to match"},
 		{`[` + strings.TrimSuffix(strings.Repeat(groupOf("a", `"exists":{}`)+",", 1001), ",") + `]`, "more than 1000"},
 		{`[` + strings.TrimSuffix(strings.Repeat(groupOf("a", `"text_matches":{"regex":"a{900}"}`)+",", 100), ",") + `]`, "in total"},
 	} {

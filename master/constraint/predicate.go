@@ -2,20 +2,11 @@ package constraint
 
 import (
 	"fmt"
-	"regexp"
-	"regexp/syntax"
 
 	"mezzo/allocator"
 	"mezzo/api/errs"
 	"mezzo/api/mesos/v1/scheduler"
-)
-
-// Size limits for regular expressions. Mesos allows 100 RE2 instructions, but the instruction counts
-// of RE2 and Go are not comparable.
-const (
-	maxPatternBytes      = 4096   // bytes of one expression
-	maxInstructions      = 2000   // instructions of one expression
-	maxTotalInstructions = 20_000 // instructions of all expressions of a framework
+	"mezzo/api/pattern"
 )
 
 // kind is the condition of a predicate.
@@ -34,11 +25,11 @@ const (
 type predicate struct {
 	subject subject
 	kind    kind
-	value   string         // a text or a regular expression; empty for exists and notExists
-	regex   *regexp.Regexp // for match and notMatch
+	value   string           // a text or a regular expression; empty for exists and notExists
+	regex   *pattern.Pattern // for match and notMatch
 }
 
-// newPredicate validates and compiles one attribute constraint. It charges the size of a regular
+// newPredicate validates and compiles one attribute constraint. It charges the cost of a regular
 // expression to the framework's budget b.
 func newPredicate(c *scheduler.AttributeConstraint, b *budget) (predicate, error) {
 	var p predicate
@@ -63,42 +54,11 @@ func newPredicate(c *scheduler.AttributeConstraint, b *budget) (predicate, error
 		return p, fmt.Errorf("%v: predicate is missing or unknown: %w", p.subject, errs.Invalid)
 	}
 	if p.kind == match || p.kind == notMatch {
-		if p.regex, err = compileRegex(p.value, b); err != nil {
+		if p.regex, err = b.patterns.Compile(p.value); err != nil {
 			return p, fmt.Errorf("%v: %w", p.subject, err)
 		}
 	}
 	return p, nil
-}
-
-// compileRegex compiles a pattern, anchored at both ends, and charges its size to b.
-func compileRegex(pattern string, b *budget) (*regexp.Regexp, error) {
-	if len(pattern) > maxPatternBytes {
-		return nil, fmt.Errorf("regular expression has %d bytes, more than %d: %w", len(pattern), maxPatternBytes, errs.Invalid)
-	}
-	// Parse the bare pattern first. An unbalanced pattern such as a)|(b would become valid when it
-	// is wrapped in a group below, and would escape the anchors.
-	parsed, err := syntax.Parse(pattern, syntax.Perl)
-	if err != nil {
-		return nil, fmt.Errorf("regular expression %q: %w: %w", pattern, err, errs.Invalid)
-	}
-	program, err := syntax.Compile(parsed.Simplify())
-	if err != nil {
-		return nil, fmt.Errorf("regular expression %q: %w: %w", pattern, err, errs.Invalid)
-	}
-	size := len(program.Inst)
-	if size > maxInstructions {
-		return nil, fmt.Errorf("regular expression %.100q is too large: %d instructions, at most %d: %w",
-			pattern, size, maxInstructions, errs.Invalid)
-	}
-	b.instructions -= size
-	if b.instructions < 0 {
-		return nil, fmt.Errorf("regular expressions are too large: more than %d instructions in total: %w", maxTotalInstructions, errs.Invalid)
-	}
-	r, err := regexp.Compile(`\A(?:` + pattern + `)\z`)
-	if err != nil {
-		return nil, fmt.Errorf("regular expression %q: %w: %w", pattern, err, errs.Invalid)
-	}
-	return r, nil
 }
 
 // key returns a string that is the same for equal predicates.
@@ -121,9 +81,9 @@ func (p *predicate) isTrue(agent *allocator.Agent) bool {
 	case notEqual:
 		return !found || !isText || text != p.value
 	case match:
-		return found && (!isText || p.regex.MatchString(text))
+		return found && (!isText || p.regex.Matches(text))
 	default: // notMatch
-		return !found || !isText || !p.regex.MatchString(text)
+		return !found || !isText || !p.regex.Matches(text)
 	}
 }
 

@@ -91,9 +91,9 @@ func labelOfSize(n int) *v1.Labels {
 func TestLargeTask(t *testing.T) {
 	f := newLimitsFixture(t)
 	command := &v1.CommandInfo{Value: proto.String("true")}
-	got := f.launch(&v1.TaskInfo{TaskId: taskID("t1"), Command: command, Labels: labelOfSize(9_000_000)})
+	got := f.launch(&v1.TaskInfo{TaskId: taskID("t1"), Command: command, Labels: labelOfSize(bounds.MiB)})
 	if !strings.Contains(got, "TASK_ERROR") || !strings.Contains(got, "1048576 allowed") {
-		t.Errorf("task with a 9 MB label, want TASK_ERROR: %.500s", got)
+		t.Errorf("task with a label of 1 MiB, want TASK_ERROR: %.500s", got)
 	}
 	got = f.launch(&v1.TaskInfo{TaskId: taskID("t2"), Command: command, Data: make([]byte, 10<<20)})
 	if !strings.Contains(got, "RunTask t2") {
@@ -250,47 +250,13 @@ func TestFrameworksOfOnePrincipal(t *testing.T) {
 	}
 }
 
-// TestManyRoles checks that a framework with 9000 roles can list a role a million times in one call.
-// A linear search for each entry would take ten minutes, so a regression shows up as a test timeout.
-func TestManyRoles(t *testing.T) {
-	w := newWorld(t, core.Config{})
-	roles := make([]string, 9_000)
-	for i := range roles {
-		roles[i] = fmt.Sprintf("role-%04d", i)
-	}
-	// Repeat the last role, which is the worst case for a linear search.
-	many := slices.Repeat(roles[len(roles)-1:], 1_000_000)
-	w.step(core.SchedulerCall{Stream: "s1", Call: &scheduler.Call{Type: scheduler.Call_SUBSCRIBE.Enum(), Subscribe: &scheduler.Call_Subscribe{
-		FrameworkInfo: &v1.FrameworkInfo{
-			User: proto.String("u"), Name: proto.String("n"), Roles: roles,
-			Capabilities: []*v1.FrameworkInfo_Capability{{Type: v1.FrameworkInfo_Capability_MULTI_ROLE.Enum()}},
-		},
-		SuppressedRoles: many,
-	}}})
-	checkSuppressed := func(when string, want int) {
-		t.Helper()
-		if got := w.core.Snapshot().Sort().Frameworks[0].Suppressed; len(got) != want {
-			t.Errorf("%s: %d roles are suppressed, want %d", when, len(got), want)
-		}
-	}
-	checkSuppressed("SUBSCRIBE", 1)
-	w.step(core.SchedulerCall{Stream: "s1", Call: &scheduler.Call{
-		Type: scheduler.Call_REVIVE.Enum(), FrameworkId: w.framework("s1"), Revive: &scheduler.Call_Revive{Roles: many},
-	}})
-	checkSuppressed("REVIVE", 0)
-	w.step(core.SchedulerCall{Stream: "s1", Call: &scheduler.Call{
-		Type: scheduler.Call_SUPPRESS.Enum(), FrameworkId: w.framework("s1"), Suppress: &scheduler.Call_Suppress{Roles: many},
-	}})
-	checkSuppressed("SUPPRESS", 1)
-}
-
 // TestRejectedTasksLogLimit checks that every rejected task gets a status update, but that only 1000 of them
 // are logged. Otherwise a 4 MB call with 200,000 tasks and an invalid offer would log 440 MB.
 func TestRejectedTasksLogLimit(t *testing.T) {
 	f := newLimitsFixture(t)
 	// The offer does not exist, so all 5000 tasks are rejected.
 	accept := &scheduler.Call_Accept{
-		OfferIds: []*v1.OfferID{{Value: proto.String(strings.Repeat("o", 3000))}},
+		OfferIds: []*v1.OfferID{{Value: proto.String(strings.Repeat("o", 1000))}},
 		Operations: []*v1.Offer_Operation{{
 			Type: v1.Offer_Operation_LAUNCH.Enum(), Launch: &v1.Offer_Operation_Launch{TaskInfos: make([]*v1.TaskInfo, 5000)},
 		}},
@@ -313,7 +279,7 @@ func TestRejectedTasksLogLimit(t *testing.T) {
 }
 
 // TestManyCapabilities checks that a framework may list at most 100 capabilities. The limit matters
-// because the core may search the list for every item of a call, and a call can contain 300,000
+// because the core may search the list for every item of a call, and a call can contain 20,000
 // tasks.
 func TestManyCapabilities(t *testing.T) {
 	w := newWorld(t, core.Config{})
@@ -327,7 +293,7 @@ func TestManyCapabilities(t *testing.T) {
 		}}})
 		return w.out.String()
 	}
-	if got := subscribe(9000); !strings.Contains(got, "9000 capabilities exceed the limit of 100") {
+	if got := subscribe(9000); !strings.Contains(got, "it may have 100, and has 9000") {
 		t.Errorf("9000 capabilities were not rejected: %.300s", got)
 	}
 	if got := subscribe(100); !strings.Contains(got, "SUBSCRIBED") {

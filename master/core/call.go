@@ -17,7 +17,7 @@ import (
 func (c *Core) schedulerCall(ev SchedulerCall) error {
 	call := ev.Call
 	if call.GetType() == scheduler.Call_SUBSCRIBE {
-		c.subscribe(ev.Stream, call.GetSubscribe())
+		c.subscribe(ev.Stream, ev.describe(call.GetSubscribe()))
 		return nil
 	}
 	id := ids.FrameworkID(call.GetFrameworkId().GetValue())
@@ -44,6 +44,7 @@ func (c *Core) schedulerCall(ev SchedulerCall) error {
 		c.emit(CloseFramework{f.Stream})
 		c.removeFramework(f)
 	case scheduler.Call_ACCEPT:
+		refuseOversized(c, f, ev.oversized)
 		c.accept(f, ev)
 	case scheduler.Call_DECLINE:
 		c.decline(f, call.GetDecline())
@@ -74,7 +75,7 @@ func (c *Core) schedulerCall(ev SchedulerCall) error {
 		decline := call.GetDeclineInverseOffers()
 		c.answerInverseOffers(f, allocator.InverseOfferStatus_DECLINE, decline.GetInverseOfferIds(), decline.GetFilters())
 	case scheduler.Call_UPDATE_FRAMEWORK:
-		return c.updateFramework(f, call.GetUpdateFramework())
+		return c.updateFramework(f, ev.describe(call.GetUpdateFramework()))
 	default:
 		return fmt.Errorf("call %v: %w", call.GetType(), errs.Unsupported)
 	}

@@ -17,14 +17,14 @@ import (
 type roleSums map[string]resources.Quantities
 
 func (s roleSums) add(role string, q resources.Quantities) {
-	for ; role != ""; role = reclaim.Parent(role) {
+	for ; role != ""; role = resources.Parent(role) {
 		s[role] = s[role].Add(q)
 	}
 	s[""] = s[""].Add(q)
 }
 
 func (s roleSums) remove(role string, q resources.Quantities) {
-	for ; role != ""; role = reclaim.Parent(role) {
+	for ; role != ""; role = resources.Parent(role) {
 		s[role] = s[role].Minus(q)
 	}
 	s[""] = s[""].Minus(q)

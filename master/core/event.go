@@ -32,7 +32,7 @@ type Event interface {
 
 // Events from frameworks.
 type (
-	// SchedulerCall is a scheduler API call that has passed validation.Call. For SUBSCRIBE, Stream
+	// SchedulerCall is a scheduler API call that has passed validation.Call and Prepare. For SUBSCRIBE, Stream
 	// identifies the new stream. For other calls it is the value of the Mesos-Stream-Id header,
 	// which may be empty. The core answers with a Reply.
 	SchedulerCall struct {
@@ -50,6 +50,8 @@ type (
 		// Unchecked is true if the shell no longer knows Stream and therefore could not authorize
 		// the call. The core rejects such a call even if it has not yet received StreamClosed.
 		Unchecked bool
+
+		prepared
 	}
 
 	// StreamClosed reports that a framework closed its stream, or can't be reached.

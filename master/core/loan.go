@@ -130,7 +130,7 @@ func (r *reclaimer) offerYields(o *offer.Offer, owner string) bool {
 	if !reclaim.Usable(reclaim.Amount(o.Resources)) {
 		return true
 	}
-	for role := o.Role; role != "" && !resources.Within(owner, role); role = reclaim.Parent(role) {
+	for role := o.Role; role != "" && !resources.Within(owner, role); role = resources.Parent(role) {
 		if o := r.owners[role]; o != nil && o.Guarantee.Contains(reclaim.Only(r.c.alloc.Quotas().Consumed(role), o.Guarantee)) {
 			return false
 		}

@@ -141,6 +141,13 @@ func (w *world) failover() {
 // step applies an event, prints and returns its effects, and checks the registry and the invariants.
 func (w *world) step(ev core.Event) []core.Effect {
 	w.t.Helper()
+	if call, ok := ev.(core.SchedulerCall); ok {
+		if err := call.Prepare(); err != nil { // the shell answers, and the core sees nothing
+			w.print(core.Reply{Err: err})
+			return []core.Effect{core.Reply{Err: err}}
+		}
+		ev = call
+	}
 	effects := w.core.Step(w.now, ev)
 	for i, e := range effects {
 		w.print(e)

@@ -43,8 +43,7 @@ const frameworkFailedOver = "Framework failed over"
 // subscribe performs SUBSCRIBE: it registers a framework, or moves it from its earlier stream
 // to this one. If that is not possible, it sends an ERROR event on the new stream, as Mesos
 // does.
-func (c *Core) subscribe(s StreamID, call *scheduler.Call_Subscribe) {
-	d := framework.Description{Info: call.GetFrameworkInfo(), Suppressed: call.GetSuppressedRoles(), Constraints: call.GetOfferConstraints()}
+func (c *Core) subscribe(s StreamID, d framework.Description) {
 	if d.Info.GetId().GetValue() == "" {
 		c.counts[MessagesRegisterFramework]++
 	} else {
@@ -204,8 +203,7 @@ func (c *Core) applyDescription(f *framework.Member, d framework.Description) {
 }
 
 // updateFramework performs UPDATE_FRAMEWORK.
-func (c *Core) updateFramework(f *framework.Member, call *scheduler.Call_UpdateFramework) error {
-	d := framework.Description{Info: call.GetFrameworkInfo(), Suppressed: call.GetSuppressedRoles(), Constraints: call.GetOfferConstraints()}
+func (c *Core) updateFramework(f *framework.Member, d framework.Description) error {
 	if err := c.frameworks.CheckUpdate(f, d); err != nil {
 		return err
 	}

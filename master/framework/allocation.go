@@ -10,7 +10,6 @@ import (
 	"mezzo/api/resources"
 	"mezzo/internal/assert"
 	"mezzo/internal/sorted"
-	"mezzo/master/constraint"
 )
 
 // allocatorCaps are the capabilities that decide what a framework can be offered.
@@ -22,9 +21,9 @@ var allocatorCaps = map[v1.FrameworkInfo_Capability_Type]allocator.Caps{
 	v1.FrameworkInfo_Capability_REGION_AWARE:           allocator.CapRegion,
 }
 
-// ForAllocator converts the framework to the allocator's type. Its offer filters and constraints must be valid.
+// ForAllocator converts the framework to the allocator's type. Its offer filters must be valid.
 // With byUser, it competes together with the other frameworks of its user.
-func (f *Framework) ForAllocator(byUser bool) allocator.Framework {
+func (f *Member) ForAllocator(byUser bool) allocator.Framework {
 	out := allocator.Framework{
 		ID:                      f.ID,
 		Account:                 f.Info.GetPrincipal(),
@@ -44,9 +43,7 @@ func (f *Framework) ForAllocator(byUser bool) allocator.Framework {
 		assert.That(err == nil, "offer filter of framework %s: %v", f.ID, err)
 		out.MinAllocatableResources[role] = minimum
 	}
-	constraints, err := constraint.Compile(f.Constraints)
-	assert.That(err == nil, "offer constraints of framework %s: %v", f.ID, err)
-	for role, c := range constraints {
+	for role, c := range f.compiled {
 		out.Constraints[role] = c
 	}
 	return out

@@ -20,16 +20,12 @@ func invalid(format string, args ...any) error {
 	return fmt.Errorf(format+": %w", append(args, errs.Invalid)...)
 }
 
-// maxCapabilities limits the length of a framework's list of capabilities. The master scans the list for every
-// task that the framework launches, and one call can launch 300,000 tasks, so a long list would stall it. The API
-// defines far fewer capabilities than this.
-const maxCapabilities = 100
-
 // Description is the configuration that a framework sends in SUBSCRIBE and UPDATE_FRAMEWORK.
 type Description struct {
 	Info        *v1.FrameworkInfo
 	Suppressed  []string // the roles for which it wants no offers
 	Constraints *scheduler.OfferConstraints
+	Compiled    map[string]*constraint.Constraint // the result of constraint.Compile for Constraints
 }
 
 // check validates d. allowsRole reports whether a role may be used in this cluster, and allowsRoot
@@ -37,9 +33,6 @@ type Description struct {
 func (d Description) check(allowsRole func(string) bool, allowsRoot bool) error {
 	if err := bounds.Framework.Check(d.Info); err != nil { // limits the size
 		return err
-	}
-	if n := len(d.Info.GetCapabilities()); n > maxCapabilities {
-		return invalid("%d capabilities exceed the limit of %d", n, maxCapabilities)
 	}
 	if err := CheckInfo(d.Info); err != nil {
 		return err
@@ -94,7 +87,7 @@ func CheckInfo(info *v1.FrameworkInfo) error {
 }
 
 // checkRoles checks that the cluster allows the framework's roles, and that the suppressed roles and the offer
-// constraints name only roles of the framework. It also checks that the constraints compile.
+// constraints name only roles of the framework.
 func (d Description) checkRoles(allows func(string) bool) error {
 	roles := rolesOf(d.Info)
 	for _, role := range roles {
@@ -113,8 +106,7 @@ func (d Description) checkRoles(allows func(string) bool) error {
 			return invalid("offer constraints are for role %q, which is not one of the framework's", role)
 		}
 	}
-	_, err := constraint.Compile(d.Constraints)
-	return err
+	return nil
 }
 
 // checkImmutable returns an error if info changes the framework's principal, user or checkpoint setting.

@@ -9,6 +9,7 @@ import (
 	"mezzo/api/mesos/v1/scheduler"
 	"mezzo/api/resources"
 	"mezzo/internal/timers"
+	"mezzo/master/constraint"
 	"mezzo/master/offer"
 	"mezzo/master/workload"
 )
@@ -53,6 +54,8 @@ type Member struct {
 	Work *workload.Framework
 	// Offers are its outstanding offers.
 	Offers offer.List
+	// compiled is the compiled form of Constraints, by role.
+	compiled map[string]*constraint.Constraint
 
 	// Inherited is set if this master learned of the framework from the registry or an agent. Such a
 	// framework may have tasks on agents that have not reregistered yet. Unlike Recovered, Inherited
@@ -74,7 +77,8 @@ func New(now time.Time, d Description, work *workload.Framework) *Member {
 			Reregistered: now,
 			Counts:       Counts{Ended: map[v1.TaskState]uint64{}},
 		},
-		Work: work,
+		Work:     work,
+		compiled: d.Compiled,
 	}
 }
 

@@ -176,7 +176,7 @@ func (t *Tracker) Describe(f *Member, d Description) {
 	info := proto.CloneOf(d.Info)
 	info.User, info.Checkpoint = f.Info.User, f.Info.Checkpoint
 	f.Info = info
-	f.Constraints = d.Constraints
+	f.Constraints, f.compiled = d.Constraints, d.Compiled
 	f.Suppressed = distinct(d.Suppressed)
 	f.Work.Describe(info)
 	t.charge(f, costOf(info, d.Constraints))

@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"mezzo/access/guard"
+	"mezzo/api/bounds"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/api/mesos/v1/master"
@@ -48,6 +49,9 @@ var stateChanges = map[master.Call_Type]struct {
 func (h *operatorAPI) change(w http.ResponseWriter, r *http.Request, call *master.Call, parseErr error) {
 	c, err := stateChanges[call.GetType()], parseErr
 	var ev core.Event
+	if err == nil {
+		err = bounds.CheckFields(call)
+	}
 	if err == nil {
 		ev, err = c.event(call)
 	}

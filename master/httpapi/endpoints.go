@@ -7,6 +7,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/mesosjson"
 	"mezzo/internal/httpserve"
+	"mezzo/internal/liveness"
 )
 
 // endpoints serves the legacy endpoints.
@@ -19,8 +20,12 @@ type endpoints struct {
 	operator *operatorAPI // applies changes
 }
 
-// health serves GET /health. It is always 200: a master that answers is healthy.
-func (h *endpoints) health(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusOK) }
+// health serves GET /health. It answers 503 while the loop is stuck.
+func (h *endpoints) health(w http.ResponseWriter, _ *http.Request) {
+	if err := h.loop().CheckPulse(liveness.StuckAfter); err != nil {
+		fail(w, err)
+	}
+}
 
 // versionModel is the JSON of /version. Its fields also appear in /state.
 type versionModel struct {

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"time"
 
 	"mezzo/access/guard"
 	"mezzo/api/ids"
@@ -32,6 +33,7 @@ type Loop interface {
 
 	// The loop itself.
 	Status() loop.Status
+	CheckPulse(limit time.Duration) error
 	Metrics() metrics.Sources
 }
 

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/access/guard"
+	"mezzo/api/bounds"
 	"mezzo/api/codec"
 	"mezzo/api/errs"
 	"mezzo/api/legacy"
@@ -20,6 +21,7 @@ import (
 	"mezzo/api/resources"
 	"mezzo/api/usage"
 	"mezzo/internal/httpserve"
+	"mezzo/internal/liveness"
 	"mezzo/master/core"
 	"mezzo/master/loop"
 	"mezzo/master/outbox"
@@ -62,6 +64,10 @@ func (h *operatorAPI) serve(w http.ResponseWriter, r *http.Request) {
 	}
 	if _, ok := stateChanges[call.GetType()]; ok {
 		h.change(w, r, call, nil /* parseErr */) // does its own authorization, because the legacy endpoints use it too
+		return
+	}
+	if err := bounds.CheckFields(call); err != nil {
+		fail(w, err)
 		return
 	}
 	if !h.secrets.setDefaultOwner(w, r, call) || !h.mayCall(w, r, call) {
@@ -124,7 +130,7 @@ func (h *operatorAPI) answer(ctx context.Context, call *master.Call) (*master.Re
 	case master.Call_GET_HEALTH:
 		return &master.Response{
 			Type:      master.Response_GET_HEALTH.Enum(),
-			GetHealth: &master.Response_GetHealth{Healthy: proto.Bool(true)},
+			GetHealth: &master.Response_GetHealth{Healthy: proto.Bool(h.loop().CheckPulse(liveness.StuckAfter) == nil)},
 		}, nil
 	case master.Call_GET_FLAGS:
 		return &master.Response{Type: master.Response_GET_FLAGS.Enum(), GetFlags: &master.Response_GetFlags{Flags: h.flagList()}}, nil

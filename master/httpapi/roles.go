@@ -5,7 +5,6 @@ import (
 	"maps"
 	"net/http"
 	"slices"
-	"strings"
 
 	"mezzo/allocator"
 	v1 "mezzo/api/mesos/v1"
@@ -95,8 +94,8 @@ func tallyRoles(s *core.Snapshot, allowed []string) []*roleTally {
 
 // hasGuarantee reports whether a role, or one above it, has a guarantee.
 func hasGuarantee(known map[string]*roleTally, role string) bool {
-	for end := len(role); end > 0; end = strings.LastIndexByte(role[:end], '/') {
-		if t := known[role[:end]]; t != nil && len(t.quota.Guarantee) > 0 {
+	for ; role != ""; role = resources.Parent(role) {
+		if t := known[role]; t != nil && len(t.quota.Guarantee) > 0 {
 			return true
 		}
 	}

@@ -9,8 +9,11 @@ import (
 	"github.com/google/uuid"
 
 	"mezzo/access/guard"
+	"mezzo/api/bounds"
+	"mezzo/api/errs"
 	"mezzo/api/intake"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/readable"
 	"mezzo/api/teams"
 	"mezzo/internal/httpserve"
 	"mezzo/master/core"
@@ -51,8 +54,13 @@ func (h *schedulerAPI) serve(w http.ResponseWriter, r *http.Request) {
 		fail(w, err)
 		return
 	}
+	event := core.SchedulerCall{Call: call}
+	if err := event.Prepare(); err != nil {
+		h.refuse(w, r, call, err)
+		return
+	}
 	if call.GetType() == scheduler.Call_SUBSCRIBE {
-		h.subscribe(w, r, call, inFlight)
+		h.subscribe(w, r, event, inFlight)
 		return
 	}
 	// This call must have a valid Accept header, although its response has no body.
@@ -84,7 +92,7 @@ func (h *schedulerAPI) serve(w http.ResponseWriter, r *http.Request) {
 		// creators are the principals whose persistent volumes the caller may use.
 		policy, caller := h.guard.Policy(), guard.Caller(r.Context())
 		creators := policy.VolumeCreators(caller, call.GetAccept().GetOperations())
-		event := core.SchedulerCall{Stream: stream, Call: call, Forbidden: forbidden, Creators: creators}
+		event.Stream, event.Forbidden, event.Creators = stream, forbidden, creators
 		if call.GetType() == scheduler.Call_ACCEPT {
 			event.Grant, event.Grants = policy.Grant(caller), guard.Grants(r.Context())
 		}
@@ -102,10 +110,25 @@ func (h *schedulerAPI) serve(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusAccepted)
 }
 
+// refuse answers a call that exceeds a bound. A SUBSCRIBE gets an ERROR event, as for any other invalid description, because
+// clients repeat it after a 400.
+func (h *schedulerAPI) refuse(w http.ResponseWriter, r *http.Request, call *scheduler.Call, err error) {
+	if call.GetType() != scheduler.Call_SUBSCRIBE {
+		fail(w, err)
+		return
+	}
+	if out, ok := negotiate(w, r); ok {
+		name := readable.Cut(call.GetSubscribe().GetFrameworkInfo().GetName(), bounds.Word.Bytes)
+		h.log.Info("framework refused", "name", name, "reason", errs.Text(err))
+		w.Header().Set(streamHeader, uuid.NewString())
+		(&schedulerStream{openStream(w, out)}).writeEndReason(errs.Text(err))
+	}
+}
+
 // subscribe handles SUBSCRIBE. It opens the framework's event stream and serves it until either side
 // closes it. It releases inFlight once the framework is subscribed, so that the call's memory is not
 // charged for the life of the stream.
-func (h *schedulerAPI) subscribe(w http.ResponseWriter, r *http.Request, call *scheduler.Call, inFlight *intake.Call) {
+func (h *schedulerAPI) subscribe(w http.ResponseWriter, r *http.Request, event core.SchedulerCall, inFlight *intake.Call) {
 	out, ok := negotiate(w, r)
 	if !ok {
 		return
@@ -114,7 +137,7 @@ func (h *schedulerAPI) subscribe(w http.ResponseWriter, r *http.Request, call *s
 		httpserve.Refuse(w, http.StatusBadRequest, "a SUBSCRIBE call must not have the header %s: it opens a new stream", streamHeader)
 		return
 	}
-	info := call.GetSubscribe().GetFrameworkInfo()
+	info := event.Call.GetSubscribe().GetFrameworkInfo()
 	if !h.maySubscribe(w, r, info) {
 		return
 	}
@@ -128,7 +151,8 @@ func (h *schedulerAPI) subscribe(w http.ResponseWriter, r *http.Request, call *s
 	id := core.StreamID(uuid.NewString())
 	events := h.toFrameworks.NewQueueOf(account)
 	defer events.Abort(nil)
-	reply, unsubscribe, err := h.loop().Subscribe(account, core.SchedulerCall{Stream: id, Call: call}, events)
+	event.Stream = id
+	reply, unsubscribe, err := h.loop().Subscribe(account, event, events)
 	if err != nil {
 		fail(w, err)
 		return

@@ -9,6 +9,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/ledger"
+	"mezzo/internal/liveness"
 	"mezzo/master/core"
 	"mezzo/master/gate"
 	"mezzo/master/metrics"
@@ -75,7 +76,8 @@ type Loop struct {
 	pings      chan struct{}          // unbuffered, so that a send completes only between two requests
 	judged     chan struct{}          // see Judged
 
-	lifetime // whether the loop has been abandoned or has exited
+	lifetime                // whether the loop has been abandoned or has exited
+	pulse    liveness.Pulse // whether it is stuck
 
 	steps   atomic.Uint64        // number of events that the core applied
 	cached  atomic.Pointer[View] // the last view given to a reader, possibly stale; nil forces a new one
@@ -108,6 +110,7 @@ func newLoop(c *core.Core, log *slog.Logger, maxWatchers int, writes *ledger.Met
 // all streams, so that frameworks and agents look for the next leader.
 func (l *Loop) run(ctx context.Context) error {
 	defer close(l.exited)
+	defer l.pulse.Rest()
 	defer l.markDone()
 	defer l.watchers.close()
 	defer l.streams.close()
@@ -116,8 +119,10 @@ func (l *Loop) run(ctx context.Context) error {
 	for l.findWork(time.Now()); ctx.Err() == nil; {
 		source, _, busy := l.turns.Pop()
 		if !busy {
+			l.pulse.Rest()
 			l.wait(ctx, timer)
 		}
+		l.pulse.Beat()
 		start := time.Now()
 		l.serve(source, start)
 		if l.abandoned.Err() != nil {
@@ -244,6 +249,7 @@ func (l *Loop) applyFollowUps() {
 // step applies one event to the core. Changes to the registry go to the gate to be saved, and all
 // other effects go to performOrHold, in the order in which the core returned them.
 func (l *Loop) step(r request) {
+	l.pulse.Beat()
 	start := time.Now()
 	previousCycle, _ := l.core.LastCycle()
 	effects := l.core.Step(start, r.event)

@@ -57,6 +57,11 @@ func (l *Loop) AwaitStuck(ctx context.Context, limit time.Duration) error {
 	return nil
 }
 
+// CheckPulse returns an error if the loop's current step has taken longer than limit. It does not wait.
+//
+// Errors: errs.Unavailable.
+func (l *Loop) CheckPulse(limit time.Duration) error { return l.pulse.Check(limit) }
+
 // Abandon does what a stuck loop can't do itself: it fails all requests and ends the streams, so that frameworks and
 // agents look for the next leader. Status then describes a follower. If the loop resumes, Run returns errs.Unavailable.
 func (l *Loop) Abandon() {

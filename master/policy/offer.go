@@ -2,7 +2,6 @@ package policy
 
 import (
 	"slices"
-	"strings"
 
 	"mezzo/api/resources"
 	"mezzo/api/resources/quota"
@@ -24,7 +23,7 @@ func (p *Policy) ShouldRescind(role string, amounts resources.Quantities, ledger
 // offer.
 func (p *Policy) exceedsLimit(role string, amounts resources.Quantities, ledger *quota.Ledger) bool {
 	// Exceeded goes up the tree, starting at its argument, and returns the first role that is over any limit.
-	for exceeded := ledger.Exceeded(role); exceeded != ""; exceeded = ledger.Exceeded(parent(exceeded)) {
+	for exceeded := ledger.Exceeded(role); exceeded != ""; exceeded = ledger.Exceeded(resources.Parent(exceeded)) {
 		consumed := ledger.Consumed(exceeded)
 		if slices.ContainsFunc(p.quotas[exceeded].Limit, func(limit resources.Quantity) bool {
 			return consumed.Get(limit.Name) > limit.Amount && amounts.Get(limit.Name) > 0
@@ -51,13 +50,10 @@ func (p *Policy) usesHeadroom(role string, amounts resources.Quantities, ledger 
 // covered if the role, or one of its ancestors, has a guarantee for the resource and stays within
 // it.
 func (p *Policy) exceedsGuarantee(role, resource string, ledger *quota.Ledger) bool {
-	for r := role; r != ""; r = parent(r) {
+	for r := role; r != ""; r = resources.Parent(r) {
 		if g := p.quotas[r].Guarantee.Get(resource); g > 0 && ledger.Consumed(r).Get(resource) <= g {
 			return false
 		}
 	}
 	return true
 }
-
-// parent returns the role above a role: eng for eng/web, and "" for eng.
-func parent(role string) string { return role[:max(0, strings.LastIndexByte(role, '/'))] }

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
+	"mezzo/api/bounds"
 	"mezzo/api/errs"
 	"mezzo/api/resources"
 	"mezzo/api/resources/quota"
@@ -125,7 +125,8 @@ func (p *Policy) SetWeights(change map[string]Weight) error {
 }
 
 // checkRoles returns an error unless all roles are valid and allowed. isReset reports whether the action only
-// restores a role's default. That is always allowed, so that a role can be cleaned up after it was dropped from --roles.
+// restores a role's default. That is always allowed, so that a role can be cleaned up after it was dropped from --roles
+// or has become too long.
 func (p *Policy) checkRoles(action string, roles []string, isReset func(role string) bool) error {
 	if len(roles) == 0 {
 		return fmt.Errorf("%s: no role specified: %w", action, errs.Invalid)
@@ -136,6 +137,9 @@ func (p *Policy) checkRoles(action string, roles []string, isReset func(role str
 		}
 		if err := registry.CheckText("role", role); err != nil {
 			return fmt.Errorf("%s: %w", action, err)
+		}
+		if err := bounds.Role.Check(role); err != nil && !isReset(role) {
+			return fmt.Errorf("%s: role %w", action, err)
 		}
 		if !p.Allows(role) && !isReset(role) {
 			return fmt.Errorf("%s: role %q is not one of the master's --roles: %w", action, role, errs.Invalid)
@@ -154,8 +158,8 @@ func (p *Policy) HasQuotas() bool { return len(p.quotas) > 0 }
 
 // HasQuota reports whether a role, or one above it, has a quota.
 func (p *Policy) HasQuota(role string) bool {
-	for end := len(role); end > 0; end = strings.LastIndexByte(role[:end], '/') {
-		if _, ok := p.quotas[role[:end]]; ok {
+	for ; role != ""; role = resources.Parent(role) {
+		if _, ok := p.quotas[role]; ok {
 			return true
 		}
 	}

@@ -47,7 +47,11 @@ func (f *framework) call(call *wire.Call, done func()) {
 	call.FrameworkId = ids.FrameworkID(f.id).Proto()
 	call = transfer(w, call)
 	w.must(validation.Call(call))
-	f.tenant.term.step(mastercore.SchedulerCall{Stream: f.stream, Call: call, Grant: grant.Everything()}, func(err error) {
+	ev := mastercore.SchedulerCall{Stream: f.stream, Call: call, Grant: grant.Everything()}
+	if err := ev.Prepare(); err != nil {
+		panic("sim: a call of the services exceeds a bound: " + err.Error())
+	}
+	f.tenant.term.step(ev, func(err error) {
 		w.must(err)
 		if done != nil {
 			done()

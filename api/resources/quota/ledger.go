@@ -71,7 +71,7 @@ func (l *Ledger) account(role string) *Account {
 	if acc := l.accounts[role]; acc != nil {
 		return acc
 	}
-	parent := l.account(parentOf(role))
+	parent := l.account(resources.Parent(role))
 	parent.children++
 	acc := &Account{path: role, parent: parent, depth: parent.depth + 1}
 	l.accounts[role] = acc

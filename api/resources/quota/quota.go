@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"mezzo/api/errs"
@@ -60,9 +59,9 @@ func Check(all map[string]*Quota) (resources.Quantities, error) {
 		// A role's guarantee covers those of its descendants, so take the maximum, not the sum.
 		guaranteed := q.Guarantee.Max(descendantGuarantees[role])
 		// Find the nearest ancestor that has a quota, or "" for the root.
-		nearestAncestor := parentOf(role)
+		nearestAncestor := resources.Parent(role)
 		for nearestAncestor != "" && all[nearestAncestor] == nil {
-			nearestAncestor = parentOf(nearestAncestor)
+			nearestAncestor = resources.Parent(nearestAncestor)
 		}
 		descendantGuarantees[nearestAncestor] = descendantGuarantees[nearestAncestor].Add(guaranteed)
 		for _, l := range q.Limit {
@@ -70,7 +69,7 @@ func Check(all map[string]*Quota) (resources.Quantities, error) {
 				return nil, fmt.Errorf("role %q and those below it are guaranteed %v %s, above its limit of %v: %w",
 					role, n, l.Name, l.Amount, errs.Invalid)
 			}
-			for ancestor := nearestAncestor; ancestor != ""; ancestor = parentOf(ancestor) {
+			for ancestor := nearestAncestor; ancestor != ""; ancestor = resources.Parent(ancestor) {
 				if ancestorLimit, ok := all[ancestor].LimitOf(l.Name); ok && l.Amount > ancestorLimit {
 					return nil, fmt.Errorf("limit of %v %s for role %q is above that of role %q, %v: %w",
 						l.Amount, l.Name, role, ancestor, ancestorLimit, errs.Invalid)
@@ -80,6 +79,3 @@ func Check(all map[string]*Quota) (resources.Quantities, error) {
 	}
 	return descendantGuarantees[""], nil
 }
-
-// parentOf returns the path of the role above: "eng" for "eng/web", "" for "eng".
-func parentOf(role string) string { return role[:max(0, strings.LastIndexByte(role, '/'))] }

@@ -135,7 +135,7 @@ func TestLedgerAgainstModel(t *testing.T) {
 		unsatisfied = func(top string) resources.Scalar {
 			var childrenNeed resources.Scalar
 			for _, r := range roles {
-				if parentOf(r) == top {
+				if resources.Parent(r) == top {
 					childrenNeed += unsatisfied(r)
 				}
 			}

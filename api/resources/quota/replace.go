@@ -70,7 +70,7 @@ func (l *Ledger) Quotas() map[string]*Quota { return l.quotas }
 // Exceeded looks at the given role and then at its ancestors, and returns the first that consumes
 // more than its limit. It returns "" if there is none.
 func (l *Ledger) Exceeded(role string) string {
-	for path := role; path != ""; path = parentOf(path) {
+	for path := role; path != ""; path = resources.Parent(path) {
 		consumed := l.Consumed(path)
 		for _, limit := range l.quotas[path].limits() {
 			if consumed.Get(limit.Name) > limit.Amount {

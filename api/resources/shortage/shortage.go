@@ -8,7 +8,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
+
+	"mezzo/api/resources"
 )
 
 // NoAgent is the reason in a cluster without agents.
@@ -111,7 +112,7 @@ func OfQuota(d Demand, limitOf func(role, name string) (limit, used float64, lim
 		subject = "these tasks want"
 	}
 	// Walk up the role tree: "eng/web", then "eng".
-	for role := d.Role; role != ""; role = role[:max(strings.LastIndexByte(role, '/'), 0)] {
+	for role := d.Role; role != ""; role = resources.Parent(role) {
 		for _, name := range slices.Sorted(maps.Keys(d.Want)) {
 			limit, used, limited := limitOf(role, name)
 			exempt := d.Revocable && name == "cpus"   // quota does not apply to revocable resources

@@ -26,7 +26,7 @@ func (c *Catalog) updateRoles(s *core.Snapshot) {
 	}
 	for i := range s.Frameworks {
 		for _, o := range s.Frameworks[i].Offers {
-			for role := o.Role; role != "" && len(c.quotas) > 0; role = role[:max(strings.LastIndexByte(role, '/'), 0)] {
+			for role := o.Role; role != "" && len(c.quotas) > 0; role = resources.Parent(role) {
 				if _, ok := c.quotas[role]; ok {
 					c.offered[role] = c.offered[role].Add(o.Resources.Quantities())
 				}
@@ -117,8 +117,8 @@ func addBorrowed(c *Catalog, s *Sight, roles map[string]*role) {
 
 // hasGuarantee reports whether a role, or one above it, has a guarantee.
 func hasGuarantee(c *Catalog, role string) bool {
-	for end := len(role); end > 0; end = strings.LastIndexByte(role[:end], '/') {
-		if len(c.quotas[role[:end]].Guarantee) > 0 {
+	for ; role != ""; role = resources.Parent(role) {
+		if len(c.quotas[role].Guarantee) > 0 {
 			return true
 		}
 	}

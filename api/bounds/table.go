@@ -1,0 +1,171 @@
+package bounds
+
+import "strings"
+
+// This file is the table of the bounds of all strings, lists and maps in the calls of all APIs. A new field needs an
+// entry, or TestEveryFieldHasABound fails. The code that uses a field may have stricter rules.
+
+// The bounds of a role.
+const (
+	MaxRoleBytes = 255
+	MaxRoleDepth = 16
+)
+
+// MaxTasksPerCall is how many tasks one ACCEPT may launch. All of them are for one agent; see OnAgent.
+const MaxTasksPerCall = 20_000
+
+// The kinds of strings.
+var (
+	Role     = Text{"a role", MaxRoleBytes, MaxRoleDepth}
+	Word     = Text{"a word", 256, 0}
+	Name     = Text{"an ID or a key", KiB, 0}
+	Line     = Text{"a line", 4 * KiB, 0}
+	Path     = Text{"a path", 4 * KiB, 32}
+	FilePath = Text{"the path of a file to read", 4 * KiB, 256}
+	Address  = Text{"a URL or a token", 16 * KiB, 0}
+	Long     = Text{"a text", MiB, 0}
+	Data     = Text{"data", 16 * MiB, 0}
+)
+
+// Texts returns the kinds of strings, in the order of docs/limits.md.
+func Texts() []Text { return []Text{Role, Word, Name, Line, Path, FilePath, Address, Long, Data} }
+
+// row gives several fields the same bound.
+type row struct {
+	Field
+	names string // separated by white space
+}
+
+func text(t Text) Field             { return Field{Text: t} }
+func list(count int) Field          { return Field{Count: count} }
+func texts(count int, t Text) Field { return Field{Count: count, Text: t} }
+func keyed(count int, k Text) Field { return Field{Count: count, Key: k} }
+func pairs(n int, k, v Text) Field  { return Field{Count: n, Key: k, Text: v} }
+func checkedApart(count int) Field  { return Field{Count: count, Apart: true} }
+
+// maxRoles is how many roles a framework may have.
+const maxRoles = 2000
+
+// table has the bound of each field, by its name.
+var table = index(map[string][]row{
+	"mesos.v1.":           commonRows,
+	"mesos.v1.scheduler.": schedulerRows,
+	"mesos.v1.executor.":  executorRows,
+	"mesos.v1.master.":    masterRows,
+	"mesos.v1.agent.":     agentRows,
+	"mezzo.history.v1.":   {{text(Line), "Query.task"}},
+})
+
+// index returns the fields of all rows. The keys of rows are prefixes of their names.
+func index(rows map[string][]row) map[string]Field {
+	all := map[string]Field{}
+	for prefix, list := range rows {
+		for _, r := range list {
+			for name := range strings.FieldsSeq(r.names) {
+				all[prefix+name] = r.Field
+			}
+		}
+	}
+	return all
+}
+
+var commonRows = []row{
+	{text(Role), `FrameworkInfo.role Resource.role Resource.AllocationInfo.role Resource.ReservationInfo.role quota.QuotaRequest.role`},
+	// These calls can also reset a role that was stored before it had a bound. Package master/policy applies Role to all other uses.
+	{text(Long), `WeightInfo.role quota.QuotaConfig.role`},
+	{text(Word), `UUID.value TaskStatus.uuid Resource.name Value.Text.value Attribute.name MachineID.hostname MachineID.ip
+		HealthCheck.HTTPCheckInfo.scheme SeccompInfo.profile_name ContainerInfo.DockerInfo.PortMapping.protocol
+		ContainerInfo.DockerInfo.volume_driver NetworkInfo.IPAddress.ip_address NetworkInfo.PortMapping.protocol Port.protocol
+		Volume.Source.DockerVolume.driver Volume.Source.CSIVolume.plugin_name
+		Volume.Source.CSIVolume.VolumeCapability.MountVolume.fs_type Resource.DiskInfo.Source.profile
+		Resource.DiskInfo.Source.vendor Offer.Operation.CreateDisk.target_profile ResourceProviderInfo.type
+		ResourceProviderInfo.name CSIPluginInfo.type CSIPluginInfo.name`},
+	{text(Name), `FrameworkID.value OfferID.value AgentID.value TaskID.value ExecutorID.value ContainerID.value
+		ResourceProviderID.value OperationID.value FrameworkInfo.user FrameworkInfo.principal FrameworkInfo.hostname
+		CommandInfo.user Environment.Variable.name Parameter.key Label.key Credential.principal Secret.Reference.name
+		Secret.Reference.key Resource.DiskInfo.Persistence.id Resource.DiskInfo.Persistence.principal
+		Resource.DiskInfo.Source.id Resource.ReservationInfo.principal ContainerInfo.hostname ContainerInfo.DockerInfo.image
+		Image.Appc.name Image.Appc.id Image.Docker.name Volume.Source.DockerVolume.name
+		Volume.Source.CSIVolume.StaticProvisioning.volume_id NetworkInfo.name Port.name`},
+	{text(Line), `FrameworkInfo.name FrameworkInfo.webui_url TaskInfo.name ExecutorInfo.name ExecutorInfo.source DiscoveryInfo.name
+		DiscoveryInfo.environment DiscoveryInfo.location DiscoveryInfo.version CheckInfo.Http.path
+		HealthCheck.HTTPCheckInfo.path CSIPluginEndpoint.endpoint`},
+	{text(Path), `Volume.container_path Volume.host_path Volume.Source.SandboxPath.path Volume.Source.HostPath.path
+		CommandInfo.URI.output_file Resource.DiskInfo.Source.Path.root Resource.DiskInfo.Source.Mount.root
+		CSIPluginInfo.target_path_root`},
+	{text(Address), `CommandInfo.URI.value Credential.secret`},
+	{text(Long), `CommandInfo.value Environment.Variable.value Parameter.value Label.value Secret.Value.data TaskStatus.message`},
+	{text(Data), `TaskInfo.data ExecutorInfo.data TaskStatus.data`},
+
+	{list(16), `Resource.reservations ResourceProviderInfo.default_reservations NetworkInfo.ip_addresses CSIPluginInfo.containers
+		CSIPluginInfo.endpoints CSIPluginContainerInfo.services OfferFilters.MinAllocatableResources.quantities`},
+	{list(100), `FrameworkInfo.capabilities CapabilityInfo.capabilities RLimitInfo.rlimits ContainerInfo.network_infos
+		ContainerStatus.network_infos ResourceProviderInfo.attributes Request.resources quota.QuotaRequest.guarantee`},
+	{list(256), `ContainerInfo.volumes CommandInfo.uris Parameters.parameter TaskInfo.resources ExecutorInfo.resources
+		TaskResourceLimitation.resources CSIPluginContainerInfo.resources`},
+	{list(1000), `HealthCheck.HTTPCheckInfo.statuses TaskGroupInfo.tasks Ports.ports NetworkInfo.port_mappings
+		ContainerInfo.DockerInfo.port_mappings ContainerInfo.DockerInfo.parameters Offer.Operation.Reserve.resources
+		Offer.Operation.Reserve.source Offer.Operation.Create.volumes`},
+	{list(4096), `Environment.variables Value.Ranges.range`},
+	{list(10_000), `Labels.labels maintenance.Schedule.windows`},
+	{list(50_000), `maintenance.Window.machine_ids`},
+	{texts(100, Word), `NetworkInfo.groups Volume.Source.CSIVolume.VolumeCapability.MountVolume.mount_flags`},
+	{texts(4096, Word), `Value.Set.item`},
+	{texts(10_000, Long), `CommandInfo.arguments`},
+	{texts(maxRoles, Role), `FrameworkInfo.roles`},
+	{keyed(maxRoles, Role), `FrameworkInfo.offer_filters`},
+	{keyed(100, Word), `OfferFilters.ResourceQuantities.quantities TaskInfo.limits Offer.Operation.ResizeTask.requests
+		Offer.Operation.ResizeTask.limits quota.QuotaConfig.guarantees quota.QuotaConfig.limits
+		Volume.Source.CSIVolume.StaticProvisioning.node_stage_secrets Volume.Source.CSIVolume.StaticProvisioning.node_publish_secrets`},
+	{pairs(100, Word, Line), `Volume.Source.CSIVolume.StaticProvisioning.volume_context`},
+
+	// The master checks each task by itself, so that the others can start.
+	{checkedApart(MaxTasksPerCall), `Offer.Operation.Launch.task_infos`},
+	// The limit Operation applies to these as a whole. They can remove what was stored before its fields had bounds.
+	{checkedApart(1000), `Offer.Operation.Unreserve.resources Offer.Operation.Destroy.volumes`},
+}
+
+var schedulerRows = []row{
+	{text(Word), `Call.Acknowledge.uuid Call.AcknowledgeOperationStatus.uuid AttributeConstraint.Selector.attribute_name
+		AttributeConstraint.Predicate.TextEquals.value AttributeConstraint.Predicate.TextNotEquals.value`},
+	{text(Line), `AttributeConstraint.Predicate.TextMatches.regex AttributeConstraint.Predicate.TextNotMatches.regex`},
+	{text(Data), `Call.Message.data`},
+	{list(1000), `Call.Request.requests OfferConstraints.RoleConstraints.groups
+		OfferConstraints.RoleConstraints.Group.attribute_constraints`},
+	{list(100_000), `Call.Accept.offer_ids Call.Decline.offer_ids Call.AcceptInverseOffers.inverse_offer_ids
+		Call.DeclineInverseOffers.inverse_offer_ids Call.ReconcileOperations.operations`},
+	{list(500_000), `Call.Reconcile.tasks`},
+	{texts(maxRoles, Role), `Call.Subscribe.suppressed_roles Call.UpdateFramework.suppressed_roles Call.Revive.roles Call.Suppress.roles`},
+	{keyed(maxRoles, Role), `OfferConstraints.role_constraints`},
+	// The master checks each operation by itself, so that it can apply the others.
+	{checkedApart(MaxTasksPerCall), `Call.Accept.operations`},
+}
+
+var executorRows = []row{
+	{text(Data), `Call.Message.data`},
+	// A refusal would end the executor. The agent reads only the IDs of the tasks, and shortens the updates.
+	{checkedApart(100_000), `Call.Subscribe.unacknowledged_tasks Call.Subscribe.unacknowledged_updates`},
+}
+
+var masterRows = []row{
+	{text(Role), `Call.Explain.role`},
+	{text(Long), `Call.RemoveQuota.role Call.PutSecret.value`}, // the role may have been stored before it had a bound
+	{text(Word), `Call.RotateJoinToken.kind`},
+	{text(Name), `Call.PutSecret.principal Call.PutSecret.name Call.RemoveSecret.principal Call.RemoveSecret.name
+		Call.RevokeMachine.machine`},
+	{text(FilePath), `Call.ListFiles.path Call.ReadFile.path`},
+	{list(1000), `Call.ReserveResources.resources Call.ReserveResources.source Call.CreateVolumes.volumes`},
+	{list(10_000), `Call.UpdateWeights.weight_infos Call.UpdateQuota.quota_configs`},
+	{list(50_000), `Call.StartMaintenance.machines Call.StopMaintenance.machines Call.GetHistory.agent_ids`},
+	{checkedApart(1000), `Call.UnreserveResources.resources Call.DestroyVolumes.volumes`}, // see Offer.Operation.Unreserve
+}
+
+var agentRows = []row{
+	{text(Word), `Call.RemoveResourceProviderConfig.type Call.RemoveResourceProviderConfig.name`},
+	{text(Name), `Call.RemoveVolume.name Call.RemoveVolume.principal Call.RemoveVolume.role`},
+	{text(FilePath), `Call.ListFiles.path Call.ReadFile.path`},
+	{text(Data), `ProcessIO.Data.data`},
+	{list(256), `Call.LaunchContainer.resources`},
+	{list(10_000), `Call.PruneImages.excluded_images`},
+	{keyed(100, Word), `Call.LaunchContainer.limits`},
+}

@@ -1,0 +1,138 @@
+package core
+
+import (
+	"slices"
+
+	"mezzo/api/bounds"
+	"mezzo/api/errs"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/readable"
+	"mezzo/master/constraint"
+	"mezzo/master/framework"
+)
+
+// prepared is the result of the work on a call that the loop must not do.
+type prepared struct {
+	constraints map[string]*constraint.Constraint // of a SUBSCRIBE or an UPDATE_FRAMEWORK, by role
+	oversized   []oversized                       // the parts that Prepare has taken out of an ACCEPT
+}
+
+// oversized is a task or an operation with a field that exceeds its bound.
+type oversized struct {
+	tasks     []*v1.TaskInfo      // only their IDs and names
+	operation *v1.Offer_Operation // only its type and IDs; nil for one task of a LAUNCH
+	why       string
+}
+
+// Prepare checks the bounds of the call's fields, and compiles its offer constraints. It uses no Core, so the shell calls
+// it in the request's goroutine, before anything else reads the call.
+//
+// Prepare takes the oversized tasks and operations out of an ACCEPT. The core refuses them, and applies the others.
+//
+// Errors: errs.Invalid.
+func (ev *SchedulerCall) Prepare() (err error) {
+	call := ev.Call
+	if err := bounds.CheckFields(call); err != nil {
+		return err
+	}
+	switch call.GetType() {
+	case scheduler.Call_SUBSCRIBE:
+		ev.constraints, err = constraint.Compile(call.GetSubscribe().GetOfferConstraints())
+	case scheduler.Call_UPDATE_FRAMEWORK:
+		ev.constraints, err = constraint.Compile(call.GetUpdateFramework().GetOfferConstraints())
+	case scheduler.Call_ACCEPT:
+		ev.oversized, err = takeOversized(call.GetAccept())
+	default:
+	}
+	return err
+}
+
+// describer is the payload of SUBSCRIBE or UPDATE_FRAMEWORK.
+type describer interface {
+	GetFrameworkInfo() *v1.FrameworkInfo
+	GetSuppressedRoles() []string
+	GetOfferConstraints() *scheduler.OfferConstraints
+}
+
+// describe returns the description of the framework in a prepared call.
+func (p prepared) describe(call describer) framework.Description {
+	return framework.Description{
+		Info: call.GetFrameworkInfo(), Suppressed: call.GetSuppressedRoles(), Constraints: call.GetOfferConstraints(), Compiled: p.constraints,
+	}
+}
+
+func takeOversized(call *scheduler.Call_Accept) (taken []oversized, _ error) {
+	if call == nil {
+		return nil, nil
+	}
+	tasks := 0
+	for _, op := range call.Operations {
+		tasks += len(op.GetLaunch().GetTaskInfos()) + len(op.GetLaunchGroup().GetTaskGroup().GetTasks())
+	}
+	if tasks > bounds.MaxTasksPerCall {
+		return nil, invalid("the call launches %d tasks, and the limit is %d", tasks, bounds.MaxTasksPerCall)
+	}
+	takeTask := func(t *v1.TaskInfo) bool {
+		err := bounds.CheckFields(t)
+		if err != nil {
+			taken = append(taken, oversized{tasks: outlines(t), why: errs.Text(err)})
+		}
+		return err != nil
+	}
+	call.Operations = slices.DeleteFunc(call.Operations, func(op *v1.Offer_Operation) bool {
+		if op.GetType() != v1.Offer_Operation_LAUNCH {
+			op.Launch = nil // nothing checks its tasks
+		}
+		err := bounds.CheckFields(op)
+		if err != nil {
+			taken = append(taken, oversized{tasks: outlines(tasksOf(op)...), operation: outlineOf(op), why: errs.Text(err)})
+		} else if op.Launch != nil {
+			op.Launch.TaskInfos = slices.DeleteFunc(op.Launch.TaskInfos, takeTask)
+		}
+		return err != nil
+	})
+	return taken, nil
+}
+
+// outlines returns what is needed to refuse tasks.
+func outlines(tasks ...*v1.TaskInfo) (short []*v1.TaskInfo) {
+	for _, t := range tasks {
+		short = append(short, &v1.TaskInfo{
+			Name:    cutName(t.GetName()),
+			TaskId:  &v1.TaskID{Value: cutName(t.GetTaskId().GetValue())},
+			AgentId: &v1.AgentID{Value: cutName(t.GetAgentId().GetValue())},
+		})
+	}
+	return short
+}
+
+// outlineOf returns what is needed to refuse an operation.
+func outlineOf(op *v1.Offer_Operation) *v1.Offer_Operation {
+	short := &v1.Offer_Operation{Type: op.Type}
+	if op.Id != nil {
+		short.Id = &v1.OperationID{Value: cutName(op.GetId().GetValue())}
+	}
+	if isResize(op) {
+		short.ResizeTask = &v1.Offer_Operation_ResizeTask{TaskId: &v1.TaskID{Value: cutName(string(resizedID(op)))}}
+	}
+	return short
+}
+
+func cutName(s string) *string { return new(readable.Cut(s, bounds.Name.Bytes)) }
+
+// refuseOversized reports the parts that Prepare has taken out of a call of f.
+func refuseOversized(c *Core, f *framework.Member, parts []oversized) {
+	for _, p := range parts {
+		switch op := p.operation; {
+		case op.GetType() == v1.Offer_Operation_LAUNCH_GROUP:
+			c.refuseTasks(f, p.tasks, taskError(v1.TaskStatus_REASON_TASK_GROUP_INVALID, "task group: "+p.why))
+		case op == nil || isLaunch(op):
+			c.refuseTasks(f, p.tasks, taskError(v1.TaskStatus_REASON_TASK_INVALID, p.why))
+		case isResize(op):
+			refuseResize(c, f, op, p.why)
+		default:
+			c.refuseOperation(f, op, p.why)
+		}
+	}
+}
