@@ -33,6 +33,7 @@ import (
 	"mezzo/agent/httpapi"
 	"mezzo/agent/masterlink"
 	"mezzo/agent/sandbox"
+	"mezzo/api/bounds"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
@@ -279,6 +280,7 @@ func (a *Agent) assemble(ctx context.Context, d Deps) error {
 	a.server = httpapi.New(httpapi.Config{
 		Snapshot: a.loop.snapshot, Core: a.loop, Executors: a.loop.executors, Processes: d.Containers, Guard: apiGuard,
 		Log: d.Log.With("component", "http"), LogLevel: d.LogLevel, LogFile: d.LogFile, Conditions: a.loop.conditions.current,
+		Pulse:   &a.loop.pulse,
 		WorkDir: a.cfg.WorkDir, Endpoint: endpoint, Flags: d.Flags, Version: d.Version, Images: d.Images, Projects: d.Projects,
 		Network: d.Network, Debug: d.Debug, History: a.loop.records.archive.Find,
 		ViewOf: a.loop.viewOf, FindTokens: a.cfg.Guard.Login.Executors, Metrics: d.Metrics, ImportHeadroom: a.cfg.GCDiskHeadroom,
@@ -505,6 +507,7 @@ func (a *Agent) serve(ctx context.Context) error {
 	srv := &http.Server{
 		Protocols:         protocols,
 		Handler:           deadline.Handler(a.server, slowClientTimeout),
+		MaxHeaderBytes:    bounds.MaxHeaderBytes,
 		ReadHeaderTimeout: 10 * time.Second,
 		IdleTimeout:       2 * liveness.IdleTimeout,
 		ConnState:         deadline.NewIdle(maxIdleConns).ConnState,

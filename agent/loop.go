@@ -12,6 +12,7 @@ import (
 	"mezzo/agent/task"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
+	"mezzo/internal/liveness"
 )
 
 // exitTimeout is how long an agent with DestroyOnExit waits for its containers to exit at shutdown.
@@ -47,6 +48,7 @@ type loop struct {
 	exit     *core.Exit // nil until the core tells the agent to exit
 
 	lastIdle atomic.Pointer[time.Time] // when run last began to wait for an event
+	pulse    liveness.Pulse            // whether run is stuck
 }
 
 // run handles events until ctx is done or the core tells the agent to exit. With DestroyOnExit, a
@@ -69,11 +71,14 @@ func (l *loop) run(ctx context.Context) error {
 			jobs, turns = nil, nil // too many effects wait for a failing disk; take no jobs until a commit succeeds
 		}
 		l.lastIdle.Store(new(time.Now()))
+		l.pulse.Rest()
 		select {
 		case job := <-jobs:
+			l.pulse.Beat()
 			job()
 			l.drain() // run more queued jobs, so that they share one commit
 		case <-turns:
+			l.pulse.Beat()
 			l.drain() // a caller must see all that was posted before its request
 			l.turns.run()
 		case <-l.pings:
@@ -81,10 +86,13 @@ func (l *loop) run(ctx context.Context) error {
 		case <-wake.C:
 			l.step(core.Tick{})
 		case <-sample.C:
+			l.pulse.Beat()
 			l.usage.sample()
 		case <-l.disk.due:
+			l.pulse.Beat()
 			l.disk.refresh(l.core.View())
 		case <-collect.C:
+			l.pulse.Beat()
 			l.sandboxes.collect(l.core.View())
 			l.volumes.retry()
 			l.disk.refresh(l.core.View())
@@ -126,6 +134,7 @@ func (l *loop) finishExit() error {
 // flush commits the pending changes and performs the effects that were waiting for them. Performing
 // an effect may step the core again, so it repeats until the journal releases no more.
 func (l *loop) flush() {
+	l.pulse.Beat()
 	for {
 		// A task must be in the history before this commit deletes it from the checkpoint.
 		l.records.waitForRecords(l.journal.changes)
@@ -163,6 +172,7 @@ func (l *loop) resetWakeTimer(t *time.Timer) {
 
 // step gives the core an event. Its effects are performed by flush, once the step's changes are saved.
 func (l *loop) step(ev core.Event) {
+	l.pulse.Beat()
 	l.disk.notice(ev)
 	l.enqueue(l.core.Step(time.Now(), ev))
 }

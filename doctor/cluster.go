@@ -31,6 +31,9 @@ func (j *judge) cluster(c *Cluster) {
 			j.add(Warning, "check.incomplete", d.Name, string(d.Role), "the %s: %s", d.Role, d.Unchecked)
 		}
 	}
+	for _, p := range c.SetAside {
+		j.add(Warning, "record.set_aside", "", p.Title, "%s: %s", p.Title, p.Detail)
+	}
 	j.ports(c)
 	j.tunnels(c)
 	j.encryption(c)

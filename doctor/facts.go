@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"mezzo/api/routes"
+	"mezzo/api/views"
 )
 
 // Facts are all that Judge knows.
@@ -187,6 +188,7 @@ type Cluster struct {
 	Paths     []Path                 `json:"paths,omitempty"`
 	Tunnels   []Tunnel               `json:"tunnels,omitempty"`
 	Problems  []routes.ListedProblem `json:"network_problems,omitempty"` // as the agents report them
+	SetAside  []views.Problem        `json:"set_aside,omitempty"`        // the stored records that exceed a bound
 	Unchecked []string               `json:"unchecked,omitempty"`
 	// Encryption is that of routes.Listing, or empty if the leader has not answered.
 	Encryption string `json:"network_encryption,omitempty"`

@@ -41,7 +41,7 @@ func IDs() []string { return slices.Sorted(maps.Keys(kinds)) }
 // areas lists the checks, in the order of a report: causes come before their effects.
 var areas = []string{
 	"config", "daemon", "cgroups", "memory", "containerd", "runtime", "userns", "disk", "fsync", "clock", "cert", "access",
-	"port", "tunnel", "mtu", "network", "agent", "replica", "version", "check",
+	"port", "tunnel", "mtu", "network", "agent", "replica", "version", "record", "check",
 }
 
 const (
@@ -164,6 +164,9 @@ var kinds = map[string]struct{ consequence, fix string }{
 	"network.problem": {
 		"Some tasks can't be reached through the cluster network.",
 		"Do what the agent's message says. `mezzo network problems` shows whether it has helped."},
+	"record.set_aside": {
+		"An earlier release stored it, and it exceeds a bound. What runs goes on, but nothing new can use it.",
+		"Replace or remove it, as the message says. docs/limits.md lists the bounds."},
 	"agent.absent": {
 		"Its tasks may still run, but frameworks will replace them, and it gets no new ones.",
 		"Run `sudo mezzo doctor` on that machine. If the machine is lost for good, run `mezzo agents rm MACHINE`."},

@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"mezzo/api/routes"
+	"mezzo/api/views"
 )
 
 var now = time.Date(2027, 3, 1, 12, 0, 0, 0, time.UTC)
@@ -194,6 +195,7 @@ var cases = []struct {
 	{"a narrow tunnel", func(w *world) { w.Cluster.Tunnels[0].Largest = 1492 }, "failure mtu.tunnel a1"},
 	{"clear text", func(w *world) { w.Cluster.Encryption = "unavailable" }, "warning network.clear"},
 	{"two tunnel ports", func(w *world) { w.a2.Machine.Tunnel.Port = 4790 }, "failure tunnel.ports"},
+	{"a record that is set aside", func(w *world) { w.Cluster.SetAside = []views.Problem{{Title: "x"}} }, "warning record.set_aside"},
 	{"a network problem", func(w *world) { w.Cluster.Problems = []routes.ListedProblem{{Text: "x", Agents: []string{"a2"}}} },
 		"failure network.problem a2"},
 

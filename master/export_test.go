@@ -67,3 +67,8 @@ func (m *Master) BlockLoop(resume <-chan struct{}) error {
 
 // SetStuckTimeout must be called before Run.
 func (m *Master) SetStuckTimeout(d time.Duration) { m.stuckTimeout = d }
+
+// TakeSnapshot makes the loop copy its state, as for a reader.
+func (m *Master) TakeSnapshot() error {
+	return m.loop().Inspect("", func(c *core.Core) { c.Snapshot().Sort() })
+}

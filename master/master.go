@@ -22,6 +22,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/access/keeper"
 	"mezzo/access/openid"
+	"mezzo/api/bounds"
 	"mezzo/api/ledger"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
@@ -244,6 +245,7 @@ func (m *Master) Run(ctx context.Context) error {
 	srv := &http.Server{
 		Handler:           m,
 		Protocols:         protocols,
+		MaxHeaderBytes:    bounds.MaxHeaderBytes,
 		ReadHeaderTimeout: 10 * time.Second,
 		IdleTimeout:       2 * liveness.IdleTimeout,
 		ConnState:         deadline.NewIdle(maxIdleConns).ConnState,

@@ -14,6 +14,7 @@ import (
 	"mezzo/access/channel"
 	"mezzo/access/guard"
 	"mezzo/api/accounts"
+	"mezzo/api/bounds"
 	"mezzo/api/errs"
 	"mezzo/api/teams"
 	"mezzo/internal/httpserve"
@@ -58,6 +59,18 @@ func decode(w http.ResponseWriter, r *http.Request, maxBytes int64, into any) bo
 		return false
 	}
 	return true
+}
+
+// decodeCall is decode for the request of a user. It also checks the bounds of the fields.
+func decodeCall(w http.ResponseWriter, r *http.Request, into any) bool {
+	if !decode(w, r, maxClientBytes, into) {
+		return false
+	}
+	err := bounds.CheckValue(into)
+	if err != nil {
+		httpserve.Fail(w, err)
+	}
+	return err == nil
 }
 
 // hasKeeper reports whether the master has a Keeper. If not, it writes the response.

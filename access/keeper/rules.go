@@ -41,7 +41,7 @@ const maxObjects = 100
 // ChangeRules serves POST /acls.
 func (a *API) ChangeRules(w http.ResponseWriter, r *http.Request) {
 	var c accounts.RuleChange
-	if !a.hasKeeper(w) || !decode(w, r, maxClientBytes, &c) {
+	if !a.hasKeeper(w) || !decodeCall(w, r, &c) {
 		return
 	}
 	if len(c.Objects) > maxObjects || slices.Contains(c.Objects, "") { // an unset shell variable must not mean all objects
@@ -97,7 +97,7 @@ func lendsSecrets(o access.Order) bool {
 // Test serves POST /acls/test.
 func (a *API) Test(w http.ResponseWriter, r *http.Request) {
 	var q accounts.Question
-	if !decode(w, r, maxClientBytes, &q) {
+	if !decodeCall(w, r, &q) {
 		return
 	}
 	subject := guard.Caller(r.Context())

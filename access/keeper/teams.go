@@ -40,7 +40,7 @@ func (a *API) ListTeams(w http.ResponseWriter, r *http.Request) {
 // ChangeTeam serves POST /teams.
 func (a *API) ChangeTeam(w http.ResponseWriter, r *http.Request) {
 	var c accounts.TeamChange
-	if !a.hasKeeper(w) || !a.guard.Allow(w, r, manageAccess) || !decode(w, r, maxClientBytes, &c) {
+	if !a.hasKeeper(w) || !a.guard.Allow(w, r, manageAccess) || !decodeCall(w, r, &c) {
 		return
 	}
 	members := slices.Compact(slices.Sorted(slices.Values(c.Members)))

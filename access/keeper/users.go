@@ -46,7 +46,7 @@ func (a *API) ListUsers(w http.ResponseWriter, _ *http.Request) {
 // ChangeUser serves POST /users.
 func (a *API) ChangeUser(w http.ResponseWriter, r *http.Request) {
 	var c accounts.UserChange
-	if !a.hasKeeper(w) || !decode(w, r, maxClientBytes, &c) {
+	if !a.hasKeeper(w) || !decodeCall(w, r, &c) {
 		return
 	}
 	var (
@@ -131,7 +131,7 @@ func (a *API) hash(ctx context.Context, chosen string) (generated, hash string, 
 // stolen token must not become a login that lasts.
 func (a *API) ChangePassword(w http.ResponseWriter, r *http.Request) {
 	var c accounts.PasswordChange
-	if !a.hasKeeper(w) || !decode(w, r, maxClientBytes, &c) {
+	if !a.hasKeeper(w) || !decodeCall(w, r, &c) {
 		return
 	}
 	caller := guard.Caller(r.Context())

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -138,7 +139,7 @@ func checkExecutorCall(c *executor.Call) error {
 	if missing != "" {
 		return fmt.Errorf("expecting '%s' to be present: %w", missing, errs.Invalid)
 	}
-	return bounds.Message.CheckData(c.GetMessage().GetData())
+	return cmp.Or(bounds.Message.CheckData(c.GetMessage().GetData()), bounds.CheckFields(c))
 }
 
 // serveExecutor answers a SUBSCRIBE with the executor's events, until the stream or the

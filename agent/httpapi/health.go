@@ -5,10 +5,18 @@ import (
 	"slices"
 
 	"mezzo/api/condition"
+	"mezzo/api/errs"
+	"mezzo/internal/liveness"
 )
 
 // health serves /health. It needs no login, so it leaves out the conditions' messages, which name paths.
 func (s *Server) health(w http.ResponseWriter, _ *http.Request) {
+	if s.Pulse != nil {
+		if err := s.Pulse.Check(liveness.StuckAfter); err != nil {
+			http.Error(w, errs.Text(err), http.StatusServiceUnavailable)
+			return
+		}
+	}
 	if s.Conditions == nil {
 		return
 	}

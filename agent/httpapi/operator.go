@@ -14,6 +14,7 @@ import (
 
 	"mezzo/agent/core"
 	"mezzo/agent/task"
+	"mezzo/api/bounds"
 	"mezzo/api/codec"
 	"mezzo/api/errs"
 	"mezzo/api/intake"
@@ -104,10 +105,19 @@ func parseCall(body *intake.Call, readErr error, in codec.Codec) (call *agent.Ca
 	return call, http.StatusBadRequest, err
 }
 
-// decodeCall decodes a call unless it has too many elements.
+// decodeCall decodes a call, and checks the bounds of its fields.
 //
 // Errors: errs.Invalid.
 func decodeCall(in codec.Codec, body []byte) (*agent.Call, error) {
+	call, err := unmarshalCall(in, body)
+	if err != nil {
+		return call, err
+	}
+	return call, bounds.CheckFields(call)
+}
+
+// unmarshalCall decodes a call unless it has too many elements.
+func unmarshalCall(in codec.Codec, body []byte) (*agent.Call, error) {
 	call := &agent.Call{}
 	if in == codec.JSON {
 		return call, mesosjson.UnmarshalBounded(body, call, maxCallElements)

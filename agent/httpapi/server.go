@@ -25,6 +25,7 @@ import (
 	"mezzo/api/web"
 	"mezzo/internal/httpserve"
 	"mezzo/internal/lanes"
+	"mezzo/internal/liveness"
 	"mezzo/internal/loglevel"
 	"mezzo/internal/prom"
 	"mezzo/network"
@@ -34,6 +35,8 @@ import (
 type Config struct {
 	// Conditions returns what is wrong with the agent, without waiting for its loop. It may be nil.
 	Conditions func() []*condition.Condition
+	// Pulse shows whether the loop is stuck. It may be nil.
+	Pulse *liveness.Pulse
 
 	Snapshot func(context.Context) (*Snapshot, error) // returns the agent's current state
 	// ViewOf returns the part of that state with one container's task or executor, however large the rest is.
@@ -167,6 +170,9 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.once.Do(func() { s.handlers = s.withGuard(s.routes()) })
 	// "slave(1)" is the name of the agent's process in Mesos, which clients may put before any path.
 	path := httpserve.Normalize(r.URL.Path, "/slave(1)")
+	if !httpserve.CheckURL(w, r, path) {
+		return
+	}
 	h, _, found := httpserve.Find(s.handlers, path)
 	// Find matches the longest prefix, but never the root (""), which only browsers get.
 	if path == "" && httpserve.FromBrowser(r.Method, r.Header.Get("Accept")) {

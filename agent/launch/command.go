@@ -110,10 +110,23 @@ func applyEnvironment(s *containerizer.Spec, t Task) error {
 		case strings.ContainsRune(value, 0):
 			return invalid("command.environment: value of %q contains a NUL byte", name)
 		default:
-			env = slices.DeleteFunc(env, func(kv string) bool { return strings.HasPrefix(kv, name+"=") })
 			env = append(env, name+"="+value)
 		}
 	}
-	s.Env = env
+	s.Env = lastOfEachName(env)
 	return nil
+}
+
+// lastOfEachName returns the KEY=VALUE pairs of env without those that a later one overrides.
+func lastOfEachName(env []string) []string {
+	var kept []string
+	seen := make(map[string]bool, len(env))
+	for _, kv := range slices.Backward(env) {
+		if name, _, _ := strings.Cut(kv, "="); !seen[name] {
+			seen[name] = true
+			kept = append(kept, kv)
+		}
+	}
+	slices.Reverse(kept)
+	return kept
 }

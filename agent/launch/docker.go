@@ -271,14 +271,16 @@ func applyDockerCommand(s *containerizer.Spec, o *dockerrun.Options, c *v1.Comma
 		s.User = o.User
 	}
 	s.BaseEnv = append(s.BaseEnv, "MESOS_CONTAINER_NAME=mesos-"+string(s.ID)) // Mesos sets it for DOCKER containers only
-	for _, kv := range o.Env {
-		name, _, _ := strings.Cut(kv, "=")
-		if setsVariable(c, name) {
-			continue
-		}
-		s.Env = slices.DeleteFunc(s.Env, func(existing string) bool { return strings.HasPrefix(existing, name+"=") })
-		s.Env = append(s.Env, kv)
+	own := map[string]bool{}                                                  // the command's own variables win
+	for _, v := range c.GetEnvironment().GetVariables() {
+		own[v.GetName()] = true
 	}
+	for _, kv := range o.Env {
+		if name, _, _ := strings.Cut(kv, "="); !own[name] {
+			s.Env = append(s.Env, kv)
+		}
+	}
+	s.Env = lastOfEachName(s.Env)
 	switch {
 	case o.Entrypoint == nil: // the option is absent
 	case s.Shell && *o.Entrypoint == "":

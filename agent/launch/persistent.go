@@ -88,11 +88,9 @@ func CheckVolumes(t *v1.TaskInfo) error {
 
 // CheckGroupVolumes is CheckVolumes for a task group. tasks are all tasks of the executor x.
 func CheckGroupVolumes(x *v1.ExecutorInfo, tasks []*v1.TaskInfo) error {
-	for _, v := range x.GetContainer().GetVolumes() {
-		// The DC/OS SDK declares a pod's volumes for the executor and again for each task.
-		if slices.ContainsFunc(tasks, func(t *v1.TaskInfo) bool { return !repeats(t, v) }) {
-			return unsupported("executor.container.volumes: the executor of a task group has no container: move the volumes to the tasks")
-		}
+	// The DC/OS SDK declares a pod's volumes for the executor and again for each task.
+	if slices.ContainsFunc(tasks, func(t *v1.TaskInfo) bool { return !repeats(t, x.GetContainer().GetVolumes()) }) {
+		return unsupported("executor.container.volumes: the executor of a task group has no container: move the volumes to the tasks")
 	}
 	paths := make(map[string]bool)
 	for _, d := range declaredVolumes(x.GetResources()) {
@@ -106,36 +104,100 @@ func CheckGroupVolumes(x *v1.ExecutorInfo, tasks []*v1.TaskInfo) error {
 	for _, t := range tasks {
 		ofTasks = append(ofTasks, t.GetResources()...)
 	}
+	var private pathSet // the persistent volumes of tasks
 	for _, d := range declaredVolumes(ofTasks) {
-		p := path.Clean(d.GetVolume().GetContainerPath())
-		for _, t := range tasks {
-			if !paths[p] && mountsFromParent(t, p) && !hasVolumeAt(t, p) {
-				return unsupported("task %q mounts %q, which is a persistent volume of another task: move that volume to executor.resources",
-					t.GetTaskId().GetValue(), p)
-			}
+		if p := path.Clean(d.GetVolume().GetContainerPath()); !paths[p] {
+			private.add(p)
+		}
+	}
+	for _, t := range tasks {
+		if p, found := foreignVolume(t, &private); found {
+			return unsupported("task %q mounts %q, which is a persistent volume of another task: move that volume to executor.resources",
+				t.GetTaskId().GetValue(), p)
 		}
 	}
 	return checkPersistence(append(ofTasks, x.GetResources()...))
 }
 
-// repeats reports whether t has a volume at the same path as its executor's volume v, and does not look for v
+// repeats reports whether t has a volume at the path of each of its executor's volumes, and does not look for any of them
 // in the group's sandbox. The sources can't be compared, because each secret has its own placeholder.
-func repeats(t *v1.TaskInfo, v *v1.Volume) bool {
-	samePath := func(own *v1.Volume) bool { return own.GetContainerPath() == v.GetContainerPath() }
-	return slices.ContainsFunc(t.GetContainer().GetVolumes(), samePath) && !mountsFromParent(t, path.Clean(v.GetContainerPath()))
-}
-
-// hasVolumeAt reports whether t has a persistent volume with the container path p.
-func hasVolumeAt(t *v1.TaskInfo, p string) bool {
-	return slices.ContainsFunc(declaredVolumes(t.GetResources()), func(d *v1.Resource_DiskInfo) bool {
-		return path.Clean(d.GetVolume().GetContainerPath()) == p
+func repeats(t *v1.TaskInfo, ofExecutor []*v1.Volume) bool {
+	if len(ofExecutor) == 0 {
+		return true
+	}
+	own := map[string]bool{}
+	for _, v := range t.GetContainer().GetVolumes() {
+		own[v.GetContainerPath()] = true
+	}
+	var fromParent pathSet
+	for _, p := range parentPaths(t) {
+		fromParent.add(p)
+	}
+	return !slices.ContainsFunc(ofExecutor, func(v *v1.Volume) bool {
+		return !own[v.GetContainerPath()] || len(fromParent.overlapping(path.Clean(v.GetContainerPath()))) > 0
 	})
 }
 
-// mountsFromParent reports whether t mounts all or a part of the path p of its group's sandbox.
-func mountsFromParent(t *v1.TaskInfo, p string) bool {
-	return slices.ContainsFunc(t.GetContainer().GetVolumes(), func(v *v1.Volume) bool {
-		s := v.GetSource().GetSandboxPath()
-		return s.GetType() == v1.Volume_Source_SandboxPath_PARENT && overlap(path.Clean(s.GetPath()), p)
-	})
+// foreignVolume returns one of the volumes of which t mounts all or a part, although it is not t's own.
+func foreignVolume(t *v1.TaskInfo, volumes *pathSet) (_ string, found bool) {
+	own := map[string]bool{}
+	for _, d := range declaredVolumes(t.GetResources()) {
+		own[path.Clean(d.GetVolume().GetContainerPath())] = true
+	}
+	for _, mounted := range parentPaths(t) {
+		for _, p := range volumes.overlapping(mounted) {
+			if !own[p] {
+				return p, true
+			}
+		}
+	}
+	return "", false
+}
+
+// parentPaths returns the paths in its group's sandbox that t mounts.
+func parentPaths(t *v1.TaskInfo) (all []string) {
+	for _, v := range t.GetContainer().GetVolumes() {
+		if s := v.GetSource().GetSandboxPath(); s.GetType() == v1.Volume_Source_SandboxPath_PARENT {
+			all = append(all, path.Clean(s.GetPath()))
+		}
+	}
+	return all
+}
+
+// pathSet finds overlapping clean paths without comparing each pair. The zero value is empty.
+type pathSet struct {
+	has   map[string]bool
+	below map[string][]string // the paths of the set, by each directory above them
+}
+
+func (s *pathSet) add(p string) {
+	if s.has == nil {
+		s.has, s.below = map[string]bool{}, map[string][]string{}
+	}
+	if s.has[p] {
+		return
+	}
+	s.has[p] = true
+	for _, dir := range dirsAbove(p) {
+		s.below[dir] = append(s.below[dir], p)
+	}
+}
+
+// overlapping returns the paths of s that equal p, contain it, or are below it.
+func (s *pathSet) overlapping(p string) []string {
+	if s.has == nil {
+		return nil
+	}
+	found := slices.DeleteFunc(append(dirsAbove(p), p), func(dir string) bool { return !s.has[dir] })
+	return append(found, s.below[p]...)
+}
+
+// dirsAbove returns the directories that the clean path p names before its last part: "a" and "a/b" for "a/b/c".
+func dirsAbove(p string) (all []string) {
+	for i := 1; i < len(p); i++ {
+		if p[i] == '/' {
+			all = append(all, p[:i])
+		}
+	}
+	return all
 }

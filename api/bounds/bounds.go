@@ -1,6 +1,9 @@
 // Package bounds defines and checks the size limits on messages from frameworks, tasks and
 // executors. Masters and agents apply the same limits.
 //
+// It also has the table of the bounds of each string, list and map in the calls of all APIs (table.go). A server applies it in
+// the request's goroutine, with CheckURL and with CheckFields or CheckValue, before anything else reads the call.
+//
 // A limit covers both the size of the protobuf encoding and the number of elements (see Elements),
 // because an empty message takes two bytes on the wire but about a hundred in memory. A message
 // within the limits fits into one gRPC message between agent and master (link.MaxMessageBytes).

@@ -43,6 +43,13 @@ func (t Text) excess(s string) string {
 	return ""
 }
 
+func (t Text) checkBytes(n int) *excess {
+	if n <= t.Bytes {
+		return nil
+	}
+	return &excess{why: t.tooLong(n)}
+}
+
 func (t Text) tooLong(n int) string {
 	return fmt.Sprintf("is too long: %s may have %d bytes, and this has %d", t.Name, t.Bytes, n)
 }
@@ -57,11 +64,15 @@ type Field struct {
 }
 
 // FieldOf returns the bound of a field. name is the full name of a protobuf field, or PACKAGE.TYPE.FIELD for Go's structs.
-// A field that the table lacks has the zero Field, which allows only an empty value.
-func FieldOf(name string) (Field, bool) {
-	f, ok := table[name]
-	return f, ok
+// A field that the table lacks has a small default.
+func FieldOf(name string) (_ Field, listed bool) {
+	if f, ok := table[name]; ok {
+		return f, true
+	}
+	return unlisted, false
 }
+
+var unlisted = Field{Text: Name, Key: Word, Count: 100}
 
 // MaxNesting is how deeply the messages of a call may be nested. Only a container's ID, with its parents, can get there.
 const MaxNesting = 32
@@ -126,7 +137,10 @@ func checkMessage(m protoreflect.Message, nesting int) (found *excess) {
 }
 
 func checkField(d protoreflect.FieldDescriptor, v protoreflect.Value, nesting int) *excess {
-	f := table[string(d.FullName())]
+	if kind := d.Kind(); !d.IsList() && kind != protoreflect.MessageKind && kind != protoreflect.StringKind && kind != protoreflect.BytesKind {
+		return nil
+	}
+	f, _ := FieldOf(string(d.FullName()))
 	switch {
 	case d.IsMap():
 		return f.checkMap(d, v.Map(), nesting)
@@ -178,8 +192,8 @@ func (f *Field) checkValue(d protoreflect.FieldDescriptor, v protoreflect.Value,
 	switch kind := d.Kind(); {
 	case kind == protoreflect.StringKind:
 		return excessIf(f.Text.excess(v.String()))
-	case kind == protoreflect.BytesKind && len(v.Bytes()) > f.Text.Bytes:
-		return &excess{why: f.Text.tooLong(len(v.Bytes()))}
+	case kind == protoreflect.BytesKind:
+		return f.Text.checkBytes(len(v.Bytes()))
 	case kind == protoreflect.MessageKind && !f.Apart:
 		return checkMessage(v.Message(), nesting-1)
 	}

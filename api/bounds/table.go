@@ -21,7 +21,7 @@ var (
 	Name     = Text{"an ID or a key", KiB, 0}
 	Line     = Text{"a line", 4 * KiB, 0}
 	Path     = Text{"a path", 4 * KiB, 32}
-	FilePath = Text{"the path of a file to read", 4 * KiB, 256}
+	FilePath = Text{"a path to read", 4 * KiB, 256}
 	Address  = Text{"a URL or a token", 16 * KiB, 0}
 	Long     = Text{"a text", MiB, 0}
 	Data     = Text{"data", 16 * MiB, 0}
@@ -54,6 +54,10 @@ var table = index(map[string][]row{
 	"mesos.v1.master.":    masterRows,
 	"mesos.v1.agent.":     agentRows,
 	"mezzo.history.v1.":   {{text(Line), "Query.task"}},
+	"spec.":               specRows,
+	"services.":           servicesRows,
+	"accounts.":           accountsRows,
+	"web.":                webRows,
 })
 
 // index returns the fields of all rows. The keys of rows are prefixes of their names.
@@ -73,7 +77,7 @@ var commonRows = []row{
 	{text(Role), `FrameworkInfo.role Resource.role Resource.AllocationInfo.role Resource.ReservationInfo.role quota.QuotaRequest.role`},
 	// These calls can also reset a role that was stored before it had a bound. Package master/policy applies Role to all other uses.
 	{text(Long), `WeightInfo.role quota.QuotaConfig.role`},
-	{text(Word), `UUID.value TaskStatus.uuid Resource.name Value.Text.value Attribute.name MachineID.hostname MachineID.ip
+	{text(Word), `TaskStatus.uuid Resource.name Value.Text.value Attribute.name MachineID.hostname MachineID.ip
 		HealthCheck.HTTPCheckInfo.scheme SeccompInfo.profile_name ContainerInfo.DockerInfo.PortMapping.protocol
 		ContainerInfo.DockerInfo.volume_driver NetworkInfo.IPAddress.ip_address NetworkInfo.PortMapping.protocol Port.protocol
 		Volume.Source.DockerVolume.driver Volume.Source.CSIVolume.plugin_name
@@ -169,3 +173,46 @@ var agentRows = []row{
 	{list(10_000), `Call.PruneImages.excluded_images`},
 	{keyed(100, Word), `Call.LaunchContainer.limits`},
 }
+
+var specRows = []row{
+	{text(Word), `Project.Name Volume.Name Service.Name Job.Schedule Job.TimeZone Job.Overlap Job.Missed Constraint.Field
+		Constraint.Operator Constraint.Value Restart.Condition Update.Order Update.OnFailure Dependency.Service Dependency.Until
+		Task.NetworkMode Task.Service Image.Digest Image.PullSecret Option.Key Network.Name Port.HostIP Mount.Kind Mount.Bundle
+		Secret.Name Secret.Key`},
+	{text(Name), `Image.Name Variable.Name`},
+	{text(Line), `Volume.Origin HTTPCheck.Path OneOff.Name`},
+	{text(Path), `Mount.Source Mount.Subpath Mount.Target SecretFile.Target`},
+	{text(Long), `Variable.Value Option.Value Secret.Value`},
+	{list(16), `Task.Networks`},
+	{list(32), `Placement.Constraints`},
+	{list(128), `Task.Mounts Task.SecretFiles`},
+	{list(256), `Task.Options Task.Ports`},
+	{list(1000), `Project.Services Project.Volumes Service.DependsOn Task.Env`},
+	{texts(32, Word), `Placement.Spread Network.Aliases Task.CNI OneOff.Networks OneOff.Aliases`},
+	{texts(128, Address), `Task.URIs`},
+	{texts(1000, Long), `Task.Entrypoint Task.Command Health.Command`},
+	{keyed(16, Word), `Size.Scalars`},
+	{pairs(1000, Name, Long), `Service.Labels Task.Labels`},
+}
+
+var servicesRows = []row{
+	{text(Word), `Scope.Team Scope.Project Scope.Service Submission.Team Submission.ID Command.Verb OneOffSubmission.Team OneOffKill.Team`},
+	{text(Name), `Command.Volume Command.Agent OneOffSubmission.ID OneOffKill.ID`},
+	{texts(1000, Word), `Submission.Keep`},
+}
+
+var accountsRows = []row{
+	{text(Word), `UserChange.Do UserChange.Access TeamChange.Do RuleChange.Do RuleChange.Action Question.Action Question.Access`},
+	{text(Name), `UserChange.Name TeamChange.Name PasswordChange.Name RuleChange.Principal Question.Principal Question.Owner`},
+	{text(Line), `UserChange.Secret PasswordChange.Secret PasswordChange.OldSecret Question.Object`},
+	{texts(1000, Name), `UserChange.Teams TeamChange.Members`},
+	{texts(1000, Line), `RuleChange.Objects`},
+}
+
+var webRows = []row{
+	{text(Name), `Login.Principal`},
+	{text(Address), `Login.Secret Login.Ticket Login.Code Login.Verifier Login.RedirectURI`},
+}
+
+// parameters has the bounds of some parameters in URLs. All others have Address.
+var parameters = map[string]Text{"path": FilePath, "q": Word, "state": Word, "sort": Word}

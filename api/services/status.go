@@ -179,3 +179,6 @@ type Volume struct {
 	// External means that the project has not created the volume. `mezzo down --volumes` keeps it.
 	External bool `json:"external,omitempty"`
 }
+
+// SetAside begins the message of a service whose stored spec exceeds a bound of this release.
+const SetAside = "set aside: "

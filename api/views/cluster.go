@@ -85,6 +85,9 @@ const (
 	FailedTask     ProblemKind = "failed"      // a task failed within the last hour, and that is not solved
 )
 
+// SetAside begins the title of a MasterProblem or a ServiceProblem about a stored record that exceeds a bound.
+const SetAside = "Set aside: "
+
 // Problem is something that needs attention.
 type Problem struct {
 	Kind     ProblemKind `json:"kind"`

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 
+	"mezzo/api/bounds"
 	"mezzo/api/errs"
 	"mezzo/api/refusal"
 	api "mezzo/api/services"
@@ -44,7 +45,7 @@ func readBody(w http.ResponseWriter, r *http.Request, into any) error {
 	if err != nil {
 		return fmt.Errorf("the request is not what docs/services-api.md describes for this release: %.300s: %w", err.Error(), errs.Invalid)
 	}
-	return nil
+	return bounds.CheckValue(into)
 }
 
 // checkElements returns a refusal.TooLarge if JSON has too many elements. It does not check the syntax.

@@ -216,6 +216,9 @@ func (t *tenant) load() (err error) {
 	if err != nil {
 		return err
 	}
+	for _, aside := range core.Asides(t.core) {
+		t.log.Warn("stored record set aside", "record", "service "+aside[0], "reason", aside[1])
+	}
 	t.dirty = t.records.exists()
 	t.observe()
 	return nil

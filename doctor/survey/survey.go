@@ -21,6 +21,7 @@ import (
 
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/routes"
+	"mezzo/api/views"
 	"mezzo/doctor"
 	"mezzo/internal/liveness"
 	"mezzo/internal/pause"
@@ -77,6 +78,7 @@ func Run(ctx context.Context, cfg Config) (*doctor.Cluster, []*Target) {
 	var group sync.WaitGroup
 	group.Go(func() { s.probePorts(ctx) })
 	s.tryTunnels(ctx, s.network(ctx))
+	s.findAsides(ctx)
 	group.Wait()
 	if statusErr == nil {
 		s.sampleAgain(ctx, sampled)
@@ -274,4 +276,20 @@ func (s *survey) network(ctx context.Context) []routes.ListedSubnet {
 	s.facts.Problems = l.Problems
 	s.facts.Encryption = l.Encryption
 	return l.Subnets
+}
+
+// findAsides asks the leader for the records that it has set aside.
+func (s *survey) findAsides(ctx context.Context) {
+	if s.Leader == "" {
+		return
+	}
+	var a views.Attention
+	body, err := s.master(s.Leader).Get(ctx, views.Path+"/attention?limit=20", 0)
+	if err == nil {
+		err = json.Unmarshal(body, &a)
+	}
+	if err != nil {
+		s.skip("the stored records: %v", err)
+	}
+	s.facts.SetAside = slices.DeleteFunc(a.Problems, func(p views.Problem) bool { return !strings.HasPrefix(p.Title, views.SetAside) })
 }

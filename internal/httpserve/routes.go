@@ -1,8 +1,11 @@
 package httpserve
 
 import (
+	"net/http"
 	"slices"
 	"strings"
+
+	"mezzo/api/bounds"
 )
 
 // Normalize maps the spellings of a path that old and new clients use to one form. It removes the
@@ -14,6 +17,19 @@ func Normalize(path, prefix string) string {
 		path = rest
 	}
 	return strings.TrimSuffix(path, ".json")
+}
+
+// CheckURL refuses a request whose URL exceeds the bounds, and reports whether it may go on. path is the result of Normalize.
+func CheckURL(w http.ResponseWriter, r *http.Request, path string) bool {
+	err := bounds.CheckURL(r.URL)
+	if err == nil {
+		return true
+	}
+	if IsOwnPath(path) {
+		MarkOwn(w)
+	}
+	Fail(w, err)
+	return false
 }
 
 // Find returns the handler of the longest path in table that is a prefix of path. exact reports

@@ -14,8 +14,12 @@ func OneTypo(typed string, known []string) string { return closest(typed, known,
 
 func closest(typed string, known []string, maxDistance int) string {
 	best := ""
+	letters := []rune(typed)
 	for _, word := range known {
-		if d := distance([]rune(typed), []rune(word)); d <= maxDistance {
+		if len(letters) > len(word)+maxDistance { // a caller's long word must not cost much
+			continue
+		}
+		if d := distance(letters, []rune(word)); d <= maxDistance {
 			best, maxDistance = word, d-1 // a later word must be strictly closer
 		}
 	}

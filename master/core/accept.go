@@ -6,11 +6,13 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/allocator"
+	"mezzo/api/bounds"
 	"mezzo/api/errs"
 	"mezzo/api/grant"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/readable"
 	"mezzo/api/resources"
 	"mezzo/master/framework"
 	"mezzo/master/offer"
@@ -173,6 +175,7 @@ func (c *Core) operate(acc *acceptance, op *v1.Offer_Operation) {
 
 // refuseTasks sends f a terminal status update for each of the tasks, which were not launched.
 func (c *Core) refuseTasks(f *framework.Member, tasks []*v1.TaskInfo, outcome workload.Outcome) {
+	outcome.Message = readable.Cut(outcome.Message, bounds.Line.Bytes) // each task repeats it
 	for _, task := range tasks {
 		s := f.Work.NewStatus(c.now, ids.TaskID(task.GetTaskId().GetValue()), ids.AgentID(task.GetAgentId().GetValue()), outcome)
 		c.countEnd(f, s)

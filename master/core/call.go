@@ -59,7 +59,7 @@ func (c *Core) schedulerCall(ev SchedulerCall) error {
 	case scheduler.Call_RECONCILE:
 		c.reconcile(f, call.GetReconcile().GetTasks())
 	case scheduler.Call_REQUEST:
-		return c.request(f, call.GetRequest().GetRequests())
+		return c.request(f, ev.prepared)
 	case scheduler.Call_MESSAGE:
 		c.messageExecutor(f, call.GetMessage())
 	case scheduler.Call_SHUTDOWN:

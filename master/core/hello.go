@@ -260,6 +260,7 @@ func (c *Core) connectAgent(a *agent, conn ConnID, h *hello) {
 	a.Release = h.GetFeatures().GetRelease()
 	a.url = agentURL(&a.Agent)
 	a.Capabilities, a.Total = h.GetCapabilities(), h.total
+	logAsides(c, asideReservations(a.ID, a.Total))
 	a.conn = conn
 	a.Connected = true
 	a.missedPings = 0

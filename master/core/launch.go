@@ -176,7 +176,7 @@ func (acc *acceptance) checkLaunch(l *launch) error {
 		}
 	}
 	if !acc.remaining.Contains(l.need) {
-		return invalid("tasks and executor use %v, but only %v is left of the offers", l.need, acc.remaining)
+		return invalid("tasks and executor use %v, but only %v is left of the offers", brief(l.need), brief(acc.remaining))
 	}
 	// To mount a persistent volume, the framework must be authorized for the principal that created it.
 	if err := acc.creators.Check(l.need, acc.agent.Total); err != nil {
@@ -212,7 +212,16 @@ func (acc *acceptance) checkTask(info *v1.TaskInfo, inGroup bool) (resources.Res
 	}
 	used, err := validation.Task(info, acc.role, inGroup)
 	if err == nil && !acc.remaining.Contains(used) {
-		err = invalid("task uses %v, but only %v is left of the offers", used, acc.remaining)
+		err = invalid("task uses %v, but only %v is left of the offers", brief(used), brief(acc.remaining))
 	}
 	return used, err
+}
+
+// brief describes resources for an error. One call can fail for thousands of tasks, and an offer can have thousands of reservations.
+func brief(r resources.Resources) string {
+	const maxItems = 32
+	if r.Len() > maxItems {
+		return fmt.Sprintf("%d different resources", r.Len())
+	}
+	return r.String()
 }

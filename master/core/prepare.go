@@ -3,6 +3,7 @@ package core
 import (
 	"slices"
 
+	"mezzo/allocator"
 	"mezzo/api/bounds"
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
@@ -16,6 +17,8 @@ import (
 type prepared struct {
 	constraints map[string]*constraint.Constraint // of a SUBSCRIBE or an UPDATE_FRAMEWORK, by role
 	oversized   []oversized                       // the parts that Prepare has taken out of an ACCEPT
+	requests    []allocator.Request               // of a REQUEST
+	requestsErr error                             // why they are invalid; the core counts such calls
 }
 
 // oversized is a task or an operation with a field that exceeds its bound.
@@ -25,8 +28,8 @@ type oversized struct {
 	why       string
 }
 
-// Prepare checks the bounds of the call's fields, and compiles its offer constraints. It uses no Core, so the shell calls
-// it in the request's goroutine, before anything else reads the call.
+// Prepare checks the bounds of the call's fields, and parses its offer constraints and requests. It uses no Core, so the shell
+// calls it in the request's goroutine, before anything else reads the call.
 //
 // Prepare takes the oversized tasks and operations out of an ACCEPT. The core refuses them, and applies the others.
 //
@@ -43,6 +46,8 @@ func (ev *SchedulerCall) Prepare() (err error) {
 		ev.constraints, err = constraint.Compile(call.GetUpdateFramework().GetOfferConstraints())
 	case scheduler.Call_ACCEPT:
 		ev.oversized, err = takeOversized(call.GetAccept())
+	case scheduler.Call_REQUEST:
+		ev.requests, ev.requestsErr = parseRequests(call.GetRequest().GetRequests())
 	default:
 	}
 	return err

@@ -12,19 +12,16 @@ import (
 	"mezzo/master/framework"
 )
 
-// maxRequests is how many requests one framework can have.
-const maxRequests = 1000
-
 // request performs REQUEST, with which a framework announces the resources that it needs. The list
 // replaces its earlier requests. The allocator prefers the framework for offers that satisfy a
 // request.
 //
 // Errors: errs.Invalid for requests that no agent could ever satisfy.
 // Mesos differs: it ignores requests.
-func (c *Core) request(f *framework.Member, list []*v1.Request) error {
-	requests, err := parseRequests(list)
+func (c *Core) request(f *framework.Member, p prepared) error {
+	err := p.requestsErr
 	if err == nil {
-		err = c.alloc.SetRequests(f.ID, requests)
+		err = c.alloc.SetRequests(f.ID, p.requests)
 	}
 	if err != nil {
 		c.counts[RequestsRefused]++
@@ -44,9 +41,6 @@ func (c *Core) request(f *framework.Member, list []*v1.Request) error {
 
 // parseRequests validates and converts requests. Each must be a non-empty list of scalar resources.
 func parseRequests(list []*v1.Request) ([]allocator.Request, error) {
-	if len(list) > maxRequests {
-		return nil, invalid("too many requests: %d, the limit is %d", len(list), maxRequests)
-	}
 	var out []allocator.Request
 	for i, p := range list {
 		r, err := resources.FromProto(p.GetResources())

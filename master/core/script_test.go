@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/allocator"
+	"mezzo/api/errs"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
@@ -143,8 +144,15 @@ func (w *world) step(ev core.Event) []core.Effect {
 	w.t.Helper()
 	if call, ok := ev.(core.SchedulerCall); ok {
 		if err := call.Prepare(); err != nil { // the shell answers, and the core sees nothing
-			w.print(core.Reply{Err: err})
-			return []core.Effect{core.Reply{Err: err}}
+			effects := []core.Effect{core.Reply{Err: err}}
+			if call.Call.GetType() == scheduler.Call_SUBSCRIBE {
+				refusal := &scheduler.Event{Type: scheduler.Event_ERROR.Enum(), Error: &scheduler.Event_Error{Message: new(errs.Text(err))}}
+				effects = []core.Effect{core.SendFramework{Stream: call.Stream, Event: refusal}, core.CloseFramework{Stream: call.Stream}}
+			}
+			for _, e := range effects {
+				w.print(e)
+			}
+			return effects
 		}
 		ev = call
 	}

@@ -22,7 +22,7 @@ var allocatorCaps = map[v1.FrameworkInfo_Capability_Type]allocator.Caps{
 }
 
 // ForAllocator converts the framework to the allocator's type. Its offer filters must be valid.
-// With byUser, it competes together with the other frameworks of its user.
+// With byUser, it competes together with the other frameworks of its user. A framework that is set aside has no roles.
 func (f *Member) ForAllocator(byUser bool) allocator.Framework {
 	out := allocator.Framework{
 		ID:                      f.ID,
@@ -34,6 +34,10 @@ func (f *Member) ForAllocator(byUser bool) allocator.Framework {
 	}
 	if byUser {
 		out.Groups = f.groups()
+	}
+	if f.SetAside != "" {
+		out.Roles = nil
+		return out
 	}
 	for capability, bit := range allocatorCaps {
 		out.Caps.Set(bit, f.Has(capability))

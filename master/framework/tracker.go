@@ -11,6 +11,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/bounds"
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/api/labels"
 	"mezzo/api/ledger"
@@ -149,10 +151,13 @@ func (t *Tracker) Add(f *Member) {
 
 // Recover adds a framework that the registry or an agent reported. The framework counts as
 // disconnected from the given time until it subscribes again. Subscribing clears its Recovered flag,
-// while Inherited stays set.
+// while Inherited stays set. A framework that exceeds a bound is set aside.
 func (t *Tracker) Recover(f *Member, since time.Time) {
 	f.Recovered = true
 	f.Inherited = true
+	if err := bounds.CheckFields(f.Info); err != nil {
+		f.SetAside = errs.Text(err)
+	}
 	f.Disconnected = since
 	t.Add(f)
 }
@@ -176,6 +181,7 @@ func (t *Tracker) Describe(f *Member, d Description) {
 	info := proto.CloneOf(d.Info)
 	info.User, info.Checkpoint = f.Info.User, f.Info.Checkpoint
 	f.Info = info
+	f.SetAside = ""
 	f.Constraints, f.compiled = d.Constraints, d.Compiled
 	f.Suppressed = distinct(d.Suppressed)
 	f.Work.Describe(info)

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -22,6 +23,8 @@ import (
 const (
 	// maxLegacyBodyBytes bounds the bodies of requests to paths other than /api/v1.
 	maxLegacyBodyBytes = 4 << 20
+	// maxLegacyElements bounds the objects and fields in such a body, each of which takes some 100 bytes when it is decoded.
+	maxLegacyElements = 200_000
 	// maxInFlightCallBytes limits the total size of the bodies of all calls in progress. Their
 	// decoded messages may use the same amount of memory again.
 	maxInFlightCallBytes = 512 << 20
@@ -126,6 +129,10 @@ func readBody(w http.ResponseWriter, r *http.Request) ([]byte, bool) {
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxLegacyBodyBytes))
 	if err != nil {
 		failRead(w, err)
+		return nil, false
+	}
+	if bytes.Count(body, []byte("{"))+bytes.Count(body, []byte(",")) > maxLegacyElements {
+		httpserve.Refuse(w, http.StatusBadRequest, "the request has more than %d elements; send it to /api/v1", maxLegacyElements)
 		return nil, false
 	}
 	return body, true

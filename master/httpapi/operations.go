@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 
+	"mezzo/api/bounds"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
@@ -134,6 +135,9 @@ func readResources(text string) ([]*v1.Resource, error) {
 	var raw []json.RawMessage
 	if err := json.Unmarshal([]byte(text), &raw); err != nil {
 		return nil, fmt.Errorf("read resources: %w: %w", err, errs.Invalid)
+	}
+	if len(raw) > bounds.Operation.Elements {
+		return nil, fmt.Errorf("read resources: there are more than %d: %w", bounds.Operation.Elements, errs.Invalid)
 	}
 	list := make([]*v1.Resource, len(raw))
 	for i, b := range raw {

@@ -109,6 +109,9 @@ func needsNewestLogins(r *http.Request, path string) bool {
 // instead.
 func (s *Server) route(w http.ResponseWriter, r *http.Request) {
 	path := httpserve.Normalize(r.URL.Path, "/master")
+	if !httpserve.CheckURL(w, r, path) {
+		return
+	}
 	handler, exact, found := httpserve.Find(s.handlers, path)
 	if path == "" && httpserve.FromBrowser(r.Method, r.Header.Get("Accept")) {
 		handler, exact, found = s.handlers[""], true, true

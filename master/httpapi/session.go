@@ -16,6 +16,7 @@ import (
 	"mezzo/access/keeper"
 	"mezzo/access/session"
 	"mezzo/access/token"
+	"mezzo/api/bounds"
 	"mezzo/api/errs"
 	"mezzo/api/web"
 	"mezzo/internal/httpserve"
@@ -110,6 +111,10 @@ func expiryOf(authorization string) time.Time {
 func decodeLogin(w http.ResponseWriter, r *http.Request) (l web.Login, ok bool) {
 	if json.NewDecoder(http.MaxBytesReader(w, r.Body, maxLoginBytes)).Decode(&l) != nil {
 		httpserve.Refuse(w, http.StatusBadRequest, "expecting a JSON object of at most %d bytes", maxLoginBytes)
+		return l, false
+	}
+	if err := bounds.CheckValue(l); err != nil {
+		httpserve.Fail(w, err)
 		return l, false
 	}
 	return l, true

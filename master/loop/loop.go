@@ -9,7 +9,6 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/ledger"
-	"mezzo/internal/liveness"
 	"mezzo/master/core"
 	"mezzo/master/gate"
 	"mezzo/master/metrics"
@@ -76,8 +75,7 @@ type Loop struct {
 	pings      chan struct{}          // unbuffered, so that a send completes only between two requests
 	judged     chan struct{}          // see Judged
 
-	lifetime                // whether the loop has been abandoned or has exited
-	pulse    liveness.Pulse // whether it is stuck
+	lifetime // whether the loop is stuck, has been abandoned or has exited
 
 	steps   atomic.Uint64        // number of events that the core applied
 	cached  atomic.Pointer[View] // the last view given to a reader, possibly stale; nil forces a new one

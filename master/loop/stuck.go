@@ -7,18 +7,20 @@ import (
 	"time"
 
 	"mezzo/api/errs"
+	"mezzo/internal/liveness"
 )
 
 // errStuck is the result of a loop that has resumed after Abandon.
 var errStuck = fmt.Errorf("the master's loop was stuck: %w", errs.Unavailable)
 
-// lifetime lets other goroutines see whether a loop has been abandoned or has exited.
+// lifetime lets other goroutines see whether a loop is stuck, has been abandoned or has exited.
 type lifetime struct {
 	done          chan struct{}      // closed when run has returned or the loop is abandoned; requests then fail
 	markDone      func()             // closes done; idempotent
 	abandoned     context.Context    // ends with the call of Abandon
 	markAbandoned context.CancelFunc // ends abandoned
 	exited        chan struct{}      // closed when run has returned
+	pulse         liveness.Pulse     // when the current step began
 }
 
 func newLifetime() lifetime {

@@ -137,6 +137,8 @@ type Placement struct {
 	Spread []string `json:"spread,omitempty"`
 	// MaxPerAgent is the most replicas on one agent. 0 means no limit.
 	MaxPerAgent int `json:"max_per_agent,omitempty"`
+
+	patterns *Patterns // set by Validate if there are valid ones
 }
 
 // Constraint compares one field of an agent with a value.

@@ -57,6 +57,8 @@ type checker struct {
 	problems Problems // at most maxProblems
 	service  string   // the service that is being checked, if any
 	oneOff   bool     // it checks a OneOff instead
+
+	patternWork int // what the services so far have used of maxProjectWork
 }
 
 // require adds a problem unless ok, and returns ok.

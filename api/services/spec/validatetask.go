@@ -4,7 +4,6 @@ import (
 	"maps"
 	"net/netip"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -119,17 +118,12 @@ func (c *checker) checkPlacement(p *Placement) {
 	if !c.count("placement", len(p.Constraints)+len(p.Spread), 32) {
 		return
 	}
-	size := p.PatternSize()
-	small := c.require(size <= maxPatternSize, "placement", "the regular expressions are too large; use fewer or shorter repetitions")
+	c.checkPatterns(p)
 	fields := slices.Clone(p.Spread)
 	for _, k := range p.Constraints {
 		fields = append(fields, k.Field)
 		oneOf(c, "placement", k.Operator, Equal, NotEqual, Like, Unlike)
-		short := c.require(len(k.Value) <= maxValueBytes, "placement", "the value for %.70s has more than %d bytes", k.Field, maxValueBytes)
-		if short && small && (k.Operator == Like || k.Operator == Unlike) {
-			_, err := regexp.Compile(k.Value)
-			c.require(err == nil, "placement", "%v", err)
-		}
+		c.require(len(k.Value) <= maxValueBytes, "placement", "the value for %.70s has more than %d bytes", k.Field, maxValueBytes)
 	}
 	for _, f := range fields {
 		if strings.HasPrefix(f, "@") {
@@ -185,12 +179,14 @@ func (c *checker) claimPorts(s *Service, claims map[portKey][]portClaim) {
 			continue
 		}
 		key := portKey{p.Published, p.UDP}
-		at := slices.IndexFunc(claims[key], func(other portClaim) bool {
+		// Only a local port has several claims. Then only those of s can conflict, and they are the last ones.
+		recent := claims[key][max(0, len(claims[key])-256):]
+		at := slices.IndexFunc(recent, func(other portClaim) bool {
 			sameAddress := p.HostIP == other.HostIP || p.HostIP == "" || other.HostIP == ""
 			return !p.Local || !other.Local || other.service == s.Name && sameAddress
 		})
 		if at >= 0 {
-			c.require(false, "ports", "%.70s publishes port %d already; choose another", claims[key][at].service, p.Published)
+			c.require(false, "ports", "%.70s publishes port %d already; choose another", recent[at].service, p.Published)
 			continue
 		}
 		claims[key] = append(claims[key], portClaim{s.Name, p})

@@ -52,6 +52,8 @@ func (c *Core) proposeCommand(cmd api.Command) *proposal {
 		p.refuse(errs.NotFound, "", "project %s has no service %.70q; `mezzo services` lists them", cmd.Project, cmd.Service)
 	case needsOne && cmd.Service == "":
 		p.refuse(errs.Invalid, "", "name a service of project %s", cmd.Project)
+	case frozen >= 0 && cmd.Verb != api.Down && isSetAside(selected[frozen]):
+		p.refuse(errs.Conflict, selected[frozen].Name, "it is %s", selected[frozen].Frozen)
 	case frozen >= 0 && cmd.Verb != api.Down:
 		p.refuse(errs.Conflict, selected[frozen].Name, "the masters were restored from a backup that is older than this service; "+
 			"run `mezzo up` with its current file first")
@@ -154,7 +156,7 @@ func proposeRestart(p *proposal, all, selected []*service, named bool) {
 	for _, s := range all {
 		if follows := restarted[s.Name]; replaced[s.Name] || follows != "" && s.Frozen == "" {
 			change := api.Change{Service: s.Name, Action: api.Update, Version: s.LastVersion + 1, Notes: updateNotes(s.current.spec, follows)}
-			p.add(change, func() { s.begin(s.addVersion(s.current.Spec, true), s.current.spec.Update) })
+			p.add(change, func() { s.begin(s.addVersion(s.current.Spec, s.current.patterns, true), s.current.spec.Update) })
 		}
 	}
 }
@@ -182,6 +184,10 @@ func proposeRollback(p *proposal, selected []*service, number uint64) {
 		}
 		if v.spec.Job != nil && v.schedule == nil {
 			change.Notes = []string{"does not run again"}
+		}
+		if v.excess != nil {
+			p.refuse(errs.Invalid, s.Name, "version %d exceeds a bound: %s", v.Number, errs.Text(v.excess))
+			continue
 		}
 		p.checkService(v.spec, s)
 		growth += claimWith(s, v.spec, v.spec.Replicas) - claimOf(s)

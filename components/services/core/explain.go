@@ -87,6 +87,9 @@ func (s status) explain() string {
 	if s.Removed {
 		return "its tasks are stopping"
 	}
+	if isSetAside(s.service) {
+		return s.Frozen
+	}
 	if d, _, failed := s.dependency(); !s.Rollout.Released && failed {
 		return fmt.Sprintf("waits for %s, which has failed", d.Service)
 	} else if !s.Rollout.Released && d != nil {

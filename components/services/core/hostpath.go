@@ -40,10 +40,7 @@ func rulesOut(k *cluster, v *version, vol *volume) bool {
 		return v.constraints.Unmet(&n.Agent) != ""
 	}
 	// Of an agent that is away, only the ID and the host name are known.
-	known := slices.DeleteFunc(slices.Clone(v.spec.Placement.Constraints), func(c spec.Constraint) bool {
-		return c.Field != spec.FieldHostname && c.Field != spec.FieldID
-	})
-	return placement.Compile(known).Unmet(&placement.Agent{ID: vol.Agent, Host: vol.Host}) != ""
+	return v.constraints.On(spec.FieldHostname, spec.FieldID).Unmet(&placement.Agent{ID: vol.Agent, Host: vol.Host}) != ""
 }
 
 // left reports whether v is a stand-in that has moved away from the agent of a task.

@@ -19,7 +19,7 @@ const globalReplicas = 1000
 // Estimates for Footprint, in bytes.
 const (
 	decodedFactor = 3   // for each byte of a spec's JSON
-	patternBytes  = 200 // for each unit of spec.Placement.PatternSize
+	patternBytes  = 200 // for each unit of pattern.Cost.Size
 	slotBytes     = 500
 )
 

@@ -37,7 +37,7 @@ func Misfits(project *spec.Project, agents *master.Response_GetAgents) (warnings
 func whyMisfit(s *spec.Service, nodes []*node) string {
 	needs := needsOf(&version{spec: s}, sizing.Size{CPUMilli: s.Task.Size.CPUMilli, MemMB: s.Task.Size.MemMB})
 	needs = slices.DeleteFunc(needs, func(q resources.Quantity) bool { return q.Amount == 0 }) // an automatic size shrinks to fit
-	constraints := placement.Compile(s.Placement.Constraints)
+	constraints := placement.Of(&s.Placement)
 	var largest resources.Quantities
 	var unmet string
 	allowed, fitting := 0, 0

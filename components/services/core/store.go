@@ -116,6 +116,7 @@ func (l loader) restore(records map[string][]byte) error {
 			return
 		}
 		s.claimVolumes()
+		setAside(s)
 	})
 	return err
 }

@@ -82,16 +82,24 @@ func (c *Core) proposeSubmission(sub api.Submission) *proposal {
 // followers returns the services that restart because they depend on a replaced one with Dependency.Restart, and the
 // name of that one.
 func followers(specs []spec.Service, replaced map[string]bool) map[string]string {
+	dependents := map[string][]string{}
+	var queue []string // the services that are replaced or restart
+	for i := range specs {
+		for _, d := range specs[i].DependsOn {
+			if d.Restart {
+				dependents[d.Service] = append(dependents[d.Service], specs[i].Name)
+			}
+		}
+		if replaced[specs[i].Name] {
+			queue = append(queue, specs[i].Name)
+		}
+	}
 	restarted := map[string]string{}
-	for grown := len(replaced) > 0; grown; {
-		grown = false
-		for i := range specs {
-			s := &specs[i]
-			for _, d := range s.DependsOn {
-				if d.Restart && (replaced[d.Service] || restarted[d.Service] != "") && !replaced[s.Name] && restarted[s.Name] == "" {
-					restarted[s.Name] = d.Service
-					grown = true
-				}
+	for ; len(queue) > 0; queue = queue[1:] {
+		for _, name := range dependents[queue[0]] {
+			if !replaced[name] && restarted[name] == "" {
+				restarted[name] = queue[0]
+				queue = append(queue, name)
 			}
 		}
 	}
@@ -118,7 +126,7 @@ func (p *proposal) proposeService(next *spec.Service, data []byte, replaced bool
 	}
 	if s == nil || s.Removed {
 		change.Action = api.Create
-		p.add(change, func() { p.create(project, next.Name, data) })
+		p.add(change, func() { p.create(project, next, data) })
 		return
 	}
 	if !same {
@@ -167,7 +175,7 @@ func (p *proposal) proposeService(next *spec.Service, data []byte, replaced bool
 		}
 		v := s.current
 		if change.Version != s.Current {
-			v = s.addVersion(data, follows != "")
+			v = s.addVersion(data, next.Placement.Patterns(), follows != "")
 		}
 		if v == s.current && replicas != s.Replicas && !s.hasFailed() && s.Frozen == "" {
 			s.beginScaling()
@@ -196,12 +204,12 @@ func updateNotes(next *spec.Service, follows string) (notes []string) {
 }
 
 // create adds a service, or revives one whose last tasks are still stopping.
-func (p *proposal) create(project, name string, data []byte) {
-	s := p.core.service(project, name)
+func (p *proposal) create(project string, next *spec.Service, data []byte) {
+	s := p.core.service(project, next.Name)
 	if s == nil {
-		s = p.core.newService(project, name)
+		s = p.core.newService(project, next.Name)
 	}
-	v := s.addVersion(data, false)
+	v := s.addVersion(data, next.Placement.Patterns(), false)
 	startOver(s)
 	s.begin(v, v.spec.Update)
 	s.Rollout.Submission = p.submission
@@ -270,7 +278,7 @@ func (p *proposal) checkService(next *spec.Service, s *service) {
 	if first != nil {
 		if n := p.core.cluster.home(first); n == nil {
 			p.warn("%s will wait: its volume %s is on %s, which is away", next.Name, first.Name, first.Host)
-		} else if unmet := placement.Compile(next.Placement.Constraints).Unmet(&n.Agent); unmet != "" {
+		} else if unmet := placement.Of(&next.Placement).Unmet(&n.Agent); unmet != "" {
 			p.refuse(errs.Conflict, next.Name, "its volume %s is on %s, which fails the constraint %s; change the constraint",
 				first.Name, first.Host, unmet)
 		}

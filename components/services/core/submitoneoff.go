@@ -111,7 +111,7 @@ func (jobs OneOffs) Submit(now time.Time, sub *api.OneOffSubmission, next *spec.
 func (jobs OneOffs) add(r *oneOffRecord, next *spec.Service) oneOff {
 	s := jobs.core.newService("", r.Shown.ID)
 	s.OneOff = r
-	s.setCurrent(s.addVersion(encode(next), false))
+	s.setCurrent(s.addVersion(encode(next), spec.Patterns{}, false))
 	return oneOff{s}
 }
 

@@ -38,7 +38,9 @@ type version struct {
 	// The other fields are derived from Spec, except tasks.
 	spec        *spec.Service
 	hash        string
+	patterns    spec.Patterns
 	constraints placement.Constraints
+	excess      error          // the bound that a stored spec exceeds; see setAside
 	schedule    *cron.Schedule // nil unless it is a job with a schedule
 	volumes     []string       // the names of its volumes, and of the stand-in for its paths of the host
 	writes      []string       // those of them that it mounts writable
@@ -49,15 +51,19 @@ type version struct {
 	tasks       int   // the number of tasks that were launched with it and have not ended
 }
 
-// prepare sets the derived fields.
+// prepare sets the derived fields. It compiles the patterns of a stored version; a new one has those of its submission.
 func (v *version) prepare(s *service) (err error) {
 	v.spec = &spec.Service{}
 	if err := json.Unmarshal(v.Spec, v.spec); err != nil {
 		return err
 	}
 	v.hash = cmp.Or(v.StandsFor, v.spec.Hash())
-	v.bytes = int64(decodedFactor*len(v.Spec) + patternBytes*v.spec.Placement.PatternSize())
-	v.constraints = placement.Compile(v.spec.Placement.Constraints)
+	if v.patterns.ByText == nil {
+		v.patterns = v.spec.Placement.Patterns()
+	}
+	// Work counts as bytes too, so that the limit on a tenant's memory also bounds the time to load it.
+	v.bytes = int64(decodedFactor*len(v.Spec) + patternBytes*v.patterns.Cost.Size + v.patterns.Cost.Work)
+	v.constraints = placement.Compile(v.spec.Placement.Constraints, v.patterns)
 	v.volumes = v.spec.Task.Volumes()
 	if v.spec.Task.HostPaths() && !v.spec.Global && s.OneOff == nil {
 		v.volumes = append(v.volumes, s.Project+"/"+s.Name)
@@ -102,9 +108,9 @@ func (s *service) version(number uint64) *version {
 
 // addVersion makes the next version from the JSON of a valid spec. Its tasks are interchangeable with those of the
 // current or the stable version if the spec has the same task, unless restart is set.
-func (s *service) addVersion(data []byte, restart bool) *version {
+func (s *service) addVersion(data []byte, patterns spec.Patterns, restart bool) *version {
 	s.LastVersion++
-	v := &version{Number: s.LastVersion, Revision: s.project.Revision, Created: s.core.now, Spec: data}
+	v := &version{Number: s.LastVersion, Revision: s.project.Revision, Created: s.core.now, Spec: data, patterns: patterns}
 	v.User, v.Grant.grant = s.core.author.Name, s.core.author.Grant
 	if s.has(data) { // Any member may restart a service, and that must not change its powers.
 		v.Grant = s.current.Grant

@@ -260,7 +260,7 @@ func (w *world) launch(l Launch, m *machine) {
 	if !w.free(m).Contains(p.needs) || (p.needs.Get("mem")+p.needs.Get(revocableMem)).Float() != l.Size.MemMB {
 		w.fatalf("%s takes %v, but %v is free and its size is %v", p.name(), p.needs, w.free(m), l.Size)
 	}
-	if unmet := placement.Compile(l.Spec.Placement.Constraints).Unmet(&placement.Agent{Host: m.host, Zone: m.zone}); unmet != "" {
+	if unmet := placement.Of(&l.Spec.Placement).Unmet(&placement.Agent{Host: m.host, Zone: m.zone}); unmet != "" {
 		w.fatalf("%s fails the constraint %s", p.name(), unmet)
 	}
 	if l.OneOff && !w.launchOneOff(p) {

@@ -6,11 +6,12 @@ package placement
 
 import (
 	"cmp"
-	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/pattern"
 	"mezzo/api/services/spec"
 )
 
@@ -66,20 +67,25 @@ type Constraints []constraint
 
 type constraint struct {
 	spec.Constraint
-	pattern *regexp.Regexp // for Like and Unlike; nil if the expression is invalid, which matches nothing
+	pattern *pattern.Pattern // for Like and Unlike; nil if a stored expression costs too much
 	text    string
 }
 
-// Compile prepares the constraints of a valid spec.
-func Compile(list []spec.Constraint) (compiled Constraints) {
+// Compile prepares the constraints of a spec. patterns is the result of Placement.Patterns.
+func Compile(list []spec.Constraint, patterns spec.Patterns) (compiled Constraints) {
 	for _, c := range list {
-		k := constraint{Constraint: c, text: strings.TrimPrefix(c.Field, "@") + " " + string(c.Operator) + " " + c.Value}
-		if c.Operator == spec.Like || c.Operator == spec.Unlike {
-			k.pattern, _ = regexp.Compile("^(?:" + c.Value + ")$")
-		}
-		compiled = append(compiled, k)
+		text := strings.TrimPrefix(c.Field, "@") + " " + string(c.Operator) + " " + c.Value
+		compiled = append(compiled, constraint{Constraint: c, pattern: patterns.ByText[c.Value], text: text})
 	}
 	return compiled
+}
+
+// Of returns the constraints of a valid Placement.
+func Of(p *spec.Placement) Constraints { return Compile(p.Constraints, p.Patterns()) }
+
+// On returns those of the constraints that test one of the fields.
+func (cs Constraints) On(fields ...string) Constraints {
+	return slices.DeleteFunc(slices.Clone(cs), func(c constraint) bool { return !slices.Contains(fields, c.Field) })
 }
 
 // Unmet returns the first constraint that an agent does not meet, such as "zone == a", or "" if it meets all.
@@ -87,10 +93,13 @@ func (cs Constraints) Unmet(a *Agent) string {
 	for i := range cs {
 		c := &cs[i]
 		value, matches := a.Field(c.Field)
-		if c.Operator == spec.Equal || c.Operator == spec.NotEqual {
+		switch {
+		case !c.IsPattern():
 			matches = matches && value == c.Value
-		} else {
-			matches = matches && c.pattern != nil && c.pattern.MatchString(value)
+		case c.pattern == nil: // The service is set aside. It launches nothing, and its tasks must not count as misplaced.
+			continue
+		default:
+			matches = matches && c.pattern.Matches(value)
 		}
 		if matches != (c.Operator == spec.Equal || c.Operator == spec.Like) {
 			return c.text

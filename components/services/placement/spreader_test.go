@@ -99,7 +99,7 @@ func TestConstraints(t *testing.T) {
 		{Field: spec.FieldHostname, Operator: spec.Like, Value: "db|web1"}: false,
 		{Field: spec.FieldHostname, Operator: spec.Unlike, Value: "web.*"}: false,
 	} {
-		if unmet := Compile([]spec.Constraint{c}).Unmet(a); (unmet == "") != want {
+		if unmet := Of(&spec.Placement{Constraints: []spec.Constraint{c}}).Unmet(a); (unmet == "") != want {
 			t.Errorf("%v: got %q, want met: %t", c, unmet, want)
 		}
 	}

@@ -104,7 +104,7 @@ func Build(l Launch) (*v1.TaskInfo, error) {
 			Type: v1.Image_DOCKER.Enum(), Docker: &v1.Image_Docker{Name: &image, Config: l.Secret(spec.Secret{Name: name})},
 		}}
 	}
-	problems = append(problems, l.applyNetwork(info), bounds.CheckTask(info))
+	problems = append(problems, l.applyNetwork(info), cmp.Or(bounds.CheckTask(info), bounds.CheckFields(info)))
 	return info, errors.Join(problems...)
 }
 

@@ -10,6 +10,7 @@ import (
 	"mezzo/api/condition"
 	"mezzo/api/readable"
 	"mezzo/api/resources/shortage"
+	servicesapi "mezzo/api/services"
 	"mezzo/api/teams"
 	api "mezzo/api/views"
 )
@@ -45,6 +46,7 @@ func (c *Catalog) Attention(s *Sight, q *Query, o Outside) api.Attention {
 	all := findings{}
 	all.addMasters(masters(s, o.Masters))
 	all.addAgents(c, s)
+	all.addAsides(c, s)
 	groups := all.addTasks(c, s, indexServices(o.Services))
 	all.addServices(s, o.Services, groups)
 	all.addWaiting(c, s, o.Services)
@@ -80,6 +82,24 @@ func (all findings) addMasters(list []api.Master) {
 	}
 }
 
+// addAsides adds the masters' records that are set aside, for callers that see everything.
+func (all findings) addAsides(c *Catalog, s *Sight) {
+	if !s.SeesAll() {
+		return
+	}
+	for _, a := range c.asides {
+		target := api.Ref{Kind: api.KindRole, ID: a.Role, Name: a.Role}
+		if a.Framework != "" {
+			target = api.Ref{Kind: api.KindFramework, ID: string(a.Framework), Name: string(a.Framework)}
+		} else if a.Agent != "" {
+			target = api.Ref{Kind: api.KindAgent, ID: string(a.Agent), Name: string(a.Agent)}
+		}
+		all.add(api.MasterProblem, -1, a.What, func() api.Problem {
+			return api.Problem{Title: api.SetAside + a.What, Detail: a.Why, Target: target}
+		})
+	}
+}
+
 var serviceProblems = map[string]string{
 	"degraded": "is degraded", "failing": "keeps failing", "failed": "has failed", "rolling_back": "is rolling back", "waiting": "waits",
 }
@@ -92,7 +112,15 @@ func (all findings) addServices(s *Sight, list []Service, groups map[groupKey]gr
 		if title == "" && x.NotListening && x.State == "healthy" {
 			title = "does not listen on a published port"
 		}
-		if title == "" || !s.seesServicesOf(x.Team) {
+		aside := strings.HasPrefix(x.Message, servicesapi.SetAside)
+		if title == "" && !aside || !s.seesServicesOf(x.Team) {
+			continue
+		}
+		if aside {
+			all.add(api.ServiceProblem, 1, x.Name+"\x00"+x.Team, func() api.Problem {
+				detail := strings.TrimPrefix(x.Message, servicesapi.SetAside)
+				return api.Problem{Title: api.SetAside + x.Name + " of team " + x.Team, Detail: detail, Target: x.Ref}
+			})
 			continue
 		}
 		loop := groupKey{api.CrashLoop, teams.Principal(x.Team), x.Team, strings.ToLower(x.Name)}

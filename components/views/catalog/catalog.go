@@ -38,7 +38,8 @@ type Catalog struct {
 	lending    bool                            // some role lends its guarantee
 	namedRoles []string                        // the master's --roles
 
-	past past // the history of the cluster
+	asides []core.Aside // the stored records that exceed a bound
+	past   past         // the history of the cluster
 }
 
 // New returns an empty catalog. roles is the master's --roles.
@@ -62,6 +63,7 @@ func (c *Catalog) Update(now time.Time, s *core.Snapshot, waiting []services.Wai
 	c.updateAgents(s)
 	c.updateFrameworks(s, waiting)
 	c.updateRoles(s)
+	c.asides = s.Asides()
 	samples := map[sampleKey]*measured{}
 	for i := range s.Agents {
 		c.agents[i].applySamples(now, s.Agents[i].Sampled, samples)

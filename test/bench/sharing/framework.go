@@ -99,7 +99,11 @@ func (f *framework) subscribe() {
 
 func (f *framework) call(call *scheduler.Call) {
 	call.FrameworkId = f.id
-	f.cluster.step(core.SchedulerCall{Stream: core.StreamID(f.name), Call: call})
+	ev := core.SchedulerCall{Stream: core.StreamID(f.name), Call: call}
+	if err := ev.Prepare(); err != nil {
+		panic(err)
+	}
+	f.cluster.step(ev)
 }
 
 func (f *framework) wantsTask() bool {

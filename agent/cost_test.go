@@ -1,0 +1,45 @@
+package agent
+
+import (
+	"bytes"
+	"net/http"
+	"net/http/httptest"
+	"runtime"
+	"strings"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	"mezzo/api/bounds/boundstest"
+	"mezzo/api/codec"
+	agentapi "mezzo/api/mesos/v1/agent"
+	"mezzo/api/mesos/v1/executor"
+)
+
+// TestCostOfCalls checks that the longest, deepest and most numerous values of each field of both APIs cost an agent little,
+// and that it refuses larger ones. agent/core has the tests for tasks and their updates.
+func TestCostOfCalls(t *testing.T) {
+	a := startAgent(t, "127.0.0.1:1", nil)
+	samples := boundstest.Samples{"executor.Call": "type: HEARTBEAT", "agent.Call": "type: GET_HEALTH"}
+	for path, root := range map[string]proto.Message{"/api/v1": &agentapi.Call{}, "/api/v1/executor": &executor.Call{}} {
+		for _, c := range boundstest.Messages(root) {
+			t.Run(c.Name, func(t *testing.T) {
+				var answer *httptest.ResponseRecorder
+				send := func(scale boundstest.Scale) boundstest.Cost {
+					body, input := boundstest.Encode(c.Build(scale, samples))
+					defer runtime.KeepAlive(body)
+					r := httptest.NewRequest(http.MethodPost, path, bytes.NewReader(body))
+					r.Header.Set("Content-Type", codec.Protobuf.ContentType())
+					answer = httptest.NewRecorder()
+					return boundstest.Measure(input, func() { a.server.ServeHTTP(answer, r) })
+				}
+				boundstest.Check(t, send)
+				if !c.Apart && strings.HasSuffix(c.Name, "=deep") {
+					if send(boundstest.Beyond); answer.Code != http.StatusBadRequest || !strings.Contains(answer.Body.String(), "too deep") {
+						t.Errorf("beyond the bound: got %d %.200q", answer.Code, answer.Body)
+					}
+				}
+			})
+		}
+	}
+}

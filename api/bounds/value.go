@@ -1,0 +1,108 @@
+package bounds
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/url"
+	"reflect"
+	"slices"
+	"strings"
+
+	"mezzo/api/errs"
+)
+
+// CheckValue is CheckFields for the structs of mezzo's own API. It leaves out the fields that JSON does not have.
+//
+// Errors: errs.Invalid, with the path of the field in the JSON.
+func CheckValue(v any) error { return unlisted.checkGo(reflect.ValueOf(v)).err() }
+
+// checkGo checks the value of field f, or one of its entries.
+func (f *Field) checkGo(v reflect.Value) *excess {
+	switch v.Kind() {
+	case reflect.Pointer:
+		return f.checkGo(v.Elem())
+	case reflect.String:
+		return excessIf(f.Text.excess(v.String()))
+	case reflect.Struct:
+		return checkStruct(v)
+	case reflect.Slice:
+		return f.checkSlice(v)
+	case reflect.Map:
+		if e := f.checkCount(v.Len()); e != nil {
+			return e
+		}
+		var first firstKey
+		for key, value := range v.Seq2() {
+			first.note(f, key.String(), f.checkGo(value))
+		}
+		return first.found
+	default:
+		return nil
+	}
+}
+
+func (f *Field) checkSlice(v reflect.Value) *excess {
+	if v.Type().Elem().Kind() == reflect.Uint8 {
+		return f.Text.checkBytes(v.Len())
+	}
+	if e := f.checkCount(v.Len()); e != nil {
+		return e
+	}
+	for i := range v.Len() {
+		if e := f.checkGo(v.Index(i)); e != nil {
+			return e.at(i)
+		}
+	}
+	return nil
+}
+
+func checkStruct(v reflect.Value) *excess {
+	for i := range v.NumField() {
+		if v.Field(i).IsZero() {
+			continue
+		}
+		field := v.Type().Field(i)
+		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+		if !field.IsExported() || name == "-" {
+			continue
+		}
+		f, _ := FieldOf(v.Type().String() + "." + field.Name)
+		if e := f.checkGo(v.Field(i)); e != nil && field.Anonymous {
+			return e
+		} else if e != nil {
+			return e.within("." + cmp.Or(name, field.Name))
+		}
+	}
+	return nil
+}
+
+// The bounds of a request outside its body.
+const (
+	MaxHeaderBytes = 128 * KiB // the URL and all headers together
+	MaxParameters  = 1000      // in the query; a terminal's command has one for each argument
+)
+
+// CheckURL returns an error if the path or a parameter of a request exceeds its bound.
+//
+// Errors: errs.Invalid.
+func CheckURL(u *url.URL) error {
+	if why := FilePath.excess(u.Path); why != "" {
+		return fmt.Errorf("the path of the URL %s: %w", why, errs.Invalid)
+	}
+	if u.RawQuery == "" {
+		return nil
+	}
+	if strings.Count(u.RawQuery, "&") >= MaxParameters {
+		return fmt.Errorf("the URL has more than %d parameters: %w", MaxParameters, errs.Invalid)
+	}
+	query := u.Query()
+	for _, name := range slices.Sorted(maps.Keys(query)) {
+		for _, value := range query[name] {
+			if why := cmp.Or(Word.excess(name), cmp.Or(parameters[name], Address).excess(value)); why != "" {
+				return fmt.Errorf("the parameter %.40q %s: %w", name, why, errs.Invalid)
+			}
+		}
+	}
+	return nil
+}

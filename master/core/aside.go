@@ -1,0 +1,105 @@
+package core
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"mezzo/api/bounds"
+	"mezzo/api/errs"
+	"mezzo/api/ids"
+	"mezzo/api/readable"
+	"mezzo/api/resources"
+	"mezzo/internal/sorted"
+	"mezzo/master/framework"
+	"mezzo/master/policy"
+)
+
+// A release with wider bounds may have stored a record that this one would refuse. The master loads it, sets it aside, and
+// reports it until an admin removes it. Nothing that exists changes, and nothing new can use the record:
+//
+//   - A framework keeps its tasks. It gets no offers, and its failover timeout does not run. It can subscribe again with a
+//     description that is within the bounds.
+//   - The quota, the weight and the reservations of a role stay as they are, with their volumes. No framework can subscribe in the
+//     role. It costs as little as a valid one, because resources.Parent skips its further levels.
+
+// Aside is a record that exceeds a bound.
+type Aside struct {
+	Framework ids.FrameworkID // set if the record is a framework
+	Agent     ids.AgentID     // set if it is a reservation on this agent
+	Role      string          // for the record of a role: its parent, which is within the bound
+	What      string          // such as "the quota of role b/x/…"
+	Why       string          // the bound, and the command that removes the record
+}
+
+// Asides returns the records in s that are set aside.
+func (s *Snapshot) Asides() (all []Aside) {
+	for i := range s.Frameworks {
+		all = append(all, asideFramework(&s.Frameworks[i].Framework)...)
+	}
+	for _, q := range s.Quotas {
+		all = append(all, asideQuota(q.Role)...)
+	}
+	all = append(all, asideWeights(s.Weights)...)
+	for i := range s.Agents {
+		all = append(all, asideReservations(s.Agents[i].ID, s.Agents[i].Total)...)
+	}
+	return all
+}
+
+func asideFramework(f *framework.Framework) []Aside {
+	if f.SetAside == "" {
+		return nil
+	}
+	return []Aside{{Framework: f.ID, What: "framework " + string(f.ID), Why: fmt.Sprintf(
+		"%s. Its tasks go on, and it can subscribe again within the bounds. `mezzo frameworks teardown %s` removes it with its tasks",
+		f.SetAside, f.ID)}}
+}
+
+func asideQuota(role string) []Aside {
+	return asideRole("the quota", role, "`mezzo quota rm ROLE` removes it; `mezzo quota ls -o json` prints the whole name")
+}
+
+func asideWeights(weights map[string]policy.Weight) (all []Aside) {
+	const fix = "`mezzo weights set ROLE=1` removes it; `mezzo weights ls -o json` prints the whole name"
+	for _, role := range sorted.Keys(weights) {
+		all = append(all, asideRole("the weight", role, fix)...)
+	}
+	return all
+}
+
+func asideReservations(id ids.AgentID, total resources.Resources) (all []Aside) {
+	var previous string
+	for r := range total.All() {
+		if role := r.ReservedTo(); role != previous {
+			previous = role
+			all = append(all, asideRole("a reservation", role, "Its volumes keep their data. `mezzo volumes rm` removes those, and "+
+				"a POST to /unreserve the reservation; a static one is in the agent's --resources")...)
+		}
+	}
+	for i := range all {
+		all[i].Agent = id
+		all[i].What += " on agent " + string(id)
+	}
+	slices.SortFunc(all, func(a, b Aside) int { return strings.Compare(a.What, b.What) })
+	return slices.Compact(all)
+}
+
+// asideRole returns the Aside for a record of a role, or nothing if the role is within its bound.
+func asideRole(what, role, fix string) []Aside {
+	err := bounds.Role.Check(role)
+	if err == nil {
+		return nil
+	}
+	return []Aside{{
+		Role: resources.Parent(role), What: what + " of role " + readable.Cut(role, 60),
+		Why: "the role " + errs.Text(err) + ". No framework can use it. " + fix,
+	}}
+}
+
+// logAsides tells the admin of records that the master has just loaded or got from an agent.
+func logAsides(c *Core, all []Aside) {
+	for _, a := range all {
+		c.trace(Warn, "stored record set aside", "record", a.What, "reason", a.Why)
+	}
+}
