@@ -142,3 +142,37 @@ func TestCallMemoryOfOneAccount(t *testing.T) {
 		}
 	}
 }
+
+// TestUnsentOfOneAccount checks that an account whose messages an agent does not read can't add to them until the agent's
+// queue overflows, and that the calls of another account still pass.
+func TestUnsentOfOneAccount(t *testing.T) {
+	m := startMaster(t, func(c *master.Config) { c.AccountLimits = ledger.Settings{"unsent": 1 << 20} })
+	a := registerAgent(t, m, "a1", "cpus:4;mem:4096") // it stops reading once its buffer is full
+	defer func() {
+		go func() {
+			for range a.received { //nolint:revive // lets its reader end
+			}
+		}()
+	}()
+	web := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{Principal: new("web")})
+	web.acceptTasks(web.offer(), nil, &v1.TaskInfo{
+		Name: new("t"), TaskId: &v1.TaskID{Value: new("t")}, AgentId: a.id, Resources: parseResources(t, "cpus:1;mem:32"),
+		Executor: &v1.ExecutorInfo{ExecutorId: &v1.ExecutorID{Value: new("x")}, Command: &v1.CommandInfo{Value: new("true")}},
+	})
+	if m := a.mustNext(); m.GetRunTask() == nil {
+		t.Fatalf("the agent gets %v, want a launch", m)
+	}
+	ads := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{Principal: new("ads")})
+	message := func(s *testScheduler) int {
+		return s.call(&scheduler.Call{Type: scheduler.Call_MESSAGE.Enum(), Message: &scheduler.Call_Message{
+			AgentId: a.id, ExecutorId: &v1.ExecutorID{Value: proto.String("x")}, Data: make([]byte, 32<<10),
+		}})
+	}
+	status := http.StatusAccepted
+	for n := 0; n < 4000 && status == http.StatusAccepted; n++ {
+		status = message(web)
+	}
+	if other := message(ads); status != http.StatusServiceUnavailable || other != http.StatusAccepted {
+		t.Errorf("the accounts get %d and %d, want 503 and 202", status, other)
+	}
+}

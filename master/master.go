@@ -143,9 +143,9 @@ func New(cfg Config, d Deps) (*Master, error) {
 		guard:          httpGuard,
 		ledger:         ledger.New(cfg.accountLimits(d.Keeper != nil)),
 		separateAudit:  separateAudit,
-		toAgents:       loop.NewAgentQueues(),
 	}
 	m.advertised = m.advertisedAddr.String()
+	m.toAgents = loop.NewAgentQueues(m.ledger.Shared(ledger.Unsent))
 	m.admitter = newAdmitter(m.otherLeader)
 	if cfg.Whitelist != "" {
 		m.whitelist = &whitelist{path: cfg.Whitelist}
@@ -242,13 +242,21 @@ func (m *Master) Run(ctx context.Context) error {
 	protocols := &http.Protocols{}
 	protocols.SetHTTP1(true)
 	protocols.SetUnencryptedHTTP2(true)
+	// port distributes the listener's connections among the HTTP server and the two gRPC servers.
+	port := newPort(m.listener, m.log, m.admitter)
+	port.channel = m.deps.Channel
+	port.requireCert = m.deps.RequiresMachineCerts()
+	idle := deadline.NewIdle(maxIdleConns)
 	srv := &http.Server{
 		Handler:           m,
 		Protocols:         protocols,
 		MaxHeaderBytes:    bounds.MaxHeaderBytes,
 		ReadHeaderTimeout: 10 * time.Second,
 		IdleTimeout:       2 * liveness.IdleTimeout,
-		ConnState:         deadline.NewIdle(maxIdleConns).ConnState,
+		ConnState: func(c net.Conn, s http.ConnState) {
+			idle.ConnState(c, s)
+			port.unknown.Set(c, s == http.StateNew)
+		},
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
 			return httpapi.WithBatchConn(channel.ConnContext(ctx, c), c)
 		},
@@ -265,10 +273,6 @@ func (m *Master) Run(ctx context.Context) error {
 	if m.whitelist != nil {
 		group.Go(func() error { m.watchWhitelist(ctx, m.whitelist); return nil })
 	}
-	// port distributes the listener's connections among the HTTP server and the two gRPC servers.
-	port := newPort(m.listener, m.log, m.admitter)
-	port.channel = m.deps.Channel
-	port.requireCert = m.deps.RequiresMachineCerts()
 	group.Go(func() error {
 		m.awaitFirstTerm(ctx)
 		port.run(ctx)

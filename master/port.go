@@ -10,6 +10,7 @@ import (
 
 	"mezzo/access/channel"
 	"mezzo/api/preface"
+	"mezzo/internal/deadline"
 	"mezzo/internal/liveness"
 	"mezzo/master/httpapi"
 )
@@ -26,12 +27,16 @@ type port struct {
 	listener     net.Listener
 	log          *slog.Logger
 	admitter     *admitter
+	unknown      *deadline.Idle                    // the connections that have not yet said what they want
 	subListeners [preface.Replica + 1]*subListener // by preface.Kind
 	channel      channel.Config                    // which connections are accepted; set before run
 	requireCert  bool                              // agents and replicas need a certificate; set before run
 }
 
 const (
+	// maxUnknownConns limits the connections that are in their handshake, or in the header of their first request. It
+	// leaves room for all agents of a large cluster to reconnect at once.
+	maxUnknownConns = 16_384
 	// prefaceTimeout bounds how long a connection may take to send the bytes that identify its kind.
 	prefaceTimeout = 10 * time.Second
 	// acceptRetryDelay is the wait after a connection could not be accepted, for example
@@ -40,7 +45,7 @@ const (
 )
 
 func newPort(l net.Listener, log *slog.Logger, a *admitter) *port {
-	p := &port{listener: l, log: log, admitter: a}
+	p := &port{listener: l, log: log, admitter: a, unknown: deadline.NewIdle(maxUnknownConns)}
 	for i := range p.subListeners {
 		p.subListeners[i] = &subListener{addr: l.Addr(), conns: make(chan net.Conn), closed: make(chan struct{})}
 	}
@@ -80,12 +85,16 @@ func (p *port) accept(ctx context.Context, raw net.Conn) (c *channel.Conn, began
 	if err != nil || !c.IsStandby() {
 		return c, began, err
 	}
+	p.unknown.Set(raw, false)
 	err = p.channel.Standbys.Wait(ctx, c)
+	p.unknown.Set(raw, true)
 	return c, time.Now(), err
 }
 
 // dispatch identifies the kind of a new connection, and hands it to the matching server.
 func (p *port) dispatch(ctx context.Context, raw net.Conn) {
+	p.unknown.Set(raw, true)
+	defer p.unknown.Set(raw, false)
 	accepted, began, err := p.accept(ctx, raw)
 	if err != nil {
 		p.log.Debug("connection rejected", "from", raw.RemoteAddr().String(), "err", err)
@@ -103,6 +112,7 @@ func (p *port) dispatch(ctx context.Context, raw net.Conn) {
 		_ = c.Close()
 		return
 	}
+	p.unknown.Set(raw, false)
 	_ = c.SetReadDeadline(time.Time{})
 	if p.requireCert && accepted.RemoteAddr().(channel.Addr).Machine.Kind == "" {
 		// The peer has no machine certificate, so it must not occupy an agent's admission slot. Hand it

@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"mezzo/api/errs"
-	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/internal/liveness"
 	"mezzo/master/core"
@@ -79,7 +78,7 @@ func (m *Master) load(info *v1.MasterInfo, t Term) (*loop.Loop, error) {
 		Core:         cfg,
 		StoreTimeout: m.cfg.RegistryStoreTimeout,
 		MaxWatchers:  m.cfg.MaxOperatorEventStreamSubscribers,
-		Writes:       m.ledger.Meter(ledger.LogWrites),
+		Ledger:       m.ledger,
 		EventOf:      httpapi.EventOf,
 	}, t, m.log)
 }

@@ -48,6 +48,7 @@ func TestDefaultsLeaveRoom(t *testing.T) {
 
 func TestRefusals(t *testing.T) {
 	p := Settings{"memory": 2 * mb, "memory@team:big": 7 * mb, "memory.total": 8 * mb, "memory_of_others": 1}.Pool(Memory)
+	p.limit.Soft = false
 	p.Add("team:shop", 3*mb) // what exists is recorded, whatever the limit
 	for _, c := range []struct {
 		account string
@@ -164,5 +165,18 @@ func TestMeter(t *testing.T) {
 	}
 	if uses := m.Uses(now.Add(time.Minute)); len(uses) != 1 || uses[0].Used != 630 || *uses[0].Allowed != 1200 {
 		t.Errorf("after a minute: %+v", uses)
+	}
+}
+
+// TestExcessOfOneAccount checks that an account that has grown far beyond its ceiling leaves room for another.
+func TestExcessOfOneAccount(t *testing.T) {
+	p := Settings{"memory": 100, "memory.total": 400}.Pool(Memory)
+	p.Add("greedy", 10_000)
+	if p.Room("greedy") != 0 || p.Room("modest") != 100 {
+		t.Errorf("the accounts have room for %d and %d, want 0 and 100", p.Room("greedy"), p.Room("modest"))
+	}
+	p.Add("greedy", -10_000)
+	if got := p.Room(""); got != 400 {
+		t.Errorf("%d of 400 are free after the refund", got)
 	}
 }

@@ -55,6 +55,9 @@ type Limit struct {
 	Total  int64            // for all accounts together, or Unlimited
 	// OpenToAnonymous applies only Total to the account without a name. In an open cluster, that account has all callers.
 	OpenToAnonymous bool
+	// Soft is set if an account can get beyond its ceiling without asking, as when the statuses of its tasks grow. That
+	// excess does not count against Total, or one account could leave the others nothing.
+	Soft bool
 	// JoinsTeams charges all teams to the account AllTeams; see Settings.JoinTeams.
 	JoinsTeams bool
 }
@@ -84,6 +87,14 @@ func (l *Limit) Of(account string) int64 {
 		return Unlimited
 	}
 	return l.Each
+}
+
+// counted returns the part of what an account holds that counts against Total.
+func (l *Limit) counted(account string, held int64) int64 {
+	if !l.Soft || account == "" && l.OpenToAnonymous {
+		return held
+	}
+	return min(held, l.Of(account), l.Total-l.Total/4)
 }
 
 // Room returns how much more an account can get. held is what it has, and all is what all accounts have together.

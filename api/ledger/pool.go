@@ -12,9 +12,10 @@ import (
 
 // Pool counts what each account holds of one Limit. All methods but Uses take constant time. Create it with NewPool.
 type Pool struct {
-	limit Limit
-	held  map[string]int64 // by account; has no zeros
-	all   int64            // their sum
+	limit   Limit
+	held    map[string]int64 // by account; has no zeros
+	all     int64            // their sum
+	counted int64            // the part of all that counts against the total; see Limit.Soft
 }
 
 // NewPool returns a pool of which nothing is in use.
@@ -30,18 +31,20 @@ func (p *Pool) Held(account string) int64 { return p.held[p.limit.Account(accoun
 func (p *Pool) All() int64 { return p.all }
 
 // Room returns how much more an account can get.
-func (p *Pool) Room(account string) int64 { return p.limit.Room(account, p.Held(account), p.all) }
+func (p *Pool) Room(account string) int64 { return p.limit.Room(account, p.Held(account), p.counted) }
 
 // Check returns an *Error unless an account has room for n more. It changes nothing.
 func (p *Pool) Check(account string, n int64) error {
-	return p.limit.Check(account, p.Held(account), p.all, n)
+	return p.limit.Check(account, p.Held(account), p.counted, n)
 }
 
 // Add charges n to an account, or refunds it if it is negative. It ignores the limit, so it also records what exists already.
 func (p *Pool) Add(account string, n int64) {
 	account = p.limit.Account(account)
 	p.all += n
-	if held := p.held[account] + n; held != 0 {
+	held := p.held[account] + n
+	p.counted += p.limit.counted(account, held) - p.limit.counted(account, held-n)
+	if held != 0 {
 		p.held[account] = held
 	} else {
 		delete(p.held, account)

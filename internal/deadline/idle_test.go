@@ -2,10 +2,12 @@ package deadline_test
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"testing"
 	"time"
 
@@ -68,4 +70,36 @@ func (w *watchedConn) Read(b []byte) (int, error) {
 		w.onClose()
 	}
 	return n, err
+}
+
+// remoteConn is a connection that only has an address, and notes its end.
+type remoteConn struct {
+	net.Conn
+	from   string
+	closed bool
+}
+
+func (c *remoteConn) RemoteAddr() net.Addr {
+	return net.TCPAddrFromAddrPort(netip.MustParseAddrPort(c.from))
+}
+
+func (c *remoteConn) Close() error {
+	c.closed = true
+	return nil
+}
+
+// TestFloodOfOneClient checks that a client with many connections, from any addresses of its IPv6 network, loses only its own.
+func TestFloodOfOneClient(t *testing.T) {
+	idle, modest := deadline.NewIdle(10), []*remoteConn{{from: "192.0.2.1:1"}, {from: "192.0.2.1:2"}}
+	for _, c := range modest {
+		idle.Set(c, true)
+	}
+	var flood []*remoteConn
+	for n := range 100 {
+		flood = append(flood, &remoteConn{from: fmt.Sprintf("[2001:db8::%d]:1", n)})
+		idle.Set(flood[n], true)
+	}
+	if modest[0].closed || modest[1].closed || !flood[91].closed || flood[92].closed {
+		t.Errorf("want the modest client's connections and the last 8 of the flood to stay: %+v, %+v", *modest[0], *flood[91])
+	}
 }

@@ -10,11 +10,13 @@ import (
 	"time"
 
 	"mezzo/access"
+	"mezzo/access/channel"
 	"mezzo/access/guard"
 	"mezzo/access/limits"
 	"mezzo/api/errs"
 	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/internal/deadline"
 	"mezzo/internal/lanes"
 	"mezzo/master/core"
 	"mezzo/master/loop"
@@ -25,6 +27,7 @@ type limiter struct {
 	guard                                 *guard.Guard
 	ledger                                *ledger.Ledger
 	requests, streams, callMemory, unsent *ledger.Shared // those of the ledger
+	public                                *ledger.Shared // by address: the requests of strangers on public paths
 	reads, decoders                       *lanes.Lanes   // by account: the work of handlers whose cost grows with their input
 
 	mu      sync.Mutex
@@ -40,16 +43,21 @@ func newLimiter(g *guard.Guard, l *ledger.Ledger, rates *v1.RateLimits) *limiter
 		guard: g, ledger: l, requests: l.Shared(ledger.Requests), streams: l.Shared(ledger.Streams),
 		callMemory: l.Shared(ledger.CallMemory), unsent: l.Shared(ledger.Unsent),
 		reads: lanes.New(laneWidth), decoders: lanes.New(laneWidth), tracker: limits.New(rates),
+		public: ledger.NewShared(ledger.Limit{What: "requests without a login", Each: 4096, Total: 16_384, Fix: "wait for their answers"}),
 	}
 }
 
 // charge returns a handler that counts each request of next while it is in progress. The guard must run before it.
 //
-// It does not count strangers on public paths. They share one account, so each of them could stop all logins and joins.
+// Strangers on public paths are counted by their address. With one account, each of them could stop all logins and joins.
 func (l *limiter) charge(area access.Area, next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if area != access.Public || guard.Caller(r.Context()).Owner() != "" {
-			done, err := l.requests.Open(guard.Account(r.Context()))
+		pool, account := l.requests, guard.Account(r.Context())
+		if area == access.Public && guard.Caller(r.Context()).Owner() == "" {
+			pool, account = l.public, deadline.ClientOf(r.RemoteAddr)
+		}
+		if channel.From(r.Context()).Machine.Kind == "" || pool != l.public { // the cluster's own machines are no strangers
+			done, err := pool.Open(account)
 			if err != nil {
 				fail(w, err)
 				return

@@ -43,3 +43,28 @@ func TestReadsOfOneAccount(t *testing.T) {
 		}
 	})
 }
+
+// TestStrangers checks that the unfinished requests of one address leave public paths open to another.
+func TestStrangers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		finish := make(chan struct{})
+		defer close(finish)
+		join := newLimiter(nil, ledger.New(nil), nil).charge(access.Public, func(_ http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodPost {
+				<-finish
+			}
+		})
+		send := func(method, from string) int {
+			w, r := httptest.NewRecorder(), &http.Request{Method: method, RemoteAddr: from}
+			join(w, r)
+			return w.Code
+		}
+		for range 4096 {
+			go send(http.MethodPost, "192.0.2.1:1")
+		}
+		synctest.Wait()
+		if own, other := send(http.MethodGet, "192.0.2.1:2"), send(http.MethodGet, "192.0.2.2:1"); own != 429 || other != 200 {
+			t.Errorf("the addresses get %d and %d, want 429 and 200", own, other)
+		}
+	})
+}

@@ -22,8 +22,9 @@ const (
 // inbox holds the calls and reads that wait for the loop. It gives each account an equal part of the loop's time, and limits
 // its writes to the log. Any goroutine may call put, close and len; only the loop calls the other methods.
 type inbox struct {
-	ready  chan struct{} // has a value after an account has become ready
-	writes *ledger.Meter // the rate of each account's writes to the log
+	ready  chan struct{}  // has a value after an account has become ready
+	writes *ledger.Meter  // the rate of each account's writes to the log
+	unsent *ledger.Shared // see checkUnsent
 
 	mu    sync.Mutex
 	queue ledger.Queue[request] // guarded by mu
@@ -33,8 +34,11 @@ type inbox struct {
 	stalled map[string]int64 // the accounts whose turn lasts until unsaved has shrunk, with the cost of that turn
 }
 
-func newInbox(writes *ledger.Meter) *inbox {
-	return &inbox{ready: make(chan struct{}, 1), writes: writes, unsaved: map[string]int64{}, stalled: map[string]int64{}}
+func newInbox(l *ledger.Ledger) *inbox {
+	return &inbox{
+		ready: make(chan struct{}, 1), writes: l.Meter(ledger.LogWrites), unsent: l.Shared(ledger.Unsent),
+		unsaved: map[string]int64{}, stalled: map[string]int64{},
+	}
 }
 
 // put adds a request of an account.
@@ -84,6 +88,7 @@ func (in *inbox) take() (account string, r request) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	account, r, _ = in.queue.Pop()
+	r.account = account
 	return account, r
 }
 

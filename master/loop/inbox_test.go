@@ -18,8 +18,8 @@ import (
 // runIdle runs a loop without agents and frameworks until stop is called.
 func runIdle(t *testing.T, term Term, limits ledger.Settings) (l *Loop, stop func()) {
 	t.Helper()
-	cfg := Config{Core: core.Config{
-		Master: &v1.MasterInfo{Id: new("m")}, AllocationInterval: time.Hour, RegistryGCInterval: time.Hour, Limits: limits,
+	cfg := Config{Ledger: ledger.New(limits), Core: core.Config{
+		Master: &v1.MasterInfo{Id: new("m")}, AllocationInterval: time.Hour, RegistryGCInterval: time.Hour,
 	}}
 	cfg.Core.Allocator.SetDefaults()
 	l, err := Load(cfg, term, slog.New(slog.DiscardHandler))

@@ -1,6 +1,7 @@
 package loop
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -46,8 +47,8 @@ type output struct {
 	viewer  chan<- *View  // gets the view; nil if the output is an effect
 	watcher *WatcherQueue // if set, gets the events that follow the view
 
-	account string // with saved: the account whose changes precede this output
-	saved   int64  // their bytes; if it is positive, the output is only that news
+	account string // the account whose call has caused it, or ""
+	saved   int64  // if it is positive, the output only reports that so many bytes of the account's changes are saved
 }
 
 // Loop is the event loop of one term, and the only user of that term's core. Handlers submit
@@ -89,12 +90,12 @@ type Loop struct {
 	fatal     error        // ends the loop
 }
 
-func newLoop(c *core.Core, log *slog.Logger, maxWatchers int, writes *ledger.Meter) *Loop {
+func newLoop(c *core.Core, log *slog.Logger, maxWatchers int, accounts *ledger.Ledger) *Loop {
 	return &Loop{
 		core:       c,
 		log:        log,
 		deferred:   LaunchValues{},
-		inbox:      newInbox(writes),
+		inbox:      newInbox(cmp.Or(accounts, ledger.New(nil))),
 		agentInbox: make(chan request, agentInboxSize),
 		pings:      make(chan struct{}),
 		lifetime:   newLifetime(),
@@ -225,6 +226,10 @@ func (l *Loop) handle(r request) {
 		}
 		l.performOrHold(output{effect: core.Reply{Err: err}, reply: r.reply})
 	default:
+		if err := checkUnsent(l.inbox.unsent, r); err != nil {
+			l.performOrHold(output{effect: core.Reply{Err: err}, reply: r.reply})
+			return
+		}
 		l.streams.update(r) // adds or removes a queue if the event opens or closes a stream
 		l.apply(r)
 	}
@@ -264,7 +269,7 @@ func (l *Loop) step(r request) {
 			l.deferred.update(e, r.values)
 		default:
 			// addTo attaches secret values to launches, and leaves other effects unchanged.
-			l.performOrHold(output{effect: l.deferred.addTo(r.values.addTo(e)), reply: r.reply})
+			l.performOrHold(output{effect: l.deferred.addTo(r.values.addTo(e)), reply: r.reply, account: r.account})
 		}
 	}
 }
@@ -311,7 +316,7 @@ func (l *Loop) perform(o output) {
 		o.viewer <- o.view
 		return
 	}
-	if disconnect, handled := l.streams.perform(o.effect); handled {
+	if disconnect, handled := l.streams.perform(o.account, o.effect); handled {
 		if disconnect != nil { // the peer's queue overflowed, and the core must learn of the disconnect
 			l.followUps = append(l.followUps, disconnect)
 		}

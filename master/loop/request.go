@@ -13,6 +13,7 @@ import (
 // event, return a view of the state, inspect the core, access the vault of secrets, or unsubscribe a
 // watcher, which is an operator's subscription to events.
 type request struct {
+	account   string // pays for it; set when it leaves the inbox of calls
 	event     core.Event
 	values    LaunchValues      // if the event launches tasks: the values of their secrets
 	reply     chan<- core.Reply // gets the reply to the event; capacity 1; nil if nobody waits for it

@@ -1,6 +1,7 @@
 package loop
 
 import (
+	"errors"
 	"fmt"
 	"sync"
 
@@ -30,23 +31,29 @@ func NewFrameworkQueues(unsent *ledger.Shared) *outbox.Group[*scheduler.Event] {
 
 // agentQueueScale multiplies the size limit of an agent's queue. An overflow closes the agent's
 // stream, which all frameworks depend on, so the queue must have room for several frameworks
-// launching their largest tasks at once. bounds.OnAgent limits the size of one framework's tasks.
+// launching their largest tasks at once. bounds.OnAgent limits the size of one account's tasks.
 const agentQueueScale = 8
 
-// NewAgentQueues returns the group of the outgoing queues to agents. The size of a RunTask is that
-// of its task and secrets. Its FrameworkInfo does not count, because all of the framework's messages
-// share one copy.
-func NewAgentQueues() *outbox.Group[*link.FromMaster] {
-	return &outbox.Group[*link.FromMaster]{Scale: agentQueueScale, Size: func(m *link.FromMaster) int {
-		if r := m.GetRunTask(); r != nil {
-			n := proto.Size(r.GetTask())
-			for _, s := range r.GetSecrets() {
-				n += len(s.GetValue())
-			}
-			return n
-		}
-		return proto.Size(m)
-	}}
+// NewAgentQueues returns the group of the outgoing queues to agents.
+func NewAgentQueues(unsent *ledger.Shared) *outbox.Group[*link.FromMaster] {
+	return &outbox.Group[*link.FromMaster]{
+		Unsent: unsent, Scale: agentQueueScale, Size: func(m *link.FromMaster) int { return proto.Size(m) },
+	}
+}
+
+// checkUnsent refuses a call that can send much to agents while its account has used up its ceiling on unsent messages. A
+// tenant could otherwise launch and tear down faster than an agent reads, until the queue that all tenants share overflows.
+//
+// Errors: errs.Exhausted.
+func checkUnsent(unsent *ledger.Shared, r request) error {
+	call, ok := r.event.(core.SchedulerCall)
+	if kind := call.Call.GetType(); !ok || kind != scheduler.Call_ACCEPT && kind != scheduler.Call_MESSAGE {
+		return nil
+	}
+	if full, ok := errors.AsType[*ledger.Error](unsent.Check(r.account, 1)); ok && full.IsOwn() {
+		return fmt.Errorf("%s: %w", errs.Text(full), errs.Exhausted) // without its type, so that the framework gets 503 and tries again
+	}
+	return nil
 }
 
 // streams maps the IDs by which the core addresses frameworks and agents to their outgoing queues.
@@ -86,7 +93,7 @@ func (l *Loop) QueryAgent(id ids.AgentID, q *link.HistoryQuery) error {
 	if !connected {
 		return fmt.Errorf("it is disconnected: %w", errs.Unavailable)
 	}
-	a.PushOrDrop(&link.FromMaster{Message: &link.FromMaster_HistoryQuery{HistoryQuery: q}})
+	a.PushOrDrop("", &link.FromMaster{Message: &link.FromMaster_HistoryQuery{HistoryQuery: q}})
 	return nil
 }
 
@@ -108,8 +115,8 @@ func (s *streams) update(r request) {
 
 // perform carries out an effect that sends to a stream or closes it; handled is false for other
 // effects. If the peer's queue overflows, perform aborts the stream and returns a disconnect event,
-// which the caller must apply to the core.
-func (s *streams) perform(e core.Effect) (disconnect core.Event, handled bool) {
+// which the caller must apply to the core. account is the one whose call has caused the effect, or "".
+func (s *streams) perform(account string, e core.Effect) (disconnect core.Event, handled bool) {
 	switch e := e.(type) {
 	case core.SendFramework:
 		if q := s.frameworks[e.Stream]; q != nil && !q.Push(e.Event) {
@@ -125,8 +132,8 @@ func (s *streams) perform(e core.Effect) (disconnect core.Event, handled bool) {
 	case core.SendAgent:
 		q := s.agents[e.Conn]
 		if q != nil && e.Message.GetExecutorMessage() != nil {
-			q.PushOrDrop(e.Message) // best effort: the API allows these messages to be dropped
-		} else if q != nil && !q.Push(e.Message) {
+			q.PushOrDrop(account, e.Message) // best effort: the API allows these messages to be dropped
+		} else if q != nil && !q.PushFor(account, e.Message) {
 			q.Abort(ErrSlow)
 			s.removeAgent(e.Conn)
 			return core.AgentDisconnected{Conn: e.Conn}, true

@@ -16,12 +16,12 @@ func TestQueryAgent(t *testing.T) {
 	l := newLoop(nil, slog.New(slog.DiscardHandler), 0, nil)
 	queues := map[core.ConnID]*AgentQueue{}
 	hello := func(conn core.ConnID) {
-		queues[conn] = NewAgentQueues().NewQueue()
+		queues[conn] = NewAgentQueues(nil).NewQueue()
 		l.streams.update(request{event: core.AgentHello{Conn: conn, Hello: &link.Hello{}}, agent: queues[conn]})
 	}
 	welcome := func(conn core.ConnID) {
 		w := &link.Welcome{AgentId: &v1.AgentID{Value: new("a1")}}
-		l.streams.perform(core.SendAgent{Conn: conn, Message: &link.FromMaster{Message: &link.FromMaster_Welcome{Welcome: w}}})
+		l.streams.perform("", core.SendAgent{Conn: conn, Message: &link.FromMaster{Message: &link.FromMaster_Welcome{Welcome: w}}})
 	}
 	query := func(when string, want error) {
 		t.Helper()
@@ -35,7 +35,7 @@ func TestQueryAgent(t *testing.T) {
 	query("after the Welcome", nil)
 	hello(2)
 	welcome(2)
-	l.streams.perform(core.CloseAgent{Conn: 1})
+	l.streams.perform("", core.CloseAgent{Conn: 1})
 	query("after the old stream has closed", nil)
 	if sent, _, _ := queues[2].Take(); len(sent) != 2 || sent[1].GetHistoryQuery() == nil {
 		t.Errorf("the agent gets %v", sent)

@@ -1,7 +1,6 @@
 package loop
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -30,10 +29,10 @@ type Term interface {
 
 // Config configures the loop of one term.
 type Config struct {
-	Core         core.Config   // configures the term's core
-	StoreTimeout time.Duration // how long saving a change may take before the loop exits
-	MaxWatchers  int           // beyond this, the account with the most watchers loses its oldest
-	Writes       *ledger.Meter // limits each account's writes to the log; nil: a meter of this term alone
+	Core         core.Config    // configures the term's core
+	StoreTimeout time.Duration  // how long saving a change may take before the loop exits
+	MaxWatchers  int            // beyond this, the account with the most watchers loses its oldest
+	Ledger       *ledger.Ledger // the accounts that outlive the term; nil: new ones with the default limits
 
 	// EventOf returns the event that tells watchers of an effect, or nil if there is none.
 	EventOf func(core.Effect) *master.Event
@@ -55,7 +54,7 @@ func Load(cfg Config, t Term, log *slog.Logger) (*Loop, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := newLoop(c, log, cfg.MaxWatchers, cmp.Or(cfg.Writes, ledger.NewMeter(cfg.Core.Limits.Limit(ledger.LogWrites))))
+	l := newLoop(c, log, cfg.MaxWatchers, cfg.Ledger)
 	l.watchers.eventOf = cfg.EventOf
 	l.vault = vault.New(saved.Secrets, core.Accounts(c))
 	l.gate = gate.New[output](t, cfg.StoreTimeout, l.commits.Add)

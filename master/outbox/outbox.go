@@ -35,8 +35,8 @@ const (
 type Group[M any] struct {
 	Size  func(M) int // size of a message in bytes
 	Scale int         // multiplies MaxQueueBytes, MaxGroupBytes and FairQueueBytes; 0 means 1
-	// Unsent, if it is set, takes the place of MaxGroupBytes. Only the queues of an account that has used up its part are
-	// then held to FairQueueBytes.
+	// Unsent, if it is set, is charged for the messages of accounts. For a queue of one account, it takes the place of
+	// MaxGroupBytes: only the queues of an account that has used up its part are held to FairQueueBytes.
 	Unsent *ledger.Shared
 	bytes  atomic.Int64 // size of the messages in all queues of the group
 }
@@ -44,7 +44,7 @@ type Group[M any] struct {
 // Queue buffers the messages for one peer. All methods are safe for concurrent use.
 type Queue[M any] struct {
 	group   *Group[M]
-	account string        // pays for the waiting messages
+	account string        // pays for the messages of Push
 	ready   chan struct{} // holds one token while there is something to take
 	ended   chan struct{} // closed when the queue is closed
 
@@ -59,6 +59,7 @@ type Queue[M any] struct {
 type entry[M any] struct {
 	message M
 	size    int
+	account string // pays for it; empty: no account does
 }
 
 // NewQueue returns an empty queue.
@@ -76,7 +77,10 @@ func (g *Group[M]) scale() int { return max(1, g.Scale) }
 
 // Push adds m. It returns false if m does not fit. An empty queue accepts a message of any
 // size. A closed queue accepts every message and drops it.
-func (q *Queue[M]) Push(m M) bool {
+func (q *Queue[M]) Push(m M) bool { return q.PushFor(q.account, m) }
+
+// PushFor is Push for a message that an account has caused in a queue that all accounts share.
+func (q *Queue[M]) PushFor(account string, m M) bool {
 	size := q.group.Size(m)
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -87,40 +91,40 @@ func (q *Queue[M]) Push(m M) bool {
 	if q.bytes > 0 && (after > scale*MaxQueueBytes || after > scale*FairQueueBytes && q.isCrowded(size)) {
 		return false
 	}
-	q.waiting = append(q.waiting, entry[M]{m, size})
-	q.addBytesLocked(size)
+	q.waiting = append(q.waiting, entry[M]{m, size, account})
+	q.addBytesLocked(account, size)
 	q.signal()
 	return true
 }
 
 // isCrowded reports whether the group, or the queue's account, has no room for size more bytes.
 func (q *Queue[M]) isCrowded(size int) bool {
-	if g := q.group; g.Unsent != nil {
+	if g := q.group; g.Unsent != nil && q.account != "" {
 		return g.Unsent.Check(q.account, int64(size)) != nil
 	}
 	return q.group.Bytes()+int64(size) > int64(q.group.scale()*MaxGroupBytes)
 }
 
-// PushOrDrop is a best-effort Push for messages that may be lost. To leave room for the messages
+// PushOrDrop is a best-effort PushFor for messages that may be lost. To leave room for the messages
 // that must be delivered, it drops m if the queue already holds more than half of MaxQueueBytes or,
 // while the group is full, more than FairQueueBytes.
-func (q *Queue[M]) PushOrDrop(m M) {
+func (q *Queue[M]) PushOrDrop(account string, m M) {
 	scale := q.group.scale()
 	q.mu.Lock()
 	overHalf := q.bytes > scale*MaxQueueBytes/2
 	overFairShare := q.group.Bytes() > int64(scale*MaxGroupBytes) && q.bytes > scale*FairQueueBytes
 	q.mu.Unlock()
 	if !overHalf && !overFairShare {
-		q.Push(m)
+		q.PushFor(account, m)
 	}
 }
 
-// addBytesLocked adjusts the byte counts of the queue and its group. The caller holds mu.
-func (q *Queue[M]) addBytesLocked(size int) {
+// addBytesLocked adjusts the byte counts of the queue, its group and an account. The caller holds mu.
+func (q *Queue[M]) addBytesLocked(account string, size int) {
 	q.bytes += size
 	q.group.bytes.Add(int64(size))
-	if q.group.Unsent != nil {
-		q.group.Unsent.Add(q.account, int64(size))
+	if q.group.Unsent != nil && account != "" {
+		q.group.Unsent.Add(account, int64(size))
 	}
 }
 
@@ -136,8 +140,10 @@ func (q *Queue[M]) Close(reason error) {
 func (q *Queue[M]) Abort(reason error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	for _, e := range q.waiting {
+		q.addBytesLocked(e.account, -e.size)
+	}
 	q.waiting = nil
-	q.addBytesLocked(-q.bytes)
 	q.closeLocked(reason)
 }
 
@@ -180,10 +186,10 @@ func (q *Queue[M]) Take() (batch []M, closed bool, reason error) {
 	for len(q.waiting) > 0 && size < batchBytes {
 		batch = append(batch, q.waiting[0].message)
 		size += q.waiting[0].size
+		q.addBytesLocked(q.waiting[0].account, -q.waiting[0].size)
 		q.waiting[0] = entry[M]{} // don't let the backing array retain the message
 		q.waiting = q.waiting[1:]
 	}
-	q.addBytesLocked(-size)
 	if len(q.waiting) > 0 {
 		q.signal()
 		return batch, false, nil

@@ -42,11 +42,11 @@ func TestBounds(t *testing.T) {
 		}
 	}
 	before := g.Bytes()
-	fullQueue.PushOrDrop("an optional message")
+	fullQueue.PushOrDrop("", "an optional message")
 	if g.Bytes() != before {
 		t.Error("a full queue accepted a best-effort message")
 	}
-	small.PushOrDrop("an optional message")
+	small.PushOrDrop("", "an optional message")
 	if g.Bytes() == before {
 		t.Error("a queue with room dropped a best-effort message")
 	}
@@ -103,8 +103,8 @@ func TestPushOrDropScales(t *testing.T) {
 	g := &Group[int]{Size: func(size int) int { return size }, Scale: scale}
 	q := g.NewQueue()
 	q.Push(scale * MaxQueueBytes / 2)
-	q.PushOrDrop(1) // accepted: the queue is exactly half full
-	q.PushOrDrop(1) // dropped: it is more than half full
+	q.PushOrDrop("", 1) // accepted: the queue is exactly half full
+	q.PushOrDrop("", 1) // dropped: it is more than half full
 	if n := g.Bytes() - scale*MaxQueueBytes/2; n != 1 {
 		t.Errorf("a half-full queue accepted %d messages, want 1", n)
 	}

@@ -120,7 +120,8 @@ func CheckLoad(f *Framework, a *Agent, x *Executor, tasks ...*v1.TaskInfo) error
 		delta = delta.add(x.load())
 	}
 	held := a.shares[f.payer()]
-	if err := bounds.OnAgent.CheckTotal(held.count+delta.count, held.bytes+delta.bytes); err != nil {
+	repeated := (a.loads[f.id].count + delta.count) * f.infoBytes // each launch carries the framework's description
+	if err := bounds.OnAgent.CheckTotal(held.count+delta.count, held.bytes+delta.bytes+repeated); err != nil {
 		return fmt.Errorf("%w; %s", err, loadFix)
 	}
 	return cmp.Or(

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tidwall/btree"
+	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/ids"
 	"mezzo/api/ledger"
@@ -62,8 +63,9 @@ func (t *Tracker) Len() int { return t.tasks }
 type Framework struct {
 	id      ids.FrameworkID
 	tracker *Tracker
-	// Describe derives these two fields from the FrameworkInfo.
+	// Describe derives these three fields from the FrameworkInfo.
 	account        string // pays for its tasks and executors
+	infoBytes      int    // the encoded size of the FrameworkInfo
 	partitionAware bool   // The framework has the PARTITION_AWARE capability.
 
 	// tasks contains the framework's tasks on registered agents. It is a copy-on-write B-tree, so
@@ -101,6 +103,7 @@ func (t *Tracker) AddFramework(info *v1.FrameworkInfo) *Framework {
 // Describe updates f from a new FrameworkInfo.
 func (f *Framework) Describe(info *v1.FrameworkInfo) {
 	f.tracker.setAccount(f, info.GetPrincipal())
+	f.infoBytes = proto.Size(info)
 	f.partitionAware = slices.ContainsFunc(info.GetCapabilities(), func(c *v1.FrameworkInfo_Capability) bool {
 		return c.GetType() == v1.FrameworkInfo_Capability_PARTITION_AWARE
 	})
