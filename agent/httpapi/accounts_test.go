@@ -1,7 +1,11 @@
 package httpapi
 
 import (
+	"archive/tar"
+	"bytes"
+	"compress/gzip"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -16,12 +20,13 @@ import (
 
 	"mezzo/access"
 	"mezzo/access/guard"
+	"mezzo/api/backup"
 	"mezzo/api/ids"
 	"mezzo/internal/testenv"
 )
 
-// newClosedServer returns a test server that needs logins. A token is the name of a login, or "container:ID". All logins are
-// admins, so that each can use the server's one task.
+// newClosedServer returns a test server that needs logins. A token is the name of a login, "framework:NAME" or
+// "container:ID". Logins of the first kind are admins, so that each can use the server's one task.
 func newClosedServer(t *testing.T) (s *Server, running ids.ContainerID) {
 	t.Helper()
 	s = newTestServer(t)
@@ -33,6 +38,9 @@ func newClosedServer(t *testing.T) (s *Server, running ids.ContainerID) {
 		Log: quiet, Audit: quiet, Token: func(text string) (access.Caller, error) {
 			if id, ok := strings.CutPrefix(text, "container:"); ok {
 				return access.Caller{Container: &access.Container{ID: ids.ContainerID(id)}}, nil
+			}
+			if name, ok := strings.CutPrefix(text, "framework:"); ok {
+				return access.Caller{Principal: name, Level: access.Framework}, nil
 			}
 			return access.Caller{Principal: text, Level: access.Admin}, nil
 		},
@@ -143,5 +151,33 @@ func TestFollowersLeaveInotify(t *testing.T) {
 	testenv.Until(t, "all followers have opened the output", func() bool { return open(stdout) >= n })
 	if got := open("anon_inode:inotify"); got > int(watcherLimit.Each) {
 		t.Errorf("%d followers of one login have %d inotify instances", n, got)
+	}
+}
+
+// TestImportsAreShared lets one login import volumes of 4 MiB until it is refused. Another must still import one.
+func TestImportsAreShared(t *testing.T) {
+	s, _ := newClosedServer(t)
+	s.WorkDir, s.ImportHeadroom = testenv.SmallDisk(t, 128), 0.1
+	var archive bytes.Buffer
+	compressed := gzip.NewWriter(&archive)
+	files := tar.NewWriter(compressed)
+	err := files.WriteHeader(&tar.Header{Name: "data", Size: 4 << 20, Mode: 0o600})
+	_, writeErr := files.Write(bytes.Repeat([]byte("x"), 4<<20))
+	if err := errors.Join(err, writeErr, files.Close(), compressed.Close()); err != nil {
+		t.Fatal(err)
+	}
+	importAll := func(login string) (n int) {
+		for ; ; n++ {
+			target := fmt.Sprintf("%s?name=v%d&role=%s&principal=%[3]s", backup.VolumePath, n, login)
+			r, w := httptest.NewRequest(http.MethodPut, target, bytes.NewReader(archive.Bytes())), httptest.NewRecorder()
+			r.Header.Set("Authorization", "Bearer framework:"+login)
+			if s.ServeHTTP(w, r); w.Code != http.StatusOK {
+				t.Log(w.Body)
+				return n
+			}
+		}
+	}
+	if first, second := importAll("greedy"), importAll("second"); first < 15 || second < 1 {
+		t.Errorf("the logins have imported %d and %d volumes", first, second)
 	}
 }

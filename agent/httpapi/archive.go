@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"mezzo/access"
+	"mezzo/access/guard"
 	"mezzo/agent/launch"
 	"mezzo/agent/sandbox"
 	"mezzo/agent/task"
@@ -237,8 +238,16 @@ func (s archiveAPI) importVolume(w http.ResponseWriter, r *http.Request, v backu
 		}
 		name = backup.ImportName(v.Name)
 	}
+	minFree := s.ImportHeadroom
+	if level := guard.Caller(r.Context()).Level; level == access.Member || level == access.Framework { // an admin may need all of the disk
+		others, err := sandbox.RoomForOthers(r.Context(), s.WorkDir, v.Principal)
+		if err != nil {
+			return err
+		}
+		minFree = max(minFree, others)
+	}
 	err := sandbox.ImportNamed(s.WorkDir, owner, name, func(dir string) error {
-		return tarball.UnpackVolume(r.Context(), steadyBody{r, http.NewResponseController(w)}, dir, s.ImportHeadroom)
+		return tarball.UnpackVolume(r.Context(), steadyBody{r, http.NewResponseController(w)}, dir, minFree)
 	})
 	if err == nil {
 		s.Guard.AuditChange(r, "imported "+describeVolume(v))

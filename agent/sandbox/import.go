@@ -1,6 +1,7 @@
 package sandbox
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -13,6 +14,7 @@ import (
 	"mezzo/api/backup"
 	"mezzo/api/errs"
 	"mezzo/internal/atomicfile"
+	"mezzo/internal/diskspace"
 	"mezzo/internal/pristine"
 	"mezzo/internal/tenantfs"
 )
@@ -60,6 +62,29 @@ func ImportNamed(workDir string, o workdir.Owner, name string, fill func(dir str
 		err = atomicfile.SyncDir(dir) // all of them may be new
 	}
 	return err
+}
+
+// RoomForOthers returns the fraction of the disk that a principal's import must leave free. By the rule of package ledger, that is a
+// quarter of what is free together with what its named volumes take. So further imports get the principal no more.
+func RoomForOthers(ctx context.Context, workDir, principal string) (float64, error) {
+	all, err := ListNamed(workDir)
+	space, spaceErr := diskspace.Of(workDir)
+	if err != nil || spaceErr != nil {
+		return 0, errors.Join(err, spaceErr)
+	}
+	var held tenantfs.Use
+	own := filepath.Base(workdir.NamedVolumesDir(workDir, workdir.Owner{Principal: principal}))
+	for _, v := range all {
+		if filepath.Base(filepath.Dir(filepath.Dir(v.Path))) != own {
+			continue
+		}
+		if err := tenantfs.Measure(ctx, v.Path, &held); err != nil {
+			return 0, err
+		}
+	}
+	space.FreeBytes += uint64(held.Bytes)
+	space.FreeInodes += uint64(held.Files)
+	return space.Free() / 4, nil
 }
 
 // The data for a persistent volume is imported as the named volume backup.ImportName, and the CREATE takes it over. So it

@@ -2,6 +2,7 @@
 //
 //	DIR/trees/KEY/files        an unpacked bundle; KEY is made of its owner and its digest
 //	DIR/trees/KEY/size         the bytes that it takes on disk
+//	DIR/trees/KEY/count        the number of its files
 //	DIR/pins/CONTAINER/KEY     an empty file: the container mounts that bundle
 //	DIR/tmp/                   bundles that are being unpacked or removed
 //
@@ -24,6 +25,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -31,10 +33,14 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mezzo/api/errs"
+	"mezzo/api/ledger"
+	"mezzo/api/readable"
+	"mezzo/api/teams"
 	"mezzo/internal/bundle"
 	"mezzo/internal/diskspace"
 	"mezzo/internal/lanes"
 	"mezzo/internal/tenantfs"
+	"mezzo/internal/tenantfs/tarball"
 )
 
 // Source downloads bundles. *images.Masters implements it.
@@ -44,24 +50,29 @@ type Source interface {
 
 // Cache holds the bundles of one agent. It touches no file before its first bundle, and is safe for concurrent use.
 //
-// Errors of Pin and Copy: those of the Source and of bundle.Unpack; errs.Exhausted if the disk is full.
+// Errors of Pin and Copy: those of the Source and of bundle.Unpack; errs.Exhausted if the disk is full, or the owner has its
+// share of it.
 type Cache struct {
-	dir      string
-	source   Source
-	fetching *lanes.Lanes // lets one caller at a time fetch a tree, by its key
-	cleanTmp sync.Once    // removes what an earlier process left in DIR/tmp
-	mu       sync.Mutex   // held while a pin is added, and while unpinned trees are chosen and moved away
+	dir       string
+	source    Source
+	fetching  *lanes.Lanes // lets one caller at a time fetch a tree, by its key
+	unpacking *lanes.Lanes // limits the downloads of each owner, whose space is checked only afterwards
+	cleanTmp  sync.Once    // removes what an earlier process left in DIR/tmp
+	mu        sync.Mutex   // held while a pin is added, and while unpinned trees are chosen and moved away
 }
+
+// maxUnpacking is the number of bundles that one owner can fetch at a time.
+const maxUnpacking = 3
 
 // New returns a Cache in a directory that only root can enter.
 func New(dir string, source Source) *Cache {
-	return &Cache{dir: dir, source: source, fetching: lanes.New(1)}
+	return &Cache{dir: dir, source: source, fetching: lanes.New(1), unpacking: lanes.New(maxUnpacking)}
 }
 
 // Pin returns the directory with the files of an owner's bundle, which every user can read. It stays until
 // Release is called for the container, which must be a valid file name. The caller must not change it.
 func (c *Cache) Pin(ctx context.Context, container, owner string, d digest.Digest) (string, error) {
-	key := fmt.Sprintf("%x-%s", sha256.Sum256([]byte(owner)), d.Encoded())
+	key := keyPrefix(owner) + d.Encoded()
 	if err := c.addPin(container, key); err != nil {
 		return "", classify(err)
 	}
@@ -78,8 +89,53 @@ func (c *Cache) Pin(ctx context.Context, container, owner string, d digest.Diges
 		if err := seal(files); err != nil {
 			return err
 		}
+		if err := c.checkShare(owner, costOf(filepath.Dir(files))); err != nil {
+			return err
+		}
 		return os.Rename(filepath.Dir(files), tree)
 	})
+}
+
+// keyPrefix returns the beginning of the keys of an owner's trees.
+func keyPrefix(owner string) string { return fmt.Sprintf("%x-", sha256.Sum256([]byte(owner))) }
+
+// costOf returns what seal has recorded of a tree. A record that a crash has lost counts as 0.
+func costOf(tree string) tarball.Cost {
+	read := func(name string) int64 {
+		text, _ := os.ReadFile(filepath.Join(tree, name))
+		n, _ := strconv.ParseInt(string(text), 10, 64)
+		return n
+	}
+	return tarball.Cost{Bytes: read("size"), Files: read("count")}
+}
+
+// checkShare returns an errs.Exhausted unless an owner may keep a tree that it has just unpacked. The rule is that for images.
+func (c *Cache) checkShare(owner string, added tarball.Cost) error {
+	if owner == "" {
+		return nil
+	}
+	trees, err := os.ReadDir(filepath.Join(c.dir, "trees"))
+	space, spaceErr := diskspace.Of(c.dir)
+	if err != nil || spaceErr != nil {
+		return errors.Join(err, spaceErr)
+	}
+	var held tarball.Cost
+	prefix := keyPrefix(owner)
+	for _, tree := range trees {
+		if strings.HasPrefix(tree.Name(), prefix) {
+			held = held.Plus(costOf(filepath.Join(c.dir, "trees", tree.Name())))
+		}
+	}
+	free := tarball.Cost{Bytes: int64(space.FreeBytes), Files: int64(space.FreeInodes)}
+	if space.Inodes == 0 { // the file system has no limit
+		free.Files = ledger.Unlimited
+	}
+	if added.FitsShare(held, free.Plus(added)) {
+		return nil
+	}
+	return fmt.Errorf("the uploaded files of %.300s take %s in %d files on this agent, but a tenant must leave a quarter of its room to "+
+		"others: end tasks that mount large ones, or use another agent: %w",
+		teams.Describe(owner), readable.Bytes(float64(held.Bytes)), held.Files, errs.Exhausted)
 }
 
 func (c *Cache) addPin(container, key string) error {
@@ -99,6 +155,11 @@ func (c *Cache) Copy(ctx context.Context, owner string, d digest.Digest, use fun
 
 // unpack downloads a bundle into TMP/files, and calls use with that path. It then removes TMP, unless use has moved it.
 func (c *Cache) unpack(ctx context.Context, owner string, d digest.Digest, modes bundle.Modes, use func(files string) error) (err error) {
+	leave, err := c.unpacking.Enter(ctx, owner)
+	if err != nil {
+		return err
+	}
+	defer leave()
 	tmp, err := c.tmpName()
 	if err != nil {
 		return classify(err)
@@ -131,7 +192,9 @@ const maxSingleSyncs = 100
 func seal(files string) error {
 	const block = 4096
 	size, paths := int64(0), []string{filepath.Dir(files)}
+	count := int64(0)
 	err := tenantfs.Walk(context.Background(), files, func(e *tenantfs.Entry) error {
+		count++
 		size += e.Stat.Size + block
 		path, err := e.Path()
 		if !e.IsSymlink() && len(paths) <= maxSingleSyncs {
@@ -156,7 +219,8 @@ func seal(files string) error {
 			return err
 		}
 	}
-	return os.WriteFile(filepath.Join(filepath.Dir(files), "size"), strconv.AppendInt(nil, size, 10), 0o600)
+	return errors.Join(os.WriteFile(filepath.Join(filepath.Dir(files), "size"), strconv.AppendInt(nil, size, 10), 0o600),
+		os.WriteFile(filepath.Join(filepath.Dir(files), "count"), strconv.AppendInt(nil, count, 10), 0o600))
 }
 
 // The cache keeps the most recently used of the trees without a pin, within these limits.
