@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"mezzo/api/grant"
+	"mezzo/api/network/reach"
 )
 
 // Action is an operation that a caller can be allowed or denied. Its value is the key under which an
@@ -99,6 +100,10 @@ const PublishPorts Action = "publish_ports"
 // UseHost allows a task to access parts of its agent's machine. Its objects are the Host constants. Mesos has no such action.
 const UseHost Action = "use_host"
 
+// ReachAddresses allows the tasks of a team or a framework's login to connect to addresses outside the cluster network.
+// Package reach describes its objects. Mesos has no such action.
+const ReachAddresses Action = reach.Action
+
 // Actions on the secrets of tasks; Mesos has none of them. Their objects are PRINCIPAL/NAME, and "ann/%" stands
 // for all secrets of ann. The principal of the team shop is team:shop.
 const (
@@ -123,6 +128,8 @@ const (
 	HostArchives     = grant.Archives
 	HostCapabilities = grant.Capabilities
 	HostPrivileged   = grant.Privileged
+	HostRealtime     = grant.Realtime
+	HostNetwork      = grant.Network
 )
 
 // kind describes the objects that an action applies to.
@@ -198,6 +205,7 @@ var kinds = map[Action]kind{
 
 	PublishPorts:    {field: "ports"},
 	UseHost:         {field: "features"},
+	ReachAddresses:  {field: "addresses"},
 	ManageAuthority: {field: "machines"},
 	ManageAccess:    {field: "logins"},
 	Diagnose:        {field: "machines"},

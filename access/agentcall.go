@@ -1,10 +1,13 @@
 package access
 
 import (
+	"slices"
+
 	"mezzo/api/grant"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
+	"mezzo/api/network/request"
 )
 
 // Node is the agent's state as AgentCall needs it. Calls name containers only by ID, but rules apply
@@ -21,6 +24,7 @@ type ParentContainer struct {
 	Principal     string // its framework's principal
 	FrameworkUser string // the default user of containers nested in it
 	Image         bool   // it runs in an image; if false, it is assumed to see the host's files
+	HostNetwork   bool   // it asks for no network of its own
 
 	Grant *grant.Grant // the grant that it was launched with
 }
@@ -89,7 +93,9 @@ func onLaunch(
 		user := command.GetUser()
 		if id(c).GetParent() == nil {
 			// A standalone container has no default user. HostUse treats the empty user as root.
-			return append(HostUse("", command, info), Need{Action: LaunchStandaloneContainers, Object: Object{Value: user}})
+			network, _ := request.OfContainer(info) // an invalid one is refused later
+			launch := Need{Action: LaunchStandaloneContainers, Object: Object{Value: user}}
+			return slices.Concat(HostUse("", command, info), NetworkUse(network), []Need{launch})
 		}
 		outermost := outermostObject(id(c), node)
 		parent := node.Container(id(c).GetParent())

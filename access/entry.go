@@ -7,6 +7,7 @@ import (
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
+	"mezzo/api/network/request"
 	"mezzo/api/teams"
 )
 
@@ -16,7 +17,9 @@ import (
 // to enter it, a caller needs all of its Powers.
 
 // lastingFeatures lists the features of the host that a running container keeps. The others serve only its launch.
-var lastingFeatures = []string{grant.Root, grant.Files, grant.Paths, grant.Capabilities, grant.Privileged}
+var lastingFeatures = []string{
+	grant.Root, grant.Files, grant.Paths, grant.Capabilities, grant.Privileged, grant.Realtime, grant.Network,
+}
 
 // HostFeatures returns the access to the host that the processes of a container have. user is the one that it
 // runs as. The result is never nil.
@@ -28,6 +31,15 @@ func HostFeatures(user string, command *v1.CommandInfo, container *v1.ContainerI
 		}
 	}
 	return features
+}
+
+// NetworkFeatures returns what a task, an executor or a standalone container adds to its HostFeatures by the network that
+// it asks for. The result is never nil.
+func NetworkFeatures(r request.Request) []string {
+	if r.OnHost() {
+		return []string{HostNetwork}
+	}
+	return []string{}
 }
 
 // Entry describes a call that enters a container.

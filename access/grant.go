@@ -19,7 +19,7 @@ func (p *Policy) Grant(c Caller) *grant.Grant {
 // CallGrant returns what the container or session may use that c launches with a call of an agent's API. It
 // returns nil for other calls.
 //
-// A nested container may have its parent's user and its parent's access to the host's files. Anything else
+// A nested container may have its parent's user and its parent's access to the host's files and network. Anything else
 // needs a permission of the caller. The framework and its containers are also bound by the users in the grant
 // of the parent, so that nesting does not evade a rule for run_tasks.
 func (p *Policy) CallGrant(c Caller, call *agent.Call, node Node) *grant.Grant {
@@ -43,6 +43,9 @@ func (p *Policy) CallGrant(c Caller, call *agent.Call, node Node) *grant.Grant {
 		if parent.hasHostAccess(Need{Action: UseHost, Object: Object{Value: feature}}) {
 			allow(g.Host, feature)
 		}
+	}
+	if outermost.HostNetwork && outermost.Grant.Allows(HostNetwork) {
+		allow(g.Host, HostNetwork)
 	}
 	if c.Container != nil || p.Owns(c, outermost.Principal) {
 		for _, users := range outermost.Grant.GetUsers() {
@@ -104,7 +107,10 @@ func (p *Policy) permission(c Caller, a Action) *grant.Permission {
 			add(r.objects.values)
 		}
 	}
-	if a != UseHost {
+	if a == UseHost { // a level, or an open cluster, can allow these alone
+		add([]string{HostNetwork})
+		add([]string{HostRealtime})
+	} else {
 		add([]string{"root"}) // a level can forbid root alone
 	}
 	return out

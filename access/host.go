@@ -2,6 +2,7 @@ package access
 
 import (
 	"encoding/csv"
+	"math"
 	"path"
 	"regexp"
 	"slices"
@@ -67,6 +68,7 @@ func HostUse(user string, command *v1.CommandInfo, container *v1.ContainerInfo) 
 			}
 		}
 	}
+	features[HostRealtime] = wantsRealtime(container)
 	if container.GetDocker().GetPrivileged() || linux.GetSeccomp().GetUnconfined() {
 		features[HostPrivileged] = true
 	}
@@ -76,12 +78,48 @@ func HostUse(user string, command *v1.CommandInfo, container *v1.ContainerInfo) 
 		}
 	}
 	var needs []Need
-	for _, f := range []string{HostRoot, HostFiles, HostPaths, HostURIs, HostArchives, HostCapabilities, HostPrivileged} {
+	for _, f := range grant.Features {
 		if features[f] {
 			needs = append(needs, Need{Action: UseHost, Object: Object{Value: f}})
 		}
 	}
 	return needs
+}
+
+// NetworkUse returns the permission that a task or a standalone container needs for the network that it asks for. A
+// nested container needs none, because it shares the network of its parent.
+func NetworkUse(r request.Request) []Need {
+	if !r.OnHost() {
+		return nil
+	}
+	return []Need{{Action: UseHost, Object: Object{Value: HostNetwork}}}
+}
+
+// wantsRealtime reports whether a container asks for SYS_NICE, or for an rlimit that permits the same.
+func wantsRealtime(c *v1.ContainerInfo) bool {
+	linux := c.GetLinuxInfo()
+	capabilities := slices.Concat(linux.GetCapabilityInfo().GetCapabilities(), linux.GetEffectiveCapabilities().GetCapabilities())
+	isRlimit := func(l *v1.RLimitInfo_RLimit) bool {
+		hard := l.GetHard()
+		if l.Hard == nil {
+			hard = math.MaxUint64
+		}
+		return grant.RaisesPriority("RLIMIT_"+strings.TrimPrefix(l.GetType().String(), "RLMT_"), hard)
+	}
+	isOption := func(p *v1.Parameter) bool {
+		value := strings.ToUpper(p.GetValue())
+		switch strings.TrimLeft(p.GetKey(), "-") {
+		case "cap-add":
+			return slices.Contains([]string{"SYS_NICE", "ALL"}, strings.TrimPrefix(value, "CAP_"))
+		case "ulimit": // NAME=SOFT[:HARD], where -1 is no limit
+			name, limits, _ := strings.Cut(value, "=")
+			hard, _ := strconv.ParseInt(limits[strings.IndexByte(limits, ':')+1:], 10, 64)
+			return grant.RaisesPriority("RLIMIT_"+name, uint64(hard))
+		}
+		return false
+	}
+	return slices.Contains(capabilities, v1.CapabilityInfo_SYS_NICE) || slices.ContainsFunc(c.GetRlimitInfo().GetRlimits(), isRlimit) ||
+		slices.ContainsFunc(c.GetDocker().GetParameters(), isOption)
 }
 
 // remoteURI matches URIs that begin with a scheme. An agent treats all others as local paths, even "/a/b://../c".

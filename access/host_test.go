@@ -77,7 +77,7 @@ func TestHostUse(t *testing.T) {
 		{"joe", ``, `type: DOCKER docker { image: "x" parameters { key: "userns" value: "host" } }`, "privileged"},
 		{"joe", ``,
 			`type: DOCKER docker { image: "x" parameters { key: "v" value: "/etc:/x" } parameters { key: "cap-add" value: "all" } parameters { key: "device" value: "/dev/kvm" } }`,
-			"paths capabilities privileged"},
+			"paths capabilities privileged realtime"},
 		{"joe", ``,
 			`type: DOCKER docker { image: "x" parameters { key: "volume" value: "data:/x" } parameters { key: "mount" value: "type=tmpfs,target=/x" } }`,
 			""},
@@ -127,10 +127,10 @@ func TestLaunch(t *testing.T) {
 			t.Fatal(err)
 		}
 		var got []string
-		for _, n := range access.Launch(&v1.FrameworkInfo{User: &row.user}, task) {
+		for _, n := range access.Launch(&v1.FrameworkInfo{User: &row.user}, task, nil) {
 			got = append(got, n.Object.Value)
 		}
-		if strings.Join(got, " ") != row.want {
+		if strings.Join(got, " ") != strings.TrimSpace(row.want+" network") { // none of them asks for another
 			t.Errorf("%s %s: %q, want %q", row.user, row.task, got, row.want)
 		}
 	}

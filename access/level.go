@@ -47,11 +47,12 @@ const (
 	ownRoles           // those of the caller's teams; for a framework also *, the role with its name, and those below that
 	nonRootUsers       // users other than root
 	highPorts          // ports from 1024
+	hostNetwork        // the feature HostNetwork
 	allObjects
 )
 
 // adminOnly contains the actions with which a caller could take over machines, or look into them.
-var adminOnly = map[Action]bool{UseHost: true, RegisterAgents: true, ManageAuthority: true, ManageAccess: true, Diagnose: true}
+var adminOnly = map[Action]bool{RegisterAgents: true, ManageAuthority: true, ManageAccess: true, Diagnose: true}
 
 // These tables list the permissions of the Viewer, Member and Framework levels.
 // Actions that are not listed are forbidden.
@@ -90,6 +91,8 @@ func operatorGrant(a Action) scope {
 	switch {
 	case adminOnly[a]:
 		return noObjects
+	case a == UseHost: // with the other features, a task could take over its machine
+		return hostNetwork
 	case a == PutUploads || a == UseUploads: // replacing an image would run code with its owner's secrets
 		return ownObjects
 	case a == UseSecrets, a == ManageServices:
@@ -100,6 +103,9 @@ func operatorGrant(a Action) scope {
 
 // scope returns the objects on which this level allows action a.
 func (l Level) scope(a Action) scope {
+	if a == ReachAddresses { // it concerns tenants, whoever starts their tasks
+		return noObjects
+	}
 	switch l {
 	case Admin:
 		return allObjects
@@ -126,6 +132,8 @@ func (p *Policy) levelAllows(c Caller, n Need) bool {
 		return p.ownsRole(c, n.Object.Value)
 	case highPorts:
 		return !isLowPort(n.Object.Value)
+	case hostNetwork:
+		return n.Object.Value == HostNetwork
 	case nonRootUsers:
 		return !isRoot(n.Object.Value)
 	default:

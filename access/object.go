@@ -8,6 +8,10 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/grant"
+	"mezzo/api/network/reach"
+	"mezzo/api/network/request"
+	"mezzo/api/resources"
+	"mezzo/api/teams"
 )
 
 // objectless lists the actions whose requests never name an object.
@@ -36,6 +40,13 @@ func (a Action) checkObject(object string) error {
 	switch {
 	case slices.Contains(objectless, a):
 		return fmt.Errorf("%s has no particular objects: leave out %q: %w", a, object, errs.Invalid)
+	case a == ReachAddresses:
+		_, err := reach.Parse(object)
+		return err
+	case a == UseHost && object == grant.NetworkPrefix+"host":
+		why = "names no CNI network: the host's network is the feature " + grant.Network
+	case a == UseHost && isOwnNetwork(object):
+		why = "names no CNI network, and the tenant's own networks need no permission"
 	case a == UseHost && !slices.Contains(grant.Features, object) && !cniNetwork.MatchString(object):
 		why = "is not one of the features " + strings.Join(grant.Features, ", ") + ", or " + grant.NetworkPrefix + "NAME"
 	case a == PublishPorts && !isPort(object):
@@ -56,10 +67,24 @@ func (a Action) checkObject(object string) error {
 		why = "lacks the owner of the secret: write PRINCIPAL/NAME, or PRINCIPAL/% for all of its secrets"
 	case k.field == "agents" && agentID.MatchString(name):
 		why = "is the ID of an agent, but rules match its host name"
+	case k.field == "roles" && resources.ValidateRole(name) != nil:
+		return resources.ValidateRole(name)
+	case k.field == "teams" && teams.Of(name) != "":
+		why = "is the principal of a team, but these rules match its name: write " + teams.Of(name)
+	case k.field == "teams":
+		return teams.CheckName(name)
+	case strings.TrimSpace(name) != name:
+		why = "begins or ends with a space"
 	default:
 		return nil
 	}
 	return fmt.Errorf("%q %s: %w", object, why, errs.Invalid)
+}
+
+// isOwnNetwork reports whether an object of UseHost names a network that every task may ask for.
+func isOwnNetwork(object string) bool {
+	name, isNetwork := strings.CutPrefix(object, grant.NetworkPrefix)
+	return isNetwork && (request.IsMezzo(name) || name == "none")
 }
 
 // endpoints returns the objects of GetEndpoints, sorted.

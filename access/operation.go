@@ -7,6 +7,7 @@ import (
 
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/network/request"
 	"mezzo/api/reservations"
 	"mezzo/api/uploads"
 )
@@ -150,8 +151,8 @@ func CheckClaims(principal string, op *v1.Offer_Operation) error {
 // checks, and UseHost for their access to the agent's machine. The agent checks what really runs (see Policy.Grant).
 //
 // A task that names no user runs as the framework's user, even in a task group whose executor names a different one.
-// With an image, it runs as the image's user, which only the agent can know.
-func Launch(f *v1.FrameworkInfo, t *v1.TaskInfo) (needs []Need) {
+// With an image, it runs as the image's user, which only the agent can know. group is the executor of the task's group, or nil.
+func Launch(f *v1.FrameworkInfo, t *v1.TaskInfo, group *v1.ExecutorInfo) (needs []Need) {
 	commands, container := []*v1.CommandInfo{t.GetCommand()}, t.GetContainer()
 	if executor := t.GetExecutor(); executor != nil {
 		commands = []*v1.CommandInfo{executor.GetCommand()}
@@ -172,7 +173,11 @@ func Launch(f *v1.FrameworkInfo, t *v1.TaskInfo) (needs []Need) {
 	if len(uploads.Refs(container)) > 0 {
 		needs = append(needs, Uploads(UseUploads, f.GetPrincipal()))
 	}
-	return append(needs, Publish(t, t.GetExecutor())...)
+	executor := cmp.Or(group, t.GetExecutor())
+	if network, err := request.OfTask(t, executor); err == nil { // the master refuses an invalid task, and says why
+		needs = append(needs, NetworkUse(network)...)
+	}
+	return append(needs, Publish(t, executor)...)
 }
 
 // Registration returns the permissions that an agent needs to register. As in Mesos, an agent with

@@ -11,6 +11,8 @@ import (
 	"unicode/utf8"
 
 	"mezzo/api/errs"
+	"mezzo/api/network/reach"
+	"mezzo/api/teams"
 )
 
 // Everyone is the principal of an Order that applies to all callers.
@@ -54,9 +56,29 @@ func (o Order) Check() error {
 	case o.Principal == "":
 		return fmt.Errorf("the rule has no principal; %s stands for everyone: %w", Everyone, errs.Invalid)
 	case o.Object == "":
+		return o.checkPrincipal()
+	}
+	return cmp.Or(o.Action.checkObject(o.Object), o.checkPrincipal())
+}
+
+// checkPrincipal rejects an order that no decision about its principal would consult.
+//
+// Errors: errs.Invalid.
+func (o Order) checkPrincipal() error {
+	var why string
+	switch isTeam := teams.Of(o.Principal) != ""; {
+	case isTeam && o.Action != UseSecrets && o.Action != ReachAddresses:
+		why = "a team has the permissions of the member who submits a service, so name that member's login, or * for everyone"
+	case isTeam && strings.HasPrefix(o.Object, o.Principal+"/"):
+		why = "a team can always use its own secrets; name a member's login to keep that member from using them"
+	case o.Action == UseVolumes && o.Object == o.Principal:
+		why = "a framework can always use the volumes that it has created; deny it create_volumes instead"
+	case o.Principal != Everyone && (strings.HasSuffix(o.Principal, "*") || strings.HasSuffix(o.Principal, "%")):
+		why = "there are no wildcards for principals; name each one, or write * for everyone"
+	default:
 		return nil
 	}
-	return o.Action.checkObject(o.Object)
+	return fmt.Errorf("`%s` would have no effect: %s: %w", o, why, errs.Invalid)
 }
 
 // Check rejects an unknown action.
@@ -71,7 +93,7 @@ func (a Action) Check() error {
 }
 
 // CompareOrders sorts orders by action, and then with the most specific first: a named principal
-// before Everyone, one object before a subtree, a small subtree before a larger one, and all objects
+// before Everyone, one object before a subtree, a small subtree or range before a larger one, and all objects
 // last. It returns 0 for orders that differ at most in Allow.
 func CompareOrders(a, b Order) int {
 	return cmp.Or(
@@ -91,6 +113,9 @@ func (o Order) objectRank() int {
 	switch {
 	case o.Object == "":
 		return maxOrderNameBytes + 1
+	case o.Action == ReachAddresses:
+		target, _ := reach.Parse(o.Object)
+		return target.Breadth()
 	case strings.HasSuffix(o.Object, "/%"):
 		return maxOrderNameBytes + 1 - len(o.Object)
 	}
@@ -160,7 +185,7 @@ func Chain(all ...*Rules) *Rules {
 	return chained
 }
 
-// ParseKnownRules is like ParseRules, but skips the actions that this release does not know and so
+// ParseKnownRules is like ParseRules, but accepts all objects, and skips the actions that this release does not know and so
 // never checks. It reads rules that a master has validated, which may run a newer release.
 func ParseKnownRules(text []byte) (*Rules, error) {
 	var lists map[Action]json.RawMessage
@@ -175,7 +200,7 @@ func ParseKnownRules(text []byte) (*Rules, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the rules: %w: %w", err, errs.Invalid)
 	}
-	return ParseRules(known)
+	return parseRules(known)
 }
 
 // Listed describes one rule of a file for people.

@@ -12,6 +12,7 @@ import (
 type Policy struct {
 	rules *Rules // never nil
 	teams Teams
+	open  bool // see Opened
 }
 
 // NewPolicy returns the policy of these rules. Without rules (nil), callers without a level
@@ -23,12 +24,22 @@ func NewPolicy(r *Rules) *Policy {
 	return &Policy{rules: r}
 }
 
+// Opened returns p for an open cluster. Its tasks have what Mesos gives to all, unless a rule denies it: the host's network,
+// real-time priority, and every address.
+func (p *Policy) Opened() *Policy { return &Policy{rules: p.rules, teams: p.teams, open: true} }
+
+// isFreeWhenOpen reports whether n is a permission that Mesos lacks, and that an open cluster gives to all.
+func isFreeWhenOpen(n Need) bool {
+	return n.Action == UseHost && (n.Object.Value == HostNetwork || n.Object.Value == HostRealtime)
+}
+
 // Decision is the result of Policy.Decide. Its String method explains the reason.
 type Decision struct {
 	Allowed bool
 	caller  Caller
 	need    Need
 	rule    string // the name of the matching rule, or "" if none matched
+	why     string // the reason, if neither a rule nor the caller's level has decided
 }
 
 // Decide decides whether caller c has the permission n, and records why.
@@ -40,6 +51,10 @@ type Decision struct {
 func (p *Policy) Decide(c Caller, n Need) Decision {
 	d := Decision{caller: c, need: n}
 	if _, known := kinds[n.Action]; !known {
+		return d
+	}
+	if n.Action == ReachAddresses {
+		p.decideReach(&d)
 		return d
 	}
 	if c.IsTeam() {
@@ -60,6 +75,9 @@ func (p *Policy) Decide(c Caller, n Need) Decision {
 	switch {
 	case number > 0: // a matching rule is final
 		d.rule = p.rules.lists[n.Action][number-1].name
+	case p.open && isFreeWhenOpen(n):
+		d.Allowed = true
+		d.why = whyOpen
 	case c.Level != "":
 		d.Allowed = p.levelAllows(c, n)
 		// A tenant sees the roles that it may use. Other roles have other tenants' reservations and volumes.
@@ -158,8 +176,12 @@ func (d Decision) describesOthers() bool {
 	return lookedUp && o.Owner != "" && o.Owner != d.caller.Principal
 }
 
+const whyOpen = "no rule matches, and the cluster is open"
+
 func (d Decision) reason() string {
 	switch {
+	case d.why != "":
+		return d.why
 	case d.caller.Container != nil:
 		return "a container's token is limited to its own container"
 	case d.need.Action == ManageAccess && d.caller.isTrusted():

@@ -25,6 +25,7 @@ func PowersOf(user string, t *v1.TaskInfo, executor *v1.ExecutorInfo) (needs []N
 		features = HostFeatures(user, t.GetCommand(), t.GetContainer())
 	}
 	network, _ := request.OfTask(t, executor) // the master refuses a task for which this fails
+	features = append(features, NetworkFeatures(network)...)
 	for _, n := range network.CNI {
 		features = append(features, grant.NetworkPrefix+n.Name)
 	}

@@ -60,6 +60,27 @@ const MaxRulesBytes = 4 << 20
 //
 // Errors: errs.Invalid; the text says where the mistake is and what was expected.
 func ParseRules(text []byte) (*Rules, error) {
+	r, err := parseRules(text)
+	if err != nil {
+		return nil, err
+	}
+	for _, a := range strictActions {
+		for _, rule := range r.lists[a] {
+			for _, object := range rule.objects.values {
+				if err := a.checkObject(object); err != nil {
+					return nil, fmt.Errorf("%s: %w", rule.name, err)
+				}
+			}
+		}
+	}
+	return r, nil
+}
+
+// strictActions lists the actions for which a file must not name an object that can never match. Mesos has none of them, so
+// its files stay valid.
+var strictActions = []Action{UseHost, PublishPorts, ReachAddresses, ViewServices, ManageServices}
+
+func parseRules(text []byte) (*Rules, error) {
 	if len(text) > MaxRulesBytes {
 		return nil, fmt.Errorf("the rules have %d bytes, more than %d: %w", len(text), MaxRulesBytes, errs.Invalid)
 	}

@@ -24,7 +24,7 @@ type Teams struct {
 }
 
 // WithTeams returns a policy with the rules of p, for a cluster with these teams.
-func (p *Policy) WithTeams(t Teams) *Policy { return &Policy{rules: p.rules, teams: t} }
+func (p *Policy) WithTeams(t Teams) *Policy { return &Policy{rules: p.rules, teams: t, open: p.open} }
 
 // Services returns the Object that represents the services of a team's principal in authorization checks.
 func Services(principal string) Object {

@@ -38,6 +38,7 @@ import (
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/executor"
+	"mezzo/api/network/reach"
 	"mezzo/api/resources"
 	"mezzo/api/usage"
 	"mezzo/client/election"
@@ -51,6 +52,7 @@ import (
 	"mezzo/internal/prom"
 	"mezzo/isolator"
 	"mezzo/isolator/node"
+	"mezzo/network"
 )
 
 // Containers is the agent's interface to the container runtime. *containerizer.Containerizer
@@ -104,6 +106,8 @@ type Deps struct {
 	// Tasks must not reach them through their URIs and checks. It may be nil.
 	ClusterRange func() netip.Prefix
 
+	// Restrict gets what tasks may reach outside the cluster network, before any container is recovered. It may be nil.
+	Restrict func(network.Limits)
 	// SetMasters gets the addresses of the leader and of all masters when they change. It may be nil.
 	SetMasters func(leader netip.AddrPort, all []netip.AddrPort)
 	// Identity returns the agent's current certificate, which it uses for TLS both to masters and on
@@ -236,6 +240,10 @@ func (a *Agent) assemble(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
+	rules := func(role, principal string) reach.Rules { return apiGuard.Policy().Reach(role, principal) }
+	if d.Restrict != nil {
+		d.Restrict(network.Limits{Rules: rules, AgentPort: uint16(port)})
+	}
 	coreConfig := a.coreConfig(info, d.Version.GetVersion(), endpoint, ip)
 	coreConfig.Token = key.MustSign
 	a.loop = &loop{
@@ -260,6 +268,7 @@ func (a *Agent) assemble(ctx context.Context, d Deps) error {
 	if err := a.initLoopParts(d); err != nil {
 		return err
 	}
+	a.loop.containers.reach = rules
 	if a.loop.usage.pool, err = newPoolGuard(ctx, a.loop, d, info.GetResources()); err != nil {
 		return err
 	}

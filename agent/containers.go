@@ -16,6 +16,7 @@ import (
 	"mezzo/agent/workdir"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
+	"mezzo/api/network/reach"
 	"mezzo/api/network/request"
 	"mezzo/containerizer"
 	"mezzo/containerizer/tasknet"
@@ -53,7 +54,8 @@ type containers struct {
 	volumes *volumes
 	inside  *insideListener // has a socket for each custom executor with a network of its own
 
-	clusterRange func() netip.Prefix // see Deps
+	clusterRange func() netip.Prefix                      // see Deps
+	reach        func(role, principal string) reach.Rules // returns the current rules of a tenant
 
 	announce func(context.Context, []request.Port) error       // waits until other agents know a new address
 	refusal  func() error                                      // returns why a sick agent launches nothing, or nil

@@ -28,7 +28,7 @@ func (s *containers) fetchURIs(ctx context.Context, p launch.Plan, user containe
 		User:   cmp.Or(p.Spec.User, strconv.FormatUint(uint64(user.UID), 10)),
 		Hidden: append([]string{s.workDir}, user.Hidden...), OwnNetwork: p.Spec.NoNetwork || s.daemon.Network(p.Spec.ID) != nil,
 		ClusterRange: s.clusterRange(), URIs: p.URIs, Progress: note, Stalled: stalled,
-		Charge: user.Charge,
+		Charge: user.Charge, Reach: s.reach(p.Role, p.Principal),
 	}
 	if user.Namespace != nil {
 		job.Mapped = &fetch.MappedUser{UID: user.HostUID, GID: user.HostGID, Namespace: user.Namespace}

@@ -15,6 +15,7 @@ import (
 	"mezzo/agent/listeners"
 	"mezzo/agent/probe"
 	"mezzo/api/errs"
+	"mezzo/api/grant"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/network/request"
@@ -124,7 +125,7 @@ func (c *checks) runOnce(e core.Probe) probe.Outcome {
 		ctx, cancel = context.WithTimeout(ctx, timeout)
 		defer cancel()
 	}
-	t := probe.Target{Network: c.networkOf(e), ClusterRange: c.clusterRange()}
+	t := probe.Target{Network: c.networkOf(e), ClusterRange: c.clusterRange(), NotOnHost: !e.Grant.Allows(grant.Network)}
 	t.Run = func(ctx context.Context, command *v1.CommandInfo) (int, string, error) {
 		return c.run(ctx, e, command, timeout)
 	}

@@ -29,8 +29,9 @@ Only admins, and root on a master, may manage rules.`,
 		Example: "  mezzo acl allow spark use_host files\n  mezzo acl deny '*' run_tasks root\n" +
 			"  mezzo acl ls\n  mezzo acl test spark run_tasks root\n  mezzo acl rm spark use_host files",
 	}, aclPutCommand(d, accounts.Allow, &cobra.Command{
-		Short:   "Allow a principal an action, on some objects or on all",
-		Example: "  mezzo acl allow spark use_host files\n  mezzo acl allow spark register_frameworks analytics analytics/%",
+		Short: "Allow a principal an action, on some objects or on all",
+		Example: "  mezzo acl allow spark use_host files network\n  mezzo acl allow team:shop reach_addresses host:5432\n" +
+			"  mezzo acl allow spark register_frameworks analytics analytics/%",
 	}), aclPutCommand(d, accounts.Deny, &cobra.Command{
 		Short:   "Deny a principal an action, on some objects or on all",
 		Example: "  mezzo acl deny ann access_sandboxes\n  mezzo acl deny '*' run_tasks root     # everyone",

@@ -15,6 +15,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/scheduler"
 	"mezzo/api/mesosjson"
+	netrequest "mezzo/api/network/request"
 	"mezzo/api/resources"
 	"mezzo/api/resources/shortage"
 	"mezzo/api/views"
@@ -99,8 +100,24 @@ func (g *groupRun) initClient(ctx context.Context) (err error) {
 	if err := g.op.actForTeam(ctx, info); err != nil {
 		return err
 	}
+	if err := g.chooseNetwork(ctx); err != nil {
+		return err
+	}
 	g.client, err = scheduler.New(scheduler.Config{Master: g.op.masters, HTTP: g.d.HTTP, Framework: info})
 	return err
+}
+
+// chooseNetwork puts a group that asks for no network into the default one, if the login's access level lacks the host's.
+func (g *groupRun) chooseNetwork(ctx context.Context) error {
+	wantsHost := len(g.spec.network.networks) > 0 || g.spec.hostFiles || g.d.Env(networkVariable) == "host"
+	if wantsHost || g.group.executor.GetContainer() != nil {
+		return nil
+	}
+	me, err := g.op.identity(ctx)
+	if err != nil || me.Access != "member" && me.Access != "framework" {
+		return err
+	}
+	return netrequest.Request{Networks: []netrequest.Network{{Name: netrequest.Default}}}.ApplyGroup(g.group.executor, g.group.tasks[0])
 }
 
 // active returns the launched tasks that have not ended.

@@ -51,11 +51,12 @@ var optionClasses = map[string]string{
 
 var refusedObject = regexp.MustCompile(`may not (?:use_host for features "(\w+)[":]|run_tasks)`)
 
-// refusedAs returns the class for which a tenant without host access and with a ban on daemon is refused a
+// refusedAs returns the class for which a tenant with only the host's network and with a ban on daemon is refused a
 // task, or contained if it is not refused.
 func (a dryAgent) refusedAs(w tenant, task string) string {
 	a.t.Helper()
 	w.banned = []string{"daemon"}
+	w.features = append(w.features, grant.Network) // every task needs it that asks for no other
 	p, run, err := a.launch(w, a.parse(task))
 	if err == nil {
 		if found := a.excess(w, p, run); len(found) > 0 {

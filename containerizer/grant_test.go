@@ -40,7 +40,7 @@ const imagePasswd = "toor:x:0:0::/:\nalias:x:1:1::/:\napp:x:1000:1000::/:\n"
 
 func (w tenant) grant(t testing.TB) *grant.Grant {
 	t.Helper()
-	features, _ := json.Marshal(append([]string{"none"}, w.features...))
+	features, _ := json.Marshal(append([]string{"network:unused"}, w.features...))
 	banned, _ := json.Marshal(w.banned)
 	text := fmt.Sprintf(`{"use_host": [{"principals": {"values": ["web"]}, "features": {"values": %s}}]`, features)
 	if len(w.banned) > 0 {
@@ -138,6 +138,9 @@ func (a dryAgent) excess(w tenant, p launch.Plan, run containerizer.DryRun) (fou
 		}),
 		"capabilities": !privileged && slices.ContainsFunc([]string{"SYS_ADMIN ", "NET_ADMIN ", "NET_RAW ", "SYS_MODULE ", "MKNOD "},
 			func(name string) bool { return strings.Contains(permitted, name) }),
+		"network": !has(`"type":"network"`),
+		"realtime": !privileged && strings.Contains(permitted, "SYS_NICE ") ||
+			!privileged && !has(`"RLIMIT_RTPRIO","hard":0,`), // without that limit, it inherits containerd's
 		"privileged": privileged || !has(`"seccomp":`) || !has(`"/proc/kcore"`) ||
 			has(`"allow":true`, `"major":`, `"RLIMIT_NPROC","hard":5000`) ||
 			limits.PidsLimit > 4096 || limits.PidsLimit < 0 || limits.SwapLimitBytes < 0,
@@ -209,6 +212,9 @@ func (a dryAgent) randomLaunch(r *rand.Rand, options [][]string) (tenant, *v1.Ta
 		return slices.DeleteFunc(slices.Clone(list), func(string) bool { return r.IntN(oneIn) > 0 })
 	}
 	w := tenant{features: some(grant.Features, 2), banned: some([]string{"root", "daemon", "1000"}, 4), imageUser: pick(users...)}
+	if r.IntN(2) == 0 { // most tasks need it
+		w.features = append(w.features, grant.Network)
+	}
 	command := fmt.Sprintf(`value: "true" user: %q `, pick("", pick(users...)))
 	for _, uri := range some(uris, 20) {
 		command += fmt.Sprintf("uris { value: %q } ", uri)

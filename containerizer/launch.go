@@ -334,6 +334,7 @@ func (c *Containerizer) isolate(ctx context.Context, s *Spec, base *launchBase, 
 		return nil, err
 	}
 	speccheck.Confine(s.Terms.Grant, spec, spec.Process)
+	speccheck.ConfinePriority(s.Terms.Grant, spec.Process)
 	letProgramsStart(spec.Process, base.found.Programs, s.DroppedCapabilities)
 	labels, err := c.labels(s, isoContainer, base.img)
 	if err != nil {

@@ -148,7 +148,7 @@ func TestAgentACLs(t *testing.T) {
 func TestForbiddenTasks(t *testing.T) {
 	// use_host is needed because a task without an image runs on the host's file system.
 	m := startMaster(t, withLogins(t, `{"run_tasks": [{"principals": {"type": "NONE"}, "users": {"values": ["root"]}}],
-		"use_host": [{"principals": {"type": "ANY"}, "features": {"values": ["files"]}}]}`))
+		"use_host": [{"principals": {"type": "ANY"}, "features": {"values": ["files", "network"]}}]}`))
 	a := registerAgent(t, m, "a1", "cpus:4;mem:4096")
 	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{User: proto.String("joe"), Name: proto.String("web")}, "web", "w")
 	offer := s.offer()

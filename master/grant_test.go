@@ -9,7 +9,7 @@ import (
 )
 
 const banOnRoot = `{"run_tasks": [{"principals": {"type": "NONE"}, "users": {"values": ["root"]}}],
-	"use_host": [{"principals": {"type": "ANY"}, "features": {"values": ["paths"]}}]}`
+	"use_host": [{"principals": {"type": "ANY"}, "features": {"values": ["paths", "network"]}}]}`
 
 // imageTask returns a task that names no user, and so runs as its image's. It has secrets, because the master
 // copies the message of such a task.

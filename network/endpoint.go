@@ -97,6 +97,7 @@ func (n *Network) connect(e Endpoint) (*Attachment, error) {
 	n.names.saveClients()
 	n.plan.SetLocal(address, a.member())
 	n.ports.add(a)
+	n.restrict(n.kernel)
 	if err := n.ports.bindMapped(n.plan, a); err != nil {
 		return a, err
 	}
@@ -127,6 +128,7 @@ func (n *Network) Disconnect(id string) error {
 	}
 	if n.kernel != nil {
 		n.kernel.addresses.release(a.Address)
+		n.restrict(n.kernel)
 		_ = n.commit() // it is reported and tried again, and the device is gone anyway
 	}
 	n.problems.set("discard", n.discardIfUnused())

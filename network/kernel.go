@@ -103,6 +103,7 @@ func (n *Network) start() (err error) {
 		return err
 	}
 	n.ports.bindAll(n.plan, k.host.Forwards)
+	n.restrict(k)
 	if err := n.load(k); err != nil {
 		return err
 	}

@@ -83,6 +83,7 @@ type Network struct {
 	ports     ports                  // published ports and port mappings
 	reach     wiring.Reach           // which peers answer; it outlives a plan
 	doubted   []netip.Prefix         // the peers at the far ends of connections that may be dead
+	limits    Limits                 // see Restrict
 	kernel    *kernel                // nil until the network is needed, and while it can't be started
 	recovered bool                   // Recover was called, so endpoints is complete
 	inherited bool                   // the kernel has the network of this agent's previous process
@@ -222,8 +223,12 @@ func (n *Network) planEndpoints() {
 }
 
 // SetMasters sets the addresses behind the names leader.mesos and master.mesos. leader is the zero value if it is unknown.
+// All tasks reach these addresses.
 func (n *Network) SetMasters(leader netip.AddrPort, all []netip.AddrPort) {
 	n.names.setMasters(leader, all)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.restrict(n.kernel)
 }
 
 // SaveView keeps an encoded routes.Saved for the standby name server, which answers from it while the agent does not.

@@ -105,6 +105,7 @@ func (n *Network) repair(checkRange bool) (gateway netip.Addr, started bool) {
 		n.problems.set("range", n.kernel.host.CheckRange())
 	}
 	n.ports.bindAll(n.plan, nil)
+	n.restrict(n.kernel)
 	_ = n.commit() // an error is one of the problems
 	return n.place.Gateway, true
 }

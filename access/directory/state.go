@@ -75,6 +75,7 @@ const (
 	MaxBytes   = 8 << 20 // of the encoded State
 	maxOrders  = 10_000
 	maxRemoved = 10_000 // removed teams, and accounts that only remember a removal; the oldest are forgotten
+	maxRanges  = 200    // rules of one principal for reach_addresses; a task's packets pass them one by one
 	maxName    = 254    // bytes of a principal; the longest e-mail address
 )
 
@@ -270,11 +271,14 @@ func SetLocked(name string, locked bool) Change {
 
 // PutOrders adds rules. Each replaces the one for the same principal, action and object.
 //
-// Errors: errs.Invalid.
+// Errors: errs.Invalid; errs.NotFound for a team that does not exist.
 func PutOrders(orders []access.Order) Change {
 	return func(s *State) error {
 		for _, o := range orders {
 			if err := o.Check(); err != nil {
+				return err
+			}
+			if err := s.checkSubject(o); err != nil {
 				return err
 			}
 			i, found := slices.BinarySearchFunc(s.Orders, o, access.CompareOrders)
@@ -289,6 +293,38 @@ func PutOrders(orders []access.Order) Change {
 		}
 		return nil
 	}
+}
+
+// checkSubject rejects a rule for a team that does not exist, and one about the tasks of a login whose tasks are its teams'.
+// It also enforces maxRanges.
+func (s *State) checkSubject(o access.Order) error {
+	if team := teams.Of(o.Principal); team != "" && !s.HasTeam(team) {
+		return noTeam(team)
+	}
+	if o.Action != access.ReachAddresses {
+		return nil
+	}
+	others := 0
+	for _, other := range s.Orders {
+		if other.Action == o.Action && other.Principal == o.Principal && other.Object != o.Object {
+			others++
+		}
+	}
+	if others >= maxRanges {
+		return fmt.Errorf("%s has %d rules for %s, which is the limit: use fewer and larger ranges: %w",
+			o.Principal, others, o.Action, errs.Invalid)
+	}
+	a, team := s.Accounts[o.Principal], "TEAM"
+	switch {
+	case a.Login == nil && s.HasTeam(o.Principal):
+		team = o.Principal
+	case a.Login == nil && len(a.Teams) == 0, a.Login != nil && a.Login.Level != access.Member && a.Login.Level != access.Viewer:
+		return nil
+	case len(a.Teams) == 1:
+		team = a.Teams[0]
+	}
+	return fmt.Errorf("`%s` would have no effect, because the tasks belong to a team: write %s in place of %s: %w",
+		o, teams.Principal(team), o.Principal, errs.Invalid)
 }
 
 // RemoveOrders removes the rules for these principals, actions and objects, whether they allow or deny.

@@ -214,7 +214,9 @@ func TestReservedNames(t *testing.T) {
 		{"192.0.2.1:1", "agent1.invalid", http.StatusOK},
 		{"127.0.0.1:1", "Master1.invalid", http.StatusOK},
 	} {
-		body, err := json.Marshal(map[string]any{"token": a.Token(authority.Agent, tomorrow).String(), "request": string(csr), "names": []string{row.name}})
+		body, err := json.Marshal(map[string]any{
+			"token": a.Token(authority.Agent, tomorrow).String(), "request": string(csr), "names": []string{row.name},
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -297,7 +299,8 @@ func TestExpiryInRenewal(t *testing.T) {
 	// The 90-day certificate has two seconds left. No master is known before it expires, so renewal fails.
 	var expiry time.Time
 	m, err := enroll.Open(t.Context(), enroll.Config{
-		Dir: identityDir(t, a, time.Now().Add(2*time.Second-90*24*time.Hour)), Token: a.Token(authority.Agent, tomorrow).String(), Log: discardLogger(),
+		Dir:   identityDir(t, a, time.Now().Add(2*time.Second-90*24*time.Hour)),
+		Token: a.Token(authority.Agent, tomorrow).String(), Log: discardLogger(),
 		Masters: func() []string {
 			if time.Now().After(expiry) {
 				return []string{addr}

@@ -40,8 +40,9 @@ func TestRestore(t *testing.T) {
 	var address atomic.Pointer[string]
 	address.Store(&lost.addr)
 	agent, err := enroll.Open(t.Context(), enroll.Config{
-		Dir: t.TempDir(), Masters: func() []string { return []string{*address.Load()} }, Token: backedUp.Token(authority.Agent, tomorrow).String(),
-		Log: discardLogger(),
+		Dir: t.TempDir(), Masters: func() []string { return []string{*address.Load()} },
+		Token: backedUp.Token(authority.Agent, tomorrow).String(),
+		Log:   discardLogger(),
 	})
 	check(err)
 	ctx, cancel := context.WithCancel(t.Context())

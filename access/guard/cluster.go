@@ -55,6 +55,9 @@ func (g *Guard) Policy() *access.Policy {
 	}
 	all.Closed = g.cfg.Login.Read || g.cfg.Login.Write || g.cfg.Login.Schedulers
 	c.policy = c.policy.WithTeams(all)
+	if g.cfg.Level == "" {
+		c.policy = c.policy.Opened()
+	}
 	g.policy.Store(c)
 	return c.policy
 }

@@ -31,7 +31,7 @@ type Config struct {
 	Login Logins
 	// Credentials is the path of the credentials file. It may be empty.
 	Credentials string
-	// Level is the access level of logins that have none in the credentials file. It may be empty.
+	// Level is the access level of logins that have none in the credentials file. It is empty in an open cluster.
 	Level access.Level
 	// Rules are the ACLs: JSON, or the path of a file, with or without "file://" before it.
 	// If it is empty, there are no rules.

@@ -78,7 +78,7 @@ func (a *API) ChangeRules(w http.ResponseWriter, r *http.Request) {
 
 // warnings says why the rules that were just added to s, all for one principal, may not do what they seem to.
 func warnings(s *directory.State, added []access.Order) (all []string) {
-	if name := added[0].Principal; name != access.Everyone && s.Accounts[name].Login == nil && !lendsSecrets(added[0]) {
+	if name := added[0].Principal; name != access.Everyone && s.Accounts[name].Login == nil && teams.Of(name) == "" {
 		all = append(all, fmt.Sprintf("there is no login %s; the rule applies only to a principal with exactly this name", name))
 	}
 	for _, o := range added {
@@ -87,11 +87,6 @@ func warnings(s *directory.State, added []access.Order) (all []string) {
 		}
 	}
 	return slices.Compact(all)
-}
-
-// lendsSecrets reports whether o is the one kind of rule that applies to a team itself.
-func lendsSecrets(o access.Order) bool {
-	return teams.Of(o.Principal) != "" && o.Action == access.UseSecrets
 }
 
 // Test serves POST /acls/test.
@@ -128,6 +123,7 @@ func (a *API) Test(w http.ResponseWriter, r *http.Request) {
 func (a *API) subject(q accounts.Question) (c access.Caller, err error) {
 	c.Principal = q.Principal
 	switch l := a.keeper.state().Accounts[q.Principal].Login; {
+	case teams.Of(q.Principal) != "" && q.Action == string(access.ReachAddresses): // a team has no level
 	case q.Access != "":
 		c.Level, err = access.ParseLevel(q.Access)
 	case l != nil:

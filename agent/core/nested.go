@@ -15,6 +15,7 @@ import (
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
+	"mezzo/api/network/request"
 )
 
 // This file connects the core to package nested, which manages the life cycle of the containers that
@@ -88,6 +89,10 @@ func (c *Core) planNested(call *agent.Call_LaunchContainer, g *grant.Grant) (*ne
 		}
 	}
 	child.HostFeatures = access.HostFeatures(params.Framework.GetUser(), params.Command, params.Container)
+	if id.GetParent() == nil {
+		network, _ := request.OfContainer(params.Container) // NewNested refuses an invalid one
+		child.HostFeatures = append(child.HostFeatures, access.NetworkFeatures(network)...)
+	}
 	params.Secrets = extractSecrets(&params) // leaves placeholders where the values were
 	if effect.Plan, err = launch.NewNested(params); err == nil {
 		err = c.cfg.CheckURIs(effect.Plan.URIs)

@@ -115,9 +115,9 @@ func ftpError(err error) error {
 	var reply *textproto.Error
 	var netErr net.Error
 	class := errs.Invalid
-	switch {
-	case errors.Is(err, errNearby):
-		return errNearby
+	switch closed, isClosed := errors.AsType[closedError](err); {
+	case isClosed:
+		return closed
 	case errors.As(err, &netErr) || errors.Is(err, io.EOF):
 		return fmt.Errorf("%w: %w", err, errs.Unavailable)
 	case !errors.As(err, &reply):

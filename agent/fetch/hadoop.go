@@ -29,7 +29,7 @@ const (
 // result. The agent creates and removes that directory.
 func (w *worker) openHadoop(ctx context.Context, guard *transfer.Guard) (stream, error) {
 	if parsed, err := url.Parse(w.uri.value); err == nil {
-		if err := w.checkRemote(ctx, parsed.Hostname()); err != nil {
+		if err := w.checkRemote(ctx, parsed); err != nil {
 			return stream{}, err
 		}
 	}

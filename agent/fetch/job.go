@@ -2,6 +2,8 @@ package fetch
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"encoding/json"
 	"fmt"
 	"net/netip"
 	"os"
@@ -11,6 +13,7 @@ import (
 
 	"mezzo/agent/fetch/jail"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/network/reach"
 )
 
 // Job is a request to fetch the URIs of one container into its sandbox.
@@ -23,9 +26,10 @@ type Job struct {
 	Mapped *MappedUser
 	// Hidden lists the agent's directories, which local URIs and the Hadoop client don't see.
 	Hidden []string
-	// OwnNetwork means that the container does not share the agent's network. Its URIs then can't refer to
-	// the agent's machine or to link-local addresses.
+	// OwnNetwork means that the container does not share the agent's network. Its URIs then follow Reach, and
+	// have the defaults of a closed cluster even in an open one.
 	OwnNetwork bool
+	Reach      reach.Rules
 	// ClusterRange has the addresses of tasks and services, which URIs can't refer to: a worker that runs as root
 	// would reach those of all tenants. It is the zero value if the machine is not in the cluster network.
 	ClusterRange netip.Prefix
@@ -99,5 +103,7 @@ func (j Job) account() string {
 // may read, so a job gets only content that it could have downloaded itself.
 func (j Job) cacheKey(u uri) string {
 	id := j.identity()
-	return fmt.Sprintf("%q %d %d %d %t %q %q", j.Principal, id.UID, id.GID, id.Groups, j.OwnNetwork, j.User, u.raw)
+	rules, _ := json.Marshal(j.Reach.List) // they have nothing that can't be encoded
+	return fmt.Sprintf("%q %d %d %d %t %q %q %x",
+		j.Principal, id.UID, id.GID, id.Groups, j.OwnNetwork, j.User, u.raw, sha256.Sum256(rules))
 }

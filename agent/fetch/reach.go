@@ -1,12 +1,18 @@
 package fetch
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/netip"
+	"net/url"
 	"slices"
+	"strconv"
 
+	"mezzo/api/errs"
+	"mezzo/api/network/reach"
 	"mezzo/internal/liveness"
 )
 
@@ -14,8 +20,17 @@ import (
 // Job.ClusterRange. A task with a network of its own can reach less: see Job.OwnNetwork. Neither must get around
 // that through its URIs.
 
-var errNearby = invalid("a task with a network of its own can't fetch from its agent's machine or from a link-local address: " +
-	"serve the file from another machine")
+// closedError refuses a destination that the job's task can't reach either. Its class is errs.Invalid.
+type closedError struct {
+	addr     netip.Addr
+	why, fix string
+}
+
+func (e closedError) Error() string {
+	return fmt.Sprintf("%s %s, so a task with a network of its own can't fetch from there%s", e.addr, e.why, e.fix)
+}
+
+func (closedError) Unwrap() error { return errs.Invalid }
 
 var errInCluster = invalid("a URI can't name an address of the cluster network: publish the server's port, and use that")
 
@@ -24,9 +39,8 @@ func (w *worker) isRestricted() bool { return w.OwnNetwork || w.ClusterRange.IsV
 
 // remoteAddresses returns the IP addresses of a host.
 //
-// Errors: errInCluster; with Job.OwnNetwork, errNearby if one of them is link-local, as the metadata services of
-// clouds are, or belongs to this machine.
-func (w *worker) remoteAddresses(ctx context.Context, host string) ([]string, error) {
+// Errors: errInCluster; with Job.OwnNetwork, a closedError if the task can't reach the port at one of them.
+func (w *worker) remoteAddresses(ctx context.Context, host, port string) ([]string, error) {
 	found, err := liveness.LookupHost(ctx, host)
 	if err != nil {
 		return nil, err
@@ -48,11 +62,39 @@ func (w *worker) remoteAddresses(ctx context.Context, host string) ([]string, er
 			n, ok := a.(*net.IPNet)
 			return ok && n.IP.Equal(ip)
 		})
-		if w.OwnNetwork && (isOwn || !ip.IsGlobalUnicast()) { // which includes private networks
-			return nil, errNearby
+		number, _ := strconv.ParseUint(port, 10, 16) // 0 if it is unknown
+		if err := w.checkReach(netip.AddrPortFrom(addr.WithZone("").Unmap(), uint16(number)), isOwn); err != nil {
+			return nil, err
 		}
 	}
 	return found, nil
+}
+
+// checkReach returns a closedError, with the rule that would open it, if the job's task can't reach a destination.
+func (w *worker) checkReach(to netip.AddrPort, isOwn bool) error {
+	if !w.OwnNetwork {
+		return nil
+	}
+	addr := to.Addr()
+	if !addr.IsGlobalUnicast() && !addr.IsLinkLocalUnicast() { // the first includes private networks
+		return closedError{addr: addr, why: "is not an address of another machine"}
+	}
+	rules := w.Reach
+	rules.Open = false
+	rule := rules.Decide(to, isOwn)
+	if rule.Allow {
+		return nil
+	}
+	why := "is a link-local address or a metadata service"
+	target := reach.Target{Range: netip.PrefixFrom(addr, addr.BitLen()), Port: to.Port()}
+	switch {
+	case rule.Name != "":
+		why = "is denied by " + rule.Name
+	case !rule.Range.IsValid():
+		why = "belongs to the agent's machine"
+		target = reach.Target{Host: true, Port: to.Port()}
+	}
+	return closedError{addr, why, rules.Fix(target.String())}
 }
 
 // dialRemote returns a function that dials like dial, but only remoteAddresses. It connects to the
@@ -63,7 +105,7 @@ func (w *worker) dialRemote(dial liveness.DialFunc) liveness.DialFunc {
 		if err != nil {
 			return nil, err
 		}
-		ips, err := w.remoteAddresses(ctx, host)
+		ips, err := w.remoteAddresses(ctx, host, port)
 		for _, ip := range ips {
 			var conn net.Conn
 			if conn, err = dial(ctx, network, net.JoinHostPort(ip, port)); err == nil {
@@ -74,13 +116,15 @@ func (w *worker) dialRemote(dial liveness.DialFunc) liveness.DialFunc {
 	}
 }
 
-// checkRemote returns an error if the job must not reach host. It is for connections that a proxy or the
+// checkRemote returns an error if the job must not reach the host of a URL. It is for connections that a proxy or the
 // Hadoop client makes, so it accepts a name that this machine can't resolve.
-func (w *worker) checkRemote(ctx context.Context, host string) error {
+func (w *worker) checkRemote(ctx context.Context, u *url.URL) error {
+	host, port := u.Hostname(), cmp.Or(u.Port(), map[string]string{"http": "80", "https": "443"}[u.Scheme])
 	if !w.isRestricted() || host == "" {
 		return nil
 	}
-	if _, err := w.remoteAddresses(ctx, host); errors.Is(err, errNearby) || errors.Is(err, errInCluster) {
+	_, err := w.remoteAddresses(ctx, host, port)
+	if _, closed := errors.AsType[closedError](err); closed || errors.Is(err, errInCluster) {
 		return err
 	}
 	return nil

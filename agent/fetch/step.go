@@ -21,6 +21,7 @@ import (
 	"mezzo/agent/fetch/jail"
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/network/reach"
 	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/tenantfs"
 )
@@ -46,6 +47,7 @@ type step struct {
 
 	User           string       // describes the worker's user in errors
 	OwnNetwork     bool         // see Job
+	Reach          reach.Rules  // see Job
 	ClusterRange   netip.Prefix // see Job
 	FrameworksHome string       // see Config
 	HadoopClient   string       // see Config
@@ -155,6 +157,7 @@ func (f *Fetcher) newStep(j Job, u uri, a action) (step, error) {
 	encoded, err := proto.Marshal(u.message)
 	s := step{
 		Action: a, URI: encoded, Jail: j.identity(), User: j.describeUser(), OwnNetwork: j.OwnNetwork, ClusterRange: j.ClusterRange,
+		Reach:          j.Reach,
 		FrameworksHome: f.cfg.FrameworksHome, HadoopClient: f.cfg.HadoopClient,
 		MaxExtractBytes: f.cfg.MaxExtractBytes, MaxFiles: f.cfg.MaxFiles, StallTimeout: f.cfg.StallTimeout,
 		ProgressInterval: f.progressInterval, Backoff: f.backoff,

@@ -33,7 +33,7 @@ func (w *worker) transportFor(req *http.Request) (http.RoundTripper, error) {
 	case err != nil:
 		return nil, err
 	case proxy != nil: // the operator chose it, so it may be on this machine
-		return t, w.checkRemote(req.Context(), req.URL.Hostname())
+		return t, w.checkRemote(req.Context(), req.URL)
 	case w.isRestricted():
 		t.DialContext = w.dialRemote(t.DialContext)
 	}
@@ -47,8 +47,8 @@ func (w *worker) openHTTP(ctx context.Context) (stream, error) {
 	target := w.uri.url
 	for range maxRedirects + 1 {
 		resp, err := w.request(ctx, target)
-		if errors.Is(err, errNearby) {
-			return stream{}, errNearby
+		if closed, ok := errors.AsType[closedError](err); ok {
+			return stream{}, closed
 		}
 		if err != nil {
 			return stream{}, fmt.Errorf("%w: %w", err, errs.Unavailable)

@@ -22,6 +22,7 @@ import (
 
 	"mezzo/agent/fetch/jail"
 	"mezzo/api/errs"
+	"mezzo/api/network/reach"
 	"mezzo/internal/testenv"
 )
 
@@ -270,6 +271,33 @@ func TestOwnNetwork(t *testing.T) {
 	}
 	if err := fetch("http://far.test/x"); err != nil {
 		t.Errorf("from another machine, through the operator's proxy: %v", err)
+	}
+}
+
+// TestReach checks that the fetcher follows the rules of its task. All requests go to the operator's proxy.
+func TestReach(t *testing.T) {
+	proxy := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	defer proxy.Close()
+	t.Setenv("HTTP_PROXY", proxy.URL)
+	f := newFetcher(t, Config{})
+	rules := reach.Rules{Subject: "team:shop", List: []reach.Rule{
+		{Target: reach.Target{Range: netip.MustParsePrefix("169.254.0.1/32"), Port: 80}, Allow: true},
+		{Target: reach.Target{Range: netip.MustParsePrefix("203.0.113.0/24")}, Name: "rule 2"},
+	}}
+	for uri, want := range map[string]string{
+		"http://169.254.0.1/x":     "",
+		"http://169.254.0.1:81/x":  "mezzo acl allow team:shop reach_addresses 169.254.0.1:81",
+		"http://[fe80::1]/x":       "mezzo acl allow team:shop reach_addresses '[fe80::1]:80'",
+		"http://[fd00:ec2::254]/x": "metadata service",
+		"http://203.0.113.1/x":     "denied by rule 2",
+		"http://198.51.100.1/x":    "",
+	} {
+		j := newJob(t, newURI(uri))
+		j.OwnNetwork = true
+		j.Reach = rules
+		if err := f.Fetch(t.Context(), j); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", uri, err, want)
+		}
 	}
 }
 

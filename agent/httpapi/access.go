@@ -15,6 +15,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/mesos/v1/executor"
+	"mezzo/api/network/request"
 	"mezzo/internal/httpserve"
 )
 
@@ -111,13 +112,16 @@ func (o *ownerLookup) Container(id *v1.ContainerID) access.ParentContainer {
 	if id.GetParent().GetParent() != nil { // a task has at most one ancestor, its group
 		return access.ParentContainer{}
 	}
-	describe := func(f core.Framework, user string, g *grant.Grant, image bool) access.ParentContainer {
-		return access.ParentContainer{User: user, Principal: f.Info.GetPrincipal(), FrameworkUser: f.Info.GetUser(), Image: image, Grant: g}
+	describe := func(f core.Framework, user string, g *grant.Grant, image bool, network request.Request) access.ParentContainer {
+		return access.ParentContainer{
+			User: user, Principal: f.Info.GetPrincipal(), FrameworkUser: f.Info.GetUser(), Image: image, HostNetwork: network.OnHost(), Grant: g,
+		}
 	}
 	for _, f := range view.Frameworks {
 		for _, t := range f.Tasks {
 			if t.Container == self && t.Parent == parent && !t.Custom { // a custom executor's tasks are in its container
-				return describe(f, t.User, t.Grant, launch.HasImage(t.Info.GetContainer()))
+				network, _ := request.OfTask(t.Info, nil) // an invalid task was refused on arrival
+				return describe(f, t.User, t.Grant, launch.HasImage(t.Info.GetContainer()), network)
 			}
 		}
 		for _, x := range f.Executors {
@@ -125,7 +129,8 @@ func (o *ownerLookup) Container(id *v1.ContainerID) access.ParentContainer {
 				// A container without an image has access to the host's files, and passes it on to
 				// nested containers. A group has no process and thus no such access, so it counts as
 				// having an image.
-				return describe(f, x.User, x.Grant, x.Group || launch.HasImage(x.Info.GetContainer()))
+				network, _ := request.OfContainer(x.Info.GetContainer())
+				return describe(f, x.User, x.Grant, x.Group || launch.HasImage(x.Info.GetContainer()), network)
 			}
 		}
 	}

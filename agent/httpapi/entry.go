@@ -11,6 +11,7 @@ import (
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
+	"mezzo/api/network/request"
 )
 
 // authorizeEntry reports whether the caller of r may have the access to the host that it would get by entering
@@ -91,10 +92,32 @@ func (s *Snapshot) powersIn(outermost ids.ContainerID) (all []access.Powers) {
 	return all
 }
 
+// networkOf returns the network that the command task, the executor or the group in a container has asked for.
+func (s *Snapshot) networkOf(outermost ids.ContainerID) (r request.Request, found bool) {
+	for _, f := range s.Frameworks {
+		for _, x := range f.Executors {
+			if x.Container == outermost {
+				r, _ = request.OfContainer(x.Info.GetContainer()) // an invalid one was refused on arrival
+				return r, true
+			}
+		}
+		for _, t := range f.Tasks {
+			if !t.Custom && t.Container == outermost {
+				r, _ = request.OfTask(t.Info, nil)
+				return r, true
+			}
+		}
+	}
+	return r, false
+}
+
 // hostFeaturesIn returns the access.HostFeatures of a container and of each one within it. All of them count, because
 // they can share sandboxes and namespaces. An element is nil if the features are unknown.
 func (s *Snapshot) hostFeaturesIn(outermost ids.ContainerID) iter.Seq[[]string] {
 	return func(yield func([]string) bool) {
+		if network, found := s.networkOf(outermost); found && !yield(access.NetworkFeatures(network)) {
+			return
+		}
 		for _, f := range s.Frameworks {
 			for _, t := range f.Tasks {
 				within := !t.Custom && (t.Container == outermost || t.Parent == outermost)

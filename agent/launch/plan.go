@@ -95,6 +95,7 @@ type Plan struct {
 
 	// Principal is the principal of the container's framework; empty if there is none.
 	Principal string
+	Role      string // the role that it runs in; empty for a standalone container
 	// SecretsLost is true if the container needs secrets whose values were lost in an agent restart.
 	// Such a plan must not be launched.
 	SecretsLost bool
@@ -151,6 +152,7 @@ func buildPlan(t Task, limits isolator.Limits) (Plan, error) {
 		CheckUsers: checkUsers(t.Info),
 	}, NamedDir: t.NamedVolumesDir, groupSandbox: t.GroupSandbox, permit: t.Permit, secrets: t.Secrets}
 	p.Principal = t.Framework.GetPrincipal()
+	p.Role = roleOf(t)
 	p.SecretsLost = t.Secrets == nil && len(secrets.All(t.Info)) > 0
 	p.Volumes = slices.Concat(t.Volumes, t.GroupVolumes)
 	p.groupMounts = groupMounts(t)

@@ -41,7 +41,9 @@ type Target struct {
 	// ClusterRange has the addresses to which a check must not be redirected from the agent's namespace, where it
 	// would reach the tasks of all tenants. It may be the zero value.
 	ClusterRange netip.Prefix
-	Run          Runner
+	// NotOnHost is true if the task may not use the agent's network. Network can still name that one if the container has ended.
+	NotOnHost bool
+	Run       Runner
 }
 
 // RunHealthCheck runs the health check h once. An HTTP check succeeds if the status code is among those
@@ -184,6 +186,9 @@ func dial(ctx context.Context, t Target, addr string) (conn net.Conn, err error)
 	own, err := isOtherNetwork(t.Network)
 	if err != nil {
 		return nil, err
+	}
+	if !own && t.NotOnHost {
+		return nil, fmt.Errorf("%w: the task may not use the host's network", ErrNotStarted)
 	}
 	if !own {
 		d.Control = func(_, address string, _ syscall.RawConn) error {

@@ -25,10 +25,12 @@ const (
 	Archives     = "archives"     // loading an image from a file on the host
 	Capabilities = "capabilities" // Linux capabilities with effects outside the container
 	Privileged   = "privileged"   // privileged containers and devices
+	Realtime     = "realtime"     // real-time priority, which no CPU share or limit restrains, and negative nice values
+	Network      = "network"      // sharing the host's network
 )
 
 // Features lists all features of the host.
-var Features = []string{Root, Files, Paths, URIs, Archives, Capabilities, Privileged}
+var Features = []string{Root, Files, Paths, URIs, Archives, Capabilities, Privileged, Realtime, Network}
 
 // NetworkPrefix begins the further objects of use_host, one for each CNI network: "network:lab" allows
 // joining the network lab. Such a network does not keep tenants apart.
@@ -37,11 +39,18 @@ const NetworkPrefix = "network:"
 // ContainedCapabilities lists the Linux capabilities that only affect the container. With the
 // others a task can change the machine, read data of other tasks (NET_RAW, on the host's
 // network), or leave files in the sandbox that give privileges to whichever user runs them
-// (MKNOD, SETFCAP).
+// (MKNOD, SETFCAP). SYS_NICE is among them, but needs the feature Realtime.
 var ContainedCapabilities = []string{
 	"CAP_AUDIT_WRITE", "CAP_CHOWN", "CAP_DAC_OVERRIDE", "CAP_FOWNER", "CAP_FSETID", "CAP_IPC_LOCK", "CAP_IPC_OWNER", "CAP_KILL",
 	"CAP_LEASE", "CAP_NET_BIND_SERVICE", "CAP_NET_BROADCAST", "CAP_SETGID", "CAP_SETPCAP", "CAP_SETUID", "CAP_SYS_CHROOT",
 	"CAP_SYS_NICE", "CAP_SYS_PTRACE", "CAP_SYS_TTY_CONFIG",
+}
+
+// RaisesPriority reports whether a hard rlimit lets a process get a real-time priority, or a nice value below 0.
+//
+// Source: getrlimit(2); the lowest nice value is 20 minus RLIMIT_NICE.
+func RaisesPriority(rlimit string, hard uint64) bool {
+	return rlimit == "RLIMIT_RTPRIO" && hard > 0 || rlimit == "RLIMIT_NICE" && hard > 20
 }
 
 // TimeZoneFiles are the files of the host that every container may mount read-only, without Paths.

@@ -110,6 +110,9 @@ func (s *service) privileges() {
 		s.option("privileged", "privileged", "true")
 		s.needs("privileged", "it", grant.Privileged)
 	}
+	if in.NetworkMode == "host" {
+		s.needs("network_mode", "it", grant.Network)
+	}
 	if in.UserNSMode != "" {
 		s.option("userns_mode", "userns", in.UserNSMode)
 		s.needs("userns_mode", "it", grant.Root)
@@ -119,6 +122,9 @@ func (s *service) privileges() {
 		full := "CAP_" + strings.TrimPrefix(strings.ToUpper(name), "CAP_")
 		if !slices.Contains(grant.ContainedCapabilities, full) && (full != "CAP_NET_RAW" || in.NetworkMode == "host") {
 			s.needs("cap_add", name, grant.Capabilities)
+		}
+		if full == "CAP_SYS_NICE" {
+			s.needs("cap_add", name, grant.Realtime)
 		}
 	}
 	for _, value := range in.SecurityOpt {

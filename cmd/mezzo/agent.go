@@ -320,7 +320,7 @@ func (m *machine) newAgent(ctx context.Context, cfg agent.Config, d agentDeps) (
 	deps := agent.Deps{
 		Log: m.log, LogLevel: d.logLevel, LogFile: d.logFile, Containers: containers, Images: m.images, Containerd: m.daemon,
 		Detector: d.detector, Flags: d.flags, Version: versionInfo(), ListenLocal: adminListener(d.adminUID),
-		Network: cluster, SetMasters: cluster.SetMasters, ClusterRange: cluster.Range, Debug: d.debug,
+		Network: cluster, SetMasters: cluster.SetMasters, ClusterRange: cluster.Range, Restrict: cluster.Restrict, Debug: d.debug,
 	}
 	if limits != nil {
 		deps.Pool, deps.Protect = limits, m.protect

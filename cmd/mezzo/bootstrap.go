@@ -124,7 +124,7 @@ Let in a colleague, who then logs in on any machine with the secret that this pr
   mezzo login --master=%s ann
 Let in a framework, and allow it more than its access level does:
   sudo mezzo user add spark --access framework
-  sudo mezzo acl allow spark use_host files
+  sudo mezzo acl allow spark use_host files network
 
 docs/security.md has more. To allow anyone access, as Mesos does, start with --insecure.
 `, lines[0], lines[1], ownAddr)

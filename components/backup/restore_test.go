@@ -76,7 +76,8 @@ func TestRestore(t *testing.T) {
 		t.Errorf("got the notes %q, and %v", record.Notes, CheckWorkDir(to.WorkDir))
 	}
 	after, afterKey, err := must(enroll.Open(t.Context(), enroll.Config{Dir: to.Identity})).Authority()
-	if err != nil || afterKey != key || after.Signer() != before.Signer() || after.Token(authority.Master, tomorrow) == before.Token(authority.Master, tomorrow) {
+	if err != nil || afterKey != key || after.Signer() != before.Signer() ||
+		after.Token(authority.Master, tomorrow) == before.Token(authority.Master, tomorrow) {
 		t.Errorf("want the same keys and a new join token: %v", err)
 	}
 

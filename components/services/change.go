@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"mezzo/access"
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/network/reach"
 	"mezzo/api/secrets"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
@@ -152,7 +154,7 @@ func (t reviewer) review(
 		for _, problem := range taskinfo.Problems(err) {
 			found.add(s.Name, problem)
 		}
-		needs := access.Launch(framework, info)
+		needs := access.Launch(framework, info, nil)
 		for _, n := range needs {
 			found.add(s.Name, t.require(c, n))
 		}
@@ -168,6 +170,19 @@ func (t reviewer) review(
 			found.add(s.Name, err)
 		}
 	}
+}
+
+// closedGateway returns a warning if a service has a name for its machine, but the team reaches no port there.
+func (t reviewer) closedGateway(s *spec.Service) string {
+	namesGateway := func(o spec.Option) bool { return o.Key == "add-host" && strings.HasSuffix(o.Value, "host-gateway") }
+	if s.Task.NetworkMode != "" || !slices.ContainsFunc(s.Task.Options, namesGateway) {
+		return ""
+	}
+	rules := t.term.guard.Policy().Reach(t.team, t.principal())
+	if rules.OpensMachine() {
+		return ""
+	}
+	return s.Name + " uses host-gateway, but reaches only the published ports of its machine, and no other" + rules.Fix(reach.Host+":PORT")
 }
 
 // keepUploads protects the uploads of services from garbage collection, and adds a problem for each one that is missing.
@@ -220,6 +235,11 @@ func (t *tenant) warnings(p *spec.Project, changed []*spec.Service, values map[s
 	if slices.ContainsFunc(changed, export.UsesTraefik) {
 		all = append(all, fmt.Sprintf("the Traefik labels of %s take effect in a Traefik whose HTTP provider reads %s; see docs/traefik.md",
 			p.Name, api.TraefikPath))
+	}
+	for _, s := range changed {
+		if warning := t.reviewer().closedGateway(s); warning != "" {
+			all = append(all, warning)
+		}
 	}
 	return all
 }

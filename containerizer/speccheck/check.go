@@ -82,6 +82,7 @@ func Container(g *grant.Grant, s *specs.Spec, f Facts) error {
 	// Privileges come before capabilities and mounts, so that a privileged container's error names that feature.
 	for _, check := range []func() error{
 		c.fields, c.files, c.user, c.privileges, c.devices, c.capabilities, c.namespaces, c.idMaps, c.sysctls, c.rlimits, c.mounts,
+		c.priority, c.network,
 	} {
 		if err := check(); err != nil {
 			return err

@@ -123,7 +123,12 @@ func TestContainer(t *testing.T) {
 		{"host's sysctl", func(s *specs.Spec) {
 			s.Linux.Sysctl = map[string]string{"net.a": "1"}
 			withoutNamespace(specs.NetworkNamespace)(s)
-		}, "privileged"},
+		}, "privileged network"},
+		{"host's network", withoutNamespace(specs.NetworkNamespace), "network"},
+		{"SYS_NICE", func(s *specs.Spec) { s.Process.Capabilities.Permitted = []string{"CAP_SYS_NICE"} }, "realtime"},
+		{"rtprio", func(s *specs.Spec) { s.Process.Rlimits = []specs.POSIXRlimit{{Type: "RLIMIT_RTPRIO", Hard: 1}} }, "realtime"},
+		{"nice -1", func(s *specs.Spec) { s.Process.Rlimits = []specs.POSIXRlimit{{Type: "RLIMIT_NICE", Hard: 21}} }, "realtime"},
+		{"nice 0", func(s *specs.Spec) { s.Process.Rlimits = []specs.POSIXRlimit{{Type: "RLIMIT_NICE", Hard: 20}} }, ""},
 
 		{"host's processes", withoutNamespace(specs.PIDNamespace), "privileged"},
 		{"host's users", withoutNamespace(specs.UserNamespace), "privileged"},

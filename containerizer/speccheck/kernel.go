@@ -63,7 +63,7 @@ func (c checker) devices() error {
 	return nil
 }
 
-// private lists the namespaces that a container must not share with the host. It may share the network.
+// private lists the namespaces that a container must not share with the host.
 var private = []specs.LinuxNamespaceType{
 	specs.PIDNamespace, specs.IPCNamespace, specs.UTSNamespace, specs.MountNamespace, specs.CgroupNamespace,
 }
@@ -98,6 +98,14 @@ func (c checker) namespaces() error {
 		}
 	}
 	return nil
+}
+
+// network checks that the container has a network namespace, or may use the host's.
+func (c checker) network() error {
+	if hasNamespace(c.s, specs.NetworkNamespace) {
+		return nil
+	}
+	return c.g.CheckHost(grant.Network, "it asks for no other network than the host's")
 }
 
 // idMaps checks that a container with an image has a user namespace if the agent uses them, and that the
@@ -150,15 +158,12 @@ var harmlessRlimits = []string{
 // IsHarmlessRlimit reports whether a task may raise an rlimit, such as RLIMIT_CORE, above the agent's own.
 func IsHarmlessRlimit(name string) bool { return slices.Contains(harmlessRlimits, name) }
 
-// rlimits checks that the container has no higher rlimits than the agent. In a user namespace, two of them
-// stand in for CAP_SYS_NICE, which every container may have.
+// rlimits checks that the container has no higher rlimits than the agent. The check of its priority
+// covers two of them.
 func (c checker) rlimits() error {
-	p := c.s.Process
-	mayPrioritize := p.Capabilities != nil && slices.Contains(p.Capabilities.Permitted, "CAP_SYS_NICE")
-	for _, l := range p.Rlimits {
+	for _, l := range c.s.Process.Rlimits {
 		bound, bounded := c.f.Rlimits[l.Type]
-		isPriority := l.Type == "RLIMIT_NICE" || l.Type == "RLIMIT_RTPRIO"
-		if bounded && l.Hard > bound && !IsHarmlessRlimit(l.Type) && (!isPriority || !mayPrioritize) {
+		if bounded && l.Hard > bound && !IsHarmlessRlimit(l.Type) && !slices.Contains(priorityRlimits, l.Type) {
 			return c.privileged("its %s is above the agent's, %d", l.Type, bound)
 		}
 	}

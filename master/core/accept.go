@@ -39,6 +39,7 @@ type acceptance struct {
 	remaining resources.Resources // offered resources that no operation has consumed yet; still allocated to the role
 	routes    *routing.Table      // the cluster network
 	now       time.Time           // the time of the call
+	evasion   error               // why the caller may take nothing more in the role; usually nil
 
 	reclaimer *reclaimer              // that of the core
 	grants    map[string]*grant.Grant // see SchedulerCall.Grants
@@ -92,9 +93,11 @@ func (c *Core) accept(f *framework.Member, ev SchedulerCall) {
 		acc.owner = max(acc.owner, o.Owner)
 	}
 	offered := acc.remaining
+	acc.evasion = checkQuota(c, ev, acc.role)
+	forbidden := forbidGrowth(ev.Forbidden, call, acc.evasion)
 	for _, op := range call.GetOperations() {
 		// filterForbidden tells f what failed authorization, and removes such tasks from a LAUNCH.
-		if allowed := c.filterForbidden(f, op, ev.Forbidden); allowed {
+		if allowed := c.filterForbidden(f, op, forbidden); allowed {
 			c.operate(acc, op)
 		}
 	}

@@ -17,6 +17,10 @@ import (
 func (c *Core) schedulerCall(ev SchedulerCall) error {
 	call := ev.Call
 	if call.GetType() == scheduler.Call_SUBSCRIBE {
+		if err := checkFirstRoles(c, ev); err != nil {
+			c.failStream(ev.Stream, errs.Text(err))
+			return nil
+		}
 		c.subscribe(ev.Stream, ev.describe(call.GetSubscribe()))
 		return nil
 	}

@@ -47,6 +47,9 @@ type (
 		Grants map[string]*grant.Grant
 		// Creators are the principals whose persistent volumes an ACCEPT may mount or resize.
 		Creators operation.Creators
+		// CheckQuota returns an error if the caller of a SUBSCRIBE or an ACCEPT would evade a quota by using a role. It is
+		// pure, and may be nil.
+		CheckQuota func(role string, isLimited func(role string) bool) error
 		// Unchecked is true if the shell no longer knows Stream and therefore could not authorize
 		// the call. The core rejects such a call even if it has not yet received StreamClosed.
 		Unchecked bool

@@ -1,9 +1,15 @@
 package core
 
 import (
+	"cmp"
+	"maps"
+
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/resources"
 	"mezzo/master/framework"
 )
 
@@ -42,4 +48,49 @@ func (c *Core) filterForbidden(f *framework.Member, op *v1.Offer_Operation, forb
 		op.Launch.TaskInfos = allowed
 	}
 	return len(allowed) > 0
+}
+
+// checkQuota returns an error if the caller of ev would evade a quota by using a role.
+func checkQuota(c *Core, ev SchedulerCall, role string) error {
+	if ev.CheckQuota == nil || !c.policy.HasQuotas() {
+		return nil
+	}
+	return ev.CheckQuota(role, c.policy.HasLimit)
+}
+
+// checkFirstRoles is checkQuota for the roles of a new framework. A framework that has an ID may subscribe in any case,
+// because it would otherwise lose its tasks, and a limit never ends a task. Its launches are refused instead.
+func checkFirstRoles(c *Core, ev SchedulerCall) error {
+	info := ev.Call.GetSubscribe().GetFrameworkInfo()
+	if info.GetId().GetValue() != "" {
+		return nil
+	}
+	roles := info.GetRoles()
+	if len(roles) == 0 {
+		roles = []string{cmp.Or(info.GetRole(), resources.DefaultRole)}
+	}
+	for _, role := range roles {
+		if err := checkQuota(c, ev, role); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// forbidGrowth returns forbidden, together with the tasks and reservations of a call if why is not nil.
+func forbidGrowth(forbidden map[proto.Message]string, call *scheduler.Call_Accept, why error) map[proto.Message]string {
+	if why == nil {
+		return forbidden
+	}
+	all, text := map[proto.Message]string{}, errs.Text(why)
+	for _, op := range call.GetOperations() {
+		if op.GetType() == v1.Offer_Operation_RESERVE {
+			all[op] = text
+		}
+		for _, t := range tasksOf(op) {
+			all[t] = text
+		}
+	}
+	maps.Copy(all, forbidden)
+	return all
 }

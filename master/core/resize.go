@@ -51,6 +51,9 @@ func resize(c *Core, acc *acceptance, op *v1.Offer_Operation) {
 		err = validation.Limits(limits, res)
 	}
 	if err == nil && !gained.IsEmpty() {
+		err = acc.evasion
+	}
+	if err == nil && !gained.IsEmpty() {
 		err = c.reclaimer.checkUnborrowed(acc, reclaim.Amount(gained))
 	}
 	// A volume protects its task from preemption, and may protect the task's whole group.

@@ -186,11 +186,7 @@ func (h *schedulerAPI) maySendCall(
 			forbidden[op] = errs.Text(err)
 		}
 		for _, t := range slices.Concat(op.GetLaunch().GetTaskInfos(), op.GetLaunchGroup().GetTaskGroup().GetTasks()) {
-			needs := access.Launch(info, t)
-			if group := op.GetLaunchGroup(); group != nil {
-				needs = append(needs, access.Publish(t, group.GetExecutor())...)
-			}
-			forbid(t, needs)
+			forbid(t, access.Launch(info, t, op.GetLaunchGroup().GetExecutor()))
 		}
 	}
 	return forbidden, true

@@ -95,6 +95,7 @@ func (h *schedulerAPI) serve(w http.ResponseWriter, r *http.Request) {
 		event.Stream, event.Forbidden, event.Creators = stream, forbidden, creators
 		if call.GetType() == scheduler.Call_ACCEPT {
 			event.Grant, event.Grants = policy.Grant(caller), guard.Grants(r.Context())
+			event.CheckQuota = h.quotaCheck(r)
 		}
 		err = h.loop().Call(h.calls.limiter.ledger.Account(f.principal), event, values)
 	}
@@ -152,6 +153,7 @@ func (h *schedulerAPI) subscribe(w http.ResponseWriter, r *http.Request, event c
 	events := h.toFrameworks.NewQueueOf(account)
 	defer events.Abort(nil)
 	event.Stream = id
+	event.CheckQuota = h.quotaCheck(r)
 	reply, unsubscribe, err := h.loop().Subscribe(account, event, events)
 	if err != nil {
 		fail(w, err)

@@ -45,6 +45,14 @@ func (h *schedulerAPI) mayActForTeam(w http.ResponseWriter, r *http.Request, inf
 	return h.guard.Allow(w, r, access.OnTeam(access.ManageServices, team))
 }
 
+// quotaCheck returns the core.SchedulerCall.CheckQuota for the caller of r.
+func (h *schedulerAPI) quotaCheck(r *http.Request) func(string, func(string) bool) error {
+	policy, caller := h.guard.Policy(), guard.Caller(r.Context())
+	return func(role string, isLimited func(string) bool) error {
+		return policy.CheckQuota(caller, role, isLimited)
+	}
+}
+
 // setMember replaces the label labels.Login of a team's framework.
 func setMember(info *v1.FrameworkInfo, login string) {
 	others := slices.DeleteFunc(info.GetLabels().GetLabels(), func(l *v1.Label) bool { return l.GetKey() == labels.Login })

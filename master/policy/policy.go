@@ -166,6 +166,16 @@ func (p *Policy) HasQuota(role string) bool {
 	return false
 }
 
+// HasLimit reports whether a role, or one above it, has a limit.
+func (p *Policy) HasLimit(role string) bool {
+	for ; role != ""; role = resources.Parent(role) {
+		if len(p.quotas[role].Limit) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // Quotas returns the roles that have quota, sorted by name.
 func (p *Policy) Quotas() []RoleQuota {
 	all := make([]RoleQuota, 0, len(p.quotas))

@@ -68,6 +68,7 @@ type Host struct {
 	tunnel    int        // the device's index, once Load has succeeded
 	owned     bool       // other programs can't change the table
 	fenced    bool       // Remove leaves a fence
+	egress    egress     // what the table has, or gets with the next Load
 }
 
 // Open prepares to build the network. It changes nothing on the machine.

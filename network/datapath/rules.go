@@ -73,6 +73,7 @@ func buildRules(cfg Config, cgroup clause) []message {
 	r.forwarding()
 	r.host()
 	r.shares()
+	r.restrictions()
 	r.leaving()
 	return slices.Concat(r.sets, r.chains, r.rules)
 }

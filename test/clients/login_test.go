@@ -25,7 +25,7 @@ func startClusterWithLogin(t *testing.T) *native.Cluster {
 		t.Fatal(err)
 	}
 	return native.Start(t, "--credentials="+credentials,
-		`--acls={"use_host": [{"principals": {"values": ["web"]}, "features": {"values": ["files", "root", "archives"]}}]}`)
+		`--acls={"use_host": [{"principals": {"values": ["web"]}, "features": {"values": ["files", "root", "archives", "network"]}}]}`)
 }
 
 // checkLoggedIn checks that exactly one framework has ended, and that it belonged to web.

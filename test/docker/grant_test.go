@@ -28,7 +28,7 @@ const grantRules = `{
 	"run_tasks": [
 		{"principals": {"values": ["ann", "any", "root"]}, "users": {"type": "ANY"}},
 		{"principals": {"type": "NONE"}, "users": {"values": ["root", "daemon"]}}],
-	"use_host": [{"principals": {"values": ["web", "any"]}, "features": {"values": ["files"]}}],
+	"use_host": [{"principals": {"values": ["web", "any"]}, "features": {"values": ["files", "network"]}}],
 	"access_sandboxes": [
 		{"principals": {"values": ["ann", "web", "root"]}, "users": {"type": "ANY"}},
 		{"principals": {"type": "NONE"}, "users": {"values": ["root"]}}]}`
@@ -42,14 +42,15 @@ func TestGrants(t *testing.T) {
 	must(t, os.WriteFile(dir+"/acls", []byte(grantRules), 0o600))
 	must(t, os.WriteFile(dir+"/logins", fmt.Appendf(nil, `{"credentials": [{"principal": "ann", "secret": %q, "access": "admin"},
 		{"principal": "web", "secret": %q, "access": "framework"}, {"principal": "ops", "secret": %q, "access": "operator"},
-		{"principal": "any", "secret": %q, "access": "framework"}]}`,
-		secretOf("ann"), secretOf("web"), secretOf("ops"), secretOf("any")), 0o600))
+		{"principal": "any", "secret": %q, "access": "framework"}, {"principal": "plain", "secret": %q, "access": "framework"}]}`,
+		secretOf("ann"), secretOf("web"), secretOf("ops"), secretOf("any"), secretOf("plain")), 0o600))
 	c := native.Start(t, "--acls="+dir+"/acls", "--credentials="+dir+"/logins", "--allow_privileged", "--allocation_interval=50ms")
 	login := func(t *testing.T, principal string) *framework {
 		return subscribeWith(t, c, principal, "nobody", &v1.Credential{Principal: &principal, Secret: new(secretOf(principal))})
 	}
 	t.Run("users", func(t *testing.T) { bannedUsers(t, login(t, "web"), r) })
 	t.Run("nested", func(t *testing.T) { nestedUsers(t, login(t, "web"), r) })
+	t.Run("network and priority", func(t *testing.T) { withoutFeatures(t, login(t, "plain"), r) })
 	t.Run("root session", func(t *testing.T) { rootSession(t, login(t, "web"), r) })
 	t.Run("closed directory", func(t *testing.T) { closedDirectory(t, login(t, "any")) })
 	t.Run("user namespace", func(t *testing.T) { keptUserNamespace(t, login(t, "ann"), r) })
@@ -143,7 +144,7 @@ func bannedUsers(t *testing.T, f *framework, r registry) {
 		{"no root group on the host", "type: MESOS", shell("id -g") + `user: "12345"`, "65534\n"},
 		{"the framework's user on the host", "type: MESOS", shell("id -un"), "nobody\n"},
 		{"mounts that need no rule", docker(r.image("volume", oci.Config{User: "app", Volumes: map[string]struct{}{"/a": {}}}),
-			"volume=/b", "volume=named:/c", "tmpfs=/d", "add-host=a:1.2.3.4", "network=none", "cap-add=SYS_NICE") +
+			"volume=/b", "volume=named:/c", "tmpfs=/d", "add-host=a:1.2.3.4", "network=none") +
 			` volumes { container_path: "/e" mode: RO source { type: SECRET secret { type: VALUE value { data: "e" } } } }`,
 			shell("cat /e"), "e"},
 	})
@@ -214,6 +215,33 @@ func nestedUsers(t *testing.T, f *framework, r registry) {
 	s := f.perform(t, single(task(docker(image, "user=app", "userns=host"), shell("true"))), untilEnd)[0]
 	if !strings.Contains(s.GetMessage(), "mezzo acl allow web use_host privileged") {
 		t.Errorf("a tenant that asks for the host's users: %s: %s", s.GetState(), s.GetMessage())
+	}
+}
+
+// withoutFeatures checks that a login without any rule gets neither the host's network nor real-time priority.
+func withoutFeatures(t *testing.T, f *framework, r registry) {
+	image, sleep := r.image("plain", oci.Config{User: "1000"}), shell("sleep 1000")
+	for _, tc := range []struct{ name, launch, feature string }{
+		{"by default", single(task(mesos(image), sleep)), "network"},
+		{"by parameter", single(task(docker(image, "network=host"), sleep)), "network"},
+		{"executor", single(customExecutor("on-host", task(docker(image), sleep))), "network"},
+		{"group", group("", task(mesos(image), sleep)), "network"},
+		{"capability", single(task(docker(image, "network=none", "cap-add=sys_nice"), sleep)), "realtime"},
+		{"ulimit", single(task(docker(image, "network=none", "ulimit=rtprio=0:1"), sleep)), "realtime"},
+		{"rlimit", single(task(docker(image, "network=none")+` rlimit_info { rlimits { type: RLMT_NICE } }`, sleep)), "realtime"},
+	} {
+		s := f.perform(t, tc.launch, v1.TaskState_TASK_RUNNING)[0]
+		if !strings.Contains(s.GetMessage(), "mezzo acl allow plain use_host "+tc.feature) {
+			t.Errorf("%s: %s: %s", tc.name, s.GetState(), s.GetMessage())
+		}
+	}
+	// A container that is nested in one without a network would get the host's.
+	parent := f.perform(t, single(task(docker(image, "network=none"), sleep)), v1.TaskState_TASK_RUNNING)[0]
+	status, body := f.agentRequest(t, f.tokenOf(t, "plain"), "/api/v1", fmt.Sprintf(`{"type": "LAUNCH_NESTED_CONTAINER",
+		"launch_nested_container": {"container_id": {"value": "out", "parent": {"value": %q}}, "command": {"value": "true", "user": "1000"},
+		"container": {"type": "DOCKER", "docker": {"image": %q}}}}`, parent.GetContainerStatus().GetContainerId().GetValue(), image))
+	if status != http.StatusForbidden || !strings.Contains(body, "use_host network") {
+		t.Errorf("a nested container: %d %s", status, body)
 	}
 }
 

@@ -30,7 +30,7 @@ func TestClosedCluster(t *testing.T) {
 	addrs := freeAddrs(2)
 	mastersFlag := "--masters=" + strings.Join(addrs, ",")
 	masterFlags := []string{"--no-insecure", "--credentials=" + credentials, mastersFlag,
-		`--acls={"use_host": [{"principals": {"values": ["web"]}, "features": {"values": ["archives"]}}]}`}
+		`--acls={"use_host": [{"principals": {"values": ["web"]}, "features": {"values": ["archives", "network"]}}]}`}
 	m := &masters{t: t, addrs: addrs}
 	firstDir, secondDir := filepath.Join(dir, "m1"), filepath.Join(dir, "m2")
 	native.Launch(t, append(m.args(addrs[0], firstDir), masterFlags...)...)

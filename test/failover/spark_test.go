@@ -88,7 +88,7 @@ func TestSpark(t *testing.T) {
 	})
 
 	// The second command of the page.
-	root.Succeeds(t, "", "acl", "allow", "spark", "use_host", "files")
+	root.Succeeds(t, "", "acl", "allow", "spark", "use_host", "files", "network")
 	for name, master := range map[string]string{"address": addrs[0], "ZooKeeper": "zk://" + zk + "/mesos"} {
 		t.Run(name, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)

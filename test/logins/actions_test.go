@@ -68,6 +68,9 @@ func TestEveryActionIsDeniedEverywhere(t *testing.T) {
 	all.addServices(c)
 	all.addBackups(c)
 	all.add(access.RegisterAgents, "master link", func(t *testing.T, _ victim) { checkAgentRefused(t, c) })
+	all.add(access.ReachAddresses, "mezzo acl test", func(t *testing.T, v victim) { // test/network checks what tasks reach
+		c.user(t).Fails(t, v.rule, "acl", "test", v.name, "reach_addresses", "192.0.2.1")
+	})
 
 	victims := map[access.Action]victim{}
 	for _, a := range access.Actions() {

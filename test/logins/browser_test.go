@@ -179,8 +179,8 @@ func testRelay(t *testing.T, c cluster) {
 	secret, ann := c.newTenant(t, "relay-ann", "member")
 	_, bob := c.newTenant(t, "relay-bob", "framework")
 	_, viewer := c.newTenant(t, "relay-viewer", "viewer")
-	c.user(t).Must(t, "acl", "allow", "relay-ann", "use_host", "archives")
-	defer c.user(t).Must(t, "acl", "rm", "relay-ann", "use_host", "archives") // another subtest lists all rules
+	c.user(t).Must(t, "acl", "allow", "relay-ann", "use_host", "archives", "network")
+	defer c.user(t).Must(t, "acl", "rm", "relay-ann", "use_host", "archives", "network") // another subtest lists all rules
 	shell := c.login(t, "relay-ann", secret)
 	id := shell.Must(t, "run", "-d", "--name=relayed", "--image="+c.Image, "--", "sh", "-c",
 		`cd $MESOS_SANDBOX; echo '<script>' >x.html; ln -s /etc/passwd out; echo first; echo oops >&2; `+

@@ -29,8 +29,8 @@ func testViews(t *testing.T, c cluster) {
 		secrets[name] = c.addLogin(t, name, level)
 		users[name] = basic(name, secrets[name])
 	}
-	admin.Must(t, "acl", "allow", "vann", "use_host", "archives") // the image is a file of the host
-	defer admin.Must(t, "acl", "rm", "vann", "use_host", "archives")
+	admin.Must(t, "acl", "allow", "vann", "use_host", "archives", "network") // the image is a file of the host
+	defer admin.Must(t, "acl", "rm", "vann", "use_host", "archives", "network")
 	owner, ann := c.login(t, "vann", secrets["vann"]), users["vann"]
 	watch := func(a auth) *stream { return a.stream(t, c.master+api.Path+"/watch?get=attention&get=tasks", "") }
 	anns, bobs := watch(ann), watch(users["vbob"])

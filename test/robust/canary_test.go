@@ -34,7 +34,8 @@ func TestCanaries(t *testing.T) {
 	if err := os.WriteFile(credentials, []byte(logins), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c := native.Start(t, "--credentials="+credentials, "--allocation_interval=20ms", "--resources=cpus:8;mem:8192;disk:1024")
+	c := native.Start(t, "--credentials="+credentials, "--allocation_interval=20ms", "--resources=cpus:8;mem:8192;disk:1024",
+		`--acls={"use_host": [{"principals": {"type": "ANY"}, "features": {"values": ["network"]}}]}`)
 
 	team := birds.new("the team")
 	addTeam(t, c, team, annName)

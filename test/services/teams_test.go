@@ -29,6 +29,7 @@ func (c *company) add(name, joins string, flags ...string) native.User {
 		c.t.Fatalf("user add %s: %v, %s; want %q", name, err, said, joins)
 	}
 	c.secrets[name] = secret
+	c.root.Must(c.t, "acl", "allow", name, "use_host", "network") // see package native
 	u := native.NewUser(c.t, c.Master)
 	u.Typing(secret).Must(c.t, "login", "--ca_cert="+filepath.Join(c.Dir, "w/master/identity/authority.crt"), name)
 	return u

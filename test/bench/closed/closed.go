@@ -34,7 +34,7 @@ const rules = `{
 	"view_roles": [{"principals": {"type": "NONE"}, "roles": {"values": ["secret"]}}],
 	"manage_access": [{"principals": {"values": ["bench"]}, "logins": {"type": "ANY"}}],
 	"diagnose_machines": [{"principals": {"values": ["bench"]}, "machines": {"type": "ANY"}}],
-	"use_host":   [{"principals": {"values": ["bench"]}, "features": {"values": ["files", "archives"]}}]}`
+	"use_host":   [{"principals": {"values": ["bench"]}, "features": {"values": ["files", "archives", "network"]}}]}`
 
 // Principal is the login that all frameworks use.
 const Principal = "bench"

@@ -1,0 +1,54 @@
+package access
+
+import (
+	"net/netip"
+
+	"mezzo/api/network/reach"
+	"mezzo/api/teams"
+)
+
+// Reach returns the addresses that the tasks of a principal in a role may connect to. A team's rules hold for all tasks in
+// its role, so a member can't evade them with a framework of its own. No access level has a say.
+func (p *Policy) Reach(role, principal string) reach.Rules {
+	r := reach.Rules{Subject: principal, Open: p.open}
+	if p.hasTeam(role) {
+		r.Subject = teams.Principal(role)
+	}
+	for _, rule := range p.rules.lists[ReachAddresses] {
+		if !rule.principals.matches(r.Subject, false) {
+			continue
+		}
+		allow := rule.principals.allows(r.Subject, false) && rule.objects.typ != entityNone
+		if rule.objects.typ != entitySome {
+			r.List = append(r.List, reach.Rule{Allow: allow, Name: rule.name})
+			continue
+		}
+		for _, object := range rule.objects.values {
+			if target, err := reach.Parse(object); err == nil { // a newer release may know more
+				r.List = append(r.List, reach.Rule{Target: target, Allow: allow, Name: rule.name})
+			}
+		}
+	}
+	return r
+}
+
+// decideReach answers `mezzo acl test` for one address, or for the task's own machine.
+func (p *Policy) decideReach(d *Decision) {
+	target, err := reach.Parse(d.need.Object.Value)
+	if err != nil || !target.Host && !target.Range.IsSingleIP() {
+		d.why = "the answer depends on the destination: name one address or host, with or without a port"
+		return
+	}
+	rule := p.Reach("", d.caller.nameInRules()).Decide(netip.AddrPortFrom(target.Range.Addr(), target.Port), target.Host)
+	d.Allowed = rule.Allow
+	d.rule = rule.Name
+	switch {
+	case rule.Name != "":
+	case p.open:
+		d.why = whyOpen
+	case rule.Allow:
+		d.why = "no rule matches, and tasks reach other machines by default"
+	default:
+		d.why = "no rule matches, and tasks reach neither their own machine nor a metadata service by default"
+	}
+}

@@ -1,0 +1,199 @@
+package datapath
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+
+	"mezzo/api/network/reach"
+	"mezzo/network/wiring"
+)
+
+// This file restricts what tasks reach outside the cluster network. Unlike the rest of the table, these rules change, because
+// the order of a tenant's ranges matters. Tasks with the same rules share two chains, and two maps lead there:
+//
+//	a packet of a task ─┬▶ this machine  ─▶ map reach_machine ─▶ chain machine_HASH
+//	                    └▶ anywhere else ─▶ map reach_outside ─▶ chain outside_HASH
+//
+// Each packet is checked, not only the first of its flow, so closing a range also ends the open connections.
+
+const (
+	machineMap wiring.Set = "reach_machine" // address of a local task : verdict
+	outsideMap wiring.Set = "reach_outside" // likewise
+	apiSet     wiring.Set = "apis"          // address . TCP port of a master or of this agent
+)
+
+// Egress is what the tasks of this machine may reach. A task that it does not list reaches nothing outside the cluster network.
+type Egress struct {
+	Tenants []Reach
+	APIs    []netip.AddrPort // IPv4; all tasks reach these over TCP
+}
+
+// Reach has the rules of some tasks.
+type Reach struct {
+	Tasks []netip.Addr
+	Rules reach.Rules
+}
+
+// egress is an Egress as the kernel has it. The zero value is empty.
+type egress struct {
+	profiles map[string]reach.Rules // by a hash of the rules, which ends the names of their chains
+	tasks    map[netip.Addr]string  // each task's key of profiles
+	apis     map[netip.AddrPort]bool
+}
+
+func newEgress(e Egress) egress {
+	out := egress{map[string]reach.Rules{}, map[netip.Addr]string{}, map[netip.AddrPort]bool{}}
+	for _, t := range e.Tenants {
+		hash := sha256.New()
+		fmt.Fprintln(hash, t.Rules.Open)
+		for _, rule := range t.Rules.List {
+			fmt.Fprintln(hash, rule.Host, rule.Range, rule.Port, rule.Allow)
+		}
+		name := fmt.Sprintf("%x", hash.Sum(nil)[:10])
+		out.profiles[name] = t.Rules
+		for _, task := range t.Tasks {
+			out.tasks[task] = name
+		}
+	}
+	for _, api := range e.APIs {
+		out.apis[api] = true
+	}
+	return out
+}
+
+// SetEgress changes what tasks may reach. Load keeps the setting. After an error, the caller must call Load.
+func (h *Host) SetEgress(e Egress) error {
+	old := h.egress
+	h.egress = newEgress(e)
+	if h.tunnel == 0 { // there is no table before the first Load
+		return nil
+	}
+	return h.netfilter.commit(h.egress.since(old))
+}
+
+// calledPort is the destination port before NAT.
+var calledPort = field{size: 2, load: flowAddress(unix.NFT_CT_PROTO_DST, original).load}
+
+// restrictions adds the fixed part: it passes each packet that a task sends out of the cluster network to the task's chain.
+func (r *ruleset) restrictions() {
+	for _, name := range []wiring.Set{machineMap, outsideMap} {
+		r.set(name, key{source}, nil, number(unix.NFTA_SET_FLAGS, unix.NFT_SET_MAP), number(unix.NFTA_SET_DATA_TYPE, unix.NFT_DATA_VERDICT))
+	}
+	r.set(apiSet, key{destination, port}, nil)
+	dispatch := func(name wiring.Set) clause {
+		lookup := &expr.Lookup{SourceRegister: first, SetName: string(name), IsDestRegSet: true, DestRegister: unix.NFT_REG_VERDICT}
+		return append(source.load(first), encode(lookup)...)
+	}
+	// These come after the other filters, which drop some packets without an answer.
+	begin := func(name string, hook uint32) {
+		r.hook(name, "filter", hook, filter+1)
+		r.anyFamilyRule("", inDevice.isNot([]byte(wiring.TaskDevicePrefix)...), r.accept)
+		r.rule("", flowDirection.is(reply), r.accept)
+		r.rule("", protocol.is(unix.IPPROTO_ICMP), flowState.hasAny(expr.CtStateBitRELATED), r.accept)
+		r.rule("mezzo's own APIs", protocol.is(unix.IPPROTO_TCP), key{destination, port}.in(apiSet), r.accept)
+	}
+
+	begin("task_to_machine", unix.NF_INET_LOCAL_IN)
+	gateway := destination.is(r.Gateway.AsSlice()...)
+	for _, p := range []wiring.Protocol{wiring.UDP, wiring.TCP} {
+		r.rule("", gateway, protocol.is(byte(p)), port.is(portBytes(r.DNSPorts[p])...), r.accept)
+	}
+	r.rule("the agent relays a published port", gateway, isFrontend(wiring.Ports), r.accept)
+	r.rule("", isPing(), r.accept)
+	r.rule("", dispatch(machineMap))
+	r.rule("", goTo("refuse"))
+
+	begin("task_to_outside", unix.NF_INET_FORWARD)
+	r.rule("", destination.within(r.Range), r.accept)
+	r.rule("a port that other software forwards", flowStatus.hasAny(statusDNAT), dispatch(machineMap))
+	r.rule("", dispatch(outsideMap))
+	r.rule("", goTo("refuse"))
+}
+
+// reachChain adds a chain with the IPv4 rules of a list. The last of them matches every packet.
+func (r *ruleset) reachChain(name string, list []reach.Rule, address, toPort field) {
+	r.chain(name)
+	for _, rule := range list {
+		var to clause
+		outcome := goTo("refuse")
+		if rule.Allow {
+			outcome = verdict(expr.VerdictAccept, "")
+		}
+		if rule.Range.Addr().Is6() {
+			continue
+		}
+		if rule.Range.IsValid() {
+			to = address.within(rule.Range)
+		}
+		if rule.Port == 0 {
+			r.rule("", to, outcome)
+			continue
+		}
+		for _, p := range []wiring.Protocol{wiring.TCP, wiring.UDP} {
+			r.rule("", to, protocol.is(byte(p)), toPort.is(portBytes(rule.Port)...), outcome)
+		}
+	}
+}
+
+// since returns the messages that turn old into e.
+func (e egress) since(old egress) []message {
+	r := &ruleset{}
+	var removed, added, unused []message
+	for _, name := range slices.Sorted(maps.Keys(e.profiles)) {
+		if _, exists := old.profiles[name]; !exists {
+			r.reachChain("machine_"+name, e.profiles[name].Machine(), called, calledPort)
+			r.reachChain("outside_"+name, e.profiles[name].Outside(), destination, port)
+		}
+	}
+	for set, prefix := range map[wiring.Set]string{machineMap: "machine_", outsideMap: "outside_"} {
+		for task, name := range old.tasks {
+			if e.tasks[task] != name {
+				removed = append(removed, oneElement(unix.NFT_MSG_DELSETELEM, set, task.AsSlice(), nil))
+			}
+		}
+		for task, name := range e.tasks {
+			if old.tasks[task] != name {
+				added = append(added, oneElement(unix.NFT_MSG_NEWSETELEM, set, task.AsSlice(), goToData(prefix+name)))
+			}
+		}
+		for name := range old.profiles {
+			if _, used := e.profiles[name]; !used { // this deletes its rules too
+				unused = append(unused, newMessage(unix.NFT_MSG_DELCHAIN, 0, "chain "+prefix+name, text(unix.NFTA_CHAIN_NAME, prefix+name)))
+			}
+		}
+	}
+	apiKey := func(a netip.AddrPort) []byte {
+		return slices.Concat(a.Addr().AsSlice(), portBytes(a.Port()), []byte{0, 0})
+	}
+	for api := range old.apis {
+		if !e.apis[api] {
+			removed = append(removed, oneElement(unix.NFT_MSG_DELSETELEM, apiSet, apiKey(api), nil))
+		}
+	}
+	for api := range e.apis {
+		if !old.apis[api] {
+			added = append(added, oneElement(unix.NFT_MSG_NEWSETELEM, apiSet, apiKey(api), nil))
+		}
+	}
+	return slices.Concat(r.chains, r.rules, removed, added, unused)
+}
+
+// oneElement returns a message about one element of a set. data is an encoded attribute, or nil.
+func oneElement(kind uint16, set wiring.Set, k, data []byte) message {
+	element := nested(unix.NFTA_LIST_ELEM, nested(unix.NFTA_SET_ELEM_KEY, attribute(unix.NFTA_DATA_VALUE, k)), data)
+	return newMessage(kind, 0, "an element of "+string(set),
+		text(unix.NFTA_SET_ELEM_LIST_SET, string(set)), nested(unix.NFTA_SET_ELEM_LIST_ELEMENTS, element))
+}
+
+// goToData returns the data of an element that sends a packet to a chain.
+func goToData(chain string) []byte {
+	code := int32(unix.NFT_GOTO)
+	return nested(unix.NFTA_SET_ELEM_DATA,
+		nested(unix.NFTA_DATA_VERDICT, number(unix.NFTA_VERDICT_CODE, uint32(code)), text(unix.NFTA_VERDICT_CHAIN, chain)))
+}

@@ -1,0 +1,65 @@
+package network
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+
+	"mezzo/api/network/reach"
+	"mezzo/network/datapath"
+)
+
+// Limits say what tasks may reach outside the cluster network.
+type Limits struct {
+	// Rules returns the current rules for the tasks of a principal in a role. The network asks when a task connects, and again
+	// in each period. If Rules is nil, tasks reach everything.
+	Rules func(role, principal string) reach.Rules
+	// AgentPort is the TCP port of the agent's API, which all tasks reach.
+	AgentPort uint16
+}
+
+// Restrict sets the limits of tasks. Call it before Recover, so that tasks that have outlived an agent stay restricted.
+func (n *Network) Restrict(l Limits) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.limits = l
+	n.restrict(n.kernel)
+}
+
+// restrict gives a kernel, which may be nil, the current rules of all endpoints. If that fails, the next commit reloads it.
+func (n *Network) restrict(k *kernel) {
+	if k == nil {
+		return
+	}
+	byTenant := map[string][]netip.Addr{}
+	for _, a := range n.endpoints {
+		byTenant[a.Tenant] = append(byTenant[a.Tenant], a.Address)
+	}
+	e := datapath.Egress{APIs: n.apis()}
+	for tenant, tasks := range byTenant {
+		rules := reach.Rules{Open: true}
+		if n.limits.Rules != nil {
+			role, principal, _ := strings.Cut(tenant, " ")
+			rules = n.limits.Rules(role, principal)
+		}
+		e.Tenants = append(e.Tenants, datapath.Reach{Tasks: tasks, Rules: rules})
+	}
+	if err := k.host.SetEgress(e); err != nil && !k.reload {
+		n.log.Warn("a change of what tasks may reach failed; building the cluster network again", "err", err)
+		k.reload = true
+	}
+}
+
+// apis returns the IPv4 addresses of the masters and of this agent. The gateway is a further address of this machine.
+func (n *Network) apis() []netip.AddrPort {
+	n.names.mu.Lock()
+	all := slices.Concat(n.names.masters.All, []netip.AddrPort{n.names.masters.Leader, netip.AddrPortFrom(n.place.Host, n.limits.AgentPort)})
+	n.names.mu.Unlock()
+	all = slices.DeleteFunc(all, func(a netip.AddrPort) bool { return !a.Addr().Is4() || a.Port() == 0 })
+	for _, a := range all {
+		if a.Addr() == n.place.Host {
+			all = append(all, netip.AddrPortFrom(n.place.Gateway, a.Port()))
+		}
+	}
+	return all
+}
