@@ -135,6 +135,10 @@ func (a *Allocator) offerAgent(ag *agent, guaranteedOnly bool) {
 	}
 }
 
+// maxPartsOfAgent limits the parts of one agent. Each offer copies the list of what is allocated there, so a framework with
+// thousands of roles would cost the square of their number.
+const maxPartsOfAgent = 256
+
 // partsOf returns the number of parts to split an agent into. It aims for enough parts to give every
 // waiting client an offer, but there are never more parts than candidates, and no part is smaller
 // than Config.MinOfferShare.
@@ -142,5 +146,5 @@ func (a *Allocator) partsOf(ag *agent, guaranteedOnly bool) int {
 	if guaranteedOnly || a.parts <= 1 || ag.maxParts <= 1 || ag.earmark != nil {
 		return 1
 	}
-	return max(1, min(a.parts, a.candidatesFor(ag).Len(), ag.maxParts))
+	return max(1, min(a.parts, a.candidatesFor(ag).Len(), ag.maxParts, maxPartsOfAgent))
 }

@@ -29,7 +29,8 @@ type testAgent struct {
 // reply.
 func attachAgent(t testing.TB, m *master.Master, hello *link.Hello) *testAgent {
 	t.Helper()
-	conn, err := grpc.NewClient("passthrough:///"+m.Addr(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	conn, err := grpc.NewClient("passthrough:///"+m.Addr(), grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(link.MaxMessageBytes)))
 	if err != nil {
 		t.Fatal(err)
 	}

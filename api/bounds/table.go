@@ -115,7 +115,7 @@ var commonRows = []row{
 	{list(50_000), `maintenance.Window.machine_ids`},
 	{texts(100, Word), `NetworkInfo.groups Volume.Source.CSIVolume.VolumeCapability.MountVolume.mount_flags`},
 	{texts(4096, Word), `Value.Set.item`},
-	{texts(10_000, Long), `CommandInfo.arguments`},
+	{texts(50_000, Long), `CommandInfo.arguments`},
 	{texts(maxRoles, Role), `FrameworkInfo.roles`},
 	{keyed(maxRoles, Role), `FrameworkInfo.offer_filters`},
 	{keyed(100, Word), `OfferFilters.ResourceQuantities.quantities TaskInfo.limits Offer.Operation.ResizeTask.requests

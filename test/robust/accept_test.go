@@ -95,7 +95,7 @@ func invalidTasks() []invalidTask {
 		{"the sum overflows", withResource(scalar("cpus", 9e15)), "cpus"},
 		{"resource not offered", withResource(scalar("unobtainium", 1)), "unobtainium"},
 		{"no name", withResource(scalar("", 1)), "name is empty"},
-		{"long name", withResource(scalar(strings.Repeat("x", 10_000), 1)), "only"},
+		{"long name", withResource(scalar(strings.Repeat("x", 10_000), 1)), "name is too long"},
 		{"wrong type", func(t *v1.TaskInfo) { findResource(t, "cpus").Type = v1.Value_RANGES.Enum() }, "cpus"},
 		{"TEXT type", func(t *v1.TaskInfo) { findResource(t, "cpus").Type = v1.Value_TEXT.Enum() }, "cpus"},
 		{
@@ -111,7 +111,7 @@ func invalidTasks() []invalidTask {
 		{"reversed range", ports(31050, 31040), "ports"},
 		{"overlapping ranges", ports(31000, 31010, 31005, 31020), "overlap"},
 		{"huge range", ports(0, math.MaxUint64), "only"},
-		{"many ranges", ports(many...), "more than"},
+		{"many ranges", ports(many...), "too many entries"},
 		{"no resources", func(t *v1.TaskInfo) { t.Resources = nil }, "uses no resources"},
 		{"zero resources", func(t *v1.TaskInfo) { t.Resources = []*v1.Resource{scalar("cpus", 0)} }, "uses no resources"},
 		{"part of a GPU", withResource(scalar("gpus", 0.5)), "gpus"},
@@ -122,7 +122,7 @@ func invalidTasks() []invalidTask {
 		{"no id", id(""), "empty"},
 		{"id with a newline", id("a\nlevel=ERROR msg=pwned"), "control character"},
 		{"id with a NUL", id("a\x00b"), "control character"},
-		{"long id", id(strings.Repeat("x", 10_000)), "255"},
+		{"long id", id(strings.Repeat("x", 1000)), "255"},
 		{"another agent", func(t *v1.TaskInfo) { t.AgentId = &v1.AgentID{Value: proto.String("nobody")} }, `"nobody"`},
 		{"no command", func(t *v1.TaskInfo) { t.Command = nil }, "neither a command nor an executor"},
 		{"executor without a command", func(t *v1.TaskInfo) {

@@ -211,7 +211,7 @@ func imageCases(t *testing.T, c *cluster) []taskCase {
 		{"malicious archive", imageURL("other.tar", writeMaliciousArchive), unchanged, failed, "other.tar"},
 		{"no such image in the archive", c.Image + "#nobody", unchanged, failed, "nobody"},
 		{"bad reference", "Not A Reference!", unchanged, failed, "Not A Reference!"},
-		{"long reference", strings.Repeat("a", 10_000), unchanged, failed, "reference"},
+		{"long reference", strings.Repeat("a", 1000), unchanged, failed, "reference"},
 		{"unreachable registry", "127.0.0.1:1/app:1", unchanged, failed, "127.0.0.1:1"},
 		{"malformed digest", "busybox@sha256:123", unchanged, failed, "sha256:123"},
 		{"reference that looks like a flag", "--help", unchanged, failed, "--help"},

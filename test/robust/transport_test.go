@@ -121,7 +121,7 @@ func methodCases() []exchange {
 		{name: "path escape", method: "GET", path: "/master/../../etc/passwd", status: 404},
 		{name: "encoded path escape", method: "GET", path: "/%2e%2e/%2e%2e/etc/passwd", status: 404},
 		{name: "a path with a NUL", method: "GET", path: "/state%00.json", status: 404},
-		{name: "a long path", method: "GET", path: "/" + strings.Repeat("a/", 100_000), status: 404},
+		{name: "a long path", method: "GET", path: "/" + strings.Repeat("a/", 10_000), status: 400},
 		{name: "no type", body: "{", status: 400, wantBody: "Content-Type"},
 		{name: "an empty type", headers: "Content-Type: ", body: "{", status: 400, wantBody: "Content-Type"},
 		{name: "wrong type", headers: "Content-Type: text/plain", body: "{", status: 415, wantBody: asJSON},

@@ -1,6 +1,7 @@
 package boundstest
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,14 +20,14 @@ type MessageCase struct {
 	path []protoreflect.FieldDescriptor
 }
 
-// Messages returns the cases of all fields that a message of root's type can contain. A field that a call can have in many
-// places gets cases once for each kind of call, and for each kind of operation.
+// Messages returns the cases of all fields that a message of root's type can contain. A type that a call can have in many
+// places gets cases where it is nearest to the root. It also gets them in a task, and wherever a call or an operation has it directly.
 func Messages(root proto.Message) (all []MessageCase) {
 	type place struct {
 		path    []protoreflect.FieldDescriptor
 		message protoreflect.MessageDescriptor
 		name    string // of path
-		kind    string // of the call or operation
+		inTask  bool
 		apart   bool
 	}
 	seen := map[string]bool{}
@@ -34,10 +35,7 @@ func Messages(root proto.Message) (all []MessageCase) {
 		at := queue[0]
 		for i := range at.message.Fields().Len() {
 			d := at.message.Fields().Get(i)
-			next := place{path: append(slices.Clip(at.path), d), name: at.name + "." + string(d.Name()), kind: at.kind, apart: at.apart}
-			if at.message.Name() == "Call" && len(at.path) == 0 || at.message.FullName() == "mesos.v1.Offer.Operation" {
-				next.kind = next.name
-			}
+			next := place{path: append(slices.Clip(at.path), d), name: at.name + "." + string(d.Name())}
 			value := d
 			if d.IsMap() {
 				value = d.MapValue()
@@ -46,16 +44,27 @@ func Messages(root proto.Message) (all []MessageCase) {
 			for _, c := range casesOf(next.name[1:], string(d.FullName()), has, at.apart) {
 				all = append(all, MessageCase{Case: c, root: root.ProtoReflect(), path: next.path})
 			}
-			if next.message = value.Message(); next.message == nil || seen[next.kind+string(next.message.FullName())] {
+			next.message = value.Message()
+			if next.message == nil {
 				continue
 			}
-			seen[next.kind+string(next.message.FullName())] = true
+			next.inTask = at.inTask || next.message.FullName() == "mesos.v1.TaskInfo"
+			key := fmt.Sprint(next.message.FullName(), next.inTask)
+			if seen[key] && !isPayload(at.message) {
+				continue
+			}
+			seen[key] = true
 			bound, _ := bounds.FieldOf(string(d.FullName()))
 			next.apart = at.apart || bound.Apart
 			queue = append(queue, next)
 		}
 	}
 	return all
+}
+
+// isPayload reports whether m has the arguments of one kind of call or operation.
+func isPayload(m protoreflect.MessageDescriptor) bool {
+	return m.Parent().Name() == "Call" || m.Parent().FullName() == "mesos.v1.Offer.Operation"
 }
 
 func isText(d protoreflect.FieldDescriptor) bool {

@@ -156,6 +156,9 @@ func (p *proposal) proposeService(next *spec.Service, data []byte, replaced bool
 			change.Version = s.Current
 		}
 		change.Notes = []string{"ends the wait after the restore"}
+		if isSetAside(s) {
+			change.Notes = []string{"is no longer set aside"}
+		}
 		if slices.ContainsFunc(liveTasks(s), func(t *task) bool { return t.version.hash != next.Hash() }) {
 			change.Action = api.Update
 		}
