@@ -237,7 +237,7 @@ func TestEncryptedPeers(t *testing.T) {
 func TestEncryptedRestart(t *testing.T) {
 	needWireGuard(t)
 	l := newLab(t, 2, encrypting)
-	h1, h2 := l.hosts[0], l.hosts[1]
+	h1, h2, began := l.hosts[0], l.hosts[1], time.Now()
 	client, far := h1.task("client", "ann", "a"), h2.task("far", "ann", "a")
 	client.reaches(far)
 	flow := must(client.dial("udp", far))
@@ -248,8 +248,7 @@ func TestEncryptedRestart(t *testing.T) {
 			t.Fatalf("a datagram was lost: %s", got)
 		}
 	}
-	const initiation = 1 // the next regular one is due after two minutes
-	if slices.ContainsFunc(wire.take(), func(p []byte) bool { return p[9] == unix.IPPROTO_UDP && len(p) > 28 && p[28] == initiation }) {
+	if slices.ContainsFunc(wire.take(), isInitiation) && time.Since(began) < 2*time.Minute { // then a new session is due anyway
 		t.Error("the restart has ended a session")
 	}
 	var key routes.Key
@@ -268,6 +267,25 @@ func TestEncryptedRestart(t *testing.T) {
 	l.tell(view.Change{RemovedPeers: many.RemovedPeers})
 	far.reaches(client)
 }
+
+// TestEncryptedGreeting has an agent that has lost its sessions, as in a reboot. It must begin new ones by itself, because its
+// peer would go on with the old.
+func TestEncryptedGreeting(t *testing.T) {
+	needWireGuard(t)
+	l := newLab(t, 2, encrypting)
+	entry, h := l.hosts[0], l.hosts[1]
+	l.publish(8080, h.task("web", "ann", "a"))
+	l.outsider.expect("192.0.2.1:8080", "web sees 10.42.1.255")
+	entry.kill() // it has no task, so the other agent has no further reason to ping it
+	wire := l.bridge.tap()
+	h.sh("ip link delete mzvx")
+	testenv.Until(t, "the agent begins a session", func() bool {
+		return slices.ContainsFunc(wire.take(), func(p []byte) bool { return isInitiation(p) && string(p[12:16]) == h.rawAddress() })
+	})
+}
+
+// isInitiation reports whether a packet begins a handshake of WireGuard.
+func isInitiation(p []byte) bool { return p[9] == unix.IPPROTO_UDP && len(p) > 28 && p[28] == 1 }
 
 // TestNoPacketPassesTheTunnel damages a machine whose agent is down, in either kind of cluster. Its default route
 // leads to the outsider.

@@ -288,3 +288,23 @@ func TestReadToken(t *testing.T) {
 		t.Errorf("without a token: got %v, want errs.Invalid", err)
 	}
 }
+
+// TestInitNamesTheEncryption has machines without systemd, on which `mezzo init` can only predict it.
+func TestInitNamesTheEncryption(t *testing.T) {
+	for _, row := range []struct {
+		hasWireGuard bool
+		set          []string
+		want         string
+	}{
+		{true, nil, "is encrypted"},
+		{false, nil, "CLEAR TEXT, because the first agent's kernel has no WireGuard"},
+		{true, []string{"master.network_encryption=off"}, "CLEAR TEXT, because of --network_encryption=off"},
+	} {
+		m := newTestMachine(t, "first")
+		m.HasWireGuard = func() bool { return row.hasWireGuard }
+		r, err := m.Init(t.Context(), setup.Options{Set: row.set})
+		if got := encryptionText(r.Encryption); err != nil || !strings.Contains(got, row.want) {
+			t.Errorf("%+v: got %q, %v", row, got, err)
+		}
+	}
+}

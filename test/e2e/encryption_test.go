@@ -44,8 +44,8 @@ func TestEncryptedCluster(t *testing.T) {
 	}
 	other := &closedCluster{suite: c.secondCluster(t, "encrypted"), t: t}
 	other.node = c.Nodes[1]
-	t.Cleanup(c.removeWithTasks)
-	t.Cleanup(other.removeWithTasks)
+	t.Cleanup(c.removeWithNetwork)
+	t.Cleanup(other.removeWithNetwork)
 	if err := other.install(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -124,22 +124,26 @@ func TestEncryptedCluster(t *testing.T) {
 		t.Errorf("the key and the device were %q, and are now %q", before, after)
 	}
 
+	const listTasks, noTask = "ip link | grep mzt || echo no task", "no task"
 	t.Log("a revoked machine is cut off, although it keeps its tunnel")
-	other.do("systemctl stop mezzo-closed-agent")
+	c.do("mezzo kill client")
+	other.awaitOutput(noTask, listTasks)
+	other.do("systemctl stop mezzo-closed-agent") // the published port keeps the tunnel
 	server := c.do("mezzo network addresses | awk '/server/ { print $1 }'")
 	askAsRoot := "timeout 9 busybox wget -qO- http://" + server + "/ || echo cut off"
 	other.awaitOutput(secret, askAsRoot)
 	c.do("mezzo authority revoke clients")
 	other.awaitOutput("cut off", askAsRoot)
 	c.awaitOutput(secret, askAsRoot)
+	c.do("mezzo kill server")
+	c.awaitOutput(noTask, listTasks)
 }
 
-// removeWithTasks is like remove, for a cluster whose tasks may still run. It also removes their network.
-func (c *closedCluster) removeWithTasks() {
+// removeWithNetwork is like remove, and also removes what a stopped agent leaves of the cluster network.
+func (c *closedCluster) removeWithNetwork() {
 	ctx, cancel := context.WithTimeout(context.Background(), c.ScaleTimeout(2*time.Minute))
 	defer cancel()
 	_, _ = c.node.Output(ctx, "sh", "-c", c.script("systemctl stop mezzo-closed-agent; "+ // some of these may be gone
-		"mezzo agent --master="+c.master+" --port=5061 --containerd=private --work_dir=agent --recover=cleanup; "+
 		"ip link delete mzvx; ip route flush proto 109; nft delete table inet mezzo; nft delete table ip wall"))
 	c.remove()
 }
