@@ -95,7 +95,8 @@ func NetworkUse(r request.Request) []Need {
 	return []Need{{Action: UseHost, Object: Object{Value: HostNetwork}}}
 }
 
-// wantsRealtime reports whether a container asks for SYS_NICE, or for an rlimit that permits the same.
+// wantsRealtime reports whether a container asks for SYS_NICE, for an rlimit that permits the same, or for the capability to
+// raise that rlimit.
 func wantsRealtime(c *v1.ContainerInfo) bool {
 	linux := c.GetLinuxInfo()
 	capabilities := slices.Concat(linux.GetCapabilityInfo().GetCapabilities(), linux.GetEffectiveCapabilities().GetCapabilities())
@@ -110,7 +111,7 @@ func wantsRealtime(c *v1.ContainerInfo) bool {
 		value := strings.ToUpper(p.GetValue())
 		switch strings.TrimLeft(p.GetKey(), "-") {
 		case "cap-add":
-			return slices.Contains([]string{"SYS_NICE", "ALL"}, strings.TrimPrefix(value, "CAP_"))
+			return slices.Contains([]string{"SYS_NICE", "SYS_RESOURCE", "ALL"}, strings.TrimPrefix(value, "CAP_"))
 		case "ulimit": // NAME=SOFT[:HARD], where -1 is no limit
 			name, limits, _ := strings.Cut(value, "=")
 			hard, _ := strconv.ParseInt(limits[strings.IndexByte(limits, ':')+1:], 10, 64)
@@ -118,8 +119,8 @@ func wantsRealtime(c *v1.ContainerInfo) bool {
 		}
 		return false
 	}
-	return slices.Contains(capabilities, v1.CapabilityInfo_SYS_NICE) || slices.ContainsFunc(c.GetRlimitInfo().GetRlimits(), isRlimit) ||
-		slices.ContainsFunc(c.GetDocker().GetParameters(), isOption)
+	return slices.Contains(capabilities, v1.CapabilityInfo_SYS_NICE) || slices.Contains(capabilities, v1.CapabilityInfo_SYS_RESOURCE) ||
+		slices.ContainsFunc(c.GetRlimitInfo().GetRlimits(), isRlimit) || slices.ContainsFunc(c.GetDocker().GetParameters(), isOption)
 }
 
 // remoteURI matches URIs that begin with a scheme. An agent treats all others as local paths, even "/a/b://../c".

@@ -11,6 +11,7 @@ import (
 
 	"mezzo/agent/fetch"
 	"mezzo/agent/launch"
+	"mezzo/api/grant"
 	"mezzo/containerizer"
 	"mezzo/containerizer/logger"
 )
@@ -23,10 +24,13 @@ func (s *containers) fetchURIs(ctx context.Context, p launch.Plan, user containe
 		s.reportProgress(p.Spec.ID, text)
 		s.logToSandbox(p.Spec.Sandbox, text)
 	}
+	// The containerizer fetches before it compares the container with its grant, and sometimes before it has a network.
+	ownNetwork := p.Spec.NoNetwork || p.Spec.Network != nil || s.daemon.Network(p.Spec.ID) != nil ||
+		!p.Spec.Terms.Grant.Allows(grant.Network)
 	job := fetch.Job{
 		Sandbox: p.Spec.Sandbox, Principal: p.Principal, UID: user.UID, GID: user.GID,
 		User:   cmp.Or(p.Spec.User, strconv.FormatUint(uint64(user.UID), 10)),
-		Hidden: append([]string{s.workDir}, user.Hidden...), OwnNetwork: p.Spec.NoNetwork || s.daemon.Network(p.Spec.ID) != nil,
+		Hidden: append([]string{s.workDir}, user.Hidden...), OwnNetwork: ownNetwork,
 		ClusterRange: s.clusterRange(), URIs: p.URIs, Progress: note, Stalled: stalled,
 		Charge: user.Charge, Reach: s.reach(p.Role, p.Principal),
 	}

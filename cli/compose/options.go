@@ -123,7 +123,7 @@ func (s *service) privileges() {
 		if !slices.Contains(grant.ContainedCapabilities, full) && (full != "CAP_NET_RAW" || in.NetworkMode == "host") {
 			s.needs("cap_add", name, grant.Capabilities)
 		}
-		if full == "CAP_SYS_NICE" {
+		if full == "CAP_SYS_NICE" || full == "CAP_SYS_RESOURCE" {
 			s.needs("cap_add", name, grant.Realtime)
 		}
 	}

@@ -126,6 +126,7 @@ func TestContainer(t *testing.T) {
 		}, "privileged network"},
 		{"host's network", withoutNamespace(specs.NetworkNamespace), "network"},
 		{"SYS_NICE", func(s *specs.Spec) { s.Process.Capabilities.Permitted = []string{"CAP_SYS_NICE"} }, "realtime"},
+		{"SYS_RESOURCE", func(s *specs.Spec) { s.Process.Capabilities.Permitted = []string{"CAP_SYS_RESOURCE"} }, "capabilities realtime"},
 		{"rtprio", func(s *specs.Spec) { s.Process.Rlimits = []specs.POSIXRlimit{{Type: "RLIMIT_RTPRIO", Hard: 1}} }, "realtime"},
 		{"nice -1", func(s *specs.Spec) { s.Process.Rlimits = []specs.POSIXRlimit{{Type: "RLIMIT_NICE", Hard: 21}} }, "realtime"},
 		{"nice 0", func(s *specs.Spec) { s.Process.Rlimits = []specs.POSIXRlimit{{Type: "RLIMIT_NICE", Hard: 20}} }, ""},

@@ -2,6 +2,7 @@ package speccheck
 
 import (
 	"slices"
+	"strings"
 
 	specs "github.com/opencontainers/runtime-spec/specs-go"
 
@@ -9,8 +10,8 @@ import (
 )
 
 // The CPU controller of cgroup v2 does not restrain real-time threads, so they can starve the agent and all other tasks. A
-// process gets such a priority by the capability SYS_NICE, by an rlimit in its spec, or by an rlimit that it inherits from
-// containerd.
+// process gets such a priority by the capability SYS_NICE, or by an rlimit. It can have that rlimit in its spec, inherit it
+// from containerd, or raise it with SYS_RESOURCE.
 
 // priorityRlimits lists the rlimits that stand in for SYS_NICE.
 var priorityRlimits = []string{"RLIMIT_NICE", "RLIMIT_RTPRIO"}
@@ -33,8 +34,10 @@ func (c checker) priority() error {
 	if p.Capabilities == nil || !p.NoNewPrivileges {
 		return nil
 	}
-	if slices.Contains(held(p.Capabilities), "CAP_SYS_NICE") {
-		return c.g.CheckHost(grant.Realtime, "it has the capability SYS_NICE")
+	for _, name := range []string{"CAP_SYS_NICE", "CAP_SYS_RESOURCE"} {
+		if slices.Contains(held(p.Capabilities), name) {
+			return c.g.CheckHost(grant.Realtime, "it has the capability "+strings.TrimPrefix(name, "CAP_"))
+		}
 	}
 	for _, l := range p.Rlimits {
 		if grant.RaisesPriority(l.Type, l.Hard) {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"os"
 	"os/exec"
@@ -235,13 +236,20 @@ func withoutFeatures(t *testing.T, f *framework, r registry) {
 			t.Errorf("%s: %s: %s", tc.name, s.GetState(), s.GetMessage())
 		}
 	}
-	// A container that is nested in one without a network would get the host's.
+	// A container that is nested in one without a network would get the host's, and so would its URIs.
+	local := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		t.Error("the agent has fetched a URI from its own loopback address")
+	}))
+	defer local.Close()
 	parent := f.perform(t, single(task(docker(image, "network=none"), sleep)), v1.TaskState_TASK_RUNNING)[0]
-	status, body := f.agentRequest(t, f.tokenOf(t, "plain"), "/api/v1", fmt.Sprintf(`{"type": "LAUNCH_NESTED_CONTAINER",
-		"launch_nested_container": {"container_id": {"value": "out", "parent": {"value": %q}}, "command": {"value": "true", "user": "1000"},
-		"container": {"type": "DOCKER", "docker": {"image": %q}}}}`, parent.GetContainerStatus().GetContainerId().GetValue(), image))
-	if status != http.StatusForbidden || !strings.Contains(body, "use_host network") {
-		t.Errorf("a nested container: %d %s", status, body)
+	for i, tc := range []struct{ uris, want string }{{"", "use_host network"}, {`{"value": "` + local.URL + `/x"}`, "can't fetch"}} {
+		status, body := f.agentRequest(t, f.tokenOf(t, "plain"), "/api/v1", fmt.Sprintf(`{"type": "LAUNCH_NESTED_CONTAINER",
+			"launch_nested_container": {"container_id": {"value": "out%d", "parent": {"value": %q}},
+			"command": {"value": "true", "user": "1000", "uris": [%s]}, "container": {"type": "DOCKER", "docker": {"image": %q}}}}`,
+			i, parent.GetContainerStatus().GetContainerId().GetValue(), tc.uris, image))
+		if status == http.StatusOK || !strings.Contains(body, tc.want) {
+			t.Errorf("a nested container: %d %s", status, body)
+		}
 	}
 }
 
