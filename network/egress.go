@@ -33,7 +33,9 @@ func (n *Network) restrict(k *kernel) {
 	}
 	byTenant := map[string][]netip.Addr{}
 	for _, a := range n.endpoints {
-		byTenant[a.Tenant] = append(byTenant[a.Tenant], a.Address)
+		if n.place.Subnet.Contains(a.Address) { // the others are cut off
+			byTenant[a.Tenant] = append(byTenant[a.Tenant], a.Address)
+		}
 	}
 	e := datapath.Egress{APIs: n.apis()}
 	for tenant, tasks := range byTenant {

@@ -30,6 +30,7 @@ func TestSiteLoginsStayInTheirTeam(t *testing.T) {
 	defer c.root.Must(t, "kill", "--grace=0s", task) // the agent's containerd ends only if no task is left
 	shop := c.file("shop", "web: secrets: [key]")
 	c.root.Must(t, "team", "join", "default", "ann@example.org")
+	c.root.Must(t, "acl", "allow", "*", "use_host", "network") // the task is on it; see package native
 	c.root.Must(t, "team", "add", "other", "eve@example.org")
 	c.root.Must(t, "user", "add", "mal", "--certificate", "--team=other")
 
