@@ -27,7 +27,9 @@ func (l *lab) plantSecrets() (secrets []string) {
 		wait`, "mezzo ", mezzo+" "))
 	const tokenPrefix = "eyJhbGciOi"
 	secrets = []string{"canary", l.Secret, base64.StdEncoding.EncodeToString([]byte("test:" + l.Secret)), tokenPrefix}
-	for _, token := range regexp.MustCompile(`--join=\S+-(\w+)`).FindAllStringSubmatch(fmt.Sprint(l.MasterArgs, l.AgentArgs), -1) {
+	// Tokens differ in their expiry, so those that the first master has printed need not be those with which the others joined.
+	tokens := fmt.Sprint(l.Masters[0].Log(), l.MasterArgs, l.AgentArgs)
+	for _, token := range regexp.MustCompile(`--join=mezzo-\S+-(\w+)`).FindAllStringSubmatch(tokens, -1) {
 		secrets = append(secrets, token[1])
 	}
 	for _, h := range slices.Concat(l.Masters, l.Agents) {
