@@ -40,6 +40,7 @@ type acceptance struct {
 	routes    *routing.Table      // the cluster network
 	now       time.Time           // the time of the call
 	evasion   error               // why the caller may take nothing more in the role; usually nil
+	described int                 // counts against maxDescribed
 
 	reclaimer *reclaimer              // that of the core
 	grants    map[string]*grant.Grant // see SchedulerCall.Grants

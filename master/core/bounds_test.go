@@ -43,11 +43,11 @@ func newLimitsFixtureWith(t *testing.T, cfg core.Config) *limitsFixture {
 	return &limitsFixture{world: w, t: t}
 }
 
-// accept waits 2 s for offers, accepts all of them with op, and returns the printed effects.
-func (f *limitsFixture) accept(op *v1.Offer_Operation) string {
+// accept waits 2 s for offers, accepts all of them with ops, and returns the printed effects.
+func (f *limitsFixture) accept(ops ...*v1.Offer_Operation) string {
 	f.t.Helper()
 	f.pass(2 * time.Second)
-	accept := &scheduler.Call_Accept{Operations: []*v1.Offer_Operation{op}, Filters: &v1.Filters{RefuseSeconds: proto.Float64(0)}}
+	accept := &scheduler.Call_Accept{Operations: ops, Filters: &v1.Filters{RefuseSeconds: proto.Float64(0)}}
 	for _, o := range f.core.Snapshot().Sort().Frameworks[0].Offers {
 		accept.OfferIds = append(accept.OfferIds, o.ID.Proto())
 	}
@@ -298,5 +298,48 @@ func TestManyCapabilities(t *testing.T) {
 	}
 	if got := subscribe(100); !strings.Contains(got, "SUBSCRIBED") {
 		t.Errorf("100 capabilities were rejected: %.300s", got)
+	}
+}
+
+// reserveCPUs returns a RESERVE with the ID "o", and with one label.
+func (f *limitsFixture) reserveCPUs(amount, label string) *v1.Offer_Operation {
+	list := mustResources(f.t, "cpus(r,p):"+amount)
+	list[0].Reservations[0].Labels = &v1.Labels{Labels: []*v1.Label{{Key: proto.String("key"), Value: &label}}}
+	return &v1.Offer_Operation{
+		Type: v1.Offer_Operation_RESERVE.Enum(), Id: &v1.OperationID{Value: proto.String("o")},
+		Reserve: &v1.Offer_Operation_Reserve{Resources: list},
+	}
+}
+
+// Each refused task and operation gets a message, so its size must not depend on the size of the offers.
+func TestRefusalsDontRepeatLargeOffers(t *testing.T) {
+	f := newLimitsFixture(t)
+	f.accept(f.reserveCPUs("1", strings.Repeat("x", 60_000)))
+	task := &v1.TaskInfo{
+		Name: proto.String("t"), TaskId: &v1.TaskID{Value: proto.String("t")}, AgentId: f.agentID("a1"),
+		Resources: mustResources(t, "cpus:5000"), Command: &v1.CommandInfo{Value: proto.String("true")},
+	}
+	launch := &v1.Offer_Operation{Type: v1.Offer_Operation_LAUNCH.Enum(), Launch: &v1.Offer_Operation_Launch{TaskInfos: []*v1.TaskInfo{task}}}
+	for _, op := range []*v1.Offer_Operation{f.reserveCPUs("5000", "y"), launch} {
+		if out := f.accept(op); !strings.Contains(out, "only 3 different resources") {
+			t.Errorf("%v: the refusal describes the whole offer: %.300s", op.GetType(), out)
+		}
+	}
+}
+
+// Each operation goes through all resources of its agent, so a call may have only few if their description is long.
+func TestOperationsOfOneCall(t *testing.T) {
+	const refusal = "send the others in another call"
+	f := newLimitsFixture(t)
+	many := slices.Repeat([]*v1.Offer_Operation{f.reserveCPUs("0.01", "y")}, 1000)
+	if strings.Contains(f.accept(many...), refusal) {
+		t.Error("operations on an agent with few reservations were refused")
+	}
+	f.accept(f.reserveCPUs("1", strings.Repeat("x", 60_000)))
+	if n := strings.Count(f.accept(many...), refusal); n == 0 {
+		t.Error("all operations on an agent with long reservations were applied")
+	}
+	if strings.Contains(f.accept(many[0]), refusal) {
+		t.Error("the next call was refused too")
 	}
 }

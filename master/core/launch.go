@@ -219,9 +219,27 @@ func (acc *acceptance) checkTask(info *v1.TaskInfo, inGroup bool) (resources.Res
 
 // brief describes resources for an error. One call can fail for thousands of tasks, and an offer can have thousands of reservations.
 func brief(r resources.Resources) string {
-	const maxItems = 32
-	if r.Len() > maxItems {
+	const maxItems, maxLength = 32, 4 * bounds.KiB
+	if r.Len() > maxItems || describedLength(r, maxLength) > maxLength {
 		return fmt.Sprintf("%d different resources", r.Len())
 	}
 	return r.String()
+}
+
+// describedLength estimates the bytes of a description of r, without making one. It stops counting above limit.
+func describedLength(r resources.Resources, limit int) (bytes int) {
+	const overhead = 16 // of each item, range, reservation and label
+	for item := range r.All() {
+		bytes += overhead*(1+len(item.Ranges())+len(item.Set())) + len(item.Name()) + len(item.PersistenceID())
+		for _, v := range item.Reservations() {
+			bytes += overhead + len(v.Role) + len(v.Principal)
+			for _, l := range v.Labels {
+				bytes += overhead + len(l.Key) + len(l.Value)
+			}
+		}
+		if bytes > limit {
+			break
+		}
+	}
+	return bytes
 }

@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/bounds"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/api/link"
@@ -17,11 +18,20 @@ import (
 	"mezzo/master/proof"
 )
 
+// maxDescribed bounds the work for the operations of one ACCEPT. Each goes through all resources of the agent, and counts
+// with the length of their description.
+const maxDescribed = 16 * bounds.MiB
+
 // convert applies a resource-transforming operation, such as RESERVE or CREATE, from an ACCEPT call.
 // It takes the input from acc.remaining, the unused rest of the accepted offers. It puts the result
 // back there, so that later operations of the same call can use it.
 func (c *Core) convert(acc *acceptance, op *v1.Offer_Operation) {
 	f, a := acc.framework, acc.agent
+	if acc.described > maxDescribed {
+		c.refuseOperation(f, op, "the call has too many operations for an agent with so many reservations; send the others in another call")
+		return
+	}
+	acc.described += describedLength(a.Total, maxDescribed)
 	conversion, err := operation.ParseFor(operation.Caller{
 		Role:         acc.role,
 		Principal:    f.Info.GetPrincipal(),
@@ -35,7 +45,7 @@ func (c *Core) convert(acc *acceptance, op *v1.Offer_Operation) {
 		err = acc.creators.Check(conversion.From, a.Total)
 	}
 	if err == nil && !acc.remaining.Contains(conversion.From) {
-		err = invalid("%v takes %v, but only %v is left of the offers", op.GetType(), conversion.From, acc.remaining)
+		err = invalid("%v takes %v, but only %v is left of the offers", op.GetType(), brief(conversion.From), brief(acc.remaining))
 	}
 	if err == nil {
 		err = operation.CheckSize(op, a.Total, conversion)

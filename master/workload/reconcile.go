@@ -5,10 +5,12 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/bounds"
 	"mezzo/api/ids"
 	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/readable"
 	"mezzo/master/roster"
 )
 
@@ -19,7 +21,7 @@ type FindAgent func(id ids.AgentID) (a roster.Agent, mayReport bool)
 
 // Reconcile returns a status for each task that the framework names, or for all its tasks if it names none. It
 // skips unknown tasks that an agent may still report; frameworks ask again until they get an answer. The statuses
-// need no acknowledgement.
+// need no acknowledgement. A known task gets one status, however often the call names it.
 func (f *Framework) Reconcile(now time.Time, tasks []*scheduler.Call_Reconcile_Task, find FindAgent) []*v1.TaskStatus {
 	var statuses []*v1.TaskStatus
 	if len(tasks) == 0 {
@@ -28,8 +30,16 @@ func (f *Framework) Reconcile(now time.Time, tasks []*scheduler.Call_Reconcile_T
 		}
 		return statuses
 	}
+	answered := map[ids.TaskID]bool{}
 	for _, t := range tasks {
-		if s := f.reconcileOne(now, ids.TaskID(t.GetTaskId().GetValue()), ids.AgentID(t.GetAgentId().GetValue()), find); s != nil {
+		id := ids.TaskID(t.GetTaskId().GetValue())
+		if answered[id] {
+			continue
+		}
+		if f.Task(id) != nil {
+			answered[id] = true
+		}
+		if s := f.reconcileOne(now, id, ids.AgentID(t.GetAgentId().GetValue()), find); s != nil {
 			statuses = append(statuses, s)
 		}
 	}
@@ -65,8 +75,9 @@ func (f *Framework) StateOf(now time.Time, t *Task, reason v1.TaskStatus_Reason,
 	if code, exited := labels.ExitCodeOf(last.GetLabels()); exited {
 		s.Labels = labels.WithExitCode(code)
 	}
-	if last.GetMessage() != "" {
-		s.Message = proto.String(message + ": " + last.GetMessage())
+	if text := last.GetMessage(); text != "" { // One call can ask for thousands of copies.
+		limit := bounds.Line.Bytes
+		s.Message = proto.String(message + ": " + readable.Cut(text[:min(len(text), 2*limit)], limit))
 	}
 	return s
 }

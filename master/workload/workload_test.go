@@ -277,3 +277,23 @@ func TestSameSize(t *testing.T) {
 		t.Error("reserved CPUs count as unreserved ones")
 	}
 }
+
+// TestReconcileRepeatsLittle checks that a call can't multiply a task's long message by naming the task many times.
+func TestReconcileRepeatsLittle(t *testing.T) {
+	tracker, a := workload.New(workload.Config{MaxCompleted: 1}), &workload.Agent{}
+	f := tracker.AddFramework(framework("f"))
+	tracker.AddAgent("a", a)
+	tracker.Add(task("f", "a", "t"))
+	failed := status(v1.TaskState_TASK_FAILED, "1")
+	failed.TaskId, failed.Message = ids.TaskID("t").Proto(), proto.String(strings.Repeat("x", 60_000))
+	tracker.Update(f.Task("t"), failed, failed)
+	tracker.Forward(now, f, a, failed)
+	named := &scheduler.Call_Reconcile_Task{TaskId: failed.TaskId}
+	got := f.Reconcile(now, []*scheduler.Call_Reconcile_Task{named, named, named}, nil)
+	if len(got) != 1 {
+		t.Errorf("got %d statuses of one task", len(got))
+	}
+	if n := len(got[0].GetMessage()); n < 1000 || n > 5000 {
+		t.Errorf("the message has %d bytes, want its beginning", n)
+	}
+}
