@@ -16,7 +16,7 @@ import (
 func container(t *testing.T, image, fields string) *v1.ContainerInfo {
 	t.Helper()
 	c := &v1.ContainerInfo{}
-	if err := prototext.Unmarshal([]byte(`type: DOCKER docker { image: "upload://`+image+`" `+fields+` }`), c); err != nil {
+	if err := prototext.Unmarshal([]byte(`type: DOCKER docker { image: "upload://`+image+`" network: NONE `+fields+` }`), c); err != nil {
 		t.Fatal(err)
 	}
 	return c
