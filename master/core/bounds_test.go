@@ -343,3 +343,21 @@ func TestOperationsOfOneCall(t *testing.T) {
 		t.Error("the next call was refused too")
 	}
 }
+
+// Each launch and each end of a task goes through all resources of its agent, so their number is bounded too.
+func TestShortReservationsAreBounded(t *testing.T) {
+	f := newLimitsFixture(t)
+	var ops []*v1.Offer_Operation
+	for n := range 2000 {
+		op := f.reserveCPUs("0.01", fmt.Sprint(n))
+		if n%100 == 0 {
+			ops = append(ops, op)
+		} else {
+			last := ops[len(ops)-1].Reserve
+			last.Resources = append(last.Resources, op.Reserve.Resources...)
+		}
+	}
+	if n := strings.Count(f.accept(ops...), "unreserve some"); n != 5 {
+		t.Errorf("%d of 20 operations were refused, want the 5 beyond 1,500 reservations", n)
+	}
+}

@@ -183,12 +183,16 @@ func checkShare(before, after resources.Resources) error {
 	return nil
 }
 
+// minItemBytes is the least that a resource counts. It bounds their number, because each launch and each end of a task goes
+// through all resources of the agent.
+const minItemBytes = 256
+
 // reservedBytes returns the encoded size of res by the first part of the role that it is reserved to, and in all.
 func reservedBytes(res resources.Resources) (byRole map[string]int64, all int64) {
 	byRole = map[string]int64{}
 	for r := range res.All() {
 		role, _, _ := strings.Cut(r.ReservedTo(), "/")
-		size := int64(proto.Size(r.Proto()))
+		size := int64(max(proto.Size(r.Proto()), minItemBytes))
 		byRole[role] += size
 		all += size
 	}
