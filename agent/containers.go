@@ -152,6 +152,7 @@ func (s *containers) start(ctx context.Context, e core.Launch) (containerizer.La
 	defer slot.yield()
 	p := e.Plan
 	p.Spec.Principal, p.Spec.WhileWaiting = p.Principal, slot.whileWaiting
+	p.Spec.Reach = s.reach(p.Role, p.Principal)
 	dirs := p.Dirs
 	if len(p.URIs) > 0 { // a volume's source may turn out to be a fetched file, so its directory has to wait
 		dirs = slices.DeleteFunc(slices.Clone(dirs), func(d string) bool { return d != workdir.Tmp })

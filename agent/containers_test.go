@@ -18,6 +18,7 @@ import (
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/network/reach"
 	"mezzo/containerizer"
 	"mezzo/internal/diskspace"
 	"mezzo/internal/lanes"
@@ -58,6 +59,7 @@ func TestStalledLaunchesAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var open atomic.Int64
 		s := &containers{workDir: work, disk: &diskWatch{guard: diskguard.New(diskguard.Config{})}, slots: lanes.New(1), open: lanes.New(3)}
+		s.reach = func(_, _ string) reach.Rules { return reach.Rules{} }
 		s.daemon = launcher{launch: func(ctx context.Context, spec containerizer.Spec) error {
 			open.Add(1)
 			return spec.WhileWaiting(ctx, func() error { <-ctx.Done(); return ctx.Err() })

@@ -7,6 +7,7 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"mezzo/api/ids"
+	"mezzo/api/network/reach"
 	"mezzo/containerizer/tasknet"
 	"mezzo/images"
 	"mezzo/isolator"
@@ -28,6 +29,8 @@ type Spec struct {
 	ImageLogin []byte
 	// Principal is the principal of the container's framework; see images.Requester.
 	Principal string
+	// Reach has the rules of the container's tenant; see images.Requester.
+	Reach reach.Rules
 
 	// Shell, Value and Args are the command, by Mesos's rules:
 	//

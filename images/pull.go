@@ -68,8 +68,8 @@ func (s *Store) pullWithRetries(ctx context.Context, job pullJob, report func(Pr
 	defer cancel()
 	for requests := (&traffic{stall: s.cfg.StallTimeout}); ; requests = requests.next() {
 		img, downloads, err := s.pullOnce(ctx, job, requests, report)
-		if err != nil && errors.Is(context.Cause(ctx), errInCluster) {
-			return Image{}, errInCluster
+		if cause := context.Cause(ctx); err != nil && (errors.Is(cause, errInCluster) || errors.Is(cause, errMetadataService)) {
+			return Image{}, cause
 		}
 		if errors.Is(err, errs.Corrupt) {
 			return Image{}, errors.Join(err, downloads.abortPoisoned(ctx))
@@ -149,7 +149,7 @@ func (s *Store) pullOnce(
 		containerd.WithResolver(resolver),
 		containerd.WithPlatformMatcher(s.platform),
 		containerd.WithMaxConcurrentDownloads(maxConcurrentLayers),
-		containerd.WithImageHandler(ctdimages.HandlerFunc(s.limitMetadata)),
+		containerd.WithImageHandler(s.limitMetadata()),
 		containerd.WithImageHandler(ctdimages.HandlerFunc(t.Handle)),
 		containerd.WithPullLabels(map[string]string{labelRestricted: "true"}),
 		containerd.WithPullUnpack,

@@ -9,6 +9,8 @@ import (
 	"github.com/containerd/containerd/v2/core/content"
 	ctdimages "github.com/containerd/containerd/v2/core/images"
 	"github.com/opencontainers/go-digest"
+
+	"mezzo/api/network/reach"
 )
 
 // Requester is the tenant that asks for an image.
@@ -20,7 +22,8 @@ import (
 type Requester struct {
 	Principal   string
 	Credentials Credentials
-	Masters     *Masters // delivers the principal's uploads; nil: there are none
+	Masters     *Masters    // delivers the principal's uploads; nil: there are none
+	Reach       reach.Rules // decide only whether a pull may connect to a metadata service
 }
 
 // labelRestricted on an image's record in containerd means that only the readers in the labels of the record's target

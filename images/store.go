@@ -180,7 +180,7 @@ func (s *Store) Ensure(ctx context.Context, name string, p Policy, who Requester
 			return Image{}, fmt.Errorf("image %s: %w", given, err)
 		}
 	}
-	ctx = s.context(ctx)
+	ctx = withReach(s.context(ctx), who.Reach)
 	s.uses.beginEnsure(ctx, ref.name)
 	img, err := s.withRoom(ctx, func() (Image, error) {
 		return s.ensure(s.guard.withPayer(ctx, who.Principal), ref, p, who, report)

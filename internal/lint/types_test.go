@@ -29,7 +29,7 @@ var largeTypes = map[string]struct {
 }{
 	"agent/core.Core":     {typeSize{fields: 20, methods: 100}, "one step may change tasks, executors and their containers together"},
 	"allocator.Allocator": {typeSize{fields: 27, methods: 82}, "each offer depends on agents, frameworks, roles and quota at once"},
-	"containerizer.Spec":  {typeSize{fields: 34, methods: 10}, "it is plain data, with all that a launch can ask for"},
+	"containerizer.Spec":  {typeSize{fields: 35, methods: 10}, "it is plain data, with all that a launch can ask for"},
 	"master/core.Core":    {typeSize{fields: 28, methods: 150}, "one step may change frameworks, agents, offers and tasks together"},
 	"replog/paxos.Core":   {typeSize{fields: 26, methods: 75}, "a replica plays all roles of Paxos over the same log"},
 }
