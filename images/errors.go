@@ -48,9 +48,10 @@ func explain(err error) (sentence string, class error) {
 	switch {
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		return "", nil // the caller itself gave up
-	case strings.Contains(text, "no space left on device"), strings.Contains(text, "disk quota exceeded"),
-		errdefs.IsResourceExhausted(err):
+	case strings.Contains(text, "no space left on device"), strings.Contains(text, "disk quota exceeded"):
 		return "image storage is full, free some disk space", errs.Exhausted
+	case errdefs.IsResourceExhausted(err): // too many descriptors, or a message beyond gRPC's limit
+		return "the image has more parts than containerd accepts", errs.Invalid
 	case strings.Contains(text, "unexpected commit digest"), strings.Contains(text, "unexpected commit size"),
 		strings.Contains(text, "wrong diff id"), errdefs.IsDataLoss(err):
 		return "the received data does not match its digest", errs.Corrupt
