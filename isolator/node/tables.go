@@ -19,7 +19,7 @@ func WidenTables(proc string) error {
 	}
 	return errors.Join(
 		// Each request of a context for asynchronous I/O takes 64 bytes of its task's memory (linux fs/aio.c).
-		raise(filepath.Join(proc, "sys/fs/aio-max-nr"), uint64(sample.MemTotalBytes)/64),
+		raise(filepath.Join(proc, "sys/fs/aio-max-nr"), sample.MemTotalBytes/64),
 		// This is the most that the kernel accepts. Each container can have only a few hundred terminals.
 		raise(filepath.Join(proc, "sys/kernel/pty/max"), 1<<20),
 	)

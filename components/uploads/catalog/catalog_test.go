@@ -144,7 +144,7 @@ func TestHistories(t *testing.T) {
 		w.save(t, w.Collect(w.now, delay, nil))
 		w.save(t, w.Collect(w.now.Add(delay), delay, nil))
 		if !w.Empty() || len(w.log) > 0 || len(w.holds) > 0 || w.bytes.All() != 0 {
-			t.Fatalf("garbage is left: %q, %d bytes", w.log, w.bytes)
+			t.Fatalf("garbage is left: %q, %d bytes", w.log, w.bytes.All())
 		}
 	})
 }
