@@ -1,7 +1,6 @@
 package containerizer
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"os"
@@ -231,8 +230,13 @@ func (u *userMapping) applyTo(o *specs.Spec, s *Spec, staging stagingDir, networ
 		raiseRlimits(o.Process, s.Capabilities)
 	}
 	shared := u.sharedUsers(network)
-	// The runtime must not create the namespace, because root would own it (see hostids.Mapping.Owner).
-	o.Linux.Namespaces = append(o.Linux.Namespaces, specs.LinuxNamespace{Type: specs.UserNamespace, Path: cmp.Or(shared, staging.users())})
+	// Root owns a namespace that the runtime creates (see hostids.Mapping.Owner). It still has to create one for a container in
+	// a network of other users: runc enters a given user namespace first, and may then no longer enter that network.
+	path := shared
+	if network == nil {
+		path = staging.users()
+	}
+	o.Linux.Namespaces = append(o.Linux.Namespaces, specs.LinuxNamespace{Type: specs.UserNamespace, Path: path})
 	o.Linux.UIDMappings = u.ids
 	o.Linux.GIDMappings = slices.Clone(o.Linux.UIDMappings)
 	// Move the IPC sysctls from the spec to u.sysctls, for finishSetup to apply.
