@@ -14,11 +14,13 @@ import (
 	"mezzo/api/codec"
 	agentapi "mezzo/api/mesos/v1/agent"
 	"mezzo/api/mesos/v1/executor"
+	"mezzo/internal/testenv"
 )
 
 // TestCostOfCalls checks that the longest, deepest and most numerous values of each field of both APIs cost an agent little,
 // and that it refuses larger ones. agent/core has the tests for tasks and their updates.
 func TestCostOfCalls(t *testing.T) {
+	testenv.NotShort(t, "sends the largest calls, which takes minutes under the race detector")
 	a := startAgent(t, "127.0.0.1:1", nil)
 	samples := boundstest.Samples{"executor.Call": "type: HEARTBEAT", "agent.Call": "type: GET_HEALTH"}
 	for path, root := range map[string]proto.Message{"/api/v1": &agentapi.Call{}, "/api/v1/executor": &executor.Call{}} {

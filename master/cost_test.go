@@ -18,6 +18,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	masterapi "mezzo/api/mesos/v1/master"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/internal/testenv"
 	"mezzo/master"
 )
 
@@ -63,6 +64,7 @@ func measureCall(t *testing.T, m *master.Master, path, stream string, call proto
 
 // TestCostOfSchedulerCalls checks that the longest, deepest and most numerous values of each field cost a master little.
 func TestCostOfSchedulerCalls(t *testing.T) {
+	testenv.NotShort(t, "sends the largest calls, which takes minutes under the race detector")
 	statuses := map[int]int{}
 	for _, c := range boundstest.Messages(&scheduler.Call{}) {
 		t.Run(c.Name, func(t *testing.T) {
@@ -99,6 +101,7 @@ func TestCostOfSchedulerCalls(t *testing.T) {
 
 // TestCostOfOperatorCalls is TestCostOfSchedulerCalls for the operator API, and so for the legacy endpoints.
 func TestCostOfOperatorCalls(t *testing.T) {
+	testenv.NotShort(t, "sends the largest calls, which takes minutes under the race detector")
 	for _, c := range boundstest.Messages(&masterapi.Call{}) {
 		t.Run(c.Name, func(t *testing.T) {
 			boundstest.Check(t, func(scale boundstest.Scale) boundstest.Cost {
@@ -112,6 +115,7 @@ func TestCostOfOperatorCalls(t *testing.T) {
 
 // TestCallsBeyondTheBounds checks how each API refuses a field beyond its bound.
 func TestCallsBeyondTheBounds(t *testing.T) {
+	testenv.NotShort(t, "sends the largest calls, which takes minutes under the race detector")
 	m := startMaster(t, nil)
 	agent := registerAgent(t, m, "a1", "cpus:4;mem:4096")
 	deep := "b" + strings.Repeat("/x", 16)
