@@ -52,7 +52,7 @@ type idleVolumes struct {
 // idleVolume is the size of a volume since it was last used.
 type idleVolume struct {
 	principal string
-	data      os.FileInfo // of its directory "data", which an import creates anew
+	data      os.FileInfo // describes its directory "data"; an import replaces that directory
 	use       space.Use   // zero while it is being measured
 }
 
