@@ -106,7 +106,7 @@ type Deps struct {
 	// Tasks must not reach them through their URIs and checks. It may be nil.
 	ClusterRange func() netip.Prefix
 
-	// Restrict gets what tasks may reach outside the cluster network, before any container is recovered. It may be nil.
+	// Restrict sets what tasks may reach outside the cluster network. The agent calls it before it recovers containers. It may be nil.
 	Restrict func(network.Limits)
 	// SetMasters gets the addresses of the leader and of all masters when they change. It may be nil.
 	SetMasters func(leader netip.AddrPort, all []netip.AddrPort)

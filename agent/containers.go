@@ -63,7 +63,7 @@ type containers struct {
 	onExit   func(ids.ContainerID, *container, isolator.Usage) // receives a container's final usage
 	slots    *lanes.Lanes                                      // per-principal semaphore, so one tenant can't delay another's launches
 	all      map[ids.ContainerID]*container                    // from Launch or Adopt until LaunchFailed or Destroyed
-	// open is like slots, but a launch keeps its place while it waits.
+	// open is like slots, but a launch keeps its place in it while it waits for a download or a network.
 	open *lanes.Lanes
 }
 

@@ -36,7 +36,7 @@ type Network interface {
 	SaveView(saved []byte) error
 	// MachineNetworks returns the networks that the cluster's range should avoid.
 	MachineNetworks() []netip.Prefix
-	// PublicKey returns the agent's key for WireGuard, or the zero value if it can't encrypt. renew makes it a new one.
+	// PublicKey returns the agent's key for WireGuard, or the zero value if it can't encrypt. renew replaces the key first.
 	PublicKey(renew bool) routes.Key
 	// Problems returns what is wrong with the network. It does not wait for the kernel.
 	Problems() []network.Problem

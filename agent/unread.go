@@ -6,7 +6,7 @@ import (
 	"mezzo/api/mesos/v1/executor"
 )
 
-// unreadLimit is for the messages of schedulers that executors have not read.
+// unreadLimit limits the bytes of schedulers' messages that executors have not read yet.
 var unreadLimit = ledger.Limit{Each: 128 * bounds.MiB, Total: 512 * bounds.MiB, OpenToAnonymous: true}
 
 // unread counts the bytes of the messages that wait in executors' streams. Only the loop uses it.

@@ -88,8 +88,8 @@ type Spec struct {
 	// again if the launch is retried.
 	Network      *tasknet.Spec
 	NetworkReady func(context.Context, *tasknet.Namespace) error
-	// WhileWaiting must call wait, which is a step that can wait long for other machines: the pull of the image, or the joining
-	// of a network. It may be nil.
+	// WhileWaiting wraps each step that can wait long for other machines: pulling the image, and joining a network. It must
+	// run the step by calling wait. It may be nil.
 	WhileWaiting func(ctx context.Context, wait func() error) error `json:"-"`
 
 	// StopSignal is sent to the main process in place of SIGTERM. 0: the image's, or SIGTERM.

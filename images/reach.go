@@ -27,7 +27,7 @@ func withReach(ctx context.Context, rules reach.Rules) context.Context {
 // agent is root, and would reach the tasks of all tenants there. A context covers the requests that containerd's client
 // sends with transports of its own, and all redirects.
 //
-// They end with errMetadataService at such a service, unless the rules of withReach open it. A tenant's registry can name
+// Requests to a metadata service end with errMetadataService, unless withReach's rules allow them. A tenant's registry can name
 // any URL as its source of tokens, and then receives the token that the agent finds there.
 func outside(ctx context.Context, clusterRange func() netip.Prefix) (context.Context, context.CancelFunc) {
 	rules, _ := ctx.Value(reachKey{}).(reach.Rules)

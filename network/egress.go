@@ -26,7 +26,7 @@ func (n *Network) Restrict(l Limits) {
 	n.restrict(n.kernel)
 }
 
-// restrict gives a kernel, which may be nil, the current rules of all endpoints. If that fails, the next commit reloads it.
+// restrict writes the current rules of all endpoints to k, unless k is nil. If that fails, the next commit reloads everything.
 func (n *Network) restrict(k *kernel) {
 	if k == nil {
 		return

@@ -28,7 +28,7 @@ type keyFile struct {
 }
 
 // get returns the key. It makes a new one if there is none, or if renew is true. A key that it can't save lasts until
-// the agent restarts, and traffic then pauses until the other agents have the next.
+// the agent restarts, and traffic then pauses until the other agents learn the new key.
 func (f *keyFile) get(renew bool) *datapath.PrivateKey {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -59,7 +59,7 @@ func (n *Network) PublicKey(renew bool) routes.Key {
 	return n.key.get(renew).Public()
 }
 
-// closeClearTunnel ends the clear text of an earlier network, if the cluster now encrypts and this agent could not start.
+// closeClearTunnel deletes an earlier process's unencrypted tunnel, if the cluster now encrypts and the network could not start.
 func (n *Network) closeClearTunnel() {
 	var err error
 	if n.kernel == nil && n.inherited && n.place.Encrypted {

@@ -133,7 +133,7 @@ func (e *taskEntry) canRetire() bool {
 }
 
 // completeIfIdle moves a framework without tasks and executors to the completed ones. If there are
-// too many of those, it evicts the oldest of the principal that has the most, with its tasks.
+// too many of those, the principal that has the most loses its oldest one, including that framework's tasks.
 func (c *Core) completeIfIdle(f *framework) {
 	if len(f.tasks) > 0 || len(f.executors) > 0 || !slices.Contains(c.frameworks, f) {
 		return

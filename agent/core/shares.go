@@ -1,6 +1,6 @@
 package core
 
-// This file shares among principals what the core keeps for them (see package ledger).
+// This file limits each principal's share of the core's nested containers, updates and completed tasks (see package ledger).
 
 import (
 	"google.golang.org/protobuf/proto"
@@ -17,7 +17,7 @@ var (
 		What: "nested containers on this agent", Each: ledger.Unlimited, Total: 2048, OpenToAnonymous: true,
 		Fix: "remove those that ended with REMOVE_CONTAINER",
 	}
-	// A principal gets twice the limit of a framework, so one that acknowledges nothing leaves room for its others.
+	// A principal's limit is twice a framework's, so a framework that acknowledges nothing does not block the principal's others.
 	pendingBytesLimit = ledger.Limit{
 		What: "unacknowledged updates on this agent", Unit: ledger.Bytes, OpenToAnonymous: true, Fix: "acknowledge them",
 		Each: 2 * int64(bounds.Pending.Bytes), Total: 8 * int64(bounds.Pending.Bytes),
@@ -86,7 +86,7 @@ func (e *taskEntry) checkPending(frameworks []*framework, s *v1.TaskStatus) erro
 	return sizes.Check(e.framework.info.GetPrincipal(), int64(size))
 }
 
-// ofLargestPrincipal returns the frameworks of the principal whose frameworks have the greatest sum of sizes, in their order.
+// ofLargestPrincipal sums the sizes by principal, and returns the frameworks of the principal with the greatest sum, in order.
 func ofLargestPrincipal(all []*framework, size func(*framework) int) (own []*framework) {
 	sums, most := map[string]int{}, 0
 	for _, f := range all {

@@ -36,7 +36,7 @@ type Config struct {
 	LayerDirs   []string      // where containerd stores the containers' layers
 	Interval    time.Duration // time between two measurements of a container while the disk has room
 	Enforce     bool          // false: only measure
-	Share       bool          // stop a tenant before it fills the disk; needs callers to have logins
+	Share       bool          // stop a tenant before it fills the disk; works only if callers must log in
 	MaxSetAside int64         // see space.Policy
 	Projects    Projects      // nil if the disk has no project quotas
 

@@ -21,7 +21,7 @@ import (
 	"mezzo/internal/tenantfs"
 )
 
-// tenantOf returns the name under which a principal has a share of the disk, or "" if it has none.
+// tenantOf returns the name under which a principal's use of the disk is limited, or "" if no share limits it.
 func (g *Guard) tenantOf(principal string) string {
 	if !g.cfg.Share {
 		return ""
@@ -36,7 +36,7 @@ func spentMessage(principal string, held space.Use) string {
 		teams.Describe(principal), readable.Bytes(float64(held.Bytes)), held.Files)
 }
 
-// outside is what tenants have on the disk outside the targets.
+// outside tracks the disk space that tenants use outside their running containers.
 type outside struct {
 	idle     idleVolumes
 	launches launches
@@ -46,10 +46,10 @@ type outside struct {
 type idleVolumes struct {
 	mu    sync.Mutex
 	inUse map[string]bool        // by directory; replaced, never changed
-	known map[string]*idleVolume // by directory; has none of inUse
+	known map[string]*idleVolume // by directory; never contains a directory that is in inUse
 }
 
-// idleVolume is the size of a volume since it was last used.
+// idleVolume holds the size of a volume, as measured after its last use.
 type idleVolume struct {
 	principal string
 	data      os.FileInfo // describes its directory "data"; an import replaces that directory
@@ -69,7 +69,7 @@ func (v *idleVolumes) setInUse(targets []Target) {
 	}
 }
 
-// forget has volumes measured again.
+// forget drops the sizes of these volumes, so that they are measured again.
 func (v *idleVolumes) forget(dirs []string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -137,7 +137,7 @@ type Launch struct {
 	Nested        bool     // it shares the size of its parent
 }
 
-// launches has what each launch has written beyond its reservation. The zero value is empty. It is safe for concurrent use.
+// launches tracks what each launch has written beyond its reservation. The zero value is empty. It is safe for concurrent use.
 type launches struct {
 	mu      sync.Mutex
 	written map[*Launch]space.Use
@@ -174,7 +174,7 @@ func (g *Guard) Admit(ctx context.Context, l Launch) (_ context.Context, done fu
 		return ctx, func() {}, nil
 	}
 	for _, dir := range l.Volumes {
-		if g.device.Has(dir) && isEmpty(dir) { // the agent fills no others
+		if g.device.Has(dir) && isEmpty(dir) { // the agent fills only empty volumes
 			l.Dirs = append(l.Dirs, dir)
 		}
 	}

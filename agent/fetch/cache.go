@@ -26,7 +26,7 @@ const (
 
 const (
 	maxIdleEntries = 10_000 // so that empty files can't take memory and inodes without end
-	entryBytes     = 4096   // what an entry counts for its principal besides its content
+	entryBytes     = 4096   // bytes charged to a principal for each entry, on top of its content
 )
 
 // cache is a size-limited LRU cache of downloaded files on disk. The Fetcher uses it for URIs whose
@@ -43,7 +43,7 @@ type cache struct {
 
 	mu      sync.Mutex        // guards the fields below
 	used    int64             // bytes of all files, complete or not; at most maxBytes
-	held    *ledger.Pool      // what each principal has of used, plus entryBytes for each entry
+	held    *ledger.Pool      // each principal's part of used, plus entryBytes for each of its entries
 	lastID  int64             // counter from which file names are generated
 	entries map[string]*entry // complete files, and downloads that a caller still waits for
 	idle    *list.List        // complete, unpinned entries, most recently used first
@@ -222,7 +222,7 @@ func (c *cache) reserve(e *entry, n int64) bool {
 	return true
 }
 
-// evictFor drops an idle entry for the sake of a principal, and reports whether it could. c.mu must be held.
+// evictFor drops an idle entry to make room for a principal, and reports whether it could. c.mu must be held.
 func (c *cache) evictFor(principal string) bool {
 	var victim *entry
 	most := c.held.Held(principal) - 1

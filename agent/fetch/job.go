@@ -27,7 +27,7 @@ type Job struct {
 	// Hidden lists the agent's directories, which local URIs and the Hadoop client don't see.
 	Hidden []string
 	// OwnNetwork means that the container does not share the agent's network. Its URIs then follow Reach, and
-	// have the defaults of a closed cluster even in an open one.
+	// get the restrictive defaults of a cluster with logins, even if the cluster is open.
 	OwnNetwork bool
 	Reach      reach.Rules
 	// ClusterRange has the addresses of tasks and services, which URIs can't refer to: a worker that runs as root

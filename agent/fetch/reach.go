@@ -70,7 +70,7 @@ func (w *worker) remoteAddresses(ctx context.Context, host, port string) ([]stri
 	return found, nil
 }
 
-// checkReach returns a closedError, with the rule that would open it, if the job's task can't reach a destination.
+// checkReach returns a closedError if the job's task can't reach a destination. The error names the rule that would allow it.
 func (w *worker) checkReach(to netip.AddrPort, isOwn bool) error {
 	if !w.OwnNetwork {
 		return nil

@@ -86,7 +86,7 @@ func (s *Server) charged(next http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-// findAccount returns the account of r's caller. A container has that of its framework's principal.
+// findAccount returns the account of r's caller. A container uses the account of its framework's principal.
 func (s *Server) findAccount(r *http.Request) string {
 	c := guard.Caller(r.Context())
 	if c.Container != nil {

@@ -90,7 +90,7 @@ func (s *containerCalls) follow(w http.ResponseWriter, r *http.Request, c listed
 	return nil
 }
 
-// isGone reports whether a container no longer exists. While that of a task or an executor does, it takes no snapshot.
+// isGone reports whether a container no longer exists. It needs no full snapshot for a live task's or executor's container.
 func (s *containerCalls) isGone(ctx context.Context, id ids.ContainerID) (bool, error) {
 	if view, err := s.viewOf(ctx, id); err != nil || (&Snapshot{View: view}).exists(id) {
 		return false, err

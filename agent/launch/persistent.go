@@ -138,7 +138,7 @@ func repeats(t *v1.TaskInfo, ofExecutor []*v1.Volume) bool {
 	})
 }
 
-// foreignVolume returns one of the volumes of which t mounts all or a part, although it is not t's own.
+// foreignVolume returns a path in volumes that t mounts, fully or in part, although the volume belongs to another task.
 func foreignVolume(t *v1.TaskInfo, volumes *pathSet) (_ string, found bool) {
 	own := map[string]bool{}
 	for _, d := range declaredVolumes(t.GetResources()) {

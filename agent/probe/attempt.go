@@ -41,7 +41,7 @@ type Target struct {
 	// ClusterRange has the addresses to which a check must not be redirected from the agent's namespace, where it
 	// would reach the tasks of all tenants. It may be the zero value.
 	ClusterRange netip.Prefix
-	// NotOnHost is true if the task may not use the agent's network. Network can still name that one if the container has ended.
+	// NotOnHost is true if the task may not use the agent's network. Network may point there anyway once the container has ended.
 	NotOnHost bool
 	Run       Runner
 }

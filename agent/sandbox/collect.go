@@ -30,8 +30,8 @@ type Collected struct {
 
 // Collector garbage-collects the sandboxes below a work_dir. It is not safe for concurrent use.
 //
-// Sandboxes expire sooner as the disk fills, but a tenant must not lose its logs to the garbage of another. So each tenant's
-// sandboxes expire as if no tenant had more garbage than it has.
+// Sandboxes expire sooner as the disk fills, but a tenant must not lose its logs to the garbage of another. So a tenant's
+// sandboxes expire as if every other tenant had at most as much garbage as this one.
 type Collector struct {
 	WorkDir string
 
@@ -121,7 +121,7 @@ func (g *Collector) list(root *os.Root, r Rules) (map[string][]*garbage, error) 
 	return byTenant, nil
 }
 
-// markExpired marks the sandboxes that are too old. It measures them only if that can save one.
+// markExpired marks the sandboxes that are too old. It measures their sizes only if the result could keep one from removal.
 func (g *Collector) markExpired(byTenant map[string][]*garbage, r Rules) {
 	shortest, anyDue := r.MaxAge(tenantfs.Use{}), false
 	for _, own := range byTenant {
@@ -193,8 +193,8 @@ func frameworkDir(sandbox string) string {
 	return ""
 }
 
-// NotePrincipal records whose garbage a framework's sandboxes become. If the file system can't store that, the framework counts as a
-// tenant of its own.
+// NotePrincipal records a framework's principal, so that the Collector can group sandboxes by tenant. If the file system can't store
+// that, the framework counts as a tenant of its own.
 func NotePrincipal(workDir string, r workdir.Run, principal string) {
 	sum := sha256.Sum256([]byte(principal)) // it fits into the inode
 	_ = unix.Setxattr(filepath.Join(workDir, frameworkDir(r.Dir())), principalAttribute, sum[:16], 0)

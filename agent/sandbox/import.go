@@ -65,7 +65,7 @@ func ImportNamed(workDir string, o workdir.Owner, name string, fill func(dir str
 }
 
 // RoomForOthers returns the fraction of the disk that a principal's import must leave free. By the rule of package ledger, that is a
-// quarter of what is free together with what its named volumes take. So further imports get the principal no more.
+// quarter of the sum of the free space and the principal's named volumes. So many small imports get no more space than one large one.
 func RoomForOthers(ctx context.Context, workDir, principal string) (float64, error) {
 	all, err := ListNamed(workDir)
 	space, spaceErr := diskspace.Of(workDir)

@@ -53,7 +53,7 @@ func checkNamedShare(root, ownerDir string) error {
 // <NamedRoot>/@<role>/@<principal>. minFree is the fraction of the disk, from 0 to 1, that must be
 // free to create a volume.
 //
-// Errors: errs.Exhausted if the disk is too full or the principal has its share of the volumes.
+// Errors: errs.Exhausted if the disk is too full or the principal has used up its share of the volumes.
 func EnsureNamed(workDir, ownerDir, name string, minFree float64) error {
 	volumeDir := filepath.Join(ownerDir, name)
 	if _, err := os.Lstat(volumeDir); err == nil {

@@ -1,7 +1,7 @@
 package space
 
 // A disk that is short takes the whole agent from all tenants. So the policy stops a tenant earlier, by the rule of package
-// ledger: of what its borrowers use and what is free together, it must leave a quarter to others. On a large disk that would waste
+// ledger: a tenant must leave others a quarter of the sum of the free space and its borrowers' use. On a large disk that would waste
 // too much, so the rule applies only to the last shareBelow units, which are 4 GiB.
 
 import "mezzo/api/ledger"
@@ -65,7 +65,7 @@ func (p *Policy) needsShareMeasurement(room, shared, unit Use) bool {
 }
 
 // MustStopLaunch reports whether the launches of a tenant must stop writing to a disk. written is what they have written beyond
-// their reservations. held is what the tenant has besides, and nil if it has no share. A small launch never has to stop.
+// their reservations. held is the tenant's other use, or nil if no share limits it. A small launch never has to stop.
 func MustStopLaunch(d Disk, written Use, held *Use) bool {
 	unit := unitOf(d)
 	stop := func(written, held, free, unit int64, hasShare bool) bool {

@@ -7,7 +7,7 @@
 // All thresholds are multiples of a unit: 128 MiB, or 2 % of a small disk (see health.Minimum).
 //
 //	shared space    what happens
-//	below 32 units  a tenant that has three times as much is frozen if it grows (see share.go)
+//	below 32 units  a tenant that uses three times the shared space is frozen if it grows (see share.go)
 //	above 8 units   new reservations are set aside
 //	below 4 units   the disk is short until 6 units are free again, and then all containers are thawed
 //	while short     if the borrowers have grown by more than is left, the one that grew most is frozen
@@ -67,7 +67,7 @@ type Use struct{ Bytes, Files int64 }
 // Container is what the policy needs to know about a running container.
 type Container struct {
 	ID       ids.ContainerID
-	Tenant   string // the account of its principal; empty if it has no share
+	Tenant   string // the account of its principal; empty if no share limits it
 	Reserved int64  // in bytes
 	Stopping bool   // it was asked to end, and can do that only while it is thawed
 

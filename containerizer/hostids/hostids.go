@@ -75,7 +75,7 @@ func Open(path string) (*Table, error) {
 	return t, nil
 }
 
-// rangeLimit shares the ranges among principals, which can have any number of roles.
+// rangeLimit shares the ranges among principals, because one principal can have any number of roles.
 var rangeLimit = ledger.Limit{
 	What: "ranges of user IDs on this agent", Each: 1024, Total: slots, OpenToAnonymous: true,
 	Fix: "use fewer roles; a role's range is free an hour after its last launch, once its tasks have ended",

@@ -27,7 +27,7 @@ type Mapping []specs.LinuxIDMapping
 // a line has up to 28 (user_namespaces(7)).
 const maxExtents = 128
 
-// highPrefix comes before a tenant's name for its second range. That name begins with a role, so never with a slash.
+// highPrefix, followed by a tenant's name, names the tenant's second range. No tenant's own name begins with a slash.
 const highPrefix = "/high "
 
 // Mapping returns the mapping for a container of the tenant. It has all IDs below Size, and the needed ones.

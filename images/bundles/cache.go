@@ -50,7 +50,7 @@ type Source interface {
 
 // Cache holds the bundles of one agent. It touches no file before its first bundle, and is safe for concurrent use.
 //
-// Errors of Pin and Copy: those of the Source and of bundle.Unpack; errs.Exhausted if the disk is full, or the owner has its
+// Errors of Pin and Copy: those of the Source and of bundle.Unpack; errs.Exhausted if the disk is full, or the owner has used up its
 // share of it.
 type Cache struct {
 	dir       string
@@ -109,7 +109,7 @@ func costOf(tree string) tarball.Cost {
 	return tarball.Cost{Bytes: read("size"), Files: read("count")}
 }
 
-// checkShare returns an errs.Exhausted unless an owner may keep a tree that it has just unpacked. The rule is that for images.
+// checkShare returns an errs.Exhausted unless an owner may keep a tree that it has just unpacked. Images follow the same rule.
 func (c *Cache) checkShare(owner string, added tarball.Cost) error {
 	if owner == "" {
 		return nil

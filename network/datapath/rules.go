@@ -108,7 +108,7 @@ func (r *ruleset) forgeries() {
 	// A tunnel packet has the priority of the packet in it, which the chain "approve" has set.
 	r.hook("tunnel", "filter", unix.NF_INET_LOCAL_OUT, beforeTracking)
 	r.rule("", r.toTunnelPort, priority.is(native(approved)...), setPriority(constant(first, native(0))), untrack, r.accept)
-	if r.Key != nil { // WireGuard resets the priority, but no process can have its port
+	if r.Key != nil { // WireGuard resets the priority, but no process can send from its port
 		r.rule("", protocol.is(unix.IPPROTO_UDP), sourcePort.is(portBytes(r.TunnelPort)...), untrack, r.accept)
 	}
 	r.rule("tunnel packet from a process", r.toTunnelPort, r.drop)

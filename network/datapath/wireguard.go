@@ -185,7 +185,7 @@ func (w *wireGuard) write(gone []routes.Key, peers map[netip.Prefix]wiring.Peer,
 // HasNewPeers reports whether TakeNewPeers may return any.
 func (h *Host) HasNewPeers() bool { return h.wireGuard != nil && len(h.wireGuard.added) > 0 }
 
-// TakeNewPeers returns up to n of the peers that WireGuard has got, the latest first. It returns each only once.
+// TakeNewPeers returns up to n of the peers that were added to WireGuard, the latest first. It returns each only once.
 func (h *Host) TakeNewPeers(n int) (subnets []netip.Prefix) {
 	for w := h.wireGuard; h.HasNewPeers() && len(subnets) < n; w.added = w.added[:len(w.added)-1] {
 		if subnet := w.added[len(w.added)-1]; w.peers[subnet].Key.IsValid() {

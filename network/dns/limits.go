@@ -24,7 +24,7 @@ const (
 	connections             // TCP connections
 )
 
-// ceilings says how much work of each kind can go on at once. Accounts share all by the rule of package ledger.
+// ceilings says how much work of each kind can go on at once. Accounts share the total by the rule of package ledger.
 var ceilings = [...]struct{ task, account, all int64 }{
 	forwards:    {task: 128, account: 512, all: 2048},
 	connections: {task: 32, account: 128, all: 512},

@@ -110,7 +110,7 @@ func (c *Census) Add(f Flow) {
 	}
 }
 
-// SmallShare returns the number of flows that each share may have in a table of this size, however full that is.
+// SmallShare returns the number of flows that each share may always have in a table of this size, even if the table is nearly full.
 func SmallShare(size int) int { return size / 256 }
 
 // Full returns the shares that may get no new flow in a table of this size. An eighth of it stays free, for the flows that
