@@ -24,7 +24,7 @@ type ParentContainer struct {
 	Principal     string // its framework's principal
 	FrameworkUser string // the default user of containers nested in it
 	Image         bool   // it runs in an image; if false, it is assumed to see the host's files
-	HostNetwork   bool   // it asks for no network of its own
+	HostNetwork   bool   // it shares the host's network
 
 	Grant *grant.Grant // the grant that it was launched with
 }

@@ -33,8 +33,8 @@ func HostFeatures(user string, command *v1.CommandInfo, container *v1.ContainerI
 	return features
 }
 
-// NetworkFeatures returns what a task, an executor or a standalone container adds to its HostFeatures by the network that
-// it asks for. The result is never nil.
+// NetworkFeatures returns the features of the host that a task, an executor or a standalone container has because of its
+// network request, in addition to its HostFeatures. The result is never nil.
 func NetworkFeatures(r request.Request) []string {
 	if r.OnHost() {
 		return []string{HostNetwork}

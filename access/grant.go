@@ -107,7 +107,7 @@ func (p *Policy) permission(c Caller, a Action) *grant.Permission {
 			add(r.objects.values)
 		}
 	}
-	if a == UseHost { // a level, or an open cluster, can allow these alone
+	if a == UseHost { // a level, or an open cluster, can allow these two without the other features
 		add([]string{HostNetwork})
 		add([]string{HostRealtime})
 	} else {

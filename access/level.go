@@ -103,7 +103,7 @@ func operatorGrant(a Action) scope {
 
 // scope returns the objects on which this level allows action a.
 func (l Level) scope(a Action) scope {
-	if a == ReachAddresses { // it concerns tenants, whoever starts their tasks
+	if a == ReachAddresses { // only rules grant it: it depends on the tenant, not on the caller that starts a task
 		return noObjects
 	}
 	switch l {

@@ -12,9 +12,9 @@ import (
 // CheckQuota returns an error if c would evade a quota by using a role. isLimited reports whether a role, or one above it,
 // has a limit.
 //
-// A limit on a team binds its members to their teams' roles. A limit on the role of a framework's login binds that login to
-// this role and to those of its teams. Only a rule that names the login gives it another role. Operators and admins can
-// change quotas, so none binds them.
+// If a team has a limit, its members may use only their teams' roles. If the role named after a framework's login has a limit,
+// that login may use only this role and those of its teams. A rule that names the login can allow another role. Operators and
+// admins are exempt, because they can change quotas.
 //
 // Errors: errs.Forbidden; the text names the fix.
 func (p *Policy) CheckQuota(c Caller, role string, isLimited func(role string) bool) error {

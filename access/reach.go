@@ -8,7 +8,7 @@ import (
 )
 
 // Reach returns the addresses that the tasks of a principal in a role may connect to. A team's rules hold for all tasks in
-// its role, so a member can't evade them with a framework of its own. No access level has a say.
+// its role, so a member can't evade them with a framework of its own. Access levels have no effect here.
 func (p *Policy) Reach(role, principal string) reach.Rules {
 	r := reach.Rules{Subject: principal, Open: p.open}
 	if p.hasTeam(role) {

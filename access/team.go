@@ -165,8 +165,8 @@ func (p *Policy) decideForTeam(d *Decision) {
 	}
 }
 
-// Account returns the account that pays for the requests of c. named is the team that a request names, or "". A member
-// spends the account of one of its teams, so more members get a team nothing. Each other login has its own.
+// Account returns the account that pays for the requests of c. named is the team that a request names, or "". A member's
+// requests are charged to one of its teams, so adding members does not raise a team's limits. Any other login has its own account.
 func (p *Policy) Account(c Caller, named string) string {
 	switch own := p.teams.ByLogin[c.Principal]; {
 	case c.Owner() == "" && p.teams.Closed:

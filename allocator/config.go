@@ -21,7 +21,8 @@ type Config struct {
 	// MinRefuse is the shortest refusal; shorter ones are extended. It should be the
 	// time between cycles: a refusal that ends before the next cycle has no effect.
 	MinRefuse time.Duration
-	// Filters pays for the refusals. Those of an account without room last only for MinRefuse. nil: the default limit applies.
+	// Filters counts the refusals of each account. Once an account is at its limit, its new refusals last only for MinRefuse.
+	// nil: the default limit applies.
 	Filters *ledger.Pool
 	// WholeAgents offers all free resources of an agent to one client (a framework in one of its
 	// roles), as Mesos does. Otherwise agents are split into several offers when waiting clients

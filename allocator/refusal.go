@@ -85,7 +85,7 @@ func (a *Allocator) refuse(now time.Time, ag *agent, c *client, res resources.Re
 	a.cfg.Filters.Add(c.payer, 1)
 }
 
-// refund ends the charge for an entry that leaves the heap, unless clearRefusals has done that.
+// refund credits the account for an entry that leaves the heap, unless clearRefusals has already done so.
 func (e *expiry) refund(filters *ledger.Pool) {
 	if e.generation == e.client.generation {
 		e.client.expiryCount--

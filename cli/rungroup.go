@@ -107,7 +107,7 @@ func (g *groupRun) initClient(ctx context.Context) (err error) {
 	return err
 }
 
-// chooseNetwork puts a group that asks for no network into the default one, if the login's access level lacks the host's.
+// chooseNetwork puts a group that names no network into the default network, if the login's access level forbids the host's network.
 func (g *groupRun) chooseNetwork(ctx context.Context) error {
 	wantsHost := len(g.spec.network.networks) > 0 || g.spec.hostFiles || g.d.Env(networkVariable) == "host"
 	if wantsHost || g.group.executor.GetContainer() != nil {

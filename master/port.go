@@ -27,7 +27,7 @@ type port struct {
 	listener     net.Listener
 	log          *slog.Logger
 	admitter     *admitter
-	unknown      *deadline.Idle                    // the connections that have not yet said what they want
+	unknown      *deadline.Idle                    // connections still in their handshake or first header
 	subListeners [preface.Replica + 1]*subListener // by preface.Kind
 	channel      channel.Config                    // which connections are accepted; set before run
 	requireCert  bool                              // agents and replicas need a certificate; set before run

@@ -226,14 +226,14 @@ func (a *Authority) RotateToken(k Kind) *Authority {
 	return b
 }
 
-// The time for which a new join token is valid, unless the operator chooses another, and the most that it may be.
+// The default and the maximum lifetime of a join token.
 const (
 	TokenLife    = 24 * time.Hour
 	MaxTokenLife = 366 * 24 * time.Hour
 )
 
 // Token returns a token with which machines of kind k join until it expires. It is not stored but derived from the
-// signing root's secret, k, k's generation and that time.
+// signing root's secret, k, k's generation and the expiry.
 func (a *Authority) Token(k Kind, expires time.Time) Token {
 	r := a.roots[a.signer]
 	t := Token{Kind: k, fingerprint: fingerprint(r.certificate)}

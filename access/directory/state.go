@@ -75,7 +75,7 @@ const (
 	MaxBytes   = 8 << 20 // of the encoded State
 	maxOrders  = 10_000
 	maxRemoved = 10_000 // removed teams, and accounts that only remember a removal; the oldest are forgotten
-	maxRanges  = 200    // rules of one principal for reach_addresses; a task's packets pass them one by one
+	maxRanges  = 200    // rules of one principal for reach_addresses; each packet is checked against them in turn
 	maxName    = 254    // bytes of a principal; the longest e-mail address
 )
 
@@ -295,8 +295,8 @@ func PutOrders(orders []access.Order) Change {
 	}
 }
 
-// checkSubject rejects a rule for a team that does not exist, and one about the tasks of a login whose tasks are its teams'.
-// It also enforces maxRanges.
+// checkSubject rejects a rule for a team that does not exist. It rejects a reach_addresses rule for a login whose tasks belong to
+// a team, because only the team's rules apply to them. It also enforces maxRanges.
 func (s *State) checkSubject(o access.Order) error {
 	if team := teams.Of(o.Principal); team != "" && !s.HasTeam(team) {
 		return noTeam(team)

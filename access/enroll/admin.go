@@ -12,7 +12,7 @@ import (
 	"mezzo/api/errs"
 )
 
-// RotateToken ends all join tokens for machines of kind k, and returns a new one. Like the
+// RotateToken invalidates all join tokens for machines of kind k, and returns a new one. Like the
 // other methods in this file, it serves an operator's call and works only on the leader.
 func (g *Registrar) RotateToken(ctx context.Context, k authority.Kind) (authority.Token, error) {
 	err := g.update(ctx, func(a *authority.Authority) (*authority.Authority, error) { return a.RotateToken(k), nil })

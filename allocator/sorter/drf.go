@@ -55,7 +55,7 @@ func (s *DRF[T]) Add(path string, client T) *Node[T] {
 }
 
 // levels yields the name and the path of each node from the top down to path. All are substrings of path, so no node copies
-// its ancestors' names. What lies below the deepest level that a role may have is one node.
+// its ancestors' names. All parts below bounds.MaxRoleDepth together form one node.
 func levels(path string) iter.Seq2[string, string] {
 	return func(yield func(name, prefix string) bool) {
 		start := 0

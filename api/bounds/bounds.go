@@ -1,7 +1,7 @@
 // Package bounds defines and checks the size limits on messages from frameworks, tasks and
 // executors. Masters and agents apply the same limits.
 //
-// It also has the table of the bounds of each string, list and map in the calls of all APIs (table.go). A server applies it in
+// table.go lists the bound of every string, list and map in the calls of all APIs. A server applies it in
 // the request's goroutine, with CheckURL and with CheckFields or CheckValue, before anything else reads the call.
 //
 // A limit covers both the size of the protobuf encoding and the number of elements (see Elements),

@@ -59,7 +59,7 @@ type Field struct {
 	Text  Text // of the string, or of each string in the list or among the map's values
 	Key   Text // of each key of the map
 	Count int  // the maximum number of entries in the list or map
-	// Apart is set if a check of the enclosing message leaves out the messages in this field. The table says who checks them.
+	// Apart is set if CheckFields skips the messages in this field. A comment in the table names the code that checks them.
 	Apart bool
 }
 
@@ -74,7 +74,7 @@ func FieldOf(name string) (_ Field, listed bool) {
 
 var unlisted = Field{Text: Name, Key: Word, Count: 100}
 
-// MaxNesting is how deeply the messages of a call may be nested. Only a container's ID, with its parents, can get there.
+// MaxNesting is how deeply the messages of a call may be nested. Only a ContainerID, with its parents, can be that deep.
 const MaxNesting = 32
 
 // excess describes a field that exceeds its bound.

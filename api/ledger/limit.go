@@ -55,7 +55,7 @@ type Limit struct {
 	Total  int64            // for all accounts together, or Unlimited
 	// OpenToAnonymous applies only Total to the account without a name. In an open cluster, that account has all callers.
 	OpenToAnonymous bool
-	// Soft is set if an account can get beyond its ceiling without asking, as when the statuses of its tasks grow. That
+	// Soft is set if an account can exceed its ceiling without a check, as when the statuses of its tasks grow. That
 	// excess does not count against Total, or one account could leave the others nothing.
 	Soft bool
 	// JoinsTeams charges all teams to the account AllTeams; see Settings.JoinTeams.

@@ -69,7 +69,7 @@ func (p *Pool) Uses() []Use {
 	return all
 }
 
-// Pools has the pools of one core. The parts of the core share it, so that they charge the same memory.
+// Pools has one Pool for each Kind. All parts of a core share it, so that their charges count against the same limits.
 type Pools struct {
 	settings Settings
 	byKind   map[Kind]*Pool

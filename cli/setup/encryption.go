@@ -28,7 +28,7 @@ func (r *run) encryption(ctx context.Context) string {
 }
 
 // watchForRefusal returns a function that fails once the leader has refused the agent for its lack of WireGuard. The agent
-// itself would try for ever. Only its log has the reason, and the lines that are there already may be from before a change.
+// itself retries for ever, and only its log has the reason. Lines that are already in the log are ignored: they may be outdated.
 func (r *run) watchForRefusal(ctx context.Context) func() error {
 	if r.HasWireGuard() {
 		return func() error { return nil }

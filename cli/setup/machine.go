@@ -46,7 +46,7 @@ type Result struct {
 	Commands []string `json:"commands"`
 	Master   string   `json:"master,omitempty"` // "host:port" of this machine's master; "" if only an agent was set up
 	Voters   []string `json:"voters,omitempty"` // the masters that vote; empty unless this machine's master runs
-	// Encryption is that of routes.Listing: the cluster's, or what it will be once the daemons run. Only Init sets it.
+	// Encryption is the cluster's routes.Listing.Encryption, or the value that it will have once the daemons run. Only Init sets it.
 	Encryption string `json:"encryption,omitempty"`
 
 	MasterDir string `json:"-"` // the work_dir of this machine's master

@@ -31,7 +31,7 @@ func (b budget) delay(account string) time.Duration {
 	return max(b.time.Delay(now, account), b.writes.Delay(now, account))
 }
 
-// admit waits until the account of a request may have more work done. A member waits with its team, but an admin does not.
+// admit waits until the account of a request may have more work done. Members share their team's account; admins do not.
 //
 // Errors: errs.Unavailable if ctx ends.
 func (b budget) admit(ctx context.Context) error {

@@ -29,8 +29,8 @@ type eventLog struct {
 	added chan struct{} // closed and replaced when last grows
 
 	forgotten time.Time // of the latest event that has left the ring; zero if none has
-	// spared has the latest events of each team that have left the ring, and that the log lacks. So a team with many events
-	// can't erase the recent history of another.
+	// spared keeps each team's latest events that have left the ring and are not stored in the replicated log. So a team with
+	// many events can't erase the recent history of another.
 	spared map[string][]api.Event
 }
 

@@ -240,7 +240,7 @@ func (t *tenant) await(ctx context.Context) (*request, error) {
 	t.records.uncharged = 0
 	observed := t.observed
 	var rested <-chan time.Time
-	if delay := t.term.budget.delay(t.principal()); delay > 0 { // the scheduler rests, but still answers requests
+	if delay := t.term.budget.delay(t.principal()); delay > 0 { // over its budget: the scheduler pauses, but answers requests
 		wake, observed, inbox, rested = nil, nil, nil, time.After(delay)
 	}
 	select {

@@ -11,7 +11,7 @@ import (
 const smallAnswerBytes = 16 << 10
 
 // inTurn calls f once the earlier calls of the account of ctx have returned. So only one request of each account competes
-// for what f uses. The lanes have the width 1.
+// for what f uses. turns must have the width 1.
 //
 // Errors: that of ctx.
 func inTurn(ctx context.Context, turns *lanes.Lanes, f func()) error {

@@ -39,8 +39,8 @@ type acceptance struct {
 	remaining resources.Resources // offered resources that no operation has consumed yet; still allocated to the role
 	routes    *routing.Table      // the cluster network
 	now       time.Time           // the time of the call
-	evasion   error               // why the caller may take nothing more in the role; usually nil
-	described int                 // counts against maxDescribed
+	evasion   error               // set if using more resources in the role would evade the caller's quota
+	described int                 // the work for the operations so far; see maxDescribed
 
 	reclaimer *reclaimer              // that of the core
 	grants    map[string]*grant.Grant // see SchedulerCall.Grants

@@ -77,7 +77,8 @@ func checkFirstRoles(c *Core, ev SchedulerCall) error {
 	return nil
 }
 
-// forbidGrowth returns forbidden, together with the tasks and reservations of a call if why is not nil.
+// forbidGrowth returns a copy of forbidden that also has all tasks and RESERVE operations of the call, with why as the reason.
+// If why is nil, it returns forbidden itself.
 func forbidGrowth(forbidden map[proto.Message]string, call *scheduler.Call_Accept, why error) map[proto.Message]string {
 	if why == nil {
 		return forbidden

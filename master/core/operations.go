@@ -18,8 +18,8 @@ import (
 	"mezzo/master/proof"
 )
 
-// maxDescribed bounds the work for the operations of one ACCEPT. Each goes through all resources of the agent, and counts
-// with the length of their description.
+// maxDescribed bounds the work for the operations of one ACCEPT. Each operation scans all resources of the agent, so its cost
+// is measured as their describedLength.
 const maxDescribed = 16 * bounds.MiB
 
 // convert applies a resource-transforming operation, such as RESERVE or CREATE, from an ACCEPT call.

@@ -13,7 +13,7 @@ import (
 	"mezzo/master/framework"
 )
 
-// prepared is the result of the work on a call that the loop must not do.
+// prepared holds the results of Prepare, whose work is too slow for the master's loop.
 type prepared struct {
 	constraints map[string]*constraint.Constraint // of a SUBSCRIBE or an UPDATE_FRAMEWORK, by role
 	oversized   []oversized                       // the parts that Prepare has taken out of an ACCEPT

@@ -42,8 +42,8 @@ func (t *Tracker) charge(f *Member, c cost) {
 	f.cost = c
 }
 
-// checkGrowth returns an error unless an account has room for the roles and the memory that after has beyond before. So a
-// framework can always subscribe again as it was.
+// checkGrowth returns an error unless the account has room for the increase in roles and memory from before to after. Only the
+// increase is checked, so an unchanged framework can always subscribe again.
 func (t *Tracker) checkGrowth(before, after cost) error {
 	return cmp.Or(t.roles.Check(after.account, after.roles-before.roles), t.memory.Check(after.account, after.bytes-before.bytes))
 }

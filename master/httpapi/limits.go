@@ -93,7 +93,7 @@ func (l *limiter) inTurn(next http.HandlerFunc) http.HandlerFunc {
 		}
 		defer leave()
 		a := &answerWriter{ResponseWriter: w, leave: leave, account: guard.Account(r.Context())}
-		if !seesAll(l.guard.Policy(), guard.Caller(r.Context())) { // the others share their large answers
+		if !seesAll(l.guard.Policy(), guard.Caller(r.Context())) { // callers that see everything share cached answers, free of charge
 			a.unsent = l.unsent
 			defer func() { l.unsent.Add(a.account, -a.charged) }()
 		}

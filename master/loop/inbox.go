@@ -31,7 +31,7 @@ type inbox struct {
 
 	stored  int64            // the bytes that the current turn has begun to save
 	unsaved map[string]int64 // the bytes of each account's changes that are not durable yet; has no zeros
-	stalled map[string]int64 // the accounts whose turn lasts until unsaved has shrunk, with the cost of that turn
+	stalled map[string]int64 // the cost of the last turn of each account that waits because it exceeds maxUnsavedBytes
 }
 
 func newInbox(l *ledger.Ledger) *inbox {
@@ -55,7 +55,7 @@ func (in *inbox) put(account string, r request) error {
 	return nil
 }
 
-// close is put for the end of a stream, which must not get lost.
+// close is like put, but never refuses. It is for requests that report the end of a stream, which must not get lost.
 func (in *inbox) close(account string, r request) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -92,7 +92,8 @@ func (in *inbox) take() (account string, r request) {
 	return account, r
 }
 
-// done ends a turn that took the given time, and began to save so many bytes. The loop must report these to saved later.
+// done ends an account's turn. bytes is the size of the changes that the turn began to save; once they are durable, the loop must
+// call saved.
 func (in *inbox) done(now time.Time, account string, took time.Duration, bytes int64) {
 	if bytes == 0 {
 		in.release(account, int64(took))

@@ -20,7 +20,7 @@ import (
 // agentInboxSize bounds the messages of agents that wait for the loop.
 const agentInboxSize = 4096
 
-// The sources of work. Those that have some get equal parts of the loop's time. So a tenant that keeps the allocator busy
+// The sources of work. All busy sources get equal parts of the loop's time. So a tenant that keeps the allocator busy
 // with REVIVE, or its agents with status updates, takes nothing from the calls of others.
 const (
 	fromCalls  = "calls"
@@ -162,7 +162,7 @@ func (l *Loop) findWork(now time.Time) {
 	add(fromTimers, !l.core.NextWake().After(now))
 }
 
-// wait blocks until there may be something to do. No source may have work.
+// wait blocks until there may be something to do. Call it only while no source has work.
 func (l *Loop) wait(ctx context.Context, timer *time.Timer) {
 	wait := time.Until(l.core.NextWake())
 	if l.gate.HasPending() { // outputs may be waiting for a renewal of the leader's lease, which nothing signals

@@ -65,8 +65,8 @@ func storedPlan(t *Table) *routes.Plan {
 	return t.plan.record
 }
 
-// keyFor returns the key that other agents get for n, if any. A key belongs to the first agent that has named it: WireGuard
-// knows a peer by its key, so an agent could otherwise cut off another by naming the same.
+// keyFor returns the key that other agents get for n, if any. A key belongs to the first agent that reported it: WireGuard
+// identifies a peer by its key, so an agent could otherwise cut off another by reporting the same key.
 func (k *keyring) keyFor(n *node) routes.Key {
 	if holder := k.holders[n.key]; !k.needed || holder != nil && holder != n {
 		return routes.Key{}

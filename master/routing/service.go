@@ -204,7 +204,7 @@ func (ss *services) settle(now time.Time, s *service) {
 }
 
 // limit returns the limit on services. In a small range, an account gets at most a quarter of the addresses, unless an admin
-// has named it.
+// has set a limit for that account.
 func (ss *services) limit() *ledger.Limit {
 	l := ss.counts.Limit()
 	l.Each, l.Total = min(l.Each, int64(ss.plan.services/4)), int64(ss.plan.services-firstService)

@@ -36,7 +36,7 @@ func statusMemory(list []*v1.TaskStatus) (bytes int64) {
 	return bytes
 }
 
-// payer is what has a share of an agent: an account, or a framework that has no principal.
+// payer is the unit to which the limits on one agent apply: an account, or a single framework if that has no principal.
 type payer struct {
 	account   string
 	framework ids.FrameworkID
@@ -71,7 +71,8 @@ func (t *Tracker) charge(f *Framework, delta load) {
 	t.memoryPool.Add(f.account, delta.memory)
 }
 
-// setAccount moves all that f has to the account of a principal. A framework gets one when its cluster is closed.
+// setAccount moves all charges of f to the account of a principal. A framework without a principal gets one when its cluster
+// begins to require logins.
 func (t *Tracker) setAccount(f *Framework, principal string) {
 	limit := t.taskPool.Limit()
 	account := limit.Account(principal)

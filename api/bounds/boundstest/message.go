@@ -20,8 +20,8 @@ type MessageCase struct {
 	path []protoreflect.FieldDescriptor
 }
 
-// Messages returns the cases of all fields that a message of root's type can contain. A type that a call can have in many
-// places gets cases where it is nearest to the root. It also gets them in a task, and wherever a call or an operation has it directly.
+// Messages returns the cases of all fields that a message of root's type can contain. A type that occurs in many places
+// gets cases only in some: nearest to the root, once inside a task, and wherever it is a direct argument of a call or an operation.
 func Messages(root proto.Message) (all []MessageCase) {
 	type place struct {
 		path    []protoreflect.FieldDescriptor

@@ -106,7 +106,7 @@ func (t Target) String() string {
 	return fmt.Sprintf("%s:%d", text, t.Port)
 }
 
-// Breadth orders the targets that Parse returns. A narrower one has a lower number, from 0 to 259.
+// Breadth returns a number from 0 to 259 for sorting the targets that Parse returns. A narrower target has a lower number.
 func (t Target) Breadth() int {
 	n := 0
 	switch {
@@ -192,7 +192,7 @@ func (r Rules) OpensMachine() bool {
 	})
 }
 
-// Fix returns the end of a refusal, with the command that opens an object. It is empty if no rule can name the tenant.
+// Fix returns a suffix for an error message, with the command that allows an object. It is empty if no rule can name the tenant.
 func (r Rules) Fix(object string) string {
 	if r.Subject == "" {
 		return ""

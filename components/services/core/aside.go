@@ -13,7 +13,7 @@ import (
 // setAside freezes a loaded service if it would launch tasks of a version that exceeds a bound. A release with wider bounds has
 // stored that version. The service keeps its tasks and volumes until it is submitted again or removed.
 //
-// A one-off job needs no such care: it has no patterns, and the master refuses its task.
+// One-off jobs are skipped: they have no patterns, and the master itself refuses a task that exceeds a bound.
 func setAside(s *service) {
 	if s.OneOff != nil {
 		return

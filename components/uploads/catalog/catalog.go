@@ -34,7 +34,7 @@ const (
 type Catalog struct {
 	owners map[string]*shelf
 	holds  map[digest.Digest]int // how many principals have a blob, plus the uploads that are about to add it
-	bytes  *ledger.Pool          // has the shelves' bytes and reserved. A blob counts once for each principal that has it
+	bytes  *ledger.Pool          // the shelves' stored and reserved bytes; a blob counts once for each principal that has it
 }
 
 // shelf holds the uploads of one principal.
@@ -126,7 +126,7 @@ func (c *Catalog) Fits(owner string, n int64) error {
 	return c.bytes.Check(owner, n)
 }
 
-// FitsDisk is Fits for the disk, which may be smaller than the total. free is how much more all uploads could take of it.
+// FitsDisk is like Fits, but for the leader's disk, which may be smaller than the total limit. free is the space left for uploads.
 //
 // Errors: errs.Exhausted.
 func (c *Catalog) FitsDisk(owner string, n, free int64) error {
