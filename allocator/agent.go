@@ -60,7 +60,7 @@ type agent struct {
 	// exhausted is set if free has nothing but shared volumes.
 	exhausted bool
 
-	// reservedRoles are the roles for which something in free is reserved.
+	// reservedRoles are the roles for which something in free is reserved, sorted.
 	reservedRoles []string
 	// relevantCaps are the capabilities that a framework needs to be offered all of free. A
 	// framework that lacks a required CapGPU or CapRegion is offered nothing; one that lacks another
@@ -262,11 +262,13 @@ func (a *Allocator) setFree(ag *agent, free resources.Resources) {
 	ag.relevantCaps, ag.exhausted = 0, true
 	for item := range free.All() {
 		ag.exhausted = ag.exhausted && item.Shared()
-		if to := item.ReservedTo(); to != "" && !slices.Contains(ag.reservedRoles, to) {
+		if to := item.ReservedTo(); to != "" {
 			ag.reservedRoles = append(ag.reservedRoles, to)
 		}
 		ag.relevantCaps |= requiredCaps(item)
 	}
+	slices.Sort(ag.reservedRoles)
+	ag.reservedRoles = slices.Compact(ag.reservedRoles)
 	// An agent with GPUs is offered only to frameworks with the GPU capability, even while all its
 	// GPUs are in use. Likewise, an agent in another region is offered only to region-aware
 	// frameworks.
@@ -279,6 +281,14 @@ func (a *Allocator) setFree(ag *agent, free resources.Resources) {
 func (a *Allocator) Overallocated(id ids.AgentID) resources.Resources {
 	if ag := a.agents[id]; ag != nil {
 		return ag.allocated.Minus(ag.Total.NonShared())
+	}
+	return resources.Resources{}
+}
+
+// AllocationOf returns what a framework uses or is offered on an agent.
+func AllocationOf(a *Allocator, id ids.AgentID, f ids.FrameworkID) resources.Resources {
+	if ag := a.agents[id]; ag != nil {
+		return ag.allocations[f]
 	}
 	return resources.Resources{}
 }

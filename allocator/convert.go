@@ -60,8 +60,8 @@ func (a *Allocator) Convert(id ids.AgentID, f ids.FrameworkID, c resources.Conve
 	return nil
 }
 
-// AllocateShared allocates another copy of a shared volume to a framework that already holds the
-// volume, so that an additional task can use it.
+// AllocateShared allocates more copies of shared volumes to a framework that already holds the
+// volumes, so that additional tasks can use them.
 //
 // Errors: errs.Invalid if res is not shared or allocated to no role; errs.Conflict if the
 // framework does not have it on the agent.
@@ -73,7 +73,7 @@ func (a *Allocator) AllocateShared(id ids.AgentID, f ids.FrameworkID, res resour
 	if !res.NonShared().IsEmpty() || res.IsAllocatedTo("") {
 		return fmt.Errorf("share %v on agent %s: resources must be shared and allocated to a role: %w", res, id, errs.Invalid)
 	}
-	if !ag.allocations[f].Contains(res) {
+	if !ag.allocations[f].Contains(res.OneCopy()) {
 		return fmt.Errorf("share %v on agent %s: framework %s does not have it: %w", res, id, f, errs.Conflict)
 	}
 	a.allocate(ag, f, ag.allocations[f], res)

@@ -2,6 +2,7 @@ package resources
 
 import (
 	"iter"
+	"maps"
 	"slices"
 )
 
@@ -74,9 +75,20 @@ func (r Resources) Unallocated() Resources { return r.Allocated("") }
 // items, sorted by role. Unallocated items come first, under the role "".
 func (r Resources) Allocations() iter.Seq2[string, Resources] {
 	return func(yield func(string, Resources) bool) {
-		// role + "\x00" is the smallest string that sorts after role.
-		for role, ok := r.firstRoleFrom(""); ok; role, ok = r.firstRoleFrom(role + "\x00") {
-			if !yield(role, r.AllocatedTo(role)) {
+		if r.IsEmpty() {
+			return
+		}
+		first := r.items[0].allocatedTo
+		if !slices.ContainsFunc(r.items, func(i Resource) bool { return i.allocatedTo != first }) {
+			yield(first, r)
+			return
+		}
+		byRole := map[string][]Resource{}
+		for _, item := range r.items {
+			byRole[item.allocatedTo] = append(byRole[item.allocatedTo], item)
+		}
+		for _, role := range slices.Sorted(maps.Keys(byRole)) {
+			if !yield(role, Resources{byRole[role]}) {
 				return
 			}
 		}
@@ -93,15 +105,9 @@ func (r Resources) IsAllocatedTo(role string) bool {
 	return slices.ContainsFunc(r.items, func(i Resource) bool { return i.allocatedTo == role })
 }
 
-// firstRoleFrom looks at the roles that items are allocated to, and returns the first in sorted
-// order that satisfies role >= from. ok is false if there is none.
-func (r Resources) firstRoleFrom(from string) (role string, ok bool) {
-	for i := range r.items {
-		if a := r.items[i].allocatedTo; a >= from && (!ok || a < role) {
-			role, ok = a, true
-		}
-	}
-	return role, ok
+// OneCopy returns r with only one copy of each shared volume.
+func (r Resources) OneCopy() Resources {
+	return r.mapItems(func(i *Resource) { i.copies = min(i.copies, 1) })
 }
 
 // PushReservation returns a copy of r in which every item has v as its new innermost reservation.

@@ -10,14 +10,17 @@ import (
 // contribute a distinct volume.
 //
 // Sum instead adds matching items in place and buffers the others. It sorts the buffer into the
-// total only when the buffer has outgrown the total.
+// total only when the buffer has outgrown the total. Ranges have a Tally, because each union would copy them.
 func Sum(all iter.Seq[Resources]) Resources {
 	var sum Resources
+	var ranges Tally
 	var unmatched []Resource // items without a match in sum, in any order
 	for r := range all {
 		next := 0 // the likely index of the next match, since inputs tend to be alike
 		for i := range r.items {
-			if match, ok := sum.find(&r.items[i], next); ok {
+			if item := &r.items[i]; item.kind == KindRanges {
+				ranges.entryOf(item).add(item)
+			} else if match, ok := sum.find(&r.items[i], next); ok {
 				sum.items[match].add(&r.items[i])
 				next = match + 1
 			} else {
@@ -28,7 +31,7 @@ func Sum(all iter.Seq[Resources]) Resources {
 			sum, unmatched = collect(append(sum.items, unmatched...)), nil // collect sorts and merges
 		}
 	}
-	return collect(append(sum.items, unmatched...))
+	return collect(append(sum.items, unmatched...)).Add(ranges.Resources())
 }
 
 // find returns the index in r.items at which the given item can be merged, or false if there is none.

@@ -31,24 +31,29 @@ import (
 
 // acceptance is the state of an ACCEPT call while its operations are being applied.
 type acceptance struct {
-	framework *framework.Member   // the caller
-	agent     *agent              // the agent of the offers
-	role      string              // the role that the offers were made for
-	creators  operation.Creators  // the principals whose persistent volumes the call may use
-	grant     *grant.Grant        // what the containers of the call may use
-	remaining resources.Resources // offered resources that no operation has consumed yet; still allocated to the role
-	routes    *routing.Table      // the cluster network
-	now       time.Time           // the time of the call
-	evasion   error               // set if using more resources in the role would evade the caller's quota
-	described int                 // the work for the operations so far; see maxDescribed
+	framework *framework.Member  // the caller
+	agent     *agent             // the agent of the offers
+	role      string             // the role that the offers were made for
+	creators  operation.Creators // the principals whose persistent volumes the call may use
+	grant     *grant.Grant       // what the containers of the call may use
+	remaining resources.Tally    // offered resources that no operation has consumed yet; still allocated to the role
+	routes    *routing.Table     // the cluster network
+	now       time.Time          // the time of the call
+	evasion   error              // set if using more resources in the role would evade the caller's quota
+	crowded   error              // set if the framework has too many different resources on the agent to launch more tasks
+	work      int                // how much of its budget the call has spent; see spend
+	volumes   operation.Volumes  // those of the agent
+	// shared has the copies of shared volumes that launches have taken. They stay in remaining for later tasks, and the allocator
+	// counts one copy for each task or executor, so allocateShared must add them.
+	shared resources.Tally
 
 	reclaimer *reclaimer              // that of the core
 	grants    map[string]*grant.Grant // see SchedulerCall.Grants
 	owner     string                  // the offer.Offer.Owner of a loan offer among the accepted ones, or ""
 	tally     *tally                  // the other offers; nil until the reclaimer needs it
-	// executors has the resources of each of the framework's executors on the agent, together with those of its
+	// executors describes each of the framework's executors on the agent, together with its
 	// live tasks; nil until the reclaimer needs it.
-	executors map[ids.ExecutorID]resources.Resources
+	executors executorLoads
 	resized   map[ids.TaskID]bool // the tasks that the call has resized
 }
 
@@ -68,11 +73,13 @@ func (c *Core) accept(f *framework.Member, ev SchedulerCall) {
 	}
 	if needsNoOffer(call) {
 		acc := &acceptance{framework: f}
-		for _, op := range call.GetOperations() {
-			if c.filterForbidden(f, op, ev.Forbidden) {
-				resize(c, acc, op)
+		releaseTogether(c, func() {
+			for _, op := range call.GetOperations() {
+				if c.filterForbidden(f, op, ev.Forbidden) {
+					resize(c, acc, op)
+				}
 			}
-		}
+		})
 		return
 	}
 	offers, err := f.Offers.Find(call.GetOfferIds())
@@ -90,33 +97,55 @@ func (c *Core) accept(f *framework.Member, ev SchedulerCall) {
 		f.Counts.OffersAccepted++
 		logOffer(c, "offer accepted", o, refusal)
 		c.offers.Remove(o)
-		acc.remaining = acc.remaining.Add(o.Resources)
+		acc.remaining.Add(o.Resources)
 		acc.owner = max(acc.owner, o.Owner)
 	}
-	offered := acc.remaining
+	offered := acc.remaining.Resources()
+	acc.volumes.Total = acc.agent.Total
+	acc.crowded = checkItems(allocator.AllocationOf(c.alloc, acc.agent.ID, f.ID))
 	acc.evasion = checkQuota(c, ev, acc.role)
 	forbidden := forbidGrowth(ev.Forbidden, call, acc.evasion)
-	for _, op := range call.GetOperations() {
-		// filterForbidden tells f what failed authorization, and removes such tasks from a LAUNCH.
-		if allowed := c.filterForbidden(f, op, forbidden); allowed {
-			c.operate(acc, op)
+	releaseTogether(c, func() {
+		for _, op := range call.GetOperations() {
+			// filterForbidden tells f what failed authorization, and removes such tasks from a LAUNCH.
+			if allowed := c.filterForbidden(f, op, forbidden); allowed {
+				c.operate(acc, op)
+			}
 		}
-	}
+	})
+	allocateShared(c, acc)
 	// The unused resources count as declined, and are withheld from f for as long as its filters ask.
-	unused := acc.remaining.Equal(offered)
-	if !acc.remaining.IsEmpty() {
+	remaining := acc.remaining.Resources()
+	unused := remaining.Equal(offered)
+	if !remaining.IsEmpty() {
 		must(c.alloc.Release(c.now, allocator.Release{
-			Framework: f.ID, Agent: acc.agent.ID, Resources: acc.remaining, Refuse: refusal, Declined: unused,
+			Framework: f.ID, Agent: acc.agent.ID, Resources: remaining, Refuse: refusal, Declined: unused,
 		}))
 	}
 	if !unused {
-		c.alloc.Launched(c.now, f.ID, acc.role, acc.agent.ID, offered.Quantities().Minus(acc.remaining.Quantities()))
+		c.alloc.Launched(c.now, f.ID, acc.role, acc.agent.ID, offered.Quantities().Minus(remaining.Quantities()))
 	}
 	// Run the allocator early only if the call set a refusal or used some resources. Otherwise the
 	// framework could be offered the same resources in a busy loop.
 	if refusal != 0 || !unused {
 		c.cycle.Request(c.now, acc.agent.ID)
 	}
+}
+
+// allocateShared passes acc.shared on to the allocator.
+func allocateShared(c *Core, acc *acceptance) {
+	if shared := acc.shared.Resources(); !shared.IsEmpty() {
+		must(c.alloc.AllocateShared(acc.agent.ID, acc.framework.ID, shared))
+		acc.shared = resources.Tally{}
+	}
+}
+
+// left describes acc.remaining for an error.
+func (acc *acceptance) left() string {
+	if !acc.remaining.IsSmall() {
+		return "less than that"
+	}
+	return brief(acc.remaining.Resources())
 }
 
 // refuseAccept answers a call whose offers can't be used. It takes back those that are still

@@ -113,7 +113,7 @@ func agentURL(a *Agent) *v1.URL {
 // view returns a copy of the agent's exported state.
 func (a *agent) view() Agent {
 	v := a.Agent
-	v.Used = a.work.Used
+	v.Used = a.work.Used()
 	v.Sampled = a.work.Sampled
 	v.Offered = a.offers.Resources
 	return v

@@ -7,6 +7,7 @@ import (
 	"mezzo/allocator"
 	"mezzo/api/ids"
 	"mezzo/api/ledger"
+	"mezzo/api/resources"
 	"mezzo/internal/timers"
 	"mezzo/master/framework"
 	"mezzo/master/maintenance"
@@ -51,9 +52,8 @@ type Core struct {
 	addresses   map[string]map[ids.AgentID]bool
 	// whitelist has the hosts whose agents are offered; nil means all hosts.
 	whitelist roster.Whitelist
-	// maybeDrained are agents that lost their last task or operation in this Step. At its end,
-	// finishDrains checks whether that completed a drain.
-	maybeDrained []ids.AgentID
+	// postponed is work that the current Step has yet to do.
+	postponed
 
 	// timers holds scheduled work, such as the next ping of each agent. A Tick fires them.
 	timers timerQueue
@@ -72,6 +72,15 @@ type Core struct {
 
 	now    time.Time // the time of the current Step
 	output           // the effects of the current Step so far
+}
+
+// postponed is work that a Step collects, so that it does it once for many tasks.
+type postponed struct {
+	// maybeDrained are agents that lost their last task or operation in this Step. At its end,
+	// finishDrains checks whether that completed a drain.
+	maybeDrained []ids.AgentID
+	// unreleased has the resources of ended tasks and executors that the allocator still counts. It is nil outside releaseTogether.
+	unreleased map[holder][]resources.Resources
 }
 
 // timerQueue is a queue of timers that a backlog can postpone.

@@ -8,6 +8,7 @@ import (
 
 	"mezzo/allocator/reclaim"
 	"mezzo/api/ids"
+	"mezzo/api/ledger"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/resources"
@@ -45,6 +46,33 @@ func (d *deferredLaunch) key() proto.Message {
 
 func (d *deferredLaunch) runsIn(f ids.FrameworkID, id ids.ExecutorID) bool {
 	return d.executor != nil && d.framework == f && d.executor.ID == id
+}
+
+// deferredOnAgent bounds the launches that wait on one agent, because each change goes through all of them. Its accounts are roles.
+var deferredOnAgent = ledger.Limit{
+	What: "launches that wait for borrowed resources on this agent", Each: ledger.Unlimited, Total: 1000,
+	Fix: "launch again when they have started",
+}
+
+// checkDeferrable returns an error if a launch of the call might have to wait, and can't.
+//
+// Errors: errs.Exhausted.
+func (r *reclaimer) checkDeferrable(acc *acceptance) error {
+	waiting, own := r.deferred[acc.agent.ID], int64(0)
+	for _, d := range waiting {
+		if d.framework == acc.framework.ID || d.owner == acc.owner {
+			own++
+		}
+	}
+	if own == 0 && acc.owner == "" {
+		return nil
+	}
+	if acc.owner != "" {
+		if err := acc.spendOnAgent(len(waiting) + acc.agent.offers.Len()); err != nil {
+			return err
+		}
+	}
+	return deferredOnAgent.Check(acc.role, own, int64(len(waiting)), 1)
 }
 
 // send sends the message that starts the tasks of l, or defers it if the agent has no room for them yet. The
@@ -114,7 +142,7 @@ func (r *reclaimer) short(a *agent, amount resources.Quantities) resources.Quant
 
 // taken returns the sum of an agent's running tasks and its ordinary offers.
 func (r *reclaimer) taken(a *agent) resources.Quantities {
-	return reclaim.Amount(a.work.Used).Add(reclaim.Amount(a.offers.Resources)).Minus(r.promised(a))
+	return reclaim.Amount(a.work.Used()).Add(reclaim.Amount(a.offers.Resources)).Minus(r.promised(a))
 }
 
 // keptFrom returns the free resources of an agent that d must leave to other roles, because these keep more than
@@ -123,13 +151,13 @@ func (r *reclaimer) keptFrom(a *agent, d *deferredLaunch) resources.Quantities {
 	if d.urgent {
 		return nil
 	}
-	ledger, total := r.c.alloc.Quotas(), reclaim.Amount(a.Total)
-	kept := ledger.Unsatisfied("").Minus(ledger.Unsatisfied(d.owner))
+	quotas, total := r.c.alloc.Quotas(), reclaim.Amount(a.Total)
+	kept := quotas.Unsatisfied("").Minus(quotas.Unsatisfied(d.owner))
 	for o := range a.offers.All() {
 		// The ledger counts a loan offer as consumed, although nothing holds its room.
 		if other := r.owners[o.Owner]; other != nil && o.Owner != d.owner {
 			amount := reclaim.Amount(o.Resources)
-			kept = kept.Add(reclaim.Least(amount, other.Kept(r.c.now).Add(amount).Minus(ledger.Consumed(o.Owner))))
+			kept = kept.Add(reclaim.Least(amount, other.Kept(r.c.now).Add(amount).Minus(quotas.Consumed(o.Owner))))
 		}
 	}
 	taken := r.taken(a)

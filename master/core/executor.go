@@ -18,8 +18,7 @@ func (c *Core) removeExecutor(x *workload.Executor) {
 	c.workload.RemoveExecutor(x)
 	c.routes.EndExecutor(c.now, x.Agent, x.Framework, x.ID)
 	if !x.Resources.IsEmpty() {
-		c.release(x.Framework, x.Agent, x.Resources, 0 /* no refusal */)
-		c.cycle.Request(c.now, x.Agent) // have the allocator offer them again
+		releaseUsed(c, x.Framework, x.Agent, x.Resources)
 	}
 }
 

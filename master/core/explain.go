@@ -126,7 +126,7 @@ func (c *Core) holders(onlyAgent ids.AgentID) []Holder {
 // isFull reports whether all resources of a are used or offered.
 func (a *agent) isFull() bool {
 	// Unallocated strips the allocation roles, which the resources in Total do not carry.
-	allocated := a.work.Used.Add(a.offers.Resources).NonShared().Unallocated()
+	allocated := a.work.Used().Add(a.offers.Resources).NonShared().Unallocated()
 	return a.Total.NonShared().Minus(allocated).IsEmpty()
 }
 

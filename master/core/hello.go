@@ -171,14 +171,16 @@ func (c *Core) reregister(a *agent, conn ConnID, h *hello) bool {
 		return false
 	}
 	a.Reregistered = c.now
-	for _, t := range a.work.Tasks() {
-		switch kill, killed := a.work.Killed(t); {
-		case !h.report.HasTask(t):
-			c.taskChanged(c.workload.EndMissing(c.now, t))
-		case killed && t.Live():
-			c.sendAgent(a, killMessage(t, kill))
+	releaseTogether(c, func() {
+		for _, t := range a.work.Tasks() {
+			switch kill, killed := a.work.Killed(t); {
+			case !h.report.HasTask(t):
+				c.taskChanged(c.workload.EndMissing(c.now, t))
+			case killed && t.Live():
+				c.sendAgent(a, killMessage(t, kill))
+			}
 		}
-	}
+	})
 	c.trace(Info, "agent reregistered", "agent_id", string(a.ID), "hostname", a.Info.GetHostname())
 	return true
 }

@@ -29,18 +29,17 @@ type launch struct {
 	used        []resources.Resources // the resources of each task
 	runsIn      *workload.Executor    // the master's record of the executor; nil for a command task
 	newExecutor bool                  // runsIn is not on the agent yet
-	need        resources.Resources   // the resources of all tasks, and of the executor if it is new
+	claimed     resources.Tally       // the resources of all tasks, and of the executor if it is new
+	need        resources.Resources   // the final value of claimed
 	routes      routing.Claim         // what they need of the cluster network
 }
 
-// claim adds the resources of a task or of the executor to l.need. It returns an error if a task of
+// claim adds the resources of a task or of the executor to l.claimed. It returns an error if a task of
 // l has already claimed some of them, such as a port.
 func (l *launch) claim(r resources.Resources) error {
-	sum, disjoint := l.need.AddDisjoint(r)
-	if !disjoint {
-		return invalid("its resources %v overlap those of the tasks launched with it, %v", r, l.need)
+	if !l.claimed.AddDisjoint(r) {
+		return invalid("its resources %v overlap those of the tasks launched with it", brief(r))
 	}
-	l.need = sum
 	return nil
 }
 
@@ -103,17 +102,12 @@ func (c *Core) launch(acc *acceptance, l *launch, message *link.FromMaster) {
 	} else {
 		message.GetRunTask().Proofs = proofs
 	}
-	if l.runsIn != nil && acc.executors != nil {
-		acc.executors[l.runsIn.ID] = acc.executors[l.runsIn.ID].Add(l.need)
+	if l.runsIn != nil {
+		acc.executors.change(l.runsIn.ID, l.need, resources.Resources{})
 	}
 	c.reclaimer.send(acc, l, tasks, message)
-	acc.remaining = acc.remaining.MustSub(l.need)
-	// Shared volumes stay available to later tasks of the call. The allocator counts one copy of a
-	// volume per task or executor, so allocate new copies to replace those that l took.
-	if shared := l.need.Shared(); !shared.IsEmpty() {
-		must(c.alloc.AllocateShared(a.ID, f.ID, shared))
-		acc.remaining = acc.remaining.Add(shared)
-	}
+	acc.remaining.MustSub(l.need.NonShared())
+	acc.shared.Add(l.need.Shared())
 }
 
 // checkGroup validates a task group as a whole. checkTask validates the individual tasks.
@@ -175,14 +169,15 @@ func (acc *acceptance) checkLaunch(l *launch) error {
 			}
 		}
 	}
+	l.need = l.claimed.Resources()
 	if !acc.remaining.Contains(l.need) {
-		return invalid("tasks and executor use %v, but only %v is left of the offers", brief(l.need), brief(acc.remaining))
+		return invalid("tasks and executor use %v, but only %v is left of the offers", brief(l.need), acc.left())
 	}
 	// To mount a persistent volume, the framework must be authorized for the principal that created it.
-	if err := acc.creators.Check(l.need, acc.agent.Total); err != nil {
+	if err := acc.creators.Check(l.need, &acc.volumes); err != nil {
 		return err
 	}
-	if err := acc.reclaimer.checkPinned(acc, l); err != nil {
+	if err := cmp.Or(acc.crowded, acc.reclaimer.checkDeferrable(acc), acc.reclaimer.checkPinned(acc, l)); err != nil {
 		return err
 	}
 	// Enforce the limits on the number and total size of the account's tasks.
@@ -212,7 +207,7 @@ func (acc *acceptance) checkTask(info *v1.TaskInfo, inGroup bool) (resources.Res
 	}
 	used, err := validation.Task(info, acc.role, inGroup)
 	if err == nil && !acc.remaining.Contains(used) {
-		err = invalid("task uses %v, but only %v is left of the offers", brief(used), brief(acc.remaining))
+		err = invalid("task uses %v, but only %v is left of the offers", brief(used), acc.left())
 	}
 	return used, err
 }
@@ -228,13 +223,12 @@ func brief(r resources.Resources) string {
 
 // describedLength estimates the bytes of a description of r, without making one. It stops counting above limit.
 func describedLength(r resources.Resources, limit int) (bytes int) {
-	const overhead = 16 // of each item, range, reservation and label
 	for item := range r.All() {
-		bytes += overhead*(1+len(item.Ranges())+len(item.Set())) + len(item.Name()) + len(item.PersistenceID())
+		bytes += itemWork*(1+len(item.Ranges())+len(item.Set())) + len(item.Name()) + len(item.PersistenceID())
 		for _, v := range item.Reservations() {
-			bytes += overhead + len(v.Role) + len(v.Principal)
+			bytes += itemWork + len(v.Role) + len(v.Principal)
 			for _, l := range v.Labels {
-				bytes += overhead + len(l.Key) + len(l.Value)
+				bytes += itemWork + len(l.Key) + len(l.Value)
 			}
 		}
 		if bytes > limit {

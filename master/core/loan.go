@@ -109,7 +109,7 @@ func (r *reclaimer) rescindLoans(s *census, t *tally) (rescinded bool) {
 
 // viewFor describes an agent for one owner.
 func (r *reclaimer) viewFor(owner string, s *census, a *agent) reclaim.Agent {
-	view := reclaim.Agent{ID: a.ID, Total: reclaim.Amount(a.Total), Tasks: s.byAgent[a.ID], Taken: reclaim.Amount(a.work.Used)}
+	view := reclaim.Agent{ID: a.ID, Total: reclaim.Amount(a.Total), Tasks: s.byAgent[a.ID], Taken: reclaim.Amount(a.work.Used())}
 	for o := range a.offers.All() {
 		switch amount := reclaim.Amount(o.Resources); {
 		case !r.offerYields(o, owner):
@@ -171,7 +171,13 @@ func (r *reclaimer) checkReserve(acc *acceptance, res resources.Resources) error
 
 // checkUnborrowed returns an error if the call needs resources of a loan offer that other roles are still borrowing.
 func (r *reclaimer) checkUnborrowed(acc *acceptance, amount resources.Quantities) error {
-	if acc.owner != "" && len(reclaim.Only(reclaim.Amount(r.c.alloc.Overallocated(acc.agent.ID)), amount)) > 0 {
+	if acc.owner == "" {
+		return nil
+	}
+	if err := acc.spendOnAgent(0); err != nil {
+		return err
+	}
+	if len(reclaim.Only(reclaim.Amount(r.c.alloc.Overallocated(acc.agent.ID)), amount)) > 0 {
 		r.owners[acc.owner].Use(r.c.now, r.owners[acc.owner].Guarantee)
 		return fmt.Errorf("other roles have borrowed these resources; try again with a later offer: %w", errs.Conflict)
 	}
@@ -184,34 +190,49 @@ func (r *reclaimer) checkPinned(acc *acceptance, l *launch) error {
 	if len(r.owners) == 0 {
 		return nil
 	}
-	var beside resources.Resources // what the executor and its tasks have already
+	var beside executorLoad // what the executor and its tasks have already
 	if l.runsIn != nil && !l.newExecutor {
 		if acc.executors == nil {
-			acc.executors = executorSums(acc.agent, acc.framework.ID)
+			acc.executors = loadsOf(acc.agent, acc.framework.ID)
 		}
 		beside = acc.executors[l.runsIn.ID]
 	}
 	switch {
-	case !beside.Volumes().IsEmpty():
+	case beside.hasVolume:
 		return r.checkPermanent(acc, reclaim.Amount(l.need), nil)
 	case !l.need.Volumes().IsEmpty():
-		return r.checkPermanent(acc, reclaim.Amount(l.need), reclaim.Amount(beside))
+		return r.checkPermanent(acc, reclaim.Amount(l.need), beside.amount)
 	}
 	return nil
 }
 
-// executorSums returns the value for acceptance.executors.
-func executorSums(a *agent, f ids.FrameworkID) map[ids.ExecutorID]resources.Resources {
-	sums := map[ids.ExecutorID]resources.Resources{}
+// executorLoad describes the resources of an executor and its live tasks.
+type executorLoad struct {
+	amount    resources.Quantities // see reclaim.Amount
+	hasVolume bool
+}
+
+type executorLoads map[ids.ExecutorID]executorLoad
+
+// change updates the load of an executor, unless loads is nil. removed must have no volume.
+func (loads executorLoads) change(id ids.ExecutorID, added, removed resources.Resources) {
+	if l := loads[id]; loads != nil {
+		loads[id] = executorLoad{l.amount.Add(reclaim.Amount(added)).Minus(reclaim.Amount(removed)), l.hasVolume || !added.Volumes().IsEmpty()}
+	}
+}
+
+// loadsOf returns the value for acceptance.executors.
+func loadsOf(a *agent, f ids.FrameworkID) executorLoads {
+	loads := executorLoads{}
 	for _, x := range a.work.ExecutorsOf(f) {
-		sums[x.ID] = x.Resources
+		loads.change(x.ID, x.Resources, resources.Resources{})
 	}
 	for _, t := range a.work.Tasks() {
 		if id := ids.ExecutorID(t.Info.GetExecutorId().GetValue()); t.Framework == f && t.Live() && id != "" {
-			sums[id] = sums[id].Add(t.Resources)
+			loads.change(id, t.Resources, resources.Resources{})
 		}
 	}
-	return sums
+	return loads
 }
 
 // checkPermanent returns an error if an amount would be borrowed, although it could never be reclaimed: for a
@@ -222,10 +243,13 @@ func (r *reclaimer) checkPermanent(acc *acceptance, offered, running resources.Q
 	if len(r.owners) == 0 || len(amount) == 0 {
 		return nil
 	}
+	if err := acc.spend(0, acc.remaining.Resources); err != nil {
+		return err
+	}
 	if acc.tally == nil {
 		acc.tally = r.tally()
 	}
-	t, unspent := acc.tally, reclaim.Amount(acc.remaining).Minus(offered)
+	t, unspent := acc.tally, reclaim.Amount(acc.remaining.Resources()).Minus(offered)
 	needed := r.c.alloc.Quotas().Unsatisfied("")
 	for role, o := range r.owners {
 		if !resources.Within(acc.role, role) {

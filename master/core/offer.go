@@ -37,15 +37,20 @@ func (c *Core) makeOffers() {
 func sendOffers(c *Core, list []allocator.Offer) {
 	var order []*framework.Member // the keys of events, in a deterministic order
 	events := map[*framework.Member]*scheduler.Event_Offers{}
+	executors := map[holder][]*v1.ExecutorID{} // the offers of one framework and agent share a list
 	for _, allocated := range list {
 		f, a := c.frameworks.Get(allocated.Framework), c.agents[allocated.Agent]
 		if events[f] == nil {
 			order = append(order, f)
 			events[f] = &scheduler.Event_Offers{}
 		}
+		h := holder{f.ID, a.ID}
+		if _, ok := executors[h]; !ok && a.work.Count() > 0 {
+			executors[h] = executorIDs(a.work.ExecutorsOf(f.ID))
+		}
 		o := &offer.Offer{
 			ID: c.newID.offer(), Framework: f.ID, Agent: a.ID, Role: allocated.Role, Resources: allocated.Resources,
-			Executors: executorIDs(a.work.ExecutorsOf(f.ID)),
+			Executors: executors[h],
 			Info:      a.Info, URL: a.url, Unavailability: a.Unavailability, Owner: allocated.Owner,
 		}
 		c.offers.Add(c.now, o, &f.Offers, &a.offers)
@@ -61,7 +66,7 @@ func sendOffers(c *Core, list []allocator.Offer) {
 
 func executorIDs(list []*workload.Executor) []*v1.ExecutorID {
 	var all []*v1.ExecutorID
-	for _, x := range list {
+	for _, x := range list[:min(len(list), maxOfferedExecutors)] {
 		all = append(all, x.ID.Proto())
 	}
 	return all

@@ -6,7 +6,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"mezzo/api/bounds"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/api/link"
@@ -18,34 +17,31 @@ import (
 	"mezzo/master/proof"
 )
 
-// maxDescribed bounds the work for the operations of one ACCEPT. Each operation scans all resources of the agent, so its cost
-// is measured as their describedLength.
-const maxDescribed = 16 * bounds.MiB
-
 // convert applies a resource-transforming operation, such as RESERVE or CREATE, from an ACCEPT call.
 // It takes the input from acc.remaining, the unused rest of the accepted offers. It puts the result
 // back there, so that later operations of the same call can use it.
 func (c *Core) convert(acc *acceptance, op *v1.Offer_Operation) {
 	f, a := acc.framework, acc.agent
-	if acc.described > maxDescribed {
-		c.refuseOperation(f, op, "the call has too many operations for an agent with so many reservations; send the others in another call")
+	if err := acc.spendOnAgent(a.work.Count()); err != nil {
+		c.refuseOperation(f, op, errs.Text(err))
 		return
 	}
-	acc.described += describedLength(a.Total, maxDescribed)
+	allocateShared(c, acc)
 	conversion, err := operation.ParseFor(operation.Caller{
 		Role:         acc.role,
 		Principal:    f.Info.GetPrincipal(),
 		SharesVolume: f.Has(v1.FrameworkInfo_Capability_SHARED_RESOURCES),
 	}, op)
 	if err == nil {
+		acc.work += a.Total.Len() * (conversion.From.Volumes().Len() + conversion.To.Volumes().Len()) // each volume is searched for
 		err = operation.CheckVolumes(op, a.Total, conversion, a.work.UserOf)
 	}
 	// The framework may change a volume only if it is authorized for the principal that created the volume.
 	if err == nil && op.GetType() != v1.Offer_Operation_DESTROY { // DESTROY has its own authorization rules.
-		err = acc.creators.Check(conversion.From, a.Total)
+		err = acc.creators.Check(conversion.From, &acc.volumes)
 	}
 	if err == nil && !acc.remaining.Contains(conversion.From) {
-		err = invalid("%v takes %v, but only %v is left of the offers", op.GetType(), brief(conversion.From), brief(acc.remaining))
+		err = invalid("%v takes %v, but only %v is left of the offers", op.GetType(), brief(conversion.From), acc.left())
 	}
 	if err == nil {
 		err = operation.CheckSize(op, a.Total, conversion)
@@ -65,12 +61,14 @@ func (c *Core) convert(acc *acceptance, op *v1.Offer_Operation) {
 		return
 	}
 	c.startOperation(f.ID, a, op, conversion)
-	acc.remaining = acc.remaining.MustSub(conversion.From).Add(conversion.To)
+	acc.volumes = operation.Volumes{Total: a.Total}
+	acc.remaining.MustSub(conversion.From)
+	acc.remaining.Add(conversion.To)
 	// Each accepted offer can contain a copy of a shared volume, and DESTROY consumes only one.
 	// Return the other copies to the allocator, so that later operations can't use them.
-	if destroyed := acc.remaining.Shared().Filter(conversion.From.HasVolume); !destroyed.IsEmpty() {
+	if destroyed := acc.remaining.Resources().Shared().Filter(conversion.From.HasVolume); !destroyed.IsEmpty() {
 		c.release(f.ID, a.ID, destroyed, 0)
-		acc.remaining = acc.remaining.MustSub(destroyed)
+		acc.remaining.MustSub(destroyed)
 	}
 }
 
@@ -117,11 +115,10 @@ func (c *Core) rescindDestroyed(a *agent, op *v1.Offer_Operation, conversion res
 	if op.GetType() != v1.Offer_Operation_DESTROY {
 		return
 	}
-	for v := range conversion.From.Volumes().All() {
-		for _, o := range a.offers.Sorted() {
-			if o.Resources.HasVolume(v) {
-				c.rescind(o)
-			}
+	destroyed := conversion.From.Volumes()
+	for _, o := range a.offers.Sorted() {
+		if !o.Resources.Volumes().Filter(destroyed.HasVolume).IsEmpty() {
+			c.rescind(o)
 		}
 	}
 }

@@ -27,14 +27,16 @@ func (c *Core) removeFramework(f *framework.Member) {
 	for _, o := range c.operations.Of(f.ID) {
 		c.removeOperation(o)
 	}
-	for _, a := range agents {
-		for _, x := range a.work.ExecutorsOf(f.ID) {
-			c.removeExecutor(x)
+	releaseTogether(c, func() {
+		for _, a := range agents {
+			for _, x := range a.work.ExecutorsOf(f.ID) {
+				c.removeExecutor(x)
+			}
 		}
-	}
-	for _, ch := range c.workload.RemoveFramework(c.now, f.Work) {
-		c.taskChanged(ch)
-	}
+		for _, ch := range c.workload.RemoveFramework(c.now, f.Work) {
+			c.taskChanged(ch)
+		}
+	})
 	c.inverse.Forget(f.ID)
 	// The list of completed frameworks is bounded, so adding f may evict the oldest one.
 	if evicted := c.frameworks.Complete(c.now, f); evicted != nil {
@@ -104,17 +106,19 @@ func (c *Core) removeAgent(a *agent, why string, state v1.TaskState) {
 	c.timers.Stop(a.timer)
 	c.routes.Remove(c.now, a.ID)
 	why = "agent " + a.Info.GetHostname() + " " + why
-	for _, t := range a.work.Tasks() {
-		if state == v1.TaskState_TASK_UNREACHABLE {
-			c.taskChanged(c.workload.MarkUnreachable(c.now, t, why))
-		} else {
-			reason := c.frameworks.Get(t.Framework).Work.ReasonFor(state, v1.TaskStatus_REASON_AGENT_REMOVED)
-			c.taskChanged(c.workload.End(c.now, t, workload.Outcome{State: state, Reason: reason, Message: why}))
+	releaseTogether(c, func() {
+		for _, t := range a.work.Tasks() {
+			if state == v1.TaskState_TASK_UNREACHABLE {
+				c.taskChanged(c.workload.MarkUnreachable(c.now, t, why))
+			} else {
+				reason := c.frameworks.Get(t.Framework).Work.ReasonFor(state, v1.TaskStatus_REASON_AGENT_REMOVED)
+				c.taskChanged(c.workload.End(c.now, t, workload.Outcome{State: state, Reason: reason, Message: why}))
+			}
 		}
-	}
-	for _, x := range a.work.Executors() {
-		c.removeExecutor(x)
-	}
+		for _, x := range a.work.Executors() {
+			c.removeExecutor(x)
+		}
+	})
 	c.sendOperationStatuses(c.operations.RemoveAgent(a.ID, state, why))
 	delete(c.agents, a.ID)
 	c.workload.RemoveAgent(&a.work)

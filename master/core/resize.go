@@ -9,6 +9,7 @@ import (
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/resources"
 	"mezzo/master/framework"
 	"mezzo/master/operation"
 	"mezzo/master/validation"
@@ -42,7 +43,11 @@ func resize(c *Core, acc *acceptance, op *v1.Offer_Operation) {
 		return
 	}
 	a := c.agents[t.Agent]
-	gained, freed, err := operation.Resize(op, t.Resources, acc.remaining)
+	if err := acc.spend(0, acc.remaining.Resources, func() resources.Resources { return t.Resources }); err != nil {
+		refuseResize(c, f, op, errs.Text(err))
+		return
+	}
+	gained, freed, err := operation.Resize(op, t.Resources, acc.remaining.Resources())
 	res := t.Resources.MustSub(freed).Add(gained)
 	if err == nil {
 		err = acc.checkResizable(a, t)
@@ -68,16 +73,17 @@ func resize(c *Core, acc *acceptance, op *v1.Offer_Operation) {
 		acc.resized = map[ids.TaskID]bool{}
 	}
 	acc.resized[t.ID] = true
-	acc.remaining = acc.remaining.MustSub(gained)
-	acc.executors = nil
+	acc.remaining.MustSub(gained)
+	if x := executorOf(a, t); x != nil {
+		acc.executors.change(x.ID, gained, freed)
+	}
 	t = c.workload.Resize(t, res, limits)
 	c.sendAgent(a, &link.FromMaster{Message: &link.FromMaster_ResizeTask{ResizeTask: &link.ResizeTask{
 		FrameworkId: f.ID.Proto(), TaskId: t.ID.Proto(), Resources: t.Info.GetResources(), Limits: limits,
 		Proofs: c.prove(a, []*workload.Task{t}, nil),
 	}}})
 	if !freed.IsEmpty() {
-		c.release(f.ID, a.ID, freed, 0 /* no refusal */)
-		c.cycle.Request(c.now, a.ID)
+		releaseUsed(c, f.ID, a.ID, freed)
 	}
 	c.trace(Info, "task resized", "task_id", string(t.ID), "framework_id", string(f.ID), "agent_id", string(a.ID), "resources", res.String())
 }

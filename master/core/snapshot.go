@@ -173,16 +173,16 @@ func (f *FrameworkView) UsedByExecutors() map[*workload.Executor]resources.Resou
 		agent    ids.AgentID
 		executor ids.ExecutorID
 	}
-	tasks := make(map[executorKey]resources.Resources)
+	tasks := make(map[executorKey][]resources.Resources)
 	for _, t := range f.Tasks {
 		if id := t.Info.GetExecutorId().GetValue(); id != "" && t.Live() {
 			key := executorKey{t.Agent, ids.ExecutorID(id)}
-			tasks[key] = tasks[key].Add(t.Resources)
+			tasks[key] = append(tasks[key], t.Resources)
 		}
 	}
 	used := make(map[*workload.Executor]resources.Resources, len(f.Executors))
 	for _, x := range f.Executors {
-		used[x] = x.Resources.Add(tasks[executorKey{x.Agent, x.ID}])
+		used[x] = x.Resources.Add(resources.Sum(slices.Values(tasks[executorKey{x.Agent, x.ID}])))
 	}
 	return used
 }

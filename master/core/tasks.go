@@ -29,8 +29,7 @@ func (c *Core) taskChanged(ch workload.Change) {
 		c.notify(TaskUpdated{ch.After, f.Info})
 	}
 	if ch.Frees() {
-		c.release(f.ID, a.ID, ch.After.Resources, 0 /* no refusal */)
-		c.cycle.Request(c.now, a.ID) // Have the allocator offer them again.
+		releaseUsed(c, f.ID, a.ID, ch.After.Resources)
 		c.countEnd(f, ch.Status)
 		c.routes.EndTask(c.now, a.ID, f.ID, ch.After.ID)
 	}

@@ -61,7 +61,7 @@ func (t *Tracker) Update(task *Task, status, newest *v1.TaskStatus) Change {
 	c := Change{Before: task, After: task.withStatus(status, newest.GetState()), Status: newest}
 	if c.Frees() {
 		c.After.Usage = a.lastUsage(task)
-		a.Used = a.Used.MustSub(task.Resources)
+		a.used.MustSub(task.Resources)
 	}
 	t.replace(a, c.After)
 	return c

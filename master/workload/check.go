@@ -58,8 +58,8 @@ func (t *Tracker) checkAgent(a *Agent, clusterLoads map[ids.FrameworkID]load) er
 		used = used.Add(x.Resources)
 		agentLoads[key.framework] = agentLoads[key.framework].add(x.load())
 	}
-	if !used.Equal(a.Used) {
-		return fmt.Errorf("agent %s counts %v as used, but its tasks and executors use %v", a.id, a.Used, used)
+	if !used.Equal(a.Used()) {
+		return fmt.Errorf("agent %s counts %v as used, but its tasks and executors use %v", a.id, a.Used(), used)
 	}
 	if len(agentLoads) != len(a.loads) {
 		return fmt.Errorf("%d frameworks have a load on agent %s, but %d are counted", len(agentLoads), a.id, len(a.loads))

@@ -100,7 +100,17 @@ func (a *Agent) Count() int { return len(a.tasks) + len(a.executors) }
 
 // ExecutorsOf returns the executors of one framework on the agent, sorted by id.
 func (a *Agent) ExecutorsOf(f ids.FrameworkID) []*Executor {
-	return slices.DeleteFunc(a.Executors(), func(x *Executor) bool { return x.Framework != f })
+	if a.loads[f].count == 0 {
+		return nil
+	}
+	var list []*Executor
+	for _, x := range a.executors {
+		if x.Framework == f {
+			list = append(list, x)
+		}
+	}
+	slices.SortFunc(list, CompareExecutors)
+	return list
 }
 
 // CompareExecutors orders executors by framework, id and agent.
@@ -115,7 +125,7 @@ func (t *Tracker) AddExecutor(x *Executor) {
 	f.agents[a.id] = true // the agents that f has ever used, so RemoveExecutor does not undo this
 	a.executors[x.key()] = x
 	t.addLoad(a, f, x.load())
-	a.Used = a.Used.Add(x.Resources)
+	a.used.Add(x.Resources)
 }
 
 // RemoveExecutor removes an executor and subtracts its resources from Agent.Used.
@@ -123,5 +133,5 @@ func (t *Tracker) RemoveExecutor(x *Executor) {
 	f, a := t.frameworks[x.Framework], t.agents[x.Agent]
 	delete(a.executors, x.key())
 	t.addLoad(a, f, x.load().negated())
-	a.Used = a.Used.MustSub(x.Resources)
+	a.used.MustSub(x.Resources)
 }

@@ -165,13 +165,12 @@ func (t *Tracker) DiffReport(id ids.AgentID, r *Report, isCompleted func(ids.Fra
 //
 // Errors: errs.Invalid if two tasks or executors use a resource that can't be shared, such as the same port.
 func (a *Agent) UsedBy(diff ReportDiff) (map[ids.FrameworkID]resources.Resources, error) {
-	var all resources.Resources
-	used := map[ids.FrameworkID]resources.Resources{}
+	var all resources.Tally
+	parts := map[ids.FrameworkID][]resources.Resources{}
 	// use adds r to the totals, and returns false if r overlaps resources that were added before.
 	use := func(f ids.FrameworkID, r resources.Resources) bool {
-		sum, disjoint := all.AddDisjoint(r)
-		all, used[f] = sum, used[f].Add(r)
-		return disjoint
+		parts[f] = append(parts[f], r)
+		return all.AddDisjoint(r)
 	}
 	for _, t := range append(a.Tasks(), diff.Tasks...) {
 		if t.Live() && !use(t.Framework, t.Resources) {
@@ -182,6 +181,10 @@ func (a *Agent) UsedBy(diff ReportDiff) (map[ids.FrameworkID]resources.Resources
 		if !use(x.Framework, x.Resources) {
 			return nil, fmt.Errorf("executor %q uses %v, which overlaps another task or executor: %w", x.ID, x.Resources, errs.Invalid)
 		}
+	}
+	used := map[ids.FrameworkID]resources.Resources{}
+	for f, list := range parts {
+		used[f] = resources.Sum(slices.Values(list))
 	}
 	return used, nil
 }

@@ -19,7 +19,8 @@ func (t *Tracker) Resize(task *Task, res resources.Resources, limits map[string]
 	resized.Info.Resources, resized.Info.Limits = res.Proto(), limits
 	resized.Resources = res
 	if task.Live() {
-		a.Used = a.Used.MustSub(task.Resources).Add(res)
+		a.used.MustSub(task.Resources)
+		a.used.Add(res)
 	}
 	t.replace(a, &resized)
 	return &resized

@@ -143,13 +143,11 @@ func (f *Framework) Agents() []ids.AgentID { return sorted.Keys(f.agents) }
 
 // Agent contains the tasks and executors of one registered agent. Only its Tracker changes it.
 type Agent struct {
-	// Used is the sum of the resources of the executors and the live tasks. A task is live while it
-	// is neither terminal nor unreachable.
-	Used resources.Resources
 	// Sampled is the usage of the agent's containers as of its last full report, unordered.
 	Sampled Samples
 
-	id ids.AgentID
+	id   ids.AgentID
+	used resources.Tally // see Used
 	// tasks contains each task until its terminal update is acknowledged.
 	tasks     map[taskKey]*Task
 	executors map[executorKey]*Executor
@@ -179,6 +177,10 @@ func (t *Tracker) AddAgent(id ids.AgentID, a *Agent) {
 // RemoveAgent removes an agent. Its tasks and executors must have been removed first.
 func (t *Tracker) RemoveAgent(a *Agent) { delete(t.agents, a.id) }
 
+// Used returns the sum of the resources of the executors and the live tasks. A task is live while it is neither terminal nor
+// unreachable. The first call after a change copies the sum, so don't call it for each task.
+func (a *Agent) Used() resources.Resources { return a.used.Resources() }
+
 // Task returns one task, or nil if the agent does not have it.
 func (a *Agent) Task(f ids.FrameworkID, id ids.TaskID) *Task { return a.tasks[taskKey{f, id}] }
 
@@ -190,10 +192,17 @@ func (a *Agent) HasTasks() bool { return len(a.tasks) > 0 }
 
 // UserOf describes a live task or an executor that uses a volume, or "" if there is none.
 func (a *Agent) UserOf(volume resources.Resource) string {
-	for _, t := range a.Tasks() {
-		if t.Live() && t.Resources.HasVolume(volume) {
-			return fmt.Sprintf("task %q", t.ID)
+	if !a.Used().HasVolume(volume) {
+		return ""
+	}
+	var first *Task
+	for _, t := range a.tasks {
+		if t.Live() && (first == nil || CompareTasks(t, first) < 0) && t.Resources.HasVolume(volume) {
+			first = t
 		}
+	}
+	if first != nil {
+		return fmt.Sprintf("task %q", first.ID)
 	}
 	for _, x := range a.Executors() {
 		if x.Resources.HasVolume(volume) {
@@ -247,7 +256,7 @@ func (t *Tracker) Add(task *Task) {
 	t.tasks++
 	t.addLoad(a, f, task.load())
 	if task.Live() {
-		a.Used = a.Used.Add(task.Resources)
+		a.used.Add(task.Resources)
 	}
 }
 

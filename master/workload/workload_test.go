@@ -49,7 +49,7 @@ func TestUpdates(t *testing.T) {
 	f := tracker.AddFramework(framework("f"))
 	tracker.AddAgent("a", a)
 	tracker.Add(task("f", "a", "t"))
-	if got := a.Used.String(); got != "cpus:1" {
+	if got := a.Used().String(); got != "cpus:1" {
 		t.Fatalf("a new task uses %s, want cpus:1", got)
 	}
 	running := status(v1.TaskState_TASK_RUNNING, "1")
@@ -58,8 +58,8 @@ func TestUpdates(t *testing.T) {
 
 	// The agent delivers the RUNNING update, and adds that its newest status is already FINISHED. That
 	// frees the resources, and watchers must be notified of the new state.
-	if c := tracker.Update(f.Task("t"), running, finished); !c.Frees() || !c.ShouldNotify() || !a.Used.IsEmpty() {
-		t.Fatalf("task ended: Frees=%t, ShouldNotify=%t, Used=%v, want true, true and empty", c.Frees(), c.ShouldNotify(), a.Used)
+	if c := tracker.Update(f.Task("t"), running, finished); !c.Frees() || !c.ShouldNotify() || !a.Used().IsEmpty() {
+		t.Fatalf("task ended: Frees=%t, ShouldNotify=%t, Used=%v, want true, true and empty", c.Frees(), c.ShouldNotify(), a.Used())
 	}
 	if tracker.Acknowledge(a, "f", "t", running.Uuid) {
 		t.Error("Acknowledge accepted an update that was never forwarded")
@@ -236,8 +236,8 @@ func TestRandomHistories(t *testing.T) {
 				}
 				tracker.RemoveAgent(a)
 				delete(agents, drawn.Agent)
-				if !a.Used.IsEmpty() {
-					t.Fatalf("an agent without tasks uses %v", a.Used)
+				if !a.Used().IsEmpty() {
+					t.Fatalf("an agent without tasks uses %v", a.Used())
 				}
 			},
 			"end unreachable tasks": func(t *rapid.T) {
