@@ -24,8 +24,9 @@ func TestUpCheck(t *testing.T) {
 Adapted:
   a, b  container_name: it is a further DNS name of the service; tasks have IDs of their own
 
-compose.yaml: project shop, 2 services, nothing refused.
-`, "", ""},
+Differs from Docker Compose (see docs/compose.md):
+  a, b  failed-tasks: `, "", ""},
+		{good, "--check", "\n\ncompose.yaml: project shop, 2 services, nothing refused.\n", "", ""},
 		{good, "--check -o json", `"admitted": true`, "", ""},
 		{good + "  c: {image: c, pid: host, uts: host}", "--check -o json", `"admitted": false`, "", "2 problems to fix"},
 		{good + "  c: {image: c, pid: host}", "", "", "Refused:\n  c  pid: ", "1 problem to fix; nothing has changed"},

@@ -153,6 +153,9 @@ func (u *upper) submit(ctx context.Context) (*services.Plan, error) {
 			return nil, explainRefusal(err)
 		}
 		annotatePlan(plan, u.file)
+		if attempt == 1 {
+			printDifferences(u.d.Stderr, u.file, plan)
+		}
 		if !u.json {
 			printPlan(u.d.Stdout, plan)
 		}

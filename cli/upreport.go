@@ -33,7 +33,7 @@ func reportCheck(d Deps, r *compose.Result, full, asJSON bool) error {
 			return err
 		}
 	case full:
-		for _, outcome := range []compose.Outcome{compose.Honoured, compose.Adapted, compose.Refused} {
+		for _, outcome := range []compose.Outcome{compose.Honoured, compose.Adapted, compose.Differs, compose.Refused} {
 			printNotes(d.Stdout, r, outcome)
 		}
 		if len(r.Inactive) > 0 {
@@ -97,7 +97,22 @@ func printNotes(w io.Writer, r *compose.Result, outcome compose.Outcome) {
 		text := strings.TrimSuffix(strings.Join(l.keys, ", ")+": "+r.Mask(l.message), ": ")
 		rows = append(rows, [2]string{oneLine(cmp.Or(who, "-")), oneLine(text)})
 	}
-	fmt.Fprintf(w, "%s%s:\n%s\n", strings.ToUpper(string(outcome[:1])), outcome[1:], indented(rows))
+	heading := strings.ToUpper(string(outcome[:1])) + string(outcome[1:])
+	if outcome == compose.Differs {
+		heading += " from Docker Compose (see docs/compose.md)"
+	}
+	fmt.Fprintf(w, "%s:\n%s\n", heading, indented(rows))
+}
+
+// printDifferences prints how the services that the plan creates or updates differ from Docker Compose.
+func printDifferences(w io.Writer, file *compose.Result, plan *services.Plan) {
+	changed := *file
+	changed.Notes = slices.DeleteFunc(slices.Clone(file.Notes), func(n compose.Note) bool {
+		return !slices.ContainsFunc(plan.Changes, func(c services.Change) bool {
+			return c.Service == n.Service && (c.Action == services.Create || c.Action == services.Update)
+		})
+	})
+	printNotes(w, &changed, compose.Differs)
 }
 
 // indented returns two aligned columns, indented by two spaces.

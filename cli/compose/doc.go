@@ -5,5 +5,7 @@
 // for every key of the Compose schema. Load walks the file along that table and reports what it finds. The
 // other files translate the keys that the table marks as honoured, and add notes for single values.
 //
-// docs/design/029-compose.md gives the reasons. The tables in docs/compose.md are generated from keys.go.
+// A service whose keys are all honoured behaves as under Docker Compose, except for the rows of differences.go.
+//
+// docs/design/029-compose.md gives the reasons. The tables in docs/compose.md are generated from keys.go and differences.go.
 package compose

@@ -97,7 +97,7 @@ func TestHonouredKeysHaveAnEffect(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		notes := slices.DeleteFunc(slices.Clone(r.Notes), func(n Note) bool { return n.Message == "" })
+		notes := slices.DeleteFunc(slices.Clone(r.Notes), func(n Note) bool { return n.Message == "" || n.Outcome == Differs })
 		data, _ = json.Marshal([]any{r.Project, r.Builds, notes})
 		return string(data), r
 	}
@@ -147,11 +147,22 @@ func TestHonouredKeysHaveAnEffect(t *testing.T) {
 	}
 }
 
-// TestReference compares the tables in docs/compose.md with the rules.
+// TestReference compares the tables in docs/compose.md with the rules and the differences.
 func TestReference(t *testing.T) {
 	const page = "../../docs/compose.md"
 	const begin, end = "<!-- from here on made by: go test ./cli/compose -update -->\n", "<!-- up to here -->"
 	var b strings.Builder
+	b.WriteString("\n## Differences from Docker Compose\n\nWhat a file does under Docker Compose is the specification. " +
+		"Apart from the keys that are adapted or refused, only these things differ. " +
+		"`mezzo up --check` prints the rows that apply to your file, and so does `mezzo up` before it changes a service.\n")
+	for _, why := range []reason{ofCluster, onPurpose} {
+		fmt.Fprintf(&b, "\n### %s\n\n| name | Docker Compose | mezzo | what you can do |\n|---|---|---|---|\n", why)
+		for _, d := range differences {
+			if d.reason == why {
+				fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", d.id, d.docker, d.mezzo, d.advice)
+			}
+		}
+	}
 	for _, section := range []struct {
 		title string
 		rules []rule

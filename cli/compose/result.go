@@ -35,6 +35,8 @@ const (
 	Honoured Outcome = "honoured" // it means what it means in Compose
 	Adapted  Outcome = "adapted"  // it means something else on a cluster
 	Refused  Outcome = "refused"  // the project can't be deployed with it
+	// Differs is not about a key: the service behaves otherwise than under Docker Compose. Note.Key names the row of differences.go.
+	Differs Outcome = "differs"
 )
 
 // Note is the outcome of one key.
@@ -120,7 +122,7 @@ func (r reporter) checkReserved(p spec.Port) {
 func (r *Result) sortNotes() {
 	explained := map[[2]string]bool{}
 	for _, n := range r.Notes {
-		if n.Message != "" {
+		if n.Message != "" && n.Outcome != Differs {
 			explained[[2]string{n.Service, n.Key}] = true
 		}
 	}

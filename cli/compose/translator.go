@@ -89,6 +89,7 @@ func (t *translator) translate() {
 	switch {
 	case len(names) > 0:
 		t.result.validate()
+		t.reportDifferences()
 	case len(t.result.Inactive) > 0:
 		t.refuse("services", "all services are in profiles; select one with --profile")
 	default:

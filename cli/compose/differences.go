@@ -1,0 +1,105 @@
+package compose
+
+import (
+	"slices"
+	"strings"
+
+	"mezzo/api/services/spec"
+)
+
+// difference is one way in which a service behaves otherwise than under Docker Compose, although all its keys are
+// honoured.
+type difference struct {
+	// id names the row in plans, in docs/compose.md and in test/conformance/testdata/differences.txt.
+	id     string
+	reason reason
+	// docker and mezzo say what each does. The plan prints mezzo, so it must make sense alone and fit on a line.
+	docker, mezzo string
+	// advice appears only in the docs. It says how to get Docker's behaviour, or where to read more.
+	advice string
+	// applies selects the services whose plan shows the row. It sees s.out with its defaults. nil selects all.
+	applies func(s *service) bool
+}
+
+// reason is why a difference stays. It is a heading in docs/compose.md.
+type reason string
+
+const (
+	ofCluster reason = "What a cluster is for"
+	onPurpose reason = "Safer on purpose"
+)
+
+// differences is the only list of them. What a file does under Docker Compose is the specification, so a difference
+// that is not here is a fault. `make conformance` looks for such faults.
+var differences = []difference{
+	{
+		id: "failed-tasks", reason: ofCluster,
+		docker:  "without `restart`, a container that fails stays down",
+		mezzo:   "a task that fails is replaced, although the file has no `restart`",
+		advice:  "`restart: \"no\"` runs it once",
+		applies: func(s *service) bool { return s.out.Job == nil && s.in.Restart == "" && s.deploy.RestartPolicy == nil },
+	},
+	{
+		id: "unhealthy-tasks", reason: ofCluster,
+		docker:  "an unhealthy container keeps running, and keeps its traffic",
+		mezzo:   "a task that turns unhealthy gets no traffic, and is replaced",
+		advice:  "this also holds for the image's check; `healthcheck: {disable: true}` switches that off",
+		applies: func(s *service) bool { return s.out.Job == nil && (s.task.Health == nil || !s.task.Health.Disabled) },
+	},
+	{
+		id: "own-files", reason: ofCluster,
+		docker:  "a container keeps its own files through a crash and a restart, until an update",
+		mezzo:   "files outside of volumes are lost at a crash or a restart too, not only at an update",
+		advice:  "keep data in a [volume](services.md#files-and-data)",
+		applies: func(s *service) bool { return s.out.Job == nil && !s.in.ReadOnly },
+	},
+	{
+		id: "rolling-updates", reason: ofCluster,
+		docker:  "`up` stops the old containers, starts the new ones, and leaves them if they fail",
+		mezzo:   "an update replaces tasks in turns, may run old and new side by side, and is rolled back if it fails",
+		advice:  "[`deploy.update_config`](services.md#how-an-update-works) changes this",
+		applies: func(s *service) bool { return s.out.Job == nil },
+	},
+	{
+		id: "uploaded-paths", reason: ofCluster,
+		docker: "a relative path is shared with your machine, in both directions",
+		mezzo:  "relative paths are copied to the cluster: uploads are read-only, and nothing is written back",
+		advice: "see [Files and data](services.md#files-and-data)",
+		applies: func(s *service) bool {
+			return slices.ContainsFunc(s.task.Mounts, func(m spec.Mount) bool {
+				return m.Kind == spec.BundleMount || m.Kind == spec.VolumeMount && s.volumes[m.Source].Origin != ""
+			})
+		},
+	},
+	{
+		id: "permissions", reason: ofCluster,
+		docker: "anyone who may use Docker is root of the machine",
+		mezzo:  "the agent's paths, network, devices and privileges need the permission use_host",
+		advice: "`mezzo up --check` names each; see [security.md](security.md)",
+		applies: func(s *service) bool {
+			return slices.ContainsFunc(s.result.Notes, func(n Note) bool {
+				return n.Service == s.out.Name && n.Outcome != Differs && strings.Contains(n.Message, "use_host")
+			})
+		},
+	},
+	{
+		id: "init", reason: onPurpose,
+		docker:  "the command is PID 1, so it ignores a stop signal that it does not handle",
+		mezzo:   "an init is PID 1, so the stop signal also ends a command that does not handle it",
+		advice:  "`init: false`; see [The init, and stopping](docker.md#the-init-and-stopping)",
+		applies: func(s *service) bool { return s.in.Init == nil },
+	},
+}
+
+// reportDifferences adds a note for each difference that applies to an active service.
+func (t *translator) reportDifferences() {
+	for i := range t.result.Project.Services {
+		s := t.active[t.result.Project.Services[i].Name]
+		s.out = t.result.Project.Services[i]
+		for _, d := range differences {
+			if d.applies == nil || d.applies(s) {
+				s.add(Differs, d.id, d.mezzo)
+			}
+		}
+	}
+}
