@@ -87,7 +87,8 @@ var serviceRules = []rule{
 		"networks.*.gw_priority networks.*.driver_opts mac_address", Adapted, noAddress},
 	{"networks.*.use_service_name_alias", Adapted, "no effect: a service always has its name in all its networks"},
 	{"container_name", Adapted, "it is a further DNS name of the service; tasks have IDs of their own"},
-	{"hostname domainname links external_links", Honoured, "`hostname` and the aliases of `links` are further DNS names of the service"},
+	{"hostname domainname links external_links", Honoured, "`hostname` and the aliases of `links` are further DNS names of the service. " +
+		"Without `hostname`, a replica is called PROJECT-SERVICE-NUMBER; see [replicas.md](replicas.md)"},
 	{"dns dns_opt dns_search extra_hosts", Honoured, "`dns` is left out if it would hide the names of other services"},
 
 	{"volumes volumes.type volumes.source volumes.target volumes.read_only volumes.bind volumes.bind.propagation volumes.volume " +
@@ -172,7 +173,7 @@ var fileRules = []rule{
 	{"configs configs.* configs.*.name configs.*.file configs.*.content configs.*.environment configs.*.external " +
 		"secrets secrets.* secrets.*.name secrets.*.file secrets.*.environment secrets.*.external", Honoured,
 		"`external` names a secret of `mezzo secret put`. Content with variables travels as a secret"},
-	{"configs.*.template_driver secrets.*.template_driver", Refused, "templates are not filled in; use content with ${VARIABLES}"},
+	{"configs.*.template_driver secrets.*.template_driver", Refused, "templates in files are not filled in; use content with ${VARIABLES}"},
 	{"secrets.*.driver secrets.*.driver_opts", Refused, "there are no plugins for secrets; use `mezzo secret put` and `external: true`"},
 	{"networks.*.labels volumes.*.labels configs.*.labels secrets.*.labels", Adapted, noLabels},
 }

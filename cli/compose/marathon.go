@@ -221,7 +221,7 @@ func (a *app) environment() {
 	}
 	a.setVariable("MARATHON_APP_ID", a.in.ID)
 	if _, own := a.in.Env["HOST"]; !own {
-		a.out.Task.Env = append(a.out.Task.Env, spec.Variable{Name: "HOST", AgentHost: true})
+		a.out.Task.Env = append(a.out.Task.Env, spec.Variable{Name: "HOST", Value: spec.HostPlaceholder, Template: true})
 	}
 }
 

@@ -37,6 +37,9 @@ func (s *service) mounts() {
 		}
 		local, isLocal := s.localSource(v)
 		switch {
+		case templater{s}.hasTemplateInPath(v):
+			s.refuse("volumes", "templates in the paths of %.80s are not filled in; for a volume each, put %s into the name of a top-level volume",
+				v.Target, spec.SlotPlaceholder)
 		case !path.IsAbs(v.Target):
 			s.refuse("volumes", "%.80q is not an absolute path in the container; write SOURCE:/path", v.Target)
 		case isLocal && v.Bind != nil && !bool(v.Bind.CreateHostPath) && !exists(local):
@@ -276,14 +279,15 @@ func (s *service) mountNamed(m spec.Mount, v types.ServiceVolumeConfig) {
 	switch {
 	case def.Driver != "" && def.Driver != "local":
 		s.translator.refuse(key+".driver", "agents have no volume plugins; remove it, or mount the storage on the agents and use its path")
-	case hasSwarmTemplate(def.Name):
-		s.translator.refuse(key+".name", "replicas can't have a volume each; write one service for each volume")
 	case len(opts) == 0:
 		m.Kind = spec.VolumeMount
-		m.Source = def.Name
+		m.Source = templater{s}.volumeName(key, def)
+		if m.Source == "" && def.Name != "" {
+			return
+		}
 		m.NoCopy = use.NoCopy
 		m.Subpath = strings.TrimPrefix(path.Clean("/"+use.Subpath), "/")
-		s.volumes[def.Name] = spec.Volume{Name: def.Name, External: bool(def.External)}
+		s.volumes[m.Source] = spec.Volume{Name: m.Source, External: bool(def.External)}
 		s.task.Mounts = append(s.task.Mounts, m)
 	case slices.Contains(mountOptions, "bind") && path.IsAbs(opts["device"]):
 		s.translator.adapt(key+".driver_opts", "services mount the agent's path %s directly", opts["device"])

@@ -58,14 +58,7 @@ func (s *service) options() {
 	s.option("isolation", "isolation", in.Isolation)
 	s.option("dns_opt", "dns-option", in.DNSOpts...)
 	s.option("dns_search", "dns-search", in.DNSSearch...)
-	switch {
-	case hasSwarmTemplate(in.Hostname):
-		s.adapt("hostname", "Swarm's templates are not filled in, so the task has the default host name")
-	case in.DomainName == "":
-		s.option("hostname", "hostname", in.Hostname)
-	default:
-		s.option("domainname", "hostname", cmp.Or(in.Hostname, s.out.Name)+"."+in.DomainName)
-	}
+	templater{s}.hostname()
 	if in.Init != nil {
 		s.option("init", "init", strconv.FormatBool(*in.Init))
 	}

@@ -67,6 +67,7 @@ func (t *translator) translate() {
 		s.process()
 		s.environment()
 		s.labels()
+		templater{s}.checkOtherTemplates()
 		s.options()
 		s.size()
 		s.health()

@@ -13,7 +13,6 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"mezzo/api/errs"
-	"mezzo/api/services/spec"
 	"mezzo/internal/sorted"
 )
 
@@ -110,11 +109,13 @@ func (v *variables) isSecret(name, value string) bool {
 // out, because they occur by chance.
 func (v *variables) passwords() map[string]string {
 	found := maps.Clone(v.used)
-	maps.DeleteFunc(found, func(name, value string) bool {
-		has := func(word string) bool { return strings.Contains(strings.ToUpper(name), word) }
-		return len(value) < 4 || !slices.ContainsFunc([]string{"PASS", "SECRET", "TOKEN", "KEY", "CREDENTIAL"}, has)
-	})
+	maps.DeleteFunc(found, func(name, value string) bool { return len(value) < 4 || !suggestsPassword(name) })
 	return found
+}
+
+func suggestsPassword(name string) bool {
+	has := func(word string) bool { return strings.Contains(strings.ToUpper(name), word) }
+	return slices.ContainsFunc([]string{"PASS", "SECRET", "TOKEN", "KEY", "CREDENTIAL"}, has)
 }
 
 func (v *variables) report(r reporter) {
@@ -145,14 +146,7 @@ func (s *service) environment() {
 		}
 	}
 	add := func(name, value string, secret bool) {
-		if hasSwarmTemplate(value) {
-			s.adapt("environment", "Swarm's templates are not filled in, so %s has the template's text", name)
-		}
-		v := spec.Variable{Name: name, Value: value}
-		if secret {
-			v = spec.Variable{Name: name, Secret: &spec.Secret{Value: []byte(value)}}
-		}
-		s.task.Env = append(s.task.Env, v)
+		s.task.Env = append(s.task.Env, templater{s}.variable(name, value, secret))
 	}
 	for name, value := range fromFiles {
 		if _, replaced := explicit[name]; !replaced {
@@ -166,12 +160,6 @@ func (s *service) environment() {
 			add(name, fromFile, fromFile != "")
 		}
 	}
-}
-
-// hasSwarmTemplate reports whether text has a placeholder such as {{.Task.Slot}}, which Swarm fills in for each task.
-func hasSwarmTemplate(text string) bool {
-	text = strings.ReplaceAll(text, " ", "")
-	return strings.Contains(text, "{{.Task.") || strings.Contains(text, "{{.Node.") || strings.Contains(text, "{{.Service.")
 }
 
 // warnOfPasswords notes each password in texts, which belong to a key whose values can't be secrets.

@@ -165,7 +165,8 @@ func (t reviewer) review(
 		if len(written) > 0 && !c.IsTeam() && !policy.HasAllPowers(c) {
 			x, err := index()
 			for i := 0; err == nil && i < len(written); i++ {
-				err = x.Check(policy, c, "creating or writing to the volume "+written[i], x.Using(access.VolumeInput, written[i])...)
+				what := "creating or writing to the volume " + powers.Shown(written[i])
+				err = x.Check(policy, c, what, x.Using(access.VolumeInput, written[i])...)
 			}
 			found.add(s.Name, err)
 		}

@@ -68,7 +68,8 @@ func (t *tenant) recheck() {
 // Errors: those of taskinfo.Build, together with what it could build.
 func sampleTask(project string, s *spec.Service) (*v1.TaskInfo, error) {
 	return taskinfo.Build(taskinfo.Launch{
-		Task: "plan", Agent: "plan", Project: project, OneOff: project == "", Service: s, Secret: taskinfo.Reference,
+		Task: "plan", Agent: "plan", Host: "plan", Slot: powers.AnySlot,
+		Project: project, OneOff: project == "", Service: s, Secret: taskinfo.Reference,
 	})
 }
 

@@ -18,7 +18,8 @@ type Project struct {
 // Volume is a directory on one agent that outlives tasks and the project. All services that mount it run
 // on that agent. Projects of one tenant that use the same name share the volume.
 type Volume struct {
-	// Name is the name of the agent's named volume, such as "shop_data".
+	// Name is the name of the agent's named volume, such as "shop_data". With {{.Task.Slot}} in its name it stands for
+	// one volume for each replica, which has the replica's number there.
 	Name string `json:"name"`
 	// External means that the volume must exist already, and that the project never deletes it.
 	External bool `json:"external,omitempty"`

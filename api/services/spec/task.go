@@ -76,8 +76,8 @@ type Variable struct {
 	Name   string  `json:"name"`
 	Value  string  `json:"value,omitempty"`
 	Secret *Secret `json:"secret,omitempty"`
-	// AgentHost makes the value the host name of the task's agent. Value and Secret are not set then.
-	AgentHost bool `json:"agent_host,omitempty"`
+	// Template makes the scheduler replace {{.Task.Slot}}, {{.Task.ID}}, {{.Node.ID}} and {{.Node.Hostname}} in Value.
+	Template bool `json:"template,omitempty"`
 }
 
 // Option is an option of docker run, without dashes. docs/docker.md lists them.

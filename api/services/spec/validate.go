@@ -103,7 +103,9 @@ func (p *Project) Validate() Problems {
 	}
 	volumes := map[string]bool{}
 	for _, v := range p.Volumes {
-		c.checkVolumeName(v.Name)
+		c.checkVolumeName(ForSlot(v.Name, MaxReplicas))
+		c.require(!v.External || !PerReplica(v.Name), "volumes",
+			"%.130q can't be external; remove that, and the replicas use the volumes that exist", v.Name)
 		c.require(!volumes[v.Name], "volumes", "%.130q is listed twice", v.Name)
 		c.require(len(v.Origin) <= maxPathBytes, "volumes", "the origin of %.130q is too long", v.Name)
 		volumes[v.Name] = true
@@ -116,7 +118,7 @@ func (p *Project) Validate() Problems {
 		names[strings.ToLower(s.Name)] = true
 		services[s.Name] = s
 	}
-	bytes, replicas := len(encode(p.Volumes)), 0
+	bytes, replicas, ownVolumes := len(encode(p.Volumes)), 0, 0
 	ports := map[portKey][]portClaim{}
 	for i := range p.Services {
 		s := &p.Services[i]
@@ -133,11 +135,13 @@ func (p *Project) Validate() Problems {
 		c.checkService(s, services)
 		c.checkTask(&s.Task, volumes)
 		c.claimPorts(s, ports)
+		ownVolumes += c.checkVolumesOf(s)
 		replicas += min(max(s.mostReplicas(), 0), MaxReplicas)
 	}
 	c.service = ""
 	c.require(bytes <= MaxBytes, "services", "%d bytes are too many; the limit is %d. Split the project", bytes, MaxBytes)
 	c.require(replicas <= MaxReplicas, "services", "%d replicas are too many; the limit is %d. Split the project", replicas, MaxReplicas)
+	c.require(ownVolumes <= MaxVolumes, "volumes", "the replicas would have %d volumes; the limit is %d", ownVolumes, MaxVolumes)
 	c.checkCycles(p, services)
 	return c.problems
 }
@@ -163,8 +167,6 @@ func (c *checker) checkService(s *Service, services map[string]*Service) {
 	c.between("replicas", s.Replicas, 0, MaxReplicas)
 	c.between("max_unavailable", s.MaxUnavailable, 1, MaxReplicas)
 	c.require(!s.Global || s.Replicas == 0, "replicas", "a global service has one replica on each agent; remove replicas")
-	c.require(!s.Global || len(s.Task.Volumes()) == 0, "volumes",
-		"a volume is on one agent, but a global service runs on all; mount a path of the host, or remove `mode: global`")
 	c.checkLabels("labels", s.Labels)
 	c.checkPlacement(&s.Placement)
 	oneOf(c, "restart.condition", s.Restart.Condition, Always, OnFailure, Never)

@@ -58,8 +58,9 @@ func (c *checker) checkEnv(t *Task) {
 		c.require(v.Name != "" && !strings.ContainsAny(v.Name, "=\x00"), "env", "%.70q is not the name of a variable", v.Name)
 		c.require(i == 0 || t.Env[i-1].Name != v.Name, "env", "%.70s is set twice", v.Name)
 		c.require(!hasNUL(v.Value), "env", "%.70s contains a NUL byte", v.Name)
-		if v.AgentHost {
-			c.require(v.Value == "" && v.Secret == nil, "env", "%.70s has both agent_host and a value", v.Name)
+		if v.Template {
+			c.require(v.Secret == nil, "env", "%.70s is a secret, so it can't be a template", v.Name)
+			c.require(strings.Count(v.Value, "{{") <= 32, "env", "%.70s has more than 32 placeholders", v.Name)
 		}
 		if v.Secret != nil {
 			c.require(v.Value == "", "env", "%.70s has both a value and a secret", v.Name)

@@ -136,7 +136,7 @@ func adoptInto(sl *slot, v *version, f Found) {
 	sl.Reserved = f.Size
 	sl.Done = ""
 	sl.save()
-	for _, name := range v.volumes { // The data is where the task is, whatever the backup says.
+	for _, name := range t.volumes() { // The data is where the task is, whatever the backup says.
 		vol := c.volumes[name]
 		vol.location = location{Agent: f.Agent, Host: f.Host, Port: t.node.port, Touched: true, Constraints: vol.Constraints}
 		vol.Former = nil

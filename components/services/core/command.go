@@ -91,6 +91,7 @@ func (c *Core) proposeCommand(cmd api.Command) *proposal {
 func proposeScale(p *proposal, s *service, replicas *int) {
 	most := max(MaxReplicas-s.core.claims()+claimOf(s), s.Replicas)
 	a := s.current.spec.Autoscale
+	shared := forSlot(s.current.writes, 0)
 	switch {
 	case s.current.spec.Global || s.current.spec.Job != nil:
 		p.refuse(errs.Invalid, s.Name, "its mode is %s; only replicated services can be scaled", modeOf(s.current.spec))
@@ -98,12 +99,13 @@ func proposeScale(p *proposal, s *service, replicas *int) {
 		p.refuse(errs.Invalid, s.Name, "give a number of replicas from 0 to %d", most)
 	case a != nil && (*replicas < a.Min || *replicas > a.Max):
 		p.refuse(errs.Invalid, s.Name, "its replicas follow their CPU usage, from %d to %d; change that range in the file", a.Min, a.Max)
-	case *replicas > max(s.Replicas, 1) && len(s.current.writes) > 0 && mostReplicas(s.current.spec, s.current.spec.Replicas) < 2:
+	case *replicas > max(s.Replicas, 1) && len(shared) > 0 && mostReplicas(s.current.spec, s.current.spec.Replicas) < 2:
 		p.refuse(errs.Conflict, s.Name, "all replicas would write to %s, which can destroy a database; if that is safe, set replicas in the file",
-			s.core.volumes[s.current.writes[0]].title())
+			s.core.volumes[shared[0]].title())
 	case *replicas == s.Replicas:
 		p.add(api.Change{Service: s.Name, Action: api.Unchanged, Version: s.Current}, nil)
 	default:
+		checkOwnVolumes(p, s, *replicas)
 		d := api.Difference{Field: "replicas", Old: strconv.Itoa(s.Replicas), New: strconv.Itoa(*replicas)}
 		p.add(api.Change{Service: s.Name, Action: api.Adjust, Version: s.Current, Differences: []api.Difference{d}}, func() {
 			s.Replicas = *replicas
@@ -243,7 +245,7 @@ func (p *proposal) proposeRemoveVolume(cmd api.Command) {
 	}
 	users := v.usedBy()
 	c.eachService(func(s *service) { // A rollback may need the volume at any moment.
-		if stable := s.version(s.Stable); stable != nil && !s.Removed && slices.Contains(stable.volumes, v.Name) && !v.users[s] {
+		if stable := s.version(s.Stable); stable != nil && !s.Removed && !v.users[s] && slices.Contains(volumesOf(s, stable), v.Name) {
 			users = append(users, s.Name)
 		}
 	})

@@ -49,8 +49,6 @@ func fieldsOf(s *spec.Service) map[string]field {
 	for _, v := range s.Task.Env {
 		if v.Secret != nil {
 			fields["env."+v.Name] = field{v.Secret.Name + " " + v.Secret.Key, true}
-		} else if v.AgentHost {
-			fields["env."+v.Name] = field{text: "(the agent's host name)"}
 		} else if v.Value == "" {
 			fields["env."+v.Name] = field{text: `""`}
 		} else {

@@ -73,10 +73,12 @@ type Launch struct {
 	Grant   *grant.Grant // of the version; must not be changed
 	Slot    int          // the number of the replica, or of a job's completion, from 1
 	Run     uint64       // the number of a job's run; 0 for a service
+	// Replicas is how many replicas the service has now, or how many completions the run. It is 0 for a pull and a one-off job.
+	Replicas int
 
 	Resources []*v1.Resource // taken from the offers
 	Size      api.Size       // has the limits
-	// Existing names the volumes of Spec that have been used before. The agent must not create them: give them the
+	// Existing has the real names of the volumes that have been used before. The agent must not create them: give them the
 	// driver option create=false.
 	Existing []string
 	// Moves is set if the core moves the task off a draining agent. Give it the label labels.DrainNotice.

@@ -80,6 +80,13 @@ func (s status) idle() bool {
 
 // explain returns what keeps the service from its desired state, or "" if nothing does.
 func (s status) explain() string {
+	if why := whyMembersWait(s.service); why != "" && !s.Removed {
+		return why + "; " + s.explainSlots()
+	}
+	return s.explainSlots()
+}
+
+func (s status) explainSlots() string {
 	c := s.core
 	if s.Removed && hasActiveSlot(s.service) {
 		return "waits until the services that depend on it have stopped"

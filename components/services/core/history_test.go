@@ -109,6 +109,9 @@ func parseService(text string) spec.Service {
 			"volume": func() {
 				s.Task.Mounts = append(s.Task.Mounts, spec.Mount{Kind: spec.VolumeMount, Source: value, Target: "/" + value})
 			},
+			"own": func() {
+				s.Task.Mounts = append(s.Task.Mounts, spec.Mount{Kind: spec.VolumeMount, Source: value + spec.SlotPlaceholder, Target: "/" + value})
+			},
 			"path": func() {
 				s.Task.Mounts = append(s.Task.Mounts, spec.Mount{Kind: spec.HostMount, Source: value, Target: value})
 			},
@@ -124,6 +127,7 @@ func parseService(text string) spec.Service {
 			},
 			"once":        func() { s.AtMostOnce = new(true) },
 			"device":      func() { s.Task.Options = []spec.Option{{Key: "device", Value: "/dev/video0"}} },
+			"unavailable": func() { s.MaxUnavailable = n },
 			"max":         func() { s.Placement.MaxPerAgent = n },
 			"restart":     func() { s.Restart.Condition = spec.Condition(value) },
 			"pause":       func() { s.Restart.Delay = d },

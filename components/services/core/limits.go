@@ -1,6 +1,8 @@
 package core
 
 import (
+	"slices"
+
 	"mezzo/api/errs"
 	"mezzo/api/services/spec"
 )
@@ -107,9 +109,10 @@ func (p *proposal) checkLimits(project *spec.Project, others []*service) {
 		if next.Task.HostPaths() && c.volumes[project.Name+"/"+next.Name] == nil {
 			volumes++
 		}
+		volumes += len(slices.DeleteFunc(forSlots(ownVolumes(next), mostNumbers(&c.cluster, next)), c.HasVolume))
 	}
 	for _, v := range project.Volumes {
-		if c.volumes[v.Name] == nil {
+		if c.volumes[v.Name] == nil && !spec.PerReplica(v.Name) {
 			volumes++
 		}
 	}

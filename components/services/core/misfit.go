@@ -58,6 +58,9 @@ func whyMisfit(s *spec.Service, nodes []*node) string {
 	case fitting > 0 && limit > 0 && s.Job == nil && s.Replicas > limit*fitting:
 		return fmt.Sprintf("has %d replicas, but the agents may run only %d, at most %d on each; the others will wait",
 			s.Replicas, limit*fitting, limit)
+	case fitting > 0 && s.Job == nil && s.Replicas > fitting && len(ownVolumes(s)) > 0:
+		return fmt.Sprintf("has %d replicas with their own volumes, but fits only %d of the agents; those that share one stay there, "+
+			"and fail together. `max_replicas_per_node: 1` makes them wait for more agents", s.Replicas, fitting)
 	case fitting > 0:
 		return ""
 	}

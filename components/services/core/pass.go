@@ -18,11 +18,12 @@ type pass struct {
 	queue    []*slot                  // wait for their turn in an update
 	moves    []*task                  // must stop before they can move
 	roomless *bool                    // whether no agent may take a further task; nil until it is needed
+	down     int                      // the result of membersDown, and the replicas that this walk takes down
 }
 
 // settleSlots settles all slots of a service that is not a job, and counts them. It reports whether it got through.
 func (s *service) settleSlots() bool {
-	p := pass{service: s, sizes: map[*version]sizing.Size{}, keepers: map[*node]int{}}
+	p := pass{service: s, sizes: map[*version]sizing.Size{}, keepers: map[*node]int{}, down: membersDown(s)}
 	for _, sl := range s.slots {
 		if s.postponed() {
 			return false
@@ -202,7 +203,7 @@ func (p *pass) stopsFirst(t *task, v *version) bool {
 	}
 	// A rollback follows the policy of the failed version, which may not have had the host's port or device.
 	exclusive := v.spec.Update.Order == spec.StopFirst && v.spec.Task.Exclusive() && t.version.spec.Task.Exclusive()
-	writes := slices.ContainsFunc(t.version.writes, func(name string) bool { return slices.Contains(v.volumes, name) })
+	writes := slices.ContainsFunc(t.writes(), func(name string) bool { return slices.Contains(t.slot.volumes(v), name) })
 	return order == spec.StopFirst || exclusive || writes
 }
 
@@ -230,6 +231,12 @@ func (p *pass) replace(sl *slot, old *task, v *version) want {
 	}
 	if w, done := p.pullFirst(sl, old, v); !done {
 		return w
+	}
+	if hasMembers(p.service) {
+		if p.down >= mayBeDown(p.service) {
+			return want{}
+		}
+		p.down++
 	}
 	w.kind = probe
 	least := w

@@ -107,7 +107,7 @@ func (s *service) place() {
 			continue
 		}
 		// Slots without tasks are all alike, and the search for a group that shares volumes is expensive.
-		alike := len(sl.Tasks) == 0 && sl.Agent == "" && len(w.version.volumes) > 0
+		alike := len(sl.Tasks) == 0 && sl.Agent == "" && len(w.version.volumes) > 0 && len(w.version.own) == 0
 		if alike && w == hopeless {
 			continue
 		}
@@ -177,14 +177,14 @@ func (p *placer) choose(sl *slot) *node {
 }
 
 // demand returns the resources that an offer must have for the slot. The first task of services that share volumes
-// chooses the agent for all of them, so it needs room for all. members and anchor are as for service.group.
+// chooses the agent for all of them, so it needs room for all. members and anchor are as for slot.group.
 func (sl *slot) demand() (needs resources.Quantities, members []*service, anchor *volume) {
 	w := sl.want
 	one := needsOf(w.version, w.size)
 	if len(w.version.volumes) == 0 {
 		return one, nil, nil
 	}
-	members, anchor = sl.service.group(w.version)
+	members, anchor = sl.group(w.version)
 	if anchor != nil {
 		return one, nil, anchor
 	}
@@ -193,8 +193,12 @@ func (sl *slot) demand() (needs resources.Quantities, members []*service, anchor
 		if m != sl.service {
 			each = needsOf(m.current, m.size(m.current))
 		}
+		count := max(m.Replicas, 1)
+		if len(m.current.own) > 0 && len(m.current.own) == len(m.current.volumes) { // Its replicas share no volume.
+			count = 1
+		}
 		for i := range each {
-			each[i].Amount = min(each[i].Amount, resources.MaxScalar/spec.MaxReplicas) * resources.Scalar(max(m.Replicas, 1))
+			each[i].Amount = min(each[i].Amount, resources.MaxScalar/spec.MaxReplicas) * resources.Scalar(count)
 		}
 		needs = needs.Add(each)
 	}
@@ -244,6 +248,9 @@ func (p *placer) spread(sl *slot, needs resources.Quantities, allows, fits func(
 		}
 		if p.patience.IsZero() {
 			p.patience = p.core.now.Add(patienceTime)
+			if len(pattern.version.own) > 0 {
+				p.patience = p.core.now.Add(memberPatience)
+			}
 			p.reached(p.patience)
 		}
 		return true
@@ -258,6 +265,8 @@ func (p *placer) candidates(needs resources.Quantities) []placement.Candidate {
 	for _, sl := range p.slots {
 		if t := sl.staying(); t != nil && sl.want.old == nil {
 			replicas[t.node]++
+		} else if n := sl.home(p.current); n != nil && !sl.Retired {
+			replicas[n]++
 		}
 		if sl.want.kind != nothing && sl.Failures+sl.drops > 1 && sl.Last != nil {
 			shunned[sl.Last.Agent] = 1
@@ -315,7 +324,7 @@ func (sl *slot) obstacle(w want, n *node) string {
 	if w.move && w.old.rebalance.After(s.core.now) && !w.old.drained && !w.old.receivers[n.ID] {
 		return "has enough replicas"
 	}
-	for _, name := range v.volumes {
+	for _, name := range sl.volumes(v) {
 		if vol := s.core.volume(name, s.Project); len(vol.Copies) > 0 {
 			return whichCopy(name, vol.Copies)
 		} else if vol.Agent != "" && !vol.on(n) {
@@ -400,7 +409,7 @@ func (sl *slot) launch(n *node) {
 	n.launches = append(n.launches, Launch{
 		Task: t.ID, Project: s.Project, Spec: w.version.spec, Version: t.Version, Slot: sl.Number, Run: sl.Run,
 		Size: showSize(w.size, &w.version.spec.Task.Size), Existing: t.placeVolumes(), Moves: w.version.movable(),
-		Grant: w.version.Grant.grant,
+		Grant: w.version.Grant.grant, Replicas: countOf(sl, w.version),
 	})
 	if s.OneOff != nil {
 		oneOff{s}.launched(&n.launches[len(n.launches)-1], n)

@@ -110,10 +110,13 @@ func whyOutdated(s *service) string {
 			return "it runs where the backup does not allow it" + untilUp
 		}
 	}
-	for _, name := range v.writes {
-		for t := range s.core.volumes[name].tasks {
-			if len(live) == 0 && t.version.StandsFor != "" && t.slot.service != s && slices.Contains(t.version.writes, name) {
-				return "a newer service writes to its volume " + name + "; it starts no task until `mezzo up`"
+	for _, vol := range s.volumes {
+		if !slices.Contains(forSlot(v.writes, numberIn(v, vol.Name)), vol.Name) {
+			continue
+		}
+		for t := range vol.tasks {
+			if len(live) == 0 && t.version.StandsFor != "" && t.slot.service != s && slices.Contains(t.writes(), vol.Name) {
+				return "a newer service writes to its volume " + vol.Name + "; it starts no task until `mezzo up`"
 			}
 		}
 	}

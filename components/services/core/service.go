@@ -181,6 +181,9 @@ func (s *service) settle() {
 		s.slotSet().fitToReplicas()
 	}
 	s.slotSet().sweep()
+	if len(s.current.own) > 0 {
+		s.claimVolumes()
+	}
 	if !s.Removed && s.current.spec.Job == nil && s.settleSlots() {
 		s.judge()
 		spreadAgain(s)

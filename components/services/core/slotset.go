@@ -61,6 +61,7 @@ func (s slotSet) fitToReplicas() {
 		surplus := s.surplus(-missing)
 		s.retire(func(sl *slot) bool { return surplus[sl] })
 	}
+	closeGaps(s)
 }
 
 // fitToAgents gives a global service one slot on each agent that it may use.
@@ -83,13 +84,13 @@ func (s slotSet) fitToAgents() {
 		}
 		return !alive && (n == nil || n.state != active)
 	})
-	var next func() int
+	var next func(*node) int
 	for _, n := range k.sorted() {
 		if !has[n.ID] && n.state == active && v.constraints.Unmet(&n.Agent) == "" {
 			if next == nil {
-				next = s.numbers()
+				next = agentNumbers(s)
 			}
-			s.add(next()).Agent = n.ID
+			s.add(next(n)).Agent = n.ID
 		}
 	}
 }
@@ -114,6 +115,7 @@ func (s slotSet) sweep() {
 }
 
 // surplus returns the n slots to give up: first those that serve least, then those in the most crowded places.
+// If the tasks depend on their numbers, the highest ones go.
 func (s slotSet) surplus(n int) map[*slot]bool {
 	type entry struct {
 		slot               *slot
@@ -148,6 +150,9 @@ func (s slotSet) surplus(n int) map[*slot]bool {
 		}
 	}
 	slices.SortFunc(entries, func(a, b entry) int {
+		if s.current.numbered {
+			return cmp.Compare(b.slot.Number, a.slot.Number)
+		}
 		return cmp.Or(cmp.Compare(a.worth, b.worth), cmp.Compare(b.zone, a.zone), cmp.Compare(b.slot.Number, a.slot.Number))
 	})
 	chosen := map[*slot]bool{}

@@ -266,8 +266,18 @@ func (p *proposal) checkService(next *spec.Service, s *service) {
 		}
 	}
 	warnOfWriters(p, next)
+	checkHome(p, next, forSlot(next.Task.Volumes(), 0))
+	if len(ownVolumes(next)) > 0 && !next.Global { // A global service leaves the agents that fail a constraint.
+		for number := 1; number <= next.MostNumbers(); number++ {
+			checkHome(p, next, forSlot(next.Task.Volumes(), number))
+		}
+	}
+}
+
+// checkHome checks that a task of a service can run on the agent of its volumes.
+func checkHome(p *proposal, next *spec.Service, volumes []string) {
 	var first *volume
-	for _, name := range next.Task.Volumes() {
+	for _, name := range volumes {
 		v := p.core.volumes[name]
 		switch {
 		case v == nil || v.Agent == "":

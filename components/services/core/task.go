@@ -77,7 +77,7 @@ func (t *task) attach(sl *slot, v *version, n *node) {
 	v.tasks++
 	n.tasks[t] = true
 	n.used = n.used.Add(t.needs)
-	for _, name := range v.volumes {
+	for _, name := range t.volumes() {
 		c.volume(name, sl.service.Project).tasks[t] = true
 	}
 }
@@ -90,7 +90,7 @@ func (t *task) forget() {
 	t.version.tasks--
 	delete(t.node.tasks, t)
 	t.node.used = t.node.used.Minus(t.needs)
-	for _, name := range t.version.volumes {
+	for _, name := range t.volumes() {
 		v := c.volumes[name]
 		delete(v.tasks, t)
 		for _, s := range sortedServices(v.users) {

@@ -44,6 +44,8 @@ type version struct {
 	schedule    *cron.Schedule // nil unless it is a job with a schedule
 	volumes     []string       // the names of its volumes, and of the stand-in for its paths of the host
 	writes      []string       // those of them that it mounts writable
+	own         []string       // those of them that stand for one volume for each replica; see replica.go
+	numbered    bool           // see spec.Task.Numbered
 	localPorts  []spec.Port
 	mayRunTwice bool  // see spec.Service.MayRunTwice
 	atMostOnce  bool  // its tasks can change their agent, but only when they are known to have ended
@@ -65,6 +67,8 @@ func (v *version) prepare(s *service) (err error) {
 	v.bytes = int64(decodedFactor*len(v.Spec) + patternBytes*v.patterns.Cost.Size + v.patterns.Cost.Work)
 	v.constraints = placement.Compile(v.spec.Placement.Constraints, v.patterns)
 	v.volumes = v.spec.Task.Volumes()
+	v.own = ownVolumes(v.spec)
+	v.numbered = v.spec.Task.Numbered()
 	if v.spec.Task.HostPaths() && !v.spec.Global && s.OneOff == nil {
 		v.volumes = append(v.volumes, s.Project+"/"+s.Name)
 		if writesToHost(v.spec) {

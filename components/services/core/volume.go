@@ -104,7 +104,7 @@ func (s *service) claimVolumes() {
 	if s.Removed {
 		return
 	}
-	for _, name := range s.current.volumes {
+	for _, name := range volumesOf(s, s.current) {
 		v := s.core.volume(name, s.Project)
 		if v.Unclaimed && s.OneOff == nil {
 			v.Project, v.Unclaimed = s.Project, false
@@ -115,12 +115,13 @@ func (s *service) claimVolumes() {
 	}
 }
 
-// group returns the services that must share an agent with a version of s, which is the first of them. anchor is a
-// volume of the group that is on an agent already, one of the version's own if possible, or nil.
-func (s *service) group(v *version) (members []*service, anchor *volume) {
+// group returns the services that must share an agent with a task of a version in the slot, whose service is the first.
+// anchor is a volume of the group that is on an agent already, one of the task's own if possible, or nil.
+func (sl *slot) group(v *version) (members []*service, anchor *volume) {
+	s := sl.service
 	members = []*service{s}
 	seen := map[*service]bool{s: true}
-	names := slices.Clone(v.volumes)
+	names := slices.Clone(sl.volumes(v))
 	visited := map[string]bool{}
 	for i := 0; i < len(names); i++ {
 		if visited[names[i]] {
@@ -137,7 +138,7 @@ func (s *service) group(v *version) (members []*service, anchor *volume) {
 			}
 			seen[other] = true
 			members = append(members, other)
-			names = append(names, other.current.volumes...)
+			names = append(names, forSlot(other.current.volumes, numberIn(other.current, vol.Name))...)
 		}
 	}
 	return members, nil
@@ -146,11 +147,11 @@ func (s *service) group(v *version) (members []*service, anchor *volume) {
 // writer returns a task that must end before the slot may start a task of a version on an agent, or nil. Replicas
 // and services that mount one volume share it on purpose, but a task never shares it with its own replacement.
 func (sl *slot) writer(v *version, n *node) (first *task) {
-	for _, name := range v.volumes {
+	for _, name := range sl.volumes(v) {
 		vol := sl.service.core.volumes[name]
 		for t := range vol.tasks {
 			leaves := t.slot == sl || t.slot.Retired || !vol.users[t.slot.service] || gave(t.slot.service, t.version, name, sl.service)
-			if leaves && t.node == n && slices.Contains(t.version.writes, name) && (first == nil || t.ID < first.ID) {
+			if leaves && t.node == n && slices.Contains(t.writes(), name) && (first == nil || t.ID < first.ID) {
 				first = t
 			}
 		}
@@ -164,7 +165,7 @@ func (sl *slot) writer(v *version, n *node) (first *task) {
 // placeVolumes ties the volumes of a new task to its agent, and returns the names of those that must exist there.
 func (t *task) placeVolumes() (existing []string) {
 	c := t.slot.service.core
-	for _, name := range t.version.volumes {
+	for _, name := range t.volumes() {
 		v := c.volumes[name]
 		if v.Agent == "" {
 			v.Agent, v.Host, v.Port = t.Agent, t.Host, t.node.port
@@ -187,7 +188,7 @@ func (t *task) placeVolumes() (existing []string) {
 // useVolumes records that a task runs, which proves that its volumes are on its agent.
 func (t *task) useVolumes() {
 	c := t.slot.service.core
-	for _, name := range t.version.volumes {
+	for _, name := range t.volumes() {
 		v := c.volumes[name]
 		if v.left(t) {
 			continue
@@ -214,7 +215,7 @@ func (t *task) useVolumes() {
 // releaseVolumes frees the volumes of an ended task from its agent, if it is certain that they have no data.
 func (t *task) releaseVolumes(how ending) {
 	c := t.slot.service.core
-	for _, name := range t.version.volumes {
+	for _, name := range t.volumes() {
 		v := c.volumes[name]
 		switch {
 		case v.Touched || v.left(t):

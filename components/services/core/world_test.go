@@ -307,7 +307,7 @@ func (w *world) start(p *process) {
 		w.after(takes, func() { w.end(p, v1.TaskState_TASK_FINISHED, 0, pulled) })
 		return
 	}
-	for _, name := range p.Spec.Task.Volumes() {
+	for _, name := range forSlot(p.Spec.Task.Volumes(), p.Slot) {
 		if !p.agent.volumes[name] && slices.Contains(p.Existing, name) {
 			w.end(p, v1.TaskState_TASK_FAILED, v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED, "the volume is missing")
 			return

@@ -29,7 +29,8 @@ func warnOfWriters(p *proposal, next *spec.Service) {
 	if next.Job != nil && next.Job.Overlap == spec.Allow {
 		p.warn("runs of %s don't overlap, because they write to a %s", next.Name, what)
 	}
-	if mostReplicas(next, next.Replicas) > 1 {
+	shared := func(m spec.Mount) bool { return writesToVolume(m) && !spec.PerReplica(m.Source) }
+	if mostReplicas(next, next.Replicas) > 1 && (slices.ContainsFunc(next.Task.Mounts, shared) || writesToHost(next)) {
 		p.warn("all replicas of %s run on one agent, and write to the same %s", next.Name, what)
 	}
 }
@@ -73,13 +74,14 @@ func (p *proposal) checkRenames(project *spec.Project, others []*service) {
 // gave reports whether s has handed a volume of its version v over to another service with the same image: a later
 // version did without the volume when the other service got it. A rollback to v must not add a second writer then.
 func gave(s *service, v *version, name string, to *service) bool {
-	if to == s || v.Number == s.LastVersion || !slices.Contains(v.writes, name) || !slices.Contains(to.current.writes, name) ||
+	has := func(v *version, names []string) bool { return slices.Contains(forSlot(names, numberIn(v, name)), name) }
+	if to == s || v.Number == s.LastVersion || !has(v, v.writes) || !has(to.current, to.current.writes) ||
 		repository(v.spec.Task.Image.Name) != repository(to.current.spec.Task.Image.Name) {
 		return false
 	}
 	for _, then := range slices.Backward(s.versions) {
 		if !then.Created.After(to.current.Created) {
-			return then.Number > v.Number && !slices.Contains(then.volumes, name)
+			return then.Number > v.Number && !has(then, then.volumes)
 		}
 	}
 	return false

@@ -106,7 +106,14 @@ func NewIndex(holders []Holder) *Index {
 		h := &holders[i]
 		x.byName[h.Name] = append(x.byName[h.Name], h)
 		for _, in := range h.inputs {
-			x.byInput[in] = append(x.byInput[in], h)
+			names := []string{in.Name}
+			if in.Kind == access.VolumeInput {
+				names = listedAs(in.Name)
+			}
+			for _, name := range names {
+				key := access.Input{Kind: in.Kind, Name: name}
+				x.byInput[key] = append(x.byInput[key], h)
+			}
 		}
 	}
 	return x
@@ -116,8 +123,14 @@ func NewIndex(holders []Holder) *Index {
 func (x *Index) Named(name string) []*Holder { return x.byName[name] }
 
 // Using returns the holders that run or read an input.
-func (x *Index) Using(kind access.InputKind, name string) []*Holder {
-	return x.byInput[access.Input{Kind: kind, Name: name}]
+func (x *Index) Using(kind access.InputKind, name string) (all []*Holder) {
+	if kind != access.VolumeInput {
+		return x.byInput[access.Input{Kind: kind, Name: name}]
+	}
+	for _, key := range foundAs(name) {
+		all = append(all, x.byInput[access.Input{Kind: kind, Name: key}]...)
+	}
+	return all
 }
 
 // Reached returns the controlled holders, and then all others that they reach through volumes. The controlled ones need not be in x.
@@ -134,9 +147,11 @@ func (x *Index) Reached(controlled ...*Holder) (all []*Holder) {
 	add(controlled)
 	for i := 0; i < len(all); i++ { // add appends to all
 		for _, volume := range all[i].writes {
-			if !visited[volume] {
-				visited[volume] = true
-				add(x.Using(access.VolumeInput, volume))
+			for _, key := range foundAs(volume) {
+				if !visited[key] {
+					visited[key] = true
+					add(x.byInput[access.Input{Kind: access.VolumeInput, Name: key}])
+				}
 			}
 		}
 	}

@@ -60,7 +60,7 @@ func Describe(t *v1.Task) (d Description, ok bool) {
 	for _, v := range t.GetContainer().GetVolumes() {
 		m := spec.Mount{Kind: spec.HostMount, Source: v.GetHostPath(), Target: v.GetContainerPath(), ReadOnly: v.GetMode() == v1.Volume_RO}
 		if name := v.GetSource().GetDockerVolume().GetName(); dockerrun.CheckVolumeName(name) == nil {
-			m.Kind, m.Source = spec.VolumeMount, name
+			m.Kind, m.Source = spec.VolumeMount, nameInSpec(name, own[LabelOwnVolumes], d.Slot)
 		}
 		if m.Source != "" {
 			s.Task.Mounts = append(s.Task.Mounts, m)

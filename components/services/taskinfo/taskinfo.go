@@ -32,6 +32,8 @@ const (
 	// Masters that were restored from a backup recognize a version by these two.
 	LabelSpec   = "mezzo.spec"   // the result of spec.Service.Hash
 	LabelGlobal = "mezzo.global" // only for a global service or job
+	// LabelOwnVolumes lists the volumes of which each replica has its own, with their placeholders and with commas.
+	LabelOwnVolumes = "mezzo.own_volumes"
 )
 
 // Launch describes one task of a service.
@@ -42,6 +44,7 @@ type Launch struct {
 	Service     *spec.Service // with its defaults, and sealed
 	Version     uint64        // of the service
 	Slot        int           // the number of the replica, from 1
+	Replicas    int           // how many replicas or completions there are now; 0 for a pull and a one-off job
 	Run         uint64        // the number of a job's run; 0 for a service
 	OneOff      bool          // it is a one-off job, which has no Project, Version, Slot and Run
 
@@ -77,7 +80,7 @@ func Build(l Launch) (*v1.TaskInfo, error) {
 	}
 	image, imageErr := imageName(t.Image)
 	volumes, volumesErr := l.volumes()
-	options := slices.Concat(healthOptions(t.Health, l.OneOff), temporaryOptions(t.Mounts), t.Options)
+	options := slices.Concat(healthOptions(t.Health, l.OneOff), temporaryOptions(t.Mounts), l.options())
 	if len(t.Entrypoint) > 0 {
 		options = append(options, spec.Option{Key: "entrypoint", Value: t.Entrypoint[0]})
 	}
@@ -92,6 +95,9 @@ func Build(l Launch) (*v1.TaskInfo, error) {
 		}
 	}
 	info.Container = &v1.ContainerInfo{Type: v1.ContainerInfo_DOCKER.Enum(), Docker: docker, Volumes: volumes}
+	if name := l.Hostname(); name != "" {
+		info.Container.Hostname = &name
+	}
 	if t.HostFiles {
 		info.Container.Type, info.Container.Docker = v1.ContainerInfo_MESOS.Enum(), nil
 		info.Command.Value = &slices.Concat(t.Command, []string{""})[0]
@@ -145,6 +151,9 @@ func (l *Launch) labels() *v1.Labels {
 	if l.Service.Global {
 		add(LabelGlobal, "true")
 	}
+	if own := l.ownVolumes(); own != "" {
+		add(LabelOwnVolumes, own)
+	}
 	for _, more := range []map[string]string{l.Labels, l.Service.Task.Labels} {
 		for _, key := range sorted.Keys(more) {
 			add(key, more[key])
@@ -163,11 +172,8 @@ func (l *Launch) command() *v1.CommandInfo {
 	for _, uri := range t.URIs {
 		c.Uris = append(c.Uris, &v1.CommandInfo_URI{Value: &uri})
 	}
-	for _, v := range t.Env {
+	for _, v := range l.environment() {
 		variable := &v1.Environment_Variable{Name: &v.Name, Value: &v.Value}
-		if v.AgentHost {
-			variable.Value = &l.Host
-		}
 		if v.Secret != nil {
 			variable = &v1.Environment_Variable{Name: &v.Name, Type: v1.Environment_Variable_SECRET.Enum(), Secret: l.Secret(*v.Secret)}
 		}

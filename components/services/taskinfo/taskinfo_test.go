@@ -134,9 +134,41 @@ func TestPullHasOnlyTheImageAndTheUser(t *testing.T) {
 }
 
 func TestVariableWithTheAgentsHost(t *testing.T) {
-	s := service(t, `"env": [{"name": "HOST", "agent_host": true}]`)
+	s := service(t, `"env": [{"name": "HOST", "value": "{{.Node.Hostname}}", "template": true}]`)
 	info, err := Build(Launch{Task: "t", Agent: "a", Host: "n1.example", Project: "shop", Service: s, Secret: Reference})
 	if got := info.GetCommand().GetEnvironment().GetVariables(); err != nil || len(got) != 1 || got[0].GetValue() != "n1.example" {
 		t.Errorf("got %v, %v", got, err)
+	}
+}
+
+func TestReplica(t *testing.T) {
+	s := service(t, `"env": [{"name": "A", "value": "{{.Task.Slot}} {{.Task.ID}} {{.Node.ID}}", "template": true},
+		{"name": "B", "value": "{{.Task.Slot}}"}], "mounts": [{"kind": "volume", "source": "d-{{.Task.Slot}}", "target": "/d"}]`)
+	l := Launch{
+		Task: "shop.Web.2.abc", Agent: "S1", Host: "n1", Project: "shop", Service: s, Slot: 2, Replicas: 3,
+		Existing: []string{"d-2"}, Secret: Reference,
+	}
+	info, err := Build(l)
+	for _, want := range []string{
+		`hostname:"shop-web-2"`, `value:"2 abc S1"`, `name:"B" value:"{{.Task.Slot}}"`, `name:"d-2"`, `key:"create" value:"false"`,
+		`name:"MEZZO_REPLICA" value:"2"`, `name:"MEZZO_REPLICAS" value:"3"`,
+	} {
+		if err != nil || !strings.Contains(words(info), want) {
+			t.Errorf("the task lacks %s: %s, %v", want, words(info), err)
+		}
+	}
+	// After a restore, all replicas share the spec of the first one that is found.
+	d, ok := Describe(&v1.Task{Name: info.Name, Labels: info.Labels, Container: info.Container})
+	if got := d.Service.Task.Volumes(); !ok || !slices.Equal(got, s.Task.Volumes()) {
+		t.Errorf("the found task has the volumes %q", got)
+	}
+	for task, want := range map[string]string{
+		`"network_mode": "host"`: "", `"network_mode": "none"`: "shop-web-2",
+		`"options": [{"key": "hostname", "value": "{{.Node.Hostname}}-{{.Task.Slot}}"}]`: "n1-2",
+	} {
+		l.Service = service(t, task)
+		if info, err := Build(l); err != nil || info.GetContainer().GetHostname() != want {
+			t.Errorf("%s: got the host name %q, %v", task, info.GetContainer().GetHostname(), err)
+		}
 	}
 }

@@ -22,6 +22,7 @@ func (l *Launch) volumes() (all []*v1.Volume, err error) {
 		}
 		switch m.Kind {
 		case spec.VolumeMount:
+			m.Source = spec.ForSlot(m.Source, l.Slot)
 			v.Source = l.namedVolume(m)
 			all = append(all, v)
 			err = errors.Join(err, inField(m.Target, dockerrun.CheckVolumeName(m.Source)))

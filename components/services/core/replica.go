@@ -1,0 +1,223 @@
+package core
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"mezzo/api/errs"
+	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+)
+
+// A replica keeps its number for as long as it has its slot. A volume whose name has spec.SlotPlaceholder is one
+// volume for each number: with three replicas, "data-{{.Task.Slot}}" stands for data-1, data-2 and data-3. A version
+// has the name with the placeholder. Slots and tasks have the real names, and each of those is an ordinary volume.
+//
+// Such replicas are usually the members of a database, which survives only while most of them run. So they wait longer
+// for an agent of their own, and an update stops none of them while another one is down.
+
+// memberPatience replaces patienceTime for replicas with volumes of their own, because they stay where they first start.
+const memberPatience = 15 * time.Second
+
+// forSlot returns the real names of a version's volumes for the replica with a number. For the number 0 it returns
+// those that all replicas share. The result must not be changed.
+func forSlot(names []string, number int) []string {
+	if !slices.ContainsFunc(names, spec.PerReplica) {
+		return names
+	}
+	var filled []string
+	for _, name := range names {
+		if number > 0 || !spec.PerReplica(name) {
+			filled = append(filled, spec.ForSlot(name, number))
+		}
+	}
+	return filled
+}
+
+// volumes returns the names of the volumes that a task of a version mounts in this slot.
+func (sl *slot) volumes(v *version) []string { return forSlot(v.volumes, sl.Number) }
+
+// volumes returns the names of the volumes that the task mounts.
+func (t *task) volumes() []string { return t.slot.volumes(t.version) }
+
+// writes returns those of its volumes that the task can change.
+func (t *task) writes() []string { return forSlot(t.version.writes, t.slot.Number) }
+
+// volumesOf returns the real names of the volumes that the service needs with a version. They may repeat.
+func volumesOf(s *service, v *version) []string {
+	if len(v.own) == 0 {
+		return v.volumes
+	}
+	names := forSlot(v.volumes, 0)
+	if v.spec.Job != nil { // It has no slots between its runs.
+		return append(names, forSlots(v.own, v.spec.MostNumbers())...)
+	}
+	for _, sl := range s.slots {
+		if !sl.Retired {
+			names = append(names, forSlot(v.own, sl.Number)...)
+		}
+	}
+	return names
+}
+
+// numberIn returns the number of the replica that has a volume for itself with a version, or 0.
+func numberIn(v *version, name string) (number int) {
+	for _, own := range v.own {
+		number = max(number, spec.SlotOf(own, name))
+	}
+	return number
+}
+
+// forSlots returns the real names of volumes for the replicas from 1 to count. They may repeat.
+func forSlots(names []string, count int) (all []string) {
+	for number := 1; number <= count; number++ {
+		all = append(all, forSlot(names, number)...)
+	}
+	return all
+}
+
+// ownVolumes returns the names of the volumes of which each replica has its own.
+func ownVolumes(s *spec.Service) []string {
+	return slices.DeleteFunc(s.Task.Volumes(), func(name string) bool { return !spec.PerReplica(name) })
+}
+
+// mostNumbers returns the highest number that the replicas of a spec are expected to have.
+func mostNumbers(k *cluster, s *spec.Service) int {
+	if s.Global {
+		return len(k.nodes)
+	}
+	return s.MostNumbers()
+}
+
+// countOf returns Launch.Replicas for a task of a version in a slot.
+func countOf(sl *slot, v *version) int {
+	switch s := sl.service; {
+	case s.OneOff != nil:
+		return 0
+	case v.spec.Global:
+		return max(s.census.slots, 1)
+	case v.spec.Job != nil:
+		return v.spec.Job.Completions
+	default:
+		return s.Replicas
+	}
+}
+
+// checkOwnVolumes refuses a number of replicas whose volumes would exceed a limit.
+func checkOwnVolumes(p *proposal, s *service, replicas int) {
+	own := s.current.own
+	if len(own) == 0 || replicas <= s.Replicas {
+		return
+	}
+	if len(own)*replicas > spec.MaxVolumes {
+		p.refuse(errs.Exhausted, s.Name, "its replicas would have %d volumes, and the limit is %d", len(own)*replicas, spec.MaxVolumes)
+		return
+	}
+	p.checkLimit("volumes", len(p.core.volumes)+len(slices.DeleteFunc(forSlots(own, replicas), p.core.HasVolume)), MaxVolumes)
+}
+
+// home returns the registered agent that has a volume of the slot's own, or nil.
+func (sl *slot) home(v *version) *node {
+	c := sl.service.core
+	for _, name := range forSlot(v.own, sl.Number) {
+		if vol := c.volumes[name]; vol != nil && vol.Agent != "" {
+			return c.cluster.home(vol)
+		}
+	}
+	return nil
+}
+
+// closeGaps gives the replicas the numbers from 1 to their count, when a version begins to depend on them. Gaps remain
+// from scaling down with an earlier version, whose tasks don't mind a new number.
+func closeGaps(s slotSet) {
+	if !s.current.numbered || s.held() {
+		return
+	}
+	var next func() int
+	for _, sl := range s.slots {
+		if sl.Retired || sl.Number <= s.Replicas || slices.ContainsFunc(sl.Tasks, func(t *task) bool { return t.version.numbered }) {
+			continue
+		}
+		if next == nil {
+			next = s.numbers()
+		}
+		if number := next(); number < sl.Number && !s.postponed() {
+			sl.Number = number
+			sl.save()
+		}
+	}
+}
+
+// agentNumbers returns a function that yields the number for the new slot of a global service on an agent. An agent
+// gets the number of the volumes that it has, and no agent gets the number of another one's volumes.
+func agentNumbers(s slotSet) func(*node) int {
+	next := s.numbers()
+	used, had := map[int]bool{}, map[*node]int{}
+	for _, sl := range s.slots {
+		used[sl.Number] = used[sl.Number] || !sl.Retired
+	}
+	reserved := map[int]bool{}
+	for _, own := range s.current.own {
+		for name, vol := range s.core.volumes {
+			number := spec.SlotOf(own, name)
+			if number == 0 || vol.Agent == "" {
+				continue
+			}
+			reserved[number] = true
+			if n := s.core.cluster.home(vol); n != nil && !used[number] && (had[n] == 0 || number < had[n]) {
+				had[n] = number
+			}
+		}
+	}
+	return func(n *node) int {
+		number := had[n]
+		if number == 0 || used[number] {
+			for number = next(); reserved[number]; {
+				number = next()
+			}
+		}
+		used[number] = true
+		return number
+	}
+}
+
+// hasMembers reports whether the replicas of a service may be the members of a database.
+func hasMembers(s *service) bool {
+	return !s.current.spec.Global && slices.ContainsFunc(s.current.writes, spec.PerReplica)
+}
+
+// membersDown returns how many replicas are down, or 0 unless hasMembers. It leaves out the ones that have failed in this
+// rollout, if its policy tolerates failures.
+func membersDown(s *service) (n int) {
+	if !hasMembers(s) {
+		return 0
+	}
+	tolerant := s.Rollout.Policy.MaxFailureRatio > 0 || s.Rollout.Policy.OnFailure == spec.Continue
+	for _, sl := range s.slots {
+		excused := sl.Retired || sl.Done == api.Succeeded || tolerant && sl.FailedIn == s.Rollout.ID
+		if !excused && !slices.ContainsFunc(sl.Tasks, (*task).available) {
+			n++
+		}
+	}
+	return n
+}
+
+// mayBeDown returns how many replicas with volumes of their own may be down in an update.
+func mayBeDown(s *service) int {
+	return max(s.current.spec.MaxUnavailable, s.Rollout.Policy.Parallelism)
+}
+
+// whyMembersWait returns why an update stops no further replica, or "" if other replicas are not the reason.
+func whyMembersWait(s *service) string {
+	waits := func(sl *slot) bool {
+		return sl.Busy && !sl.Retired && slices.ContainsFunc(sl.Tasks, func(t *task) bool {
+			return t.available() && t.version.Template != s.current.Template
+		})
+	}
+	if down := membersDown(s); down >= mayBeDown(s) && slices.ContainsFunc(s.slots, waits) {
+		return fmt.Sprintf("the update waits with %s down, because each has its own data; x-mezzo.max_unavailable allows more",
+			replicasText(down))
+	}
+	return ""
+}

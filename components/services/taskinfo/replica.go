@@ -1,0 +1,84 @@
+package taskinfo
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"mezzo/api/services/spec"
+)
+
+// The variables that each task of a service or job gets, unless its spec sets them.
+const (
+	replicaVariable  = "MEZZO_REPLICA"
+	replicasVariable = "MEZZO_REPLICAS"
+)
+
+// fill replaces the placeholders in text with the values of this task.
+func (l *Launch) fill(text string) string {
+	return spec.Identity{Slot: l.Slot, Task: l.Task, Agent: l.Agent, Host: l.Host}.Fill(text)
+}
+
+// Hostname returns the host name of a replica's task. It is empty if the task has its agent's, and for a one-off job,
+// whose options or agent choose it.
+func (l *Launch) Hostname() string {
+	t := &l.Service.Task
+	if l.OneOff {
+		return ""
+	}
+	for _, o := range slices.Backward(t.Options) {
+		if o.IsHostname() {
+			return l.fill(o.Value)
+		}
+	}
+	if t.NetworkMode == spec.HostNetwork {
+		return ""
+	}
+	return spec.ReplicaName(l.Project, l.Service.Name, l.Slot)
+}
+
+// options returns the options of the spec, with the host name filled in.
+func (l *Launch) options() []spec.Option {
+	options := slices.Clone(l.Service.Task.Options)
+	for i, o := range options {
+		if o.IsHostname() {
+			options[i].Value = l.fill(o.Value)
+		}
+	}
+	return options
+}
+
+// environment returns the variables of the spec with their placeholders filled in, and those that number the replica.
+func (l *Launch) environment() []spec.Variable {
+	env := slices.Clone(l.Service.Task.Env)
+	for i, v := range env {
+		if v.Template {
+			env[i].Value = l.fill(v.Value)
+		}
+	}
+	add := func(name string, n int) {
+		if !slices.ContainsFunc(env, func(v spec.Variable) bool { return v.Name == name }) {
+			env = append(env, spec.Variable{Name: name, Value: strconv.Itoa(n)})
+		}
+	}
+	if l.Replicas > 0 {
+		add(replicaVariable, l.Slot)
+		add(replicasVariable, l.Replicas)
+	}
+	return env
+}
+
+// ownVolumes returns the value of LabelOwnVolumes.
+func (l *Launch) ownVolumes() string {
+	return strings.Join(slices.DeleteFunc(l.Service.Task.Volumes(), func(name string) bool { return !spec.PerReplica(name) }), ",")
+}
+
+// nameInSpec returns the name that a volume of a replica has in its spec. own is the value of LabelOwnVolumes.
+func nameInSpec(name, own string, slot int) string {
+	for volume := range strings.SplitSeq(own, ",") {
+		if spec.ForSlot(volume, slot) == name {
+			return volume
+		}
+	}
+	return name
+}
