@@ -106,7 +106,7 @@ func (s *containers) launch(e core.Launch) {
 			c.running = true
 			s.step(core.Launched{
 				Container: e.Container, PID: launched.PID, User: launched.User, Healthcheck: launched.Healthcheck,
-				Networks: s.daemon.Network(e.Container).Infos(),
+				Networks: s.daemon.Network(e.Container).Infos(), ImageDigest: launched.ImageDigest,
 			})
 			s.watchExit(e.Container)
 		})
@@ -123,6 +123,7 @@ func (s *containers) launchFailed(id ids.ContainerID, err error) {
 	// If the command itself could not be run, report the exit code that a shell would.
 	if command := (*containerizer.CommandError)(nil); errors.As(err, &command) {
 		failed.ExitCode = &command.Code
+		failed.ImageDigest = command.ImageDigest
 	}
 	s.step(failed)
 }

@@ -72,7 +72,7 @@ func (x *describer) service(ctx context.Context, sel selection) error {
 		out.addFact("Last rollout", strings.TrimSuffix(fmt.Sprintf("version %d, %s: %s", r.Version, stateText(r.Outcome), r.Message), ": "))
 	}
 	out.addFact("Next run", optionalTime(s.NextRun))
-	out.addFact("Image", s.Image)
+	out.addFact("Image", strings.TrimSuffix(s.Image+"@"+s.Digest, "@"))
 	out.addFact("Addresses", abridged(addresses(s), 20))
 	out.addFact("Size", sizeText(s.Size))
 	if s.Recommended != nil {
@@ -174,7 +174,7 @@ func (x *describer) versionTable(versions []services.Version) string {
 		if v.RolledBackBy != "" {
 			by += fmt.Sprintf("; %s rolled back to it %s ago", v.RolledBackBy, age(x.d.Now(), v.RolledBack))
 		}
-		t.row(number, age(x.d.Now(), v.Created), by, shortImage(strings.TrimSuffix(image.Name+"@"+image.Digest, "@")))
+		t.row(number, age(x.d.Now(), v.Created), by, shortImage(strings.TrimSuffix(image.Name+"@"+image.Digest+image.Resolved, "@")))
 	}
 	_ = t.flush() // a buffer accepts all writes
 	return b.String()

@@ -41,7 +41,7 @@ var commandHints = map[string]string{
 	"server": mastersHint, "masters": mastersHint,
 	"log":    "`mezzo logs NAME` prints the output of a service or a task; `mezzo replog` is about the masters' replicated log",
 	"events": eventsHint, "history": eventsHint,
-	"pull": imageHint, "image pull": imageHint, "push": uploadHint, "build": uploadHint,
+	"image pull": imageHint, "push": uploadHint, "build": uploadHint,
 	"rm": removeHint, "delete": removeHint, "remove": removeHint, "prune": removeHint, "system": removeHint, "purge": removeHint,
 	"services rm": removeHint, "jobs rm": removeHint, "ps rm": removeHint,
 	"start": upHint, "create": upHint, "apply": upHint, "deploy": upHint, "rollout": upHint, "update": upHint,
@@ -111,7 +111,6 @@ var flagHints = map[string]string{
 var upFlagHints = map[string]string{
 	"force-recreate": "`mezzo restart` replaces the tasks of services that have not changed",
 	"scale":          "use `mezzo scale SERVICE=REPLICAS` afterwards",
-	"pull":           "with `pull_policy: always` in the file, `mezzo restart` gets the newest image",
 	"wait-timeout":   "use --timeout",
 }
 

@@ -101,7 +101,8 @@ func restartCommand(d Deps) *cobra.Command {
 	return changeCommand(d, &cobra.Command{
 		Use:   "restart [SERVICE|PROJECT]...",
 		Short: "Replace the tasks of a service, in turns",
-		Long:  "Replace the tasks of a service in turns, as an update does. The new tasks get the current\nvalues of stored secrets.",
+		Long: "Replace the tasks of a service in turns, as an update does. The new tasks get the current\nvalues of stored secrets. " +
+			"They run the same image, unless the file has `pull_policy: always`.",
 		Example: `  mezzo restart web
   mezzo restart shop             # all services of the project
   mezzo restart                  # all those of the Compose file in this directory`,

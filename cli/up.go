@@ -37,6 +37,7 @@ With SERVICE it runs only these services and those that they depend on. The othe
 const upExample = `  mezzo up
   mezzo up --check               # no cluster needed: what is honoured, adapted and refused
   mezzo up web                   # only web, and what it depends on
+  mezzo up --pull                # with the newest image of each tag
   mezzo up --plan                # what would change
   mezzo up -f compose.yaml -f production.yaml --team web`
 
@@ -48,10 +49,9 @@ func upCommand(d Deps) *cobra.Command {
 		Use: "up [-f FILE] [SERVICE...]", Short: "Run the services of a Compose file, or update them", Long: upLong, Example: upExample,
 	}
 	f := cmd.Flags()
-	f.StringArrayVarP(&load.Files, "file", "f", nil, "Compose `file`, or - for stdin; can be repeated, and later files override earlier ones")
-	f.StringVarP(&load.Name, "project", "p", "", "`name` of the project (default: the file's name key, or the name of its directory)")
-	f.StringArrayVar(&load.Profiles, "profile", nil, "also run the services of this `profile`; can be repeated")
-	f.StringArrayVar(&load.EnvFiles, "env-file", nil, "read variables from this `file` instead of .env; can be repeated")
+	addFileFlags(cmd, &load)
+	f.StringVar(&u.pull, "pull", pullPolicy, "`when` to ask the registry for newer images: always, missing, or as each pull_policy says")
+	f.Lookup("pull").NoOptDefVal = pullAlways
 	f.BoolVar(&check, "check", false, "only check the file; this needs no cluster")
 	f.BoolVar(&u.planOnly, "plan", false, "only show what would change; this builds images, but uploads nothing")
 	f.BoolVar(&u.prune, "prune", false, "remove the project's services that the file lacks; their volumes stay")
@@ -75,6 +75,9 @@ func upCommand(d Deps) *cobra.Command {
 			if u.file, err = compose.Load(ctx, load); err != nil {
 				return err
 			}
+			if args, err = u.takePullMode(args); err != nil {
+				return err
+			}
 			if len(args) > 0 && u.file.Count(compose.Refused) == 0 {
 				if err := u.file.Select(args); err != nil {
 					return err
@@ -94,12 +97,22 @@ func upCommand(d Deps) *cobra.Command {
 	return cmd
 }
 
+// addFileFlags adds the flags that say how to read a Compose file.
+func addFileFlags(cmd *cobra.Command, load *compose.Options) {
+	f := cmd.Flags()
+	f.StringArrayVarP(&load.Files, "file", "f", nil, "Compose `file`, or - for stdin; can be repeated, and later files override earlier ones")
+	f.StringVarP(&load.Name, "project", "p", "", "`name` of the project (default: the file's name key, or the name of its directory)")
+	f.StringArrayVar(&load.Profiles, "profile", nil, "also run the services of this `profile`; can be repeated")
+	f.StringArrayVar(&load.EnvFiles, "env-file", nil, "read variables from this `file` instead of .env; can be repeated")
+}
+
 // upper implements `mezzo up` for a file in which nothing is refused.
 type upper struct {
 	d                              Deps
 	op                             *operator
 	wait                           *waitFlags
 	planOnly, prune, noBuild, json bool
+	pull                           string // the value of --pull
 
 	file   *compose.Result
 	images []builtImage // not uploaded yet
@@ -126,6 +139,9 @@ func (u *upper) run(ctx context.Context) error {
 		}
 	}()
 	if err := u.build(ctx); err != nil {
+		return err
+	}
+	if err := u.resolve(ctx); err != nil {
 		return err
 	}
 	plan, err := u.submit(ctx)

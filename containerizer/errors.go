@@ -61,6 +61,8 @@ type CommandError struct {
 	Code  int    // the exit code that a shell would report: 126 (not executable) or 127 (not found)
 	text  string // the message, without the class
 	class error  // a class of package errs
+
+	ImageDigest string // as in Launched; set only in an error of Launch
 }
 
 func (e *CommandError) Error() string { return e.text + ": " + e.class.Error() }

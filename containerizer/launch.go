@@ -164,11 +164,19 @@ func (c *Containerizer) resolveStart(ctx context.Context, rec record, m mark) (r
 // set the owner of the volumes and the sandbox. Mount sources are opened before Spec.PopulateSandbox
 // downloads files into the sandbox, unless one of them is such a file (see populateEarly).
 func (c *Containerizer) launch(ctx context.Context, s *Spec) (Launched, error) {
-	// Prepare the root file system, the user and the mount sources.
 	base, err := c.prepareBase(ctx, s)
 	if err != nil {
 		return Launched{}, err
 	}
+	l, err := c.launchOn(ctx, s, base)
+	if command, ok := errors.AsType[*CommandError](err); ok {
+		command.ImageDigest = base.img.Digest.String()
+	}
+	return l, err
+}
+
+// launchOn does the work of launch once the root file system and the user are known.
+func (c *Containerizer) launchOn(ctx context.Context, s *Spec, base *launchBase) (_ Launched, err error) {
 	declared := s // the digest must not depend on the image
 	s = withoutMissingTimeZone(s)
 	ownMounts := len(s.Mounts)

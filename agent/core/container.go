@@ -24,8 +24,9 @@ type container struct {
 	grant *grant.Grant // what it may use, as the master sent it with the launch
 	user  string       // the user that it runs as; empty before the launch
 
-	frozenWhy string    // the message of its task's statuses while it is frozen; else empty
-	ports     portWatch // checks that it listens on the published ports of its task
+	frozenWhy string     // the message of its task's statuses while it is frozen; else empty
+	image     imageNotes // what its task's statuses report about its image
+	ports     portWatch  // checks that it listens on the published ports of its task
 
 	// networks has its addresses from the launch on. It is nil on the host's network. It is not saved: after a
 	// restart, it comes from the shell or from the task's last status.
@@ -142,6 +143,7 @@ func (e *taskEntry) launched(c *Core, ev Launched) {
 	e.container.pid = ev.PID
 	e.container.user = ev.User
 	e.container.networks = ev.Networks
+	e.container.image.digest = ev.ImageDigest
 	c.markUnsaved(e)
 	e.imageCheck = launch.ImageHealthCheck(e.info, ev.Healthcheck)
 	e.setUpProbes()
@@ -159,6 +161,9 @@ func (ev LaunchFailed) why() string {
 func (e *taskEntry) launchFailed(c *Core, ev LaunchFailed) {
 	if e.life.State() == task.Starting { // an aborted launch is not an error
 		c.counters.LaunchErrors++
+	}
+	if isPullOnly(e.info) {
+		e.container.image.digest = ev.ImageDigest
 	}
 	c.stepTask(e, task.LaunchFailed{Why: ev.why(), ExitCode: ev.ExitCode, Forbidden: errors.Is(ev.Err, errs.Forbidden)})
 	e.container.exists = false

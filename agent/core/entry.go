@@ -110,16 +110,13 @@ func (c *Core) taskConfig(f *framework, i *v1.TaskInfo, l isolator.Limits) task.
 		MemLimitBytes: l.MemLimitBytes,
 		DiskBytes:     diskBytes(i.GetResources()),
 		SendKilling:   f.hasCapability(v1.FrameworkInfo_Capability_TASK_KILLING_STATE),
-		PullOnly:      slices.ContainsFunc(i.GetLabels().GetLabels(), func(l *v1.Label) bool { return l.GetKey() == pullOnly }),
+		PullOnly:      isPullOnly(i),
 	}
 	if l.Revocable {
 		cfg.PreemptedState = f.preemptedState()
 	}
 	return cfg
 }
-
-// pullOnly is the label of a task that only gets its image onto the agent, and whose command does not exist.
-const pullOnly = "mezzo.pull_only"
 
 func graceOf(i *v1.TaskInfo) time.Duration {
 	if g := i.GetKillPolicy().GetGracePeriod(); g != nil {
@@ -284,6 +281,7 @@ func (c *Core) buildStatus(e *taskEntry, u task.Update) *v1.TaskStatus {
 	e.probes.Describe(s)
 	e.describeFrozen(s)
 	e.container.ports.describe(s)
+	e.container.image.describe(e.info, s)
 	// Frameworks look for a task's container in any of its statuses, so include it once there is
 	// one: the task is starting, has had an earlier status, or was sent to its executor. That leaves
 	// out a task that ends with its very first status.

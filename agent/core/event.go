@@ -63,6 +63,7 @@ type (
 		Networks  []*v1.NetworkInfo // its networks, with their addresses; nil on the host's network
 		// Healthcheck is the HEALTHCHECK of its image; nil if there is none.
 		Healthcheck *images.Healthcheck
+		ImageDigest string // empty without an image
 	}
 
 	// Progressed reports the progress of a launch as human-readable text.
@@ -78,6 +79,8 @@ type (
 		Container ids.ContainerID
 		Err       error
 		ExitCode  *int
+		// ImageDigest is set if the launch got as far as looking for the command in an image.
+		ImageDigest string
 	}
 
 	// Exited reports how the first process of a container ended.

@@ -282,6 +282,7 @@ func (c *Core) recoverTask(saved RecoveredTask) (*taskEntry, error) {
 	if n := len(e.statuses); n > 0 {
 		e.probes.Restore(e.statuses[n-1])
 		e.restoreFrozen(e.statuses[n-1])
+		e.container.image.restore(e.statuses[n-1])
 		e.container.ports.missing = labels.Value(e.statuses[n-1].GetLabels(), labels.NotListening)
 	}
 	if (e.life.State() == task.Done) != e.hasTerminalStatus() {

@@ -23,6 +23,10 @@ const ExitCode = "mezzo.exit_code"
 // published port. Its value is a text for people, such as "nothing listens on port 80, only on 8000".
 const NotListening = "mezzo.not_listening"
 
+// Image is a label of the statuses of a service's task, and of a task that only pulls an image, once the agent has the
+// image. Its value is the digest of the index or manifest that the image's name has led to.
+const Image = "mezzo.image"
+
 // Libmesos is a label of a framework that uses libmesos.so. Its executors and tasks may
 // need the library too, so the agent mounts it into containers that have an image.
 const Libmesos = "mezzo.libmesos"

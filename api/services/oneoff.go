@@ -17,6 +17,16 @@ type OneOffSubmission struct {
 	Attached bool `json:"attached,omitempty"`
 	// UniqueName refuses the submission with status 409 if a job with the same name waits or runs.
 	UniqueName bool `json:"unique_name,omitempty"`
+	// Pull, unless nil, makes the job only get its image onto an agent, and report the digest. Nothing of the image runs.
+	Pull *Pull `json:"pull,omitempty"`
+}
+
+// Pull describes a one-off job that only pulls its image.
+type Pull struct {
+	// Project, unless empty, takes the digest for the image's tag. Its services get that image with their next submission.
+	Project string `json:"project,omitempty"`
+	// Placement limits the agents that may pull.
+	Placement spec.Placement `json:"placement,omitzero"`
 }
 
 // OneOffKill ends a one-off job for good, whether it waits or runs. It can be repeated.
@@ -54,6 +64,8 @@ type OneOff struct {
 	Host        string `json:"host,omitempty"`
 	ContainerID string `json:"container_id,omitempty"`
 	Size        Size   `json:"size,omitzero"` // set at the launch
+	// ImageDigest is set when a job with OneOffSubmission.Pull has got its image.
+	ImageDigest string `json:"image_digest,omitempty"`
 
 	Submitted time.Time `json:"submitted"`
 	Started   time.Time `json:"started,omitzero"` // when it was first seen running

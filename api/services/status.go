@@ -48,7 +48,8 @@ type Service struct {
 	Name    string `json:"name"`
 	Mode    string `json:"mode"` // as in the spec, such as "replicated", "global" or "job"
 	Image   string `json:"image"`
-	Version uint64 `json:"version"` // the version that the tasks should have
+	Digest  string `json:"digest,omitempty"` // of the image that the tag stands for in Version; empty until a task has reported it
+	Version uint64 `json:"version"`          // the version that the tasks should have
 	State   State  `json:"state"`
 	// Message explains the state, such as why a task can't be placed, by reason and number of agents.
 	Message string `json:"message,omitempty"`
@@ -71,8 +72,18 @@ type Service struct {
 	Recommended *Size     `json:"recommended,omitempty"`
 	NextRun     time.Time `json:"next_run,omitzero"` // of a job with a schedule
 	Tasks       []Task    `json:"tasks,omitempty"`   // the live tasks, and the last one that ended in each slot
+	// AnonymousVolumes lists those of the replicas' anonymous volumes, with their image's VOLUMEs, that have data.
+	AnonymousVolumes []AnonymousVolume `json:"anonymous_volumes,omitempty"`
 	// LastOutcome is that of a job's latest run that has succeeded or failed.
 	LastOutcome Outcome `json:"last_outcome,omitempty"`
+}
+
+// AnonymousVolume is an anonymous volume to which a replica has written. It pins the replica to its agent.
+type AnonymousVolume struct {
+	Name   string `json:"name"`             // as in Volume
+	Slot   int    `json:"slot"`             // the number of the replica
+	Target string `json:"target,omitempty"` // the mount point; empty until a task has mounted it
+	Host   string `json:"host"`
 }
 
 // Outcome is the result of a Rollout or Run.

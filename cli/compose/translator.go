@@ -149,7 +149,7 @@ func (s *service) image() {
 		s.refuse("image", "%.100q is not the name of an image (%v); is a variable in it not set?", in.Image, err)
 	}
 	switch in.PullPolicy {
-	case "", types.PullPolicyMissing, types.PullPolicyBuild:
+	case "", types.PullPolicyMissing, types.PullPolicyIfNotPresent, types.PullPolicyBuild:
 	case types.PullPolicyAlways:
 		s.task.Image.AlwaysPull = true
 	case types.PullPolicyNever:
@@ -158,7 +158,7 @@ func (s *service) image() {
 		}
 	default:
 		s.task.Image.AlwaysPull = true
-		s.adapt("pull_policy", "agents ask the registry at each launch")
+		s.adapt("pull_policy", "each `mezzo up` and `mezzo restart` asks the registry")
 	}
 }
 

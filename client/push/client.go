@@ -15,6 +15,8 @@ import (
 	"net/textproto"
 	"time"
 
+	"github.com/opencontainers/go-digest"
+
 	"mezzo/api/errs"
 	"mezzo/api/uploads"
 	"mezzo/internal/httpcall"
@@ -167,6 +169,16 @@ func (c *Client) List(ctx context.Context) (list uploads.List, err error) {
 func (c *Client) Remove(ctx context.Context, img uploads.Image) (removed uploads.Removed, err error) {
 	err = c.call(ctx, http.MethodDelete, manifestPath(img.Name, img.Reference()), &removed)
 	return removed, err
+}
+
+// Resolve returns the digest that the tag of an uploaded image stands for.
+func (c *Client) Resolve(ctx context.Context, img uploads.Image) (d digest.Digest, err error) {
+	err = c.atLeader(ctx, func(l leader) error {
+		a, err := l.send(ctx, httpcall.Request{Method: http.MethodGet, Path: manifestPath(img.Name, img.Reference())})
+		d = digest.FromBytes(a.body)
+		return err
+	})
+	return d, err
 }
 
 func manifestPath(name, reference string) string {

@@ -45,7 +45,7 @@ func TestExitCodesAndOutput(t *testing.T) {
 		{"mezzo nonsense", 1, "", "mezzo: there is no command \"nonsense\"; `mezzo --help-all` lists them\n"},
 		{"mezzo nope --flag x", 1, "", `there is no command "nope"`},
 		// Commands from other tools, such as docker and kubectl, get a hint.
-		{"mezzo pull --quiet busybox", 1, "", `there is no command "pull": agents fetch an image when a task needs it`},
+		{"mezzo pull --quiet busybox", 1, "", "takes services, not images: agents fetch an image when a task needs it"},
 		{"mezzo get pods -A", 1, "", "`mezzo ps` their tasks"},
 		{"mezzo deploy", 1, "", "`mezzo up` runs the services of a Compose file"},
 		{"mezzo rnu busybox", 1, "", "did you mean `mezzo run`?"},

@@ -77,7 +77,11 @@ func (t *tenant) submitOneOff(
 		return err
 	}
 	t.core.OneOffs().Submit(time.Now(), s, job, t.author(c), elsewhere)
-	t.recordOneOff(c, s.ID, strings.TrimSuffix("run with the image "+job.Task.Image.Name, " with the image "))
+	if s.Pull != nil {
+		t.recordOneOff(c, s.ID, "pull of the image "+job.Task.Image.Name)
+	} else {
+		t.recordOneOff(c, s.ID, strings.TrimSuffix("run with the image "+job.Task.Image.Name, " with the image "))
+	}
 	t.resume()
 	return nil
 }

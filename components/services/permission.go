@@ -67,9 +67,11 @@ func (t *tenant) recheck() {
 //
 // Errors: those of taskinfo.Build, together with what it could build.
 func sampleTask(project string, s *spec.Service) (*v1.TaskInfo, error) {
+	tagged := *s
+	tagged.Task.Image.Resolved = "" // The tag decides what the next version runs, so it needs the same protection.
 	return taskinfo.Build(taskinfo.Launch{
 		Task: "plan", Agent: "plan", Host: "plan", Slot: powers.AnySlot,
-		Project: project, OneOff: project == "", Service: s, Secret: taskinfo.Reference,
+		Project: project, OneOff: project == "", Service: &tagged, Secret: taskinfo.Reference,
 	})
 }
 

@@ -42,6 +42,9 @@ func (m *machine) container(id ids.ContainerID) *container {
 	return nil
 }
 
+// imageDigest is the digest of every image.
+const imageDigest = "sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
+
 // launcher takes a container through the stages of its launch, within the agent's process.
 type launcher struct {
 	*container
@@ -80,7 +83,7 @@ func (l launcher) await(condition func() bool, limit time.Duration, next func())
 
 func (l launcher) fail(err error, exitCode *int) {
 	l.remove()
-	l.agent.tell(core.LaunchFailed{Container: l.id, Err: err, ExitCode: exitCode})
+	l.agent.tell(core.LaunchFailed{Container: l.id, Err: err, ExitCode: exitCode, ImageDigest: imageDigest})
 }
 
 // pull prepares the volumes, and gets the image.
@@ -139,7 +142,7 @@ func (l launcher) start() {
 	}
 	w.notice("start", c.host)
 	l.agent.after(c.host.chance.between(time.Millisecond, 50*time.Millisecond), func() {
-		l.agent.tell(core.Launched{Container: c.id, PID: 1, User: "0", Networks: c.networks})
+		l.agent.tell(core.Launched{Container: c.id, PID: 1, User: "0", Networks: c.networks, ImageDigest: imageDigest})
 		c.watch(l.agent)
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	api "mezzo/api/services"
@@ -157,7 +158,7 @@ func (w *world) whyUnsettled(p *promise, shown api.Service, running []*container
 	var backends []netip.Addr
 	for _, c := range running {
 		backends = append(backends, c.address)
-		image := c.task.info.GetContainer().GetDocker().GetImage()
+		image := strings.TrimSuffix(c.task.info.GetContainer().GetDocker().GetImage(), "@"+imageDigest)
 		if !mayFail && (image != want.Task.Image.Name || c.memBytes != want.Task.Size.MemLimitMB<<20) {
 			return fmt.Sprintf("%s has %s and %d MiB; the update has %s: %s", c.task.id, image, c.memBytes>>20, shown.Rollout.Outcome,
 				shown.Rollout.Message)

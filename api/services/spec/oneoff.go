@@ -121,3 +121,11 @@ func (n Network) FullName() string {
 	}
 	return request.Named(n.Name)
 }
+
+// CheckPull returns the problems of the project and the placement of a job that only pulls an image. project may be empty.
+func CheckPull(project string, p *Placement) Problems {
+	c := &checker{oneOff: true}
+	c.require(project == "" || isName(project, "-_", MaxNameBytes), "pull.project", "%.70q is not the name of a project", project)
+	c.checkPlacement(p)
+	return c.problems
+}

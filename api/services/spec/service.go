@@ -37,10 +37,12 @@ type Service struct {
 	Labels map[string]string `json:"labels,omitempty"`
 }
 
-// Hash identifies s.Task, in 16 hex digits. Running tasks must be replaced or resized exactly if it changes. Call it
+// Hash identifies s.Task, in 16 hex digits. Running tasks must be replaced or resized exactly if it or Image.Resolved
+// changes. It leaves out the latter, which a version may learn after its first launch. Call it
 // after SetDefaults and Seal. Fields that are not set don't count, so a new field keeps old hashes valid.
 func (s *Service) Hash() string {
 	t := s.Task
+	t.Image.Resolved = ""
 	t.Mounts = slices.Clone(t.Mounts)
 	for i := range t.Mounts {
 		if t.Mounts[i].Kind == VolumeMount {

@@ -36,6 +36,9 @@ type Task struct {
 	// Mounts is sorted by target, so that a directory comes before the mounts below it.
 	Mounts      []Mount      `json:"mounts,omitempty"`
 	SecretFiles []SecretFile `json:"secret_files,omitempty"`
+	// DisposableVolumes removes the anonymous volumes, and the image's VOLUMEs, with each task. Otherwise they belong to
+	// the replica. The tasks of jobs never keep them.
+	DisposableVolumes bool `json:"disposable_volumes,omitempty"`
 	// URIs are fetched into the task's own directory before it starts. Archives are unpacked.
 	URIs []string `json:"uris,omitempty"`
 
@@ -65,10 +68,19 @@ type Image struct {
 	Name string `json:"name"`
 	// Digest is "sha256:…" of an uploaded image's manifest. It is empty for an image in a registry.
 	Digest string `json:"digest,omitempty"`
-	// AlwaysPull asks the registry at each launch.
+	// Resolved is "sha256:…" of the image that the tag in Name stands for. All tasks of a version run that image. A
+	// submission may leave it empty: the project then keeps the digest that it has for the tag, or learns it from its
+	// first task. It is only for an image that HasTag.
+	Resolved string `json:"resolved,omitempty"`
+	// AlwaysPull asks the registry, and not the agent's copy, while Resolved is empty. A restart empties Resolved then.
 	AlwaysPull bool `json:"always_pull,omitempty"`
 	// PullSecret names a stored secret with the login for the registry.
 	PullSecret string `json:"pull_secret,omitempty"`
+}
+
+// HasTag reports whether Name can come to mean another image in a registry or on the masters.
+func (i Image) HasTag() bool {
+	return i.Name != "" && i.Digest == "" && !strings.Contains(i.Name, "@") && !strings.HasPrefix(i.Name, "file:")
 }
 
 // Variable is an environment variable. If Secret is set, Value is empty.

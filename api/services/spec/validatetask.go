@@ -25,6 +25,8 @@ func (c *checker) checkTask(t *Task, volumes map[string]bool) {
 	c.require(t.Image.Name != "" || t.HostFiles, "image", "the service has none; add one")
 	c.require(len(t.Image.Name) <= 512, "image", "its name has more than 512 bytes")
 	c.require(t.Image.Digest == "" || isDigest(t.Image.Digest), "image", "%.80q is not a sha256 digest", t.Image.Digest)
+	c.require(t.Image.Resolved == "" || isDigest(t.Image.Resolved) && t.Image.HasTag(), "image",
+		"resolved must be a sha256 digest, and the image must be named by a tag")
 	c.count("command", len(t.Entrypoint)+len(t.Command), maxList)
 	c.require(!slices.ContainsFunc(slices.Concat(t.Entrypoint, t.Command), hasNUL), "command", "an argument contains a NUL byte")
 	c.durations("stop_grace", t.StopGrace)

@@ -94,6 +94,8 @@ func adopt(c *Core, f Found) {
 		adoptOneOff(c, f)
 		return
 	}
+	var digest string
+	f.Spec, digest = splitDigest(f.Spec)
 	s := c.service(f.Project, f.Spec.Name)
 	if s == nil || s.Removed && s.RemovedAt.Before(c.cfg.Restored) || modeOf(s.current.spec) != modeOf(f.Spec) {
 		s = addFoundService(c, f)
@@ -103,6 +105,7 @@ func adopt(c *Core, f Found) {
 		v = placeholder(s, f)
 		freeze(s, otherVersion)
 	}
+	adoptDigest(s, v, f, digest)
 	adoptInto(slotFor(s, v, f), v, f)
 }
 

@@ -158,7 +158,11 @@ func proposeRestart(p *proposal, all, selected []*service, named bool) {
 	for _, s := range all {
 		if follows := restarted[s.Name]; replaced[s.Name] || follows != "" && s.Frozen == "" {
 			change := api.Change{Service: s.Name, Action: api.Update, Version: s.LastVersion + 1, Notes: updateNotes(s.current.spec, follows)}
-			p.add(change, func() { s.begin(s.addVersion(s.current.Spec, s.current.patterns, true), s.current.spec.Update) })
+			digest := digestAfterRestart(s.current)
+			if s.current.spec.Task.Image.AlwaysPull && s.current.spec.Task.Image.HasTag() {
+				change.Notes = append(change.Notes, "asks the registry for the newest image")
+			}
+			p.add(change, func() { s.begin(s.addVersion(s.current.Spec, digest, s.current.patterns, true), s.current.spec.Update) })
 		}
 	}
 }

@@ -53,6 +53,7 @@ type Core struct {
 	volumes  map[string]*volume  // by name
 	tasks    map[string]*task    // by ID: all tasks of all slots
 	pulls    map[string]*task    // by ID: the tasks of pulls
+	tags     tagTable            // the digests of the projects' images
 	cluster  cluster             // the agents, and the offers until the next Flush
 
 	subscribed time.Time // when the subscription began; zero while there is none
@@ -92,6 +93,7 @@ func New(cfg Config, records map[string][]byte) (*Core, error) {
 		cfg: cfg, random: rand.New(rand.NewPCG(cfg.Seed, 0)),
 		oneOffs:  &project{services: map[string]*service{}},
 		projects: map[string]*project{}, volumes: map[string]*volume{}, tasks: map[string]*task{}, pulls: map[string]*task{},
+		tags: tagTable{known: map[tagKey]*tag{}, scouts: map[tagKey]*task{}},
 		cluster: cluster{
 			nodes: map[string]*node{}, strays: map[string]map[string]bool{}, abandoned: map[string]string{}, growing: map[*task]bool{},
 		},

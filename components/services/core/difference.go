@@ -16,6 +16,9 @@ import (
 // Differences lists the fields in which two specs differ. It shows neither the values nor the names of secrets.
 func Differences(old, next *spec.Service) (all []api.Difference) {
 	a, b := fieldsOf(old), fieldsOf(next)
+	if was, is := old.Task.Image, next.Task.Image; was.Name == is.Name && was.Resolved != is.Resolved {
+		a["image"], b["image"] = field{text: showImage(was)}, field{text: showImage(is)}
+	}
 	both := maps.Clone(a)
 	maps.Copy(both, b)
 	for _, name := range sorted.Keys(both) {
@@ -28,6 +31,11 @@ func Differences(old, next *spec.Service) (all []api.Difference) {
 		}
 	}
 	return all
+}
+
+// showImage returns the name of an image with the first digits of its digest, if that is known.
+func showImage(i spec.Image) string {
+	return strings.TrimSuffix(fmt.Sprintf("%s@%.12s", i.Name, strings.TrimPrefix(i.Resolved, "sha256:")), "@")
 }
 
 // field is the value of one field of a spec.
@@ -71,7 +79,7 @@ func fieldsOf(s *spec.Service) map[string]field {
 	rest := *s
 	rest.Placement.Constraints, rest.Task.Ports = nil, nil
 	rest.Task.Env, rest.Task.SecretFiles, rest.Task.Mounts = nil, nil, nil
-	rest.Task.Image.Name = ""
+	rest.Task.Image.Name, rest.Task.Image.Resolved = "", ""
 	flatten(fields, "", encode(&rest))
 	fields["image"] = field{text: s.Task.Image.Name}
 	return fields

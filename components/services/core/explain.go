@@ -170,6 +170,9 @@ func (s status) explainSlots() string {
 		return s.lastFailure() + "; the next one is starting"
 	case unready != nil:
 		return unready.startText()
+	case scoutFor(s.service, s.current) != nil && complete < slots:
+		scout := scoutFor(s.service, s.current)
+		return fmt.Sprintf("waits for its image, which %s gets first: %s", scout.slot.service.Name, scout.startText())
 	case !s.Rollout.Paused && slices.ContainsFunc(s.slots, (*slot).onProbation):
 		return s.probationText()
 	case slots == 0 && s.current.spec.Global && (s.current.spec.Job == nil || len(job(s).activeRuns()) > 0):

@@ -40,6 +40,7 @@ import (
 //	freeze, thaw SERVICE
 //	not_listening SERVICE [TEXT…] | progress TEXT…   the agent's notes on the first task of a service, and on all that start
 //	load SERVICE MILLICPUS MIB DURATION
+//	push IMAGE | cache HOST IMAGE | pull | images    see playImage
 //	job …                                            see playOneOff
 //	watch SERVICE                                    status then shows the fewest ready tasks since now
 //	states SERVICE DURATION                          passes the time, and shows each change of the service's state
@@ -99,6 +100,7 @@ func parseService(text string) spec.Service {
 		d := spec.Duration(parsed)
 		actions := map[string]func(){
 			"image":     func() { s.Task.Image.Name = value },
+			"always":    func() { s.Task.Image.AlwaysPull = true },
 			"replicas":  func() { s.Replicas = n },
 			"global":    func() { s.Global, s.Replicas = true, 0 },
 			"check":     func() { s.Task.Health = &spec.Health{TCPPort: 80} },
@@ -213,6 +215,8 @@ func (w *world) play(line []string) {
 		} else {
 			w.printPlan(w.up(sub))
 		}
+	case "push", "cache", "pull", "images":
+		w.playImage(verb, words)
 	case "job":
 		w.playOneOff(first, args[1:])
 	case "scale":

@@ -31,6 +31,9 @@ type oneOffRecord struct {
 	Attached bool       `json:"attached,omitempty"`
 	// AnyNetwork is set if the job has asked nothing of the network, so that the host's will do where there is no other.
 	AnyNetwork bool `json:"any_network,omitempty"`
+	// PullOnly is set if the job only pulls its image, and PullFor if a project then takes the digest; see api.Pull.
+	PullOnly bool   `json:"pull_only,omitempty"`
+	PullFor  string `json:"pull_for,omitempty"`
 	// Launched is set from a launch until that is proven to have started nothing. Arrived is set once its agent has reported it.
 	Launched bool `json:"launched,omitempty"`
 	Arrived  bool `json:"arrived,omitempty"`
@@ -88,6 +91,7 @@ func (o oneOff) settle() {
 func (o oneOff) launched(l *Launch, n *node) {
 	r := o.OneOff
 	l.OneOff = true
+	l.Pull = r.PullOnly
 	if r.AnyNetwork && o.core.now.Before(n.noNetworkUntil) {
 		l.Spec = l.Spec.Clone()
 		l.Spec.Task.NetworkMode, l.Spec.Task.Networks = spec.HostNetwork, nil
@@ -203,6 +207,7 @@ func (o oneOff) show(t *task, status *v1.TaskStatus) {
 func (o oneOff) describe(t *task, status *v1.TaskStatus) {
 	shown := &o.OneOff.Shown
 	shown.State, shown.Started, shown.Healthy = stateName(t.State), t.Running, status.Healthy
+	notePull(o, status)
 	shown.Reason, shown.Message = "", readable.Cut(status.GetMessage(), maxOneOffMessageBytes)
 	shown.ContainerID = cmp.Or(readable.Cut(status.GetContainerStatus().GetContainerId().GetValue(), 255), shown.ContainerID)
 	if code, exited := labels.ExitCodeOf(status.GetLabels()); exited {

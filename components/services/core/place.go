@@ -106,6 +106,10 @@ func (s *service) place() {
 			sl.placePull()
 			continue
 		}
+		if scoutFor(s, w.version) != nil { // It was launched in this Flush.
+			s.unsettle()
+			continue
+		}
 		// Slots without tasks are all alike, and the search for a group that shares volumes is expensive.
 		alike := len(sl.Tasks) == 0 && sl.Agent == "" && len(w.version.volumes) > 0 && len(w.version.own) == 0
 		if alike && w == hopeless {
@@ -398,6 +402,7 @@ func (sl *slot) launch(n *node) {
 		sl.Left = sl.Tasks[i].Agent
 	}
 	t.attach(sl, w.version, n)
+	noteLaunch(t)
 	sl.Tasks = append(slices.Clip(sl.Tasks), t)
 	sl.Reserved = w.size
 	if w.version == s.current && s.Rollout.Released {

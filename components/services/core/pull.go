@@ -38,7 +38,7 @@ type pull struct {
 // pullFirst returns done if old may stop for a task of a version, and otherwise what the slot needs an offer for.
 func (p *pass) pullFirst(sl *slot, old *task, v *version) (w want, done bool) {
 	image := v.spec.Task.Image
-	if image == old.version.spec.Task.Image && !image.AlwaysPull {
+	if image == old.version.spec.Task.Image && (!image.AlwaysPull || v.Digest != "") {
 		return want{}, true
 	}
 	if sl.pull == nil {
@@ -77,7 +77,7 @@ func (sl *slot) placePull() {
 	n := nodes[i]
 	t := &task{slot: sl, version: w.version, node: n, needs: needs, taskRecord: taskRecord{
 		ID:      fmt.Sprintf("%s.%s.%d.pull-%012x", s.Project, s.Name, sl.Number, c.random.Uint64()>>16),
-		Version: w.version.Number, Agent: n.ID, Host: n.Host, Size: pullSize, Launched: c.now,
+		Version: w.version.Number, Agent: n.ID, Host: n.Host, Size: pullSize, Launched: c.now, ByTag: w.version.unresolved(),
 	}}
 	sl.pull.task = t
 	c.pulls[t.ID] = t
@@ -115,13 +115,26 @@ func (t *task) updatePull(status *v1.TaskStatus) {
 		// Agents of all releases report an exit code once they have the image.
 		if _, pulled := labels.ExitCodeOf(status.GetLabels()); pulled {
 			t.endPull()
-			t.slot.pull.done = true
+			t.notePulled(digestIn(status))
 		} else {
 			t.failPull(state, status.GetMessage(), unlaunched)
 		}
 	default:
 		t.failPull(state, status.GetMessage(), dropped)
 	}
+}
+
+// notePulled records that the agent has the image with a digest, which may be empty.
+func (t *task) notePulled(digest string) {
+	sl, v := t.slot, t.version
+	if digest != "" && v.unresolved() {
+		learnDigest(sl.service, v, digest)
+	}
+	if t.ByTag && digest != "" && digest != v.Digest { // The agent has another image under that tag, and must pull the digest.
+		sl.pull = nil
+		return
+	}
+	sl.pull.done = true
 }
 
 func (t *task) endPull() {

@@ -122,6 +122,9 @@ func (sl *slot) setWant(w want) {
 	if s.blocked() != "" || w.kind != nothing && w.version.StandsFor != "" {
 		w = want{}
 	}
+	if w.kind != nothing && w.kind != fetch && awaitsScout(s, w.version) {
+		w = want{}
+	}
 	if w.kind != nothing {
 		if sl.want.kind == nothing || sl.want.version.Template != w.version.Template || (sl.want.old == nil) != (w.old == nil) {
 			sl.since = s.core.now

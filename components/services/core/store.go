@@ -21,6 +21,7 @@ import (
 //	slot/PROJECT/SERVICE/ID         with its tasks; a slot that never had one is not stored
 //	run/PROJECT/SERVICE/NUMBER
 //	volume/NAME
+//	tag/PROJECT/HASH                the digest of an image
 //	result/ID                       of a one-off job; until its end it is a service whose PROJECT is empty
 //	abandoned/TASK                  the ID of its agent
 //	awaiting/agents                 see noteAwaited
@@ -90,7 +91,7 @@ func (l loader) restore(records map[string][]byte) error {
 	keys := sorted.Keys(records)
 	c.cluster.awaiting = records[awaitingKey] != nil
 	c.cluster.wasAwaiting = c.cluster.awaiting
-	for _, kind := range []string{"abandoned", "result", "project", "volume", "service", "version", "run", "slot"} {
+	for _, kind := range []string{"abandoned", "result", "tag", "project", "volume", "service", "version", "run", "slot"} {
 		for _, key := range keys {
 			if path, ok := strings.CutPrefix(key, kind+"/"); ok {
 				if err := l.restoreRecord(kind, strings.Split(path, "/"), records[key]); err != nil {
@@ -133,6 +134,11 @@ func (l loader) restoreRecord(kind string, path []string, data []byte) error {
 		r := &result{}
 		c.results.list = append(c.results.list, r) // restore sorts and indexes them
 		return json.Unmarshal(data, r)
+	case "tag":
+		t := &tag{}
+		err := json.Unmarshal(data, t)
+		c.tags.known[tagKey{t.Project, t.Name}] = t
+		return err
 	case "project":
 		return json.Unmarshal(data, c.project(path[0]))
 	case "volume":

@@ -63,12 +63,16 @@ func (c *Core) proposeSubmission(sub api.Submission) *proposal {
 	p.checkRenames(&sub.Project, others)
 	p.proposeVolumes(&sub.Project)
 
+	digests := takeDigests(p, specs)
 	data := make([][]byte, len(specs))
 	replaced := map[string]bool{}
 	for i := range specs {
 		data[i] = encode(&specs[i])
-		if s := c.service(name, specs[i].Name); s != nil && !s.Removed && !bytes.Equal(s.current.Spec, data[i]) {
-			replaced[s.Name] = s.current.hash != specs[i].Hash() && runningPlaceholder(s, specs[i].Hash()) == nil && !s.resizes(&specs[i])
+		specs[i].Task.Image.Resolved = digests[i]
+		s := c.service(name, specs[i].Name)
+		if s != nil && !s.Removed && (!bytes.Equal(s.current.Spec, data[i]) || s.current.Digest != digests[i]) {
+			differs := s.current.hash != specs[i].Hash() || s.current.Digest != digests[i]
+			replaced[s.Name] = differs && runningPlaceholder(s, specs[i].Hash()) == nil && !s.resizes(&specs[i])
 		}
 	}
 	restarted := followers(specs, replaced)
@@ -119,7 +123,7 @@ func (p *proposal) proposeService(next *spec.Service, data []byte, replaced bool
 		p.add(api.Change{Service: s.Name, Action: api.Adjust, Version: s.Rollout.Version, Notes: []string{"was submitted already"}}, nil)
 		return
 	}
-	same := s.has(data)
+	same := s.has(data) && s.current.Digest == next.Task.Image.Resolved
 	if !same {
 		p.rewrites = append(p.rewrites, Rewrite{Service: next.Name})
 		p.checkService(next, s)
@@ -178,7 +182,7 @@ func (p *proposal) proposeService(next *spec.Service, data []byte, replaced bool
 		}
 		v := s.current
 		if change.Version != s.Current {
-			v = s.addVersion(data, next.Placement.Patterns(), follows != "")
+			v = s.addVersion(data, next.Task.Image.Resolved, next.Placement.Patterns(), follows != "")
 		}
 		if v == s.current && replicas != s.Replicas && !s.hasFailed() && s.Frozen == "" {
 			s.beginScaling()
@@ -212,7 +216,7 @@ func (p *proposal) create(project string, next *spec.Service, data []byte) {
 	if s == nil {
 		s = p.core.newService(project, next.Name)
 	}
-	v := s.addVersion(data, next.Placement.Patterns(), false)
+	v := s.addVersion(data, next.Task.Image.Resolved, next.Placement.Patterns(), false)
 	startOver(s)
 	s.begin(v, v.spec.Update)
 	s.Rollout.Submission = p.submission

@@ -57,6 +57,9 @@ func (jobs OneOffs) Plan(sub *api.OneOffSubmission) (*spec.Service, error) {
 	for _, problem := range problems {
 		p.refuse(errs.Invalid, "", "%s", problem)
 	}
+	if sub.Pull != nil {
+		planPull(p, sub.Pull, next)
+	}
 	if !spec.IsID(sub.ID) || c.tasks[sub.ID] != nil || c.pulls[sub.ID] != nil {
 		p.refuse(errs.Invalid, "", "id: %.130q can't be used; choose up to %d random letters, digits, ., - and _", sub.ID, spec.MaxIDBytes)
 	}
@@ -91,6 +94,9 @@ func (jobs OneOffs) Submit(now time.Time, sub *api.OneOffSubmission, next *spec.
 		Attached: sub.Attached, alone: now,
 		AnyNetwork: len(sub.Job.Networks) == 0 && next.Task.NetworkMode == "" && len(next.Task.Ports) == 0 && next.Task.Service == "",
 	}
+	if sub.Pull != nil {
+		r.PullOnly, r.PullFor = true, sub.Pull.Project
+	}
 	added := jobs.newVolumes(next)
 	for _, name := range added[:min(len(added), maxNotes/2)] {
 		note := "volume " + name + " is new"
@@ -111,7 +117,7 @@ func (jobs OneOffs) Submit(now time.Time, sub *api.OneOffSubmission, next *spec.
 func (jobs OneOffs) add(r *oneOffRecord, next *spec.Service) oneOff {
 	s := jobs.core.newService("", r.Shown.ID)
 	s.OneOff = r
-	s.setCurrent(s.addVersion(encode(next), spec.Patterns{}, false))
+	s.setCurrent(s.addVersion(encode(next), "", spec.Patterns{}, false))
 	return oneOff{s}
 }
 

@@ -44,6 +44,7 @@ type taskRecord struct {
 	Unhealthy bool `json:"unhealthy,omitempty"` // its check has not passed yet, or has failed
 	Frozen    bool `json:"frozen,omitempty"`    // its agent has frozen it for filling the disk
 	Proven    bool `json:"proven,omitempty"`    // it has been ready for Update.Monitor
+	ByTag     bool `json:"by_tag,omitempty"`    // it was launched with a tag, and has not reported the digest yet
 	Stopping  bool `json:"stopping,omitempty"`  // the core has killed it
 }
 
@@ -86,6 +87,7 @@ func (t *task) attach(sl *slot, v *version, n *node) {
 func (t *task) forget() {
 	c := t.slot.service.core
 	delete(c.tasks, t.ID)
+	endScouting(t)
 	t.dropResize()
 	t.version.tasks--
 	delete(t.node.tasks, t)
@@ -145,6 +147,9 @@ func (c *Core) update(status *v1.TaskStatus) {
 	if t != nil && isLive(status.GetState()) && isNotice {
 		t.expectEnd()
 		return
+	}
+	if t != nil && t.ByTag {
+		noteImage(t, status)
 	}
 	if t != nil && isLive(status.GetState()) {
 		t.noteSize(status)

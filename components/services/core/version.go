@@ -16,7 +16,7 @@ import (
 // keptVersions is how many versions a service keeps, besides those that it still needs.
 const keptVersions = 10
 
-// version is one description of a service. Its Spec never changes.
+// version is one description of a service. Its Spec never changes, and lacks Image.Resolved.
 type version struct {
 	Number   uint64      `json:"number"`
 	Revision uint64      `json:"revision"` // of the project, when the version was made
@@ -32,6 +32,8 @@ type version struct {
 	Family string          `json:"family,omitempty"`
 	Spec   json.RawMessage `json:"spec"`
 	Good   bool            `json:"good,omitempty"` // it has been the stable version
+	// Digest is that of the image, if the spec names a tag. It is empty until it is known; see image.go.
+	Digest string `json:"digest,omitempty"`
 	// StandsFor is set for a placeholder, which is never launched: the hash of the version that a backup lacks. See adopt.go.
 	StandsFor string `json:"stands_for,omitempty"`
 
@@ -47,6 +49,7 @@ type version struct {
 	own         []string       // those of them that stand for one volume for each replica; see replica.go
 	numbered    bool           // see spec.Task.Numbered
 	localPorts  []spec.Port
+	unreported  bool  // an agent has run a task of it without reporting the digest, so tasks don't wait for that
 	mayRunTwice bool  // see spec.Service.MayRunTwice
 	atMostOnce  bool  // its tasks can change their agent, but only when they are known to have ended
 	bytes       int64 // about how much memory it takes
@@ -59,6 +62,7 @@ func (v *version) prepare(s *service) (err error) {
 	if err := json.Unmarshal(v.Spec, v.spec); err != nil {
 		return err
 	}
+	v.spec.Task.Image.Resolved = cmp.Or(v.Digest, v.spec.Task.Image.Resolved) // a one-off job has it in its spec
 	v.hash = cmp.Or(v.StandsFor, v.spec.Hash())
 	if v.patterns.ByText == nil {
 		v.patterns = v.spec.Placement.Patterns()
@@ -111,10 +115,11 @@ func (s *service) version(number uint64) *version {
 }
 
 // addVersion makes the next version from the JSON of a valid spec. Its tasks are interchangeable with those of the
-// current or the stable version if the spec has the same task, unless restart is set.
-func (s *service) addVersion(data []byte, patterns spec.Patterns, restart bool) *version {
+// current or the stable version if it has the same task and digest, unless restart is set.
+func (s *service) addVersion(data []byte, digest string, patterns spec.Patterns, restart bool) *version {
 	s.LastVersion++
 	v := &version{Number: s.LastVersion, Revision: s.project.Revision, Created: s.core.now, Spec: data, patterns: patterns}
+	v.Digest = digest
 	v.User, v.Grant.grant = s.core.author.Name, s.core.author.Grant
 	if s.has(data) { // Any member may restart a service, and that must not change its powers.
 		v.Grant = s.current.Grant
@@ -128,7 +133,7 @@ func (s *service) addVersion(data []byte, patterns spec.Patterns, restart bool) 
 		v.Family = s.current.Family
 	}
 	for _, other := range []*version{s.version(s.Stable), s.current, runningPlaceholder(s, v.hash)} {
-		if other != nil && other.hash == v.hash && !restart && !s.Removed {
+		if other != nil && other.hash == v.hash && other.mayHave(digest) && !restart && !s.Removed {
 			v.Template, v.Family = other.Template, cmp.Or(other.Family, v.Family)
 		}
 	}
@@ -140,7 +145,7 @@ func (s *service) addVersion(data []byte, patterns spec.Patterns, restart bool) 
 // resizes reports whether the service's tasks can take the new spec without a restart. A job runs again instead. s may be nil.
 func (s *service) resizes(next *spec.Service) bool {
 	return s != nil && !s.Removed && s.current != nil && s.current.Family != "" && next.Job == nil &&
-		s.current.spec.HashWithoutSize() == next.HashWithoutSize()
+		s.current.spec.HashWithoutSize() == next.HashWithoutSize() && s.current.Digest == next.Task.Image.Resolved
 }
 
 // has reports whether data is the JSON of the current spec of s, which may be nil.
@@ -171,13 +176,14 @@ func (s *service) trimVersions() {
 }
 
 // previous returns the version that a rollback without a number returns to, or nil: the latest one before the
-// current one that has worked and has another spec. During an update that is the stable version.
+// current one that has worked and has another spec or image. During an update that is the stable version.
 func (s *service) previous() *version {
 	if stable := s.version(s.Stable); stable != nil && stable.Number < s.Current {
 		return stable
 	}
 	for _, v := range slices.Backward(s.versions) {
-		if v.Number < s.Current && v.Good && !slices.Equal(v.Spec, s.current.Spec) && modeOf(v.spec) == modeOf(s.current.spec) {
+		differs := !slices.Equal(v.Spec, s.current.Spec) || v.Digest != s.current.Digest
+		if v.Number < s.Current && v.Good && differs && modeOf(v.spec) == modeOf(s.current.spec) {
 			return v
 		}
 	}

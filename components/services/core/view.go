@@ -54,6 +54,7 @@ func (s status) show() api.Service {
 		Desired: s.Replicas, Size: showSize(s.size(v), &v.spec.Task.Size),
 		Rollout: &api.Rollout{Version: r.Version, Outcome: r.Outcome, Message: r.Message, Started: r.Started, Ended: r.Ended},
 	}
+	out.Digest = v.Digest
 	if out.Message == "" && (r.Paused || out.State == api.Failed) {
 		out.Message = r.Message
 	}

@@ -32,6 +32,7 @@ import (
 //	sick    never passes its check       absent  can't be pulled
 //	hog     needs 6000 MiB          huge    takes an hour to pull
 //	fussy   exits with 1 after 2 s with less than 200 MiB
+//	tag     is in the registry, and runs as the image that was pushed there; see image_test.go
 type world struct {
 	t        testing.TB
 	now      time.Time
@@ -42,6 +43,7 @@ type world struct {
 	backup   map[string][]byte // the records at the last backup
 	restored time.Time         // see Config.Restored
 	log      []string
+	registry registry
 
 	agents  []*machine
 	tasks   []*process // those that have not ended
@@ -95,6 +97,7 @@ type process struct {
 	state           v1.TaskState
 	healthy, killed bool
 	resized         bool
+	digest          string // of the image "tag", once its agent has that
 	usedMB          uint64
 	waiting         *Resize // the agent repeats it once the task uses less
 	orphan          bool    // its framework was torn down, so the master does not know it
@@ -221,6 +224,7 @@ func (p *process) status() *v1.TaskStatus {
 	if p.resized {
 		s.Labels = sizeLabel(p.Size)
 	}
+	p.describeImage(s)
 	return s
 }
 
@@ -245,6 +249,7 @@ func (w *world) end(p *process, state v1.TaskState, reason v1.TaskStatus_Reason,
 	} else if !p.killed {
 		w.logf("end    %s: %s", p.name(), message)
 	}
+	p.describeImage(s)
 	if state == v1.TaskState_TASK_FINISHED && p.Run != 0 {
 		w.finished[fmt.Sprint(p.Spec.Name, " ", p.Version, p.Run, p.Slot)]++
 	}
@@ -294,6 +299,9 @@ func (w *world) start(p *process) {
 	image, _, _ := strings.Cut(p.Spec.Task.Image.Name, ":")
 	if p.killed || !slices.Contains(w.tasks, p) {
 		return
+	}
+	if image == "tag" {
+		image = w.fetch(p)
 	}
 	if image == "absent" {
 		w.end(p, v1.TaskState_TASK_FAILED, v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED, "no such image")
@@ -583,6 +591,7 @@ func (w *world) up(sub api.Submission) (api.Plan, error) {
 	for _, name := range sorted.Keys(volumes) {
 		sub.Project.Volumes = append(sub.Project.Volumes, spec.Volume{Name: name})
 	}
+	resolveImages(&sub.Project)
 	sub.Project.SetDefaults()
 	if problems := sub.Project.Validate(); len(problems) > 0 {
 		w.fatalf("%v", problems)

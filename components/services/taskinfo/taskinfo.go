@@ -84,7 +84,7 @@ func Build(l Launch) (*v1.TaskInfo, error) {
 	if len(t.Entrypoint) > 0 {
 		options = append(options, spec.Option{Key: "entrypoint", Value: t.Entrypoint[0]})
 	}
-	docker := &v1.ContainerInfo_DockerInfo{Image: &image, ForcePullImage: proto.Bool(t.Image.AlwaysPull)}
+	docker := &v1.ContainerInfo_DockerInfo{Image: &image, ForcePullImage: proto.Bool(t.Image.AlwaysPull && t.Image.Resolved == "")}
 	problems := []error{imageErr, volumesErr}
 	for _, o := range options {
 		docker.Parameters = append(docker.Parameters, &v1.Parameter{Key: &o.Key, Value: &o.Value})

@@ -105,6 +105,9 @@ func bundleOf(m spec.Mount) (uploads.Bundle, error) {
 
 // imageName returns the reference by which an agent gets an image.
 func imageName(i spec.Image) (string, error) {
+	if i.Resolved != "" {
+		i.Name += "@" + i.Resolved
+	}
 	if i.Digest == "" && !uploads.IsImage(i.Name) {
 		return i.Name, nil
 	}
