@@ -19,7 +19,7 @@ func TestAccount(t *testing.T) {
 		{stored, Caller{Principal: "team:c"}, "", "team:c"},
 		{stored, Caller{Principal: "spark", Level: Framework}, "a", "spark"},
 		{stored, Caller{}, "a", "login:none"},
-		{onlyCredentials, ann, "made-up", "team:*"},
+		{onlyCredentials, ann, "made-up", "ann"},
 		{onlyCredentials, Caller{Principal: "team:made-up"}, "", "team:*"},
 		{NewPolicy(nil), Caller{}, "", ""},
 	} {

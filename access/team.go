@@ -167,11 +167,12 @@ func (p *Policy) decideForTeam(d *Decision) {
 
 // Account returns the account that pays for the requests of c. named is the team that a request names, or "". A member's
 // requests are charged to one of its teams, so adding members does not raise a team's limits. Any other login has its own account.
+// So does a member of a cluster that stores no teams: all its teams share one account, which one member's requests would fill.
 func (p *Policy) Account(c Caller, named string) string {
 	switch own := p.teams.ByLogin[c.Principal]; {
 	case c.Owner() == "" && p.teams.Closed:
 		return ledger.Strangers
-	case p.teams.Names == nil && p.teams.Closed && (c.Level == Member || c.IsTeam()):
+	case p.teams.Names == nil && p.teams.Closed && c.IsTeam():
 		return ledger.AllTeams
 	case c.Level != Member || len(own) == 0:
 		return c.Owner()

@@ -142,10 +142,13 @@ func Caller(ctx context.Context) access.Caller {
 
 type accountKey struct{}
 
-// Account returns the account that pays for the request with this context; see access.Policy.Account.
+// Account returns the account that pays for the request with this context; see access.Policy.Account. For a member of several
+// teams, it changes when Guard.Team or Guard.Owner finds the team that the request is about.
 func Account(ctx context.Context) string {
-	account, _ := ctx.Value(accountKey{}).(string)
-	return account
+	if account, ok := ctx.Value(accountKey{}).(*atomic.Pointer[string]); ok {
+		return *account.Load()
+	}
+	return ""
 }
 
 // Enter authenticates a request, and checks that the caller has the login and the permission that
@@ -166,7 +169,8 @@ func (g *Guard) Enter(w http.ResponseWriter, r *http.Request, p access.Path) *ht
 		g.Unauthorized(w, r, err)
 		return nil
 	}
-	account := g.Policy().Account(c, r.Header.Get(teams.Header))
+	account := &atomic.Pointer[string]{}
+	account.Store(new(g.Policy().Account(c, r.Header.Get(teams.Header))))
 	r = r.WithContext(context.WithValue(context.WithValue(r.Context(), callerKey{}, c), accountKey{}, account))
 	if !g.LoggedIn(w, r, p.Area) {
 		return nil

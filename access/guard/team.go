@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"sync/atomic"
 
 	"mezzo/access"
 	"mezzo/api/errs"
@@ -17,14 +18,26 @@ import (
 //
 // Errors: those of access.Policy.Team.
 func (g *Guard) Team(r *http.Request, named string) (string, error) {
-	return g.Policy().Team(Caller(r.Context()), cmp.Or(named, r.Header.Get(teams.Header)))
+	team, err := g.Policy().Team(Caller(r.Context()), cmp.Or(named, r.Header.Get(teams.Header)))
+	g.charge(r.Context(), team)
+	return team, err
+}
+
+// charge lets a team pay for the rest of a request, if the caller is one of its members.
+func (g *Guard) charge(ctx context.Context, team string) {
+	policy, c := g.Policy(), Caller(ctx)
+	if account, ok := ctx.Value(accountKey{}).(*atomic.Pointer[string]); ok && policy.IsMember(c, team) {
+		account.Store(new(policy.Account(c, team)))
+	}
 }
 
 // Owner returns the principal whose secrets or uploads r is about.
 //
 // Errors: those of access.Policy.Team.
 func (g *Guard) Owner(r *http.Request) (string, error) {
-	return g.Policy().Owner(Caller(r.Context()), r.Header.Get(teams.Header))
+	owner, err := g.Policy().Owner(Caller(r.Context()), r.Header.Get(teams.Header))
+	g.charge(r.Context(), teams.Of(owner))
+	return owner, err
 }
 
 // Inputs knows which inputs of a team reach tasks with powers over the host. An agent's Cluster implements it.

@@ -5,23 +5,29 @@ import (
 	"fmt"
 	"time"
 
+	"mezzo/access"
 	"mezzo/access/guard"
 	"mezzo/api/errs"
 	"mezzo/api/ledger"
+	v1 "mezzo/api/mesos/v1"
+	api "mezzo/api/services"
+	"mezzo/api/teams"
 	"mezzo/internal/pause"
 )
 
 // budget holds what accounts spend on services. Each team's scheduler is a goroutine, so teams don't wait for each other.
 // The budget keeps one of them from taking the leader's CPUs, memory or log.
 type budget struct {
-	time, writes    *ledger.Meter
+	time, writes    *ledger.Meter // of the teams' schedulers
+	requests        *ledger.Meter // the time for requests; apart from time, so that no read pauses a scheduler
 	memory, streams *ledger.Shared
 }
 
 func newBudget(l *ledger.Ledger) budget {
 	return budget{
 		time: l.Meter(ledger.SchedulerTime), writes: l.Meter(ledger.LogWrites),
-		memory: l.Shared(ledger.ServiceMemory), streams: l.Shared(ledger.Streams),
+		requests: ledger.NewMeter(l.Settings().Limit(ledger.SchedulerTime)),
+		memory:   l.Shared(ledger.ServiceMemory), streams: l.Shared(ledger.Streams),
 	}
 }
 
@@ -31,11 +37,16 @@ func (b budget) delay(account string) time.Duration {
 	return max(b.time.Delay(now, account), b.writes.Delay(now, account))
 }
 
-// admit waits until the account of a request may have more work done. Members share their team's account; admins do not.
+// admit waits until the account of a request may have more work done. changed is the team whose services the request changes, or "".
+// A member also waits while the scheduler of that team rests, but an admin does not.
 //
 // Errors: errs.Unavailable if ctx ends.
-func (b budget) admit(ctx context.Context) error {
-	if delay := b.delay(guard.Account(ctx)); delay > 0 && pause.For(ctx, delay) != nil {
+func (b budget) admit(ctx context.Context, changed string) error {
+	delay := b.requests.Delay(time.Now(), guard.Account(ctx))
+	if changed != "" && guard.Caller(ctx).Level == access.Member {
+		delay = max(delay, b.delay(teams.Principal(changed)))
+	}
+	if delay > 0 && pause.For(ctx, delay) != nil {
 		return fmt.Errorf("the request ended while its account had used up its time: %w", errs.Unavailable)
 	}
 	return nil
@@ -45,6 +56,51 @@ func (b budget) admit(ctx context.Context) error {
 func (b budget) spend(account string, start time.Time) {
 	now := time.Now()
 	b.time.Spend(now, account, int64(now.Sub(start)))
+}
+
+// spendOnRequest is spend for the time of a request.
+func (b budget) spendOnRequest(account string, start time.Time) {
+	now := time.Now()
+	b.requests.Spend(now, account, int64(now.Sub(start)))
+}
+
+// hasUnread reports whether news of tasks or agents wait for the tenant.
+func hasUnread(t *tenant) bool {
+	return len(t.observed) > 0 || t.framework != nil && len(t.framework.inbox) > 0
+}
+
+// isStale reports whether a rest has kept the tenant from reading its news, so that its core may be out of date.
+func isStale(t *tenant) bool {
+	const tolerance = time.Second
+	return !t.behind.IsZero() && time.Since(t.behind) > tolerance && hasUnread(t)
+}
+
+// projectsOf returns the state of the projects in a scope, for users.
+func projectsOf(t *tenant, scope api.Scope) []api.Project {
+	all := t.core.Projects(time.Now(), scope.Project, scope.Service)
+	if isStale(t) {
+		for _, p := range all {
+			for i := range p.Services {
+				markUnknown(&p.Services[i])
+			}
+		}
+	}
+	return all
+}
+
+// markUnknown changes the state of a service whose tasks may have failed meanwhile, as for tasks on a silent agent.
+func markUnknown(s *api.Service) {
+	s.Ready = 0
+	s.Message = "its state is unknown: the team has used up its scheduler_time or log_writes, so its scheduler rests; see `mezzo limits ls`"
+	if s.State == api.Healthy || s.State == api.Running || s.State == api.Scheduled {
+		s.State = api.Degraded
+	}
+	for i := range s.Tasks {
+		if task := &s.Tasks[i]; task.Ended.IsZero() {
+			task.State = v1.TaskState_TASK_UNKNOWN.String()
+			task.Ready, task.WasReady = false, task.Ready || task.WasReady
+		}
+	}
 }
 
 // measureInterval is the least time between two estimates of a team's memory, unless a request needs one.

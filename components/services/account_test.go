@@ -81,3 +81,39 @@ func TestEventsOfOneTeam(t *testing.T) {
 		t.Errorf("the other team has %v, and all teams have %d", got, len(l.sparedOf(api.AllTeams)))
 	}
 }
+
+// TestRestingTeamIsUnknown checks that a scheduler that rests does not vouch for tasks whose updates it has not read.
+func TestRestingTeamIsUnknown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		one, _ := tenantsWith(ledger.Settings{"scheduler_time": 1000})
+		one.framework = &framework{inbox: make(chan func(), 1)}
+		staleAfter := func(d time.Duration) (stale bool) {
+			time.AfterFunc(d, func() { one.requests <- &request{} })
+			for {
+				if r, _ := one.await(t.Context()); r != nil {
+					return isStale(one)
+				}
+			}
+		}
+		one.term.budget.spendOnRequest(one.principal(), time.Now().Add(-time.Second))
+		if d := one.term.budget.delay(one.principal()); d != 0 {
+			t.Errorf("reads pause the scheduler for %v", d)
+		}
+		one.term.budget.spend(one.principal(), time.Now().Add(-1000*130)) // ten seconds beyond the burst
+		if staleAfter(2 * time.Second) {
+			t.Error("it is stale, although no update waits")
+		}
+		one.framework.inbox <- func() {}
+		if !staleAfter(2 * time.Second) {
+			t.Error("it is not stale, although an update waits")
+		}
+		if staleAfter(10 * time.Second) {
+			t.Error("it is still stale after its rest")
+		}
+	})
+	s := api.Service{State: api.Healthy, Ready: 1, Tasks: []api.Task{{State: "TASK_RUNNING", Ready: true}}}
+	markUnknown(&s)
+	if s.State != api.Degraded || s.Ready != 0 || s.Tasks[0] != (api.Task{State: "TASK_UNKNOWN", WasReady: true}) {
+		t.Errorf("a stale service is shown as %+v", s)
+	}
+}

@@ -77,7 +77,7 @@ func (s *Scheduler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case current == nil:
 		s.refuse(w, r, errNotLeading)
 	default:
-		if err := s.budget.admit(r.Context()); err != nil {
+		if err := s.budget.admit(r.Context(), ""); err != nil {
 			s.refuse(w, r, err)
 			return
 		}
@@ -131,7 +131,10 @@ func (t *term) authorize(r *http.Request, scope *api.Scope, a access.Action) err
 	if d := policy.Decide(c, access.OnTeam(a, team)); !d.Allowed {
 		return fmt.Errorf("%s: %w", d.Refusal(), errs.Forbidden)
 	}
-	return nil
+	if a == access.ViewServices {
+		team = ""
+	}
+	return t.budget.admit(r.Context(), team) // again, because Team may have changed the request's account
 }
 
 // readChange decodes the body of a POST. The caller must call done when it no longer needs the result.

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"time"
 
 	"mezzo/access"
 	"mezzo/access/guard"
@@ -26,7 +25,7 @@ func (t *term) exported(r *http.Request) (all []export.Service, err error) {
 		if scope.Team == api.AllTeams {
 			tenant = map[string]string{"team": one.team}
 		}
-		for _, p := range one.core.Projects(time.Now(), scope.Project, scope.Service) {
+		for _, p := range projectsOf(one, scope) {
 			for _, s := range p.Services {
 				if current := one.core.Spec(p.Name, s.Name); current != nil {
 					all = append(all, export.Service{Project: p.Name, Spec: current, Tasks: s.Tasks, Tenant: tenant})
@@ -61,7 +60,7 @@ func (t *term) serveMetrics(w http.ResponseWriter, r *http.Request) (any, error)
 	var projects []api.Project
 	var runs []api.Run
 	err := t.view(r, func(one *tenant, scope api.Scope) {
-		for _, p := range one.core.Projects(time.Now(), scope.Project, scope.Service) {
+		for _, p := range projectsOf(one, scope) {
 			p.Team, p.Blocked = one.team, one.blocked
 			projects = append(projects, p)
 		}

@@ -2,6 +2,7 @@ package services
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -61,6 +62,7 @@ type memory struct {
 	sweepIsDue bool             // some of the tenant's secrets may be unused
 	charged    int64            // the bytes of memory that the team's account pays for
 	measured   time.Time        // when charged was set
+	behind     time.Time        // when it began a rest, if it has had unread input ever since; see isStale
 
 	recorded []api.Event                     // what users have done since the last settle
 	holders  map[*spec.Service]powers.Holder // the versions that the last index had, to spare describing them again
@@ -165,7 +167,7 @@ func (t *tenant) serve(ctx context.Context, r *request) (err error) {
 		if r != nil { // a request sees nothing that is not saved
 			start := time.Now()
 			result := r.run(t)
-			t.term.budget.spend(r.account, start)
+			t.term.budget.spendOnRequest(r.account, start)
 			if errors.Is(result, errNotSaved) {
 				return result
 			}
@@ -240,8 +242,12 @@ func (t *tenant) await(ctx context.Context) (*request, error) {
 	t.records.uncharged = 0
 	observed := t.observed
 	var rested <-chan time.Time
+	if !hasUnread(t) {
+		t.behind = time.Time{}
+	}
 	if delay := t.term.budget.delay(t.principal()); delay > 0 { // over its budget: the scheduler pauses, but answers requests
 		wake, observed, inbox, rested = nil, nil, nil, time.After(delay)
+		t.behind = cmp.Or(t.behind, time.Now())
 	}
 	select {
 	case <-ctx.Done():

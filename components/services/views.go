@@ -51,7 +51,7 @@ func (t *term) serveStatus(_ http.ResponseWriter, r *http.Request) (any, error) 
 		return nil, err
 	}
 	err = t.view(r, func(one *tenant, scope api.Scope) {
-		for _, p := range one.core.Projects(time.Now(), scope.Project, scope.Service) {
+		for _, p := range projectsOf(one, scope) {
 			for i := range p.Services {
 				p.Services[i].Tasks = filter.apply(p.Services[i].Tasks)
 			}
