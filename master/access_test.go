@@ -66,6 +66,9 @@ func TestLogins(t *testing.T) {
 			403, `names the principal "web", but you logged in as "ads"`},
 		{"SUBSCRIBE in a forbidden role", "ads:a", schedulerPath, subscription(`,"role":"secret"`),
 			403, `ads may not register_frameworks for roles "secret"`},
+		{"patterns are compiled only for a caller that may subscribe", "ads:a", schedulerPath,
+			subscription(`,"role":"web"},"offer_constraints":{"role_constraints":{"web":{"groups":[{"attribute_constraints":[
+				{"selector":{"attribute_name":"a"},"predicate":{"text_matches":{"regex":"("}}}]}]}}`), 403, "may not register"},
 		{"SUBSCRIBE in another tenant's role", "ads:a", schedulerPath, subscription(`,"role":"web"`),
 			403, "has the roles *, ads and ads/…"},
 		{"SUBSCRIBE in a role that only shares a prefix", "ads:a", schedulerPath, subscription(`,"role":"adsense"`),

@@ -70,7 +70,7 @@ func (s *agentLink) Attach(stream grpc.BidiStreamingServer[link.FromAgent, link.
 
 // read receives and authorizes the agent's Hello, and then forwards the agent's messages to the
 // loop. Answers to history queries go straight to the waiting API call instead. read blocks while
-// the loop's inbox is full, which applies backpressure to the agent.
+// many messages wait for the loop, which applies backpressure to the agent.
 func (s *agentLink) read(
 	l *loop.Loop, stream grpc.BidiStreamingServer[link.FromAgent, link.FromMaster], conn core.ConnID,
 	out *loop.AgentQueue, feed *accessFeed,

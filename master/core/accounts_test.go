@@ -10,6 +10,8 @@ import (
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/resources"
+	"mezzo/api/resources/quota"
 	"mezzo/master/core"
 )
 
@@ -170,5 +172,39 @@ func TestHistoryOfOneAccount(t *testing.T) {
 	}
 	if ended := w.core.Snapshot().Sort().Completed; len(ended) != 3 || ended[0].Info.GetPrincipal() != "modest" {
 		t.Errorf("%d frameworks are remembered, and the oldest is that of %s", len(ended), ended[0].Info.GetPrincipal())
+	}
+}
+
+// TestUpdateChecksNewRoles checks that a framework can't add a role that would evade its caller's quota, but may keep one.
+func TestUpdateChecksNewRoles(t *testing.T) {
+	w := newWorld(t, core.Config{})
+	info := func(roles ...string) *v1.FrameworkInfo {
+		return &v1.FrameworkInfo{
+			User: new("u"), Name: new("n"), Roles: roles,
+			Capabilities: []*v1.FrameworkInfo_Capability{{Type: v1.FrameworkInfo_Capability_MULTI_ROLE.Enum()}},
+		}
+	}
+	w.step(core.SchedulerCall{Stream: "s1", Call: &scheduler.Call{
+		Type: scheduler.Call_SUBSCRIBE.Enum(), Subscribe: &scheduler.Call_Subscribe{FrameworkInfo: info("old")},
+	}})
+	w.step(core.SetQuotas{Quotas: map[string]quota.Quota{"own": {Limit: resources.Quantities{{Name: "cpus", Amount: 1000}}}}})
+	for _, added := range []string{"other", "own"} {
+		next := info("old", added)
+		next.Id = w.framework("s1")
+		w.out.Reset()
+		w.step(core.SchedulerCall{
+			Stream: "s1", Call: &scheduler.Call{
+				Type: scheduler.Call_UPDATE_FRAMEWORK.Enum(), FrameworkId: next.Id, UpdateFramework: &scheduler.Call_UpdateFramework{FrameworkInfo: next},
+			},
+			CheckQuota: func(role string, _ func(string) bool) error {
+				if role != "own" {
+					return fmt.Errorf("role %s evades", role)
+				}
+				return nil
+			},
+		})
+		if got := w.out.String(); strings.Contains(got, "evades") != (added == "other") || strings.Contains(got, "role old") {
+			t.Errorf("adding the role %s: %q", added, got)
+		}
 	}
 }

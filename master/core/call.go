@@ -79,6 +79,9 @@ func (c *Core) schedulerCall(ev SchedulerCall) error {
 		decline := call.GetDeclineInverseOffers()
 		c.answerInverseOffers(f, allocator.InverseOfferStatus_DECLINE, decline.GetInverseOfferIds(), decline.GetFilters())
 	case scheduler.Call_UPDATE_FRAMEWORK:
+		if err := checkNewRoles(c, ev, call.GetUpdateFramework().GetFrameworkInfo(), f.Roles()); err != nil {
+			return err
+		}
 		return c.updateFramework(f, ev.describe(call.GetUpdateFramework()))
 	default:
 		return fmt.Errorf("call %v: %w", call.GetType(), errs.Unsupported)

@@ -228,3 +228,12 @@ func TestDeferredLaunchesAreBounded(t *testing.T) {
 		t.Errorf("%d launches were refused, want the 50 beyond three quarters of the limit", n)
 	}
 }
+
+func TestLongHello(t *testing.T) {
+	s := newLargeState(t, 1)
+	s.hello.Frameworks = slices.Repeat(s.hello.Frameworks, 200_001)
+	s.step(core.AgentHello{Conn: 2, Hello: s.hello})
+	if got := s.out.String(); !strings.Contains(got, "more than 200000 frameworks") {
+		t.Errorf("got %.300s", got)
+	}
+}

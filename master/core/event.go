@@ -71,6 +71,7 @@ type (
 		// Machine is the machine ID in the agent's certificate; empty without a certificate.
 		Machine string
 		Hello   *link.Hello
+		parsed  *parsedReport // see Prepare
 	}
 
 	// AgentMessage is any later message.

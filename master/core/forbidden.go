@@ -1,7 +1,6 @@
 package core
 
 import (
-	"cmp"
 	"maps"
 
 	"google.golang.org/protobuf/proto"
@@ -9,7 +8,6 @@ import (
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
-	"mezzo/api/resources"
 	"mezzo/master/framework"
 )
 
@@ -65,12 +63,14 @@ func checkFirstRoles(c *Core, ev SchedulerCall) error {
 	if info.GetId().GetValue() != "" {
 		return nil
 	}
-	roles := info.GetRoles()
-	if len(roles) == 0 {
-		roles = []string{cmp.Or(info.GetRole(), resources.DefaultRole)}
-	}
-	for _, role := range roles {
-		if err := checkQuota(c, ev, role); err != nil {
+	return checkNewRoles(c, ev, info, nil)
+}
+
+// checkNewRoles is checkQuota for the roles in info that the framework does not have yet.
+func checkNewRoles(c *Core, ev SchedulerCall, info *v1.FrameworkInfo, has []string) error {
+	old := setOf(has)
+	for _, role := range (&framework.Framework{Info: info}).Roles() {
+		if err := checkQuota(c, ev, role); err != nil && !old[role] {
 			return err
 		}
 	}

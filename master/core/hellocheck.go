@@ -45,11 +45,7 @@ func (h *hello) agentID() ids.AgentID { return ids.AgentID(h.Agent.GetId().GetVa
 // any resource, framework, task or executor in it is invalid, because the master must be able to
 // account for everything on the agent.
 func (c *Core) checkHello(ev AgentHello) (*hello, error) {
-	h := &hello{
-		Hello:      ev.Hello,
-		machine:    ev.Machine,
-		frameworks: map[ids.FrameworkID]*v1.FrameworkInfo{},
-	}
+	h := &hello{Hello: ev.Hello, machine: ev.Machine}
 	if _, duplicate := c.connections[ev.Conn]; duplicate {
 		return nil, fmt.Errorf("received hello twice on one stream: %w", errs.Conflict)
 	}
@@ -84,16 +80,44 @@ func (c *Core) checkHello(ev AgentHello) (*hello, error) {
 	if err != nil {
 		return nil, fmt.Errorf("agent resources: %w", err)
 	}
+	ev.Prepare()
+	h.frameworks, h.report = ev.parsed.frameworks, ev.parsed.report
+	return h, ev.parsed.err
+}
+
+// maxReported bounds each list in a Hello. It is twice the number of tasks and executors that a master launches on one agent.
+const maxReported = 200_000
+
+// parsedReport is the part of a Hello whose size tenants decide.
+type parsedReport struct {
+	frameworks map[ids.FrameworkID]*v1.FrameworkInfo
+	report     *workload.Report
+	err        error
+}
+
+// Prepare parses the frameworks, tasks and executors in the Hello, unless it has done so before. That takes seconds for the largest
+// ones, and needs no Core. So the shell calls it in the goroutine of the agent's stream.
+func (ev *AgentHello) Prepare() {
+	if ev.parsed == nil {
+		ev.parsed = &parsedReport{frameworks: map[ids.FrameworkID]*v1.FrameworkInfo{}}
+		ev.parsed.err = ev.parsed.parse(ev.Hello)
+	}
+}
+
+func (p *parsedReport) parse(h *link.Hello) (err error) {
+	if max(len(h.GetFrameworks()), len(h.GetTasks()), len(h.GetExecutors()), len(h.GetOperations())) > maxReported {
+		return invalid("it reports more than %d frameworks, tasks, executors or operations", maxReported)
+	}
 	for _, info := range h.GetFrameworks() {
 		id := info.GetId().GetValue()
 		if err := errors.Join(ids.Validate("framework", id), framework.CheckInfo(info)); err != nil {
-			return nil, fmt.Errorf("framework %q: %w", id, err)
+			return fmt.Errorf("framework %q: %w", id, err)
 		}
-		h.frameworks[ids.FrameworkID(id)] = info
+		p.frameworks[ids.FrameworkID(id)] = info
 	}
 	// Each task and executor must belong to one of the frameworks above.
-	h.report, err = workload.ParseReport(h.Hello, func(f ids.FrameworkID) bool { return h.frameworks[f] != nil })
-	return h, err
+	p.report, err = workload.ParseReport(h, func(f ids.FrameworkID) bool { return p.frameworks[f] != nil })
+	return err
 }
 
 // checkTotal returns an error if the allocator would refuse an agent's total. A new agent must not fail after

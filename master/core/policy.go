@@ -2,6 +2,7 @@ package core
 
 import (
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
 
@@ -101,4 +102,26 @@ func (c *Core) restorePolicy() error {
 		}
 	}
 	return nil
+}
+
+// Guaranteed is the set of roles that have a guarantee.
+type Guaranteed map[string]bool
+
+// GuaranteedRoles returns the roles whose quota has a guarantee.
+func GuaranteedRoles(quotas iter.Seq[QuotaView]) Guaranteed {
+	g := Guaranteed{}
+	for q := range quotas {
+		if len(q.Guarantee) > 0 {
+			g[q.Role] = true
+		}
+	}
+	return g
+}
+
+// Covers reports whether a role, or one above it, has a guarantee.
+func (g Guaranteed) Covers(role string) bool {
+	for role != "" && !g[role] {
+		role = resources.Parent(role)
+	}
+	return role != ""
 }

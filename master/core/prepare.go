@@ -28,22 +28,49 @@ type oversized struct {
 	why       string
 }
 
-// Prepare checks the bounds of the call's fields, and parses its offer constraints and requests. It uses no Core, so the shell
-// calls it in the request's goroutine, before anything else reads the call.
-//
-// Prepare takes the oversized tasks and operations out of an ACCEPT. The core refuses them, and applies the others.
+// Prepare is CheckBounds and then Compile. They use no Core, so the shell calls them in the request's goroutine.
 //
 // Errors: errs.Invalid.
-func (ev *SchedulerCall) Prepare() (err error) {
+func (ev *SchedulerCall) Prepare() error {
+	if err := ev.CheckBounds(); err != nil {
+		return err
+	}
+	return ev.Compile()
+}
+
+// OfferConstraints returns the constraints of a SUBSCRIBE or an UPDATE_FRAMEWORK, or nil.
+func (ev *SchedulerCall) OfferConstraints() *scheduler.OfferConstraints {
+	switch ev.Call.GetType() {
+	case scheduler.Call_SUBSCRIBE:
+		return ev.Call.GetSubscribe().GetOfferConstraints()
+	case scheduler.Call_UPDATE_FRAMEWORK:
+		return ev.Call.GetUpdateFramework().GetOfferConstraints()
+	default:
+		return nil
+	}
+}
+
+// Compile compiles the call's offer constraints. That can cost much more than reading the call, so the shell authorizes it first.
+//
+// Errors: errs.Invalid.
+func (ev *SchedulerCall) Compile() (err error) {
+	if constraints := ev.OfferConstraints(); constraints != nil {
+		ev.constraints, err = constraint.Compile(constraints)
+	}
+	return err
+}
+
+// CheckBounds checks the bounds of the call's fields, and parses its requests. Nothing else may read the call before.
+//
+// CheckBounds takes the oversized tasks and operations out of an ACCEPT. The core refuses them, and applies the others.
+//
+// Errors: errs.Invalid.
+func (ev *SchedulerCall) CheckBounds() (err error) {
 	call := ev.Call
 	if err := bounds.CheckFields(call); err != nil {
 		return err
 	}
 	switch call.GetType() {
-	case scheduler.Call_SUBSCRIBE:
-		ev.constraints, err = constraint.Compile(call.GetSubscribe().GetOfferConstraints())
-	case scheduler.Call_UPDATE_FRAMEWORK:
-		ev.constraints, err = constraint.Compile(call.GetUpdateFramework().GetOfferConstraints())
 	case scheduler.Call_ACCEPT:
 		ev.oversized, err = takeOversized(call.GetAccept())
 	case scheduler.Call_REQUEST:

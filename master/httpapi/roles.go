@@ -64,6 +64,7 @@ func tallyRoles(s *core.Snapshot, allowed []string) []*roleTally {
 			}
 		}
 	}
+	guaranteed := core.GuaranteedRoles(slices.Values(s.Quotas))
 	for i := range s.Frameworks {
 		f := &s.Frameworks[i]
 		for _, name := range f.Roles() {
@@ -71,7 +72,7 @@ func tallyRoles(s *core.Snapshot, allowed []string) []*roleTally {
 		}
 		for name, part := range f.Used().Allocations() {
 			tally(name).allocated = tally(name).allocated.Add(part.Quantities())
-			if s.Lending && !hasGuarantee(known, name) {
+			if s.Lending && !guaranteed.Covers(name) {
 				tally(name).borrowed = tally(name).borrowed.Add(part.Unreserved().NonRevocable().Quantities())
 			}
 		}
@@ -90,16 +91,6 @@ func tallyRoles(s *core.Snapshot, allowed []string) []*roleTally {
 		out = append(out, known[name])
 	}
 	return out
-}
-
-// hasGuarantee reports whether a role, or one above it, has a guarantee.
-func hasGuarantee(known map[string]*roleTally, role string) bool {
-	for ; role != ""; role = resources.Parent(role) {
-		if t := known[role]; t != nil && len(t.quota.Guarantee) > 0 {
-			return true
-		}
-	}
-	return false
 }
 
 // showRoles returns all roles for GET_ROLES. allowed is the value of --roles.

@@ -55,7 +55,7 @@ func (h *schedulerAPI) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	event := core.SchedulerCall{Call: call}
-	if err := event.Prepare(); err != nil {
+	if err := event.CheckBounds(); err != nil {
 		h.refuse(w, r, call, err)
 		return
 	}
@@ -79,7 +79,7 @@ func (h *schedulerAPI) serve(w http.ResponseWriter, r *http.Request) {
 	}
 	// forbidden holds the denied tasks and operations of an ACCEPT; the core applies the others.
 	forbidden, ok := h.maySendCall(w, r, framework.(subscriber), call)
-	if !ok {
+	if !ok || !h.compile(w, r, &event) {
 		return
 	}
 	f := framework.(subscriber)
@@ -95,8 +95,8 @@ func (h *schedulerAPI) serve(w http.ResponseWriter, r *http.Request) {
 		event.Stream, event.Forbidden, event.Creators = stream, forbidden, creators
 		if call.GetType() == scheduler.Call_ACCEPT {
 			event.Grant, event.Grants = policy.Grant(caller), guard.Grants(r.Context())
-			event.CheckQuota = h.quotaCheck(r)
 		}
+		event.CheckQuota = h.quotaCheck(r)
 		err = h.loop().Call(h.calls.limiter.ledger.Account(f.principal), event, values)
 	}
 	if err != nil {
@@ -109,6 +109,25 @@ func (h *schedulerAPI) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.WriteHeader(http.StatusAccepted)
+}
+
+// compile compiles the offer constraints of an authorized call. An account compiles few at a time, so that it can't take all CPUs.
+// On failure, compile writes the error response and returns false.
+func (h *schedulerAPI) compile(w http.ResponseWriter, r *http.Request, event *core.SchedulerCall) bool {
+	if event.OfferConstraints() == nil {
+		return true
+	}
+	leave, err := h.calls.limiter.enter(r.Context(), h.calls.limiter.decoders)
+	if err != nil {
+		fail(w, err)
+		return false
+	}
+	err = event.Compile()
+	leave()
+	if err != nil {
+		h.refuse(w, r, event.Call, err)
+	}
+	return err == nil
 }
 
 // refuse answers a call that exceeds a bound. A SUBSCRIBE gets an ERROR event, as for any other invalid description, because
@@ -139,7 +158,7 @@ func (h *schedulerAPI) subscribe(w http.ResponseWriter, r *http.Request, event c
 		return
 	}
 	info := event.Call.GetSubscribe().GetFrameworkInfo()
-	if !h.maySubscribe(w, r, info) {
+	if !h.maySubscribe(w, r, info) || !h.compile(w, r, &event) {
 		return
 	}
 	account := h.calls.limiter.ledger.Account(info.GetPrincipal())

@@ -47,8 +47,8 @@ func TestTimeIsShared(t *testing.T) {
 				served.Add(1)
 			}})
 		}
-		for range 200 {
-			_ = l.Send(core.AgentDisconnected{})
+		for conn := range core.ConnID(200) {
+			_ = l.Send(core.AgentDisconnected{Conn: conn})
 		}
 		var before int64
 		var waiting int
@@ -56,7 +56,7 @@ func TestTimeIsShared(t *testing.T) {
 			t.Errorf("a call of another account waited for %d slow ones: %v", before, err)
 		}
 		for range 3 {
-			_ = l.Inspect("modest", func(*core.Core) { waiting = len(l.agentInbox) })
+			_ = l.Inspect("modest", func(*core.Core) { waiting = l.agentInbox.len() })
 			<-time.After(100 * time.Millisecond)
 		}
 		if waiting > 0 {
@@ -95,5 +95,36 @@ func TestWritesOfOneAccount(t *testing.T) {
 		check("after the burst", 3)
 		<-time.After(time.Minute)
 		check("a minute later", 4)
+	})
+}
+
+// TestAgentsAreServedInTurn checks, on a fake clock, that a flood of slow messages from one agent does not delay those of another.
+func TestAgentsAreServedInTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, stop := runIdle(t, manualTerm{}, nil)
+		defer stop()
+		served := make(chan int, 1001)
+		send := func(conn core.ConnID, n int) {
+			_ = l.send(request{event: core.AgentMessage{Conn: conn}, inspect: func(*core.Core) {
+				<-time.After(100 * time.Millisecond)
+				served <- n
+			}})
+		}
+		go func() {
+			for n := range 1000 {
+				send(1, n)
+			}
+		}()
+		synctest.Wait()
+		send(2, -1)
+		next := 0
+		for range 1001 {
+			switch n := <-served; {
+			case n == next:
+				next++
+			case n >= 0 || next > 2:
+				t.Fatalf("message %d came after %d of the flood", n, next)
+			}
+		}
 	})
 }

@@ -17,9 +17,6 @@ import (
 	"mezzo/master/vault"
 )
 
-// agentInboxSize bounds the messages of agents that wait for the loop.
-const agentInboxSize = 4096
-
 // The sources of work. All busy sources get equal parts of the loop's time. So a tenant that keeps the allocator busy
 // with REVIVE, or its agents with status updates, takes nothing from the calls of others.
 const (
@@ -70,8 +67,7 @@ type Loop struct {
 	// Calls and reads use inbox, and fail with errBusy when their account has too many there. Agents, and other
 	// callers of Send, use agentInbox and block instead.
 	inbox      *inbox
-	agentInbox chan request
-	fromAgent  request                // the oldest message of agentInbox, which has left the channel; its event is nil if there is none
+	agentInbox *agentInbox
 	turns      ledger.Queue[struct{}] // has one item for each source that has work
 	pings      chan struct{}          // unbuffered, so that a send completes only between two requests
 	judged     chan struct{}          // see Judged
@@ -96,7 +92,7 @@ func newLoop(c *core.Core, log *slog.Logger, maxWatchers int, accounts *ledger.L
 		log:        log,
 		deferred:   LaunchValues{},
 		inbox:      newInbox(cmp.Or(accounts, ledger.New(nil))),
-		agentInbox: make(chan request, agentInboxSize),
+		agentInbox: &agentInbox{ready: make(chan struct{}, 1)},
 		pings:      make(chan struct{}),
 		lifetime:   newLifetime(),
 		judged:     make(chan struct{}, 1),
@@ -146,19 +142,13 @@ func (l *Loop) findWork(now time.Time) {
 	case <-l.pings:
 	default:
 	}
-	if l.fromAgent.event == nil {
-		select {
-		case l.fromAgent = <-l.agentInbox:
-		default:
-		}
-	}
 	add := func(source string, hasWork bool) {
 		if hasWork && l.turns.LenOf(source) == 0 {
 			l.turns.Push(source, struct{}{})
 		}
 	}
 	add(fromCalls, l.inbox.isReady())
-	add(fromAgents, l.fromAgent.event != nil)
+	add(fromAgents, l.agentInbox.len() > 0)
 	add(fromTimers, !l.core.NextWake().After(now))
 }
 
@@ -172,7 +162,7 @@ func (l *Loop) wait(ctx context.Context, timer *time.Timer) {
 	select {
 	case <-ctx.Done():
 	case <-l.inbox.ready:
-	case l.fromAgent = <-l.agentInbox:
+	case <-l.agentInbox.ready:
 	case <-l.pings:
 	case <-l.gate.Signal(): // a commit finished; performReleased handles the result
 	case <-timer.C:
@@ -192,21 +182,14 @@ func (l *Loop) serve(source string, start time.Time) {
 			l.performOrHold(output{account: account, saved: l.inbox.stored})
 		}
 	case fromAgents:
-		r := l.fromAgent
-		l.fromAgent = request{}
-		l.handle(r)
+		l.agentInbox.serve(l.handle)
 	case fromTimers:
 		l.apply(request{event: core.Tick{Backlog: l.backlog()}})
 	}
 }
 
 // backlog returns how long the oldest output has waited in the gate, or the oldest message of an agent, whichever is longer.
-func (l *Loop) backlog() time.Duration {
-	if l.fromAgent.event == nil {
-		return l.gate.Delay()
-	}
-	return max(l.gate.Delay(), time.Since(l.fromAgent.sent))
-}
+func (l *Loop) backlog() time.Duration { return max(l.gate.Delay(), l.agentInbox.delay()) }
 
 func (l *Loop) handle(r request) {
 	switch {

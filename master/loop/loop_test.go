@@ -19,10 +19,10 @@ import (
 func TestInboxes(t *testing.T) {
 	l := newLoop(nil, slog.New(slog.DiscardHandler), 0, nil)
 
-	// Fill the agent inbox, which send uses.
+	// Fill one connection's part of the agent inbox, which send uses.
 	message := request{event: core.AgentMessage{}}
 	const share = maxWaiting * 3 / 4
-	for range agentInboxSize {
+	for range agentLaneSize {
 		if err := l.send(message); err != nil {
 			t.Fatal(err)
 		}

@@ -2,7 +2,6 @@ package loop
 
 import (
 	"context"
-	"time"
 
 	"mezzo/master/core"
 	"mezzo/master/registry"
@@ -19,7 +18,6 @@ type request struct {
 	reply     chan<- core.Reply // gets the reply to the event; capacity 1; nil if nobody waits for it
 	framework *FrameworkQueue   // if the event is a SUBSCRIBE: the queue of the new stream
 	agent     *AgentQueue       // if the event is an AgentHello: the queue of the new stream
-	sent      time.Time         // when it began to wait for the loop; set only in the agents' inbox
 
 	view    chan<- *View  // gets the view; capacity 1
 	watcher *WatcherQueue // with view: gets the events that follow the view
@@ -73,12 +71,13 @@ func (l *Loop) WithVault(account string, use func(*vault.Vault) ([]registry.Chan
 	return err
 }
 
-// Send submits ev without waiting for its effects. It blocks while the inbox is full, and fails only
+// Send submits ev without waiting for its effects. It blocks while many messages wait, and fails only
 // if the loop has exited.
 func (l *Loop) Send(ev core.Event) error { return l.send(request{event: ev}) }
 
 // Attach is Send for the Hello that opens an agent's stream. Messages to the agent go to q.
 func (l *Loop) Attach(hello core.AgentHello, q *AgentQueue) error {
+	hello.Prepare()
 	return l.send(request{event: hello, agent: q})
 }
 
@@ -121,9 +120,17 @@ func (l *Loop) submit(account string, r request) error {
 }
 
 func (l *Loop) send(r request) error {
-	r.sent = time.Now()
 	select {
-	case l.agentInbox <- r:
+	case <-l.done:
+		return ErrStopped
+	default:
+	}
+	taken := l.agentInbox.put(r)
+	if taken == nil {
+		return nil
+	}
+	select {
+	case <-taken:
 		return nil
 	case <-l.done:
 		return ErrStopped

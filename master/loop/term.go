@@ -115,7 +115,7 @@ func (l *Loop) Judged() <-chan struct{} { return l.judged }
 func (l *Loop) Metrics() metrics.Sources {
 	s := metrics.Sources{
 		Leads: l.Status().Leads(), LoadTime: l.loadTime,
-		Inbox: l.inbox.len() + len(l.agentInbox), Watchers: l.watchers.count.Load(),
+		Inbox: l.inbox.len() + l.agentInbox.len(), Watchers: l.watchers.count.Load(),
 		Cycles: &l.cycles, Delays: &l.delays, Commits: &l.commits,
 	}
 	if s.Leads {

@@ -19,8 +19,10 @@ func Encryption(t *Table) routes.Encryption { return t.plan.record.GetEncryption
 
 // keyring has the agents' public keys.
 type keyring struct {
-	needed  bool                 // the cluster encrypts
-	holders map[routes.Key]*node // the nodes whose lease has a key
+	needed bool // the cluster encrypts
+	// tentativeUntil is the end of the tentativeTime, if an agent has decided against encryption in this term.
+	tentativeUntil time.Time
+	holders        map[routes.Key]*node // the nodes whose lease has a key
 }
 
 // decideFor revises the cluster's encryption for an agent that has connected, unless the operator has set it. The first
@@ -29,14 +31,25 @@ func decideFor(t *Table, now time.Time, a Agent) {
 	hasKey := routes.KeyOf(a.Tunnel.GetKey()).IsValid()
 	switch {
 	case t.cfg.Encryption != routes.Encryption_UNDECIDED:
-	case a.Resume.GetEncrypted() && (t.cfg.Restored || !t.hadPlan):
+	case a.Resume.GetEncrypted() && mayHaveLostSetting(t, now):
 		setEncryption(t, now, routes.Encryption_ON)
 	case Encryption(t) != routes.Encryption_UNDECIDED, t.hasPlan, a.Tunnel == nil, a.Resume.GetSubnet() != nil:
 	case hasKey:
 		setEncryption(t, now, routes.Encryption_ON)
 	default:
 		setEncryption(t, now, routes.Encryption_UNAVAILABLE)
+		t.keys.tentativeUntil = now.Add(tentativeTime)
 	}
+}
+
+// tentativeTime is how long an agent that encrypts can overrule a first agent without WireGuard. A master can't tell a new cluster from
+// one whose records are lost, but the agents of the latter return within this time.
+const tentativeTime = 2 * time.Minute
+
+// mayHaveLostSetting reports whether the cluster may encrypt although the registry does not say so. Otherwise no agent is believed,
+// because it could cut off all machines without WireGuard.
+func mayHaveLostSetting(t *Table, now time.Time) bool {
+	return t.cfg.Restored || !t.hadPlan && Encryption(t) == routes.Encryption_UNDECIDED || now.Before(t.keys.tentativeUntil)
 }
 
 // setEncryption stores a change, and passes it on to the connected agents. The others get it when they connect.

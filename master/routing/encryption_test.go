@@ -139,3 +139,19 @@ func TestSwitchOfEncryption(t *testing.T) {
 	w.restartWith(routes.Encryption_OFF)
 	w.wantKeys("clear 0 0", "clear 0 0", "clear 0 0")
 }
+
+// TestAgentCantForceEncryption checks that the first agent's decision holds in the first term too, and before any task has a network.
+func TestAgentCantForceEncryption(t *testing.T) {
+	for name, before := range map[string]func(*world){
+		"later in the first term": func(w *world) { w.pass(3, time.Minute) },
+		"after a failover":        func(w *world) { w.failOver() },
+	} {
+		w := newWorld(t, 0, "")
+		w.addMachine(0)
+		before(w)
+		w.table.Connect(w.now, routing.Agent{ID: "liar", IP: "192.0.2.9", Resume: &routes.Resume{Encrypted: true}})
+		if got := routing.Encryption(w.table); got != routes.Encryption_UNAVAILABLE {
+			t.Errorf("%s: got %v", name, got)
+		}
+	}
+}

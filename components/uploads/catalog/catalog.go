@@ -13,6 +13,7 @@
 package catalog
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -20,21 +21,22 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/ledger"
-	"mezzo/api/teams"
 	"mezzo/api/uploads"
 )
 
-// Limits on what one principal adds to the log.
-const (
-	maxRecords = 20_000  // blobs and tags
-	maxRefs    = 200_000 // references from manifests to blobs
-)
+// logLimit returns a limit on what the owners add to the log. It has the same accounts as the limit on their space.
+func logLimit(space ledger.Limit, what string, each int64) ledger.Limit {
+	return ledger.Limit{What: what, Each: each, Total: 10 * each, Fix: "remove some with `mezzo image rm`", JoinsTeams: space.JoinsTeams}
+}
 
 // Catalog holds the uploads of all principals.
 type Catalog struct {
 	owners map[string]*shelf
 	holds  map[digest.Digest]int // how many principals have a blob, plus the uploads that are about to add it
 	bytes  *ledger.Pool          // the shelves' stored and reserved bytes; a blob counts once for each principal that has it
+
+	records *ledger.Pool // the shelves' blobs and tags
+	refs    *ledger.Pool // their references from manifests to blobs
 }
 
 // shelf holds the uploads of one principal.
@@ -51,7 +53,11 @@ type shelf struct {
 
 // New returns an empty catalog.
 func New(space ledger.Limit) *Catalog {
-	return &Catalog{bytes: ledger.NewPool(space), owners: map[string]*shelf{}, holds: map[digest.Digest]int{}}
+	return &Catalog{
+		bytes: ledger.NewPool(space), owners: map[string]*shelf{}, holds: map[digest.Digest]int{},
+		records: ledger.NewPool(logLimit(space, "blobs and tags of uploads", 20_000)),
+		refs:    ledger.NewPool(logLimit(space, "layers in all uploaded images", 200_000)),
+	}
 }
 
 // shelf returns the uploads of an owner for reading. It is empty for an unknown one.
@@ -69,9 +75,11 @@ func (c *Catalog) change(owner string, f func(*shelf)) {
 		s = &shelf{blobs: map[digest.Digest]Blob{}, tags: map[string]Tag{}, used: map[digest.Digest]time.Time{}}
 		c.owners[owner] = s
 	}
-	before := s.bytes + s.reserved
+	bytes, records, refs := s.bytes+s.reserved, len(s.blobs)+len(s.tags), s.refs
 	f(s)
-	c.bytes.Add(owner, s.bytes+s.reserved-before)
+	c.bytes.Add(owner, s.bytes+s.reserved-bytes)
+	c.records.Add(owner, int64(len(s.blobs)+len(s.tags)-records))
+	c.refs.Add(owner, int64(s.refs-refs))
 	if len(s.blobs) == 0 && len(s.tags) == 0 && s.reserved == 0 {
 		delete(c.owners, owner)
 	}
@@ -211,11 +219,11 @@ func (c *Catalog) Put(owner string, d digest.Digest, b Blob, tag string) (change
 			return nil, uploads.NotFound(owner, "the blob "+ref.String())
 		}
 	}
-	records, refs := len(s.blobs)+len(s.tags), s.refs
+	var records, refs int64 // how many the changes add
 	// The same bytes may first arrive as a blob and then as a manifest. A manifest stays one.
 	if old, had := s.blobs[d]; !had || old.MediaType == "" && b.MediaType != "" {
 		changes = append(changes, Change{Owner: owner, Digest: d, Blob: &b})
-		refs += len(b.Refs)
+		refs += int64(len(b.Refs))
 		if !had {
 			records++
 		}
@@ -227,9 +235,8 @@ func (c *Catalog) Put(owner string, d digest.Digest, b Blob, tag string) (change
 			records++
 		}
 	}
-	if records > maxRecords || refs > maxRefs {
-		return nil, fmt.Errorf("%s may have at most %d blobs and tags, and %d layers in all images: remove some with `mezzo image rm`: %w",
-			teams.Describe(owner), maxRecords, maxRefs, errs.Exhausted)
+	if err := cmp.Or(c.records.Check(owner, records), c.refs.Check(owner, refs)); err != nil {
+		return nil, err
 	}
 	return changes, nil
 }

@@ -205,3 +205,25 @@ func TestManifests(t *testing.T) {
 		}
 	}
 }
+
+// TestRecordsHaveATotal checks that many owners together can't fill the log, and leave room for one more.
+func TestRecordsHaveATotal(t *testing.T) {
+	c, part := New(limits), digest.FromString("part")
+	fill := func(owner string) (manifests int) {
+		c.Apply(Change{Owner: owner, Digest: part, Blob: &Blob{}})
+		for b := (Blob{MediaType: dockerManifest, Refs: slices.Repeat([]digest.Digest{part}, 1000)}); ; manifests++ {
+			changes, err := c.Put(owner, digest.FromString(fmt.Sprint(manifests)), b, "")
+			if err != nil {
+				return manifests
+			}
+			c.Apply(changes...)
+		}
+	}
+	var got []int
+	for n := range 12 {
+		got = append(got, fill(fmt.Sprint("owner", n)))
+	}
+	if want := []int{200, 200, 200, 200, 200, 200, 200, 200, 200, 100, 50, 25}; !slices.Equal(got, want) {
+		t.Errorf("the owners have %v manifests, want %v", got, want)
+	}
+}

@@ -97,8 +97,9 @@ func (c *Catalog) roles(s *Sight) []*role {
 // addBorrowed sets what the roles without a guarantee borrow. While any role lends, that is all that they use, except
 // for reserved and revocable resources.
 func addBorrowed(c *Catalog, s *Sight, roles map[string]*role) {
+	guaranteed := core.GuaranteedRoles(maps.Values(c.quotas))
 	count := func(a *account, used resources.Resources) {
-		if r := roles[a.role]; r != nil && s.seesAccount(a) && !hasGuarantee(c, a.role) {
+		if r := roles[a.role]; r != nil && s.seesAccount(a) && !guaranteed.Covers(a.role) {
 			r.borrowed = r.borrowed.Add(used.Unreserved().NonRevocable().Quantities())
 			s.Work += parseWork
 		}
@@ -113,16 +114,6 @@ func addBorrowed(c *Catalog, s *Sight, roles map[string]*role) {
 			count(x.account, x.src.Resources)
 		}
 	}
-}
-
-// hasGuarantee reports whether a role, or one above it, has a guarantee.
-func hasGuarantee(c *Catalog, role string) bool {
-	for ; role != ""; role = resources.Parent(role) {
-		if len(c.quotas[role].Guarantee) > 0 {
-			return true
-		}
-	}
-	return false
 }
 
 // shareOf returns the largest part of total that is allocated in l.
