@@ -87,10 +87,11 @@ func (g *generator) fill(word string) string {
 	case "MEGABYTES":
 		return pick(g.random, "32", "64", "128", "256")
 	case "NAME":
-		return pick(g.random, "web", "web", "web", "db", "db", "db", "mon", "solo", "batch", "tick", "cron")
+		return pick(g.random, "web", "web", "web", "db", "db", "db", "kv", "kv", "mon", "solo", "batch", "tick", "cron")
 	case "SERVICE":
 		web := "web replicas=" + pick(g.random, "1", "2", "3") + some("", "port=8080") + some("", "", "stop-first")
-		service := pick(g.random, web, web, "db volume", "db volume", "mon global", "solo at-most-once")
+		service := pick(g.random, web, web, "db volume", "db volume", "mon global", "solo at-most-once",
+			"kv own-volumes replicas=3", "kv own-volumes replicas=2", "mon global own-volumes")
 		return service + some("", "check") + some("", "", "", "stubborn")
 	case "JOB":
 		job := pick(g.random, "batch", "batch replicas=2", "batch volume", "tick every=20s", "tick every=20s volume",

@@ -46,6 +46,8 @@ func describe(s *spec.Service, options []string, a arguments) {
 			s.Update.Order = spec.StopFirst
 		case "volume":
 			s.Task.Mounts = []spec.Mount{{Kind: spec.VolumeMount, Source: s.Name + "_data", Target: "/data"}}
+		case "own-volumes":
+			s.Task.Mounts = []spec.Mount{{Kind: spec.VolumeMount, Source: s.Name + "_data" + spec.SlotPlaceholder, Target: "/data"}}
 		case labelOnce:
 			s.AtMostOnce, s.Task.Labels[key] = new(true), "true"
 		case labelTakes, labelExit, labelStubborn, labelRetries, labelEvery:
@@ -122,7 +124,7 @@ func command(w *world, name string, cmd api.Command, after *spec.Service) {
 func scale(w *world, a arguments) {
 	if s := w.user.file[a.word(0)]; s != nil && s.Job == nil && !s.Global {
 		s = s.Clone()
-		if s.Replicas = a.number(1); len(s.Task.Mounts) > 0 {
+		if s.Replicas = a.number(1); len(s.Task.Mounts) > 0 && !s.Task.Numbered() {
 			s.Replicas %= 2 // further replicas would share the volume on purpose
 		}
 		command(w, s.Name, api.Command{Verb: api.Scale, Replicas: &s.Replicas}, s)
