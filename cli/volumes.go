@@ -177,7 +177,8 @@ AGENT is an ID, the beginning of an ID, or a host name. The volume of a project 
 	}
 	f.addOwner(cmd)
 	cmd.Flags().StringVar(&f.kind, "kind", "", "`kind` of the volume, persistent or docker; needed only if both have the name")
-	force := cmd.Flags().Bool("force", false, "make a project forget a volume whose agent is away; its services then start with an empty one")
+	force := cmd.Flags().Bool("force", false,
+		"forget a volume whose agent is away, or delete that of a replica that is down; its tasks then start with an empty one")
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, _ *options, args []string) error {
 		if len(args) == 1 {
 			return removeByName(ctx, op, args[0], *force)

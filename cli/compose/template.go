@@ -22,7 +22,15 @@ import (
 // swarmTemplate matches a template that refers to Swarm's data. Other templates, such as Traefik's {{ .Name }}, are
 // meant for the program in the container, and stay as they are.
 var swarmTemplate = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`\{\{(?:(?:[^}]|\}[^}])*?[^\w)}])?\.(?:Service|Task|Node)\b`)
+	const (
+		within = `\{\{(?:[^}]|\}[^}])*?`
+		part   = `\.(?:Service|Task|Node)`
+	)
+	return regexp.MustCompile(strings.Join([]string{
+		`(?:\{\{|` + within + `[^\w}])` + part + `[.)]`,                           // {{ .Task.Slot }}, {{ (.Task).Slot }}
+		within + `(?:with|:=)\s*\$?` + part + `\b`,                                // {{ with .Task }}
+		within + `\$\w+` + part + `\.(?:ID|Name|Slot|Hostname|Labels|Platform)\b`, // {{ $all.Task.Slot }}
+	}, "|"))
 })
 
 func hasSwarmTemplate(text string) bool { return swarmTemplate().MatchString(text) }
@@ -181,6 +189,7 @@ func (s templater) checkOtherTemplates() {
 		"command": in.Command, "entrypoint": in.Entrypoint,
 		"labels": slices.Collect(maps.Values(s.task.Labels)), "deploy.labels": slices.Collect(maps.Values(s.deploy.Labels)),
 	}
+	texts["user"], texts["working_dir"] = []string{in.User}, []string{in.WorkingDir}
 	if in.HealthCheck != nil {
 		texts["healthcheck.test"] = in.HealthCheck.Test
 	}
@@ -189,8 +198,10 @@ func (s templater) checkOtherTemplates() {
 			s.adapt(key, "templates keep their text here, as in Swarm; they are filled in under environment")
 		}
 	}
-	if slices.ContainsFunc(in.Tmpfs, hasSwarmTemplate) {
-		s.refuse("tmpfs", "templates are not filled in here; write the path")
+	for key, values := range map[string][]string{"tmpfs": in.Tmpfs, "domainname": {in.DomainName}} {
+		if slices.ContainsFunc(values, hasSwarmTemplate) {
+			s.refuse(key, "templates are not filled in here; write the value")
+		}
 	}
 }
 

@@ -255,10 +255,18 @@ func (p *proposal) proposeRemoveVolume(cmd api.Command) {
 	})
 	lost, stopping := tasksOf(v)
 	first := sortedServices(v.users)
+	// One member of a database may start over without the others having to stop.
+	own := len(first) > 0 && len(first) == len(users) &&
+		!slices.ContainsFunc(first, func(s *service) bool { return numberIn(s.current, v.Name) == 0 })
 	switch {
 	case len(first) > 0 && first[0].OneOff != nil:
 		p.refuse(errs.Conflict, "", "volume %s is in use by task %s; wait for it, or run `mezzo kill %[2]s`", v.Name, first[0].Name)
-	case len(users) > 0:
+	case own && stopping != nil:
+		p.refuse(errs.Conflict, "", "volume %s is used by a task of %s; scale it down, or drain %s first", v.Name, stopping.slot.service.Name, v.Host)
+	case own && !cmd.Force:
+		p.refuse(errs.Conflict, "", "volume %s is used by %s; with --force, that replica loses its data and starts with an empty volume",
+			v.Name, strings.Join(users, ", "))
+	case len(users) > 0 && !own:
 		p.refuse(errs.Conflict, "", "volume %s is used by %s; run `mezzo down PROJECT/SERVICE` first", v.Name, strings.Join(users, ", "))
 	case stopping != nil:
 		p.refuse(errs.Conflict, "", "a task that uses volume %s is still stopping; try again soon", v.Name)
@@ -272,6 +280,9 @@ func (p *proposal) proposeRemoveVolume(cmd api.Command) {
 			delete(c.volumes, v.Name)
 			c.store.put("volume/"+v.Name, nil)
 			c.report(api.Event{Kind: api.VolumeEvent, Scope: api.Scope{Project: v.Project}, Message: "volume " + v.Name + " is removed"})
+			for _, s := range first {
+				startEmpty(s, v.Name)
+			}
 		})
 	}
 }

@@ -128,6 +128,18 @@ func (sl *slot) home(v *version) *node {
 	return nil
 }
 
+// startEmpty gives a replica a new volume in place of its own, which was removed.
+func startEmpty(s *service, volume string) {
+	s.claimVolumes()
+	for _, sl := range s.slots {
+		if !sl.Retired && sl.Number == numberIn(s.current, volume) {
+			sl.retry()
+		}
+	}
+	s.unsettle()
+	s.core.stale = true
+}
+
 // closeGaps gives the replicas the numbers from 1 to their count, when a version begins to depend on them. Gaps remain
 // from scaling down with an earlier version, whose tasks don't mind a new number.
 func closeGaps(s slotSet) {
