@@ -262,7 +262,8 @@ func (p *proposal) proposeRemoveVolume(cmd api.Command) {
 	case len(first) > 0 && first[0].OneOff != nil:
 		p.refuse(errs.Conflict, "", "volume %s is in use by task %s; wait for it, or run `mezzo kill %[2]s`", v.Name, first[0].Name)
 	case own && stopping != nil:
-		p.refuse(errs.Conflict, "", "volume %s is used by a task of %s; scale it down, or drain %s first", v.Name, stopping.slot.service.Name, v.Host)
+		p.refuse(errs.Conflict, "", "volume %s is used by a task of %s; scale it down, or drain %s first",
+			v.Name, stopping.slot.service.Name, v.Host)
 	case own && !cmd.Force:
 		p.refuse(errs.Conflict, "", "volume %s is used by %s; with --force, that replica loses its data and starts with an empty volume",
 			v.Name, strings.Join(users, ", "))
