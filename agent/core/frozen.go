@@ -10,11 +10,12 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// setFrozen informs the framework that a running task was frozen or thawed. It skips the tasks of a custom executor, because
-// that executor sends their statuses itself.
+// setFrozen informs the framework that a running task was frozen or thawed, or that the reason has changed. It skips the
+// tasks of a custom executor, because that executor sends their statuses itself.
 func setFrozen(c *Core, ev Frozen) {
 	e := c.taskIn(ev.Container)
-	if e == nil || e.life.State() != task.Running || ev.Frozen == (e.container.frozenWhy != "") {
+	if e == nil || e.life.State() != task.Running || ev.Frozen && ev.Why == e.container.frozenWhy ||
+		!ev.Frozen && e.container.frozenWhy == "" {
 		return
 	}
 	change := task.StatusChanged{Message: ev.Why}

@@ -20,10 +20,11 @@ func (g *Guard) applyStates(now time.Time) {
 			g.setStopped(e, stop, now)
 		}
 		frozen := state == space.Frozen && e.stopped
-		if frozen == e.reported || !e.applied {
+		forShare := frozen && !g.decision.Short && g.decision.Spent[e.Principal]
+		if frozen == e.reported && forShare == e.forShare || !e.applied {
 			continue
 		}
-		e.reported, g.changed = frozen, true
+		e.reported, e.forShare, g.changed = frozen, forShare, true
 		if !frozen {
 			g.cfg.Log.Info("thawed a container", "container_id", e.Container)
 			g.cfg.SetFrozen(e.Container, false, "No longer frozen")
@@ -37,7 +38,7 @@ func (g *Guard) applyStates(now time.Time) {
 
 // frozenMessage says why a task is frozen, and how to release it.
 func frozenMessage(e *entry, d space.Decision) string {
-	if !d.Short && d.Spent[e.Principal] {
+	if e.forShare {
 		return fmt.Sprintf("Frozen because %s. This task grew most: it uses %s in %d files, and has reserved %s. It continues by itself "+
 			"when the disk has more room: %s", spentMessage(e.Principal, d.Held[e.Principal]), readable.Bytes(float64(e.last.total.Bytes)),
 			e.last.total.Files, readable.Bytes(float64(e.ReservedBytes)), shareFix)

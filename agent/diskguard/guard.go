@@ -46,7 +46,7 @@ type Config struct {
 	Exceeded func(ids.ContainerID, Use)
 	// Evict is called for a frozen container whose space is needed for reservations.
 	Evict func(ids.ContainerID, Use)
-	// SetFrozen is called when a container was frozen or thawed. why is a message for its status.
+	// SetFrozen is called when a container was frozen or thawed, or is frozen for another reason. why is a message for its status.
 	SetFrozen func(id ids.ContainerID, frozen bool, why string)
 }
 
@@ -154,6 +154,7 @@ type entry struct {
 	stoppedAt   time.Time // when it was last thawed
 	unfreezable bool      // the latest attempt to freeze it failed
 	reported    bool      // its framework was last informed that it is frozen
+	forShare    bool      // the reason given was its tenant's share
 }
 
 func (e *entry) use() Use {

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -15,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"mezzo/agent/space"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/internal/diskspace"
@@ -142,6 +144,23 @@ func TestThawIsRetried(t *testing.T) {
 	}
 }
 
+// TestReasonChanges lets one call of fallocate first exceed the tenant's share, and then fill the disk.
+func TestReasonChanges(t *testing.T) {
+	var reasons []string
+	g := New(Config{
+		Log: slog.New(slog.DiscardHandler), WorkDir: t.TempDir(),
+		SetFrozen: func(_ ids.ContainerID, _ bool, why string) { reasons = append(reasons, why) },
+	})
+	g.entries = []*entry{{Target: Target{Container: "c", Principal: "ann", Dirs: []string{"sandbox"}}, applied: true, stopped: true}}
+	g.decision = space.Decision{States: map[ids.ContainerID]space.State{"c": space.Frozen}, Spent: map[string]bool{"ann": true}}
+	for _, g.decision.Short = range []bool{false, false, true, true} {
+		g.applyStates(time.Now())
+	}
+	if len(reasons) != 2 || !strings.Contains(reasons[1], "the agent's disk is nearly full") {
+		t.Errorf("the framework got these reasons: %q", reasons)
+	}
+}
+
 // TestLaunchIsStopped lets a launch write without end, like the download of an endless URI.
 func TestLaunchIsStopped(t *testing.T) {
 	for _, share := range []bool{false, true} {
@@ -164,9 +183,9 @@ func TestLaunchIsStopped(t *testing.T) {
 				}
 				<-time.After(time.Second)
 			}
-			space, _ := diskspace.Of(dir)
-			if !errors.Is(context.Cause(greedy), errs.Exhausted) || modest.Err() != nil || space.FreeBytes > 10*mib != share {
-				t.Errorf("share %t: %d bytes are free; the launches ended with %v and %v", share, space.FreeBytes, context.Cause(greedy), modest.Err())
+			disk, _ := diskspace.Of(dir)
+			if !errors.Is(context.Cause(greedy), errs.Exhausted) || modest.Err() != nil || disk.FreeBytes > 10*mib != share {
+				t.Errorf("share %t: %d bytes are free; the launches ended with %v and %v", share, disk.FreeBytes, context.Cause(greedy), modest.Err())
 			}
 		})
 	}

@@ -174,7 +174,7 @@ func (g *Guard) Admit(ctx context.Context, l Launch) (_ context.Context, done fu
 		return ctx, func() {}, nil
 	}
 	for _, dir := range l.Volumes {
-		if g.device.Has(dir) && isEmpty(dir) { // the agent fills only empty volumes
+		if g.device.Has(dir) && (isEmpty(dir) || isEmpty(filepath.Join(dir, "data"))) { // the agent fills only empty volumes
 			l.Dirs = append(l.Dirs, dir)
 		}
 	}

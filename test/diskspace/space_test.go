@@ -20,6 +20,20 @@ func fill(path string) string {
 	return "while :; do fallocate -l 1G " + path + "; sleep 0.1; done 2>/dev/null"
 }
 
+// emptyForGood truncates a file, and makes it immutable.
+func emptyForGood(t *testing.T, path string) {
+	const immutable = 0x10 // FS_IMMUTABLE_FL
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	flags, err := unix.IoctlGetUint32(int(f.Fd()), unix.FS_IOC_GETFLAGS)
+	if err := errors.Join(err, f.Truncate(0), unix.IoctlSetPointerInt(int(f.Fd()), unix.FS_IOC_SETFLAGS, int(flags|immutable))); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // TestBorrowerIsFrozen checks that a task without a disk size can't take a neighbour's reservation, or the room of the daemons.
 func TestBorrowerIsFrozen(t *testing.T) {
 	t.Parallel()
@@ -27,7 +41,7 @@ func TestBorrowerIsFrozen(t *testing.T) {
 	m.startDatabase()
 	m.start("idle", "sleep 1000")
 	// One check that ran while the task is frozen would kill it.
-	m.startHog("hog", "touch /data/junk; while :; do [ -e /data/junk ] && fallocate -l 1G /data/junk; sleep 0.1; done 2>/dev/null",
+	m.startHog("hog", fill("/data/junk"),
 		"-v", "junk:/data", "--health-cmd=true", "--health-interval=500ms", "--health-failures=1", "--health-grace=0s")
 	m.await("Frozen because the agent's disk is nearly full", "describe", "hog")
 	m.until("the usage of the hog shows that", func() bool { u := m.usage("hog"); return u.Frozen && u.DiskBytes > 200<<20 })
@@ -53,10 +67,8 @@ func TestBorrowerIsFrozen(t *testing.T) {
 	m.await("the container is frozen", "exec", "hog", "true")
 	m.checkDatabase()
 
-	junk := m.inVolume("junk")
-	if err := os.Remove(junk); err != nil {
-		t.Fatal(err)
-	}
+	// Removing the file would free nothing if the hog was frozen while it had the file open.
+	emptyForGood(t, m.inVolume("junk"))
 	m.await("thawed", "exec", "hog", "echo", "thawed")
 	m.await(" ACTIVE ", "agents")
 	m.until("the usage of the hog shows that", func() bool { u := m.usage("hog"); return !u.Frozen && u.DiskBytes > 0 })
