@@ -116,6 +116,9 @@ func TestReach(t *testing.T) {
 		{"shop", "team:shop", "192.168.0.1:80", false},
 		{"shop", "etl", "10.2.0.1:80", false}, // a member's own framework
 		{"etl", "etl", "192.168.0.1:80", true},
+		{"etl", "etl", "10.2.0.1:80", true},
+		{"ann", "ann", "10.2.0.1:80", false}, // a member's own role
+		{"ads", "ann", "10.2.0.1:80", true},
 		{"ads", "team:ads", "10.2.0.1:80", true},
 	} {
 		if got := p.Reach(row.role, row.principal).Decide(netip.MustParseAddrPort(row.to), false); got.Allow != row.want {

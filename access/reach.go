@@ -2,23 +2,29 @@ package access
 
 import (
 	"net/netip"
+	"slices"
 
 	"mezzo/api/network/reach"
 	"mezzo/api/teams"
 )
 
 // Reach returns the addresses that the tasks of a principal in a role may connect to. A team's rules hold for all tasks in
-// its role, so a member can't evade them with a framework of its own. Access levels have no effect here.
+// its role, so a member can't evade them with a framework of its own. Its denials also hold in a member's own role. Access
+// levels have no effect here.
 func (p *Policy) Reach(role, principal string) reach.Rules {
 	r := reach.Rules{Subject: principal, Open: p.open}
 	if p.hasTeam(role) {
 		r.Subject = teams.Principal(role)
 	}
 	for _, rule := range p.rules.lists[ReachAddresses] {
-		if !rule.principals.matches(r.Subject, false) {
+		allows := func(name string) bool { return rule.principals.allows(name, false) && rule.objects.typ != entityNone }
+		denies := func(team string) bool {
+			return rule.principals.matches(teams.Principal(team), false) && !allows(teams.Principal(team))
+		}
+		if !rule.principals.matches(r.Subject, false) && !slices.ContainsFunc(p.teams.ByLogin[r.Subject], denies) {
 			continue
 		}
-		allow := rule.principals.allows(r.Subject, false) && rule.objects.typ != entityNone
+		allow := allows(r.Subject)
 		if rule.objects.typ != entitySome {
 			r.List = append(r.List, reach.Rule{Allow: allow, Name: rule.name})
 			continue
