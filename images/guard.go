@@ -40,12 +40,14 @@ type guard struct {
 	limits    tarball.Limits // Config.Unpack
 	unpacking *lanes.Lanes   // by principal
 	shares    *diskShares
+
+	largeMetadata *lanes.Lanes // by principal; see limitMetadata
 }
 
 // newGuard returns a guard, and a client that obeys it and shares the connection of d.Client.
 func newGuard(cfg Config, d Deps) (*guard, *containerd.Client, error) {
 	c := d.Client
-	g := &guard{limits: cfg.Unpack, unpacking: lanes.New(cfg.MaxPulls), shares: &diskShares{
+	g := &guard{limits: cfg.Unpack, unpacking: lanes.New(cfg.MaxPulls), largeMetadata: lanes.New(1), shares: &diskShares{
 		dirs: d.Dirs, blobs: c.ContentStore(), snapshots: c.SnapshotService(cfg.Snapshotter), pending: map[string]tarball.Cost{},
 	}}
 	conn, ok := c.Conn().(*grpc.ClientConn)

@@ -116,7 +116,7 @@ func (s *Store) read(ctx context.Context, rec ctdimages.Image) (Image, error) {
 	if err != nil {
 		return Image{}, classify(err)
 	}
-	if err := s.checkMetadataSize(ctx, desc); err != nil {
+	if _, err := s.metadataSize(ctx, desc); err != nil {
 		return Image{}, err
 	}
 	blob, err := content.ReadBlob(ctx, store, desc)

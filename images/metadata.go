@@ -3,7 +3,7 @@ package images
 import (
 	"context"
 	"fmt"
-	"sync/atomic"
+	"sync"
 
 	ctdimages "github.com/containerd/containerd/v2/core/images"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
@@ -18,28 +18,50 @@ const maxMetadataBytes = 4 << 20
 // can name others as its layers, and containerd keeps the list of layers in memory for each mention.
 const maxMetadataParts = 8
 
-// limitMetadata returns a handler that ends one pull before it downloads metadata that is too large, or too much of it.
-func (s *Store) limitMetadata() ctdimages.HandlerFunc {
-	var parts atomic.Int64
-	return func(ctx context.Context, desc ocispec.Descriptor) ([]ocispec.Descriptor, error) {
+// smallMetadataBytes is more than the metadata of any common image.
+const smallMetadataBytes = 256 << 10
+
+// limitMetadata returns a handler that ends one pull before it downloads metadata that is too large, or too much of it. A
+// tenant's pulls with more than smallMetadataBytes take turns, because the agent holds that in memory until the pull ends.
+// The caller must call done then.
+func (s *Store) limitMetadata() (_ ctdimages.HandlerFunc, done func()) {
+	var (
+		mu           sync.Mutex // guards the variables below
+		parts, bytes int64
+		leave        func() // nil until the pull has its turn
+	)
+	handle := func(ctx context.Context, desc ocispec.Descriptor) ([]ocispec.Descriptor, error) {
 		if !ctdimages.IsIndexType(desc.MediaType) && !ctdimages.IsManifestType(desc.MediaType) && !ctdimages.IsConfigType(desc.MediaType) {
 			return nil, nil
 		}
-		if parts.Add(1) > maxMetadataParts {
+		mu.Lock()
+		defer mu.Unlock()
+		if parts++; parts > maxMetadataParts {
 			return nil, fmt.Errorf("the image has more than %d manifests and configurations for this platform: %w", maxMetadataParts, errs.Invalid)
 		}
-		return nil, s.checkMetadataSize(ctx, desc)
+		size, err := s.metadataSize(ctx, desc)
+		if bytes += size; err == nil && bytes > smallMetadataBytes && leave == nil {
+			leave, err = s.guard.largeMetadata.Enter(ctx, s.guard.payerOf(ctx).key)
+		}
+		return nil, err
+	}
+	return handle, func() {
+		mu.Lock()
+		defer mu.Unlock()
+		if leave != nil {
+			leave()
+		}
 	}
 }
 
-// checkMetadataSize returns errs.Invalid if a blob exceeds maxMetadataBytes.
-func (s *Store) checkMetadataSize(ctx context.Context, desc ocispec.Descriptor) error {
+// metadataSize returns the bytes of a blob, or errs.Invalid if they exceed maxMetadataBytes.
+func (s *Store) metadataSize(ctx context.Context, desc ocispec.Descriptor) (int64, error) {
 	size := desc.Size
 	if stored, err := s.client.ContentStore().Info(ctx, desc.Digest); err == nil { // only a download verifies desc.Size
 		size = stored.Size
 	}
 	if size < 0 || size > maxMetadataBytes {
-		return fmt.Errorf("the image's manifest or configuration has %d bytes, with %d bytes allowed: %w", size, maxMetadataBytes, errs.Invalid)
+		return 0, fmt.Errorf("the image's manifest or configuration has %d bytes, with %d bytes allowed: %w", size, maxMetadataBytes, errs.Invalid)
 	}
-	return nil
+	return size, nil
 }

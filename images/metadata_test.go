@@ -1,6 +1,7 @@
 package images_test
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"net/http"
@@ -9,7 +10,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/opencontainers/go-digest"
 	"github.com/opencontainers/image-spec/specs-go"
@@ -18,6 +21,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/containerizer/daemon/daemontest"
 	"mezzo/images"
+	"mezzo/internal/testenv"
 )
 
 // containerd keeps the list of layers in memory for each mention of a manifest or a configuration.
@@ -59,4 +63,47 @@ func TestRepeatedMetadata(t *testing.T) {
 			t.Errorf("%s: the pull ended with %v", tag, err)
 		}
 	}
+}
+
+// TestLargeMetadataTakesTurns starts pulls whose manifests are large, and whose blobs never arrive.
+func TestLargeMetadataTakesTurns(t *testing.T) {
+	t.Parallel()
+	var waiting sync.Map // the repositories whose blobs were asked for
+	registry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		repository := strings.Split(r.URL.Path, "/")[2]
+		if strings.Contains(r.URL.Path, "/blobs/") {
+			waiting.Store(repository, true)
+			<-r.Context().Done()
+			return
+		}
+		data, _ := json.Marshal(ocispec.Manifest{
+			Versioned: specs.Versioned{SchemaVersion: 2}, Annotations: map[string]string{"filler": strings.Repeat("x", 1<<20)},
+			Config: ocispec.Descriptor{MediaType: ocispec.MediaTypeImageConfig, Digest: digest.FromString(repository), Size: 100},
+		})
+		w.Header().Set("Content-Type", ocispec.MediaTypeImageManifest)
+		w.Header().Set("Content-Length", strconv.Itoa(len(data)))
+		_, _ = w.Write(data)
+	}))
+	t.Cleanup(registry.Close)
+	store := newStore(t, daemontest.Start(t).Client(), images.Config{MaxPulls: 9, StallTimeout: time.Hour})
+	pull := func(principal, repository string) context.CancelFunc {
+		ctx, cancel := context.WithCancel(t.Context())
+		go store.Ensure(ctx, registry.Listener.Addr().String()+"/"+repository, images.IfAbsent, images.Requester{Principal: principal}, nil)
+		return cancel
+	}
+	waits := func(repository string) func() bool {
+		return func() bool { _, ok := waiting.Load(repository); return ok }
+	}
+	endFirst := pull("greedy", "first")
+	testenv.Until(t, "the first pull holds its manifest", waits("first"))
+	pull("greedy", "second")
+	for _, other := range []string{"ann", "bob", "carl"} {
+		pull(other, other)
+		testenv.Until(t, "another tenant's pull goes on", waits(other))
+	}
+	if waits("second")() {
+		t.Error("two pulls of one tenant hold large manifests")
+	}
+	endFirst()
+	testenv.Until(t, "the second pull has its turn", waits("second"))
 }

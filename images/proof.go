@@ -80,7 +80,7 @@ func (s *Store) prove(ctx context.Context, job pullJob, r *witnessedResolver) er
 
 // ReaderAt implements content.Provider, for the metadata of the image.
 func (p *proof) ReaderAt(ctx context.Context, desc ocispec.Descriptor) (content.ReaderAt, error) {
-	if err := p.store.checkMetadataSize(ctx, desc); err != nil {
+	if _, err := p.store.metadataSize(ctx, desc); err != nil {
 		return nil, err
 	}
 	if _, err := p.checkBlob(ctx, desc); err != nil {

@@ -64,12 +64,10 @@ func (s *Store) pull(ctx context.Context, job pullJob, report func(Progress)) (i
 func (s *Store) pullWithRetries(ctx context.Context, job pullJob, report func(Progress)) (Image, error) {
 	retries := transfer.NewRetries(s.cfg.Backoff)
 	stored := int64(0)
-	ctx, cancel := outside(ctx, s.clusterRange)
-	defer cancel()
-	for requests := (&traffic{stall: s.cfg.StallTimeout}); ; requests = requests.next() {
+	for requests := s.newTraffic(ctx, job); ; requests = requests.next() {
 		img, downloads, err := s.pullOnce(ctx, job, requests, report)
-		if cause := context.Cause(ctx); err != nil && (errors.Is(cause, errInCluster) || errors.Is(cause, errMetadataService)) {
-			return Image{}, cause
+		if refusal := requests.fence.refused(); err != nil && refusal != nil {
+			return Image{}, refusal
 		}
 		if errors.Is(err, errs.Corrupt) {
 			return Image{}, errors.Join(err, downloads.abortPoisoned(ctx))
@@ -144,12 +142,14 @@ func (s *Store) pullOnce(
 	})
 	defer stop()
 
+	metadata, forget := s.limitMetadata()
+	defer forget()
 	resolver := &witnessedResolver{ResolverWithOptions: requests.resolver(hosts), witness: job.witness}
 	pulled, err := s.client.Pull(ctx, job.ref.name,
 		containerd.WithResolver(resolver),
 		containerd.WithPlatformMatcher(s.platform),
 		containerd.WithMaxConcurrentDownloads(maxConcurrentLayers),
-		containerd.WithImageHandler(s.limitMetadata()),
+		containerd.WithImageHandler(metadata),
 		containerd.WithImageHandler(ctdimages.HandlerFunc(t.Handle)),
 		containerd.WithPullLabels(map[string]string{labelRestricted: "true"}),
 		containerd.WithPullUnpack,

@@ -1,20 +1,52 @@
 package images
 
 import (
+	"cmp"
 	"context"
-	"errors"
+
 	"fmt"
+	"net"
+	"net/http"
 	"net/http/httptrace"
 	"net/netip"
+	"net/url"
+	"sync"
 
 	"mezzo/api/errs"
 	"mezzo/api/network/reach"
+	"mezzo/internal/liveness"
+	"mezzo/internal/localaddr"
 )
 
 var errInCluster = fmt.Errorf("an image can't come from an address of the cluster network: publish the registry's port, and use that: %w",
 	errs.Invalid)
 
-var errMetadataService = errors.New("the pull leads to a link-local address or a metadata service")
+// origin says who has chosen the server of a request.
+type origin int
+
+const (
+	byRegistry origin = iota // a token server, or the target of a redirect
+	byTenant                 // the registry in the image's name
+	byAdmin                  // a mirror, or a master with an uploaded image
+)
+
+// fence keeps one pull away from the addresses that its tenant's tasks can't reach. The agent is root, and a tenant's own
+// registry can name any URL as its source of tokens. It then receives the token that the agent finds there.
+//
+// The registry in the image's name may be on the agent's machine without a rule. The tenant can't choose the paths of those
+// requests. The pull may then go on to other paths at the same port, unless the name has also led to another machine.
+//
+// A fence is safe for concurrent use.
+type fence struct {
+	rules        reach.Rules
+	clusterRange func() netip.Prefix                   // may be nil
+	proxy        func(*http.Request) (*url.URL, error) // as in http.Transport
+
+	mu        sync.Mutex
+	ownPorts  map[uint16]bool // of the registry and its mirrors on this machine
+	elsewhere bool            // the registry's name has led to another machine
+	refusal   error           // the first
+}
 
 type reachKey struct{}
 
@@ -23,31 +55,37 @@ func withReach(ctx context.Context, rules reach.Rules) context.Context {
 	return context.WithValue(ctx, reachKey{}, rules)
 }
 
-// outside returns a context whose HTTP requests end with the cause errInCluster if they lead into the cluster network. The
-// agent is root, and would reach the tasks of all tenants there. A context covers the requests that containerd's client
-// sends with transports of its own, and all redirects.
-//
-// Requests to a metadata service end with errMetadataService, unless withReach's rules allow them. A tenant's registry can name
-// any URL as its source of tokens, and then receives the token that the agent finds there.
-func outside(ctx context.Context, clusterRange func() netip.Prefix) (context.Context, context.CancelFunc) {
+// newFence returns the fence for one pull in a context from withReach.
+func (s *Store) newFence(ctx context.Context) *fence {
 	rules, _ := ctx.Value(reachKey{}).(reach.Rules)
-	ctx, cancel := context.WithCancelCause(ctx)
-	refuses := func(address string) bool {
-		to, _ := netip.ParseAddrPort(address) // the zero value is in no range
-		addr := to.Addr().WithZone("").Unmap()
-		isMetadata := !reach.Rules{}.Decide(to, false).Allow // no other machine is closed by default
-		switch {
-		case clusterRange != nil && clusterRange().Contains(addr):
-			cancel(errInCluster)
-		case isMetadata && !rules.Decide(to, false).Allow:
-			target := reach.Target{Range: netip.PrefixFrom(addr, addr.BitLen()), Port: to.Port()}
-			cancel(fmt.Errorf("%w%s: %w", errMetadataService, rules.Fix(target.String()), errs.Invalid))
-		default:
-			return false
+	return &fence{rules: rules, clusterRange: s.clusterRange, proxy: http.ProxyFromEnvironment, ownPorts: make(map[uint16]bool)}
+}
+
+// refused returns why a request was refused, or nil. The error's class is errs.Invalid.
+func (f *fence) refused() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.refusal
+}
+
+// roundTrip sends a request with base, unless it leads to a closed address.
+func (f *fence) roundTrip(base http.RoundTripper, req *http.Request, chosen origin) (*http.Response, error) {
+	if proxy, _ := f.proxy(req); proxy != nil { // base reports an error
+		if err := f.checkName(req.Context(), req.URL, chosen); err != nil {
+			return nil, err
 		}
-		return true
+		return base.RoundTrip(req)
 	}
-	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+	ctx, cancel := context.WithCancelCause(req.Context()) // ends with the request's own context
+	refuses := func(address string) bool {
+		to, _ := netip.ParseAddrPort(address) // the address of a TCP connection is valid
+		err := f.check(to, chosen)
+		if err != nil {
+			cancel(err)
+		}
+		return err != nil
+	}
+	return base.RoundTrip(req.WithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		ConnectStart: func(network, address string) {
 			if network == "tcp" {
 				refuses(address)
@@ -58,5 +96,62 @@ func outside(ctx context.Context, clusterRange func() netip.Prefix) (context.Con
 				_ = got.Conn.Close() // nothing was written
 			}
 		},
-	}), func() { cancel(nil) }
+	})))
+}
+
+// checkName checks a URL that a proxy will connect to. It accepts a name that this machine can't resolve.
+func (f *fence) checkName(ctx context.Context, u *url.URL, chosen origin) error {
+	port := cmp.Or(u.Port(), map[string]string{"http": "80", "https": "443"}[u.Scheme])
+	found, _ := liveness.LookupHost(ctx, u.Hostname())
+	for _, addr := range found {
+		to, err := netip.ParseAddrPort(net.JoinHostPort(addr, port))
+		if err != nil {
+			return err
+		}
+		if err := f.check(to, chosen); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// check returns an error if the pull must not connect to a destination.
+func (f *fence) check(to netip.AddrPort, chosen origin) error {
+	to = netip.AddrPortFrom(to.Addr().WithZone("").Unmap(), to.Port())
+	isOwn, err := localaddr.Is(to.Addr())
+	if err != nil {
+		return err
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	err = f.decide(to, isOwn, chosen)
+	f.refusal = cmp.Or(f.refusal, err)
+	return err
+}
+
+func (f *fence) decide(to netip.AddrPort, isOwn bool, chosen origin) error {
+	addr := to.Addr()
+	if f.clusterRange != nil && f.clusterRange().Contains(addr) {
+		return errInCluster
+	}
+	if isOwn && chosen != byRegistry {
+		f.ownPorts[to.Port()] = true
+	}
+	f.elsewhere = f.elsewhere || chosen == byTenant && !isOwn
+
+	rule := f.rules.Decide(to, isOwn)
+	why, target := rule.Explain(to)
+	switch byDefault := rule == (reach.Rule{}); {
+	case chosen == byAdmin, isOwn && f.ownPorts[to.Port()] && !f.elsewhere && (byDefault || rule.Allow):
+		return nil
+	case rule.Allow && !f.rules.Open && rule.Port == 0 && (addr.IsLoopback() || addr.IsUnspecified()):
+		// A rule for all ports does not give tasks the machine's loopback either.
+		why, target = reach.Rule{}.Explain(to)
+	case rule.Allow:
+		return nil
+	}
+	if isOwn && !addr.IsGlobalUnicast() && !addr.IsLinkLocalUnicast() {
+		target = reach.Target{Host: true, Port: to.Port()}
+	}
+	return fmt.Errorf("the pull leads to %s, which %s%s: %w", to, why, f.rules.Fix(target.String()), errs.Invalid)
 }

@@ -23,7 +23,7 @@ type Requester struct {
 	Principal   string
 	Credentials Credentials
 	Masters     *Masters    // delivers the principal's uploads; nil: there are none
-	Reach       reach.Rules // decide only whether a pull may connect to a metadata service
+	Reach       reach.Rules // decide which servers a pull may connect to
 }
 
 // labelRestricted on an image's record in containerd means that only the readers in the labels of the record's target

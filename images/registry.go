@@ -51,7 +51,7 @@ func (s *Store) credentials(ctx context.Context, creds Credentials) (func(host s
 		return nil, err
 	}
 	return func(host string) (string, string, error) {
-		if host == "registry-1.docker.io" {
+		if host == dockerHubHost {
 			host = dockerHubKey
 		}
 		auth, err := lookup(host)
@@ -65,6 +65,9 @@ func (s *Store) credentials(ctx context.Context, creds Credentials) (func(host s
 		}
 	}, nil
 }
+
+// dockerHubHost is the server of the registry docker.io.
+const dockerHubHost = "registry-1.docker.io"
 
 // dockerHubKey is the key of Docker Hub's credentials in config.json.
 const dockerHubKey = "https://index.docker.io/v1/"

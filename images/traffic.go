@@ -24,12 +24,19 @@ import (
 // token servers. It ends those that stall. Once a server has failed, all further requests to it fail at
 // once, so that a silent mirror costs one timeout and not one for each layer.
 type traffic struct {
+	fence    *fence
+	upload   bool          // the servers are masters
 	stall    time.Duration // see Config.StallTimeout
 	earlier  []string      // the servers that failed in earlier attempts, the latest last
 	received atomic.Int64  // bytes of all bodies
 
 	mu       sync.Mutex
 	failures []serverFailure // at most one for each server, in the order of time
+}
+
+// newTraffic returns the traffic of a job's first attempt.
+func (s *Store) newTraffic(ctx context.Context, job pullJob) *traffic {
+	return &traffic{fence: s.newFence(ctx), upload: job.masters != nil, stall: s.cfg.StallTimeout}
 }
 
 // server is something that a pull sends requests to. It includes the hosts that it redirects to.
@@ -64,6 +71,10 @@ func (t *traffic) resolver(configured docker.RegistryHosts) remotes.ResolverWith
 				h.Client.Transport = w
 			}
 			w.server = server{h.Host + h.Path, i < len(hosts)-1}
+			w.chosen = byAdmin
+			if !t.upload && (h.Host == registry || h.Host == dockerHubHost) {
+				w.chosen = byTenant
+			}
 			client := *h.Client
 			client.Transport = w
 			hosts[i].Client = &client
@@ -73,7 +84,7 @@ func (t *traffic) resolver(configured docker.RegistryHosts) remotes.ResolverWith
 		})
 		return hosts, err
 	}})
-	return watchedResolver{r.(remotes.ResolverWithOptions), t}
+	return withoutLayerURLs{r.(remotes.ResolverWithOptions)}
 }
 
 // next returns the traffic for the attempt after this one.
@@ -84,7 +95,7 @@ func (t *traffic) next() *traffic {
 	for _, f := range t.failures {
 		earlier = append(slices.DeleteFunc(earlier, func(name string) bool { return name == f.name }), f.name)
 	}
-	return &traffic{stall: t.stall, earlier: earlier}
+	return &traffic{fence: t.fence, upload: t.upload, stall: t.stall, earlier: earlier}
 }
 
 // failureOf returns how s has failed, or nil.
@@ -132,6 +143,7 @@ func (t *traffic) cause(err error) (serverFailure, bool) {
 type watchedTransport struct {
 	traffic *traffic
 	server  server
+	chosen  origin // who has chosen server
 	base    http.RoundTripper
 }
 
@@ -141,7 +153,11 @@ func (w watchedTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 		return nil, failure
 	}
 	ctx, x := w.traffic.begin(req.Context(), s)
-	resp, err := w.base.RoundTrip(req.WithContext(ctx))
+	chosen := w.chosen
+	if req.Response != nil && !w.traffic.upload { // a redirect
+		chosen = byRegistry
+	}
+	resp, err := w.traffic.fence.roundTrip(w.base, req.WithContext(ctx), chosen)
 	if err != nil {
 		defer x.guard.Stop()
 		return nil, x.fail(err)
@@ -156,28 +172,15 @@ func (w watchedTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-// watchedResolver watches the layers that have their own URLs. containerd's client fetches them without
-// the registry's transport.
-type watchedResolver struct {
-	remotes.ResolverWithOptions
-	traffic *traffic
-}
+// withoutLayerURLs fetches all layers from the registry. A manifest can give a layer URLs of its own, which OCI has deprecated.
+// containerd's client would fetch them without the registry's transport, and so without a timeout or a fence.
+type withoutLayerURLs struct{ remotes.ResolverWithOptions }
 
-func (w watchedResolver) Fetcher(ctx context.Context, ref string) (remotes.Fetcher, error) {
-	base, err := w.ResolverWithOptions.Fetcher(ctx, ref)
+func (r withoutLayerURLs) Fetcher(ctx context.Context, ref string) (remotes.Fetcher, error) {
+	base, err := r.ResolverWithOptions.Fetcher(ctx, ref)
 	return remotes.FetcherFunc(func(ctx context.Context, desc ocispec.Descriptor) (io.ReadCloser, error) {
-		if len(desc.URLs) == 0 {
-			return base.Fetch(ctx, desc)
-		}
-		ctx, x := w.traffic.begin(ctx, server{name: "the URL of layer " + desc.Digest.String()})
-		body, err := base.Fetch(ctx, desc) // the first Read sends the request
-		if err != nil {
-			x.guard.Stop()
-			return nil, err
-		}
-		x.body = body
-		x.reader = x.guard.Reader(body)
-		return x, nil
+		desc.URLs = nil
+		return base.Fetch(ctx, desc)
 	}), err
 }
 

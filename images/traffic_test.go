@@ -113,8 +113,8 @@ func TestFailingServers(t *testing.T) {
 	t.Parallel()
 	daemon := daemontest.Start(t)
 	for name, tc := range map[string]struct {
-		registry, mirror, layerURL front
-		want                       string // a part of the error; "" for success
+		registry, mirror front
+		want             string // a part of the error; "" for success
 	}{
 		"silent once":          {registry: front{"", 1, silent}},
 		"stalled token":        {registry: front{"", 2, stalledToken}},
@@ -125,16 +125,11 @@ func TestFailingServers(t *testing.T) {
 		"trickling mirror":     {mirror: front{"/blobs/", always, trickle}},
 		"mirror without image": {registry: front{"/blobs/", 1, overloaded}, mirror: front{"", always, notFound}},
 		"no image anywhere":    {registry: front{"", always, notFound}, mirror: front{"", always, overloaded}, want: "no such image"},
-		"silent URL of layer":  {layerURL: front{"", 1, silent}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			reg := imagetest.NewRegistry(t)
-			var urls []string
-			if tc.layerURL.fault != nil { // later it answers 404, and the layer comes from the registry
-				urls = []string{"http://" + tc.layerURL.start(t, reg) + "/layer"}
-			}
-			pushRandom(t, reg, "app:1", urls...)
+			pushRandom(t, reg, "app:1")
 			host := tc.registry.start(t, reg)
 			cfg := images.Config{StallTimeout: 2 * time.Second, HostsDir: t.TempDir()}
 			if tc.mirror.fault != nil {

@@ -8,12 +8,11 @@ import (
 	"net"
 	"net/netip"
 	"net/url"
-	"slices"
 	"strconv"
 
 	"mezzo/api/errs"
-	"mezzo/api/network/reach"
 	"mezzo/internal/liveness"
+	"mezzo/internal/localaddr"
 )
 
 // A task on the host's network can connect to anything that its worker can, except to other tasks: see
@@ -45,10 +44,6 @@ func (w *worker) remoteAddresses(ctx context.Context, host, port string) ([]stri
 	if err != nil {
 		return nil, err
 	}
-	own, err := net.InterfaceAddrs()
-	if err != nil {
-		return nil, err
-	}
 	for _, text := range found {
 		addr, err := netip.ParseAddr(text)
 		if err != nil {
@@ -57,11 +52,10 @@ func (w *worker) remoteAddresses(ctx context.Context, host, port string) ([]stri
 		if w.ClusterRange.Contains(addr.WithZone("").Unmap()) {
 			return nil, errInCluster
 		}
-		ip := net.IP(addr.AsSlice())
-		isOwn := slices.ContainsFunc(own, func(a net.Addr) bool {
-			n, ok := a.(*net.IPNet)
-			return ok && n.IP.Equal(ip)
-		})
+		isOwn, err := localaddr.Is(addr)
+		if err != nil {
+			return nil, err
+		}
 		number, _ := strconv.ParseUint(port, 10, 16) // 0 if it is unknown
 		if err := w.checkReach(netip.AddrPortFrom(addr.WithZone("").Unmap(), uint16(number)), isOwn); err != nil {
 			return nil, err
@@ -85,15 +79,7 @@ func (w *worker) checkReach(to netip.AddrPort, isOwn bool) error {
 	if rule.Allow {
 		return nil
 	}
-	why := "is a link-local address or a metadata service"
-	target := reach.Target{Range: netip.PrefixFrom(addr, addr.BitLen()), Port: to.Port()}
-	switch {
-	case rule.Name != "":
-		why = "is denied by " + rule.Name
-	case !rule.Range.IsValid():
-		why = "belongs to the agent's machine"
-		target = reach.Target{Host: true, Port: to.Port()}
-	}
+	why, target := rule.Explain(to)
 	return closedError{addr, why, rules.Fix(target.String())}
 }
 

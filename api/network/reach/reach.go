@@ -1,5 +1,5 @@
 // Package reach decides which addresses outside the cluster network the tasks of a tenant may connect to. Package access
-// derives the Rules from the action reach_addresses. The agent's kernel and its fetcher both follow them. The package is pure.
+// derives the Rules from the action reach_addresses. The agent's kernel, its fetcher and its pulls follow them.
 //
 // There are three kinds of destinations:
 //
@@ -128,6 +128,18 @@ type Rule struct {
 	Target
 	Allow bool
 	Name  string // for messages, such as "rule 2 of reach_addresses"; empty for a default
+}
+
+// Explain says why r closes a destination, as the rest of a sentence about it. It also returns the target that opens it.
+func (r Rule) Explain(to netip.AddrPort) (why string, opens Target) {
+	opens = Target{Range: netip.PrefixFrom(to.Addr(), to.Addr().BitLen()), Port: to.Port()}
+	switch {
+	case r.Name != "":
+		return "is denied by " + r.Name, opens
+	case r.Range.IsValid():
+		return "is a link-local address or a metadata service", opens
+	}
+	return "belongs to the agent's machine", Target{Host: true, Port: to.Port()}
 }
 
 // Rules are those of one tenant. The zero value has only the defaults of a closed cluster.
