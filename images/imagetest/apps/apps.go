@@ -1,10 +1,10 @@
-// Package apps provides images of nginx, redis and PostgreSQL for tests, made from Debian's packages.
+// Package apps provides images of nginx, PostgreSQL, WordPress and other programs for tests, made from Debian's packages.
 //
 // They start as the well-known images do. An entry point runs as root, takes over the data
 // directory and drops to a user. nginx logs through links to /dev/stdout and /dev/stderr. Each
 // image also contains gosu, tini and dumb-init.
 //
-// The first use builds all images, which takes about two minutes and needs root and a Debian
+// The first use builds all images of a set, which takes minutes and needs root and a Debian
 // mirror. They stay in the user's cache directory, and are built again when their recipe changes.
 package apps
 
@@ -13,11 +13,11 @@ import (
 	"embed"
 	"encoding/json"
 	"fmt"
-	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"syscall"
 	"testing"
 
@@ -38,7 +38,15 @@ const (
 	Nginx    App = "nginx"    // port 80
 	Redis    App = "redis"    // port 6379; data in /data
 	Postgres App = "postgres" // port 5432; data in PostgresData; needs the variable POSTGRES_PASSWORD
+
+	MariaDB   App = "mariadb"   // port 3306; needs MYSQL_DATABASE, MYSQL_USER and MYSQL_PASSWORD
+	WordPress App = "wordpress" // port 80; needs WORDPRESS_DB_HOST, _NAME, _USER and _PASSWORD
+	RabbitMQ  App = "rabbitmq"  // ports 5672 and 15672; the login is guest:guest
+	PHP       App = "php"       // php-fpm on port 9000
 )
+
+// sets has the images that are built together. Only long tests need the second set.
+var sets = [][]App{{Nginx, Redis, Postgres}, {MariaDB, WordPress, RabbitMQ, PHP}}
 
 // PostgresData is the data directory of the Postgres image.
 const PostgresData = "/var/lib/postgresql/data"
@@ -61,6 +69,16 @@ var configs = map[App]v1.Config{
 		ExposedPorts: map[string]struct{}{"5432/tcp": {}}, Volumes: map[string]struct{}{PostgresData: {}},
 		Env: []string{"PGDATA=" + PostgresData, "LANG=C.UTF-8", "PATH=/usr/local/bin:/usr/lib/postgresql/15/bin:/usr/sbin:/usr/bin"},
 	},
+	MariaDB: {Entrypoint: []string{"entrypoint"}, Cmd: []string{"mariadbd"}, Volumes: map[string]struct{}{"/var/lib/mysql": {}}},
+	WordPress: {
+		Entrypoint: []string{"entrypoint"}, Cmd: []string{"apache2", "-DFOREGROUND"}, StopSignal: "SIGWINCH",
+		WorkingDir: "/var/www/html", Volumes: map[string]struct{}{"/var/www/html": {}},
+	},
+	RabbitMQ: {
+		Entrypoint: []string{"entrypoint"}, Cmd: []string{"rabbitmq-server"}, Volumes: map[string]struct{}{"/var/lib/rabbitmq": {}},
+		Env: []string{"HOME=/var/lib/rabbitmq", "LANG=C.UTF-8", "PATH=/usr/local/bin:/usr/lib/rabbitmq/bin:/usr/sbin:/usr/bin"},
+	},
+	PHP: {Entrypoint: []string{"entrypoint"}, Cmd: []string{"php-fpm", "--nodaemonize"}, StopSignal: "SIGQUIT", WorkingDir: "/var/www/html"},
 }
 
 // Image returns the reference of an app's OCI archive, as "file:///path". It builds the images if
@@ -69,21 +87,22 @@ func Image(tb testing.TB, app App) string {
 	tb.Helper()
 	testenv.NeedRoot(tb, "builds images from Debian's packages")
 	testenv.NeedProgram(tb, "mmdebstrap")
-	dir, err := cached()
+	set := sets[slices.IndexFunc(sets, func(set []App) bool { return slices.Contains(set, app) })]
+	dir, err := cached(set)
 	if err != nil {
-		tb.Fatalf("build the images of nginx, redis and postgres: %v", err)
+		tb.Fatalf("build the images %v: %v", set, err)
 	}
 	return "file://" + filepath.Join(dir, string(app)+".tar")
 }
 
-// cached returns the directory with the archives, and builds them if it does not exist. Other
+// cached returns the directory with the archives of a set, and builds them if it does not exist. Other
 // processes wait meanwhile.
-func cached() (string, error) {
+func cached(set []App) (string, error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		return "", err
 	}
-	cache = filepath.Join(cache, "mezzo", "test", "apps")
+	cache = filepath.Join(cache, "mezzo", "test", "apps", string(set[0]))
 	if err := os.MkdirAll(cache, 0o755); err != nil {
 		return "", err
 	}
@@ -95,7 +114,7 @@ func cached() (string, error) {
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
 		return "", err
 	}
-	hash, err := recipeHash()
+	hash, err := recipeHash(set)
 	if err != nil {
 		return "", err
 	}
@@ -103,28 +122,31 @@ func cached() (string, error) {
 	if _, err := os.Stat(dir); err == nil {
 		return dir, nil
 	}
-	return dir, build(filepath.Join(cache, "build"), dir)
+	return dir, build(filepath.Join(cache, "build"), dir, set)
 }
 
-// recipeHash returns a short hash of the scripts and the configurations.
-func recipeHash() (string, error) {
+// recipeHash returns a short hash of the scripts and the configurations of a set.
+func recipeHash(set []App) (string, error) {
 	h := sha256.New()
-	if err := json.NewEncoder(h).Encode(configs); err != nil {
-		return "", err
-	}
-	err := fs.WalkDir(scripts, ".", func(path string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() {
-			return err
+	files := []string{"layers.sh"}
+	for _, app := range set {
+		files = append(files, "entrypoints/"+string(app)+".sh")
+		if err := json.NewEncoder(h).Encode(configs[app]); err != nil {
+			return "", err
 		}
-		text, err := scripts.ReadFile(path)
+	}
+	for _, file := range files {
+		text, err := scripts.ReadFile(file)
+		if err != nil {
+			return "", err
+		}
 		h.Write(text)
-		return err
-	})
-	return fmt.Sprintf("%.6x", h.Sum(nil)), err
+	}
+	return fmt.Sprintf("%.6x", h.Sum(nil)), nil
 }
 
 // build creates the archives in the scratch directory work, and moves them to dir when all are complete.
-func build(work, dir string) error {
+func build(work, dir string, set []App) error {
 	if err := os.RemoveAll(work); err != nil {
 		return err
 	}
@@ -133,6 +155,9 @@ func build(work, dir string) error {
 		return err
 	}
 	cmd := exec.Command("unshare", "--mount", "bash", "layers.sh")
+	for _, app := range set {
+		cmd.Args = append(cmd.Args, string(app))
+	}
 	cmd.Dir = work
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("layers.sh: %w\n%s", err, out[max(0, len(out)-4096):])
@@ -141,9 +166,9 @@ func build(work, dir string) error {
 	if err := os.Mkdir(out, 0o755); err != nil {
 		return err
 	}
-	for app, config := range configs {
+	for _, app := range set {
 		name := string(app)
-		img, err := assemble(config, filepath.Join(work, "base.tgz"), filepath.Join(work, name+".tgz"))
+		img, err := assemble(configs[app], filepath.Join(work, "base.tgz"), filepath.Join(work, name+".tgz"))
 		if err != nil {
 			return err
 		}
