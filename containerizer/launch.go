@@ -455,7 +455,7 @@ func chownSandbox(s *Spec, opened sources, acct account) error {
 		if !within(m.Source, dir) && !m.Secret {
 			continue
 		}
-		if err := errors.Join(chownSource(opened[i], acct), shareSecret(opened[i], acct)); err != nil {
+		if err := errors.Join(chownSource(opened[i], ownerOf(m, acct)), chmodSecret(opened[i], acct)); err != nil {
 			return err
 		}
 	}

@@ -1,6 +1,7 @@
 package containerizer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -68,13 +69,26 @@ func mkdirAllFor(root *os.Root, name string, acct account) error {
 	return nil
 }
 
-// shareSecret lets all users of a container read a secret file if the container starts as root. Its entry
-// point may drop to another user, and can't hand over a read-only file. Only the container sees the file.
-func shareSecret(f source, acct account) error {
-	if !f.Secret || acct.UID != 0 {
+// ownerOf returns the owner that the source of m should have in a container that runs as acct.
+func ownerOf(m Mount, acct account) account {
+	acct.UID = *cmp.Or(m.Access.UID, &acct.UID)
+	acct.GID = *cmp.Or(m.Access.GID, &acct.GID)
+	return acct
+}
+
+// chmodSecret gives a secret file its mode. Without one, all users of the container may read the file if it has another
+// owner, or if the container starts as root: its entry point may drop to another user, and can't hand over a read-only
+// file. Only the container sees the file.
+func chmodSecret(f source, acct account) error {
+	switch {
+	case !f.Secret:
 		return nil
+	case f.Access.Mode != nil:
+		return os.Chmod(f.procPath(), fs.FileMode(*f.Access.Mode).Perm())
+	case acct.UID == 0 || f.Access.UID != nil || f.Access.GID != nil:
+		return os.Chmod(f.procPath(), 0o444)
 	}
-	return os.Chmod(f.procPath(), 0o444)
+	return nil
 }
 
 // shareOutput lets all users of a container open /dev/stdout and /dev/stderr. pid is its first process,

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"mezzo/api/ids"
+	"mezzo/api/labels"
 	"mezzo/containerizer"
 	"mezzo/internal/testenv"
 )
@@ -29,6 +30,7 @@ func TestSecretFile(t *testing.T) {
 			// fails, and "empty" for the empty secret. It then waits for the file "done", which the
 			// test creates after the restart, and prints the value again.
 			s := b.spec(t, `cd "$DIR"; stat -c %a-%u keys/db; cat keys/db; echo x 2>/dev/null > keys/db || echo
+				stat -c %a-%u-%g keys/own keys/run; keys/run
 				test -s keys/empty || echo empty; touch ready; while ! test -e done; do sleep 0.1; done; cat keys/db`)
 			dir := containerizer.SandboxPath
 			s.Image = image
@@ -39,6 +41,11 @@ func TestSecretFile(t *testing.T) {
 			s.Mounts = []containerizer.Mount{
 				{Target: dir + "/keys/db", Secret: true, Content: []byte(value), ReadOnly: true},
 				{Target: dir + "/keys/empty", Secret: true, ReadOnly: true},
+				{Target: dir + "/keys/own", Secret: true, ReadOnly: true, Access: labels.FileAccess{UID: new(uint32(999))}},
+				{
+					Target: dir + "/keys/run", Secret: true, Content: []byte("#!/bin/sh\necho ran"), ReadOnly: true,
+					Access: labels.FileAccess{GID: new(uint32(998)), Mode: new(uint32(0o550))},
+				},
 			}
 			if _, err := b.Launch(t.Context(), s); err != nil {
 				t.Fatal(err)
@@ -69,7 +76,7 @@ func TestSecretFile(t *testing.T) {
 			if _, err := b.Wait(t.Context(), s.ID); err != nil {
 				t.Fatal(err)
 			}
-			if got := output(t, s, "stdout"); got != "400-1234\n"+value+"\nempty\n"+value {
+			if got := output(t, s, "stdout"); got != "400-1234\n"+value+"\n444-999-1234\n550-1234-998\nran\nempty\n"+value {
 				t.Errorf("the container reads %q, %q", got, output(t, s, "stderr"))
 			}
 			if err := b.Destroy(t.Context(), s.ID); err != nil {

@@ -253,6 +253,9 @@ func (s source) clone() (*os.File, error) {
 	if s.ReadOnly {
 		attr.Attr_set |= unix.MOUNT_ATTR_RDONLY
 	}
+	if mode := s.Access.Mode; s.Secret && mode != nil && *mode&0o111 != 0 {
+		attr.Attr_clr |= unix.MOUNT_ATTR_NOEXEC
+	}
 	if !s.Secret { // secrets are on a tmpfs, which Linux before 6.3 can't idmap
 		s.users.mapMount(&attr)
 	}

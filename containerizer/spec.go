@@ -7,6 +7,7 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"mezzo/api/ids"
+	"mezzo/api/labels"
 	"mezzo/api/network/reach"
 	"mezzo/containerizer/tasknet"
 	"mezzo/images"
@@ -135,6 +136,7 @@ type Mount struct {
 	// read. Source is empty. Launch does not write Content to a disk.
 	Secret  bool
 	Content []byte
+	Access  labels.FileAccess // the owner and the mode of that file
 
 	// Bundle is the digest of a bundle that Spec.Principal has uploaded, which is mounted read-only. Source is
 	// empty. Seed is the reference of a bundle that fills the whole named or persistent volume at Source, if that is new.

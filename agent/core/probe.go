@@ -21,6 +21,7 @@ func (e *taskEntry) setUpProbes() {
 	e.container.ports = newPortWatch(e.info)
 	if e.checks().GetHealthCheck() != nil {
 		e.probes.SetStartInterval(launch.HealthStartInterval(e.info))
+		e.probes.SetPatience(e.info.GetLabels())
 	}
 	if e.imageCheck != nil {
 		e.probes.BeginUnhealthy()

@@ -162,6 +162,9 @@ func buildPlan(t Task, limits isolator.Limits) (Plan, error) {
 	if err := applyContainer(&p, t.Info.GetContainer()); err != nil {
 		return Plan{}, err
 	}
+	if err := applyFileAccess(&p, t.Info.GetLabels()); err != nil {
+		return Plan{}, err
+	}
 	if err := addPersistentVolumes(&p, t); err != nil {
 		return Plan{}, err
 	}

@@ -1,8 +1,12 @@
 package launch
 
 import (
+	"slices"
+
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/secrets"
+	"mezzo/containerizer"
 )
 
 // secretValue looks up s among the values that came with the task. A nil map means that the values
@@ -33,4 +37,24 @@ func variableValue(v *v1.Environment_Variable, values secrets.Values) (string, e
 	default:
 		return "", unsupported("type %s is not known", v.GetType())
 	}
+}
+
+// applyFileAccess gives the secret files of a plan the owners and modes that the task's labels name.
+func applyFileAccess(p *Plan, l *v1.Labels) error {
+	for _, label := range l.GetLabels() {
+		if label.GetKey() != labels.File {
+			continue
+		}
+		access, name, err := labels.ParseFile(label.GetValue())
+		if err != nil {
+			return err
+		}
+		target, err := volumeTarget(&p.Spec, name)
+		i := slices.IndexFunc(p.Spec.Mounts, func(m containerizer.Mount) bool { return m.Secret && m.Target == target })
+		if err != nil || i < 0 {
+			return invalid("label %s: the task has no secret volume at %.100q", labels.File, name)
+		}
+		p.Spec.Mounts[i].Access = access
+	}
+	return nil
 }

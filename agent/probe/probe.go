@@ -95,6 +95,10 @@ type Health struct {
 	failures    int       // consecutive failures, excluding those ignored in the grace period
 	// startInterval replaces a longer Config.Interval after a failure that the grace period excuses; 0: it does not.
 	startInterval time.Duration
+
+	passed   bool          // an attempt has succeeded
+	patience time.Duration // no failure kills the task for this time after started, unless passed is set
+	keep     bool          // no failure ever kills the task
 }
 
 // NewHealth returns a health check that is idle until Start or Resume is called.
@@ -110,6 +114,7 @@ func (h *Health) Start(now time.Time) {
 // the framework, or nil if there was none.
 func (h *Health) Resume(now time.Time, reported *bool) {
 	h.started, h.healthKnown = now, reported != nil
+	h.passed = h.passed || reported != nil && *reported
 	if reported != nil && !*reported {
 		h.failures = 1 // so that the next success counts as a change, and is reported
 	}
@@ -133,6 +138,7 @@ func (h *Health) Result(now time.Time, number uint64, ok bool) Verdict {
 	if ok {
 		changed := !h.healthKnown || h.failures > 0
 		h.healthKnown, h.failures = true, 0
+		h.passed = true
 		return Verdict{Report: changed, Healthy: true}
 	}
 	inGracePeriod := h.cfg.Grace > 0 && now.Sub(h.started) <= h.cfg.Grace
@@ -144,7 +150,8 @@ func (h *Health) Result(now time.Time, number uint64, ok bool) Verdict {
 	}
 	h.healthKnown = true
 	h.failures++
-	return Verdict{Report: true, Kill: h.failures >= h.cfg.MaxFailures}
+	spared := h.keep || !h.passed && now.Sub(h.started) < h.patience
+	return Verdict{Report: true, Kill: h.failures >= h.cfg.MaxFailures && !spared}
 }
 
 // Failures returns the number of consecutive failures, excluding those ignored in the grace period.

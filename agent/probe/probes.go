@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 )
 
@@ -44,6 +45,12 @@ func ForTask(info *v1.TaskInfo) (p Probes) {
 // SetStartInterval sets the wait between health checks until the first result counts. 0 keeps the normal interval. The
 // task must have a health check.
 func (p *Probes) SetStartInterval(d time.Duration) { p.health.startInterval = d }
+
+// SetPatience applies the labels labels.StartPatience and labels.KeepUnhealthy of a task, which must have a health check.
+func (p *Probes) SetPatience(l *v1.Labels) {
+	p.health.patience, _ = time.ParseDuration(labels.Value(l, labels.StartPatience)) // 0 after an error
+	p.health.keep = labels.Value(l, labels.KeepUnhealthy) == "true"
+}
 
 // BeginUnhealthy makes the task's statuses say that it is unhealthy until its health check passes. That shows a
 // framework that there is a check, if the framework did not set it itself.
@@ -139,6 +146,9 @@ func (p *Probes) Result(now time.Time, kind Kind, number uint64, o Outcome) *Upd
 		update := &Update{Reason: v1.TaskStatus_REASON_TASK_HEALTH_CHECK_STATUS_UPDATED, Message: o.Why, Kill: v.Kill}
 		if v.Kill {
 			update.Message = fmt.Sprintf("Killed because its health check failed %d times in a row: %s", p.health.Failures(), o.Why)
+		}
+		if v.Kill && !p.health.passed && p.health.patience > 0 {
+			update.Message += "; it has never passed, so set start_period if the task needs longer to start"
 		}
 		return update
 	case kind == GeneralCheck && p.check != nil:

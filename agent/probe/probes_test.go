@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 )
 
@@ -93,6 +94,51 @@ func TestStartInterval(t *testing.T) {
 		p.Describe(s)
 		if s.Healthy == nil || s.GetHealthy() != attempt.ok {
 			t.Errorf("after %v: got the status {%v}, want healthy: %v", attempt.at, s, attempt.ok)
+		}
+	}
+}
+
+// TestPatience checks when failed checks kill a task that may be slow to start. Docker never kills one.
+func TestPatience(t *testing.T) {
+	for _, c := range []struct {
+		key, value string
+		results    string // one attempt each second: + passes, - fails, and r is a restart of the agent
+		killedAt   int    // the index of the attempt; -1 for none
+	}{
+		{"other", "1h", "------", 1},
+		{labels.StartPatience, "4s", "------", 4},
+		{labels.StartPatience, "1h", "-----+---", 7},
+		{labels.StartPatience, "1h", "---r-----", -1},
+		{labels.StartPatience, "1h", "-+r---", 4},
+		{labels.StartPatience, labels.Forever.String(), "------", -1},
+		{labels.KeepUnhealthy, "true", "--+-----", -1},
+	} {
+		create := func() Probes {
+			p := ForTask(&v1.TaskInfo{HealthCheck: &v1.HealthCheck{
+				DelaySeconds: new(0.0), IntervalSeconds: new(1.0), GracePeriodSeconds: new(0.0), ConsecutiveFailures: new(uint32(2)),
+			}})
+			p.SetPatience(&v1.Labels{Labels: []*v1.Label{{Key: &c.key, Value: &c.value}}})
+			return p
+		}
+		p, killedAt := create(), -1
+		p.Start(epoch)
+		for i, result := range c.results {
+			now := epoch.Add(time.Duration(i) * time.Second)
+			if result == 'r' {
+				s := &v1.TaskStatus{}
+				p.Describe(s)
+				p = create()
+				p.Restore(s)
+				p.Resume(now)
+			}
+			p.Due(now, func(k Kind, a Attempt) {
+				if u := p.Result(now, k, a.Number, Outcome{Done: true, OK: result == '+'}); u != nil && u.Kill && killedAt < 0 {
+					killedAt = i
+				}
+			})
+		}
+		if killedAt != c.killedAt {
+			t.Errorf("%s=%s, %s: killed at attempt %d, want %d", c.key, c.value, c.results, killedAt, c.killedAt)
 		}
 	}
 }

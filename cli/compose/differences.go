@@ -41,10 +41,11 @@ var differences = []difference{
 	},
 	{
 		id: "unhealthy-tasks", reason: ofCluster,
-		docker:  "an unhealthy container keeps running, and keeps its traffic",
-		mezzo:   "a task that turns unhealthy gets no traffic, and is replaced",
-		advice:  "this also holds for the image's check; `healthcheck: {disable: true}` switches that off",
-		applies: func(s *service) bool { return s.out.Job == nil && (s.task.Health == nil || !s.task.Health.Disabled) },
+		docker: "an unhealthy container keeps running, and keeps its traffic",
+		mezzo:  "a task that turns unhealthy gets no traffic, and is replaced",
+		advice: "this also holds for the image's check; `healthcheck: {disable: true}` switches that off. " +
+			"A [slow first start](services.md#a-slow-first-start) may finish",
+		applies: func(s *service) bool { return !s.out.OneShot() && (s.task.Health == nil || !s.task.Health.Disabled) },
 	},
 	{
 		id: "own-files", reason: ofCluster,
@@ -58,7 +59,7 @@ var differences = []difference{
 		docker:  "`up` stops the old containers, starts the new ones, and leaves them if they fail",
 		mezzo:   "an update replaces tasks in turns, may run old and new side by side, and is rolled back if it fails",
 		advice:  "[`deploy.update_config`](services.md#how-an-update-works) changes this",
-		applies: func(s *service) bool { return s.out.Job == nil },
+		applies: func(s *service) bool { return !s.out.OneShot() },
 	},
 	{
 		id: "uploaded-paths", reason: ofCluster,

@@ -102,8 +102,8 @@ var serviceRules = []rule{
 	{"volumes.image", Refused, "images can't be mounted; copy the files into the service's image"},
 	{"configs configs.source configs.target configs.mode", Honoured, "a read-only file; a change to it is a new version"},
 	{"secrets secrets.source secrets.target", Honoured, "a file in memory, by default in `/run/secrets`"},
-	{"configs.uid configs.gid", Adapted, "no effect: every user of the container can read the file"},
-	{"secrets.uid secrets.gid secrets.mode", Adapted, "no effect: the file is read-only, and the container's user can read it"},
+	{"configs.uid configs.gid secrets.uid secrets.gid secrets.mode", Honoured,
+		"also for a `file`, for which Docker Compose ignores them. The file stays read-only. A config may then have up to 64 KiB"},
 
 	{"privileged cap_add cap_drop devices security_opt sysctls userns_mode ipc cgroup isolation runtime", Honoured,
 		"as [options of docker run](docker.md#options); some need [permissions](security.md)"},
@@ -131,7 +131,8 @@ var serviceRules = []rule{
 		"replicas follow the CPU usage, in percent of the reserved CPUs. Default: 70"},
 	{"x-mezzo.max_unavailable", Honoured, "replicas that drain and maintenance may take away at once. Default: 1"},
 	{"x-mezzo.at_most_once", Honoured,
-		"`true` starts no second task while the first [may still run](faults.md#a-dead-machine). Default: `true` with a device"},
+		"`true` starts no second task while the first [may still run](faults.md#a-dead-machine). " +
+			"Default: `true` with a device or `restart: \"no\"`"},
 	{"x-mezzo.update_deadline", Honoured, "an update fails after this time without progress. Default: `10m`"},
 	{"x-mezzo.disk", Honoured, "reserves and limits the disk space of a task, such as `10g`"},
 	{"x-mezzo.revocable", Honoured, "`true` uses [idle CPUs or memory](oversubscription.md) of other tasks, which may take them back"},

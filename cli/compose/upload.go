@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"cmp"
 	"io/fs"
 	"path"
 	"slices"
@@ -14,11 +15,11 @@ import (
 
 // upload is a read-only mount of files from the user's machine.
 type upload struct {
-	key        string // the key that asks for it, for notes
-	target     string
-	path       string // of a local file or directory; empty if the file is content
-	content    string
-	executable bool // the file must be executable, whatever its mode is here
+	key     string // the key that asks for it, for notes
+	target  string
+	path    string // of a local file or directory; empty if the file is content
+	content string
+	mode    fs.FileMode // of a single file; 0 keeps the mode of path
 }
 
 // isFile reports whether u mounts one file.
@@ -39,13 +40,10 @@ func (s *service) packUploads() {
 }
 
 func (s *service) pack(u upload, others []spec.Mount) (*bundle.Archive, error) {
-	if u.path != "" && !u.executable {
+	if u.path != "" && u.mode == 0 {
 		return bundle.Pack(u.path, s.mountPoints(u.target, others))
 	}
-	content, mode := []byte(u.content), fs.FileMode(0o444)
-	if u.executable {
-		mode = 0o555
-	}
+	content, mode := []byte(u.content), cmp.Or(u.mode, 0o444)
 	if u.path != "" {
 		var err error
 		if content, err = readFile(u.path, uploads.MaxBundleBytes); err != nil {

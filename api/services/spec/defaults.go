@@ -34,7 +34,7 @@ func (s *Service) setPolicies() {
 		s.DependsOn[i].Until = cmp.Or(s.DependsOn[i].Until, Started)
 	}
 	order := StartFirst
-	if s.Task.Exclusive() || s.forbidsOverlap() {
+	if s.Task.Exclusive() || s.forbidsOverlap() || s.OneShot() && s.Job == nil {
 		order = StopFirst
 	}
 	s.Update.setDefaults(order, Rollback)

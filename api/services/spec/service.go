@@ -29,7 +29,7 @@ type Service struct {
 	// MaxUnavailable is the most replicas that drain and maintenance may take away at once. Default: 1.
 	MaxUnavailable int `json:"max_unavailable,omitempty"`
 	// AtMostOnce forbids a second task for a replica, or for a job, while the first may still run on a silent agent.
-	// Default: true if the task has a device. A task that writes to a volume never gets a second one.
+	// Default: true if the task has a device, or is never restarted. A task that writes to a volume never gets a second one.
 	AtMostOnce *bool `json:"at_most_once,omitempty"`
 	// DependsOn orders the first start and updates, but not recovery. It is sorted, and has no cycles.
 	DependsOn []Dependency `json:"depends_on,omitempty"`
@@ -72,8 +72,13 @@ func (s *Service) IsAtMostOnce() bool {
 	if s.AtMostOnce != nil {
 		return *s.AtMostOnce
 	}
-	return s.Task.Size.Scalars["gpus"] > 0 || slices.ContainsFunc(s.Task.Options, func(o Option) bool { return o.Key == "device" })
+	return s.OneShot() && s.Job == nil ||
+		s.Task.Size.Scalars["gpus"] > 0 || slices.ContainsFunc(s.Task.Options, func(o Option) bool { return o.Key == "device" })
 }
+
+// OneShot reports whether the command must not start again unless the user asks for it: s is a job, or is never
+// restarted. The scheduler does not move such a task, does not kill it for its health, and no rollback repeats it.
+func (s *Service) OneShot() bool { return s.Job != nil || s.Restart.Condition == Never }
 
 // forbidsOverlap reports whether the user has set AtMostOnce, which also rules out updates that start first.
 func (s *Service) forbidsOverlap() bool { return s.AtMostOnce != nil && *s.AtMostOnce }
@@ -171,7 +176,7 @@ const (
 )
 
 // Restart says when a task of a service that has ended is replaced. A task that the cluster lost or moved
-// is always replaced. Jobs use only Delay; see Job.Retries.
+// is replaced, unless the condition is Never. Jobs use only Delay; see Job.Retries.
 type Restart struct {
 	// Condition defaults to Always, and for jobs to OnFailure.
 	Condition Condition `json:"condition,omitempty"`
@@ -199,8 +204,8 @@ type Update struct {
 	Parallelism int `json:"parallelism,omitempty"`
 	// Delay is the wait between two batches.
 	Delay Duration `json:"delay,omitempty"`
-	// Order defaults to StartFirst, or to StopFirst if Task.Exclusive. StartFirst is invalid with a writable volume,
-	// and if Service.AtMostOnce is set to true.
+	// Order defaults to StartFirst, or to StopFirst if Task.Exclusive or if the task is never restarted. StartFirst is
+	// invalid with a writable volume, and if Service.AtMostOnce is set to true.
 	Order Order `json:"order,omitempty"`
 	// Monitor is how long a new task must stay up, and healthy if it has a check, to count as good. Default: 5s.
 	Monitor Duration `json:"monitor,omitempty"`

@@ -3,6 +3,8 @@ package spec
 import (
 	"slices"
 	"strings"
+
+	"mezzo/api/labels"
 )
 
 // Task is everything that a replica is launched with. It becomes a DOCKER container, unless HostFiles is set.
@@ -210,6 +212,8 @@ const (
 type SecretFile struct {
 	Target string `json:"target"`
 	Secret Secret `json:"secret"`
+	// Access has the file's owner and mode. The file is read-only with any mode.
+	Access labels.FileAccess `json:"access,omitzero"`
 }
 
 // Volumes returns the names of the volumes that t mounts, sorted and without duplicates.

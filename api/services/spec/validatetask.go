@@ -223,6 +223,8 @@ func (c *checker) checkMounts(t *Task, volumes map[string]bool) {
 	}
 	for i := range t.SecretFiles {
 		target("secret_files", t.SecretFiles[i].Target)
+		c.require(t.SecretFiles[i].Access.Valid(), "secret_files", "%.100s: its mode must be at most 0777, and its IDs less than 2^31",
+			t.SecretFiles[i].Target)
 		c.checkSecret("secret_files", t.SecretFiles[i].Target, &t.SecretFiles[i].Secret)
 	}
 }

@@ -140,7 +140,8 @@ func proposeRun(p *proposal, s *service) {
 	}
 }
 
-// proposeRestart restarts the selected services, and those that follow them. A job runs again only if it was named.
+// proposeRestart restarts the selected services, and those that follow them. A job, or another one-shot
+// command that has completed, runs again only if it was named.
 func proposeRestart(p *proposal, all, selected []*service, named bool) {
 	if named && selected[0].current.spec.Job != nil {
 		proposeRun(p, selected[0])
@@ -148,7 +149,8 @@ func proposeRestart(p *proposal, all, selected []*service, named bool) {
 	}
 	replaced := map[string]bool{}
 	for _, s := range selected {
-		replaced[s.Name] = s.current.spec.Job == nil
+		completed := s.current.spec.OneShot() && s.status().summarize() == api.Completed
+		replaced[s.Name] = s.current.spec.Job == nil && (named || !completed)
 	}
 	var specs []spec.Service
 	for _, s := range all {
@@ -188,7 +190,7 @@ func proposeRollback(p *proposal, selected []*service, number uint64) {
 		} else if v.Family == s.current.Family && v.spec.Job == nil {
 			change.Action, change.Notes = api.Resize, []string{resizeNote}
 		}
-		if v.spec.Job != nil && v.schedule == nil {
+		if hasRun(s, v, true /* asked */) {
 			change.Notes = []string{"does not run again"}
 		}
 		if v.excess != nil {
@@ -203,6 +205,7 @@ func proposeRollback(p *proposal, selected []*service, number uint64) {
 			s.saveVersion(v)
 			s.begin(v, s.current.spec.Rollback)
 			s.Rollout.Released = true
+			s.Rollout.Returns = true
 			if v.spec.Job != nil {
 				s.Job.Template = v.Template
 				s.markStable()

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"strings"
 
+	"mezzo/api/labels"
 	"mezzo/api/readable"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
@@ -65,6 +66,9 @@ func fieldsOf(s *spec.Service) map[string]field {
 	}
 	for _, f := range s.Task.SecretFiles {
 		fields["secret_files."+f.Target] = field{f.Secret.Name + " " + f.Secret.Key, true}
+		if f.Access != (labels.FileAccess{}) {
+			fields["secret_files."+f.Target+".uid:gid:mode"] = field{text: f.Access.String()}
+		}
 	}
 	for _, m := range s.Task.Mounts {
 		flatten(fields, "mounts."+m.Target, encode(m))

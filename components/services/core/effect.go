@@ -83,6 +83,8 @@ type Launch struct {
 	Existing []string
 	// Moves is set if the core moves the task off a draining agent. Give it the label labels.DrainNotice.
 	Moves bool
+	// Patience is the value for the label labels.StartPatience.
+	Patience time.Duration
 	// Pull is set if the task must only get the image onto the agent. It must run nothing, and end with an exit code.
 	Pull bool
 	// OneOff is set for the task of a one-off job. Project is empty then.

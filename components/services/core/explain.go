@@ -163,7 +163,7 @@ func (s status) explainSlots() string {
 	case unready != nil && unready.Frozen:
 		return fmt.Sprintf("task on %s is frozen, because it was filling the disk: make room, or set x-mezzo.disk", unready.Host)
 	case unready != nil && unready.State == v1.TaskState_TASK_RUNNING && !unready.Proven:
-		return fmt.Sprintf("task on %s has not passed its health check yet", unready.Host)
+		return checkText(unready)
 	case unready != nil && unready.State == v1.TaskState_TASK_RUNNING:
 		return fmt.Sprintf("task on %s is not healthy", unready.Host)
 	case unready != nil && unready.slot.Failures > 0 && unready.progress == "":

@@ -104,6 +104,7 @@ func parseService(text string) spec.Service {
 			"replicas":  func() { s.Replicas = n },
 			"global":    func() { s.Global, s.Replicas = true, 0 },
 			"check":     func() { s.Task.Health = &spec.Health{TCPPort: 80} },
+			"strict":    func() { s.Task.Health = &spec.Health{TCPPort: 80, Retries: 1, StartPeriod: d} }, // it gives up after 10 s
 			"cpus":      func() { s.Task.Size.CPUMilli = 1000 * int64(n) },
 			"mem":       func() { s.Task.Size.MemMB, s.Task.Size.MemLimitMB = int64(n), int64(n) },
 			"limit":     func() { s.Task.Size.MemLimitMB = int64(n) },

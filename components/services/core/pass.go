@@ -98,6 +98,9 @@ func (p *pass) settleSlot(sl *slot) want {
 	if v != nil && v.Template != sl.Template {
 		sl.Template, sl.Failures, sl.NotBefore, sl.Done = v.Template, 0, time.Time{}, ""
 		sl.Probation = 0
+		if r := &p.Rollout; r.Back || r.Returns || v != p.current {
+			sl.Done = earlierEnd(sl, v, r.Returns)
+		}
 	}
 	keeper, old := p.sort(sl)
 	if u := sl.pull; u != nil && (keeper != nil || old != u.old || v == nil || v.Template != u.version.Template || p.blocked() != "" ||

@@ -414,7 +414,7 @@ func (sl *slot) launch(n *node) {
 	n.launches = append(n.launches, Launch{
 		Task: t.ID, Project: s.Project, Spec: w.version.spec, Version: t.Version, Slot: sl.Number, Run: sl.Run,
 		Size: showSize(w.size, &w.version.spec.Task.Size), Existing: t.placeVolumes(), Moves: w.version.movable(),
-		Grant: w.version.Grant.grant, Replicas: countOf(sl, w.version),
+		Grant: w.version.Grant.grant, Patience: patienceFor(s, w.version), Replicas: countOf(sl, w.version),
 	})
 	if s.OneOff != nil {
 		oneOff{s}.launched(&n.launches[len(n.launches)-1], n)

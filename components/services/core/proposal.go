@@ -64,6 +64,7 @@ func (p *proposal) warn(format string, args ...any) {
 // add adds a change. step is nil if there is nothing to do.
 func (p *proposal) add(change api.Change, step func()) {
 	p.plan.Changes = append(p.plan.Changes, change)
+	warnOfInitializing(p, change)
 	if step != nil {
 		p.steps = append(p.steps, step)
 	}

@@ -33,6 +33,7 @@ type rollout struct {
 	Replaces bool `json:"replaces,omitempty"` // it replaces tasks of a version that has worked
 	Released bool `json:"released,omitempty"` // the dependencies are met
 	Back     bool `json:"back,omitempty"`     // it has failed, and returns to the stable version
+	Returns  bool `json:"returns,omitempty"`  // a user has asked for this return to an earlier version
 	Paused   bool `json:"paused,omitempty"`   // it has failed, and gives no more turns
 	Cramped  bool `json:"cramped,omitempty"`  // a slot found no room to start first
 }
@@ -266,7 +267,7 @@ func (s *service) judge() {
 	switch {
 	case hopeless && (!r.Replaces || n.outdated == 0 && n.inFlight == 0):
 		s.finish(api.GaveUp, s.status().lastFailure())
-	case s.blocked() != "" || !s.reached(from.Add(r.Policy.Deadline.D())):
+	case s.blocked() != "" || !s.reached(from.Add(r.Policy.Deadline.D())) || !s.reached(endOfStartPeriod(s)):
 	case n.proven > 0 && n.proven+n.unplaced == n.slots && !r.Back: // The version works, and the old one would not fit either.
 		s.markStable()
 		s.finish(api.GaveUp, s.status().explain())
@@ -278,13 +279,19 @@ func (s *service) judge() {
 // fail applies Update.OnFailure.
 func (s *service) fail(why string) {
 	r := &s.Rollout
+	returns := r.Policy.OnFailure == spec.Rollback && s.Stable != 0 && s.Stable != s.Current
 	switch {
 	case r.Back:
 		r.Paused = true
 		s.finish(api.GaveUp, r.Message+"; the rollback failed too: "+why)
 	case !r.Replaces || r.Policy.OnFailure == spec.Continue:
 		s.finish(api.GaveUp, why)
-	case r.Policy.OnFailure == spec.Rollback && s.Stable != 0 && s.Stable != s.Current:
+	case returns && s.current.spec.OneShot() && hasRun(s, s.version(s.Stable), false /* asked */): // It stays failed, as a job does.
+		s.finish(api.GaveUp, fmt.Sprintf("%s; there is no rollback, because version %d must not run twice", why, s.Stable))
+	case returns && initializing(s) != nil:
+		r.Paused = true
+		s.finish(api.GaveUp, why+"; the update is paused, because a rollback could leave incomplete data: wait, or run `mezzo rollback`")
+	case returns:
 		s.rollBack(why)
 	default:
 		r.Paused = true
@@ -301,6 +308,7 @@ func (s *service) rollBack(why string) {
 	r.Policy = s.current.spec.Rollback
 	r.Message = why
 	r.Back, r.Released = true, true
+	r.Returns = false
 	r.Failed, r.Progress, r.NextTurn = now, now, time.Time{}
 	s.setCurrent(s.version(s.Stable))
 }
@@ -317,6 +325,8 @@ func (s *service) finish(outcome api.Outcome, message string) {
 		s.report(api.RolloutEvent, "scaling to %s has failed: %s", replicasText(s.Replicas), message)
 	case outcome == api.Succeeded:
 		s.report(api.RolloutEvent, "rollout of version %d has succeeded", r.Version)
+	case outcome == api.RolledBack && s.census.slots > 0 && s.census.completed == s.census.slots:
+		s.report(api.RolloutEvent, "version %d is back; it has completed, and does not run again", s.Current)
 	case outcome == api.RolledBack:
 		s.report(api.RolloutEvent, "version %d runs again", s.Current)
 	default:

@@ -27,6 +27,8 @@ type serviceRecord struct {
 	Rollout   rollout        `json:"rollout"`
 	Job       jobRecord      `json:"job,omitzero"`
 	Profile   sizing.Profile `json:"profile,omitzero"`
+	// SlowestStart is the longest time that one of its tasks has run before it was first ready.
+	SlowestStart time.Duration `json:"slowest_start,omitempty"`
 	// Frozen says why the service neither stops nor launches a task until it is submitted again; see freeze.
 	Frozen string `json:"frozen,omitempty"`
 	// OneOff is set for a one-off job, whose Project is empty and whose Name is its ID; see oneoff.go.

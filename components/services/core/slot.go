@@ -47,6 +47,10 @@ type slotRecord struct {
 	Probation time.Duration `json:"probation,omitempty"`
 	Crashes   int           `json:"crashes,omitempty"` // since the probation began, or since a user has asked for a retry
 
+	// Ran has the end of each command that no rollback may repeat, by version.family. It is InProgress if the core has
+	// stopped the task. See oneshot.go.
+	Ran map[string]api.Outcome `json:"ran,omitempty"`
+
 	// Turn is the ID of the last rollout that let it change to the current version, and FailedIn that of the last one
 	// in which it failed. Busy is set from the turn of a slot that had a ready task until its new task is proven.
 	Turn     uint64 `json:"turn,omitempty"`
@@ -158,8 +162,16 @@ func (sl *slot) delay(failures int, first time.Duration) {
 // out of memory, and the next one gets more.
 func (sl *slot) restart(t *task, how ending, grows bool) {
 	s := sl.service
-	if how == vanished {
-		how = taken // Only a job must not run twice.
+	own := policyOf(t)
+	final := own.OneShot() && endOneShot(t, how)
+	if how == succeeded && own.Restart.Condition != spec.Always {
+		remember(t, api.Succeeded)
+	}
+	switch {
+	case final && (how == vanished || how == taken):
+		how = killed // It is not replaced, but its version is not to blame.
+	case how == vanished:
+		how = taken
 	}
 	if how == dropped || how == taken && t.Running.IsZero() {
 		sl.drops++
@@ -182,14 +194,13 @@ func (sl *slot) restart(t *task, how ending, grows bool) {
 	case how == succeeded && (policy.Condition != spec.Always || usedUp):
 		sl.Done = api.Succeeded
 		return
-	case grows:
-	case usedUp, policy.Condition == spec.Never && how != unlaunched:
+	case final, usedUp && !grows:
 		sl.Done = api.GaveUp
 	}
 	if sl.Done == "" {
 		sl.Restarts++
 	}
-	if how != killed && !grows && t.version.Template == s.current.Template {
+	if how != killed && (!grows || final) && t.version.Template == s.current.Template {
 		sl.FailedIn = s.Rollout.ID
 	}
 }

@@ -43,6 +43,7 @@ type taskRecord struct {
 
 	Unhealthy bool `json:"unhealthy,omitempty"` // its check has not passed yet, or has failed
 	Frozen    bool `json:"frozen,omitempty"`    // its agent has frozen it for filling the disk
+	Passed    bool `json:"passed,omitempty"`    // it has been ready at some time
 	Proven    bool `json:"proven,omitempty"`    // it has been ready for Update.Monitor
 	ByTag     bool `json:"by_tag,omitempty"`    // it was launched with a tag, and has not reported the digest yet
 	Stopping  bool `json:"stopping,omitempty"`  // the core has killed it
@@ -67,6 +68,8 @@ type task struct {
 	rebalance  time.Time       // until then, the task should move to an agent with fewer replicas
 	receivers  map[string]bool // the IDs of those agents; shared, and never changed
 	progress   string          // how far its agent has got with the start, such as "Pulling the image: 2 of 6 MiB"
+
+	checkFailure string // why its health check first failed, if that was before Passed
 }
 
 // attach connects a task with the objects that its record names.
@@ -119,6 +122,9 @@ func (t *task) stop(why string) {
 		return
 	}
 	t.Stopping = true
+	if policyOf(t).OneShot() {
+		remember(t, api.InProgress)
+	}
 	t.dropResize()
 	t.slot.save()
 	s := t.slot.service
@@ -231,6 +237,7 @@ func (t *task) lives(status *v1.TaskStatus) {
 		t.Ready = c.now
 		t.report("is ready")
 	}
+	noteCheck(t, status)
 	if t.taskRecord != before {
 		t.slot.save()
 		s.unsettle()

@@ -104,7 +104,7 @@ func (v *version) checked() bool {
 }
 
 // movable reports whether a task of the version can be replaced on another agent.
-func (v *version) movable() bool { return len(v.volumes) == 0 && !v.spec.Global && v.spec.Job == nil }
+func (v *version) movable() bool { return len(v.volumes) == 0 && !v.spec.Global && !v.spec.OneShot() }
 
 // version returns the kept version with that number, or nil.
 func (s *service) version(number uint64) *version {

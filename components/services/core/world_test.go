@@ -31,6 +31,7 @@ import (
 //	exit    exits with 0 after 3 s       long    exits with 0 after 150 s
 //	sick    never passes its check       absent  can't be pulled
 //	hog     needs 6000 MiB          huge    takes an hour to pull
+//	slow    passes its check after 40 s  glacial passes it after 15 min
 //	fussy   exits with 1 after 2 s with less than 200 MiB
 //	tag     is in the registry, and runs as the image that was pushed there; see image_test.go
 type world struct {
@@ -332,10 +333,17 @@ func (w *world) start(p *process) {
 	p.healthy = p.Spec.Task.Health == nil
 	w.updates = append(w.updates, update{p.agent, p.status()})
 	if !p.healthy && image != "sick" {
-		w.after(time.Second, func() {
+		w.after(cmp.Or(map[string]time.Duration{"slow": 40 * time.Second, "glacial": 15 * time.Minute}[image], time.Second), func() {
 			if slices.Contains(w.tasks, p) && !p.orphan {
 				p.healthy = true
 				w.updates = append(w.updates, update{p.agent, p.status()})
+			}
+		})
+	}
+	if h := p.Spec.Task.Health; h != nil && h.Retries == 1 && !p.Spec.OneShot() { // The agent kills it when the check has given up.
+		w.after(max(p.Patience, h.StartPeriod.D()+10*time.Second), func() {
+			if !p.healthy {
+				w.end(p, v1.TaskState_TASK_FAILED, 0, "unhealthy")
 			}
 		})
 	}

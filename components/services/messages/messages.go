@@ -59,6 +59,13 @@ func Tasks(a core.Accept, secret func(spec.Secret) *v1.Secret) (tasks []*v1.Task
 		if l.Moves {
 			launch.Labels[labels.DrainNotice] = drainNotice
 		}
+		switch h := l.Spec.Task.Health; {
+		case l.OneOff || h != nil && h.Disabled:
+		case l.Spec.OneShot(): // No other task would take its place.
+			launch.Labels[labels.KeepUnhealthy] = "true"
+		default:
+			launch.Labels[labels.StartPatience] = l.Patience.String()
+		}
 		build := taskinfo.Build
 		if l.Pull {
 			build = taskinfo.BuildPull

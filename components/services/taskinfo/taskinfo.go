@@ -154,6 +154,11 @@ func (l *Launch) labels() *v1.Labels {
 	if own := l.ownVolumes(); own != "" {
 		add(LabelOwnVolumes, own)
 	}
+	for _, f := range l.Service.Task.SecretFiles {
+		if f.Access != (ownlabels.FileAccess{}) {
+			add(ownlabels.File, f.Access.String()+":"+f.Target)
+		}
+	}
 	for _, more := range []map[string]string{l.Labels, l.Service.Task.Labels} {
 		for _, key := range sorted.Keys(more) {
 			add(key, more[key])

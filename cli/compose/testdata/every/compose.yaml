@@ -141,8 +141,8 @@ services:
       - {type: tmpfs, target: /c, tmpfs: {size: 1m, mode: 0o700}}
       - shared:/d
       - bound:/e
-    configs: [{source: file, target: /run.sh, mode: 0o555}, content, variable, stored]
-    secrets: [{source: file, target: /key}, variable, stored]
+    configs: [{source: file, target: /run.sh, mode: 0o555}, {source: content, uid: "7", gid: "8"}, variable, stored]
+    secrets: [{source: file, target: /key, uid: "7", gid: "8", mode: 0o400}, variable, stored]
   batch:
     image: batch
     x-mezzo: {schedule: "@daily", time_zone: Asia/Tokyo, overlap: allow, missed: skip, completions: 2, retries: 3, timeout: 1h, history: 4,
