@@ -61,7 +61,8 @@ func (s *Store) metadataSize(ctx context.Context, desc ocispec.Descriptor) (int6
 		size = stored.Size
 	}
 	if size < 0 || size > maxMetadataBytes {
-		return 0, fmt.Errorf("the image's manifest or configuration has %d bytes, with %d bytes allowed: %w", size, maxMetadataBytes, errs.Invalid)
+		return 0, fmt.Errorf("the image's manifest or configuration has %d bytes, with %d bytes allowed: %w",
+			size, maxMetadataBytes, errs.Invalid)
 	}
 	return size, nil
 }

@@ -64,7 +64,8 @@ func (s *Store) pull(ctx context.Context, job pullJob, report func(Progress)) (i
 func (s *Store) pullWithRetries(ctx context.Context, job pullJob, report func(Progress)) (Image, error) {
 	retries := transfer.NewRetries(s.cfg.Backoff)
 	stored := int64(0)
-	for requests := s.newTraffic(ctx, job); ; requests = requests.next() {
+	requests := &traffic{fence: newFence(ctx, s.clusterRange), upload: job.masters != nil, stall: s.cfg.StallTimeout}
+	for ; ; requests = requests.next() {
 		img, downloads, err := s.pullOnce(ctx, job, requests, report)
 		if refusal := requests.fence.refused(); err != nil && refusal != nil {
 			return Image{}, refusal

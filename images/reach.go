@@ -56,9 +56,9 @@ func withReach(ctx context.Context, rules reach.Rules) context.Context {
 }
 
 // newFence returns the fence for one pull in a context from withReach.
-func (s *Store) newFence(ctx context.Context) *fence {
+func newFence(ctx context.Context, clusterRange func() netip.Prefix) *fence {
 	rules, _ := ctx.Value(reachKey{}).(reach.Rules)
-	return &fence{rules: rules, clusterRange: s.clusterRange, proxy: http.ProxyFromEnvironment, ownPorts: make(map[uint16]bool)}
+	return &fence{rules: rules, clusterRange: clusterRange, proxy: http.ProxyFromEnvironment, ownPorts: make(map[uint16]bool)}
 }
 
 // refused returns why a request was refused, or nil. The error's class is errs.Invalid.

@@ -42,7 +42,7 @@ func TestFence(t *testing.T) {
 		{history: "registry 192.0.2.1:8200 registry 127.0.0.1:8200", want: "agent's machine"},
 		{history: "registry 127.0.0.1:8200 registry 192.0.2.1:8200 then 127.0.0.1:8200", want: "agent's machine"},
 	} {
-		f := new(Store).newFence(withReach(t.Context(), c.rules))
+		f := newFence(withReach(t.Context(), c.rules), nil)
 		var err error
 		for words := strings.Fields(c.history); len(words) > 0; words = words[2:] {
 			to := netip.MustParseAddrPort(words[1])
@@ -60,7 +60,7 @@ func TestFenceBehindProxy(t *testing.T) {
 	t.Parallel()
 	proxy := httptest.NewServer(http.NotFoundHandler())
 	defer proxy.Close()
-	f := new(Store).newFence(t.Context())
+	f := newFence(t.Context(), nil)
 	f.proxy = func(*http.Request) (*url.URL, error) { return url.Parse(proxy.URL) }
 	base := &http.Transport{Proxy: f.proxy, DisableKeepAlives: true}
 	for target, refused := range map[string]bool{"http://192.0.2.1/": false, "http://[::ffff:169.254.169.254]/": true} {

@@ -34,11 +34,6 @@ type traffic struct {
 	failures []serverFailure // at most one for each server, in the order of time
 }
 
-// newTraffic returns the traffic of a job's first attempt.
-func (s *Store) newTraffic(ctx context.Context, job pullJob) *traffic {
-	return &traffic{fence: s.newFence(ctx), upload: job.masters != nil, stall: s.cfg.StallTimeout}
-}
-
 // server is something that a pull sends requests to. It includes the hosts that it redirects to.
 type server struct {
 	name   string
