@@ -40,7 +40,9 @@ type Network interface {
 	PublicKey(renew bool) routes.Key
 	// Problems returns what is wrong with the network. It does not wait for the kernel.
 	Problems() []network.Problem
-	// WatchProblems sets a function that is called when the problems change. It must not block.
+	// ClosedPorts returns the ports that the machine's firewall closes. It does not wait for the kernel.
+	ClosedPorts() []*routes.PortRange
+	// WatchProblems sets a function that is called when the problems or the closed ports change. It must not block.
 	WatchProblems(changed func())
 	// CheckPort returns why the machine does not forward a published port.
 	CheckPort(ip netip.Addr, port uint16, udp bool) error
@@ -54,8 +56,8 @@ const (
 )
 
 // router is the part of the loop that keeps the agent in the cluster network. It reports the agent's endpoints to the
-// master, passes the master's updates on to the Network, and delays the signals of tasks that get traffic. It does
-// nothing until the master has given the agent a subnet.
+// master, passes the master's updates on to the Network, and delays the signals of tasks that get traffic. Until the
+// master has given the agent a subnet, it reports only problems and closed ports.
 type router struct {
 	*inbox
 	log       *slog.Logger                     // the agent's log
@@ -147,14 +149,14 @@ func localOf(l *routes.Local) view.Local {
 
 // sync runs after each event of the loop. It returns the held effects that are due.
 func (r *router) sync() []core.Effect {
+	if r.problemsChanged.Swap(false) {
+		r.reportProblems()
+	}
 	if !r.view.Config().Subnet.IsValid() && r.tracker.Len() == 0 {
 		return nil
 	}
 	now := time.Now()
 	r.syncEndpoints(now)
-	if r.problemsChanged.Swap(false) {
-		r.reportProblems()
-	}
 	due := r.tracker.Release(now)
 	r.startWorker(now)
 	r.resetTimer()
@@ -190,7 +192,7 @@ func (r *router) report(report *routes.Report) {
 }
 
 func (r *router) reportProblems() {
-	all, list := r.network.Problems(), &routes.Problems{}
+	all, list := r.network.Problems(), &routes.Problems{Closed: r.network.ClosedPorts()}
 	for _, p := range all[:min(len(all), routes.MaxProblems)] {
 		list.Problems = append(list.Problems, &routes.Problem{Text: routes.ProblemText(p.Text), Port: uint32(p.Port), Udp: p.UDP})
 	}
@@ -361,7 +363,7 @@ func (r *router) attached() {
 		r.send(&routes.Report{Number: r.tracker.Number(), Locals: r.sinceAll})
 	}
 	r.sinceAll = nil
-	if r.network != nil && len(r.network.Problems()) > 0 {
+	if r.network != nil && len(r.network.Problems())+len(r.network.ClosedPorts()) > 0 {
 		r.reportProblems()
 	}
 }

@@ -58,6 +58,9 @@ func networkCommand(d Deps) *cobra.Command {
 			if part.name != "problems" {
 				defer warnNetworkProblems(d, l.Problems)
 			}
+			if part.name == "ports" {
+				defer printFirewallWarnings(d.Stderr, l.FirewallWarnings())
+			}
 			return part.print(d, l)
 		}))
 	}

@@ -145,9 +145,11 @@ func (u *upper) run(ctx context.Context) error {
 		return err
 	}
 	plan, err := u.submit(ctx)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
+	}
+	defer warnOfFirewalls(ctx, u.op, u.d.Stderr, plan, &u.file.Project) // last, because agents check again for a new port
+	switch {
 	case u.planOnly && u.json:
 		return u.op.printAny(plan)
 	case u.planOnly:

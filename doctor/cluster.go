@@ -132,6 +132,9 @@ func (j *judge) tunnels(c *Cluster) {
 	for _, p := range c.Problems {
 		j.add(Failure, "network.problem", someOf(p.Agents), p.Text, "%s", p.Text)
 	}
+	for _, text := range c.PassedFirewalls {
+		j.add(Warning, "network.firewall", "", text, "%s", text)
+	}
 }
 
 // encryption warns of clear text, unless no agent can have a peer on another machine.

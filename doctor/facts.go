@@ -190,6 +190,8 @@ type Cluster struct {
 	Problems  []routes.ListedProblem `json:"network_problems,omitempty"` // as the agents report them
 	SetAside  []views.Problem        `json:"set_aside,omitempty"`        // the stored records that exceed a bound
 	Unchecked []string               `json:"unchecked,omitempty"`
+	// PassedFirewalls has a sentence for each published port that is open although an agent's firewall closes it.
+	PassedFirewalls []string `json:"passed_firewalls,omitempty"`
 	// Encryption is that of routes.Listing, or empty if the leader has not answered.
 	Encryption string `json:"network_encryption,omitempty"`
 }

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"mezzo/api/routes"
 )
 
 // Severity is how urgent a finding is.
@@ -161,6 +163,9 @@ var kinds = map[string]struct{ consequence, fix string }{
 	"network.clear": {
 		"Anyone on the path between two agents can read the packets of their tasks, and forge some.",
 		"Check that `modprobe wireguard` works on all agents, and restart all masters with --network_encryption=on. Traffic pauses briefly."},
+	"network.firewall": {
+		"Anyone who can reach that machine can connect to the port. Its rules for incoming connections don't apply to forwarded ones.",
+		routes.FirewallFix},
 	"network.problem": {
 		"Some tasks can't be reached through the cluster network.",
 		"Do what the agent's message says. `mezzo network problems` shows whether it has helped."},

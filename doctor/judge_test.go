@@ -196,6 +196,7 @@ var cases = []struct {
 	{"clear text", func(w *world) { w.Cluster.Encryption = "unavailable" }, "warning network.clear"},
 	{"two tunnel ports", func(w *world) { w.a2.Machine.Tunnel.Port = 4790 }, "failure tunnel.ports"},
 	{"a record that is set aside", func(w *world) { w.Cluster.SetAside = []views.Problem{{Title: "x"}} }, "warning record.set_aside"},
+	{"a port that passes a firewall", func(w *world) { w.Cluster.PassedFirewalls = []string{"x"} }, "warning network.firewall"},
 	{"a network problem", func(w *world) { w.Cluster.Problems = []routes.ListedProblem{{Text: "x", Agents: []string{"a2"}}} },
 		"failure network.problem a2"},
 

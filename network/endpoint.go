@@ -9,6 +9,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/network/request"
 	"mezzo/network/datapath"
+	"mezzo/network/dns/zone"
 	"mezzo/network/wiring"
 )
 
@@ -22,6 +23,9 @@ type Endpoint struct {
 	Tenant string `json:"tenant"`
 	// Networks are the tenant's networks that the endpoint is in, named as in the view.
 	Networks []string `json:"networks"`
+	// Project and ProjectNames are as in request.Naming.
+	Project      string   `json:"project,omitempty"`
+	ProjectNames []string `json:"project_names,omitempty"`
 	// Ports are the endpoint's port mappings. Published ports come with the view instead.
 	Ports []Port `json:"ports,omitempty"`
 	// Holder names the task in the error that another task gets if it asks for one of these ports.
@@ -47,6 +51,10 @@ type Attachment struct {
 
 func (e *Endpoint) member() *wiring.Member {
 	return &wiring.Member{Tenant: e.Tenant, Networks: e.Networks}
+}
+
+func (a *Attachment) client() zone.Client {
+	return zone.Client{Tenant: a.Tenant, Networks: a.Networks, Address: a.Address, Project: a.Project, ProjectNames: a.ProjectNames}
 }
 
 // Connect gives an endpoint the device eth0 with an address, and forwards its ports. It starts the network if needed,
@@ -163,6 +171,9 @@ func (n *Network) Recover(live []Attachment) error {
 		n.ports.add(&a)
 	}
 	n.names.endRecovery()
+	if !n.closed {
+		n.upkeep.run(func(ctx context.Context) { keepReadingFirewall(ctx, n) })
+	}
 	if n.plan != nil {
 		n.planEndpoints()
 	}

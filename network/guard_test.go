@@ -323,11 +323,16 @@ func TestRulesCanBeSavedAndLoaded(t *testing.T) {
 // query is refused.
 func (n *node) resolves(network string, patience time.Duration) bool {
 	n.t.Helper()
+	return n.resolvesAt("10.43.0.1:53", network, patience)
+}
+
+func (n *node) resolvesAt(server, network string, patience time.Duration) bool {
+	n.t.Helper()
 	query := []byte("\x00\x07\x01\x00\x00\x01\x00\x00\x00\x00\x00\x00\x06leader\x05mesos\x00\x00\x01\x00\x01")
 	if network == "tcp" {
 		query = append([]byte{0, byte(len(query))}, query...)
 	}
-	c, err := n.dial(network, "10.43.0.1:53")
+	c, err := n.dial(network, server)
 	check(n.t, err)
 	must(c.Write(query))
 	_ = c.SetReadDeadline(time.Now().Add(patience))

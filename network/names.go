@@ -36,8 +36,9 @@ type names struct {
 	// clientsMu guards what queries read.
 	clientsMu sync.RWMutex
 	clients   map[netip.Addr]*Attachment
-	snapshot  *view.Snapshot // the latest; nil before the first change
-	recovered bool           // clients is complete; until then, the view says which tasks the agent has
+	snapshot  *view.Snapshot             // the latest; nil before the first change
+	recovered bool                       // clients is complete; until then, the view says which tasks the agent has
+	previous  map[netip.Addr]zone.Client // those of the agent's previous process, with their projects; nil once recovered
 
 	mu           sync.Mutex                 // guards the rest
 	server       *dns.Server                // nil while stopped
@@ -65,19 +66,29 @@ func (s *names) endRecovery() {
 	s.clientsMu.Lock()
 	defer s.clientsMu.Unlock()
 	s.recovered = true
+	s.previous = nil
 }
 
-func (s *names) client(address netip.Addr) (tenant string, networks []string, ok bool) {
+func (s *names) client(address netip.Addr) (c zone.Client, ok bool) {
 	s.clientsMu.RLock()
 	defer s.clientsMu.RUnlock()
 	if a := s.clients[address]; a != nil {
-		return a.Tenant, a.Networks, true
+		return a.client(), true
 	}
 	if s.recovered || !s.snapshot.Config.Subnet.Contains(address) {
-		return "", nil, false
+		return c, false
 	}
 	m, ok := s.snapshot.Member(address)
-	return m.Tenant, m.Networks, ok
+	if saved := s.previous[address]; ok && saved.Tenant == m.Tenant {
+		return saved, true
+	}
+	return zone.Client{Tenant: m.Tenant, Networks: m.Networks, Address: address}, ok
+}
+
+func (s *names) hasClients() bool {
+	s.clientsMu.RLock()
+	defer s.clientsMu.RUnlock()
+	return len(s.clients) > 0
 }
 
 func (s *names) apply(c view.Change) {
@@ -112,7 +123,7 @@ func (s *names) saveClients() {
 	clients := map[netip.Addr]zone.Client{}
 	s.clientsMu.RLock()
 	for address, a := range s.clients {
-		clients[address] = zone.Client{Tenant: a.Tenant, Networks: a.Networks}
+		clients[address] = a.client()
 	}
 	s.clientsMu.RUnlock()
 	if len(clients) == 0 {
@@ -158,7 +169,7 @@ func (s *names) start(gateway netip.Addr) (map[wiring.Protocol]uint16, error) {
 	s.leaveStandby = func() error {
 		cancel()
 		running.Wait()
-		return sockets.Close()
+		return errors.Join(s.ensureStandby(sockets), sockets.Close())
 	}
 	return s.ports, nil
 }
@@ -196,6 +207,20 @@ func (s *names) keepStandby(ctx context.Context, sockets standby.Sockets) {
 			return
 		}
 	}
+}
+
+// ensureStandby starts a standby for the time after the agent, if tasks need one and keepStandby has left none.
+func (s *names) ensureStandby(sockets standby.Sockets) error {
+	if !s.hasClients() || s.files.HasStandby() {
+		return nil
+	}
+	const patience = 10 * time.Second
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	if err := s.files.Run(ctx, sockets, s.log, cancel); err != nil {
+		return fmt.Errorf("start the standby name server: %w", err)
+	}
+	return nil
 }
 
 // stop leaves the queries to the standby, which exits if no task is left.

@@ -43,9 +43,9 @@ func (p standbyProcess) read(name string) string {
 
 func (p standbyProcess) awaitEnd() {
 	p.t.Helper()
-	testenv.Until(p.t, "the standby has ended", func() bool { // the sockets last until its last thread has ended
+	testenv.Until(p.t, "the standby has ended", func() bool { // its sockets and its lock outlast its memory
 		threads, _ := os.ReadDir(fmt.Sprintf("/proc/%d/task", p.pid))
-		return p.read("cmdline") == "" && len(threads) <= 1
+		return len(threads) == 0 || len(threads) == 1 && strings.Contains(p.read("status"), "zombie")
 	})
 }
 
@@ -61,10 +61,13 @@ func TestNamesWithoutTheAgent(t *testing.T) {
 	task := h.task("task", "ann", "a")
 	resolves := func(when string) {
 		t.Helper()
-		if !task.resolves("udp", testenv.Timeout) || !task.resolves("tcp", testenv.Timeout) {
-			t.Fatalf("the task got no address %s", when)
+		for _, server := range []string{"10.43.0.1:53", "127.0.0.11:53"} {
+			if !task.resolvesAt(server, "udp", testenv.Timeout) || !task.resolvesAt(server, "tcp", testenv.Timeout) {
+				t.Fatalf("the task got no address from %s %s", server, when)
+			}
 		}
 	}
+	task.serve(53) // its own name server does not get in the way
 	first := h.standby()
 	check(t, h.process.Process.Signal(syscall.SIGSTOP))
 	must(syscall.Wait4(h.process.Process.Pid, nil, syscall.WUNTRACED, nil)) // until then, a thread may still take a query
@@ -86,13 +89,14 @@ func TestNamesWithoutTheAgent(t *testing.T) {
 		t.Errorf("the name server has moved:\n%s", sockets)
 	}
 
-	h.standby().end()
-	last := h.standby()
+	// The agent stops before it has replaced a standby that has died.
 	task = h.task("later", "bob", "a")
+	h.standby().end()
 	h.must("Close", 0)
 	h.kill()
 	resolves("after the agent was stopped")
 
+	last := h.standby()
 	h.sh("for device in $(ip -br link | grep -o '^mzt[0-9a-f]*'); do ip link delete $device; done")
 	last.awaitEnd()
 }

@@ -17,6 +17,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -111,6 +112,7 @@ func New(cfg Config, d Deps) (*Network, error) {
 		cfg: cfg, log: d.Log, problems: &problems{log: d.Log, current: map[string]Problem{}},
 		upkeep: upkeep{
 			changed: make(chan struct{}, 1), stale: make(chan struct{}, 1), doubts: make(chan struct{}, 1), newPeers: make(chan struct{}, 1),
+			firewall: make(chan struct{}, 1),
 		},
 		key:    keyFile{log: d.Log, path: filepath.Join(dir, "wireguard.key")},
 		placed: make(chan struct{}), endpoints: map[string]*Attachment{},
@@ -119,6 +121,7 @@ func New(cfg Config, d Deps) (*Network, error) {
 		log: d.Log, problems: n.problems, period: cfg.Period, files: standby.Files(filepath.Join(dir, "names")),
 		standbyWanted: make(chan struct{}, 1),
 	}
+	n.names.previous = n.names.files.Clients()
 	owner, _ := datapath.Owner()
 	n.inherited = owner == dir
 	n.ports = ports{claims: map[claimID]*claim{}, limit: relay.NewLimit(maxRelayed), problems: n.problems}
@@ -158,13 +161,17 @@ func (n *Network) Apply(c view.Change) error {
 		n.plan.RemoveFrontend(wiring.Frontend{Addr: a})
 	}
 	for _, f := range c.Frontends {
-		backends := make([]netip.AddrPort, len(f.Backends))
-		for i, a := range f.Backends {
-			backends[i] = netip.AddrPortFrom(a, 0)
+		var backends []netip.AddrPort
+		for _, a := range slices.Concat(f.Backends, f.Unready) {
+			backends = append(backends, netip.AddrPortFrom(a, 0))
 		}
 		n.plan.SetFrontend(wiring.Frontend{Addr: f.Address}, backends)
+		n.plan.Reserve(wiring.Frontend{Addr: f.Address}, f.Peers)
 	}
 	n.ports.publish(n.plan, c)
+	if len(n.ports.unbound) > 0 {
+		wake(n.upkeep.firewall)
+	}
 	if n.kernel == nil {
 		n.plan.Changes() // a start loads everything
 		n.ports.unbound = nil

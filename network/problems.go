@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"mezzo/api/errs"
+	"mezzo/api/routes"
 )
 
 // Problem is a fault that the network can't repair by itself.
@@ -21,8 +22,9 @@ type Problem struct {
 type problems struct {
 	log     *slog.Logger
 	mu      sync.Mutex
-	current map[string]Problem // by subject
-	changed func()             // may be nil
+	current map[string]Problem  // by subject
+	closed  []*routes.PortRange // see ClosedPorts; replaced, never changed
+	changed func()              // may be nil
 }
 
 // set notes the latest result for a subject, and logs it if it differs from the previous one.

@@ -13,6 +13,9 @@ import (
 
 // This file keeps traffic away from tasks that can't answer. See docs/design/052-traffic.md.
 
+// pausePerFlow limits the time spent on reading flows. It is some twenty times what a flow costs.
+const pausePerFlow = 200 * time.Microsecond
+
 // round returns the time between two pings of a peer.
 func (n *Network) round() time.Duration { return n.cfg.Period / 5 }
 
@@ -77,7 +80,6 @@ func (n *Network) recordPings(results map[netip.Prefix]wiring.Echo) {
 func (n *Network) keepResetting(ctx context.Context) {
 	// Linux answers one prompt of a connection in 500 ms (tcp_invalid_ratelimit).
 	const shortestPause, longestPause = time.Second, time.Minute
-	const pausePerFlow = 200 * time.Microsecond // some twenty times what a flow costs
 	var again <-chan time.Time
 	var pause time.Duration
 	var repeats [2][]wiring.Prompt // those for the flows that the previous checks have deleted
@@ -121,4 +123,35 @@ func (n *Network) checkConnections() (v wiring.Verdicts, flows int, err error) {
 		err = datapath.DeleteConnections(v.Delete)
 	}
 	return v, flows, err
+}
+
+// keepRenewing keeps the kernel from forgetting the flows of quiet connections.
+func keepRenewing(ctx context.Context, n *Network) {
+	var last time.Time
+	flows := 0
+	for rest(ctx, n.round()) { // an administrator may shorten the timeouts
+		place, started := startedPlace(n)
+		if !started {
+			continue
+		}
+		timeouts := datapath.FlowTimeouts()
+		if time.Since(last) < max(timeouts.Interval(), time.Duration(flows)*pausePerFlow/2) {
+			continue
+		}
+		last = time.Now()
+		var prompts []wiring.Prompt
+		var err error
+		flows, err = datapath.EachConnection(func(c wiring.Connection, left time.Duration) {
+			if p, due := place.Renew(c, left, timeouts); due {
+				prompts = append(prompts, p)
+			}
+		})
+		n.problems.set("quiet connections", errors.Join(err, datapath.SendPrompts(prompts)))
+	}
+}
+
+func startedPlace(n *Network) (place wiring.Layout, started bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return layout(n.place), n.kernel != nil
 }

@@ -13,15 +13,21 @@ import (
 	"mezzo/network/wiring"
 )
 
-// upkeep runs a Network's background work, from the time that the agent has a subnet.
+// upkeep runs a Network's background work. Most of it begins once the agent has a subnet.
 type upkeep struct {
 	changed  chan struct{} // has a value after another program has changed nftables
 	stale    chan struct{} // has a value if UDP flows may lead to the wrong place
 	doubts   chan struct{} // has a value if TCP connections may have lost their far end
 	newPeers chan struct{} // has a value if WireGuard may have peers to greet
-	cancel   context.CancelFunc
+	firewall chan struct{} // has a value if a port is new, or the machine's firewall may have changed
+	cancel   []context.CancelFunc
+	started  bool // start was called
 	group    sync.WaitGroup
 }
+
+// roundsPerCheck is the number of periods between two checks of the machine's firewall and routes. The old kind of iptables
+// announces no changes, and the machine may have many routes.
+const roundsPerCheck = 12
 
 func wake(c chan<- struct{}) {
 	select {
@@ -32,23 +38,27 @@ func wake(c chan<- struct{}) {
 
 // start is idempotent. The caller holds n.mu.
 func (u *upkeep) start(n *Network) {
-	if u.cancel != nil {
+	if u.started {
 		return
 	}
+	u.started = true
+	u.run(func(ctx context.Context) { keepSharing(ctx, n) }, func(ctx context.Context) { keepRenewing(ctx, n) },
+		n.keepRepaired, n.keepFlowsRight, n.keepProbing, n.keepReaching, n.keepResetting, n.keepGreeting)
+}
+
+// run runs each function until stop. The caller holds n.mu.
+func (u *upkeep) run(all ...func(context.Context)) {
 	ctx, cancel := context.WithCancel(context.Background())
-	u.cancel = cancel
-	u.group.Go(func() { keepSharing(ctx, n) })
-	for _, work := range []func(context.Context){
-		n.keepRepaired, n.keepFlowsRight, n.keepProbing, n.keepReaching, n.keepResetting, n.keepGreeting,
-	} {
+	u.cancel = append(u.cancel, cancel)
+	for _, work := range all {
 		u.group.Go(func() { work(ctx) })
 	}
 }
 
 // stop must not be called with n.mu, and not before n.closed is set.
 func (u *upkeep) stop() {
-	if u.cancel != nil {
-		u.cancel()
+	for _, cancel := range u.cancel {
+		cancel()
 	}
 	u.group.Wait()
 }
@@ -65,8 +75,6 @@ func rest(ctx context.Context, d time.Duration) bool {
 
 // keepRepaired undoes what other programs do to the network, and retries what has failed.
 func (n *Network) keepRepaired(ctx context.Context) {
-	// The old kind of iptables announces no changes, and the machine may have many routes.
-	const roundsPerCheck = 12
 	tick := time.NewTicker(n.cfg.Period)
 	defer tick.Stop()
 	untilCheck := roundsPerCheck
@@ -79,6 +87,9 @@ func (n *Network) keepRepaired(ctx context.Context) {
 			untilCheck = 1
 			rest(ctx, n.cfg.Period/50) // another program may be as stubborn
 		case <-tick.C:
+			if untilCheck == 1 {
+				wake(n.upkeep.firewall)
+			}
 			untilCheck--
 			gateway, started := n.repair(untilCheck <= 0)
 			if started && untilCheck <= 0 {

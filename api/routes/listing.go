@@ -14,6 +14,8 @@ type Listing struct {
 	Ports        []ListedPort    `json:"ports"`      // sorted by number
 	Reserved     []ReservedPorts `json:"reserved"`   // sorted by number
 	Problems     []ListedProblem `json:"problems"`   // sorted by port and text
+	// Firewalls has the connected agents whose firewall closes some ports, sorted by their first host name.
+	Firewalls []ListedFirewall `json:"firewalls"`
 }
 
 // ListedProblem is a fault of connected agents.

@@ -700,6 +700,12 @@ type Endpoint struct {
 	// The service that the task is a backend of; empty if there is none.
 	Service   string       `protobuf:"bytes,6,opt,name=service,proto3" json:"service,omitempty"`
 	Published []*Published `protobuf:"bytes,7,rep,name=published,proto3" json:"published,omitempty"`
+	// Tasks of one tenant with the same project are peers; empty if it has none.
+	Project string `protobuf:"bytes,20,opt,name=project,proto3" json:"project,omitempty"`
+	// The names of this task alone, in all its networks.
+	Hostnames []string `protobuf:"bytes,21,rep,name=hostnames,proto3" json:"hostnames,omitempty"`
+	// True if the short names of its service lead to the tasks, and not to the service's address.
+	RoundRobin bool `protobuf:"varint,22,opt,name=round_robin,json=roundRobin,proto3" json:"round_robin,omitempty"`
 	// For the names of Mesos-DNS.
 	Name          string       `protobuf:"bytes,8,opt,name=name,proto3" json:"name,omitempty"`
 	DiscoveryName string       `protobuf:"bytes,9,opt,name=discovery_name,json=discoveryName,proto3" json:"discovery_name,omitempty"`
@@ -802,6 +808,27 @@ func (x *Endpoint) GetPublished() []*Published {
 		return x.Published
 	}
 	return nil
+}
+
+func (x *Endpoint) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *Endpoint) GetHostnames() []string {
+	if x != nil {
+		return x.Hostnames
+	}
+	return nil
+}
+
+func (x *Endpoint) GetRoundRobin() bool {
+	if x != nil {
+		return x.RoundRobin
+	}
+	return false
 }
 
 func (x *Endpoint) GetName() string {
@@ -1429,8 +1456,10 @@ func (x *Report) GetProblems() *Problems {
 
 // Problems lists what is wrong with the cluster network on an agent, the faults of the whole machine first.
 type Problems struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Problems      []*Problem             `protobuf:"bytes,1,rep,name=problems,proto3" json:"problems,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Problems []*Problem             `protobuf:"bytes,1,rep,name=problems,proto3" json:"problems,omitempty"`
+	// The ports that the machine's firewall closes to strangers. A published port among them is open all the same.
+	Closed        []*PortRange `protobuf:"bytes,2,rep,name=closed,proto3" json:"closed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1472,6 +1501,74 @@ func (x *Problems) GetProblems() []*Problem {
 	return nil
 }
 
+func (x *Problems) GetClosed() []*PortRange {
+	if x != nil {
+		return x.Closed
+	}
+	return nil
+}
+
+// PortRange is the ports from first to last.
+type PortRange struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	First         uint32                 `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`
+	Last          uint32                 `protobuf:"varint,2,opt,name=last,proto3" json:"last,omitempty"`
+	Udp           bool                   `protobuf:"varint,3,opt,name=udp,proto3" json:"udp,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PortRange) Reset() {
+	*x = PortRange{}
+	mi := &file_routes_routes_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PortRange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PortRange) ProtoMessage() {}
+
+func (x *PortRange) ProtoReflect() protoreflect.Message {
+	mi := &file_routes_routes_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PortRange.ProtoReflect.Descriptor instead.
+func (*PortRange) Descriptor() ([]byte, []int) {
+	return file_routes_routes_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *PortRange) GetFirst() uint32 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *PortRange) GetLast() uint32 {
+	if x != nil {
+		return x.Last
+	}
+	return 0
+}
+
+func (x *PortRange) GetUdp() bool {
+	if x != nil {
+		return x.Udp
+	}
+	return false
+}
+
 // Problem is a fault that an agent can't repair by itself.
 type Problem struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1486,7 +1583,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_routes_routes_proto_msgTypes[18]
+	mi := &file_routes_routes_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1498,7 +1595,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_routes_routes_proto_msgTypes[18]
+	mi := &file_routes_routes_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1511,7 +1608,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_routes_routes_proto_rawDescGZIP(), []int{18}
+	return file_routes_routes_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Problem) GetText() string {
@@ -1554,7 +1651,7 @@ type Resume struct {
 
 func (x *Resume) Reset() {
 	*x = Resume{}
-	mi := &file_routes_routes_proto_msgTypes[19]
+	mi := &file_routes_routes_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1566,7 +1663,7 @@ func (x *Resume) String() string {
 func (*Resume) ProtoMessage() {}
 
 func (x *Resume) ProtoReflect() protoreflect.Message {
-	mi := &file_routes_routes_proto_msgTypes[19]
+	mi := &file_routes_routes_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1579,7 +1676,7 @@ func (x *Resume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resume.ProtoReflect.Descriptor instead.
 func (*Resume) Descriptor() ([]byte, []int) {
-	return file_routes_routes_proto_rawDescGZIP(), []int{19}
+	return file_routes_routes_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Resume) GetNumber() uint64 {
@@ -1635,7 +1732,7 @@ type Saved struct {
 
 func (x *Saved) Reset() {
 	*x = Saved{}
-	mi := &file_routes_routes_proto_msgTypes[20]
+	mi := &file_routes_routes_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1647,7 +1744,7 @@ func (x *Saved) String() string {
 func (*Saved) ProtoMessage() {}
 
 func (x *Saved) ProtoReflect() protoreflect.Message {
-	mi := &file_routes_routes_proto_msgTypes[20]
+	mi := &file_routes_routes_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1660,7 +1757,7 @@ func (x *Saved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saved.ProtoReflect.Descriptor instead.
 func (*Saved) Descriptor() ([]byte, []int) {
-	return file_routes_routes_proto_rawDescGZIP(), []int{20}
+	return file_routes_routes_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Saved) GetView() *Update {
@@ -1721,7 +1818,7 @@ const file_routes_routes_proto_rawDesc = "" +
 	"\tNamedPort\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12\x1a\n" +
-	"\bprotocol\x18\x03 \x01(\tR\bprotocol\"\xa3\x05\n" +
+	"\bprotocol\x18\x03 \x01(\tR\bprotocol\"\xfc\x05\n" +
 	"\bEndpoint\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x19\n" +
 	"\bagent_id\x18\x02 \x01(\tR\aagentId\x12,\n" +
@@ -1729,7 +1826,11 @@ const file_routes_routes_proto_rawDesc = "" +
 	"\x06tenant\x18\x04 \x01(\fR\x06tenant\x127\n" +
 	"\bnetworks\x18\x05 \x03(\v2\x1b.mezzo.routes.v1.MembershipR\bnetworks\x12\x18\n" +
 	"\aservice\x18\x06 \x01(\tR\aservice\x128\n" +
-	"\tpublished\x18\a \x03(\v2\x1a.mezzo.routes.v1.PublishedR\tpublished\x12\x12\n" +
+	"\tpublished\x18\a \x03(\v2\x1a.mezzo.routes.v1.PublishedR\tpublished\x12\x18\n" +
+	"\aproject\x18\x14 \x01(\tR\aproject\x12\x1c\n" +
+	"\thostnames\x18\x15 \x03(\tR\thostnames\x12\x1f\n" +
+	"\vround_robin\x18\x16 \x01(\bR\n" +
+	"roundRobin\x12\x12\n" +
 	"\x04name\x18\b \x01(\tR\x04name\x12%\n" +
 	"\x0ediscovery_name\x18\t \x01(\tR\rdiscoveryName\x12%\n" +
 	"\x0eframework_name\x18\n" +
@@ -1789,9 +1890,14 @@ const file_routes_routes_proto_rawDesc = "" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12.\n" +
 	"\x06locals\x18\x02 \x03(\v2\x16.mezzo.routes.v1.LocalR\x06locals\x12\x18\n" +
 	"\aapplied\x18\x03 \x01(\x04R\aapplied\x125\n" +
-	"\bproblems\x18\x04 \x01(\v2\x19.mezzo.routes.v1.ProblemsR\bproblems\"@\n" +
+	"\bproblems\x18\x04 \x01(\v2\x19.mezzo.routes.v1.ProblemsR\bproblems\"t\n" +
 	"\bProblems\x124\n" +
-	"\bproblems\x18\x01 \x03(\v2\x18.mezzo.routes.v1.ProblemR\bproblems\"C\n" +
+	"\bproblems\x18\x01 \x03(\v2\x18.mezzo.routes.v1.ProblemR\bproblems\x122\n" +
+	"\x06closed\x18\x02 \x03(\v2\x1a.mezzo.routes.v1.PortRangeR\x06closed\"G\n" +
+	"\tPortRange\x12\x14\n" +
+	"\x05first\x18\x01 \x01(\rR\x05first\x12\x12\n" +
+	"\x04last\x18\x02 \x01(\rR\x04last\x12\x10\n" +
+	"\x03udp\x18\x03 \x01(\bR\x03udp\"C\n" +
 	"\aProblem\x12\x12\n" +
 	"\x04text\x18\x01 \x01(\tR\x04text\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\rR\x04port\x12\x10\n" +
@@ -1826,7 +1932,7 @@ func file_routes_routes_proto_rawDescGZIP() []byte {
 }
 
 var file_routes_routes_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_routes_routes_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+var file_routes_routes_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_routes_routes_proto_goTypes = []any{
 	(Encryption)(0),    // 0: mezzo.routes.v1.Encryption
 	(Topic_Kind)(0),    // 1: mezzo.routes.v1.Topic.Kind
@@ -1848,9 +1954,10 @@ var file_routes_routes_proto_goTypes = []any{
 	(*Local)(nil),      // 17: mezzo.routes.v1.Local
 	(*Report)(nil),     // 18: mezzo.routes.v1.Report
 	(*Problems)(nil),   // 19: mezzo.routes.v1.Problems
-	(*Problem)(nil),    // 20: mezzo.routes.v1.Problem
-	(*Resume)(nil),     // 21: mezzo.routes.v1.Resume
-	(*Saved)(nil),      // 22: mezzo.routes.v1.Saved
+	(*PortRange)(nil),  // 20: mezzo.routes.v1.PortRange
+	(*Problem)(nil),    // 21: mezzo.routes.v1.Problem
+	(*Resume)(nil),     // 22: mezzo.routes.v1.Resume
+	(*Saved)(nil),      // 23: mezzo.routes.v1.Saved
 }
 var file_routes_routes_proto_depIdxs = []int32{
 	2,  // 0: mezzo.routes.v1.Plan.range:type_name -> mezzo.routes.v1.Prefix
@@ -1875,18 +1982,19 @@ var file_routes_routes_proto_depIdxs = []int32{
 	8,  // 19: mezzo.routes.v1.Local.owner:type_name -> mezzo.routes.v1.Owner
 	17, // 20: mezzo.routes.v1.Report.locals:type_name -> mezzo.routes.v1.Local
 	19, // 21: mezzo.routes.v1.Report.problems:type_name -> mezzo.routes.v1.Problems
-	20, // 22: mezzo.routes.v1.Problems.problems:type_name -> mezzo.routes.v1.Problem
-	17, // 23: mezzo.routes.v1.Resume.locals:type_name -> mezzo.routes.v1.Local
-	14, // 24: mezzo.routes.v1.Resume.versions:type_name -> mezzo.routes.v1.Version
-	2,  // 25: mezzo.routes.v1.Resume.subnet:type_name -> mezzo.routes.v1.Prefix
-	12, // 26: mezzo.routes.v1.Resume.services:type_name -> mezzo.routes.v1.Service
-	16, // 27: mezzo.routes.v1.Saved.view:type_name -> mezzo.routes.v1.Update
-	17, // 28: mezzo.routes.v1.Saved.locals:type_name -> mezzo.routes.v1.Local
-	29, // [29:29] is the sub-list for method output_type
-	29, // [29:29] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	21, // 22: mezzo.routes.v1.Problems.problems:type_name -> mezzo.routes.v1.Problem
+	20, // 23: mezzo.routes.v1.Problems.closed:type_name -> mezzo.routes.v1.PortRange
+	17, // 24: mezzo.routes.v1.Resume.locals:type_name -> mezzo.routes.v1.Local
+	14, // 25: mezzo.routes.v1.Resume.versions:type_name -> mezzo.routes.v1.Version
+	2,  // 26: mezzo.routes.v1.Resume.subnet:type_name -> mezzo.routes.v1.Prefix
+	12, // 27: mezzo.routes.v1.Resume.services:type_name -> mezzo.routes.v1.Service
+	16, // 28: mezzo.routes.v1.Saved.view:type_name -> mezzo.routes.v1.Update
+	17, // 29: mezzo.routes.v1.Saved.locals:type_name -> mezzo.routes.v1.Local
+	30, // [30:30] is the sub-list for method output_type
+	30, // [30:30] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_routes_routes_proto_init() }
@@ -1900,7 +2008,7 @@ func file_routes_routes_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_routes_routes_proto_rawDesc), len(file_routes_routes_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   21,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

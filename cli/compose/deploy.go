@@ -43,9 +43,7 @@ func (s *service) replicas() {
 			}
 		}
 	}
-	if s.deploy.EndpointMode == "dnsrr" {
-		s.adapt("deploy.endpoint_mode", "the name has one address, which spreads connections over the replicas")
-	}
+	s.task.RoundRobin = s.deploy.EndpointMode == "dnsrr"
 }
 
 func (s *service) restart() {

@@ -49,7 +49,7 @@ var serviceRules = []rule{
 	{"pre_stop", Refused, "there are no hooks; let the program handle stop_signal. The task leaves routing before it gets the signal"},
 
 	{"scale deploy deploy.mode deploy.replicas", Honoured, "the modes are `replicated`, `global`, `replicated-job` and `global-job`"},
-	{"deploy.endpoint_mode", Honoured, "`dnsrr` works like `vip`"},
+	{"deploy.endpoint_mode", Honoured, "with `dnsrr`, the service's name has the addresses of its tasks; with `vip`, one address for all"},
 	{"deploy.placement deploy.placement.constraints deploy.placement.preferences deploy.placement.preferences.spread " +
 		"deploy.placement.max_replicas_per_node", Honoured,
 		"`node.labels.NAME` is the agent's attribute NAME; also `node.hostname`, `node.id`, `node.zone` and `node.region`. " +

@@ -274,6 +274,7 @@ func (s *survey) network(ctx context.Context) []routes.ListedSubnet {
 		s.skip("the cluster network: %v", err)
 	}
 	s.facts.Problems = l.Problems
+	s.facts.PassedFirewalls = l.FirewallWarnings()
 	s.facts.Encryption = l.Encryption
 	return l.Subnets
 }

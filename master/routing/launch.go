@@ -147,6 +147,7 @@ func (l Launch) taskRecord(task Task, r request.Request) *routes.Endpoint {
 	e := l.newRecord(task.GetTaskId().GetValue(), false)
 	e.ExecutorId = []byte(l.Executor.GetExecutorId().GetValue())
 	e.Service = r.Service
+	e.Project, e.Hostnames, e.RoundRobin = r.Project, r.Hostnames, r.RoundRobin
 	e.HostPorts = firstPorts(task.GetResources())
 	switch task := task.(type) {
 	case *v1.TaskInfo:

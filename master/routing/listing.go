@@ -15,11 +15,12 @@ import (
 type Contents struct {
 	endpoints []*routes.Endpoint // unsorted
 	plan      plan
-	leases    []*routes.Lease              // sorted by subnet
-	hostnames map[string]string            // of the registered agents among them, by ID
-	services  []*routes.Service            // unsorted
-	problems  map[string][]*routes.Problem // by the ID of their agent
-	outsiders map[string][]string          // see Table.outsiders
+	leases    []*routes.Lease                 // sorted by subnet
+	hostnames map[string]string               // of the registered agents among them, by ID
+	services  []*routes.Service               // unsorted
+	problems  map[string][]*routes.Problem    // by the ID of their agent
+	outsiders map[string][]string             // see Table.outsiders
+	firewalls map[string][]routes.ClosedPorts // by host name
 	reserved  *reserved
 }
 
@@ -35,6 +36,7 @@ func (t *Table) Contents() Contents {
 		}
 	}
 	c.outsiders = t.outsiders()
+	c.firewalls = firewallsOf(t)
 	for _, s := range t.services.byName {
 		c.services = append(c.services, s.record)
 	}
@@ -78,6 +80,7 @@ func (c Contents) List(v Viewer) routes.Listing {
 	visible = slices.DeleteFunc(visible, (*routes.Endpoint).GetEnded)
 	l.Services, l.Ports = c.listServices(visible, v), c.listPorts(visible)
 	l.Problems = c.listProblems(l.Ports, v)
+	l.Firewalls = c.listFirewalls()
 	l.Reserved = c.reserved.list()
 	return l
 }

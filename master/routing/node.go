@@ -37,7 +37,8 @@ type node struct {
 	ready      int                    // how many of the endpoints are ready
 	ended      int                    // how many of them have ended
 
-	problems []*routes.Problem // as reported on its current stream; replaced, never changed
+	problems []*routes.Problem    // as reported on its current stream; replaced, never changed
+	closed   []routes.ClosedPorts // by its firewall; like problems
 
 	silent bool // it is suspect or unreachable
 	hidden bool // it has been unreachable for so long that no topic has its endpoints
@@ -82,7 +83,7 @@ func (t *Table) Connect(now time.Time, a Agent) {
 	n.key = routes.KeyOf(a.Tunnel.GetKey())
 	decideFor(t, now, a)
 	n.connected, n.returned = true, true
-	n.problems = nil
+	n.problems, n.closed = nil, nil
 	t.ports.reserved = nil
 	t.chooseFor(a)
 	// An agent that is in the network gets a subnet even if it can't encrypt, so that it learns to stop its clear text.
@@ -269,7 +270,7 @@ func (t *Table) Disconnect(now time.Time, id ids.AgentID) {
 		return
 	}
 	n.connected = false
-	n.problems = nil
+	n.problems, n.closed = nil, nil
 	if n.lease != nil {
 		t.feed.Disconnect(now, n.subscriber)
 	}

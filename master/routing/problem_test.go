@@ -66,3 +66,27 @@ func TestAgentsWithoutPublishedPortsAreListed(t *testing.T) {
 		}
 	}
 }
+
+func TestPortsThatPassAFirewall(t *testing.T) {
+	w := newWorld(t, 3, smallRange)
+	closes := func(a *agent, ranges ...*routes.PortRange) {
+		w.send(a, &routes.Report{Problems: &routes.Problems{Closed: ranges}})
+	}
+	closes(w.agents[1], &routes.PortRange{First: 8000, Last: 9999}) // it has no subnet yet
+	closes(w.agents[2], slices.Repeat([]*routes.PortRange{{First: 1, Last: 65535, Udp: true}}, 1000)...)
+	w.run(w.agents[0], "ann", "web", "publish=8080:80")
+	w.run(w.agents[0], "ann", "allowed", "publish=7999:80")
+	w.run(w.agents[0], "ann", "elsewhere", "local=9090:80")
+	w.run(w.agents[1], "ann", "loopback", "local=127.0.0.1:9091:80")
+	l := w.list()
+	if got := l.FirewallWarnings(); len(got) != 1 || !strings.Contains(got[0], "8080/tcp") || !strings.Contains(got[0], "firewall of a2:") {
+		t.Errorf("got %q, want a warning of port 8080 on a2", got)
+	}
+	if n := len(l.Firewalls[1].Closed); n > routes.MaxClosedRanges {
+		t.Errorf("the master keeps %d ranges", n)
+	}
+	w.disconnect(w.agents[1])
+	if l = w.list(); len(l.FirewallWarnings()) > 0 {
+		t.Errorf("the master keeps the firewall of an agent that has left: %v", l.Firewalls)
+	}
+}

@@ -12,13 +12,16 @@ import (
 // many it refused because the agent may not use their address.
 func (t *Table) Report(now time.Time, agent ids.AgentID, r *routes.Report) (refused int) {
 	n := t.nodes[agent]
-	if n == nil || n.lease == nil {
+	if n == nil {
+		return 0
+	}
+	if r.GetProblems() != nil { // also without a subnet: the user of the first published port needs the closed ones
+		n.problems, n.closed = boundProblems(r.GetProblems().GetProblems()), boundClosed(r.GetProblems().GetClosed())
+	}
+	if n.lease == nil {
 		return 0
 	}
 	t.feed.Applied(n.subscriber, r.GetApplied())
-	if r.GetProblems() != nil {
-		n.problems = boundProblems(r.GetProblems().GetProblems())
-	}
 	if r.GetNumber() == 0 {
 		return 0
 	}

@@ -1,9 +1,11 @@
 package datapath
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"os"
 	"os/exec"
@@ -11,6 +13,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vishvananda/netlink"
+
+	"mezzo/api/routes"
+	"mezzo/network/firewall"
 	"mezzo/network/wiring"
 )
 
@@ -43,16 +49,60 @@ func OpenFirewall(ctx context.Context, gateway netip.Addr) error {
 	return all
 }
 
+// ClosedPorts returns the ports that the machine's firewall closes to strangers, as far as the programs iptables and nft
+// show. After an error, it returns those of the rules that it could read. It may run concurrently with anything else.
+func ClosedPorts(ctx context.Context) (closed []*routes.PortRange, all error) {
+	ctx, cancel := context.WithTimeout(ctx, firewallTimeout)
+	defer cancel()
+	f, skip := firewall.New(outerDevice()), []firewall.Table{{Family: "inet", Name: tableName}}
+	for _, program := range iptablesPrograms() {
+		listing, err := exec.CommandContext(ctx, program, "-w", "-S").Output()
+		if err != nil { // the table may be one of nft
+			continue
+		}
+		f.AddIPTables(string(listing))
+		if strings.HasSuffix(program, "-nft") && strings.Contains(string(listing), "-P INPUT") { // nft can't show its conditions
+			skip = append(skip, firewall.Table{Family: "ip", Name: "filter"})
+		}
+	}
+	if nft := findProgram("nft"); nft != "" {
+		all = f.AddNFTables(func(arguments ...string) ([]byte, error) {
+			return exec.CommandContext(ctx, nft, append([]string{"--json"}, arguments...)...).Output()
+		}, skip...)
+	}
+	return f.Closed(), cmp.Or(ctx.Err(), all)
+}
+
+// outerDevice returns the name of the device with the default route, or "" if there is none.
+func outerDevice() string {
+	found, err := netlink.RouteGet(net.IPv4(198, 51, 100, 1)) // an address for documentation (RFC 5737); nothing is sent
+	if err != nil || len(found) == 0 {
+		return ""
+	}
+	link, err := netlink.LinkByIndex(found[0].LinkIndex)
+	if err != nil {
+		return ""
+	}
+	return link.Attrs().Name
+}
+
+// findProgram returns the path of the first of some programs that the machine has, or "".
+func findProgram(names ...string) string {
+	for _, name := range names {
+		for _, dir := range []string{"", "/usr/sbin/", "/sbin/"} {
+			if path, err := exec.LookPath(dir + name); err == nil {
+				return path
+			}
+		}
+	}
+	return ""
+}
+
 // iptablesPrograms returns a program for each of the two kinds of iptables that may have rules.
 func iptablesPrograms() (found []string) {
 	add := func(names ...string) {
-		for _, name := range names {
-			for _, dir := range []string{"", "/usr/sbin/", "/sbin/"} {
-				if path, err := exec.LookPath(dir + name); err == nil {
-					found = append(found, path)
-					return
-				}
-			}
+		if path := findProgram(names...); path != "" {
+			found = append(found, path)
 		}
 	}
 	add("iptables-nft")

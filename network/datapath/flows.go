@@ -1,9 +1,12 @@
 package datapath
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
+	"strconv"
+	"time"
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
@@ -64,14 +67,11 @@ func connectionOf(f *netlink.ConntrackFlow) (c wiring.Connection, ok bool) {
 // Connections returns the TCP connections whose server is in a range. Like DeleteFlows, it reads all flows of the machine,
 // and returns their number.
 func Connections(servers netip.Prefix) (found []wiring.Connection, flows int, err error) {
-	// The library would decode all flows at once for a list, but does so one by one for a filter.
-	err = deleteFlows(connectionFilter(func(c wiring.Connection, ok bool) bool {
-		flows++
-		if ok && servers.Contains(c.Server.Addr()) {
+	flows, err = EachConnection(func(c wiring.Connection, _ time.Duration) {
+		if servers.Contains(c.Server.Addr()) {
 			found = append(found, c)
 		}
-		return false
-	}))
+	})
 	return found, flows, err
 }
 
@@ -85,4 +85,34 @@ func (f connectionFilter) MatchConntrackFlow(flow *netlink.ConntrackFlow) bool {
 // DeleteConnections is like DeleteFlows, for results of Connections.
 func DeleteConnections(these map[wiring.Connection]bool) error {
 	return deleteFlows(connectionFilter(func(c wiring.Connection, ok bool) bool { return ok && these[c] }))
+}
+
+// FlowTimeouts returns the kernel's current timeouts of TCP flows, or else its defaults.
+func FlowTimeouts() wiring.Timeouts {
+	read := func(state string, standard int) time.Duration {
+		seconds, _ := strconv.Atoi(sysctlValue("netfilter/nf_conntrack_tcp_timeout_" + state)) // 0 after an error
+		return time.Duration(cmp.Or(seconds, standard)) * time.Second
+	}
+	return wiring.Timeouts{Open: read("established", 432000), HalfClosed: min(read("close_wait", 60), read("fin_wait", 120))}
+}
+
+// EachConnection visits all TCP connections, with the time until the kernel forgets each. Like DeleteFlows, it reads all flows
+// of the machine, and returns their number.
+func EachConnection(visit func(c wiring.Connection, left time.Duration)) (flows int, err error) {
+	// The library would decode all flows at once for a list, but does so one by one for a filter.
+	err = deleteFlows(flowVisitor(func(f *netlink.ConntrackFlow) {
+		flows++
+		if c, ok := connectionOf(f); ok {
+			visit(c, time.Duration(f.TimeOut)*time.Second)
+		}
+	}))
+	return flows, err
+}
+
+// flowVisitor is a filter that matches no flow.
+type flowVisitor func(*netlink.ConntrackFlow)
+
+func (visit flowVisitor) MatchConntrackFlow(f *netlink.ConntrackFlow) bool {
+	visit(f)
+	return false
 }

@@ -38,7 +38,7 @@ const (
 const statusDNAT = 1 << 5 // IPS_DST_NAT
 
 // Flags of a TCP segment.
-const flagSYN, flagACK = 0x02, 0x10
+const flagSYN, flagRST, flagACK = 0x02, 0x04, 0x10
 
 var loopback = netip.PrefixFrom(netip.AddrFrom4([4]byte{127}), 8)
 
@@ -60,6 +60,8 @@ func buildRules(cfg Config, cgroup clause) []message {
 	r.set(wiring.Admits, key{source, priority}, nil)
 	r.set(wiring.Hairpin, key{source, destination}, nil)
 	r.set(wiring.Exposed, key{destination, protocol, port}, nil)
+	r.set(wiring.Reserved, key{destination}, nil)
+	r.set(wiring.ReservedFor, key{source, destination}, nil)
 	r.set(wiring.Agents, key{source}, nil)
 	r.set(calledSet, key{destination}, nil, number(unix.NFTA_SET_FLAGS, unix.NFT_SET_TIMEOUT|unix.NFT_SET_EVAL))
 
@@ -86,6 +88,9 @@ func (r *ruleset) forgeries() {
 	r.anyFamilyRule("only IPv4", r.fromOurs, family.isNot(unix.NFPROTO_IPV4), r.drop)
 	r.rule("false source", r.fromTask, key{inDevice, source}.notIn(wiring.Sources), r.drop)
 	r.rule("false source in the tunnel", r.fromTunnel, source.outside(r.Range), r.drop)
+	for _, p := range []wiring.Protocol{wiring.UDP, wiring.TCP} {
+		r.rule("Docker's name server", r.fromTask, toNameServer(dockerResolver, p), r.accept)
+	}
 	r.rule("other software may set route_localnet", r.fromOurs, destination.within(loopback), r.drop)
 	r.rule("", r.fromOurs, r.accept)
 	r.rule("", inDevice.named("lo"), r.accept)
@@ -133,6 +138,10 @@ func toUDPPort(number uint16) clause {
 	return slices.Concat(protocol.is(unix.IPPROTO_UDP), port.is(portBytes(number)...))
 }
 
+func toNameServer(a netip.Addr, p wiring.Protocol) clause {
+	return slices.Concat(destination.is(a.AsSlice()...), protocol.is(byte(p)), port.is(portBytes(53)...))
+}
+
 // isPing matches ICMP's echo requests and replies, which have the types 8 and 0.
 func isPing() clause {
 	return slices.Concat(protocol.is(unix.IPPROTO_ICMP), icmpType.masked([]byte{^byte(8)}, expr.CmpOpEq, []byte{0}))
@@ -172,9 +181,12 @@ func (r *ruleset) frontends() {
 	r.chain("frontends")
 	gateway := r.Gateway.AsSlice()
 	for _, p := range []wiring.Protocol{wiring.UDP, wiring.TCP} {
-		r.rule("name server", destination.is(gateway...), protocol.is(byte(p)), port.is(portBytes(53)...),
-			constant(first, gateway), constant(unix.NFT_REG_2, portBytes(r.DNSPorts[p])), translate(expr.NATTypeDestNAT, unix.NFT_REG_2))
+		toOurs := slices.Concat(constant(first, gateway), constant(unix.NFT_REG_2, portBytes(r.DNSPorts[p])),
+			translate(expr.NATTypeDestNAT, unix.NFT_REG_2))
+		r.rule("name server", toNameServer(r.Gateway, p), toOurs)
+		r.rule("Docker's name server", r.fromTask, toNameServer(dockerResolver, p), toOurs)
 	}
+	r.rule("no backend is ready", key{destination}.in(wiring.Reserved), key{source, destination}.notIn(wiring.ReservedFor), r.accept)
 	r.rule("", isFrontend(wiring.Services), goTo(string(wiring.Services)))
 	r.rule("", destination.within(r.Range), r.accept)
 	r.rule("the agent relays these", destination.within(loopback), r.accept)
@@ -288,6 +300,10 @@ func (r *ruleset) host() {
 	r.rule("no backend", isFrontend(wiring.Ports), goTo("refuse"))
 
 	r.hook("from_host", "filter", unix.NF_INET_LOCAL_OUT, filter)
+	// NAT skips a segment that does not fit its flow, so the machine gets it, and answers with a reset that would end the task's
+	// connection. That reset fits no flow either. The segment itself passes, because other software may expect such packets.
+	r.rule("answer to a stray segment", protocol.is(unix.IPPROTO_TCP), tcpFlags.masked([]byte{flagRST}, expr.CmpOpEq, []byte{flagRST}),
+		flowState.hasAny(expr.CtStateBitINVALID), destination.outside(loopback), r.drop)
 	r.rule("", destination.outside(r.Range), r.accept)
 	r.refuseEndedTasks()
 	r.rule("", r.known, r.accept)

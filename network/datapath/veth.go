@@ -11,11 +11,15 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
+	"mezzo/internal/setns"
 	"mezzo/network/wiring"
 )
 
 // taskDevice is the name of a task's end of its veth pair.
 const taskDevice = "eth0"
+
+// dockerResolver is the address of the name server in Docker's containers, which many configurations of nginx and HAProxy name.
+var dockerResolver = netip.AddrFrom4([4]byte{127, 0, 0, 11})
 
 // Attach gives the network namespace at path a device with this address, and a default route. After an error,
 // the caller must call Detach.
@@ -56,7 +60,8 @@ func (h *Host) Attach(path string, a netip.Addr) error {
 	if err := h.configureInside(ns, a); err != nil {
 		return fmt.Errorf("configure the task's %s: %w", taskDevice, err)
 	}
-	return nil
+	// The task's device may carry packets for a loopback address. The table lets none pass but those of dockerResolver.
+	return setns.Network(path, func() error { return sysctl("ipv4/conf/"+taskDevice+"/route_localnet", "1") })
 }
 
 func (h *Host) configureInside(ns netns.NsHandle, a netip.Addr) error {
@@ -74,6 +79,9 @@ func (h *Host) configureInside(ns netns.NsHandle, a netip.Addr) error {
 		inside.LinkSetUp(eth),
 		inside.AddrAdd(eth, &netlink.Addr{IPNet: single(a)}),
 		inside.NeighAdd(&netlink.Neigh{LinkIndex: index, IP: gateway, HardwareAddr: mac(macOfHostEnd, a), State: netlink.NUD_PERMANENT}),
+		// Queries to this address leave the task, so they need no socket there, and the standby gets them too.
+		inside.RouteAdd(&netlink.Route{LinkIndex: index, Dst: single(dockerResolver), Src: a.AsSlice(), Gw: gateway,
+			Flags: int(netlink.FLAG_ONLINK), Table: unix.RT_TABLE_LOCAL}),
 		// The cluster stays reachable if a CNI plugin replaces the default route.
 		inside.RouteAdd(&netlink.Route{LinkIndex: index, Dst: ipNet(h.cfg.Range), Gw: gateway, Flags: int(netlink.FLAG_ONLINK)}),
 		inside.RouteAdd(&netlink.Route{LinkIndex: index, Gw: gateway, Flags: int(netlink.FLAG_ONLINK), Priority: 100}))

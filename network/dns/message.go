@@ -3,6 +3,7 @@ package dns
 import (
 	"context"
 	"net/netip"
+	"slices"
 	"strings"
 
 	wire "github.com/miekg/dns"
@@ -80,7 +81,11 @@ func answer(q *wire.Msg, a zone.Answer, turn uint32) *wire.Msg {
 	m.Authoritative = true
 	name, kind := q.Question[0].Name, q.Question[0].Qtype
 	wants := func(t uint16) bool { return kind == t || kind == wire.TypeANY }
-	for _, addr := range rotate(a.Addresses, turn) {
+	first := turn
+	if own := slices.Index(a.Addresses, a.Own); own >= 0 {
+		first = uint32(own)
+	}
+	for _, addr := range rotate(a.Addresses, first) {
 		if rr := addressRecord(name, addr); wants(rr.Header().Rrtype) {
 			m.Answer = append(m.Answer, rr)
 		}

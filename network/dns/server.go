@@ -35,9 +35,9 @@ const (
 // Deps are what a Server needs besides its sockets.
 type Deps struct {
 	Log *slog.Logger
-	// Client returns the tenant and the networks of the local task with this address. ok is false if there
-	// is no such task. Several goroutines call it, once for each query, so it must not block.
-	Client func(addr netip.Addr) (tenant string, networks []string, ok bool)
+	// Client returns the local task with this address. ok is false if there is no such task.
+	// Several goroutines call it, once for each query, so it must not block.
+	Client func(addr netip.Addr) (c zone.Client, ok bool)
 	// ResolvConf is the file that lists the host's resolvers; empty: /etc/resolv.conf.
 	ResolvConf string
 }
@@ -114,7 +114,7 @@ func (s *Server) identify(from net.Addr) (c client, ok bool) {
 		return c, false
 	}
 	c.addr = source.AddrPort().Addr().Unmap()
-	c.Tenant, c.Networks, ok = s.deps.Client(c.addr)
+	c.Client, ok = s.deps.Client(c.addr)
 	return c, ok
 }
 

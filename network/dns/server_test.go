@@ -102,9 +102,9 @@ func newSite(t testing.TB, udp net.PacketConn, tcp net.Listener) *site {
 		u, l := listen(t, "127.0.0.1")
 		udp, tcp = u[0], l[0]
 	}
-	client := func(addr netip.Addr) (string, []string, bool) {
+	client := func(addr netip.Addr) (zone.Client, bool) {
 		tenant := map[string]string{task: "a", otherTask: "a", stranger: "b"}[addr.String()]
-		return tenant, []string{"mezzo"}, tenant != ""
+		return zone.Client{Tenant: tenant, Networks: []string{"mezzo"}, Address: addr}, tenant != ""
 	}
 	s.Server = New(udp, tcp, Deps{Log: slog.New(slog.DiscardHandler), Client: client, ResolvConf: s.resolvConf})
 	s.forwarder.port = us[0].LocalAddr().(*net.UDPAddr).AddrPort().Port()

@@ -2,6 +2,7 @@ package view
 
 import (
 	"net/netip"
+	"slices"
 
 	"mezzo/api/routes"
 )
@@ -41,7 +42,14 @@ type Member struct {
 // Frontend is the address of a service. It forwards every TCP and UDP port to the same port of a backend.
 type Frontend struct {
 	Address  netip.Addr
-	Backends []netip.Addr // sorted; empty if connections are to be refused
+	Backends []netip.Addr // sorted; empty if connections are to be refused, except those of Peers
+	// While there are no Backends, Peers reach the tasks in Unready. Peers are this agent's tasks of the service's project.
+	// Both are sorted, or both are empty.
+	Unready, Peers []netip.Addr
+}
+
+func (f Frontend) equal(g Frontend) bool {
+	return slices.Equal(f.Backends, g.Backends) && slices.Equal(f.Unready, g.Unready) && slices.Equal(f.Peers, g.Peers)
 }
 
 // PortID identifies a published port of this machine.

@@ -72,6 +72,7 @@ type derived struct {
 
 	// What take must compute again. With all, it reports everything.
 	all            bool
+	dirtyOwn       bool // the agent's own tasks of projects have changed, and so may the Peers of each unready frontend
 	dirtyPeers     map[netip.Prefix]bool
 	dirtyMembers   map[uint32]bool
 	dirtyServices  map[serviceID]bool
@@ -83,6 +84,7 @@ type derived struct {
 	members   btree.Map[uint32, Member]
 	frontends map[uint32]Frontend
 	ports     map[PortID]Port
+	unready   map[uint32]bool // the frontends that have tasks of a project, but no ready one
 }
 
 func newDerived() derived {
@@ -91,6 +93,7 @@ func newDerived() derived {
 		byService: index[serviceID, entryID]{}, byPort: index[PortID, entryID]{}, addresses: index[serviceID, serviceCopy]{},
 		names: map[uint32]map[*topic]serviceID{}, hosts: map[netip.Prefix]map[Peer]int{},
 		peers: map[netip.Prefix]Peer{}, frontends: map[uint32]Frontend{}, ports: map[PortID]Port{},
+		unready: map[uint32]bool{},
 	}
 	d.resetDirty()
 	return d
@@ -98,7 +101,7 @@ func newDerived() derived {
 
 // resetDirty makes new maps, because a cleared map that was large stays slow to range over.
 func (d *derived) resetDirty() {
-	d.all = false
+	d.all, d.dirtyOwn = false, false
 	d.dirtyPeers = map[netip.Prefix]bool{}
 	d.dirtyMembers = map[uint32]bool{}
 	d.dirtyServices = map[serviceID]bool{}
@@ -123,6 +126,7 @@ func (d *derived) indexEndpoint(id entryID, e entry, present bool) {
 	r, inNetwork := e.record, id.topic.id.kind == routes.Topic_NETWORK
 	if e.own {
 		d.own.set(OwnerOf(r.GetOwner()), id, present)
+		d.dirtyOwn = d.dirtyOwn || r.GetProject() != ""
 	}
 	if inNetwork {
 		d.byAddress.set(r.GetAddress(), id, present)
@@ -203,6 +207,7 @@ func (d *derived) forgetReported() {
 	d.members.Clear()
 	clear(d.frontends)
 	clear(d.ports)
+	clear(d.unready)
 	markAll(d.dirtyPeers, d.hosts)
 	markAll(d.dirtyMembers, d.byAddress)
 	markAll(d.dirtyFrontends, d.names)
@@ -262,25 +267,63 @@ func (d *derived) takeFrontends(c *Change) {
 			d.dirtyFrontends[s.address] = true
 		}
 	}
+	if d.dirtyOwn {
+		markAll(d.dirtyFrontends, d.unready)
+	}
 	for _, address := range slices.Sorted(maps.Keys(d.dirtyFrontends)) {
 		f := Frontend{Address: routes.Addr(address)}
+		delete(d.unready, address)
 		for _, id := range d.names[address] { // all copies have the same name
-			for _, e := range d.backends(d.byService[id], false) {
-				f.Backends = append(f.Backends, routes.Addr(e.GetAddress()))
+			f.Backends = addressesOf(d.backends(d.byService[id], false))
+			if len(f.Backends) == 0 {
+				d.admitPeers(&f, id)
 			}
 			break
 		}
-		slices.SortFunc(f.Backends, netip.Addr.Compare)
-		f.Backends = slices.Compact(f.Backends)
 		switch old, reported := d.frontends[address]; {
 		case d.names[address] == nil && reported:
 			delete(d.frontends, address)
 			c.RemovedFrontends = append(c.RemovedFrontends, f.Address)
-		case d.names[address] != nil && (!reported || !slices.Equal(old.Backends, f.Backends)):
+		case d.names[address] != nil && (!reported || !old.equal(f)):
 			d.frontends[address] = f
 			c.Frontends = append(c.Frontends, f)
 		}
 	}
+}
+
+// admitPeers fills in Unready and Peers of a service that has no ready endpoint.
+func (d *derived) admitPeers(f *Frontend, service serviceID) {
+	var unready, peers []*routes.Endpoint
+	projects := map[string]bool{}
+	for id := range d.byService[service] {
+		if r := d.entries[id].record; r.GetProject() != "" && !r.GetEnded() {
+			unready = append(unready, r)
+			projects[r.GetProject()] = true
+		}
+	}
+	if len(unready) == 0 {
+		return
+	}
+	d.unready[routes.Number(f.Address)] = true
+	for _, ids := range d.own {
+		for id := range ids {
+			if r := d.entries[id].record; projects[r.GetProject()] && string(r.GetTenant()) == service.tenant {
+				peers = append(peers, r)
+			}
+		}
+	}
+	if len(peers) > 0 {
+		f.Unready, f.Peers = addressesOf(unready), addressesOf(peers)
+	}
+}
+
+// addressesOf returns the addresses of endpoints, sorted and each once.
+func addressesOf(endpoints []*routes.Endpoint) (all []netip.Addr) {
+	for _, e := range endpoints {
+		all = append(all, routes.Addr(e.GetAddress()))
+	}
+	slices.SortFunc(all, netip.Addr.Compare)
+	return slices.Compact(all)
 }
 
 func (d *derived) takePorts(c *Change) {

@@ -14,6 +14,9 @@
 // leaves a machine that lost power within seconds, but still reaches the only database while its agent is
 // being upgraded.
 //
+// While a service has no ready endpoint, the tasks of its own project reach those that are not ready. The members of a quorum
+// are healthy only once they have met.
+//
 // For the agent's own endpoints, SetLocal overrides the master, so that they come and go while masters are down.
 //
 //mezzo:pure package

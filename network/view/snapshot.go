@@ -92,6 +92,12 @@ type Endpoint struct {
 	Aliases []string // its short names in this network; empty if it has a service, which then has them
 	Ready   bool     // it runs, is healthy and is not being killed; never true for an executor
 	Suspect bool     // its agent is silent
+	Ended   bool     // the masters count it as ended
+
+	// As in request.Naming.
+	Project    string
+	Hostnames  []string
+	RoundRobin bool
 
 	// For the names of Mesos-DNS.
 	Name          string      // the task's name
@@ -129,7 +135,8 @@ func aliasesIn(list []*routes.Membership, network string) []string {
 func newEndpoint(r *routes.Endpoint, network string, ready, suspect bool) *Endpoint {
 	e := &Endpoint{
 		Owner: OwnerOf(r.GetOwner()), AgentID: r.GetAgentId(), Host: r.GetPeer().HostAddr(), Address: routes.Addr(r.GetAddress()),
-		Service: r.GetService(), Ready: ready, Suspect: suspect,
+		Service: r.GetService(), Ready: ready, Suspect: suspect, Ended: r.GetEnded(),
+		Project: r.GetProject(), Hostnames: r.GetHostnames(), RoundRobin: r.GetRoundRobin(),
 		Name: r.GetName(), DiscoveryName: r.GetDiscoveryName(), FrameworkName: r.GetFrameworkName(),
 	}
 	if e.Service == "" {

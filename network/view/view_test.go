@@ -65,7 +65,7 @@ func TestOwnTasksComeAndGoWithoutAMaster(t *testing.T) {
 	v.SetLocal(own, view.Local{Address: netip.MustParseAddr("10.1.1.1"), Ready: true})
 	ready := v.Take()
 	v.SetLocal(own, view.Local{})
-	const others, all = "[{10.0.0.2 [10.1.2.1 10.1.3.1]}]", "[{10.0.0.2 [10.1.1.1 10.1.2.1 10.1.3.1]}]"
+	const others, all = "[{10.0.0.2 [10.1.2.1 10.1.3.1] [] []}]", "[{10.0.0.2 [10.1.1.1 10.1.2.1 10.1.3.1] [] []}]"
 	if got := fmt.Sprint(first.Frontends, ready.Frontends, v.Take().Frontends); got != others+" "+all+" "+others {
 		t.Errorf("got %s", got)
 	}
@@ -75,6 +75,32 @@ func TestOwnTasksComeAndGoWithoutAMaster(t *testing.T) {
 	}
 	if c := v.Take(); !c.IsEmpty() {
 		t.Errorf("nothing has changed, but got %+v", c)
+	}
+}
+
+func TestPeersOfAnUnreadyService(t *testing.T) {
+	v := newView(t, 1)
+	task := func(service, agent uint32, project string, ready bool) *routes.Endpoint {
+		e := backend(service, agent)
+		e.Project, e.Ready = project, ready
+		return e
+	}
+	ended := task(0, 3, "shop", false)
+	ended.Ended = true
+	for _, step := range []struct {
+		change *routes.Part
+		want   string // the backends, the unready tasks and the peers
+	}{
+		{&routes.Part{Endpoints: []*routes.Endpoint{task(0, 2, "shop", false), ended, task(7, 1, "blog", true)}}, "[{10.0.0.2 [] [] []}]"},
+		{&routes.Part{Endpoints: []*routes.Endpoint{task(8, 1, "shop", true)}}, "[{10.0.0.2 [] [10.1.2.1] [10.1.1.9]}]"},
+		{&routes.Part{Endpoints: []*routes.Endpoint{task(0, 4, "shop", true)}}, "[{10.0.0.2 [10.1.4.1] [] []}]"},
+		{&routes.Part{RemovedEndpoints: []uint64{backend(0, 4).GetId()}}, "[{10.0.0.2 [] [10.1.2.1] [10.1.1.9]}]"},
+		{&routes.Part{RemovedEndpoints: []uint64{backend(8, 1).GetId()}}, "[{10.0.0.2 [] [] []}]"},
+	} {
+		must(t, v.Apply(update(t, step.change)))
+		if got := fmt.Sprint(v.Take().Frontends); got != step.want {
+			t.Errorf("after %v: got %s, want %s", step.change, got, step.want)
+		}
 	}
 }
 

@@ -112,8 +112,35 @@ func (p *Plan) SetFrontend(f Frontend, backends []netip.AddrPort) {
 	p.fillSlots(f, old, slots)
 }
 
+// The sets of the services that only some tasks may use.
+const (
+	Reserved    Set = "reserved"     // address of a service
+	ReservedFor Set = "reserved_for" // address of a local task . address of a service
+)
+
+// Reserve refuses all new connections to a service but those of these local tasks. Without any, it ends the reservation. The
+// plan keeps the slice.
+func (p *Plan) Reserve(service Frontend, callers []netip.Addr) {
+	old, key := p.callers[service], addressField(service.Addr)
+	if slices.Equal(old, callers) {
+		return
+	}
+	for _, a := range old {
+		p.elements.include(ReservedFor, addressField(a)+key, slices.Contains(callers, a))
+	}
+	for _, a := range callers {
+		p.elements.put(ReservedFor, addressField(a)+key, "")
+	}
+	p.elements.include(Reserved, key, len(callers) > 0)
+	p.callers[service] = callers
+	if len(callers) == 0 {
+		delete(p.callers, service)
+	}
+}
+
 // RemoveFrontend removes a frontend, if the plan has it.
 func (p *Plan) RemoveFrontend(f Frontend) {
+	p.Reserve(f, nil)
 	old := p.frontends[f]
 	if len(old) > 0 {
 		p.markStale(f)

@@ -20,6 +20,7 @@ type Plan struct {
 
 	offered   map[Frontend][]netip.AddrPort // the backends, as last set
 	frontends map[Frontend][]netip.AddrPort // those of them that are in use, by slot
+	callers   map[Frontend][]netip.Addr     // the only tasks that may use a service; none of the lists is empty
 	stale     map[Frontend]bool             // frontends whose UDP flows may lead to the wrong place
 
 	peers        map[netip.Prefix]Peer   // the other agents, by subnet
@@ -42,7 +43,7 @@ func New(layout Layout) *Plan {
 		layout: layout, elements: elements{wanted: map[elementKey]string{}},
 		classes: map[string]map[string]*class{}, tasks: map[netip.Addr]*class{}, frontends: map[Frontend][]netip.AddrPort{},
 		peers: map[netip.Prefix]Peer{}, machines: map[netip.Addr]int{}, exposed: map[netip.Addr][]string{},
-		offered: map[Frontend][]netip.AddrPort{}, doubts: map[netip.Prefix]int{},
+		offered: map[Frontend][]netip.AddrPort{}, callers: map[Frontend][]netip.Addr{}, doubts: map[netip.Prefix]int{},
 	}
 }
 

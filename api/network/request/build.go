@@ -92,7 +92,7 @@ func Mappings(ports []Port) (all []*v1.NetworkInfo_PortMapping) {
 	return all
 }
 
-// withLabels adds the service and the published ports to l, which may be nil, and returns it.
+// withLabels adds the service, the published ports and the naming to l, which may be nil, and returns it.
 func (r Request) withLabels(l *v1.Labels) *v1.Labels {
 	if r.Service != "" {
 		l = withLabel(l, LabelService, r.Service)
@@ -106,7 +106,7 @@ func (r Request) withLabels(l *v1.Labels) *v1.Labels {
 		case Mapped: // part of the container
 		}
 	}
-	return l
+	return r.addTo(l)
 }
 
 func withLabel(l *v1.Labels, key, value string) *v1.Labels {

@@ -40,6 +40,9 @@ func OfTask(t Task, executor *v1.ExecutorInfo) (Request, error) {
 	if r.Service == "" && len(r.Networks) > 0 {
 		r.Service = serviceName(t.GetDiscovery().GetName())
 	}
+	if len(r.Networks) > 0 {
+		r.Naming = namingOf(t.GetLabels())
+	}
 	if err := r.Validate(); err != nil {
 		return Request{}, err
 	}

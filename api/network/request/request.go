@@ -10,6 +10,7 @@
 //	docker.network                  BRIDGE is mezzo; USER takes the names from network_infos
 //	docker.parameters               network, network-alias and publish, as in docker run
 //	labels                          mezzo.service, mezzo.publish and mezzo.publish_local
+//	                                mezzo.project, mezzo.project_names, mezzo.hostname and mezzo.round_robin
 //	discovery                       name, like mezzo.service; the label mezzo.publish=PORT on a port
 //
 // A task that uses none of them stays on the host's network. So does a task that only has a DiscoveryInfo,
@@ -42,12 +43,23 @@ const (
 	LabelAlias        = "mezzo.alias"         // of a NetworkInfo: NAME
 )
 
+// The labels of a task that decide what names mean. They count only in mezzo networks. Only LabelHostname can be repeated.
+const (
+	LabelProject      = "mezzo.project"       // NAME
+	LabelProjectNames = "mezzo.project_names" // NAME,NAME,…
+	LabelHostname     = "mezzo.hostname"      // NAME
+	LabelRoundRobin   = "mezzo.round_robin"   // true
+)
+
 // Limits of one Request.
 const (
 	MaxNetworks = 16  // mezzo and CNI networks together
 	MaxAliases  = 16  // in one network
 	MaxPorts    = 256 // of all scopes and networks together
 	MaxName     = 128 // bytes in the name of a network, an alias or a service
+
+	MaxHostnames    = 4
+	MaxProjectNames = 256
 )
 
 // Request is what one task or container asks for. The zero value is the host's network.
@@ -64,6 +76,8 @@ type Request struct {
 	Service string
 	// Ports are the ports of agents that lead to the task's address in Networks.
 	Ports []Port
+
+	Naming // it is empty without Networks
 }
 
 // Network is a task's membership in one of its tenant's networks.
@@ -122,6 +136,9 @@ func (r Request) Validate() error {
 		return invalid("a service or a published port needs the network %s or %s/NAME: add one to network_infos", Default, Default)
 	}
 	if err := r.validateNetworks(); err != nil {
+		return err
+	}
+	if err := r.Naming.validate(); err != nil {
 		return err
 	}
 	if r.Service != "" {

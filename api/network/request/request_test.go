@@ -33,6 +33,9 @@ func describe(r request.Request) string {
 	if r.Service != "" {
 		words = append(words, "service="+r.Service)
 	}
+	if r.Project != "" || len(r.ProjectNames)+len(r.Hostnames) > 0 || r.RoundRobin {
+		words = append(words, fmt.Sprint(r.Naming))
+	}
 	for _, p := range r.Ports {
 		ports = append(ports, []string{"everywhere=", "local=", "mapped="}[p.Scope]+p.String())
 	}
@@ -77,7 +80,12 @@ var cases = []struct{ task, want string }{
 	{docker("network:HOST "+option("network", "mezzo/a")+option("network", "bridge"), ""), "mezzo/a mezzo"},
 	{`executor{type:DEFAULT ` + mesos(mezzo) + `}` + labels(label("mezzo.service", "web")), "mezzo service=web"},
 	{`executor{type:CUSTOM}` + mesos(mezzo), "host"},
+	{mesos(mezzo) + labels(label("mezzo.project", "shop"), label("mezzo.project_names", "db,Web"), label("mezzo.hostname", "Web-1"),
+		label("mezzo.round_robin", "true")), "mezzo {shop [db web] [web-1] true}"},
+	{labels(label("mezzo.project", "any text")), "host"},
 
+	{mesos(mezzo) + labels(label("mezzo.hostname", "a b")), "error: not a DNS name"},
+	{mesos(mezzo) + labels(label("mezzo.project_names", strings.Repeat("a,", 300))), "error: the limit is 256"},
 	{`executor{type:DEFAULT}` + mesos(mezzo), "error: share one network"},
 	{`executor{type:DEFAULT}` + labels(label("mezzo.service", "web")), "error: needs the network mezzo"},
 	{docker("network:HOST", "") + labels(label("mezzo.publish", "80:80")), "error: needs the network mezzo"},

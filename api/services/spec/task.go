@@ -34,6 +34,8 @@ type Task struct {
 	// Networks is sorted by name. It is not empty if NetworkMode is empty.
 	Networks []Network `json:"networks,omitempty"`
 	Ports    []Port    `json:"ports,omitempty"`
+	// RoundRobin makes the service's names lead to the addresses of its tasks, and not to its own.
+	RoundRobin bool `json:"round_robin,omitempty"`
 
 	// Mounts is sorted by target, so that a directory comes before the mounts below it.
 	Mounts      []Mount      `json:"mounts,omitempty"`

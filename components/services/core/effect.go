@@ -81,6 +81,8 @@ type Launch struct {
 	// Existing has the real names of the volumes that have been used before. The agent must not create them: give them the
 	// driver option create=false.
 	Existing []string
+	// ProjectNames are the short names that its project has in its networks. It is empty if all those are the project's own.
+	ProjectNames []string
 	// Moves is set if the core moves the task off a draining agent. Give it the label labels.DrainNotice.
 	Moves bool
 	// Patience is the value for the label labels.StartPatience.

@@ -416,6 +416,7 @@ func (sl *slot) launch(n *node) {
 		Size: showSize(w.size, &w.version.spec.Task.Size), Existing: t.placeVolumes(), Moves: w.version.movable(),
 		Grant: w.version.Grant.grant, Patience: patienceFor(s, w.version), Replicas: countOf(sl, w.version),
 	})
+	n.launches[len(n.launches)-1].ProjectNames = s.project.namesFor(&w.version.spec.Task)
 	if s.OneOff != nil {
 		oneOff{s}.launched(&n.launches[len(n.launches)-1], n)
 	}

@@ -56,6 +56,7 @@ func Tasks(a core.Accept, secret func(spec.Secret) *v1.Secret) (tasks []*v1.Task
 			Replicas: l.Replicas, Resources: l.Resources, Size: l.Size, Existing: l.Existing, OneOff: l.OneOff,
 			Secret: secret, Labels: map[string]string{},
 		}
+		launch.ProjectNames = l.ProjectNames
 		if l.Moves {
 			launch.Labels[labels.DrainNotice] = drainNotice
 		}

@@ -3,6 +3,7 @@ package taskinfo
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"mezzo/api/errs"
@@ -45,5 +46,19 @@ func (l *Launch) applyNetwork(info *v1.TaskInfo) error {
 	} else if len(r.Networks) > 0 && (l.Service.Job == nil || len(r.Ports) > 0) { // A job needs no address that outlives its tasks.
 		r.Service = ServiceName(l.Project, l.Service.Name)
 	}
+	if len(r.Networks) > 0 && !l.OneOff {
+		r.Naming = request.Naming{Project: l.Project, ProjectNames: l.ProjectNames, Hostnames: l.hostnames(), RoundRobin: t.RoundRobin}
+	}
 	return r.Apply(info)
+}
+
+// hostnames returns the names that lead to this replica alone. It leaves out those that DNS can't carry.
+func (l *Launch) hostnames() (names []string) {
+	container := fmt.Sprintf("%s-%s-%d", l.Project, l.Service.Name, l.Slot) // as Compose names it
+	for _, name := range []string{container, l.Hostname()} {
+		if name = strings.ToLower(name); request.CheckName("host name", name) == nil && !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return names
 }

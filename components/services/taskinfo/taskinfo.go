@@ -17,6 +17,7 @@ import (
 	"mezzo/api/bounds"
 	ownlabels "mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/network/request"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/containerizer/dockerrun"
@@ -25,7 +26,7 @@ import (
 
 // The labels that say where a task belongs.
 const (
-	LabelProject = "mezzo.project"
+	LabelProject = request.LabelProject
 	LabelVersion = "mezzo.version"
 	LabelSlot    = "mezzo.slot"
 	LabelRun     = "mezzo.run" // only for a job
@@ -52,6 +53,8 @@ type Launch struct {
 	Size      api.Size          // only its limits are used
 	Existing  []string          // the volumes that the agent must not create
 	Labels    map[string]string // further labels of the task
+
+	ProjectNames []string // as in request.Naming
 
 	// Secret returns how the task gets a secret of the service.
 	Secret func(spec.Secret) *v1.Secret

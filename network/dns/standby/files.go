@@ -74,6 +74,14 @@ func (f Files) SaveClients(clients map[netip.Addr]zone.Client) error {
 	return nil
 }
 
+// Clients returns what was saved last, or nil.
+func (f Files) Clients() (clients map[netip.Addr]zone.Client) {
+	if data, err := os.ReadFile(f.path(clientsFile)); err != nil || json.Unmarshal(data, &clients) != nil {
+		return nil
+	}
+	return clients
+}
+
 // SaveMasters saves the masters' addresses.
 func (f Files) SaveMasters(m Masters) error { return f.writeJSON(mastersFile, m) }
 

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mezzo/network/dns"
+	"mezzo/network/dns/zone"
 	"mezzo/network/wiring"
 )
 
@@ -116,6 +117,8 @@ func (s *standby) standIn() bool {
 			time.Sleep(checkInterval)
 		} else if s.hearsAgent(checkInterval) {
 			return true
+		} else if s.alone { // a slow agent may have changed the files before it ended
+			s.stop()
 		}
 	}
 	return false
@@ -170,9 +173,9 @@ func (s *standby) start() error {
 	if err != nil {
 		return err
 	}
-	s.server = dns.New(udp, tcp, dns.Deps{Log: slog.New(slog.DiscardHandler), Client: func(a netip.Addr) (string, []string, bool) {
+	s.server = dns.New(udp, tcp, dns.Deps{Log: slog.New(slog.DiscardHandler), Client: func(a netip.Addr) (zone.Client, bool) {
 		c, ok := k.clients[a]
-		return c.Tenant, c.Networks, ok
+		return c, ok
 	}})
 	s.server.Apply(k.view)
 	s.server.SetMasters(k.masters.Leader, k.masters.All)

@@ -38,6 +38,15 @@ func (f Files) Inherit(ip netip.Addr) (s Sockets, ok bool) {
 	return Sockets{}, false
 }
 
+// HasStandby reports whether a standby is running.
+func (f Files) HasStandby() bool {
+	process, found := f.find()
+	if found {
+		_ = unix.Close(process)
+	}
+	return found
+}
+
 // find returns a pidfd of the running standby.
 func (f Files) find() (pidfd int, found bool) {
 	lock, err := os.Open(f.path(lockFile))

@@ -29,7 +29,12 @@ const (
 // Client is the task that asks.
 type Client struct {
 	Tenant   string
-	Networks []string // full names, such as "mezzo/back"; the first one that has a short name decides
+	Networks []string   // full names, such as "mezzo/back"; the first one that has a short name decides
+	Address  netip.Addr // its own
+
+	// As in request.Naming. The project's names come before the order of Networks.
+	Project      string
+	ProjectNames []string
 }
 
 // Answer is what a name means. A name can exist without any of the three kinds of values.
@@ -40,6 +45,7 @@ type Answer struct {
 	Authority string
 
 	Addresses []netip.Addr // sorted
+	Own       netip.Addr   // the client's address; it comes first in a response if Addresses has it
 	Targets   []Target     // for SRV records; sorted
 	Name      string       // for a PTR record
 }
@@ -83,7 +89,7 @@ func (z *Zone) SetMasters(leader netip.AddrPort, all []netip.AddrPort) {
 
 // Lookup returns what a name means to a client. The name is in lower case and has no final dot.
 func (z *Zone) Lookup(c Client, name string) Answer {
-	a := Answer{Authority: z.authority(name)}
+	a := Answer{Authority: z.authority(name), Own: c.Address}
 	var found []record
 	switch {
 	case z.masters[name] != nil:
@@ -92,7 +98,7 @@ func (z *Zone) Lookup(c Client, name string) Answer {
 		found = z.short(c, name)
 	default:
 		for _, network := range c.Networks {
-			found = append(found, z.find(c.Tenant, network, name)...)
+			found = append(found, z.find(c, network, name)...)
 		}
 	}
 	for _, r := range preferred(found) {
@@ -114,25 +120,44 @@ func (z *Zone) Lookup(c Client, name string) Answer {
 	return a
 }
 
-// short returns the records of a short name, bare or in Domain, from the first of the client's networks that
-// has a good one. If none has any, a name in Domain may end with the network, as in db.back.mezzo.internal.
-func (z *Zone) short(c Client, name string) (found []record) {
+// short returns the records of a short name, bare or in Domain. If no network has it, it may end with a network, as in
+// db.back.mezzo.internal. As in Docker, db.back is enough.
+func (z *Zone) short(c Client, name string) []record {
 	bare, qualified := strings.CutSuffix(name, "."+Domain)
+	found := z.choose(c, bare)
 	for _, network := range c.Networks {
-		here := z.find(c.Tenant, network, bare+"."+Domain)
-		if slices.ContainsFunc(here, record.isGood) {
-			return here
-		}
-		if len(found) == 0 {
-			found = here
-		}
-	}
-	for _, network := range c.Networks {
-		if inner, ok := strings.CutSuffix(bare, "."+networkLabel(network)); ok && qualified && len(found) == 0 {
-			found = z.find(c.Tenant, network, inner+"."+Domain)
+		inner, ok := strings.CutSuffix(bare, "."+networkLabel(network))
+		if ok && len(found) == 0 && (qualified || strings.Contains(network, "/")) {
+			found = z.choose(Client{Tenant: c.Tenant, Networks: []string{network}, Address: c.Address, Project: c.Project}, inner)
 		}
 	}
 	return found
+}
+
+// choose returns the records of a bare name: the client's own and its project's, or else those of the first network that has
+// a good one.
+//
+// A service without tasks may be restarting, or may have left the project days ago. It counts as the project's unless
+// ProjectNames shows that it has left.
+func (z *Zone) choose(c Client, name string) []record {
+	reserved := slices.Contains(c.ProjectNames, name) || slices.Contains(c.ProjectNames, strings.TrimPrefix(name, tasksPrefix))
+	var ours, others []record
+	for _, network := range c.Networks {
+		here := z.find(c, network, name+"."+Domain)
+		for _, r := range here {
+			hasLeft := r.from.service != nil && r.from.service.Idle && len(c.ProjectNames) > 0 && !reserved
+			if r.rank == own || r.from.isOf(c.Project) && !hasLeft {
+				ours = append(ours, r)
+			}
+		}
+		if len(others) == 0 || bestRank(others) >= doubtful && bestRank(here) < doubtful {
+			others = here
+		}
+	}
+	if len(ours) > 0 || reserved {
+		return ours
+	}
+	return others
 }
 
 // networkLabel returns how a qualified name spells a network: "back" for mezzo/back, "default" for mezzo.
@@ -144,8 +169,8 @@ func networkLabel(network string) string {
 }
 
 // find returns the records of a name in one network, in no order.
-func (z *Zone) find(tenant, network, name string) []record {
-	id := view.NetworkID{Tenant: tenant, Name: network}
+func (z *Zone) find(c Client, network, name string) []record {
+	id := view.NetworkID{Tenant: c.Tenant, Name: network}
 	n := z.snapshot.Network(id)
 	if n == nil {
 		return nil
@@ -157,7 +182,7 @@ func (z *Zone) find(tenant, network, name string) []record {
 		z.indexes[id] = newIndex()
 	}
 	z.indexes[id].follow(n)
-	return z.indexes[id].find(name)
+	return z.indexes[id].find(c, name)
 }
 
 // authority returns the Authority of an Answer.

@@ -95,8 +95,9 @@ func TestNames(t *testing.T) {
 	m1, m2 := netip.MustParseAddrPort("192.0.2.1:5050"), netip.MustParseAddrPort("192.0.2.2:5050")
 	c.SetMasters(m2, []netip.AddrPort{m2, m1})
 
-	shop, blog := Client{"a", []string{"mezzo/shop"}}, Client{"a", []string{"mezzo/blog"}}
-	both, stranger := Client{"a", []string{"mezzo/blog", "mezzo/shop", "mezzo"}}, Client{"b", []string{"mezzo/shop"}}
+	in := func(tenant string, networks ...string) Client { return Client{Tenant: tenant, Networks: networks} }
+	shop, blog := in("a", "mezzo/shop"), in("a", "mezzo/blog")
+	both, stranger := in("a", "mezzo/blog", "mezzo/shop", "mezzo"), in("b", "mezzo/shop")
 	const job = "my-job-test-HASH-s7.marathon.prod."
 	for _, tt := range []struct {
 		client     Client
@@ -175,11 +176,90 @@ func TestNames(t *testing.T) {
 	}
 }
 
+// TestProjects checks the names that depend on who asks. Under Docker Compose, a project's names lead to its containers from
+// their start.
+func TestProjects(t *testing.T) {
+	var c cluster
+	service := func(network, name string, number int, more string) {
+		short, _ := splitService(name)
+		c.send(t, "a", network, fmt.Sprintf(`services { name: %q address: 10.127.0.%d networks { network: %q aliases: %q } %s }`,
+			name, number, network, short, more))
+	}
+	task := func(network, name string, number int, more string) {
+		_, project := splitService(name)
+		c.send(t, "a", network, fmt.Sprintf(`endpoints { id: %d address: 10.64.1.%[1]d service: %q project: %q %s }`,
+			number, name, project, more))
+	}
+	const own, proxy = "mezzo/shop_default", "mezzo/proxy"
+	for i, name := range []string{"db.wiki", "cache.wiki", "queue.wiki", "mail.wiki", "app.wiki", "app.shop"} {
+		service(proxy, name, 20+i, "")
+	}
+	for i, name := range []string{"db.shop", "web.shop", "etcd.shop", "pool.shop"} {
+		service(own, name, 1+i, "")
+	}
+	service(own, "cache.shop", 5, "idle_since: 1")
+	service(own, "mail.shop", 6, "idle_since: 1")
+	task(own, "web.shop", 1, `ready: true hostnames: "shop-web-1"`)
+	task(own, "web.shop", 2, `hostnames: "shop-web-2"`)
+	task(own, "web.shop", 3, `hostnames: "shop-web-1"`) // it will replace the first
+	task(own, "etcd.shop", 4, `hostnames: "shop-etcd-1"`)
+	task(own, "etcd.shop", 5, `hostnames: "shop-etcd-1" ready: true suspect: true ended: true`)
+	task(own, "pool.shop", 6, `round_robin: true ready: true`)
+	task(own, "pool.shop", 7, `round_robin: true`)
+	task(own, "db.shop", 8, `ready: true hostnames: ["db", "shop-db-1"]`)
+
+	from := func(number int, project string, names ...string) Client {
+		address := netip.AddrFrom4([4]byte{10, 64, 1, byte(number)})
+		return Client{Tenant: "a", Networks: []string{proxy, own}, Address: address, Project: project, ProjectNames: names}
+	}
+	app, visitor := from(50, "shop", "app", "cache", "db", "queue"), from(51, "blog")
+	for _, tt := range []struct {
+		client     Client
+		name, want string
+	}{
+		// The project's own service wins, also while it has no task, and before its first.
+		{app, "db", "10.127.0.1"},
+		{app, "app", "10.127.0.25"},
+		{app, "cache", "10.127.0.5"},
+		{app, "queue", "forward"},
+		{app, "tasks.queue", "forward"},
+		{app, "mail", "10.127.0.23"}, // its own has left the project
+		{app, "db.proxy", "10.127.0.20"},
+		{app, "db.wiki", "10.127.0.20"},
+		{visitor, "db", "10.127.0.20"},
+		{visitor, "db.shop_default", "10.127.0.1"},
+
+		// A task's own names are its own address.
+		{from(2, "shop"), "web", "10.64.1.2"},
+		{from(2, "shop"), "shop_web.mezzo.internal", "10.64.1.2"},
+		{from(2, "shop"), "web.shop", "10.127.0.2"},
+		{from(3, "shop"), "shop-web-1", "10.64.1.3"},
+		{from(8, "shop"), "db", "10.64.1.8"},
+
+		{app, "shop_web", "10.127.0.2"},
+		{app, "shop-web-1", "10.64.1.1"},
+		{app, "shop-web-2", "10.64.1.2"},
+		{visitor, "shop-etcd-1", "10.64.1.4"},
+
+		// Replicas see all of each other. The project gets unready tasks only if there is no other, and others never.
+		{from(2, "shop"), "tasks.web", "10.64.1.1 10.64.1.2 10.64.1.3"},
+		{app, "tasks.shop_web", "10.64.1.1"},
+		{app, "tasks.etcd", "10.64.1.4"},
+		{visitor, "tasks.etcd", ""},
+		{app, "pool", "10.64.1.6"},
+		{from(7, "shop"), "pool", "10.64.1.6 10.64.1.7"},
+	} {
+		if got := show(c.Lookup(tt.client, tt.name)); got != tt.want {
+			t.Errorf("%v asks for %s: got %q, want %q", tt.client, tt.name, got, tt.want)
+		}
+	}
+}
+
 // TestFollowsChanges checks that a Zone that has seen any history answers like one that has seen only the end,
 // and that it keeps nothing of what was removed.
 func TestFollowsChanges(t *testing.T) {
 	names := []string{"x", "y", "tasks.x", "tasks.y", "x.f.mesos", "1.1.64.10.in-addr.arpa", "1.0.127.10.in-addr.arpa"}
-	client := Client{"a", []string{"mezzo"}}
+	client := Client{Tenant: "a", Networks: []string{"mezzo"}}
 	rapid.Check(t, func(t *rapid.T) {
 		var c cluster
 		for range rapid.IntRange(1, 20).Draw(t, "steps") {
