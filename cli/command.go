@@ -33,6 +33,7 @@ type Deps struct {
 	Logins         *login.Transport    // the user's logins, and the transport of HTTP
 	Membership     func() Membership   // reads what this machine is in a cluster; may be nil
 	Interrupts     <-chan os.Signal    // SIGINT and SIGTERM
+	Project        ProjectFlags        // the flags before the command
 	LeaderTimeout  time.Duration       // how long to wait for masters to elect a leader; 0 means the default
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
@@ -36,19 +35,19 @@ Volumes stay, and the next ` + "`mezzo up`" + ` finds their data. Only --volumes
 	acceptFlags(cmd, "prune") // it removes all services of the project, whatever the file has
 	cmd.Flags().SetNormalizeFunc(composeFlagNames)
 	scope, wait := &services.Scope{}, addWaitFlags(cmd)
-	cmd.MarkFlagsMutuallyExclusive("volumes", "detach")
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) (err error) {
+		if volumes && wait.detach {
+			return errors.New("--volumes can't be combined with --detach: a volume can be deleted only after its tasks have ended; leave out -d")
+		}
+		if load, err = d.composeOptions(load); err != nil {
+			return err
+		}
 		// Unlike other commands, this one does not search all projects for a service of that name.
 		scope.Project, scope.Service, _ = strings.Cut(strings.Join(args, ""), "/")
 		if scope.Project == "" {
 			scope.Project = load.Name
 		}
 		if scope.Project == "" {
-			load.Environ = d.Environ
-			load.Stdin = d.Stdin
-			if load.Dir, err = os.Getwd(); err != nil {
-				return err
-			}
 			scope.Project = compose.ProjectName(ctx, load)
 		}
 		switch {

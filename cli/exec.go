@@ -7,12 +7,15 @@ import (
 	"fmt"
 	"math"
 	"net/http"
+	"path"
+	"strconv"
 	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/execenv"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/views"
@@ -27,24 +30,30 @@ The exit code is the command's, or:
   126  the command exists but can't be executed
   127  the command does not exist
 
-Ctrl-C interrupts the command. A second Ctrl-C kills it. With -it the command gets a
-terminal, and all keys go to the command.
+The command reads your input. If your input and output are a terminal, it gets a terminal
+too, and all keys go to the command; -T prevents that. Without a terminal, Ctrl-C
+interrupts the command, and a second Ctrl-C kills it.
+
+With --detach the command has no input, and its output is discarded. It ends at the latest
+with the task, or when its agent restarts.
 
 TASK is an ID, the beginning of an ID, or a name. For a service, the command runs in its
 first healthy replica; web.2 is replica 2 of the service web.
 ` + fullIDHelp
 
 const execExample = `  mezzo exec web -- cat /etc/hosts
-  mezzo exec -it web sh
-  mezzo exec -i web -- tar xf - < files.tar`
+  mezzo exec web sh
+  mezzo exec -u postgres db psql < dump.sql
+  mezzo exec -T -w /srv web tar c . > files.tar`
 
 // execCommand returns `mezzo exec`, which runs a command in the container of a running task.
 func execCommand(d Deps) *cobra.Command {
-	var interactive, tty bool
-	var user string
+	var interactive, tty, noTTY, detach bool
+	var user, workdir string
+	var index int
 	var env []string
 	cmd := &cobra.Command{
-		Use:               "exec [-it] TASK [--] COMMAND [ARG]...",
+		Use:               "exec [flags] TASK [--] COMMAND [ARG]...",
 		Short:             "Run a command inside a running task",
 		Long:              execLong,
 		Example:           execExample,
@@ -53,8 +62,13 @@ func execCommand(d Deps) *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.SetInterspersed(false) // flags after the command belong to the command
-	f.BoolVarP(&interactive, "stdin", "i", false, "connect your stdin to the command")
-	f.BoolVarP(&tty, "tty", "t", false, "give the command a terminal and connect yours to it")
+	f.BoolVarP(&interactive, "stdin", "i", true, "connect your stdin to the command; --stdin=false gives it no input")
+	f.BoolVarP(&tty, "tty", "t", false, "give the command a terminal and connect yours to it (default: if you have one)")
+	f.BoolVarP(&noTTY, "no-tty", "T", false, "give the command no terminal")
+	f.BoolVarP(&detach, "detach", "d", false, "return once the command has started")
+	f.StringVarP(&workdir, "workdir", "w", "", "`directory` in which the command starts (default: the task's)")
+	f.IntVar(&index, "index", 0, "`number` of the service's replica; web.2 means the same")
+	f.SetNormalizeFunc(terminalFlagNames)
 	f.StringVarP(&user, "user", "u", "", "user to run as, `name or uid[:gid]` (default: the task's)")
 	f.StringArrayVarP(&env, "env", "e", nil, "set an environment variable, `KEY=VALUE`; KEY alone copies yours; can be repeated")
 	cmd.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return &ExitError{Code: codeNotRun, Err: FlagError(c, err)} })
@@ -74,6 +88,20 @@ func execCommand(d Deps) *cobra.Command {
 		if len(args) < 2 {
 			return &ExitError{Code: codeNotRun, Err: fmt.Errorf("missing COMMAND; usage: %s", cmd.UseLine())}
 		}
+		if index > 0 {
+			args[0] += "." + strconv.Itoa(index)
+		}
+		if !f.Changed("tty") {
+			tty = d.Keyboard != nil && interactive
+		}
+		if tty = tty && !noTTY && !detach; detach {
+			env = append(env, execenv.Detach+"=true")
+		}
+		if workdir != "" && !path.IsAbs(workdir) {
+			return &ExitError{Code: codeNotRun, Err: fmt.Errorf("--workdir %q: want an absolute path", workdir)}
+		} else if workdir != "" {
+			env = append(env, execenv.WorkingDir+"="+workdir)
+		}
 		if tty {
 			// TERM goes first, so that --env can override it.
 			env = append([]string{terminalType(d)}, env...)
@@ -86,7 +114,7 @@ func execCommand(d Deps) *cobra.Command {
 		if user != "" {
 			c.User = &user
 		}
-		code, err := execInTask(cmd.Context(), d, op, args[0], c, interactive, tty)
+		code, err := execInTask(cmd.Context(), d, op, args[0], c, execMode{interactive, tty, detach})
 		err = withoutGuess(cmd, err)
 		var exit *ExitError
 		switch {
@@ -142,8 +170,11 @@ func runningTask(ctx context.Context, d Deps, op *operator, ref string) (*views.
 	return &t.Task, op.agentClient(t.agent), container, nil
 }
 
+// execMode says how a command is connected to the user.
+type execMode struct{ interactive, tty, detach bool }
+
 // execInTask runs a command in a task's container and returns its exit code.
-func execInTask(ctx context.Context, d Deps, op *operator, ref string, c *v1.CommandInfo, interactive, tty bool) (int, error) {
+func execInTask(ctx context.Context, d Deps, op *operator, ref string, c *v1.CommandInfo, mode execMode) (int, error) {
 	to, parent, err := runningContainer(ctx, d, op, ref)
 	if err != nil {
 		return 0, err
@@ -153,7 +184,7 @@ func execInTask(ctx context.Context, d Deps, op *operator, ref string, c *v1.Com
 	id := newSessionID(parent)
 	launch := &agent.Call_LaunchNestedContainerSession{ContainerId: id, Command: c}
 	var keyboard Keyboard
-	if tty {
+	if mode.tty {
 		keyboard = d.Keyboard
 		if keyboard == nil {
 			return 0, errors.New("--tty: this is not a terminal; leave --tty out")
@@ -166,7 +197,11 @@ func execInTask(ctx context.Context, d Deps, op *operator, ref string, c *v1.Com
 	s := &attachment{d: d, client: to, id: id, cancel: cancel, stop: make(chan struct{})}
 	defer s.end()
 	err = to.Stream(ctx, &agent.Call{Type: agent.Call_LAUNCH_NESTED_CONTAINER_SESSION.Enum(), LaunchNestedContainerSession: launch},
-		d.Stdout, d.Stderr, func() { s.begin(ctx, interactive, keyboard) })
+		d.Stdout, d.Stderr, func() {
+			if !mode.detach {
+				s.begin(ctx, mode.interactive, keyboard)
+			}
+		})
 	switch code := launchFailureCode(err); code {
 	case 0: // success, or another error, which is handled below
 	case codeNotFound:
@@ -175,7 +210,7 @@ func execInTask(ctx context.Context, d Deps, op *operator, ref string, c *v1.Com
 		return 0, &ExitError{Code: code, Err: fmt.Errorf("%s: can't be executed in task %s: "+
 			"it is not a program, or the user may not execute it", c.GetValue(), ref)}
 	}
-	if err != nil {
+	if err != nil || mode.detach {
 		return 0, err
 	}
 	return to.Wait(ctx, id)

@@ -63,7 +63,7 @@ func TestTable(t *testing.T) {
 // overlong lines and a missing final newline.
 func TestJSONLines(t *testing.T) {
 	var b strings.Builder
-	l := jsonLines("stdout", &b)
+	l := jsonLines("stdout", &b, false)
 	for _, s := range []string{"one\ntw", "o<\n\n", "\xff" + strings.Repeat("x", maxLineBytes), "end"} {
 		if n, err := l.Write([]byte(s)); n != len(s) || err != nil {
 			t.Fatal(n, err)

@@ -24,7 +24,7 @@ var firstScreen = []section{
 
 // allCommands is what `mezzo --help-all` shows. TestStyle in cmd/mezzo fails for a command that is missing here.
 var allCommands = []section{
-	{"Applications:", "up down pull services jobs scale restart rollback volumes secret image network ui"},
+	{"Applications:", "up down stop start pull services jobs scale restart rollback volumes secret image network ui"},
 	{"Tasks:", "run ps top describe logs attach exec cp port-forward kill mpirun"},
 	{"Logins:", "login logout whoami context user team acl"},
 	{"Cluster:", "agents drain maintenance quota limits doctor backup token authority replog state profile"},

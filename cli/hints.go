@@ -27,7 +27,9 @@ const (
 		"`mezzo describe NAME` shows the history of one service or task"
 	cordonHint = "`mezzo agents deactivate AGENT` keeps new tasks away from an agent, " +
 		"`mezzo agents reactivate AGENT` allows them again, `mezzo drain AGENT` also ends its tasks"
-	portsHint   = "`mezzo services` shows the addresses of published ports; `mezzo port-forward TASK PORT` reaches any other port"
+	portsHint = "`mezzo services` shows the addresses of published ports; `mezzo port-forward TASK PORT` reaches any other port"
+	pauseHint = "`mezzo stop` stops services and keeps their data, and `mezzo start` starts them again; " +
+		"a frozen task would fail its health check"
 	shellHint   = "`mezzo exec -it TASK sh` opens a shell in a task"
 	mastersHint = "`mezzo replog status` lists the masters"
 	teamHint    = "projects belong to teams: `mezzo user --help` shows how to join one"
@@ -44,9 +46,12 @@ var commandHints = map[string]string{
 	"image pull": imageHint, "push": uploadHint, "build": uploadHint,
 	"rm": removeHint, "delete": removeHint, "remove": removeHint, "prune": removeHint, "system": removeHint, "purge": removeHint,
 	"services rm": removeHint, "jobs rm": removeHint, "ps rm": removeHint,
-	"start": upHint, "create": upHint, "apply": upHint, "deploy": upHint, "rollout": upHint, "update": upHint,
+	"create": upHint, "apply": upHint, "deploy": upHint, "rollout": upHint, "update": upHint,
 	"compose": upHint, "stack": upHint, "services create": upHint, "services update": upHint,
 	"plan": "`mezzo up --plan` shows what a Compose file would change", "diff": "`mezzo up --plan` shows what a Compose file would change",
+	"pause": pauseHint, "unpause": pauseHint,
+	"wait":   "`mezzo up` waits for jobs, and `mezzo logs -f TASK` until a task has ended",
+	"watch":  "`mezzo up` rolls out the files and images that have changed; `mezzo ps --watch` follows the tasks",
 	"cordon": cordonHint, "uncordon": cordonHint, "taint": cordonHint,
 	"port": portsHint, "ports": portsHint, "expose": portsHint, "proxy": portsHint,
 	"sh": shellHint, "ssh": shellHint, "namespace": teamHint, "namespaces": teamHint,
@@ -114,6 +119,25 @@ var upFlagHints = map[string]string{
 	"wait-timeout":   "use --timeout",
 }
 
+// otherFlagHints has the advice for further flags of Docker Compose, by command and flag.
+var otherFlagHints = map[string]string{
+	"stop t": graceHint, "down t": graceHint, "restart t": graceHint, "up t": graceHint,
+	"ps services": "`mezzo services` lists them", "ps format": "use -o json", "ps status": "use --filter, or --all",
+	"logs until": "use --timestamps, and cut the output", "logs index": "name the replica, as in web.2",
+	"exec privileged":         "the command has the task's powers; -u root chooses the user",
+	"kill s":                  "`mezzo exec TASK kill -HUP 1` sends a signal",
+	"down rmi":                "agents remove unused images by themselves",
+	"mezzo project-directory": "change to that directory, or name its file with -f",
+}
+
+const graceHint = "stop_grace_period in the Compose file sets the time that tasks get to stop"
+
+// terminalFlagNames adds the names that docker and Docker Compose have for the flags about input and terminals.
+func terminalFlagNames(_ *pflag.FlagSet, name string) pflag.NormalizedName {
+	aliases := map[string]string{"interactive": "stdin", "no-TTY": "no-tty"}
+	return pflag.NormalizedName(cmp.Or(aliases[name], name))
+}
+
 // composeFlagNames makes the flags of Docker Compose aliases of those that mean the same.
 func composeFlagNames(_ *pflag.FlagSet, name string) pflag.NormalizedName {
 	aliases := map[string]string{"remove-orphans": "prune", "project-name": "project"}
@@ -143,6 +167,8 @@ func FlagError(c *cobra.Command, err error) error {
 		return fmt.Errorf("%w; %s", err, flagHints[unknown.GetSpecifiedName()])
 	case c.Name() == "up" && upFlagHints[unknown.GetSpecifiedName()] != "":
 		return fmt.Errorf("%w; %s", err, upFlagHints[unknown.GetSpecifiedName()])
+	case otherFlagHints[c.Name()+" "+unknown.GetSpecifiedName()] != "":
+		return fmt.Errorf("%w; %s", err, otherFlagHints[c.Name()+" "+unknown.GetSpecifiedName()])
 	}
 	return fmt.Errorf("%w; see `%s --help`", err, c.CommandPath())
 }

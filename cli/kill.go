@@ -44,31 +44,36 @@ func killCommand(d Deps) *cobra.Command {
 			}
 			policy = killPolicy(grace)
 		}
-		// Find all tasks first, so that none is killed if one of the names is that of a whole service.
-		found := make([]*views.Lookup, len(args))
-		problems := make([]error, len(args))
-		inParallel(len(args), func(i int) { args[i], found[i], problems[i] = taskToKill(ctx, d, op, args[i]) })
-		if err := cmp.Or(problems...); err != nil {
-			return err
-		}
-		// Kill the tasks concurrently, because each may take as long as its grace period.
-		results := make([]*views.Task, len(args))
-		var wg sync.WaitGroup
-		for i, ref := range args {
-			wg.Go(func() { results[i], problems[i] = endTask(ctx, op, found[i], ref, policy, detach) })
-		}
-		wg.Wait()
-		for i, t := range results {
-			switch {
-			case problems[i] != nil: // returned below
-			case o.json():
-				problems[i] = op.printAny(t)
-			default:
-				fmt.Fprintf(d.Stdout, "%s\t%s\n", oneLine(t.ID), stateWord(t.State))
-			}
-		}
-		return errors.Join(problems...)
+		return killTasks(ctx, d, op, o, args, policy, detach)
 	})
+}
+
+// killTasks is the work of `mezzo kill`. policy may be nil.
+func killTasks(ctx context.Context, d Deps, op *operator, o *options, args []string, policy *v1.KillPolicy, detach bool) error {
+	// Find all tasks first, so that none is killed if one of the names is that of a whole service.
+	found := make([]*views.Lookup, len(args))
+	problems := make([]error, len(args))
+	inParallel(len(args), func(i int) { args[i], found[i], problems[i] = taskToKill(ctx, d, op, args[i]) })
+	if err := cmp.Or(problems...); err != nil {
+		return err
+	}
+	// Kill the tasks concurrently, because each may take as long as its grace period.
+	results := make([]*views.Task, len(args))
+	var wg sync.WaitGroup
+	for i, ref := range args {
+		wg.Go(func() { results[i], problems[i] = endTask(ctx, op, found[i], ref, policy, detach) })
+	}
+	wg.Wait()
+	for i, t := range results {
+		switch {
+		case problems[i] != nil: // returned below
+		case o.json():
+			problems[i] = op.printAny(t)
+		default:
+			fmt.Fprintf(d.Stdout, "%s\t%s\n", oneLine(t.ID), stateWord(t.State))
+		}
+	}
+	return errors.Join(problems...)
 }
 
 // taskToKill looks up ref, or the full ID of the task if ref names a replica. It also returns what it has looked up. It
@@ -83,9 +88,9 @@ func taskToKill(ctx context.Context, d Deps, op *operator, ref string) (string, 
 	case t != nil && t.Name == ref && t.Framework == s.project.FrameworkID && !t.HasEnded() && t.State != views.TaskWaiting:
 		return ref, l, nil
 	case s.service == nil:
-		return "", nil, fmt.Errorf("%s is a project; `mezzo down %s` stops it, and keeps its data", s, s)
+		return "", nil, fmt.Errorf("%s is a project; `mezzo stop %s` stops it, and keeps its data", s, s)
 	case s.slot < 0 && !isJob(s.service):
-		return "", nil, fmt.Errorf("%s is a service; `mezzo scale %[1]s=0` stops it, and `mezzo restart %[1]s` replaces its tasks", s)
+		return "", nil, fmt.Errorf("%s is a service; `mezzo stop %[1]s` stops it, and `mezzo restart %[1]s` replaces its tasks", s)
 	}
 	switch live := s.tasks(*s.service, false /* ended */); len(live) {
 	case 0:

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"strings"
 	"sync"
 )
 
@@ -17,14 +18,27 @@ type lineWriter struct {
 
 // jsonLines returns a writer that prints each line as a JSON object, for `mezzo logs -o json`.
 // Invalid UTF-8 is replaced.
-func jsonLines(stream string, w io.Writer) *lineWriter {
+func jsonLines(stream string, w io.Writer, timestamps bool) *lineWriter {
 	return &lineWriter{print: func(line []byte) error {
+		at := ""
+		if timestamps {
+			at, line = cutTime(line)
+		}
 		e := json.NewEncoder(w)
 		e.SetEscapeHTML(false)
 		return e.Encode(struct {
 			Stream string `json:"stream"`
 			Line   string `json:"line"`
-		}{stream, string(line)})
+			Time   string `json:"time,omitempty"`
+		}{stream, string(line), strings.TrimPrefix(at, unknownTime)})
+	}}
+}
+
+// plainLines returns a writer that prints each line as it is.
+func plainLines(w io.Writer) *lineWriter {
+	return &lineWriter{print: func(line []byte) error {
+		_, err := fmt.Fprintf(w, "%s\n", line)
+		return err
 	}}
 }
 

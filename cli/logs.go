@@ -8,6 +8,7 @@ import (
 	"math"
 	"net/url"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -28,12 +29,15 @@ same team.
 
 For SERVICEs or a PROJECT, this prints the output of all replicas, each line with the name
 of its replica, such as web.2. With --follow it goes on with the tasks that replace them.
+With --timestamps each line has the time at which its agent got it, and the lines of all
+replicas and streams are merged by that time.
 Without an argument, the project is that of the Compose file in the current directory.`
 
 const logsExample = `  mezzo logs web
   mezzo logs -f --tail 10 web
   mezzo logs --previous web      # the task before this one, to see why it ended
-  mezzo logs --since 2h web      # all tasks with that name in the last two hours`
+  mezzo logs -t web db           # merged by time
+  mezzo logs --since 2h web      # the last two hours, of all tasks with that name`
 
 func logsCommand(d Deps) *cobra.Command {
 	l := logPrinter{d: d, tail: -1}
@@ -56,7 +60,10 @@ func logsCommand(d Deps) *cobra.Command {
 	cmd.Flags().IntVarP(&l.tail, "tail", "n", -1, "print only the last `lines` of each stream (default: all)")
 	cmd.Flags().BoolVarP(&previous, "previous", "p", false, "print the output of the task with the same name that ended before this one")
 	cmd.Flags().StringVar(&from, "since", "",
-		"print the output of all tasks with that name that ran since a `time`, or in the last 90m, 24h or 7d")
+		"print what all tasks with that name have written since a `time`, or in the last 90m, 24h or 7d")
+	cmd.Flags().BoolVarP(&l.timestamps, "timestamps", "t", false, "begin each line with its time, and merge the lines by it")
+	cmd.Flags().BoolVar(&l.noLabels, "no-log-prefix", false, "don't begin each line with the name of its replica")
+	acceptFlags(cmd, "no-color")
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) (err error) {
 		if cmd.Flags().Changed("tail") && l.tail < 0 {
 			return fmt.Errorf("--tail %d: want a number of lines", l.tail)
@@ -70,52 +77,68 @@ func logsCommand(d Deps) *cobra.Command {
 				return err
 			}
 		}
-		l.op = op
+		l.op, l.since = op, begin
+		if l.timestamps {
+			l.merged = &timeline{}
+		}
 		if len(args) == 0 {
 			args = []string{localProject(ctx, d) + "/"}
 		}
-		ref := args[0]
-		found, service, err := lookUpTaskOrService(ctx, d, op, ref, true /* includeEnded */)
-		if err != nil {
-			return err
-		}
-		if service != nil || len(args) > 1 {
-			all, err := l.selectServices(ctx, service, args)
-			if err != nil {
-				return err
-			}
-			return l.printServices(ctx, all, begin, follow, previous, o.json())
-		}
-		t, err := awaitTaskOrService(ctx, op, found, ref, true /* includeEnded */)
-		if errors.Is(err, errUnknown) {
-			t, err = findArchived(ctx, op, ref, err)
-		}
-		if err != nil {
-			return err
-		}
-		l.stdout, l.stderr = d.Stdout, d.Stderr
-		if o.json() {
-			stdout, stderr := jsonLines("stdout", d.Stdout), jsonLines("stderr", d.Stdout)
-			defer func() { err = errors.Join(err, stdout.flush(), stderr.flush()) }()
-			l.stdout, l.stderr = stdout, stderr
-		}
-		var shown []views.Task
-		switch {
-		case previous:
-			shown, err = l.previousTask(ctx, &t.Task)
-		case from != "":
-			shown, err = l.tasksSince(ctx, &t.Task, begin)
-		default:
-			return l.print(ctx, t, follow)
-		}
-		for i := 0; err == nil && i < len(shown); i++ {
-			if len(shown) > 1 {
-				op.progress("task %s, %s:", oneLine(shown[i].ID), stateWord(shown[i].State))
-			}
-			err = l.printRow(ctx, &shown[i], follow)
-		}
-		return err
+		l.behind = &atomic.Int32{}
+		return l.merged.flushWhile(ctx, follow, func() bool { return l.behind.Load() > 0 }, func(ctx context.Context) error {
+			return l.printNamed(ctx, args, follow, previous, o.json())
+		})
 	})
+}
+
+// printNamed prints the output of the task, or of the services, that args name.
+func (l *logPrinter) printNamed(ctx context.Context, args []string, follow, previous, asJSON bool) (err error) {
+	d, op, begin := l.d, l.op, l.since
+	ref := args[0]
+	found, service, err := lookUpTaskOrService(ctx, d, op, ref, true /* includeEnded */)
+	if err != nil {
+		return err
+	}
+	if service != nil || len(args) > 1 {
+		all, err := l.selectServices(ctx, service, args)
+		if err != nil {
+			return err
+		}
+		return l.printServices(ctx, all, begin, follow, previous, asJSON)
+	}
+	t, err := awaitTaskOrService(ctx, op, found, ref, true /* includeEnded */)
+	if errors.Is(err, errUnknown) {
+		t, err = findArchived(ctx, op, ref, err)
+	}
+	if err != nil {
+		return err
+	}
+	l.stdout, l.stderr = d.Stdout, d.Stderr
+	if asJSON || l.timestamps {
+		stdout, stderr := jsonLines("stdout", d.Stdout, l.timestamps), jsonLines("stderr", d.Stdout, l.timestamps)
+		if !asJSON {
+			stdout, stderr = plainLines(d.Stdout), plainLines(d.Stderr)
+		}
+		stdout.print, stderr.print = l.merged.hold(stdout.print), l.merged.hold(stderr.print)
+		defer func() { err = errors.Join(err, stdout.flush(), stderr.flush()) }()
+		l.stdout, l.stderr = stdout, stderr
+	}
+	var shown []views.Task
+	switch {
+	case previous:
+		shown, err = l.previousTask(ctx, &t.Task)
+	case !begin.IsZero():
+		shown, err = l.tasksSince(ctx, &t.Task, begin)
+	default:
+		return l.print(ctx, t, follow)
+	}
+	for i := 0; err == nil && i < len(shown); i++ {
+		if len(shown) > 1 {
+			op.progress("task %s, %s:", oneLine(shown[i].ID), stateWord(shown[i].State))
+		}
+		err = l.printRow(ctx, &shown[i], follow)
+	}
+	return err
 }
 
 // logPrinter implements `mezzo logs`. It reads the output of tasks from their agents.
@@ -124,6 +147,12 @@ type logPrinter struct {
 	op             *operator
 	tail           int // number of lines of each stream to print; negative: all
 	stdout, stderr io.Writer
+
+	timestamps, noLabels bool
+	since                time.Time     // earlier lines are left out; may be zero
+	merged               *timeline     // nil without timestamps
+	behind               *atomic.Int32 // counts the followers that have not read the earlier output yet; may be nil
+	caughtUp             func()        // if not nil, it is called when this printer has read the earlier output
 }
 
 // endedWithName returns a principal's tasks of the given name that have ended since the given time, the oldest first. Of more
@@ -234,11 +263,19 @@ func (l *logPrinter) read(ctx context.Context, s *sandbox, t *knownTask, follow 
 	// Read the existing output. With --tail, the writers buffer it until release prints the last
 	// lines.
 	out := s.output(stdout, stderr)
+	if l.timestamps || !l.since.IsZero() {
+		for _, stream := range out {
+			stream.times = &lineTimes{show: l.timestamps, since: l.since}
+		}
+	}
 	if err := out.drain(ctx); err != nil {
 		return err
 	}
 	if err := errors.Join(stdout.release(), stderr.release()); err != nil || !follow || t.HasEnded() {
 		return err
+	}
+	if l.caughtUp != nil {
+		l.caughtUp()
 	}
 	s.followAgent(l.op, t.Agent, l.op.progress)
 	ended := make(chan struct{})

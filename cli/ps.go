@@ -4,6 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"math"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -11,20 +14,22 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/services"
 	"mezzo/api/views"
 )
 
 // psCommand returns `mezzo ps`. It lists the tasks that the master knows or that wait and, with --all or --since, ended
 // tasks from the agents' records.
 func psCommand(d Deps) *cobra.Command {
-	var all, follow bool
+	var all, follow, quiet bool
 	var sinceFlag string
 	var rows listFlags
 	cmd := &cobra.Command{
-		Use:   "ps",
+		Use:   "ps [SERVICE|PROJECT]...",
 		Short: "List tasks",
 		Long: `List tasks. A task is WAITING until an agent has room for it; MESSAGE then
 shows why. The list has your team's tasks, and those of other schedulers that you may see.
+With a SERVICE or a PROJECT, it has only their tasks.
 
 --all adds the other teams that you may see, unless --team names one. It also adds the tasks
 that ended in the last day, and older ones if the master still remembers them.
@@ -39,19 +44,27 @@ states that last less than a second.
 tasks on each line. Of more than 100 tasks, ps shows the waiting and the newest ones, and says
 on stderr how many there are.`,
 		Example: `  mezzo ps
+  mezzo ps web db
   mezzo ps --all
   mezzo ps --since 7d
   mezzo ps --filter "web host1" --limit 0
   mezzo ps -o wide
   mezzo ps --watch`,
 		Annotations: map[string]string{wideAnnotation: ""},
-		Args:        noArgs,
+		Args: func(c *cobra.Command, args []string) error {
+			if len(args) > 0 && commandHints["ps "+args[0]] != "" {
+				return habitError(c, args[0])
+			}
+			return nil
+		},
+		ValidArgsFunction: completeArguments(d, math.MaxInt, serviceNames),
 	}
 	cmd.Flags().BoolVarP(&all, "all", "a", false, "include tasks that have ended, and other teams")
 	cmd.Flags().BoolVarP(&follow, "watch", "w", false, "keep running, and print each change")
 	cmd.Flags().StringVar(&sinceFlag, "since", "", "include tasks that ended since a `time`, or in the last 90m, 24h or 7d")
+	cmd.Flags().BoolVarP(&quiet, "quiet", "q", false, "print only the IDs")
 	rows.add(cmd, taskRows)
-	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, _ []string) error {
+	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
 		if follow && (sinceFlag != "" || o.output == "wide") {
 			return errors.New("--watch can't be combined with --since or -o wide")
 		}
@@ -60,6 +73,14 @@ on stderr how many there are.`,
 			return err
 		}
 		query := team.query()
+		scopes, err := scopesToList(ctx, d, op, args)
+		if err != nil {
+			return err
+		}
+		if follow && len(scopes) > 1 {
+			return errors.New("--watch follows one service or project")
+		}
+		selectScope(query, scopes[0])
 		if follow {
 			query.Set("q", rows.filter)
 			return watchTasks(ctx, d, op, o.json(), all, query)
@@ -82,6 +103,15 @@ on stderr how many there are.`,
 		if err != nil {
 			return err
 		}
+		for _, scope := range scopes[1:] {
+			selectScope(query, scope)
+			more, err := readRows[views.Task](ctx, op, rows, "tasks", query)
+			if err != nil {
+				return err
+			}
+			list.Items = append(list.Items, more.Items...)
+			list.Total += more.Total
+		}
 		if list.Total == 0 && query.Has("state") {
 			suggestAll(ctx, op, rows, "tasks", query)
 		}
@@ -90,9 +120,57 @@ on stderr how many there are.`,
 			return cmp.Or(cmp.Compare(phase(&a), phase(&b)), a.Started.Compare(b.Started))
 		})
 		return printList(op, o, "tasks", list, func(tasks []views.Task) error {
+			if quiet {
+				return printIDs(d, tasks)
+			}
 			return psTable(d, tasks, !query.Has("state"), o.output == "wide")
 		})
 	})
+}
+
+// scopesToList returns the services and projects that the arguments of `mezzo ps` name, or one empty scope for all tasks.
+func scopesToList(ctx context.Context, d Deps, op *operator, args []string) (scopes []services.Scope, err error) {
+	if len(args) == 0 && d.Project.namesProject() {
+		return []services.Scope{{Project: localProject(ctx, d)}}, nil
+	} else if len(args) == 0 {
+		return []services.Scope{{}}, nil
+	}
+	c, err := loadCatalog(ctx, d, op, services.Scope{})
+	if err != nil {
+		return nil, err
+	}
+	for _, ref := range args {
+		s, err := c.findWhole(ref)
+		if err != nil {
+			return nil, fmt.Errorf("%w; `mezzo ps --filter %s` searches all tasks", err, shellWord(ref))
+		}
+		if !slices.Contains(scopes, s.scope()) {
+			scopes = append(scopes, s.scope())
+		}
+	}
+	all := slices.Clone(scopes)
+	return slices.DeleteFunc(scopes, func(s services.Scope) bool { // its project's list has it
+		return s.Service != "" && slices.Contains(all, services.Scope{Team: s.Team, Project: s.Project})
+	}), nil
+}
+
+// selectScope makes a query for tasks select those of a scope.
+func selectScope(query url.Values, scope services.Scope) {
+	query.Del("service")
+	for key, value := range map[string]string{"team": scope.Team, "project": scope.Project, "service": scope.Service} {
+		if value != "" {
+			query.Set(key, value)
+		}
+	}
+}
+
+func printIDs(d Deps, tasks []views.Task) error {
+	for _, t := range tasks {
+		if _, err := fmt.Fprintln(d.Stdout, oneLine(t.ID)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // phase orders waiting tasks before launched ones, and those before ended ones.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -39,18 +38,18 @@ func pullCommand(d Deps) *cobra.Command {
 	}
 	var load compose.Options
 	var quiet, ignoreFailures bool
-	addFileFlags(cmd, &load)
+	addProjectFlags(cmd.Flags(), &load)
 	cmd.Flags().BoolVarP(&quiet, "quiet", "q", false, "print only errors")
 	cmd.Flags().BoolVar(&ignoreFailures, "ignore-pull-failures", false, "exit with 0 although some images can't be pulled")
 	acceptFlags(cmd, "ignore-buildable")
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) (err error) {
-		load.Environ, load.Stdin = d.Environ, d.Stdin
-		if load.Dir, err = os.Getwd(); err != nil {
+		load.Services = args
+		if load, err = d.composeOptions(load); err != nil {
 			return err
 		}
 		file, err := compose.Load(ctx, load)
 		if err == nil && len(args) > 0 && file.Count(compose.Refused) == 0 {
-			err = file.Select(args)
+			err = file.Select(args, true /* withDependencies */)
 		}
 		if err != nil && len(args) > 0 { // as in `docker pull busybox`
 			return fmt.Errorf("%s\n`mezzo pull` takes services, not images: %s", errs.Text(err), imageHint)
@@ -262,7 +261,8 @@ func (u *upper) resolve(ctx context.Context) error {
 		p.project = u.file.Project.Name
 	}
 	pulled, err := p.pullAll(ctx, all, func(s *spec.Service) bool {
-		return u.pull == pullAlways || u.pull == pullPolicy && s.Task.Image.AlwaysPull
+		applied := len(u.only) == 0 || slices.Contains(u.only, s.Name)
+		return applied && (u.pull == pullAlways || u.pull == pullPolicy && s.Task.Image.AlwaysPull)
 	})
 	if err != nil {
 		return fmt.Errorf("%w\nNo service has changed. `mezzo up --pull=missing` keeps the images that the project has", err)

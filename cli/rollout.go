@@ -232,9 +232,15 @@ func judgeChange(c services.Change, s *services.Service) (verdict, string) {
 	if s.Message != "" {
 		text += ": " + oneLine(s.Message)
 	}
+	if c.Action == services.StopTasks {
+		return judgeStop(s, text)
+	}
+	sameVersion := c.Action == services.Adjust || c.Action == services.StartTasks
 	newTasks := c.Action == services.Create || c.Action == services.Update || c.Action == services.Resize
-	ours := s.Rollout != nil && (newTasks && s.Rollout.Version >= c.Version || c.Action == services.Adjust && s.Rollout.Version == c.Version)
+	ours := s.Rollout != nil && (newTasks && s.Rollout.Version >= c.Version || sameVersion && s.Rollout.Version == c.Version)
 	switch {
+	case s.State == services.Stopping || s.State == services.Stopped:
+		return failed, "another request has stopped it"
 	case s.State == services.RollingBack || ours && s.Rollout.Outcome == services.InProgress:
 		return pending, text
 	case ours && s.Rollout.Outcome == services.RolledBack:

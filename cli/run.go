@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"mezzo/api/services"
+	"mezzo/api/services/spec"
 )
 
 const (
@@ -35,6 +36,12 @@ kills it at once.
 
 As with docker run, flags go before the image. The words after the image replace its CMD,
 and are passed to its ENTRYPOINT if it has one. The command starts in the image's WORKDIR.
+
+With a SERVICE of the Compose file in this directory, the task has that service's image,
+variables, secrets, volumes and networks, as with docker compose run. It has neither its
+ports nor its names. The services that it depends on start first, and the task gets your
+input and your terminal. PROJECT/SERVICE needs no file, and uses the running version.
+If an image has the same name as a service, add its tag.
 
 With --host-files there is no image: the command sees the files of the agent on which it
 runs, and runs as the agent's user, usually root, unless you set --user. It has its own
@@ -77,6 +84,8 @@ is a TaskGroupInfo of the Mesos API:
      "resources": [{"name": "mem", "type": "SCALAR", "scalar": {"value": 16}}]}]}`
 
 const runExample = `  mezzo run busybox:1.36 echo hello
+  mezzo run web ./manage.py migrate
+  mezzo run --no-deps db psql -h db < dump.sql
   mezzo run --cpus 0.5 --mem 64 --name app file:///images/app.tar
   mezzo run --pull always --entrypoint nginx nginx:latest -v
   mezzo run --host-files --cpus 2 --cpu-limit 4 --mem 1GiB -- make test
@@ -97,7 +106,7 @@ func runCommand(d Deps) *cobra.Command {
 	var s runSpec
 	var o options
 	cmd := &cobra.Command{
-		Use:     "run [flags] IMAGE [COMMAND] [ARG]...",
+		Use:     "run [flags] IMAGE|SERVICE [COMMAND] [ARG]...",
 		Short:   "Run a command in a container and wait until it ends",
 		Long:    runLong,
 		Example: runExample,
@@ -154,11 +163,19 @@ func runCommand(d Deps) *cobra.Command {
 	f.DurationVar(&s.masterTimeout, "master-timeout", defaultMasterTimeout,
 		"give up if the run loses the leading master and finds none for this `time`; 0 waits forever")
 	f.BoolVarP(&s.quiet, "quiet", "q", false, "print only the task's output, and problems")
+	s.serviceFlags.add(f)
+	acceptFlags(cmd, "build", "remove-orphans") // it always builds the image of a service
+	f.SetNormalizeFunc(terminalFlagNames)
 	addMoreHelp(cmd, runMore, "uri", "revocable")
 	cmd.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return &ExitError{Code: codeNotRun, Err: FlagError(c, err)} })
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		s.setArguments(f, args)
 		s.readDockerFlags(f)
+		if err := s.chooseService(cmd.Context(), d, &o, f, args); errors.As(err, new(*ExitError)) {
+			return err
+		} else if err != nil {
+			return &ExitError{Code: codeNotRun, Err: err}
+		}
 		if f.Changed("init") {
 			s.env = append(s.env, fmt.Sprintf("MEZZO_CONTAINER_INIT=%t", *withInit)) // the agent reads it
 		}
@@ -186,6 +203,8 @@ func runCommand(d Deps) *cobra.Command {
 // runSpec is the command line of `mezzo run`, not parsed yet.
 type runSpec struct {
 	taskSpec
+	serviceFlags
+	service       *serviceRun // nil unless the first argument names a service
 	groupFile     string
 	quiet, detach bool
 	wait          time.Duration // how long a detached run watches a task that waits
@@ -246,9 +265,23 @@ func run(ctx context.Context, d Deps, o *options, s *runSpec) (int, error) {
 			return 0, err
 		}
 	}
+	if s.service != nil {
+		if err := interruptibly(ctx, d, func(ctx context.Context) error { return s.service.prepare(ctx, c, job) }); err != nil {
+			return 0, err
+		}
+	}
 	// The user names a detached task in order to refer to it later.
 	sub := &services.OneOffSubmission{ID: newTaskID(job.Name), Job: *job, Attached: !s.detach, UniqueName: s.detach && s.name != ""}
-	return (&jobRun{console: c, spec: s, sub: sub}).run(ctx)
+	r := &jobRun{console: c, spec: s, sub: sub}
+	code, err := r.run(ctx)
+	if err == nil && s.service != nil && s.service.guessedInput && r.interrupts == 0 && lacksShell(r.job) {
+		c.warn("the image has no sh, so the task runs without your input")
+		c.interactive = false
+		sub.ID = newTaskID(job.Name)
+		sub.Job.Task.Options = slices.DeleteFunc(job.Task.Options, func(o spec.Option) bool { return o.Key == "wrapper" })
+		return (&jobRun{console: c, spec: s, sub: sub}).run(ctx)
+	}
+	return code, err
 }
 
 // newTaskID returns a unique task ID that begins with name. The cluster takes a job with a known ID for a repeated request,

@@ -189,8 +189,8 @@ func (s agentReport) directory(framework, task string) (dir string, denied bool)
 	return dir, denied
 }
 
-// fileHeader is the response header in which the agent sends a file's identity, an opaque string
-// that stays the same when log rotation renames the file.
+// fileHeader is the response header in which the agent sends a file's identity. That begins with the inode
+// number in hex and a dash, and stays the same when log rotation renames the file.
 const fileHeader = "Mezzo-File"
 
 // read returns up to length bytes of the named file, starting at offset. At EOF it returns no data

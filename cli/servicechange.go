@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -20,35 +21,47 @@ func changeCommand(d Deps, cmd *cobra.Command, prepare func(c *catalog, args []s
 	cmd.Long += "\n\n" + serviceNaming
 	cmd.ValidArgsFunction = completeArguments(d, math.MaxInt, serviceNames)
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
-		c, err := loadCatalog(ctx, d, op, services.Scope{})
-		if err != nil {
-			return err
-		}
-		commands, err := prepare(c, args)
-		if err != nil {
-			return err
-		}
-		var plans []*services.Plan // one for each run of commands on the same project
-		for _, command := range commands {
-			plan, err := op.services().Do(ctx, command)
-			if err != nil {
-				return explainRefusal(err)
-			}
-			if last := len(plans) - 1; last >= 0 && plans[last].Project == plan.Project && plans[last].Team == plan.Team {
-				plans[last].Changes = append(plans[last].Changes, plan.Changes...)
-				plans[last].Warnings = append(plans[last].Warnings, plan.Warnings...)
-			} else {
-				plans = append(plans, plan)
-			}
-		}
-		for _, plan := range plans {
-			if !o.json() {
-				printPlan(d.Stdout, plan)
-			}
-			err = errors.Join(err, wait.finish(ctx, d, op, plan, o.json()))
-		}
-		return err
+		return change(ctx, d, op, o, wait, args, prepare)
 	})
+}
+
+// change is the work of a changeCommand.
+func change(
+	ctx context.Context, d Deps, op *operator, o *options, wait *waitFlags, args []string,
+	prepare func(c *catalog, args []string) ([]services.Command, error),
+) error {
+	c, err := loadCatalog(ctx, d, op, services.Scope{})
+	if err != nil {
+		return err
+	}
+	commands, err := prepare(c, args)
+	if err != nil {
+		return err
+	}
+	var plans []*services.Plan // one for each run of commands on the same project
+	for _, command := range commands {
+		plan, err := op.services().Do(ctx, command)
+		if err != nil {
+			return explainRefusal(err)
+		}
+		if last := len(plans) - 1; last >= 0 && plans[last].Project == plan.Project && plans[last].Team == plan.Team {
+			isRepeated := func(c services.Change) bool { // a start includes the dependencies
+				return c.Action == services.Unchanged &&
+					slices.ContainsFunc(plans[last].Changes, func(earlier services.Change) bool { return earlier.Service == c.Service })
+			}
+			plans[last].Changes = append(plans[last].Changes, slices.DeleteFunc(plan.Changes, isRepeated)...)
+			plans[last].Warnings = append(plans[last].Warnings, plan.Warnings...)
+		} else {
+			plans = append(plans, plan)
+		}
+	}
+	for _, plan := range plans {
+		if !o.json() {
+			printPlan(d.Stdout, plan)
+		}
+		err = errors.Join(err, wait.finish(ctx, d, op, plan, o.json()))
+	}
+	return err
 }
 
 // forEach returns a prepare function of changeCommand that applies the verb to each named project or service.

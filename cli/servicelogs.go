@@ -161,7 +161,8 @@ func (l *logPrinter) printReplicas(ctx context.Context, list []replica, asJSON b
 		width = max(width, len(r.label))
 	}
 	for _, r := range list {
-		if len(list) > 1 || asJSON {
+		if len(list) > 1 || asJSON || l.timestamps {
+			l.noLabels = l.noLabels || len(list) == 1
 			err = errors.Join(err, l.printLabelled(ctx, r, width, &mu, asJSON, false /* follow */))
 			continue
 		}
@@ -208,8 +209,12 @@ func (l *logPrinter) followService(ctx context.Context, s selection, out *merged
 			if _, seen := out.seen.LoadOrStore(r.ID, true); seen {
 				continue
 			}
-			follower := logPrinter{d: l.d, op: l.op, tail: tail}
+			follower := *l
+			follower.tail = tail
+			follower.caughtUp = sync.OnceFunc(func() { l.behind.Add(-1) })
+			l.behind.Add(1)
 			followers.Go(func() {
+				defer follower.caughtUp()
 				err := follower.printLabelled(ctx, r, out.width, &out.mu, out.asJSON, true /* follow */)
 				if errors.As(err, new(outputError)) {
 					cancel(err)
@@ -253,13 +258,19 @@ func (e outputError) Unwrap() error { return e.error }
 // printLabelled prints the output of one task, with its label on each line. mu guards the program's output.
 func (l *logPrinter) printLabelled(ctx context.Context, r replica, width int, mu *sync.Mutex, asJSON, follow bool) error {
 	writer := func(stream string, w io.Writer) *lineWriter {
-		return &lineWriter{print: func(line []byte) (err error) {
+		return &lineWriter{print: l.merged.hold(func(line []byte) (err error) {
 			mu.Lock()
 			defer mu.Unlock()
 			if asJSON {
 				e := json.NewEncoder(l.d.Stdout)
 				e.SetEscapeHTML(false)
-				err = e.Encode(map[string]string{"replica": r.label, "task": r.ID, "stream": stream, "line": string(line)})
+				fields := map[string]string{"replica": r.label, "task": r.ID, "stream": stream, "line": string(line)}
+				if at, rest := cutTime(line); l.timestamps && at != "" {
+					fields["time"], fields["line"] = strings.TrimPrefix(at, unknownTime), string(rest)
+				}
+				err = e.Encode(fields)
+			} else if l.noLabels {
+				_, err = fmt.Fprintf(w, "%s\n", line)
 			} else {
 				_, err = fmt.Fprintf(w, "%s%s | %s\n", r.label, strings.Repeat(" ", max(width-len(r.label), 0)), line)
 			}
@@ -267,7 +278,7 @@ func (l *logPrinter) printLabelled(ctx context.Context, r replica, width int, mu
 				return outputError{err}
 			}
 			return nil
-		}}
+		})}
 	}
 	stdout, stderr := writer("stdout", l.d.Stdout), writer("stderr", l.d.Stderr)
 	l.stdout = stdout

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -79,6 +78,8 @@ func replicaName(service string, t services.Task) string { return service + "." 
 type catalog struct {
 	projects []services.Project
 	local    func() string // returns the name of the project in the current directory, or ""
+	// onlyLocal is set if the user has chosen that project with a flag. A service of another one then needs its full name.
+	onlyLocal bool
 }
 
 func loadCatalog(ctx context.Context, d Deps, op *operator, scope services.Scope) (*catalog, error) {
@@ -90,7 +91,7 @@ func loadCatalog(ctx context.Context, d Deps, op *operator, scope services.Scope
 }
 
 func newCatalog(ctx context.Context, d Deps, status *services.Status) *catalog {
-	return &catalog{projects: status.Projects, local: func() string { return localProject(ctx, d) }}
+	return &catalog{projects: status.Projects, local: func() string { return localProject(ctx, d) }, onlyLocal: d.Project.namesProject()}
 }
 
 // lookUpTasks limits the tasks of each service that lookUpTaskOrService fetches, to keep the answer below 100 kB. It must
@@ -113,13 +114,15 @@ func (s selection) withAllTasks(ctx context.Context, op *operator) (selection, e
 	return again, err
 }
 
-// localProject returns the name of the project whose Compose file is in the current directory, or "".
+// localProject returns the name of the project whose Compose file is in the current directory, or "". Flags before the
+// command may choose another one.
 func localProject(ctx context.Context, d Deps) string {
-	dir, err := os.Getwd()
-	if err != nil {
-		return ""
+	o, err := d.composeOptions(compose.Options{})
+	if err != nil || o.Name != "" {
+		return o.Name
 	}
-	return compose.ProjectName(ctx, compose.Options{Dir: dir, Environ: d.Environ, Stdin: strings.NewReader("")})
+	o.Stdin = strings.NewReader("") // a command may ask more than once, and stdin may be for a task
+	return compose.ProjectName(ctx, o)
 }
 
 // find returns the project or service that ref names: PROJECT/SERVICE, SERVICE or PROJECT, in this order. A
@@ -146,6 +149,10 @@ func (c *catalog) find(ref string) (selection, error) {
 				found = append(found, s)
 			}
 		}
+	}
+	if c.onlyLocal && !strings.Contains(ref, "/") {
+		local := c.local()
+		found = slices.DeleteFunc(found, func(s selection) bool { return s.project.Name != local })
 	}
 	if len(found) > 1 {
 		local := c.local()

@@ -20,7 +20,7 @@ import (
 func ServiceCommands(d Deps) []*cobra.Command {
 	return []*cobra.Command{
 		upCommand(d), servicesCommand(d), scaleCommand(d), restartCommand(d), rollbackCommand(d), downCommand(d), jobsCommand(d),
-		pullCommand(d),
+		stopServicesCommand(d), startServicesCommand(d), pullCommand(d),
 	}
 }
 

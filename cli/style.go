@@ -30,7 +30,6 @@ var uncountable = []string{"ps", "authority", "maintenance", "state"}
 // aliases maps a command, with its parents, to other names: mostly those that other tools use for it.
 var aliases = map[string][]string{
 	"ps":                  {"tasks", "task"},
-	"kill":                {"stop"},
 	"top":                 {"stats"},
 	"agents":              {"nodes", "node"},
 	"describe":            {"inspect"},

@@ -23,7 +23,7 @@ const maxRotated = 1000
 // The agent rotates the files: when stdout is full, it becomes stdout.1, stdout.1 becomes stdout.2,
 // and so on. A tail starts with the oldest file, which has the highest number, and works down to
 // number 0, the file without a suffix. Because a rotation can happen between any two requests, it
-// tracks the current file not by name but by its identity, an opaque string from the agent that
+// tracks the current file not by name but by its identity, a string from the agent that
 // survives renaming.
 type tail struct {
 	s       *sandbox
@@ -32,6 +32,8 @@ type tail struct {
 	started bool   // fileID and offset are set
 	fileID  string // identity of the file that is being copied
 	offset  int64  // how many bytes of that file have been copied
+
+	times *lineTimes // nil if the bytes are copied as they are
 }
 
 // writeError means that this process's output can't be written. Retrying does not help.
@@ -57,8 +59,14 @@ func (t *tail) drain(ctx context.Context) error {
 			i, err = t.locate(ctx, i)
 		case err != nil: // ends the loop
 		case len(b) > 0:
+			shown := b
+			if t.times != nil {
+				if shown, err = t.times.apply(ctx, t, b); err != nil {
+					return err
+				}
+			}
 			t.offset += int64(len(b))
-			if _, err := t.w.Write(b); err != nil {
+			if _, err := t.w.Write(shown); err != nil {
 				return &writeError{err}
 			}
 		case i == 0: // EOF of the newest file

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 
@@ -38,6 +37,7 @@ const upExample = `  mezzo up
   mezzo up --check               # no cluster needed: what is honoured, adapted and refused
   mezzo up web                   # only web, and what it depends on
   mezzo up --pull                # with the newest image of each tag
+  mezzo up --no-deps web         # only web
   mezzo up --plan                # what would change
   mezzo up -f compose.yaml -f production.yaml --team web`
 
@@ -49,15 +49,15 @@ func upCommand(d Deps) *cobra.Command {
 		Use: "up [-f FILE] [SERVICE...]", Short: "Run the services of a Compose file, or update them", Long: upLong, Example: upExample,
 	}
 	f := cmd.Flags()
-	addFileFlags(cmd, &load)
 	f.StringVar(&u.pull, "pull", pullPolicy, "`when` to ask the registry for newer images: always, missing, or as each pull_policy says")
 	f.Lookup("pull").NoOptDefVal = pullAlways
+	addProjectFlags(f, &load)
+	noDeps := f.Bool("no-deps", false, "with SERVICE: leave the services that it depends on as they are, and don't wait for them")
 	f.BoolVar(&check, "check", false, "only check the file; this needs no cluster")
 	f.BoolVar(&u.planOnly, "plan", false, "only show what would change; this builds images, but uploads nothing")
 	f.BoolVar(&u.prune, "prune", false, "remove the project's services that the file lacks; their volumes stay")
 	f.BoolVar(&u.noBuild, "no-build", false, "pull the image of services that have both image and build")
 	acceptFlags(cmd, "build", "wait") // it does both by default
-	f.SetNormalizeFunc(composeFlagNames)
 	u.wait = addWaitFlags(cmd)
 	cmd.MarkFlagsMutuallyExclusive("check", "plan")
 	var o options
@@ -66,11 +66,10 @@ func upCommand(d Deps) *cobra.Command {
 		if err := o.check(); err != nil {
 			return err
 		}
-		load.Environ = d.Environ
-		load.Stdin = d.Stdin
-		if load.Dir, err = os.Getwd(); err != nil {
+		if load, err = d.composeOptions(load); err != nil {
 			return err
 		}
+		load.Services = args
 		return interruptibly(cmd.Context(), d, func(ctx context.Context) (err error) {
 			if u.file, err = compose.Load(ctx, load); err != nil {
 				return err
@@ -78,8 +77,11 @@ func upCommand(d Deps) *cobra.Command {
 			if args, err = u.takePullMode(args); err != nil {
 				return err
 			}
+			if *noDeps {
+				u.only = args
+			}
 			if len(args) > 0 && u.file.Count(compose.Refused) == 0 {
-				if err := u.file.Select(args); err != nil {
+				if err := u.file.Select(args, !*noDeps); err != nil {
 					return err
 				}
 			}
@@ -97,25 +99,18 @@ func upCommand(d Deps) *cobra.Command {
 	return cmd
 }
 
-// addFileFlags adds the flags that say how to read a Compose file.
-func addFileFlags(cmd *cobra.Command, load *compose.Options) {
-	f := cmd.Flags()
-	f.StringArrayVarP(&load.Files, "file", "f", nil, "Compose `file`, or - for stdin; can be repeated, and later files override earlier ones")
-	f.StringVarP(&load.Name, "project", "p", "", "`name` of the project (default: the file's name key, or the name of its directory)")
-	f.StringArrayVar(&load.Profiles, "profile", nil, "also run the services of this `profile`; can be repeated")
-	f.StringArrayVar(&load.EnvFiles, "env-file", nil, "read variables from this `file` instead of .env; can be repeated")
-}
-
 // upper implements `mezzo up` for a file in which nothing is refused.
 type upper struct {
-	d                              Deps
-	op                             *operator
-	wait                           *waitFlags
-	planOnly, prune, noBuild, json bool
-	pull                           string // the value of --pull
+	d                              Deps       // the plan goes to its Stdout
+	op                             *operator  // the client
+	wait                           *waitFlags // nil unless run is called
+	planOnly, prune, noBuild, json bool       // the flags
+	pull                           string     // the value of --pull
+	only                           []string   // see services.Submission.Only
+	terse                          bool       // print no plan that changes nothing
 
-	file   *compose.Result
-	images []builtImage // not uploaded yet
+	file   *compose.Result // what to submit
+	images []builtImage    // not uploaded yet
 }
 
 // builtImage is an image on this machine, with the name to upload it under.
@@ -124,27 +119,39 @@ type builtImage struct {
 	name uploads.Image
 }
 
-func (u *upper) run(ctx context.Context) error {
-	// This comes before a long build, so that a missing login or team fails early.
+// checkVolumes fails if a service would get an empty volume where the user has data.
+func (u *upper) checkVolumes(ctx context.Context) error {
 	volumes, err := u.op.services().Volumes(ctx, services.Scope{Project: u.file.Project.Name})
 	if err != nil {
 		return err
 	}
-	if err := checkNesting(u.file.Project.Volumes, volumes.Volumes); err != nil {
-		return err
+	return cmp.Or(checkNesting(u.file.Project.Volumes, volumes.Volumes), checkImported(u.file, volumes.Volumes))
+}
+
+func (u *upper) closeImages() {
+	for _, img := range u.images {
+		_ = img.Close() // it only removes temporary files
 	}
-	defer func() {
-		for _, img := range u.images {
-			_ = img.Close() // it only removes temporary files
-		}
-	}()
+}
+
+// apply does all but wait for the services.
+func (u *upper) apply(ctx context.Context) (*services.Plan, error) {
+	// This comes before a long build, so that a missing login or team fails early.
+	if err := u.checkVolumes(ctx); err != nil {
+		return nil, err
+	}
+	defer u.closeImages()
 	if err := u.build(ctx); err != nil {
-		return err
+		return nil, err
 	}
 	if err := u.resolve(ctx); err != nil {
-		return err
+		return nil, err
 	}
-	plan, err := u.submit(ctx)
+	return u.submit(ctx)
+}
+
+func (u *upper) run(ctx context.Context) error {
+	plan, err := u.apply(ctx)
 	if err != nil {
 		return err
 	}
@@ -162,7 +169,7 @@ func (u *upper) run(ctx context.Context) error {
 // project in between, it plans again.
 func (u *upper) submit(ctx context.Context) (*services.Plan, error) {
 	s := &services.Submission{Project: u.file.Project, Prune: u.prune}
-	s.Keep = u.file.Inactive
+	s.Keep, s.Only = u.file.Inactive, u.only
 	const maxPlans = 5
 	for attempt := 1; ; attempt++ {
 		s.IfRevision = nil
@@ -171,10 +178,10 @@ func (u *upper) submit(ctx context.Context) (*services.Plan, error) {
 			return nil, explainRefusal(err)
 		}
 		annotatePlan(plan, u.file)
-		if attempt == 1 {
+		if attempt == 1 && !u.terse {
 			printDifferences(u.d.Stderr, u.file, plan)
 		}
-		if !u.json {
+		if !u.json && (!u.terse || !isIdle(plan)) {
 			printPlan(u.d.Stdout, plan)
 		}
 		if u.planOnly {
@@ -212,6 +219,18 @@ func checkNesting(wanted []spec.Volume, existing []services.Volume) error {
 		}
 	}
 	return nil
+}
+
+// checkImported fails if the file mounts a directory that can't be uploaded, and its volume does not exist yet.
+func checkImported(file *compose.Result, existing []services.Volume) (err error) {
+	for _, w := range file.Unseeded {
+		if !slices.ContainsFunc(existing, func(v services.Volume) bool { return v.Name == w.Volume && v.AgentID != "" }) {
+			err = errors.Join(err, fmt.Errorf("%s can't be uploaded with the file: %s. Stop what writes to it, and copy it to an agent with "+
+				"`mezzo volumes import AGENT %s %[1]s`; `mezzo volumes adopt AGENT` copies all data of a project from Docker",
+				w.Origin, w.Why, w.Volume))
+		}
+	}
+	return err
 }
 
 // build builds the images of the file, and puts their digests into the project.

@@ -155,6 +155,7 @@ func annotatePlan(plan *services.Plan, file *compose.Result) {
 func printPlan(w io.Writer, plan *services.Plan) {
 	signs := map[services.Action]string{
 		services.Create: "+", services.Update: "~", services.Resize: "~", services.Adjust: "~", services.Remove: "-",
+		services.StopTasks: "-", services.StartTasks: "+",
 	}
 	var rows [][2]string
 	unchanged := 0

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"slices"
 	"strings"
 
@@ -190,16 +191,18 @@ func importVolumeCommand(d Deps) *cobra.Command {
 	f := volumeFlags{kind: kindProject}
 	var lock fileLock
 	cmd := &cobra.Command{
-		Use:   "import AGENT VOLUME FILE",
-		Short: "Create a volume from a .tar.gz",
+		Use:   "import AGENT VOLUME FILE|DIRECTORY",
+		Short: "Create a volume from a .tar.gz or a directory",
 		Long: `Create a volume on an agent from a .tar.gz. The volume appears only if the whole archive is intact, and
-never replaces one that the agent has. FILE may be -.
+never replaces one that the agent has. FILE may be -. A DIRECTORY is copied with its owners and modes; the
+import fails if its files change meanwhile.
 
 The kind says what will use the volume:
   project      services, and mezzo run -v VOLUME:/path, which then run on this agent
   persistent   tasks that mount it as a persistent volume
   docker       tasks that name it as a docker_volume`,
 		Example: "  mezzo volumes import host2 shop_data data.tar.gz && mezzo up\n" +
+			"  mezzo volumes import host2 shop_dir.pg ./pg\n" +
 			"  mezzo volumes import host2 pgdata pgdata.tar.gz --kind=persistent",
 		Args: argCount("AGENT, VOLUME or FILE", 3, 3),
 	}
@@ -213,8 +216,12 @@ The kind says what will use the volume:
 		if err != nil {
 			return err
 		}
-		file, err := lock.open(d, args[2])
-		if err != nil {
+		var file io.ReadCloser
+		explain := func(err error) error { return err }
+		if info, statErr := os.Stat(args[2]); statErr == nil && info.IsDir() {
+			archive := produce(func(w io.Writer) error { return packDirectory(w, args[2]) })
+			file, explain = archive, archive.finish
+		} else if file, err = lock.open(d, args[2]); err != nil {
 			return err
 		}
 		defer file.Close()
@@ -233,7 +240,7 @@ The kind says what will use the volume:
 		default:
 			err = fmt.Errorf("--kind %q: want %s, %s or %s", f.kind, kindProject, kindPersistent, kindDocker)
 		}
-		if err != nil {
+		if err := explain(err); err != nil {
 			return err
 		}
 		if o.json() {

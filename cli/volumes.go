@@ -36,7 +36,7 @@ for the Docker volumes that belong to no project.`,
   mezzo volumes rm host1 mysql --login=marathon`,
 		Args: noArgs,
 	}
-	cmd.AddCommand(removeVolumeCommand(d), exportVolumeCommand(d), importVolumeCommand(d), useVolumeCommand(d))
+	cmd.AddCommand(removeVolumeCommand(d), exportVolumeCommand(d), importVolumeCommand(d), useVolumeCommand(d), adoptVolumesCommand(d))
 	var rows listFlags
 	rows.add(cmd, views.MaxLimit)
 	all := cmd.Flags().BoolP("all", "a", false, "include other teams, and the Docker volumes that belong to no project")

@@ -35,10 +35,19 @@ func sessionKey(id *v1.ContainerID) string {
 }
 
 // launchSession answers LAUNCH_NESTED_CONTAINER_SESSION. It starts a session, an extra process in an
-// existing container, and streams its output. The process is terminated when the caller disconnects.
+// existing container, and streams its output. The process is terminated when the caller disconnects,
+// unless the caller has set execenv.Detach.
 func (s *containerCalls) launchSession(w http.ResponseWriter, r *http.Request, call *agent.Call) error {
 	sess, reader, err := s.startSession(r.Context(), call)
 	if err != nil {
+		return err
+	}
+	if launch.Detaches(call.GetLaunchNestedContainerSession().GetCommand()) {
+		if err := s.sessions.Detach(r.Context(), sess); err != nil {
+			s.closeSession(r.Context(), sess)
+			return err
+		}
+		_, err := openOutput(w, r)
 		return err
 	}
 	defer s.closeSession(r.Context(), sess)

@@ -2,7 +2,10 @@ package launch
 
 import (
 	"math"
+	"slices"
+	"strings"
 
+	"mezzo/api/execenv"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/containerizer"
 )
@@ -26,6 +29,13 @@ func Process(c *v1.CommandInfo, info *v1.ContainerInfo) (containerizer.ExecSpec,
 		return containerizer.ExecSpec{}, err
 	}
 	s := containerizer.ExecSpec{Shell: c.GetShell(), Value: c.GetValue(), Args: c.GetArguments(), Env: env, User: c.GetUser()}
+	s.Env = slices.DeleteFunc(s.Env, func(pair string) bool {
+		name, value, _ := strings.Cut(pair, "=")
+		if name == execenv.WorkingDir {
+			s.WorkingDir = value
+		}
+		return name == execenv.WorkingDir || name == execenv.Detach
+	})
 	if info.GetTtyInfo() != nil {
 		w, err := Window(info.GetTtyInfo())
 		if err != nil {
@@ -37,6 +47,13 @@ func Process(c *v1.CommandInfo, info *v1.ContainerInfo) (containerizer.ExecSpec,
 		s.TTY = &w
 	}
 	return s, nil
+}
+
+// Detaches reports whether the process of a command outlives the call that starts it.
+func Detaches(c *v1.CommandInfo) bool {
+	return slices.ContainsFunc(c.GetEnvironment().GetVariables(), func(v *v1.Environment_Variable) bool {
+		return v.GetName() == execenv.Detach && v.GetValue() == "true"
+	})
 }
 
 // Window returns the terminal size that a client asks for. It may be 0×0: to make a program

@@ -40,13 +40,16 @@ const maxEnded = 256
 type Sessions struct {
 	run Runner
 
-	mu    sync.Mutex          // guards the fields below and Session.proc
-	byID  map[string]*Session // starting, running and recently ended sessions
-	ended []*Session          // oldest first; at most maxEnded
+	mu       sync.Mutex          // guards the fields below and Session.proc
+	byID     map[string]*Session // starting, running and recently ended sessions
+	detached map[string]int      // the running sessions without a caller, by account
+	ended    []*Session          // oldest first; at most maxEnded
 }
 
 // New returns an empty set of sessions, which start their processes with run.
-func New(run Runner) *Sessions { return &Sessions{run: run, byID: make(map[string]*Session)} }
+func New(run Runner) *Sessions {
+	return &Sessions{run: run, byID: make(map[string]*Session), detached: make(map[string]int)}
+}
 
 // Session is one process, with its input and the readers of its output.
 type Session struct {
@@ -106,6 +109,33 @@ func (ss *Sessions) Launch(
 		s.end(code, unknown || err != nil)
 	}()
 	return s, s.first, nil
+}
+
+// maxDetached limits the detached sessions of one account, which no limit on its connections counts.
+const maxDetached = 64
+
+// Detach lets a session that Launch has just returned run without input and without a reader, and closes it when it has ended.
+//
+// Errors: errs.Conflict if its account has too many such sessions. The caller must then close it.
+func (ss *Sessions) Detach(ctx context.Context, s *Session) error {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	if ss.detached[s.account] >= maxDetached {
+		return fmt.Errorf("you have %d detached commands on this agent; wait until one has ended: %w", maxDetached, errs.Conflict)
+	}
+	ss.detached[s.account]++
+	s.first.Close()
+	_ = s.stdin.Close() // always returns nil
+	go func() {
+		<-s.done
+		_ = s.Close(context.WithoutCancel(ctx)) // if this fails, its remains go with its container
+		ss.mu.Lock()
+		defer ss.mu.Unlock()
+		if ss.detached[s.account]--; ss.detached[s.account] == 0 {
+			delete(ss.detached, s.account)
+		}
+	}()
+	return nil
 }
 
 func (ss *Sessions) add(s *Session) error {

@@ -208,3 +208,37 @@ func TestReusedID(t *testing.T) {
 		}
 	})
 }
+
+// TestDetachedSessionsAreBounded checks that an account's limit spares other accounts, and counts only running sessions.
+func TestDetachedSessionsAreBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sessions := New(func(context.Context, ids.ContainerID, containerizer.ExecSpec, containerizer.Streams) (containerizer.Process, error) {
+			return &fakeProcess{ended: make(chan struct{})}, nil
+		})
+		defer sessions.Close(t.Context())
+		id := ""
+		detach := func(account string) (*Session, error) {
+			id += "x"
+			s, _, err := sessions.Launch(t.Context(), account, id, "c1", containerizer.ExecSpec{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return s, sessions.Detach(t.Context(), s)
+		}
+		var last *Session
+		for range maxDetached {
+			last, _ = detach("greedy")
+		}
+		if _, err := detach("greedy"); !errors.Is(err, errs.Conflict) {
+			t.Errorf("one more than the limit: got %v, want a conflict", err)
+		}
+		if _, err := detach("modest"); err != nil {
+			t.Errorf("another account: %v", err)
+		}
+		_ = last.Signal(t.Context(), syscall.SIGKILL)
+		synctest.Wait()
+		if _, err := detach("greedy"); err != nil {
+			t.Errorf("after one has ended: %v", err)
+		}
+	})
+}

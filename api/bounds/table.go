@@ -178,7 +178,7 @@ var specRows = []row{
 	{text(Word), `Project.Name Volume.Name Service.Name Job.Schedule Job.TimeZone Job.Overlap Job.Missed Constraint.Field
 		Constraint.Operator Constraint.Value Restart.Condition Update.Order Update.OnFailure Dependency.Service Dependency.Until
 		Task.NetworkMode Task.Service Image.Digest Image.PullSecret Option.Key Network.Name Port.HostIP Mount.Kind Mount.Bundle
-		Secret.Name Secret.Key Image.Resolved`},
+		Secret.Name Secret.Key Image.Resolved OneOff.Project OneOff.Service`},
 	{text(Name), `Image.Name Variable.Name`},
 	{text(Line), `Volume.Origin HTTPCheck.Path OneOff.Name`},
 	{text(Path), `Mount.Source Mount.Subpath Mount.Target SecretFile.Target`},
@@ -199,7 +199,7 @@ var servicesRows = []row{
 	{text(Word), `Scope.Team Scope.Project Scope.Service Submission.Team Submission.ID Command.Verb OneOffSubmission.Team OneOffKill.Team
 		Pull.Project`},
 	{text(Name), `Command.Volume Command.Agent OneOffSubmission.ID OneOffKill.ID`},
-	{texts(1000, Word), `Submission.Keep`},
+	{texts(1000, Word), `Submission.Keep Submission.Only`},
 }
 
 var accountsRows = []row{

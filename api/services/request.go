@@ -29,6 +29,9 @@ type Submission struct {
 	Prune bool `json:"prune,omitempty"`
 	// Keep names services that stay as they are although Project lacks them, such as those in inactive profiles.
 	Keep []string `json:"keep,omitempty"`
+	// Only, unless it is empty, names the services of Project to apply. They don't wait for their dependencies, and the
+	// other services of Project stay as they are.
+	Only []string `json:"only,omitempty"`
 	// IfRevision, unless nil, refuses the submission with status 409 if the project's revision is another one.
 	// Set it to Plan.Revision of an earlier plan to get exactly that plan.
 	IfRevision *uint64 `json:"if_revision,omitempty"`
@@ -44,6 +47,8 @@ const (
 	Retry        Verb = "retry"         // ends the back-off of failed tasks
 	Rebalance    Verb = "rebalance"     // moves replicas until they are spread evenly
 	Rollback     Verb = "rollback"      // returns to an earlier version
+	Stop         Verb = "stop"          // stops the tasks, and keeps all else
+	Start        Verb = "start"         // starts stopped services, and those that they depend on
 	Down         Verb = "down"          // stops and removes services; their volumes stay
 	RunNow       Verb = "run"           // starts a run of a job
 	RemoveVolume Verb = "remove_volume" // deletes a volume that no service uses, with its data
@@ -89,12 +94,14 @@ type Action string
 
 // The actions of a plan.
 const (
-	Unchanged Action = "unchanged"
-	Create    Action = "create"
-	Update    Action = "update" // a new version replaces the tasks
-	Resize    Action = "resize" // the tasks get a new size, and are replaced only where their agent has no room
-	Adjust    Action = "adjust" // the tasks stay; their number or a policy changes
-	Remove    Action = "remove"
+	Unchanged  Action = "unchanged"
+	Create     Action = "create"
+	Update     Action = "update" // a new version replaces the tasks
+	Resize     Action = "resize" // the tasks get a new size, and are replaced only where their agent has no room
+	Adjust     Action = "adjust" // the tasks stay; their number or a policy changes
+	Remove     Action = "remove"
+	StopTasks  Action = "stop"  // the tasks end, and the service stays
+	StartTasks Action = "start" // a stopped service gets tasks again
 )
 
 // Change is the part of a Plan for one service or job.

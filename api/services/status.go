@@ -27,7 +27,7 @@ type Project struct {
 // State summarizes a service or job.
 type State string
 
-// The states of services and jobs. Healthy, Scheduled, Completed and Failed are stable.
+// The states of services and jobs. Healthy, Scheduled, Completed, Failed and Stopped are stable.
 const (
 	Waiting     State = "waiting"      // for a dependency, a place, a volume or a permission: see Service.Message
 	Starting    State = "starting"     // its first tasks are not all ready yet; for a job: none of its tasks runs yet
@@ -40,6 +40,8 @@ const (
 	Completed   State = "completed"    // its tasks have ended successfully, and are not started again
 	Failing     State = "failing"      // a replica is in a crash loop: its tasks keep ending soon after their start
 	Failed      State = "failed"       // its tasks have failed, and are not started again
+	Stopping    State = "stopping"     // a user has stopped it, and some of its tasks are not known to have ended
+	Stopped     State = "stopped"      // a user has stopped it, and it has no task
 	Removing    State = "removing"     // its last tasks are stopping
 )
 

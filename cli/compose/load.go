@@ -34,6 +34,8 @@ type Options struct {
 	Name string
 	// Profiles are the active profiles. The default is $COMPOSE_PROFILES.
 	Profiles []string
+	// Services are those that the user has named. Their profiles are active too.
+	Services []string
 	// EnvFiles replace the file .env beside the first Compose file.
 	EnvFiles []string
 	// Environ is the user's environment, as os.Environ returns it. It takes precedence over EnvFiles.
@@ -63,7 +65,7 @@ func Load(ctx context.Context, o Options) (*Result, error) {
 	if err := vars.readEnvFiles(o, dir); err != nil {
 		return nil, err
 	}
-	t := &translator{reporter: reporter{result: r}, dir: dir, vars: vars}
+	t := &translator{reporter: reporter{result: r}, dir: dir, vars: vars, named: o.Services}
 	if err := t.load(ctx, o, files); err != nil {
 		t.refuseFile(err, files)
 	}
@@ -177,8 +179,10 @@ func (t *translator) merge(ctx context.Context, d types.ConfigDetails, options .
 		if model, err = loader.LoadModelWithContext(ctx, d, options...); err != nil {
 			return err
 		}
+		settings := loader.ToOptions(&d, options)
+		settings.Profiles = slices.Concat(settings.Profiles, profilesOf(model, t.named))
 		// Loading has set COMPOSE_PROJECT_NAME. ModelToProject changes the model that it gets.
-		t.project, err = loader.ModelToProject(copyModel(model).(map[string]any), loader.ToOptions(&d, options), d)
+		t.project, err = loader.ModelToProject(copyModel(model).(map[string]any), settings, d)
 		return err
 	})
 	return model, err

@@ -201,7 +201,12 @@ func (s *service) mountDirectory(m spec.Mount, name, root string) {
 	s.volumes[m.Source] = spec.Volume{Name: m.Source, Origin: origin}
 	switch seed := s.seedOf(root); {
 	case seed.err != nil:
-		s.refuse("volumes", "%s can't be uploaded: %s. Use a named volume, or an absolute path of an agent", origin, errs.Text(seed.err))
+		u := Unseeded{Volume: m.Source, Origin: origin, Why: whyNotUploaded(seed.err)}
+		if !slices.Contains(s.result.Unseeded, u) {
+			s.result.Unseeded = append(s.result.Unseeded, u)
+		}
+		s.adapt("volumes", "%s becomes the volume %s, which must exist first: copy it once with `mezzo volumes import AGENT %[2]s %[1]s`",
+			origin, m.Source)
 	case seed.digest == "":
 		s.adapt("volumes", "%s becomes the volume %s, which keeps the service on one agent", origin, m.Source)
 	case m.ReadOnly:
@@ -212,6 +217,12 @@ func (s *service) mountDirectory(m spec.Mount, name, root string) {
 		s.adapt("volumes", "%s becomes the volume %s, filled once from here; add :ro if it is config and edits should roll out", origin, m.Source)
 	}
 	s.task.Mounts = append(s.task.Mounts, m)
+}
+
+// whyNotUploaded returns the text of an error of package bundle without its advice, which is for configuration.
+func whyNotUploaded(err error) string {
+	why, _, _ := strings.Cut(errs.Text(err), ": put these files")
+	return why
 }
 
 // DirectoryVolume returns the name of the volume for a directory such as "./data/db": "PROJECT_dir.data.db". The

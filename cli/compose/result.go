@@ -21,10 +21,18 @@ type Result struct {
 	Builds []Build `json:"-"`
 	// Bundles has the files that Project refers to. They must be uploaded before it is submitted.
 	Bundles []*bundle.Archive `json:"-"`
+	// Unseeded lists the directories whose volumes must exist before Project is submitted.
+	Unseeded []Unseeded `json:"-"`
 	// Inactive lists the services that the file has, but that no active profile selects, or that Select has left out.
 	Inactive []string `json:"inactive,omitempty"`
 
 	hidden []string // values of variables that look like passwords
+}
+
+// Unseeded is a mounted directory whose files can't be uploaded, such as the large or private one of a database.
+type Unseeded struct {
+	Volume, Origin string // as Name and Origin of its spec.Volume
+	Why            string
 }
 
 // Outcome is what happens to a key.

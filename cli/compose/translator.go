@@ -27,6 +27,8 @@ type translator struct {
 	active map[string]*service
 	// roots has the absolute paths of the local directories that become volumes. None is below another.
 	roots []string
+	// named is Options.Services.
+	named []string
 	// volumes has the volumes that the services mount, by their names on the agents.
 	volumes map[string]spec.Volume
 	// seeds has the packed files of those roots that a service mounts, by path.

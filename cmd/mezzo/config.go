@@ -117,13 +117,17 @@ func checkAccessFiles(c guard.Config, secure *secureConfig) error {
 }
 
 // configCommand returns `mezzo config`.
-func configCommand(p process) *cobra.Command {
+func configCommand(p process, d cli.Deps) *cobra.Command {
 	c := &cobra.Command{
-		Use: "config", Short: "Check or show the configuration of this machine's master and agent",
-		Long: "The master and the agent read " + setup.ConfigDir + "/master.conf and agent.conf, and then the files *.conf in\n" +
+		Use: "config [SERVICE]...", Short: "Print the resolved Compose file; check or show this machine's configuration",
+		Long: "Alone, print the Compose file with its overrides, variables, env_file, extends and include filled in.\n" +
+			"The output has your passwords. This needs no cluster.\n\n" +
+			"The subcommands are about this machine's daemons.\nThe master and the agent read " +
+			setup.ConfigDir + "/master.conf and agent.conf, and then the files *.conf in\n" +
 			"master.conf.d and agent.conf.d. docs/configuration.md describes them.",
-		Example: "  sudo mezzo config check\n  sudo mezzo config show agent",
+		Example: "  mezzo config\n  mezzo config --services\n  sudo mezzo config check\n  sudo mezzo config show agent",
 	}
+	cli.PrintsComposeFile(d, c)
 	c.AddCommand(configCheckCommand(p), configShowCommand(p))
 	return c
 }

@@ -75,6 +75,9 @@ func TestQuotedCommandsExist(t *testing.T) {
 // checkCommandLine returns the reason why args is not a valid command line, or "" if it is valid.
 func checkCommandLine(args []string) string {
 	var out bytes.Buffer
+	for len(args) > 2 && (args[0] == "-f" || args[0] == "-p") { // see cli.CutProjectFlags
+		args = args[2:]
+	}
 	root := rootCommand(process{args: args, stdout: &out, stderr: &out})
 	c, rest, err := root.Find(args)
 	if err != nil {

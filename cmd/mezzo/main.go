@@ -68,6 +68,7 @@ type process struct {
 	terminal       cli.Terminal // stdout; nil if it is not a terminal
 	keyboard       cli.Keyboard // stdin; nil unless stdin and stdout are a terminal
 	interrupts     <-chan os.Signal
+	project        cli.ProjectFlags // the flags before the command; run sets it
 }
 
 // run runs the program that args[0] names, and returns the exit code.
@@ -82,9 +83,13 @@ func run(p process) int {
 	case "mesos-local":
 		return newLocal(p, "mesos-local").main(p.args[1:])
 	}
-	root := rootCommand(p)
-	root.SetArgs(p.args[1:])
-	err := root.ExecuteContext(context.Background())
+	project, args, err := cli.CutProjectFlags(p.args[1:])
+	if err == nil {
+		p.project = project
+		root := rootCommand(p)
+		root.SetArgs(append([]string{}, args...)) // for nil, cobra would read os.Args
+		err = root.ExecuteContext(context.Background())
+	}
 	var exit *cli.ExitError
 	switch {
 	case err == nil:
@@ -127,6 +132,9 @@ Then run a container from another terminal:
 Or run the services of a Compose file:
   mezzo up
 
+-f FILE, -p PROJECT, --profile and --env-file before any command choose the project:
+  mezzo -f prod.yaml logs web
+
 A noun works in singular and plural, and lists when it stands alone or with ls:
 mezzo volumes, mezzo volume ls. Only agent and master are the daemons.`,
 		Version:       versionText(),
@@ -150,12 +158,13 @@ mezzo volumes, mezzo volume ls. Only agent and master are the daemons.`,
 		HTTP:       &http.Client{Transport: logins},
 		Logins:     logins,
 		Interrupts: p.interrupts,
+		Project:    p.project,
 		Membership: func() cli.Membership { return membership(p) },
 	}
 	root.AddCommand(slices.Concat(cli.ServiceCommands(deps), cli.TaskCommands(deps), cli.ClusterCommands(deps), cli.LoginCommands(deps))...)
 	root.AddCommand(
 		doctorCommand(p, deps), cli.BackupCommand(deps, restoreBackup), logCommand(p, deps), stateCommand(p, deps),
-		tokenCommand(p, deps), aclCommand(deps), initCommand(p), joinCommand(p), configCommand(p), versionCommand(deps),
+		tokenCommand(p, deps), aclCommand(deps), initCommand(p), joinCommand(p), configCommand(p, deps), versionCommand(deps),
 		newMaster(p, "mezzo master").command("master", "Run a master"),
 		newAgent(p, "mezzo agent").command("agent", "Run an agent"),
 		newLocal(p, "mezzo local").command("local", "Start a cluster on this machine, to try mezzo"),

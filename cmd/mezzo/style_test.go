@@ -15,13 +15,14 @@ import (
 // shortFlags says what each short flag stands for, in every command.
 var shortFlags = map[string]string{
 	"a": "all", "d": "detach", "e": "env", "f": "file", "i": "stdin", "n": "tail", "o": "output", "p": "project", "q": "quiet",
-	"t": "tty", "u": "user", "v": "volume", "w": "watch",
+	"t": "tty", "T": "no-tty", "u": "user", "v": "volume", "w": "watch",
 }
 
 // borrowedFlags are the short flags that mean something else in one command, because they do in docker, kubectl or mpirun.
 var borrowedFlags = []string{
 	"logs -f --follow", "logs -p --previous", "services events -f --follow", "down -v --volumes",
 	"run -p --publish", "run -w --workdir", "run -l --label", "run -m --memory", "mpirun -n --ranks",
+	"exec -w --workdir", "logs -t --timestamps",
 }
 
 // withoutJSON are the commands that print no result, only a confirmation or a file.

@@ -69,6 +69,9 @@ func (t *tenant) submit(ctx context.Context, c access.Caller, s *api.Submission,
 	for _, p := range invalid {
 		found.add(p.Service, fmt.Errorf("%s: %s: %w", p.Field, p.Message, errs.Invalid))
 	}
+	if len(s.Only) > 0 && len(invalid) == 0 {
+		narrow(s, &found)
+	}
 	values := s.Project.Seal(t.header.Salt)
 	var plan api.Plan
 	var rewrites []core.Rewrite
@@ -118,6 +121,24 @@ func (t *tenant) submit(ctx context.Context, c access.Caller, s *api.Submission,
 	}
 	plan.Warnings = append(plan.Warnings, warnings...)
 	return t.complete(plan), nil
+}
+
+// narrow moves the services that s.Only leaves out from the project to s.Keep. They are in the project only to make it valid.
+func narrow(s *api.Submission, found *problems) {
+	for _, name := range s.Only {
+		if s.Project.Service(name) == nil {
+			found.add("", fmt.Errorf("only: the project has no service %.70q: %w", name, errs.Invalid))
+		}
+	}
+	var applied []spec.Service
+	for _, service := range s.Project.Services {
+		if slices.Contains(s.Only, service.Name) {
+			applied = append(applied, service)
+		} else {
+			s.Keep = append(s.Keep, service.Name)
+		}
+	}
+	s.Project.Services = applied
 }
 
 // resume lets the tenant launch tasks again after a teardown of its framework.
@@ -288,7 +309,7 @@ func (t *tenant) planCommand(command api.Command) (api.Plan, error) {
 
 // launchedBy returns the descriptions from which a command could launch tasks.
 func (t *tenant) launchedBy(command api.Command) (all []*spec.Service) {
-	if command.Verb == api.Down || command.Verb == api.RemoveVolume {
+	if command.Verb == api.Down || command.Verb == api.Stop || command.Verb == api.RemoveVolume {
 		return nil
 	}
 	for _, p := range t.core.Projects(time.Now(), command.Project, command.Service) {

@@ -64,6 +64,10 @@ func describeChange(verb api.Verb, c api.Change) string {
 	switch d := c.Differences; {
 	case c.Action == api.Remove:
 		return "removed"
+	case c.Action == api.StopTasks:
+		return "stopped"
+	case c.Action == api.StartTasks:
+		return "started"
 	case c.Action == api.Create:
 		return fmt.Sprintf("created as version %d", c.Version)
 	case verb == api.Rollback:

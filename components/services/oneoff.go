@@ -65,8 +65,11 @@ func (t *tenant) submitOneOff(
 	job, err := t.core.OneOffs().Plan(s)
 	found.add("", err)
 	found.add("", t.checkSpace())
+	var values map[string][]byte
 	if err == nil {
-		t.reviewer().review(ctx, c, "", []*spec.Service{job}, nil, found)
+		// Seal changes the job in place. Its secrets get the same names as those of its service.
+		values = (&spec.Project{Name: s.Job.Project, Services: []spec.Service{*job}}).Seal(t.header.Salt)
+		t.reviewer().review(ctx, c, "", []*spec.Service{job}, values, found)
 		t.reviewer().reviewPorts(ctx, c, "", []*spec.Service{job}, found)
 		t.reviewer().keepUploads(ctx, []*spec.Service{job}, found)
 	}
@@ -75,6 +78,11 @@ func (t *tenant) submitOneOff(
 			found.refusal.Problems[i].Service = "" // there is only one task
 		}
 		return err
+	}
+	if len(values) > 0 {
+		if err := t.secrets().store(ctx, values); err != nil {
+			return err
+		}
 	}
 	t.core.OneOffs().Submit(time.Now(), s, job, t.author(c), elsewhere)
 	if s.Pull != nil {

@@ -16,7 +16,8 @@
 // # Files
 //
 // The agent creates the files before the container starts. The logger opens them once and never
-// through a symlink, so nothing that a task puts into its sandbox redirects the output.
+// through a symlink, so nothing that a task puts into its sandbox redirects the output. The logger
+// itself creates the hidden files with the times of the output; see package outputtimes.
 //
 // # When is the output complete?
 //

@@ -81,6 +81,7 @@ func run(arg string) int {
 			os.Stderr.WriteString("mezzo logger: " + err.Error() + "\n")
 			return 1
 		}
+		out.times = &timesFile{}
 		in := os.NewFile(uintptr(s.fd), s.name)
 		wg.Go(func() { copyAll(out, in) })
 	}

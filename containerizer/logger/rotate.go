@@ -24,6 +24,8 @@ type rotatingFile struct {
 	keep     int      // how many old files are kept
 	busy     bool     // f has the Busy lock
 
+	times *timesFile // gets the time of each write; may be nil
+
 	unchecked int // bytes written since emptyIfDeleted last looked at the file
 
 	exchange func(dir int, a, b string) error // swaps two names; tests replace it
@@ -58,6 +60,9 @@ func (r *rotatingFile) setBusy(busy bool) {
 func (r *rotatingFile) Write(p []byte) (int, error) {
 	if r.maxBytes > 0 && r.size > 0 && r.size+int64(len(p)) > r.maxBytes {
 		r.rotate()
+	}
+	if r.times != nil {
+		r.times.mark(r)
 	}
 	n, err := r.f.Write(p)
 	r.size += int64(max(n, 0))

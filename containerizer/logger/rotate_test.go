@@ -6,9 +6,12 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
+
+	"mezzo/api/outputtimes"
 )
 
 // TestArgument checks that parseArgument reverses Argument, and treats an argument without a valid
@@ -90,8 +93,20 @@ func TestRotation(t *testing.T) {
 		t.Errorf("the %d bytes kept are too few, or not a suffix of the output", len(kept))
 	}
 	entries, err := os.ReadDir(dir)
+	entries = slices.DeleteFunc(entries, func(e os.DirEntry) bool { return strings.Contains(e.Name(), ".times") })
 	if err != nil || len(entries) != 4 {
 		t.Errorf("sandbox contains %v, %v; want stderr and three stdout files", entries, err)
+	}
+	// The newest file begins with a mark, however soon it has followed the last write to the file before it.
+	var newest syscall.Stat_t
+	marks, err := os.ReadFile(filepath.Join(dir, outputtimes.FileName(Stdout)))
+	older, _ := os.ReadFile(filepath.Join(dir, outputtimes.FileName(Stdout)+".1")) // it exists only on a slow machine
+	if err != nil || syscall.Stat(filepath.Join(dir, Stdout), &newest) != nil || !slices.ContainsFunc(
+		slices.Collect(slices.Chunk(append(older, marks...), outputtimes.MarkBytes)), func(b []byte) bool {
+			m := outputtimes.ParseMark(b)
+			return m.Inode == newest.Ino && m.Offset == 0 && m.UnixNanos > 0
+		}) {
+		t.Errorf("no mark for the start of stdout: %v", err)
 	}
 	if b, err := os.ReadFile(outside); err != nil || string(b) != "kept" {
 		t.Errorf("the symlinks' target was modified: %q, %v", b, err)

@@ -203,7 +203,7 @@ func (u *terminal) secondAgent() {
 		u.t.Errorf("the cause should follow at once, without a container's ID:\n%s", problem)
 	}
 	u.expect("mezzo up --plan --prune -f edge.yaml", 0, "no changes", "!Warning")
-	u.expect("mezzo stop site", 1, "`mezzo scale edge/site=0` stops it")
+	u.expect("mezzo kill site", 1, "`mezzo stop edge/site` stops it")
 	u.expect("mezzo kill site.1", 0, `edge\.site\.1\.\w+\s+KILLED`)
 	u.expect("mezzo down -d edge", 0)
 }

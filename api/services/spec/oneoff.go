@@ -8,7 +8,7 @@ import (
 	"mezzo/api/network/request"
 )
 
-// OneOff is a task that runs once, in no project, and is never repeated.
+// OneOff is a task that runs once, and is never repeated.
 type OneOff struct {
 	// Name is the name of the task: letters, digits, ".", "-" and "_".
 	Name string `json:"name"`
@@ -21,6 +21,12 @@ type OneOff struct {
 	Networks []string `json:"networks,omitempty"`
 	// Aliases are the task's short names in its mezzo networks.
 	Aliases []string `json:"aliases,omitempty"`
+	// Project and Service are set if Task is made from that of a service, which need not be up. Task may then carry the values of
+	// secrets. Its new volumes belong to the project, and with paths of the host it runs on the service's agent.
+	Project string `json:"project,omitempty"`
+	Service string `json:"service,omitempty"`
+	// Placement limits the agents that may run the task.
+	Placement Placement `json:"placement,omitzero"`
 }
 
 // CNIPrefix marks a name in OneOff.Networks as that of a CNI network.
@@ -36,7 +42,17 @@ func IsID(id string) bool { return isName(id, "-_.", MaxIDBytes) }
 // the network mezzo/NAME. The result shares no memory with o.
 func (o *OneOff) AsService(inUse func(name string) bool) (*Service, Problems) {
 	s := &Service{Name: o.Name, Replicas: 1, Job: &Job{}, Task: *clone(&o.Task)}
+	s.Placement.Constraints = slices.Clone(o.Placement.Constraints)
 	c := &checker{oneOff: true}
+	if o.Project+o.Service != "" {
+		valid := isName(o.Project, "-_", MaxNameBytes) && o.Project == strings.ToLower(o.Project) && isName(o.Service, "-_.", MaxNameBytes)
+		c.require(valid, "service", "%.70q and %.70q are not the names of a project and a service", o.Project, o.Service)
+	} else {
+		t := &s.Task
+		inline := len(t.inlineVariables()) > 0 || slices.ContainsFunc(t.SecretFiles, func(f SecretFile) bool { return f.Secret.Name == "" })
+		c.require(!inline, "secrets", "a one-off job can't carry the value of a secret; store it with `mezzo secret put`")
+	}
+	c.checkPlacement(&s.Placement)
 	c.require(len(s.Task.Networks)+len(s.Task.CNI) == 0, "networks", "a one-off job lists its networks beside its task")
 	if !c.count("networks", len(o.Networks), request.MaxNetworks) {
 		return s, c.problems
@@ -100,8 +116,6 @@ func (c *checker) checkOneOff(t *Task) {
 	for _, p := range t.Ports {
 		c.require(p.Published != 0, "ports", "name the port on which to publish %d", p.Target)
 	}
-	inline := len(t.inlineVariables()) > 0 || slices.ContainsFunc(t.SecretFiles, func(f SecretFile) bool { return f.Secret.Name == "" })
-	c.require(!inline, "secrets", "a one-off job can't carry the value of a secret; store it with `mezzo secret put`")
 	if t.HostFiles {
 		other := slices.IndexFunc(t.Options, func(o Option) bool { return o.Key != "user" })
 		if other >= 0 {

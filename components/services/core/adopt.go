@@ -100,6 +100,10 @@ func adopt(c *Core, f Found) {
 	if s == nil || s.Removed && s.RemovedAt.Before(c.cfg.Restored) || modeOf(s.current.spec) != modeOf(f.Spec) {
 		s = addFoundService(c, f)
 	}
+	if stopped(s) && s.StoppedAt.Before(c.cfg.Restored) { // A user has started it after the backup.
+		stopper{s}.endStop()
+		s.save()
+	}
 	v := s.current
 	if f.Hash != v.hash {
 		v = placeholder(s, f)

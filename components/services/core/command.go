@@ -57,6 +57,10 @@ func (c *Core) proposeCommand(cmd api.Command) *proposal {
 	case frozen >= 0 && cmd.Verb != api.Down:
 		p.refuse(errs.Conflict, selected[frozen].Name, "the masters were restored from a backup that is older than this service; "+
 			"run `mezzo up` with its current file first")
+	case cmd.Verb == api.Stop:
+		proposeStop(p, selected)
+	case cmd.Verb == api.Start:
+		proposeStart(p, all, selected)
 	case cmd.Verb == api.Scale:
 		proposeScale(p, selected[0], cmd.Replicas)
 	case cmd.Verb == api.RunNow:
@@ -66,7 +70,7 @@ func (c *Core) proposeCommand(cmd api.Command) *proposal {
 	case cmd.Verb == api.Rollback:
 		proposeRollback(p, selected, cmd.Version)
 	case cmd.Verb == api.Retry:
-		for _, s := range selected {
+		for _, s := range slices.DeleteFunc(selected, stopped) {
 			p.add(api.Change{Service: s.Name, Action: api.Adjust, Version: s.Current, Notes: []string{"tries again now"}}, func() {
 				if s.hasFailed() {
 					s.begin(s.current, s.current.spec.Update)
@@ -75,7 +79,7 @@ func (c *Core) proposeCommand(cmd api.Command) *proposal {
 			})
 		}
 	case cmd.Verb == api.Rebalance:
-		for _, s := range selected {
+		for _, s := range slices.DeleteFunc(selected, stopped) {
 			proposeRebalance(p, s)
 		}
 	case cmd.Verb == api.Down:
@@ -85,6 +89,7 @@ func (c *Core) proposeCommand(cmd api.Command) *proposal {
 	default:
 		p.refuse(errs.Invalid, "", "the verb %.40q is unknown", cmd.Verb)
 	}
+	noteStarts(p)
 	return p
 }
 
@@ -102,7 +107,7 @@ func proposeScale(p *proposal, s *service, replicas *int) {
 	case *replicas > max(s.Replicas, 1) && len(shared) > 0 && mostReplicas(s.current.spec, s.current.spec.Replicas) < 2:
 		p.refuse(errs.Conflict, s.Name, "all replicas would write to %s, which can destroy a database; if that is safe, set replicas in the file",
 			s.core.volumes[shared[0]].title())
-	case *replicas == s.Replicas:
+	case *replicas == s.Replicas && !stopped(s):
 		p.add(api.Change{Service: s.Name, Action: api.Unchanged, Version: s.Current}, nil)
 	default:
 		checkOwnVolumes(p, s, *replicas)
@@ -110,7 +115,9 @@ func proposeScale(p *proposal, s *service, replicas *int) {
 		p.add(api.Change{Service: s.Name, Action: api.Adjust, Version: s.Current, Differences: []api.Difference{d}}, func() {
 			s.Replicas = *replicas
 			// A rollout lets the client wait for the new replicas. One that is under way or paused must stay.
-			if r := &s.Rollout; r.Outcome != api.InProgress && !r.held() {
+			if r := &s.Rollout; stopped(s) {
+				stopper{s}.start()
+			} else if r.Outcome != api.InProgress && !r.held() {
 				s.beginScaling()
 				s.Rollout.Released = true
 			}
@@ -124,6 +131,8 @@ func proposeRun(p *proposal, s *service) {
 	switch {
 	case s.current.spec.Job == nil:
 		p.refuse(errs.Invalid, s.Name, "it is not a job; `mezzo restart` replaces its tasks")
+	case stopped(s):
+		p.refuse(errs.Conflict, s.Name, "it is stopped; `mezzo start %s` starts it", s.title())
 	case !s.Rollout.Released:
 		p.refuse(errs.Conflict, s.Name, "it can't run yet: it %s", s.status().explain())
 	case !job{s}.mayOverlap():
@@ -158,7 +167,7 @@ func proposeRestart(p *proposal, all, selected []*service, named bool) {
 	}
 	restarted := followers(specs, replaced)
 	for _, s := range all {
-		if follows := restarted[s.Name]; replaced[s.Name] || follows != "" && s.Frozen == "" {
+		if follows := restarted[s.Name]; replaced[s.Name] || follows != "" && s.Frozen == "" && !stopped(s) {
 			change := api.Change{Service: s.Name, Action: api.Update, Version: s.LastVersion + 1, Notes: updateNotes(s.current.spec, follows)}
 			digest := digestAfterRestart(s.current)
 			if s.current.spec.Task.Image.AlwaysPull && s.current.spec.Task.Image.HasTag() {

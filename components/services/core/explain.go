@@ -25,6 +25,9 @@ func (s status) summarize() api.State {
 	switch {
 	case s.Removed:
 		return api.Removing
+	case stopped(s.service):
+		state, _ := stopper(s).describe()
+		return state
 	case !r.Released:
 		return api.Waiting
 	case s.current.spec.Job != nil:
@@ -96,6 +99,10 @@ func (s status) explainSlots() string {
 	}
 	if isSetAside(s.service) {
 		return s.Frozen
+	}
+	if stopped(s.service) {
+		_, message := stopper(s).describe()
+		return cmp.Or(s.Frozen, message)
 	}
 	if d, _, failed := s.dependency(); !s.Rollout.Released && failed {
 		return fmt.Sprintf("waits for %s, which has failed", d.Service)

@@ -23,9 +23,9 @@ import (
 // script, and what happened. `go test -run TestHistories -rewrite` updates the results; read them before you commit.
 //
 //	agents HOST… [zone=Z] [cpus=4] [mem=8192]
-//	up [prune] [keep=SERVICE] [if=REVISION] [project=NAME] SERVICE KEY=VALUE… [, SERVICE KEY=VALUE…]   see parseService
+//	up [prune] [nodeps] [keep=SERVICE] [if=REVISION] [project=NAME] SERVICE KEY=VALUE… [, SERVICE KEY=VALUE…]   see parseService
 //	notes SERVICE…                                   like up, but prints only the notes of the plan
-//	scale SERVICE N | restart, retry, rebalance, rollback, run, down [SERVICE] | remove_volume NAME [force]
+//	scale SERVICE N | restart, retry, rebalance, rollback, run, stop, start, down [SERVICE] | remove_volume NAME [force]
 //	pass DURATION | quietly DURATION                 quietly also forgets what has happened so far
 //	failover [OUTAGE [unheard]] [returned=HOST]      unheard: the new core decides once before a status arrives
 //	clock DURATION | blocked [REASON…] | quota NAME=LIMIT | trickle | teardown
@@ -202,6 +202,10 @@ func (w *world) play(line []string) {
 	case "up", "notes":
 		sub := api.Submission{Prune: first == "prune", Project: spec.Project{Name: options["project"]}}
 		sub.Keep = strings.Fields(options["keep"])
+		if slices.Contains(args, "nodeps") { // the first service
+			args = slices.DeleteFunc(args, func(a string) bool { return a == "nodeps" })
+			sub.Only = []string{parseService(strings.Split(strings.Join(args, " "), ",")[0]).Name}
+		}
 		if revision, ok := options["if"]; ok {
 			sub.IfRevision = new(must(strconv.ParseUint(revision, 10, 64)))
 		}
@@ -222,7 +226,7 @@ func (w *world) play(line []string) {
 		w.playOneOff(first, args[1:])
 	case "scale":
 		w.printPlan(w.command(api.Command{Scope: api.Scope{Service: first}, Verb: api.Scale, Replicas: new(must(strconv.Atoi(words[1])))}))
-	case "restart", "retry", "rebalance", "rollback", "run", "down":
+	case "restart", "retry", "rebalance", "rollback", "run", "stop", "start", "down":
 		w.printPlan(w.command(api.Command{Scope: api.Scope{Service: first}, Verb: api.Verb(verb)}))
 	case "remove_volume":
 		plan, err := w.command(api.Command{Verb: api.RemoveVolume, Volume: first, Force: len(words) > 1})

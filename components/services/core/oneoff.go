@@ -29,6 +29,9 @@ const noNetworkTime = 10 * time.Minute
 type oneOffRecord struct {
 	Shown    api.OneOff `json:"shown"` // what clients see
 	Attached bool       `json:"attached,omitempty"`
+	// Project and Service name the service from which the job was made; both are empty for any other job.
+	Project string `json:"project,omitempty"`
+	Service string `json:"service,omitempty"`
 	// AnyNetwork is set if the job has asked nothing of the network, so that the host's will do where there is no other.
 	AnyNetwork bool `json:"any_network,omitempty"`
 	// PullOnly is set if the job only pulls its image, and PullFor if a project then takes the digest; see api.Pull.
@@ -47,6 +50,14 @@ type oneOffRecord struct {
 
 // oneOff is a service whose field OneOff is set.
 type oneOff struct{ *service }
+
+// origin returns the project and the name of a service, or of the service from which a one-off job was made.
+func origin(s *service) (project, name string) {
+	if s.OneOff != nil {
+		return s.OneOff.Project, s.OneOff.Service
+	}
+	return s.Project, s.Name
+}
 
 // changed saves the job, and reports its state to its clients.
 func (o oneOff) changed() {

@@ -131,7 +131,7 @@ func startsAgain(s *service) string {
 			missing--
 		}
 	}
-	if missing <= 0 || s.current.spec.Job != nil || s.current.spec.Global {
+	if missing <= 0 || s.current.spec.Job != nil || s.current.spec.Global || stopped(s) {
 		return ""
 	}
 	return fmt.Sprintf("it lacks %s of %d, which start after the pause; `mezzo scale` or `mezzo down` prevents that", replicasText(missing),

@@ -35,6 +35,7 @@ type rollout struct {
 	Back     bool `json:"back,omitempty"`     // it has failed, and returns to the stable version
 	Returns  bool `json:"returns,omitempty"`  // a user has asked for this return to an earlier version
 	Paused   bool `json:"paused,omitempty"`   // it has failed, and gives no more turns
+	Resumes  bool `json:"resumes,omitempty"`  // it starts a stopped service, so no task starts until it is Released
 	Cramped  bool `json:"cramped,omitempty"`  // a slot found no room to start first
 }
 
@@ -74,6 +75,8 @@ func (s *service) prepareRollout(v *version, policy spec.Update) {
 		s.Stable = 0
 	}
 	s.Frozen = ""
+	resumes := halted(s)
+	stopper{s}.endStop()
 	stable := s.version(s.Stable)
 	replaces := stable != nil && stable.Template != v.Template
 	for _, sl := range s.slots {
@@ -83,6 +86,7 @@ func (s *service) prepareRollout(v *version, policy spec.Update) {
 	}
 	s.Rollout = rollout{
 		ID: s.Rollout.ID + 1, Version: v.Number, Policy: policy, Outcome: api.InProgress, Started: now, Progress: now, Replaces: replaces,
+		Resumes: resumes,
 	}
 	s.setCurrent(v)
 }
@@ -144,11 +148,7 @@ func (s *service) release() {
 	var why string
 	switch {
 	case d == nil:
-		delete(s.project.waiting, s)
-		r.Released = true
-		r.Outcome, r.Message = api.InProgress, ""
-		r.Progress, r.Failed, r.Ended = s.core.now, time.Time{}, time.Time{}
-		s.save()
+		goAhead(s)
 		return
 	case r.Outcome != api.InProgress:
 		return
@@ -169,12 +169,24 @@ func (s *service) release() {
 	}
 }
 
+// goAhead ends the wait of a service's rollout for its dependencies.
+func goAhead(s *service) {
+	r := &s.Rollout
+	delete(s.project.waiting, s)
+	r.Released = true
+	r.Outcome, r.Message = api.InProgress, ""
+	r.Progress, r.Failed, r.Ended = s.core.now, time.Time{}, time.Time{}
+	s.save()
+}
+
 // publish updates the service's standing, and settles the services that wait for it.
 func (s *service) publish() {
 	r, n := &s.Rollout, &s.census
 	st := standing{working: r.Outcome == api.InProgress, failed: r.Failed}
 	switch {
 	case s.Removed:
+		st = standing{}
+	case stopped(s) && s.current.spec.Job == nil:
 		st = standing{}
 	case !r.Released:
 	case s.current.spec.Job != nil:

@@ -29,6 +29,8 @@ type serviceRecord struct {
 	Profile   sizing.Profile `json:"profile,omitzero"`
 	// SlowestStart is the longest time that one of its tasks has run before it was first ready.
 	SlowestStart time.Duration `json:"slowest_start,omitempty"`
+	// StoppedAt is when a user has stopped the service; zero unless it is stopped. See stop.go.
+	StoppedAt time.Time `json:"stopped_at,omitzero"`
 	// Frozen says why the service neither stops nor launches a task until it is submitted again; see freeze.
 	Frozen string `json:"frozen,omitempty"`
 	// OneOff is set for a one-off job, whose Project is empty and whose Name is its ID; see oneoff.go.
@@ -166,7 +168,7 @@ func (s *service) settle() {
 		}
 		return
 	}
-	if !s.Removed {
+	if !s.Removed && !stopped(s) {
 		s.release()
 		chooseHost(s)
 	}
@@ -175,6 +177,8 @@ func (s *service) settle() {
 		if !waitsForDependents(s) {
 			s.slotSet().retire(func(*slot) bool { return true })
 		}
+	case halted(s):
+		stopper{s}.settle()
 	case s.current.spec.Job != nil:
 		job{s}.settleRuns()
 	case s.current.spec.Global:
@@ -186,7 +190,7 @@ func (s *service) settle() {
 	if len(s.current.own) > 0 {
 		s.claimVolumes()
 	}
-	if !s.Removed && s.current.spec.Job == nil && s.settleSlots() {
+	if !s.Removed && !halted(s) && s.current.spec.Job == nil && s.settleSlots() {
 		s.judge()
 		spreadAgain(s)
 	}

@@ -124,7 +124,7 @@ func (c *Core) measure(samples []*usage.TaskUsage) {
 				t.followUsage(s.size(t.version))
 			}
 		}
-		if s.current.spec.Autoscale != nil && !s.Removed && s.blocked() == "" {
+		if s.current.spec.Autoscale != nil && !s.Removed && !halted(s) && s.blocked() == "" {
 			s.autoscale(r.loads)
 		}
 	}

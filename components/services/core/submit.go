@@ -80,6 +80,8 @@ func (c *Core) proposeSubmission(sub api.Submission) *proposal {
 		p.proposeService(&specs[i], data[i], replaced[specs[i].Name], restarted[specs[i].Name])
 	}
 	noteRunTwice(p, specs)
+	noteStarts(p)
+	skipDependencies(p, sub.Only)
 	return p
 }
 
@@ -167,6 +169,8 @@ func (p *proposal) proposeService(next *spec.Service, data []byte, replaced bool
 			change.Action = api.Update
 		}
 	case !same:
+	case stopped(s):
+		change.Action, change.Version = api.StartTasks, s.Current
 	case s.hasFailed():
 		change.Version = s.Current
 		change.Notes = []string{"tries again"}
@@ -184,7 +188,7 @@ func (p *proposal) proposeService(next *spec.Service, data []byte, replaced bool
 		if change.Version != s.Current {
 			v = s.addVersion(data, next.Task.Image.Resolved, next.Placement.Patterns(), follows != "")
 		}
-		if v == s.current && replicas != s.Replicas && !s.hasFailed() && s.Frozen == "" {
+		if v == s.current && replicas != s.Replicas && !s.hasFailed() && s.Frozen == "" && !stopped(s) {
 			s.beginScaling()
 		} else {
 			s.begin(v, v.spec.Update)
@@ -233,6 +237,7 @@ func startOver(s *service) {
 		s.core.store.put(s.key("run", r.Number), nil)
 	}
 	s.Removed, s.Stable, s.Job.Template = false, 0, ""
+	s.StoppedAt = time.Time{}
 	s.current, s.runs = nil, nil
 }
 

@@ -71,6 +71,10 @@ func (jobs OneOffs) Plan(sub *api.OneOffSubmission) (*spec.Service, error) {
 			p.checkNetworkName(name, networks)
 		}
 	}
+	if image := &next.Task.Image; sub.Job.Project != "" && image.Resolved == "" && !image.AlwaysPull {
+		// The job runs the same bytes as its service would after a submission.
+		image.Resolved = takeDigests(c.propose(sub.Job.Project), []spec.Service{{Name: sub.Job.Service, Task: next.Task}})[0]
+	}
 	if sub.UniqueName {
 		p.checkNameIsFree(next.Name)
 	}
@@ -91,7 +95,7 @@ func (jobs OneOffs) Submit(now time.Time, sub *api.OneOffSubmission, next *spec.
 	c.now, c.author = now, by
 	r := &oneOffRecord{
 		Shown:    api.OneOff{ID: sub.ID, Name: next.Name, User: by.Name, State: api.OneOffWaiting, Submitted: now},
-		Attached: sub.Attached, alone: now,
+		Attached: sub.Attached, alone: now, Project: sub.Job.Project, Service: sub.Job.Service,
 		AnyNetwork: len(sub.Job.Networks) == 0 && next.Task.NetworkMode == "" && len(next.Task.Ports) == 0 && next.Task.Service == "",
 	}
 	if sub.Pull != nil {
@@ -117,7 +121,7 @@ func (jobs OneOffs) Submit(now time.Time, sub *api.OneOffSubmission, next *spec.
 func (jobs OneOffs) add(r *oneOffRecord, next *spec.Service) oneOff {
 	s := jobs.core.newService("", r.Shown.ID)
 	s.OneOff = r
-	s.setCurrent(s.addVersion(encode(next), "", spec.Patterns{}, false))
+	s.setCurrent(s.addVersion(encode(next), next.Task.Image.Resolved, next.Placement.Patterns(), false))
 	return oneOff{s}
 }
 
@@ -213,6 +217,9 @@ func (p *proposal) checkSecondServer(next *spec.Service) {
 			return writesToVolume(other) && other.Source == m.Source && other.Subpath == m.Subpath && other.Target == m.Target
 		}
 		for _, s := range sortedServices(p.core.volumes[m.Source].users) {
+			if stopped(s) && len(stopper{s}.tasks()) == 0 {
+				continue
+			}
 			if t := &s.current.spec.Task; repository(t.Image.Name) == repository(next.Task.Image.Name) && slices.ContainsFunc(t.Mounts, same) {
 				p.refuse(errs.Conflict, "", "%s runs the same image on volume %s, and two writers can destroy its data; "+
 					"stop it first, or add :ro or a command", s.title(), m.Source)

@@ -339,7 +339,7 @@ func (t *task) end(state v1.TaskState, message string, how ending) {
 	} else {
 		t.report(t.summary())
 	}
-	if !t.Stopping || len(sl.Tasks) == 0 && sl.Last == nil {
+	if !t.Stopping || len(sl.Tasks) == 0 && (sl.Last == nil || stopped(s)) {
 		sl.Last = &t.taskRecord
 	}
 	grows := how == outOfMemory && s.grow(t)

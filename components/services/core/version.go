@@ -73,10 +73,10 @@ func (v *version) prepare(s *service) (err error) {
 	v.volumes = v.spec.Task.Volumes()
 	v.own = ownVolumes(v.spec)
 	v.numbered = v.spec.Task.Numbered()
-	if v.spec.Task.HostPaths() && !v.spec.Global && s.OneOff == nil {
-		v.volumes = append(v.volumes, s.Project+"/"+s.Name)
+	if project, name := origin(s); v.spec.Task.HostPaths() && !v.spec.Global && project != "" {
+		v.volumes = append(v.volumes, project+"/"+name)
 		if writesToHost(v.spec) {
-			v.writes = append(v.writes, s.Project+"/"+s.Name)
+			v.writes = append(v.writes, project+"/"+name)
 		}
 	}
 	for _, m := range v.spec.Task.Mounts {

@@ -61,10 +61,10 @@ func (s status) show() api.Service {
 	if v.spec.Global || v.spec.Job != nil {
 		out.Desired = s.census.slots
 	}
-	if s.Removed {
+	if s.Removed || stopped(s.service) {
 		out.Desired = 0
 	}
-	if v.schedule != nil {
+	if v.schedule != nil && !stopped(s.service) {
 		out.NextRun = v.schedule.Next(s.Job.Scheduled)
 	}
 	asked := &v.spec.Task.Size
@@ -78,7 +78,7 @@ func (s status) show() api.Service {
 		if sl.Last != nil && !sl.Retired {
 			out.Tasks = append(out.Tasks, sl.Last.show(sl.Number, sl.Restarts))
 		}
-		if !sl.Retired && sl.failing(s.core.now) || sl.inCrashLoop() {
+		if (!sl.Retired && sl.failing(s.core.now) || sl.inCrashLoop()) && !stopped(s.service) {
 			out.Failing++
 		}
 		if !sl.Retired {

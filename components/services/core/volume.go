@@ -104,8 +104,9 @@ func (s *service) claimVolumes() {
 	if s.Removed {
 		return
 	}
+	project, _ := origin(s)
 	for _, name := range volumesOf(s, s.current) {
-		v := s.core.volume(name, s.Project)
+		v := s.core.volume(name, project)
 		if v.Unclaimed && s.OneOff == nil {
 			v.Project, v.Unclaimed = s.Project, false
 			s.core.saveVolume(v)

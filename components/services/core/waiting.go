@@ -46,7 +46,7 @@ func (s status) waitingReplicas() (all []api.WaitingTask) {
 	var w api.WaitingTask
 	var explained *slot // the slot from which w was made
 	for _, sl := range s.slots {
-		blocked := s.blocked() != "" && len(sl.Tasks) == 0 && sl.Done == "" && !sl.Retired && !s.Removed
+		blocked := s.blocked() != "" && len(sl.Tasks) == 0 && sl.Done == "" && !sl.Retired && !s.Removed && !stopped(s.service)
 		if k := sl.want.kind; k != fill && k != resume && k != surge && !blocked || len(all) == maxWaitingShown {
 			continue
 		}

@@ -604,6 +604,9 @@ func (w *world) up(sub api.Submission) (api.Plan, error) {
 	if problems := sub.Project.Validate(); len(problems) > 0 {
 		w.fatalf("%v", problems)
 	}
+	if len(sub.Only) > 0 { // as the shell does
+		sub.Project.Services = []spec.Service{*sub.Project.Service(sub.Only[0])}
+	}
 	sub.Project.Seal([]byte("key"))
 	w.wake = w.now
 	return w.core.Submit(w.now, sub, Author{})

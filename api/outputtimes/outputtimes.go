@@ -1,0 +1,39 @@
+// Package outputtimes is the format of the files that have the times of a container's output.
+//
+// The files stdout and stderr in a sandbox have exactly the container's bytes, so the times are in a second file for each stream,
+// such as .stdout.times. That file is a list of marks, and is rotated by its own size. A mark is written before the output that
+// it describes, so a reader that reads the output first finds its mark.
+//
+// The package imports nothing, because the logger must start before most other packages are initialized.
+package outputtimes
+
+// FileName returns the name of the file with the marks of a stream.
+func FileName(stream string) string { return "." + stream + ".times" }
+
+// Mark gives the time of the output from an offset in a file up to the next mark for that file.
+type Mark struct {
+	Inode     uint64 // of the output file; its name changes in a rotation
+	Offset    int64
+	UnixNanos int64
+}
+
+// MarkBytes is the size of a stored Mark: its three fields, in little-endian order.
+const MarkBytes = 24
+
+// ParseMark returns the mark at the start of b, which has at least MarkBytes.
+func ParseMark(b []byte) Mark {
+	var fields [3]uint64
+	for i := range MarkBytes {
+		fields[i/8] |= uint64(b[i]) << (8 * (i % 8))
+	}
+	return Mark{Inode: fields[0], Offset: int64(fields[1]), UnixNanos: int64(fields[2])}
+}
+
+// Bytes is the inverse of ParseMark.
+func (m Mark) Bytes() (b [MarkBytes]byte) {
+	fields := [3]uint64{m.Inode, uint64(m.Offset), uint64(m.UnixNanos)}
+	for i := range b {
+		b[i] = byte(fields[i/8] >> (8 * (i % 8)))
+	}
+	return b
+}

@@ -1,0 +1,64 @@
+package cli
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"mezzo/api/outputtimes"
+)
+
+// TestLineTimes checks that a line has the time of its first byte, however the reads of output and marks are cut.
+func TestLineTimes(t *testing.T) {
+	var stored []byte
+	for _, m := range []outputtimes.Mark{
+		{Inode: 7, Offset: 0, UnixNanos: 9e9}, {Inode: 7, Offset: 50, UnixNanos: 9e9}, // a deleted file with the same inode
+		{Inode: 7, Offset: 4, UnixNanos: 1e9}, {Inode: 8, Offset: 0, UnixNanos: 8e9},
+		{Inode: 7, Offset: 10, UnixNanos: 2e9}, {Inode: 7, Offset: 13, UnixNanos: 3e9},
+	} {
+		b := m.Bytes()
+		stored = append(stored, b[:]...)
+	}
+	const output = "old\none\nhalf\nlast"
+	for _, tc := range []struct {
+		times lineTimes
+		want  string
+	}{
+		{lineTimes{show: true}, unknownTime + " old\n1970-01-01T00:00:01.000000000Z one\n1970-01-01T00:00:01.000000000Z half\n" +
+			"1970-01-01T00:00:03.000000000Z last"},
+		{lineTimes{since: time.Unix(2, 0)}, "old\nlast"},
+	} {
+		for size := 1; size <= len(output); size++ {
+			l := tc.times
+			l.marks = map[uint64][]outputtimes.Mark{}
+			for part := range slices.Chunk(stored, size) {
+				_, _ = l.Write(part)
+			}
+			got := ""
+			for offset := 0; offset < len(output); offset += size {
+				got += string(l.convert(l.marks[7], int64(offset), []byte(output[offset:min(offset+size, len(output))])))
+			}
+			if got != tc.want {
+				t.Errorf("in parts of %d bytes: got %q, want %q", size, got, tc.want)
+			}
+		}
+	}
+}
+
+func TestCutProjectFlags(t *testing.T) {
+	for line, want := range map[string]string{
+		"-f leading.go --team web -pshop logs -f -p db": "leading.go|shop|--team web logs -f -p db",
+		"--project-name=shop --file - up -f x":          "-|shop|up -f x",
+		"--master m run -p 80:80 nginx":                 "||--master m run -p 80:80 nginx",
+		"--help":                                        "||--help",
+		"-f nosuch.yaml down":                           "no such file",
+		"-p":                                            "needs an argument",
+	} {
+		p, rest, err := CutProjectFlags(strings.Fields(line))
+		got := strings.Join(p.options.Files, ",") + "|" + p.options.Name + "|" + strings.Join(rest, " ")
+		if err != nil && !strings.Contains(err.Error(), want) || err == nil && got != want {
+			t.Errorf("%s: got %q, %v; want %q", line, got, err, want)
+		}
+	}
+}

@@ -1,0 +1,56 @@
+package logger
+
+import (
+	"os"
+	"syscall"
+	"time"
+
+	"mezzo/api/outputtimes"
+)
+
+// markInterval is the shortest time between two marks for one output file.
+const markInterval = time.Millisecond
+
+// timesFile writes the marks of one stream. It drops a mark that it can't write.
+type timesFile struct {
+	out  *rotatingFile // nil until there is output
+	file *os.File      // the output file of the last mark
+	last time.Time     // of that mark
+}
+
+// mark records that output is about to be appended to the current file of a stream.
+func (t *timesFile) mark(stream *rotatingFile) {
+	now := time.Now()
+	var st syscall.Stat_t
+	if t.file == stream.f && now.Sub(t.last) < markInterval || syscall.Fstat(int(stream.f.Fd()), &st) != nil || !t.open(stream) {
+		return
+	}
+	t.file = stream.f
+	t.last = now
+	b := outputtimes.Mark{Inode: st.Ino, Offset: st.Size, UnixNanos: now.UnixNano()}.Bytes()
+	if n, err := t.out.Write(b[:]); err != nil && n > 0 && syscall.Fstat(int(t.out.f.Fd()), &st) == nil {
+		t.out.f.Truncate(st.Size - st.Size%outputtimes.MarkBytes) // a part of a mark would shift all later ones
+	}
+}
+
+// open creates the file if needed, with the owner and the mode of the stream's, and reports whether it exists.
+func (t *timesFile) open(stream *rotatingFile) bool {
+	if t.out != nil {
+		return true
+	}
+	out := &rotatingFile{dir: stream.dir, name: outputtimes.FileName(stream.name), f: stream.f, keep: stream.keep, exchange: exchange}
+	if stream.maxBytes > 0 {
+		out.maxBytes = max(stream.maxBytes/4, 4096)
+	}
+	f, err := out.create()
+	if err != nil {
+		return false
+	}
+	if syscall.Renameat(out.dir, out.temp(), out.dir, out.name) != nil {
+		f.Close()
+		return false
+	}
+	out.f = f
+	t.out = out
+	return true
+}
