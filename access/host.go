@@ -88,11 +88,11 @@ func HostUse(user string, command *v1.CommandInfo, container *v1.ContainerInfo) 
 
 // NetworkUse returns the permission that a task or a standalone container needs for the network that it asks for. A
 // nested container needs none, because it shares the network of its parent.
-func NetworkUse(r request.Request) []Need {
-	if !r.OnHost() {
-		return nil
+func NetworkUse(r request.Request) (needs []Need) {
+	for _, f := range NetworkFeatures(r) {
+		needs = append(needs, Need{Action: UseHost, Object: Object{Value: f}})
 	}
-	return []Need{{Action: UseHost, Object: Object{Value: HostNetwork}}}
+	return needs
 }
 
 // wantsRealtime reports whether a container asks for SYS_NICE, for an rlimit that permits the same, or for the capability to
