@@ -1,10 +1,12 @@
 package keeper
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
+	"net/netip"
 	"sync"
 
 	"golang.org/x/time/rate"
@@ -26,6 +28,8 @@ import (
 type API struct {
 	keeper *Keeper // nil if the master runs without certificates
 	guard  *guard.Guard
+	// clusterRange returns the range of the cluster network, or the zero value if it is unknown.
+	clusterRange func(context.Context) netip.Prefix
 
 	mu      sync.Mutex                         // guards changes
 	changes *recent.Map[string, *rate.Limiter] // limits how often each principal changes its own secret, or logs out
@@ -33,9 +37,9 @@ type API struct {
 
 // NewAPI returns the API of a master. k is nil if the master runs without certificates; only WhoAmI
 // and Test work then.
-func NewAPI(k *Keeper, g *guard.Guard) *API {
+func NewAPI(k *Keeper, g *guard.Guard, clusterRange func(context.Context) netip.Prefix) *API {
 	const principals = 10_000
-	return &API{keeper: k, guard: g, changes: recent.NewMap[string, *rate.Limiter](principals)}
+	return &API{keeper: k, guard: g, clusterRange: clusterRange, changes: recent.NewMap[string, *rate.Limiter](principals)}
 }
 
 // respond writes err, or else answer as JSON.

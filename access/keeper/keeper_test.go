@@ -216,7 +216,7 @@ func TestChangeOfEndedLogin(t *testing.T) {
 		thief.Go(func() {
 			r := httptest.NewRequest(http.MethodPost, "/password", strings.NewReader(`{"name": "ann", "old_secret": "secret"}`))
 			r.SetBasicAuth("ann", "secret")
-			g.Serve(httptest.NewRecorder(), r, access.Path{}, NewAPI(k, g).ChangePassword)
+			g.Serve(httptest.NewRecorder(), r, access.Path{}, NewAPI(k, g, nil).ChangePassword)
 		})
 		testenv.Until(t, "the thief's change waits for the log", func() bool {
 			stacks := make([]byte, 1<<20)

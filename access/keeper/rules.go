@@ -12,6 +12,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/accounts"
 	"mezzo/api/errs"
+	"mezzo/api/network/reach"
 	"mezzo/api/teams"
 )
 
@@ -63,6 +64,12 @@ func (a *API) ChangeRules(w http.ResponseWriter, r *http.Request) {
 	)
 	switch c.Do {
 	case accounts.Allow, accounts.Deny:
+		if c.Action == reach.Action {
+			err = reach.CheckOutside(a.clusterRange(r.Context()), objects)
+		}
+		if err != nil {
+			break
+		}
 		if err = a.change(r, directory.PutOrders(orders), what); err == nil {
 			answer.Warnings = warnings(a.keeper.state(), orders)
 		}

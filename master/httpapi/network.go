@@ -1,8 +1,10 @@
 package httpapi
 
 import (
+	"context"
 	"encoding/json"
 	"net/http"
+	"net/netip"
 
 	"google.golang.org/protobuf/proto"
 
@@ -14,6 +16,12 @@ import (
 	"mezzo/master/core"
 	"mezzo/master/routing"
 )
+
+// clusterRange returns the range of the cluster network, or the zero value if the loop can't tell it.
+func (s *stateReader) clusterRange(ctx context.Context) (p netip.Prefix) {
+	_ = s.loop().Inspect(guard.Account(ctx), func(c *core.Core) { p = core.Network(c).Range() })
+	return p
+}
 
 // network serves /network: the subnets, and the services, addresses and ports of the tasks that the caller may see.
 func (h *endpoints) network(w http.ResponseWriter, r *http.Request) {

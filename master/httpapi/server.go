@@ -114,7 +114,7 @@ func New(cfg Config, d Deps) (*Server, error) {
 	calls := &callReader{log: d.Log, limiter: s.limiter, intake: intake.New(maxInFlightCallBytes)}
 	secrets := &secretStore{loop: d.Loop, guard: d.Guard, key: d.SealKey}
 	s.logins = &logins{guard: d.Guard, registrar: d.Registrar, openID: d.OpenID}
-	s.accounts = keeper.NewAPI(d.Keeper, d.Guard)
+	s.accounts = keeper.NewAPI(d.Keeper, d.Guard, reader.clusterRange)
 	s.sessions = &sessions{
 		cfg: &s.cfg, version: d.Version.GetVersion(), guard: d.Guard, logins: s.logins, accounts: s.accounts, tickets: session.NewTickets(),
 	}

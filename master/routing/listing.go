@@ -47,6 +47,9 @@ func (t *Table) Contents() Contents {
 	return c
 }
 
+// Range returns the addresses of the cluster network.
+func (c Contents) Range() netip.Prefix { return c.plan.record.GetRange().Net() }
+
 // Viewer decides what a caller may see. All callers see the subnets, and the problems of whole machines.
 type Viewer struct {
 	Task func(*routes.Endpoint) bool // whether it may see an endpoint, with its ports and its service
@@ -56,7 +59,7 @@ type Viewer struct {
 // List returns what v may see of c.
 func (c Contents) List(v Viewer) routes.Listing {
 	l := routes.Listing{
-		Range: c.plan.record.GetRange().Net(), ServiceRange: c.plan.record.GetServices().Net(), MaxSubnets: c.plan.subnets,
+		Range: c.Range(), ServiceRange: c.plan.record.GetServices().Net(), MaxSubnets: c.plan.subnets,
 		Encryption: c.plan.record.GetEncryption().Word(),
 		Subnets:    []routes.ListedSubnet{}, Addresses: []routes.ListedAddress{},
 	}

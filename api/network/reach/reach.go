@@ -66,6 +66,17 @@ func Parse(text string) (Target, error) {
 	return Target{}, fmt.Errorf("%.100q %s: %w", text, why, errs.Invalid)
 }
 
+// CheckOutside returns errs.Invalid if one of the objects of a rule lies within the cluster's range, where no rule has an effect.
+func CheckOutside(cluster netip.Prefix, objects []string) error {
+	for _, object := range objects {
+		if t, _ := parse(object); cluster.Overlaps(t.Range) && t.Range.Bits() >= cluster.Bits() {
+			return fmt.Errorf("%s lies in the cluster network %s, where these rules have no effect: "+
+				"tasks reach each other if they share a network: %w", t, cluster, errs.Invalid)
+		}
+	}
+	return nil
+}
+
 func parse(text string) (t Target, ok bool) {
 	if i := strings.LastIndexByte(text, ':'); i > 0 && (text[i-1] == ']' || strings.Count(text, ":") == 1) {
 		port, err := strconv.ParseUint(text[i+1:], 10, 16)
