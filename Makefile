@@ -160,6 +160,7 @@ NATIVE_TESTS := '*_test.go' ':!test/e2e'
 
 test-long: export MEZZO_TEST_LONG := 1
 test-long: deps build ## run what `make test-all` leaves out: Spark, 200 containers at once, containerd 2.x, restores, joins, and the slow tests in the VM
+	@test/deps.sh long
 	client/libmesos/build.sh $(LIBMESOS)
 	containerd2=$$(test/containerd2.sh); \
 	( set +e; $(GOTEST) -run '$(call long,$(NATIVE_TESTS))' $$(git grep -l 'testenv\.Long(t)' -- $(NATIVE_TESTS) | sed 's|^|./|; s|/[^/]*$$||' | sort -u); \

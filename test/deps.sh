@@ -43,10 +43,11 @@ packages() {
 		;;
 	ui) command -v npm >/dev/null || echo nodejs npm ;;
 	bench) echo etcd-server ;;
+	long) echo etcd-server etcd-client ;;
 	isolation) echo postgresql docker-compose busybox-static ;;
 	gen) echo protobuf-compiler libprotobuf-dev ;; # the latter has google/protobuf/*.proto
 	*)
-		echo "deps.sh: no group $1; there are demo, stories, native, libmesos, ui, bench, isolation and gen" >&2
+		echo "deps.sh: no group $1; there are demo, stories, native, libmesos, ui, bench, long, isolation and gen" >&2
 		exit 2
 		;;
 	esac
