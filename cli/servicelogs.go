@@ -139,8 +139,6 @@ func (l *logPrinter) printServices(ctx context.Context, all []selection, since t
 	}
 	name := strings.Join(names, " and ")
 	switch {
-	case follow && !since.IsZero():
-		return errors.New("for a service, --since can't be combined with --follow; use --tail")
 	case len(list) > maxLogReplicas && follow:
 		return fmt.Errorf("%s: --follow can follow at most %d tasks; name one, such as %s", name, maxLogReplicas, list[0].label)
 	case follow:
@@ -204,7 +202,14 @@ func (l *logPrinter) followService(ctx context.Context, s selection, out *merged
 	defer cancel(nil)
 	tail := l.tail
 	old := s.replicas(true /* previous */)
-	for list := s.replicas(false /* previous */); ; {
+	list := s.replicas(false /* previous */)
+	if !l.since.IsZero() {
+		var err error
+		if list, err = l.replicasSince(ctx, s, l.since); err != nil {
+			return err
+		}
+	}
+	for {
 		for _, r := range list {
 			if _, seen := out.seen.LoadOrStore(r.ID, true); seen {
 				continue

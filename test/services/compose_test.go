@@ -118,6 +118,8 @@ func (u *terminal) runService() {
 }
 
 func (u *terminal) execAndLogs() {
+	u.expect("script -qec 'mezzo exec db tty; mezzo run -q --no-deps app tty; mezzo exec -T db tty' /dev/null", 1,
+		`(?s)/dev/pts/.*/dev/pts/.*not a tty`)
 	u.expect("echo insert | mezzo exec db cat", 0, "^insert\n$")
 	u.expect("echo insert | mezzo exec -T -w /data -u 7 -e A=b db sh -c 'cat; pwd; id -u; echo $A; env | grep MEZZO_EXEC'", 1,
 		"^insert\n/data\n7\nb\n$")
@@ -129,7 +131,7 @@ func (u *terminal) execAndLogs() {
 	lines := u.expect("mezzo logs -t --no-log-prefix app db 2>&1", 0, "^"+stamp+" db ")
 	third, _, _ := strings.Cut(strings.Split(lines, "\n")[2], " ")
 	u.expect("mezzo logs --since "+third+" db app", 0, `^app.1 \| app one\n$`)
-	follower := u.start("exec mezzo logs -f -t --no-log-prefix app db 2>&1")
+	follower := u.start("exec mezzo logs -f --since 1h -t --no-log-prefix app db 2>&1")
 	u.Until("the follower has the earlier output", func() bool { return strings.Count(follower.Output(), "\n") == 3 })
 	if !regexp.MustCompile(stamp + " app one\n").MatchString(follower.Output()) {
 		u.t.Errorf("logs -f -t printed %q", follower.Output())

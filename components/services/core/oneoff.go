@@ -101,7 +101,10 @@ func (o oneOff) settle() {
 // launched records a launch on n, and completes it.
 func (o oneOff) launched(l *Launch, n *node) {
 	r := o.OneOff
-	l.OneOff = true
+	l.OneOff, l.Project = true, r.Project
+	if p := o.core.projects[r.Project]; p != nil {
+		l.ProjectNames = p.namesFor(&l.Spec.Task)
+	}
 	l.Pull = r.PullOnly
 	if r.AnyNetwork && o.core.now.Before(n.noNetworkUntil) {
 		l.Spec = l.Spec.Clone()

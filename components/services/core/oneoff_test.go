@@ -13,7 +13,7 @@ import (
 
 // playOneOff performs a line of a script that begins with "job":
 //
-//	job submit ID [attached] [unique] [name=NAME] [network=NAME] [command] KEY=VALUE…   the keys are those of parseService
+//	job submit ID [attached] [unique] [name=NAME] [network=NAME] [of=SERVICE] [command] KEY=VALUE…   the keys are those of parseService
 //	job kill ID | clients ID N | show ID… | waiting | volumes
 //	job lose_launch                the next launch does not reach its agent
 //	job forget ID                  its agent loses its checkpoint, but not its history; its updates are lost
@@ -69,10 +69,14 @@ func (w *world) submitOneOff(id string, args []string) {
 	_, options := split(args)
 	sub := &api.OneOffSubmission{ID: id, Attached: slices.Contains(args, "attached"), UniqueName: slices.Contains(args, "unique")}
 	keys := slices.DeleteFunc(slices.Clone(args), func(a string) bool {
-		return !strings.Contains(a, "=") || strings.HasPrefix(a, "name=") || strings.HasPrefix(a, "network=")
+		return !strings.Contains(a, "=") || strings.HasPrefix(a, "name=") || strings.HasPrefix(a, "network=") || strings.HasPrefix(a, "of=")
 	})
 	sub.Job = spec.OneOff{Name: cmp.Or(options["name"], id), Networks: strings.Fields(options["network"])}
-	sub.Job.Task = parseService(id + " " + strings.Join(keys, " ")).Task
+	s := parseService(id + " " + strings.Join(keys, " "))
+	sub.Job.Task, sub.Job.Placement = s.Task, s.Placement
+	if service := options["of"]; service != "" {
+		sub.Job.Project, sub.Job.Service = "p", service
+	}
 	if slices.Contains(args, "command") {
 		sub.Job.Task.Command = []string{"backup"}
 	}

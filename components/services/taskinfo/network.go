@@ -48,6 +48,8 @@ func (l *Launch) applyNetwork(info *v1.TaskInfo) error {
 	}
 	if len(r.Networks) > 0 && !l.OneOff {
 		r.Naming = request.Naming{Project: l.Project, ProjectNames: l.ProjectNames, Hostnames: l.hostnames(), RoundRobin: t.RoundRobin}
+	} else if len(r.Networks) > 0 { // A job that is made from a service is a peer of its project, but no replica.
+		r.Naming = request.Naming{Project: l.Project, ProjectNames: l.ProjectNames}
 	}
 	return r.Apply(info)
 }

@@ -47,7 +47,7 @@ type Launch struct {
 	Slot        int           // the number of the replica, from 1
 	Replicas    int           // how many replicas or completions there are now; 0 for a pull and a one-off job
 	Run         uint64        // the number of a job's run; 0 for a service
-	OneOff      bool          // it is a one-off job, which has no Project, Version, Slot and Run
+	OneOff      bool          // it is a one-off job, which has no Version, Slot and Run, and need not have a Project
 
 	Resources []*v1.Resource    // taken from offers
 	Size      api.Size          // only its limits are used

@@ -34,7 +34,7 @@ func indexServices(list []Service) serviceIndex {
 // solves an out-of-memory kill, because it will happen again. Both results are false for the tasks of other frameworks, and
 // for one-off jobs.
 func (index serviceIndex) judge(t *task) (solved, well bool) {
-	if index == nil || !t.isEnded || !t.framework.isBuiltIn() || t.label(labels.Project) == "" {
+	if index == nil || !t.isEnded || !t.framework.isBuiltIn() || t.label(labels.Project) == "" || t.label(labels.OneOff) != "" {
 		return false, false
 	}
 	x := index[serviceKey{teams.Of(t.account.principal), strings.TrimPrefix(t.name, "pull:")}]
