@@ -105,11 +105,10 @@ func (e *containerdEngine) exec(
 	inheritOOMScore(rec, p.pid)
 	close(p.started)
 	if procSpec.ConsoleSize != nil {
-		// The runtime ignores the size in the spec. NotFound means that the process is already gone.
+		// The runtime ignores the size in the spec. This fails in several ways if a short command has ended already, and
+		// its caller must still get its output and its exit code.
 		w := Window{Rows: uint16(procSpec.ConsoleSize.Height), Columns: uint16(procSpec.ConsoleSize.Width)}
-		if err := p.resize(ctx, w); err != nil && !errors.Is(err, errs.NotFound) {
-			return nil, errors.Join(err, p.remove(ctx))
-		}
+		_ = p.resize(ctx, w)
 	}
 	return p, nil
 }
