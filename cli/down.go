@@ -48,7 +48,11 @@ Volumes stay, and the next ` + "`mezzo up`" + ` finds their data. Only --volumes
 			scope.Project = load.Name
 		}
 		if scope.Project == "" {
-			scope.Project = compose.ProjectName(ctx, load)
+			var place compose.Place
+			scope.Project, place = compose.Locate(ctx, load)
+			if err := checkOriginForDown(ctx, op, scope.Project, place, volumes); err != nil {
+				return err
+			}
 		}
 		switch {
 		case scope.Project == "":

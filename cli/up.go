@@ -17,6 +17,7 @@ import (
 	"mezzo/api/uploads"
 	"mezzo/cli/builder"
 	"mezzo/cli/compose"
+	"mezzo/cli/origin"
 	"mezzo/client"
 	"mezzo/client/push"
 )
@@ -110,6 +111,7 @@ type upper struct {
 	terse                          bool       // print no plan that changes nothing
 
 	file   *compose.Result // what to submit
+	origin services.Origin // of file; checkVolumes sets it
 	images []builtImage    // not uploaded yet
 }
 
@@ -123,6 +125,10 @@ type builtImage struct {
 func (u *upper) checkVolumes(ctx context.Context) error {
 	volumes, err := u.op.services().Volumes(ctx, services.Scope{Project: u.file.Project.Name})
 	if err != nil {
+		return err
+	}
+	u.origin = origin.Of(ctx, u.file.Place.Dir)
+	if err := checkOrigin(ctx, u.op, u.file, u.origin, volumes.Origins); err != nil {
 		return err
 	}
 	return cmp.Or(checkNesting(u.file.Project.Volumes, volumes.Volumes), checkImported(u.file, volumes.Volumes))
@@ -170,6 +176,7 @@ func (u *upper) run(ctx context.Context) error {
 func (u *upper) submit(ctx context.Context) (*services.Plan, error) {
 	s := &services.Submission{Project: u.file.Project, Prune: u.prune}
 	s.Keep, s.Only = u.file.Inactive, u.only
+	s.Origin = &u.origin
 	const maxPlans = 5
 	for attempt := 1; ; attempt++ {
 		s.IfRevision = nil

@@ -19,7 +19,7 @@ func reportCheck(d Deps, r *compose.Result, full, asJSON bool) error {
 	switch {
 	case asJSON:
 		for i := range r.Notes {
-			r.Notes[i].Message = r.Mask(r.Notes[i].Message)
+			r.Notes[i].Message = maskNote(r, r.Notes[i].Key, r.Notes[i].Message)
 		}
 		e := json.NewEncoder(d.Stdout)
 		e.SetIndent("", "  ")
@@ -94,7 +94,7 @@ func printNotes(w io.Writer, r *compose.Result, outcome compose.Outcome) {
 		if len(l.services) > 1 && len(who) > 24 {
 			who = counted(len(l.services), "service")
 		}
-		text := strings.TrimSuffix(strings.Join(l.keys, ", ")+": "+r.Mask(l.message), ": ")
+		text := strings.TrimSuffix(strings.Join(l.keys, ", ")+": "+maskNote(r, l.keys[0], l.message), ": ")
 		rows = append(rows, [2]string{oneLine(cmp.Or(who, "-")), oneLine(text)})
 	}
 	heading := strings.ToUpper(string(outcome[:1])) + string(outcome[1:])
@@ -133,8 +133,8 @@ func annotatePlan(plan *services.Plan, file *compose.Result) {
 	for _, c := range plan.Changes {
 		for i, d := range c.Differences {
 			masked := &c.Differences[i]
-			masked.New = file.Mask(d.New)
-			masked.Old = file.Mask(d.Old)
+			masked.New = maskNote(file, d.Field, d.New)
+			masked.Old = maskNote(file, d.Field, d.Old)
 			if masked.New != d.New && d.Old != "" {
 				masked.Old = "***" // it may have an earlier password, which the file does not know
 			}
@@ -208,4 +208,12 @@ func differenceText(d services.Difference) string {
 		return oneLine(d.Field + ": changed")
 	}
 	return oneLine(d.Field + ": " + cmp.Or(d.Old, "(none)") + " -> " + cmp.Or(d.New, "(none)"))
+}
+
+// maskNote returns a text about a key of the file, or about a field of a service, without the file's passwords.
+func maskNote(r *compose.Result, key, text string) string {
+	if first, _, _ := strings.Cut(key, "."); first == "image" || first == "volumes" || first == "mounts" {
+		return r.MaskNames(text)
+	}
+	return r.Mask(text)
 }

@@ -199,6 +199,8 @@ var servicesRows = []row{
 	{text(Word), `Scope.Team Scope.Project Scope.Service Submission.Team Submission.ID Command.Verb OneOffSubmission.Team OneOffKill.Team
 		Pull.Project`},
 	{text(Name), `Command.Volume Command.Agent OneOffSubmission.ID OneOffKill.ID`},
+	{text(Word), `Origin.Host Origin.RootCommit`},
+	{text(Name), `Origin.Dir Origin.Path Origin.Remote`},
 	{texts(1000, Word), `Submission.Keep Submission.Only`},
 }
 

@@ -25,6 +25,8 @@ type Submission struct {
 	// ID makes the submission safe to repeat: without it, a repetition runs a job or an update again that has failed
 	// meanwhile. The client chooses it at random, as for a OneOffSubmission.
 	ID string `json:"id,omitempty"`
+	// Origin is added to Volumes.Origins of the project, unless it is nil.
+	Origin *Origin `json:"origin,omitempty"`
 	// Prune removes the project's services that Project lacks. Otherwise they stay as they are.
 	Prune bool `json:"prune,omitempty"`
 	// Keep names services that stay as they are although Project lacks them, such as those in inactive profiles.

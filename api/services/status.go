@@ -177,6 +177,8 @@ type Run struct {
 // Volumes has the volumes of the selected projects, also of those that are down.
 type Volumes struct {
 	Volumes []Volume `json:"volumes"`
+	// Origins is set if the request names a project. They are kept until the project is down and has no volume.
+	Origins []Origin `json:"origins,omitempty"`
 }
 
 // Volume is a directory on one agent that outlives its tasks.

@@ -15,6 +15,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/loader"
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/sirupsen/logrus"
+	"go.yaml.in/yaml/v4"
 
 	"mezzo/api/errs"
 )
@@ -52,7 +53,7 @@ func Load(ctx context.Context, o Options) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &Result{}
+	r := &Result{Place: Place{Dir: filepath.Dir(files[0].Filename), Named: true}}
 	for _, f := range files {
 		r.Files = append(r.Files, relativeTo(o.Dir, f.Filename))
 	}
@@ -65,6 +66,7 @@ func Load(ctx context.Context, o Options) (*Result, error) {
 	if err := vars.readEnvFiles(o, dir); err != nil {
 		return nil, err
 	}
+	r.Place.Named = o.names(vars, files)
 	t := &translator{reporter: reporter{result: r}, dir: dir, vars: vars, named: o.Services}
 	if err := t.load(ctx, o, files); err != nil {
 		t.refuseFile(err, files)
@@ -76,26 +78,48 @@ func Load(ctx context.Context, o Options) (*Result, error) {
 // ProjectName returns the name that Load would give the project, or "" if there is no file. It works for
 // most files that Load refuses, and reads none of the files that they mount.
 func ProjectName(ctx context.Context, o Options) string {
+	name, _ := Locate(ctx, o)
+	return name
+}
+
+// Place says where a project's files are, and where its name comes from.
+type Place struct {
+	Dir   string // the absolute directory of the first file
+	Named bool   // the user or a file has chosen the name; otherwise it is that of Dir
+}
+
+// names reports whether a flag, a variable or a file names the project. Call it before compose-go sets that variable.
+func (o *Options) names(vars *variables, files []types.ConfigFile) bool {
+	return o.Name != "" || vars.values["COMPOSE_PROJECT_NAME"] != "" || slices.ContainsFunc(files, func(f types.ConfigFile) bool {
+		var top struct{ Name string }
+		return yaml.Unmarshal(f.Content, &top) == nil && top.Name != ""
+	})
+}
+
+// Locate is like ProjectName, and also returns the project's place.
+func Locate(ctx context.Context, o Options) (string, Place) {
+	place := Place{Dir: o.Dir, Named: true}
 	vars := newVariables(o.Environ)
 	files, err := o.readFiles(vars.values["COMPOSE_FILE"])
 	if err != nil {
-		return vars.values["COMPOSE_PROJECT_NAME"]
+		return vars.values["COMPOSE_PROJECT_NAME"], place
 	}
 	if len(files) == 1 && isMarathon(files[0].Content) {
 		r := &Result{}
 		translateMarathon(r, files[0].Content, o.Name)
-		return r.Project.Name
+		return r.Project.Name, place
 	}
 	t := &translator{dir: filepath.Dir(files[0].Filename), vars: vars}
 	if vars.readEnvFiles(o, t.dir) != nil {
-		return "" // the name may be in that file
+		return "", place // the name may be in that file
 	}
+	place = Place{Dir: t.dir, Named: o.names(vars, files)}
 	_ = callLoader(func() error { // compose-go sets the variable before it looks at the rest
 		_, err := loader.LoadModelWithContext(ctx, types.ConfigDetails{WorkingDir: t.dir, ConfigFiles: files, Environment: vars.values},
 			t.configure(o))
 		return err
 	})
-	return vars.values["COMPOSE_PROJECT_NAME"]
+	return vars.values["COMPOSE_PROJECT_NAME"], place
 }
 
 // readFiles returns the Compose files, with absolute names. fromEnv is $COMPOSE_FILE.

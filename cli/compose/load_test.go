@@ -126,3 +126,28 @@ func FuzzLoad(f *testing.F) {
 		}
 	})
 }
+
+// TestPlace checks which names count as chosen, and that a password that is also a directory's name is not starred there.
+func TestPlace(t *testing.T) {
+	const file = `services: {db: {image: db, volumes: ["${DATA}:/data"], command: ["${DB_PASSWORD}", "${API_KEY}"]}}`
+	for _, c := range []struct {
+		top, flag, variable string
+		named               bool
+	}{{}, {top: "name: shop\n", named: true}, {flag: "shop", named: true}, {variable: "shop", named: true}} {
+		o := Options{Dir: t.TempDir(), Name: c.flag}
+		o.Environ = []string{"DATA=./postgres", "DB_PASSWORD=postgres", "API_KEY=hunter2", "COMPOSE_PROJECT_NAME=" + c.variable}
+		if err := os.WriteFile(filepath.Join(o.Dir, "compose.yaml"), []byte(c.top+file), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		r, err := Load(t.Context(), o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, place := Locate(t.Context(), o); place != r.Place || place != (Place{o.Dir, c.named}) {
+			t.Errorf("%+v: Locate returns %+v, and Load %+v", c, place, r.Place)
+		}
+		if got := r.MaskNames("./postgres hunter2") + " " + r.Mask("postgres"); got != "./postgres *** ***" {
+			t.Errorf("the masked texts are %q", got)
+		}
+	}
+}

@@ -15,6 +15,7 @@ type Result struct {
 	// Project has its defaults set. It is valid unless a note is Refused. Images of Builds have no digest yet.
 	Project spec.Project `json:"-"`
 	Files   []string     `json:"files"`
+	Place   Place        `json:"-"`
 	// Notes is sorted by service and key, and has no duplicates.
 	Notes []Note `json:"notes"`
 	// Builds is sorted by service.
@@ -26,7 +27,8 @@ type Result struct {
 	// Inactive lists the services that the file has, but that no active profile selects, or that Select has left out.
 	Inactive []string `json:"inactive,omitempty"`
 
-	hidden []string // values of variables that look like passwords
+	hidden []string        // values of variables that look like passwords
+	common map[string]bool // those of them that the files or a path also contain
 }
 
 // Unseeded is a mounted directory whose files can't be uploaded, such as the large or private one of a database.
@@ -72,6 +74,17 @@ func (r *Result) Count(o Outcome) (n int) {
 func (r *Result) Mask(text string) string {
 	for _, value := range r.hidden {
 		text = strings.ReplaceAll(text, value, "***")
+	}
+	return text
+}
+
+// MaskNames is like Mask, for a text that consists of the names of images, paths and volumes. It leaves a password alone
+// that is also a part of such a name, as "postgres" often is. Stars in its place would give the password away.
+func (r *Result) MaskNames(text string) string {
+	for _, value := range r.hidden {
+		if !r.common[value] {
+			text = strings.ReplaceAll(text, value, "***")
+		}
 	}
 	return text
 }

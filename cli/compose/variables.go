@@ -123,6 +123,16 @@ func (v *variables) report(r reporter) {
 		r.adapt("${"+name+"}", "not set, so it is empty; set it in .env or in your environment")
 	}
 	r.result.hidden = slices.SortedFunc(maps.Values(v.passwords()), func(a, b string) int { return cmp.Or(len(b)-len(a), cmp.Compare(a, b)) })
+	public := slices.Collect(maps.Keys(v.literal))
+	for _, value := range v.used {
+		if (strings.HasPrefix(value, "./") || strings.HasPrefix(value, "/")) && !slices.Contains(r.result.hidden, value) {
+			public = append(public, value)
+		}
+	}
+	r.result.common = map[string]bool{}
+	for _, value := range r.result.hidden {
+		r.result.common[value] = slices.ContainsFunc(public, func(text string) bool { return strings.Contains(text, value) })
+	}
 }
 
 // environment translates env_file and environment.

@@ -125,6 +125,7 @@ func (t *term) serveVolumes(_ http.ResponseWriter, r *http.Request) (any, error)
 			v.Team = one.team
 			answer.Volumes = append(answer.Volumes, v)
 		}
+		answer.Origins = append(answer.Origins, core.Origins(one.core, scope.Project)...)
 	})
 	return answer, err
 }

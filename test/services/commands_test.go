@@ -99,11 +99,24 @@ func TestCommands(t *testing.T) {
 		u.expect("mezzo services", 0, "no services")
 		u.expect("mezzo up", 0, `migrate: completed`, `shop/web +healthy +2/2 +1 .* a1:8080->80`, `shop/report +scheduled`, "!hunter2")
 		u.expect("mezzo up", 0, "no changes")
+		u.otherDirectories()
 		u.look()
 		u.change()
 		u.secondAgent()
 		u.remove()
 	})
+}
+
+// otherDirectories uses a colleague's copy of the project, and another application in a directory of the same name.
+func (u *terminal) otherDirectories() {
+	u.expect("mkdir -p ../ann/shop ../other/shop; cp compose.yaml .env ../ann/shop", 0)
+	u.expect("echo 'services: {web: {image: wiki}}' >../other/shop/compose.yaml", 0)
+	from := "project shop comes from " + regexp.QuoteMeta(u.dir)
+	u.expect("cd ../other/shop; mezzo up", 1, from, "`name: NAME`", "!Plan for")
+	u.expect("cd ../other/shop; mezzo down --volumes", 1, from)
+	u.expect("cd ../other/shop; mezzo up --plan -p shop", 0, "warning: "+from, `~ web`)
+	u.expect("cd ../ann/shop; mezzo up", 0, "warning: "+from, "no changes")
+	u.expect("cd ../ann/shop; mezzo up", 0, "!comes from")
 }
 
 func (u *terminal) look() {

@@ -104,7 +104,8 @@ func proposeScale(p *proposal, s *service, replicas *int) {
 		p.refuse(errs.Invalid, s.Name, "give a number of replicas from 0 to %d", most)
 	case a != nil && (*replicas < a.Min || *replicas > a.Max):
 		p.refuse(errs.Invalid, s.Name, "its replicas follow their CPU usage, from %d to %d; change that range in the file", a.Min, a.Max)
-	case *replicas > max(s.Replicas, 1) && len(shared) > 0 && mostReplicas(s.current.spec, s.current.spec.Replicas) < 2:
+	case *replicas > max(s.Replicas, 1) && len(shared) > 0 && mostReplicas(s.current.spec, s.current.spec.Replicas) < 2 &&
+		!sharesOnPurpose(s, shared):
 		p.refuse(errs.Conflict, s.Name, "all replicas would write to %s, which can destroy a database; if that is safe, set replicas in the file",
 			s.core.volumes[shared[0]].title())
 	case *replicas == s.Replicas && !stopped(s):
@@ -292,6 +293,7 @@ func (p *proposal) proposeRemoveVolume(cmd api.Command) {
 			}
 			delete(c.volumes, v.Name)
 			c.store.put("volume/"+v.Name, nil)
+			dropOrigins(c, v.Project)
 			c.report(api.Event{Kind: api.VolumeEvent, Scope: api.Scope{Project: v.Project}, Message: "volume " + v.Name + " is removed"})
 			for _, s := range first {
 				startEmpty(s, v.Name)

@@ -47,14 +47,15 @@ type Core struct {
 	blocked string     // see Blocked
 	author  Author     // of the current request
 
-	projects map[string]*project // those that have a service
-	oneOffs  *project            // has the one-off jobs that wait or run, by ID; its name is empty
-	results  results             // of those that have ended
-	volumes  map[string]*volume  // by name
-	tasks    map[string]*task    // by ID: all tasks of all slots
-	pulls    map[string]*task    // by ID: the tasks of pulls
-	tags     tagTable            // the digests of the projects' images
-	cluster  cluster             // the agents, and the offers until the next Flush
+	projects map[string]*project     // those that have a service
+	origins  map[string][]api.Origin // by project; they outlive it while it has volumes
+	oneOffs  *project                // has the one-off jobs that wait or run, by ID; its name is empty
+	results  results                 // of those that have ended
+	volumes  map[string]*volume      // by name
+	tasks    map[string]*task        // by ID: all tasks of all slots
+	pulls    map[string]*task        // by ID: the tasks of pulls
+	tags     tagTable                // the digests of the projects' images
+	cluster  cluster                 // the agents, and the offers until the next Flush
 
 	subscribed time.Time // when the subscription began; zero while there is none
 	offering   bool      // the framework is not suppressed
@@ -93,7 +94,8 @@ func New(cfg Config, records map[string][]byte) (*Core, error) {
 		cfg: cfg, random: rand.New(rand.NewPCG(cfg.Seed, 0)),
 		oneOffs:  &project{services: map[string]*service{}},
 		projects: map[string]*project{}, volumes: map[string]*volume{}, tasks: map[string]*task{}, pulls: map[string]*task{},
-		tags: tagTable{known: map[tagKey]*tag{}, scouts: map[tagKey]*task{}},
+		tags:    tagTable{known: map[tagKey]*tag{}, scouts: map[tagKey]*task{}},
+		origins: map[string][]api.Origin{},
 		cluster: cluster{
 			nodes: map[string]*node{}, strays: map[string]map[string]bool{}, abandoned: map[string]string{}, growing: map[*task]bool{},
 		},

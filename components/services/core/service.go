@@ -254,6 +254,7 @@ func (s *service) delete() {
 	if len(s.project.services) == 0 && s.OneOff == nil {
 		delete(c.projects, s.Project)
 		c.store.put("project/"+s.Project, nil)
+		dropOrigins(c, s.Project)
 	}
 	c.releaseAbandoned()
 	s.report(api.ServiceEvent, "is removed")

@@ -10,12 +10,14 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/errs"
+	api "mezzo/api/services"
 	"mezzo/internal/sorted"
 )
 
 // The state is stored in small records, so that a change of one task does not write its whole service:
 //
 //	project/PROJECT
+//	origin/PROJECT                  see origin.go
 //	service/PROJECT/SERVICE
 //	version/PROJECT/SERVICE/NUMBER
 //	slot/PROJECT/SERVICE/ID         with its tasks; a slot that never had one is not stored
@@ -91,7 +93,7 @@ func (l loader) restore(records map[string][]byte) error {
 	keys := sorted.Keys(records)
 	c.cluster.awaiting = records[awaitingKey] != nil
 	c.cluster.wasAwaiting = c.cluster.awaiting
-	for _, kind := range []string{"abandoned", "result", "tag", "project", "volume", "service", "version", "run", "slot"} {
+	for _, kind := range []string{"abandoned", "result", "tag", "origin", "project", "volume", "service", "version", "run", "slot"} {
 		for _, key := range keys {
 			if path, ok := strings.CutPrefix(key, kind+"/"); ok {
 				if err := l.restoreRecord(kind, strings.Split(path, "/"), records[key]); err != nil {
@@ -138,6 +140,11 @@ func (l loader) restoreRecord(kind string, path []string, data []byte) error {
 		t := &tag{}
 		err := json.Unmarshal(data, t)
 		c.tags.known[tagKey{t.Project, t.Name}] = t
+		return err
+	case "origin":
+		var origins []api.Origin
+		err := json.Unmarshal(data, &origins)
+		c.origins[path[0]] = origins
 		return err
 	case "project":
 		return json.Unmarshal(data, c.project(path[0]))

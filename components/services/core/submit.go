@@ -22,7 +22,11 @@ func (c *Core) Plan(sub api.Submission) (api.Plan, error) { return c.proposeSubm
 // Errors: *Refusal.
 func (c *Core) Submit(now time.Time, sub api.Submission, by Author) (api.Plan, error) {
 	c.now, c.author = now, by
-	return c.proposeSubmission(sub).apply()
+	plan, err := c.proposeSubmission(sub).apply()
+	if err == nil {
+		addOrigin(c, sub.Project.Name, sub.Origin)
+	}
+	return plan, err
 }
 
 func (c *Core) proposeSubmission(sub api.Submission) *proposal {

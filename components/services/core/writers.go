@@ -108,3 +108,16 @@ func repository(image string) string {
 	}
 	return image
 }
+
+// sharesOnPurpose reports whether the file already lets another server with the same image write to each of these
+// volumes, as a web server and its workers do with their uploads. The program then expects several writers.
+func sharesOnPurpose(s *service, names []string) bool {
+	image := repository(s.current.spec.Task.Image.Name)
+	return !slices.ContainsFunc(names, func(name string) bool {
+		return !slices.ContainsFunc(sortedServices(s.core.volumes[name].users), func(other *service) bool {
+			v := other.current
+			return other != s && other.Project == s.Project && !v.spec.OneShot() && other.Replicas > 0 &&
+				slices.Contains(v.writes, name) && repository(v.spec.Task.Image.Name) == image
+		})
+	})
+}

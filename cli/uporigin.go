@@ -1,0 +1,77 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/cli/compose"
+	"mezzo/cli/origin"
+)
+
+// checkOrigin fails if the file would take over the project of another application only because both directories have the
+// same name. It warns if that may be so, or if the user has chosen the name.
+func checkOrigin(ctx context.Context, op *operator, file *compose.Result, here services.Origin, known []services.Origin) error {
+	name := file.Project.Name
+	verdict, there := origin.Judge(here, known)
+	if verdict == origin.Same {
+		return nil
+	}
+	if verdict == origin.Unsure {
+		status, err := op.services().Status(ctx, services.Scope{Project: name})
+		if err != nil {
+			return err
+		}
+		inFile := func(s services.Service) bool { return hasService(file, s) }
+		if len(status.Projects) > 0 && !slices.ContainsFunc(status.Projects[0].Services, inFile) {
+			verdict = origin.Other
+		}
+	}
+	if verdict == origin.Unsure && file.Place.Named {
+		return nil
+	}
+	from := oneLine(origin.Describe(there))
+	if verdict == origin.Other && !file.Place.Named {
+		return fmt.Errorf("project %s comes from %s, and this directory seems to have another application; nothing has changed.\n"+
+			"Give this one its own name, with `name: NAME` at the top of its file. If it is the same application, "+
+			"run `mezzo up -p %[1]s` once", name, from)
+	}
+	op.progress("warning: project %s comes from %s. This directory shares its services and volumes; "+
+		"another application needs its own `name:` in its file", name, from)
+	return nil
+}
+
+// hasService reports whether a file has a service of the same name as one that runs, with the same image in any version.
+func hasService(file *compose.Result, running services.Service) bool {
+	program := func(image string) string {
+		name := path.Base(image)
+		return name[:strings.IndexAny(name+":", ":@")]
+	}
+	return slices.Contains(file.Inactive, running.Name) ||
+		slices.ContainsFunc(file.Builds, func(b compose.Build) bool { return b.Service == running.Name }) ||
+		slices.ContainsFunc(file.Project.Services, func(s spec.Service) bool {
+			return s.Name == running.Name && program(s.Task.Image.Name) == program(running.Image)
+		})
+}
+
+// checkOriginForDown fails if `mezzo down` got its project from the name of a directory that may have another application.
+// A deletion of data needs certainty.
+func checkOriginForDown(ctx context.Context, op *operator, project string, place compose.Place, deletes bool) error {
+	if place.Named || project == "" {
+		return nil
+	}
+	list, err := op.services().Volumes(ctx, services.Scope{Project: project})
+	if err != nil {
+		return err
+	}
+	verdict, there := origin.Judge(origin.Of(ctx, place.Dir), list.Origins)
+	if verdict == origin.Other || verdict == origin.Unsure && deletes {
+		return fmt.Errorf("project %s comes from %s, not from this directory; nothing has changed. If you mean that project, name it: "+
+			"`mezzo down %[1]s`", project, oneLine(origin.Describe(there)))
+	}
+	return nil
+}
