@@ -125,6 +125,7 @@ func New(cfg Config, d Deps) (*Network, error) {
 	owner, _ := datapath.Owner()
 	n.inherited = owner == dir
 	n.ports = ports{claims: map[claimID]*claim{}, limit: relay.NewLimit(maxRelayed), problems: n.problems}
+	n.ports.carrier = relay.NewCarrier(d.Log)
 	n.ports.tunnel = frontend(netip.Addr{}, uint16(cfg.TunnelPort), true)
 	return n, nil
 }
@@ -271,7 +272,7 @@ func (n *Network) Close() error {
 	n.upkeep.stop()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.stop()
+	return errors.Join(n.stop(), n.ports.carrier.Close())
 }
 
 // awaitSubnet returns once the masters have given the agent a subnet.

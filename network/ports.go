@@ -21,6 +21,7 @@ type ports struct {
 	unbound  []claimID       // the published ports that are new since the last attempt to bind
 	tunnel   wiring.Frontend // is never bound here, because the network could not start
 	limit    *relay.Limit
+	carrier  *relay.Carrier
 	problems *problems
 }
 
@@ -171,7 +172,7 @@ func (p *ports) bind(plan *wiring.Plan, id claimID, wasOurs func(wiring.Frontend
 				id, other.holder, c.holder, errs.Conflict)
 		}
 	}
-	c.relay, err = relay.Listen(id.Addr, id.Port, id.isUDP(), p.limit, c.target(plan))
+	c.relay, err = relay.Listen(id.Addr, id.Port, id.isUDP(), p.limit, p.carrier, c.target(plan))
 	c.forwarded = c.forwarded || err == nil || wasOurs != nil && id.hasNAT() && wasOurs(id.Frontend)
 	p.route(plan, id)
 	switch {

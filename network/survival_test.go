@@ -167,6 +167,7 @@ func TestQuietConnections(t *testing.T) {
 
 // TestConnectionsOutliveChanges withdraws the servers, restarts the agents, and makes them build their tables again.
 func TestConnectionsOutliveChanges(t *testing.T) {
+	testenv.NeedProgram(t, "pgrep")
 	l := newLab(t, 2, unowned)
 	all := l.links()
 	l.service("10.43.0.10")
@@ -181,7 +182,6 @@ func TestConnectionsOutliveChanges(t *testing.T) {
 		testenv.Until(t, "the table is new", func() bool { return !strings.Contains(h.sh("nft list chains"), "foreign") })
 	}
 	allWork(t, all, "with new tables")
-	all = slices.DeleteFunc(all, func(k link) bool { return strings.Contains(k.what, "127.0.0.1") }) // RELAY
 	l.hosts[0].must("Close", 0)
 	for _, h := range l.hosts {
 		h.kill()
@@ -191,6 +191,12 @@ func TestConnectionsOutliveChanges(t *testing.T) {
 		h.start()
 	}
 	allWork(t, all, "after a restart of the agents")
+	for _, k := range all {
+		check(t, errors.Join(k.ends[0].Close(), k.ends[1].Close()))
+	}
+	testenv.Until(t, "the relay's process has ended", func() bool {
+		return l.hosts[0].sh("pgrep --ns $$ --nslist net -f '^/proc/self/exe port-relay' || true") == ""
+	})
 }
 
 // TestPeersReachUnreadyTasks has a service without a ready task.

@@ -35,15 +35,16 @@ const pauseAfterError = 50 * time.Millisecond
 
 // Relay is one bound port. Its methods are safe for concurrent use.
 type Relay struct {
-	socket io.Closer
-	limit  *Limit
-	target atomic.Pointer[Target] // never nil
-	turn   atomic.Uint32
+	socket  io.Closer
+	limit   *Limit
+	carrier *Carrier               // may be nil
+	target  atomic.Pointer[Target] // never nil
+	turn    atomic.Uint32
 }
 
-// Listen binds a port on one address, or on all if ip is the zero value.
-func Listen(ip netip.Addr, port uint16, udp bool, limit *Limit, to Target) (*Relay, error) {
-	r := &Relay{limit: limit}
+// Listen binds a port on one address, or on all if ip is the zero value. Without a carrier, connections end with this process.
+func Listen(ip netip.Addr, port uint16, udp bool, limit *Limit, carrier *Carrier, to Target) (*Relay, error) {
+	r := &Relay{limit: limit, carrier: carrier}
 	r.SetTarget(to)
 	if udp {
 		conn, err := net.ListenUDP("udp", &net.UDPAddr{IP: ip.AsSlice(), Port: int(port)})
@@ -100,12 +101,22 @@ func (r *Relay) serveTCP(l net.Listener) {
 }
 
 func (r *Relay) forward(client net.Conn, backend netip.AddrPort, release func()) {
-	defer release()
 	server, err := r.dial("tcp", backend)
 	if err != nil {
 		reset(client)
+		release()
 		return
 	}
+	r.carrier.carry(client.(*net.TCPConn), server.(*net.TCPConn), release)
+}
+
+// keepAlive ends a connection an hour after one of its ends has vanished. It is slow, because a direct connection would
+// survive an outage of any length.
+var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 10 * time.Minute, Interval: time.Minute, Count: 50}
+
+// join copies both directions of a connection until they have ended, and closes the sockets.
+func join(client, server *net.TCPConn) {
+	_, _ = client.SetKeepAliveConfig(keepAlive), server.SetKeepAliveConfig(keepAlive) // if it fails, so does the copy
 	var both sync.WaitGroup
 	both.Go(func() { pass(server, client) })
 	pass(client, server)

@@ -2,6 +2,7 @@ package relay
 
 import (
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -16,10 +17,11 @@ func TestOnePrincipalLeavesRoomForOthers(t *testing.T) {
 	server := httptest.NewServer(http.NotFoundHandler())
 	t.Cleanup(server.Close)
 	backend := server.Listener.Addr().(*net.TCPAddr).AddrPort()
-	limit := NewLimit(8)
+	limit, carrier := NewLimit(8), NewCarrier(slog.New(slog.NewTextHandler(t.Output(), nil))) // it has a process only for root
+	defer carrier.Close()
 	// open returns a working connection through a new port, or nil.
 	open := func(principal string) net.Conn {
-		r, err := Listen(backend.Addr(), 0, false, limit, Target{Principal: principal, Backends: []netip.AddrPort{backend}})
+		r, err := Listen(backend.Addr(), 0, false, limit, carrier, Target{Principal: principal, Backends: []netip.AddrPort{backend}})
 		if err != nil {
 			t.Fatal(err)
 		}

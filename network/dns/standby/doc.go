@@ -12,6 +12,6 @@
 // The agent's next process takes the sockets from the standby, so no query is lost, and replaces it with one of its
 // own release. A standby without an agent exits once the machine has no task in the cluster network.
 //
-// The standby is this program again: the package's init function takes over before main runs. It runs as the user
-// nobody, without capabilities, and can read no file of the agent except Files.
+// Package sidecar starts the standby. It runs as the user nobody, without capabilities, and can read no file of the agent
+// except Files.
 package standby

@@ -2,7 +2,6 @@ package standby
 
 import (
 	"errors"
-	"fmt"
 	"log/slog"
 	"net"
 	"net/netip"
@@ -19,22 +18,19 @@ import (
 
 	"mezzo/network/dns"
 	"mezzo/network/dns/zone"
+	"mezzo/network/sidecar"
 	"mezzo/network/wiring"
 )
 
-// A process is a standby if this is its only argument, and it has this environment variable.
-const (
-	command  = "standby-name-server"
-	variable = "MEZZO_STANDBY=1"
-)
+var kind = sidecar.Kind{Command: "standby-name-server", Description: "standby name server"}
 
 // The descriptors of a standby.
 const (
-	udpFD = iota + 3
+	linkFD = iota + sidecar.LinkFD // the agent repeats each byte
+	udpFD
 	tcpFD
 	dirFD  // Files
 	lockFD // lockFile
-	linkFD // a socket on which the agent repeats each byte
 )
 
 const (
@@ -42,25 +38,19 @@ const (
 	patience = 250 * time.Millisecond
 	// checkInterval is how often a standby that serves checks whether it is still needed.
 	checkInterval = 2 * time.Second
-	// nobody is the user and the group of a standby.
-	nobody = 65534
-	// ready is what a standby first writes to the link, unless it writes an error.
-	ready = "ready"
 )
 
 // init turns this process into a standby if an agent started it as one; it then does not return.
 func init() {
-	if len(os.Args) != 2 || os.Args[1] != command || !slices.Contains(os.Environ(), variable) {
+	if !kind.IsThisProcess() {
 		return
-	}
-	if err := prepare(); err != nil {
-		send(err.Error())
-		os.Exit(1)
 	}
 	s := &standby{}
 	terminate := make(chan os.Signal, 1)
 	signal.Notify(terminate, syscall.SIGTERM)
-	send(ready)
+	sidecar.Begin(func() error {
+		return os.NewSyscallError("lock", unix.FcntlFlock(lockFD, unix.F_SETLK, &unix.Flock_t{Type: unix.F_RDLCK}))
+	})
 	go func() {
 		for s.awaitSilence(); s.standIn(); s.awaitSilence() {
 			s.stop()
@@ -71,19 +61,6 @@ func init() {
 	<-terminate
 	s.stop()
 	os.Exit(0)
-}
-
-// prepare gives up all privileges, and takes the lock.
-func prepare() error {
-	_, _, _ = syscall.AllThreadsSyscall(unix.SYS_PRCTL, unix.PR_SET_NO_NEW_PRIVS, 1, 0) // fails only in a build with cgo
-	if err := errors.Join(syscall.Setgroups(nil), syscall.Setgid(nobody), syscall.Setuid(nobody)); err != nil {
-		return fmt.Errorf("become the user %d: %w", nobody, err)
-	}
-	// Other processes of that user must not be able to take the sockets, or read the names.
-	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
-		return os.NewSyscallError("prctl", err)
-	}
-	return os.NewSyscallError("lock", unix.FcntlFlock(lockFD, unix.F_SETLK, &unix.Flock_t{Type: unix.F_RDLCK}))
 }
 
 // send writes to the link. If the agent is gone, the next read shows that.

@@ -3,21 +3,14 @@ package standby
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"log/slog"
 	"net/netip"
 	"os"
-	"os/exec"
-	"syscall"
-	"time"
 
 	"golang.org/x/sys/unix"
 )
-
-// startTimeout bounds the wait for a new standby, which may include a call to systemd.
-const startTimeout = 30 * time.Second
 
 // Inherit returns the sockets of the standby that an earlier agent has left, if there is one. If they are not on this
 // address or can't be taken, it ends that standby instead, so that its ports are free. A frozen standby does not delay it.
@@ -78,16 +71,7 @@ func (f Files) Run(ctx context.Context, s Sockets, log *slog.Logger, started fun
 	if err := f.create(); err != nil {
 		return err
 	}
-	var link *os.File
-	var err error
-	for _, argv := range commandLines() {
-		if err != nil {
-			log.Warn("systemd has not started the standby name server; it will end when systemd stops the agent", "err", err)
-		}
-		if link, err = f.start(ctx, s, argv); err == nil || ctx.Err() != nil {
-			break
-		}
-	}
+	link, err := kind.Start(ctx, log, func() ([]*os.File, error) { return f.forSuccessor(s) })
 	if err == nil {
 		defer link.Close()
 		defer context.AfterFunc(ctx, func() { _ = link.Close() })()
@@ -101,75 +85,16 @@ func (f Files) Run(ctx context.Context, s Sockets, log *slog.Logger, started fun
 	return err
 }
 
-// commandLines returns the ways to start a standby, the best first. systemd kills all processes in the agent's cgroup
-// when the agent stops, so the standby needs a scope of its own. systemd-run becomes the command, and keeps its descriptors.
-func commandLines() (lines [][]string) {
-	if _, err := os.Stat("/run/systemd/system"); err == nil {
-		lines = append(lines, []string{
-			"systemd-run", "--scope", "--quiet", "--collect", "--slice=mezzo.slice", "--description=mezzo's standby name server",
-			"--", fmt.Sprintf("/proc/%d/exe", os.Getpid()), command,
-		})
-	}
-	return append(lines, []string{"/proc/self/exe", command})
-}
-
-// start returns the link to a new standby, once that is ready.
-func (f Files) start(ctx context.Context, s Sockets, argv []string) (link *os.File, err error) {
+// forSuccessor ends the previous standby, and returns the descriptors of the next, from udpFD to lockFD.
+func (f Files) forSuccessor(s Sockets) ([]*os.File, error) {
 	if err := f.dismiss(); err != nil {
 		return nil, err
 	}
-	if link, err = f.spawn(s, argv); err != nil {
-		return nil, err
-	}
-	if err := awaitReady(ctx, link); err != nil {
-		return nil, errors.Join(err, link.Close())
-	}
-	return link, nil
-}
-
-func (f Files) spawn(s Sockets, argv []string) (link *os.File, err error) {
-	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
-	if err != nil {
-		return nil, os.NewSyscallError("socketpair", err)
-	}
-	link = os.NewFile(uintptr(pair[0]), "link to the standby")
 	udp, udpErr := duplicate(s.UDP)
 	tcp, tcpErr := duplicate(s.TCP)
 	dir, dirErr := os.Open(string(f))
 	lock, lockErr := os.OpenFile(f.path(lockFile), os.O_RDONLY|os.O_CREATE, 0o600)
-	cmd := exec.Command(argv[0], argv[1:]...)
-	cmd.Dir = "/"
-	cmd.Env = []string{variable, "GOMAXPROCS=1"}
-	cmd.ExtraFiles = []*os.File{udp, tcp, dir, lock, os.NewFile(uintptr(pair[1]), "link to the agent")} // from udpFD to linkFD
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	if err = errors.Join(udpErr, tcpErr, dirErr, lockErr); err == nil {
-		err = cmd.Start()
-	}
-	for _, file := range cmd.ExtraFiles {
-		_ = file.Close() // it may be nil
-	}
-	if err != nil {
-		return nil, errors.Join(err, link.Close())
-	}
-	go func() { _ = cmd.Wait() }() // the link shows its end
-	return link, nil
-}
-
-func awaitReady(ctx context.Context, link *os.File) error {
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
-	defer cancel()
-	stop := context.AfterFunc(ctx, func() { _ = link.SetReadDeadline(time.Now()) })
-	answer := make([]byte, 500)
-	n, err := link.Read(answer)
-	switch {
-	case !stop():
-		return fmt.Errorf("wait for its process: %w", ctx.Err())
-	case err != nil:
-		return fmt.Errorf("its process has ended at once: %w", err)
-	case string(answer[:n]) != ready:
-		return errors.New(string(answer[:n]))
-	}
-	return nil
+	return []*os.File{udp, tcp, dir, lock}, errors.Join(udpErr, tcpErr, dirErr, lockErr)
 }
 
 // dismiss ends the standby, if there is one. Its names are out of date.
