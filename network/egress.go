@@ -3,9 +3,9 @@ package network
 import (
 	"net/netip"
 	"slices"
-	"strings"
 
 	"mezzo/api/network/reach"
+	"mezzo/api/network/request"
 	"mezzo/network/datapath"
 )
 
@@ -41,7 +41,7 @@ func (n *Network) restrict(k *kernel) {
 	for tenant, tasks := range byTenant {
 		rules := reach.Rules{Open: true}
 		if n.limits.Rules != nil {
-			role, principal, _ := strings.Cut(tenant, " ")
+			role, principal := request.SplitTenant(tenant)
 			rules = n.limits.Rules(role, principal)
 		}
 		e.Tenants = append(e.Tenants, datapath.Reach{Tasks: tasks, Rules: rules})

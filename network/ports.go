@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"strings"
 	"syscall"
 
 	"mezzo/api/errs"
+	"mezzo/api/network/request"
 	"mezzo/network/relay"
 	"mezzo/network/view"
 	"mezzo/network/wiring"
@@ -109,7 +109,7 @@ func (p *ports) publish(plan *wiring.Plan, c view.Change) {
 
 // add notes an endpoint's port mappings.
 func (p *ports) add(a *Attachment) {
-	_, principal, _ := strings.Cut(a.Tenant, " ")
+	_, principal := request.SplitTenant(a.Tenant)
 	for _, port := range a.Ports {
 		p.claims[mapping(a, port)] = &claim{
 			principal: principal,

@@ -5,12 +5,13 @@ import (
 	"slices"
 	"strings"
 
+	"mezzo/api/network/request"
 	"mezzo/api/teams"
 )
 
 // Principal returns the principal of e's tenant.
 func (e *Endpoint) Principal() string {
-	_, principal, _ := strings.Cut(string(e.GetTenant()), " ")
+	_, principal := request.SplitTenant(string(e.GetTenant()))
 	return principal
 }
 

@@ -20,6 +20,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/ledger"
+	"mezzo/api/network/request"
 	"mezzo/internal/atomicfile"
 )
 
@@ -81,9 +82,9 @@ var rangeLimit = ledger.Limit{
 	Fix: "use fewer roles; a role's range is free an hour after its last launch, once its tasks have ended",
 }
 
-// principalOf returns the principal of a tenant, whose name is "ROLE PRINCIPAL". A role has no spaces.
+// principalOf returns the principal of a tenant.
 func principalOf(tenant string) string {
-	_, principal, _ := strings.Cut(strings.TrimPrefix(tenant, highPrefix), " ")
+	_, principal := request.SplitTenant(strings.TrimPrefix(tenant, highPrefix))
 	return principal
 }
 

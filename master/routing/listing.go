@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"net/netip"
 	"slices"
-	"strings"
 
+	"mezzo/api/network/request"
 	"mezzo/api/routes"
 	"mezzo/api/teams"
 	"mezzo/internal/sorted"
@@ -89,7 +89,7 @@ func (c Contents) List(v Viewer) routes.Listing {
 }
 
 func listTenant(tenant []byte) routes.ListedTenant {
-	role, principal, _ := strings.Cut(string(tenant), " ")
+	role, principal := request.SplitTenant(string(tenant))
 	return routes.ListedTenant{Team: teams.Of(principal), Principal: principal, Role: role}
 }
 

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"iter"
 	"slices"
-	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -14,6 +13,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/network/request"
 	"mezzo/api/resources"
 	"mezzo/api/routes"
 	"mezzo/api/teams"
@@ -189,7 +189,7 @@ func (t *Table) checkPorts(c Claim, r *routes.Endpoint, held []*v1.Resource) err
 			}
 		}
 		if rival != nil {
-			role, principal, _ := strings.Cut(string(rival.GetTenant()), " ")
+			role, principal := request.SplitTenant(string(rival.GetTenant()))
 			owner := fmt.Sprintf("(role %q, principal %q)", role, principal)
 			if team := teams.Of(principal); team != "" {
 				owner = "of team " + team

@@ -7,13 +7,13 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/tidwall/btree"
 
 	"mezzo/api/errs"
 	"mezzo/api/ledger"
+	"mezzo/api/network/request"
 	"mezzo/api/routes"
 	"mezzo/master/registry"
 	"mezzo/master/routing/feed"
@@ -36,7 +36,7 @@ func serviceOf(r *routes.Endpoint) serviceName {
 
 // principalOf returns the principal of a tenant.
 func principalOf(tenant string) string {
-	_, principal, _ := strings.Cut(tenant, " ")
+	_, principal := request.SplitTenant(tenant)
 	return principal
 }
 

@@ -2,9 +2,9 @@ package wiring
 
 import (
 	"net/netip"
-	"strings"
 
 	"mezzo/api/ledger"
+	"mezzo/api/network/request"
 )
 
 // This file shares the machine's table of tracked flows among accounts. The kernel can't count flows by account cheaply, so
@@ -23,7 +23,7 @@ const (
 
 // Account returns the account of a tenant, which is its principal. It is empty for the tenants of an open cluster.
 func Account(tenant string) string {
-	_, principal, _ := strings.Cut(tenant, " ")
+	_, principal := request.SplitTenant(tenant)
 	return principal
 }
 

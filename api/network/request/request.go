@@ -123,6 +123,12 @@ func Named(name string) string { return Default + "/" + name }
 // because a role can't contain a space.
 func Tenant(role, principal string) string { return role + " " + principal }
 
+// SplitTenant reverses Tenant. A role has no spaces.
+func SplitTenant(tenant string) (role, principal string) {
+	role, principal, _ = strings.Cut(tenant, " ")
+	return role, principal
+}
+
 // Validate checks r's names, ports and limits. The functions that return a Request have already called it.
 //
 // Errors: errs.Invalid.
