@@ -26,6 +26,7 @@ import (
 	"mezzo/access/channel"
 	"mezzo/access/keeper"
 	"mezzo/access/site"
+	"mezzo/agent/anonymous"
 	"mezzo/agent/core"
 	"mezzo/agent/diskguard"
 	"mezzo/agent/fetch"
@@ -353,6 +354,7 @@ func (a *Agent) initLoopParts(d Deps) error {
 		slots: lanes.New(maxLaunches), open: lanes.New(maxOpenLaunches), all: make(map[ids.ContainerID]*container),
 		inside: newInsideListener(), clusterRange: d.ClusterRange,
 	}
+	l.containers.anonymous = anonymous.New(anonymous.Config{WorkDir: cfg.WorkDir, Log: a.log, Gone: l.containers.isGone})
 	l.routes = newRouter(l, d)
 	l.containers.announce = l.routes.announce
 	l.usage = &usageMeter{
@@ -459,6 +461,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	// the loop and the API can change volumes.
 	a.loop.sandboxes.emptyTrash(a.loop.core.View())
 	a.loop.workers.Go(func() { a.loop.disk.guard.Run(a.loop.ctx) })
+	a.loop.workers.Go(func() { a.loop.containers.anonymous.Run(a.loop.ctx) })
 	a.loop.conditions.watch(a.vitals)
 	a.loop.usage.pool.watch(a.loop.usage.sample)
 	if a.images != nil {

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"mezzo/agent/anonymous"
 	"mezzo/agent/core"
 	"mezzo/agent/fetch"
 	"mezzo/agent/sandbox"
@@ -48,11 +49,12 @@ type containers struct {
 	log     *slog.Logger // the agent's logger
 	workDir string       // contains the sandboxes and volumes
 	// minFree is the fraction of the disk, from 0 to 1, that new named volumes must leave free.
-	minFree float64
-	fetcher *fetch.Fetcher
-	disk    *diskWatch
-	volumes *volumes
-	inside  *insideListener // has a socket for each custom executor with a network of its own
+	minFree   float64
+	fetcher   *fetch.Fetcher
+	disk      *diskWatch
+	volumes   *volumes
+	anonymous *anonymous.Keeper // has the anonymous volumes of replicas
+	inside    *insideListener   // has a socket for each custom executor with a network of its own
 
 	clusterRange func() netip.Prefix                      // see Deps
 	reach        func(role, principal string) reach.Rules // returns the current rules of a tenant
@@ -98,6 +100,7 @@ func (s *containers) launch(e core.Launch) {
 		if err != nil && e.Owner.Nested {
 			s.cleanUpFailedLaunch(e.Container)
 		}
+		volumes := s.anonymous.Volumes(e.Container)
 		s.postResult(func() {
 			if err != nil {
 				s.launchFailed(e.Container, err)
@@ -106,12 +109,15 @@ func (s *containers) launch(e core.Launch) {
 			c.running = true
 			s.step(core.Launched{
 				Container: e.Container, PID: launched.PID, User: launched.User, Healthcheck: launched.Healthcheck,
-				Networks: s.daemon.Network(e.Container).Infos(), ImageDigest: launched.ImageDigest,
+				Networks: s.daemon.Network(e.Container).Infos(), ImageDigest: launched.ImageDigest, Volumes: volumes,
 			})
 			s.watchExit(e.Container)
 		})
 		if err != nil && !e.Owner.Nested {
 			s.cleanUpFailedLaunch(e.Container)
+			if e.Plan.AnonymousPrefix != "" && s.isGone(s.ctx, e.Container) { // Otherwise the Keeper does that later.
+				s.anonymous.Finish(s.ctx, e.Container)
+			}
 		}
 	})
 }
@@ -167,14 +173,12 @@ func (s *containers) start(ctx context.Context, e core.Launch) (containerizer.La
 		}
 	}
 	for _, name := range p.NamedVolumes {
-		if slices.Contains(p.ExistingVolumes, name) {
-			if err := sandbox.CheckNamed(p.NamedDir, name); err != nil {
-				return containerizer.Launched{}, err
-			}
-		}
-		if err := sandbox.EnsureNamed(s.workDir, p.NamedDir, name, s.minFree); err != nil {
+		if err := s.ensureNamed(&p, name); err != nil {
 			return containerizer.Launched{}, err
 		}
+	}
+	if p.AnonymousPrefix != "" {
+		p.Spec.Keeper = keptVolumes{s, e, slot}
 	}
 	ctx, done, err := s.disk.admit(ctx, e)
 	if err != nil {
@@ -299,10 +303,15 @@ func (s *containers) adopt(e core.Adopt) {
 
 // watchExit starts a worker that waits for a container to exit and then reports Exited to the core.
 func (s *containers) watchExit(id ids.ContainerID) {
+	s.workers.Go(func() { s.watchVolumes(id) })
 	s.workers.Go(func() {
 		t, err := s.waitWithRetry(id)
 		if err != nil {
 			return // the agent is shutting down
+		}
+		volumes := s.anonymous.Finish(s.ctx, id)
+		if volumes == nil && s.ctx.Err() != nil {
+			return // the next process looks at them
 		}
 		s.postResult(func() {
 			if c := s.all[id]; c != nil {
@@ -311,7 +320,7 @@ func (s *containers) watchExit(id ids.ContainerID) {
 					s.onExit(id, c, t.Usage)
 				}
 			}
-			s.step(core.Exited{Container: id, Exit: task.Exited{
+			s.step(core.Exited{Container: id, Volumes: volumes, Exit: task.Exited{
 				Code: t.Code, Unknown: t.Unknown, Unstarted: t.Unstarted, Limitation: t.Limitation, Hint: t.Hint,
 			}})
 		})

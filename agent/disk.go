@@ -124,6 +124,7 @@ func (w *diskWatch) refresh(v *core.View) {
 				continue
 			}
 			t := w.target(v, diskguard.Member{Container: k.Container, PID: k.PID}, k.Run, k.DiskBytes)
+			t.Volumes = namedVolumeDirs(workdir.NamedVolumesDir(w.workDir, workdir.OwnerOf(f.Info, k.Info.GetResources())), k.Anonymous)
 			w.addResources(&t, f.Info, k.Info.GetContainer(), k.Info.GetResources())
 			t.Frozen, t.Stopping = k.Frozen, k.State == task.Killing
 			all = append(all, t)

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -73,13 +74,18 @@ func (x *describer) service(ctx context.Context, sel selection) error {
 	}
 	out.addFact("Next run", optionalTime(s.NextRun))
 	out.addFact("Image", strings.TrimSuffix(s.Image+"@"+s.Digest, "@"))
+	out.addFact("Pinned by data", anonymousText(s))
 	out.addFact("Addresses", abridged(addresses(s), 20))
 	out.addFact("Size", sizeText(s.Size))
 	if s.Recommended != nil {
 		out.addFact("Recommended", sizeText(*s.Recommended))
 	}
 	if i := slices.IndexFunc(versions.Versions, func(v services.Version) bool { return v.Current }); i >= 0 {
-		addSpecFacts(&out, &versions.Versions[i].Spec)
+		current := versions.Versions[i].Spec
+		if len(s.AnonymousVolumes) > 0 {
+			current.Update.Order = spec.StopFirst // whatever the spec says
+		}
+		addSpecFacts(&out, &current)
 	}
 	if len(s.Tasks) > 0 {
 		out.texts = append(out.texts, [2]string{"Tasks", x.replicaTable(s)})
@@ -89,6 +95,19 @@ func (x *describer) service(ctx context.Context, sel selection) error {
 		out.texts = append(out.texts, [2]string{"Changes", changeTable(changes.Events)})
 	}
 	return out.print(x.d)
+}
+
+// anonymousText describes the anonymous volumes of a service that have data. It is empty if there are none.
+func anonymousText(s *services.Service) string {
+	var all []string
+	for _, v := range s.AnonymousVolumes {
+		target, host := cmp.Or(v.Target, "data"), cmp.Or(v.Host, "no agent")
+		all = append(all, fmt.Sprintf("%s of %s.%d on %s (volume %s)", target, s.Name, v.Slot, host, v.Name))
+	}
+	if len(all) == 0 {
+		return ""
+	}
+	return abridged(all, 5) + "; x-mezzo.disposable_volumes lets replicas move without it"
 }
 
 func sizeText(s services.Size) string {

@@ -22,7 +22,7 @@ func (s *taskSpec) applyVolumes(t *spec.Task) error {
 			m.Kind, m.Source = spec.HostMount, path.Clean(source)
 		}
 		if !hasSource && s.image != "" {
-			m = spec.Mount{Kind: spec.TemporaryMount, Target: path.Clean(source), ReadOnly: readOnly}
+			m = spec.Mount{Kind: spec.AnonymousMount, Target: path.Clean(source), ReadOnly: readOnly}
 		}
 		if !path.IsAbs(m.Target) || strings.Contains(m.Target, ":") || m.Kind == spec.VolumeMount && dockerrun.CheckVolumeName(source) != nil {
 			return fmt.Errorf("--volume %q: want /host/path:/container/path or NAME:/container/path, "+

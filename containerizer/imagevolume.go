@@ -1,6 +1,7 @@
 package containerizer
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"os"
@@ -16,8 +17,34 @@ import (
 )
 
 // Each VOLUME of an image becomes a copy of the image's directory, which is writable also if the root is
-// not, and is removed with the container. A VOLUME at or below one of the task's own mounts is left out.
+// not, and is removed with the container unless the Spec has a Keeper. A VOLUME at or below one of the task's own mounts is left out.
 // Docker mounts it over that part of the task's volume, and the data written there is lost.
+
+// VolumeKeeper keeps the anonymous volumes of a container beyond its end. A launch that is retried calls it again.
+type VolumeKeeper interface {
+	// Prepare returns the source for the volume at a mount point. The launch creates the source if it is missing.
+	Prepare(ctx context.Context, target string) (source string, err error)
+	// Starting is called when the volumes have their first files and mount points, before the command starts.
+	Starting(ctx context.Context) error
+}
+
+// withKeptVolumes returns a copy of s in which its Keeper has chosen the sources of the anonymous volumes.
+func withKeptVolumes(ctx context.Context, s *Spec) (_ *Spec, err error) {
+	if s.Keeper == nil {
+		return s, nil
+	}
+	kept := *s
+	kept.Mounts = slices.Clone(s.Mounts)
+	for i := range kept.Mounts {
+		if m := &kept.Mounts[i]; m.Anonymous {
+			m.CreateSource = true
+			if m.Source, err = s.Keeper.Prepare(ctx, m.Target); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return &kept, nil
+}
 
 // maxImageVolumes bounds the VOLUMEs of an image.
 const maxImageVolumes = 64
@@ -41,7 +68,7 @@ func withImageVolumes(s *Spec, config *ocispec.ImageConfig, root rootfs, dir str
 	extended.Mounts = slices.Clone(s.Mounts)
 	err := image.examine(func(mounted string) error {
 		for i, target := range uncoveredVolumes(s, slices.Collect(maps.Keys(config.Volumes)), mounted) {
-			m := Mount{Source: filepath.Join(dir, strconv.Itoa(i)), Target: target, CreateSource: true, CopyFromImage: true}
+			m := Mount{Source: filepath.Join(dir, strconv.Itoa(i)), Target: target, CreateSource: true, CopyFromImage: true, Anonymous: true}
 			extended.Mounts = append(extended.Mounts, m)
 		}
 		return os.MkdirAll(dir, 0o700) // the host's users must not reach the container's setuid programs

@@ -186,6 +186,9 @@ func (c *Containerizer) launchOn(ctx context.Context, s *Spec, base *launchBase)
 	if len(s.Mounts) > ownMounts {
 		c.writable(s.Sandbox, c.cfg.imageVolumesDir(s.ID))
 	}
+	if s, err = withKeptVolumes(ctx, s); err != nil {
+		return Launched{}, err
+	}
 	if err := makeVolumes(ctx, s, base.root, base.acct); err != nil {
 		return Launched{}, err
 	}
@@ -241,7 +244,7 @@ func (c *Containerizer) launchOn(ctx context.Context, s *Spec, base *launchBase)
 	if err := c.authorize(s, base, ctr); err != nil {
 		return Launched{}, err
 	}
-	pid, err := c.createAndStart(ctx, ctr)
+	pid, err := c.createAndStart(ctx, ctr, s.Keeper)
 	if err != nil {
 		return Launched{}, err
 	}
@@ -357,10 +360,10 @@ func (c *Containerizer) isolate(ctx context.Context, s *Spec, base *launchBase, 
 }
 
 // createAndStart creates a container whose process waits, writes its mark (see marks), and starts the
-// command.
+// command. keeper may be nil.
 //
 // Errors: errStartUncertain if containerd became unreachable during the start.
-func (c *Containerizer) createAndStart(ctx context.Context, ctr createRequest) (pid uint32, err error) {
+func (c *Containerizer) createAndStart(ctx context.Context, ctr createRequest, keeper VolumeKeeper) (pid uint32, err error) {
 	pid, waiting, err := c.engine.create(ctx, ctr)
 	c.releaseStaged(ctr.id, ctr.staging)
 	if err != nil && ctr.image == "" && hasVanishedMount(ctr.spec) {
@@ -368,6 +371,11 @@ func (c *Containerizer) createAndStart(ctx context.Context, ctr createRequest) (
 	}
 	if err != nil {
 		return 0, err
+	}
+	if keeper != nil {
+		if err := keeper.Starting(ctx); err != nil {
+			return 0, err
+		}
 	}
 	if err := c.isolators.Start(ctx, ctr.id); err != nil {
 		return 0, err

@@ -93,6 +93,10 @@ type Spec struct {
 	// run the step by calling wait. It may be nil.
 	WhileWaiting func(ctx context.Context, wait func() error) error `json:"-"`
 
+	// Keeper, if not nil, has the data of the image's VOLUMEs and of the mounts with Anonymous. Otherwise that is removed
+	// with the container.
+	Keeper VolumeKeeper `json:"-"`
+
 	// StopSignal is sent to the main process in place of SIGTERM. 0: the image's, or SIGTERM.
 	StopSignal int
 
@@ -131,6 +135,8 @@ type Mount struct {
 	// the container's user. CopyFromImage alone fills an existing source if that is empty.
 	CreateSource  bool
 	CopyFromImage bool
+	// Anonymous lets Spec.Keeper choose the source, if there is one.
+	Anonymous bool
 
 	// Secret means that the mount is a file in memory with this Content, which only the container can
 	// read. Source is empty. Launch does not write Content to a disk.

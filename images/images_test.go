@@ -86,6 +86,30 @@ func waitForNoLeases(t testing.TB, c *containerd.Client) {
 	}
 }
 
+// TestDigestOfATag checks that an image which was pulled by its tag is found by its digest without the registry, even after
+// the tag has moved on.
+func TestDigestOfATag(t *testing.T) {
+	reg, store := imagetest.NewRegistry(t), newStore(t, daemontest.Start(t).Client(), images.Config{})
+	var pinned []string
+	for _, version := range []string{"V=1", "V=2"} {
+		ref := reg.Push(t, "app:1", buildImage(t, imagetest.Options{Env: []string{version}}))
+		img, err := store.Ensure(t.Context(), ref, images.Always, nobody, nil)
+		if err == nil {
+			err = store.Pin(namespaces.WithNamespace(t.Context(), "mezzo"), version[2:], nil, img)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		pinned = append(pinned, ref+"@"+img.Digest.String())
+	}
+	reg.Misbehave(imagetest.Fault{Status: 404})
+	for i, ref := range pinned {
+		if img, err := store.Ensure(t.Context(), ref, images.IfAbsent, nobody, nil); err != nil || img.Config.Env[0] != fmt.Sprint("V=", i+1) {
+			t.Errorf("%s: got %+v, %v", ref, img.Config, err)
+		}
+	}
+}
+
 // TestPull checks pulling from a registry: by tag and by digest, under both pull policies, with the
 // agent's credentials, and the error reported for each kind of failure.
 func TestPull(t *testing.T) {

@@ -143,7 +143,7 @@ func (e *taskEntry) launched(c *Core, ev Launched) {
 	e.container.pid = ev.PID
 	e.container.user = ev.User
 	e.container.networks = ev.Networks
-	e.container.image.digest = ev.ImageDigest
+	e.container.image = imageNotes{digest: ev.ImageDigest, volumes: ev.Volumes}
 	c.markUnsaved(e)
 	e.imageCheck = launch.ImageHealthCheck(e.info, ev.Healthcheck)
 	e.setUpProbes()

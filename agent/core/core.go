@@ -133,6 +133,7 @@ func (c *Core) Step(now time.Time, ev Event) []Effect {
 			o.launchFailed(c, ev)
 		}
 	case Exited:
+		noteLastVolumes(c, ev)
 		if o := c.ownerOf(ev.Container, "exited"); o != nil {
 			o.exited(c, ev.Exit)
 		}
@@ -160,6 +161,8 @@ func (c *Core) Step(now time.Time, ev Event) []Effect {
 		if e := c.taskIn(ev.Container); e != nil {
 			e.resized(c, ev)
 		}
+	case VolumesChecked:
+		volumesChecked(c, ev)
 	case PortsChecked:
 		portsChecked(c, ev)
 	case Frozen:

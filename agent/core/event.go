@@ -7,6 +7,7 @@ import (
 	"mezzo/agent/workdir"
 	"mezzo/api/grant"
 	"mezzo/api/ids"
+	"mezzo/api/labels"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/executor"
@@ -63,7 +64,8 @@ type (
 		Networks  []*v1.NetworkInfo // its networks, with their addresses; nil on the host's network
 		// Healthcheck is the HEALTHCHECK of its image; nil if there is none.
 		Healthcheck *images.Healthcheck
-		ImageDigest string // empty without an image
+		ImageDigest string          // empty without an image
+		Volumes     []labels.Volume // as in VolumesChecked
 	}
 
 	// Progressed reports the progress of a launch as human-readable text.
@@ -87,6 +89,7 @@ type (
 	Exited struct {
 		Container ids.ContainerID
 		Exit      task.Exited
+		Volumes   []labels.Volume // as in VolumesChecked, after the exit
 	}
 
 	// Destroyed reports that a container was removed. If Err is set, the removal failed.

@@ -1,8 +1,11 @@
 package core
 
 import (
+	"encoding/json"
 	"slices"
 
+	"mezzo/agent/task"
+	"mezzo/api/ids"
 	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 )
@@ -16,7 +19,45 @@ func isPullOnly(t *v1.TaskInfo) bool {
 
 // imageNotes is what the scheduler of services learns about a task's image. It is saved only in the task's statuses.
 type imageNotes struct {
-	digest string // empty before the launch
+	digest  string          // empty before the launch
+	volumes []labels.Volume // the anonymous volumes that it keeps
+	final   bool            // volumes is the state after the task's exit
+}
+
+// VolumesChecked is the event with the state of the anonymous volumes of a running container, if its task keeps them.
+type VolumesChecked struct {
+	Container ids.ContainerID
+	Volumes   []labels.Volume
+}
+
+func (VolumesChecked) isEvent() {}
+
+// volumesChecked sends a status update if a running task has begun to write to a volume.
+func volumesChecked(c *Core, ev VolumesChecked) {
+	e := c.taskIn(ev.Container)
+	if e == nil || e.life.State() != task.Running || slices.Equal(ev.Volumes, e.container.image.volumes) {
+		return
+	}
+	e.container.image.volumes = ev.Volumes
+	spareIfWritten(e)
+	e.stream.Supersede(v1.TaskState_TASK_RUNNING)
+	c.stepTask(e, task.StatusChanged{})
+}
+
+// spareIfWritten gives a task any time to pass its first health check if an anonymous volume has data. The task may be
+// initializing a database there, and its successor would find half of it.
+func spareIfWritten(e *taskEntry) {
+	if slices.ContainsFunc(e.container.image.volumes, func(v labels.Volume) bool { return v.Written }) {
+		e.probes.SpareFirstStart()
+	}
+}
+
+// noteLastVolumes records the state of a task's volumes for its last status.
+func noteLastVolumes(c *Core, ev Exited) {
+	if e := c.taskIn(ev.Container); e != nil && len(ev.Volumes) > 0 {
+		e.container.image.volumes = ev.Volumes
+		e.container.image.final = true
+	}
 }
 
 // describe adds the notes to a status of a task. Other frameworks don't expect them.
@@ -24,11 +65,16 @@ func (n *imageNotes) describe(t *v1.TaskInfo, s *v1.TaskStatus) {
 	if n.digest != "" && (labels.Value(t.GetLabels(), labels.Project) != "" || isPullOnly(t)) {
 		addLabel(s, labels.Image, n.digest)
 	}
+	if len(n.volumes) > 0 && (n.final || !task.Terminal(s.GetState())) {
+		text, _ := json.Marshal(n.volumes) // strings and a bool can't fail
+		addLabel(s, labels.Volumes, string(text))
+	}
 }
 
 // restore reads the notes from a task's newest saved status.
 func (n *imageNotes) restore(newest *v1.TaskStatus) {
 	n.digest = labels.Value(newest.GetLabels(), labels.Image)
+	n.volumes = labels.VolumesOf(newest.GetLabels())
 }
 
 // addLabel adds a label to a status, whose labels may be shared with other statuses.

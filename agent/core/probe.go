@@ -22,6 +22,7 @@ func (e *taskEntry) setUpProbes() {
 	if e.checks().GetHealthCheck() != nil {
 		e.probes.SetStartInterval(launch.HealthStartInterval(e.info))
 		e.probes.SetPatience(e.info.GetLabels())
+		spareIfWritten(e)
 	}
 	if e.imageCheck != nil {
 		e.probes.BeginUnhealthy()

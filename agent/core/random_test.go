@@ -404,7 +404,7 @@ func (w *world) containerActions() actions {
 			w.step(t, LaunchFailed{Container: takeRandom(t, &w.launching), Err: errors.New("x")})
 		},
 		"exited": func(t *rapid.T) {
-			w.step(t, Exited{takeRandom(t, &w.running), task.Exited{Code: rapid.IntRange(0, 1).Draw(t, "code")}})
+			w.step(t, Exited{Container: takeRandom(t, &w.running), Exit: task.Exited{Code: rapid.IntRange(0, 1).Draw(t, "code")}})
 		},
 		"evict": func(t *rapid.T) {
 			if len(w.running) > 0 {

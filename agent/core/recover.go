@@ -283,6 +283,7 @@ func (c *Core) recoverTask(saved RecoveredTask) (*taskEntry, error) {
 		e.probes.Restore(e.statuses[n-1])
 		e.restoreFrozen(e.statuses[n-1])
 		e.container.image.restore(e.statuses[n-1])
+		spareIfWritten(e)
 		e.container.ports.missing = labels.Value(e.statuses[n-1].GetLabels(), labels.NotListening)
 	}
 	if (e.life.State() == task.Done) != e.hasTerminalStatus() {

@@ -83,6 +83,7 @@ type Task struct {
 	State     task.State      // the state of its state machine
 	User      string          // the user of its container and its sandbox (see userOf)
 	Grant     *grant.Grant    // what its launch may use
+	Anonymous []string        // the names of the anonymous volumes that it keeps as named ones
 }
 
 // Counters count what happened since the agent started.
@@ -170,6 +171,9 @@ func (e *taskEntry) view() Task {
 		Limits: e.limits, DiskBytes: diskBytes(e.info.GetResources()), Frozen: e.container.frozenWhy != "",
 		PID: e.container.pid, Exists: e.container.exists, State: e.life.State(), Executor: e.executorID(),
 		User: e.framework.userOf(e.launchedUser(), cmp.Or(e.info.GetExecutor().GetCommand(), e.info.GetCommand())), Grant: e.container.grant,
+	}
+	for _, v := range e.container.image.volumes {
+		t.Anonymous = append(t.Anonymous, v.Name)
 	}
 	if x := e.executor; x != nil { // nil for a command task
 		t.Parent, t.Custom = x.container.id, !x.runsTaskGroups

@@ -41,25 +41,31 @@ func (g *Guard) Prepare(sandboxDir string, volumes []string, limitBytes int64) {
 		return
 	}
 	g.logQuota(p.Assign(sandboxDir, limitBytes == 0))
-	dirs := []string{sandboxDir}
+	setFirstQuota(g, sandboxDir, limitBytes)
 	for _, dir := range volumes {
-		if !g.device.Has(dir) || slices.ContainsFunc(*g.targets.Load(), func(t Target) bool { return slices.Contains(t.Volumes, dir) }) {
-			continue // the next measurement sets the quota of a volume that is in use
-		}
-		// A volume that has files keeps its project, or its lack of one. Links and sockets can't be moved to another
-		// project, and the kernel would then refuse to rename them.
-		if isEmpty(dir) {
-			g.logQuota(p.Assign(dir, false))
-		}
-		dirs = append(dirs, dir)
+		g.PrepareVolume(dir, limitBytes)
 	}
-	limit, lend := sandbox.Limit(limitBytes), g.Status().lend
-	for _, dir := range dirs {
-		if limitBytes > 0 {
-			g.logQuota(p.Limit(dir, limit.Bytes, limit.Files))
-		} else if lend.Bytes > 0 {
-			g.logQuota(p.Allow(dir, lend.Bytes, lend.Files))
-		}
+}
+
+// PrepareVolume is like Prepare for one more volume, which only the container's image has revealed.
+func (g *Guard) PrepareVolume(dir string, limitBytes int64) {
+	inUse := func(t Target) bool { return slices.Contains(t.Volumes, dir) }
+	if g.cfg.Projects == nil || !g.device.Has(dir) || slices.ContainsFunc(*g.targets.Load(), inUse) {
+		return // the next measurement sets the quota of a volume that is in use
+	}
+	// A volume that has files keeps its project, or its lack of one. Links and sockets can't be moved to another
+	// project, and the kernel would then refuse to rename them.
+	if isEmpty(dir) {
+		g.logQuota(g.cfg.Projects.Assign(dir, false))
+	}
+	setFirstQuota(g, dir, limitBytes)
+}
+
+func setFirstQuota(g *Guard, dir string, limitBytes int64) {
+	if limit, lend := sandbox.Limit(limitBytes), g.Status().lend; limitBytes > 0 {
+		g.logQuota(g.cfg.Projects.Limit(dir, limit.Bytes, limit.Files))
+	} else if lend.Bytes > 0 {
+		g.logQuota(g.cfg.Projects.Allow(dir, lend.Bytes, lend.Files))
 	}
 }
 

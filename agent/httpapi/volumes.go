@@ -31,8 +31,8 @@ type namedVolume struct {
 // that use them.
 func (s *Snapshot) namedInUse() map[namedVolume][]string {
 	used := make(map[namedVolume][]string)
-	add := func(f *v1.FrameworkInfo, c *v1.ContainerInfo, allocated []*v1.Resource, id string) {
-		for _, name := range launch.NamedVolumes(c) {
+	add := func(f *v1.FrameworkInfo, names []string, allocated []*v1.Resource, id string) {
+		for _, name := range names {
 			v := namedVolume{workdir.OwnerOf(f, allocated), name}
 			used[v] = append(used[v], id)
 		}
@@ -40,12 +40,12 @@ func (s *Snapshot) namedInUse() map[namedVolume][]string {
 	for _, f := range s.allFrameworks() {
 		for _, t := range f.Tasks {
 			if t.State != task.Done && !t.Custom { // a custom executor's tasks have no container of their own
-				add(f.Info, t.Info.GetContainer(), t.Info.GetResources(), t.Info.GetTaskId().GetValue())
+				add(f.Info, append(launch.NamedVolumes(t.Info.GetContainer()), t.Anonymous...), t.Info.GetResources(), t.Info.GetTaskId().GetValue())
 			}
 		}
 		for _, x := range f.Executors {
 			if x.Exists { // the executor's container exists or is being launched
-				add(f.Info, x.Info.GetContainer(), x.Info.GetResources(), x.Info.GetExecutorId().GetValue())
+				add(f.Info, launch.NamedVolumes(x.Info.GetContainer()), x.Info.GetResources(), x.Info.GetExecutorId().GetValue())
 			}
 		}
 	}

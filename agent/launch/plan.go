@@ -92,6 +92,8 @@ type Plan struct {
 	NamedDir     string   // directory of the named volumes; empty if the container can't have any
 	// ExistingVolumes are those of NamedVolumes that the agent must not create.
 	ExistingVolumes []string
+	// AnonymousPrefix is set if the task keeps its anonymous volumes; see labels.KeepVolumes. ExistingVolumes has those with data too.
+	AnonymousPrefix string
 
 	// Principal is the principal of the container's framework; empty if there is none.
 	Principal string
@@ -163,6 +165,9 @@ func buildPlan(t Task, limits isolator.Limits) (Plan, error) {
 		return Plan{}, err
 	}
 	if err := applyFileAccess(&p, t.Info.GetLabels()); err != nil {
+		return Plan{}, err
+	}
+	if err := keepVolumes(&p, t); err != nil {
 		return Plan{}, err
 	}
 	if err := addPersistentVolumes(&p, t); err != nil {

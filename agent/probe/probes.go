@@ -46,6 +46,13 @@ func ForTask(info *v1.TaskInfo) (p Probes) {
 // task must have a health check.
 func (p *Probes) SetStartInterval(d time.Duration) { p.health.startInterval = d }
 
+// SpareFirstStart lets no failure kill the task before its first success, because it has begun to write data.
+func (p *Probes) SpareFirstStart() {
+	if p.health != nil {
+		p.health.patience = labels.Forever
+	}
+}
+
 // SetPatience applies the labels labels.StartPatience and labels.KeepUnhealthy of a task, which must have a health check.
 func (p *Probes) SetPatience(l *v1.Labels) {
 	p.health.patience, _ = time.ParseDuration(labels.Value(l, labels.StartPatience)) // 0 after an error

@@ -126,13 +126,29 @@ func RemoveNamed(workDir string, o workdir.Owner, name string) (deleteData func(
 	if name == "" || name != filepath.Base(name) || strings.HasPrefix(name, ".") {
 		return nil, fmt.Errorf("volume %q: %w", name, errs.NotFound)
 	}
-	volumeDir := filepath.Join(workdir.NamedVolumesDir(workDir, o), name)
+	deleteData, err = trashNamed(workDir, filepath.Join(workdir.NamedVolumesDir(workDir, o), name))
+	if errors.Is(err, fs.ErrNotExist) {
+		err = fmt.Errorf("volume %q of role %q and principal %q: %w", name, o.Role, o.Principal, errs.NotFound)
+	}
+	return deleteData, err
+}
+
+// DeleteNamed removes the named volume in a directory with its data, if it exists.
+func DeleteNamed(workDir, volumeDir string) error {
+	deleteData, err := trashNamed(workDir, volumeDir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	return deleteData()
+}
+
+// trashNamed does the first step of RemoveNamed.
+func trashNamed(workDir, volumeDir string) (deleteData func() error, err error) {
 	trash, err := os.MkdirTemp(workdir.NamedRoot(workDir), trashPrefix) // not matched by namedPattern
 	if err == nil {
 		err = os.Rename(volumeDir, filepath.Join(trash, "data"))
-	}
-	if errors.Is(err, fs.ErrNotExist) {
-		err = fmt.Errorf("volume %q of role %q and principal %q: %w", name, o.Role, o.Principal, errs.NotFound)
 	}
 	if err != nil {
 		return nil, errors.Join(err, tenantfs.RemoveAll(trash))

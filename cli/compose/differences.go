@@ -84,6 +84,24 @@ var differences = []difference{
 		},
 	},
 	{
+		id: "anonymous-volumes", reason: onPurpose,
+		docker: "`down` orphans an anonymous volume, and an update keeps the old image's files in one that was never written to",
+		mezzo:  "an anonymous volume with data pins its replica and survives `down`; one without gets each new image's files",
+		advice: "the same holds for an image's VOLUME; see [Anonymous volumes](services.md#anonymous-volumes)",
+		applies: func(s *service) bool {
+			return s.out.KeepsVolumes() && slices.ContainsFunc(s.task.Mounts, func(m spec.Mount) bool { return m.Kind == spec.AnonymousMount })
+		},
+	},
+	{
+		id: "job-volumes", reason: ofCluster,
+		docker: "a one-shot container keeps its anonymous volumes until it is removed",
+		mezzo:  "each task of a job gets new anonymous volumes, which are removed when it ends",
+		advice: "name a volume to keep what a job writes",
+		applies: func(s *service) bool {
+			return s.out.Job != nil && slices.ContainsFunc(s.task.Mounts, func(m spec.Mount) bool { return m.Kind == spec.AnonymousMount })
+		},
+	},
+	{
 		id: "init", reason: onPurpose,
 		docker:  "the command is PID 1, so it ignores a stop signal that it does not handle",
 		mezzo:   "an init is PID 1, so the stop signal also ends a command that does not handle it",

@@ -26,6 +26,7 @@ type extension struct {
 	UpdateDeadline spec.Duration   `json:"update_deadline"`
 	Disk           string          `json:"disk"`
 	PullSecret     string          `json:"pull_secret"`
+	Disposable     bool            `json:"disposable_volumes"`
 	Revocable      bool            `json:"revocable"`
 }
 
@@ -47,6 +48,7 @@ func (s *service) extension() {
 	s.out.Update.Deadline = x.UpdateDeadline
 	s.out.Rollback.Deadline = x.UpdateDeadline
 	s.task.Image.PullSecret = x.PullSecret
+	s.task.DisposableVolumes = x.Disposable
 	s.task.Size.Revocable = x.Revocable
 	if x.Disk != "" {
 		n, err := units.RAMInBytes(x.Disk)

@@ -130,6 +130,8 @@ var serviceRules = []rule{
 	{"x-mezzo.autoscale x-mezzo.autoscale.min x-mezzo.autoscale.max x-mezzo.autoscale.cpu_percent", Honoured,
 		"replicas follow the CPU usage, in percent of the reserved CPUs. Default: 70"},
 	{"x-mezzo.max_unavailable", Honoured, "replicas that drain and maintenance may take away at once. Default: 1"},
+	{"x-mezzo.disposable_volumes", Honoured,
+		"`true` removes the service's anonymous volumes, and its image's VOLUMEs, with each task, so that they never pin a replica"},
 	{"x-mezzo.at_most_once", Honoured,
 		"`true` starts no second task while the first [may still run](faults.md#a-dead-machine). " +
 			"Default: `true` with a device or `restart: \"no\"`"},

@@ -157,6 +157,7 @@ func (a *app) translate() {
 	}
 	t := &a.out.Task
 	t.Image = spec.Image{Name: docker.Image, AlwaysPull: docker.ForcePullImage}
+	t.DisposableVolumes = true // Marathon gives each task a new container
 	if key := docker.PullConfig.Secret; key != "" {
 		t.Image.PullSecret = a.secret("container.docker.pullConfig", key).Name
 	}
@@ -290,7 +291,7 @@ func (a *app) volumes() {
 			t.Mounts = append(t.Mounts, m)
 			a.adapt(key, "%s needs use_host: %s, and keeps the app on its first agent", m.Source, grant.Paths)
 		default:
-			m.Kind = spec.TemporaryMount
+			m.Kind = spec.AnonymousMount
 			t.Mounts = append(t.Mounts, m)
 		}
 	}

@@ -49,9 +49,8 @@ func (s *service) mounts() {
 		case v.Type == types.VolumeTypeBind:
 			s.mountHost(m, v.Source)
 		case v.Type == types.VolumeTypeVolume && v.Source == "":
-			m.Kind = spec.TemporaryMount
+			m.Kind = spec.AnonymousMount
 			s.task.Mounts = append(s.task.Mounts, m)
-			s.adapt("volumes", "%s has no name, so its files are lost when the task ends; name the volume to keep them", m.Target)
 		case v.Type == types.VolumeTypeVolume:
 			s.mountNamed(m, v)
 		case v.Type == types.VolumeTypeTmpfs:

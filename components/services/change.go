@@ -182,7 +182,7 @@ func (t reviewer) review(
 		for _, secret := range secrets.All(info) {
 			found.add(s.Name, t.reviewSecret(ctx, c, secret.GetReference(), values, &vault))
 		}
-		written := powers.Written(info.GetContainer(), core.VolumeExists(t.core))
+		written := powers.WrittenBy(info, core.VolumeExists(t.core))
 		if len(written) > 0 && !c.IsTeam() && !policy.HasAllPowers(c) {
 			x, err := index()
 			for i := 0; err == nil && i < len(written); i++ {

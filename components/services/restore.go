@@ -106,6 +106,7 @@ func foundTasks(state *master.Response_GetState) map[string]map[string][]core.Fo
 		all[owner][framework] = append(all[owner][framework], core.Found{
 			Task: task.GetTaskId().GetValue(), Agent: agentID, Host: hosts[agentID], Project: d.Project, Version: d.Version, Slot: d.Slot,
 			Run: d.Run, Hash: d.Hash, Stopping: task.GetState() == v1.TaskState_TASK_KILLING, Size: sizeOf(task), Spec: d.Service,
+			Volumes: d.Volumes,
 		})
 	}
 	return all

@@ -28,6 +28,7 @@ type Options struct {
 	User        string // "app" has the user and group ID 1000
 	WorkingDir  string
 	Healthcheck *v1.HealthConfig
+	Volumes     map[string]struct{}
 	Arch        string            // empty: this machine's
 	Files       map[string]string // contents of extra files, by path; they share one extra layer
 	Padding     int               // incompressible bytes added to that layer, to make it large
@@ -72,6 +73,7 @@ func Build(o Options) (v1.Image, error) {
 	cf.OS, cf.Architecture = "linux", cmp.Or(o.Arch, runtime.GOARCH)
 	cf.Config = v1.Config{
 		Entrypoint: o.Entrypoint, Cmd: o.Cmd, Env: o.Env, User: o.User, WorkingDir: o.WorkingDir, Healthcheck: o.Healthcheck,
+		Volumes: o.Volumes,
 	}
 	if len(o.Entrypoint) == 0 && len(o.Cmd) == 0 {
 		cf.Config.Cmd = []string{"/bin/sh"}

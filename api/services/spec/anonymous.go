@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"path"
+	"strconv"
 	"strings"
 )
 
@@ -19,7 +20,12 @@ func (s *Service) KeepsVolumes() bool { return s.Job == nil && !s.Task.Disposabl
 // AnonymousPrefix returns the start of the names of one replica's anonymous volumes, such as "shop_db.anon.3fa2c1d0.1.". The
 // hash separates the services "a_b"/"c" and "a"/"b_c", and those with long names.
 func AnonymousPrefix(project, service string, replica int) string {
-	return fmt.Sprintf("%.50s%s%s.%d.", project+"_"+service, anonymousMark, shortHash(project+"/"+service), replica)
+	return fmt.Sprintf("%s%d.", AnonymousStem(project, service), replica)
+}
+
+// AnonymousStem returns the part of AnonymousPrefix that all replicas of a service share.
+func AnonymousStem(project, service string) string {
+	return fmt.Sprintf("%.50s%s%s.", project+"_"+service, anonymousMark, shortHash(project+"/"+service))
 }
 
 // AnonymousName returns the name of the anonymous volume at a mount point. prefix is a result of AnonymousPrefix.
@@ -40,20 +46,25 @@ func AnonymousName(prefix, target string) string {
 	return fmt.Sprintf("%s%.*s.%s", prefix, most, word, shortHash(target))
 }
 
-// AnonymousPrefixOf returns the prefix in the name of an anonymous volume, or "" for any other name.
-func AnonymousPrefixOf(name string) string {
+// AnonymousOwner returns the stem and the replica's number in the name of an anonymous volume. For any other name, the number is 0.
+func AnonymousOwner(name string) (stem string, replica int) {
 	mark := strings.LastIndex(name, anonymousMark)
 	if mark < 0 {
-		return ""
+		return "", 0
 	}
 	parts := strings.SplitN(name[mark+len(anonymousMark):], ".", 3) // hash, replica, mount point
-	if len(parts) < 3 || len(parts[0]) != len(shortHash("")) {
-		return ""
+	if len(parts) < 3 || len(parts[0]) != 2*hashBytes {
+		return "", 0
 	}
-	return strings.TrimSuffix(name, parts[2])
+	if replica, _ = strconv.Atoi(parts[1]); replica < 1 || strconv.Itoa(replica) != parts[1] {
+		return "", 0
+	}
+	return name[:mark] + anonymousMark + parts[0] + ".", replica
 }
+
+const hashBytes = 4
 
 func shortHash(text string) string {
 	sum := sha256.Sum256([]byte(text))
-	return fmt.Sprintf("%x", sum[:4])
+	return fmt.Sprintf("%x", sum[:hashBytes])
 }

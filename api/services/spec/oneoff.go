@@ -122,9 +122,9 @@ func (c *checker) checkOneOff(t *Task) {
 			c.require(false, "options", "%.40s needs an image", t.Options[other].Key)
 		}
 		c.require(len(t.Command) > 0, "command", "a task without an image needs one")
-		temporary := slices.ContainsFunc(t.Mounts, func(m Mount) bool { return m.Kind == TemporaryMount })
-		c.require(t.Image == Image{} && len(t.Entrypoint) == 0 && !temporary && t.NetworkMode != NoNetwork, "host_files",
-			"it can't be combined with an image, an entry point, a temporary directory or the network none")
+		anonymous := slices.ContainsFunc(t.Mounts, func(m Mount) bool { return m.Kind == AnonymousMount })
+		c.require(t.Image == Image{} && len(t.Entrypoint) == 0 && !anonymous && t.NetworkMode != NoNetwork, "host_files",
+			"it can't be combined with an image, an entry point, an anonymous volume or the network none")
 	}
 }
 

@@ -88,6 +88,9 @@ func (c *checker) checkVolumesOf(s *Service) (own int) {
 		if PerReplica(name) {
 			own += min(max(s.MostNumbers(), 0), MaxReplicas)
 		}
+		// Such a name could become that of another service's anonymous volume, and the check of powers would not see it.
+		c.require(!PerReplica(name) || !strings.Contains(name, anonymousMark), "volumes",
+			"%.130q: the name of a volume for each replica can't contain %s; choose another", name, anonymousMark)
 		c.require(!s.Global || s.Job != nil || PerReplica(name), "volumes",
 			"a volume is on one agent, but a global service runs on all; put %s into its name, mount a path of the host, or remove `mode: global`",
 			SlotPlaceholder)

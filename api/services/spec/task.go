@@ -207,7 +207,7 @@ const (
 	VolumeMount    MountKind = "volume"    // a Volume; it pins the service to the volume's agent
 	HostMount      MountKind = "host"      // a path of the agent; see Task.HostPaths
 	BundleMount    MountKind = "bundle"    // uploaded files; always read-only
-	TemporaryMount MountKind = "temporary" // a directory that is removed with the task
+	AnonymousMount MountKind = "anonymous" // a volume without a name; see Task.DisposableVolumes
 )
 
 // SecretFile puts a secret into a file at Target, an absolute path in the container.

@@ -206,7 +206,7 @@ func (c *checker) checkMounts(t *Task, volumes map[string]bool) {
 	}
 	for _, m := range t.Mounts {
 		target("mounts", m.Target)
-		oneOf(c, "mounts", m.Kind, VolumeMount, HostMount, BundleMount, TemporaryMount)
+		oneOf(c, "mounts", m.Kind, VolumeMount, HostMount, BundleMount, AnonymousMount)
 		c.require(m.Subpath == "" || isAbsolute("/"+m.Subpath), "mounts", "%.100q is not a clean relative path", m.Subpath)
 		c.require(m.Bundle == "" && m.Kind != BundleMount || isDigest(m.Bundle), "mounts", "%.80q is not a sha256 digest", m.Bundle)
 		switch m.Kind {
@@ -217,8 +217,8 @@ func (c *checker) checkMounts(t *Task, volumes map[string]bool) {
 			c.require(m.Bundle == "" && m.Subpath == "", "mounts", "a path of the host has no bundle and no subpath")
 		case BundleMount:
 			c.require(m.Source == "", "mounts", "a bundle has no source")
-		case TemporaryMount:
-			c.require(m.Source == "" && m.Bundle == "" && m.Subpath == "", "mounts", "a temporary directory has only a target")
+		case AnonymousMount:
+			c.require(m.Source == "" && m.Bundle == "" && m.Subpath == "", "mounts", "an anonymous volume has only a target")
 		}
 	}
 	for i := range t.SecretFiles {

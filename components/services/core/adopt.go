@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
@@ -30,16 +31,18 @@ const pausedReason = "the masters were restored from a backup; tasks start again
 
 // Found describes a live task of the tenant's framework, as the master lists it.
 type Found struct {
-	Task, Agent, Host string
-	Project           string // empty for a one-off job
-	Version           uint64
-	Slot              int
-	Run               uint64 // 0 for a service
-	Hash              string // of its spec
-	Stopping          bool
-	Size              sizing.Size
+	Task, Agent, Host string      // IDs, and the agent's host name
+	Project           string      // empty for a one-off job
+	Version           uint64      // as the lost masters numbered it
+	Slot              int         // the number of its replica
+	Run               uint64      // 0 for a service
+	Hash              string      // of its spec
+	Stopping          bool        // it is being killed
+	Size              sizing.Size // what it has reserved, and its limits
 	// Spec is what the task shows of its service, with defaults. It has at least the name, the mode and the mounts.
 	Spec *spec.Service
+	// Volumes are the anonymous volumes that it keeps.
+	Volumes []labels.Volume
 }
 
 // Adopt records the tasks that the records lack, during the pause. It returns how many it has not adopted yet: it waits for
@@ -143,6 +146,7 @@ func adoptInto(sl *slot, v *version, f Found) {
 	sl.Reserved = f.Size
 	sl.Done = ""
 	sl.save()
+	takeVolumes(t, f.Volumes, true /* live */)
 	for _, name := range t.volumes() { // The data is where the task is, whatever the backup says.
 		vol := c.volumes[name]
 		vol.location = location{Agent: f.Agent, Host: f.Host, Port: t.node.port, Touched: true, Constraints: vol.Constraints}

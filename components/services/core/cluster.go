@@ -286,7 +286,7 @@ func (c *Core) answerInverse(offers []*v1.InverseOffer) {
 				changed = append(changed, n)
 			}
 			for t := range n.tasks {
-				leaves = leaves && (t.version.movable() || t.version.spec.Global)
+				leaves = leaves && (t.movable(t.version) || t.version.spec.Global)
 			}
 		}
 		if leaves {

@@ -177,6 +177,7 @@ func proposeRestart(p *proposal, all, selected []*service, named bool) {
 			p.add(change, func() { s.begin(s.addVersion(s.current.Spec, digest, s.current.patterns, true), s.current.spec.Update) })
 		}
 	}
+	noteAnonymous(p, specs)
 }
 
 // proposeRollback returns a service to an earlier version. For a whole project, it undoes the latest change.
@@ -267,6 +268,10 @@ func (p *proposal) proposeRemoveVolume(cmd api.Command) {
 		}
 	})
 	lost, stopping := tasksOf(v)
+	// A replica does not need its anonymous volume. So a user may delete one that no task mounts, as after the loss of its agent.
+	if stem, _ := spec.AnonymousOwner(v.Name); stopping == nil && len(users) == 1 && stem != "" {
+		users = slices.DeleteFunc(users, func(name string) bool { return spec.AnonymousStem(v.Project, name) == stem })
+	}
 	first := sortedServices(v.users)
 	// One member of a database may start over without the others having to stop.
 	own := len(first) > 0 && len(first) == len(users) &&
@@ -291,8 +296,7 @@ func (p *proposal) proposeRemoveVolume(cmd api.Command) {
 			for _, t := range lost {
 				abandon(t)
 			}
-			delete(c.volumes, v.Name)
-			c.store.put("volume/"+v.Name, nil)
+			forgetVolume(c, v)
 			dropOrigins(c, v.Project)
 			c.report(api.Event{Kind: api.VolumeEvent, Scope: api.Scope{Project: v.Project}, Message: "volume " + v.Name + " is removed"})
 			for _, s := range first {

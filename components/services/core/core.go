@@ -57,6 +57,8 @@ type Core struct {
 	tags     tagTable                // the digests of the projects' images
 	cluster  cluster                 // the agents, and the offers until the next Flush
 
+	anonymous anonymousIndex // the anonymous ones among volumes
+
 	subscribed time.Time // when the subscription began; zero while there is none
 	offering   bool      // the framework is not suppressed
 	stale      bool      // an offer that was declined may be useful now
@@ -95,7 +97,7 @@ func New(cfg Config, records map[string][]byte) (*Core, error) {
 		oneOffs:  &project{services: map[string]*service{}},
 		projects: map[string]*project{}, volumes: map[string]*volume{}, tasks: map[string]*task{}, pulls: map[string]*task{},
 		tags:    tagTable{known: map[tagKey]*tag{}, scouts: map[tagKey]*task{}},
-		origins: map[string][]api.Origin{},
+		origins: map[string][]api.Origin{}, anonymous: anonymousIndex{},
 		cluster: cluster{
 			nodes: map[string]*node{}, strays: map[string]map[string]bool{}, abandoned: map[string]string{}, growing: map[*task]bool{},
 		},

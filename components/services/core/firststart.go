@@ -25,6 +25,9 @@ func (v *version) keepsData() bool {
 	return slices.ContainsFunc(v.spec.Task.Mounts, writesToVolume) || slices.ContainsFunc(v.spec.Task.Mounts, writesToPath)
 }
 
+// keepsData is like version.keepsData, and counts the anonymous volumes with data. The agent spares such a task by itself.
+func (t *task) keepsData() bool { return t.Kept != "" || t.version.keepsData() }
+
 // patienceFor returns Launch.Patience for the next task of a version.
 func patienceFor(s *service, v *version) time.Duration {
 	r, deadline := &s.Rollout, v.spec.Update.Deadline.D()
@@ -60,7 +63,7 @@ func noteCheck(t *task, status *v1.TaskStatus) {
 // initializing returns a task of the current version that may be halfway through setting up its data, or nil.
 func initializing(s *service) *task {
 	for _, t := range liveTasks(s) {
-		if t.starting() && t.version.Template == s.current.Template && t.version.keepsData() {
+		if t.starting() && t.version.Template == s.current.Template && t.keepsData() {
 			return t
 		}
 	}
@@ -99,7 +102,7 @@ func checkText(t *task) string {
 	if t.checkFailure != "" {
 		text += " (" + t.checkFailure + ")"
 	}
-	if t.checkFailure != "" && t.starting() && t.version.keepsData() {
+	if t.checkFailure != "" && t.starting() && t.keepsData() {
 		text += "; it keeps running, because it may be setting up its data"
 	}
 	return text

@@ -41,6 +41,7 @@ import (
 //	not_listening SERVICE [TEXT…] | progress TEXT…   the agent's notes on the first task of a service, and on all that start
 //	load SERVICE MILLICPUS MIB DURATION
 //	push IMAGE | cache HOST IMAGE | pull | images    see playImage
+//	write REPLICA [unseen] | data | remove_anonymous REPLICA [force]   see playAnonymous
 //	job …                                            see playOneOff
 //	watch SERVICE                                    status then shows the fewest ready tasks since now
 //	states SERVICE DURATION                          passes the time, and shows each change of the service's state
@@ -128,6 +129,7 @@ func parseService(text string) spec.Service {
 			"on": func() {
 				s.Placement.Constraints = []spec.Constraint{{Field: spec.FieldHostname, Operator: spec.Like, Value: value}}
 			},
+			"disposable":  func() { s.Task.DisposableVolumes = true },
 			"once":        func() { s.AtMostOnce = new(true) },
 			"device":      func() { s.Task.Options = []spec.Option{{Key: "device", Value: "/dev/video0"}} },
 			"unavailable": func() { s.MaxUnavailable = n },
@@ -222,6 +224,8 @@ func (w *world) play(line []string) {
 		}
 	case "push", "cache", "pull", "images":
 		w.playImage(verb, words)
+	case "write", "data", "remove_anonymous":
+		w.playAnonymous(verb, words)
 	case "job":
 		w.playOneOff(first, args[1:])
 	case "scale":

@@ -146,6 +146,7 @@ func (p *pass) keep(sl *slot, keeper, old *task, v *version) want {
 		confirmHost(keeper)
 	}
 	sl.endProbation(keeper)
+	stopIfPinned(keeper)
 	good := keeper.Proven && keeper.available() && keeper.confirmed
 	if old != nil && (good || old.version.spec.Update.Order == spec.StopFirst && p.stopsFirst(old, keeper.version)) {
 		old.stop("it is replaced")
@@ -172,7 +173,7 @@ func (p *pass) keep(sl *slot, keeper, old *task, v *version) want {
 	if v == nil || !p.mustMove(keeper, v) || len(sl.Tasks) > 1 || !p.reached(sl.NotBefore) {
 		return want{}
 	}
-	if v.spec.Update.Order == spec.StopFirst {
+	if v.spec.Update.Order == spec.StopFirst || hasAnonymous(keeper) {
 		p.moves = append(p.moves, keeper)
 		return sl.want // settleSlots decides.
 	}
@@ -181,7 +182,7 @@ func (p *pass) keep(sl *slot, keeper, old *task, v *version) want {
 
 // mustMove reports whether a task should be replaced on another agent.
 func (p *pass) mustMove(t *task, v *version) bool {
-	if !v.movable() || !t.version.movable() {
+	if !t.movable(v) {
 		return false
 	}
 	n, now := t.node, p.core.now
@@ -207,7 +208,7 @@ func (p *pass) stopsFirst(t *task, v *version) bool {
 	// A rollback follows the policy of the failed version, which may not have had the host's port or device.
 	exclusive := v.spec.Update.Order == spec.StopFirst && v.spec.Task.Exclusive() && t.version.spec.Task.Exclusive()
 	writes := slices.ContainsFunc(t.writes(), func(name string) bool { return slices.Contains(t.slot.volumes(v), name) })
-	return order == spec.StopFirst || exclusive || writes
+	return order == spec.StopFirst || exclusive || writes || hasAnonymous(t) && v.spec.KeepsVolumes()
 }
 
 // replace settles a slot that has its turn in an update, and still has only the old task.
@@ -325,7 +326,7 @@ func (p *pass) count(sl *slot) {
 			ready = ready || t.available()
 			proven = proven || t.Proven && t.available() && t.confirmed
 			starting = true
-			misplaced = misplaced || t.version.movable() && t.node.registered() && p.current.constraints.Unmet(&t.node.Agent) != ""
+			misplaced = misplaced || t.movable(t.version) && t.node.registered() && p.current.constraints.Unmet(&t.node.Agent) != ""
 		}
 	}
 	failed := sl.FailedIn == p.Rollout.ID

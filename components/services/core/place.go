@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	v1 "mezzo/api/mesos/v1"
@@ -185,7 +186,7 @@ func (p *placer) choose(sl *slot) *node {
 func (sl *slot) demand() (needs resources.Quantities, members []*service, anchor *volume) {
 	w := sl.want
 	one := needsOf(w.version, w.size)
-	if len(w.version.volumes) == 0 {
+	if len(sl.volumes(w.version)) == 0 {
 		return one, nil, nil
 	}
 	members, anchor = sl.group(w.version)
@@ -393,12 +394,12 @@ func (sl *slot) launch(n *node) {
 	t := &task{asked: c.now, taskRecord: taskRecord{
 		ID:      fmt.Sprintf("%s.%s.%d.%012x", s.Project, s.Name, sl.Number, c.random.Uint64()>>16),
 		Version: w.version.Number, Agent: n.ID, Host: n.Host, Size: w.size, State: v1.TaskState_TASK_STAGING, Launched: c.now,
-		Unhealthy: w.version.checked(),
+		Unhealthy: w.version.checked(), Kept: strings.Join(sl.kept(w.version), " "),
 	}}
 	if s.OneOff != nil {
 		t.ID = s.Name
 	}
-	if i := slices.IndexFunc(sl.Tasks, (*task).lost); i >= 0 && w.version.movable() {
+	if i := slices.IndexFunc(sl.Tasks, (*task).lost); i >= 0 && w.version.movable() && t.Kept == "" {
 		sl.Left = sl.Tasks[i].Agent
 	}
 	t.attach(sl, w.version, n)
@@ -413,7 +414,7 @@ func (sl *slot) launch(n *node) {
 	n.free = n.free.Minus(t.needs)
 	n.launches = append(n.launches, Launch{
 		Task: t.ID, Project: s.Project, Spec: w.version.spec, Version: t.Version, Slot: sl.Number, Run: sl.Run,
-		Size: showSize(w.size, &w.version.spec.Task.Size), Existing: t.placeVolumes(), Moves: w.version.movable(),
+		Size: showSize(w.size, &w.version.spec.Task.Size), Existing: t.placeVolumes(), Moves: t.movable(w.version),
 		Grant: w.version.Grant.grant, Patience: patienceFor(s, w.version), Replicas: countOf(sl, w.version),
 	})
 	n.launches[len(n.launches)-1].ProjectNames = s.project.namesFor(&w.version.spec.Task)
@@ -442,7 +443,7 @@ func (s *service) unbalanced() (tasks []*task, receivers map[string]bool) {
 	}
 	excess := placement.Excess(v.spec.Placement.Spread, candidates, v.spec.Placement.MaxPerAgent)
 	for _, sl := range slices.Backward(s.slots) {
-		if t := sl.staying(); t != nil && sl.want.old == nil && excess[t.Agent] > 0 {
+		if t := sl.staying(); t != nil && sl.want.old == nil && excess[t.Agent] > 0 && len(sl.kept(v)) == 0 {
 			excess[t.Agent]--
 			tasks = append(tasks, t)
 		}
@@ -453,7 +454,7 @@ func (s *service) unbalanced() (tasks []*task, receivers map[string]bool) {
 // rebalance allows tasks, as found by unbalanced, to move to the agents in receivers for a limited time.
 func rebalance(s *service, tasks []*task, receivers map[string]bool) {
 	wait := rebalanceTime
-	if s.current.spec.Update.Order == spec.StopFirst {
+	if s.current.spec.Update.Order == spec.StopFirst || slices.ContainsFunc(tasks, hasAnonymous) {
 		wait *= time.Duration(len(tasks))
 	}
 	for _, t := range tasks {

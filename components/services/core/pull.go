@@ -115,7 +115,7 @@ func (t *task) updatePull(status *v1.TaskStatus) {
 		// Agents of all releases report an exit code once they have the image.
 		if _, pulled := labels.ExitCodeOf(status.GetLabels()); pulled {
 			t.endPull()
-			t.notePulled(digestIn(status))
+			notePulled(t, digestIn(status))
 		} else {
 			t.failPull(state, status.GetMessage(), unlaunched)
 		}
@@ -125,7 +125,7 @@ func (t *task) updatePull(status *v1.TaskStatus) {
 }
 
 // notePulled records that the agent has the image with a digest, which may be empty.
-func (t *task) notePulled(digest string) {
+func notePulled(t *task, digest string) {
 	sl, v := t.slot, t.version
 	if digest != "" && v.unresolved() {
 		learnDigest(sl.service, v, digest)

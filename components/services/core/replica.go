@@ -3,6 +3,7 @@ package core
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"mezzo/api/errs"
@@ -36,26 +37,32 @@ func forSlot(names []string, number int) []string {
 }
 
 // volumes returns the names of the volumes that a task of a version mounts in this slot.
-func (sl *slot) volumes(v *version) []string { return forSlot(v.volumes, sl.Number) }
+func (sl *slot) volumes(v *version) []string {
+	return withKept(forSlot(v.volumes, sl.Number), sl.kept(v))
+}
 
 // volumes returns the names of the volumes that the task mounts.
-func (t *task) volumes() []string { return t.slot.volumes(t.version) }
+func (t *task) volumes() []string {
+	return withKept(forSlot(t.version.volumes, t.slot.Number), strings.Fields(t.Kept))
+}
 
 // writes returns those of its volumes that the task can change.
-func (t *task) writes() []string { return forSlot(t.version.writes, t.slot.Number) }
+func (t *task) writes() []string {
+	return withKept(forSlot(t.version.writes, t.slot.Number), strings.Fields(t.Kept))
+}
 
 // volumesOf returns the real names of the volumes that the service needs with a version. They may repeat.
 func volumesOf(s *service, v *version) []string {
-	if len(v.own) == 0 {
+	if len(v.own)+len(anonymousOf(s)) == 0 {
 		return v.volumes
 	}
-	names := forSlot(v.volumes, 0)
+	names := slices.Clip(forSlot(v.volumes, 0))
 	if v.spec.Job != nil { // It has no slots between its runs.
 		return append(names, forSlots(v.own, v.spec.MostNumbers())...)
 	}
 	for _, sl := range s.slots {
 		if !sl.Retired {
-			names = append(names, forSlot(v.own, sl.Number)...)
+			names = append(names, withKept(forSlot(v.own, sl.Number), sl.kept(v))...)
 		}
 	}
 	return names
@@ -120,7 +127,7 @@ func checkOwnVolumes(p *proposal, s *service, replicas int) {
 // home returns the registered agent that has a volume of the slot's own, or nil.
 func (sl *slot) home(v *version) *node {
 	c := sl.service.core
-	for _, name := range forSlot(v.own, sl.Number) {
+	for _, name := range withKept(forSlot(v.own, sl.Number), sl.kept(v)) {
 		if vol := c.volumes[name]; vol != nil && vol.Agent != "" {
 			return c.cluster.home(vol)
 		}
@@ -148,7 +155,8 @@ func closeGaps(s slotSet) {
 	}
 	var next func() int
 	for _, sl := range s.slots {
-		if sl.Retired || sl.Number <= s.Replicas || slices.ContainsFunc(sl.Tasks, func(t *task) bool { return t.version.numbered }) {
+		minds := func(t *task) bool { return t.version.numbered || hasAnonymous(t) }
+		if sl.Retired || sl.Number <= s.Replicas || slices.ContainsFunc(sl.Tasks, minds) || len(sl.kept(s.current)) > 0 {
 			continue
 		}
 		if next == nil {
@@ -170,18 +178,20 @@ func agentNumbers(s slotSet) func(*node) int {
 		used[sl.Number] = used[sl.Number] || !sl.Retired
 	}
 	reserved := map[int]bool{}
+	reserve := func(number int, vol *volume) {
+		reserved[number] = true
+		if n := s.core.cluster.home(vol); n != nil && !used[number] && (had[n] == 0 || number < had[n]) {
+			had[n] = number
+		}
+	}
 	for _, own := range s.current.own {
 		for name, vol := range s.core.volumes {
-			number := spec.SlotOf(own, name)
-			if number == 0 || vol.Agent == "" {
-				continue
-			}
-			reserved[number] = true
-			if n := s.core.cluster.home(vol); n != nil && !used[number] && (had[n] == 0 || number < had[n]) {
-				had[n] = number
+			if number := spec.SlotOf(own, name); number > 0 && vol.Agent != "" {
+				reserve(number, vol)
 			}
 		}
 	}
+	eachAnonymous(s.core, s.Project, s.Name, reserve)
 	return func(n *node) int {
 		number := had[n]
 		if number == 0 || used[number] {

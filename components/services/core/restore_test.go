@@ -61,13 +61,14 @@ func (w *world) adoptTasks() {
 		}))
 		d, ok := taskinfo.Describe(&v1.Task{
 			TaskId: info.TaskId, Name: info.Name, Labels: info.Labels, Container: info.Container, KillPolicy: info.KillPolicy,
+			Statuses: []*v1.TaskStatus{p.status()},
 		})
 		if !ok {
 			w.fatalf("%s is not recognized", p.name())
 		}
 		all = append(all, Found{
 			Task: p.Task, Agent: p.agent.id, Host: p.agent.host, Project: d.Project, Version: d.Version, Slot: d.Slot, Run: d.Run, Hash: d.Hash,
-			Stopping: p.killed, Spec: d.Service,
+			Stopping: p.killed, Spec: d.Service, Volumes: d.Volumes,
 			Size: sizing.Size{CPUMilli: int64(p.needs.Get("cpus")), MemMB: int64(p.Size.MemMB), MemLimitMB: int64(p.Size.MemLimitMB)},
 		})
 	}

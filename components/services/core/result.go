@@ -52,8 +52,7 @@ func (o oneOff) end(state v1.TaskState, message string) {
 	o.claimVolumes()
 	for _, v := range volumes {
 		if v.Project == "" && v.Agent == "" && len(v.users)+len(v.tasks) == 0 { // No agent has created it.
-			delete(c.volumes, v.Name)
-			c.store.put("volume/"+v.Name, nil)
+			forgetVolume(c, v)
 		}
 	}
 	for _, sl := range o.slots {

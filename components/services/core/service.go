@@ -8,6 +8,7 @@ import (
 	"time"
 
 	api "mezzo/api/services"
+	"mezzo/api/services/spec"
 	"mezzo/components/services/sizing"
 )
 
@@ -42,6 +43,7 @@ type service struct {
 	serviceRecord
 	core    *Core    // its owner
 	project *project // has it under Name
+	stem    string   // of the names of its anonymous volumes
 
 	current  *version   // the version with the number Current
 	versions []*version // sorted by number
@@ -105,6 +107,7 @@ func (c *Core) service(project, name string) *service {
 
 func (c *Core) newService(project, name string) *service {
 	s := &service{serviceRecord: serviceRecord{Project: project, Name: name}, core: c, project: c.project(project)}
+	s.stem = spec.AnonymousStem(project, name)
 	s.project.services[name] = s
 	return s
 }
@@ -187,7 +190,7 @@ func (s *service) settle() {
 		s.slotSet().fitToReplicas()
 	}
 	s.slotSet().sweep()
-	if len(s.current.own) > 0 {
+	if len(s.current.own)+len(anonymousOf(s)) > 0 {
 		s.claimVolumes()
 	}
 	if !s.Removed && !halted(s) && s.current.spec.Job == nil && s.settleSlots() {

@@ -118,7 +118,7 @@ func (t *task) lost() bool {
 	s, own := t.slot.service, t.version.spec
 	// A global job can't move, but its next run must not wait.
 	repeats := s.current.mayRunTwice || own.Global && own.Job != nil && !own.IsAtMostOnce() && !own.Task.HostPaths()
-	return repeats && s.OneOff == nil && len(t.version.volumes) == 0 && !t.atMostOnce()
+	return repeats && s.OneOff == nil && len(t.version.volumes) == 0 && t.Kept == "" && !t.atMostOnce()
 }
 
 // atMostOnce reports whether a version with which the task's slot may launch again forbids a second copy.
@@ -130,7 +130,7 @@ func (t *task) atMostOnce() bool {
 }
 
 // binding reports whether a lost task must be remembered until it is known to have ended, because no other may run beside it.
-func (t *task) binding() bool { return len(t.version.writes) > 0 || t.atMostOnce() }
+func (t *task) binding() bool { return len(t.version.writes) > 0 || t.Kept != "" || t.atMostOnce() }
 
 // giveUp forgets a lost task. The master kills it when its agent returns, or else the core does.
 func (t *task) giveUp() {
@@ -195,7 +195,7 @@ func spreadAgain(s *service) {
 		s.displaced = s.displaced || sl.Left != ""
 	}
 	// A move that stops first would take a working replica away.
-	if !due || s.current.spec.Update.Order == spec.StopFirst {
+	if !due || s.current.spec.Update.Order == spec.StopFirst || slices.ContainsFunc(liveTasks(s), hasAnonymous) {
 		return
 	}
 	if tasks, receivers := s.unbalanced(); len(tasks) > 0 {
@@ -228,7 +228,7 @@ func noteRunTwice(p *proposal, specs []spec.Service) {
 	for i := range specs {
 		s := &specs[i]
 		repeats := s.Job == nil || s.Job.Retries > 0 || s.Job.Schedule != ""
-		if started[s.Name] && repeats && s.AtMostOnce == nil && s.MayRunTwice() {
+		if started[s.Name] && repeats && s.AtMostOnce == nil && s.MayRunTwice() && !hasKept(p, s) {
 			names = append(names, s.Name)
 		}
 	}

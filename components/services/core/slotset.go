@@ -115,7 +115,7 @@ func (s slotSet) sweep() {
 }
 
 // surplus returns the n slots to give up: first those that serve least, then those in the most crowded places.
-// If the tasks depend on their numbers, the highest ones go.
+// If the tasks depend on their numbers, as anonymous volumes do, the highest ones go.
 func (s slotSet) surplus(n int) map[*slot]bool {
 	type entry struct {
 		slot               *slot
@@ -150,7 +150,7 @@ func (s slotSet) surplus(n int) map[*slot]bool {
 		}
 	}
 	slices.SortFunc(entries, func(a, b entry) int {
-		if s.current.numbered {
+		if s.current.numbered || s.current.spec.KeepsVolumes() && len(anonymousOf(s.service)) > 0 {
 			return cmp.Compare(b.slot.Number, a.slot.Number)
 		}
 		return cmp.Or(cmp.Compare(a.worth, b.worth), cmp.Compare(b.zone, a.zone), cmp.Compare(b.slot.Number, a.slot.Number))

@@ -151,6 +151,7 @@ func (l loader) restoreRecord(kind string, path []string, data []byte) error {
 	case "volume":
 		v := newVolume(strings.Join(path, "/"), "")
 		c.volumes[v.Name] = v
+		c.anonymous.add(v.Name)
 		return json.Unmarshal(data, v)
 	}
 	if len(path) < 2 {

@@ -86,6 +86,7 @@ func (c *Core) proposeSubmission(sub api.Submission) *proposal {
 	noteRunTwice(p, specs)
 	noteStarts(p)
 	skipDependencies(p, sub.Only)
+	noteAnonymous(p, specs)
 	return p
 }
 
@@ -279,6 +280,7 @@ func (p *proposal) checkService(next *spec.Service, s *service) {
 		}
 	}
 	warnOfWriters(p, next)
+	checkAnonymous(p, next, s)
 	checkHome(p, next, forSlot(next.Task.Volumes(), 0))
 	if len(ownVolumes(next)) > 0 && !next.Global { // A global service leaves the agents that fail a constraint.
 		for number := 1; number <= next.MostNumbers(); number++ {

@@ -33,6 +33,9 @@ type taskRecord struct {
 	Address string       `json:"address,omitempty"`
 	// NotListening is the value of the label labels.NotListening in its agent's latest status.
 	NotListening string `json:"not_listening,omitempty"`
+	// Kept has the names of its anonymous volumes that have data, with spaces between them. Unwritten is set if it has others.
+	Kept      string `json:"kept,omitempty"`
+	Unwritten bool   `json:"unwritten,omitempty"`
 
 	Launched time.Time `json:"launched"`
 	Running  time.Time `json:"running,omitzero"` // when it was first seen running
@@ -153,6 +156,9 @@ func (c *Core) update(status *v1.TaskStatus) {
 	if t != nil && isLive(status.GetState()) && isNotice {
 		t.expectEnd()
 		return
+	}
+	if t != nil {
+		noteVolumes(t, status)
 	}
 	if t != nil && t.ByTag {
 		noteImage(t, status)

@@ -58,6 +58,11 @@ func (s status) show() api.Service {
 	if out.Message == "" && (r.Paused || out.State == api.Failed) {
 		out.Message = r.Message
 	}
+	var pinned string
+	out.AnonymousVolumes, pinned = showAnonymous(s.service)
+	if out.State == api.Healthy {
+		out.Message = cmp.Or(out.Message, pinned)
+	}
 	if v.spec.Global || v.spec.Job != nil {
 		out.Desired = s.census.slots
 	}

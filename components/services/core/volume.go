@@ -26,6 +26,8 @@ type volume struct {
 	Copies []string `json:"copies,omitempty"`
 	// Unclaimed is set while Project is only a guess from the name, because no service has mounted the volume.
 	Unclaimed bool `json:"unclaimed,omitempty"`
+	// Target is the mount point of an anonymous volume, once a task of its replica has reported it.
+	Target string `json:"target,omitempty"`
 
 	users map[*service]bool // the services whose current version mounts it
 	tasks map[*task]bool    // the tasks that mount it
@@ -54,6 +56,7 @@ func (c *Core) volume(name, project string) *volume {
 	if c.volumes[name] == nil {
 		c.volumes[name] = newVolume(name, project)
 		c.volumes[name].Created = c.now
+		c.anonymous.add(name)
 		c.saveVolume(c.volumes[name])
 	}
 	return c.volumes[name]
@@ -69,12 +72,30 @@ func VolumeExists(c *Core) func(name string) bool {
 
 func (c *Core) saveVolume(v *volume) { c.store.put("volume/"+v.Name, v) }
 
+// forgetVolume deletes the record of a volume that no task mounts.
+func forgetVolume(c *Core, v *volume) {
+	delete(c.volumes, v.Name)
+	c.anonymous.remove(v.Name)
+	c.store.put("volume/"+v.Name, nil)
+	for _, s := range sortedServices(v.users) { // Only an anonymous volume has users. Its replica can start elsewhere now.
+		s.claimVolumes()
+		for _, sl := range s.slots {
+			sl.retry()
+		}
+		s.unsettle()
+		c.stale = true
+	}
+}
+
 func (v *volume) standIn() bool { return strings.Contains(v.Name, "/") }
 
 // title returns the subject of a sentence about the volume.
 func (v *volume) title() string {
 	if v.standIn() {
 		return "the data in the host's paths"
+	}
+	if v.Target != "" {
+		return fmt.Sprintf("volume %s (%s)", v.Name, v.Target)
 	}
 	return "volume " + v.Name
 }

@@ -33,6 +33,7 @@ import (
 //	hog     needs 6000 MiB          huge    takes an hour to pull
 //	slow    passes its check after 40 s  glacial passes it after 15 min
 //	fussy   exits with 1 after 2 s with less than 200 MiB
+//	vol     has a VOLUME; see anonymous_test.go
 //	tag     is in the registry, and runs as the image that was pushed there; see image_test.go
 type world struct {
 	t        testing.TB
@@ -98,6 +99,8 @@ type process struct {
 	state           v1.TaskState
 	healthy, killed bool
 	resized         bool
+	written         bool   // its VOLUME has data
+	mounted         bool   // it has started with a VOLUME that it keeps
 	digest          string // of the image "tag", once its agent has that
 	usedMB          uint64
 	waiting         *Resize // the agent repeats it once the task uses less
@@ -226,6 +229,7 @@ func (p *process) status() *v1.TaskStatus {
 		s.Labels = sizeLabel(p.Size)
 	}
 	p.describeImage(s)
+	p.describeVolume(s)
 	return s
 }
 
@@ -251,6 +255,7 @@ func (w *world) end(p *process, state v1.TaskState, reason v1.TaskStatus_Reason,
 		w.logf("end    %s: %s", p.name(), message)
 	}
 	p.describeImage(s)
+	p.describeVolume(s)
 	if state == v1.TaskState_TASK_FINISHED && p.Run != 0 {
 		w.finished[fmt.Sprint(p.Spec.Name, " ", p.Version, p.Run, p.Slot)]++
 	}
@@ -328,6 +333,9 @@ func (w *world) start(p *process) {
 		if w.created[name] > 1 {
 			w.fatalf("%s starts with an empty volume", p.name())
 		}
+	}
+	if image == "vol" && !w.mountAnonymous(p) {
+		return
 	}
 	p.state = v1.TaskState_TASK_RUNNING
 	p.healthy = p.Spec.Task.Health == nil

@@ -19,6 +19,7 @@ import (
 	"mezzo/access"
 	"mezzo/api/errs"
 	"mezzo/api/grant"
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/secrets"
 	"mezzo/api/teams"
@@ -51,7 +52,7 @@ func NewHolder(team string, t *v1.TaskInfo, g *grant.Grant) Holder {
 			add(access.TagInput, "")
 		}
 	}
-	for _, m := range mounts(t.GetContainer()) {
+	for _, m := range append(mounts(t.GetContainer()), anonymous(t)...) {
 		add(access.VolumeInput, m.Name)
 		if !m.ReadOnly {
 			h.writes = append(h.writes, m.Name)
@@ -77,6 +78,23 @@ func mounts(c *v1.ContainerInfo) (all []dockerrun.Volume) {
 		all[i].ReadOnly = all[i].ReadOnly && !seeds // a bundle can fill a volume that is mounted read-only
 	}
 	return slices.DeleteFunc(all, func(v dockerrun.Volume) bool { return v.Name == "" || strings.HasPrefix(v.Name, "/") })
+}
+
+// anonymous returns a volume that stands for all anonymous volumes of a task's service, if the task keeps them.
+func anonymous(t *v1.TaskInfo) []dockerrun.Volume {
+	if prefix := labels.Value(t.GetLabels(), labels.KeepVolumes); prefix != "" {
+		return []dockerrun.Volume{{Name: prefix + "*"}}
+	}
+	return nil
+}
+
+// WrittenBy is like Written, with the anonymous volumes of a service's task.
+func WrittenBy(t *v1.TaskInfo, exists func(volume string) bool) []string {
+	names := Written(t.GetContainer(), exists)
+	for _, v := range anonymous(t) {
+		names = append(names, v.Name)
+	}
+	return names
 }
 
 // HasVolumes reports whether a container mounts a named volume. c may be nil.

@@ -20,6 +20,9 @@ func Shown(volume string) string {
 
 // listedAs returns the keys under which an Index lists the holders of a volume.
 func listedAs(volume string) []string {
+	if stem, replica := spec.AnonymousOwner(volume); replica > 0 {
+		return []string{"anonymous " + stem}
+	}
 	keys := []string{volume, "any " + shape(volume)}
 	if Shown(volume) != volume {
 		keys = append(keys, "each "+shape(volume))
@@ -29,6 +32,9 @@ func listedAs(volume string) []string {
 
 // foundAs returns the keys under which an Index has the holders that may mount a volume.
 func foundAs(volume string) []string {
+	if stem, replica := spec.AnonymousOwner(volume); replica > 0 { // The anonymous volumes of a service count as one.
+		return []string{"anonymous " + stem}
+	}
 	if Shown(volume) != volume {
 		return []string{"any " + shape(volume)}
 	}

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"mezzo/access"
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/services/spec"
 )
@@ -23,6 +24,18 @@ func TestVolumesOfReplicas(t *testing.T) {
 		uses := len(x.Using(access.VolumeInput, spec.ForSlot(names[1], AnySlot))) > 0
 		if reaches := len(x.Reached(new(mounting(names[1])))) > 1; uses != want || reaches != want {
 			t.Errorf("%q: used %t, reached %t; want %t", names, uses, reaches, want)
+		}
+	}
+}
+
+// TestAnonymousVolumes checks that a task which mounts a replica's anonymous volume by its name controls that replica.
+func TestAnonymousVolumes(t *testing.T) {
+	keep := &v1.Label{Key: new(labels.KeepVolumes), Value: new(spec.AnonymousPrefix("shop", "db", AnySlot))}
+	x := NewIndex([]Holder{NewHolder("team", &v1.TaskInfo{Labels: &v1.Labels{Labels: []*v1.Label{keep}}}, nil)})
+	for service, want := range map[string]int{"db": 1, "web": 0} {
+		name := spec.AnonymousName(spec.AnonymousPrefix("shop", service, 2), "/data")
+		if got := len(x.Using(access.VolumeInput, name)); got != want {
+			t.Errorf("%s has %d holders, want %d", name, got, want)
 		}
 	}
 }

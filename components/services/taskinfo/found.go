@@ -22,6 +22,8 @@ type Description struct {
 	Hash    string // the value of LabelSpec
 	// Service has the name, the mode, the image, the labels, the volumes and the paths of the host, and defaults for the rest.
 	Service *spec.Service
+	// Volumes are the anonymous volumes that the task keeps, as of its latest status.
+	Volumes []labels.Volume
 }
 
 // plainName matches the names of projects and services, and hashes. It keeps other texts out of the names of records.
@@ -49,6 +51,12 @@ func Describe(t *v1.Task) (d Description, ok bool) {
 	d.Project, s.Name, _ = strings.Cut(t.GetName(), "/")
 	if s.Global = own[LabelGlobal] != ""; s.Global {
 		s.Replicas = 0
+	}
+	s.Task.DisposableVolumes = own[labels.KeepVolumes] == "" && d.Run == 0 && own[labels.OneOff] == ""
+	for _, status := range t.GetStatuses() {
+		if all := labels.VolumesOf(status.GetLabels()); all != nil {
+			d.Volumes = all
+		}
 	}
 	oneOff := own[labels.OneOff] != ""
 	if oneOff {

@@ -21,6 +21,7 @@ func BuildPull(l Launch) (*v1.TaskInfo, error) {
 	t := &l.Service.Task
 	l.Service = &spec.Service{Name: l.Service.Name, Task: spec.Task{
 		Image: t.Image, Entrypoint: []string{pullCommand}, NetworkMode: spec.NoNetwork, Health: &spec.Health{Disabled: true},
+		DisposableVolumes: true,
 		// The owner may not be allowed to run tasks as the image's user.
 		Options: slices.DeleteFunc(slices.Clone(t.Options), func(o spec.Option) bool { return o.Key != "user" && o.Key != "u" }),
 	}}

@@ -83,7 +83,7 @@ func Build(l Launch) (*v1.TaskInfo, error) {
 	}
 	image, imageErr := imageName(t.Image)
 	volumes, volumesErr := l.volumes()
-	options := slices.Concat(healthOptions(t.Health, l.OneOff), temporaryOptions(t.Mounts), l.options())
+	options := slices.Concat(healthOptions(t.Health, l.OneOff), anonymousOptions(t.Mounts), l.options())
 	if len(t.Entrypoint) > 0 {
 		options = append(options, spec.Option{Key: "entrypoint", Value: t.Entrypoint[0]})
 	}
@@ -151,6 +151,7 @@ func (l *Launch) labels() *v1.Labels {
 	if l.Run != 0 {
 		add(LabelRun, strconv.FormatUint(l.Run, 10))
 	}
+	l.labelAnonymous(add)
 	if l.Service.Global {
 		add(LabelGlobal, "true")
 	}

@@ -71,7 +71,7 @@ func TestBuild(t *testing.T) {
 		{"uploads", `"image": {"name": "shop/web", "digest": "DIGEST"},
 			"mounts": [{"kind": "bundle", "bundle": "DIGEST", "subpath": "file", "target": "/f"}]`,
 			[]string{`image:"upload://shop/web@DIGEST"`, `name:"bundle://DIGEST/file"`, "mode:RO"}, nil},
-		{"a target that poses as an option", `"mounts": [{"kind": "temporary", "target": "/a,source=/etc"}]`,
+		{"a target that poses as an option", `"mounts": [{"kind": "anonymous", "target": "/a,source=/etc"}]`,
 			[]string{`value:"type=volume,\"target=/a,source=/etc\""`}, nil},
 		{"secrets", `"image": {"name": "x", "pull_secret": "login"}, "env": [{"name": "A", "secret": {"name": "s", "key": "A"}}]`,
 			[]string{`reference:{name:"login"}`, `reference:{name:"s" key:"A"}`}, nil},

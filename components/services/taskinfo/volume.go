@@ -7,13 +7,14 @@ import (
 	"slices"
 	"strings"
 
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/services/spec"
 	"mezzo/api/uploads"
 	"mezzo/containerizer/dockerrun"
 )
 
-// volumes returns the task's mounts and secret files. Temporary directories are options of docker run instead.
+// volumes returns the task's mounts and secret files. Anonymous volumes are options of docker run instead.
 func (l *Launch) volumes() (all []*v1.Volume, err error) {
 	for _, m := range l.Service.Task.Mounts {
 		v := &v1.Volume{ContainerPath: &m.Target, Mode: v1.Volume_RW.Enum()}
@@ -29,7 +30,7 @@ func (l *Launch) volumes() (all []*v1.Volume, err error) {
 		case spec.HostMount:
 			v.HostPath = &m.Source
 			all = append(all, v)
-		case spec.BundleMount, spec.TemporaryMount:
+		case spec.BundleMount, spec.AnonymousMount:
 		}
 		if m.Bundle == "" {
 			continue
@@ -72,10 +73,28 @@ func (l *Launch) namedVolume(m spec.Mount) *v1.Volume_Source {
 	}
 }
 
-// temporaryOptions returns an anonymous volume for each temporary directory. The agent fills it from the image.
-func temporaryOptions(mounts []spec.Mount) (options []spec.Option) {
+// labelAnonymous adds the labels with which the agent keeps a replica's anonymous volumes.
+func (l *Launch) labelAnonymous(add func(key, value string)) {
+	if l.OneOff || !l.Service.KeepsVolumes() {
+		return
+	}
+	prefix := spec.AnonymousPrefix(l.Project, l.Service.Name, l.Slot)
+	add(labels.KeepVolumes, prefix)
+	var kept []string
+	for _, name := range l.Existing {
+		if rest, ok := strings.CutPrefix(name, prefix); ok {
+			kept = append(kept, rest)
+		}
+	}
+	if len(kept) > 0 {
+		add(labels.KeptVolumes, strings.Join(kept, " "))
+	}
+}
+
+// anonymousOptions returns the options for the anonymous volumes. The agent fills a new one from the image.
+func anonymousOptions(mounts []spec.Mount) (options []spec.Option) {
 	for _, m := range mounts {
-		if m.Kind != spec.TemporaryMount {
+		if m.Kind != spec.AnonymousMount {
 			continue
 		}
 		record := `type=volume,"target=` + strings.ReplaceAll(m.Target, `"`, `""`) + `"` // CSV, in which a path may have commas

@@ -1,0 +1,341 @@
+// Package anonymous keeps the anonymous volumes of a service's replica, with the VOLUMEs of its image, from one task to the next.
+//
+// Each is a named volume (see spec.AnonymousName). Many images declare a VOLUME that their program never uses, and such a
+// volume must not tie its replica to this agent. So a Keeper takes a fingerprint of each new volume just before the command
+// starts, and compares the volume with it while the task runs and after its end:
+//
+//	unchanged   the volume is removed with the task, so the next task gets a new copy of its own image's files
+//	written     the volume stays, and the scheduler pins the replica to this agent
+//
+// # Invariants
+//
+//  1. A Keeper removes a volume only if it has a record that the volume is new or unchanged. Without one, a volume has data.
+//  2. The record of a container is on disk before its command starts, and stays until Finish.
+//  3. Only one container has a volume at a time. The next one waits in Prepare.
+package anonymous
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"mezzo/agent/sandbox"
+	"mezzo/agent/workdir"
+	"mezzo/api/ids"
+	"mezzo/api/labels"
+	"mezzo/api/readable"
+	"mezzo/internal/atomicfile"
+	"mezzo/internal/pause"
+)
+
+const (
+	// checkInterval is the least time between two looks at a container's volumes. A volume with many files gets fewer
+	// looks, so that they take at most one part in checkShare of the time.
+	checkInterval = time.Second
+	checkShare    = 100
+	// waitInterval is how often a launch asks whether the container that has its volume is gone.
+	waitInterval = 250 * time.Millisecond
+	// sweepInterval is how often Run looks for the records of containers that are gone.
+	sweepInterval = time.Minute
+	// maxTargetBytes limits a mount point in a status.
+	maxTargetBytes = 100
+)
+
+// Config configures a Keeper.
+type Config struct {
+	WorkDir string
+	Log     *slog.Logger
+	// Gone reports whether a container is known to exist no longer, and not to be launched either.
+	Gone func(context.Context, ids.ContainerID) bool
+}
+
+// Keeper tracks the anonymous volumes of an agent's containers. Its methods may be called concurrently.
+type Keeper struct {
+	cfg Config
+
+	mu      sync.Mutex
+	records map[ids.ContainerID]*record
+	holders map[string]ids.ContainerID // by the directory of a volume; each has a record
+}
+
+// record has the volumes of one container. It is stored as JSON.
+type record struct {
+	mu       sync.Mutex // held while the volumes are examined or changed
+	finished bool
+	Volumes  []*volume `json:"volumes"`
+}
+
+type volume struct {
+	Dir    string `json:"dir"` // has the directory "data"; relative to workdir.NamedRoot
+	Target string `json:"target"`
+	// New is set until the command may have started. From then on, Unchanged is set until the volume was written to.
+	New       bool         `json:"new,omitempty"`
+	Unchanged *fingerprint `json:"unchanged,omitempty"`
+}
+
+func (v *volume) written() bool { return !v.New && v.Unchanged == nil }
+
+// New returns a Keeper with the records of the agent's earlier process. It ignores unreadable ones, so their volumes stay.
+func New(cfg Config) *Keeper {
+	k := &Keeper{cfg: cfg, records: map[ids.ContainerID]*record{}, holders: map[string]ids.ContainerID{}}
+	files, _ := os.ReadDir(k.path(recordsDir)) // it is missing until the first volume
+	for _, f := range files {
+		name, isRecord := strings.CutSuffix(f.Name(), ".json")
+		if !isRecord {
+			continue
+		}
+		r, id := &record{}, ids.ContainerID(name)
+		data, err := os.ReadFile(k.file(id))
+		if err = errors.Join(err, json.Unmarshal(data, r)); err != nil {
+			cfg.Log.Warn("can't read the record of a container's anonymous volumes; they stay", "container_id", id, "err", err)
+			continue
+		}
+		k.records[id] = r
+		for _, v := range r.Volumes {
+			k.holders[v.Dir] = id
+		}
+	}
+	return k
+}
+
+// recordsDir is the directory of the records, in workdir.NamedRoot.
+const recordsDir = "anonymous"
+
+func (k *Keeper) path(parts ...string) string {
+	return filepath.Join(workdir.NamedRoot(k.cfg.WorkDir), filepath.Join(parts...))
+}
+
+func (k *Keeper) file(id ids.ContainerID) string { return k.path(recordsDir, string(id)+".json") }
+
+func (k *Keeper) save(id ids.ContainerID, r *record) error {
+	data, err := json.Marshal(r)
+	if err == nil {
+		err = os.MkdirAll(k.path(recordsDir), 0o700)
+	}
+	if err == nil {
+		err = atomicfile.Write(k.file(id), data, 0o600)
+	}
+	if err != nil {
+		return fmt.Errorf("record the anonymous volumes: %w", err)
+	}
+	return nil
+}
+
+// lock returns the locked record of a container, or nil if it has none.
+func (k *Keeper) lock(id ids.ContainerID) *record {
+	k.mu.Lock()
+	r := k.records[id]
+	k.mu.Unlock()
+	if r == nil {
+		return nil
+	}
+	r.mu.Lock()
+	if r.finished {
+		r.mu.Unlock()
+		return nil
+	}
+	return r
+}
+
+// Request describes one volume of a container that is being launched.
+type Request struct {
+	Dir    string // the volume's directory, below workdir.NamedRoot
+	Target string // its mount point
+	// Create makes Dir exist, or fails if the volume must exist and doesn't. Prepare calls it once no other container has the volume.
+	Create func() error
+	// Waiting is called repeatedly while another container has the volume.
+	Waiting func()
+}
+
+// Prepare gives a volume to a container whose command has not started. It may be repeated. Whatever its result, the caller
+// must call Finish later.
+func (k *Keeper) Prepare(ctx context.Context, id ids.ContainerID, req Request) error {
+	dir, err := filepath.Rel(k.path(), req.Dir)
+	if err != nil {
+		return err
+	}
+	r, err := k.acquire(ctx, id, dir, req.Waiting)
+	if err != nil {
+		return err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if err := req.Create(); err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(r.Volumes, func(v *volume) bool { return v.Dir == dir }) {
+		_, err := os.Lstat(k.path(dir, "data"))
+		r.Volumes = append(r.Volumes, &volume{Dir: dir, Target: req.Target, New: errors.Is(err, fs.ErrNotExist)})
+	}
+	return k.save(id, r)
+}
+
+// acquire makes a container the holder of a volume, and returns its record.
+func (k *Keeper) acquire(ctx context.Context, id ids.ContainerID, dir string, waiting func()) (*record, error) {
+	for {
+		k.mu.Lock()
+		holder, held := k.holders[dir]
+		if !held || holder == id {
+			defer k.mu.Unlock()
+			if k.records[id] == nil {
+				k.records[id] = &record{}
+			}
+			k.holders[dir] = id
+			return k.records[id], nil
+		}
+		k.mu.Unlock()
+		if k.cfg.Gone(ctx, holder) && k.Finish(ctx, holder) != nil {
+			continue
+		}
+		waiting()
+		if err := pause.For(ctx, waitInterval); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// Starting takes the fingerprints of a container's new volumes. Call it when they have their first files and mount points,
+// just before the command starts.
+func (k *Keeper) Starting(ctx context.Context, id ids.ContainerID) error {
+	r := k.lock(id)
+	if r == nil {
+		return nil
+	}
+	defer r.mu.Unlock()
+	for _, v := range r.Volumes {
+		if v.written() {
+			continue
+		}
+		f, err := fingerprintOf(ctx, k.path(v.Dir, "data"), unlimited)
+		if err != nil {
+			return fmt.Errorf("read the volume at %q: %w", v.Target, err)
+		}
+		v.New, v.Unchanged = false, &f
+	}
+	return k.save(id, r)
+}
+
+// Volumes returns what is known of a container's volumes, or nil if it has none.
+func (k *Keeper) Volumes(id ids.ContainerID) []labels.Volume {
+	r := k.lock(id)
+	if r == nil {
+		return nil
+	}
+	defer r.mu.Unlock()
+	return r.describe()
+}
+
+func (r *record) describe() []labels.Volume {
+	all := make([]labels.Volume, len(r.Volumes))
+	for i, v := range r.Volumes {
+		target := strings.ToValidUTF8(readable.Cut(v.Target, maxTargetBytes), "?")
+		all[i] = labels.Volume{Name: filepath.Base(v.Dir), Target: target, Written: v.written()}
+	}
+	return all
+}
+
+// check compares the volumes with their fingerprints. A volume that can't be read counts as written. After an error, which is
+// that of ctx, the check is incomplete. The caller holds r.mu.
+func (k *Keeper) check(ctx context.Context, id ids.ContainerID, r *record) error {
+	changed := false
+	for _, v := range r.Volumes {
+		if v.Unchanged == nil {
+			continue
+		}
+		now, err := fingerprintOf(ctx, k.path(v.Dir, "data"), v.Unchanged.Entries)
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if removed := err == nil && now.Entries == 0; !removed && (err != nil || now != *v.Unchanged) {
+			v.Unchanged = nil
+			changed = true
+		}
+	}
+	if !changed {
+		return nil
+	}
+	if err := k.save(id, r); err != nil { // The fingerprint on disk still shows the difference.
+		k.cfg.Log.Warn("can't record that an anonymous volume has data", "container_id", id, "err", err)
+	}
+	return nil
+}
+
+// Watch calls report with the volumes of a running container, and again when one of them has been written to. It returns when
+// all of them have, after Finish, or when ctx ends.
+func (k *Keeper) Watch(ctx context.Context, id ids.ContainerID, report func([]labels.Volume)) {
+	var reported []labels.Volume
+	for {
+		r := k.lock(id)
+		if r == nil {
+			return
+		}
+		began := time.Now()
+		err := k.check(ctx, id, r)
+		all, took := r.describe(), time.Since(began)
+		r.mu.Unlock()
+		if err == nil && !slices.Equal(all, reported) {
+			reported = all
+			report(all)
+		}
+		unchanged := slices.ContainsFunc(all, func(v labels.Volume) bool { return !v.Written })
+		if !unchanged || pause.For(ctx, max(checkInterval, checkShare*took)) != nil {
+			return
+		}
+	}
+}
+
+// Finish looks at the volumes of a container that no longer runs for the last time, and removes those without data. It returns
+// all of them. The result is nil if the container has no record, or if ctx has ended; the record then stays.
+func (k *Keeper) Finish(ctx context.Context, id ids.ContainerID) []labels.Volume {
+	r := k.lock(id)
+	if r == nil {
+		return nil
+	}
+	defer r.mu.Unlock()
+	if k.check(ctx, id, r) != nil {
+		return nil
+	}
+	var problems []error
+	for _, v := range r.Volumes {
+		if !v.written() {
+			problems = append(problems, sandbox.DeleteNamed(k.cfg.WorkDir, k.path(v.Dir)))
+		}
+	}
+	// A record that a power loss brings back could remove the volume of a later container.
+	if err := os.Remove(k.file(id)); !errors.Is(err, fs.ErrNotExist) {
+		problems = append(problems, err, atomicfile.SyncDir(k.path(recordsDir)))
+	}
+	if err := errors.Join(problems...); err != nil {
+		k.cfg.Log.Warn("can't remove the unused anonymous volumes of a container", "container_id", id, "err", err)
+	}
+	r.finished = true
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	delete(k.records, id)
+	maps.DeleteFunc(k.holders, func(_ string, holder ids.ContainerID) bool { return holder == id })
+	return r.describe()
+}
+
+// Run finishes the containers that have gone without a call of Finish, as in a reboot, until ctx ends.
+func (k *Keeper) Run(ctx context.Context) {
+	for wait := checkInterval; pause.For(ctx, wait) == nil; wait = min(2*wait, sweepInterval) {
+		k.mu.Lock()
+		all := slices.Collect(maps.Keys(k.records))
+		k.mu.Unlock()
+		for _, id := range all {
+			if k.cfg.Gone(ctx, id) {
+				k.Finish(ctx, id)
+			}
+		}
+	}
+}
