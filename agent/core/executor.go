@@ -221,10 +221,12 @@ func (c *Core) stepExecutor(x *executor, kind task.ExecutorKind, grace time.Dura
 
 // loseTasks ends all tasks of an executor that has ended.
 func (c *Core) loseTasks(x *executor, end task.End) {
-	for _, e := range slices.Clone(x.tasks) {
+	tasks := x.tasks
+	x.tasks = nil // or detachIfDone would copy the list for each task
+	for _, e := range tasks {
 		c.stepTask(e, task.Lost{End: end})
-		c.maybeRetire(e) // usually done at the acknowledgement, but none comes if the framework was shut down
 	}
+	c.maybeRetire(tasks...) // usually done at the acknowledgement, but none comes if the framework was shut down
 }
 
 // The following methods describe the executor as a parent of nested containers, and handle the

@@ -105,21 +105,28 @@ func (f *framework) hasOtherPrincipal(info *v1.FrameworkInfo) bool {
 	return f.info.GetPrincipal() != "" && f.info.GetPrincipal() != info.GetPrincipal()
 }
 
-// maybeRetire moves a task from the live to the completed tasks if canRetire allows it. It is
-// idempotent.
-func (c *Core) maybeRetire(e *taskEntry) {
-	f := e.framework
-	c.detachIfDone(e)                               // an ended task leaves its executor without waiting for acknowledgements
-	alreadyRetired := c.taskIn(e.container.id) != e // taskIn finds only live tasks
-	if !e.canRetire() || alreadyRetired {
+// maybeRetire moves tasks of one framework from the live to the completed tasks if canRetire allows it. It is
+// idempotent. It copies the lists of live tasks, so pass many tasks in one call.
+func (c *Core) maybeRetire(tasks ...*taskEntry) {
+	retired := map[*taskEntry]bool{}
+	for _, e := range tasks {
+		c.detachIfDone(e)                               // an ended task leaves its executor without waiting for acknowledgements
+		alreadyRetired := c.taskIn(e.container.id) != e // taskIn finds only live tasks
+		if !e.canRetire() || alreadyRetired {
+			continue
+		}
+		retired[e] = true
+		delete(c.containers, e.container.id)
+		e.completedAt, e.secrets = c.now, nil
+		c.markUnsaved(e)
+		c.addCompleted(e)
+	}
+	if len(retired) == 0 {
 		return
 	}
-	c.live = without(c.live, e)
-	f.tasks = without(f.tasks, e)
-	delete(c.containers, e.container.id)
-	e.completedAt, e.secrets = c.now, nil
-	c.markUnsaved(e)
-	c.addCompleted(e)
+	f, isRetired := tasks[0].framework, func(e *taskEntry) bool { return retired[e] }
+	c.live = slices.DeleteFunc(slices.Clone(c.live), isRetired) // copies, for the same reason as in without
+	f.tasks = slices.DeleteFunc(slices.Clone(f.tasks), isRetired)
 	c.completeIfIdle(f)
 }
 

@@ -188,17 +188,16 @@ func (c *Core) shutdownFramework(id ids.FrameworkID) {
 			Reason: v1.TaskStatus_REASON_FRAMEWORK_REMOVED.Enum(), Message: "The framework was removed",
 		})
 	}
-	for _, e := range slices.Clone(f.tasks) {
+	for _, e := range f.tasks {
 		if e.executor != nil { // it ends with its executor, above
-			c.maybeRetire(e)
 			continue
 		}
 		c.stepTask(e, c.shutdownKill(e, task.End{
 			Reason:  v1.TaskStatus_REASON_FRAMEWORK_REMOVED.Enum(),
 			Message: "The framework was removed",
 		}))
-		c.maybeRetire(e)
 	}
+	c.maybeRetire(f.tasks...)
 }
 
 // shutdownKill returns a Kill event with the task's grace period, capped at Config.ShutdownGrace.
