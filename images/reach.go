@@ -34,7 +34,7 @@ const (
 // registry can name any URL as its source of tokens. It then receives the token that the agent finds there.
 //
 // The registry in the image's name may be on the agent's machine without a rule. The tenant can't choose the paths of those
-// requests. The pull may then go on to other paths at the same port, unless the name has also led to another machine.
+// requests. The pull may then go on to other paths at the same address and port, unless the name has also led elsewhere.
 //
 // A fence is safe for concurrent use.
 type fence struct {
@@ -43,9 +43,10 @@ type fence struct {
 	proxy        func(*http.Request) (*url.URL, error) // as in http.Transport
 
 	mu        sync.Mutex
-	ownPorts  map[uint16]bool // of the registry and its mirrors on this machine
-	elsewhere bool            // the registry's name has led to another machine
-	refusal   error           // the first
+	ownPorts  map[uint16]bool       // of the registry and its mirrors on this machine
+	answered  map[uint16]netip.Addr // by port, the address of the last connection to this machine
+	elsewhere bool                  // the registry's name has led to another machine, or a port to two addresses
+	refusal   error                 // the first
 }
 
 type reachKey struct{}
@@ -58,7 +59,10 @@ func withReach(ctx context.Context, rules reach.Rules) context.Context {
 // newFence returns the fence for one pull in a context from withReach.
 func newFence(ctx context.Context, clusterRange func() netip.Prefix) *fence {
 	rules, _ := ctx.Value(reachKey{}).(reach.Rules)
-	return &fence{rules: rules, clusterRange: clusterRange, proxy: http.ProxyFromEnvironment, ownPorts: make(map[uint16]bool)}
+	return &fence{
+		rules: rules, clusterRange: clusterRange, proxy: http.ProxyFromEnvironment,
+		ownPorts: make(map[uint16]bool), answered: make(map[uint16]netip.Addr),
+	}
 }
 
 // refused returns why a request was refused, or nil. The error's class is errs.Invalid.
@@ -92,11 +96,26 @@ func (f *fence) roundTrip(base http.RoundTripper, req *http.Request, chosen orig
 			}
 		},
 		GotConn: func(got httptrace.GotConnInfo) { // the attempt to connect may have gone on
+			f.connected(got.Conn.RemoteAddr().String())
 			if refuses(got.Conn.RemoteAddr().String()) {
 				_ = got.Conn.Close() // nothing was written
 			}
 		},
 	})))
+}
+
+// connected notes the address of a connection. One port of this machine can have a server at each address: a tenant's
+// registry at 127.0.0.2, and the machine's own at 127.0.0.1. Mere attempts don't count, because localhost has two addresses.
+func (f *fence) connected(address string) {
+	to, _ := netip.ParseAddrPort(address)
+	if isOwn, _ := localaddr.Is(to.Addr().WithZone("").Unmap()); !isOwn { // check reports an error
+		return
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	last, known := f.answered[to.Port()]
+	f.elsewhere = f.elsewhere || known && last != to.Addr()
+	f.answered[to.Port()] = to.Addr()
 }
 
 // checkName checks a URL that a proxy will connect to. It accepts a name that this machine can't resolve.

@@ -1,14 +1,17 @@
 package images
 
 import (
+	"errors"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
 	"net/url"
 	"strings"
 	"testing"
+	"time"
 
 	"mezzo/api/network/reach"
+	"mezzo/internal/liveness"
 )
 
 // Each history lists the connections of one pull. Only the last one may be refused.
@@ -52,6 +55,37 @@ func TestFence(t *testing.T) {
 		}
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s with %+v: got %v, want %q", c.history, c.rules, err, c.want)
+		}
+	}
+}
+
+// A tenant can publish its registry at one address of the machine, while a local server has the same port at another.
+func TestFenceTellsOwnAddressesApart(t *testing.T) {
+	t.Parallel()
+	local := httptest.NewServer(http.NotFoundHandler())
+	defer local.Close()
+	listener, err := liveness.Listen(t.Context(), strings.Replace(local.Listener.Addr().String(), "127.0.0.1", "127.0.0.2", 1))
+	if err != nil {
+		t.Skip(err)
+	}
+	registry := &httptest.Server{Listener: listener, Config: &http.Server{Handler: http.NotFoundHandler(), ReadHeaderTimeout: time.Minute}}
+	registry.Start()
+	defer registry.Close()
+	for _, last := range []origin{byRegistry, byTenant} { // the registry's name may change its address
+		f := newFence(t.Context(), nil)
+		get := func(target string, chosen origin) error {
+			req, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, target, nil)
+			resp, err := f.roundTrip(&http.Transport{DisableKeepAlives: true}, req, chosen)
+			if err == nil {
+				_ = resp.Body.Close()
+			}
+			return err
+		}
+		if err := errors.Join(get(registry.URL, byTenant), get(registry.URL, byRegistry)); err != nil {
+			t.Fatal(err)
+		}
+		if get(local.URL, last) == nil || f.refused() == nil {
+			t.Errorf("origin %d: the pull has reached the local server", last)
 		}
 	}
 }
