@@ -15,7 +15,8 @@ func wantsForwarding(r *http.Request) bool {
 }
 
 // forward passes a request on to the leader. This master first checks the request's origin and its login, because only
-// it knows its own names and the client's address. The leader then decides what the caller may do.
+// it knows its own names and the client's address. The leader then decides what the caller may do. The request counts against
+// the limits of both masters.
 func (s *Server) forward(w http.ResponseWriter, r *http.Request, leader string) {
 	if r = s.deps.Guard.Enter(w, r, access.Path{Area: access.Public}); r == nil {
 		return
@@ -34,5 +35,5 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, leader string) 
 		r = r.Clone(r.Context())
 		r.Header.Set("Authorization", "Bearer "+text)
 	}
-	s.toLeader.Serve(w, r, leader)
+	s.limiter.charge(access.Public, func(w http.ResponseWriter, r *http.Request) { s.toLeader.Serve(w, r, leader) })(w, r)
 }

@@ -208,13 +208,16 @@ var followerPaths = map[string]bool{
 	"/files/browse": true, "/files/read": true, "/files/download": true, "/files/debug": true,
 	"/login": true, "/login/oidc": true, "/login/agent": true, "/whoami": true, "/access/password": true,
 	"/join": true, "/renew": true, // without a leader too: the machine that needs a certificate may be needed for a quorum
-	"": true, "/licenses.txt": true, web.SignOnPath: true, web.TicketPath: true,
+	"/licenses.txt": true, web.SignOnPath: true, web.TicketPath: true,
 }
 
 // followersServe reports whether a follower serves a request itself.
 func (s *Server) followersServe(method, path string) bool {
 	mounted, _, _ := httpserve.Find(s.onFollowers, path) // of the mounted route that serves path
-	return followerPaths[path] || mounted || strings.HasPrefix(path, "/assets/") || path == web.SessionPath && method != http.MethodDelete
+	// A handler also serves the paths below its own. A login there must not reach the leader with this master's address.
+	own, _, _ := httpserve.Find(followerPaths, path)
+	ofSession := strings.HasPrefix(path+"/", web.SessionPath+"/") && method != http.MethodDelete
+	return path == "" || own || mounted || ofSession || strings.HasPrefix(path, "/assets/")
 }
 
 // redirectIfFollower handles a request that only the leader can serve when this master is a
