@@ -169,8 +169,10 @@ func volumeFor(project string, s *spec.Service, replica int, m engine.Mount) (na
 		return "", fmt.Sprintf("%s, because it is a path of the agent; copy it there yourself", own.Source)
 	case own.Kind == spec.VolumeMount || own.Kind == spec.BundleMount || m.Type != "volume":
 		return "", ""
+	case !s.KeepsVolumes():
+		return "", fmt.Sprintf("the anonymous volume at %s of %s, because each of its tasks gets a new one", m.Destination, s.Name)
 	}
-	return "", fmt.Sprintf("the anonymous volume at %s of %s/%s.%d; name it in the file", m.Destination, project, s.Name, replica)
+	return spec.AnonymousName(spec.AnonymousPrefix(project, s.Name, replica), m.Destination), ""
 }
 
 // withoutExisting fails if the cluster has one of the volumes, unless skip allows leaving it out.

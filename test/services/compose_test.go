@@ -23,7 +23,7 @@ services:
   db:
     <<: *common
     command: [sh, -c, 'echo db one; echo db two >&2; exec httpd -f -h /data']
-    volumes: ["data:/data", "./pg:/pg", "./conf:/data/conf:ro"]
+    volumes: ["data:/data", "./pg:/pg", /anon, "./conf:/data/conf:ro"]
     healthcheck: {test: wget -qO- http://127.0.0.1/rows, start_period: 1m, start_interval: 200ms}
   app:
     <<: *common
@@ -118,6 +118,7 @@ func (u *terminal) runService() {
 }
 
 func (u *terminal) execAndLogs() {
+	u.expect("mezzo exec db cat /anon/rows", 0, "^12 rows\n$") // from Docker's anonymous volume
 	u.expect("script -qec 'mezzo exec db tty; mezzo run -q --no-deps app tty; mezzo exec -T db tty' /dev/null", 1,
 		`(?s)/dev/pts/.*/dev/pts/.*not a tty`)
 	u.expect("echo insert | mezzo exec db cat", 0, "^insert\n$")
