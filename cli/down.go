@@ -50,7 +50,7 @@ Volumes stay, and the next ` + "`mezzo up`" + ` finds their data. Only --volumes
 		if scope.Project == "" {
 			var place compose.Place
 			scope.Project, place = compose.Locate(ctx, load)
-			if err := checkOriginForDown(ctx, op, scope.Project, place, volumes); err != nil {
+			if err := checkOriginFor(ctx, op, "down", scope.Project, place, volumes); err != nil {
 				return err
 			}
 		}

@@ -58,9 +58,9 @@ func hasService(file *compose.Result, running services.Service) bool {
 		})
 }
 
-// checkOriginForDown fails if `mezzo down` got its project from the name of a directory that may have another application.
+// checkOriginFor fails if `mezzo down` or `stop` got its project from the name of a directory that may have another application.
 // A deletion of data needs certainty.
-func checkOriginForDown(ctx context.Context, op *operator, project string, place compose.Place, deletes bool) error {
+func checkOriginFor(ctx context.Context, op *operator, verb, project string, place compose.Place, deletes bool) error {
 	if place.Named || project == "" {
 		return nil
 	}
@@ -71,7 +71,7 @@ func checkOriginForDown(ctx context.Context, op *operator, project string, place
 	verdict, there := origin.Judge(origin.Of(ctx, place.Dir), list.Origins)
 	if verdict == origin.Other || verdict == origin.Unsure && deletes {
 		return fmt.Errorf("project %s comes from %s, not from this directory; nothing has changed. If you mean that project, name it: "+
-			"`mezzo down %[1]s`", project, oneLine(origin.Describe(there)))
+			"`mezzo %s %[1]s`", project, oneLine(origin.Describe(there)), verb)
 	}
 	return nil
 }
