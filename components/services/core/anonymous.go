@@ -54,7 +54,7 @@ func (x anonymousIndex) remove(name string) {
 }
 
 // anonymousOf returns the names of the anonymous volumes that have a record, by the number of the service's replica.
-func anonymousOf(s *service) map[int][]string { return s.core.anonymous[s.stem] }
+func anonymousOf(s *service) map[int][]string { return s.core.images.anonymous[s.stem] }
 
 // kept returns the anonymous volumes with data that a task of a version would get in the slot. The result must not be changed.
 func (sl *slot) kept(v *version) []string {
@@ -176,10 +176,10 @@ func stopIfPinned(t *task) {
 
 // eachAnonymous calls f for the anonymous volumes of a project's service that are on an agent, by replica.
 func eachAnonymous(c *Core, project, service string, f func(number int, v *volume)) {
-	if len(c.anonymous) == 0 {
+	if len(c.images.anonymous) == 0 {
 		return
 	}
-	byReplica := c.anonymous[spec.AnonymousStem(project, service)]
+	byReplica := c.images.anonymous[spec.AnonymousStem(project, service)]
 	for _, number := range sorted.Keys(byReplica) {
 		for _, name := range byReplica[number] {
 			if v := c.volumes[name]; v.Agent != "" {
@@ -292,5 +292,5 @@ func showAnonymous(s *service) (all []api.AnonymousVolume, text string) {
 
 // hasKept reports whether a replica of a submitted service has data in an anonymous volume.
 func hasKept(p *proposal, s *spec.Service) bool {
-	return s.KeepsVolumes() && len(p.core.anonymous[spec.AnonymousStem(p.plan.Project, s.Name)]) > 0
+	return s.KeepsVolumes() && len(p.core.images.anonymous[spec.AnonymousStem(p.plan.Project, s.Name)]) > 0
 }

@@ -54,10 +54,8 @@ type Core struct {
 	volumes  map[string]*volume      // by name
 	tasks    map[string]*task        // by ID: all tasks of all slots
 	pulls    map[string]*task        // by ID: the tasks of pulls
-	tags     tagTable                // the digests of the projects' images
+	images   imageTables             // what follows from the images of the projects
 	cluster  cluster                 // the agents, and the offers until the next Flush
-
-	anonymous anonymousIndex // the anonymous ones among volumes
 
 	subscribed time.Time // when the subscription began; zero while there is none
 	offering   bool      // the framework is not suppressed
@@ -96,8 +94,8 @@ func New(cfg Config, records map[string][]byte) (*Core, error) {
 		cfg: cfg, random: rand.New(rand.NewPCG(cfg.Seed, 0)),
 		oneOffs:  &project{services: map[string]*service{}},
 		projects: map[string]*project{}, volumes: map[string]*volume{}, tasks: map[string]*task{}, pulls: map[string]*task{},
-		tags:    tagTable{known: map[tagKey]*tag{}, scouts: map[tagKey]*task{}},
-		origins: map[string][]api.Origin{}, anonymous: anonymousIndex{},
+		images:  imageTables{tags: map[tagKey]*tag{}, scouts: map[tagKey]*task{}, anonymous: anonymousIndex{}},
+		origins: map[string][]api.Origin{},
 		cluster: cluster{
 			nodes: map[string]*node{}, strays: map[string]map[string]bool{}, abandoned: map[string]string{}, growing: map[*task]bool{},
 		},

@@ -44,24 +44,25 @@ func (k tagKey) record() string {
 	return fmt.Sprintf("tag/%s/%x", k.Project, sha256.Sum256([]byte(k.Name)))
 }
 
-// tagTable has the tags of all projects.
-type tagTable struct {
-	known  map[tagKey]*tag
-	scouts map[tagKey]*task // the task that finds out the digest; an entry may have ended
+// imageTables has what the core has learned about the images of all projects.
+type imageTables struct {
+	anonymous anonymousIndex // the anonymous ones among Core.volumes
+	tags      map[tagKey]*tag
+	scouts    map[tagKey]*task // the task that finds out the digest; an entry may have ended
 }
 
 // rememberTag records the digest of a project's tag. The masters know the tags of uploads themselves.
 func rememberTag(c *Core, k tagKey, digest string) {
-	if old := c.tags.known[k]; uploads.IsImage(k.Name) || old != nil && old.Digest == digest {
+	if old := c.images.tags[k]; uploads.IsImage(k.Name) || old != nil && old.Digest == digest {
 		return
 	}
-	c.tags.known[k] = &tag{k.Project, k.Name, digest, c.now}
-	c.store.put(k.record(), c.tags.known[k])
-	if len(c.tags.known) <= maxTags {
+	c.images.tags[k] = &tag{k.Project, k.Name, digest, c.now}
+	c.store.put(k.record(), c.images.tags[k])
+	if len(c.images.tags) <= maxTags {
 		return
 	}
-	oldest := c.tags.known[k]
-	for _, t := range c.tags.known {
+	oldest := c.images.tags[k]
+	for _, t := range c.images.tags {
 		if cmp.Or(t.Since.Compare(oldest.Since), cmp.Compare(t.Project, oldest.Project), cmp.Compare(t.Name, oldest.Name)) < 0 {
 			oldest = t
 		}
@@ -70,7 +71,7 @@ func rememberTag(c *Core, k tagKey, digest string) {
 }
 
 func forgetTag(c *Core, k tagKey) {
-	delete(c.tags.known, k)
+	delete(c.images.tags, k)
 	c.store.put(k.record(), nil)
 }
 
@@ -89,7 +90,7 @@ func takeDigests(p *proposal, specs []spec.Service) []string {
 	for i := range specs {
 		image := &specs[i].Task.Image
 		k, s := tagKey{project, image.Name}, c.service(project, specs[i].Name)
-		switch known := c.tags.known[k]; {
+		switch known := c.images.tags[k]; {
 		case !image.HasTag():
 		case image.Resolved != "":
 			digests[i] = image.Resolved
@@ -145,7 +146,7 @@ func scoutFor(s *service, v *version) *task {
 	if s.OneOff != nil || !v.unresolved() {
 		return nil
 	}
-	t := s.core.tags.scouts[tagKey{s.Project, v.spec.Task.Image.Name}]
+	t := s.core.images.scouts[tagKey{s.Project, v.spec.Task.Image.Name}]
 	if t == nil || t.Stopping || t.lost() || t.unknown() || !t.Launched.Add(scoutTime).After(s.core.now) {
 		return nil
 	}
@@ -165,15 +166,15 @@ func awaitsScout(s *service, v *version) bool {
 func noteLaunch(t *task) {
 	if s := t.slot.service; s.OneOff == nil && t.version.unresolved() {
 		t.ByTag = true
-		s.core.tags.scouts[tagKey{s.Project, t.version.spec.Task.Image.Name}] = t
+		s.core.images.scouts[tagKey{s.Project, t.version.spec.Task.Image.Name}] = t
 	}
 }
 
 // endScouting lets the tasks that wait for t go on.
 func endScouting(t *task) {
 	s := t.slot.service
-	if k := (tagKey{s.Project, t.version.spec.Task.Image.Name}); s.core.tags.scouts[k] == t {
-		delete(s.core.tags.scouts, k)
+	if k := (tagKey{s.Project, t.version.spec.Task.Image.Name}); s.core.images.scouts[k] == t {
+		delete(s.core.images.scouts, k)
 		for _, other := range s.project.sorted() {
 			if other.current.spec.Task.Image.Name == k.Name {
 				other.unsettle()
@@ -216,7 +217,7 @@ func noteImage(t *task, status *v1.TaskStatus) {
 // learnDigest gives a digest to the version from, and to the project's other versions in use that lack one for the same tag.
 func learnDigest(s *service, from *version, digest string) {
 	image := from.spec.Task.Image
-	if k := (tagKey{s.Project, image.Name}); s.core.tags.known[k] == nil || image.AlwaysPull {
+	if k := (tagKey{s.Project, image.Name}); s.core.images.tags[k] == nil || image.AlwaysPull {
 		rememberTag(s.core, k, digest)
 	}
 	for _, other := range s.project.sorted() {

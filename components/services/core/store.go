@@ -139,7 +139,7 @@ func (l loader) restoreRecord(kind string, path []string, data []byte) error {
 	case "tag":
 		t := &tag{}
 		err := json.Unmarshal(data, t)
-		c.tags.known[tagKey{t.Project, t.Name}] = t
+		c.images.tags[tagKey{t.Project, t.Name}] = t
 		return err
 	case "origin":
 		var origins []api.Origin
@@ -151,7 +151,7 @@ func (l loader) restoreRecord(kind string, path []string, data []byte) error {
 	case "volume":
 		v := newVolume(strings.Join(path, "/"), "")
 		c.volumes[v.Name] = v
-		c.anonymous.add(v.Name)
+		c.images.anonymous.add(v.Name)
 		return json.Unmarshal(data, v)
 	}
 	if len(path) < 2 {

@@ -56,7 +56,7 @@ func (c *Core) volume(name, project string) *volume {
 	if c.volumes[name] == nil {
 		c.volumes[name] = newVolume(name, project)
 		c.volumes[name].Created = c.now
-		c.anonymous.add(name)
+		c.images.anonymous.add(name)
 		c.saveVolume(c.volumes[name])
 	}
 	return c.volumes[name]
@@ -75,7 +75,7 @@ func (c *Core) saveVolume(v *volume) { c.store.put("volume/"+v.Name, v) }
 // forgetVolume deletes the record of a volume that no task mounts.
 func forgetVolume(c *Core, v *volume) {
 	delete(c.volumes, v.Name)
-	c.anonymous.remove(v.Name)
+	c.images.anonymous.remove(v.Name)
 	c.store.put("volume/"+v.Name, nil)
 	for _, s := range sortedServices(v.users) { // Only an anonymous volume has users. Its replica can start elsewhere now.
 		s.claimVolumes()
