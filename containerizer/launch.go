@@ -213,6 +213,9 @@ func (c *Containerizer) launchOn(ctx context.Context, s *Spec, base *launchBase)
 		return Launched{}, err
 	}
 	defer users.close()
+	if err := addDockerFiles(s, base, users); err != nil {
+		return Launched{}, err
+	}
 	if err := s.await(ctx, func() (err error) {
 		base.network, err = c.joinNetwork(ctx, s, users, c.hostIDs)
 		return err

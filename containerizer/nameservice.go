@@ -82,7 +82,8 @@ func hostsLines(s *Spec, hostname string, network *tasknet.Namespace) (lines []s
 		return lines, nil
 	}
 	short, _, _ := strings.Cut(hostname, ".")
-	names := "\t" + strings.Join(slices.Compact([]string{hostname, short}), " ")
+	full := strings.TrimSuffix(hostname+"."+s.Domain, ".")
+	names := "\t" + strings.Join(slices.Compact([]string{full, hostname, short}), " ")
 	if network == nil || len(network.Addresses()) == 0 {
 		return append(lines, "127.0.1.1"+names), nil // Debian's convention for a machine's own name
 	}

@@ -93,13 +93,11 @@ func (s snapshot) withDir(name string, use func(path string) error) error {
 	})
 }
 
-// seedVolumes fills the empty persistent and anonymous volumes with what they hide of the image. The
-// container's user must already own the new ones.
+// seedVolumes fills the empty volumes with what they hide of the image. The container's user must already own the new ones.
 func (c *Containerizer) seedVolumes(ctx context.Context, opened sources, root rootfs, acct account) error {
 	image, hasImage := root.(snapshot)
 	for _, f := range opened {
-		isAnonymous := f.CopyFromImage && !f.CreateSource
-		if !hasImage || f.ReadOnly || f.Seed != "" || !f.Persistent && !isAnonymous || within(f.Target, SandboxPath) {
+		if !hasImage || f.ReadOnly || f.Seed != "" || !f.Persistent && !f.CopyFromImage || within(f.Target, SandboxPath) {
 			continue
 		}
 		if err := c.seedVolume(ctx, f, image, acct); err != nil {
@@ -124,6 +122,13 @@ func (c *Containerizer) seedVolume(ctx context.Context, f source, image snapshot
 		return err
 	}
 	defer volume.Close()
+	if f.CreateSource {
+		// As in Docker, a named volume gets the files of the first image that has some, whichever container has created it.
+		if empty, err := seed.Empty(volume); err != nil || !empty {
+			return err
+		}
+		return image.withDir(f.Target, func(path string) error { return seed.FillUnlessEmpty(ctx, volume, path) })
+	}
 	if wanted, err := seed.Wanted(volume, acct.UID, acct.GID); err != nil || !wanted {
 		return err
 	}

@@ -60,7 +60,11 @@ func environ(s *Spec, c *ocispec.ImageConfig, home string) []string {
 	if s.TTY != nil {
 		defaults = append(defaults, "TERM="+defaultTerm)
 	}
-	for _, list := range [][]string{defaults, s.BaseEnv, c.Env, s.Env} {
+	ofImage := slices.DeleteFunc(slices.Clone(c.Env), func(kv string) bool {
+		key, _, _ := strings.Cut(kv, "=")
+		return slices.Contains(s.UnsetEnv, key)
+	})
+	for _, list := range [][]string{defaults, s.BaseEnv, ofImage, s.Env} {
 		for _, kv := range list {
 			key, _, ok := strings.Cut(kv, "=")
 			if !ok || key == "" || strings.ContainsRune(kv, 0) {

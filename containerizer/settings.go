@@ -31,9 +31,11 @@ type Settings struct {
 
 	Wrapper           []string `json:",omitempty"` // words put before the command line, including the image's ENTRYPOINT
 	DefaultWorkingDir string   `json:",omitempty"` // where the command starts if the image has no WORKDIR
+	UnsetEnv          []string `json:",omitempty"` // names of the image's variables that the container does not get
 
-	Hosts []string `json:",omitempty"` // lines added to /etc/hosts; the address may be HostGateway
-	DNS   DNS      `json:",omitzero"`  // overrides for the host's /etc/resolv.conf
+	Domain string   `json:",omitempty"` // follows the host name in /etc/hosts
+	Hosts  []string `json:",omitempty"` // lines added to /etc/hosts; the address may be HostGateway
+	DNS    DNS      `json:",omitzero"`  // overrides for the host's /etc/resolv.conf
 
 	// Each of these three lets root in the container take over the host. The caller decides which tasks may
 	// have them.

@@ -132,7 +132,7 @@ type Mount struct {
 
 	// CreateSource creates the source as a directory if it is missing. With CopyFromImage, the new
 	// directory is a copy of the image's directory at Target; otherwise it is empty and belongs to
-	// the container's user. CopyFromImage alone fills an existing source if that is empty.
+	// the container's user. CopyFromImage also fills an existing source if that is empty.
 	CreateSource  bool
 	CopyFromImage bool
 	// Anonymous lets Spec.Keeper choose the source, if there is one.

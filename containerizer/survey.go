@@ -20,6 +20,7 @@ import (
 type survey struct {
 	imagescan.Findings         // HighIDs also has those of /etc/passwd and /etc/group, and is not sorted
 	superuser          account // root, with the home and the groups that the image gives it
+	plainEtc           bool    // /etc is a directory of root with the mode 755
 }
 
 // maxSurveys is the capacity of surveys. When it is full, all entries are dropped.
@@ -71,6 +72,7 @@ func (s snapshot) survey(ctx context.Context) (survey, error) {
 		if found.Findings, err = imagescan.Scan(ctx, dir); err != nil {
 			return err
 		}
+		found.plainEtc = isPlainDir(dir + "etc")
 		passwd, group, err := readAccounts(dir)
 		if errors.Is(err, errs.Invalid) { // the runtime reads them too, and would wait forever on a FIFO
 			return err

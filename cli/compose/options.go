@@ -65,13 +65,14 @@ func (s *service) options() {
 	if in.ReadOnly {
 		s.option("read_only", "read-only", "true")
 	}
-	if in.Tty {
+	if in.Tty || in.StdinOpen {
 		s.option("tty", "tty", "true")
 	}
-	if in.StdinOpen && in.Tty {
+	if in.StdinOpen {
 		s.option("stdin_open", "interactive", "true")
-	} else if in.StdinOpen {
-		s.adapt("stdin_open", "no effect without `tty: true`")
+	}
+	if in.StdinOpen && !in.Tty {
+		s.adapt("stdin_open", "the input stays open through a terminal, as with `tty: true`")
 	}
 	for _, name := range sorted.Keys(in.Sysctls) {
 		s.option("sysctls", "sysctl", name+"="+in.Sysctls[name])

@@ -149,18 +149,12 @@ func hasLogin(text string) bool {
 
 // hostname translates hostname and domainname.
 func (s templater) hostname() {
-	key := "hostname"
+	const key = "hostname"
 	name, perTask := s.fill(key, key, s.in.Hostname)
 	if !perTask {
 		s.in.Hostname = name // It is a name of the service too.
 	}
-	if s.in.DomainName != "" {
-		key = "domainname"
-		if name == "" {
-			name = s.out.Name
-		}
-		name += "." + s.in.DomainName
-	}
+	s.option("domainname", "domainname", s.in.DomainName)
 	added := len(s.task.Options)
 	s.option(key, "hostname", spec.Identity{Slot: 1, Task: "task", Agent: "agent", Host: "host"}.Fill(name))
 	if len(s.task.Options) > added {

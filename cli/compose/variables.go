@@ -170,6 +170,12 @@ func (s *service) environment() {
 			add(name, fromFile, fromFile != "")
 		}
 	}
+	// As in Docker, a variable without any value removes that of the image.
+	for _, name := range sorted.Keys(explicit) {
+		if _, inFile := fromFiles[name]; explicit[name] == nil && !inFile {
+			s.option("environment", "unset-env", name)
+		}
+	}
 }
 
 // warnOfPasswords notes each password in texts, which belong to a key whose values can't be secrets.

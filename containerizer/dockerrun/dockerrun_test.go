@@ -86,6 +86,10 @@ func TestParse(t *testing.T) {
 		{"h=web", `"Hostname":"web"`, nil},
 		{"e=A=b=c", `"Env":["A=b=c"]`, nil},
 		{"env=A", "", errs.Invalid},
+		{"unset-env=A", `"UnsetEnv":["A"]`, nil},
+		{"unset-env=A=b", "", errs.Invalid},
+		{"domainname=example.org", `"Domain":"example.org"`, nil},
+		{"domainname=a\n192.0.2.1 b", "", errs.Invalid},
 		{"l=a=b", `"Labels":{"docker/a":"b"}`, nil},
 		{"label=" + strings.Repeat("x", 5000), "", errs.Invalid}, // longer than maxLabelBytes
 		{"net=a/b", "", errs.Invalid},

@@ -100,7 +100,7 @@ var table = []Option{
 		parse: parseDNSOption,
 	},
 	{Names: []string{"dns-search"}, Text: "sets a search domain instead of the host's; can be repeated; `.` for none", parse: parseDNSSearch},
-	{Names: []string{"domainname"}, Text: "use `hostname` with the full name"},
+	{Names: []string{"domainname"}, Text: "follows the host name in `/etc/hosts`, so that `hostname -f` prints both", parse: parseDomain},
 	{
 		Names: []string{"entrypoint"},
 		Text:  "runs this program instead of the image's entry point; with `command.shell`, instead of `/bin/sh`",
@@ -255,6 +255,7 @@ var table = []Option{
 		parse: parseUlimit,
 	},
 	{Names: []string{"umask"}, Text: "set it in the command"},
+	{Names: []string{"unset-env"}, Text: "only in mezzo: removes a variable of the image; can be repeated", parse: parseUnsetEnv},
 	{Names: []string{"use-api-socket"}, Text: "there is no docker daemon"},
 	{
 		Names: []string{"user", "u"},

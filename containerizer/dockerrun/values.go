@@ -290,6 +290,22 @@ func parseHostname(o *Options, value string) error {
 	return nil
 }
 
+func parseDomain(o *Options, value string) error {
+	if !isDNSName(value) {
+		return invalid("%.80q is not a domain name", value)
+	}
+	o.Domain = value
+	return nil
+}
+
+func parseUnsetEnv(o *Options, name string) error {
+	if name == "" || strings.Contains(name, "=") {
+		return invalid("%.40q is not the name of a variable", name)
+	}
+	o.UnsetEnv = append(o.UnsetEnv, name)
+	return nil
+}
+
 func parseEnv(o *Options, value string) error {
 	if name, _, ok := strings.Cut(value, "="); !ok || name == "" {
 		return invalid("%.40q is not NAME=value", value)

@@ -45,6 +45,14 @@ func Wanted(volume *os.Root, uid, gid uint32) (bool, error) {
 	if mode := st.Mode & 0o1777; st.Uid != uid || st.Gid != gid || mode != pristine.Mode && mode != pristine.ClosedMode {
 		return false, nil
 	}
+	return Empty(volume)
+}
+
+// Empty reports whether a volume has no files, or Fill was interrupted. The owner and the mode don't count.
+func Empty(volume *os.Root) (bool, error) {
+	if exists(volume, copying) || exists(volume, copied) {
+		return true, nil
+	}
 	dir, err := volume.Open(".")
 	if err != nil {
 		return false, err
@@ -87,6 +95,14 @@ func Fill(ctx context.Context, volume *os.Root, from string) error {
 		return err
 	}
 	return tenantfs.RemoveAllIn(volume, copied)
+}
+
+// FillUnlessEmpty is like Fill, but leaves the volume's owner and mode alone if the directory has no files.
+func FillUnlessEmpty(ctx context.Context, volume *os.Root, from string) error {
+	if entries, err := os.ReadDir(from); err != nil || len(entries) == 0 {
+		return err
+	}
+	return Fill(ctx, volume, from)
 }
 
 // stage performs steps 1 and 2, unless there is nothing to copy.
