@@ -167,6 +167,15 @@ test-long: deps build ## run what `make test-all` leaves out: Spark, 200 contain
 	  MEZZO_TEST_CONTAINERD=$$containerd2 $(GOTEST) ./containerizer/... ./images/... ) | $(REPORT)
 	$(MAKE) e2e NODES=2 RUN='$(call long,test/e2e)'
 
+.PHONY: conformance
+conformance: build ## run the same Compose files under real Docker Compose and mezzo, and compare what they see; VM=no leaves out the limits
+	@test/deps.sh stories
+	docker=$$(test/conformance/docker.sh); \
+	$(TESTENV) go test ./test/conformance -vet=off -count=1 -timeout 0 -run TestDocker -docker "$$docker"
+	@git --no-pager diff --stat -- 'test/conformance/testdata/*/docker.txt'
+	$(TESTENV) go test ./test/conformance -vet=off -count=1 -timeout 0 -run TestMezzo
+	$(if $(filter no,$(VM)),,$(MAKE) e2e RUN=TestLimitsAsInDocker)
+
 shop: build ## run nginx, an app, redis and PostgreSQL from a Compose file through updates, a drain and a lost leader
 	@test/deps.sh native
 	MEZZO_TEST_REQUIRED=1 MEZZO_BIN=$(CURDIR)/bin/mezzo go test ./test/services -v -count=1 -timeout 0 -run TestShop -shop

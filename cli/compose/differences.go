@@ -64,13 +64,26 @@ var differences = []difference{
 	{
 		id: "uploaded-paths", reason: ofCluster,
 		docker: "a relative path is shared with your machine, in both directions",
-		mezzo:  "relative paths are copied to the cluster: uploads are read-only, and nothing is written back",
+		mezzo:  "relative paths are copied to the cluster: nothing is written back, and `down --volumes` deletes what tasks wrote",
 		advice: "see [Files and data](services.md#files-and-data)",
 		applies: func(s *service) bool {
 			return slices.ContainsFunc(s.task.Mounts, func(m spec.Mount) bool {
 				return m.Kind == spec.BundleMount || m.Kind == spec.VolumeMount && s.volumes[m.Source].Origin != ""
 			})
 		},
+	},
+	{
+		id: "service-addresses", reason: ofCluster,
+		docker:  "a service's name leads straight to each of its containers, healthy or not",
+		mezzo:   "a service's name is one address, which spreads connections over the healthy replicas and ignores ping",
+		advice:  "`tasks.NAME` lists the replicas; see [network.md](network.md)",
+		applies: func(s *service) bool { return s.out.Job == nil && s.task.NetworkMode == "" },
+	},
+	{
+		id: "surroundings", reason: ofCluster,
+		docker: "a container gets only the variables and names that you ask for",
+		mezzo:  "a task also gets MESOS_* and MEZZO_* variables, the cluster's search domain, and the agent's /etc/hosts",
+		advice: "with `tty`, an exec gets TERM too; see [Inside a task](network.md#inside-a-task)",
 	},
 	{
 		id: "permissions", reason: ofCluster,
@@ -100,6 +113,50 @@ var differences = []difference{
 		applies: func(s *service) bool {
 			return s.out.Job != nil && slices.ContainsFunc(s.task.Mounts, func(m spec.Mount) bool { return m.Kind == spec.AnonymousMount })
 		},
+	},
+	{
+		id: "confinement", reason: onPurpose,
+		docker:  "root in a container is root of the machine, and sudo, raw sockets and mknod work",
+		mezzo:   "root is not the machine's root; sudo, raw sockets, mknod and most user IDs above 65535 don't work",
+		advice:  "`cap_add: [NET_RAW]` for busybox's ping; see [Where mezzo is stricter](docker.md#where-mezzo-is-stricter)",
+		applies: func(s *service) bool { return !s.in.Privileged },
+	},
+	{
+		id: "default-limits", reason: onPurpose,
+		docker: "a container without limits may take all memory, swap and processes",
+		mezzo:  "without limits, a task gets 4096 processes, no swap, and a memory limit that grows with its use",
+		advice: "`mem_limit`, `memswap_limit` and `pids_limit`; see [Sizes](services.md#sizes)",
+		applies: func(s *service) bool {
+			return s.task.Size.MemLimitMB == 0 || s.in.MemSwapLimit == 0 || s.in.PidsLimit == 0
+		},
+	},
+	{
+		id: "file-owners", reason: onPurpose,
+		docker:  "a new volume belongs to root, a secret has the owner of its file, and root can edit one that has no file",
+		mezzo:   "the task's user can write a new volume and read its secrets; secrets and configs are always read-only",
+		advice:  "`uid`, `gid` and `mode` set the owner and mode of a secret",
+		applies: func(s *service) bool { return len(s.task.Volumes())+len(s.in.Secrets)+len(s.in.Configs) > 0 },
+	},
+	{
+		id: "host-names", reason: onPurpose,
+		docker:  "a container gets a new random host name at each update",
+		mezzo:   "a replica keeps its host name, PROJECT-SERVICE-N, also through updates",
+		advice:  "`hostname`; see [replicas.md](replicas.md)",
+		applies: func(s *service) bool { return s.in.Hostname == "" && s.task.NetworkMode != spec.HostNetwork },
+	},
+	{
+		id: "own-names", reason: onPurpose,
+		docker:  "if two of its networks have a name, the first in the alphabet wins, even for another project",
+		mezzo:   "if two of its networks have a name, the service of its own project wins",
+		advice:  "`NAME.NETWORK` selects a network",
+		applies: func(s *service) bool { return len(s.task.Networks) > 1 },
+	},
+	{
+		id: "exec", reason: onPurpose,
+		docker:  "a process that an `exec` starts in the background keeps running",
+		mezzo:   "when an exec or a health check ends, so do the processes that it has started",
+		advice:  "`mezzo exec -d`; see [Checks and execs](docker.md#checks-and-execs)",
+		applies: func(s *service) bool { return s.out.Job == nil },
 	},
 	{
 		id: "init", reason: onPurpose,
