@@ -64,7 +64,8 @@ func (c *Core) proposeSubmission(sub api.Submission) *proposal {
 	})
 	specs := p.assignPorts(sub.Project.Services, others)
 	p.checkLimits(&sub.Project, others)
-	p.checkRenames(&sub.Project, others)
+	inFile := func(s *service) bool { return s.Project == name && kept[s.Name] } // so the new service is not it, renamed
+	p.checkRenames(&sub.Project, slices.DeleteFunc(slices.Clone(others), inFile))
 	p.proposeVolumes(&sub.Project)
 
 	digests := takeDigests(p, specs)
