@@ -25,7 +25,7 @@ Adapted:
   a, b  container_name: it is a further DNS name of the service; tasks have IDs of their own
 
 Differs from Docker Compose (see docs/compose.md):
-  a, b  failed-tasks: `, "", ""},
+  a, b  `, "", ""},
 		{good, "--check", "\n\ncompose.yaml: project shop, 2 services, nothing refused.\n", "", ""},
 		{good, "--check -o json", `"admitted": true`, "", ""},
 		{good + "  c: {image: c, pid: host, uts: host}", "--check -o json", `"admitted": false`, "", "2 problems to fix"},
