@@ -53,7 +53,6 @@ type Core struct {
 	results  results                 // of those that have ended
 	volumes  map[string]*volume      // by name
 	tasks    map[string]*task        // by ID: all tasks of all slots
-	pulls    map[string]*task        // by ID: the tasks of pulls
 	images   imageTables             // what follows from the images of the projects
 	cluster  cluster                 // the agents, and the offers until the next Flush
 
@@ -93,8 +92,8 @@ func New(cfg Config, records map[string][]byte) (*Core, error) {
 	c := &Core{
 		cfg: cfg, random: rand.New(rand.NewPCG(cfg.Seed, 0)),
 		oneOffs:  &project{services: map[string]*service{}},
-		projects: map[string]*project{}, volumes: map[string]*volume{}, tasks: map[string]*task{}, pulls: map[string]*task{},
-		images:  imageTables{tags: map[tagKey]*tag{}, scouts: map[tagKey]*task{}, anonymous: anonymousIndex{}},
+		projects: map[string]*project{}, volumes: map[string]*volume{}, tasks: map[string]*task{},
+		images:  imageTables{tags: map[tagKey]*tag{}, scouts: map[tagKey]*task{}, pulls: map[string]*task{}, anonymous: anonymousIndex{}},
 		origins: map[string][]api.Origin{},
 		cluster: cluster{
 			nodes: map[string]*node{}, strays: map[string]map[string]bool{}, abandoned: map[string]string{}, growing: map[*task]bool{},
@@ -145,7 +144,7 @@ func (c *Core) Handle(now time.Time, ev Event) {
 	case Refused:
 		if t := c.tasks[ev.Task]; t != nil {
 			t.refuse(ev.Reason)
-		} else if t := c.pulls[ev.Task]; t != nil {
+		} else if t := c.images.pulls[ev.Task]; t != nil {
 			t.failPull(v1.TaskState_TASK_ERROR, ev.Reason, unlaunched)
 		}
 	}

@@ -49,6 +49,7 @@ type imageTables struct {
 	anonymous anonymousIndex // the anonymous ones among Core.volumes
 	tags      map[tagKey]*tag
 	scouts    map[tagKey]*task // the task that finds out the digest; an entry may have ended
+	pulls     map[string]*task // by ID: the tasks of pulls
 }
 
 // rememberTag records the digest of a project's tag. The masters know the tags of uploads themselves.

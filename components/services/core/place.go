@@ -56,7 +56,7 @@ func (c *Core) useOffers() {
 		wants := make([]map[string]float64, len(n.launches))
 		for i, l := range n.launches {
 			wants[i] = map[string]float64{}
-			for _, q := range cmp.Or(c.tasks[l.Task], c.pulls[l.Task]).needs {
+			for _, q := range cmp.Or(c.tasks[l.Task], c.images.pulls[l.Task]).needs {
 				wants[i][q.Name] = q.Amount.Float()
 			}
 		}

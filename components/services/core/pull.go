@@ -80,7 +80,7 @@ func (sl *slot) placePull() {
 		Version: w.version.Number, Agent: n.ID, Host: n.Host, Size: pullSize, Launched: c.now, ByTag: w.version.unresolved(),
 	}}
 	sl.pull.task = t
-	c.pulls[t.ID] = t
+	c.images.pulls[t.ID] = t
 	t.report("pulls the new image")
 	n.free = n.free.Minus(needs)
 	n.launches = append(n.launches, Launch{
@@ -97,7 +97,7 @@ func (sl *slot) dropPull() {
 		return
 	}
 	if t, c := sl.pull.task, sl.service.core; t != nil {
-		delete(c.pulls, t.ID)
+		delete(c.images.pulls, t.ID)
 		c.effects.Kill = append(c.effects.Kill, t.ref())
 	}
 	sl.pull = nil
@@ -139,7 +139,7 @@ func notePulled(t *task, digest string) {
 
 func (t *task) endPull() {
 	s := t.slot.service
-	delete(s.core.pulls, t.ID)
+	delete(s.core.images.pulls, t.ID)
 	t.slot.pull.task = nil
 	s.core.stale = true
 	s.unsettle()

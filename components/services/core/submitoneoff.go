@@ -60,7 +60,7 @@ func (jobs OneOffs) Plan(sub *api.OneOffSubmission) (*spec.Service, error) {
 	if sub.Pull != nil {
 		planPull(p, sub.Pull, next)
 	}
-	if !spec.IsID(sub.ID) || c.tasks[sub.ID] != nil || c.pulls[sub.ID] != nil {
+	if !spec.IsID(sub.ID) || c.tasks[sub.ID] != nil || c.images.pulls[sub.ID] != nil {
 		p.refuse(errs.Invalid, "", "id: %.130q can't be used; choose up to %d random letters, digits, ., - and _", sub.ID, spec.MaxIDBytes)
 	}
 	if p.refusal.Class != nil {

@@ -146,7 +146,7 @@ func (t *task) report(message string) {
 
 // update handles a status update.
 func (c *Core) update(status *v1.TaskStatus) {
-	if t := c.pulls[status.GetTaskId().GetValue()]; t != nil {
+	if t := c.images.pulls[status.GetTaskId().GetValue()]; t != nil {
 		t.updatePull(status)
 		return
 	}
