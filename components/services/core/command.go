@@ -89,6 +89,11 @@ func (c *Core) proposeCommand(cmd api.Command) *proposal {
 	default:
 		p.refuse(errs.Invalid, "", "the verb %.40q is unknown", cmd.Verb)
 	}
+	for _, change := range p.plan.Changes {
+		if s := c.service(cmd.Project, change.Service); stopped(s) && cmd.Verb != api.Stop && cmd.Verb != api.Down {
+			checkFirstServer(p, s.current.spec)
+		}
+	}
 	noteStarts(p)
 	return p
 }
@@ -159,8 +164,7 @@ func proposeRestart(p *proposal, all, selected []*service, named bool) {
 	}
 	replaced := map[string]bool{}
 	for _, s := range selected {
-		completed := s.current.spec.OneShot() && s.status().summarize() == api.Completed
-		replaced[s.Name] = s.current.spec.Job == nil && (named || !completed)
+		replaced[s.Name] = s.current.spec.Job == nil && (named || !hasCompleted(s))
 	}
 	var specs []spec.Service
 	for _, s := range all {
@@ -175,9 +179,20 @@ func proposeRestart(p *proposal, all, selected []*service, named bool) {
 				change.Notes = append(change.Notes, "asks the registry for the newest image")
 			}
 			p.add(change, func() { s.begin(s.addVersion(s.current.Spec, digest, s.current.patterns, true), s.current.spec.Update) })
+		} else if stopped(s) && slices.Contains(selected, s) {
+			p.add(api.Change{Service: s.Name, Action: api.StartTasks, Version: s.Current}, stopper{s}.start)
 		}
 	}
 	noteAnonymous(p, specs)
+}
+
+// hasCompleted reports whether all replicas of a one-shot command have succeeded. The service may be stopped.
+func hasCompleted(s *service) bool {
+	if stopped(s) {
+		unfinished := func(sl *slot) bool { return !sl.Retired && sl.Done != api.Succeeded }
+		return s.current.spec.OneShot() && hasActiveSlot(s) && !slices.ContainsFunc(s.slots, unfinished)
+	}
+	return s.current.spec.OneShot() && s.status().summarize() == api.Completed
 }
 
 // proposeRollback returns a service to an earlier version. For a whole project, it undoes the latest change.

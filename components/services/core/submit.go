@@ -82,6 +82,9 @@ func (c *Core) proposeSubmission(sub api.Submission) *proposal {
 	}
 	restarted := followers(specs, replaced)
 	for i := range specs {
+		if s := c.service(name, specs[i].Name); s == nil || s.Removed || stopped(s) {
+			checkFirstServer(p, &specs[i])
+		}
 		p.proposeService(&specs[i], data[i], replaced[specs[i].Name], restarted[specs[i].Name])
 	}
 	noteRunTwice(p, specs)

@@ -82,7 +82,7 @@ func (jobs OneOffs) Plan(sub *api.OneOffSubmission) (*spec.Service, error) {
 	if added := jobs.newVolumes(next); len(added) > 0 {
 		p.checkLimit("volumes", len(c.volumes)+len(added), MaxVolumes)
 	}
-	p.checkSecondServer(next)
+	checkSecondServer(p, next)
 	p.checkService(next, nil)
 	_, err := p.result()
 	return next, err
@@ -200,31 +200,5 @@ func (p *proposal) checkNameIsFree(name string) {
 	}
 	if first != "" {
 		p.refuse(errs.Conflict, "", "--name %s: task %s has this name: choose another one, or end that task with `mezzo kill %[2]s`", name, first)
-	}
-}
-
-// checkSecondServer refuses a job that would start the program of an image on files to which the same program writes already.
-// A job with a command of its own, such as a backup, shares the volume on purpose.
-func (p *proposal) checkSecondServer(next *spec.Service) {
-	if len(next.Task.Command)+len(next.Task.Entrypoint) > 0 {
-		return
-	}
-	for _, m := range next.Task.Mounts {
-		if !writesToVolume(m) || p.core.volumes[m.Source] == nil {
-			continue
-		}
-		same := func(other spec.Mount) bool {
-			return writesToVolume(other) && other.Source == m.Source && other.Subpath == m.Subpath && other.Target == m.Target
-		}
-		for _, s := range sortedServices(p.core.volumes[m.Source].users) {
-			if stopped(s) && len(stopper{s}.tasks()) == 0 {
-				continue
-			}
-			if t := &s.current.spec.Task; repository(t.Image.Name) == repository(next.Task.Image.Name) && slices.ContainsFunc(t.Mounts, same) {
-				p.refuse(errs.Conflict, "", "%s runs the same image on volume %s, and two writers can destroy its data; "+
-					"stop it first, or add :ro or a command", s.title(), m.Source)
-				return
-			}
-		}
 	}
 }

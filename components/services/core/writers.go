@@ -71,6 +71,56 @@ func (p *proposal) checkRenames(project *spec.Project, others []*service) {
 	}
 }
 
+// sameServer reports whether a one-off job runs the program of a service on the files of one of the service's or the job's mounts.
+// A job with a command of its own, such as a backup, shares the volume on purpose.
+func sameServer(oneOff, service *spec.Task, m spec.Mount) bool {
+	same := func(other spec.Mount) bool {
+		return writesToVolume(other) && other.Source == m.Source && other.Subpath == m.Subpath && other.Target == m.Target
+	}
+	sameCommand := len(oneOff.Command)+len(oneOff.Entrypoint) == 0 ||
+		slices.Equal(oneOff.Command, service.Command) && slices.Equal(oneOff.Entrypoint, service.Entrypoint)
+	return sameCommand && repository(oneOff.Image.Name) == repository(service.Image.Name) &&
+		slices.ContainsFunc(oneOff.Mounts, same) && slices.ContainsFunc(service.Mounts, same)
+}
+
+// usersOf returns the services and one-off jobs that mount the volume to which m writes, if any.
+func usersOf(c *Core, m spec.Mount) []*service {
+	if !writesToVolume(m) || c.volumes[m.Source] == nil {
+		return nil
+	}
+	return sortedServices(c.volumes[m.Source].users)
+}
+
+// checkSecondServer refuses a job that would start the program of an image on files to which the same program writes already.
+func checkSecondServer(p *proposal, next *spec.Service) {
+	for _, m := range next.Task.Mounts {
+		for _, s := range usersOf(p.core, m) {
+			hasCommand := len(next.Task.Command)+len(next.Task.Entrypoint) > 0
+			if stopped(s) && len(stopper{s}.tasks()) == 0 || hasCommand && s.current.spec.OneShot() {
+				continue
+			}
+			if sameServer(&next.Task, &s.current.spec.Task, m) {
+				p.refuse(errs.Conflict, "", "%s runs the same image on volume %s, and two writers can destroy its data; "+
+					"stop it first, or add :ro or a command", s.title(), m.Source)
+				return
+			}
+		}
+	}
+}
+
+// checkFirstServer refuses to start a server while a one-off job runs its program on its files.
+func checkFirstServer(p *proposal, next *spec.Service) {
+	for _, m := range next.Task.Mounts {
+		for _, s := range usersOf(p.core, m) {
+			if s.OneOff != nil && !next.OneShot() && sameServer(&s.current.spec.Task, &next.Task, m) {
+				p.refuse(errs.Conflict, next.Name, "task %s runs the same image on volume %s, and two writers can destroy its data; "+
+					"wait until it has ended, or end it with `mezzo kill %[1]s`", s.Name, m.Source)
+				return
+			}
+		}
+	}
+}
+
 // gave reports whether s has handed a volume of its version v over to another service with the same image: a later
 // version did without the volume when the other service got it. A rollback to v must not add a second writer then.
 func gave(s *service, v *version, name string, to *service) bool {
