@@ -22,10 +22,11 @@ func downCommand(d Deps) *cobra.Command {
 		Long: `Stop and remove the services of a project, or one of them. Without an argument, the project is
 that of the Compose file.
 
-Volumes stay, and the next ` + "`mezzo up`" + ` finds their data. Only --volumes deletes them.`,
+Volumes stay, and the next ` + "`mezzo up`" + ` finds their data. Only --volumes deletes them.
+As under Docker Compose, it keeps the data of a directory such as ./data.`,
 		Example: `  mezzo down
   mezzo down shop/worker
-  mezzo down shop --volumes      # also deletes the data`,
+  mezzo down shop --volumes      # also deletes its volumes`,
 		Args:              argCount("", 0, 1),
 		ValidArgsFunction: completeArguments(d, 1, serviceNames),
 	}
@@ -50,7 +51,7 @@ Volumes stay, and the next ` + "`mezzo up`" + ` finds their data. Only --volumes
 		if scope.Project == "" {
 			var place compose.Place
 			scope.Project, place = compose.Locate(ctx, load)
-			if err := checkOriginFor(ctx, op, "down", scope.Project, place, volumes); err != nil {
+			if err := checkOriginFor(ctx, op, scope.Project, place, volumes); err != nil {
 				return err
 			}
 		}
@@ -87,8 +88,8 @@ func down(ctx context.Context, d Deps, op *operator, scope services.Scope, wait 
 	return wait.finish(ctx, d, op, plan, asJSON)
 }
 
-// downVolumes deletes the volumes that a project has created if remove is set, and otherwise names those that no
-// service uses.
+// downVolumes deletes the volumes that a project has created if remove is set, except those that stand for directories.
+// It names the volumes that stay, and that no service uses.
 func downVolumes(ctx context.Context, op *operator, scope services.Scope, remove bool) error {
 	scope.Service = ""
 	list, err := op.services().Volumes(ctx, scope)
@@ -99,7 +100,7 @@ func downVolumes(ctx context.Context, op *operator, scope services.Scope, remove
 	for _, v := range list.Volumes {
 		switch {
 		case len(v.UsedBy) > 0 && !remove:
-		case !remove || v.External || v.Project != scope.Project || len(v.UsedBy) > 0:
+		case !remove || v.External || v.Project != scope.Project || len(v.UsedBy) > 0 || compose.IsDirectoryVolume(v.Project, v.Name):
 			kept = append(kept, v.Name)
 		default:
 			if removeErr := removeProjectVolume(ctx, op, v, false /* force */); removeErr != nil {

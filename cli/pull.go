@@ -59,6 +59,9 @@ func pullCommand(d Deps) *cobra.Command {
 		if file.Count(compose.Refused) > 0 {
 			return reportCheck(d, file, false, o.json())
 		}
+		if err := checkOriginFor(ctx, op, file.Project.Name, file.Place, false /* deletes */); err != nil {
+			return err
+		}
 		p := puller{op: op, project: file.Project.Name, quiet: quiet}
 		all, err := p.pullAll(ctx, file.Project.Services, func(s *spec.Service) bool {
 			return (len(args) == 0 || slices.Contains(args, s.Name)) && !isBuilt(d, file, s)

@@ -38,6 +38,9 @@ func change(
 	if err != nil {
 		return err
 	}
+	if err := checkOriginOf(ctx, d, op, args, commands); err != nil {
+		return err
+	}
 	var plans []*services.Plan // one for each run of commands on the same project
 	for _, command := range commands {
 		plan, err := op.services().Do(ctx, command)

@@ -8,7 +8,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/api/services"
-	"mezzo/cli/compose"
 )
 
 func stopServicesCommand(d Deps) *cobra.Command {
@@ -29,12 +28,6 @@ For tasks that belong to no service, this command does what mezzo kill does.
 	}
 	wait := addWaitFlags(cmd)
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
-		if load, err := d.composeOptions(compose.Options{}); err == nil && len(args) == 0 && load.Name == "" {
-			project, place := compose.Locate(ctx, load)
-			if err := checkOriginFor(ctx, op, "stop", project, place, false /* deletes */); err != nil {
-				return err
-			}
-		}
 		onlyTasks := len(args) > 0
 		for i := 0; onlyTasks && i < len(args); i++ {
 			found, service, err := lookUpTaskOrService(ctx, d, op, args[i], false /* includeEnded */)

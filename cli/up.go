@@ -186,7 +186,7 @@ func (u *upper) submit(ctx context.Context) (*services.Plan, error) {
 		}
 		annotatePlan(plan, u.file)
 		if attempt == 1 && !u.terse {
-			printDifferences(u.d.Stderr, u.file, plan)
+			printDifferences(u.d.Stderr, u.file, plan, u.planOnly)
 		}
 		if !u.json && (!u.terse || !isIdle(plan)) {
 			printPlan(u.d.Stdout, plan)

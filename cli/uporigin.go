@@ -58,9 +58,23 @@ func hasService(file *compose.Result, running services.Service) bool {
 		})
 }
 
-// checkOriginFor fails if `mezzo down` or `stop` got its project from the name of a directory that may have another application.
+// checkOriginOf is checkOriginFor for the commands that args have led to. It does nothing if args name the directory's project.
+func checkOriginOf(ctx context.Context, d Deps, op *operator, args []string, commands []services.Command) error {
+	load, err := d.composeOptions(compose.Options{})
+	if err != nil || load.Name != "" {
+		return err
+	}
+	project, place := compose.Locate(ctx, load)
+	i := slices.IndexFunc(commands, func(c services.Command) bool { return c.Project == project })
+	if i < 0 || slices.ContainsFunc(args, func(arg string) bool { return arg == project || strings.HasPrefix(arg, project+"/") }) {
+		return nil
+	}
+	return checkOriginFor(ctx, op, project, place, false /* deletes */)
+}
+
+// checkOriginFor fails if a command got its project from the name of a directory that may have another application.
 // A deletion of data needs certainty.
-func checkOriginFor(ctx context.Context, op *operator, verb, project string, place compose.Place, deletes bool) error {
+func checkOriginFor(ctx context.Context, op *operator, project string, place compose.Place, deletes bool) error {
 	if place.Named || project == "" {
 		return nil
 	}
@@ -70,8 +84,8 @@ func checkOriginFor(ctx context.Context, op *operator, verb, project string, pla
 	}
 	verdict, there := origin.Judge(origin.Of(ctx, place.Dir), list.Origins)
 	if verdict == origin.Other || verdict == origin.Unsure && deletes {
-		return fmt.Errorf("project %s comes from %s, not from this directory; nothing has changed. If you mean that project, name it: "+
-			"`mezzo %s %[1]s`", project, oneLine(origin.Describe(there)), verb)
+		return fmt.Errorf("project %s comes from %s, not from this directory; nothing has changed. If you mean that project, add "+
+			"`-p %[1]s` after `mezzo`", project, oneLine(origin.Describe(there)))
 	}
 	return nil
 }

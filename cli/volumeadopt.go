@@ -191,7 +191,7 @@ func withoutExisting(ctx context.Context, op *operator, copies []volumeCopy, ski
 	})
 	if len(existing) > 0 && !skip {
 		return nil, fmt.Errorf("nothing was copied, because the cluster has %s already. If that is from a trial, "+
-			"`mezzo down --volumes` deletes the project's data on the cluster; --skip-existing keeps it", abridged(existing, 5))
+			"`mezzo down` and `mezzo volumes rm VOLUME` delete its data; --skip-existing keeps it", abridged(existing, 5))
 	} else if len(existing) > 0 {
 		op.progress("not copied: %s, which the cluster has already", abridged(existing, 5))
 	}

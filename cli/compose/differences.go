@@ -42,7 +42,7 @@ var differences = []difference{
 	{
 		id: "unhealthy-tasks", reason: ofCluster,
 		docker: "an unhealthy container keeps running, and keeps its traffic",
-		mezzo:  "a task that turns unhealthy gets no traffic, and is replaced",
+		mezzo:  "a task that turns unhealthy is replaced; its project reaches it only while no replica is healthy",
 		advice: "this also holds for the image's check; `healthcheck: {disable: true}` switches that off. " +
 			"A [slow first start](services.md#a-slow-first-start) may finish",
 		applies: func(s *service) bool { return !s.out.OneShot() && (s.task.Health == nil || !s.task.Health.Disabled) },
@@ -64,7 +64,7 @@ var differences = []difference{
 	{
 		id: "uploaded-paths", reason: ofCluster,
 		docker: "a relative path is shared with your machine, in both directions",
-		mezzo:  "relative paths are copied to the cluster: nothing is written back, and `down --volumes` deletes what tasks wrote",
+		mezzo:  "relative paths are copied to the cluster: what tasks write stays there, and is not written back",
 		advice: "see [Files and data](services.md#files-and-data)",
 		applies: func(s *service) bool {
 			return slices.ContainsFunc(s.task.Mounts, func(m spec.Mount) bool {
@@ -84,6 +84,13 @@ var differences = []difference{
 		docker: "a container gets only the variables and names that you ask for",
 		mezzo:  "a task also gets MESOS_* and MEZZO_* variables, the cluster's search domain, and the agent's /etc/hosts",
 		advice: "with `tty`, an exec gets TERM too; see [Inside a task](network.md#inside-a-task)",
+	},
+	{
+		id: "commands", reason: ofCluster,
+		docker:  "`logs` shows all starts of a container, and `run` passes each signal on",
+		mezzo:   "`logs` shows only the current tasks; Ctrl-C sends `run` the stop signal, and no signal is passed on",
+		advice:  "`mezzo logs --since 1h` and `--previous` show earlier tasks",
+		applies: func(s *service) bool { return s.out.Job == nil },
 	},
 	{
 		id: "permissions", reason: ofCluster,

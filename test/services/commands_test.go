@@ -113,7 +113,10 @@ func (u *terminal) otherDirectories() {
 	u.expect("echo 'services: {web: {image: wiki}}' >../other/shop/compose.yaml", 0)
 	from := "project shop comes from " + regexp.QuoteMeta(u.dir)
 	u.expect("cd ../other/shop; mezzo up", 1, from, "`name: NAME`", "!Plan for")
-	u.expect("cd ../other/shop; mezzo down --volumes", 1, from)
+	for _, command := range []string{"down --volumes", "stop", "start", "restart web", "scale web=2", "pull"} {
+		u.expect("cd ../other/shop; mezzo "+command, 1, from, "`-p shop`")
+	}
+	u.expect("cd ../other/shop; mezzo -p shop start web", 0)
 	u.expect("cd ../other/shop; mezzo up --plan -p shop", 0, "warning: "+from, `~ web`)
 	u.expect("cd ../ann/shop; mezzo up", 0, "warning: "+from, "no changes")
 	u.expect("cd ../ann/shop; mezzo up", 0, "!comes from")
@@ -233,7 +236,8 @@ func (u *terminal) remove() {
 	u.expect("mezzo logs store", 0, "^start 3\n$")
 	u.expect("cp ../busybox.tar next.tar; IMAGE=file://$PWD/next.tar mezzo up store", 0, `store +healthy`)
 	u.expect("mezzo describe pull:shop/store", 0, "FINISHED", "!FAILED")
-	u.expect("mezzo down -v --remove-orphans", 0, "deleted volume shop_dir.data")
+	u.expect("mezzo down -v --remove-orphans", 0, "keep their data: shop_dir.data", "!deleted volume shop_dir")
+	u.expect("mezzo volumes rm shop_dir.data", 0)
 	u.expect("mezzo volumes --all", 0, "!shop_dir")
 	if code := follower.Wait(); code != 0 {
 		u.t.Errorf("logs -f ended with %d after its services were removed: %s", code, follower.Output())
