@@ -4,10 +4,12 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
+	"net/netip"
 	"slices"
 	"time"
 
 	"mezzo/access/authority"
+	"mezzo/access/guesses"
 	"mezzo/api/preface"
 	"mezzo/internal/lanes"
 )
@@ -72,13 +74,18 @@ func handshake(ctx context.Context, c *peekedConn, cfg Config) (*Conn, error) {
 	return accepted, nil
 }
 
+// maxHandshakesOfAddress bounds the memory of a queue. It lets all agents of the largest cluster share one address.
+const maxHandshakesOfAddress = 10_240
+
 // acquireSlot blocks until the server may compute its response to a ClientHello.
 //
 // After a failover, ten thousand agents connect within a second. If all their handshakes competed
 // for the CPUs, the goroutine that renews the leader's lease would starve for seconds, so the number
 // of concurrent handshakes is limited. Agents queue separately from other clients. The slot is
 // released before the response is written, so a slow or hostile client can't hold on to it.
-func (c *peekedConn) acquireSlot(ctx context.Context, slots *lanes.Lanes, hello *tls.ClientHelloInfo) (err error) {
+//
+// A connection first queues behind those from its own address. So a flood from one address takes few places in the shared queue.
+func (c *peekedConn) acquireSlot(ctx context.Context, slots *lanes.Lanes, hello *tls.ClientHelloInfo) error {
 	if slots == nil { // no limit
 		return nil
 	}
@@ -86,9 +93,21 @@ func (c *peekedConn) acquireSlot(ctx context.Context, slots *lanes.Lanes, hello 
 	if preface.IsAgent(hello.SupportedProtos) {
 		lane = "agents"
 	}
-	if c.release, err = slots.Enter(ctx, lane); err != nil {
+	from, _ := netip.ParseAddrPort(c.RemoteAddr().String()) // all other kinds of addresses count as one
+	own := lane + " " + guesses.Network(from.Addr())
+	if slots.Len(own) >= maxHandshakesOfAddress {
+		return fmt.Errorf("%d handshakes from this address wait already", maxHandshakesOfAddress)
+	}
+	leaveOwn, err := slots.Enter(ctx, own)
+	if err != nil {
 		return err
 	}
+	leave, err := slots.Enter(ctx, lane)
+	if err != nil {
+		leaveOwn()
+		return err
+	}
+	c.release = func() { leave(); leaveOwn() }
 	return c.SetDeadline(time.Now().Add(handshakeTimeout)) // time spent in the queue does not count
 }
 

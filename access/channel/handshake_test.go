@@ -2,6 +2,8 @@ package channel_test
 
 import (
 	"crypto/tls"
+	"errors"
+	"fmt"
 	"net"
 	"testing"
 	"testing/synctest"
@@ -60,5 +62,40 @@ func TestHandshakeSlots(t *testing.T) {
 		if len(accepted) != 2 {
 			t.Fatal("the agent did not get its turn")
 		}
+	})
+}
+
+// from is a connection with another remote address.
+type from struct {
+	net.Conn
+	ip string
+}
+
+func (c from) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.ParseIP(c.ip), Port: 1} }
+
+// TestHandshakeFlood queues many handshakes from one IPv6 network, and then one from elsewhere.
+func TestHandshakeFlood(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		served := make(chan string, 21) // the clients, in the order in which they got the only slot
+		cfg := channel.Config{Handshakes: lanes.New(1), TLS: &tls.Config{GetConfigForClient: func(h *tls.ClientHelloInfo) (*tls.Config, error) {
+			served <- h.Conn.RemoteAddr().String()
+			return nil, errors.New("the test needs no more")
+		}}}
+		connect := func(ip string) {
+			client, server := net.Pipe()
+			go func() { _ = tls.Client(client, &tls.Config{InsecureSkipVerify: true}).HandshakeContext(t.Context()) }()
+			go func() { _, _ = channel.Accept(t.Context(), from{server, ip}, cfg) }()
+			synctest.Wait()
+		}
+		release, _ := cfg.Handshakes.Enter(t.Context(), "others")
+		for i := range 20 {
+			connect(fmt.Sprint("2001:db8::", i+1))
+		}
+		connect("192.0.2.1")
+		release()
+		if first, second := <-served, <-served; second != "192.0.2.1:1" {
+			t.Errorf("%s and %s came before the other client", first, second)
+		}
+		synctest.Wait()
 	})
 }

@@ -66,7 +66,7 @@ func (c *Counter) Try(now time.Time, a Attempt) time.Duration {
 	if wait := c.Wait(now, a.From, a.Principal); wait > 0 {
 		return wait
 	}
-	address := network(a.From)
+	address := Network(a.From)
 	pair := c.pairs.get(hash(address + a.Principal))
 	if a.Correct {
 		pair.succeeded = true
@@ -85,7 +85,7 @@ func (c *Counter) Try(now time.Time, a Attempt) time.Duration {
 // Wait returns how long a client has to wait before it may try a principal's secret. It records
 // nothing, so that a server can call it before it spends time on checking the secret.
 func (c *Counter) Wait(now time.Time, from netip.Addr, principal string) time.Duration {
-	address := network(from)
+	address := Network(from)
 	// A throttled attempt costs the client nothing, so it must not create entries, which evict others.
 	// Use only table.find, which returns nil instead of creating one.
 	pair := c.pairs.find(hash(address + principal))
@@ -101,10 +101,10 @@ func (c *Counter) Wait(now time.Time, from netip.Addr, principal string) time.Du
 	return wait
 }
 
-// network returns the address range that counts as one client: a single IPv4 address, or an IPv6 /64 network,
+// Network returns the address range that counts as one client: a single IPv4 address, or an IPv6 /64 network,
 // which is what one customer of an internet provider gets. All loopback addresses are one client, because
 // any process can bind any of them.
-func network(a netip.Addr) string {
+func Network(a netip.Addr) string {
 	a = a.Unmap().WithZone("")
 	if a.IsLoopback() {
 		return "loopback/"

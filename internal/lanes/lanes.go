@@ -37,6 +37,16 @@ func (l *Lanes) Enter(ctx context.Context, key string) (leave func(), err error)
 	}
 }
 
+// Len returns how many callers hold or wait for the semaphore for key.
+func (l *Lanes) Len(key string) int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if ln := l.byKey[key]; ln != nil {
+		return ln.refs
+	}
+	return 0
+}
+
 // addRef adds delta to the reference count of key's lane and returns the lane. It creates the lane
 // on first use and deletes it when the count reaches zero.
 func (l *Lanes) addRef(key string, delta int) *lane {
