@@ -49,9 +49,8 @@ As under Docker Compose, it keeps the data of a directory such as ./data.`,
 			scope.Project = load.Name
 		}
 		if scope.Project == "" {
-			var place compose.Place
-			scope.Project, place = compose.Locate(ctx, load)
-			if err := checkOriginFor(ctx, op, scope.Project, place, volumes); err != nil {
+			scope.Project, _ = compose.Locate(ctx, load)
+			if err := checkOriginFor(ctx, op, load, volumes); err != nil {
 				return err
 			}
 		}

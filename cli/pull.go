@@ -59,7 +59,7 @@ func pullCommand(d Deps) *cobra.Command {
 		if file.Count(compose.Refused) > 0 {
 			return reportCheck(d, file, false, o.json())
 		}
-		if err := checkOriginFor(ctx, op, file.Project.Name, file.Place, false /* deletes */); err != nil {
+		if err := checkOriginFor(ctx, op, load, false /* deletes */); err != nil {
 			return err
 		}
 		p := puller{op: op, project: file.Project.Name, quiet: quiet}

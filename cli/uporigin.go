@@ -22,13 +22,9 @@ func checkOrigin(ctx context.Context, op *operator, file *compose.Result, here s
 		return nil
 	}
 	if verdict == origin.Unsure {
-		status, err := op.services().Status(ctx, services.Scope{Project: name})
-		if err != nil {
+		var err error
+		if verdict, err = judgeServices(ctx, op, file); err != nil {
 			return err
-		}
-		inFile := func(s services.Service) bool { return hasService(file, s) }
-		if len(status.Projects) > 0 && !slices.ContainsFunc(status.Projects[0].Services, inFile) {
-			verdict = origin.Other
 		}
 	}
 	if verdict == origin.Unsure && file.Place.Named {
@@ -43,6 +39,16 @@ func checkOrigin(ctx context.Context, op *operator, file *compose.Result, here s
 	op.progress("warning: project %s comes from %s. This directory shares its services and volumes; "+
 		"another application needs its own `name:` in its file", name, from)
 	return nil
+}
+
+// judgeServices returns origin.Other if a file has none of the services that run in its project, and otherwise origin.Unsure.
+func judgeServices(ctx context.Context, op *operator, file *compose.Result) (origin.Verdict, error) {
+	status, err := op.services().Status(ctx, services.Scope{Project: file.Project.Name})
+	inFile := func(s services.Service) bool { return hasService(file, s) }
+	if err == nil && len(status.Projects) > 0 && !slices.ContainsFunc(status.Projects[0].Services, inFile) {
+		return origin.Other, nil
+	}
+	return origin.Unsure, err
 }
 
 // hasService reports whether a file has a service of the same name as one that runs, with the same image in any version.
@@ -64,17 +70,18 @@ func checkOriginOf(ctx context.Context, d Deps, op *operator, args []string, com
 	if err != nil || load.Name != "" {
 		return err
 	}
-	project, place := compose.Locate(ctx, load)
+	project, _ := compose.Locate(ctx, load)
 	i := slices.IndexFunc(commands, func(c services.Command) bool { return c.Project == project })
 	if i < 0 || slices.ContainsFunc(args, func(arg string) bool { return arg == project || strings.HasPrefix(arg, project+"/") }) {
 		return nil
 	}
-	return checkOriginFor(ctx, op, project, place, false /* deletes */)
+	return checkOriginFor(ctx, op, load, false /* deletes */)
 }
 
 // checkOriginFor fails if a command got its project from the name of a directory that may have another application.
 // A deletion of data needs certainty.
-func checkOriginFor(ctx context.Context, op *operator, project string, place compose.Place, deletes bool) error {
+func checkOriginFor(ctx context.Context, op *operator, load compose.Options, deletes bool) error {
+	project, place := compose.Locate(ctx, load)
 	if place.Named || project == "" {
 		return nil
 	}
@@ -83,6 +90,13 @@ func checkOriginFor(ctx context.Context, op *operator, project string, place com
 		return err
 	}
 	verdict, there := origin.Judge(origin.Of(ctx, place.Dir), list.Origins)
+	if verdict == origin.Unsure && !deletes {
+		if file, err := compose.Load(ctx, load); err == nil && file.Count(compose.Refused) == 0 { // these commands need no valid file
+			if verdict, err = judgeServices(ctx, op, file); err != nil {
+				return err
+			}
+		}
+	}
 	if verdict == origin.Other || verdict == origin.Unsure && deletes {
 		return fmt.Errorf("project %s comes from %s, not from this directory; nothing has changed. If you mean that project, add "+
 			"`-p %[1]s` after `mezzo`", project, oneLine(origin.Describe(there)))

@@ -113,7 +113,7 @@ func (u *terminal) otherDirectories() {
 	u.expect("echo 'services: {web: {image: wiki}}' >../other/shop/compose.yaml", 0)
 	from := "project shop comes from " + regexp.QuoteMeta(u.dir)
 	u.expect("cd ../other/shop; mezzo up", 1, from, "`name: NAME`", "!Plan for")
-	for _, command := range []string{"down --volumes", "stop", "start", "restart web", "scale web=2", "pull"} {
+	for _, command := range []string{"down --volumes", "down", "stop", "start", "restart web", "scale web=2", "pull"} {
 		u.expect("cd ../other/shop; mezzo "+command, 1, from, "`-p shop`")
 	}
 	u.expect("cd ../other/shop; mezzo -p shop start web", 0)
