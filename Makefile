@@ -174,7 +174,7 @@ conformance: build ## run the same Compose files under real Docker Compose and m
 	$(TESTENV) go test ./test/conformance -vet=off -count=1 -timeout 0 -run TestDocker -docker "$$docker"
 	@git --no-pager diff --stat -- 'test/conformance/testdata/*/docker.txt'
 	$(TESTENV) go test ./test/conformance -vet=off -count=1 -timeout 0 -run TestMezzo
-	$(if $(filter no,$(VM)),,$(MAKE) e2e RUN=TestLimitsAsInDocker)
+	$(if $(filter no,$(VM)),,MEZZO_TEST_LONG=1 $(MAKE) e2e RUN=TestLimitsAsInDocker)
 
 shop: build ## run nginx, an app, redis and PostgreSQL from a Compose file through updates, a drain and a lost leader
 	@test/deps.sh native
