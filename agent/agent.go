@@ -184,7 +184,7 @@ func (a *Agent) secure(l net.Listener, d Deps) net.Listener {
 		return l
 	}
 	secure := channel.Secure(d.Identity, d.Site, d.Plain)
-	secure.User = d.User
+	secure.User, secure.OnlyHTTP1 = d.User, true
 	return channel.NewListener(l, secure, a.log)
 }
 
@@ -511,13 +511,9 @@ func (a *Agent) Ping(ctx context.Context) error { return a.loop.ping(ctx) }
 // slowClientTimeout is how long a client may take to send a request, and to read each part of the answer.
 const slowClientTimeout = liveness.CallTimeout
 
-// serve answers HTTP until ctx ends.
+// serve answers HTTP/1 until ctx ends. With HTTP/2, a few bytes from a stranger could cost much memory and CPU time.
 func (a *Agent) serve(ctx context.Context) error {
-	protocols := &http.Protocols{}
-	protocols.SetHTTP1(true)
-	protocols.SetUnencryptedHTTP2(true) // TLS is terminated by the listener
 	srv := &http.Server{
-		Protocols:         protocols,
 		Handler:           deadline.Handler(a.server, slowClientTimeout),
 		MaxHeaderBytes:    bounds.MaxHeaderBytes,
 		ReadHeaderTimeout: 10 * time.Second,

@@ -250,6 +250,7 @@ func (m *Master) Run(ctx context.Context) error {
 	srv := &http.Server{
 		Handler:           m,
 		Protocols:         protocols,
+		HTTP2:             &http.HTTP2Config{MaxConcurrentStreams: maxHTTP2Streams},
 		MaxHeaderBytes:    bounds.MaxHeaderBytes,
 		ReadHeaderTimeout: 10 * time.Second,
 		IdleTimeout:       2 * liveness.IdleTimeout,

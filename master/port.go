@@ -5,12 +5,15 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"net/netip"
 	"sync"
 	"time"
 
 	"mezzo/access/channel"
+	"mezzo/access/guesses"
 	"mezzo/api/preface"
 	"mezzo/internal/deadline"
+	"mezzo/internal/lanes"
 	"mezzo/internal/liveness"
 	"mezzo/master/httpapi"
 )
@@ -28,6 +31,7 @@ type port struct {
 	log          *slog.Logger
 	admitter     *admitter
 	unknown      *deadline.Idle                    // connections still in their handshake or first header
+	http2        *lanes.Lanes                      // by address; see admitHTTP2
 	subListeners [preface.Replica + 1]*subListener // by preface.Kind
 	channel      channel.Config                    // which connections are accepted; set before run
 	requireCert  bool                              // agents and replicas need a certificate; set before run
@@ -37,6 +41,9 @@ const (
 	// maxUnknownConns limits the connections that are in their handshake, or in the header of their first request. It
 	// leaves room for all agents of a large cluster to reconnect at once.
 	maxUnknownConns = 16_384
+	// maxHTTP2Conns and maxHTTP2Streams limit the HTTP/2 connections of one address, and the requests on each.
+	maxHTTP2Conns   = 8
+	maxHTTP2Streams = 32
 	// prefaceTimeout bounds how long a connection may take to send the bytes that identify its kind.
 	prefaceTimeout = 10 * time.Second
 	// acceptRetryDelay is the wait after a connection could not be accepted, for example
@@ -45,7 +52,7 @@ const (
 )
 
 func newPort(l net.Listener, log *slog.Logger, a *admitter) *port {
-	p := &port{listener: l, log: log, admitter: a, unknown: deadline.NewIdle(maxUnknownConns)}
+	p := &port{listener: l, log: log, admitter: a, unknown: deadline.NewIdle(maxUnknownConns), http2: lanes.New(maxHTTP2Conns)}
 	for i := range p.subListeners {
 		p.subListeners[i] = &subListener{addr: l.Addr(), conns: make(chan net.Conn), closed: make(chan struct{})}
 	}
@@ -119,6 +126,13 @@ func (p *port) dispatch(ctx context.Context, raw net.Conn) {
 		// to net/http, which rejects agent and replica calls and limits idle connections.
 		kind = preface.Other
 	}
+	if kind == preface.Other && preface.IsHTTP2(head) && accepted.RemoteAddr().(channel.Addr).Machine.Kind == "" {
+		if c, err = p.admitHTTP2(ctx, c); err != nil {
+			p.log.Debug("connection rejected", "from", raw.RemoteAddr().String(), "err", err)
+			_ = accepted.Close()
+			return
+		}
+	}
 	peeked := &peekedConn{c, head}
 	c = peeked
 	switch kind {
@@ -132,6 +146,30 @@ func (p *port) dispatch(ctx context.Context, raw net.Conn) {
 	case preface.Replica: // needs no wrapper
 	}
 	p.subListeners[kind].deliver(c)
+}
+
+// admitHTTP2 returns a connection that counts against its address until it is closed, or an error if the address has too many.
+// HTTP/2 compresses headers, so a few bytes can make the server decode and keep a thousand times as many, before any login.
+func (p *port) admitHTTP2(ctx context.Context, c net.Conn) (net.Conn, error) {
+	from, _ := netip.ParseAddrPort(c.RemoteAddr().String()) // the listener is one of TCP
+	client := guesses.Network(from.Addr())
+	if p.http2.Len(client) >= maxHTTP2Conns {
+		return nil, errors.New("the address has too many HTTP/2 connections")
+	}
+	leave, err := p.http2.Enter(ctx, client)
+	return &countedConn{c, leave}, err
+}
+
+// countedConn calls leave when it is closed.
+type countedConn struct {
+	net.Conn
+	leave func()
+}
+
+// Close implements net.Conn.
+func (c *countedConn) Close() error {
+	c.leave()
+	return c.Conn.Close()
 }
 
 // peekedConn is a connection whose first bytes were already read to identify it. Read replays them.

@@ -4,8 +4,10 @@ package master_test
 // external tools depend on.
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
+	"io"
 	"math"
 	"net/http"
 	"os"
@@ -296,19 +298,35 @@ func TestMetricsDocumented(t *testing.T) {
 	}
 }
 
-// TestHTTP2 checks that the API is served over unencrypted HTTP/2.
+// TestHTTP2 checks that the API is served over unencrypted HTTP/2, and that one address gets only a few such connections.
 func TestHTTP2(t *testing.T) {
 	m := startMaster(t, nil)
-	protocols := &http.Protocols{}
-	protocols.SetUnencryptedHTTP2(true)
-	transport := &http.Transport{Protocols: protocols}
-	defer transport.CloseIdleConnections()
-	resp, err := (&http.Client{Transport: transport}).Get("http://" + m.Addr() + "/version")
-	if err != nil {
-		t.Fatal(err)
+	connect := func(version int) (*http.Transport, bool) {
+		transport := &http.Transport{Protocols: &http.Protocols{}}
+		transport.Protocols.SetHTTP1(version == 1)
+		transport.Protocols.SetUnencryptedHTTP2(version == 2)
+		t.Cleanup(transport.CloseIdleConnections)
+		resp, err := (&http.Client{Transport: transport}).Get("http://" + m.Addr() + "/version")
+		if err != nil {
+			return transport, false
+		}
+		defer func() { _ = resp.Body.Close() }()
+		_, err = io.Copy(io.Discard, resp.Body)
+		return transport, err == nil && resp.ProtoMajor == version && resp.StatusCode == http.StatusOK
 	}
-	defer func() { _ = resp.Body.Close() }()
-	if resp.ProtoMajor != 2 || resp.StatusCode != http.StatusOK {
-		t.Errorf("%s %s", resp.Proto, resp.Status)
+	var first *http.Transport
+	for i := range 9 {
+		transport, ok := connect(2)
+		if first = cmp.Or(first, transport); ok != (i < 8) {
+			t.Fatalf("connection %d is served: %t", i+1, ok)
+		}
 	}
+	if _, ok := connect(1); !ok {
+		t.Error("the address gets no answer over HTTP/1")
+	}
+	testenv.Until(t, "a closed connection makes room", func() bool {
+		first.CloseIdleConnections()
+		_, ok := connect(2)
+		return ok
+	})
 }

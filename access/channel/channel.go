@@ -43,6 +43,8 @@ type Config struct {
 	// Site returns the TLS configuration for clients that don't request the cluster's certificate
 	// through ALPN; see package site. If Site is nil, Config.TLS is used for all clients.
 	Site func() *tls.Config
+	// OnlyHTTP1 offers HTTP/2 to no client. Otherwise a client gets it if it asks for the cluster's certificate, or knows no other.
+	OnlyHTTP1 bool
 	// Handshakes limits how many TLS handshakes use the CPU at once. If it is nil, there is no
 	// limit.
 	Handshakes *lanes.Lanes

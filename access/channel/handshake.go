@@ -43,8 +43,11 @@ func handshake(ctx context.Context, c *peekedConn, cfg Config) (*Conn, error) {
 				return nil, err
 			}
 		}
-		if standby {
+		switch protocols := hello.SupportedProtos; {
+		case standby:
 			chosen.NextProtos = []string{standbyProtocol}
+		case cfg.OnlyHTTP1, slices.Contains(protocols, "http/1.1") && !preface.WantsCluster(protocols):
+			chosen.NextProtos = []string{"http/1.1"} // only gRPC needs HTTP/2, and a master allows few such connections
 		}
 		chosen.SessionTicketsDisabled = true // verify the certificate on every connection
 		return chosen, nil

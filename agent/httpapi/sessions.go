@@ -145,12 +145,10 @@ func (s *containerCalls) sendOutput(w http.ResponseWriter, r *http.Request, read
 func (s *containerCalls) attachInput(w http.ResponseWriter, r *http.Request) {
 	control := http.NewResponseController(w)
 	// Without full duplex, the response would wait for the end of the input, which may never come.
-	_ = control.EnableFullDuplex() // only needed for HTTP/1; HTTP/2 is always full duplex
+	_ = control.EnableFullDuplex() // fails only for a writer that needs no such call
 	// This handler may interrupt its read, or leave input unread. Both break an HTTP/1 connection, so
 	// the client must not reuse it.
-	if r.ProtoMajor == 1 {
-		w.Header().Set("Connection", "close")
-	}
+	w.Header().Set("Connection", "close")
 	in, first, status, err := openInput(r)
 	if err != nil {
 		http.Error(w, err.Error(), status)

@@ -67,6 +67,9 @@ func Read(r io.Reader) (k Kind, head []byte, err error) {
 	}
 }
 
+// IsHTTP2 reports whether a connection speaks HTTP/2. head is from Read.
+func IsHTTP2(head []byte) bool { return len(head) >= len(magic) && string(head[:len(magic)]) == magic }
+
 // kindOf classifies a connection that begins with head. known is false if more bytes are needed.
 func kindOf(head []byte) (k Kind, known bool) {
 	n := min(len(head), len(magic))

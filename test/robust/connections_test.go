@@ -118,6 +118,10 @@ func testHTTP2(t *testing.T, c *cluster) {
 	} {
 		t.Run(e.name, func(t *testing.T) { e.do(t, client, c.Master) })
 	}
+	if resp, err := client.Get("http://" + c.Agents[0] + "/health"); err == nil {
+		_ = resp.Body.Close()
+		t.Error("the agent speaks HTTP/2")
+	}
 	t.Run("garbage after the preface", func(t *testing.T) {
 		conn := dial(t, c.Master)
 		if _, err := io.WriteString(conn, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"+strings.Repeat("\xff", 1000)); err != nil {
