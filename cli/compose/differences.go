@@ -82,7 +82,7 @@ var differences = []difference{
 	{
 		id: "surroundings", reason: ofCluster,
 		docker: "a container gets only the variables and names that you ask for",
-		mezzo:  "a task also gets MESOS_* and MEZZO_* variables, the cluster's search domain, and the agent's /etc/hosts",
+		mezzo:  "a task also gets the cluster's variables, such as MEZZO_REPLICA, its search domain, and the agent's /etc/hosts",
 		advice: "with `tty`, an exec gets TERM too; see [Inside a task](network.md#inside-a-task)",
 	},
 	{
