@@ -89,7 +89,7 @@ func Resolve(ctx context.Context, o Options) (*Resolved, error) {
 		return nil, err
 	}
 	if _, err := t.merge(ctx, details, t.configure(o)); err != nil {
-		return nil, fmt.Errorf("%s; `mezzo up --check` may say more: %w", err, errs.Invalid)
+		return nil, fmt.Errorf("%w; `mezzo up --check` may say more: %w", err, errs.Invalid)
 	}
 	if len(o.Services) > 0 {
 		if t.project, err = t.project.WithSelectedServices(o.Services); err != nil {

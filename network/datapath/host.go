@@ -120,7 +120,7 @@ func (h *Host) Load(all wiring.Changes) error {
 	if err := errors.Join(h.reroute(), h.replacePeers(all.Peers)); err != nil {
 		return err
 	}
-	return sysctl("ipv4/ip_forward", "1")
+	return switchOn("ipv4/ip_forward")
 }
 
 // Apply makes changes. After an error, the caller must call Load.
@@ -209,11 +209,11 @@ func sysctlValue(name string) string {
 	return strings.TrimSpace(string(b))
 }
 
-// sysctl changes a setting below net. It succeeds with a read-only /proc/sys if the value is already right.
-func sysctl(name, value string) error {
-	err := os.WriteFile("/proc/sys/net/"+name, []byte(value), 0)
-	if err != nil && sysctlValue(name) != value {
-		return fmt.Errorf("run `sysctl net.%s=%s` on the agent's machine: %w", strings.ReplaceAll(name, "/", "."), value, err)
+// switchOn sets a sysctl below net to 1. It succeeds with a read-only /proc/sys if the value is already right.
+func switchOn(name string) error {
+	err := os.WriteFile("/proc/sys/net/"+name, []byte("1"), 0)
+	if err != nil && sysctlValue(name) != "1" {
+		return fmt.Errorf("run `sysctl net.%s=1` on the agent's machine: %w", strings.ReplaceAll(name, "/", "."), err)
 	}
 	return nil
 }

@@ -47,7 +47,7 @@ func (h *Host) Attach(path string, a netip.Addr) error {
 		return err
 	}
 	withoutIPv6(attrs.Name)
-	_ = sysctl("ipv4/conf/"+attrs.Name+"/rp_filter", "1") // stops false sources while the table is missing
+	_ = switchOn("ipv4/conf/" + attrs.Name + "/rp_filter") // stops false sources while the table is missing
 	// Both ends know each other. With ARP, a task could fill the machine's table of neighbours.
 	err = errors.Join(h.links.LinkSetARPOff(veth), h.links.LinkSetUp(veth),
 		h.links.NeighAdd(&netlink.Neigh{LinkIndex: veth.Index, IP: a.AsSlice(), HardwareAddr: veth.PeerHardwareAddr,
@@ -61,7 +61,7 @@ func (h *Host) Attach(path string, a netip.Addr) error {
 		return fmt.Errorf("configure the task's %s: %w", taskDevice, err)
 	}
 	// The task's device may carry packets for a loopback address. The table lets none pass but those of dockerResolver.
-	return setns.Network(path, func() error { return sysctl("ipv4/conf/"+taskDevice+"/route_localnet", "1") })
+	return setns.Network(path, func() error { return switchOn("ipv4/conf/" + taskDevice + "/route_localnet") })
 }
 
 func (h *Host) configureInside(ns netns.NsHandle, a netip.Addr) error {
@@ -100,7 +100,7 @@ func (h *Host) reroute() error {
 }
 
 // withoutIPv6 saves the kernel the work of giving a device an IPv6 address. The table drops IPv6 anyway.
-func withoutIPv6(device string) { _ = sysctl("ipv6/conf/"+device+"/disable_ipv6", "1") }
+func withoutIPv6(device string) { _ = switchOn("ipv6/conf/" + device + "/disable_ipv6") }
 
 // Detach deletes the veth pair of the task with this address, if it exists. It waits for the kernel for some
 // 30 ms, and may run concurrently with anything else.
