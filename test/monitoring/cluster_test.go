@@ -24,7 +24,7 @@ const shop = `
 services:
   web:
     image: %[1]s
-    entrypoint: [sh, -c, 'hostname >/tmp/name; httpd -p 127.0.0.1:80 -h /tmp; while sleep 0.2; do :; done']
+    entrypoint: [sh, -c, 'cat /proc/sys/kernel/random/uuid >/tmp/name; httpd -p 127.0.0.1:80 -h /tmp; while sleep 0.2; do :; done']
     stop_grace_period: 1s
     deploy: {resources: {limits: {memory: 32M}}, update_config: {monitor: 200ms}}
   report:
