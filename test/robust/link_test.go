@@ -27,6 +27,7 @@ import (
 
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/preface"
 	"mezzo/api/resources"
 	"mezzo/api/usage"
 	"mezzo/internal/testenv"
@@ -42,7 +43,7 @@ type fakeAgent struct {
 // connectAgent opens a link to the master at addr, without sending Hello.
 func connectAgent(t *testing.T, addr string) *fakeAgent {
 	t.Helper()
-	conn, err := grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	conn, err := grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(insecure.NewCredentials()), preface.Mark(preface.Agent))
 	if err != nil {
 		t.Fatal(err)
 	}

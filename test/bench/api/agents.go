@@ -13,6 +13,7 @@ import (
 
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/preface"
 	"mezzo/api/resources"
 )
 
@@ -50,7 +51,7 @@ func attach(ctx context.Context, addr string, n int) (*fleet, error) {
 	f := &fleet{streams: make([]*sender, n), ids: make([]*v1.AgentID, n)}
 	connections := n/streamsPerConn + 1
 	for range connections {
-		c, err := grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(insecure.NewCredentials()))
+		c, err := grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(insecure.NewCredentials()), preface.Mark(preface.Agent))
 		if err != nil {
 			return nil, err
 		}
@@ -76,7 +77,7 @@ func attach(ctx context.Context, addr string, n int) (*fleet, error) {
 // attachHello registers an extra agent over a new connection. h is its registration message. The
 // agent has no number, and is not added to f.streams or f.ids.
 func (f *fleet) attachHello(ctx context.Context, addr string, h *link.Hello) error {
-	c, err := grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	c, err := grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(insecure.NewCredentials()), preface.Mark(preface.Agent))
 	if err != nil {
 		return err
 	}
