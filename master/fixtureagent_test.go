@@ -12,6 +12,7 @@ import (
 
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/preface"
 	"mezzo/master"
 )
 
@@ -30,6 +31,7 @@ type testAgent struct {
 func attachAgent(t testing.TB, m *master.Master, hello *link.Hello) *testAgent {
 	t.Helper()
 	conn, err := grpc.NewClient("passthrough:///"+m.Addr(), grpc.WithTransportCredentials(insecure.NewCredentials()),
+		preface.Mark(preface.Agent),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(link.MaxMessageBytes)))
 	if err != nil {
 		t.Fatal(err)
