@@ -21,7 +21,7 @@ import (
 var errInCluster = fmt.Errorf("an image can't come from an address of the cluster network: publish the registry's port, and use that: %w",
 	errs.Invalid)
 
-// origin says who has chosen the server of a request.
+// origin is the source of a request's address: the registry, the tenant or an admin.
 type origin int
 
 const (

@@ -138,7 +138,7 @@ func (t *traffic) cause(err error) (serverFailure, bool) {
 type watchedTransport struct {
 	traffic *traffic
 	server  server
-	chosen  origin // who has chosen server
+	chosen  origin // the source of server's address
 	base    http.RoundTripper
 }
 

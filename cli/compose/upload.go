@@ -15,7 +15,7 @@ import (
 
 // upload is a read-only mount of files from the user's machine.
 type upload struct {
-	key     string // the key that asks for it, for notes
+	key     string // the Compose file's key that needs it, for notes
 	target  string
 	path    string // of a local file or directory; empty if the file is content
 	content string

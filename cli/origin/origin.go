@@ -1,4 +1,4 @@
-// Package origin tells a further checkout of a project from another application whose directory has the same name.
+// Package origin decides whether two directories with the same name hold the same application.
 //
 // Compose names a project after its directory. That name is unique enough on one machine, but a team shares a cluster.
 // See docs/design/065-work-in-progress.md.

@@ -176,7 +176,7 @@ func TestNames(t *testing.T) {
 	}
 }
 
-// TestProjects checks the names that depend on who asks. Under Docker Compose, a project's names lead to its containers from
+// TestProjects checks names whose answer differs by client. Under Docker Compose, a project's names lead to its containers from
 // their start.
 func TestProjects(t *testing.T) {
 	var c cluster
