@@ -1,0 +1,47 @@
+package volumes
+
+// Store says where a repository is. It has no secrets, so the scheduler's records and answers may have it. With
+// a team and the name of a volume, it identifies a repository: each volume has its own.
+type Store struct {
+	// Agent, Host and Port name the agent that has the repository on its disk. All are empty for S3. An agent
+	// that has got a new ID is found by Host and Port.
+	Agent string `json:"agent,omitempty"`
+	Host  string `json:"host,omitempty"`
+	Port  int32  `json:"port,omitempty"`
+	// S3 names a bucket and a prefix that the operator has configured, as "s3://BUCKET/PREFIX".
+	S3 string `json:"s3,omitempty"`
+	// Scratch marks the repository of a move, which is deleted afterwards. It is apart from the volume's other snapshots.
+	Scratch bool `json:"scratch,omitempty"`
+}
+
+// Repository names one kopia repository.
+type Repository struct {
+	Store  Store  `json:"store"`
+	Volume string `json:"volume"` // the volume whose snapshots it has; a restore may write to another one
+}
+
+// Access has what an agent needs to open a Repository. It is secret: no agent saves it, and no answer has it. Exactly
+// one of S3 and Peer is set.
+type Access struct {
+	Password string      `json:"password"` // the team's key
+	S3       *S3Access   `json:"s3,omitempty"`
+	Peer     *PeerAccess `json:"peer,omitempty"`
+}
+
+// S3Access leads to the objects of one repository.
+type S3Access struct {
+	Endpoint  string `json:"endpoint"` // "https://HOST[:PORT]", or with http
+	Region    string `json:"region,omitempty"`
+	Bucket    string `json:"bucket"`
+	Prefix    string `json:"prefix"` // of this repository; it ends with "/"
+	AccessKey string `json:"access_key"`
+	SecretKey string `json:"secret_key"`
+	CA        string `json:"ca,omitempty"` // certificates in PEM; empty: those of the machine
+}
+
+// PeerAccess leads to one repository on an agent's disk.
+type PeerAccess struct {
+	URL     string `json:"url"`               // of this repository
+	Machine string `json:"machine,omitempty"` // what the agent's certificate must name; empty in an open cluster
+	Ticket  string `json:"ticket,omitempty"`  // a bearer token that opens only this repository, for a limited time
+}
