@@ -184,6 +184,7 @@ func (m *measurement) quota(role string) core.Quota {
 
 // observe passes to the core what is new in the observer's knowledge.
 func (t *tenant) observe() {
+	observeBucket(t)
 	now := t.term.observer.latest.Load()
 	if now == nil {
 		return

@@ -16,6 +16,7 @@ import (
 	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/uploads"
+	"mezzo/components/services/steps"
 	"mezzo/components/services/taskinfo"
 	"mezzo/internal/lanes"
 	"mezzo/internal/liveness"
@@ -63,6 +64,8 @@ type Deps struct {
 	// Restored returns when the log was restored from a backup if the pause after that is not over, or else the zero time. The
 	// Scheduler calls it when a term begins. It may be nil.
 	Restored func() time.Time
+	// Repositories has the places and keys for snapshots. It may be nil.
+	Repositories steps.Repositories
 }
 
 // Master is the master beside which a Scheduler runs.
@@ -84,10 +87,11 @@ type Scheduler struct {
 	guard  *guard.Guard
 	budget budget
 
-	current atomic.Pointer[term] // nil unless this master leads, and has loaded the tenants
-	bodies  *lanes.Lanes         // limits the requests of each account that are in memory
-	masters *http.Client         // calls the leader for a client that follows no redirects
-	agents  *http.Client
+	current    atomic.Pointer[term] // nil unless this master leads, and has loaded the tenants
+	bodies     *lanes.Lanes         // limits the requests of each account that are in memory
+	masters    *http.Client         // calls the leader for a client that follows no redirects
+	agents     *http.Client
+	stepClient *http.Client // calls agents for steps on volumes
 }
 
 // New returns a Scheduler that does nothing until Run is called.
@@ -95,6 +99,7 @@ func New(cfg Config, d Deps) *Scheduler {
 	d.Log = d.Log.With("component", "services")
 	return &Scheduler{
 		cfg: cfg, deps: d, bodies: lanes.New(maxBodiesInMemory), masters: peerClient(d.MasterTLS), agents: peerClient(d.AgentTLS),
+		stepClient: newStepClient(d),
 	}
 }
 

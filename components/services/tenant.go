@@ -24,6 +24,7 @@ import (
 	"mezzo/api/services/spec"
 	"mezzo/components/services/core"
 	"mezzo/components/services/powers"
+	"mezzo/components/services/steps"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
 )
@@ -52,7 +53,9 @@ type memory struct {
 	records   *records // what the log has
 	header    header   // differs from the log only until the next settle
 	core      *core.Core
-	framework *framework // nil until the core has something to do, and knows the agents
+	framework *framework    // nil until the core has something to do, and knows the agents
+	steps     *steps.Runner // follows the core's steps on volumes
+	bucket    string        // of the core's last Bucket event
 
 	dirty      bool             // the core or the header has changed since the last settle
 	wake       time.Time        // when the core wants the next Flush; zero: never
@@ -153,6 +156,7 @@ func (t *tenant) serve(ctx context.Context, r *request) (err error) {
 			r.done <- err
 		}
 		t.stopFramework()
+		t.steps.Close()
 		t.watches().drop()
 		t.chargeMemory(0)
 	}()
@@ -202,6 +206,7 @@ func (t *tenant) serve(ctx context.Context, r *request) (err error) {
 // load builds the tenant's memory from the log.
 func (t *tenant) load() (err error) {
 	t.memory = memory{records: loadRecords(t.term, t.team), sweepIsDue: true, watchers: map[string][]*watcher{}}
+	t.steps = newRunner(t.term, t.team)
 	t.header = header{Team: t.team, Salt: []byte(rand.Text())}
 	if t.records.exists() {
 		if t.header, err = decodeHeader(t.records.saved[t.records.header].Value()); err != nil {
@@ -240,13 +245,13 @@ func (t *tenant) await(ctx context.Context) (*request, error) {
 	}
 	t.term.budget.writes.Spend(time.Now(), t.principal(), t.records.uncharged)
 	t.records.uncharged = 0
-	observed := t.observed
+	observed, reports := t.observed, t.steps.Reports()
 	var rested <-chan time.Time
 	if !hasUnread(t) {
 		t.behind = time.Time{}
 	}
 	if delay := t.term.budget.delay(t.principal()); delay > 0 { // over its budget: the scheduler pauses, but answers requests
-		wake, observed, inbox, rested = nil, nil, nil, time.After(delay)
+		wake, observed, reports, inbox, rested = nil, nil, nil, nil, time.After(delay)
 		t.behind = cmp.Or(t.behind, time.Now())
 	}
 	select {
@@ -260,6 +265,10 @@ func (t *tenant) await(ctx context.Context) (*request, error) {
 	case <-observed:
 		t.observe()
 		return nil, t.secrets().sweep(ctx)
+	case news := <-reports:
+		if worked, ok := t.steps.Take(news); ok {
+			t.handle(worked)
+		}
 	case apply := <-inbox:
 		f := t.framework
 		apply()
@@ -307,6 +316,7 @@ func (t *tenant) settle(ctx context.Context) error {
 		t.term.events.publish(t.team, events)
 		t.mayWait.Store(t.core.MayWait())
 		t.watches().notify(effects.OneOffs)
+		t.steps.Perform(&effects)
 		t.perform(ctx, &effects)
 	}
 	return nil

@@ -31,6 +31,11 @@ type Effects struct {
 	// Revive asks for offers, and removes the filters. Suppress stops offers. At most one is set.
 	Revive, Suppress bool
 
+	// Work begins steps on volumes; one that runs already is not begun twice. Cancel has the IDs of those that are no longer
+	// wanted. A canceled step may still take effect.
+	Work   []Work
+	Cancel []string
+
 	Events []api.Event // without ID and Team
 	// OneOffs has each new state of a one-off job, in order, without Team and FrameworkID.
 	OneOffs []api.OneOff
