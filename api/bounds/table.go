@@ -191,6 +191,8 @@ var specRows = []row{
 	{texts(32, Word), `Placement.Spread Network.Aliases Task.CNI OneOff.Networks OneOff.Aliases`},
 	{texts(128, Address), `Task.URIs`},
 	{texts(1000, Long), `Task.Entrypoint Task.Command Health.Command`},
+	{text(Word), `SnapshotPolicy.Keep`},
+	{texts(64, Long), `SnapshotHook.Before SnapshotHook.After`},
 	{keyed(16, Word), `Size.Scalars`},
 	{pairs(1000, Name, Long), `Service.Labels Task.Labels`},
 }
@@ -199,6 +201,8 @@ var servicesRows = []row{
 	{text(Word), `Scope.Team Scope.Project Scope.Service Submission.Team Submission.ID Command.Verb OneOffSubmission.Team OneOffKill.Team
 		Pull.Project`},
 	{text(Name), `Command.Volume Command.Agent OneOffSubmission.ID OneOffKill.ID`},
+	{text(Word), `SnapshotCommand.Team SnapshotCommand.Verb SnapshotCommand.ID SnapshotCommand.Host`},
+	{texts(1000, Word), `SnapshotCommand.Volumes SnapshotCommand.Snapshots`},
 	{text(Word), `Origin.Host Origin.RootCommit`},
 	{text(Name), `Origin.Dir Origin.Path Origin.Remote`},
 	{texts(1000, Word), `Submission.Keep Submission.Only`},

@@ -30,6 +30,7 @@ import (
 var (
 	messages = []proto.Message{&scheduler.Call{}, &executor.Call{}, &master.Call{}, &agent.Call{}}
 	values   = []any{
+		services.SnapshotCommand{},
 		services.Submission{}, services.Command{}, services.OneOffSubmission{}, services.OneOffKill{}, accounts.UserChange{},
 		accounts.TeamChange{}, accounts.PasswordChange{}, accounts.RuleChange{}, accounts.Question{}, web.Login{},
 	}

@@ -23,6 +23,9 @@ const (
 	PrometheusPath = "/services/prometheus" // GET ?Scope: the targets for Prometheus's http_sd
 	MetricsPath    = "/services/metrics"    // GET ?Scope: the state of each service, as metrics for Prometheus
 
+	SnapshotsPath       = "/services/snapshots"         // GET ?team, optionally with volume=NAME: Catalogue
+	SnapshotCommandPath = "/services/snapshots/command" // POST SnapshotCommand: Catalogue, with the command's volumes
+
 	OneOffPath       = "/services/one-offs"        // GET ?Scope&id=ID: OneOff
 	OneOffSubmitPath = "/services/one-offs/submit" // POST OneOffSubmission: OneOff
 	OneOffKillPath   = "/services/one-offs/kill"   // POST OneOffKill: OneOff

@@ -35,7 +35,9 @@ const (
 	TaskEvent    EventKind = "task"    // a task was launched, became ready, or ended
 	RunEvent     EventKind = "run"     // a run of a job began or ended
 	VolumeEvent  EventKind = "volume"  // a volume was placed or removed
-	BlockedEvent EventKind = "blocked" // the team can no longer, or can again, launch tasks
+	// SnapshotEvent reports that a snapshot was taken, has failed, or is damaged.
+	SnapshotEvent EventKind = "snapshot"
+	BlockedEvent  EventKind = "blocked" // the team can no longer, or can again, launch tasks
 
 	// Gap means that events are missing, because another master leads or the client was away for too
 	// long. The client should read the Status again.

@@ -89,6 +89,8 @@ type Plan struct {
 	Changes  []Change `json:"changes"`            // sorted by service
 	Warnings []string `json:"warnings,omitempty"` // about things that will not work as the user may expect
 	Notes    []string `json:"notes,omitempty"`    // what else the user should know about the changes
+	// Snapshots has the changes of the policies that the file gives to volumes. Field is the name of the volume.
+	Snapshots []Difference `json:"snapshots,omitempty"`
 }
 
 // Action is what a request does to one service.

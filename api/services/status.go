@@ -193,6 +193,8 @@ type Volume struct {
 	Created time.Time `json:"created,omitzero"`
 	// External means that the project has not created the volume. `mezzo down --volumes` keeps it.
 	External bool `json:"external,omitempty"`
+
+	Protection Protection `json:"protection,omitzero"`
 }
 
 // SetAside begins the message of a service whose stored spec exceeds a bound of this release.

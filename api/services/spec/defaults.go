@@ -13,6 +13,7 @@ const DefaultDeadline = Duration(10 * time.Minute)
 // SetDefaults fills in the defaults that the fields' comments name, and sorts the lists whose order has no
 // meaning. A second call changes nothing.
 func (p *Project) SetDefaults() {
+	p.setSnapshotDefaults()
 	sortBy(p.Services, func(s Service) string { return s.Name })
 	sortBy(p.Volumes, func(v Volume) string { return v.Name })
 	for i := range p.Services {

@@ -35,6 +35,10 @@ type Service struct {
 	DependsOn []Dependency `json:"depends_on,omitempty"`
 	// Labels describe the service, to Traefik and Prometheus for example. Changing them replaces no task.
 	Labels map[string]string `json:"labels,omitempty"`
+	// Snapshots protects the service's anonymous volumes, and those of its other volumes that have no Volume.Snapshots.
+	Snapshots *SnapshotPolicy `json:"snapshots,omitempty"`
+	// SnapshotHook prepares its tasks for a snapshot. Changing it replaces no task.
+	SnapshotHook *SnapshotHook `json:"snapshot_hook,omitempty"`
 }
 
 // Hash identifies s.Task, in 16 hex digits. Running tasks must be replaced or resized exactly if it or Image.Resolved

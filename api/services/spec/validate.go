@@ -108,6 +108,8 @@ func (p *Project) Validate() Problems {
 			"%.130q can't be external; remove that, and the replicas use the volumes that exist", v.Name)
 		c.require(!volumes[v.Name], "volumes", "%.130q is listed twice", v.Name)
 		c.require(len(v.Origin) <= maxPathBytes, "volumes", "the origin of %.130q is too long", v.Name)
+		err := v.Snapshots.Check()
+		c.require(err == nil, "volumes", "the snapshots of %.130q: %v", v.Name, err)
 		volumes[v.Name] = true
 	}
 	services := map[string]*Service{}
@@ -134,6 +136,7 @@ func (p *Project) Validate() Problems {
 		}
 		c.checkService(s, services)
 		c.checkTask(&s.Task, volumes)
+		c.checkSnapshots(s)
 		c.claimPorts(s, ports)
 		ownVolumes += c.checkVolumesOf(s)
 		replicas += min(max(s.mostReplicas(), 0), MaxReplicas)
