@@ -203,6 +203,8 @@ var servicesRows = []row{
 	{text(Name), `Command.Volume Command.Agent OneOffSubmission.ID OneOffKill.ID`},
 	{text(Word), `SnapshotCommand.Team SnapshotCommand.Verb SnapshotCommand.ID SnapshotCommand.Host`},
 	{texts(1000, Word), `SnapshotCommand.Volumes SnapshotCommand.Snapshots`},
+	{text(Word), `TransferRequest.Team TransferRequest.Kind TransferRequest.ID TransferCancel.Team`},
+	{text(Name), `TransferRequest.Volume TransferRequest.Agent TransferRequest.Snapshot TransferRequest.As TransferCancel.ID`},
 	{text(Word), `Origin.Host Origin.RootCommit`},
 	{text(Name), `Origin.Dir Origin.Path Origin.Remote`},
 	{texts(1000, Word), `Submission.Keep Submission.Only`},

@@ -31,6 +31,7 @@ var (
 	messages = []proto.Message{&scheduler.Call{}, &executor.Call{}, &master.Call{}, &agent.Call{}}
 	values   = []any{
 		services.SnapshotCommand{},
+		services.TransferRequest{}, services.TransferCancel{},
 		services.Submission{}, services.Command{}, services.OneOffSubmission{}, services.OneOffKill{}, accounts.UserChange{},
 		accounts.TeamChange{}, accounts.PasswordChange{}, accounts.RuleChange{}, accounts.Question{}, web.Login{},
 	}

@@ -3,7 +3,7 @@ package services
 import "time"
 
 // Event reports one change. The leader keeps the latest events in memory. The masters also store the
-// latest ones of the kinds ChangeEvent and RolloutEvent, so these survive a failover.
+// latest ones of the kinds ChangeEvent, RolloutEvent and TransferEvent, so these survive a failover.
 type Event struct {
 	// ID is opaque. Pass the last one as ?after= to resume the stream.
 	ID   string    `json:"id"`
@@ -38,6 +38,8 @@ const (
 	// SnapshotEvent reports that a snapshot was taken, has failed, or is damaged.
 	SnapshotEvent EventKind = "snapshot"
 	BlockedEvent  EventKind = "blocked" // the team can no longer, or can again, launch tasks
+	// TransferEvent means that a move or a restore began or ended, or that an agent has set a copy of a volume aside.
+	TransferEvent EventKind = "transfer"
 
 	// Gap means that events are missing, because another master leads or the client was away for too
 	// long. The client should read the Status again.

@@ -55,6 +55,8 @@ const (
 	RunNow       Verb = "run"           // starts a run of a job
 	RemoveVolume Verb = "remove_volume" // deletes a volume that no service uses, with its data
 	UseVolume    Verb = "use_volume"    // ties a volume that no task uses to an agent that has its data, as after an import
+	PinVolume    Verb = "pin_volume"    // keeps a volume on its agent when that is drained
+	UnpinVolume  Verb = "unpin_volume"  // undoes PinVolume
 )
 
 // Command changes a project that exists. Scope.Project is required; Scope.Service too for Scale and RunNow.
@@ -63,8 +65,8 @@ type Command struct {
 	Verb     Verb   `json:"verb"`
 	Replicas *int   `json:"replicas,omitempty"` // for Scale
 	Version  uint64 `json:"version,omitempty"`  // for Rollback of one service; 0: the version before the current one
-	Volume   string `json:"volume,omitempty"`   // for RemoveVolume and UseVolume: Volume.Name
-	Agent    string `json:"agent,omitempty"`    // for UseVolume: the ID of a registered agent
+	Volume   string `json:"volume,omitempty"`   // for the verbs of volumes: Volume.Name; for RemoveVolume also OldCopy.Name
+	Agent    string `json:"agent,omitempty"`    // for UseVolume: the ID of a registered agent; for an OldCopy: its AgentID
 	// Force lets RemoveVolume and UseVolume give up a volume although its agent can't be reached. The data stays on that agent.
 	Force bool `json:"force,omitempty"`
 	// DryRun returns the plan, or the refusal, that the command would get, and changes nothing.

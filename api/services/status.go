@@ -191,6 +191,10 @@ type Volume struct {
 	OneOffs []string  `json:"one_offs,omitempty"` // the IDs of the one-off jobs that use it
 	Lost    bool      `json:"lost,omitempty"`     // its agent is unreachable or gone
 	Created time.Time `json:"created,omitzero"`
+	// Pinned means that the volume does not move when its agent is drained.
+	Pinned    bool      `json:"pinned,omitempty"`
+	Transfer  *Transfer `json:"transfer,omitempty"`   // the active one
+	OldCopies []OldCopy `json:"old_copies,omitempty"` // the oldest first
 	// External means that the project has not created the volume. `mezzo down --volumes` keeps it.
 	External bool `json:"external,omitempty"`
 
