@@ -5,13 +5,12 @@ import (
 	"errors"
 	"log/slog"
 	"net"
-	"net/netip"
 	"sync"
 	"time"
 
 	"mezzo/access/channel"
-	"mezzo/access/guesses"
 	"mezzo/api/preface"
+	"mezzo/internal/clientnet"
 	"mezzo/internal/deadline"
 	"mezzo/internal/lanes"
 	"mezzo/internal/liveness"
@@ -151,8 +150,7 @@ func (p *port) dispatch(ctx context.Context, raw net.Conn) {
 // admitHTTP2 returns a connection that counts against its address until it is closed, or an error if the address has too many.
 // HTTP/2 compresses headers, so a few bytes can make the server decode and keep a thousand times as many, before any login.
 func (p *port) admitHTTP2(ctx context.Context, c net.Conn) (net.Conn, error) {
-	from, _ := netip.ParseAddrPort(c.RemoteAddr().String()) // the listener is one of TCP
-	client := guesses.Network(from.Addr())
+	client := clientnet.OfRemote(c.RemoteAddr().String())
 	if p.http2.Len(client) >= maxHTTP2Conns {
 		return nil, errors.New("the address has too many HTTP/2 connections")
 	}

@@ -4,13 +4,12 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
-	"net/netip"
 	"slices"
 	"time"
 
 	"mezzo/access/authority"
-	"mezzo/access/guesses"
 	"mezzo/api/preface"
+	"mezzo/internal/clientnet"
 	"mezzo/internal/lanes"
 )
 
@@ -96,8 +95,7 @@ func (c *peekedConn) acquireSlot(ctx context.Context, slots *lanes.Lanes, hello 
 	if preface.IsAgent(hello.SupportedProtos) {
 		lane = "agents"
 	}
-	from, _ := netip.ParseAddrPort(c.RemoteAddr().String()) // all other kinds of addresses count as one
-	own := lane + " " + guesses.Network(from.Addr())
+	own := lane + " " + clientnet.OfRemote(c.RemoteAddr().String())
 	if slots.Len(own) >= maxHandshakesOfAddress {
 		return fmt.Errorf("%d handshakes from this address wait already", maxHandshakesOfAddress)
 	}

@@ -24,6 +24,8 @@ import (
 	"time"
 
 	"golang.org/x/time/rate"
+
+	"mezzo/internal/clientnet"
 )
 
 // limit describes a token bucket: how many wrong logins are allowed without delay, and how often one more is
@@ -66,7 +68,7 @@ func (c *Counter) Try(now time.Time, a Attempt) time.Duration {
 	if wait := c.Wait(now, a.From, a.Principal); wait > 0 {
 		return wait
 	}
-	address := Network(a.From)
+	address := clientnet.Of(a.From)
 	pair := c.pairs.get(hash(address + a.Principal))
 	if a.Correct {
 		pair.succeeded = true
@@ -85,7 +87,7 @@ func (c *Counter) Try(now time.Time, a Attempt) time.Duration {
 // Wait returns how long a client has to wait before it may try a principal's secret. It records
 // nothing, so that a server can call it before it spends time on checking the secret.
 func (c *Counter) Wait(now time.Time, from netip.Addr, principal string) time.Duration {
-	address := Network(from)
+	address := clientnet.Of(from)
 	// A throttled attempt costs the client nothing, so it must not create entries, which evict others.
 	// Use only table.find, which returns nil instead of creating one.
 	pair := c.pairs.find(hash(address + principal))
@@ -99,21 +101,6 @@ func (c *Counter) Wait(now time.Time, from netip.Addr, principal string) time.Du
 		}
 	}
 	return wait
-}
-
-// Network returns the address range that counts as one client: a single IPv4 address, or an IPv6 /64 network,
-// which is what one customer of an internet provider gets. All loopback addresses are one client, because
-// any process can bind any of them.
-func Network(a netip.Addr) string {
-	a = a.Unmap().WithZone("")
-	if a.IsLoopback() {
-		return "loopback/"
-	}
-	if a.Is6() {
-		p, _ := a.Prefix(64) // fails only for IPv4
-		return p.String()
-	}
-	return a.String() + "/32"
 }
 
 type digest = [sha256.Size]byte

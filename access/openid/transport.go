@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"mezzo/internal/clientnet"
 	"mezzo/internal/liveness"
 	"mezzo/internal/recent"
 )
@@ -37,27 +38,25 @@ type codeClient struct {
 	http *http.Client
 
 	mu        sync.Mutex
-	byAddress *recent.Map[netip.Addr, *rate.Limiter]
+	byAddress *recent.Map[string, *rate.Limiter]
 }
 
 func newCodeClient() *codeClient {
 	transport := limitedTransport{requests: rate.NewLimiter(codesPerSecond, codeBurst), base: liveness.ExternalTransport(nil)}
 	return &codeClient{
-		http: &http.Client{Timeout: requestTimeout, Transport: transport}, byAddress: recent.NewMap[netip.Addr, *rate.Limiter](maxAddresses),
+		http: &http.Client{Timeout: requestTimeout, Transport: transport}, byAddress: recent.NewMap[string, *rate.Limiter](maxAddresses),
 	}
 }
 
-// allow reports whether a client may exchange a code now. An IPv6 /64 network counts as one client.
+// allow reports whether a client may exchange a code now.
 func (c *codeClient) allow(from netip.Addr) bool {
-	if from = from.Unmap(); from.Is6() {
-		from = netip.PrefixFrom(from, 64).Masked().Addr()
-	}
+	client := clientnet.Of(from)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	l, known := c.byAddress.Get(from)
+	l, known := c.byAddress.Get(client)
 	if !known {
 		l = rate.NewLimiter(requestsPerSecond, requestBurst)
-		c.byAddress.Put(from, l)
+		c.byAddress.Put(client, l)
 	}
 	return l.Allow()
 }

@@ -4,9 +4,9 @@ import (
 	"container/list"
 	"net"
 	"net/http"
-	"net/netip"
 	"sync"
 
+	"mezzo/internal/clientnet"
 	"mezzo/internal/recent"
 )
 
@@ -16,7 +16,7 @@ import (
 type Idle struct {
 	mu      sync.Mutex
 	counts  *recent.Budget[*client]
-	clients map[string]*client // by ClientOf; each has a connection
+	clients map[string]*client // by name; each has a connection
 	waiting map[net.Conn]place
 }
 
@@ -37,18 +37,6 @@ func NewIdle(limit int) *Idle {
 	return &Idle{counts: recent.New[*client](limit), clients: map[string]*client{}, waiting: map[net.Conn]place{}}
 }
 
-// ClientOf names the client at a remote address, "ip:port": its IPv4 address, or its IPv6 network, in which it can choose any.
-func ClientOf(remote string) string {
-	from, err := netip.ParseAddrPort(remote)
-	if err != nil {
-		return ""
-	}
-	if ip := from.Addr().Unmap(); ip.Is4() {
-		return ip.String()
-	}
-	return netip.PrefixFrom(from.Addr(), 64).Masked().String()
-}
-
 // ConnState counts the idle connections of an HTTP server. Assign it to http.Server.ConnState.
 func (i *Idle) ConnState(c net.Conn, s http.ConnState) { i.Set(c, s == http.StateIdle) }
 
@@ -67,7 +55,7 @@ func (i *Idle) track(c net.Conn, waits bool) net.Conn {
 	if !waits {
 		return nil
 	}
-	name := ClientOf(c.RemoteAddr().String())
+	name := clientnet.OfRemote(c.RemoteAddr().String())
 	from := i.clients[name]
 	if from == nil {
 		from = &client{name: name}

@@ -8,7 +8,7 @@ import (
 
 	"mezzo/access/guard"
 	"mezzo/api/ledger"
-	"mezzo/internal/deadline"
+	"mezzo/internal/clientnet"
 	"mezzo/master/httpapi/relay"
 )
 
@@ -32,7 +32,7 @@ func TestForwardedRequestsAreCharged(t *testing.T) {
 	s := &Server{
 		deps: Deps{Guard: g}, limiter: newLimiter(g, ledger.New(nil), nil), toLeader: relay.NewLeader(nil, func() string { return "" }),
 	}
-	s.limiter.public.Add(deadline.ClientOf("192.0.2.1:1"), 4096)
+	s.limiter.public.Add(clientnet.OfRemote("192.0.2.1:1"), 4096)
 	for from, want := range map[string]int{"192.0.2.1:1": http.StatusTooManyRequests, "192.0.2.2:1": http.StatusNotFound} {
 		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/trust", nil)
 		r.RemoteAddr = from

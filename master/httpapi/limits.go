@@ -16,7 +16,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/deadline"
+	"mezzo/internal/clientnet"
 	"mezzo/internal/lanes"
 	"mezzo/master/core"
 	"mezzo/master/loop"
@@ -54,7 +54,7 @@ func (l *limiter) charge(area access.Area, next http.HandlerFunc) http.HandlerFu
 	return func(w http.ResponseWriter, r *http.Request) {
 		pool, account := l.requests, guard.Account(r.Context())
 		if area == access.Public && guard.Caller(r.Context()).Owner() == "" {
-			pool, account = l.public, deadline.ClientOf(r.RemoteAddr)
+			pool, account = l.public, clientnet.OfRemote(r.RemoteAddr)
 		}
 		if channel.From(r.Context()).Machine.Kind == "" || pool != l.public { // the cluster's own machines are no strangers
 			done, err := pool.Open(account)
