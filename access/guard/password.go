@@ -42,38 +42,43 @@ func (t *throttle) check(f func(*guesses.Counter, time.Time) time.Duration) erro
 //
 // Errors: ThrottledError; errs.Unavailable; others if the secret is wrong.
 func (g *Guard) CheckPassword(r *http.Request, principal, secret string) (access.Caller, error) {
-	return g.checkPassword(&g.clients, r, principal, secret)
+	return g.checkPassword(&g.clients, r, guesses.Attempt{From: remoteIP(r), Principal: principal, Secret: secret})
 }
 
 // CheckForAgent is like CheckPassword for a secret that a client has sent to an agent. It counts wrong
 // secrets separately, so that the agent's clients can't lock out the frameworks on the agent's machine.
-func (g *Guard) CheckForAgent(r *http.Request, principal, secret string) (access.Caller, error) {
-	return g.checkPassword(&g.agents, r, principal, secret)
+// agent is the ID of that machine, and q.From the client's address as the agent has reported it.
+func (g *Guard) CheckForAgent(r *http.Request, agent string, q password.Question) (access.Caller, error) {
+	if !q.From.IsValid() || q.From.IsLoopback() { // the client is on the agent's machine
+		q.From = remoteIP(r)
+	}
+	return g.checkPassword(&g.agents, r, guesses.Attempt{From: q.From, Agent: agent, Principal: q.Principal, Secret: q.Secret})
 }
 
-func (g *Guard) checkPassword(t *throttle, r *http.Request, principal, secret string) (access.Caller, error) {
+// remoteIP returns the address of r's client. It is zero for all clients without an IP address.
+func remoteIP(r *http.Request) netip.Addr {
+	from, _ := netip.ParseAddr(remoteHost(r))
+	return from
+}
+
+func (g *Guard) checkPassword(t *throttle, r *http.Request, a guesses.Attempt) (access.Caller, error) {
 	// Nobody can guess a generated secret, so a limit would only let a task lock out a framework on its machine.
 	if cluster := g.deps.Cluster; cluster != nil {
 		if err := cluster.Await(r.Context()); err != nil {
 			return access.Caller{}, err
 		}
-		if c, right := cluster.Generated(principal, secret); right {
+		if c, right := cluster.Generated(a.Principal, a.Secret); right {
 			c.Level = cmp.Or(c.Level, g.cfg.Level)
 			return c, nil
 		}
 	}
-	from, _ := netip.ParseAddr(remoteHost(r)) // clients without an IP address share one counter
-	record := func(correct bool) error {
-		return t.check(func(c *guesses.Counter, now time.Time) time.Duration {
-			return c.Try(now, guesses.Attempt{From: from, Principal: principal, Secret: secret, Correct: correct})
-		})
-	}
 	admit := func() error {
-		return t.check(func(c *guesses.Counter, now time.Time) time.Duration { return c.Wait(now, from, principal) })
+		return t.check(func(c *guesses.Counter, now time.Time) time.Duration { return c.Wait(now, a) })
 	}
-	c, correct, err := g.verify(r, password.Question{Principal: principal, Secret: secret, Admit: admit})
+	c, correct, err := g.verify(r, password.Question{Principal: a.Principal, Secret: a.Secret, From: a.From, Admit: admit})
 	if err == nil {
-		err = record(correct)
+		a.Correct = correct
+		err = t.check(func(c *guesses.Counter, now time.Time) time.Duration { return c.Try(now, a) })
 	}
 	switch {
 	case err != nil:

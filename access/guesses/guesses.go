@@ -12,6 +12,10 @@
 //   - While many addresses guess one principal's password, an address must wait after a single
 //     failure. An address without failures can still log in.
 //
+// An agent asks a master about the passwords of its clients, and names each client's address. The master counts by that
+// address, so a stranger gains nothing from trying many agents, and locks out no other client of an agent. A stolen agent
+// can name any address, so each agent also has limits of its own, which only six or more clients together can reach.
+//
 // Repeating the same wrong password reveals nothing, so only the first attempt counts. A framework
 // with an outdated password therefore doesn't lock out others on its machine.
 //
@@ -39,24 +43,30 @@ var (
 	pairLimit      = limit{burst: 5, every: 30 * time.Second}
 	addressLimit   = limit{burst: 50, every: 3 * time.Second}
 	principalLimit = limit{burst: 100, every: 3 * time.Second}
+
+	agentPairLimit = limit{burst: 30, every: 5 * time.Second} // for an agent and a principal
+	agentLimit     = limit{burst: 300, every: time.Second / 2}
 )
 
 // Counter counts wrong logins. To bound its memory, it forgets the least recently used entries. It is not safe for
 // concurrent use.
 type Counter struct {
 	pairs, addresses, principals table
+	agentPairs, agents           table
 }
 
 // New returns an empty Counter.
 func New() *Counter {
 	return &Counter{
 		pairs: newTable(pairLimit), addresses: newTable(addressLimit), principals: newTable(principalLimit),
+		agentPairs: newTable(agentPairLimit), agents: newTable(agentLimit),
 	}
 }
 
 // Attempt is a login whose secret the server has already checked. Correct is the result.
 type Attempt struct {
 	From              netip.Addr
+	Agent             string // the ID of the machine that asks for the client; empty if the client itself does
 	Principal, Secret string
 	Correct           bool
 }
@@ -65,7 +75,7 @@ type Attempt struct {
 // server accepts or refuses the login according to a.Correct. Otherwise it must refuse the login without revealing
 // whether the secret was right.
 func (c *Counter) Try(now time.Time, a Attempt) time.Duration {
-	if wait := c.Wait(now, a.From, a.Principal); wait > 0 {
+	if wait := c.Wait(now, a); wait > 0 {
 		return wait
 	}
 	address := clientnet.Of(a.From)
@@ -80,20 +90,27 @@ func (c *Counter) Try(now time.Time, a Attempt) time.Duration {
 		pair.bucket.AllowN(now, 1)
 		c.addresses.get(hash(address)).bucket.AllowN(now, 1)
 		c.principals.get(hash(a.Principal)).bucket.AllowN(now, 1)
+		if a.Agent != "" {
+			c.agentPairs.get(hash(a.Agent+" "+a.Principal)).bucket.AllowN(now, 1)
+			c.agents.get(hash(a.Agent)).bucket.AllowN(now, 1)
+		}
 	}
 	return 0
 }
 
 // Wait returns how long a client has to wait before it may try a principal's secret. It records
 // nothing, so that a server can call it before it spends time on checking the secret.
-func (c *Counter) Wait(now time.Time, from netip.Addr, principal string) time.Duration {
-	address := clientnet.Of(from)
+func (c *Counter) Wait(now time.Time, a Attempt) time.Duration {
+	address, principal := clientnet.Of(a.From), a.Principal
 	// A throttled attempt costs the client nothing, so it must not create entries, which evict others.
 	// Use only table.find, which returns nil instead of creating one.
 	pair := c.pairs.find(hash(address + principal))
 	wait := pair.wait(now, 1)
-	if pair == nil || !pair.succeeded { // an earlier login exempts the pair from the other two limits
+	if pair == nil || !pair.succeeded { // an earlier login exempts the pair from the other limits
 		wait = max(wait, c.addresses.find(hash(address)).wait(now, 1))
+		if a.Agent != "" {
+			wait = max(wait, c.agentPairs.find(hash(a.Agent+" "+principal)).wait(now, 1), c.agents.find(hash(a.Agent)).wait(now, 1))
+		}
 		if c.principals.find(hash(principal)).wait(now, 1) > 0 {
 			// The principal is under attack. Require a full bucket, that is, no recent failure from
 			// this address.

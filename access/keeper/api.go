@@ -15,6 +15,7 @@ import (
 	"mezzo/access/authority"
 	"mezzo/access/channel"
 	"mezzo/access/guard"
+	"mezzo/access/password"
 	"mezzo/api/accounts"
 	"mezzo/api/bounds"
 	"mezzo/api/errs"
@@ -141,7 +142,7 @@ func (a *API) CheckPassword(w http.ResponseWriter, r *http.Request) {
 		respond(w, nil, fmt.Errorf("this master's logins are older than the agent's: %w", errs.Unavailable))
 		return
 	}
-	c, err := a.guard.CheckForAgent(r, q.Principal, string(q.Secret))
+	c, err := a.guard.CheckForAgent(r, agent, password.Question{Principal: q.Principal, Secret: string(q.Secret), From: q.From})
 	answer := passwordAnswer{Right: err == nil, Level: c.Level, Generation: c.Generation}
 	if errors.Is(err, errs.Unavailable) {
 		respond(w, nil, err)

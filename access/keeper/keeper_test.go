@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -18,6 +20,8 @@ import (
 	"testing/synctest"
 
 	"mezzo/access"
+	"mezzo/access/authority"
+	"mezzo/access/channel"
 	"mezzo/access/directory"
 	"mezzo/access/guard"
 	"mezzo/access/password"
@@ -167,7 +171,8 @@ func TestGuessesOfAgents(t *testing.T) {
 	g, r := newGuard(t, k, ""), httptest.NewRequest(http.MethodPost, "/", nil)
 	guesses := 0
 	for ; guesses < 100; guesses++ {
-		if _, err := g.CheckForAgent(r, "ann", fmt.Sprint(guesses)); errors.As(err, new(guard.ThrottledError)) {
+		q := password.Question{Principal: "ann", Secret: fmt.Sprint(guesses), From: netip.AddrFrom4([4]byte{10, 0, 0, byte(guesses)})}
+		if _, err := g.CheckForAgent(r, "a1", q); errors.As(err, new(guard.ThrottledError)) {
 			break
 		}
 	}
@@ -178,6 +183,55 @@ func TestGuessesOfAgents(t *testing.T) {
 		t.Errorf("a framework on the agent's machine gets %d", status)
 	}
 }
+
+// TestGuessesAtAgents checks that a stranger gets no more guesses by trying many agents, and locks out no other client of theirs.
+func TestGuessesAtAgents(t *testing.T) {
+	k, _ := start(t, t.TempDir(), &fakeLog{leader: "self"})
+	testenv.Until(t, "the file is imported", func() bool { return k.state().Version != 0 })
+	api := NewAPI(k, newGuard(t, k, ""), nil)
+	view, _, _ := k.ForAgents()
+	newAgent := func(n int) *guard.Guard {
+		master := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			r.RemoteAddr = fmt.Sprintf("10.0.0.%d:1", n)
+			from := channel.Addr{Machine: authority.Machine{Kind: authority.Agent, ID: fmt.Sprint("a", n)}}
+			api.CheckPassword(w, r.WithContext(channel.ConnContext(r.Context(), connFrom{addr: from})))
+		}))
+		t.Cleanup(master.Close)
+		m := OpenMirror(MirrorConfig{
+			Dir: t.TempDir(), TLS: &tls.Config{InsecureSkipVerify: true}, Masters: []string{master.Listener.Addr().String()}, Log: quiet,
+		})
+		if err := m.Receive(view); err != nil {
+			t.Fatal(err)
+		}
+		return newGuard(t, m, "")
+	}
+	logIn := func(agent *guard.Guard, from, secret string) error {
+		r := httptest.NewRequest(http.MethodGet, "/state", nil)
+		r.RemoteAddr = from
+		_, err := agent.CheckPassword(r, "ann", secret)
+		return err
+	}
+	agents, answered := []*guard.Guard{newAgent(1), newAgent(2), newAgent(3), newAgent(4)}, 0
+	for n := range 40 {
+		if !errors.As(logIn(agents[n/10], "192.0.2.1:1", fmt.Sprint(n)), new(guard.ThrottledError)) {
+			answered++
+		}
+	}
+	if answered < 5 || answered >= 20 { // more than five only on a slow machine
+		t.Errorf("the stranger got %d guesses", answered)
+	}
+	if err := logIn(agents[0], "192.0.2.2:1", "secret"); err != nil {
+		t.Errorf("the user is locked out: %v", err)
+	}
+}
+
+// connFrom is a connection that only has a remote address.
+type connFrom struct {
+	net.Conn
+	addr net.Addr
+}
+
+func (c connFrom) RemoteAddr() net.Addr { return c.addr }
 
 // TestHalfWrittenFile checks that a text counts only once it has stayed for two looks.
 func TestHalfWrittenFile(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"net/http"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -120,9 +121,10 @@ func (m *Mirror) Receive(text []byte) error {
 
 // passwordQuestion is the body of POST /access/password.
 type passwordQuestion struct {
-	Principal string `json:"principal"`
-	Secret    []byte `json:"secret"`
-	Version   uint64 `json:"version"` // of the agent's View; a master that is behind must not answer
+	Principal string     `json:"principal"`
+	Secret    []byte     `json:"secret"`
+	From      netip.Addr `json:"from,omitzero"` // the agent's client
+	Version   uint64     `json:"version"`       // of the agent's View; a master that is behind must not answer
 }
 
 // passwordAnswer is the answer to a passwordQuestion. It holds nothing that the agent could log in with.
@@ -130,7 +132,7 @@ type passwordAnswer struct {
 	Right       bool         `json:"right"`
 	Level       access.Level `json:"access,omitempty"`
 	Generation  uint64       `json:"generation,omitempty"`
-	WaitSeconds int          `json:"wait_seconds,omitempty"` // not 0: the agent has sent too many wrong secrets
+	WaitSeconds int          `json:"wait_seconds,omitempty"` // not 0: the client or the agent has sent too many wrong secrets
 }
 
 // maxQuestionBytes limits the principal and the secret of a passwordQuestion together.
@@ -148,7 +150,7 @@ func (m *Mirror) Password(ctx context.Context, q password.Question) (c access.Ca
 	standing, known := v.Accounts[q.Principal]
 	q.Stamp = fmt.Sprint(standing.Generation, known)
 	return m.checker.Check(ctx, q, func() (access.Caller, bool, error) {
-		question := passwordQuestion{Principal: q.Principal, Secret: []byte(q.Secret), Version: v.Version}
+		question := passwordQuestion{Principal: q.Principal, Secret: []byte(q.Secret), From: q.From, Version: v.Version}
 		a, err := liveness.First(ctx, m.masters(), func(ctx context.Context, master string) (a passwordAnswer, err error) {
 			err = post(ctx, m.client, master, "/access/password", question, &a)
 			return a, err

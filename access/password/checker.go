@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"fmt"
+	"net/netip"
 	"strconv"
 	"sync"
 	"time"
@@ -46,6 +47,7 @@ func NewChecker[T any](parallel int) *Checker[T] {
 // Question is a secret to check.
 type Question struct {
 	Principal, Secret string
+	From              netip.Addr // the client's address; zero if it has none
 	// Stamp must change whenever the answer may change.
 	Stamp string
 	// Admit returns an error if the client may not cause an expensive check now.
