@@ -138,6 +138,7 @@ type Agent struct {
 	local    net.Listener    // the unix socket for this machine's administrators; may be nil
 	loopback net.Listener    // serves executors; nil if listener does
 	inside   net.Listener    // serves executors in networks of their own
+	waiting  *deadline.Idle  // the connections of all listeners, except while a request of theirs is charged to an account
 	home     *home           // the locked work_dir, and the identity saved in it
 	loop     *loop           // owns the core
 	linker   *linker         // maintains the connection to the master
@@ -164,7 +165,7 @@ func New(ctx context.Context, cfg Config, d Deps) (*Agent, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open agent's port: %w", err), h.close())
 	}
-	a := &Agent{cfg: cfg, log: d.Log.With("component", "agent"), home: h}
+	a := &Agent{cfg: cfg, log: d.Log.With("component", "agent"), home: h, waiting: deadline.NewIdle(maxWaitingConns)}
 	a.listener = a.secure(listener, d)
 	if err := a.assemble(ctx, d); err != nil {
 		return nil, errors.Join(err, listener.Close(), a.close())
@@ -173,13 +174,16 @@ func New(ctx context.Context, cfg Config, d Deps) (*Agent, error) {
 		if a.local, err = d.ListenLocal(listener.Addr()); err != nil {
 			a.local = nil
 			a.log.Warn("can't listen on the local socket, so this machine's administrators have to log in", "err", err)
+		} else {
+			a.local = a.waiting.Listener(a.local)
 		}
 	}
 	return a, nil
 }
 
-// secure adds TLS and the identification of local clients to l, if the agent has a certificate.
+// secure limits the waiting connections of l. It adds TLS and the identification of local clients, if the agent has a certificate.
 func (a *Agent) secure(l net.Listener, d Deps) net.Listener {
+	l = a.waiting.Listener(l)
 	if d.Identity == nil {
 		return l
 	}
@@ -352,7 +356,7 @@ func (a *Agent) initLoopParts(d Deps) error {
 		inbox: l.inbox, daemon: d.Containers, log: a.log, workDir: cfg.WorkDir, minFree: volumeHeadroom(cfg),
 		fetcher: fetcher, disk: l.disk, volumes: l.volumes, step: l.step, refusal: l.conditions.tracker.Refusal,
 		slots: lanes.New(maxLaunches), open: lanes.New(maxOpenLaunches), all: make(map[ids.ContainerID]*container),
-		inside: newInsideListener(), clusterRange: d.ClusterRange,
+		inside: newInsideListener(a.waiting), clusterRange: d.ClusterRange,
 	}
 	l.containers.anonymous = anonymous.New(anonymous.Config{WorkDir: cfg.WorkDir, Log: a.log, Gone: l.containers.isGone})
 	l.routes = newRouter(l, d)
@@ -379,8 +383,8 @@ func (a *Agent) initLoopParts(d Deps) error {
 	return nil
 }
 
-// maxIdleConns is how many connections may be open without a request.
-const maxIdleConns = 1024
+// maxWaitingConns is how many connections may be open without a request that an account pays for.
+const maxWaitingConns = 2048
 
 // newRandom returns a generator of random numbers in [0, 1), seeded differently on each agent.
 func newRandom() func() float64 {
@@ -511,6 +515,13 @@ func (a *Agent) Ping(ctx context.Context) error { return a.loop.ping(ctx) }
 // slowClientTimeout is how long a client may take to send a request, and to read each part of the answer.
 const slowClientTimeout = liveness.CallTimeout
 
+// connState lets a connection go on waiting while it has a request. Package httpapi ends that once it has admitted the request.
+func (a *Agent) connState(c net.Conn, s http.ConnState) {
+	if s != http.StateActive && s != http.StateNew {
+		a.waiting.ConnState(c, s)
+	}
+}
+
 // serve answers HTTP/1 until ctx ends. With HTTP/2, a few bytes from a stranger could cost much memory and CPU time.
 func (a *Agent) serve(ctx context.Context) error {
 	srv := &http.Server{
@@ -518,7 +529,7 @@ func (a *Agent) serve(ctx context.Context) error {
 		MaxHeaderBytes:    bounds.MaxHeaderBytes,
 		ReadHeaderTimeout: 10 * time.Second,
 		IdleTimeout:       2 * liveness.IdleTimeout,
-		ConnState:         deadline.NewIdle(maxIdleConns).ConnState,
+		ConnState:         a.connState,
 		ConnContext:       channel.ConnContext,
 		ErrorLog:          slog.NewLogLogger(a.log.Handler(), slog.LevelDebug),
 	}

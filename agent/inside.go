@@ -10,6 +10,7 @@ import (
 	"mezzo/agent/httpapi"
 	"mezzo/agent/launch"
 	"mezzo/api/ids"
+	"mezzo/internal/deadline"
 	"mezzo/internal/liveness"
 	"mezzo/internal/pause"
 	"mezzo/internal/setns"
@@ -18,17 +19,20 @@ import (
 // insideListener is one net.Listener for the sockets that the agent has in the networks of custom executors, each
 // at launch.InsideEndpoint. It is safe for concurrent use.
 type insideListener struct {
-	conns chan net.Conn
-	ctx   context.Context // ends with Close
-	stop  context.CancelFunc
+	waiting *deadline.Idle // counts each network as one client
+	conns   chan net.Conn
+	ctx     context.Context // ends with Close
+	stop    context.CancelFunc
 
 	mu      sync.Mutex
 	sockets map[ids.ContainerID]net.Listener // each keeps its namespace alive, so it must go with its container
 }
 
-func newInsideListener() *insideListener {
+func newInsideListener(waiting *deadline.Idle) *insideListener {
 	ctx, stop := context.WithCancel(context.Background())
-	return &insideListener{conns: make(chan net.Conn), ctx: ctx, stop: stop, sockets: make(map[ids.ContainerID]net.Listener)}
+	return &insideListener{
+		waiting: waiting, conns: make(chan net.Conn), ctx: ctx, stop: stop, sockets: make(map[ids.ContainerID]net.Listener),
+	}
 }
 
 // open starts to listen in the network namespace of a container, which is pinned at path. It replaces an earlier
@@ -64,6 +68,8 @@ func (l *insideListener) forward(socket net.Listener, path string) {
 			_ = pause.For(l.ctx, retryPause)
 			continue
 		}
+		c = deadline.Watch(c, path)
+		l.waiting.Set(c, true)
 		select {
 		case l.conns <- insideConn{c, path}:
 		case <-l.ctx.Done():

@@ -239,31 +239,13 @@ const (
 // returning.
 func (m *Master) Run(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
-	protocols := &http.Protocols{}
-	protocols.SetHTTP1(true)
-	protocols.SetUnencryptedHTTP2(true)
 	// port distributes the listener's connections among the HTTP server and the two gRPC servers.
 	port := newPort(m.listener, m.log, m.admitter)
 	port.channel = m.deps.Channel
 	port.requireCert = m.deps.RequiresMachineCerts()
 	idle := deadline.NewIdle(maxIdleConns)
-	srv := &http.Server{
-		Handler:           m,
-		Protocols:         protocols,
-		HTTP2:             &http.HTTP2Config{MaxConcurrentStreams: maxHTTP2Streams},
-		MaxHeaderBytes:    bounds.MaxHeaderBytes,
-		ReadHeaderTimeout: 10 * time.Second,
-		IdleTimeout:       2 * liveness.IdleTimeout,
-		ConnState: func(c net.Conn, s http.ConnState) {
-			idle.ConnState(c, s)
-			port.unknown.Set(c, s == http.StateNew)
-		},
-		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
-			return httpapi.WithBatchConn(channel.ConnContext(ctx, c), c)
-		},
-		BaseContext: func(net.Listener) context.Context { return ctx },
-		ErrorLog:    slog.NewLogLogger(m.log.Handler(), slog.LevelDebug),
-	}
+	srv, local := m.newServer(ctx, port.unknown, idle), m.newServer(ctx, port.unknown, idle)
+	srv.Protocols.SetUnencryptedHTTP2(true) // only the port limits such connections, so the local socket has none
 	m.log.Info("master started", "addr", m.Addr(), "advertised", m.advertised)
 	group.Go(func() error {
 		if m.contender == nil {
@@ -282,7 +264,7 @@ func (m *Master) Run(ctx context.Context) error {
 	if m.local != nil {
 		group.Go(func() error {
 			m.awaitFirstTerm(ctx)
-			if err := srv.Serve(m.local); !errors.Is(err, http.ErrServerClosed) {
+			if err := local.Serve(m.local); !errors.Is(err, http.ErrServerClosed) {
 				return fmt.Errorf("serve the local socket: %w", err)
 			}
 			return nil
@@ -305,8 +287,8 @@ func (m *Master) Run(ctx context.Context) error {
 		unregisterForcedStop := context.AfterFunc(stopping, m.grpc.Stop) // cuts GracefulStop short after stopTimeout
 		defer unregisterForcedStop()
 		m.grpc.GracefulStop() // lets agents receive the reason why their streams end
-		if err := srv.Shutdown(stopping); err != nil {
-			return srv.Close()
+		if errors.Join(srv.Shutdown(stopping), local.Shutdown(stopping)) != nil {
+			return errors.Join(srv.Close(), local.Close())
 		}
 		return nil
 	})
@@ -315,6 +297,30 @@ func (m *Master) Run(ctx context.Context) error {
 	m.streams.Wait()
 	m.log.Info("master stopped")
 	return err
+}
+
+// newServer returns a server for HTTP/1 whose requests end with ctx. Its connections wait in unknown before their first
+// request, and in idle between requests.
+func (m *Master) newServer(ctx context.Context, unknown, idle *deadline.Idle) *http.Server {
+	protocols := &http.Protocols{}
+	protocols.SetHTTP1(true)
+	return &http.Server{
+		Handler:           idle.AfterAnswers(m),
+		Protocols:         protocols,
+		HTTP2:             &http.HTTP2Config{MaxConcurrentStreams: maxHTTP2Streams},
+		MaxHeaderBytes:    bounds.MaxHeaderBytes,
+		ReadHeaderTimeout: 10 * time.Second,
+		IdleTimeout:       2 * liveness.IdleTimeout,
+		ConnState: func(c net.Conn, s http.ConnState) {
+			idle.ConnState(c, s)
+			unknown.Set(c, s == http.StateNew)
+		},
+		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
+			return httpapi.WithBatchConn(channel.ConnContext(ctx, c), c)
+		},
+		BaseContext: func(net.Listener) context.Context { return ctx },
+		ErrorLog:    slog.NewLogLogger(m.log.Handler(), slog.LevelDebug),
+	}
 }
 
 // awaitFirstTerm waits, for at most firstTermTimeout, until a cluster's only master has been

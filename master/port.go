@@ -99,8 +99,8 @@ func (p *port) accept(ctx context.Context, raw net.Conn) (c *channel.Conn, began
 
 // dispatch identifies the kind of a new connection, and hands it to the matching server.
 func (p *port) dispatch(ctx context.Context, raw net.Conn) {
+	raw = deadline.Watch(raw, clientnet.OfRemote(raw.RemoteAddr().String()))
 	p.unknown.Set(raw, true)
-	defer p.unknown.Set(raw, false)
 	accepted, began, err := p.accept(ctx, raw)
 	if err != nil {
 		p.log.Debug("connection rejected", "from", raw.RemoteAddr().String(), "err", err)

@@ -16,6 +16,7 @@ import (
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/mesos/v1/executor"
 	"mezzo/api/network/request"
+	"mezzo/internal/deadline"
 	"mezzo/internal/httpserve"
 )
 
@@ -25,6 +26,9 @@ func (s *Server) withGuard(handlers map[string]http.HandlerFunc) map[string]http
 	out := make(map[string]http.HandlerFunc, len(handlers))
 	for path, next := range handlers {
 		rule, known := access.AgentPaths[path]
+		if rule.Area != access.Public {
+			next = busy(next)
+		}
 		if path != "/health" { // it answers at once, and a flood of other anonymous requests must not fail it
 			next = s.charged(next)
 		}
@@ -38,6 +42,14 @@ func (s *Server) withGuard(handlers map[string]http.HandlerFunc) map[string]http
 		}
 	}
 	return out
+}
+
+// busy returns a handler whose connection is safe from the limit on waiting connections until next returns.
+func busy(next http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		defer deadline.Busy(r.Context())()
+		next(w, r)
+	}
 }
 
 // mutatingCalls lists the calls that change the agent's state.

@@ -49,6 +49,9 @@ type InsideAddr struct {
 	Namespace string // the path at which that namespace is pinned
 }
 
+// Unwrap serves deadline.Watch.
+func (a InsideAddr) Unwrap() net.Addr { return a.Addr }
+
 // beforeDecoding returns what the guard checks of a request before its handler runs. It adds the user of a local executor without a
 // token to the request.
 func (s *Server) beforeDecoding(r *http.Request, rule access.Path) (*http.Request, access.Path) {

@@ -80,8 +80,23 @@ func checkStruct(v reflect.Value) *excess {
 // The bounds of a request outside its body.
 const (
 	MaxHeaderBytes = 128 * KiB // the URL and all headers together
+	MaxHeaders     = 200       // the lines of the header; each takes about 100 bytes in memory
 	MaxParameters  = 1000      // in the query; a terminal's command has one for each argument
 )
+
+// CheckHeader returns an error if the header of a request has too many lines.
+//
+// Errors: errs.Invalid.
+func CheckHeader(h map[string][]string) error {
+	lines := 0
+	for _, values := range h {
+		lines += len(values)
+	}
+	if lines > MaxHeaders {
+		return fmt.Errorf("the request has more than %d headers: %w", MaxHeaders, errs.Invalid)
+	}
+	return nil
+}
 
 // CheckURL returns an error if the path or a parameter of a request exceeds its bound.
 //

@@ -17,60 +17,128 @@ type Idle struct {
 	mu      sync.Mutex
 	counts  *recent.Budget[*client]
 	clients map[string]*client // by name; each has a connection
-	waiting map[net.Conn]place
+	waiting map[net.Conn]*place
 }
 
 // client has the waiting connections from one address.
 type client struct {
 	name  string
-	count recent.Account[*client]
-	conns list.List // of net.Conn, the oldest first
+	count recent.Account[*client] // the sum of their weights
+	conns list.List               // of net.Conn, the oldest first
 }
 
 type place struct {
-	client  *client
-	element *list.Element
+	client   *client
+	element  *list.Element
+	received int // bytes since the connection began to wait; 0 unless it is from Watch
 }
+
+// bytesPerConn is how many received bytes count as one more connection. A parsed header can take 15 times its size.
+const bytesPerConn = 4 << 10
+
+func (p *place) weight() int { return 1 + p.received/bytesPerConn }
 
 // NewIdle returns an Idle that allows up to limit waiting connections.
 func NewIdle(limit int) *Idle {
-	return &Idle{counts: recent.New[*client](limit), clients: map[string]*client{}, waiting: map[net.Conn]place{}}
+	return &Idle{counts: recent.New[*client](limit), clients: map[string]*client{}, waiting: map[net.Conn]*place{}}
 }
 
 // ConnState counts the idle connections of an HTTP server. Assign it to http.Server.ConnState.
 func (i *Idle) ConnState(c net.Conn, s http.ConnState) { i.Set(c, s == http.StateIdle) }
 
+// AfterAnswers returns a handler after which an HTTP/1 connection from Watch waits. The server calls it idle only once the
+// client has sent the rest of the request and read the answer, which a refused client may never do.
+func (i *Idle) AfterAnswers(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		next.ServeHTTP(w, r)
+		if c := watchedAt(r.Context().Value(http.LocalAddrContextKey)); c != nil && r.ProtoMajor == 1 {
+			i.Set(c, true)
+		}
+	})
+}
+
+// Listener returns a listener whose connections are from Watch, and wait from the start.
+func (i *Idle) Listener(l net.Listener) net.Listener { return listener{l, i} }
+
+type listener struct {
+	net.Listener
+	idle *Idle
+}
+
+func (l listener) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	c = Watch(c, clientnet.OfRemote(c.RemoteAddr().String()))
+	l.idle.Set(c, true)
+	return c, nil
+}
+
 // Set records whether a connection waits.
-func (i *Idle) Set(c net.Conn, waits bool) {
-	if oldest := i.track(c, waits); oldest != nil {
-		_ = oldest.Close() // the server notices and cleans up
+func (i *Idle) Set(c net.Conn, waits bool) { closeAll(i.track(c, waits)) }
+
+func closeAll(conns []net.Conn) {
+	for _, c := range conns {
+		_ = c.Close() // the server notices and cleans up
 	}
 }
 
-// track is Set, but returns the connection to close, or nil.
-func (i *Idle) track(c net.Conn, waits bool) net.Conn {
+// track is Set, but returns the connections to close.
+func (i *Idle) track(c net.Conn, waits bool) []net.Conn {
+	watched := watchedAt(c.LocalAddr())
+	if watched != nil {
+		c = watched
+	}
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	i.remove(c)
 	if !waits {
 		return nil
 	}
-	name := clientnet.OfRemote(c.RemoteAddr().String())
+	var name string
+	if watched == nil {
+		name = clientnet.OfRemote(c.RemoteAddr().String())
+	} else {
+		name = watched.client
+		watched.idle.Store(i) // before the check, so that a concurrent Close either is seen here or calls Set
+		if watched.closed.Load() {
+			return nil
+		}
+	}
 	from := i.clients[name]
 	if from == nil {
 		from = &client{name: name}
 		from.count.Key = from
 		i.clients[name] = from
 	}
-	i.waiting[c] = place{from, from.conns.PushBack(c)}
+	i.waiting[c] = &place{client: from, element: from.conns.PushBack(c)}
 	i.counts.Add(&from.count, 1)
-	largest := i.counts.NextToEvict()
-	if largest == nil {
+	return i.evict()
+}
+
+// charge records that c has received n bytes, and returns the connections to close.
+func (i *Idle) charge(c net.Conn, n int) []net.Conn {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	p := i.waiting[c]
+	if p == nil {
 		return nil
 	}
-	oldest := largest.Key.conns.Front().Value.(net.Conn)
-	i.remove(oldest)
-	return oldest
+	before := p.weight()
+	p.received += n
+	i.counts.Add(&p.client.count, p.weight()-before)
+	return i.evict()
+}
+
+// evict removes connections until the rest are within the limit, and returns them.
+func (i *Idle) evict() (removed []net.Conn) {
+	for largest := i.counts.NextToEvict(); largest != nil; largest = i.counts.NextToEvict() {
+		oldest := largest.Key.conns.Front().Value.(net.Conn)
+		i.remove(oldest)
+		removed = append(removed, oldest)
+	}
+	return removed
 }
 
 func (i *Idle) remove(c net.Conn) {
@@ -78,9 +146,12 @@ func (i *Idle) remove(c net.Conn) {
 	if !ok {
 		return
 	}
+	if watched, ok := c.(*watchedConn); ok {
+		watched.idle.CompareAndSwap(i, nil)
+	}
 	delete(i.waiting, c)
 	p.client.conns.Remove(p.element)
-	i.counts.Add(&p.client.count, -1)
+	i.counts.Add(&p.client.count, -p.weight())
 	if p.client.conns.Len() == 0 {
 		delete(i.clients, p.client.name)
 	}

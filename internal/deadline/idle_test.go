@@ -83,6 +83,8 @@ func (c *remoteConn) RemoteAddr() net.Addr {
 	return net.TCPAddrFromAddrPort(netip.MustParseAddrPort(c.from))
 }
 
+func (*remoteConn) LocalAddr() net.Addr { return nil }
+
 func (c *remoteConn) Close() error {
 	c.closed = true
 	return nil

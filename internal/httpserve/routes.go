@@ -1,6 +1,7 @@
 package httpserve
 
 import (
+	"cmp"
 	"net/http"
 	"slices"
 	"strings"
@@ -19,9 +20,10 @@ func Normalize(path, prefix string) string {
 	return strings.TrimSuffix(path, ".json")
 }
 
-// CheckURL refuses a request whose URL exceeds the bounds, and reports whether it may go on. path is the result of Normalize.
+// CheckURL refuses a request whose URL or header exceeds the bounds, and reports whether it may go on.
+// path is the result of Normalize.
 func CheckURL(w http.ResponseWriter, r *http.Request, path string) bool {
-	err := bounds.CheckURL(r.URL)
+	err := cmp.Or(bounds.CheckURL(r.URL), bounds.CheckHeader(r.Header))
 	if err == nil {
 		return true
 	}

@@ -1,0 +1,79 @@
+package agent
+
+import (
+	"bufio"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"strings"
+	"testing"
+	"time"
+)
+
+// TestFloodOfConnections checks that the agent closes the oldest connection of a client that has too many, or whose
+// unfinished headers are too large. The flood must not end a request in progress.
+func TestFloodOfConnections(t *testing.T) {
+	const (
+		health = "GET /health HTTP/1.1\r\nHost: x\r\n"
+		noBody = health + "Content-Length: 9\r\n\r\n"
+		call   = `{"type":"GET_HEALTH"}`
+	)
+	for _, tc := range []struct {
+		name, sent string
+		count      int
+	}{
+		{"silent", "", 2100},
+		{"without the body", noBody, 2100},
+		{"large headers", health + strings.Repeat("a: b\r\n", 20_000), 80},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			a := startAgent(t, "127.0.0.1:1", nil)
+			send := func(text string) net.Conn {
+				c, err := net.Dial("tcp", a.listener.Addr().String())
+				if err != nil {
+					t.Fatal(err)
+				}
+				t.Cleanup(func() { _ = c.Close() })
+				_, _ = io.WriteString(c, text) // the agent may have closed it
+				return c
+			}
+			wantStatus := func(r *bufio.Reader, want int) {
+				t.Helper()
+				if resp, err := http.ReadResponse(r, nil); err != nil || resp.StatusCode != want {
+					t.Fatalf("got %v, %v; want the status %d", resp, err, want)
+				}
+			}
+			busy := send("POST /api/v1 HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nExpect: 100-continue\r\nContent-Length: 21\r\n\r\n")
+			answers := bufio.NewReader(busy)
+			wantStatus(answers, http.StatusContinue)
+			oldest := send(noBody) // the agent's own timeout for it ends after that for the body of busy
+			for range tc.count {
+				send(tc.sent)
+			}
+			_ = oldest.SetReadDeadline(time.Now().Add(time.Minute))
+			if n, err := io.Copy(io.Discard, oldest); n > 0 || errors.Is(err, os.ErrDeadlineExceeded) {
+				t.Errorf("the agent has kept the oldest connection: it sent %d bytes, %v", n, err)
+			}
+			_, _ = io.WriteString(busy, call)
+			wantStatus(answers, http.StatusOK)
+			wantStatus(bufio.NewReader(send(health+"\r\n")), http.StatusOK)
+		})
+	}
+}
+
+// TestManyHeaders checks that no request in progress keeps a header that takes much more memory than its text.
+func TestManyHeaders(t *testing.T) {
+	a := startAgent(t, "127.0.0.1:1", nil)
+	r, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+a.listener.Addr().String()+"/health", nil)
+	r.Header["A"], r.Close = make([]string, 300), true
+	resp, err := http.DefaultClient.Do(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = resp.Body.Close()
+	if resp.StatusCode != http.StatusBadRequest {
+		t.Errorf("got %s", resp.Status)
+	}
+}

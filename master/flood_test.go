@@ -1,0 +1,63 @@
+package master_test
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"mezzo/internal/liveness"
+	"mezzo/master"
+)
+
+// TestLocalSocketHasNoHTTP2 checks that the limits of the port can't be bypassed on the local socket.
+func TestLocalSocketHasNoHTTP2(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "s")
+	startMaster(t, nil, func(d *master.Deps) {
+		d.ListenLocal = func(net.Addr) (net.Listener, error) { return net.Listen("unix", path) }
+	})
+	for _, version := range []int{1, 2} {
+		transport := &http.Transport{Protocols: &http.Protocols{}}
+		transport.Protocols.SetHTTP1(version == 1)
+		transport.Protocols.SetUnencryptedHTTP2(version == 2)
+		transport.DialContext = func(context.Context, string, string) (net.Conn, error) { return net.Dial("unix", path) }
+		resp, err := (&http.Client{Transport: transport}).Get("http://localhost/version")
+		if err == nil {
+			_ = resp.Body.Close()
+		}
+		transport.CloseIdleConnections()
+		if (err == nil) != (version == 1) {
+			t.Errorf("HTTP/%d: got %v", version, err)
+		}
+	}
+}
+
+// TestUnfinishedRequests checks that a connection counts while the master waits for the body of a request that it has
+// answered, and that the bytes of such bodies count too.
+func TestUnfinishedRequests(t *testing.T) {
+	m := startMaster(t, nil)
+	send := func(text string) net.Conn {
+		c, err := net.Dial("tcp", m.Addr())
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = c.Close() })
+		_, _ = io.WriteString(c, text) // the master may have closed it
+		return c
+	}
+	const request = "GET /health HTTP/1.1\r\nHost: x\r\nContent-Length: 200000\r\n\r\n"
+	oldest := send(request)
+	for range 200 {
+		send(request + strings.Repeat("x", 190_000))
+	}
+	_ = oldest.SetReadDeadline(time.Now().Add(liveness.CallTimeout * 2 / 3)) // before the master's own timeout
+	if n, err := io.Copy(io.Discard, oldest); n > 0 || errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("the master has kept the oldest connection: it sent %d bytes, %v", n, err)
+	}
+}
