@@ -116,19 +116,18 @@ func (s *Schedule) Latest(after, now time.Time) time.Time {
 		}
 		return time.Time{}
 	}
-	// Look back over a period that doubles until it contains a time.
-	for period := time.Minute; ; period *= 2 {
-		from := now.Add(-period)
-		whole := !from.After(after) || period > 100*365*24*time.Hour
-		if whole {
-			from = after
-		}
-		var last time.Time
-		for t := s.Next(from); !t.IsZero() && !t.After(now); t = s.Next(t) {
+	last := s.Next(after)
+	if last.IsZero() || last.After(now) {
+		return time.Time{}
+	}
+	// Bisect. last is a time of the schedule, and (end, now] has none. All times are whole seconds.
+	for end := now; end.Sub(last) >= time.Second; {
+		middle := last.Add(end.Sub(last) / 2)
+		if t := s.Next(middle); t.IsZero() || t.After(now) {
+			end = middle
+		} else {
 			last = t
 		}
-		if whole || !last.IsZero() {
-			return last
-		}
 	}
+	return last
 }

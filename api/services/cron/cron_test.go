@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	robfig "github.com/robfig/cron/v3"
+
 	"mezzo/api/errs"
 )
 
@@ -110,5 +112,30 @@ func TestZonesOfOneMachine(t *testing.T) {
 		if _, err := Parse("@daily", zone); err == nil {
 			t.Errorf("%s is accepted", zone)
 		}
+	}
+}
+
+// countedTimes counts the calls of Next.
+type countedTimes struct {
+	robfig.Schedule
+	calls int
+}
+
+func (c *countedTimes) Next(t time.Time) time.Time {
+	c.calls++
+	return c.Schedule.Next(t)
+}
+
+// TestCostOfLatest checks that a schedule with many missed times, long ago, costs a scheduler's loop little.
+func TestCostOfLatest(t *testing.T) {
+	s, err := Parse("* * * 1-6 *", "UTC")
+	if err != nil {
+		t.Fatal(err)
+	}
+	counted := &countedTimes{Schedule: s.times}
+	s.times = counted
+	got := s.Latest(at(t, "2020-01-01T00:00:00Z"), at(t, "2026-12-31T00:00:00Z"))
+	if !got.Equal(at(t, "2026-06-30T23:59:00Z")) || counted.calls > 64 {
+		t.Errorf("got %v after %d steps", got, counted.calls)
 	}
 }
