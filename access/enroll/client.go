@@ -168,7 +168,7 @@ func (m *Machine) obtainCertificate(ctx context.Context, path, token string, tls
 	if err != nil {
 		return err
 	}
-	req := certRequest{Token: token, Request: string(csr), Names: m.cfg.Names}
+	req := CertRequest{Token: token, Request: string(csr), Names: m.cfg.Names}
 	// Only /join takes a token. A machine that joins again signs the request with its old key, in order to keep its ID.
 	if previous := m.Identity(); previous != nil && token != "" {
 		if req.Before, err = previous.Vouch(csr); err != nil {

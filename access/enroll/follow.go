@@ -148,7 +148,7 @@ func (g *Registrar) renewOwn(now time.Time) error {
 		return err
 	}
 	// There is no client, so the HTTP request is empty and adds no address to the certificate.
-	reply, err := g.sign(g.Authority(), m.Identity().Machine, certRequest{Request: string(csr), Names: m.cfg.Names}, &http.Request{}, now)
+	reply, err := g.sign(g.Authority(), m.Identity().Machine, CertRequest{Request: string(csr), Names: m.cfg.Names}, &http.Request{}, now)
 	if err != nil {
 		return err
 	}

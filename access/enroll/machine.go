@@ -128,7 +128,7 @@ func Found(cfg Config, a *authority.Authority, sealKey authority.SealKey, now ti
 		return nil, err
 	}
 	reply, err := registrar.sign(a, authority.Machine{Kind: authority.Master, ID: newID()},
-		certRequest{Request: string(csr), Names: cfg.Names}, &http.Request{}, now)
+		CertRequest{Request: string(csr), Names: cfg.Names}, &http.Request{}, now)
 	if err != nil {
 		return nil, err
 	}
@@ -159,7 +159,7 @@ func (m *Machine) CertifyAgent(cfg Config, now time.Time) error {
 	}
 	// Sign as if the agent had called this master over loopback.
 	registrar := NewRegistrar(RegistrarConfig{Authority: a, SealKey: sealKey, Own: cfg.Names, Reserved: func() []string { return nil }})
-	reply, err := registrar.sign(a, who, certRequest{Request: string(csr), Names: cfg.Names}, &http.Request{RemoteAddr: "127.0.0.1:0"}, now)
+	reply, err := registrar.sign(a, who, CertRequest{Request: string(csr), Names: cfg.Names}, &http.Request{RemoteAddr: "127.0.0.1:0"}, now)
 	if err != nil {
 		return err
 	}

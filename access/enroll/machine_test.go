@@ -358,3 +358,13 @@ func TestNamesInRenewal(t *testing.T) {
 
 // tomorrow is the expiry of the join tokens in these tests.
 var tomorrow = time.Now().Add(authority.TokenLife)
+
+// TestBoundsOfJoin checks that a master applies the bounds before it reads a stranger's token or names.
+func TestBoundsOfJoin(t *testing.T) {
+	w, body := httptest.NewRecorder(), `{"names": ["`+strings.Repeat("x", 300)+`"]}`
+	registrar := enroll.NewRegistrar(enroll.RegistrarConfig{Log: discardLogger()})
+	registrar.Join(w, httptest.NewRequest(http.MethodPost, "/join", strings.NewReader(body)))
+	if w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), "names[0] is too long") {
+		t.Errorf("got %d %s", w.Code, w.Body)
+	}
+}

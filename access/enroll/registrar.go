@@ -18,13 +18,14 @@ import (
 
 	"mezzo/access/authority"
 	"mezzo/access/channel"
+	"mezzo/api/bounds"
 	"mezzo/api/errs"
 	"mezzo/internal/httpserve"
 	"mezzo/internal/liveness"
 )
 
-// certRequest is the body of POST /join and POST /renew, with which a machine requests a certificate.
-type certRequest struct {
+// CertRequest is the body of POST /join and POST /renew, with which a machine requests a certificate.
+type CertRequest struct {
 	Token   string   `json:"token,omitempty"` // the join token; empty in /renew
 	Request string   `json:"request"`         // the certificate signing request, in PEM
 	Names   []string `json:"names"`           // host names and addresses that the certificate is to contain
@@ -33,7 +34,7 @@ type certRequest struct {
 	Before *authority.Voucher `json:"before,omitempty"`
 }
 
-// certResponse is the body of the response to a certRequest.
+// certResponse is the body of the response to a CertRequest.
 type certResponse struct {
 	Certificate string `json:"certificate"` // the machine's certificate, followed by the authority's, in PEM
 	authority.Trust
@@ -104,7 +105,7 @@ func (g *Registrar) Changed() <-chan struct{} {
 
 // Join serves POST /join: a machine that has a join token gets its first certificate, and an ID.
 func (g *Registrar) Join(w http.ResponseWriter, r *http.Request) {
-	g.serve(w, r, func(a *authority.Authority, req certRequest) (authority.Machine, error) {
+	g.serve(w, r, func(a *authority.Authority, req CertRequest) (authority.Machine, error) {
 		m, err := g.admit(a, req, r)
 		if err == nil && m.Kind == authority.Agent {
 			err = g.checkNames(r.Context(), m.ID, req.Names, r.RemoteAddr)
@@ -114,7 +115,7 @@ func (g *Registrar) Join(w http.ResponseWriter, r *http.Request) {
 }
 
 // admit returns the machine that asks to join, or an error if it may not.
-func (g *Registrar) admit(a *authority.Authority, req certRequest, r *http.Request) (authority.Machine, error) {
+func (g *Registrar) admit(a *authority.Authority, req CertRequest, r *http.Request) (authority.Machine, error) {
 	if req.Token == "" {
 		return g.machineFromSiteCert(r)
 	}
@@ -148,7 +149,7 @@ func (g *Registrar) machineFromSiteCert(r *http.Request) (authority.Machine, err
 // Renew serves POST /renew: a machine that connects with its certificate gets a new one for the
 // same ID.
 func (g *Registrar) Renew(w http.ResponseWriter, r *http.Request) {
-	g.serve(w, r, func(*authority.Authority, certRequest) (authority.Machine, error) { return peerMachine(r) })
+	g.serve(w, r, func(*authority.Authority, CertRequest) (authority.Machine, error) { return peerMachine(r) })
 }
 
 // peerMachine returns the machine that sent a request.
@@ -162,11 +163,15 @@ func peerMachine(r *http.Request) (authority.Machine, error) {
 	return m, nil
 }
 
-// decode reads the JSON body of a POST request. If the request is malformed, decode writes the error response and
-// returns false.
+// decode reads the JSON body of a POST request. If the request is malformed or exceeds a bound, decode writes the error
+// response and returns false.
 func decode(w http.ResponseWriter, r *http.Request, into any) bool {
 	if r.Method != http.MethodPost || json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequestBytes)).Decode(into) != nil {
 		httpserve.Refuse(w, http.StatusBadRequest, "expecting POST with a JSON object")
+		return false
+	}
+	if err := bounds.CheckValue(into); err != nil {
+		httpserve.Refuse(w, http.StatusBadRequest, "%s", errs.Text(err))
 		return false
 	}
 	return true
@@ -180,9 +185,9 @@ func respond(w http.ResponseWriter, body any) {
 // serve answers a request for a certificate. identify returns the machine that sent it, or an error
 // if that machine may not have one.
 func (g *Registrar) serve(w http.ResponseWriter, r *http.Request,
-	identify func(*authority.Authority, certRequest) (authority.Machine, error),
+	identify func(*authority.Authority, CertRequest) (authority.Machine, error),
 ) {
-	var req certRequest
+	var req CertRequest
 	if !decode(w, r, &req) {
 		return
 	}
@@ -235,7 +240,7 @@ func (g *Registrar) redirect(w http.ResponseWriter, r *http.Request) bool {
 //
 // Errors: errs.Invalid if an agent may not have one of the names.
 func (g *Registrar) sign(
-	a *authority.Authority, m authority.Machine, req certRequest, r *http.Request, now time.Time,
+	a *authority.Authority, m authority.Machine, req CertRequest, r *http.Request, now time.Time,
 ) (certResponse, error) {
 	names := req.Names
 	clientIP, _, err := net.SplitHostPort(r.RemoteAddr)

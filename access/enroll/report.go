@@ -43,7 +43,7 @@ const maxReportBytes = 1 << 10
 // certificate and the newest root that it trusts. The leader records both in order to advance a
 // rotation, and responds with the current root certificates, token keys and revocations.
 func (g *Registrar) Report(w http.ResponseWriter, r *http.Request) {
-	var req trustRequest
+	var req TrustRequest
 	if !decode(w, r, &req) {
 		return
 	}

@@ -14,8 +14,8 @@ import (
 	"mezzo/internal/liveness"
 )
 
-// trustRequest is the body of POST /trust.
-type trustRequest struct {
+// TrustRequest is the body of POST /trust.
+type TrustRequest struct {
 	authority.Report
 	// Receipts has revocations that the masters have forgotten in a restore, by machine ID.
 	Receipts map[string][]byte `json:"receipts,omitempty"`
@@ -29,7 +29,7 @@ const maxReceipts = 150
 func (m *Machine) remind(ctx context.Context, resp trustResponse) (trustResponse, error) {
 	lost := m.Identity().Trust().Forgotten(resp.Trust)
 	for batch := range slices.Chunk(slices.Collect(maps.Keys(lost)), maxReceipts) {
-		req := trustRequest{Report: m.Identity().Report(), Receipts: map[string][]byte{}}
+		req := TrustRequest{Report: m.Identity().Report(), Receipts: map[string][]byte{}}
 		for _, id := range batch {
 			req.Receipts[id] = lost[id]
 		}

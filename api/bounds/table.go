@@ -58,6 +58,10 @@ var table = index(map[string][]row{
 	"services.":           servicesRows,
 	"accounts.":           accountsRows,
 	"web.":                webRows,
+	"enroll.":             enrollRows,
+	"authority.":          authorityRows,
+	"doctor.":             {{list(64), "TrialStep.SendTo"}},
+	"mezzo.":              helloRows,
 })
 
 // index returns the fields of all rows. The keys of rows are prefixes of their names.
@@ -127,6 +131,10 @@ var commonRows = []row{
 	{checkedApart(MaxTasksPerCall), `Offer.Operation.Launch.task_infos`},
 	// The limit Operation applies to these as a whole. They can remove what was stored before its fields had bounds.
 	{checkedApart(1000), `Offer.Operation.Unreserve.resources Offer.Operation.Destroy.volumes`},
+
+	// An agent's description. The master's registry limits its size as a whole.
+	{text(Line), `AgentInfo.hostname DomainInfo.FaultDomain.RegionInfo.name DomainInfo.FaultDomain.ZoneInfo.name`},
+	{checkedApart(100_000), `AgentInfo.resources AgentInfo.attributes`},
 }
 
 var schedulerRows = []row{
@@ -221,6 +229,33 @@ var accountsRows = []row{
 var webRows = []row{
 	{text(Name), `Login.Principal`},
 	{text(Address), `Login.Secret Login.Ticket Login.Code Login.Verifier Login.RedirectURI`},
+}
+
+var enrollRows = []row{
+	{text(Address), `CertRequest.Token CertRequest.Request`},
+	{texts(100, Word), `CertRequest.Names`},
+	{pairs(1000, Name, Line), `TrustRequest.Receipts`},
+}
+
+var authorityRows = []row{
+	{text(Name), `Report.Signer Report.Newest Report.Address`},
+	{text(Address), `Voucher.Certificate Voucher.Signature`},
+}
+
+// maxReported is twice the number of tasks and executors that a master launches on one agent.
+const maxReported = 200_000
+
+// helloRows has the fields of an agent's Hello. Tenants must not be able to reach these bounds, because the master refuses the agent.
+var helloRows = []row{
+	{text(Name), `link.v1.Hello.version link.v1.Hello.address features.v1.Set.release routes.v1.Tunnel.key`},
+	{list(4096), `link.v1.Hello.capabilities link.v1.Hello.machine_networks`},
+	{texts(1000, Word), `features.v1.Set.required features.v1.Set.optional features.v1.Set.understood`},
+	{texts(2*maxReported, Name), `link.v1.Hello.proofs`},
+	// The master shortens these.
+	{checkedApart(1000), `link.v1.Hello.conditions`},
+	// An agent keeps what it has, whatever the fields. Packages workload and routing of the master check these.
+	{checkedApart(maxReported), `link.v1.Hello.tasks link.v1.Hello.frameworks link.v1.Hello.executors link.v1.Hello.operations
+		routes.v1.Resume.locals routes.v1.Resume.versions routes.v1.Resume.services`},
 }
 
 // parameters has the bounds of some parameters in URLs. All others have Address.

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"time"
 
+	"mezzo/api/bounds"
 	"mezzo/doctor"
 	"mezzo/doctor/examine"
 	"mezzo/internal/httpserve"
@@ -27,6 +28,9 @@ func decode(w http.ResponseWriter, r *http.Request, into any) bool {
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBodyBytes))
 	if err == nil {
 		err = json.Unmarshal(body, into)
+	}
+	if err == nil {
+		err = bounds.CheckValue(into)
 	}
 	if err != nil {
 		httpserve.Refuse(w, http.StatusBadRequest, "expecting JSON as in docs/doctor.md: %.200s", err)

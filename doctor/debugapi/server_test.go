@@ -34,6 +34,7 @@ func TestRequests(t *testing.T) {
 		{"GET", "/debug/probe", "", 405, "POST"},
 		{"POST", "/debug/probe", `[` + strings.Repeat(`"",`, doctor.MaxTargets) + `""]`, 400, "at most 64"},
 		{"POST", "/debug/probe", `["` + strings.Repeat("x", maxBodyBytes) + `"]`, 400, "too large"},
+		{"POST", "/debug/probe", `["` + strings.Repeat("x", 2000) + `"]`, 400, "too long"},
 		{"POST", "/debug/tunnel", `{"first": true, "self": "10.0.0.1", "send_to": ["::1"]}`, 400, "IPv4"},
 		{"POST", "/debug/tunnel", `{"number": 7, "self": "10.0.0.1"}`, 400, "has ended"},
 	} {

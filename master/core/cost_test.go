@@ -230,10 +230,15 @@ func TestDeferredLaunchesAreBounded(t *testing.T) {
 }
 
 func TestLongHello(t *testing.T) {
-	s := newLargeState(t, 1)
-	s.hello.Frameworks = slices.Repeat(s.hello.Frameworks, 200_001)
-	s.step(core.AgentHello{Conn: 2, Hello: s.hello})
-	if got := s.out.String(); !strings.Contains(got, "more than 200000 frameworks") {
-		t.Errorf("got %.300s", got)
+	for field, grow := range map[string]func(*link.Hello){
+		"frameworks": func(h *link.Hello) { h.Frameworks = slices.Repeat(h.Frameworks, 200_001) },
+		"proofs":     func(h *link.Hello) { h.Proofs = make([][]byte, 400_001) },
+	} {
+		s := newLargeState(t, 1)
+		grow(s.hello)
+		s.step(core.AgentHello{Conn: 2, Hello: s.hello})
+		if got := s.out.String(); !strings.Contains(got, field+" has too many entries") {
+			t.Errorf("got %.300s", got)
+		}
 	}
 }

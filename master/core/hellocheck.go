@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"mezzo/api/bounds"
 	"mezzo/api/errs"
 	"mezzo/api/features"
 	"mezzo/api/ids"
@@ -49,6 +50,9 @@ func (c *Core) checkHello(ev AgentHello) (*hello, error) {
 	if _, duplicate := c.connections[ev.Conn]; duplicate {
 		return nil, fmt.Errorf("received hello twice on one stream: %w", errs.Conflict)
 	}
+	if ev.Prepare(); ev.parsed.excess != nil {
+		return nil, ev.parsed.excess
+	}
 	if h.Hello.GetAgent().GetHostname() == "" {
 		return nil, invalid("agent has no hostname")
 	}
@@ -80,34 +84,30 @@ func (c *Core) checkHello(ev AgentHello) (*hello, error) {
 	if err != nil {
 		return nil, fmt.Errorf("agent resources: %w", err)
 	}
-	ev.Prepare()
 	h.frameworks, h.report = ev.parsed.frameworks, ev.parsed.report
 	return h, ev.parsed.err
 }
-
-// maxReported bounds each list in a Hello. It is twice the number of tasks and executors that a master launches on one agent.
-const maxReported = 200_000
 
 // parsedReport is the part of a Hello whose size tenants decide.
 type parsedReport struct {
 	frameworks map[ids.FrameworkID]*v1.FrameworkInfo
 	report     *workload.Report
+	excess     error // the bound that the Hello exceeds; nothing is parsed then
 	err        error
 }
 
-// Prepare parses the frameworks, tasks and executors in the Hello, unless it has done so before. That takes seconds for the largest
+// Prepare checks the bounds of the Hello and parses its frameworks, tasks and executors, once. That takes seconds for the largest
 // ones, and needs no Core. So the shell calls it in the goroutine of the agent's stream.
 func (ev *AgentHello) Prepare() {
 	if ev.parsed == nil {
 		ev.parsed = &parsedReport{frameworks: map[ids.FrameworkID]*v1.FrameworkInfo{}}
-		ev.parsed.err = ev.parsed.parse(ev.Hello)
+		if ev.parsed.excess = bounds.CheckFields(ev.Hello); ev.parsed.excess == nil {
+			ev.parsed.err = ev.parsed.parse(ev.Hello)
+		}
 	}
 }
 
 func (p *parsedReport) parse(h *link.Hello) (err error) {
-	if max(len(h.GetFrameworks()), len(h.GetTasks()), len(h.GetExecutors()), len(h.GetOperations())) > maxReported {
-		return invalid("it reports more than %d frameworks, tasks, executors or operations", maxReported)
-	}
 	for _, info := range h.GetFrameworks() {
 		id := info.GetId().GetValue()
 		if err := errors.Join(ids.Validate("framework", id), framework.CheckInfo(info)); err != nil {

@@ -1,6 +1,7 @@
 package routing
 
 import (
+	"slices"
 	"time"
 
 	"mezzo/api/ids"
@@ -91,10 +92,14 @@ func (t *Table) resume(now time.Time, n *node, a Agent) {
 			locals[e.record.GetId()] = nil
 		}
 	}
+	addresses := map[serviceName]uint32{}
+	for _, s := range slices.Backward(a.Resume.GetServices()) { // the first one counts
+		addresses[serviceName{string(s.GetTenant()), s.GetName()}] = s.GetAddress()
+	}
 	for _, l := range a.Resume.GetLocals() {
 		id := endpointID(n.id, l.GetOwner())
 		if n.endpoints[id] == nil && a.Describe != nil {
-			t.adopt(now, a, l.GetOwner())
+			t.adopt(now, a, l.GetOwner(), addresses)
 		}
 		if n.endpoints[id] != nil {
 			locals[id] = l
@@ -104,7 +109,7 @@ func (t *Table) resume(now time.Time, n *node, a Agent) {
 }
 
 // adopt adds the endpoint of a task that runs although the registry lacks it. Its service keeps its address, if that is free.
-func (t *Table) adopt(now time.Time, a Agent, o *routes.Owner) {
+func (t *Table) adopt(now time.Time, a Agent, o *routes.Owner, addresses map[serviceName]uint32) {
 	l, found := a.Describe(o)
 	if !found {
 		return
@@ -113,11 +118,9 @@ func (t *Table) adopt(now time.Time, a Agent, o *routes.Owner) {
 	if err != nil {
 		return
 	}
-	for _, s := range a.Resume.GetServices() {
-		for _, r := range c.records {
-			if serviceOf(r) == (serviceName{string(s.GetTenant()), s.GetName()}) {
-				t.services.ensure(now, serviceOf(r), s.GetAddress())
-			}
+	for _, r := range c.records {
+		if address, ok := addresses[serviceOf(r)]; ok {
+			t.services.ensure(now, serviceOf(r), address)
 		}
 	}
 	t.Launch(now, c)

@@ -34,7 +34,7 @@ func valueCases(root, t reflect.Type, path []int, name string) (all []ValueCase)
 			has.key = has.key || k == reflect.Map
 			has.entries = has.entries || k != reflect.Pointer && value.Kind() != reflect.Uint8
 		}
-		has.text = value.Kind() == reflect.String || f.Type.Kind() == reflect.Slice && value.Kind() == reflect.Uint8
+		has.text = value.Kind() == reflect.String || (f.Type.Kind() == reflect.Slice || has.key) && value.Kind() == reflect.Uint8
 		next := append(slices.Clip(path), i)
 		for _, c := range casesOf(name+f.Name, t.String()+"."+f.Name, has, false) {
 			all = append(all, ValueCase{Case: c, root: root, path: next})
