@@ -136,7 +136,8 @@ var AgentPaths = map[string]Path{
 	"/task/file":      {Area: Read},
 	"/task/terminal":  {Area: Write}, // authorized like a session with input; see AgentCall
 
-	"/volumes/archive": {Area: Write}, // the handler checks VolumeArchive
+	"/volumes/archive": {Area: Write},  // the handler checks VolumeArchive
+	"/repositories":    {Area: Public}, // the handler requires a ticket from the masters
 
 	"/debug":            DebugPath,
 	"/flags":            readPath(ViewFlags),

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"net/http"
 	"os"
 	"path/filepath"
 	"time"
@@ -15,8 +16,10 @@ import (
 	"mezzo/access/guard"
 	"mezzo/access/keeper"
 	"mezzo/access/token"
+	"mezzo/agent/blobstore"
 	"mezzo/api/errs"
 	"mezzo/api/link"
+	"mezzo/api/repository"
 	"mezzo/internal/atomicfile"
 )
 
@@ -42,6 +45,22 @@ func newGuard(c Config, d Deps, key token.ContainerKey) (*guard.Guard, error) {
 		deps.Cluster = d.Mirror
 	}
 	return guard.New(cfg, deps)
+}
+
+// blobServer returns the handler with which other machines reach their repositories on this agent. It accepts only tickets.
+func blobServer(disk *diskWatch, d Deps, g *guard.Guard) http.Handler {
+	return blobstore.NewServer(disk.blobs, func(w http.ResponseWriter, r *http.Request, name repository.Name) bool {
+		var err error
+		if d.TokenKeys != nil {
+			err = token.CheckTicket(d.TokenKeys(), r.Header.Get(repository.TicketHeader), name.String(), d.Identity().Machine.ID, time.Now())
+		} else if g.Requires(access.Read) || g.Requires(access.Write) {
+			err = errors.New("this agent has no certificate, so it can't check who stores snapshots on it: see docs/closing.md")
+		}
+		if err != nil {
+			g.Forbid(w, r, "%s", errs.Text(err))
+		}
+		return err == nil
+	})
 }
 
 // mirrorDialer returns a dialer whose streams keep m up to date. It returns dial itself if m is nil.

@@ -296,7 +296,7 @@ func (a *Agent) assemble(ctx context.Context, d Deps) error {
 		Log: d.Log.With("component", "http"), LogLevel: d.LogLevel, LogFile: d.LogFile, Conditions: a.loop.conditions.current,
 		Pulse:   &a.loop.pulse,
 		WorkDir: a.cfg.WorkDir, Endpoint: endpoint, Flags: d.Flags, Version: d.Version, Images: d.Images, Projects: d.Projects,
-		Network: d.Network, Debug: d.Debug, History: a.loop.records.archive.Find,
+		Network: d.Network, Debug: d.Debug, History: a.loop.records.archive.Find, Blobs: blobServer(a.loop.disk, d, apiGuard),
 		ViewOf: a.loop.viewOf, FindTokens: a.cfg.Guard.Login.Executors, Metrics: d.Metrics, ImportHeadroom: a.cfg.GCDiskHeadroom,
 		AwaitVolume: func(ctx context.Context, dir string) error { return a.loop.volumes.await(ctx, dir, func(string) {}) },
 	})

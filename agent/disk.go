@@ -11,10 +11,12 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/agent/blobstore"
 	"mezzo/agent/core"
 	"mezzo/agent/diskguard"
 	"mezzo/agent/launch"
 	"mezzo/agent/sandbox"
+	"mezzo/agent/space"
 	"mezzo/agent/task"
 	"mezzo/agent/workdir"
 	"mezzo/api/ids"
@@ -32,6 +34,7 @@ const diskRefreshDelay = 100 * time.Millisecond
 type diskWatch struct {
 	*inbox
 	guard   *diskguard.Guard
+	blobs   *blobstore.Store // the snapshots of other agents, which the guard counts
 	workDir string
 	step    func(core.Event) // applies an event to the agent's core
 
@@ -44,9 +47,15 @@ type diskWatch struct {
 
 func newDiskWatch(l *loop, d Deps, log *slog.Logger) *diskWatch {
 	w := &diskWatch{inbox: l.inbox, workDir: l.cfg.WorkDir, step: l.step, adopted: make(map[ids.ContainerID]bool)}
+	blobs := blobstore.Config{Dir: workdir.Repositories(l.cfg.WorkDir), Headroom: l.cfg.GCDiskHeadroom}
+	if l.cfg.Guard.Login.Write {
+		blobs.Held = func(principal string) space.Use { return w.guard.Status().Held(principal) }
+	}
+	w.blobs = blobstore.New(blobs)
 	cfg := diskguard.Config{
 		Log: log, WorkDir: l.cfg.WorkDir, Interval: l.cfg.ContainerDiskWatchInterval, Enforce: l.cfg.EnforceContainerDiskQuota,
 		Share: l.cfg.Guard.Login.Write, MaxSetAside: l.cfg.MaxDiskSetAside, Projects: d.Projects, FindLayer: d.Containers.LayerDir,
+		Stored: w.blobs.Use,
 		Exceeded: func(id ids.ContainerID, use diskguard.Use) {
 			w.queue(core.Evict{Container: id, End: diskLimitEnd(use)})
 		},

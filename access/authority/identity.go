@@ -178,7 +178,7 @@ func Client(identity func() *Identity, peer Kind) *tls.Config {
 		},
 		VerifyConnection: func(s tls.ConnectionState) error {
 			i := identity()
-			m, err := verifyServer(s, i.pool, peer)
+			m, err := VerifyServer(s, i.pool, peer)
 			if err == nil && i.Revoked(m) {
 				err = fmt.Errorf("the server is %s, which was revoked", m)
 			}
@@ -202,7 +202,7 @@ func Joining(t Token) *tls.Config {
 				if fingerprint(c) == t.fingerprint {
 					pool := x509.NewCertPool()
 					pool.AddCert(c)
-					_, err := verifyServer(s, pool, Master)
+					_, err := VerifyServer(s, pool, Master)
 					return err
 				}
 			}
@@ -219,7 +219,7 @@ func JoiningWith(certificate *tls.Certificate, site *x509.CertPool) *tls.Config 
 		Certificates:       []tls.Certificate{*certificate},
 		InsecureSkipVerify: true, // VerifyConnection verifies the chain instead
 		VerifyConnection: func(s tls.ConnectionState) error {
-			_, err := verifyServer(s, site, Master)
+			_, err := VerifyServer(s, site, Master)
 			return err
 		},
 	}
@@ -235,9 +235,9 @@ func CheckMaster(s tls.ConnectionState) error {
 	return nil
 }
 
-// verifyServer checks that the server's certificate was signed by an authority in pool and names a machine of the
+// VerifyServer checks that the server's certificate was signed by an authority in pool and names a machine of the
 // given kind. It returns that machine.
-func verifyServer(s tls.ConnectionState, pool *x509.CertPool, peer Kind) (Machine, error) {
+func VerifyServer(s tls.ConnectionState, pool *x509.CertPool, peer Kind) (Machine, error) {
 	if len(s.PeerCertificates) == 0 {
 		return Machine{}, errors.New("the server presented no certificate")
 	}

@@ -42,6 +42,8 @@ type Config struct {
 
 	// FindLayer returns the directory with a container's changes to the files of its image, or "".
 	FindLayer func(context.Context, ids.ContainerID) (string, error)
+	// Stored returns the size of the snapshots that each principal has on this agent. It may be slow, or nil.
+	Stored func() map[string]space.Use
 	// Exceeded is called after each measurement of a container that exceeds its limit.
 	Exceeded func(ids.ContainerID, Use)
 	// Evict is called for a frozen container whose space is needed for reservations.
@@ -100,6 +102,9 @@ type Status struct {
 	spent     map[string]bool               // likewise
 	stoppedAt map[ids.ContainerID]time.Time // see entry; far in the future while the container is stopped
 }
+
+// Held returns what a principal uses of the disk without a reservation.
+func (s Status) Held(principal string) space.Use { return s.held[principal] }
 
 // Guard guards the disk of one agent. Its methods are safe for concurrent use.
 type Guard struct {

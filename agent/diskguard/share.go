@@ -1,11 +1,12 @@
 package diskguard
 
-// This file measures what a tenant has on the disk outside its running containers: its volumes that are not in use, and the files
-// of its launches. Package space has the rule.
+// This file measures what a tenant has on the disk outside its running containers: its volumes that are not in use, its snapshots,
+// and the files of its launches. Package space has the rule.
 
 import (
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"sync"
@@ -47,6 +48,8 @@ type idleVolumes struct {
 	mu    sync.Mutex
 	inUse map[string]bool        // by directory; replaced, never changed
 	known map[string]*idleVolume // by directory; never contains a directory that is in inUse
+
+	stored map[string]space.Use // the latest result of Config.Stored
 }
 
 // idleVolume holds the size of a volume, as measured after its last use.
@@ -82,6 +85,7 @@ func (v *idleVolumes) byTenant() map[string]space.Use {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	sums := make(map[string]space.Use)
+	maps.Copy(sums, v.stored)
 	for _, volume := range v.known {
 		sums[volume.principal] = sums[volume.principal].Plus(volume.use)
 	}
@@ -110,6 +114,12 @@ func (v *idleVolumes) update(existing map[string]*idleVolume) map[string]*idleVo
 func (g *Guard) watchIdleVolumes(ctx context.Context) {
 	for cost := time.Duration(0); pause.For(ctx, max(min(g.cfg.Interval, 2*time.Second), 10*cost)) == nil; {
 		began := time.Now()
+		if g.cfg.Stored != nil {
+			stored := g.cfg.Stored()
+			g.idle.mu.Lock()
+			g.idle.stored = stored
+			g.idle.mu.Unlock()
+		}
 		named, _ := sandbox.ListNamed(g.cfg.WorkDir) // the next round tries again
 		existing := make(map[string]*idleVolume)
 		for _, n := range named {

@@ -16,6 +16,7 @@ import (
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/mesos/v1/executor"
 	"mezzo/api/network/request"
+	"mezzo/api/repository"
 	"mezzo/internal/deadline"
 	"mezzo/internal/httpserve"
 )
@@ -29,7 +30,8 @@ func (s *Server) withGuard(handlers map[string]http.HandlerFunc) map[string]http
 		if rule.Area != access.Public {
 			next = busy(next)
 		}
-		if path != "/health" { // it answers at once, and a flood of other anonymous requests must not fail it
+		// A flood of anonymous requests must not fail /health, which answers at once, nor the store, which has its own limits.
+		if path != "/health" && path != repository.BlobsAt {
 			next = s.charged(next)
 		}
 		out[path] = func(w http.ResponseWriter, r *http.Request) {

@@ -22,6 +22,7 @@ import (
 	"mezzo/api/intake"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/refusal"
+	"mezzo/api/repository"
 	"mezzo/api/web"
 	"mezzo/internal/httpserve"
 	"mezzo/internal/lanes"
@@ -70,6 +71,7 @@ type Config struct {
 	Projects Projects          // nil if the file system of the work_dir has no project quotas
 	Network  Network           // nil if the agent has none
 	Debug    http.Handler      // serves /debug; may be nil
+	Blobs    http.Handler      // stores the snapshots of other agents; may be nil
 }
 
 // Network reports the faults of the cluster network on this agent. *network.Network implements it.
@@ -148,6 +150,9 @@ func (s *Server) routes() map[string]http.HandlerFunc {
 		"/help":            s.help,
 		"/logging/toggle":  s.Guard.LogLevel(s.LogLevel),
 		"/metrics":         s.handler(s.prometheus),
+	}
+	if s.Blobs != nil {
+		table[repository.BlobsAt] = s.Blobs.ServeHTTP
 	}
 	for path, v := range views {
 		table[path] = s.handler(func(w http.ResponseWriter, r *http.Request) error { return s.render(w, r, v) })

@@ -4,7 +4,10 @@ package space
 // ledger: a tenant must leave others a quarter of the sum of the free space and its borrowers' use. On a large disk that would waste
 // too much, so the rule applies only to the last shareBelow units, which are 4 GiB.
 
-import "mezzo/api/ledger"
+import (
+	"mezzo/api/ledger"
+	"mezzo/internal/diskspace"
+)
 
 const shareBelow = 32
 
@@ -77,4 +80,10 @@ func MustStopLaunch(d Disk, written Use, held *Use) bool {
 	}
 	return stop(written.Bytes, other.Bytes, int64(d.FreeBytes), unit.Bytes, held != nil) ||
 		stop(written.Files, other.Files, int64(d.FreeInodes), unit.Files, held != nil)
+}
+
+// IsNearlyShort reports whether a disk has so little room that work which can wait must not write to it.
+func IsNearlyShort(s diskspace.Space) bool {
+	unit := unitOf(Disk{Space: s})
+	return int64(s.FreeBytes) < shortUntil*unit.Bytes || int64(s.FreeInodes) < shortUntil*unit.Files
 }

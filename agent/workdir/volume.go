@@ -61,6 +61,9 @@ func RoleOf(allocated []*v1.Resource) string {
 	return "*"
 }
 
+// Repositories returns the directory with the snapshots that other machines store on this agent.
+func Repositories(workDir string) string { return filepath.Join(workDir, "repositories") }
+
 // NamedRoot returns the directory of all named volumes. No container may see it, because
 // it contains the volumes of all owners.
 func NamedRoot(workDir string) string { return filepath.Join(workDir, "volumes", "named") }

@@ -26,6 +26,8 @@ type Access struct {
 	Password string      `json:"password"` // the team's key
 	S3       *S3Access   `json:"s3,omitempty"`
 	Peer     *PeerAccess `json:"peer,omitempty"`
+	// FormerPasswords has the team's keys from before an operator imported another key. They open older repositories.
+	FormerPasswords []string `json:"former_passwords,omitempty"`
 }
 
 // S3Access leads to the objects of one repository.
@@ -41,7 +43,12 @@ type S3Access struct {
 
 // PeerAccess leads to one repository on an agent's disk.
 type PeerAccess struct {
-	URL     string `json:"url"`               // of this repository
-	Machine string `json:"machine,omitempty"` // what the agent's certificate must name; empty in an open cluster
-	Ticket  string `json:"ticket,omitempty"`  // a bearer token that opens only this repository, for a limited time
+	URL string `json:"url"` // of this repository
+
+	// The fields below are empty in a cluster without certificates.
+
+	Roots string `json:"roots,omitempty"` // the cluster's root certificates, in PEM
+	// Machines has the ID that the agent's certificate must name. There are several only while a machine replaces another one.
+	Machines []string `json:"machines,omitempty"`
+	Ticket   string   `json:"ticket,omitempty"` // opens only this repository, for a limited time
 }

@@ -8,6 +8,7 @@ import (
 	"mezzo/access/enroll"
 	api "mezzo/api/services"
 	"mezzo/components/backup"
+	"mezzo/components/repository"
 	"mezzo/components/services"
 	"mezzo/internal/flags"
 	"mezzo/master"
@@ -19,6 +20,8 @@ import (
 type servicesFeature struct {
 	cfg       services.Config
 	scheduler *services.Scheduler // set by start; it must be attached to the master before that runs
+
+	repositories *repository.Server // set by start
 }
 
 // add sets the defaults of f and registers its flags.
@@ -32,10 +35,11 @@ func (f *servicesFeature) add(s *flags.Set) {
 // nil if the master has no certificate.
 func (f *servicesFeature) start(roles []string, u *uploadsFeature, m *enroll.Machine, ens *ensemble.Ensemble, d *master.Deps) {
 	f.cfg.Roles = roles
+	f.repositories = newRepositories(ens, d)
 	deps := services.Deps{
 		Log: d.Log, Ensemble: ens, Prefix: ensemble.ComponentPrefix + "services/", Release: d.Version.GetVersion(), HasVault: d.SealKey != nil,
 		Restored: func() time.Time { return backup.Paused(ens.State()).Time() },
-		Keep:     u.store.Keep, MasterTLS: tlsToMasters(m),
+		Keep:     u.store.Keep, MasterTLS: tlsToMasters(m), Repositories: f.repositories,
 	}
 	if m != nil {
 		deps.AgentTLS = authority.Client(m.Identity, authority.Agent)

@@ -61,6 +61,8 @@ var importRules = []importRule{
 		"the store of uploads runs beside the master, and knows neither it nor containerd"},
 	{"components/backup", []string{"access/...", "components/uploads", "master/registry", "replog/..."},
 		"a backup knows what masters store, but neither their loop nor the services"},
+	{"components/repository", []string{"access/...", "agent/snapshot/storage", "replog/state"},
+		"the keys and places of snapshots know neither the master nor the services"},
 	{"doctor/bundle", []string{"doctor", "doctor/survey"},
 		"a bundle has no access to the state of masters and agents, which contains secrets"},
 	{"cli", []string{"client/...", "containerizer/dockerrun", "doctor", "doctor/bundle", "doctor/survey"},

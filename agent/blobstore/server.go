@@ -1,0 +1,145 @@
+package blobstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"mezzo/api/errs"
+	"mezzo/api/repository"
+	"mezzo/internal/deadline"
+	"mezzo/internal/httpserve"
+	"mezzo/internal/lanes"
+	"mezzo/internal/liveness"
+)
+
+// The bounds of requests. No request holds a blob in memory.
+const (
+	workingPerTeam = 8
+	openPerTeam    = 128 // with those that wait
+	maxOpen        = 1024
+)
+
+// Server serves repository.BlobsAt and the paths below it.
+type Server struct {
+	store *Store
+	allow func(http.ResponseWriter, *http.Request, repository.Name) bool
+	teams *lanes.Lanes
+	open  atomic.Int64 // the allowed requests in progress
+}
+
+// NewServer returns a Server. allow reports whether a request may use a repository, and otherwise answers it.
+func NewServer(s *Store, allow func(http.ResponseWriter, *http.Request, repository.Name) bool) *Server {
+	return &Server{store: s, allow: allow, teams: lanes.New(workingPerTeam)}
+}
+
+// ServeHTTP serves one request.
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	name, err := repository.ParseName(strings.TrimPrefix(r.URL.Path, repository.BlobsAt+"/"))
+	if !s.allow(w, r, name) {
+		return
+	}
+	if err == nil {
+		err = s.serve(w, r, name)
+	}
+	if err != nil {
+		httpserve.Fail(w, err)
+	}
+}
+
+var errBusy = fmt.Errorf("it is busy with other snapshots: %w", errs.Unavailable)
+
+// enter waits until it is the turn of a team's request.
+func (s *Server) enter(ctx context.Context, team string) (leave func(), err error) {
+	if s.open.Load() > maxOpen || s.teams.Len(team) >= openPerTeam {
+		return nil, errBusy
+	}
+	ctx, cancel := context.WithTimeout(ctx, liveness.CallTimeout)
+	defer cancel()
+	if leave, err = s.teams.Enter(ctx, team); err != nil {
+		return nil, errBusy
+	}
+	return leave, nil
+}
+
+// serve returns an error only before the answer begins.
+func (s *Server) serve(w http.ResponseWriter, r *http.Request, name repository.Name) error {
+	control := http.NewResponseController(w)
+	if r.ContentLength == 0 {
+		_ = control.SetReadDeadline(time.Time{}) // its expiry would cancel the request
+	}
+	s.open.Add(1)
+	defer s.open.Add(-1)
+	defer deadline.Busy(r.Context())()
+	leave, err := s.enter(r.Context(), name.Team)
+	if err != nil {
+		return err
+	}
+	defer leave()
+	query := r.URL.Query()
+	id := query.Get("blob") + query.Get("stat")
+	var answer any
+	switch {
+	case r.Method == http.MethodGet && query.Has("prefix"):
+		answer, err = s.store.List(name, query.Get("prefix"))
+	case r.Method == http.MethodDelete && query.Get("all") == "true":
+		return s.store.Erase(name)
+	case repository.CheckBlobID(id) != nil:
+		return repository.CheckBlobID(id)
+	case r.Method == http.MethodGet && query.Has("stat"):
+		answer, err = s.store.Stat(name, id)
+	case r.Method == http.MethodGet:
+		return s.get(w, r, name, id)
+	case r.Method == http.MethodPut:
+		return s.put(steadyBody{r.Body, control}, name, id)
+	case r.Method == http.MethodDelete:
+		return s.store.Delete(name, id)
+	default:
+		return fmt.Errorf("expecting GET, PUT or DELETE, not %.20s: %w", r.Method, errs.Invalid)
+	}
+	if err != nil {
+		return err
+	}
+	return httpserve.JSON(w, r, answer)
+}
+
+func (s *Server) get(w http.ResponseWriter, r *http.Request, name repository.Name, id string) error {
+	f, err := s.store.Open(name, id)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	w.Header().Set("Content-Type", "application/octet-stream")
+	http.ServeContent(w, r, "", time.Time{}, f)
+	return nil
+}
+
+func (s *Server) put(body io.ReadCloser, name repository.Name, id string) error {
+	if name.Kind != repository.Masters {
+		body = http.MaxBytesReader(nil, body, repository.MaxBlobBytes)
+	}
+	err := s.store.Put(name, id, body)
+	if _, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge {
+		return fmt.Errorf("a blob may have %d bytes: %w", repository.MaxBlobBytes, errs.Invalid)
+	}
+	if errors.Is(err, errs.Exhausted) { // a client that is still sending would see only a broken connection
+		_, _ = io.CopyN(io.Discard, body, repository.MaxBlobBytes)
+	}
+	return err
+}
+
+// steadyBody reads the body of a request for as long as bytes keep coming.
+type steadyBody struct {
+	io.ReadCloser
+	control *http.ResponseController
+}
+
+func (b steadyBody) Read(p []byte) (int, error) {
+	_ = b.control.SetReadDeadline(time.Now().Add(liveness.StallTimeout))
+	return b.ReadCloser.Read(p)
+}

@@ -1,0 +1,108 @@
+package blobstore
+
+import (
+	"errors"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/iotest"
+
+	"mezzo/agent/space"
+	"mezzo/api/errs"
+	"mezzo/api/repository"
+	"mezzo/internal/diskspace"
+)
+
+var db = repository.Name{Kind: repository.Volumes, Team: "eng/ml", Volume: "db"}
+
+func put(t *testing.T, s *Store, id, content string) {
+	t.Helper()
+	if err := s.Put(db, id, strings.NewReader(content)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestUseSurvivesARestart(t *testing.T) {
+	c := Config{Dir: filepath.Join(t.TempDir(), "repositories")}
+	s := New(c)
+	put(t, s, "p1", "replaced later")
+	put(t, s, "p1", "12345")
+	put(t, s, "p2", "123")
+	put(t, s, "p3", "deleted")
+	if s.Put(db, "p1", io.MultiReader(strings.NewReader("half"), iotest.ErrReader(io.ErrUnexpectedEOF))) == nil {
+		t.Error("half a blob was stored")
+	}
+	left := filepath.Join(s.partial(), "blob1")
+	if err := errors.Join(s.Delete(db, "p3"), os.WriteFile(left, nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	for _, s := range []*Store{s, New(c)} {
+		if got := s.Use()["team:eng/ml"]; got != (space.Use{Bytes: 8, Files: 2}) {
+			t.Errorf("the team uses %v, want 8 bytes in 2 files", got)
+		}
+	}
+	if _, err := os.Stat(left); err == nil {
+		t.Error("a partial file has survived the restart")
+	}
+	if err := s.Erase(repository.Name{Kind: repository.Volumes, Team: "eng", Volume: "ml"}); err != nil {
+		t.Fatal(err)
+	}
+	if all, _ := s.List(db, ""); len(all) != 2 {
+		t.Errorf("another team has erased blobs: %v remain", all)
+	}
+	if err := s.Erase(db); err != nil || len(s.Use())+len(New(c).Use()) > 0 {
+		t.Errorf("after Erase: %v, %v", err, s.Use())
+	}
+}
+
+func TestRoom(t *testing.T) {
+	const gib = 1 << 30
+	for _, c := range []struct {
+		why        string
+		free, held int64 // of 100 GiB, of which 10 are headroom
+		id         string
+		fits       bool
+	}{
+		{"plenty", 50, 0, "p1", true},
+		{"headroom", 9, 0, "p1", false},
+		{"a deletion can still write its index", 9, 90, "xn0_1", true},
+		{"but not without end", 4, 0, "xn0_1", false},
+		{"within the share", 30, 59, "p1", true},
+		{"beyond the share", 30, 61, "p1", false},
+	} {
+		s := New(Config{Dir: filepath.Join(t.TempDir(), "r"), Headroom: 0.1, Held: func(principal string) space.Use {
+			return map[string]space.Use{"team:eng/ml": {Bytes: c.held * gib}}[principal]
+		}})
+		s.measure = func() (diskspace.Space, error) {
+			return diskspace.Space{Bytes: 100 * gib, FreeBytes: uint64(c.free * gib)}, nil
+		}
+		if err := s.Put(db, c.id, strings.NewReader("x")); c.fits && err != nil || !c.fits && !errors.Is(err, errs.Exhausted) {
+			t.Errorf("%s: %v", c.why, err)
+		}
+	}
+}
+
+func TestBadRequestsWriteNothing(t *testing.T) {
+	dir := t.TempDir()
+	server := NewServer(New(Config{Dir: filepath.Join(dir, "r")}), func(w http.ResponseWriter, _ *http.Request, n repository.Name) bool {
+		if n.Team == "other" {
+			w.WriteHeader(http.StatusForbidden)
+		}
+		return n.Team != "other"
+	})
+	for _, target := range []string{
+		"/volumes/other/db?blob=p1", "/volumes/shop/..?blob=p1", "/volumes/../db?blob=p1", "/volumes/shop/a/b?blob=p1", "/volumes/shop?blob=p1",
+		"/partial/shop/db?blob=p1", "/volumes/shop/db?blob=../p1", "/volumes/shop/db?blob=.shards", "/volumes/shop/db", "/masters/x?blob=p1",
+		"/volumes/shop/db?blob=" + strings.Repeat("p", 201), "?blob=p1",
+	} {
+		w := httptest.NewRecorder()
+		server.ServeHTTP(w, httptest.NewRequest(http.MethodPut, repository.BlobsAt+target, strings.NewReader("x")))
+		if files, _ := os.ReadDir(dir); w.Code/100 != 4 || len(files) > 0 {
+			t.Fatalf("%s: status %d, and the files %v", target, w.Code, files)
+		}
+	}
+}

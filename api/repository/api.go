@@ -1,0 +1,105 @@
+package repository
+
+import "time"
+
+// The paths of the leading master.
+const (
+	Path = "/repository" // GET returns a Status; POST takes a Change from an admin, and returns a Status
+	// KeyPath takes a KeyRequest with a POST, and returns Keys.
+	KeyPath = "/repository/key"
+)
+
+// Status says where snapshots go. It has no secrets.
+type Status struct {
+	// Bucket gets all new snapshots. Without it, they go to other agents.
+	Bucket *Bucket `json:"bucket,omitempty"`
+	// Earlier has the buckets that are only used for the snapshots that they have.
+	Earlier []Bucket `json:"earlier,omitempty"`
+	// Keys describes the cluster's keys, the current one first. It is empty until a key is needed.
+	Keys    []KeyStatus `json:"keys,omitempty"`
+	Backups Backups     `json:"backups"`
+	// Warnings has what an admin should put right.
+	Warnings []Warning `json:"warnings,omitempty"`
+}
+
+// Warning describes a risk for the cluster's data.
+type Warning struct {
+	Kind    string `json:"kind"` // "key" or "backup"
+	Message string `json:"message"`
+	Fix     string `json:"fix"`
+}
+
+// String returns the message with its fix.
+func (w Warning) String() string { return w.Message + ": " + w.Fix }
+
+// Bucket is a place on an S3 server.
+type Bucket struct {
+	URL      string `json:"url"`                // "s3://BUCKET" or "s3://BUCKET/PREFIX"
+	Endpoint string `json:"endpoint,omitempty"` // "https://HOST[:PORT]", or with http; only those who may see flags get it
+	Region   string `json:"region,omitempty"`
+}
+
+// KeyStatus describes a key of the cluster.
+type KeyStatus struct {
+	Fingerprint string `json:"fingerprint"` // the first 12 characters of the SHA-256 of its text
+	// Kept is when an admin first fetched or imported the key. If it is absent, only the masters have the key.
+	Kept time.Time `json:"kept,omitzero"`
+}
+
+// Backups describes the scheduled backups of the masters.
+type Backups struct {
+	Schedule
+	Stored []Backup `json:"stored,omitempty"` // the newest first
+	// Error is why the last attempt failed, at the time Failed. Both are empty after a success.
+	Error  string    `json:"error,omitempty"`
+	Failed time.Time `json:"failed,omitzero"`
+}
+
+// Schedule says how often the masters are backed up.
+type Schedule struct {
+	EverySeconds int64 `json:"every_seconds,omitempty"` // 0: never
+	Keep         int   `json:"keep,omitempty"`          // how many backups stay; 0 means DefaultKeep
+}
+
+// DefaultKeep is the default of Schedule.Keep.
+const DefaultKeep = 8
+
+// Backup describes one stored backup of the masters. It was read back and checked.
+type Backup struct {
+	Taken time.Time `json:"taken"`
+	Bytes int64     `json:"bytes"`
+	// Where is "s3://BUCKET/PREFIX/masters/NAME", or "HOST:WORK_DIR/repositories/masters/NAME.f".
+	Where string `json:"where"`
+	Key   string `json:"key"` // the fingerprint of the key that opens it
+}
+
+// Change changes where snapshots go. Exactly one field is set.
+type Change struct {
+	Set     *Setting  `json:"set,omitempty"`     // sends new snapshots to a bucket
+	Unset   bool      `json:"unset,omitempty"`   // sends them to other agents again
+	Forget  string    `json:"forget,omitempty"`  // the URL of an earlier bucket, whose credentials the masters delete
+	Import  string    `json:"import,omitempty"`  // a cluster's key, which becomes the current one
+	Backups *Schedule `json:"backups,omitempty"` // replaces the schedule
+}
+
+// Setting has all that is needed to use a bucket.
+type Setting struct {
+	URL       string `json:"url"`      // "s3://BUCKET" or "s3://BUCKET/PREFIX"
+	Endpoint  string `json:"endpoint"` // "https://HOST[:PORT]", or with http
+	Region    string `json:"region,omitempty"`
+	AccessKey string `json:"access_key"`
+	SecretKey string `json:"secret_key"`
+	CA        string `json:"ca,omitempty"` // certificates in PEM that replace those of each machine
+	// Moved allows another endpoint for a URL that the masters know. The operator has copied the objects there.
+	Moved bool `json:"moved,omitempty"`
+}
+
+// KeyRequest asks for keys. The first request creates the cluster's key, and the masters record who got it.
+type KeyRequest struct {
+	Team string `json:"team,omitempty"` // a member may name its team; without it, an admin gets the cluster's keys
+}
+
+// Keys has secret keys, the current one first. There are several after an import.
+type Keys struct {
+	Keys []string `json:"keys"`
+}

@@ -1,0 +1,34 @@
+package repository
+
+import "time"
+
+// BlobsAt is the path below which an agent serves the repositories on its disk. Only the cluster's machines use it.
+//
+//	GET    BlobsAt/NAME?prefix=P   a list of Blob; it is empty if there is no such repository
+//	GET    BlobsAt/NAME?stat=ID    one Blob
+//	GET    BlobsAt/NAME?blob=ID    its content, or a Range of it
+//	PUT    BlobsAt/NAME?blob=ID    stores or replaces it, atomically and durably
+//	DELETE BlobsAt/NAME?blob=ID    deletes it, if it exists
+//	DELETE BlobsAt/NAME?all=true   deletes the repository
+//
+// An agent without room answers 429, and a busy one 503.
+const BlobsAt = "/repositories"
+
+// TicketHeader has the ticket with which the masters allow a request for BlobsAt.
+const TicketHeader = "Mezzo-Ticket"
+
+// TicketLifetime is how long a step may use a repository on another agent.
+const TicketLifetime = 24 * time.Hour
+
+// The bounds of a repository on an agent.
+const (
+	MaxBlobBytes = 256 << 20 // except for Masters. kopia writes about 20 MB at once.
+	MaxBlobs     = 250_000   // that is about 5 TB
+)
+
+// Blob describes one stored file.
+type Blob struct {
+	ID      string    `json:"id"`
+	Bytes   int64     `json:"bytes"`
+	Written time.Time `json:"written"` // by the clock of the store
+}

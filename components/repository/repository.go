@@ -1,0 +1,158 @@
+// Package repository knows where snapshots go, beside the leading master. It keeps the settings for S3 and the cluster's key in
+// the log, gives each step what it needs to open one repository, and stores backups of the masters on a schedule.
+//
+//	cluster's key ─ HMAC with the team's name ─▶ team's key ─▶ password of each of the team's repositories
+//	              └ passphrase of age ─────────▶ backups of the masters
+//
+// Package mezzo/api/repository has the API, and docs/design/069-repository.md gives the reasons.
+package repository
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"mezzo/access/authority"
+	"mezzo/access/token"
+	"mezzo/api/errs"
+	api "mezzo/api/repository"
+	"mezzo/api/volumes"
+	"mezzo/replog/state"
+)
+
+// Ensemble is the masters' replicated log.
+type Ensemble interface {
+	State() *state.State // this master's copy of the variables
+	Term() *state.Term   // write access; nil unless this master leads
+}
+
+// Machines knows the cluster's certificates. *enroll.Registrar implements it.
+type Machines interface {
+	Authority() *authority.Authority
+	Audiences(ctx context.Context, host, port string) ([]string, error)
+}
+
+// Deps holds what the program provides to a Server.
+type Deps struct {
+	Log      *slog.Logger
+	Ensemble Ensemble
+	Variable string // the name of the settings in the log; only masters may have access to it
+	// Machines and SealKey are nil without certificates.
+	Machines Machines
+	SealKey  *authority.SealKey
+}
+
+// Server has the settings and the keys. It is safe for concurrent use.
+type Server struct {
+	deps  Deps
+	cache atomic.Pointer[decoded] // the last result of read
+}
+
+// New returns a Server.
+func New(d Deps) *Server {
+	d.Log = d.Log.With("component", "repository")
+	return &Server{deps: d}
+}
+
+// Bucket returns the "s3://BUCKET/PREFIX" that gets new snapshots, or "" if they go to other agents.
+func (s *Server) Bucket() string {
+	all, err := s.read()
+	if err != nil {
+		return "" // Access reports it
+	}
+	return all.Current
+}
+
+// Access returns what opens one repository of a team. addr is "HOST:PORT" of the agent that has it, and empty for S3. The
+// first call creates the cluster's key.
+//
+// Errors: errs.Unavailable; errs.Invalid; errs.NotFound for a bucket that the masters have forgotten; errs.Corrupt.
+func (s *Server) Access(ctx context.Context, team string, r volumes.Repository, addr string) (volumes.Access, error) {
+	name := api.Name{Kind: api.Volumes, Team: team, Volume: r.Volume}
+	if r.Store.Scratch {
+		name.Kind = api.Moves
+	}
+	if err := name.Check(); err != nil {
+		return volumes.Access{}, err
+	}
+	all, err := s.read()
+	if err == nil && len(all.Keys) == 0 {
+		all, err = s.update(ctx, func(all *settings) error {
+			all.ensureKey()
+			return nil
+		})
+	}
+	if err != nil {
+		return volumes.Access{}, err
+	}
+	a, err := s.reach(ctx, all, name, r.Store.S3, addr)
+	if err != nil {
+		return volumes.Access{}, err
+	}
+	keys := teamKeys(all, team)
+	a.Password, a.FormerPasswords = keys[0], keys[1:]
+	return a, nil
+}
+
+func teamKeys(all *settings, team string) (keys []string) {
+	for _, k := range all.Keys {
+		keys = append(keys, api.TeamKey(k.Text, team))
+	}
+	return keys
+}
+
+// reach returns the way to a repository in the bucket with a URL, or else on the agent at addr. It has no password.
+func (s *Server) reach(ctx context.Context, all *settings, name api.Name, url, addr string) (a volumes.Access, err error) {
+	if url == "" {
+		a.Peer, err = s.peerAccess(ctx, name, addr)
+		return a, err
+	}
+	i := all.bucket(url)
+	if i < 0 {
+		return a, fmt.Errorf("the masters have no credentials for %.300s: an admin can add them with `mezzo repository set`: %w",
+			url, errs.NotFound)
+	}
+	return bucketAccess(all.Buckets[i], name.String()), nil
+}
+
+// bucketAccess returns the way to a directory below the prefix of a bucket.
+func bucketAccess(b api.Setting, dir string) volumes.Access {
+	bucket, prefix, _ := strings.Cut(strings.TrimPrefix(b.URL, "s3://")+"/"+dir+"/", "/")
+	return volumes.Access{S3: &volumes.S3Access{
+		Endpoint: b.Endpoint, Region: b.Region, Bucket: bucket, Prefix: prefix, AccessKey: b.AccessKey, SecretKey: b.SecretKey, CA: b.CA,
+	}}
+}
+
+func (s *Server) peerAccess(ctx context.Context, name api.Name, addr string) (*volumes.PeerAccess, error) {
+	host, port, err := net.SplitHostPort(addr)
+	if err != nil {
+		return nil, fmt.Errorf("%.300q is not the address of an agent: %w", addr, errs.Invalid)
+	}
+	location := addr + api.BlobsAt + "/" + name.String()
+	if s.deps.Machines == nil {
+		return &volumes.PeerAccess{URL: "http://" + location}, nil
+	}
+	audiences, err := s.deps.Machines.Audiences(ctx, host, port)
+	if err != nil { // the agent may just be registering
+		return nil, fmt.Errorf("%s: %w", errs.Text(err), errs.Unavailable)
+	}
+	a := s.deps.Machines.Authority()
+	trust, err := a.Trust()
+	if err != nil {
+		return nil, err
+	}
+	signer, err := a.TokenKey()
+	if err != nil {
+		return nil, err
+	}
+	p := &volumes.PeerAccess{URL: "https://" + location, Roots: trust.Roots}
+	for _, audience := range audiences {
+		p.Machines = append(p.Machines, strings.TrimPrefix(audience, authority.Audience("")))
+	}
+	p.Ticket, err = token.SignTicket(signer, name.String(), p.Machines, time.Now().Add(api.TicketLifetime))
+	return p, err
+}
