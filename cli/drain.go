@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,22 +14,26 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/services"
 	"mezzo/api/views"
 	"mezzo/internal/pause"
 )
 
-// drainCommand returns `mezzo drain`, which sends DRAIN_AGENT for each agent and then polls the
-// master until the agents are drained.
+// drainCommand returns `mezzo drain`, which shows the scheduler's plan, sends DRAIN_AGENT for each agent, and then polls the
+// master until the agents are drained and the replicas have moved.
 func drainCommand(d Deps) *cobra.Command {
-	var grace time.Duration
-	var detach bool
 	cmd := &cobra.Command{
 		Use:   "drain AGENT...",
-		Short: "Empty agents: stop offering them, end their tasks, and wait until all have ended",
-		Long: `Empty agents before maintenance: stop offering them, end their tasks, and wait until
-all tasks have ended. Each task has its own grace period, or 3s if it has none.
+		Short: "Empty agents: show what moves and what will be down, then move or end their tasks",
+		Long: `Empty agents before maintenance: stop offering them, move their services, end their other
+tasks, and wait until that is done. Each task has its own grace period, or 3s if it has none.
+
+The command first shows the scheduler's plan for each task, and asks if something will be
+down or end. Without a terminal, it needs --yes if a service would lose its last replica or
+its quorum. It fails if a service does not move as planned.
 
 The drain continues if you interrupt this command, and while an agent is unreachable.
 ` + "`mezzo agents`" + ` shows the agent as DRAINING, then as DRAINED. To offer a drained agent
@@ -36,47 +41,105 @@ again, use ` + "`mezzo agents reactivate`" + `. To retire its machine, switch it
 ` + "`mezzo agents rm`" + `.
 
 AGENT is an ID, the beginning of an ID, or a host name.`,
-		Example: `  mezzo drain host1 --grace=30s
-  mezzo drain host1 host2 --detach`,
+		Example: `  mezzo drain host1 --dry-run
+  mezzo drain host1 --grace=30s
+  mezzo drain host1 host2 --yes --detach`,
 		Args:              argCount(missingAgent, 1, math.MaxInt),
 		ValidArgsFunction: completeArguments(d, math.MaxInt, agentIDs),
 	}
-	cmd.Flags().DurationVar(&grace, "grace", 0, "longest time between SIGTERM and SIGKILL, even if a task has a longer grace period")
-	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "return at once instead of waiting until the agents are empty")
+	grace := cmd.Flags().Duration("grace", 0, "longest time between SIGTERM and SIGKILL, even if a task has a longer grace period")
+	detach := cmd.Flags().BoolP("detach", "d", false, "return at once instead of waiting until the agents are empty")
+	dryRun := cmd.Flags().Bool("dry-run", false, "only show the plan")
+	yes := cmd.Flags().Bool("yes", false, "don't ask, even if a service will be down")
 	_ = cmd.RegisterFlagCompletionFunc("grace", cobra.NoFileCompletions)
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
-		if grace < 0 {
-			return fmt.Errorf("--grace %v: can't be negative", grace)
+		if *grace < 0 {
+			return fmt.Errorf("--grace %v: can't be negative", *grace)
+		}
+		r := drainer{d: d, op: op, detach: *detach}
+		if cmd.Flags().Changed("grace") {
+			r.grace = grace
 		}
 		targets, err := findAgents(ctx, op, args)
 		if err != nil {
 			return err
 		}
-		// Drain all at the same time, because each may take as long as its tasks' grace period.
-		results := make([]*views.Agent, len(targets))
-		problems := make([]error, len(targets))
-		var wg sync.WaitGroup
-		for i, id := range targets {
-			call := &master.Call_DrainAgent{AgentId: &v1.AgentID{Value: &id}}
-			if cmd.Flags().Changed("grace") {
-				call.MaxGracePeriod = durationpb.New(grace)
-			}
-			wg.Go(func() {
-				if _, err := op.call(ctx, &master.Call{Type: master.Call_DRAIN_AGENT.Enum(), DrainAgent: call}); err != nil {
-					problems[i] = fmt.Errorf("drain agent %s: %w", id, err)
-					return
-				}
-				results[i], problems[i] = awaitDrained(ctx, op, id, detach)
-			})
+		plan, err := op.services().DrainPlan(ctx, targets, r.grace)
+		switch {
+		case err != nil && (*dryRun || ctx.Err() != nil || errors.Is(err, errs.Forbidden)):
+			return err
+		case err != nil && !*yes:
+			return fmt.Errorf("plan the drain: %w; to drain without a plan, add --yes", err)
+		case err != nil:
+			op.progress("draining without a plan: %v", err)
+			plan = &services.DrainPlan{}
+		case *dryRun && o.json():
+			return op.printAny(plan)
+		case *dryRun && len(plan.Tasks)+len(plan.Volumes)+plan.Hidden == 0:
+			op.progress("the drain would stop no task, and move no volume")
+			return nil
+		case *dryRun:
+			return printDrainPlan(d.Stdout, plan)
 		}
-		wg.Wait()
-		for i, a := range results {
-			if problems[i] == nil {
-				problems[i] = printAgentState(d, op, o, a)
-			}
+		if err = printDrainPlan(d.Stderr, plan); err == nil && !*yes {
+			err = confirmDrain(ctx, d, plan)
 		}
-		return errors.Join(problems...)
+		if err != nil {
+			return err
+		}
+		return r.drain(ctx, o, targets, plan)
 	})
+}
+
+// drainer drains agents.
+type drainer struct {
+	d      Deps
+	op     *operator
+	grace  *time.Duration // nil: each task has its own
+	detach bool
+}
+
+// drain drains all agents at the same time, so that no replica moves twice, and prints their states.
+func (r drainer) drain(ctx context.Context, o *options, targets []string, plan *services.DrainPlan) error {
+	results := make([]*views.Agent, len(targets))
+	problems := make([]error, len(targets))
+	var agents, follower sync.WaitGroup
+	for i, id := range targets {
+		call := &master.Call_DrainAgent{AgentId: &v1.AgentID{Value: &id}}
+		if r.grace != nil {
+			call.MaxGracePeriod = durationpb.New(*r.grace)
+		}
+		agents.Go(func() {
+			if _, err := r.op.call(ctx, &master.Call{Type: master.Call_DRAIN_AGENT.Enum(), DrainAgent: call}); err != nil {
+				problems[i] = fmt.Errorf("drain agent %s: %w", id, err)
+				return
+			}
+			results[i], problems[i] = awaitDrained(ctx, r.op, id, r.detach)
+		})
+	}
+	following, stop := context.WithCancel(ctx)
+	defer stop()
+	drained := make(chan struct{})
+	var unmoved error
+	if !r.detach {
+		f := drainFollower{op: r.op, plan: plan, printed: map[string]string{}}
+		follower.Go(func() { unmoved = f.follow(following, drained) })
+	}
+	agents.Wait()
+	close(drained)
+	if cmp.Or(problems...) != nil {
+		stop()
+	}
+	follower.Wait()
+	if cmp.Or(problems...) != nil {
+		unmoved = nil
+	}
+	for i, a := range results {
+		if problems[i] == nil {
+			problems[i] = printAgentState(r.d, r.op, o, a)
+		}
+	}
+	return errors.Join(append(problems, unmoved)...)
 }
 
 // awaitDrained polls the master until the agent is drained, and returns the agent. With detach, it polls only once.

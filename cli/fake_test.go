@@ -57,6 +57,7 @@ type cluster struct {
 	setOrder      []master.Call_Type          // the keys of answers, in the order in which they were last set
 	snapshot      *core.Snapshot              // if not nil, /views shows it instead of the answers
 	agentState    string                      // the agent's /state
+	drainPlan     string                      // the answer to /services/drain
 	files         map[string]string           // the agent's files, by path
 
 	oneOffs
@@ -82,13 +83,14 @@ type subscription struct {
 func newCluster(t *testing.T) *cluster {
 	c := &cluster{
 		t: t, answers: make(map[master.Call_Type]string), refuse: make(map[master.Call_Type]string),
-		files: make(map[string]string), schedulerCalls: make(chan *wire.Call, 100),
+		files: make(map[string]string), schedulerCalls: make(chan *wire.Call, 100), drainPlan: "{}",
 	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /api/v1", c.operator)
 	mux.HandleFunc("POST /api/v1/scheduler", c.scheduler)
 	mux.HandleFunc("GET /whoami", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{"principal": "ann"}`) })
 	mux.HandleFunc("/services", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{"projects": []}`) })
+	mux.HandleFunc("GET /services/drain", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, c.drainPlan) })
 	c.serveViews(mux)
 	mux.HandleFunc("GET /state", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, c.agentState) })
 	mux.HandleFunc("GET /files/download", c.download)

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"errors"
@@ -230,19 +229,8 @@ func (m *remover) confirm(ctx context.Context, shown *removal) error {
 	if m.d.Keyboard == nil {
 		return fmt.Errorf("nothing has changed; to remove %s, add --yes", m.ref)
 	}
-	fmt.Fprintf(m.d.Stderr, "Remove %s? (yes/no) ", m.ref)
-	answer := make(chan string, 1)
-	go func() {
-		line, _ := bufio.NewReader(m.d.Stdin).ReadString('\n') // an error means no
-		answer <- strings.TrimSpace(line)
-	}()
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case line := <-answer:
-		if !strings.EqualFold(line, "yes") {
-			return errors.New("nothing has changed")
-		}
+	if err := askYes(ctx, m.d, "Remove "+m.ref+"?"); err != nil {
+		return err
 	}
 	current, err := m.inspect(ctx)
 	if err == nil && !current.equal(shown) {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"net/url"
 	"strconv"
+	"time"
 
 	"mezzo/api/errs"
 	"mezzo/api/services"
@@ -79,6 +80,15 @@ func (s *Services) Runs(ctx context.Context, scope services.Scope) (*services.Ru
 // Volumes returns the volumes of the selected projects.
 func (s *Services) Volumes(ctx context.Context, scope services.Scope) (*services.Volumes, error) {
 	return fetch[services.Volumes](ctx, s.c, Request{Path: services.VolumesPath, Query: query(scope)})
+}
+
+// DrainPlan returns what a drain of the agents with these IDs would do. grace is its max_grace_period, or nil.
+func (s *Services) DrainPlan(ctx context.Context, agents []string, grace *time.Duration) (*services.DrainPlan, error) {
+	q := url.Values{"agent": agents}
+	if grace != nil {
+		q.Set("grace", grace.String())
+	}
+	return fetch[services.DrainPlan](ctx, s.c, Request{Path: services.DrainPath, Query: q})
 }
 
 // maxEventBytes limits one line of the stream of events.

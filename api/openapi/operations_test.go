@@ -45,6 +45,7 @@ var operations = map[string][]operation{
 			"services.TransferRequest", "services.Transfers", 0},
 		{"cancel_transfer", "POST /services/transfers/cancel", "Cancel a move or a restore", "",
 			"services.TransferCancel", "services.Transfers", 0},
+		{"plan_drain", "GET /services/drain", "Find out what a drain would move and stop", "drain.agent! grace", "", "services.DrainPlan", 0},
 		{"submit_one_off", "POST /services/one-offs/submit", "Run a task once", "", "services.OneOffSubmission", "services.OneOff", 0},
 		{"kill_one_off", "POST /services/one-offs/kill", "End a one-off job for good", "", "services.OneOffKill", "services.OneOff", 0},
 		{"get_one_off", "GET /services/one-offs", "Get the state of a one-off job", "id! team", "", "services.OneOff", 0},
@@ -158,6 +159,9 @@ var parameters = map[string]parameter{
 	"event.kind": {"string", "only events of this kind, such as change"},
 	"attach":     {"bool", "keep an attached job alive"},
 	"servers":    {"names | tasks", "whether a server is the name of a service, which is the default, or each ready task"},
+
+	"drain.agent": {"[]string", "the ID of each agent to drain"},
+	"grace":       {"string", "the drain's max_grace_period, such as 30s"},
 
 	"q":             {"string", "words that must all occur in an item's names, IDs or state"},
 	"state":         {"string", "states, separated by commas"},

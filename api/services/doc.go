@@ -18,6 +18,7 @@ const (
 	VersionsPath   = "/services/versions"   // GET ?Scope with project and service: Versions
 	RunsPath       = "/services/runs"       // GET ?Scope: Runs
 	VolumesPath    = "/services/volumes"    // GET ?Scope: Volumes
+	DrainPath      = "/services/drain"      // GET ?agent=ID, once for each agent, optionally with grace=30s: DrainPlan; changes nothing
 	EventsPath     = "/services/events"     // GET ?Scope&after=ID: one Event on each line, without end; ?Scope&last=N: Events
 	TraefikPath    = "/services/traefik"    // GET ?Scope: the configuration for Traefik's HTTP provider
 	PrometheusPath = "/services/prometheus" // GET ?Scope: the targets for Prometheus's http_sd

@@ -49,6 +49,8 @@ func endpointAt(path string) (e endpoint, ok bool) {
 		return endpoint{http.MethodGet, (*term).serveRuns}, true
 	case api.VolumesPath:
 		return endpoint{http.MethodGet, (*term).serveVolumes}, true
+	case api.DrainPath:
+		return endpoint{http.MethodGet, (*term).serveDrain}, true
 	case api.EventsPath:
 		return endpoint{http.MethodGet, (*term).serveEvents}, true
 	case api.TraefikPath:

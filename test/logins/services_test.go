@@ -36,6 +36,7 @@ func (p probes) addServices(c cluster) {
 		add(access.ViewServices, path+"?id=x", "")
 	}
 	add(access.ManageServices, api.OneOffWatchPath+"?id=x&attach=true", "")
+	add(access.DrainAgents, api.DrainPath+"?agent=x", "")
 	add(access.ManageServices, api.OneOffKillPath, `{"id": "x"}`)
 	add(access.ManageServices, api.OneOffSubmitPath, `{"id": "x", "job": {"name": "x", "task": {"image": {"name": "x"}}}}`)
 	add(access.ManageServices, api.CommandPath, `{"verb": "down", "project": "p"}`)

@@ -129,6 +129,7 @@ func (c *checker) useServices(cluster *native.Cluster) views.Task {
 	for _, path := range []string{"", "/runs", "/volumes", "/events", "/traefik", "/prometheus", "/metrics"} {
 		c.succeed("GET /services" + path + "?project=shop")
 	}
+	c.succeed("GET /services/drain?grace=30s&agent=" + task.Agent)
 	c.succeed("GET /services/versions?project=shop&service=huge", "GET /services/events?last=100")
 	c.expect(http.StatusBadRequest, "POST /services/submit", `{"project": {"name": "shop", "services": [{"name": "?"}, {"name": "!"}]}}`)
 	c.expect(http.StatusRequestEntityTooLarge, "POST /services/plan", `{"keep": [`+strings.Repeat(`"",`, 100_000)+`""]}`)

@@ -30,6 +30,7 @@ import (
 //	failover [OUTAGE [unheard]] [returned=HOST]      unheard: the new core decides once before a status arrives
 //	clock DURATION | blocked [REASON…] | quota NAME=LIMIT | trickle | teardown
 //	lose, return, drain, renew, wipe, occupy, vacate HOST | maintenance, preempt HOST IN | crash SERVICE
+//	drain_plan HOST… [grace=DURATION]                shows the plan, and drains nothing
 //	lose_unseen HOST                                 its updates don't arrive, but the master has not noticed
 //	suspect HOST [lost] | answer HOST                the master suspects it, and may think it lost; it speaks again
 //	await HOST                                       likewise, and a new leader says nothing about its tasks
@@ -299,6 +300,8 @@ func (w *world) play(line []string) {
 				w.updates = append(w.updates, update{p.agent, s})
 			}
 		}
+	case "drain_plan":
+		w.showDrainPlan(words, options["grace"])
 	case "states":
 		w.showStates(first, duration(words[1]))
 	case "load":

@@ -191,6 +191,11 @@ func (m *machine) unavailability() *v1.Unavailability {
 }
 
 func (w *world) listAgents() {
+	w.core.Handle(w.now, Agents{w.agentList()})
+	w.wake = w.now
+}
+
+func (w *world) agentList() *master.Response_GetAgents {
 	list := &master.Response_GetAgents{}
 	for _, m := range w.agents {
 		id := &v1.AgentID{Value: proto.String(m.id)}
@@ -205,15 +210,15 @@ func (w *world) listAgents() {
 		}
 		a := &master.Response_GetAgents_Agent{
 			AgentInfo: &v1.AgentInfo{Id: id, Hostname: &m.host, Attributes: m.attributes()}, Active: new(!m.lost),
-			TotalResources: resourcesOf(m.total), Unavailability: m.unavailability(),
+			TotalResources: resourcesOf(m.total), AllocatedResources: resourcesOf(m.total.Minus(w.free(m))),
+			Unavailability: m.unavailability(),
 		}
 		if m.draining {
 			a.DrainInfo = &v1.DrainInfo{}
 		}
 		list.Agents = append(list.Agents, a)
 	}
-	w.core.Handle(w.now, Agents{list})
-	w.wake = w.now
+	return list
 }
 
 func statusOf(id, agent string, state v1.TaskState) *v1.TaskStatus {

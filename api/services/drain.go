@@ -1,0 +1,58 @@
+package services
+
+// DrainPlan says what a drain of some agents would do now. It assumes that new tasks start, and that nothing else changes.
+type DrainPlan struct {
+	Tasks   []DrainedTask   `json:"tasks"`   // those on the agents; the gravest outcomes come first
+	Volumes []DrainedVolume `json:"volumes"` // those on the agents, and those that have snapshots there
+	// Outages counts the services that lose their last replica, or a majority of replicas that each have their own data.
+	// It includes the services that the caller may not see.
+	Outages int `json:"outages"`
+	// Hidden counts the tasks that the caller may not see. HiddenDown counts those of them that will be down or end.
+	Hidden     int `json:"hidden,omitempty"`
+	HiddenDown int `json:"hidden_down,omitempty"`
+}
+
+// DrainOutcome is what a drain does to a task.
+type DrainOutcome string
+
+// The outcomes of a drain, the gravest first.
+const (
+	DrainDown      DrainOutcome = "down"       // nothing takes its place until the agent is reactivated, or until the cause is gone
+	DrainEnds      DrainOutcome = "ends"       // it is a run, a job or a task of another framework, and mezzo does not start it again
+	DrainMovesData DrainOutcome = "moves_data" // its volumes move, and it is briefly down
+	DrainRestarts  DrainOutcome = "restarts"   // it stops, and then starts on another agent
+	DrainMoves     DrainOutcome = "moves"      // its replacement is ready before it stops
+	DrainLeaves    DrainOutcome = "leaves"     // it belongs to a global service, which runs on the other agents too
+)
+
+// Returns reports whether another task takes the place of one with this outcome.
+func (o DrainOutcome) Returns() bool {
+	return o == DrainMovesData || o == DrainRestarts || o == DrainMoves
+}
+
+// DrainedTask is a task on an agent that is to be drained.
+type DrainedTask struct {
+	Scope                // without Project and Service unless it belongs to a service or job
+	Task    string       `json:"task"`           // its ID
+	Name    string       `json:"name"`           // for people, such as "shop/web.2"
+	Slot    int          `json:"slot,omitempty"` // the number of the replica
+	AgentID string       `json:"agent_id"`
+	Host    string       `json:"host"`
+	Outcome DrainOutcome `json:"outcome"`
+	To      string       `json:"to,omitempty"`     // the host that would get it; the drain may choose an equally good one
+	Detail  string       `json:"detail,omitempty"` // why it has this outcome, or which data moves
+	Outage  bool         `json:"outage,omitempty"` // its service counts in DrainPlan.Outages
+}
+
+// DrainedVolume is a volume whose data or snapshots are on an agent that is to be drained.
+type DrainedVolume struct {
+	Scope         // without Service
+	Name   string `json:"name"`
+	Host   string `json:"host"`             // that agent
+	To     string `json:"to,omitempty"`     // the host that would get the data; empty if it stays
+	Bytes  int64  `json:"bytes,omitempty"`  // its size when it was last measured; 0 if that is unknown
+	Stored bool   `json:"stored,omitempty"` // the agent has its snapshots, and not its data; they stay there
+}
+
+// MaxDrainedAgents limits the agents of one DrainPlan.
+const MaxDrainedAgents = 200

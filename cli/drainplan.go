@@ -1,0 +1,195 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"mezzo/api/services"
+)
+
+var drainOutcomes = map[services.DrainOutcome]string{
+	services.DrainDown: "WILL BE DOWN", services.DrainEnds: "ends", services.DrainMovesData: "moves with its data, briefly down",
+	services.DrainRestarts: "restarts, briefly down", services.DrainMoves: "moves without a gap", services.DrainLeaves: "stops here",
+}
+
+// printDrainPlan shows what a drain would do. It prints nothing for agents without tasks and volumes.
+func printDrainPlan(w io.Writer, plan *services.DrainPlan) error {
+	if len(plan.Tasks) > 0 {
+		tasks := newTable(w, "TASK", "TEAM", "FROM", "TO", "OUTCOME", "DETAIL")
+		for _, t := range plan.Tasks {
+			tasks.row(t.Name, t.Team, t.Host, t.To, cmp.Or(drainOutcomes[t.Outcome], string(t.Outcome)), t.Detail)
+		}
+		if err := tasks.flush(); err != nil {
+			return err
+		}
+	}
+	if plan.Hidden > 0 {
+		fmt.Fprintf(w, "Tasks that you may not see: %d, of which %d will be down or end.\n", plan.Hidden, plan.HiddenDown)
+	}
+	for _, v := range plan.Volumes {
+		name := v.Name + " of team " + v.Team + orEmpty(v.Bytes > 0, " ("+size(float64(v.Bytes))+")")
+		text := fmt.Sprintf("Volume %s stays on %s.", name, v.Host)
+		if v.Stored {
+			text = fmt.Sprintf("The snapshots of volume %s stay on %s. No restore can use them while it is off.", name, v.Host)
+		} else if v.To != "" {
+			text = fmt.Sprintf("Volume %s moves from %s to %s.", name, v.Host, v.To)
+		}
+		fmt.Fprintln(w, oneLine(text))
+	}
+	return nil
+}
+
+// confirmDrain returns an error unless the user accepts what a plan takes down. A script needs --yes only for the outage of
+// a whole service, because a drain is meant to end tasks.
+func confirmDrain(ctx context.Context, d Deps, plan *services.DrainPlan) error {
+	stops := func(t services.DrainedTask) bool {
+		return t.Outcome == services.DrainDown || t.Outcome == services.DrainEnds
+	}
+	outages := "1 service would be down or lose its quorum"
+	if plan.Outages != 1 {
+		outages = fmt.Sprintf("%d services would be down or lose their quorum", plan.Outages)
+	}
+	switch {
+	case plan.Outages > 0 && d.Keyboard == nil:
+		return fmt.Errorf("%s, so nothing has changed; to drain all the same, add --yes", outages)
+	case plan.Outages > 0:
+		return askYes(ctx, d, outages+". Drain all the same?")
+	case d.Keyboard != nil && (plan.HiddenDown > 0 || slices.ContainsFunc(plan.Tasks, stops)):
+		return askYes(ctx, d, "Some tasks will be down or end. Drain all the same?")
+	}
+	return nil
+}
+
+// drainFollower compares the services of a drain's plan with their state.
+type drainFollower struct {
+	op      *operator
+	plan    *services.DrainPlan
+	printed map[string]string // the last line about each service or volume
+}
+
+// drainState is what remains to be done in a drain.
+type drainState struct {
+	moving  bool     // data is being copied, or a task is starting
+	missing []string // describes the replicas that should have returned, and the volumes that should have left
+	down    []string // describes the replicas that are down as planned
+}
+
+// look reads the state of the services, and prints what has changed.
+func (f *drainFollower) look(ctx context.Context) (state drainState, err error) {
+	projects := map[services.Scope][]services.Project{}
+	for _, t := range f.plan.Tasks {
+		if t.Service == "" || !t.Outcome.Returns() && t.Outcome != services.DrainDown {
+			continue
+		}
+		scope := services.Scope{Team: t.Team, Project: t.Project}
+		if _, known := projects[scope]; !known {
+			status, err := f.op.services().Status(ctx, scope)
+			if err != nil {
+				return state, err
+			}
+			projects[scope] = status.Projects
+		}
+		for _, p := range projects[scope] {
+			if i := slices.IndexFunc(p.Services, func(s services.Service) bool { return s.Name == t.Service }); i >= 0 {
+				f.lookAtReplica(&t, &p.Services[i], &state)
+			}
+		}
+	}
+	return state, nil
+}
+
+func (f *drainFollower) lookAtReplica(planned *services.DrainedTask, s *services.Service, state *drainState) {
+	isJob := strings.HasSuffix(s.Mode, "job")
+	if isJob && s.State != services.Waiting || !isJob && s.Desired == 0 {
+		return
+	}
+	for _, t := range s.Tasks {
+		if t.Slot != planned.Slot || t.AgentID == planned.AgentID || !t.Ended.IsZero() {
+			continue
+		}
+		if t.Ready {
+			f.print(planned.Team+" "+planned.Name, planned.Name+" is ready on "+t.Host)
+			return
+		}
+		state.moving = state.moving || t.State == "TASK_STAGING" || t.State == "TASK_STARTING"
+	}
+	if !isJob && s.Ready >= s.Desired && !slices.ContainsFunc(s.Tasks, func(t services.Task) bool { return t.ID == planned.Task }) {
+		return // The service was scaled down.
+	}
+	text := planned.Name + ": " + cmp.Or(s.Message, string(s.State))
+	if !planned.Outcome.Returns() {
+		state.down = append(state.down, text)
+		return
+	}
+	state.missing = append(state.missing, text)
+	if s.Message != "" {
+		f.print(planned.Team+" "+planned.Project+"/"+planned.Service, planned.Project+"/"+planned.Service+": "+s.Message)
+	}
+}
+
+// print prints a line of progress, unless it was the last one about its subject.
+func (f *drainFollower) print(subject, line string) {
+	if f.printed[subject] != line {
+		f.printed[subject] = line
+		f.op.progress("%s", oneLine(line))
+	}
+}
+
+// drainPatience is how long `mezzo drain` waits for a replica after the agents are empty, while nothing moves or starts.
+const drainPatience = 2 * time.Minute
+
+// follow prints the progress of the moves until they have ended and drained is closed. It then reports what is still down.
+func (f *drainFollower) follow(ctx context.Context, drained <-chan struct{}) error {
+	var state drainState
+	for active := time.Now(); ; {
+		over := false
+		select {
+		case <-drained:
+			over = true
+		default:
+		}
+		err := f.op.outlast(ctx, func() (err error) {
+			state, err = f.look(ctx)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		if !over || state.moving {
+			active = time.Now()
+		}
+		if over && !state.moving && (len(state.missing) == 0 || time.Since(active) > drainPatience) {
+			break
+		}
+		wake := drained
+		if over {
+			wake = nil
+		}
+		select {
+		case <-wake:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-time.After(maxPollInterval):
+		}
+	}
+	for _, text := range state.down {
+		f.op.progress("still down: %s", oneLine(text))
+	}
+	if len(state.missing) > 0 {
+		return fmt.Errorf("the tasks have ended, but not everything has moved as planned:\n  %s", oneLineEach(state.missing))
+	}
+	return nil
+}
+
+func oneLineEach(texts []string) string {
+	lines := make([]string, len(texts))
+	for i, text := range texts {
+		lines[i] = oneLine(text)
+	}
+	return strings.Join(lines, "\n  ")
+}

@@ -1,0 +1,54 @@
+package cli_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"mezzo/api/mesos/v1/master"
+)
+
+// TestDrainPlan checks that `mezzo drain` shows the plan, and that a script needs --yes only for an outage.
+func TestDrainPlan(t *testing.T) {
+	c := maintenanceCluster(t)
+	c.drainPlan = `{"outages": 1, "hidden": 3, "hidden_down": 2, "tasks": [
+	  {"team": "ann", "project": "shop", "service": "db", "name": "shop/db.1", "host": "host1", "outcome": "down", "detail": "no room"},
+	  {"team": "ann", "project": "shop", "service": "web", "name": "shop/web.2", "host": "host1", "outcome": "moves", "to": "host2"}],
+	 "volumes": [{"team": "ann", "name": "shop_data", "host": "host1", "bytes": 1048576},
+	  {"team": "ann", "name": "shop_files", "host": "host1", "stored": true}]}`
+	const shown = `TASK        TEAM  FROM   TO     OUTCOME              DETAIL
+shop/db.1   ann   host1  -      WILL BE DOWN         no room
+shop/web.2  ann   host1  host2  moves without a gap  -
+Tasks that you may not see: 3, of which 2 will be down or end.
+Volume shop_data of team ann (1MiB) stays on host1.
+The snapshots of volume shop_files of team ann stay on host1. No restore can use them while it is off.
+`
+	wantOutput(t, c.run("drain", "host1", "--dry-run"), shown)
+	if r := c.run("drain", "host1", "--dry-run", "-o", "json"); r.err != nil || !strings.Contains(r.stdout, `"outcome": "down"`) {
+		t.Errorf("with -o json: %v\n%s", r.err, r.stdout)
+	}
+	r := c.run("drain", "host1")
+	const refusal = "1 service would be down or lose its quorum, so nothing has changed; to drain all the same, add --yes"
+	if fmt.Sprint(r.err) != refusal || r.stderr != shown {
+		t.Errorf("without --yes: %v\n%s", r.err, r.stderr)
+	}
+	c.wantCalls()
+
+	const drained = `type: DRAIN_AGENT drain_agent { agent_id { value: "m-S0" } }`
+	c.set(master.Call_GET_STATE, drainState("DRAINED"))
+	for _, tc := range []struct{ plan, flag string }{
+		{c.drainPlan, "--yes"},
+		{`{"tasks": [{"name": "spark", "outcome": "ends"}]}`, "--yes=false"},
+		{"no JSON", "--yes"},
+	} {
+		c.drainPlan = tc.plan
+		if r := c.run("drain", "host1", tc.flag); r.err != nil || r.stdout != "m-S0\tDRAINED\n" {
+			t.Errorf("%s with the plan %s: %v\n%s", tc.flag, tc.plan, r.err, r.stdout)
+		}
+		c.wantCalls(drained)
+	}
+	if r := c.run("drain", "host1"); !strings.HasSuffix(fmt.Sprint(r.err), "to drain without a plan, add --yes") {
+		t.Errorf("without a plan: %v", r.err)
+	}
+	c.wantCalls()
+}

@@ -1,0 +1,107 @@
+package core
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"mezzo/api/resources"
+	api "mezzo/api/services"
+)
+
+func (w *world) drainPlan(hosts []string, grace *time.Duration) api.DrainPlan {
+	d := Drain{Cluster: w.agentList(), Grace: grace, Taken: map[string]resources.Quantities{}}
+	for _, host := range hosts {
+		d.Agents = append(d.Agents, w.machine(host).id)
+	}
+	return must(Rehearse(w.now, SceneOf(w.core, maps.Clone(w.records)), d))
+}
+
+func (w *world) showDrainPlan(hosts []string, grace string) {
+	var limit *time.Duration
+	if grace != "" {
+		limit = new(duration(grace))
+	}
+	plan := w.drainPlan(hosts, limit)
+	for _, t := range plan.Tasks {
+		line := fmt.Sprintf("drain: %s on %s: %s to %s: %s", t.Name, t.Host, t.Outcome, cmp.Or(t.To, "-"), t.Detail)
+		w.print("%s", strings.TrimSuffix(line, ": "))
+	}
+	for _, v := range plan.Volumes {
+		w.print("drain: volume %s on %s goes to %s", v.Name, v.Host, cmp.Or(v.To, "-"))
+	}
+	w.print("drain: %d outages", plan.Outages)
+}
+
+// TestDrainPlanAgrees plans a drain in random clusters, and then performs it. The world is a separate model of the master
+// and the agents, and its processes show the outcome.
+func TestDrainPlanAgrees(t *testing.T) {
+	seen := map[api.DrainOutcome]int{}
+	for seed := range uint64(150) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			for _, row := range planAndDrain(t, rand.New(rand.NewPCG(seed, 1))).Tasks {
+				seen[row.Outcome]++
+			}
+		})
+	}
+	for _, outcome := range []api.DrainOutcome{api.DrainDown, api.DrainEnds, api.DrainRestarts, api.DrainMoves, api.DrainLeaves} {
+		if seen[outcome] == 0 {
+			t.Errorf("no plan had the outcome %s", outcome)
+		}
+	}
+}
+
+func planAndDrain(t *testing.T, r *rand.Rand) api.DrainPlan {
+	w := newWorld(t, time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC))
+	do := func(line string) {
+		w.print("> %s", line)
+		w.play(strings.Fields(line))
+	}
+	do("agents a b c" + pick(r, "", " d", " d e"))
+	kinds := []string{
+		"web replicas=3 check", "one", "pinned on=a", "wide replicas=3 max=1", "port replicas=2 port=80:local", "big cpus=3",
+		"first replicas=4 order=stop-first", "db volume=data", "members replicas=3 own=member check", "files path=/srv", "mon global",
+		"task job", "again job retries=1", "once restart=none",
+	}
+	do("up " + strings.Join(slices.DeleteFunc(kinds, func(k string) bool { return k != "one" && r.IntN(2) == 0 }), " , "))
+	do("pass 2m")
+	if r.IntN(3) == 0 {
+		do("occupy c")
+	}
+	hosts := pick(r, []string{"a"}, []string{"b"}, []string{"a", "b"})
+	plan := w.drainPlan(hosts, nil)
+	w.showDrainPlan(hosts, "")
+	before := 0
+	for _, host := range hosts {
+		before += len(w.on(w.machine(host)))
+		do("drain " + host)
+	}
+	if len(plan.Tasks) != before {
+		w.fatalf("the plan has %d tasks, and the agents have %d", len(plan.Tasks), before)
+	}
+	serves := func(row api.DrainedTask) bool {
+		return slices.ContainsFunc(w.ready(row.Service), func(p *process) bool { return p.Slot == row.Slot })
+	}
+	gaps := map[string]bool{}
+	for range 15 * 60 {
+		w.pass(time.Second)
+		for _, row := range plan.Tasks {
+			gaps[row.Task] = gaps[row.Task] || !serves(row)
+		}
+	}
+	// The replicas of a service may take the last room in another order, so only their numbers must agree.
+	planned, happened := map[string]int{}, map[string]int{}
+	for _, row := range plan.Tasks {
+		planned[fmt.Sprintf("%s returns=%t gap=%t", row.Service, row.Outcome.Returns(), row.Outcome != api.DrainMoves)]++
+		happened[fmt.Sprintf("%s returns=%t gap=%t", row.Service, serves(row), gaps[row.Task])]++
+	}
+	if !maps.Equal(planned, happened) {
+		w.fatalf("planned: %v\nhappened: %v", planned, happened)
+	}
+	return plan
+}

@@ -1,0 +1,179 @@
+package services
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"time"
+
+	"mezzo/access"
+	"mezzo/access/guard"
+	"mezzo/api/errs"
+	"mezzo/api/mesos/v1/master"
+	"mezzo/api/resources"
+	api "mezzo/api/services"
+	"mezzo/api/views"
+	"mezzo/components/services/core"
+)
+
+// serveDrain returns the plan of a drain. Only a caller that may drain the agents gets it, because it counts the tasks of
+// all teams.
+func (t *term) serveDrain(w http.ResponseWriter, r *http.Request) (any, error) {
+	ctx, c := r.Context(), guard.Caller(r.Context())
+	drain, err := t.drainOf(r)
+	if err != nil {
+		return nil, err
+	}
+	done, err := t.bodies.Enter(ctx, guard.Account(ctx)) // a rehearsal has a copy of a tenant in memory
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", err, errs.Unavailable)
+	}
+	defer done()
+	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // a large plan may outlast it
+	plan := api.DrainPlan{Tasks: []api.DrainedTask{}, Volumes: []api.DrainedVolume{}}
+	for _, one := range t.list(func(string) bool { return true }) {
+		part, err := t.rehearse(ctx, one.team, drain)
+		if err != nil {
+			return nil, err
+		}
+		addToPlan(&plan, part, one.team, t.sees(c, api.Scope{Team: api.AllTeams}, one.team))
+	}
+	for _, agent := range drain.Agents {
+		if err := t.addOtherTasks(ctx, c, agent, &plan); err != nil {
+			return nil, err
+		}
+	}
+	order := []api.DrainOutcome{api.DrainDown, api.DrainEnds, api.DrainMovesData, api.DrainRestarts, api.DrainMoves, api.DrainLeaves}
+	slices.SortStableFunc(plan.Tasks, func(a, b api.DrainedTask) int {
+		return cmp.Compare(slices.Index(order, a.Outcome), slices.Index(order, b.Outcome))
+	})
+	return plan, nil
+}
+
+// drainOf returns the drain that a request names, with the present state of the agents.
+//
+// Errors: errs.Invalid; errs.Forbidden; errs.Unavailable.
+func (t *term) drainOf(r *http.Request) (d core.Drain, err error) {
+	q := r.URL.Query()
+	d = core.Drain{Agents: slices.Compact(slices.Sorted(slices.Values(q["agent"]))), Taken: map[string]resources.Quantities{}}
+	if len(d.Agents) == 0 || len(d.Agents) > api.MaxDrainedAgents {
+		return d, fmt.Errorf("name from 1 to %d agents, each with ?agent=ID: %w", api.MaxDrainedAgents, errs.Invalid)
+	}
+	if q.Has("grace") {
+		grace, err := time.ParseDuration(q.Get("grace"))
+		if err != nil || grace < 0 {
+			return d, fmt.Errorf("?grace= wants a duration such as 30s: %w", errs.Invalid)
+		}
+		d.Grace = &grace
+	}
+	resp, err := t.call(r.Context(), observerCaller, &master.Call{Type: master.Call_GET_AGENTS.Enum()})
+	if err != nil {
+		return d, err
+	}
+	d.Cluster = resp.GetGetAgents()
+	hosts := map[string]string{}
+	for _, a := range d.Cluster.GetAgents() {
+		hosts[a.GetAgentInfo().GetId().GetValue()] = a.GetAgentInfo().GetHostname()
+	}
+	for _, id := range d.Agents {
+		need := access.Need{Action: access.DrainAgents, Object: access.Object{Value: hosts[id]}}
+		if decision := t.guard.Policy().Decide(guard.Caller(r.Context()), need); !decision.Allowed {
+			return d, fmt.Errorf("%s: %w", decision.Refusal(), errs.Forbidden)
+		}
+		if _, registered := hosts[id]; !registered {
+			return d, fmt.Errorf("agent %.100q is not registered; `mezzo agents` lists them: %w", id, errs.Invalid)
+		}
+	}
+	return d, nil
+}
+
+// rehearse returns one team's part of the plan. The team's scheduler goes on meanwhile.
+//
+// Errors: errs.Unavailable.
+func (t *term) rehearse(ctx context.Context, team string, d core.Drain) (plan api.DrainPlan, err error) {
+	var scene *core.Scene
+	err = t.each(ctx, func(other string) bool { return other == team }, func(one *tenant) error {
+		if core.UsesAgents(one.core, d.Agents) {
+			scene = new(core.SceneOf(one.core, one.records.below(one.records.core)))
+		}
+		return nil
+	})
+	if err != nil && t.ctx.Err() == nil { // The error may name a team that the caller may not see.
+		return plan, fmt.Errorf("the scheduler of a team does not answer; see `mezzo doctor cluster`: %w", errs.Unavailable)
+	}
+	if err != nil || scene == nil {
+		return plan, err
+	}
+	start := time.Now()
+	defer t.budget.spendOnRequest(guard.Account(ctx), start)
+	d.Role = team
+	return core.Rehearse(start, *scene, d)
+}
+
+// addToPlan adds one team's part to a plan. It only counts the tasks unless the caller sees the team.
+func addToPlan(plan *api.DrainPlan, part api.DrainPlan, team string, seen bool) {
+	plan.Outages += part.Outages
+	for _, task := range part.Tasks {
+		task.Team = team
+		addTask(plan, task, seen)
+	}
+	for _, v := range part.Volumes {
+		if v.Team = team; seen {
+			plan.Volumes = append(plan.Volumes, v)
+		}
+	}
+}
+
+func addTask(plan *api.DrainPlan, task api.DrainedTask, seen bool) {
+	if seen {
+		plan.Tasks = append(plan.Tasks, task)
+		return
+	}
+	plan.Hidden++
+	if task.Outcome == api.DrainDown || task.Outcome == api.DrainEnds {
+		plan.HiddenDown++
+	}
+}
+
+// addOtherTasks adds the tasks that other frameworks have on an agent.
+//
+// Errors: errs.Unavailable.
+func (t *term) addOtherTasks(ctx context.Context, c access.Caller, agent string, plan *api.DrainPlan) error {
+	all, err := t.otherTasks(ctx, observerCaller, agent)
+	if err != nil || len(all) == 0 {
+		return err
+	}
+	seen, err := t.otherTasks(ctx, c, agent)
+	for range len(all) - len(seen) {
+		addTask(plan, api.DrainedTask{Outcome: api.DrainEnds}, false)
+	}
+	for _, task := range seen {
+		addTask(plan, api.DrainedTask{
+			Scope: api.Scope{Team: task.Team}, Task: task.ID, Name: cmp.Or(task.Name, task.ID), AgentID: agent, Host: task.Host,
+			Outcome: api.DrainEnds, Detail: fmt.Sprintf("it runs again only if its framework %.100s restarts it", task.FrameworkName),
+		}, true)
+	}
+	return err
+}
+
+// otherTasks returns the active tasks on an agent that c sees, without those of this scheduler.
+func (t *term) otherTasks(ctx context.Context, c access.Caller, agent string) (all []views.Task, err error) {
+	q := url.Values{"agent": {agent}, "state": {"active"}, "sort": {"name"}, "current": {"true"}, "limit": {strconv.Itoa(views.MaxLimit)}}
+	for {
+		var list views.List[views.Task]
+		text, err := t.own().Get(ctx, c, "/views/tasks?"+q.Encode())
+		if err = cmp.Or(err, json.Unmarshal(text, &list)); err != nil {
+			return nil, fmt.Errorf("list the tasks of the agent: %s: %w", errs.Text(err), errs.Unavailable)
+		}
+		all = append(all, slices.DeleteFunc(list.Items, func(task views.Task) bool { return task.BuiltIn })...)
+		if list.Next == "" {
+			return all, nil
+		}
+		q.Set("cursor", list.Next)
+	}
+}
