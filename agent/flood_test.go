@@ -2,6 +2,7 @@ package agent
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"io"
 	"net"
@@ -10,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"mezzo/internal/deadline"
 )
 
 // TestFloodOfConnections checks that the agent closes the oldest connection of a client that has too many, or whose
@@ -75,5 +78,36 @@ func TestManyHeaders(t *testing.T) {
 	_ = resp.Body.Close()
 	if resp.StatusCode != http.StatusBadRequest {
 		t.Errorf("got %s", resp.Status)
+	}
+}
+
+// TestFloodInsideOneNetwork checks that an executor's flood closes its own connections, but neither one with an admitted
+// request nor those in another network, although all have the same address.
+func TestFloodInsideOneNetwork(t *testing.T) {
+	l := newInsideListener(deadline.NewIdle(4))
+	defer func() { _ = l.Close() }()
+	connect := func(network string) net.Conn {
+		socket, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = socket.Close() }()
+		go l.forward(socket, network)
+		client, err := net.Dial("tcp", socket.Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		c, _ := l.Accept() // fails only after Close
+		t.Cleanup(func() { _ = errors.Join(client.Close(), c.Close()) })
+		return c
+	}
+	isOpen := func(c net.Conn) bool { return c.SetDeadline(time.Time{}) == nil }
+	other, busy, oldest := connect("modest"), connect("greedy"), connect("greedy")
+	defer deadline.Busy(context.WithValue(t.Context(), http.LocalAddrContextKey, busy.LocalAddr()))()
+	for range 10 {
+		connect("greedy")
+	}
+	if !isOpen(other) || !isOpen(busy) || isOpen(oldest) {
+		t.Errorf("open: the other network's %t, the busy one %t, the oldest %t", isOpen(other), isOpen(busy), isOpen(oldest))
 	}
 }
