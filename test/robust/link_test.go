@@ -128,7 +128,7 @@ func TestInvalidHello(t *testing.T) {
 		{"id ..", func(h *link.Hello) { h.Agent.Id = &v1.AgentID{Value: proto.String("..")} }, codes.InvalidArgument, `".."`},
 		{"empty id", func(h *link.Hello) { h.Agent.Id = &v1.AgentID{Value: proto.String("")} }, codes.InvalidArgument, "empty"},
 		{"long id", func(h *link.Hello) {
-			h.Agent.Id = &v1.AgentID{Value: proto.String(strings.Repeat("x", 10_000))}
+			h.Agent.Id = &v1.AgentID{Value: proto.String(strings.Repeat("x", 1000))}
 		}, codes.InvalidArgument, "255"},
 		{"cpus NaN", func(h *link.Hello) { h.Agent.Resources = []*v1.Resource{scalar("cpus", math.NaN())} }, codes.InvalidArgument, "cpus"},
 		{"cpus negative", func(h *link.Hello) { h.Agent.Resources = []*v1.Resource{scalar("cpus", -4)} }, codes.InvalidArgument, "cpus"},
