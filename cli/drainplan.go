@@ -100,7 +100,44 @@ func (f *drainFollower) look(ctx context.Context) (state drainState, err error) 
 			}
 		}
 	}
-	return state, nil
+	return state, f.lookAtVolumes(ctx, &state)
+}
+
+// lookAtVolumes adds the volumes that the plan moves. One that no task uses may still move when its agent counts as drained.
+func (f *drainFollower) lookAtVolumes(ctx context.Context, state *drainState) error {
+	teams := map[string][]services.Volume{}
+	for _, planned := range f.plan.Volumes {
+		if planned.To == "" {
+			continue
+		}
+		if _, known := teams[planned.Team]; !known {
+			list, err := f.op.services().Volumes(ctx, services.Scope{Team: planned.Team})
+			if err != nil {
+				return err
+			}
+			teams[planned.Team] = list.Volumes
+		}
+		i := slices.IndexFunc(teams[planned.Team], func(v services.Volume) bool { return v.Name == planned.Name })
+		if i < 0 {
+			continue
+		}
+		v, subject := &teams[planned.Team][i], planned.Team+" volume "+planned.Name
+		switch t := v.Transfer; {
+		case v.AgentID != planned.AgentID:
+			f.print(subject, "volume "+v.Name+" is on "+v.Host)
+		case t == nil:
+			state.missing = append(state.missing, "volume "+v.Name+" is still on "+v.Host+"; `mezzo volumes move "+v.Name+"` says why")
+		default:
+			state.moving = state.moving || t.Phase != services.Placing
+			text := "volume " + v.Name + ": " + cmp.Or(t.Message, string(t.Phase))
+			state.missing = append(state.missing, text)
+			if t.TotalBytes > 0 { // in steps of a tenth, so that a long copy prints few lines
+				text += fmt.Sprintf(" (%d%%)", min(10*t.DoneBytes/t.TotalBytes, 10)*10)
+			}
+			f.print(subject, text)
+		}
+	}
+	return nil
 }
 
 func (f *drainFollower) lookAtReplica(planned *services.DrainedTask, s *services.Service, state *drainState) {

@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -22,7 +23,9 @@ func volumesCommand(d Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "volumes",
 		Short: "List the volumes on agents; export, import or remove one",
-		Long: `List the volumes on agents, with their size and the tasks that use them.
+		Long: `List the volumes on agents, with their size, the age of their last good snapshot, and the
+tasks that use them. SNAPSHOT says "unprotected", "overdue", "at risk" or "only on its own
+machine" if a volume could not be restored as it should. NOTE has errors and running moves.
 
 Volumes come from mezzo up and mezzo run -v NAME:/path. They remain after the tasks have
 ended, until you remove them. Of an agent that is away, only the volumes of your projects
@@ -60,7 +63,7 @@ for the Docker volumes that belong to no project.`,
 }
 
 func volumesTable(d Deps, volumes []views.Volume) error {
-	w := newTable(d.Stdout, "HOST", "VOLUME", "TEAM", "KIND", "SIZE", "USED BY")
+	var rows [][]string
 	for _, v := range volumes {
 		kind, amount := "run", ""
 		if v.UsedBytes != nil {
@@ -78,10 +81,43 @@ func volumesTable(d Deps, volumes []views.Volume) error {
 			users = append(users, user.ID)
 		}
 		unseen := orEmpty(v.State == views.VolumeInUse, "(in use)") // by an executor, or by a task that the user may not see
-		w.row(v.Host+orEmpty(v.State == views.VolumeLost, " (away)"), v.Name, cmp.Or(v.Team, tenantText(v.Principal, v.Role)), kind, amount,
-			cmp.Or(strings.Join(users, ", "), unseen))
+		rows = append(rows, []string{
+			v.Host + orEmpty(v.State == views.VolumeLost, " (away)"), v.Name, cmp.Or(v.Team, tenantText(v.Principal, v.Role)), kind, amount,
+			snapshotCell(d.Now(), &v), cmp.Or(strings.Join(users, ", "), unseen), volumeNote(&v),
+		})
+		for _, old := range v.OldCopies {
+			note := "set aside " + age(d.Now(), old.SetAside) + " ago" + orEmpty(old.Newer, "; has NEWER DATA than "+v.Name)
+			rows = append(rows, []string{old.Host, old.Name, v.Team, "old copy", size(old.Bytes), "", "", note})
+		}
+	}
+	titles := []string{"HOST", "VOLUME", "TEAM", "KIND", "SIZE", "SNAPSHOT", "USED BY", "NOTE"}
+	if note := len(titles) - 1; !slices.ContainsFunc(rows, func(cells []string) bool { return cells[note] != "" }) {
+		titles = titles[:note]
+	}
+	w := newTable(d.Stdout, titles...)
+	for _, cells := range rows {
+		w.row(cells[:len(titles)]...)
 	}
 	return w.flush()
+}
+
+// snapshotCell returns the age of a volume's last good snapshot. It begins with the volume's protection, unless that is good.
+func snapshotCell(now time.Time, v *views.Volume) string {
+	if v.Snapshot.IsZero() {
+		return v.Protection.Words()
+	}
+	ago := age(now, v.Snapshot) + " ago"
+	if v.Protection == views.VolumeProtected {
+		return ago
+	}
+	return v.Protection.Words() + " (" + ago + ")"
+}
+
+// volumeNote returns what happens to a volume now, and what is wrong with its snapshots.
+func volumeNote(v *views.Volume) string {
+	advice := orEmpty(v.Failing(), v.Advice)
+	failure := orEmpty(v.Error != "" && !strings.Contains(advice, v.Error), "last error: "+v.Error)
+	return strings.Join(slices.DeleteFunc([]string{v.Activity, advice, failure}, func(s string) bool { return s == "" }), "; ")
 }
 
 // askAgentsForVolumes sets the sizes of the projects' volumes in list. If others is set, it also adds the other Docker volumes
@@ -112,9 +148,13 @@ func askAgentsForVolumes(
 			})
 			text := strings.ToLower(strings.Join([]string{row.Name, row.Host, row.Role, string(row.State)}, " "))
 			lacks := func(word string) bool { return !strings.Contains(text, word) }
-			if at >= 0 {
-				list.Items[at].UsedBytes = row.UsedBytes
-			} else if others && !team.hides(row.Principal) && !slices.ContainsFunc(strings.Fields(strings.ToLower(filter)), lacks) {
+			isOldCopy := slices.ContainsFunc(list.Items, func(o views.Volume) bool {
+				return o.Team == row.Team && slices.ContainsFunc(o.OldCopies, func(old views.OldCopy) bool { return old.Name == row.Name })
+			})
+			if at >= 0 && row.UsedBytes != nil {
+				list.Items[at].UsedBytes, list.Items[at].Measured = row.UsedBytes, time.Now()
+			} else if at < 0 && !isOldCopy && others && !team.hides(row.Principal) &&
+				!slices.ContainsFunc(strings.Fields(strings.ToLower(filter)), lacks) {
 				list.Items = append(list.Items, row)
 				list.Total++
 				list.States[string(row.State)]++
@@ -152,7 +192,7 @@ func dockerVolume(a *views.Agent, v *agent.Response_GetVolumes_Volume) views.Vol
 	row := views.Volume{
 		ID: strings.Join([]string{a.ID, v.GetPrincipal(), v.GetRole(), v.GetName()}, "/"), Name: v.GetName(), State: views.VolumeUnused,
 		Role: v.GetRole(), Principal: v.GetPrincipal(), Agent: a.ID, Host: a.Host, UsedBy: []views.Ref{},
-		Team: teams.Of(v.GetPrincipal()),
+		Team: teams.Of(v.GetPrincipal()), Protection: views.VolumeUnprotected,
 	}
 	if v.SizeBytes != nil {
 		row.UsedBytes = new(float64(v.GetSizeBytes()))

@@ -41,6 +41,7 @@ func (j *judge) cluster(c *Cluster) {
 	j.agents(c)
 	j.replicas(c)
 	j.versions(c.Daemons)
+	j.volumes(c.Volumes)
 }
 
 // ports tells dead daemons from blocked paths. A daemon is alive if any machine gets an answer from it, or if it is an

@@ -189,6 +189,7 @@ type Cluster struct {
 	Tunnels   []Tunnel               `json:"tunnels,omitempty"`
 	Problems  []routes.ListedProblem `json:"network_problems,omitempty"` // as the agents report them
 	SetAside  []views.Problem        `json:"set_aside,omitempty"`        // the stored records that exceed a bound
+	Volumes   []views.Volume         `json:"volumes,omitempty"`          // of projects and runs
 	Unchecked []string               `json:"unchecked,omitempty"`
 	// PassedFirewalls has a sentence for each published port that is open although an agent's firewall closes it.
 	PassedFirewalls []string `json:"passed_firewalls,omitempty"`

@@ -43,7 +43,7 @@ func IDs() []string { return slices.Sorted(maps.Keys(kinds)) }
 // areas lists the checks, in the order of a report: causes come before their effects.
 var areas = []string{
 	"config", "daemon", "cgroups", "memory", "containerd", "runtime", "userns", "disk", "fsync", "clock", "cert", "access",
-	"port", "tunnel", "mtu", "network", "agent", "replica", "version", "record", "check",
+	"port", "tunnel", "mtu", "network", "agent", "replica", "version", "volume", "record", "check",
 }
 
 const (
@@ -169,6 +169,18 @@ var kinds = map[string]struct{ consequence, fix string }{
 	"network.problem": {
 		"Some tasks can't be reached through the cluster network.",
 		"Do what the agent's message says. `mezzo network problems` shows whether it has helped."},
+	"volume.unprotected": {
+		"If its machine or its disk dies, the data is lost.",
+		"Run `mezzo volumes protect --all --team TEAM`. For disposable data, `mezzo volumes unprotect VOLUME` ends this warning."},
+	"volume.overdue": {
+		"If its machine dies, you lose more data than its schedule allows.",
+		"Remove the cause of the error that `mezzo volumes` shows. Then run `mezzo volumes snapshot VOLUME`."},
+	"volume.at_risk": {
+		"If its machine dies, no snapshot can bring the data back.",
+		"Add a second machine, or set a bucket with `mezzo repository set`. Then run `mezzo volumes snapshot VOLUME`."},
+	"volume.newer_copy": {
+		"The service runs without the writes that the lost machine made after its last snapshot.",
+		"Save what you need with `mezzo volumes export HOST COPY FILE`. Then remove the copy with `mezzo volumes rm HOST COPY`."},
 	"record.set_aside": {
 		"An earlier release stored it, and it exceeds a bound. What runs goes on, but nothing new can use it.",
 		"Replace or remove it, as the message says. docs/limits.md lists the bounds."},

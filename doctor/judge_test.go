@@ -195,6 +195,13 @@ var cases = []struct {
 	{"a narrow tunnel", func(w *world) { w.Cluster.Tunnels[0].Largest = 1492 }, "failure mtu.tunnel a1"},
 	{"clear text", func(w *world) { w.Cluster.Encryption = "unavailable" }, "warning network.clear"},
 	{"two tunnel ports", func(w *world) { w.a2.Machine.Tunnel.Port = 4790 }, "failure tunnel.ports"},
+	{"a volume without snapshots", withVolume(views.Volume{Protection: views.VolumeUnprotected}), "warning volume.unprotected"},
+	{"a volume that needs no snapshots", withVolume(views.Volume{Protection: views.VolumeUnprotected, Waived: true}), ""},
+	{"a late snapshot", withVolume(views.Volume{Protection: views.VolumeOverdue}), "warning volume.overdue"},
+	{"snapshots beside their volume", withVolume(views.Volume{Protection: views.VolumeOwnMachine}), "warning volume.at_risk"},
+	{"a volume in an unknown state", withVolume(views.Volume{}), "warning check.incomplete"},
+	{"a returned machine with newer data",
+		withVolume(views.Volume{Protection: views.VolumeProtected, OldCopies: []views.OldCopy{{}, {Newer: true}}}), "warning volume.newer_copy"},
 	{"a record that is set aside", func(w *world) { w.Cluster.SetAside = []views.Problem{{Title: "x"}} }, "warning record.set_aside"},
 	{"a port that passes a firewall", func(w *world) { w.Cluster.PassedFirewalls = []string{"x"} }, "warning network.firewall"},
 	{"a network problem", func(w *world) { w.Cluster.Problems = []routes.ListedProblem{{Text: "x", Agents: []string{"a2"}}} },
@@ -316,4 +323,9 @@ func TestDelaysCauseNoSkew(t *testing.T) {
 			t.Fatal(got)
 		}
 	})
+}
+
+func withVolume(v views.Volume) func(*world) {
+	v.Agent = "a1"
+	return func(w *world) { w.Cluster.Volumes = []views.Volume{v} }
 }

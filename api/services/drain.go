@@ -46,12 +46,13 @@ type DrainedTask struct {
 
 // DrainedVolume is a volume whose data or snapshots are on an agent that is to be drained.
 type DrainedVolume struct {
-	Scope         // without Service
-	Name   string `json:"name"`
-	Host   string `json:"host"`             // that agent
-	To     string `json:"to,omitempty"`     // the host that would get the data; empty if it stays
-	Bytes  int64  `json:"bytes,omitempty"`  // its size when it was last measured; 0 if that is unknown
-	Stored bool   `json:"stored,omitempty"` // the agent has its snapshots, and not its data; they stay there
+	Scope          // without Service
+	Name    string `json:"name"`
+	AgentID string `json:"agent_id"` // of that agent
+	Host    string `json:"host"`
+	To      string `json:"to,omitempty"`     // the host that would get the data; empty if it stays
+	Bytes   int64  `json:"bytes,omitempty"`  // its size when it was last measured; 0 if that is unknown
+	Stored  bool   `json:"stored,omitempty"` // the agent has its snapshots, and not its data; they stay there
 }
 
 // MaxDrainedAgents limits the agents of one DrainPlan.

@@ -191,6 +191,9 @@ type Volume struct {
 	OneOffs []string  `json:"one_offs,omitempty"` // the IDs of the one-off jobs that use it
 	Lost    bool      `json:"lost,omitempty"`     // its agent is unreachable or gone
 	Created time.Time `json:"created,omitzero"`
+	// UsedBytes is what it took on disk at the time Measured, which may be some minutes ago. It is not set if that is unknown.
+	UsedBytes *int64    `json:"used_bytes,omitempty"`
+	Measured  time.Time `json:"measured,omitzero"`
 	// Pinned means that the volume does not move when its agent is drained.
 	Pinned    bool      `json:"pinned,omitempty"`
 	Transfer  *Transfer `json:"transfer,omitempty"`   // the active one

@@ -77,6 +77,7 @@ const (
 	CrashLoop      ProblemKind = "crash_loop"  // a service is failing, or tasks of one name failed three times in ten minutes
 	MemoryKill     ProblemKind = "memory_kill" // a task or one of its processes was killed for memory
 	ServiceProblem ProblemKind = "service"     // a service is degraded, has failed, rolls back, or does not listen on a port
+	VolumeProblem  ProblemKind = "volume"      // a volume lacks the snapshots that it should have, or an old copy has newer data
 	WaitingWork    ProblemKind = "waiting"     // a task, service or framework waits for resources
 	SlowAgent      ProblemKind = "agent_slow"  // the processes of an agent wait for CPU, memory or disks
 	StalledTask    ProblemKind = "stalled"     // a task waits for CPU, memory or disks because of a neighbour

@@ -50,7 +50,7 @@ func endpointAt(path string) (e endpoint, ok bool) {
 	case api.VolumesPath:
 		return endpoint{http.MethodGet, (*term).serveVolumes}, true
 	case api.DrainPath:
-		return endpoint{http.MethodGet, (*term).serveDrain}, true
+		return endpoint{http.MethodGet, serveDrain}, true
 	case api.EventsPath:
 		return endpoint{http.MethodGet, (*term).serveEvents}, true
 	case api.TraefikPath:

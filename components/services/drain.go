@@ -21,9 +21,13 @@ import (
 	"mezzo/components/services/core"
 )
 
+// drainPlanner makes the plans of drains.
+type drainPlanner struct{ *term }
+
 // serveDrain returns the plan of a drain. Only a caller that may drain the agents gets it, because it counts the tasks of
 // all teams.
-func (t *term) serveDrain(w http.ResponseWriter, r *http.Request) (any, error) {
+func serveDrain(of *term, w http.ResponseWriter, r *http.Request) (any, error) {
+	t := drainPlanner{of}
 	ctx, c := r.Context(), guard.Caller(r.Context())
 	drain, err := t.drainOf(r)
 	if err != nil {
@@ -58,7 +62,7 @@ func (t *term) serveDrain(w http.ResponseWriter, r *http.Request) (any, error) {
 // drainOf returns the drain that a request names, with the present state of the agents.
 //
 // Errors: errs.Invalid; errs.Forbidden; errs.Unavailable.
-func (t *term) drainOf(r *http.Request) (d core.Drain, err error) {
+func (t drainPlanner) drainOf(r *http.Request) (d core.Drain, err error) {
 	q := r.URL.Query()
 	d = core.Drain{Agents: slices.Compact(slices.Sorted(slices.Values(q["agent"]))), Taken: map[string]resources.Quantities{}}
 	if len(d.Agents) == 0 || len(d.Agents) > api.MaxDrainedAgents {
@@ -95,7 +99,7 @@ func (t *term) drainOf(r *http.Request) (d core.Drain, err error) {
 // rehearse returns one team's part of the plan. The team's scheduler goes on meanwhile.
 //
 // Errors: errs.Unavailable.
-func (t *term) rehearse(ctx context.Context, team string, d core.Drain) (plan api.DrainPlan, err error) {
+func (t drainPlanner) rehearse(ctx context.Context, team string, d core.Drain) (plan api.DrainPlan, err error) {
 	var scene *core.Scene
 	err = t.each(ctx, func(other string) bool { return other == team }, func(one *tenant) error {
 		if core.UsesAgents(one.core, d.Agents) {
@@ -143,7 +147,7 @@ func addTask(plan *api.DrainPlan, task api.DrainedTask, seen bool) {
 // addOtherTasks adds the tasks that other frameworks have on an agent.
 //
 // Errors: errs.Unavailable.
-func (t *term) addOtherTasks(ctx context.Context, c access.Caller, agent string, plan *api.DrainPlan) error {
+func (t drainPlanner) addOtherTasks(ctx context.Context, c access.Caller, agent string, plan *api.DrainPlan) error {
 	all, err := t.otherTasks(ctx, observerCaller, agent)
 	if err != nil || len(all) == 0 {
 		return err
@@ -162,7 +166,7 @@ func (t *term) addOtherTasks(ctx context.Context, c access.Caller, agent string,
 }
 
 // otherTasks returns the active tasks on an agent that c sees, without those of this scheduler.
-func (t *term) otherTasks(ctx context.Context, c access.Caller, agent string) (all []views.Task, err error) {
+func (t drainPlanner) otherTasks(ctx context.Context, c access.Caller, agent string) (all []views.Task, err error) {
 	q := url.Values{"agent": {agent}, "state": {"active"}, "sort": {"name"}, "current": {"true"}, "limit": {strconv.Itoa(views.MaxLimit)}}
 	for {
 		var list views.List[views.Task]

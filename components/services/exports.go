@@ -59,6 +59,7 @@ func (t *term) servePrometheus(_ http.ResponseWriter, r *http.Request) (any, err
 func (t *term) serveMetrics(w http.ResponseWriter, r *http.Request) (any, error) {
 	var projects []api.Project
 	var runs []api.Run
+	var volumes []api.Volume
 	err := t.view(r, func(one *tenant, scope api.Scope) {
 		for _, p := range projectsOf(one, scope) {
 			p.Team, p.Blocked = one.team, one.blocked
@@ -68,11 +69,13 @@ func (t *term) serveMetrics(w http.ResponseWriter, r *http.Request) (any, error)
 			run.Team = one.team
 			runs = append(runs, run)
 		}
+		volumes = append(volumes, volumesOf(one, scope)...)
 	})
 	if err != nil {
 		return nil, err
 	}
-	prom.ServeOnly(w, r, export.Metrics(projects, runs))
+	addSizes(t, volumes)
+	prom.ServeOnly(w, r, append(export.Metrics(projects, runs), export.VolumeMetrics(volumes)...))
 	return nil, nil
 }
 

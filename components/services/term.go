@@ -21,6 +21,7 @@ type term struct {
 	store    state.Store
 	events   *eventLog
 	observer *observer
+	sizes    volumeSizes
 	// unreadable is set if the log has a tenant that this release can't identify. It never changes after startTerm.
 	unreadable error
 	restored   time.Time // the result of Deps.Restored; never changed

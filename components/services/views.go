@@ -118,15 +118,22 @@ func (t *term) serveRuns(_ http.ResponseWriter, r *http.Request) (any, error) {
 	return answer, err
 }
 
+// volumesOf returns the volumes of the projects in a scope, without their sizes.
+func volumesOf(t *tenant, scope api.Scope) []api.Volume {
+	all := t.core.Volumes(scope.Project)
+	for i := range all {
+		all[i].Team = t.team
+	}
+	return all
+}
+
 func (t *term) serveVolumes(_ http.ResponseWriter, r *http.Request) (any, error) {
 	answer := api.Volumes{Volumes: []api.Volume{}}
 	err := t.view(r, func(one *tenant, scope api.Scope) {
-		for _, v := range one.core.Volumes(scope.Project) {
-			v.Team = one.team
-			answer.Volumes = append(answer.Volumes, v)
-		}
+		answer.Volumes = append(answer.Volumes, volumesOf(one, scope)...)
 		answer.Origins = append(answer.Origins, core.Origins(one.core, scope.Project)...)
 	})
+	addSizes(t, answer.Volumes)
 	return answer, err
 }
 

@@ -176,24 +176,7 @@ func (t *term) fetchVolumes() (all []api.Volume, bytes int) {
 		all = []api.Volume{}
 	}
 	for _, v := range list.Volumes {
-		out := api.Volume{
-			ID: strings.Join([]string{v.Team, v.Project, v.Name}, "/"), Name: v.Name, State: api.VolumeUnused,
-			Project: v.Project, Team: v.Team, Role: v.Team, Agent: v.AgentID, Host: v.Host, UsedBy: []api.Ref{},
-		}
-		for _, name := range v.UsedBy {
-			out.State = api.VolumeInUse
-			out.UsedBy = append(out.UsedBy, api.Ref{
-				Kind: api.KindService, ID: name, Name: v.Project + "/" + name, Team: v.Team, Project: v.Project,
-			})
-		}
-		for _, id := range v.OneOffs {
-			out.State = api.VolumeInUse
-			out.UsedBy = append(out.UsedBy, api.Ref{Kind: api.KindTask, ID: id, Name: id, Team: v.Team})
-		}
-		if v.Lost {
-			out.State = api.VolumeLost
-		}
-		all = append(all, out)
+		all = append(all, volumeOf(&v))
 	}
 	return all, bytes
 }

@@ -12,6 +12,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -79,6 +80,7 @@ func Run(ctx context.Context, cfg Config) (*doctor.Cluster, []*Target) {
 	group.Go(func() { s.probePorts(ctx) })
 	s.tryTunnels(ctx, s.network(ctx))
 	s.findAsides(ctx)
+	s.listVolumes(ctx)
 	group.Wait()
 	if statusErr == nil {
 		s.sampleAgain(ctx, sampled)
@@ -293,4 +295,26 @@ func (s *survey) findAsides(ctx context.Context) {
 		s.skip("the stored records: %v", err)
 	}
 	s.facts.SetAside = slices.DeleteFunc(a.Problems, func(p views.Problem) bool { return !strings.HasPrefix(p.Title, views.SetAside) })
+}
+
+// listVolumes asks the leader for the volumes of projects and runs.
+func (s *survey) listVolumes(ctx context.Context) {
+	for cursor := ""; s.Leader != ""; {
+		var page views.List[views.Volume]
+		body, err := s.master(s.Leader).Get(ctx, views.Path+"/volumes?current=true&limit=1000&cursor="+url.QueryEscape(cursor), 0)
+		if err == nil {
+			err = json.Unmarshal(body, &page)
+		}
+		if err == nil && page.Incomplete != "" {
+			err = errors.New(page.Incomplete)
+		}
+		if err != nil {
+			s.skip("the volumes: %v", err)
+			return
+		}
+		s.facts.Volumes = append(s.facts.Volumes, slices.DeleteFunc(page.Items, func(v views.Volume) bool { return v.Resource != nil })...)
+		if cursor = page.Next; cursor == "" {
+			return
+		}
+	}
 }

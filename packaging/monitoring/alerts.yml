@@ -150,6 +150,27 @@ groups:
         annotations:
           summary: "The latest run of {{ $labels.project }}/{{ $labels.service }} of team {{ $labels.team }} has failed."
           description: "`mezzo logs PROJECT/JOB` shows its output."
+      - alert: MezzoVolumeUnprotected
+        expr: max by (team, volume) (mezzo_volume_protection{state="unprotected"}) == 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "Volume {{ $labels.volume }} of team {{ $labels.team }} gets no snapshots."
+          description: "`mezzo volumes protect VOLUME` starts them. If its data is disposable, `mezzo volumes unprotect VOLUME` ends this alert."
+      - alert: MezzoSnapshotOverdue
+        expr: max by (team, volume) (mezzo_volume_protection{state=~"overdue|at_risk|unknown"}) == 1
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: "Volume {{ $labels.volume }} of team {{ $labels.team }} has no recent snapshot that would survive its machine."
+          description: "`mezzo volumes` shows why."
+      - alert: MezzoVolumeHasNewerCopy
+        expr: max by (team, volume) (mezzo_volume_newer_copies) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A machine has returned with newer data of volume {{ $labels.volume }} of team {{ $labels.team }}."
+          description: "`mezzo volumes` names the copy. Save what you need of it, and then remove it."
       - alert: MezzoTaskNearMemoryLimit
         expr: mezzo_task_memory_working_set_bytes / mezzo_task_memory_limit_bytes > 0.95
         for: 15m

@@ -371,6 +371,51 @@ tests:
             exp_annotations:
               summary: "Task t of ann is stopped by its CPU limit half of the time."
               description: "Raise the limit, if the task must answer quickly."
+  - interval: 1m
+    input_series:
+      - series: 'mezzo_volume_protection{team="eng",volume="data",state="unprotected"}'
+        values: 1x70
+      - series: 'mezzo_volume_protection{team="eng",volume="cache",state="off"}'
+        values: 1x70
+    alert_rule_test:
+      - {alertname: MezzoVolumeUnprotected, eval_time: 59m, exp_alerts: []}
+      - alertname: MezzoVolumeUnprotected
+        eval_time: 61m
+        exp_alerts:
+          - exp_labels: {team: "eng", volume: "data", severity: "warning"}
+            exp_annotations:
+              summary: "Volume data of team eng gets no snapshots."
+              description: "`mezzo volumes protect VOLUME` starts them. If its data is disposable, `mezzo volumes unprotect VOLUME` ends this alert."
+  - interval: 1m
+    input_series:
+      - series: 'mezzo_volume_protection{team="eng",volume="data",state="overdue"}'
+        values: 1x70
+      - series: 'mezzo_volume_protection{team="eng",volume="files",state="protected"}'
+        values: 1x70
+    alert_rule_test:
+      - {alertname: MezzoSnapshotOverdue, eval_time: 9m, exp_alerts: []}
+      - alertname: MezzoSnapshotOverdue
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {team: "eng", volume: "data", severity: "critical"}
+            exp_annotations:
+              summary: "Volume data of team eng has no recent snapshot that would survive its machine."
+              description: "`mezzo volumes` shows why."
+  - interval: 1m
+    input_series:
+      - series: 'mezzo_volume_newer_copies{team="eng",volume="data"}'
+        values: 1x70
+      - series: 'mezzo_volume_newer_copies{team="eng",volume="files"}'
+        values: 0x70
+    alert_rule_test:
+      - {alertname: MezzoVolumeHasNewerCopy, eval_time: 0m, exp_alerts: []}
+      - alertname: MezzoVolumeHasNewerCopy
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {team: "eng", volume: "data", severity: "warning"}
+            exp_annotations:
+              summary: "A machine has returned with newer data of volume data of team eng."
+              description: "`mezzo volumes` names the copy. Save what you need of it, and then remove it."
   # A cluster with a leader is fine, also after one failover.
   - interval: 1m
     input_series:

@@ -188,7 +188,7 @@ func (a *audience) plan() (plan api.DrainPlan) {
 	for _, name := range sorted.Keys(a.core.volumes) {
 		v := a.core.volumes[name]
 		if from := a.volumes[v]; from != nil && !v.standIn() {
-			row := api.DrainedVolume{Scope: api.Scope{Project: v.Project}, Name: name, Host: from.Host}
+			row := api.DrainedVolume{Scope: api.Scope{Project: v.Project}, Name: name, AgentID: from.ID, Host: from.Host}
 			if !v.on(from) {
 				row.To = v.Host
 			}

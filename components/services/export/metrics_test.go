@@ -10,6 +10,8 @@ import (
 	"time"
 
 	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/api/volumes"
 	"mezzo/internal/prom"
 )
 
@@ -54,6 +56,37 @@ func TestMetrics(t *testing.T) {
 			t.Errorf("%s is missing in\n%s", want, text)
 		}
 	}
+	checkListed(t, text)
+}
+
+func TestVolumeMetrics(t *testing.T) {
+	last := &api.Snapshot{Snapshot: volumes.Snapshot{Time: time.Unix(300, 0)}}
+	w := httptest.NewRecorder()
+	prom.ServeOnly(w, httptest.NewRequest(http.MethodGet, "/", nil), VolumeMetrics([]api.Volume{
+		{Name: "late", AgentID: "a", UsedBytes: new(int64(5)), OldCopies: []api.OldCopy{{}, {Newer: true}},
+			Protection: api.Protection{State: api.Overdue, Last: last, Error: "full"}},
+		{Name: "cache", AgentID: "a", Protection: api.Protection{State: api.Unprotected, Policy: &spec.SnapshotPolicy{Off: true}}},
+		{Name: "odd", AgentID: "a"},
+		{Name: "unplaced"},
+	}))
+	short := strings.NewReplacer(`project="",`, "", `team="",`, "", "volume=", "").Replace(w.Body.String())
+	for _, want := range []string{
+		`protection{state="overdue","late"} 1`, `protection{state="off","cache"} 1`, `protection{state="unknown","odd"} 1`,
+		`last_snapshot_timestamp_seconds{"late"} 300`, `last_snapshot_timestamp_seconds{"odd"} 0`, `snapshot_failed{"late"} 1`,
+		`newer_copies{"late"} 1`, `used_bytes{"late"} 5`,
+	} {
+		if !strings.Contains(short, "\nmezzo_volume_"+want+"\n") {
+			t.Errorf("%s is missing in\n%s", want, short)
+		}
+	}
+	if strings.Contains(short, "unplaced") || strings.Contains(short, `used_bytes{"odd"}`) {
+		t.Errorf("a series has an unknown value:\n%s", short)
+	}
+	checkListed(t, w.Body.String())
+}
+
+// checkListed checks that the docs describe each metric of a scrape.
+func checkListed(t *testing.T, text string) {
 	page, err := os.ReadFile("../../../docs/services.md")
 	for line := range strings.Lines(text) {
 		described, isHelp := strings.CutPrefix(strings.TrimSpace(line), "# HELP ")

@@ -16,8 +16,8 @@ import (
 )
 
 var problemKinds = []api.ProblemKind{
-	api.MasterProblem, api.AgentAway, api.SickAgent, api.CrashLoop, api.MemoryKill, api.ServiceProblem, api.WaitingWork, api.SlowAgent,
-	api.StalledTask, api.UnhealthyTask, api.ThrottledTask, api.FailedTask,
+	api.MasterProblem, api.AgentAway, api.SickAgent, api.CrashLoop, api.MemoryKill, api.ServiceProblem, api.VolumeProblem,
+	api.WaitingWork, api.SlowAgent, api.StalledTask, api.UnhealthyTask, api.ThrottledTask, api.FailedTask,
 }
 
 const (
@@ -49,6 +49,7 @@ func (c *Catalog) Attention(s *Sight, q *Query, o Outside) api.Attention {
 	all.addAsides(c, s)
 	groups := all.addTasks(c, s, indexServices(o.Services))
 	all.addServices(s, o.Services, groups)
+	all.addVolumes(s, o.Volumes)
 	all.addWaiting(c, s, o.Services)
 	out := api.Attention{Problems: []api.Problem{}, Kinds: map[string]int{}}
 	for _, kind := range problemKinds {

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"strings"
 
 	"mezzo/api/ids"
@@ -28,6 +29,7 @@ func (c *Catalog) volumes(s *Sight, ofProjects []api.Volume) (all []*volume) {
 				ID: string(a.src.ID) + "/" + r.ReservedTo() + "/" + r.PersistenceID(), Name: r.PersistenceID(), State: api.VolumeUnused,
 				Role: r.ReservedTo(), Principal: r.Disk().GetPersistence().GetPrincipal(), Agent: string(a.src.ID), Host: a.host,
 				SizeBytes: r.Scalar().Float() * mib, Team: teams.Of(r.Disk().GetPersistence().GetPrincipal()),
+				Protection: api.VolumeUnprotected, Advice: "mezzo takes snapshots only of the volumes of projects and runs",
 			}}
 			if v.isIn(a.src.Used) {
 				v.State = api.VolumeInUse
@@ -63,13 +65,14 @@ var volumeOrder = order[*volume]{
 		"state": func(v *volume) key { return text(v.State) },
 		"host":  func(v *volume) key { return text(v.Host) },
 		"role":  func(v *volume) key { return text(v.Role) },
-		"size":  func(v *volume) key { return number(v.SizeBytes) },
+		"size":  func(v *volume) key { return number(*cmp.Or(v.UsedBytes, &v.SizeBytes)) },
 	},
 	identify: func(v *volume) identity { return identity{ID: v.ID} },
 }
 
 func (v *volume) matches(q *Query) bool {
-	return len(q.Words) == 0 || q.matches(strings.ToLower(v.Name), strings.ToLower(v.Host), strings.ToLower(v.Role), string(v.State))
+	return len(q.Words) == 0 ||
+		q.matches(strings.ToLower(v.Name), strings.ToLower(v.Host), strings.ToLower(v.Role), string(v.State), v.Protection.Words())
 }
 
 // Volumes returns a page of the persistent volumes and those of projects.
@@ -91,4 +94,32 @@ func (c *Catalog) Volumes(s *Sight, q *Query, ofProjects []api.Volume) (api.List
 		}
 		return v.Volume
 	})
+}
+
+// addVolumes leaves out the volumes that get no snapshots at all. Their list and `mezzo doctor` show those.
+func (all findings) addVolumes(s *Sight, list []api.Volume) {
+	for i := range list {
+		v := &list[i]
+		if !s.seesServicesOf(v.Team) {
+			continue
+		}
+		target := api.Ref{Kind: api.KindVolume, ID: v.ID, Name: v.Name, Team: v.Team}
+		if v.Failing() {
+			all.add(api.VolumeProblem, 0, v.ID, func() api.Problem {
+				return api.Problem{Title: "The snapshots of " + v.Name + " are " + v.Protection.Words(), Detail: v.Advice, Target: target}
+			})
+		}
+		for _, old := range v.OldCopies {
+			if !old.Newer {
+				continue
+			}
+			all.add(api.VolumeProblem, 1, v.ID+old.Name, func() api.Problem {
+				return api.Problem{
+					Title: old.Name + " on " + old.Host + " has newer data", Since: old.SetAside, Critical: true, Target: target,
+					Detail: "The machine has returned with writes that the recovered volume lacks.",
+				}
+			})
+		}
+	}
+	s.Work += len(list)
 }

@@ -1,6 +1,6 @@
 import { AgentActions } from "../actions/AgentActions";
 import { useLive } from "../api/live";
-import type { AgentDetail, AgentState, Executor, History, Reservation } from "../api/types";
+import type { AgentDetail, AgentState, Executor, History, List, Reservation, Volume } from "../api/types";
 import {
   Age,
   Chart,
@@ -32,7 +32,7 @@ const meanings: Partial<Record<AgentState, string>> = {
   suspect: "The agent has been silent for some seconds. It gets no new tasks, and the master can't confirm that its tasks still run.",
   disconnected: "The agent has lost its connection to the master. Its tasks keep running. It counts as unreachable if it does not return.",
   reconnecting: "The agent has not registered with the new leader yet. Its tasks keep running.",
-  draining: "The agent is stopping its tasks, and gets no new ones.",
+  draining: "The agent is moving or stopping its tasks, and gets no new ones.",
   drained: "The agent has no tasks left, and gets no new ones until an operator reactivates it.",
   deactivated: "The agent keeps its tasks, but gets no new ones until an operator reactivates it.",
 };
@@ -64,6 +64,7 @@ export function AgentPage({ id }: { id: string }) {
           actions={<AgentActions agent={agent} />}
         >
           <Notices agent={agent} />
+          {agent.drain && <MovingVolumes agent={id} />}
           <Grid thirds>
             <UsageCharts history={history} total={agent.total} />
             <Chart
@@ -145,5 +146,22 @@ function Notices({ agent }: { agent: AgentDetail }) {
         </Notice>
       )}
     </>
+  );
+}
+
+/** MovingVolumes shows the moves of a drain. The master calls an agent drained while its unused volumes still move. */
+function MovingVolumes({ agent }: { agent: string }) {
+  const moving = useLive<List<Volume>>("views/volumes", { agent, limit: 1000 }).data?.items.filter((v) => v.moving) ?? [];
+  if (moving.length === 0) return null;
+  return (
+    <Notice title="Data is still moving; keep the machine on">
+      <ul>
+        {moving.map((v) => (
+          <li key={v.id}>
+            <a href={to.volume(v.id)}>{v.name}</a>: {v.activity}
+          </li>
+        ))}
+      </ul>
+    </Notice>
   );
 }

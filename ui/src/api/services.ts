@@ -156,3 +156,47 @@ export interface Change {
 export type Scope = { team: string; project: string; service: string };
 
 export const isJob = (service: Service) => service.mode.endsWith("job");
+
+export interface DrainPlan {
+  tasks: DrainedTask[];
+  volumes: DrainedVolume[];
+  outages: number;
+  hidden?: number;
+  hidden_down?: number;
+}
+
+export interface DrainedTask {
+  team?: string;
+  task: string;
+  name: string;
+  outcome: "down" | "ends" | "moves_data" | "restarts" | "moves" | "leaves";
+  to?: string;
+  detail?: string;
+}
+
+export interface DrainedVolume {
+  team: string;
+  name: string;
+  to?: string;
+  bytes?: number;
+  stored?: boolean;
+}
+
+export interface Catalogue {
+  volumes: { name: string; snapshots: Snapshot[] }[];
+}
+
+export interface Snapshot {
+  id: string;
+  time: string;
+  bytes: number;
+  /** In nanoseconds. */
+  pause?: number;
+  where: string;
+  state: "good" | "unverified" | "damaged" | "deleting";
+  error?: string;
+  manual?: boolean;
+  former?: boolean;
+  unreachable?: boolean;
+  same_machine?: boolean;
+}

@@ -202,6 +202,7 @@ export type ProblemKind =
   | "crash_loop"
   | "memory_kill"
   | "service"
+  | "volume"
   | "waiting"
   | "agent_slow"
   | "stalled"
@@ -746,12 +747,53 @@ export interface Volume {
   host?: string;
   /** reserved for a persistent volume */
   size_bytes?: number;
-  /** on disk; only `mezzo volumes` sets it, from the agent's answer */
+  /** on disk; not set if that is unknown */
   used_bytes?: number;
+  /** when UsedBytes was true */
+  measured?: string;
   /** tasks or services */
   used_by: Ref[];
   /** Resource is a persistent volume in the JSON of the v1 API, as DESTROY_VOLUMES needs it. */
   resource?: unknown;
+  protection: VolumeProtection;
+  /** Advice explains each Protection but VolumeProtected, and names the fix. */
+  advice?: string;
+  /** Waived is set if a user has switched the volume's snapshots off, so that nothing warns of it. */
+  waived?: boolean;
+  /** of its snapshots, such as "every 1h, keep 24h,7d" */
+  schedule?: string;
+  /** Snapshot is the time of its last good snapshot, and Store is the host or the bucket that has it. */
+  snapshot?: string;
+  store?: string;
+  /** why the latest work on its snapshots has failed */
+  error?: string;
+  /** Activity describes a move, a restore or a snapshot that runs now. Moving is set for the first two. */
+  activity?: string;
+  moving?: boolean;
+  /** the oldest first */
+  old_copies?: OldCopy[];
+}
+
+/** VolumeProtection says whether a volume's data would survive the loss of its machine. */
+export type VolumeProtection =
+  | "protected"
+  | "pending"
+  | "unprotected"
+  | "overdue"
+  | "own_machine"
+  | "at_risk"
+  | "unknown";
+
+/** OldCopy is a former copy of a volume, which an agent keeps until a user removes it. */
+export interface OldCopy {
+  /** "VOLUME@NUMBER" */
+  name: string;
+  agent: string;
+  host: string;
+  bytes: number;
+  set_aside: string;
+  /** it is from a lost machine, and has writes that the volume lacks */
+  newer?: boolean;
 }
 
 /** Update is one line of GET /views/watch: the whole new answer to one of the watched requests. A line without

@@ -1,21 +1,30 @@
 import { useLive } from "../api/live";
 import type { List, Volume } from "../api/types";
-import { type Column, Empty, Facts, LiveTable, Loaded, Notice, Page, Section, Status } from "../components";
-import { bytes, none } from "../lib/format";
+import { Age, type Column, Empty, Facts, LiveTable, Loaded, Notice, Page, Prose, Section, Status } from "../components";
+import { bytes, capital, none, plural } from "../lib/format";
 import { href, linkTo, type SectionProps, to } from "../lib/router";
 import { useTeam } from "../lib/team";
+import { OldCopies, Protection, ProtectionNotices, Snapshots } from "./Snapshots";
 
 const agentOf = (v: Volume) => (v.agent ? <a href={to.agent(v.agent)}>{v.host || v.agent}</a> : <span class="muted">not placed yet</span>);
 const usersOf = (v: Volume) => v.used_by.map((user, i) => [i > 0 && ", ", <a href={linkTo(user)}>{user.name}</a>]);
+const sizeOf = (v: Volume) => (v.size_bytes ? `${bytes(v.size_bytes)} reserved` : bytes(v.used_bytes));
+
+function noteOf(v: Volume) {
+  if (v.old_copies?.some((old) => old.newer)) return <Status state="newer" tone="bad" label="an old copy has newer data" />;
+  return <Prose text={v.activity ?? v.error ?? (v.old_copies ? plural(v.old_copies.length, "old copy", "old copies") : "")} />;
+}
 
 const columns: Column<Volume>[] = [
   { title: "Name", sort: "name", cell: (v) => v.name },
   { title: "State", sort: "state", cell: (v) => <Status state={v.state} /> },
+  { title: "Snapshot", cell: (v) => <Protection volume={v} /> },
+  { title: "Size", kind: "number", sort: "-size", cell: sizeOf },
   { title: "Project", wide: true, cell: (v) => v.project ?? none },
   { title: "Agent", sort: "host", cell: agentOf },
   { title: "Owner", sort: "role", wide: true, cell: (v) => v.team ?? `${v.principal ?? "anonymous"} in ${v.role}` },
   { title: "Used by", wide: true, cell: usersOf },
-  { title: "Reserved", kind: "number", sort: "-size", wide: true, cell: (v) => bytes(v.size_bytes) },
+  { title: "Note", kind: "text", wide: true, cell: noteOf },
 ];
 
 export function Volumes({ path: [id] }: SectionProps) {
@@ -51,21 +60,35 @@ function VolumePage({ id }: { id: string }) {
           <Page title={v.name} crumbs={crumbs} status={<Status state={v.state} />}>
             {v.state === "lost" && (
               <Notice tone="bad" title="Its agent is unreachable or gone">
-                The data is only on that machine. Tasks that need the volume wait until the agent returns.
+                Tasks that need the volume wait until the agent returns.{" "}
+                {v.snapshot ? (
+                  <Prose text="If the machine is lost, an operator brings them back from their last snapshots with `mezzo recover`." />
+                ) : (
+                  "The data is only on that machine."
+                )}
               </Notice>
             )}
+            {v.activity && <Notice tone="busy">{capital(v.activity)}</Notice>}
+            <ProtectionNotices volume={v} />
             <Section title="Details">
               <Facts
                 items={[
                   ["Kind", v.project ? `volume of the project ${v.project}` : v.resource ? "persistent volume" : "volume of a run"],
                   ["Agent", agentOf(v)],
                   ["Used by", v.used_by.length > 0 ? usersOf(v) : "nothing"],
-                  ["Reserved", !!v.size_bytes && bytes(v.size_bytes)],
+                  [
+                    "Size",
+                    v.measured ? [sizeOf(v), ", measured ", <Age at={v.measured} ago />] : v.size_bytes ? sizeOf(v) : "not known yet",
+                  ],
+                  ["Snapshot", [<Protection volume={v} />, v.store && `, at ${v.store}`]],
+                  ["Schedule", v.schedule],
                   [v.team ? "Team" : "Role", <a href={to.role(v.role)}>{v.role}</a>],
                   ["Principal", !v.team && v.principal],
                 ]}
               />
             </Section>
+            {!v.resource && <Snapshots volume={v} />}
+            <OldCopies volume={v} />
           </Page>
         ) : (
           <Page title="Volume" crumbs={crumbs}>

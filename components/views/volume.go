@@ -1,0 +1,79 @@
+package views
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"mezzo/api/readable"
+	"mezzo/api/services"
+	api "mezzo/api/views"
+)
+
+// volumeOf converts the volume of a project or a run.
+func volumeOf(v *services.Volume) api.Volume {
+	out := api.Volume{
+		ID: strings.Join([]string{v.Team, v.Project, v.Name}, "/"), Name: v.Name, State: api.VolumeUnused,
+		Project: v.Project, Team: v.Team, Role: v.Team, Agent: v.AgentID, Host: v.Host, UsedBy: []api.Ref{},
+	}
+	for _, name := range v.UsedBy {
+		out.State = api.VolumeInUse
+		out.UsedBy = append(out.UsedBy, api.Ref{
+			Kind: api.KindService, ID: name, Name: v.Project + "/" + name, Team: v.Team, Project: v.Project,
+		})
+	}
+	for _, id := range v.OneOffs {
+		out.State = api.VolumeInUse
+		out.UsedBy = append(out.UsedBy, api.Ref{Kind: api.KindTask, ID: id, Name: id, Team: v.Team})
+	}
+	if v.Lost {
+		out.State = api.VolumeLost
+	}
+	showProtection(&out, &v.Protection)
+	if v.UsedBytes != nil {
+		out.UsedBytes, out.Measured = new(float64(*v.UsedBytes)), v.Measured
+	} else if last := v.Protection.Last; last != nil {
+		out.UsedBytes, out.Measured = new(float64(last.Bytes)), last.Time
+	}
+	if t := v.Transfer; t != nil {
+		out.Moving = true
+		what := fmt.Sprintf("%s to %s", t.Kind, cmp.Or(t.To, "another agent"))
+		out.Activity = progressText(what, cmp.Or(t.Message, string(t.Phase)), t.DoneBytes, t.TotalBytes)
+	}
+	for _, old := range v.OldCopies {
+		out.OldCopies = append(out.OldCopies, api.OldCopy{
+			Name: old.Name, Agent: old.AgentID, Host: old.Host, Bytes: float64(old.Bytes), SetAside: old.SetAside, Newer: old.Newer,
+		})
+	}
+	return out
+}
+
+var protections = map[services.ProtectionState]api.VolumeProtection{
+	services.Protected: api.VolumeProtected, services.Pending: api.VolumePending, services.Unprotected: api.VolumeUnprotected,
+	services.Overdue: api.VolumeOverdue, services.AtRisk: api.VolumeAtRisk,
+}
+
+func showProtection(out *api.Volume, p *services.Protection) {
+	out.Protection = cmp.Or(protections[p.State], api.VolumeUnknown)
+	out.Advice, out.Error = readable.Cut(p.Message, maxMessageBytes), readable.Cut(p.Error, maxMessageBytes)
+	out.Schedule = p.Policy.Describe()
+	out.Waived = p.Policy != nil && p.Policy.Off
+	if p.Last != nil {
+		out.Snapshot, out.Store = p.Last.Time, p.Last.Where
+		if p.Last.SameMachine && p.State == services.AtRisk {
+			out.Protection = api.VolumeOwnMachine
+		}
+	}
+	if a := p.Activity; a != nil {
+		out.Activity = progressText(a.Step, a.Phase, a.DoneBytes, a.TotalBytes)
+	}
+}
+
+// progressText returns a text such as "snapshot: uploading (40%)".
+func progressText(what, phase string, done, total int64) string {
+	text := readable.Cut(what+": "+cmp.Or(phase, "running"), maxMessageBytes)
+	if total > 0 {
+		text += " (" + readable.Percent(min(float64(done)/float64(total), 1)) + ")"
+	}
+	return text
+}

@@ -1,0 +1,107 @@
+import { useEffect, useState } from "preact/hooks";
+import { get, messageOf } from "../api/http";
+import type { DrainedTask, DrainedVolume, DrainPlan } from "../api/services";
+import type { AgentDetail } from "../api/types";
+import { Loading, Notice, Prose, Status, type Tone } from "../components";
+import { bytes, capital, count, plural } from "../lib/format";
+import { Confirm, GraceField, operatorCall } from "./Action";
+import { commandLine } from "./commands";
+
+/** DrainDialog shows the scheduler's plan for a drain, and drains the agent once the user agrees. */
+export function DrainDialog({ agent, onClose }: { agent: AgentDetail; onClose: () => void }) {
+  const [grace, setGrace] = useState("");
+  const limit = grace ? `${Number(grace)}s` : undefined;
+  const { plan, error } = usePlan(agent.id, limit);
+  const run = () => operatorCall("drain_agent", { agent_id: { value: agent.id }, max_grace_period: limit });
+  return (
+    <Confirm
+      title={`Drain ${agent.host}`}
+      verb="Drain"
+      danger
+      command={commandLine(["drain"], [agent.id], { grace: limit })}
+      run={plan || error ? run : undefined}
+      onClose={onClose}
+    >
+      <p>No new task starts on this agent until you reactivate it.</p>
+      {plan && <Plan plan={plan} />}
+      {error && <Notice title="Without a plan, it is unknown what will be down">{capital(error)}</Notice>}
+      {!plan && !error && <Loading what="plan" />}
+      <GraceField label="Longest grace period in seconds" value={grace} onChange={setGrace} />
+    </Confirm>
+  );
+}
+
+/** usePlan asks for the plan again whenever the grace period changes. */
+function usePlan(agent: string, grace?: string) {
+  const [answer, setAnswer] = useState<{ plan?: DrainPlan; error?: string; grace?: string }>({});
+  useEffect(() => {
+    const stop = new AbortController();
+    get<DrainPlan>("services/drain", { agent, grace }, stop.signal).then(
+      (plan) => setAnswer({ plan, grace }),
+      (thrown) => stop.signal.aborted || setAnswer({ error: messageOf(thrown), grace }),
+    );
+    return () => stop.abort();
+  }, [agent, grace]);
+  return answer.grace === grace ? answer : {};
+}
+
+const outcomes: Record<DrainedTask["outcome"], [Tone, string]> = {
+  down: ["bad", "will be down"],
+  ends: ["warn", "ends"],
+  moves_data: ["busy", "moves with its data, briefly down"],
+  restarts: ["busy", "restarts, briefly down"],
+  moves: ["ok", "moves without a gap"],
+  leaves: ["idle", "stops here"],
+};
+
+/** How many tasks and volumes the dialog lists. The gravest come first. */
+const most = 100;
+
+function Plan({ plan }: { plan: DrainPlan }) {
+  const rest = Math.max(plan.tasks.length - most, 0) + Math.max(plan.volumes.length - most, 0);
+  if (plan.tasks.length + plan.volumes.length + (plan.hidden ?? 0) === 0) return <p>It has no task and no volume.</p>;
+  return (
+    <>
+      {plan.outages > 0 && (
+        <p>
+          <b>
+            {plural(plan.outages, "service")} will be down, or lose {plan.outages === 1 ? "its" : "their"} quorum.
+          </b>
+        </p>
+      )}
+      <ul class="drain-plan" aria-label="Plan">
+        {plan.tasks.slice(0, most).map((task) => {
+          const [tone, label] = outcomes[task.outcome] ?? ["warn", task.outcome];
+          return (
+            <li key={`${task.team} ${task.task}`}>
+              <b>{task.name}</b>
+              <Status state={task.outcome} tone={tone} label={label} />
+              <span class="muted">
+                <Prose text={[task.team && `team ${task.team}`, task.to && `to ${task.to}`, task.detail].filter(Boolean).join(" · ")} />
+              </span>
+            </li>
+          );
+        })}
+        {plan.volumes.slice(0, most).map((volume) => (
+          <li key={`${volume.team} ${volume.name} ${volume.stored}`}>
+            <b>{volume.name}</b>
+            <Status state="volume" tone={volume.to ? "busy" : "idle"} label={fate(volume)} />
+            <span class="muted">
+              volume of team {volume.team}
+              {!!volume.bytes && ` · ${bytes(volume.bytes)}`}
+              {volume.stored && " · no restore can use them while this machine is off"}
+            </span>
+          </li>
+        ))}
+      </ul>
+      {rest > 0 && <p class="muted">The command below shows {count(rest)} more.</p>}
+      {!!plan.hidden && (
+        <p class="muted">
+          Tasks that you may not see: {count(plan.hidden)}, of which {count(plan.hidden_down ?? 0)} will be down or end.
+        </p>
+      )}
+    </>
+  );
+}
+
+const fate = (volume: DrainedVolume) => (volume.stored ? "its snapshots stay here" : volume.to ? `moves to ${volume.to}` : "stays here");

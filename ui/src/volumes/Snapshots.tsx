@@ -1,0 +1,116 @@
+import { useLive } from "../api/live";
+import type { Catalogue, Snapshot } from "../api/services";
+import type { OldCopy, Volume, VolumeProtection } from "../api/types";
+import { Age, type Column, Empty, Loaded, Notice, Prose, Section, Status, Table, type Tone } from "../components";
+import { bytes, capital, count, dateTime, none, shell } from "../lib/format";
+import { to } from "../lib/router";
+
+const protections: Record<VolumeProtection, [Tone, string]> = {
+  protected: ["ok", "protected"],
+  pending: ["busy", "pending"],
+  unprotected: ["warn", "unprotected"],
+  overdue: ["bad", "overdue"],
+  own_machine: ["bad", "only on its own machine"],
+  at_risk: ["bad", "at risk"],
+  unknown: ["warn", "unknown"],
+};
+
+const protectionOf = (v: Volume): [Tone, string] =>
+  v.waived ? ["idle", "unprotected"] : (protections[v.protection] ?? protections.unknown);
+
+/** Protection shows whether a volume would survive its machine, and the age of its last good snapshot. */
+export function Protection({ volume }: { volume: Volume }) {
+  const [tone, label] = protectionOf(volume);
+  return (
+    <>
+      <Status state={volume.protection} tone={tone} label={label} />
+      {volume.snapshot && [" ", <Age at={volume.snapshot} ago />]}
+    </>
+  );
+}
+
+/** ProtectionNotices explains what is wrong with a volume's snapshots. */
+export function ProtectionNotices({ volume }: { volume: Volume }) {
+  const [tone, label] = protectionOf(volume);
+  const newer = volume.old_copies?.find((old) => old.newer);
+  return (
+    <>
+      {newer && (
+        <Notice tone="bad" title={`${newer.host} has returned with newer data`}>
+          Its copy {newer.name} has writes that this volume lacks. Save what you need with{" "}
+          <code>{shell("mezzo", "volumes", "export", newer.host, newer.name, "copy.tar.gz")}</code>, and then remove the copy.
+        </Notice>
+      )}
+      {volume.advice && (tone === "bad" || tone === "warn") && (
+        <Notice tone={tone} title={capital(label)}>
+          <Prose text={capital(volume.advice)} />
+        </Notice>
+      )}
+      {volume.error && !volume.advice?.includes(volume.error) && (
+        <Notice title="The last error">
+          <Prose text={capital(volume.error)} />
+        </Notice>
+      )}
+    </>
+  );
+}
+
+/** stateOf shows a snapshot as good only if a restore could use it after the loss of the volume's machine. */
+function stateOf(s: Snapshot) {
+  if (s.state !== "good") return <Status state={s.state} tone={s.state === "damaged" ? "bad" : "warn"} />;
+  if (s.unreachable) return <Status state="unreachable" />;
+  return s.same_machine ? <Status state="near" tone="warn" label="on its own machine" /> : <Status state="good" tone="ok" />;
+}
+
+const snapshotColumns: Column<Snapshot>[] = [
+  { title: "Taken", cell: (s) => <Age at={s.time} ago /> },
+  { title: "State", cell: stateOf },
+  { title: "Size", kind: "number", cell: (s) => bytes(s.bytes) },
+  { title: "Pause", kind: "number", wide: true, cell: (s) => (s.pause ? `${count(Math.ceil(s.pause / 1e6))} ms` : none) },
+  { title: "Where", cell: (s) => s.where },
+  { title: "ID", wide: true, cell: (s) => <code>{s.id.slice(0, 12)}</code> },
+  {
+    title: "Note",
+    kind: "text",
+    wide: true,
+    cell: (s) => s.error ?? (s.former ? "of an earlier volume with this name" : s.manual ? "taken by hand; kept until it is removed" : ""),
+  },
+];
+
+/** Snapshots lists the snapshots of a volume, the newest first. */
+export function Snapshots({ volume }: { volume: Volume }) {
+  const live = useLive<Catalogue>("services/snapshots", { team: volume.team, volume: volume.name });
+  return (
+    <Section title="Snapshots">
+      <Loaded live={live} what="snapshots">
+        {({ volumes }) =>
+          volumes[0]?.snapshots.length ? (
+            <Table label="snapshots" columns={snapshotColumns} rows={volumes[0].snapshots} rowKey={(s) => `${s.where} ${s.id}`} />
+          ) : (
+            <Empty title="No snapshot exists" command={shell("mezzo", "volumes", "snapshot", volume.name, `--team=${volume.team}`)}>
+              A snapshot copies the data to a bucket or to another machine, while the service runs.
+            </Empty>
+          )
+        }
+      </Loaded>
+    </Section>
+  );
+}
+
+const copyColumns: Column<OldCopy>[] = [
+  { title: "Name", cell: (old) => old.name },
+  { title: "Agent", cell: (old) => <a href={to.agent(old.agent)}>{old.host}</a> },
+  { title: "Size", kind: "number", cell: (old) => bytes(old.bytes) },
+  { title: "Set aside", cell: (old) => dateTime(old.set_aside) },
+  { title: "Note", kind: "text", cell: (old) => old.newer && <Status state="newer" tone="bad" label="newer data" /> },
+];
+
+/** OldCopies lists the copies that moves and restores have set aside. */
+export function OldCopies({ volume }: { volume: Volume }) {
+  if (!volume.old_copies) return null;
+  return (
+    <Section title="Old copies" aside="they take room until you remove them">
+      <Table label="old copies" columns={copyColumns} rows={volume.old_copies} rowKey={(old) => `${old.agent} ${old.name}`} />
+    </Section>
+  );
+}
