@@ -185,6 +185,16 @@ func printPlan(w io.Writer, plan *services.Plan) {
 			rows = append(rows, [2]string{"", "  " + oneLine(note)})
 		}
 	}
+	for _, d := range plan.Snapshots {
+		switch name := "snapshots of " + oneLine(d.Field); {
+		case d.Old == "":
+			rows = append(rows, [2]string{"+ " + name, oneLine(d.New)})
+		case d.New == "":
+			rows = append(rows, [2]string{"- " + name, "the file no longer asks for them; the existing ones stay"})
+		default:
+			rows = append(rows, [2]string{"~ " + name, oneLine(d.Old + " -> " + d.New)})
+		}
+	}
 	switch {
 	case len(rows) == 0:
 		fmt.Fprintf(w, "Plan for %s in team %s: no changes.\n", plan.Project, plan.Team)

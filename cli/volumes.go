@@ -40,6 +40,7 @@ for the Docker volumes that belong to no project.`,
 		Args: noArgs,
 	}
 	cmd.AddCommand(removeVolumeCommand(d), exportVolumeCommand(d), importVolumeCommand(d), useVolumeCommand(d), adoptVolumesCommand(d))
+	cmd.AddCommand(snapshotCommands(d)...)
 	var rows listFlags
 	rows.add(cmd, views.MaxLimit)
 	all := cmd.Flags().BoolP("all", "a", false, "include other teams, and the Docker volumes that belong to no project")

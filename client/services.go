@@ -91,6 +91,22 @@ func (s *Services) DrainPlan(ctx context.Context, agents []string, grace *time.D
 	return fetch[services.DrainPlan](ctx, s.c, Request{Path: services.DrainPath, Query: q})
 }
 
+// Snapshots returns the policies and snapshots of a team's volumes, or only of one unless volume is empty.
+func (s *Services) Snapshots(ctx context.Context, team, volume string) (*services.Catalogue, error) {
+	q := query(services.Scope{Team: team})
+	if volume != "" {
+		q.Set("volume", volume)
+	}
+	return fetch[services.Catalogue](ctx, s.c, Request{Path: services.SnapshotsPath, Query: q})
+}
+
+// DoSnapshots sends a command about policies or snapshots. It returns when the command is saved, before an agent has done the
+// work. Snapshots then shows a request with the command's ID, which DoSnapshots chooses if it is empty.
+func (s *Services) DoSnapshots(ctx context.Context, command services.SnapshotCommand) (*services.Catalogue, error) {
+	command.ID = cmp.Or(command.ID, rand.Text())
+	return fetch[services.Catalogue](ctx, s.c, Request{Path: services.SnapshotCommandPath, JSON: command, Repeatable: true})
+}
+
 // maxEventBytes limits one line of the stream of events.
 const maxEventBytes = 64 << 10
 

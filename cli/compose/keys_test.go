@@ -52,7 +52,7 @@ func TestSchemaIsCovered(t *testing.T) {
 	for tree, rules := range map[*keyTree][]rule{services: serviceRules, file: fileRules} {
 		for _, r := range rules {
 			for key := range strings.FieldsSeq(r.keys) {
-				if !reached[tree.find(strings.Split(key, "."))] && !strings.HasPrefix(key, extensionKey) {
+				if !reached[tree.find(strings.Split(key, "."))] && !strings.Contains(key, extensionKey) {
 					t.Errorf("keys.go has the key %s, but the schema does not", key)
 				}
 			}

@@ -291,6 +291,10 @@ func (s *service) mountNamed(m spec.Mount, v types.ServiceVolumeConfig) {
 	s.used[key] = true
 	use, opts := cmp.Or(v.Volume, &types.ServiceVolumeVolume{}), def.DriverOpts
 	mountOptions := strings.Split(opts["o"], ",")
+	policy := s.volumePolicy(key, def.Extensions)
+	if policy != nil && !policy.Off && len(opts) > 0 {
+		s.translator.refuse(key+"."+extensionKey, "a volume with driver_opts gets no snapshots; remove one of the two")
+	}
 	switch {
 	case def.Driver != "" && def.Driver != "local":
 		s.translator.refuse(key+".driver", "agents have no volume plugins; remove it, or mount the storage on the agents and use its path")
@@ -302,7 +306,7 @@ func (s *service) mountNamed(m spec.Mount, v types.ServiceVolumeConfig) {
 		}
 		m.NoCopy = use.NoCopy
 		m.Subpath = strings.TrimPrefix(path.Clean("/"+use.Subpath), "/")
-		s.volumes[m.Source] = spec.Volume{Name: m.Source, External: bool(def.External)}
+		s.volumes[m.Source] = spec.Volume{Name: m.Source, External: bool(def.External), Snapshots: policy}
 		s.task.Mounts = append(s.task.Mounts, m)
 	case slices.Contains(mountOptions, "bind") && path.IsAbs(opts["device"]):
 		s.translator.adapt(key+".driver_opts", "services mount the agent's path %s directly", opts["device"])

@@ -82,6 +82,7 @@ func (t *translator) translate() {
 		s.replicas()
 		s.schedule()
 		s.extension()
+		s.snapshots()
 		s.restart()
 		s.updates()
 		s.placement()

@@ -51,6 +51,10 @@ func endpointAt(path string) (e endpoint, ok bool) {
 		return endpoint{http.MethodGet, (*term).serveVolumes}, true
 	case api.DrainPath:
 		return endpoint{http.MethodGet, serveDrain}, true
+	case api.SnapshotsPath:
+		return endpoint{http.MethodGet, serveSnapshots}, true
+	case api.SnapshotCommandPath:
+		return endpoint{http.MethodPost, serveSnapshotCommand}, true
 	case api.EventsPath:
 		return endpoint{http.MethodGet, (*term).serveEvents}, true
 	case api.TraefikPath:
@@ -247,6 +251,9 @@ func (t *term) audit(r *http.Request, what string, p api.Plan) {
 		if c.Action != api.Unchanged {
 			changed = append(changed, c.Service)
 		}
+	}
+	for _, d := range p.Snapshots {
+		changed = append(changed, "(snapshots of "+d.Field+")")
 	}
 	t.guard.AuditChange(r, fmt.Sprintf("%s in project %s of team %s, revision %d; services: %.1000s",
 		what, p.Project, p.Team, p.Revision, strings.Join(changed, " ")))

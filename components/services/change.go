@@ -99,6 +99,7 @@ func (t *tenant) submit(ctx context.Context, c access.Caller, s *api.Submission,
 	if grows {
 		found.add("", t.checkSpace())
 	}
+	found.add("", reviewPolicies(t, c, plan))
 	t.powers().reviewRewrites(c, s.Project.Name, rewrites, &found)
 	t.reviewer().review(ctx, c, s.Project.Name, changed, values, &found)
 	t.reviewer().reviewPorts(ctx, c, s.Project.Name, changed, &found)
@@ -117,6 +118,7 @@ func (t *tenant) submit(ctx context.Context, c access.Caller, s *api.Submission,
 			return api.Plan{}, err
 		}
 		t.recordPlan(c, "", plan)
+		recordPolicies(t, c, plan)
 		t.resume()
 	}
 	plan.Warnings = append(plan.Warnings, warnings...)

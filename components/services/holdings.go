@@ -106,12 +106,17 @@ func (s *Scheduler) Release(ctx context.Context, c access.Caller, team string) e
 		for _, v := range one.core.Volumes("") {
 			owned = append(owned, "volume "+v.Name)
 		}
+		keeper := core.Snapshots(one.core, time.Now())
+		for _, name := range keeper.Owned() { // A later team of that name would get the same key.
+			owned = append(owned, "snapshots of "+name+" (`mezzo volumes snapshots rm --all` deletes them)")
+		}
 		if len(owned) > 0 {
 			slices.Sort(owned)
 			owned = slices.Compact(owned)
 			return fmt.Errorf("the team %s still owns %.500s; remove each with `mezzo down`, `mezzo kill` or the `rm` of its kind, "+
 				"and --team %[1]s: %[3]w", team, strings.Join(owned, ", "), errs.Conflict)
 		}
+		keeper.Forget()
 		one.core.OneOffs().ForgetResults()
 		one.dirty = true
 		var events []core.Record

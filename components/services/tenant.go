@@ -190,7 +190,7 @@ func (t *tenant) serve(ctx context.Context, r *request) (err error) {
 				return err
 			}
 			continue
-		case idle && !t.records.has(t.records.core): // not even a volume
+		case idle && !t.records.has(t.records.core): // not even a volume, a snapshot or a policy
 			return t.dissolve(ctx)
 		case !idle && t.framework == nil && t.seen.agents != nil: // the core must know the agents before it gets offers
 			if err := t.startFramework(ctx); err != nil {
@@ -218,7 +218,7 @@ func (t *tenant) load() (err error) {
 	}
 	seed := fnv.New64a()
 	seed.Write([]byte(rand.Text()))
-	cfg := core.Config{Seed: seed.Sum64(), CeilingMB: t.term.cfg.MemoryCeilingBytes >> 20, Restored: t.term.restored}
+	cfg := core.Config{Seed: seed.Sum64(), Role: t.team, CeilingMB: t.term.cfg.MemoryCeilingBytes >> 20, Restored: t.term.restored}
 	t.core, err = core.New(cfg, t.records.below(t.records.core))
 	if err != nil {
 		return err

@@ -109,7 +109,8 @@ func ParseKeep(text string) (k Keep, err error) {
 		sum += min(n, MaxKept+1)
 	}
 	if sum > MaxKept {
-		return Keep{}, fmt.Errorf("keep: %s keeps more than %d snapshots; use larger units for the older ones, as in 24h,7d,4w,12mo", text, MaxKept)
+		return Keep{}, fmt.Errorf("keep: %s keeps more than %d snapshots; use larger units for the older ones, as in 24h,7d,4w,12mo",
+			text, MaxKept)
 	}
 	return k, nil
 }

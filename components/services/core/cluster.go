@@ -57,6 +57,9 @@ type node struct {
 	state nodeState
 	total resources.Quantities // at least what it has ever offered
 	gpus  bool                 // total has some
+	// diskMB and closed are the results of roomFor.
+	diskMB int64
+	closed bool
 	// down and up are the start and the end of its maintenance. down is zero if there is none, up if it has no end.
 	down, up time.Time
 	// noNetwork says why it has no cluster network. That counts until noNetworkUntil.
@@ -149,6 +152,7 @@ func (c *Core) setAgents(list *master.Response_GetAgents) {
 			state = inactive
 		}
 		n.total = plain(a.GetTotalResources())
+		n.diskMB, n.closed = roomFor(c.cfg.Role, a.GetTotalResources())
 		n.gpus = n.total.Get("gpus") > 0
 		k.largest = k.largest.Max(n.total)
 		facts := placement.NewAgent(n.ID, info.GetHostname(), info.GetDomain(), info.GetAttributes())
@@ -185,6 +189,7 @@ func (c *Core) setAgents(list *master.Response_GetAgents) {
 			k.list = nil
 		}
 	}
+	c.keeper.Changed()
 	if !k.known {
 		k.known = true
 		c.eachServiceAndOneOff((*service).unsettle)
@@ -197,6 +202,7 @@ func (c *Core) nodesChanged(nodes []*node) {
 	if len(nodes) == 0 {
 		return
 	}
+	c.keeper.Changed()
 	concerned := maps.Clone(c.wanting)
 	var lost []string
 	for _, n := range nodes {

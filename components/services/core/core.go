@@ -9,6 +9,7 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
+	"mezzo/components/services/protection"
 	"mezzo/internal/minheap"
 	"mezzo/internal/sorted"
 )
@@ -17,6 +18,8 @@ import (
 type Config struct {
 	// Seed must be random, and different for each Core, because task IDs are made from it.
 	Seed uint64
+	// Role is that of the team's framework.
+	Role string
 	// CeilingMB is the memory limit of tasks whose service names none. 0 means DefaultCeilingMB.
 	CeilingMB int64
 	// Restored is when the records were restored from a backup, if the pause after that is not over. See adopt.go.
@@ -54,6 +57,7 @@ type Core struct {
 	volumes  map[string]*volume      // by name
 	tasks    map[string]*task        // by ID: all tasks of all slots
 	images   imageTables             // what follows from the images of the projects
+	keeper   *protection.Keeper      // has the policies and the snapshots of the volumes
 	cluster  cluster                 // the agents, and the offers until the next Flush
 
 	subscribed time.Time // when the subscription began; zero while there is none
@@ -100,6 +104,10 @@ func New(cfg Config, records map[string][]byte) (*Core, error) {
 		},
 		wanting: map[*service]bool{}, alarms: minheap.New(func(a, b *alarm) bool { return a.at.Before(b.at) }),
 	}
+	var err error
+	if c.keeper, err = protection.New(keeperView{c}, records, cfg.paused()); err != nil {
+		return nil, err
+	}
 	if err := (loader{c}).restore(records); err != nil {
 		return nil, err
 	}
@@ -129,6 +137,10 @@ func (c *Core) Handle(now time.Time, ev Event) {
 		c.update(ev.Status)
 	case Agents:
 		c.setAgents(ev.Agents)
+	case Bucket:
+		c.keeper.SetBucket(ev.S3)
+	case Worked:
+		c.keeper.Worked(ev.ID, ev.Report)
 	case Usage:
 		c.measure(ev.Tasks)
 	case Quota:
@@ -203,6 +215,9 @@ func (c *Core) Flush(now time.Time) Effects {
 		c.settle()
 		c.askForOffers()
 		c.OneOffs().expireResults()
+	}
+	if c.cluster.known { // A team that has only volumes has no subscription.
+		c.effects.Wake = earliest(c.effects.Wake, c.keeper.Flush())
 	}
 	effects := c.effects
 	c.effects = Effects{}

@@ -38,7 +38,7 @@ func (c *Core) Footprint() (bytes int64) {
 			}
 		}
 	}
-	return bytes
+	return bytes + c.keeper.Footprint()
 }
 
 func mostReplicas(s *spec.Service, now int) int {

@@ -75,6 +75,7 @@ func newStage(now time.Time, from Scene, d Drain) (*stage, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.keeper.Suspend()
 	s := &stage{
 		Drain: d, core: c, now: now, listed: proto.CloneOf(d.Cluster),
 		free: map[string]resources.Quantities{}, kills: map[*task]time.Time{}, sick: map[*slot]bool{},

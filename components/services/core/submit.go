@@ -67,6 +67,7 @@ func (c *Core) proposeSubmission(sub api.Submission) *proposal {
 	inFile := func(s *service) bool { return s.Project == name && kept[s.Name] } // so the new service is not it, renamed
 	p.checkRenames(&sub.Project, slices.DeleteFunc(slices.Clone(others), inFile))
 	p.proposeVolumes(&sub.Project)
+	proposePolicies(p, &sub.Project)
 
 	digests := takeDigests(p, specs)
 	data := make([][]byte, len(specs))

@@ -70,13 +70,17 @@ func VolumeExists(c *Core) func(name string) bool {
 	}
 }
 
-func (c *Core) saveVolume(v *volume) { c.store.put("volume/"+v.Name, v) }
+func (c *Core) saveVolume(v *volume) {
+	c.store.put("volume/"+v.Name, v)
+	c.keeper.Changed()
+}
 
 // forgetVolume deletes the record of a volume that no task mounts.
 func forgetVolume(c *Core, v *volume) {
 	delete(c.volumes, v.Name)
 	c.images.anonymous.remove(v.Name)
 	c.store.put("volume/"+v.Name, nil)
+	c.keeper.Changed()
 	for _, s := range sortedServices(v.users) { // Only an anonymous volume has users. Its replica can start elsewhere now.
 		s.claimVolumes()
 		for _, sl := range s.slots {

@@ -113,6 +113,8 @@ services:
       disk: 1g
       pull_secret: registry
       revocable: true
+      snapshots: {every: 1d, keep: [7d, 4w], max_pause: 2s, failover: true}
+      snapshot_hook: {before: prepare, after: [resume, now], timeout: 5m}
   everywhere:
     image: everywhere
     deploy:
@@ -158,7 +160,7 @@ networks:
   shared: {external: true}
   host: {driver: bridge}
 volumes:
-  named: {name: other}
+  named: {name: other, x-mezzo: {snapshots: {every: 15m, keep: 8, max_pause: 2s, failover: true}}}
   shared: {external: true}
   bound: {driver_opts: {o: bind, device: /srv/bound}}
 configs:

@@ -1,0 +1,243 @@
+package protection
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"mezzo/api/readable"
+	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/api/volumes"
+)
+
+// The bounds of the catalogue. A full one refuses new snapshots, and deletes none.
+const (
+	MaxManual     = 30     // snapshots of one volume that a user has asked for
+	MaxSnapshots  = 250    // of one volume; more than spec.MaxKept and MaxManual together, for those of former volumes
+	MaxCatalogue  = 50_000 // snapshots of one team
+	MaxBooks      = 10_000 // volumes of one team that have a policy or snapshots, removed ones included
+	maxErrorBytes = 500
+)
+
+// book is what the catalogue knows of one volume's name.
+type book struct {
+	Policy  *spec.SnapshotPolicy `json:"policy,omitempty"` // from a command
+	Keep    string               `json:"keep,omitempty"`   // what retention has last applied
+	Created time.Time            `json:"created,omitzero"` // of the volume that the entries without Former belong to
+	Since   time.Time            `json:"since,omitzero"`   // from when the volume has had both data and a schedule
+	Checked time.Time            `json:"checked,omitzero"` // when its last routine verification began
+	Soon    bool                 `json:"soon,omitempty"`   // a snapshot is due ahead of the schedule
+	Scan    bool                 `json:"scan,omitempty"`   // any store may have snapshots that the book lacks
+	Trouble trouble              `json:"trouble,omitzero"` // of taking snapshots
+
+	// Repositories has those that may exist. Current is the key of the one for new snapshots, which may not be listed yet.
+	Repositories []*repository `json:"repositories,omitempty"`
+	Current      string        `json:"current,omitempty"`
+	// Avoid says until when new snapshots should not go to a store, by its key.
+	Avoid    map[string]time.Time `json:"avoid,omitempty"`
+	Requests []*request           `json:"requests,omitempty"` // the oldest first
+
+	keeper  *Keeper  // has it in books
+	name    string   // of the volume
+	entries []*entry // the newest first
+	step    *step    // nil unless one runs
+
+	retained string    // the Keep that retention has applied since the entries last changed
+	missed   time.Time // since when the agent of Current does not answer
+	tookLast bool      // its last step was a Take, so upkeep comes next
+	late     bool      // an event has reported that it is overdue
+}
+
+// repository is the repository of a book in one store.
+type repository struct {
+	Store volumes.Store `json:"store"`
+	// Listed is set while the book is known to have an entry for each of its snapshots.
+	Listed bool `json:"listed,omitempty"`
+	// Damages counts how often damage was found since a new snapshot was last verified. A new snapshot can share damaged data
+	// with an old one, and its read-back covers only what it has added.
+	Damages int     `json:"damages,omitempty"`
+	Trouble trouble `json:"trouble,omitzero"` // of its upkeep
+}
+
+// entry is one snapshot.
+type entry struct {
+	volumes.Snapshot
+	Store    string            `json:"store"` // the key
+	Taken    time.Time         `json:"taken"` // when its step began, by the leader's clock; it orders the entries
+	State    api.SnapshotState `json:"state"`
+	Verified time.Time         `json:"verified,omitzero"` // when a Verify last ended, with success or damage
+	Error    string            `json:"error,omitempty"`
+	Manual   bool              `json:"manual,omitempty"`
+	Former   bool              `json:"former,omitempty"`
+	Check    bool              `json:"check,omitempty"` // a Verify is due
+}
+
+// usable reports whether a restore may try the snapshot. A restore checks all that it reads.
+func (e *entry) usable() bool { return e.State == api.Good || e.State == api.Unverified }
+
+// trouble describes the failures since the last success.
+type trouble struct {
+	Failure volumes.Failure `json:"failure,omitempty"`
+	Error   string          `json:"error,omitempty"`
+	Time    time.Time       `json:"time,omitzero"`
+	Count   int             `json:"count,omitempty"`
+	Retry   time.Time       `json:"retry,omitzero"` // no step is tried before
+}
+
+// The wait after a failure doubles from firstRetry to lastRetry.
+const (
+	firstRetry = 15 * time.Second
+	lastRetry  = time.Hour
+)
+
+func backoff(failures int, most time.Duration) time.Duration {
+	return min(firstRetry<<min(max(failures-1, 0), 10), most, lastRetry)
+}
+
+// add records a failure. The next try is at most `most` later.
+func (t *trouble) add(now time.Time, failure volumes.Failure, text string, most time.Duration) {
+	t.Count++
+	t.Failure, t.Error, t.Time = failure, readable.Cut(text, maxErrorBytes), now
+	t.Retry = now.Add(backoff(t.Count, most))
+}
+
+// waits reports whether the next try must wait. After the clock was set back, it need not.
+func (t *trouble) waits(now time.Time) bool { return now.Before(t.Retry) && !now.Before(t.Time) }
+
+// book returns the book of a volume, and adds it if there is none.
+func (k *Keeper) book(name string) *book {
+	if k.books[name] == nil {
+		b := &book{keeper: k, name: name}
+		if v := k.look().volumes[name]; v != nil {
+			b.Created = v.Created
+		}
+		k.books[name] = b
+		b.save()
+	}
+	return k.books[name]
+}
+
+func (b *book) now() time.Time { return b.keeper.cluster.Now() }
+
+func (b *book) save() { b.keeper.cluster.Save(Prefix+"book/"+b.name, b) }
+
+// drop removes a book that has no entries.
+func (b *book) drop() {
+	if b.step != nil {
+		b.keeper.cancel(b.step)
+	}
+	delete(b.keeper.books, b.name)
+	b.keeper.cluster.Save(Prefix+"book/"+b.name, nil)
+}
+
+func (b *book) sort() {
+	slices.SortFunc(b.entries, func(x, y *entry) int { return cmp.Or(y.Taken.Compare(x.Taken), cmp.Compare(x.ID, y.ID)) })
+}
+
+// first returns the newest entry that matches, or nil.
+func (b *book) first(match func(*entry) bool) *entry {
+	if i := slices.IndexFunc(b.entries, match); i >= 0 {
+		return b.entries[i]
+	}
+	return nil
+}
+
+// all returns the entries that match, the newest first.
+func (b *book) all(match func(*entry) bool) (found []*entry) {
+	for _, e := range b.entries {
+		if match(e) {
+			found = append(found, e)
+		}
+	}
+	return found
+}
+
+func (b *book) entry(id string) *entry { return b.first(func(e *entry) bool { return e.ID == id }) }
+
+// in returns the entries of a repository.
+func (b *book) in(r *repository) []*entry {
+	key := keyOf(r.Store)
+	return b.all(func(e *entry) bool { return e.Store == key })
+}
+
+func (b *book) saveEntry(e *entry) {
+	b.retained = ""
+	b.keeper.cluster.Save(Prefix+"snapshot/"+b.name+"/"+e.ID, e)
+}
+
+func (b *book) addEntry(e *entry) {
+	b.entries = append(b.entries, e)
+	b.keeper.entries++
+	b.sort()
+	b.saveEntry(e)
+}
+
+func (b *book) dropEntry(e *entry) {
+	b.entries = slices.DeleteFunc(b.entries, func(other *entry) bool { return other == e })
+	b.keeper.entries--
+	b.keeper.cluster.Save(Prefix+"snapshot/"+b.name+"/"+e.ID, nil)
+}
+
+// repository returns the repository in the store with a key, or nil.
+func (b *book) repository(key string) *repository {
+	if i := slices.IndexFunc(b.Repositories, func(r *repository) bool { return keyOf(r.Store) == key }); i >= 0 {
+		return b.Repositories[i]
+	}
+	return nil
+}
+
+// addRepository returns the repository in a store, and adds it if the book lacks it.
+func (b *book) addRepository(store volumes.Store) *repository {
+	r := b.repository(keyOf(store))
+	if r == nil {
+		r = &repository{Store: store}
+		b.Repositories = append(b.Repositories, r)
+		b.save()
+	}
+	return r
+}
+
+// dropRepository forgets a repository with its entries.
+func (b *book) dropRepository(r *repository) {
+	for _, e := range b.in(r) {
+		b.dropEntry(e)
+	}
+	b.Repositories = slices.DeleteFunc(b.Repositories, func(other *repository) bool { return other == r })
+	b.save()
+}
+
+// markDamaged records damage, and has the other snapshots of the repository verified, because they share data.
+func (b *book) markDamaged(e *entry, why string) {
+	if e.State == api.Deleting {
+		return
+	}
+	now, r, before := b.now(), b.repository(e.Store), e.State
+	e.State, e.Error, e.Verified, e.Check = api.Damaged, readable.Cut(why, maxErrorBytes), now, false
+	b.saveEntry(e)
+	if before == api.Damaged {
+		return
+	}
+	b.keeper.report(b.name, "snapshot %s of %s in %s is damaged: %s", short(e.ID), b.name, where(r.Store), e.Error)
+	if before == api.Good {
+		for _, other := range b.in(r) {
+			if other.State == api.Good {
+				other.State = api.Unverified
+				b.saveEntry(other)
+			}
+		}
+	}
+	if before == api.Good || b.in(r)[0] == e {
+		r.Damages++
+		b.avoid(e.Store)
+		b.Soon = true
+		if r.Damages > 1 { // The replacement was damaged too.
+			b.Trouble.Count = r.Damages - 1
+			b.Trouble.add(now, volumes.Damaged, e.Error, lastRetry)
+		}
+	}
+	b.save()
+}
+
+// short returns the beginning of a snapshot's ID, as people see it.
+func short(id string) string { return id[:min(len(id), 12)] }

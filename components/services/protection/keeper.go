@@ -1,0 +1,307 @@
+package protection
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"mezzo/api/errs"
+	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/api/volumes"
+	"mezzo/internal/sorted"
+)
+
+// The records. Each is the JSON of the exported fields of its type:
+//
+//	protect/default               the team's policy
+//	protect/rule/KEY              a policy from a file
+//	protect/book/VOLUME
+//	protect/snapshot/VOLUME/ID    an entry
+//	protect/step/ID
+const (
+	// Prefix begins the key of each record.
+	Prefix     = "protect/"
+	defaultKey = Prefix + "default"
+)
+
+// Keeper has the policies and the catalogue of one team. It is not safe for concurrent use.
+type Keeper struct {
+	cluster   Cluster // the core
+	paused    bool    // the masters were restored from a backup, and the pause after that is not over
+	suspended bool    // see Suspend
+	bucket    string  // see SetBucket
+
+	fallback *spec.SnapshotPolicy // the team's default, or nil
+	rules    ruleSet
+	books    map[string]*book // by the volume's name
+	entries  int              // in all books
+	steps    map[string]*step // those that run, by ID
+	holds    map[string][]string
+
+	seen     *sight    // nil if the cluster has changed since it was made
+	changed  bool      // the cluster has changed since the last survey
+	surveyed time.Time // when the last survey ran; zero makes the next Flush run one
+	wake     time.Time // when the next survey is due; zero: never
+	resumed  bool      // the steps of the last leader were started again
+}
+
+// New returns a Keeper with the state of records, of which it reads those with Prefix.
+//
+// Errors: errs.Corrupt.
+func New(cluster Cluster, records map[string][]byte, paused bool) (*Keeper, error) {
+	k := &Keeper{
+		cluster: cluster, paused: paused, rules: ruleSet{byKey: map[string]*rule{}},
+		books: map[string]*book{}, steps: map[string]*step{}, holds: map[string][]string{},
+	}
+	for _, key := range sorted.Keys(records) { // books come before their entries and steps
+		if path, ok := strings.CutPrefix(key, Prefix); ok {
+			if err := k.load(path, records[key]); err != nil {
+				return nil, fmt.Errorf("record %s of services: %w: %w", key, err, errs.Corrupt)
+			}
+		}
+	}
+	for _, b := range k.books {
+		b.sort()
+	}
+	return k, nil
+}
+
+func (k *Keeper) load(path string, data []byte) error {
+	kind, name, _ := strings.Cut(path, "/")
+	switch kind {
+	case "default":
+		return json.Unmarshal(data, &k.fallback)
+	case "rule":
+		r := &rule{}
+		k.rules.put(name, r)
+		return json.Unmarshal(data, r)
+	case "book":
+		k.books[name] = &book{keeper: k, name: name}
+		return json.Unmarshal(data, k.books[name])
+	case "snapshot":
+		volume, _, _ := strings.Cut(name, "/")
+		b, e := k.books[volume], &entry{}
+		if err := json.Unmarshal(data, e); err != nil || b == nil || b.repository(e.Store) == nil {
+			return cmp.Or(err, fmt.Errorf("its repository: %w", errs.NotFound))
+		}
+		b.entries = append(b.entries, e)
+		k.entries++
+	case "step":
+		s := &step{id: name}
+		if err := json.Unmarshal(data, s); err != nil {
+			return err
+		}
+		for _, r := range s.Step.Repositories() {
+			if k.books[r.Volume] == nil {
+				return fmt.Errorf("its volume: %w", errs.NotFound)
+			}
+			k.books[r.Volume].step = s
+		}
+		k.steps[name] = s
+	}
+	return nil
+}
+
+// SetBucket says where new snapshots go: to "s3://BUCKET/PREFIX", or to other agents if s3 is empty.
+func (k *Keeper) SetBucket(s3 string) {
+	k.bucket = s3
+	k.Changed()
+}
+
+// Suspend makes the Keeper start no step from now on, as a copy for a rehearsal should.
+func (k *Keeper) Suspend() { k.suspended = true }
+
+// Changed tells the Keeper that the Facts may have changed.
+func (k *Keeper) Changed() {
+	k.seen = nil
+	k.changed = true
+}
+
+// hurry makes the next Flush run a survey.
+func (k *Keeper) hurry() {
+	k.seen = nil
+	k.surveyed = time.Time{}
+}
+
+// Hold stops all steps, retention and deletions for some volumes, until their owner calls Release. It replaces the
+// owner's earlier hold. A new Keeper has no holds.
+func (k *Keeper) Hold(owner string, names ...string) {
+	if slices.Equal(k.holds[owner], names) {
+		return
+	}
+	k.holds[owner] = slices.Clone(names)
+	for _, name := range names {
+		if b := k.books[name]; b != nil && b.step != nil {
+			k.cancel(b.step)
+		}
+	}
+	k.hurry()
+}
+
+// Release undoes Hold.
+func (k *Keeper) Release(owner string) {
+	if _, ok := k.holds[owner]; ok {
+		delete(k.holds, owner)
+		k.hurry()
+	}
+}
+
+// Soon asks for a snapshot ahead of the schedule, if the volume has one.
+func (k *Keeper) Soon(volume string) {
+	if b := k.books[volume]; b != nil {
+		b.Soon = true
+		b.Trouble.Retry = time.Time{}
+		b.save()
+		k.hurry()
+	}
+}
+
+// MarkDamaged records that a snapshot could not be read.
+func (k *Keeper) MarkDamaged(volume, id, why string) {
+	if b := k.books[volume]; b != nil && b.entry(id) != nil {
+		b.markDamaged(b.entry(id), why)
+		k.hurry()
+	}
+}
+
+// Footprint estimates the bytes of memory that the catalogue takes.
+func (k *Keeper) Footprint() int64 {
+	const each = 400
+	return each * int64(k.entries+len(k.books)+len(k.rules.byKey))
+}
+
+// Owned returns the names of the volumes that have snapshots, or whose last ones are still being deleted.
+func (k *Keeper) Owned() []string {
+	return slices.DeleteFunc(sorted.Keys(k.books), func(name string) bool { return len(k.books[name].entries) == 0 })
+}
+
+// Forget removes all records of a team that has neither volumes nor snapshots.
+func (k *Keeper) Forget() {
+	k.setDefault(nil)
+	for _, key := range sorted.Keys(k.rules.byKey) {
+		k.setRule(key, nil)
+	}
+	for _, name := range sorted.Keys(k.books) {
+		k.books[name].drop()
+	}
+}
+
+// report publishes an event about a volume.
+func (k *Keeper) report(volume, format string, args ...any) {
+	e := api.Event{Kind: api.SnapshotEvent, Message: fmt.Sprintf(format, args...)}
+	if v := k.look().volumes[volume]; v != nil {
+		e.Project = v.Project
+	}
+	k.cluster.Report(e)
+}
+
+// sight is the Facts with their indexes, and what follows from them.
+type sight struct {
+	volumes map[string]*volume
+	names   []string          // the keys of volumes, sorted
+	agents  []Agent           // sorted by ID
+	byStore map[string]*Agent // by the key of their store
+	held    map[string]bool   // by the volume's name
+	ruled   map[*rule]bool    // the rules that match a volume
+}
+
+// volume is a Volume with its policy.
+type volume struct {
+	Volume
+	policy *spec.SnapshotPolicy // nil if it has none
+	source api.PolicySource
+	// group has the volumes that are one point in time with this one, itself included, sorted by name. They all have data.
+	group []*volume
+}
+
+// scheduled reports whether the volume gets snapshots on a schedule. v may be nil.
+func (v *volume) scheduled() bool { return v != nil && v.policy != nil && !v.policy.Off }
+
+// look returns what is known of the cluster now.
+func (k *Keeper) look() *sight {
+	if k.seen != nil {
+		return k.seen
+	}
+	facts := k.cluster.Facts()
+	s := &sight{
+		volumes: make(map[string]*volume, len(facts.Volumes)), agents: facts.Agents, byStore: make(map[string]*Agent, len(facts.Agents)),
+		held: map[string]bool{}, ruled: map[*rule]bool{},
+	}
+	for i := range s.agents {
+		a := &s.agents[i]
+		if key := keyOf(a.store()); s.byStore[key] == nil || a.Answers {
+			s.byStore[key] = a
+		}
+	}
+	for _, f := range facts.Volumes {
+		v := &volume{Volume: f}
+		v.policy, v.source = k.Policy(f.Name)
+		s.volumes[f.Name] = v
+		s.names = append(s.names, f.Name)
+		s.ruled[k.rules.match(f.Name)] = true
+	}
+	for _, names := range k.holds {
+		for _, name := range names {
+			s.held[name] = true
+		}
+	}
+	s.group(facts.Together)
+	k.seen = s
+	return s
+}
+
+// group sets the groups of the volumes, and gives those without a policy that of their group.
+func (s *sight) group(together [][]string) {
+	parent := map[*volume]*volume{}
+	root := func(v *volume) *volume {
+		for parent[v] != nil {
+			if above := parent[parent[v]]; above != nil {
+				parent[v] = above
+			}
+			v = parent[v]
+		}
+		return v
+	}
+	for _, names := range together {
+		var first *volume
+		for _, name := range names {
+			v := s.volumes[name]
+			if v == nil || !v.HasData || v.policy != nil && v.policy.Off {
+				continue
+			}
+			first = cmp.Or(first, v)
+			if a, b := root(first), root(v); a != b && keyOf(a.Home.store()) == keyOf(b.Home.store()) {
+				parent[b] = a
+			}
+		}
+	}
+	leader := map[*volume]*spec.SnapshotPolicy{} // for each root: the most frequent policy of its group
+	for _, name := range s.names {
+		v := s.volumes[name]
+		r := root(v)
+		r.group = append(r.group, v)
+		if v.scheduled() && (leader[r] == nil || v.policy.Every < leader[r].Every) {
+			leader[r] = v.policy
+		}
+	}
+	for _, v := range s.volumes {
+		r := root(v)
+		v.group = r.group
+		if p := leader[r]; v.policy == nil && p != nil {
+			// Failover loses writes, so each volume must opt in for itself.
+			v.policy, v.source = &spec.SnapshotPolicy{Every: p.Every, Keep: p.Keep, MaxPause: p.MaxPause}, api.FromTask
+		}
+	}
+}
+
+// answering returns the agent of a store if it answers, or nil.
+func (s *sight) answering(store volumes.Store) *Agent {
+	if a := s.byStore[keyOf(store)]; a != nil && a.Answers {
+		return a
+	}
+	return nil
+}
