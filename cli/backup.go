@@ -36,7 +36,8 @@ func BackupCommand(d Deps, restore Restorer) *cobra.Command {
 		Use:   "backup",
 		Short: "Back up the masters, or restore them",
 		Long: `Back up all that the masters hold, and restore it after they are all lost. Tasks keep running
-through both. A backup does not have the data of volumes: see mezzo volumes export.`,
+through both. A backup does not have the data of volumes: see mezzo volumes protect.
+mezzo repository backups takes backups on a schedule.`,
 		Example: `  mezzo backup create mezzo.backup
   sudo mezzo backup restore mezzo.backup     # on a new master, before it starts
   sudo mezzo backup resume                   # once it runs`,

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"mezzo/api/repository"
 	"mezzo/api/routes"
 )
 
@@ -34,6 +35,7 @@ func (j *judge) cluster(c *Cluster) {
 	for _, p := range c.SetAside {
 		j.add(Warning, "record.set_aside", "", p.Title, "%s: %s", p.Title, p.Detail)
 	}
+	j.repository(c.Repository)
 	j.ports(c)
 	j.tunnels(c)
 	j.encryption(c)
@@ -42,6 +44,26 @@ func (j *judge) cluster(c *Cluster) {
 	j.replicas(c)
 	j.versions(c.Daemons)
 	j.volumes(c.Volumes)
+}
+
+// repository reports a key for snapshots that nobody keeps, and backups of the masters that don't work. s may be nil.
+func (j *judge) repository(s *repository.Status) {
+	if s == nil {
+		return
+	}
+	for _, w := range s.Warnings {
+		if w.Kind == repository.KeyWarning {
+			j.add(Warning, "repository.key", "", "", "%s", w.Message)
+		} else {
+			j.add(Warning, "repository.backup", "", "", "%s", w)
+		}
+	}
+	if len(s.Keys) > 0 && !s.Keys[0].Kept.IsZero() {
+		j.saw("repository", "the key is kept")
+	}
+	if s.Backups != nil && len(s.Backups.Stored) > 0 {
+		j.saw("repository", "a backup of the masters from %s", s.Backups.Stored[0].Taken.Format(time.RFC3339))
+	}
 }
 
 // ports tells dead daemons from blocked paths. A daemon is alive if any machine gets an answer from it, or if it is an

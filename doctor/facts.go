@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"time"
 
+	"mezzo/api/repository"
 	"mezzo/api/routes"
 	"mezzo/api/views"
 )
@@ -193,6 +194,8 @@ type Cluster struct {
 	Unchecked []string               `json:"unchecked,omitempty"`
 	// PassedFirewalls has a sentence for each published port that is open although an agent's firewall closes it.
 	PassedFirewalls []string `json:"passed_firewalls,omitempty"`
+	// Repository says where snapshots go. It is nil if the leader has not answered.
+	Repository *repository.Status `json:"repository,omitempty"`
 	// Encryption is that of routes.Listing, or empty if the leader has not answered.
 	Encryption string `json:"network_encryption,omitempty"`
 }

@@ -43,7 +43,7 @@ func IDs() []string { return slices.Sorted(maps.Keys(kinds)) }
 // areas lists the checks, in the order of a report: causes come before their effects.
 var areas = []string{
 	"config", "daemon", "cgroups", "memory", "containerd", "runtime", "userns", "disk", "fsync", "clock", "cert", "access",
-	"port", "tunnel", "mtu", "network", "agent", "replica", "version", "volume", "record", "check",
+	"port", "tunnel", "mtu", "network", "agent", "replica", "version", "volume", "repository", "record", "check",
 }
 
 const (
@@ -184,6 +184,12 @@ var kinds = map[string]struct{ consequence, fix string }{
 	"record.set_aside": {
 		"An earlier release stored it, and it exceeds a bound. What runs goes on, but nothing new can use it.",
 		"Replace or remove it, as the message says. docs/limits.md lists the bounds."},
+	"repository.key": {
+		"If all masters are lost, nobody can read a snapshot, nor a scheduled backup of the masters.",
+		"As an admin, run `mezzo repository key --all`, and keep its output outside the cluster, such as in a password manager."},
+	"repository.backup": {
+		"If all masters are lost, so are the changes of services, logins and secrets since the last backup that survives.",
+		"Do what the message says. `mezzo repository show` lists the backups."},
 	"agent.absent": {
 		"Its tasks may still run, but frameworks will replace them, and it gets no new ones.",
 		"Run `sudo mezzo doctor` on that machine. If the machine is lost for good, run `mezzo agents rm MACHINE`."},

@@ -11,6 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"mezzo/api/repository"
 	"mezzo/api/routes"
 	"mezzo/api/views"
 )
@@ -202,6 +203,12 @@ var cases = []struct {
 	{"a volume in an unknown state", withVolume(views.Volume{}), "warning check.incomplete"},
 	{"a returned machine with newer data",
 		withVolume(views.Volume{Protection: views.VolumeProtected, OldCopies: []views.OldCopy{{}, {Newer: true}}}), "warning volume.newer_copy"},
+	{"a key that nobody keeps", func(w *world) {
+		w.Cluster.Repository = &repository.Status{Warnings: []repository.Warning{repository.KeyNotKept()}}
+	}, "warning repository.key"},
+	{"a failed backup", func(w *world) {
+		w.Cluster.Repository = &repository.Status{Warnings: []repository.Warning{{Kind: repository.BackupWarning, Message: "x"}}}
+	}, "warning repository.backup"},
 	{"a record that is set aside", func(w *world) { w.Cluster.SetAside = []views.Problem{{Title: "x"}} }, "warning record.set_aside"},
 	{"a port that passes a firewall", func(w *world) { w.Cluster.PassedFirewalls = []string{"x"} }, "warning network.firewall"},
 	{"a network problem", func(w *world) { w.Cluster.Problems = []routes.ListedProblem{{Text: "x", Agents: []string{"a2"}}} },

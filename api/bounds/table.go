@@ -58,6 +58,7 @@ var table = index(map[string][]row{
 	"services.":           servicesRows,
 	"accounts.":           accountsRows,
 	"web.":                webRows,
+	"repository.":         repositoryRows,
 	"enroll.":             enrollRows,
 	"authority.":          authorityRows,
 	"doctor.":             {{list(64), "TrialStep.SendTo"}},
@@ -224,6 +225,12 @@ var accountsRows = []row{
 	{text(Line), `UserChange.Secret PasswordChange.Secret PasswordChange.OldSecret Question.Object`},
 	{texts(1000, Name), `UserChange.Teams TeamChange.Members`},
 	{texts(1000, Line), `RuleChange.Objects`},
+}
+
+var repositoryRows = []row{
+	{text(Word), `Setting.Region Change.Import KeyRequest.Team`},
+	{text(Name), `Setting.URL Setting.Endpoint Setting.AccessKey Setting.SecretKey Change.Forget`},
+	{text(Address), `Setting.CA`},
 }
 
 var webRows = []row{

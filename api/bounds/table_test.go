@@ -24,6 +24,7 @@ import (
 	"mezzo/api/mesos/v1/executor"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/repository"
 	"mezzo/api/services"
 	"mezzo/api/web"
 	"mezzo/doctor"
@@ -37,6 +38,7 @@ var (
 		services.TransferRequest{}, services.TransferCancel{},
 		services.Submission{}, services.Command{}, services.OneOffSubmission{}, services.OneOffKill{}, accounts.UserChange{},
 		accounts.TeamChange{}, accounts.PasswordChange{}, accounts.RuleChange{}, accounts.Question{}, web.Login{},
+		repository.Change{}, repository.KeyRequest{},
 		enroll.CertRequest{}, enroll.TrustRequest{}, doctor.TrialStep{},
 	}
 )

@@ -115,6 +115,10 @@ var operations = map[string][]operation{
 		{"take_backup", "POST /backup", "Download a backup", "", "", "application/x-tar", 0},
 		{"get_restore", "GET /backup/status", "Find out whether the cluster is paused after a restore", "", "", "backup.Status", 0},
 		{"resume", "POST /backup/resume", "End the pause after a restore", "force dry_run", "", "backup.Status", 0},
+		{"get_repository", "GET /repository", "Find out where snapshots go", "", "", "repository.Status", 0},
+		{"change_repository", "POST /repository", "Change where snapshots go, their key, or the schedule of backups", "",
+			"repository.Change", "repository.Status", 0},
+		{"get_repository_key", "POST /repository/key", "Get the key for snapshots", "", "repository.KeyRequest", "repository.Keys", 0},
 	},
 	"uploads": {
 		{"list_uploads", "GET /v2/_uploads", "List uploaded images and bundles", "", "", "uploads.List", oci},

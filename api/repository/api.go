@@ -16,17 +16,32 @@ type Status struct {
 	// Earlier has the buckets that are only used for the snapshots that they have.
 	Earlier []Bucket `json:"earlier,omitempty"`
 	// Keys describes the cluster's keys, the current one first. It is empty until a key is needed.
-	Keys    []KeyStatus `json:"keys,omitempty"`
-	Backups Backups     `json:"backups"`
+	Keys []KeyStatus `json:"keys,omitempty"`
+	// Backups, Earlier and the endpoint are only for callers that may see the flags of the masters.
+	Backups *Backups `json:"backups,omitempty"`
 	// Warnings has what an admin should put right.
 	Warnings []Warning `json:"warnings,omitempty"`
 }
 
 // Warning describes a risk for the cluster's data.
 type Warning struct {
-	Kind    string `json:"kind"` // "key" or "backup"
+	Kind    string `json:"kind"` // KeyWarning or BackupWarning
 	Message string `json:"message"`
 	Fix     string `json:"fix"`
+}
+
+// The kinds of warnings.
+const (
+	KeyWarning    = "key"
+	BackupWarning = "backup"
+)
+
+// KeyNotKept returns the warning for a key that no admin has fetched.
+func KeyNotKept() Warning {
+	return Warning{
+		Kind: KeyWarning, Message: "only the masters have the key for snapshots, so all snapshots would be lost with them",
+		Fix: "an admin must run `mezzo repository key`, and keep the key outside the cluster",
+	}
 }
 
 // String returns the message with its fix.
@@ -35,7 +50,7 @@ func (w Warning) String() string { return w.Message + ": " + w.Fix }
 // Bucket is a place on an S3 server.
 type Bucket struct {
 	URL      string `json:"url"`                // "s3://BUCKET" or "s3://BUCKET/PREFIX"
-	Endpoint string `json:"endpoint,omitempty"` // "https://HOST[:PORT]", or with http; only those who may see flags get it
+	Endpoint string `json:"endpoint,omitempty"` // "https://HOST[:PORT]", or with http
 	Region   string `json:"region,omitempty"`
 }
 
@@ -50,7 +65,7 @@ type KeyStatus struct {
 type Backups struct {
 	Schedule
 	Stored []Backup `json:"stored,omitempty"` // the newest first
-	// Error is why the last attempt failed, at the time Failed. Both are empty after a success.
+	// Error is why the last attempt failed, at the time Failed. It is empty after a success.
 	Error  string    `json:"error,omitempty"`
 	Failed time.Time `json:"failed,omitzero"`
 }
@@ -58,7 +73,7 @@ type Backups struct {
 // Schedule says how often the masters are backed up.
 type Schedule struct {
 	EverySeconds int64 `json:"every_seconds,omitempty"` // 0: never
-	Keep         int   `json:"keep,omitempty"`          // how many backups stay; 0 means DefaultKeep
+	Keep         int   `json:"keep,omitempty"`          // how many backups stay; in a Change, 0 means as before
 }
 
 // DefaultKeep is the default of Schedule.Keep.
@@ -96,10 +111,11 @@ type Setting struct {
 
 // KeyRequest asks for keys. The first request creates the cluster's key, and the masters record who got it.
 type KeyRequest struct {
-	Team string `json:"team,omitempty"` // a member may name its team; without it, an admin gets the cluster's keys
+	Team string `json:"team,omitempty"` // a member may name its team; without it, an admin gets the cluster's key
+	All  bool   `json:"all,omitempty"`  // also the keys from before an import
 }
 
-// Keys has secret keys, the current one first. There are several after an import.
+// Keys has secret keys, the current one first.
 type Keys struct {
 	Keys []string `json:"keys"`
 }

@@ -19,10 +19,13 @@ import (
 	"mezzo/master/httpapi"
 )
 
-// addBackup adds the routes and the component for backups to d. u and f must have been started.
-func addBackup(u *uploadsFeature, f *servicesFeature, ens *ensemble.Ensemble, d *master.Deps) {
+// addBackup adds the routes and the component for backups to d. u must have been started, and f before the master runs.
+func addBackup(u *uploadsFeature, f *servicesFeature, ens *ensemble.Ensemble, d *master.Deps) *backup.Server {
 	deps := backup.Deps{
-		Log: d.Log, Release: d.Version.GetGitTag(), Ensemble: ens, Uploads: u.store, SealKey: d.SealKey, Review: f.scheduler.Review,
+		Log: d.Log, Release: d.Version.GetGitTag(), Ensemble: ens, Uploads: u.store, SealKey: d.SealKey,
+		Review: func(ctx context.Context, c access.Caller, final func([]string) bool) (api.Review, error) {
+			return f.scheduler.Review(ctx, c, final)
+		},
 		Guard: func() *guard.Guard { return u.master.Guard() },
 	}
 	if d.Registrar != nil {
@@ -32,6 +35,7 @@ func addBackup(u *uploadsFeature, f *servicesFeature, ens *ensemble.Ensemble, d 
 	// The handler checks the permissions, which differ between its paths.
 	d.Routes = append(d.Routes, httpapi.Route{Path: api.Path, Access: access.Path{Area: access.Read}, Handler: s})
 	d.Components = append(d.Components, master.Component{Name: "backup", Run: s.Run})
+	return s
 }
 
 // restoreBackup implements cli.Restorer.

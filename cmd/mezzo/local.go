@@ -182,7 +182,6 @@ func (l *local) run(ctx context.Context, log *slog.Logger) error {
 		go deps.Registrar.Follow(ctx, ens.Machines())
 	}
 	l.services.start(l.master.Roles, &l.uploads, identity.machine, ens, &deps)
-	addBackup(&l.uploads, &l.services, ens, &deps)
 	return errors.Join(l.runCluster(ctx, deps, dir), ens.Close())
 }
 

@@ -110,7 +110,6 @@ func (d *masterDaemon) run(ctx context.Context, log *slog.Logger) (err error) {
 	deps.Metrics = masterMetrics(deps.Identity, d.secure.site, ens)
 	deps.Routes = append(deps.Routes, d.service.debugRoute(d.cfg.WorkDir), descriptionRoute())
 	d.services.start(d.cfg.Roles, &d.uploads, identity.machine, ens, &deps)
-	addBackup(&d.uploads, &d.services, ens, &deps)
 	return errors.Join(d.serve(ctx, deps, ens, identity.bootstrapped), ens.Close())
 }
 

@@ -1,16 +1,65 @@
 package main
 
 import (
+	"net"
+	"slices"
+
+	"mezzo/access"
+	"mezzo/access/guard"
+	api "mezzo/api/repository"
+	"mezzo/api/volumes"
+	"mezzo/components/backup"
 	"mezzo/components/repository"
 	"mezzo/master"
 	"mezzo/master/ensemble"
+	"mezzo/master/httpapi"
 )
 
-// newRepositories returns the keeper of the keys and places for snapshots.
-func newRepositories(ens *ensemble.Ensemble, d *master.Deps) *repository.Server {
-	deps := repository.Deps{Log: d.Log, Ensemble: ens, Variable: ensemble.ComponentPrefix + "repository/settings", SealKey: d.SealKey}
+// addRepositories adds the route and the component for the keys and places of snapshots to d.
+func addRepositories(u *uploadsFeature, backups *backup.Server, ens *ensemble.Ensemble, d *master.Deps) *repository.Server {
+	deps := repository.Deps{
+		Log: d.Log, Ensemble: ens, Variable: ensemble.ComponentPrefix + "repository/settings", SealKey: d.SealKey,
+		Guard: func() *guard.Guard { return u.master.Guard() }, Masters: backedUp{backups, u, ens},
+	}
 	if d.Registrar != nil {
 		deps.Machines = d.Registrar
 	}
-	return repository.New(deps)
+	s := repository.New(deps)
+	// The handler checks the permissions, which differ between its requests.
+	d.Routes = append(d.Routes, httpapi.Route{Path: api.Path, Access: access.Path{Area: access.Read}, Handler: s})
+	d.Components = append(d.Components, master.Component{Name: "repository", Run: s.Run})
+	return s
+}
+
+// backedUp implements repository.Masters.
+type backedUp struct {
+	*backup.Server
+	uploads *uploadsFeature // has the master, once that exists
+	ens     *ensemble.Ensemble
+}
+
+func (b backedUp) Paused() bool { return backup.Paused(b.ens.State()) != nil }
+func (b backedUp) Count() int   { return len(b.ens.Masters()) }
+
+func (b backedUp) Agents() (all []repository.Agent, err error) {
+	snapshot, err := b.uploads.master.Snapshot()
+	if err != nil {
+		return nil, err
+	}
+	masters := b.ens.Masters()
+	for _, a := range snapshot.Agents {
+		if !a.Connected || a.Suspect {
+			continue
+		}
+		isBeside := func(master string) bool {
+			host, _, _ := net.SplitHostPort(master)
+			own, _, _ := net.SplitHostPort(a.Address)
+			return host == a.IP || host == own || host == a.Info.GetHostname() || net.ParseIP(a.IP).IsLoopback()
+		}
+		all = append(all, repository.Agent{
+			Store: volumes.Store{Agent: string(a.ID), Host: a.Info.GetHostname(), Port: a.Info.GetPort()}, Addr: a.Address,
+			BesideLeader: isBeside(b.uploads.master.Advertised()), BesideMaster: slices.ContainsFunc(masters, isBeside),
+		})
+	}
+	return all, nil
 }

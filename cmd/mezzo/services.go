@@ -8,7 +8,6 @@ import (
 	"mezzo/access/enroll"
 	api "mezzo/api/services"
 	"mezzo/components/backup"
-	"mezzo/components/repository"
 	"mezzo/components/services"
 	"mezzo/internal/flags"
 	"mezzo/master"
@@ -20,8 +19,6 @@ import (
 type servicesFeature struct {
 	cfg       services.Config
 	scheduler *services.Scheduler // set by start; it must be attached to the master before that runs
-
-	repositories *repository.Server // set by start
 }
 
 // add sets the defaults of f and registers its flags.
@@ -31,15 +28,15 @@ func (f *servicesFeature) add(s *flags.Set) {
 		"Memory limit of a service's task if the service names none. It grows after the task runs out of memory.")
 }
 
-// start creates the scheduler, and adds its routes and its component to d. u must have been started. m is
-// nil if the master has no certificate.
+// start creates the scheduler, and adds its routes and its component to d, with those for backups and repositories.
+// u must have been started. m is nil if the master has no certificate.
 func (f *servicesFeature) start(roles []string, u *uploadsFeature, m *enroll.Machine, ens *ensemble.Ensemble, d *master.Deps) {
 	f.cfg.Roles = roles
-	f.repositories = newRepositories(ens, d)
+	repositories := addRepositories(u, addBackup(u, f, ens, d), ens, d)
 	deps := services.Deps{
 		Log: d.Log, Ensemble: ens, Prefix: ensemble.ComponentPrefix + "services/", Release: d.Version.GetVersion(), HasVault: d.SealKey != nil,
 		Restored: func() time.Time { return backup.Paused(ens.State()).Time() },
-		Keep:     u.store.Keep, MasterTLS: tlsToMasters(m), Repositories: f.repositories,
+		Keep:     u.store.Keep, MasterTLS: tlsToMasters(m), Repositories: repositories,
 	}
 	if m != nil {
 		deps.AgentTLS = authority.Client(m.Identity, authority.Agent)

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"io"
 	"net/http"
 	"time"
 
@@ -12,56 +13,89 @@ import (
 	"mezzo/replog/state"
 )
 
-// take answers with a backup. The log is locked only while the list of its variables is copied. take returns an error
-// only before the answer begins. After that, the client notices a failure by the missing checksums.
+// take answers with a backup. It returns an error only before the answer begins. After that, the client notices a failure
+// by the missing checksums.
 func (s *Server) take(w http.ResponseWriter, r *http.Request, term *state.Term) error {
-	variables, err := term.Snapshot(r.Context())
+	c, err := s.capture(r.Context(), term)
 	if err != nil {
 		return err
 	}
-	listed := uploads.Listed(variables)
-	release, err := s.deps.Uploads.Hold(listed)
-	if err != nil {
-		return err
-	}
-	defer release()
-	m := api.Manifest{Taken: time.Now().UTC(), Release: s.deps.Release, Masters: s.deps.Ensemble.Masters(), Variables: len(variables)}
-	for _, v := range variables {
-		m.Position = max(m.Position, v.Version())
-	}
-	chunks, err := state.Encode(variables)
-	if err != nil {
-		return err
-	}
-	var sealed []byte
-	if s.deps.SealKey != nil {
-		a := s.deps.Authority()
-		m.Authority = string(a.Signer())
-		if sealed, err = a.Seal(*s.deps.SealKey); err != nil {
-			return err
-		}
-	}
+	defer c.release()
 	s.deps.Guard().AuditChange(r, "took a backup, with the cluster's keys")
 	w.Header().Set("Content-Type", "application/x-tar")
 	w.Header().Set("Cache-Control", "no-store")
 	deadline.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
-		file := api.NewWriter(w, m.Taken)
-		if sealed != nil {
-			file.AddKeys(sealed, s.deps.SealKey[:])
-		}
-		for _, chunk := range chunks {
-			file.AddVariables(chunk)
-		}
-		err := s.addUploads(r.Context(), file, listed, &m)
-		if err == nil {
-			err = file.Close(m)
-		}
-		if err != nil {
+		if err := s.write(r.Context(), w, c); err != nil {
 			s.deps.Log.Warn("a backup was not completed", "to", r.RemoteAddr, "err", err)
 		}
 	}), liveness.StallTimeout).ServeHTTP(w, r)
 	return nil
+}
+
+// WriteBackup writes a backup, unencrypted.
+//
+// Errors: errs.Unavailable unless this master leads; those of w.
+func (s *Server) WriteBackup(ctx context.Context, w io.Writer) error {
+	term := s.deps.Ensemble.Term()
+	if term == nil {
+		return errNotLeading
+	}
+	c, err := s.capture(ctx, term)
+	if err != nil {
+		return err
+	}
+	defer c.release()
+	return s.write(ctx, w, c)
+}
+
+// captured is the state of the masters at one moment.
+type captured struct {
+	manifest api.Manifest
+	chunks   [][]byte // the variables
+	sealed   []byte   // the authority; nil without certificates
+	uploads  []uploads.Blob
+	release  func() // lets the store delete these uploads again
+}
+
+// capture locks the log only while it copies the list of its variables. The caller must call release.
+func (s *Server) capture(ctx context.Context, term *state.Term) (c captured, err error) {
+	variables, err := term.Snapshot(ctx)
+	if err != nil {
+		return c, err
+	}
+	c.uploads = uploads.Listed(variables)
+	if c.release, err = s.deps.Uploads.Hold(c.uploads); err != nil {
+		return c, err
+	}
+	c.manifest = api.Manifest{Taken: time.Now().UTC(), Release: s.deps.Release, Masters: s.deps.Ensemble.Masters(), Variables: len(variables)}
+	for _, v := range variables {
+		c.manifest.Position = max(c.manifest.Position, v.Version())
+	}
+	c.chunks, err = state.Encode(variables)
+	if err == nil && s.deps.SealKey != nil {
+		a := s.deps.Authority()
+		c.manifest.Authority = string(a.Signer())
+		c.sealed, err = a.Seal(*s.deps.SealKey)
+	}
+	if err != nil {
+		c.release()
+	}
+	return c, err
+}
+
+func (s *Server) write(ctx context.Context, w io.Writer, c captured) error {
+	file := api.NewWriter(w, c.manifest.Taken)
+	if c.sealed != nil {
+		file.AddKeys(c.sealed, s.deps.SealKey[:])
+	}
+	for _, chunk := range c.chunks {
+		file.AddVariables(chunk)
+	}
+	if err := s.addUploads(ctx, file, c.uploads, &c.manifest); err != nil {
+		return err
+	}
+	return file.Close(c.manifest)
 }
 
 // addUploads adds blobs to a backup and counts them in m. It leaves out one that no master can supply, because the rest

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"mezzo/access/authority"
+	"mezzo/access/guard"
 	"mezzo/access/token"
 	"mezzo/api/errs"
 	api "mezzo/api/repository"
@@ -41,6 +42,9 @@ type Deps struct {
 	Log      *slog.Logger
 	Ensemble Ensemble
 	Variable string // the name of the settings in the log; only masters may have access to it
+	Masters  Masters
+	// Guard returns the master's guard. The Server calls it only while it serves a request.
+	Guard func() *guard.Guard
 	// Machines and SealKey are nil without certificates.
 	Machines Machines
 	SealKey  *authority.SealKey
@@ -52,7 +56,7 @@ type Server struct {
 	cache atomic.Pointer[decoded] // the last result of read
 }
 
-// New returns a Server.
+// New returns a Server. The master must call Run in each term.
 func New(d Deps) *Server {
 	d.Log = d.Log.With("component", "repository")
 	return &Server{deps: d}
@@ -80,9 +84,9 @@ func (s *Server) Access(ctx context.Context, team string, r volumes.Repository, 
 		return volumes.Access{}, err
 	}
 	all, err := s.read()
-	if err == nil && len(all.Keys) == 0 {
+	if err == nil && (len(all.Keys) == 0 || all.Keys[0].MovesOnly && !r.Store.Scratch) {
 		all, err = s.update(ctx, func(all *settings) error {
-			all.ensureKey()
+			all.ensureKey(r.Store.Scratch)
 			return nil
 		})
 	}
@@ -93,16 +97,11 @@ func (s *Server) Access(ctx context.Context, team string, r volumes.Repository, 
 	if err != nil {
 		return volumes.Access{}, err
 	}
-	keys := teamKeys(all, team)
-	a.Password, a.FormerPasswords = keys[0], keys[1:]
-	return a, nil
-}
-
-func teamKeys(all *settings, team string) (keys []string) {
-	for _, k := range all.Keys {
-		keys = append(keys, api.TeamKey(k.Text, team))
+	a.Password = api.TeamKey(all.Keys[0].Text, team)
+	for _, k := range all.Keys[1:] {
+		a.FormerPasswords = append(a.FormerPasswords, api.TeamKey(k.Text, team))
 	}
-	return keys
+	return a, nil
 }
 
 // reach returns the way to a repository in the bucket with a URL, or else on the agent at addr. It has no password.

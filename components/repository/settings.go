@@ -32,6 +32,8 @@ type settings struct {
 type key struct {
 	Text string    `json:"text"`
 	Kept time.Time `json:"kept,omitzero"` // see api.KeyStatus
+	// MovesOnly says that only moves have used the key. They leave nothing that needs it, so nobody has to keep it yet.
+	MovesOnly bool `json:"moves_only,omitempty"`
 }
 
 // backup is a file with a backup of the masters. It is recorded before it is written, so that none is forgotten.
@@ -41,15 +43,18 @@ type backup struct {
 	Taken time.Time     `json:"taken"`
 	Key   string        `json:"key"`             // its fingerprint
 	Bytes int64         `json:"bytes,omitempty"` // 0 until it was read back
+	// Exposed says that the file is on the machine of the only master.
+	Exposed bool `json:"exposed,omitempty"`
 }
 
-// ensureKey creates the cluster's key, unless there is one.
-func (s *settings) ensureKey() {
+// ensureKey creates the cluster's key, unless there is one, for a move or for something that lasts.
+func (s *settings) ensureKey(forMove bool) {
 	if len(s.Keys) == 0 {
 		random := make([]byte, api.KeyBytes)
 		_, _ = rand.Read(random) // never fails (package crypto/rand)
-		s.Keys = []key{{Text: hex.EncodeToString(random)}}
+		s.Keys = []key{{Text: hex.EncodeToString(random), MovesOnly: true}}
 	}
+	s.Keys[0].MovesOnly = s.Keys[0].MovesOnly && forMove
 }
 
 // bucket returns the index of a URL in Buckets, or -1.

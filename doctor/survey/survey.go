@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/repository"
 	"mezzo/api/routes"
 	"mezzo/api/views"
 	"mezzo/doctor"
@@ -81,6 +82,7 @@ func Run(ctx context.Context, cfg Config) (*doctor.Cluster, []*Target) {
 	s.tryTunnels(ctx, s.network(ctx))
 	s.findAsides(ctx)
 	s.listVolumes(ctx)
+	s.repository(ctx)
 	group.Wait()
 	if statusErr == nil {
 		s.sampleAgain(ctx, sampled)
@@ -279,6 +281,20 @@ func (s *survey) network(ctx context.Context) []routes.ListedSubnet {
 	s.facts.PassedFirewalls = l.FirewallWarnings()
 	s.facts.Encryption = l.Encryption
 	return l.Subnets
+}
+
+// repository asks the leader where snapshots go.
+func (s *survey) repository(ctx context.Context) {
+	if s.Leader == "" {
+		return
+	}
+	body, err := s.master(s.Leader).Get(ctx, repository.Path, 0)
+	if err == nil {
+		err = json.Unmarshal(body, &s.facts.Repository)
+	}
+	if err != nil {
+		s.skip("the key for snapshots, and the backups of the masters: %v", err)
+	}
 }
 
 // findAsides asks the leader for the records that it has set aside.

@@ -240,4 +240,8 @@ func (c *checker) useCluster(cluster *native.Cluster) {
 	c.expect(http.StatusAccepted, "DELETE /v2/box/manifests/1", "")
 	c.expect(http.StatusNotFound, "DELETE /v2/box/manifests/1", "")
 	c.expect(http.StatusBadRequest, "POST /log/members", "")
+	c.expect(http.StatusOK, "POST /repository/key", `{}`)
+	c.expect(http.StatusOK, "POST /repository", `{"unset": true}`)
+	c.expect(http.StatusBadRequest, "POST /repository", `{}`)
+	c.succeed("GET /repository")
 }

@@ -70,8 +70,9 @@ func Fake(t testing.TB) *Server {
 	return s
 }
 
-// rclone returns the program from conda-forge, or skips the test. That of Debian 12 is too old to serve S3.
-func rclone(t *testing.T) string {
+// Install returns rclone from conda-forge, or skips the test. That of Debian 12 is too old to serve S3. A test calls it before
+// netns.Run, which has no way to a registry.
+func Install(t *testing.T) string {
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		t.Fatal(err)
@@ -88,7 +89,7 @@ func rclone(t *testing.T) string {
 
 // Real starts `rclone serve s3` on a free port of an IP address of this network namespace.
 func Real(t *testing.T, ip string) *Server {
-	program := rclone(t)
+	program := Install(t)
 	l, err := net.Listen("tcp", net.JoinHostPort(ip, "0"))
 	if err != nil {
 		t.Fatal(err)

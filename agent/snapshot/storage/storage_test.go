@@ -28,17 +28,6 @@ import (
 	"mezzo/test/s3"
 )
 
-// text implements blob.Bytes.
-type text string
-
-func (s text) Length() int                        { return len(s) }
-func (s text) WriteTo(w io.Writer) (int64, error) { return strings.NewReader(string(s)).WriteTo(w) }
-func (s text) Reader() io.ReadSeekCloser          { return closable{strings.NewReader(string(s))} }
-
-type closable struct{ *strings.Reader }
-
-func (closable) Close() error { return nil }
-
 // buffer implements blob.OutputBuffer.
 type buffer struct{ bytes.Buffer }
 
@@ -91,10 +80,10 @@ func checkContract(t *testing.T, at func(name string) volumes.Access, stock func
 		t.Fatalf("a repository that does not exist: %v, %v", err, statErr)
 	}
 	var written time.Time
-	must(t, s.PutBlob(ctx, pack, text("replaced"), blob.PutOptions{}))
-	must(t, s.PutBlob(ctx, pack, text("0123456789"), blob.PutOptions{GetModTime: &written}))
-	must(t, s.PutBlob(ctx, "kopia.repository", text(""), blob.PutOptions{}))
-	must(t, neighbour.PutBlob(ctx, "p2", text("next door"), blob.PutOptions{}))
+	must(t, s.PutBlob(ctx, pack, Bytes("replaced"), blob.PutOptions{}))
+	must(t, s.PutBlob(ctx, pack, Bytes("0123456789"), blob.PutOptions{GetModTime: &written}))
+	must(t, s.PutBlob(ctx, "kopia.repository", Bytes(""), blob.PutOptions{}))
+	must(t, neighbour.PutBlob(ctx, "p2", Bytes("next door"), blob.PutOptions{}))
 	if m, err := s.GetMetadata(ctx, pack); err != nil || m.Length != 10 || written.IsZero() || !m.Timestamp.Equal(written) {
 		t.Errorf("metadata: %v, %v; written at %v", m, err, written)
 	}
@@ -169,7 +158,7 @@ func TestRealS3(t *testing.T) {
 	checkBucket(t, server)
 	a := server.Access("c1/")
 	a.S3.SecretKey = "wrong"
-	wantFailure(t, open(t, a).PutBlob(t.Context(), pack, text("x"), blob.PutOptions{}), volumes.Other, "credentials")
+	wantFailure(t, open(t, a).PutBlob(t.Context(), pack, Bytes("x"), blob.PutOptions{}), volumes.Other, "credentials")
 }
 
 func wantFailure(t *testing.T, err error, f volumes.Failure, words string) {
@@ -198,7 +187,7 @@ func TestFailuresOfS3(t *testing.T) {
 		a.S3.Region = "here"
 		s := open(t, a)
 		s.retryFor = 0
-		wantFailure(t, s.PutBlob(t.Context(), pack, text("x"), blob.PutOptions{}), c.failure, c.words)
+		wantFailure(t, s.PutBlob(t.Context(), pack, Bytes("x"), blob.PutOptions{}), c.failure, c.words)
 		wantFailure(t, s.GetBlob(t.Context(), pack, 0, -1, &buffer{}), c.failure, c.words)
 		wantFailure(t, s.ListBlobs(t.Context(), "", nil), c.failure, c.words)
 	}
@@ -206,7 +195,7 @@ func TestFailuresOfS3(t *testing.T) {
 
 func TestFullAgent(t *testing.T) {
 	s := open(t, serve(t, agentHandler(filepath.Join(t.TempDir(), "r"), 1))("volumes/shop/db"))
-	wantFailure(t, s.PutBlob(t.Context(), pack, text(make([]byte, 20<<20)), blob.PutOptions{}), volumes.Full, "--gc_disk_headroom")
+	wantFailure(t, s.PutBlob(t.Context(), pack, Bytes(make([]byte, 20<<20)), blob.PutOptions{}), volumes.Full, "--gc_disk_headroom")
 	if got := ids(t, s, ""); len(got) > 0 {
 		t.Errorf("the agent has %v", got)
 	}
@@ -253,7 +242,7 @@ func TestShortOutage(t *testing.T) {
 	}))("volumes/shop/db"))
 	s.retryFor = time.Hour
 	var out buffer
-	must(t, s.PutBlob(t.Context(), pack, text("whole"), blob.PutOptions{}))
+	must(t, s.PutBlob(t.Context(), pack, Bytes("whole"), blob.PutOptions{}))
 	if err := s.GetBlob(t.Context(), pack, 0, -1, &out); err != nil || out.String() != "whole" {
 		t.Errorf("got %q, %v", &out, err)
 	}

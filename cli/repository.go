@@ -1,0 +1,298 @@
+package cli
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"mezzo/api/errs"
+	"mezzo/api/readable"
+	"mezzo/api/repository"
+	"mezzo/client"
+)
+
+// repositoryCommand returns `mezzo repository` and its subcommands.
+func repositoryCommand(d Deps) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "repository",
+		Short: "Choose where snapshots go, get their key, and back up the masters there",
+		Long: `Show where the snapshots of volumes go: to a bucket on S3, or else to other agents.
+
+All snapshots are encrypted. Keep their key outside the cluster, or they are lost with the masters.`,
+		Example: `  mezzo repository key > mezzo.key
+  mezzo repository set s3://backups/mezzo --endpoint=https://s3.example.com --access-key=mezzo
+  mezzo repository backups --every=6h`,
+		Args: noArgs,
+	}
+	show := &cobra.Command{
+		Use: "show", Short: "Show where snapshots go, their key's state, and the backups of the masters", Args: noArgs,
+		Aliases: []string{"status"}, Example: "  mezzo repository show",
+	}
+	run := func(ctx context.Context, op *operator, o *options, _ []string) error {
+		status, err := op.client.Repository(ctx)
+		if err != nil {
+			return err
+		}
+		return printRepository(d, op, o, status)
+	}
+	cmd.AddCommand(operatorCommand(d, show, run), repositorySetCommand(d), repositoryUnsetCommand(d), repositoryForgetCommand(d),
+		repositoryKeyCommand(d), repositoryBackupsCommand(d))
+	return operatorCommand(d, cmd, run)
+}
+
+// repositoryChange makes cmd send the change that build returns, and print the result.
+func repositoryChange(d Deps, cmd *cobra.Command, build func(args []string) (repository.Change, error)) *cobra.Command {
+	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
+		change, err := build(args)
+		if err != nil {
+			return err
+		}
+		status, err := op.client.ChangeRepository(ctx, change)
+		if err != nil {
+			return err
+		}
+		return printRepository(d, op, o, status)
+	})
+}
+
+func printRepository(d Deps, op *operator, o *options, s repository.Status) error {
+	if o.json() {
+		return op.printAny(s)
+	}
+	field := func(name, format string, args ...any) {
+		fmt.Fprintf(op.out, "%-10s %s\n", name, oneLine(fmt.Sprintf(format, args...)))
+	}
+	describe := func(b repository.Bucket) string { return strings.TrimSuffix(b.URL+" at "+b.Endpoint, " at ") }
+	if s.Bucket == nil {
+		field("Snapshots:", "on other agents")
+	} else {
+		field("Snapshots:", "in %s", describe(*s.Bucket))
+	}
+	for _, b := range s.Earlier {
+		field("Earlier:", "in %s", describe(b))
+	}
+	if len(s.Keys) == 0 {
+		field("Key:", "none yet; `mezzo repository key` or the first snapshot creates it")
+	}
+	for i, k := range s.Keys {
+		state := "NOT KEPT"
+		if !k.Kept.IsZero() {
+			state = "kept since " + k.Kept.Format(time.DateOnly)
+		}
+		field([]string{"Key:", "Old key:"}[min(i, 1)], "fingerprint %s, %s", k.Fingerprint, state)
+	}
+	switch b := s.Backups; {
+	case b == nil:
+	case b.EverySeconds == 0:
+		field("Masters:", "no scheduled backups; `mezzo repository backups --every=6h` starts them")
+	case len(b.Stored) == 0 && b.Error == "":
+		field("Masters:", "a backup every %s, of which %d stay; the first is under way", shortDuration(b.EverySeconds), b.Keep)
+	default:
+		field("Masters:", "a backup every %s, of which %d stay", shortDuration(b.EverySeconds), b.Keep)
+	}
+	err := printStoredBackups(d, s.Backups)
+	for _, w := range s.Warnings {
+		op.progress("warning: %s", oneLine(w.String()))
+	}
+	return err
+}
+
+// shortDuration returns "6h" for 21600.
+func shortDuration(seconds int64) string {
+	text := (time.Duration(seconds) * time.Second).String()
+	return strings.Replace(strings.Replace(text, "m0s", "m", 1), "h0m", "h", 1)
+}
+
+func printStoredBackups(d Deps, b *repository.Backups) error {
+	if b == nil || len(b.Stored) == 0 {
+		return nil
+	}
+	fmt.Fprintln(d.Stdout)
+	w := newTable(d.Stdout, "AGE", "SIZE", "KEY", "BACKUP OF THE MASTERS")
+	for _, stored := range b.Stored {
+		w.row(age(d.Now(), stored.Taken), readable.Bytes(float64(stored.Bytes)), stored.Key, stored.Where)
+	}
+	return w.flush()
+}
+
+// warnAboutRepository prints a warning if only the masters have the key for snapshots, or will have it.
+func warnAboutRepository(ctx context.Context, c *client.Client, stderr io.Writer) {
+	s, err := c.Repository(ctx)
+	if err != nil {
+		return // the caller's own work is done, and `mezzo doctor` warns too
+	}
+	if len(s.Keys) == 0 || s.Keys[0].Kept.IsZero() {
+		s.Warnings = []repository.Warning{repository.KeyNotKept()}
+	}
+	for _, w := range s.Warnings {
+		if w.Kind == repository.KeyWarning {
+			fmt.Fprintf(stderr, "mezzo: warning: %s\n", oneLine(w.String()))
+		}
+	}
+}
+
+func repositorySetCommand(d Deps) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "set s3://BUCKET[/PREFIX]",
+		Short: "Send new snapshots to a bucket on S3",
+		Long: `Send new snapshots, and the scheduled backups of the masters, to an existing bucket. Only admins may.
+The leading master first writes, reads and deletes an object there. All agents must reach it too.
+
+The secret key comes from --secret-key-file, from AWS_SECRET_ACCESS_KEY, or from the standard input.
+To replace the credentials, run this command again. Snapshots in earlier places stay readable.`,
+		Example: `  mezzo repository set s3://backups/mezzo --region=eu-west-1 --access-key=AKIA…
+  mezzo repository set s3://backups --endpoint=https://s3.example.com --access-key=mezzo --secret-key-file=secret`,
+		Args: argCount("s3://BUCKET[/PREFIX]: where snapshots go", 1, 1),
+	}
+	var s repository.Setting
+	cmd.Flags().StringVar(&s.Endpoint, "endpoint", "https://s3.amazonaws.com", "`URL` of the S3 server")
+	cmd.Flags().StringVar(&s.Region, "region", "", "`name` of the bucket's region (default: ask the server)")
+	cmd.Flags().StringVar(&s.AccessKey, "access-key", "", "`ID` of the access key (env AWS_ACCESS_KEY_ID)")
+	secretFile := cmd.Flags().String("secret-key-file", "", "`file` with the secret key")
+	caFile := cmd.Flags().String("ca", "", "`file` with the authority of the server's certificate, in PEM")
+	cmd.Flags().BoolVar(&s.Moved, "moved", false, "the objects of this bucket are now at another endpoint")
+	return repositoryChange(d, cmd, func(args []string) (c repository.Change, err error) {
+		s.URL, s.AccessKey = args[0], cmp.Or(s.AccessKey, d.Env("AWS_ACCESS_KEY_ID"))
+		if s.AccessKey == "" {
+			return c, errors.New("add --access-key, or set AWS_ACCESS_KEY_ID")
+		}
+		if !strings.Contains(s.Endpoint, "://") {
+			s.Endpoint = "https://" + s.Endpoint
+		}
+		if *caFile != "" {
+			text, err := os.ReadFile(*caFile)
+			if err != nil {
+				return c, fmt.Errorf("--ca: %w", err)
+			}
+			s.CA = string(text)
+		}
+		if s.SecretKey = d.Env("AWS_SECRET_ACCESS_KEY"); s.SecretKey == "" || *secretFile != "" {
+			s.SecretKey, err = readKey(d, *secretFile, "Secret key")
+		}
+		return repository.Change{Set: &s}, err
+	})
+}
+
+// readKey returns a key from a file, or else from the terminal or the standard input.
+func readKey(d Deps, file, what string) (text string, err error) {
+	var content []byte
+	switch {
+	case file != "":
+		content, err = os.ReadFile(file)
+	case d.Keyboard != nil:
+		text, err = (&loginFlow{d: d, stdin: bufio.NewReader(d.Stdin)}).prompt(what+": ", true /* secret */)
+	default:
+		content, err = io.ReadAll(io.LimitReader(d.Stdin, 1<<16))
+	}
+	text = strings.TrimSpace(text + string(content))
+	if err == nil && text == "" {
+		err = fmt.Errorf("the %s is empty: write it to the standard input", strings.ToLower(what))
+	}
+	return text, err
+}
+
+func repositoryUnsetCommand(d Deps) *cobra.Command {
+	return repositoryChange(d, &cobra.Command{
+		Use: "unset", Short: "Send new snapshots to other agents again", Args: noArgs,
+		Long:    "Send new snapshots to other agents. Those in the bucket stay readable. Only admins may.",
+		Example: "  mezzo repository unset",
+	}, func([]string) (repository.Change, error) { return repository.Change{Unset: true}, nil })
+}
+
+func repositoryForgetCommand(d Deps) *cobra.Command {
+	return repositoryChange(d, &cobra.Command{
+		Use: "forget s3://BUCKET[/PREFIX]", Short: "Delete the credentials of an earlier bucket",
+		Long: `Delete the credentials of a bucket that gets no new snapshots. Its objects stay, but the cluster
+can't restore or delete them until you set the bucket again. Only admins may.`,
+		Example: "  mezzo repository forget s3://backups/mezzo",
+		Args:    argCount("s3://BUCKET[/PREFIX]: an earlier bucket", 1, 1),
+	}, func(args []string) (repository.Change, error) { return repository.Change{Forget: args[0]}, nil })
+}
+
+func repositoryKeyCommand(d Deps) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "key",
+		Short: "Print the key that opens all snapshots, or that of one team",
+		Long: `Print the cluster's key, which opens all snapshots and the scheduled backups of the masters. Keep it
+outside the cluster, and secret. Only admins may get it. The masters then stop warning about it.
+
+With --team, print the key of that team's snapshots, which its members may get too.
+
+--import reads a kept key from the standard input, and makes it the cluster's key. The earlier one
+stays, for the snapshots that need it.`,
+		Example: `  mezzo repository key > mezzo.key
+  mezzo repository key --team=shop
+  mezzo repository key --import < mezzo.key`,
+		Args: noArgs,
+	}
+	all := cmd.Flags().BoolP("all", "a", false, "also print the keys from before an import, one on each line")
+	imports := cmd.Flags().Bool("import", false, "make the key on the standard input the cluster's key")
+	operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, _ []string) error {
+		if *imports {
+			return importKey(ctx, d, op, o)
+		}
+		// Only the flag counts: an admin with a default team must not keep the wrong key.
+		keys, err := op.client.RepositoryKeys(ctx, repository.KeyRequest{Team: o.team, All: *all})
+		if errors.Is(err, errs.Forbidden) && o.team == "" {
+			return fmt.Errorf("%w\nonly admins get the cluster's key; for that of your team, add --team", err)
+		} else if err != nil {
+			return err
+		}
+		if o.json() {
+			return op.printAny(keys)
+		}
+		if _, err = fmt.Fprintln(op.out, strings.Join(keys.Keys, "\n")); err == nil && o.team == "" {
+			op.progress("keep this key outside the cluster, and secret: with it and a backup, anyone controls the cluster")
+		}
+		return err
+	})
+	cmd.MarkFlagsMutuallyExclusive("import", "team")
+	cmd.MarkFlagsMutuallyExclusive("import", "all")
+	return cmd
+}
+
+func importKey(ctx context.Context, d Deps, op *operator, o *options) error {
+	key, err := readKey(d, "", "Key")
+	if err != nil {
+		return err
+	}
+	status, err := op.client.ChangeRepository(ctx, repository.Change{Import: key})
+	if err != nil {
+		return err
+	}
+	return printRepository(d, op, o, status)
+}
+
+func repositoryBackupsCommand(d Deps) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "backups",
+		Short: "Back up the masters on a schedule",
+		Long: `Store a backup of the masters on a schedule, in the bucket or else on an agent. Only admins may. The
+first one begins now. Each is one file, which mezzo backup restore opens with the cluster's key.
+
+mezzo repository show lists the backups. With --off they stay, but no new one is taken.`,
+		Example: "  mezzo repository backups --every=6h\n  mezzo repository backups --every=24h --keep=30\n  mezzo repository backups --off",
+		Args:    noArgs,
+	}
+	every := cmd.Flags().Duration("every", 0, "time between two backups")
+	keep := cmd.Flags().Int("keep", 0, fmt.Sprintf("`number` of backups that stay (default: as before, at first %d)", repository.DefaultKeep))
+	off := cmd.Flags().Bool("off", false, "take no further backups")
+	cmd.MarkFlagsMutuallyExclusive("every", "off")
+	return repositoryChange(d, cmd, func([]string) (c repository.Change, err error) {
+		switch {
+		case !*off && *every < time.Second:
+			return c, errors.New("add --every with a time such as 6h, or --off; `mezzo repository show` lists the backups")
+		case cmd.Flags().Changed("keep") && *keep < 1:
+			return c, errors.New("--keep must be at least 1")
+		}
+		return repository.Change{Backups: &repository.Schedule{EverySeconds: int64(every.Seconds()), Keep: *keep}}, nil
+	})
+}

@@ -1,0 +1,329 @@
+package repository
+
+// This file stores a backup of the masters on a schedule. Each is one file, encrypted with the cluster's key as the passphrase
+// of age, so `mezzo backup restore` reads it as it is. The masters delete only files that they have a record of. So a new, empty
+// cluster with the same bucket never displaces the backups of a lost one.
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"filippo.io/age"
+	"github.com/kopia/kopia/repo/blob"
+
+	"mezzo/agent/snapshot/storage"
+	backupapi "mezzo/api/backup"
+	"mezzo/api/errs"
+	v1 "mezzo/api/mesos/v1"
+	api "mezzo/api/repository"
+	"mezzo/api/volumes"
+	"mezzo/internal/liveness"
+	"mezzo/internal/pause"
+)
+
+// Agent is a connected agent, which can store a backup.
+type Agent struct {
+	Store volumes.Store
+	Addr  string // "HOST:PORT"
+	// BesideLeader and BesideMaster say that the leader, or any master, runs on the agent's machine.
+	BesideLeader, BesideMaster bool
+}
+
+// Masters is what scheduled backups need of the program.
+type Masters interface {
+	// WriteBackup writes a backup, unencrypted.
+	WriteBackup(context.Context, io.Writer) error
+	// Paused reports whether the cluster is paused after a restore.
+	Paused() bool
+	// Count returns the number of masters.
+	Count() int
+	Agents() ([]Agent, error)
+}
+
+const (
+	// workFactor makes scrypt cheap. The passphrase has 256 random bits, and the default would take 256 MiB.
+	workFactor = 10
+	// agentsToTry bounds the attempts of one backup.
+	agentsToTry = 3
+	// maxUndeleted bounds the records of expired backups whose store does not answer.
+	maxUndeleted = 50
+)
+
+// Run takes the scheduled backups, until the master's term ends with ctx.
+func (s *Server) Run(ctx context.Context, _ *v1.MasterInfo) error {
+	s.seal(ctx)
+	if s.deps.Masters.Paused() { // the operator may still want an older backup. The end of the pause begins a new term.
+		return nil
+	}
+	for failures := 0; ctx.Err() == nil; {
+		v := s.deps.Ensemble.State().Get(s.deps.Variable)
+		all, _, err := s.decode(v)
+		if err != nil {
+			s.deps.Log.Error("no snapshot or scheduled backup is possible", "err", err)
+			return nil
+		}
+		if wait := all.untilBackup(time.Now(), failures); wait > 0 {
+			waiting, cancel := context.WithTimeout(ctx, min(wait, time.Minute)) // the clock may jump
+			_, _ = s.deps.Ensemble.State().Next(waiting, v.Name(), v.Version())
+			cancel()
+			continue
+		}
+		if s.backUpAndRecord(ctx) {
+			failures = 0
+		} else {
+			failures++
+		}
+		_ = pause.For(ctx, time.Second) // in case not even the failure was saved
+	}
+	return nil
+}
+
+// seal encrypts settings from before the cluster had certificates.
+func (s *Server) seal(ctx context.Context) {
+	v := s.deps.Ensemble.State().Get(s.deps.Variable)
+	if _, sealed, err := s.decode(v); err == nil && !sealed && v.Version() != 0 && s.deps.SealKey != nil {
+		_, _ = s.update(ctx, func(*settings) error { return nil }) // the next leader tries again
+	}
+}
+
+// untilBackup returns how long the next backup has to wait, after some failures in a row.
+func (s *settings) untilBackup(now time.Time, failures int) time.Duration {
+	good := s.good()
+	switch {
+	case s.every() == 0:
+		return maxEvery
+	case s.Error != "":
+		return untilAfter(now, s.Failed, min(s.every(), 10*time.Second<<min(failures, 8)))
+	case len(good) == 0, good[0].Store.S3 != s.Current, good[0].Key != api.Fingerprint(s.Keys[0].Text):
+		return 0
+	}
+	return untilAfter(now, good[0].Taken, s.every())
+}
+
+// untilAfter returns how long it takes until d has passed since an event. One far in the future comes from a wrong clock.
+func untilAfter(now, event time.Time, d time.Duration) time.Duration {
+	if event.After(now.Add(d)) {
+		return 0
+	}
+	return event.Add(d).Sub(now)
+}
+
+// backUpAndRecord stores a backup, saves the result, and deletes expired backups. It reports whether it has stored one.
+func (s *Server) backUpAndRecord(ctx context.Context) bool {
+	failure := s.backUp(ctx)
+	if failure != nil && ctx.Err() == nil {
+		s.deps.Log.Error("the scheduled backup of the masters has failed", "err", failure)
+		_, _ = s.update(ctx, func(all *settings) error { // it fails only with the term
+			all.Error, all.Failed = errs.Text(failure), time.Now().UTC()
+			return nil
+		})
+	}
+	if all, err := s.read(); err == nil && failure == nil {
+		s.deleteExpired(ctx, all)
+	}
+	return failure == nil
+}
+
+// backUp stores a backup in the bucket, or else on the first suitable agent that takes it.
+func (s *Server) backUp(ctx context.Context) error {
+	all, err := s.read()
+	if err != nil {
+		return err
+	}
+	if all.Current != "" {
+		return s.backUpTo(ctx, Agent{Store: volumes.Store{S3: all.Current}})
+	}
+	agents, err := s.deps.Masters.Agents()
+	if err != nil {
+		return err
+	}
+	for _, a := range preferred(agents, all.good()) {
+		failure := s.backUpTo(ctx, a)
+		if failure == nil {
+			return nil
+		}
+		err = cmp.Or(err, failure)
+	}
+	return cmp.Or(err, errNoAgent)
+}
+
+var errNoAgent = errors.New("no agent is connected: start one, or use S3 with `mezzo repository set`")
+
+// preferred returns the agents to try: first those without a master, and among equals the one with the last backup.
+func preferred(agents []Agent, good []backup) []Agent {
+	rank := func(a Agent) (sum int) {
+		for _, isWorse := range []bool{a.BesideLeader, a.BesideMaster, len(good) == 0 || !isAt(a, good[0].Store)} {
+			sum *= 2
+			if isWorse {
+				sum++
+			}
+		}
+		return sum
+	}
+	slices.SortFunc(agents, func(a, b Agent) int { return cmp.Or(rank(a)-rank(b), cmp.Compare(a.Store.Host, b.Store.Host)) })
+	return agents[:min(len(agents), agentsToTry)]
+}
+
+// isAt reports whether an agent has a store, also if the agent has got a new ID.
+func isAt(a Agent, s volumes.Store) bool {
+	return a.Store.Agent == s.Agent || a.Store.Host == s.Host && a.Store.Port == s.Port
+}
+
+func (s *Server) openBackups(ctx context.Context, all *settings, at Agent) (*storage.Storage, error) {
+	a, err := s.reach(ctx, all, api.Name{Kind: api.Masters}, at.Store.S3, at.Addr)
+	if err != nil {
+		return nil, err
+	}
+	return storage.New(a)
+}
+
+// backUpTo stores a backup on an agent, or in the bucket that at.Store names, and reads it back.
+func (s *Server) backUpTo(ctx context.Context, at Agent) error {
+	b := backup{Store: at.Store, Taken: time.Now().UTC(), Exposed: at.BesideLeader && s.deps.Masters.Count() == 1}
+	b.Name = b.Taken.Format("20060102T150405Z") + "-" + strings.ToLower(rand.Text()[:4]) + ".backup"
+	all, err := s.update(ctx, func(all *settings) error {
+		all.ensureKey(false /* forMove */)
+		b.Key = api.Fingerprint(all.Keys[0].Text)
+		all.Backups = append(all.Backups, b)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	place, failure := s.openBackups(ctx, all, at)
+	if failure == nil {
+		defer place.Close(ctx)
+		b.Bytes, failure = s.store(ctx, place, b.Name, all.Keys[0].Text)
+	}
+	_, err = s.update(ctx, func(all *settings) error {
+		all.Backups = slices.DeleteFunc(all.Backups, func(old backup) bool { return old.Name == b.Name })
+		if failure == nil {
+			all.Backups = append(all.Backups, b)
+			all.Error, all.Failed = "", time.Time{}
+		}
+		return nil
+	})
+	if failure == nil && err == nil {
+		s.deps.Log.Info("stored a backup of the masters", "where", b.where(), "bytes", b.Bytes)
+	}
+	return cmp.Or(failure, err)
+}
+
+// store writes an encrypted backup, checks it, and returns its size. It tries to delete one that is not good.
+func (s *Server) store(ctx context.Context, place *storage.Storage, name, key string) (size int64, err error) {
+	from, to := io.Pipe()
+	written := make(chan error, 1)
+	go func() {
+		err := s.encrypt(ctx, to, key)
+		written <- err
+		to.CloseWithError(err)
+	}()
+	err = place.PutStream(ctx, name, from)
+	from.Close()
+	if own := <-written; own != nil && !errors.Is(own, io.ErrClosedPipe) { // the store is not to blame
+		err = own
+	}
+	if err == nil {
+		size, err = check(ctx, place, name, key)
+	}
+	if err != nil {
+		ctx, cancel := context.WithTimeout(ctx, liveness.Suspect)
+		defer cancel()
+		_ = place.DeleteBlob(ctx, blob.ID(name)) // it rarely exists
+	}
+	return size, err
+}
+
+func (s *Server) encrypt(ctx context.Context, w io.Writer, key string) error {
+	recipient, err := age.NewScryptRecipient(key)
+	if err != nil {
+		return err
+	}
+	recipient.SetWorkFactor(workFactor)
+	encrypted, err := age.Encrypt(w, recipient)
+	if err == nil {
+		err = s.deps.Masters.WriteBackup(ctx, encrypted)
+	}
+	if err != nil {
+		return err
+	}
+	return encrypted.Close()
+}
+
+// check reads a stored backup as a restore would, and returns its size.
+func check(ctx context.Context, place *storage.Storage, name, key string) (int64, error) {
+	identity, err := age.NewScryptIdentity(key)
+	if err != nil {
+		return 0, err
+	}
+	identity.SetMaxWorkFactor(workFactor) // a hostile store could otherwise ask for gigabytes
+	body, err := place.GetStream(ctx, name)
+	if err == nil {
+		defer body.Close()
+		var content io.Reader
+		if content, err = age.Decrypt(body, identity); err == nil {
+			_, err = backupapi.Read(content, nil)
+		}
+	}
+	if err != nil {
+		return 0, fmt.Errorf("%s has taken the backup, but does not return it intact: %w", place.DisplayName(), err)
+	}
+	m, err := place.GetMetadata(ctx, blob.ID(name))
+	return max(m.Length, 1), err
+}
+
+// expired returns the backups that are older than the good ones which stay.
+func (s *settings) expired() []backup {
+	good := s.good()
+	keep := cmp.Or(s.Schedule.Keep, api.DefaultKeep)
+	if len(good) < keep { // unchecked ones stay too: the cluster may have been restored from one
+		return nil
+	}
+	return s.Backups[:slices.Index(s.Backups, good[keep-1])]
+}
+
+// deleteExpired deletes the expired backups whose store answers. The others keep their records, up to a bound.
+func (s *Server) deleteExpired(ctx context.Context, all *settings) {
+	expired, gone, away := all.expired(), map[string]bool{}, map[volumes.Store]bool{}
+	for i, b := range expired {
+		if !away[b.Store] {
+			err := s.deleteBackup(ctx, all, b)
+			away[b.Store] = err != nil
+			if err != nil {
+				s.deps.Log.Warn("can't delete an expired backup of the masters", "where", b.where(), "err", err)
+			}
+		}
+		gone[b.Name] = !away[b.Store] || i < len(expired)-maxUndeleted
+	}
+	if len(expired) > 0 {
+		_, _ = s.update(ctx, func(all *settings) error { // a second deletion does no harm
+			all.Backups = slices.DeleteFunc(all.Backups, func(b backup) bool { return gone[b.Name] })
+			return nil
+		})
+	}
+}
+
+func (s *Server) deleteBackup(ctx context.Context, all *settings, b backup) error {
+	at := Agent{Store: b.Store}
+	if b.Store.S3 == "" {
+		agents, err := s.deps.Masters.Agents()
+		i := slices.IndexFunc(agents, func(a Agent) bool { return isAt(a, b.Store) })
+		if i < 0 {
+			return cmp.Or(err, errors.New("its agent is not connected"))
+		}
+		at = agents[i]
+	}
+	place, err := s.openBackups(ctx, all, at)
+	if err != nil {
+		return err
+	}
+	defer place.Close(ctx)
+	return place.DeleteBlob(ctx, blob.ID(b.Name))
+}

@@ -1,0 +1,196 @@
+package repository
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/kopia/kopia/repo/blob"
+
+	"mezzo/agent/snapshot/storage"
+	"mezzo/api/errs"
+	api "mezzo/api/repository"
+)
+
+// The bounds of the settings.
+const (
+	maxBuckets  = 16
+	maxKeys     = 16
+	maxKeep     = 500
+	minEvery    = 10 * time.Second
+	maxEvery    = 366 * 24 * time.Hour
+	maxURLBytes = 250
+)
+
+var validURL = regexp.MustCompile(`^s3://[a-zA-Z0-9][a-zA-Z0-9._-]{2,62}(/[a-zA-Z0-9_][a-zA-Z0-9._-]*)*$`)
+
+// checkChange returns an errs.Invalid for a change that is wrong by itself. It removes slashes from the ends of URLs.
+func checkChange(c *api.Change) error {
+	c.Forget = strings.TrimRight(c.Forget, "/")
+	given := []bool{c.Set != nil, c.Unset, c.Forget != "", c.Import != "", c.Backups != nil}
+	given = slices.DeleteFunc(given, func(isSet bool) bool { return !isSet })
+	switch {
+	case len(given) != 1:
+		return fmt.Errorf("expecting one of set, unset, forget, import and backups: %w", errs.Invalid)
+	case c.Import != "":
+		return api.CheckKey(c.Import)
+	case c.Backups != nil:
+		return checkSchedule(*c.Backups)
+	case c.Set != nil:
+		c.Set.URL, c.Set.Endpoint = strings.TrimRight(c.Set.URL, "/"), strings.TrimRight(c.Set.Endpoint, "/")
+		if !validURL.MatchString(c.Set.URL) || len(c.Set.URL) > maxURLBytes {
+			return fmt.Errorf("name the bucket as s3://BUCKET or s3://BUCKET/PREFIX, with up to %d letters, digits and . _ - /: %w",
+				maxURLBytes, errs.Invalid)
+		}
+		if c.Set.AccessKey == "" || c.Set.SecretKey == "" {
+			return fmt.Errorf("a bucket needs an access key and a secret key: %w", errs.Invalid)
+		}
+	}
+	return nil
+}
+
+func checkSchedule(s api.Schedule) error {
+	if s.EverySeconds != 0 && (s.EverySeconds < int64(minEvery.Seconds()) || s.EverySeconds > int64(maxEvery.Seconds())) {
+		return fmt.Errorf("the time between backups must be from %v to a year: %w", minEvery, errs.Invalid)
+	}
+	if s.Keep < 0 || s.Keep > maxKeep {
+		return fmt.Errorf("the masters can keep from 1 to %d backups: %w", maxKeep, errs.Invalid)
+	}
+	return nil
+}
+
+// apply makes a change that checkChange has accepted, and returns its line for the audit log.
+//
+// Errors: errs.Conflict; errs.NotFound.
+func (s *settings) apply(c api.Change, now time.Time) (what string, err error) {
+	s.Failed = time.Time{} // the change may be the fix, so a failed backup is repeated at once
+	switch {
+	case c.Set != nil:
+		return fmt.Sprintf("sent snapshots to %s at %.300s", c.Set.URL, c.Set.Endpoint), s.set(*c.Set)
+	case c.Unset:
+		s.Current = ""
+		return "sent snapshots to other agents", nil
+	case c.Forget != "":
+		return fmt.Sprintf("deleted the credentials for %.300s", c.Forget), s.forget(c.Forget)
+	case c.Import != "":
+		return "imported the key " + api.Fingerprint(c.Import) + " for snapshots", s.adopt(c.Import, now)
+	}
+	if s.Schedule.EverySeconds == 0 {
+		s.Scheduled = now
+	}
+	s.Schedule = api.Schedule{EverySeconds: c.Backups.EverySeconds, Keep: cmp.Or(c.Backups.Keep, s.Schedule.Keep, api.DefaultKeep)}
+	if s.Schedule.EverySeconds == 0 {
+		s.Error = ""
+		return "switched the scheduled backups of the masters off", nil
+	}
+	return fmt.Sprintf("scheduled a backup of the masters every %v, of which %d stay", s.every(), s.Schedule.Keep), nil
+}
+
+func (s *settings) set(b api.Setting) error {
+	i := s.bucket(b.URL)
+	switch {
+	case i >= 0 && s.Buckets[i].Endpoint != b.Endpoint && !b.Moved:
+		return fmt.Errorf("the snapshots in %s are at %s: choose another prefix, so that they stay readable; "+
+			"or add --moved if the new endpoint has the same objects: %w", b.URL, s.Buckets[i].Endpoint, errs.Conflict)
+	case i >= 0:
+		s.Buckets[i] = b
+	case len(s.Buckets) >= maxBuckets:
+		return fmt.Errorf("the masters know %d buckets: drop one with `mezzo repository forget`: %w", maxBuckets, errs.Conflict)
+	default:
+		s.Buckets = append(s.Buckets, b)
+	}
+	s.Current = b.URL
+	return nil
+}
+
+func (s *settings) forget(url string) error {
+	i := s.bucket(url)
+	if i < 0 {
+		return fmt.Errorf("the masters know no bucket %.300q: `mezzo repository show` lists them: %w", url, errs.NotFound)
+	}
+	if url == s.Current {
+		return fmt.Errorf("%s gets the new snapshots: run `mezzo repository unset` first, or set another bucket: %w", url, errs.Conflict)
+	}
+	s.Buckets = slices.Delete(s.Buckets, i, i+1)
+	s.Backups = slices.DeleteFunc(s.Backups, func(b backup) bool { return b.Store.S3 == url })
+	return nil
+}
+
+// adopt makes a key the current one. The others stay, for the repositories that have them.
+func (s *settings) adopt(text string, now time.Time) error {
+	s.Keys = slices.DeleteFunc(s.Keys, func(k key) bool { return k.Text == text })
+	if len(s.Keys) >= maxKeys {
+		return fmt.Errorf("the cluster has %d keys, which is the most: %w", maxKeys, errs.Conflict)
+	}
+	s.Keys = slices.Insert(s.Keys, 0, key{Text: text, Kept: now})
+	return nil
+}
+
+// reveal returns the keys that a request asks for. It records that an admin has got those of the cluster.
+func (s *settings) reveal(r api.KeyRequest, now time.Time) (keys []string) {
+	s.ensureKey(false /* forMove */)
+	for i := range s.Keys {
+		switch k := &s.Keys[i]; {
+		case i > 0 && !r.All:
+		case r.Team != "":
+			keys = append(keys, api.TeamKey(k.Text, r.Team))
+		default:
+			keys = append(keys, k.Text)
+			k.Kept = cmp.Or(k.Kept, now)
+		}
+	}
+	return keys
+}
+
+// tryTimeout is shorter than a client's patience.
+const tryTimeout = 20 * time.Second
+
+// tryBucket writes, reads, lists and deletes an object.
+//
+// Errors: errs.Invalid, also if the server is away, because the operator should decide whether to try again.
+func tryBucket(ctx context.Context, b api.Setting) error {
+	place, err := storage.New(bucketAccess(b, "check"))
+	if err != nil {
+		return err
+	}
+	defer place.Close(ctx)
+	ctx, cancel := context.WithTimeout(ctx, tryTimeout)
+	defer cancel()
+	id := rand.Text()
+	if err = place.PutBlob(ctx, blob.ID(id), storage.Bytes(id), blob.PutOptions{}); err == nil {
+		err = cmp.Or(readsBack(ctx, place, id), place.DeleteBlob(ctx, blob.ID(id)))
+	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		err = fmt.Errorf("%s has not answered the leading master within %v: check --endpoint", place.DisplayName(), tryTimeout)
+	}
+	if err != nil {
+		return fmt.Errorf("nothing was changed: %s: %w", errs.Text(err), errs.Invalid)
+	}
+	return nil
+}
+
+// readsBack checks that an object whose content is its ID can be listed and read.
+func readsBack(ctx context.Context, place *storage.Storage, id string) error {
+	listed, err := blob.ListAllBlobs(ctx, place, blob.ID(id))
+	if err != nil {
+		return err
+	}
+	var content []byte
+	body, err := place.GetStream(ctx, id)
+	if err == nil {
+		defer body.Close()
+		content, err = io.ReadAll(io.LimitReader(body, 1000))
+	}
+	if errors.Is(err, blob.ErrBlobNotFound) || err == nil && (len(listed) != 1 || !bytes.Equal(content, []byte(id))) {
+		return fmt.Errorf("%s does not return an object that it has just stored: check that --endpoint is an S3 server", place.DisplayName())
+	}
+	return err
+}

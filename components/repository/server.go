@@ -1,0 +1,129 @@
+package repository
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"time"
+
+	"mezzo/access"
+	"mezzo/access/guard"
+	"mezzo/api/bounds"
+	"mezzo/api/errs"
+	api "mezzo/api/repository"
+	"mezzo/api/teams"
+	"mezzo/internal/httpserve"
+)
+
+// maxBodyBytes leaves room for a few certificates.
+const maxBodyBytes = 64 << 10
+
+// adminNeeds is what a backup needs: the cluster's key opens those, and a bucket receives them.
+var adminNeeds = []access.Need{{Action: access.ManageAuthority}, {Action: access.ManageAccess}}
+
+// ServeHTTP serves a request for api.Path or api.KeyPath that the master's guard has admitted.
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("Cache-Control", "no-store")
+	var err error
+	switch path := httpserve.Normalize(r.URL.Path, "/master"); {
+	case path != api.Path && path != api.KeyPath:
+		httpserve.Refuse(w, http.StatusNotFound, "no page at %.200s; docs/repository.md lists the paths", path)
+	case path == api.Path && r.Method == http.MethodGet:
+		err = s.serveStatus(w, r)
+	case r.Method != http.MethodPost:
+		allowed := map[string]string{api.Path: "GET, POST", api.KeyPath: "POST"}[path]
+		w.Header().Set("Allow", allowed)
+		httpserve.Refuse(w, http.StatusMethodNotAllowed, "expecting %s, not %.20s", allowed, r.Method)
+	case path == api.Path:
+		err = s.serveChange(w, r)
+	default:
+		err = s.serveKey(w, r)
+	}
+	if err != nil {
+		httpserve.Fail(w, err)
+	}
+}
+
+// isOpenRoot reports whether root calls an open master, which treats it as anonymous.
+func isOpenRoot(r *http.Request) bool {
+	return guard.Caller(r.Context()) == access.Caller{} && guard.User(r) != ""
+}
+
+// readBody decodes the JSON of a request. Its errors repeat nothing of the body, which has secrets.
+func readBody(w http.ResponseWriter, r *http.Request, into any) error {
+	decoder := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBodyBytes))
+	decoder.DisallowUnknownFields()
+	if decoder.Decode(into) != nil {
+		return fmt.Errorf("expecting a JSON object of at most %d bytes, as /openapi.json describes: %w", maxBodyBytes, errs.Invalid)
+	}
+	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // its expiry would cancel the request
+	return bounds.CheckValue(into)
+}
+
+func (s *Server) serveStatus(w http.ResponseWriter, r *http.Request) error {
+	all, err := s.read()
+	if err != nil {
+		return err
+	}
+	st := all.status(time.Now())
+	if !s.deps.Guard().Policy().Allows(guard.Caller(r.Context()), access.Need{Action: access.ViewFlags}) {
+		st = forMembers(st)
+	}
+	return httpserve.JSON(w, r, st)
+}
+
+func (s *Server) serveChange(w http.ResponseWriter, r *http.Request) error {
+	if !isOpenRoot(r) && !s.deps.Guard().Allow(w, r, adminNeeds...) {
+		return nil
+	}
+	var c api.Change
+	if err := readBody(w, r, &c); err != nil {
+		return err
+	}
+	if err := checkChange(&c); err != nil {
+		return err
+	}
+	if c.Set != nil {
+		if err := tryBucket(r.Context(), *c.Set); err != nil {
+			return err
+		}
+	}
+	var what string
+	all, err := s.update(r.Context(), func(all *settings) (err error) {
+		what, err = all.apply(c, time.Now().UTC())
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	s.deps.Guard().AuditChange(r, what)
+	return httpserve.JSON(w, r, all.status(time.Now()))
+}
+
+func (s *Server) serveKey(w http.ResponseWriter, r *http.Request) error {
+	var request api.KeyRequest
+	if err := readBody(w, r, &request); err != nil {
+		return err
+	}
+	needs, what := adminNeeds, "fetched the cluster's key for snapshots"
+	if request.Team != "" {
+		if _, err := s.deps.Guard().Team(r, request.Team); err != nil {
+			return err
+		}
+		needs = access.VolumeArchive(request.Team, teams.Principal(request.Team)) // the key reveals as much as an export
+		what = "fetched the key for the snapshots of team " + request.Team
+	}
+	if !isOpenRoot(r) && !s.deps.Guard().Allow(w, r, needs...) {
+		return nil
+	}
+	var answer api.Keys
+	_, err := s.update(r.Context(), func(all *settings) error {
+		answer.Keys = all.reveal(request, time.Now().UTC())
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	s.deps.Guard().AuditChange(r, what)
+	return httpserve.JSON(w, r, answer)
+}
