@@ -309,7 +309,8 @@ func (g *Guard) step(ctx context.Context) time.Duration {
 	}
 	g.startMeasurements(ctx, now, room)
 	g.resizeFile(disk)
-	if g.changed || g.layers.short || g.decision.Short || before.Short || !maps.Equal(g.decision.Spent, before.Spent) {
+	sharesChanged := !maps.Equal(g.decision.Spent, before.Spent) || !maps.Equal(g.decision.Held, before.Held)
+	if g.changed || g.layers.short || g.decision.Short || before.Short || sharesChanged {
 		g.noteMissing()
 		g.nameLargest(disk)
 		g.publish(room)

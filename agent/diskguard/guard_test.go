@@ -205,3 +205,20 @@ func TestMeasurementsAreShared(t *testing.T) {
 		t.Error("the container of the second principal is not measured")
 	}
 }
+
+// TestStoredSnapshotsCount checks that a team's snapshots are part of its share, also on an agent without its tasks.
+func TestStoredSnapshotsCount(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.Mkdir(filepath.Join(dir, "meta"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	g := New(Config{
+		Log: slog.New(slog.DiscardHandler), WorkDir: dir, Interval: 10 * time.Millisecond, Enforce: true, Share: true,
+		Stored: func() map[string]space.Use { return map[string]space.Use{"team:shop": {Bytes: 7 * mib}} },
+	})
+	g.Set(nil)
+	var running sync.WaitGroup
+	running.Go(func() { g.Run(t.Context()) })
+	t.Cleanup(running.Wait)
+	testenv.Until(t, "the team holds its snapshots", func() bool { return g.Status().Held("team:shop").Bytes == 7*mib })
+}
