@@ -83,7 +83,7 @@ func TaskCommands(d Deps) []*cobra.Command {
 func ClusterCommands(d Deps) []*cobra.Command {
 	return []*cobra.Command{
 		agentsCommand(d), frameworksCommand(d), explainCommand(d), rolesCommand(d), quotaCommand(d), weightsCommand(d),
-		limitsCommand(d), repositoryCommand(d),
+		limitsCommand(d), repositoryCommand(d), recoverCommand(d),
 		maintenanceCommand(d), drainCommand(d), volumesCommand(d), secretCommand(d), networkCommand(d), authorityCommand(d),
 		imageCommand(d), teamCommand(d), userCommand(d), whoamiCommand(d), uiCommand(d), profileCommand(d),
 	}

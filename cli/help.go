@@ -27,7 +27,7 @@ var allCommands = []section{
 	{"Applications:", "up down stop start pull services jobs scale restart rollback volumes secret image network ui"},
 	{"Tasks:", "run ps top describe logs attach exec cp port-forward kill mpirun"},
 	{"Logins:", "login logout whoami context user team acl"},
-	{"Cluster:", "agents drain maintenance quota limits doctor backup repository token authority replog state profile"},
+	{"Cluster:", "agents drain recover maintenance quota limits doctor backup repository token authority replog state profile"},
 	{"Mesos frameworks:", "frameworks explain roles weights"},
 	{"This machine:", "init join config"},
 	{"Daemons:", "local master agent"},

@@ -22,7 +22,7 @@ import (
 func volumesCommand(d Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "volumes",
-		Short: "List the volumes on agents; export, import or remove one",
+		Short: "List the volumes on agents; move, restore, export or remove one",
 		Long: `List the volumes on agents, with their size, the age of their last good snapshot, and the
 tasks that use them. SNAPSHOT says "unprotected", "overdue", "at risk" or "only on its own
 machine" if a volume could not be restored as it should. NOTE has errors and running moves.
@@ -41,6 +41,7 @@ for the Docker volumes that belong to no project.`,
 	}
 	cmd.AddCommand(removeVolumeCommand(d), exportVolumeCommand(d), importVolumeCommand(d), useVolumeCommand(d), adoptVolumesCommand(d))
 	cmd.AddCommand(snapshotCommands(d)...)
+	cmd.AddCommand(transferCommands(d)...)
 	var rows listFlags
 	rows.add(cmd, views.MaxLimit)
 	all := cmd.Flags().BoolP("all", "a", false, "include other teams, and the Docker volumes that belong to no project")
@@ -221,6 +222,9 @@ AGENT is an ID, the beginning of an ID, or a host name. The volume of a project 
 	force := cmd.Flags().Bool("force", false,
 		"forget a volume whose agent is away, or delete that of a replica that is down; its tasks then start with an empty one")
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, _ *options, args []string) error {
+		if known, err := removeOldCopy(ctx, op, args[len(args)-1], *force); known {
+			return err
+		}
 		if len(args) == 1 {
 			return removeByName(ctx, op, args[0], *force)
 		}

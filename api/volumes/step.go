@@ -105,6 +105,8 @@ type Install struct {
 	Volume     string `json:"volume"`
 	Snapshot   string `json:"snapshot"`
 	Generation int64  `json:"generation"` // grows with each Install, also across a restore of the masters
+	// Aside, in place of Snapshot, is the Aside.Name of a former copy of the volume. The step returns to that copy.
+	Aside string `json:"aside,omitempty"`
 }
 
 // Retire sets the agent's copy of a volume aside if its generation is lower than this one, so that no task can mount
@@ -187,7 +189,7 @@ type Snapshot struct {
 
 // Aside is a former copy of a volume, which stays on its agent until a user removes it.
 type Aside struct {
-	Name    string    `json:"name"` // "VOLUME@GENERATION", under which the agent lists and removes it; no task can mount it
+	Name    string    `json:"name"` // see AsideName; the agent lists, exports and removes it, but no task can mount it
 	Bytes   int64     `json:"bytes"`
 	Written time.Time `json:"written,omitzero"` // the newest change of any of its files
 }

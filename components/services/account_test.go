@@ -1,6 +1,7 @@
 package services
 
 import (
+	"context"
 	"log/slog"
 	"testing"
 	"testing/synctest"
@@ -9,6 +10,7 @@ import (
 	"mezzo/api/ledger"
 	api "mezzo/api/services"
 	"mezzo/components/services/core"
+	"mezzo/components/services/steps"
 )
 
 // tenantsWith returns two tenants without services, whose loops don't run.
@@ -18,6 +20,7 @@ func tenantsWith(limits ledger.Settings) (greedy, modest *tenant) {
 	add := func(team string) *tenant {
 		one := newTenant(&term{Scheduler: s}, team)
 		one.records = &records{}
+		one.steps = steps.New(context.Background(), steps.Config{})
 		one.core, _ = core.New(core.Config{}, nil)
 		return one
 	}

@@ -35,6 +35,12 @@ func endpointAt(path string) (e endpoint, ok bool) {
 		}}, true
 	case api.CommandPath:
 		return endpoint{http.MethodPost, (*term).serveCommand}, true
+	case api.TransfersPath:
+		return endpoint{http.MethodGet, serveTransfers}, true
+	case api.TransferStartPath:
+		return endpoint{http.MethodPost, serveTransferStart}, true
+	case api.TransferCancelPath:
+		return endpoint{http.MethodPost, serveTransferCancel}, true
 	case api.OneOffPath:
 		return endpoint{http.MethodGet, (*term).serveOneOff}, true
 	case api.OneOffSubmitPath:
@@ -222,14 +228,20 @@ func (t *term) serveCommand(w http.ResponseWriter, r *http.Request) (any, error)
 	if err := t.authorize(r, &command.Scope, access.ManageServices); err != nil {
 		return nil, err
 	}
-	if command.Project == "" && command.Verb != api.RemoveVolume && command.Verb != api.UseVolume { // a run's volume has none
+	if command.Project == "" && !strings.HasSuffix(string(command.Verb), "_volume") { // a run's volume has none
 		return nil, fmt.Errorf("the command names no project: %w", errs.Invalid)
 	}
 	c := guard.Caller(r.Context())
 	var plan api.Plan
 	switch command.Verb {
 	case api.RemoveVolume:
-		plan, err = t.removeVolume(r.Context(), c, command)
+		remove := t.removeVolume
+		if strings.Contains(command.Volume, "@") {
+			remove = transferAPI{t}.removeOldCopy
+		}
+		plan, err = remove(r.Context(), c, command)
+	case api.PinVolume, api.UnpinVolume:
+		plan, err = transferAPI{t}.pin(r.Context(), c, command)
 	case api.UseVolume:
 		plan, err = t.useVolume(r.Context(), c, command)
 	default:

@@ -22,8 +22,9 @@ const maxResizes = 1000
 // perform makes the calls that the core asks for, and acknowledges the updates whose results are saved. If a call fails,
 // it subscribes again: the core then asks the master what has happened.
 func (t *tenant) perform(ctx context.Context, e *core.Effects) {
-	f, unacked := t.framework, t.unacked
-	t.unacked = nil
+	f := t.framework
+	unacked, later := core.HoldBack(t.core, t.unacked)
+	t.unacked = later
 	if f == nil || !f.subscribed {
 		return // agents repeat their updates
 	}

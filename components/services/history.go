@@ -105,7 +105,9 @@ func hashOf(name string) string {
 }
 
 // isStored reports whether the log keeps events of this kind.
-func isStored(e api.Event) bool { return e.Kind == api.ChangeEvent || e.Kind == api.RolloutEvent }
+func isStored(e api.Event) bool {
+	return e.Kind == api.ChangeEvent || e.Kind == api.RolloutEvent || e.Kind == api.TransferEvent
+}
 
 // eventRecords returns the changes of the log that store those of events that it keeps, and drop older ones.
 func (t *tenant) eventRecords(events []api.Event) (changes []core.Record) {

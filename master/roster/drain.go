@@ -88,8 +88,8 @@ func DrainPolicy(config *v1.DrainConfig, taskPolicy, earlierKill *v1.KillPolicy)
 	return &v1.KillPolicy{GracePeriod: limit}
 }
 
-// MaxDrainNotice limits how long a drain waits for a framework to move a task.
-const MaxDrainNotice = 10 * time.Minute
+// MaxDrainNotice limits how long a drain waits for a framework to move a task, which may have to copy its data first.
+const MaxDrainNotice = 12 * time.Hour
 
 // DrainNotice returns how long a drain waits before it kills a task that asked for a notice, and the
 // configuration for that kill. The notice takes at most half of max_grace_period, and the task's

@@ -36,6 +36,10 @@ func (p probes) addServices(c cluster) {
 		add(access.ViewServices, path+"?id=x", "")
 	}
 	add(access.ManageServices, api.OneOffWatchPath+"?id=x&attach=true", "")
+	add(access.ViewServices, api.TransfersPath, "")
+	add(access.ManageServices, api.TransferStartPath, `{"kind": "move", "volume": "v"}`)
+	add(access.ManageServices, api.TransferCancelPath, `{"id": "v"}`)
+	add(access.MarkAgentsGone, api.TransferStartPath, `{"kind": "recover", "agent": "x", "off": true}`)
 	add(access.DrainAgents, api.DrainPath+"?agent=x", "")
 	add(access.ManageServices, api.OneOffKillPath, `{"id": "x"}`)
 	add(access.ManageServices, api.OneOffSubmitPath, `{"id": "x", "job": {"name": "x", "task": {"image": {"name": "x"}}}}`)
@@ -95,6 +99,12 @@ func TestServicesOfOthers(t *testing.T) {
 		{"bob", api.SubmitPath, submission("shop", ""), 403, "mezzo team join shop bob"},
 		{"op", api.SubmitPath, submission("shop", ""), 403, "may not change the services"},
 		{"op", api.CommandPath, `{"team": "shop", "project": "shop", "verb": "down"}`, 403, "may not change the services"},
+		{"bob", api.TransferStartPath, `{"team": "shop", "kind": "restore", "volume": "shop_data"}`, 403, "in no team named shop"},
+		{"vi", api.TransferStartPath, `{"kind": "move", "volume": "shop_data"}`, 403, "may not change the services"},
+		{"ann", api.TransferStartPath, `{"kind": "move", "volume": "shop_data"}`, 404, "there is no volume"},
+		{"ann", api.TransferStartPath, `{"kind": "return", "volume": "shop_data"}`, 403, "needs an operator"},
+		{"ann", api.TransferStartPath, `{"kind": "recover", "agent": "x", "off": true}`, 403, "needs an operator"},
+		{"op", api.TransferStartPath, `{"team": "*", "kind": "recover", "agent": "x", "off": true}`, 200, "you may not manage: 1"},
 		{"op", "/api/v1", replace, 403, "may not change the services"},
 		{"ann", "/api/v1", replace, 403, "belongs to a version"},
 		{"spark", api.SubmitPath, submission("", ""), 403, "spark is in no team"},

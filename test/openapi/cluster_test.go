@@ -26,7 +26,8 @@ var betweenMachines = []string{"/repositories", "/join", "/renew", "/trust", "/a
 
 // onlyRefused are the operations whose success needs more than one process on the loopback interface.
 var onlyRefused = map[string]string{
-	"change_voters": "it needs a second master", "try_tunnel": "it opens the tunnel's port", "try_tunnel_at_agent": "it does too",
+	"cancel_transfer": "a move needs a second agent; test/volumes cancels one",
+	"change_voters":   "it needs a second master", "try_tunnel": "it opens the tunnel's port", "try_tunnel_at_agent": "it does too",
 }
 
 // TestAnswers sends each described operation to a closed cluster, so that it succeeds and so that it is refused.
@@ -130,6 +131,9 @@ func (c *checker) useServices(cluster *native.Cluster) views.Task {
 		c.succeed("GET /services" + path + "?project=shop")
 	}
 	c.succeed("GET /services/drain?grace=30s&agent=" + task.Agent)
+	c.expect(http.StatusOK, "POST /services/transfers/start", `{"kind": "recover", "agent": "none", "dry_run": true}`)
+	c.expect(http.StatusConflict, "POST /services/transfers/start", `{"kind": "move", "volume": "shop_data"}`)
+	c.succeed("GET /services/transfers")
 	c.succeed("GET /services/versions?project=shop&service=huge", "GET /services/events?last=100")
 	c.expect(http.StatusBadRequest, "POST /services/submit", `{"project": {"name": "shop", "services": [{"name": "?"}, {"name": "!"}]}}`)
 	c.expect(http.StatusRequestEntityTooLarge, "POST /services/plan", `{"keep": [`+strings.Repeat(`"",`, 100_000)+`""]}`)

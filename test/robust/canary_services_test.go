@@ -66,6 +66,7 @@ func (p *prober) useServices(victim known) {
 		for _, query := range []string{"?team=" + team, "?" + named.Encode()} {
 			for _, path := range []string{
 				api.Path, api.VersionsPath, api.RunsPath, api.VolumesPath, api.TraefikPath, api.PrometheusPath, api.MetricsPath,
+				api.TransfersPath,
 			} {
 				p.send(path, http.MethodGet, p.cluster.Master, path+query, http.Header{}, nil)
 			}
@@ -85,6 +86,10 @@ func (p *prober) useServices(victim known) {
 		// A submission with a known ID returns that job. This one is invalid, so that it starts nothing otherwise.
 		p.send(api.OneOffSubmitPath, http.MethodPost, p.cluster.Master, api.OneOffSubmitPath, http.Header{}, fmt.Appendf(nil,
 			`{"team": %q, "id": %q, "job": {"name": "not valid", "task": {"image": {"name": "x"}}}}`, team, victim["run"]))
+		p.send(api.TransferStartPath, http.MethodPost, p.cluster.Master, api.TransferStartPath, http.Header{},
+			fmt.Appendf(nil, `{"team": %q, "kind": "move", "volume": "none", "dry_run": true}`, team))
+		p.send(api.TransferCancelPath, http.MethodPost, p.cluster.Master, api.TransferCancelPath, http.Header{},
+			fmt.Appendf(nil, `{"team": %q, "id": "none"}`, team))
 		p.send(api.OneOffKillPath, http.MethodPost, p.cluster.Master, api.OneOffKillPath, http.Header{},
 			fmt.Appendf(nil, `{"team": %q, "id": %q}`, team, victim["run"]))
 		p.send(api.PlanPath, http.MethodPost, p.cluster.Master, api.PlanPath, http.Header{}, fmt.Appendf(nil,

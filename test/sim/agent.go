@@ -22,6 +22,7 @@ type agent struct {
 	routes *router    // its part of the cluster network
 	uplink *attempt   // nil while it is detached
 	wake   alarm
+	steps  map[string]*step // on volumes, by ID
 
 	changes    []change      // the records to write
 	waiting    []core.Effect // the effects that wait until the records are written
@@ -34,7 +35,7 @@ func startAgent(m *machine) {
 	scalar := func(name string, amount float64) *v1.Resource {
 		return &v1.Resource{Name: &name, Type: v1.Value_SCALAR.Enum(), Scalar: &v1.Value_Scalar{Value: &amount}}
 	}
-	a := &agent{process: newProcess(m.w.clock), w: m.w, host: m}
+	a := &agent{process: newProcess(m.w.clock), w: m.w, host: m, steps: map[string]*step{}}
 	m.agent = a
 	a.core = core.New(core.Config{
 		Agent: &v1.AgentInfo{

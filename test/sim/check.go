@@ -23,6 +23,7 @@ const (
 	SecondCopy    Kind = "a second copy despite at_most_once"
 	RanTwice      Kind = "a job ran twice"
 	Lost          Kind = "something acknowledged is lost"
+	NoCopy        Kind = "no complete copy of a volume"
 	FalseReady    Kind = "false ready"
 	FalseRoute    Kind = "traffic to a dead task"
 	SentToSuspect Kind = "a task was sent to a suspect agent"
@@ -61,7 +62,6 @@ type checks struct {
 	w        *world
 	tasks    map[string]*launched // by ID
 	starts   map[string]int       // how often each completion of a job has started
-	homes    map[string]*machine  // where each volume has been written
 	contacts []contact            // by the index of the machine
 	steps    int                  // how many steps there have been, other than waits
 	placings int                  // how many tasks have been sent, other than those of schedules
@@ -104,7 +104,7 @@ func (t *launched) number(key string) int {
 
 func newChecks(w *world) *checks {
 	c := &checks{
-		w: w, tasks: map[string]*launched{}, starts: map[string]int{}, homes: map[string]*machine{}, contacts: make([]contact, len(w.machines)),
+		w: w, tasks: map[string]*launched{}, starts: map[string]int{}, contacts: make([]contact, len(w.machines)),
 	}
 	w.outside.every(time.Second, c.checkReady)
 	w.outside.every(3*time.Second, c.checkRoutes)
@@ -167,11 +167,8 @@ func (c *checks) started(started *container, volumes []string) {
 				w.fail(TwoWriters, "%s on %s and %s on %s write to %s", other.task.id, other.host.name, t.id, started.host.name, name)
 			}
 		}
-		if home := c.homes[name]; home != nil && home != started.host {
-			w.fail(Lost, "%s starts on %s with an empty volume; the data of %s is on %s", t.id, started.host.name, name, home.name)
-		}
-		c.homes[name] = started.host
 	}
+	w.ledger.write(started)
 	for _, other := range w.running() {
 		o := other.task
 		if o != t && o.label(labelOnce) != "" && t.label(labelOnce) != "" && o.service == t.service &&

@@ -25,6 +25,7 @@ type container struct {
 	memBytes int64           // its limit
 	address  netip.Addr      // invalid until it has joined the cluster network
 	networks []*v1.NetworkInfo
+	mounted  []string // the volumes that it has, until it is removed
 	volumes  []string // the volumes that its program writes to
 
 	aborted          bool   // the agent has given up the launch
@@ -90,12 +91,14 @@ func (l launcher) fail(err error, exitCode *int) {
 func (l launcher) pull() {
 	plan, volumes := &l.effect.Plan, l.host.disk.volumes
 	for _, name := range plan.NamedVolumes {
-		if !volumes[name] && slices.Contains(plan.ExistingVolumes, name) {
+		found, exists := volumes[name]
+		if !exists && slices.Contains(plan.ExistingVolumes, name) {
 			l.fail(fmt.Errorf("volume %s is missing", name), nil)
 			return
 		}
-		volumes[name] = true
+		volumes[name] = found
 	}
+	l.mounted = plan.NamedVolumes
 	l.agent.after(l.host.chance.between(20*time.Millisecond, 2*time.Second), func() {
 		if l.task.label(taskinfo.LabelPullOnly) != "" {
 			l.fail(errors.New("no such command"), new(127))
@@ -159,6 +162,7 @@ func (c *container) exit(code int) {
 	if !c.running {
 		return
 	}
+	c.host.w.ledger.write(c)
 	c.stop()
 	c.exitCode = code
 	c.task.succeeded = code == 0

@@ -16,13 +16,13 @@ type disk struct {
 	boot    int         // machine.boots when the agent registered
 	records map[core.Key][]byte
 	history map[string]bool // the IDs of the tasks that have ended
-	volumes map[string]bool
+	store
 
 	routes, olderRoutes []byte // the last two saved views of the cluster network
 }
 
 func newDisk() disk {
-	return disk{records: map[core.Key][]byte{}, history: map[string]bool{}, volumes: map[string]bool{}}
+	return disk{records: map[core.Key][]byte{}, history: map[string]bool{}, store: newStore()}
 }
 
 // change sets a record, or removes it if value is nil.

@@ -32,7 +32,20 @@ func Generate(seed uint64) Story {
 		g.add("power-off HOST 2m")
 		g.add("wait " + pick(g.random, "20s", "20s", "20s", "100s"))
 	}
+	busy := g.oneIn(3) // faults strike in the middle of transfers
+	if busy {
+		g.add("up db volume")
+		g.add("wait 10s")
+		g.add("snapshot db_data")
+		g.add("wait 5s")
+	}
 	for range 10 + g.IntN(40) {
+		if busy && g.oneIn(3) {
+			g.add(pick(g.random, "move db_data", "move db_data", "move VOLUME", "restore db_data", "restore db_data HOST", "return db_data"))
+			for range g.IntN(7) {
+				g.add("await step")
+			}
+		}
 		g.add(g.choose())
 		switch n := g.IntN(1000); {
 		case n < 350:
@@ -78,6 +91,10 @@ func (g *generator) fill(word string) string {
 			return "15m"
 		}
 		return g.duration(100*time.Millisecond, 4*g.pace)
+	case "OUTAGE":
+		return g.duration(5*time.Second, 2*time.Minute)
+	case "VOLUME":
+		return pick(g.random, "db_data", "db_data", "db_data", "db_data", "kv_data1", "kv_data2", "tick_data", "batch_data", "mon_data1")
 	case "MOMENT":
 		return g.duration(500*time.Millisecond, 15*time.Second)
 	case "EVENT":

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	api "mezzo/api/services"
 )
 
 // operation is a kind of step.
@@ -33,7 +35,15 @@ var operations = []operation{
 	{"restart NAME", 1, restart},
 	{"down NAME", 1, down},
 	{"run PROGRAM", 4, run},
-	{"drain HOST DURATION", 1, drain},
+	{"drain HOST DURATION", 2, drain},
+	{"snapshot VOLUME", 2, takeSnapshot},
+	{"move VOLUME", 3, startTransfer(api.Move)},
+	{"move VOLUME HOST", 1, startTransfer(api.Move)},
+	{"restore VOLUME", 1, startTransfer(api.Restore)},
+	{"restore VOLUME HOST", 1, startTransfer(api.Restore)},
+	{"return VOLUME", 1, startTransfer(api.Return)},
+	{"cancel VOLUME", 1, cancelTransfer},
+	{"recover HOST OUTAGE", 2, recoverMachine},
 
 	// Faults.
 	{"power-off HOST DURATION", 8, powerOff},
@@ -78,8 +88,8 @@ func await(w *world, a arguments) {
 }
 
 // awaitable lists the events for await: a leader is elected, proposes an entry of the log, or sends a task; an agent's
-// Hello arrives, or the agent begins to write its checkpoint; a program starts, or exits.
-var awaitable = []string{"election", "commit", "launch", "hello", "sync", "start", "exit"}
+// Hello arrives, or the agent begins to write its checkpoint; a program starts, or exits; a step on a volume ends.
+var awaitable = []string{"election", "commit", "launch", "hello", "sync", "start", "exit", "step"}
 
 // arguments reads the arguments of a step. An invalid one ends the story.
 type arguments struct {

@@ -23,6 +23,7 @@ type tenant struct {
 	*term
 	core      *core.Core // makes all decisions
 	framework framework  // its subscription
+	asker     asker      // follows its steps on volumes
 	wake      alarm      // when the core wants the next Flush
 
 	inbox    []func()         // what has arrived while the loop was busy
@@ -41,6 +42,7 @@ func startTenant(leader *term) *tenant {
 	w := leader.w
 	t := &tenant{term: leader, dirty: true}
 	t.framework = framework{tenant: t, id: w.log.framework}
+	t.asker = asker{tenant: t, wanted: map[string]*machine{}}
 	var err error
 	t.core, err = core.New(core.Config{Seed: leader.chance.Uint64()}, maps.Clone(w.log.services))
 	w.must(err)
@@ -148,13 +150,15 @@ func (t *tenant) settle() {
 	if f.id == "" && !t.core.Empty() {
 		f.id = fmt.Sprintf("%s%08x", api.FrameworkPrefix, t.chance.Uint32())
 	}
-	id, unacked := f.id, t.unacked
-	t.unacked = nil
+	id := f.id
+	unacked, later := core.HoldBack(t.core, t.unacked)
+	t.unacked = later
 	perform := func() {
 		t.wake.set(effects.Wake)
 		for _, e := range effects.Events {
 			w.logf("services: %s %s %s", e.Service, e.Task, e.Message)
 		}
+		t.asker.perform(&effects)
 		f.perform(&effects, unacked, t.work)
 	}
 	if len(effects.Save) == 0 && id == w.log.framework {

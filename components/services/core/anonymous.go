@@ -151,6 +151,9 @@ func pin(t *task, r labels.Volume) bool {
 	v.location = location{Agent: t.Agent, Host: t.Host, Port: cmp.Or(t.node.port, v.Port), Touched: true}
 	v.Exists = true
 	c.saveVolume(v)
+	if t.node.leaving(c.now) {
+		reviewSoon(c)
+	}
 	if isNew {
 		s.report(api.VolumeEvent, "replica %d has data in %s, so it stays on %s", t.slot.Number, v.Target, v.Host)
 	}
@@ -165,13 +168,6 @@ func pin(t *task, r labels.Volume) bool {
 	s.unsettle()
 	c.stale = true
 	return true
-}
-
-// stopIfPinned stops a task on a draining agent if it has become unable to move. The drain would wait for it in vain.
-func stopIfPinned(t *task) {
-	if t.drained && len(t.slot.kept(t.slot.service.current)) > 0 {
-		t.stop("its agent is drained")
-	}
 }
 
 // eachAnonymous calls f for the anonymous volumes of a project's service that are on an agent, by replica.

@@ -36,6 +36,7 @@ type cluster struct {
 	strays map[string]map[string]bool
 	// abandoned has the agent of each lost task whose volume a user has given up, by task ID. See orphan.go.
 	abandoned map[string]string
+	transfers transfers // the volumes that are on their way to an agent
 }
 
 // nodeState says whether an agent takes tasks. Its text completes "the agent is".
@@ -192,6 +193,7 @@ func (c *Core) setAgents(list *master.Response_GetAgents) {
 	c.keeper.Changed()
 	if !k.known {
 		k.known = true
+		reviewSoon(c)
 		c.eachServiceAndOneOff((*service).unsettle)
 	}
 	c.nodesChanged(changed)
@@ -203,6 +205,7 @@ func (c *Core) nodesChanged(nodes []*node) {
 		return
 	}
 	c.keeper.Changed()
+	reviewSoon(c)
 	concerned := maps.Clone(c.wanting)
 	var lost []string
 	for _, n := range nodes {
@@ -292,7 +295,7 @@ func (c *Core) answerInverse(offers []*v1.InverseOffer) {
 				changed = append(changed, n)
 			}
 			for t := range n.tasks {
-				leaves = leaves && (t.movable(t.version) || t.version.spec.Global)
+				leaves = leaves && (t.movable(t.version) || t.version.spec.Global || leavesWithVolumes(t))
 			}
 		}
 		if leaves {

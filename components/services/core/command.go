@@ -34,6 +34,10 @@ func (c *Core) proposeCommand(cmd api.Command) *proposal {
 		p.proposeRemoveVolume(cmd)
 		return p
 	}
+	if cmd.Verb == api.PinVolume || cmd.Verb == api.UnpinVolume {
+		proposePin(p, cmd.Volume, cmd.Verb == api.PinVolume)
+		return p
+	}
 	var all, selected []*service
 	if project := c.projects[cmd.Project]; project != nil {
 		all = slices.DeleteFunc(project.sorted(), func(s *service) bool { return s.Removed })
@@ -275,6 +279,12 @@ func (p *proposal) proposeRemoveVolume(cmd api.Command) {
 			p.refuse(errs.NotFound, "", "volume %s belongs to project %s; name that project", v.Name, v.Project)
 		}
 		return
+	}
+	if isTransferred(p, v.Name) {
+		return
+	}
+	for _, old := range v.OldCopies {
+		p.warn("%s keeps an old copy of %s; `mezzo volumes rm %[1]s %[3]s` deletes it", old.Host, v.Name, old.Name)
 	}
 	users := v.usedBy()
 	c.eachService(func(s *service) { // A rollback may need the volume at any moment.

@@ -111,6 +111,9 @@ func New(cfg Config, records map[string][]byte) (*Core, error) {
 	if err := (loader{c}).restore(records); err != nil {
 		return nil, err
 	}
+	if err := loadTransfers(c, records); err != nil {
+		return nil, err
+	}
 	if c.cfg.paused() {
 		c.blocked = pausedReason
 		forbidRollbacks(c)
@@ -140,6 +143,7 @@ func (c *Core) Handle(now time.Time, ev Event) {
 	case Bucket:
 		c.keeper.SetBucket(ev.S3)
 	case Worked:
+		c.cluster.transfers.book.Worked(ev.ID, ev.Report)
 		c.keeper.Worked(ev.ID, ev.Report)
 	case Usage:
 		c.measure(ev.Tasks)
@@ -169,6 +173,7 @@ func (c *Core) subscribe() {
 	c.stale = true
 	c.cluster.dropOffers()
 	clear(c.cluster.strays)
+	dropArrivals(c)
 	c.effects.ReconcileAll = true
 	for _, id := range sorted.Keys(c.tasks) {
 		t := c.tasks[id]
@@ -210,8 +215,12 @@ func (c *Core) Flush(now time.Time) Effects {
 	c.now = now
 	if !c.subscribed.IsZero() {
 		c.ringAlarms()
+		advanceTransfers(c)
 		c.settle()
 		c.useOffers()
+	}
+	wake := advanceTransfers(c) // A team that has only volumes has no subscription.
+	if !c.subscribed.IsZero() {
 		c.settle()
 		c.askForOffers()
 		c.OneOffs().expireResults()
@@ -219,6 +228,7 @@ func (c *Core) Flush(now time.Time) Effects {
 	if c.cluster.known { // A team that has only volumes has no subscription.
 		c.effects.Wake = earliest(c.effects.Wake, c.keeper.Flush())
 	}
+	c.effects.Wake = earliest(c.effects.Wake, wake)
 	effects := c.effects
 	c.effects = Effects{}
 	effects.Save = c.store.take()
@@ -255,7 +265,7 @@ func (c *Core) askForOffers() {
 		next = c.revived.Add(min(reviveInterval, hurriedInterval*time.Duration(len(c.cluster.nodes))))
 	}
 	switch {
-	case len(c.wanting)+len(c.cluster.growing) == 0:
+	case len(c.wanting)+len(c.cluster.growing) == 0 && !c.cluster.transfers.wantOffers():
 		c.effects.Suppress = c.offering
 		c.offering = false
 	case c.offering && !c.stale:

@@ -22,6 +22,8 @@
 //
 // The tasks of a silent agent count as unknown, and then as lost; see silence.go.
 //
+// Volumes move with their services, and are restored; see transfer.go and evacuate.go.
+//
 // A one-off job, as of `mezzo run`, is a service with one slot and none of these rules; see oneoff.go.
 //
 // # Invariants

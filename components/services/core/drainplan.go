@@ -12,12 +12,15 @@ import (
 	"mezzo/internal/sorted"
 )
 
-// drainNotice is how long a drain waits for the core to move a task.
-const drainNotice = 5 * time.Minute
+// A drain waits for drainNotice while the core moves a task, and for moveNotice if the core must copy its volumes first.
+const drainNotice, moveNotice = 5 * time.Minute, 12 * time.Hour
 
 // drainNoticeOf returns how long a drain waits before it kills a task.
 func drainNoticeOf(t *task) time.Duration {
-	if t.movable(t.version) {
+	switch {
+	case followsVolumes(t):
+		return moveNotice
+	case t.movable(t.version):
 		return drainNotice
 	}
 	return 0
@@ -254,7 +257,7 @@ func (a *audience) outcome(w *watched) (api.DrainOutcome, string) {
 func whyStays(sl *slot) string {
 	if _, _, anchor := sl.demand(); anchor != nil {
 		if n := sl.service.core.cluster.home(anchor); n != nil && n.state == draining {
-			return anchor.title() + " stays on " + n.Host
+			return cmp.Or(whyVolumeStays(sl.service.core, anchor), anchor.title()+" stays on "+n.Host)
 		}
 	}
 	return "no agent can take it: " + sl.whyUnplaced()

@@ -88,8 +88,8 @@ type Launch struct {
 	Existing []string
 	// ProjectNames are the short names that its project has in its networks. It is empty if all those are the project's own.
 	ProjectNames []string
-	// Moves is set if the core moves the task off a draining agent. Give it the label labels.DrainNotice.
-	Moves bool
+	// DrainNotice is the value for the label labels.DrainNotice. It is 0 unless the core moves the task off a draining agent.
+	DrainNotice time.Duration
 	// Patience is the value for the label labels.StartPatience.
 	Patience time.Duration
 	// Pull is set if the task must only get the image onto the agent. It must run nothing, and end with an exit code.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	v1 "mezzo/api/mesos/v1"
@@ -83,6 +84,11 @@ func (s status) idle() bool {
 
 // explain returns what keeps the service from its desired state, or "" if nothing does.
 func (s status) explain() string {
+	if text, halts := explainTransfer(s.service); halts {
+		return text
+	} else if text != "" {
+		return strings.TrimPrefix(s.explainSlots()+"; "+text, "; ")
+	}
 	if why := whyMembersWait(s.service); why != "" && !s.Removed {
 		return why + "; " + s.explainSlots()
 	}

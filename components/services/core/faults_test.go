@@ -15,14 +15,14 @@ func (w *world) drain(m *machine) {
 				w.kill(p, "drain kills", v1.TaskStatus_REASON_AGENT_DRAINING)
 			}
 		}
-		if !p.Moves || p.orphan {
+		if p.DrainNotice == 0 || p.orphan {
 			kill()
 			continue
 		}
 		s := p.status()
 		s.Reason = v1.TaskStatus_REASON_AGENT_DRAINING.Enum()
 		w.updates = append(w.updates, update{nil, s})
-		w.after(5*time.Minute, kill)
+		w.after(p.DrainNotice, kill)
 	}
 	w.listAgents()
 }

@@ -43,6 +43,7 @@ import (
 //	load SERVICE MILLICPUS MIB DURATION
 //	push IMAGE | cache HOST IMAGE | pull | images    see playImage
 //	write REPLICA [unseen] | data | remove_anonymous REPLICA [force]   see playAnonymous
+//	move, recover, snapshot …                        see playTransfer
 //	job …                                            see playOneOff
 //	watch SERVICE                                    status then shows the fewest ready tasks since now
 //	states SERVICE DURATION                          passes the time, and shows each change of the service's state
@@ -227,6 +228,9 @@ func (w *world) play(line []string) {
 		w.playImage(verb, words)
 	case "write", "data", "remove_anonymous":
 		w.playAnonymous(verb, words)
+	case "move", "restore_volume", "return_volume", "recover", "cancel", "pin", "unpin", "snapshot", "protect", "fail", "passes", "power_off",
+		"volumes":
+		w.playTransfer(verb, words, options)
 	case "job":
 		w.playOneOff(first, args[1:])
 	case "scale":

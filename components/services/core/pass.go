@@ -146,7 +146,6 @@ func (p *pass) keep(sl *slot, keeper, old *task, v *version) want {
 		confirmHost(keeper)
 	}
 	sl.endProbation(keeper)
-	stopIfPinned(keeper)
 	good := keeper.Proven && keeper.available() && keeper.confirmed
 	if old != nil && (good || old.version.spec.Update.Order == spec.StopFirst && p.stopsFirst(old, keeper.version)) {
 		old.stop("it is replaced")

@@ -30,6 +30,7 @@ func (c *Core) useOffers() {
 		return
 	}
 	k.growTasks()
+	placeEarlyPulls(c)
 	// Services that can use only one agent choose first, and one-off jobs last.
 	waiting := sortedServices(c.wanting)
 	for _, movable := range []bool{false, true} {
@@ -320,7 +321,7 @@ func (sl *slot) obstacle(w want, n *node) string {
 	if n.verdict != present {
 		return "does not answer"
 	}
-	if t := sl.twin(); t != nil {
+	if t := sl.twin(); t != nil && !w.withData {
 		return "task " + t.ID + " may still run on " + t.Host
 	}
 	if w.move && n.leaving(s.core.now) {
@@ -330,6 +331,12 @@ func (sl *slot) obstacle(w want, n *node) string {
 		return "has enough replicas"
 	}
 	for _, name := range sl.volumes(v) {
+		if w.withData {
+			break
+		}
+		if why := s.core.cluster.transfers.book.Blocks(name, n.place(), s.OneOff != nil || v.spec.OneShot()); why != "" {
+			return why
+		}
 		if vol := s.core.volume(name, s.Project); len(vol.Copies) > 0 {
 			return whichCopy(name, vol.Copies)
 		} else if vol.Agent != "" && !vol.on(n) {
@@ -414,7 +421,7 @@ func (sl *slot) launch(n *node) {
 	n.free = n.free.Minus(t.needs)
 	n.launches = append(n.launches, Launch{
 		Task: t.ID, Project: s.Project, Spec: w.version.spec, Version: t.Version, Slot: sl.Number, Run: sl.Run,
-		Size: showSize(w.size, &w.version.spec.Task.Size), Existing: t.placeVolumes(), Moves: t.movable(w.version),
+		Size: showSize(w.size, &w.version.spec.Task.Size), Existing: t.placeVolumes(), DrainNotice: drainNoticeOf(t),
 		Grant: w.version.Grant.grant, Patience: patienceFor(s, w.version), Replicas: countOf(sl, w.version),
 	})
 	n.launches[len(n.launches)-1].ProjectNames = s.project.namesFor(&w.version.spec.Task)

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -74,21 +75,27 @@ func (sl *slot) placePull() {
 	if i < 0 {
 		return
 	}
-	n := nodes[i]
-	t := &task{slot: sl, version: w.version, node: n, needs: needs, taskRecord: taskRecord{
-		ID:      fmt.Sprintf("%s.%s.%d.pull-%012x", s.Project, s.Name, sl.Number, c.random.Uint64()>>16),
-		Version: w.version.Number, Agent: n.ID, Host: n.Host, Size: pullSize, Launched: c.now, ByTag: w.version.unresolved(),
-	}}
-	sl.pull.task = t
-	c.images.pulls[t.ID] = t
-	t.report("pulls the new image")
-	n.free = n.free.Minus(needs)
-	n.launches = append(n.launches, Launch{
-		Task: t.ID, Project: s.Project, Spec: w.version.spec, Version: t.Version, Slot: sl.Number,
-		Size: showSize(pullSize, &w.version.spec.Task.Size), Pull: true, Grant: w.version.Grant.grant,
-	})
+	sl.pull.task = launchPull(sl, w.version, nodes[i])
+	sl.pull.task.report("pulls the new image")
 	sl.want = want{}
 	s.unsettle()
+}
+
+// launchPull launches a task that pulls the image of a version. The agent's offers must have room for it.
+func launchPull(sl *slot, v *version, n *node) *task {
+	s, needs := sl.service, pullNeeds()
+	c := s.core
+	t := &task{slot: sl, version: v, node: n, needs: needs, taskRecord: taskRecord{
+		ID:      fmt.Sprintf("%s.%s.%d.pull-%012x", s.Project, s.Name, sl.Number, c.random.Uint64()>>16),
+		Version: v.Number, Agent: n.ID, Host: n.Host, Size: pullSize, Launched: c.now, ByTag: v.unresolved(),
+	}}
+	c.images.pulls[t.ID] = t
+	n.free = n.free.Minus(needs)
+	n.launches = append(n.launches, Launch{
+		Task: t.ID, Project: s.Project, Spec: v.spec, Version: t.Version, Slot: sl.Number,
+		Size: showSize(pullSize, &v.spec.Task.Size), Pull: true, Grant: v.Grant.grant,
+	})
+	return t
 }
 
 // dropPull forgets the slot's pull, if it has one, and kills its task.
@@ -113,7 +120,9 @@ func (t *task) updatePull(status *v1.TaskStatus) {
 		t.takeNotes(status)
 	case v1.TaskState_TASK_FINISHED, v1.TaskState_TASK_FAILED, v1.TaskState_TASK_ERROR:
 		// Agents of all releases report an exit code once they have the image.
-		if _, pulled := labels.ExitCodeOf(status.GetLabels()); pulled {
+		if _, pulled := labels.ExitCodeOf(status.GetLabels()); pulled && t.early != nil {
+			t.early.end("", succeeded)
+		} else if pulled {
 			t.endPull()
 			notePulled(t, digestIn(status))
 		} else {
@@ -147,6 +156,10 @@ func (t *task) endPull() {
 
 // failPull ends a pull that has not brought the image. That counts like a task of its version that could not be launched.
 func (t *task) failPull(state v1.TaskState, message string, how ending) {
+	if t.early != nil {
+		t.early.end(cmp.Or(readable.Cut(message, maxMessageBytes), "no reason was given"), how)
+		return
+	}
 	sl := t.slot
 	t.endPull()
 	sl.pull = nil

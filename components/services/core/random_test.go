@@ -171,7 +171,9 @@ func playRandom(t *testing.T, r *rand.Rand) {
 	w.onStop = nil
 	do("down")
 	do("pass 1m")
-	keys := slices.DeleteFunc(slices.Collect(maps.Keys(w.records)), func(key string) bool { return strings.HasPrefix(key, "volume/") })
+	keys := slices.DeleteFunc(slices.Collect(maps.Keys(w.records)), func(key string) bool {
+		return strings.HasPrefix(key, "volume/") || strings.HasPrefix(key, "transfer/")
+	})
 	if len(keys) > 0 || len(w.tasks) > 0 || !w.core.Empty() {
 		w.fatalf("%d tasks and the records %v remain after down", len(w.tasks), keys)
 	}

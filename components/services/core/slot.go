@@ -91,6 +91,7 @@ type want struct {
 	old       *task // the task to replace; set for surge, fetch and probe
 	move      bool  // old must leave its agent
 	elsewhere bool  // for fetch: another agent than that of old will do
+	withData  bool  // for probe: a transfer brings the volumes, so their agent does not matter
 }
 
 func (sl *slot) save() {

@@ -27,6 +27,7 @@ import (
 //	result/ID                       of a one-off job; until its end it is a service whose PROJECT is empty
 //	abandoned/TASK                  the ID of its agent
 //	protect/…                       see package protection
+//	transfer/ID, chore/ID           see package transfer
 //	awaiting/agents                 see noteAwaited
 //
 // A record is the JSON of the exported fields of its type. Those may be added, but must never change their meaning.

@@ -71,6 +71,7 @@ type task struct {
 	rebalance  time.Time       // until then, the task should move to an agent with fewer replicas
 	receivers  map[string]bool // the IDs of those agents; shared, and never changed
 	progress   string          // how far its agent has got with the start, such as "Pulling the image: 2 of 6 MiB"
+	early      *earlyPull      // nil unless it pulls an image for a transfer
 
 	checkFailure string // why its health check first failed, if that was before Passed
 }

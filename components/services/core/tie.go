@@ -8,6 +8,7 @@ import (
 
 	"mezzo/api/errs"
 	api "mezzo/api/services"
+	"mezzo/components/services/transfer"
 )
 
 // UseVolume performs the command api.UseVolume, or only checks it if that is a dry run. at is its agent.
@@ -17,7 +18,7 @@ func UseVolume(c *Core, now time.Time, cmd api.Command, at Place) (api.Plan, err
 	c.now = now
 	p := c.propose(cmd.Project)
 	var lost []*task
-	if v := c.volumes[cmd.Volume]; v != nil {
+	if v := c.volumes[cmd.Volume]; !isTransferred(p, cmd.Volume) && v != nil {
 		var running *task
 		lost, running = tasksOf(v)
 		switch {
@@ -40,6 +41,7 @@ func UseVolume(c *Core, now time.Time, cmd api.Command, at Place) (api.Plan, err
 		for _, t := range lost {
 			abandon(t)
 		}
+		c.cluster.transfers.book.Spare(cmd.Volume, transfer.Place(at))
 		tie(c, cmd.Volume, at)
 	})
 	return p.apply()

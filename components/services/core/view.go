@@ -232,6 +232,7 @@ func (c *Core) Volumes(project string) (all []api.Volume) {
 		out.Project = v.Project
 		out.External = v.External
 		out.Protection = c.keeper.Protection(name)
+		showTransfer(c, v, &out)
 		if v.Agent != "" {
 			if n := c.cluster.home(v); n != nil {
 				out.AgentID = n.ID

@@ -28,6 +28,9 @@ type volume struct {
 	Unclaimed bool `json:"unclaimed,omitempty"`
 	// Target is the mount point of an anonymous volume, once a task of its replica has reported it.
 	Target string `json:"target,omitempty"`
+	// Pinned keeps it on its agent in a drain.
+	Pinned    bool          `json:"pinned,omitempty"`
+	OldCopies []api.OldCopy `json:"old_copies,omitempty"` // the oldest first; replaced, never changed in place
 
 	users map[*service]bool // the services whose current version mounts it
 	tasks map[*task]bool    // the tasks that mount it

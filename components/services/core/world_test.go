@@ -46,6 +46,7 @@ type world struct {
 	restored time.Time         // see Config.Restored
 	log      []string
 	registry registry
+	disks    disks
 
 	agents  []*machine
 	tasks   []*process // those that have not ended
@@ -121,7 +122,7 @@ func (p *process) name() string {
 
 func newWorld(t testing.TB, start time.Time) *world {
 	w := &world{
-		t: t, now: start, began: start, records: map[string][]byte{},
+		t: t, now: start, began: start, records: map[string][]byte{}, disks: newDisks(),
 		fewest: map[string]int{}, created: map[string]int{}, finished: map[string]int{}, ran: map[string]bool{},
 	}
 	w.failover(0)
@@ -245,6 +246,7 @@ func (w *world) end(p *process, state v1.TaskState, reason v1.TaskStatus_Reason,
 	if !slices.Contains(w.tasks, p) {
 		return
 	}
+	w.scribble(p)
 	w.tasks = slices.DeleteFunc(w.tasks, func(other *process) bool { return other == p })
 	s := statusOf(p.Task, p.agent.id, state)
 	s.Reason, s.Message = &reason, &message
@@ -343,6 +345,7 @@ func (w *world) start(p *process) {
 		return
 	}
 	p.state = v1.TaskState_TASK_RUNNING
+	w.scribble(p)
 	p.healthy = p.Spec.Task.Health == nil
 	w.updates = append(w.updates, update{p.agent, p.status()})
 	if !p.healthy && image != "sick" {
@@ -511,6 +514,7 @@ func (w *world) flush(offers map[string]*machine, arrived []update) {
 			w.reconcile(TaskRef{p.Task, p.agent.id})
 		}
 	}
+	w.performSteps(&fx)
 	for _, ref := range fx.Verify {
 		w.core.Handle(w.now, Verified{Task: ref.Task, Unseen: !w.ran[ref.Task]})
 		w.wake = w.now

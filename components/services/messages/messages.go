@@ -27,9 +27,6 @@ import (
 // failoverTimeout is how long the masters keep the tasks of a framework that is not subscribed: for ever, in effect.
 const failoverTimeout = 100 * 365 * 24 * time.Hour
 
-// drainNotice is how long a drain waits for the core to move a task.
-const drainNotice = "5m"
-
 // Framework describes the framework of a team.
 func Framework(id, team string) *v1.FrameworkInfo {
 	info := &v1.FrameworkInfo{
@@ -57,8 +54,8 @@ func Tasks(a core.Accept, secret func(spec.Secret) *v1.Secret) (tasks []*v1.Task
 			Secret: secret, Labels: map[string]string{},
 		}
 		launch.ProjectNames = l.ProjectNames
-		if l.Moves {
-			launch.Labels[labels.DrainNotice] = drainNotice
+		if l.DrainNotice > 0 {
+			launch.Labels[labels.DrainNotice] = l.DrainNotice.String()
 		}
 		switch h := l.Spec.Task.Health; {
 		case l.OneOff || h != nil && h.Disabled:

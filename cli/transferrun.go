@@ -1,0 +1,239 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"mezzo/api/readable"
+	"mezzo/api/services"
+	"mezzo/internal/pause"
+)
+
+// transferRun is one run of a command that starts transfers.
+type transferRun struct {
+	d  Deps
+	op *operator
+	o  *options
+	transferFlags
+}
+
+// run shows the plan of a request, asks a question unless that is empty, starts the transfers, and follows them to their ends.
+func (r transferRun) run(ctx context.Context, req services.TransferRequest, question string) error {
+	req.DryRun = true
+	plan, err := r.op.services().StartTransfers(ctx, req)
+	if err != nil {
+		return err
+	}
+	if len(plan.Transfers)+len(plan.Notes) == 0 {
+		return fmt.Errorf("no team has a volume or a waiting service on %.100q; `mezzo volumes --all` lists the volumes", req.Agent)
+	}
+	if err := r.printPlan(plan); err != nil || r.dryRun {
+		return err
+	}
+	possible := func(t services.Transfer) bool { return t.Phase != services.Impossible }
+	if len(plan.Notes) == 0 && !slices.ContainsFunc(plan.Transfers, possible) {
+		return errors.Join(r.finish(plan), errors.New("nothing has changed"))
+	}
+	switch {
+	case question == "" || r.yes:
+	case r.d.Keyboard == nil:
+		return fmt.Errorf("nothing has changed: %q needs an answer; add --yes", question)
+	default:
+		if err := askYes(ctx, r.d, question); err != nil {
+			return err
+		}
+	}
+	req.DryRun = false
+	if req.Kind == services.Restore || req.Kind == services.Return { // The user has seen this one, and a newer one may follow.
+		own := func(v services.TransferVolume) bool { return v.Name == cmp.Or(req.As, req.Volume) }
+		if i := slices.IndexFunc(plan.Transfers[0].Volumes, own); i >= 0 {
+			req.Snapshot = plan.Transfers[0].Volumes[i].Snapshot
+		}
+	}
+	started, err := r.op.services().StartTransfers(ctx, req)
+	if err != nil {
+		return err
+	}
+	if r.detach {
+		r.op.progress("started; `mezzo volumes transfers` shows the progress")
+	} else if err := r.follow(ctx, started.Transfers); ctx.Err() != nil {
+		r.op.progress("the transfer goes on; `mezzo volumes transfers` shows it, and `mezzo volumes cancel` ends it")
+		return context.Cause(ctx)
+	} else if err != nil {
+		return err
+	}
+	return r.finish(started)
+}
+
+func (r transferRun) printPlan(plan *services.Transfers) error {
+	if r.o.json() && r.dryRun {
+		return r.op.printAny(plan)
+	}
+	out := r.d.Stdout
+	if r.o.json() { // Only the result goes to stdout.
+		out = r.d.Stderr
+	}
+	now := time.Now()
+	w := newTable(out, "VOLUME", "TEAM", "SERVICES", "FROM", "TO", "DATA")
+	for _, t := range plan.Transfers {
+		for _, v := range t.Volumes {
+			w.row(v.Name, t.Team, strings.Join(t.Services, ", "), t.From, cmp.Or(t.To, "(stays down)"), dataText(now, t, v))
+		}
+	}
+	if len(plan.Transfers) > 0 {
+		if err := w.flush(); err != nil {
+			return err
+		}
+	}
+	for _, t := range plan.Transfers {
+		lines := slices.Clone(t.Warnings)
+		switch stops := strings.Join(t.Stops, ", "); {
+		case t.Phase == services.Impossible:
+			lines = append(lines, t.Message)
+		case t.Phase.Active():
+			lines = append(lines, "this is under way already")
+		case stops != "" && t.Kind == services.Move:
+			lines = append(lines, stops+" runs during the copy, and stops for the last changes")
+		case stops != "" && t.Kind == services.Restore:
+			lines = append(lines, stops+" runs until the copy is complete, and then starts again with it; the present data is set aside")
+		case stops != "":
+			lines = append(lines, stops+" stops, and starts again with the old copy")
+		}
+		for _, line := range lines {
+			fmt.Fprintf(out, "%s: %s\n", volumeNames(t), oneLine(line))
+		}
+	}
+	for _, note := range plan.Notes {
+		fmt.Fprintln(out, oneLine(note))
+	}
+	return nil
+}
+
+// dataText says which data a volume gets.
+func dataText(now time.Time, t services.Transfer, v services.TransferVolume) string {
+	amount := orEmpty(v.Bytes > 0, ", "+size(float64(v.Bytes)))
+	switch {
+	case t.Kind == services.Move:
+		return "all writes" + amount
+	case v.Snapshot == "":
+		return "no snapshot"
+	case t.Kind == services.Return:
+		return fmt.Sprintf("%s, last written %s%s", v.Snapshot, cmp.Or(agoText(now, v.Time), "at an unknown time"), amount)
+	}
+	return fmt.Sprintf("snapshot %.12s%s, taken %s%s", v.Snapshot, orEmpty(v.Source != "", " of "+v.Source), agoText(now, v.Time), amount)
+}
+
+// agoText returns a text such as "5m ago", or "" for the zero time.
+func agoText(now, t time.Time) string {
+	switch age := readable.Age(now, t); age {
+	case "":
+		return ""
+	case "now":
+		return "just now"
+	default:
+		return age + " ago"
+	}
+}
+
+func volumeNames(t services.Transfer) string {
+	var names []string
+	for _, v := range t.Volumes {
+		names = append(names, v.Name)
+	}
+	return oneLine(strings.Join(names, ", "))
+}
+
+// transferDetails says how far a transfer is, or how it has ended.
+func transferDetails(t services.Transfer) string {
+	parts := []string{
+		orEmpty(t.Phase == services.Copying && t.Pass > 0, fmt.Sprintf("pass %d", t.Pass)),
+		t.Message,
+		orEmpty(t.TotalBytes > 0, size(float64(t.DoneBytes))+" of "+size(float64(t.TotalBytes))),
+		orEmpty(t.Phase == services.Done && t.SentBytes > 0, "sent "+size(float64(t.SentBytes))),
+		orEmpty(t.DowntimeSeconds > 0, fmt.Sprintf("downtime of %s: %.1fs", strings.Join(t.Stops, ", "), t.DowntimeSeconds)),
+	}
+	return oneLine(strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), "; "))
+}
+
+// follow updates the transfers until all have ended, and prints their progress.
+func (r transferRun) follow(ctx context.Context, all []services.Transfer) error {
+	phases, reminders := map[string]services.TransferPhase{}, map[string]*reminder{}
+	for {
+		teams := map[string]bool{}
+		for _, t := range all {
+			if !t.Phase.Active() {
+				continue
+			}
+			teams[t.Team] = true
+			line := strings.TrimSuffix(fmt.Sprintf("%s: %s: %s", volumeNames(t), t.Phase, transferDetails(t)), ": ")
+			if phases[t.ID] != t.Phase {
+				r.op.progress("%s", line)
+				phases[t.ID], reminders[t.ID] = t.Phase, remindAfter(slowEnd, r.op.progress)
+			}
+			reminders[t.ID].remind("%s", line)
+		}
+		if len(teams) == 0 {
+			return nil
+		}
+		if err := pause.For(ctx, followInterval); err != nil {
+			return err
+		}
+		for team := range teams {
+			if err := r.update(ctx, team, all); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// update reads the active transfers of a team again.
+func (r transferRun) update(ctx context.Context, team string, all []services.Transfer) error {
+	var found *services.Transfers
+	if err := r.op.outlast(ctx, func() (err error) {
+		found, err = r.op.services().Transfers(ctx, services.Scope{Team: team}, orEmpty(len(all) == 1, all[0].ID))
+		return err
+	}); err != nil {
+		return err
+	}
+	for i, t := range all {
+		if t.Team != team || !t.Phase.Active() {
+			continue
+		}
+		at := slices.IndexFunc(found.Transfers, func(other services.Transfer) bool { return other.ID == t.ID })
+		if at < 0 {
+			return fmt.Errorf("the masters no longer know the %s of %s; `mezzo volumes` shows where it is", t.Kind, volumeNames(t))
+		}
+		all[i] = found.Transfers[at]
+	}
+	return nil
+}
+
+// finish prints the results, and returns an error for each transfer that has failed or is impossible.
+func (r transferRun) finish(result *services.Transfers) error {
+	var problems []error
+	for _, t := range result.Transfers {
+		names := volumeNames(t)
+		switch t.Phase {
+		case services.Aborted, services.Impossible:
+			kept := orEmpty(t.Phase == services.Aborted && t.Committed.IsZero() && t.From != "" && t.FromID != t.ToID, "; it stays on "+t.From)
+			problems = append(problems, fmt.Errorf("can't %s %s: %s", t.Kind, names, oneLine(t.Message+kept)))
+		case services.Done:
+			verb := map[services.TransferKind]string{services.Move: "moved %s to %s", services.Restore: "restored %s on %s",
+				services.Recover: "recovered %s on %s", services.Return: "returned %s to its old copy on %s"}[t.Kind]
+			text := fmt.Sprintf(verb+" in %v", names, oneLine(t.To), t.Ended.Sub(t.Started).Round(100*time.Millisecond))
+			r.op.progress("%s", strings.TrimSuffix(text+"; "+transferDetails(t), "; "))
+			if t.From != "" && t.Kind != services.Recover {
+				r.op.progress("%s keeps the former data as an old copy; `mezzo volumes transfers` lists it", oneLine(t.From))
+			}
+		}
+	}
+	if r.o.json() {
+		problems = append(problems, r.op.printAny(result))
+	}
+	return errors.Join(problems...)
+}

@@ -1,0 +1,252 @@
+package services
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"mezzo/access"
+	"mezzo/access/guard"
+	"mezzo/api/errs"
+	api "mezzo/api/services"
+	"mezzo/components/services/core"
+	"mezzo/components/services/taskinfo"
+)
+
+// transferAPI serves the paths for moves and restores.
+type transferAPI struct{ *term }
+
+func serveTransfers(t *term, _ http.ResponseWriter, r *http.Request) (any, error) {
+	answer, id := api.Transfers{Transfers: []api.Transfer{}}, r.URL.Query().Get("id")
+	err := t.view(r, func(one *tenant, scope api.Scope) {
+		for _, found := range core.Transfers(one.core, scope.Project) {
+			if found.Team = one.team; id == "" || id == found.ID {
+				answer.Transfers = append(answer.Transfers, found)
+			}
+		}
+	})
+	return answer, err
+}
+
+func serveTransferStart(t *term, w http.ResponseWriter, r *http.Request) (any, error) {
+	var req api.TransferRequest
+	done, err := t.readChange(w, r, &req)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	x := transferAPI{t}
+	if err := x.check(guard.Caller(r.Context()), req); err != nil {
+		return nil, err
+	}
+	answer := api.Transfers{Transfers: []api.Transfer{}}
+	teams, err := x.teams(r, req, &answer)
+	if err != nil {
+		return nil, err
+	}
+	var current observation // the observer may not know yet that an agent is back, or is drained
+	if err := t.observer.readAgents(r.Context(), &current); err != nil {
+		return nil, err
+	}
+	if rehearsal := req; len(teams) > 1 && !req.DryRun { // one team's refusal must not come after another's start
+		rehearsal.DryRun = true
+		for _, team := range teams {
+			if err := x.start(r, team, rehearsal, &current, &api.Transfers{}); err != nil {
+				return nil, err
+			}
+		}
+	}
+	for _, team := range teams {
+		if err := x.start(r, team, req, &current, &answer); err != nil {
+			return nil, err
+		}
+	}
+	return answer, nil
+}
+
+// check returns an error if a request is malformed, or needs an operator and c is none.
+//
+// Errors: errs.Invalid; errs.Forbidden.
+func (x transferAPI) check(c access.Caller, req api.TransferRequest) error {
+	if req.Kind == api.Recover || req.Kind == api.Return {
+		if d := x.guard.Policy().Decide(c, access.Need{Action: access.MarkAgentsGone}); !d.Allowed {
+			return fmt.Errorf("this gives up writes, so it needs an operator: %s: %w", d.Refusal(), errs.Forbidden)
+		}
+	}
+	switch {
+	case req.Kind != api.Restore && (req.As != "" || req.Alone || req.Replace):
+		return fmt.Errorf("only a restore has as, alone and replace: %w", errs.Invalid)
+	case req.Kind == api.Recover && (req.Agent == "" || req.Volume != "" || req.Snapshot != ""):
+		return fmt.Errorf("a recovery names an agent, and neither a volume nor a snapshot: %w", errs.Invalid)
+	case req.Kind == api.Recover:
+		return nil
+	}
+	return cmp.Or(taskinfo.CheckVolumeName(req.Volume), taskinfo.CheckVolumeName(cmp.Or(req.As, req.Volume)))
+}
+
+// teams returns the teams for which a request acts. It adds a note to answer if it leaves some out.
+//
+// Errors: those of authorize.
+func (x transferAPI) teams(r *http.Request, req api.TransferRequest, answer *api.Transfers) (all []string, err error) {
+	if req.Team != api.AllTeams || req.Kind != api.Recover {
+		scope := api.Scope{Team: req.Team}
+		err := x.authorize(r, &scope, access.ManageServices)
+		if err == nil {
+			err = x.cfg.checkTeam(scope.Team)
+		}
+		return []string{scope.Team}, err
+	}
+	policy, c := x.guard.Policy(), guard.Caller(r.Context())
+	others := 0
+	for _, one := range x.list(func(string) bool { return true }) {
+		if policy.Allows(c, access.OnTeam(access.ManageServices, one.team)) {
+			all = append(all, one.team)
+		} else {
+			others++
+		}
+	}
+	if others > 0 {
+		answer.Notes = append(answer.Notes, fmt.Sprintf("this leaves out the teams whose services you may not manage: %d", others))
+	}
+	return all, nil
+}
+
+// start performs a request for one team, and adds the result to answer.
+func (x transferAPI) start(r *http.Request, team string, req api.TransferRequest, current *observation, answer *api.Transfers) error {
+	c := guard.Caller(r.Context())
+	var result api.Transfers
+	err := x.with(r.Context(), team, func(one *tenant) (err error) {
+		one.observeAgents(current.agents)
+		if req.Kind == api.Restore {
+			if err := one.checkSpace(); err != nil {
+				return err
+			}
+		}
+		result, err = core.StartTransfers(one.core, time.Now(), req, userName(c), func(name string) error { return one.checkVolume(c, name) })
+		if err != nil || req.DryRun {
+			return err
+		}
+		one.dirty = true
+		for _, started := range result.Transfers {
+			if started.ID != "" {
+				one.record(c, core.ProjectOf(one.core, started.Volumes[0].Name), "", 0, describeTransfer(started))
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	for _, one := range result.Transfers {
+		one.Team = team
+		answer.Transfers = append(answer.Transfers, one)
+		if !req.DryRun && one.ID != "" {
+			x.guard.AuditChange(r, fmt.Sprintf("%.1000s in team %s", describeTransfer(one), team))
+		}
+	}
+	answer.Notes = append(answer.Notes, result.Notes...)
+	return nil
+}
+
+// describeTransfer returns a text such as "move of volume shop_data from n1 to n2".
+func describeTransfer(t api.Transfer) string {
+	var names []string
+	for _, v := range t.Volumes {
+		if names = append(names, v.Name); v.Snapshot != "" {
+			names[len(names)-1] += fmt.Sprintf(" (%.40s)", v.Snapshot)
+		}
+	}
+	text := fmt.Sprintf("%s of volume %s", t.Kind, strings.Join(names, ", "))
+	if t.From != "" && t.FromID != t.ToID {
+		return text + " from " + t.From + " to " + t.To
+	}
+	return text + " on " + t.To
+}
+
+func serveTransferCancel(t *term, w http.ResponseWriter, r *http.Request) (any, error) {
+	var req api.TransferCancel
+	done, err := t.readChange(w, r, &req)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	scope, c := api.Scope{Team: req.Team}, guard.Caller(r.Context())
+	if err := t.authorize(r, &scope, access.ManageServices); err != nil {
+		return nil, err
+	}
+	var ended api.Transfer
+	err = t.with(r.Context(), scope.Team, func(one *tenant) (err error) {
+		ended, err = core.CancelTransfer(one.core, time.Now(), req.ID, userName(c), func(name string) error { return one.checkVolume(c, name) })
+		if err == nil {
+			one.record(c, core.ProjectOf(one.core, ended.Volumes[0].Name), "", 0, "cancelled the "+describeTransfer(ended))
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	ended.Team = scope.Team
+	t.guard.AuditChange(r, fmt.Sprintf("cancel the %.1000s in team %s", describeTransfer(ended), scope.Team))
+	return api.Transfers{Transfers: []api.Transfer{ended}}, nil
+}
+
+// pin performs the commands api.PinVolume and api.UnpinVolume.
+func (x transferAPI) pin(ctx context.Context, c access.Caller, command api.Command) (plan api.Plan, err error) {
+	err = x.with(ctx, command.Team, func(one *tenant) (err error) {
+		if err := one.checkVolume(c, command.Volume); err != nil {
+			return err
+		}
+		if command.DryRun {
+			plan, err = one.core.PlanCommand(command)
+		} else if plan, err = one.core.Command(time.Now(), command, one.author(c)); err == nil {
+			verb := strings.TrimSuffix(string(command.Verb), "_volume")
+			one.record(c, core.ProjectOf(one.core, command.Volume), "", 0, "volume "+command.Volume+" "+verb+"ned")
+		}
+		plan.Team = one.team
+		return err
+	})
+	return plan, err
+}
+
+// removeOldCopy deletes a copy that was set aside, and then lets the core forget it.
+//
+// Errors: errs.NotFound; errs.Forbidden; errs.Conflict.
+func (x transferAPI) removeOldCopy(ctx context.Context, c access.Caller, command api.Command) (api.Plan, error) {
+	plan := api.Plan{Team: command.Team, Project: command.Project, Changes: []api.Change{}}
+	volume, _, _ := strings.Cut(command.Volume, "@")
+	var old api.OldCopy
+	var agent string
+	err := x.with(ctx, command.Team, func(one *tenant) error {
+		need := access.Need{Action: access.DestroyVolumes, Object: access.Object{Value: one.principal(), Owner: one.principal()}}
+		if err := cmp.Or(one.require(c, need), one.checkVolume(c, volume)); err != nil {
+			return err
+		}
+		var found bool
+		if old, agent, found = core.FindOldCopy(one.core, command.Volume); !found {
+			return fmt.Errorf("there is no old copy %.150q; `mezzo volumes transfers` lists them: %w", command.Volume, errs.NotFound)
+		}
+		return nil
+	})
+	if err != nil || command.DryRun {
+		return plan, err
+	}
+	switch err := x.deleteOnAgent(ctx, c, api.Volume{Scope: command.Scope, Name: old.Name, AgentID: agent}); {
+	case err == nil || errors.Is(err, errs.NotFound):
+	case errors.Is(err, errs.Unavailable) && command.Force:
+		plan.Warnings = append(plan.Warnings, fmt.Sprintf("the data of %s may still be on %s", old.Name, old.Host))
+	case errors.Is(err, errs.Unavailable):
+		return plan, fmt.Errorf("can't delete the data on %s: %s; try again, or use --force to forget the copy: %w",
+			old.Host, errs.Text(err), errs.Conflict)
+	default:
+		return plan, fmt.Errorf("agent %s: %w", old.Host, err)
+	}
+	return plan, x.with(ctx, command.Team, func(one *tenant) error {
+		core.ForgetOldCopy(one.core, time.Now(), old)
+		one.record(c, core.ProjectOf(one.core, volume), "", 0, fmt.Sprintf("old copy %s on %s removed", old.Name, old.Host))
+		return nil
+	})
+}

@@ -1,0 +1,254 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"mezzo/api/volumes"
+	"mezzo/components/services/core"
+)
+
+const (
+	// askInterval is the time between two requests for the report of a step, and stepPatience how long its agent may be silent.
+	askInterval  = 200 * time.Millisecond
+	stepPatience = time.Minute
+)
+
+// asker stands in for package steps of the services: it asks agents for the steps on volumes.
+type asker struct {
+	*tenant
+	wanted map[string]*machine // by ID
+}
+
+func (k *asker) perform(e *core.Effects) {
+	for _, id := range e.Cancel {
+		if m := k.wanted[id]; m != nil && k.reaches(m) && m.agent.steps[id] != nil && !m.chance.oneIn(3) { // it may come too late
+			m.agent.steps[id].cancelled = true
+		}
+		delete(k.wanted, id)
+	}
+	for _, work := range e.Work {
+		if k.wanted[work.ID] == nil {
+			k.wanted[work.ID] = k.w.machine(work.Agent.Host)
+			k.ask(work, k.w.elapsed)
+		}
+	}
+}
+
+func (k *asker) reaches(m *machine) bool {
+	return k.host.talksTo(m) && m.agent != nil && !m.agent.frozen
+}
+
+// ask repeats a request until the step has ended. heard is when its agent last answered.
+func (k *asker) ask(work core.Work, heard time.Duration) {
+	m := k.wanted[work.ID]
+	if m == nil {
+		return
+	}
+	var report volumes.Report
+	if k.reaches(m) {
+		heard, report = k.w.elapsed, orderStep(m.agent, work).report
+	} else if k.w.elapsed-heard > stepPatience {
+		report = failure(volumes.Unreachable)
+	}
+	if !report.Ended {
+		k.after(askInterval, func() { k.ask(work, heard) })
+		return
+	}
+	delete(k.wanted, work.ID)
+	k.post(func() { k.handle(core.Worked{ID: work.ID, Report: report}) })
+}
+
+func failure(f volumes.Failure) volumes.Report {
+	return volumes.Report{Ended: true, Failure: f, Error: string(f)}
+}
+
+// repository names a repository of one machine.
+type repository struct {
+	volume  string
+	scratch bool
+}
+
+type snapshot struct {
+	volumes.Snapshot
+	content
+	live bool
+}
+
+// step stands in for a step in an agent's process. It reads when it begins, and takes effect all at once when it ends.
+type step struct {
+	volumes.Step
+	agent     *agent
+	disk      *store
+	read      []content // by a Take
+	disturbed bool      // a container had one of its volumes when it began
+	cancelled bool
+	report    volumes.Report
+}
+
+// orderStep begins a step, unless the agent knows it.
+func orderStep(a *agent, work core.Work) *step {
+	if s := a.steps[work.ID]; s != nil {
+		return s
+	}
+	s := &step{Step: work.Step, agent: a, disk: &a.host.disk.store}
+	a.steps[work.ID] = s
+	if s.Take != nil {
+		for _, r := range s.Take.Volumes {
+			s.read = append(s.read, s.disk.volumes[r.Volume])
+			s.disturbed = s.disturbed || a.host.mounts(r.Volume)
+		}
+	}
+	a.after(a.host.chance.between(10*time.Millisecond, pick(a.host.chance, 300*time.Millisecond, 3*time.Second)), s.end)
+	return s
+}
+
+// mounts reports whether a container has a volume.
+func (m *machine) mounts(volume string) bool {
+	return slices.ContainsFunc(m.containers, func(c *container) bool { return slices.Contains(c.mounted, volume) })
+}
+
+func (s *step) end() {
+	w, m := s.agent.w, s.agent.host
+	if s.cancelled {
+		return
+	}
+	if s.Retire != nil && s.disk.generation[s.Retire.Volume] < s.Retire.Generation && m.mounts(s.Retire.Volume) {
+		s.agent.after(time.Second, s.end)
+		return
+	}
+	s.report.Ended = true
+	name, f := "a step", volumes.Unreachable
+	silent := func(r volumes.Repository) bool {
+		peer := w.machine(r.Store.Host)
+		return !m.talksTo(peer) || peer.agent == nil || peer.agent.frozen
+	}
+	if !slices.ContainsFunc(s.Repositories(), silent) {
+		name, f = s.apply()
+	}
+	if f != "" {
+		s.report = failure(f)
+	}
+	w.logf("agent %s: %s has ended %s", m.name, name, f)
+	w.notice("step", m)
+}
+
+// open returns the disk that has a repository, and its key there.
+func (s *step) open(r volumes.Repository) (map[repository][]*snapshot, repository) {
+	return s.agent.w.machine(r.Store.Host).disk.repositories, repository{r.Volume, r.Store.Scratch}
+}
+
+func (s *step) find(r volumes.Repository, id string) volumes.Failure {
+	all, key := s.open(r)
+	i := slices.IndexFunc(all[key], func(one *snapshot) bool { return one.ID == id })
+	if i < 0 {
+		return volumes.Missing
+	}
+	s.report.Snapshots = []volumes.Snapshot{all[key][i].Snapshot}
+	return ""
+}
+
+// apply does what api/volumes describes.
+func (s *step) apply() (name string, f volumes.Failure) {
+	switch {
+	case s.Take != nil:
+		return "take " + string(s.Take.Consistency), s.take()
+	case s.Fetch != nil:
+		if f = s.find(s.Fetch.From, s.Fetch.Snapshot); f == "" {
+			s.disk.incoming[s.Fetch.Volume] = s.Fetch.Snapshot
+		}
+		return "fetch " + s.Fetch.Volume, f
+	case s.Install != nil:
+		return "install " + s.Install.Volume, s.install()
+	case s.Retire != nil:
+		s.setAside(s.Retire.Volume, s.Retire.Generation)
+		return "retire " + s.Retire.Volume, ""
+	case s.Discard != nil:
+		delete(s.disk.incoming, s.Discard.Volume)
+		return "discard " + s.Discard.Volume, ""
+	case s.Verify != nil:
+		return "verify", s.find(s.Verify.In, s.Verify.Snapshot)
+	}
+	all, key := s.open(s.Repositories()[0])
+	switch {
+	case s.Erase != nil:
+		delete(all, key)
+		return "erase " + key.volume, ""
+	case all[key] == nil:
+		return "open " + key.volume, volumes.Missing
+	case s.Prune != nil:
+		all[key] = slices.DeleteFunc(all[key], func(one *snapshot) bool { return slices.Contains(s.Prune.Delete, one.ID) })
+		return "prune " + key.volume, ""
+	}
+	for _, one := range slices.Backward(all[key]) {
+		if !one.live {
+			s.report.Snapshots = append(s.report.Snapshots, one.Snapshot)
+		}
+	}
+	return "list " + key.volume, ""
+}
+
+func (s *step) take() volumes.Failure {
+	w := s.agent.w
+	for i, r := range s.Take.Volumes {
+		now, exists := s.disk.volumes[r.Volume]
+		if !exists {
+			return volumes.Missing
+		}
+		if s.Take.Consistency == volumes.Stopped && (s.disturbed || s.agent.host.mounts(r.Volume) || now != s.read[i]) {
+			return volumes.InUse
+		}
+	}
+	for i, r := range s.Take.Volumes {
+		one := &snapshot{content: s.read[i], live: s.Take.Consistency == volumes.Live}
+		one.Snapshot = volumes.Snapshot{ID: fmt.Sprintf("%012x", len(w.ledger.snapshots)+1), Point: s.Take.Point, Time: w.now}
+		one.older = one.older || !r.Store.Scratch // only a restore or a recovery reads it
+		all, key := s.open(r)
+		all[key] = append(all[key], one)
+		w.ledger.snapshots[one.ID] = one
+		s.report.Snapshots = append(s.report.Snapshots, one.Snapshot)
+	}
+	return ""
+}
+
+func (s *step) install() volumes.Failure {
+	d, what := s.disk, s.Install
+	name := what.Volume
+	next, kept := d.aside[what.Aside]
+	switch {
+	case d.generation[name] == what.Generation && d.seen[name] == what.Generation:
+		s.setAside(name, what.Generation) // for the report
+		return ""
+	case d.seen[name] > what.Generation:
+		return volumes.Outdated
+	case s.agent.host.mounts(name):
+		return volumes.InUse
+	case what.Aside != "" && kept:
+		next.older = true
+	case what.Aside != "" || d.incoming[name] != what.Snapshot:
+		return volumes.Missing
+	default:
+		next = s.agent.w.ledger.snapshots[what.Snapshot].content
+		delete(d.incoming, name)
+	}
+	s.setAside(name, what.Generation)
+	delete(d.aside, what.Aside)
+	d.volumes[name], d.generation[name] = next, what.Generation
+	s.agent.w.ledger.checkCopies(name)
+	return ""
+}
+
+// setAside sets the copy of a volume aside if it is older than a generation.
+func (s *step) setAside(name string, generation int64) {
+	d, aside := s.disk, fmt.Sprint(name, "@", generation)
+	d.seen[name] = max(d.seen[name], generation)
+	if old, exists := d.volumes[name]; exists && d.generation[name] < generation {
+		d.aside[aside] = old
+		delete(d.volumes, name)
+		delete(d.generation, name)
+	}
+	if _, exists := d.aside[aside]; exists {
+		s.report.Aside = &volumes.Aside{Name: aside}
+	}
+}
