@@ -153,6 +153,9 @@ func (r *serviceRun) prepare(ctx context.Context, c *console, job *spec.OneOff) 
 	} else {
 		s, plan, err = r.fromCluster(ctx, c.op)
 	}
+	if err == nil {
+		err = r.checkIndex(ctx, c.op, s)
+	}
 	if err == nil && plan != nil {
 		err = awaitDependencies(ctx, c, plan, s.DependsOn)
 	}
@@ -161,6 +164,28 @@ func (r *serviceRun) prepare(ctx context.Context, c *console, job *spec.OneOff) 
 	}
 	c.progress("running a task of service %s/%s", r.project, r.name)
 	r.merge(job, s.Clone())
+	return nil
+}
+
+// checkIndex refuses the number of a replica that s does not have, if the run would create a volume for it.
+func (r *serviceRun) checkIndex(ctx context.Context, op *operator, s *spec.Service) error {
+	own := slices.DeleteFunc(s.Task.Volumes(), func(name string) bool { return !spec.PerReplica(name) })
+	if r.index < 1 {
+		return fmt.Errorf("--index %d: replicas are numbered from 1", r.index)
+	}
+	if len(own) == 0 || r.index <= max(s.MostNumbers(), 1) {
+		return nil
+	}
+	existing, err := op.services().Volumes(ctx, services.Scope{Project: r.project})
+	if err != nil {
+		return err
+	}
+	for _, name := range own {
+		name = spec.ForSlot(name, r.index)
+		if !slices.ContainsFunc(existing.Volumes, func(v services.Volume) bool { return v.Name == name }) {
+			return fmt.Errorf("--index %d: %s has no such replica, and no volume %s exists; `mezzo volumes` lists them", r.index, r.name, name)
+		}
+	}
 	return nil
 }
 

@@ -100,7 +100,7 @@ func (e *containerdEngine) exec(
 		p.pid = r.GetPid()
 	}
 	if err != nil {
-		return nil, errors.Join(explainRuntime(errgrpc.ToNative(err), procSpec.Args[0]), p.remove(ctx))
+		return nil, errors.Join(explainExec(errgrpc.ToNative(err), procSpec.Args[0], procSpec.Cwd), p.remove(ctx))
 	}
 	inheritOOMScore(rec, p.pid)
 	close(p.started)

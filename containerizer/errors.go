@@ -87,6 +87,19 @@ func commandNotExecutable(program string) error {
 	return commandError(program, 126, errs.Invalid, "exists but cannot be run: permission denied")
 }
 
+// explainExec is explainRuntime for a further process, whose working directory the runtime does not create.
+func explainExec(err error, program, dir string) error {
+	text := err.Error()
+	if strings.Contains(text, "chdir") { // runc and crun
+		for _, cause := range []string{"no such file or directory", "not a directory", "permission denied"} {
+			if strings.Contains(strings.ToLower(text), cause) {
+				return fmt.Errorf("can't enter the working directory %q: %s: %w", dir, cause, errs.Invalid)
+			}
+		}
+	}
+	return explainRuntime(err, program)
+}
+
 // explainRuntime turns the runtime's error into a CommandError if program can't be run. runc reports
 // that as text only: "exec: "<program>": <cause>". crun has a sentence for each cause.
 func explainRuntime(err error, program string) error {

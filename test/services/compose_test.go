@@ -38,7 +38,11 @@ services:
     <<: *common
     profiles: [tools]
     command: [echo, tool]
-volumes: {data: , media: }
+  member:
+    <<: *common
+    profiles: [tools]
+    volumes: ["own:/own"]
+volumes: {data: , media: , own: {name: "shop_own-{{.Task.Slot}}"}}
 `
 
 // fakeDocker answers as Docker 20.10 does for one container of db, which runs if the file "running" exists.
@@ -111,6 +115,8 @@ func (u *terminal) runService() {
 	u.expect("mezzo services", 0, "shop/db", "!shop/app")
 	u.expect("mezzo ps -a -o json", 0, "shop-app-run-", "!hunter2")
 	u.expect("mezzo run -q tool", 0, "^tool\n$")
+	u.expect("mezzo run -q --index 7 member true", 125, "member has no such replica")
+	u.expect("mezzo volumes", 0, "!shop_own")
 	u.expect("mezzo up", 0, `shop/app +healthy`, "!shop/tool")
 	u.expect("cd /; mezzo run -q shop/app sh -c 'echo $PASSWORD $MODE; ls /media'", 0, "^hunter2 old\napp.conf\nmade\n$")
 	u.expect(". ./.env; mezzo run -q --network shop_default -v shop_data:/d $IMAGE sh -c 'wget -qO- http://db/rows; find /d -type f'", 0,
@@ -121,6 +127,8 @@ func (u *terminal) execAndLogs() {
 	u.expect("mezzo exec db cat /anon/rows", 0, "^12 rows\n$") // from Docker's anonymous volume
 	u.expect("script -qec 'mezzo exec db tty; mezzo run -q --no-deps app tty; mezzo exec -T db tty' /dev/null", 1,
 		`(?s)/dev/pts/.*/dev/pts/.*not a tty`)
+	u.expect("mezzo exec -w /missing db true", 125, `can't enter the working directory "/missing": no such file`, "!500")
+	u.expect("mezzo exec -w /anon/rows db true", 125, "not a directory", "!500")
 	u.expect("echo insert | mezzo exec db cat", 0, "^insert\n$")
 	u.expect("echo insert | mezzo exec -T -w /data -u 7 -e A=b db sh -c 'cat; pwd; id -u; echo $A; env | grep MEZZO_EXEC'", 1,
 		"^insert\n/data\n7\nb\n$")
