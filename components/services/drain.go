@@ -101,8 +101,12 @@ func (t drainPlanner) drainOf(r *http.Request) (d core.Drain, err error) {
 // Errors: errs.Unavailable.
 func (t drainPlanner) rehearse(ctx context.Context, team string, d core.Drain) (plan api.DrainPlan, err error) {
 	var scene *core.Scene
+	var stored []api.DrainedVolume
+	var volumes []api.Volume
 	err = t.each(ctx, func(other string) bool { return other == team }, func(one *tenant) error {
+		stored = core.StoredOn(one.core, d.Agents)
 		if core.UsesAgents(one.core, d.Agents) {
+			volumes = slices.DeleteFunc(volumesOf(one, api.Scope{}), func(v api.Volume) bool { return !slices.Contains(d.Agents, v.AgentID) })
 			scene = new(core.SceneOf(one.core, one.records.below(one.records.core)))
 		}
 		return nil
@@ -111,12 +115,26 @@ func (t drainPlanner) rehearse(ctx context.Context, team string, d core.Drain) (
 		return plan, fmt.Errorf("the scheduler of a team does not answer; see `mezzo doctor cluster`: %w", errs.Unavailable)
 	}
 	if err != nil || scene == nil {
-		return plan, err
+		return api.DrainPlan{Volumes: stored}, err
 	}
 	start := time.Now()
-	defer t.budget.spendOnRequest(guard.Account(ctx), start)
 	d.Role = team
-	return core.Rehearse(start, *scene, d)
+	plan, err = core.Rehearse(start, *scene, d)
+	t.budget.spendOnRequest(guard.Account(ctx), start)
+	awaitSizes(ctx, t.term, volumes)
+	sizes := map[string]int64{}
+	for _, v := range volumes {
+		if v.UsedBytes != nil {
+			sizes[v.Name] = *v.UsedBytes
+		} else if last := v.Protection.Last; last != nil {
+			sizes[v.Name] = last.Bytes
+		}
+	}
+	for i := range plan.Volumes {
+		plan.Volumes[i].Bytes = sizes[plan.Volumes[i].Name]
+	}
+	plan.Volumes = append(plan.Volumes, stored...)
+	return plan, err
 }
 
 // addToPlan adds one team's part to a plan. It only counts the tasks unless the caller sees the team.

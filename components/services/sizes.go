@@ -19,7 +19,8 @@ const (
 	newSizeLife    = 15 * time.Second
 	maxSizeLife    = 6 * time.Hour
 	sizeRestFactor = 200
-	maxMeasuring   = 8 // agents at the same time
+	sizePatience   = time.Second // of awaitSizes
+	maxMeasuring   = 8           // agents at the same time
 )
 
 // volumeSizes has the latest sizes that agents have reported. The zero value is empty. It is safe for concurrent use.
@@ -92,10 +93,27 @@ func (s *volumeSizes) record(id string, began, now time.Time, answer *agent.Resp
 	}
 }
 
-// addSizes sets the known sizes of volumes, and renews old ones in the background.
-func addSizes(t *term, volumes []api.Volume) {
+// addSizes sets the known sizes of volumes, and renews old ones in the background. The result is closed when that has ended.
+func addSizes(t *term, volumes []api.Volume) <-chan struct{} {
+	var asked sync.WaitGroup
 	for _, id := range t.sizes.fill(time.Now(), volumes) {
-		go measureVolumes(t.ctx, t, id)
+		asked.Go(func() { measureVolumes(t.ctx, t, id) })
+	}
+	done := make(chan struct{})
+	go func() {
+		asked.Wait()
+		close(done)
+	}()
+	return done
+}
+
+// awaitSizes is like addSizes, but waits a moment for the new sizes.
+func awaitSizes(ctx context.Context, t *term, volumes []api.Volume) {
+	select {
+	case <-addSizes(t, volumes):
+		addSizes(t, volumes)
+	case <-time.After(sizePatience):
+	case <-ctx.Done():
 	}
 }
 

@@ -120,6 +120,7 @@ func (t *term) serveRuns(_ http.ResponseWriter, r *http.Request) (any, error) {
 
 // volumesOf returns the volumes of the projects in a scope, without their sizes.
 func volumesOf(t *tenant, scope api.Scope) []api.Volume {
+	core.Snapshots(t.core, time.Now()) // so that the ages of snapshots are current
 	all := t.core.Volumes(scope.Project)
 	for i := range all {
 		all[i].Team = t.team

@@ -42,6 +42,22 @@ func UsesAgents(c *Core, agents []string) bool {
 	})
 }
 
+// StoredOn returns the volumes, also removed ones, that have snapshots on some agents. The result lacks the name of the team.
+func StoredOn(c *Core, agents []string) (all []api.DrainedVolume) {
+	for _, name := range c.keeper.Owned() {
+		snapshots := c.keeper.Snapshots(name)
+		for _, id := range agents {
+			n := c.cluster.nodes[id]
+			if n != nil && slices.ContainsFunc(snapshots, func(s api.Snapshot) bool {
+				return s.Store.Agent == id || s.Store.Host == n.Host && s.Store.Port == n.port
+			}) {
+				all = append(all, api.DrainedVolume{Scope: api.Scope{Project: ProjectOf(c, name)}, Name: name, AgentID: id, Host: n.Host, Stored: true})
+			}
+		}
+	}
+	return all
+}
+
 // watched is a task on a drained agent, and what the rehearsal has seen of its slot.
 type watched struct {
 	*task

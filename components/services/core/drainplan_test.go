@@ -14,11 +14,15 @@ import (
 	api "mezzo/api/services"
 )
 
-func (w *world) drainPlan(hosts []string, grace *time.Duration) api.DrainPlan {
-	d := Drain{Cluster: w.agentList(), Grace: grace, Taken: map[string]resources.Quantities{}}
+func (w *world) idsOf(hosts []string) (ids []string) {
 	for _, host := range hosts {
-		d.Agents = append(d.Agents, w.machine(host).id)
+		ids = append(ids, w.machine(host).id)
 	}
+	return ids
+}
+
+func (w *world) drainPlan(hosts []string, grace *time.Duration) api.DrainPlan {
+	d := Drain{Agents: w.idsOf(hosts), Cluster: w.agentList(), Grace: grace, Taken: map[string]resources.Quantities{}}
 	return must(Rehearse(w.now, SceneOf(w.core, maps.Clone(w.records)), d))
 }
 
@@ -34,6 +38,9 @@ func (w *world) showDrainPlan(hosts []string, grace string) {
 	}
 	for _, v := range plan.Volumes {
 		w.print("drain: volume %s on %s goes to %s", v.Name, v.Host, cmp.Or(v.To, "-"))
+	}
+	for _, v := range StoredOn(w.core, w.idsOf(hosts)) {
+		w.print("drain: volume %s has snapshots on %s", v.Name, v.Host)
 	}
 	w.print("drain: %d outages", plan.Outages)
 }
