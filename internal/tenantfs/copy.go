@@ -120,7 +120,7 @@ func copyAttributes(from, to int) error {
 		return os.NewSyscallError("listxattr", err)
 	}
 	for name := range strings.SplitSeq(string(buf[:n]), "\x00") {
-		if !strings.HasPrefix(name, "user.") && !strings.HasPrefix(name, "system.posix_acl_") {
+		if !IsTenantAttribute(name) {
 			continue
 		}
 		n, err := unix.Fgetxattr(from, name, buf)

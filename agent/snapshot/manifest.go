@@ -1,0 +1,194 @@
+package snapshot
+
+import (
+	"bytes"
+	"cmp"
+	"compress/gzip"
+	"context"
+	"encoding/json"
+	"io"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/kopia/kopia/fs"
+	"github.com/kopia/kopia/repo/content"
+	"github.com/kopia/kopia/repo/content/index"
+	"github.com/kopia/kopia/repo/manifest"
+	kopia "github.com/kopia/kopia/snapshot"
+
+	"mezzo/api/volumes"
+)
+
+// source is where the program kopia says that a snapshot comes from.
+var source = kopia.SourceInfo{Host: "mezzo", UserName: "mezzo", Path: "/volume"}
+
+// The tags of a manifest. kopia requires the prefix.
+const (
+	pointTag = "tag:mezzo-point"
+	sentTag  = "tag:mezzo-sent-bytes"
+	pauseTag = "tag:mezzo-pause"
+)
+
+// putManifest makes a tree a snapshot. The manifest gets a pack and an index of its own, after all else is stored.
+func (u *uploader) putManifest(ctx context.Context, root *kopia.DirEntry, s volumes.Snapshot, live bool) (volumes.Snapshot, error) {
+	if err := u.contents.Flush(ctx); err != nil {
+		return s, plain(err)
+	}
+	s.SentBytes = u.guard.sent.Load()
+	m := kopia.Manifest{
+		Source: source, RootEntry: root, StartTime: fs.UTCTimestampFromTime(s.Time), EndTime: fs.UTCTimestampFromTime(time.Now()),
+		Stats: kopia.Stats{TotalFileSize: s.Bytes, TotalFileCount: int32(s.Files)},
+		Tags:  map[string]string{pointTag: s.Point, sentTag: strconv.FormatInt(s.SentBytes, 10), pauseTag: s.Pause.String()},
+		Pins:  []string{"mezzo"}, // against the retention of the program kopia
+	}
+	if live {
+		m.IncompleteReason = "read while tasks wrote"
+	}
+	id, err := kopia.SaveSnapshot(ctx, u.repo, &m)
+	if err == nil {
+		err = u.repo.Flush(ctx)
+	}
+	if err == nil {
+		err = u.guard.checkClaim(ctx) // a Prune that has begun meanwhile may not have seen the snapshot
+	}
+	s.ID = string(id)
+	return s, plain(err)
+}
+
+// stored is a snapshot in a repository.
+type stored struct {
+	volumes.Snapshot
+	root    *kopia.DirEntry
+	live    bool
+	foreign bool       // the program kopia has made it
+	chunk   content.ID // has its manifest
+	alone   bool       // whether that chunk has nothing else
+}
+
+// hides reports whether s is a repetition of the Take that has made an earlier snapshot.
+func (s stored) hides(earlier stored) bool {
+	return s.Point != "" && s.Point == earlier.Point && !s.live && s.Time.After(earlier.Time)
+}
+
+// catalog has the snapshots of a repository.
+type catalog struct {
+	snapshots  []stored     // the newest first
+	unreadable []content.ID // damaged chunks of manifests
+}
+
+// manifestEntry is an entry in a chunk of manifests.
+type manifestEntry struct {
+	ID       string            `json:"id"`
+	Labels   map[string]string `json:"labels"`
+	Modified time.Time         `json:"modified"`
+	Deleted  bool              `json:"deleted"`
+	Data     json.RawMessage   `json:"data"`
+
+	chunk content.ID
+	alone bool
+}
+
+// catalog reads the manifests. kopia's own reader fails altogether if one is damaged, and merges all into one chunk, so
+// that a single bad block would cost each snapshot.
+func (s *session) catalog(ctx context.Context) (c catalog, err error) {
+	var chunks []content.ID
+	options := content.IterateOptions{Range: index.PrefixRange(manifest.ContentPrefix)}
+	err = s.contents.IterateContents(ctx, options, func(i content.Info) error {
+		chunks = append(chunks, i.ContentID)
+		return nil
+	})
+	if err != nil {
+		return c, plain(err)
+	}
+	latest := map[string]manifestEntry{}
+	for _, chunk := range chunks {
+		entries, err := s.manifests(ctx, chunk)
+		if isDamage(err) {
+			c.unreadable = append(c.unreadable, chunk)
+		} else if err != nil {
+			return c, err
+		}
+		for _, e := range entries {
+			e.chunk, e.alone = chunk, len(entries) == 1
+			if other, ok := latest[e.ID]; !ok || e.Modified.After(other.Modified) {
+				latest[e.ID] = e
+			}
+		}
+	}
+	for e := range maps.Values(latest) {
+		if e.Deleted || e.Labels[manifest.TypeLabelKey] != kopia.ManifestType {
+			continue
+		}
+		var m kopia.Manifest
+		if json.Unmarshal(e.Data, &m) != nil || m.RootEntry == nil {
+			c.unreadable = append(c.unreadable, e.chunk)
+			continue
+		}
+		point, ours := m.Tags[pointTag]
+		sent, _ := strconv.ParseInt(m.Tags[sentTag], 10, 64) // both only inform
+		pause, _ := time.ParseDuration(m.Tags[pauseTag])
+		c.snapshots = append(c.snapshots, stored{
+			Snapshot: volumes.Snapshot{ID: e.ID, Point: point, Time: m.StartTime.ToTime().UTC(), Bytes: m.Stats.TotalFileSize,
+				Files: int64(m.Stats.TotalFileCount), SentBytes: sent, Pause: pause},
+			root: m.RootEntry, live: m.IncompleteReason != "", foreign: !ours, chunk: e.chunk, alone: e.alone,
+		})
+	}
+	slices.SortFunc(c.snapshots, func(a, b stored) int { return cmp.Or(b.Time.Compare(a.Time), cmp.Compare(a.ID, b.ID)) })
+	return c, nil
+}
+
+// manifests returns the entries of a chunk.
+func (s *session) manifests(ctx context.Context, chunk content.ID) ([]manifestEntry, error) {
+	data, err := s.get(ctx, chunk)
+	if err != nil {
+		return nil, err
+	}
+	var list struct {
+		Entries []manifestEntry `json:"entries"`
+	}
+	text, err := gzip.NewReader(bytes.NewReader(data))
+	if err == nil {
+		err = json.NewDecoder(io.LimitReader(text, maxChunkBytes)).Decode(&list)
+	}
+	if err != nil {
+		return nil, malformed("%w", err)
+	}
+	return list.Entries, nil
+}
+
+// find returns a snapshot of ours.
+func (s *session) find(ctx context.Context, id string) (stored, error) {
+	c, err := s.catalog(ctx)
+	i := slices.IndexFunc(c.snapshots, func(s stored) bool { return s.ID == id && !s.foreign })
+	switch {
+	case err != nil:
+		return stored{}, err
+	case i >= 0:
+		return c.snapshots[i], nil
+	case len(c.unreadable) > 0:
+		return stored{}, fail(volumes.Damaged, "the manifest of the snapshot %.64s is missing or damaged: use another snapshot", id)
+	}
+	return stored{}, fail(volumes.Missing, "the repository has no snapshot %.64s", id)
+}
+
+// List returns the snapshots that can be restored, the newest first. It leaves out those that are Live, and those whose
+// manifest is damaged.
+func List(ctx context.Context, r Repository) ([]volumes.Snapshot, error) {
+	s, err := openToRead(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	defer s.close(ctx)
+	c, err := s.catalog(ctx)
+	var all []volumes.Snapshot
+	points := map[string]bool{}
+	for _, one := range c.snapshots {
+		if !one.live && !one.foreign && !points[one.Point] {
+			all = append(all, one.Snapshot)
+			points[one.Point] = one.Point != ""
+		}
+	}
+	return all, err
+}

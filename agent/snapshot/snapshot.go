@@ -1,0 +1,124 @@
+package snapshot
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/kopia/kopia/repo/blob"
+
+	"mezzo/api/volumes"
+	"mezzo/internal/diskspace"
+)
+
+// Repository leads to a kopia repository. No call closes the Storage.
+type Repository struct {
+	// Storage may class its errors with a method Failure() volumes.Failure. This package repeats no failed request.
+	Storage blob.Storage
+	// Password opens the repository, and is that of a new one.
+	Password string
+	// FormerPasswords are tried in order if Password is wrong.
+	FormerPasswords []string
+}
+
+// Progress learns what a call does now, a few times per second. total is 0 while it is unknown. It may be nil.
+type Progress func(phase string, done, total int64)
+
+// FailureOf returns the kind of an error of this package, or "" for nil.
+func FailureOf(err error) volumes.Failure {
+	var classed interface{ Failure() volumes.Failure }
+	var network *net.OpError
+	switch {
+	case err == nil:
+		return ""
+	case errors.As(err, &classed) && classed.Failure() != "":
+		return classed.Failure()
+	case diskspace.IsFull(err):
+		return volumes.Full
+	case errors.As(err, &network):
+		return volumes.Unreachable
+	}
+	return volumes.Other
+}
+
+// failure is an error of a known kind.
+type failure struct {
+	error
+	kind volumes.Failure
+}
+
+func (f failure) Failure() volumes.Failure { return f.kind }
+func (f failure) Unwrap() error            { return f.error }
+
+func fail(kind volumes.Failure, format string, args ...any) error {
+	return failure{fmt.Errorf(format, args...), kind}
+}
+
+// malformed returns the error for a snapshot that is readable, but that Take can't have written.
+func malformed(format string, args ...any) error {
+	return fail(volumes.Damaged, "the snapshot is malformed: %w: use another snapshot", fmt.Errorf(format, args...))
+}
+
+func isDamage(err error) bool { return FailureOf(err) == volumes.Damaged }
+
+// meter counts the bytes of a phase, and reports them.
+type meter struct {
+	report Progress
+
+	mu          sync.Mutex
+	phase       string
+	done, total int64
+	reported    time.Time
+}
+
+func (m *meter) begin(phase string, total int64) {
+	m.mu.Lock()
+	m.phase, m.done, m.total, m.reported = phase, 0, total, time.Time{}
+	m.mu.Unlock()
+	m.add(0)
+}
+
+func (m *meter) add(bytes int64) {
+	if m.report == nil {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.done += bytes
+	if time.Since(m.reported) > 200*time.Millisecond {
+		m.reported = time.Now()
+		m.report(m.phase, m.done, m.total)
+	}
+}
+
+// room keeps a fraction of a disk and of its inodes free.
+type room struct {
+	dir     string
+	minFree float64
+
+	mu     sync.Mutex
+	credit int64 // the bytes that may be written before the next look at the disk
+}
+
+// reserve fails with volumes.Full unless the disk has room for more bytes.
+func (r *room) reserve(bytes int64) error {
+	const checkBytes = 4 << 20
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if bytes <= r.credit {
+		r.credit -= bytes
+		return nil
+	}
+	space, err := diskspace.Of(r.dir)
+	if err != nil {
+		return err
+	}
+	spare := int64(space.FreeBytes) - int64(r.minFree*float64(space.Bytes)) - bytes
+	if space.Bytes > 0 && spare < 0 || space.Free() < r.minFree {
+		return fail(volumes.Full, "less than %.0f%% of the agent's disk would stay free: make room on it", 100*r.minFree)
+	}
+	r.credit = min(max(spare, 0), checkBytes)
+	return nil
+}

@@ -1,0 +1,256 @@
+package snapshot
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"mezzo/api/volumes"
+)
+
+// Source is a directory, and the repository for its snapshots.
+type Source struct {
+	Dir        string
+	Repository Repository
+	// StateDir keeps a listing of Dir between calls. Only root may enter it. It takes about 150 bytes for each file, and
+	// 256 KiB for each GiB, twice.
+	StateDir string
+}
+
+// TakeOptions say how Take deals with the tasks that write.
+type TakeOptions struct {
+	// Consistency is that of the result. For Stopped, the caller makes sure that no task writes.
+	Consistency volumes.Consistency
+	// Point names the point in time. A later snapshot with the same Point hides an earlier one, and Prune deletes both.
+	Point string
+	// ReadBack compares each upload with what the repository then has.
+	ReadBack bool
+	// MinFree is the fraction of the disks of StateDir and ScratchDir that must stay free.
+	MinFree  float64
+	Progress Progress
+
+	// Freeze stops all writers. Take calls it at most once, for Frozen, and always calls thaw afterwards. If thaw fails, the
+	// writers may have run, and Take fails. Without Freeze, Frozen is the same as Stopped.
+	Freeze func(ctx context.Context) (thaw func() error, err error)
+	// MaxPause limits the time from the call of Freeze to that of thaw. 0 is no limit.
+	MaxPause time.Duration
+	// Prepare runs after most of the data is uploaded, shortly before Freeze. It may be nil.
+	Prepare func(ctx context.Context) error
+	// ScratchDir keeps what has changed during the call, until it is uploaded. Only root may enter it. Files can be cloned
+	// only if it is on the same mount as the sources. After a crash, the caller or the next Take empties it.
+	ScratchDir string
+	// MaxScratchBytes limits what Take writes to ScratchDir. 0 is no limit.
+	MaxScratchBytes int64
+}
+
+// volume is the state of a Take for one Source.
+type volume struct {
+	Source
+	to        *uploader
+	statePath string
+	room      *room       // of StateDir
+	listing   *listing    // of the last pass; may be nil before the first
+	scratch   *scratchDir // nil unless the writers will be frozen
+	meter     *meter
+}
+
+// Take makes a snapshot of each source, and creates the repositories that don't exist. The snapshots are one point in
+// time, unless they are Live. After an error, some of them may exist.
+func Take(ctx context.Context, sources []Source, o TakeOptions) ([]volumes.Snapshot, error) {
+	if o.Consistency != volumes.Frozen && o.Consistency != volumes.Live && o.Consistency != volumes.Stopped {
+		return nil, fmt.Errorf("the consistency %q is unknown", o.Consistency)
+	}
+	t := taking{TakeOptions: o, meter: &meter{report: o.Progress}}
+	t.meter.begin("opening the repository", 0)
+	defer t.close(ctx)
+	if err := t.open(ctx, sources); err != nil {
+		return nil, err
+	}
+	if err := t.read(ctx); err != nil {
+		return nil, err
+	}
+	t.meter.begin("saving the snapshot", 0)
+	var all []volumes.Snapshot
+	for _, v := range t.volumes {
+		s, err := t.commit(ctx, v)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, s)
+	}
+	return all, nil
+}
+
+// taking is the state of a Take.
+type taking struct {
+	TakeOptions
+	meter   *meter
+	scratch *scratchDir // nil unless the writers will be frozen
+	volumes []*volume
+	time    time.Time // which the snapshots show
+	pause   time.Duration
+}
+
+func (t *taking) open(ctx context.Context, sources []Source) (err error) {
+	if t.Consistency == volumes.Frozen && t.Freeze != nil {
+		if t.scratch, err = openScratch(t.TakeOptions); err != nil {
+			return err
+		}
+	}
+	for _, source := range sources {
+		v := &volume{Source: source, room: &room{dir: source.StateDir, minFree: t.MinFree}, scratch: t.scratch, meter: t.meter}
+		if v.to, err = newUploader(ctx, source.Repository, t.ReadBack); err != nil {
+			return err
+		}
+		t.volumes = append(t.volumes, v)
+		if v.statePath, err = statePath(source.StateDir, v.to.session); err != nil {
+			return err
+		}
+		v.listing = loadListing(v.statePath)
+	}
+	return nil
+}
+
+func (t *taking) close(ctx context.Context) {
+	for _, v := range t.volumes {
+		v.listing.close()
+		v.to.close(ctx)
+	}
+	if t.scratch != nil {
+		t.scratch.close()
+	}
+}
+
+// scan runs a pass over all volumes, and returns how long it took.
+func (t *taking) scan(ctx context.Context, kind passKind) (time.Duration, error) {
+	start := time.Now()
+	for _, v := range t.volumes {
+		if err := v.scan(ctx, kind); err != nil {
+			return 0, err
+		}
+	}
+	return time.Since(start), nil
+}
+
+func (t *taking) prepare(ctx context.Context) error {
+	if t.Prepare == nil || t.Consistency != volumes.Frozen {
+		return nil
+	}
+	return t.Prepare(ctx)
+}
+
+// read gives each volume its final listing, and uploads all chunks of it.
+func (t *taking) read(ctx context.Context) error {
+	t.meter.begin("uploading", 0)
+	if t.scratch == nil {
+		if err := t.prepare(ctx); err != nil {
+			return err
+		}
+		kind := stopped
+		if t.Consistency == volumes.Live {
+			kind = uploading
+		}
+		t.time = time.Now()
+		_, err := t.scan(ctx, kind)
+		return err
+	}
+	if err := t.approach(ctx); err != nil {
+		return err
+	}
+	if err := t.freeze(ctx); err != nil {
+		return err
+	}
+	t.meter.begin("uploading the rest", 0)
+	for _, v := range t.volumes {
+		if err := v.upload(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// approach does all that is possible while the tasks run. Each pass handles what has changed during the one before, so
+// the passes get shorter, and the frozen one is the shortest.
+func (t *taking) approach(ctx context.Context) error {
+	const maxPasses, short = 4, 50 * time.Millisecond
+	took, err := t.scan(ctx, uploading)
+	if err == nil && took > time.Minute {
+		took, err = t.scan(ctx, uploading)
+	}
+	if err != nil {
+		return err
+	}
+	for _, v := range t.volumes {
+		// A full or unreachable repository shows before the pause. If the pause fails, the next Take has a head start.
+		if err := v.to.contents.Flush(ctx); err != nil {
+			return plain(err)
+		}
+		v.listing.save(v.statePath)
+	}
+	if err := t.prepare(ctx); err != nil {
+		return err
+	}
+	t.meter.begin("preparing the pause", 0)
+	for range maxPasses {
+		before := took
+		if took, err = t.scan(ctx, spooling); err != nil || took < short || took > before*3/4 {
+			break
+		}
+	}
+	return err
+}
+
+// freeze runs the frozen pass. It thaws in time even if the pass hangs in a system call.
+func (t *taking) freeze(ctx context.Context) error {
+	t.meter.begin("frozen", 0)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if t.MaxPause > 0 {
+		tooLong := fail(volumes.LongPause, "the service would have paused for more than %v: allow a longer pause, or use a file "+
+			"system with reflinks, such as XFS or btrfs", t.MaxPause)
+		ctx, cancel = context.WithTimeoutCause(ctx, t.MaxPause, tooLong)
+		defer cancel()
+	}
+	start := time.Now()
+	thaw, err := t.Freeze(ctx)
+	if err != nil && ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	t.time = time.Now()
+	var scanErr error
+	scanned := make(chan struct{})
+	go func() {
+		defer close(scanned)
+		_, scanErr = t.scan(ctx, frozen)
+	}()
+	select {
+	case <-scanned:
+	case <-ctx.Done():
+		err = context.Cause(ctx)
+	}
+	thawErr := thaw()
+	t.pause = time.Since(start)
+	<-scanned
+	if err != nil {
+		return errors.Join(err, thawErr)
+	}
+	return errors.Join(thawErr, scanErr)
+}
+
+// commit writes a volume's directories and its manifest.
+func (t *taking) commit(ctx context.Context, v *volume) (volumes.Snapshot, error) {
+	root, totals, err := v.to.putTree(ctx, v.listing)
+	if err != nil {
+		return volumes.Snapshot{}, err
+	}
+	totals.Point, totals.Time, totals.Pause = t.Point, t.time.UTC().Round(0), t.pause
+	s, err := v.to.putManifest(ctx, root, totals, t.Consistency == volumes.Live)
+	if err == nil {
+		v.listing.save(v.statePath)
+	}
+	return s, err
+}

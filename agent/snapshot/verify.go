@@ -1,0 +1,155 @@
+package snapshot
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/kopia/kopia/repo/blob"
+	"github.com/kopia/kopia/repo/content"
+	"github.com/kopia/kopia/repo/manifest"
+	"golang.org/x/sys/unix"
+
+	"mezzo/api/volumes"
+)
+
+// Verify reads a whole snapshot, and checks it. If it finds damage, it checks the whole repository, and marks each
+// damaged chunk. The next Take uploads those again, which also heals the earlier snapshots that have them.
+func Verify(ctx context.Context, r Repository, id string, progress Progress) (volumes.Snapshot, error) {
+	s, err := openToRead(ctx, r)
+	if err != nil {
+		return volumes.Snapshot{}, err
+	}
+	defer s.close(ctx)
+	m := &meter{report: progress}
+	found, err := s.find(ctx, id)
+	if err == nil {
+		m.begin("verifying", found.Bytes)
+		err = s.verify(ctx, found, m)
+	}
+	if isDamage(err) {
+		m.begin("looking for more damage", 0)
+		err = errors.Join(err, s.markDamage(ctx, func(blob.ID) bool { return true }))
+	}
+	if err != nil {
+		return volumes.Snapshot{}, err
+	}
+	return found.Snapshot, nil
+}
+
+func (s *session) verify(ctx context.Context, snapshot stored, m *meter) error {
+	all, err := s.keysWhere(ctx, func(content.Info) bool { return true })
+	if err != nil {
+		return err
+	}
+	checked := make([]bool, len(all))
+	r := reader{session: s}
+	return runPipeline(ctx, func(p *pipeline) error {
+		return r.readTree(p.ctx, snapshot.root.ObjectID, func(file *record) error {
+			if file.Type() != unix.S_IFREG {
+				return nil
+			}
+			pieces, err := r.contentOf(p.ctx, file)
+			if err != nil {
+				return err
+			}
+			pieces = slices.DeleteFunc(pieces, func(one piece) bool {
+				i, ok := all.find(one.key)
+				repeated := ok && checked[i]
+				if repeated {
+					m.add(int64(one.length))
+				} else if ok {
+					checked[i] = true
+				}
+				return repeated
+			})
+			j := new(job)
+			for some := range slices.Chunk(pieces, 64) {
+				p.run(j, func(*scratch) error {
+					for _, one := range some {
+						if _, err := r.piece(p.ctx, one); err != nil {
+							return err
+						}
+						m.add(int64(one.length))
+					}
+					return nil
+				})
+			}
+			return p.err()
+		})
+	})
+}
+
+// chunksIn returns some chunks in the order in which they lie in their packs.
+func (s *session) chunksIn(ctx context.Context, wanted func(content.Info) bool) (map[blob.ID][]placed, error) {
+	packs := map[blob.ID][]placed{}
+	err := s.each(ctx, func(info content.Info) error {
+		if wanted(info) {
+			packs[info.PackBlobID] = append(packs[info.PackBlobID], placed{keyOf(info.ContentID), info.PackOffset})
+		}
+		return nil
+	})
+	for _, chunks := range packs {
+		slices.SortFunc(chunks, func(a, b placed) int { return cmp.Compare(a.offset, b.offset) })
+	}
+	return packs, err
+}
+
+type placed struct {
+	key    key
+	offset uint32 // in its pack
+}
+
+// markDamage reads the chunks of some packs, and marks the damaged ones as deleted. A reader still tries such a chunk, and
+// Prune keeps it while a snapshot has it. So a false alarm costs one upload, and the call needs no claim.
+//
+// It skips packs that are missing, because each Take notices that itself.
+func (s *session) markDamage(ctx context.Context, inPack func(blob.ID) bool) error {
+	packs, err := s.chunksIn(ctx, func(info content.Info) bool {
+		_, exists := s.guard.packs[info.PackBlobID]
+		return exists && !info.Deleted && info.ContentID.Prefix() != manifest.ContentPrefix && inPack(info.PackBlobID)
+	})
+	var mu sync.Mutex
+	var damaged []key
+	if err == nil {
+		err = runPipeline(ctx, func(p *pipeline) error {
+			for _, chunks := range packs {
+				p.run(new(job), func(*scratch) error {
+					for _, c := range chunks {
+						if _, err := s.get(p.ctx, c.key.id()); isDamage(err) {
+							mu.Lock()
+							damaged = append(damaged, c.key)
+							mu.Unlock()
+						} else if err != nil {
+							return err
+						}
+					}
+					return nil
+				})
+			}
+			return nil
+		})
+	}
+	if err := errors.Join(s.markDeleted(ctx, damaged), err); err != nil {
+		return fmt.Errorf("the damage could not be recorded, so verify the next snapshot too: %w", err)
+	}
+	return nil
+}
+
+// markDeleted marks chunks as deleted in the index.
+func (s *session) markDeleted(ctx context.Context, chunks []key) error {
+	for some := range slices.Chunk(chunks, flushEvery) {
+		for _, k := range some {
+			if err := s.contents.DeleteContent(ctx, k.id()); err != nil && !errors.Is(err, content.ErrContentNotFound) {
+				return plain(err)
+			}
+		}
+		if err := s.contents.Flush(ctx); err != nil {
+			return plain(err)
+		}
+	}
+	return nil
+}
