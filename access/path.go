@@ -137,6 +137,7 @@ var AgentPaths = map[string]Path{
 	"/task/terminal":  {Area: Write}, // authorized like a session with input; see AgentCall
 
 	"/volumes/archive": {Area: Write},  // the handler checks VolumeArchive
+	"/volumes/steps":   {Area: Public}, // the handler asks for a master's certificate
 	"/repositories":    {Area: Public}, // the handler requires a ticket from the masters
 
 	"/debug":            DebugPath,

@@ -34,6 +34,7 @@ import (
 	"mezzo/agent/httpapi"
 	"mezzo/agent/masterlink"
 	"mezzo/agent/sandbox"
+	"mezzo/agent/steps"
 	"mezzo/api/bounds"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
@@ -69,6 +70,8 @@ type Containers interface {
 	Usage(ctx context.Context, id ids.ContainerID) (isolator.Usage, error)
 	// User returns the user that a container was launched as.
 	User(ctx context.Context, id ids.ContainerID) (string, error)
+	// PID returns the ID of a running container's first process.
+	PID(ctx context.Context, id ids.ContainerID) (uint32, error)
 	// Network returns the network namespace of a container, or nil if it has joined none. It does no I/O.
 	Network(id ids.ContainerID) *tasknet.Namespace
 	// SweepNetworks releases the addresses that CNI plugins hold for removed containers, until ctx ends.
@@ -298,6 +301,7 @@ func (a *Agent) assemble(ctx context.Context, d Deps) error {
 		WorkDir: a.cfg.WorkDir, Endpoint: endpoint, Flags: d.Flags, Version: d.Version, Images: d.Images, Projects: d.Projects,
 		Network: d.Network, Debug: d.Debug, History: a.loop.records.archive.Find, Blobs: blobServer(a.loop.disk, d, apiGuard),
 		ViewOf: a.loop.viewOf, FindTokens: a.cfg.Guard.Login.Executors, Metrics: d.Metrics, ImportHeadroom: a.cfg.GCDiskHeadroom,
+		Steps: a.loop.steps, Gate: &a.loop.containers.gate, HasCertificate: d.Identity != nil,
 		AwaitVolume: func(ctx context.Context, dir string) error { return a.loop.volumes.await(ctx, dir, func(string) {}) },
 	})
 	return nil
@@ -359,12 +363,13 @@ func (a *Agent) initLoopParts(d Deps) error {
 		inside: newInsideListener(a.waiting), clusterRange: d.ClusterRange,
 	}
 	l.containers.anonymous = anonymous.New(anonymous.Config{WorkDir: cfg.WorkDir, Log: a.log, Gone: l.containers.isGone})
+	l.steps = steps.New(steps.Config{WorkDir: cfg.WorkDir, Log: a.log, Host: stepHost{l}, Gate: &l.containers.gate, Cgroups: d.Workers})
 	l.routes = newRouter(l, d)
 	l.containers.announce = l.routes.announce
 	l.usage = &usageMeter{
 		inbox: l.inbox, log: a.log, interval: cfg.UsageInterval, daemon: d.Containers, containers: l.containers, master: l.master,
 		onFinalUsage: l.records.setFinalUsage, step: l.step, groups: make(map[ids.ContainerID]*isolator.Usage), oversub: newOversubscription(cfg),
-		disk: l.disk.guard.Status,
+		disk: l.disk.guard.Status, steps: l.steps,
 	}
 	// This can only be set now, because l.containers and l.usage refer to each other.
 	l.containers.onExit = l.usage.reportFinal
@@ -378,7 +383,10 @@ func (a *Agent) initLoopParts(d Deps) error {
 	}
 	l.checks = &checks{
 		inbox: l.inbox, log: a.log, daemon: d.Containers, containerd: d.Containerd, step: l.step, slots: lanes.New(maxConcurrentProbes),
-		clusterRange: d.ClusterRange, stoppedSince: l.disk.guard.StoppedSince,
+		clusterRange: d.ClusterRange,
+		stoppedSince: func(id ids.ContainerID, t time.Time) bool {
+			return l.disk.guard.StoppedSince(id, t) || l.steps.PausedSince(id, t)
+		},
 	}
 	return nil
 }
@@ -466,6 +474,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	a.loop.sandboxes.emptyTrash(a.loop.core.View())
 	a.loop.workers.Go(func() { a.loop.disk.guard.Run(a.loop.ctx) })
 	a.loop.workers.Go(func() { a.loop.containers.anonymous.Run(a.loop.ctx) })
+	a.loop.workers.Go(func() { a.loop.steps.Run(a.loop.ctx) })
 	a.loop.conditions.watch(a.vitals)
 	a.loop.usage.pool.watch(a.loop.usage.sample)
 	if a.images != nil {

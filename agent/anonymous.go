@@ -21,6 +21,7 @@ type keptVolumes struct {
 	*containers
 	launch core.Launch
 	slot   *launchSlot
+	passed *passage
 }
 
 // Prepare implements containerizer.VolumeKeeper.
@@ -29,6 +30,9 @@ func (k keptVolumes) Prepare(ctx context.Context, target string) (source string,
 	name := spec.AnonymousName(p.AnonymousPrefix, target)
 	source = launch.NamedPath(p.NamedDir, name)
 	req := anonymous.Request{Dir: filepath.Dir(source), Target: target}
+	if err := k.passed.enter(ctx, req.Dir); err != nil {
+		return "", err
+	}
 	req.Waiting = func() { k.reportProgress(id, "Waiting until an earlier task has stopped using the volume "+name) }
 	req.Create = func() error {
 		if err := k.ensureNamed(p, name); err != nil {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"mezzo/agent/anonymous"
+	"mezzo/agent/copies"
 	"mezzo/agent/core"
 	"mezzo/agent/fetch"
 	"mezzo/agent/sandbox"
@@ -54,6 +55,7 @@ type containers struct {
 	disk      *diskWatch
 	volumes   *volumes
 	anonymous *anonymous.Keeper // has the anonymous volumes of replicas
+	gate      copies.Gate       // holds launches back while a step has one of their volumes
 	inside    *insideListener   // has a socket for each custom executor with a network of its own
 
 	clusterRange func() netip.Prefix                      // see Deps
@@ -172,13 +174,18 @@ func (s *containers) start(ctx context.Context, e core.Launch) (containerizer.La
 			return containerizer.Launched{}, err
 		}
 	}
+	passed := &passage{gate: &s.gate}
+	defer passed.leave()
+	if err := passed.enter(ctx, gateKeys(e)...); err != nil {
+		return containerizer.Launched{}, err
+	}
 	for _, name := range p.NamedVolumes {
 		if err := s.ensureNamed(&p, name); err != nil {
 			return containerizer.Launched{}, err
 		}
 	}
 	if p.AnonymousPrefix != "" {
-		p.Spec.Keeper = keptVolumes{s, e, slot}
+		p.Spec.Keeper = keptVolumes{s, e, slot, passed}
 	}
 	ctx, done, err := s.disk.admit(ctx, e)
 	if err != nil {

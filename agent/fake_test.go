@@ -186,6 +186,8 @@ func (f *fakeContainers) LayerDir(_ context.Context, id ids.ContainerID) (string
 	return f.layerDir, err
 }
 
+func (*fakeContainers) PID(context.Context, ids.ContainerID) (uint32, error) { return 0, errs.NotFound }
+
 func (*fakeContainers) FollowNameService(context.Context) {}
 
 func (f *fakeContainers) Usage(_ context.Context, id ids.ContainerID) (isolator.Usage, error) {

@@ -10,6 +10,7 @@ import (
 
 	"mezzo/agent/core"
 	"mezzo/agent/eviction"
+	"mezzo/agent/steps"
 	"mezzo/agent/task"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
@@ -29,6 +30,8 @@ type Protection struct {
 	// Disks are those on which the agent slows borrowers while other tasks wait. It needs Pool and IOCapper for that.
 	Disks    []disks.Disk
 	IOCapper IOCapper
+	// Workers creates the cgroups, in Pool, of the processes that work on volumes.
+	Workers steps.Cgroups
 }
 
 // Pool is the cgroup that holds all containers of an agent. *cgroups2.Isolator implements it, and describes the methods.
@@ -51,6 +54,7 @@ type poolGuard struct {
 	pool       Pool
 	policy     *eviction.Policy
 	containers *containers
+	steps      *steps.Runner
 	step       func(core.Event)
 
 	before     samples // the previous round
@@ -92,7 +96,7 @@ func newPoolGuard(ctx context.Context, l *loop, d Deps, offered []*v1.Resource) 
 		l.log.Warn("can't protect the memory of tasks and daemons from other programs", "err", err)
 	}
 	return &poolGuard{
-		inbox: l.inbox, log: l.log, pool: d.Pool, policy: eviction.NewPolicy(caps), containers: l.containers, step: l.step,
+		inbox: l.inbox, log: l.log, pool: d.Pool, policy: eviction.NewPolicy(caps), containers: l.containers, steps: l.steps, step: l.step,
 	}, nil
 }
 
@@ -142,6 +146,9 @@ func (g *poolGuard) add(s samples) {
 			members[id] = append(members[id], id)
 		}
 	}
+	for _, id := range g.steps.Workers() {
+		members[id] = []ids.ContainerID{id}
+	}
 	var reclaims []eviction.Decision
 	for _, d := range g.policy.Add(g.describe(s, members)) {
 		if d.ReclaimBytes > 0 {
@@ -184,7 +191,9 @@ func (g *poolGuard) describe(s samples, members map[ids.ContainerID][]ids.Contai
 			t.Stalls = memStalls(g.before.containers[id], u)
 		}
 		for _, member := range members[id] {
-			if g.containers.all[member].Service {
+			if c := g.containers.all[member]; c == nil { // a step's worker, which can be repeated
+				t.Class = eviction.Revocable
+			} else if c.Service {
 				t.Class = eviction.Service
 			}
 		}
@@ -214,6 +223,10 @@ func (g *poolGuard) evict(containers []ids.ContainerID, revocable bool, why stri
 		end = preempted(why)
 	}
 	for _, id := range containers {
+		if g.containers.all[id] == nil {
+			g.steps.Evict(id)
+			continue
+		}
 		g.log.Warn("task evicted", "container_id", id, "task", g.containers.all[id].name(id), "why", why)
 		g.step(core.Evict{Container: id, End: end})
 		// The core's own signal waits for a write to the disk, which is slow on a machine that thrashes. The core also sends

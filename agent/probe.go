@@ -151,13 +151,20 @@ func (c *checks) networkOf(e core.Probe) string {
 func (c *checks) run(
 	ctx context.Context, e core.Probe, command *v1.CommandInfo, timeout time.Duration,
 ) (code int, output string, err error) {
+	return c.exec(ctx, e.Container, containerizer.ExecSpec{
+		Shell: command.GetShell(), Value: command.GetValue(), Args: command.GetArguments(),
+		Env: launch.Environment(command), User: command.GetUser(), Grant: e.Grant,
+	}, timeout)
+}
+
+// exec is like run for any command, such as the hook of a snapshot.
+func (c *checks) exec(
+	ctx context.Context, id ids.ContainerID, command containerizer.ExecSpec, timeout time.Duration,
+) (code int, output string, err error) {
 	var out tailBuffer
 	starting, cancel := context.WithTimeout(ctx, probeStartTimeout)
 	defer cancel()
-	p, err := c.daemon.Exec(starting, e.Container, containerizer.ExecSpec{
-		Shell: command.GetShell(), Value: command.GetValue(), Args: command.GetArguments(),
-		Env: launch.Environment(command), User: command.GetUser(), Grant: e.Grant,
-	}, containerizer.Streams{Stdout: &out, Stderr: &out})
+	p, err := c.daemon.Exec(starting, id, command, containerizer.Streams{Stdout: &out, Stderr: &out})
 	// A missing program, or a user that is unknown or forbidden, is a fault of the task.
 	_, badCommand := errors.AsType[*containerizer.CommandError](err)
 	if badCommand || errors.Is(err, errs.Invalid) || errors.Is(err, errs.Forbidden) {
@@ -168,7 +175,7 @@ func (c *checks) run(
 	}
 	defer func() {
 		if err := p.Close(context.WithoutCancel(ctx)); err != nil {
-			c.log.Warn("can't end the command of a check", "container_id", e.Container, "err", err)
+			c.log.Warn("can't end the command of a check or a hook", "container_id", id, "err", err)
 		}
 	}()
 	running, stop := context.WithTimeout(ctx, timeout)

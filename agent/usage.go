@@ -12,6 +12,7 @@ import (
 	"mezzo/agent/core"
 	"mezzo/agent/diskguard"
 	"mezzo/agent/meter"
+	"mezzo/agent/steps"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/api/link"
@@ -33,6 +34,7 @@ type usageMeter struct {
 	onFinalUsage func(ids.ContainerID, *usage.ContainerUsage) // receives a task's final usage
 	step         func(core.Event)                             // gives an event, such as an eviction, to the core
 	disk         func() *diskguard.Status                     // returns the newest measurements of disk space
+	steps        *steps.Runner                                // has the workers, which are sampled like task groups
 
 	busy    bool                                // samples are being taken
 	reports pace                                // decides when the next report to the master is due
@@ -62,7 +64,7 @@ func (m *usageMeter) sample() {
 		return
 	}
 	m.busy = true
-	running, groups := []ids.ContainerID(nil), make(map[ids.ContainerID]bool)
+	running, groups := m.steps.Workers(), make(map[ids.ContainerID]bool)
 	for id, c := range m.containers.all {
 		if !c.running {
 			continue

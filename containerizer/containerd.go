@@ -364,7 +364,8 @@ func (e *containerdEngine) deleteTask(ctx context.Context, id ids.ContainerID) e
 // considers the container paused and refuses to delete it.
 func (e *containerdEngine) thaw(ctx context.Context, id ids.ContainerID) {
 	if spec, err := e.loadSpec(ctx, id); err == nil && spec.Linux != nil && spec.Linux.CgroupsPath != "" {
-		_ = freezer.At(spec.Linux.CgroupsPath).Set(false) // if that fails, the deletion fails again
+		c := freezer.At(spec.Linux.CgroupsPath)
+		_, _ = c.Set(false), c.Resume() // if that fails, the deletion fails again
 	}
 }
 

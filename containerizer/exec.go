@@ -126,9 +126,14 @@ func (c *Containerizer) exec(ctx context.Context, id ids.ContainerID, s *ExecSpe
 // awaitThaw waits while a container is frozen for a moment, and fails if it stays frozen. A new process would hang there.
 func awaitThaw(ctx context.Context, rec record) error {
 	const patience = 3 * time.Second
+	cgroup, err := freezer.Find(rec.id, rec.pid)
+	for err == nil && cgroup.Paused() { // a snapshot's pause has a limit of its own
+		if err := pause.For(ctx, retryMin); err != nil {
+			return err
+		}
+	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	cgroup, err := freezer.Find(rec.id, rec.pid)
 	for err == nil && cgroup.Frozen() {
 		if pause.For(ctx, retryMin) != nil {
 			return fmt.Errorf("the container is frozen; `mezzo describe` says how to release it: %w", errs.Conflict)

@@ -31,6 +31,17 @@ func (c *Containerizer) Usage(ctx context.Context, id ids.ContainerID) (isolator
 	return u, nil
 }
 
+// PID returns the ID of a container's first process.
+//
+// Errors: errs.NotFound unless the container's command has begun, and still runs.
+func (c *Containerizer) PID(ctx context.Context, id ids.ContainerID) (uint32, error) {
+	rec, err := c.engine.find(ctx, id)
+	if err == nil && rec.state != running {
+		err = fmt.Errorf("container %s does not run: %w", id, errs.NotFound)
+	}
+	return rec.pid, err
+}
+
 // LayerDir returns the directory that has a container's changes to the files of its image, or "" if it has no image.
 // The caller measures that directory, because containerd's own measurement fails for a path of more than 4,096 bytes.
 //

@@ -204,6 +204,15 @@ func (k *Keeper) acquire(ctx context.Context, id ids.ContainerID, dir string, wa
 	}
 }
 
+// Holder returns the container that has the volume in a directory. Until Finish, the Keeper may remove that volume.
+func (k *Keeper) Holder(volumeDir string) (id ids.ContainerID, held bool) {
+	dir, _ := filepath.Rel(k.path(), volumeDir) // after an error, no volume matches
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	id, held = k.holders[dir]
+	return id, held
+}
+
 // Starting takes the fingerprints of a container's new volumes. Call it when they have their first files and mount points,
 // just before the command starts.
 func (k *Keeper) Starting(ctx context.Context, id ids.ContainerID) error {

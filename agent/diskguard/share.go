@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"mezzo/agent/copies"
 	"mezzo/agent/sandbox"
 	"mezzo/agent/space"
 	"mezzo/api/errs"
@@ -110,7 +111,7 @@ func (v *idleVolumes) update(existing map[string]*idleVolume) map[string]*idleVo
 	return due
 }
 
-// watchIdleVolumes measures each named volume once after each use, until ctx ends. It takes at most a tenth of a CPU.
+// watchIdleVolumes measures each named volume and incoming copy once after each use, until ctx ends. It takes at most a tenth of a CPU.
 func (g *Guard) watchIdleVolumes(ctx context.Context) {
 	for cost := time.Duration(0); pause.For(ctx, max(min(g.cfg.Interval, 2*time.Second), 10*cost)) == nil; {
 		began := time.Now()
@@ -121,6 +122,7 @@ func (g *Guard) watchIdleVolumes(ctx context.Context) {
 			g.idle.mu.Unlock()
 		}
 		named, _ := sandbox.ListNamed(g.cfg.WorkDir) // the next round tries again
+		named = append(named, copies.ListIncoming(g.cfg.WorkDir)...)
 		existing := make(map[string]*idleVolume)
 		for _, n := range named {
 			if data, err := os.Lstat(n.Path); err == nil && n.Principal != "" && g.device.Has(n.Path) {
@@ -136,6 +138,23 @@ func (g *Guard) watchIdleVolumes(ctx context.Context) {
 		}
 		cost = time.Since(began)
 	}
+}
+
+// Remeasure makes the Guard measure the unused volume or the incoming copy in a directory again.
+func (g *Guard) Remeasure(dir string) { g.idle.forget([]string{dir}) }
+
+// MinFree returns the fraction of the disk that a snapshot or a restore of a principal must leave free.
+func (g *Guard) MinFree(principal string) float64 {
+	disk, err := diskspace.Of(g.cfg.WorkDir)
+	if err != nil || disk.Bytes == 0 || !g.cfg.Enforce {
+		return 0
+	}
+	status := g.Status()
+	var held *space.Use
+	if g.tenantOf(principal) != "" {
+		held = new(status.held[principal])
+	}
+	return float64(space.MinFree(space.Disk{Space: disk}, held)+status.ReleasedBytes) / float64(disk.Bytes)
 }
 
 // Launch is a container that is being created. The agent downloads its URIs and fills its volumes before it becomes a Target.

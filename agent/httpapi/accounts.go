@@ -34,6 +34,9 @@ var (
 // unknownContainers is the account of tokens whose container has ended, or is not known yet. No principal has that name.
 const unknownContainers = "(unknown containers)"
 
+// masters is the account of the masters' own requests, so that a flood of strangers delays none of them.
+const masters = "(masters)"
+
 // accounts holds what the callers of one Server use. It is safe for concurrent use.
 type accounts struct {
 	requests, logs, callMemory, watchers *ledger.Shared
@@ -88,6 +91,9 @@ func (s *Server) charged(next http.HandlerFunc) http.HandlerFunc {
 
 // findAccount returns the account of r's caller. A container uses the account of its framework's principal.
 func (s *Server) findAccount(r *http.Request) string {
+	if fromMaster(r) && r.Header.Get("Authorization") == "" { // otherwise the master calls for a user
+		return masters
+	}
 	c := guard.Caller(r.Context())
 	if c.Container != nil {
 		return s.accounts.principalOf(r.Context(), c.Container.ID, s.ViewOf)

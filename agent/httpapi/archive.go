@@ -24,6 +24,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/resources"
 	"mezzo/api/teams"
+	"mezzo/api/volumes"
 	"mezzo/containerizer/dockerrun"
 	"mezzo/internal/httpserve"
 	"mezzo/internal/liveness"
@@ -51,7 +52,7 @@ func (s archiveAPI) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer s.transfers.Delete(caller)
-	err := cmp.Or(resources.ValidateRole(v.Role), checkVolumeName(v))
+	err := cmp.Or(resources.ValidateRole(v.Role), checkVolumeName(v, imports))
 	if err == nil && imports {
 		err = s.importVolume(w, r, v)
 	} else if err == nil {
@@ -62,7 +63,10 @@ func (s archiveAPI) serve(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func checkVolumeName(v backup.Volume) error {
+func checkVolumeName(v backup.Volume, imports bool) error {
+	if !v.Persistent && !imports {
+		v.Name, _, _ = volumes.ParseAside(v.Name)
+	}
 	if !v.Persistent {
 		return dockerrun.CheckVolumeName(v.Name)
 	}
@@ -246,9 +250,18 @@ func (s archiveAPI) importVolume(w http.ResponseWriter, r *http.Request, v backu
 		}
 		minFree = max(minFree, others)
 	}
+	release := func() {}
 	err := sandbox.ImportNamed(s.WorkDir, owner, name, func(dir string) error {
-		return tarball.UnpackVolume(r.Context(), steadyBody{r, http.NewResponseController(w)}, dir, minFree)
+		if err := tarball.UnpackVolume(r.Context(), steadyBody{r, http.NewResponseController(w)}, dir, minFree); err != nil {
+			return err
+		}
+		held, err := s.holdVolume(r.Context(), owner, name) // only now, so that a slow upload delays no step
+		if err == nil {
+			release = held
+		}
+		return err
 	})
+	release()
 	if err == nil {
 		s.Guard.AuditChange(r, "imported "+describeVolume(v))
 	}

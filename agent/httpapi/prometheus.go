@@ -56,7 +56,12 @@ func (s *Server) prometheus(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	series := taskSeries(s.filterFor(r.Context(), snap), time.Now().Add(-minAge))
+	visible := s.filterFor(r.Context(), snap)
+	series := taskSeries(visible, time.Now().Add(-minAge))
+	if s.Steps != nil {
+		isHidden := func(one prom.Series) bool { return visible.hidesVolumesOf != nil && visible.hidesVolumesOf(one.Owner) }
+		series = append(series, slices.DeleteFunc(s.Steps.Metrics(), isHidden)...)
+	}
 	for name, value := range s.metricValues(snap) {
 		kind, help := describeMetric(name)
 		if converted, ok := prom.FromMesos(name, kind, help, value); ok {

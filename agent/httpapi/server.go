@@ -13,8 +13,10 @@ import (
 
 	"mezzo/access"
 	"mezzo/access/guard"
+	"mezzo/agent/copies"
 	"mezzo/agent/core"
 	"mezzo/agent/session"
+	"mezzo/agent/steps"
 	"mezzo/api/backup"
 	"mezzo/api/condition"
 	"mezzo/api/history"
@@ -23,6 +25,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/refusal"
 	"mezzo/api/repository"
+	"mezzo/api/volumes"
 	"mezzo/api/web"
 	"mezzo/internal/httpserve"
 	"mezzo/internal/lanes"
@@ -51,12 +54,17 @@ type Config struct {
 	Processes Processes    // starts sessions and opens terminals in containers
 	Guard     *guard.Guard // authenticates and authorizes callers
 
+	// HasCertificate is true if the agent can recognize the masters by their certificates.
+	HasCertificate bool
 	// FindTokens makes the server look for the token of an executor that sends none.
 	FindTokens bool
 	// Metrics returns further series for /metrics. It may be nil.
 	Metrics func(context.Context) []prom.Series
 	// ImportHeadroom is the fraction of the disk that the import of a volume must leave free.
 	ImportHeadroom float64
+	// Steps performs the masters' steps on volumes, and Gate keeps imports and removals apart from them. Both may be nil.
+	Steps *steps.Runner
+	Gate  *copies.Gate
 	// AwaitVolume waits until the agent has no work left on the volume in a directory. It fails if the volume's disk is missing.
 	AwaitVolume func(ctx context.Context, dir string) error
 
@@ -146,6 +154,7 @@ func (s *Server) routes() map[string]http.HandlerFunc {
 		web.TerminalPath:   tasks.taskTerminal,
 		"/debug":           s.debug,
 		backup.VolumePath:  archiveAPI{s}.serve,
+		volumes.StepsPath:  stepAPI{s}.serve,
 		"/health":          s.health,
 		"/help":            s.help,
 		"/logging/toggle":  s.Guard.LogLevel(s.LogLevel),

@@ -17,6 +17,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/teams"
+	"mezzo/api/volumes"
 	"mezzo/internal/tenantfs"
 )
 
@@ -76,11 +77,16 @@ func (s *Server) getVolumes(snap *Snapshot) (*agent.Response_GetVolumes, error) 
 
 // removeVolume removes a named volume, unless a task or an executor uses it.
 func (s *Server) removeVolume(ctx context.Context, c *agent.Call_RemoveVolume) error {
+	owner := workdir.Owner{Role: c.GetRole(), Principal: c.GetPrincipal()}
+	release, err := s.holdVolume(ctx, owner, c.GetName())
+	if err != nil {
+		return err
+	}
+	defer release()
 	snap, err := s.Snapshot(ctx)
 	if err != nil {
 		return err
 	}
-	owner := workdir.Owner{Role: c.GetRole(), Principal: c.GetPrincipal()}
 	if used := snap.namedInUse()[namedVolume{owner, c.GetName()}]; len(used) > 0 {
 		return fmt.Errorf("volume %q is used by %s: %w", c.GetName(), strings.Join(used, ", "), errs.Conflict)
 	}
@@ -88,6 +94,7 @@ func (s *Server) removeVolume(ctx context.Context, c *agent.Call_RemoveVolume) e
 	if err != nil {
 		return err
 	}
+	release()
 	s.Log.Info("volume removed", "volume", c.GetName(), "role", owner.Role, "principal", owner.Principal)
 	return deleteFiles()
 }
@@ -95,5 +102,6 @@ func (s *Server) removeVolume(ctx context.Context, c *agent.Call_RemoveVolume) e
 // allowVolumeChange reports whether the caller of r has the powers of the team's services that mount a volume. If not, it
 // writes the error response.
 func (s *Server) allowVolumeChange(w http.ResponseWriter, r *http.Request, principal, name string) bool {
+	name, _, _ = volumes.ParseAside(name) // a former copy can become the volume again
 	return s.Guard.AllowChange(w, r, access.Input{Team: teams.Of(principal), Kind: access.VolumeInput, Name: name})
 }

@@ -13,7 +13,6 @@ import (
 	"mezzo/agent/workdir"
 	"mezzo/api/backup"
 	"mezzo/api/errs"
-	"mezzo/internal/atomicfile"
 	"mezzo/internal/diskspace"
 	"mezzo/internal/pristine"
 	"mezzo/internal/tenantfs"
@@ -31,14 +30,10 @@ func ImportNamed(workDir string, o workdir.Owner, name string, fill func(dir str
 	if _, err := os.Lstat(path); err == nil {
 		return exists
 	}
-	root := workdir.NamedRoot(workDir)
-	if err := os.MkdirAll(filepath.Dir(root), dirMode); err != nil {
+	if err := MakeNamedRoot(workDir); err != nil {
 		return err
 	}
-	if err := os.Mkdir(root, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
-		return err
-	}
-	staging, err := os.MkdirTemp(root, trashPrefix)
+	staging, err := os.MkdirTemp(workdir.NamedRoot(workDir), trashPrefix)
 	if err != nil {
 		return err
 	}
@@ -58,10 +53,7 @@ func ImportNamed(workDir string, o workdir.Owner, name string, fill func(dir str
 	} else if err != nil {
 		return os.NewSyscallError("rename", err)
 	}
-	for dir := filepath.Dir(path); len(dir) >= len(filepath.Clean(workDir)) && dir != "/" && err == nil; dir = filepath.Dir(dir) {
-		err = atomicfile.SyncDir(dir) // all of them may be new
-	}
-	return err
+	return SyncUpTo(workDir, filepath.Dir(path))
 }
 
 // RoomForOthers returns the fraction of the disk that a principal's import must leave free. By the rule of package ledger, that is a

@@ -14,6 +14,7 @@ import (
 	"mezzo/agent/workdir"
 	"mezzo/api/errs"
 	"mezzo/api/ledger"
+	"mezzo/internal/atomicfile"
 	"mezzo/internal/tenantfs"
 )
 
@@ -49,6 +50,26 @@ func checkNamedShare(root, ownerDir string) error {
 	return namedLimit.Check(workdir.NamedOwner("@", filepath.Base(ownerDir)).Principal, held, int64(len(all)), 1)
 }
 
+// MakeNamedRoot creates workdir.NamedRoot, unless it exists.
+func MakeNamedRoot(workDir string) error {
+	root := workdir.NamedRoot(workDir)
+	if err := os.MkdirAll(filepath.Dir(root), dirMode); err != nil {
+		return err
+	}
+	if err := os.Mkdir(root, 0o700); !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return nil
+}
+
+// SyncUpTo makes the entries of dir durable, and those of the directories above it up to workDir, which may all be new.
+func SyncUpTo(workDir, dir string) (err error) {
+	for ; len(dir) >= len(filepath.Clean(workDir)) && dir != "/" && err == nil; dir = filepath.Dir(dir) {
+		err = atomicfile.SyncDir(dir)
+	}
+	return err
+}
+
 // EnsureNamed creates the directory of a named volume, unless it exists. ownerDir is its parent,
 // <NamedRoot>/@<role>/@<principal>. minFree is the fraction of the disk, from 0 to 1, that must be
 // free to create a volume.
@@ -60,10 +81,7 @@ func EnsureNamed(workDir, ownerDir, name string, minFree float64) error {
 		return nil
 	}
 	root := workdir.NamedRoot(workDir)
-	if err := os.MkdirAll(filepath.Dir(root), dirMode); err != nil {
-		return fmt.Errorf("make volume %q: %w", name, err)
-	}
-	if err := os.Mkdir(root, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+	if err := MakeNamedRoot(workDir); err != nil {
 		return fmt.Errorf("make volume %q: %w", name, err)
 	}
 	namedMu.Lock()

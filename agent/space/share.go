@@ -87,3 +87,13 @@ func IsNearlyShort(s diskspace.Space) bool {
 	unit := unitOf(Disk{Space: s})
 	return int64(s.FreeBytes) < shortUntil*unit.Bytes || int64(s.FreeInodes) < shortUntil*unit.Files
 }
+
+// MinFree returns the bytes that a tenant's snapshot or restore must leave free. held is as for MustStopLaunch. The work stops
+// before the disk is short, and well before the tenant has used up its share, so it never gets a task frozen.
+func MinFree(d Disk, held *Use) int64 {
+	unit := unitOf(d).Bytes
+	if held == nil {
+		return shortUntil * unit
+	}
+	return max(shortUntil*unit, min((shareBelow+1)*unit, (held.Bytes+int64(d.FreeBytes))/3))
+}

@@ -260,3 +260,14 @@ func TestTenantLeavesRoom(t *testing.T) {
 		w.expect(t, hog, Running)
 	}
 }
+
+// TestMinFree lets a step write as much as it may. That must neither make the disk short nor use up the tenant's share.
+func TestMinFree(t *testing.T) {
+	for _, held := range []int64{0, 2 * gib, 50 * gib} {
+		d := Disk{Space: diskspace.Space{Bytes: 100 * gib, FreeBytes: 6 * gib}}
+		unit, free := unitOf(d).Bytes, MinFree(d, &Use{Bytes: held})
+		if free >= 6*gib || free < shortUntil*unit || exceedsShare(held+6*gib-free, free, unit) {
+			t.Errorf("a tenant with %d bytes must leave %d", held, free)
+		}
+	}
+}

@@ -324,6 +324,7 @@ func (m *machine) newAgent(ctx context.Context, cfg agent.Config, d agentDeps) (
 	}
 	if limits != nil {
 		deps.Pool, deps.Protect = limits, m.protect
+		deps.Workers = limits
 		deps.Disks, deps.IOCapper = d.disks, limits
 	}
 	if d.joined != nil {

@@ -8,6 +8,7 @@
 // When invoked as mesos-master, mesos-agent, mesos-slave or mesos-local, it runs that
 // daemon directly. The same binary also serves as each container's logger process: the init function
 // of package containerizer/logger then takes over before main runs. In containers it runs as package internal/tasktool.
+// An agent starts it as package agent/steps/worker for each snapshot or restore.
 //
 // This package only wires the others together: it turns flags into the Config of each
 // component, creates the real dependencies, and cancels contexts on signals. Daemons log to
@@ -34,6 +35,8 @@ import (
 
 	"mezzo/access/authority"
 	"mezzo/access/socket"
+	"mezzo/agent/steps"
+	"mezzo/agent/steps/worker"
 	"mezzo/api/errs"
 	"mezzo/cli"
 	"mezzo/client/login"
@@ -80,6 +83,8 @@ func run(p process) int {
 		return newAgent(p, filepath.Base(p.args[0])).main(p.args[1:])
 	case tasktool.Name:
 		return tasktool.Main(p.args[1:], p.stdin, p.stdout, p.stderr)
+	case steps.WorkerName:
+		return worker.Main(p.stdin, p.stdout)
 	case "mesos-local":
 		return newLocal(p, "mesos-local").main(p.args[1:])
 	}

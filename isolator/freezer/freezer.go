@@ -17,6 +17,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 
 	"mezzo/api/errs"
@@ -79,10 +80,76 @@ func candidates(text string, id ids.ContainerID) []string {
 	return append(unified, legacy...)
 }
 
-// Set freezes or thaws the processes. A process stops once its current system call returns: see Stopped.
+// A cgroup can be frozen for two reasons at once, and is thawed when neither is left. Set freezes it until further notice,
+// which an attribute of the cgroup records for all processes. Pause freezes it for a moment, which only this process knows,
+// so the next agent's Set(false) ends a pause that a crash has left.
+const setAttribute = "trusted.mezzo.frozen"
+
+var (
+	mu     sync.Mutex // held while a cgroup is frozen or thawed
+	paused = map[Cgroup]bool{}
+)
+
+// Set freezes or thaws the processes, but does not end a Pause. A process stops once its current system call returns: see Stopped.
 //
 // Errors: fs.ErrNotExist if the container has ended, or the host has only cgroups v1.
 func (c Cgroup) Set(frozen bool) error {
+	mu.Lock()
+	defer mu.Unlock()
+	// These fail if the cgroup is gone, which the write reports, or if the agent is not root.
+	if frozen {
+		_ = syscall.Setxattr(string(c), setAttribute, []byte("1"), 0)
+	} else {
+		_ = syscall.Removexattr(string(c), setAttribute)
+	}
+	return c.write(frozen || paused[c])
+}
+
+func (c Cgroup) isSet() bool {
+	_, err := syscall.Getxattr(string(c), setAttribute, nil)
+	return err == nil
+}
+
+// Pause freezes the processes until Resume. Errors: as for Set.
+func (c Cgroup) Pause() error {
+	mu.Lock()
+	defer mu.Unlock()
+	err := c.write(true)
+	if err == nil {
+		paused[c] = true
+	}
+	return err
+}
+
+// Paused reports whether this process has called Pause, and not yet Resume.
+func (c Cgroup) Paused() bool {
+	mu.Lock()
+	defer mu.Unlock()
+	return paused[c]
+}
+
+// Resume ends a Pause, also that of another process. It thaws the processes unless Set has frozen them. Errors: as for Set.
+func (c Cgroup) Resume() error {
+	mu.Lock()
+	defer mu.Unlock()
+	delete(paused, c)
+	if c.isSet() {
+		return nil
+	}
+	err := c.write(false)
+	if c.isSet() { // by another process, just now
+		return c.write(true)
+	}
+	return err
+}
+
+// CanFreeze reports whether the cgroup exists, and has a freezer.
+func (c Cgroup) CanFreeze() bool {
+	_, err := os.Stat(filepath.Join(string(c), "cgroup.freeze"))
+	return err == nil
+}
+
+func (c Cgroup) write(frozen bool) error {
 	f, err := os.OpenFile(filepath.Join(string(c), "cgroup.freeze"), os.O_WRONLY, 0)
 	if err != nil {
 		return err

@@ -22,7 +22,7 @@ import (
 )
 
 // betweenMachines are the paths with which masters and agents enroll and share logins. They are no API for clients.
-var betweenMachines = []string{"/repositories", "/join", "/renew", "/trust", "/access/"}
+var betweenMachines = []string{"/repositories", "/volumes/steps", "/join", "/renew", "/trust", "/access/"}
 
 // onlyRefused are the operations whose success needs more than one process on the loopback interface.
 var onlyRefused = map[string]string{

@@ -1,0 +1,230 @@
+package copies
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"mezzo/agent/sandbox"
+	"mezzo/api/errs"
+	"mezzo/api/volumes"
+	"mezzo/internal/atomicfile"
+	"mezzo/internal/tenantfs"
+)
+
+// ErrOutdated is the error of an Install whose generation is too low.
+var ErrOutdated = errors.New("a later move or restore has replaced this one")
+
+// seen is the content of seenFile.
+type seen struct {
+	Generation int64 `json:"generation"`        // the highest of all Installs and Retires that have begun
+	Retired    int64 `json:"retired,omitempty"` // the highest of all Retires that have ended
+}
+
+func (v Volume) load() (current state, s seen, err error) {
+	current, err = stateOf(v.Dir)
+	if err == nil {
+		err = read(v.Path(seenFile), &s)
+	}
+	s.Generation = max(s.Generation, current.Generation)
+	return current, s, err
+}
+
+func (v Volume) save(s seen) error {
+	if _, err := v.MakeDir(""); err != nil {
+		return err
+	}
+	return write(v.Path(seenFile), s)
+}
+
+func (v Volume) asideDir(generation int64) string {
+	return filepath.Join(filepath.Dir(v.Dir), volumes.AsideName(v.Name(), generation))
+}
+
+// Installed reports whether the Install of this generation has been done.
+//
+// Errors: ErrOutdated.
+func (v Volume) Installed(generation int64) (bool, error) {
+	current, s, err := v.load()
+	switch {
+	case err != nil:
+		return false, err
+	case generation < s.Generation:
+		return false, fmt.Errorf("volume %q has reached generation %d, and this step has %d: %w", v.Name(), s.Generation, generation, ErrOutdated)
+	case current.Generation != generation:
+		return false, nil
+	}
+	return true, atomicfile.SyncDir(filepath.Dir(v.Dir)) // the earlier attempt may have ended just before that
+}
+
+// Install makes the incoming copy, or one that was set aside, the volume. It sets an existing copy aside.
+//
+// Errors: ErrOutdated; errs.NotFound; errs.Exhausted if the owner has too many volumes.
+func (v Volume) Install(in volumes.Install) error {
+	if done, err := v.Installed(in.Generation); done || err != nil {
+		return err
+	}
+	if done, err := v.finishExchange(in.Generation); done || err != nil {
+		return err
+	}
+	current, s, err := v.load()
+	if err != nil {
+		return err
+	}
+	source, err := v.sourceOf(in)
+	if err != nil {
+		return err
+	}
+	s.Generation = in.Generation
+	if err := errors.Join(v.save(s), tenantfs.RemoveAll(v.Path(Taken))); err != nil {
+		return err
+	}
+	labelPath := filepath.Join(source, labelFile)
+	if err := write(labelPath, label{Snapshot: in.Snapshot, Generation: in.Generation}); err != nil {
+		return err
+	}
+	if !current.exists {
+		return v.rename(source, v.Dir)
+	}
+	aside := v.asideDir(in.Generation)
+	if err := v.rename(source, aside); err != nil {
+		return err
+	}
+	if err := v.exchange(aside); err != nil {
+		// Recover must not finish this later, when a task may have the volume.
+		return errors.Join(err, v.rename(aside, source))
+	}
+	return atomicfile.SyncDir(filepath.Dir(v.Dir))
+}
+
+// sourceOf returns the directory of the copy to install.
+func (v Volume) sourceOf(in volumes.Install) (string, error) {
+	if in.Aside == "" {
+		s, err := stateOf(v.Path(Incoming))
+		if err == nil && s.Snapshot != in.Snapshot {
+			err = fmt.Errorf("this agent has no complete copy of snapshot %s for volume %q; try again: %w", in.Snapshot, v.Name(), errs.NotFound)
+		}
+		return v.Path(Incoming), err
+	}
+	_, generation, _ := volumes.ParseAside(in.Aside)
+	if generation >= in.Generation {
+		return "", fmt.Errorf("%s was set aside after this step was decided: %w", in.Aside, ErrOutdated)
+	}
+	s, err := stateOf(v.asideDir(generation))
+	if err == nil && !s.exists {
+		err = fmt.Errorf("this agent has no copy %s; `mezzo volumes` lists the copies: %w", in.Aside, errs.NotFound)
+	}
+	return v.asideDir(generation), err
+}
+
+// rename moves the directory of a copy to a place without data.
+func (v Volume) rename(from, to string) error {
+	switch s, err := stateOf(to); {
+	case err != nil:
+		return err
+	case s.exists:
+		return fmt.Errorf("%s is in the way; remove it with `mezzo volumes rm`: %w", filepath.Base(to), errs.Exists)
+	}
+	if ownerDir := filepath.Dir(v.Dir); filepath.Dir(to) == ownerDir {
+		if err := sandbox.DeleteNamed(v.workDir, to); err != nil { // what a failed launch has left
+			return err
+		}
+		// A volume that only changes its name must not fail at the limit of volumes.
+		if filepath.Dir(from) != ownerDir {
+			if err := sandbox.EnsureNamed(v.workDir, ownerDir, filepath.Base(to), 0 /* the data is on the disk already */); err != nil {
+				return err
+			}
+		}
+	}
+	if err := unix.Rename(from, to); err != nil { // unlike os.Rename, it replaces an empty directory
+		return &os.LinkError{Op: "rename", Old: from, New: to, Err: err}
+	}
+	return errors.Join(sandbox.SyncUpTo(v.workDir, filepath.Dir(to)), atomicfile.SyncDir(filepath.Dir(from)))
+}
+
+func (v Volume) exchange(other string) error {
+	return os.NewSyscallError("exchange the copies", unix.Renameat2(unix.AT_FDCWD, other, unix.AT_FDCWD, v.Dir, unix.RENAME_EXCHANGE))
+}
+
+// finishExchange completes the Install of a generation if a crash has interrupted it between its two renames.
+func (v Volume) finishExchange(generation int64) (done bool, err error) {
+	aside := v.asideDir(generation)
+	waiting, err := stateOf(aside)
+	if err != nil || waiting.Generation != generation {
+		return false, err
+	}
+	current, err := stateOf(v.Dir)
+	switch {
+	case err != nil || current.Generation >= generation:
+		return false, err
+	case !current.exists:
+		return true, v.rename(aside, v.Dir)
+	}
+	if err := v.exchange(aside); err != nil {
+		return false, err
+	}
+	return true, atomicfile.SyncDir(filepath.Dir(v.Dir))
+}
+
+// Recover completes an Install that a crash has interrupted. The agent calls it at its start, before any launch.
+func (v Volume) Recover() error {
+	_, s, err := v.load()
+	if err == nil && s.Generation > 0 {
+		_, err = v.finishExchange(s.Generation)
+	}
+	return err
+}
+
+// MustRetire reports whether Retire would set a copy aside.
+func (v Volume) MustRetire(generation int64) (bool, error) {
+	current, s, err := v.load()
+	// After an earlier Retire, a copy without a generation is a new volume with the same name.
+	return current.exists && current.Generation < generation && s.Retired < generation, err
+}
+
+// Retire sets the volume's copy aside if its generation is lower than this one, and refuses lower ones from now on.
+func (v Volume) Retire(generation int64) error {
+	must, err := v.MustRetire(generation)
+	if err != nil {
+		return err
+	}
+	if must {
+		if err := v.rename(v.Dir, v.asideDir(generation)); err != nil {
+			return err
+		}
+		_ = tenantfs.RemoveAll(v.Path(Taken)) // Sweep tries again
+	} else if err := ignoreMissing(atomicfile.SyncDir(filepath.Dir(v.Dir))); err != nil { // for an earlier attempt
+		return err
+	}
+	_, s, err := v.load()
+	if err != nil {
+		return err
+	}
+	return v.save(seen{Generation: max(s.Generation, generation), Retired: max(s.Retired, generation)})
+}
+
+// Aside describes the copy that the step of a generation has set aside. It returns nil if there is none.
+func (v Volume) Aside(ctx context.Context, generation int64) (*volumes.Aside, error) {
+	dir := v.asideDir(generation)
+	if s, err := stateOf(dir); err != nil || !s.exists {
+		return nil, err
+	}
+	var use tenantfs.Use
+	if err := tenantfs.Measure(ctx, dataOf(dir), &use); err != nil {
+		return nil, err
+	}
+	aside := &volumes.Aside{Name: filepath.Base(dir), Bytes: use.Bytes}
+	err := tenantfs.Walk(ctx, dataOf(dir), func(e *tenantfs.Entry) error {
+		// A task can set any time of modification, also one that JSON can't encode. It can't set this one.
+		if changed := time.Unix(e.Stat.Ctim.Unix()).UTC(); changed.After(aside.Written) {
+			aside.Written = changed
+		}
+		return nil
+	})
+	return aside, err
+}

@@ -1,0 +1,231 @@
+package copies
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"mezzo/agent/sandbox"
+	"mezzo/agent/workdir"
+	"mezzo/api/errs"
+	"mezzo/internal/atomicfile"
+	"mezzo/internal/tenantfs"
+)
+
+// Volume leads to the copies of one named volume, none of which need exist.
+type Volume struct {
+	workDir string
+	Dir     string // has the directory "data"; it is also the volume's key for the Gate
+}
+
+// Of returns a volume of an owner. The name must be valid.
+func Of(workDir string, o workdir.Owner, name string) Volume {
+	return Volume{workDir, filepath.Join(workdir.NamedVolumesDir(workDir, o), name)}
+}
+
+// stepsDir is in workdir.NamedRoot, so that a rename or a reflink can reach the volumes.
+const stepsDir = "steps"
+
+// All returns the volumes for which steps have left files.
+func All(workDir string) (all []Volume) {
+	root := workdir.NamedRoot(workDir)
+	found, _ := fs.Glob(os.DirFS(filepath.Join(root, stepsDir)), "@*/@*/*") // only a malformed pattern is an error
+	for _, dir := range found {
+		all = append(all, Volume{workDir, filepath.Join(root, dir)})
+	}
+	return all
+}
+
+// Name returns the volume's name.
+func (v Volume) Name() string { return filepath.Base(v.Dir) }
+
+// Data returns the directory with the volume's files.
+func (v Volume) Data() string { return dataOf(v.Dir) }
+
+func dataOf(copyDir string) string { return filepath.Join(copyDir, "data") }
+
+// Path returns the path of a file in the directory that only steps use.
+func (v Volume) Path(name string) string {
+	root := workdir.NamedRoot(v.workDir)
+	return filepath.Join(root, stepsDir, strings.TrimPrefix(v.Dir, root), name)
+}
+
+// The names for Path.
+const (
+	Incoming = "incoming"
+	Fetched  = "fetched"
+	Taken    = "taken"
+	Scratch  = "scratch"
+	seenFile = "seen.json"
+)
+
+// MakeDir creates a directory of Path, unless it exists, and returns its path.
+func (v Volume) MakeDir(name string) (string, error) {
+	dir := v.Path(name)
+	if _, err := os.Lstat(dir); err == nil {
+		return dir, nil
+	}
+	if err := sandbox.MakeNamedRoot(v.workDir); err != nil {
+		return "", err
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return "", err
+	}
+	return dir, sandbox.SyncUpTo(v.workDir, filepath.Dir(dir))
+}
+
+// Stat describes the directory with the volume's files.
+//
+// Errors: errs.NotFound.
+func (v Volume) Stat() (fs.FileInfo, error) {
+	info, err := os.Lstat(v.Data())
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("this agent has no data of volume %q; restore it, or start a service that uses it: %w", v.Name(), errs.NotFound)
+	}
+	return info, err
+}
+
+// label is the content of a copy's labelFile.
+type label struct {
+	Snapshot   string `json:"snapshot,omitempty"`
+	Generation int64  `json:"generation,omitempty"`
+}
+
+const labelFile = "copy.json"
+
+// state describes the directory of a copy.
+type state struct {
+	label
+	exists bool // it has data
+}
+
+func stateOf(copyDir string) (s state, err error) {
+	if _, err := os.Lstat(dataOf(copyDir)); err != nil {
+		return s, ignoreMissing(err)
+	}
+	s.exists = true
+	err = read(filepath.Join(copyDir, labelFile), &s.label)
+	return s, err
+}
+
+// read decodes a file into v. It leaves v alone if the file is missing.
+func read(path string, v any) error {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return ignoreMissing(err)
+	}
+	if err := json.Unmarshal(text, v); err != nil {
+		return fmt.Errorf("%s: %w: %w", path, err, errs.Corrupt)
+	}
+	return nil
+}
+
+func write(path string, v any) error {
+	text, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	return atomicfile.Write(path, text, 0o600)
+}
+
+func ignoreMissing(err error) error {
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+// HasIncoming reports whether the volume has a complete incoming copy.
+func (v Volume) HasIncoming() bool {
+	s, _ := stateOf(v.Path(Incoming)) // an unreadable copy is not complete
+	return s.Snapshot != ""
+}
+
+// markIncomplete makes sure that no Install accepts the incoming copy.
+func (v Volume) markIncomplete() error {
+	if err := os.Remove(filepath.Join(v.Path(Incoming), labelFile)); err != nil {
+		return ignoreMissing(err)
+	}
+	return atomicfile.SyncDir(v.Path(Incoming))
+}
+
+// Fill calls fetch to make the incoming copy equal to a snapshot. fetch creates or changes dir, and syncs it. It may keep
+// files in stateDir, which stay as long as dir does. The copy is complete only if fetch succeeds.
+func (v Volume) Fill(snapshot string, fetch func(dir, stateDir string) error) error {
+	incoming, err := v.MakeDir(Incoming)
+	if err != nil {
+		return err
+	}
+	if err := v.markIncomplete(); err != nil {
+		return err
+	}
+	if _, err := os.Lstat(dataOf(incoming)); err != nil {
+		if err := tenantfs.RemoveAll(v.Path(Fetched)); err != nil {
+			return err
+		}
+	}
+	stateDir, err := v.MakeDir(Fetched)
+	if err != nil {
+		return err
+	}
+	_ = os.Chtimes(incoming, time.Time{}, time.Now()) // for Sweep, which would otherwise only remove the copy earlier
+	if err := fetch(dataOf(incoming), stateDir); err != nil {
+		return err
+	}
+	return write(filepath.Join(incoming, labelFile), label{Snapshot: snapshot})
+}
+
+// Discard removes the incoming copy, if there is one.
+func (v Volume) Discard() error {
+	if err := v.markIncomplete(); err != nil {
+		return err
+	}
+	if err := tenantfs.RemoveAll(v.Path(Fetched)); err != nil {
+		return err
+	}
+	return tenantfs.RemoveAll(v.Path(Incoming))
+}
+
+// How long Sweep keeps what no step has touched.
+const (
+	KeepIncoming = 24 * time.Hour
+	keepSeen     = 30 * 24 * time.Hour // no step of a former leader is that late
+)
+
+// Sweep removes what crashed and abandoned steps have left.
+func (v Volume) Sweep(now time.Time) error {
+	isOlder := func(name string, age time.Duration) bool {
+		info, err := os.Lstat(v.Path(name))
+		return errors.Is(err, fs.ErrNotExist) || err == nil && now.Sub(info.ModTime()) > age
+	}
+	problems := []error{tenantfs.RemoveAll(v.Path(Scratch))}
+	if isOlder(Incoming, KeepIncoming) {
+		problems = append(problems, v.Discard())
+	}
+	if _, err := v.Stat(); errors.Is(err, errs.NotFound) {
+		problems = append(problems, tenantfs.RemoveAll(v.Path(Taken)))
+		if isOlder(seenFile, keepSeen) {
+			problems = append(problems, ignoreMissing(atomicfile.Remove(v.Path(seenFile))))
+		}
+	}
+	_ = os.Remove(v.Path("")) // only if it is empty
+	return errors.Join(problems...)
+}
+
+// ListIncoming returns the incoming copies of all volumes, whether they are complete or not.
+func ListIncoming(workDir string) (all []sandbox.NamedVolume) {
+	for _, v := range All(workDir) {
+		ownerDir := filepath.Dir(v.Dir)
+		owner := workdir.NamedOwner(filepath.Base(filepath.Dir(ownerDir)), filepath.Base(ownerDir))
+		path := dataOf(v.Path(Incoming))
+		if _, err := os.Lstat(path); err == nil {
+			all = append(all, sandbox.NamedVolume{Owner: owner, Name: v.Name(), Path: path})
+		}
+	}
+	return all
+}

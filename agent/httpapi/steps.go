@@ -1,0 +1,106 @@
+package httpapi
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"mezzo/access"
+	"mezzo/access/authority"
+	"mezzo/access/channel"
+	"mezzo/agent/steps"
+	"mezzo/agent/workdir"
+	"mezzo/api/errs"
+	"mezzo/api/teams"
+	"mezzo/api/volumes"
+	"mezzo/internal/httpserve"
+)
+
+// maxStepWait limits how long a PUT waits for its step.
+const maxStepWait = 25 * time.Second
+
+// stepAPI serves volumes.StepsPath.
+type stepAPI struct{ *Server }
+
+// fromMaster reports whether the connection of r has a master's certificate. A master's relay never shows that certificate.
+func fromMaster(r *http.Request) bool {
+	return channel.From(r.Context()).Machine.Kind == authority.Master
+}
+
+// allow reports whether the caller of r may order or cancel a step. If not, it writes the error response. An agent without
+// a certificate can't recognize a master, and asks for an admin instead, as any caller is in an open cluster.
+func (s stepAPI) allow(w http.ResponseWriter, r *http.Request) bool {
+	switch {
+	case fromMaster(r):
+		return true
+	case s.HasCertificate:
+		s.Guard.Forbid(w, r, "only a master of this cluster may do this; use `mezzo volumes`")
+		return false
+	}
+	return s.Guard.LoggedIn(w, r, access.Write) && s.Guard.Allow(w, r, access.Need{Action: access.Diagnose})
+}
+
+func (s stepAPI) serve(w http.ResponseWriter, r *http.Request) {
+	if !s.allow(w, r) {
+		return
+	}
+	_, id, _ := strings.Cut(r.URL.Path, volumes.StepsPath+"/")
+	var err error
+	switch {
+	case s.Steps == nil:
+		err = fmt.Errorf("this agent performs no steps: %w", errs.Unsupported)
+	case r.Method == http.MethodPut:
+		err = s.put(w, r, id)
+	case r.Method == http.MethodDelete:
+		_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // its expiry would cancel the request
+		if err = s.Steps.Delete(r.Context(), id); err == nil {
+			w.WriteHeader(http.StatusNoContent)
+		}
+	default:
+		w.Header().Set("Allow", "PUT, DELETE")
+		httpserve.Refuse(w, http.StatusMethodNotAllowed, "expecting PUT or DELETE, not %.20s", r.Method)
+	}
+	if err != nil {
+		s.fail(w, r, err)
+	}
+}
+
+func (s stepAPI) put(w http.ResponseWriter, r *http.Request, id string) error {
+	var wait time.Duration
+	if text := r.URL.Query().Get("wait"); text != "" {
+		var err error
+		if wait, err = time.ParseDuration(text); err != nil {
+			return fmt.Errorf("wait %.40q: want a duration such as 20s: %w", text, errs.Invalid)
+		}
+	}
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, steps.MaxOrderBytes))
+	if err != nil {
+		return fmt.Errorf("read the order: %w: %w", err, errs.Invalid)
+	}
+	var order volumes.Order
+	if json.Unmarshal(body, &order) != nil { // its error could quote a key
+		return fmt.Errorf("the body is not an order in JSON: %w", errs.Invalid)
+	}
+	if !fromMaster(r) && !s.Guard.Allow(w, r, access.VolumeArchive(order.Team, teams.Principal(order.Team))...) {
+		return nil
+	}
+	report, err := s.Steps.Put(r.Context(), id, order, min(wait, maxStepWait))
+	if err != nil {
+		return err
+	}
+	return httpserve.JSON(w, r, report)
+}
+
+// holdVolume keeps steps from replacing a named volume, or reading it as one point in time, until the caller calls release.
+func (c *Config) holdVolume(ctx context.Context, o workdir.Owner, name string) (release func(), err error) {
+	if c.Gate == nil {
+		return func() {}, nil
+	}
+	name, _, _ = strings.Cut(name, "@") // an Install may take a copy that was set aside
+	return c.Gate.Enter(ctx, filepath.Join(workdir.NamedVolumesDir(c.WorkDir, o), name))
+}

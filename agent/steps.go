@@ -1,0 +1,174 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"mezzo/agent/copies"
+	"mezzo/agent/core"
+	"mezzo/agent/launch"
+	"mezzo/agent/steps"
+	"mezzo/agent/task"
+	"mezzo/agent/workdir"
+	"mezzo/api/errs"
+	"mezzo/api/ids"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/containerizer"
+	"mezzo/isolator/freezer"
+)
+
+// stepHost implements steps.Host. Its methods are called from the steps' goroutines.
+type stepHost struct{ l *loop }
+
+func (h stepHost) view(ctx context.Context) (*core.View, error) {
+	return ask(ctx, h.l.inbox, h.l.core.View)
+}
+
+// Users implements steps.Host.
+func (h stepHost) Users(ctx context.Context, o workdir.Owner, of []copies.Volume) ([]steps.User, error) {
+	v, err := h.view(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var names []string
+	var holders []ids.ContainerID
+	for _, volume := range of {
+		names = append(names, volume.Name())
+		if id, held := h.l.containers.anonymous.Holder(volume.Dir); held {
+			holders = append(holders, id)
+		}
+	}
+	return usersOf(v, o, names, holders), nil
+}
+
+// usersOf returns the users of an owner's volumes. holders are the containers that have one of them as an anonymous volume.
+func usersOf(v *core.View, o workdir.Owner, names []string, holders []ids.ContainerID) (users []steps.User) {
+	hasOne := func(mounted []string) bool {
+		return slices.ContainsFunc(mounted, func(name string) bool { return slices.Contains(names, name) })
+	}
+	add := func(u steps.User, c *v1.ContainerInfo, anonymous []string) {
+		id := u.Containers[0]
+		u.Writes = hasOne(launch.WritableVolumes(c)) || hasOne(anonymous) || slices.Contains(holders, id)
+		if !u.Writes && !hasOne(launch.NamedVolumes(c)) {
+			return
+		}
+		holders = slices.DeleteFunc(holders, func(holder ids.ContainerID) bool { return holder == id })
+		for _, n := range v.Nested {
+			if !n.Ended && slices.Contains(u.Containers, n.Outermost) {
+				u.Containers = append(u.Containers, n.Container)
+			}
+		}
+		users = append(users, u)
+	}
+	for _, f := range v.Frameworks {
+		for _, t := range f.Tasks {
+			if !t.Custom && (t.Exists || t.State != task.Done) && workdir.OwnerOf(f.Info, t.Info.GetResources()) == o {
+				u := steps.User{
+					Name: "task " + t.Info.GetTaskId().GetValue(), Containers: []ids.ContainerID{t.Container},
+					Ended: t.State == task.Done, CPUMilli: t.Limits.CPURequestMilli,
+				}
+				add(u, t.Info.GetContainer(), t.Anonymous)
+			}
+		}
+		for _, x := range f.Executors {
+			if x.Exists && workdir.OwnerOf(f.Info, x.Info.GetResources()) == o {
+				u := steps.User{
+					Name: "executor " + x.Info.GetExecutorId().GetValue(), Containers: []ids.ContainerID{x.Container}, CPUMilli: x.Limits.CPURequestMilli,
+				}
+				for _, t := range f.Tasks {
+					if t.Parent == x.Container && t.Exists && !t.Custom {
+						u.Containers = append(u.Containers, t.Container)
+					}
+				}
+				add(u, x.Info.GetContainer(), nil)
+			}
+		}
+	}
+	for _, id := range holders { // The Keeper may still remove such a volume as unused.
+		users = append(users, steps.User{Name: "container " + string(id), Containers: []ids.ContainerID{id}, Writes: true, Ended: true})
+	}
+	return users
+}
+
+// Cgroup implements steps.Host.
+func (h stepHost) Cgroup(ctx context.Context, id ids.ContainerID) (freezer.Cgroup, error) {
+	ctx, cancel := context.WithTimeout(ctx, signalTimeout)
+	defer cancel()
+	pid, err := h.l.containers.daemon.PID(ctx, id)
+	if err != nil {
+		return "", err
+	}
+	c, err := freezer.Find(id, pid)
+	if err == nil {
+		return c, nil
+	}
+	if _, again := h.l.containers.daemon.PID(ctx, id); again != nil {
+		return "", again
+	}
+	// A container that runs must never count as ended.
+	return "", fmt.Errorf("this agent can't freeze a task, because it finds no cgroup for it (%s); try again, or stop the service "+
+		"for its snapshot: %w", errs.Text(err), errs.Unsupported)
+}
+
+// Enter implements steps.Host.
+func (h stepHost) Enter(ctx context.Context, principal, id string) (steps.Exec, error) {
+	v, err := h.view(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, f := range v.Frameworks {
+		for _, t := range f.Tasks {
+			runs := t.Exists && !t.Custom && (t.State == task.Running || t.State == task.Killing)
+			if !runs || f.Info.GetPrincipal() != principal || t.Info.GetTaskId().GetValue() != id {
+				continue
+			}
+			return func(ctx context.Context, argv []string, timeout time.Duration) (int, string, error) {
+				return h.l.checks.exec(ctx, t.Container, containerizer.ExecSpec{Value: argv[0], Args: argv, Grant: t.Grant}, timeout)
+			}, nil
+		}
+	}
+	return nil, fmt.Errorf("task %.200s: %w", id, errs.NotFound)
+}
+
+// MinFree implements steps.Host.
+func (h stepHost) MinFree(principal string) float64 {
+	return max(h.l.containers.minFree, h.l.disk.guard.MinFree(principal))
+}
+
+// Changed implements steps.Host.
+func (h stepHost) Changed(dir string) { h.l.disk.guard.Remeasure(dir) }
+
+// passage has the places that one launch has taken in the gate of the volumes. Only the launch's worker uses it.
+type passage struct {
+	gate   *copies.Gate
+	leaves []func()
+}
+
+// enter waits while a step has one of the keys.
+func (p *passage) enter(ctx context.Context, keys ...string) error {
+	if len(keys) == 0 {
+		return nil
+	}
+	leave, err := p.gate.Enter(ctx, keys...)
+	if err == nil {
+		p.leaves = append(p.leaves, leave)
+	}
+	return err
+}
+
+func (p *passage) leave() {
+	for _, leave := range p.leaves {
+		leave()
+	}
+}
+
+// gateKeys returns what a launch must enter, apart from its anonymous volumes.
+func gateKeys(e core.Launch) []string {
+	keys := namedVolumeDirs(e.Plan.NamedDir, e.Plan.NamedVolumes)
+	if e.Owner.Nested {
+		keys = append(keys, copies.NestedKey(e.Plan.Principal))
+	}
+	return keys
+}

@@ -1,0 +1,129 @@
+package steps
+
+import (
+	"context"
+	"slices"
+	"sync"
+)
+
+// class groups the steps that compete for the same workers. So no step waits for a worker behind a less urgent one.
+type class int
+
+const (
+	instant  class = iota // needs no worker
+	routine               // snapshots on a schedule, their verification and their removal
+	transfer              // the first pass of a restore or a move
+	final                 // a service may be down until it has ended
+	classes
+)
+
+// Each class has maxWorkers. A team gets a second one only if two more stay free, and never a third.
+const maxWorkers = 4
+
+// ticket is a step's place in the queue.
+type ticket struct {
+	team     string
+	class    class
+	keys     []string // of its volumes and repositories
+	admitted chan struct{}
+}
+
+// queue decides when steps begin. The zero value is empty.
+type queue struct {
+	mu      sync.Mutex
+	waiting []*ticket // oldest first
+	busy    map[string]bool
+	workers [classes][]string // the team of each running step
+}
+
+// enter waits until no other step has one of t's keys, and a worker is free for it. The caller must call leave after the step.
+func (q *queue) enter(ctx context.Context, t ticket) (leave func(), err error) {
+	t.admitted = make(chan struct{})
+	q.mu.Lock()
+	q.waiting = append(q.waiting, &t)
+	q.admit()
+	q.mu.Unlock()
+	leave = func() { q.leave(&t) }
+	select {
+	case <-t.admitted:
+		return leave, nil
+	case <-ctx.Done():
+		leave()
+		return nil, context.Cause(ctx)
+	}
+}
+
+// try is like enter for work that needs no worker, but does not wait.
+func (q *queue) try(key string) (leave func(), ok bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	t := &ticket{keys: []string{key}}
+	if !q.fits(t) {
+		return nil, false
+	}
+	q.begin(t)
+	return func() { q.leave(t) }, true
+}
+
+func (q *queue) leave(t *ticket) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if i := slices.Index(q.waiting, t); i >= 0 {
+		q.waiting = slices.Delete(q.waiting, i, i+1)
+		return
+	}
+	for _, key := range t.keys {
+		delete(q.busy, key)
+	}
+	if i := slices.Index(q.workers[t.class], t.team); i >= 0 {
+		q.workers[t.class] = slices.Delete(q.workers[t.class], i, i+1)
+	}
+	// The team's further steps go behind those of the others, so that teams take turns.
+	var others, own []*ticket
+	for _, w := range q.waiting {
+		if w.team == t.team {
+			own = append(own, w)
+		} else {
+			others = append(others, w)
+		}
+	}
+	q.waiting = append(others, own...)
+	q.admit()
+}
+
+// admit begins the waiting steps that fit.
+func (q *queue) admit() {
+	q.waiting = slices.DeleteFunc(q.waiting, func(t *ticket) bool {
+		if !q.fits(t) {
+			return false
+		}
+		q.begin(t)
+		close(t.admitted)
+		return true
+	})
+}
+
+func (q *queue) fits(t *ticket) bool {
+	if slices.ContainsFunc(t.keys, func(key string) bool { return q.busy[key] }) {
+		return false
+	}
+	free, held := maxWorkers-len(q.workers[t.class]), 0
+	for _, team := range q.workers[t.class] {
+		if team == t.team {
+			held++
+		}
+	}
+	return held == 0 && free > 0 || held == 1 && free > 2
+}
+
+func (q *queue) begin(t *ticket) {
+	if q.busy == nil {
+		q.busy = map[string]bool{}
+	}
+	for _, key := range t.keys {
+		q.busy[key] = true
+	}
+	if t.class != instant {
+		q.workers[t.class] = append(q.workers[t.class], t.team)
+	}
+}
