@@ -45,6 +45,7 @@ import (
 //	write REPLICA [unseen] | data | remove_anonymous REPLICA [force]   see playAnonymous
 //	move, recover, snapshot …                        see playTransfer
 //	job …                                            see playOneOff
+//	snap …                                           see playSnapshots
 //	watch SERVICE                                    status then shows the fewest ready tasks since now
 //	states SERVICE DURATION                          passes the time, and shows each change of the service's state
 //	status | restarts | closed_ports SERVICE | runs | versions SERVICE | size SERVICE | rest
@@ -131,6 +132,8 @@ func parseService(text string) spec.Service {
 			"on": func() {
 				s.Placement.Constraints = []spec.Constraint{{Field: spec.FieldHostname, Operator: spec.Like, Value: value}}
 			},
+			"snapshots":   func() { s.Snapshots = &spec.SnapshotPolicy{Every: d} },
+			"hook":        func() { s.SnapshotHook = &spec.SnapshotHook{Before: []string{"save"}} },
 			"disposable":  func() { s.Task.DisposableVolumes = true },
 			"once":        func() { s.AtMostOnce = new(true) },
 			"device":      func() { s.Task.Options = []spec.Option{{Key: "device", Value: "/dev/video0"}} },
@@ -184,6 +187,9 @@ func (w *world) printPlan(plan api.Plan, err error) {
 			line += fmt.Sprintf("; %s %.24s -> %.26s", d.Field, cmp.Or(d.Old, "none"), cmp.Or(d.New, "none"))
 		}
 		w.print("%s", strings.Join(append([]string{line}, c.Notes...), "; "))
+	}
+	for _, d := range plan.Snapshots {
+		w.print("plan: snapshots of %s: %s -> %s", d.Field, cmp.Or(d.Old, "none"), cmp.Or(d.New, "none"))
 	}
 	for _, warning := range plan.Warnings {
 		w.print("warning: %s", warning)
@@ -243,6 +249,8 @@ func (w *world) play(line []string) {
 			delete(w.created, first)
 		}
 		w.printPlan(plan, err)
+	case "snap":
+		w.playSnapshots(words, options)
 	case "pass":
 		w.pass(duration(first))
 	case "quietly":

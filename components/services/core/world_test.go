@@ -67,6 +67,8 @@ type world struct {
 	ran         map[string]bool // the one-off jobs that have reached an agent
 	losesLaunch bool            // the next launch of one does not
 	losesResize bool            // the next resize does not reach its agent
+
+	vault *vault // nil unless the history is about snapshots
 }
 
 type timer struct {
@@ -158,6 +160,9 @@ func (w *world) failover(outage time.Duration) {
 	}
 	w.updates = slices.DeleteFunc(w.updates, func(u update) bool { return u.agent == nil })
 	w.suppressed = false
+	if w.vault != nil {
+		w.core.Handle(w.now, Bucket{w.vault.bucket})
+	}
 	w.listAgents()
 	w.core.Handle(w.now, Subscribed{})
 	w.wake = w.now
@@ -210,7 +215,7 @@ func (w *world) agentList() *master.Response_GetAgents {
 			continue
 		}
 		a := &master.Response_GetAgents_Agent{
-			AgentInfo: &v1.AgentInfo{Id: id, Hostname: &m.host, Attributes: m.attributes()}, Active: new(!m.lost),
+			AgentInfo: &v1.AgentInfo{Id: id, Hostname: &m.host, Port: w.vault.portOf(), Attributes: m.attributes()}, Active: new(!m.lost),
 			TotalResources: resourcesOf(m.total), AllocatedResources: resourcesOf(m.total.Minus(w.free(m))),
 			Unavailability: m.unavailability(),
 		}
@@ -493,6 +498,7 @@ func (w *world) flush(offers map[string]*machine, arrived []update) {
 		return
 	}
 	w.wake = fx.Wake
+	w.performSnapshots(&fx)
 	for _, ev := range fx.Events {
 		if ev.Kind != api.TaskEvent && !strings.HasPrefix(ev.Message, "is ") && !strings.HasSuffix(ev.Message, " begins") {
 			w.logf("%s: %s", cmp.Or(ev.Service, "tenant"), ev.Message)
@@ -616,6 +622,7 @@ func (w *world) up(sub api.Submission) (api.Plan, error) {
 	for _, name := range sorted.Keys(volumes) {
 		sub.Project.Volumes = append(sub.Project.Volumes, spec.Volume{Name: name})
 	}
+	w.vault.addLines(&sub.Project)
 	resolveImages(&sub.Project)
 	sub.Project.SetDefaults()
 	if problems := sub.Project.Validate(); len(problems) > 0 {

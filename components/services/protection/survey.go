@@ -214,10 +214,11 @@ func (b *book) dueAt(v *volume) time.Time {
 // overdueAt returns from when the volume has missed a whole interval.
 func (b *book) overdueAt(v *volume) time.Time {
 	every := v.policy.Every.D()
-	if e := b.first(func(e *entry) bool { return e.usable() && !e.Former }); e != nil && !e.Taken.Before(b.Since) {
-		return e.Taken.Add(every + max(every, leastSlack))
+	due := b.Since
+	if e := b.first(func(e *entry) bool { return e.usable() && !e.Former }); e != nil && e.Taken.Add(every).After(due) {
+		due = e.Taken.Add(every)
 	}
-	return b.Since.Add(max(every, leastSlack))
+	return due.Add(max(every, leastSlack))
 }
 
 // due is a group that wants a snapshot.

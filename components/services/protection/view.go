@@ -153,7 +153,7 @@ func nameOf(s volumes.Step) string {
 func (b *book) judge(v *volume, safe, newest *entry) (api.ProtectionState, string) {
 	switch {
 	case v == nil:
-		return api.Unprotected, "the volume was removed"
+		return api.Unprotected, "no volume has this name now"
 	case v.policy == nil:
 		return api.Unprotected, "it has no schedule of snapshots; run `mezzo volumes protect " + b.name + "`"
 	case v.policy.Off:
