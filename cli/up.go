@@ -161,6 +161,9 @@ func (u *upper) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if slices.ContainsFunc(plan.Snapshots, func(d services.Difference) bool { return d.Old == "" && d.New != "off" }) {
+		defer warnAboutRepository(ctx, u.op.client, u.d.Stderr)
+	}
 	defer warnOfFirewalls(ctx, u.op, u.d.Stderr, plan, &u.file.Project) // last, because agents check again for a new port
 	switch {
 	case u.planOnly && u.json:

@@ -165,6 +165,9 @@ func setPolicies(ctx context.Context, d Deps, op *operator, o *options, commands
 		result.Team, result.Default = answer.Team, answer.Default
 		result.Volumes = append(result.Volumes, answer.Volumes...)
 	}
+	if commands[0].Verb == services.Protect {
+		defer warnAboutRepository(ctx, op.client, d.Stderr)
+	}
 	if o.json() {
 		return op.printAny(result)
 	}

@@ -64,6 +64,7 @@ Retention never deletes such a snapshot: remove it with mezzo volumes snapshots 
 		for _, v := range catalogue.Volumes {
 			taken = append(taken, slices.DeleteFunc(v.Snapshots, func(s services.Snapshot) bool { return s.Point != request.Point })...)
 		}
+		defer warnAboutRepository(ctx, op.client, d.Stderr)
 		if o.json() {
 			return op.printAny(map[string]any{"snapshots": taken})
 		}

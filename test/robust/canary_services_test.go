@@ -67,6 +67,7 @@ func (p *prober) useServices(victim known) {
 			for _, path := range []string{
 				api.Path, api.VersionsPath, api.RunsPath, api.VolumesPath, api.TraefikPath, api.PrometheusPath, api.MetricsPath,
 				api.TransfersPath,
+				api.SnapshotsPath,
 			} {
 				p.send(path, http.MethodGet, p.cluster.Master, path+query, http.Header{}, nil)
 			}
@@ -92,6 +93,8 @@ func (p *prober) useServices(victim known) {
 			fmt.Appendf(nil, `{"team": %q, "id": "none"}`, team))
 		p.send(api.OneOffKillPath, http.MethodPost, p.cluster.Master, api.OneOffKillPath, http.Header{},
 			fmt.Appendf(nil, `{"team": %q, "id": %q}`, team, victim["run"]))
+		p.send(api.SnapshotCommandPath, http.MethodPost, p.cluster.Master, api.SnapshotCommandPath, http.Header{},
+			fmt.Appendf(nil, `{"team": %q, "verb": "reset", "all": true}`, team))
 		p.send(api.PlanPath, http.MethodPost, p.cluster.Master, api.PlanPath, http.Header{}, fmt.Appendf(nil,
 			`{"team": %q, "prune": true, "project": {"name": %q, "services": [{"name": "s", "task": {"image": {"name": "x"}}}]}}`,
 			team, victim["project"]))

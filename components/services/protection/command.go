@@ -219,8 +219,8 @@ func (k *Keeper) beginVerify(name string, cmd api.SnapshotCommand) error {
 		entries = entries[:1]
 	}
 	for _, e := range entries {
-		if !b.reachable(e) && !cmd.All {
-			return fmt.Errorf("snapshot %s is in %s, which can't be reached: %w", short(e.ID), where(b.repository(e.Store).Store), errs.Conflict)
+		if store := b.repository(e.Store).Store; !k.reachable(store) && !cmd.All {
+			return fmt.Errorf("snapshot %s is in %s, which can't be reached: %w", short(e.ID), where(store), errs.Conflict)
 		}
 	}
 	for _, e := range entries {

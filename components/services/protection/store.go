@@ -32,20 +32,20 @@ func keyOf(s volumes.Store) string {
 // where names a store for people.
 func where(s volumes.Store) string { return cmp.Or(s.S3, s.Host) }
 
-// reachable reports whether steps can use a store. The masters have the keys of only one bucket.
-func (k *Keeper) reachable(s volumes.Store) bool {
-	if s.S3 != "" {
-		return s.S3 == k.bucket
-	}
-	return k.look().answering(s) != nil
-}
+// reachable reports whether steps can try a store. The masters keep the credentials of earlier buckets.
+func (k *Keeper) reachable(s volumes.Store) bool { return s.S3 != "" || k.look().answering(s) != nil }
 
 // sameMachine reports whether a store would be lost with a volume, which may be nil.
 func sameMachine(s volumes.Store, v *volume) bool {
 	return v != nil && s.S3 == "" && s.Host == v.Home.Host
 }
 
-func (b *book) reachable(e *entry) bool { return b.keeper.reachable(b.repository(e.Store).Store) }
+// reachable reports whether a restore can get at a snapshot. An earlier bucket that fails may be gone, or forgotten.
+func (b *book) reachable(e *entry) bool {
+	r := b.repository(e.Store)
+	earlier := r.Store.S3 != "" && r.Store.S3 != b.keeper.bucket
+	return b.keeper.reachable(r.Store) && (!earlier || r.Trouble.Count == 0)
+}
 
 // safe reports whether a snapshot would survive the loss of its volume's machine.
 func (b *book) safe(e *entry) bool {

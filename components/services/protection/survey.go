@@ -163,6 +163,10 @@ func (s *survey) review(b *book) {
 		}
 	}
 	for _, r := range b.Repositories {
+		if r.Store.S3 != "" && keyOf(r.Store) == b.Current && r.Store.S3 != s.keeper.bucket { // It may have been forgotten too.
+			b.Current, r.Listed = "", false
+			b.save()
+		}
 		if a := s.answering(r.Store); a != nil && a.ID != r.Store.Agent { // Its disk may be new too.
 			r.Store.Agent, r.Listed = a.ID, false
 			b.save()
