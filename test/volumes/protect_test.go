@@ -59,7 +59,8 @@ func TestProtection(t *testing.T) {
 		}
 
 		s.Logf("damage is found, and a new snapshot replaces it")
-		store.Sh(fmt.Sprintf(`find %s -type f -path '*/shop_data/p*' -exec sh -c 'head -c $(wc -c <$0) /dev/zero >$0.x; mv $0.x $0' {} ';'`, files))
+		const zero = `sh -c 'head -c $(wc -c <$0) /dev/zero >$0.x; mv $0.x $0'`
+		store.Sh(fmt.Sprintf(`find %s -type f -path '*/shop_data/p*' -exec %s {} ';'`, files, zero)) // kopia's packs of data
 		s.member.Fails("mezzo volumes snapshots verify shop_data "+first.ID[:8], "is damaged")
 		s.Until("a new snapshot is good", func() bool {
 			v := s.snapshots("shop_data")
@@ -70,7 +71,8 @@ func TestProtection(t *testing.T) {
 		s.up("app", fmt.Sprintf(cacheFile, s.Busybox(), "echo no room >&2; false", ""))
 		s.await("mezzo volumes snapshots", "no room")
 		cache := s.snapshots("").Name
-		s.Mezzo("up", "--team=shop", "-f", s.Write("app/compose.yaml", fmt.Sprintf(cacheFile, s.Busybox(), "date >/data/dump", "cap_add: [NET_ADMIN]")))
+		powerful := fmt.Sprintf(cacheFile, s.Busybox(), "date >/data/dump", "cap_add: [NET_ADMIN]")
+		s.Mezzo("up", "--team=shop", "-f", s.Write("app/compose.yaml", powerful))
 		for _, command := range []string{"snapshot " + cache, "unprotect " + cache, "protect --all"} {
 			s.member.Fails("mezzo volumes "+command, "app/cache has that power")
 		}

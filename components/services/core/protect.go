@@ -58,6 +58,7 @@ type keeperView struct{ core *Core }
 func (k keeperView) Now() time.Time             { return k.core.now }
 func (k keeperView) NewStepID() string          { return newStepID(k.core) }
 func (k keeperView) Save(key string, value any) { k.core.store.put(key, value) }
+func (k keeperView) Full() bool                 { return k.core.store.full() }
 func (k keeperView) Report(e api.Event)         { k.core.report(e) }
 
 func (k keeperView) Start(id string, on protection.Place, step volumes.Step) {

@@ -380,3 +380,26 @@ func TestRoomFor(t *testing.T) {
 		}
 	}
 }
+
+// TestManySnapshots checks that a large catalogue keeps within the size of a commit, also when retention deletes most of it.
+func TestManySnapshots(t *testing.T) {
+	const count, each = 120, 50
+	w := newWorld(t, time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC))
+	for _, line := range []string{"snap on", "agents a b c d cpus=100 mem=100000", "snap protect all every=10m keep=50",
+		fmt.Sprint("up db own=data replicas=", count), fmt.Sprintf("quietly %dm", 10*each)} {
+		w.play(strings.Fields(line))
+	}
+	before := len(w.records)
+	w.play(strings.Fields("snap protect all every=10m keep=1"))
+	fx := w.core.Flush(w.now)
+	if len(fx.Save) > maxChangedSlots+each || before < count*each {
+		t.Errorf("one commit has %d of %d records", len(fx.Save), before)
+	}
+	w.performSnapshots(&fx)
+	w.pass(5 * time.Minute)
+	for _, v := range w.core.Volumes("") {
+		if v.Protection.Count != 1 {
+			t.Fatalf("%s has %d snapshots", v.Name, v.Protection.Count)
+		}
+	}
+}

@@ -19,6 +19,8 @@ type Cluster interface {
 
 	// Save stores the JSON that value has at the next commit. nil deletes the record. Each key begins with Prefix.
 	Save(key string, value any)
+	// Full reports whether further changes should wait for the next commit.
+	Full() bool
 	// Start begins a step after the next commit, and Cancel ends one.
 	Start(id string, on Place, step volumes.Step)
 	Cancel(id string)

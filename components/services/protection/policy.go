@@ -2,6 +2,7 @@ package protection
 
 import (
 	"slices"
+	"strings"
 
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
@@ -11,8 +12,12 @@ import (
 // MaxRules limits the policies that the files of one team may have.
 const MaxRules = 10_000
 
-// rule is a policy from a project's file. Its key is the name of a volume, a name with spec.SlotPlaceholder, or the
-// spec.AnonymousStem of a service.
+// anonymousMark begins the key of the rule for a service's anonymous volumes. No volume can have such a name, so no other
+// service can replace that rule.
+const anonymousMark = "anonymous/"
+
+// rule is a policy from a project's file. Its key is the name of a volume, a name with spec.SlotPlaceholder, or anonymousMark
+// and the spec.AnonymousStem of a service.
 type rule struct {
 	Project string              `json:"project"`
 	Service string              `json:"service,omitempty"` // set if the policy is that of a service, and not of the volume
@@ -47,7 +52,7 @@ func (x *ruleSet) match(volume string) *rule {
 		return r
 	}
 	if stem, _ := spec.AnonymousOwner(volume); stem != "" {
-		return x.byKey[stem]
+		return x.byKey[anonymousMark+stem]
 	}
 	for _, pattern := range x.patterns {
 		if spec.SlotOf(pattern, volume) > 0 {
@@ -147,7 +152,7 @@ func rulesOf(p *spec.Project) (rules map[string]*rule, titles map[string]string)
 		for _, key := range keys {
 			titles[key] = key
 		}
-		if stem := spec.AnonymousStem(p.Name, s.Name); s.KeepsVolumes() {
+		if stem := anonymousMark + spec.AnonymousStem(p.Name, s.Name); s.KeepsVolumes() {
 			keys = append(keys, stem)
 			titles[stem] = "the anonymous volumes of " + s.Name
 		}
@@ -189,7 +194,7 @@ func (k *Keeper) overridden(rules map[string]*rule) (warnings []string) {
 func (k *Keeper) dropRules(s *sight) {
 	for _, key := range sorted.Keys(k.rules.byKey) {
 		r := k.rules.byKey[key]
-		future := spec.PerReplica(key) || key == spec.AnonymousStem(r.Project, r.Service)
+		future := spec.PerReplica(key) || strings.HasPrefix(key, anonymousMark)
 		if !s.ruled[r] && (!future || !k.cluster.HasService(r.Project, r.Service)) {
 			k.rules.put(key, nil)
 			k.cluster.Save(Prefix+"rule/"+key, nil)

@@ -89,6 +89,9 @@ func (s *survey) run() {
 	k.dropRules(s.sight)
 	names := sorted.Keys(k.books)
 	for _, name := range names {
+		if s.mustPause() {
+			return
+		}
 		s.review(k.books[name])
 	}
 	for _, id := range sorted.Keys(k.steps) {
@@ -107,6 +110,9 @@ func (s *survey) run() {
 		s.take(d.group)
 	}
 	for _, name := range names {
+		if s.mustPause() {
+			return
+		}
 		b := k.books[name]
 		s.upkeep(b)
 		s.settleRequests(b)
@@ -114,6 +120,14 @@ func (s *survey) run() {
 			b.drop()
 		}
 	}
+}
+
+// mustPause reports whether the commit is full, and then asks for another survey at once.
+func (s *survey) mustPause() bool {
+	if s.keeper.cluster.Full() {
+		s.wake = s.now
+	}
+	return s.keeper.cluster.Full()
 }
 
 // distrust prepares for the end of the pause after a restore. The lost masters went on after the backup, so the steps
