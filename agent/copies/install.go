@@ -46,6 +46,12 @@ func (v Volume) asideDir(generation int64) string {
 	return filepath.Join(filepath.Dir(v.Dir), volumes.AsideName(v.Name(), generation))
 }
 
+// FormerKeys returns the Gate's keys for the former copies that an Install renames.
+func (v Volume) FormerKeys(in volumes.Install) []string {
+	_, source, _ := volumes.ParseAside(in.Aside) // 0 without one, which names no copy
+	return []string{v.asideDir(source), v.asideDir(in.Generation)}
+}
+
 // Installed reports whether the Install of this generation has been done.
 //
 // Errors: ErrOutdated.

@@ -101,6 +101,5 @@ func (c *Config) holdVolume(ctx context.Context, o workdir.Owner, name string) (
 	if c.Gate == nil {
 		return func() {}, nil
 	}
-	name, _, _ = strings.Cut(name, "@") // an Install may take a copy that was set aside
 	return c.Gate.Enter(ctx, filepath.Join(workdir.NamedVolumesDir(c.WorkDir, o), name))
 }

@@ -1,10 +1,10 @@
 package steps
 
 import (
+	"fmt"
 	"os"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"mezzo/internal/prom"
@@ -67,10 +67,17 @@ func (m *meters) worked(principal string, p *os.ProcessState) {
 	}
 	m.change(principal, func(one *meter) {
 		one.cpu += p.UserTime() + p.SystemTime()
-		if u, ok := p.SysUsage().(*syscall.Rusage); ok {
-			one.peakBytes = max(one.peakBytes, u.Maxrss<<10)
-		}
 	})
+}
+
+// sample notes the peak of a running worker's memory. The usage of an exited process would include the agent's own peak.
+func (m *meters) sample(principal string, pid int) {
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)) // an exited process has no peak
+	_, rest, _ := strings.Cut(string(status), "VmHWM:")
+	var kib int64
+	if _, err := fmt.Sscan(rest, &kib); err == nil {
+		m.change(principal, func(one *meter) { one.peakBytes = max(one.peakBytes, kib<<10) })
+	}
 }
 
 // Metrics returns the series of each principal that has had a step.
@@ -91,7 +98,7 @@ func (r *Runner) Metrics() (series []prom.Series) {
 		add("steps_succeeded_total", "steps that have succeeded", float64(m.succeeded))
 		add("steps_failed_total", "steps that have failed", float64(m.failed))
 		add("worker_cpu_seconds_total", "CPU time of the workers that have ended", m.cpu.Seconds())
-		add("worker_memory_peak_bytes", "the most memory that one of these workers has had, without page cache", float64(m.peakBytes))
+		add("worker_memory_peak_bytes", "the most memory that one worker has had, without page cache", float64(m.peakBytes))
 		add("pauses_total", "times that tasks were frozen for a snapshot", float64(m.pauses))
 		add("pauses_too_long_total", "pauses that reached their limit, so that the snapshot failed", float64(m.longPauses))
 		add("pause_seconds_total", "time for which tasks were frozen for snapshots", m.paused.Seconds())

@@ -119,6 +119,7 @@ func (w *work) runWorker(ctx context.Context, job Job, f *freeze) ([]volumes.Sna
 			return f.serve(ctx, call, group)
 		})
 	}
+	w.r.meters.sample(w.owner.Principal, cmd.Process.Pid)
 	if f != nil {
 		_ = f.thaw() // if the worker has not asked for it, the step has failed already
 	}

@@ -214,12 +214,12 @@ func (w *work) users(ctx context.Context) ([]User, error) {
 // claim closes the gate once no container has the step's volumes.
 //
 // Errors: the failure InUse.
-func (w *work) claim(ctx context.Context, yield func()) (open func(), err error) {
+func (w *work) claim(ctx context.Context, yield func(), more ...string) (open func(), err error) {
 	for deadline := time.Now().Add(removalPatience); ; {
 		// The first look spares a running service the closed gate, and the step the wait for a launch.
 		users, err := w.users(ctx)
 		if err == nil && len(users) == 0 {
-			if open, err = w.closeGate(ctx, yield); err != nil {
+			if open, err = w.closeGate(ctx, yield, more...); err != nil {
 				return nil, err
 			}
 			if users, err = w.users(ctx); err == nil && len(users) == 0 {
@@ -245,7 +245,7 @@ func (w *work) install(ctx context.Context, v copies.Volume, in volumes.Install)
 		return nil, err
 	}
 	if !done {
-		open, err := w.claim(ctx, nil)
+		open, err := w.claim(ctx, nil, v.FormerKeys(in)...)
 		if err != nil {
 			return nil, err
 		}

@@ -75,7 +75,16 @@ func TestCrashes(t *testing.T) {
 	}
 	restart := func(t *testing.T) {
 		a.Daemon.Start()
-		a.order(volumes.Step{Discard: &volumes.Discard{Volume: "none"}}).ends(t, "")
+		testenv.Until(t, "the agent answers at its new port", func() bool {
+			var state struct{ Slaves []struct{ PID string } }
+			if a.Get(t.Context(), "http://"+a.Master+"/slaves", &state) != nil || len(state.Slaves) == 0 {
+				return false
+			}
+			_, addr, _ := strings.Cut(state.Slaves[0].PID, "@")
+			a.url = "http://" + addr
+			status, _ := a.send(t, http.MethodDelete, "none", nil)
+			return status == http.StatusNoContent
+		})
 	}
 
 	t.Run("the worker is killed", func(t *testing.T) {
@@ -91,14 +100,32 @@ func TestCrashes(t *testing.T) {
 	})
 	t.Run("a launch waits for the pause", func(t *testing.T) {
 		s, worker := catch(t, a, c, endless)
-		a.run(t, "echo late >/a/late", "-v", "a:/a", "--wait=2s")
+		late := a.Command(t.Context(), "run", "--name=late", "-v", "a:/a", a.Image, "sh", "-c", "echo late >/a/late")
+		if err := late.Start(); err != nil {
+			t.Fatal(err)
+		}
+		testenv.Until(t, "the agent has the task", func() bool { return strings.Contains(a.Daemon.Log(), "task_id=late-") })
 		<-time.After(2 * time.Second) // for the task to run too early
 		if a.read(t, "a", "late") != "" {
 			t.Error("a new task has written during the pause")
 		}
 		_ = syscall.Kill(worker, syscall.SIGCONT)
 		s.ends(t, "")
-		testenv.Until(t, "the new task runs", func() bool { return a.read(t, "a", "late") != "" })
+		if err := late.Wait(); err != nil || a.read(t, "a", "late") == "" {
+			t.Errorf("the new task has not run after the pause: %v", err)
+		}
+	})
+	t.Run("checks pause", func(t *testing.T) {
+		// One failure kills this task, and its server can't answer while it is frozen.
+		port := testenv.FreePort()
+		checked := a.run(t, "echo >/tmp/index.html; httpd -f -h /tmp -p "+port, "-v", "a:/a",
+			"--health-http="+port, "--health-interval=200ms", "--health-timeout=3s", "--health-failures=1", "--health-grace=1m")
+		defer a.user.Must(t, "kill", "--grace=0s", checked)
+		isHealthy := func() bool { return strings.Contains(a.user.Must(t, "ps"), "healthy") }
+		testenv.Until(t, "the task is healthy", isHealthy)
+		s, _ := catch(t, a, c, volumes.Take{Consistency: volumes.Frozen, MaxPause: 8 * time.Second})
+		s.ends(t, volumes.LongPause)
+		a.user.Must(t, "exec", checked, "true")
 	})
 	t.Run("the agent and the worker are stopped", func(t *testing.T) {
 		s, worker := catch(t, a, c, short)

@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"io"
 	"net/http"
 	"os"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -91,6 +93,17 @@ func TestSteps(t *testing.T) {
 		}
 	})
 
+	resp, err := http.Get("http://" + a.Agents[0] + "/metrics")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	metrics, _ := io.ReadAll(resp.Body)
+	for name, value := range map[string]string{"pauses_too_long_total": "1\n", "worker_memory_peak_bytes": "[1-9]", "steps_unfinished": "0"} {
+		if !regexp.MustCompile(`mezzo_agent_volume_` + name + `\{principal="team:default"\} ` + value).Match(metrics) {
+			t.Errorf("/metrics has no %s with the value %q", name, value)
+		}
+	}
 	testenv.Files(t, a.Dir, func(path string, content []byte) {
 		if bytes.Contains(content, []byte(password)) {
 			t.Errorf("%s has the team's key", path)

@@ -55,6 +55,7 @@ func Main(stdin io.Reader, stdout io.Writer) int {
 	w.report = result
 	w.mu.Unlock()
 	w.send("")
+	<-ctx.Done() // the agent reads the peak of this process's memory, and then ends it
 	return 0
 }
 
