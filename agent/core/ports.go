@@ -12,10 +12,12 @@ import (
 )
 
 // The first check of a task's ports comes before a rollout ends, so that `mezzo up` can show its result. Each further
-// wait is a quarter longer, up to maxPortWait.
+// wait is a quarter longer, up to maxPortWait. While a port is closed, the limit is closedPortWait, so that the warning ends
+// soon after a slow start, as after a reboot.
 const (
-	firstPortWait = 3 * time.Second
-	maxPortWait   = time.Minute
+	firstPortWait  = 3 * time.Second
+	maxPortWait    = time.Minute
+	closedPortWait = 5 * time.Second
 )
 
 // CheckPorts is the effect that asks whether a container listens on the targets of its published ports. The shell answers
@@ -55,6 +57,9 @@ func newPortWatch(info *v1.TaskInfo) portWatch {
 // schedule sets the time of the next check.
 func (w *portWatch) schedule(now time.Time) {
 	w.wait = min(max(w.wait*5/4, firstPortWait), maxPortWait)
+	if w.missing != "" {
+		w.wait = min(w.wait, closedPortWait)
+	}
 	w.due = now.Add(w.wait)
 }
 

@@ -16,7 +16,7 @@ import (
 // TestPortChecks checks which tasks have their ports checked, and that only a new result causes a status update.
 func TestPortChecks(t *testing.T) {
 	for project, want := range map[string][]string{
-		"shop": {`3s: "closed" in update 1`, `6.75s: "closed" in update 1`, `11.4375s: "closed" in update 1`, `17.296875s: "" in update 2`},
+		"shop": {`3s: "closed" in update 1`, `6.75s: "closed" in update 1`, `11.4375s: "closed" in update 1`, `16.4375s: "" in update 2`},
 		"":     nil,
 	} {
 		c, now := newTestCore(), epoch
