@@ -33,7 +33,7 @@ func printDrainPlan(w io.Writer, plan *services.DrainPlan) error {
 	}
 	for _, v := range plan.Volumes {
 		name := v.Name + " of team " + v.Team + orEmpty(v.Bytes > 0, " ("+size(float64(v.Bytes))+")")
-		text := fmt.Sprintf("Volume %s stays on %s.", name, v.Host)
+		text := fmt.Sprintf("Volume %s stays on %s%s.", name, v.Host, orEmpty(v.Detail != "", ": "+v.Detail))
 		if v.Stored {
 			text = fmt.Sprintf("The snapshots of volume %s stay on %s. No restore can use them while it is off.", name, v.Host)
 		} else if v.To != "" {

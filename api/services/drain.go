@@ -51,6 +51,7 @@ type DrainedVolume struct {
 	AgentID string `json:"agent_id"` // of that agent
 	Host    string `json:"host"`
 	To      string `json:"to,omitempty"`     // the host that would get the data; empty if it stays
+	Detail  string `json:"detail,omitempty"` // why it stays, if no service uses it
 	Bytes   int64  `json:"bytes,omitempty"`  // its size when it was last measured; 0 if that is unknown
 	Stored  bool   `json:"stored,omitempty"` // the agent has its snapshots, and not its data; they stay there
 }

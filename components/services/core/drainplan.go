@@ -9,6 +9,8 @@ import (
 
 	"mezzo/api/readable"
 	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/components/services/transfer"
 	"mezzo/internal/sorted"
 )
 
@@ -61,9 +63,10 @@ func StoredOn(c *Core, agents []string) (all []api.DrainedVolume) {
 // watched is a task on a drained agent, and what the rehearsal has seen of its slot.
 type watched struct {
 	*task
-	volumes []*volume // those that it mounts
-	gap     bool      // its slot has had no ready task at some time
-	stuck   string    // why it had no replacement when the master killed it; empty if the core has stopped it
+	volumes []*volume     // those that it mounts
+	gap     bool          // its slot has had no ready task at some time
+	lasted  time.Duration // how long it has run on after the start of the drain
+	stuck   string        // why it had no replacement when the master killed it; empty if the core has stopped it
 }
 
 // audience watches a rehearsal; see rehearsal.go.
@@ -91,8 +94,13 @@ func Rehearse(now time.Time, from Scene, d Drain) (plan api.DrainPlan, err error
 		for _, at := range s.kills {
 			limit = latest(limit, at.Add(tick))
 		}
+		for _, w := range a.tasks {
+			if s.core.tasks[w.ID] != nil && !w.Stopping {
+				w.lasted = s.now.Sub(now)
+			}
+		}
 		s.step(limit, a.killing)
-		if len(s.kills) > 0 {
+		if len(s.kills) > 0 || a.copying() {
 			limit = s.now.Add(aftermath)
 		}
 		if settled := a.look(); settled || !s.now.Before(limit) {
@@ -158,7 +166,7 @@ func (a *audience) killing(t *task) {
 
 // look records the state after a tick. It reports whether the outcomes are final.
 func (a *audience) look() (settled bool) {
-	settled = len(a.kills) == 0 && !a.busy() && len(a.core.unsettled) == 0
+	settled = len(a.kills) == 0 && !a.busy() && len(a.core.unsettled)+len(a.core.cluster.transfers.book.Active()) == 0
 	for _, w := range a.tasks {
 		if !slices.ContainsFunc(w.slot.Tasks, (*task).available) {
 			w.gap = true
@@ -169,6 +177,11 @@ func (a *audience) look() (settled bool) {
 		a.fewest[s] = min(n, readyReplicas(s))
 	}
 	return settled
+}
+
+// copying reports whether an agent works on a transfer.
+func (a *audience) copying() bool {
+	return slices.ContainsFunc(a.core.cluster.transfers.book.Active(), func(t *transfer.Transfer) bool { return len(t.State.Steps) > 0 })
 }
 
 // final reports whether the task's slot starts no further task.
@@ -201,6 +214,9 @@ func (a *audience) plan() (plan api.DrainPlan) {
 		if left := readyReplicas(s); row.Outcome == api.DrainDown && left > 0 && !row.Outage {
 			row.Detail += fmt.Sprintf("; %d of %s still serve", left, replicasText(s.census.slots))
 		}
+		if w.lasted > aftermath && !w.unknown() {
+			row.Detail += "; the drain waits " + spec.Duration(w.lasted.Round(time.Minute)).Short() + " before it stops the task"
+		}
 		row.Detail = readable.Cut(strings.Trim(row.Detail+"; "+outages[s], "; "), maxOneOffMessageBytes)
 		plan.Tasks = append(plan.Tasks, row)
 	}
@@ -210,6 +226,8 @@ func (a *audience) plan() (plan api.DrainPlan) {
 			row := api.DrainedVolume{Scope: api.Scope{Project: v.Project}, Name: name, AgentID: from.ID, Host: from.Host}
 			if !v.on(from) {
 				row.To = v.Host
+			} else if len(v.users) == 0 { // Otherwise its tasks have the reason.
+				row.Detail = whyVolumeStays(a.core, v)
 			}
 			plan.Volumes = append(plan.Volumes, row)
 		}

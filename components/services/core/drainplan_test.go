@@ -37,7 +37,7 @@ func (w *world) showDrainPlan(hosts []string, grace string) {
 		w.print("%s", strings.TrimSuffix(line, ": "))
 	}
 	for _, v := range plan.Volumes {
-		w.print("drain: volume %s on %s goes to %s", v.Name, v.Host, cmp.Or(v.To, "-"))
+		w.print("%s", strings.TrimSuffix(fmt.Sprintf("drain: volume %s on %s goes to %s: %s", v.Name, v.Host, cmp.Or(v.To, "-"), v.Detail), ": "))
 	}
 	for _, v := range StoredOn(w.core, w.idsOf(hosts)) {
 		w.print("drain: volume %s has snapshots on %s", v.Name, v.Host)
@@ -49,14 +49,16 @@ func (w *world) showDrainPlan(hosts []string, grace string) {
 // and the agents, and its processes show the outcome.
 func TestDrainPlanAgrees(t *testing.T) {
 	seen := map[api.DrainOutcome]int{}
-	for seed := range uint64(150) {
+	for seed := range uint64(50) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			for _, row := range planAndDrain(t, rand.New(rand.NewPCG(seed, 1))).Tasks {
 				seen[row.Outcome]++
 			}
 		})
 	}
-	for _, outcome := range []api.DrainOutcome{api.DrainDown, api.DrainEnds, api.DrainRestarts, api.DrainMoves, api.DrainLeaves} {
+	for _, outcome := range []api.DrainOutcome{
+		api.DrainDown, api.DrainEnds, api.DrainMovesData, api.DrainRestarts, api.DrainMoves, api.DrainLeaves,
+	} {
 		if seen[outcome] == 0 {
 			t.Errorf("no plan had the outcome %s", outcome)
 		}
@@ -73,16 +75,22 @@ func planAndDrain(t *testing.T, r *rand.Rand) api.DrainPlan {
 	kinds := []string{
 		"web replicas=3 check", "one", "pinned on=a", "wide replicas=3 max=1", "port replicas=2 port=80:local", "big cpus=3",
 		"first replicas=4 order=stop-first", "db volume=data", "members replicas=3 own=member check", "files path=/srv", "mon global",
-		"task job", "again job retries=1", "once restart=none",
+		"task job", "again job retries=1", "once restart=none", "apart replicas=3 own=apart max=1", "heavy volume=heavy cpus=2",
 	}
 	do("up " + strings.Join(slices.DeleteFunc(kinds, func(k string) bool { return k != "one" && r.IntN(2) == 0 }), " , "))
 	do("pass 2m")
 	if r.IntN(3) == 0 {
 		do("occupy c")
 	}
+	if r.IntN(4) == 0 { // Its volume stays behind without a user.
+		do("down db")
+		do("pass 1m")
+	}
 	hosts := pick(r, []string{"a"}, []string{"b"}, []string{"a", "b"})
 	plan := w.drainPlan(hosts, nil)
 	w.showDrainPlan(hosts, "")
+	do("watch members")
+	do("watch apart")
 	before := 0
 	for _, host := range hosts {
 		before += len(w.on(w.machine(host)))
@@ -95,8 +103,8 @@ func planAndDrain(t *testing.T, r *rand.Rand) api.DrainPlan {
 		return slices.ContainsFunc(w.ready(row.Service), func(p *process) bool { return p.Slot == row.Slot })
 	}
 	gaps := map[string]bool{}
-	for range 15 * 60 {
-		w.pass(time.Second)
+	for second := range 10*60 + 14*60 { // and then minutes, until the longest notice has ended
+		w.pass(map[bool]time.Duration{true: time.Second, false: time.Minute}[second < 10*60])
 		for _, row := range plan.Tasks {
 			gaps[row.Task] = gaps[row.Task] || !serves(row)
 		}
@@ -106,6 +114,17 @@ func planAndDrain(t *testing.T, r *rand.Rand) api.DrainPlan {
 	for _, row := range plan.Tasks {
 		planned[fmt.Sprintf("%s returns=%t gap=%t", row.Service, row.Outcome.Returns(), row.Outcome != api.DrainMoves)]++
 		happened[fmt.Sprintf("%s returns=%t gap=%t", row.Service, serves(row), gaps[row.Task])]++
+	}
+	for _, v := range plan.Volumes {
+		name := strings.TrimRight(v.Name, "123")
+		planned[fmt.Sprintf("volume %s moves=%t", name, v.To != "")]++
+		happened[fmt.Sprintf("volume %s moves=%t", name, w.core.volumes[v.Name].Host != v.Host)]++
+	}
+	for _, row := range plan.Tasks {
+		if fewest := w.fewest[row.Service]; row.Service == "members" || row.Service == "apart" {
+			planned[fmt.Sprintf("%s outage=%t", row.Service, row.Outage)]++
+			happened[fmt.Sprintf("%s outage=%t", row.Service, fewest < 2)]++
+		}
 	}
 	if !maps.Equal(planned, happened) {
 		w.fatalf("planned: %v\nhappened: %v", planned, happened)

@@ -89,6 +89,7 @@ function Plan({ plan }: { plan: DrainPlan }) {
             <span class="muted">
               volume of team {volume.team}
               {!!volume.bytes && ` · ${bytes(volume.bytes)}`}
+              {volume.detail && <Prose text={` · ${volume.detail}`} />}
               {volume.stored && " · no restore can use them while this machine is off"}
             </span>
           </li>

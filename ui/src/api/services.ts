@@ -178,6 +178,7 @@ export interface DrainedVolume {
   team: string;
   name: string;
   to?: string;
+  detail?: string;
   bytes?: number;
   stored?: boolean;
 }
