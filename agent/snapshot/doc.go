@@ -15,7 +15,7 @@
 //	spool.go    where chunks wait until the thaw
 //	tree.go     a listing as kopia's directories, and back
 //	object.go   kopia's objects, as streams
-//	session.go  an open repository, and how damage heals
+//	session.go  an open repository, and its chunks
 //	guard.go    what happens to each blob: fencing, reading back, caching
 //
 // # Invariants

@@ -27,11 +27,12 @@ const writerBlob blob.ID = "writer"
 type guard struct {
 	blob.Storage
 
-	readBack bool              // whether each upload is compared with what the storage then has
-	fenced   bool              // whether claim has run
-	token    string            // what writerBlob must have; "" if it must be missing
-	packs    map[blob.ID]int64 // the lengths of the packs that existed when the session began
-	sent     atomic.Int64      // bytes
+	readBack  bool              // whether each upload is compared with what the storage then has
+	hideIndex bool              // whether the index seems empty
+	fenced    bool              // whether claim has run
+	token     string            // what writerBlob must have; "" if it must be missing
+	packs     map[blob.ID]int64 // the lengths of the packs that existed when the session began
+	sent      atomic.Int64      // bytes
 
 	mu      sync.Mutex
 	blocks  []*block  // the cache; the most recently used block is last
@@ -55,6 +56,9 @@ func (g *guard) Close(context.Context) error         { return nil }
 func (g *guard) ConnectionInfo() blob.ConnectionInfo { return blob.ConnectionInfo{} }
 
 func (g *guard) ListBlobs(ctx context.Context, prefix blob.ID, found func(blob.Metadata) error) error {
+	if g.hideIndex && prefix == indexblob.V0IndexBlobPrefix {
+		return nil
+	}
 	return fromStorage(g.Storage.ListBlobs(ctx, prefix, found))
 }
 

@@ -50,11 +50,16 @@ func (u *uploader) putManifest(ctx context.Context, root *kopia.DirEntry, s volu
 	if err == nil {
 		err = u.repo.Flush(ctx)
 	}
-	if err == nil {
-		err = u.guard.checkClaim(ctx) // a Prune that has begun meanwhile may not have seen the snapshot
+	if err != nil {
+		return s, plain(err)
+	}
+	if err := u.guard.checkClaim(ctx); err != nil {
+		// A Prune that has begun meanwhile may have deleted the snapshot's packs. The last index has only the manifest.
+		_ = u.guard.Storage.DeleteBlob(ctx, u.guard.indexes[len(u.guard.indexes)-1]) // if it stays, a Prune reports it
+		return s, plain(err)
 	}
 	s.ID = string(id)
-	return s, plain(err)
+	return s, nil
 }
 
 // stored is a snapshot in a repository.

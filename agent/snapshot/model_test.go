@@ -151,8 +151,13 @@ func playHistory(f *fixture, seed uint64, rounds int) {
 }
 
 func TestHistories(t *testing.T) {
-	for seed := range uint64(testenv.Rounds(2)) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { playHistory(newFixture(t), seed, 5) })
+	playHistory(newFixture(t), 0, 5)
+}
+
+func TestManyHistories(t *testing.T) {
+	testenv.Long(t)
+	for seed := range uint64(10) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { playHistory(newFixture(t), 1+seed, 10) })
 	}
 }
 

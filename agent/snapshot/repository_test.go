@@ -127,6 +127,15 @@ func TestDamageHeals(t *testing.T) {
 	}
 }
 
+func TestDamagedIndex(t *testing.T) {
+	f, old, s, _, want := twoSnapshots(t)
+	indexes := f.memory.named("n")
+	flip(f.memory, indexes[0], 50)
+	flip(f.memory, indexes[len(indexes)-1], 50)
+	f.wantCopy(s, want)
+	f.check(f.verify(old.ID), Prune(t.Context(), f.repo, []string{old.ID}), f.verify(s.ID))
+}
+
 func TestDamagedManifest(t *testing.T) {
 	f, old, s, oldTree, _ := twoSnapshots(t)
 	packs := f.memory.named("q")

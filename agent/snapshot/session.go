@@ -57,7 +57,19 @@ func init() {
 //
 // Errors: volumes.Missing, WrongKey and Damaged; those of the Storage.
 func open(ctx context.Context, r Repository) (*session, error) {
-	g := &guard{Storage: r.Storage}
+	s, err := openWith(ctx, r, &guard{Storage: r.Storage})
+	if !isDamage(err) {
+		return s, err
+	}
+	if repaired, repairErr := repairIndex(ctx, r); repairErr != nil {
+		return nil, repairErr
+	} else if !repaired {
+		return nil, err
+	}
+	return openWith(ctx, r, &guard{Storage: r.Storage})
+}
+
+func openWith(ctx context.Context, r Repository, g *guard) (*session, error) {
 	key := rand.Text()
 	guards.Store(key, g)
 	defer guards.Delete(key)
@@ -84,7 +96,7 @@ func open(ctx context.Context, r Repository) (*session, error) {
 			continue
 		}
 		if err != nil {
-			return nil, classify(ctx, err, "the repository's format or index is damaged: repair it with the program kopia, or use a new one")
+			return nil, classify(ctx, err, "the repository's format or index is damaged: use a new repository")
 		}
 		direct := opened.(repo.DirectRepositoryWriter) // all repositories are, but those of kopia's server
 		contents := direct.ContentManager()
@@ -169,7 +181,7 @@ func (s *session) close(ctx context.Context) { _ = s.repo.Close(ctx) /* it only 
 // refresh loads the index again.
 func (s *session) refresh(ctx context.Context) error {
 	if err := s.contents.Refresh(ctx); err != nil {
-		return classify(ctx, err, "the repository's index is damaged: repair it with the program kopia, or use a new one")
+		return classify(ctx, err, "the repository's index is damaged: try again")
 	}
 	return nil
 }

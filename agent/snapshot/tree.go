@@ -25,6 +25,7 @@ import (
 const (
 	dataName   = "data"
 	extrasName = "extras.jsonl"
+	rootTime   = 1e18 // of the root and the extras; it is fixed, so that equal volumes have equal roots
 )
 
 // extra is a line of the extras. They are in the order of a listing, and only files that need one have one.
@@ -117,20 +118,19 @@ type dirWriter struct {
 }
 
 func (u *uploader) newDir(entry *kopia.DirEntry) *dirWriter {
+	// The program kopia restores MaxModTime as the time of the directory itself.
 	return &dirWriter{entry: entry, summary: fs.DirectorySummary{TotalDirCount: 1, MaxModTime: entry.ModTime},
 		text: textWriter{to: u, kind: dirChunk, pending: []byte(`{"stream":"kopia:directory","entries":[`)}}
 }
 
 func (d *dirWriter) add(ctx context.Context, e *kopia.DirEntry) error {
 	sum := &d.summary
-	sum.MaxModTime = max(sum.MaxModTime, e.ModTime)
 	switch e.Type {
 	case kopia.EntryTypeDirectory:
 		sum.TotalFileSize += e.DirSummary.TotalFileSize
 		sum.TotalFileCount += e.DirSummary.TotalFileCount
 		sum.TotalSymlinkCount += e.DirSummary.TotalSymlinkCount
 		sum.TotalDirCount += e.DirSummary.TotalDirCount
-		sum.MaxModTime = max(sum.MaxModTime, e.DirSummary.MaxModTime)
 	case kopia.EntryTypeSymlink:
 		sum.TotalSymlinkCount++
 	default:
@@ -161,7 +161,8 @@ func (d *dirWriter) end(ctx context.Context) (*kopia.DirEntry, error) {
 // and its Bytes and Files.
 func (u *uploader) putTree(ctx context.Context, l *listing) (root *kopia.DirEntry, totals volumes.Snapshot, err error) {
 	extras := textWriter{to: u, kind: dataChunk}
-	open := []*dirWriter{u.newDir(&kopia.DirEntry{Type: kopia.EntryTypeDirectory, Permissions: 0o700})} // from the root to the current one
+	top := u.newDir(&kopia.DirEntry{Type: kopia.EntryTypeDirectory, Permissions: 0o700, ModTime: rootTime})
+	open := []*dirWriter{top} // from the root to the current directory
 	leaveTo := func(depth int) error {
 		for ; len(open) > depth+1; open = open[:len(open)-1] {
 			e, err := open[len(open)-1].end(ctx)
@@ -200,14 +201,12 @@ func (u *uploader) putTree(ctx context.Context, l *listing) (root *kopia.DirEntr
 	if err := cmp.Or(err, leaveTo(0)); err != nil {
 		return nil, totals, err
 	}
-	top := open[0]
 	id, err := extras.end(ctx, nil)
 	if err != nil {
 		return nil, totals, err
 	}
-	top.entry.ModTime = top.summary.MaxModTime
 	err = top.add(ctx, &kopia.DirEntry{Name: extrasName, Type: kopia.EntryTypeFile, Permissions: 0o600, FileSize: extras.size,
-		ModTime: top.entry.ModTime, ObjectID: id})
+		ModTime: rootTime, ObjectID: id})
 	if err != nil {
 		return nil, totals, err
 	}
