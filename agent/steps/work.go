@@ -81,6 +81,7 @@ func failureOf(err error) volumes.Failure {
 // run performs the step, and returns its last Report.
 func (w *work) run(ctx context.Context) volumes.Report {
 	began := time.Now()
+	w.log.Info("a step on a volume has begun")
 	ended := w.r.meters.begin(w.owner.Principal)
 	report, err := w.perform(ctx)
 	if err != nil && ctx.Err() != nil {

@@ -36,6 +36,20 @@ type Host struct {
 	pid        int       // the process ID of init, as the test sees it
 }
 
+// fileSystems has the command that creates each file system, and the options of its mount.
+var fileSystems = map[string]struct{ format, options string }{
+	"ext4":  {"mkfs.ext4 -q -m0 -b4096 -E lazy_journal_init=1", "loop,noinit_itable"},
+	"xfs":   {"mkfs.xfs -q", "loop"},
+	"btrfs": {"mkfs.btrfs -q", "loop"},
+}
+
+// UseRealDisks gives all hosts the file system ext4, xfs or btrfs, in files on the machine's disk instead of in memory. Call it
+// before the first AddHost. Host.PowerOff does not work with btrfs.
+func (n *Network) UseRealDisks(fileSystem string) {
+	n.sh("umount disks")
+	n.fileSystem = fileSystem
+}
+
 // AddHost boots a new host. Its disk has the given size, and takes memory as it fills.
 func (n *Network) AddHost(name string, diskMiB int) *Host {
 	h := &Host{
@@ -44,7 +58,7 @@ func (n *Network) AddHost(name string, diskMiB int) *Host {
 	}
 	n.hosts = append(n.hosts, h)
 	n.writeNames()
-	n.sh("truncate -s %dM disks/%s; mkfs.ext4 -q -m0 -b4096 -E lazy_journal_init=1 disks/%[2]s", diskMiB, name)
+	n.sh("truncate -s %dM disks/%s; %s disks/%[2]s", diskMiB, name, fileSystems[n.fileSystem].format)
 	h.Boot()
 	n.t.Cleanup(h.checkLog)
 	return h
@@ -53,10 +67,10 @@ func (n *Network) AddHost(name string, diskMiB int) *Host {
 func (h *Host) String() string { return h.Name }
 
 // bootScript prepares a host's namespaces, and then stays as the process that reaps orphans. Its
-// arguments are the host's name and machine ID.
+// arguments are the host's name, its machine ID, and the options for its disk.
 const bootScript = `
 mount -t proc proc /proc
-mount -o loop,noinit_itable disks/$1 disk
+mount -o $3 disks/$1 disk
 mount -t tmpfs -o mode=755 run /run
 echo $1 >/proc/sys/kernel/hostname
 cat /proc/sys/kernel/random/uuid >/run/boot_id
@@ -72,7 +86,7 @@ exec env --ignore-signal=CHLD sleep infinity`
 // Boot turns the host on after PowerOff. It has the same disk and a new boot ID, and runs no daemon yet.
 func (h *Host) Boot() {
 	t := h.net.t
-	h.init = exec.Command("sh", "-ec", bootScript, "boot", h.Name, h.machineID)
+	h.init = exec.Command("sh", "-ec", bootScript, "boot", h.Name, h.machineID, fileSystems[h.net.fileSystem].options)
 	h.init.Dir, h.init.Stderr = h.net.Dir, os.Stderr
 	h.init.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags: unix.CLONE_NEWNET | unix.CLONE_NEWNS | unix.CLONE_NEWUTS | unix.CLONE_NEWIPC | unix.CLONE_NEWPID,

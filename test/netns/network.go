@@ -31,13 +31,14 @@ type Network struct {
 	// Binary is the path of the mezzo that new hosts and Cluster.Mezzo run. At first it is the one under test.
 	Binary string
 
-	t         *testing.T
-	hosts     []*Host // Client included
-	addresses int     // the number of addresses handed out
+	t          *testing.T
+	hosts      []*Host // Client included
+	addresses  int     // the number of addresses handed out
+	fileSystem string  // of the hosts' disks
 }
 
 func newNetwork(t *testing.T, dir string) *Network {
-	n := &Network{Dir: dir, Binary: native.Binary(t), t: t}
+	n := &Network{Dir: dir, Binary: native.Binary(t), t: t, fileSystem: "ext4"}
 	n.Client = &Host{Name: "client", IP: clientIP, net: n, pid: os.Getpid()}
 	n.hosts = []*Host{n.Client}
 	n.writeNames()

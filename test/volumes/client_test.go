@@ -78,19 +78,26 @@ func (c *client) awaitCommits() {
 	c.Until("more rows are committed", func() bool { return len(c.acknowledged()) >= want })
 }
 
-// home returns the machine on which the server runs. It fails the test if there are two.
+// home returns the machine on which the server runs.
 func (c *client) home() *netns.Host {
 	c.t.Helper()
 	var on []*netns.Host
 	c.Until("the server runs", func() bool {
-		on = c.running(c.server.process)
+		on = c.wantOneServer()
 		return len(on) > 0
 	})
+	return on[len(on)-1]
+}
+
+// wantOneServer fails the test if the server runs twice, and returns the machines on which it has seen it.
+func (c *client) wantOneServer() []*netns.Host {
+	c.t.Helper()
+	on := c.running(c.server.process)
 	// The first may have ended before the second began, so look again.
 	if len(on) > 1 && on[0].Processes(c.server.process) != "" {
 		c.t.Fatalf("the server runs on %v", on)
 	}
-	return on[len(on)-1]
+	return on
 }
 
 // stored returns the rows that the server has now.
