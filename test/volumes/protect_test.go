@@ -55,7 +55,7 @@ func TestProtection(t *testing.T) {
 		viewer := s.AddUser(n.Client, "vera", "--team=shop", "--access=viewer")
 		viewer.Succeeds("mezzo volumes snapshots shop_data", first.ID[:12], "manual")
 		for _, verb := range []string{"snapshot", "protect", "unprotect", "snapshots rm --all", "snapshots verify", "snapshots scan"} {
-			viewer.Fails("mezzo volumes "+verb+" shop_data", "manage_services")
+			viewer.Fails("mezzo volumes "+verb+" shop_data", "may not change the services")
 		}
 
 		s.Logf("damage is found, and a new snapshot replaces it")
@@ -66,6 +66,9 @@ func TestProtection(t *testing.T) {
 			v := s.snapshots("shop_data")
 			return v.Protection.State == services.Protected && v.Protection.Damaged == 2 && v.Protection.Activity == nil
 		})
+		if p := s.snapshots("shop_data").Protection; p.Error != "" || p.Last.Where == first.Where {
+			t.Errorf("after the damage, the last snapshot is in %s, and the error is %q", p.Last.Where, p.Error)
+		}
 
 		s.Logf("a hook that fails stops the snapshot, and one in a service with powers needs those")
 		s.up("app", fmt.Sprintf(cacheFile, s.Busybox(), "echo no room >&2; false", ""))
@@ -84,7 +87,7 @@ func TestProtection(t *testing.T) {
 			s.Mezzo("down", "--team=shop", "--volumes", project)
 		}
 		s.member.Succeeds("mezzo volumes snapshots", "removed")
-		admin := s.AddUser(n.Client, "ada", "--access=admin")
+		admin := s.AddUser(n.Client, "ada", "--access=admin", "--no-team")
 		admin.Fails("mezzo team rm shop", "snapshots of shop_data")
 		for _, volume := range []string{cache, "shop_data"} {
 			s.member.Succeeds("mezzo volumes snapshots rm --all "+volume, "has no snapshots")

@@ -1,9 +1,11 @@
 package core
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"math/rand/v2"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -142,6 +144,9 @@ func (w *world) endSnapshotStep(work Work) volumes.Report {
 	case step.Prune != nil:
 		w.logf("step   on %s deletes %s", work.Agent.Host, strings.Join(step.Prune.Delete, " "))
 		v.stored[keys[0]] = slices.DeleteFunc(has, remove)
+		if slices.ContainsFunc(v.stored[keys[0]], func(s volumes.Snapshot) bool { return v.damaged[s.ID] }) {
+			return failed(volumes.Damaged)
+		}
 	case step.Erase != nil:
 		w.logf("step   on %s erases %s, which has %d snapshots", work.Agent.Host, keys[0], len(has))
 		_ = slices.DeleteFunc(has, remove)
@@ -385,12 +390,20 @@ func TestRoomFor(t *testing.T) {
 func TestManySnapshots(t *testing.T) {
 	const count, each = 120, 50
 	w := newWorld(t, time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC))
-	for _, line := range []string{"snap on", "agents a b c d cpus=100 mem=100000", "snap protect all every=10m keep=50",
-		fmt.Sprint("up db own=data replicas=", count), fmt.Sprintf("quietly %dm", 10*each)} {
+	for _, line := range []string{"snap on", "agents a b c d cpus=100 mem=100000", "snap protect all every=24h keep=60",
+		fmt.Sprint("up db own=data replicas=", count), "quietly 10m"} {
 		w.play(strings.Fields(line))
 	}
+	for _, key := range sorted.Keys(w.records) { // Copies of the first snapshots are quicker than a long history.
+		for i := 0; i < each && strings.HasPrefix(key, "protect/snapshot/"); i++ {
+			id := path.Base(key)
+			w.records[fmt.Sprint(key, "-", i)] = bytes.Replace(w.records[key], []byte(id+`"`), fmt.Appendf(nil, `%s-%d"`, id, i), 1)
+		}
+	}
+	w.failover(0)
+	w.pass(0)
 	before := len(w.records)
-	w.play(strings.Fields("snap protect all every=10m keep=1"))
+	w.play(strings.Fields("snap protect all every=24h keep=1"))
 	fx := w.core.Flush(w.now)
 	if len(fx.Save) > maxChangedSlots+each || before < count*each {
 		t.Errorf("one commit has %d of %d records", len(fx.Save), before)

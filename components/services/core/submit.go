@@ -25,6 +25,7 @@ func (c *Core) Submit(now time.Time, sub api.Submission, by Author) (api.Plan, e
 	plan, err := c.proposeSubmission(sub).apply()
 	if err == nil {
 		addOrigin(c, sub.Project.Name, sub.Origin)
+		c.keeper.Retry(sub.Project.Name)
 	}
 	return plan, err
 }

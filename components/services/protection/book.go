@@ -58,6 +58,8 @@ type repository struct {
 	// with an old one, and its read-back covers only what it has added.
 	Damages int     `json:"damages,omitempty"`
 	Trouble trouble `json:"trouble,omitzero"` // of its upkeep
+
+	doubted bool // a Prune has met damage, and no List has shown yet that it has deleted its snapshots all the same
 }
 
 // entry is one snapshot.
@@ -227,11 +229,12 @@ func (b *book) markDamaged(e *entry, why string) {
 			}
 		}
 	}
-	if before == api.Good || b.in(r)[0] == e {
+	isReplacement := e.Taken.After(b.damagedSince(e))
+	if before == api.Good || b.in(r)[0] == e && (r.Damages == 0 || isReplacement) {
 		r.Damages++
 		b.avoid(e.Store)
-		b.Soon = true
-		if r.Damages > 1 { // The replacement was damaged too.
+		b.Soon = b.Soon || e.Store == b.Current
+		if r.Damages > 1 && e.Store == b.Current {
 			b.Trouble.Count = r.Damages - 1
 			b.Trouble.add(now, volumes.Damaged, e.Error, lastRetry)
 		}

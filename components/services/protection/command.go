@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"mezzo/api/errs"
 	api "mezzo/api/services"
@@ -81,6 +82,7 @@ func (k *Keeper) setPolicy(cmd api.SnapshotCommand) (done string, err error) {
 			p = nil
 		}
 		k.setDefault(p)
+		k.Retry("")
 		return "the team's default for snapshots " + result, nil
 	}
 	s := k.look()
@@ -99,7 +101,7 @@ func (k *Keeper) setPolicy(cmd api.SnapshotCommand) (done string, err error) {
 			b.Policy = new(*p)
 			b.Policy.Keep = cmp.Or(b.Keep, p.Keep)
 		}
-		b.Trouble.Retry = b.Trouble.Time // A longer pause may be what it needed.
+		b.Trouble.Retry = time.Time{} // A longer pause may be what it needed.
 		b.save()
 	}
 	return fmt.Sprintf("snapshots of %.300s %s", strings.Join(cmd.Volumes, ", "), result), nil

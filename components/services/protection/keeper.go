@@ -160,6 +160,20 @@ func (k *Keeper) Soon(volume string) {
 	}
 }
 
+// Retry ends the waits after failed snapshots of a project's volumes, or of all if project is empty. A user may have mended
+// their hook or their policy.
+func (k *Keeper) Retry(project string) {
+	for name, b := range k.books {
+		if b.Trouble.Retry.IsZero() {
+			continue
+		}
+		if v := k.look().volumes[name]; v != nil && (project == "" || v.Project == project) {
+			b.Trouble.Retry = time.Time{}
+			k.surveyed = time.Time{}
+		}
+	}
+}
+
 // MarkDamaged records that a snapshot could not be read.
 func (k *Keeper) MarkDamaged(volume, id, why string) {
 	if b := k.books[volume]; b != nil && b.entry(id) != nil {

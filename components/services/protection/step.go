@@ -79,7 +79,10 @@ func (k *Keeper) Worked(id string, report volumes.Report) {
 		return
 	}
 	k.forget(st)
-	k.hurry()
+	k.Changed()
+	if len(k.books) <= fewBooks {
+		k.hurry()
+	}
 	addresses := st.Step.Repositories()
 	invalid := slices.ContainsFunc(report.Snapshots, func(s volumes.Snapshot) bool {
 		return !spec.IsID(s.ID) || len(s.Point) > spec.MaxIDBytes
@@ -153,6 +156,8 @@ func (b *book) endUpkeep(r *repository, step volumes.Step, report volumes.Report
 	switch {
 	case step.Verify != nil && (missing || report.Failure == volumes.Damaged):
 		b.endVerify(r, step.Verify.Snapshot, report.Error)
+	case step.Prune != nil && report.Failure == volumes.Damaged && !r.doubted && slices.ContainsFunc(b.in(r), wanted):
+		b.doubt(r)
 	case report.Failure != "" && !missing:
 		b.failUpkeep(r, step, report)
 		return
@@ -171,6 +176,25 @@ func (b *book) endUpkeep(r *repository, step volumes.Step, report volumes.Report
 	r.Trouble = trouble{}
 	if step.Erase != nil || step.List != nil && missing {
 		b.dropRepository(r)
+	}
+}
+
+// doubt handles a Prune that could not free room, because a kept snapshot is damaged. It has usually deleted the others.
+func (b *book) doubt(r *repository) {
+	r.doubted, r.Listed = true, false
+	if slices.ContainsFunc(b.in(r), func(e *entry) bool { return e.State == api.Damaged }) {
+		return
+	}
+	b.check(r, api.Good)
+}
+
+// check has the snapshots of a repository verified that are in a state.
+func (b *book) check(r *repository, state api.SnapshotState) {
+	for _, e := range b.in(r) {
+		if e.State == state {
+			e.Check = true
+			b.saveEntry(e)
+		}
 	}
 }
 
@@ -215,8 +239,9 @@ func (b *book) endVerify(r *repository, id, damage string) {
 	}
 	e.State, e.Verified, e.Error, e.Check = api.Good, b.now(), "", false
 	b.saveEntry(e)
-	if b.in(r)[0] == e {
+	if b.in(r)[0] == e && r.Damages > 0 {
 		r.Damages = 0
+		b.check(r, api.Damaged) // The new snapshot has uploaded the damaged data again, if the volume still had it.
 	}
 }
 
@@ -230,6 +255,7 @@ func (b *book) reconcile(r *repository, found []volumes.Snapshot) {
 	for _, e := range b.in(r) {
 		if !has[e.ID] && (e.State != api.Damaged || len(found) == 0) {
 			lost += int(one(wanted(e)))
+			r.doubted = false
 			b.dropEntry(e)
 		}
 	}

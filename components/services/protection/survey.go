@@ -16,6 +16,8 @@ import (
 const (
 	// surveyInterval is the least time between two surveys for changes of the cluster.
 	surveyInterval = time.Second
+	// fewBooks is how many books a team may have for a survey to follow the end of each step at once.
+	fewBooks = 50
 	// maxSteps limits the steps of one team, and maxStepsOnAgent those on one agent. At most half of them are upkeep.
 	maxSteps        = 16
 	maxStepsOnAgent = 2
@@ -95,7 +97,8 @@ func (s *survey) run() {
 		s.review(k.books[name])
 	}
 	for _, id := range sorted.Keys(k.steps) {
-		if s.count(k.steps[id]); !k.resumed {
+		s.count(k.steps[id])
+		if !k.resumed {
 			k.cluster.Start(id, k.steps[id].Agent, k.steps[id].Step)
 		}
 	}

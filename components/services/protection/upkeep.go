@@ -70,7 +70,8 @@ func (s *survey) forgetIdle(b *book) {
 		}
 		entries := b.in(r)
 		if !slices.ContainsFunc(entries, wanted) {
-			if idle++; idle > maxIdle || len(entries) == 0 {
+			idle++
+			if idle > maxIdle || len(entries) == 0 {
 				b.dropRepository(r)
 			}
 		}

@@ -128,7 +128,8 @@ func (k *Keeper) Protection(name string) api.Protection {
 		}
 	}
 	if v.scheduled() && !b.Since.IsZero() {
-		if p.Next = b.dueAt(v); b.Trouble.Retry.After(p.Next) {
+		p.Next = b.dueAt(v)
+		if b.Trouble.Retry.After(p.Next) {
 			p.Next = b.Trouble.Retry
 		}
 	}
