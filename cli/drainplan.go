@@ -164,7 +164,7 @@ func (f *drainFollower) lookAtReplica(planned *services.DrainedTask, s *services
 		return
 	}
 	state.missing = append(state.missing, text)
-	if s.Message != "" {
+	if s.Message != "" && planned.Outcome != services.DrainMovesData { // Its volumes have their own lines.
 		f.print(planned.Team+" "+planned.Project+"/"+planned.Service, planned.Project+"/"+planned.Service+": "+s.Message)
 	}
 }

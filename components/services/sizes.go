@@ -19,7 +19,7 @@ const (
 	newSizeLife    = 15 * time.Second
 	maxSizeLife    = 6 * time.Hour
 	sizeRestFactor = 200
-	sizePatience   = time.Second // of awaitSizes
+	sizePatience   = time.Second // of awaitSizes; an answer within this time needs no rest
 	maxMeasuring   = 8           // agents at the same time
 )
 
@@ -80,7 +80,7 @@ func (s *volumeSizes) record(id string, began, now time.Time, answer *agent.Resp
 	s.measuring--
 	a.busy = false
 	a.asked = now
-	a.rest = min(sizeRestFactor*now.Sub(began), maxSizeLife)
+	a.rest = min(sizeRestFactor*(now.Sub(began)-sizePatience), maxSizeLife)
 	if answer == nil {
 		return
 	}
