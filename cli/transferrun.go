@@ -37,7 +37,7 @@ func (r transferRun) run(ctx context.Context, req services.TransferRequest, ques
 	}
 	possible := func(t services.Transfer) bool { return t.Phase != services.Impossible }
 	if len(plan.Notes) == 0 && !slices.ContainsFunc(plan.Transfers, possible) {
-		return errors.Join(r.finish(plan), errors.New("nothing has changed"))
+		return r.finish(plan)
 	}
 	switch {
 	case question == "" || r.yes:
@@ -121,7 +121,7 @@ func dataText(now time.Time, t services.Transfer, v services.TransferVolume) str
 	case t.Kind == services.Move:
 		return "all writes" + amount
 	case v.Snapshot == "":
-		return "no snapshot"
+		return "none"
 	case t.Kind == services.Return:
 		return fmt.Sprintf("%s, last written %s%s", v.Snapshot, cmp.Or(agoText(now, v.Time), "at an unknown time"), amount)
 	}

@@ -52,6 +52,7 @@ func newLedger(w *world) *ledger {
 			l.write(c)
 		}
 	})
+	w.outside.every(11*time.Second, l.checkCopies)
 	return l
 }
 
@@ -68,19 +69,19 @@ func (l *ledger) write(c *container) {
 	}
 }
 
-// checkCopies checks that some machine has the last write to a volume, at least in a copy that was set aside.
-func (l *ledger) checkCopies(name string) {
-	for _, m := range l.w.machines {
-		if m.disk.volumes[name].write == l.latest[name] {
-			return
-		}
-		for _, c := range m.disk.aside {
-			if c.write == l.latest[name] {
-				return
+// checkCopies checks that the agent which the leader names for a volume has all its writes, or the data that a user has asked for.
+func (l *ledger) checkCopies() {
+	t := l.w.leader()
+	if t == nil || t.tenant.busy { // the core may be ahead of the log
+		return
+	}
+	for _, v := range t.tenant.core.Volumes("") {
+		if m := l.w.machine(v.Host); m != nil {
+			if found := m.disk.volumes[v.Name]; found.write != l.latest[v.Name] && !found.older {
+				l.w.fail(NoCopy, "%s is on %s, which has write %d and not %d", v.Name, m.name, found.write, l.latest[v.Name])
 			}
 		}
 	}
-	l.w.fail(NoCopy, "no machine has write %d to %s", l.latest[name], name)
 }
 
 // whyTransferring returns why the volumes are not at rest, or "".
@@ -92,12 +93,8 @@ func (w *world) whyTransferring(t *tenant) string {
 	}
 	for _, v := range t.core.Volumes("") {
 		for _, m := range w.machines {
-			found := m.disk.volumes[v.Name]
-			switch {
-			case m.name != v.Host && found.write != 0:
+			if m.name != v.Host && m.disk.volumes[v.Name].write != 0 {
 				return m.name + " has not set its copy of " + v.Name + " aside"
-			case m.name == v.Host && found.write != w.ledger.latest[v.Name] && !found.older:
-				w.fail(Lost, "%s is on %s, which lacks its last write", v.Name, m.name)
 			}
 		}
 	}

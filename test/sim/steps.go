@@ -131,6 +131,7 @@ func (s *step) end() {
 		s.report = failure(f)
 	}
 	w.logf("agent %s: %s has ended %s", m.name, name, f)
+	w.ledger.checkCopies()
 	w.notice("step", m)
 }
 
@@ -235,7 +236,6 @@ func (s *step) install() volumes.Failure {
 	s.setAside(name, what.Generation)
 	delete(d.aside, what.Aside)
 	d.volumes[name], d.generation[name] = next, what.Generation
-	s.agent.w.ledger.checkCopies(name)
 	return ""
 }
 

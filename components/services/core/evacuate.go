@@ -189,6 +189,12 @@ func planFailover(g *group, v *volume, lost time.Time) *transfer.Transfer {
 		if !failsOver(c, member.Name) {
 			forbid(t, "volume %s must be beside it, and has no failover%s", member.Name, manual)
 		}
+		if s, away := awayStore(c, member.Name, true /* lost */); away {
+			forbid(t, "the newest snapshot of %s is on %s, which is away too", member.Name, s.Where)
+		}
+	}
+	if _, together := onePoint(c, newestOf(c, t)); !together {
+		forbid(t, "the snapshots of its volumes are from different times%s", manual)
 	}
 	writers := slices.DeleteFunc(slices.Clone(g.tasks), func(task *task) bool { return !task.binding() })
 	for _, task := range writers {
@@ -205,6 +211,16 @@ func planFailover(g *group, v *volume, lost time.Time) *transfer.Transfer {
 		x.review = earliest(x.review, lost.Add(idleLoss))
 	}
 	return t
+}
+
+// newestOf returns the newest snapshot of each volume of a transfer that has one.
+func newestOf(c *Core, t *transfer.Transfer) (all []api.Snapshot) {
+	for _, name := range t.Names() {
+		if s, ok := c.keeper.Newest(name); ok {
+			all = append(all, s)
+		}
+	}
+	return all
 }
 
 // whyVolumeStays returns why a volume has not left an agent that is drained or lost, or "".

@@ -233,6 +233,9 @@ func (sl *slot) whyUnplaced() string {
 	}
 	if anchor != nil {
 		n := k.home(anchor)
+		if s, ok := sl.service.core.keeper.Newest(anchor.Name); n == nil && ok && !s.Former {
+			return fmt.Sprintf("%s is on %s, which is away; the task waits for it, or for `mezzo recover %[2]s`", anchor.title(), anchor.Host)
+		}
 		if n == nil {
 			return fmt.Sprintf("%s is on %s, which is away; the task waits for it, and does not start empty", anchor.title(), anchor.Host)
 		}

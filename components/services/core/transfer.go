@@ -190,6 +190,9 @@ func (m mover) Stop(t *transfer.Transfer) (ended bool) {
 				holdSnapshots(c, t)
 			}
 		}
+		for i, item := range t.Items {
+			t.Items[i].Doubtful = isDoubtful(c, c.volumes[item.Name])
+		}
 	}
 	ended = true
 	for _, task := range g.tasks {

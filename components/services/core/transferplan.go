@@ -20,14 +20,20 @@ const maxTransfers = 100
 // forbid marks a planned transfer as impossible. The first reason stays.
 func forbid(t *transfer.Transfer, format string, args ...any) {
 	if t.Phase != api.Impossible {
-		t.Phase, t.Message, t.To, t.Warnings = api.Impossible, fmt.Sprintf(format, args...), transfer.Place{}, nil
+		t.Phase, t.Message, t.To = api.Impossible, fmt.Sprintf(format, args...), transfer.Place{}
 	}
 }
 
 // itemOf returns a volume as part of a move, with the size that its last snapshot has seen.
 func itemOf(c *Core, v *volume) transfer.Item {
 	last, _ := c.keeper.Newest(v.Name)
-	return transfer.Item{TransferVolume: api.TransferVolume{Name: v.Name, Bytes: last.Bytes}}
+	return transfer.Item{TransferVolume: api.TransferVolume{Name: v.Name, Bytes: last.Bytes}, Doubtful: isDoubtful(c, v)}
+}
+
+// isDoubtful reports whether a volume has never had data if its agent lacks it. An agent with a new ID may have a new disk.
+func isDoubtful(c *Core, v *volume) bool {
+	n := c.cluster.home(v)
+	return !v.Exists && n != nil && n.ID == v.Agent
 }
 
 func restoreItem(name string, s api.Snapshot) transfer.Item {
@@ -104,6 +110,7 @@ func planRecovery(g *group, v *volume, empty bool) *transfer.Transfer {
 	var found []api.Snapshot
 	var lacking []string
 	for _, member := range g.on(v.place()) {
+		checkStore(c, t, member.Name)
 		if s, ok := c.keeper.Newest(member.Name); ok && !s.Former {
 			found = append(found, s)
 		} else {
@@ -120,15 +127,42 @@ func planRecovery(g *group, v *volume, empty bool) *transfer.Transfer {
 	if !together {
 		t.Warnings = append(t.Warnings, "the snapshots of its volumes are from different times")
 	}
-	switch names := strings.Join(lacking, ", "); {
+	none := "there is no snapshot of " + strings.Join(lacking, ", ")
+	if slices.ContainsFunc(lacking, func(name string) bool { return len(c.keeper.Snapshots(name)) > 0 }) {
+		none = "no snapshot of " + strings.Join(lacking, ", ") + " can be read now"
+	}
+	switch {
+	case t.Phase == api.Impossible:
 	case len(found) == 0 && len(g.slots) == 0:
-		forbid(t, "there is no snapshot of %s, and no service uses it", names)
+		forbid(t, "%s, and no service needs the data", none)
 	case len(lacking) > 0 && !empty:
-		forbid(t, "there is no snapshot of %s; `mezzo recover %s --empty` starts without that data", names, v.Host)
+		forbid(t, "%s; `mezzo recover %s --empty` starts without that data", none, v.Host)
 	case len(lacking) > 0:
-		t.Warnings = append(t.Warnings, "there is no snapshot of "+names+", which starts empty")
+		t.Warnings = append(t.Warnings, none+"; the services start without that data")
 	}
 	return g.complete(t, nil)
+}
+
+// awayStore returns the newest snapshot of a volume if its store can't be reached, so that a transfer would get older data or none.
+// It ignores the snapshots on the volume's own machine if that is lost.
+func awayStore(c *Core, volume string, lost bool) (newest api.Snapshot, away bool) {
+	for _, s := range c.keeper.Snapshots(volume) {
+		if s.State != api.Damaged && s.State != api.Deleting && !s.Former && !(s.SameMachine && lost) {
+			return s, s.Unreachable
+		}
+	}
+	return newest, false
+}
+
+// checkStore warns if a transfer passes over the newest snapshot of a volume, and forbids that while its agent is only briefly silent.
+func checkStore(c *Core, t *transfer.Transfer, volume string) {
+	s, away := awayStore(c, volume, t.Kind == api.Recover)
+	_, presence := c.cluster.locate(transfer.Place{Agent: s.Store.Agent, Host: s.Store.Host, Port: s.Store.Port})
+	if away && presence == transfer.Silent {
+		forbid(t, "the newest snapshot of %s is on %s, which may be back in a moment", volume, s.Where)
+	} else if away {
+		t.Warnings = append(t.Warnings, fmt.Sprintf("the newest snapshot of %s is on %s, which can't be reached", volume, s.Where))
+	}
 }
 
 // onePoint replaces the newest snapshots of some volumes with ones of a single point in time, if the oldest of them has such.
@@ -194,6 +228,9 @@ func StartTransfers(
 				return out, err
 			}
 		}
+		if t.Phase == api.Impossible && c.cluster.unsure() && now.Sub(c.subscribed) < reconcileTime {
+			return out, fmt.Errorf("the leading master still waits for some agents; try again: %w", errs.Unavailable)
+		}
 		if t.Phase == api.Impossible && req.Kind != api.Recover {
 			r.refuse(errs.Conflict, "", "can't %s volume %s: %s", req.Kind, req.Volume, t.Message)
 		}
@@ -204,11 +241,6 @@ func StartTransfers(
 	for _, t := range plan {
 		if t.Phase == api.Planned && !req.DryRun {
 			t.Request, t.User = req.ID, user
-			for _, name := range t.Names() {
-				if other := book.Open(name); other != nil { // It waits for the lost machine.
-					_ = book.Cancel(now, other, "an operator recovers the volume")
-				}
-			}
 			book.Start(now, t)
 		}
 		out.Transfers = append(out.Transfers, t.Show())
@@ -290,6 +322,9 @@ func (r requester) planRestore(to *node) *transfer.Transfer {
 	t := &transfer.Transfer{Kind: api.Restore, Phase: api.Planned, Items: []transfer.Item{restoreItem(cmp.Or(r.As, r.Volume), s)}}
 	if why := whyUnusable(s); why != "" {
 		forbid(t, "snapshot %s %s", s.ID, why)
+	}
+	if r.Snapshot == "" {
+		checkStore(c, t, r.Volume)
 	}
 	for _, other := range c.keeper.AtPoint(s.Point) {
 		switch why := whyUnusable(other); {
@@ -383,6 +418,9 @@ func (r requester) planRecover() []*transfer.Transfer {
 		func(g *group, v *volume) *transfer.Transfer { return planRecovery(g, v, r.Empty) })
 	found := len(plan) > 0
 	for _, n := range c.cluster.sorted() {
+		if named(n.place()) && n.state == away && n.verdict == present {
+			r.refuse(errs.Unavailable, "", "the leading master is new, and still waits for %s; try again", n.Host)
+		}
 		if silent(n.place()) {
 			found = true
 			r.release(n)

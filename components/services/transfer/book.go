@@ -92,11 +92,13 @@ func (b *Book) index(t *Transfer) {
 
 func (b *Book) save(t *Transfer) { b.world.Save(transferPrefix+t.ID, t) }
 
-// Start begins a planned transfer. None of its volumes may have an open one.
+// Start begins a planned transfer. It ends the earlier ones of its volumes; only a recovery may find one that is open.
 func (b *Book) Start(now time.Time, t *Transfer) {
 	b.now = now
 	for _, item := range t.Items {
-		if earlier := b.byVolume[item.Name]; earlier != nil {
+		if earlier := b.byVolume[item.Name]; earlier != nil && earlier.Open() {
+			run{b, earlier}.abort("its machine is lost, and the volume is recovered")
+		} else if earlier != nil {
 			earlier.Stops = nil // Its downtime is unknown.
 			run{b, earlier}.end(api.Done, "another transfer began before the services were ready")
 		}

@@ -192,14 +192,7 @@ func (r run) beginRound() bool {
 		s.Generation = r.nextGeneration()
 	}
 	if s.Round == take {
-		what := &volumes.Take{Consistency: volumes.Live, Point: r.world.NewID()}
-		if t.Phase == api.Finishing {
-			what.Consistency = volumes.Stopped
-		}
-		for _, item := range t.Items {
-			what.Volumes = append(what.Volumes, scratch(t, item.Name))
-		}
-		add(t.From, volumes.Step{Take: what})
+		r.addTakes()
 		s.Passes.Count++
 		s.Passes.Began = r.now
 	}
@@ -225,6 +218,49 @@ func (r run) beginRound() bool {
 	return true
 }
 
+// addTakes adds the steps of a pass: one for each doubtful volume, and one for all others.
+func (r run) addTakes() {
+	t, s := r.t, &r.t.State
+	consistency := volumes.Live
+	if t.Phase == api.Finishing {
+		consistency = volumes.Stopped
+	}
+	var shared *volumes.Take
+	for _, item := range t.Items {
+		what := shared
+		if what == nil || item.Doubtful {
+			what = &volumes.Take{Consistency: consistency, Point: r.world.NewID()}
+			s.Steps = append(s.Steps, &step{ID: r.world.NewID(), Agent: t.From, Step: volumes.Step{Take: what}, Doubtful: item.Doubtful})
+		}
+		if !item.Doubtful {
+			shared = what
+		}
+		what.Volumes = append(what.Volumes, scratch(t, item.Name))
+	}
+}
+
+func (s *step) absent() bool { return s.Doubtful && s.report.Failure == volumes.Missing }
+
+// noteTakes records the snapshots of a pass, and reports whether there is one for each volume that exists.
+func (r run) noteTakes(steps []*step) bool {
+	t := r.t
+	for _, s := range steps {
+		for i, repository := range s.Step.Take.Volumes {
+			var taken volumes.Snapshot
+			if i < len(s.report.Snapshots) && !s.absent() {
+				taken = s.report.Snapshots[i]
+			}
+			if taken.ID == "" && !s.absent() {
+				return false
+			}
+			item := &t.Items[slices.Index(t.Names(), repository.Volume)]
+			item.Snapshot, item.Bytes = taken.ID, taken.Bytes
+			t.State.Passes.SentBytes += taken.SentBytes
+		}
+	}
+	return true
+}
+
 // follow asks for the steps of the round, and ends it when all have reported.
 func (r run) follow() bool {
 	t, s := r.t, &r.t.State
@@ -237,7 +273,7 @@ func (r run) follow() bool {
 		}
 		if !one.report.Ended {
 			running = cmp.Or(running, one)
-		} else if one.report.Failure != "" {
+		} else if one.report.Failure != "" && !one.absent() {
 			failed = cmp.Or(failed, one)
 		}
 	}
@@ -305,14 +341,9 @@ func (r run) endRound(steps []*step) {
 	t, s := r.t, &r.t.State
 	switch {
 	case s.Round == take:
-		taken := steps[0].report.Snapshots
-		if len(taken) != len(t.Items) || slices.ContainsFunc(taken, func(s volumes.Snapshot) bool { return s.ID == "" }) {
-			r.abort(fmt.Sprintf("%s has not reported a snapshot of each volume", t.From.Host))
+		if !r.noteTakes(steps) {
+			r.abort(t.From.Host + " has not reported a snapshot of each volume")
 			return
-		}
-		for i, snapshot := range taken {
-			t.Items[i].Snapshot, t.Items[i].Bytes = snapshot.ID, snapshot.Bytes
-			s.Passes.SentBytes += snapshot.SentBytes
 		}
 		s.Round = fetch
 	case s.Round == install:

@@ -30,10 +30,12 @@ const (
 	Lost
 )
 
-// Item is one volume of a Transfer. Without a Snapshot, a recovered volume starts empty.
+// Item is one volume of a Transfer. If it has no Snapshot at the commit, the volume starts empty.
 type Item struct {
 	api.TransferVolume
 	Store volumes.Store `json:"store,omitzero"` // has the snapshot
+	// Doubtful is set in a move if no task was seen running with the volume, so that its agent may never have created it.
+	Doubtful bool `json:"doubtful,omitempty"`
 }
 
 // Transfer is the state of one transfer. It is stored as JSON.
@@ -99,6 +101,8 @@ type step struct {
 	ID    string       `json:"id"`
 	Agent Place        `json:"agent"`
 	Step  volumes.Step `json:"step"`
+	// Doubtful is set if it takes one such Item. It then succeeds also if the volume is missing.
+	Doubtful bool `json:"doubtful,omitempty"`
 
 	asked  bool
 	report volumes.Report
