@@ -103,7 +103,8 @@ func TestFloodInsideOneNetwork(t *testing.T) {
 	}
 	isOpen := func(c net.Conn) bool { return c.SetDeadline(time.Time{}) == nil }
 	other, busy, oldest := connect("modest"), connect("greedy"), connect("greedy")
-	defer deadline.Busy(context.WithValue(t.Context(), http.LocalAddrContextKey, busy.LocalAddr()))()
+	r := &http.Request{ProtoMajor: 1}
+	defer deadline.Busy(r.WithContext(context.WithValue(t.Context(), http.LocalAddrContextKey, busy.LocalAddr())))()
 	for range 10 {
 		connect("greedy")
 	}

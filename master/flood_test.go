@@ -3,6 +3,7 @@ package master_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -59,5 +60,41 @@ func TestUnfinishedRequests(t *testing.T) {
 	_ = oldest.SetReadDeadline(time.Now().Add(liveness.CallTimeout * 2 / 3)) // before the master's own timeout
 	if n, err := io.Copy(io.Discard, oldest); n > 0 || errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("the master has kept the oldest connection: it sent %d bytes, %v", n, err)
+	}
+}
+
+// TestLargeHeaders checks that a stranger's requests count with their headers while the master waits for their bodies.
+func TestLargeHeaders(t *testing.T) {
+	var many strings.Builder
+	for i := range 10_000 {
+		fmt.Fprintf(&many, "%x:\r\n", i)
+	}
+	long := "X: " + strings.Repeat("x", 120_000) + "\r\n"
+	for _, row := range []struct {
+		name, path, header string
+		requests           int
+	}{
+		{"refused", "/state", many.String(), 40},
+		{"with a long answer", "/" + strings.Repeat("x", 4000), long, 200},
+	} {
+		m := startMaster(t, nil)
+		ended := make(chan error, row.requests)
+		for range row.requests {
+			c, err := net.Dial("tcp", m.Addr())
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { _ = c.Close() })
+			_ = c.SetDeadline(time.Now().Add(liveness.CallTimeout * 2 / 3)) // before the master's own timeout
+			_, _ = fmt.Fprintf(c, "POST %s HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: 9\r\n%s\r\n",
+				row.path, row.header)
+			go func() {
+				_, err := c.Read(make([]byte, 1))
+				ended <- err
+			}()
+		}
+		if err := <-ended; errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Errorf("%s: the master has kept all requests", row.name)
+		}
 	}
 }

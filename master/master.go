@@ -300,12 +300,12 @@ func (m *Master) Run(ctx context.Context) error {
 }
 
 // newServer returns a server for HTTP/1 whose requests end with ctx. Its connections wait in unknown before their first
-// request, and in idle between requests.
+// request, and in idle unless a request of theirs is charged.
 func (m *Master) newServer(ctx context.Context, unknown, idle *deadline.Idle) *http.Server {
 	protocols := &http.Protocols{}
 	protocols.SetHTTP1(true)
 	return &http.Server{
-		Handler:           idle.AfterAnswers(m),
+		Handler:           idle.Handler(m),
 		Protocols:         protocols,
 		HTTP2:             &http.HTTP2Config{MaxConcurrentStreams: maxHTTP2Streams},
 		MaxHeaderBytes:    bounds.MaxHeaderBytes,

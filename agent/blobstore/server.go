@@ -75,7 +75,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, name repository.N
 	}
 	s.open.Add(1)
 	defer s.open.Add(-1)
-	defer deadline.Busy(r.Context())()
+	defer deadline.Busy(r)()
 	leave, err := s.enter(r.Context(), name.Team)
 	if err != nil {
 		return err

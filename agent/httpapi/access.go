@@ -49,7 +49,7 @@ func (s *Server) withGuard(handlers map[string]http.HandlerFunc) map[string]http
 // busy returns a handler whose connection is safe from the limit on waiting connections until next returns.
 func busy(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		defer deadline.Busy(r.Context())()
+		defer deadline.Busy(r)()
 		next(w, r)
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"mezzo/api/ids"
 	"mezzo/api/intake"
 	"mezzo/api/ledger"
+	"mezzo/internal/deadline"
 	"mezzo/internal/recent"
 )
 
@@ -79,12 +80,12 @@ func accountIn(ctx context.Context) string {
 func (s *Server) charged(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		account := s.findAccount(r)
-		done, err := s.accounts.requests.Open(account)
-		if err != nil {
+		weight := deadline.Weight(r)
+		if err := s.accounts.requests.Take(account, weight); err != nil {
 			s.fail(w, r, err)
 			return
 		}
-		defer done()
+		defer s.accounts.requests.Add(account, -weight)
 		next(w, r.WithContext(WithAccount(r.Context(), account)))
 	}
 }

@@ -1,7 +1,6 @@
 package deadline
 
 import (
-	"context"
 	"net"
 	"net/http"
 	"sync/atomic"
@@ -67,11 +66,12 @@ func (c *watchedConn) CloseWrite() error {
 
 // Busy takes the connection of an HTTP/1 request out of the Idle in which it waits, until the caller calls done. The
 // caller must count the request against another limit.
-func Busy(ctx context.Context) (done func()) {
-	if c := watchedAt(ctx.Value(http.LocalAddrContextKey)); c != nil {
+func Busy(r *http.Request) (done func()) {
+	if c := watchedAt(r.Context().Value(http.LocalAddrContextKey)); c != nil && r.ProtoMajor == 1 {
 		if i := c.idle.Load(); i != nil {
 			i.Set(c, false)
-			return func() { i.Set(c, true) }
+			header := headerBytes(r)
+			return func() { i.waitWith(c, header) }
 		}
 	}
 	return func() {}

@@ -46,16 +46,38 @@ func NewIdle(limit int) *Idle {
 // ConnState counts the idle connections of an HTTP server. Assign it to http.Server.ConnState.
 func (i *Idle) ConnState(c net.Conn, s http.ConnState) { i.Set(c, s == http.StateIdle) }
 
-// AfterAnswers returns a handler after which an HTTP/1 connection from Watch waits. The server calls it idle only once the
-// client has sent the rest of the request and read the answer, which a refused client may never do.
-func (i *Idle) AfterAnswers(next http.Handler) http.Handler {
+// Handler returns a handler whose HTTP/1 connection from Watch waits, except while next calls Busy. The server calls it idle
+// only once the client has sent the rest of the request and read the answer, which a refused client may never do. Until
+// then the server keeps the header, so that counts too.
+func (i *Idle) Handler(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		next.ServeHTTP(w, r)
 		if c := watchedAt(r.Context().Value(http.LocalAddrContextKey)); c != nil && r.ProtoMajor == 1 {
-			i.Set(c, true)
+			i.waitWith(c, headerBytes(r))
 		}
+		next.ServeHTTP(w, r)
 	})
 }
+
+// waitWith records that c waits, and that the server has a header of that many bytes in memory.
+func (i *Idle) waitWith(c *watchedConn, header int) {
+	i.Set(c, true)
+	closeAll(i.charge(c, header))
+}
+
+// headerBytes estimates the memory of a request's URL and header.
+func headerBytes(r *http.Request) int {
+	const perLine = 100
+	n := len(r.RequestURI) + len(r.Host) + len(r.Trailer)*perLine
+	for name, values := range r.Header {
+		for _, value := range values {
+			n += len(name) + len(value) + perLine
+		}
+	}
+	return n
+}
+
+// Weight returns as how many requests r counts: one, and one more for each 8 KiB of its URL and header.
+func Weight(r *http.Request) int64 { return 1 + int64(headerBytes(r))/(8<<10) }
 
 // Listener returns a listener whose connections are from Watch, and wait from the start.
 func (i *Idle) Listener(l net.Listener) net.Listener { return listener{l, i} }

@@ -17,6 +17,7 @@ import (
 	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/internal/clientnet"
+	"mezzo/internal/deadline"
 	"mezzo/internal/lanes"
 	"mezzo/master/core"
 	"mezzo/master/loop"
@@ -57,13 +58,14 @@ func (l *limiter) charge(area access.Area, next http.HandlerFunc) http.HandlerFu
 			pool, account = l.public, clientnet.OfRemote(r.RemoteAddr)
 		}
 		if channel.From(r.Context()).Machine.Kind == "" || pool != l.public { // the cluster's own machines are no strangers
-			done, err := pool.Open(account)
-			if err != nil {
+			weight := deadline.Weight(r)
+			if err := pool.Take(account, weight); err != nil {
 				fail(w, err)
 				return
 			}
-			defer done()
+			defer pool.Add(account, -weight)
 		}
+		defer deadline.Busy(r)()
 		next(w, r)
 	}
 }
