@@ -1,9 +1,13 @@
 package dns
 
 import (
+	"maps"
 	"net/netip"
+	"runtime"
 	"sync"
+	"time"
 
+	"golang.org/x/sys/unix"
 	"golang.org/x/time/rate"
 
 	"mezzo/api/ledger"
@@ -14,6 +18,13 @@ import (
 const (
 	queriesPerSecond = 1000
 	queryBurst       = 2000
+)
+
+// An account may use one part in timeShare of a CPU's time, after a burst. One goroutine answers all queries over UDP, and
+// a tenant decides what its own cost: it can give one name thousands of records.
+const (
+	timeShare = 4
+	timeBurst = 200 * time.Millisecond
 )
 
 // kind is a kind of work that lasts, and holds a socket of the agent meanwhile.
@@ -35,14 +46,62 @@ var ceilings = [...]struct{ task, account, all int64 }{
 type limits struct {
 	mu    sync.Mutex
 	rates map[netip.Addr]*rate.Limiter // only of tasks, so the agent's subnet bounds it
+	// repaid has the time at which each account has paid for its queries. It has few accounts that are past that time.
+	repaid map[string]time.Time
+	clock  func() time.Time // nil: time.Now
 	// These count the work of each kind that is going on. They are nil until the first of that kind.
 	ofTasks, ofAccounts [len(ceilings)]*ledger.Pool
 }
 
-// allowQuery counts a query of the task with this address, and reports whether it is within the rate.
-func (l *limits) allowQuery(addr netip.Addr) bool {
+func (l *limits) now() time.Time {
+	if l.clock == nil {
+		return time.Now()
+	}
+	return l.clock()
+}
+
+// charge runs work, and charges its CPU time to the account of c. A busy machine does not make that longer.
+func (l *limits) charge(c client, work func()) {
+	runtime.LockOSThread()
+	began := threadTime()
+	work()
+	spent := threadTime() - began
+	runtime.UnlockOSThread()
+	account := wiring.Account(c.Tenant)
+	if account == "" { // an open cluster, or an unknown client
+		return
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.repaid == nil {
+		l.repaid = make(map[string]time.Time)
+	}
+	now := l.now()
+	from, known := l.repaid[account]
+	if !known {
+		maps.DeleteFunc(l.repaid, func(_ string, at time.Time) bool { return at.Before(now) })
+	}
+	if from.Before(now) {
+		from = now
+	}
+	l.repaid[account] = from.Add(spent * timeShare)
+}
+
+// threadTime returns the CPU time that the calling thread has used.
+func threadTime() time.Duration {
+	var t unix.Timespec
+	_ = unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &t) // every kernel has this clock
+	return time.Duration(t.Nano())
+}
+
+// allowQuery counts a query of a task, and reports whether it is within the task's rate and the time of its account.
+func (l *limits) allowQuery(c client) bool {
+	addr := c.addr
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.repaid[wiring.Account(c.Tenant)].After(l.now().Add(timeBurst * timeShare)) {
+		return false
+	}
 	if l.rates == nil {
 		l.rates = make(map[netip.Addr]*rate.Limiter)
 	}

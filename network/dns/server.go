@@ -131,25 +131,36 @@ func (s *Server) serveUDP(ctx context.Context) {
 			continue
 		}
 		c, known := s.identify(from)
-		if known && !s.limits.allowQuery(c.addr) {
+		if known && !s.limits.allowQuery(c) {
 			continue
 		}
-		q, response := s.respond(c, known, packet[:n])
+		q, response := s.handle(c, known, packet[:n], udpSize)
 		if q == nil {
 			continue
 		}
-		send := func(response *wire.Msg) {
-			_, _ = s.udp.WriteTo(encode(q, response, udpSize(q)), from) // the task may have ended
+		send := func(response []byte) {
+			_, _ = s.udp.WriteTo(response, from) // the task may have ended
 		}
 		if response != nil {
 			send(response)
 		} else if leave, ok := s.limits.enter(forwards, c); ok {
 			s.running.Go(func() {
 				defer leave()
-				send(s.forward(ctx, q))
+				send(encode(q, s.forward(ctx, q), udpSize(q)))
 			})
 		}
 	}
+}
+
+// handle is like respond, but encodes the response within a size, and charges the client's account.
+func (s *Server) handle(c client, known bool, packet []byte, size func(q *wire.Msg) int) (q *wire.Msg, encoded []byte) {
+	s.limits.charge(c, func() {
+		var response *wire.Msg
+		if q, response = s.respond(c, known, packet); response != nil {
+			encoded = encode(q, response, size(q))
+		}
+	})
+	return q, encoded
 }
 
 // serveTCP accepts connections. It closes those of unknown clients, and those beyond a client's limit.
@@ -188,20 +199,20 @@ func (s *Server) serveQuery(ctx context.Context, conn *wire.Conn) bool {
 	}
 	packet, err := conn.ReadMsgHeader(nil)
 	c, known := s.identify(conn.RemoteAddr()) // again, because the task may have ended
-	if err != nil || !known || !s.limits.allowQuery(c.addr) {
+	if err != nil || !known || !s.limits.allowQuery(c) {
 		return false
 	}
-	q, response := s.respond(c, known, packet)
+	q, response := s.handle(c, known, packet, func(*wire.Msg) int { return wire.MaxMsgSize })
 	if q == nil {
 		return false
 	}
 	if response == nil {
-		response = s.forward(ctx, q)
+		response = encode(q, s.forward(ctx, q), wire.MaxMsgSize)
 	}
 	if conn.SetWriteDeadline(time.Now().Add(tcpTimeout)) != nil {
 		return false
 	}
-	_, err = conn.Write(encode(q, response, wire.MaxMsgSize))
+	_, err = conn.Write(response)
 	return err == nil
 }
 

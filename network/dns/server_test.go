@@ -370,3 +370,40 @@ func FuzzRespond(f *testing.F) {
 		}
 	})
 }
+
+// TestCostlyNames checks that an account whose names have thousands of records gets no more queries once it has used up
+// its time, and that another account still does.
+func TestCostlyNames(t *testing.T) {
+	part := &routes.Part{Version: &routes.Version{Topic: &routes.Topic{Tenant: []byte("role greedy"), Network: "mezzo"}}}
+	for i := range uint32(8000) {
+		part.Services = append(part.Services, &routes.Service{
+			Name: fmt.Sprint("s", i), Address: routes.Number(netip.MustParseAddr("10.127.0.2")) + i,
+			Networks: []*routes.Membership{{Network: "mezzo", Aliases: []string{"all"}}},
+		})
+	}
+	v := view.New()
+	plan := &routes.Plan{Range: routes.NewPrefix(netip.MustParsePrefix("10.64.0.0/10"))}
+	must(0, v.Apply(&routes.Update{Plan: plan, Parts: [][]byte{must(proto.Marshal(part))}}))
+	udp, tcp := listen(t, "127.0.0.1")
+	s := &site{t: t, Server: New(udp[0], tcp[0], Deps{Client: func(addr netip.Addr) (zone.Client, bool) {
+		tenant := map[string]string{task: "role greedy", stranger: "role modest"}[addr.String()]
+		return zone.Client{Tenant: tenant, Networks: []string{"mezzo"}}, true
+	}})}
+	s.limits.clock = func() time.Time { return time.Unix(1, 0) } // no account gets further time
+	s.Apply(v.Take())
+	s.Serve()
+	defer s.Close()
+
+	conn, answers := s.dial("tcp", task), 0
+	for ; answers < 500 && conn.WriteMsg(query("all.", wire.TypeA)) == nil; answers++ {
+		if _, err := conn.ReadMsgHeader(nil); err != nil {
+			break
+		}
+	}
+	if answers == 0 || answers == 500 {
+		t.Errorf("the greedy account got %d answers", answers)
+	}
+	if m, _ := s.ask("udp", stranger, query("db.mezzo.internal.", wire.TypeA)); m.Rcode != wire.RcodeNameError {
+		t.Errorf("another account got %s", summary(m))
+	}
+}
