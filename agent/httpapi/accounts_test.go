@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
@@ -180,4 +181,34 @@ func TestImportsAreShared(t *testing.T) {
 	if first, second := importAll("greedy"), importAll("second"); first < 15 || second < 1 {
 		t.Errorf("the logins have imported %d and %d volumes", first, second)
 	}
+}
+
+// TestInputCountsAsCallMemory checks that the records of input streams are charged like other large calls.
+func TestInputCountsAsCallMemory(t *testing.T) {
+	defer func(n int64) { callMemoryLimit.Each = n }(callMemoryLimit.Each)
+	callMemoryLimit.Each = 4 << 20
+	synctest.Test(t, func(t *testing.T) {
+		s, _ := newClosedServer(t)
+		ctx, leave := context.WithCancel(t.Context())
+		var refused atomic.Int32
+		for range 10 {
+			body := io.MultiReader(strings.NewReader("1000000\n"+strings.Repeat("x", 900_000)), stalled{ctx})
+			r, w := httptest.NewRequestWithContext(ctx, http.MethodPost, "/api/v1", body), httptest.NewRecorder()
+			r.Header = http.Header{"Authorization": {"Bearer p"}, "Content-Type": {recordioType}, messageContentType: {"application/json"}}
+			go func() {
+				if s.ServeHTTP(w, r); w.Code == http.StatusTooManyRequests {
+					refused.Add(1)
+				}
+			}()
+			synctest.Wait()
+		}
+		if n := refused.Load(); n < 6 || n == 10 {
+			t.Errorf("%d of 10 streams were refused", n)
+		}
+		leave()
+		synctest.Wait()
+		if n := s.accounts.callMemory.All(); n != 0 {
+			t.Errorf("%d bytes are still charged", n)
+		}
+	})
 }

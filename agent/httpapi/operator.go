@@ -47,7 +47,7 @@ func (s *Server) operator(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if mediaType, _, _ := strings.Cut(r.Header.Get("Content-Type"), ";"); strings.EqualFold(strings.TrimSpace(mediaType), recordioType) {
-		s.containers.attachInput(w, r)
+		s.containers.attachInput(w, r, s.accounts.memoryOf(r))
 		return
 	}
 	if r.Header.Get(messageContentType) != "" {

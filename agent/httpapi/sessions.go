@@ -17,6 +17,7 @@ import (
 	"mezzo/agent/task"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
+	"mezzo/api/intake"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 )
@@ -142,14 +143,16 @@ func (s *containerCalls) sendOutput(w http.ResponseWriter, r *http.Request, read
 
 // attachInput answers ATTACH_CONTAINER_INPUT. It passes the caller's input to a session or to a container's
 // terminal, until the request or the process ends.
-func (s *containerCalls) attachInput(w http.ResponseWriter, r *http.Request) {
+func (s *containerCalls) attachInput(w http.ResponseWriter, r *http.Request, memory intake.Account) {
 	control := http.NewResponseController(w)
 	// Without full duplex, the response would wait for the end of the input, which may never come.
 	_ = control.EnableFullDuplex() // fails only for a writer that needs no such call
 	// This handler may interrupt its read, or leave input unread. Both break an HTTP/1 connection, so
 	// the client must not reuse it.
 	w.Header().Set("Connection", "close")
-	in, first, status, err := openInput(r)
+	body := &inputBody{body: r.Body, memory: memory}
+	defer body.refund()
+	in, first, status, err := openInput(r, body)
 	if err != nil {
 		http.Error(w, err.Error(), status)
 		return

@@ -70,7 +70,9 @@ func TestInputConnectionIsNotReused(t *testing.T) {
 	if _, _, err := calls.sessions.Launch(t.Context(), "", "shell", "task", containerizer.ExecSpec{}); err != nil {
 		t.Fatal(err)
 	}
-	server := httptest.NewServer(http.HandlerFunc(calls.attachInput))
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		calls.attachInput(w, r, s.accounts.memoryOf(r))
+	}))
 	defer server.Close()
 
 	var body bytes.Buffer

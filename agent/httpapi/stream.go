@@ -12,6 +12,8 @@ import (
 
 	"mezzo/api/codec"
 	"mezzo/api/errs"
+	"mezzo/api/intake"
+	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/recordio"
@@ -105,12 +107,42 @@ func (s *outputStream) heartbeat() error {
 
 // inputStream reads a streaming request, in which each record is one call.
 type inputStream struct {
-	r     *recordio.Reader
+	body  *inputBody
+	r     *recordio.Reader // reads body
 	codec codec.Codec
 }
 
+// smallRecordBytes is the size up to which the records of an input stream are free, like other small calls.
+const smallRecordBytes = 80 << 10
+
+// inputBody charges the largest record of a stream to an account, because the stream keeps its buffer.
+type inputBody struct {
+	body    io.Reader
+	memory  intake.Account
+	record  int64 // the bytes that were read for the current record
+	charged int64
+}
+
+func (b *inputBody) Read(p []byte) (int, error) {
+	n, err := b.body.Read(p)
+	b.record += int64(n)
+	if more := 2*b.record - b.charged; b.record > smallRecordBytes && more > 0 { // the decoded call takes as much again
+		if err := b.memory.Take(b.charged, more); err != nil {
+			return 0, err
+		}
+		b.charged += more
+	}
+	return n, err
+}
+
+func (b *inputBody) refund() {
+	if b.charged > 0 {
+		b.memory.Return(b.charged)
+	}
+}
+
 // openInput reads the first call of a streaming request. If it returns an error, status is the HTTP status to answer with.
-func openInput(r *http.Request) (s *inputStream, first *agent.Call, status int, err error) {
+func openInput(r *http.Request, body *inputBody) (s *inputStream, first *agent.Call, status int, err error) {
 	header := r.Header.Get(messageContentType)
 	if header == "" {
 		return nil, nil, http.StatusBadRequest,
@@ -121,8 +153,11 @@ func openInput(r *http.Request) (s *inputStream, first *agent.Call, status int, 
 		return nil, nil, http.StatusUnsupportedMediaType,
 			fmt.Errorf("expecting '%s' of application/json or application/x-protobuf: %w", messageContentType, errs.Invalid)
 	}
-	s = &inputStream{r: recordio.NewReader(r.Body, maxCallBytes), codec: c}
+	s = &inputStream{body: body, r: recordio.NewReader(body, maxCallBytes), codec: c}
 	first, err = s.next()
+	if _, ok := errors.AsType[*ledger.Error](err); ok {
+		return nil, nil, http.StatusTooManyRequests, err
+	}
 	if errors.Is(err, io.EOF) {
 		err = fmt.Errorf("the request has no record: %w", errs.Invalid)
 	}
@@ -135,6 +170,7 @@ func openInput(r *http.Request) (s *inputStream, first *agent.Call, status int, 
 
 // next returns the next call; io.EOF after the last one.
 func (s *inputStream) next() (*agent.Call, error) {
+	s.body.record = 0
 	rec, err := s.r.Next()
 	if err != nil {
 		return nil, err

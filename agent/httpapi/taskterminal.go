@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/coder/websocket"
+	"golang.org/x/sync/semaphore"
 
 	"mezzo/agent/session"
 	"mezzo/api/errs"
@@ -23,8 +24,9 @@ import (
 const (
 	// maxInputBytes bounds a message to a terminal.
 	maxInputBytes = 64 << 10
-	// maxPendingInputs is how many such messages may wait for a process that does not read.
+	// maxPendingInputs is how many such messages may wait for a process that does not read, and maxPendingBytes their size.
 	maxPendingInputs = 256
+	maxPendingBytes  = 2 * maxInputBytes
 	// defaultShell starts the best shell that a container has.
 	defaultShell = "command -v bash >/dev/null && exec bash; exec sh"
 )
@@ -119,9 +121,11 @@ func terminalOf(id *v1.ContainerID, q url.Values) *agent.Call_LaunchNestedContai
 func forwardKeys(client *webSocket, sess *session.Session) {
 	pending := make(chan []byte, maxPendingInputs)
 	defer close(pending)
+	room := semaphore.NewWeighted(maxPendingBytes)
 	go func() {
 		for keys := range pending {
 			_ = sess.Input(keys) // fails only if the process has ended
+			room.Release(int64(len(keys)))
 		}
 	}()
 	client.receive(func(kind websocket.MessageType, message []byte) {
@@ -130,6 +134,9 @@ func forwardKeys(client *webSocket, sess *session.Session) {
 		case kind == websocket.MessageText && json.Unmarshal(message, &size) == nil:
 			_ = sess.Resize(client.ctx, containerizer.Window{Columns: size.Columns, Rows: size.Rows})
 		case kind == websocket.MessageBinary && len(message) > 0: // empty input would close the terminal
+			if room.Acquire(client.ctx, int64(len(message))) != nil {
+				return
+			}
 			select {
 			case pending <- message:
 			case <-client.ctx.Done():
