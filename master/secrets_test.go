@@ -223,3 +223,44 @@ func TestSecretsOfGroups(t *testing.T) {
 		t.Errorf("without TLS: %d %s", resp.StatusCode, text)
 	}
 }
+
+// TestCostOfSecrets checks that short references to large secrets count with the size of their values.
+func TestCostOfSecrets(t *testing.T) {
+	m := startMaster(t, withLogins(t, `{"use_host": [{"principals": {"type": "ANY"}, "features": {"type": "ANY"}}]}`),
+		withSealKey(t, &syncBuffer{}))
+	a := registerAgent(t, m, "a1", "cpus:2000;mem:4096")
+	fields := `{"big": "` + strings.Repeat("x", 40_000) + `"`
+	for i := range 1500 {
+		fields += fmt.Sprintf(`,"%d":""`, i)
+	}
+	put := fmt.Sprintf(`{"type":"PUT_SECRET","put_secret":{"name":"db","value":%q}}`, base64.StdEncoding.EncodeToString([]byte(fields+"}")))
+	if resp, text := do(t, "POST", "http://web:w@"+m.Addr()+"/api/v1", asJSON, []byte(put)); resp.StatusCode != 200 {
+		t.Fatal(text)
+	}
+	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{User: proto.String("joe"), Name: proto.String("greedy")}, "web", "w")
+	launch := func(id string, copies, references int, key func(int) string) {
+		offer := s.offer()
+		var tasks []*v1.TaskInfo
+		for n := range copies {
+			task := secretTask(t, fmt.Sprint(id, copies-n), offer, "db")
+			env := task.Command.Environment
+			for i := range references - 1 {
+				v := proto.CloneOf(env.Variables[1])
+				v.Secret.Reference.Key = new(key(i))
+				env.Variables = append(env.Variables, v)
+			}
+			tasks = append(tasks, task)
+		}
+		s.acceptTasks(offer, &v1.Filters{RefuseSeconds: new(0.0)}, tasks...)
+	}
+	big := func(int) string { return "big" }
+	launch("repeated", 1, 100, big)
+	s.awaitTaskError("repeated1", "each use counts")
+	launch("keys", 1, 1500, func(i int) string { return fmt.Sprint(i) })
+	s.awaitTaskError("keys1", "different secrets and keys")
+	launch("many", 200, 24, big) // they share one value, so the call reads little
+	s.awaitTaskError("many1", "one account on one agent")
+	if a.next().GetRunTask().GetTask().GetName() != "many200" {
+		t.Error("the first task within the limits was not launched")
+	}
+}

@@ -83,8 +83,8 @@ func (i *Intake) Read(body io.Reader, account Account) (*Call, error) {
 	return c, nil
 }
 
-// charge adds n bytes to the client's account.
-func (c *Call) charge(n int64) error {
+// Charge adds n bytes to the client's account, until Done.
+func (c *Call) Charge(n int64) error {
 	if c.account == nil {
 		return nil
 	}
@@ -112,7 +112,7 @@ func (r *countingReader) Read(b []byte) (int, error) {
 	}
 	if r.n > smallBodyBytes {
 		// Charge all bytes not charged yet, including those read while the body was still small.
-		if chargeErr := r.call.charge(r.n - r.call.charged); chargeErr != nil {
+		if chargeErr := r.call.Charge(r.n - r.call.charged); chargeErr != nil {
 			return n, chargeErr
 		}
 	}
@@ -140,7 +140,7 @@ func (c *Call) Decode(ctx context.Context, in codec.Codec, m proto.Message) erro
 	// Cap the estimate at the budget, or Acquire could never succeed.
 	estimate := min(int64(len(c.Body)+elements*elementBytes), c.intake.budget)
 	if estimate > smallCallBytes {
-		if err := c.charge(estimate); err != nil {
+		if err := c.Charge(estimate); err != nil {
 			return err
 		}
 		if err := c.intake.decoded.Acquire(ctx, estimate); err != nil {

@@ -49,6 +49,7 @@ type acceptance struct {
 
 	reclaimer *reclaimer              // that of the core
 	grants    map[string]*grant.Grant // see SchedulerCall.Grants
+	secrets   map[*v1.TaskInfo]int    // see SchedulerCall.SecretBytes
 	owner     string                  // the offer.Offer.Owner of a loan offer among the accepted ones, or ""
 	tally     *tally                  // the other offers; nil until the reclaimer needs it
 	// executors describes each of the framework's executors on the agent, together with its
@@ -90,7 +91,7 @@ func (c *Core) accept(f *framework.Member, ev SchedulerCall) {
 	// Find guarantees at least one offer, and that all have the same agent and role.
 	acc := &acceptance{
 		framework: f, agent: c.agents[offers[0].Agent], role: offers[0].Role, creators: ev.Creators, grant: ev.Grant,
-		routes: c.routes, now: c.now, reclaimer: c.reclaimer, grants: ev.Grants,
+		routes: c.routes, now: c.now, reclaimer: c.reclaimer, grants: ev.Grants, secrets: ev.SecretBytes,
 	}
 	refusal := offer.RefusalTime(call.GetFilters())
 	for _, o := range offers {

@@ -45,6 +45,8 @@ type (
 		Grant *grant.Grant
 		// Grants replaces Grant for some tasks outside groups, by their IDs. Different members submit the services of a team.
 		Grants map[string]*grant.Grant
+		// SecretBytes has the size of the tasks' secrets, whose values the core never sees. Those of a group count for its first task.
+		SecretBytes map[*v1.TaskInfo]int
 		// Creators are the principals whose persistent volumes an ACCEPT may mount or resize.
 		Creators operation.Creators
 		// CheckQuota returns an error if the caller of a SUBSCRIBE or an ACCEPT would evade a quota by using a role. It is

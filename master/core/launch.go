@@ -86,6 +86,7 @@ func (c *Core) launch(acc *acceptance, l *launch, message *link.FromMaster) {
 	for i, info := range l.infos {
 		info.Resources = l.used[i].Proto()
 		t := workload.NewTask(f.ID, info, l.used[i])
+		t.Bytes += acc.secrets[info]
 		if l.runsIn != nil {
 			t.Info.ExecutorId = l.runsIn.ID.Proto()
 		}
@@ -181,7 +182,7 @@ func (acc *acceptance) checkLaunch(l *launch) error {
 		return err
 	}
 	// Enforce the limits on the number and total size of the account's tasks.
-	if err := workload.CheckLoad(acc.framework.Work, &acc.agent.work, addedExecutor, l.infos...); err != nil {
+	if err := workload.CheckLoad(acc.framework.Work, &acc.agent.work, addedExecutor, acc.secrets[l.infos[0]], l.infos...); err != nil {
 		return err
 	}
 	return acc.checkRoutes(l)

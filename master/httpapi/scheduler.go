@@ -83,16 +83,16 @@ func (h *schedulerAPI) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	f := framework.(subscriber)
-	forbidden = h.checkTeamLaunches(r.Context(), teams.Of(f.principal), call.GetAccept(), forbidden)
+	event.Forbidden = h.checkTeamLaunches(r.Context(), teams.Of(f.principal), call.GetAccept(), forbidden)
 	// Move secret values out of the call, because the core must not see them. Tasks whose secrets
 	// are denied, missing or invalid become forbidden too.
-	values, forbidden, err := h.secrets.takeSecrets(r, f.ownerFor(guard.Caller(r.Context())), call.GetAccept(), forbidden)
+	values, err := h.secrets.takeSecrets(r, f.ownerFor(guard.Caller(r.Context())), &event, inFlight.Charge)
 	auditText := h.auditText(call) // before the core changes the call
 	if err == nil {
 		// creators are the principals whose persistent volumes the caller may use.
 		policy, caller := h.guard.Policy(), guard.Caller(r.Context())
 		creators := policy.VolumeCreators(caller, call.GetAccept().GetOperations())
-		event.Stream, event.Forbidden, event.Creators = stream, forbidden, creators
+		event.Stream, event.Creators = stream, creators
 		if call.GetType() == scheduler.Call_ACCEPT {
 			event.Grant, event.Grants = policy.Grant(caller), guard.Grants(r.Context())
 		}
@@ -103,7 +103,7 @@ func (h *schedulerAPI) serve(w http.ResponseWriter, r *http.Request) {
 		fail(w, err)
 		return
 	}
-	h.audit(r, auditText, forbidden)
+	h.audit(r, auditText, event.Forbidden)
 	if call.GetType() == scheduler.Call_UPDATE_FRAMEWORK {
 		w.WriteHeader(http.StatusOK)
 		return

@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -20,6 +19,7 @@ import (
 	stored "mezzo/api/registry"
 	"mezzo/api/secrets"
 	"mezzo/api/teams"
+	"mezzo/master/core"
 	"mezzo/master/loop"
 	"mezzo/master/registry"
 	"mezzo/master/vault"
@@ -78,58 +78,78 @@ type secretStore struct {
 }
 
 // takeSecrets returns the secret values for an ACCEPT call. It moves inline values out of the tasks,
-// and reads referenced secrets from the vault. A plain name means a secret of the principal owner.
+// and reads referenced secrets from the vault. A plain name means a secret of the principal owner. charge pays for
+// the memory of what it reads.
 //
-// The map forbidden, which may be nil, holds the parts of the call that the core must reject, each
-// with its reason. takeSecrets adds the tasks whose secrets are denied, missing or invalid, and
-// returns the map. It returns an error only for temporary failures, which reject the whole call.
+// It sets event.SecretBytes, and adds the tasks whose secrets are denied, missing or invalid to event.Forbidden.
+// It returns an error only for temporary failures, which reject the whole call.
 func (h *secretStore) takeSecrets(
-	r *http.Request, owner string, accept *scheduler.Call_Accept, forbidden map[proto.Message]string,
-) (loop.LaunchValues, map[proto.Message]string, error) {
+	r *http.Request, owner string, event *core.SchedulerCall, charge func(int64) error,
+) (loop.LaunchValues, error) {
+	accept := event.Call.GetAccept()
 	if accept == nil {
-		return nil, forbidden, nil
+		return nil, nil
 	}
 	values := loop.LaunchValues{}
 	caller, policy := guard.Caller(r.Context()), h.guard.Policy()
-	cache := map[vault.ID][]byte{}
+	reader := &secretReader{store: h, account: guard.Account(r.Context()), owner: owner, charge: charge, cache: map[secretPart][]byte{}}
+	event.SecretBytes = map[*v1.TaskInfo]int{}
 	for _, l := range extractLaunches(accept, values) {
-		err := h.resolveSecrets(r.Context(), policy, caller, owner, l, values[l.key], cache)
-		if errors.Is(err, errs.Exhausted) || errors.Is(err, errs.Unavailable) { // the framework can retry the call
-			return nil, nil, err
+		bytes, err := 0, cmp.Or(values[l.key].Check(), l.authorize(policy, caller, owner))
+		if err == nil {
+			bytes, err = reader.resolve(l, values[l.key])
 		}
-		if err != nil {
-			forbidden = l.forbid(forbidden, errs.Text(err))
+		switch {
+		case errors.Is(err, errs.Exhausted) || errors.Is(err, errs.Unavailable): // the framework can retry the call
+			return nil, err
+		case err != nil:
+			event.Forbidden = l.forbid(event.Forbidden, errs.Text(err))
+		case bytes > 0 && len(l.tasks) > 0:
+			event.SecretBytes[l.tasks[0]] = bytes
 		}
 	}
-	return values, forbidden, nil
+	return values, nil
 }
 
-// resolveSecrets reads the secrets that l references, and adds them to the map values, which already
-// holds l's inline secrets. It reads none of them unless the caller may use them all. cache holds
-// the secrets already read for this call.
-func (h *secretStore) resolveSecrets(
-	ctx context.Context, policy *access.Policy, caller access.Caller, owner string, l launch, values secrets.Values,
-	cache map[vault.ID][]byte,
-) error {
-	if err := values.Check(); err != nil {
-		return err
-	}
-	if err := l.authorize(policy, caller, owner); err != nil {
-		return err
-	}
+// maxReadBytes bounds what one call decrypts and parses.
+const maxReadBytes = 64 << 20
+
+// secretReader reads the stored secrets of one call.
+type secretReader struct {
+	store          *secretStore
+	account, owner string
+	charge         func(int64) error
+	cache          map[secretPart][]byte
+	read, charged  int64 // bytes
+}
+
+// secretPart is a stored secret, or with a key one field of it.
+type secretPart struct {
+	id  vault.ID
+	key string
+}
+
+// resolve reads the secrets that l references, and adds them to values, which already holds l's inline secrets. It
+// returns the size of all of them. Each use counts, because the agent makes a copy for each.
+func (s *secretReader) resolve(l launch, values secrets.Values) (bytes int, err error) {
 	for _, part := range l.parts {
-		for _, s := range secrets.All(part) {
-			if s.GetType() != v1.Secret_REFERENCE {
-				continue
+		for _, secret := range secrets.All(part) {
+			key := secrets.Key(secret)
+			if ref := secret.GetReference(); secret.GetType() == v1.Secret_REFERENCE {
+				p := secretPart{key: ref.GetKey()}
+				p.id.Principal, p.id.Name = secrets.Split(ref.GetName(), s.owner) // "PRINCIPAL/NAME", or the owner's "NAME"
+				if values[key], err = s.get(p); err != nil {
+					return 0, err
+				}
 			}
-			value, err := h.secret(guard.Account(ctx), owner, s.GetReference(), cache)
-			if err != nil {
-				return err
+			bytes += len(values[key])
+			if bytes > secrets.MaxLaunchBytes {
+				return 0, fmt.Errorf("all secrets together have more than the %d bytes allowed; each use counts: %w",
+					secrets.MaxLaunchBytes, errs.Invalid)
 			}
-			values[secrets.Key(s)] = value
 		}
 	}
-	return values.Check() // check the size limits again, now with the referenced values
+	return bytes, nil
 }
 
 // authorize returns an error if l references a secret that the caller may not use.
@@ -158,42 +178,58 @@ func (l launch) forbid(forbidden map[proto.Message]string, reason string) map[pr
 	return forbidden
 }
 
-// secret returns the decrypted value of a referenced secret. It does not check permissions. cache
-// holds the secrets already read for the same call.
+// get returns the value of p. It does not check permissions.
 //
 // Errors: errs.NotFound and errs.Invalid, with advice for the user; errs.Unavailable if this master
-// stops leading.
-func (h *secretStore) secret(account, owner string, ref *v1.Secret_Reference, cache map[vault.ID][]byte) ([]byte, error) {
-	var id vault.ID
-	id.Principal, id.Name = secrets.Split(ref.GetName(), owner) // "PRINCIPAL/NAME", or the owner's "NAME"
-	value, ok := cache[id]
-	if !ok {
-		key, err := h.sealKey()
-		if err != nil {
-			return nil, err
-		}
-		var s *stored.Secret
-		err = h.loop().WithVault(account, func(v *vault.Vault) ([]registry.Change, error) {
-			s = v.Get(id)
-			return nil, nil
-		})
-		switch {
-		case err != nil:
-			return nil, err
-		case s == nil:
-			return nil, fmt.Errorf("there is no secret %q of %s; store it with `mezzo secret put`: %w",
-				id.Name, teams.Describe(id.Principal), errs.NotFound)
-		}
-		if value, err = key.Open(sealedName(id), s.GetSealed()); err != nil {
-			return nil, err
-		}
-		cache[id] = value
+// stops leading; errs.Exhausted.
+func (s *secretReader) get(p secretPart) (value []byte, err error) {
+	if value, ok := s.cache[p]; ok {
+		return value, nil
 	}
-	part, err := secrets.Pick(value, ref.GetKey()) // a key selects one field of a JSON object; "" selects the whole value
+	if s.read > maxReadBytes {
+		return nil, fmt.Errorf("the call has too many different secrets and keys: launch fewer tasks at once: %w", errs.Invalid)
+	}
+	if p.key == "" {
+		value, err = s.store.secret(s.account, p.id)
+	} else {
+		value, err = s.get(secretPart{id: p.id})
+	}
 	if err != nil {
-		return nil, fmt.Errorf("secret %q: %w", id.Name, err)
+		return nil, err
 	}
-	return part, nil
+	s.read += int64(len(value))
+	if s.read > secrets.MaxValueBytes { // less is free, like a small call
+		if err := s.charge(s.read - s.charged); err != nil {
+			return nil, err
+		}
+		s.charged = s.read
+	}
+	if value, err = secrets.Pick(value, p.key); err != nil {
+		return nil, fmt.Errorf("secret %q: %w", p.id.Name, err)
+	}
+	s.cache[p] = value
+	return value, nil
+}
+
+// secret returns the decrypted value of a stored secret.
+func (h *secretStore) secret(account string, id vault.ID) ([]byte, error) {
+	key, err := h.sealKey()
+	if err != nil {
+		return nil, err
+	}
+	var s *stored.Secret
+	err = h.loop().WithVault(account, func(v *vault.Vault) ([]registry.Change, error) {
+		s = v.Get(id)
+		return nil, nil
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case s == nil:
+		return nil, fmt.Errorf("there is no secret %q of %s; store it with `mezzo secret put`: %w",
+			id.Name, teams.Describe(id.Principal), errs.NotFound)
+	}
+	return key.Open(sealedName(id), s.GetSealed())
 }
 
 // sealedName returns the name that a secret's ciphertext is bound to. The binding prevents anyone

@@ -107,12 +107,12 @@ var (
 )
 
 // CheckLoad returns an error if launching tasks on agent a would take the account of framework f over a limit. x is the new
-// executor that is launched with them, or nil.
+// executor that is launched with them, or nil. secretBytes is the size of their secrets, which the agent keeps in memory.
 //
 // Errors: errs.Exhausted.
-func CheckLoad(f *Framework, a *Agent, x *Executor, tasks ...*v1.TaskInfo) error {
+func CheckLoad(f *Framework, a *Agent, x *Executor, secretBytes int, tasks ...*v1.TaskInfo) error {
 	t := f.tracker
-	var delta load
+	delta := load{bytes: secretBytes}
 	for _, info := range tasks {
 		size := proto.Size(info)
 		delta = delta.add(load{1, size, ledger.Footprint(info, size)})

@@ -19,7 +19,7 @@ type Task struct {
 	Framework ids.FrameworkID
 	Agent     ids.AgentID
 	Info      *v1.Task // the fixed description; for the state and statuses, use the fields below
-	Bytes     int      // approximate size of its description; counts against the master's memory limits
+	Bytes     int      // approximate size of its description and its secrets; counts against the master's memory limits
 	Resources resources.Resources
 
 	// State is the newest state that the agent reported. It decides whether the task still
