@@ -30,7 +30,7 @@ import (
 // TestEveryPathHasAccessRule checks that the server's routes and the rules in access.AgentPaths list the
 // same paths.
 func TestEveryPathHasAccessRule(t *testing.T) {
-	paths := (&Server{}).routes()
+	paths := (&Server{Config: Config{Blobs: http.NotFoundHandler()}}).routes()
 	for path := range paths {
 		if _, ok := access.AgentPaths[path]; !ok {
 			t.Errorf("access.AgentPaths has no %q", path)
