@@ -258,6 +258,7 @@ func (t *tenant) await(ctx context.Context) (*request, error) {
 	case <-ctx.Done():
 		return nil, errNotLeading
 	case r := <-t.requests:
+		observeBucket(t) // a snapshot that follows `mezzo repository set` must go to that bucket
 		return r, nil
 	case <-rested:
 	case <-wake:
