@@ -8,6 +8,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/network/request"
+	"mezzo/api/shares"
 	"mezzo/api/teams"
 )
 
@@ -26,7 +27,7 @@ var lastingFeatures = []string{
 func HostFeatures(user string, command *v1.CommandInfo, container *v1.ContainerInfo) []string {
 	features := []string{}
 	for _, n := range HostUse(user, command, container) {
-		if slices.Contains(lastingFeatures, n.Object.Value) {
+		if slices.Contains(lastingFeatures, n.Object.Value) || shares.Is(n.Object.Value) {
 			features = append(features, n.Object.Value)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"mezzo/api/grant"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/network/request"
+	"mezzo/api/shares"
 )
 
 // HostUse returns the permissions that launching a container requires: the action UseHost on each
@@ -31,7 +32,14 @@ func HostUse(user string, command *v1.CommandInfo, container *v1.ContainerInfo) 
 			features[HostRoot] = true
 		}
 	}
+	var shared []Need
 	for _, v := range container.GetVolumes() {
+		if source := v.GetSource().GetDockerVolume(); shares.IsVolume(source) && v.HostPath == nil {
+			if s, err := shares.Of(source); err == nil { // the agent refuses an invalid one
+				shared = append(shared, Need{Action: UseHost, Object: Object{Value: s.Name()}})
+			}
+			continue
+		}
 		if v.GetMode() == v1.Volume_RO && v.Source == nil && slices.Contains(grant.TimeZoneFiles, v.GetHostPath()) {
 			continue
 		}
@@ -83,7 +91,7 @@ func HostUse(user string, command *v1.CommandInfo, container *v1.ContainerInfo) 
 			needs = append(needs, Need{Action: UseHost, Object: Object{Value: f}})
 		}
 	}
-	return needs
+	return append(needs, shared...)
 }
 
 // NetworkUse returns the permission that a task or a standalone container needs for the network that it asks for. A

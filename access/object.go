@@ -11,6 +11,7 @@ import (
 	"mezzo/api/network/reach"
 	"mezzo/api/network/request"
 	"mezzo/api/resources"
+	"mezzo/api/shares"
 	"mezzo/api/teams"
 )
 
@@ -43,12 +44,16 @@ func (a Action) checkObject(object string) error {
 	case a == ReachAddresses:
 		_, err := reach.Parse(object)
 		return err
+	case a == UseHost && shares.Is(object):
+		_, err := shares.Parse(object)
+		return err
 	case a == UseHost && object == grant.NetworkPrefix+"host":
 		why = "names no CNI network: the host's network is the feature " + grant.Network
 	case a == UseHost && isOwnNetwork(object):
 		why = "names no CNI network, and the tenant's own networks need no permission"
 	case a == UseHost && !slices.Contains(grant.Features, object) && !cniNetwork.MatchString(object):
-		why = "is not one of the features " + strings.Join(grant.Features, ", ") + ", or " + grant.NetworkPrefix + "NAME"
+		why = "is not one of the features " + strings.Join(grant.Features, ", ") + ", or " + grant.NetworkPrefix +
+			"NAME, nfs:SERVER:/EXPORT or shared:/PATH"
 	case a == PublishPorts && !isPort(object):
 		why = "is not a port from 1 to 65535: name each one by its number"
 	case a == GetEndpoints && !slices.Contains(endpoints(), object):

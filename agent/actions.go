@@ -127,6 +127,7 @@ func (s *containers) destroy(id ids.ContainerID) {
 		err := s.remove(s.ctx, id)
 		s.postResult(func() {
 			delete(s.all, id)
+			s.leases.End(id)
 			s.step(core.Destroyed{Container: id, Err: err})
 		})
 		if err != nil {

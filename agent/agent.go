@@ -362,6 +362,9 @@ func (a *Agent) initLoopParts(d Deps) error {
 		slots: lanes.New(maxLaunches), open: lanes.New(maxOpenLaunches), all: make(map[ids.ContainerID]*container),
 		inside: newInsideListener(a.waiting), clusterRange: d.ClusterRange,
 	}
+	if l.containers.leases, err = openLeases(cfg.WorkDir); err != nil {
+		return err
+	}
 	l.containers.anonymous = anonymous.New(anonymous.Config{WorkDir: cfg.WorkDir, Log: a.log, Gone: l.containers.isGone})
 	l.steps = steps.New(steps.Config{WorkDir: cfg.WorkDir, Log: a.log, Host: stepHost{l}, Gate: &l.containers.gate, Cgroups: d.Workers})
 	l.routes = newRouter(l, d)
@@ -431,7 +434,7 @@ func (a *Agent) info(port int) (*v1.AgentInfo, error) {
 	if total.Total(resources.GPUs) > 0 && a.cfg.Devices[resources.GPUs] == 0 {
 		a.log.Warn("--resources has gpus, but no CDI file describes a GPU, so tasks get no devices; see docs/devices.md")
 	}
-	attributes, err := parseAttributes(a.cfg.Attributes)
+	attributes, err := attributesOf(a.cfg)
 	if err != nil {
 		return nil, err
 	}

@@ -3,6 +3,7 @@ package agent
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -11,7 +12,28 @@ import (
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/resources"
+	"mezzo/api/shares"
 )
+
+// attributesOf returns the operator's attributes, and the one that announces the shared paths.
+//
+// Errors: errs.Invalid.
+func attributesOf(cfg Config) ([]*v1.Attribute, error) {
+	all, err := parseAttributes(cfg.Attributes)
+	if slices.ContainsFunc(all, func(a *v1.Attribute) bool { return a.GetName() == shares.Attribute }) {
+		return nil, fmt.Errorf("attribute %s is reserved: use --shared_paths: %w", shares.Attribute, errs.Invalid)
+	}
+	if err != nil || cfg.SharedPaths == "" {
+		return all, err
+	}
+	for dir := range strings.SplitSeq(cfg.SharedPaths, ",") {
+		if !shares.IsPath(dir) || dir == "/" {
+			return nil, fmt.Errorf("--shared_paths: %q is not a clean absolute path below /, of letters, digits and _.@+=-: %w", dir, errs.Invalid)
+		}
+	}
+	shared := &v1.Attribute{Name: new(shares.Attribute), Type: v1.Value_TEXT.Enum(), Text: &v1.Value_Text{Value: &cfg.SharedPaths}}
+	return append(all, shared), nil
+}
 
 // parseAttributes parses attributes such as "rack:r1;size:4;ports:[1-2]". A value is a number,
 // ranges or a set, and otherwise text. A name may occur more than once.

@@ -30,6 +30,8 @@ type Config struct {
 
 	Resources  string // as in resources.Parse; cpus, mem, disk and ports get defaults if omitted
 	Attributes string // "rack:r1;zone:west"
+	// SharedPaths lists the mount points of storage that other agents have too, with commas between them.
+	SharedPaths string
 	// Devices has the number of devices that containers can get, by the name of their resource. They are offered
 	// unless Resources names them.
 	Devices map[string]int
@@ -174,6 +176,6 @@ func (c *Config) Validate() error {
 	check(c.MaxCompletedTasksPerFramework >= 0,
 		"max_completed_executors_per_framework %d must not be negative", c.MaxCompletedTasksPerFramework)
 	_, wrongResources := capacity(c.Resources, machine{})
-	_, wrongAttributes := parseAttributes(c.Attributes)
+	_, wrongAttributes := attributesOf(*c)
 	return errors.Join(append(problems, wrongResources, wrongAttributes)...)
 }

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -13,6 +14,7 @@ import (
 	"mezzo/agent/copies"
 	"mezzo/agent/core"
 	"mezzo/agent/fetch"
+	"mezzo/agent/lease"
 	"mezzo/agent/sandbox"
 	"mezzo/agent/task"
 	"mezzo/agent/workdir"
@@ -54,6 +56,7 @@ type containers struct {
 	fetcher   *fetch.Fetcher
 	disk      *diskWatch
 	volumes   *volumes
+	leases    *leases
 	anonymous *anonymous.Keeper // has the anonymous volumes of replicas
 	gate      copies.Gate       // holds launches back while a step has one of their volumes
 	inside    *insideListener   // has a socket for each custom executor with a network of its own
@@ -89,7 +92,7 @@ func (s *containers) launch(e core.Launch) {
 	ctx, abort := context.WithCancel(s.ctx)
 	c := &container{Owner: e.Owner, abort: abort}
 	s.all[e.Container] = c
-	if err := s.refusal(); err != nil {
+	if err := cmp.Or(s.refusal(), s.leases.begin(&e)); err != nil {
 		abort()
 		s.workers.Go(func() { s.postResult(func() { s.launchFailed(e.Container, err) }) })
 		return
@@ -127,7 +130,8 @@ func (s *containers) launch(e core.Launch) {
 // launchFailed forgets a container, and reports LaunchFailed to the core.
 func (s *containers) launchFailed(id ids.ContainerID, err error) {
 	delete(s.all, id)
-	failed := core.LaunchFailed{Container: id, Err: err}
+	s.leases.End(id)
+	failed := core.LaunchFailed{Container: id, Err: err, Late: errors.Is(err, lease.ErrRunOut)}
 	// If the command itself could not be run, report the exit code that a shell would.
 	if command := (*containerizer.CommandError)(nil); errors.As(err, &command) {
 		failed.ExitCode = &command.Code
@@ -329,6 +333,7 @@ func (s *containers) watchExit(id ids.ContainerID) {
 			}
 			s.step(core.Exited{Container: id, Volumes: volumes, Exit: task.Exited{
 				Code: t.Code, Unknown: t.Unknown, Unstarted: t.Unstarted, Limitation: t.Limitation, Hint: t.Hint,
+				LeaseEnd: s.leases.Explain(id),
 			}})
 		})
 	})

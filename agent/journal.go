@@ -14,6 +14,7 @@ import (
 	"mezzo/agent/checkpoint"
 	"mezzo/agent/core"
 	"mezzo/agent/health"
+	"mezzo/agent/lease"
 	"mezzo/agent/nested"
 	pb "mezzo/api/checkpoint"
 	"mezzo/api/errs"
@@ -246,7 +247,7 @@ func (j *journal) add(e core.Effect) (now bool) {
 			j.changes[key] = nil
 			return false
 		}
-		stampUptime(e.Record, sinceBoot()) // lets the next agent process restore the record's deadline
+		stampUptime(e.Record, lease.Uptime()) // lets the next agent process restore the record's deadline
 		j.changes[key] = j.inventory.encode(key, e.Record)
 		return false
 	case core.Trace:

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"mezzo/agent/lease"
 	"mezzo/api/ledger"
 	"mezzo/api/link"
 )
@@ -108,7 +109,7 @@ func (o *outbox) sendAll(ctx context.Context, s stream, beat time.Duration, isAl
 			if ctx.Err() != nil {
 				return nil
 			}
-			if err := s.Send(m); err != nil {
+			if err := s.Send(&link.FromAgent{Message: m.GetMessage(), UptimeMillis: lease.Uptime().Milliseconds()}); err != nil {
 				return fmt.Errorf("send to master: %w", err)
 			}
 		}

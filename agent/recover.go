@@ -7,9 +7,11 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
+	"slices"
 	"time"
 
 	"mezzo/agent/core"
+	"mezzo/agent/lease"
 	"mezzo/api/checkpoint"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
@@ -46,14 +48,16 @@ func (l *loop) recover(ctx context.Context) error {
 	r.Rebooted = l.home.saved.BootID != "" && l.home.saved.BootID != l.home.bootID
 	l.routes.restore()
 	// Adopt the expected containers that still exist. All other containers are orphans.
-	adopted, orphans, err := l.recoverContainers(ctx, expectedContainers(r))
+	expected := expectedContainers(r)
+	l.containers.leases.EndIf(func(id ids.ContainerID) bool { return !slices.Contains(expected, id) })
+	adopted, orphans, err := l.recoverContainers(ctx, expected)
 	if err != nil {
 		return fmt.Errorf("recover containers: %w", err)
 	}
 	markFound(r, adopted, l.containers.daemon)
 	recoverUsers(ctx, l.containers.daemon, r, l.log)
 	// Correct the saved deadlines, in case the wall clock was changed while the agent was down.
-	now, uptime := time.Now(), sinceBoot()
+	now, uptime := time.Now(), lease.Uptime()
 	for i := range r.Tasks {
 		life := r.Tasks[i].Life
 		life.Deadline = restoreDeadline(life.GetDeadline(), life.GetRemaining(), now, uptime)
@@ -137,7 +141,7 @@ func RunningContainers(workDir string) (all []string, err error) {
 	saved, _ := h.load() // New reports the error
 	rebooted := saved.BootID != h.bootID
 	if saved.BootID == "" { // An operator may have removed the identity to get a new ID, which does not end the tasks.
-		rebooted = time.Since(file.ModTime()) > sinceBoot()
+		rebooted = time.Since(file.ModTime()) > lease.Uptime()
 	}
 	if rebooted {
 		return nil, nil

@@ -19,6 +19,7 @@ import (
 
 	"mezzo/agent/checkpoint"
 	"mezzo/agent/core"
+	"mezzo/agent/lease"
 	records "mezzo/api/checkpoint"
 	"mezzo/api/errs"
 	"mezzo/api/history"
@@ -173,7 +174,7 @@ func TestRunningContainersInDoubt(t *testing.T) {
 	if _, err := RunningContainers(prev.workDir); !errors.Is(err, errs.Corrupt) {
 		t.Errorf("with a damaged checkpoint: got %v, want errs.Corrupt", err)
 	}
-	beforeBoot := time.Now().Add(-sinceBoot() - time.Minute)
+	beforeBoot := time.Now().Add(-lease.Uptime() - time.Minute)
 	if err := os.Chtimes(path, beforeBoot, beforeBoot); err != nil {
 		t.Fatal(err)
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"mezzo/agent/core"
+	"mezzo/agent/lease"
 	"mezzo/api/features"
 	"mezzo/api/ids"
 	"mezzo/api/link"
@@ -62,6 +63,7 @@ func (l *loop) hello(ctx context.Context) (*link.Hello, error) {
 	if err == nil {
 		h.Features = features.Link.Handshake(l.home.release)
 		h.Beats = true
+		h.UptimeMillis = lease.Uptime().Milliseconds()
 		h.Generation = l.home.generation
 		h.MachineNetworks = l.routes.machineNetworks()
 		h.Tunnel = l.routes.tunnel(h)
@@ -82,6 +84,7 @@ func (l *loop) attached(ctx context.Context, w *link.Welcome, stream *outbox) er
 	}
 	return l.post(ctx, func() {
 		l.master.stream = stream
+		go l.containers.leases.renewOn(stream, l.isAlive) // ends with the stream
 		l.conditions.attached()
 		l.routes.attached()
 		l.usage.reports = pace{every: millis(w.GetUsageIntervalMillis())}
@@ -89,9 +92,13 @@ func (l *loop) attached(ctx context.Context, w *link.Welcome, stream *outbox) er
 	})
 }
 
-// received passes a master's message to the core, except for history queries and updates of the cluster
+// received passes a master's message to the core, except for renewals, history queries and updates of the cluster
 // network, which have parts of their own. A Ping also carries the interval at which the master currently wants usage reports.
 func (l *loop) received(ctx context.Context, m *link.FromMaster) error {
+	if r := m.GetRenewed(); r != nil {
+		l.containers.leases.renewed(r)
+		return nil
+	}
 	return l.post(ctx, func() {
 		if q := m.GetHistoryQuery(); q != nil {
 			l.records.answer(q)

@@ -3,24 +3,14 @@ package agent
 import (
 	"time"
 
-	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/proto"
 
 	pb "mezzo/api/checkpoint"
 )
 
-// sinceBoot returns the machine's uptime. Saved deadlines are tied to it because, unlike the wall
-// clock, it can't be set, and unlike Go's monotonic time it is comparable between processes.
-func sinceBoot() time.Duration {
-	var t unix.Timespec
-	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &t); err != nil {
-		return 0 // every kernel that can run containers has this clock
-	}
-	return time.Duration(t.Nano())
-}
-
 // stampUptime stores the uptime in the checkpoint record of a task (Life) or an executor, if the
-// record has a deadline. restoreDeadline needs it after a restart.
+// record has a deadline. restoreDeadline needs it after a restart. Unlike the wall clock, the uptime can't be set, and
+// unlike Go's monotonic time it is comparable between processes.
 func stampUptime(record proto.Message, uptime time.Duration) {
 	var remaining *pb.Remaining
 	switch r := record.(type) {

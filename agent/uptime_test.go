@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"mezzo/agent/lease"
 	pb "mezzo/api/checkpoint"
 )
 
@@ -48,7 +49,7 @@ func TestRestoreDeadline(t *testing.T) {
 	stampUptime(&pb.Framework{}, time.Minute)
 
 	// sinceBoot reads the real uptime.
-	if a, b := sinceBoot(), sinceBoot(); a <= 0 || b < a {
+	if a, b := lease.Uptime(), lease.Uptime(); a <= 0 || b < a {
 		t.Errorf("sinceBoot returned %v, then %v; want positive and not decreasing", a, b)
 	}
 }

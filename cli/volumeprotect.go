@@ -174,6 +174,10 @@ func setPolicies(ctx context.Context, d Deps, op *operator, o *options, commands
 	if commands[0].All {
 		fmt.Fprintf(d.Stdout, "The default of team %s: %s.\n", result.Team, cmp.Or(result.Default.Describe(), "no snapshots"))
 	}
+	if slices.ContainsFunc(commands, func(c services.SnapshotCommand) bool { return c.Policy != nil && c.Policy.Failover }) {
+		op.progress("With failover, losing the masters stops the services that write to a volume. " +
+			"It takes effect with their next tasks; `mezzo restart SERVICE` replaces them.")
+	}
 	if len(result.Volumes) == 0 {
 		return nil
 	}

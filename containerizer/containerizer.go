@@ -20,6 +20,7 @@ import (
 	"mezzo/containerizer/hostids"
 	"mezzo/containerizer/logger"
 	"mezzo/containerizer/ociruntime"
+	"mezzo/containerizer/sharemount"
 	"mezzo/containerizer/tasknet"
 	"mezzo/images"
 	"mezzo/images/bundles"
@@ -143,6 +144,7 @@ type Containerizer struct {
 	writable  func(sandbox, dir string)              // Deps.NewWritable; never nil
 	locks     lockTable                              // per-container locks
 	execs     execs                                  // counts the processes that Exec is running in each container
+	shares    sharemount.Opener
 }
 
 // New returns a Containerizer. Call Recover before the first Launch.

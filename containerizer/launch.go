@@ -203,7 +203,12 @@ func (c *Containerizer) launchOn(ctx context.Context, s *Spec, base *launchBase)
 		return Launched{}, err
 	}
 	defer c.releaseStaged(s.ID, c.cfg.secretsDir(s.ID)) // unmounts them from the host only
-	resolved, opened, err := openSources(withSecrets, c.hidden)
+	withShares, err := c.cfg.sharesDir(s.ID).mountShares(ctx, withSecrets, &c.shares)
+	if err != nil {
+		return Launched{}, err
+	}
+	defer c.releaseStaged(s.ID, c.cfg.sharesDir(s.ID))
+	resolved, opened, err := openSources(withShares, c.hidden)
 	if err != nil {
 		return Launched{}, err
 	}
@@ -247,7 +252,7 @@ func (c *Containerizer) launchOn(ctx context.Context, s *Spec, base *launchBase)
 	if err := c.authorize(s, base, ctr); err != nil {
 		return Launched{}, err
 	}
-	pid, err := c.createAndStart(ctx, ctr, s.Keeper)
+	pid, err := c.createAndStart(ctx, ctr, s)
 	if err != nil {
 		return Launched{}, err
 	}
@@ -363,10 +368,10 @@ func (c *Containerizer) isolate(ctx context.Context, s *Spec, base *launchBase, 
 }
 
 // createAndStart creates a container whose process waits, writes its mark (see marks), and starts the
-// command. keeper may be nil.
+// command.
 //
 // Errors: errStartUncertain if containerd became unreachable during the start.
-func (c *Containerizer) createAndStart(ctx context.Context, ctr createRequest, keeper VolumeKeeper) (pid uint32, err error) {
+func (c *Containerizer) createAndStart(ctx context.Context, ctr createRequest, s *Spec) (pid uint32, err error) {
 	pid, waiting, err := c.engine.create(ctx, ctr)
 	c.releaseStaged(ctr.id, ctr.staging)
 	if err != nil && ctr.image == "" && hasVanishedMount(ctr.spec) {
@@ -375,8 +380,13 @@ func (c *Containerizer) createAndStart(ctx context.Context, ctr createRequest, k
 	if err != nil {
 		return 0, err
 	}
-	if keeper != nil {
-		if err := keeper.Starting(ctx); err != nil {
+	if s.BeforeStart != nil {
+		if err := s.BeforeStart(ctx, pid); err != nil {
+			return 0, err
+		}
+	}
+	if s.Keeper != nil {
+		if err := s.Keeper.Starting(ctx); err != nil {
 			return 0, err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"mezzo/api/ids"
 	"mezzo/api/labels"
 	"mezzo/api/network/reach"
+	"mezzo/api/shares"
 	"mezzo/containerizer/tasknet"
 	"mezzo/images"
 	"mezzo/isolator"
@@ -93,6 +94,9 @@ type Spec struct {
 	// run the step by calling wait. It may be nil.
 	WhileWaiting func(ctx context.Context, wait func() error) error `json:"-"`
 
+	// BeforeStart, if not nil, is called when the container's first process exists, and before it runs the command.
+	BeforeStart func(ctx context.Context, pid uint32) error `json:"-"`
+
 	// Keeper, if not nil, has the data of the image's VOLUMEs and of the mounts with Anonymous. Otherwise that is removed
 	// with the container.
 	Keeper VolumeKeeper `json:"-"`
@@ -137,6 +141,9 @@ type Mount struct {
 	CopyFromImage bool
 	// Anonymous lets Spec.Keeper choose the source, if there is one.
 	Anonymous bool
+
+	// Share, if not nil, is the NFS export or shared path to mount. Source is empty.
+	Share *shares.Share `json:",omitempty"`
 
 	// Secret means that the mount is a file in memory with this Content, which only the container can
 	// read. Source is empty. Launch does not write Content to a disk.

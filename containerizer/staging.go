@@ -66,12 +66,20 @@ func (d stagingDir) bind(all sources) error {
 
 // attach creates the mount point with that name in d, and attaches the detached mount tree to it.
 func (d stagingDir) attach(tree *os.File, name string) error {
-	mountPoint := filepath.Join(string(d), name)
 	st, err := tree.Stat()
 	if err != nil {
 		return err
 	}
-	if st.IsDir() {
+	return d.attachAs(tree, name, st.IsDir())
+}
+
+// prepare creates d, and removes anything left over from an earlier attempt.
+func (d stagingDir) prepare() error { return errors.Join(d.release(), os.MkdirAll(string(d), 0o700)) }
+
+// attachAs is like attach for a caller that knows the type of the tree's root.
+func (d stagingDir) attachAs(tree *os.File, name string, isDir bool) (err error) {
+	mountPoint := filepath.Join(string(d), name)
+	if isDir {
 		err = os.MkdirAll(mountPoint, 0o700)
 	} else {
 		err = os.WriteFile(mountPoint, nil, 0o600)

@@ -188,7 +188,7 @@ func (c *Containerizer) remove(ctx context.Context, id ids.ContainerID, entry *l
 		return errors.Join(killErr, err)
 	}
 	return errors.Join(killErr, c.isolators.Cleanup(ctx, id), c.marks.remove(id), c.cfg.secretsDir(id).release(),
-		c.etc.Remove(string(id)), tenantfs.RemoveAll(c.cfg.imageVolumesDir(id)), c.bundles.Release(string(id)),
+		c.cfg.sharesDir(id).release(), c.etc.Remove(string(id)), tenantfs.RemoveAll(c.cfg.imageVolumesDir(id)), c.bundles.Release(string(id)),
 		c.networks.store.Leave(ctx, id))
 }
 

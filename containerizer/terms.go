@@ -33,6 +33,8 @@ type Terms struct {
 	Own     []string          // directories that belong to the container besides its sandbox, such as its volumes
 	Lent    []string          // files of the host that it may mount read-only
 	Rlimits map[string]uint64 // the agent's own hard limits, by names such as RLIMIT_NOFILE
+	// SharedPaths lists the agent's shared directories, as shares.Attribute does.
+	SharedPaths string `json:",omitempty"`
 }
 
 // checkArchive returns an error if the image is a file on the host, and the grant does not allow that.
@@ -162,6 +164,7 @@ const maxUserName = 256
 func (c *Containerizer) authorize(s *Spec, base *launchBase, ctr createRequest) error {
 	own := append([]string{
 		s.Sandbox, string(c.cfg.secretsDir(s.ID)), c.cfg.imageVolumesDir(s.ID), filepath.Dir(c.etc.Path(string(s.ID), "hosts")),
+		string(c.cfg.sharesDir(s.ID)), // mountShares has checked these
 	}, s.Terms.Own...)
 	f := speccheck.Facts{
 		Accounts: base.accounts, UserNamespaces: c.hostIDs != nil, LowestID: hostids.Lowest, HighestID: hostids.Highest,

@@ -96,7 +96,7 @@ func (m Mount) validate(hidden []string) error {
 	switch {
 	case m.Bundle != "" && (m.Bundle.Validate() != nil || !m.ReadOnly):
 		return invalid("mount at %q: a bundle needs a valid digest, and must be read-only", m.Target)
-	case !cleanAbs(m.Source) && !m.Secret && m.Bundle == "": // these have no source until Launch writes it
+	case !cleanAbs(m.Source) && !m.Secret && m.Bundle == "" && m.Share == nil: // these have no source until Launch writes it
 		return invalid("mount source %q is not a clean absolute path", m.Source)
 	case !cleanAbs(m.Target):
 		return invalid("mount target %q is not a clean absolute path", m.Target)
@@ -107,8 +107,8 @@ func (m Mount) validate(hidden []string) error {
 		return invalid("mount target %q must be outside /proc, /sys and /dev", m.Target)
 	}
 	// A source must not be in a hidden directory, unless the agent itself chose it. The agent does
-	// so for secrets, for bundles and for the volumes that it creates on demand.
-	if withinAny(m.Source, hidden) && !m.CreateSource && !m.Secret && m.Bundle == "" {
+	// so for secrets, bundles and shares, and for the volumes that it creates on demand.
+	if withinAny(m.Source, hidden) && !m.CreateSource && !m.Secret && m.Bundle == "" && m.Share == nil {
 		return invalid("mount source %q belongs to containerd or the agent, which no container may see", m.Source)
 	}
 	return nil

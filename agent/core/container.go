@@ -24,6 +24,8 @@ type container struct {
 	grant *grant.Grant // what it may use, as the master sent it with the launch
 	user  string       // the user that it runs as; empty before the launch
 
+	leaseFrom time.Duration // see Launch; it is not saved
+
 	frozenWhy string     // the message of its task's statuses while it is frozen; else empty
 	image     imageNotes // what its task's statuses report about its image
 	ports     portWatch  // checks that it listens on the published ports of its task
@@ -165,7 +167,7 @@ func (e *taskEntry) launchFailed(c *Core, ev LaunchFailed) {
 	if isPullOnly(e.info) {
 		e.container.image.digest = ev.ImageDigest
 	}
-	c.stepTask(e, task.LaunchFailed{Why: ev.why(), ExitCode: ev.ExitCode, Forbidden: errors.Is(ev.Err, errs.Forbidden)})
+	c.stepTask(e, task.LaunchFailed{Why: ev.why(), ExitCode: ev.ExitCode, Forbidden: errors.Is(ev.Err, errs.Forbidden), Late: ev.Late})
 	e.container.exists = false
 	c.markUnsaved(e)
 	c.maybeRetire(e) // move it to the completed tasks, unless an update awaits its acknowledgement

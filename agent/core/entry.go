@@ -178,9 +178,10 @@ func (c *Core) launchTask(e *taskEntry) {
 		c.dropForLostSecrets(e)
 		return
 	}
+	lease, _ := labels.LeaseOf(e.info.GetLabels()) // the master has checked it
 	c.emit(Launch{
 		Container: e.container.id, Owner: e.owner(), Run: e.sandbox(), Plan: *p, DiskBytes: diskBytes(e.info.GetResources()),
-		After: orphansSharing(c.frameworks, e, p.NamedVolumes),
+		After: orphansSharing(c.frameworks, e, p.NamedVolumes), Lease: lease, LeaseFrom: e.container.leaseFrom,
 	})
 }
 

@@ -14,6 +14,7 @@ import (
 	"mezzo/images"
 	"mezzo/internal/trace"
 	"mezzo/isolator"
+	"time"
 )
 
 // Event is an input to Core.Step. The core takes ownership of the protobuf messages in an event.
@@ -83,6 +84,7 @@ type (
 		ExitCode  *int
 		// ImageDigest is set if the launch got as far as looking for the command in an image.
 		ImageDigest string
+		Late        bool // its lease has run out
 	}
 
 	// Exited reports how the first process of a container ended.
@@ -185,6 +187,8 @@ type (
 		DiskBytes int64 // disk space that the sandbox may use; 0: no limit
 		// After lists the containers that must be gone before this one starts.
 		After []ids.ContainerID
+		// Lease is the length of the task's lease, or 0. It counts from the uptime LeaseFrom, which is 0 after a restart.
+		Lease, LeaseFrom time.Duration
 	}
 
 	// Adopt starts watching for the exit of a container that an earlier agent process launched.

@@ -76,6 +76,7 @@ func (c *Core) runTask(m *link.RunTask) {
 	// The task is added to f even if it can't be planned. A new executor is added only by queueTask.
 	e, planErr := c.addTask(f, m.Task, nil /* group's executor */, values, m.GetGrant())
 	e.proof = m.GetProofs().OfTask(0)
+	e.container.leaseFrom = time.Duration(m.GetLeaseFromMillis()) * time.Millisecond
 	if planErr == nil {
 		planErr = launch.CheckVolumes(m.Task)
 	}

@@ -13,6 +13,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/grant"
 	"mezzo/api/ids"
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/network/request"
@@ -62,6 +63,9 @@ func (c *Core) planNested(call *agent.Call_LaunchContainer, g *grant.Grant) (*ne
 	if id.GetParent() != nil {
 		if child.Place, err = c.placeIn(id.GetParent()); err != nil {
 			return nil, effect, err
+		}
+		if e := c.taskIn(child.Outermost); e != nil && labels.Value(e.info.GetLabels(), labels.Lease) != "" {
+			return nil, effect, fmt.Errorf("a task with a lease can't have nested containers, which would outlive it: %w", errs.Unsupported)
 		}
 		if err := c.nested.CheckRoom(child.Outermost); err != nil {
 			return nil, effect, err

@@ -10,6 +10,7 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/network/request"
+	"mezzo/api/shares"
 	"mezzo/containerizer"
 	"mezzo/containerizer/dockerrun"
 	"mezzo/isolator"
@@ -254,7 +255,7 @@ func namedVolumes(c *v1.ContainerInfo, withReadOnly bool) (names []string) {
 	}
 	for _, v := range vs {
 		name := v.GetSource().GetDockerVolume().GetName()
-		if name != "" && !strings.HasPrefix(name, "/") && (withReadOnly || v.GetMode() != v1.Volume_RO) {
+		if name != "" && !strings.HasPrefix(name, "/") && !shares.Is(name) && (withReadOnly || v.GetMode() != v1.Volume_RO) {
 			names = append(names, name)
 		}
 	}

@@ -25,6 +25,8 @@ type Permit struct {
 	CannotRaiseRlimits bool
 	// Devices has the number of the agent's devices by the name of their resource, such as "gpus".
 	Devices map[string]int
+	// SharedPaths is the value of --shared_paths.
+	SharedPaths string
 }
 
 // needsPrivileged is the explanation in errors about settings that need Permit.Privileged.

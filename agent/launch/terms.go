@@ -13,6 +13,7 @@ import (
 // the directories that count as its own are those that the agent gave it.
 func termsOf(t Task) containerizer.Terms {
 	terms := containerizer.Terms{Grant: t.Grant, Rlimits: t.Permit.Rlimits, Own: []string{t.GroupSandbox, t.NamedVolumesDir}}
+	terms.SharedPaths = t.Permit.SharedPaths
 	terms.Own = slices.DeleteFunc(terms.Own, func(dir string) bool { return dir == "" })
 	for _, v := range slices.Concat(t.Volumes, t.GroupVolumes) {
 		terms.Own = append(terms.Own, v.Host)

@@ -9,6 +9,7 @@ import (
 
 	"mezzo/agent/workdir"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/shares"
 	"mezzo/containerizer"
 	"mezzo/containerizer/dockerrun"
 )
@@ -72,6 +73,11 @@ func volumeMount(p *Plan, v *v1.Volume) (m containerizer.Mount, err error) {
 		}
 		p.ParentDirs = append(p.ParentDirs, inParent)
 		return m, nil
+	}
+	if src := v.GetSource(); src.GetType() == v1.Volume_Source_DOCKER_VOLUME && v.HostPath == nil && shares.IsVolume(src.GetDockerVolume()) {
+		share, err := shares.Of(src.GetDockerVolume())
+		m.Share = &share
+		return m, err
 	}
 	if src := v.GetSource(); src.GetType() == v1.Volume_Source_DOCKER_VOLUME && v.HostPath == nil {
 		m, err = namedVolumeMount(p, m, src.GetDockerVolume())

@@ -15,6 +15,8 @@ import (
 func (t *Task) exitUpdate(e Exited) Update {
 	u := Update{State: v1.TaskState_TASK_FAILED, Message: e.Describe(), Source: byExecutor, ExitCode: e.code()}
 	switch {
+	case e.LeaseEnd != "":
+		u.Source, u.Reason, u.Message = byAgent, v1.TaskStatus_REASON_AGENT_DISCONNECTED.Enum(), e.LeaseEnd
 	case e.Limitation != nil && e.Limitation.Cause == isolator.CauseNodeMemory && t.cfg.PreemptedState != 0:
 		// The kernel was faster than the agent, which would have evicted the task.
 		u.State, u.Source, u.Reason = t.cfg.PreemptedState, byAgent, v1.TaskStatus_REASON_CONTAINER_PREEMPTED.Enum()

@@ -69,6 +69,9 @@ func (t *Task) failLaunch(_ time.Time, ev Event) []Effect {
 		return []Effect{pulledUpdate()}
 	}
 	state, reason := LaunchFailure(failed.Forbidden)
+	if failed.Late {
+		reason = v1.TaskStatus_REASON_AGENT_DISCONNECTED
+	}
 	// An error of a pull begins with "image NAME: ", and the description names the image already.
 	if image, rest, ok := strings.Cut(strings.TrimPrefix(failed.Why, "image "), ": "); ok &&
 		strings.HasSuffix(t.cfg.Description, "image "+strconv.Quote(image)) {

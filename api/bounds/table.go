@@ -190,7 +190,7 @@ var specRows = []row{
 		Secret.Name Secret.Key Image.Resolved OneOff.Project OneOff.Service`},
 	{text(Name), `Image.Name Variable.Name`},
 	{text(Line), `Volume.Origin HTTPCheck.Path OneOff.Name`},
-	{text(Path), `Mount.Source Mount.Subpath Mount.Target SecretFile.Target`},
+	{text(Path), `Mount.Source Mount.Options Mount.Subpath Mount.Target SecretFile.Target`},
 	{text(Long), `Variable.Value Option.Value Secret.Value`},
 	{list(16), `Task.Networks`},
 	{list(32), `Placement.Constraints`},

@@ -143,8 +143,11 @@ type FromAgent struct {
 	//	*FromAgent_Conditions
 	//	*FromAgent_Beat
 	//	*FromAgent_Restart
+	//	*FromAgent_Renew
 	//	*FromAgent_Routes
-	Message       isFromAgent_Message `protobuf_oneof:"message"`
+	Message isFromAgent_Message `protobuf_oneof:"message"`
+	// The machine's uptime (CLOCK_BOOTTIME) just before the message was sent. The master only returns it: see Renewed.
+	UptimeMillis  int64 `protobuf:"varint,44,opt,name=uptime_millis,json=uptimeMillis,proto3" json:"uptime_millis,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -303,6 +306,15 @@ func (x *FromAgent) GetRestart() *Restart {
 	return nil
 }
 
+func (x *FromAgent) GetRenew() *Renew {
+	if x != nil {
+		if x, ok := x.Message.(*FromAgent_Renew); ok {
+			return x.Renew
+		}
+	}
+	return nil
+}
+
 func (x *FromAgent) GetRoutes() *routes.Report {
 	if x != nil {
 		if x, ok := x.Message.(*FromAgent_Routes); ok {
@@ -310,6 +322,13 @@ func (x *FromAgent) GetRoutes() *routes.Report {
 		}
 	}
 	return nil
+}
+
+func (x *FromAgent) GetUptimeMillis() int64 {
+	if x != nil {
+		return x.UptimeMillis
+	}
+	return 0
 }
 
 type isFromAgent_Message interface {
@@ -368,6 +387,10 @@ type FromAgent_Restart struct {
 	Restart *Restart `protobuf:"bytes,42,opt,name=restart,proto3,oneof"`
 }
 
+type FromAgent_Renew struct {
+	Renew *Renew `protobuf:"bytes,43,opt,name=renew,proto3,oneof"`
+}
+
 type FromAgent_Routes struct {
 	Routes *routes.Report `protobuf:"bytes,160,opt,name=routes,proto3,oneof"`
 }
@@ -398,6 +421,8 @@ func (*FromAgent_Beat) isFromAgent_Message() {}
 
 func (*FromAgent_Restart) isFromAgent_Message() {}
 
+func (*FromAgent_Renew) isFromAgent_Message() {}
+
 func (*FromAgent_Routes) isFromAgent_Message() {}
 
 // FromMaster is one message to the agent.
@@ -421,6 +446,7 @@ type FromMaster struct {
 	//	*FromMaster_ResizeTask
 	//	*FromMaster_HistoryQuery
 	//	*FromMaster_Heartbeat
+	//	*FromMaster_Renewed
 	//	*FromMaster_Access
 	//	*FromMaster_Routes
 	Message       isFromMaster_Message `protobuf_oneof:"message"`
@@ -609,6 +635,15 @@ func (x *FromMaster) GetHeartbeat() *Heartbeat {
 	return nil
 }
 
+func (x *FromMaster) GetRenewed() *Renewed {
+	if x != nil {
+		if x, ok := x.Message.(*FromMaster_Renewed); ok {
+			return x.Renewed
+		}
+	}
+	return nil
+}
+
 func (x *FromMaster) GetAccess() *Access {
 	if x != nil {
 		if x, ok := x.Message.(*FromMaster_Access); ok {
@@ -695,6 +730,10 @@ type FromMaster_Heartbeat struct {
 	Heartbeat *Heartbeat `protobuf:"bytes,40,opt,name=heartbeat,proto3,oneof"`
 }
 
+type FromMaster_Renewed struct {
+	Renewed *Renewed `protobuf:"bytes,43,opt,name=renewed,proto3,oneof"`
+}
+
 type FromMaster_Access struct {
 	Access *Access `protobuf:"bytes,100,opt,name=access,proto3,oneof"`
 }
@@ -735,6 +774,8 @@ func (*FromMaster_HistoryQuery) isFromMaster_Message() {}
 
 func (*FromMaster_Heartbeat) isFromMaster_Message() {}
 
+func (*FromMaster_Renewed) isFromMaster_Message() {}
+
 func (*FromMaster_Access) isFromMaster_Message() {}
 
 func (*FromMaster_Routes) isFromMaster_Message() {}
@@ -767,6 +808,8 @@ type Hello struct {
 	Features *features.Set `protobuf:"bytes,30,opt,name=features,proto3" json:"features,omitempty"`
 	// True if the agent honours Welcome.beat_millis. Otherwise its silence on an open stream means nothing.
 	Beats bool `protobuf:"varint,41,opt,name=beats,proto3" json:"beats,omitempty"`
+	// As in FromAgent.
+	UptimeMillis int64 `protobuf:"varint,44,opt,name=uptime_millis,json=uptimeMillis,proto3" json:"uptime_millis,omitempty"`
 	// What is wrong with the agent; empty if it is healthy.
 	Conditions []*condition.Condition `protobuf:"bytes,60,rep,name=conditions,proto3" json:"conditions,omitempty"`
 	// The version of the Access that the agent has saved; 0 if it has none.
@@ -894,6 +937,13 @@ func (x *Hello) GetBeats() bool {
 		return x.Beats
 	}
 	return false
+}
+
+func (x *Hello) GetUptimeMillis() int64 {
+	if x != nil {
+		return x.UptimeMillis
+	}
+	return 0
 }
 
 func (x *Hello) GetConditions() []*condition.Condition {
@@ -1310,6 +1360,89 @@ func (*Restart) Descriptor() ([]byte, []int) {
 	return file_link_link_proto_rawDescGZIP(), []int{11}
 }
 
+// Renew asks for a Renewed. An agent sends it only while it has tasks with the label mezzo.lease.
+type Renew struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Renew) Reset() {
+	*x = Renew{}
+	mi := &file_link_link_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Renew) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Renew) ProtoMessage() {}
+
+func (x *Renew) ProtoReflect() protoreflect.Message {
+	mi := &file_link_link_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Renew.ProtoReflect.Descriptor instead.
+func (*Renew) Descriptor() ([]byte, []int) {
+	return file_link_link_proto_rawDescGZIP(), []int{12}
+}
+
+// Renewed confirms that the leader has heard from the agent. The leases that have not run out now count from uptime_millis.
+type Renewed struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// That of the Renew.
+	UptimeMillis  int64 `protobuf:"varint,1,opt,name=uptime_millis,json=uptimeMillis,proto3" json:"uptime_millis,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Renewed) Reset() {
+	*x = Renewed{}
+	mi := &file_link_link_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Renewed) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Renewed) ProtoMessage() {}
+
+func (x *Renewed) ProtoReflect() protoreflect.Message {
+	mi := &file_link_link_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Renewed.ProtoReflect.Descriptor instead.
+func (*Renewed) Descriptor() ([]byte, []int) {
+	return file_link_link_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *Renewed) GetUptimeMillis() int64 {
+	if x != nil {
+		return x.UptimeMillis
+	}
+	return 0
+}
+
 // Pong answers a Ping.
 type Pong struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1319,7 +1452,7 @@ type Pong struct {
 
 func (x *Pong) Reset() {
 	*x = Pong{}
-	mi := &file_link_link_proto_msgTypes[12]
+	mi := &file_link_link_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1331,7 +1464,7 @@ func (x *Pong) String() string {
 func (*Pong) ProtoMessage() {}
 
 func (x *Pong) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[12]
+	mi := &file_link_link_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1344,7 +1477,7 @@ func (x *Pong) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pong.ProtoReflect.Descriptor instead.
 func (*Pong) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{12}
+	return file_link_link_proto_rawDescGZIP(), []int{14}
 }
 
 // StatusUpdate is the oldest unacknowledged update of one task.
@@ -1365,7 +1498,7 @@ type StatusUpdate struct {
 
 func (x *StatusUpdate) Reset() {
 	*x = StatusUpdate{}
-	mi := &file_link_link_proto_msgTypes[13]
+	mi := &file_link_link_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1377,7 +1510,7 @@ func (x *StatusUpdate) String() string {
 func (*StatusUpdate) ProtoMessage() {}
 
 func (x *StatusUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[13]
+	mi := &file_link_link_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1390,7 +1523,7 @@ func (x *StatusUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusUpdate.ProtoReflect.Descriptor instead.
 func (*StatusUpdate) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{13}
+	return file_link_link_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *StatusUpdate) GetFrameworkId() *v1.FrameworkID {
@@ -1437,7 +1570,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_link_link_proto_msgTypes[14]
+	mi := &file_link_link_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1449,7 +1582,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[14]
+	mi := &file_link_link_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1462,7 +1595,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{14}
+	return file_link_link_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Usage) GetNode() *usage.NodeUsage {
@@ -1497,7 +1630,7 @@ type Oversubscribed struct {
 
 func (x *Oversubscribed) Reset() {
 	*x = Oversubscribed{}
-	mi := &file_link_link_proto_msgTypes[15]
+	mi := &file_link_link_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1509,7 +1642,7 @@ func (x *Oversubscribed) String() string {
 func (*Oversubscribed) ProtoMessage() {}
 
 func (x *Oversubscribed) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[15]
+	mi := &file_link_link_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1522,7 +1655,7 @@ func (x *Oversubscribed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Oversubscribed.ProtoReflect.Descriptor instead.
 func (*Oversubscribed) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{15}
+	return file_link_link_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Oversubscribed) GetResources() []*v1.Resource {
@@ -1543,7 +1676,7 @@ type Conditions struct {
 
 func (x *Conditions) Reset() {
 	*x = Conditions{}
-	mi := &file_link_link_proto_msgTypes[16]
+	mi := &file_link_link_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1555,7 +1688,7 @@ func (x *Conditions) String() string {
 func (*Conditions) ProtoMessage() {}
 
 func (x *Conditions) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[16]
+	mi := &file_link_link_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1568,7 +1701,7 @@ func (x *Conditions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Conditions.ProtoReflect.Descriptor instead.
 func (*Conditions) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{16}
+	return file_link_link_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Conditions) GetConditions() []*condition.Condition {
@@ -1589,14 +1722,17 @@ type RunTask struct {
 	// values.
 	Secrets []*Secret `protobuf:"bytes,3,rep,name=secrets,proto3" json:"secrets,omitempty"`
 	// What the containers of the task and its executor may be and do. Unset allows nothing.
-	Grant         *grant.Grant `protobuf:"bytes,120,opt,name=grant,proto3" json:"grant,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Grant *grant.Grant `protobuf:"bytes,120,opt,name=grant,proto3" json:"grant,omitempty"`
+	// Set if the task has a lease, which counts from this uptime: that of the agent's last message before the launch. So a
+	// launch that arrives late has no time left.
+	LeaseFromMillis int64 `protobuf:"varint,44,opt,name=lease_from_millis,json=leaseFromMillis,proto3" json:"lease_from_millis,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *RunTask) Reset() {
 	*x = RunTask{}
-	mi := &file_link_link_proto_msgTypes[17]
+	mi := &file_link_link_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1608,7 +1744,7 @@ func (x *RunTask) String() string {
 func (*RunTask) ProtoMessage() {}
 
 func (x *RunTask) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[17]
+	mi := &file_link_link_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1621,7 +1757,7 @@ func (x *RunTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTask.ProtoReflect.Descriptor instead.
 func (*RunTask) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{17}
+	return file_link_link_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RunTask) GetFramework() *v1.FrameworkInfo {
@@ -1659,6 +1795,13 @@ func (x *RunTask) GetGrant() *grant.Grant {
 	return nil
 }
 
+func (x *RunTask) GetLeaseFromMillis() int64 {
+	if x != nil {
+		return x.LeaseFromMillis
+	}
+	return 0
+}
+
 // Secret is the value of a secret that a task names.
 type Secret struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1671,7 +1814,7 @@ type Secret struct {
 
 func (x *Secret) Reset() {
 	*x = Secret{}
-	mi := &file_link_link_proto_msgTypes[18]
+	mi := &file_link_link_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1683,7 +1826,7 @@ func (x *Secret) String() string {
 func (*Secret) ProtoMessage() {}
 
 func (x *Secret) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[18]
+	mi := &file_link_link_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1696,7 +1839,7 @@ func (x *Secret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Secret.ProtoReflect.Descriptor instead.
 func (*Secret) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{18}
+	return file_link_link_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Secret) GetKey() string {
@@ -1731,7 +1874,7 @@ type RunTaskGroup struct {
 
 func (x *RunTaskGroup) Reset() {
 	*x = RunTaskGroup{}
-	mi := &file_link_link_proto_msgTypes[19]
+	mi := &file_link_link_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1743,7 +1886,7 @@ func (x *RunTaskGroup) String() string {
 func (*RunTaskGroup) ProtoMessage() {}
 
 func (x *RunTaskGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[19]
+	mi := &file_link_link_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1756,7 +1899,7 @@ func (x *RunTaskGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTaskGroup.ProtoReflect.Descriptor instead.
 func (*RunTaskGroup) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{19}
+	return file_link_link_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RunTaskGroup) GetFramework() *v1.FrameworkInfo {
@@ -1815,7 +1958,7 @@ type Proofs struct {
 
 func (x *Proofs) Reset() {
 	*x = Proofs{}
-	mi := &file_link_link_proto_msgTypes[20]
+	mi := &file_link_link_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1827,7 +1970,7 @@ func (x *Proofs) String() string {
 func (*Proofs) ProtoMessage() {}
 
 func (x *Proofs) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[20]
+	mi := &file_link_link_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1840,7 +1983,7 @@ func (x *Proofs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Proofs.ProtoReflect.Descriptor instead.
 func (*Proofs) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{20}
+	return file_link_link_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Proofs) GetTasks() [][]byte {
@@ -1871,7 +2014,7 @@ type ShutdownExecutor struct {
 
 func (x *ShutdownExecutor) Reset() {
 	*x = ShutdownExecutor{}
-	mi := &file_link_link_proto_msgTypes[21]
+	mi := &file_link_link_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1883,7 +2026,7 @@ func (x *ShutdownExecutor) String() string {
 func (*ShutdownExecutor) ProtoMessage() {}
 
 func (x *ShutdownExecutor) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[21]
+	mi := &file_link_link_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1896,7 +2039,7 @@ func (x *ShutdownExecutor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShutdownExecutor.ProtoReflect.Descriptor instead.
 func (*ShutdownExecutor) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{21}
+	return file_link_link_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ShutdownExecutor) GetFrameworkId() *v1.FrameworkID {
@@ -1939,7 +2082,7 @@ type ExecutorMessage struct {
 
 func (x *ExecutorMessage) Reset() {
 	*x = ExecutorMessage{}
-	mi := &file_link_link_proto_msgTypes[22]
+	mi := &file_link_link_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1951,7 +2094,7 @@ func (x *ExecutorMessage) String() string {
 func (*ExecutorMessage) ProtoMessage() {}
 
 func (x *ExecutorMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[22]
+	mi := &file_link_link_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1964,7 +2107,7 @@ func (x *ExecutorMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorMessage.ProtoReflect.Descriptor instead.
 func (*ExecutorMessage) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{22}
+	return file_link_link_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ExecutorMessage) GetFrameworkId() *v1.FrameworkID {
@@ -2003,7 +2146,7 @@ type ExecutorExited struct {
 
 func (x *ExecutorExited) Reset() {
 	*x = ExecutorExited{}
-	mi := &file_link_link_proto_msgTypes[23]
+	mi := &file_link_link_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2015,7 +2158,7 @@ func (x *ExecutorExited) String() string {
 func (*ExecutorExited) ProtoMessage() {}
 
 func (x *ExecutorExited) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[23]
+	mi := &file_link_link_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2028,7 +2171,7 @@ func (x *ExecutorExited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorExited.ProtoReflect.Descriptor instead.
 func (*ExecutorExited) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{23}
+	return file_link_link_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ExecutorExited) GetFrameworkId() *v1.FrameworkID {
@@ -2068,7 +2211,7 @@ type KillTask struct {
 
 func (x *KillTask) Reset() {
 	*x = KillTask{}
-	mi := &file_link_link_proto_msgTypes[24]
+	mi := &file_link_link_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2080,7 +2223,7 @@ func (x *KillTask) String() string {
 func (*KillTask) ProtoMessage() {}
 
 func (x *KillTask) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[24]
+	mi := &file_link_link_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2093,7 +2236,7 @@ func (x *KillTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillTask.ProtoReflect.Descriptor instead.
 func (*KillTask) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{24}
+	return file_link_link_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *KillTask) GetFrameworkId() *v1.FrameworkID {
@@ -2148,7 +2291,7 @@ type ResizeTask struct {
 
 func (x *ResizeTask) Reset() {
 	*x = ResizeTask{}
-	mi := &file_link_link_proto_msgTypes[25]
+	mi := &file_link_link_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2160,7 +2303,7 @@ func (x *ResizeTask) String() string {
 func (*ResizeTask) ProtoMessage() {}
 
 func (x *ResizeTask) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[25]
+	mi := &file_link_link_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2173,7 +2316,7 @@ func (x *ResizeTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeTask.ProtoReflect.Descriptor instead.
 func (*ResizeTask) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{25}
+	return file_link_link_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ResizeTask) GetFrameworkId() *v1.FrameworkID {
@@ -2223,7 +2366,7 @@ type Acknowledge struct {
 
 func (x *Acknowledge) Reset() {
 	*x = Acknowledge{}
-	mi := &file_link_link_proto_msgTypes[26]
+	mi := &file_link_link_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2235,7 +2378,7 @@ func (x *Acknowledge) String() string {
 func (*Acknowledge) ProtoMessage() {}
 
 func (x *Acknowledge) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[26]
+	mi := &file_link_link_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2248,7 +2391,7 @@ func (x *Acknowledge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Acknowledge.ProtoReflect.Descriptor instead.
 func (*Acknowledge) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{26}
+	return file_link_link_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Acknowledge) GetFrameworkId() *v1.FrameworkID {
@@ -2284,7 +2427,7 @@ type ResendUpdates struct {
 
 func (x *ResendUpdates) Reset() {
 	*x = ResendUpdates{}
-	mi := &file_link_link_proto_msgTypes[27]
+	mi := &file_link_link_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2296,7 +2439,7 @@ func (x *ResendUpdates) String() string {
 func (*ResendUpdates) ProtoMessage() {}
 
 func (x *ResendUpdates) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[27]
+	mi := &file_link_link_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2309,7 +2452,7 @@ func (x *ResendUpdates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResendUpdates.ProtoReflect.Descriptor instead.
 func (*ResendUpdates) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{27}
+	return file_link_link_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ResendUpdates) GetFrameworkId() *v1.FrameworkID {
@@ -2329,7 +2472,7 @@ type ShutdownFramework struct {
 
 func (x *ShutdownFramework) Reset() {
 	*x = ShutdownFramework{}
-	mi := &file_link_link_proto_msgTypes[28]
+	mi := &file_link_link_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2341,7 +2484,7 @@ func (x *ShutdownFramework) String() string {
 func (*ShutdownFramework) ProtoMessage() {}
 
 func (x *ShutdownFramework) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[28]
+	mi := &file_link_link_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2354,7 +2497,7 @@ func (x *ShutdownFramework) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShutdownFramework.ProtoReflect.Descriptor instead.
 func (*ShutdownFramework) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{28}
+	return file_link_link_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ShutdownFramework) GetFrameworkId() *v1.FrameworkID {
@@ -2375,7 +2518,7 @@ type Shutdown struct {
 
 func (x *Shutdown) Reset() {
 	*x = Shutdown{}
-	mi := &file_link_link_proto_msgTypes[29]
+	mi := &file_link_link_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2387,7 +2530,7 @@ func (x *Shutdown) String() string {
 func (*Shutdown) ProtoMessage() {}
 
 func (x *Shutdown) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[29]
+	mi := &file_link_link_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2400,7 +2543,7 @@ func (x *Shutdown) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shutdown.ProtoReflect.Descriptor instead.
 func (*Shutdown) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{29}
+	return file_link_link_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Shutdown) GetMessage() string {
@@ -2428,7 +2571,7 @@ type ApplyOperation struct {
 
 func (x *ApplyOperation) Reset() {
 	*x = ApplyOperation{}
-	mi := &file_link_link_proto_msgTypes[30]
+	mi := &file_link_link_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2440,7 +2583,7 @@ func (x *ApplyOperation) String() string {
 func (*ApplyOperation) ProtoMessage() {}
 
 func (x *ApplyOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[30]
+	mi := &file_link_link_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2453,7 +2596,7 @@ func (x *ApplyOperation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyOperation.ProtoReflect.Descriptor instead.
 func (*ApplyOperation) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{30}
+	return file_link_link_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ApplyOperation) GetFrameworkId() *v1.FrameworkID {
@@ -2506,7 +2649,7 @@ type OperationUpdate struct {
 
 func (x *OperationUpdate) Reset() {
 	*x = OperationUpdate{}
-	mi := &file_link_link_proto_msgTypes[31]
+	mi := &file_link_link_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2518,7 +2661,7 @@ func (x *OperationUpdate) String() string {
 func (*OperationUpdate) ProtoMessage() {}
 
 func (x *OperationUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[31]
+	mi := &file_link_link_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2531,7 +2674,7 @@ func (x *OperationUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationUpdate.ProtoReflect.Descriptor instead.
 func (*OperationUpdate) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{31}
+	return file_link_link_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *OperationUpdate) GetFrameworkId() *v1.FrameworkID {
@@ -2566,7 +2709,7 @@ type AcknowledgeOperation struct {
 
 func (x *AcknowledgeOperation) Reset() {
 	*x = AcknowledgeOperation{}
-	mi := &file_link_link_proto_msgTypes[32]
+	mi := &file_link_link_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2578,7 +2721,7 @@ func (x *AcknowledgeOperation) String() string {
 func (*AcknowledgeOperation) ProtoMessage() {}
 
 func (x *AcknowledgeOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[32]
+	mi := &file_link_link_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2591,7 +2734,7 @@ func (x *AcknowledgeOperation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcknowledgeOperation.ProtoReflect.Descriptor instead.
 func (*AcknowledgeOperation) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{32}
+	return file_link_link_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *AcknowledgeOperation) GetFrameworkId() *v1.FrameworkID {
@@ -2620,7 +2763,7 @@ type HistoryQuery struct {
 
 func (x *HistoryQuery) Reset() {
 	*x = HistoryQuery{}
-	mi := &file_link_link_proto_msgTypes[33]
+	mi := &file_link_link_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2632,7 +2775,7 @@ func (x *HistoryQuery) String() string {
 func (*HistoryQuery) ProtoMessage() {}
 
 func (x *HistoryQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[33]
+	mi := &file_link_link_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2645,7 +2788,7 @@ func (x *HistoryQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryQuery.ProtoReflect.Descriptor instead.
 func (*HistoryQuery) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{33}
+	return file_link_link_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *HistoryQuery) GetNumber() uint64 {
@@ -2678,7 +2821,7 @@ type HistoryAnswer struct {
 
 func (x *HistoryAnswer) Reset() {
 	*x = HistoryAnswer{}
-	mi := &file_link_link_proto_msgTypes[34]
+	mi := &file_link_link_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2690,7 +2833,7 @@ func (x *HistoryAnswer) String() string {
 func (*HistoryAnswer) ProtoMessage() {}
 
 func (x *HistoryAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[34]
+	mi := &file_link_link_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2703,7 +2846,7 @@ func (x *HistoryAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryAnswer.ProtoReflect.Descriptor instead.
 func (*HistoryAnswer) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{34}
+	return file_link_link_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *HistoryAnswer) GetNumber() uint64 {
@@ -2742,7 +2885,7 @@ const file_link_link_proto_rawDesc = "" +
 	"\x11FindLeaderRequest\"?\n" +
 	"\x0fFindLeaderReply\x12\x16\n" +
 	"\x06leader\x18\x01 \x01(\tR\x06leader\x12\x14\n" +
-	"\x05leads\x18\x02 \x01(\bR\x05leads\"\xe0\x06\n" +
+	"\x05leads\x18\x02 \x01(\bR\x05leads\"\xb3\a\n" +
 	"\tFromAgent\x12,\n" +
 	"\x05hello\x18\x01 \x01(\v2\x14.mezzo.link.v1.HelloH\x00R\x05hello\x12)\n" +
 	"\x04pong\x18\x02 \x01(\v2\x13.mezzo.link.v1.PongH\x00R\x04pong\x12B\n" +
@@ -2759,9 +2902,11 @@ const file_link_link_proto_rawDesc = "" +
 	"conditions\x18< \x01(\v2\x19.mezzo.link.v1.ConditionsH\x00R\n" +
 	"conditions\x12)\n" +
 	"\x04beat\x18) \x01(\v2\x13.mezzo.link.v1.BeatH\x00R\x04beat\x122\n" +
-	"\arestart\x18* \x01(\v2\x16.mezzo.link.v1.RestartH\x00R\arestart\x122\n" +
-	"\x06routes\x18\xa0\x01 \x01(\v2\x17.mezzo.routes.v1.ReportH\x00R\x06routesB\t\n" +
-	"\amessage\"\x9d\t\n" +
+	"\arestart\x18* \x01(\v2\x16.mezzo.link.v1.RestartH\x00R\arestart\x12,\n" +
+	"\x05renew\x18+ \x01(\v2\x14.mezzo.link.v1.RenewH\x00R\x05renew\x122\n" +
+	"\x06routes\x18\xa0\x01 \x01(\v2\x17.mezzo.routes.v1.ReportH\x00R\x06routes\x12#\n" +
+	"\ruptime_millis\x18, \x01(\x03R\fuptimeMillisB\t\n" +
+	"\amessage\"\xd1\t\n" +
 	"\n" +
 	"FromMaster\x122\n" +
 	"\awelcome\x18\x01 \x01(\v2\x16.mezzo.link.v1.WelcomeH\x00R\awelcome\x12)\n" +
@@ -2781,10 +2926,11 @@ const file_link_link_proto_rawDesc = "" +
 	"\vresize_task\x18\x0e \x01(\v2\x19.mezzo.link.v1.ResizeTaskH\x00R\n" +
 	"resizeTask\x12B\n" +
 	"\rhistory_query\x182 \x01(\v2\x1b.mezzo.link.v1.HistoryQueryH\x00R\fhistoryQuery\x128\n" +
-	"\theartbeat\x18( \x01(\v2\x18.mezzo.link.v1.HeartbeatH\x00R\theartbeat\x12/\n" +
+	"\theartbeat\x18( \x01(\v2\x18.mezzo.link.v1.HeartbeatH\x00R\theartbeat\x122\n" +
+	"\arenewed\x18+ \x01(\v2\x16.mezzo.link.v1.RenewedH\x00R\arenewed\x12/\n" +
 	"\x06access\x18d \x01(\v2\x15.mezzo.link.v1.AccessH\x00R\x06access\x122\n" +
 	"\x06routes\x18\xa0\x01 \x01(\v2\x17.mezzo.routes.v1.UpdateH\x00R\x06routesB\t\n" +
-	"\amessage\"\x90\x06\n" +
+	"\amessage\"\xb5\x06\n" +
 	"\x05Hello\x12)\n" +
 	"\x05agent\x18\x01 \x01(\v2\x13.mesos.v1.AgentInfoR\x05agent\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x18\n" +
@@ -2803,7 +2949,8 @@ const file_link_link_proto_rawDesc = "" +
 	"generation\x12\x16\n" +
 	"\x06proofs\x18n \x03(\fR\x06proofs\x122\n" +
 	"\bfeatures\x18\x1e \x01(\v2\x16.mezzo.features.v1.SetR\bfeatures\x12\x14\n" +
-	"\x05beats\x18) \x01(\bR\x05beats\x12=\n" +
+	"\x05beats\x18) \x01(\bR\x05beats\x12#\n" +
+	"\ruptime_millis\x18, \x01(\x03R\fuptimeMillis\x12=\n" +
 	"\n" +
 	"conditions\x18< \x03(\v2\x1d.mezzo.condition.v1.ConditionR\n" +
 	"conditions\x12%\n" +
@@ -2831,7 +2978,10 @@ const file_link_link_proto_rawDesc = "" +
 	"\x0finterval_millis\x18\x01 \x01(\x03R\x0eintervalMillis\x12\x18\n" +
 	"\amasters\x18\x02 \x03(\tR\amasters\"\x06\n" +
 	"\x04Beat\"\t\n" +
-	"\aRestart\"\x06\n" +
+	"\aRestart\"\a\n" +
+	"\x05Renew\".\n" +
+	"\aRenewed\x12#\n" +
+	"\ruptime_millis\x18\x01 \x01(\x03R\fuptimeMillis\"\x06\n" +
 	"\x04Pong\"\xba\x01\n" +
 	"\fStatusUpdate\x128\n" +
 	"\fframework_id\x18\x01 \x01(\v2\x15.mesos.v1.FrameworkIDR\vframeworkId\x12,\n" +
@@ -2850,13 +3000,14 @@ const file_link_link_proto_rawDesc = "" +
 	"Conditions\x12=\n" +
 	"\n" +
 	"conditions\x18\x01 \x03(\v2\x1d.mezzo.condition.v1.ConditionR\n" +
-	"conditions\"\xf5\x01\n" +
+	"conditions\"\xa1\x02\n" +
 	"\aRunTask\x125\n" +
 	"\tframework\x18\x01 \x01(\v2\x17.mesos.v1.FrameworkInfoR\tframework\x12&\n" +
 	"\x04task\x18\x02 \x01(\v2\x12.mesos.v1.TaskInfoR\x04task\x12-\n" +
 	"\x06proofs\x18n \x01(\v2\x15.mezzo.link.v1.ProofsR\x06proofs\x12/\n" +
 	"\asecrets\x18\x03 \x03(\v2\x15.mezzo.link.v1.SecretR\asecrets\x12+\n" +
-	"\x05grant\x18x \x01(\v2\x15.mezzo.grant.v1.GrantR\x05grant\"0\n" +
+	"\x05grant\x18x \x01(\v2\x15.mezzo.grant.v1.GrantR\x05grant\x12*\n" +
+	"\x11lease_from_millis\x18, \x01(\x03R\x0fleaseFromMillis\"0\n" +
 	"\x06Secret\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\"\xb5\x02\n" +
@@ -2952,7 +3103,7 @@ func file_link_link_proto_rawDescGZIP() []byte {
 	return file_link_link_proto_rawDescData
 }
 
-var file_link_link_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
+var file_link_link_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
 var file_link_link_proto_goTypes = []any{
 	(*FindLeaderRequest)(nil),       // 0: mezzo.link.v1.FindLeaderRequest
 	(*FindLeaderReply)(nil),         // 1: mezzo.link.v1.FindLeaderReply
@@ -2966,164 +3117,168 @@ var file_link_link_proto_goTypes = []any{
 	(*Heartbeat)(nil),               // 9: mezzo.link.v1.Heartbeat
 	(*Beat)(nil),                    // 10: mezzo.link.v1.Beat
 	(*Restart)(nil),                 // 11: mezzo.link.v1.Restart
-	(*Pong)(nil),                    // 12: mezzo.link.v1.Pong
-	(*StatusUpdate)(nil),            // 13: mezzo.link.v1.StatusUpdate
-	(*Usage)(nil),                   // 14: mezzo.link.v1.Usage
-	(*Oversubscribed)(nil),          // 15: mezzo.link.v1.Oversubscribed
-	(*Conditions)(nil),              // 16: mezzo.link.v1.Conditions
-	(*RunTask)(nil),                 // 17: mezzo.link.v1.RunTask
-	(*Secret)(nil),                  // 18: mezzo.link.v1.Secret
-	(*RunTaskGroup)(nil),            // 19: mezzo.link.v1.RunTaskGroup
-	(*Proofs)(nil),                  // 20: mezzo.link.v1.Proofs
-	(*ShutdownExecutor)(nil),        // 21: mezzo.link.v1.ShutdownExecutor
-	(*ExecutorMessage)(nil),         // 22: mezzo.link.v1.ExecutorMessage
-	(*ExecutorExited)(nil),          // 23: mezzo.link.v1.ExecutorExited
-	(*KillTask)(nil),                // 24: mezzo.link.v1.KillTask
-	(*ResizeTask)(nil),              // 25: mezzo.link.v1.ResizeTask
-	(*Acknowledge)(nil),             // 26: mezzo.link.v1.Acknowledge
-	(*ResendUpdates)(nil),           // 27: mezzo.link.v1.ResendUpdates
-	(*ShutdownFramework)(nil),       // 28: mezzo.link.v1.ShutdownFramework
-	(*Shutdown)(nil),                // 29: mezzo.link.v1.Shutdown
-	(*ApplyOperation)(nil),          // 30: mezzo.link.v1.ApplyOperation
-	(*OperationUpdate)(nil),         // 31: mezzo.link.v1.OperationUpdate
-	(*AcknowledgeOperation)(nil),    // 32: mezzo.link.v1.AcknowledgeOperation
-	(*HistoryQuery)(nil),            // 33: mezzo.link.v1.HistoryQuery
-	(*HistoryAnswer)(nil),           // 34: mezzo.link.v1.HistoryAnswer
-	nil,                             // 35: mezzo.link.v1.ResizeTask.LimitsEntry
-	(*routes.Report)(nil),           // 36: mezzo.routes.v1.Report
-	(*routes.Update)(nil),           // 37: mezzo.routes.v1.Update
-	(*v1.AgentInfo)(nil),            // 38: mesos.v1.AgentInfo
-	(*v1.AgentInfo_Capability)(nil), // 39: mesos.v1.AgentInfo.Capability
-	(*v1.Task)(nil),                 // 40: mesos.v1.Task
-	(*v1.FrameworkInfo)(nil),        // 41: mesos.v1.FrameworkInfo
-	(*v1.ExecutorInfo)(nil),         // 42: mesos.v1.ExecutorInfo
-	(*features.Set)(nil),            // 43: mezzo.features.v1.Set
-	(*condition.Condition)(nil),     // 44: mezzo.condition.v1.Condition
-	(*routes.Resume)(nil),           // 45: mezzo.routes.v1.Resume
-	(*routes.Prefix)(nil),           // 46: mezzo.routes.v1.Prefix
-	(*routes.Tunnel)(nil),           // 47: mezzo.routes.v1.Tunnel
-	(*v1.AgentID)(nil),              // 48: mesos.v1.AgentID
-	(*v1.MasterInfo)(nil),           // 49: mesos.v1.MasterInfo
-	(*v1.FrameworkID)(nil),          // 50: mesos.v1.FrameworkID
-	(*v1.TaskStatus)(nil),           // 51: mesos.v1.TaskStatus
-	(*usage.NodeUsage)(nil),         // 52: mezzo.usage.v1.NodeUsage
-	(*usage.ContainerUsage)(nil),    // 53: mezzo.usage.v1.ContainerUsage
-	(*v1.Resource)(nil),             // 54: mesos.v1.Resource
-	(*v1.TaskInfo)(nil),             // 55: mesos.v1.TaskInfo
-	(*grant.Grant)(nil),             // 56: mezzo.grant.v1.Grant
-	(*v1.TaskGroupInfo)(nil),        // 57: mesos.v1.TaskGroupInfo
-	(*v1.ExecutorID)(nil),           // 58: mesos.v1.ExecutorID
-	(*v1.TaskID)(nil),               // 59: mesos.v1.TaskID
-	(*v1.KillPolicy)(nil),           // 60: mesos.v1.KillPolicy
-	(*v1.OperationID)(nil),          // 61: mesos.v1.OperationID
-	(*v1.OperationStatus)(nil),      // 62: mesos.v1.OperationStatus
-	(*history.Query)(nil),           // 63: mezzo.history.v1.Query
-	(*history.Record)(nil),          // 64: mezzo.history.v1.Record
-	(*v1.Value_Scalar)(nil),         // 65: mesos.v1.Value.Scalar
+	(*Renew)(nil),                   // 12: mezzo.link.v1.Renew
+	(*Renewed)(nil),                 // 13: mezzo.link.v1.Renewed
+	(*Pong)(nil),                    // 14: mezzo.link.v1.Pong
+	(*StatusUpdate)(nil),            // 15: mezzo.link.v1.StatusUpdate
+	(*Usage)(nil),                   // 16: mezzo.link.v1.Usage
+	(*Oversubscribed)(nil),          // 17: mezzo.link.v1.Oversubscribed
+	(*Conditions)(nil),              // 18: mezzo.link.v1.Conditions
+	(*RunTask)(nil),                 // 19: mezzo.link.v1.RunTask
+	(*Secret)(nil),                  // 20: mezzo.link.v1.Secret
+	(*RunTaskGroup)(nil),            // 21: mezzo.link.v1.RunTaskGroup
+	(*Proofs)(nil),                  // 22: mezzo.link.v1.Proofs
+	(*ShutdownExecutor)(nil),        // 23: mezzo.link.v1.ShutdownExecutor
+	(*ExecutorMessage)(nil),         // 24: mezzo.link.v1.ExecutorMessage
+	(*ExecutorExited)(nil),          // 25: mezzo.link.v1.ExecutorExited
+	(*KillTask)(nil),                // 26: mezzo.link.v1.KillTask
+	(*ResizeTask)(nil),              // 27: mezzo.link.v1.ResizeTask
+	(*Acknowledge)(nil),             // 28: mezzo.link.v1.Acknowledge
+	(*ResendUpdates)(nil),           // 29: mezzo.link.v1.ResendUpdates
+	(*ShutdownFramework)(nil),       // 30: mezzo.link.v1.ShutdownFramework
+	(*Shutdown)(nil),                // 31: mezzo.link.v1.Shutdown
+	(*ApplyOperation)(nil),          // 32: mezzo.link.v1.ApplyOperation
+	(*OperationUpdate)(nil),         // 33: mezzo.link.v1.OperationUpdate
+	(*AcknowledgeOperation)(nil),    // 34: mezzo.link.v1.AcknowledgeOperation
+	(*HistoryQuery)(nil),            // 35: mezzo.link.v1.HistoryQuery
+	(*HistoryAnswer)(nil),           // 36: mezzo.link.v1.HistoryAnswer
+	nil,                             // 37: mezzo.link.v1.ResizeTask.LimitsEntry
+	(*routes.Report)(nil),           // 38: mezzo.routes.v1.Report
+	(*routes.Update)(nil),           // 39: mezzo.routes.v1.Update
+	(*v1.AgentInfo)(nil),            // 40: mesos.v1.AgentInfo
+	(*v1.AgentInfo_Capability)(nil), // 41: mesos.v1.AgentInfo.Capability
+	(*v1.Task)(nil),                 // 42: mesos.v1.Task
+	(*v1.FrameworkInfo)(nil),        // 43: mesos.v1.FrameworkInfo
+	(*v1.ExecutorInfo)(nil),         // 44: mesos.v1.ExecutorInfo
+	(*features.Set)(nil),            // 45: mezzo.features.v1.Set
+	(*condition.Condition)(nil),     // 46: mezzo.condition.v1.Condition
+	(*routes.Resume)(nil),           // 47: mezzo.routes.v1.Resume
+	(*routes.Prefix)(nil),           // 48: mezzo.routes.v1.Prefix
+	(*routes.Tunnel)(nil),           // 49: mezzo.routes.v1.Tunnel
+	(*v1.AgentID)(nil),              // 50: mesos.v1.AgentID
+	(*v1.MasterInfo)(nil),           // 51: mesos.v1.MasterInfo
+	(*v1.FrameworkID)(nil),          // 52: mesos.v1.FrameworkID
+	(*v1.TaskStatus)(nil),           // 53: mesos.v1.TaskStatus
+	(*usage.NodeUsage)(nil),         // 54: mezzo.usage.v1.NodeUsage
+	(*usage.ContainerUsage)(nil),    // 55: mezzo.usage.v1.ContainerUsage
+	(*v1.Resource)(nil),             // 56: mesos.v1.Resource
+	(*v1.TaskInfo)(nil),             // 57: mesos.v1.TaskInfo
+	(*grant.Grant)(nil),             // 58: mezzo.grant.v1.Grant
+	(*v1.TaskGroupInfo)(nil),        // 59: mesos.v1.TaskGroupInfo
+	(*v1.ExecutorID)(nil),           // 60: mesos.v1.ExecutorID
+	(*v1.TaskID)(nil),               // 61: mesos.v1.TaskID
+	(*v1.KillPolicy)(nil),           // 62: mesos.v1.KillPolicy
+	(*v1.OperationID)(nil),          // 63: mesos.v1.OperationID
+	(*v1.OperationStatus)(nil),      // 64: mesos.v1.OperationStatus
+	(*history.Query)(nil),           // 65: mezzo.history.v1.Query
+	(*history.Record)(nil),          // 66: mezzo.history.v1.Record
+	(*v1.Value_Scalar)(nil),         // 67: mesos.v1.Value.Scalar
 }
 var file_link_link_proto_depIdxs = []int32{
 	4,  // 0: mezzo.link.v1.FromAgent.hello:type_name -> mezzo.link.v1.Hello
-	12, // 1: mezzo.link.v1.FromAgent.pong:type_name -> mezzo.link.v1.Pong
-	13, // 2: mezzo.link.v1.FromAgent.status_update:type_name -> mezzo.link.v1.StatusUpdate
-	14, // 3: mezzo.link.v1.FromAgent.usage:type_name -> mezzo.link.v1.Usage
-	15, // 4: mezzo.link.v1.FromAgent.oversubscribed:type_name -> mezzo.link.v1.Oversubscribed
-	23, // 5: mezzo.link.v1.FromAgent.executor_exited:type_name -> mezzo.link.v1.ExecutorExited
-	22, // 6: mezzo.link.v1.FromAgent.executor_message:type_name -> mezzo.link.v1.ExecutorMessage
-	31, // 7: mezzo.link.v1.FromAgent.operation_update:type_name -> mezzo.link.v1.OperationUpdate
-	34, // 8: mezzo.link.v1.FromAgent.history_answer:type_name -> mezzo.link.v1.HistoryAnswer
+	14, // 1: mezzo.link.v1.FromAgent.pong:type_name -> mezzo.link.v1.Pong
+	15, // 2: mezzo.link.v1.FromAgent.status_update:type_name -> mezzo.link.v1.StatusUpdate
+	16, // 3: mezzo.link.v1.FromAgent.usage:type_name -> mezzo.link.v1.Usage
+	17, // 4: mezzo.link.v1.FromAgent.oversubscribed:type_name -> mezzo.link.v1.Oversubscribed
+	25, // 5: mezzo.link.v1.FromAgent.executor_exited:type_name -> mezzo.link.v1.ExecutorExited
+	24, // 6: mezzo.link.v1.FromAgent.executor_message:type_name -> mezzo.link.v1.ExecutorMessage
+	33, // 7: mezzo.link.v1.FromAgent.operation_update:type_name -> mezzo.link.v1.OperationUpdate
+	36, // 8: mezzo.link.v1.FromAgent.history_answer:type_name -> mezzo.link.v1.HistoryAnswer
 	5,  // 9: mezzo.link.v1.FromAgent.hello_part:type_name -> mezzo.link.v1.HelloPart
-	16, // 10: mezzo.link.v1.FromAgent.conditions:type_name -> mezzo.link.v1.Conditions
+	18, // 10: mezzo.link.v1.FromAgent.conditions:type_name -> mezzo.link.v1.Conditions
 	10, // 11: mezzo.link.v1.FromAgent.beat:type_name -> mezzo.link.v1.Beat
 	11, // 12: mezzo.link.v1.FromAgent.restart:type_name -> mezzo.link.v1.Restart
-	36, // 13: mezzo.link.v1.FromAgent.routes:type_name -> mezzo.routes.v1.Report
-	6,  // 14: mezzo.link.v1.FromMaster.welcome:type_name -> mezzo.link.v1.Welcome
-	7,  // 15: mezzo.link.v1.FromMaster.ping:type_name -> mezzo.link.v1.Ping
-	17, // 16: mezzo.link.v1.FromMaster.run_task:type_name -> mezzo.link.v1.RunTask
-	24, // 17: mezzo.link.v1.FromMaster.kill_task:type_name -> mezzo.link.v1.KillTask
-	26, // 18: mezzo.link.v1.FromMaster.acknowledge:type_name -> mezzo.link.v1.Acknowledge
-	28, // 19: mezzo.link.v1.FromMaster.shutdown_framework:type_name -> mezzo.link.v1.ShutdownFramework
-	29, // 20: mezzo.link.v1.FromMaster.shutdown:type_name -> mezzo.link.v1.Shutdown
-	19, // 21: mezzo.link.v1.FromMaster.run_task_group:type_name -> mezzo.link.v1.RunTaskGroup
-	21, // 22: mezzo.link.v1.FromMaster.shutdown_executor:type_name -> mezzo.link.v1.ShutdownExecutor
-	22, // 23: mezzo.link.v1.FromMaster.executor_message:type_name -> mezzo.link.v1.ExecutorMessage
-	30, // 24: mezzo.link.v1.FromMaster.apply_operation:type_name -> mezzo.link.v1.ApplyOperation
-	32, // 25: mezzo.link.v1.FromMaster.acknowledge_operation:type_name -> mezzo.link.v1.AcknowledgeOperation
-	27, // 26: mezzo.link.v1.FromMaster.resend_updates:type_name -> mezzo.link.v1.ResendUpdates
-	25, // 27: mezzo.link.v1.FromMaster.resize_task:type_name -> mezzo.link.v1.ResizeTask
-	33, // 28: mezzo.link.v1.FromMaster.history_query:type_name -> mezzo.link.v1.HistoryQuery
-	9,  // 29: mezzo.link.v1.FromMaster.heartbeat:type_name -> mezzo.link.v1.Heartbeat
-	8,  // 30: mezzo.link.v1.FromMaster.access:type_name -> mezzo.link.v1.Access
-	37, // 31: mezzo.link.v1.FromMaster.routes:type_name -> mezzo.routes.v1.Update
-	38, // 32: mezzo.link.v1.Hello.agent:type_name -> mesos.v1.AgentInfo
-	39, // 33: mezzo.link.v1.Hello.capabilities:type_name -> mesos.v1.AgentInfo.Capability
-	40, // 34: mezzo.link.v1.Hello.tasks:type_name -> mesos.v1.Task
-	41, // 35: mezzo.link.v1.Hello.frameworks:type_name -> mesos.v1.FrameworkInfo
-	42, // 36: mezzo.link.v1.Hello.executors:type_name -> mesos.v1.ExecutorInfo
-	31, // 37: mezzo.link.v1.Hello.operations:type_name -> mezzo.link.v1.OperationUpdate
-	43, // 38: mezzo.link.v1.Hello.features:type_name -> mezzo.features.v1.Set
-	44, // 39: mezzo.link.v1.Hello.conditions:type_name -> mezzo.condition.v1.Condition
-	45, // 40: mezzo.link.v1.Hello.routes:type_name -> mezzo.routes.v1.Resume
-	46, // 41: mezzo.link.v1.Hello.machine_networks:type_name -> mezzo.routes.v1.Prefix
-	47, // 42: mezzo.link.v1.Hello.tunnel:type_name -> mezzo.routes.v1.Tunnel
-	4,  // 43: mezzo.link.v1.HelloPart.hello:type_name -> mezzo.link.v1.Hello
-	48, // 44: mezzo.link.v1.Welcome.agent_id:type_name -> mesos.v1.AgentID
-	49, // 45: mezzo.link.v1.Welcome.master:type_name -> mesos.v1.MasterInfo
-	43, // 46: mezzo.link.v1.Welcome.features:type_name -> mezzo.features.v1.Set
-	50, // 47: mezzo.link.v1.StatusUpdate.framework_id:type_name -> mesos.v1.FrameworkID
-	51, // 48: mezzo.link.v1.StatusUpdate.status:type_name -> mesos.v1.TaskStatus
-	51, // 49: mezzo.link.v1.StatusUpdate.latest:type_name -> mesos.v1.TaskStatus
-	52, // 50: mezzo.link.v1.Usage.node:type_name -> mezzo.usage.v1.NodeUsage
-	53, // 51: mezzo.link.v1.Usage.containers:type_name -> mezzo.usage.v1.ContainerUsage
-	54, // 52: mezzo.link.v1.Oversubscribed.resources:type_name -> mesos.v1.Resource
-	44, // 53: mezzo.link.v1.Conditions.conditions:type_name -> mezzo.condition.v1.Condition
-	41, // 54: mezzo.link.v1.RunTask.framework:type_name -> mesos.v1.FrameworkInfo
-	55, // 55: mezzo.link.v1.RunTask.task:type_name -> mesos.v1.TaskInfo
-	20, // 56: mezzo.link.v1.RunTask.proofs:type_name -> mezzo.link.v1.Proofs
-	18, // 57: mezzo.link.v1.RunTask.secrets:type_name -> mezzo.link.v1.Secret
-	56, // 58: mezzo.link.v1.RunTask.grant:type_name -> mezzo.grant.v1.Grant
-	41, // 59: mezzo.link.v1.RunTaskGroup.framework:type_name -> mesos.v1.FrameworkInfo
-	42, // 60: mezzo.link.v1.RunTaskGroup.executor:type_name -> mesos.v1.ExecutorInfo
-	57, // 61: mezzo.link.v1.RunTaskGroup.group:type_name -> mesos.v1.TaskGroupInfo
-	20, // 62: mezzo.link.v1.RunTaskGroup.proofs:type_name -> mezzo.link.v1.Proofs
-	18, // 63: mezzo.link.v1.RunTaskGroup.secrets:type_name -> mezzo.link.v1.Secret
-	56, // 64: mezzo.link.v1.RunTaskGroup.grant:type_name -> mezzo.grant.v1.Grant
-	50, // 65: mezzo.link.v1.ShutdownExecutor.framework_id:type_name -> mesos.v1.FrameworkID
-	58, // 66: mezzo.link.v1.ShutdownExecutor.executor_id:type_name -> mesos.v1.ExecutorID
-	50, // 67: mezzo.link.v1.ExecutorMessage.framework_id:type_name -> mesos.v1.FrameworkID
-	58, // 68: mezzo.link.v1.ExecutorMessage.executor_id:type_name -> mesos.v1.ExecutorID
-	50, // 69: mezzo.link.v1.ExecutorExited.framework_id:type_name -> mesos.v1.FrameworkID
-	58, // 70: mezzo.link.v1.ExecutorExited.executor_id:type_name -> mesos.v1.ExecutorID
-	50, // 71: mezzo.link.v1.KillTask.framework_id:type_name -> mesos.v1.FrameworkID
-	59, // 72: mezzo.link.v1.KillTask.task_id:type_name -> mesos.v1.TaskID
-	60, // 73: mezzo.link.v1.KillTask.kill_policy:type_name -> mesos.v1.KillPolicy
-	50, // 74: mezzo.link.v1.ResizeTask.framework_id:type_name -> mesos.v1.FrameworkID
-	59, // 75: mezzo.link.v1.ResizeTask.task_id:type_name -> mesos.v1.TaskID
-	54, // 76: mezzo.link.v1.ResizeTask.resources:type_name -> mesos.v1.Resource
-	35, // 77: mezzo.link.v1.ResizeTask.limits:type_name -> mezzo.link.v1.ResizeTask.LimitsEntry
-	20, // 78: mezzo.link.v1.ResizeTask.proofs:type_name -> mezzo.link.v1.Proofs
-	50, // 79: mezzo.link.v1.Acknowledge.framework_id:type_name -> mesos.v1.FrameworkID
-	59, // 80: mezzo.link.v1.Acknowledge.task_id:type_name -> mesos.v1.TaskID
-	50, // 81: mezzo.link.v1.ResendUpdates.framework_id:type_name -> mesos.v1.FrameworkID
-	50, // 82: mezzo.link.v1.ShutdownFramework.framework_id:type_name -> mesos.v1.FrameworkID
-	50, // 83: mezzo.link.v1.ApplyOperation.framework_id:type_name -> mesos.v1.FrameworkID
-	61, // 84: mezzo.link.v1.ApplyOperation.operation_id:type_name -> mesos.v1.OperationID
-	54, // 85: mezzo.link.v1.ApplyOperation.from:type_name -> mesos.v1.Resource
-	54, // 86: mezzo.link.v1.ApplyOperation.to:type_name -> mesos.v1.Resource
-	50, // 87: mezzo.link.v1.OperationUpdate.framework_id:type_name -> mesos.v1.FrameworkID
-	62, // 88: mezzo.link.v1.OperationUpdate.status:type_name -> mesos.v1.OperationStatus
-	50, // 89: mezzo.link.v1.AcknowledgeOperation.framework_id:type_name -> mesos.v1.FrameworkID
-	63, // 90: mezzo.link.v1.HistoryQuery.query:type_name -> mezzo.history.v1.Query
-	64, // 91: mezzo.link.v1.HistoryAnswer.records:type_name -> mezzo.history.v1.Record
-	65, // 92: mezzo.link.v1.ResizeTask.LimitsEntry.value:type_name -> mesos.v1.Value.Scalar
-	2,  // 93: mezzo.link.v1.AgentLink.Attach:input_type -> mezzo.link.v1.FromAgent
-	0,  // 94: mezzo.link.v1.AgentLink.FindLeader:input_type -> mezzo.link.v1.FindLeaderRequest
-	3,  // 95: mezzo.link.v1.AgentLink.Attach:output_type -> mezzo.link.v1.FromMaster
-	1,  // 96: mezzo.link.v1.AgentLink.FindLeader:output_type -> mezzo.link.v1.FindLeaderReply
-	95, // [95:97] is the sub-list for method output_type
-	93, // [93:95] is the sub-list for method input_type
-	93, // [93:93] is the sub-list for extension type_name
-	93, // [93:93] is the sub-list for extension extendee
-	0,  // [0:93] is the sub-list for field type_name
+	12, // 13: mezzo.link.v1.FromAgent.renew:type_name -> mezzo.link.v1.Renew
+	38, // 14: mezzo.link.v1.FromAgent.routes:type_name -> mezzo.routes.v1.Report
+	6,  // 15: mezzo.link.v1.FromMaster.welcome:type_name -> mezzo.link.v1.Welcome
+	7,  // 16: mezzo.link.v1.FromMaster.ping:type_name -> mezzo.link.v1.Ping
+	19, // 17: mezzo.link.v1.FromMaster.run_task:type_name -> mezzo.link.v1.RunTask
+	26, // 18: mezzo.link.v1.FromMaster.kill_task:type_name -> mezzo.link.v1.KillTask
+	28, // 19: mezzo.link.v1.FromMaster.acknowledge:type_name -> mezzo.link.v1.Acknowledge
+	30, // 20: mezzo.link.v1.FromMaster.shutdown_framework:type_name -> mezzo.link.v1.ShutdownFramework
+	31, // 21: mezzo.link.v1.FromMaster.shutdown:type_name -> mezzo.link.v1.Shutdown
+	21, // 22: mezzo.link.v1.FromMaster.run_task_group:type_name -> mezzo.link.v1.RunTaskGroup
+	23, // 23: mezzo.link.v1.FromMaster.shutdown_executor:type_name -> mezzo.link.v1.ShutdownExecutor
+	24, // 24: mezzo.link.v1.FromMaster.executor_message:type_name -> mezzo.link.v1.ExecutorMessage
+	32, // 25: mezzo.link.v1.FromMaster.apply_operation:type_name -> mezzo.link.v1.ApplyOperation
+	34, // 26: mezzo.link.v1.FromMaster.acknowledge_operation:type_name -> mezzo.link.v1.AcknowledgeOperation
+	29, // 27: mezzo.link.v1.FromMaster.resend_updates:type_name -> mezzo.link.v1.ResendUpdates
+	27, // 28: mezzo.link.v1.FromMaster.resize_task:type_name -> mezzo.link.v1.ResizeTask
+	35, // 29: mezzo.link.v1.FromMaster.history_query:type_name -> mezzo.link.v1.HistoryQuery
+	9,  // 30: mezzo.link.v1.FromMaster.heartbeat:type_name -> mezzo.link.v1.Heartbeat
+	13, // 31: mezzo.link.v1.FromMaster.renewed:type_name -> mezzo.link.v1.Renewed
+	8,  // 32: mezzo.link.v1.FromMaster.access:type_name -> mezzo.link.v1.Access
+	39, // 33: mezzo.link.v1.FromMaster.routes:type_name -> mezzo.routes.v1.Update
+	40, // 34: mezzo.link.v1.Hello.agent:type_name -> mesos.v1.AgentInfo
+	41, // 35: mezzo.link.v1.Hello.capabilities:type_name -> mesos.v1.AgentInfo.Capability
+	42, // 36: mezzo.link.v1.Hello.tasks:type_name -> mesos.v1.Task
+	43, // 37: mezzo.link.v1.Hello.frameworks:type_name -> mesos.v1.FrameworkInfo
+	44, // 38: mezzo.link.v1.Hello.executors:type_name -> mesos.v1.ExecutorInfo
+	33, // 39: mezzo.link.v1.Hello.operations:type_name -> mezzo.link.v1.OperationUpdate
+	45, // 40: mezzo.link.v1.Hello.features:type_name -> mezzo.features.v1.Set
+	46, // 41: mezzo.link.v1.Hello.conditions:type_name -> mezzo.condition.v1.Condition
+	47, // 42: mezzo.link.v1.Hello.routes:type_name -> mezzo.routes.v1.Resume
+	48, // 43: mezzo.link.v1.Hello.machine_networks:type_name -> mezzo.routes.v1.Prefix
+	49, // 44: mezzo.link.v1.Hello.tunnel:type_name -> mezzo.routes.v1.Tunnel
+	4,  // 45: mezzo.link.v1.HelloPart.hello:type_name -> mezzo.link.v1.Hello
+	50, // 46: mezzo.link.v1.Welcome.agent_id:type_name -> mesos.v1.AgentID
+	51, // 47: mezzo.link.v1.Welcome.master:type_name -> mesos.v1.MasterInfo
+	45, // 48: mezzo.link.v1.Welcome.features:type_name -> mezzo.features.v1.Set
+	52, // 49: mezzo.link.v1.StatusUpdate.framework_id:type_name -> mesos.v1.FrameworkID
+	53, // 50: mezzo.link.v1.StatusUpdate.status:type_name -> mesos.v1.TaskStatus
+	53, // 51: mezzo.link.v1.StatusUpdate.latest:type_name -> mesos.v1.TaskStatus
+	54, // 52: mezzo.link.v1.Usage.node:type_name -> mezzo.usage.v1.NodeUsage
+	55, // 53: mezzo.link.v1.Usage.containers:type_name -> mezzo.usage.v1.ContainerUsage
+	56, // 54: mezzo.link.v1.Oversubscribed.resources:type_name -> mesos.v1.Resource
+	46, // 55: mezzo.link.v1.Conditions.conditions:type_name -> mezzo.condition.v1.Condition
+	43, // 56: mezzo.link.v1.RunTask.framework:type_name -> mesos.v1.FrameworkInfo
+	57, // 57: mezzo.link.v1.RunTask.task:type_name -> mesos.v1.TaskInfo
+	22, // 58: mezzo.link.v1.RunTask.proofs:type_name -> mezzo.link.v1.Proofs
+	20, // 59: mezzo.link.v1.RunTask.secrets:type_name -> mezzo.link.v1.Secret
+	58, // 60: mezzo.link.v1.RunTask.grant:type_name -> mezzo.grant.v1.Grant
+	43, // 61: mezzo.link.v1.RunTaskGroup.framework:type_name -> mesos.v1.FrameworkInfo
+	44, // 62: mezzo.link.v1.RunTaskGroup.executor:type_name -> mesos.v1.ExecutorInfo
+	59, // 63: mezzo.link.v1.RunTaskGroup.group:type_name -> mesos.v1.TaskGroupInfo
+	22, // 64: mezzo.link.v1.RunTaskGroup.proofs:type_name -> mezzo.link.v1.Proofs
+	20, // 65: mezzo.link.v1.RunTaskGroup.secrets:type_name -> mezzo.link.v1.Secret
+	58, // 66: mezzo.link.v1.RunTaskGroup.grant:type_name -> mezzo.grant.v1.Grant
+	52, // 67: mezzo.link.v1.ShutdownExecutor.framework_id:type_name -> mesos.v1.FrameworkID
+	60, // 68: mezzo.link.v1.ShutdownExecutor.executor_id:type_name -> mesos.v1.ExecutorID
+	52, // 69: mezzo.link.v1.ExecutorMessage.framework_id:type_name -> mesos.v1.FrameworkID
+	60, // 70: mezzo.link.v1.ExecutorMessage.executor_id:type_name -> mesos.v1.ExecutorID
+	52, // 71: mezzo.link.v1.ExecutorExited.framework_id:type_name -> mesos.v1.FrameworkID
+	60, // 72: mezzo.link.v1.ExecutorExited.executor_id:type_name -> mesos.v1.ExecutorID
+	52, // 73: mezzo.link.v1.KillTask.framework_id:type_name -> mesos.v1.FrameworkID
+	61, // 74: mezzo.link.v1.KillTask.task_id:type_name -> mesos.v1.TaskID
+	62, // 75: mezzo.link.v1.KillTask.kill_policy:type_name -> mesos.v1.KillPolicy
+	52, // 76: mezzo.link.v1.ResizeTask.framework_id:type_name -> mesos.v1.FrameworkID
+	61, // 77: mezzo.link.v1.ResizeTask.task_id:type_name -> mesos.v1.TaskID
+	56, // 78: mezzo.link.v1.ResizeTask.resources:type_name -> mesos.v1.Resource
+	37, // 79: mezzo.link.v1.ResizeTask.limits:type_name -> mezzo.link.v1.ResizeTask.LimitsEntry
+	22, // 80: mezzo.link.v1.ResizeTask.proofs:type_name -> mezzo.link.v1.Proofs
+	52, // 81: mezzo.link.v1.Acknowledge.framework_id:type_name -> mesos.v1.FrameworkID
+	61, // 82: mezzo.link.v1.Acknowledge.task_id:type_name -> mesos.v1.TaskID
+	52, // 83: mezzo.link.v1.ResendUpdates.framework_id:type_name -> mesos.v1.FrameworkID
+	52, // 84: mezzo.link.v1.ShutdownFramework.framework_id:type_name -> mesos.v1.FrameworkID
+	52, // 85: mezzo.link.v1.ApplyOperation.framework_id:type_name -> mesos.v1.FrameworkID
+	63, // 86: mezzo.link.v1.ApplyOperation.operation_id:type_name -> mesos.v1.OperationID
+	56, // 87: mezzo.link.v1.ApplyOperation.from:type_name -> mesos.v1.Resource
+	56, // 88: mezzo.link.v1.ApplyOperation.to:type_name -> mesos.v1.Resource
+	52, // 89: mezzo.link.v1.OperationUpdate.framework_id:type_name -> mesos.v1.FrameworkID
+	64, // 90: mezzo.link.v1.OperationUpdate.status:type_name -> mesos.v1.OperationStatus
+	52, // 91: mezzo.link.v1.AcknowledgeOperation.framework_id:type_name -> mesos.v1.FrameworkID
+	65, // 92: mezzo.link.v1.HistoryQuery.query:type_name -> mezzo.history.v1.Query
+	66, // 93: mezzo.link.v1.HistoryAnswer.records:type_name -> mezzo.history.v1.Record
+	67, // 94: mezzo.link.v1.ResizeTask.LimitsEntry.value:type_name -> mesos.v1.Value.Scalar
+	2,  // 95: mezzo.link.v1.AgentLink.Attach:input_type -> mezzo.link.v1.FromAgent
+	0,  // 96: mezzo.link.v1.AgentLink.FindLeader:input_type -> mezzo.link.v1.FindLeaderRequest
+	3,  // 97: mezzo.link.v1.AgentLink.Attach:output_type -> mezzo.link.v1.FromMaster
+	1,  // 98: mezzo.link.v1.AgentLink.FindLeader:output_type -> mezzo.link.v1.FindLeaderReply
+	97, // [97:99] is the sub-list for method output_type
+	95, // [95:97] is the sub-list for method input_type
+	95, // [95:95] is the sub-list for extension type_name
+	95, // [95:95] is the sub-list for extension extendee
+	0,  // [0:95] is the sub-list for field type_name
 }
 
 func init() { file_link_link_proto_init() }
@@ -3145,6 +3300,7 @@ func file_link_link_proto_init() {
 		(*FromAgent_Conditions)(nil),
 		(*FromAgent_Beat)(nil),
 		(*FromAgent_Restart)(nil),
+		(*FromAgent_Renew)(nil),
 		(*FromAgent_Routes)(nil),
 	}
 	file_link_link_proto_msgTypes[3].OneofWrappers = []any{
@@ -3164,17 +3320,18 @@ func file_link_link_proto_init() {
 		(*FromMaster_ResizeTask)(nil),
 		(*FromMaster_HistoryQuery)(nil),
 		(*FromMaster_Heartbeat)(nil),
+		(*FromMaster_Renewed)(nil),
 		(*FromMaster_Access)(nil),
 		(*FromMaster_Routes)(nil),
 	}
-	file_link_link_proto_msgTypes[24].OneofWrappers = []any{}
+	file_link_link_proto_msgTypes[26].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_link_link_proto_rawDesc), len(file_link_link_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   36,
+			NumMessages:   38,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -73,6 +73,15 @@ var differences = []difference{
 		},
 	},
 	{
+		id: "nfs-volumes", reason: ofCluster,
+		docker: "an empty NFS volume gets the image's files, and the server sees the container's user IDs",
+		mezzo:  "an NFS volume is never filled from the image, and with user namespaces its server sees other user IDs",
+		advice: "see [Shared storage](volumes.md#shared-storage)",
+		applies: func(s *service) bool {
+			return slices.ContainsFunc(s.task.Mounts, func(m spec.Mount) bool { return m.Kind == spec.ShareMount })
+		},
+	},
+	{
 		id: "service-addresses", reason: ofCluster,
 		docker:  "a service's name leads straight to each of its containers, healthy or not",
 		mezzo:   "a service's name is one address, which spreads connections over the healthy replicas and ignores ping",

@@ -28,6 +28,7 @@ type extension struct {
 	PullSecret     string          `json:"pull_secret"`
 	Disposable     bool            `json:"disposable_volumes"`
 	Revocable      bool            `json:"revocable"`
+	Failover       bool            `json:"failover"`
 }
 
 func (s *service) extension() {
@@ -50,6 +51,7 @@ func (s *service) extension() {
 	s.task.Image.PullSecret = x.PullSecret
 	s.task.DisposableVolumes = x.Disposable
 	s.task.Size.Revocable = x.Revocable
+	s.task.Failover = x.Failover
 	if x.Disk != "" {
 		n, err := units.RAMInBytes(x.Disk)
 		if err != nil {

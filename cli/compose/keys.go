@@ -138,7 +138,10 @@ var serviceRules = []rule{
 		"[commands](snapshots.md#let-a-database-prepare) that run in each task around a snapshot"},
 	{"x-mezzo.at_most_once", Honoured,
 		"`true` starts no second task while the first [may still run](faults.md#a-dead-machine). " +
-			"Default: `true` with a device or `restart: \"no\"`"},
+			"Default: `true` with a device, `restart: \"no\"`, or writable shared storage"},
+	{"x-mezzo.failover", Honoured,
+		"`true` gives a writer of [shared storage](volumes.md#shared-storage) a lease, so that it can leave a silent agent. " +
+			"Losing the masters then stops it"},
 	{"x-mezzo.update_deadline", Honoured, "an update fails after this time without progress. Default: `10m`"},
 	{"x-mezzo.disk", Honoured, "reserves and limits the disk space of a task, such as `10g`"},
 	{"x-mezzo.revocable", Honoured, "`true` uses [idle CPUs or memory](oversubscription.md) of other tasks, which may take them back"},
@@ -176,7 +179,7 @@ var fileRules = []rule{
 	{"networks.*.enable_ipv4 networks.*.enable_ipv6", Adapted, "no effect: the cluster's network has only IPv4"},
 
 	{"volumes volumes.* volumes.*.name volumes.*.external volumes.*.driver volumes.*.driver_opts", Honoured,
-		"only the driver `local`. Its options can describe a bind mount or a tmpfs, but not NFS"},
+		"only the driver `local`. Its options can describe a bind mount, a tmpfs or an [NFS export](volumes.md#shared-storage)"},
 	{"volumes.*.x-mezzo volumes.*.x-mezzo.snapshots volumes.*.x-mezzo.snapshots.every volumes.*.x-mezzo.snapshots.keep " +
 		"volumes.*.x-mezzo.snapshots.max_pause volumes.*.x-mezzo.snapshots.failover", Honoured,
 		"[protects](snapshots.md) the volume, such as `snapshots: 1h`"},

@@ -274,8 +274,8 @@ func (s *service) mountHost(m spec.Mount, source string) {
 	case strings.HasPrefix(s.deploy.Mode, "global"):
 		s.needs("volumes", m.Source, grant.Paths)
 	default:
-		s.adapt("volumes", "%s is a path of the agent: it needs use_host: %s, and keeps the service there. A named volume needs no permission",
-			m.Source, grant.Paths)
+		s.adapt("volumes", "%s is a path of the agent: unless the agents share it, it needs use_host: %s, and keeps the service there. "+
+			"A named volume needs no permission", m.Source, grant.Paths)
 	}
 	s.task.Mounts = append(s.task.Mounts, m)
 }
@@ -314,8 +314,11 @@ func (s *service) mountNamed(m spec.Mount, v types.ServiceVolumeConfig) {
 	case opts["type"] == "tmpfs":
 		s.translator.adapt(key+".driver_opts", "each task gets a tmpfs of its own")
 		s.option("volumes", "tmpfs", strings.TrimSuffix(m.Target+":"+opts["o"], ":"))
+	case opts["type"] == "nfs" || opts["type"] == "nfs4":
+		s.mountNFS(m, key, opts, use.Subpath)
 	default:
-		s.translator.refuse(key+".driver_opts", "agents mount no file systems for tasks; mount it on the agents, and use its path there")
+		s.translator.refuse(key+".driver_opts", "agents mount only NFS for tasks; mount it on the agents, list it in their --shared_paths, "+
+			"and use its path there")
 	}
 }
 

@@ -159,6 +159,8 @@ func commonAgentFlags(s *flags.Set, c *agent.Config) {
 			"memory, disk and ports that you don't list. \"cpus:0\" offers none.")
 	s.String(&c.Attributes, "attributes",
 		"Attributes of this machine for frameworks to see in offers, as \"rack:r1;zone:west\".")
+	s.String(&c.SharedPaths, "shared_paths",
+		"Mount points of storage that other agents have at the same path, as \"/mnt/ceph,/mnt/nas\". Services that use it can move.")
 	s.Duration(&c.UsageInterval, "usage_interval",
 		"Time between two measurements of what the tasks and the machine use.")
 	s.Duration(&c.RegistrationBackoffFactor, "registration_backoff_factor",

@@ -26,6 +26,8 @@ func (f *servicesFeature) add(s *flags.Set) {
 	f.cfg = services.Default()
 	s.Bytes(&f.cfg.MemoryCeilingBytes, "services_memory_ceiling",
 		"Memory limit of a service's task if the service names none. It grows after the task runs out of memory.")
+	s.Duration(&f.cfg.Lease, "writer_lease",
+		"Time without the masters after which a service with failover stops, from 10s to 1h. A failover waits a little longer.")
 }
 
 // start creates the scheduler, and adds its routes and its component to d, with those for backups and repositories.

@@ -72,6 +72,9 @@ func (t *tenant) submit(ctx context.Context, c access.Caller, s *api.Submission,
 	if len(s.Only) > 0 && len(invalid) == 0 {
 		narrow(s, &found)
 	}
+	if err := useSharedPaths(ctx, t, s.Project.Name, s.Project.Services); err != nil {
+		return api.Plan{}, err
+	}
 	values := s.Project.Seal(t.header.Salt)
 	var plan api.Plan
 	var rewrites []core.Rewrite

@@ -33,6 +33,7 @@ var observerCaller = access.Caller{User: "services", Level: access.Viewer}
 // observation is what the observer knows. It is immutable, and a part that has not changed keeps its pointer.
 type observation struct {
 	agents *master.Response_GetAgents // without what is allocated and offered; nil until it is known
+	asked  time.Time                  // when the request for agents began
 	usage  *measurement               // nil until it is known
 }
 
@@ -124,6 +125,7 @@ func (o *observer) run(ctx context.Context) {
 }
 
 func (o *observer) readAgents(ctx context.Context, into *observation) error {
+	asked := time.Now()
 	resp, err := o.term.call(ctx, observerCaller, &master.Call{Type: master.Call_GET_AGENTS.Enum()})
 	if err != nil {
 		return err
@@ -131,6 +133,7 @@ func (o *observer) readAgents(ctx context.Context, into *observation) error {
 	for _, a := range resp.GetGetAgents().GetAgents() {
 		a.AllocatedResources, a.OfferedResources = nil, nil
 	}
+	into.asked = asked
 	if !proto.Equal(into.agents, resp.GetGetAgents()) {
 		into.agents = resp.GetGetAgents()
 	}
@@ -191,6 +194,9 @@ func (t *tenant) observe() {
 	}
 	if now.agents != t.seen.agents && now.agents != nil {
 		t.handle(core.Agents{Agents: now.agents})
+	}
+	if now.asked != t.seen.asked && len(now.agents.GetSuspectAgents())+len(now.agents.GetUnreachableAgents()) > 0 {
+		t.handle(core.StillSilent{Asked: now.asked})
 	}
 	if now.usage != t.seen.usage && now.usage != nil {
 		t.handle(now.usage.quota(t.team))

@@ -62,6 +62,10 @@ func (t *term) serveOneOffSubmission(w http.ResponseWriter, r *http.Request) (an
 func (t *tenant) submitOneOff(
 	ctx context.Context, c access.Caller, s *api.OneOffSubmission, elsewhere map[string]string, found *problems,
 ) error {
+	// This changes the mounts in place.
+	if err := useSharedPaths(ctx, t, s.Job.Project, []spec.Service{{Name: s.Job.Task.Service, Task: s.Job.Task}}); err != nil {
+		return err
+	}
 	job, err := t.core.OneOffs().Plan(s)
 	found.add("", err)
 	found.add("", t.checkSpace())

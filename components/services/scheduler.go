@@ -13,9 +13,11 @@ import (
 
 	"mezzo/access/guard"
 	"mezzo/api/errs"
+	"mezzo/api/labels"
 	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/uploads"
+	"mezzo/components/services/core"
 	"mezzo/components/services/steps"
 	"mezzo/components/services/taskinfo"
 	"mezzo/internal/lanes"
@@ -27,12 +29,22 @@ import (
 type Config struct {
 	// MemoryCeilingBytes is the memory limit of a task whose service names none.
 	MemoryCeilingBytes int64
-	Roles              []string // the master's --roles; empty: all
+	// Lease is how long a writer that may fail over runs without contact between its agent and the leader.
+	Lease time.Duration
+	Roles []string // the master's --roles; empty: all
 }
 
 // Default returns the default settings.
 func Default() Config {
-	return Config{MemoryCeilingBytes: 4 << 30}
+	return Config{MemoryCeilingBytes: 4 << 30, Lease: core.DefaultLease}
+}
+
+// Validate returns an errs.Invalid if a setting is out of range.
+func (c Config) Validate() error {
+	if c.Lease < labels.MinLease || c.Lease > labels.MaxLease {
+		return fmt.Errorf("--writer_lease must be from 10s to 1h, not %v: %w", c.Lease, errs.Invalid)
+	}
+	return nil
 }
 
 // checkTeam returns an errs.Invalid if the master would refuse the role of a team.

@@ -218,7 +218,9 @@ func (t *tenant) load() (err error) {
 	}
 	seed := fnv.New64a()
 	seed.Write([]byte(rand.Text()))
-	cfg := core.Config{Seed: seed.Sum64(), Role: t.team, CeilingMB: t.term.cfg.MemoryCeilingBytes >> 20, Restored: t.term.restored}
+	cfg := core.Config{
+		Seed: seed.Sum64(), Role: t.team, CeilingMB: t.term.cfg.MemoryCeilingBytes >> 20, Lease: t.term.cfg.Lease, Restored: t.term.restored,
+	}
 	t.core, err = core.New(cfg, t.records.below(t.records.core))
 	if err != nil {
 		return err

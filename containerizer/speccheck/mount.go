@@ -10,6 +10,7 @@ import (
 	specs "github.com/opencontainers/runtime-spec/specs-go"
 
 	"mezzo/api/grant"
+	"mezzo/api/shares"
 )
 
 // mountOptions lists the known types of mounts, each with its known options, without their values. The
@@ -84,4 +85,10 @@ func (c checker) source(s Source) error {
 		return nil
 	}
 	return c.g.CheckHost(grant.Paths, fmt.Sprintf("it mounts the host's %.200q", s.Path))
+}
+
+// Share returns an errs.Forbidden unless a grant allows a share. The caller asks before it mounts the share, because that
+// makes the agent connect to its server.
+func Share(g *grant.Grant, s shares.Share) error {
+	return g.CheckHost(s.Name(), "it mounts that share")
 }

@@ -50,6 +50,7 @@ var ownFiles = []struct {
 	{"walk", []string{"isolator/cgroups2", "isolator/freezer", "ui/serve"}, "cgroups, and the embedded page"},
 	{"mount", []string{"containerizer/source.go", "containerizer/staging.go", "containerizer/userns_rootfs.go", "agent/fetch/jail"},
 		"they build the view of a container or a worker, in a directory or a namespace that only root can enter"},
+	{"mount", []string{"containerizer/sharemount"}, "it opens a share without following symlinks, and mounts that descriptor"},
 	{"mount", []string{"containerizer/secret.go", "containerizer/lowports", "containerizer/tasknet/pin.go", "isolator/devices/nodes.go"},
 		"empty file systems of the kernel, and namespaces"},
 }

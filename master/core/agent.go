@@ -87,6 +87,8 @@ type agent struct {
 	drainTimer *timers.Timer
 	// missedPings is the number of pings sent since the agent's last message.
 	missedPings int
+	// uptime is the field uptime_millis of the agent's last message.
+	uptime int64
 	// contested is when another address first claimed the agent's ID. Each message from the agent
 	// resets it to zero.
 	contested time.Time
@@ -125,13 +127,17 @@ func (c *Core) agentMessage(ev AgentMessage) {
 	if !ok {
 		return // the master closed the connection while the message was on its way
 	}
-	if ev.Message.GetBeat() == nil { // Any other message proves that the agent does its work, so a Pong needs no further handling.
+	// Any other message proves that the agent does its work, so a Pong needs no further handling.
+	if ev.Message.GetBeat() == nil && ev.Message.GetRenew() == nil {
 		a.missedPings = 0
 	}
 	a.contested = time.Time{}
+	a.uptime = ev.Message.GetUptimeMillis()
 	c.presence.Heard(a.ID)
 	switch m := ev.Message.GetMessage().(type) {
 	case *link.FromAgent_Pong, *link.FromAgent_Beat:
+	case *link.FromAgent_Renew: // Like every effect, the answer leaves only while no other master can lead.
+		c.sendAgent(a, &link.FromMaster{Message: &link.FromMaster_Renewed{Renewed: &link.Renewed{UptimeMillis: a.uptime}}})
 	case *link.FromAgent_Restart:
 		c.presence.AnnounceRestart(a.ID)
 		c.emit(CloseAgent{a.conn, fmt.Errorf("the agent restarts: %w", errs.Unavailable)})

@@ -266,6 +266,7 @@ func (c *Core) connectAgent(a *agent, conn ConnID, h *hello) {
 	a.conn = conn
 	a.Connected = true
 	a.missedPings = 0
+	a.uptime = h.GetUptimeMillis()
 	a.contested = time.Time{}
 	if c.roster.Get(a.ID).State == roster.Recovered {
 		a.Reregistered = c.now

@@ -8,6 +8,7 @@ import (
 	"mezzo/api/bounds"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
+	"mezzo/api/labels"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/resources"
@@ -54,9 +55,11 @@ func (c *Core) launchTask(acc *acceptance, info *v1.TaskInfo) {
 	if l.runsIn != nil {
 		info.Executor = l.runsIn.Info // normalized: it has the framework ID and the parsed resources
 	}
-	c.launch(acc, l, &link.FromMaster{Message: &link.FromMaster_RunTask{RunTask: &link.RunTask{
-		Framework: acc.framework.Info, Task: info, Grant: cmp.Or(acc.grants[info.GetTaskId().GetValue()], acc.grant),
-	}}})
+	run := &link.RunTask{Framework: acc.framework.Info, Task: info, Grant: cmp.Or(acc.grants[info.GetTaskId().GetValue()], acc.grant)}
+	if labels.Value(info.GetLabels(), labels.Lease) != "" {
+		run.LeaseFromMillis = acc.agent.uptime
+	}
+	c.launch(acc, l, &link.FromMaster{Message: &link.FromMaster_RunTask{RunTask: run}})
 }
 
 // launchGroup launches the task group of a LAUNCH_GROUP operation: all its tasks or none.

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"time"
 
 	"mezzo/allocator"
@@ -20,8 +21,9 @@ type silence struct {
 
 // SuspectAgent is a registered or recovered agent that has been silent for some seconds.
 type SuspectAgent struct {
-	ID   ids.AgentID
-	Lost bool // its machine has probably failed
+	ID    ids.AgentID
+	Lost  bool      // its machine has probably failed
+	Since time.Time // when this leader noticed the silence; each silence has another value
 }
 
 // restorePresence begins to await the agents that the roster has recovered.
@@ -52,6 +54,11 @@ func followPresence(c *Core) {
 			continue
 		}
 		c.judged = true
+		if ch.Verdict == presence.Present {
+			c.roster.SetSilentSince(ch.Agent, time.Time{})
+		} else if before.Judgement.Verdict == presence.Present {
+			c.roster.SetSilentSince(ch.Agent, c.now)
+		}
 		c.routes.SetSuspect(c.now, ch.Agent, ch.Verdict != presence.Present)
 		if a := c.agents[ch.Agent]; a != nil {
 			setVerdict(c, a, ch.Verdict)
@@ -92,7 +99,17 @@ func traceVerdict(c *Core, ch presence.Change, a roster.Agent) {
 // suspects returns the suspect agents.
 func suspects(c *Core) (all []SuspectAgent) {
 	for _, id := range c.roster.Suspects() {
-		all = append(all, SuspectAgent{id, c.roster.Get(id).Judgement.Verdict == presence.Lost})
+		a := c.roster.Get(id)
+		all = append(all, SuspectAgent{id, a.Judgement.Verdict == presence.Lost, cmp.Or(a.SilentSince, c.start.at)})
+	}
+	return all
+}
+
+// unreachableAgents returns the unreachable agents, each with its field SilentSince.
+func unreachableAgents(c *Core) []roster.Agent {
+	all := c.roster.Unreachable()
+	for i := range all {
+		all[i].SilentSince = cmp.Or(all[i].SilentSince, c.start.at)
 	}
 	return all
 }

@@ -13,6 +13,16 @@ import (
 
 func init() {
 	commands["beat"] = beatCommand
+	// silences prints since when, in seconds of the Unix epoch, each agent has been silent.
+	commands["silences"] = func(w *world, _ *datadriven.TestData) {
+		s := w.core.Snapshot().Sort()
+		for _, a := range s.Suspects {
+			fmt.Fprintf(w.out, "%s is suspect, silent since %d\n", a.ID, a.Since.Unix())
+		}
+		for _, a := range s.Unreachable {
+			fmt.Fprintf(w.out, "%s is unreachable, silent since %d\n", a.Info.GetId().GetValue(), a.SilentSince.Unix())
+		}
+	}
 	commands["announce"] = func(w *world, d *datadriven.TestData) {
 		w.step(core.AgentMessage{Conn: w.conns[firstArg(d)], Message: &link.FromAgent{Message: &link.FromAgent_Restart{}}})
 	}
@@ -34,7 +44,11 @@ func beatCommand(w *world, d *datadriven.TestData) {
 		w.judged = false
 		w.pass(time.Second)
 		if w.judged {
-			fmt.Fprintf(w.out, "after %d s, suspects: %+v\n", second, w.core.Snapshot().Sort().Suspects)
+			var suspects []string
+			for _, a := range w.core.Snapshot().Sort().Suspects {
+				suspects = append(suspects, fmt.Sprintf("{ID:%s Lost:%t}", a.ID, a.Lost))
+			}
+			fmt.Fprintf(w.out, "after %d s, suspects: %v\n", second, suspects)
 		}
 	}
 }

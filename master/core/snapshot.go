@@ -72,7 +72,7 @@ func (c *Core) Snapshot() *Unsorted {
 	u := &Unsorted{snapshot: Snapshot{
 		Frameworks:  make([]FrameworkView, 0, c.frameworks.Len()),
 		Agents:      make([]Agent, 0, len(c.agents)),
-		Unreachable: c.roster.Unreachable(),
+		Unreachable: unreachableAgents(c),
 		Suspects:    suspects(c),
 		Operations:  c.operations.All(),
 		Quotas:      c.quotaViews(),

@@ -127,7 +127,9 @@ func absentAgents(s *core.Snapshot) *master.Response_GetAgents {
 		rest.UnreachableAgents = append(rest.UnreachableAgents, showUnreachable(&s.Unreachable[i]))
 	}
 	for _, a := range s.Suspects {
-		rest.SuspectAgents = append(rest.SuspectAgents, &master.Response_GetAgents_SuspectAgent{AgentId: a.ID.Proto(), Lost: &a.Lost})
+		rest.SuspectAgents = append(rest.SuspectAgents, &master.Response_GetAgents_SuspectAgent{
+			AgentId: a.ID.Proto(), Lost: &a.Lost, SilentSince: core.TimeInfo(a.Since),
+		})
 	}
 	return rest
 }

@@ -258,7 +258,7 @@ func showAgent(a *core.Agent) *master.Response_GetAgents_Agent {
 func showUnreachable(a *roster.Agent) *master.Response_GetAgents_UnreachableAgent {
 	return &master.Response_GetAgents_UnreachableAgent{
 		AgentId: a.Info.Id, Hostname: a.Info.Hostname, Port: a.Info.Port, UnreachableTime: core.TimeInfo(a.Since),
-		Deactivated: &a.Deactivated, DrainInfo: a.Drain,
+		Deactivated: &a.Deactivated, DrainInfo: a.Drain, SilentSince: core.TimeInfo(a.SilentSince),
 	}
 }
 

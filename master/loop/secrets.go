@@ -26,6 +26,7 @@ func (v LaunchValues) addTo(e core.Effect) core.Effect {
 	if run := send.Message.GetRunTask(); run != nil && len(v[run.GetTask()]) > 0 {
 		send.Message = &link.FromMaster{Message: &link.FromMaster_RunTask{RunTask: &link.RunTask{
 			Framework: run.GetFramework(), Task: run.GetTask(), Grant: run.GetGrant(), Proofs: run.GetProofs(), Secrets: toWire(v[run.GetTask()]),
+			LeaseFromMillis: run.GetLeaseFromMillis(),
 		}}}
 	}
 	if run := send.Message.GetRunTaskGroup(); run != nil && len(v[run.GetGroup()]) > 0 {

@@ -56,6 +56,9 @@ type Agent struct {
 	DrainStarted time.Time
 	// Judgement is what the leader concludes from its silence. It is zero unless the agent is recovered or registered.
 	Judgement presence.Judgement
+	// SilentSince is when this leader found the agent suspect or unreachable. It is zero for an agent that has been heard
+	// since, and for one that was silent already when the term began. It is not saved.
+	SilentSince time.Time
 }
 
 // Roster holds the persistent state of all agents. The master's core updates it and saves the result
@@ -112,6 +115,7 @@ func (r *Roster) Register(now time.Time, id ids.AgentID, info *v1.AgentInfo) (fi
 		a.Since = now
 	}
 	a.Info = info
+	a.SilentSince = time.Time{}
 	r.setState(id, a, Registered)
 	return a.Since
 }
@@ -146,6 +150,13 @@ func (r *Roster) Judge(id ids.AgentID, j presence.Judgement) {
 	}
 }
 
+// SetSilentSince sets the field SilentSince of an agent, if it is recovered or registered.
+func (r *Roster) SetSilentSince(id ids.AgentID, t time.Time) {
+	if r.IsAdmitted(id) {
+		r.agents[id].SilentSince = t
+	}
+}
+
 func (r *Roster) indexSuspect(id ids.AgentID, a *Agent) {
 	if a.Judgement.Verdict == presence.Present {
 		delete(r.suspects, id)
@@ -161,6 +172,9 @@ func (r *Roster) Suspects() []ids.AgentID { return slices.Sorted(maps.Keys(r.sus
 func (r *Roster) MarkUnreachable(now time.Time, id ids.AgentID) {
 	a := r.change(id)
 	a.Since, a.Info = now, minimalInfo(id, a.Info)
+	if a.Judgement.Verdict == presence.Present {
+		a.SilentSince = now
+	}
 	r.setState(id, a, Unreachable)
 }
 

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/resources"
 )
@@ -25,12 +26,22 @@ func Task(t *v1.TaskInfo, role string, inGroup bool) (resources.Resources, error
 	}
 	for _, err := range []error{
 		checkEnvironment(t.GetCommand()), checkContainer(t.GetContainer()), Limits(t.GetLimits(), res), checkCommand(t, inGroup),
+		checkLease(t, inGroup),
 	} {
 		if err != nil {
 			return res, err
 		}
 	}
 	return res, nil
+}
+
+// checkLease refuses a lease that no agent would enforce.
+func checkLease(t *v1.TaskInfo, inGroup bool) error {
+	lease, err := labels.LeaseOf(t.GetLabels())
+	if lease > 0 && (inGroup || t.GetExecutor() != nil) {
+		return invalid("only a task without an executor and without a group can have the label %s", labels.Lease)
+	}
+	return err
 }
 
 func checkDurations(t *v1.TaskInfo) error {

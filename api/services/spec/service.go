@@ -29,7 +29,8 @@ type Service struct {
 	// MaxUnavailable is the most replicas that drain and maintenance may take away at once. Default: 1.
 	MaxUnavailable int `json:"max_unavailable,omitempty"`
 	// AtMostOnce forbids a second task for a replica, or for a job, while the first may still run on a silent agent.
-	// Default: true if the task has a device, or is never restarted. A task that writes to a volume never gets a second one.
+	// Default: true if the task has a device, is never restarted, or writes to a share and is not updated with start-first.
+	// A task that writes to a volume never gets a second one.
 	AtMostOnce *bool `json:"at_most_once,omitempty"`
 	// DependsOn orders the first start and updates, but not recovery. It is sorted, and has no cycles.
 	DependsOn []Dependency `json:"depends_on,omitempty"`
@@ -76,7 +77,7 @@ func (s *Service) IsAtMostOnce() bool {
 	if s.AtMostOnce != nil {
 		return *s.AtMostOnce
 	}
-	return s.OneShot() && s.Job == nil ||
+	return s.OneShot() && s.Job == nil || s.Task.WritesToShare() && s.Update.Order != StartFirst ||
 		s.Task.Size.Scalars["gpus"] > 0 || slices.ContainsFunc(s.Task.Options, func(o Option) bool { return o.Key == "device" })
 }
 

@@ -40,6 +40,8 @@ type Task struct {
 	// Mounts is sorted by target, so that a directory comes before the mounts below it.
 	Mounts      []Mount      `json:"mounts,omitempty"`
 	SecretFiles []SecretFile `json:"secret_files,omitempty"`
+	// Failover gives a task that writes to a share a lease. It stops if its agent loses the masters, and can then be replaced.
+	Failover bool `json:"failover,omitempty"`
 	// DisposableVolumes removes the anonymous volumes, and the image's VOLUMEs, with each task. Otherwise they belong to
 	// the replica. The tasks of jobs never keep them.
 	DisposableVolumes bool `json:"disposable_volumes,omitempty"`
@@ -185,7 +187,8 @@ type Port struct {
 // Mount puts a file or directory at Target, an absolute path in the container.
 type Mount struct {
 	Kind MountKind `json:"kind"`
-	// Source is Volume.Name for a VolumeMount, an absolute path for a HostMount, and otherwise empty.
+	// Source is Volume.Name for a VolumeMount, an absolute path for a HostMount, the name of a share (see package shares)
+	// for a ShareMount, and otherwise empty.
 	Source string `json:"source,omitempty"`
 	// Bundle is the digest "sha256:…" of uploaded files. A BundleMount shows them. For a VolumeMount it is
 	// optional: the files fill the volume once, if it is empty, in place of the image's files.
@@ -197,6 +200,8 @@ type Mount struct {
 	ReadOnly bool   `json:"read_only,omitempty"`
 	// NoCopy keeps a new volume empty, instead of filling it with the image's files at Target.
 	NoCopy bool `json:"no_copy,omitempty"`
+	// Options are those of an NFS mount, such as "vers=4.1,soft".
+	Options string `json:"options,omitempty"`
 }
 
 // MountKind is where the files of a Mount come from.
@@ -208,6 +213,7 @@ const (
 	HostMount      MountKind = "host"      // a path of the agent; see Task.HostPaths
 	BundleMount    MountKind = "bundle"    // uploaded files; always read-only
 	AnonymousMount MountKind = "anonymous" // a volume without a name; see Task.DisposableVolumes
+	ShareMount     MountKind = "share"     // an NFS export or a shared path, which several agents reach
 )
 
 // SecretFile puts a secret into a file at Target, an absolute path in the container.
@@ -235,6 +241,11 @@ func (t *Task) HostPaths() bool {
 	return slices.ContainsFunc(t.Mounts, func(m Mount) bool { return m.Kind == HostMount && !m.TimeZone() })
 }
 
+// WritesToShare reports whether t mounts a share writable.
+func (t *Task) WritesToShare() bool {
+	return slices.ContainsFunc(t.Mounts, func(m Mount) bool { return m.Kind == ShareMount && !m.ReadOnly })
+}
+
 // TimeZone reports whether m shows the host's time zone, read-only. That needs no permission.
 func (m Mount) TimeZone() bool {
 	return m.Kind == HostMount && m.ReadOnly && (m.Source == "/etc/localtime" || m.Source == "/etc/timezone")
@@ -243,7 +254,9 @@ func (m Mount) TimeZone() bool {
 // Exclusive reports whether an old and a new task of one replica must not run side by side: they would
 // write to the same files, use the same device, or listen on the same port of the host.
 func (t *Task) Exclusive() bool {
-	writes := func(m Mount) bool { return (m.Kind == VolumeMount || m.Kind == HostMount) && !m.ReadOnly }
+	writes := func(m Mount) bool {
+		return (m.Kind == VolumeMount || m.Kind == HostMount || m.Kind == ShareMount) && !m.ReadOnly
+	}
 	device := func(o Option) bool { return o.Key == "device" && !strings.Contains(o.Value, "=") }
 	return t.NetworkMode == HostNetwork || slices.ContainsFunc(t.Mounts, writes) || slices.ContainsFunc(t.Options, device)
 }

@@ -8,8 +8,10 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"mezzo/api/errs"
 	"mezzo/api/network/request"
 	"mezzo/api/secrets"
+	"mezzo/api/shares"
 )
 
 const maxPathBytes = 1024
@@ -206,7 +208,8 @@ func (c *checker) checkMounts(t *Task, volumes map[string]bool) {
 	}
 	for _, m := range t.Mounts {
 		target("mounts", m.Target)
-		oneOf(c, "mounts", m.Kind, VolumeMount, HostMount, BundleMount, AnonymousMount)
+		oneOf(c, "mounts", m.Kind, VolumeMount, HostMount, BundleMount, AnonymousMount, ShareMount)
+		c.require(m.Options == "" || m.Kind == ShareMount, "mounts", "only an NFS mount has options")
 		c.require(m.Subpath == "" || isAbsolute("/"+m.Subpath), "mounts", "%.100q is not a clean relative path", m.Subpath)
 		c.require(m.Bundle == "" && m.Kind != BundleMount || isDigest(m.Bundle), "mounts", "%.80q is not a sha256 digest", m.Bundle)
 		switch m.Kind {
@@ -215,6 +218,11 @@ func (c *checker) checkMounts(t *Task, volumes map[string]bool) {
 		case HostMount:
 			c.require(isAbsolute(m.Source), "mounts", "%.100q is not a clean absolute path", m.Source)
 			c.require(m.Bundle == "" && m.Subpath == "", "mounts", "a path of the host has no bundle and no subpath")
+		case ShareMount:
+			if _, err := shares.New(m.Source, m.Options, m.Subpath); err != nil {
+				c.require(false, "mounts", "%s", errs.Text(err))
+			}
+			c.require(m.Bundle == "", "mounts", "a share has no bundle")
 		case BundleMount:
 			c.require(m.Source == "", "mounts", "a bundle has no source")
 		case AnonymousMount:

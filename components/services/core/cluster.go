@@ -29,6 +29,7 @@ type cluster struct {
 	// largest has, for each resource, the most that one agent has.
 	largest resources.Quantities
 	offered []*node // the nodes that have offers
+	silent  []*node // the nodes whose field silence is set
 	quota   Quota
 	// growing has the tasks whose resize waits for an offer of their agent.
 	growing map[*task]bool
@@ -54,10 +55,11 @@ const (
 type node struct {
 	placement.Agent
 	presence
-	port  int32 // of its HTTP API; with Host, it identifies the agent across IDs
-	state nodeState
-	total resources.Quantities // at least what it has ever offered
-	gpus  bool                 // total has some
+	silence silence // see lease.go
+	port    int32   // of its HTTP API; with Host, it identifies the agent across IDs
+	state   nodeState
+	total   resources.Quantities // at least what it has ever offered
+	gpus    bool                 // total has some
 	// diskMB and closed are the results of roomFor.
 	diskMB int64
 	closed bool
@@ -190,6 +192,7 @@ func (c *Core) setAgents(list *master.Response_GetAgents) {
 			k.list = nil
 		}
 	}
+	noteSilences(c, list)
 	c.keeper.Changed()
 	if !k.known {
 		k.known = true

@@ -22,6 +22,8 @@ type Config struct {
 	Role string
 	// CeilingMB is the memory limit of tasks whose service names none. 0 means DefaultCeilingMB.
 	CeilingMB int64
+	// Lease is the lease of the tasks that need one; see lease.go. 0 means DefaultLease.
+	Lease time.Duration
 	// Restored is when the records were restored from a backup, if the pause after that is not over. See adopt.go.
 	Restored time.Time
 }
@@ -93,6 +95,7 @@ type project struct {
 // Errors: errs.Corrupt.
 func New(cfg Config, records map[string][]byte) (*Core, error) {
 	cfg.CeilingMB = cmp.Or(cfg.CeilingMB, DefaultCeilingMB)
+	cfg.Lease = cmp.Or(cfg.Lease, DefaultLease)
 	c := &Core{
 		cfg: cfg, random: rand.New(rand.NewPCG(cfg.Seed, 0)),
 		oneOffs:  &project{services: map[string]*service{}},
@@ -140,6 +143,8 @@ func (c *Core) Handle(now time.Time, ev Event) {
 		c.update(ev.Status)
 	case Agents:
 		c.setAgents(ev.Agents)
+	case StillSilent:
+		fenceTasks(c, ev.Asked)
 	case Bucket:
 		c.keeper.SetBucket(ev.S3)
 	case Worked:

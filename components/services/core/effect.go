@@ -92,6 +92,8 @@ type Launch struct {
 	DrainNotice time.Duration
 	// Patience is the value for the label labels.StartPatience.
 	Patience time.Duration
+	// Lease is the value for the label labels.Lease, or 0.
+	Lease time.Duration
 	// Pull is set if the task must only get the image onto the agent. It must run nothing, and end with an exit code.
 	Pull bool
 	// OneOff is set for the task of a one-off job. Project is empty then.

@@ -198,7 +198,11 @@ func planFailover(g *group, v *volume, lost time.Time) *transfer.Transfer {
 	}
 	writers := slices.DeleteFunc(slices.Clone(g.tasks), func(task *task) bool { return !task.binding() })
 	for _, task := range writers {
-		forbid(t, "task %s was started without a lease%s", task.ID, manual)
+		if task.Lease == 0 {
+			forbid(t, "task %s was started without a lease%s", task.ID, manual)
+		} else if !task.fenced() {
+			forbid(t, "the lease of task %s has not run out yet", task.ID)
+		}
 	}
 	needed := func(sl *slot) bool { return runs(sl) || sl.service.current.spec.Job != nil && !stopped(sl.service) }
 	switch x := &c.cluster.transfers; {

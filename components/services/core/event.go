@@ -5,6 +5,7 @@ import (
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/resources"
 	"mezzo/api/usage"
+	"time"
 )
 
 // Event is something that happened in the cluster. Requests of users are not events: see Core.Submit and Core.Command.
@@ -32,6 +33,10 @@ type Status struct{ Status *v1.TaskStatus }
 // Agents is the answer to GET_AGENTS. Send it at the start, and when agents come, go or change their state. The core
 // keeps no part of the message. Global services run only on agents that it has learned of, here or from an offer.
 type Agents struct{ Agents *master.Response_GetAgents }
+
+// StillSilent reports that the last Agents is the answer to a request that began at Asked. Send it after each request whose answer
+// has suspect or unreachable agents. Only then does the core find out that a lease has run out.
+type StillSilent struct{ Asked time.Time }
 
 // Usage has the latest samples of the framework's tasks, from GET_USAGE. Send it about every UsageInterval.
 type Usage struct{ Tasks []*usage.TaskUsage }
@@ -71,6 +76,7 @@ func (Rescind) isEvent()       {}
 func (InverseOffers) isEvent() {}
 func (Status) isEvent()        {}
 func (Agents) isEvent()        {}
+func (StillSilent) isEvent()   {}
 func (Usage) isEvent()         {}
 func (Quota) isEvent()         {}
 func (Blocked) isEvent()       {}

@@ -167,10 +167,14 @@ func (s status) explainSlots() string {
 		return fmt.Sprintf("%s can't be %s: %s", replicasText(len(unplaced)), verb, why)
 	case pulling != nil:
 		return pulling.String()
+	case lost != nil && lost.fenced():
+		return fmt.Sprintf("task on %s has stopped, because its lease ran out; its agent can't be reached", lost.Host)
 	case lost != nil:
 		return fmt.Sprintf("task on %s may still run, but its agent can't be reached", lost.Host)
+	case unknown != nil && unknown.fenced():
+		return fmt.Sprintf("task on %s has stopped, because its lease ran out; its agent does not answer", unknown.Host)
 	case unknown != nil:
-		return fmt.Sprintf("the state of the task on %s is unknown, because its agent does not answer", unknown.Host)
+		return fmt.Sprintf("the state of the task on %s is unknown, because its agent does not answer%s", unknown.Host, describeLease(unknown))
 	case unready != nil && !unready.Orphaned.IsZero():
 		return fmt.Sprintf("task on %s may still write, and gets its grace period to stop", unready.Host)
 	case unready != nil && unready.Frozen:
@@ -224,7 +228,7 @@ func (sl *slot) whyUnplaced() string {
 	if t := sl.twin(); t != nil && !t.lost() && !t.unknown() {
 		return fmt.Sprintf("its earlier task is still stopping on %s, and it runs at most once", t.Host)
 	} else if t != nil {
-		return fmt.Sprintf("its task may still run on %s, which does not answer, and it runs at most once", t.Host)
+		return fmt.Sprintf("its task may still run on %s, which does not answer, and it runs at most once%s", t.Host, describeLease(t))
 	}
 	needs, members, anchor := sl.demand()
 	nodes := k.sorted()

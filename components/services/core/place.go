@@ -318,6 +318,9 @@ func (sl *slot) obstacle(w want, n *node) string {
 	if unmet := v.constraints.Unmet(&n.Agent); unmet != "" {
 		return "fails the constraint " + unmet
 	}
+	if path := missingShare(v, n); path != "" {
+		return "lacks " + path + " in its --shared_paths"
+	}
 	if n.verdict != present {
 		return "does not answer"
 	}
@@ -401,7 +404,7 @@ func (sl *slot) launch(n *node) {
 	t := &task{asked: c.now, taskRecord: taskRecord{
 		ID:      fmt.Sprintf("%s.%s.%d.%012x", s.Project, s.Name, sl.Number, c.random.Uint64()>>16),
 		Version: w.version.Number, Agent: n.ID, Host: n.Host, Size: w.size, State: v1.TaskState_TASK_STAGING, Launched: c.now,
-		Unhealthy: w.version.checked(), Kept: strings.Join(sl.kept(w.version), " "),
+		Unhealthy: w.version.checked(), Kept: strings.Join(sl.kept(w.version), " "), Lease: leaseFor(sl, w.version),
 	}}
 	if s.OneOff != nil {
 		t.ID = s.Name
@@ -422,7 +425,7 @@ func (sl *slot) launch(n *node) {
 	n.launches = append(n.launches, Launch{
 		Task: t.ID, Project: s.Project, Spec: w.version.spec, Version: t.Version, Slot: sl.Number, Run: sl.Run,
 		Size: showSize(w.size, &w.version.spec.Task.Size), Existing: t.placeVolumes(), DrainNotice: drainNoticeOf(t),
-		Grant: w.version.Grant.grant, Patience: patienceFor(s, w.version), Replicas: countOf(sl, w.version),
+		Grant: w.version.Grant.grant, Patience: patienceFor(s, w.version), Replicas: countOf(sl, w.version), Lease: t.Lease,
 	})
 	n.launches[len(n.launches)-1].ProjectNames = s.project.namesFor(&w.version.spec.Task)
 	if s.OneOff != nil {

@@ -87,9 +87,11 @@ func (c *Core) proposeSubmission(sub api.Submission) *proposal {
 		if s := c.service(name, specs[i].Name); s == nil || s.Removed || stopped(s) {
 			checkFirstServer(p, &specs[i])
 		}
+		checkFailover(p, &specs[i])
 		p.proposeService(&specs[i], data[i], replaced[specs[i].Name], restarted[specs[i].Name])
 	}
 	noteRunTwice(p, specs)
+	noteLeases(p, &sub.Project, specs)
 	noteStarts(p)
 	skipDependencies(p, sub.Only)
 	noteAnonymous(p, specs)

@@ -43,6 +43,9 @@ type taskRecord struct {
 	Ended    time.Time `json:"ended,omitzero"`   // when it ended, or was lost
 	// Orphaned is when the master last answered that it does not know the task, which may still write; see orphan.
 	Orphaned time.Time `json:"orphaned,omitzero"`
+	// Lease is the lease that it was launched with, or 0. Fenced is when the core found that it had run out; see lease.go.
+	Lease  time.Duration `json:"lease,omitempty"`
+	Fenced time.Time     `json:"fenced,omitzero"`
 
 	Unhealthy bool `json:"unhealthy,omitempty"` // its check has not passed yet, or has failed
 	Frozen    bool `json:"frozen,omitempty"`    // its agent has frozen it for filling the disk
@@ -238,7 +241,7 @@ func (t *task) lives(status *v1.TaskStatus) {
 		t.Running = c.now
 		t.useVolumes()
 	}
-	if t.State != v1.TaskState_TASK_RUNNING || t.Unhealthy || t.Frozen || t.over {
+	if t.State != v1.TaskState_TASK_RUNNING || t.Unhealthy || t.Frozen || t.over || t.fenced() {
 		t.Ready = time.Time{}
 	} else if t.Ready.IsZero() {
 		t.Ready = c.now
@@ -299,6 +302,8 @@ func (t *task) endingOf(status *v1.TaskStatus) ending {
 		return taken // The agent may have lost its record of a task that has run.
 	case state == v1.TaskState_TASK_DROPPED:
 		return dropped
+	case state == v1.TaskState_TASK_FAILED && reason == v1.TaskStatus_REASON_AGENT_DISCONNECTED: // its lease has run out
+		return vanished
 	case state == v1.TaskState_TASK_ERROR, reason == v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED && t.Running.IsZero():
 		return unlaunched
 	case state == v1.TaskState_TASK_GONE_BY_OPERATOR,

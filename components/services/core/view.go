@@ -58,6 +58,9 @@ func (s status) show() api.Service {
 	if out.Message == "" && (r.Paused || out.State == api.Failed) {
 		out.Message = r.Message
 	}
+	if out.Message == "" {
+		out.Message = missingLease(s.service)
+	}
 	var pinned string
 	out.AnonymousVolumes, pinned = showAnonymous(s.service)
 	if out.State == api.Healthy {

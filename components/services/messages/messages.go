@@ -57,6 +57,9 @@ func Tasks(a core.Accept, secret func(spec.Secret) *v1.Secret) (tasks []*v1.Task
 		if l.DrainNotice > 0 {
 			launch.Labels[labels.DrainNotice] = l.DrainNotice.String()
 		}
+		if l.Lease > 0 {
+			launch.Labels[labels.Lease] = l.Lease.String()
+		}
 		switch h := l.Spec.Task.Health; {
 		case l.OneOff || h != nil && h.Disabled:
 		case l.Spec.OneShot(): // No other task would take its place.

@@ -10,6 +10,7 @@ import (
 	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/services/spec"
+	"mezzo/api/shares"
 	"mezzo/containerizer/dockerrun"
 )
 
@@ -69,6 +70,9 @@ func Describe(t *v1.Task) (d Description, ok bool) {
 		m := spec.Mount{Kind: spec.HostMount, Source: v.GetHostPath(), Target: v.GetContainerPath(), ReadOnly: v.GetMode() == v1.Volume_RO}
 		if name := v.GetSource().GetDockerVolume().GetName(); dockerrun.CheckVolumeName(name) == nil {
 			m.Kind, m.Source = spec.VolumeMount, nameInSpec(name, own[LabelOwnVolumes], d.Slot)
+		}
+		if share, err := shares.Of(v.GetSource().GetDockerVolume()); err == nil {
+			m.Kind, m.Source, m.Options, m.Subpath = spec.ShareMount, share.Name(), share.Options, share.Subpath
 		}
 		if m.Source != "" {
 			s.Task.Mounts = append(s.Task.Mounts, m)

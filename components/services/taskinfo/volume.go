@@ -10,6 +10,7 @@ import (
 	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/services/spec"
+	"mezzo/api/shares"
 	"mezzo/api/uploads"
 	"mezzo/containerizer/dockerrun"
 )
@@ -30,6 +31,11 @@ func (l *Launch) volumes() (all []*v1.Volume, err error) {
 		case spec.HostMount:
 			v.HostPath = &m.Source
 			all = append(all, v)
+		case spec.ShareMount:
+			share, shareErr := shares.New(m.Source, m.Options, m.Subpath)
+			v.Source = share.Source()
+			all = append(all, v)
+			err = errors.Join(err, inField(m.Target, shareErr))
 		case spec.BundleMount, spec.AnonymousMount:
 		}
 		if m.Bundle == "" {

@@ -10,7 +10,8 @@ export DEBIAN_FRONTEND=noninteractive
 running() { [ -d /run/systemd/system ]; }
 
 miss=
-for p in containerd runc busybox-static iproute2 kmod procps dbus openssh-server ca-certificates nftables tcpdump; do
+for p in containerd runc busybox-static iproute2 kmod procps dbus openssh-server ca-certificates nftables tcpdump \
+	nfs-kernel-server; do
 	dpkg-query -W -f='${Status}' "$p" 2>/dev/null | grep -q ' installed$' || miss="$miss $p"
 done
 if [ -n "$miss" ]; then
@@ -62,6 +63,9 @@ for t in apt-daily apt-daily-upgrade man-db e2scrub_all fstrim dpkg-db-backup lo
 	ln -sf /dev/null "/etc/systemd/system/$t.timer"
 	if running; then systemctl stop "$t.timer" 2>/dev/null || true; fi
 done
+
+# The test of NFS starts the server.
+systemctl disable nfs-server.service nfs-client.target nfs-blkmap.service rpcbind.service rpcbind.socket
 
 # Debian's kernel measures pressure (PSI) only when asked to.
 if [ -d /etc/default/grub.d ] && command -v update-grub >/dev/null; then

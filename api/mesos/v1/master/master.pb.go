@@ -4285,8 +4285,10 @@ type Response_GetAgents_UnreachableAgent struct {
 	UnreachableTime *v1.TimeInfo  `protobuf:"bytes,4,req,name=unreachable_time,json=unreachableTime" json:"unreachable_time,omitempty"`
 	Deactivated     *bool         `protobuf:"varint,5,opt,name=deactivated" json:"deactivated,omitempty"`
 	DrainInfo       *v1.DrainInfo `protobuf:"bytes,6,opt,name=drain_info,json=drainInfo" json:"drain_info,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// As in SuspectAgent.
+	SilentSince   *v1.TimeInfo `protobuf:"bytes,7,opt,name=silent_since,json=silentSince" json:"silent_since,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Response_GetAgents_UnreachableAgent) Reset() {
@@ -4361,13 +4363,23 @@ func (x *Response_GetAgents_UnreachableAgent) GetDrainInfo() *v1.DrainInfo {
 	return nil
 }
 
+func (x *Response_GetAgents_UnreachableAgent) GetSilentSince() *v1.TimeInfo {
+	if x != nil {
+		return x.SilentSince
+	}
+	return nil
+}
+
 // SuspectAgent is one of agents or recovered_agents that has been silent for some seconds.
 // It is not offered, and the states of its tasks are only the last known ones.
 type Response_GetAgents_SuspectAgent struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	AgentId *v1.AgentID            `protobuf:"bytes,1,req,name=agent_id,json=agentId" json:"agent_id,omitempty"`
 	// True if its machine has probably failed, so that its work should move.
-	Lost          *bool `protobuf:"varint,2,opt,name=lost" json:"lost,omitempty"`
+	Lost *bool `protobuf:"varint,2,opt,name=lost" json:"lost,omitempty"`
+	// When this leader noticed the silence. If two answers have the same value, no master has heard from the
+	// agent between them, or renewed the lease of one of its tasks.
+	SilentSince   *v1.TimeInfo `protobuf:"bytes,3,opt,name=silent_since,json=silentSince" json:"silent_since,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4414,6 +4426,13 @@ func (x *Response_GetAgents_SuspectAgent) GetLost() bool {
 		return *x.Lost
 	}
 	return false
+}
+
+func (x *Response_GetAgents_SuspectAgent) GetSilentSince() *v1.TimeInfo {
+	if x != nil {
+		return x.SilentSince
+	}
+	return nil
 }
 
 // ResourceProvider is a resource provider of the agent.
@@ -5825,7 +5844,7 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\rGET_AUTHORITY\x10\xf2\a\x12\x15\n" +
 	"\x10ROTATE_AUTHORITY\x10\xf3\a\x12\x13\n" +
 	"\x0eREVOKE_MACHINE\x10\xf4\a\x12\x16\n" +
-	"\x11ROTATE_JOIN_TOKEN\x10\xf5\a\"\xecH\n" +
+	"\x11ROTATE_JOIN_TOKEN\x10\xf5\a\"\xdbI\n" +
 	"\bResponse\x122\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x1e.mesos.v1.master.Response.TypeR\x04type\x12B\n" +
 	"\n" +
@@ -5887,7 +5906,7 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\rget_executors\x18\x02 \x01(\v2&.mesos.v1.master.Response.GetExecutorsR\fgetExecutors\x12N\n" +
 	"\x0eget_frameworks\x18\x03 \x01(\v2'.mesos.v1.master.Response.GetFrameworksR\rgetFrameworks\x12B\n" +
 	"\n" +
-	"get_agents\x18\x04 \x01(\v2#.mesos.v1.master.Response.GetAgentsR\tgetAgents\x1a\xec\r\n" +
+	"get_agents\x18\x04 \x01(\v2#.mesos.v1.master.Response.GetAgentsR\tgetAgents\x1a\xdb\x0e\n" +
 	"\tGetAgents\x12A\n" +
 	"\x06agents\x18\x01 \x03(\v2).mesos.v1.master.Response.GetAgents.AgentR\x06agents\x12>\n" +
 	"\x10recovered_agents\x18\x02 \x03(\v2\x13.mesos.v1.AgentInfoR\x0frecoveredAgents\x12d\n" +
@@ -5917,7 +5936,7 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"conditions\x1a\xa5\x01\n" +
 	"\x10ResourceProvider\x12T\n" +
 	"\x16resource_provider_info\x18\x01 \x02(\v2\x1e.mesos.v1.ResourceProviderInfoR\x14resourceProviderInfo\x12;\n" +
-	"\x0ftotal_resources\x18\x02 \x03(\v2\x12.mesos.v1.ResourceR\x0etotalResources\x1a\x85\x02\n" +
+	"\x0ftotal_resources\x18\x02 \x03(\v2\x12.mesos.v1.ResourceR\x0etotalResources\x1a\xbc\x02\n" +
 	"\x10UnreachableAgent\x12,\n" +
 	"\bagent_id\x18\x01 \x02(\v2\x11.mesos.v1.AgentIDR\aagentId\x12\x1a\n" +
 	"\bhostname\x18\x02 \x01(\tR\bhostname\x12\x12\n" +
@@ -5925,10 +5944,12 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\x10unreachable_time\x18\x04 \x02(\v2\x12.mesos.v1.TimeInfoR\x0funreachableTime\x12 \n" +
 	"\vdeactivated\x18\x05 \x01(\bR\vdeactivated\x122\n" +
 	"\n" +
-	"drain_info\x18\x06 \x01(\v2\x13.mesos.v1.DrainInfoR\tdrainInfo\x1aP\n" +
+	"drain_info\x18\x06 \x01(\v2\x13.mesos.v1.DrainInfoR\tdrainInfo\x125\n" +
+	"\fsilent_since\x18\a \x01(\v2\x12.mesos.v1.TimeInfoR\vsilentSince\x1a\x87\x01\n" +
 	"\fSuspectAgent\x12,\n" +
 	"\bagent_id\x18\x01 \x02(\v2\x11.mesos.v1.AgentIDR\aagentId\x12\x12\n" +
-	"\x04lost\x18\x02 \x01(\bR\x04lost\x1a\xab\b\n" +
+	"\x04lost\x18\x02 \x01(\bR\x04lost\x125\n" +
+	"\fsilent_since\x18\x03 \x01(\v2\x12.mesos.v1.TimeInfoR\vsilentSince\x1a\xab\b\n" +
 	"\rGetFrameworks\x12Q\n" +
 	"\n" +
 	"frameworks\x18\x01 \x03(\v21.mesos.v1.master.Response.GetFrameworks.FrameworkR\n" +
@@ -6435,47 +6456,49 @@ var file_mesos_v1_master_master_proto_depIdxs = []int32{
 	85,  // 156: mesos.v1.master.Response.GetAgents.UnreachableAgent.agent_id:type_name -> mesos.v1.AgentID
 	109, // 157: mesos.v1.master.Response.GetAgents.UnreachableAgent.unreachable_time:type_name -> mesos.v1.TimeInfo
 	112, // 158: mesos.v1.master.Response.GetAgents.UnreachableAgent.drain_info:type_name -> mesos.v1.DrainInfo
-	85,  // 159: mesos.v1.master.Response.GetAgents.SuspectAgent.agent_id:type_name -> mesos.v1.AgentID
-	115, // 160: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider.resource_provider_info:type_name -> mesos.v1.ResourceProviderInfo
-	86,  // 161: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider.total_resources:type_name -> mesos.v1.Resource
-	102, // 162: mesos.v1.master.Response.GetFrameworks.Framework.framework_info:type_name -> mesos.v1.FrameworkInfo
-	109, // 163: mesos.v1.master.Response.GetFrameworks.Framework.registered_time:type_name -> mesos.v1.TimeInfo
-	109, // 164: mesos.v1.master.Response.GetFrameworks.Framework.reregistered_time:type_name -> mesos.v1.TimeInfo
-	109, // 165: mesos.v1.master.Response.GetFrameworks.Framework.unregistered_time:type_name -> mesos.v1.TimeInfo
-	116, // 166: mesos.v1.master.Response.GetFrameworks.Framework.offers:type_name -> mesos.v1.Offer
-	117, // 167: mesos.v1.master.Response.GetFrameworks.Framework.inverse_offers:type_name -> mesos.v1.InverseOffer
-	86,  // 168: mesos.v1.master.Response.GetFrameworks.Framework.allocated_resources:type_name -> mesos.v1.Resource
-	86,  // 169: mesos.v1.master.Response.GetFrameworks.Framework.offered_resources:type_name -> mesos.v1.Resource
-	118, // 170: mesos.v1.master.Response.GetFrameworks.Framework.offer_constraints:type_name -> mesos.v1.scheduler.OfferConstraints
-	119, // 171: mesos.v1.master.Response.GetFrameworks.Framework.requests:type_name -> mesos.v1.Request
-	109, // 172: mesos.v1.master.Response.GetFrameworks.Framework.oldest_offer_time:type_name -> mesos.v1.TimeInfo
-	120, // 173: mesos.v1.master.Response.GetExecutors.Executor.executor_info:type_name -> mesos.v1.ExecutorInfo
-	85,  // 174: mesos.v1.master.Response.GetExecutors.Executor.agent_id:type_name -> mesos.v1.AgentID
-	109, // 175: mesos.v1.master.Response.GetAuthority.Authority.expires:type_name -> mesos.v1.TimeInfo
-	109, // 176: mesos.v1.master.Response.GetAuthority.Machine.last_seen:type_name -> mesos.v1.TimeInfo
-	85,  // 177: mesos.v1.master.Response.Explain.Reason.example:type_name -> mesos.v1.AgentID
-	109, // 178: mesos.v1.master.Response.Explain.Reason.until:type_name -> mesos.v1.TimeInfo
-	119, // 179: mesos.v1.master.Response.Explain.Standing.requests:type_name -> mesos.v1.Request
-	69,  // 180: mesos.v1.master.Response.Explain.Standing.reasons:type_name -> mesos.v1.master.Response.Explain.Reason
-	90,  // 181: mesos.v1.master.Response.Explain.Holder.framework_id:type_name -> mesos.v1.FrameworkID
-	109, // 182: mesos.v1.master.Response.Explain.Holder.oldest_offer:type_name -> mesos.v1.TimeInfo
-	85,  // 183: mesos.v1.master.Response.GetHistory.Unheard.agent_id:type_name -> mesos.v1.AgentID
-	109, // 184: mesos.v1.master.Response.GetSecrets.Secret.updated:type_name -> mesos.v1.TimeInfo
-	43,  // 185: mesos.v1.master.Event.Subscribed.get_state:type_name -> mesos.v1.master.Response.GetState
-	103, // 186: mesos.v1.master.Event.TaskAdded.task:type_name -> mesos.v1.Task
-	90,  // 187: mesos.v1.master.Event.TaskUpdated.framework_id:type_name -> mesos.v1.FrameworkID
-	121, // 188: mesos.v1.master.Event.TaskUpdated.status:type_name -> mesos.v1.TaskStatus
-	122, // 189: mesos.v1.master.Event.TaskUpdated.state:type_name -> mesos.v1.TaskState
-	61,  // 190: mesos.v1.master.Event.AgentAdded.agent:type_name -> mesos.v1.master.Response.GetAgents.Agent
-	85,  // 191: mesos.v1.master.Event.AgentRemoved.agent_id:type_name -> mesos.v1.AgentID
-	65,  // 192: mesos.v1.master.Event.FrameworkAdded.framework:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
-	65,  // 193: mesos.v1.master.Event.FrameworkUpdated.framework:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
-	102, // 194: mesos.v1.master.Event.FrameworkRemoved.framework_info:type_name -> mesos.v1.FrameworkInfo
-	195, // [195:195] is the sub-list for method output_type
-	195, // [195:195] is the sub-list for method input_type
-	195, // [195:195] is the sub-list for extension type_name
-	195, // [195:195] is the sub-list for extension extendee
-	0,   // [0:195] is the sub-list for field type_name
+	109, // 159: mesos.v1.master.Response.GetAgents.UnreachableAgent.silent_since:type_name -> mesos.v1.TimeInfo
+	85,  // 160: mesos.v1.master.Response.GetAgents.SuspectAgent.agent_id:type_name -> mesos.v1.AgentID
+	109, // 161: mesos.v1.master.Response.GetAgents.SuspectAgent.silent_since:type_name -> mesos.v1.TimeInfo
+	115, // 162: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider.resource_provider_info:type_name -> mesos.v1.ResourceProviderInfo
+	86,  // 163: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider.total_resources:type_name -> mesos.v1.Resource
+	102, // 164: mesos.v1.master.Response.GetFrameworks.Framework.framework_info:type_name -> mesos.v1.FrameworkInfo
+	109, // 165: mesos.v1.master.Response.GetFrameworks.Framework.registered_time:type_name -> mesos.v1.TimeInfo
+	109, // 166: mesos.v1.master.Response.GetFrameworks.Framework.reregistered_time:type_name -> mesos.v1.TimeInfo
+	109, // 167: mesos.v1.master.Response.GetFrameworks.Framework.unregistered_time:type_name -> mesos.v1.TimeInfo
+	116, // 168: mesos.v1.master.Response.GetFrameworks.Framework.offers:type_name -> mesos.v1.Offer
+	117, // 169: mesos.v1.master.Response.GetFrameworks.Framework.inverse_offers:type_name -> mesos.v1.InverseOffer
+	86,  // 170: mesos.v1.master.Response.GetFrameworks.Framework.allocated_resources:type_name -> mesos.v1.Resource
+	86,  // 171: mesos.v1.master.Response.GetFrameworks.Framework.offered_resources:type_name -> mesos.v1.Resource
+	118, // 172: mesos.v1.master.Response.GetFrameworks.Framework.offer_constraints:type_name -> mesos.v1.scheduler.OfferConstraints
+	119, // 173: mesos.v1.master.Response.GetFrameworks.Framework.requests:type_name -> mesos.v1.Request
+	109, // 174: mesos.v1.master.Response.GetFrameworks.Framework.oldest_offer_time:type_name -> mesos.v1.TimeInfo
+	120, // 175: mesos.v1.master.Response.GetExecutors.Executor.executor_info:type_name -> mesos.v1.ExecutorInfo
+	85,  // 176: mesos.v1.master.Response.GetExecutors.Executor.agent_id:type_name -> mesos.v1.AgentID
+	109, // 177: mesos.v1.master.Response.GetAuthority.Authority.expires:type_name -> mesos.v1.TimeInfo
+	109, // 178: mesos.v1.master.Response.GetAuthority.Machine.last_seen:type_name -> mesos.v1.TimeInfo
+	85,  // 179: mesos.v1.master.Response.Explain.Reason.example:type_name -> mesos.v1.AgentID
+	109, // 180: mesos.v1.master.Response.Explain.Reason.until:type_name -> mesos.v1.TimeInfo
+	119, // 181: mesos.v1.master.Response.Explain.Standing.requests:type_name -> mesos.v1.Request
+	69,  // 182: mesos.v1.master.Response.Explain.Standing.reasons:type_name -> mesos.v1.master.Response.Explain.Reason
+	90,  // 183: mesos.v1.master.Response.Explain.Holder.framework_id:type_name -> mesos.v1.FrameworkID
+	109, // 184: mesos.v1.master.Response.Explain.Holder.oldest_offer:type_name -> mesos.v1.TimeInfo
+	85,  // 185: mesos.v1.master.Response.GetHistory.Unheard.agent_id:type_name -> mesos.v1.AgentID
+	109, // 186: mesos.v1.master.Response.GetSecrets.Secret.updated:type_name -> mesos.v1.TimeInfo
+	43,  // 187: mesos.v1.master.Event.Subscribed.get_state:type_name -> mesos.v1.master.Response.GetState
+	103, // 188: mesos.v1.master.Event.TaskAdded.task:type_name -> mesos.v1.Task
+	90,  // 189: mesos.v1.master.Event.TaskUpdated.framework_id:type_name -> mesos.v1.FrameworkID
+	121, // 190: mesos.v1.master.Event.TaskUpdated.status:type_name -> mesos.v1.TaskStatus
+	122, // 191: mesos.v1.master.Event.TaskUpdated.state:type_name -> mesos.v1.TaskState
+	61,  // 192: mesos.v1.master.Event.AgentAdded.agent:type_name -> mesos.v1.master.Response.GetAgents.Agent
+	85,  // 193: mesos.v1.master.Event.AgentRemoved.agent_id:type_name -> mesos.v1.AgentID
+	65,  // 194: mesos.v1.master.Event.FrameworkAdded.framework:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
+	65,  // 195: mesos.v1.master.Event.FrameworkUpdated.framework:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
+	102, // 196: mesos.v1.master.Event.FrameworkRemoved.framework_info:type_name -> mesos.v1.FrameworkInfo
+	197, // [197:197] is the sub-list for method output_type
+	197, // [197:197] is the sub-list for method input_type
+	197, // [197:197] is the sub-list for extension type_name
+	197, // [197:197] is the sub-list for extension extendee
+	0,   // [0:197] is the sub-list for field type_name
 }
 
 func init() { file_mesos_v1_master_master_proto_init() }

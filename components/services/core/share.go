@@ -1,0 +1,52 @@
+package core
+
+import (
+	"slices"
+	"strings"
+
+	"mezzo/api/errs"
+	"mezzo/api/services/spec"
+	"mezzo/api/shares"
+)
+
+// A share ties no service to an agent. Its writers run at most once by default (see spec.Service.IsAtMostOnce), so they move
+// only after they have stopped, or were fenced.
+
+// UseSharedPaths changes the mounts of a submitted service whose paths are shared. declared lists the shared paths of all
+// agents, as shares.Attribute does. Call it before the submission is planned.
+func UseSharedPaths(c *Core, project string, next *spec.Service, declared string) {
+	t := &next.Task
+	var current []spec.Mount
+	if s := c.service(project, next.Name); s != nil && s.current != nil {
+		current = s.current.spec.Task.Mounts
+	}
+	for i, m := range t.Mounts {
+		if m.Kind != spec.HostMount || m.TimeZone() {
+			continue
+		}
+		name := shares.PathPrefix + m.Source
+		// The path stays shared while all agents that declare it are away. Otherwise any empty directory would do.
+		wasShared := slices.ContainsFunc(current, func(old spec.Mount) bool { return old.Source == name })
+		if wasShared || shares.Root(declared, m.Source) != "" {
+			t.Mounts[i].Kind, t.Mounts[i].Source = spec.ShareMount, name
+		}
+	}
+}
+
+// missingShare returns a shared path that a version mounts and an agent does not declare, or "".
+func missingShare(v *version, n *node) string {
+	for _, m := range v.spec.Task.Mounts {
+		if path, ok := strings.CutPrefix(m.Source, shares.PathPrefix); ok && shares.Root(n.Attributes[shares.Attribute], path) == "" {
+			return path
+		}
+	}
+	return ""
+}
+
+// checkFailover refuses a lease that would only stop a service, and never let it move.
+func checkFailover(p *proposal, next *spec.Service) {
+	if next.Task.Failover && !next.Task.WritesToShare() {
+		p.refuse(errs.Invalid, next.Name, "failover is for a service that writes to NFS or to a path in the agents' --shared_paths; "+
+			"for a volume, use `mezzo volumes protect --failover`")
+	}
+}

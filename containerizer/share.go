@@ -1,0 +1,52 @@
+package containerizer
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+
+	"mezzo/api/ids"
+	"mezzo/containerizer/sharemount"
+	"mezzo/containerizer/speccheck"
+)
+
+// A share is on the host only during the launch, like a secret. The container then has the only mount, which ends with it.
+// So the agent has nothing to recover, and never touches a mount whose server may have died.
+
+// sharesDir returns the directory in which a container's shares are mounted during its launch.
+func (c *Config) sharesDir(id ids.ContainerID) stagingDir { return c.stagingDir(id) + "-shares" }
+
+// mountShares mounts the shares among the mounts of s in d. It returns a copy of s whose mounts have these as their sources.
+//
+// Errors: errs.Forbidden, before it has sent anything to that server.
+func (d stagingDir) mountShares(ctx context.Context, s *Spec, opener *sharemount.Opener) (*Spec, error) {
+	if !slices.ContainsFunc(s.Mounts, func(m Mount) bool { return m.Share != nil }) {
+		return s, nil
+	}
+	mounted := *s
+	mounted.Mounts = slices.Clone(s.Mounts)
+	err := d.prepare()
+	for i := range mounted.Mounts {
+		m := &mounted.Mounts[i]
+		if m.Share == nil || err != nil {
+			continue
+		}
+		if err = speccheck.Share(s.Terms.Grant, *m.Share); err != nil {
+			break
+		}
+		m.Source, m.Subpath = d.mountPoint(i), m.Share.Subpath
+		err = s.await(ctx, func() error {
+			tree, err := opener.Open(ctx, *m.Share, s.Terms.SharedPaths)
+			if err != nil {
+				return err
+			}
+			defer tree.Close()
+			return d.attachAs(tree.File, strconv.Itoa(i), tree.IsDir)
+		})
+	}
+	if err != nil {
+		return nil, errors.Join(err, d.release())
+	}
+	return &mounted, nil
+}
