@@ -129,11 +129,11 @@ func (k *Keeper) ask(cmd api.SnapshotCommand) (done string, err error) {
 	}
 	switch cmd.Verb {
 	case api.TakeSnapshot:
-		done, err = "snapshot of "+name+" taken", k.checkTake(name)
+		done, err = "snapshot of "+name+" requested", k.checkTake(name)
 	case api.ScanSnapshots:
-		done, err = "snapshots of "+name+" scanned", k.beginScan(name, cmd.Host)
+		done, err = "scan for snapshots of "+name+" requested", k.beginScan(name, cmd.Host)
 	case api.VerifySnapshots:
-		done, err = "snapshots of "+name+" verified", k.beginVerify(name, cmd)
+		done, err = "verification of snapshots of "+name+" requested", k.beginVerify(name, cmd)
 	default:
 		done, err = k.beginRemove(name, cmd)
 	}
