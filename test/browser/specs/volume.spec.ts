@@ -31,7 +31,7 @@ test("a volume shows its size and its snapshots, and a drain its plan", async ({
   await button(dialog, "Cancel").click();
 
   await section(page, "Volumes");
-  await expect(row(page, volume)).toContainText(/unprotected.*2\.9\sMiB/, { timeout: 60_000 }); // sizes are renewed slowly
+  await expect(row(page, volume)).toContainText(/unprotected.*2\.9\sMiB/);
   await open(page, "Volumes", volume);
   const main = page.getByRole("main");
   await expect(main).toContainText(`mezzo volumes protect ${volume}`);
