@@ -1,15 +1,16 @@
 package e2e
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
 
 	"mezzo/api/volumes"
 	"mezzo/internal/testenv"
-	"mezzo/test/e2e/cluster"
 )
 
 // TestWorkerIsCharged checks that the worker of a snapshot runs in a cgroup of its team among the tasks, and that neither the
@@ -23,7 +24,11 @@ func TestWorkerIsCharged(t *testing.T) {
 	pool := own[:strings.LastIndexByte(own, '/')]
 	data := s.sh(t, "echo "+s.work+"/*/volumes/named/@default/*/charged/data")
 	s.sh(t, "head -c 24M /dev/urandom | dd of="+data+"/rows bs=1M iflag=fullblock oflag=direct")
-	agent := strings.TrimSpace(s.sh(t, "curl -s "+s.master+`/slaves | sed 's/.*"pid": *"[^@]*@\([^"]*\)".*/\1/'`))
+	agents, err := s.operator(t.Context(), `{"type":"GET_AGENTS"}`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, agent, _ := strings.Cut(agents.GetGetAgents().GetAgents()[0].GetPid(), "@")
 
 	// The hook keeps the worker waiting after its first pass, until the test has looked at it.
 	store := &volumes.PeerAccess{URL: "http://" + agent + "/repositories/volumes/default/charged"}
@@ -37,19 +42,26 @@ func TestWorkerIsCharged(t *testing.T) {
 			}},
 		}},
 	})
-	url := fmt.Sprint(agent, volumes.StepsPath, "/charged-", time.Now().Unix(), "?wait=2s")
-	put := cluster.Quote("curl", "-s", "-XPUT", "-d", string(order), url)
+	id := fmt.Sprint("charged-", time.Now().Unix())
 	var report volumes.Report
 	ask := func() {
+		url := "http://" + agent + volumes.StepsPath + "/" + id + "?wait=2s"
+		r, _ := http.NewRequestWithContext(t.Context(), http.MethodPut, url, bytes.NewReader(order))
+		resp, err := s.http.Do(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer resp.Body.Close()
 		report = volumes.Report{}
-		if text := s.sh(t, put); json.Unmarshal([]byte(text), &report) != nil || report.Error != "" {
-			t.Fatal(text)
+		if err := json.NewDecoder(resp.Body).Decode(&report); err != nil || report.Error != "" || resp.StatusCode != http.StatusOK {
+			t.Fatalf("%s: %+v, %v", resp.Status, report, err)
 		}
 	}
-	testenv.Until(t, "the hook runs", func() bool {
+	hookRuns := func() bool {
 		ask()
 		return report.Phase == "running a hook"
-	})
+	}
+	testenv.Until(t, "the hook runs", hookRuns)
 	worker := s.sh(t, "echo "+pool+"/worker-default-*")
 	pid := s.sh(t, "pgrep -f ^mezzo-volume-worker")
 	if got := s.sh(t, "cat "+worker+"/helpers/cgroup.procs "+worker+"/memory.max "+worker+"/memory.low /proc/"+pid+"/oom_score_adj"); got !=
@@ -69,6 +81,9 @@ func TestWorkerIsCharged(t *testing.T) {
 	if len(report.Snapshots) != 1 || report.Snapshots[0].Pause <= 0 || stat(t, s.sh(t, "cat "+own+"/memory.events"), "oom_kill") != 0 {
 		t.Errorf("got %+v, or the task was killed", report)
 	}
+	id += "-crashed"
+	testenv.Until(t, "the hook runs again", hookRuns)
+	s.restartHard(t)
 	if left := s.sh(t, "ls "+pool+" | grep -e ^worker- -e ^thawer- || true"); left != "" {
 		t.Errorf("cgroups are left: %s", left)
 	}
