@@ -2,12 +2,14 @@ package core
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
@@ -315,4 +317,28 @@ func playWithFault(t *testing.T, script, fault string, point int) (home string, 
 	}
 	w.scribble(w.tasks[0])
 	return w.tasks[0].agent.host, struck
+}
+
+// TestTransfersNeedAllVolumes checks that a user must be allowed to use each volume that a transfer reads or writes, also those
+// that the request does not name.
+func TestTransfersNeedAllVolumes(t *testing.T) {
+	w := newWorld(t, time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC))
+	for _, line := range []string{"agents a b", "up db volume=x volume=y", "pass 1m", "snapshot x", "pass 1m"} {
+		w.play(strings.Fields(line))
+	}
+	copied := api.TransferRequest{Kind: api.Restore, Volume: "x", As: "z"}
+	for _, c := range []struct {
+		request   api.TransferRequest
+		forbidden string
+	}{
+		{api.TransferRequest{Kind: api.Move, Volume: "x"}, "y"}, {api.TransferRequest{Kind: api.Restore, Volume: "x", Replace: true}, "y"},
+		{copied, "x"}, {copied, "z"},
+	} {
+		_, err := StartTransfers(w.core, w.now, c.request, "ann", func(name string) error {
+			return map[string]error{c.forbidden: errs.Forbidden}[name]
+		})
+		if !errors.Is(err, errs.Forbidden) || len(Transfers(w.core, "")) > 0 {
+			t.Errorf("%+v without the right to %s: got %v, and the transfers %v", c.request, c.forbidden, err, Transfers(w.core, ""))
+		}
+	}
 }
