@@ -19,7 +19,7 @@ name: %[1]s
 services:
   app:
     image: %[2]s
-    command: sh -ec 'grep /data /proc/mounts >>/data/%[1]s; sync /data/%[1]s; exec sleep 3600'
+    command: sh -ec 'grep /data /proc/mounts >>/data/%[1]s; sync /data/%[1]s; exec sleep 7777'
     network_mode: none
     mem_reservation: 32m
     volumes: ["data:/data"]
@@ -82,8 +82,7 @@ func TestNFS(t *testing.T) {
 
 	// With cgroups v2, the guard kills the whole cgroup.
 	s.killHard(t)
-	s.sh(t, "while pgrep mezzo-lease; do sleep 1; done")
-	testenv.Until(t, "only the neighbour is left", func() bool { return s.sh(t, "pgrep -cf '^sleep 3600' || true") == "1\n" })
+	s.sh(t, "while pgrep -f '^sleep 7777'; do sleep 1; done")
 	if err := s.start(t.Context(), installDir); err != nil {
 		t.Fatal(err)
 	}

@@ -117,6 +117,9 @@ func proposeScale(p *proposal, s *service, replicas *int) {
 		!sharesOnPurpose(s, shared):
 		p.refuse(errs.Conflict, s.Name, "all replicas would write to %s, which can destroy a database; if that is safe, set replicas in the file",
 			s.core.volumes[shared[0]].title())
+	case *replicas > max(s.Replicas, 1) && soleShare(s.current.spec) != "" && mostReplicas(s.current.spec, s.current.spec.Replicas) < 2:
+		p.refuse(errs.Conflict, s.Name, "all replicas would write to %s, which can destroy a database; if that is safe, set replicas in the file",
+			soleShare(s.current.spec))
 	case *replicas == s.Replicas && !stopped(s):
 		p.add(api.Change{Service: s.Name, Action: api.Unchanged, Version: s.Current}, nil)
 	default:

@@ -67,7 +67,7 @@ func scheduleOf(v *version) string {
 
 // overlapOf returns the job's overlap policy. Runs that would write to the same files never overlap.
 func overlapOf(v *version) spec.Overlap {
-	if v.schedule == nil || v.spec.Job.Overlap == spec.Allow && len(v.writes) > 0 {
+	if v.schedule == nil || v.spec.Job.Overlap == spec.Allow && (len(v.writes) > 0 || soleShare(v.spec) != "") {
 		return spec.Skip
 	}
 	return v.spec.Job.Overlap

@@ -1,10 +1,12 @@
 package core
 
 import (
+	"errors"
 	"slices"
 	"testing"
 	"time"
 
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
@@ -91,5 +93,26 @@ func TestFencedWriterOfVolumeStays(t *testing.T) {
 	w.pass(10 * time.Second)
 	if len(w.tasks) != 1 || w.tasks[0].agent.host != "a" || w.core.service("p", "db").slots[0].Failures != 0 {
 		t.Errorf("want a new task on a, and no failure:\n%q", w.log)
+	}
+}
+
+func TestShareHasOneWriter(t *testing.T) {
+	w := newLeaseWorld(t, false /* failover */)
+	w.observe(1, 0)
+	if _, err := w.core.Command(w.now, api.Command{Scope: api.Scope{Project: "p", Service: "db"}, Verb: api.Scale, Replicas: new(2)},
+		Author{}); !errors.Is(err, errs.Conflict) {
+		t.Errorf("scaling to two writers: %v", err)
+	}
+	renamed := parseService("renamed")
+	renamed.Task.Mounts = w.core.service("p", "db").current.spec.Task.Mounts
+	must(w.up(api.Submission{Project: spec.Project{Services: []spec.Service{renamed}}, Prune: true}))
+	w.pass(5 * time.Minute)
+	if len(w.tasks) != 1 {
+		t.Fatalf("the renamed service starts beside the lost task:\n%q", w.log)
+	}
+	w.answer(w.machine("a"))
+	w.pass(time.Minute)
+	if len(w.tasks) != 1 || w.tasks[0].Spec.Name != "renamed" {
+		t.Errorf("want only a task of the renamed service:\n%q", w.log)
 	}
 }

@@ -43,6 +43,54 @@ func missingShare(v *version, n *node) string {
 	return ""
 }
 
+// soleShare returns a share to which a service writes without expecting further writers, or "".
+func soleShare(s *spec.Service) string {
+	if i := slices.IndexFunc(s.Task.Mounts, writesToShare); i >= 0 && !s.Global && s.IsAtMostOnce() {
+		return s.Task.Mounts[i].Source
+	}
+	return ""
+}
+
+func writesToShare(m spec.Mount) bool { return m.Kind == spec.ShareMount && !m.ReadOnly }
+
+// removedShareWriters returns the tasks of removed services that write to the same files of a share as s. They may belong to
+// s under its former name.
+func removedShareWriters(s *service) (all []*task) {
+	if soleShare(s.current.spec) == "" {
+		return nil
+	}
+	shared := func(m spec.Mount) bool {
+		same := func(own spec.Mount) bool {
+			return writesToShare(own) && own.Source == m.Source && own.Subpath == m.Subpath
+		}
+		return writesToShare(m) && slices.ContainsFunc(s.current.spec.Task.Mounts, same)
+	}
+	s.core.eachService(func(other *service) {
+		if !other.Removed || other == s {
+			return
+		}
+		for _, sl := range other.slots {
+			for _, t := range sl.Tasks {
+				if soleShare(t.version.spec) != "" && slices.ContainsFunc(t.version.spec.Task.Mounts, shared) {
+					all = append(all, t)
+				}
+			}
+		}
+	})
+	return all
+}
+
+// releaseShares settles the services that may have waited for a task that has ended; see removedShareWriters.
+func releaseShares(t *task) {
+	if s := t.slot.service; s.Removed && soleShare(t.version.spec) != "" {
+		s.core.eachServiceAndOneOff(func(other *service) {
+			if slices.Contains(other.binders, t) {
+				other.unsettle()
+			}
+		})
+	}
+}
+
 // checkFailover refuses a lease that would only stop a service, and never let it move.
 func checkFailover(p *proposal, next *spec.Service) {
 	if next.Task.Failover && !next.Task.WritesToShare() {

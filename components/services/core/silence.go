@@ -143,7 +143,7 @@ func (t *task) giveUp() {
 
 // noteSilence reports the tasks of a service whose agents have just fallen silent, and finds its binding tasks (see binding).
 func noteSilence(s *service) {
-	s.binders = nil
+	s.binders = removedShareWriters(s)
 	for _, sl := range s.slots {
 		for _, t := range sl.Tasks {
 			if t.unknown() && !t.wasUnknown && !t.unreachable() {
@@ -158,10 +158,10 @@ func noteSilence(s *service) {
 }
 
 // twin returns the task that the slot's next task would duplicate, if the service forbids a second copy. Otherwise it returns nil.
-// That task is lost, or it still stops after the service was scaled down.
+// That task is lost, or it still stops after the service was scaled down or renamed.
 func (sl *slot) twin() *task {
 	for _, t := range sl.service.binders {
-		if t.slot == sl || t.slot.Retired && (t.slot.Number == sl.Number || sl.Run != 0) {
+		if t.slot == sl || t.slot.service != sl.service || t.slot.Retired && (t.slot.Number == sl.Number || sl.Run != 0) {
 			return t
 		}
 	}

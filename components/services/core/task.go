@@ -98,6 +98,7 @@ func (t *task) forget() {
 	c := t.slot.service.core
 	delete(c.tasks, t.ID)
 	endScouting(t)
+	releaseShares(t)
 	t.dropResize()
 	t.version.tasks--
 	delete(t.node.tasks, t)

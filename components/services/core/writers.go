@@ -19,6 +19,11 @@ func writesToHost(s *spec.Service) bool {
 
 // warnOfWriters adds a warning if several tasks of a service would write to the same files.
 func warnOfWriters(p *proposal, next *spec.Service) {
+	if share := soleShare(next); share != "" && next.Job != nil && next.Job.Overlap == spec.Allow {
+		p.warn("runs of %s don't overlap, because they write to %s", next.Name, share)
+	} else if share != "" && mostReplicas(next, next.Replicas) > 1 {
+		p.warn("all replicas of %s write to %s", next.Name, share)
+	}
 	what := "volume"
 	if !slices.ContainsFunc(next.Task.Mounts, writesToVolume) {
 		if !writesToHost(next) {
