@@ -278,15 +278,19 @@ func (f *fetching) reusable(dir *tenantfs.Dir, r *record, st *unix.Stat_t) bool 
 
 // file begins to write the chunks that differ. st describes the existing file, if there is one.
 func (f *fetching) file(p *pipeline, dir *tenantfs.Dir, r *record, st *unix.Stat_t) error {
-	if st != nil {
-		if known := f.earlier.find(r.Path); known.describes(st) && known.Object == r.Object && known.Sparse == r.Sparse {
-			f.meter.add(r.Size)
-			return nil
-		}
+	known := f.earlier.find(r.Path)
+	trusted := st != nil && known.describes(st) && known.Sparse == r.Sparse
+	if trusted && known.Object == r.Object {
+		f.meter.add(r.Size)
+		return nil
 	}
 	pieces, err := f.from.contentOf(p.ctx, r)
 	if err != nil {
 		return err
+	}
+	if trusted {
+		old, _ := f.from.contentOf(p.ctx, known) // if a Prune has deleted its index, the file is read instead
+		markPresent(pieces, old)
 	}
 	t := target{fetching: f, sparse: r.Sparse}
 	allocated := int64(0)
@@ -311,6 +315,18 @@ func (f *fetching) file(p *pipeline, dir *tenantfs.Dir, r *record, st *unix.Stat
 		p.run(j, func(s *scratch) error { return t.write(p.ctx, s, some, start) })
 	}
 	return p.end(j, t.file.Close)
+}
+
+// present is the key of a piece that its file already has.
+var present key
+
+// markPresent finds the pieces that are the same in the file's old content.
+func markPresent(pieces, old []piece) {
+	for i := 0; i < min(len(pieces), len(old)) && pieces[i].length == old[i].length; i++ {
+		if pieces[i] == old[i] {
+			pieces[i].key = present
+		}
+	}
 }
 
 // target is a file that a Fetch writes.
@@ -359,6 +375,9 @@ func (t *target) write(ctx context.Context, s *scratch, pieces []piece, start in
 }
 
 func (t *target) writePiece(ctx context.Context, s *scratch, p piece, offset int64) (changed bool, err error) {
+	if p.key == present {
+		return false, nil
+	}
 	length := int(p.length)
 	empty := offset >= t.oldSize || t.sparse && t.file.NextData(offset) >= offset+int64(length)
 	zero := false

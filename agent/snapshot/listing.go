@@ -112,7 +112,17 @@ type listing struct {
 	encoder *gob.Encoder
 }
 
-func tempFile(dir string) (*os.File, error) { return os.OpenFile(dir, os.O_RDWR|unix.O_TMPFILE, 0o600) }
+// tempFile returns a file without a name.
+func tempFile(dir string) (*os.File, error) {
+	f, err := os.OpenFile(dir, os.O_RDWR|unix.O_TMPFILE, 0o600)
+	if !errors.Is(err, unix.EOPNOTSUPP) {
+		return f, err
+	}
+	if f, err = os.CreateTemp(dir, "listing"); err == nil { // such a file can't be saved
+		_ = os.Remove(f.Name()) // otherwise save removes it
+	}
+	return f, err
+}
 
 func newListing(in *room) (*listing, error) {
 	f, err := tempFile(in.dir)

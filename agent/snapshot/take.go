@@ -44,6 +44,9 @@ type TakeOptions struct {
 	MaxScratchBytes int64
 }
 
+// listingCredit is the room that listings may take in spite of MinFree, so that a volume can leave a nearly full disk.
+const listingCredit = 64 << 20
+
 // volume is the state of a Take for one Source.
 type volume struct {
 	Source
@@ -99,7 +102,8 @@ func (t *taking) open(ctx context.Context, sources []Source) (err error) {
 		}
 	}
 	for _, source := range sources {
-		v := &volume{Source: source, room: &room{dir: source.StateDir, minFree: t.MinFree}, scratch: t.scratch, meter: t.meter}
+		v := &volume{Source: source, scratch: t.scratch, meter: t.meter}
+		v.room = &room{dir: source.StateDir, minFree: t.MinFree, credit: listingCredit}
 		if v.to, err = newUploader(ctx, source.Repository, t.ReadBack); err != nil {
 			return err
 		}

@@ -96,8 +96,8 @@ func testUnchanged(f *fixture) {
 	if s.SentBytes < 64<<10 || s.SentBytes > 100<<10 || s.Bytes != 10<<20 || s.Files != 2 {
 		f.Errorf("got %+v, want one chunk sent, and 10 MiB in 2 files", s)
 	}
-	if f.tracksWrites() && readAfter-read > 5<<20 || writtenAfter-written > 100<<10 {
-		f.Errorf("read %d bytes and wrote %d, want the table read twice and one chunk written", readAfter-read, writtenAfter-written)
+	if f.tracksWrites() && readAfter-read > 3<<20 || writtenAfter-written > 100<<10 {
+		f.Errorf("read %d bytes and wrote %d, want the table read once and one chunk written", readAfter-read, writtenAfter-written)
 	}
 	f.wantCopy(s, f.look(f.dir))
 
@@ -220,6 +220,15 @@ func TestFailedFreeze(t *testing.T) {
 	if ids := f.listed(); len(ids) > 0 {
 		t.Errorf("the repository has %v", ids)
 	}
+}
+
+// TestNearlyFullDisk checks that a volume can leave an agent that has too little room.
+func TestNearlyFullDisk(t *testing.T) {
+	f := newFixture(t)
+	f.write("file", noise(1, 100_000))
+	o := f.frozen(nil, nil)
+	o.MinFree = 0.9999
+	f.wantCopy(f.take(o), f.look(f.dir))
 }
 
 func TestWriteWhileStopped(t *testing.T) {
