@@ -191,7 +191,7 @@ func (x *describer) versionTable(versions []services.Version) string {
 		}
 		by := v.User
 		if v.RolledBackBy != "" {
-			by += fmt.Sprintf("; %s rolled back to it %s ago", v.RolledBackBy, age(x.d.Now(), v.RolledBack))
+			by += fmt.Sprintf("; %s rolled back to it %s", v.RolledBackBy, ago(x.d.Now(), v.RolledBack))
 		}
 		t.row(number, age(x.d.Now(), v.Created), by, shortImage(strings.TrimSuffix(image.Name+"@"+image.Digest+image.Resolved, "@")))
 	}

@@ -15,6 +15,7 @@ func mib(v float64) string         { return readable.MiB(v) }
 func size(bytes float64) string    { return readable.Bytes(bytes) }
 func percent(share float64) string { return readable.Percent(share) }
 func age(now, t time.Time) string  { return readable.Age(now, t) }
+func ago(now, t time.Time) string  { return readable.Ago(now, t) }
 
 // timeFromInfo converts a TimeInfo to a time. 0 becomes the zero time.
 func timeFromInfo(t *v1.TimeInfo) time.Time {

@@ -176,7 +176,7 @@ func (m *remover) checkSilent(ctx context.Context, r *removal, all *members) err
 	case i >= 0:
 		return fmt.Errorf("%s is not dead: its agent answers at %s. %s", m.ref, addresses[i], retire)
 	case r.hasReported(m.d.Now()):
-		return fmt.Errorf("%s may be alive: it used its certificate %s ago; try again in a minute", m.ref, age(m.d.Now(), r.seen))
+		return fmt.Errorf("%s may be alive: it used its certificate %s; try again in a minute", m.ref, ago(m.d.Now(), r.seen))
 	}
 	return nil
 }

@@ -186,8 +186,7 @@ func relativeStartText(now time.Time, u *v1.Unavailability) string {
 	if start.After(now) {
 		return "in " + age(start, now)
 	}
-	// age returns "now" for less than a second.
-	return strings.Replace(age(now, start)+" ago", "now ago", "now", 1)
+	return ago(now, start)
 }
 
 func durationText(u *v1.Unavailability) string {

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"mezzo/api/readable"
 	"mezzo/api/services"
 	"mezzo/internal/pause"
 )
@@ -123,21 +122,9 @@ func dataText(now time.Time, t services.Transfer, v services.TransferVolume) str
 	case v.Snapshot == "":
 		return "none"
 	case t.Kind == services.Return:
-		return fmt.Sprintf("%s, last written %s%s", v.Snapshot, cmp.Or(agoText(now, v.Time), "at an unknown time"), amount)
+		return fmt.Sprintf("%s, last written %s%s", v.Snapshot, cmp.Or(ago(now, v.Time), "at an unknown time"), amount)
 	}
-	return fmt.Sprintf("snapshot %.12s%s, taken %s%s", v.Snapshot, orEmpty(v.Source != "", " of "+v.Source), agoText(now, v.Time), amount)
-}
-
-// agoText returns a text such as "5m ago", or "" for the zero time.
-func agoText(now, t time.Time) string {
-	switch age := readable.Age(now, t); age {
-	case "":
-		return ""
-	case "now":
-		return "just now"
-	default:
-		return age + " ago"
-	}
+	return fmt.Sprintf("snapshot %.12s%s, taken %s%s", v.Snapshot, orEmpty(v.Source != "", " of "+v.Source), ago(now, v.Time), amount)
 }
 
 func volumeNames(t services.Transfer) string {

@@ -88,7 +88,7 @@ func volumesTable(d Deps, volumes []views.Volume) error {
 			snapshotCell(d.Now(), &v), cmp.Or(strings.Join(users, ", "), unseen), volumeNote(&v),
 		})
 		for _, old := range v.OldCopies {
-			note := "set aside " + age(d.Now(), old.SetAside) + " ago" + orEmpty(old.Newer, "; has NEWER DATA than "+v.Name)
+			note := "set aside " + ago(d.Now(), old.SetAside) + orEmpty(old.Newer, "; has NEWER DATA than "+v.Name)
 			rows = append(rows, []string{old.Host, old.Name, v.Team, "old copy", size(old.Bytes), "", "", note})
 		}
 	}
@@ -108,11 +108,10 @@ func snapshotCell(now time.Time, v *views.Volume) string {
 	if v.Snapshot.IsZero() {
 		return v.Protection.Words()
 	}
-	ago := age(now, v.Snapshot) + " ago"
 	if v.Protection == views.VolumeProtected {
-		return ago
+		return ago(now, v.Snapshot)
 	}
-	return v.Protection.Words() + " (" + ago + ")"
+	return v.Protection.Words() + " (" + ago(now, v.Snapshot) + ")"
 }
 
 // volumeNote returns what happens to a volume now, and what is wrong with its snapshots.

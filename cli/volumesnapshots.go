@@ -158,7 +158,7 @@ and the removed volumes that still have snapshots.`,
 		for _, v := range catalogue.Volumes {
 			p, last, where := v.Protection, "", ""
 			if p.Last != nil {
-				last, where = snapshotAge(d, p.Last.Time), p.Last.Where
+				last, where = ago(d.Now(), p.Last.Time), p.Last.Where
 			}
 			count := strconv.Itoa(p.Count) + orEmpty(p.Damaged > 0, fmt.Sprintf(" (%d damaged)", p.Damaged))
 			w.row(v.Name, protectionWord(&v), count, last, where, p.Policy.Describe(), string(p.Source))
@@ -169,12 +169,6 @@ and the removed volumes that still have snapshots.`,
 		}
 		return err
 	})
-}
-
-// snapshotAge returns "now", or a text such as "5m ago".
-func snapshotAge(d Deps, t time.Time) string {
-	text := age(d.Now(), t)
-	return text + orEmpty(text != "now", " ago")
 }
 
 func protectionWord(v *services.VolumeSnapshots) string {
@@ -206,7 +200,7 @@ func printSnapshots(d Deps, op *operator, v *services.VolumeSnapshots) error {
 		}
 		w.row(shortSnapshotID(s), s.Time.In(d.Now().Location()).Format(time.DateTime), age(d.Now(), s.Time), string(s.State),
 			size(float64(s.Bytes)), size(float64(s.SentBytes)), s.Pause.Round(time.Millisecond).String(), s.Where,
-			orEmpty(!s.Verified.IsZero(), snapshotAge(d, s.Verified)),
+			orEmpty(!s.Verified.IsZero(), ago(d.Now(), s.Verified)),
 			strings.Join(slices.DeleteFunc(notes, func(note string) bool { return note == "" }), ", "))
 	}
 	err := w.flush()

@@ -268,7 +268,7 @@ func (l transferList) print(d Deps) error {
 	w = newTable(d.Stdout, "OLD COPY", "HOST", "SIZE", "LAST WRITE", "DETAILS")
 	for _, old := range l.OldCopies {
 		details := cmp.Or(orEmpty(old.Newer, "has writes that the volume lacks"), orEmpty(old.Unused, "left by a failed transfer"))
-		w.row(old.Name, old.Host, size(float64(old.Bytes)), agoText(now, old.Written), details)
+		w.row(old.Name, old.Host, size(float64(old.Bytes)), ago(now, old.Written), details)
 	}
 	return w.flush()
 }

@@ -62,6 +62,18 @@ func Age(now, t time.Time) string {
 	return fmt.Sprintf("%dd", d/(24*time.Hour))
 }
 
+// Ago is like Age, but returns a text such as "10m ago" or "just now".
+func Ago(now, t time.Time) string {
+	switch age := Age(now, t); age {
+	case "":
+		return ""
+	case "now":
+		return "just now"
+	default:
+		return age + " ago"
+	}
+}
+
 // Cut returns s as valid UTF-8 of at most maxBytes bytes. A longer text is truncated and ends
 // with "…", so maxBytes must be at least 3.
 func Cut(s string, maxBytes int) string {

@@ -131,7 +131,7 @@ func TestInit(t *testing.T) {
 	m.changes(m.init(withSettings("agent.hostname=other")), "saved the agent's certificate")
 	m.keeps(m.init(withSettings("master.work_dir="+m.dir+"/new")), "would start without them")
 	m.keeps(m.init(setup.Options{Address: "127.0.0.2"}), "other machines know this master as 127.0.0.1")
-	if m.token(authority.Agent) != token {
+	if m.token(authority.Agent).Cluster() != token.Cluster() { // the rest has the second at which it expires
 		t.Error("a repeat has replaced the authority")
 	}
 	r, err := m.init(setup.Options{})()
