@@ -87,7 +87,7 @@ func TestNFS(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, project := range []string{"newest", "old", "late"} {
-		await(project+" starts again", func() bool { return strings.Count(written(project), "\n") > 1 })
+		await(project+" starts again", func() bool { return strings.Count(written(project), "nosuid") > 1 })
 		if r := s.mezzo(t, "down", project); r.code != 0 {
 			t.Errorf("mezzo down: %+v", r)
 		}
