@@ -13,6 +13,7 @@ import (
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/components/services/placement"
+	"mezzo/components/services/transfer"
 	"mezzo/internal/sorted"
 )
 
@@ -55,6 +56,39 @@ func (x anonymousIndex) remove(name string) {
 
 // anonymousOf returns the names of the anonymous volumes that have a record, by the number of the service's replica.
 func anonymousOf(s *service) map[int][]string { return s.core.images.anonymous[s.stem] }
+
+// slotWithout returns the replica that would get an anonymous volume of which the core has no record, or nil.
+func slotWithout(c *Core, name string) (found *slot) {
+	stem, number := spec.AnonymousOwner(name)
+	if number == 0 || c.volumes[name] != nil {
+		return nil
+	}
+	c.eachService(func(s *service) {
+		if s.stem != stem || s.Removed || !s.current.spec.KeepsVolumes() {
+			return
+		}
+		if i := slices.IndexFunc(s.slots, func(sl *slot) bool { return !sl.Retired && sl.Number == number }); i >= 0 {
+			found = s.slots[i]
+		}
+	})
+	return found
+}
+
+// awaitedRestore returns the transfer that will give the slot an anonymous volume of which the core has no record, or nil.
+func awaitedRestore(sl *slot) *transfer.Transfer {
+	c := sl.service.core
+	for _, t := range c.cluster.transfers.book.Active() {
+		for _, item := range t.Items {
+			if c.volumes[item.Name] != nil || !t.Open() {
+				continue
+			}
+			if stem, number := spec.AnonymousOwner(item.Name); stem == sl.service.stem && number == sl.Number {
+				return t
+			}
+		}
+	}
+	return nil
+}
 
 // kept returns the anonymous volumes with data that a task of a version would get in the slot. The result must not be changed.
 func (sl *slot) kept(v *version) []string {

@@ -189,6 +189,9 @@ func planFailover(g *group, v *volume, lost time.Time) *transfer.Transfer {
 		if !failsOver(c, member.Name) {
 			forbid(t, "volume %s must be beside it, and has no failover%s", member.Name, manual)
 		}
+		if len(member.Copies) > 0 {
+			forbid(t, "%s", whichCopy(member.Name, member.Copies))
+		}
 		if s, away := awayStore(c, member.Name, true /* lost */); away {
 			forbid(t, "the newest snapshot of %s is on %s, which is away too", member.Name, s.Where)
 		}

@@ -32,11 +32,18 @@ func groupOf(c *Core, names ...string) *group {
 	todo, seen := slices.Clone(names), map[string]bool{}
 	slots, tasks := map[*service][]*slot{}, map[string]*task{}
 	for i := 0; i < len(todo); i++ {
-		v := c.volumes[todo[i]]
-		if v == nil || seen[v.Name] {
+		if seen[todo[i]] {
 			continue
 		}
-		seen[v.Name] = true
+		seen[todo[i]] = true
+		if sl := slotWithout(c, todo[i]); sl != nil {
+			g.slots = append(g.slots, sl)
+			todo = append(todo, sl.volumes(sl.service.current)...)
+		}
+		v := c.volumes[todo[i]]
+		if v == nil {
+			continue
+		}
 		if v.Agent != "" {
 			g.volumes = append(g.volumes, v)
 		}
@@ -70,6 +77,7 @@ func groupOf(c *Core, names ...string) *group {
 	slices.SortFunc(g.slots, func(a, b *slot) int {
 		return cmp.Or(compareServices(a.service, b.service), cmp.Compare(a.Number, b.Number))
 	})
+	g.slots = slices.Compact(g.slots)
 	for _, id := range sorted.Keys(tasks) {
 		g.tasks = append(g.tasks, tasks[id])
 	}
@@ -233,14 +241,32 @@ func (g *group) whyBound() string {
 	return ""
 }
 
-// whyNotOn returns why an agent can't take the group, or "". It does not know what other frameworks use.
-func (g *group) whyNotOn(n *node, t *transfer.Transfer, needs resources.Quantities) string {
-	c := g.core
+// whyApart returns which volume of the group would not be on an agent after a transfer to it, or "".
+func (g *group) whyApart(n *node, t *transfer.Transfer) string {
 	names := t.Names()
 	for _, v := range g.volumes {
 		if !slices.Contains(names, v.Name) && !v.standIn() && !v.on(n) {
 			return fmt.Sprintf("%s must be beside it, and is on %s", v.title(), v.Host)
 		}
+	}
+	return ""
+}
+
+// whyTied is the part of whyNotOn that follows from the specs of the services, so that no wait can change it.
+func (g *group) whyTied(n *node, t *transfer.Transfer) string {
+	for _, s := range g.services() {
+		if unmet := s.current.constraints.Unmet(&n.Agent); unmet != "" {
+			return s.Name + " has the constraint " + unmet
+		}
+	}
+	return cmp.Or(g.whyApart(n, t), g.whyBound())
+}
+
+// whyNotOn returns why an agent can't take the group, or "". It does not know what other frameworks use.
+func (g *group) whyNotOn(n *node, t *transfer.Transfer, needs resources.Quantities) string {
+	c := g.core
+	if why := g.whyApart(n, t); why != "" {
+		return why
 	}
 	stays := c.cluster.find(t.From) == n
 	switch {

@@ -333,6 +333,9 @@ func (sl *slot) obstacle(w want, n *node) string {
 	if w.move && w.old.rebalance.After(s.core.now) && !w.old.drained && !w.old.receivers[n.ID] {
 		return "has enough replicas"
 	}
+	if t := awaitedRestore(sl); t != nil && !w.withData {
+		return "waits for " + t.Title()
+	}
 	for _, name := range sl.volumes(v) {
 		if w.withData {
 			break

@@ -145,7 +145,8 @@ func reviewVolume(c *Core, name string, inventory Inventory, final bool) (messag
 		v = newVolume(name, "")
 	}
 	for t := range v.tasks {
-		if !t.lost() && t.Orphaned.IsZero() { // The task shows which copy is in use.
+		// The task shows which copy is in use. If its agent is silent, a recovery may have replaced it after the backup.
+		if !t.lost() && t.Orphaned.IsZero() && !t.unknown() && t.node.registered() {
 			return ""
 		}
 	}

@@ -43,6 +43,7 @@ func UseVolume(c *Core, now time.Time, cmd api.Command, at Place) (api.Plan, err
 		}
 		c.cluster.transfers.book.Spare(cmd.Volume, transfer.Place(at))
 		tie(c, cmd.Volume, at)
+		c.keeper.Soon(cmd.Volume) // Its snapshots have other data.
 	})
 	return p.apply()
 }

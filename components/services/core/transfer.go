@@ -131,7 +131,7 @@ func (m mover) Check(t *transfer.Transfer) string {
 		}
 	}
 	for _, v := range g.volumes {
-		if slices.Contains(t.Names(), v.Name) && len(v.Copies) == 0 && !c.cluster.same(v.place(), t.From) && t.Kind != api.Restore {
+		if slices.Contains(t.Names(), v.Name) && len(v.Copies) == 0 && !c.cluster.same(v.place(), t.From) {
 			return fmt.Sprintf("%s is on %s now", v.title(), v.Host)
 		}
 	}
@@ -141,6 +141,11 @@ func (m mover) Check(t *transfer.Transfer) string {
 			task.drained = false
 		}
 		return n.Host + " is no longer drained"
+	}
+	if to := c.cluster.find(t.To); to != nil && !t.InPlace() && (t.Phase == api.Finishing || t.Phase == api.Installing) {
+		if why := g.whyTied(to, t); why != "" { // An update has arrived after the tasks had stopped.
+			return fmt.Sprintf("%s can't take it: %s", to.Host, why)
+		}
 	}
 	if why := pullImages(c, t, g); why != "" || !early {
 		return why
@@ -220,9 +225,14 @@ func (m mover) Commit(t *transfer.Transfer) {
 				writeOff(task)
 			}
 		}
+		owner := slotWithout(c, item.Name)
 		v := tie(c, item.Name, Place(t.To))
-		if item.Snapshot == "" {
-			v.Touched, v.Exists = false, false
+		if owner != nil {
+			owner.service.claimVolumes()
+			owner.service.unsettle()
+		}
+		if item.Snapshot == "" { // It counts as another volume, so that its snapshots push out none that have the data.
+			v.Touched, v.Exists, v.Created = false, false, c.now
 		}
 		for s := range v.users {
 			s.Rollout.grant(c.now, time.Minute)
@@ -261,6 +271,7 @@ func (m mover) Changed(t *transfer.Transfer) {
 	holdSnapshots(c, t)
 	if !t.Open() {
 		dropArrival(c, t)
+		noteGeneration(c, t)
 	}
 	message := ""
 	switch shown := t.Show(); {
@@ -284,7 +295,30 @@ func (m mover) Changed(t *transfer.Transfer) {
 	}
 }
 
+// noteGeneration records the highest generation that the agents may have seen for the volumes of a transfer.
+func noteGeneration(c *Core, t *transfer.Transfer) {
+	for _, name := range t.Names() {
+		if v := c.volumes[name]; v != nil && v.Generation < t.LastGeneration() {
+			v.Generation = t.LastGeneration()
+			c.saveVolume(v)
+		}
+	}
+}
+
+func (m mover) Generation(t *transfer.Transfer) (highest int64) {
+	for _, name := range t.Names() {
+		if v := m.core.volumes[name]; v != nil {
+			highest = max(highest, v.Generation)
+		}
+	}
+	return highest
+}
+
 func unsettleUsers(c *Core, volume string) {
+	if sl := slotWithout(c, volume); sl != nil {
+		sl.service.unsettle()
+		c.stale = true
+	}
 	if v := c.volumes[volume]; v != nil {
 		for _, s := range sortedServices(v.users) {
 			s.unsettle()

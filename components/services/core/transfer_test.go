@@ -147,6 +147,7 @@ func (w *world) applyStep(m *machine, s volumes.Step, report *volumes.Report) {
 			id := fmt.Sprint("s", len(d.snapshots)+1)
 			d.snapshots[id] = d.copies[m.host+"/"+r.Volume]
 			report.Snapshots = append(report.Snapshots, volumes.Snapshot{ID: id, Point: s.Take.Point, Time: w.now})
+			r.Store.Agent = "" // A store outlives the ID of its agent.
 			d.stored[r] = append(d.stored[r], report.Snapshots[len(report.Snapshots)-1])
 			if !m.volumes[r.Volume] {
 				report.Failure = volumes.Missing
@@ -155,7 +156,15 @@ func (w *world) applyStep(m *machine, s volumes.Step, report *volumes.Report) {
 			}
 		}
 	case s.List != nil:
-		report.Snapshots = d.stored[s.List.In]
+		r := s.List.In
+		r.Store.Agent = ""
+		report.Snapshots = d.stored[r]
+	case s.Prune != nil:
+		r := s.Prune.In
+		r.Store.Agent = ""
+		d.stored[r] = slices.DeleteFunc(slices.Clone(d.stored[r]), func(one volumes.Snapshot) bool {
+			return slices.Contains(s.Prune.Delete, one.ID)
+		})
 	case s.Install != nil && d.seen[m.host+"/"+s.Install.Volume] > s.Install.Generation:
 		report.Failure = volumes.Outdated
 	case s.Install != nil && d.seen[m.host+"/"+s.Install.Volume] == s.Install.Generation:
@@ -175,17 +184,36 @@ func (w *world) applyStep(m *machine, s volumes.Step, report *volumes.Report) {
 // playTransfer performs a line of a script about the data of volumes:
 //
 //	move VOLUME [HOST] | restore_volume VOLUME [HOST] [replace] [alone] [as=NAME] | return_volume VOLUME | recover HOST [empty] [unsure]
-//	cancel, pin, unpin, snapshot VOLUME | protect VOLUME [failover]
+//	cancel, pin, unpin, snapshot, unprotect VOLUME | protect VOLUME [failover]
+//	snapshots VOLUME        counts them
+//	snapshot_ages           shows how old the data of the active transfers is
 //	fail KIND FAILURE       the next step of a kind, such as "fetch", fails
 //	passes DURATION…        how long the next steps of the kind "take" need
 //	power_off HOST          like lose, and its tasks end
 //	volumes                 shows them, with their old copies
+//
+// A VOLUME such as "db.1" is the anonymous one of that replica.
 func (w *world) playTransfer(verb string, words []string, options map[string]string) {
 	has := func(word string) bool { return slices.Contains(words, word) }
 	anyone := func(string) error { return nil }
 	var err error
 	w.wake = w.now
+	if len(words) > 0 && strings.Contains(words[0], ".") {
+		words[0] = anonymousName(words[0])
+	}
 	switch verb {
+	case "unprotect":
+		_, err = Snapshots(w.core, w.now).Command(api.SnapshotCommand{Verb: api.Unprotect, Volumes: words})
+	case "snapshots":
+		all := Snapshots(w.core, w.now).Snapshots(words[0])
+		own := slices.DeleteFunc(slices.Clone(all), func(s api.Snapshot) bool { return s.Former })
+		w.print("%d snapshots, and %d of an earlier volume", len(own), len(all)-len(own))
+	case "snapshot_ages":
+		for _, t := range w.core.cluster.transfers.book.Active() {
+			for _, item := range t.Items {
+				w.print("%s gets a snapshot that is %s old", item.Name, w.now.Sub(item.Time).Round(time.Minute))
+			}
+		}
 	case "cancel":
 		_, err = CancelTransfer(w.core, w.now, words[0], "ann", anyone)
 	case "pin", "unpin":

@@ -154,8 +154,11 @@ func awayStore(c *Core, volume string, lost bool) (newest api.Snapshot, away boo
 	return newest, false
 }
 
-// checkStore warns if a transfer passes over the newest snapshot of a volume, and forbids that while its agent is only briefly silent.
+// checkStore warns if a transfer passes over the newest snapshot of a volume, and forbids that if a short wait may avoid it.
 func checkStore(c *Core, t *transfer.Transfer, volume string) {
+	if c.keeper.Scans(volume) {
+		forbid(t, "the masters still look for newer snapshots of %s; try again in a moment", volume)
+	}
 	s, away := awayStore(c, volume, t.Kind == api.Recover)
 	_, presence := c.cluster.locate(transfer.Place{Agent: s.Store.Agent, Host: s.Store.Host, Port: s.Store.Port})
 	if away && presence == transfer.Silent {
@@ -166,20 +169,29 @@ func checkStore(c *Core, t *transfer.Transfer, volume string) {
 }
 
 // onePoint replaces the newest snapshots of some volumes with ones of a single point in time, if the oldest of them has such.
+// A volume whose snapshots are turned off has left that point, and its last snapshot may have any age.
 func onePoint(c *Core, newest []api.Snapshot) (_ []api.Snapshot, together bool) {
-	if len(newest) == 0 {
-		return nil, true
+	isOff := func(s api.Snapshot) bool {
+		p, _ := c.keeper.Policy(s.Volume)
+		return p != nil && p.Off
 	}
-	point := c.keeper.AtPoint(slices.MinFunc(newest, func(a, b api.Snapshot) int { return a.Time.Compare(b.Time) }).Point)
-	var all []api.Snapshot
-	for _, s := range newest {
-		i := slices.IndexFunc(point, func(o api.Snapshot) bool { return o.Volume == s.Volume && whyUnusable(o) == "" })
-		if i < 0 {
+	members := slices.DeleteFunc(slices.Clone(newest), isOff)
+	if len(members) == 0 {
+		return newest, !slices.ContainsFunc(newest, func(s api.Snapshot) bool { return s.Point != newest[0].Point })
+	}
+	point := c.keeper.AtPoint(slices.MinFunc(members, func(a, b api.Snapshot) int { return a.Time.Compare(b.Time) }).Point)
+	all, together := slices.Clone(newest), true
+	for i, s := range newest {
+		switch j := slices.IndexFunc(point, func(o api.Snapshot) bool { return o.Volume == s.Volume && whyUnusable(o) == "" }); {
+		case j >= 0:
+			all[i] = point[j]
+		case isOff(s):
+			together = false
+		default:
 			return newest, false
 		}
-		all = append(all, point[i])
 	}
-	return all, true
+	return all, together
 }
 
 // whyUnusable returns why a snapshot can't be restored, or "".
@@ -325,6 +337,11 @@ func (r requester) planRestore(to *node) *transfer.Transfer {
 	}
 	if r.Snapshot == "" {
 		checkStore(c, t, r.Volume)
+		isFormer := func(o api.Snapshot) bool { return o.Former && whyUnusable(o) == "" }
+		if all := c.keeper.Snapshots(r.Volume); !s.Former && slices.ContainsFunc(all, isFormer) {
+			t.Warnings = append(t.Warnings, fmt.Sprintf("the snapshot is of the present volume; `--snapshot %.12s` gets the last one of an "+
+				"earlier volume with that name", all[slices.IndexFunc(all, isFormer)].ID))
+		}
 	}
 	for _, other := range c.keeper.AtPoint(s.Point) {
 		switch why := whyUnusable(other); {
@@ -342,6 +359,10 @@ func (r requester) planRestore(to *node) *transfer.Transfer {
 	}
 	added := 0
 	for _, name := range t.Names() {
+		if sl := slotWithout(c, name); sl != nil && slices.ContainsFunc(sl.Tasks, func(task *task) bool { return !task.lost() }) {
+			forbid(t, "replica %d of %s runs with an empty volume %s, and may write to it at any moment; run `mezzo stop %[2]s` first",
+				sl.Number, sl.service.title(), name)
+		}
 		switch v := c.volumes[name]; {
 		case v == nil:
 			added++

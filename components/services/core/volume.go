@@ -31,6 +31,8 @@ type volume struct {
 	// Pinned keeps it on its agent in a drain.
 	Pinned    bool          `json:"pinned,omitempty"`
 	OldCopies []api.OldCopy `json:"old_copies,omitempty"` // the oldest first; replaced, never changed in place
+	// Generation is the highest that a transfer has used for it. The next one is higher, also if the clock was wrong then.
+	Generation int64 `json:"generation,omitempty"`
 
 	users map[*service]bool // the services whose current version mounts it
 	tasks map[*task]bool    // the tasks that mount it

@@ -54,6 +54,8 @@ type repository struct {
 	Store volumes.Store `json:"store"`
 	// Listed is set while the book is known to have an entry for each of its snapshots.
 	Listed bool `json:"listed,omitempty"`
+	// Sought is set from a scan until the next List has ended, with any result.
+	Sought bool `json:"sought,omitempty"`
 	// Damages counts how often damage was found since a new snapshot was last verified. A new snapshot can share damaged data
 	// with an old one, and its read-back covers only what it has added.
 	Damages int     `json:"damages,omitempty"`
@@ -65,8 +67,9 @@ type repository struct {
 // entry is one snapshot.
 type entry struct {
 	volumes.Snapshot
-	Store    string            `json:"store"` // the key
-	Taken    time.Time         `json:"taken"` // when its step began, by the leader's clock; it orders the entries
+	Store    string            `json:"store"`          // the key
+	Taken    time.Time         `json:"taken"`          // when its step began, by the leader's clock; it orders the entries
+	Dated    time.Time         `json:"dated,omitzero"` // what Taken was before the clock was set back; retention goes by it
 	State    api.SnapshotState `json:"state"`
 	Verified time.Time         `json:"verified,omitzero"` // when a Verify last ended, with success or damage
 	Error    string            `json:"error,omitempty"`

@@ -1,6 +1,7 @@
 package protection
 
 import (
+	"cmp"
 	"time"
 
 	api "mezzo/api/services"
@@ -51,7 +52,7 @@ func (b *book) retain(p *spec.SnapshotPolicy) {
 	good := b.all(func(e *entry) bool { return scheduled(e) && e.State == api.Good })
 	times := make([]time.Time, len(good))
 	for i, e := range good {
-		times[i] = e.Taken
+		times[i] = cmp.Or(e.Dated, e.Taken)
 	}
 	// Snapshots on the volume's own machine must not push out the last one elsewhere, even while its store is silent.
 	v := b.keeper.look().volumes[b.name]

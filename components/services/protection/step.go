@@ -153,6 +153,7 @@ func (b *book) failTake(failure volumes.Failure, text string) {
 // endUpkeep takes the end of a step that is no Take.
 func (b *book) endUpkeep(r *repository, step volumes.Step, report volumes.Report) {
 	missing := report.Failure == volumes.Missing
+	r.Sought = r.Sought && step.List == nil
 	switch {
 	case step.Verify != nil && (missing || report.Failure == volumes.Damaged):
 		b.endVerify(r, step.Verify.Snapshot, report.Error)

@@ -175,7 +175,7 @@ func (s *survey) review(b *book) {
 	maps.DeleteFunc(b.Avoid, func(_ string, until time.Time) bool { return !until.After(s.now) })
 	for i, e := range b.entries { // The clock was set back. A new snapshot must still be the newest.
 		if latest := s.now.Add(-time.Duration(i)); e.Taken.After(latest) {
-			e.Taken = latest
+			e.Dated, e.Taken = cmp.Or(e.Dated, e.Taken), latest
 			b.saveEntry(e)
 		}
 	}

@@ -160,7 +160,7 @@ func (b *book) scan(host string) {
 		}
 	}
 	for _, r := range b.Repositories {
-		r.Listed, r.Trouble = false, trouble{}
+		r.Listed, r.Sought, r.Trouble = false, true, trouble{}
 	}
 	b.save()
 }

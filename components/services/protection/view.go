@@ -40,6 +40,15 @@ func (k *Keeper) Newest(volume string) (api.Snapshot, bool) {
 	return api.Snapshot{}, false
 }
 
+// Scans reports whether a scan is under way, so that Newest may soon have a newer result.
+func (k *Keeper) Scans(volume string) bool {
+	b := k.books[volume]
+	if b == nil || k.paused {
+		return false
+	}
+	return b.Scan || slices.ContainsFunc(b.Repositories, func(r *repository) bool { return r.Sought && !r.Listed && k.reachable(r.Store) })
+}
+
 // Find returns the snapshot of a volume whose ID begins with a text, in any state.
 //
 // Errors: errs.NotFound; errs.Invalid if several match.

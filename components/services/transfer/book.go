@@ -74,7 +74,7 @@ func (b *Book) loadTransfer(data []byte) error {
 	if len(t.Items) == 0 {
 		return errs.Invalid
 	}
-	b.generation = max(b.generation, t.State.Generation+1)
+	b.generation = max(b.generation, t.LastGeneration())
 	if t.Phase.Active() {
 		b.active = append(b.active, t)
 		b.index(t)
@@ -199,8 +199,8 @@ func (b *Book) expire() {
 
 // nextGeneration returns a generation above all earlier ones. It follows the clock, because the records may be from a backup.
 // The one after it is free too, for a failed transfer to take its copies back.
-func (b *Book) nextGeneration() int64 {
-	g := max(b.generation+1, b.now.UnixMilli())
+func (b *Book) nextGeneration(t *Transfer) int64 {
+	g := max(b.generation+1, b.world.Generation(t)+1, b.now.UnixMilli())
 	b.generation = g + 1
 	return g
 }

@@ -189,7 +189,7 @@ func (r run) beginRound() bool {
 		s.Steps = append(s.Steps, &step{ID: r.world.NewID(), Agent: at, Step: what})
 	}
 	if s.Round == install && s.Generation == 0 {
-		s.Generation = r.nextGeneration()
+		s.Generation = r.nextGeneration(t)
 	}
 	if s.Round == take {
 		r.addTakes()
@@ -317,8 +317,9 @@ func (r run) noteInstalls(steps []*step) {
 func (r run) retry(failed *step) {
 	t, s, report := r.t, &r.t.State, failed.report
 	why := failed.Agent.Host + ": " + cmp.Or(report.Error, string(report.Failure))
-	if what := failed.Step.Fetch; what != nil && t.Kind != api.Move && report.Failure == volumes.Damaged {
-		r.world.Damaged(what.From.Volume, what.Snapshot, report.Error)
+	unreadable := report.Failure == volumes.Damaged || report.Failure == volumes.Missing
+	if what := failed.Step.Fetch; what != nil && t.Kind != api.Move && unreadable {
+		r.world.Damaged(what.From.Volume, what.Snapshot, cmp.Or(report.Error, string(report.Failure)))
 		why += "; run the command again to get an older snapshot"
 	}
 	s.Tries++
@@ -408,7 +409,7 @@ func (r run) abort(why string) {
 			break
 		}
 		if t.State.Generation != 0 && !t.InPlace() { // The target may have installed a copy, or may still do so.
-			c := &chore{Agent: t.To, Step: volumes.Step{Retire: &volumes.Retire{Volume: item.Name, Generation: t.State.Generation + 1}}}
+			c := &chore{Agent: t.To, Step: volumes.Step{Retire: &volumes.Retire{Volume: item.Name, Generation: t.LastGeneration()}}}
 			if c.Unused = t.Kind != api.Return; !c.Unused {
 				c.Used = item.Snapshot
 			}

@@ -116,6 +116,14 @@ func (t *Transfer) Names() (names []string) {
 	return names
 }
 
+// LastGeneration returns the highest generation that t or its chores use, or 0.
+func (t *Transfer) LastGeneration() int64 {
+	if t.State.Generation == 0 {
+		return 0
+	}
+	return t.State.Generation + 1
+}
+
 // InPlace reports whether the volumes stay on their agent.
 func (t *Transfer) InPlace() bool { return t.From.Is(t.To) }
 
@@ -186,6 +194,8 @@ type World interface {
 	Waits(*Transfer) (why string)
 	// Stop stops the tasks of the volumes, and reports whether all have ended. It may add Items to a move.
 	Stop(*Transfer) (ended bool)
+	// Generation returns the highest LastGeneration of the earlier transfers of the volumes.
+	Generation(*Transfer) int64
 	// Commit ties the volumes to the target.
 	Commit(*Transfer)
 	// Resumed returns why the services are not ready yet, and whether they have failed.
