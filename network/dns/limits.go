@@ -20,8 +20,8 @@ const (
 	queryBurst       = 2000
 )
 
-// An account may use one part in timeShare of a CPU's time, after a burst. One goroutine answers all queries over UDP, and
-// a tenant decides what its own cost: it can give one name thousands of records.
+// An account may use one part in timeShare of a CPU's time, after a burst. A tenant decides what its queries cost:
+// it can give one name thousands of records.
 const (
 	timeShare = 4
 	timeBurst = 200 * time.Millisecond
@@ -94,14 +94,18 @@ func threadTime() time.Duration {
 	return time.Duration(t.Nano())
 }
 
-// allowQuery counts a query of a task, and reports whether it is within the task's rate and the time of its account.
+// hasTime reports whether the account of c has time left.
+func (l *limits) hasTime(c client) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return !l.repaid[wiring.Account(c.Tenant)].After(l.now().Add(timeBurst * timeShare))
+}
+
+// allowQuery counts a query of a task, and reports whether it is within the task's rate.
 func (l *limits) allowQuery(c client) bool {
 	addr := c.addr
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.repaid[wiring.Account(c.Tenant)].After(l.now().Add(timeBurst * timeShare)) {
-		return false
-	}
 	if l.rates == nil {
 		l.rates = make(map[netip.Addr]*rate.Limiter)
 	}

@@ -18,13 +18,15 @@ const (
 	maxUDPSize = 1232
 	// maxRecords bounds the answers in a response. That many addresses fit into a message over TCP.
 	maxRecords = 4000
+	// minRecordSize is the length of the shortest answer, in bytes. A message has no room for its size divided by that.
+	minRecordSize = 16
 	// headerSize is the length of a message's header, in bytes.
 	headerSize = 12
 )
 
 // respond parses a query and returns its response. The response is nil if the query must be forwarded.
-// Both are nil if the packet deserves no response.
-func (s *Server) respond(c client, known bool, packet []byte) (q, response *wire.Msg) {
+// Both are nil if the packet deserves no response. The caller must have the turn of the client's account.
+func (s *Server) respond(c client, known bool, packet []byte, size func(*wire.Msg) int) (q, response *wire.Msg) {
 	q = new(wire.Msg)
 	err := q.Unpack(packet)
 	if len(packet) < headerSize || q.Response {
@@ -45,12 +47,13 @@ func (s *Server) respond(c client, known bool, packet []byte) (q, response *wire
 		return q, reply(q, wire.RcodeRefused)
 	}
 	s.mu.Lock()
-	a := s.zone.Lookup(c.Client, strings.ToLower(strings.TrimSuffix(question.Name, ".")))
+	part := s.zone.For(c.Client)
 	s.mu.Unlock()
+	a := part.Lookup(c.Client, strings.ToLower(strings.TrimSuffix(question.Name, ".")))
 	if !a.Exists && (a.Authority == "" || isBelowMesos(q)) {
 		return q, nil
 	}
-	return q, answer(q, a, s.turn.Add(1))
+	return q, answer(q, a, s.turn.Add(1), min(size(q)/minRecordSize, maxRecords))
 }
 
 func isBelowMesos(q *wire.Msg) bool {
@@ -62,7 +65,7 @@ func isBelowMesos(q *wire.Msg) bool {
 func (s *Server) forward(ctx context.Context, q *wire.Msg) *wire.Msg {
 	m := s.forwarder.forward(ctx, q)
 	if m.Rcode != wire.RcodeSuccess && isBelowMesos(q) {
-		return answer(q, zone.Answer{Authority: zone.MesosDomain}, 0)
+		return answer(q, zone.Answer{Authority: zone.MesosDomain}, 0, 0)
 	}
 	return m
 }
@@ -75,24 +78,24 @@ func reply(q *wire.Msg, code int) *wire.Msg {
 }
 
 // answer returns the response for a name of the cluster. turn selects the first record, because most
-// clients use only that one.
-func answer(q *wire.Msg, a zone.Answer, turn uint32) *wire.Msg {
+// clients use only that one. It builds up to most records of each kind.
+func answer(q *wire.Msg, a zone.Answer, turn uint32, most int) *wire.Msg {
 	m := reply(q, wire.RcodeSuccess)
 	m.Authoritative = true
 	name, kind := q.Question[0].Name, q.Question[0].Qtype
 	wants := func(t uint16) bool { return kind == t || kind == wire.TypeANY }
 	first := turn
-	if own := slices.Index(a.Addresses, a.Own); own >= 0 {
+	if own, ok := slices.BinarySearchFunc(a.Addresses, a.Own, netip.Addr.Compare); ok {
 		first = uint32(own)
 	}
-	for _, addr := range rotate(a.Addresses, first) {
+	for _, addr := range rotate(a.Addresses, first, most) {
 		if rr := addressRecord(name, addr); wants(rr.Header().Rrtype) {
 			m.Answer = append(m.Answer, rr)
 		}
 	}
 	if wants(wire.TypeSRV) {
 		listed := make(map[string]bool)
-		for _, t := range rotate(a.Targets, turn) {
+		for _, t := range rotate(a.Targets, turn, most) {
 			m.Answer = append(m.Answer, &wire.SRV{Hdr: header(name, wire.TypeSRV), Weight: 1, Port: t.Port, Target: t.Host + "."})
 			if !listed[t.Host] && t.Address.IsValid() {
 				m.Extra = append(m.Extra, addressRecord(t.Host+".", t.Address))
@@ -126,9 +129,9 @@ func answer(q *wire.Msg, a zone.Answer, turn uint32) *wire.Msg {
 	return m
 }
 
-// rotate returns up to maxRecords elements of list, beginning at the position turn and wrapping around.
-func rotate[T any](list []T, turn uint32) []T {
-	out := make([]T, min(len(list), maxRecords))
+// rotate returns up to most elements of list, beginning at the position turn and wrapping around.
+func rotate[T any](list []T, turn uint32, most int) []T {
+	out := make([]T, min(len(list), most))
 	for i := range out {
 		out[i] = list[(uint64(turn)+uint64(i))%uint64(len(list))]
 	}

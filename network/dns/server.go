@@ -6,6 +6,7 @@
 package dns
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -19,8 +20,10 @@ import (
 
 	wire "github.com/miekg/dns"
 
+	"mezzo/internal/lanes"
 	"mezzo/network/dns/zone"
 	"mezzo/network/view"
+	"mezzo/network/wiring"
 )
 
 const (
@@ -44,18 +47,20 @@ type Deps struct {
 
 // Server serves DNS on two sockets. Its methods are safe for concurrent use.
 type Server struct {
-	deps      Deps
-	udp       net.PacketConn
-	tcp       net.Listener
-	forwarder *forwarder
-	limits    limits
-	turn      atomic.Uint32 // counts responses; it rotates the order of their records
+	deps      Deps           // as given to New
+	udp       net.PacketConn // another process may read it too
+	tcp       net.Listener   // likewise
+	forwarder *forwarder     // asks the host's resolvers
+	limits    limits         // what tasks and accounts use
+	turn      atomic.Uint32  // counts responses; it rotates the order of their records
+	backlog   backlog        // the queries over UDP that wait
+	lookups   *lanes.Lanes   // by client.lane; guards that account's parts of zone
 
-	mu   sync.Mutex // guards zone
-	zone zone.Zone
+	mu   sync.Mutex // guards zone, but no lookup holds it
+	zone zone.Zone  // the names
 
-	stop    context.CancelFunc
-	running sync.WaitGroup // all goroutines
+	stop    context.CancelFunc // aborts the queries
+	running sync.WaitGroup     // all goroutines
 }
 
 // New returns a Server without names, which will take over the two sockets. Call Apply first, and
@@ -63,7 +68,8 @@ type Server struct {
 func New(udp net.PacketConn, tcp net.Listener, d Deps) *Server {
 	f := &forwarder{path: cmp.Or(d.ResolvConf, "/etc/resolv.conf"), port: 53, log: d.Log}
 	f.warnings.Interval = time.Minute
-	return &Server{deps: d, udp: udp, tcp: tcp, forwarder: f, stop: func() {}}
+	enlarge(udp)
+	return &Server{deps: d, udp: udp, tcp: tcp, forwarder: f, lookups: lanes.New(1), stop: func() {}}
 }
 
 // Serve starts answering, and returns at once. Call it only once, and not at the same time as Close.
@@ -107,6 +113,9 @@ type client struct {
 	addr netip.Addr
 }
 
+// lane returns the name under which c's queries wait for each other: its account, or in an open cluster its tenant.
+func (c client) lane() string { return cmp.Or(wiring.Account(c.Tenant), c.Tenant) }
+
 // identify returns the task that has the source address of a packet or connection.
 func (s *Server) identify(from net.Addr) (c client, ok bool) {
 	source, ok := from.(interface{ AddrPort() netip.AddrPort })
@@ -118,8 +127,8 @@ func (s *Server) identify(from net.Addr) (c client, ok bool) {
 	return c, ok
 }
 
-// serveUDP answers the cluster's names itself, and starts a goroutine only to forward a query. A packet
-// beyond a client's limits is dropped before it is parsed; the client's resolver sends it again.
+// serveUDP only reads, because all tenants lose packets once the socket is full. Each account has a goroutine that answers
+// its queries. A packet beyond a client's limits is dropped before it is parsed; the client's resolver sends it again.
 func (s *Server) serveUDP(ctx context.Context) {
 	packet := make([]byte, wire.DefaultMsgSize)
 	for {
@@ -134,29 +143,48 @@ func (s *Server) serveUDP(ctx context.Context) {
 		if known && !s.limits.allowQuery(c) {
 			continue
 		}
-		q, response := s.handle(c, known, packet[:n], udpSize)
-		if q == nil {
-			continue
-		}
-		send := func(response []byte) {
-			_, _ = s.udp.WriteTo(response, from) // the task may have ended
-		}
-		if response != nil {
-			send(response)
-		} else if leave, ok := s.limits.enter(forwards, c); ok {
+		if lane := c.lane(); s.backlog.push(lane, datagram{c, known, from, bytes.Clone(packet[:n])}) {
 			s.running.Go(func() {
-				defer leave()
-				send(encode(q, s.forward(ctx, q), udpSize(q)))
+				for d, ok := s.backlog.pop(lane); ok; d, ok = s.backlog.pop(lane) {
+					s.serveDatagram(ctx, d)
+				}
 			})
 		}
 	}
 }
 
-// handle is like respond, but encodes the response within a size, and charges the client's account.
-func (s *Server) handle(c client, known bool, packet []byte, size func(q *wire.Msg) int) (q *wire.Msg, encoded []byte) {
+// serveDatagram answers a name of the cluster itself, and starts a goroutine only to forward a query.
+func (s *Server) serveDatagram(ctx context.Context, d datagram) {
+	q, response := s.handle(ctx, d.client, d.known, d.packet, udpSize)
+	if q == nil {
+		return
+	}
+	send := func(response []byte) {
+		_, _ = s.udp.WriteTo(response, d.from) // the task may have ended
+	}
+	if response != nil {
+		send(response)
+	} else if leave, ok := s.limits.enter(forwards, d.client); ok {
+		s.running.Go(func() {
+			defer leave()
+			send(encode(q, s.forward(ctx, q), udpSize(q)))
+		})
+	}
+}
+
+// handle is like respond, but waits for the turn of the client's account, charges it, and encodes the response.
+func (s *Server) handle(ctx context.Context, c client, known bool, packet []byte, size func(*wire.Msg) int) (q *wire.Msg, encoded []byte) {
+	leave, err := s.lookups.Enter(ctx, c.lane())
+	if err != nil {
+		return nil, nil
+	}
+	defer leave()
+	if !s.limits.hasTime(c) {
+		return nil, nil
+	}
 	s.limits.charge(c, func() {
 		var response *wire.Msg
-		if q, response = s.respond(c, known, packet); response != nil {
+		if q, response = s.respond(c, known, packet, size); response != nil {
 			encoded = encode(q, response, size(q))
 		}
 	})
@@ -202,7 +230,7 @@ func (s *Server) serveQuery(ctx context.Context, conn *wire.Conn) bool {
 	if err != nil || !known || !s.limits.allowQuery(c) {
 		return false
 	}
-	q, response := s.handle(c, known, packet, func(*wire.Msg) int { return wire.MaxMsgSize })
+	q, response := s.handle(ctx, c, known, packet, func(*wire.Msg) int { return wire.MaxMsgSize })
 	if q == nil {
 		return false
 	}

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -359,7 +360,7 @@ func FuzzRespond(f *testing.F) {
 	s := New(nil, nil, Deps{})
 	s.Apply(names())
 	f.Fuzz(func(t *testing.T, packet []byte) {
-		q, response := s.respond(client{Client: zone.Client{Tenant: "a", Networks: []string{"mezzo"}}}, true, packet)
+		q, response := s.respond(client{Client: zone.Client{Tenant: "a", Networks: []string{"mezzo"}}}, true, packet, udpSize)
 		if response == nil {
 			return
 		}
@@ -371,9 +372,8 @@ func FuzzRespond(f *testing.F) {
 	})
 }
 
-// TestCostlyNames checks that an account whose names have thousands of records gets no more queries once it has used up
-// its time, and that another account still does.
-func TestCostlyNames(t *testing.T) {
+// newCostlySite returns a site that does not serve yet. The name "all" of its account greedy has 8,000 records.
+func newCostlySite(t *testing.T) *site {
 	part := &routes.Part{Version: &routes.Version{Topic: &routes.Topic{Tenant: []byte("role greedy"), Network: "mezzo"}}}
 	for i := range uint32(8000) {
 		part.Services = append(part.Services, &routes.Service{
@@ -389,18 +389,64 @@ func TestCostlyNames(t *testing.T) {
 		tenant := map[string]string{task: "role greedy", stranger: "role modest"}[addr.String()]
 		return zone.Client{Tenant: tenant, Networks: []string{"mezzo"}}, true
 	}})}
-	s.limits.clock = func() time.Time { return time.Unix(1, 0) } // no account gets further time
 	s.Apply(v.Take())
+	return s
+}
+
+// TestCostOfOneAnswer checks that a repeated query costs little, however many records its name has.
+func TestCostOfOneAnswer(t *testing.T) {
+	s := newCostlySite(t)
+	c, packet := client{Client: zone.Client{Tenant: "role greedy", Networks: []string{"mezzo"}}}, must(query("all.", wire.TypeA).Pack())
+	var m *wire.Msg
+	var before, after runtime.MemStats
+	for range 2 {
+		runtime.ReadMemStats(&before)
+		_, m = s.respond(c, true, packet, udpSize)
+		runtime.ReadMemStats(&after)
+	}
+	if n := after.TotalAlloc - before.TotalAlloc; n > 200<<10 || len(m.Answer) == 0 {
+		t.Errorf("%d records have cost %d bytes", len(m.Answer), n)
+	}
+}
+
+// TestSlowAccount checks that an account gets answers while a lookup of another does not end, and that one keeps asking.
+func TestSlowAccount(t *testing.T) {
+	s := newCostlySite(t)
+	s.Serve()
+	defer s.Close()
+	defer must(s.lookups.Enter(t.Context(), "greedy"))()
+	conn := s.dial("udp", task)
+	for i := range 1500 {
+		must(0, conn.WriteMsg(query("all.", wire.TypeA)))
+		if i%50 != 49 {
+			continue
+		}
+		if m, _ := s.ask("udp", stranger, query("db.mezzo.internal.", wire.TypeA)); m.Rcode != wire.RcodeNameError {
+			t.Fatalf("another account got %s", summary(m))
+		}
+	}
+	s.backlog.mu.Lock()
+	defer s.backlog.mu.Unlock()
+	if n := len(s.backlog.byLane["greedy"].waiting); n == 0 || n > 1024 {
+		t.Errorf("%d queries wait", n)
+	}
+}
+
+// TestCostlyNames checks that an account whose names have thousands of records gets no more queries once it has used up
+// its time, and that another account still does.
+func TestCostlyNames(t *testing.T) {
+	s := newCostlySite(t)
+	s.limits.clock = func() time.Time { return time.Unix(1, 0) } // no account gets further time
 	s.Serve()
 	defer s.Close()
 
 	conn, answers := s.dial("tcp", task), 0
-	for ; answers < 500 && conn.WriteMsg(query("all.", wire.TypeA)) == nil; answers++ {
+	for ; answers < 1900 && conn.WriteMsg(query("all.", wire.TypeA)) == nil; answers++ {
 		if _, err := conn.ReadMsgHeader(nil); err != nil {
 			break
 		}
 	}
-	if answers == 0 || answers == 500 {
+	if answers == 0 || answers == 1900 {
 		t.Errorf("the greedy account got %d answers", answers)
 	}
 	if m, _ := s.ask("udp", stranger, query("db.mezzo.internal.", wire.TypeA)); m.Rcode != wire.RcodeNameError {

@@ -30,6 +30,7 @@ type index struct {
 	source *view.Network                 // the state that it shows
 	byName map[string]map[owner][]record // has no empty element
 	seen   map[owner]*view.Network       // each owner in byName, with the latest state that has it
+	memo   memo                          // for the clients whose first network this is
 }
 
 func newIndex() *index {
@@ -41,7 +42,7 @@ func (x *index) follow(n *view.Network) {
 	if x.source == n {
 		return
 	}
-	x.source = n
+	x.source, x.memo = n, nil
 	for e := range n.Endpoints() {
 		x.keep(owner{endpoint: e})
 	}

@@ -87,8 +87,44 @@ func (z *Zone) SetMasters(leader netip.AddrPort, all []netip.AddrPort) {
 	}
 }
 
-// Lookup returns what a name means to a client. The name is in lower case and has no final dot.
+// For returns the part of z that a client sees, for one Lookup. That may run at the same time as any use of z, and as lookups
+// in the parts of other tenants. So a costly name delays only its own tenant.
+func (z *Zone) For(c Client) *Zone {
+	part := &Zone{snapshot: z.snapshot, masters: z.masters, indexes: make(map[view.NetworkID]*index, len(c.Networks))}
+	for _, network := range c.Networks {
+		if x, _ := z.indexOf(c, network); x != nil {
+			part.indexes[view.NetworkID{Tenant: c.Tenant, Name: network}] = x
+		}
+	}
+	return part
+}
+
+// Lookup returns what a name means to a client. The name is in lower case and has no final dot. The caller must not change
+// the lists of the answer.
 func (z *Zone) Lookup(c Client, name string) Answer {
+	var home *index // of the client's first network
+	sources := make([]*view.Network, len(c.Networks))
+	for i, network := range c.Networks {
+		var x *index
+		x, sources[i] = z.indexOf(c, network)
+		home = cmp.Or(home, x)
+	}
+	if home == nil || z.masters[name] != nil {
+		a, _ := z.compute(c, name)
+		return a
+	}
+	if a, ok := home.memo.get(c, name, sources); ok && a.Authority == z.authority(name) {
+		return a
+	}
+	a, records := z.compute(c, name)
+	if records > costlyRecords {
+		home.memo.put(c, name, sources, a)
+	}
+	return a
+}
+
+// compute is Lookup without the memo. It also returns how many records it has found.
+func (z *Zone) compute(c Client, name string) (Answer, int) {
 	a := Answer{Authority: z.authority(name), Own: c.Address}
 	var found []record
 	switch {
@@ -117,7 +153,7 @@ func (z *Zone) Lookup(c Client, name string) Answer {
 	})
 	a.Addresses = slices.Compact(a.Addresses)
 	a.Targets = slices.Compact(a.Targets)
-	return a
+	return a, len(found)
 }
 
 // short returns the records of a short name, bare or in Domain. If no network has it, it may end with a network, as in
@@ -170,10 +206,20 @@ func networkLabel(network string) string {
 
 // find returns the records of a name in one network, in no order.
 func (z *Zone) find(c Client, network, name string) []record {
+	x, n := z.indexOf(c, network)
+	if x == nil {
+		return nil
+	}
+	x.follow(n)
+	return x.find(c, name)
+}
+
+// indexOf returns a network of a client, and its index, which may be behind. Both are nil if there is no such network.
+func (z *Zone) indexOf(c Client, network string) (*index, *view.Network) {
 	id := view.NetworkID{Tenant: c.Tenant, Name: network}
 	n := z.snapshot.Network(id)
 	if n == nil {
-		return nil
+		return nil, nil
 	}
 	if z.indexes == nil {
 		z.indexes = make(map[view.NetworkID]*index)
@@ -181,8 +227,7 @@ func (z *Zone) find(c Client, network, name string) []record {
 	if z.indexes[id] == nil {
 		z.indexes[id] = newIndex()
 	}
-	z.indexes[id].follow(n)
-	return z.indexes[id].find(c, name)
+	return z.indexes[id], n
 }
 
 // authority returns the Authority of an Answer.
