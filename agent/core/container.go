@@ -17,14 +17,15 @@ import (
 // container is the container of a task, an executor or a task group. Package nested tracks the containers
 // nested in it, and destroys them before this one.
 type container struct {
-	id    ids.ContainerID
-	agent ids.AgentID // the agent's ID at the launch, which is part of the sandbox's path
-	pid   uint32      // ID of the first process; 0 if it never ran or the number is not known
+	id    ids.ContainerID // never changes
+	agent ids.AgentID     // the agent's ID at the launch, which is part of the sandbox's path
+	pid   uint32          // ID of the first process; 0 if it never ran or the number is not known
 
 	grant *grant.Grant // what it may use, as the master sent it with the launch
 	user  string       // the user that it runs as; empty before the launch
 
-	leaseFrom time.Duration // see Launch; it is not saved
+	leaseFrom   time.Duration // see Launch; it is not saved
+	secretBytes int           // the size of the secrets that its task came with; it is not saved
 
 	frozenWhy string     // the message of its task's statuses while it is frozen; else empty
 	image     imageNotes // what its task's statuses report about its image

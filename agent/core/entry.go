@@ -78,6 +78,10 @@ func (c *Core) addTask(
 		framework: f, info: info, container: container{id: containerID(c.cfg.NewID()), agent: ids.AgentID(c.agentID()), grant: g},
 		executor: group, arrived: c.nextArrival(),
 	}
+	var tooMany error
+	if e.container.secretBytes, tooMany = checkSecrets(c.live, f, info, values); tooMany != nil {
+		values = nil
+	}
 	if info.GetExecutor() != nil && group == nil { // a custom executor runs it, so there is no container to plan
 		e.secrets = values
 		if e.limits, planErr = launch.Limits(info); planErr == nil {
@@ -99,7 +103,7 @@ func (c *Core) addTask(
 	f.tasks = append(f.tasks, e)
 	c.live = append(c.live, e)
 	c.containers[e.container.id] = e
-	return e, planErr
+	return e, cmp.Or(tooMany, planErr)
 }
 
 func (c *Core) taskConfig(f *framework, i *v1.TaskInfo, l isolator.Limits) task.Config {

@@ -117,7 +117,7 @@ func (c *Core) maybeRetire(tasks ...*taskEntry) {
 		}
 		retired[e] = true
 		delete(c.containers, e.container.id)
-		e.completedAt, e.secrets = c.now, nil
+		e.completedAt, e.secrets, e.plan = c.now, nil, nil // the plan of a task that never started has its secrets
 		c.markUnsaved(e)
 		c.addCompleted(e)
 	}

@@ -5,6 +5,7 @@ import (
 
 	"mezzo/agent/launch"
 	"mezzo/agent/task"
+	"mezzo/api/ledger"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/secrets"
@@ -26,6 +27,34 @@ func secretValues(list []*link.Secret) secrets.Values {
 		values[s.GetKey()] = s.GetValue()
 	}
 	return values
+}
+
+// secretLimit repeats the masters' limit on the descriptions of an account's tasks. A new leader does not know the size of
+// the secrets that an earlier one has sent.
+var secretLimit = ledger.Limit{
+	What: "secrets of tasks on this agent", Unit: ledger.Bytes, Each: 128 << 20, Total: 512 << 20, OpenToAnonymous: true,
+	Fix: "wait for tasks to end",
+}
+
+// checkSecrets returns the size of a new task's secrets, or an error if its account has no room for them. Each use counts.
+func checkSecrets(live []*taskEntry, f *framework, info *v1.TaskInfo, values secrets.Values) (bytes int, err error) {
+	if len(values) == 0 {
+		return 0, nil
+	}
+	for _, s := range secrets.All(info) {
+		bytes += len(values[secrets.Key(s)])
+	}
+	var held, all int64
+	for _, e := range live {
+		all += int64(e.container.secretBytes)
+		if e.container.secretBytes > 0 && e.framework.info.GetPrincipal() == f.info.GetPrincipal() {
+			held += int64(e.container.secretBytes)
+		}
+	}
+	if err := secretLimit.Check(f.info.GetPrincipal(), held, all, int64(bytes)); err != nil {
+		return 0, err
+	}
+	return bytes, nil
 }
 
 // dropForLostSecrets ends a task whose secrets were lost in a restart.

@@ -15,6 +15,7 @@ import (
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
+	"mezzo/api/secrets"
 )
 
 func newAttachedCore() *Core {
@@ -116,5 +117,46 @@ func TestCompletedTasksAreShared(t *testing.T) {
 		if f := c.View().Completed[0]; f.Info.GetPrincipal() != "modest" || len(f.Completed) != 20 || c.Check() != nil {
 			t.Errorf("the oldest framework is %s, with %d tasks; want modest0, with 20 (%v)", f.Info.GetId(), len(f.Completed), c.Check())
 		}
+	}
+}
+
+// TestSecretsAreShared checks that the agent bounds an account's secrets even if no master does, and that it keeps none of
+// a task that has ended without a launch.
+func TestSecretsAreShared(t *testing.T) {
+	defer func(n int64) { secretLimit.Each = n }(secretLimit.Each)
+	secretLimit.Each = 3000
+	c := newAttachedCore()
+	secret := &v1.Secret{Type: v1.Secret_REFERENCE.Enum(), Reference: &v1.Secret_Reference{Name: new("s")}}
+	run := func(f *v1.FrameworkInfo, id, agentID string) []Effect {
+		info := &v1.TaskInfo{TaskId: ids.TaskID(id).Proto(), AgentId: ids.AgentID(agentID).Proto(), Command: &v1.CommandInfo{
+			Value: new("x"), Environment: &v1.Environment{Variables: []*v1.Environment_Variable{
+				{Name: new("A"), Type: v1.Environment_Variable_SECRET.Enum(), Secret: secret},
+			}},
+		}}
+		return c.Step(epoch, Message{Message: &link.FromMaster{Message: &link.FromMaster_RunTask{RunTask: &link.RunTask{
+			Framework: f, Task: info, Grant: grant.Everything(),
+			Secrets: []*link.Secret{{Key: secrets.Key(secret), Value: []byte(strings.Repeat("x", 1000))}},
+		}}}})
+	}
+	for _, principal := range []string{"greedy", "second"} {
+		got := 0
+		for n := range 5 {
+			if slices.ContainsFunc(run(frameworkOf(principal, n), "t", "a1"), func(e Effect) bool { _, ok := e.(Launch); return ok }) {
+				got++
+			}
+		}
+		if got != 3 {
+			t.Errorf("%s has launched %d tasks, want 3", principal, got)
+		}
+	}
+
+	f := frameworkOf("third", 0)
+	run(f, "refused", "another")
+	e := c.live[len(c.live)-1]
+	c.Step(epoch, Message{Message: &link.FromMaster{Message: &link.FromMaster_Acknowledge{Acknowledge: &link.Acknowledge{
+		FrameworkId: f.GetId(), TaskId: e.info.GetTaskId(), Uuid: e.proto().GetStatusUpdateUuid(),
+	}}}})
+	if e.completedAt.IsZero() || e.plan != nil {
+		t.Errorf("the task was completed at %v; has a plan: %v", e.completedAt, e.plan != nil)
 	}
 }
