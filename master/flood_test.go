@@ -13,8 +13,12 @@ import (
 	"testing"
 	"time"
 
+	"mezzo/access"
+	"mezzo/api/intake/intaketest"
+	"mezzo/api/ledger"
 	"mezzo/internal/liveness"
 	"mezzo/master"
+	"mezzo/master/httpapi"
 )
 
 // TestLocalSocketHasNoHTTP2 checks that the limits of the port can't be bypassed on the local socket.
@@ -96,5 +100,49 @@ func TestLargeHeaders(t *testing.T) {
 		if err := <-ended; errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("%s: the master has kept all requests", row.name)
 		}
+	}
+}
+
+// TestStalledRequests checks on every path that an account's limits bound the memory of its stalled requests.
+func TestStalledRequests(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "credentials")
+	if err := os.WriteFile(path, []byte(`{"credentials": [{"principal": "a", "secret": "a", "access": "admin"}]}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	login := withLogins(t, "")
+	m := startMaster(t, func(c *master.Config) {
+		login(c)
+		c.Guard.Credentials = path
+		c.AccountLimits = ledger.Settings{"requests": 1000, "call_memory": 4 << 20, "unsent": 4 << 20}
+	}, func(d *master.Deps) {
+		large := func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodGet {
+				_, _ = w.Write(make([]byte, 1<<20))
+			}
+		}
+		d.Routes = append(d.Routes, httpapi.Route{Path: "/large", Access: access.Path{Area: access.Read}, Handler: http.HandlerFunc(large)})
+	})
+	intaketest.CheckRoutes(t, m, "Basic YTph")
+}
+
+// TestUnfinishedHeaders checks that the lines of a header count before it is complete.
+func TestUnfinishedHeaders(t *testing.T) {
+	const conns = 200 // their bytes alone are far within the limit
+	m, ended := startMaster(t, nil), make(chan error, conns)
+	for range conns {
+		c, err := net.Dial("tcp", m.Addr())
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = c.Close() })
+		_ = c.SetDeadline(time.Now().Add(9 * time.Second)) // before the master's own timeout
+		_, _ = io.WriteString(c, "GET /health HTTP/1.1\r\n"+strings.Repeat("a:\r\n", 8000))
+		go func() {
+			_, err := c.Read(make([]byte, 1))
+			ended <- err
+		}()
+	}
+	if err := <-ended; errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Error("the master has kept all connections")
 	}
 }

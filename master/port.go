@@ -179,7 +179,9 @@ type peekedConn struct {
 // Read implements net.Conn.
 func (c *peekedConn) Read(b []byte) (int, error) {
 	if len(c.head) == 0 {
-		return c.Conn.Read(b)
+		n, err := c.Conn.Read(b)
+		deadline.CountLines(c.Conn, b[:n])
+		return n, err
 	}
 	n := copy(b, c.head)
 	c.head = c.head[n:]

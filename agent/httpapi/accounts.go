@@ -16,6 +16,8 @@ import (
 	"mezzo/api/intake"
 	"mezzo/api/ledger"
 	"mezzo/internal/deadline"
+	"mezzo/internal/httpserve"
+	"mezzo/internal/lanes"
 	"mezzo/internal/recent"
 )
 
@@ -28,9 +30,15 @@ var (
 		What: "memory for large calls on this agent", Unit: ledger.Bytes, Each: callMemoryBytes / 2, Total: callMemoryBytes,
 		Fix: "wait for their answers",
 	}
+	unsentLimit = ledger.Limit{
+		What: "unread answers and output on this agent", Unit: ledger.Bytes, Each: 32 << 20, Total: 256 << 20, Fix: "close the slow clients",
+	}
 	// The agent shares root's inotify instances with containerd and systemd. There are only 128 by default.
 	watcherLimit = ledger.Limit{Each: 16, Total: 32}
 )
+
+// maxReads is how many answers about the agent's state one account may compute at a time.
+const maxReads = 4
 
 // unknownContainers is the account of tokens whose container has ended, or is not known yet. No principal has that name.
 const unknownContainers = "(unknown containers)"
@@ -40,7 +48,8 @@ const masters = "(masters)"
 
 // accounts holds what the callers of one Server use. It is safe for concurrent use.
 type accounts struct {
-	requests, logs, callMemory, watchers *ledger.Shared
+	requests, logs, callMemory, unsent, watchers *ledger.Shared
+	reads                                        *lanes.Lanes // by account
 
 	mu         sync.Mutex
 	principals *recent.Map[ids.ContainerID, string] // caches the principals of containers, which never change
@@ -54,7 +63,7 @@ func newAccounts(isOpen bool) *accounts {
 	}
 	return &accounts{
 		requests: share(requestLimit), logs: share(logLimit), callMemory: share(callMemoryLimit), watchers: share(watcherLimit),
-		principals: recent.NewMap[ids.ContainerID, string](4096),
+		unsent: share(unsentLimit), reads: lanes.New(maxReads), principals: recent.NewMap[ids.ContainerID, string](4096),
 	}
 }
 
@@ -76,7 +85,8 @@ func accountIn(ctx context.Context) string {
 	return account
 }
 
-// charged returns a handler that counts each request until next returns, and refuses it if its account has too many.
+// charged returns a handler that counts each request until next returns, with its body and the unread part of its
+// answer. It refuses the request if its account has too many.
 func (s *Server) charged(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		account := s.findAccount(r)
@@ -86,8 +96,26 @@ func (s *Server) charged(next http.HandlerFunc) http.HandlerFunc {
 			return
 		}
 		defer s.accounts.requests.Add(account, -weight)
-		next(w, r.WithContext(WithAccount(r.Context(), account)))
+		r, done := intake.CountBody(r, s.accounts.requests, account, intake.StreamBytes)
+		defer done()
+		answer := &intake.Answer{ResponseWriter: w, Pool: s.accounts.unsent, Account: account, Fail: httpserve.Fail}
+		next(answer, r.WithContext(WithAccount(r.Context(), account)))
+		answer.End()
 	}
+}
+
+// inTurn runs f, which computes an answer whose size grows with the agent's state. An account computes few of them at a time.
+// The turn ends once f begins to write, because the answer is charged from then on.
+func (a *accounts) inTurn(w http.ResponseWriter, r *http.Request, f func() error) error {
+	leave, err := a.reads.Enter(r.Context(), accountIn(r.Context()))
+	if err != nil {
+		return err
+	}
+	defer leave()
+	if answer, ok := w.(*intake.Answer); ok {
+		answer.Computed = leave
+	}
+	return f()
 }
 
 // findAccount returns the account of r's caller. A container uses the account of its framework's principal.

@@ -5,6 +5,8 @@ import (
 	"bytes"
 	"compress/gzip"
 	"context"
+	"crypto/rand"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -19,10 +21,15 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"google.golang.org/protobuf/proto"
+
 	"mezzo/access"
 	"mezzo/access/guard"
 	"mezzo/api/backup"
 	"mezzo/api/ids"
+	"mezzo/api/intake/intaketest"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mesos/v1/agent"
 	"mezzo/internal/testenv"
 )
 
@@ -209,6 +216,70 @@ func TestInputCountsAsCallMemory(t *testing.T) {
 		synctest.Wait()
 		if n := s.accounts.callMemory.All(); n != 0 {
 			t.Errorf("%d bytes are still charged", n)
+		}
+	})
+}
+
+// TestStalledRequests checks on every path that an account's limits bound the memory of its stalled requests.
+func TestStalledRequests(t *testing.T) {
+	defer func(memory, unsent int64) { callMemoryLimit.Each, unsentLimit.Each = memory, unsent }(callMemoryLimit.Each, unsentLimit.Each)
+	callMemoryLimit.Each, unsentLimit.Each = 4<<20, 2<<20
+	s, _ := newClosedServer(t)
+	s.Log = slog.New(slog.DiscardHandler)
+	noise := make([]byte, 300<<10)
+	_, _ = rand.Read(noise)
+	s.Flags = map[string]string{"large": hex.EncodeToString(noise)}
+	intaketest.CheckRoutes(t, s, "Bearer p")
+	if n := s.accounts.unsent.All() + s.accounts.requests.All(); n != 0 {
+		t.Errorf("%d are still charged", n)
+	}
+}
+
+// TestDecodedCallsCount checks that a short call with many elements counts as many requests, and is no record of input.
+func TestDecodedCallsCount(t *testing.T) {
+	defer func(n int64) { requestLimit.Each = n }(requestLimit.Each)
+	requestLimit.Each = 20
+	s, _ := newClosedServer(t)
+	call := &agent.Call{Type: agent.Call_GET_VERSION.Enum(), LaunchContainer: &agent.Call_LaunchContainer{
+		ContainerId: ids.ContainerID("c").Proto(), Command: &v1.CommandInfo{Arguments: make([]string, 15_000)},
+	}}
+	body, err := proto.Marshal(call)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, w := httptest.NewRequest(http.MethodPost, "/api/v1", bytes.NewReader(body)), httptest.NewRecorder()
+	r.Header = http.Header{"Authorization": {"Bearer p"}, "Content-Type": {"application/x-protobuf"}}
+	if s.ServeHTTP(w, r); w.Code != http.StatusTooManyRequests {
+		t.Errorf("the call got %d", w.Code)
+	}
+	r, w = httptest.NewRequest(http.MethodPost, "/api/v1", strings.NewReader(fmt.Sprintf("%d\n%s", len(body), body))), httptest.NewRecorder()
+	r.Header = http.Header{"Authorization": {"Bearer p"}, "Content-Type": {recordioType}, messageContentType: {"application/x-protobuf"}}
+	if s.ServeHTTP(w, r); !strings.Contains(w.Body.String(), "too many elements") {
+		t.Errorf("the record got %d: %s", w.Code, w.Body)
+	}
+}
+
+// TestReadsTakeTurns checks that an account computes few answers at a time, and that another account does not wait for them.
+func TestReadsTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, _ := newClosedServer(t)
+		ctx, leave := context.WithCancel(t.Context())
+		defer leave()
+		var begun atomic.Int32
+		s.Snapshot = func(ctx context.Context) (*Snapshot, error) {
+			begun.Add(1)
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}
+		for range 10 {
+			go serveAs(ctx, s, "p", "/state", nil)
+			go serveAs(ctx, s, "p", "/metrics", nil)
+			go serveAs(ctx, s, "p", "/api/v1", strings.NewReader(`{"type": "GET_STATE"}`))
+		}
+		go serveAs(ctx, s, "q", "/state", nil)
+		synctest.Wait()
+		if n := begun.Load(); n != maxReads+1 {
+			t.Errorf("%d reads have begun", n)
 		}
 	})
 }

@@ -75,14 +75,17 @@ func (s *Server) executorAPI(w http.ResponseWriter, r *http.Request) {
 	if tooBig := (*http.MaxBytesError)(nil); errors.As(err, &tooBig) {
 		httpserve.Refuse(w, http.StatusRequestEntityTooLarge, "%s: more than the %d bytes allowed", bounds.Call.Name, tooBig.Limit)
 		return
-	} else if err != nil {
+	} else if errors.Is(err, errs.Exhausted) {
 		s.fail(w, r, err)
+		return
+	} else if err != nil { // the caller's fault, so it must not fill the log
+		httpserve.Refuse(w, http.StatusBadRequest, "read call: %v", err)
 		return
 	}
 	defer body.Done()
 	call := &executor.Call{}
 	if err = body.Decode(r.Context(), in, call); err == nil {
-		err = checkExecutorCall(call)
+		err = cmp.Or(body.Count(r.Body, call), checkExecutorCall(call))
 	}
 	if errors.As(err, new(*ledger.Error)) {
 		s.fail(w, r, err)

@@ -68,6 +68,10 @@ func (s *Server) operator(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), status)
 		return
 	}
+	if err := body.Count(r.Body, call); err != nil {
+		s.fail(w, r, err)
+		return
+	}
 	if !s.authorizeCall(w, r, call) {
 		return
 	}
@@ -195,15 +199,17 @@ func (s *Server) answer(w http.ResponseWriter, r *http.Request, call *agent.Call
 		}
 		defer leave()
 	}
-	snap, err := s.visible(r.Context())
-	if err != nil {
-		return err
-	}
-	response, err := handler(s, snap, call)
-	if err != nil {
-		return err
-	}
-	return writeResponse(w, out, response)
+	return s.accounts.inTurn(w, r, func() error {
+		snap, err := s.visible(r.Context())
+		if err != nil {
+			return err
+		}
+		response, err := handler(s, snap, call)
+		if err != nil {
+			return err
+		}
+		return writeResponse(w, out, response)
+	})
 }
 
 // readHandler answers a read-only call from a snapshot that is already filtered for the caller.

@@ -143,13 +143,18 @@ var views = map[string]view{
 // Mesos: some clients POST to them.
 func (s *Server) routes() map[string]http.HandlerFunc {
 	tasks := taskAPI{s}
+	read := func(f func(http.ResponseWriter, *http.Request) error) http.HandlerFunc {
+		return s.handler(func(w http.ResponseWriter, r *http.Request) error {
+			return s.accounts.inTurn(w, r, func() error { return f(w, r) })
+		})
+	}
 	table := map[string]http.HandlerFunc{
-		"":                 s.handler(s.page), // for browsers only
+		"":                 read(s.page), // for browsers only
 		"/api/v1":          s.operator,
 		"/api/v1/executor": s.executorAPI,
 		"/files/download":  s.handler(s.download),
 		web.LogPath:        s.handler(tasks.taskLog),
-		web.FilesPath:      s.handler(tasks.taskFiles),
+		web.FilesPath:      read(tasks.taskFiles),
 		web.FilePath:       s.handler(tasks.taskFile),
 		web.TerminalPath:   tasks.taskTerminal,
 		"/debug":           s.debug,
@@ -158,13 +163,13 @@ func (s *Server) routes() map[string]http.HandlerFunc {
 		"/health":          s.health,
 		"/help":            s.help,
 		"/logging/toggle":  s.Guard.LogLevel(s.LogLevel),
-		"/metrics":         s.handler(s.prometheus),
+		"/metrics":         read(s.prometheus),
 	}
 	if s.Blobs != nil {
 		table[repository.BlobsAt] = s.Blobs.ServeHTTP
 	}
 	for path, v := range views {
-		table[path] = s.handler(func(w http.ResponseWriter, r *http.Request) error { return s.render(w, r, v) })
+		table[path] = read(func(w http.ResponseWriter, r *http.Request) error { return s.render(w, r, v) })
 	}
 	return table
 }

@@ -175,5 +175,9 @@ func (s *inputStream) next() (*agent.Call, error) {
 	if err != nil {
 		return nil, err
 	}
-	return decodeCall(s.codec, rec)
+	call, err := decodeCall(s.codec, rec)
+	if err == nil && ledger.Footprint(call, len(rec)) > int64(len(rec))+smallRecordBytes { // inputBody charges only its bytes
+		return nil, fmt.Errorf("a record of input has too many elements; send only attach_container_input: %w", errs.Invalid)
+	}
+	return call, err
 }

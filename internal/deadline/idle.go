@@ -1,6 +1,7 @@
 package deadline
 
 import (
+	"bytes"
 	"container/list"
 	"net"
 	"net/http"
@@ -33,7 +34,7 @@ type place struct {
 	received int // bytes since the connection began to wait; 0 unless it is from Watch
 }
 
-// bytesPerConn is how many received bytes count as one more connection. A parsed header can take 15 times its size.
+// bytesPerConn is how many received bytes count as one more connection.
 const bytesPerConn = 4 << 10
 
 func (p *place) weight() int { return 1 + p.received/bytesPerConn }
@@ -64,9 +65,21 @@ func (i *Idle) waitWith(c *watchedConn, header int) {
 	closeAll(i.charge(c, header))
 }
 
+// perLine estimates the memory of a header's line besides its text.
+const perLine = 100
+
+// CountLines charges the lines in some decrypted bytes that c has received, if c waits in an Idle. A header of short lines
+// takes 20 times its size in memory, long before it is complete.
+func CountLines(c net.Conn, received []byte) {
+	if watched := watchedAt(c.LocalAddr()); watched != nil {
+		if i := watched.idle.Load(); i != nil {
+			closeAll(i.charge(watched, bytes.Count(received, []byte("\n"))*perLine))
+		}
+	}
+}
+
 // headerBytes estimates the memory of a request's URL and header.
 func headerBytes(r *http.Request) int {
-	const perLine = 100
 	n := len(r.RequestURI) + len(r.Host) + len(r.Trailer)*perLine
 	for name, values := range r.Header {
 		for _, value := range values {

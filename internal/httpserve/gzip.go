@@ -1,6 +1,7 @@
 package httpserve
 
 import (
+	"bytes"
 	"compress/gzip"
 	"net/http"
 	"strings"
@@ -18,9 +19,12 @@ func Respond(w http.ResponseWriter, r *http.Request, contentType string, body []
 		_, _ = w.Write(body) // fails only if the client is gone
 		return
 	}
-	z, _ := gzip.NewWriterLevel(w, gzip.BestSpeed) // fails only for an unknown level
+	// The compressor takes a megabyte, so it must not wait for a slow client.
+	var zipped bytes.Buffer
+	z, _ := gzip.NewWriterLevel(&zipped, gzip.BestSpeed) // fails only for an unknown level
 	_, _ = z.Write(body)
 	_ = z.Close()
+	_, _ = w.Write(zipped.Bytes())
 }
 
 // NegotiateGzip reports whether the caller must compress a response of size bytes. If so, it sets

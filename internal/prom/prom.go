@@ -60,7 +60,20 @@ func serve(w http.ResponseWriter, r *http.Request, all ...prometheus.Collector) 
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(all...) // can't fail: the names differ, and collector describes none
 	// Tenants can cause equal series. The first of them is served.
-	promhttp.HandlerFor(registry, promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError}).ServeHTTP(w, r)
+	whole := &bufferedWriter{ResponseWriter: w}
+	promhttp.HandlerFor(registry, promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError}).ServeHTTP(whole, r)
+	_, _ = w.Write(whole.body) // fails only if the client is gone
+}
+
+// bufferedWriter collects a body, so that a slow client keeps neither the series nor the compressor in memory.
+type bufferedWriter struct {
+	http.ResponseWriter
+	body []byte
+}
+
+func (b *bufferedWriter) Write(p []byte) (int, error) {
+	b.body = append(b.body, p...)
+	return len(p), nil
 }
 
 // collector is a prometheus.Collector for a list of series. Its Describe method is empty (an

@@ -11,10 +11,12 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
+	"mezzo/api/intake"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mesos/v1/scheduler"
 	"mezzo/api/teams"
+	"mezzo/api/web"
 	"mezzo/internal/httpserve"
 	"mezzo/master/core"
 )
@@ -28,7 +30,11 @@ func (s *Server) withGuard(handlers map[string]http.HandlerFunc) map[string]http
 	out := make(map[string]http.HandlerFunc, len(handlers))
 	for path, next := range handlers {
 		rule, known := access.MasterPaths[path]
-		charged := s.limiter.charge(rule.Area, next)
+		bodyBytes := int64(maxLegacyBodyBytes)
+		if path == "/api/v1" || path == "/api/v1/scheduler" || path == web.RelayPath {
+			bodyBytes = intake.StreamBytes
+		}
+		charged := s.limiter.charge(rule.Area, bodyBytes, next)
 		out[path] = func(w http.ResponseWriter, r *http.Request) {
 			if !known {
 				httpserve.Refuse(w, http.StatusForbidden, "access to %s is denied: the path has no entry in access.MasterPaths", path)

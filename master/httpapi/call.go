@@ -89,7 +89,10 @@ func (h *callReader) decode(
 		c.Done()
 		return nil
 	}
-	if err := h.decodeInTurn(r.Context(), c, in, call); err != nil {
+	if err = h.decodeInTurn(r.Context(), c, in, call); err == nil {
+		err = c.Count(r.Body, call)
+	}
+	if err != nil {
 		c.Done()
 		fail(w, err)
 		return nil

@@ -6,6 +6,7 @@ import (
 
 	"mezzo/access"
 	"mezzo/access/guard"
+	"mezzo/api/intake"
 	"mezzo/api/web"
 )
 
@@ -35,5 +36,5 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, leader string) 
 		r = r.Clone(r.Context())
 		r.Header.Set("Authorization", "Bearer "+text)
 	}
-	s.limiter.charge(access.Public, func(w http.ResponseWriter, r *http.Request) { s.toLeader.Serve(w, r, leader) })(w, r)
+	s.limiter.charge(access.Public, intake.StreamBytes, func(w http.ResponseWriter, r *http.Request) { s.toLeader.Serve(w, r, leader) })(w, r)
 }

@@ -14,6 +14,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/access/limits"
 	"mezzo/api/errs"
+	"mezzo/api/intake"
 	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/internal/clientnet"
@@ -48,10 +49,11 @@ func newLimiter(g *guard.Guard, l *ledger.Ledger, rates *v1.RateLimits) *limiter
 	}
 }
 
-// charge returns a handler that counts each request of next while it is in progress. The guard must run before it.
+// charge returns a handler that counts each request of next while it is in progress, with up to bodyBytes of its body.
+// The guard must run before it.
 //
 // Strangers on public paths are counted by their address. With one account, each of them could stop all logins and joins.
-func (l *limiter) charge(area access.Area, next http.HandlerFunc) http.HandlerFunc {
+func (l *limiter) charge(area access.Area, bodyBytes int64, next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		pool, account := l.requests, guard.Account(r.Context())
 		if area == access.Public && guard.Caller(r.Context()).Owner() == "" {
@@ -64,6 +66,9 @@ func (l *limiter) charge(area access.Area, next http.HandlerFunc) http.HandlerFu
 				return
 			}
 			defer pool.Add(account, -weight)
+			var done func()
+			r, done = intake.CountBody(r, pool, account, bodyBytes)
+			defer done()
 		}
 		defer deadline.Busy(r)()
 		next(w, r)
@@ -120,7 +125,6 @@ func (a *answerWriter) Write(b []byte) (int, error) {
 		switch size := max(announced, int64(len(b))); {
 		case a.unsent == nil:
 			leave()
-		case announced == 0 && a.Header().Get("Content-Encoding") != "": // the handler is still compressing
 		case a.unsent.Take(a.account, size) == nil:
 			a.charged = size
 			leave()

@@ -49,7 +49,7 @@ func TestStrangers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		finish := make(chan struct{})
 		defer close(finish)
-		join := newLimiter(nil, ledger.New(nil), nil).charge(access.Public, func(_ http.ResponseWriter, r *http.Request) {
+		join := newLimiter(nil, ledger.New(nil), nil).charge(access.Public, 0, func(_ http.ResponseWriter, r *http.Request) {
 			if r.Method == http.MethodPost {
 				<-finish
 			}

@@ -6,6 +6,8 @@ import (
 	"path"
 
 	"mezzo/access"
+	"mezzo/access/guard"
+	"mezzo/api/intake"
 	"mezzo/internal/httpserve"
 )
 
@@ -23,7 +25,7 @@ type Route struct {
 	Public bool
 	// OnFollowers makes every master serve Path and the paths below it, also while none leads.
 	OnFollowers bool
-	// Handler serves the requests. It learns who calls from guard.Caller.
+	// Handler serves the requests. It learns who calls from guard.Caller. It must bound the large bodies that it keeps.
 	Handler http.Handler
 }
 
@@ -44,12 +46,18 @@ func (s *Server) mount(route Route) error {
 		return errors.New("declare who may call it: set Access.Area to Read, Write or Schedulers, or set Public")
 	}
 	s.onFollowers[route.Path] = route.OnFollowers
-	admitted := s.limiter.charge(area, func(w http.ResponseWriter, r *http.Request) {
+	admitted := s.limiter.charge(area, intake.StreamBytes, func(w http.ResponseWriter, r *http.Request) {
 		mayChange := r.Method != http.MethodGet && r.Method != http.MethodHead
 		if area == access.Read && mayChange && !s.deps.Guard.LoggedIn(w, r, access.Write) {
 			return
 		}
-		route.Handler.ServeHTTP(w, r)
+		if mayChange || route.Public { // the answer to a change must not be refused
+			route.Handler.ServeHTTP(w, r)
+			return
+		}
+		answer := &intake.Answer{ResponseWriter: w, Pool: s.limiter.unsent, Account: guard.Account(r.Context()), Fail: httpserve.Fail}
+		route.Handler.ServeHTTP(answer, r)
+		answer.End()
 	})
 	s.handlers[route.Path] = func(w http.ResponseWriter, r *http.Request) { s.deps.Guard.Serve(w, r, route.Access, admitted) }
 	return nil
