@@ -5,13 +5,14 @@ import (
 	"errors"
 
 	"github.com/kopia/kopia/repo/blob"
+	"github.com/kopia/kopia/repo/content"
 	"github.com/kopia/kopia/repo/content/indexblob"
 )
 
 // repairIndex replaces the damaged blobs of the index, each of which would close the whole repository. Each pack ends
 // with the entries for its own chunks, so it adds all of those to the index. The next Prune drops the needless ones.
 //
-// It reports whether it has found such a blob.
+// It does the same if the index is lost, and reports whether it has found anything to repair.
 func repairIndex(ctx context.Context, r Repository) (bool, error) {
 	s, err := openWith(ctx, r, &guard{Storage: r.Storage, hideIndex: true, readBack: true})
 	if err != nil {
@@ -32,7 +33,7 @@ func repairIndex(ctx context.Context, r Repository) (bool, error) {
 			damaged = append(damaged, m.BlobID)
 		}
 	}
-	if len(damaged) == 0 {
+	if len(damaged) == 0 && len(all) > 0 {
 		return false, nil
 	}
 	if err := s.indexPacks(ctx); err != nil {
@@ -44,6 +45,23 @@ func repairIndex(ctx context.Context, r Repository) (bool, error) {
 		}
 	}
 	return true, nil
+}
+
+// lacksIndex reports whether the repository has packs, but has lost its whole index. After a Prune, that is a single blob.
+// A first Take that has not ended also has no index yet, but it has the marker of its session.
+func (s *session) lacksIndex(ctx context.Context) (bool, error) {
+	found := errors.New("found")
+	if err := s.each(ctx, func(content.Info) error { return found }); errors.Is(err, found) {
+		return false, nil
+	} else if err != nil {
+		return false, err
+	}
+	markers, err := blob.ListAllBlobs(ctx, s.guard, content.BlobIDPrefixSession)
+	if err != nil || len(markers) > 0 {
+		return false, err
+	}
+	err = s.listPacks(ctx)
+	return len(s.guard.packs) > 0, err
 }
 
 // discard calls a function of kopia that fills a buffer of an internal type.

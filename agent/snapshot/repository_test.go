@@ -136,6 +136,28 @@ func TestDamagedIndex(t *testing.T) {
 	f.check(f.verify(old.ID), Prune(t.Context(), f.repo, []string{old.ID}), f.verify(s.ID))
 }
 
+// TestLostIndex removes the only blob that the index has after a Prune. The repository must not seem empty, whichever call
+// comes first: the scheduler would erase it, and a Prune would delete its packs.
+func TestLostIndex(t *testing.T) {
+	f, old, s, _, want := twoSnapshots(t)
+	f.check(Prune(t.Context(), f.repo, []string{old.ID}))
+	lost := f.memory
+	for _, id := range lost.named("n") {
+		delete(lost.data, id)
+	}
+	for name, first := range map[string]func(){
+		"List":  func() {},
+		"Prune": func() { f.check(Prune(t.Context(), f.repo, nil)) },
+		"Take":  func() { f.take(whileStopped) },
+	} {
+		f.use(lost.clone())
+		if first(); !slices.Contains(f.listed(), s.ID) {
+			t.Fatalf("the snapshot is gone after a %s", name)
+		}
+		f.wantCopy(s, want)
+	}
+}
+
 func TestDamagedManifest(t *testing.T) {
 	f, old, s, oldTree, _ := twoSnapshots(t)
 	packs := f.memory.named("q")

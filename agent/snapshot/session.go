@@ -58,12 +58,21 @@ func init() {
 // Errors: volumes.Missing, WrongKey and Damaged; those of the Storage.
 func open(ctx context.Context, r Repository) (*session, error) {
 	s, err := openWith(ctx, r, &guard{Storage: r.Storage})
-	if !isDamage(err) {
-		return s, err
+	if err == nil {
+		var lost bool
+		if lost, err = s.lacksIndex(ctx); err == nil && !lost {
+			return s, nil
+		}
+		s.close(ctx)
+		if err != nil {
+			return nil, err
+		}
+	} else if !isDamage(err) {
+		return nil, err
 	}
 	if repaired, repairErr := repairIndex(ctx, r); repairErr != nil {
 		return nil, repairErr
-	} else if !repaired {
+	} else if !repaired && err != nil {
 		return nil, err
 	}
 	return openWith(ctx, r, &guard{Storage: r.Storage})
