@@ -122,7 +122,11 @@ func (c *client) stored() map[string]bool {
 func (c *client) keepsRows(event string) {
 	c.t.Helper()
 	c.awaitCommits()
-	want := c.acknowledged()
+	c.hasRows(c.acknowledged(), event)
+}
+
+func (c *client) hasRows(want []commit, event string) {
+	c.t.Helper()
 	has := c.stored()
 	for _, one := range want {
 		if !has[one.row] {

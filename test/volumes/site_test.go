@@ -18,9 +18,13 @@ type site struct {
 func startSite(t *testing.T, n *netns.Network, o netns.Options) *site {
 	o.Combined = true
 	s := &site{Cluster: netns.StartCluster(n, o), t: t}
-	s.member = s.AddTeam(n.Client, "shop")
-	s.Mezzo("acl", "allow", "shop", "use_host", "archives") // the images are files
+	s.addShop()
 	return s
+}
+
+func (s *site) addShop() {
+	s.member = s.AddTeam(s.Client, "shop")
+	s.Mezzo("acl", "allow", "shop", "use_host", "archives") // the images are files
 }
 
 // up deploys a Compose file as the member, and waits until it runs.
