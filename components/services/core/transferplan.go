@@ -124,6 +124,9 @@ func planRecovery(g *group, v *volume, empty bool) *transfer.Transfer {
 	for _, name := range lacking {
 		t.Items = append(t.Items, transfer.Item{TransferVolume: api.TransferVolume{Name: name}})
 	}
+	for _, item := range t.Items {
+		warnOfOldCopy(c, t, item)
+	}
 	if !together {
 		t.Warnings = append(t.Warnings, "the snapshots of its volumes are from different times")
 	}
@@ -141,6 +144,17 @@ func planRecovery(g *group, v *volume, empty bool) *transfer.Transfer {
 		t.Warnings = append(t.Warnings, none+"; the services start without that data")
 	}
 	return g.complete(t, nil)
+}
+
+// warnOfOldCopy warns if another machine has an old copy of a volume that is newer than what a recovery gives it.
+func warnOfOldCopy(c *Core, t *transfer.Transfer, item transfer.Item) {
+	for _, old := range slices.Backward(c.volumes[item.Name].OldCopies) {
+		if !old.Unused && old.Host != t.From.Host && old.Written.After(item.Time) {
+			t.Warnings = append(t.Warnings, fmt.Sprintf("%s has an old copy with writes up to %s, which no snapshot has; "+
+				"after the recovery, `mezzo volumes return %s` gets it", old.Host, old.Written.UTC().Format(time.RFC3339), old.Name))
+			return
+		}
+	}
 }
 
 // awayStore returns the newest snapshot of a volume if its store can't be reached, so that a transfer would get older data or none.
