@@ -137,6 +137,9 @@ func (h stepHost) MinFree(principal string) float64 {
 	return max(h.l.containers.minFree, h.l.disk.guard.MinFree(principal))
 }
 
+// PrepareCopy implements steps.Host.
+func (h stepHost) PrepareCopy(dir string) { h.l.disk.guard.PrepareCopy(dir) }
+
 // Changed implements steps.Host.
 func (h stepHost) Changed(dir string) { h.l.disk.guard.Remeasure(dir) }
 

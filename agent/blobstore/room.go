@@ -43,7 +43,8 @@ func (s *Store) checkRoom(n repository.Name, id string, written int64) error {
 	if err != nil {
 		return err
 	}
-	isData := n.Kind == repository.Masters || strings.HasPrefix(id, "p") // kopia's name for packs of file contents
+	// kopia's packs of contents begin with "p", and those of directories with "q". A tenant can fill both.
+	isData := n.Kind == repository.Masters || strings.HasPrefix(id, "p") || strings.HasPrefix(id, "q")
 	headroom := s.cfg.Headroom
 	if !isData {
 		headroom /= 2

@@ -73,6 +73,8 @@ func TestRoom(t *testing.T) {
 		{"but not without end", 4, 0, "xn0_1", false},
 		{"within the share", 30, 59, "p1", true},
 		{"beyond the share", 30, 61, "p1", false},
+		{"names of files beyond the share", 30, 61, "q1", false},
+		{"names of files in the headroom", 9, 0, "q1", false},
 	} {
 		s := New(Config{Dir: filepath.Join(t.TempDir(), "r"), Headroom: 0.1, Held: func(principal string) space.Use {
 			return map[string]space.Use{"team:eng/ml": {Bytes: c.held * gib}}[principal]

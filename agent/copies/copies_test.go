@@ -119,7 +119,7 @@ func TestInterruptedInstall(t *testing.T) {
 func TestSweep(t *testing.T) {
 	v := newVolume(t)
 	must(t, errors.Join(put(v.Path(Scratch), "x"), v.Retire(3), v.Sweep(time.Now())))
-	if _, err := os.Stat(v.Path(Scratch)); err == nil || !v.HasIncoming() || len(ListIncoming(v.workDir)) != 1 {
+	if _, err := os.Stat(v.Path(Scratch)); err == nil || !v.HasIncoming() {
 		t.Error("Sweep must remove the scratch room, and keep a recent incoming copy")
 	}
 	must(t, v.Sweep(time.Now().Add(KeepIncoming+time.Minute)))

@@ -217,15 +217,20 @@ func (v Volume) Sweep(now time.Time) error {
 	return errors.Join(problems...)
 }
 
-// ListIncoming returns the incoming copies of all volumes, whether they are complete or not.
-func ListIncoming(workDir string) (all []sandbox.NamedVolume) {
+// Kept is a directory that steps keep for a volume. Its owner decides how large it is.
+type Kept struct {
+	Principal string
+	Dir       string
+	Changing  string // a directory that may be missing, and whose time of modification changes when a step has replaced the content
+}
+
+// ListKept returns the incoming copies of all volumes, whether they are complete or not, and what their steps remember.
+func ListKept(workDir string) (all []Kept) {
 	for _, v := range All(workDir) {
 		ownerDir := filepath.Dir(v.Dir)
-		owner := workdir.NamedOwner(filepath.Base(filepath.Dir(ownerDir)), filepath.Base(ownerDir))
-		path := dataOf(v.Path(Incoming))
-		if _, err := os.Lstat(path); err == nil {
-			all = append(all, sandbox.NamedVolume{Owner: owner, Name: v.Name(), Path: path})
-		}
+		principal := workdir.NamedOwner(filepath.Base(filepath.Dir(ownerDir)), filepath.Base(ownerDir)).Principal
+		all = append(all, Kept{principal, v.Path(Incoming), dataOf(v.Path(Incoming))},
+			Kept{principal, v.Path(Taken), v.Path(Taken)}, Kept{principal, v.Path(Fetched), v.Path(Fetched)})
 	}
 	return all
 }

@@ -16,7 +16,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"mezzo/agent/copies"
 	"mezzo/agent/space"
+	"mezzo/agent/workdir"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/internal/diskspace"
@@ -221,4 +223,24 @@ func TestStoredSnapshotsCount(t *testing.T) {
 	running.Go(func() { g.Run(t.Context()) })
 	t.Cleanup(running.Wait)
 	testenv.Until(t, "the team holds its snapshots", func() bool { return g.Status().Held("team:shop").Bytes == 7*mib })
+}
+
+// TestFilesOfStepsCount checks that all that steps keep is part of a team's share. A few sparse files make a huge listing.
+func TestFilesOfStepsCount(t *testing.T) {
+	dir := t.TempDir()
+	v := copies.Of(dir, workdir.Owner{Role: "shop", Principal: "team:shop"}, "db")
+	if err := os.Mkdir(filepath.Join(dir, "meta"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{copies.Incoming + "/data", copies.Taken, copies.Fetched} {
+		if err := errors.Join(os.MkdirAll(v.Path(name), 0o700), os.WriteFile(v.Path(name+"/x"), make([]byte, mib), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	g := New(Config{Log: slog.New(slog.DiscardHandler), WorkDir: dir, Interval: 10 * time.Millisecond, Enforce: true, Share: true})
+	g.Set(nil)
+	var running sync.WaitGroup
+	running.Go(func() { g.Run(t.Context()) })
+	t.Cleanup(running.Wait)
+	testenv.Until(t, "the team holds the copy and both listings", func() bool { return g.Status().Held("team:shop").Bytes/mib == 3 })
 }

@@ -61,6 +61,13 @@ func (g *Guard) PrepareVolume(dir string, limitBytes int64) {
 	setFirstQuota(g, dir, limitBytes)
 }
 
+// PrepareCopy gives a new incoming copy a project, which its files can't get later. It gets its quota with its first container.
+func (g *Guard) PrepareCopy(dir string) {
+	if g.cfg.Projects != nil && g.device.Has(dir) && isEmpty(dir) {
+		g.logQuota(g.cfg.Projects.Assign(dir, false))
+	}
+}
+
 func setFirstQuota(g *Guard, dir string, limitBytes int64) {
 	if limit, lend := sandbox.Limit(limitBytes), g.Status().lend; limitBytes > 0 {
 		g.logQuota(g.cfg.Projects.Limit(dir, limit.Bytes, limit.Files))

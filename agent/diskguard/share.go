@@ -111,7 +111,8 @@ func (v *idleVolumes) update(existing map[string]*idleVolume) map[string]*idleVo
 	return due
 }
 
-// watchIdleVolumes measures each named volume and incoming copy once after each use, until ctx ends. It takes at most a tenth of a CPU.
+// watchIdleVolumes measures each named volume, and what steps keep for it, once after each use, until ctx ends. It takes at most
+// a tenth of a CPU.
 func (g *Guard) watchIdleVolumes(ctx context.Context) {
 	for cost := time.Duration(0); pause.For(ctx, max(min(g.cfg.Interval, 2*time.Second), 10*cost)) == nil; {
 		began := time.Now()
@@ -122,11 +123,14 @@ func (g *Guard) watchIdleVolumes(ctx context.Context) {
 			g.idle.mu.Unlock()
 		}
 		named, _ := sandbox.ListNamed(g.cfg.WorkDir) // the next round tries again
-		named = append(named, copies.ListIncoming(g.cfg.WorkDir)...)
-		existing := make(map[string]*idleVolume)
+		all := copies.ListKept(g.cfg.WorkDir)
 		for _, n := range named {
-			if data, err := os.Lstat(n.Path); err == nil && n.Principal != "" && g.device.Has(n.Path) {
-				existing[filepath.Dir(n.Path)] = &idleVolume{principal: n.Principal, data: data}
+			all = append(all, copies.Kept{Principal: n.Principal, Dir: filepath.Dir(n.Path), Changing: n.Path})
+		}
+		existing := make(map[string]*idleVolume)
+		for _, k := range all {
+			if data, err := os.Lstat(k.Changing); err == nil && k.Principal != "" && g.device.Has(k.Changing) {
+				existing[k.Dir] = &idleVolume{principal: k.Principal, data: data}
 			}
 		}
 		for dir, volume := range g.idle.update(existing) {

@@ -78,7 +78,9 @@ func workerEnv() []string {
 // the worker has exited, and nothing is frozen.
 func (w *work) runWorker(ctx context.Context, job Job, f *freeze) ([]volumes.Snapshot, error) {
 	job.Step, job.Access = w.step, w.access()
-	job.MinFree = w.r.cfg.Host.MinFree(w.owner.Principal)
+	minFree, ended := w.r.floors.begin(w.owner.Principal, w.r.cfg.Host.MinFree(w.owner.Principal))
+	defer ended()
+	job.MinFree = minFree
 	group, err := w.newCgroup(ctx, "worker", workerLimits)
 	if err != nil {
 		return nil, err

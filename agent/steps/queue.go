@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 )
 
 // class groups the steps that compete for the same workers. So no step waits for a worker behind a less urgent one.
@@ -18,7 +19,14 @@ const (
 )
 
 // Each class has maxWorkers. A team gets a second one only if two more stay free, and never a third.
-const maxWorkers = 4
+//
+// A tenant decides how long its step takes, with a slow hook or a huge file. So a step that has run for longStep no longer keeps
+// another team from its first worker, until the class has mostWorkers.
+const (
+	maxWorkers  = 4
+	mostWorkers = 16
+	longStep    = 30 * time.Second
+)
 
 // ticket is a step's place in the queue.
 type ticket struct {
@@ -26,6 +34,8 @@ type ticket struct {
 	class    class
 	keys     []string // of its volumes and repositories
 	admitted chan struct{}
+	aging    *time.Timer // sets long; nil unless the step has a worker
+	long     bool        // the step has run for longStep
 }
 
 // queue decides when steps begin. The zero value is empty.
@@ -33,7 +43,7 @@ type queue struct {
 	mu      sync.Mutex
 	waiting []*ticket // oldest first
 	busy    map[string]bool
-	workers [classes][]string // the team of each running step
+	workers [classes][]*ticket // the running steps
 }
 
 // enter waits until no other step has one of t's keys, and a worker is free for it. The caller must call leave after the step.
@@ -75,7 +85,8 @@ func (q *queue) leave(t *ticket) {
 	for _, key := range t.keys {
 		delete(q.busy, key)
 	}
-	if i := slices.Index(q.workers[t.class], t.team); i >= 0 {
+	if i := slices.Index(q.workers[t.class], t); i >= 0 {
+		t.aging.Stop()
 		q.workers[t.class] = slices.Delete(q.workers[t.class], i, i+1)
 	}
 	// The team's further steps go behind those of the others, so that teams take turns.
@@ -107,13 +118,16 @@ func (q *queue) fits(t *ticket) bool {
 	if slices.ContainsFunc(t.keys, func(key string) bool { return q.busy[key] }) {
 		return false
 	}
-	free, held := maxWorkers-len(q.workers[t.class]), 0
-	for _, team := range q.workers[t.class] {
-		if team == t.team {
+	all, recent, held := len(q.workers[t.class]), 0, 0
+	for _, other := range q.workers[t.class] {
+		if other.team == t.team {
 			held++
 		}
+		if !other.long {
+			recent++
+		}
 	}
-	return held == 0 && free > 0 || held == 1 && free > 2
+	return held == 0 && recent < maxWorkers && all < mostWorkers || held == 1 && maxWorkers-all > 2
 }
 
 func (q *queue) begin(t *ticket) {
@@ -123,7 +137,14 @@ func (q *queue) begin(t *ticket) {
 	for _, key := range t.keys {
 		q.busy[key] = true
 	}
-	if t.class != instant {
-		q.workers[t.class] = append(q.workers[t.class], t.team)
+	if t.class == instant {
+		return
 	}
+	q.workers[t.class] = append(q.workers[t.class], t)
+	t.aging = time.AfterFunc(longStep, func() {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		t.long = true
+		q.admit()
+	})
 }

@@ -38,6 +38,8 @@ type Host interface {
 	Enter(ctx context.Context, principal, task string) (Exec, error)
 	// MinFree returns the fraction of the disk that a principal's step must leave free.
 	MinFree(principal string) float64
+	// PrepareCopy is called before a worker writes to the incoming copy in a directory.
+	PrepareCopy(dir string)
 	// Changed is called when the size of the copy in a directory has changed.
 	Changed(dir string)
 }
@@ -75,6 +77,7 @@ type Runner struct {
 	queue      queue
 	unfinished *ledger.Shared
 	workers    workers
+	floors     floors
 	pauses     pauses
 	meters     meters
 

@@ -62,6 +62,45 @@ func TestWorkersAreShared(t *testing.T) {
 		ask(routine, "e1", "e1")
 		(<-leaves["d1"])()
 		expect("e1")
+
+		// No step ends from now on, as with hooks that sleep for an hour.
+		for _, team := range "fghijklmnopqrs" {
+			ask(routine, string(team), string(team))
+		}
+		expect("")
+		for _, want := range []int{4, 4, 4, 0} {
+			<-time.After(longStep) // on the clock of synctest
+			synctest.Wait()
+			if len(began) != want {
+				t.Fatalf("%d steps began beside the long ones, want %d", len(began), want)
+			}
+			for len(began) > 0 {
+				<-began
+			}
+		}
+	})
+}
+
+// TestWorkersShareOneFloor lets the Host's floor sink, as it does while a team's first worker fills the disk.
+func TestWorkersShareOneFloor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var f floors
+		begin := func(principal string, own, want float64) (end func()) {
+			t.Helper()
+			got, end := f.begin(principal, own)
+			if got != want {
+				t.Errorf("%s must leave %v free, want %v", principal, got, want)
+			}
+			return end
+		}
+		end := begin("hog", 0.3, 0.3)
+		<-time.After(time.Hour) // on the clock of synctest
+		begin("hog", 0.1, 0.3)
+		begin("shop", 0.1, 0.1)
+		end()
+		begin("hog", 0.1, 0.3)
+		<-time.After(2 * measureTime)
+		begin("hog", 0.2, 0.2)
 	})
 }
 

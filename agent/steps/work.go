@@ -191,6 +191,7 @@ func (w *work) fetch(ctx context.Context) (snapshots []volumes.Snapshot, err err
 	v := w.volumes[0]
 	defer w.r.cfg.Host.Changed(v.Path(copies.Incoming))
 	err = v.Fill(w.step.Fetch.Snapshot, func(dir, stateDir string) error {
+		w.r.cfg.Host.PrepareCopy(v.Path(copies.Incoming))
 		snapshots, err = w.runWorker(ctx, Job{Places: []Place{{Dir: dir, StateDir: stateDir}}}, nil)
 		return err
 	})
