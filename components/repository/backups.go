@@ -54,6 +54,8 @@ const (
 	agentsToTry = 3
 	// maxUndeleted bounds the records of expired backups whose store does not answer.
 	maxUndeleted = 50
+	// patience is how long the agent with the newest backup may be away before another one gets a backup. A restart takes less.
+	patience = time.Minute
 )
 
 // Run takes the scheduled backups, until the master's term ends with ctx.
@@ -62,6 +64,7 @@ func (s *Server) Run(ctx context.Context, _ *v1.MasterInfo) error {
 	if s.deps.Masters.Paused() { // the operator may still want an older backup. The end of the pause begins a new term.
 		return nil
 	}
+	var missed time.Time // since when the agent with the newest backup is away; zero if it is not
 	for failures := 0; ctx.Err() == nil; {
 		v := s.deps.Ensemble.State().Get(s.deps.Variable)
 		all, _, err := s.decode(v)
@@ -69,8 +72,13 @@ func (s *Server) Run(ctx context.Context, _ *v1.MasterInfo) error {
 			s.deps.Log.Error("no snapshot or scheduled backup is possible", "err", err)
 			return nil
 		}
-		if wait := all.untilBackup(time.Now(), failures); wait > 0 {
-			waiting, cancel := context.WithTimeout(ctx, min(wait, time.Minute)) // the clock may jump
+		if !s.agentOfBackupIsAway(all) {
+			missed = time.Time{}
+		} else if missed.IsZero() {
+			missed = time.Now()
+		}
+		if wait := all.untilBackup(time.Now(), failures, missed); wait > 0 {
+			waiting, cancel := context.WithTimeout(ctx, min(wait, time.Minute)) // the clock may jump, and an agent may leave
 			_, _ = s.deps.Ensemble.State().Next(waiting, v.Name(), v.Version())
 			cancel()
 			continue
@@ -93,8 +101,19 @@ func (s *Server) seal(ctx context.Context) {
 	}
 }
 
-// untilBackup returns how long the next backup has to wait, after some failures in a row.
-func (s *settings) untilBackup(now time.Time, failures int) time.Duration {
+// agentOfBackupIsAway reports whether the newest good backup is on an agent that is not connected.
+func (s *Server) agentOfBackupIsAway(all *settings) bool {
+	good := all.good()
+	if len(good) == 0 || good[0].Store.S3 != "" {
+		return false
+	}
+	agents, _ := s.deps.Masters.Agents() // unknown is not good
+	return !slices.ContainsFunc(agents, func(a Agent) bool { return isAt(a, good[0].Store) })
+}
+
+// untilBackup returns how long the next backup has to wait, after some failures in a row. missed is since when the newest one is
+// out of reach, or zero.
+func (s *settings) untilBackup(now time.Time, failures int, missed time.Time) time.Duration {
 	good := s.good()
 	switch {
 	case s.every() == 0:
@@ -103,6 +122,8 @@ func (s *settings) untilBackup(now time.Time, failures int) time.Duration {
 		return untilAfter(now, s.Failed, min(s.every(), 10*time.Second<<min(failures, 8)))
 	case len(good) == 0, good[0].Store.S3 != s.Current, good[0].Key != api.Fingerprint(s.Keys[0].Text):
 		return 0
+	case !missed.IsZero():
+		return min(untilAfter(now, missed, patience), untilAfter(now, good[0].Taken, s.every()))
 	}
 	return untilAfter(now, good[0].Taken, s.every())
 }

@@ -65,7 +65,7 @@ func (s *Server) serveStatus(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	st := all.status(time.Now())
+	st := all.status(time.Now(), s.agentOfBackupIsAway(all))
 	if !s.deps.Guard().Policy().Allows(guard.Caller(r.Context()), access.Need{Action: access.ViewFlags}) {
 		st = forMembers(st)
 	}
@@ -97,7 +97,7 @@ func (s *Server) serveChange(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	s.deps.Guard().AuditChange(r, what)
-	return httpserve.JSON(w, r, all.status(time.Now()))
+	return httpserve.JSON(w, r, all.status(time.Now(), s.agentOfBackupIsAway(all)))
 }
 
 func (s *Server) serveKey(w http.ResponseWriter, r *http.Request) error {

@@ -70,7 +70,7 @@ func TestKeys(t *testing.T) {
 	var s settings
 	expect := func(when, want string) {
 		t.Helper()
-		if w := s.status(noon).Warnings; want == "" && len(w) > 0 || want != "" && (len(w) != 1 || !strings.Contains(w[0].Fix, want)) {
+		if w := s.status(noon, false /* away */).Warnings; want == "" && len(w) > 0 || want != "" && (len(w) != 1 || !strings.Contains(w[0].Fix, want)) {
 			t.Errorf("%s: the warnings are %v, want %q", when, w, want)
 		}
 	}
@@ -143,16 +143,17 @@ func TestScheduleAndRetention(t *testing.T) {
 	add := func(name string, hour int, bytes int64) {
 		s.Backups = append(s.Backups, backup{Name: name, Taken: at(hour), Bytes: bytes, Key: api.Fingerprint(s.Keys[0].Text)})
 	}
+	var missed time.Time
 	expect := func(now time.Time, wait time.Duration, expired, warning string) {
 		t.Helper()
 		var names, warned string
 		for _, b := range s.expired() {
 			names += b.Name
 		}
-		for _, w := range s.backupWarnings(now) {
+		for _, w := range s.backupWarnings(now, !missed.IsZero()) {
 			warned += w.String()
 		}
-		got := max(0, s.untilBackup(now, 0))
+		got := max(0, s.untilBackup(now, 0, missed))
 		if got != wait || names != expired || !strings.Contains(warned, warning) || warning == "" && warned != "" {
 			t.Errorf("got %v, %q, %q; want %v, %q, %q", got, names, warned, wait, expired, warning)
 		}
@@ -166,12 +167,32 @@ func TestScheduleAndRetention(t *testing.T) {
 	add("c", 2, 0)
 	add("d", 3, 10)
 	expect(at(3), time.Hour, "a", "")
+	missed = at(3)
+	expect(at(3), time.Minute, "a", "which does not answer")
+	missed = time.Time{}
 	add("e", 4, 10)
 	expect(at(7), 0, "abc", "overdue, and the last good one is 3h0m old")
 	s.Current = "s3://new"
 	expect(at(4), 0, "abc", "")
 	s.Error, s.Failed = "the bucket is full", at(5)
 	expect(at(5), 10*time.Second, "abc", "the bucket is full")
+}
+
+// connected is a cluster with these agents.
+type connected struct {
+	Masters
+	agents []Agent
+}
+
+func (c connected) Agents() ([]Agent, error) { return c.agents, nil }
+
+func TestAgentOfBackupIsMissed(t *testing.T) {
+	s := Server{deps: Deps{Masters: connected{agents: []Agent{{Store: volumes.Store{Agent: "id-a", Host: "a"}}}}}}
+	for store, want := range map[volumes.Store]bool{{Agent: "id-a", Host: "a"}: false, {Agent: "id-b", Host: "b"}: true, {S3: "s3://x"}: false} {
+		if got := s.agentOfBackupIsAway(&settings{Backups: []backup{{Store: store, Bytes: 1}}}); got != want {
+			t.Errorf("%v is away: %t, want %t", store, got, want)
+		}
+	}
 }
 
 func at(hour int) time.Time { return noon.Add(time.Duration(hour) * time.Hour) }

@@ -29,7 +29,8 @@ func (b backup) where() string {
 	return fmt.Sprintf("%s:WORK_DIR/repositories/%s/%s.f", b.Store.Host, api.Masters, b.Name)
 }
 
-func (s *settings) status(now time.Time) api.Status {
+// status describes the settings. away says that the newest backup is out of reach.
+func (s *settings) status(now time.Time, away bool) api.Status {
 	st := api.Status{Backups: &api.Backups{Schedule: s.Schedule, Error: s.Error, Failed: s.Failed}}
 	for _, b := range s.Buckets {
 		shown := api.Bucket{URL: b.URL, Endpoint: b.Endpoint, Region: b.Region}
@@ -45,7 +46,7 @@ func (s *settings) status(now time.Time) api.Status {
 	for _, b := range s.good() {
 		st.Backups.Stored = append(st.Backups.Stored, api.Backup{Taken: b.Taken, Bytes: b.Bytes, Where: b.where(), Key: b.Key})
 	}
-	st.Warnings = append(s.keyWarnings(), s.backupWarnings(now)...)
+	st.Warnings = append(s.keyWarnings(), s.backupWarnings(now, away)...)
 	return st
 }
 
@@ -63,7 +64,7 @@ func (s *settings) keyWarnings() []api.Warning {
 	return nil
 }
 
-func (s *settings) backupWarnings(now time.Time) []api.Warning {
+func (s *settings) backupWarnings(now time.Time, away bool) []api.Warning {
 	good, since, last := s.good(), s.Scheduled, "they have none"
 	if len(good) > 0 {
 		last = fmt.Sprintf("the last good one is %s old", readable.Age(now, good[0].Taken))
@@ -77,6 +78,9 @@ func (s *settings) backupWarnings(now time.Time) []api.Warning {
 		w.Message, w.Fix = "the backup of the masters has failed, and "+last, s.Error
 	case min(now.Sub(since), now.Sub(s.Scheduled)) > 2*s.every()+time.Minute:
 		w.Message, w.Fix = "the backup of the masters is overdue, and "+last, "see `mezzo backup status`, and the leader's log"
+	case away:
+		w.Message = "the newest backup of the masters is on " + good[0].Store.Host + ", which does not answer"
+		w.Fix = "start that agent, or wait two minutes for the next backup, which goes to another one"
 	case len(good) > 0 && good[0].Exposed:
 		w.Message = "the backup of the masters is on " + good[0].Store.Host + ", the machine of the only master"
 		w.Fix = "add an agent on another machine, or use S3 with `mezzo repository set`"
