@@ -21,6 +21,9 @@ import (
 	"mezzo/components/services/core"
 )
 
+// maxRehearsal limits the time for which one team can keep an operator waiting for a plan.
+const maxRehearsal = 20 * time.Second
+
 // drainPlanner makes the plans of drains.
 type drainPlanner struct{ *term }
 
@@ -98,7 +101,7 @@ func (t drainPlanner) drainOf(r *http.Request) (d core.Drain, err error) {
 
 // rehearse returns one team's part of the plan. The team's scheduler goes on meanwhile.
 //
-// Errors: errs.Unavailable.
+// Errors: errs.Unavailable; errs.Exhausted; that of ctx.
 func (t drainPlanner) rehearse(ctx context.Context, team string, d core.Drain) (plan api.DrainPlan, err error) {
 	var scene *core.Scene
 	var stored []api.DrainedVolume
@@ -119,8 +122,17 @@ func (t drainPlanner) rehearse(ctx context.Context, team string, d core.Drain) (
 	}
 	start := time.Now()
 	d.Role = team
+	d.Abort = func() error {
+		if time.Since(start) > maxRehearsal {
+			return fmt.Errorf("a team has so many tasks and volumes there that its part takes more than %v: %w", maxRehearsal, errs.Exhausted)
+		}
+		return ctx.Err()
+	}
 	plan, err = core.Rehearse(start, *scene, d)
 	t.budget.spendOnRequest(guard.Account(ctx), start)
+	if err != nil {
+		return plan, err
+	}
 	awaitSizes(ctx, t.term, volumes)
 	sizes := map[string]int64{}
 	for _, v := range volumes {
@@ -134,7 +146,7 @@ func (t drainPlanner) rehearse(ctx context.Context, team string, d core.Drain) (
 		plan.Volumes[i].Bytes = sizes[plan.Volumes[i].Name]
 	}
 	plan.Volumes = append(plan.Volumes, stored...)
-	return plan, err
+	return plan, nil
 }
 
 // addToPlan adds one team's part to a plan. It only counts the tasks unless the caller sees the team.

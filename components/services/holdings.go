@@ -57,13 +57,10 @@ func (s *Scheduler) check(ctx context.Context, team string, f func(*tenant) erro
 // Errors: errs.Forbidden; errs.Unavailable.
 func (t powerGuard) checkInputs(c access.Caller, kind access.InputKind, names ...string) error {
 	index, err := t.fullIndex()
-	for _, name := range names {
-		if err == nil {
-			what := strings.TrimSpace(fmt.Sprintf("changing the %s %.200s", kind, name))
-			err = index.Check(t.term.guard.Policy(), c, what, index.Using(kind, name)...)
-		}
+	if err != nil {
+		return err
 	}
-	return err
+	return index.CheckInputs(t.term.guard.Policy(), c, kind, names...)
 }
 
 // fullIndex is like index, with the tasks of the members' own frameworks.

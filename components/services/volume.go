@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"mezzo/access"
@@ -122,11 +123,21 @@ func (t *term) useVolume(ctx context.Context, c access.Caller, command api.Comma
 }
 
 // checkVolume returns an error unless c has the powers of the services that a volume reaches.
-func (t *tenant) checkVolume(c access.Caller, name string) error {
-	if t.term.guard.Policy().HasAllPowers(c) {
-		return nil
+func (t *tenant) checkVolume(c access.Caller, name string) error { return t.volumeChecker(c)(name) }
+
+// volumeChecker is like checkVolume for the volumes of one request. It lists the team's tasks only once.
+func (t *tenant) volumeChecker(c access.Caller) func(name string) error {
+	policy, list := t.term.guard.Policy(), sync.OnceValues(t.powers().fullIndex)
+	return func(name string) error {
+		if policy.HasAllPowers(c) {
+			return nil
+		}
+		index, err := list()
+		if err != nil {
+			return err
+		}
+		return index.CheckInputs(policy, c, access.VolumeInput, name)
 	}
-	return t.powers().checkInputs(c, access.VolumeInput, name)
 }
 
 func placeOf(a *master.Response_GetAgents_Agent) core.Place {

@@ -129,9 +129,9 @@ func (m mover) Prove(t *transfer.Transfer) (to transfer.Place, why string) {
 			return choose(n)
 		}
 	}
-	switch {
-	case exceedsQuota(c, needs): // No offer can show the room that the stopped tasks will free.
-		return choose(targets[0])
+	switch open := slices.IndexFunc(targets, func(n *node) bool { return !n.closed }); {
+	case open >= 0 && exceedsQuota(c, needs): // No offer can show the room that the stopped tasks will free.
+		return choose(targets[open])
 	case waited >= proofTime:
 		return to, fmt.Sprintf("no offer of %s has had %v free; other teams use or reserve the room", targets[0].Host, needs)
 	}

@@ -81,7 +81,7 @@ type audience struct {
 // Rehearse returns what a drain would do to the tasks and volumes of a Core. The result lacks the names of teams, and the
 // volumes whose snapshots are on the agents.
 //
-// Errors: those of New.
+// Errors: those of New and of d.Abort.
 func Rehearse(now time.Time, from Scene, d Drain) (plan api.DrainPlan, err error) {
 	s, err := newStage(now, from, d)
 	if err != nil {
@@ -91,6 +91,11 @@ func Rehearse(now time.Time, from Scene, d Drain) (plan api.DrainPlan, err error
 	s.begin()
 	limit := now.Add(aftermath)
 	for range maxTicks {
+		if d.Abort != nil {
+			if err := d.Abort(); err != nil {
+				return plan, err
+			}
+		}
 		for _, at := range s.kills {
 			limit = latest(limit, at.Add(tick))
 		}

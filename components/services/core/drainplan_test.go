@@ -2,6 +2,7 @@ package core
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -10,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"mezzo/api/errs"
 	"mezzo/api/resources"
 	api "mezzo/api/services"
 )
@@ -130,4 +132,30 @@ func planAndDrain(t *testing.T, r *rand.Rand) api.DrainPlan {
 		w.fatalf("planned: %v\nhappened: %v", planned, happened)
 	}
 	return plan
+}
+
+// TestCostOfDrainPlan drains an agent with many volumes. Those that wait for their turn must cost next to nothing.
+func TestCostOfDrainPlan(t *testing.T) {
+	w := newWorld(t, time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC))
+	w.play(strings.Fields("agents a b c d e f g h"))
+	cost := func(volumes int) float64 {
+		for i := range volumes {
+			tie(w.core, fmt.Sprint("v", i), Place{Agent: "id-a", Host: "a"})
+		}
+		w.wake = w.now
+		w.pass(time.Second)
+		return testing.AllocsPerRun(1, func() {
+			if plan := w.drainPlan([]string{"a"}, nil); len(plan.Volumes) != volumes || plan.Volumes[volumes-1].To == "" {
+				t.Fatalf("the plan has %v", plan.Volumes)
+			}
+		}) / float64(volumes)
+	}
+	if few, many := cost(maxAutomatic), cost(4*maxAutomatic); many > 3*few {
+		t.Errorf("each of few volumes takes %.0f allocations, and each of many %.0f", few, many)
+	}
+	d := Drain{Agents: []string{"id-a"}, Cluster: w.agentList(), Taken: map[string]resources.Quantities{}}
+	d.Abort = func() error { return errs.Exhausted }
+	if _, err := Rehearse(w.now, SceneOf(w.core, w.records), d); !errors.Is(err, errs.Exhausted) {
+		t.Errorf("an aborted rehearsal returns %v", err)
+	}
 }

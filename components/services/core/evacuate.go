@@ -124,6 +124,9 @@ func evacuate(g *group, v *volume) {
 	x := &c.cluster.transfers
 	s := x.setbacks[v.Name]
 	_, presence := c.cluster.locate(v.place())
+	if presence != transfer.Lost && s.failures < drainTries && len(x.book.Active()) >= maxAutomatic {
+		return // It must wait anyway, and a plan for each of a thousand volumes in each second would take seconds.
+	}
 	var t *transfer.Transfer
 	if presence == transfer.Lost {
 		t = planFailover(g, v, s.since)

@@ -280,6 +280,8 @@ func (g *group) whyNotOn(n *node, t *transfer.Transfer, needs resources.Quantiti
 		return string(n.state)
 	case n.leaving(c.now):
 		return "about to go down"
+	case n.closed && len(needs) == 0: // Otherwise an offer must show that the team has room there.
+		return "reserved for other roles"
 	}
 	if why := g.whyBound(); why != "" {
 		return why

@@ -52,6 +52,8 @@ type Drain struct {
 	Role    string
 	// Taken has what the replacements of other teams need, by agent ID. Rehearse adds this team's. It must not be nil.
 	Taken map[string]resources.Quantities
+	// Abort is called before each tick. Its error ends the rehearsal, whose cost a team can drive up. It may be nil.
+	Abort func() error
 }
 
 // stage is the cluster of a rehearsal.

@@ -11,6 +11,7 @@ import (
 
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/api/volumes"
@@ -368,5 +369,31 @@ func TestTransfersNeedAllVolumes(t *testing.T) {
 		if !errors.Is(err, errs.Forbidden) || len(Transfers(w.core, "")) > 0 {
 			t.Errorf("%+v without the right to %s: got %v, and the transfers %v", c.request, c.forbidden, err, Transfers(w.core, ""))
 		}
+	}
+}
+
+// TestTransfersRespectReservations checks that no volume gets onto an agent that is reserved for another team.
+func TestTransfersRespectReservations(t *testing.T) {
+	w := newWorld(t, time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC))
+	for _, line := range []string{"agents a", "up db volume=x", "pass 1m", "snapshot x", "pass 1m", "agents b", "occupy b", "pass 1m"} {
+		w.play(strings.Fields(line))
+	}
+	w.core.cluster.nodes["id-b"].closed = true
+	start := func(req api.TransferRequest) error {
+		_, err := StartTransfers(w.core, w.now, req, "ann", func(string) error { return nil })
+		w.wake = w.now
+		return err
+	}
+	err := start(api.TransferRequest{Kind: api.Restore, Volume: "x", As: "y", Agent: "b"})
+	if err == nil || !strings.Contains(err.Error(), "reserved for other roles") {
+		t.Errorf("a copy without a service: %v", err)
+	}
+	w.core.Handle(w.now, Quota{Limit: map[string]resources.Scalar{"cpus": 1}, Consumed: map[string]resources.Scalar{"cpus": 1}})
+	if err := start(api.TransferRequest{Kind: api.Move, Volume: "x", Agent: "b"}); err != nil {
+		t.Fatal(err)
+	}
+	w.pass(time.Minute)
+	if host := w.core.volumes["x"].Host; host != "a" {
+		t.Errorf("a team at its quota has moved the volume to %s", host)
 	}
 }

@@ -152,8 +152,12 @@ func (x *Index) Using(kind access.InputKind, name string) (all []*Holder) {
 }
 
 // Reached returns the controlled holders, and then all others that they reach through volumes. The controlled ones need not be in x.
-func (x *Index) Reached(controlled ...*Holder) (all []*Holder) {
-	seen, visited := map[*Holder]bool{}, map[string]bool{}
+func (x *Index) Reached(controlled ...*Holder) []*Holder {
+	return x.reach(map[*Holder]bool{}, map[string]bool{}, controlled)
+}
+
+// reach is like Reached, but skips the holders and the volumes that earlier calls have added to seen and visited.
+func (x *Index) reach(seen map[*Holder]bool, visited map[string]bool, controlled []*Holder) (all []*Holder) {
 	add := func(holders []*Holder) {
 		for _, h := range holders {
 			if !seen[h] {
@@ -179,7 +183,23 @@ func (x *Index) Reached(controlled ...*Holder) (all []*Holder) {
 // Check returns an errs.Forbidden, with the fix, unless c has the powers of all holders that the controlled ones reach. what
 // names the change, such as "secret db-password".
 func (x *Index) Check(p *access.Policy, c access.Caller, what string, controlled ...*Holder) error {
-	for _, h := range x.Reached(controlled...) {
+	return check(p, c, what, x.Reached(controlled...))
+}
+
+// CheckInputs is like Check for the holders that use some inputs. It visits each holder once, however many inputs reach it.
+func (x *Index) CheckInputs(p *access.Policy, c access.Caller, kind access.InputKind, names ...string) error {
+	seen, visited := map[*Holder]bool{}, map[string]bool{}
+	for _, name := range names {
+		what := strings.TrimSpace(fmt.Sprintf("changing the %s %.200s", kind, name))
+		if err := check(p, c, what, x.reach(seen, visited, x.Using(kind, name))); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func check(p *access.Policy, c access.Caller, what string, reached []*Holder) error {
+	for _, h := range reached {
 		if d, lacks := p.Lacks(c, h.Powers); lacks {
 			return fmt.Errorf("%s (%.200s has that power, and %s would affect it)%s: %w", d, h.Name, what, d.Fix(), errs.Forbidden)
 		}

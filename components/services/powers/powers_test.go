@@ -2,6 +2,7 @@ package powers
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"testing"
 
@@ -58,6 +59,32 @@ func TestCheck(t *testing.T) {
 		if err := x.Check(policy, access.Caller{Principal: "ann", Level: access.Admin}, "it", users...); err != nil {
 			t.Errorf("an admin changes the %s %q: %v", row.kind, row.name, err)
 		}
+	}
+}
+
+// TestCostOfManyInputs checks all volumes of a chain, as `mezzo volumes protect --all` does.
+func TestCostOfManyInputs(t *testing.T) {
+	const n = 300
+	var holders []Holder
+	var names []string
+	for i := range n {
+		c := container(t, "web", volume(fmt.Sprintf("v%d:/in", i))+volume(fmt.Sprintf("v%d:/out", i+1)))
+		holders, names = append(holders, NewHolder("shop", &v1.TaskInfo{Container: c}, nil)), append(names, fmt.Sprint("v", i))
+	}
+	holders = append(holders, NewHolder("shop", &v1.TaskInfo{Container: container(t, "web", volume("last:/in")+" privileged: true")}, nil))
+	x, policy, member := NewIndex(holders), access.NewPolicy(nil), access.Caller{Principal: "ci", Level: access.Member}
+	cost := func(names ...string) float64 {
+		return testing.AllocsPerRun(1, func() {
+			if err := x.CheckInputs(policy, member, access.VolumeInput, names...); err != nil {
+				t.Fatal(err)
+			}
+		})
+	}
+	if one, all := cost(names[0]), cost(names...); all > one+20*n {
+		t.Errorf("one volume takes %v allocations, and all take %v", one, all)
+	}
+	if err := x.CheckInputs(policy, member, access.VolumeInput, append(names, "last")...); !errors.Is(err, errs.Forbidden) {
+		t.Errorf("with the volume of a privileged service: %v", err)
 	}
 }
 
