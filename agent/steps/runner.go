@@ -70,7 +70,7 @@ const (
 
 // Runner performs the steps of one agent. It is safe for concurrent use.
 type Runner struct {
-	cfg        Config
+	cfg        Config          // as given to New
 	ctx        context.Context // of all steps; it ends with Run
 	stop       context.CancelFunc
 	running    sync.WaitGroup
@@ -81,7 +81,7 @@ type Runner struct {
 	pauses     pauses
 	meters     meters
 
-	mu    sync.Mutex
+	mu    sync.Mutex       // guards steps
 	steps map[string]*step // by ID
 }
 

@@ -70,7 +70,8 @@ func TestKeys(t *testing.T) {
 	var s settings
 	expect := func(when, want string) {
 		t.Helper()
-		if w := s.status(noon, false /* away */).Warnings; want == "" && len(w) > 0 || want != "" && (len(w) != 1 || !strings.Contains(w[0].Fix, want)) {
+		w := s.status(noon, false /* away */).Warnings
+		if want == "" && len(w) > 0 || want != "" && (len(w) != 1 || !strings.Contains(w[0].Fix, want)) {
 			t.Errorf("%s: the warnings are %v, want %q", when, w, want)
 		}
 	}
@@ -188,7 +189,7 @@ func (c connected) Agents() ([]Agent, error) { return c.agents, nil }
 
 func TestAgentOfBackupIsMissed(t *testing.T) {
 	s := Server{deps: Deps{Masters: connected{agents: []Agent{{Store: volumes.Store{Agent: "id-a", Host: "a"}}}}}}
-	for store, want := range map[volumes.Store]bool{{Agent: "id-a", Host: "a"}: false, {Agent: "id-b", Host: "b"}: true, {S3: "s3://x"}: false} {
+	for store, want := range map[volumes.Store]bool{{Agent: "id-a"}: false, {Agent: "id-b", Host: "b"}: true, {S3: "s3://x"}: false} {
 		if got := s.agentOfBackupIsAway(&settings{Backups: []backup{{Store: store, Bytes: 1}}}); got != want {
 			t.Errorf("%v is away: %t, want %t", store, got, want)
 		}

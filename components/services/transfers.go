@@ -126,7 +126,7 @@ func (x transferAPI) start(r *http.Request, team string, req api.TransferRequest
 				return err
 			}
 		}
-		result, err = core.StartTransfers(one.core, time.Now(), req, userName(c), one.volumeChecker(c))
+		result, err = core.StartTransfers(one.core, time.Now(), req, userName(c), volumeChecker(one, c))
 		if err != nil || req.DryRun {
 			return err
 		}
@@ -180,7 +180,7 @@ func serveTransferCancel(t *term, w http.ResponseWriter, r *http.Request) (any, 
 	}
 	var ended api.Transfer
 	err = t.with(r.Context(), scope.Team, func(one *tenant) (err error) {
-		ended, err = core.CancelTransfer(one.core, time.Now(), req.ID, userName(c), one.volumeChecker(c))
+		ended, err = core.CancelTransfer(one.core, time.Now(), req.ID, userName(c), volumeChecker(one, c))
 		if err == nil {
 			one.record(c, core.ProjectOf(one.core, ended.Volumes[0].Name), "", 0, "cancelled the "+describeTransfer(ended))
 		}

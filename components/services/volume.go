@@ -123,10 +123,10 @@ func (t *term) useVolume(ctx context.Context, c access.Caller, command api.Comma
 }
 
 // checkVolume returns an error unless c has the powers of the services that a volume reaches.
-func (t *tenant) checkVolume(c access.Caller, name string) error { return t.volumeChecker(c)(name) }
+func (t *tenant) checkVolume(c access.Caller, name string) error { return volumeChecker(t, c)(name) }
 
 // volumeChecker is like checkVolume for the volumes of one request. It lists the team's tasks only once.
-func (t *tenant) volumeChecker(c access.Caller) func(name string) error {
+func volumeChecker(t *tenant, c access.Caller) func(name string) error {
 	policy, list := t.term.guard.Policy(), sync.OnceValues(t.powers().fullIndex)
 	return func(name string) error {
 		if policy.HasAllPowers(c) {

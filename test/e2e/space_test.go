@@ -48,8 +48,17 @@ func TestProjectQuotas(t *testing.T) {
 
 	// An overlay needs renames and links within the layer for these changes, and quotas forbid them between projects.
 	const changes = "echo >>/etc/passwd && rm /bin/ls && mkdir /a && mv /a /tmp/b && echo changed; sleep 3; "
-	for _, path := range []string{"/junk", "/data/junk"} {
-		r := s.mezzo(t, "run", "--image="+plainImage, "--cpus=1", "--mem=32", "--disk=20", "-v", "junk:/data", "--", "sh", "-c",
+	for _, path := range []string{"/junk", "/data/junk", "/copy/junk"} {
+		volume := "junk:/data"
+		if path == "/copy/junk" { // A restored or moved volume has its files before its first task.
+			volume = "copy:/copy"
+			for _, command := range []string{"volumes snapshot junk", "volumes restore junk --as copy"} {
+				if r := s.mezzo(t, strings.Fields(command)...); r.code != 0 {
+					t.Fatalf("%s: %+v", command, r)
+				}
+			}
+		}
+		r := s.mezzo(t, "run", "--image="+plainImage, "--cpus=1", "--mem=32", "--disk=20", "-v", volume, "--", "sh", "-c",
 			changes+"fallocate -l 30M "+path+" 2>&1; rm "+path+"; fallocate -l 15M "+path+" && rm "+path+" && echo fits")
 		for _, want := range []string{"changed", "quota exceeded", "fits"} {
 			if !strings.Contains(r.stdout, want) {
