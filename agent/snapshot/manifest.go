@@ -179,7 +179,7 @@ func (s *session) find(ctx context.Context, id string) (stored, error) {
 }
 
 // List returns the snapshots that can be restored, the newest first. It leaves out those that are Live, and those whose
-// manifest is damaged.
+// manifest is damaged. If that leaves none, it fails with volumes.Damaged, so that the repository does not seem empty.
 func List(ctx context.Context, r Repository) ([]volumes.Snapshot, error) {
 	s, err := openToRead(ctx, r)
 	if err != nil {
@@ -194,6 +194,9 @@ func List(ctx context.Context, r Repository) ([]volumes.Snapshot, error) {
 			all = append(all, one.Snapshot)
 			points[one.Point] = one.Point != ""
 		}
+	}
+	if err == nil && len(all) == 0 && len(c.unreadable) > 0 {
+		return nil, fail(volumes.Damaged, "the repository has snapshots, but none can be read: put its missing files back, or remove the snapshots")
 	}
 	return all, err
 }

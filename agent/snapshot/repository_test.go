@@ -158,6 +158,16 @@ func TestLostIndex(t *testing.T) {
 	}
 }
 
+// TestIncompleteRepository lists a repository that an operator is still copying. The scheduler would erase an empty one.
+func TestIncompleteRepository(t *testing.T) {
+	f, _, _, _, _ := twoSnapshots(t)
+	for _, id := range f.memory.named("q") {
+		delete(f.memory.data, id)
+	}
+	_, err := List(t.Context(), f.repo)
+	f.wantFailure(err, volumes.Damaged)
+}
+
 func TestDamagedManifest(t *testing.T) {
 	f, old, s, oldTree, _ := twoSnapshots(t)
 	packs := f.memory.named("q")
