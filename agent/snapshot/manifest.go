@@ -196,7 +196,7 @@ func List(ctx context.Context, r Repository) ([]volumes.Snapshot, error) {
 		}
 	}
 	if err == nil && len(all) == 0 && len(c.unreadable) > 0 {
-		return nil, fail(volumes.Damaged, "the repository has snapshots, but none can be read: put its missing files back, or remove the snapshots")
+		return nil, fail(volumes.Damaged, "no snapshot of the repository can be read: put its missing files back, or remove the snapshots")
 	}
 	return all, err
 }
