@@ -243,6 +243,23 @@ func TestFullRepository(t *testing.T) {
 	f.check(f.verify(f.take(whileStopped).ID))
 }
 
+// TestPruneNeedsNoPack prunes in a store that refuses all packs, as an agent does when the team has used up its share.
+func TestPruneNeedsNoPack(t *testing.T) {
+	f, old, s, _, newTree := twoSnapshots(t)
+	good, before := f.memory, f.memory.size()
+	f.use(good.with(func(op string, id blob.ID, _ int) error {
+		if op == "put" && (id[0] == 'p' || id[0] == 'q') {
+			return errFull
+		}
+		return nil
+	}))
+	f.check(Prune(t.Context(), f.repo, []string{old.ID}))
+	if left := f.listed(); len(left) != 1 {
+		t.Errorf("%v are left, in %d of %d bytes", left, good.size(), before)
+	}
+	f.wantCopy(s, newTree)
+}
+
 // interrupt calls run for each of its changes to the repository, with a copy of the repository. Right before that
 // change, it calls meanwhile, whose error fails this and all later requests.
 func interrupt(f *fixture, run func(Repository) error, meanwhile func() error, check func(error)) {
