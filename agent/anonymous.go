@@ -29,7 +29,7 @@ func (k keptVolumes) Prepare(ctx context.Context, target string) (source string,
 	p, id := &k.launch.Plan, k.launch.Container
 	name := spec.AnonymousName(p.AnonymousPrefix, target)
 	source = launch.NamedPath(p.NamedDir, name)
-	req := anonymous.Request{Dir: filepath.Dir(source), Target: target}
+	req := anonymous.Request{Dir: filepath.Dir(source), Target: target, Keep: p.KeepUnwritten}
 	if err := k.passed.enter(ctx, req.Dir); err != nil {
 		return "", err
 	}

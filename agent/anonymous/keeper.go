@@ -81,6 +81,7 @@ type volume struct {
 	// New is set until the command may have started. From then on, Unchanged is set until the volume was written to.
 	New       bool         `json:"new,omitempty"`
 	Unchanged *fingerprint `json:"unchanged,omitempty"`
+	Keep      bool         `json:"keep,omitempty"` // see Request.Keep
 }
 
 func (v *volume) written() bool { return !v.New && v.Unchanged == nil }
@@ -151,6 +152,7 @@ func (k *Keeper) lock(id ids.ContainerID) *record {
 type Request struct {
 	Dir    string // the volume's directory, below workdir.NamedRoot
 	Target string // its mount point
+	Keep   bool   // it counts as written once the command may have started
 	// Create makes Dir exist, or fails if the volume must exist and doesn't. Prepare calls it once no other container has the volume.
 	Create func() error
 	// Waiting is called repeatedly while another container has the volume.
@@ -175,7 +177,7 @@ func (k *Keeper) Prepare(ctx context.Context, id ids.ContainerID, req Request) e
 	}
 	if !slices.ContainsFunc(r.Volumes, func(v *volume) bool { return v.Dir == dir }) {
 		_, err := os.Lstat(k.path(dir, "data"))
-		r.Volumes = append(r.Volumes, &volume{Dir: dir, Target: req.Target, New: errors.Is(err, fs.ErrNotExist)})
+		r.Volumes = append(r.Volumes, &volume{Dir: dir, Target: req.Target, New: errors.Is(err, fs.ErrNotExist), Keep: req.Keep})
 	}
 	return k.save(id, r)
 }
@@ -222,7 +224,8 @@ func (k *Keeper) Starting(ctx context.Context, id ids.ContainerID) error {
 	}
 	defer r.mu.Unlock()
 	for _, v := range r.Volumes {
-		if v.written() {
+		if v.written() || v.Keep {
+			v.New = false
 			continue
 		}
 		f, err := fingerprintOf(ctx, k.path(v.Dir, "data"), unlimited)

@@ -25,7 +25,7 @@ func keepVolumes(p *Plan, t Task) error {
 	if _, replica := spec.AnonymousOwner(longest); dockerrun.CheckVolumeName(longest) != nil || replica == 0 {
 		return invalid("the label %s: %.130q does not begin the name of an anonymous volume", labels.KeepVolumes, prefix)
 	}
-	p.AnonymousPrefix = prefix
+	p.AnonymousPrefix, p.KeepUnwritten = prefix, labels.Value(t.Info.GetLabels(), labels.KeepUnwritten) != ""
 	for rest := range strings.FieldsSeq(labels.Value(t.Info.GetLabels(), labels.KeptVolumes)) {
 		p.ExistingVolumes = append(p.ExistingVolumes, prefix+rest)
 	}

@@ -94,6 +94,7 @@ type Plan struct {
 	ExistingVolumes []string
 	// AnonymousPrefix is set if the task keeps its anonymous volumes; see labels.KeepVolumes. ExistingVolumes has those with data too.
 	AnonymousPrefix string
+	KeepUnwritten   bool // see labels.KeepUnwritten
 
 	// Principal is the principal of the container's framework; empty if there is none.
 	Principal string

@@ -14,6 +14,9 @@ const KeepVolumes = "mezzo.keep_volumes"
 // because they have data. Their names lack the prefix, and have spaces between them.
 const KeptVolumes = "mezzo.kept_volumes"
 
+// KeepUnwritten is a label of a task with KeepVolumes. With any value, its anonymous volumes count as written from its start.
+const KeepUnwritten = "mezzo.keep_unwritten"
+
 // Volumes is a label of the statuses of a task with KeepVolumes that has anonymous volumes. Its value is the JSON of
 // a list of Volume. A task's last status has it only if the agent has looked at the volumes after the task's end.
 const Volumes = "mezzo.volumes"

@@ -11,12 +11,13 @@ import (
 	"mezzo/test/netns"
 )
 
-// cacheFile is a project with an anonymous volume. Its arguments are the image, its hook, and further keys of the service.
+// cacheFile is a project with an anonymous volume, to which only the hook writes, as with Redis.
+// Its arguments are the image, its hook, and further keys of the service.
 const cacheFile = `
 services:
   cache:
     image: %s
-    command: [sh, -c, "echo hello >/data/file; exec sleep 1000"]
+    command: [sh, -c, "exec sleep 1000"]
     init: true
     volumes: [/data]
     x-mezzo: {snapshots: 1d, snapshot_hook: %q}

@@ -285,6 +285,11 @@ func noteAnonymous(p *proposal, specs []spec.Service) {
 		})
 		slices.Sort(targets)
 		where := readable.Cut(strings.Join(slices.Compact(targets), ", "), maxMessageBytes)
+		unwritten := func(t *task) bool { return t.Unwritten }
+		if change.Action == api.Adjust && next.SnapshotHook != nil && slices.ContainsFunc(liveTasks(s), unwritten) {
+			p.warn("%s has an anonymous volume without data, for which its snapshot_hook does not run; "+
+				"`mezzo restart %s` changes that", next.Name, s.title())
+		}
 		switch {
 		case change.Action == api.Create && where != "":
 			change.Notes = append(change.Notes, "gets its earlier data in "+where+"; `mezzo down --volumes` deletes that")

@@ -86,6 +86,9 @@ func (l *Launch) labelAnonymous(add func(key, value string)) {
 	}
 	prefix := spec.AnonymousPrefix(l.Project, l.Service.Name, l.Slot)
 	add(labels.KeepVolumes, prefix)
+	if l.Service.SnapshotHook != nil { // It may be the only writer, and it runs only for volumes that have data.
+		add(labels.KeepUnwritten, "true")
+	}
 	var kept []string
 	for _, name := range l.Existing {
 		if rest, ok := strings.CutPrefix(name, prefix); ok {
