@@ -118,7 +118,8 @@ func snapshotCell(now time.Time, v *views.Volume) string {
 func volumeNote(v *views.Volume) string {
 	advice := orEmpty(v.Failing(), v.Advice)
 	failure := orEmpty(v.Error != "" && !strings.Contains(advice, v.Error), "last error: "+v.Error)
-	return strings.Join(slices.DeleteFunc([]string{v.Activity, advice, failure}, func(s string) bool { return s == "" }), "; ")
+	pinned := orEmpty(v.Pinned, "pinned: it stays in a drain")
+	return strings.Join(slices.DeleteFunc([]string{pinned, v.Activity, advice, failure}, func(s string) bool { return s == "" }), "; ")
 }
 
 // askAgentsForVolumes sets the sizes of the projects' volumes in list. If others is set, it also adds the other Docker volumes

@@ -46,6 +46,7 @@ type Volume struct {
 	// Activity describes a move, a restore or a snapshot that runs now. Moving is set for the first two.
 	Activity  string    `json:"activity,omitempty"`
 	Moving    bool      `json:"moving,omitempty"`
+	Pinned    bool      `json:"pinned,omitempty"`     // it stays on its agent in a drain
 	OldCopies []OldCopy `json:"old_copies,omitempty"` // the oldest first
 }
 

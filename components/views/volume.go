@@ -14,7 +14,7 @@ import (
 func volumeOf(v *services.Volume) api.Volume {
 	out := api.Volume{
 		ID: strings.Join([]string{v.Team, v.Project, v.Name}, "/"), Name: v.Name, State: api.VolumeUnused,
-		Project: v.Project, Team: v.Team, Role: v.Team, Agent: v.AgentID, Host: v.Host, UsedBy: []api.Ref{},
+		Project: v.Project, Team: v.Team, Role: v.Team, Agent: v.AgentID, Host: v.Host, UsedBy: []api.Ref{}, Pinned: v.Pinned,
 	}
 	for _, name := range v.UsedBy {
 		out.State = api.VolumeInUse

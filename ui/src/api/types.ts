@@ -770,6 +770,8 @@ export interface Volume {
   /** Activity describes a move, a restore or a snapshot that runs now. Moving is set for the first two. */
   activity?: string;
   moving?: boolean;
+  /** it stays on its agent in a drain */
+  pinned?: boolean;
   /** the oldest first */
   old_copies?: OldCopy[];
 }

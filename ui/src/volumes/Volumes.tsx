@@ -69,6 +69,7 @@ function VolumePage({ id }: { id: string }) {
               </Notice>
             )}
             {v.activity && <Notice tone="busy">{capital(v.activity)}</Notice>}
+            {v.pinned && <Notice>It is pinned, so it stays on its agent in a drain.</Notice>}
             <ProtectionNotices volume={v} />
             <Section title="Details">
               <Facts
