@@ -117,8 +117,8 @@ func (r transferRun) printPlan(plan *services.Transfers) error {
 func dataText(now time.Time, t services.Transfer, v services.TransferVolume) string {
 	amount := orEmpty(v.Bytes > 0, ", "+size(float64(v.Bytes)))
 	switch {
-	case t.Kind == services.Move:
-		return "all writes" + amount
+	case t.Kind == services.Move: // Its size is that of the last snapshot, which may be far off.
+		return "all writes"
 	case v.Snapshot == "":
 		return "none"
 	case t.Kind == services.Return:

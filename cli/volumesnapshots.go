@@ -69,8 +69,8 @@ Retention never deletes such a snapshot: remove it with mezzo volumes snapshots 
 			return op.printAny(map[string]any{"snapshots": taken})
 		}
 		for _, s := range taken {
-			fmt.Fprintf(d.Stdout, "Snapshot %s of %s is in %s: %s, of which %s were sent. The writers paused for %s.\n", shortSnapshotID(s),
-				s.Volume, oneLine(s.Where), size(float64(s.Bytes)), size(float64(s.SentBytes)), s.Pause.Round(time.Millisecond))
+			fmt.Fprintf(d.Stdout, "Snapshot %s of %s is in %s. It has %s, and its upload had %s. The writers paused for %s.\n",
+				shortSnapshotID(s), s.Volume, oneLine(s.Where), size(float64(s.Bytes)), size(float64(s.SentBytes)), s.Pause.Round(time.Millisecond))
 		}
 		if slices.ContainsFunc(taken, func(s services.Snapshot) bool { return s.SameMachine }) {
 			op.progress("warning: the snapshot is on the volume's own machine, so it is no protection against losing that machine")

@@ -139,7 +139,7 @@ func evacuate(g *group, v *volume) {
 	case t.Phase == api.Impossible && t.Kind == api.Move:
 		why = fmt.Sprintf("%s can't move: %s", v.title(), t.Message)
 	case t.Phase == api.Impossible:
-		why = fmt.Sprintf("%s is not recovered automatically: %s", v.title(), t.Message)
+		why = fmt.Sprintf("%s is not recovered yet: %s", v.title(), t.Message)
 	case s.retry.After(c.now):
 		x.review = earliest(x.review, s.retry)
 	case len(x.book.Active()) < maxAutomatic:

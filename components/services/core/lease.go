@@ -130,7 +130,7 @@ func describeLease(t *task) string {
 	switch _, ok := leaseEnd(t); {
 	case ok:
 		return "; it is replaced when its lease has run out"
-	case t.version.spec.Task.WritesToShare():
+	case t.version.spec.Task.WritesToShare() || followsVolumes(t):
 		return fmt.Sprintf("; if that machine is off, run `mezzo recover %s`", t.Host)
 	}
 	return ""

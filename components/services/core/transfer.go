@@ -356,7 +356,7 @@ func (m mover) SetAside(name string, old api.OldCopy, used string) {
 	text := fmt.Sprintf("%s keeps the old copy %s (%s)", old.Host, old.Name, readable.Bytes(float64(old.Bytes)))
 	if old.Newer {
 		text = fmt.Sprintf("%s is back with writes up to %s that volume %s lacks, and keeps them as %s; "+
-			"`mezzo volumes return %[3]s %[1]s` would replace the volume with that copy",
+			"`mezzo volumes return %[4]s` would replace the volume with that copy",
 			old.Host, old.Written.UTC().Format(time.RFC3339), name, old.Name)
 	}
 	reportTransfer(c, name, text)

@@ -464,6 +464,7 @@ func (r requester) planRecover() []*transfer.Transfer {
 	switch {
 	case connected && !found:
 		r.refuse(errs.Conflict, "", "%s is connected, so its services are not lost; `mezzo drain %[1]s` moves them. "+
+			"If it has only just stopped, try again in some seconds. "+
 			"If the machine has a new disk, use `mezzo volumes restore VOLUME --replace`", r.Agent)
 	case !r.Off && !r.DryRun:
 		r.refuse(errs.Invalid, "", "confirm that %.100s is switched off: two writers can destroy a database", r.Agent)
