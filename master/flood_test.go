@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -144,5 +145,32 @@ func TestUnfinishedHeaders(t *testing.T) {
 	}
 	if err := <-ended; errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Error("the master has kept all connections")
+	}
+}
+
+// TestStreamsDropTheirCalls checks that a subscription does not keep its body, which is no longer charged.
+func TestStreamsDropTheirCalls(t *testing.T) {
+	m, padding := startMaster(t, nil), strings.Repeat(" ", 8<<20)
+	heap := func() int64 {
+		var stats runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&stats)
+		return int64(stats.HeapAlloc)
+	}
+	for path, call := range map[string]string{
+		"/api/v1":           `{"type":"SUBSCRIBE"}`,
+		"/api/v1/scheduler": `{"type":"SUBSCRIBE","subscribe":{"framework_info":{"user":"u","name":"n"}}}`,
+	} {
+		before := heap()
+		for range 6 {
+			resp, err := http.Post("http://"+m.Addr()+path, "application/json", io.MultiReader(strings.NewReader(call), strings.NewReader(padding)))
+			if err != nil || resp.StatusCode != http.StatusOK {
+				t.Fatal(resp, err)
+			}
+			t.Cleanup(func() { _ = resp.Body.Close() })
+		}
+		if grown := heap() - before; grown > 24<<20 {
+			t.Errorf("six streams of %s hold %d MiB", path, grown>>20)
+		}
 	}
 }

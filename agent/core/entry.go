@@ -19,6 +19,7 @@ import (
 	"mezzo/api/labels"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/readable"
 	"mezzo/api/secrets"
 	"mezzo/isolator"
 )
@@ -255,10 +256,13 @@ func (c *Core) recordStatus(e *taskEntry, s *v1.TaskStatus, id updates.UUID, u t
 		attrs = append(attrs, Attr{"reason", u.Reason.String()})
 	}
 	if u.Message != "" {
-		attrs = append(attrs, Attr{"message", u.Message})
+		attrs = append(attrs, Attr{"message", readable.Cut(u.Message, maxLoggedBytes)})
 	}
 	c.trace(Info, "task state changed", attrs...)
 }
+
+// maxLoggedBytes limits the message of a status in the agent's log, because an executor chooses it.
+const maxLoggedBytes = 4 << 10
 
 // buildStatus converts u to the TaskStatus that the framework receives, except for the UUID.
 func (c *Core) buildStatus(e *taskEntry, u task.Update) *v1.TaskStatus {

@@ -38,9 +38,11 @@ type executor struct {
 	life              *task.Executor      // the executor's state machine; nil for groups
 	attached          bool                // it is subscribed
 	earlySubscription *ExecutorSubscribed // a subscription that arrived before the Launched event, and waits for it
-	tasks             []*taskEntry        // tasks that have not ended, or whose container exists, in order of arrival
-	taskSent          bool                // the agent has sent it at least one task
-	exitStatus        int32               // exit status as wait(2) reports it; -1 if not known
+	// repeating is set while repeatUpdates runs. It resizes the container once, if it finds shrunk set.
+	repeating, shrunk bool
+	tasks             []*taskEntry // tasks that have not ended, or whose container exists, in order of arrival
+	taskSent          bool         // the agent has sent it at least one task
+	exitStatus        int32        // exit status as wait(2) reports it; -1 if not known
 
 	unsaved   bool // it has changed since the last save, and is listed in Core.unsaved
 	forgotten bool // it is retired, so the next save deletes it from the checkpoint
@@ -315,7 +317,9 @@ func (c *Core) detachIfDone(e *taskEntry) {
 	case x.runsTaskGroups:
 		c.maybeRetireExecutor(x)
 	case x.life.State == task.ExecutorRunning || x.life.State == task.ExecutorRegistering:
-		c.emit(Resize{x.container.id, x.totalLimits()})
+		if x.shrunk = x.repeating; !x.repeating {
+			c.emit(Resize{x.container.id, x.totalLimits()})
+		}
 		if !x.taskSent && len(x.tasks) == 0 {
 			c.endExecutor(x, x.grace(c.cfg), task.End{})
 		}

@@ -2,6 +2,7 @@ package core
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -47,13 +48,10 @@ func (c *Core) handleExecutorSubscribed(ev ExecutorSubscribed) {
 		ExecutorInfo: x.info, FrameworkInfo: x.framework.info, AgentInfo: c.agent, ContainerId: x.container.id.Proto(),
 	}}})
 	c.stepExecutor(x, task.ExecutorSubscribed, 0 /* grace, unused */)
-	for _, s := range ev.Updates {
-		s = bounds.ShortenStatus(s) // the executor may repeat an update that was refused as too large
-		if err := c.CheckUpdate(x.container.id, s); err != nil {
-			c.trace(Warn, "ignored an executor's update", x.attrs(Attr{"task_id", s.GetTaskId().GetValue()}, Attr{"err", err.Error()})...)
-			continue
-		}
-		c.handleExecutorUpdate(x, s)
+	repeatUpdates(c, x, ev.Updates)
+	received := map[string]bool{}
+	for _, t := range ev.Tasks {
+		received[t.GetTaskId().GetValue()] = true
 	}
 	for _, e := range x.tasks {
 		if e.life.State() != task.Delivered {
@@ -61,8 +59,7 @@ func (c *Core) handleExecutorSubscribed(ev ExecutorSubscribed) {
 		}
 		// The task was sent. If it arrived, the executor either lists it in its subscription or has
 		// reported a status for it.
-		received := slices.ContainsFunc(ev.Tasks, func(t *v1.TaskInfo) bool { return t.GetTaskId().GetValue() == e.id() })
-		if !received && len(e.statuses) == 0 { // the LAUNCH event never reached the executor
+		if !received[e.id()] && len(e.statuses) == 0 { // the LAUNCH event never reached the executor
 			c.sendLaunch(x, e)
 		}
 		if e.killing {
@@ -70,6 +67,36 @@ func (c *Core) handleExecutorSubscribed(ev ExecutorSubscribed) {
 		}
 	}
 	c.sendQueuedTasks(x)
+}
+
+// repeatUpdates applies the updates in a subscription. There may be 100,000, so none of them may go through all tasks, or
+// write a warning of its own.
+func repeatUpdates(c *Core, x *executor, all []*v1.TaskStatus) {
+	if len(all) == 0 {
+		return
+	}
+	sent := map[string]*taskEntry{} // as findSentTask finds them
+	for _, e := range slices.Backward(slices.Concat(x.framework.tasks, x.framework.completed)) {
+		if e.executor == x {
+			sent[e.id()] = e
+		}
+	}
+	maps.DeleteFunc(sent, func(_ string, e *taskEntry) bool { return e.life.State() == task.Queued })
+	p, warned := pendingOf(x.framework, c.frameworks), false
+	x.repeating, x.shrunk = true, false
+	for _, s := range all {
+		s = bounds.ShortenStatus(s) // the executor may repeat an update that was refused as too large
+		e := sent[s.GetTaskId().GetValue()]
+		if err := x.checkUpdate(e, p, s); err == nil {
+			applyUpdate(c, x, e, p, s)
+		} else if !warned {
+			warned = true
+			c.trace(Warn, "ignored an executor's update", x.attrs(Attr{"task_id", s.GetTaskId().GetValue()}, Attr{"err", err.Error()})...)
+		}
+	}
+	if x.repeating = false; x.shrunk {
+		c.emit(Resize{x.container.id, x.totalLimits()})
+	}
 }
 
 func (c *Core) handleExecutorDetached(ev ExecutorDetached) {
@@ -89,6 +116,11 @@ func (c *Core) CheckUpdate(container ids.ContainerID, s *v1.TaskStatus) error {
 	if x == nil {
 		return fmt.Errorf("there is no such executor: %w", errs.Invalid)
 	}
+	return x.checkUpdate(x.findSentTask(s.GetTaskId()), pendingOf(x.framework, c.frameworks), s)
+}
+
+// checkUpdate is CheckUpdate for the task e, which is nil if x has no such task.
+func (x *executor) checkUpdate(e *taskEntry, p *pending, s *v1.TaskStatus) error {
 	if _, err := updates.ParseUUID(s.GetUuid()); err != nil {
 		return err
 	}
@@ -97,7 +129,6 @@ func (c *Core) CheckUpdate(container ids.ContainerID, s *v1.TaskStatus) error {
 		return fmt.Errorf("an executor must not report the state %s: %w", s.GetState(), errs.Invalid)
 	default:
 	}
-	e := x.findSentTask(s.GetTaskId())
 	if e == nil {
 		return fmt.Errorf("executor %q was given no task %q: %w", x.id(), s.GetTaskId().GetValue(), errs.Invalid)
 	}
@@ -107,7 +138,7 @@ func (c *Core) CheckUpdate(container ids.ContainerID, s *v1.TaskStatus) error {
 	if err := bounds.CheckStatus(s); err != nil {
 		return err
 	}
-	if err := e.checkPending(c.frameworks, s); err != nil && !task.Terminal(s.GetState()) {
+	if err := p.check(s); err != nil && !task.Terminal(s.GetState()) {
 		return fmt.Errorf("task %q: %w; send it again when the framework has acknowledged some", e.id(), err)
 	}
 	return nil
@@ -133,13 +164,17 @@ func (x *executor) findSentTask(id *v1.TaskID) *taskEntry {
 // the executor once it is saved. Duplicates are acknowledged and dropped. As in Mesos, so are
 // updates after the terminal one, because executors may report a terminal state twice.
 func (c *Core) handleExecutorUpdate(x *executor, s *v1.TaskStatus) {
-	e := x.findSentTask(s.GetTaskId())
+	applyUpdate(c, x, x.findSentTask(s.GetTaskId()), pendingOf(x.framework, c.frameworks), s)
+}
+
+// applyUpdate is handleExecutorUpdate for the task e. It adds the update to p.
+func applyUpdate(c *Core, x *executor, e *taskEntry, p *pending, s *v1.TaskStatus) {
 	id, err := updates.ParseUUID(s.GetUuid())
 	if e == nil || err != nil {
 		return // CheckUpdate has already rejected such updates
 	}
 	if e.life.State() != task.Done && !e.stream.Seen(id) {
-		if e.checkPending(c.frameworks, s) != nil { // over the limit; CheckUpdate lets only a terminal update get here
+		if p.check(s) != nil { // over the limit; CheckUpdate lets only a terminal update get here
 			s = bounds.CutStatus(s) // keep only the essential fields
 		}
 		full := proto.CloneOf(s)
@@ -157,6 +192,7 @@ func (c *Core) handleExecutorUpdate(x *executor, s *v1.TaskStatus) {
 		c.stepTask(e, task.Reported{State: s.GetState()})
 		e.secrets = nil // the executor has received the task, so it won't be resent
 		c.recordStatus(e, full, id, task.Update{State: s.GetState(), Reason: full.Reason, Message: full.GetMessage()})
+		p.add(1, updates.Size(full))
 		c.maybeRetire(e) // an ended task of a shut-down framework completes now: no acknowledgement will come
 	}
 	c.emit(ToExecutor{x.container.id, &wire.Event{Type: wire.Event_ACKNOWLEDGED.Enum(), Acknowledged: &wire.Event_Acknowledged{

@@ -3,8 +3,7 @@ package core
 // This file limits each principal's share of the core's nested containers, updates and completed tasks (see package ledger).
 
 import (
-	"google.golang.org/protobuf/proto"
-
+	"mezzo/agent/updates"
 	"mezzo/api/bounds"
 	"mezzo/api/ids"
 	"mezzo/api/ledger"
@@ -60,30 +59,51 @@ func (c *Core) checkNestedShare(outermost ids.ContainerID) error {
 	return pool.Check(c.PrincipalIn(outermost), 1)
 }
 
-// checkPending refuses an update if its framework or its principal has too many that are not acknowledged.
+// pending counts the updates that are not acknowledged, for the limits of one framework.
+type pending struct {
+	principal     string
+	count, bytes  int          // of the framework
+	counts, sizes *ledger.Pool // of all principals
+}
+
+// pendingOf counts them. It goes through all tasks.
+func pendingOf(own *framework, all []*framework) *pending {
+	p := &pending{principal: own.info.GetPrincipal(), counts: ledger.NewPool(pendingCountLimit), sizes: ledger.NewPool(pendingBytesLimit)}
+	for _, f := range all {
+		count, bytes := 0, 0
+		for _, e := range f.tasks {
+			count += e.stream.Pending()
+			bytes += e.stream.Bytes()
+		}
+		if f == own {
+			p.count, p.bytes = count, bytes
+		}
+		p.counts.Add(f.info.GetPrincipal(), int64(count))
+		p.sizes.Add(f.info.GetPrincipal(), int64(bytes))
+	}
+	return p
+}
+
+// add counts further updates of the framework.
+func (p *pending) add(count, bytes int) {
+	p.count += count
+	p.bytes += bytes
+	p.counts.Add(p.principal, int64(count))
+	p.sizes.Add(p.principal, int64(bytes))
+}
+
+// check refuses an update if the framework or its principal has too many.
 //
 // Errors: errs.Exhausted.
-func (e *taskEntry) checkPending(frameworks []*framework, s *v1.TaskStatus) error {
-	counts, sizes := ledger.NewPool(pendingCountLimit), ledger.NewPool(pendingBytesLimit)
-	size := proto.Size(s)
-	for _, f := range frameworks {
-		count, bytes := 0, 0
-		for _, o := range f.tasks {
-			count += o.stream.Pending()
-			bytes += o.stream.Bytes()
-		}
-		if f == e.framework {
-			if err := bounds.Pending.CheckTotal(count+1, bytes+size); err != nil {
-				return err
-			}
-		}
-		counts.Add(f.info.GetPrincipal(), int64(count))
-		sizes.Add(f.info.GetPrincipal(), int64(bytes))
-	}
-	if err := counts.Check(e.framework.info.GetPrincipal(), 1); err != nil {
+func (p *pending) check(s *v1.TaskStatus) error {
+	size := updates.Size(s)
+	if err := bounds.Pending.CheckTotal(p.count+1, p.bytes+size); err != nil {
 		return err
 	}
-	return sizes.Check(e.framework.info.GetPrincipal(), int64(size))
+	if err := p.counts.Check(p.principal, 1); err != nil {
+		return err
+	}
+	return p.sizes.Check(p.principal, int64(size))
 }
 
 // ofLargestPrincipal sums the sizes by principal, and returns the frameworks of the principal with the greatest sum, in order.

@@ -160,3 +160,64 @@ func TestSecretsAreShared(t *testing.T) {
 		t.Errorf("the task was completed at %v; has a plan: %v", e.completedAt, e.plan != nil)
 	}
 }
+
+// TestElementsOfUpdatesCount checks that the limit of unacknowledged updates bounds their memory, and not only their encoding.
+func TestElementsOfUpdatesCount(t *testing.T) {
+	c := newAttachedCore()
+	defer func(n int64) { pendingBytesLimit.Each = n }(pendingBytesLimit.Each)
+	pendingBytesLimit.Each = bounds.MiB
+	ev := ExecutorSubscribed{Container: subscribeExecutor(t, c, frameworkOf("greedy", 0))}
+	empty := &v1.Labels{Labels: slices.Repeat([]*v1.Label{{Key: new("")}}, 900)} // its copy takes 80 KiB
+	for n := range 200 {
+		ev.Updates = append(ev.Updates, &v1.TaskStatus{
+			TaskId: ids.TaskID("t").Proto(), State: v1.TaskState_TASK_RUNNING.Enum(), Uuid: fmt.Appendf(nil, "%016d", n), Labels: empty,
+		})
+	}
+	c.Step(epoch, ev)
+	if n := c.live[0].stream.Pending(); n < 5 || n > 20 {
+		t.Errorf("%d updates wait, want about 1 MiB of them", n)
+	}
+}
+
+// TestCostOfRepeatedUpdates checks that the updates in a subscription neither count all pending ones again, nor fill the log.
+func TestCostOfRepeatedUpdates(t *testing.T) {
+	allocations := func(frameworks int) float64 {
+		c := newAttachedCore()
+		var ev ExecutorSubscribed
+		for n := range frameworks {
+			ev.Container = subscribeExecutor(t, c, frameworkOf(fmt.Sprint("p", n, "-"), 0))
+		}
+		return testing.AllocsPerRun(1, func() {
+			ev.Updates = nil
+			for n := range 1000 {
+				id := c.cfg.NewID()
+				ev.Updates = append(ev.Updates, &v1.TaskStatus{
+					TaskId: ids.TaskID([]string{"t", "unknown"}[n%2]).Proto(), State: v1.TaskState_TASK_RUNNING.Enum(), Uuid: id[:],
+				})
+			}
+			if n := strings.Count(fmt.Sprint(c.Step(epoch, ev)), "ignored an executor's update"); n != 1 {
+				t.Errorf("the log gets %d warnings, want 1", n)
+			}
+		})
+	}
+	if few, many := allocations(1), allocations(200); many > few+2000 {
+		t.Errorf("the updates allocate %v times beside one task, and %v times beside 200", few, many)
+	}
+}
+
+// TestRepeatedEndsResizeOnce checks that the ends of many tasks in one subscription don't each add up the other tasks.
+func TestRepeatedEndsResizeOnce(t *testing.T) {
+	c, f := newAttachedCore(), frameworkOf("p", 0)
+	ev := ExecutorSubscribed{Container: subscribeExecutor(t, c, f)}
+	for n := range 10 {
+		info := &v1.TaskInfo{TaskId: ids.TaskID(fmt.Sprint(n)).Proto(), AgentId: ids.AgentID("a1").Proto(), Executor: c.live[0].executor.info}
+		c.Step(epoch, runTask(&link.RunTask{Framework: f, Task: info}))
+		ev.Updates = append(ev.Updates, &v1.TaskStatus{
+			TaskId: info.TaskId, State: v1.TaskState_TASK_FINISHED.Enum(), Uuid: fmt.Appendf(nil, "%016d", n),
+		})
+	}
+	resizes := slices.DeleteFunc(c.Step(epoch, ev), func(e Effect) bool { _, ok := e.(Resize); return !ok })
+	if len(resizes) != 1 {
+		t.Errorf("the container is resized %d times, want once", len(resizes))
+	}
+}

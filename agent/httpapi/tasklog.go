@@ -62,6 +62,11 @@ func (s taskAPI) openLog(r *http.Request, tailBytes int64) (*taskLog, error) {
 	if l.task, err = s.findTask(r); err != nil {
 		return nil, err
 	}
+	defer func() { // a log lasts, and the snapshot grows with the agent's tasks
+		if l.task != nil {
+			l.task.snap = nil
+		}
+	}()
 	top, err := s.place(r, l.task, "")
 	if errors.Is(err, errs.Forbidden) {
 		return nil, err

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/readable"
 	"mezzo/internal/setns"
 )
 
@@ -121,6 +122,12 @@ func checkTCP(ctx context.Context, t Target, p v1.NetworkInfo_Protocol, port uin
 // maxRedirects limits the length of a redirect chain, as in Mesos.
 const maxRedirects = 10
 
+// maxHeaderBytes limits the header of a response. The task writes it, and its short lines take 20 times their size in memory.
+const maxHeaderBytes = 64 << 10
+
+// maxErrorBytes limits the text of an error, which may quote that header.
+const maxErrorBytes = 1000
+
 // checkHTTP sends a GET request to the task's loopback address. Any response is OK, whatever its
 // status code.
 func checkHTTP(ctx context.Context, t Target, p v1.NetworkInfo_Protocol, scheme string, port uint32, path string) Outcome {
@@ -142,8 +149,11 @@ func checkHTTP(ctx context.Context, t Target, p v1.NetworkInfo_Protocol, scheme 
 		TLSClientConfig:   &tls.Config{InsecureSkipVerify: true}, // the task's certificate won't name the loopback address
 		DisableKeepAlives: true,
 		Proxy:             nil,
+
+		MaxResponseHeaderBytes: maxHeaderBytes,
 	}
-	client := http.Client{Transport: transport, CheckRedirect: func(_ *http.Request, via []*http.Request) error {
+	client := http.Client{Transport: transport, CheckRedirect: func(next *http.Request, via []*http.Request) error {
+		next.Response = nil // or the chain keeps all its headers
 		if len(via) >= maxRedirects {
 			return errors.New("too many redirects")
 		}
@@ -174,7 +184,7 @@ func failure(ctx context.Context, err error) Outcome {
 	case errors.Is(ctx.Err(), context.DeadlineExceeded), errors.Is(err, context.DeadlineExceeded):
 		return Outcome{Why: "it did not answer in time"}
 	}
-	return Outcome{Why: err.Error()}
+	return Outcome{Why: readable.Cut(err.Error(), maxErrorBytes)}
 }
 
 // dialTimeout limits how long connecting may take, even if the attempt has no timeout.

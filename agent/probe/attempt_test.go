@@ -248,3 +248,20 @@ func TestClusterRange(t *testing.T) {
 		}
 	}
 }
+
+// TestLongHeader checks that a task can't make the agent keep a long header, or quote one.
+func TestLongHeader(t *testing.T) {
+	for _, header := range []string{strings.Repeat("a:\r\n", maxHeaderBytes), strings.Repeat("x", maxHeaderBytes/2) + "\r\n"} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			if conn, _, err := http.NewResponseController(w).Hijack(); err == nil {
+				_, _ = conn.Write([]byte("HTTP/1.1 200 OK\r\n" + header + "\r\n"))
+				_ = conn.Close()
+			}
+		}))
+		o := checkHTTP(t.Context(), Target{}, v1.NetworkInfo_IPv4, "", *portOf(t, server.Listener.Addr().String()), "/")
+		server.Close()
+		if o.OK || len(o.Why) > maxErrorBytes {
+			t.Errorf("%.10q: the check passes: %v, and its reason has %d bytes", header, o.OK, len(o.Why))
+		}
+	}
+}

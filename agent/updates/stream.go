@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/bounds"
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 )
@@ -35,13 +36,21 @@ type Update struct {
 	Terminal bool // this is the task's last update
 }
 
+// Size returns the bytes that a status counts while it waits: those of its encoding, and more for each element beyond the
+// usual ones. An empty label has four bytes on the wire, and about a hundred in memory.
+func Size(s *v1.TaskStatus) int {
+	const usualElements, elementBytes = 32, 64
+	size := proto.Size(s)
+	return size + elementBytes*max(0, bounds.Elements(s, size)-usualElements)
+}
+
 // Stream queues the unacknowledged status updates of one task. Only the oldest, called the head, is
 // sent, and it is retried until the framework acknowledges it. The zero value is an empty stream.
 //
 // Concurrency: a Stream is not safe for concurrent use.
 type Stream struct {
 	queue         []Update          // updates that are not acknowledged, the oldest first; the first is the head
-	bytes         int               // size of the statuses in queue
+	bytes         int               // the Size of the statuses in queue
 	seen          map[UUID]struct{} // exactly the UUIDs in queue and acked
 	acked         []UUID            // updates that were acknowledged, the oldest first; at most maxAcked
 	terminalAdded bool              // the terminal update was added
@@ -66,7 +75,7 @@ func (s *Stream) Add(u Update) (added bool, err error) {
 	}
 	s.seen[u.UUID] = struct{}{}
 	s.queue = append(s.queue, u)
-	s.bytes += proto.Size(u.Status)
+	s.bytes += Size(u.Status)
 	s.terminalAdded = u.Terminal
 	return true, nil
 }
@@ -85,7 +94,7 @@ func (s *Stream) Seen(id UUID) bool {
 // added. Nothing changes then.
 func (s *Stream) Ack(id UUID) error {
 	if len(s.queue) > 0 && s.queue[0].UUID == id {
-		s.bytes -= proto.Size(s.queue[0].Status)
+		s.bytes -= Size(s.queue[0].Status)
 		s.queue = s.queue[1:]
 		s.remember(id)
 		s.Rewind() // the next update is due at once
@@ -111,7 +120,7 @@ func (s *Stream) Supersede(state v1.TaskState) {
 		return
 	}
 	delete(s.seen, s.queue[n].UUID)
-	s.bytes -= proto.Size(s.queue[n].Status)
+	s.bytes -= Size(s.queue[n].Status)
 	s.queue = s.queue[:n:n] // capped, so that the next Add does not overwrite a slice that Save returned
 }
 
@@ -144,7 +153,7 @@ func Restore(from Saved) Stream {
 	s := Stream{queue: from.Queue, terminalAdded: from.Ended, seen: make(map[UUID]struct{})}
 	for _, u := range from.Queue {
 		s.seen[u.UUID] = struct{}{}
-		s.bytes += proto.Size(u.Status)
+		s.bytes += Size(u.Status)
 	}
 	for _, id := range from.Acked {
 		s.seen[id] = struct{}{}
@@ -201,7 +210,7 @@ func (s *Stream) Closed() bool { return s.terminalAdded && len(s.queue) == 0 }
 // Pending returns how many updates are not acknowledged.
 func (s *Stream) Pending() int { return len(s.queue) }
 
-// Bytes returns the size of the updates that are not acknowledged.
+// Bytes returns the Size of the updates that are not acknowledged.
 func (s *Stream) Bytes() int { return s.bytes }
 
 // Head returns the update that must be acknowledged next.

@@ -155,9 +155,10 @@ func (c *Call) Decode(ctx context.Context, in codec.Codec, m proto.Message) erro
 }
 
 // Done returns the call's memory to the budget and the account. The caller must not use the message
-// afterwards. Done is idempotent.
+// afterwards. Done drops the body, because the handler of a stream keeps c. Done is idempotent.
 func (c *Call) Done() {
 	c.once.Do(func() {
+		c.Body = nil
 		if c.acquired > 0 {
 			c.intake.decoded.Release(c.acquired)
 		}

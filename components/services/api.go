@@ -93,6 +93,12 @@ func (s *Scheduler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			s.refuse(w, r, err)
 			return
 		}
+		w, done, err := s.answers.begin(w, r, path)
+		if err != nil {
+			s.refuse(w, r, err)
+			return
+		}
+		defer done()
 		answer, err := e.serve(current, w, r)
 		if err == nil && answer != nil {
 			err = httpserve.JSON(w, r, answer)
@@ -155,7 +161,10 @@ func (t *term) readChange(w http.ResponseWriter, r *http.Request, into any) (don
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", err, errs.Unavailable)
 	}
-	if err := readBody(w, r, into); err != nil {
+	if err = t.answers.checkRoom(w); err == nil {
+		err = readBody(w, r, into)
+	}
+	if err != nil {
 		done()
 		return nil, err
 	}

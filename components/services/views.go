@@ -1,8 +1,10 @@
 package services
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"slices"
 	"strconv"
@@ -170,7 +172,7 @@ func (t *term) serveEvents(w http.ResponseWriter, r *http.Request) (any, error) 
 		return nil, err
 	}
 	defer done()
-	control, lines := http.NewResponseController(w), json.NewEncoder(w)
+	control := http.NewResponseController(w)
 	_ = control.SetReadDeadline(time.Time{}) // the stream outlasts it
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	heartbeat := time.NewTicker(api.HeartbeatInterval)
@@ -197,17 +199,13 @@ func (t *term) serveEvents(w http.ResponseWriter, r *http.Request) (any, error) 
 				out = append(out, e)
 			}
 		}
-		for _, e := range out {
-			if lines.Encode(e) != nil {
-				return nil, nil
-			}
-		}
-		if len(out) > 0 && control.Flush() != nil {
+		more := p.more
+		if len(out) > 0 && (writeEvents(w, out) != nil || control.Flush() != nil) {
 			return nil, nil
 		}
 		beat = false
 		select {
-		case <-p.more:
+		case <-more:
 		case <-heartbeat.C:
 			beat = true
 		case <-r.Context().Done():
@@ -216,6 +214,19 @@ func (t *term) serveEvents(w http.ResponseWriter, r *http.Request) (any, error) 
 			return nil, nil
 		}
 	}
+}
+
+// writeEvents writes a line for each event. It writes them at once, because only a large write is charged while it waits.
+func writeEvents(w io.Writer, events []api.Event) error {
+	var text bytes.Buffer
+	lines := json.NewEncoder(&text)
+	for _, e := range events {
+		if err := lines.Encode(e); err != nil {
+			return err
+		}
+	}
+	_, err := text.WriteTo(w)
+	return err
 }
 
 // selects reports whether a name in a Scope selects an event. An event without that name concerns all.

@@ -89,8 +89,8 @@ func (h *operatorAPI) serve(w http.ResponseWriter, r *http.Request) {
 		h.guard.AuditChange(r, call.GetType().String())
 		return
 	}
-	inFlight.Done() // release early: only reads remain, and the client may consume the response slowly
 	if call.GetType() == master.Call_SUBSCRIBE {
+		inFlight.Done() // the stream does not keep its call, but a read does while it waits for its turn
 		h.watch(w, r, responseCodec)
 		return
 	}

@@ -2,6 +2,7 @@ package export
 
 import (
 	"encoding/json"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -119,5 +120,19 @@ func TestPrometheusTellsTenantsApart(t *testing.T) {
 	s.Tenant = map[string]string{"team": "eve"}
 	if got := Prometheus([]Service{s})[0].Labels; got["team"] != "eve" {
 		t.Errorf("got %v", got)
+	}
+}
+
+// TestManyBackends checks that the answer does not grow with the product of a service's labels and its tasks.
+func TestManyBackends(t *testing.T) {
+	for backends, want := range map[int]int{maxBackends: 2 * maxBackends, 1000: 1000} {
+		s := labelled("web", "")
+		s.Tasks[1].Ready = true
+		for n := range backends {
+			s.Spec.Labels[fmt.Sprintf("traefik.http.services.s%d.loadbalancer.server.port", n)] = "80"
+		}
+		if got := strings.Count(text(t, Traefik([]Service{s}, false)), "http://10.0.0."); got != want {
+			t.Errorf("%d backends have %d servers, want %d", backends, got, want)
+		}
 	}
 }

@@ -59,10 +59,14 @@ func (s Service) traefik(byName bool) Object {
 	if rule := labels["traefik.frontend.rule"]; rule != "" && len(config) == 0 {
 		child(child(child(config, "http"), "routers"), own)["rule"] = modernRule(rule)
 	}
-	hosts := s.hosts(byName)
+	all := s.hosts(byName)
 	for protocol, sections := range config {
+		hosts := all
 		completeRouters(sections.(Object), own)
 		backends, _ := sections.(Object)["services"].(Object)
+		if len(backends) > maxBackends {
+			hosts = hosts[:min(len(hosts), 1)]
+		}
 		for _, backend := range backends {
 			if balancer, ok := backend.(Object)["loadbalancer"].(Object); ok {
 				addServers(balancer, protocol, hosts, cmp.Or(labels["traefik.port"], s.defaultPort()))
@@ -71,6 +75,9 @@ func (s Service) traefik(byName bool) Object {
 	}
 	return config
 }
+
+// maxBackends is how many Traefik services of one protocol may each list all tasks of a service.
+const maxBackends = 32
 
 // maxDepth limits the parts of a label's name. Traefik's deepest option has 9.
 const maxDepth = 12

@@ -108,8 +108,28 @@ type Info struct {
 	UID, GID string // user and group name, or the numeric ID if there is no name
 }
 
+// The limits of List. A task chooses the number of its files, and each entry repeats the directory's path.
+const (
+	maxListed      = 20_000
+	maxListedBytes = 4 << 20 // of all paths together
+)
+
 // List returns the files in the directory at p, sorted by name.
-func List(p Place) ([]Info, error) { return list(p, -1) }
+//
+// Errors: errs.NotFound; errs.Invalid if it is no directory, or has too many files.
+func List(p Place) ([]Info, error) {
+	limit := min(maxListed, maxListedBytes/(len(p.Virtual)+1))
+	infos, more, err := ListSome(p, limit)
+	bytes := 0
+	for _, i := range infos {
+		bytes += len(i.Path)
+	}
+	if more || bytes > maxListedBytes {
+		return nil, fmt.Errorf("%.300q has more than %d files, or their paths have more than %d MiB; list it with `mezzo exec TASK ls`: %w",
+			p.Virtual, maxListed, maxListedBytes>>20, errs.Invalid)
+	}
+	return infos, err
+}
 
 // ListSome is like List, but reads at most limit entries, in the order of the directory. more reports that there are others.
 func ListSome(p Place, limit int) (infos []Info, more bool, err error) {
@@ -117,7 +137,7 @@ func ListSome(p Place, limit int) (infos []Info, more bool, err error) {
 	return infos[:min(len(infos), limit)], len(infos) > limit, err
 }
 
-// list returns n entries at most, or all if n is negative.
+// list returns n entries at most.
 func list(p Place, n int) ([]Info, error) {
 	d, err := open(p)
 	if err != nil {

@@ -151,3 +151,19 @@ func FuzzPlace(f *testing.F) {
 		}
 	})
 }
+
+// TestListIsBounded checks that a long path, which each entry repeats, can't make a listing large.
+func TestListIsBounded(t *testing.T) {
+	root := t.TempDir()
+	for n := range 200 {
+		if err := os.WriteFile(filepath.Join(root, strings.Repeat("x", n+1)), nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for bytes, want := range map[int]error{4 << 10: nil, maxListedBytes/200 - 10: errs.Invalid, maxListedBytes / 100: errs.Invalid} {
+		infos, err := List(Place{Root: root, Rel: ".", Virtual: strings.Repeat("d", bytes)})
+		if !errors.Is(err, want) || err == nil && len(infos) != 200 {
+			t.Errorf("a path of %d bytes: got %d files and %v, want %v", bytes, len(infos), err, want)
+		}
+	}
+}
