@@ -113,12 +113,17 @@ func requestSnapshots(
 	return nil, services.SnapshotRequest{}, err
 }
 
-// activityText returns a text such as "snapshot: uploading, 1 MiB of 4 MiB".
+// activities has the words for the values of services.Activity.Step.
+var activities = map[string]string{
+	"snapshot": "taking a snapshot", "verify": "reading a snapshot back", "delete": "deleting snapshots", "scan": "looking for snapshots",
+}
+
+// activityText returns a text such as "taking a snapshot: uploading, 1 MiB of 4 MiB".
 func activityText(a *services.Activity) string {
 	if a == nil {
 		return "waiting for other work on the volume or its agent"
 	}
-	text := strings.TrimSuffix(a.Step+": "+oneLine(a.Phase), ": ")
+	text := strings.TrimSuffix(cmp.Or(activities[a.Step], a.Step)+": "+oneLine(a.Phase), ": ")
 	if a.DoneBytes > 0 {
 		text += ", " + size(float64(a.DoneBytes))
 	}

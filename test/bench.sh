@@ -45,7 +45,7 @@ for name in ${*:-allocator parts replog launch api scale services sharing securi
 		go build -o bin/scalebench ./test/bench/scale && bin/scalebench -agents "${AGENTS:-10000}" -only network -masters "${MASTERS:-3}" -tasks "${TASKS:-3}" -rounds "${ROUNDS:-3}" ${CLOSED:+-closed} ${PROFILES:+-profiles "$PROFILES"} ;;
 	isolation) test/deps.sh isolation && test/e2e/vm/host-deps.sh && { [ -n "${DEB:-}" ] || make dist ARCHS=amd64; } &&
 		go run ./test/bench/isolation -deb "${DEB:-$(echo dist/*_amd64.deb)}" ${ONLY:+-only "$ONLY"} ${HOGS:+-hogs "$HOGS"} ${WINDOW:+-window "$WINDOW"} ;;
-	volumes) test/deps.sh native long && MEZZO_TEST_REQUIRED=1 MEZZO_BIN=$PWD/bin/mezzo go test ./test/volumes -v -count=1 -timeout 0 \
+	volumes) test/deps.sh native long && MEZZO_TEST_LONG=1 MEZZO_TEST_REQUIRED=1 MEZZO_BIN=$PWD/bin/mezzo go test ./test/volumes -v -count=1 -timeout 0 \
 		-run "TestMeasure/${ONLY:-}" -measure "${SCALE:-68}" | tee bin/volumes.log | sed -n 's/.* FIGURE //p; /^ok\|FAIL/p' &&
 		bench 1x ./agent/snapshot ;;
 	page) go build -o bin/scalebench ./test/bench/scale && bin/scalebench -agents "${AGENTS:-10000}" -only page -window 30s $([ -n "${STAY:-}" ] && echo -stay || echo -closed) ;;

@@ -137,8 +137,8 @@ func (c *client) hasRows(want []commit, event string) {
 }
 
 // wentBack checks that the server has returned to a point in time that has at least the given commits. The client then
-// forgets the rows that are gone.
-func (c *client) wentBack(atLeast []commit, event string) {
+// forgets the rows that are gone, and reports whether there are any.
+func (c *client) wentBack(atLeast []commit, event string) bool {
 	c.t.Helper()
 	c.awaitCommits()
 	known := len(c.acknowledged())
@@ -152,14 +152,17 @@ func (c *client) wentBack(atLeast []commit, event string) {
 	defer c.mu.Unlock()
 	isGone := func(one commit) bool { return !has[one.row] }
 	old := c.committed[:known]
-	if first := slices.IndexFunc(old, isGone); first >= 0 {
-		gone := slices.DeleteFunc(slices.Clone(old), func(one commit) bool { return !isGone(one) })
-		if old[first+len(gone)-1] != gone[len(gone)-1] {
-			c.t.Fatalf("the rows that are gone after %s are not those of one period: %v", event, gone)
-		}
-		c.committed = slices.Delete(c.committed, first, first+len(gone))
-		c.Logf("%d rows that are newer than the snapshot are gone after %s", len(gone), event)
+	first := slices.IndexFunc(old, isGone)
+	if first < 0 {
+		return false
 	}
+	gone := slices.DeleteFunc(slices.Clone(old), func(one commit) bool { return !isGone(one) })
+	if old[first+len(gone)-1] != gone[len(gone)-1] {
+		c.t.Fatalf("the rows that are gone after %s are not those of one period: %v", event, gone)
+	}
+	c.committed = slices.Delete(c.committed, first, first+len(gone))
+	c.Logf("%d rows that are newer than the snapshot are gone after %s", len(gone), event)
+	return true
 }
 
 // longestGap returns the longest time without a commit since a time.

@@ -18,28 +18,40 @@ var stride = flag.Int("stride", 1, "TestCrashes tries only each nth moment")
 
 // An operation is a command during which something crashes.
 type operation struct {
-	name string
-	// prepare returns the command line, and the check for the rows afterwards.
-	prepare func(db *client, other *netns.Host) (line string, check func(event string))
+	name    string
+	prepare func(db *client, other *netns.Host) (line string, _ check)
 }
+
+// A check looks at the database after an operation, whose command has succeeded or not.
+type check func(event string, succeeded bool)
 
 var operations = []operation{
-	{"snapshot", func(db *client, _ *netns.Host) (string, func(string)) {
-		return "mezzo volumes snapshot shop_data", db.keepsRows
+	{"snapshot", func(db *client, _ *netns.Host) (string, check) {
+		return "mezzo volumes snapshot shop_data", func(event string, _ bool) { db.keepsRows(event) }
 	}},
-	{"move", func(db *client, other *netns.Host) (string, func(string)) {
-		return "mezzo volumes move shop_data " + other.Name, db.keepsRows
-	}},
-	{"restore", func(db *client, _ *netns.Host) (string, func(string)) { return prepareRestore(db, "") }},
-	{"restore_elsewhere", func(db *client, other *netns.Host) (string, func(string)) {
-		return prepareRestore(db, " --agent "+other.Name)
-	}},
+	{"move", prepareMove},
+	{"restore", func(db *client, _ *netns.Host) (string, check) { return prepareRestore(db, "") }},
+	{"restore_elsewhere", func(db *client, other *netns.Host) (string, check) { return prepareRestore(db, " --agent "+other.Name) }},
 }
 
-func prepareRestore(db *client, flags string) (string, func(string)) {
+func prepareMove(db *client, to *netns.Host) (string, check) {
+	return "mezzo volumes move shop_data " + to.Name, func(event string, succeeded bool) {
+		db.keepsRows(event)
+		if succeeded && db.home() != to {
+			db.t.Fatalf("the database runs on %s after %s, want %s", db.home(), event, to)
+		}
+	}
+}
+
+func prepareRestore(db *client, flags string) (string, check) {
 	before := db.acknowledged()
 	db.member.Succeeds("mezzo volumes snapshot shop_data")
-	return "mezzo volumes restore shop_data --replace" + flags, func(event string) { db.wentBack(before, event) }
+	db.awaitCommits()
+	return "mezzo volumes restore shop_data --replace" + flags, func(event string, succeeded bool) {
+		if !db.wentBack(before, event) && succeeded {
+			db.t.Fatalf("the database has rows that are newer than the snapshot after %s", event)
+		}
+	}
 }
 
 // A crash hits the database's machine, or another one that the operation uses, and heals it.
@@ -83,6 +95,7 @@ func TestCrashes(t *testing.T) {
 	for _, op := range operations {
 		for _, c := range crashes {
 			t.Run(op.name+"/"+c.name, func(t *testing.T) {
+				t.Parallel()
 				netns.Run(t, func(n *netns.Network) { crashAtEachMoment(startSite(t, n, netns.Options{}), op, c) })
 			})
 		}
@@ -98,7 +111,7 @@ func crashAtEachMoment(s *site, op operation, c crash) {
 	for moment := 1; ; moment += *stride {
 		home := db.home()
 		other := s.partnerOf(home)
-		line, check := op.prepare(db, other)
+		line, look := op.prepare(db, other)
 		s.awaitRest()
 		before := s.moments()
 		command := s.member.Spawn(line)
@@ -110,7 +123,7 @@ func crashAtEachMoment(s *site, op operation, c crash) {
 			if moment == 1 || command.Wait() != 0 {
 				s.t.Fatalf("%s, without a crash:\n%s", line, command.Output())
 			}
-			check(op.name + " without a crash")
+			look(op.name+" without a crash", true /* succeeded */)
 			return
 		}
 		c.hit(s, home, other)
@@ -121,7 +134,7 @@ func crashAtEachMoment(s *site, op operation, c crash) {
 		event := fmt.Sprintf("%s at moment %d of %s, with exit code %d", c.name, moment, op.name, command.Wait())
 		s.Until("all agents are active", func() bool { return s.Active(s.Agents...) })
 		s.awaitRest()
-		check(event)
+		look(event, command.Wait() == 0)
 		s.await("mezzo exec shop/db -- sh -c 'cd /data && md5sum -cs sums'")
 		s.await("mezzo volumes snapshots verify shop_data --all")
 	}

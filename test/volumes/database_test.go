@@ -10,24 +10,24 @@ import (
 	"mezzo/test/s3"
 )
 
-// TestDatabase drains the machine of a busy PostgreSQL, and then destroys its next one. The snapshots are on other agents,
-// or on a real S3 server.
+// TestDatabase drains the machine of a busy PostgreSQL, and then destroys its next one. The snapshots are on other agents.
 func TestDatabase(t *testing.T) {
 	image := apps.Image(t, apps.Postgres)
-	t.Run("agents", func(t *testing.T) {
-		netns.Run(t, func(n *netns.Network) { outlivesTwoMachines(startSite(t, n, netns.Options{}), image) })
-	})
-	t.Run("s3", func(t *testing.T) {
-		testenv.Long(t)
-		s3.Install(t)
-		netns.Run(t, func(n *netns.Network) {
-			s := startSite(t, n, netns.Options{})
-			s.Client.Shell().With("MEZZO_MASTER=" + s.MasterList).Succeeds(fmt.Sprintf(
-				"echo %s | mezzo repository set s3://%s/site --endpoint=%s --access-key=%s",
-				s3.SecretKey, s3.Bucket, s3.Real(t, n.Client.IP).Endpoint, s3.AccessKey))
-			outlivesTwoMachines(s, image)
-			s.member.Succeeds("mezzo volumes snapshots", "s3://"+s3.Bucket)
-		})
+	netns.Run(t, func(n *netns.Network) { outlivesTwoMachines(startSite(t, n, netns.Options{}), image) })
+}
+
+// TestDatabaseWithS3 is like TestDatabase, with the snapshots on a real S3 server.
+func TestDatabaseWithS3(t *testing.T) {
+	testenv.Long(t)
+	image := apps.Image(t, apps.Postgres)
+	s3.Install(t)
+	netns.Run(t, func(n *netns.Network) {
+		s := startSite(t, n, netns.Options{})
+		s.Client.Shell().With("MEZZO_MASTER=" + s.MasterList).Succeeds(fmt.Sprintf(
+			"echo %s | mezzo repository set s3://%s/site --endpoint=%s --access-key=%s",
+			s3.SecretKey, s3.Bucket, s3.Real(t, n.Client.IP).Endpoint, s3.AccessKey))
+		outlivesTwoMachines(s, image)
+		s.member.Succeeds("mezzo volumes snapshots", "s3://"+s3.Bucket)
 	})
 }
 

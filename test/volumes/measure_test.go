@@ -18,9 +18,7 @@ var scale = flag.Int("measure", 1, "the scale of pgbench's tables in TestMeasure
 
 // TestMeasure prints the figures of `make bench BENCH=volumes`. It fails only if a row is lost.
 func TestMeasure(t *testing.T) {
-	if *scale == 1 {
-		testenv.Long(t)
-	}
+	testenv.Long(t)
 	image := apps.Image(t, apps.Postgres)
 	for _, fileSystem := range []string{"ext4", "xfs", "btrfs"} {
 		t.Run(fileSystem, func(t *testing.T) {

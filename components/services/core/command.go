@@ -272,7 +272,7 @@ func (p *proposal) proposeRemoveVolume(cmd api.Command) {
 	c := p.core
 	v := c.volumes[cmd.Volume]
 	if v == nil {
-		p.refuse(errs.NotFound, "", "there is no volume %.130q; `mezzo volumes` lists them", cmd.Volume)
+		p.refuse(errs.NotFound, "", "there is no volume %.130q in this team; `mezzo volumes` lists them, and --team names another", cmd.Volume)
 		return
 	}
 	if v.Project != cmd.Project {

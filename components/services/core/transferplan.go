@@ -300,7 +300,7 @@ func (r requester) planAll() []*transfer.Transfer {
 	case r.Kind != api.Move && r.Kind != api.Return:
 		r.refuse(errs.Invalid, "", "the kind %.40q is unknown", r.Kind)
 	case v == nil || v.standIn():
-		r.refuse(errs.NotFound, "", "there is no volume %.130q; `mezzo volumes` lists them", r.Volume)
+		r.refuse(errs.NotFound, "", "there is no volume %.130q in this team; `mezzo volumes` lists them, and --team names another", r.Volume)
 	case v.Agent == "":
 		r.refuse(errs.Conflict, "", "volume %s is on no agent yet", v.Name)
 	case r.Kind == api.Return:
@@ -532,7 +532,7 @@ func proposePin(p *proposal, name string, pinned bool) {
 	c := p.core
 	v := c.volumes[name]
 	if v == nil || v.standIn() {
-		p.refuse(errs.NotFound, "", "there is no volume %.130q; `mezzo volumes` lists them", name)
+		p.refuse(errs.NotFound, "", "there is no volume %.130q in this team; `mezzo volumes` lists them, and --team names another", name)
 		return
 	}
 	p.steps = append(p.steps, func() {

@@ -60,7 +60,7 @@ func (k *Keeper) Command(cmd api.SnapshotCommand) (done string, err error) {
 }
 
 func noVolume(name string) error {
-	return fmt.Errorf("there is no volume %.130q; `mezzo volumes` lists them: %w", name, errs.NotFound)
+	return fmt.Errorf("there is no volume %.130q in this team; `mezzo volumes` lists them, and --team names another: %w", name, errs.NotFound)
 }
 
 func (k *Keeper) setPolicy(cmd api.SnapshotCommand) (done string, err error) {
