@@ -4,6 +4,8 @@ import (
 	"flag"
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -74,9 +76,18 @@ func (m meter) changes() {
 	}
 }
 
+// transactions returns how many transactions pgbench has committed.
+func (m meter) transactions() int {
+	rows, _ := query(m.t.Context(), m.home().IP, "select count(*) from pgbench_history")
+	n, _ := strconv.Atoi(strings.Join(rows, "")) // 0 after an error
+	return n
+}
+
 // underLoad measures pauses and a downtime while pgbench runs as fast as it can.
 func (m meter) underLoad() {
 	m.member.Spawn(pgbench + "--client=2 --time=3600") // it ends with its server
+	m.Until("pgbench has changed pages all over", func() bool { return m.transactions() >= 5000 })
+	began, before := time.Now(), m.transactions()
 	var pauses []time.Duration
 	for range 3 {
 		m.awaitCommits()
@@ -84,11 +95,11 @@ func (m meter) underLoad() {
 		pauses = append(pauses, s.Pause)
 	}
 	slices.Sort(pauses)
-	m.figure("the pauses of three snapshots under pgbench", "%.2f, %.2f and %.2f s",
-		pauses[0].Seconds(), pauses[1].Seconds(), pauses[2].Seconds())
+	m.figure("the pauses of three snapshots under pgbench", "%.2f, %.2f and %.2f s, at %.0f transactions per second",
+		pauses[0].Seconds(), pauses[1].Seconds(), pauses[2].Seconds(), float64(m.transactions()-before)/time.Since(began).Seconds())
 
 	var moved services.Transfers
-	began := time.Now()
+	began = time.Now()
 	m.decode("mezzo volumes move shop_data -o json", &moved)
 	m.keepsRows("a move")
 	m.wantBalance(m.client)
