@@ -2,8 +2,10 @@ package repository
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	"mezzo/access"
@@ -117,13 +119,28 @@ func (s *Server) serveKey(w http.ResponseWriter, r *http.Request) error {
 		return nil
 	}
 	var answer api.Keys
-	_, err := s.update(r.Context(), func(all *settings) error {
-		answer.Keys = all.reveal(request, time.Now().UTC())
-		return nil
+	_, err := s.update(r.Context(), func(all *settings) (err error) {
+		answer.Keys, err = all.fetchKeys(request, time.Now().UTC())
+		return err
 	})
-	if err != nil {
+	if err != nil && !errors.Is(err, errUnchanged) {
 		return err
 	}
 	s.deps.Guard().AuditChange(r, what)
 	return httpserve.JSON(w, r, answer)
+}
+
+// errUnchanged ends an update that has nothing to save.
+var errUnchanged = errors.New("the settings have not changed")
+
+// fetchKeys is reveal for update. Any member can ask for a key, and must not make the masters write to their log each time.
+//
+// Errors: errUnchanged, together with the keys.
+func (s *settings) fetchKeys(r api.KeyRequest, now time.Time) ([]string, error) {
+	before := slices.Clone(s.Keys)
+	keys := s.reveal(r, now)
+	if slices.Equal(before, s.Keys) {
+		return keys, errUnchanged
+	}
+	return keys, nil
 }

@@ -99,3 +99,18 @@ func TestUnreadPlans(t *testing.T) {
 		expect("greedy", http.StatusBadRequest)
 	})
 }
+
+// TestDrainsTakeTurns checks that the request for the plan of a drain does nothing before its turn.
+func TestDrainsTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		serve, one := newServer(t)
+		for range maxBodiesInMemory {
+			leave, _ := one.term.bodies.Enter(t.Context(), "greedy")
+			defer leave()
+		}
+		go serve(httptest.NewRecorder(), "greedy", http.MethodGet, api.DrainPath)
+		if synctest.Wait(); one.term.bodies.Len("greedy") != maxBodiesInMemory+1 {
+			t.Error("the request has not waited")
+		}
+	})
+}

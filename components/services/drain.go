@@ -32,15 +32,16 @@ type drainPlanner struct{ *term }
 func serveDrain(of *term, w http.ResponseWriter, r *http.Request) (any, error) {
 	t := drainPlanner{of}
 	ctx, c := r.Context(), guard.Caller(r.Context())
-	drain, err := t.drainOf(r)
-	if err != nil {
-		return nil, err
-	}
-	done, err := t.bodies.Enter(ctx, guard.Account(ctx)) // a rehearsal has a copy of a tenant in memory
+	// A rehearsal has a copy of a tenant in memory. Even a caller without the permission makes drainOf read all agents.
+	done, err := t.bodies.Enter(ctx, guard.Account(ctx))
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", err, errs.Unavailable)
 	}
 	defer done()
+	drain, err := t.drainOf(r)
+	if err != nil {
+		return nil, err
+	}
 	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // a large plan may outlast it
 	plan := api.DrainPlan{Tasks: []api.DrainedTask{}, Volumes: []api.DrainedVolume{}}
 	for _, one := range t.list(func(string) bool { return true }) {

@@ -16,6 +16,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/ledger"
 	"mezzo/api/uploads"
+	"mezzo/internal/lanes"
 	"mezzo/internal/liveness"
 	"mezzo/replog/state"
 )
@@ -83,6 +84,7 @@ type Store struct {
 	copies singleflight.Group             // fetches from other masters, by digest
 	status atomic.Pointer[uploads.Master] // the result of Maintain's latest round; never nil
 	nudge  chan struct{}                  // makes Maintain begin a round
+	turns  *lanes.Lanes                   // by account: listings and removals
 	ctx    context.Context                // of the work that outlives a request
 	stop   context.CancelFunc             // ends ctx
 
@@ -101,6 +103,7 @@ func Open(cfg Config, d Deps) (*Store, error) {
 		return nil, fmt.Errorf("open the uploads: %w", err)
 	}
 	s := &Store{cfg: cfg, deps: d, log: d.Log.With("component", "uploads"), disk: files, nudge: make(chan struct{}, 1)}
+	s.turns = lanes.New(1)
 	s.http = &http.Client{
 		Transport:     liveness.Transport(d.TLS),
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },

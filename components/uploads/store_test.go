@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"strings"
 	"sync"
@@ -236,5 +237,20 @@ func BenchmarkPush(b *testing.B) {
 				check(b, c.client.Bundle(b.Context(), a))
 			}
 		})
+	}
+}
+
+// TestCostlyRequestsTakeTurns checks that listings and removals don't queue for the catalog, which all tenants need, while
+// their account has one under way.
+func TestCostlyRequestsTakeTurns(t *testing.T) {
+	m := startCluster(t).leader.Load()
+	defer must(m.turns.Enter(t.Context(), ""))()
+	gone, cancel := context.WithCancel(t.Context())
+	cancel()
+	for method, path := range map[string]string{http.MethodGet: uploads.ListPath, http.MethodDelete: "/v2/x/manifests/latest"} {
+		w := httptest.NewRecorder()
+		if m.ServeUser(w, httptest.NewRequestWithContext(gone, method, path, nil)); !strings.Contains(w.Body.String(), "while it waited") {
+			t.Errorf("%s has not waited: %d %s", method, w.Code, w.Body)
+		}
 	}
 }

@@ -3,6 +3,7 @@ package uploads
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -50,8 +51,7 @@ func (s *Store) serveUser(w http.ResponseWriter, r *http.Request) (err error) {
 		respondJSON(w, http.StatusOK, struct{}{})
 		return nil
 	case path == uploads.ListPath && isRead(r):
-		c.list(caller)
-		return nil
+		return c.list(caller)
 	}
 	path := strings.TrimPrefix(strings.TrimPrefix(r.URL.Path, "/master"), uploads.UserPath) // a tag may end with .json
 	if c.resource, err = parseResource(path); err != nil {
@@ -102,11 +102,27 @@ func (c *userCall) route() (access.Action, func() error) {
 	return "", nil
 }
 
-func (c *userCall) list(caller access.Caller) {
+// enter waits until no other listing or removal of the request's account is under way. Both go through all uploads of an owner.
+//
+// Errors: errs.Unavailable if the request ends.
+func (c *userCall) enter() (leave func(), err error) {
+	if leave, err = c.store.turns.Enter(c.r.Context(), guard.Account(c.r.Context())); err != nil {
+		return nil, fmt.Errorf("the request ended while it waited for others of its account: %w", errs.Unavailable)
+	}
+	return leave, nil
+}
+
+func (c *userCall) list(caller access.Caller) error {
+	leave, err := c.enter()
+	if err != nil {
+		return err
+	}
+	defer leave()
 	policy := c.store.deps.Guard().Policy()
 	c.term.mu.Lock()
-	list := c.term.catalog.List(func(owner string) bool { return policy.Allows(caller, access.Uploads(access.ViewUploads, owner)) })
+	describe := c.term.catalog.Lister(func(owner string) bool { return policy.Allows(caller, access.Uploads(access.ViewUploads, owner)) })
 	c.term.mu.Unlock()
+	list := describe()
 	for i := range list.Uploads {
 		list.Uploads[i].Team = teams.Of(list.Uploads[i].Owner)
 	}
@@ -114,7 +130,14 @@ func (c *userCall) list(caller access.Caller) {
 		list.Owners[i].Team = teams.Of(list.Owners[i].Owner)
 	}
 	list.Masters = c.store.masters(c.r.Context())
-	respondJSON(c.w, http.StatusOK, list)
+	text, err := json.Marshal(list)
+	if err != nil {
+		return err
+	}
+	leave() // the master charges the answer from here on
+	c.w.Header().Set("Content-Type", "application/json")
+	_, _ = c.w.Write(text) // the caller is gone
+	return nil
 }
 
 func (c *userCall) download() error {
@@ -282,6 +305,11 @@ func (c *userCall) putManifest() error {
 }
 
 func (c *userCall) remove() error {
+	leave, err := c.enter()
+	if err != nil {
+		return err
+	}
+	defer leave()
 	removed, err := c.term.untag(c.r.Context(), c.owner, c.image)
 	if err != nil {
 		return err

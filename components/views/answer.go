@@ -5,10 +5,13 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"fmt"
 	"net/http"
+	"strings"
 	"time"
 
 	"mezzo/access"
+	"mezzo/access/guard"
 	"mezzo/api/errs"
 	"mezzo/api/refusal"
 	"mezzo/components/views/catalog"
@@ -114,7 +117,18 @@ func (t *term) answer(ctx context.Context, caller access.Caller, r *request) *an
 	return a
 }
 
+// maxComputing is how many answers of one kind an account computes at a time. An answer is charged only once it is encoded.
+// Each kind has its own turns, because some wait for agents.
+const maxComputing = 4
+
 func (c *call) compute() *answer {
+	path, _, _ := strings.Cut(c.text, "?")
+	asksAgents := c.archive || !c.recordsSince.IsZero()
+	leave, err := c.computing.Enter(c.ctx, fmt.Sprintf("%s %t %s", path, asksAgents, guard.Account(c.ctx)))
+	if err != nil {
+		return failure(err)
+	}
+	defer leave()
 	if c.endpoint == nil {
 		return c.ofServices()
 	}

@@ -38,6 +38,7 @@ type term struct {
 	ctx             context.Context // ends with the term
 	began           time.Time
 	turns           *lanes.Lanes   // lets one request of each account use the catalog, or wait for it
+	computing       *lanes.Lanes   // by account and kind of request; see maxComputing
 	watches, unsent *ledger.Shared // those of the ledger
 	woken           chan struct{}  // has a value if the first watch has been opened
 
@@ -67,7 +68,8 @@ func newTerm(ctx context.Context, s *Server) *term {
 		Server: s, ctx: ctx, began: now, catalog: catalog.New(now, s.cfg.Roles),
 		woken: make(chan struct{}, 1), updating: make(chan struct{}, 1), ticked: make(chan struct{}),
 		explaining: newLane(explainRest), askingAll: newLane(askingAllRest),
-		turns: lanes.New(1), watches: s.master.Ledger().Shared(ledger.Watches), unsent: s.master.Ledger().Shared(ledger.Unsent),
+		computing: lanes.New(maxComputing),
+		turns:     lanes.New(1), watches: s.master.Ledger().Shared(ledger.Watches), unsent: s.master.Ledger().Shared(ledger.Unsent),
 	}
 }
 

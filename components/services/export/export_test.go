@@ -3,6 +3,7 @@ package export
 import (
 	"encoding/json"
 	"fmt"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -135,4 +136,26 @@ func TestManyBackends(t *testing.T) {
 			t.Errorf("%d backends have %d servers, want %d", backends, got, want)
 		}
 	}
+}
+
+// TestMemoryOfDeepLabels checks that the configuration takes little more memory than the labels.
+func TestMemoryOfDeepLabels(t *testing.T) {
+	heap := func() int {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		return int(m.HeapAlloc)
+	}
+	var labels strings.Builder
+	for n := range 5000 {
+		fmt.Fprintf(&labels, "traefik.http.middlewares.m%d.a.b.c.d.e.f.g.h=1\n", n)
+	}
+	size, all := labels.Len(), []Service{labelled("web", strings.TrimSpace(labels.String()))}
+	before := heap()
+	config := Traefik(all, false)
+	if grown := heap() - before; grown > 8*size {
+		t.Errorf("%d bytes of labels take %d", size, grown)
+	}
+	runtime.KeepAlive(all)
+	runtime.KeepAlive(config)
 }

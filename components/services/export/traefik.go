@@ -2,6 +2,7 @@ package export
 
 import (
 	"cmp"
+	"encoding/json"
 	"net"
 	"strconv"
 	"strings"
@@ -34,7 +35,9 @@ func Traefik(services []Service, byName bool) Object {
 				into := child(child(config, protocol), section)
 				for name, entry := range entries.(Object) {
 					if _, taken := into[name]; !taken {
-						into[name] = withLists(entry)
+						// As nested maps, the entries of all services would take 70 times the size of their labels.
+						text, _ := json.Marshal(withLists(entry)) // it has only strings
+						into[name] = json.RawMessage(text)
 					}
 				}
 			}

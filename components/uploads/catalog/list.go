@@ -12,16 +12,26 @@ import (
 )
 
 // List describes the uploads of the owners that visible selects. It leaves out List.Masters.
-func (c *Catalog) List(visible func(owner string) bool) uploads.List {
-	list := uploads.List{Uploads: []uploads.Upload{}, Owners: []uploads.Owner{}}
+func (c *Catalog) List(visible func(owner string) bool) uploads.List { return c.Lister(visible)() }
+
+// Lister copies the records that List needs, and returns a function for the rest of its work. That can take seconds, and
+// does not use c.
+func (c *Catalog) Lister(visible func(owner string) bool) func() uploads.List {
+	owners, copies := []uploads.Owner{}, map[string]*shelf{}
 	for _, owner := range slices.Sorted(maps.Keys(c.owners)) {
 		if s := c.owners[owner]; visible(owner) {
-			list.Uploads = append(list.Uploads, s.list(owner)...)
+			copies[owner] = &shelf{blobs: maps.Clone(s.blobs), tags: maps.Clone(s.tags)}
 			space := c.bytes.Limit()
-			list.Owners = append(list.Owners, uploads.Owner{Owner: owner, Bytes: s.bytes, QuotaBytes: space.Of(owner)})
+			owners = append(owners, uploads.Owner{Owner: owner, Bytes: s.bytes, QuotaBytes: space.Of(owner)})
 		}
 	}
-	return list
+	return func() uploads.List {
+		list := uploads.List{Uploads: []uploads.Upload{}, Owners: owners}
+		for _, o := range owners {
+			list.Uploads = append(list.Uploads, copies[o.Owner].list(o.Owner)...)
+		}
+		return list
+	}
 }
 
 // list describes each tag, and each manifest that has neither a tag nor an index.
