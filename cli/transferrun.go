@@ -217,6 +217,7 @@ func (r transferRun) finish(result *services.Transfers) error {
 			if t.From != "" && t.Kind != services.Recover {
 				r.op.progress("%s keeps the former data as an old copy; `mezzo volumes transfers` lists it", oneLine(t.From))
 			}
+		default: // it is only planned, or still under way
 		}
 	}
 	if r.o.json() {

@@ -110,6 +110,7 @@ func allowSnapshotCommand(t *tenant, c access.Caller, command api.SnapshotComman
 		if err := t.checkSpace(); err != nil {
 			return err
 		}
+	case api.Unprotect, api.ResetPolicy, api.VerifySnapshots:
 	}
 	return allowSnapshots(t, c, concerned)
 }

@@ -161,7 +161,7 @@ func warnOfOldCopy(c *Core, t *transfer.Transfer, item transfer.Item) {
 // It ignores the snapshots on the volume's own machine if that is lost.
 func awayStore(c *Core, volume string, lost bool) (newest api.Snapshot, away bool) {
 	for _, s := range c.keeper.Snapshots(volume) {
-		if s.State != api.Damaged && s.State != api.Deleting && !s.Former && !(s.SameMachine && lost) {
+		if s.State != api.Damaged && s.State != api.Deleting && !s.Former && (!s.SameMachine || !lost) {
 			return s, s.Unreachable
 		}
 	}

@@ -192,15 +192,12 @@ func (b *book) repository(key string) *repository {
 	return nil
 }
 
-// addRepository returns the repository in a store, and adds it if the book lacks it.
-func (b *book) addRepository(store volumes.Store) *repository {
-	r := b.repository(keyOf(store))
-	if r == nil {
-		r = &repository{Store: store}
-		b.Repositories = append(b.Repositories, r)
+// addRepository adds the repository in a store, unless the book has it.
+func (b *book) addRepository(store volumes.Store) {
+	if b.repository(keyOf(store)) == nil {
+		b.Repositories = append(b.Repositories, &repository{Store: store})
 		b.save()
 	}
-	return r
 }
 
 // dropRepository forgets a repository with its entries.

@@ -31,7 +31,8 @@ func (b *book) open(verb api.SnapshotVerb) (all []*request) {
 	return all
 }
 
-func (b *book) asked(verb api.SnapshotVerb) bool { return len(b.open(verb)) > 0 }
+// snapshotAsked reports whether a user waits for a snapshot.
+func (b *book) snapshotAsked() bool { return len(b.open(api.TakeSnapshot)) > 0 }
 
 // addRequest adds a request, which gets a new try at once. The book must have fewer than maxRequests open ones.
 func (b *book) addRequest(id string, verb api.SnapshotVerb) {

@@ -105,7 +105,7 @@ func (s *survey) run() {
 	k.resumed = true
 	// A volume whose snapshots take longer than their interval must still get its upkeep.
 	for _, name := range names {
-		if b := k.books[name]; b.tookLast && !b.asked(api.TakeSnapshot) {
+		if b := k.books[name]; b.tookLast && !b.snapshotAsked() {
 			s.upkeep(b)
 		}
 	}
@@ -119,7 +119,7 @@ func (s *survey) run() {
 		b := k.books[name]
 		s.upkeep(b)
 		s.settleRequests(b)
-		if v := s.volumes[name]; b.blank() && (v == nil || b.Policy == nil && !(v.scheduled() && v.HasData)) {
+		if v := s.volumes[name]; b.blank() && (v == nil || b.Policy == nil && (!v.scheduled() || !v.HasData)) {
 			b.drop()
 		}
 	}
@@ -252,7 +252,7 @@ type due struct {
 func (s *survey) dueGroups(names []string) (all []due) {
 	for _, name := range names {
 		b, v := s.keeper.books[name], s.volumes[name]
-		asked := b.asked(api.TakeSnapshot)
+		asked := b.snapshotAsked()
 		if v == nil || !v.HasData || !v.scheduled() && !asked || b.step != nil || s.held[name] || s.answering(v.Home.store()) == nil {
 			continue
 		}
@@ -294,7 +294,7 @@ func (s *survey) take(group []*volume) {
 			return
 		}
 		names = append(names, v.Name)
-		manual = manual || b != nil && b.asked(api.TakeSnapshot)
+		manual = manual || b != nil && b.snapshotAsked()
 		waits = waits || b != nil && s.waitFor(&b.Trouble)
 		starting = starting || v.Starting
 	}

@@ -135,7 +135,7 @@ func (b *book) deletions(r *repository) (ids []string) {
 
 func (s *survey) deleteStep(b *book, r *repository) (step volumes.Step) {
 	entries, ids := b.in(r), b.deletions(r)
-	inUse := keyOf(r.Store) == b.Current && (s.volumes[b.name].scheduled() || b.asked(api.TakeSnapshot))
+	inUse := keyOf(r.Store) == b.Current && (s.volumes[b.name].scheduled() || b.snapshotAsked())
 	switch {
 	case r.Listed && len(entries) == 0 && !inUse,
 		r.Listed && len(ids) > 0 && len(ids) == len(entries) && r.Trouble.Failure == volumes.Damaged: // No Prune can mend that.
