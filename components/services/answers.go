@@ -18,10 +18,10 @@ const (
 	smallAnswerBytes = 8 << 10
 )
 
-// answers bounds the memory of an account's answers. A small request can get one of many megabytes.
+// answers bounds the memory of an account's answers. A small request can get an answer of many megabytes.
 //
 // Reads take turns until they begin to write, and the master charges them from then on. The master does not charge the answer
-// to a change, because it must not be refused. So that is charged here, and the next change is refused instead.
+// to a change, because it must not refuse that answer. So this type charges it, and refuses the account's next change instead.
 type answers struct {
 	reads  *lanes.Lanes   // by account
 	unread *ledger.Shared // the bytes of the answers to changes
@@ -45,7 +45,7 @@ func (a answers) begin(w http.ResponseWriter, r *http.Request, path string) (_ h
 		return &changeWriter{w, a.unread, account}, func() {}, nil
 	case account == "", path == api.OneOffPath, path == api.OneOffWatchPath: // the state of one job is small
 		return w, func() {}, nil
-	case path == api.DrainPath: // it takes long, and has turns of its own
+	case path == api.DrainPath: // it takes long, and serveDrain limits it
 		return w, func() {}, nil
 	}
 	if done, err = a.reads.Enter(r.Context(), account); err != nil {
@@ -54,7 +54,7 @@ func (a answers) begin(w http.ResponseWriter, r *http.Request, path string) (_ h
 	return &readWriter{w, done}, done, nil
 }
 
-// checkRoom returns an errs.Exhausted if w is for the answer to a change, and its account has too many that are unread.
+// checkRoom returns an errs.Exhausted if w is for the answer to a change, and the account has too many unread answers.
 func (a answers) checkRoom(w http.ResponseWriter) error {
 	if c, ok := w.(*changeWriter); ok {
 		return a.unread.Check(c.account, 1)

@@ -78,7 +78,7 @@ func (c slowClient) Write([]byte) (int, error) {
 	return 0, c.ctx.Err()
 }
 
-// TestUnreadPlans checks that an account that does not read its answers can ask for no more, until it has closed that client.
+// TestUnreadPlans checks that an account with too many unread answers gets no further plan until it closes the slow client.
 func TestUnreadPlans(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		serve, one := newServer(t)

@@ -32,7 +32,7 @@ type drainPlanner struct{ *term }
 func serveDrain(of *term, w http.ResponseWriter, r *http.Request) (any, error) {
 	t := drainPlanner{of}
 	ctx, c := r.Context(), guard.Caller(r.Context())
-	// A rehearsal has a copy of a tenant in memory. Even a caller without the permission makes drainOf read all agents.
+	// Requests take turns, because a rehearsal copies a tenant, and drainOf reads all agents even for a caller without the permission.
 	done, err := t.bodies.Enter(ctx, guard.Account(ctx))
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", err, errs.Unavailable)
@@ -122,7 +122,6 @@ func (t drainPlanner) rehearse(ctx context.Context, team string, d core.Drain) (
 		return api.DrainPlan{Volumes: stored}, err
 	}
 	start := time.Now()
-	d.Role = team
 	d.Abort = func() error {
 		if time.Since(start) > maxRehearsal {
 			return fmt.Errorf("a team has so many tasks and volumes there that its part takes more than %v: %w", maxRehearsal, errs.Exhausted)
@@ -150,7 +149,7 @@ func (t drainPlanner) rehearse(ctx context.Context, team string, d core.Drain) (
 	return plan, nil
 }
 
-// addToPlan adds one team's part to a plan. It only counts the tasks unless the caller sees the team.
+// addToPlan adds one team's part to a plan. If the caller does not see the team, it only counts the tasks.
 func addToPlan(plan *api.DrainPlan, part api.DrainPlan, team string, seen bool) {
 	plan.Outages += part.Outages
 	for _, task := range part.Tasks {

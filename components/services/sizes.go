@@ -93,7 +93,7 @@ func (s *volumeSizes) record(id string, began, now time.Time, answer *agent.Resp
 	}
 }
 
-// addSizes sets the known sizes of volumes, and renews old ones in the background. The result is closed when that has ended.
+// addSizes sets the known sizes of volumes, and renews old ones in the background. It closes the returned channel after that.
 func addSizes(t *term, volumes []api.Volume) <-chan struct{} {
 	var asked sync.WaitGroup
 	for _, id := range t.sizes.fill(time.Now(), volumes) {

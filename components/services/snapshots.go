@@ -35,7 +35,7 @@ func serveSnapshots(t *term, _ http.ResponseWriter, r *http.Request) (any, error
 }
 
 // serveSnapshotCommand changes policies or snapshots. A snapshot copies a volume, freezes its writers and runs their hooks. So
-// the caller needs what an export and an import need.
+// the caller needs the permissions for an export and an import.
 func serveSnapshotCommand(t *term, w http.ResponseWriter, r *http.Request) (any, error) {
 	var command api.SnapshotCommand
 	done, err := t.readChange(w, r, &command)

@@ -52,7 +52,7 @@ func serveTransferStart(t *term, w http.ResponseWriter, r *http.Request) (any, e
 	if err := t.observer.readAgents(r.Context(), &current); err != nil {
 		return nil, err
 	}
-	if rehearsal := req; len(teams) > 1 && !req.DryRun { // one team's refusal must not come after another's start
+	if rehearsal := req; len(teams) > 1 && !req.DryRun { // no team may start if another one would refuse
 		rehearsal.DryRun = true
 		for _, team := range teams {
 			if err := x.start(r, team, rehearsal, &current, &api.Transfers{}); err != nil {
@@ -68,7 +68,7 @@ func serveTransferStart(t *term, w http.ResponseWriter, r *http.Request) (any, e
 	return answer, nil
 }
 
-// check returns an error if a request is malformed, or needs an operator and c is none.
+// check returns an error if a request is malformed, or if it needs an operator and c is not one.
 //
 // Errors: errs.Invalid; errs.Forbidden.
 func (x transferAPI) check(c access.Caller, req api.TransferRequest) error {

@@ -216,7 +216,7 @@ func (t *term) serveEvents(w http.ResponseWriter, r *http.Request) (any, error) 
 	}
 }
 
-// writeEvents writes a line for each event. It writes them at once, because only a large write is charged while it waits.
+// writeEvents writes a line for each event. It uses one Write, because the master charges a slow client only for large ones.
 func writeEvents(w io.Writer, events []api.Event) error {
 	var text bytes.Buffer
 	lines := json.NewEncoder(&text)

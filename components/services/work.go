@@ -24,7 +24,7 @@ func newRunner(t *term, team string) *steps.Runner {
 // newStepClient returns a client that keeps its connections, because it asks about each step again and again.
 func newStepClient(d Deps) *http.Client { return httpcall.Direct(liveness.Transport(d.AgentTLS)) }
 
-// observeBucket tells the core where snapshots go, if that has changed.
+// observeBucket passes the bucket for new snapshots to the core, if it has changed.
 func observeBucket(t *tenant) {
 	if t.term.deps.Repositories == nil {
 		return

@@ -16,13 +16,13 @@ import (
 const (
 	// proofTime is how long a transfer waits for an offer with room.
 	proofTime = 10 * time.Second
-	// proofLasts is how long such an offer counts.
+	// proofLasts is how long such an offer counts as proof.
 	proofLasts = 30 * time.Second
 )
 
 // arrival prepares the target of one transfer.
 type arrival struct {
-	asked  time.Time // since when it waits for an offer; zero if it does not
+	asked  time.Time // when it began to wait for an offer; zero if it does not wait
 	proven time.Time // when an offer of the transfer's target last had room
 	target *node     // nil until the phase Placing is over
 	pulls  []*earlyPull
@@ -150,7 +150,7 @@ func exceedsQuota(c *Core, needs resources.Quantities) bool {
 	})
 }
 
-// pullImages wants a pull on the target for each service that a transfer will stop. It returns why one has failed, or "".
+// pullImages requests a pull on the target for each service that a transfer will stop. It returns why a pull has failed, or "".
 func pullImages(c *Core, t *transfer.Transfer, g *group) string {
 	if t.Phase != api.Copying && t.Phase != api.Preparing || t.InPlace() {
 		return ""

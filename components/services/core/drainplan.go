@@ -60,7 +60,7 @@ func StoredOn(c *Core, agents []string) (all []api.DrainedVolume) {
 	return all
 }
 
-// watched is a task on a drained agent, and what the rehearsal has seen of its slot.
+// watched is a task on a drained agent, with what happened to its slot in the rehearsal.
 type watched struct {
 	*task
 	volumes []*volume     // those that it mounts
@@ -253,7 +253,7 @@ func (a *audience) outage(s *service) string {
 	return ""
 }
 
-// outcome returns what has become of a task's slot, and why.
+// outcome returns what the drain did to a task's slot, and why.
 func (a *audience) outcome(w *watched) (api.DrainOutcome, string) {
 	sl, s := w.slot, w.slot.service
 	next := sl.staying()

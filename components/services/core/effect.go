@@ -31,7 +31,7 @@ type Effects struct {
 	// Revive asks for offers, and removes the filters. Suppress stops offers. At most one is set.
 	Revive, Suppress bool
 
-	// Work begins steps on volumes; one that runs already is not begun twice. Cancel has the IDs of those that are no longer
+	// Work has the steps on volumes to begin; the shell skips those that run already. Cancel has the IDs of steps that are no longer
 	// wanted. A canceled step may still take effect.
 	Work   []Work
 	Cancel []string

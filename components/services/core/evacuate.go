@@ -17,12 +17,12 @@ import (
 //	the agent is drained, or its maintenance is near   its volumes move
 //	the agent is lost, and its volumes have opted in   they are recovered, once each writer's lease has ended
 //
-// A task with a volume asks the master for a long notice of a drain. So the core must stop it if its volume can't move.
+// A task with a volume asks the master for a long notice of a drain. So the core must stop the task if the volume can't move.
 
 const (
 	// reviewInterval is the least time between two reviews, unless an agent has changed.
 	reviewInterval = time.Second
-	// maxAutomatic limits the active transfers while the core adds further ones.
+	// maxAutomatic is the number of active transfers at which the core starts no more by itself.
 	maxAutomatic = 50
 	// drainTries is how often a move may fail before the drain stops the services. The core keeps trying after that.
 	drainTries = 3
@@ -34,11 +34,11 @@ var setbackBackoff = backoff.Policy{Min: 10 * time.Second, Max: 10 * time.Minute
 
 // setback is what the core knows about a volume that should leave its agent. It is not stored.
 type setback struct {
-	since    time.Time       // when the core noticed that it should
-	why      string          // a sentence: why it has not
-	failures int             // of its transfers
-	retry    time.Time       // when the next may begin
-	shunned  map[string]bool // the IDs of their targets
+	since    time.Time       // when the core noticed that the volume should leave
+	why      string          // a sentence: why the volume is still there
+	failures int             // how many of its transfers have failed
+	retry    time.Time       // when the next transfer may begin
+	shunned  map[string]bool // the IDs of the targets of the failed transfers
 }
 
 // reviewSoon makes the next Flush look for volumes that should leave their agents.
@@ -47,7 +47,7 @@ func reviewSoon(c *Core) {
 	c.cluster.transfers.book.AgentsChanged()
 }
 
-// noteSetback delays the next automatic transfer of the volumes of a failed one.
+// noteSetback records a failed transfer, and delays the next automatic transfer of its volumes.
 func noteSetback(c *Core, t *transfer.Transfer) {
 	x := &c.cluster.transfers
 	for _, name := range t.Names() {

@@ -17,7 +17,7 @@ import (
 // maxGroupVolumes limits the volumes that one transfer brings to an agent.
 const maxGroupVolumes = 64
 
-// group has the volumes that must share an agent, because replicas mount several of them, and all that uses them.
+// group has volumes that must share an agent because replicas mount several of them. It also has their replicas and tasks.
 type group struct {
 	core    *Core
 	volumes []*volume // those that are on an agent, sorted by name; some may be stand-ins
@@ -163,7 +163,7 @@ func (g *group) services() (all []*service) {
 	return slices.Compact(all)
 }
 
-// interruptible reports whether a transfer may stop the task. It waits for a command that must not run twice.
+// interruptible reports whether a transfer may stop the task. A transfer waits for a command that must not run twice.
 func interruptible(t *task) bool { return t.slot.service.OneOff == nil && !t.version.spec.OneShot() }
 
 // runs reports whether the slot has a task when all is well.
@@ -188,7 +188,7 @@ func (g *group) needs() resources.Quantities {
 	return sum.Add(job)
 }
 
-// describe sets what users see of the group in a transfer.
+// describe sets the Services and Stops of a transfer, which users see.
 func (g *group) describe(t *transfer.Transfer) {
 	t.Services, t.Stops = nil, nil
 	for _, s := range g.services() {
@@ -201,7 +201,8 @@ func (g *group) describe(t *transfer.Transfer) {
 	}
 }
 
-// mounts reports whether a task has one of the volumes of a transfer, and is not known to have ended with its agent's former ID.
+// mounts reports whether a task mounts a volume of a transfer. A lost task does not count if its agent has a new ID now.
+// No task counts for a recovery.
 func (g *group) mounts(t *transfer.Transfer, task *task) bool {
 	from, _ := g.core.cluster.locate(t.From)
 	names := t.Names()
@@ -366,7 +367,7 @@ func promised(c *Core, n *node, t *transfer.Transfer) (sum resources.Quantities)
 	return sum
 }
 
-// warn adds to a planned transfer what its user may not expect.
+// warn adds warnings about side effects to a planned transfer.
 func (g *group) warn(t *transfer.Transfer, to *node) {
 	for _, s := range g.services() {
 		beside := func(sl *slot) bool { return !sl.Retired && !slices.Contains(g.slots, sl) && sl.home(s.current) == to }

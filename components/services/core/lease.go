@@ -136,7 +136,7 @@ func describeLease(t *task) string {
 	return ""
 }
 
-// noteLeases tells the user which of the services of a plan stop when their agents lose the masters.
+// noteLeases adds a note to a plan that names the services that stop when their agents lose the masters.
 func noteLeases(p *proposal, project *spec.Project, specs []spec.Service) {
 	optsIn := func(m spec.Mount) bool {
 		declares := func(v spec.Volume) bool { return v.Name == m.Source && v.Snapshots != nil && v.Snapshots.Failover }

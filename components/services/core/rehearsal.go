@@ -15,7 +15,7 @@ import (
 	"mezzo/internal/sorted"
 )
 
-// The plan of a drain is no second set of rules. A copy of the Core goes through the drain, and the plan reports what has
+// The plan of a drain has no rules of its own. A copy of the Core goes through the drain, and the plan reports what has
 // happened to it. This file plays the master and the agents for that copy, and drainplan.go watches.
 //
 // In that cluster, everything takes one tick: a launched task is ready, a killed one has ended, and a step has succeeded.
@@ -47,12 +47,11 @@ type Drain struct {
 	Agents []string // their IDs
 	// Grace is the drain's max_grace_period, or nil.
 	Grace *time.Duration
-	// Cluster is the answer to GET_AGENTS, with the allocated resources. Role decides which reservations the tasks may use.
+	// Cluster is the answer to GET_AGENTS, with the allocated resources.
 	Cluster *master.Response_GetAgents
-	Role    string
 	// Taken has what the replacements of other teams need, by agent ID. Rehearse adds this team's. It must not be nil.
 	Taken map[string]resources.Quantities
-	// Abort is called before each tick. Its error ends the rehearsal, whose cost a team can drive up. It may be nil.
+	// Abort is called before each tick. An error ends the rehearsal, which a team can make very slow. Abort may be nil.
 	Abort func() error
 }
 
@@ -117,7 +116,7 @@ func newStage(now time.Time, from Scene, d Drain) (*stage, error) {
 func (s *stage) usable(list []*v1.Resource) resources.Quantities {
 	return plain(slices.DeleteFunc(slices.Clone(list), func(r *v1.Resource) bool {
 		stack := r.GetReservations()
-		return len(stack) > 0 && !resources.Within(s.Role, stack[len(stack)-1].GetRole())
+		return len(stack) > 0 && !resources.Within(s.core.cfg.Role, stack[len(stack)-1].GetRole())
 	}))
 }
 

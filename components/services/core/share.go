@@ -12,8 +12,8 @@ import (
 // A share ties no service to an agent. Its writers run at most once by default (see spec.Service.IsAtMostOnce), so they move
 // only after they have stopped, or were fenced.
 
-// UseSharedPaths changes the mounts of a submitted service whose paths are shared. declared lists the shared paths of all
-// agents, as shares.Attribute does. Call it before the submission is planned.
+// UseSharedPaths turns a submitted service's mounts of shared host paths into shares. declared lists the shared paths of
+// all agents, as shares.Attribute does. Call it before the submission is planned.
 func UseSharedPaths(c *Core, project string, next *spec.Service, declared string) {
 	t := &next.Task
 	var current []spec.Mount
@@ -91,7 +91,7 @@ func releaseShares(t *task) {
 	}
 }
 
-// checkFailover refuses a lease that would only stop a service, and never let it move.
+// checkFailover refuses failover for a service that writes to no share. Its lease would only stop it, and never let it move.
 func checkFailover(p *proposal, next *spec.Service) {
 	if next.Task.Failover && !next.Task.WritesToShare() {
 		p.refuse(errs.Invalid, next.Name, "failover is for a service that writes to NFS or to a path in the agents' --shared_paths; "+

@@ -29,8 +29,8 @@ type transfers struct {
 	// setbacks has the volumes that should leave their agent and have not, by name. See evacuate.go.
 	setbacks map[string]setback
 	watching bool      // the last review has found such a volume
-	review   time.Time // when to look for them again; zero: only after a change
-	reviewed time.Time // when that was last done
+	review   time.Time // when to look for such volumes again; zero: only after a change
+	reviewed time.Time // when the last review ran
 }
 
 // loadTransfers reads the records of transfers.
@@ -76,7 +76,7 @@ func (x *transfers) bound(n *node, t *transfer.Transfer) (all []*transfer.Transf
 	return all
 }
 
-// holdSnapshots keeps the catalogue's steps away from the repositories that a transfer reads, and the volumes that it copies.
+// holdSnapshots suspends snapshots, retention and deletions for the volumes that an open transfer reads or writes.
 func holdSnapshots(c *Core, t *transfer.Transfer) {
 	if !t.Open() {
 		c.keeper.Release(t.ID)
@@ -231,7 +231,7 @@ func (m mover) Commit(t *transfer.Transfer) {
 			owner.service.claimVolumes()
 			owner.service.unsettle()
 		}
-		if item.Snapshot == "" { // It counts as another volume, so that its snapshots push out none that have the data.
+		if item.Snapshot == "" { // It counts as a new volume, so that retention keeps the snapshots with the old data.
 			v.Touched, v.Exists, v.Created = false, false, c.now
 		}
 		for s := range v.users {
@@ -405,7 +405,7 @@ func showTransfer(c *Core, v *volume, out *api.Volume) {
 	}
 }
 
-// explainTransfer says what a transfer does to a service, or why none helps it. halts is set if that explains all.
+// explainTransfer returns what a transfer does to a service, or why its volume stays. halts is set if the transfer blocks its tasks.
 func explainTransfer(s *service) (text string, halts bool) {
 	x := &s.core.cluster.transfers
 	if len(x.book.Active())+len(x.setbacks) == 0 || s.Removed || stopped(s) {

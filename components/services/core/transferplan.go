@@ -14,7 +14,7 @@ import (
 	"mezzo/components/services/transfer"
 )
 
-// maxTransfers limits the active transfers while users add moves and restores.
+// maxTransfers is the number of active transfers at which users can start no more moves and restores.
 const maxTransfers = 100
 
 // forbid marks a planned transfer as impossible. The first reason stays.
@@ -24,13 +24,14 @@ func forbid(t *transfer.Transfer, format string, args ...any) {
 	}
 }
 
-// itemOf returns a volume as part of a move, with the size that its last snapshot has seen.
+// itemOf returns a volume as part of a move, with the size from its last snapshot.
 func itemOf(c *Core, v *volume) transfer.Item {
 	last, _ := c.keeper.Newest(v.Name)
 	return transfer.Item{TransferVolume: api.TransferVolume{Name: v.Name, Bytes: last.Bytes}, Doubtful: isDoubtful(c, v)}
 }
 
-// isDoubtful reports whether a volume has never had data if its agent lacks it. An agent with a new ID may have a new disk.
+// isDoubtful reports whether the agent may never have created a volume, so that a move may find it missing. It is false for
+// an agent with a new ID, which may have lost the volume with its disk.
 func isDoubtful(c *Core, v *volume) bool {
 	n := c.cluster.home(v)
 	return !v.Exists && n != nil && n.ID == v.Agent
@@ -84,7 +85,7 @@ func (g *group) complete(t *transfer.Transfer, to *node) *transfer.Transfer {
 	return t
 }
 
-// planMove plans the move of the volumes that are beside v in its group. to may be nil.
+// planMove plans the move of the group's volumes that are on the agent of v. to may be nil.
 func planMove(g *group, v *volume, to *node) *transfer.Transfer {
 	c := g.core
 	t := &transfer.Transfer{Kind: api.Move, Phase: api.Planned, From: v.place()}
@@ -103,7 +104,7 @@ func planMove(g *group, v *volume, to *node) *transfer.Transfer {
 	return g.complete(t, to)
 }
 
-// planRecovery plans the restore of the volumes that are beside v in its group. With empty, they need no snapshot.
+// planRecovery plans the restore of the group's volumes that are on the agent of v. With empty, a volume may lack a snapshot.
 func planRecovery(g *group, v *volume, empty bool) *transfer.Transfer {
 	c := g.core
 	t := &transfer.Transfer{Kind: api.Recover, Phase: api.Planned, From: v.place()}
@@ -168,7 +169,7 @@ func awayStore(c *Core, volume string, lost bool) (newest api.Snapshot, away boo
 	return newest, false
 }
 
-// checkStore warns if a transfer passes over the newest snapshot of a volume, and forbids that if a short wait may avoid it.
+// checkStore warns if a transfer can't use the newest snapshot of a volume. It forbids the transfer if a short wait may help.
 func checkStore(c *Core, t *transfer.Transfer, volume string) {
 	if c.keeper.Scans(volume) {
 		forbid(t, "the masters still look for newer snapshots of %s; try again in a moment", volume)
@@ -182,8 +183,9 @@ func checkStore(c *Core, t *transfer.Transfer, volume string) {
 	}
 }
 
-// onePoint replaces the newest snapshots of some volumes with ones of a single point in time, if the oldest of them has such.
-// A volume whose snapshots are turned off has left that point, and its last snapshot may have any age.
+// onePoint takes the newest snapshot of each of some volumes. It returns their snapshots from the point in time of the oldest
+// one, if each volume has a snapshot from then. Otherwise it returns newest, and together is false.
+// A volume whose snapshots are turned off does not decide the point, because its last snapshot may have any age.
 func onePoint(c *Core, newest []api.Snapshot) (_ []api.Snapshot, together bool) {
 	isOff := func(s api.Snapshot) bool {
 		p, _ := c.keeper.Policy(s.Volume)
@@ -472,7 +474,7 @@ func (r requester) planRecover() []*transfer.Transfer {
 	return plan
 }
 
-// release gives up the tasks of a lost machine that have no volume there, and that are not replaced while they may run.
+// release gives up the at-most-once tasks of a lost machine that have no volume there, so that they start elsewhere.
 func (r requester) release(n *node) {
 	var tasks []*task
 	for t := range n.tasks {

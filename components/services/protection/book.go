@@ -9,6 +9,7 @@ import (
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/api/volumes"
+	"mezzo/internal/liveness/backoff"
 )
 
 // The bounds of the catalogue. A full one refuses new snapshots, and deletes none.
@@ -25,16 +26,16 @@ type book struct {
 	Policy  *spec.SnapshotPolicy `json:"policy,omitempty"` // from a command
 	Keep    string               `json:"keep,omitempty"`   // what retention has last applied
 	Created time.Time            `json:"created,omitzero"` // of the volume that the entries without Former belong to
-	Since   time.Time            `json:"since,omitzero"`   // from when the volume has had both data and a schedule
+	Since   time.Time            `json:"since,omitzero"`   // since when the volume has had both data and a schedule
 	Checked time.Time            `json:"checked,omitzero"` // when its last routine verification began
 	Soon    bool                 `json:"soon,omitempty"`   // a snapshot is due ahead of the schedule
 	Scan    bool                 `json:"scan,omitempty"`   // any store may have snapshots that the book lacks
 	Trouble trouble              `json:"trouble,omitzero"` // of taking snapshots
 
-	// Repositories has those that may exist. Current is the key of the one for new snapshots, which may not be listed yet.
+	// Repositories has all repositories that may exist. Current is the key of the store for new snapshots, which may have none yet.
 	Repositories []*repository `json:"repositories,omitempty"`
 	Current      string        `json:"current,omitempty"`
-	// Avoid says until when new snapshots should not go to a store, by its key.
+	// Avoid has the time until which new snapshots should not go to a store, by its key.
 	Avoid    map[string]time.Time `json:"avoid,omitempty"`
 	Requests []*request           `json:"requests,omitempty"` // the oldest first
 
@@ -61,7 +62,7 @@ type repository struct {
 	Damages int     `json:"damages,omitempty"`
 	Trouble trouble `json:"trouble,omitzero"` // of its upkeep
 
-	doubted bool // a Prune has met damage, and no List has shown yet that it has deleted its snapshots all the same
+	doubted bool // a Prune has met damage, and no List has shown yet that the Prune still deleted its snapshots
 }
 
 // entry is one snapshot.
@@ -96,15 +97,11 @@ const (
 	lastRetry  = time.Hour
 )
 
-func backoff(failures int, most time.Duration) time.Duration {
-	return min(firstRetry<<min(max(failures-1, 0), 10), most, lastRetry)
-}
-
 // add records a failure. The next try is at most `most` later.
 func (t *trouble) add(now time.Time, failure volumes.Failure, text string, most time.Duration) {
 	t.Count++
 	t.Failure, t.Error, t.Time = failure, readable.Cut(text, maxErrorBytes), now
-	t.Retry = now.Add(backoff(t.Count, most))
+	t.Retry = now.Add(backoff.Policy{Min: firstRetry, Max: min(most, lastRetry)}.Ceiling(t.Count))
 }
 
 // waits reports whether the next try must wait. After the clock was set back, it need not.
@@ -209,7 +206,7 @@ func (b *book) dropRepository(r *repository) {
 	b.save()
 }
 
-// markDamaged records damage, and has the other snapshots of the repository verified, because they share data.
+// markDamaged records damage, and marks the other snapshots of the repository as unverified, because they share data.
 func (b *book) markDamaged(e *entry, why string) {
 	if e.State == api.Deleting {
 		return

@@ -106,7 +106,7 @@ func (k *Keeper) load(path string, data []byte) error {
 	return nil
 }
 
-// SetBucket says where new snapshots go: to "s3://BUCKET/PREFIX", or to other agents if s3 is empty.
+// SetBucket sets where new snapshots go: to "s3://BUCKET/PREFIX", or to other agents if s3 is empty.
 func (k *Keeper) SetBucket(s3 string) {
 	k.bucket = s3
 	k.Changed()
@@ -115,7 +115,7 @@ func (k *Keeper) SetBucket(s3 string) {
 // Suspend makes the Keeper start no step from now on, as a copy for a rehearsal should.
 func (k *Keeper) Suspend() { k.suspended = true }
 
-// Changed tells the Keeper that the Facts may have changed.
+// Changed makes the Keeper read the Facts again. Call it when they may have changed.
 func (k *Keeper) Changed() {
 	k.seen = nil
 	k.changed = true
@@ -127,7 +127,7 @@ func (k *Keeper) hurry() {
 	k.surveyed = time.Time{}
 }
 
-// Hold stops all steps, retention and deletions for some volumes, until their owner calls Release. It replaces the
+// Hold stops all steps, retention and deletions for some volumes, until Release is called for the same owner. It replaces the
 // owner's earlier hold. A new Keeper has no holds.
 func (k *Keeper) Hold(owner string, names ...string) {
 	if slices.Equal(k.holds[owner], names) {
@@ -150,7 +150,7 @@ func (k *Keeper) Release(owner string) {
 	}
 }
 
-// Soon asks for a snapshot ahead of the schedule, if the volume has one.
+// Soon asks for a snapshot ahead of the schedule, if the volume has a schedule.
 func (k *Keeper) Soon(volume string) {
 	if b := k.books[volume]; b != nil {
 		b.Soon = true
@@ -268,7 +268,7 @@ func (k *Keeper) look() *sight {
 	return s
 }
 
-// group sets the groups of the volumes, and gives those without a policy that of their group.
+// group sets the groups of the volumes. A volume without a policy gets the policy of its group.
 func (s *sight) group(together [][]string) {
 	parent := map[*volume]*volume{}
 	root := func(v *volume) *volume {

@@ -18,7 +18,7 @@ const (
 // request is a command that needs an agent. Its Error may be set before it has ended.
 type request struct {
 	api.SnapshotRequest
-	Time time.Time `json:"time"` // when it was made, or else when it has ended
+	Time time.Time `json:"time"` // when it was made; after its end, when it ended
 }
 
 // open returns the requests with a verb that have not ended. The empty verb stands for all.
@@ -76,7 +76,7 @@ func (s *survey) settleRequests(b *book) {
 	}
 }
 
-// progressOf reports whether a repository still works on the requests with a verb, and why another one can't.
+// progressOf reports whether some repository still works on the requests with a verb. obstacle is why some repository can't.
 func (s *survey) progressOf(b *book, verb api.SnapshotVerb) (waits bool, obstacle string) {
 	for _, r := range b.Repositories {
 		entries := b.in(r)

@@ -23,7 +23,7 @@ type step struct {
 	progress volumes.Report // the latest one
 }
 
-// manualMark begins the Point of a snapshot that a user has asked for, so that a scan can tell.
+// manualMark begins the Point of a snapshot that a user has asked for, so that a scan recognizes it as manual.
 const manualMark = "manual-"
 
 func pointOf(stepID string, manual bool) string {
@@ -68,7 +68,7 @@ func (k *Keeper) cancel(st *step) {
 	}
 }
 
-// Worked takes the progress or the end of a step. It ignores the steps of others.
+// Worked records the progress or the end of a step. It ignores steps that the Keeper did not start.
 func (k *Keeper) Worked(id string, report volumes.Report) {
 	st := k.steps[id]
 	if st == nil {
@@ -150,7 +150,7 @@ func (b *book) failTake(failure volumes.Failure, text string) {
 	b.save()
 }
 
-// endUpkeep takes the end of a step that is no Take.
+// endUpkeep records the end of any step but a Take.
 func (b *book) endUpkeep(r *repository, step volumes.Step, report volumes.Report) {
 	missing := report.Failure == volumes.Missing
 	r.Sought = r.Sought && step.List == nil
@@ -180,7 +180,7 @@ func (b *book) endUpkeep(r *repository, step volumes.Step, report volumes.Report
 	}
 }
 
-// doubt handles a Prune that could not free room, because a kept snapshot is damaged. It has usually deleted the others.
+// doubt handles a Prune that could not free room, because a kept snapshot is damaged. The Prune has usually done its deletions.
 func (b *book) doubt(r *repository) {
 	r.doubted, r.Listed = true, false
 	if slices.ContainsFunc(b.in(r), func(e *entry) bool { return e.State == api.Damaged }) {
@@ -189,7 +189,7 @@ func (b *book) doubt(r *repository) {
 	b.check(r, api.Good)
 }
 
-// check has the snapshots of a repository verified that are in a state.
+// check marks for verification the snapshots of a repository that are in a state.
 func (b *book) check(r *repository, state api.SnapshotState) {
 	for _, e := range b.in(r) {
 		if e.State == state {
@@ -223,7 +223,7 @@ func (b *book) failUpkeep(r *repository, step volumes.Step, report volumes.Repor
 	}
 }
 
-// endVerify takes the result of a verification. damage is empty if all was read.
+// endVerify records the result of a verification. damage is empty if all was read.
 func (b *book) endVerify(r *repository, id, damage string) {
 	e := b.entry(id)
 	if e == nil || !wanted(e) {

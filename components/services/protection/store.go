@@ -121,7 +121,7 @@ func (s *survey) chooseAgent(b *book, v *volume) *Agent {
 		return current
 	}
 	home := s.answering(v.Home.store())
-	// Each further point decides only between agents that are equal in those before.
+	// A later merit decides only between agents that are equal in all earlier ones.
 	merits := func(a *Agent) []int64 {
 		key := keyOf(a.store())
 		hasMate := slices.ContainsFunc(v.group[:min(len(v.group), MaxGroup)], func(mate *volume) bool {

@@ -16,7 +16,7 @@ import (
 const (
 	// surveyInterval is the least time between two surveys for changes of the cluster.
 	surveyInterval = time.Second
-	// fewBooks is how many books a team may have for a survey to follow the end of each step at once.
+	// With at most fewBooks books, a survey runs at once after the end of each step.
 	fewBooks = 50
 	// maxSteps limits the steps of one team, and maxStepsOnAgent those on one agent. At most half of them are upkeep.
 	maxSteps        = 16
@@ -55,7 +55,7 @@ type survey struct {
 	now    time.Time
 	wake   time.Time // the earliest time at which something is due
 
-	load, upkeeps map[string]int   // the running steps, and those that are no Take, by agent ID; "" has the sums
+	load, upkeeps map[string]int   // the running steps, and those other than Takes, by agent ID; "" has the sums
 	bytes         map[string]int64 // see stored
 }
 
@@ -133,8 +133,8 @@ func (s *survey) mustPause() bool {
 	return s.keeper.cluster.Full()
 }
 
-// distrust prepares for the end of the pause after a restore. The lost masters went on after the backup, so the steps
-// in it are over, and any store may have more snapshots, or fewer.
+// distrust prepares for the end of the pause after a restore. The lost masters went on after the backup, so the backup's
+// steps are over, and any store may have more snapshots, or fewer.
 func (s *survey) distrust() {
 	k := s.keeper
 	for _, id := range sorted.Keys(k.steps) {
@@ -232,7 +232,7 @@ func (b *book) dueAt(v *volume) time.Time {
 	return last.Taken.Add(every/2 - offset).Truncate(every).Add(every + offset)
 }
 
-// overdueAt returns from when the volume has missed a whole interval.
+// overdueAt returns when the volume will have missed a whole interval.
 func (b *book) overdueAt(v *volume) time.Time {
 	every := v.policy.Every.D()
 	due := b.Since

@@ -19,7 +19,7 @@ const (
 	maxIdle = 4
 )
 
-// upkeep begins the next step of a book that is no Take, if one is due.
+// upkeep begins a book's next List, Verify, Prune or Erase, if one is due.
 func (s *survey) upkeep(b *book) {
 	if b.step != nil || s.held[b.name] {
 		return
@@ -61,7 +61,7 @@ func (s *survey) planChecks(b *book) {
 	b.save()
 }
 
-// forgetIdle bounds the repositories that wait for a lost store only to be deleted. An empty one does not wait at all.
+// forgetIdle forgets unreachable repositories that have no wanted snapshot. It keeps up to maxIdle, unless they are empty.
 func (s *survey) forgetIdle(b *book) {
 	idle := 0
 	for _, r := range slices.Backward(slices.Clone(b.Repositories)) {

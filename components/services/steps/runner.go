@@ -1,4 +1,4 @@
-// Package steps has agents perform the steps on volumes that a team's core wants, and brings their reports back. It adds
+// Package steps sends agents the steps on volumes that a team's core wants, and returns their reports. It adds
 // the keys, which the core never sees, and asks again until a step has ended.
 //
 // It is a shell: it does I/O and uses the clock.
@@ -53,17 +53,17 @@ type Runner struct {
 	stop    context.CancelFunc
 	running sync.WaitGroup
 	reports chan Report
-	current map[string]*step // by ID: the steps whose end the core has not got
-	ended   []*step          // those whose end the core has got since the last Perform
+	current map[string]*step // by ID: the steps whose last report has not reached the core
+	ended   []*step          // the steps whose last report has reached the core since the last Perform
 }
 
 // step is one Work, with the goroutine that follows it.
 type step struct {
 	core.Work
-	release context.CancelFunc // makes the goroutine tell the agent to forget the step, and end
+	release context.CancelFunc // makes the goroutine delete the step on the agent, and end
 }
 
-// Report is the news of a step. Pass it to Runner.Take.
+// Report is an agent's report about a step. Pass it to Runner.Take.
 type Report struct {
 	step   *step
 	report volumes.Report
@@ -84,7 +84,7 @@ func (r *Runner) Close() {
 	r.running.Wait()
 }
 
-// Reports returns the channel on which the news of all steps arrives.
+// Reports returns the channel on which the reports of all steps arrive.
 func (r *Runner) Reports() <-chan Report { return r.reports }
 
 // Take returns the core's event for a Report, unless the core has canceled the step meanwhile.
@@ -138,7 +138,7 @@ func (r *Runner) follow(ctx context.Context, s *step) {
 			_ = pause.For(ctx, retry.Next()) // the loop notices the end of ctx
 			continue
 		default:
-			// The core may ask for this step again, so the agent must not be told to forget it.
+			// The core may ask for this step again, so the agent must keep it.
 			r.send(ctx, s, volumes.Report{
 				Ended: true, Failure: volumes.Unreachable, Error: fmt.Sprintf("agent %s does not answer: %s", s.Agent.Host, errs.Text(err)),
 			})

@@ -101,7 +101,7 @@ func TestAgentKeepsReportUntilItIsSaved(t *testing.T) {
 		t.Errorf("the order has %+v, want the team's key and the store's address", access)
 	}
 	if agent.forgot() {
-		t.Fatal("the agent was told to forget the report before the commit")
+		t.Fatal("the runner deleted the step on the agent before the commit")
 	}
 	r.Perform(&core.Effects{})
 	testenv.Until(t, "the agent forgets the step", agent.forgot)

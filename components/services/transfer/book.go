@@ -92,7 +92,7 @@ func (b *Book) index(t *Transfer) {
 
 func (b *Book) save(t *Transfer) { b.world.Save(transferPrefix+t.ID, t) }
 
-// Start begins a planned transfer. It ends the earlier ones of its volumes; only a recovery may find one that is open.
+// Start begins a planned transfer. It ends the earlier transfers of its volumes. Only a recovery may replace an open one.
 func (b *Book) Start(now time.Time, t *Transfer) {
 	b.now = now
 	for _, item := range t.Items {
@@ -135,7 +135,7 @@ func (b *Book) Disown(now time.Time, why string) {
 	}
 }
 
-// Worked records the report of a step. It ignores the IDs of others.
+// Worked records the report of a step. It ignores steps that the Book did not begin.
 func (b *Book) Worked(id string, report volumes.Report) {
 	if s := b.steps[id]; s != nil {
 		s.report = report
@@ -182,7 +182,7 @@ func (b *Book) reached(t time.Time) bool {
 	return !t.After(b.now)
 }
 
-// expire forgets old transfers. No call is made for that alone, so that an idle team stays idle.
+// expire forgets old transfers. It asks for no wake-up, so that an idle team stays idle.
 func (b *Book) expire() {
 	for len(b.ended) > 0 {
 		t, kept := b.ended[0], keptTime
@@ -198,7 +198,7 @@ func (b *Book) expire() {
 }
 
 // nextGeneration returns a generation above all earlier ones. It follows the clock, because the records may be from a backup.
-// The one after it is free too, for a failed transfer to take its copies back.
+// It also reserves the next generation, with which a failed transfer sets aside the copies that it has installed.
 func (b *Book) nextGeneration(t *Transfer) int64 {
 	g := max(b.generation+1, b.world.Generation(t)+1, b.now.UnixMilli())
 	b.generation = g + 1

@@ -39,8 +39,8 @@ type chore struct {
 	Used   string    `json:"used,omitempty"`   // its former name, if a failed return has installed it
 
 	running   *step     // nil unless the agent is asked
-	tries     int       // that have failed
-	notBefore time.Time // of the next one
+	tries     int       // the tries that have failed
+	notBefore time.Time // the earliest time of the next try
 	parked    bool      // it waits for its agent
 }
 
@@ -88,7 +88,7 @@ func (b *Book) removeChore(c *chore) {
 	b.world.Save(chorePrefix+c.ID, nil)
 }
 
-// hasChores reports whether the target of t has a chore for one of its volumes, which could undo its work.
+// hasChores reports whether the target of t has a chore for one of its volumes, which could undo the work of t.
 func (b *Book) hasChores(t *Transfer) bool {
 	return slices.ContainsFunc(t.Items, func(item Item) bool {
 		return slices.ContainsFunc(b.chores.byVolume[item.Name], func(c *chore) bool { return c.Agent.Is(t.To) })

@@ -21,7 +21,7 @@ const (
 	waitLimit = time.Hour
 	// resumeLimit is how long it waits for the services to be ready again.
 	resumeLimit = 10 * time.Minute
-	// A round that fails for a passing reason is tried maxTries times. The pause doubles from firstRetry.
+	// A round that fails for a temporary reason is tried maxTries times. The pause doubles from firstRetry.
 	maxTries   = 5
 	firstRetry = 250 * time.Millisecond
 
@@ -91,7 +91,7 @@ func (r run) enter(phase api.TransferPhase, next round) {
 	r.world.Changed(t)
 }
 
-// say sets what the transfer waits for. That is saved only with other changes.
+// say sets the message of the transfer. The message is saved only with the next other change.
 func (r run) say(message string) { r.t.Message = readable.Cut(message, maxMessageBytes) }
 
 func (r run) place() bool {

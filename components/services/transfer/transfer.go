@@ -20,7 +20,7 @@ func (p Place) Is(other Place) bool {
 	return p.Agent != "" && (p.Agent == other.Agent || p.Host == other.Host && p.Port == other.Port)
 }
 
-// Presence says whether an agent can be reached.
+// Presence is whether an agent can be reached.
 type Presence int
 
 // The degrees of presence.
@@ -83,7 +83,7 @@ type passes struct {
 	Count     int           `json:"count,omitempty"`
 	Began     time.Time     `json:"began,omitzero"`
 	Took      time.Duration `json:"took,omitempty"`      // the latest complete one
-	CaughtUp  bool          `json:"caught_up,omitempty"` // one has followed a long wait
+	CaughtUp  bool          `json:"caught_up,omitempty"` // an extra pass has followed a long wait
 	SentBytes int64         `json:"sent_bytes,omitempty"`
 }
 
@@ -101,7 +101,7 @@ type step struct {
 	ID    string       `json:"id"`
 	Agent Place        `json:"agent"`
 	Step  volumes.Step `json:"step"`
-	// Doubtful is set if it takes one such Item. It then succeeds also if the volume is missing.
+	// Doubtful is set if the step is the Take of a doubtful Item. The step then succeeds even if the volume is missing.
 	Doubtful bool `json:"doubtful,omitempty"`
 
 	asked  bool
@@ -203,7 +203,7 @@ type World interface {
 	// Changed reports a new phase.
 	Changed(*Transfer)
 
-	// SetAside records an old copy of a volume, unless its Name is empty. It forgets the one named used on the same agent.
+	// SetAside records an old copy of a volume, unless its Name is empty. It forgets that agent's copy whose name is used.
 	SetAside(volume string, old api.OldCopy, used string)
 	// Damaged reports that a snapshot of the catalogue can't be read.
 	Damaged(volume, snapshot, why string)
