@@ -141,7 +141,7 @@ type Agent struct {
 	local    net.Listener    // the unix socket for this machine's administrators; may be nil
 	loopback net.Listener    // serves executors; nil if listener does
 	inside   net.Listener    // serves executors in networks of their own
-	waiting  *deadline.Idle  // the connections of all listeners, except while a request of theirs is charged to an account
+	waiting  *deadline.Idle  // the connections of all listeners that have no admitted request
 	home     *home           // the locked work_dir, and the identity saved in it
 	loop     *loop           // owns the core
 	linker   *linker         // maintains the connection to the master
@@ -394,7 +394,7 @@ func (a *Agent) initLoopParts(d Deps) error {
 	return nil
 }
 
-// maxWaitingConns is how many connections may be open without a request that an account pays for.
+// maxWaitingConns is how many connections may be open without an admitted request.
 const maxWaitingConns = 2048
 
 // newRandom returns a generator of random numbers in [0, 1), seeded differently on each agent.
@@ -527,7 +527,7 @@ func (a *Agent) Ping(ctx context.Context) error { return a.loop.ping(ctx) }
 // slowClientTimeout is how long a client may take to send a request, and to read each part of the answer.
 const slowClientTimeout = liveness.CallTimeout
 
-// connState lets a connection go on waiting while it has a request. Package httpapi ends that once it has admitted the request.
+// connState keeps counting a connection as waiting when a request arrives. Only package httpapi exempts it, by admitting the request.
 func (a *Agent) connState(c net.Conn, s http.ConnState) {
 	if s != http.StateActive && s != http.StateNew {
 		a.waiting.ConnState(c, s)

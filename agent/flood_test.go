@@ -51,7 +51,7 @@ func TestFloodOfConnections(t *testing.T) {
 			busy := send("POST /api/v1 HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nExpect: 100-continue\r\nContent-Length: 21\r\n\r\n")
 			answers := bufio.NewReader(busy)
 			wantStatus(answers, http.StatusContinue)
-			oldest := send(noBody) // the agent's own timeout for it ends after that for the body of busy
+			oldest := send(noBody) // its timeout on the agent ends later than the timeout for the body of busy
 			for range tc.count {
 				send(tc.sent)
 			}

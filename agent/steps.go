@@ -143,7 +143,7 @@ func (h stepHost) PrepareCopy(dir string) { h.l.disk.guard.PrepareCopy(dir) }
 // Changed implements steps.Host.
 func (h stepHost) Changed(dir string) { h.l.disk.guard.Remeasure(dir) }
 
-// passage has the places that one launch has taken in the gate of the volumes. Only the launch's worker uses it.
+// passage records the keys of the Gate that one launch has entered. Only the launch's worker uses it.
 type passage struct {
 	gate   *copies.Gate
 	leaves []func()

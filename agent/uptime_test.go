@@ -48,8 +48,8 @@ func TestRestoreDeadline(t *testing.T) {
 	stampUptime(&pb.Life{}, time.Minute)
 	stampUptime(&pb.Framework{}, time.Minute)
 
-	// sinceBoot reads the real uptime.
+	// lease.Uptime reads the real uptime.
 	if a, b := lease.Uptime(), lease.Uptime(); a <= 0 || b < a {
-		t.Errorf("sinceBoot returned %v, then %v; want positive and not decreasing", a, b)
+		t.Errorf("Uptime returned %v, then %v; want positive and not decreasing", a, b)
 	}
 }

@@ -155,7 +155,7 @@ func (c *Containerizer) mapUsers(s *Spec, neededIDs []uint32, root rootfs, opene
 // mapSources sets u as the mapping of every source. It uses trial mounts to check that the sources
 // and the image's layers support idmapped mounts. After an error, some sources may already have been
 // changed. A read-only source, such as /sys, is mounted without the mapping if it has to be. The container
-// then has the rights of a stranger to its files. So has it on NFS, whose server sees the IDs of the host.
+// then has the rights of a stranger to its files. The same holds on NFS, whose server sees the IDs of the host.
 func (u *userMapping) mapSources(image snapshot, all sources) error {
 	const reason = "%s can't be used in a user namespace: its file system does not support idmapped mounts: %w"
 	if _, err := mapImage(image, func(layer string) (string, error) {

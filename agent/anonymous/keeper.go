@@ -152,7 +152,7 @@ func (k *Keeper) lock(id ids.ContainerID) *record {
 type Request struct {
 	Dir    string // the volume's directory, below workdir.NamedRoot
 	Target string // its mount point
-	Keep   bool   // it counts as written once the command may have started
+	Keep   bool   // the volume counts as written once the command may have started
 	// Create makes Dir exist, or fails if the volume must exist and doesn't. Prepare calls it once no other container has the volume.
 	Create func() error
 	// Waiting is called repeatedly while another container has the volume.

@@ -37,7 +37,7 @@ func (s *Store) checkCounts(n repository.Name) error {
 //
 // A team's snapshots stop at two thirds of the sum of its use and the free space. Its tasks are frozen at three quarters (package
 // space), so snapshots alone never cause that. To delete snapshots, kopia must first write some indexes. These may use half of
-// the room that remains, or a full repository could never shrink.
+// the headroom; otherwise a full repository could never shrink.
 func (s *Store) checkRoom(n repository.Name, id string, written int64) error {
 	disk, err := s.measure()
 	if err != nil {

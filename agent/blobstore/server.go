@@ -21,7 +21,7 @@ import (
 // The bounds of requests. No request holds a blob in memory.
 const (
 	workingPerTeam = 8
-	openPerTeam    = 128 // with those that wait
+	openPerTeam    = 128 // including those that wait
 	maxOpen        = 1024
 )
 

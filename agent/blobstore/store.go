@@ -30,7 +30,7 @@ import (
 	"mezzo/internal/tenantfs"
 )
 
-// The names in a repository's directory, and the content of the first, are kopia's.
+// kopia defines the names in a repository's directory, and the content of the file .shards.
 const (
 	shardsName = ".shards"
 	shards     = `{"default":[],"maxNonShardedLength":255}` + "\n"
@@ -210,7 +210,7 @@ func (s *Store) fill(f *os.File, n repository.Name, id string, content io.Reader
 	}
 }
 
-// create makes the directory of a repository durable, unless it has a blob.
+// create creates and syncs the directory of a repository, unless the repository already has a blob.
 func (s *Store) create(n repository.Name) error {
 	s.mu.Lock()
 	_, exists := s.sizes[n]
@@ -269,7 +269,7 @@ func (s *Store) Delete(n repository.Name, id string) error {
 	} else if err != nil {
 		return err
 	}
-	return atomicfile.SyncDir(s.dir(n)) // or an index could return after a crash, without the data that was deleted next
+	return atomicfile.SyncDir(s.dir(n)) // otherwise a crash could bring back an index whose data is deleted
 }
 
 // Erase deletes a repository, if it exists. After a crash it is whole or gone.

@@ -6,12 +6,12 @@ import (
 	"sync"
 )
 
-// Gate keeps launches, imports and removals apart from the steps that need a volume for themselves. Any number of the
-// former may have entered at once. A key is a Volume.Dir, or comes from NestedKey. The zero value is open.
+// Gate keeps launches, imports and removals apart from the steps that need a volume for themselves. Any number of
+// launches, imports and removals may enter at once. A key is a Volume.Dir, or comes from NestedKey. The zero value is open.
 type Gate struct {
 	mu      sync.Mutex
 	entered map[string]int
-	closed  map[string]func() // with the yield of Close
+	closed  map[string]func() // the values are the yield functions that Close was given
 	changed chan struct{}     // closed at the next change; nil while nothing waits
 }
 
@@ -43,8 +43,8 @@ func (g *Gate) Enter(ctx context.Context, keys ...string) (leave func(), err err
 	}, func() { count(-1) })
 }
 
-// Close waits until all keys are free, and closes them until the caller calls open. Others may still enter while it waits, so
-// a slow launch delays no further one. The Gate calls yield when a caller of Enter has to wait; yield must not block, and may be nil.
+// Close waits until all keys are free, and closes them until the caller calls open. Enter still succeeds while Close waits, so
+// a slow launch delays no other launch. The Gate calls yield when a caller of Enter has to wait; yield must not block, and may be nil.
 func (g *Gate) Close(ctx context.Context, yield func(), keys ...string) (open func(), err error) {
 	if yield == nil {
 		yield = func() {}

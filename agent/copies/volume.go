@@ -17,7 +17,7 @@ import (
 	"mezzo/internal/tenantfs"
 )
 
-// Volume leads to the copies of one named volume, none of which need exist.
+// Volume has the paths of the copies of one named volume. The copies need not exist.
 type Volume struct {
 	workDir string
 	Dir     string // has the directory "data"; it is also the volume's key for the Gate
@@ -173,7 +173,7 @@ func (v Volume) Fill(snapshot string, fetch func(dir, stateDir string) error) er
 	if err != nil {
 		return err
 	}
-	_ = os.Chtimes(incoming, time.Time{}, time.Now()) // for Sweep, which would otherwise only remove the copy earlier
+	_ = os.Chtimes(incoming, time.Time{}, time.Now()) // if this fails, Sweep only removes the copy earlier
 	if err := fetch(dataOf(incoming), stateDir); err != nil {
 		return err
 	}

@@ -1,6 +1,8 @@
 package core
 
 import (
+	"time"
+
 	"mezzo/agent/launch"
 	"mezzo/agent/probe"
 	"mezzo/agent/task"
@@ -14,7 +16,6 @@ import (
 	"mezzo/images"
 	"mezzo/internal/trace"
 	"mezzo/isolator"
-	"time"
 )
 
 // Event is an input to Core.Step. The core takes ownership of the protobuf messages in an event.
@@ -84,7 +85,7 @@ type (
 		ExitCode  *int
 		// ImageDigest is set if the launch got as far as looking for the command in an image.
 		ImageDigest string
-		Late        bool // its lease has run out
+		Late        bool // the task's lease has run out
 	}
 
 	// Exited reports how the first process of a container ended.

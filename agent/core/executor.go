@@ -38,7 +38,7 @@ type executor struct {
 	life              *task.Executor      // the executor's state machine; nil for groups
 	attached          bool                // it is subscribed
 	earlySubscription *ExecutorSubscribed // a subscription that arrived before the Launched event, and waits for it
-	// repeating is set while repeatUpdates runs. It resizes the container once, if it finds shrunk set.
+	// repeating is set while repeatUpdates runs, and shrunk if a task has ended meanwhile. repeatUpdates then resizes the container once.
 	repeating, shrunk bool
 	tasks             []*taskEntry // tasks that have not ended, or whose container exists, in order of arrival
 	taskSent          bool         // the agent has sent it at least one task

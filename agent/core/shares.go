@@ -66,7 +66,7 @@ type pending struct {
 	counts, sizes *ledger.Pool // of all principals
 }
 
-// pendingOf counts them. It goes through all tasks.
+// pendingOf counts the unacknowledged updates of all tasks, for the limits of the framework own.
 func pendingOf(own *framework, all []*framework) *pending {
 	p := &pending{principal: own.info.GetPrincipal(), counts: ledger.NewPool(pendingCountLimit), sizes: ledger.NewPool(pendingBytesLimit)}
 	for _, f := range all {

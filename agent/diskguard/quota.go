@@ -61,7 +61,7 @@ func (g *Guard) PrepareVolume(dir string, limitBytes int64) {
 	setFirstQuota(g, dir, limitBytes)
 }
 
-// PrepareCopy gives a new incoming copy a project, which its files can't get later. It gets its quota with its first container.
+// PrepareCopy gives a new incoming copy a project, which its files can't get later. The first container sets the quota.
 func (g *Guard) PrepareCopy(dir string) {
 	if g.cfg.Projects != nil && g.device.Has(dir) && isEmpty(dir) {
 		g.logQuota(g.cfg.Projects.Assign(dir, false))

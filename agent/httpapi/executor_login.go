@@ -49,7 +49,7 @@ type InsideAddr struct {
 	Namespace string // the path at which that namespace is pinned
 }
 
-// Unwrap serves deadline.Watch.
+// Unwrap returns the underlying address, by which package deadline finds the connection.
 func (a InsideAddr) Unwrap() net.Addr { return a.Addr }
 
 // beforeDecoding returns what the guard checks of a request before its handler runs. It adds the user of a local executor without a

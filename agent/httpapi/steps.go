@@ -33,7 +33,7 @@ func fromMaster(r *http.Request) bool {
 }
 
 // allow reports whether the caller of r may order or cancel a step. If not, it writes the error response. An agent without
-// a certificate can't recognize a master, and asks for an admin instead, as any caller is in an open cluster.
+// a certificate can't recognize a master, and requires an admin instead. In an open cluster, each caller is an admin.
 func (s stepAPI) allow(w http.ResponseWriter, r *http.Request) bool {
 	switch {
 	case fromMaster(r):

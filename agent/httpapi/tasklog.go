@@ -62,7 +62,7 @@ func (s taskAPI) openLog(r *http.Request, tailBytes int64) (*taskLog, error) {
 	if l.task, err = s.findTask(r); err != nil {
 		return nil, err
 	}
-	defer func() { // a log lasts, and the snapshot grows with the agent's tasks
+	defer func() { // a log may stay open for long, so it must not keep the state of all tasks in memory
 		if l.task != nil {
 			l.task.snap = nil
 		}

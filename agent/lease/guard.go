@@ -115,7 +115,7 @@ func (g *guard) ptrace(request, data uintptr) error {
 func (g *guard) watch() {
 	for left := g.left(); left > 0 && g.setTimer() == nil; left = g.left() {
 		next := unix.NsecToTimespec(int64(Uptime() + min(left, lookInterval)))
-		_ = unix.ClockNanosleep(unix.CLOCK_BOOTTIME, unix.TIMER_ABSTIME, &next, nil) // after a signal, it only looks earlier
+		_ = unix.ClockNanosleep(unix.CLOCK_BOOTTIME, unix.TIMER_ABSTIME, &next, nil) // a signal only makes the next check earlier
 	}
 	g.kill()
 }

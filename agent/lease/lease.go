@@ -102,7 +102,7 @@ func (t *Table) open(id ids.ContainerID) (*record, error) {
 		return nil, err
 	}
 	defer f.Close()
-	// Without its memory, a write to the mapping would kill the agent when the file system is full.
+	// Allocate the page now. Otherwise a write to the mapping would kill the agent when the file system is full.
 	if err := unix.Fallocate(int(f.Fd()), 0, 0, int64(recordBytes)); err != nil {
 		return nil, errors.Join(os.NewSyscallError("fallocate", err), os.Remove(f.Name()))
 	}
@@ -135,7 +135,7 @@ func (t *Table) Begin(id ids.ContainerID, from, length time.Duration) (err error
 	return nil
 }
 
-// Renew lets all leases that have not run out count from an uptime, at which the agent has sent a message that the leader has answered.
+// Renew restarts all leases that have not run out. from is the uptime at which the agent sent a message that the leader has answered.
 func (t *Table) Renew(from time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -1,4 +1,4 @@
-// Package snapshot keeps copies of directories in kopia repositories. It knows no cluster and no containers.
+// Package snapshot keeps copies of directories in kopia repositories. It does not depend on the cluster or on containers.
 //
 //	directory ── Take ─▶ repository ── Fetch ─▶ directory
 //	                     List, Verify, Prune

@@ -154,13 +154,13 @@ func (f *fetching) list(ctx context.Context, snapshot stored, state *room) (*lis
 	return l, cmp.Or(err, l.end())
 }
 
-// follow calls visit with each record of a listing, and with the directory that has it. After that call, the record of a
-// directory must have one. With tidy, follow removes all that the listing lacks.
+// follow calls visit with each record of a listing, and with the directory that has it. If the record is that of a
+// directory, visit must make sure that it exists. With tidy, follow removes all that the listing lacks.
 func follow(top *tenantfs.Dir, l *listing, tidy bool, visit func(*tenantfs.Dir, *record) error) error {
 	type level struct {
 		dir       *tenantfs.Dir
 		names     []string // those that were there, and that the listing has not reached yet
-		nameBytes int      // with those of the levels above
+		nameBytes int      // the memory for the names of this level and the levels above
 	}
 	var open []level
 	defer func() {
@@ -258,7 +258,7 @@ func (f *fetching) entry(p *pipeline, dir *tenantfs.Dir, r *record) error {
 	return dir.Mkfifo(name)
 }
 
-// reusable reports whether an existing file can become that of a record. If so, it belongs to the record from now on.
+// reusable reports whether Fetch can update an existing file in place to match r. If so, no other record may reuse the file.
 func (f *fetching) reusable(dir *tenantfs.Dir, r *record, st *unix.Stat_t) bool {
 	if st.Mode&unix.S_IFMT != r.Type() {
 		return false

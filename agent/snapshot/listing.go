@@ -27,7 +27,7 @@ type record struct {
 	Link   uint64 // the same for all hard links to one file; 0 if there is only one
 	Sparse bool   // whether a file has holes
 
-	// Stamp is that of the file when it had this content. It is zero unless each later write will change it.
+	// Stamp is the file's stamp when it had this content. It is zero if a later write might leave the stamp unchanged.
 	Stamp stamp
 
 	// In a Take, a regular file has one of these, unless a later pass must read it.
@@ -135,7 +135,7 @@ func newListing(in *room) (*listing, error) {
 	return l, nil
 }
 
-// Write serves the buffer.
+// Write implements io.Writer for l.buffer.
 func (l *listing) Write(data []byte) (int, error) {
 	if err := l.room.reserve(int64(len(data))); err != nil {
 		return 0, err

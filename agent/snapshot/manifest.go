@@ -21,7 +21,7 @@ import (
 	"mezzo/api/volumes"
 )
 
-// source is where the program kopia says that a snapshot comes from.
+// source is the origin of a snapshot, as the program kopia shows it.
 var source = kopia.SourceInfo{Host: "mezzo", UserName: "mezzo", Path: "/volume"}
 
 // The tags of a manifest. kopia requires the prefix.
@@ -41,7 +41,7 @@ func (u *uploader) putManifest(ctx context.Context, root *kopia.DirEntry, s volu
 		Source: source, RootEntry: root, StartTime: fs.UTCTimestampFromTime(s.Time), EndTime: fs.UTCTimestampFromTime(time.Now()),
 		Stats: kopia.Stats{TotalFileSize: s.Bytes, TotalFileCount: int32(s.Files)},
 		Tags:  map[string]string{pointTag: s.Point, sentTag: strconv.FormatInt(s.SentBytes, 10), pauseTag: s.Pause.String()},
-		Pins:  []string{"mezzo"}, // against the retention of the program kopia
+		Pins:  []string{"mezzo"}, // so that the program kopia never expires the snapshot
 	}
 	if live {
 		m.IncompleteReason = "read while tasks wrote"
@@ -96,7 +96,7 @@ type manifestEntry struct {
 }
 
 // catalog reads the manifests. kopia's own reader fails altogether if one is damaged, and merges all into one chunk, so
-// that a single bad block would cost each snapshot.
+// that a single bad block would destroy all snapshots.
 func (s *session) catalog(ctx context.Context) (c catalog, err error) {
 	var chunks []content.ID
 	options := content.IterateOptions{Range: index.PrefixRange(manifest.ContentPrefix)}
@@ -132,7 +132,7 @@ func (s *session) catalog(ctx context.Context) (c catalog, err error) {
 			continue
 		}
 		point, ours := m.Tags[pointTag]
-		sent, _ := strconv.ParseInt(m.Tags[sentTag], 10, 64) // both only inform
+		sent, _ := strconv.ParseInt(m.Tags[sentTag], 10, 64) // both are only displayed
 		pause, _ := time.ParseDuration(m.Tags[pauseTag])
 		c.snapshots = append(c.snapshots, stored{
 			Snapshot: volumes.Snapshot{ID: e.ID, Point: point, Time: m.StartTime.ToTime().UTC(), Bytes: m.Stats.TotalFileSize,
@@ -163,7 +163,7 @@ func (s *session) manifests(ctx context.Context, chunk content.ID) ([]manifestEn
 	return list.Entries, nil
 }
 
-// find returns a snapshot of ours.
+// find returns a snapshot that Take has made.
 func (s *session) find(ctx context.Context, id string) (stored, error) {
 	c, err := s.catalog(ctx)
 	i := slices.IndexFunc(c.snapshots, func(s stored) bool { return s.ID == id && !s.foreign })

@@ -111,7 +111,7 @@ func (w *textWriter) end(ctx context.Context, text []byte) (object.ID, error) {
 // reader reads objects. It trusts nothing in them, because a team may have its repository's key.
 type reader struct {
 	*session
-	used func(content.ID) error // learns each chunk that the reader gets; may be nil
+	used func(content.ID) error // is called for each chunk that the reader gets; may be nil
 }
 
 // pieces returns the chunks of an object. The length of a single chunk is not known, and is -1.
@@ -237,7 +237,7 @@ func (r reader) openList(ctx context.Context, id object.ID) (*values, error) {
 	}
 }
 
-// Read serves the decoder.
+// Read implements io.Reader for v.decoder.
 func (v *values) Read(buf []byte) (int, error) {
 	for len(v.data) == 0 && v.failed == nil {
 		if len(v.pieces) == 0 {

@@ -19,8 +19,9 @@ import (
 	"mezzo/api/volumes"
 )
 
-// Prune deletes snapshots, and frees at once the room that no other snapshot needs. It ignores IDs that don't exist. It
-// also deletes the snapshots that a deleted one hides, Live ones but the newest, and what failed calls have left behind.
+// Prune deletes snapshots, and frees at once the room that no other snapshot needs. It also deletes the snapshots that a
+// deleted one hides, each Live one that is not the newest snapshot, and what failed calls have left behind. An ID that it
+// can't find is no error, but Prune then deletes all unreadable manifests, since one of them may have that ID.
 //
 // If the directories of a remaining snapshot are damaged, Prune can't know what that snapshot needs. It then deletes
 // the snapshots, frees nothing, and fails with volumes.Damaged.
@@ -112,7 +113,7 @@ func (p *pruning) begin(ctx context.Context, full bool) error {
 }
 
 // divide returns the snapshots that stay and those that go. If one of the IDs is not among the readable snapshots, it
-// takes the unreadable manifests for that snapshot's, and returns them as lost.
+// assumes that the unreadable manifests belong to that snapshot, and returns them as lost.
 func (c catalog) divide(ids []string) (kept, doomed []stored, lost []content.ID) {
 	for i, s := range c.snapshots {
 		hidden := slices.ContainsFunc(doomed, func(later stored) bool { return later.hides(s) })
@@ -234,7 +235,7 @@ func (p *pruning) keeps(info content.Info) bool {
 	return !ok || p.needed[i] // a refresh may have brought a chunk of a late writer
 }
 
-// sweep does the three steps.
+// sweep performs the three steps that the comment of pruning lists.
 func (p *pruning) sweep(ctx context.Context) error {
 	const maxIndexes = 8
 	dropped := 0

@@ -9,8 +9,8 @@ import (
 	"github.com/kopia/kopia/repo/content/indexblob"
 )
 
-// repairIndex replaces the damaged blobs of the index, each of which would close the whole repository. Each pack ends
-// with the entries for its own chunks, so it adds all of those to the index. The next Prune drops the needless ones.
+// repairIndex replaces the damaged blobs of the index, each of which makes the whole repository unreadable. Each pack ends
+// with the entries for its own chunks, so repairIndex adds all of those to the index. The next Prune drops the needless ones.
 //
 // It does the same if the index is lost, and reports whether it has found anything to repair.
 func repairIndex(ctx context.Context, r Repository) (bool, error) {
@@ -47,7 +47,7 @@ func repairIndex(ctx context.Context, r Repository) (bool, error) {
 	return true, nil
 }
 
-// lacksIndex reports whether the repository has packs, but has lost its whole index. After a Prune, that is a single blob.
+// lacksIndex reports whether the repository has packs, but has lost its whole index, which may be a single blob.
 // A first Take that has not ended also has no index yet, but it has the marker of its session.
 func (s *session) lacksIndex(ctx context.Context) (bool, error) {
 	found := errors.New("found")

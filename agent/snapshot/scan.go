@@ -222,7 +222,7 @@ func (p *pass) stillStored(r *record) bool {
 func (p *pass) file(dir *tenantfs.Dir, name, path string) error {
 	now := time.Now()
 	f, err := dir.Open(name, os.O_RDONLY)
-	if errors.Is(err, unix.EWOULDBLOCK) && p.live() { // the attempt has asked the task to give up its lease
+	if errors.Is(err, unix.EWOULDBLOCK) && p.live() { // the attempt has asked the task to give up its file lease; see fcntl(2)
 		return nil
 	}
 	if err != nil {

@@ -37,8 +37,8 @@ type session struct {
 	damaged map[blob.ID]bool // the packs in which get has found damage
 }
 
-// kopia opens a repository only through a configuration file, which names a registered type of storage. Ours is in
-// memory, and has only a key of guards.
+// kopia opens a repository only through a configuration file, which names a registered type of storage. Our file is in
+// memory, and has only a key of the map guards.
 const storageType = "mezzo"
 
 var guards sync.Map
@@ -135,7 +135,7 @@ func plain(err error) error {
 	return err
 }
 
-// checkExists tells a repository that was never made from one that has lost its first blob.
+// checkExists fails with volumes.Missing if the repository was never made, and with volumes.Damaged if it has lost its first blob.
 func checkExists(ctx context.Context, g *guard) error {
 	if _, err := g.GetMetadata(ctx, format.KopiaRepositoryBlobID); !errors.Is(err, blob.ErrBlobNotFound) {
 		return err

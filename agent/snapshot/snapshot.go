@@ -13,17 +13,17 @@ import (
 	"mezzo/internal/diskspace"
 )
 
-// Repository leads to a kopia repository. No call closes the Storage.
+// Repository has the storage and the passwords of a kopia repository. No call closes the Storage.
 type Repository struct {
-	// Storage may class its errors with a method Failure() volumes.Failure. This package repeats no failed request.
+	// Storage may classify its errors with a method Failure() volumes.Failure. This package repeats no failed request.
 	Storage blob.Storage
-	// Password opens the repository, and is that of a new one.
+	// Password opens the repository. A new repository gets this password.
 	Password string
 	// FormerPasswords are tried in order if Password is wrong.
 	FormerPasswords []string
 }
 
-// Progress learns what a call does now, a few times per second. total is 0 while it is unknown. It may be nil.
+// Progress is called with the current phase, a few times per second. total is 0 while it is unknown. It may be nil.
 type Progress func(phase string, done, total int64)
 
 // FailureOf returns the kind of an error of this package, or "" for nil.

@@ -23,7 +23,7 @@ type scratchDir struct {
 	chunks map[key]int64 // offsets in spool. Keys of different repositories don't collide.
 }
 
-// Before the freeze, a pass uploads what exceeds earlySpoolBytes. maxSpooled limits the memory for a table.
+// Before the freeze, a pass uploads what exceeds earlySpoolBytes. maxSpooled limits the entries of scratchDir.chunks.
 const (
 	earlySpoolBytes = 1 << 30
 	maxSpooled      = 1 << 20

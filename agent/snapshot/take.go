@@ -91,7 +91,7 @@ type taking struct {
 	meter   *meter
 	scratch *scratchDir // nil unless the writers will be frozen
 	volumes []*volume
-	time    time.Time // which the snapshots show
+	time    time.Time // the point in time that the snapshots show
 	pause   time.Duration
 }
 

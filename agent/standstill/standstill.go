@@ -4,7 +4,7 @@
 // process thaws the containers as soon as the agent has died, or shortly after the limit if the agent hangs. If the thawer
 // dies too, the agent's next start thaws them (see package diskguard).
 //
-// Neither process thaws a container that is also frozen for another reason; package freezer sees to that.
+// Neither process thaws a container that is also frozen for another reason; see package freezer.
 package standstill
 
 import (

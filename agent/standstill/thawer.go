@@ -51,7 +51,7 @@ func runThawer() {
 		close(closed)
 	}()
 	_, _ = os.Stdout.Write([]byte{'\n'}) // if the agent is gone, stdin ends
-	// It goes on after the limit, because an agent that was stopped may freeze only later.
+	// The thawer keeps thawing after the limit, because a suspended agent may freeze the containers only later.
 	for wait := w.After; ; wait = grace {
 		select {
 		case <-time.After(wait):

@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// A worker must leave a fraction of the disk free, its floor, which follows from what its team holds when it starts. The agent
+// A worker must leave a fraction of the disk free, its floor, which depends on its team's use at the worker's start. The agent
 // does not know yet what the team's other workers have written, and never sees their scratch files. So each worker would take
-// two thirds of what the earlier ones have left. Instead, the floor of a worker also holds for the team's later ones.
+// two thirds of what the earlier ones have left. Instead, the floor of a worker also applies to the team's later workers.
 
-// measureTime is how long a floor holds after its worker has ended, while the agent measures what that has written.
+// measureTime is how long a floor applies after its worker has ended, while the agent measures what the worker has written.
 const measureTime = time.Minute
 
-// floors has the floors that hold. The zero value is empty.
+// floors has the floors that still apply. The zero value is empty.
 type floors struct {
 	mu  sync.Mutex
 	all []*floor
@@ -21,7 +21,7 @@ type floors struct {
 
 type floor struct {
 	principal string
-	minFree   float64 // as the Host has given it. An inherited one could hold for ever.
+	minFree   float64 // from Host.MinFree; a floor that workers passed on to each other might never expire
 	ended     time.Time
 }
 

@@ -18,7 +18,7 @@ import (
 )
 
 // pendingFile is in the directory of a step's first volume while its After hooks are due. A Before hook may have locked
-// a database, so they must run also if the agent is killed.
+// a database, so the After hooks must run even if the agent is killed.
 const pendingFile = "after.json"
 
 // pending is the content of pendingFile.

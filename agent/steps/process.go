@@ -26,7 +26,7 @@ type Job struct {
 	Access  []volumes.Access
 	Places  []Place // for each volume of a Take, or for the incoming copy of a Fetch
 	MinFree float64 // the fraction of the disk that must stay free
-	// ScratchDir is set if the worker must make its Calls. The agent limits the pause.
+	// ScratchDir is set for a frozen snapshot. The worker then makes its Calls, and the agent limits the pause.
 	ScratchDir string
 }
 
@@ -74,7 +74,7 @@ func workerEnv() []string {
 	return env
 }
 
-// runWorker completes a Job, and has a worker perform it. f serves the worker's calls, and may be nil. When runWorker returns,
+// runWorker fills in the rest of a Job, and has a worker perform it. f serves the worker's calls, and may be nil. When runWorker returns,
 // the worker has exited, and nothing is frozen.
 func (w *work) runWorker(ctx context.Context, job Job, f *freeze) ([]volumes.Snapshot, error) {
 	job.Step, job.Access = w.step, w.access()
@@ -174,7 +174,7 @@ func (w *work) converse(job Job, to io.Writer, from io.Reader, silence *time.Tim
 	return volumes.Report{}, errNoResult
 }
 
-// headBuffer keeps the beginning of a worker's stderr, which says why it has crashed.
+// headBuffer keeps the beginning of a worker's stderr, which has the cause of a crash.
 type headBuffer struct{ head []byte }
 
 func (b *headBuffer) Write(p []byte) (int, error) {

@@ -56,7 +56,7 @@ type User struct {
 	CPUMilli   int64             // its reservation
 }
 
-// stepLimit shares the steps that wait or run.
+// stepLimit limits the waiting and running steps of each team.
 var stepLimit = ledger.Limit{
 	What: "unfinished snapshots, restores and moves on this agent", Each: 1024, Total: 4096, Fix: "wait for them",
 }

@@ -195,7 +195,7 @@ func (w *work) fetch(ctx context.Context) (snapshots []volumes.Snapshot, err err
 		snapshots, err = w.runWorker(ctx, Job{Places: []Place{{Dir: dir, StateDir: stateDir}}}, nil)
 		return err
 	})
-	if err != nil && failureOf(err) == volumes.Full { // The part would keep the disk at its limit for all others.
+	if err != nil && failureOf(err) == volumes.Full { // The partial copy would keep the disk at its limit for all others.
 		err = errors.Join(err, v.Discard())
 	}
 	return snapshots, err
@@ -218,7 +218,7 @@ func (w *work) users(ctx context.Context) ([]User, error) {
 // Errors: the failure InUse.
 func (w *work) claim(ctx context.Context, yield func(), more ...string) (open func(), err error) {
 	for deadline := time.Now().Add(removalPatience); ; {
-		// The first look spares a running service the closed gate, and the step the wait for a launch.
+		// Check before closing the gate, so that a running service isn't held back, and the step doesn't wait for a launch.
 		users, err := w.users(ctx)
 		if err == nil && len(users) == 0 {
 			if open, err = w.closeGate(ctx, yield, more...); err != nil {

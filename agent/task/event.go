@@ -69,7 +69,7 @@ type (
 		Why       string
 		ExitCode  *int
 		Forbidden bool // the container would have exceeded its grant
-		Late      bool // its lease has run out
+		Late      bool // the task's lease has run out
 	}
 
 	// Kill requests that the task be killed. Grace, if set, overrides the task's own grace period.
@@ -86,7 +86,7 @@ type (
 		Hint       string               // names a setting that may have made the command fail; usually empty
 		Unstarted  bool                 // containerd exited while starting the container; Code has no meaning
 		Limitation *isolator.Limitation // the limit that caused the exit, if any
-		LeaseEnd   string               // says how its lease caused the exit; usually empty
+		LeaseEnd   string               // how the task's lease caused the exit; usually empty
 	}
 
 	// Expired reports that the task ran for its max_completion_time. Task.Due produces this event.

@@ -87,7 +87,7 @@ func (c checker) source(s Source) error {
 	return c.g.CheckHost(grant.Paths, fmt.Sprintf("it mounts the host's %.200q", s.Path))
 }
 
-// Share returns an errs.Forbidden unless a grant allows a share. The caller asks before it mounts the share, because that
+// Share returns an errs.Forbidden unless a grant allows a share. Call it before mounting the share, because mounting
 // makes the agent connect to its server.
 func Share(g *grant.Grant, s shares.Share) error {
 	return g.CheckHost(s.Name(), "it mounts that share")

@@ -110,9 +110,9 @@ func (d *Dir) Readlink(name string) (target string, err error) {
 	return target, err
 }
 
-// Open opens a regular file with os.O_RDONLY or os.O_RDWR. It never opens a device or a pipe, and never waits for a lease.
+// Open opens a regular file with os.O_RDONLY or os.O_RDWR. It never opens a device or a pipe, and never waits for a file lease.
 //
-// Errors: fs.ErrNotExist if the name is missing, or of another type; EWOULDBLOCK if a task has a lease on the file.
+// Errors: fs.ErrNotExist if the name is missing, or of another type; EWOULDBLOCK if a task has a file lease; see fcntl(2).
 func (d *Dir) Open(name string, flag int) (f *File, err error) {
 	err = d.at("open", name, func() error {
 		handle, st, err := openAt(d.fd, name, unix.O_PATH, confined)
@@ -275,7 +275,7 @@ type Metadata struct {
 // Type returns the type of the file, such as unix.S_IFREG.
 func (m Metadata) Type() uint32 { return m.Mode & unix.S_IFMT }
 
-// SetMetadata gives a name of the same type this metadata. It changes only what differs, and returns the result. No
+// SetMetadata applies m to a file, which must have m's type. It changes only what differs, and returns the result. No
 // task may be able to change d meanwhile.
 func (d *Dir) SetMetadata(name string, m Metadata) (unix.Stat_t, error) {
 	st, err := d.Stat(name)

@@ -81,7 +81,7 @@ func candidates(text string, id ids.ContainerID) []string {
 }
 
 // A cgroup can be frozen for two reasons at once, and is thawed when neither is left. Set freezes it until further notice,
-// which an attribute of the cgroup records for all processes. Pause freezes it for a moment, which only this process knows,
+// and records that in an attribute that all processes can read. Pause freezes it briefly, and records that only in memory,
 // so the next agent's Set(false) ends a pause that a crash has left.
 const setAttribute = "trusted.mezzo.frozen"
 

@@ -44,11 +44,3 @@ func (e *Error) Unwrap() error {
 		volumes.Unreachable: errs.Unavailable, volumes.Full: errs.Exhausted, volumes.Damaged: errs.Corrupt,
 	}[e.failure]
 }
-
-// FailureOf returns the kind of the *Error in err, or "" if there is none.
-func FailureOf(err error) volumes.Failure {
-	if e, ok := errors.AsType[*Error](err); ok {
-		return e.failure
-	}
-	return ""
-}

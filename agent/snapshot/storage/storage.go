@@ -1,7 +1,7 @@
 // Package storage reaches the files of one repository, on an S3 server or on another agent, and offers them to kopia.
 //
 // It gives up soon, because the scheduler repeats a failed step, and a user may be waiting. It retries for a few seconds, and
-// waits a minute for a server that is silent. Each error has a volumes.Failure, names the server, and says what to do.
+// waits a minute for a server that is silent. Each error has a volumes.Failure, and names the server and the fix.
 // docs/design/069-repository.md says why this is not kopia's own driver for S3.
 package storage
 
@@ -43,20 +43,11 @@ type Storage struct {
 	server    server
 	transport *watchedTransport
 	retryFor  time.Duration // how long a call is repeated after its first failure
-	// lost is set once the server counts as unreachable. Later calls fail at once, or each file of a volume would wait again.
+	// lost is set once the server counts as unreachable. Later calls fail at once; otherwise each file of a volume would wait again.
 	lost atomic.Pointer[Error]
 }
 
-// Open is New for callers that need only kopia's interface.
-func Open(_ context.Context, a volumes.Access) (blob.Storage, error) {
-	s, err := New(a)
-	if err != nil {
-		return nil, err
-	}
-	return s, nil
-}
-
-// New returns the repository that a leads to, which need not exist. It makes no request. The caller must call Close.
+// New returns the repository that an Access describes, which need not exist. It makes no request. The caller must call Close.
 //
 // Errors: errs.Invalid.
 func New(a volumes.Access) (s *Storage, err error) {

@@ -163,8 +163,8 @@ func TestRealS3(t *testing.T) {
 
 func wantFailure(t *testing.T, err error, f volumes.Failure, words string) {
 	t.Helper()
-	if FailureOf(err) != f || !strings.Contains(err.Error(), words) || strings.Contains(err.Error(), s3.SecretKey) {
-		t.Errorf("got %q, %v; want %q with %q", FailureOf(err), err, f, words)
+	if failureOf(err) != f || !strings.Contains(err.Error(), words) || strings.Contains(err.Error(), s3.SecretKey) {
+		t.Errorf("got %q, %v; want %q with %q", failureOf(err), err, f, words)
 	}
 }
 
@@ -291,4 +291,12 @@ func TestOnlyTheNamedMachine(t *testing.T) {
 			wantFailure(t, err, volumes.Unreachable, "another machine")
 		}
 	}
+}
+
+// failureOf returns the kind of the *Error in err, or "" if there is none.
+func failureOf(err error) volumes.Failure {
+	if e, ok := errors.AsType[*Error](err); ok {
+		return e.failure
+	}
+	return ""
 }

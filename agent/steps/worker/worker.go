@@ -1,5 +1,5 @@
 // Package worker is the process that performs one step of package steps on a repository. It is the only code of an agent that
-// runs kopia. It knows no containers, and asks the agent to freeze and thaw them.
+// runs kopia. It never touches containers: it asks the agent to freeze and thaw them.
 package worker
 
 import (
@@ -104,7 +104,7 @@ func (w *worker) perform(ctx context.Context) ([]volumes.Snapshot, error) {
 	}
 	var repositories []snapshot.Repository
 	for _, a := range w.Access {
-		blobs, err := storage.Open(ctx, a) // the end of the process closes it
+		blobs, err := storage.New(a) // the end of the process closes it
 		if err != nil {
 			return nil, err
 		}
