@@ -31,9 +31,10 @@ func drainCommand(d Deps) *cobra.Command {
 		Long: `Empty agents before maintenance: stop offering them, move their services, end their other
 tasks, and wait until that is done. Each task has its own grace period, or 3s if it has none.
 
-The command first shows the scheduler's plan for each task, and asks if something will be
-down or end. Without a terminal, it needs --yes if a service would lose its last replica or
-its quorum. It fails if a service does not move as planned.
+The command first shows the scheduler's plan for each task, and asks you to confirm if a
+task will be down or end. Without a terminal, it needs --yes if a service would lose its last
+replica or its quorum. It fails if a service does not move as planned. With --grace, a task
+that has not moved after half of that time is stopped, even while its volume is being copied.
 
 The drain continues if you interrupt this command, and while an agent is unreachable.
 ` + "`mezzo agents`" + ` shows the agent as DRAINING, then as DRAINED. To offer a drained agent

@@ -16,6 +16,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/readable"
 	"mezzo/api/repository"
+	"mezzo/api/services/spec"
 	"mezzo/client"
 )
 
@@ -107,8 +108,7 @@ func printRepository(d Deps, op *operator, o *options, s repository.Status) erro
 
 // shortDuration returns "6h" for 21600.
 func shortDuration(seconds int64) string {
-	text := (time.Duration(seconds) * time.Second).String()
-	return strings.Replace(strings.Replace(text, "m0s", "m", 1), "h0m", "h", 1)
+	return spec.Duration(time.Duration(seconds) * time.Second).Short()
 }
 
 func printStoredBackups(d Deps, b *repository.Backups) error {
@@ -123,7 +123,7 @@ func printStoredBackups(d Deps, b *repository.Backups) error {
 	return w.flush()
 }
 
-// warnAboutRepository prints a warning if only the masters have the key for snapshots, or will have it.
+// warnAboutRepository prints a warning if no admin has fetched the key for snapshots, or if no key exists yet.
 func warnAboutRepository(ctx context.Context, c *client.Client, stderr io.Writer) {
 	s, err := c.Repository(ctx)
 	if err != nil {
@@ -226,8 +226,8 @@ outside the cluster, and secret. Only admins may get it. The masters then stop w
 
 With --team, print the key of that team's snapshots, which its members may get too.
 
---import reads a kept key from the standard input, and makes it the cluster's key. The earlier one
-stays, for the snapshots that need it.`,
+--import reads a kept key from the standard input, and makes it the cluster's key. The cluster
+keeps the earlier key too, for the snapshots that need it.`,
 		Example: `  mezzo repository key > mezzo.key
   mezzo repository key --team=shop
   mezzo repository key --import < mezzo.key`,
@@ -239,7 +239,7 @@ stays, for the snapshots that need it.`,
 		if *imports {
 			return importKey(ctx, d, op, o)
 		}
-		// Only the flag counts: an admin with a default team must not keep the wrong key.
+		// Only the flag counts: an admin with a default team must not get that team's key in place of the cluster's.
 		keys, err := op.client.RepositoryKeys(ctx, repository.KeyRequest{Team: o.team, All: *all})
 		if errors.Is(err, errs.Forbidden) && o.team == "" {
 			return fmt.Errorf("%w\nonly admins get the cluster's key; for that of your team, add --team", err)

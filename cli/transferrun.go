@@ -21,7 +21,7 @@ type transferRun struct {
 	transferFlags
 }
 
-// run shows the plan of a request, asks a question unless that is empty, starts the transfers, and follows them to their ends.
+// run shows the plan of a request, asks question unless it is empty, starts the transfers, and follows them until they end.
 func (r transferRun) run(ctx context.Context, req services.TransferRequest, question string) error {
 	req.DryRun = true
 	plan, err := r.op.services().StartTransfers(ctx, req)
@@ -48,7 +48,7 @@ func (r transferRun) run(ctx context.Context, req services.TransferRequest, ques
 		}
 	}
 	req.DryRun = false
-	if req.Kind == services.Restore || req.Kind == services.Return { // The user has seen this one, and a newer one may follow.
+	if req.Kind == services.Restore || req.Kind == services.Return { // Use the plan's snapshot, even if a newer one exists by now.
 		own := func(v services.TransferVolume) bool { return v.Name == cmp.Or(req.As, req.Volume) }
 		if i := slices.IndexFunc(plan.Transfers[0].Volumes, own); i >= 0 {
 			req.Snapshot = plan.Transfers[0].Volumes[i].Snapshot
@@ -113,11 +113,11 @@ func (r transferRun) printPlan(plan *services.Transfers) error {
 	return nil
 }
 
-// dataText says which data a volume gets.
+// dataText describes which data a volume gets.
 func dataText(now time.Time, t services.Transfer, v services.TransferVolume) string {
 	amount := orEmpty(v.Bytes > 0, ", "+size(float64(v.Bytes)))
 	switch {
-	case t.Kind == services.Move: // Its size is that of the last snapshot, which may be far off.
+	case t.Kind == services.Move: // v.Bytes is the size of the last snapshot, which may be far off.
 		return "all writes"
 	case v.Snapshot == "":
 		return "none"
@@ -135,7 +135,7 @@ func volumeNames(t services.Transfer) string {
 	return oneLine(strings.Join(names, ", "))
 }
 
-// transferDetails says how far a transfer is, or how it has ended.
+// transferDetails describes how far a transfer is, or how it has ended.
 func transferDetails(t services.Transfer) string {
 	parts := []string{
 		orEmpty(t.Phase == services.Copying && t.Pass > 0, fmt.Sprintf("pass %d", t.Pass)),

@@ -15,7 +15,7 @@ import (
 	"mezzo/cli/compose"
 )
 
-const precedenceHelp = `A command for a volume wins over the line in its Compose file, and that wins over the team's default.`
+const precedenceHelp = `A command for one volume overrides its Compose file, and the file overrides the team's default.`
 
 // policyFlags are the flags of `mezzo volumes protect`.
 type policyFlags struct {

@@ -91,7 +91,7 @@ func (s *Services) DrainPlan(ctx context.Context, agents []string, grace *time.D
 	return fetch[services.DrainPlan](ctx, s.c, Request{Path: services.DrainPath, Query: q})
 }
 
-// Snapshots returns the policies and snapshots of a team's volumes, or only of one unless volume is empty.
+// Snapshots returns the policies and snapshots of a team's volumes, or only of volume if that is not empty.
 func (s *Services) Snapshots(ctx context.Context, team, volume string) (*services.Catalogue, error) {
 	q := query(services.Scope{Team: team})
 	if volume != "" {

@@ -8,7 +8,7 @@ import (
 	"mezzo/api/services"
 )
 
-// Transfers returns the active and the recent moves and restores of the selected projects, or only the one with an ID.
+// Transfers returns the active and the recent moves and restores of the selected projects, or only the transfer id if that is set.
 func (s *Services) Transfers(ctx context.Context, scope services.Scope, id string) (*services.Transfers, error) {
 	q := query(scope)
 	if id != "" {

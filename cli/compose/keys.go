@@ -133,7 +133,7 @@ var serviceRules = []rule{
 	{"x-mezzo.disposable_volumes", Honoured,
 		"`true` removes the service's anonymous volumes, and its image's VOLUMEs, with each task, so that they never pin a replica"},
 	{"x-mezzo.snapshots x-mezzo.snapshots.every x-mezzo.snapshots.keep x-mezzo.snapshots.max_pause x-mezzo.snapshots.failover", Honoured,
-		"[protects](snapshots.md) all volumes of the service, also anonymous ones and those for directories, such as `1h`"},
+		"[protects](snapshots.md) all volumes of the service, including anonymous ones and those for directories. Example: `1h`"},
 	{"x-mezzo.snapshot_hook x-mezzo.snapshot_hook.before x-mezzo.snapshot_hook.after x-mezzo.snapshot_hook.timeout", Honoured,
 		"[commands](snapshots.md#let-a-database-prepare) that run in each task around a snapshot"},
 	{"x-mezzo.at_most_once", Honoured,
@@ -182,7 +182,7 @@ var fileRules = []rule{
 		"only the driver `local`. Its options can describe a bind mount, a tmpfs or an [NFS export](volumes.md#shared-storage)"},
 	{"volumes.*.x-mezzo volumes.*.x-mezzo.snapshots volumes.*.x-mezzo.snapshots.every volumes.*.x-mezzo.snapshots.keep " +
 		"volumes.*.x-mezzo.snapshots.max_pause volumes.*.x-mezzo.snapshots.failover", Honoured,
-		"[protects](snapshots.md) the volume, such as `snapshots: 1h`"},
+		"[protects](snapshots.md) the volume. Example: `snapshots: 1h`"},
 	{"configs configs.* configs.*.name configs.*.file configs.*.content configs.*.environment configs.*.external " +
 		"secrets secrets.* secrets.*.name secrets.*.file secrets.*.environment secrets.*.external", Honoured,
 		"`external` names a secret of `mezzo secret put`. Content with variables travels as a secret"},

@@ -11,7 +11,7 @@ import (
 	"mezzo/api/shares"
 )
 
-// mountNFS mounts a volume whose driver options describe an NFS export, as for Docker's driver local. key is that of the volume.
+// mountNFS mounts a volume whose driver options describe an NFS export, as for Docker's driver local. key is the volume's key.
 func (s *service) mountNFS(m spec.Mount, key string, opts map[string]string, subpath string) {
 	server, export, found := strings.Cut(opts["device"], ":/")
 	if !found {

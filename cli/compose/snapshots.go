@@ -50,7 +50,7 @@ func (r reporter) interval(key string, value any) spec.Duration {
 	return d
 }
 
-// truth returns what a boolean means. A variable leaves it a string, and YAML 1.2 reads on and off as strings.
+// truth parses a boolean. It accepts strings too: interpolation yields a string, and YAML 1.2 reads on and off as strings.
 func truth(value any) (is, ok bool) {
 	word := strings.ToLower(fmt.Sprint(value))
 	is = slices.Contains([]string{"true", "on", "yes"}, word)

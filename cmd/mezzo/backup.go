@@ -19,7 +19,8 @@ import (
 	"mezzo/master/httpapi"
 )
 
-// addBackup adds the routes and the component for backups to d. u must have been started, and f before the master runs.
+// addBackup adds the routes and the component for backups to d. u must have been started.
+// f must be started before the master runs.
 func addBackup(u *uploadsFeature, f *servicesFeature, ens *ensemble.Ensemble, d *master.Deps) *backup.Server {
 	deps := backup.Deps{
 		Log: d.Log, Release: d.Version.GetGitTag(), Ensemble: ens, Uploads: u.store, SealKey: d.SealKey,
