@@ -299,8 +299,8 @@ func (m *Master) Run(ctx context.Context) error {
 	return err
 }
 
-// newServer returns a server for HTTP/1 whose requests end with ctx. Its connections wait in unknown before their first
-// request, and in idle unless a request of theirs is charged.
+// newServer returns a server for HTTP/1 whose requests end with ctx. A connection counts in unknown until its first
+// request. After that it counts in idle, except while its current request counts against an account's limit.
 func (m *Master) newServer(ctx context.Context, unknown, idle *deadline.Idle) *http.Server {
 	protocols := &http.Protocols{}
 	protocols.SetHTTP1(true)

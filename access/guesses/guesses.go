@@ -66,7 +66,7 @@ func New() *Counter {
 // Attempt is a login whose secret the server has already checked. Correct is the result.
 type Attempt struct {
 	From              netip.Addr
-	Agent             string // the ID of the machine that asks for the client; empty if the client itself does
+	Agent             string // the ID of the agent that relays the attempt; empty if the client calls directly
 	Principal, Secret string
 	Correct           bool
 }

@@ -184,7 +184,7 @@ func TestGuessesOfAgents(t *testing.T) {
 	}
 }
 
-// TestGuessesAtAgents checks that a stranger gets no more guesses by trying many agents, and locks out no other client of theirs.
+// TestGuessesAtAgents checks that a stranger gets no more guesses by trying many agents, and that users can still log in there.
 func TestGuessesAtAgents(t *testing.T) {
 	k, _ := start(t, t.TempDir(), &fakeLog{leader: "self"})
 	testenv.Until(t, "the file is imported", func() bool { return k.state().Version != 0 })

@@ -12,7 +12,8 @@ import (
 	"mezzo/api/errs"
 )
 
-// ticketClaims are the claims in a ticket. It has no subject, so it is no caller's token; and those have no repository.
+// ticketClaims are the claims in a ticket. A ticket has no subject, and a caller's token has no repository, so neither can
+// pass for the other.
 type ticketClaims struct {
 	jwt.RegisteredClaims
 	Repository string `json:"repository"`

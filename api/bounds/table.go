@@ -260,7 +260,8 @@ var helloRows = []row{
 	{texts(2*maxReported, Name), `link.v1.Hello.proofs`},
 	// The master shortens these.
 	{checkedApart(1000), `link.v1.Hello.conditions`},
-	// An agent keeps what it has, whatever the fields. Packages workload and routing of the master check these.
+	// The table does not bound the fields inside these, so that no task can get its agent refused. The master's packages
+	// workload and routing check them.
 	{checkedApart(maxReported), `link.v1.Hello.tasks link.v1.Hello.frameworks link.v1.Hello.executors link.v1.Hello.operations
 		routes.v1.Resume.locals routes.v1.Resume.versions routes.v1.Resume.services`},
 }

@@ -118,7 +118,7 @@ func TestEveryRequestIsWalked(t *testing.T) {
 			}
 		}
 	}
-	if found < len(values)-2 { // it lacks the two requests of machines
+	if found < len(values)-2 { // the description lacks CertRequest and TrustRequest
 		t.Errorf("the description has only %d requests", found)
 	}
 }

@@ -21,8 +21,8 @@ const (
 	maxWriteCharge = 16 << 20
 )
 
-// CountBody returns a copy of r whose body counts as further requests of an account, up to its first most bytes. A read
-// fails if the account has no room. The caller must call done when the request ends.
+// CountBody returns a copy of r that charges an account one request for each bytesPerRequest read from its body. Bytes beyond
+// the limit most are free. A read fails if the account has no room. The caller must call done when the request ends.
 func CountBody(r *http.Request, requests *ledger.Shared, account string, most int64) (counted *http.Request, done func()) {
 	if r.Body == nil || r.Body == http.NoBody {
 		return r, func() {}
@@ -66,8 +66,8 @@ func (b *countedBody) raiseTo(n int64) error {
 	return err
 }
 
-// CountDecoded makes a body from CountBody count with the memory of the call m, which was decoded from size bytes of it. A
-// call with many empty elements takes 50 times its size, and a stream keeps its call.
+// CountDecoded raises the charge of a body from CountBody to cover the call m, which was decoded from size bytes of that
+// body. A call with many empty elements takes 50 times its size in memory, and a stream keeps its call.
 func CountDecoded(body io.Reader, m proto.Message, size int) error {
 	b, ok := body.(*countedBody)
 	if !ok {

@@ -107,12 +107,12 @@ func (s *Server) agentOfBackupIsAway(all *settings) bool {
 	if len(good) == 0 || good[0].Store.S3 != "" {
 		return false
 	}
-	agents, _ := s.deps.Masters.Agents() // unknown is not good
+	agents, _ := s.deps.Masters.Agents() // after an error, the agent counts as away
 	return !slices.ContainsFunc(agents, func(a Agent) bool { return isAt(a, good[0].Store) })
 }
 
-// untilBackup returns how long the next backup has to wait, after some failures in a row. missed is since when the newest one is
-// out of reach, or zero.
+// untilBackup returns how long the next backup has to wait, after some failures in a row. missed is the time at which the
+// newest backup became unreachable, or zero.
 func (s *settings) untilBackup(now time.Time, failures int, missed time.Time) time.Duration {
 	good := s.good()
 	switch {
@@ -128,7 +128,8 @@ func (s *settings) untilBackup(now time.Time, failures int, missed time.Time) ti
 	return untilAfter(now, good[0].Taken, s.every())
 }
 
-// untilAfter returns how long it takes until d has passed since an event. One far in the future comes from a wrong clock.
+// untilAfter returns how long it takes until d has passed since an event. An event far in the future comes from a wrong
+// clock, so the result is 0.
 func untilAfter(now, event time.Time, d time.Duration) time.Duration {
 	if event.After(now.Add(d)) {
 		return 0
@@ -141,7 +142,7 @@ func (s *Server) backUpAndRecord(ctx context.Context) bool {
 	failure := s.backUp(ctx)
 	if failure != nil && ctx.Err() == nil {
 		s.deps.Log.Error("the scheduled backup of the masters has failed", "err", failure)
-		_, _ = s.update(ctx, func(all *settings) error { // it fails only with the term
+		_, _ = s.update(ctx, func(all *settings) error { // it fails only if the term has ended
 			all.Error, all.Failed = errs.Text(failure), time.Now().UTC()
 			return nil
 		})
@@ -257,7 +258,7 @@ func (s *Server) store(ctx context.Context, place *storage.Storage, name, key st
 	if err != nil {
 		ctx, cancel := context.WithTimeout(ctx, liveness.Suspect)
 		defer cancel()
-		_ = place.DeleteBlob(ctx, blob.ID(name)) // it rarely exists
+		_ = place.DeleteBlob(ctx, blob.ID(name)) // after most errors there is nothing to delete
 	}
 	return size, err
 }

@@ -71,8 +71,8 @@ func (s *Server) Bucket() string {
 	return all.Current
 }
 
-// Access returns what opens one repository of a team. addr is "HOST:PORT" of the agent that has it, and empty for S3. The
-// first call creates the cluster's key.
+// Access returns the address and credentials of one repository of a team. addr is "HOST:PORT" of the agent that has the
+// repository, and empty for S3. The first call creates the cluster's key.
 //
 // Errors: errs.Unavailable; errs.Invalid; errs.NotFound for a bucket that the masters have forgotten; errs.Corrupt.
 func (s *Server) Access(ctx context.Context, team string, r volumes.Repository, addr string) (volumes.Access, error) {
@@ -104,7 +104,8 @@ func (s *Server) Access(ctx context.Context, team string, r volumes.Repository, 
 	return a, nil
 }
 
-// reach returns the way to a repository in the bucket with a URL, or else on the agent at addr. It has no password.
+// reach returns the Access, without a password, for a repository in the bucket at url. If url is empty, the repository is
+// on the agent at addr.
 func (s *Server) reach(ctx context.Context, all *settings, name api.Name, url, addr string) (a volumes.Access, err error) {
 	if url == "" {
 		a.Peer, err = s.peerAccess(ctx, name, addr)
@@ -118,7 +119,7 @@ func (s *Server) reach(ctx context.Context, all *settings, name api.Name, url, a
 	return bucketAccess(all.Buckets[i], name.String()), nil
 }
 
-// bucketAccess returns the way to a directory below the prefix of a bucket.
+// bucketAccess returns the Access for a directory below the prefix of a bucket.
 func bucketAccess(b api.Setting, dir string) volumes.Access {
 	bucket, prefix, _ := strings.Cut(strings.TrimPrefix(b.URL, "s3://")+"/"+dir+"/", "/")
 	return volumes.Access{S3: &volumes.S3Access{

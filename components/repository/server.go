@@ -20,7 +20,8 @@ import (
 // maxBodyBytes leaves room for a few certificates.
 const maxBodyBytes = 64 << 10
 
-// adminNeeds is what a backup needs: the cluster's key opens those, and a bucket receives them.
+// adminNeeds has the permissions for taking a backup. The cluster's key opens backups and the bucket receives them, so
+// fetching that key and changing the settings need the same permissions.
 var adminNeeds = []access.Need{{Action: access.ManageAuthority}, {Action: access.ManageAccess}}
 
 // ServeHTTP serves a request for api.Path or api.KeyPath that the master's guard has admitted.
@@ -133,7 +134,8 @@ func (s *Server) serveKey(w http.ResponseWriter, r *http.Request) error {
 // errUnchanged ends an update that has nothing to save.
 var errUnchanged = errors.New("the settings have not changed")
 
-// fetchKeys is reveal for update. Any member can ask for a key, and must not make the masters write to their log each time.
+// fetchKeys is like reveal, but makes update save nothing if the keys are unchanged. Any member can ask for a key, and must
+// not make the masters write to their log each time.
 //
 // Errors: errUnchanged, together with the keys.
 func (s *settings) fetchKeys(r api.KeyRequest, now time.Time) ([]string, error) {

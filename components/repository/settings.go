@@ -47,7 +47,7 @@ type backup struct {
 	Exposed bool `json:"exposed,omitempty"`
 }
 
-// ensureKey creates the cluster's key, unless there is one, for a move or for something that lasts.
+// ensureKey creates the cluster's key, unless there is one. It clears the key's MovesOnly unless forMove is set.
 func (s *settings) ensureKey(forMove bool) {
 	if len(s.Keys) == 0 {
 		random := make([]byte, api.KeyBytes)
@@ -128,7 +128,7 @@ func (s *Server) read() (*settings, error) {
 
 var errNotLeading = fmt.Errorf("this master does not lead; try again in a second: %w", errs.Unavailable)
 
-// update saves the settings that change leaves, unless it fails, and returns them.
+// update applies change to the settings, saves the result, and returns it. It saves nothing if change fails.
 //
 // Errors: errs.Unavailable; errs.Corrupt; those of change.
 func (s *Server) update(ctx context.Context, change func(*settings) error) (*settings, error) {

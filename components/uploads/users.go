@@ -136,7 +136,7 @@ func (c *userCall) list(caller access.Caller) error {
 	}
 	leave() // the master charges the answer from here on
 	c.w.Header().Set("Content-Type", "application/json")
-	_, _ = c.w.Write(text) // the caller is gone
+	_, _ = c.w.Write(text) // fails only if the client is gone
 	return nil
 }
 

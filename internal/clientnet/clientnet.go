@@ -6,7 +6,8 @@ package clientnet
 import "net/netip"
 
 // Of names the client that has an address: a single IPv4 address, or an IPv6 /64 network, which is what one customer of an
-// internet provider gets. All loopback addresses are one client, because any process can bind any of them. So are all invalid ones.
+// internet provider gets. All loopback addresses are one client, because any process can bind any of them.
+// All invalid addresses are one client too.
 //
 // No name is a prefix of another, so a caller may append text to it.
 func Of(a netip.Addr) string {

@@ -15,10 +15,11 @@ type watchedConn struct {
 }
 
 // Watch wraps a new connection of a client, below TLS and all other layers. While the result waits in an Idle, the bytes
-// that it receives count too, because the server keeps a header in memory until it is complete. Close removes it from there.
+// that it receives count too, because the server keeps a header in memory until it is complete. Close removes the
+// connection from the Idle.
 //
 // An Idle recognizes the result inside other wrappers by its LocalAddr. A wrapper that replaces that address must
-// give its own a method Unwrap() net.Addr.
+// give the new address a method Unwrap() net.Addr.
 func Watch(c net.Conn, client string) net.Conn { return &watchedConn{Conn: c, client: client} }
 
 // watchedAddr is the local address of a watchedConn.

@@ -47,9 +47,9 @@ func NewIdle(limit int) *Idle {
 // ConnState counts the idle connections of an HTTP server. Assign it to http.Server.ConnState.
 func (i *Idle) ConnState(c net.Conn, s http.ConnState) { i.Set(c, s == http.StateIdle) }
 
-// Handler returns a handler whose HTTP/1 connection from Watch waits, except while next calls Busy. The server calls it idle
-// only once the client has sent the rest of the request and read the answer, which a refused client may never do. Until
-// then the server keeps the header, so that counts too.
+// Handler wraps next so that an HTTP/1 connection from Watch counts as waiting during a request too, unless next calls Busy.
+// net/http reports a connection as idle only once the client has sent the whole request and read the answer, which a refused
+// client may never do. Until then the server keeps the header in memory, so its size counts too.
 func (i *Idle) Handler(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if c := watchedAt(r.Context().Value(http.LocalAddrContextKey)); c != nil && r.ProtoMajor == 1 {
@@ -89,7 +89,7 @@ func headerBytes(r *http.Request) int {
 	return n
 }
 
-// Weight returns as how many requests r counts: one, and one more for each 8 KiB of its URL and header.
+// Weight returns how much r counts against a limit on requests: one, and one more for each 8 KiB of its URL and header.
 func Weight(r *http.Request) int64 { return 1 + int64(headerBytes(r))/(8<<10) }
 
 // Listener returns a listener whose connections are from Watch, and wait from the start.

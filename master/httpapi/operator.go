@@ -90,7 +90,7 @@ func (h *operatorAPI) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if call.GetType() == master.Call_SUBSCRIBE {
-		inFlight.Done() // the stream does not keep its call, but a read does while it waits for its turn
+		inFlight.Done() // a stream drops its call; a read keeps its call while it waits for its turn
 		h.watch(w, r, responseCodec)
 		return
 	}

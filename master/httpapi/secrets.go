@@ -78,8 +78,8 @@ type secretStore struct {
 }
 
 // takeSecrets returns the secret values for an ACCEPT call. It moves inline values out of the tasks,
-// and reads referenced secrets from the vault. A plain name means a secret of the principal owner. charge pays for
-// the memory of what it reads.
+// and reads referenced secrets from the vault. A plain name means a secret of the principal owner. takeSecrets calls
+// charge for the memory of the secrets that it reads.
 //
 // It sets event.SecretBytes, and adds the tasks whose secrets are denied, missing or invalid to event.Forbidden.
 // It returns an error only for temporary failures, which reject the whole call.
@@ -123,7 +123,7 @@ type secretReader struct {
 	read, charged  int64 // bytes
 }
 
-// secretPart is a stored secret, or with a key one field of it.
+// secretPart names a stored secret. If key is set, it names one field of that secret.
 type secretPart struct {
 	id  vault.ID
 	key string

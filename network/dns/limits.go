@@ -20,7 +20,7 @@ const (
 	queryBurst       = 2000
 )
 
-// An account may use one part in timeShare of a CPU's time, after a burst. A tenant decides what its queries cost:
+// An account may use 1/timeShare of a CPU's time, after a burst. A tenant decides what its queries cost:
 // it can give one name thousands of records.
 const (
 	timeShare = 4
@@ -46,7 +46,8 @@ var ceilings = [...]struct{ task, account, all int64 }{
 type limits struct {
 	mu    sync.Mutex
 	rates map[netip.Addr]*rate.Limiter // only of tasks, so the agent's subnet bounds it
-	// repaid has the time at which each account has paid for its queries. It has few accounts that are past that time.
+	// repaid has, for each account, the time at which its share will have covered its past queries. charge removes entries
+	// whose time has passed.
 	repaid map[string]time.Time
 	clock  func() time.Time // nil: time.Now
 	// These count the work of each kind that is going on. They are nil until the first of that kind.
@@ -60,7 +61,7 @@ func (l *limits) now() time.Time {
 	return l.clock()
 }
 
-// charge runs work, and charges its CPU time to the account of c. A busy machine does not make that longer.
+// charge runs work, and charges its CPU time to the account of c. Time spent waiting for a CPU does not count.
 func (l *limits) charge(c client, work func()) {
 	runtime.LockOSThread()
 	began := threadTime()

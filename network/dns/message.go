@@ -18,7 +18,7 @@ const (
 	maxUDPSize = 1232
 	// maxRecords bounds the answers in a response. That many addresses fit into a message over TCP.
 	maxRecords = 4000
-	// minRecordSize is the length of the shortest answer, in bytes. A message has no room for its size divided by that.
+	// minRecordSize is the length of the shortest answer, in bytes. It bounds how many answers fit into a message.
 	minRecordSize = 16
 	// headerSize is the length of a message's header, in bytes.
 	headerSize = 12
@@ -78,7 +78,7 @@ func reply(q *wire.Msg, code int) *wire.Msg {
 }
 
 // answer returns the response for a name of the cluster. turn selects the first record, because most
-// clients use only that one. It builds up to most records of each kind.
+// clients use only that one. most limits the records of each kind.
 func answer(q *wire.Msg, a zone.Answer, turn uint32, most int) *wire.Msg {
 	m := reply(q, wire.RcodeSuccess)
 	m.Authoritative = true

@@ -409,7 +409,7 @@ func TestCostOfOneAnswer(t *testing.T) {
 	}
 }
 
-// TestSlowAccount checks that an account gets answers while a lookup of another does not end, and that one keeps asking.
+// TestSlowAccount checks that an account gets answers while another account, whose lookup hangs, keeps sending queries.
 func TestSlowAccount(t *testing.T) {
 	s := newCostlySite(t)
 	s.Serve()

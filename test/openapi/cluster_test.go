@@ -21,7 +21,8 @@ import (
 	"mezzo/test/native"
 )
 
-// betweenMachines are the paths with which masters and agents enroll and share logins. They are no API for clients.
+// betweenMachines are the paths with which masters and agents enroll, share logins and work on snapshots.
+// They are no API for clients.
 var betweenMachines = []string{"/repositories", "/volumes/steps", "/join", "/renew", "/trust", "/access/"}
 
 // onlyRefused are the operations whose success needs more than one process on the loopback interface.

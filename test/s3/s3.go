@@ -33,7 +33,7 @@ type Server struct {
 	fault atomic.Pointer[http.HandlerFunc]
 }
 
-// Access returns the way to the objects below a prefix.
+// Access returns the address and credentials for the objects below a prefix.
 func (s *Server) Access(prefix string) volumes.Access {
 	return volumes.Access{S3: &volumes.S3Access{
 		Endpoint: s.Endpoint, Bucket: Bucket, Prefix: prefix, AccessKey: AccessKey, SecretKey: SecretKey,
@@ -70,8 +70,8 @@ func Fake(t testing.TB) *Server {
 	return s
 }
 
-// Install returns rclone from conda-forge, or skips the test. That of Debian 12 is too old to serve S3. A test calls it before
-// netns.Run, which has no way to a registry.
+// Install returns rclone from conda-forge, or skips the test. Debian 12's rclone is too old to serve S3. Call Install before
+// netns.Run, because no registry is reachable from there.
 func Install(t *testing.T) string {
 	cache, err := os.UserCacheDir()
 	if err != nil {

@@ -74,7 +74,7 @@ func TestMastersAreLost(t *testing.T) {
 	})
 }
 
-// TestFullDisks lets an anonymous volume meet a full target and a full store.
+// TestFullDisks moves an anonymous volume to a full agent, and sends its snapshot to a full store.
 func TestFullDisks(t *testing.T) {
 	testenv.Long(t)
 	netns.Run(t, func(n *netns.Network) {

@@ -71,7 +71,7 @@ func TestProtection(t *testing.T) {
 			t.Errorf("after the damage, the last snapshot is in %s, and the error is %q", p.Last.Where, p.Error)
 		}
 
-		s.Logf("a hook that fails stops the snapshot, and one in a service with powers needs those")
+		s.Logf("a hook that fails stops the snapshot, and a snapshot of a privileged service needs the same permissions")
 		s.up("app", fmt.Sprintf(cacheFile, s.Busybox(), "echo no room >&2; false", ""))
 		s.await("mezzo volumes snapshots", "no room")
 		cache := s.snapshots("").Name

@@ -38,7 +38,7 @@ func (s *site) running(pattern string) []*netns.Host {
 	return slices.DeleteFunc(slices.Clone(s.Agents), func(h *netns.Host) bool { return !h.HasPower() || h.Processes(pattern) == "" })
 }
 
-// await repeats a command of the member until it succeeds, and prints each of the wanted texts.
+// await repeats a command of the member until it succeeds and its output has each of the wanted texts.
 func (s *site) await(line string, want ...string) (output string) {
 	s.t.Helper()
 	defer func() {

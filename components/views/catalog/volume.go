@@ -96,7 +96,8 @@ func (c *Catalog) Volumes(s *Sight, q *Query, ofProjects []api.Volume) (api.List
 	})
 }
 
-// addVolumes leaves out the volumes that get no snapshots at all. Their list and `mezzo doctor` show those.
+// addVolumes adds the volumes whose snapshots fail, and the old copies with newer data. It leaves out volumes that get no
+// snapshots at all, because the list of volumes and `mezzo doctor` show them.
 func (all findings) addVolumes(s *Sight, list []api.Volume) {
 	for i := range list {
 		v := &list[i]

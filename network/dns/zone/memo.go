@@ -34,7 +34,8 @@ func (m memo) get(c Client, name string, sources []*view.Network) (Answer, bool)
 	return Answer{}, false
 }
 
-// put adds an answer. It drops those from other states, so that they keep no old network in memory, and the oldest if it is full.
+// put adds an answer. It drops the answers for earlier states of the same networks, which would keep those states in memory.
+// If the memo is full, it also drops the oldest answers.
 func (m *memo) put(c Client, name string, sources []*view.Network, a Answer) {
 	*m = slices.DeleteFunc(*m, func(e memoEntry) bool {
 		return slices.Equal(e.client.Networks, c.Networks) && !slices.Equal(e.sources, sources)

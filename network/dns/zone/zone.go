@@ -87,8 +87,8 @@ func (z *Zone) SetMasters(leader netip.AddrPort, all []netip.AddrPort) {
 	}
 }
 
-// For returns the part of z that a client sees, for one Lookup. That may run at the same time as any use of z, and as lookups
-// in the parts of other tenants. So a costly name delays only its own tenant.
+// For returns the part of z that a client sees, for one Lookup. That Lookup may run at the same time as any use of z, and
+// as lookups in the parts of other tenants. So a costly name delays only its own tenant.
 func (z *Zone) For(c Client) *Zone {
 	part := &Zone{snapshot: z.snapshot, masters: z.masters, indexes: make(map[view.NetworkID]*index, len(c.Networks))}
 	for _, network := range c.Networks {
