@@ -186,7 +186,11 @@ func New(ctx context.Context, cfg Config, d Deps) (*Agent, error) {
 
 // secure limits the waiting connections of l. It adds TLS and the identification of local clients, if the agent has a certificate.
 func (a *Agent) secure(l net.Listener, d Deps) net.Listener {
-	l = a.waiting.Listener(l)
+	return a.withTLS(a.waiting.Listener(l), d)
+}
+
+// withTLS is like secure, for a listener that limits its waiting connections itself.
+func (a *Agent) withTLS(l net.Listener, d Deps) net.Listener {
 	if d.Identity == nil {
 		return l
 	}
@@ -282,7 +286,7 @@ func (a *Agent) assemble(ctx context.Context, d Deps) error {
 	}
 	a.loop.usage.io = newIOGuard(a.log, d)
 	d.User = nil // a caller in another network namespace is never one of this machine's users
-	a.inside = a.secure(a.loop.containers.inside, d)
+	a.inside = a.withTLS(a.loop.containers.inside, d)
 	a.vitals = &health.Reader{WorkDir: a.cfg.WorkDir, Containerd: d.Containerd}
 	a.images = d.Images
 	credentials := masterCredentials(d.Identity)
