@@ -125,7 +125,7 @@ func (w *work) runWorker(ctx context.Context, job Job, f *freeze) ([]volumes.Sna
 	if f != nil {
 		_ = f.thaw() // if the worker has not asked for it, the step has failed already
 	}
-	if err != nil && ctx.Err() != nil {
+	if (err != nil || report.Failure != "") && ctx.Err() != nil { // a worker may report the end of its input before it is killed
 		err = context.Cause(ctx)
 	}
 	cancel(nil)
