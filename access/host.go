@@ -34,7 +34,8 @@ func HostUse(user string, command *v1.CommandInfo, container *v1.ContainerInfo) 
 	}
 	var shared []Need
 	for _, v := range container.GetVolumes() {
-		if source := v.GetSource().GetDockerVolume(); shares.IsVolume(source) && v.HostPath == nil {
+		namesHostPath := v.HostPath != nil || v.GetSource().GetType() == v1.Volume_Source_HOST_PATH
+		if source := v.GetSource().GetDockerVolume(); shares.IsVolume(source) && !namesHostPath {
 			if s, err := shares.Of(source); err == nil { // the agent refuses an invalid one
 				shared = append(shared, Need{Action: UseHost, Object: Object{Value: s.Name()}})
 			}
