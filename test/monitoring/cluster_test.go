@@ -26,11 +26,14 @@ services:
     image: %[1]s
     entrypoint: [sh, -c, 'cat /proc/sys/kernel/random/uuid >/tmp/name; httpd -p 127.0.0.1:80 -h /tmp; while sleep 0.2; do :; done']
     stop_grace_period: 1s
+    volumes: ["data:/data"]
     deploy: {resources: {limits: {memory: 32M}}, update_config: {monitor: 200ms}}
   report:
     image: %[1]s
     entrypoint: ["true"]
     x-mezzo: {schedule: "0 0 29 2 *"}
+volumes:
+  data: {x-mezzo: {snapshots: "off"}}
 `
 
 func TestCluster(t *testing.T) {

@@ -1,12 +1,14 @@
 package netns
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
 
+	"mezzo/internal/testenv"
 	"mezzo/test/native"
 )
 
@@ -52,6 +54,14 @@ func (h *Host) Kill() {
 func (h *Host) Freeze() {
 	h.net.Logf("FAULT the daemon of %s freezes", h)
 	h.Daemon.Signal(syscall.SIGSTOP)
+	// On a busy machine, the other threads go on until the one that got the signal has run.
+	testenv.Until(h.net.t, "all threads of the daemon have stopped", func() bool {
+		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", h.Daemon.cmd.Process.Pid))
+		return !slices.ContainsFunc(threads, func(path string) bool {
+			status, _ := os.ReadFile(path) // a thread that has ended has none
+			return strings.Contains(string(status), "State:\tR") || strings.Contains(string(status), "State:\tS")
+		})
+	})
 }
 
 // Thaw lets a frozen daemon continue.

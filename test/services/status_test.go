@@ -70,7 +70,8 @@ func TestStatusTellsTheTruth(t *testing.T) {
 
 // startSlowPull runs `mezzo up` with an image whose download stalls. finish waits until the command has shown that, and lets it end.
 func startSlowPull(t *testing.T, c *netns.Cluster) (finish func()) {
-	image, err := imagetest.Build(imagetest.Options{Cmd: []string{"sleep", "9999"}})
+	// The padding is a layer that the agent lacks. Without it, the pull could count as complete while the registry stalls.
+	image, err := imagetest.Build(imagetest.Options{Cmd: []string{"sleep", "9999"}, Padding: 200_000})
 	if err != nil {
 		t.Fatal(err)
 	}
