@@ -152,6 +152,7 @@ func adoptInto(sl *slot, v *version, f Found) {
 		vol.location = location{Agent: f.Agent, Host: f.Host, Port: t.node.port, Touched: true, Constraints: vol.Constraints}
 		vol.Former = nil
 		vol.Copies = nil
+		vol.Mixed = ""
 		c.saveVolume(vol)
 	}
 	c.effects.Reconcile = append(c.effects.Reconcile, t.ref())

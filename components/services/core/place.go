@@ -345,6 +345,8 @@ func (sl *slot) obstacle(w want, n *node) string {
 		}
 		if vol := s.core.volume(name, s.Project); len(vol.Copies) > 0 {
 			return whichCopy(name, vol.Copies)
+		} else if vol.Mixed != "" {
+			return whyMixed(vol)
 		} else if vol.Agent != "" && !vol.on(n) {
 			return fmt.Sprintf("%s is on %s", vol.title(), vol.Host)
 		}

@@ -93,7 +93,7 @@ func (k keeperView) Facts() (f protection.Facts) {
 		}
 		out := protection.Volume{
 			Name: name, Project: v.Project, Created: v.Created, Home: protection.Place{ID: v.Agent, Host: v.Host, Port: v.Port},
-			HasData: v.Exists && v.Agent != "" && len(v.Copies) == 0,
+			HasData: v.Exists && v.Agent != "" && len(v.Copies) == 0 && v.Mixed == "",
 		}
 		if n := c.cluster.nodes[v.Agent]; n != nil && n.registered() {
 			out.Home.Host, out.Home.Port = n.Host, n.port

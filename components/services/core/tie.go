@@ -42,7 +42,7 @@ func UseVolume(c *Core, now time.Time, cmd api.Command, at Place) (api.Plan, err
 			abandon(t)
 		}
 		c.cluster.transfers.book.Spare(cmd.Volume, transfer.Place(at))
-		tie(c, cmd.Volume, at)
+		tie(c, cmd.Volume, at).Mixed = ""
 		c.keeper.Soon(cmd.Volume) // Its snapshots have other data.
 	})
 	return p.apply()

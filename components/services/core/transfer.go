@@ -227,6 +227,9 @@ func (m mover) Commit(t *transfer.Transfer) {
 		}
 		owner := slotWithout(c, item.Name)
 		v := tie(c, item.Name, Place(t.To))
+		if t.Kind != api.Move {
+			v.Mixed = ""
+		}
 		if owner != nil {
 			owner.service.claimVolumes()
 			owner.service.unsettle()
@@ -272,6 +275,7 @@ func (m mover) Changed(t *transfer.Transfer) {
 	if !t.Open() {
 		dropArrival(c, t)
 		noteGeneration(c, t)
+		markMixed(c, t)
 	}
 	message := ""
 	switch shown := t.Show(); {
@@ -408,12 +412,14 @@ func showTransfer(c *Core, v *volume, out *api.Volume) {
 // explainTransfer returns what a transfer does to a service, or why its volume stays. halts is set if the transfer blocks its tasks.
 func explainTransfer(s *service) (text string, halts bool) {
 	x := &s.core.cluster.transfers
-	if len(x.book.Active())+len(x.setbacks) == 0 || s.Removed || stopped(s) {
+	if s.Removed || stopped(s) {
 		return "", false
 	}
 	for _, v := range s.volumes {
 		if t := x.book.Open(v.Name); t != nil && (text == "" || t.Halts()) {
 			text, halts = strings.TrimSuffix(fmt.Sprintf("%s is %s: %s", t.Title(), t.Phase, t.Message), ": "), t.Halts()
+		} else if v.Mixed != "" && !halts {
+			text, halts = whyMixed(v), true
 		} else if why := x.setbacks[v.Name].why; why != "" && text == "" {
 			text = why
 		}

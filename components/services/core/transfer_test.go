@@ -28,6 +28,7 @@ type disks struct {
 	asked     map[string]bool            // the steps that the core waits for
 	failures  map[string]volumes.Failure // of the next step of a kind
 	takes     []time.Duration            // of the next steps of the kind "take"
+	stuck     string                     // "KIND VOLUME" of the steps that always fail
 	mayLose   bool                       // a script has asked for older data
 }
 
@@ -103,6 +104,9 @@ func (w *world) performSteps(fx *Effects) {
 		w.after(takes, func() {
 			report := volumes.Report{Ended: true, Failure: d.failures[kind]}
 			delete(d.failures, kind)
+			if d.stuck == kind+" "+volume {
+				report.Failure = volumes.Full
+			}
 			if m.lost {
 				report.Failure = volumes.Unreachable
 			}
@@ -189,6 +193,7 @@ func (w *world) applyStep(m *machine, s volumes.Step, report *volumes.Report) {
 //	snapshots VOLUME        counts them
 //	snapshot_ages           shows how old the data of the active transfers is
 //	fail KIND FAILURE       the next step of a kind, such as "fetch", fails
+//	stuck [KIND VOLUME]     all such steps fail from now on; without arguments, none does
 //	passes DURATION…        how long the next steps of the kind "take" need
 //	power_off HOST          like lose, and its tasks end
 //	volumes                 shows them, with their old copies
@@ -227,6 +232,8 @@ func (w *world) playTransfer(verb string, words []string, options map[string]str
 		w.disks.mayLose = true
 	case "fail":
 		w.disks.failures[words[0]] = volumes.Failure(words[1])
+	case "stuck":
+		w.disks.stuck = strings.Join(words, " ")
 	case "passes":
 		for _, word := range words {
 			w.disks.takes = append(w.disks.takes, duration(word))

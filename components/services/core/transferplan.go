@@ -417,7 +417,8 @@ func (r requester) planReturn(v *volume, to *node) *transfer.Transfer {
 		return nil
 	}
 	t := &transfer.Transfer{Kind: api.Return, Phase: api.Planned, From: v.place()}
-	for _, member := range groupOf(c, v.Name).on(v.place()) {
+	members := groupOf(c, v.Name).on(v.place())
+	for _, member := range members {
 		for _, o := range member.OldCopies {
 			if o.Transfer == old.Transfer && o.Host == old.Host && (member != v || o.Name == old.Name) && !slices.Contains(t.Names(), member.Name) {
 				t.Items = append(t.Items, restoreItem(member.Name, api.Snapshot{
@@ -426,6 +427,7 @@ func (r requester) planReturn(v *volume, to *node) *transfer.Transfer {
 			}
 		}
 	}
+	warnOfPartialReturn(t, members)
 	t.Warnings = append(t.Warnings, "the old copy lacks all writes since it was replaced; the present data is set aside on "+v.Host)
 	return groupOf(c, t.Names()...).complete(t, to)
 }

@@ -24,6 +24,8 @@ type volume struct {
 	Former *location `json:"former,omitempty"`
 	// Copies has the hosts on which a restore has found the volume, if it can't tell which is current. No task starts then.
 	Copies []string `json:"copies,omitempty"`
+	// Mixed is the command that completes a transfer which has failed halfway. No task starts while it is set. See mixed.go.
+	Mixed string `json:"mixed,omitempty"`
 	// Unclaimed is set while Project is only a guess from the name, because no service has mounted the volume.
 	Unclaimed bool `json:"unclaimed,omitempty"`
 	// Target is the mount point of an anonymous volume, once a task of its replica has reported it.

@@ -47,7 +47,7 @@ type Volume struct {
 	Name, Project string
 	Created       time.Time // differs for each volume that has had this name
 	Home          Place     // its agent; empty until it is placed
-	HasData       bool      // its agent has it, and no other agent has a copy that may be newer
+	HasData       bool      // its agent has it, no restore has failed halfway, and no other agent has a copy that may be newer
 	Starting      bool      // a writer that has a hook is not ready yet, but may soon be
 }
 

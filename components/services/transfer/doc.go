@@ -11,7 +11,8 @@
 //
 //  1. From the phase "stopping" until the commit, no task starts with the volumes. So a move's last pass misses no write.
 //  2. Only the commit changes the agent of a volume, and it does so for the whole group in one transaction. A transfer that
-//     fails earlier leaves the source as it was, unless it has begun to install in place. Nothing undoes a commit.
+//     fails earlier leaves the source as it was, unless it has begun to install in place: see Transfer.Unfinished. Nothing
+//     undoes a commit.
 //  3. Each step can be repeated, so a new leader goes on with the stored ones.
 //  4. What remains to be done on an agent outlives its transfer as a chore: see chore.go.
 //

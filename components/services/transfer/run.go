@@ -284,7 +284,6 @@ func (r run) follow() bool {
 	}
 	steps := s.Steps
 	r.dropSteps()
-	r.noteInstalls(steps)
 	r.save(t)
 	if failed != nil {
 		r.retry(failed)
@@ -294,7 +293,9 @@ func (r run) follow() bool {
 	return true
 }
 
+// dropSteps ends the round. It records what the ended steps have installed, and cancels the others.
 func (r run) dropSteps() {
+	r.noteInstalls(r.t.State.Steps)
 	for _, s := range r.t.State.Steps {
 		if !s.report.Ended {
 			delete(r.steps, s.ID)
@@ -304,10 +305,11 @@ func (r run) dropSteps() {
 	r.t.State.Steps = nil
 }
 
-// noteInstalls records the copies that steps have set aside.
+// noteInstalls records the copies that steps have installed, and those that they have set aside.
 func (r run) noteInstalls(steps []*step) {
 	for _, s := range steps {
-		if what := s.Step.Install; what != nil && s.report.Failure == "" {
+		if what := s.Step.Install; what != nil && s.report.Ended && s.report.Failure == "" {
+			r.t.Items[slices.Index(r.t.Names(), what.Volume)].Installed = true
 			r.world.SetAside(what.Volume, r.oldCopy(r.t.ID, s.Agent, s.report.Aside), what.Aside)
 		}
 	}
@@ -330,8 +332,6 @@ func (r run) retry(failed *step) {
 	case r.irreversible() && silent, (passing || r.irreversible()) && s.Tries < maxTries:
 		s.NotBefore = r.now.Add(firstRetry << min(s.Tries-1, maxTries))
 		r.say("tries again; " + why)
-	case r.irreversible() && len(t.Items) > 1:
-		r.abort(why + "; it may have replaced some of the volumes, so run the command again")
 	default:
 		r.abort(why)
 	}
@@ -429,6 +429,9 @@ func (r run) abort(why string) {
 func (r run) end(phase api.TransferPhase, message string) {
 	t := r.t
 	r.dropSteps()
+	if len(t.Unfinished()) > 0 {
+		message += "; it may have replaced only some of the volumes, so their services stay stopped; `mezzo services` shows what to do"
+	}
 	t.Phase, t.Ended, t.State.Round = phase, r.now, ""
 	r.say(message)
 	r.active = slices.DeleteFunc(r.active, func(other *Transfer) bool { return other == t })

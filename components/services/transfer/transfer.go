@@ -36,6 +36,8 @@ type Item struct {
 	Store volumes.Store `json:"store,omitzero"` // has the snapshot
 	// Doubtful is set in a move if no task was seen running with the volume, so that its agent may never have created it.
 	Doubtful bool `json:"doubtful,omitempty"`
+	// Installed is set once the target has reported that the new copy is the volume.
+	Installed bool `json:"installed,omitempty"`
 }
 
 // Transfer is the state of one transfer. It is stored as JSON.
@@ -126,6 +128,15 @@ func (t *Transfer) LastGeneration() int64 {
 
 // InPlace reports whether the volumes stay on their agent.
 func (t *Transfer) InPlace() bool { return t.From.Is(t.To) }
+
+// Unfinished returns the volumes that may still have their old data, if t has begun to replace several volumes in place
+// and has not committed. No task may get them beside the others.
+func (t *Transfer) Unfinished() []Item {
+	if !t.InPlace() || t.State.Generation == 0 || !t.Committed.IsZero() || len(t.Items) < 2 {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(t.Items), func(item Item) bool { return item.Installed })
+}
 
 // Open reports whether t is active, and has not changed its volumes yet.
 func (t *Transfer) Open() bool { return t.Phase.Active() && t.Committed.IsZero() }
