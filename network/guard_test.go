@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mezzo/internal/testenv"
+	"mezzo/network/datapath"
 	"mezzo/network/wiring"
 )
 
@@ -373,4 +374,26 @@ func TestNameServer(t *testing.T) {
 	if !task.resolves("udp", testenv.Timeout) {
 		t.Error("the task got no address after the restart")
 	}
+}
+
+// TestTrialFromStranger checks that the packets of `mezzo doctor` pass the rule against strangers. An agent knows only the
+// peers that its tasks need, so two idle agents are strangers to each other.
+func TestTrialFromStranger(t *testing.T) {
+	l := newLab(t, 2, unowned)
+	l.hosts[0].task("friend", "ann", "a")
+	var trial *datapath.Trial
+	check(t, l.hosts[0].node.Do(func() (err error) {
+		trial, err = datapath.OpenTrial(4789, 7)
+		return err
+	}))
+	defer trial.Close()
+	stranger := datapath.Config{Machine: netip.MustParseAddr("192.0.2.99"), TunnelPort: 4789}
+	testenv.Until(t, "the largest packet arrives", func() bool {
+		var largest int
+		check(t, l.outsider.Do(func() (err error) {
+			largest, err = datapath.SendTrial(stranger, false /* encrypted */, 7, []netip.Addr{netip.MustParseAddr("192.0.2.1")})
+			return err
+		}))
+		return trial.Arrived()[stranger.Machine] == largest
+	})
 }

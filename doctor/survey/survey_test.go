@@ -109,8 +109,8 @@ func TestSurvey(t *testing.T) {
 		{"a replica catches up", 3, &fake{behind: 2 * time.Second}, ""},
 		{"a replica lags", 3, &fake{behind: time.Minute}, "replica.lagging m3;"},
 		{"a lossy network", 3, &fake{arrives: func(_, _ string, attempt int) bool { return attempt == sendRounds }}, ""},
-		{"an agent without a subnet is a stranger", 3,
-			&fake{outside: 1, arrives: func(from, _ string, _ int) bool { return from != "10.0.0.1" }}, ""},
+		{"an agent without a subnet is blocked", 2,
+			&fake{outside: 1, arrives: func(from, _ string, _ int) bool { return from != "10.0.0.1" }}, "tunnel.blocked 10.0.0.1;"},
 		{"one direction is blocked", 3, &fake{arrives: func(from, to string, _ int) bool { return from != "10.0.0.3" || to != "10.0.0.1" }},
 			"tunnel.blocked 10.0.0.3;"},
 	} {

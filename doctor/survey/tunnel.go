@@ -25,16 +25,14 @@ const (
 // member is an agent in a trial of the tunnel.
 type member struct {
 	*Target
-	address   netip.Addr
-	hasSubnet bool
-	result    doctor.TrialResult // the latest
-	failed    bool               // it missed a step, so nothing is known about its paths
+	address netip.Addr
+	result  doctor.TrialResult // the latest
+	failed  bool               // it missed a step, so nothing is known about its paths
 }
 
-// tries reports whether the path from m to another member is part of the trial. An agent in the cluster network drops
-// the packets of machines that have no subnet yet.
+// tries reports whether the path from m to another member is part of the trial.
 func (m *member) tries(to *member) bool {
-	return m != to && !m.failed && !to.failed && (m.hasSubnet || !to.hasSubnet)
+	return m != to && !m.failed && !to.failed
 }
 
 // tryTunnels finds out which packets arrive at the tunnel's port, in each direction.
@@ -53,7 +51,7 @@ func (s *survey) tryTunnels(ctx context.Context, subnets []routes.ListedSubnet) 
 		if t.Role == doctor.Agent && t.Absent == "" && t.Machine != nil && t.Machine.Tunnel != nil &&
 			a.Is4() && !a.IsLoopback() && !taken[a] {
 			taken[a] = true
-			byPort[t.Machine.Tunnel.Port] = append(byPort[t.Machine.Tunnel.Port], &member{Target: t, address: a, hasSubnet: hasSubnet})
+			byPort[t.Machine.Tunnel.Port] = append(byPort[t.Machine.Tunnel.Port], &member{Target: t, address: a})
 		}
 	}
 	var all [][]*member

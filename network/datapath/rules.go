@@ -108,6 +108,8 @@ func (r *ruleset) forgeries() {
 		r.rule("", r.toTunnelPort, toThisMachine(), untrack, r.accept)
 	}
 	r.rule("", r.toTunnelPort, key{source}.in(wiring.Agents), toThisMachine(), untrack, r.accept)
+	// An agent knows only the peers that its tasks need, but a trial has all pairs. The tunnel drops these packets.
+	r.rule("trial", r.toTunnelPort, isTrial(), toThisMachine(), untrack, r.accept)
 	r.rule("tunnel packet from a stranger", r.toTunnelPort, r.drop)
 
 	// A tunnel packet has the priority of the packet in it, which the chain "approve" has set.

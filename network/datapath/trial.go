@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/google/nftables/expr"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
@@ -26,6 +27,12 @@ const (
 	udpOverhead = 28
 	trialBytes  = 8 + 4 + 4
 )
+
+// isTrial matches a UDP packet with the VXLAN network identifier of trials.
+func isTrial() clause {
+	const offset = 8 + 4 // the UDP header, and VXLAN's flags
+	return header(expr.PayloadBaseTransportHeader, offset, 4, 0, nil).is(binary.BigEndian.AppendUint32(nil, trialID<<8)...)
+}
 
 // trialSizes are the sizes of IP packets that a trial sends below the tunnel's largest. They are usual MTUs.
 var trialSizes = []int{100, 576, 1280, 1380, 1400, 1420, 1450, 1460, 1480, 1492, 1500, 8900, 9000}

@@ -52,6 +52,6 @@ func TestDrainPlan(t *testing.T) {
 		store := netns.Without(netns.Without(s.Agents, from), c.home())[0]
 		admin.Succeeds("mezzo drain --dry-run "+store.Name, "The snapshots of volume shop_data of team shop stay on "+store.Name)
 		out, _ := admin.Run("mezzo doctor cluster")
-		n.Expect("the doctor", out, `volume +ok +2 of 2 protected`)
+		n.Expect("the doctor", out, `volume +ok +2 of 2 protected`, `^tunnel +ok +6 paths`) // two agents are idle
 	})
 }
