@@ -194,12 +194,17 @@ func drainBlockers(a *views.Agent) string {
 	if a.Tasks > 0 || len(a.Unacknowledged) == 0 {
 		return ""
 	}
-	if f := a.Unacknowledged[0]; len(a.Unacknowledged) == 1 {
+	// The built-in scheduler always runs, and delays an acknowledgement until the task's volumes have moved.
+	others := slices.DeleteFunc(slices.Clone(a.Unacknowledged), func(f views.Ref) bool { return services.IsFramework(f.ID, f.Name) })
+	if len(others) == 0 {
+		return "no tasks left; waiting for the scheduler of services, which may still move volumes"
+	}
+	if f := others[0]; len(others) == 1 {
 		return fmt.Sprintf("no tasks left; waiting for framework %s (%s) to acknowledge; start it, or end it with `mezzo frameworks teardown %s`",
 			f.ID, oneLine(f.Name), f.ID)
 	}
 	var ids []string
-	for _, f := range a.Unacknowledged {
+	for _, f := range others {
 		ids = append(ids, f.ID)
 	}
 	slices.Sort(ids)

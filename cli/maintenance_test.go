@@ -293,6 +293,17 @@ func TestDrainWaits(t *testing.T) {
 	wantOutput(t, executeWith(t, cli.Deps{Stderr: stderr}, "drain", "host1", "--master="+c.addr()), "m-S0\tDRAINED\n")
 }
 
+// TestDrainWaitsForServices checks that no command suggests to tear down the scheduler of a team's services.
+func TestDrainWaitsForServices(t *testing.T) {
+	c := maintenanceCluster(t)
+	c.set(master.Call_GET_STATE, strings.NewReplacer("TASK_RUNNING", "TASK_KILLED", "m-0001", "services-1", `"spark"`, `"services"`).
+		Replace(drainState("DRAINING")))
+	const want = "mezzo: host1: no tasks left; waiting for the scheduler of services, which may still move volumes\n"
+	if r := c.run("agents"); r.err != nil || r.stderr != want {
+		t.Errorf("agents: %v, stderr:\n%s", r.err, r.stderr)
+	}
+}
+
 // TestTeardown checks that `frameworks teardown` resolves a name to an ID, and rejects a missing or
 // unknown name.
 func TestTeardown(t *testing.T) {
