@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 
 	"github.com/kopia/kopia/repo/blob"
 
@@ -64,6 +65,11 @@ func peerTLS(a volumes.PeerAccess) *tls.Config {
 
 func (p *peer) String() string { return "the repository on agent " + p.url.Host }
 
+// isForMove reports whether the repository exists only while a volume moves to its agent.
+func (p *peer) isForMove() bool {
+	return strings.HasPrefix(p.url.Path, repository.BlobsAt+"/"+string(repository.Moves)+"/")
+}
+
 func (p *peer) broken(cause error) *Error {
 	return unreachable(p, cause, "check that this agent runs, and that other agents can connect to its port (`mezzo doctor`)")
 }
@@ -85,6 +91,9 @@ func (p *peer) send(ctx context.Context, r httpcall.Request, parameter, value st
 		return nil, blob.ErrBlobNotFound
 	case status == http.StatusRequestedRangeNotSatisfiable:
 		return nil, blob.ErrInvalidRange
+	case errors.Is(err, errs.Exhausted) && p.isForMove():
+		return nil, failure(volumes.Full, "the target agent %s is full: %.500v; free some room there, or choose another target",
+			p.url.Host, err)
 	case errors.Is(err, errs.Exhausted):
 		return nil, failure(volumes.Full, "%s is full: %.500v; free some room there, keep fewer snapshots, or use S3 (`mezzo repository set`)",
 			p, err)

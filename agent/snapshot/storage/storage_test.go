@@ -201,6 +201,12 @@ func TestFullAgent(t *testing.T) {
 	}
 }
 
+// TestFullTargetOfMove checks the advice: neither S3 nor retention helps a move.
+func TestFullTargetOfMove(t *testing.T) {
+	s := open(t, serve(t, agentHandler(filepath.Join(t.TempDir(), "r"), 1))("moves/shop/db"))
+	wantFailure(t, s.PutBlob(t.Context(), pack, Bytes(make([]byte, 20<<20)), blob.PutOptions{}), volumes.Full, "or choose another target")
+}
+
 // TestSilence checks that a server which stops, before or during its answer, costs one wait in all.
 func TestSilence(t *testing.T) {
 	for _, begins := range []bool{false, true} {
