@@ -177,8 +177,10 @@ func (g *guard) GetBlob(ctx context.Context, id blob.ID, offset, length int64, o
 	out.Reset()
 	for offset < end {
 		start := offset - offset%blockBytes
-		data, err := g.block(ctx, id, start).load()
+		b := g.block(ctx, id, start)
+		data, err := b.load()
 		if err != nil {
+			g.forget(b) // the read may only have been canceled
 			return err
 		}
 		n, err := out.Write(data[offset-start : min(end-start, int64(len(data)))])
@@ -188,6 +190,13 @@ func (g *guard) GetBlob(ctx context.Context, id blob.ID, offset, length int64, o
 		offset += int64(n)
 	}
 	return nil
+}
+
+// forget removes a block from the cache.
+func (g *guard) forget(b *block) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.blocks = slices.DeleteFunc(g.blocks, func(other *block) bool { return other == b })
 }
 
 // block returns the cache's entry for a part of a pack.

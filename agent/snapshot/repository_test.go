@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"maps"
 	"os"
@@ -124,6 +125,23 @@ func TestDamageHeals(t *testing.T) {
 		f.use(damaged)
 		f.wantCopy(f.take(whileStopped), want)
 		f.check(f.verify(s.ID))
+	}
+}
+
+// TestCanceledReadIsRepeated checks that the cache keeps no failure. The first damage cancels all other reads of a Verify
+// or a Fetch, which must then read the same blocks to mark the damage. Otherwise the next Take would use the damaged chunks.
+func TestCanceledReadIsRepeated(t *testing.T) {
+	f := newFixture(t)
+	f.check(f.memory.PutBlob(t.Context(), "p1", plainBytes("data"), blob.PutOptions{}))
+	failure := context.Canceled
+	g := &guard{Storage: f.memory.with(func(string, blob.ID, int) error { return failure }), packs: map[blob.ID]int64{"p1": 4}}
+	var out buffer
+	if err := g.GetBlob(t.Context(), "p1", 0, 4, &out); !errors.Is(err, failure) {
+		t.Fatalf("the first read: %v, want %v", err, failure)
+	}
+	failure = nil
+	if err := g.GetBlob(t.Context(), "p1", 0, 4, &out); err != nil || out.String() != "data" {
+		t.Errorf("the second read returns %q, %v", out.String(), err)
 	}
 }
 
