@@ -73,10 +73,10 @@ AGENT is an ID, the beginning of an ID, or a host name.`,
 			return fmt.Errorf("plan the drain: %w; to drain without a plan, add --yes", err)
 		case err != nil:
 			op.progress("draining without a plan: %v", err)
-			plan = &services.DrainPlan{}
+			plan, r.unplanned = &services.DrainPlan{}, true
 		case *dryRun && o.json():
 			return op.printAny(plan)
-		case *dryRun && len(plan.Tasks)+len(plan.Volumes)+plan.Hidden == 0:
+		case *dryRun && len(plan.Tasks)+len(plan.Volumes)+plan.Hidden+plan.HiddenVolumes == 0:
 			op.progress("the drain would stop no task, and move no volume")
 			return nil
 		case *dryRun:
@@ -98,6 +98,8 @@ type drainer struct {
 	op     *operator
 	grace  *time.Duration // nil: each task has its own
 	detach bool
+	// unplanned is set if the masters gave no plan.
+	unplanned bool
 }
 
 // drain drains all agents at the same time, so that no replica moves twice, and prints their states.
@@ -123,7 +125,7 @@ func (r drainer) drain(ctx context.Context, o *options, targets []string, plan *
 	drained := make(chan struct{})
 	var unmoved error
 	if !r.detach {
-		f := drainFollower{op: r.op, plan: plan, printed: map[string]string{}}
+		f := drainFollower{op: r.op, agents: targets, plan: plan, unplanned: r.unplanned, printed: map[string]string{}}
 		follower.Go(func() { unmoved = f.follow(following, drained) })
 	}
 	agents.Wait()

@@ -3,12 +3,14 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
 	"time"
 
+	"mezzo/api/errs"
 	"mezzo/api/services"
 )
 
@@ -41,6 +43,9 @@ func printDrainPlan(w io.Writer, plan *services.DrainPlan) error {
 		}
 		fmt.Fprintln(w, oneLine(text))
 	}
+	if plan.HiddenVolumes > 0 {
+		fmt.Fprintf(w, "Volumes that you may not see: %d, of which %d will move.\n", plan.HiddenVolumes, plan.HiddenMoves)
+	}
 	return nil
 }
 
@@ -67,9 +72,11 @@ func confirmDrain(ctx context.Context, d Deps, plan *services.DrainPlan) error {
 
 // drainFollower compares the services of a drain's plan with their state.
 type drainFollower struct {
-	op      *operator
-	plan    *services.DrainPlan
-	printed map[string]string // the last line about each service or volume
+	op        *operator
+	agents    []string // their IDs
+	plan      *services.DrainPlan
+	unplanned bool              // the masters gave no plan, so plan is empty
+	printed   map[string]string // the last line about each service or volume
 }
 
 // drainState is what remains to be done in a drain.
@@ -140,6 +147,30 @@ func (f *drainFollower) lookAtVolumes(ctx context.Context, state *drainState) er
 	return nil
 }
 
+// lookAtRest adds the volumes that the plan does not name: those that the user may not see, and those that it did not expect to move.
+func (f *drainFollower) lookAtRest(ctx context.Context, state *drainState) error {
+	progress, err := f.op.services().DrainProgress(ctx, f.agents)
+	if f.unplanned && errors.Is(err, errs.NotFound) { // These masters have no scheduler for services.
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("find out whether all volumes have left: %w", err)
+	}
+	state.moving = state.moving || progress.Moving > 0
+	text := ""
+	switch late := progress.HiddenVolumes - (f.plan.HiddenVolumes - f.plan.HiddenMoves); {
+	case late > 0 && !f.unplanned:
+		text = fmt.Sprintf("volumes that you may not see, and that have not moved yet: %d", late)
+	case progress.Leaving > 0 && len(state.missing) == 0:
+		text = fmt.Sprintf("volumes that have not moved yet: %d", progress.Leaving)
+	default:
+		return nil
+	}
+	f.print("other volumes", text)
+	state.missing = append(state.missing, text+"; the members of their teams can see why with `mezzo volumes transfers`")
+	return nil
+}
+
 func (f *drainFollower) lookAtReplica(planned *services.DrainedTask, s *services.Service, state *drainState) {
 	isJob := strings.HasSuffix(s.Mode, "job")
 	if isJob && s.State != services.Waiting || !isJob && s.Desired == 0 {
@@ -192,6 +223,9 @@ func (f *drainFollower) follow(ctx context.Context, drained <-chan struct{}) err
 		}
 		err := f.op.outlast(ctx, func() (err error) {
 			state, err = f.look(ctx)
+			if err == nil && over {
+				err = f.lookAtRest(ctx, &state)
+			}
 			return err
 		})
 		if err != nil {

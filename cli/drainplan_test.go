@@ -3,6 +3,7 @@ package cli_test
 import (
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"mezzo/api/mesos/v1/master"
@@ -51,4 +52,29 @@ The snapshots of volume shop_files of team ann stay on host1. No restore can use
 		t.Errorf("without a plan: %v", r.err)
 	}
 	c.wantCalls()
+}
+
+// TestDrainAwaitsHiddenVolumes checks that `mezzo drain` waits for the moves that its plan does not name.
+func TestDrainAwaitsHiddenVolumes(t *testing.T) {
+	const plan = `{"hidden_volumes": 3, "hidden_moves": 2}`
+	for name, tc := range map[string]struct{ plan, first, then string }{
+		"under way":        {plan, `{"hidden_volumes": 2, "leaving": 1, "moving": 1}`, `{"hidden_volumes": 1}`},
+		"no target by now": {plan, `{"hidden_volumes": 2}`, `{"hidden_volumes": 1}`},
+		"without a plan":   {"no JSON", `{"leaving": 1}`, `{}`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := maintenanceCluster(t)
+			var polls atomic.Int32
+			c.drainPlan = tc.plan
+			c.drainProgress = func() string { return map[bool]string{true: tc.first, false: tc.then}[polls.Add(1) == 1] }
+			r := c.run("drain", "host1", "--yes")
+			if r.err != nil || polls.Load() != 2 {
+				t.Errorf("the command has ended after %d polls, want 2: %v\n%s", polls.Load(), r.err, r.stderr)
+			}
+			if tc.plan == plan && !strings.Contains(r.stderr, "Volumes that you may not see: 3, of which 2 will move.") {
+				t.Errorf("the plan lacks the volumes:\n%s", r.stderr)
+			}
+		})
+	}
 }

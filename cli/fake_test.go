@@ -58,6 +58,7 @@ type cluster struct {
 	snapshot      *core.Snapshot              // if not nil, /views shows it instead of the answers
 	agentState    string                      // the agent's /state
 	drainPlan     string                      // the answer to /services/drain
+	drainProgress func() string               // returns the answer to /services/drain/progress
 	files         map[string]string           // the agent's files, by path
 
 	oneOffs
@@ -84,6 +85,7 @@ func newCluster(t *testing.T) *cluster {
 	c := &cluster{
 		t: t, answers: make(map[master.Call_Type]string), refuse: make(map[master.Call_Type]string),
 		files: make(map[string]string), schedulerCalls: make(chan *wire.Call, 100), drainPlan: "{}",
+		drainProgress: func() string { return "{}" },
 	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /api/v1", c.operator)
@@ -91,6 +93,9 @@ func newCluster(t *testing.T) *cluster {
 	mux.HandleFunc("GET /whoami", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{"principal": "ann"}`) })
 	mux.HandleFunc("/services", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{"projects": []}`) })
 	mux.HandleFunc("GET /services/drain", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, c.drainPlan) })
+	mux.HandleFunc("GET /services/drain/progress", func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, c.drainProgress())
+	})
 	c.serveViews(mux)
 	mux.HandleFunc("GET /state", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, c.agentState) })
 	mux.HandleFunc("GET /files/download", c.download)

@@ -54,6 +54,9 @@ func (r transferRun) run(ctx context.Context, req services.TransferRequest, ques
 			req.Snapshot = plan.Transfers[0].Volumes[i].Snapshot
 		}
 	}
+	if req.Kind != services.Move { // A move loses no write, whatever has changed.
+		req.Confirmed = confirmations(plan)
+	}
 	started, err := r.op.services().StartTransfers(ctx, req)
 	if err != nil {
 		return err
@@ -67,6 +70,19 @@ func (r transferRun) run(ctx context.Context, req services.TransferRequest, ques
 		return err
 	}
 	return r.finish(started)
+}
+
+// confirmations returns the data that a plan gives to volumes. The result is never nil.
+func confirmations(plan *services.Transfers) []string {
+	all := []string{}
+	for _, t := range plan.Transfers {
+		for _, v := range t.Volumes {
+			if t.Phase != services.Impossible {
+				all = append(all, v.Confirmation(t.Team))
+			}
+		}
+	}
+	return all
 }
 
 func (r transferRun) printPlan(plan *services.Transfers) error {

@@ -285,7 +285,7 @@ func (i *volumeImport) project(ctx context.Context, force bool) error {
 		return err
 	}
 	command.DryRun = false
-	if err := useVolume(ctx, i.op, command); err != nil {
+	if err := commandVolume(ctx, i.op, command); err != nil {
 		return fmt.Errorf("the data is on the agent, but services don't use it until `mezzo volumes use` succeeds: %w", err)
 	}
 	return nil
@@ -354,7 +354,8 @@ func useCommand(ctx context.Context, op *operator, a *views.Agent, name string) 
 	return services.Command{Scope: scope, Verb: services.UseVolume, Volume: name, Agent: a.ID}, nil
 }
 
-func useVolume(ctx context.Context, op *operator, command services.Command) error {
+// commandVolume performs a command for a volume, and prints its warnings.
+func commandVolume(ctx context.Context, op *operator, command services.Command) error {
 	plan, err := op.services().Do(ctx, command)
 	if err != nil {
 		return err
@@ -389,6 +390,6 @@ Other copies stay until you remove them.`,
 			return err
 		}
 		command.Force = *force
-		return useVolume(ctx, op, command)
+		return commandVolume(ctx, op, command)
 	})
 }

@@ -222,9 +222,6 @@ AGENT is an ID, the beginning of an ID, or a host name. The volume of a project 
 	force := cmd.Flags().Bool("force", false,
 		"forget a volume whose agent is away, or delete that of a replica that is down; its tasks then start with an empty one")
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, _ *options, args []string) error {
-		if known, err := removeOldCopy(ctx, op, args[len(args)-1], *force); known {
-			return err
-		}
 		if len(args) == 1 {
 			return removeByName(ctx, op, args[0], *force)
 		}
@@ -236,6 +233,11 @@ AGENT is an ID, the beginning of an ID, or a host name. The volume of a project 
 		if err != nil {
 			return err
 		}
+		owned := projectVolumes(ctx, op, services.Scope{})
+		ofOther := func(v services.Volume) bool { return v.Team != role || v.Team != teams.Of(principal) }
+		if known, err := removeOldCopy(ctx, op, slices.DeleteFunc(slices.Clone(owned), ofOther), args[1], a, *force); known {
+			return err
+		}
 		ref := &agent.Call_RemoveVolume{Name: &args[1], Role: &role, Principal: &principal}
 		persistent, err := persistentToRemove(ctx, op, a, ref, f.kind)
 		if err != nil {
@@ -245,7 +247,6 @@ AGENT is an ID, the beginning of an ID, or a host name. The volume of a project 
 			return destroyPersistent(ctx, op, persistent)
 		}
 		// Its project must forget the volume too, or its services would wait for it forever.
-		owned := projectVolumes(ctx, op, services.Scope{})
 		if own := findProjectVolume(owned, a.ID, role, principal, args[1]); own != nil {
 			return removeProjectVolume(ctx, op, *own, *force)
 		}
@@ -272,10 +273,13 @@ func findProjectVolume(list []services.Volume, agentID, role, principal, name st
 	return nil
 }
 
-// removeByName deletes the volume of a project.
+// removeByName deletes the volume of a project, or an old copy of one.
 func removeByName(ctx context.Context, op *operator, name string, force bool) error {
 	list, err := op.services().Volumes(ctx, services.Scope{})
 	if err != nil {
+		return err
+	}
+	if known, err := removeOldCopy(ctx, op, list.Volumes, name, nil /* on */, force); known {
 		return err
 	}
 	found := slices.DeleteFunc(list.Volumes, func(v services.Volume) bool { return v.Name != name })
@@ -289,12 +293,5 @@ func removeByName(ctx context.Context, op *operator, name string, force bool) er
 }
 
 func removeProjectVolume(ctx context.Context, op *operator, v services.Volume, force bool) error {
-	plan, err := op.services().Do(ctx, services.Command{Scope: v.Scope, Verb: services.RemoveVolume, Volume: v.Name, Force: force})
-	if err != nil {
-		return err
-	}
-	for _, warning := range plan.Warnings {
-		op.progress("%s", oneLine(warning))
-	}
-	return nil
+	return commandVolume(ctx, op, services.Command{Scope: v.Scope, Verb: services.RemoveVolume, Volume: v.Name, Force: force})
 }

@@ -1,12 +1,15 @@
 package cli_test
 
 import (
+	"encoding/json"
 	"io"
 	"net/http"
 	"regexp"
+	"slices"
 	"testing"
 
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/services"
 )
 
 // TestVolumeStates checks what `mezzo volumes` shows of snapshots, moves and old copies. The real read API converts the
@@ -36,6 +39,58 @@ func TestVolumeStates(t *testing.T) {
 	} {
 		if !regexp.MustCompile(want).MatchString(r.stdout) {
 			t.Errorf("no row matches %s: %v\n%s", want, r.err, r.stdout)
+		}
+	}
+}
+
+// TestRecoverConfirmsItsPlan checks that the request which starts a recovery names the data that the operator has seen.
+func TestRecoverConfirmsItsPlan(t *testing.T) {
+	c := newCluster(t)
+	var last struct{ Confirmed []string }
+	c.server.Config.Handler.(*http.ServeMux).HandleFunc("POST "+services.TransferStartPath, func(w http.ResponseWriter, r *http.Request) {
+		if err := json.NewDecoder(r.Body).Decode(&last); err != nil {
+			t.Error(err)
+		}
+		_, _ = io.WriteString(w, `{"transfers": [
+		 {"team": "ann", "kind": "recover", "phase": "planned", "volumes": [{"name": "x", "snapshot": "s1"}, {"name": "y"}]},
+		 {"team": "bob", "kind": "recover", "phase": "impossible", "volumes": [{"name": "z", "snapshot": "s2"}]}]}`)
+	})
+	r := c.run("recover", "host1", "--yes", "--detach")
+	if want := []string{"ann/x=s1", "ann/y="}; !slices.Equal(last.Confirmed, want) {
+		t.Errorf("the request confirms %q, want %q: %v", last.Confirmed, want, r.err)
+	}
+}
+
+// TestRemoveOldCopy checks that `mezzo volumes rm` deletes an old copy only on the agent, and for the owner, that the user names.
+func TestRemoveOldCopy(t *testing.T) {
+	for _, tc := range []struct {
+		args []string
+		want []string // the commands' volumes and agents
+	}{
+		{[]string{"x@7"}, []string{"x@7 "}},
+		{[]string{"host1", "x@8", "--login=team:ann"}, []string{"x@8 m-S0"}},
+		{[]string{"host1", "x@7", "--login=team:ann"}, nil},
+		{[]string{"host1", "x@8", "--login=marathon"}, nil},
+		{[]string{"nowhere", "x@7"}, nil},
+	} {
+		c := maintenanceCluster(t)
+		mux := c.server.Config.Handler.(*http.ServeMux)
+		mux.HandleFunc("GET /services/volumes", func(w http.ResponseWriter, _ *http.Request) {
+			_, _ = io.WriteString(w, `{"volumes": [{"team": "ann", "name": "x", "old_copies": [
+			 {"name": "x@7", "host": "host2", "agent_id": "m-S1"}, {"name": "x@8", "host": "host1", "agent_id": "m-S0"}]}]}`)
+		})
+		var got []string
+		mux.HandleFunc("POST "+services.CommandPath, func(w http.ResponseWriter, r *http.Request) {
+			var command services.Command
+			if err := json.NewDecoder(r.Body).Decode(&command); err != nil {
+				t.Error(err)
+			}
+			got = append(got, command.Volume+" "+command.Agent)
+			_, _ = io.WriteString(w, "{}")
+		})
+		r := c.run(append([]string{"volumes", "rm"}, tc.args...)...)
+		if !slices.Equal(got, tc.want) || (r.err == nil) != (tc.want != nil) {
+			t.Errorf("%q removes %q, want %q: %v", tc.args, got, tc.want, r.err)
 		}
 	}
 }

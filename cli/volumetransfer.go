@@ -13,6 +13,7 @@ import (
 
 	"mezzo/api/readable"
 	"mezzo/api/services"
+	"mezzo/api/views"
 )
 
 // transferCommands returns the subcommands of `mezzo volumes` that bring data to an agent.
@@ -273,15 +274,21 @@ func (l transferList) print(d Deps) error {
 	return w.flush()
 }
 
-// removeOldCopy deletes a copy that was set aside, if the team's scheduler knows one with that name.
-func removeOldCopy(ctx context.Context, op *operator, name string, force bool) (known bool, err error) {
-	if !strings.Contains(name, "@") {
-		return false, nil
+// removeOldCopy deletes a copy that was set aside, if one of the volumes has a copy with that name. Unless on is nil, the copy
+// must be on that agent.
+func removeOldCopy(
+	ctx context.Context, op *operator, of []services.Volume, name string, on *views.Agent, force bool,
+) (known bool, err error) {
+	matches := func(old services.OldCopy) bool {
+		return old.Name == name && (on == nil || old.AgentID == on.ID || old.Host == on.Host) // The agent may have a new ID.
 	}
-	for _, v := range projectVolumes(ctx, op, services.Scope{}) {
-		if slices.ContainsFunc(v.OldCopies, func(old services.OldCopy) bool { return old.Name == name }) {
-			v.Name = name
-			return true, removeProjectVolume(ctx, op, v, force)
+	for _, v := range of {
+		if slices.ContainsFunc(v.OldCopies, matches) {
+			command := services.Command{Scope: v.Scope, Verb: services.RemoveVolume, Volume: name, Force: force}
+			if on != nil {
+				command.Agent = on.ID
+			}
+			return true, commandVolume(ctx, op, command)
 		}
 	}
 	return false, nil

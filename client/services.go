@@ -91,6 +91,11 @@ func (s *Services) DrainPlan(ctx context.Context, agents []string, grace *time.D
 	return fetch[services.DrainPlan](ctx, s.c, Request{Path: services.DrainPath, Query: q})
 }
 
+// DrainProgress counts the volumes that are still on the drained agents with these IDs.
+func (s *Services) DrainProgress(ctx context.Context, agents []string) (*services.DrainProgress, error) {
+	return fetch[services.DrainProgress](ctx, s.c, Request{Path: services.DrainProgressPath, Query: url.Values{"agent": agents}})
+}
+
 // Snapshots returns the policies and snapshots of a team's volumes, or only of volume if that is not empty.
 func (s *Services) Snapshots(ctx context.Context, team, volume string) (*services.Catalogue, error) {
 	q := query(services.Scope{Team: team})

@@ -46,6 +46,8 @@ var operations = map[string][]operation{
 		{"cancel_transfer", "POST /services/transfers/cancel", "Cancel a move or a restore", "",
 			"services.TransferCancel", "services.Transfers", 0},
 		{"plan_drain", "GET /services/drain", "Find out what a drain would move and stop", "drain.agent! grace", "", "services.DrainPlan", 0},
+		{"get_drain_progress", "GET /services/drain/progress", "Count the volumes that are still on drained agents", "drain.agent!", "",
+			"services.DrainProgress", 0},
 		{"submit_one_off", "POST /services/one-offs/submit", "Run a task once", "", "services.OneOffSubmission", "services.OneOff", 0},
 		{"kill_one_off", "POST /services/one-offs/kill", "End a one-off job for good", "", "services.OneOffKill", "services.OneOff", 0},
 		{"get_one_off", "GET /services/one-offs", "Get the state of a one-off job", "id! team", "", "services.OneOff", 0},

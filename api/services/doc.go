@@ -11,18 +11,19 @@ package services
 
 // The paths of the API, at every master. A follower redirects to the leader.
 const (
-	Path           = "/services"            // GET ?Scope, optionally with tasks=false, slot=N or max_tasks=N: Status
-	PlanPath       = "/services/plan"       // POST Submission: Plan; changes nothing
-	SubmitPath     = "/services/submit"     // POST Submission: Plan
-	CommandPath    = "/services/command"    // POST Command: Plan
-	VersionsPath   = "/services/versions"   // GET ?Scope with project and service: Versions
-	RunsPath       = "/services/runs"       // GET ?Scope: Runs
-	VolumesPath    = "/services/volumes"    // GET ?Scope: Volumes
-	DrainPath      = "/services/drain"      // GET ?agent=ID, once for each agent, optionally with grace=30s: DrainPlan; changes nothing
-	EventsPath     = "/services/events"     // GET ?Scope&after=ID: one Event on each line, without end; ?Scope&last=N: Events
-	TraefikPath    = "/services/traefik"    // GET ?Scope: the configuration for Traefik's HTTP provider
-	PrometheusPath = "/services/prometheus" // GET ?Scope: the targets for Prometheus's http_sd
-	MetricsPath    = "/services/metrics"    // GET ?Scope: the state of each service, as metrics for Prometheus
+	Path              = "/services"                // GET ?Scope, optionally with tasks=false, slot=N or max_tasks=N: Status
+	PlanPath          = "/services/plan"           // POST Submission: Plan; changes nothing
+	SubmitPath        = "/services/submit"         // POST Submission: Plan
+	CommandPath       = "/services/command"        // POST Command: Plan
+	VersionsPath      = "/services/versions"       // GET ?Scope with project and service: Versions
+	RunsPath          = "/services/runs"           // GET ?Scope: Runs
+	VolumesPath       = "/services/volumes"        // GET ?Scope: Volumes
+	DrainPath         = "/services/drain"          // GET ?agent=ID for each agent, optionally with grace=30s: DrainPlan; changes nothing
+	DrainProgressPath = "/services/drain/progress" // GET ?agent=ID, once for each agent: DrainProgress
+	EventsPath        = "/services/events"         // GET ?Scope&after=ID: one Event on each line, without end; ?Scope&last=N: Events
+	TraefikPath       = "/services/traefik"        // GET ?Scope: the configuration for Traefik's HTTP provider
+	PrometheusPath    = "/services/prometheus"     // GET ?Scope: the targets for Prometheus's http_sd
+	MetricsPath       = "/services/metrics"        // GET ?Scope: the state of each service, as metrics for Prometheus
 
 	SnapshotsPath       = "/services/snapshots"         // GET ?team, optionally with volume=NAME: Catalogue
 	SnapshotCommandPath = "/services/snapshots/command" // POST SnapshotCommand: Catalogue, with the command's volumes

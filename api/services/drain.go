@@ -10,6 +10,20 @@ type DrainPlan struct {
 	// Hidden counts the tasks that the caller may not see. HiddenDown counts those of them that will be down or end.
 	Hidden     int `json:"hidden,omitempty"`
 	HiddenDown int `json:"hidden_down,omitempty"`
+	// HiddenVolumes counts the volumes on the agents that the caller may not see. HiddenMoves counts those of them that will move.
+	HiddenVolumes int `json:"hidden_volumes,omitempty"`
+	HiddenMoves   int `json:"hidden_moves,omitempty"`
+}
+
+// DrainProgress counts the volumes that are still on some drained agents. The master calls an agent drained without regard
+// to its unused volumes.
+type DrainProgress struct {
+	// Leaving counts the volumes of all teams that the scheduler moves, or will soon try to move.
+	Leaving int `json:"leaving"`
+	// Moving counts those of them whose move has found room, and is under way.
+	Moving int `json:"moving"`
+	// HiddenVolumes counts all that the caller may not see, also those that stay.
+	HiddenVolumes int `json:"hidden_volumes"`
 }
 
 // DrainOutcome is what a drain does to a task.

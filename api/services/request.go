@@ -66,7 +66,7 @@ type Command struct {
 	Replicas *int   `json:"replicas,omitempty"` // for Scale
 	Version  uint64 `json:"version,omitempty"`  // for Rollback of one service; 0: the version before the current one
 	Volume   string `json:"volume,omitempty"`   // for the verbs of volumes: Volume.Name; for RemoveVolume also OldCopy.Name
-	Agent    string `json:"agent,omitempty"`    // for UseVolume: the ID of a registered agent
+	Agent    string `json:"agent,omitempty"`    // for UseVolume: the ID of a registered agent; for an old copy: optionally that of its agent
 	// Force lets RemoveVolume and UseVolume give up a volume although its agent can't be reached. The data stays on that agent.
 	Force bool `json:"force,omitempty"`
 	// DryRun returns the plan, or the refusal, that the command would get, and changes nothing.

@@ -36,6 +36,9 @@ type TransferRequest struct {
 	Replace  bool   `json:"replace,omitempty"` // for Restore: allows it to set existing data aside
 	Off      bool   `json:"off,omitempty"`     // for Recover: the caller confirms that the machine is switched off
 	Empty    bool   `json:"empty,omitempty"`   // for Recover: volumes without a snapshot start empty
+	// Confirmed, unless it is absent, lists the data that the user has seen in the plan, as "TEAM/VOLUME=SNAPSHOT". SNAPSHOT is
+	// TransferVolume.Snapshot. The request is refused if it would write any other volume, or any other data.
+	Confirmed []string `json:"confirmed,omitzero"`
 	// DryRun returns the plan, or the refusal, that the request would get, and changes nothing. It needs no Off.
 	DryRun bool `json:"dry_run,omitempty"`
 }
@@ -116,6 +119,11 @@ type TransferVolume struct {
 	Snapshot string    `json:"snapshot,omitempty"`
 	Time     time.Time `json:"time,omitzero"` // of that data
 	Bytes    int64     `json:"bytes,omitempty"`
+}
+
+// Confirmation returns the entry of TransferRequest.Confirmed for a volume of a team.
+func (v TransferVolume) Confirmation(team string) string {
+	return team + "/" + v.Name + "=" + v.Snapshot
 }
 
 // OldCopy is a former copy of a volume that an agent has set aside. It stays until a user removes it.

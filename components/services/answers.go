@@ -45,7 +45,7 @@ func (a answers) begin(w http.ResponseWriter, r *http.Request, path string) (_ h
 		return &changeWriter{w, a.unread, account}, func() {}, nil
 	case account == "", path == api.OneOffPath, path == api.OneOffWatchPath: // the state of one job is small
 		return w, func() {}, nil
-	case path == api.DrainPath: // it takes long, and serveDrain limits it
+	case path == api.DrainPath || path == api.DrainProgressPath: // a plan takes long, and beginDrainRequest limits both
 		return w, func() {}, nil
 	}
 	if done, err = a.reads.Enter(r.Context(), account); err != nil {

@@ -57,6 +57,8 @@ func endpointAt(path string) (e endpoint, ok bool) {
 		return endpoint{http.MethodGet, (*term).serveVolumes}, true
 	case api.DrainPath:
 		return endpoint{http.MethodGet, serveDrain}, true
+	case api.DrainProgressPath:
+		return endpoint{http.MethodGet, serveDrainProgress}, true
 	case api.SnapshotsPath:
 		return endpoint{http.MethodGet, serveSnapshots}, true
 	case api.SnapshotCommandPath:

@@ -32,16 +32,11 @@ type drainPlanner struct{ *term }
 func serveDrain(of *term, w http.ResponseWriter, r *http.Request) (any, error) {
 	t := drainPlanner{of}
 	ctx, c := r.Context(), guard.Caller(r.Context())
-	// Requests take turns, because a rehearsal copies a tenant, and drainOf reads all agents even for a caller without the permission.
-	done, err := t.bodies.Enter(ctx, guard.Account(ctx))
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", err, errs.Unavailable)
-	}
-	defer done()
-	drain, err := t.drainOf(r)
+	drain, done, err := t.beginDrainRequest(r)
 	if err != nil {
 		return nil, err
 	}
+	defer done()
 	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // a large plan may outlast it
 	plan := api.DrainPlan{Tasks: []api.DrainedTask{}, Volumes: []api.DrainedVolume{}}
 	for _, one := range t.list(func(string) bool { return true }) {
@@ -61,6 +56,54 @@ func serveDrain(of *term, w http.ResponseWriter, r *http.Request) (any, error) {
 		return cmp.Compare(slices.Index(order, a.Outcome), slices.Index(order, b.Outcome))
 	})
 	return plan, nil
+}
+
+// serveDrainProgress counts the volumes of all teams on some agents, for a caller that may drain those.
+func serveDrainProgress(of *term, _ http.ResponseWriter, r *http.Request) (any, error) {
+	t := drainPlanner{of}
+	drain, done, err := t.beginDrainRequest(r)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	var progress api.DrainProgress
+	c := guard.Caller(r.Context())
+	err = t.each(r.Context(), func(string) bool { return true }, func(one *tenant) error {
+		all, leaving, moving := core.CountVolumesOn(one.core, drain.Agents)
+		progress.Leaving += leaving
+		progress.Moving += moving
+		if !t.sees(c, api.Scope{Team: api.AllTeams}, one.team) {
+			progress.HiddenVolumes += all
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, t.hideTeam(err)
+	}
+	return progress, nil
+}
+
+// hideTeam replaces the error of a tenant, which may name a team that the caller may not see.
+func (t drainPlanner) hideTeam(err error) error {
+	if err != nil && t.ctx.Err() == nil {
+		return fmt.Errorf("the scheduler of a team does not answer; see `mezzo doctor cluster`: %w", errs.Unavailable)
+	}
+	return err
+}
+
+// beginDrainRequest waits for the turn of a request, and returns its drain. done ends the turn. Requests take turns, because a
+// rehearsal copies a tenant, and drainOf reads all agents even for a caller without the permission.
+//
+// Errors: those of drainOf.
+func (t drainPlanner) beginDrainRequest(r *http.Request) (d core.Drain, done func(), err error) {
+	if done, err = t.bodies.Enter(r.Context(), guard.Account(r.Context())); err != nil {
+		return d, nil, fmt.Errorf("%w: %w", err, errs.Unavailable)
+	}
+	if d, err = t.drainOf(r); err != nil {
+		done()
+		return d, nil, err
+	}
+	return d, done, nil
 }
 
 // drainOf returns the drain that a request names, with the present state of the agents.
@@ -115,11 +158,8 @@ func (t drainPlanner) rehearse(ctx context.Context, team string, d core.Drain) (
 		}
 		return nil
 	})
-	if err != nil && t.ctx.Err() == nil { // The error may name a team that the caller may not see.
-		return plan, fmt.Errorf("the scheduler of a team does not answer; see `mezzo doctor cluster`: %w", errs.Unavailable)
-	}
 	if err != nil || scene == nil {
-		return api.DrainPlan{Volumes: stored}, err
+		return api.DrainPlan{Volumes: stored}, t.hideTeam(err)
 	}
 	start := time.Now()
 	d.Abort = func() error {
@@ -149,7 +189,7 @@ func (t drainPlanner) rehearse(ctx context.Context, team string, d core.Drain) (
 	return plan, nil
 }
 
-// addToPlan adds one team's part to a plan. If the caller does not see the team, it only counts the tasks.
+// addToPlan adds one team's part to a plan. If the caller does not see the team, it only counts the tasks and volumes.
 func addToPlan(plan *api.DrainPlan, part api.DrainPlan, team string, seen bool) {
 	plan.Outages += part.Outages
 	for _, task := range part.Tasks {
@@ -157,8 +197,16 @@ func addToPlan(plan *api.DrainPlan, part api.DrainPlan, team string, seen bool) 
 		addTask(plan, task, seen)
 	}
 	for _, v := range part.Volumes {
-		if v.Team = team; seen {
+		v.Team = team
+		switch {
+		case seen:
 			plan.Volumes = append(plan.Volumes, v)
+		case v.Stored:
+		case v.To != "":
+			plan.HiddenVolumes++
+			plan.HiddenMoves++
+		default:
+			plan.HiddenVolumes++
 		}
 	}
 }

@@ -226,8 +226,9 @@ func (x transferAPI) removeOldCopy(ctx context.Context, c access.Caller, command
 			return err
 		}
 		var found bool
-		if old, agent, found = core.FindOldCopy(one.core, command.Volume); !found {
-			return fmt.Errorf("there is no old copy %.150q; `mezzo volumes transfers` lists them: %w", command.Volume, errs.NotFound)
+		if old, agent, found = core.FindOldCopy(one.core, command.Volume, command.Agent); !found {
+			return fmt.Errorf("there is no old copy %.150q, or it is on another agent; `mezzo volumes transfers` lists them: %w",
+				command.Volume, errs.NotFound)
 		}
 		return nil
 	})

@@ -77,3 +77,11 @@ func (h *timerHeap) Pop() any {
 	t.index = -1
 	return t
 }
+
+// Earliest returns the earlier of two times at which something is due. Zero means never.
+func Earliest(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b
+	}
+	return a
+}

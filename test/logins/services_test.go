@@ -41,6 +41,7 @@ func (p probes) addServices(c cluster) {
 	add(access.ManageServices, api.TransferCancelPath, `{"id": "v"}`)
 	add(access.MarkAgentsGone, api.TransferStartPath, `{"kind": "recover", "agent": "x", "off": true}`)
 	add(access.DrainAgents, api.DrainPath+"?agent=x", "")
+	add(access.DrainAgents, api.DrainProgressPath+"?agent=x", "")
 	add(access.ViewServices, api.SnapshotsPath, "")
 	add(access.ManageServices, api.SnapshotCommandPath, `{"verb": "snapshot", "volumes": ["v"]}`)
 	add(access.UseVolumes, api.SnapshotCommandPath, `{"verb": "protect", "all": true}`)

@@ -132,6 +132,7 @@ func (c *checker) useServices(cluster *native.Cluster) views.Task {
 		c.succeed("GET /services" + path + "?project=shop")
 	}
 	c.succeed("GET /services/drain?grace=30s&agent=" + task.Agent)
+	c.succeed("GET /services/drain/progress?agent=" + task.Agent)
 	c.expect(http.StatusOK, "POST /services/transfers/start", `{"kind": "recover", "agent": "none", "dry_run": true}`)
 	c.expect(http.StatusConflict, "POST /services/transfers/start", `{"kind": "move", "volume": "shop_data"}`)
 	c.succeed("GET /services/transfers")

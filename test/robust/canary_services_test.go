@@ -60,7 +60,9 @@ func (v *victim) submit(path, body string) {
 
 // useServices uses each path of the API for services, with and without the victim's names.
 func (p *prober) useServices(victim known) {
-	p.send(api.DrainPath, http.MethodGet, p.cluster.Master, api.DrainPath+"?agent="+victim["agent_id"], http.Header{}, nil)
+	for _, path := range []string{api.DrainPath, api.DrainProgressPath} {
+		p.send(path, http.MethodGet, p.cluster.Master, path+"?agent="+victim["agent_id"], http.Header{}, nil)
+	}
 	for _, team := range []string{"", api.AllTeams, victim["team"]} {
 		named := url.Values{"team": {team}, "project": {victim["project"]}, "service": {victim["service"]}}
 		for _, query := range []string{"?team=" + team, "?" + named.Encode()} {

@@ -32,7 +32,8 @@ func TestDrainPlan(t *testing.T) {
 		s.member.Fails(drain+" --dry-run", "drain_agents")
 		stranger := s.AddTeam(n.Client, "ops")
 		s.Mezzo("acl", "allow", "ops", "drain_agents")
-		if out := stranger.Succeeds(drain+" --dry-run -o json", `"hidden": 2`, `"hidden_down": 1`); strings.Contains(out, "shop") {
+		out := stranger.Succeeds(drain+" --dry-run -o json", `"hidden": 2`, `"hidden_down": 1`, `"hidden_moves": 2`)
+		if strings.Contains(out, "shop") {
 			t.Errorf("another team sees the names in the plan:\n%s", out)
 		}
 
@@ -51,7 +52,23 @@ func TestDrainPlan(t *testing.T) {
 		})
 		store := netns.Without(netns.Without(s.Agents, from), c.home())[0]
 		admin.Succeeds("mezzo drain --dry-run "+store.Name, "The snapshots of volume shop_data of team shop stay on "+store.Name)
-		out, _ := admin.Run("mezzo doctor cluster")
+		out, _ = admin.Run("mezzo doctor cluster")
 		n.Expect("the doctor", out, `volume +ok +2 of 2 protected`, `^tunnel +ok +6 paths`) // two agents are idle
+	})
+}
+
+// TestDrainOfHiddenVolume checks that `mezzo drain` returns only when the unused volume of a team that its user may not see has left.
+func TestDrainOfHiddenVolume(t *testing.T) {
+	t.Parallel()
+	netns.Run(t, func(n *netns.Network) {
+		s := startSite(t, n, netns.Options{})
+		from := s.startLedger("{}").home()
+		s.member.Succeeds("mezzo down shop")
+		stranger := s.AddTeam(n.Client, "ops")
+		s.Mezzo("acl", "allow", "ops", "drain_agents")
+		stranger.Succeeds("mezzo drain --yes " + from.Name)
+		if list := s.member.Succeeds("mezzo volumes"); regexp.MustCompile(`(?m)^` + from.Name + ` +shop_data `).MatchString(list) {
+			t.Errorf("the volume is still on %s:\n%s", from, list)
+		}
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"mezzo/api/resources"
 	api "mezzo/api/services"
 	"mezzo/components/services/transfer"
+	"mezzo/internal/timers"
 )
 
 // Before a transfer stops a service, it makes sure that the service can start on the target: an offer proves that there is room,
@@ -90,7 +91,7 @@ func (a *arrival) wake(now time.Time) (at time.Time) {
 	}
 	for _, end := range ends {
 		if end.After(now) {
-			at = earliest(at, end)
+			at = timers.Earliest(at, end)
 		}
 	}
 	return at

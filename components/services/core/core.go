@@ -12,6 +12,7 @@ import (
 	"mezzo/components/services/protection"
 	"mezzo/internal/minheap"
 	"mezzo/internal/sorted"
+	"mezzo/internal/timers"
 )
 
 // Config has the settings of a Core.
@@ -231,9 +232,9 @@ func (c *Core) Flush(now time.Time) Effects {
 		c.OneOffs().expireResults()
 	}
 	if c.cluster.known { // A team that has only volumes has no subscription.
-		c.effects.Wake = earliest(c.effects.Wake, c.keeper.Flush())
+		c.effects.Wake = timers.Earliest(c.effects.Wake, c.keeper.Flush())
 	}
-	c.effects.Wake = earliest(c.effects.Wake, wake)
+	c.effects.Wake = timers.Earliest(c.effects.Wake, wake)
 	effects := c.effects
 	c.effects = Effects{}
 	effects.Save = c.store.take()
@@ -275,7 +276,7 @@ func (c *Core) askForOffers() {
 		c.offering = false
 	case c.offering && !c.stale:
 	case c.now.Before(next) && !c.now.Before(c.revived):
-		c.effects.Wake = earliest(c.effects.Wake, next)
+		c.effects.Wake = timers.Earliest(c.effects.Wake, next)
 	default:
 		c.effects.Revive = true
 		c.offering = true
@@ -335,14 +336,6 @@ func (c *Core) report(ev api.Event) {
 	}
 	ev.Time = c.now
 	c.effects.Events = append(c.effects.Events, ev)
-}
-
-// earliest returns the earlier of two times. Zero means never.
-func earliest(a, b time.Time) time.Time {
-	if a.IsZero() || !b.IsZero() && b.Before(a) {
-		return b
-	}
-	return a
 }
 
 // replicasText returns a text such as "1 replica" or "2 replicas".

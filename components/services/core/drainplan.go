@@ -44,6 +44,28 @@ func UsesAgents(c *Core, agents []string) bool {
 	})
 }
 
+// CountVolumesOn counts the volumes whose data is on some drained agents. leaving and moving are as in api.DrainProgress.
+func CountVolumesOn(c *Core, agents []string) (all, leaving, moving int) {
+	x := &c.cluster.transfers
+	for _, v := range c.volumes { // The order does not matter.
+		if v.Agent == "" || v.standIn() {
+			continue
+		}
+		if n := c.cluster.home(v); n == nil || !slices.Contains(agents, n.ID) {
+			continue
+		}
+		all++
+		t, s := x.book.Open(v.Name), x.setbacks[v.Name]
+		if t != nil || !v.Pinned && (s.why == "" || s.retry.After(c.now)) { // Without a reason, the core has not seen the drain yet.
+			leaving++
+		}
+		if t != nil && t.Phase != api.Placing {
+			moving++
+		}
+	}
+	return all, leaving, moving
+}
+
 // StoredOn returns the volumes, also removed ones, that have snapshots on some agents. The result lacks the name of the team.
 func StoredOn(c *Core, agents []string) (all []api.DrainedVolume) {
 	for _, name := range c.keeper.Owned() {

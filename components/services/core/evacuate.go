@@ -6,10 +6,13 @@ import (
 	"slices"
 	"time"
 
+	"mezzo/api/labels"
 	api "mezzo/api/services"
+	"mezzo/api/services/spec"
 	"mezzo/components/services/transfer"
 	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/sorted"
+	"mezzo/internal/timers"
 )
 
 // The core starts two kinds of transfers by itself:
@@ -28,6 +31,9 @@ const (
 	drainTries = 3
 	// idleLoss is how long an agent must be lost before the core recovers a volume that has no writer there.
 	idleLoss = time.Minute
+	// A failover accepts a snapshot that was at most failoverIntervals of its schedule old when the machine fell silent, so that
+	// one or two failed snapshots don't prevent it. Short schedules get leastFailoverAge, because an upload can take minutes.
+	failoverIntervals, leastFailoverAge = 3, 15 * time.Minute
 )
 
 var setbackBackoff = backoff.Policy{Min: 10 * time.Second, Max: 10 * time.Minute}
@@ -69,7 +75,7 @@ func noteSetback(c *Core, t *transfer.Transfer) {
 func reviewVolumes(c *Core) {
 	x := &c.cluster.transfers
 	if next := x.reviewed.Add(reviewInterval); x.watching && !x.reviewed.Equal(c.now) { // Anything may have changed.
-		x.review = earliest(x.review, next)
+		x.review = timers.Earliest(x.review, next)
 	}
 	if x.review.IsZero() || x.review.After(c.now) {
 		return
@@ -113,7 +119,7 @@ func shouldLeave(c *Core, v *volume) bool {
 	}
 	n := c.cluster.home(v)
 	if lead := n.down.Add(-maintenanceLead); n.scheduled(c.now) && lead.After(c.now) {
-		x.review = earliest(x.review, lead)
+		x.review = timers.Earliest(x.review, lead)
 	}
 	return n.leaving(c.now) && (n.state == draining || len(v.users) > 0) // A maintenance keeps the disk.
 }
@@ -141,7 +147,7 @@ func evacuate(g *group, v *volume) {
 	case t.Phase == api.Impossible:
 		why = fmt.Sprintf("%s is not recovered yet: %s", v.title(), t.Message)
 	case s.retry.After(c.now):
-		x.review = earliest(x.review, s.retry)
+		x.review = timers.Earliest(x.review, s.retry)
 	case len(x.book.Active()) < maxAutomatic:
 		why = ""
 		x.book.Start(c.now, t)
@@ -203,6 +209,11 @@ func planFailover(g *group, v *volume, lost time.Time) *transfer.Transfer {
 		forbid(t, "the snapshots of its volumes are from different times%s", manual)
 	}
 	writers := slices.DeleteFunc(slices.Clone(g.tasks), func(task *task) bool { return !task.binding() })
+	for _, item := range t.Items {
+		if why := whyTooOld(c, item, silentSince(writers, lost)); why != "" {
+			forbid(t, "%s%s, if you accept the loss of the later writes", why, manual)
+		}
+	}
 	for _, task := range writers {
 		if task.Lease == 0 {
 			forbid(t, "task %s was started without a lease%s", task.ID, manual)
@@ -218,9 +229,34 @@ func planFailover(g *group, v *volume, lost time.Time) *transfer.Transfer {
 		forbid(t, "an unknown task may still run on %s%s", v.Host, manual)
 	case len(writers) == 0 && c.now.Sub(lost) < idleLoss:
 		forbid(t, "%s may be back in a moment", v.Host)
-		x.review = earliest(x.review, lost.Add(idleLoss))
+		x.review = timers.Earliest(x.review, lost.Add(idleLoss))
 	}
 	return t
+}
+
+// silentSince returns since when the agent of some writers has been silent at least. lost is when this core learned of the
+// loss, which a new leader does again. The ends of the leases are stored.
+func silentSince(writers []*task, lost time.Time) time.Time {
+	for _, t := range writers {
+		if t.fenced() {
+			lost = timers.Earliest(lost, t.Fenced.Add(-labels.LeaseWait(t.Lease)))
+		}
+	}
+	return lost
+}
+
+// whyTooOld returns why a failover would lose more writes of a volume than its schedule lets a user expect, or "".
+func whyTooOld(c *Core, item transfer.Item, silent time.Time) string {
+	p, _ := c.keeper.Policy(item.Name)
+	if p == nil || item.Snapshot == "" {
+		return ""
+	}
+	limit, age := max(failoverIntervals*p.Every.D(), leastFailoverAge), silent.Sub(c.keeper.TakenAt(item.Name, item.Snapshot))
+	if age <= limit {
+		return ""
+	}
+	return fmt.Sprintf("the snapshot of %s was %s old when its machine fell silent, and a failover accepts %s",
+		item.Name, spec.Duration(age.Truncate(time.Minute)).Short(), spec.Duration(limit).Short())
 }
 
 // newestOf returns the newest snapshot of each volume of a transfer that has one.

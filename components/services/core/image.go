@@ -13,6 +13,7 @@ import (
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/api/uploads"
+	"mezzo/internal/timers"
 )
 
 // A version stores the digest of its image, so that all replicas and every rollback run the same bytes. Only agents talk to
@@ -158,7 +159,7 @@ func scoutFor(s *service, v *version) *task {
 func awaitsScout(s *service, v *version) bool {
 	t := scoutFor(s, v)
 	if t != nil {
-		s.reached(earliest(t.Launched.Add(scoutTime), s.core.now.Add(unplacedTime))) // The scout's agent may fall silent.
+		s.reached(timers.Earliest(t.Launched.Add(scoutTime), s.core.now.Add(unplacedTime))) // The scout's agent may fall silent.
 	}
 	return t != nil
 }

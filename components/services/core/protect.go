@@ -142,15 +142,20 @@ func (k keeperView) Hooks(names []string) (all []volumes.Hook) {
 	return all
 }
 
+// reservedForOther reports whether a resource is reserved for a role that is neither this one nor above it.
+func reservedForOther(role string, r *v1.Resource) bool {
+	owner := r.GetRole()
+	if stack := r.GetReservations(); len(stack) > 0 {
+		owner = stack[len(stack)-1].GetRole()
+	}
+	return owner != "*" && owner != "" && !resources.Within(role, owner)
+}
+
 // roomFor returns the disk of an agent that a role may use. closed is set if all its CPUs, or all its disk, are reserved for others.
 func roomFor(role string, total []*v1.Resource) (diskMB int64, closed bool) {
 	open, reserved := map[string]float64{}, map[string]bool{}
 	for _, r := range total {
-		owner := r.GetRole()
-		if n := len(r.GetReservations()); n > 0 {
-			owner = r.GetReservations()[n-1].GetRole()
-		}
-		if owner != "*" && owner != "" && owner != role && !resources.Within(role, owner) {
+		if reservedForOther(role, r) {
 			reserved[r.GetName()] = true
 		} else if r.Revocable == nil {
 			open[r.GetName()] += r.GetScalar().GetValue()

@@ -13,6 +13,7 @@ import (
 	"mezzo/api/resources"
 	"mezzo/api/volumes"
 	"mezzo/internal/sorted"
+	"mezzo/internal/timers"
 )
 
 // The plan of a drain has no rules of its own. A copy of the Core goes through the drain, and the plan reports what has
@@ -114,10 +115,7 @@ func newStage(now time.Time, from Scene, d Drain) (*stage, error) {
 
 // usable sums the resources that are not reserved for another role.
 func (s *stage) usable(list []*v1.Resource) resources.Quantities {
-	return plain(slices.DeleteFunc(slices.Clone(list), func(r *v1.Resource) bool {
-		stack := r.GetReservations()
-		return len(stack) > 0 && !resources.Within(s.core.cfg.Role, stack[len(stack)-1].GetRole())
-	}))
+	return plain(slices.DeleteFunc(slices.Clone(list), func(r *v1.Resource) bool { return reservedForOther(s.core.cfg.Role, r) }))
 }
 
 // begin starts the drain as the master does: it announces the end of the tasks that have a notice, and plans all kills.
@@ -267,10 +265,10 @@ func (s *stage) step(limit time.Time, killing func(*task)) {
 	for _, w := range effects.Work {
 		s.next = append(s.next, func() { s.core.Handle(s.now, s.success(w)) })
 	}
-	wake := earliest(effects.Wake, limit)
+	wake := timers.Earliest(effects.Wake, limit)
 	var due []*task
 	for t, at := range s.kills {
-		if wake = earliest(wake, at); !at.After(s.now) {
+		if wake = timers.Earliest(wake, at); !at.After(s.now) {
 			due = append(due, t)
 		}
 	}

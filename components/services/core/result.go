@@ -7,6 +7,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
 	"mezzo/components/services/sizing"
+	"mezzo/internal/timers"
 )
 
 // maxResults limits the results that a tenant keeps.
@@ -78,7 +79,7 @@ func (jobs OneOffs) expireResults() {
 	for len(all.list) > 0 {
 		r := all.list[0]
 		if expiry := r.Shown.Ended.Add(api.OneOffRetention); len(all.list) <= maxResults && expiry.After(c.now) || c.store.full() {
-			c.effects.Wake = earliest(c.effects.Wake, latest(expiry, c.now))
+			c.effects.Wake = timers.Earliest(c.effects.Wake, latest(expiry, c.now))
 			return
 		}
 		all.list[0] = nil

@@ -12,6 +12,7 @@ import (
 	api "mezzo/api/services"
 	"mezzo/api/volumes"
 	"mezzo/components/services/transfer"
+	"mezzo/internal/timers"
 )
 
 // Package transfer decides the steps of moves and restores. This file is its view of tasks, volumes and agents.
@@ -56,9 +57,9 @@ func advanceTransfers(c *Core) (wake time.Time) {
 		return time.Time{}
 	}
 	reviewVolumes(c)
-	wake = earliest(x.book.Advance(c.now), x.review)
+	wake = timers.Earliest(x.book.Advance(c.now), x.review)
 	for _, a := range x.arrivals {
-		wake = earliest(wake, a.wake(c.now))
+		wake = timers.Earliest(wake, a.wake(c.now))
 	}
 	return wake
 }

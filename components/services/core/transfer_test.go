@@ -404,3 +404,55 @@ func TestTransfersRespectReservations(t *testing.T) {
 		t.Errorf("a team at its quota has moved the volume to %s", host)
 	}
 }
+
+// TestConfirmedData checks that a transfer starts only with the data that its plan has shown.
+func TestConfirmedData(t *testing.T) {
+	for name, c := range map[string]struct {
+		before, between string
+		request         api.TransferRequest
+	}{
+		"an older snapshot": {
+			"power_off a; pass 1m", "fail fetch damaged; recover a; pass 1m", api.TransferRequest{Kind: api.Recover, Agent: "a"},
+		},
+		"no data at all": {
+			"power_off a; pass 1m", "lose b; lose c; agents d; pass 1m", api.TransferRequest{Kind: api.Recover, Agent: "a", Empty: true},
+		},
+		"a newer snapshot": {"pass 1m", "snapshot x; pass 1m", api.TransferRequest{Kind: api.Restore, Volume: "x", Replace: true}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, do := newScriptWorld(t)
+			do("agents a b c; up db volume=x; pass 1m; snapshot x; pass 1m; snapshot x; pass 1m; " + c.before)
+			start := func(dryRun bool, confirmed ...string) (string, error) {
+				req := c.request
+				req.Off, req.DryRun, req.Confirmed = true, dryRun, confirmed
+				out, err := StartTransfers(w.core, w.now, req, "ann", func(string) error { return nil })
+				if err != nil {
+					return "", err
+				}
+				return out.Transfers[0].Volumes[0].Confirmation(w.core.cfg.Role), nil
+			}
+			shown := must(start(true))
+			do(c.between)
+			if got, err := start(false, shown); !errors.Is(err, errs.Conflict) || len(w.core.cluster.transfers.book.Active()) > 0 {
+				t.Fatalf("the plan has shown %s, and the request gets %s: %v", shown, got, err)
+			}
+			if _, err := start(false, must(start(true))); err != nil || len(w.core.cluster.transfers.book.Active()) != 1 {
+				t.Errorf("with the new plan: %v", err)
+			}
+		})
+	}
+}
+
+// TestCountVolumesOn follows the unused volumes of a drained agent. One of them is pinned.
+func TestCountVolumesOn(t *testing.T) {
+	w, do := newScriptWorld(t)
+	do("agents a; up db volume=x , kv volume=y; pass 1m; down; agents b; pass 1m; pin y")
+	for _, step := range []struct{ script, want string }{
+		{"pass 0s", "2 1 0"}, {"passes 1m; drain a; pass 10s", "2 1 1"}, {"pass 10m", "1 0 0"},
+	} {
+		do(step.script)
+		if got := fmt.Sprint(CountVolumesOn(w.core, []string{"id-a"})); got != step.want {
+			t.Errorf("after %q, all, leaving and moving are %s, want %s", step.script, got, step.want)
+		}
+	}
+}

@@ -263,6 +263,7 @@ func StartTransfers(
 			r.refuse(errs.Conflict, "", "can't %s volume %s: %s", req.Kind, req.Volume, t.Message)
 		}
 	}
+	r.checkConfirmed(plan)
 	if _, err := r.result(); err != nil {
 		return out, err
 	}
@@ -278,6 +279,23 @@ func StartTransfers(
 	}
 	out.Notes = r.plan.Notes
 	return out, nil
+}
+
+// checkConfirmed refuses a request that would give a volume other data than the user has confirmed.
+func (r requester) checkConfirmed(plan []*transfer.Transfer) {
+	if r.Confirmed == nil {
+		return
+	}
+	confirmed := slices.Sorted(slices.Values(r.Confirmed))
+	for _, t := range plan {
+		for _, item := range t.Items {
+			if _, ok := slices.BinarySearch(confirmed, item.Confirmation(r.core.cfg.Role)); !ok && t.Phase == api.Planned {
+				r.refuse(errs.Conflict, "", "volume %s would get other data than the plan has shown; run the command again to see the new plan",
+					item.Name)
+				return
+			}
+		}
+	}
 }
 
 func (r requester) planAll() []*transfer.Transfer {
@@ -549,12 +567,13 @@ func proposePin(p *proposal, name string, pinned bool) {
 	})
 }
 
-// FindOldCopy returns the old copy with a name. agent is the ID of the agent that has it now, or "" if that is away.
-func FindOldCopy(c *Core, name string) (old api.OldCopy, agent string, found bool) {
+// FindOldCopy returns the old copy with a name. Unless on is empty, the agent with that ID must have it. agent is the ID of the
+// agent that has it now, or "" if that is away.
+func FindOldCopy(c *Core, name, on string) (old api.OldCopy, agent string, found bool) {
 	volume, _, _ := strings.Cut(name, "@")
 	if v := c.volumes[volume]; v != nil {
 		for _, o := range v.OldCopies {
-			if o.Name == name {
+			if n := oldCopyAgent(c, o); o.Name == name && (on == "" || on == o.AgentID || n != nil && n.ID == on) {
 				old, found = o, true
 			}
 		}

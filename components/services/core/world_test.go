@@ -21,6 +21,7 @@ import (
 	"mezzo/api/usage"
 	"mezzo/components/services/placement"
 	"mezzo/internal/sorted"
+	"mezzo/internal/timers"
 )
 
 // world is a naive model of the master, its agents and the shell. It checks the invariants that they can see.
@@ -573,7 +574,7 @@ func (w *world) pass(d time.Duration) {
 			next = w.wake
 		}
 		if len(w.timers) > 0 {
-			next = earliest(next, w.timers[0].at)
+			next = timers.Earliest(next, w.timers[0].at)
 		}
 		if next.IsZero() || next.After(end) {
 			w.now = end

@@ -11,6 +11,7 @@ import (
 	"mezzo/api/services/spec"
 	"mezzo/api/volumes"
 	"mezzo/internal/sorted"
+	"mezzo/internal/timers"
 )
 
 const (
@@ -36,7 +37,7 @@ func (k *Keeper) Flush() (wake time.Time) {
 	now := k.cluster.Now()
 	wake = k.wake
 	if k.changed {
-		wake = earliest(wake, k.surveyed.Add(surveyInterval))
+		wake = timers.Earliest(wake, k.surveyed.Add(surveyInterval))
 	}
 	if !k.surveyed.IsZero() && !now.Before(k.surveyed) && (wake.IsZero() || now.Before(wake)) {
 		return wake
@@ -64,18 +65,11 @@ func (s *survey) waitUntil(t time.Time) bool {
 	if !t.After(s.now) {
 		return false
 	}
-	s.wake = earliest(s.wake, t)
+	s.wake = timers.Earliest(s.wake, t)
 	return true
 }
 
 func (s *survey) waitFor(t *trouble) bool { return t.waits(s.now) && s.waitUntil(t.Retry) }
-
-func earliest(a, b time.Time) time.Time {
-	if a.IsZero() || !b.IsZero() && b.Before(a) {
-		return b
-	}
-	return a
-}
 
 func (s *survey) run() {
 	k := s.keeper

@@ -40,6 +40,17 @@ func (k *Keeper) Newest(volume string) (api.Snapshot, bool) {
 	return api.Snapshot{}, false
 }
 
+// TakenAt returns when a snapshot of a volume began by the leader's clock, which its agent can't falsify. The result is zero if
+// the snapshot is unknown.
+func (k *Keeper) TakenAt(volume, id string) time.Time {
+	if b := k.books[volume]; b != nil {
+		if e := b.first(func(e *entry) bool { return e.ID == id }); e != nil {
+			return e.Taken
+		}
+	}
+	return time.Time{}
+}
+
 // Scans reports whether a scan is under way, so that Newest may soon have a newer result.
 func (k *Keeper) Scans(volume string) bool {
 	b := k.books[volume]

@@ -59,7 +59,8 @@ const most = 100;
 
 function Plan({ plan }: { plan: DrainPlan }) {
   const rest = Math.max(plan.tasks.length - most, 0) + Math.max(plan.volumes.length - most, 0);
-  if (plan.tasks.length + plan.volumes.length + (plan.hidden ?? 0) === 0) return <p>It has no task and no volume.</p>;
+  const hidden = (plan.hidden ?? 0) + (plan.hidden_volumes ?? 0);
+  if (plan.tasks.length + plan.volumes.length + hidden === 0) return <p>It has no task and no volume.</p>;
   return (
     <>
       {plan.outages > 0 && (
@@ -99,6 +100,11 @@ function Plan({ plan }: { plan: DrainPlan }) {
       {!!plan.hidden && (
         <p class="muted">
           Tasks that you may not see: {count(plan.hidden)}, of which {count(plan.hidden_down ?? 0)} will be down or end.
+        </p>
+      )}
+      {!!plan.hidden_volumes && (
+        <p class="muted">
+          Volumes that you may not see: {count(plan.hidden_volumes)}, of which {count(plan.hidden_moves ?? 0)} will move.
         </p>
       )}
     </>

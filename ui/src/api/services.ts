@@ -163,6 +163,8 @@ export interface DrainPlan {
   outages: number;
   hidden?: number;
   hidden_down?: number;
+  hidden_volumes?: number;
+  hidden_moves?: number;
 }
 
 export interface DrainedTask {

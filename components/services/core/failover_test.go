@@ -1,0 +1,55 @@
+package core
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	v1 "mezzo/api/mesos/v1"
+)
+
+// TestFailoverNeedsRecentSnapshot loses a machine whose hourly snapshots have failed for some time.
+func TestFailoverNeedsRecentSnapshot(t *testing.T) {
+	for name, c := range map[string]struct {
+		before, after string // the script before the loss, and after the end of the lease
+		automatic     bool
+	}{
+		"on schedule":         {"pass 5h", "vacate b; vacate c", true},
+		"one has failed":      {"stuck take x; pass 130m", "vacate b; vacate c", true},
+		"a long wait":         {"pass 5h", "pass 5h; failover; pass 1m; vacate b; vacate c", true},
+		"several have failed": {"stuck take x; pass 5h", "vacate b; vacate c", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, do := newScriptWorld(t)
+			do("agents a b c; up db volume=x; pass 1m; protect x failover; restart db; pass 5m; " + c.before)
+			do("occupy b; occupy c; power_off a")
+			for range 2 {
+				list := w.agentList()
+				for _, a := range list.GetUnreachableAgents() {
+					a.SilentSince = &v1.TimeInfo{Nanoseconds: new(int64(1))}
+				}
+				for _, a := range list.GetSuspectAgents() {
+					a.SilentSince = &v1.TimeInfo{Nanoseconds: new(int64(1))}
+				}
+				w.core.Handle(w.now, Agents{list})
+				w.pass(time.Minute)
+				w.core.Handle(w.now, StillSilent{w.now})
+				w.wake = w.now
+			}
+			do("pass 1m; " + c.after + "; pass 15m")
+			if moved := w.core.volumes["x"].Host != "a"; moved != c.automatic {
+				w.fatalf("the volume is recovered: %t, want %t; the status is %q", moved, c.automatic, w.statusOfDB().Message)
+			}
+			if c.automatic {
+				return
+			}
+			if got := w.statusOfDB().Message; !strings.Contains(got, "failover accepts 3h") || !strings.Contains(got, "`mezzo recover a`") {
+				w.fatalf("the status is %q", got)
+			}
+			do("recover a; pass 5m")
+			if w.core.volumes["x"].Host == "a" {
+				w.fatalf("the command has not recovered the volume")
+			}
+		})
+	}
+}
