@@ -189,7 +189,7 @@ func (a *agent) send(m *link.FromAgent) {
 func (a *agent) hello() *link.Hello {
 	h := a.core.Hello()
 	h.Routes, h.Features, h.Generation = a.routes.resume(), features.Link.Handshake(""), 1
-	h.Beats = true
+	h.Beats, h.UptimeMillis = true, a.host.uptime().Milliseconds()
 	if change := a.w.options.Hello; change != nil {
 		change(h)
 	}

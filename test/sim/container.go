@@ -27,6 +27,7 @@ type container struct {
 	networks []*v1.NetworkInfo
 	mounted  []string // the volumes that it has, until it is removed
 	volumes  []string // the volumes that its program writes to
+	lease    lease
 
 	aborted          bool   // the agent has given up the launch
 	started, running bool   // its program has started, and has not ended
@@ -56,6 +57,7 @@ type launcher struct {
 func launch(a *agent, e core.Launch) {
 	c := &container{id: e.Container, host: a.host, task: a.w.checks.tasks[string(e.Owner.Task)], memBytes: e.Owner.Limits.MemLimitBytes}
 	a.host.containers = append(a.host.containers, c)
+	c.beginLease(e)
 	l := launcher{c, a, e}
 	gone := func() bool {
 		return !slices.ContainsFunc(e.After, func(id ids.ContainerID) bool { return a.host.container(id) != nil })
@@ -84,7 +86,7 @@ func (l launcher) await(condition func() bool, limit time.Duration, next func())
 
 func (l launcher) fail(err error, exitCode *int) {
 	l.remove()
-	l.agent.tell(core.LaunchFailed{Container: l.id, Err: err, ExitCode: exitCode, ImageDigest: imageDigest})
+	l.agent.tell(core.LaunchFailed{Container: l.id, Err: err, Late: l.leaseRunOut(), ExitCode: exitCode, ImageDigest: imageDigest})
 }
 
 // pull prepares the volumes, and gets the image.
@@ -137,12 +139,17 @@ func (l launcher) connect() {
 // start runs the program. The agent learns of that a moment later.
 func (l launcher) start() {
 	w, c := l.agent.w, l.container
+	if c.leaseRunOut() {
+		l.fail(errors.New("its lease has run out"), nil)
+		return
+	}
 	c.started, c.running = true, true
 	w.logf("%s starts on %s", c.task.id, c.host.name)
 	w.checks.started(c, l.effect.Plan.NamedVolumes)
 	if takes, err := time.ParseDuration(c.task.label(labelTakes)); err == nil {
 		w.after(takes, func() { c.exit(c.task.number(labelExit)) })
 	}
+	c.guard()
 	w.notice("start", c.host)
 	l.agent.after(c.host.chance.between(time.Millisecond, 50*time.Millisecond), func() {
 		l.agent.tell(core.Launched{Container: c.id, PID: 1, User: "0", Networks: c.networks, ImageDigest: imageDigest})
@@ -153,7 +160,9 @@ func (l launcher) start() {
 // watch makes an agent wait for the exit of c.
 func (c *container) watch(a *agent) {
 	if c.watcher = a; !c.running {
-		a.after(time.Millisecond, func() { a.tell(core.Exited{Container: c.id, Exit: task.Exited{Code: c.exitCode}}) })
+		a.after(time.Millisecond, func() {
+			a.tell(core.Exited{Container: c.id, Exit: task.Exited{Code: c.exitCode, LeaseEnd: c.leaseEnd()}})
+		})
 	}
 }
 

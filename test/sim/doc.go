@@ -20,7 +20,7 @@
 //   - check.go and rest.go have the promises. data.go has the steps and the promises about the data of volumes.
 //   - master.go, tenant.go, framework.go, agent.go, link.go, router.go and steps.go stand in for the shells. Update them
 //     when a shell changes what it passes between two cores.
-//   - clock.go, network.go, log.go, machine.go, disk.go and container.go are the models.
+//   - clock.go, network.go, log.go, machine.go, disk.go, container.go and lease.go are the models.
 //
 //mezzo:pure package
 package sim

@@ -39,6 +39,15 @@ func Generate(seed uint64) Story {
 		g.add("snapshot db_data")
 		g.add("wait 5s")
 	}
+	if !busy && g.oneIn(3) { // a writer is cut off for about as long as its lease, or for much longer
+		g.add("up db volume failover")
+		g.add("await start")
+		g.add("wait 70s")
+		g.add("restart db")
+		g.add("await start")
+		g.add(pick(g.random, "isolate", "isolate", "freeze-agent", "kill-agent", "power-off") + " there SILENCE")
+		g.add("wait " + g.duration(time.Second, time.Minute))
+	}
 	for range 10 + g.IntN(40) {
 		if busy && g.oneIn(3) {
 			g.add(pick(g.random, "move db_data", "move db_data", "move VOLUME", "restore db_data", "restore db_data HOST", "return db_data"))
@@ -93,6 +102,8 @@ func (g *generator) fill(word string) string {
 		return g.duration(100*time.Millisecond, 4*g.pace)
 	case "OUTAGE":
 		return g.duration(5*time.Second, 2*time.Minute)
+	case "SILENCE":
+		return g.duration(40*time.Second, 3*time.Minute)
 	case "VOLUME":
 		return pick(g.random, "db_data", "db_data", "db_data", "db_data", "kv_data1", "kv_data2", "tick_data", "batch_data", "mon_data1")
 	case "MOMENT":
@@ -107,7 +118,7 @@ func (g *generator) fill(word string) string {
 		return pick(g.random, "web", "web", "web", "db", "db", "db", "kv", "kv", "mon", "solo", "batch", "tick", "cron")
 	case "SERVICE":
 		web := "web replicas=" + pick(g.random, "1", "2", "3") + some("", "port=8080") + some("", "", "stop-first")
-		service := pick(g.random, web, web, "db volume", "db volume", "mon global", "solo at-most-once",
+		service := pick(g.random, web, web, "db volume", "db volume", "db volume failover", "mon global", "solo at-most-once",
 			"kv own-volumes replicas=3", "kv own-volumes replicas=2", "mon global own-volumes")
 		return service + some("", "check") + some("", "", "", "stubborn")
 	case "JOB":

@@ -72,7 +72,7 @@ func (at *attempt) admitted() {
 }
 
 func (at *attempt) send(m *link.FromAgent) {
-	m = transfer(at.agent.w, m)
+	m = transfer(at.agent.w, at.agent.host.stamp(m))
 	at.stream.peer.send(func() { at.stream.read(m) })
 	at.beat.setAfter(at.beatInterval)
 }
@@ -83,10 +83,10 @@ var beat = &link.FromAgent{Message: &link.FromAgent_Beat{Beat: &link.Beat{}}}
 // startBeats makes the agent send beats. It does so even if the master wants none, because the checks need them.
 func (at *attempt) startBeats(w *link.Welcome) {
 	at.beatInterval = cmp.Or(time.Duration(w.GetBeatMillis())*time.Millisecond, time.Second)
-	read := func() { at.stream.read(beat) }
 	at.beat = alarm{owner: at.agent.process, ring: func() {
 		if !at.over {
-			at.stream.peer.send(read)
+			m := at.agent.host.stamp(beat)
+			at.stream.peer.send(func() { at.stream.read(m) })
 			at.beat.setAfter(at.beatInterval)
 		}
 	}}
@@ -100,6 +100,11 @@ func (at *attempt) receive(m *link.FromMaster) {
 		at.welcomed = true
 		at.startBeats(welcome)
 		a.attached(at, welcome)
+		a.post(at.renew)
+		return
+	}
+	if renewed := m.GetRenewed(); renewed != nil {
+		at.renewed(renewed)
 		return
 	}
 	a.post(func() { a.received(m) })

@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"slices"
+	"time"
 )
 
 // machine runs a master and an agent.
@@ -13,7 +14,8 @@ type machine struct {
 	ip     string
 	chance random
 	faults faults
-	boots  int // how often it has lost power
+	boots  int           // how often it has lost power
+	booted time.Duration // when it last did, since the beginning of the story
 
 	master     *process // nil unless it runs
 	agent      *agent   // likewise
@@ -80,6 +82,7 @@ func (m *machine) kill(p *process) {
 // losePower ends the containers and connections of m, and undoes the writes that were not synced.
 func (m *machine) losePower() {
 	m.boots++
+	m.booted = m.w.elapsed
 	for _, c := range m.containers {
 		c.stop()
 	}

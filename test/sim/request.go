@@ -22,6 +22,7 @@ const (
 	labelRetries  = "retries"      // as in its job
 	labelOnce     = "at-most-once" // as in its service
 	labelJob      = "job"          // differs for each step that describes a job
+	labelFailover = "failover"     // its volumes get a snapshot each minute, and fail over
 	labelEvery    = "every"        // its job has a schedule
 )
 
@@ -50,7 +51,7 @@ func describe(s *spec.Service, options []string, a arguments) {
 			s.Task.Mounts = []spec.Mount{{Kind: spec.VolumeMount, Source: s.Name + "_data" + spec.SlotPlaceholder, Target: "/data"}}
 		case labelOnce:
 			s.AtMostOnce, s.Task.Labels[key] = new(true), "true"
-		case labelTakes, labelExit, labelStubborn, labelRetries, labelEvery:
+		case labelTakes, labelExit, labelStubborn, labelRetries, labelEvery, labelFailover:
 			s.Task.Labels[key] = "true"
 			if value != "" {
 				s.Task.Labels[key] = value
@@ -97,7 +98,11 @@ func update(w *world, a arguments) {
 func submit(w *world, s *spec.Service, a arguments) {
 	p := spec.Project{Name: project, Services: []spec.Service{*s}}
 	for _, name := range s.Task.Volumes() {
-		p.Volumes = append(p.Volumes, spec.Volume{Name: name})
+		v := spec.Volume{Name: name}
+		if s.Task.Labels[labelFailover] != "" {
+			v.Snapshots = &spec.SnapshotPolicy{Every: spec.MinEvery, Failover: true}
+		}
+		p.Volumes = append(p.Volumes, v)
 	}
 	p.SetDefaults()
 	if problems := p.Validate(); len(problems) > 0 {

@@ -4,6 +4,7 @@ import (
 	"flag"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -129,6 +130,22 @@ func TestFindsOldDefects(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// TestFailoverHasOneWriter checks that the saved story reaches a failover, and that it has two writers if a leader takes a silence
+// for an hour longer than it is.
+func TestFailoverHasOneWriter(t *testing.T) {
+	story := read(t, "testdata/failover_from_a_live_machine.txt")
+	var trace strings.Builder
+	if v := sim.Play(story, sim.Options{Trace: &trace}).Violation; v != nil {
+		t.Fatal(v)
+	}
+	if !regexp.MustCompile(`(?s)the lease of \S+ runs out.*the recovery of volume db_data on h\d has succeeded`).MatchString(trace.String()) {
+		t.Errorf("the story has no failover after the end of a lease:\n%s", &trace)
+	}
+	if v := sim.Play(story, sim.Options{ClockError: time.Hour}).Violation; v == nil || v.Kind != sim.TwoWriters {
+		t.Errorf("with a failover that does not wait for the lease: got %v, want %q", v, sim.TwoWriters)
 	}
 }
 

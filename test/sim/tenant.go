@@ -56,7 +56,7 @@ func startTenant(leader *term) *tenant {
 
 // observe gives the core the list of agents, if that has changed.
 func (t *tenant) observe() {
-	agents := t.agents()
+	agents, asked := t.agents(), t.w.now.Add(t.w.options.ClockError)
 	for _, a := range agents.GetAgents() {
 		a.AllocatedResources, a.OfferedResources = nil, nil
 	}
@@ -72,6 +72,9 @@ func (t *tenant) observe() {
 			if !t.informed || !bytes.Equal(answer, t.seen) {
 				t.informed, t.seen = true, answer
 				t.handle(core.Agents{Agents: transfer(t.w, agents)})
+			}
+			if len(agents.GetSuspectAgents())+len(agents.GetUnreachableAgents()) > 0 {
+				t.handle(core.StillSilent{Asked: asked})
 			}
 		})
 	})

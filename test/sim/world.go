@@ -29,6 +29,8 @@ type Options struct {
 	Hello func(*link.Hello)
 	// Agents, unless nil, changes the answer to GET_AGENTS on its way to the services.
 	Agents func(*operator.Response_GetAgents)
+	// ClockError is added to the time at which the services believe that they have asked for that answer.
+	ClockError time.Duration
 }
 
 // Result is the outcome of a story.
