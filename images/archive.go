@@ -82,7 +82,7 @@ func (s *Store) importStream(ctx context.Context, ref Ref, r io.Reader, labels m
 		reading, cancel := context.WithTimeoutCause(ctx, s.cfg.Unpack.Time, s.guard.tooCostly("the import takes too long"))
 		defer cancel()
 		limited := io.LimitReader(uncompressed, s.cfg.Unpack.Bytes) // a longer archive counts as cut off
-		index, err := archive.ImportIndex(reading, prefixedIngests{Store: store, prefix: rand.Text()}, limited)
+		index, err := archive.ImportIndex(reading, prefixedIngests{Store: withLayers{store, s.guard.shares.blobs}, prefix: rand.Text()}, limited)
 		if err != nil {
 			return classifyArchive(cmp.Or(context.Cause(reading), err))
 		}
@@ -177,6 +177,16 @@ func classifyArchive(err error) error {
 		return c
 	}
 	return fmt.Errorf("the file is not an OCI or docker archive: %w: %w", err, errs.Invalid)
+}
+
+// withLayers is a guardedContent from which containerd's importer can read layers, to detect their compression.
+type withLayers struct {
+	content.Store
+	unguarded content.Provider
+}
+
+func (w withLayers) ReaderAt(ctx context.Context, desc ocispec.Descriptor) (content.ReaderAt, error) {
+	return w.unguarded.ReaderAt(ctx, desc)
 }
 
 // prefixedIngests is a content store that adds a prefix to the name of every ingest (containerd's

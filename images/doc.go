@@ -32,6 +32,7 @@
 //  5. A Store removes no image between Ensure and Unpin, if Pin follows within Config.PruneGrace.
 //  6. A Requester gets only content that it could have pulled itself, or has pulled earlier (see proof.go).
 //  7. containerd unpacks only layers that the Store has read, and found to be within Config.Unpack (see guard.go).
+//  8. Each answer of a registry has a bound (see answers.go), and so has all JSON before it is decoded (see shape.go).
 //
 // Each fetch runs in its own goroutine. Package transfer decides when a pull has stalled, and how often
 // it is retried.

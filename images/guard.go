@@ -3,7 +3,8 @@ package images
 // containerd stores and unpacks whatever it is given, for as long as that takes. So a Store uses a client in which two
 // services are replaced, and every download, import and unpacking passes through one of them:
 //
-//   - guardedContent admits a blob by the size that its manifest declares.
+//   - guardedContent admits a blob by the size that its manifest declares, and returns only metadata that is cheap to
+//     decode (see shape.go).
 //   - guardedDiff reads each layer itself first, and gives containerd only those that are within the limits.
 //
 // Both find the tenant that pays for the work in their context, and keep it within its share of the disk (see share.go).
@@ -42,14 +43,16 @@ type guard struct {
 	shares    *diskShares
 
 	largeMetadata *lanes.Lanes // by principal; see limitMetadata
+	describing    *lanes.Lanes // by principal; see describe
 }
 
 // newGuard returns a guard, and a client that obeys it and shares the connection of d.Client.
 func newGuard(cfg Config, d Deps) (*guard, *containerd.Client, error) {
 	c := d.Client
-	g := &guard{limits: cfg.Unpack, unpacking: lanes.New(cfg.MaxPulls), largeMetadata: lanes.New(1), shares: &diskShares{
+	g := &guard{limits: cfg.Unpack, unpacking: lanes.New(cfg.MaxPulls), largeMetadata: lanes.New(1), describing: lanes.New(1)}
+	g.shares = &diskShares{
 		dirs: d.Dirs, blobs: c.ContentStore(), snapshots: c.SnapshotService(cfg.Snapshotter), pending: map[string]tarball.Cost{},
-	}}
+	}
 	conn, ok := c.Conn().(*grpc.ClientConn)
 	if !ok {
 		return nil, nil, errors.New("images: containerd's client has no gRPC connection")

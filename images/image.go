@@ -24,7 +24,7 @@ type Image struct {
 	Ref     string        // the full reference
 	Digest  digest.Digest // digest of the index or manifest that Ref resolved to
 	ChainID string        // name of the snapshot from which containerd creates a container's root file system
-	// Config holds the image's defaults, such as its entrypoint, environment and user. It is
+	// Config holds the image's defaults, such as its entrypoint, environment and user, but no labels or ports. It is
 	// untrusted input, so validate each value before use. Ownership: shared, read only.
 	Config *ocispec.ImageConfig
 	// Healthcheck is the image's HEALTHCHECK, or nil. Like Config, it is untrusted, shared and read only.
@@ -95,9 +95,17 @@ func (s *Store) ensureUnpacked(ctx context.Context, rec ctdimages.Image) (Image,
 }
 
 // describe returns the Image for rec without unpacking it. The result is cached by digest, since the
-// content behind a digest never changes.
+// content behind a digest never changes. A tenant reads one image at a time, because that can take several MiB.
 func (s *Store) describe(ctx context.Context, rec ctdimages.Image) (Image, error) {
 	img, ok := s.cache.get(rec.Target.Digest)
+	if !ok {
+		leave, err := s.guard.describing.Enter(ctx, s.guard.payerOf(ctx).key)
+		if err != nil {
+			return Image{}, err
+		}
+		defer leave()
+		img, ok = s.cache.get(rec.Target.Digest) // the previous turn may have read it
+	}
 	if !ok {
 		var err error
 		if img, err = s.read(ctx, rec); err != nil {
@@ -116,9 +124,6 @@ func (s *Store) read(ctx context.Context, rec ctdimages.Image) (Image, error) {
 	if err != nil {
 		return Image{}, classify(err)
 	}
-	if _, err := s.metadataSize(ctx, desc); err != nil {
-		return Image{}, err
-	}
 	blob, err := content.ReadBlob(ctx, store, desc)
 	if err != nil {
 		return Image{}, classify(err)
@@ -132,16 +137,20 @@ func (s *Store) read(ctx context.Context, rec ctdimages.Image) (Image, error) {
 	}
 	// containerd checks the platform only when it picks an image from a multi-platform index.
 	if p := config.Platform; p.OS != "" && p.Architecture != "" && !s.platform.Match(platforms.Normalize(p)) {
-		return Image{}, fmt.Errorf("the image was built for %s, but this machine is %s: %w",
+		return Image{}, fmt.Errorf("the image was built for %.100s, but this machine is %s: %w",
 			platforms.Format(p), platforms.DefaultString(), errs.Invalid)
 	}
-	return Image{
+	defaults := config.Config // a copy, so that the history does not stay in memory
+	defaults.Labels = nil
+	defaults.ExposedPorts = nil
+	img := Image{
 		Digest:  rec.Target.Digest,
 		ChainID: identity.ChainID(config.RootFS.DiffIDs).String(),
-		Config:  &config.Config,
+		Config:  &defaults,
 
 		Healthcheck: healthcheckOf(blob),
-	}, nil
+	}
+	return img, img.checkDefaults()
 }
 
 // Pin protects the content of img from garbage collection until Unpin, even if the image's name is

@@ -9,7 +9,7 @@ import (
 	"mezzo/api/errs"
 )
 
-// maxManifests is the largest number of images that the index of an archive may have.
+// maxManifests is the largest number of images that an index may have.
 const maxManifests = 1024
 
 // parseIndex parses and validates the OCI index of an archive, which lists the archive's images.

@@ -18,7 +18,7 @@ func (s *Store) forgetLostBlobs(ctx context.Context) error {
 	if s.blobsChecked {
 		return nil
 	}
-	store := s.client.ContentStore()
+	store := s.guard.shares.blobs // it also reads layers
 	err := store.Walk(ctx, func(blob content.Info) error {
 		r, err := store.ReaderAt(ctx, ocispec.Descriptor{Digest: blob.Digest})
 		if err != nil || blob.Size == 0 {

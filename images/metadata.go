@@ -60,9 +60,14 @@ func (s *Store) metadataSize(ctx context.Context, desc ocispec.Descriptor) (int6
 	if stored, err := s.client.ContentStore().Info(ctx, desc.Digest); err == nil { // only a download verifies desc.Size
 		size = stored.Size
 	}
+	return size, checkMetadataSize(size)
+}
+
+// checkMetadataSize returns errs.Invalid if size exceeds maxMetadataBytes.
+func checkMetadataSize(size int64) error {
 	if size < 0 || size > maxMetadataBytes {
-		return 0, fmt.Errorf("the image's manifest or configuration has %d bytes, with %d bytes allowed: %w",
+		return fmt.Errorf("the image's manifest or configuration has %d bytes, with %d bytes allowed: %w",
 			size, maxMetadataBytes, errs.Invalid)
 	}
-	return size, nil
+	return nil
 }

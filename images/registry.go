@@ -24,7 +24,7 @@ func (s *Store) registryHosts(ctx context.Context, creds Credentials) (docker.Re
 	if err != nil {
 		return nil, err
 	}
-	opts := hostsconfig.HostOptions{Credentials: lookup}
+	opts := hostsconfig.HostOptions{Credentials: lookup, UpdateClient: boundHeaders}
 	if s.cfg.HostsDir != "" {
 		opts.HostDir = hostsconfig.HostDirFromRoot(s.cfg.HostsDir)
 	}

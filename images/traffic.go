@@ -107,7 +107,7 @@ func (t *traffic) failureOf(s server) *transfer.Failure {
 // That client would retry some errors without a pause, but does not recognize a Failure.
 func (t *traffic) record(s server, err error) error {
 	failure := transfer.OfError(err)
-	if failure == nil {
+	if failure == nil || errors.Is(err, errs.Invalid) {
 		return err
 	}
 	t.mu.Lock()
@@ -152,7 +152,10 @@ func (w watchedTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	if req.Response != nil && !w.traffic.upload { // a redirect
 		chosen = byRegistry
 	}
-	resp, err := w.traffic.fence.roundTrip(w.base, req.WithContext(ctx), chosen)
+	forToken := w.server == server{}
+	resp, err := askBounded(req.WithContext(ctx), forToken, func(req *http.Request) (*http.Response, error) {
+		return w.traffic.fence.roundTrip(w.base, req, chosen)
+	})
 	if err != nil {
 		defer x.guard.Stop()
 		return nil, x.fail(err)
@@ -175,7 +178,7 @@ func (r withoutLayerURLs) Fetcher(ctx context.Context, ref string) (remotes.Fetc
 	base, err := r.ResolverWithOptions.Fetcher(ctx, ref)
 	return remotes.FetcherFunc(func(ctx context.Context, desc ocispec.Descriptor) (io.ReadCloser, error) {
 		desc.URLs = nil
-		return base.Fetch(ctx, desc)
+		return base.Fetch(withBlobSize(ctx, desc.Size), desc)
 	}), err
 }
 
