@@ -1,18 +1,21 @@
 package relay
 
 import (
+	"cmp"
 	"errors"
 	"net"
 	"net/netip"
 	"slices"
 	"sync"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 const (
 	// flowTimeout ends a UDP flow without packets. The kernel's NAT waits as long.
 	flowTimeout = 2 * time.Minute
-	// maxFlows bounds the flows of one port, each of which has a buffer. The oldest makes room for a new one,
+	// maxFlows bounds the flows of one port, each of which has a socket. The oldest makes room for a new one,
 	// because many clients use a new source port for each request.
 	maxFlows    = 128
 	maxDatagram = 1 << 16
@@ -20,7 +23,7 @@ const (
 
 // flow leads from one client to one backend.
 type flow struct {
-	conn    net.Conn
+	conn    *net.UDPConn
 	backend netip.AddrPort
 	used    time.Time // when the client last sent
 }
@@ -31,21 +34,47 @@ type flows struct {
 	all map[netip.AddrPort]*flow
 }
 
+// buffers has room for one datagram each. Ports and flows are idle most of the time, so they share them.
+var buffers = sync.Pool{New: func() any { return new([maxDatagram]byte) }}
+
+// receive waits for a datagram without a buffer, and passes it to handle, which must not keep it. Only one goroutine may
+// read from conn.
+func receive(conn *net.UDPConn, handle func(datagram []byte, from netip.AddrPort)) error {
+	raw, err := conn.SyscallConn()
+	if err != nil {
+		return err
+	}
+	var peekErr error
+	err = raw.Read(func(fd uintptr) bool {
+		_, _, peekErr = unix.Recvfrom(int(fd), nil, unix.MSG_PEEK|unix.MSG_DONTWAIT)
+		return !errors.Is(peekErr, unix.EAGAIN)
+	})
+	if err = cmp.Or(err, peekErr); err != nil {
+		return err
+	}
+	buffer := buffers.Get().(*[maxDatagram]byte)
+	defer buffers.Put(buffer)
+	n, from, err := conn.ReadFromUDPAddrPort(buffer[:])
+	if err == nil {
+		handle(buffer[:n], from)
+	}
+	return err
+}
+
 func (r *Relay) serveUDP(port *net.UDPConn) {
 	table := &flows{all: map[netip.AddrPort]*flow{}}
-	buffer := make([]byte, maxDatagram)
 	for {
-		n, client, err := port.ReadFromUDPAddrPort(buffer)
+		err := receive(port, func(datagram []byte, client netip.AddrPort) {
+			if f := r.flow(table, port, client); f != nil {
+				_ = f.conn.SetReadDeadline(time.Now().Add(flowTimeout))
+				_, _ = f.conn.Write(datagram) // datagrams may get lost
+			}
+		})
 		if errors.Is(err, net.ErrClosed) {
 			break
 		}
 		if err != nil {
 			time.Sleep(pauseAfterError)
-			continue
-		}
-		if f := r.flow(table, port, client); f != nil {
-			_ = f.conn.SetReadDeadline(time.Now().Add(flowTimeout))
-			_, _ = f.conn.Write(buffer[:n]) // datagrams may get lost
 		}
 	}
 	table.mu.Lock()
@@ -76,7 +105,7 @@ func (r *Relay) flow(table *flows, port *net.UDPConn, client netip.AddrPort) *fl
 		release()
 		return nil
 	}
-	f := &flow{conn: conn, backend: backend, used: time.Now()}
+	f := &flow{conn: conn.(*net.UDPConn), backend: backend, used: time.Now()}
 	table.all[client] = f
 	go func() {
 		defer release()
@@ -87,14 +116,14 @@ func (r *Relay) flow(table *flows, port *net.UDPConn, client netip.AddrPort) *fl
 
 // answer passes the backend's datagrams to the client until the flow ends.
 func (t *flows) answer(port *net.UDPConn, client netip.AddrPort, f *flow) {
-	buffer := make([]byte, maxDatagram)
+	forward := func(datagram []byte, _ netip.AddrPort) {
+		_ = f.conn.SetReadDeadline(time.Now().Add(flowTimeout))
+		_, _ = port.WriteToUDPAddrPort(datagram, client)
+	}
 	for {
-		n, err := f.conn.Read(buffer)
-		if err != nil {
+		if receive(f.conn, forward) != nil {
 			break
 		}
-		_ = f.conn.SetReadDeadline(time.Now().Add(flowTimeout))
-		_, _ = port.WriteToUDPAddrPort(buffer[:n], client)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
