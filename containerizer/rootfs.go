@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
@@ -86,18 +87,36 @@ func readAccounts(dir string) (passwd, group []byte, err error) {
 		return nil, nil, err
 	}
 	defer root.Close()
-	if passwd, err = readFile(root, "etc/passwd"); err != nil {
+	limit := tenantAccounts
+	if dir == "/" {
+		limit = hostAccounts
+	}
+	if passwd, err = readFile(root, "etc/passwd", limit); err != nil {
 		return nil, nil, err
 	}
-	group, err = readFile(root, "etc/group")
+	group, err = readFile(root, "etc/group", limit)
 	return passwd, group, err
 }
 
-// The maximum size of /etc/passwd and /etc/group. Parsing takes hundreds of bytes for each line, however short.
-const (
-	maxAccountFileBytes = 4 << 20
-	maxAccountFileLines = 100_000
+// accountLimit is the maximum size of /etc/passwd and of /etc/group.
+type accountLimit struct {
+	bytes int64
+	// entries counts the lines, their fields, and the members of groups. Parsing takes memory for each, however short.
+	entries int
+}
+
+var (
+	tenantAccounts = accountLimit{bytes: 1 << 20, entries: 80_000}
+	hostAccounts   = accountLimit{bytes: 64 << 20, entries: math.MaxInt}
 )
+
+// countEntries counts a text for accountLimit.entries. A line counts as at least the seven fields of a user.
+func countEntries(text []byte) (n int) {
+	for line := range bytes.Lines(text) {
+		n += max(7, 1+bytes.Count(line, []byte(":"))+bytes.Count(line, []byte(",")))
+	}
+	return n
+}
 
 // readFile reads a file from an untrusted image. It resolves symlinks as the container would, inside
 // root, and treats a missing file as empty.
@@ -105,7 +124,7 @@ const (
 // Merely opening a FIFO or a device can have side effects: opening a watchdog reboots the machine.
 // So readFile first checks the file's type through an O_PATH descriptor, and only then reopens the
 // same file for reading, through /proc/self/fd.
-func readFile(root *os.Root, name string) ([]byte, error) {
+func readFile(root *os.Root, name string, limit accountLimit) ([]byte, error) {
 	dir, err := root.Open(".")
 	if err != nil {
 		return nil, err
@@ -125,18 +144,18 @@ func readFile(root *os.Root, name string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !st.Mode().IsRegular() || st.Size() > maxAccountFileBytes {
+	if !st.Mode().IsRegular() || st.Size() > limit.bytes {
 		return nil, fmt.Errorf("/%s (type %q, %d bytes) is not a regular file of at most %d bytes: %w",
-			name, st.Mode().Type(), st.Size(), maxAccountFileBytes, errs.Invalid)
+			name, st.Mode().Type(), st.Size(), limit.bytes, errs.Invalid)
 	}
 	readable, err := os.OpenFile(fmt.Sprintf("/proc/self/fd/%d", fd), os.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return nil, err
 	}
 	defer readable.Close()
-	text, err := io.ReadAll(io.LimitReader(readable, maxAccountFileBytes))
-	if bytes.Count(text, []byte("\n")) > maxAccountFileLines {
-		return nil, invalid("/%s must have at most %d lines", name, maxAccountFileLines)
+	text, err := io.ReadAll(io.LimitReader(readable, limit.bytes))
+	if countEntries(text) > limit.entries {
+		return nil, invalid("/%s must have at most %d lines, or %d fields and members of groups", name, limit.entries/7, limit.entries)
 	}
 	return text, err
 }

@@ -20,7 +20,7 @@ func TestSpecialFileIsNotOpened(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer root.Close()
-	if _, err := readFile(root, "passwd"); !errors.Is(err, errs.Invalid) {
+	if _, err := readFile(root, "passwd", tenantAccounts); !errors.Is(err, errs.Invalid) {
 		t.Errorf("got %v, want errs.Invalid (not a regular file)", err)
 	}
 }

@@ -23,8 +23,11 @@ type survey struct {
 	plainEtc           bool    // /etc is a directory of root with the mode 755
 }
 
-// maxSurveys is the capacity of surveys. When it is full, all entries are dropped.
-const maxSurveys = 256
+// The capacity of surveys. When it is full, all entries are dropped.
+const (
+	maxSurveys   = 256
+	maxSurveyIDs = 1 << 20 // the HighIDs of all entries
+)
 
 // surveys caches the survey of each image, because making one visits all of the image's files.
 type surveys struct {
@@ -32,6 +35,7 @@ type surveys struct {
 
 	mu        sync.Mutex
 	byChainID map[string]survey
+	highIDs   int // of all entries
 }
 
 func newSurveys() *surveys { return &surveys{turns: lanes.New(1), byChainID: make(map[string]survey)} }
@@ -58,9 +62,11 @@ func (c *surveys) get(ctx context.Context, chainID string, root rootfs) (survey,
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.byChainID) >= maxSurveys {
+	if len(c.byChainID) >= maxSurveys || c.highIDs >= maxSurveyIDs {
 		clear(c.byChainID)
+		c.highIDs = 0
 	}
+	c.highIDs += len(s.HighIDs)
 	c.byChainID[chainID] = s
 	return s, nil
 }

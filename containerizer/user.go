@@ -17,6 +17,12 @@ type account struct {
 	home string
 }
 
+// The bounds of an account, which the spec of each container and the cache of surveys keep.
+const (
+	maxGroups    = 1024
+	maxHomeBytes = 4 << 10
+)
+
 // ids returns the IDs of the user and of all its groups.
 func (a account) ids() []uint32 { return append([]uint32{a.UID, a.GID}, a.AdditionalGids...) }
 
@@ -44,6 +50,9 @@ func findAccount(name string, passwdFile, groupFile []byte) (account, error) {
 	u, err := user.GetExecUser(name, &user.ExecUser{Home: "/"}, bytes.NewReader(passwdFile), bytes.NewReader(groupFile))
 	if err != nil {
 		return account{}, invalid("user %q: %v", name, err)
+	}
+	if len(u.Sgids) > maxGroups || len(u.Home) > maxHomeBytes {
+		return account{}, invalid("user %q may be in %d groups, and its home may have %d bytes", name, maxGroups, maxHomeBytes)
 	}
 	a := account{home: u.Home}
 	ids := append([]int{u.Uid, u.Gid}, u.Sgids...)
