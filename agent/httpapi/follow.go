@@ -158,11 +158,18 @@ func (x *fileFollower) sendRemaining(send func(agent.ProcessIO_Data_Type, []byte
 	if x.f == nil {
 		return nil
 	}
-	if st, err := x.f.Stat(); err == nil && st.Size() < x.offset {
-		x.offset = 0
-	}
-	buf := make([]byte, followBytes)
 	for {
+		st, err := x.f.Stat()
+		if err != nil {
+			return err
+		}
+		if st.Size() < x.offset {
+			x.offset = 0
+		}
+		if st.Size() == x.offset {
+			return nil
+		}
+		buf := make([]byte, min(st.Size()-x.offset, followBytes)) // no larger than the write, which the account pays for
 		n, err := x.f.ReadAt(buf, x.offset)
 		if n > 0 {
 			if err := send(x.stream, buf[:n]); err != nil {

@@ -36,7 +36,7 @@ const streamHeartbeat = 30 * time.Second
 
 // outputStream writes a response as a stream of ProcessIO records.
 type outputStream struct {
-	w       *recordio.Writer
+	w       io.Writer
 	codec   codec.Codec
 	flusher http.Flusher
 }
@@ -67,7 +67,7 @@ func openOutput(w http.ResponseWriter, r *http.Request) (*outputStream, error) {
 	}
 	w.Header().Set("Content-Type", contentType)
 	w.WriteHeader(http.StatusOK)
-	s := &outputStream{w: recordio.NewWriter(w), codec: recordCodec, flusher: flusherOf(w)}
+	s := &outputStream{w: w, codec: recordCodec, flusher: flusherOf(w)}
 	s.flusher.Flush()
 	return s, nil
 }
@@ -85,7 +85,8 @@ func (s *outputStream) send(m *agent.ProcessIO) error {
 	if err != nil {
 		return err
 	}
-	if err := s.w.Write(rec); err != nil {
+	// A recordio.Writer keeps its buffer, and a quiet stream must hold none.
+	if err := recordio.NewWriter(s.w).Write(rec); err != nil {
 		return err
 	}
 	s.flusher.Flush()

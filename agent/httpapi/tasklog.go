@@ -246,7 +246,7 @@ func (s taskAPI) taskLog(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (s taskAPI) logOnSocket(w http.ResponseWriter, r *http.Request) {
-	client := acceptSocket(w, r)
+	client := acceptSocket(w, r, s.accounts.unsent)
 	if client == nil {
 		return
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/rand"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -34,7 +35,7 @@ const (
 // taskTerminal serves web.TerminalPath: a session with a terminal, on a WebSocket. It needs the same permissions as the
 // calls LAUNCH_NESTED_CONTAINER_SESSION and ATTACH_CONTAINER_INPUT.
 func (s taskAPI) taskTerminal(w http.ResponseWriter, r *http.Request) {
-	client := acceptSocket(w, r)
+	client := acceptSocket(w, r, s.accounts.unsent)
 	if client == nil {
 		return
 	}
@@ -58,6 +59,9 @@ func (s taskAPI) taskTerminal(w http.ResponseWriter, r *http.Request) {
 		case <-client.ctx.Done():
 			return
 		}
+	}
+	if errors.Is(err, errs.Exhausted) {
+		_ = client.send(failureOf(err)) // the client may be gone
 	}
 	if err != nil {
 		return

@@ -27,6 +27,11 @@ func (p deafProcess) Wait(context.Context) (int, bool, error) {
 	return 0, false, nil
 }
 
+// upgradeHeader asks for a WebSocket.
+var upgradeHeader = http.Header{
+	"Connection": {"Upgrade"}, "Upgrade": {"websocket"}, "Sec-Websocket-Version": {"13"}, "Sec-Websocket-Key": {"AAAAAAAAAAAAAAAAAAAAAA=="},
+}
+
 // pipeWriter is a ResponseWriter whose connection can be taken over.
 type pipeWriter struct {
 	http.ResponseWriter
@@ -52,10 +57,8 @@ func TestTerminalKeepsLittleInput(t *testing.T) {
 		browser, agent := net.Pipe()
 		defer browser.Close()
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", nil)
-		r.Header = http.Header{
-			"Connection": {"Upgrade"}, "Upgrade": {"websocket"}, "Sec-Websocket-Version": {"13"}, "Sec-Websocket-Key": {"AAAAAAAAAAAAAAAAAAAAAA=="},
-		}
-		client := acceptSocket(pipeWriter{httptest.NewRecorder(), agent}, r)
+		r.Header = upgradeHeader
+		client := acceptSocket(pipeWriter{httptest.NewRecorder(), agent}, r, newAccounts(false).unsent)
 		defer func() { _ = client.conn.CloseNow() }()
 		client.conn.SetReadLimit(maxInputBytes)
 		go forwardKeys(client, sess)

@@ -9,6 +9,7 @@ import (
 	"github.com/coder/websocket"
 
 	"mezzo/api/errs"
+	"mezzo/api/ledger"
 	"mezzo/api/refusal"
 	"mezzo/api/web"
 	"mezzo/internal/httpserve"
@@ -19,22 +20,27 @@ import (
 // heartbeatInterval is the time between two signs of life on a quiet log or terminal. Proxies close idle connections.
 const heartbeatInterval = 15 * time.Second
 
+// smallMessageBytes is the size up to which a message to a client is free. It is also the default limit of a client's messages.
+const smallMessageBytes = 8 << 10
+
 // webSocket is a WebSocket to a client.
 type webSocket struct {
 	conn *websocket.Conn
 	// ctx ends with the request, and when the client is gone or silent.
 	ctx    context.Context
 	cancel context.CancelFunc
+	unsent *ledger.Shared // pays for the messages that the client has not read
 }
 
 // acceptSocket turns r into a WebSocket, which the caller must read from and close. If that fails, it writes the error
 // response and returns nil.
-func acceptSocket(w http.ResponseWriter, r *http.Request) *webSocket {
+func acceptSocket(w http.ResponseWriter, r *http.Request, unsent *ledger.Shared) *webSocket {
 	conn, err := websocket.Accept(w, r, &websocket.AcceptOptions{InsecureSkipVerify: true}) // the guard has checked the origin
 	if err != nil {
 		return nil
 	}
-	s := &webSocket{conn: conn}
+	s := &webSocket{conn: conn, unsent: unsent}
+	conn.SetReadLimit(smallMessageBytes)
 	s.ctx, s.cancel = context.WithCancel(r.Context())
 	go func() {
 		for pause.For(s.ctx, heartbeatInterval) == nil {
@@ -61,6 +67,12 @@ func (s *webSocket) receive(handle func(kind websocket.MessageType, message []by
 }
 
 func (s *webSocket) write(kind websocket.MessageType, message []byte) error {
+	if n := int64(len(message)); n > smallMessageBytes {
+		if err := s.unsent.TakeFor(accountIn(s.ctx), 0, n); err != nil {
+			return err
+		}
+		defer s.unsent.Add(accountIn(s.ctx), -n)
+	}
 	ctx, cancel := context.WithTimeout(s.ctx, liveness.StallTimeout)
 	defer cancel()
 	return s.conn.Write(ctx, kind, message)

@@ -10,7 +10,9 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/ids"
+	"mezzo/api/ledger"
 	"mezzo/containerizer"
+	"mezzo/internal/lanes"
 )
 
 // Stream is one of a process's outputs.
@@ -35,10 +37,20 @@ type Runner func(ctx context.Context, id ids.ContainerID, s containerizer.ExecSp
 // codes. Above it, the account with the most loses its oldest.
 const maxEnded = 256
 
+// runningLimit bounds the buffers of sessions. One on a WebSocket takes up to 400 KiB for its input and output.
+var runningLimit = ledger.Limit{
+	What: "commands and terminals that run in containers on this agent", Each: 256, Total: 1024, OpenToAnonymous: true, Fix: "end some",
+}
+
+// maxStarting is how many sessions of one account may start at a time. Each start reads the container's spec and accounts.
+const maxStarting = 16
+
 // Sessions tracks the extra processes that callers of the agent's HTTP API run in containers. It is
 // safe for concurrent use. Create it with New.
 type Sessions struct {
-	run Runner
+	run      Runner
+	running  *ledger.Shared // counts a session until its process has ended
+	starting *lanes.Lanes   // by account
 
 	mu       sync.Mutex          // guards the fields below and Session.proc
 	byID     map[string]*Session // starting, running and recently ended sessions
@@ -48,7 +60,10 @@ type Sessions struct {
 
 // New returns an empty set of sessions, which start their processes with run.
 func New(run Runner) *Sessions {
-	return &Sessions{run: run, byID: make(map[string]*Session), detached: make(map[string]int)}
+	return &Sessions{
+		run: run, running: ledger.NewShared(runningLimit), starting: lanes.New(maxStarting),
+		byID: make(map[string]*Session), detached: make(map[string]int),
+	}
 }
 
 // Session is one process, with its input and the readers of its output.
@@ -80,7 +95,7 @@ type Reader struct {
 // Launch starts a process in the parent container. It returns the session and a reader that receives
 // the output from the very beginning. The caller must close the session.
 //
-// Errors: errs.Exists if the ID is in use, and any error from the Runner.
+// Errors: errs.Exists if the ID is in use; errs.Exhausted if the account has too many sessions; any error from the Runner.
 func (ss *Sessions) Launch(
 	ctx context.Context, account, id string, parent ids.ContainerID, spec containerizer.ExecSpec,
 ) (*Session, *Reader, error) {
@@ -91,7 +106,7 @@ func (ss *Sessions) Launch(
 	if err := ss.add(s); err != nil {
 		return nil, nil, err
 	}
-	proc, err := ss.run(ctx, parent, spec,
+	proc, err := ss.start(ctx, account, parent, spec,
 		containerizer.Streams{Stdin: stdinReader, Stdout: outputWriter{s, Stdout}, Stderr: outputWriter{s, Stderr}})
 	if err != nil {
 		ss.drop(s)
@@ -102,6 +117,7 @@ func (ss *Sessions) Launch(
 	ss.mu.Unlock()
 	go func() {
 		code, unknown, err := proc.Wait(context.WithoutCancel(ctx))
+		ss.running.Add(account, -1)
 		_ = stdinReader.CloseWithError(io.ErrClosedPipe) // makes Input fail; always returns nil
 		// The order matters. Once s.end has run, a caller may Remove the session and launch another
 		// with the same ID, which a late markEnded would list as ended.
@@ -109,6 +125,24 @@ func (ss *Sessions) Launch(
 		s.end(code, unknown || err != nil)
 	}()
 	return s, s.first, nil
+}
+
+// start starts a process in its account's turn. If it succeeds, it has taken 1 from ss.running.
+func (ss *Sessions) start(
+	ctx context.Context, account string, parent ids.ContainerID, spec containerizer.ExecSpec, streams containerizer.Streams,
+) (proc containerizer.Process, err error) {
+	if err := ss.running.Take(account, 1); err != nil {
+		return nil, err
+	}
+	leave, err := ss.starting.Enter(ctx, account)
+	if err == nil {
+		proc, err = ss.run(ctx, parent, spec, streams)
+		leave()
+	}
+	if err != nil {
+		ss.running.Add(account, -1)
+	}
+	return proc, err
 }
 
 // maxDetached limits the detached sessions of one account, which no limit on its connections counts.

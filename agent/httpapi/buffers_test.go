@@ -1,0 +1,76 @@
+package httpapi
+
+import (
+	"errors"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"runtime"
+	"testing"
+	"testing/synctest"
+
+	"github.com/coder/websocket"
+
+	"mezzo/api/errs"
+	"mezzo/api/mesos/v1/agent"
+	"mezzo/internal/tenantfs/files"
+	"mezzo/internal/testenv"
+)
+
+// TestQuietFollowersHaveNoBuffers counts what followers allocate and keep once they have sent all output.
+func TestQuietFollowersHaveNoBuffers(t *testing.T) {
+	const followers = 100
+	dir := t.TempDir()
+	if err := os.WriteFile(dir+"/stdout", make([]byte, 32<<10), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	streams, before := map[*fileFollower]*outputStream{}, testenv.LiveBytes()
+	for range followers {
+		out, err := openOutput(&httptest.ResponseRecorder{}, httptest.NewRequest(http.MethodPost, "/", nil)) // it keeps no body
+		if err != nil {
+			t.Fatal(err)
+		}
+		x := &fileFollower{place: files.Place{Root: dir, Rel: "stdout"}, stream: agent.ProcessIO_Data_STDOUT, changes: &writeWatcher{}}
+		defer x.close()
+		streams[x] = out
+	}
+	poll := func() {
+		for x, out := range streams {
+			if err := x.advance(out.data); err != nil || x.offset != 32<<10 {
+				t.Fatal(x.offset, err)
+			}
+		}
+	}
+	poll()
+	kept, allocated := (testenv.LiveBytes()-before)/followers, testenv.AllocatedBy(poll)/followers
+	if kept > 8<<10 || allocated > 8<<10 {
+		t.Errorf("a follower keeps %d KiB, and allocates %d KiB in each poll", kept>>10, allocated>>10)
+	}
+	runtime.KeepAlive(streams)
+}
+
+// TestUnreadSocketsAreCharged writes to WebSockets whose clients read nothing.
+func TestUnreadSocketsAreCharged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		unsent, message := newAccounts(false).unsent, make([]byte, 1<<20)
+		isRefused := func(account string) bool {
+			browser, conn := net.Pipe()
+			r := httptest.NewRequestWithContext(WithAccount(t.Context(), account), http.MethodGet, "/", nil)
+			r.Header = upgradeHeader
+			client := acceptSocket(pipeWriter{httptest.NewRecorder(), conn}, r, unsent)
+			t.Cleanup(func() { _, _ = browser.Close(), client.conn.CloseNow() })
+			result := make(chan error, 1)
+			go func() { result <- client.write(websocket.MessageBinary, message) }()
+			synctest.Wait()
+			return len(result) > 0 && errors.Is(<-result, errs.Exhausted)
+		}
+		held := 0
+		for held < 100 && !isRefused("greedy") {
+			held++
+		}
+		if held != 32 || isRefused("modest") {
+			t.Errorf("one account holds %d MiB; want 32, and room for another account", held)
+		}
+	})
+}
