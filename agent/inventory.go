@@ -3,10 +3,12 @@ package agent
 import (
 	"bytes"
 	"fmt"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/agent/checkpoint"
+	"mezzo/agent/core"
 	"mezzo/api/features"
 )
 
@@ -22,10 +24,11 @@ type inventory struct {
 	unknownFields map[string][]byte // by key: fields that this release does not know, encoded
 	savedSet      []byte            // the Set as it is on disk, encoded; nil if there is none
 	pendingSet    []byte            // the Set that the current commit is writing, encoded
+	updateKeys    map[string]bool   // the keys of the update records, including those of the current commit
 }
 
 func newInventory(release string) *inventory {
-	return &inventory{release: release, unknownFields: map[string][]byte{}}
+	return &inventory{release: release, unknownFields: map[string][]byte{}, updateKeys: map[string]bool{}}
 }
 
 // featuresKey is the key of the Set's record.
@@ -39,6 +42,7 @@ const newerFilesAdvice = "start the release that wrote it, or a newer one; " +
 //
 // Errors: errs.Unsupported if the Set requires a feature that is not known here.
 func (v *inventory) load(path string, records map[string][]byte) error {
+	v.noteUpdates(records)
 	if set, ok := records[featuresKey]; ok {
 		v.startupSet, v.savedSet = &features.Set{}, set
 		if err := proto.Unmarshal(set, v.startupSet); err != nil {
@@ -56,8 +60,13 @@ func (v *inventory) changes(records map[string][]byte) []checkpoint.Change {
 			delete(v.unknownFields, key)
 		}
 	}
+	v.noteUpdates(records)
+	var used []string
+	if len(v.updateKeys) > 0 {
+		used = append(used, features.UpdateRecords)
+	}
 	// Merge carries over the features that only a newer release knows, since the file still has their data.
-	set := features.AgentFiles.Merge(features.AgentFiles.Using(v.release), v.startupSet)
+	set := features.AgentFiles.Merge(features.AgentFiles.Using(v.release, used...), v.startupSet)
 	var err error
 	if v.pendingSet, err = (proto.MarshalOptions{Deterministic: true}).Marshal(set); err != nil {
 		panic(fmt.Sprintf("encode a set of features: %v", err)) // a bug: this program built the message
@@ -66,6 +75,17 @@ func (v *inventory) changes(records map[string][]byte) []checkpoint.Change {
 		return nil
 	}
 	return []checkpoint.Change{{Key: featuresKey, Value: v.pendingSet}}
+}
+
+// noteUpdates keeps v.updateKeys current. A nil value is a removal.
+func (v *inventory) noteUpdates(records map[string][]byte) {
+	for key, value := range records {
+		if value == nil {
+			delete(v.updateKeys, key)
+		} else if strings.HasPrefix(key, prefixes[core.UpdateRecord]) {
+			v.updateKeys[key] = true
+		}
+	}
 }
 
 // committed notes that the pending Set has been saved.

@@ -11,6 +11,7 @@ package agent
 
 import (
 	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -202,5 +203,37 @@ func TestSetIsWrittenOnce(t *testing.T) {
 	v.committed()
 	if changes := v.changes(records); changes != nil {
 		t.Errorf("wrote %v, though nothing changed", changes)
+	}
+}
+
+// TestUpdateRecordsAreRequired checks that a checkpoint requires the feature exactly while it has such records, so that an
+// agent without the feature loses no update, and can start at all other times.
+func TestUpdateRecordsAreRequired(t *testing.T) {
+	cfg := Config{WorkDir: t.TempDir(), Strict: true}
+	if err := os.Mkdir(filepath.Join(cfg.WorkDir, "meta"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	first, second := core.Key{Kind: core.UpdateRecord, ID: "c/1"}, core.Key{Kind: core.UpdateRecord, ID: "c/2"}
+	status := &v1.TaskStatus{Message: new("m")}
+	for i, step := range []struct {
+		found int // the records at the start
+		save  core.Save
+	}{
+		{0, core.Save{Key: first, Record: status}}, {1, core.Save{Key: second, Record: status}},
+		{2, core.Save{Key: first}}, {1, core.Save{Key: second}}, {0, core.Save{Key: second}},
+	} {
+		j, r, err := openJournal(cfg, "test", false /* isNew */, slog.New(slog.DiscardHandler))
+		if err != nil {
+			t.Fatal(err)
+		}
+		refusal := (&features.Format{}).Check(j.inventory.startupSet, "the file", "wait")
+		if len(r.Updates) != step.found || (refusal != nil) != (step.found > 0) {
+			t.Errorf("start %d: found %d updates, want %d; an agent without the feature gets %v", i, len(r.Updates), step.found, refusal)
+		}
+		j.add(step.save)
+		j.commit()
+		if err := errors.Join(j.failure, j.close()); err != nil {
+			t.Fatal(err)
+		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"mezzo/agent/nested"
 	pb "mezzo/api/checkpoint"
 	"mezzo/api/errs"
+	v1 "mezzo/api/mesos/v1"
 	"mezzo/internal/diskspace"
 )
 
@@ -45,11 +46,12 @@ type disk interface {
 
 // prefixes maps each kind of record to its key prefix. A key is the prefix followed by the record's
 // ID. A task has two records with the same ID: its description (task/) and its changing state
-// (life/). converted/ holds the reservations and volumes that operations created.
+// (life/). converted/ holds the reservations and volumes that operations created, and update/ the
+// unacknowledged updates of tasks that have many.
 var prefixes = map[core.RecordKind]string{
 	core.FrameworkRecord: "framework/", core.TaskRecord: "task/", core.LifeRecord: "life/", core.ExecutorRecord: "executor/",
 	core.OperationRecord: "operation/", core.ConvertedRecord: "converted/", core.NestedRecord: "nested/",
-	core.VolumeRecord: "volume/",
+	core.VolumeRecord: "volume/", core.UpdateRecord: "update/",
 }
 
 // openJournal opens the checkpoint and decodes the state that the previous agent process saved.
@@ -185,6 +187,7 @@ func decodeRecords(records map[string][]byte, inv *inventory) (r recovery, probl
 		inv.keepUnknown(key, m) // so that rewriting the record preserves the fields of newer releases
 		return err == nil
 	}
+	r.Updates = map[string]*v1.TaskStatus{}
 	for key := range records {
 		if strings.HasPrefix(key, prefixes[core.FrameworkRecord]) {
 			if f := new(pb.Framework); parse(key, f) {
@@ -214,6 +217,11 @@ func decodeRecords(records map[string][]byte, inv *inventory) (r recovery, probl
 		if strings.HasPrefix(key, prefixes[core.NestedRecord]) {
 			if n := new(pb.Nested); parse(key, n) {
 				r.Nested = append(r.Nested, nested.Recovered{Nested: n})
+			}
+		}
+		if id, ok := strings.CutPrefix(key, prefixes[core.UpdateRecord]); ok {
+			if s := new(v1.TaskStatus); parse(key, s) {
+				r.Updates[id] = s
 			}
 		}
 		if id, ok := strings.CutPrefix(key, prefixes[core.TaskRecord]); ok {

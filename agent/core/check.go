@@ -27,6 +27,7 @@ func (c *Core) Check() error {
 		assert(len(f.tasks)+len(f.executors) > 0, "live framework %s has no live task", f.id())
 		for _, x := range f.executors {
 			assert(c.executorIn(x.container.id) == x, "executor %s is not found by its container", x.id())
+			assert(x.alarm.isSetTo(x.nextWake(c)), "executor %s has changed, but was not touched", x.id())
 			assert(x.container.exists || len(x.tasks) > 0 || c.nested.HasInside(x.container.id),
 				"executor %s is live without a container or tasks", x.id())
 			for _, e := range x.tasks {
@@ -34,6 +35,15 @@ func (c *Core) Check() error {
 					"task %s is listed under the wrong executor, or has ended and has no container", e.id())
 			}
 		}
+		count, bytes := 0, 0
+		for _, e := range f.tasks {
+			assert(f.tasksByID[e.id()] == e, "task %s is not found by its ID", e.id())
+			assert(e.alarm.isSetTo(e.nextWake(c)), "task %s has changed, but was not touched", e.id())
+			count += e.stream.Pending()
+			bytes += e.stream.Bytes()
+		}
+		assert(len(f.tasksByID) == len(f.tasks), "framework %s has %d tasks, and %d by ID", f.id(), len(f.tasks), len(f.tasksByID))
+		assert(f.pendingCount == count && f.pendingBytes == bytes, "the sums of framework %s miss unacknowledged updates", f.id())
 		assert(len(f.completed) <= c.cfg.MaxCompletedTasksPerFramework, "framework %s has %d completed tasks", f.id(), len(f.completed))
 	}
 	assert(liveTasks == len(c.live), "%d tasks in frameworks, %d live", liveTasks, len(c.live))

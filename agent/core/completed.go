@@ -23,6 +23,10 @@ const (
 // addCompleted adds a task to its framework's completed tasks, and evicts old ones if a limit is
 // exceeded.
 func (c *Core) addCompleted(e *taskEntry) {
+	if e.stream.Pending() > 0 {
+		e.dropQueue()
+		c.markUnsaved(e)
+	}
 	if short := bounds.ShortenTaskInfo(e.info, completedTaskBytes); short != e.info {
 		e.info, e.infoSaved = short, false // it was too large; shorten it in the checkpoint, too
 		c.markUnsaved(e)

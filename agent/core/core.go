@@ -15,6 +15,7 @@ import (
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/internal/timers"
 	"mezzo/internal/trace"
 )
 
@@ -74,6 +75,11 @@ type Core struct {
 	lastArrived int64            // the newest number given to a task or an executor; see nextArrival
 	unsaved     []checkpointable // objects whose records on disk are out of date, each once; empty between steps
 
+	// See agenda.go. Both lists are empty between steps, except after Recover.
+	timers           timers.Queue
+	touchedTasks     []*taskEntry
+	touchedExecutors []*executor
+
 	now     time.Time // time of the current Step
 	effects []Effect  // effects of the current Step, in order
 }
@@ -108,6 +114,7 @@ func (c *Core) Step(now time.Time, ev Event) []Effect {
 		c.attach(ev.Welcome)
 	case Detached:
 		c.attached = false
+		c.touchAll(c.live)
 	case AddressChanged:
 		c.cfg.Address, c.cfg.IP = ev.Address, ev.IP
 	case ExecutorSubscribed:
@@ -159,6 +166,7 @@ func (c *Core) Step(now time.Time, ev Event) []Effect {
 		c.evict(ev)
 	case Resized:
 		if e := c.taskIn(ev.Container); e != nil {
+			e.touch(c)
 			e.resized(c, ev)
 		}
 	case VolumesChecked:
@@ -172,6 +180,7 @@ func (c *Core) Step(now time.Time, ev Event) []Effect {
 	c.fireTimers()
 	c.sendDueUpdates()
 	c.maybeExit()
+	c.settle()
 	effects := append(c.saveEffects(), c.effects...)
 	c.effects = nil
 	return effects
@@ -179,38 +188,17 @@ func (c *Core) Step(now time.Time, ev Event) []Effect {
 
 // NextWake returns when the next Tick is due; false if none is.
 func (c *Core) NextWake() (time.Time, bool) {
-	var next time.Time
-	found := false
-	consider := func(at time.Time, ok bool) {
-		if ok && (!found || at.Before(next)) {
-			next, found = at, true
-		}
-	}
+	var next earliest
 	if s := c.stopping; s != nil {
-		consider(s.deadline, !s.exited && !s.deadline.IsZero())
+		next.consider(s.deadline, !s.exited && !s.deadline.IsZero())
 	}
-	for _, f := range c.frameworks {
-		for _, x := range f.executors {
-			if !x.runsTaskGroups { // the executor of task groups has no state machine
-				consider(x.life.Deadline, !x.life.Deadline.IsZero())
-			}
-		}
-	}
-	for _, e := range c.live {
-		consider(e.life.NextWake())
-		consider(e.resizeDue())
-		if e.life.State() == task.Running {
-			consider(e.probes.NextWake())
-			consider(e.container.ports.due, !e.container.ports.due.IsZero())
-		}
-		if c.attached && !e.framework.removed {
-			consider(e.stream.NextWake())
-		}
+	if c.timers.Len() > 0 {
+		next.consider(c.timers.Next(), true)
 	}
 	if c.attached {
-		consider(c.operations.NextWake())
+		next.consider(c.operations.NextWake())
 	}
-	return next, found
+	return next.at, next.found
 }
 
 // Hello returns the first message on a stream to a master, which lists everything that runs on this
@@ -285,6 +273,7 @@ func (c *Core) attach(w *link.Welcome) {
 	c.master, c.attached = w.GetMaster(), true
 	for _, e := range c.live {
 		e.stream.Rewind()
+		e.touch(c)
 		if e.life.State() == task.Running && e.hasOtherIP(c.cfg.IP) { // frameworks route traffic by the IP in the newest status
 			c.stepTask(e, task.StatusChanged{Reason: v1.TaskStatus_REASON_AGENT_REREGISTERED, Message: "The agent has a new IP address"})
 		}
@@ -355,8 +344,9 @@ func (c *Core) maybeExit() {
 // fireTimers steps all tasks and executors whose deadline has passed, and starts the checks that
 // are due.
 func (c *Core) fireTimers() {
+	c.timers.Fire(c.now)
 	c.fireExecutorTimers()
-	for _, e := range c.live {
+	for _, e := range c.liveTouched() {
 		for ev, ok := e.life.Due(c.now); ok; ev, ok = e.life.Due(c.now) {
 			c.stepTask(e, ev)
 		}
@@ -373,7 +363,7 @@ func (c *Core) sendDueUpdates() {
 	if !c.attached {
 		return
 	}
-	for _, e := range c.live {
+	for _, e := range c.liveTouched() {
 		if e.framework.removed {
 			continue
 		}

@@ -46,6 +46,12 @@ type taskEntry struct {
 	statuses    []*v1.TaskStatus // past statuses, oldest first; a status replaces its predecessor if both have the same state
 	cachedProto *v1.Task         // cached result of the proto method; nil until it is needed, and after each change
 
+	queueOnDisk []updateRecord // the stream's updates as of the last save; empty if the LifeRecord has them
+	updateCount int            // the updates that were queued in this process
+
+	alarm                      alarm // fires when something is due
+	pendingCount, pendingBytes int   // its part of the framework's sums
+
 	executor    *executor // the executor that runs the task or its task group; nil for a command task
 	groupNumber int64     // shared by the tasks of one task group; 0 if it is in no group
 	killing     bool      // the executor was asked to kill it
@@ -101,10 +107,21 @@ func (c *Core) addTask(
 	e.grace = graceOf(e.info)
 	e.setUpProbes()
 	e.life = task.New(c.taskConfig(f, e.info, e.limits))
+	c.addLive(e)
+	return e, cmp.Or(tooMany, planErr)
+}
+
+// addLive adds a task to all lists of live tasks.
+func (c *Core) addLive(e *taskEntry) {
+	f := e.framework
+	if f.tasksByID == nil {
+		f.tasksByID = map[string]*taskEntry{}
+	}
+	f.tasksByID[e.id()] = e
 	f.tasks = append(f.tasks, e)
 	c.live = append(c.live, e)
 	c.containers[e.container.id] = e
-	return e, cmp.Or(tooMany, planErr)
+	e.touch(c)
 }
 
 func (c *Core) taskConfig(f *framework, i *v1.TaskInfo, l isolator.Limits) task.Config {
@@ -258,8 +275,16 @@ func (c *Core) recordStatus(e *taskEntry, s *v1.TaskStatus, id updates.UUID, u t
 	if u.Message != "" {
 		attrs = append(attrs, Attr{"message", readable.Cut(u.Message, maxLoggedBytes)})
 	}
-	c.trace(Info, "task state changed", attrs...)
+	e.updateCount++
+	level := Info
+	if x := e.executor; x != nil && !x.runsTaskGroups && e.updateCount > maxLoggedUpdates && !task.Terminal(u.State) {
+		level = Debug
+	}
+	c.trace(level, "task state changed", attrs...)
 }
+
+// maxLoggedUpdates is how many updates of a custom executor's task the agent's log has by default, besides the last one.
+const maxLoggedUpdates = 16
 
 // maxLoggedBytes limits the message of a status in the agent's log, because an executor chooses it.
 const maxLoggedBytes = 4 << 10

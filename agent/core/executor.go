@@ -44,6 +44,8 @@ type executor struct {
 	taskSent          bool         // the agent has sent it at least one task
 	exitStatus        int32        // exit status as wait(2) reports it; -1 if not known
 
+	alarm alarm // fires at life.Deadline
+
 	unsaved   bool // it has changed since the last save, and is listed in Core.unsaved
 	forgotten bool // it is retired, so the next save deletes it from the checkpoint
 }
@@ -139,6 +141,7 @@ func (c *Core) registerExecutor(x *executor) {
 func (c *Core) addExecutor(x *executor) {
 	x.framework.executors = append(x.framework.executors, x)
 	c.containers[x.container.id] = x
+	x.touch(c)
 }
 
 // launchExecutor emits the Launch effect for the container of a custom executor.
@@ -364,11 +367,9 @@ func (c *Core) sendExited(f *framework, id *v1.ExecutorID, status int32) {
 
 // fireExecutorTimers steps all executors whose deadline has passed.
 func (c *Core) fireExecutorTimers() {
-	for _, f := range c.frameworks {
-		for _, x := range slices.Clone(f.executors) {
-			if !x.runsTaskGroups && x.life.Overdue(c.now) {
-				c.stepExecutor(x, task.ExecutorOverdue, 0)
-			}
+	for _, x := range c.touchedExecutors {
+		if _, ok := x.nextWake(c); ok && x.life.Overdue(c.now) {
+			c.stepExecutor(x, task.ExecutorOverdue, 0)
 		}
 	}
 }

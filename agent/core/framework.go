@@ -18,6 +18,9 @@ type framework struct {
 	tasks     []*taskEntry      // live tasks, in order of arrival
 	completed []*taskEntry      // completed tasks, the oldest first; at most MaxCompletedTasksPerFramework
 
+	tasksByID                  map[string]*taskEntry // the same as tasks
+	pendingCount, pendingBytes int                   // the unacknowledged updates of its tasks, as of the last step
+
 	completedBytes int // the memory that the completed tasks take
 
 	removed   bool // the master shut it down: its tasks are killed, and their updates are not sent
@@ -29,12 +32,7 @@ func (f *framework) id() string { return f.info.GetId().GetValue() }
 
 // find returns the live task with the given ID, or nil.
 func (f *framework) find(id ids.TaskID) *taskEntry {
-	for _, e := range f.tasks {
-		if e.id() == string(id) {
-			return e
-		}
-	}
-	return nil
+	return f.tasksByID[string(id)]
 }
 
 // hasCapability reports whether the framework has a capability.
@@ -117,6 +115,7 @@ func (c *Core) maybeRetire(tasks ...*taskEntry) {
 		}
 		retired[e] = true
 		delete(c.containers, e.container.id)
+		delete(e.framework.tasksByID, e.id())
 		e.completedAt, e.secrets, e.plan = c.now, nil, nil // the plan of a task that never started has its secrets
 		c.markUnsaved(e)
 		c.addCompleted(e)

@@ -165,6 +165,7 @@ func (c *Core) resendUpdates(id ids.FrameworkID) {
 	if f := c.findFramework(id); f != nil {
 		for _, e := range f.tasks {
 			e.stream.Rewind()
+			e.touch(c)
 		}
 	}
 	c.operations.RewindFramework(id)
@@ -183,6 +184,7 @@ func (c *Core) shutdownFramework(id ids.FrameworkID) {
 	}
 	c.trace(Info, "framework shut down", Attr{"framework_id", string(id)})
 	f.removed = true
+	c.touchAll(f.tasks)
 	c.markUnsaved(f)
 	for _, x := range slices.Clone(f.executors) {
 		c.endExecutor(x, min(x.grace(c.cfg), c.cfg.ShutdownGrace), task.End{

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"google.golang.org/protobuf/proto"
+
 	"mezzo/access"
 	"mezzo/agent/launch"
 	"mezzo/agent/nested"
@@ -14,6 +16,7 @@ import (
 	"mezzo/api/grant"
 	"mezzo/api/ids"
 	"mezzo/api/labels"
+	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/network/request"
@@ -70,7 +73,8 @@ func (c *Core) planNested(call *agent.Call_LaunchContainer, g *grant.Grant) (*ne
 		if err := c.nested.CheckRoom(child.Outermost); err != nil {
 			return nil, effect, err
 		}
-		if err := c.checkNestedShare(child.Outermost); err != nil {
+		child.Bytes = ledger.Footprint(call, proto.Size(call))
+		if err := c.checkNestedShare(child); err != nil {
 			return nil, effect, err
 		}
 		if f := c.findFramework(child.Framework); f != nil {

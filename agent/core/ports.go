@@ -82,6 +82,7 @@ func portsChecked(c *Core, ev PortsChecked) {
 		return
 	}
 	e.container.ports.schedule(c.now)
+	e.touch(c)
 	if ev.Unknown || ev.Missing == e.container.ports.missing {
 		return
 	}

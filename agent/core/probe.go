@@ -50,6 +50,7 @@ func (c *Core) handleProbeResult(ev Probed) {
 	if e == nil || e.life.State() != task.Running {
 		return
 	}
+	e.touch(c)
 	switch update := e.probes.Result(c.now, ev.Kind, ev.Number, ev.Outcome); {
 	case update == nil: // nothing to report
 	case update.Kill:

@@ -527,12 +527,15 @@ func (w *world) crash(t failer, reboot, started bool) {
 
 	// Read the records back, and note which of their containers still exist.
 	r := Recovered{Rebooted: reboot}
+	r.Updates = map[string]*v1.TaskStatus{}
 	for key, rec := range w.disk {
 		switch rec := rec.(type) {
 		case *checkpoint.Framework:
 			r.Frameworks = append(r.Frameworks, proto.CloneOf(rec))
 		case *checkpoint.Executor:
 			r.Executors = append(r.Executors, RecoveredExecutor{Executor: proto.CloneOf(rec), Found: w.exists[ids.ContainerID(key.ID)]})
+		case *v1.TaskStatus:
+			r.Updates[key.ID] = proto.CloneOf(rec)
 		case *checkpoint.Nested:
 			r.Nested = append(r.Nested, nested.Recovered{Nested: proto.CloneOf(rec), Found: !rec.GetEnded() && w.exists[ids.ContainerID(key.ID)]})
 			if rec.GetEnded() { // the shell cleans up containers that had ended

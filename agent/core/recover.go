@@ -25,6 +25,7 @@ type Recovered struct {
 	Tasks      []RecoveredTask
 	Nested     []nested.Recovered
 	Operations []*checkpoint.Operation
+	Updates    map[string]*v1.TaskStatus // the UpdateRecords, by Key.ID
 	// Rebooted is true if the machine was rebooted in the meantime, so that no container is left.
 	Rebooted bool
 }
@@ -83,18 +84,22 @@ func (c *Core) Recover(now time.Time, r Recovered) (effects []Effect, problems [
 		return cmp.Or(cmp.Compare(a.Task.GetArrivalNumber(), b.Task.GetArrivalNumber()),
 			cmp.Compare(a.Task.GetContainerId(), b.Task.GetContainerId()))
 	})
+	queues, queueProblems := recoverQueues(r.Updates)
+	problems = append(problems, queueProblems...)
 	var tasks []*taskEntry
 	foundTasks := map[*taskEntry]bool{}
 	for _, saved := range r.Tasks {
-		e, err := c.recoverTask(saved)
+		e, err := c.recoverTask(saved, queues[saved.Task.GetContainerId()])
 		if err != nil {
 			problems = append(problems, fmt.Errorf("recover task %q in container %q: %w",
 				saved.Task.GetInfo().GetTaskId().GetValue(), saved.Task.GetContainerId(), err))
 			continue
 		}
+		delete(queues, saved.Task.GetContainerId())
 		tasks = append(tasks, e)
 		foundTasks[e] = saved.Found
 	}
+	c.removeQueues(queues)
 	c.restoreCompleted(tasks)
 	// Recover nested containers after the tasks and executors that may contain them, but before those resume:
 	// a task or executor that can't resume destroys the containers nested in it.
@@ -130,6 +135,8 @@ func (c *Core) Recover(now time.Time, r Recovered) (effects []Effect, problems [
 			c.maybeRetireExecutor(x)
 		}
 	}
+	c.settle()
+	c.touchAll(c.live)                           // the first step starts their checks
 	out := append(c.saveEffects(), c.effects...) // the state is saved before anything acts on it
 	c.effects, c.rebooted = nil, false
 	return out, problems
@@ -235,7 +242,7 @@ func (c *Core) resumeExecutor(x *executor, found, rebooted bool) {
 // recoverTask restores a task from its records and, unless it was completed, adds it to the live
 // tasks. A task in the state Done has terminated, but stays live until it is retired, which sets
 // completedAt.
-func (c *Core) recoverTask(saved RecoveredTask) (*taskEntry, error) {
+func (c *Core) recoverTask(saved RecoveredTask, queue []updateRecord) (*taskEntry, error) {
 	f := c.findFramework(ids.FrameworkID(saved.Task.GetFrameworkId().GetValue()))
 	id := saved.Task.GetContainerId()
 	switch {
@@ -256,7 +263,7 @@ func (c *Core) recoverTask(saved RecoveredTask) (*taskEntry, error) {
 		framework: f, info: saved.Task.GetInfo(), proof: saved.Task.GetProof(),
 		container: container{id: ids.ContainerID(id), agent: ids.AgentID(saved.Task.GetAgentId().GetValue()), grant: saved.Task.GetGrant()},
 		grace:     graceOf(saved.Task.GetInfo()),
-		arrived:   saved.Task.GetArrivalNumber(), infoSaved: true,
+		arrived:   saved.Task.GetArrivalNumber(), infoSaved: true, queueOnDisk: queue,
 	}
 	if id := saved.Task.GetExecutorContainerId(); id != "" { // empty for a command task
 		e.executor = c.executorIn(ids.ContainerID(id))
@@ -299,9 +306,7 @@ func (c *Core) recoverTask(saved RecoveredTask) (*taskEntry, error) {
 		}
 		x.tasks = append(x.tasks, e)
 	}
-	f.tasks = append(f.tasks, e)
-	c.live = append(c.live, e)
-	c.containers[e.container.id] = e
+	c.addLive(e)
 	return e, nil
 }
 

@@ -36,6 +36,7 @@ const (
 	OperationRecord
 	ConvertedRecord
 	NestedRecord
+	UpdateRecord // an unacknowledged update of a long queue, as a v1.TaskStatus; see queue.go
 	VolumeRecord // the shell saves this kind
 )
 
@@ -55,6 +56,8 @@ type checkpointable interface {
 	// records returns the effects that bring the object's records up to date. They delete the records
 	// of a forgotten object, that is, one that the agent no longer keeps even as completed.
 	records(now time.Time) []Save
+	// touch makes the step look at the object's timers.
+	touch(*Core)
 }
 
 func (f *framework) unsavedFlag() *bool { return &f.unsaved }
@@ -63,6 +66,7 @@ func (e *taskEntry) unsavedFlag() *bool { return &e.unsaved }
 
 // markUnsaved marks s, so that its records are saved at the end of this step.
 func (c *Core) markUnsaved(s checkpointable) {
+	s.touch(c)
 	if flag := s.unsavedFlag(); !*flag {
 		*flag = true
 		c.unsaved = append(c.unsaved, s)
@@ -129,8 +133,9 @@ func (x *executor) records(now time.Time) []Save {
 func (e *taskEntry) records(now time.Time) (out []Save) {
 	life := Key{LifeRecord, string(e.container.id)}
 	info := Key{TaskRecord, string(e.container.id)}
+	out = e.saveQueue()
 	if e.forgotten {
-		return []Save{{Key: life}, {Key: info}}
+		return append(out, Save{Key: life}, Save{Key: info})
 	}
 	if !e.infoSaved {
 		e.infoSaved = true
@@ -177,7 +182,7 @@ func (e *taskEntry) lifeRecord(now time.Time) *checkpoint.Life {
 	if life.End.Reason != nil {
 		r.EndReason = proto.Int32(int32(*life.End.Reason))
 	}
-	for _, u := range stream.Queue {
+	for _, u := range stream.Queue[len(e.queueOnDisk):] {
 		r.Unacknowledged = append(r.Unacknowledged, u.Status)
 	}
 	for _, id := range stream.Acked {
@@ -186,7 +191,7 @@ func (e *taskEntry) lifeRecord(now time.Time) *checkpoint.Life {
 	return r
 }
 
-// restore restores the task's state from its LifeRecord.
+// restore restores the task's state from its LifeRecord and e.queueOnDisk.
 func (e *taskEntry) restore(cfg task.Config, r *checkpoint.Life) (err error) {
 	saved := task.Saved{
 		State: task.State(r.GetState()), Grace: durationFromNanos(r.GetGrace()), Deadline: fromNanos(r.GetDeadline()),
@@ -199,7 +204,11 @@ func (e *taskEntry) restore(cfg task.Config, r *checkpoint.Life) (err error) {
 		return err
 	}
 	stream := updates.Saved{Ended: r.GetTerminalUpdateGenerated()}
-	for _, s := range r.GetUnacknowledged() {
+	var queue []*v1.TaskStatus
+	for _, u := range e.queueOnDisk {
+		queue = append(queue, u.status)
+	}
+	for _, s := range append(queue, r.GetUnacknowledged()...) {
 		id, err := updates.ParseUUID(s.GetUuid())
 		if err != nil {
 			return err

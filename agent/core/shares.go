@@ -3,6 +3,9 @@ package core
 // This file limits each principal's share of the core's nested containers, updates and completed tasks (see package ledger).
 
 import (
+	"cmp"
+
+	"mezzo/agent/nested"
 	"mezzo/agent/updates"
 	"mezzo/api/bounds"
 	"mezzo/api/ids"
@@ -15,6 +18,12 @@ var (
 	nestedLimit = ledger.Limit{
 		What: "nested containers on this agent", Each: ledger.Unlimited, Total: 2048, OpenToAnonymous: true,
 		Fix: "remove those that ended with REMOVE_CONTAINER",
+	}
+	// A launch goes on when its caller hangs up, so the limits of the API don't cover its call. The agent holds the call
+	// about twice: as it came, and as a plan.
+	nestedBytesLimit = ledger.Limit{
+		What: "descriptions of nested containers on this agent", Unit: ledger.Bytes, Each: 32 << 20, Total: 128 << 20,
+		OpenToAnonymous: true, Fix: "remove those that ended with REMOVE_CONTAINER",
 	}
 	// A principal's limit is twice a framework's, so a framework that acknowledges nothing does not block the principal's others.
 	pendingBytesLimit = ledger.Limit{
@@ -46,17 +55,20 @@ func (c *Core) PrincipalIn(id ids.ContainerID) string {
 	return ""
 }
 
-// checkNestedShare returns an error unless the principal of a container may nest another one in it.
+// checkNestedShare returns an error unless the principal of a new nested container has room for it.
 //
 // Errors: errs.Exhausted.
-func (c *Core) checkNestedShare(outermost ids.ContainerID) error {
-	pool := ledger.NewPool(nestedLimit)
-	for _, n := range c.nested.All() {
+func (c *Core) checkNestedShare(child *nested.Container) error {
+	counts, sizes := ledger.NewPool(nestedLimit), ledger.NewPool(nestedBytesLimit)
+	for n := range c.nested.Unordered() {
 		if n.Parent != "" {
-			pool.Add(c.PrincipalIn(n.Outermost), 1)
+			principal := c.PrincipalIn(n.Outermost)
+			counts.Add(principal, 1)
+			sizes.Add(principal, n.Bytes)
 		}
 	}
-	return pool.Check(c.PrincipalIn(outermost), 1)
+	principal := c.PrincipalIn(child.Outermost)
+	return cmp.Or(counts.Check(principal, 1), sizes.Check(principal, child.Bytes))
 }
 
 // pending counts the updates that are not acknowledged, for the limits of one framework.
@@ -69,17 +81,12 @@ type pending struct {
 // pendingOf counts the unacknowledged updates of all tasks, for the limits of the framework own.
 func pendingOf(own *framework, all []*framework) *pending {
 	p := &pending{principal: own.info.GetPrincipal(), counts: ledger.NewPool(pendingCountLimit), sizes: ledger.NewPool(pendingBytesLimit)}
+	p.count, p.bytes = own.pendingCount, own.pendingBytes
 	for _, f := range all {
-		count, bytes := 0, 0
-		for _, e := range f.tasks {
-			count += e.stream.Pending()
-			bytes += e.stream.Bytes()
+		if f.pendingCount > 0 {
+			p.counts.Add(f.info.GetPrincipal(), int64(f.pendingCount))
+			p.sizes.Add(f.info.GetPrincipal(), int64(f.pendingBytes))
 		}
-		if f == own {
-			p.count, p.bytes = count, bytes
-		}
-		p.counts.Add(f.info.GetPrincipal(), int64(count))
-		p.sizes.Add(f.info.GetPrincipal(), int64(bytes))
 	}
 	return p
 }

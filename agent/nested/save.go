@@ -12,6 +12,7 @@ import (
 	"mezzo/api/checkpoint"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
+	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
 )
 
@@ -131,6 +132,7 @@ func restore(r *checkpoint.Nested) (*Container, error) {
 		end: End{Status: r.ExitStatus, Message: r.GetMessage()},
 	}
 	n.Limits, _ = launch.NestedLimits(n.Resources, n.Ceilings, id.GetParent() != nil) // the launch has already validated these values
+	n.Bytes = ledger.Footprint(r, proto.Size(r))
 	if r.GetEnded() {
 		n.state = ended
 	}

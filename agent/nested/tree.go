@@ -3,6 +3,7 @@ package nested
 import (
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -80,6 +81,9 @@ func (t *Tree) HasInside(name ids.ContainerID) bool { return len(t.children[name
 func (t *Tree) All() []*Container {
 	return slices.SortedFunc(maps.Values(t.all), func(a, b *Container) int { return strings.Compare(Path(a.ID), Path(b.ID)) })
 }
+
+// Unordered returns the containers in any order, which costs less than All.
+func (t *Tree) Unordered() iter.Seq[*Container] { return maps.Values(t.all) }
 
 // PlaceIn returns the Place (parent, framework and executor) for a new child of the container with
 // the given ID.

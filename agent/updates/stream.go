@@ -2,6 +2,7 @@ package updates
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -95,7 +96,11 @@ func (s *Stream) Seen(id UUID) bool {
 func (s *Stream) Ack(id UUID) error {
 	if len(s.queue) > 0 && s.queue[0].UUID == id {
 		s.bytes -= Size(s.queue[0].Status)
+		s.queue[0] = Update{} // lets the status be garbage collected
 		s.queue = s.queue[1:]
+		if len(s.queue) == 0 {
+			s.queue = nil
+		}
 		s.remember(id)
 		s.Rewind() // the next update is due at once
 		return nil
@@ -103,10 +108,8 @@ func (s *Stream) Ack(id UUID) error {
 	if _, ok := s.seen[id]; !ok {
 		return fmt.Errorf("acknowledge update %x: %w", id, errs.NotFound)
 	}
-	for _, u := range s.queue {
-		if u.UUID == id {
-			return fmt.Errorf("acknowledge update %x out of order: %w", id, errs.Conflict)
-		}
+	if !slices.Contains(s.acked, id) {
+		return fmt.Errorf("acknowledge update %x out of order: %w", id, errs.Conflict)
 	}
 	return fmt.Errorf("acknowledge update %x: %w", id, errs.Exists)
 }
@@ -121,7 +124,7 @@ func (s *Stream) Supersede(state v1.TaskState) {
 	}
 	delete(s.seen, s.queue[n].UUID)
 	s.bytes -= Size(s.queue[n].Status)
-	s.queue = s.queue[:n:n] // capped, so that the next Add does not overwrite a slice that Save returned
+	s.queue = slices.Delete(s.queue, n, n+1)
 }
 
 // maxAcked is how many acknowledged UUIDs are remembered to detect duplicates. A limited number is
@@ -145,7 +148,7 @@ type Saved struct {
 }
 
 // Save returns the state that Restore needs. It shares slices with s, so the caller must not modify
-// it.
+// it, and must not use it after s has changed.
 func (s *Stream) Save() Saved { return Saved{Queue: s.queue, Acked: s.acked, Ended: s.terminalAdded} }
 
 // Restore rebuilds a stream from the result of Save. Its head is due immediately.

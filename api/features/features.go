@@ -33,10 +33,14 @@ type Feature struct {
 // immutable.
 type Format struct{ known []Feature }
 
-// The formats. None has a feature yet, because the first release defines their original form.
+// UpdateRecords is in use while an agent's checkpoint has a long queue of unacknowledged updates, each in a record of its
+// own. An agent that ignored those records would lose the updates. The first release knows this feature.
+const UpdateRecords = "update-records"
+
+// The formats. The first release defines their original form.
 var (
 	// AgentFiles is an agent's work_dir/meta: tasks.db and identity.json.
-	AgentFiles = newFormat()
+	AgentFiles = newFormat(Feature{Name: UpdateRecords, Required: true})
 	// Registry is the masters' registry, in the replicated log.
 	Registry = newFormat()
 	// Services is the state of one tenant's services, in the replicated log.

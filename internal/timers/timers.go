@@ -38,6 +38,9 @@ func (q *Queue) Stop(t *Timer) {
 	}
 }
 
+// Len returns the number of pending timers.
+func (q *Queue) Len() int { return len(q.heap) }
+
 // Next returns when the next timer is due. The queue must not be empty.
 func (q *Queue) Next() time.Time { return q.heap[0].at }
 

@@ -41,6 +41,7 @@ func (d *disk) apply(changes []change) {
 
 // load decodes the records.
 func (d *disk) load(w *world) (r core.Recovered) {
+	r.Updates = map[string]*v1.TaskStatus{}
 	byID := func(a, b core.Key) int { return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.Kind, b.Kind)) }
 	for _, key := range slices.SortedFunc(maps.Keys(d.records), byID) {
 		switch data := d.records[key]; key.Kind {
@@ -49,6 +50,8 @@ func (d *disk) load(w *world) (r core.Recovered) {
 		case core.TaskRecord:
 			life := decode[checkpoint.Life](w, d.records[core.Key{Kind: core.LifeRecord, ID: key.ID}])
 			r.Tasks = append(r.Tasks, core.RecoveredTask{Task: decode[checkpoint.Task](w, data), Life: life})
+		case core.UpdateRecord:
+			r.Updates[key.ID] = decode[v1.TaskStatus](w, data)
 		case core.LifeRecord:
 		default:
 			w.fail(Broken, "the simulation lacks the agent's records of kind %d", key.Kind)
