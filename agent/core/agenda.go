@@ -14,6 +14,13 @@ import (
 	"mezzo/internal/timers"
 )
 
+// agenda has the timers of a Core. Both lists are empty between steps, except after Recover.
+type agenda struct {
+	timers           timers.Queue
+	touchedTasks     []*taskEntry
+	touchedExecutors []*executor
+}
+
 // alarm is the place of a task or an executor in Core.timers.
 type alarm struct {
 	timer   *timers.Timer // nil if nothing is due
@@ -39,37 +46,37 @@ func (x *executor) touch(c *Core) {
 // touch does nothing, because a framework has no timer.
 func (*framework) touch(*Core) {}
 
-func (c *Core) touchAll(tasks []*taskEntry) {
+func touchAll(c *Core, tasks []*taskEntry) {
 	for _, e := range tasks {
 		e.touch(c)
 	}
 }
 
 // liveTouched returns the live tasks that are touched, in order of arrival.
-func (c *Core) liveTouched() []*taskEntry {
+func liveTouched(c *Core) []*taskEntry {
 	live := slices.DeleteFunc(slices.Clone(c.touchedTasks), func(e *taskEntry) bool { return c.taskIn(e.container.id) != e })
 	slices.SortFunc(live, func(a, b *taskEntry) int { return cmp.Compare(a.arrived, b.arrived) })
 	return live
 }
 
 // settle sets the timers of all that is touched, and counts the tasks' unacknowledged updates.
-func (c *Core) settle() {
+func settle(c *Core) {
 	for _, e := range c.touchedTasks {
 		at, ok := e.nextWake(c)
-		c.setAlarm(&e.alarm, at, ok, e)
+		setAlarm(c, &e.alarm, at, ok, e)
 		e.framework.pendingCount += e.stream.Pending() - e.pendingCount
 		e.framework.pendingBytes += e.stream.Bytes() - e.pendingBytes
 		e.pendingCount, e.pendingBytes = e.stream.Pending(), e.stream.Bytes()
 	}
 	for _, x := range c.touchedExecutors {
 		at, ok := x.nextWake(c)
-		c.setAlarm(&x.alarm, at, ok, x)
+		setAlarm(c, &x.alarm, at, ok, x)
 	}
 	c.touchedTasks, c.touchedExecutors = nil, nil
 }
 
 // setAlarm makes a touch its owner at a time if isDue is set, and otherwise never.
-func (c *Core) setAlarm(a *alarm, at time.Time, isDue bool, owner checkpointable) {
+func setAlarm(c *Core, a *alarm, at time.Time, isDue bool, owner checkpointable) {
 	c.timers.Stop(a.timer)
 	*a = alarm{}
 	if isDue {

@@ -15,7 +15,6 @@ import (
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/timers"
 	"mezzo/internal/trace"
 )
 
@@ -75,10 +74,7 @@ type Core struct {
 	lastArrived int64            // the newest number given to a task or an executor; see nextArrival
 	unsaved     []checkpointable // objects whose records on disk are out of date, each once; empty between steps
 
-	// See agenda.go. Both lists are empty between steps, except after Recover.
-	timers           timers.Queue
-	touchedTasks     []*taskEntry
-	touchedExecutors []*executor
+	agenda // the tasks and executors that a step must look at
 
 	now     time.Time // time of the current Step
 	effects []Effect  // effects of the current Step, in order
@@ -114,7 +110,7 @@ func (c *Core) Step(now time.Time, ev Event) []Effect {
 		c.attach(ev.Welcome)
 	case Detached:
 		c.attached = false
-		c.touchAll(c.live)
+		touchAll(c, c.live)
 	case AddressChanged:
 		c.cfg.Address, c.cfg.IP = ev.Address, ev.IP
 	case ExecutorSubscribed:
@@ -180,7 +176,7 @@ func (c *Core) Step(now time.Time, ev Event) []Effect {
 	c.fireTimers()
 	c.sendDueUpdates()
 	c.maybeExit()
-	c.settle()
+	settle(c)
 	effects := append(c.saveEffects(), c.effects...)
 	c.effects = nil
 	return effects
@@ -346,7 +342,7 @@ func (c *Core) maybeExit() {
 func (c *Core) fireTimers() {
 	c.timers.Fire(c.now)
 	c.fireExecutorTimers()
-	for _, e := range c.liveTouched() {
+	for _, e := range liveTouched(c) {
 		for ev, ok := e.life.Due(c.now); ok; ev, ok = e.life.Due(c.now) {
 			c.stepTask(e, ev)
 		}
@@ -363,7 +359,7 @@ func (c *Core) sendDueUpdates() {
 	if !c.attached {
 		return
 	}
-	for _, e := range c.liveTouched() {
+	for _, e := range liveTouched(c) {
 		if e.framework.removed {
 			continue
 		}

@@ -46,11 +46,8 @@ type taskEntry struct {
 	statuses    []*v1.TaskStatus // past statuses, oldest first; a status replaces its predecessor if both have the same state
 	cachedProto *v1.Task         // cached result of the proto method; nil until it is needed, and after each change
 
-	queueOnDisk []updateRecord // the stream's updates as of the last save; empty if the LifeRecord has them
-	updateCount int            // the updates that were queued in this process
-
-	alarm                      alarm // fires when something is due
-	pendingCount, pendingBytes int   // its part of the framework's sums
+	alarm alarm // fires when something is due
+	tally       // counts its updates
 
 	executor    *executor // the executor that runs the task or its task group; nil for a command task
 	groupNumber int64     // shared by the tasks of one task group; 0 if it is in no group
@@ -60,6 +57,19 @@ type taskEntry struct {
 
 	completedAt time.Time // when the container was gone and the last update acknowledged; zero before
 	bytes       int       // its size, which counts against the memory budget for completed tasks
+
+	saveState
+}
+
+// tally counts the updates of a task.
+type tally struct {
+	updateCount                int // the updates that were queued in this process
+	pendingCount, pendingBytes int // its part of the framework's sums
+}
+
+// saveState is what the checkpoint and the shell have of a task.
+type saveState struct {
+	queueOnDisk []updateRecord // the stream's updates as of the last save; empty if the LifeRecord has them
 
 	unsaved    bool // its records on disk are out of date, and it is queued in Core.unsaved
 	infoSaved  bool // the TaskRecord, which holds info, is on disk
@@ -107,12 +117,12 @@ func (c *Core) addTask(
 	e.grace = graceOf(e.info)
 	e.setUpProbes()
 	e.life = task.New(c.taskConfig(f, e.info, e.limits))
-	c.addLive(e)
+	addLive(c, e)
 	return e, cmp.Or(tooMany, planErr)
 }
 
 // addLive adds a task to all lists of live tasks.
-func (c *Core) addLive(e *taskEntry) {
+func addLive(c *Core, e *taskEntry) {
 	f := e.framework
 	if f.tasksByID == nil {
 		f.tasksByID = map[string]*taskEntry{}

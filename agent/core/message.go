@@ -184,7 +184,7 @@ func (c *Core) shutdownFramework(id ids.FrameworkID) {
 	}
 	c.trace(Info, "framework shut down", Attr{"framework_id", string(id)})
 	f.removed = true
-	c.touchAll(f.tasks)
+	touchAll(c, f.tasks)
 	c.markUnsaved(f)
 	for _, x := range slices.Clone(f.executors) {
 		c.endExecutor(x, min(x.grace(c.cfg), c.cfg.ShutdownGrace), task.End{

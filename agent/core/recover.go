@@ -99,7 +99,7 @@ func (c *Core) Recover(now time.Time, r Recovered) (effects []Effect, problems [
 		tasks = append(tasks, e)
 		foundTasks[e] = saved.Found
 	}
-	c.removeQueues(queues)
+	removeQueues(c, queues)
 	c.restoreCompleted(tasks)
 	// Recover nested containers after the tasks and executors that may contain them, but before those resume:
 	// a task or executor that can't resume destroys the containers nested in it.
@@ -135,8 +135,8 @@ func (c *Core) Recover(now time.Time, r Recovered) (effects []Effect, problems [
 			c.maybeRetireExecutor(x)
 		}
 	}
-	c.settle()
-	c.touchAll(c.live)                           // the first step starts their checks
+	settle(c)
+	touchAll(c, c.live)                          // the first step starts their checks
 	out := append(c.saveEffects(), c.effects...) // the state is saved before anything acts on it
 	c.effects, c.rebooted = nil, false
 	return out, problems
@@ -263,7 +263,7 @@ func (c *Core) recoverTask(saved RecoveredTask, queue []updateRecord) (*taskEntr
 		framework: f, info: saved.Task.GetInfo(), proof: saved.Task.GetProof(),
 		container: container{id: ids.ContainerID(id), agent: ids.AgentID(saved.Task.GetAgentId().GetValue()), grant: saved.Task.GetGrant()},
 		grace:     graceOf(saved.Task.GetInfo()),
-		arrived:   saved.Task.GetArrivalNumber(), infoSaved: true, queueOnDisk: queue,
+		arrived:   saved.Task.GetArrivalNumber(), saveState: saveState{infoSaved: true, queueOnDisk: queue},
 	}
 	if id := saved.Task.GetExecutorContainerId(); id != "" { // empty for a command task
 		e.executor = c.executorIn(ids.ContainerID(id))
@@ -306,7 +306,7 @@ func (c *Core) recoverTask(saved RecoveredTask, queue []updateRecord) (*taskEntr
 		}
 		x.tasks = append(x.tasks, e)
 	}
-	c.addLive(e)
+	addLive(c, e)
 	return e, nil
 }
 

@@ -18,7 +18,9 @@ func TestSessionsAreShared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var starts, refusals atomic.Int32
 		proceed := make(chan struct{})
-		ss := New(func(ctx context.Context, id ids.ContainerID, s containerizer.ExecSpec, io containerizer.Streams) (containerizer.Process, error) {
+		ss := New(func(
+			ctx context.Context, id ids.ContainerID, s containerizer.ExecSpec, io containerizer.Streams,
+		) (containerizer.Process, error) {
 			if id == "slow" {
 				starts.Add(1)
 				<-proceed
