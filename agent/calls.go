@@ -26,13 +26,19 @@ func (c *calls) answer(a core.Answer) {
 //
 // Errors: the error in the answer; errStopped if the agent stops first; ctx.Err().
 func (l *loop) Call(ctx context.Context, event func(core.CallID) core.Event) (core.Answer, error) {
+	return l.calls.send(ctx, l.inbox, l.step, event)
+}
+
+// send is loop.Call. step passes an event to the core.
+func (c *calls) send(ctx context.Context, i *inbox, step func(core.Event), event func(core.CallID) core.Event) (core.Answer, error) {
 	answer := make(chan core.Answer, 1)
-	// The functions passed to ask and postResult run on the loop's goroutine.
-	id, err := ask(ctx, l.inbox, func() core.CallID {
-		l.calls.lastID++
-		l.calls.waiting[l.calls.lastID] = answer
-		l.step(event(l.calls.lastID))
-		return l.calls.lastID
+	// The functions passed to post and postResult run on the loop's goroutine, which owns id. It is 0 until the core has the call.
+	var id core.CallID
+	err := i.post(ctx, func() {
+		c.lastID++
+		id = c.lastID
+		c.waiting[id] = answer
+		step(event(id))
 	})
 	if err != nil {
 		return core.Answer{}, err
@@ -40,12 +46,14 @@ func (l *loop) Call(ctx context.Context, event func(core.CallID) core.Event) (co
 	select {
 	case a := <-answer:
 		return a, a.Err
-	case <-l.done:
+	case <-i.done:
 		return core.Answer{}, errStopped
 	case <-ctx.Done():
-		l.postResult(func() {
-			delete(l.calls.waiting, id)
-			l.step(core.HungUp{Call: id})
+		i.postResult(func() { // the first function has run by then, or never will
+			if id != 0 {
+				delete(c.waiting, id)
+				step(core.HungUp{Call: id})
+			}
 		})
 		return core.Answer{}, ctx.Err()
 	}
