@@ -132,11 +132,12 @@ func (l *Limit) use(account string, held, all int64) Use {
 }
 
 // Footprint estimates the bytes of memory that a decoded message takes. size is that of its encoding. An empty label has
-// two bytes there, and about a hundred in memory, so Footprint counts the elements of each message that is not small.
+// two bytes there, and about a hundred in memory, so Footprint counts the elements of each message that is not small. It also
+// counts the escapes of its strings, because a daemon keeps and sends such messages as JSON too.
 func Footprint(m proto.Message, size int) int64 {
 	const smallBytes, smallFactor, elementBytes = 1 << 10, 4, 64
 	if size <= smallBytes {
 		return smallFactor * int64(size)
 	}
-	return int64(size) + elementBytes*int64(bounds.Elements(m, size))
+	return int64(size+bounds.EscapeBytes(m, size)) + elementBytes*int64(bounds.Elements(m, size))
 }

@@ -10,19 +10,22 @@ import (
 	api "mezzo/api/views"
 )
 
+// maxUsers is how many services, and how many runs, a volume lists. Each takes several times the bytes of its mount.
+const maxUsers = 100
+
 // volumeOf converts the volume of a project or a run.
 func volumeOf(v *services.Volume) api.Volume {
 	out := api.Volume{
 		ID: strings.Join([]string{v.Team, v.Project, v.Name}, "/"), Name: v.Name, State: api.VolumeUnused,
 		Project: v.Project, Team: v.Team, Role: v.Team, Agent: v.AgentID, Host: v.Host, UsedBy: []api.Ref{}, Pinned: v.Pinned,
 	}
-	for _, name := range v.UsedBy {
+	for _, name := range v.UsedBy[:min(len(v.UsedBy), maxUsers)] {
 		out.State = api.VolumeInUse
 		out.UsedBy = append(out.UsedBy, api.Ref{
 			Kind: api.KindService, ID: name, Name: v.Project + "/" + name, Team: v.Team, Project: v.Project,
 		})
 	}
-	for _, id := range v.OneOffs {
+	for _, id := range v.OneOffs[:min(len(v.OneOffs), maxUsers)] {
 		out.State = api.VolumeInUse
 		out.UsedBy = append(out.UsedBy, api.Ref{Kind: api.KindTask, ID: id, Name: id, Team: v.Team})
 	}

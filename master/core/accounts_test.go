@@ -143,6 +143,22 @@ func TestAccountsShare(t *testing.T) {
 	}
 }
 
+// TestEscapesCount checks that a description counts with the size of its JSON, in which a control character takes six bytes.
+func TestEscapesCount(t *testing.T) {
+	for character, want := range map[string]string{"x": "RunTask", "\x01": "raise memory@a", "<": "raise memory@a"} {
+		w := newTenants(t, core.Config{Limits: ledger.Settings{"memory": 1 << 20}})
+		got := w.accept("a", &v1.Offer_Operation{Type: v1.Offer_Operation_LAUNCH.Enum(), Launch: &v1.Offer_Operation_Launch{
+			TaskInfos: []*v1.TaskInfo{{
+				TaskId: taskID("t"), Name: new("t"), AgentId: w.agentID("a1"), Resources: mustResources(t, "cpus:0.1"),
+				Command: &v1.CommandInfo{Value: new(strings.Repeat(character, 200<<10))},
+			}},
+		}})
+		if !strings.Contains(got, want) {
+			t.Errorf("%q: want %q: %.600s", character, want, got)
+		}
+	}
+}
+
 // TestFiltersOfOneAccount checks that the filter of an account that has too many is short, and that another's is not.
 func TestFiltersOfOneAccount(t *testing.T) {
 	w := newTenants(t, core.Config{Limits: ledger.Settings{"filters": 1}})

@@ -14,7 +14,7 @@ import (
 )
 
 // load is the number of some tasks and executors, the encoded size of their descriptions, and an estimate of their memory.
-// A task counts until its framework has acknowledged the terminal update.
+// Both include the escapes that JSON needs. A task counts until its framework has acknowledged the terminal update.
 type load struct {
 	count, bytes int
 	memory       int64
@@ -25,8 +25,13 @@ func (l load) add(o load) load {
 }
 func (l load) negated() load { return load{-l.count, -l.bytes, -l.memory} }
 
-func (t *Task) load() load     { return load{1, t.Bytes, t.infoMemory + t.statusMemory} }
-func (x *Executor) load() load { return load{1, x.Bytes, ledger.Footprint(x.Info, x.Bytes)} }
+func (t *Task) load() load     { return load{1, t.Bytes + t.escapeBytes, t.infoMemory + t.statusMemory} }
+func (x *Executor) load() load { return loadOf(x.Info, x.Bytes) }
+
+// loadOf returns the load of one description, whose encoding has that size.
+func loadOf(info proto.Message, size int) load {
+	return load{1, size + bounds.EscapeBytes(info, size), ledger.Footprint(info, size)}
+}
 
 // statusMemory estimates the memory of a task's statuses.
 func statusMemory(list []*v1.TaskStatus) (bytes int64) {
@@ -114,8 +119,7 @@ func CheckLoad(f *Framework, a *Agent, x *Executor, secretBytes int, tasks ...*v
 	t := f.tracker
 	delta := load{bytes: secretBytes}
 	for _, info := range tasks {
-		size := proto.Size(info)
-		delta = delta.add(load{1, size, ledger.Footprint(info, size)})
+		delta = delta.add(loadOf(info, proto.Size(info)))
 	}
 	if x != nil {
 		delta = delta.add(x.load())

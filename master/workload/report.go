@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/bounds"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/api/ledger"
@@ -86,6 +87,7 @@ func parseTask(info *v1.Task) (*Task, error) {
 		Statuses:  info.GetStatuses(),
 	}
 	t.infoMemory = ledger.Footprint(info, t.Bytes)
+	t.escapeBytes = bounds.EscapeBytes(info, t.Bytes)
 	if info.StatusUpdateUuid != nil {
 		t.UpdateState = info.GetStatusUpdateState()
 		t.UpdateUUID = info.GetStatusUpdateUuid()

@@ -40,6 +40,7 @@ type Task struct {
 	Usage *usage.ContainerUsage
 
 	infoMemory, statusMemory int64 // what its account pays for the description, and for Statuses
+	escapeBytes              int   // bounds.EscapeBytes of its description
 }
 
 // NewTask returns a task in TASK_STAGING. The caller must have validated info.
@@ -63,10 +64,11 @@ func NewTask(f ids.FrameworkID, info *v1.TaskInfo, res resources.Resources) *Tas
 			KillPolicy:  info.KillPolicy,
 			Limits:      info.Limits,
 		},
-		Bytes:      size,
-		infoMemory: ledger.Footprint(info, size),
-		Resources:  res,
-		State:      v1.TaskState_TASK_STAGING,
+		Bytes:       size,
+		infoMemory:  ledger.Footprint(info, size),
+		escapeBytes: bounds.EscapeBytes(info, size),
+		Resources:   res,
+		State:       v1.TaskState_TASK_STAGING,
 	}
 }
 

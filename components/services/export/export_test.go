@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 
@@ -134,6 +135,26 @@ func TestManyBackends(t *testing.T) {
 		}
 		if got := strings.Count(text(t, Traefik([]Service{s}, false)), "http://10.0.0."); got != want {
 			t.Errorf("%d backends have %d servers, want %d", backends, got, want)
+		}
+	}
+}
+
+// TestBytesOfOneTask checks that no labels make a task take more than 2 KiB of the answer.
+func TestBytesOfOneTask(t *testing.T) {
+	const tasks = 1000
+	for _, row := range []struct {
+		protocols []string
+		scheme    string
+	}{{[]string{"http"}, "https"}, {[]string{"http"}, strings.Repeat("<", 250)}, {[]string{"http", "tcp", "udp"}, "http"}} {
+		s := labelled("web", "")
+		s.Tasks = slices.Repeat(s.Tasks[:1], tasks)
+		for _, protocol := range row.protocols {
+			for n := range maxBackends {
+				s.Spec.Labels[fmt.Sprintf("traefik.%s.services.s%d.loadbalancer.server.scheme", protocol, n)] = row.scheme
+			}
+		}
+		if n := len(text(t, Traefik([]Service{s}, false))) / tasks; n > 2<<10 {
+			t.Errorf("%v, %.10s: a task takes %d bytes", row.protocols, row.scheme, n)
 		}
 	}
 }

@@ -62,14 +62,17 @@ func (s Service) traefik(byName bool) Object {
 	if rule := labels["traefik.frontend.rule"]; rule != "" && len(config) == 0 {
 		child(child(child(config, "http"), "routers"), own)["rule"] = modernRule(rule)
 	}
-	all := s.hosts(byName)
-	for protocol, sections := range config {
-		hosts := all
+	hosts, count := s.hosts(byName), 0
+	for _, sections := range config {
 		completeRouters(sections.(Object), own)
 		backends, _ := sections.(Object)["services"].(Object)
-		if len(backends) > maxBackends {
-			hosts = hosts[:min(len(hosts), 1)]
-		}
+		count += len(backends)
+	}
+	if count > maxBackends {
+		hosts = hosts[:min(len(hosts), 1)]
+	}
+	for protocol, sections := range config {
+		backends, _ := sections.(Object)["services"].(Object)
 		for _, backend := range backends {
 			if balancer, ok := backend.(Object)["loadbalancer"].(Object); ok {
 				addServers(balancer, protocol, hosts, cmp.Or(labels["traefik.port"], s.defaultPort()))
@@ -79,8 +82,19 @@ func (s Service) traefik(byName bool) Object {
 	return config
 }
 
-// maxBackends is how many Traefik services of one protocol may each list all tasks of a service.
-const maxBackends = 32
+// These two keep a task's part of the answer below 2 KiB, whatever the labels are.
+const (
+	// maxBackends is how many Traefik services may each list all tasks of a service.
+	maxBackends = 32
+	// maxSchemeBytes limits the scheme that each server repeats. Traefik knows http, https and h2c.
+	maxSchemeBytes = 5
+)
+
+// endpoint is one server of a load balancer. As an Object, it would take ten times the memory.
+type endpoint struct {
+	URL     string `json:"url,omitempty"`
+	Address string `json:"address,omitempty"`
+}
 
 // maxDepth limits the parts of a label's name. Traefik's deepest option has 9.
 const maxDepth = 12
@@ -152,16 +166,16 @@ func addServers(balancer Object, protocol string, hosts []string, defaultPort st
 		return s
 	}
 	port := cmp.Or(text("port"), defaultPort)
-	if protocol == "http" && text("url") != "" || len(port)+len(text("scheme")) > maxRepeatedBytes {
+	if protocol == "http" && text("url") != "" || len(port) > len("65535") || !isPort(port) || len(text("scheme")) > maxSchemeBytes {
 		hosts = hosts[:min(len(hosts), 1)] // all servers would be the same, or invalid
 	}
-	servers := []any{}
+	var servers []endpoint
 	for _, host := range hosts {
 		address := net.JoinHostPort(host, port)
 		if protocol == "http" {
-			servers = append(servers, Object{"url": cmp.Or(text("url"), cmp.Or(text("scheme"), "http")+"://"+address)})
+			servers = append(servers, endpoint{URL: cmp.Or(text("url"), cmp.Or(text("scheme"), "http")+"://"+address)})
 		} else {
-			servers = append(servers, Object{"address": address})
+			servers = append(servers, endpoint{Address: address})
 		}
 	}
 	delete(balancer, "servers")
