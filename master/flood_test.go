@@ -1,6 +1,7 @@
 package master_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -104,6 +106,28 @@ func TestLargeHeaders(t *testing.T) {
 	}
 }
 
+// carelessHandlers answer each method with 1 MiB, in the ways of authors who know nothing of limits.
+var carelessHandlers = map[string]http.HandlerFunc{
+	"/at-once": func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(make([]byte, 1<<20)) },
+	"/in-pieces": func(w http.ResponseWriter, _ *http.Request) {
+		for piece := range slices.Chunk(make([]byte, 1<<20), 100) {
+			_, _ = w.Write(piece)
+		}
+	},
+	"/as-a-file": func(w http.ResponseWriter, r *http.Request) {
+		http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(make([]byte, 1<<20)))
+	},
+	"/built-slowly": func(w http.ResponseWriter, r *http.Request) {
+		answer := make([]byte, 1<<20)
+		<-r.Context().Done()
+		_, _ = w.Write(answer)
+	},
+	"/as-a-stream": func(w http.ResponseWriter, _ *http.Request) {
+		_ = http.NewResponseController(w).Flush()
+		_, _ = w.Write(make([]byte, 1<<20))
+	},
+}
+
 // TestStalledRequests checks on every path that an account's limits bound the memory of its stalled requests.
 func TestStalledRequests(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "credentials")
@@ -116,12 +140,9 @@ func TestStalledRequests(t *testing.T) {
 		c.Guard.Credentials = path
 		c.AccountLimits = ledger.Settings{"requests": 1000, "call_memory": 4 << 20, "unsent": 4 << 20}
 	}, func(d *master.Deps) {
-		large := func(w http.ResponseWriter, r *http.Request) {
-			if r.Method == http.MethodGet {
-				_, _ = w.Write(make([]byte, 1<<20))
-			}
+		for path, handler := range carelessHandlers {
+			d.Routes = append(d.Routes, httpapi.Route{Path: path, Access: access.Path{Area: access.Read}, Handler: handler})
 		}
-		d.Routes = append(d.Routes, httpapi.Route{Path: "/large", Access: access.Path{Area: access.Read}, Handler: http.HandlerFunc(large)})
 	})
 	intaketest.CheckRoutes(t, m, "Basic YTph")
 }

@@ -31,7 +31,8 @@ var (
 		Fix: "wait for their answers",
 	}
 	unsentLimit = ledger.Limit{
-		What: "unread answers and output on this agent", Unit: ledger.Bytes, Each: 32 << 20, Total: 256 << 20, Fix: "close the slow clients",
+		What: "unread answers and output on this agent", Unit: ledger.Bytes, Each: 32 << 20, Total: 256 << 20, Soft: true,
+		Fix: "close the slow clients",
 	}
 	// The agent shares root's inotify instances with containerd and systemd. There are only 128 by default.
 	watcherLimit = ledger.Limit{Each: 16, Total: 32}
@@ -99,8 +100,8 @@ func (s *Server) charged(next http.HandlerFunc) http.HandlerFunc {
 		r, done := intake.CountBody(r, s.accounts.requests, account, intake.StreamBytes)
 		defer done()
 		answer := &intake.Answer{ResponseWriter: w, Pool: s.accounts.unsent, Account: account, Fail: httpserve.Fail}
+		defer answer.End()
 		next(answer, r.WithContext(WithAccount(r.Context(), account)))
-		answer.End()
 	}
 }
 

@@ -2,6 +2,8 @@
 // pressure, large calls wait or are rejected, while small calls always proceed.
 //
 // An HTTP handler calls Intake.Read, then Call.Decode, and finally Call.Done.
+//
+// A Gate bounds the memory of the answers; see gate.go.
 package intake
 
 import (

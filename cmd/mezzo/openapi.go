@@ -16,5 +16,7 @@ func descriptionRoute() httpapi.Route {
 		w.Header().Set("Content-Type", "application/json")
 		http.ServeContent(w, r, "", time.Time{}, strings.NewReader(openapi.Description))
 	}
-	return httpapi.Route{Path: openapi.Path, Access: access.DescriptionPath, Public: true, OnFollowers: true, Handler: http.HandlerFunc(serve)}
+	return httpapi.Route{
+		Path: openapi.Path, Access: access.DescriptionPath, Public: true, OnFollowers: true, Bounded: true, Handler: http.HandlerFunc(serve),
+	}
 }

@@ -55,7 +55,7 @@ func (u *uploadsFeature) start(
 	}
 	d.Routes = append(d.Routes,
 		httpapi.Route{Path: api.UserPath, Access: access.Path{Area: access.Read}, Handler: http.HandlerFunc(u.store.ServeUser)},
-		httpapi.Route{Path: api.MachinePath, Public: true, OnFollowers: true, Handler: http.HandlerFunc(u.store.ServeMachine)},
+		httpapi.Route{Path: api.MachinePath, Public: true, OnFollowers: true, Bounded: true, Handler: http.HandlerFunc(u.store.ServeMachine)},
 	)
 	d.Components = append(d.Components, master.Component{Name: "uploads", Run: func(ctx context.Context, _ *v1.MasterInfo) error {
 		if term := ens.Term(); term != nil { // else the term is already over

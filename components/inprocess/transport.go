@@ -10,6 +10,7 @@ import (
 
 	"mezzo/access"
 	"mezzo/access/guard"
+	"mezzo/api/intake"
 )
 
 // transport passes requests to the handler of a master. The handler gets the values of the request's context.
@@ -24,7 +25,7 @@ func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err != nil {
 		return nil, err
 	}
-	served := r.Clone(guard.ActingAs(r.Context(), c))
+	served := r.Clone(guard.ActingAs(intake.InProcess(r.Context()), c))
 	served.RemoteAddr = t.master.Component
 	if served.Body == nil {
 		served.Body = http.NoBody

@@ -8,6 +8,7 @@ import (
 	"mezzo/access"
 	"mezzo/access/guard"
 	"mezzo/api/errs"
+	"mezzo/api/intake"
 	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
@@ -46,10 +47,14 @@ func (b budget) admit(ctx context.Context, changed string) error {
 	if changed != "" && guard.Caller(ctx).Level == access.Member {
 		delay = max(delay, b.delay(teams.Principal(changed)))
 	}
-	if delay > 0 && pause.For(ctx, delay) != nil {
+	if delay <= 0 {
+		return nil
+	}
+	intake.EndTurn(ctx)
+	if pause.For(ctx, delay) != nil {
 		return fmt.Errorf("the request ended while its account had used up its time: %w", errs.Unavailable)
 	}
-	return nil
+	return intake.TakeTurn(ctx)
 }
 
 // spend charges the time since start to an account.

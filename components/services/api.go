@@ -12,6 +12,7 @@ import (
 	"mezzo/access"
 	"mezzo/access/guard"
 	"mezzo/api/errs"
+	"mezzo/api/intake"
 	"mezzo/api/refusal"
 	api "mezzo/api/services"
 	"mezzo/components/services/core"
@@ -95,12 +96,6 @@ func (s *Scheduler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			s.refuse(w, r, err)
 			return
 		}
-		w, done, err := s.answers.begin(w, r, path)
-		if err != nil {
-			s.refuse(w, r, err)
-			return
-		}
-		defer done()
 		answer, err := e.serve(current, w, r)
 		if err == nil && answer != nil {
 			err = httpserve.JSON(w, r, answer)
@@ -159,21 +154,24 @@ func (t *term) authorize(r *http.Request, scope *api.Scope, a access.Action) err
 
 // readChange decodes the body of a POST. The caller must call done when it no longer needs the result.
 func (t *term) readChange(w http.ResponseWriter, r *http.Request, into any) (done func(), err error) {
+	intake.EndTurn(r.Context()) // t.bodies bounds the bodies, which may arrive slowly
 	done, err = t.bodies.Enter(r.Context(), guard.Account(r.Context()))
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", err, errs.Unavailable)
 	}
-	if err = t.answers.checkRoom(w); err == nil {
-		err = readBody(w, r, into)
-	}
-	if err != nil {
+	if err = readBody(w, r, into); err != nil {
 		done()
 		return nil, err
 	}
+	err = intake.TakeTurn(r.Context())
 	// The login may have ended while the body arrived.
 	if cause := context.Cause(r.Context()); cause != nil {
 		done()
 		return nil, fmt.Errorf("%s: %w", errs.Text(cause), errs.Forbidden)
+	}
+	if err != nil {
+		done()
+		return nil, err
 	}
 	return done, nil
 }

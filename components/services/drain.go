@@ -14,6 +14,7 @@ import (
 	"mezzo/access"
 	"mezzo/access/guard"
 	"mezzo/api/errs"
+	"mezzo/api/intake"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/resources"
 	api "mezzo/api/services"
@@ -55,7 +56,7 @@ func serveDrain(of *term, w http.ResponseWriter, r *http.Request) (any, error) {
 	slices.SortStableFunc(plan.Tasks, func(a, b api.DrainedTask) int {
 		return cmp.Compare(slices.Index(order, a.Outcome), slices.Index(order, b.Outcome))
 	})
-	return plan, nil
+	return plan, intake.TakeTurn(ctx)
 }
 
 // serveDrainProgress counts the volumes of all teams on some agents, for a caller that may drain those.
@@ -96,6 +97,7 @@ func (t drainPlanner) hideTeam(err error) error {
 //
 // Errors: those of drainOf.
 func (t drainPlanner) beginDrainRequest(r *http.Request) (d core.Drain, done func(), err error) {
+	intake.EndTurn(r.Context()) // a plan takes long
 	if done, err = t.bodies.Enter(r.Context(), guard.Account(r.Context())); err != nil {
 		return d, nil, fmt.Errorf("%w: %w", err, errs.Unavailable)
 	}

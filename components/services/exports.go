@@ -8,6 +8,7 @@ import (
 	"mezzo/access"
 	"mezzo/access/guard"
 	"mezzo/api/errs"
+	"mezzo/api/intake"
 	api "mezzo/api/services"
 	"mezzo/api/teams"
 	"mezzo/components/services/export"
@@ -102,6 +103,7 @@ func (s *Scheduler) forward(w http.ResponseWriter, r *http.Request) {
 	if login != "" {
 		onward.Header.Set("Authorization", login)
 	}
+	intake.EndTurn(r.Context()) // the leader builds the answer
 	resp, err := s.masters.Do(onward)
 	if err != nil {
 		s.refuse(w, r, fmt.Errorf("ask the leader: %w: %w", err, errs.Unavailable))

@@ -13,6 +13,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/errs"
 	"mezzo/api/history"
+	"mezzo/api/intake"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	api "mezzo/api/services"
@@ -237,6 +238,7 @@ func (t *term) serveOneOffWatch(w http.ResponseWriter, r *http.Request) (any, er
 			return nil
 		})
 	}()
+	intake.EndTurn(r.Context())
 	control, lines := http.NewResponseController(w), json.NewEncoder(w)
 	_ = control.SetReadDeadline(time.Time{}) // the stream outlasts it
 	w.Header().Set("Content-Type", "application/x-ndjson")

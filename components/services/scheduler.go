@@ -99,7 +99,6 @@ type Scheduler struct {
 	guard  *guard.Guard
 	budget budget
 
-	answers    answers
 	current    atomic.Pointer[term] // nil unless this master leads, and has loaded the tenants
 	bodies     *lanes.Lanes         // limits the requests of each account that are in memory
 	masters    *http.Client         // calls the leader for a client that follows no redirects
@@ -112,7 +111,7 @@ func New(cfg Config, d Deps) *Scheduler {
 	d.Log = d.Log.With("component", "services")
 	return &Scheduler{
 		cfg: cfg, deps: d, bodies: lanes.New(maxBodiesInMemory), masters: peerClient(d.MasterTLS), agents: peerClient(d.AgentTLS),
-		stepClient: newStepClient(d), answers: newAnswers(),
+		stepClient: newStepClient(d),
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"mezzo/access"
 	"mezzo/access/guard"
 	"mezzo/api/errs"
+	"mezzo/api/intake"
 	api "mezzo/api/services"
 	"mezzo/components/services/core"
 )
@@ -200,6 +201,7 @@ func (t *term) serveEvents(w http.ResponseWriter, r *http.Request) (any, error) 
 			}
 		}
 		more := p.more
+		intake.EndTurn(r.Context()) // the first lines are the most
 		if len(out) > 0 && (writeEvents(w, out) != nil || control.Flush() != nil) {
 			return nil, nil
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"mezzo/api/errs"
+	"mezzo/api/intake"
 	"mezzo/api/refusal"
 	"mezzo/api/uploads"
 	"mezzo/internal/httpserve"
@@ -147,6 +148,7 @@ const processingInterval = 5 * time.Second
 // patiently runs work, which may take long and must not use w. Meanwhile it shows a client that has asked for
 // it that the master is alive. The request's body must have been read.
 func patiently(w http.ResponseWriter, r *http.Request, work func(context.Context) error) error {
+	intake.EndTurn(r.Context())
 	control := http.NewResponseController(w)
 	_ = control.SetReadDeadline(time.Time{}) // its expiry would cancel the request
 	done := make(chan error, 1)

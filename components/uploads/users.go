@@ -15,6 +15,7 @@ import (
 	"mezzo/access"
 	"mezzo/access/guard"
 	"mezzo/api/errs"
+	"mezzo/api/intake"
 	"mezzo/api/teams"
 	"mezzo/api/uploads"
 	"mezzo/components/uploads/catalog"
@@ -136,7 +137,7 @@ func (c *userCall) list(caller access.Caller) error {
 	}
 	leave() // the master charges the answer from here on
 	c.w.Header().Set("Content-Type", "application/json")
-	_, _ = c.w.Write(text) // fails only if the client is gone
+	httpserve.Send(c.w, text)
 	return nil
 }
 
@@ -234,7 +235,11 @@ func (c *userCall) resumeBlob() error {
 	return nil
 }
 
-func (c *userCall) body() io.Reader { return steadyBody{c.r.Body, http.NewResponseController(c.w)} }
+// body returns the body of the request, which may take long to arrive.
+func (c *userCall) body() io.Reader {
+	intake.EndTurn(c.r.Context())
+	return steadyBody{c.r.Body, http.NewResponseController(c.w)}
+}
 
 // pauseBlob answers with the place at which the client continues a session.
 func (c *userCall) pauseBlob(s *session, status int) {

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/history"
+	"mezzo/api/intake"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/components/inprocess"
@@ -28,6 +29,11 @@ func (c *call) operate(call *master.Call) (*master.Response, error) {
 
 // ofServices answers a request of the API for services.
 func (c *call) ofServices() *answer {
+	leave, err := intake.ExtraTurn(c.ctx)
+	if err != nil {
+		return failure(err)
+	}
+	defer leave()
 	body, err := c.own().Get(c.ctx, c.caller, c.text)
 	if err != nil {
 		return failure(err)

@@ -11,6 +11,7 @@ import (
 
 	"mezzo/access/guard"
 	"mezzo/api/errs"
+	"mezzo/api/intake"
 	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/services"
@@ -73,6 +74,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	name := strings.TrimPrefix(strings.TrimPrefix(httpserve.Normalize(r.URL.Path, "/master"), api.Path), "/")
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
+	// Requests wait for snapshots and agents, and share their results. call.compute and term.hold bound their memory meanwhile.
+	intake.SelfBounded(r.Context())
 	var err error
 	switch t := s.current.Load(); {
 	case r.Method != http.MethodGet:
@@ -127,7 +130,11 @@ func (t *term) serveGet(w http.ResponseWriter, r *http.Request, name string) err
 		w.Header().Del("ETag")
 		return err
 	}
-	defer release()
+	err = intake.TakeTurn(r.Context()) // to compress it; the master charges it from then on
+	release()
+	if err != nil {
+		return err
+	}
 	httpserve.Respond(w, r, "application/json", a.body)
 	return nil
 }

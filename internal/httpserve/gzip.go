@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"compress/gzip"
 	"net/http"
+	"strconv"
 	"strings"
 )
 
@@ -15,16 +16,21 @@ const gzipMinBytes = 1024
 // Respond writes body as the response, compressed if it is large and the client accepts gzip.
 func Respond(w http.ResponseWriter, r *http.Request, contentType string, body []byte) {
 	w.Header().Set("Content-Type", contentType)
-	if !NegotiateGzip(w, r, len(body)) {
-		_, _ = w.Write(body) // fails only if the client is gone
-		return
+	if NegotiateGzip(w, r, len(body)) {
+		// The compressor takes a megabyte, so it must not wait for a slow client.
+		var zipped bytes.Buffer
+		z, _ := gzip.NewWriterLevel(&zipped, gzip.BestSpeed) // fails only for an unknown level
+		_, _ = z.Write(body)
+		_ = z.Close()
+		body = zipped.Bytes()
 	}
-	// The compressor takes a megabyte, so it must not wait for a slow client.
-	var zipped bytes.Buffer
-	z, _ := gzip.NewWriterLevel(&zipped, gzip.BestSpeed) // fails only for an unknown level
-	_, _ = z.Write(body)
-	_ = z.Close()
-	_, _ = w.Write(zipped.Bytes())
+	Send(w, body)
+}
+
+// Send writes the whole body of a response. It announces the length, so that a master can charge the answer and end its turn.
+func Send(w http.ResponseWriter, body []byte) {
+	w.Header().Set("Content-Length", strconv.Itoa(len(body)))
+	_, _ = w.Write(body) // fails only if the client is gone
 }
 
 // NegotiateGzip reports whether the caller must compress a response of size bytes. If so, it sets

@@ -15,6 +15,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"mezzo/internal/httpserve"
 )
 
 // The kinds of metrics.
@@ -62,7 +64,7 @@ func serve(w http.ResponseWriter, r *http.Request, all ...prometheus.Collector) 
 	// Tenants can cause equal series. The first of them is served.
 	whole := &bufferedWriter{ResponseWriter: w}
 	promhttp.HandlerFor(registry, promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError}).ServeHTTP(whole, r)
-	_, _ = w.Write(whole.body) // fails only if the client is gone
+	httpserve.Send(w, whole.body)
 }
 
 // bufferedWriter collects a body, so that a slow client keeps neither the series nor the compressor in memory.

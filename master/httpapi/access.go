@@ -34,7 +34,7 @@ func (s *Server) withGuard(handlers map[string]http.HandlerFunc) map[string]http
 		if path == "/api/v1" || path == "/api/v1/scheduler" || path == web.RelayPath {
 			bodyBytes = intake.StreamBytes
 		}
-		charged := s.limiter.charge(rule.Area, bodyBytes, next)
+		charged := s.limiter.charge(Route{Path: path, Access: rule, Bounded: boundedPaths[path], Handler: next}, bodyBytes)
 		out[path] = func(w http.ResponseWriter, r *http.Request) {
 			if !known {
 				httpserve.Refuse(w, http.StatusForbidden, "access to %s is denied: the path has no entry in access.MasterPaths", path)

@@ -9,6 +9,7 @@ import (
 	"mezzo/api/bounds"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
+	"mezzo/api/intake"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/internal/httpserve"
 	"mezzo/master/core"
@@ -59,6 +60,7 @@ func (h *operatorAPI) change(w http.ResponseWriter, r *http.Request, call *maste
 		if !h.mayCall(w, r, call) {
 			return
 		}
+		intake.EndTurn(r.Context()) // the answer is empty, and waits for the log
 		_, err = h.loop().Ask(guard.Account(r.Context()), ev)
 	}
 	switch {

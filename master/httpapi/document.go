@@ -7,7 +7,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/access/guard"
 	"mezzo/api/codec"
+	"mezzo/api/intake"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/internal/httpserve"
 	"mezzo/master/core"
@@ -162,10 +164,19 @@ func (h *stateReader) respondShared(w http.ResponseWriter, r *http.Request, call
 // sendDocument writes d as the response, compressed if it is large and the client accepts gzip.
 func sendDocument(w http.ResponseWriter, r *http.Request, contentType string, d *documents.Document) {
 	w.Header().Set("Content-Type", contentType)
+	hold := func(key any, bytes int) (release func()) {
+		if guard.Account(r.Context()) == "" { // all callers of an open cluster share the cached documents
+			bytes = 0
+		}
+		return intake.Hold(r.Context(), key, bytes)
+	}
 	if !httpserve.NegotiateGzip(w, r, d.Size()) {
 		w.Header().Set("Content-Length", strconv.Itoa(d.Size()))
+		defer hold(d, d.Size())()
 		_ = d.Text().Write(w)
 		return
 	}
-	_, _ = w.Write(d.Gzip())
+	zipped := d.Gzip()
+	defer hold(&zipped[0], len(zipped))()
+	httpserve.Send(w, zipped)
 }

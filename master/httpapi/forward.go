@@ -36,5 +36,6 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, leader string) 
 		r = r.Clone(r.Context())
 		r.Header.Set("Authorization", "Bearer "+text)
 	}
-	s.limiter.charge(access.Public, intake.StreamBytes, func(w http.ResponseWriter, r *http.Request) { s.toLeader.Serve(w, r, leader) })(w, r)
+	toLeader := func(w http.ResponseWriter, r *http.Request) { s.toLeader.Serve(w, r, leader) }
+	s.limiter.charge(Route{Public: true, Bounded: true, Handler: http.HandlerFunc(toLeader)}, intake.StreamBytes)(w, r)
 }

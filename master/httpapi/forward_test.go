@@ -30,7 +30,7 @@ func TestForwardedRequestsAreCharged(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := &Server{
-		deps: Deps{Guard: g}, limiter: newLimiter(g, ledger.New(nil), nil), toLeader: relay.NewLeader(nil, func() string { return "" }),
+		deps: Deps{Guard: g}, limiter: newLimiter(ledger.New(nil), nil), toLeader: relay.NewLeader(nil, func() string { return "" }),
 	}
 	s.limiter.public.Add(clientnet.OfRemote("192.0.2.1:1"), 4096)
 	for from, want := range map[string]int{"192.0.2.1:1": http.StatusTooManyRequests, "192.0.2.2:1": http.StatusNotFound} {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"strconv"
 	"sync"
 	"time"
 
@@ -26,38 +25,45 @@ import (
 
 // limiter charges requests to their accounts, and enforces --rate_limits. It is safe for concurrent use.
 type limiter struct {
-	guard                                 *guard.Guard
 	ledger                                *ledger.Ledger
 	requests, streams, callMemory, unsent *ledger.Shared // those of the ledger
 	public                                *ledger.Shared // by address: the requests of strangers on public paths
-	reads, decoders                       *lanes.Lanes   // by account: the work of handlers whose cost grows with their input
+	historyCalls, decoders                *lanes.Lanes   // by account
+	answers                               *intake.Gate
 
 	mu      sync.Mutex
 	tracker *limits.Tracker // guarded by mu
 }
 
-// laneWidth is how many answers one account may compute at a time, and how many large calls it may decode. It is below
-// maxHistoryCalls, so that one account can't take all of those.
-const laneWidth = 2
+const (
+	// laneWidth is how many large calls one account may decode at a time, and how many calls of GET_HISTORY it may make. It is
+	// below maxHistoryCalls, so that one account can't take all of those.
+	laneWidth = 2
+	// One account builds up to maxTurns answers at a time, and maxTurnsOfRoute for the reads, or the changes, of one path.
+	maxTurns, maxTurnsOfRoute = 6, 2
+)
 
-func newLimiter(g *guard.Guard, l *ledger.Ledger, rates *v1.RateLimits) *limiter {
+func newLimiter(l *ledger.Ledger, rates *v1.RateLimits) *limiter {
 	return &limiter{
-		guard: g, ledger: l, requests: l.Shared(ledger.Requests), streams: l.Shared(ledger.Streams),
+		ledger: l, requests: l.Shared(ledger.Requests), streams: l.Shared(ledger.Streams),
 		callMemory: l.Shared(ledger.CallMemory), unsent: l.Shared(ledger.Unsent),
-		reads: lanes.New(laneWidth), decoders: lanes.New(laneWidth), tracker: limits.New(rates),
-		public: ledger.NewShared(ledger.Limit{What: "requests without a login", Each: 4096, Total: 16_384, Fix: "wait for their answers"}),
+		historyCalls: lanes.New(laneWidth), decoders: lanes.New(laneWidth), tracker: limits.New(rates),
+		answers: &intake.Gate{Unsent: l.Shared(ledger.Unsent), Fail: fail, ByCaller: lanes.New(maxTurns), ByRoute: lanes.New(maxTurnsOfRoute)},
+		public:  ledger.NewShared(ledger.Limit{What: "requests without a login", Each: 4096, Total: 16_384, Fix: "wait for their answers"}),
 	}
 }
 
-// charge returns a handler that counts each request of next while it is in progress, with up to bodyBytes of its body.
-// The guard must run before it.
+// charge returns the handler through which each admitted request of a route passes. It counts the request while it is in
+// progress, with up to bodyBytes of its body, and bounds its answer with an intake.Gate. The guard must run before it.
 //
 // Strangers on public paths are counted by their address. With one account, each of them could stop all logins and joins.
-func (l *limiter) charge(area access.Area, bodyBytes int64, next http.HandlerFunc) http.HandlerFunc {
+func (l *limiter) charge(route Route, bodyBytes int64) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		pool, account := l.requests, guard.Account(r.Context())
-		if area == access.Public && guard.Caller(r.Context()).Owner() == "" {
+		pass := intake.Pass{Account: account, Caller: account, Route: route.Path, Bounded: route.Bounded}
+		if route.Access.Area == access.Public && guard.Caller(r.Context()).Owner() == "" {
 			pool, account = l.public, clientnet.OfRemote(r.RemoteAddr)
+			pass.Caller = "address:" + account
 		}
 		if channel.From(r.Context()).Machine.Kind == "" || pool != l.public { // the cluster's own machines are no strangers
 			weight := deadline.Weight(r)
@@ -71,7 +77,7 @@ func (l *limiter) charge(area access.Area, bodyBytes int64, next http.HandlerFun
 			defer done()
 		}
 		defer deadline.Busy(r)()
-		next(w, r)
+		l.answers.Serve(w, r, pass, route.Handler.ServeHTTP)
 	}
 }
 
@@ -88,53 +94,6 @@ func (l *limiter) enter(ctx context.Context, all *lanes.Lanes) (leave func(), er
 	}
 	return leave, nil
 }
-
-// inTurn returns a handler for a read whose cost grows with the cluster. An account computes few such answers at a time, so
-// the reads of others never queue behind many of them.
-func (l *limiter) inTurn(next http.HandlerFunc) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		leave, err := l.enter(r.Context(), l.reads)
-		if err != nil {
-			fail(w, err)
-			return
-		}
-		defer leave()
-		a := &answerWriter{ResponseWriter: w, leave: leave, account: guard.Account(r.Context())}
-		if !seesAll(l.guard.Policy(), guard.Caller(r.Context())) { // callers that see everything share cached answers, free of charge
-			a.unsent = l.unsent
-			defer func() { l.unsent.Add(a.account, -a.charged) }()
-		}
-		next(a, r)
-	}
-}
-
-// answerWriter ends a turn once the answer is computed, so that a slow client does not delay the other reads of its
-// account. It charges the answer's memory instead. If the account has no room for that, the turn lasts until the answer is sent.
-type answerWriter struct {
-	http.ResponseWriter
-	leave   func() // ends the turn; nil after the first Write
-	account string
-	unsent  *ledger.Shared // nil: the answer is free
-	charged int64
-}
-
-func (a *answerWriter) Write(b []byte) (int, error) {
-	if leave := a.leave; leave != nil {
-		a.leave = nil
-		announced, _ := strconv.ParseInt(a.Header().Get("Content-Length"), 10, 64)
-		switch size := max(announced, int64(len(b))); {
-		case a.unsent == nil:
-			leave()
-		case a.unsent.Take(a.account, size) == nil:
-			a.charged = size
-			leave()
-		}
-	}
-	return a.ResponseWriter.Write(b)
-}
-
-// Unwrap serves http.ResponseController.
-func (a *answerWriter) Unwrap() http.ResponseWriter { return a.ResponseWriter }
 
 // callMemory implements intake.Account.
 type callMemory struct {

@@ -6,7 +6,6 @@ import (
 	"path"
 
 	"mezzo/access"
-	"mezzo/access/guard"
 	"mezzo/api/intake"
 	"mezzo/internal/httpserve"
 )
@@ -25,7 +24,10 @@ type Route struct {
 	Public bool
 	// OnFollowers makes every master serve Path and the paths below it, also while none leads.
 	OnFollowers bool
+	// Bounded lets requests begin without a turn. Set it only if every answer is short, or is copied through a small buffer.
+	Bounded bool
 	// Handler serves the requests. It learns who calls from guard.Caller. It must bound the large bodies that it keeps.
+	// An intake.Gate bounds its answers, so it should call intake.EndTurn before it waits for long.
 	Handler http.Handler
 }
 
@@ -46,19 +48,14 @@ func (s *Server) mount(route Route) error {
 		return errors.New("declare who may call it: set Access.Area to Read, Write or Schedulers, or set Public")
 	}
 	s.onFollowers[route.Path] = route.OnFollowers
-	admitted := s.limiter.charge(area, intake.StreamBytes, func(w http.ResponseWriter, r *http.Request) {
+	next := route.Handler
+	route.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		mayChange := r.Method != http.MethodGet && r.Method != http.MethodHead
-		if area == access.Read && mayChange && !s.deps.Guard.LoggedIn(w, r, access.Write) {
-			return
+		if area != access.Read || !mayChange || s.deps.Guard.LoggedIn(w, r, access.Write) {
+			next.ServeHTTP(w, r)
 		}
-		if mayChange || route.Public { // the answer to a change must not be refused
-			route.Handler.ServeHTTP(w, r)
-			return
-		}
-		answer := &intake.Answer{ResponseWriter: w, Pool: s.limiter.unsent, Account: guard.Account(r.Context()), Fail: httpserve.Fail}
-		route.Handler.ServeHTTP(answer, r)
-		answer.End()
 	})
+	admitted := s.limiter.charge(route, intake.StreamBytes)
 	s.handlers[route.Path] = func(w http.ResponseWriter, r *http.Request) { s.deps.Guard.Serve(w, r, route.Access, admitted) }
 	return nil
 }

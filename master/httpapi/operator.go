@@ -15,6 +15,7 @@ import (
 	"mezzo/api/bounds"
 	"mezzo/api/codec"
 	"mezzo/api/errs"
+	"mezzo/api/intake"
 	"mezzo/api/legacy"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
@@ -94,7 +95,11 @@ func (h *operatorAPI) serve(w http.ResponseWriter, r *http.Request) {
 		h.watch(w, r, responseCodec)
 		return
 	}
-	h.calls.limiter.inTurn(func(w http.ResponseWriter, r *http.Request) { h.read(w, r, call, responseCodec) })(w, r)
+	if err := intake.TakeTurn(r.Context()); err != nil {
+		fail(w, err)
+		return
+	}
+	h.read(w, r, call, responseCodec)
 }
 
 // read answers a call that only reads.
@@ -169,10 +174,25 @@ func (h *operatorAPI) answer(ctx context.Context, call *master.Call) (*master.Re
 	case master.Call_GET_SECRETS:
 		return h.secrets.listSecrets(guard.Account(ctx), guard.Caller(ctx))
 	case master.Call_GET_HISTORY:
-		return h.history.getHistory(ctx, call.GetGetHistory())
+		return h.askAgents(ctx, call.GetGetHistory())
 	default:
 		return h.show(ctx, call.GetType())
 	}
+}
+
+// askAgents answers GET_HISTORY. It waits for the agents without a turn, so that a silent one delays no other read.
+func (h *operatorAPI) askAgents(ctx context.Context, call *master.Call_GetHistory) (*master.Response, error) {
+	intake.EndTurn(ctx)
+	leave, err := h.calls.limiter.enter(ctx, h.calls.limiter.historyCalls)
+	if err != nil {
+		return nil, err
+	}
+	defer leave()
+	response, err := h.history.getHistory(ctx, call)
+	if err != nil {
+		return nil, err
+	}
+	return response, intake.TakeTurn(ctx)
 }
 
 // show builds the response to a call from a snapshot of the core, omitting what the caller may not

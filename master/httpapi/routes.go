@@ -9,6 +9,7 @@ import (
 
 	"mezzo/access/enroll"
 	"mezzo/access/guard"
+	"mezzo/api/intake"
 	"mezzo/api/ledger"
 	"mezzo/api/web"
 	"mezzo/internal/httpserve"
@@ -23,38 +24,38 @@ import (
 //
 // Every path also needs an entry in access.MasterPaths, or all requests for it are rejected.
 func (s *Server) routes() map[string]http.HandlerFunc {
-	e, accounts, inTurn := s.endpoints, s.accounts, s.limiter.inTurn
+	e, accounts := s.endpoints, s.accounts
 	return map[string]http.HandlerFunc{
 		"/api/v1":           s.operator.serve,
 		"/api/v1/scheduler": s.scheduler.serve,
 		"/health":           e.health,
 		"/version":          e.version,
 		"/flags":            e.flags,
-		"/metrics/snapshot": inTurn(s.meters.metricsSnapshot),
-		"/metrics":          inTurn(s.meters.prometheus),
-		"/state":            inTurn(e.state),
-		"/state-summary":    inTurn(e.stateSummary),
+		"/metrics/snapshot": s.meters.metricsSnapshot,
+		"/metrics":          s.meters.prometheus,
+		"/state":            e.state,
+		"/state-summary":    e.stateSummary,
 		"/help":             s.help,
 		"/system/stats":     s.meters.systemStats,
-		"/slaves":           inTurn(e.slaves),
-		"/frameworks":       inTurn(e.frameworks),
-		"/tasks":            inTurn(e.tasks),
-		"/roles":            inTurn(e.roles),
+		"/slaves":           e.slaves,
+		"/frameworks":       e.frameworks,
+		"/tasks":            e.tasks,
+		"/roles":            e.roles,
 		"/quota": methods(map[string]http.HandlerFunc{
-			"GET": inTurn(e.getQuota), "POST": e.postQuota, "DELETE": e.deleteQuota,
+			"GET": e.getQuota, "POST": e.postQuota, "DELETE": e.deleteQuota,
 		}),
-		"/weights":  methods(map[string]http.HandlerFunc{"GET": inTurn(e.getWeights), "PUT": e.putWeights}),
-		"/usage":    inTurn(e.usage),
-		"/network":  inTurn(e.network),
-		ledger.Path: methods(map[string]http.HandlerFunc{"GET": inTurn(e.limits)}),
+		"/weights":  methods(map[string]http.HandlerFunc{"GET": e.getWeights, "PUT": e.putWeights}),
+		"/usage":    e.usage,
+		"/network":  e.network,
+		ledger.Path: methods(map[string]http.HandlerFunc{"GET": e.limits}),
 
 		"/files/browse":   s.files.fileHandler(serveBrowse),
 		"/files/read":     s.files.fileHandler(readFile),
-		"/files/download": s.files.fileHandler(files.Download),
+		"/files/download": streamed(s.files.fileHandler(files.Download)),
 		"/files/debug":    s.files.debugFiles,
 
 		"/maintenance/schedule": methods(map[string]http.HandlerFunc{"GET": e.getSchedule, "POST": e.postSchedule}),
-		"/maintenance/status":   methods(map[string]http.HandlerFunc{"GET": inTurn(e.maintenanceStatus)}),
+		"/maintenance/status":   methods(map[string]http.HandlerFunc{"GET": e.maintenanceStatus}),
 		"/machine/down":         methods(map[string]http.HandlerFunc{"POST": e.machineDown}),
 		"/machine/up":           methods(map[string]http.HandlerFunc{"POST": e.machineUp}),
 
@@ -94,6 +95,20 @@ func (s *Server) routes() map[string]http.HandlerFunc {
 		"/renew":       s.registrarHandler((*enroll.Registrar).Renew),
 		"/trust":       s.registrarHandler((*enroll.Registrar).Report),
 	}
+}
+
+// boundedPaths are the master's own paths that have Route.Bounded. Every other path takes a turn.
+var boundedPaths = map[string]bool{
+	// Their answers are short, or files of the program. A stranger's slow request must not delay others from its address.
+	"/health": true, "/version": true, "/help": true, "/redirect": true, "/cluster": true,
+	"": true, "/assets": true, "/licenses.txt": true, web.SessionPath: true, web.SignOnPath: true,
+	"/login": true, "/login/oidc": true, "/login/agent": true, "/join": true, "/renew": true, "/trust": true,
+	// They answer only the cluster's own machines.
+	"/access/files": true, "/access/state": true, "/access/password": true, "/access/change": true,
+	// Only the reads of operators have an answer, and they take a turn once they are decoded. Package outbox bounds the streams.
+	"/api/v1": true, "/api/v1/scheduler": true,
+	// The limit relays bounds its buffers.
+	web.RelayPath: true,
 }
 
 // needsNewestLogins reports whether a client logs in with r. A login that the leader has just added or changed must
@@ -141,6 +156,14 @@ func (s *Server) page(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	s.deps.Page.ServeHTTP(w, r)
+}
+
+// streamed returns a handler that ends the request's turn before it calls next, which copies a file through a small buffer.
+func streamed(next http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		intake.EndTurn(r.Context())
+		next(w, r)
+	}
 }
 
 // methods returns a handler that dispatches on the HTTP method, and responds with 405 to methods

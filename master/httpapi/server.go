@@ -109,7 +109,7 @@ const slowClientTimeout = liveness.CallTimeout
 //
 // Errors: errs.Invalid if one of d.Routes is invalid.
 func New(cfg Config, d Deps) (*Server, error) {
-	s := &Server{cfg: cfg, deps: d, onFollowers: map[string]bool{}, limiter: newLimiter(d.Guard, d.Ledger, cfg.Rates)}
+	s := &Server{cfg: cfg, deps: d, onFollowers: map[string]bool{}, limiter: newLimiter(d.Ledger, cfg.Rates)}
 	reader := &stateReader{loop: d.Loop, guard: d.Guard, documents: documents.NewCache()}
 	calls := &callReader{log: d.Log, limiter: s.limiter, intake: intake.New(maxInFlightCallBytes)}
 	secrets := &secretStore{loop: d.Loop, guard: d.Guard, key: d.SealKey}

@@ -8,6 +8,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/codec"
 	"mezzo/api/errs"
+	"mezzo/api/intake"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/master/core"
 	"mezzo/master/loop"
@@ -75,19 +76,18 @@ func (h *operatorAPI) watch(w http.ResponseWriter, r *http.Request, out codec.Co
 	}
 }
 
-// sendSubscribed sends a watcher its first event, which is as large as /state. It counts as a read of the account until
-// the client has it.
+// sendSubscribed sends a watcher its first event, which is as large as /state. So it takes a turn, like a read.
 func (h *operatorAPI) sendSubscribed(r *http.Request, s *watcherStream, v *loop.View) error {
-	leave, err := h.calls.limiter.enter(r.Context(), h.calls.limiter.reads)
-	if err != nil {
+	if err := intake.TakeTurn(r.Context()); err != nil {
 		return err
 	}
-	defer leave()
 	first, err := h.reader.documentOf(r.Context(), v, v1Formats[s.codec], "SUBSCRIBED", writeSubscribed)
 	if err != nil {
 		return err
 	}
-	return s.writeEncoded(first.Bytes())
+	text := first.Bytes()
+	defer intake.Hold(r.Context(), nil, len(text))() // each stream sends a copy
+	return s.writeEncoded(text)
 }
 
 // watcherStream writes the events of one subscription.

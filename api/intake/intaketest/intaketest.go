@@ -18,7 +18,7 @@ const (
 	requests = 64
 	maxHeld  = 24 << 20
 	// patience ends the wait for requests that wait for others.
-	patience = 2 * time.Second
+	patience = 200 * time.Millisecond
 )
 
 // unfinished is the start of a body. It is valid as JSON and as a form.
@@ -65,13 +65,18 @@ func held(ctx context.Context, h http.Handler, method, path, authorization strin
 		}
 		running.Go(func() {
 			defer settle()
+			defer func() {
+				if p := recover(); p != nil && p != any(http.ErrAbortHandler) { // net/http would close the connection
+					panic(p)
+				}
+			}()
 			h.ServeHTTP(c, r)
 		})
 		<-settled.Done()
 	}
 	grown := heap() - before
 	for tries := 0; grown > maxHeld && tries < 50; tries++ { // on a busy machine, some may still be computing
-		time.Sleep(patience / 10)
+		time.Sleep(patience)
 		grown = heap() - before
 	}
 	return grown

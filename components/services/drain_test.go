@@ -1,7 +1,6 @@
 package services
 
 import (
-	"context"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -38,66 +37,6 @@ func newServer(t *testing.T) (serve func(w http.ResponseWriter, login, method, t
 		ctx := guard.ActingAs(t.Context(), access.Caller{Principal: login, Level: access.Admin})
 		g.Serve(w, httptest.NewRequestWithContext(ctx, method, target, strings.NewReader("{")), access.Path{Area: access.Read}, s.ServeHTTP)
 	}, one
-}
-
-// TestReadsTakeTurns checks that an account computes few answers at a time, and that another does not wait for them.
-func TestReadsTakeTurns(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		serve, one := newServer(t)
-		for _, login := range strings.Fields(strings.Repeat("greedy ", 20) + "modest") {
-			go serve(httptest.NewRecorder(), login, http.MethodGet, api.VersionsPath+"?team=*&project=p&service=s")
-		}
-		var begun []*request
-		for synctest.Wait(); ; synctest.Wait() {
-			select {
-			case r := <-one.requests:
-				begun = append(begun, r)
-				continue
-			default:
-			}
-			break
-		}
-		if len(begun) != maxReads+1 {
-			t.Errorf("%d reads have begun, want %d of one account and one of the other", len(begun), maxReads)
-		}
-		close(one.gone)
-		for _, r := range begun {
-			r.done <- nil
-		}
-	})
-}
-
-// slowClient reads no answer until ctx ends.
-type slowClient struct {
-	http.ResponseWriter
-	ctx context.Context
-}
-
-func (c slowClient) Write([]byte) (int, error) {
-	<-c.ctx.Done()
-	return 0, c.ctx.Err()
-}
-
-// TestUnreadPlans checks that an account with too many unread answers gets no further plan until it closes the slow client.
-func TestUnreadPlans(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		serve, one := newServer(t)
-		expect := func(login string, want int) {
-			t.Helper()
-			synctest.Wait()
-			w := httptest.NewRecorder()
-			if serve(w, login, http.MethodPost, api.PlanPath); w.Code != want {
-				t.Errorf("%s gets %d, want %d: %s", login, w.Code, want, w.Body)
-			}
-		}
-		ctx, leave := context.WithCancel(t.Context())
-		w := &changeWriter{slowClient{ctx: ctx}, one.term.answers.unread, "greedy"}
-		go func() { _, _ = w.Write(make([]byte, 32<<20)) }()
-		expect("greedy", http.StatusTooManyRequests)
-		expect("modest", http.StatusBadRequest) // its body is read
-		leave()
-		expect("greedy", http.StatusBadRequest)
-	})
 }
 
 // TestDrainsTakeTurns checks that the request for the plan of a drain does nothing before its turn.

@@ -15,10 +15,6 @@ const (
 	bytesPerRequest = 8 << 10
 	// StreamBytes is the part of a body that CountBody must count if its handler uses an Intake, or keeps only a buffer.
 	StreamBytes = smallBodyBytes
-	// smallWriteBytes is the size up to which a part of an answer is free.
-	smallWriteBytes = 8 << 10
-	// maxWriteCharge is the most that one part of an answer is charged, so that a large one leaves room for others.
-	maxWriteCharge = 16 << 20
 )
 
 // CountBody returns a copy of r that charges an account one request for each bytesPerRequest read from its body. Bytes beyond
@@ -95,72 +91,3 @@ func (c *Call) Count(body io.Reader, m proto.Message) error {
 	}
 	return CountDecoded(body, m, len(c.Body))
 }
-
-// Answer is a ResponseWriter that charges each large Write to an account until the client has read it. If the account has
-// no room, the client gets a refusal instead of the answer, or loses its connection if the answer has begun.
-type Answer struct {
-	http.ResponseWriter
-	Pool    *ledger.Shared // in bytes
-	Account string
-	Fail    func(http.ResponseWriter, error) // writes a refusal
-	// Computed is called before the first Write. It may be nil.
-	Computed func()
-
-	begun   bool
-	refused error
-}
-
-// WriteHeader implements http.ResponseWriter.
-func (a *Answer) WriteHeader(status int) {
-	a.begun = true
-	a.ResponseWriter.WriteHeader(status)
-}
-
-// Write implements http.ResponseWriter.
-func (a *Answer) Write(b []byte) (int, error) {
-	if a.Computed != nil {
-		a.Computed()
-		a.Computed = nil
-	}
-	if a.refused != nil {
-		return 0, a.refused
-	}
-	if n := int64(min(len(b), maxWriteCharge)); n > smallWriteBytes {
-		if a.refused = a.Pool.TakeFor(a.Account, 0, n); a.refused != nil {
-			a.refuse()
-			return 0, a.refused
-		}
-		defer a.Pool.Add(a.Account, -n)
-	}
-	a.begun = true
-	return a.ResponseWriter.Write(b)
-}
-
-func (a *Answer) refuse() {
-	if a.begun {
-		return
-	}
-	for _, name := range []string{"Content-Encoding", "Content-Length", "Content-Disposition", "Etag"} {
-		a.Header().Del(name)
-	}
-	a.Fail(a.ResponseWriter, a.refused)
-}
-
-// End must be called after the handler. It aborts an answer that was cut, so that the client does not take it for complete.
-func (a *Answer) End() {
-	if a.begun && a.refused != nil {
-		panic(http.ErrAbortHandler)
-	}
-}
-
-// FlushError serves http.ResponseController.
-func (a *Answer) FlushError() error {
-	if a.refused != nil {
-		return a.refused
-	}
-	a.begun = true
-	return http.NewResponseController(a.ResponseWriter).Flush()
-}
-
-// Unwrap serves http.ResponseController.
-func (a *Answer) Unwrap() http.ResponseWriter { return a.ResponseWriter }
