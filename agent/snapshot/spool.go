@@ -14,7 +14,6 @@ import (
 type scratchDir struct {
 	dir    *tenantfs.Dir
 	room   *room
-	limit  int64    // for size; 0: none
 	spool  *os.File // the chunks, one after the other
 	clones int      // how many were made
 
@@ -44,7 +43,7 @@ func openScratch(o TakeOptions) (*scratchDir, error) {
 	if err := dir.Mkdir("clones"); err != nil {
 		return nil, err
 	}
-	s := &scratchDir{room: &room{dir: o.ScratchDir, minFree: o.MinFree}, limit: o.MaxScratchBytes, chunks: map[key]int64{}}
+	s := &scratchDir{room: &room{dir: o.ScratchDir, minFree: o.MinFree}, chunks: map[key]int64{}}
 	if s.spool, err = tempFile(o.ScratchDir); err != nil {
 		return nil, err
 	}
@@ -61,7 +60,7 @@ func (s *scratchDir) close() {
 	_ = tenantfs.RemoveAll(s.room.dir + "/clones") // the next Take tries again
 }
 
-// keep adds a chunk to the spool. Before the freeze, it leaves half of the limits for later.
+// keep adds a chunk to the spool. Before the freeze, it leaves half of the entries for later.
 //
 // Errors: volumes.Full.
 func (s *scratchDir) keep(k key, data []byte, early bool) error {
@@ -84,11 +83,11 @@ func (s *scratchDir) place(k key, length int64, early bool) (int64, error) {
 	if _, ok := s.chunks[k]; ok {
 		return -1, nil
 	}
-	size, count := s.size+length, len(s.chunks)
+	count := len(s.chunks)
 	if early {
-		size, count = 2*size, 2*count
+		count *= 2
 	}
-	if s.limit > 0 && size > s.limit || count >= maxSpooled || early && s.size > earlySpoolBytes {
+	if count >= maxSpooled || early && s.size > earlySpoolBytes {
 		return 0, fail(volumes.Full, "over %d MiB of the volume changed while the snapshot began, and there is no room to keep more: "+
 			"try again when the service writes less", s.size>>20)
 	}

@@ -31,17 +31,13 @@ type TakeOptions struct {
 	Progress Progress
 
 	// Freeze stops all writers. Take calls it at most once, for Frozen, and always calls thaw afterwards. If thaw fails, the
-	// writers may have run, and Take fails. Without Freeze, Frozen is the same as Stopped.
+	// writers may have run, and Take fails. Without Freeze, Frozen is the same as Stopped. The caller limits the pause.
 	Freeze func(ctx context.Context) (thaw func() error, err error)
-	// MaxPause limits the time from the call of Freeze to that of thaw. 0 is no limit.
-	MaxPause time.Duration
 	// Prepare runs after most of the data is uploaded, shortly before Freeze. It may be nil.
 	Prepare func(ctx context.Context) error
 	// ScratchDir keeps what has changed during the call, until it is uploaded. Only root may enter it. Files can be cloned
 	// only if it is on the same mount as the sources. After a crash, the caller or the next Take empties it.
 	ScratchDir string
-	// MaxScratchBytes limits what Take writes to ScratchDir. 0 is no limit.
-	MaxScratchBytes int64
 }
 
 // listingCredit is the room that listings may take in spite of MinFree, so that a volume can leave a nearly full disk.
@@ -205,43 +201,18 @@ func (t *taking) approach(ctx context.Context) error {
 	return err
 }
 
-// freeze runs the frozen pass. It thaws in time even if the pass hangs in a system call.
+// freeze runs the frozen pass.
 func (t *taking) freeze(ctx context.Context) error {
 	t.meter.begin("frozen", 0)
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	if t.MaxPause > 0 {
-		tooLong := fail(volumes.LongPause, "the service would have paused for more than %v: allow a longer pause, or use a file "+
-			"system with reflinks, such as XFS or btrfs", t.MaxPause)
-		ctx, cancel = context.WithTimeoutCause(ctx, t.MaxPause, tooLong)
-		defer cancel()
-	}
 	start := time.Now()
 	thaw, err := t.Freeze(ctx)
-	if err != nil && ctx.Err() != nil {
-		return context.Cause(ctx)
-	}
 	if err != nil {
 		return err
 	}
 	t.time = time.Now()
-	var scanErr error
-	scanned := make(chan struct{})
-	go func() {
-		defer close(scanned)
-		_, scanErr = t.scan(ctx, frozen)
-	}()
-	select {
-	case <-scanned:
-	case <-ctx.Done():
-		err = context.Cause(ctx)
-	}
+	_, scanErr := t.scan(ctx, frozen)
 	thawErr := thaw()
 	t.pause = time.Since(start)
-	<-scanned
-	if err != nil {
-		return errors.Join(err, thawErr)
-	}
 	return errors.Join(thawErr, scanErr)
 }
 

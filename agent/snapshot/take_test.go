@@ -101,9 +101,25 @@ func testUnchanged(f *fixture) {
 	}
 	f.wantCopy(s, f.look(f.dir))
 
-	o := f.frozen(nil, nil)
-	o.MaxScratchBytes = 1
-	f.take(o)
+	f.take(f.frozen(nil, func() {
+		if n := f.spooled(); n > 0 {
+			f.Errorf("the spool has %d bytes of unchanged files", n)
+		}
+	}))
+}
+
+// spooled returns the size of the running Take's spool, which has no name.
+func (f *fixture) spooled() (size int64) {
+	open, err := filepath.Glob("/proc/self/fd/*")
+	f.check(err)
+	for _, fd := range open {
+		if path, _ := os.Readlink(fd); filepath.Dir(path) == filepath.Join(f.base, "scratch") {
+			if st, err := os.Stat(fd); err == nil && st.Mode().IsRegular() {
+				size += st.Size()
+			}
+		}
+	}
+	return size
 }
 
 // testClones checks that a large file takes no room in the scratch directory if the file system has reflinks.
@@ -114,14 +130,13 @@ func testClones(f *fixture, hasReflinks bool) {
 	o := f.frozen(func() {
 		f.patch(f.path("table"), 0, noise(2, 4<<20))
 		want = f.look(f.dir)
-	}, func() { f.patch(f.path("table"), 0, noise(3, 4<<20)) })
-	o.MaxScratchBytes = 1 << 20
-	s, err := f.tryTake(o)
-	if !hasReflinks {
-		f.wantFailure(err, volumes.Full)
-		return
-	}
-	f.check(err)
+	}, func() {
+		if n := f.spooled(); hasReflinks != (n < 1<<20) {
+			f.Errorf("the spool has %d bytes; reflinks: %t", n, hasReflinks)
+		}
+		f.patch(f.path("table"), 0, noise(3, 4<<20))
+	})
+	s := f.take(o)
 	f.wantCopy(s, want)
 	if left, _ := os.ReadDir(filepath.Join(f.base, "scratch")); len(left) > 0 {
 		f.Errorf("the scratch directory still has %v", left)
@@ -195,17 +210,13 @@ func TestFailedFreeze(t *testing.T) {
 		options TakeOptions
 		thaw    error
 	}{
-		{volumes.LongPause, TakeOptions{MaxPause: time.Nanosecond}, nil},
-		{volumes.Full, TakeOptions{MaxScratchBytes: 1000}, nil},
+		{volumes.Full, TakeOptions{MinFree: 0.9999}, nil},
 		{volumes.Other, TakeOptions{}, errors.New("the tasks were thawed early")},
 	} {
 		thaws := 0
 		c.options.Consistency = volumes.Frozen
-		c.options.Freeze = func(ctx context.Context) (func() error, error) {
+		c.options.Freeze = func(context.Context) (func() error, error) {
 			f.write("file", noise(uint64(f.points), 100_000))
-			if c.options.MaxPause > 0 {
-				<-ctx.Done()
-			}
 			return func() error {
 				thaws++
 				return c.thaw
