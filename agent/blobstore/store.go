@@ -272,7 +272,7 @@ func (s *Store) Delete(n repository.Name, id string) error {
 	return atomicfile.SyncDir(s.dir(n)) // otherwise a crash could bring back an index whose data is deleted
 }
 
-// Erase deletes a repository, if it exists. After a crash it is whole or gone.
+// Erase deletes a repository, if it exists. After a crash it is whole or gone, unless the disk is full: see eraseInPlace.
 func (s *Store) Erase(n repository.Name) error {
 	if err := s.load(); err != nil {
 		return err
@@ -287,7 +287,7 @@ func (s *Store) Erase(n repository.Name) error {
 		err = os.Rename(s.dir(n), trash)
 	}
 	if diskspace.IsFull(err) { // even a new name needs room
-		err = tenantfs.RemoveAll(s.dir(n))
+		err = s.eraseInPlace(n)
 	}
 	if err == nil {
 		delete(s.sizes, n)
@@ -297,4 +297,18 @@ func (s *Store) Erase(n repository.Name) error {
 		return err
 	}
 	return errors.Join(atomicfile.SyncDir(filepath.Dir(s.dir(n))), tenantfs.RemoveAll(trash))
+}
+
+// eraseInPlace deletes a repository blob by blob. The caller of Erase has replaced or deleted its format, so no reader
+// trusts what a crash leaves.
+func (s *Store) eraseInPlace(n repository.Name) error {
+	all, err := s.List(n, "")
+	repository.SortForErase(all)
+	for i := 0; err == nil && i < len(all); i++ {
+		err = os.Remove(s.file(n, all[i].ID))
+	}
+	if err != nil {
+		return err
+	}
+	return tenantfs.RemoveAll(s.dir(n))
 }

@@ -6,6 +6,7 @@ import (
 	"compress/gzip"
 	"context"
 	"encoding/json"
+	"errors"
 	"io"
 	"maps"
 	"slices"
@@ -46,6 +47,10 @@ func (u *uploader) putManifest(ctx context.Context, root *kopia.DirEntry, s volu
 	if live {
 		m.IncompleteReason = "read while tasks wrote"
 	}
+	others, err := u.manifestChunks(ctx)
+	if err != nil {
+		return s, err
+	}
 	id, err := kopia.SaveSnapshot(ctx, u.repo, &m)
 	if err == nil {
 		err = u.repo.Flush(ctx)
@@ -59,7 +64,7 @@ func (u *uploader) putManifest(ctx context.Context, root *kopia.DirEntry, s volu
 		return s, plain(err)
 	}
 	s.ID = string(id)
-	return s, nil
+	return s, plain(u.putLabel(ctx, s.ID, others))
 }
 
 // stored is a snapshot in a repository.
@@ -79,8 +84,9 @@ func (s stored) hides(earlier stored) bool {
 
 // catalog has the snapshots of a repository.
 type catalog struct {
-	snapshots  []stored     // the newest first
-	unreadable []content.ID // damaged chunks of manifests
+	snapshots  []stored                 // the newest first
+	unreadable []content.ID             // damaged chunks of manifests
+	entries    map[string]manifestEntry // the newest readable entry of each ID, also if it marks a deletion
 }
 
 // manifestEntry is an entry in a chunk of manifests.
@@ -98,16 +104,11 @@ type manifestEntry struct {
 // catalog reads the manifests. kopia's own reader fails altogether if one is damaged, and merges all into one chunk, so
 // that a single bad block would destroy all snapshots.
 func (s *session) catalog(ctx context.Context) (c catalog, err error) {
-	var chunks []content.ID
-	options := content.IterateOptions{Range: index.PrefixRange(manifest.ContentPrefix)}
-	err = s.contents.IterateContents(ctx, options, func(i content.Info) error {
-		chunks = append(chunks, i.ContentID)
-		return nil
-	})
+	chunks, err := s.manifestChunks(ctx)
 	if err != nil {
-		return c, plain(err)
+		return c, err
 	}
-	latest := map[string]manifestEntry{}
+	c.entries = map[string]manifestEntry{}
 	for _, chunk := range chunks {
 		entries, err := s.manifests(ctx, chunk)
 		if isDamage(err) {
@@ -117,12 +118,12 @@ func (s *session) catalog(ctx context.Context) (c catalog, err error) {
 		}
 		for _, e := range entries {
 			e.chunk, e.alone = chunk, len(entries) == 1
-			if other, ok := latest[e.ID]; !ok || e.Modified.After(other.Modified) {
-				latest[e.ID] = e
+			if other, ok := c.entries[e.ID]; !ok || e.Modified.After(other.Modified) {
+				c.entries[e.ID] = e
 			}
 		}
 	}
-	for e := range maps.Values(latest) {
+	for e := range maps.Values(c.entries) {
 		if e.Deleted || e.Labels[manifest.TypeLabelKey] != kopia.ManifestType {
 			continue
 		}
@@ -142,6 +143,16 @@ func (s *session) catalog(ctx context.Context) (c catalog, err error) {
 	}
 	slices.SortFunc(c.snapshots, func(a, b stored) int { return cmp.Or(b.Time.Compare(a.Time), cmp.Compare(a.ID, b.ID)) })
 	return c, nil
+}
+
+// manifestChunks returns the chunks of manifests that are not marked as deleted.
+func (s *session) manifestChunks(ctx context.Context) (chunks []content.ID, err error) {
+	options := content.IterateOptions{Range: index.PrefixRange(manifest.ContentPrefix)}
+	err = s.contents.IterateContents(ctx, options, func(i content.Info) error {
+		chunks = append(chunks, i.ContentID)
+		return nil
+	})
+	return chunks, plain(err)
 }
 
 // manifests returns the entries of a chunk.
@@ -178,15 +189,25 @@ func (s *session) find(ctx context.Context, id string) (stored, error) {
 	return stored{}, fail(volumes.Missing, "the repository has no snapshot %.64s", id)
 }
 
-// List returns the snapshots that can be restored, the newest first. It leaves out those that are Live, and those whose
-// manifest is damaged. If that leaves none, it fails with volumes.Damaged, so that the repository does not seem empty.
+// List returns the snapshots that can be restored, the newest first, and then those that are Unreadable. It leaves out those
+// that are Live. If none can be restored but some are damaged, it fails with volumes.Damaged.
 func List(ctx context.Context, r Repository) ([]volumes.Snapshot, error) {
 	s, err := openToRead(ctx, r)
+	if errors.Is(err, errErased) { // the scheduler erases an empty repository, but forgets a missing one
+		return nil, nil
+	}
 	if err != nil {
 		return nil, err
 	}
 	defer s.close(ctx)
 	c, err := s.catalog(ctx)
+	if err != nil {
+		return nil, err
+	}
+	_, unreadable, err := s.labels(ctx, c)
+	if err != nil {
+		return nil, err
+	}
 	var all []volumes.Snapshot
 	points := map[string]bool{}
 	for _, one := range c.snapshots {
@@ -195,8 +216,11 @@ func List(ctx context.Context, r Repository) ([]volumes.Snapshot, error) {
 			points[one.Point] = one.Point != ""
 		}
 	}
-	if err == nil && len(all) == 0 && len(c.unreadable) > 0 {
+	if len(all) == 0 && len(c.unreadable)+len(unreadable) > 0 {
 		return nil, fail(volumes.Damaged, "no snapshot of the repository can be read: put its missing files back, or remove the snapshots")
 	}
-	return all, err
+	for _, l := range unreadable {
+		all = append(all, volumes.Snapshot{ID: l.snapshot, Time: l.Timestamp.UTC(), Unreadable: true})
+	}
+	return all, nil
 }

@@ -21,10 +21,10 @@ import (
 
 // Prune deletes snapshots, and frees at once the room that no other snapshot needs. It also deletes the snapshots that a
 // deleted one hides, each Live one that is not the newest snapshot, and what failed calls have left behind. An ID that it
-// can't find is no error, but Prune then deletes all unreadable manifests, since one of them may have that ID.
+// can't find is no error. A snapshot that it can't read stays unless its ID is given, because the damage may pass.
 //
-// If the directories of a remaining snapshot are damaged, Prune can't know what that snapshot needs. It then deletes
-// the snapshots, frees nothing, and fails with volumes.Damaged.
+// If the manifest or the directories of a remaining snapshot are damaged, Prune can't know what that snapshot needs.
+// It then deletes the snapshots, frees nothing, and fails with volumes.Damaged.
 func Prune(ctx context.Context, r Repository, ids []string) error {
 	err := prune(ctx, r, ids, false)
 	if FailureOf(err) != volumes.Full {
@@ -64,14 +64,37 @@ func prune(ctx context.Context, r Repository, ids []string, full bool) error {
 	if err != nil {
 		return err
 	}
-	kept, doomed, lost := c.divide(ids)
+	labels, unreadable, err := s.labels(ctx, c)
+	if err != nil {
+		return err
+	}
+	kept, doomed := c.divide(ids)
+	var lost []content.ID // the unreadable manifests that go
+	var spared []string   // the IDs of the unreadable snapshots that stay
+	for _, l := range unreadable {
+		if slices.Contains(ids, l.snapshot) {
+			lost = append(lost, l.chunk)
+		} else {
+			spared = append(spared, l.snapshot)
+		}
+	}
 	if !full {
 		if err := p.deleteManifests(ctx, doomed, lost); err != nil {
 			return err
 		}
+		for _, l := range labels { // before sweep, after which such a label would stand for a snapshot whose index is missing
+			if !slices.Contains(spared, l.snapshot) && !slices.ContainsFunc(kept, func(s stored) bool { return s.ID == l.snapshot }) {
+				if err := p.guard.DeleteBlob(ctx, l.BlobID); err != nil {
+					return err
+				}
+			}
+		}
 	}
-	if len(c.unreadable) > len(lost) {
-		return fail(volumes.Damaged, "a snapshot's manifest is damaged, so no room was freed: verify the snapshots, and remove the damaged one")
+	if len(spared) > 0 {
+		return fail(volumes.Damaged, "no room was freed, because the snapshot %.64s can't be read: put its files back, or remove it", spared[0])
+	}
+	if slices.ContainsFunc(c.unreadable, func(id content.ID) bool { return !slices.Contains(lost, id) }) {
+		return fail(volumes.Damaged, "no room was freed, because a manifest can't be read: put its files back, or use a new repository")
 	}
 	if err := p.markNeeded(ctx, kept); err != nil {
 		return err
@@ -112,9 +135,8 @@ func (p *pruning) begin(ctx context.Context, full bool) error {
 	return p.listPacks(ctx)
 }
 
-// divide returns the snapshots that stay and those that go. If one of the IDs is not among the readable snapshots, it
-// assumes that the unreadable manifests belong to that snapshot, and returns them as lost.
-func (c catalog) divide(ids []string) (kept, doomed []stored, lost []content.ID) {
+// divide returns the readable snapshots that stay and those that go.
+func (c catalog) divide(ids []string) (kept, doomed []stored) {
 	for i, s := range c.snapshots {
 		hidden := slices.ContainsFunc(doomed, func(later stored) bool { return later.hides(s) })
 		if slices.Contains(ids, s.ID) || hidden || s.live && !s.foreign && i > 0 {
@@ -123,17 +145,12 @@ func (c catalog) divide(ids []string) (kept, doomed []stored, lost []content.ID)
 			kept = append(kept, s)
 		}
 	}
-	for _, id := range ids {
-		if !slices.ContainsFunc(doomed, func(s stored) bool { return s.ID == id }) {
-			lost = c.unreadable
-		}
-	}
-	return kept, doomed, lost
+	return kept, doomed
 }
 
 func (p *pruning) deleteManifests(ctx context.Context, doomed []stored, lost []content.ID) error {
 	for _, chunk := range lost {
-		if err := p.contents.DeleteContent(ctx, chunk); err != nil {
+		if err := p.contents.DeleteContent(ctx, chunk); err != nil && !errors.Is(err, content.ErrContentNotFound) {
 			return plain(err)
 		}
 	}

@@ -203,6 +203,35 @@ func TestDamagedManifest(t *testing.T) {
 	}
 }
 
+// TestPruneKeepsUnreadableSnapshots repeats a Prune, and deletes one damaged snapshot, while a blob of another one is missing.
+func TestPruneKeepsUnreadableSnapshots(t *testing.T) {
+	for _, kind := range []string{"q", "n"} { // the pack of a manifest, and its index
+		t.Run(kind, func(t *testing.T) {
+			f, old, s, _, want := twoSnapshots(t)
+			f.check(Prune(t.Context(), f.repo, []string{old.ID}))
+			takeAndLose := func() (volumes.Snapshot, blob.ID, []byte) {
+				taken := f.take(whileStopped)
+				all := f.memory.named(kind)
+				id := all[len(all)-1]
+				defer delete(f.memory.data, id)
+				return taken, id, f.memory.data[id]
+			}
+			lost, _, _ := takeAndLose()
+			f.write("changing", noise(4, 600_000))
+			away, id, data := takeAndLose()
+			_, _ = Prune(t.Context(), f.repo, []string{old.ID}), Prune(t.Context(), f.repo, []string{lost.ID})
+			listed := f.listed()
+			f.memory.data[id] = data
+			f.wantCopy(away, f.look(f.dir))
+			if !slices.Equal(listed, []string{s.ID, away.ID}) {
+				t.Errorf("List has reported %v, so nobody can order the deletion of the unreadable snapshot", listed)
+			}
+			f.check(Prune(t.Context(), f.repo, []string{away.ID}))
+			f.wantCopy(s, want)
+		})
+	}
+}
+
 func TestReadBack(t *testing.T) {
 	f := newFixture(t)
 	f.write("file", noise(1, 100_000))

@@ -21,6 +21,7 @@ import (
 	"github.com/kopia/kopia/repo/hashing"
 	"golang.org/x/sys/unix"
 
+	"mezzo/api/repository"
 	"mezzo/api/volumes"
 )
 
@@ -135,9 +136,17 @@ func plain(err error) error {
 	return err
 }
 
-// checkExists fails with volumes.Missing if the repository was never made, and with volumes.Damaged if it has lost its first blob.
+var errErased = fail(volumes.Missing, "the repository was erased")
+
+// checkExists fails with volumes.Missing if the repository was never made, with errErased if an Erase was interrupted, and with
+// volumes.Damaged if the repository has lost its first blob.
 func checkExists(ctx context.Context, g *guard) error {
-	if _, err := g.GetMetadata(ctx, format.KopiaRepositoryBlobID); !errors.Is(err, blob.ErrBlobNotFound) {
+	var first buffer
+	err := g.GetBlob(ctx, repository.FormatBlob, 0, -1, &first)
+	if err == nil && first.String() == repository.Erased {
+		return errErased
+	}
+	if !errors.Is(err, blob.ErrBlobNotFound) {
 		return err
 	}
 	for _, prefix := range content.PackBlobIDPrefixes {
@@ -150,6 +159,20 @@ func checkExists(ctx context.Context, g *guard) error {
 		}
 	}
 	return fail(volumes.Missing, "the repository does not exist")
+}
+
+// finishErase deletes what an interrupted Erase has left. A new repository has other keys, and must find none of that.
+func finishErase(ctx context.Context, r Repository) error {
+	var all []repository.Blob
+	err := r.Storage.ListBlobs(ctx, "", func(m blob.Metadata) error {
+		all = append(all, repository.Blob{ID: string(m.BlobID)})
+		return nil
+	})
+	repository.SortForErase(all)
+	for i := 0; err == nil && i < len(all); i++ {
+		err = r.Storage.DeleteBlob(ctx, blob.ID(all[i].ID))
+	}
+	return err
 }
 
 // create makes an empty repository. docs/design/068-snapshot-engine.md explains the parameters.
@@ -343,6 +366,11 @@ type uploader struct {
 // newUploader opens a repository as its writer, and creates it if necessary.
 func newUploader(ctx context.Context, r Repository, readBack bool) (_ *uploader, err error) {
 	s, err := open(ctx, r)
+	if errors.Is(err, errErased) {
+		if err := finishErase(ctx, r); err != nil {
+			return nil, err
+		}
+	}
 	if FailureOf(err) == volumes.Missing {
 		if err := create(ctx, r); err != nil {
 			return nil, err

@@ -185,6 +185,8 @@ type Snapshot struct {
 	Files     int64         `json:"files"`
 	SentBytes int64         `json:"sent_bytes,omitempty"` // what it has added to the repository
 	Pause     time.Duration `json:"pause,omitempty"`      // how long the writers were frozen
+	// Unreadable is set by a List that can't read the snapshot's manifest. Only ID and Time are known then.
+	Unreadable bool `json:"unreadable,omitempty"`
 }
 
 // Aside is a former copy of a volume, which stays on its agent until a user removes it.

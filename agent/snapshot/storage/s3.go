@@ -162,10 +162,10 @@ func (b *bucket) remove(ctx context.Context, id string) error {
 	return err
 }
 
-// erase deletes the format last. After a crash, a new repository with other keys would otherwise find the old one's indexes.
 func (b *bucket) erase(ctx context.Context) error {
-	for _, prefix := range []string{"x", "q", "p", "s", ""} { // indexes, two kinds of packs, sessions, and the rest
+	for _, prefix := range []string{"n", "label-", "p", "q", ""} { // in parts, because all together may exceed maxObjects
 		all, err := b.list(ctx, prefix)
+		repository.SortForErase(all)
 		for i := 0; err == nil && i < len(all); i++ {
 			err = b.remove(ctx, all[i].ID)
 		}

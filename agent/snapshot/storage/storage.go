@@ -66,14 +66,32 @@ func New(a volumes.Access) (s *Storage, err error) {
 	return s, nil
 }
 
-// Erase deletes a repository with all its snapshots. It succeeds if there is none.
+// Erase deletes a repository with all its snapshots. It succeeds if there is none. After an interruption, the repository is
+// whole or has no snapshot, and another Erase finishes the work.
 func Erase(ctx context.Context, a volumes.Access) error {
 	s, err := New(a)
 	if err != nil {
 		return err
 	}
 	defer s.Close(ctx)
+	if err := s.markErased(ctx); err != nil {
+		return err
+	}
 	return s.retry(ctx, func() error { return s.server.erase(ctx) })
+}
+
+// markErased replaces the format of a repository by repository.Erased. If the store is too full for that, it deletes the format.
+func (s *Storage) markErased(ctx context.Context) error {
+	if _, err := s.GetMetadata(ctx, repository.FormatBlob); errors.Is(err, blob.ErrBlobNotFound) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	err := s.PutBlob(ctx, repository.FormatBlob, Bytes(repository.Erased), blob.PutOptions{})
+	if e, ok := errors.AsType[*Error](err); ok && e.failure == volumes.Full {
+		return s.DeleteBlob(ctx, repository.FormatBlob)
+	}
+	return err
 }
 
 // retry calls attempt until it succeeds, or fails for good.

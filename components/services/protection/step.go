@@ -266,8 +266,12 @@ func (b *book) reconcile(r *repository, found []volumes.Snapshot) {
 			added++
 			b.addEntry(&entry{
 				Snapshot: s, Store: keyOf(r.Store), Taken: s.Time, State: api.Unverified,
-				Manual: strings.HasPrefix(s.Point, manualMark), Former: s.Time.Before(b.Created),
+				Manual: strings.HasPrefix(s.Point, manualMark) || s.Unreadable, Former: s.Time.Before(b.Created),
 			})
+		}
+		// The entry stays, because a Prune frees no room until it gets this ID or can read the snapshot again.
+		if e := b.entry(s.ID); e != nil && s.Unreadable && e.State != api.Damaged && e.Store == keyOf(r.Store) {
+			b.markDamaged(e, "its manifest is missing or damaged")
 		}
 	}
 	r.Listed = true

@@ -1,0 +1,60 @@
+package snapshot
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/kopia/kopia/repo/blob"
+	"github.com/kopia/kopia/repo/content"
+)
+
+// labelPrefix begins the name of a label, which continues with SNAPSHOT-CHUNK. kopia ignores such blobs.
+const labelPrefix = "label-"
+
+// label is an empty blob whose name says which chunk has the manifest of a snapshot. A snapshot's ID is inside its manifest.
+// So without labels, Prune could not tell one unreadable snapshot from another, nor notice one whose index is missing.
+type label struct {
+	blob.Metadata
+	snapshot string
+	chunk    content.ID
+}
+
+// putLabel labels a new snapshot. before has the chunks of the other manifests.
+func (s *session) putLabel(ctx context.Context, snapshot string, before []content.ID) error {
+	chunks, err := s.manifestChunks(ctx)
+	i := slices.IndexFunc(chunks, func(id content.ID) bool { return !slices.Contains(before, id) })
+	if err != nil || i < 0 {
+		return err
+	}
+	return s.guard.PutBlob(ctx, blob.ID(labelPrefix+snapshot+"-"+chunks[i].String()), plainBytes(""), blob.PutOptions{})
+}
+
+// labels returns all labels, and among them those of the snapshots that are neither readable nor deleted.
+func (s *session) labels(ctx context.Context, c catalog) (all, unreadable []label, err error) {
+	blobs, err := blob.ListAllBlobs(ctx, s.guard, labelPrefix)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, m := range blobs {
+		snapshot, name, _ := strings.Cut(strings.TrimPrefix(string(m.BlobID), labelPrefix), "-")
+		chunk, err := content.ParseID(name)
+		if err != nil {
+			continue
+		}
+		l := label{m, snapshot, chunk}
+		all = append(all, l)
+		if _, readable := c.entries[snapshot]; readable && !slices.Contains(c.unreadable, chunk) {
+			continue
+		}
+		info, err := s.contents.ContentInfo(ctx, chunk)
+		if err != nil && !errors.Is(err, content.ErrContentNotFound) {
+			return nil, nil, plain(err)
+		}
+		if !info.Deleted {
+			unreadable = append(unreadable, l)
+		}
+	}
+	return all, unreadable, nil
+}
