@@ -102,6 +102,35 @@ func (c *cgroup) remove() {
 type workers struct {
 	mu   sync.Mutex
 	kill map[ids.ContainerID]context.CancelCauseFunc
+	// stuck has the keys (see ticket) of the workers that were killed, but have not exited. The last system call of such a
+	// worker may still change a volume, so no step with one of these keys may begin.
+	stuck map[string]bool
+}
+
+var errStuck = errors.New("a killed worker of this volume has not exited, probably because a disk does not answer; check the agent's disks")
+
+func (all *workers) addStuck(keys []string) (remove func()) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if all.stuck == nil {
+		all.stuck = map[string]bool{}
+	}
+	for _, key := range keys {
+		all.stuck[key] = true
+	}
+	return func() {
+		all.mu.Lock()
+		defer all.mu.Unlock()
+		for _, key := range keys {
+			delete(all.stuck, key)
+		}
+	}
+}
+
+func (all *workers) anyStuck(keys []string) bool {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	return slices.ContainsFunc(keys, func(key string) bool { return all.stuck[key] })
 }
 
 func (all *workers) add(id ids.ContainerID, kill context.CancelCauseFunc) (remove func()) {

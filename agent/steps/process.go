@@ -40,6 +40,8 @@ type Place struct {
 type Message struct {
 	Call   Call `json:",omitempty"` // if it is set, the worker waits for an answer, and Report is empty
 	Report volumes.Report
+	// Moved is set if the worker has made progress since its last Report, also if that does not show in this one.
+	Moved bool `json:",omitempty"`
 }
 
 // Call asks the agent to do something to the volumes' writers. If that fails, the agent kills the worker.
@@ -61,6 +63,15 @@ const (
 	maxMessageBytes = 8 << 20
 )
 
+// Tests shorten these.
+var (
+	// maxStall is how long a worker may go without progress. A single system call shows none, and a sync of all that a worker
+	// can keep in memory may take minutes.
+	maxStall = 10 * time.Minute
+	// maxExit is how long the agent waits for the exit of a worker that it has killed.
+	maxExit = 10 * time.Second
+)
+
 // workerEnv returns a worker's environment: its limits, and the agent's settings for reaching S3.
 func workerEnv() []string {
 	env := []string{"GOMAXPROCS=2", fmt.Sprint("GOMEMLIMIT=", workerLimits.MemLimitBytes/2)}
@@ -75,7 +86,7 @@ func workerEnv() []string {
 }
 
 // runWorker fills in the rest of a Job, and has a worker perform it. f serves the worker's calls, and may be nil. When runWorker returns,
-// the worker has exited, and nothing is frozen.
+// nothing is frozen, and the worker has exited or is listed in workers.stuck.
 func (w *work) runWorker(ctx context.Context, job Job, f *freeze) ([]volumes.Snapshot, error) {
 	job.Step, job.Access = w.step, w.access()
 	minFree, ended := w.r.floors.begin(w.owner.Principal, w.r.cfg.Host.MinFree(w.owner.Principal))
@@ -85,7 +96,8 @@ func (w *work) runWorker(ctx context.Context, job Job, f *freeze) ([]volumes.Sna
 	if err != nil {
 		return nil, err
 	}
-	defer group.remove()
+	removeGroup := group.remove
+	defer func() { removeGroup() }()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer w.r.workers.add(group.id, cancel)()
@@ -111,10 +123,14 @@ func (w *work) runWorker(ctx context.Context, job Job, f *freeze) ([]volumes.Sna
 	defer context.AfterFunc(ctx, func() { _, _ = stdin.Close(), stdout.Close() })()
 	silence := time.AfterFunc(maxSilence, func() { cancel(fmt.Errorf("the worker was silent for %v, and was killed; try again", maxSilence)) })
 	defer silence.Stop()
+	stall := time.AfterFunc(maxStall, func() {
+		cancel(fmt.Errorf("the worker has made no progress for %v, and was killed; check the agent's disk and the repository", maxStall))
+	})
+	defer stall.Stop()
 
 	var report volumes.Report
 	if err = group.add(cmd.Process.Pid); err == nil {
-		report, err = w.converse(job, stdin, stdout, silence, func(call Call) error {
+		report, err = w.converse(job, stdin, stdout, silence, stall, func(call Call) error {
 			if f == nil {
 				return fmt.Errorf("the worker has made the unexpected call %.20q", call)
 			}
@@ -129,8 +145,30 @@ func (w *work) runWorker(ctx context.Context, job Job, f *freeze) ([]volumes.Sna
 		err = context.Cause(ctx)
 	}
 	cancel(nil)
-	_ = cmd.Wait() // the result came through stdout
-	w.r.meters.worked(w.owner.Principal, cmd.ProcessState)
+	exited := make(chan struct{})
+	go func() {
+		defer close(exited)
+		_ = cmd.Wait() // the result came through stdout
+		w.r.meters.worked(w.owner.Principal, cmd.ProcessState)
+	}()
+	select {
+	case <-exited:
+	case <-time.After(maxExit):
+		w.log.Warn("a killed worker does not exit; it probably waits for a disk", "pid", cmd.Process.Pid)
+		removeGroup = func() {}
+		forget := w.r.workers.addStuck(w.ticket().keys)
+		go func() {
+			<-exited
+			forget()
+			group.remove()
+		}()
+		if err != nil && !errors.Is(err, errNoResult) {
+			return nil, err
+		}
+		if err != nil {
+			return nil, errStuck
+		}
+	}
 	switch {
 	case errors.Is(err, errNoResult):
 		w.log.Warn("a worker has crashed", "state", cmd.ProcessState, "output", w.publishable(string(stderr.head)))
@@ -146,7 +184,10 @@ func (w *work) runWorker(ctx context.Context, job Job, f *freeze) ([]volumes.Sna
 var errNoResult = errors.New("the worker has sent no result")
 
 // converse sends a worker its Job, and handles its messages until the last one.
-func (w *work) converse(job Job, to io.Writer, from io.Reader, silence *time.Timer, serve func(Call) error) (volumes.Report, error) {
+// Each message restarts the timer silence, and each sign of progress restarts stall.
+func (w *work) converse(
+	job Job, to io.Writer, from io.Reader, silence, stall *time.Timer, serve func(Call) error,
+) (volumes.Report, error) {
 	if json.NewEncoder(to).Encode(job) != nil {
 		return volumes.Report{}, errNoResult
 	}
@@ -164,12 +205,16 @@ func (w *work) converse(job Job, to io.Writer, from io.Reader, silence *time.Tim
 		case m.Call == "":
 			w.progress(m.Report.Phase, m.Report.DoneBytes, m.Report.TotalBytes)
 		default:
+			stall.Stop() // hooks and pauses have limits of their own
 			if err := serve(m.Call); err != nil {
 				return volumes.Report{}, err
 			}
 			_, _ = io.WriteString(to, "\n") // if the worker has died, its stdout ends
 		}
 		silence.Reset(maxSilence)
+		if m.Moved || m.Call != "" {
+			stall.Reset(maxStall)
+		}
 	}
 	return volumes.Report{}, errNoResult
 }

@@ -166,6 +166,9 @@ func (w *work) perform(ctx context.Context) (report volumes.Report, err error) {
 		return report, err
 	}
 	defer leave()
+	if w.r.workers.anyStuck(w.ticket().keys) {
+		return report, errStuck
+	}
 	w.progress("starting", 0, 0)
 	for _, v := range w.volumes {
 		w.r.runPendingHooks(v)

@@ -7,10 +7,16 @@ import (
 	"io/fs"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"mezzo/internal/liveness"
 )
+
+var traffic atomic.Int64
+
+// Traffic returns a number that grows whenever this process sends a part of a blob, or receives a part of an answer.
+func Traffic() int64 { return traffic.Load() }
 
 // watchedTransport ends a request, of any size, when no byte has moved for some time.
 type watchedTransport struct {
@@ -38,6 +44,7 @@ func (t *watchedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	timer.Stop()
+	traffic.Add(1)
 	resp.Body = &receivedBody{resp.Body, ctx, timer, t.patience, end}
 	return resp, nil
 }
@@ -59,7 +66,9 @@ type sentBody struct {
 func (b *sentBody) Read(p []byte) (int, error) {
 	b.timer.Stop()
 	defer b.timer.Reset(b.patience)
-	return b.ReadCloser.Read(p)
+	n, err := b.ReadCloser.Read(p)
+	traffic.Add(int64(n))
+	return n, err
 }
 
 // receivedBody lets the timer run only during a Read.
@@ -75,6 +84,7 @@ func (b *receivedBody) Read(p []byte) (int, error) {
 	b.timer.Reset(b.patience)
 	defer b.timer.Stop()
 	n, err := b.ReadCloser.Read(p)
+	traffic.Add(int64(n))
 	if err != nil && err != io.EOF { //nolint:errorlint // readers return io.EOF itself
 		err = causeOr(b.ctx, err)
 	}

@@ -66,6 +66,8 @@ type worker struct {
 	mu     sync.Mutex
 	out    *json.Encoder
 	report volumes.Report // the newest
+	moved  bool           // whether progress was called since the last Report was sent
+	seen   activity       // at the last Message with Moved
 }
 
 // send sends a call, or else the newest Report.
@@ -75,6 +77,9 @@ func (w *worker) send(call steps.Call) {
 	m := steps.Message{Call: call}
 	if call == "" {
 		m.Report = w.report
+		if now := currentActivity(); w.moved || now.exceeds(w.seen) {
+			m.Moved, w.moved, w.seen = true, false, now
+		}
 	}
 	_ = w.out.Encode(m) // if the agent is gone, stdin ends
 }
@@ -92,6 +97,7 @@ func (w *worker) call(ctx context.Context, c steps.Call) error {
 func (w *worker) progress(phase string, done, total int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.moved = true
 	if !w.report.Ended {
 		w.report = volumes.Report{Phase: phase, DoneBytes: done, TotalBytes: total}
 	}
