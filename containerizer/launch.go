@@ -14,6 +14,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/containerizer/logger"
+	"mezzo/containerizer/sharemount"
 	"mezzo/containerizer/speccheck"
 	"mezzo/containerizer/tasknet"
 	"mezzo/images"
@@ -208,16 +209,15 @@ func (c *Containerizer) launchOn(ctx context.Context, s *Spec, base *launchBase)
 		return Launched{}, err
 	}
 	defer c.releaseStaged(s.ID, c.cfg.sharesDir(s.ID))
-	resolved, opened, err := openSources(withShares, c.hidden)
+	base.shares = c.shares.Begin(s.Principal, s.shareNames())
+	mounts, err := onShares(ctx, s, base.shares, sharemount.Short, func(context.Context) (openMounts, error) {
+		return c.openMounts(s, withShares, base)
+	}, openMounts.close)
+	defer base.shares.Finally(mounts.close)
 	if err != nil {
 		return Launched{}, err
 	}
-	defer func() { opened.close() }() // a closure, because mapUsers may append to opened
-	users, opened, err := c.mapUsers(s, slices.Concat(base.acct.ids(), base.found.HighIDs), base.root, opened)
-	if err != nil {
-		return Launched{}, err
-	}
-	defer users.close()
+	resolved, opened, users := mounts.resolved, mounts.opened, mounts.users
 	if err := addDockerFiles(s, base, users); err != nil {
 		return Launched{}, err
 	}
@@ -252,12 +252,33 @@ func (c *Containerizer) launchOn(ctx context.Context, s *Spec, base *launchBase)
 	if err := c.authorize(s, base, ctr); err != nil {
 		return Launched{}, err
 	}
-	pid, err := c.createAndStart(ctx, ctr, s)
+	pid, err := c.createAndStart(ctx, ctr, s, base.shares)
 	if err != nil {
 		return Launched{}, err
 	}
 	c.log.Info("container started", "container_id", s.ID, "image", base.img.Ref, "pid", pid)
 	return Launched{PID: pid, ImageDigest: base.img.Digest.String(), User: base.user, Healthcheck: base.img.Healthcheck}, nil
+}
+
+// openMounts has the opened sources of a launch. The zero value has none.
+type openMounts struct {
+	resolved *Spec // as openSources returns it
+	opened   sources
+	users    *userMapping
+}
+
+func (m openMounts) close() {
+	m.users.close()
+	m.opened.close()
+}
+
+// openMounts opens the sources of staged, which is s with its secrets and shares, and maps their users.
+func (c *Containerizer) openMounts(s, staged *Spec, base *launchBase) (m openMounts, err error) {
+	if m.resolved, m.opened, err = openSources(staged, c.hidden); err != nil {
+		return openMounts{}, err
+	}
+	m.users, m.opened, err = c.mapUsers(s, slices.Concat(base.acct.ids(), base.found.HighIDs), base.root, m.opened)
+	return m, err
 }
 
 // launchBase is what the steps of a launch know about the container's image and user.
@@ -271,6 +292,7 @@ type launchBase struct {
 	accounts speccheck.Accounts // empty if the grant does not depend on them
 	network  *tasknet.Namespace // nil on the host's network, and before joinNetwork
 	bundles  []string           // the directories of the bundles that it mounts
+	shares   *sharemount.Launch // nil before the shares are mounted
 	fetched  bool               // Spec.PopulateSandbox has already run (see populateEarly)
 }
 
@@ -371,8 +393,16 @@ func (c *Containerizer) isolate(ctx context.Context, s *Spec, base *launchBase, 
 // command.
 //
 // Errors: errStartUncertain if containerd became unreachable during the start.
-func (c *Containerizer) createAndStart(ctx context.Context, ctr createRequest, s *Spec) (pid uint32, err error) {
-	pid, waiting, err := c.engine.create(ctx, ctr)
+func (c *Containerizer) createAndStart(ctx context.Context, ctr createRequest, s *Spec, shares *sharemount.Launch) (uint32, error) {
+	type process struct {
+		pid     uint32
+		waiting program
+	}
+	first, err := onShares(ctx, s, shares, sharemount.Long, func(ctx context.Context) (p process, err error) {
+		p.pid, p.waiting, err = c.engine.create(ctx, ctr)
+		return p, err
+	}, func(process) { c.releaseStaged(ctr.id, ctr.staging) }) // the rollback removes the rest
+	pid, waiting := first.pid, first.waiting
 	c.releaseStaged(ctr.id, ctr.staging)
 	if err != nil && ctr.image == "" && hasVanishedMount(ctr.spec) {
 		return 0, fmt.Errorf("%w; %w", err, errMountVanished)

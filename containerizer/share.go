@@ -37,7 +37,7 @@ func (d stagingDir) mountShares(ctx context.Context, s *Spec, opener *sharemount
 		}
 		m.Source, m.Subpath = d.mountPoint(i), m.Share.Subpath
 		err = s.await(ctx, func() error {
-			tree, err := opener.Open(ctx, *m.Share, s.Terms.SharedPaths)
+			tree, err := opener.Open(ctx, s.Principal, *m.Share, s.Terms.SharedPaths)
 			if err != nil {
 				return err
 			}
@@ -49,4 +49,29 @@ func (d stagingDir) mountShares(ctx context.Context, s *Spec, opener *sharemount
 		return nil, errors.Join(err, d.release())
 	}
 	return &mounted, nil
+}
+
+// shareNames returns the names of the shares that s mounts.
+func (s *Spec) shareNames() (names []string) {
+	for _, m := range s.Mounts {
+		if m.Share != nil {
+			names = append(names, m.Share.Name())
+		}
+	}
+	return names
+}
+
+// onShares runs a step of a launch that touches the sources of its mounts; see sharemount.Do. A server can fall silent at any
+// time, so each such step needs it. The caller must free the value, also after an error.
+func onShares[T any](
+	ctx context.Context, s *Spec, l *sharemount.Launch, length sharemount.Length, step func(context.Context) (T, error), undo func(T),
+) (value T, err error) {
+	if len(s.shareNames()) == 0 {
+		return step(ctx)
+	}
+	err = s.await(ctx, func() (err error) {
+		value, err = sharemount.Do(ctx, l, length, step, undo)
+		return err
+	})
+	return value, err
 }

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
@@ -100,7 +101,7 @@ func (d stagingDir) release() error {
 	}
 	for _, e := range entries {
 		mountPoint := filepath.Join(string(d), e.Name())
-		unmountErr := unix.Unmount(mountPoint, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
+		unmountErr := detach(mountPoint)
 		if unmountErr != nil && !errors.Is(unmountErr, unix.EINVAL) { // EINVAL: nothing is mounted there
 			err = errors.Join(err, os.NewSyscallError("umount", unmountErr))
 			continue
@@ -114,6 +115,19 @@ func (d stagingDir) release() error {
 		return fmt.Errorf("unmount the container's volumes: %w", err)
 	}
 	return nil
+}
+
+// detach unmounts a mount point. The kernel detaches a mount at once, but the last unmount of an NFS export then waits for
+// its server. detach does not wait long for that.
+func detach(mountPoint string) error {
+	result := make(chan error, 1)
+	go func() { result <- unix.Unmount(mountPoint, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW) }()
+	select {
+	case err := <-result:
+		return err
+	case <-time.After(5 * time.Second):
+		return nil
+	}
 }
 
 // removeMountPoint removes an unmounted mount point in a staging directory. It never recurses, because that
@@ -136,7 +150,7 @@ func removeMountPoint(path string) error {
 		return err
 	}
 	for _, c := range copies {
-		_ = unix.Unmount(c.Mountpoint, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW) // the other launch may have been faster
+		_ = detach(c.Mountpoint) // the other launch may have been faster
 	}
 	if err := os.Remove(path); !errors.Is(err, unix.EBUSY) {
 		return err

@@ -1,7 +1,8 @@
 // Package sharemount opens NFS exports and shared paths for containers; see package shares.
 //
 // A call to a file system whose server is dead can block for ever, and Go can't interrupt it. So each attempt has a goroutine
-// of its own, which the caller abandons after a while. While an abandoned attempt hangs, further ones for that share fail at once.
+// of its own, which the caller abandons after a while. While an abandoned attempt hangs, the same principal can begin
+// no further launch with that share. Other principals are not affected.
 package sharemount
 
 import (
@@ -14,8 +15,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -24,83 +23,35 @@ import (
 	"mezzo/internal/liveness"
 )
 
-// timeout is how long a launch waits for a share.
-const timeout = 30 * time.Second
-
 // Tree is a mount that is in no mount table yet. Closing it unmounts it, unless it was attached.
 type Tree struct {
 	*os.File
 	IsDir bool
 }
 
-// Opener opens shares. The zero value is ready, and it is safe for concurrent use.
-type Opener struct {
-	mu      sync.Mutex
-	hanging map[string]int // the number of abandoned attempts, by the name of the share; no value is 0
-}
-
 // Open returns a new mount of a share, without its Subpath. sharedPaths is the value of shares.Attribute.
 //
 // Errors: they name the share.
-func (o *Opener) Open(ctx context.Context, s shares.Share, sharedPaths string) (Tree, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	tree, err := o.attempt(ctx, s.Name(), func() (Tree, error) {
+func (o *Opener) Open(ctx context.Context, principal string, s shares.Share, sharedPaths string) (Tree, error) {
+	l := o.Begin(principal, []string{s.Name()})
+	if err := l.awaitEarlier(ctx); err != nil {
+		return Tree{}, err
+	}
+	return Do(ctx, l, Short, func(ctx context.Context) (tree Tree, err error) {
 		if s.Server == "" {
-			return openPath(s.Path, shares.Root(sharedPaths, s.Path))
+			tree, err = openPath(s.Path, shares.Root(sharedPaths, s.Path))
+		} else {
+			tree, err = openExport(ctx, s)
 		}
-		return openExport(ctx, s)
-	})
-	if err != nil {
-		return Tree{}, fmt.Errorf("mount %s: %w", s.Name(), err)
-	}
-	return tree, nil
-}
-
-var errNoAnswer = errors.New("its server does not answer")
-
-// attempt returns the result of open, unless ctx ends first.
-func (o *Opener) attempt(ctx context.Context, name string, open func() (Tree, error)) (Tree, error) {
-	if o.addHanging(name, 0) > 0 {
-		return Tree{}, fmt.Errorf("%w: an earlier attempt still waits", errNoAnswer)
-	}
-	var tree Tree
-	var err error
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		tree, err = open()
-	}()
-	select {
-	case <-done:
-		return tree, err
-	case <-ctx.Done():
-	}
-	o.addHanging(name, 1)
-	go func() {
-		if <-done; err == nil {
+		if err != nil {
+			return Tree{}, fmt.Errorf("mount %s: %w", s.Name(), err)
+		}
+		return tree, nil
+	}, func(tree Tree) {
+		if tree.File != nil {
 			tree.Close() // nothing was written
 		}
-		o.addHanging(name, -1)
-	}()
-	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return Tree{}, errNoAnswer
-	}
-	return Tree{}, ctx.Err()
-}
-
-// addHanging changes the number of abandoned attempts for a share, and returns it.
-func (o *Opener) addHanging(name string, n int) int {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.hanging == nil {
-		o.hanging = map[string]int{}
-	}
-	o.hanging[name] += n
-	if o.hanging[name] == 0 {
-		delete(o.hanging, name)
-	}
-	return o.hanging[name]
+	})
 }
 
 // openPath returns a bind mount of a path in the shared directory root.
