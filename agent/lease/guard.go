@@ -29,6 +29,11 @@ const (
 	// lookInterval is how often the guard reads the deadline, and overtime is how long the timer waits beyond that deadline.
 	lookInterval = time.Second
 	overtime     = time.Second
+	// The guard uses at most one cpuDivisor-th of a CPU, and cpuBurst more after a quiet time. It sleeps for at least minRest,
+	// because waking up costs CPU time too.
+	cpuDivisor = 50
+	cpuBurst   = 10 * time.Millisecond
+	minRest    = 20 * time.Millisecond
 )
 
 // init turns this process into a guard if it was started as one; it then does not return. Go runs init on a locked thread,
@@ -55,6 +60,10 @@ type guard struct {
 	pidfd  int    // refers to the same process, even if its ID is used again
 	cgroup string // has only processes of the container; may be empty
 	timer  int32  // kills the guard
+
+	// Only trace uses these.
+	used      time.Duration // the guard's CPU time at the last rest
+	paidUntil time.Duration // the uptime at which the guard's share covers used
 }
 
 func (g *guard) prepare(path, pid string) error {
@@ -150,7 +159,24 @@ func (g *guard) trace() {
 			os.Exit(0)
 		default:
 			g.resume()
+			g.rest()
 		}
+	}
+}
+
+// rest sleeps until the guard is within its share of the CPU. Each signal for the first process costs the guard some time,
+// which no cgroup of the task pays. So a flood of signals slows only that process, which waits for each delivery.
+func (g *guard) rest() {
+	var t unix.Timespec
+	if unix.ClockGettime(unix.CLOCK_PROCESS_CPUTIME_ID, &t) != nil {
+		return
+	}
+	now, used := Uptime(), time.Duration(t.Nano())
+	g.paidUntil = max(g.paidUntil, now-cpuBurst*cpuDivisor) + min(used-g.used, cpuBurst)*cpuDivisor
+	g.used = used
+	if debt := g.paidUntil - now; debt > minRest {
+		pause := unix.NsecToTimespec(int64(debt))
+		_ = unix.Nanosleep(&pause, nil) // after an interruption, the next call sleeps longer
 	}
 }
 

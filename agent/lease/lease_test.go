@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"mezzo/internal/testenv"
 )
 
@@ -64,6 +66,34 @@ func guardOf(t *testing.T, pid int) int {
 func status(pid int) string {
 	text, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/status")
 	return string(text)
+}
+
+// TestSignalFlood checks that a task can't make its guard work. A loaded machine only lowers the guard's share.
+func TestSignalFlood(t *testing.T) {
+	testenv.NeedRoot(t, "the guard traces a process that is not its child")
+	table := open(t, t.TempDir())
+	cmd := exec.CommandContext(t.Context(), "sh", "-c", `trap : USR1; read go; i=0
+		while [ $i -lt 8000 ]; do kill -USR1 $$; i=$((i+1)); done; echo; read end`)
+	in, inErr := cmd.StdinPipe()
+	out, outErr := cmd.StdoutPipe()
+	if err := errors.Join(inErr, outErr, cmd.Start(), table.Begin("container", Uptime(), time.Hour)); err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _, _ = in.Close(), cmd.Wait() }()
+	if err := table.Guard(t.Context(), "container", cmd.Process.Pid); err != nil {
+		t.Fatal(err)
+	}
+	clock := int32(^guardOf(t, cmd.Process.Pid)<<3 | 2) // as clock_getcpuclockid(3) computes it
+	var before, after unix.Timespec
+	began, beforeErr := Uptime(), unix.ClockGettime(clock, &before)
+	_, inErr = in.Write([]byte("\n"))
+	_, outErr = out.Read(make([]byte, 1))
+	if err := errors.Join(beforeErr, inErr, outErr, unix.ClockGettime(clock, &after)); err != nil {
+		t.Fatal(err)
+	}
+	if used, took := time.Duration(after.Nano()-before.Nano()), Uptime()-began; used > 20*time.Millisecond+took/25 {
+		t.Errorf("the guard has used %v of CPU time in %v", used, took)
+	}
 }
 
 func TestGuard(t *testing.T) {
