@@ -169,7 +169,7 @@ func policyFrom(options map[string]string) *spec.SnapshotPolicy {
 //
 //	protect VOLUME|all [every=D] [keep=K] [failover=1] | unprotect, reset VOLUME|all | file VOLUME [every=D|off] [keep=K]
 //	snapshot, scan VOLUME | verify, remove VOLUME [ID…|all] [force]
-//	bucket [NAME] | fail STORE [FAILURE] | damage ID | hold VOLUME | release | forget   forget: the masters lose all records
+//	bucket [NAME] | fail STORE [FAILURE] | damage, unreadable ID | hold VOLUME | release | forget   forget: the masters lose all records
 //	state | list VOLUME | stored
 func (w *world) playSnapshots(words []string, options map[string]string) {
 	v, verb, args := w.vault, words[0], words[1:]
@@ -192,6 +192,13 @@ func (w *world) playSnapshots(words []string, options map[string]string) {
 		v.fails[args[0]] = volumes.Failure(strings.Join(args[1:], ""))
 	case "damage":
 		v.damaged[args[0]] = true
+	case "unreadable":
+		v.damaged[args[0]] = true
+		for _, all := range v.stored {
+			if i := slices.IndexFunc(all, func(s volumes.Snapshot) bool { return s.ID == args[0] }); i >= 0 {
+				all[i] = volumes.Snapshot{ID: all[i].ID, Time: all[i].Time, Unreadable: true}
+			}
+		}
 	case "hold":
 		keeper.Hold("test", args...)
 	case "release":
