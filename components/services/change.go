@@ -102,7 +102,7 @@ func (t *tenant) submit(ctx context.Context, c access.Caller, s *api.Submission,
 	if grows {
 		found.add("", t.checkSpace())
 	}
-	found.add("", reviewPolicies(t, c, plan))
+	found.add("", reviewPolicies(t, c, &s.Project, plan))
 	t.powers().reviewRewrites(c, s.Project.Name, rewrites, &found)
 	t.reviewer().review(ctx, c, s.Project.Name, changed, values, &found)
 	t.reviewer().reviewPorts(ctx, c, s.Project.Name, changed, &found)

@@ -1,8 +1,10 @@
 package services
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
+	"strings"
 	"time"
 
 	"mezzo/access"
@@ -100,19 +102,42 @@ func projectOfVolumes(t *tenant, names []string) (project string) {
 //
 // Errors: errs.Forbidden; errs.Exhausted; errs.Unavailable.
 func allowSnapshotCommand(t *tenant, c access.Caller, command api.SnapshotCommand, concerned []string) error {
+	shortened := func() []string { return core.Snapshots(t.core, time.Now()).ShortenedByCommand(command) }
+	var err error
 	switch command.Verb {
 	case api.RemoveSnapshots:
-		need := access.Need{Action: access.DestroyVolumes, Object: access.Object{Value: t.principal(), Owner: t.principal()}}
-		if err := t.require(c, need); err != nil {
-			return err
-		}
-	case api.Protect, api.TakeSnapshot, api.ScanSnapshots:
-		if err := t.checkSpace(); err != nil {
-			return err
-		}
-	case api.Unprotect, api.ResetPolicy, api.VerifySnapshots:
+		err = allowDestroy(t, c)
+	case api.Protect:
+		err = cmp.Or(allowRetention(t, c, shortened), t.checkSpace())
+	case api.Unprotect, api.ResetPolicy:
+		err = allowRetention(t, c, shortened)
+	case api.TakeSnapshot, api.ScanSnapshots:
+		err = t.checkSpace()
+	case api.VerifySnapshots:
+	}
+	if err != nil {
+		return err
 	}
 	return allowSnapshots(t, c, concerned)
+}
+
+// allowDestroy returns an error unless c may delete the team's volumes and snapshots.
+func allowDestroy(t *tenant, c access.Caller) error {
+	return t.require(c, access.Need{Action: access.DestroyVolumes, Object: access.Object{Value: t.principal(), Owner: t.principal()}})
+}
+
+// allowRetention returns an error if a change of policies would delete snapshots sooner, and c may not delete them. shortened
+// returns the volumes of those snapshots.
+func allowRetention(t *tenant, c access.Caller, shortened func() []string) error {
+	refusal := allowDestroy(t, c)
+	if refusal == nil {
+		return nil
+	}
+	if names := shortened(); len(names) > 0 {
+		return fmt.Errorf("the new policy would delete snapshots of %.300s sooner; keep as many as before, and for as long: %w",
+			strings.Join(names, ", "), refusal)
+	}
+	return nil
 }
 
 // allowSnapshots returns an error unless c may export the volumes, and has the powers of the services that they reach.
@@ -129,7 +154,7 @@ func allowSnapshots(t *tenant, c access.Caller, names []string) error {
 }
 
 // reviewPolicies returns an error unless c may make the changes of policies in the plan of a submission.
-func reviewPolicies(t *tenant, c access.Caller, plan api.Plan) error {
+func reviewPolicies(t *tenant, c access.Caller, project *spec.Project, plan api.Plan) error {
 	if len(plan.Snapshots) == 0 {
 		return nil
 	}
@@ -137,7 +162,8 @@ func reviewPolicies(t *tenant, c access.Caller, plan api.Plan) error {
 	for _, d := range plan.Snapshots {
 		names = append(names, spec.ForSlot(d.Field, powers.AnySlot))
 	}
-	return allowSnapshots(t, c, names)
+	shortened := func() []string { return core.Snapshots(t.core, time.Now()).ShortenedByFile(project) }
+	return cmp.Or(allowSnapshots(t, c, names), allowRetention(t, c, shortened))
 }
 
 // recordPolicies records the changes of policies in a submission that was applied.

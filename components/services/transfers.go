@@ -221,8 +221,7 @@ func (x transferAPI) removeOldCopy(ctx context.Context, c access.Caller, command
 	var old api.OldCopy
 	var agent string
 	err := x.with(ctx, command.Team, func(one *tenant) error {
-		need := access.Need{Action: access.DestroyVolumes, Object: access.Object{Value: one.principal(), Owner: one.principal()}}
-		if err := cmp.Or(one.require(c, need), one.checkVolume(c, volume)); err != nil {
+		if err := cmp.Or(allowDestroy(one, c), one.checkVolume(c, volume)); err != nil {
 			return err
 		}
 		var found bool

@@ -40,8 +40,7 @@ func (t *term) removeVolume(ctx context.Context, c access.Caller, command api.Co
 	}
 	err = t.with(ctx, command.Team, func(one *tenant) error {
 		one.observeAgents(current.agents)
-		need := access.Need{Action: access.DestroyVolumes, Object: access.Object{Value: one.principal(), Owner: one.principal()}}
-		if err := cmp.Or(one.require(c, need), one.checkVolume(c, command.Volume)); err != nil {
+		if err := cmp.Or(allowDestroy(one, c), one.checkVolume(c, command.Volume)); err != nil {
 			return err
 		}
 		volumes := one.core.Volumes(command.Project)

@@ -25,6 +25,7 @@ const (
 type book struct {
 	Policy  *spec.SnapshotPolicy `json:"policy,omitempty"` // from a command
 	Keep    string               `json:"keep,omitempty"`   // what retention has last applied
+	Every   spec.Duration        `json:"every,omitempty"`  // the interval that went with Keep
 	Created time.Time            `json:"created,omitzero"` // of the volume that the entries without Former belong to
 	Since   time.Time            `json:"since,omitzero"`   // since when the volume has had both data and a schedule
 	Checked time.Time            `json:"checked,omitzero"` // when its last routine verification began

@@ -63,12 +63,45 @@ func noVolume(name string) error {
 	return fmt.Errorf("there is no volume %.130q in this team; `mezzo volumes` lists them, and --team names another: %w", name, errs.NotFound)
 }
 
+// policyOf returns the policy that a command sets, or nil if the command resets one.
+func policyOf(cmd api.SnapshotCommand) *spec.SnapshotPolicy {
+	if cmd.Verb == api.ResetPolicy {
+		return nil
+	}
+	p := new(*cmp.Or(cmd.Policy, &spec.SnapshotPolicy{Off: cmd.Verb == api.Unprotect}))
+	p.SetDefaults()
+	return p
+}
+
+// policyAfter returns the book's Policy after a command that names its volume.
+func (b *book) policyAfter(cmd api.SnapshotCommand) *spec.SnapshotPolicy {
+	p := policyOf(cmd)
+	if p != nil && !p.Off && (cmd.Policy == nil || cmd.Policy.Keep == "") { // A default must not delete what an earlier policy has kept.
+		p.Keep = cmp.Or(b.Keep, p.Keep)
+	}
+	return p
+}
+
+// ShortenedByCommand returns the volumes that would lose snapshots sooner after a command that changes policies.
+func (k *Keeper) ShortenedByCommand(cmd api.SnapshotCommand) []string {
+	if policyOf(cmd).Check() != nil { // Command refuses it.
+		return nil
+	}
+	return k.shortened(func(b *book) *spec.SnapshotPolicy {
+		own, fallback := b.Policy, k.fallback
+		if cmd.All {
+			fallback = policyOf(cmd)
+		} else if slices.Contains(cmd.Volumes, b.name) {
+			own = b.policyAfter(cmd)
+		}
+		next, _ := winner(own, k.rules.match(b.name), fallback)
+		return next
+	})
+}
+
 func (k *Keeper) setPolicy(cmd api.SnapshotCommand) (done string, err error) {
-	var p *spec.SnapshotPolicy
-	result := "reset"
-	if cmd.Verb != api.ResetPolicy {
-		p = new(*cmp.Or(cmd.Policy, &spec.SnapshotPolicy{Off: cmd.Verb == api.Unprotect}))
-		p.SetDefaults()
+	p, result := policyOf(cmd), "reset"
+	if p != nil {
 		result = "set to " + p.Describe()
 	}
 	if err := p.Check(); err != nil {
@@ -96,11 +129,7 @@ func (k *Keeper) setPolicy(cmd api.SnapshotCommand) (done string, err error) {
 	}
 	for _, name := range cmd.Volumes {
 		b := k.book(name)
-		b.Policy = p
-		if p != nil && !p.Off && (cmd.Policy == nil || cmd.Policy.Keep == "") { // A default must not delete what an earlier policy has kept.
-			b.Policy = new(*p)
-			b.Policy.Keep = cmp.Or(b.Keep, p.Keep)
-		}
+		b.Policy = b.policyAfter(cmd)
 		b.Trouble.Retry = time.Time{} // A longer pause may be what it needed.
 		b.save()
 	}

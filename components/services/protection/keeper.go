@@ -263,13 +263,13 @@ func (k *Keeper) look() *sight {
 			s.held[name] = true
 		}
 	}
-	s.group(facts.Together)
+	s.group(facts.Together, k.books)
 	k.seen = s
 	return s
 }
 
 // group sets the groups of the volumes. A volume without a policy gets the policy of its group.
-func (s *sight) group(together [][]string) {
+func (s *sight) group(together [][]string, books map[string]*book) {
 	parent := map[*volume]*volume{}
 	root := func(v *volume) *volume {
 		for parent[v] != nil {
@@ -308,6 +308,10 @@ func (s *sight) group(together [][]string) {
 		if p := leader[r]; v.policy == nil && p != nil {
 			// Failover loses writes, so each volume must opt in for itself.
 			v.policy, v.source = &spec.SnapshotPolicy{Every: p.Every, Keep: p.Keep, MaxPause: p.MaxPause}, api.FromTask
+			// A mount needs no permission to delete, so it must not lower the numbers of retention.
+			if b := books[v.Name]; b != nil && b.Keep != "" && b.shortenedBy(p.Keep, b.Every) {
+				v.policy.Keep = b.Keep
+			}
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package protection
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -84,14 +85,22 @@ func (k *Keeper) setDefault(p *spec.SnapshotPolicy) {
 
 // Policy returns the policy that a command, a file or the team gives to a volume, or nil. The caller must not change it.
 func (k *Keeper) Policy(volume string) (*spec.SnapshotPolicy, api.PolicySource) {
-	if b := k.books[volume]; b != nil && b.Policy != nil {
-		return b.Policy, api.FromCommand
+	var own *spec.SnapshotPolicy
+	if b := k.books[volume]; b != nil {
+		own = b.Policy
 	}
-	if r := k.rules.match(volume); r != nil {
+	return winner(own, k.rules.match(volume), k.fallback)
+}
+
+// winner returns the policy in force, given those of a command, a file and the team. Each may be nil.
+func winner(own *spec.SnapshotPolicy, r *rule, fallback *spec.SnapshotPolicy) (*spec.SnapshotPolicy, api.PolicySource) {
+	switch {
+	case own != nil:
+		return own, api.FromCommand
+	case r != nil:
 		return &r.Policy, api.FromFile
-	}
-	if k.fallback != nil {
-		return k.fallback, api.FromTeam
+	case fallback != nil:
+		return fallback, api.FromTeam
 	}
 	return nil, ""
 }
@@ -102,6 +111,20 @@ type FilePlan struct {
 	Warnings    []string
 	Rules       int    // how many the team has afterwards
 	Apply       func() // nil if nothing changes
+
+	changes map[string]*rule // by key; nil removes a rule
+}
+
+// ShortenedByFile returns the volumes that would lose snapshots sooner with the policies in a submitted project.
+func (k *Keeper) ShortenedByFile(p *spec.Project) []string {
+	rules := ruleSet{byKey: maps.Clone(k.rules.byKey), patterns: slices.Clone(k.rules.patterns)}
+	for key, r := range k.PlanFile(p).changes {
+		rules.put(key, r)
+	}
+	return k.shortened(func(b *book) *spec.SnapshotPolicy {
+		next, _ := winner(b.Policy, rules.match(b.name), k.fallback)
+		return next
+	})
 }
 
 // PlanFile compares the policies in a submitted project with those in force. It leaves alone the volumes that the
@@ -132,7 +155,7 @@ func (k *Keeper) PlanFile(p *spec.Project) FilePlan {
 			plan.Differences = append(plan.Differences, d)
 		}
 	}
-	plan.Warnings = k.overridden(wanted)
+	plan.Warnings, plan.changes = k.overridden(wanted), changes
 	if len(changes) > 0 {
 		plan.Apply = func() {
 			for _, key := range sorted.Keys(changes) {

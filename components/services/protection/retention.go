@@ -2,10 +2,12 @@ package protection
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
+	"mezzo/internal/sorted"
 )
 
 // A damaged snapshot stays for a while, so that people see it.
@@ -45,10 +47,9 @@ func kept(keep spec.Keep, times []time.Time) []bool {
 // retain marks the snapshots for deletion that a policy no longer wants.
 func (b *book) retain(p *spec.SnapshotPolicy) {
 	keep, err := spec.ParseKeep(p.Keep)
-	if b.retained == p.Keep || err != nil { // Only a later release could have stored such a text.
+	if b.retained == p.Keep && b.Every == p.Every || err != nil { // Only a later release could have stored such a text.
 		return
 	}
-	scheduled := func(e *entry) bool { return !e.Manual && !e.Former }
 	good := b.all(func(e *entry) bool { return scheduled(e) && e.State == api.Good })
 	times := make([]time.Time, len(good))
 	for i, e := range good {
@@ -73,10 +74,59 @@ func (b *book) retain(p *spec.SnapshotPolicy) {
 		}
 	}
 	b.retained = p.Keep
-	if b.Keep != p.Keep {
-		b.Keep = p.Keep
+	if b.Keep != p.Keep || b.Every != p.Every {
+		b.Keep, b.Every = p.Keep, p.Every
 		b.save()
 	}
+}
+
+// scheduled reports whether retention applies to a snapshot.
+func scheduled(e *entry) bool { return !e.Manual && !e.Former }
+
+// series is one number of a policy's Keep: count snapshots, which are spacing apart.
+type series struct {
+	count   int
+	spacing time.Duration
+}
+
+func (s series) span() time.Duration { return time.Duration(s.count) * s.spacing }
+
+// seriesOf returns one series for each unit. ok is false if keep can't be read.
+func seriesOf(keep string, every spec.Duration) (all []series, ok bool) {
+	const day = 24 * time.Hour
+	k, err := spec.ParseKeep(keep)
+	all = []series{{k.Last, 0}, {k.Hours, time.Hour}, {k.Days, day}, {k.Weeks, 7 * day}, {k.Months, 31 * day}}
+	for i := range all {
+		all[i].spacing = max(all[i].spacing, every.D())
+	}
+	return all, err == nil
+}
+
+// shortenedBy reports whether a schedule would delete snapshots sooner than the one that retention has last applied. A lower
+// number does that. So does a shorter interval: "30" covers a month with a snapshot each day, and half an hour with one each minute.
+func (b *book) shortenedBy(keep string, every spec.Duration) bool {
+	before, known := seriesOf(b.Keep, b.Every)
+	after, _ := seriesOf(keep, every)
+	for i, old := range before {
+		replaces := func(s series) bool { return s.spacing <= old.spacing && s.span() >= old.span() }
+		if after[i].count < old.count || after[i].span() < old.span() && !slices.ContainsFunc(after, replaces) {
+			return true
+		}
+	}
+	return !known
+}
+
+// shortened returns the volumes that would lose snapshots sooner if next returned their policies. The names are sorted.
+func (k *Keeper) shortened(next func(*book) *spec.SnapshotPolicy) (names []string) {
+	for _, name := range sorted.Keys(k.books) {
+		b := k.books[name]
+		now, _ := k.Policy(name)
+		if p := next(b); p != nil && !p.Off && (now == nil || *now != *p) && b.shortenedBy(p.Keep, p.Every) &&
+			b.first(func(e *entry) bool { return scheduled(e) && wanted(e) }) != nil {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // damagedSince returns when the first damage in the repository of an entry was found.

@@ -1,0 +1,108 @@
+package services
+
+import (
+	"errors"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"mezzo/access"
+	"mezzo/access/guard"
+	"mezzo/api/errs"
+	"mezzo/api/grant"
+	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/components/services/core"
+)
+
+// TestLowerRetentionNeedsPermission checks each way to change the policy of a volume that has scheduled snapshots.
+func TestLowerRetentionNeedsPermission(t *testing.T) {
+	quiet := slog.New(slog.DiscardHandler)
+	g, err := guard.New(guard.Config{
+		Rules: `{"destroy_volumes": [{"principals": {"values": ["ann"]}, "creator_principals": {"type": "NONE"}}]}`,
+	}, guard.Deps{Log: quiet, Audit: quiet})
+	if err != nil {
+		t.Fatal(err)
+	}
+	policy := func(every time.Duration, keep string) *spec.SnapshotPolicy {
+		return &spec.SnapshotPolicy{Every: spec.Duration(every), Keep: keep}
+	}
+	file := func(onVolume, onService *spec.SnapshotPolicy) *api.Submission {
+		p := spec.Project{Name: "p", Volumes: []spec.Volume{{Name: "v", Snapshots: onVolume}}, Services: []spec.Service{{
+			Name: "db", Snapshots: onService, Task: spec.Task{
+				Image: spec.Image{Name: "x"}, NetworkMode: spec.NoNetwork, Mounts: []spec.Mount{{Kind: spec.VolumeMount, Source: "v", Target: "/v"}},
+			},
+		}}}
+		p.SetDefaults()
+		return &api.Submission{Project: p}
+	}
+	type commands = []api.SnapshotCommand
+	one := func(verb api.SnapshotVerb, p *spec.SnapshotPolicy) api.SnapshotCommand {
+		return api.SnapshotCommand{Verb: verb, Volumes: []string{"v"}, Policy: p}
+	}
+	all := func(p *spec.SnapshotPolicy) api.SnapshotCommand {
+		return api.SnapshotCommand{Verb: api.Protect, All: true, Policy: p}
+	}
+	const day = 24 * time.Hour
+	usual, least := policy(day, "30"), policy(day, "1")
+	for name, c := range map[string]struct {
+		line    *spec.SnapshotPolicy // in the file at first
+		before  commands
+		command api.SnapshotCommand
+		file    *api.Submission // in place of command
+		allowed bool
+	}{
+		"fewer":                  {line: usual, command: one(api.Protect, least)},
+		"another unit":           {line: usual, command: one(api.Protect, policy(day, "30mo"))},
+		"a flood of new ones":    {line: usual, command: one(api.Protect, policy(time.Minute, "30,1mo"))},
+		"off, and then fewer":    {before: commands{one(api.Unprotect, nil)}, command: one(api.Protect, least)},
+		"the team's default":     {before: commands{all(usual)}, command: all(least)},
+		"a reset":                {line: least, before: commands{one(api.Protect, usual)}, command: one(api.ResetPolicy, nil)},
+		"the volume's line":      {line: usual, file: file(least, nil)},
+		"the service's line":     {line: usual, file: file(nil, least)},
+		"a removed line":         {line: usual, before: commands{all(least)}, file: file(nil, nil)},
+		"more":                   {line: usual, command: one(api.Protect, policy(day, "30,6mo")), allowed: true},
+		"more often, as long":    {line: usual, command: one(api.Protect, policy(time.Hour, "30,30d")), allowed: true},
+		"less often":             {line: usual, command: one(api.Protect, policy(2*day, "")), allowed: true},
+		"off":                    {line: usual, command: one(api.Unprotect, nil), allowed: true},
+		"a default that loses":   {line: usual, command: all(least), allowed: true},
+		"a line that keeps more": {line: usual, file: file(policy(day, "40"), nil), allowed: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			_, shop := newServer(t)
+			shop.term.master, shop.term.guard, shop.records = idleMaster{}, g, &records{}
+			shop.core, err = core.New(core.Config{}, map[string][]byte{
+				"protect/book/v":        []byte(`{"keep": "30", "every": "24h", "repositories": [{"store": {"s3": "s3://b"}}]}`),
+				"protect/snapshot/v/s1": []byte(`{"id": "s1", "store": "s3://b", "state": "good"}`),
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if _, err := shop.core.Submit(time.Now(), *file(c.line, nil), core.Author{Name: "root", Grant: grant.Everything()}); err != nil {
+				t.Fatal(err)
+			}
+			keeper := core.Snapshots(shop.core, time.Now())
+			for _, command := range c.before {
+				if _, err := keeper.Command(command); err != nil {
+					t.Fatal(err)
+				}
+			}
+			try := func(login string) error {
+				caller := access.Caller{Principal: login}
+				if c.file == nil {
+					return allowSnapshotCommand(shop, caller, c.command, keeper.Concerned(c.command))
+				}
+				_, err := shop.submit(t.Context(), caller, c.file, nil, true /* dryRun */)
+				return err
+			}
+			if err := try("bob"); err != nil {
+				t.Errorf("with the permission: %v", err)
+			}
+			if err := try("ann"); c.allowed != (err == nil) ||
+				err != nil && (!errors.Is(err, errs.Forbidden) || !strings.Contains(err.Error(), "snapshots of v")) {
+				t.Errorf("without the permission: got %v; allowed: %t", err, c.allowed)
+			}
+		})
+	}
+}
