@@ -49,6 +49,11 @@ var areas = []string{
 const (
 	fixClock = "Run a time service on every machine (`apt install chrony` or `systemd-timesyncd`), and check it with `timedatectl`."
 	fixSpace = "Delete files, or enlarge the disk. On an agent, a shorter --gc_delay removes old sandboxes sooner."
+
+	// In the findings about one volume, VOLUME and TEAM are replaced by their names.
+	fixSnapshot    = "Then run `mezzo volumes snapshot VOLUME --team TEAM`."
+	fixVolumeError = "Remove the cause that the message names; docs/snapshots.md lists the usual ones. " + fixSnapshot
+	fixOwnMachine  = "If the team can use no other machine, start or add one, or set a bucket with `mezzo repository set`. " + fixSnapshot
 )
 
 // kinds has the consequence and the fix of each finding, by ID.
@@ -174,10 +179,11 @@ var kinds = map[string]struct{ consequence, fix string }{
 		"Run `mezzo volumes protect --all --team TEAM`. For disposable data, `mezzo volumes unprotect VOLUME` ends this warning."},
 	"volume.overdue": {
 		"If its machine dies, you lose more data than its schedule allows.",
-		"Remove the cause of the error that `mezzo volumes` shows. Then run `mezzo volumes snapshot VOLUME`."},
+		fixVolumeError},
 	"volume.at_risk": {
-		"If its machine dies, no snapshot can bring the data back.",
-		"Add a second machine, or set a bucket with `mezzo repository set`. Then run `mezzo volumes snapshot VOLUME`."},
+		"If its machine dies, its recent data may be lost, or all of it.",
+		"If the message names an agent or a bucket, make it answer again. If a snapshot is damaged or unverified, " +
+			"`mezzo volumes snapshots verify VOLUME --all --team TEAM` shows which ones are good. " + fixSnapshot},
 	"volume.newer_copy": {
 		"The service runs without the writes that the lost machine made after its last snapshot.",
 		"Save what you need with `mezzo volumes export HOST COPY FILE`. Then remove the copy with `mezzo volumes rm HOST COPY`."},

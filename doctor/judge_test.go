@@ -259,6 +259,29 @@ func TestTwoMasters(t *testing.T) {
 	}
 }
 
+// TestAdviceForVolumes checks that the fix fits the cause, and that its commands work as they are printed.
+func TestAdviceForVolumes(t *testing.T) {
+	for _, c := range []struct {
+		volume      views.Volume
+		want, wrong string
+	}{
+		{views.Volume{Protection: views.VolumeOwnMachine}, "add one", "damaged"},
+		{views.Volume{Protection: views.VolumeOwnMachine, Advice: "elsewhere", Error: "the bucket is full"}, "the bucket is full", "add one"},
+		{views.Volume{Protection: views.VolumeAtRisk}, "`mezzo volumes snapshots verify v --all --team shop`", "second machine"},
+		{views.Volume{Protection: views.VolumeAtRisk, Advice: "it is damaged", Error: "wrong key"}, "wrong key", "second machine"},
+		{views.Volume{Protection: views.VolumeOverdue, Advice: "it is old: no room", Error: "no room"}, "no room", "no room; no room"},
+	} {
+		w := newWorld()
+		c.volume.Name, c.volume.Team = "v", "shop"
+		withVolume(c.volume)(w)
+		f := Judge(w.Facts, nil).Findings[0]
+		if text := f.Detail + " " + f.Fix; !strings.Contains(text, c.want) || strings.Contains(text, c.wrong) ||
+			!strings.Contains(f.Fix, "`mezzo volumes snapshot v --team shop`") {
+			t.Errorf("%s: got %q; want %q, and not %q", c.volume.Protection, text, c.want, c.wrong)
+		}
+	}
+}
+
 func seenBy(r Report, name string) string {
 	for _, c := range r.Checks {
 		if c.Name == name {

@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"cmp"
+	"strings"
 
 	"mezzo/api/views"
 	"mezzo/internal/sorted"
@@ -17,7 +18,6 @@ func (j *judge) volumes(all []views.Volume) {
 		}
 		placed++
 		title := v.Name + " of team " + v.Team
-		why := cmp.Or(v.Advice, v.Error, v.Protection.Words())
 		switch v.Protection {
 		case views.VolumeProtected:
 			protected++
@@ -27,9 +27,9 @@ func (j *judge) volumes(all []views.Volume) {
 				unprotected[v.Team] = append(unprotected[v.Team], v.Name)
 			}
 		case views.VolumeOverdue:
-			j.add(Warning, "volume.overdue", "", v.ID, "%s: %s", title, why)
+			j.failingVolume("volume.overdue", title, &v)
 		case views.VolumeOwnMachine, views.VolumeAtRisk:
-			j.add(Warning, "volume.at_risk", "", v.ID, "%s: %s", title, why)
+			j.failingVolume("volume.at_risk", title, &v)
 		default:
 			j.add(Warning, "check.incomplete", "", v.ID, "the snapshots of the volume %s: their state is unknown", title)
 		}
@@ -45,5 +45,22 @@ func (j *judge) volumes(all []views.Volume) {
 	}
 	if placed > 0 {
 		j.saw("volume", "%d of %d protected", protected, placed)
+	}
+}
+
+// failingVolume reports a volume that lacks a good snapshot elsewhere, with the fix for its cause.
+func (j *judge) failingVolume(id, title string, v *views.Volume) {
+	why, fix := cmp.Or(v.Advice, v.Protection.Words()), kinds[id].fix
+	if !strings.Contains(why, v.Error) {
+		why += "; " + v.Error
+	}
+	if v.Protection == views.VolumeOwnMachine && v.Error != "" {
+		fix = fixVolumeError
+	} else if v.Protection == views.VolumeOwnMachine {
+		fix = fixOwnMachine
+	}
+	at := len(j.findings)
+	if j.add(Warning, id, "", v.ID, "%s: %s", title, why); at < len(j.findings) {
+		j.findings[at].Fix = strings.NewReplacer("VOLUME", line(v.Name, 200), "TEAM", line(v.Team, 200)).Replace(fix)
 	}
 }

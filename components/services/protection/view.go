@@ -206,8 +206,14 @@ func (b *book) judge(v *volume, safe, newest *entry) (api.ProtectionState, strin
 	case !b.reachable(present):
 		return api.AtRisk, fmt.Sprintf("its snapshots are in %s, which can't be reached; %s", where(b.repository(present.Store).Store),
 			cmp.Or(why, "the next one goes elsewhere"))
+	case b.safe(present):
+		return api.AtRisk, fmt.Sprintf("its last good snapshot is %s old: %s", age(now, present), cmp.Or(why, "the next one is under way"))
 	}
-	return api.AtRisk, "its snapshots are on its own machine, and would be lost with it; add a machine, or run `mezzo repository set`"
+	const exposed = "its snapshots are on its own machine, and would be lost with it; "
+	if b.keeper.bucket != "" || slices.ContainsFunc(b.keeper.look().agents, func(a Agent) bool { return b.rank(&a, v) < own }) {
+		return api.AtRisk, exposed + cmp.Or(why, "the next one goes elsewhere")
+	}
+	return api.AtRisk, exposed + "add a machine, or run `mezzo repository set`"
 }
 
 func age(now time.Time, e *entry) string {
