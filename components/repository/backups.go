@@ -5,9 +5,11 @@ package repository
 // cluster with the same bucket never displaces the backups of a lost one.
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/rand"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -54,6 +56,8 @@ const (
 	agentsToTry = 3
 	// maxUndeleted bounds the records of expired backups whose store does not answer.
 	maxUndeleted = 50
+	// maxFailed bounds the records of failed backups in one store. In an outage, only the first attempts can have left a file.
+	maxFailed = 10
 	// patience is how long the agent with the newest backup may be away before another one gets a backup. A restart takes less.
 	patience = time.Minute
 )
@@ -223,12 +227,18 @@ func (s *Server) backUpTo(ctx context.Context, at Agent) error {
 	if failure == nil {
 		defer place.Close(ctx)
 		b.Bytes, failure = s.store(ctx, place, b.Name, all.Keys[0].Text)
+		b.Failed = failure != nil && !discard(ctx, place, b.Name)
 	}
 	_, err = s.update(ctx, func(all *settings) error {
 		all.Backups = slices.DeleteFunc(all.Backups, func(old backup) bool { return old.Name == b.Name })
-		if failure == nil {
+		switch {
+		case failure == nil:
 			all.Backups = append(all.Backups, b)
 			all.Error, all.Failed = "", time.Time{}
+		case b.Failed && all.failedIn(b.Store) < maxFailed:
+			all.Backups = append(all.Backups, b)
+		case b.Failed:
+			s.deps.Log.Warn("a failed backup of the masters may have left a file; delete it by hand", "where", b.where())
 		}
 		return nil
 	})
@@ -238,29 +248,41 @@ func (s *Server) backUpTo(ctx context.Context, at Agent) error {
 	return cmp.Or(failure, err)
 }
 
-// store writes an encrypted backup, checks it, and returns its size. It tries to delete one that is not good.
-func (s *Server) store(ctx context.Context, place *storage.Storage, name, key string) (size int64, err error) {
+// failedIn counts the records of failed backups in a store.
+func (s *settings) failedIn(store volumes.Store) (count int) {
+	for _, b := range s.Backups {
+		if b.Failed && b.Store == store {
+			count++
+		}
+	}
+	return count
+}
+
+// discard tries to delete the file of a failed backup, and reports whether the file is gone.
+func discard(ctx context.Context, place *storage.Storage, name string) bool {
+	ctx, cancel := context.WithTimeout(ctx, liveness.Suspect)
+	defer cancel()
+	return place.DeleteBlob(ctx, blob.ID(name)) == nil
+}
+
+// store writes an encrypted backup, checks it, and returns its size. The size is 0 after an error.
+func (s *Server) store(ctx context.Context, place *storage.Storage, name, key string) (int64, error) {
 	from, to := io.Pipe()
-	written := make(chan error, 1)
+	written, sum := make(chan error, 1), sha256.New()
 	go func() {
-		err := s.encrypt(ctx, to, key)
+		err := s.encrypt(ctx, io.MultiWriter(to, sum), key)
 		written <- err
 		to.CloseWithError(err)
 	}()
-	err = place.PutStream(ctx, name, from)
+	err := place.PutStream(ctx, name, from)
 	from.Close()
 	if own := <-written; own != nil && !errors.Is(own, io.ErrClosedPipe) { // the store is not to blame
 		err = own
 	}
-	if err == nil {
-		size, err = check(ctx, place, name, key)
-	}
 	if err != nil {
-		ctx, cancel := context.WithTimeout(ctx, liveness.Suspect)
-		defer cancel()
-		_ = place.DeleteBlob(ctx, blob.ID(name)) // after most errors there is nothing to delete
+		return 0, err
 	}
-	return size, err
+	return check(ctx, place, name, key, sum.Sum(nil))
 }
 
 func (s *Server) encrypt(ctx context.Context, w io.Writer, key string) error {
@@ -279,8 +301,9 @@ func (s *Server) encrypt(ctx context.Context, w io.Writer, key string) error {
 	return encrypted.Close()
 }
 
-// check reads a stored backup as a restore would, and returns its size.
-func check(ctx context.Context, place *storage.Storage, name, key string) (int64, error) {
+// check reads a stored backup as a restore would, and returns its size. sum is the SHA-256 of the file that was sent:
+// the key opens older backups too, so a store could return one of those.
+func check(ctx context.Context, place *storage.Storage, name, key string, sum []byte) (int64, error) {
 	identity, err := age.NewScryptIdentity(key)
 	if err != nil {
 		return 0, err
@@ -290,25 +313,37 @@ func check(ctx context.Context, place *storage.Storage, name, key string) (int64
 	if err == nil {
 		defer body.Close()
 		var content io.Reader
-		if content, err = age.Decrypt(body, identity); err == nil {
+		got := sha256.New()
+		if content, err = age.Decrypt(io.TeeReader(body, got), identity); err == nil {
 			_, err = backupapi.Read(content, nil)
+		}
+		if err == nil && !bytes.Equal(got.Sum(nil), sum) {
+			err = errors.New("it returns another backup")
 		}
 	}
 	if err != nil {
 		return 0, fmt.Errorf("%s has taken the backup, but does not return it intact: %w", place.DisplayName(), err)
 	}
 	m, err := place.GetMetadata(ctx, blob.ID(name))
-	return max(m.Length, 1), err
+	if err != nil {
+		return 0, err
+	}
+	return max(m.Length, 1), nil
 }
 
-// expired returns the backups that are older than the good ones which stay.
-func (s *settings) expired() []backup {
-	good := s.good()
-	keep := cmp.Or(s.Schedule.Keep, api.DefaultKeep)
-	if len(good) < keep { // unchecked ones stay too: the cluster may have been restored from one
-		return nil
+// expired returns the backups that have failed, or are older than the good ones which stay.
+func (s *settings) expired() (all []backup) {
+	good, first := s.good(), 0
+	// With fewer good ones, unchecked ones stay too: the cluster may have been restored from one.
+	if keep := cmp.Or(s.Schedule.Keep, api.DefaultKeep); len(good) >= keep {
+		first = slices.Index(s.Backups, good[keep-1])
 	}
-	return s.Backups[:slices.Index(s.Backups, good[keep-1])]
+	for i, b := range s.Backups {
+		if i < first || b.Failed {
+			all = append(all, b)
+		}
+	}
+	return all
 }
 
 // deleteExpired deletes the expired backups whose store answers. The others keep their records, up to a bound.

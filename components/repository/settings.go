@@ -43,6 +43,8 @@ type backup struct {
 	Taken time.Time     `json:"taken"`
 	Key   string        `json:"key"`             // its fingerprint
 	Bytes int64         `json:"bytes,omitempty"` // 0 until it was read back
+	// Failed says that the backup has failed, and that its file may still have to be deleted.
+	Failed bool `json:"failed,omitempty"`
 	// Exposed says that the file is on the machine of the only master.
 	Exposed bool `json:"exposed,omitempty"`
 }
