@@ -123,7 +123,7 @@ func printStoredBackups(d Deps, b *repository.Backups) error {
 	return w.flush()
 }
 
-// warnAboutRepository prints a warning if no admin has fetched the key for snapshots, or if no key exists yet.
+// warnAboutRepository prints a warning if no admin has saved the key for snapshots, or if no key exists yet.
 func warnAboutRepository(ctx context.Context, c *client.Client, stderr io.Writer) {
 	s, err := c.Repository(ctx)
 	if err != nil {
@@ -222,7 +222,7 @@ func repositoryKeyCommand(d Deps) *cobra.Command {
 		Use:   "key",
 		Short: "Print the key that opens all snapshots, or that of one team",
 		Long: `Print the cluster's key, which opens all snapshots and the scheduled backups of the masters. Keep it
-outside the cluster, and secret. Only admins may get it. The masters then stop warning about it.
+outside the cluster, and secret. Only admins may get it. Once it is printed, the masters stop warning.
 
 With --team, print the key of that team's snapshots, which its members may get too.
 
@@ -247,16 +247,46 @@ keeps the earlier key too, for the snapshots that need it.`,
 			return err
 		}
 		if o.json() {
-			return op.printAny(keys)
+			err = op.printAny(keys)
+		} else {
+			_, err = fmt.Fprintln(op.out, strings.Join(keys.Keys, "\n"))
 		}
-		if _, err = fmt.Fprintln(op.out, strings.Join(keys.Keys, "\n")); err == nil && o.team == "" {
-			op.progress("keep this key outside the cluster, and secret: with it and a backup, anyone controls the cluster")
+		if keys.Omitted > 0 {
+			op.progress("warning: repositories and backups from before an import need an earlier key; add --all to print all keys")
 		}
-		return err
+		if err != nil || o.team != "" {
+			return err
+		}
+		return confirmKeys(ctx, op, keys.Keys)
 	})
 	cmd.MarkFlagsMutuallyExclusive("import", "team")
 	cmd.MarkFlagsMutuallyExclusive("import", "all")
 	return cmd
+}
+
+// confirmKeys makes the masters stop warning about keys that the command has printed, unless its output is lost.
+func confirmKeys(ctx context.Context, op *operator, keys []string) error {
+	if file, ok := op.out.(*os.File); ok {
+		info, err := file.Stat()
+		if err == nil && info.Mode().IsRegular() {
+			err = file.Sync()
+		}
+		if err != nil {
+			return fmt.Errorf("the key may not be saved: %w", err)
+		}
+		if null, err := os.Stat(os.DevNull); err == nil && os.SameFile(info, null) {
+			op.progress("warning: the key went to %s, so it does not count as kept", os.DevNull)
+			return nil
+		}
+	}
+	op.progress("keep this key outside the cluster, and secret: with it and a backup, anyone controls the cluster")
+	for _, key := range keys {
+		if _, err := op.client.ChangeRepository(ctx, repository.Change{Kept: repository.Fingerprint(key)}); err != nil {
+			op.progress("warning: the masters may still warn about this key; if they do, run this command again: %s", oneLine(err.Error()))
+			break
+		}
+	}
+	return nil
 }
 
 func importKey(ctx context.Context, d Deps, op *operator, o *options) error {

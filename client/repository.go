@@ -18,7 +18,7 @@ func (c *Client) ChangeRepository(ctx context.Context, change repository.Change)
 	return s, err
 }
 
-// RepositoryKeys returns keys that open snapshots. The masters then assume that the caller keeps them.
+// RepositoryKeys returns keys that open snapshots. A caller that has saved one confirms that with Change.Kept.
 func (c *Client) RepositoryKeys(ctx context.Context, r repository.KeyRequest) (k repository.Keys, err error) {
 	err = c.Do(ctx, Request{Path: repository.KeyPath, JSON: r, Repeatable: true}, &k)
 	return k, err

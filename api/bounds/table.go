@@ -229,7 +229,7 @@ var accountsRows = []row{
 }
 
 var repositoryRows = []row{
-	{text(Word), `Setting.Region Change.Import KeyRequest.Team`},
+	{text(Word), `Setting.Region Change.Import Change.Kept KeyRequest.Team`},
 	{text(Name), `Setting.URL Setting.Endpoint Setting.AccessKey Setting.SecretKey Change.Forget`},
 	{text(Address), `Setting.CA`},
 }

@@ -36,7 +36,7 @@ const (
 	BackupWarning = "backup"
 )
 
-// KeyNotKept returns the warning for a key that no admin has fetched.
+// KeyNotKept returns the warning for a key that no admin has saved.
 func KeyNotKept() Warning {
 	return Warning{
 		Kind: KeyWarning, Message: "only the masters have the key for snapshots, so all snapshots would be lost with them",
@@ -57,7 +57,7 @@ type Bucket struct {
 // KeyStatus describes a key of the cluster.
 type KeyStatus struct {
 	Fingerprint string `json:"fingerprint"` // the first 12 characters of the SHA-256 of its text
-	// Kept is when an admin first fetched or imported the key. If it is absent, only the masters have the key.
+	// Kept is when an admin first confirmed or imported the key. If it is absent, only the masters may have the key.
 	Kept time.Time `json:"kept,omitzero"`
 }
 
@@ -94,6 +94,7 @@ type Change struct {
 	Unset   bool      `json:"unset,omitempty"`   // sends them to other agents again
 	Forget  string    `json:"forget,omitempty"`  // the URL of an earlier bucket, whose credentials the masters delete
 	Import  string    `json:"import,omitempty"`  // a cluster's key, which becomes the current one
+	Kept    string    `json:"kept,omitempty"`    // the fingerprint of a key that the caller has saved; ends the warning about it
 	Backups *Schedule `json:"backups,omitempty"` // replaces the schedule
 }
 
@@ -109,7 +110,7 @@ type Setting struct {
 	Moved bool `json:"moved,omitempty"`
 }
 
-// KeyRequest asks for keys. The first request creates the cluster's key, and the masters record who got it.
+// KeyRequest asks for keys. The first request creates the cluster's key. A key counts as kept only after a Change says so.
 type KeyRequest struct {
 	Team string `json:"team,omitempty"` // a member may name its team; without it, an admin gets the cluster's key
 	All  bool   `json:"all,omitempty"`  // also the keys from before an import
@@ -118,4 +119,6 @@ type KeyRequest struct {
 // Keys has secret keys, the current one first.
 type Keys struct {
 	Keys []string `json:"keys"`
+	// Omitted counts the keys from before an import that the answer lacks. Older repositories and backups need those.
+	Omitted int `json:"omitted,omitempty"`
 }

@@ -35,11 +35,11 @@ var validURL = regexp.MustCompile(`^s3://[a-zA-Z0-9][a-zA-Z0-9._-]{2,62}(/[a-zA-
 // checkChange returns an errs.Invalid for a change that is wrong by itself. It removes slashes from the ends of URLs.
 func checkChange(c *api.Change) error {
 	c.Forget = strings.TrimRight(c.Forget, "/")
-	given := []bool{c.Set != nil, c.Unset, c.Forget != "", c.Import != "", c.Backups != nil}
+	given := []bool{c.Set != nil, c.Unset, c.Forget != "", c.Import != "", c.Kept != "", c.Backups != nil}
 	given = slices.DeleteFunc(given, func(isSet bool) bool { return !isSet })
 	switch {
 	case len(given) != 1:
-		return fmt.Errorf("expecting one of set, unset, forget, import and backups: %w", errs.Invalid)
+		return fmt.Errorf("expecting one of set, unset, forget, import, kept and backups: %w", errs.Invalid)
 	case c.Import != "":
 		return api.CheckKey(c.Import)
 	case c.Backups != nil:
@@ -82,6 +82,8 @@ func (s *settings) apply(c api.Change, now time.Time) (what string, err error) {
 		return fmt.Sprintf("deleted the credentials for %.300s", c.Forget), s.forget(c.Forget)
 	case c.Import != "":
 		return "imported the key " + api.Fingerprint(c.Import) + " for snapshots", s.adopt(c.Import, now)
+	case c.Kept != "":
+		return fmt.Sprintf("confirmed that the key %.100s for snapshots is kept", c.Kept), s.confirm(c.Kept, now)
 	}
 	if s.Schedule.EverySeconds == 0 {
 		s.Scheduled = now
@@ -134,17 +136,27 @@ func (s *settings) adopt(text string, now time.Time) error {
 	return nil
 }
 
-// reveal returns the keys that a request asks for. It records that an admin has got those of the cluster.
-func (s *settings) reveal(r api.KeyRequest, now time.Time) (keys []string) {
+// confirm records that an admin has saved the key with a fingerprint.
+func (s *settings) confirm(fingerprint string, now time.Time) error {
+	i := slices.IndexFunc(s.Keys, func(k key) bool { return api.Fingerprint(k.Text) == fingerprint })
+	if i < 0 {
+		return fmt.Errorf("the cluster has no key with the fingerprint %.100q: `mezzo repository show` lists them: %w",
+			fingerprint, errs.NotFound)
+	}
+	s.Keys[i].Kept = cmp.Or(s.Keys[i].Kept, now)
+	return nil
+}
+
+// reveal returns the keys that a request asks for. They don't count as kept yet, because the answer may be lost.
+func (s *settings) reveal(r api.KeyRequest) (keys []string) {
 	s.ensureKey(false /* forMove */)
-	for i := range s.Keys {
-		switch k := &s.Keys[i]; {
+	for i, k := range s.Keys {
+		switch {
 		case i > 0 && !r.All:
 		case r.Team != "":
 			keys = append(keys, api.TeamKey(k.Text, r.Team))
 		default:
 			keys = append(keys, k.Text)
-			k.Kept = cmp.Or(k.Kept, now)
 		}
 	}
 	return keys

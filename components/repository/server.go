@@ -121,7 +121,8 @@ func (s *Server) serveKey(w http.ResponseWriter, r *http.Request) error {
 	}
 	var answer api.Keys
 	_, err := s.update(r.Context(), func(all *settings) (err error) {
-		answer.Keys, err = all.fetchKeys(request, time.Now().UTC())
+		answer.Keys, err = all.fetchKeys(request)
+		answer.Omitted = len(all.Keys) - len(answer.Keys)
 		return err
 	})
 	if err != nil && !errors.Is(err, errUnchanged) {
@@ -138,9 +139,9 @@ var errUnchanged = errors.New("the settings have not changed")
 // not make the masters write to their log each time.
 //
 // Errors: errUnchanged, together with the keys.
-func (s *settings) fetchKeys(r api.KeyRequest, now time.Time) ([]string, error) {
+func (s *settings) fetchKeys(r api.KeyRequest) ([]string, error) {
 	before := slices.Clone(s.Keys)
-	keys := s.reveal(r, now)
+	keys := s.reveal(r)
 	if slices.Equal(before, s.Keys) {
 		return keys, errUnchanged
 	}

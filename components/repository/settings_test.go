@@ -78,7 +78,7 @@ func TestKeys(t *testing.T) {
 	expect("before any use", "")
 	s.ensureKey(true /* forMove */)
 	expect("after a move", "")
-	first := s.reveal(api.KeyRequest{Team: "shop"}, noon)
+	first := s.reveal(api.KeyRequest{Team: "shop"})
 	expect("a team's key is not enough", "`mezzo repository key`")
 	kept := strings.Repeat("5a", api.KeyBytes)
 	if err := errors.Join(change(&s, api.Change{Import: kept}), change(&s, api.Change{Import: kept})); err != nil {
@@ -86,12 +86,17 @@ func TestKeys(t *testing.T) {
 	}
 	// printf %s shop | openssl dgst -sha256 -hmac 5a5a…
 	want := []string{"4178aa6e8fddc194c66d9846765a0fb955ea21faecd239b244d8f4e9e99baad6", first[0]}
-	if got := s.reveal(api.KeyRequest{Team: "shop", All: true}, noon); !slices.Equal(got, want) {
+	if got := s.reveal(api.KeyRequest{Team: "shop", All: true}); !slices.Equal(got, want) {
 		t.Errorf("the team's keys are %v, want %v", got, want)
 	}
-	s.reveal(api.KeyRequest{}, noon)
-	expect("the earlier key is not kept", "--all")
-	s.reveal(api.KeyRequest{All: true}, noon)
+	both := s.reveal(api.KeyRequest{All: true})
+	expect("the earlier key is fetched, but not kept", "--all")
+	if err := change(&s, api.Change{Kept: api.Fingerprint(first[0])}); !errors.Is(err, errs.NotFound) {
+		t.Errorf("confirming a team's key: %v", err)
+	}
+	if err := change(&s, api.Change{Kept: api.Fingerprint(both[1])}); err != nil {
+		t.Error(err)
+	}
 	expect("both are kept", "")
 }
 

@@ -85,6 +85,8 @@ func TestScheduledBackupOnAnAgent(t *testing.T) {
 		kept := strings.Repeat("5a", repository.KeyBytes)
 		n.Client.Shell().Succeeds("echo "+kept+" | mezzo repository key --import", "Old key:")
 		c.expect(c.SpawnMezzo("repository", "key", "--all"), true, kept+"\n"+key)
+		c.expect(c.SpawnMezzo("repository", "key"), true, kept, "add --all")
+		member.Succeeds("mezzo repository key --team=shop 2>&1", "add --all")
 		second := c.awaitBackups("one backup is left", func(b repository.Backups) bool {
 			return len(b.Stored) == 1 && b.Stored[0].Where != first.Where
 		}).Stored[0]
