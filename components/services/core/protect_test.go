@@ -16,6 +16,7 @@ import (
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/api/volumes"
+	"mezzo/components/services/protection"
 	"mezzo/internal/sorted"
 )
 
@@ -422,4 +423,88 @@ func TestManySnapshots(t *testing.T) {
 			t.Fatalf("%s has %d snapshots", v.Name, v.Protection.Count)
 		}
 	}
+}
+
+// snapshotWorld returns a world with repositories, and a function that plays lines of a history in it.
+func snapshotWorld(t *testing.T) (*world, func(lines ...string)) {
+	w := newWorld(t, time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC))
+	w.play([]string{"snap", "on"})
+	return w, func(lines ...string) {
+		for _, line := range lines {
+			w.print("> %s", line)
+			w.play(strings.Fields(line))
+			w.pass(0)
+		}
+	}
+}
+
+// TestInheritedPolicyKeepsSnapshots checks that nobody deletes a volume's snapshots by mounting it beside one that keeps fewer.
+func TestInheritedPolicyKeepsSnapshots(t *testing.T) {
+	w, play := snapshotWorld(t)
+	play("agents a b", "up db volume=x volume=y", "quietly 1m", "snap protect x every=1h keep=5", "quietly 6h",
+		"snap reset x", "snap protect y every=1h keep=1", "quietly 10m")
+	if got := Snapshots(w.core, w.now).Protection("x"); got.Count != 5 || got.Source != api.FromTask {
+		t.Errorf("x has %d snapshots, by %s; want 5, by its task", got.Count, got.Source)
+	}
+}
+
+// TestScanReturnsToSilentAgents checks that the restored masters find the snapshots on an agent that answers late.
+func TestScanReturnsToSilentAgents(t *testing.T) {
+	for name, lines := range map[string][]string{
+		"lost":                    {"lose c", "resume", "quietly 1h", "failover 1s", "return c"},
+		"suspect":                 {"suspect c", "resume", "quietly 10s", "answer c"},
+		"lost during its listing": {"lose_unseen c", "resume", "quietly 20m", "lose c", "quietly 1h", "return c"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, play := snapshotWorld(t)
+			play("agents a b", "up db volume=x", "quietly 1m", "snap snapshot x", "quietly 1m", "agents c", "backup")
+			w.vault.stored["c/x"] = []volumes.Snapshot{{ID: "later", Point: "manual-1", Time: w.now}}
+			play("restore", "quietly 1m")
+			play(lines...)
+			play("quietly 2h")
+			if _, err := Snapshots(w.core, w.now).Find("x", "later"); err != nil {
+				t.Error(err)
+			}
+			play("quietly 800h")
+			if w.records["protect/search"] != nil {
+				t.Error("the search has not ended")
+			}
+		})
+	}
+}
+
+// TestFullCatalogueErasesNothing checks that a repository stays while it has snapshots for which the catalogue had no room.
+func TestFullCatalogueErasesNothing(t *testing.T) {
+	w, play := snapshotWorld(t)
+	play("agents a b c", "up db volume=x", "quietly 1m")
+	manual := func(id string) volumes.Snapshot { return volumes.Snapshot{ID: id, Point: "manual-" + id, Time: w.now} }
+	for i := range protection.MaxSnapshots {
+		w.vault.stored["a/x"] = append(w.vault.stored["a/x"], manual(fmt.Sprint("a", i)))
+	}
+	w.vault.stored["c/x"] = []volumes.Snapshot{manual("listed"), manual("damaged"), manual("good")}
+	w.vault.damaged["damaged"] = true
+	play("snap scan x", "quietly 1h", "snap remove x listed", "quietly 1h")
+	if left := w.vault.stored["c/x"]; len(left) != 2 {
+		t.Errorf("one of 3 snapshots was removed, and these are left: %v", left)
+	}
+}
+
+// TestReasonsForRisk checks that the advice to add a machine comes only if that would help.
+func TestReasonsForRisk(t *testing.T) {
+	w, play := snapshotWorld(t)
+	expect := func(want string) {
+		t.Helper()
+		if p := Snapshots(w.core, w.now).Protection("x"); p.State != api.AtRisk || !strings.Contains(p.Message, want) {
+			t.Errorf("got %s: %s; want %q", p.State, p.Message, want)
+		}
+	}
+	play("agents a", "up db volume=x", "quietly 1m", "snap protect x every=1h", "quietly 1m")
+	expect("add a machine")
+	play("snap fail s3://b full", "snap bucket s3://b", "quietly 1m")
+	expect("(full)")
+	play("snap fail s3://b", "quietly 20m")
+	w.core.volumes["x"].Exists = false
+	w.core.keeper.Changed()
+	play("quietly 3h")
+	expect("old: no agent is known to have its data")
 }

@@ -33,6 +33,10 @@ type book struct {
 	Scan    bool                 `json:"scan,omitempty"`   // any store may have snapshots that the book lacks
 	Trouble trouble              `json:"trouble,omitzero"` // of taking snapshots
 
+	// Searches is set while the book takes part in the search after a restore. It has added the first Asked of search.Stores.
+	Searches bool `json:"searches,omitempty"`
+	Asked    int  `json:"asked,omitempty"`
+
 	// Repositories has all repositories that may exist. Current is the key of the store for new snapshots, which may have none yet.
 	Repositories []*repository `json:"repositories,omitempty"`
 	Current      string        `json:"current,omitempty"`
@@ -54,8 +58,12 @@ type book struct {
 // repository is the repository of a book in one store.
 type repository struct {
 	Store volumes.Store `json:"store"`
-	// Listed is set while the book is known to have an entry for each of its snapshots.
+	// Listed is set while no List is needed. The book then has an entry for each of its snapshots, unless Partial is set.
 	Listed bool `json:"listed,omitempty"`
+	// Partial is set if the last List has found snapshots for which the catalogue had no room.
+	Partial bool `json:"partial,omitempty"`
+	// Owed is set from the search after a restore until a List has succeeded. No outage makes the book forget the repository then.
+	Owed bool `json:"owed,omitempty"`
 	// Sought is set from a scan until the next List has ended, with any result.
 	Sought bool `json:"sought,omitempty"`
 	// Damages counts how often damage was found since a new snapshot was last verified. A new snapshot can share damaged data

@@ -19,6 +19,7 @@ import (
 //
 //	protect/default               the team's policy
 //	protect/rule/KEY              a policy from a file
+//	protect/search                the search after a restore
 //	protect/book/VOLUME
 //	protect/snapshot/VOLUME/ID    an entry
 //	protect/step/ID
@@ -41,6 +42,7 @@ type Keeper struct {
 	entries  int              // in all books
 	steps    map[string]*step // those that run, by ID
 	holds    map[string][]string
+	search   *search // nil unless the masters were restored lately
 
 	seen     *sight    // nil if the cluster has changed since it was made
 	changed  bool      // the cluster has changed since the last survey
@@ -75,6 +77,8 @@ func (k *Keeper) load(path string, data []byte) error {
 	switch kind {
 	case "default":
 		return json.Unmarshal(data, &k.fallback)
+	case "search":
+		return json.Unmarshal(data, &k.search)
 	case "rule":
 		r := &rule{}
 		k.rules.put(name, r)
@@ -196,6 +200,7 @@ func (k *Keeper) Owned() []string {
 // Forget removes all records of a team that has neither volumes nor snapshots.
 func (k *Keeper) Forget() {
 	k.setDefault(nil)
+	k.setSearch(nil)
 	for _, key := range sorted.Keys(k.rules.byKey) {
 		k.setRule(key, nil)
 	}

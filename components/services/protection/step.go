@@ -157,7 +157,7 @@ func (b *book) endUpkeep(r *repository, step volumes.Step, report volumes.Report
 	switch {
 	case step.Verify != nil && (missing || report.Failure == volumes.Damaged):
 		b.endVerify(r, step.Verify.Snapshot, report.Error)
-	case step.Prune != nil && report.Failure == volumes.Damaged && !r.doubted && slices.ContainsFunc(b.in(r), wanted):
+	case step.Prune != nil && report.Failure == volumes.Damaged && !r.doubted && (r.Partial || slices.ContainsFunc(b.in(r), wanted)):
 		b.doubt(r)
 	case report.Failure != "" && !missing:
 		b.failUpkeep(r, step, report)
@@ -218,7 +218,7 @@ func (b *book) failUpkeep(r *repository, step volumes.Step, report volumes.Repor
 		r.Listed = false
 	}
 	const tries = 5
-	if len(b.in(r)) == 0 && r.Trouble.Count >= tries {
+	if len(b.in(r)) == 0 && r.Trouble.Count >= tries && (!r.Owed || report.Failure != volumes.Unreachable) {
 		b.dropRepository(r)
 	}
 }
@@ -261,8 +261,13 @@ func (b *book) reconcile(r *repository, found []volumes.Snapshot) {
 		}
 	}
 	// A new snapshot must still fit. The next List finds the others.
+	r.Partial = false
 	for _, s := range found {
-		if b.entry(s.ID) == nil && (len(b.entries) < MaxSnapshots-MaxManual && k.entries < MaxCatalogue || len(b.in(r)) == 0) {
+		switch {
+		case b.entry(s.ID) != nil:
+		case (len(b.entries) >= MaxSnapshots-MaxManual || k.entries >= MaxCatalogue) && len(b.in(r)) > 0:
+			r.Partial = true
+		default:
 			added++
 			b.addEntry(&entry{
 				Snapshot: s, Store: keyOf(r.Store), Taken: s.Time, State: api.Unverified,
@@ -274,7 +279,7 @@ func (b *book) reconcile(r *repository, found []volumes.Snapshot) {
 			b.markDamaged(e, "its manifest is missing or damaged")
 		}
 	}
-	r.Listed = true
+	r.Listed, r.Owed = true, false
 	if added > 0 {
 		k.report(b.name, "the catalogue gains %s of %s from %s", snapshotsText(added), b.name, where(r.Store))
 	}

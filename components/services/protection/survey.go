@@ -83,6 +83,7 @@ func (s *survey) run() {
 		return
 	}
 	k.dropRules(s.sight)
+	s.extendSearch()
 	names := sorted.Keys(k.books)
 	for _, name := range names {
 		if s.mustPause() {
@@ -134,6 +135,9 @@ func (s *survey) distrust() {
 	for _, id := range sorted.Keys(k.steps) {
 		k.cancel(k.steps[id])
 	}
+	if k.search == nil || !k.search.Until.IsZero() {
+		k.setSearch(&search{})
+	}
 	for _, name := range sorted.Keys(k.books) {
 		if b := k.books[name]; !b.Scan {
 			b.Scan = true
@@ -145,7 +149,7 @@ func (s *survey) distrust() {
 
 // blank reports whether the book has nothing but a policy.
 func (b *book) blank() bool {
-	return len(b.Repositories)+len(b.Requests) == 0 && !b.Scan && b.step == nil
+	return len(b.Repositories)+len(b.Requests) == 0 && !b.Scan && !b.Searches && b.step == nil
 }
 
 // review brings a book up to date with its volume and the agents.
@@ -173,6 +177,14 @@ func (s *survey) review(b *book) {
 			b.saveEntry(e)
 		}
 	}
+	if b.Scan {
+		b.Scan, b.Searches, b.Asked = false, true, 0
+		b.scan("")
+		for _, r := range b.Repositories {
+			r.Owed = true
+		}
+	}
+	s.continueSearch(b)
 	for _, r := range b.Repositories {
 		if r.Store.S3 != "" && keyOf(r.Store) == b.Current && r.Store.S3 != s.keeper.bucket { // It may have been forgotten too.
 			b.Current, r.Listed = "", false
@@ -182,10 +194,6 @@ func (s *survey) review(b *book) {
 			r.Store.Agent, r.Listed = a.ID, false
 			b.save()
 		}
-	}
-	if b.Scan {
-		b.Scan = false
-		b.scan("")
 	}
 	if v.scheduled() && v.HasData {
 		if !s.held[b.name] {

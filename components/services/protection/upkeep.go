@@ -65,7 +65,7 @@ func (s *survey) planChecks(b *book) {
 func (s *survey) forgetIdle(b *book) {
 	idle := 0
 	for _, r := range slices.Backward(slices.Clone(b.Repositories)) {
-		if s.keeper.reachable(r.Store) {
+		if s.keeper.reachable(r.Store) || r.Owed {
 			continue
 		}
 		entries := b.in(r)
@@ -136,9 +136,9 @@ func (b *book) deletions(r *repository) (ids []string) {
 func (s *survey) deleteStep(b *book, r *repository) (step volumes.Step) {
 	entries, ids := b.in(r), b.deletions(r)
 	inUse := keyOf(r.Store) == b.Current && (s.volumes[b.name].scheduled() || b.snapshotAsked())
-	switch {
-	case r.Listed && len(entries) == 0 && !inUse,
-		r.Listed && len(ids) > 0 && len(ids) == len(entries) && r.Trouble.Failure == volumes.Damaged: // No Prune can mend that.
+	switch known := r.Listed && !r.Partial; {
+	case known && len(entries) == 0 && !inUse,
+		known && len(ids) > 0 && len(ids) == len(entries) && r.Trouble.Failure == volumes.Damaged: // No Prune can mend that.
 		step.Erase = &volumes.Erase{Repository: b.address(r)}
 	case len(ids) > 0:
 		step.Prune = &volumes.Prune{In: b.address(r), Delete: ids}
