@@ -203,7 +203,8 @@ func (t *task) lives(status *v1.TaskStatus) {
 	s := t.slot.service
 	c := s.core
 	before := t.taskRecord
-	if t.unreachable() && t.Stopping {
+	// A new leader drops a kill while it waits for the task's agent, so the first status repeats the kill too.
+	if t.Stopping && (t.unreachable() || !t.confirmed && status.GetState() != v1.TaskState_TASK_KILLING) {
 		c.effects.Kill = append(c.effects.Kill, t.ref())
 	}
 	drained := status.GetReason() == v1.TaskStatus_REASON_AGENT_DRAINING
