@@ -122,7 +122,7 @@ func TestHistories(t *testing.T) {
 			"failover": func(t *rapid.T) {
 				all := func(string) bool { return true }
 				next := w.reload(t)
-				if diff := cmp.Diff(w.List(all), next.List(all)); diff != "" || !maps.Equal(w.holds, next.holds) {
+				if diff := cmp.Diff(w.Lister(all)(), next.Lister(all)()); diff != "" || !maps.Equal(w.holds, next.holds) {
 					t.Fatalf("the log differs from the catalog: %s", diff)
 				}
 				w.Catalog = next

@@ -11,11 +11,8 @@ import (
 	"mezzo/api/uploads"
 )
 
-// List describes the uploads of the owners that visible selects. It leaves out List.Masters.
-func (c *Catalog) List(visible func(owner string) bool) uploads.List { return c.Lister(visible)() }
-
-// Lister copies the records that List needs, and returns a function for the rest of its work. The function can take
-// seconds, and does not use c.
+// Lister returns a function that describes the uploads of the owners that visible selects, without List.Masters. Lister
+// copies the records, so the function does not use c. The function can take seconds.
 func (c *Catalog) Lister(visible func(owner string) bool) func() uploads.List {
 	owners, copies := []uploads.Owner{}, map[string]*shelf{}
 	for _, owner := range slices.Sorted(maps.Keys(c.owners)) {
