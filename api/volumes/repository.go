@@ -14,6 +14,21 @@ type Store struct {
 	Scratch bool `json:"scratch,omitempty"`
 }
 
+// Place names an agent. One with the same Host and Port stands in for an agent whose ID is gone, as after a maintenance.
+type Place struct {
+	Agent string `json:"agent,omitempty"` // its ID
+	Host  string `json:"host,omitempty"`
+	Port  int32  `json:"port,omitempty"`
+}
+
+// Is reports whether two places are the same machine.
+func (p Place) Is(other Place) bool {
+	return p.Agent != "" && (p.Agent == other.Agent || p.Host == other.Host && p.Port == other.Port)
+}
+
+// Store returns the store on the agent's disk.
+func (p Place) Store() Store { return Store{Agent: p.Agent, Host: p.Host, Port: p.Port} }
+
 // Repository names one kopia repository.
 type Repository struct {
 	Store  Store  `json:"store"`

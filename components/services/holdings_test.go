@@ -13,6 +13,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
+	"mezzo/api/volumes"
 	"mezzo/components/services/core"
 )
 
@@ -55,7 +56,7 @@ func TestReaderCannotFillVolume(t *testing.T) {
 		t.Errorf("reading the volume before it exists: got %v, want a refusal", err)
 	}
 	use := api.Command{Scope: api.Scope{Project: "p"}, Volume: "p_jobs"}
-	if _, err := core.UseVolume(one.core, time.Now(), use, core.Place{Agent: "a"}); err != nil {
+	if _, err := core.UseVolume(one.core, time.Now(), use, volumes.Place{Agent: "a"}); err != nil {
 		t.Fatal(err)
 	}
 	if err := review(jobs); err != nil {

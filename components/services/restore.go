@@ -19,6 +19,7 @@ import (
 	"mezzo/api/mesos/v1/master"
 	api "mezzo/api/services"
 	"mezzo/api/teams"
+	"mezzo/api/volumes"
 	"mezzo/components/services/core"
 	"mezzo/components/services/sizing"
 	"mezzo/components/services/taskinfo"
@@ -180,16 +181,16 @@ func (s *Scheduler) Review(ctx context.Context, c access.Caller, final func(obst
 	if err != nil {
 		return r, err
 	}
-	asked, volumes, silent := t.findVolumes(ctx, c, agents.GetAgents())
+	asked, places, silent := t.findVolumes(ctx, c, agents.GetAgents())
 	for _, one := range t.list(func(string) bool { return true }) {
-		if volumes[one.team] == nil {
-			volumes[one.team] = map[string][]core.Place{}
+		if places[one.team] == nil {
+			places[one.team] = map[string][]volumes.Place{}
 		}
 	}
 	review := func(saves bool) (failures []string, err error) {
 		r.Findings = nil
-		return t.visit(ctx, sorted.Keys(volumes), func(one *tenant) {
-			for _, f := range core.Review(one.core, time.Now(), core.Inventory{Asked: asked, Volumes: volumes[one.team]}, saves) {
+		return t.visit(ctx, sorted.Keys(places), func(one *tenant) {
+			for _, f := range core.Review(one.core, time.Now(), core.Inventory{Asked: asked, Volumes: places[one.team]}, saves) {
 				f.Team = one.team
 				r.Findings = append(r.Findings, f)
 			}
@@ -239,8 +240,8 @@ const maxAsked = 64
 // tenant's volumes by name, and a sentence for each agent that has not answered.
 func (t *term) findVolumes(
 	ctx context.Context, c access.Caller, agents []*master.Response_GetAgents_Agent,
-) (asked map[string]bool, found map[string]map[string][]core.Place, silent []string) {
-	asked, found = map[string]bool{}, map[string]map[string][]core.Place{}
+) (asked map[string]bool, found map[string]map[string][]volumes.Place, silent []string) {
+	asked, found = map[string]bool{}, map[string]map[string][]volumes.Place{}
 	var mu sync.Mutex
 	var group errgroup.Group
 	group.SetLimit(maxAsked)
@@ -260,7 +261,7 @@ func (t *term) findVolumes(
 				team := teams.Of(v.GetPrincipal())
 				if len(v.GetUsedBy()) == 0 && team == v.GetRole() && teams.CheckName(team) == nil && taskinfo.CheckVolumeName(v.GetName()) == nil {
 					if found[team] == nil {
-						found[team] = map[string][]core.Place{}
+						found[team] = map[string][]volumes.Place{}
 					}
 					found[team][v.GetName()] = append(found[team][v.GetName()], at)
 				}

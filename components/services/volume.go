@@ -21,6 +21,7 @@ import (
 	"mezzo/api/mesos/v1/master"
 	api "mezzo/api/services"
 	"mezzo/api/teams"
+	"mezzo/api/volumes"
 	"mezzo/client"
 	"mezzo/components/inprocess"
 	"mezzo/components/services/core"
@@ -139,9 +140,9 @@ func volumeChecker(t *tenant, c access.Caller) func(name string) error {
 	}
 }
 
-func placeOf(a *master.Response_GetAgents_Agent) core.Place {
+func placeOf(a *master.Response_GetAgents_Agent) volumes.Place {
 	info := a.GetAgentInfo()
-	return core.Place{Agent: info.GetId().GetValue(), Host: info.GetHostname(), Port: info.GetPort()}
+	return volumes.Place{Agent: info.GetId().GetValue(), Host: info.GetHostname(), Port: info.GetPort()}
 }
 
 var errNotRegistered = fmt.Errorf("the agent is not registered: %w", errs.Unavailable)

@@ -8,6 +8,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/volumes"
 	"mezzo/components/services/core"
 	"mezzo/components/services/steps"
 	"mezzo/internal/httpcall"
@@ -38,7 +39,7 @@ func observeBucket(t *tenant) {
 // locate returns "HOST:PORT" of a registered agent. If the ID is unknown, it takes the agent with the same host and port.
 //
 // Errors: errs.Unavailable.
-func (o *observer) locate(ctx context.Context, p core.Place) (string, error) {
+func (o *observer) locate(ctx context.Context, p volumes.Place) (string, error) {
 	var found *master.Response_GetAgents_Agent
 	for _, a := range o.agents(ctx).GetAgents() {
 		at := placeOf(a)

@@ -7,6 +7,7 @@ import (
 
 	"mezzo/api/resources"
 	api "mezzo/api/services"
+	"mezzo/api/volumes"
 	"mezzo/components/services/transfer"
 	"mezzo/internal/timers"
 )
@@ -97,7 +98,7 @@ func (a *arrival) wake(now time.Time) (at time.Time) {
 	return at
 }
 
-func (m mover) Prove(t *transfer.Transfer) (to transfer.Place, why string) {
+func (m mover) Prove(t *transfer.Transfer) (to volumes.Place, why string) {
 	c := m.core
 	g, a := groupOf(c, t.Names()...), arrivalOf(c, t)
 	targets, why := g.targets(t)
@@ -109,7 +110,7 @@ func (m mover) Prove(t *transfer.Transfer) (to transfer.Place, why string) {
 		return to, why
 	}
 	needs := g.needs()
-	choose := func(n *node) (transfer.Place, string) {
+	choose := func(n *node) (volumes.Place, string) {
 		a.asked = time.Time{}
 		return n.place(), ""
 	}

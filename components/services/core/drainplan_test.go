@@ -140,7 +140,7 @@ func TestCostOfDrainPlan(t *testing.T) {
 	w.play(strings.Fields("agents a b c d e f g h"))
 	cost := func(volumes int) float64 {
 		for i := range volumes {
-			tie(w.core, fmt.Sprint("v", i), Place{Agent: "id-a", Host: "a"})
+			tie(w.core, fmt.Sprint("v", i), w.core.cluster.nodes["id-a"].place())
 		}
 		w.wake = w.now
 		w.pass(time.Second)

@@ -9,6 +9,7 @@ import (
 	"mezzo/api/resources"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
+	"mezzo/api/volumes"
 	"mezzo/components/services/placement"
 	"mezzo/components/services/transfer"
 	"mezzo/internal/sorted"
@@ -117,14 +118,14 @@ func replicasOf(s *service) (all []*slot) {
 	return all
 }
 
-func (v *volume) place() transfer.Place {
-	return transfer.Place{Agent: v.Agent, Host: v.Host, Port: v.Port}
+func (v *volume) place() volumes.Place {
+	return volumes.Place{Agent: v.Agent, Host: v.Host, Port: v.Port}
 }
 
-func (n *node) place() transfer.Place { return transfer.Place{Agent: n.ID, Host: n.Host, Port: n.port} }
+func (n *node) place() volumes.Place { return volumes.Place{Agent: n.ID, Host: n.Host, Port: n.port} }
 
 // find returns the registered agent at a place, or nil.
-func (k *cluster) find(p transfer.Place) *node {
+func (k *cluster) find(p volumes.Place) *node {
 	if p.Agent == "" {
 		return nil
 	}
@@ -132,7 +133,7 @@ func (k *cluster) find(p transfer.Place) *node {
 }
 
 // locate is transfer.World.Locate.
-func (k *cluster) locate(p transfer.Place) (transfer.Place, transfer.Presence) {
+func (k *cluster) locate(p volumes.Place) (volumes.Place, transfer.Presence) {
 	n := cmp.Or(k.find(p), k.nodes[p.Agent])
 	switch {
 	case p.Agent == "":
@@ -142,16 +143,16 @@ func (k *cluster) locate(p transfer.Place) (transfer.Place, transfer.Presence) {
 	case n.state == away || n.verdict == suspect:
 		return p, transfer.Silent
 	}
-	return transfer.Place{Agent: n.ID, Host: n.Host, Port: cmp.Or(n.port, p.Port)}, transfer.Connected
+	return volumes.Place{Agent: n.ID, Host: n.Host, Port: cmp.Or(n.port, p.Port)}, transfer.Connected
 }
 
 // on returns the named volumes of the group that are at a place.
-func (g *group) on(p transfer.Place) []*volume {
+func (g *group) on(p volumes.Place) []*volume {
 	return slices.DeleteFunc(slices.Clone(g.volumes), func(v *volume) bool { return v.standIn() || !g.core.cluster.same(v.place(), p) })
 }
 
 // same reports whether two places are one machine.
-func (k *cluster) same(a, b transfer.Place) bool {
+func (k *cluster) same(a, b volumes.Place) bool {
 	return a.Is(b) || k.find(a) != nil && k.find(a) == k.find(b)
 }
 

@@ -61,8 +61,8 @@ func (k keeperView) Save(key string, value any) { k.core.store.put(key, value) }
 func (k keeperView) Full() bool                 { return k.core.store.full() }
 func (k keeperView) Report(e api.Event)         { k.core.report(e) }
 
-func (k keeperView) Start(id string, on protection.Place, step volumes.Step) {
-	k.core.effects.Work = append(k.core.effects.Work, Work{ID: id, Agent: Place{on.ID, on.Host, on.Port}, Step: step})
+func (k keeperView) Start(id string, on volumes.Place, step volumes.Step) {
+	k.core.effects.Work = append(k.core.effects.Work, Work{ID: id, Agent: on, Step: step})
 }
 
 func (k keeperView) Cancel(id string) { k.core.effects.Cancel = append(k.core.effects.Cancel, id) }
@@ -80,7 +80,7 @@ func (k keeperView) Facts() (f protection.Facts) {
 	for _, n := range c.cluster.sorted() {
 		if n.registered() {
 			f.Agents = append(f.Agents, protection.Agent{
-				Place: protection.Place{ID: n.ID, Host: n.Host, Port: n.port}, Zone: n.Zone, Answers: n.verdict == present,
+				Place: n.place(), Zone: n.Zone, Answers: n.verdict == present,
 				Open: !n.closed, Accepts: n.state == active && !n.leaving(c.now), DiskBytes: n.diskMB << 20,
 			})
 		}
@@ -92,7 +92,7 @@ func (k keeperView) Facts() (f protection.Facts) {
 			continue
 		}
 		out := protection.Volume{
-			Name: name, Project: v.Project, Created: v.Created, Home: protection.Place{ID: v.Agent, Host: v.Host, Port: v.Port},
+			Name: name, Project: v.Project, Created: v.Created, Home: v.place(),
 			HasData: v.Exists && v.Agent != "" && len(v.Copies) == 0 && v.Mixed == "",
 		}
 		if n := c.cluster.nodes[v.Agent]; n != nil && n.registered() {

@@ -7,6 +7,7 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
+	"mezzo/api/volumes"
 	"mezzo/components/services/sizing"
 	"mezzo/components/services/taskinfo"
 	"mezzo/internal/sorted"
@@ -25,11 +26,11 @@ func (w *world) playRestore(verb string, args []string) {
 		w.adoptTasks()
 	case "resume":
 		w.adoptTasks()
-		inventory := Inventory{Asked: map[string]bool{}, Volumes: map[string][]Place{}}
+		inventory := Inventory{Asked: map[string]bool{}, Volumes: map[string][]volumes.Place{}}
 		for _, m := range slices.DeleteFunc(slices.Clone(w.agents), func(m *machine) bool { return m.lost }) {
 			inventory.Asked[m.id] = true
 			for _, name := range sorted.Keys(m.volumes) {
-				inventory.Volumes[name] = append(inventory.Volumes[name], Place{m.id, m.host, 0})
+				inventory.Volumes[name] = append(inventory.Volumes[name], volumes.Place{Agent: m.id, Host: m.host})
 			}
 		}
 		for _, f := range Review(w.core, w.now, inventory, true) {
@@ -43,7 +44,7 @@ func (w *world) playRestore(verb string, args []string) {
 		w.machine(args[1]).volumes[args[0]] = true
 	case "use":
 		m := w.machine(args[1])
-		w.printPlan(UseVolume(w.core, w.now, api.Command{Volume: args[0], Force: len(args) > 2}, Place{m.id, m.host, 0}))
+		w.printPlan(UseVolume(w.core, w.now, api.Command{Volume: args[0], Force: len(args) > 2}, volumes.Place{Agent: m.id, Host: m.host}))
 		w.wake = w.now
 	}
 }

@@ -9,19 +9,14 @@ import (
 
 	"mezzo/api/backup"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/volumes"
 	"mezzo/internal/sorted"
 )
 
-// Place names an agent.
-type Place struct {
-	Agent, Host string
-	Port        int32
-}
-
 // Inventory says where the tenant's named volumes are.
 type Inventory struct {
-	Asked   map[string]bool    // the IDs of the agents that have answered
-	Volumes map[string][]Place // by name
+	Asked   map[string]bool            // the IDs of the agents that have answered
+	Volumes map[string][]volumes.Place // by name
 }
 
 // Review compares the records with the tasks and the volumes, during the pause after a restore. The findings have no

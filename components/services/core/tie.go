@@ -8,13 +8,13 @@ import (
 
 	"mezzo/api/errs"
 	api "mezzo/api/services"
-	"mezzo/components/services/transfer"
+	"mezzo/api/volumes"
 )
 
 // UseVolume performs the command api.UseVolume, or only checks it if that is a dry run. at is its agent.
 //
 // Errors: *Refusal.
-func UseVolume(c *Core, now time.Time, cmd api.Command, at Place) (api.Plan, error) {
+func UseVolume(c *Core, now time.Time, cmd api.Command, at volumes.Place) (api.Plan, error) {
 	c.now = now
 	p := c.propose(cmd.Project)
 	var lost []*task
@@ -41,7 +41,7 @@ func UseVolume(c *Core, now time.Time, cmd api.Command, at Place) (api.Plan, err
 		for _, t := range lost {
 			abandon(t)
 		}
-		c.cluster.transfers.book.Spare(cmd.Volume, transfer.Place(at))
+		c.cluster.transfers.book.Spare(cmd.Volume, at)
 		tie(c, cmd.Volume, at).Mixed = ""
 		c.keeper.Soon(cmd.Volume) // Its snapshots have other data.
 	})
@@ -62,7 +62,7 @@ func tasksOf(v *volume) (lost []*task, other *task) {
 }
 
 // tie records that an agent has the data of a named volume. No task will create that volume.
-func tie(c *Core, name string, at Place) *volume {
+func tie(c *Core, name string, at volumes.Place) *volume {
 	isNew := c.volumes[name] == nil
 	v := c.volume(name, api.ProjectOfVolume(name))
 	v.Unclaimed = v.Unclaimed || isNew

@@ -100,8 +100,8 @@ func (m mover) Save(key string, value any) { m.core.store.put(key, value) }
 
 func (m mover) NewID() string { return newStepID(m.core) }
 
-func (m mover) Begin(id string, at transfer.Place, s volumes.Step) {
-	m.core.effects.Work = append(m.core.effects.Work, Work{ID: id, Agent: Place(at), Step: s})
+func (m mover) Begin(id string, at volumes.Place, s volumes.Step) {
+	m.core.effects.Work = append(m.core.effects.Work, Work{ID: id, Agent: at, Step: s})
 }
 
 func (m mover) Cancel(id string) {
@@ -110,7 +110,7 @@ func (m mover) Cancel(id string) {
 	e.Cancel = append(e.Cancel, id)
 }
 
-func (m mover) Locate(p transfer.Place) (transfer.Place, transfer.Presence) {
+func (m mover) Locate(p volumes.Place) (volumes.Place, transfer.Presence) {
 	return m.core.cluster.locate(p)
 }
 
@@ -227,7 +227,7 @@ func (m mover) Commit(t *transfer.Transfer) {
 			}
 		}
 		owner := slotWithout(c, item.Name)
-		v := tie(c, item.Name, Place(t.To))
+		v := tie(c, item.Name, t.To)
 		if t.Kind != api.Move {
 			v.Mixed = ""
 		}

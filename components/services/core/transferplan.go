@@ -20,7 +20,7 @@ const maxTransfers = 100
 // forbid marks a planned transfer as impossible. The first reason stays.
 func forbid(t *transfer.Transfer, format string, args ...any) {
 	if t.Phase != api.Impossible {
-		t.Phase, t.Message, t.To = api.Impossible, fmt.Sprintf(format, args...), transfer.Place{}
+		t.Phase, t.Message, t.To = api.Impossible, fmt.Sprintf(format, args...), volumes.Place{}
 	}
 }
 
@@ -175,7 +175,7 @@ func checkStore(c *Core, t *transfer.Transfer, volume string) {
 		forbid(t, "the masters still look for newer snapshots of %s; try again in a moment", volume)
 	}
 	s, away := awayStore(c, volume, t.Kind == api.Recover)
-	_, presence := c.cluster.locate(transfer.Place{Agent: s.Store.Agent, Host: s.Store.Host, Port: s.Store.Port})
+	_, presence := c.cluster.locate(volumes.Place{Agent: s.Store.Agent, Host: s.Store.Host, Port: s.Store.Port})
 	if away && presence == transfer.Silent {
 		forbid(t, "the newest snapshot of %s is on %s, which may be back in a moment", volume, s.Where)
 	} else if away {
@@ -464,9 +464,9 @@ func oldCopyAgent(c *Core, old api.OldCopy) *node {
 
 func (r requester) planRecover() []*transfer.Transfer {
 	c := r.core
-	named := func(p transfer.Place) bool { return r.Agent != "" && (p.Agent == r.Agent || p.Host == r.Agent) }
+	named := func(p volumes.Place) bool { return r.Agent != "" && (p.Agent == r.Agent || p.Host == r.Agent) }
 	connected := false
-	silent := func(p transfer.Place) bool {
+	silent := func(p volumes.Place) bool {
 		_, presence := c.cluster.locate(p)
 		connected = connected || named(p) && presence == transfer.Connected
 		return named(p) && presence != transfer.Connected

@@ -10,7 +10,7 @@ import (
 type Work struct {
 	// ID is unique for all time. A new Core that goes on with a step of the last one uses the same ID.
 	ID    string
-	Agent Place // an agent with the same host and port stands in for one whose ID is gone
+	Agent volumes.Place // an agent with the same host and port stands in for one whose ID is gone
 	Step  volumes.Step
 }
 

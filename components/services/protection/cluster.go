@@ -22,7 +22,7 @@ type Cluster interface {
 	// Full reports whether further changes should wait for the next commit.
 	Full() bool
 	// Start begins a step after the next commit, and Cancel ends one.
-	Start(id string, on Place, step volumes.Step)
+	Start(id string, on volumes.Place, step volumes.Step)
 	Cancel(id string)
 	Report(api.Event)
 }
@@ -35,25 +35,18 @@ type Facts struct {
 	Together [][]string
 }
 
-// Place names an agent. Host and Port identify it, because it gets a new ID in a maintenance.
-type Place struct {
-	ID   string `json:"id"`
-	Host string `json:"host"`
-	Port int32  `json:"port,omitempty"`
-}
-
 // Volume is a named volume of the team.
 type Volume struct {
 	Name, Project string
-	Created       time.Time // differs for each volume that has had this name
-	Home          Place     // its agent; empty until it is placed
-	HasData       bool      // its agent has it, no restore has failed halfway, and no other agent has a copy that may be newer
-	Starting      bool      // a writer that has a hook is not ready yet, but may soon be
+	Created       time.Time     // differs for each volume that has had this name
+	Home          volumes.Place // its agent; empty until it is placed
+	HasData       bool          // its agent has it, no restore has failed halfway, and no other agent has a copy that may be newer
+	Starting      bool          // a writer that has a hook is not ready yet, but may soon be
 }
 
 // Agent is a registered agent.
 type Agent struct {
-	Place
+	volumes.Place
 	Zone      string
 	Answers   bool  // the master does not suspect it
 	Open      bool  // not all of it is reserved for others

@@ -252,7 +252,7 @@ func (k *Keeper) look() *sight {
 	}
 	for i := range s.agents {
 		a := &s.agents[i]
-		if key := keyOf(a.store()); s.byStore[key] == nil || a.Answers {
+		if key := keyOf(a.Store()); s.byStore[key] == nil || a.Answers {
 			s.byStore[key] = a
 		}
 	}
@@ -293,7 +293,7 @@ func (s *sight) group(together [][]string, books map[string]*book) {
 				continue
 			}
 			first = cmp.Or(first, v)
-			if a, b := root(first), root(v); a != b && keyOf(a.Home.store()) == keyOf(b.Home.store()) {
+			if a, b := root(first), root(v); a != b && keyOf(a.Home.Store()) == keyOf(b.Home.Store()) {
 				parent[b] = a
 			}
 		}

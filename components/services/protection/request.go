@@ -115,7 +115,7 @@ func (k *Keeper) whyNotNow(name string) string {
 		return "the volume was removed"
 	case !v.HasData:
 		return "no agent is known to have its data yet; start a task that mounts it"
-	case s.answering(v.Home.store()) == nil:
+	case s.answering(v.Home.Store()) == nil:
 		return "its agent " + v.Home.Host + " does not answer"
 	}
 	return ""

@@ -15,9 +15,9 @@ import (
 
 // step is a step that an agent performs. The books of all its repositories point to it.
 type step struct {
-	Agent   Place        `json:"agent"`
-	Step    volumes.Step `json:"step"`
-	Started time.Time    `json:"started"`
+	Agent   volumes.Place `json:"agent"`
+	Step    volumes.Step  `json:"step"`
+	Started time.Time     `json:"started"`
 
 	id       string
 	progress volumes.Report // the latest one

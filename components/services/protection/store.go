@@ -19,8 +19,6 @@ const (
 	leastBytes = 1 << 30
 )
 
-func (p Place) store() volumes.Store { return volumes.Store{Agent: p.ID, Host: p.Host, Port: p.Port} }
-
 // keyOf identifies a store.
 func keyOf(s volumes.Store) string {
 	if s.S3 != "" {
@@ -71,10 +69,10 @@ const (
 )
 
 func (b *book) rank(a *Agent, v *volume) rank {
-	switch key := keyOf(a.store()); {
+	switch key := keyOf(a.Store()); {
 	case !a.Answers:
 		return unfit
-	case key == keyOf(v.Home.store()):
+	case key == keyOf(v.Home.Store()):
 		return own
 	case a.Host == v.Home.Host || !a.Open:
 		return unfit
@@ -92,7 +90,7 @@ func (s *survey) chooseStore(b *book, v *volume) (store volumes.Store, ok bool) 
 	if s.keeper.bucket != "" {
 		store = volumes.Store{S3: s.keeper.bucket}
 	} else if a := s.chooseAgent(b, v); a != nil {
-		store = a.store()
+		store = a.Store()
 	} else {
 		return store, false
 	}
@@ -120,10 +118,10 @@ func (s *survey) chooseAgent(b *book, v *volume) *Agent {
 	if current != nil && b.rank(current, v) == fit {
 		return current
 	}
-	home := s.answering(v.Home.store())
+	home := s.answering(v.Home.Store())
 	// A later merit decides only between agents that are equal in all earlier ones.
 	merits := func(a *Agent) []int64 {
-		key := keyOf(a.store())
+		key := keyOf(a.Store())
 		hasMate := slices.ContainsFunc(v.group[:min(len(v.group), MaxGroup)], func(mate *volume) bool {
 			return s.keeper.books[mate.Name] != nil && s.keeper.books[mate.Name].Current == key
 		})

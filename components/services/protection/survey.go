@@ -167,7 +167,7 @@ func (s *survey) review(b *book) {
 		}
 		b.save()
 	}
-	if b.step != nil && b.step.Step.Take != nil && (v == nil || keyOf(v.Home.store()) != keyOf(b.step.Agent.store())) {
+	if b.step != nil && b.step.Step.Take != nil && (v == nil || keyOf(v.Home.Store()) != keyOf(b.step.Agent.Store())) {
 		s.keeper.cancel(b.step)
 	}
 	maps.DeleteFunc(b.Avoid, func(_ string, until time.Time) bool { return !until.After(s.now) })
@@ -190,8 +190,8 @@ func (s *survey) review(b *book) {
 			b.Current, r.Listed = "", false
 			b.save()
 		}
-		if a := s.answering(r.Store); a != nil && a.ID != r.Store.Agent { // Its disk may be new too.
-			r.Store.Agent, r.Listed = a.ID, false
+		if a := s.answering(r.Store); a != nil && a.Agent != r.Store.Agent { // Its disk may be new too.
+			r.Store.Agent, r.Listed = a.Agent, false
 			b.save()
 		}
 	}
@@ -255,7 +255,7 @@ func (s *survey) dueGroups(names []string) (all []due) {
 	for _, name := range names {
 		b, v := s.keeper.books[name], s.volumes[name]
 		asked := b.snapshotAsked()
-		if v == nil || !v.HasData || !v.scheduled() && !asked || b.step != nil || s.held[name] || s.answering(v.Home.store()) == nil {
+		if v == nil || !v.HasData || !v.scheduled() && !asked || b.step != nil || s.held[name] || s.answering(v.Home.Store()) == nil {
 			continue
 		}
 		if _, ok := s.chooseStore(b, v); !ok {
@@ -272,19 +272,19 @@ func (s *survey) dueGroups(names []string) (all []due) {
 }
 
 func (s *survey) count(st *step) {
-	for _, key := range []string{"", st.Agent.ID} {
+	for _, key := range []string{"", st.Agent.Agent} {
 		s.load[key]++
 		s.upkeeps[key] += int(one(st.Step.Take == nil))
 	}
 }
 
 func (s *survey) hasRoom(a *Agent) bool {
-	return s.load[""] < maxSteps && s.load[a.ID] < maxStepsOnAgent
+	return s.load[""] < maxSteps && s.load[a.Agent] < maxStepsOnAgent
 }
 
 // take begins a snapshot of a group, unless one of its volumes is busy.
 func (s *survey) take(group []*volume) {
-	k, home := s.keeper, s.answering(group[0].Home.store())
+	k, home := s.keeper, s.answering(group[0].Home.Store())
 	if !s.hasRoom(home) {
 		return
 	}

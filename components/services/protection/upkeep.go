@@ -32,7 +32,7 @@ func (s *survey) upkeep(b *book) {
 				continue
 			}
 			if step := next(b, r); step != (volumes.Step{}) {
-				if a := s.worker(b, r); a != nil && s.hasRoom(a) && s.upkeeps[""] < maxSteps/2 && s.upkeeps[a.ID] < maxStepsOnAgent/2 {
+				if a := s.worker(b, r); a != nil && s.hasRoom(a) && s.upkeeps[""] < maxSteps/2 && s.upkeeps[a.Agent] < maxStepsOnAgent/2 {
 					s.start(s.keeper.cluster.NewStepID(), a, step)
 				}
 				return
@@ -82,15 +82,15 @@ func wanted(e *entry) bool { return e.State != api.Deleting }
 
 // worker returns the agent for a step on a repository, or nil. It prefers the volume's agent, which has the data anyway.
 func (s *survey) worker(b *book, r *repository) *Agent {
-	if v := s.volumes[b.name]; v != nil && s.answering(v.Home.store()) != nil {
-		return s.answering(v.Home.store())
+	if v := s.volumes[b.name]; v != nil && s.answering(v.Home.Store()) != nil {
+		return s.answering(v.Home.Store())
 	}
 	if a := s.answering(r.Store); a != nil && a.Open {
 		return a
 	}
 	var best *Agent
 	merits := func(a *Agent) []int64 {
-		return []int64{one(a.Accepts), -int64(s.load[a.ID]), int64(hash(b.name + a.ID + r.Trouble.Time.String()))}
+		return []int64{one(a.Accepts), -int64(s.load[a.Agent]), int64(hash(b.name + a.Agent + r.Trouble.Time.String()))}
 	}
 	for i := range s.agents {
 		if a := &s.agents[i]; a.Answers && a.Open && (best == nil || slices.Compare(merits(a), merits(best)) > 0) {
@@ -155,7 +155,7 @@ func (b *book) scan(host string) {
 	added := 0
 	for _, a := range k.look().agents {
 		if a.Answers && (host == "" && a.Open || host == a.Host) && added < maxScanned {
-			b.addRepository(a.store())
+			b.addRepository(a.Store())
 			added++
 		}
 	}

@@ -15,7 +15,7 @@ import (
 func (b *book) show(e *entry) api.Snapshot {
 	store := b.repository(e.Store).Store
 	if a := b.keeper.look().answering(store); a != nil {
-		store.Agent = a.ID
+		store.Agent = a.Agent
 	}
 	return api.Snapshot{
 		Snapshot: e.Snapshot, Volume: b.name, Store: store, Where: where(store), State: e.State, Verified: e.Verified, Error: e.Error,

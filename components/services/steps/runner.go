@@ -38,7 +38,7 @@ type Config struct {
 	HTTP         *http.Client // for agents
 	TLS          bool
 	// Locate returns "HOST:PORT" of an agent. Errors: errs.Unavailable.
-	Locate func(context.Context, core.Place) (string, error)
+	Locate func(context.Context, volumes.Place) (string, error)
 	// Patience is how long an agent may be silent before its step fails. 0 means liveness.StallTimeout.
 	Patience time.Duration
 }
@@ -213,7 +213,7 @@ func (r *Runner) access(ctx context.Context, repository volumes.Repository) (vol
 func (r *Runner) locateStore(ctx context.Context, store volumes.Store) (string, error) {
 	retry := liveness.NewRetry(backoff.Cluster)
 	for began := time.Now(); ; {
-		addr, err := r.cfg.Locate(ctx, core.Place{Agent: store.Agent, Host: store.Host, Port: store.Port})
+		addr, err := r.cfg.Locate(ctx, volumes.Place{Agent: store.Agent, Host: store.Host, Port: store.Port})
 		if err == nil {
 			return addr, nil
 		}

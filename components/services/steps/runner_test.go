@@ -62,7 +62,7 @@ func begin(t *testing.T, patience time.Duration, store string, answers ...*volum
 	agent := &fakeAgent{answers: answers}
 	server := httptest.NewServer(agent)
 	t.Cleanup(server.Close)
-	locate := func(_ context.Context, p core.Place) (string, error) {
+	locate := func(_ context.Context, p volumes.Place) (string, error) {
 		switch p.Agent {
 		case "a":
 			return server.Listener.Addr().String(), nil
@@ -74,7 +74,7 @@ func begin(t *testing.T, patience time.Duration, store string, answers ...*volum
 	r := New(t.Context(), Config{Team: "shop", Repositories: fakeRepositories{}, HTTP: server.Client(), Locate: locate, Patience: patience})
 	t.Cleanup(r.Close)
 	take := &volumes.Take{Volumes: []volumes.Repository{{Store: volumes.Store{Agent: store, Host: store}, Volume: "data"}}}
-	r.Perform(&core.Effects{Work: []core.Work{{ID: "1", Agent: core.Place{Agent: "a", Host: "a"}, Step: volumes.Step{Take: take}}}})
+	r.Perform(&core.Effects{Work: []core.Work{{ID: "1", Agent: volumes.Place{Agent: "a", Host: "a"}, Step: volumes.Step{Take: take}}}})
 	return r, agent
 }
 

@@ -229,7 +229,7 @@ func (b *Book) Open(volume string) *Transfer {
 }
 
 // Blocks returns why no task may start with a volume on an agent, or "". job is set if the task can't be interrupted.
-func (b *Book) Blocks(volume string, at Place, job bool) string {
+func (b *Book) Blocks(volume string, at volumes.Place, job bool) string {
 	if t := b.Open(volume); t != nil && (t.Halts() || job && t.State.Exclusive) {
 		return "waits for " + t.Title()
 	}

@@ -25,12 +25,12 @@ var choreBackoff = backoff.Policy{Min: time.Second, Max: 5 * time.Minute}
 // chore is a step that an ended or committed transfer still needs from an agent. It is repeated until it succeeds, also
 // on a machine that returns much later with a new ID. It is stored as JSON.
 type chore struct {
-	ID       string       `json:"id"`
-	Transfer string       `json:"transfer"`
-	Volume   string       `json:"volume"`
-	Agent    Place        `json:"agent"`
-	Step     volumes.Step `json:"step"`
-	Created  time.Time    `json:"created"`
+	ID       string        `json:"id"`
+	Transfer string        `json:"transfer"`
+	Volume   string        `json:"volume"`
+	Agent    volumes.Place `json:"agent"`
+	Step     volumes.Step  `json:"step"`
+	Created  time.Time     `json:"created"`
 
 	// These describe the copy that a Retire sets aside.
 	Lost   bool      `json:"lost,omitempty"`   // its machine was lost, and the volume got a snapshot
@@ -96,7 +96,7 @@ func (b *Book) hasChores(t *Transfer) bool {
 }
 
 // Spare keeps the copy of a volume on an agent from being set aside, because a user has chosen it.
-func (b *Book) Spare(volume string, at Place) {
+func (b *Book) Spare(volume string, at volumes.Place) {
 	for _, c := range slices.Clone(b.chores.byVolume[volume]) {
 		if c.Step.Retire != nil && c.Agent.Is(at) {
 			b.removeChore(c)
@@ -159,7 +159,7 @@ func (b *Book) endChore(c *chore) {
 }
 
 // oldCopy describes a copy that an agent has set aside. The result is empty, apart from the agent, if aside is nil.
-func (b *Book) oldCopy(transfer string, at Place, aside *volumes.Aside) api.OldCopy {
+func (b *Book) oldCopy(transfer string, at volumes.Place, aside *volumes.Aside) api.OldCopy {
 	old := api.OldCopy{AgentID: at.Agent, Host: at.Host, SetAside: b.now, Transfer: transfer}
 	if aside != nil {
 		old.Name, old.Bytes, old.Written = readable.Cut(aside.Name, 255), aside.Bytes, aside.Written

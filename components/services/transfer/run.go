@@ -128,7 +128,7 @@ func (r run) prepare() bool {
 		r.save(t)
 	}
 	why := r.world.Waits(t)
-	for _, p := range []Place{t.To, t.From} {
+	for _, p := range []volumes.Place{t.To, t.From} {
 		if _, presence := r.world.Locate(p); presence != Connected && (p == t.To || t.Kind == api.Move) {
 			why = "waits for " + p.Host + ", which does not answer"
 		}
@@ -185,7 +185,7 @@ func (r run) beginRound() bool {
 	t, s := r.t, &r.t.State
 	t.From, _ = r.world.Locate(t.From)
 	t.To, _ = r.world.Locate(t.To)
-	add := func(at Place, what volumes.Step) {
+	add := func(at volumes.Place, what volumes.Step) {
 		s.Steps = append(s.Steps, &step{ID: r.world.NewID(), Agent: at, Step: what})
 	}
 	if s.Round == install && s.Generation == 0 {

@@ -8,18 +8,6 @@ import (
 	"mezzo/api/volumes"
 )
 
-// Place names an agent. One with the same Host and Port stands in for an agent whose ID is gone.
-type Place struct {
-	Agent string `json:"agent,omitempty"`
-	Host  string `json:"host,omitempty"`
-	Port  int32  `json:"port,omitempty"`
-}
-
-// Is reports whether two places are the same machine.
-func (p Place) Is(other Place) bool {
-	return p.Agent != "" && (p.Agent == other.Agent || p.Host == other.Host && p.Port == other.Port)
-}
-
 // Presence is whether an agent can be reached.
 type Presence int
 
@@ -47,8 +35,8 @@ type Transfer struct {
 	Kind    api.TransferKind `json:"kind"`              // never changes
 	User    string           `json:"user,omitempty"`    // empty if the scheduler has started it
 	Items   []Item           `json:"items"`             // in a move, they have the snapshots of the latest pass
-	From    Place            `json:"from,omitzero"`     // empty if the volumes have no data yet
-	To      Place            `json:"to,omitzero"`       // only a guess until the phase Placing is over, unless Fixed is set
+	From    volumes.Place    `json:"from,omitzero"`     // empty if the volumes have no data yet
+	To      volumes.Place    `json:"to,omitzero"`       // only a guess until the phase Placing is over, unless Fixed is set
 	Fixed   bool             `json:"fixed,omitempty"`   // no other target will do
 
 	Services []string `json:"services,omitempty"` // as in api.Transfer
@@ -100,9 +88,9 @@ const (
 
 // step is one step of a round. Its report is not stored, because a new leader asks again.
 type step struct {
-	ID    string       `json:"id"`
-	Agent Place        `json:"agent"`
-	Step  volumes.Step `json:"step"`
+	ID    string        `json:"id"`
+	Agent volumes.Place `json:"agent"`
+	Step  volumes.Step  `json:"step"`
 	// Doubtful is set if the step is the Take of a doubtful Item. The step then succeeds even if the volume is missing.
 	Doubtful bool `json:"doubtful,omitempty"`
 
@@ -193,12 +181,12 @@ func (t *Transfer) Title() string {
 // World is what a Book needs of the scheduler. A result named why is empty if all is well.
 type World interface {
 	// Locate returns the current ID of a machine, and whether it can be reached.
-	Locate(Place) (Place, Presence)
+	Locate(volumes.Place) (volumes.Place, Presence)
 	// Check returns why an open transfer must fail.
 	Check(*Transfer) (why string)
 	// Prove returns a target with room for the group. It returns neither result while it waits for offers. After the phase
 	// Placing, it considers only Transfer.To.
-	Prove(*Transfer) (to Place, why string)
+	Prove(*Transfer) (to volumes.Place, why string)
 	// Runs reports whether tasks may use the volumes during a copy.
 	Runs(*Transfer) bool
 	// Waits returns why the tasks must not stop yet.
@@ -224,7 +212,7 @@ type World interface {
 	// NewID returns an ID that is unique for all time.
 	NewID() string
 	// Begin asks an agent for a step after the next commit. Book.Worked takes the answer.
-	Begin(id string, at Place, s volumes.Step)
+	Begin(id string, at volumes.Place, s volumes.Step)
 	// Cancel stops asking for a step. It may still take effect.
 	Cancel(id string)
 }
