@@ -3,8 +3,6 @@ package snapshot
 import (
 	"bytes"
 	"hash"
-	"io"
-	"strings"
 
 	"github.com/kopia/kopia/repo/hashing"
 )
@@ -37,16 +35,3 @@ func (d *digest) Write(data []byte) (int, error) {
 	d.length += len(data)
 	return d.Hash.Write(data)
 }
-
-// plainBytes is a blob.Bytes.
-type plainBytes string
-
-func (b plainBytes) Length() int               { return len(b) }
-func (b plainBytes) Reader() io.ReadSeekCloser { return plainReader{strings.NewReader(string(b))} }
-func (b plainBytes) WriteTo(w io.Writer) (int64, error) {
-	return strings.NewReader(string(b)).WriteTo(w)
-}
-
-type plainReader struct{ *strings.Reader }
-
-func (plainReader) Close() error { return nil }

@@ -39,7 +39,7 @@ func TestInterruptedErase(t *testing.T) {
 	f.repo.Storage = bucket
 	for n := int64(1); ; n++ {
 		for id, data := range f.memory.data {
-			f.check(bucket.PutBlob(t.Context(), id, plainBytes(data), blob.PutOptions{}))
+			f.check(bucket.PutBlob(t.Context(), id, storage.Bytes(data), blob.PutOptions{}))
 		}
 		changesLeft.Store(n)
 		if storage.Erase(t.Context(), failing) == nil {

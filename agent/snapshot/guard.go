@@ -16,6 +16,7 @@ import (
 	"github.com/kopia/kopia/repo/content"
 	"github.com/kopia/kopia/repo/content/indexblob"
 
+	"mezzo/agent/snapshot/storage"
 	"mezzo/api/volumes"
 )
 
@@ -71,7 +72,7 @@ func (g *guard) GetMetadata(ctx context.Context, id blob.ID) (blob.Metadata, err
 // perhaps on a machine that was given up. It will fail before its next change of the index, and before its next deletion.
 func (g *guard) claim(ctx context.Context) error {
 	token := rand.Text()
-	if err := g.PutBlob(ctx, writerBlob, plainBytes(token), blob.PutOptions{}); err != nil {
+	if err := g.PutBlob(ctx, writerBlob, storage.Bytes(token), blob.PutOptions{}); err != nil {
 		return err
 	}
 	g.fenced, g.token = true, token

@@ -8,6 +8,8 @@ import (
 
 	"github.com/kopia/kopia/repo/blob"
 	"github.com/kopia/kopia/repo/content"
+
+	"mezzo/agent/snapshot/storage"
 )
 
 // labelPrefix begins the name of a label, which continues with SNAPSHOT-CHUNK. kopia ignores such blobs.
@@ -28,7 +30,7 @@ func (s *session) putLabel(ctx context.Context, snapshot string, before []conten
 	if err != nil || i < 0 {
 		return err
 	}
-	return s.guard.PutBlob(ctx, blob.ID(labelPrefix+snapshot+"-"+chunks[i].String()), plainBytes(""), blob.PutOptions{})
+	return s.guard.PutBlob(ctx, blob.ID(labelPrefix+snapshot+"-"+chunks[i].String()), storage.Bytes(""), blob.PutOptions{})
 }
 
 // labels returns all labels, and among them those of the snapshots that are neither readable nor deleted.

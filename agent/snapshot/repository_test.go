@@ -17,6 +17,7 @@ import (
 	"github.com/kopia/kopia/repo/object"
 	kopia "github.com/kopia/kopia/snapshot"
 
+	"mezzo/agent/snapshot/storage"
 	"mezzo/api/volumes"
 	"mezzo/internal/testenv"
 )
@@ -132,7 +133,7 @@ func TestDamageHeals(t *testing.T) {
 // or a Fetch, which must then read the same blocks to mark the damage. Otherwise the next Take would use the damaged chunks.
 func TestCanceledReadIsRepeated(t *testing.T) {
 	f := newFixture(t)
-	f.check(f.memory.PutBlob(t.Context(), "p1", plainBytes("data"), blob.PutOptions{}))
+	f.check(f.memory.PutBlob(t.Context(), "p1", storage.Bytes("data"), blob.PutOptions{}))
 	failure := context.Canceled
 	g := &guard{Storage: f.memory.with(func(string, blob.ID, int) error { return failure }), packs: map[blob.ID]int64{"p1": 4}}
 	var out buffer
