@@ -120,10 +120,9 @@ func (t *flows) answer(port *net.UDPConn, client netip.AddrPort, f *flow) {
 		_ = f.conn.SetReadDeadline(time.Now().Add(flowTimeout))
 		_, _ = port.WriteToUDPAddrPort(datagram, client)
 	}
-	for {
-		if receive(f.conn, forward) != nil {
-			break
-		}
+	var err error
+	for err == nil {
+		err = receive(f.conn, forward)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
