@@ -93,6 +93,7 @@ type Master struct {
 	// Requests.
 	guard     *guard.Guard    // decides which callers may use the HTTP API
 	ledger    *ledger.Ledger  // what each account uses outside the core
+	variables *stateCalls     // admits the calls of Deps.State; nil if there is none
 	api       *httpapi.Server // the HTTP API
 	whitelist *whitelist      // nil: the resources of all agents are offered
 
@@ -166,6 +167,10 @@ func New(cfg Config, d Deps) (*Master, error) {
 		m.current.Store(loop.Follower(m.newIdentity(), m.log))
 	}
 	m.grpc, m.replicas = newServers(&agentLink{m: m}, d)
+	if d.State != nil {
+		d.State.Attach(m.ledger)
+		m.variables = newStateCalls(d.State, m.ledger, m.grpc)
+	}
 	if m.api, err = m.newAPI(func() httpapi.Loop { return m.loop() }); err != nil {
 		_ = listener.Close()
 		return nil, fmt.Errorf("configure master: %w", err)

@@ -54,6 +54,10 @@ func newServers(agents link.AgentLinkServer, d Deps) (all, replicas *grpc.Server
 
 // ServeHTTP implements http.Handler: it serves the HTTP API, and gRPC.
 func (m *Master) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if isGRPC(r) && m.variables != nil && isStateCall(r) {
+		m.variables.ServeHTTP(w, r)
+		return
+	}
 	if isGRPC(r) {
 		// Only a POST needs the access check, because gRPC answers other methods with 405. If the check
 		// fails, admit has already set the error response.

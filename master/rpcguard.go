@@ -15,6 +15,7 @@ import (
 
 	"mezzo/access/authority"
 	"mezzo/access/channel"
+	"mezzo/api/ledger"
 	"mezzo/api/link"
 	replica "mezzo/api/replog"
 )
@@ -39,8 +40,10 @@ type rpcGuard struct {
 type StateServer interface {
 	replica.StateServer
 	// Authenticate returns an error unless the call carries a token that grants access to at least
-	// one variable.
-	Authenticate(ctx context.Context) error
+	// one variable. It also returns the account that pays for the call.
+	Authenticate(ctx context.Context) (account string, err error)
+	// Attach gives the server the master's accounts, before the first call.
+	Attach(*ledger.Ledger)
 }
 
 func newRPCGuard(d Deps) rpcGuard {
@@ -60,13 +63,23 @@ func (g rpcGuard) tap(ctx context.Context, info *tap.Info) (context.Context, err
 // admit checks a gRPC call on a connection that net/http serves, where tap does not run. If it
 // returns false, it has set the gRPC error in the response headers.
 func (g rpcGuard) admit(w http.ResponseWriter, r *http.Request) bool {
-	err := g.check(metadata.NewIncomingContext(r.Context(), metadata.MD{"authorization": r.Header.Values("Authorization")}), r.URL.Path)
+	err := g.check(withTokens(r), r.URL.Path)
 	if err != nil {
-		w.Header().Set("Content-Type", "application/grpc")
-		w.Header().Set("Grpc-Status", strconv.Itoa(int(status.Code(err))))
-		w.Header().Set("Grpc-Message", url.PathEscape(status.Convert(err).Message()))
+		refuseRPC(w, err)
 	}
 	return err == nil
+}
+
+// withTokens returns the context of r with the metadata that gRPC would make of its header Authorization.
+func withTokens(r *http.Request) context.Context {
+	return metadata.NewIncomingContext(r.Context(), metadata.MD{"authorization": r.Header.Values("Authorization")})
+}
+
+// refuseRPC sets a gRPC error in the response headers.
+func refuseRPC(w http.ResponseWriter, err error) {
+	w.Header().Set("Content-Type", "application/grpc")
+	w.Header().Set("Grpc-Status", strconv.Itoa(int(status.Code(err))))
+	w.Header().Set("Grpc-Message", url.PathEscape(status.Convert(err).Message()))
 }
 
 // check returns an error unless the caller may use a method, "/service/name".
@@ -82,7 +95,8 @@ func (g rpcGuard) check(ctx context.Context, method string) error {
 	// Only the State service needs no certificate. If it is not served, the call passes here, and gRPC
 	// rejects it as unimplemented.
 	if kind == "" && g.state != nil {
-		return g.state.Authenticate(ctx)
+		_, err := g.state.Authenticate(ctx)
+		return err
 	}
 	if machine := machineOf(ctx); kind != "" && machine.Kind != kind {
 		return status.Errorf(codes.PermissionDenied, "only a machine that joined this cluster as %s may do this: "+

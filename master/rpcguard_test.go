@@ -16,6 +16,7 @@ import (
 
 	"mezzo/access/authority"
 	"mezzo/access/channel"
+	"mezzo/api/ledger"
 	"mezzo/api/link"
 	"mezzo/api/preface"
 	replica "mezzo/api/replog"
@@ -62,8 +63,10 @@ type denyingStateServer struct {
 	replica.UnimplementedStateServer
 }
 
-func (denyingStateServer) Authenticate(context.Context) error {
-	return status.Error(codes.PermissionDenied, "no token")
+func (denyingStateServer) Attach(*ledger.Ledger) {}
+
+func (denyingStateServer) Authenticate(context.Context) (string, error) {
+	return "", status.Error(codes.PermissionDenied, "no token")
 }
 
 // TestUncertifiedCallersRejectedEarly checks that a caller without a certificate is rejected before

@@ -36,6 +36,7 @@ const (
 	Uploads        Kind = "uploads"
 	UploadSessions Kind = "upload_sessions"
 	ServiceMemory  Kind = "service_memory"
+	VariableSpace  Kind = "variable_space"
 
 	ServiceAddresses Kind = "service_addresses"
 	PublishedPorts   Kind = "published_ports"
@@ -82,6 +83,7 @@ func Defaults() []Limit {
 		{Kind: ServiceMemory, What: "the leader's memory for services and jobs", Unit: Bytes, Each: 256 * mb, Total: 4 * gb,
 			Soft: true, Fix: "remove some services or replicas"},
 
+		{Kind: VariableSpace, What: "space for variables", Unit: Bytes, Each: 64 * mb, Total: gb, Soft: true, Fix: "expunge some"},
 		{Kind: ServiceAddresses, What: "service addresses", Each: 8192, Total: Unlimited,
 			Fix: "reuse the name of a service (see `mezzo network services`), end some and wait for an hour"},
 		{Kind: PublishedPorts, What: "ports published on every agent", Each: 1024, Total: 16_384,

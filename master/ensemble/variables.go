@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -18,6 +19,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"mezzo/api/errs"
+	"mezzo/api/ledger"
 	"mezzo/api/link"
 	api "mezzo/api/replog"
 	"mezzo/master"
@@ -78,11 +80,6 @@ const ComponentPrefix = "registry."
 // overlap reports whether some name has both prefixes.
 func overlap(a, b string) bool { return strings.HasPrefix(a, b) || strings.HasPrefix(b, a) }
 
-// allows reports whether the caller's token gives access to the named variable.
-func (a Access) allows(ctx context.Context, name string) bool {
-	return slices.ContainsFunc(a.prefixes(ctx), func(prefix string) bool { return strings.HasPrefix(name, prefix) })
-}
-
 // prefixes returns the name prefixes that the caller's bearer tokens grant access to.
 func (a Access) prefixes(ctx context.Context) (all []string) {
 	for _, v := range metadata.ValueFromIncomingContext(ctx, "authorization") {
@@ -96,6 +93,7 @@ func (a Access) prefixes(ctx context.Context) (all []string) {
 // Variables returns the gRPC service through which other programs, such as frameworks, read and
 // write variables in the log. access determines which variables each caller may use.
 func (e *Ensemble) Variables(access Access) master.StateServer {
+	e.state.Group(slices.Concat(slices.Collect(maps.Values(access))...))
 	return &stateServer{ensemble: e, access: access}
 }
 
@@ -104,25 +102,28 @@ type stateServer struct {
 	api.UnimplementedStateServer
 	ensemble *Ensemble
 	access   Access
+	ledger   *ledger.Ledger // set by Attach
 }
 
 // Authenticate implements master.StateServer: it rejects a caller that has no access to any
 // variable.
-func (v *stateServer) Authenticate(ctx context.Context) error {
-	if len(v.access.prefixes(ctx)) == 0 {
-		return status.Error(codes.PermissionDenied,
+func (v *stateServer) Authenticate(ctx context.Context) (account string, err error) {
+	prefixes := v.access.prefixes(ctx)
+	if len(prefixes) == 0 {
+		return "", status.Error(codes.PermissionDenied,
 			"the call has no token that grants access to any variable; add one to the --state_access file")
 	}
-	return nil
+	return accountOf(prefixes[0]), nil
 }
 
 // admit checks that the caller may access all the named variables, and returns the leader's handle
 // for reading and writing them. If this master is not the leader, admit fails and puts the leader's
 // address in a gRPC trailer.
 func (v *stateServer) admit(ctx context.Context, names ...string) (*state.Term, error) {
+	prefixes := v.access.prefixes(ctx)
 	for _, name := range names {
-		if !v.access.allows(ctx, name) {
-			return nil, status.Errorf(codes.PermissionDenied, "the call has no token that grants access to %q; "+
+		if !slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(name, prefix) }) {
+			return nil, status.Errorf(codes.PermissionDenied, "the call has no token that grants access to %.512q; "+
 				"add one to the --state_access file", name)
 		}
 	}
@@ -194,12 +195,21 @@ func (v *stateServer) Commit(ctx context.Context, r *api.CommitRequest) (*api.Co
 	if err != nil {
 		return nil, err
 	}
+	if err := v.charge(ctx, txn); err != nil {
+		return nil, rpcError(err)
+	}
 	current, ok, err := t.Commit(ctx, txn)
+	if err == nil && !ok {
+		err = checkAnswer(current)
+	}
+	if err != nil {
+		return nil, rpcError(err)
+	}
 	reply := &api.CommitReply{Done: ok}
 	for _, n := range current {
 		reply.Now = append(reply.Now, toWire(n))
 	}
-	return reply, rpcError(err)
+	return reply, nil
 }
 
 // toWire converts v to its protobuf form.

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/errs"
+	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/master"
 	"mezzo/master/ensemble"
@@ -40,7 +41,7 @@ func tokenHash(token string) string { return fmt.Sprintf("%x", sha256.Sum256([]b
 
 // startMasters starts one master per address, all sharing a replicated log, and stops them when the
 // test ends.
-func startMasters(t *testing.T, addrs []string, a ensemble.Access) {
+func startMasters(t *testing.T, addrs []string, a ensemble.Access, limits ledger.Settings) {
 	t.Helper()
 	for _, addr := range addrs {
 		l, err := replog.Open(replog.Config{Dir: t.TempDir(), Addr: addr, Peers: slices.Clone(addrs), Bootstrap: true},
@@ -49,7 +50,7 @@ func startMasters(t *testing.T, addrs []string, a ensemble.Access) {
 			t.Fatal(err)
 		}
 		e := ensemble.New(l, nil, slog.New(slog.DiscardHandler))
-		cfg := master.Config{IP: "127.0.0.1", RootSubmissions: true}
+		cfg := master.Config{IP: "127.0.0.1", RootSubmissions: true, AccountLimits: limits}
 		_, port, _ := net.SplitHostPort(addr)
 		_, _ = fmt.Sscan(port, &cfg.Port)
 		cfg.SetDefaults()
@@ -93,7 +94,7 @@ func TestVariables(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	startMasters(t, addrs, a)
+	startMasters(t, addrs, a, nil)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	for _, addr := range addrs {

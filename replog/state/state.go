@@ -61,6 +61,7 @@ type State struct {
 	nodes     map[string]*node // all live variables, by name
 	ring      node             // sentinel: ring.next has the lowest position, ring.prev the highest
 	liveBytes int64            // bytes of all nodes
+	groups    groups           // the nodes below the prefixes given to Group
 	extents   []extent         // sizes of the applied entries that are not truncated, by position
 	sum       int64            // bytes of all entries applied since Open
 	base      int64            // how many of those bytes were truncated; the log has sum - base bytes
@@ -203,6 +204,7 @@ func (s *State) put(n *node) {
 	n.prev, n.next = s.ring.prev, &s.ring
 	n.prev.next, n.next.prev = n, n
 	s.liveBytes += n.bytes()
+	s.groups.add(n)
 }
 
 // remove removes the node with a name, if there is one. The caller holds s.mu.
@@ -214,6 +216,7 @@ func (s *State) remove(name string) {
 	delete(s.nodes, name)
 	n.prev.next, n.next.prev = n.next, n.prev
 	s.liveBytes -= n.bytes()
+	s.groups.remove(n)
 }
 
 // Get returns a variable as this replica knows it, which may be out of date. See Term.Fetch.
@@ -253,9 +256,11 @@ func (s *State) get(name string) Variable {
 func (s *State) All(prefix string) []Variable {
 	var all []Variable
 	s.mu.Lock()
-	for name, n := range s.nodes {
-		if strings.HasPrefix(name, prefix) {
-			all = append(all, n.Variable)
+	for _, nodes := range s.candidates(prefix) {
+		for name, n := range nodes {
+			if strings.HasPrefix(name, prefix) {
+				all = append(all, n.Variable)
+			}
 		}
 	}
 	s.mu.Unlock()
