@@ -88,8 +88,8 @@ func Defaults() []Limit {
 			Fix: "reuse the name of a service (see `mezzo network services`), end some and wait for an hour"},
 		{Kind: PublishedPorts, What: "ports published on every agent", Each: 1024, Total: 16_384,
 			Fix: "publish fewer, use mezzo.publish_local"},
-		{Kind: NetworkNames, What: "space for long names of tasks and services, counted once for each network", Unit: Bytes,
-			Each: 32 * mb, Total: 512 * mb, Fix: "use fewer networks and shorter aliases, end some tasks and wait for an hour"},
+		{Kind: NetworkNames, What: "space for the names and published ports of tasks, counted once for each network", Unit: Bytes,
+			Each: 32 * mb, Total: 512 * mb, Fix: "use fewer networks and ports and shorter aliases, end some tasks and wait for an hour"},
 
 		open(Limit{Kind: SchedulerTime, What: "time of the scheduler of services", Unit: Nanoseconds, Each: int64(time.Second / 2),
 			Total: Unlimited}),

@@ -14,8 +14,24 @@ const freeBytes = 8 << 10
 
 func bulkOf(bytes, networks int) int { return max(0, bytes*networks-freeBytes) }
 
-func endpointBulk(r *routes.Endpoint) int { return bulkOf(proto.Size(r), len(r.GetNetworks())) }
-func serviceBulk(r *routes.Service) int   { return bulkOf(proto.Size(r), len(r.GetNetworks())) }
+// backendBytes is what a published port of one task weighs: an agent keeps it in its view, its plan and its kernel.
+const backendBytes = 256
+
+// endpointBulk counts a local port once for each network, because its agent has a copy of the record for each.
+func endpointBulk(r *routes.Endpoint) int {
+	networks := len(r.GetNetworks())
+	bytes := proto.Size(r) * networks
+	for _, p := range r.GetPublished() {
+		if p.GetLocal() {
+			bytes += backendBytes * networks
+		} else {
+			bytes += backendBytes
+		}
+	}
+	return bulkOf(bytes, 1)
+}
+
+func serviceBulk(r *routes.Service) int { return bulkOf(proto.Size(r), len(r.GetNetworks())) }
 
 // namesBulk estimates the bulk of a service that has both sets of names.
 func namesBulk(has map[alias]int, added map[alias]bool) int {

@@ -112,10 +112,10 @@ func (t *Table) setRecord(now time.Time, e *endpoint, r *routes.Endpoint) {
 	t.services.bulk.Add(cmp.Or(r, old).Principal(), int64(endpointBulk(r)-endpointBulk(old)))
 	wasLive, isLive := old != nil && !old.GetEnded(), r != nil && !r.GetEnded()
 	if wasLive {
-		t.ports.release(e, old)
+		t.ports.count(e, old, -1)
 	}
 	if isLive {
-		t.ports.claim(e, r)
+		t.ports.count(e, r, 1)
 	}
 	switch {
 	case isLive && !wasLive:

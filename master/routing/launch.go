@@ -50,6 +50,7 @@ func (t *Table) Check(now time.Time, l Launch) (Claim, error) {
 
 // fillClaim adds the records of a launch to c.
 func fillClaim(t *Table, now time.Time, l Launch, c Claim) (Claim, error) {
+	ports := portCheck{table: t, node: c.node, running: c.running, executor: l.Executor.GetResources()}
 	for _, task := range l.Tasks {
 		r, err := request.OfTask(task, l.Executor)
 		switch {
@@ -59,7 +60,7 @@ func fillClaim(t *Table, now time.Time, l Launch, c Claim) (Claim, error) {
 			continue
 		}
 		record := l.taskRecord(task, r)
-		if err := t.checkPorts(c, record, slices.Concat(task.GetResources(), l.Executor.GetResources())); err != nil {
+		if err := ports.add(record, task.GetResources()); err != nil {
 			return Claim{}, err
 		}
 		c.records = append(c.records, record)

@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
-	"iter"
 	"slices"
+	"sort"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -43,29 +43,19 @@ func (p portID) protocol() string {
 
 func (p portID) String() string { return fmt.Sprintf("%d/%s", p.number, p.protocol()) }
 
-// holder is what shares a port: the tasks of a service, or else those of an executor, or else one task.
-type holder struct {
-	tenant, service           string
-	framework, executor, task string
-}
-
-func holderOf(r *routes.Endpoint) holder {
-	h := holder{tenant: string(r.GetTenant()), service: r.GetService()}
-	if h.service == "" {
-		h.framework, h.executor = string(r.GetOwner().GetFrameworkId()), string(r.GetExecutorId())
-	}
-	if h.service == "" && h.executor == "" {
-		h.task = string(r.GetOwner().GetId())
-	}
-	return h
-}
-
 // ports has the claims of published ports by the endpoints that have not ended.
 type ports struct {
-	everywhere map[portID]map[*endpoint]bool           // all endpoints of one port have the same holder
-	local      map[portID]map[*node]map[*endpoint]bool // the claims of one agent's port, on any of its addresses
-	counts     *ledger.Pool                            // the number of ports in everywhere; each costs every agent a socket
-	reserved   *reserved                               // nil if an agent has come or gone since it was computed
+	claims
+	everywhere map[portID]int                // how many endpoints claim each port on all agents; they have the same holder
+	local      map[localOwner]map[socket]int // how many of a principal's endpoints claim each socket on one agent alone
+	counts     *ledger.Pool                  // the number of ports in everywhere; each costs every agent a socket
+	reserved   *reserved                     // nil if an agent has come or gone since it was computed
+}
+
+// localOwner is a principal on one agent.
+type localOwner struct {
+	node      *node
+	principal string
 }
 
 // reserved has the ports that the machines need. It is immutable.
@@ -76,188 +66,135 @@ type reserved struct {
 
 func newPorts(accounts *ledger.Pools) ports {
 	return ports{
-		everywhere: map[portID]map[*endpoint]bool{}, local: map[portID]map[*node]map[*endpoint]bool{},
+		claims: newClaims(), everywhere: map[portID]int{}, local: map[localOwner]map[socket]int{},
 		counts: accounts.Of(ledger.PublishedPorts),
 	}
 }
 
 func (ps *ports) isAnyEverywhere() bool { return len(ps.everywhere) > 0 }
 
-func (ps *ports) claim(e *endpoint, r *routes.Endpoint) {
+// count adds the ports in r, the record of e, or with by = -1 removes them.
+func (ps *ports) count(e *endpoint, r *routes.Endpoint, by int) {
+	if len(r.GetPublished()) == 0 {
+		return
+	}
+	ps.set(e, r, by > 0)
+	owner := localOwner{e.node, r.Principal()}
+	if ps.local[owner] == nil {
+		ps.local[owner] = map[socket]int{}
+	}
+	local, before := ps.local[owner], len(ps.everywhere)
 	for _, p := range r.GetPublished() {
-		id := portOf(p)
-		if !p.GetLocal() {
-			if ps.everywhere[id] == nil {
-				ps.everywhere[id] = map[*endpoint]bool{}
-				ps.counts.Add(r.Principal(), 1)
-			}
-			ps.everywhere[id][e] = true
-			continue
-		}
-		if ps.local[id] == nil {
-			ps.local[id] = map[*node]map[*endpoint]bool{}
-		}
-		if ps.local[id][e.node] == nil {
-			ps.local[id][e.node] = map[*endpoint]bool{}
-		}
-		ps.local[id][e.node][e] = true
-	}
-}
-
-func (ps *ports) release(e *endpoint, r *routes.Endpoint) {
-	for _, p := range r.GetPublished() {
-		id := portOf(p)
 		if p.GetLocal() {
-			delete(ps.local[id][e.node], e)
-			if len(ps.local[id][e.node]) == 0 {
-				delete(ps.local[id], e.node)
-			}
-			if len(ps.local[id]) == 0 {
-				delete(ps.local, id)
-			}
-			continue
+			addCount(local, socketOf(p), by)
+		} else {
+			addCount(ps.everywhere, portOf(p), by)
 		}
-		delete(ps.everywhere[id], e)
-		if claims, ok := ps.everywhere[id]; ok && len(claims) == 0 {
-			delete(ps.everywhere, id)
-			ps.counts.Add(r.Principal(), -1)
-		}
+	}
+	ps.counts.Add(owner.principal, int64(len(ps.everywhere)-before))
+	if len(local) == 0 {
+		delete(ps.local, owner)
 	}
 }
 
-// clashes reports whether an agent can't have both port p of record r and port q of record other.
-func clashes(r *routes.Endpoint, p *routes.Published, other *routes.Endpoint, q *routes.Published) bool {
-	if portOf(p) != portOf(q) {
-		return false
-	}
-	if bytes.Equal(p.GetIp(), q.GetIp()) {
-		return holderOf(r) != holderOf(other)
-	}
-	return len(p.GetIp()) == 0 || len(q.GetIp()) == 0
-}
-
-func clashesWithAny(r *routes.Endpoint, p *routes.Published, other *routes.Endpoint) bool {
-	return slices.ContainsFunc(other.GetPublished(), func(q *routes.Published) bool { return clashes(r, p, other, q) })
-}
-
-// rivals returns the endpoints that keep record r on n from having port p, in no order.
-func (ps *ports) rivals(n *node, r *routes.Endpoint, p *routes.Published) iter.Seq[*endpoint] {
-	return func(yield func(*endpoint) bool) {
-		for e := range ps.everywhere[portOf(p)] {
-			if !clashesWithAny(r, p, e.record) {
-				break // the others have the same holder
-			}
-			if !yield(e) {
-				return
-			}
-		}
-		local := ps.local[portOf(p)]
-		if p.GetLocal() {
-			local = map[*node]map[*endpoint]bool{n: local[n]}
-		}
-		for _, claims := range local {
-			for e := range claims {
-				if clashesWithAny(r, p, e.record) && !yield(e) {
-					return
-				}
-			}
-		}
+// addCount changes a count, and removes it once it is 0.
+func addCount[K comparable](counts map[K]int, key K, by int) {
+	if counts[key] += by; counts[key] == 0 {
+		delete(counts, key)
 	}
 }
 
-// checkPorts returns an error unless record r can have its published ports, beside those of the claim. held has the
+// portCheck checks the published ports of one launch, whose records have one principal.
+type portCheck struct {
+	table    *Table
+	node     *node
+	running  bool             // as in Claim
+	executor []*v1.Resource   // those of the launch's executor
+	offered  resources.Ranges // the resource "ports" of the agent
+	shared   resources.Ranges // that of the executor
+
+	// The ports of the records that have passed. All are nil until a record has a port.
+	earlier    claims
+	everywhere map[portID]bool // those that the table lacks
+	local      map[socket]bool // likewise
+}
+
+// add returns an error unless record r can have its published ports, beside those of the earlier records. held has the
 // resources of its task.
-func (t *Table) checkPorts(c Claim, r *routes.Endpoint, held []*v1.Resource) error {
-	if err := c.checkLocalPorts(r); err != nil {
-		return err
+func (c *portCheck) add(r *routes.Endpoint, held []*v1.Resource) error {
+	if len(r.GetPublished()) == 0 {
+		return nil
 	}
-	added := 0
+	if c.local == nil {
+		c.earlier, c.everywhere, c.local = newClaims(), map[portID]bool{}, map[socket]bool{}
+		c.offered, c.shared = portsIn(c.node.info.GetResources()), portsIn(c.executor)
+	}
+	ps, h, own := &c.table.ports, holderOf(r), portsIn(held)
+	local := ps.local[localOwner{c.node, r.Principal()}]
 	for _, p := range r.GetPublished() {
-		if err := t.checkReserved(c.node, p, held); err != nil {
+		if err := cmp.Or(c.checkReserved(p, own), c.checkRivals(h, p)); err != nil {
 			return err
 		}
-		var rival *routes.Endpoint // the one with the lowest ID, so that the message is always the same
-		for e := range t.ports.rivals(c.node, r, p) {
-			yields := e.node.isLost() || c.running && t.cfg.isOutdated(e.node)
-			if !yields && (rival == nil || e.record.GetId() < rival.GetId()) {
-				rival = e.record
-			}
-		}
-		for _, other := range c.records {
-			if clashesWithAny(r, p, other) {
-				rival = other
-			}
-		}
-		if rival != nil {
-			role, principal := request.SplitTenant(string(rival.GetTenant()))
-			owner := fmt.Sprintf("(role %q, principal %q)", role, principal)
-			if team := teams.Of(principal); team != "" {
-				owner = "of team " + team
-			}
-			return fmt.Errorf("port %v is published by %s %s: choose another port, or end that first: %w",
-				portOf(p), rival.Holder(), owner, errs.Conflict)
-		}
-		if !p.GetLocal() && t.ports.everywhere[portOf(p)] == nil {
-			added++
+		switch {
+		case p.GetLocal() && local[socketOf(p)] == 0:
+			c.local[socketOf(p)] = true
+		case !p.GetLocal() && ps.everywhere[portOf(p)] == 0:
+			c.everywhere[portOf(p)] = true
 		}
 	}
-	if added == 0 {
-		return nil
-	}
-	for _, other := range c.records {
-		added += len(other.GetPublished())
-	}
-	return t.ports.counts.Check(r.Principal(), int64(added))
-}
-
-// checkLocalPorts returns an error if record r, beside those of the claim, gives its principal more than maxLocal.
-func (c Claim) checkLocalPorts(r *routes.Endpoint) error {
-	type socket struct {
-		portID
-		ip string
-	}
-	sockets := map[socket]bool{}
-	count := func(other *routes.Endpoint) {
-		for _, p := range other.GetPublished() {
-			if p.GetLocal() {
-				sockets[socket{portOf(p), string(p.GetIp())}] = true
-			}
-		}
-	}
-	if count(r); len(sockets) == 0 {
-		return nil
-	}
-	for _, other := range c.records {
-		count(other)
-	}
-	for _, e := range c.node.endpoints {
-		if !e.record.GetEnded() && e.record.Principal() == r.Principal() {
-			count(e.record)
-		}
-	}
-	if len(sockets) > maxLocal {
+	if len(c.local) > 0 && len(local)+len(c.local) > maxLocal {
 		return fmt.Errorf("a principal can publish %d ports on one agent alone: publish fewer, or use port_mappings: %w",
 			maxLocal, errs.Exhausted)
+	}
+	c.earlier.set(&endpoint{node: c.node, record: r}, r, true)
+	return ps.counts.Check(r.Principal(), int64(len(c.everywhere)))
+}
+
+// checkRivals returns an error if holder h can't have port p because another one has it.
+func (c *portCheck) checkRivals(h holder, p *routes.Published) error {
+	for e := range c.earlier.rivals(c.node, h, p) {
+		return portConflict(p, e.record)
+	}
+	for e := range c.table.ports.rivals(c.node, h, p) {
+		if yields := e.node.isLost() || c.running && c.table.cfg.isOutdated(e.node); !yields {
+			return portConflict(p, e.record)
+		}
 	}
 	return nil
 }
 
-// checkReserved returns an error if a task on n can't publish p because the machines need it, or other tasks may.
-func (t *Table) checkReserved(n *node, p *routes.Published, held []*v1.Resource) error {
+func portConflict(p *routes.Published, rival *routes.Endpoint) error {
+	role, principal := request.SplitTenant(string(rival.GetTenant()))
+	owner := fmt.Sprintf("(role %q, principal %q)", role, principal)
+	if team := teams.Of(principal); team != "" {
+		owner = "of team " + team
+	}
+	return fmt.Errorf("port %v is published by %s %s: choose another port, or end that first: %w",
+		portOf(p), rival.Holder(), owner, errs.Conflict)
+}
+
+// checkReserved returns an error if a task can't publish p because the machines need it, or other tasks may. held has the
+// task's own resource "ports".
+func (c *portCheck) checkReserved(p *routes.Published, held resources.Ranges) error {
+	t, n := c.table, c.node
 	id, all := portOf(p), t.reservedPorts()
 	if user := all.users[id]; user != "" {
 		return fmt.Errorf("port %v is reserved for %s: choose another port: %w", id, user, errs.Conflict)
 	}
-	port := resources.Ranges{{Begin: uint64(id.number), End: uint64(id.number)}}
 	switch {
-	case p.GetLocal() && portsIn(n.info.GetResources()).Contains(port) && !portsIn(held).Contains(port):
+	case p.GetLocal() && hasPort(c.offered, id) && !hasPort(held, id) && !hasPort(c.shared, id):
 		return fmt.Errorf("agent %s offers port %d to other tasks: add it to the task's resource \"ports\", or choose another port: %w",
 			n.info.GetHostname(), id.number, errs.Conflict)
-	case !p.GetLocal() && t.ports.everywhere[id] == nil && all.offered.Contains(port):
+	case !p.GetLocal() && t.ports.everywhere[id] == 0 && hasPort(all.offered, id):
 		return fmt.Errorf("agents offer port %d to tasks, so it can't be published on all of them: choose a port outside %.200v: %w",
 			id.number, all.offered.String(), errs.Conflict)
 	}
 	return nil
+}
+
+func hasPort(all resources.Ranges, p portID) bool {
+	i := sort.Search(len(all), func(i int) bool { return all[i].End >= uint64(p.number) })
+	return i < len(all) && all[i].Begin <= uint64(p.number)
 }
 
 func (t *Table) reservedPorts() *reserved {
@@ -308,14 +245,30 @@ func portsIn(list []*v1.Resource) resources.Ranges {
 	return resources.NewRanges(ranges...)
 }
 
+// clashes reports whether an agent can't have both ports.
+func clashes(p, q *routes.Published, sameHolder bool) bool {
+	if portOf(p) != portOf(q) {
+		return false
+	}
+	if bytes.Equal(p.GetIp(), q.GetIp()) {
+		return !sameHolder
+	}
+	return len(p.GetIp()) == 0 || len(q.GetIp()) == 0
+}
+
 // takePorts takes the ports of record r away from tasks on unreachable agents. They don't get them back.
 func (t *Table) takePorts(now time.Time, n *node, r *routes.Endpoint) {
+	if len(r.GetPublished()) == 0 {
+		return
+	}
+	h := holderOf(r)
 	for _, p := range r.GetPublished() {
-		rivals := slices.Collect(t.ports.rivals(n, r, p))
+		rivals := slices.Collect(t.ports.rivals(n, h, p))
 		slices.SortFunc(rivals, func(a, b *endpoint) int { return cmp.Compare(a.record.GetId(), b.record.GetId()) })
 		for _, e := range slices.Compact(rivals) {
 			rest := proto.CloneOf(e.record)
-			rest.Published = slices.DeleteFunc(rest.Published, func(q *routes.Published) bool { return clashes(r, p, e.record, q) })
+			sameHolder := holderOf(rest) == h
+			rest.Published = slices.DeleteFunc(rest.Published, func(q *routes.Published) bool { return clashes(p, q, sameHolder) })
 			t.setRecord(now, e, rest)
 			t.save(registry.Endpoint(rest.GetId(), rest))
 		}

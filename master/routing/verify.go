@@ -37,7 +37,7 @@ func (t *Table) Verify(isLive func(ids.AgentID, *routes.Owner) bool) error {
 			problems = append(problems, fmt.Errorf("%s does not exist", r.Holder()))
 		}
 		for _, p := range r.GetPublished() {
-			for rival := range t.ports.rivals(e.node, r, p) {
+			for rival := range t.ports.rivals(e.node, holderOf(r), p) {
 				problems = append(problems, fmt.Errorf("%s and %s both have port %v", r.Holder(), rival.record.Holder(), portOf(p)))
 			}
 		}

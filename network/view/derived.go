@@ -27,6 +27,12 @@ type entry struct {
 	own, ready, suspect bool
 }
 
+// portEntry is an entry that has a published port, with the port's target in the task.
+type portEntry struct {
+	entryID
+	target uint16
+}
+
 type serviceID struct{ tenant, name string }
 
 func serviceOf(e *routes.Endpoint) serviceID { return serviceID{string(e.GetTenant()), e.GetService()} }
@@ -62,7 +68,7 @@ type derived struct {
 	own       index[Owner, entryID]
 	byAddress index[uint32, entryID]
 	byService index[serviceID, entryID]
-	byPort    index[PortID, entryID]
+	byPort    index[PortID, portEntry]
 
 	// The copies of services by their name, and the names by address.
 	addresses index[serviceID, serviceCopy]
@@ -90,7 +96,7 @@ type derived struct {
 func newDerived() derived {
 	d := derived{
 		entries: map[entryID]entry{}, own: index[Owner, entryID]{}, byAddress: index[uint32, entryID]{},
-		byService: index[serviceID, entryID]{}, byPort: index[PortID, entryID]{}, addresses: index[serviceID, serviceCopy]{},
+		byService: index[serviceID, entryID]{}, byPort: index[PortID, portEntry]{}, addresses: index[serviceID, serviceCopy]{},
 		names: map[uint32]map[*topic]serviceID{}, hosts: map[netip.Prefix]map[Peer]int{},
 		peers: map[netip.Prefix]Peer{}, frontends: map[uint32]Frontend{}, ports: map[PortID]Port{},
 		unready: map[uint32]bool{},
@@ -138,7 +144,7 @@ func (d *derived) indexEndpoint(id entryID, e entry, present bool) {
 	}
 	for _, p := range r.GetPublished() {
 		if !r.GetEnded() && (p.GetLocal() && e.own || !p.GetLocal() && !inNetwork) {
-			d.byPort.set(portID(p), id, present)
+			d.byPort.set(portID(p), portEntry{id, uint16(p.GetTarget())}, present)
 			d.dirtyPorts[portID(p)] = true
 		}
 	}
@@ -274,7 +280,7 @@ func (d *derived) takeFrontends(c *Change) {
 		f := Frontend{Address: routes.Addr(address)}
 		delete(d.unready, address)
 		for _, id := range d.names[address] { // all copies have the same name
-			f.Backends = addressesOf(d.backends(d.byService[id], false))
+			f.Backends = addressesOf(d.backends(id))
 			if len(f.Backends) == 0 {
 				d.admitPeers(&f, id)
 			}
@@ -330,16 +336,12 @@ func (d *derived) takePorts(c *Change) {
 	for _, id := range slices.SortedFunc(maps.Keys(d.dirtyPorts), comparePorts) {
 		port := Port{PortID: id}
 		for holder := range d.byPort[id] { // the master allows one holder for a port
-			port.Holder = d.entries[holder].record.Holder()
-			port.Principal = d.entries[holder].record.Principal()
+			port.Holder = d.entries[holder.entryID].record.Holder()
+			port.Principal = d.entries[holder.entryID].record.Principal()
 			break
 		}
-		for _, e := range d.backends(d.byPort[id], true) {
-			for _, p := range e.GetPublished() {
-				if portID(p) == id {
-					port.Backends = append(port.Backends, netip.AddrPortFrom(routes.Addr(e.GetAddress()), uint16(p.GetTarget())))
-				}
-			}
+		for _, b := range best(d.byPort[id], true, func(b portEntry) entry { return d.entries[b.entryID] }) {
+			port.Backends = append(port.Backends, netip.AddrPortFrom(routes.Addr(d.entries[b.entryID].record.GetAddress()), b.target))
 		}
 		slices.SortFunc(port.Backends, netip.AddrPort.Compare)
 		port.Backends = slices.Compact(port.Backends)
@@ -364,19 +366,27 @@ func comparePorts(a, b PortID) int {
 	return cmp.Or(cmp.Compare(a.Number, b.Number), a.IP.Compare(b.IP))
 }
 
-// backends returns the best class of ready endpoints among ids, unsorted: the agent's own if they are preferred,
+// backends returns the endpoints that get the traffic of a service, unsorted.
+func (d *derived) backends(service serviceID) (all []*routes.Endpoint) {
+	for _, id := range best(d.byService[service], false, func(id entryID) entry { return d.entries[id] }) {
+		all = append(all, d.entries[id].record)
+	}
+	return all
+}
+
+// best returns the best class of ready entries in a set, unsorted: the agent's own if they are preferred,
 // then those on agents that answer, then the suspect ones.
-func (d *derived) backends(ids map[entryID]bool, preferOwn bool) []*routes.Endpoint {
-	var own, sound, suspect []*routes.Endpoint
-	for id := range ids {
-		switch e := d.entries[id]; {
+func best[K comparable](set map[K]bool, preferOwn bool, entryOf func(K) entry) []K {
+	var own, sound, suspect []K
+	for k := range set {
+		switch e := entryOf(k); {
 		case !e.ready:
 		case e.own && preferOwn:
-			own = append(own, e.record)
+			own = append(own, k)
 		case e.suspect:
-			suspect = append(suspect, e.record)
+			suspect = append(suspect, k)
 		default:
-			sound = append(sound, e.record)
+			sound = append(sound, k)
 		}
 	}
 	if len(own) > 0 {
