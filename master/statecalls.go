@@ -75,7 +75,8 @@ func (s *stateCalls) serve(w http.ResponseWriter, r *http.Request) error {
 	}
 	size := int64(binary.BigEndian.Uint32(head[1:]))
 	if size > replica.MaxCallBytes {
-		return status.Errorf(codes.ResourceExhausted, "the call has %d bytes, and the limit is %d: store less at once", size, replica.MaxCallBytes)
+		return status.Errorf(codes.ResourceExhausted, "the call has %d bytes, and the limit is %d: store less at once",
+			size, replica.MaxCallBytes)
 	}
 	if size > intake.StreamBytes {
 		if err := s.memory.TakeFor(account, 0, stateCallCopies*size); err != nil {
