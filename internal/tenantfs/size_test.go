@@ -1,10 +1,13 @@
 package tenantfs
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 )
 
@@ -76,5 +79,68 @@ func TestSizeOfDeepTree(t *testing.T) {
 	// There are three chains, one shared and one in each branch, plus the root, "a", "b" and two files.
 	if got, err := Size(root.Name()); err != nil || got.Bytes < 8<<20 || got.Files != 3*depth+5 {
 		t.Errorf("Size = %v, %.100v; want at least 8 MiB in %d inodes", got, err, 3*depth+5)
+	}
+}
+
+// watched is a context that shows what its caller does: a walk calls Err, and a caller that waits calls Done.
+type watched struct {
+	context.Context
+	walks, waits func()
+}
+
+func (c watched) Err() error {
+	c.walks()
+	return nil
+}
+
+func (c watched) Done() <-chan struct{} {
+	c.waits()
+	return nil
+}
+
+// A walk takes memory for each directory, and a tenant can mount one huge volume in hundreds of tasks.
+func TestMeasurementsShareAWalk(t *testing.T) {
+	const callers = 20
+	dir := t.TempDir()
+	var all sync.WaitGroup
+	walking, resume := make(chan struct{}), make(chan struct{})
+	block := sync.OnceFunc(func() {
+		close(walking)
+		<-resume
+	})
+	all.Go(func() { _ = Measure(watched{t.Context(), block, func() {}}, dir, new(Use)) })
+	<-walking
+
+	var arrived sync.WaitGroup
+	var walks atomic.Int32
+	for range callers {
+		arrived.Add(1)
+		arrive := sync.OnceFunc(arrived.Done)
+		walk := sync.OnceFunc(func() {
+			walks.Add(1)
+			arrive()
+		})
+		all.Go(func() {
+			var use Use
+			if err := Measure(watched{t.Context(), walk, arrive}, dir, &use); err != nil || use.Files != 1 {
+				t.Errorf("a caller got %+v and the error %v, want one file", use, err)
+			}
+		})
+	}
+	arrived.Wait()
+
+	canceled, cancel := context.WithCancel(t.Context())
+	cancel()
+	if Measure(canceled, dir, new(Use)) == nil {
+		t.Error("a canceled measurement has succeeded")
+	}
+	if _, err := Size(t.TempDir()); err != nil { // another tree must not wait
+		t.Error(err)
+	}
+	close(resume)
+	all.Wait()
+	// With none, the callers would have got the result of a walk that began before their calls.
+	if n := walks.Load(); n != 1 {
+		t.Errorf("%d callers have caused %d walks, want 1", callers, n)
 	}
 }
