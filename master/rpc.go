@@ -34,7 +34,7 @@ const replicaWindowBytes = 16 << 20
 func newServers(agents link.AgentLinkServer, d Deps) (all, replicas *grpc.Server) {
 	// The guard authenticates each call before its message is read.
 	guard := grpc.InTapHandle(newRPCGuard(d).tap)
-	all = rpc.NewServer(guard,
+	all = rpc.NewServer(guard, grpc.ChainUnaryInterceptor(limitStateHandlers(d.State)),
 		grpc.MaxRecvMsgSize(link.MaxMessageBytes), grpc.MaxSendMsgSize(link.MaxMessageBytes), grpc.MaxHeaderListSize(maxRPCHeaderBytes),
 		grpc.MaxConcurrentStreams(maxAgentStreams), grpc.StaticStreamWindowSize(agentWindowBytes), grpc.StaticConnWindowSize(agentWindowBytes),
 		grpc.ReadBufferSize(agentBufferBytes), grpc.WriteBufferSize(agentWriteBytes),
@@ -54,7 +54,7 @@ func newServers(agents link.AgentLinkServer, d Deps) (all, replicas *grpc.Server
 
 // ServeHTTP implements http.Handler: it serves the HTTP API, and gRPC.
 func (m *Master) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if isGRPC(r) && m.variables != nil && isStateCall(r) {
+	if isGRPC(r) && m.variables != nil && isStateCall(r.URL.Path) {
 		m.variables.ServeHTTP(w, r)
 		return
 	}

@@ -21,7 +21,7 @@ import (
 )
 
 // allowedCallers maps each gRPC service to the kind of machine certificate that its callers need. An
-// empty kind means that the service authenticates callers itself. In a closed cluster, services that
+// empty kind means that stateCalls authenticates the callers. In a closed cluster, services that
 // are not listed reject all calls.
 var allowedCallers = map[string]authority.Kind{
 	link.AgentLink_ServiceDesc.ServiceName:  authority.Agent,
@@ -32,8 +32,7 @@ var allowedCallers = map[string]authority.Kind{
 // rpcGuard authenticates gRPC calls in a closed cluster, one in which machines need certificates. It
 // runs before the request message is read, because that message may be many megabytes long.
 type rpcGuard struct {
-	closedCluster bool        // if false, the guard lets every call pass
-	state         StateServer // authenticates callers of the State service; nil if it is not served
+	closedCluster bool // if false, callers need no certificate
 }
 
 // StateServer serves variables in the log to other programs.
@@ -47,7 +46,7 @@ type StateServer interface {
 }
 
 func newRPCGuard(d Deps) rpcGuard {
-	return rpcGuard{closedCluster: d.RequiresMachineCerts(), state: d.State}
+	return rpcGuard{closedCluster: d.RequiresMachineCerts()}
 }
 
 // RequiresMachineCerts reports whether agents and other masters must present a certificate of the cluster.
@@ -57,13 +56,16 @@ func (d *Deps) RequiresMachineCerts() bool {
 
 // tap is the grpc.InTapHandle hook. It checks calls on connections that gRPC serves directly.
 func (g rpcGuard) tap(ctx context.Context, info *tap.Info) (context.Context, error) {
-	return ctx, g.check(metadata.NewIncomingContext(ctx, info.Header), info.FullMethodName)
+	if isStateCall(info.FullMethodName) { // it would bypass the limits of stateCalls
+		return ctx, status.Error(codes.PermissionDenied, "this is the connection of an agent or a replica; open another one for variables")
+	}
+	return ctx, g.check(ctx, info.FullMethodName)
 }
 
 // admit checks a gRPC call on a connection that net/http serves, where tap does not run. If it
 // returns false, it has set the gRPC error in the response headers.
 func (g rpcGuard) admit(w http.ResponseWriter, r *http.Request) bool {
-	err := g.check(withTokens(r), r.URL.Path)
+	err := g.check(r.Context(), r.URL.Path)
 	if err != nil {
 		refuseRPC(w, err)
 	}
@@ -91,12 +93,6 @@ func (g rpcGuard) check(ctx context.Context, method string) error {
 	kind, known := allowedCallers[service]
 	if !known {
 		return status.Errorf(codes.PermissionDenied, "access to %s is denied: unknown service", service)
-	}
-	// Only the State service needs no certificate. If it is not served, the call passes here, and gRPC
-	// rejects it as unimplemented.
-	if kind == "" && g.state != nil {
-		_, err := g.state.Authenticate(ctx)
-		return err
 	}
 	if machine := machineOf(ctx); kind != "" && machine.Kind != kind {
 		return status.Errorf(codes.PermissionDenied, "only a machine that joined this cluster as %s may do this: "+

@@ -2,12 +2,14 @@ package master
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"io"
 	"net/http"
 	"strings"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -42,9 +44,30 @@ func newStateCalls(state StateServer, l *ledger.Ledger, next http.Handler) *stat
 	return &stateCalls{state, l.Shared(ledger.Requests), l.Shared(ledger.CallMemory), lanes.New(stateCallWidth), next}
 }
 
-// isStateCall reports whether a gRPC request is for the service State. gRPC accepts a path without the first slash.
-func isStateCall(r *http.Request) bool {
-	return strings.HasPrefix(strings.TrimPrefix(r.URL.Path, "/"), replica.State_ServiceDesc.ServiceName+"/")
+// isStateCall reports whether a method, "/service/name", belongs to the service State. gRPC accepts one without the first slash.
+func isStateCall(method string) bool {
+	return strings.HasPrefix(strings.TrimPrefix(method, "/"), replica.State_ServiceDesc.ServiceName+"/")
+}
+
+// limitStateHandlers lets each account run stateCallWidth handlers of the service State at a time. The turns of stateCalls
+// don't ensure that: when a caller cancels, gRPC ends the request at once, and the handler goes on.
+func limitStateHandlers(state StateServer) grpc.UnaryServerInterceptor {
+	running := lanes.New(stateCallWidth)
+	return func(ctx context.Context, request any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+		if !isStateCall(info.FullMethod) {
+			return handler(ctx, request)
+		}
+		account, err := state.Authenticate(ctx)
+		if err != nil {
+			return nil, err
+		}
+		leave, err := running.Enter(ctx, account)
+		if err != nil {
+			return nil, status.FromContextError(err).Err()
+		}
+		defer leave()
+		return handler(ctx, request)
+	}
 }
 
 // ServeHTTP implements http.Handler.

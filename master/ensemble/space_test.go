@@ -20,6 +20,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/ledger"
+	"mezzo/api/preface"
 	api "mezzo/api/replog"
 	"mezzo/master/ensemble"
 	vars "mezzo/replog/state"
@@ -136,5 +137,20 @@ func TestCostOfStateCalls(t *testing.T) {
 		if used := int(after.TotalAlloc - before.TotalAlloc); status.Code(err) != codes.ResourceExhausted || used > 20*size {
 			t.Errorf("a call of %d MiB took %d MiB: %.200v", size>>20, used>>20, err)
 		}
+	}
+}
+
+// TestNoVariablesForAgents checks that a token is of no use on the connection of an agent, where no limit would apply to it.
+func TestNoVariablesForAgents(t *testing.T) {
+	s := startTenants(t, nil)
+	s.checkVictim(t) // waits for the election
+	conn, err := grpc.NewClient(s.addr, preface.Mark(preface.Agent), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	ctx := metadata.AppendToOutgoingContext(s.ctx, "authorization", "Bearer hog")
+	if _, err := api.NewStateClient(conn).Fetch(ctx, &api.FetchRequest{Name: "a/x"}); status.Code(err) != codes.PermissionDenied {
+		t.Errorf("got %v, want PermissionDenied", err)
 	}
 }
