@@ -42,15 +42,22 @@ func inspectLayer(r io.Reader, b *Budget, uncompressed io.Writer) (Cost, error) 
 	defer content.Close()
 	stream := io.TeeReader(b.Reader(content), uncompressed)
 	var existing []string // the path of a directory that an earlier entry has made
-	for archive := tar.NewReader(stream); ; {
-		h, err := archive.Next()
+	for archive := newLayerReader(stream, b); ; {
+		h, err := archive.next()
 		if errors.Is(err, io.EOF) {
 			break
 		}
-		if err != nil && !errors.Is(err, tar.ErrInsecurePath) {
+		if err != nil {
 			return Cost{}, err
 		}
-		if existing, err = b.addLayerEntry(h, existing); err != nil {
+		if len(h.Name) > maxPath {
+			return Cost{}, fmt.Errorf("%.80q: a path can have at most %d bytes: %w", h.Name, maxPath, errs.Invalid)
+		}
+		parts := partsOf(path.Join(".", path.Clean("/"+h.Name)))
+		if err := archive.keep(h, parts); err != nil {
+			return Cost{}, err
+		}
+		if existing, err = b.addLayerEntry(h, parts, existing); err != nil {
 			return Cost{}, err
 		}
 	}
@@ -58,13 +65,9 @@ func inspectLayer(r io.Reader, b *Budget, uncompressed io.Writer) (Cost, error) 
 	return Cost{Bytes: b.bytes + b.created*entryBytes, Files: b.created}, err
 }
 
-// addLayerEntry charges an entry, with the parent directories that containerd may have to create for it. It gets and
-// returns the parts of a path that is known to exist.
-func (b *Budget) addLayerEntry(h *tar.Header, existing []string) ([]string, error) {
-	if len(h.Name) > maxPath {
-		return nil, fmt.Errorf("%.80q: a path can have at most %d bytes: %w", h.Name, maxPath, errs.Invalid)
-	}
-	parts := partsOf(path.Join(".", path.Clean("/"+h.Name)))
+// addLayerEntry charges an entry, with the parent directories that containerd may have to create for it. parts are those of
+// its path. It gets and returns the parts of a path that is known to exist.
+func (b *Budget) addLayerEntry(h *tar.Header, parts, existing []string) ([]string, error) {
 	known := 0
 	for known < min(len(existing), len(parts)-1) && existing[known] == parts[known] {
 		known++

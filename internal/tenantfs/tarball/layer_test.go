@@ -80,6 +80,38 @@ func TestCostlyLayers(t *testing.T) {
 	}
 }
 
+// TestMemoryOfLayer checks the layers that fit a disk, but for which containerd would need too much memory.
+func TestMemoryOfLayer(t *testing.T) {
+	entry := func(h tar.Header) []byte { return layerOf(t, h) }
+	long := strings.Repeat("x", 4000)
+	records := map[string]string{}
+	for i := range 10_000 {
+		records[fmt.Sprint(i)] = "x"
+	}
+	link := entry(tar.Header{Typeflag: tar.TypeSymlink, Name: "l", Linkname: long})
+	for name, c := range map[string]struct {
+		first, repeated []byte
+		count           int
+		want            error
+	}{
+		"many records":        {nil, entry(tar.Header{Typeflag: tar.TypeDir, Name: "d", PAXRecords: records}), 140, errs.Exhausted},
+		"long paths":          {nil, entry(tar.Header{Name: long, Format: tar.FormatGNU}), 70_000, errs.Exhausted},
+		"paths behind a link": {link, entry(tar.Header{Name: "./l/f"}), 70_000, errs.Exhausted},
+		"paths beside a link": {link, entry(tar.Header{Name: "d/l/f"}), 70_000, nil},
+		"long targets of directories": {
+			nil, entry(tar.Header{Typeflag: tar.TypeDir, Name: "d", Linkname: long + long + long, Format: tar.FormatGNU}), 23_000, errs.Exhausted,
+		},
+	} {
+		parts := []io.Reader{bytes.NewReader(c.first)}
+		for range c.count {
+			parts = append(parts, bytes.NewReader(c.repeated))
+		}
+		if _, err := InspectLayer(io.MultiReader(parts...), NewBudget(t.Context(), Limits{}), io.Discard); !errors.Is(err, c.want) {
+			t.Errorf("%s: got %v, want %v", name, err, c.want)
+		}
+	}
+}
+
 func TestCostOfLayer(t *testing.T) {
 	layer := layerOf(t, tar.Header{Typeflag: tar.TypeDir, Name: "/usr/"}, tar.Header{Typeflag: tar.TypeReg, Name: "./usr/bin/a"},
 		tar.Header{Typeflag: tar.TypeReg, Name: "usr/bin/b", Size: 512})
