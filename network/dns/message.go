@@ -28,6 +28,9 @@ const (
 // Both are nil if the packet deserves no response. The caller must have the turn of the client's account.
 func (s *Server) respond(c client, known bool, packet []byte, size func(*wire.Msg) int) (q, response *wire.Msg) {
 	q = new(wire.Msg)
+	if len(packet) > maxUDPSize { // names in records can unpack to 500 times their size, and no resolver sends that much
+		packet = packet[:headerSize] // this has no question, so the response is FORMERR
+	}
 	err := q.Unpack(packet)
 	if len(packet) < headerSize || q.Response {
 		return nil, nil

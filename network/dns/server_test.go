@@ -228,6 +228,9 @@ func TestResponses(t *testing.T) {
 		{task, query("example.com.", wire.TypeAXFR), "REFUSED"},
 		{task, with(query("db.", wire.TypeA), func(q *wire.Msg) { q.Opcode = wire.OpcodeUpdate }), "NOTIMP"},
 		{task, with(query("db.", wire.TypeA), func(q *wire.Msg) { q.Question = nil }), "FORMERR"},
+		{task, with(query("db.", wire.TypeA).SetEdns0(4096, false), func(q *wire.Msg) {
+			q.IsEdns0().Option = []wire.EDNS0{&wire.EDNS0_PADDING{Padding: make([]byte, maxUDPSize)}}
+		}), "FORMERR"},
 		{task, with(query("db.", wire.TypeA).SetEdns0(4096, false), func(q *wire.Msg) { q.IsEdns0().SetVersion(1) }), "BADSIG"}, // BADVERS
 	} {
 		for _, network := range []string{"udp", "tcp"} {
