@@ -61,5 +61,5 @@ func (ag *agent) meets(con *constraint) bool {
 
 // constraintAllows reports whether the client's constraint, if it has one, allows the agent.
 func (a *Allocator) constraintAllows(ag *agent, c *client) bool {
-	return c.constraint == nil || ag.meets(c.constraint)
+	return c.constraint == nil || a.meets(ag, c.constraint)
 }

@@ -37,6 +37,8 @@ type cycle struct {
 	allowance quota.Allowance
 	// search is the state of the current search for a client.
 	search search
+	// work is what the current pass, or the current SetRequests, has cost so far; see maxWork.
+	work int
 }
 
 // Allocate runs one cycle over the given agents, or over all agents if the list is nil, and returns
@@ -81,12 +83,15 @@ func (a *Allocator) shuffleAgents(agents []ids.AgentID) []*agent {
 	return out
 }
 
-// pass offers each agent in list once. If guaranteedOnly is set, it serves only roles with
+// pass offers each agent in list once, or stops at maxWork. If guaranteedOnly is set, it serves only roles with
 // unsatisfied guarantees, and caps each guaranteed resource at the unsatisfied amount.
 func (a *Allocator) pass(list []*agent, guaranteedOnly bool) {
 	a.resetSkipped()
+	a.work = 0
 	for _, ag := range list {
-		a.offerAgent(ag, guaranteedOnly)
+		if a.offerAgent(ag, guaranteedOnly); a.work > maxWork {
+			break
+		}
 	}
 	a.resetSkipped()
 }
@@ -127,6 +132,9 @@ func (a *Allocator) offerAgent(ag *agent, guaranteedOnly bool) {
 			break
 		}
 		a.offer(ag, c, part)
+		if a.work > maxWork {
+			return
+		}
 	}
 	if !guaranteedOnly && ag.earmark == nil {
 		// All clients were considered, so later cycles can skip the agent until something changes. With an

@@ -82,6 +82,10 @@ func (a *Allocator) Explain(now time.Time, id ids.FrameworkID, role string, agen
 		}
 	}
 	a.expire(now) // ends expired refusals
+	// Each role goes through all agents and all refusals, and repeats the requests.
+	if eachRole := (len(list)+len(fw.requests))*partWork + a.expiries.Len(); role == "" && (len(fw.Roles)-1)*eachRole > maxWork {
+		return nil, fmt.Errorf("explain framework %s: it has too many roles to explain them all; name one role: %w", id, errs.Invalid)
+	}
 	var out []Explanation
 	for _, c := range fw.sortedClients() {
 		if c.subscribed && (role == "" || role == c.role.path) {

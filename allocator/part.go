@@ -53,6 +53,7 @@ func (a *Allocator) partFor(ag *agent, c *client, parts int, guaranteedOnly bool
 		part, allowance := usable, a.allowanceOf(c.role, guaranteedOnly)
 		trimmed := parts > 1 || allowance != nil || withheld
 		if trimmed {
+			a.work += partWork + part.Len()*clientWork + len(c.minima)
 			part = a.limitTo(part, parts, allowance)
 		}
 		if a.accepts(v, c, part, trimmed) {

@@ -36,8 +36,10 @@ func (a *Allocator) SetRequests(id ids.FrameworkID, list []Request) error {
 	if err != nil {
 		return fmt.Errorf("request: %w", err)
 	}
+	a.work = 0
+	clients := fw.sortedClients()
 	for _, r := range list {
-		if err := a.checkRequest(fw, r); err != nil {
+		if err := a.checkRequest(clients, r); err != nil {
 			return fmt.Errorf("request %v for framework %s: %w", r, id, err)
 		}
 	}
@@ -70,9 +72,9 @@ func (a *Allocator) setPending(fw *framework, list []Request) {
 	}
 }
 
-// checkRequest returns an error if the request is too large for every agent that the framework may
-// use. It compares the request with the agents' total resources, not their free ones.
-func (a *Allocator) checkRequest(fw *framework, r Request) error {
+// checkRequest returns an error if the request is too large for every agent that the clients may
+// use. It compares the request with the agents' total resources, not their free ones. It gives up at maxWork, and returns nil.
+func (a *Allocator) checkRequest(clients []*client, r Request) error {
 	if len(r.Amount) == 0 {
 		return fmt.Errorf("the amount is empty: %w", errs.Invalid)
 	}
@@ -88,12 +90,16 @@ func (a *Allocator) checkRequest(fw *framework, r Request) error {
 		return nil // agents that register later may satisfy it
 	}
 	var largest resources.Quantities
-	for _, c := range fw.sortedClients() {
+	for _, c := range clients {
 		for _, ag := range agents {
+			if a.work += clientWork; a.work > maxWork {
+				return nil
+			}
 			if !c.subscribed || !a.constraintAllows(ag, c) {
 				continue
 			}
-			available := usableResources(ag, ag.Total, c.role.path, fw.Caps).Quantities()
+			a.work += partWork + ag.Total.Len()*clientWork
+			available := usableResources(ag, ag.Total, c.role.path, c.framework.Caps).Quantities()
 			if available.Contains(r.Amount) {
 				return nil
 			}
@@ -108,10 +114,16 @@ func (a *Allocator) checkRequest(fw *framework, r Request) error {
 // fits, reaches c's minimum offer size, is no scrap and is not covered by a refusal. If there is none, the
 // result is empty.
 func (a *Allocator) requestedPart(ag *agent, c *client, available resources.Resources) resources.Resources {
+	if len(c.framework.requests) == 0 {
+		return resources.Resources{}
+	}
+	amount, eachPart := available.Quantities(), partWork+available.Len()*clientWork+len(c.minima)
+	a.work += eachPart + len(c.framework.requests)
 	for _, r := range c.framework.requests {
-		if r.Agent != "" && r.Agent != ag.ID || !available.Quantities().Contains(r.Amount) {
+		if r.Agent != "" && r.Agent != ag.ID || !amount.Contains(r.Amount) {
 			continue
 		}
+		a.work += eachPart
 		part, ok := available.Find(r.Amount.Resources(), c.role.path)
 		if a.cfg.isScrap(ag, part) && !a.takesScraps(ag, c) {
 			continue
@@ -139,12 +151,16 @@ func (a *Allocator) preferRequester(ag *agent, c *client, part resources.Resourc
 	// The caller has set a.candidates to the clients that may be eligible for ag.
 	othersWait := a.candidates.Len() > 1
 	for r := range a.roleOrder.Order() {
+		if a.work += clientWork; a.work > maxWork/2 {
+			break
+		}
 		if !a.roleOrder.Tied(r.node, c.role.node) {
 			continue
 		}
 		var first *client // the role's eligible client with the smallest share
 		for next := range r.order.Order() {
-			if first != nil && !r.order.Tied(next.node, first.node) {
+			a.work += 1 + len(next.minima)
+			if a.work > maxWork/2 || first != nil && !r.order.Tied(next.node, first.node) {
 				break
 			}
 			// A client without requests can't qualify, but may set the share that others must tie with.

@@ -51,6 +51,9 @@ func (a *Allocator) selectClient(ag *agent, parts int, guaranteedOnly bool) (*cl
 // and returns false to stop the search.
 func (a *Allocator) visit(c *client) bool {
 	s := &a.search
+	if a.candidates.Has(c.index) {
+		a.work += clientWork + len(c.minima)
+	}
 	switch {
 	case !a.candidates.Has(c.index): // already ruled out by candidatesFor
 	case s.guaranteedOnly && !a.ledger.HasUnsatisfied(c.role.account),
@@ -90,7 +93,8 @@ func (a *Allocator) candidatesFor(ag *agent) bitset.Set {
 		}
 	}
 	for _, con := range a.constraints {
-		if !ag.meets(con) {
+		a.work += 1 + len(con.clients)/clientWork
+		if !a.meets(ag, con) {
 			a.candidates.RemoveAll(con.clients)
 		}
 	}
