@@ -37,13 +37,18 @@ func withManyRoles(t *testing.T, minima resources.Alternatives) *Allocator {
 	return a
 }
 
-// checkAllocations fails the test if f allocates more objects than about a second of work does.
-func checkAllocations(t *testing.T, f func()) {
+// allocations returns how many objects f allocates.
+func allocations(f func()) uint64 {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	f()
 	runtime.ReadMemStats(&after)
-	if n := after.Mallocs - before.Mallocs; n > 3_000_000 {
+	return after.Mallocs - before.Mallocs
+}
+
+// checkAllocations fails the test if f allocates more objects than about a second of work does.
+func checkAllocations(t *testing.T, f func()) {
+	if n := allocations(f); n > 3_000_000 {
 		t.Errorf("it allocated %d objects", n)
 	}
 }
@@ -96,5 +101,29 @@ func TestCostlyCycleIsDivided(t *testing.T) {
 	}
 	if offers != costlyAgents {
 		t.Errorf("got %d offers, want %d", offers, costlyAgents)
+	}
+}
+
+// TestCostOfClearingRefusals ends the refusals of many roles, each of which has refused other resources.
+func TestCostOfClearingRefusals(t *testing.T) {
+	const roles = 200
+	for name, end := range map[string]func(*Allocator) error{
+		"revive":     func(a *Allocator) error { return a.Suppress("f", nil, false) },
+		"disconnect": func(a *Allocator) error { return a.SetConnected("f", false) },
+		"update":     func(a *Allocator) error { return a.UpdateFramework(Framework{ID: "f"}) },
+		"remove":     func(a *Allocator) error { return a.RemoveFramework("f") },
+		"request":    func(a *Allocator) error { return a.SetRequests("f", []Request{{Amount: quantities("cpus:1")}}) },
+	} {
+		a := withManyRoles(t, nil)
+		for i, c := range a.frameworks["f"].sortedClients()[:roles] {
+			refused := resources.MustParse(fmt.Sprint("mem:", i+1))
+			for _, ag := range a.agentList {
+				a.refuse(time.Unix(0, 0), ag, c, refused, time.Hour)
+			}
+		}
+		var err error
+		if n := allocations(func() { err = end(a) }); err != nil || n > roles*costlyAgents/2 || len(a.agentList[0].refusals) > 0 {
+			t.Errorf("%s: %v, with %d allocations and %d refusals left", name, err, n, len(a.agentList[0].refusals))
+		}
 	}
 }

@@ -108,7 +108,9 @@ func (a *Allocator) RemoveFramework(id ids.FrameworkID) error {
 	if err != nil {
 		return fmt.Errorf("remove %w", err)
 	}
-	for _, c := range fw.sortedClients() {
+	clients := fw.sortedClients()
+	a.clearRefusals(clients...)
+	for _, c := range clients {
 		a.removeClient(c)
 	}
 	a.setPending(fw, nil) // drops its requests
@@ -124,10 +126,11 @@ func (a *Allocator) SetConnected(id ids.FrameworkID, on bool) error {
 		return fmt.Errorf("connect or disconnect %w", err)
 	}
 	fw.connected = on
-	for _, c := range fw.sortedClients() {
-		if !on {
-			a.clearRefusals(c)
-		}
+	clients := fw.sortedClients()
+	if !on {
+		a.clearRefusals(clients...)
+	}
+	for _, c := range clients {
 		a.updateActive(c)
 	}
 	return nil
@@ -146,13 +149,13 @@ func (a *Allocator) Suppress(id ids.FrameworkID, roles []string, on bool) error 
 			return fmt.Errorf("suppress or revive framework %s: role %q: %w", id, r, errs.NotFound)
 		}
 	}
-	for _, c := range fw.sortedClients() {
-		if !c.subscribed || len(named) > 0 && !named[c.role.path] {
-			continue
-		}
+	clients := slices.DeleteFunc(fw.sortedClients(), func(c *client) bool { return !c.subscribed || len(named) > 0 && !named[c.role.path] })
+	if !on {
+		a.clearRefusals(clients...)
+	}
+	for _, c := range clients {
 		c.suppressed = on
 		if !on {
-			a.clearRefusals(c)
 			c.declined = nil
 		}
 		a.updateActive(c)
@@ -173,7 +176,9 @@ func (a *Allocator) update(fw *framework, f Framework) {
 		a.client(fw, r) // creates the client if the role is new
 	}
 	subscribed, suppressed := setOf(f.Roles), setOf(f.Suppressed)
-	for _, c := range fw.sortedClients() {
+	clients := fw.sortedClients()
+	a.clearRefusals(slices.DeleteFunc(slices.Clone(clients), func(c *client) bool { return subscribed[c.role.path] })...)
+	for _, c := range clients {
 		c.subscribed, c.suppressed = subscribed[c.role.path], suppressed[c.role.path]
 		c.minima = f.MinAllocatableResources[c.role.path]
 		a.withoutMinima.Add(c.index)
@@ -181,9 +186,6 @@ func (a *Allocator) update(fw *framework, f Framework) {
 			a.withoutMinima.Remove(c.index)
 		}
 		a.setConstraint(c, f.Constraints[c.role.path])
-		if !c.subscribed {
-			a.clearRefusals(c)
-		}
 		a.updateActive(c)
 		a.removeIfUnused(c) // if the framework has left the role and has nothing allocated in it
 	}

@@ -122,33 +122,48 @@ func (a *Allocator) NextWake() (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// clearRefusals ends all refusals of a client now.
-func (a *Allocator) clearRefusals(c *client) {
-	if c.refusalCount == 0 {
+// clearRefusals ends all refusals of some clients now. It goes through all refusals of all agents, so a caller must
+// pass a framework's clients together.
+func (a *Allocator) clearRefusals(clients ...*client) {
+	var cleared bitset.Set
+	for _, c := range clients {
+		if c.refusalCount == 0 {
+			continue
+		}
+		cleared.Add(c.index)
+		a.cfg.Filters.Add(c.payer, -c.expiryCount)
+		c.expiryCount = 0
+		a.lastGeneration++
+		c.generation = a.lastGeneration // marks the client's entries in a.expiries as stale
+	}
+	if cleared.IsEmpty() {
 		return
 	}
+	all := a.clients.All()
 	for _, ag := range a.agentList {
-		for _, r := range slices.Clone(ag.refusals) { // removeClient modifies ag.refusals
-			if r.clients.Has(c.index) {
-				r.removeClient(c)
+		ag.refusals = slices.DeleteFunc(ag.refusals, func(r *refusal) bool {
+			for index := range r.clients.Common(cleared) {
+				r.end(all[index])
 			}
-		}
+			return r.clients.IsEmpty()
+		})
 	}
-	a.cfg.Filters.Add(c.payer, -c.expiryCount)
-	c.expiryCount = 0
-	a.lastGeneration++
-	c.generation = a.lastGeneration // marks the client's entries in a.expiries as stale
+}
+
+// end ends the refusal for one client.
+func (r *refusal) end(c *client) {
+	r.clients.Remove(c.index)
+	delete(r.repeats, c)
+	c.refusalCount--
+	r.agent.skipVersion = 0 // makes the next cycle reconsider the agent
 }
 
 // removeClient ends the refusal for one client, and removes it from the agent if no other
 // client has it.
 func (r *refusal) removeClient(c *client) {
-	r.clients.Remove(c.index)
-	delete(r.repeats, c)
-	c.refusalCount--
-	ag := r.agent
-	ag.skipVersion = 0 // makes the next cycle reconsider the agent
-	if r.clients.IsEmpty() {
-		ag.refusals = slices.DeleteFunc(ag.refusals, func(o *refusal) bool { return o == r })
+	r.end(c)
+	if ag := r.agent; r.clients.IsEmpty() {
+		i := slices.Index(ag.refusals, r)
+		ag.refusals = slices.Delete(ag.refusals, i, i+1)
 	}
 }

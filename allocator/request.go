@@ -45,9 +45,7 @@ func (a *Allocator) SetRequests(id ids.FrameworkID, list []Request) error {
 	}
 	a.setPending(fw, list)
 	if len(list) > 0 {
-		for _, c := range fw.clients {
-			a.clearRefusals(c)
-		}
+		a.clearRefusals(clients...)
 	}
 	return nil
 }

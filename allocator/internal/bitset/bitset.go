@@ -3,6 +3,7 @@
 package bitset
 
 import (
+	"iter"
 	"math/bits"
 	"slices"
 )
@@ -33,6 +34,19 @@ func (s Set) Remove(i int32) {
 func (s Set) RemoveAll(o Set) {
 	for i := range min(len(s), len(o)) {
 		s[i] &^= o[i]
+	}
+}
+
+// Common returns the integers that are in both s and o. The caller may remove the current one.
+func (s Set) Common(o Set) iter.Seq[int] {
+	return func(yield func(int) bool) {
+		for i := range min(len(s), len(o)) {
+			for w := s[i] & o[i]; w != 0; w &= w - 1 {
+				if !yield(i*64 + bits.TrailingZeros64(w)) {
+					return
+				}
+			}
+		}
 	}
 }
 
