@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"mezzo/allocator/internal/bitset"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
@@ -73,8 +74,9 @@ type agent struct {
 	refusals []*refusal
 	// earmark keeps the free resources for one client; usually nil.
 	earmark *earmark
-	// constraintResults caches whether each offer constraint allows this agent. setInfo clears it.
-	constraintResults map[*constraint]bool
+	// tested has the indexes of the offer constraints that were tested against this agent, and allowed those that allow it.
+	// setInfo clears both.
+	tested, allowed bitset.Set
 
 	// skipVersion lets cycles skip an agent for which no client is eligible. A cycle that finds none
 	// copies Allocator.eligibilityVersion here, a counter that grows whenever a client may have
@@ -237,7 +239,7 @@ func (a *Allocator) setInfo(ag *agent, info Agent) error {
 	a.totals.Sub(ag.Total.Quantities())
 	a.totals.Add(total.Quantities())
 	a.nonRevocable = a.nonRevocable.Minus(nonRevocableQuantities(ag.Total)).Add(nonRevocableQuantities(total))
-	ag.Agent, ag.constraintResults = info, nil
+	ag.Agent, ag.tested, ag.allowed = info, nil, nil
 	a.updateFree(ag)
 	return nil
 }

@@ -42,8 +42,8 @@ type Allocator struct {
 	// is the set of indexes of the active clients.
 	clients       slots.Slots[*client]
 	activeClients bitset.Set
-	// constraints holds the offer constraints that are in use, by Constraint.Key.
-	constraints map[string]*constraint
+	// constraints holds the offer constraints that are in use.
+	constraints constraintSet
 
 	// expiries is a heap with one entry for each time a client refused resources, ordered by end
 	// time. Clearing a refusal early leaves a stale entry behind. Stale entries are dropped when
@@ -106,7 +106,7 @@ func New(cfg Config) (*Allocator, error) {
 		roles:       map[string]*role{},
 		totals:      totals,
 		roleOrder:   newSorter[*role](cfg.RoleSorter, totals, random),
-		constraints: map[string]*constraint{},
+		constraints: constraintSet{byKey: map[string]*constraint{}},
 		ledger:      quota.NewLedger(),
 		expiries:    minheap.New(expiresBefore),
 
@@ -117,6 +117,7 @@ func New(cfg Config) (*Allocator, error) {
 	// tenth of a cycle.
 	a.visitClient = a.visit
 	a.visitRole = func(r *role) bool {
+		a.search.walked += 2 * r.depth
 		r.order.Order()(a.visitClient) // iterates over the role's clients in sorter order
 		return a.search.client == nil  // continue until a client is selected
 	}

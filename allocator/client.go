@@ -17,6 +17,8 @@ type client struct {
 	// active is set if the client wants offers: subscribed, not suppressed, and its
 	// framework connected. updateActive maintains it.
 	active bool
+	// paused is set while a pass has made the client inactive in the sorters.
+	paused bool
 	// agentCount is the number of agents on which the framework has an allocation for the role.
 	agentCount int
 

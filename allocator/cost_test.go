@@ -86,7 +86,8 @@ func TestCostOfExplanation(t *testing.T) {
 	}
 }
 
-// TestCostlyCycleIsDivided gives thousands of clients many minima that no agent meets. Later cycles must offer the other agents.
+// TestCostlyCycleIsDivided gives thousands of clients many minima that no agent meets. Both frameworks have one
+// account. Later cycles must offer the other agents.
 func TestCostlyCycleIsDivided(t *testing.T) {
 	a := withManyRoles(t, slices.Repeat(resources.Alternatives{quantities("cpus:5")}, 100))
 	if err := a.AddFramework(Framework{ID: "g", Roles: []string{"g"}}); err != nil {

@@ -22,11 +22,17 @@ type cycle struct {
 	// be offered something. 1: agents are offered whole.
 	parts int
 
-	// skipped are the clients that searches ignore for the rest of this pass, because their quota
-	// allowance is below their minimum offer. They are inactive in the sorters until resetSkipped.
-	skipped []*client
-	// unskipped holds the indexes of the active clients that are not skipped.
+	// remaining holds the indexes of the active clients that can still get an offer in this pass. The others, dropped, have
+	// no guarantee to satisfy, or their account has spent its work. They are paused until the pass ends.
+	remaining bitset.Set
+	dropped   []*client
+	// unskipped is remaining without the clients whose quota allowance is below their minimum offer. skipped lists those of
+	// them that are paused, until resetSkipped.
 	unskipped bitset.Set
+	skipped   []*client
+	// resumed is set once resetSkipped has resumed clients in this pass. Skipped clients are then no longer paused: in a
+	// cluster with two kinds of agents, that would change the sorters for each client and agent.
+	resumed bool
 
 	// candidates holds the indexes of the clients that may be eligible for the agent being offered.
 	candidates bitset.Set
@@ -37,8 +43,10 @@ type cycle struct {
 	allowance quota.Allowance
 	// search is the state of the current search for a client.
 	search search
-	// work is what the current pass, or the current SetRequests, has cost so far; see maxWork.
-	work int
+	// work counts what the allocator does; see work.go. budget limits it in a pass. workSinceCycle is for
+	// surelyAllows, and loanWork for Loans.
+	work, workSinceCycle, loanWork int
+	budget                         budget
 }
 
 // Allocate runs one cycle over the given agents, or over all agents if the list is nil, and returns
@@ -47,7 +55,7 @@ type cycle struct {
 func (a *Allocator) Allocate(now time.Time, agents []ids.AgentID) []Offer {
 	a.expire(now)
 	a.offers = make([]Offer, 0, len(a.offers)) // expect as many offers as in the last cycle
-	a.parts = 1
+	a.parts, a.workSinceCycle = 1, 0
 	if !a.cfg.WholeAgents && a.splittableAgents > 0 {
 		// Active clients per agent, rounded up. Only agents with enough free resources for a part count.
 		a.parts = (a.activeClients.Len() + a.splittableAgents - 1) / a.splittableAgents
@@ -83,33 +91,55 @@ func (a *Allocator) shuffleAgents(agents []ids.AgentID) []*agent {
 	return out
 }
 
-// pass offers each agent in list once, or stops at maxWork. If guaranteedOnly is set, it serves only roles with
+// pass offers each agent in list once, within a budget. If guaranteedOnly is set, it serves only roles with
 // unsatisfied guarantees, and caps each guaranteed resource at the unsatisfied amount.
 func (a *Allocator) pass(list []*agent, guaranteedOnly bool) {
+	a.remaining, a.resumed = append(a.remaining[:0], a.activeClients...), false
 	a.resetSkipped()
-	a.work = 0
+	a.budget.begin(len(list))
 	for _, ag := range list {
-		if a.offerAgent(ag, guaranteedOnly); a.work > maxWork {
-			break
-		}
+		a.offerAgent(ag, guaranteedOnly)
 	}
 	a.resetSkipped()
+	for _, c := range a.dropped {
+		pause(a, c, false)
+	}
+	a.dropped = a.dropped[:0]
+}
+
+// pause hides an active client from the sorters, or shows it again.
+func pause(a *Allocator, c *client, on bool) {
+	if c.paused != on {
+		c.paused = on
+		a.setActiveInSorters(c, !on)
+	}
+}
+
+// drop excludes a client from searches until the pass ends.
+func drop(a *Allocator, c *client) {
+	a.remaining.Remove(c.index)
+	a.unskipped.Remove(c.index)
+	pause(a, c, true)
+	a.dropped = append(a.dropped, c)
 }
 
 // skip excludes a client from searches until resetSkipped.
 func (a *Allocator) skip(c *client) {
 	a.unskipped.Remove(c.index)
-	a.setActiveInSorters(c, false)
-	a.skipped = append(a.skipped, c)
+	if !a.resumed {
+		pause(a, c, true)
+		a.skipped = append(a.skipped, c)
+	}
 }
 
-// resetSkipped lets searches find all active clients again.
+// resetSkipped lets searches find all remaining clients again.
 func (a *Allocator) resetSkipped() {
 	for _, c := range a.skipped {
-		a.setActiveInSorters(c, true)
+		pause(a, c, !a.remaining.Has(c.index))
+		a.resumed = true
 	}
 	a.skipped = a.skipped[:0]
-	a.unskipped = append(a.unskipped[:0], a.activeClients...)
+	a.unskipped = append(a.unskipped[:0], a.remaining...)
 }
 
 // offerAgent makes offers from an agent until no client is eligible for its remaining resources.
@@ -119,7 +149,7 @@ func (a *Allocator) offerAgent(ag *agent, guaranteedOnly bool) {
 	if len(ag.holds) > 0 || ag.skipVersion == a.eligibilityVersion || guaranteedOnly && a.ledger.AllSatisfied() {
 		return
 	}
-	if !ag.sameForAll() && len(a.skipped) > 0 {
+	if !ag.sameForAll() {
 		// Clients were skipped for lack of allowance for unreserved resources. This agent has resources
 		// that only some clients can use, and those may need no allowance: reservations, for example,
 		// already count toward quota. So the skipped clients must be considered again.
@@ -132,11 +162,9 @@ func (a *Allocator) offerAgent(ag *agent, guaranteedOnly bool) {
 			break
 		}
 		a.offer(ag, c, part)
-		if a.work > maxWork {
-			return
-		}
+		a.budget.spend(c, len(ag.refusals)*clientWork/2) // the next search compares them with what is left
 	}
-	if !guaranteedOnly && ag.earmark == nil {
+	if !guaranteedOnly && ag.earmark == nil && !a.budget.cut {
 		// All clients were considered, so later cycles can skip the agent until something changes. With an
 		// earmark they can't, because any change of a share may exempt a client from it.
 		ag.skipVersion = a.eligibilityVersion
@@ -154,5 +182,5 @@ func (a *Allocator) partsOf(ag *agent, guaranteedOnly bool) int {
 	if guaranteedOnly || a.parts <= 1 || ag.maxParts <= 1 || ag.earmark != nil {
 		return 1
 	}
-	return max(1, min(a.parts, a.candidatesFor(ag).Len(), ag.maxParts, maxPartsOfAgent))
+	return max(1, countAllowed(a, ag, a.candidatesFor(ag), min(a.parts, ag.maxParts, maxPartsOfAgent)))
 }

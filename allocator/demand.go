@@ -99,7 +99,7 @@ func (a *Allocator) Wanted(now time.Time, o Offer, hasOffers func(ids.FrameworkI
 // mayUse reports whether an offer of part, which is of agent ag, might lead to a launch by client c.
 func (a *Allocator) mayUse(now time.Time, ag *agent, c *client, part resources.Resources) bool {
 	q := chargeable(part)
-	if len(q) == 0 || c.hasDeclined(now, q) || !a.minimaOf(c).MetBy(q) || !a.constraintAllows(ag, c) {
+	if len(q) == 0 || c.hasDeclined(now, q) || !a.minimaOf(c).MetBy(q) || !surelyAllows(a, ag, c) {
 		return false
 	}
 	if a.cfg.isScrap(ag, part) && !a.takesScraps(ag, c) {

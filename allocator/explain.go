@@ -86,6 +86,16 @@ func (a *Allocator) Explain(now time.Time, id ids.FrameworkID, role string, agen
 	if eachRole := (len(list)+len(fw.requests))*partWork + a.expiries.Len(); role == "" && (len(fw.Roles)-1)*eachRole > maxWork {
 		return nil, fmt.Errorf("explain framework %s: it has too many roles to explain them all; name one role: %w", id, errs.Invalid)
 	}
+	work := 0
+	for _, c := range fw.clients {
+		if c.constraint != nil && (role == "" || role == c.role.path) { // a rejection tests it again, and quotes it
+			work += len(list) * (2*c.constraint.Work() + min(len(c.constraint.Key()), 4000))
+		}
+	}
+	if work > maxClusterWork {
+		return nil, fmt.Errorf("explain framework %s: its offer constraints take too long to explain for all agents; name one agent: %w",
+			id, errs.Invalid)
+	}
 	var out []Explanation
 	for _, c := range fw.sortedClients() {
 		if c.subscribed && (role == "" || role == c.role.path) {
@@ -119,14 +129,20 @@ func (a *Allocator) explain(c *client, agents []ids.AgentID) Explanation {
 			refusalEnds[ag] = x.endsAt
 		}
 	}
+	positions := map[Reason]int{} // in e.Reasons, by Why and Detail
 	for _, id := range agents {
 		r := Reason{Agents: 1, Example: id}
 		r.Why, r.Detail = a.reason(a.agents[id], c)
 		if r.Why == WhyRefused {
 			r.Until = refusalEnds[a.agents[id]]
 		}
-		i := slices.IndexFunc(e.Reasons, func(o Reason) bool { return o.Why == r.Why && o.Detail == r.Detail })
-		if i < 0 {
+		key := Reason{Why: r.Why, Detail: r.Detail}
+		i, known := positions[key]
+		if !known {
+			positions[key] = len(e.Reasons)
+			if r.Why == WhyBelowMinimum { // minima can be long, so they are written once
+				r.Detail += fmt.Sprint(a.minimaOf(c))
+			}
 			e.Reasons = append(e.Reasons, r)
 			continue
 		}
@@ -167,7 +183,7 @@ func (a *Allocator) reason(ag *agent, c *client) (Why, string) {
 	case v.resources.IsEmpty():
 		return WhyCapability, "the free resources need capabilities that the framework lacks"
 	case !minima.MetBy(v.amount):
-		return WhyBelowMinimum, fmt.Sprintf("too little is free: an offer must reach one of %v", minima)
+		return WhyBelowMinimum, "too little is free: an offer must reach one of " // explain adds the minima
 	case v.scrap && !a.takesScraps(ag, c):
 		return WhyNothingLeft, "all CPUs that it may use are used or offered"
 	case !a.partFor(ag, c, 1 /* parts */, false /* guaranteedOnly */).IsEmpty(): // a cycle would offer something

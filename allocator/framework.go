@@ -16,7 +16,7 @@ import (
 // UpdateFramework.
 type Framework struct {
 	ID         ids.FrameworkID
-	Account    string   // pays for its refusals
+	Account    string   // pays for its refusals, and for its part of a cycle
 	Roles      []string // the roles that it is subscribed in
 	Suppressed []string // those of Roles for which it wants no offers now
 	// Groups are the nested groups that the framework belongs to, the outermost first: for example its
@@ -36,6 +36,10 @@ type framework struct {
 	connected bool               // only connected frameworks get offers
 	clients   map[string]*client // by role: those in Roles, and those with allocations
 	requests  []Request          // what it asked for with REQUEST and is still pending; never modified in place
+
+	// bill is what its account has spent in the pass billPass; see budget.billOf.
+	bill     *int
+	billPass uint64
 }
 
 // validate returns errs.Invalid, with the reason, if the description contradicts itself.

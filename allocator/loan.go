@@ -47,20 +47,26 @@ func (l Loans) IsOffered(id ids.AgentID) bool {
 
 // Excluded returns a function that reports whether constraints or capabilities keep a known agent from some
 // framework that wants offers in the role owner or below it. It is valid until frameworks change.
+//
+// It starts a round for owner. Once the round has cost maxClusterWork, all agents count as excluded, and Offer makes no offer.
 func (l Loans) Excluded(owner string) func(ids.AgentID) bool {
+	l.a.loanWork = 0
 	var missing Caps
-	constraints := map[*constraint]bool{}
+	var constraints []*constraint
+	listed := map[*constraint]bool{nil: true}
 	for _, c := range l.a.clients.All() {
 		if c != nil && c.active && resources.Within(c.role.path, owner) {
 			missing |= ^c.framework.Caps & (CapGPU | CapRegion)
-			constraints[c.constraint] = true
+			if !listed[c.constraint] {
+				listed[c.constraint], constraints = true, append(constraints, c.constraint)
+			}
 		}
 	}
-	delete(constraints, nil)
 	return func(id ids.AgentID) bool {
 		ag := l.a.agents[id]
-		for con := range constraints {
-			if !ag.meets(con) {
+		defer l.count(l.a.work)
+		for _, con := range constraints {
+			if l.a.loanWork > maxClusterWork || !l.a.meets(ag, con) {
 				return true
 			}
 		}
@@ -68,12 +74,19 @@ func (l Loans) Excluded(owner string) func(ids.AgentID) bool {
 	}
 }
 
+// count adds the work since the counter had the value before to the round.
+func (l Loans) count(before int) { l.a.loanWork += l.a.work - before }
+
 // Offer makes a loan offer to the first eligible client in the role owner or below it. The offer has the
 // given unreserved amount, whether that is free or not, and the agent's other free resources, such as
 // ports. The agent may therefore be Overallocated afterwards. Limits, minima, constraints and refusals
 // apply as in a cycle. Offer returns false if no client is eligible.
 func (l Loans) Offer(now time.Time, owner string, id ids.AgentID, amount resources.Quantities) (Offer, bool) {
 	a, ag := l.a, l.a.agents[id]
+	if a.loanWork > maxClusterWork {
+		return Offer{}, false
+	}
+	defer l.count(a.work)
 	a.expire(now)
 	var chosen *client
 	var part resources.Resources
@@ -102,6 +115,7 @@ search:
 // partFor returns the resources of a loan offer to c, or nothing if c is not eligible.
 func (l Loans) partFor(ag *agent, c *client, amount resources.Quantities) resources.Resources {
 	a := l.a
+	a.work += partWork + ag.free.Len()*clientWork + len(c.minima) + min(c.refusalCount, 1)*len(ag.refusals)
 	others := ag.free.Filter(func(item resources.Resource) bool {
 		// Reserved scalars other than volumes are left to cycles, which apply limits to them.
 		return !reclaim.Lendable(item) && (item.Kind() != resources.KindScalar || item.PersistenceID() != "") && !item.Shared()

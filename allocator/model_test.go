@@ -56,6 +56,10 @@ type onlyHost string
 
 func (h onlyHost) Key() string { return string(h) }
 
+func (h onlyHost) Allows(info *Agent) bool { return info.Hostname == string(h) }
+
+func (h onlyHost) Work() int { return 10 }
+
 func (h onlyHost) Rejects(info *Agent) string {
 	if info.Hostname == string(h) {
 		return ""

@@ -41,7 +41,7 @@ func (a *Allocator) limitTo(res resources.Resources, parts int, allowance *quota
 func (a *Allocator) partFor(ag *agent, c *client, parts int, guaranteedOnly bool) resources.Resources {
 	// v holds the agent's free resources that c's role and capabilities permit.
 	v := a.view(ag, c.role.path, c.framework.Caps)
-	if v.resources.IsEmpty() || !a.constraintAllows(ag, c) {
+	if v.resources.IsEmpty() || !a.constraintAllows(ag, c) || a.refusesAll(v, c) {
 		return resources.Resources{}
 	}
 	usable, withheld := v.resources, !guaranteedOnly && a.earmarks.withholds(ag, c)
@@ -53,7 +53,7 @@ func (a *Allocator) partFor(ag *agent, c *client, parts int, guaranteedOnly bool
 		part, allowance := usable, a.allowanceOf(c.role, guaranteedOnly)
 		trimmed := parts > 1 || allowance != nil || withheld
 		if trimmed {
-			a.work += partWork + part.Len()*clientWork + len(c.minima)
+			a.work += partWork + part.Len()*clientWork + len(c.minima) + min(c.refusalCount, 1)*len(ag.refusals)
 			part = a.limitTo(part, parts, allowance)
 		}
 		if a.accepts(v, c, part, trimmed) {
@@ -69,14 +69,14 @@ func (a *Allocator) partFor(ag *agent, c *client, parts int, guaranteedOnly bool
 // one of its refusals. Shared volumes don't count toward the minimum.
 //
 // If trimmed is false, the part must be all of v.resources. For those, v has cached whether they
-// meet the default minimum, and which refusals cover them.
+// meet the default minimum, and the caller has checked refusesAll.
 func (a *Allocator) accepts(v *view, c *client, part resources.Resources, trimmed bool) bool {
 	if !trimmed {
 		ok := v.meetsMinimum && (!v.scrap || a.takesScraps(v.agent, c))
 		if c.minima != nil {
 			ok = c.minima.MetBy(v.amount)
 		}
-		return ok && !slices.ContainsFunc(v.refusals, func(r *refusal) bool { return r.clients.Has(c.index) })
+		return ok
 	}
 	if a.cfg.isScrap(v.agent, part) && !a.takesScraps(v.agent, c) {
 		return false
@@ -85,9 +85,18 @@ func (a *Allocator) accepts(v *view, c *client, part resources.Resources, trimme
 	return !nonShared.IsEmpty() && a.minimaOf(c).MetBy(nonShared.Quantities()) && !v.agent.refuses(c, part)
 }
 
+// refusesAll reports whether the client has a refusal that covers the whole view, and so each part of it.
+func (cy *cycle) refusesAll(v *view, c *client) bool {
+	if c.refusalCount == 0 {
+		return false
+	}
+	cy.work += len(v.refusals)
+	return slices.ContainsFunc(v.refusals, func(r *refusal) bool { return r.clients.Has(c.index) })
+}
+
 // refuses reports whether the client has a refusal on this agent that covers all of part.
 func (ag *agent) refuses(c *client, part resources.Resources) bool {
-	return slices.ContainsFunc(ag.refusals, func(r *refusal) bool {
+	return c.refusalCount > 0 && slices.ContainsFunc(ag.refusals, func(r *refusal) bool {
 		return r.clients.Has(c.index) && r.resources.Contains(part)
 	})
 }

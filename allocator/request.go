@@ -146,10 +146,23 @@ func (a *Allocator) requestedPart(ag *agent, c *client, available resources.Reso
 // That client is offered only the requested amount if other clients wait for the agent, and
 // otherwise everything it may use.
 func (a *Allocator) preferRequester(ag *agent, c *client, part resources.Resources) (*client, resources.Resources) {
-	// The caller has set a.candidates to the clients that may be eligible for ag.
-	othersWait := a.candidates.Len() > 1
+	requester, requested, all := findRequester(a, ag, c)
+	switch {
+	case requester == nil:
+		return c, part
+	case countAllowed(a, ag, a.candidates, 2) > 1:
+		return requester, requested
+	}
+	return requester, all
+}
+
+// findRequester returns the client that qualifies for preferRequester, or nil. It also returns what the client has
+// requested, and all that it may get. The caller has set a.candidates to the clients that may be eligible for ag.
+func findRequester(a *Allocator, ag *agent, c *client) (_ *client, requested, all resources.Resources) {
+	limit := a.work + a.budget.ties
+	defer func() { a.budget.ties = limit - a.work }()
 	for r := range a.roleOrder.Order() {
-		if a.work += clientWork; a.work > maxWork/2 {
+		if a.work += clientWork; a.work > limit {
 			break
 		}
 		if !a.roleOrder.Tied(r.node, c.role.node) {
@@ -158,7 +171,7 @@ func (a *Allocator) preferRequester(ag *agent, c *client, part resources.Resourc
 		var first *client // the role's eligible client with the smallest share
 		for next := range r.order.Order() {
 			a.work += 1 + len(next.minima)
-			if a.work > maxWork/2 || first != nil && !r.order.Tied(next.node, first.node) {
+			if a.work > limit || first != nil && !r.order.Tied(next.node, first.node) {
 				break
 			}
 			// A client without requests can't qualify, but may set the share that others must tie with.
@@ -166,22 +179,19 @@ func (a *Allocator) preferRequester(ag *agent, c *client, part resources.Resourc
 			if !a.candidates.Has(next.index) || first != nil && len(next.framework.requests) == 0 {
 				continue
 			}
-			all := a.partFor(ag, next, 1, false) // all that this client may get if the agent is not split
+			all = a.partFor(ag, next, 1, false) // all that this client may get if the agent is not split
 			if all.IsEmpty() {
 				continue
 			}
 			if first == nil {
 				first = next
 			}
-			if requested := a.requestedPart(ag, next, all); !requested.IsEmpty() {
-				if othersWait {
-					return next, requested
-				}
-				return next, all
+			if requested = a.requestedPart(ag, next, all); !requested.IsEmpty() {
+				return next, requested, all
 			}
 		}
 	}
-	return c, part
+	return nil, resources.Resources{}, resources.Resources{}
 }
 
 // removeSatisfied removes every pending request that, taken on its own, fits into the offer. It

@@ -1,6 +1,8 @@
 package allocator
 
 import (
+	"strings"
+
 	"mezzo/allocator/sorter"
 	"mezzo/api/resources"
 	"mezzo/api/resources/quota"
@@ -10,6 +12,7 @@ import (
 // that is, a framework that is subscribed in it or has resources allocated for it.
 type role struct {
 	path        string                 // such as "eng/web"
+	depth       int                    // the parts of path
 	node        *sorter.Node[*role]    // its entry in the sorter that picks the next role for an offer
 	order       sorter.Sorter[*client] // picks the next client within the role
 	account     *quota.Account         // what counts against its quota; valid until unpinned from the ledger
@@ -23,6 +26,7 @@ func (a *Allocator) role(path string) *role {
 		return r
 	}
 	r := &role{path: path, order: newSorter[*client](a.cfg.FrameworkSorter, a.totals, a.rand), account: a.ledger.Pin(path)}
+	r.depth = 1 + strings.Count(path, "/")
 	r.node = a.roleOrder.Add(path, r)
 	a.roles[path] = r
 	return r

@@ -20,6 +20,10 @@ type search struct {
 	// in the sorters, so that later searches skip them. That must wait until this search ends,
 	// because the sorters must not change during iteration.
 	overQuota []*client
+	// done likewise collects the clients that can get no offer in this pass.
+	done []*client
+	// walked is the work to get from the last client to the current one.
+	walked int
 
 	// client is the selected client, or nil if none has been found. part is the resources to offer
 	// it.
@@ -34,12 +38,15 @@ func (a *Allocator) selectClient(ag *agent, parts int, guaranteedOnly bool) (*cl
 	if ag.exhausted || a.candidatesFor(ag).IsEmpty() { // also sets a.candidates for visit
 		return nil, resources.Resources{}
 	}
-	a.search = search{agent: ag, parts: parts, guaranteedOnly: guaranteedOnly, overQuota: a.search.overQuota[:0]}
+	a.search = search{agent: ag, parts: parts, guaranteedOnly: guaranteedOnly, overQuota: a.search.overQuota[:0], done: a.search.done[:0]}
 	// Walk the roles in order until a client is selected. a.visitRole is a closure, created once in New,
 	// that calls visit for each client of a role. Calling the iterator directly avoids an allocation.
 	a.roleOrder.Order()(a.visitRole)
 	for _, c := range a.search.overQuota {
 		a.skip(c)
+	}
+	for _, c := range a.search.done {
+		drop(a, c)
 	}
 	if a.frameworksWithRequests > 0 && !guaranteedOnly && a.search.client != nil {
 		return a.preferRequester(ag, a.search.client, a.search.part)
@@ -51,33 +58,56 @@ func (a *Allocator) selectClient(ag *agent, parts int, guaranteedOnly bool) (*cl
 // and returns false to stop the search.
 func (a *Allocator) visit(c *client) bool {
 	s := &a.search
-	if a.candidates.Has(c.index) {
-		a.work += clientWork + len(c.minima)
+	if !a.budget.admits(c) || s.guaranteedOnly && !a.ledger.HasUnsatisfied(c.role.account) {
+		s.done = append(s.done, c)
+		return true
 	}
-	switch {
-	case !a.candidates.Has(c.index): // already ruled out by candidatesFor
-	case s.guaranteedOnly && !a.ledger.HasUnsatisfied(c.role.account),
-		!a.quotaAllows(s.agent, c, s.guaranteedOnly):
-		// The role has no guarantee left to satisfy, or its allowance is below the smallest offer.
-		s.overQuota = append(s.overQuota, c)
-	default:
-		s.part = a.partFor(s.agent, c, s.parts, s.guaranteedOnly)
-		if !s.part.IsEmpty() {
+	before := a.work
+	if a.candidates.Has(c.index) && a.constraintAllows(s.agent, c) {
+		a.work += clientWork + len(c.minima)
+		if !a.quotaAllows(s.agent, c, s.guaranteedOnly) { // its allowance is below the smallest offer
+			s.overQuota = append(s.overQuota, c)
+		} else if s.part = a.partFor(s.agent, c, s.parts, s.guaranteedOnly); !s.part.IsEmpty() {
 			s.client = c
-			return false
 		}
 	}
-	return true
+	a.budget.spend(c, 1+s.walked+a.work-before)
+	s.walked = 0
+	return s.client == nil
+}
+
+// countAllowed returns how many of the clients have no constraint that rejects the agent. It stops counting at most.
+func countAllowed(a *Allocator, ag *agent, clients bitset.Set, most int) (n int) {
+	if len(a.constraints.byKey) == 0 {
+		return min(clients.Len(), most)
+	}
+	for index := range clients.Common(clients) {
+		c, before := a.clients.All()[index], a.work
+		if !a.budget.admits(c) {
+			drop(a, c)
+			continue
+		}
+		if a.constraintAllows(ag, c) {
+			n++
+		}
+		if a.budget.spend(c, 1+a.work-before); n == most {
+			break
+		}
+	}
+	return n
 }
 
 // candidatesFor returns a superset of the clients that are eligible for an agent. It is a cheap
 // prefilter on bit sets that avoids the exact check in partFor for most clients. The result is
 // stored in a.candidates and is valid until the next call.
 func (a *Allocator) candidatesFor(ag *agent) bitset.Set {
+	if a.remaining.IsEmpty() {
+		return nil
+	}
 	if !ag.sameForAll() {
-		// Reservations or capabilities matter here, so start with all active clients, and leave
+		// Reservations or capabilities matter here, so start with all remaining clients, and leave
 		// refusals and quota to partFor. For such an agent, offerAgent has reactivated the skipped clients.
-		a.candidates = append(a.candidates[:0], a.activeClients...)
+		a.candidates = append(a.candidates[:0], a.remaining...)
 	} else if v := a.view(ag, "" /* role */, 0 /* capabilities */); v.resources.IsEmpty() {
 		return nil // no client can use anything of this agent
 	} else {
@@ -90,12 +120,6 @@ func (a *Allocator) candidatesFor(ag *agent) bitset.Set {
 		}
 		if v.scrap && len(ag.offerIndexes) == 0 {
 			a.candidates.RemoveAll(a.withoutMinima)
-		}
-	}
-	for _, con := range a.constraints {
-		a.work += 1 + len(con.clients)/clientWork
-		if !a.meets(ag, con) {
-			a.candidates.RemoveAll(con.clients)
 		}
 	}
 	return a.candidates

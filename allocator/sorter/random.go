@@ -35,11 +35,17 @@ func (s *Random[T]) draw(n *Node[T], yield func(T) bool) bool {
 	first, total := len(s.undrawn), uint64(0)
 	s.undrawn = append(s.undrawn, n.order...) // n.order lists the active children
 	defer func() { s.undrawn = s.undrawn[:first] }()
+	equal := true // all weights are the same
 	for _, slot := range n.order {
 		total += uint64(n.slots.At(slot).weight)
+		equal = equal && n.slots.At(slot).weight == n.slots.At(n.order[0]).weight
 	}
 	for left := len(n.order); left > 0; left-- {
 		i, point := first, s.rand.Uint64N(total)
+		if equal { // a tenant can have thousands of roles, and the search below would take the square of their number
+			weight := uint64(n.slots.At(s.undrawn[i]).weight)
+			i, point = first+int(point/weight), 0 //nolint:gosec // it is less than the number of children
+		}
 		for ; point >= uint64(n.slots.At(s.undrawn[i]).weight); i++ {
 			point -= uint64(n.slots.At(s.undrawn[i]).weight)
 		}

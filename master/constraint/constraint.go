@@ -26,6 +26,7 @@ var maxPatternCost = pattern.Cost{Work: 1_000_000, Size: 20_000, Steps: 40_000}
 type Constraint struct {
 	groups [][]predicate // at least one; none is empty
 	key    string        // equal for equal constraints
+	work   int           // see Work
 }
 
 var _ allocator.Constraint = (*Constraint)(nil)
@@ -59,6 +60,7 @@ func compile(groups []*scheduler.OfferConstraints_RoleConstraints_Group, b *budg
 		return nil, fmt.Errorf("there are no groups, so no agent could match: %w", errs.Invalid)
 	}
 	c := &Constraint{}
+	stepsBefore := b.patterns.Used.Steps
 	var key strings.Builder
 	for i, g := range groups {
 		var group []predicate
@@ -72,6 +74,7 @@ func compile(groups []*scheduler.OfferConstraints_RoleConstraints_Group, b *budg
 				return nil, fmt.Errorf("group %d: constraint %d: %w", i, j, err)
 			}
 			group = append(group, compiled)
+			c.work += predicateWork
 			key.WriteString(compiled.key())
 			key.WriteByte('&')
 		}
@@ -82,12 +85,26 @@ func compile(groups []*scheduler.OfferConstraints_RoleConstraints_Group, b *budg
 		c.groups = append(c.groups, group)
 	}
 	c.key = key.String()
+	c.work += stepWork * (b.patterns.Used.Steps - stepsBefore)
 	return c, nil
 }
 
 // Key returns a string that is the same for equal constraints. The allocator uses it to avoid
 // evaluating the same constraint twice.
 func (c *Constraint) Key() string { return c.key }
+
+// The parts of Work: for each predicate, and for each step of a regular expression.
+const predicateWork, stepWork = 10, 2
+
+// Work implements allocator.Constraint.
+func (c *Constraint) Work() int { return c.work }
+
+// Allows reports whether the constraint accepts an agent.
+func (c *Constraint) Allows(agent *allocator.Agent) bool {
+	return slices.ContainsFunc(c.groups, func(group []predicate) bool {
+		return !slices.ContainsFunc(group, func(p predicate) bool { return !p.isTrue(agent) })
+	})
+}
 
 // Rejects lists at most maxReasons different reasons, from the first maxExplained groups.
 const (

@@ -104,7 +104,7 @@ func TestRejects(t *testing.T) {
 			t.Errorf("%s: %v", row.groups, err)
 			continue
 		}
-		if why := all["r"].Rejects(agent); why != row.why {
+		if why := all["r"].Rejects(agent); why != row.why || all["r"].Allows(agent) != (why == "") {
 			t.Errorf("%s: %q, want %q", row.groups, why, row.why)
 		}
 	}
