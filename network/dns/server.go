@@ -23,7 +23,6 @@ import (
 	"mezzo/internal/lanes"
 	"mezzo/network/dns/zone"
 	"mezzo/network/view"
-	"mezzo/network/wiring"
 )
 
 const (
@@ -114,7 +113,7 @@ type client struct {
 }
 
 // lane returns the name under which c's queries wait for each other: its account, or in an open cluster its tenant.
-func (c client) lane() string { return cmp.Or(wiring.Account(c.Tenant), c.Tenant) }
+func (c client) lane() string { return zone.Account(c.Tenant) }
 
 // identify returns the task that has the source address of a packet or connection.
 func (s *Server) identify(from net.Addr) (c client, ok bool) {

@@ -31,55 +31,82 @@ type index struct {
 	byName map[string]map[owner][]record // has no empty element
 	seen   map[owner]*view.Network       // each owner in byName, with the latest state that has it
 	memo   memo                          // for the clients whose first network this is
+
+	account    *account
+	limit      int  // for account.bytes
+	bytes      *int // its part of account.bytes
+	incomplete bool // it lacks some owners of source, for lack of room
 }
 
-func newIndex() *index {
-	return &index{byName: make(map[string]map[owner][]record), seen: make(map[owner]*view.Network)}
+func newIndex(a *account, limit int) *index {
+	return &index{
+		byName: make(map[string]map[owner][]record), seen: make(map[owner]*view.Network), account: a, limit: limit, bytes: new(int),
+	}
 }
+
+func (x *index) hasRoom() bool { return x.account.bytes < x.limit }
 
 // follow makes x show n. It compares all owners, but computes the records only of those that have changed.
 func (x *index) follow(n *view.Network) {
-	if x.source == n {
+	if x.source == n && (!x.incomplete || !x.hasRoom()) {
 		return
 	}
-	x.source, x.memo = n, nil
-	for e := range n.Endpoints() {
-		x.keep(owner{endpoint: e})
+	x.source, x.memo, x.incomplete = n, nil, false
+	var added []owner // services first, because they matter most
+	keep := func(o owner) {
+		if x.seen[o] == nil {
+			added = append(added, o)
+		} else {
+			x.seen[o] = n
+		}
 	}
 	for s := range n.Services() {
-		x.keep(owner{service: s})
+		keep(owner{service: s})
+	}
+	for e := range n.Endpoints() {
+		keep(owner{endpoint: e})
 	}
 	for o, last := range x.seen {
 		if last != n {
 			x.remove(o)
 		}
 	}
+	for _, o := range added {
+		if x.incomplete = !x.hasRoom(); x.incomplete {
+			break
+		}
+		x.add(o)
+	}
 }
 
-// keep notes that the current state has an owner, and adds its records if it is new.
-func (x *index) keep(o owner) {
-	isNew := x.seen[o] == nil
+// add adds the records of a new owner.
+func (x *index) add(o owner) {
 	x.seen[o] = x.source
-	if !isNew {
-		return
-	}
 	for _, r := range o.records() {
-		if !fits(r.name) || !fits(r.target.Host) || !fits(r.pointer) {
+		if !r.fits() {
 			continue
 		}
 		if x.byName[r.name] == nil {
 			x.byName[r.name] = make(map[owner][]record)
+			x.charge(nameBytes)
 		}
+		x.charge(r.size())
 		r.from = o
 		x.byName[r.name][o] = append(x.byName[r.name][o], r)
 	}
 }
 
+func (r record) fits() bool { return fits(r.name) && fits(r.target.Host) && fits(r.pointer) }
+
 func (x *index) remove(o owner) {
 	for _, r := range o.records() {
-		delete(x.byName[r.name], o)
-		if len(x.byName[r.name]) == 0 {
+		if r.fits() {
+			x.charge(-r.size())
+		}
+		owners, known := x.byName[r.name]
+		if delete(owners, o); known && len(owners) == 0 {
 			delete(x.byName, r.name)
+			x.charge(-nameBytes)
 		}
 	}
 	delete(x.seen, o)

@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"mezzo/network/view"
+	"mezzo/network/wiring"
 )
 
 // The domains that the cluster answers for itself. A name in them is never forwarded.
@@ -36,6 +37,10 @@ type Client struct {
 	Project      string
 	ProjectNames []string
 }
+
+// Account returns the name under which the lookups of a tenant take turns and share memory: its account, or in an open
+// cluster the tenant.
+func Account(tenant string) string { return cmp.Or(wiring.Account(tenant), tenant) }
 
 // Answer is what a name means. A name can exist without any of the three kinds of values.
 type Answer struct {
@@ -63,6 +68,8 @@ type Zone struct {
 	snapshot view.Snapshot
 	indexes  map[view.NetworkID]*index // only of networks in snapshot
 	masters  map[string][]record       // by name; all tenants see them
+	accounts map[string]*account       // by Account; each has an index
+	limit    int                       // replaces maxAccountBytes in tests
 }
 
 // Apply makes a change of the view visible. It needs every Change, in order.
@@ -73,8 +80,12 @@ func (z *Zone) Apply(c view.Change) {
 		changed = maps.Keys(z.indexes)
 	}
 	for id := range changed {
-		if z.snapshot.Network(id) == nil {
+		if x := z.indexes[id]; x != nil && z.snapshot.Network(id) == nil {
 			delete(z.indexes, id)
+			x.account.dropped = append(x.account.dropped, x.bytes)
+			if x.account.indexes--; x.account.indexes == 0 {
+				delete(z.accounts, Account(id.Tenant))
+			}
 		}
 	}
 }
@@ -88,11 +99,13 @@ func (z *Zone) SetMasters(leader netip.AddrPort, all []netip.AddrPort) {
 }
 
 // For returns the part of z that a client sees, for one Lookup. That Lookup may run at the same time as any use of z, and
-// as lookups in the parts of other tenants. So a costly name delays only its own tenant.
+// as lookups in the parts of other accounts. So a costly name delays only its own account. No lookup of the client's account
+// may run during For.
 func (z *Zone) For(c Client) *Zone {
 	part := &Zone{snapshot: z.snapshot, masters: z.masters, indexes: make(map[view.NetworkID]*index, len(c.Networks))}
 	for _, network := range c.Networks {
 		if x, _ := z.indexOf(c, network); x != nil {
+			x.account.settle()
 			part.indexes[view.NetworkID{Tenant: c.Tenant, Name: network}] = x
 		}
 	}
@@ -222,10 +235,13 @@ func (z *Zone) indexOf(c Client, network string) (*index, *view.Network) {
 		return nil, nil
 	}
 	if z.indexes == nil {
-		z.indexes = make(map[view.NetworkID]*index)
+		z.indexes, z.accounts = make(map[view.NetworkID]*index), make(map[string]*account)
 	}
 	if z.indexes[id] == nil {
-		z.indexes[id] = newIndex()
+		name := Account(c.Tenant)
+		a := cmp.Or(z.accounts[name], &account{})
+		a.indexes++
+		z.accounts[name], z.indexes[id] = a, newIndex(a, cmp.Or(z.limit, maxAccountBytes))
 	}
 	return z.indexes[id], n
 }

@@ -282,7 +282,8 @@ func TestFollowsChanges(t *testing.T) {
 				}
 			}
 			for id, x := range c.indexes {
-				if want := fresh.indexes[id]; want == nil || len(x.byName) != len(want.byName) || len(x.seen) != len(want.seen) {
+				if want := fresh.indexes[id]; want == nil || len(x.byName) != len(want.byName) || len(x.seen) != len(want.seen) ||
+					*x.bytes != *want.bytes {
 					t.Fatalf("the index has leftovers: %v", x.byName)
 				}
 			}
