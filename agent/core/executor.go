@@ -177,9 +177,12 @@ func (c *Core) shutdownExecutor(m *link.ShutdownExecutor) {
 	}
 	x := f.findExecutor(m.GetExecutorId().GetValue())
 	if m.GetPreempted() != "" {
-		x.life.End = task.ExecutorEnd{Reason: v1.TaskStatus_REASON_CONTAINER_PREEMPTED.Enum(), Message: m.GetPreempted()}
+		reason := v1.TaskStatus_REASON_CONTAINER_PREEMPTED.Enum()
+		if !x.runsTaskGroups { // the executor of task groups has no state machine
+			x.life.End = task.ExecutorEnd{Reason: reason, Message: m.GetPreempted()}
+		}
 		grace := min(x.grace(c.cfg), time.Duration(max(0, m.GetMaxGraceNanos())))
-		c.endExecutor(x, grace, task.End{Reason: x.life.End.Reason, Message: m.GetPreempted()})
+		c.endExecutor(x, grace, task.End{Reason: reason, Message: m.GetPreempted()})
 		return
 	}
 	c.endExecutor(x, x.grace(c.cfg), task.End{Message: "The executor was shut down"})

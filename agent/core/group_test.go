@@ -1,6 +1,7 @@
 package core
 
 import (
+	"context"
 	"testing"
 
 	"mezzo/api/checkpoint"
@@ -43,6 +44,18 @@ func checkGroupState(t *testing.T, c *Core, want v1.TaskState) {
 func TestInvalidGroup(t *testing.T) {
 	c, _ := startGroup(&v1.CommandInfo_URI{Value: new("bad")})
 	checkGroupState(t, c, v1.TaskState_TASK_ERROR)
+}
+
+// TestPreemptedGroup sends what the master sends if a preempted group has not ended in time.
+func TestPreemptedGroup(t *testing.T) {
+	c, _ := startGroup()
+	c.Step(epoch, Message{&link.FromMaster{Message: &link.FromMaster_ShutdownExecutor{ShutdownExecutor: &link.ShutdownExecutor{
+		FrameworkId: ids.FrameworkID("f").Proto(), ExecutorId: ids.ExecutorID("e").Proto(), Preempted: "Preempted",
+	}}}})
+	for _, e := range c.live {
+		c.Step(epoch, LaunchFailed{Container: e.container.id, Err: context.Canceled})
+	}
+	checkGroupState(t, c, v1.TaskState_TASK_KILLED)
 }
 
 // TestGroupAfterReboot checks that every task of a group is reported as lost after a reboot.

@@ -328,6 +328,7 @@ func (w *world) masterActions() actions {
 			w.step(t, Message{&link.FromMaster{Message: &link.FromMaster_ShutdownExecutor{ShutdownExecutor: &link.ShutdownExecutor{
 				FrameworkId: ids.FrameworkID(fmt.Sprint("f", rapid.IntRange(0, 1).Draw(t, "framework"))).Proto(),
 				ExecutorId:  ids.ExecutorID(rapid.SampledFrom([]string{"x", "g"}).Draw(t, "executor")).Proto(),
+				Preempted:   rapid.SampledFrom([]string{"", "Preempted"}).Draw(t, "preempted"),
 			}}}})
 		},
 		"shut framework down": func(t *rapid.T) {
