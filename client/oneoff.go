@@ -25,6 +25,11 @@ func (s *Services) OneOff(ctx context.Context, team, id string) (*services.OneOf
 	return fetch[services.OneOff](ctx, s.c, Request{Path: services.OneOffPath, Query: url.Values{"team": {team}, "id": {id}}})
 }
 
+// Queue returns the one-off jobs of a team that wait or run, or the elements of array if that is not empty.
+func (s *Services) Queue(ctx context.Context, team, array string) (*services.Queue, error) {
+	return fetch[services.Queue](ctx, s.c, Request{Path: services.OneOffQueuePath, Query: url.Values{"team": {team}, "array": {array}}})
+}
+
 var errEnded = errors.New("the job has ended")
 
 // WatchOneOff calls handle with the state of a one-off job, and then with each new one. It returns nil after the job's end.

@@ -72,7 +72,7 @@ func Value(l *v1.Labels, key string) string {
 // Project is a label of the tasks of a service or job. Their name is "PROJECT/SERVICE".
 const Project = "mezzo.project"
 
-// OneOff is a label of the task of a one-off job, such as one of `mezzo run`. The task's ID is that of the job.
+// OneOff is a label of the task of a one-off job, such as one of `mezzo run`. The task's ID begins with that of the job.
 const OneOff = "mezzo.one_off"
 
 // ServiceOf returns the project and the service or job of a task with this name and these labels, or empty strings.

@@ -51,6 +51,7 @@ var operations = map[string][]operation{
 		{"submit_one_off", "POST /services/one-offs/submit", "Run a task once", "", "services.OneOffSubmission", "services.OneOff", 0},
 		{"kill_one_off", "POST /services/one-offs/kill", "End a one-off job for good", "", "services.OneOffKill", "services.OneOff", 0},
 		{"get_one_off", "GET /services/one-offs", "Get the state of a one-off job", "id! team", "", "services.OneOff", 0},
+		{"get_queue", "GET /services/one-offs/queue", "List the one-off jobs that wait or run", "team array", "", "services.Queue", 0},
 		{"watch_one_off", "GET /services/one-offs/watch", "Follow a one-off job until it has ended", "id! team attach", "",
 			"lines services.OneOffUpdate", 0},
 		{"get_events", "GET /services/events", "Follow the events of services, or list the latest ones", "Scope after last event.kind", "",
@@ -163,6 +164,7 @@ var parameters = map[string]parameter{
 	"after":      {"string", "the ID of the last event that the caller has seen"},
 	"last":       {"int", "answer with this many of the latest events, instead of a stream"},
 	"event.kind": {"string", "only events of this kind, such as change"},
+	"array":      {"string", "the ID of an array, to list its elements"},
 	"attach":     {"bool", "keep an attached job alive"},
 	"servers":    {"names | tasks", "whether a server is the name of a service, which is the default, or each ready task"},
 

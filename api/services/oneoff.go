@@ -17,6 +17,8 @@ type OneOffSubmission struct {
 	Attached bool `json:"attached,omitempty"`
 	// UniqueName refuses the submission with status 409 if a job with the same name waits or runs.
 	UniqueName bool `json:"unique_name,omitempty"`
+	// Terms say when the job may start, and how often.
+	Terms Terms `json:"terms,omitzero"`
 	// Pull, unless nil, makes the job only get its image onto an agent, and report the digest. Nothing of the image runs.
 	Pull *Pull `json:"pull,omitempty"`
 }
@@ -29,10 +31,10 @@ type Pull struct {
 	Placement spec.Placement `json:"placement,omitzero"`
 }
 
-// OneOffKill ends a one-off job for good, whether it waits or runs. It can be repeated.
+// OneOffKill ends a one-off job or all elements of an array for good, whether they wait or run. It can be repeated.
 type OneOffKill struct {
 	Team string `json:"team,omitempty"` // as in Scope
-	ID   string `json:"id"`
+	ID   string `json:"id"`             // of the job, of one of its tasks, or of the array
 	// Grace, unless nil, replaces the task's time between the stop signal and SIGKILL.
 	Grace *spec.Duration `json:"grace,omitempty"`
 }
@@ -44,7 +46,7 @@ const (
 	OneOffRetention = time.Hour
 )
 
-// OneOff is the state of a one-off job.
+// OneOff is the state of a one-off job, or of an array.
 type OneOff struct {
 	ID   string `json:"id"`
 	Name string `json:"name"`
@@ -59,6 +61,16 @@ type OneOff struct {
 	// Notes are things that the user may not expect, such as a new volume. The list only grows.
 	Notes []string `json:"notes,omitempty"`
 
+	Priority int `json:"priority,omitempty"`
+	// Retried is how many retries it has used. TaskOf gives the ID of its task.
+	Retried int `json:"retried,omitempty"`
+	// Array is set only for a whole array, which has no task of its own.
+	Array ArrayStatus `json:"array,omitzero"`
+	// Place counts the team's waiting jobs up to this one, and WaitsFor completes the sentence "It waits for". For an array they
+	// describe its first waiting element. Only a Queue has them.
+	Place    int    `json:"place,omitempty"`
+	WaitsFor string `json:"waits_for,omitempty"`
+
 	FrameworkID string `json:"framework_id,omitempty"`
 	AgentID     string `json:"agent_id,omitempty"` // empty while it waits
 	Host        string `json:"host,omitempty"`
@@ -72,8 +84,14 @@ type OneOff struct {
 	Ended     time.Time `json:"ended,omitzero"`   // once it is set, nothing changes any more
 }
 
-// OneOffWaiting is the state of a one-off job that has no task on an agent.
-const OneOffWaiting = "waiting"
+// Some states of a one-off job.
+const (
+	OneOffWaiting  = "waiting" // it has no task on an agent
+	OneOffFinished = "finished"
+)
+
+// Succeeded reports whether the job has ended with success.
+func (o *OneOff) Succeeded() bool { return o.State == OneOffFinished }
 
 // OneOffUpdate is one line of a watch. The first has the job's state, and the last has its end.
 type OneOffUpdate struct {

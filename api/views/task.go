@@ -43,7 +43,7 @@ type Task struct {
 	Framework     string `json:"framework"` // the ID
 	FrameworkName string `json:"framework_name"`
 	BuiltIn       bool   `json:"built_in,omitempty"`  // that is mezzo's own scheduler of services, jobs and runs
-	OneOff        bool   `json:"one_off,omitempty"`   // it is the task of a one-off job, whose ID it has
+	OneOff        bool   `json:"one_off,omitempty"`   // it is the task of a one-off job, whose ID begins its own
 	Team          string `json:"team,omitempty"`      // empty if it belongs to a framework's login
 	Principal     string `json:"principal,omitempty"` // of its framework
 	Role          string `json:"role"`

@@ -48,6 +48,8 @@ func endpointAt(path string) (e endpoint, ok bool) {
 		return endpoint{http.MethodPost, (*term).serveOneOffSubmission}, true
 	case api.OneOffKillPath:
 		return endpoint{http.MethodPost, (*term).serveOneOffKill}, true
+	case api.OneOffQueuePath:
+		return endpoint{http.MethodGet, serveQueue}, true
 	case api.OneOffWatchPath:
 		return endpoint{http.MethodGet, (*term).serveOneOffWatch}, true
 	case api.VersionsPath:

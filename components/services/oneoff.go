@@ -149,10 +149,10 @@ func (t *tenant) oneOff(id string) (api.OneOff, bool) {
 	return job, known
 }
 
-// withOneOff checks that the caller of r may do something with the services of a team, and calls f with one of its jobs.
+// withJobs checks that the caller of r may do something with the services of one team, and calls f with its tenant.
 //
-// Errors: those of authorize and with; errs.NotFound.
-func (t *term) withOneOff(r *http.Request, team, id string, a access.Action, f func(*tenant, api.OneOff)) error {
+// Errors: those of authorize and with.
+func withJobs(t *term, r *http.Request, team string, a access.Action, f func(*tenant) error) error {
 	scope := api.Scope{Team: team}
 	if err := t.authorize(r, &scope, a); err != nil {
 		return err
@@ -160,7 +160,14 @@ func (t *term) withOneOff(r *http.Request, team, id string, a access.Action, f f
 	if scope.Team == api.AllTeams {
 		return fmt.Errorf("name the team of the job: %w", errs.Invalid)
 	}
-	return t.with(r.Context(), scope.Team, func(one *tenant) error {
+	return t.with(r.Context(), scope.Team, f)
+}
+
+// withOneOff is like withJobs, and calls f with one of the team's jobs.
+//
+// Errors: those of authorize and with; errs.NotFound.
+func (t *term) withOneOff(r *http.Request, team, id string, a access.Action, f func(*tenant, api.OneOff)) error {
+	return withJobs(t, r, team, a, func(one *tenant) error {
 		job, known := one.oneOff(id)
 		if !known {
 			return fmt.Errorf("team %s has no one-off job %.130q, or it ended more than %v ago; `mezzo ps -a` lists the tasks: %w",
@@ -178,6 +185,23 @@ func (t *term) serveOneOff(_ http.ResponseWriter, r *http.Request) (any, error) 
 	return answer, err
 }
 
+func serveQueue(t *term, _ http.ResponseWriter, r *http.Request) (any, error) {
+	var answer api.Queue
+	array := r.URL.Query().Get("array")
+	err := withJobs(t, r, r.URL.Query().Get("team"), access.ViewServices, func(one *tenant) error {
+		if job, _ := one.oneOff(array); array != "" && job.Array.Count == 0 {
+			return fmt.Errorf("team %s has no array %.130q, or it ended more than %v ago; `mezzo queue` lists the jobs: %w",
+				one.team, array, api.OneOffRetention, errs.NotFound)
+		}
+		answer = one.core.OneOffs().Queue(time.Now(), array)
+		for i := range answer.Jobs {
+			answer.Jobs[i].Team, answer.Jobs[i].FrameworkID = one.team, one.header.Framework
+		}
+		return nil
+	})
+	return answer, err
+}
+
 func (t *term) serveOneOffKill(w http.ResponseWriter, r *http.Request) (any, error) {
 	var k api.OneOffKill
 	done, err := t.readChange(w, r, &k)
@@ -189,6 +213,7 @@ func (t *term) serveOneOffKill(w http.ResponseWriter, r *http.Request) (any, err
 		return nil, fmt.Errorf("the grace period can't be negative: %w", errs.Invalid)
 	}
 	var job api.OneOff
+	k.ID, _ = api.JobOf(k.ID)
 	err = t.withOneOff(r, k.Team, k.ID, access.ManageServices, func(one *tenant, before api.OneOff) {
 		if before.Ended.IsZero() {
 			one.recordOneOff(guard.Caller(r.Context()), k.ID, "killed")

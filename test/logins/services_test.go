@@ -32,7 +32,7 @@ func (p probes) addServices(c cluster) {
 	} {
 		add(access.ViewServices, path+"?project=p&service=s", "")
 	}
-	for _, path := range []string{api.OneOffPath, api.OneOffWatchPath} {
+	for _, path := range []string{api.OneOffPath, api.OneOffWatchPath, api.OneOffQueuePath} {
 		add(access.ViewServices, path+"?id=x", "")
 	}
 	add(access.ManageServices, api.OneOffWatchPath+"?id=x&attach=true", "")

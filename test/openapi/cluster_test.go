@@ -152,7 +152,7 @@ func (c *checker) useOneOffs(cluster *native.Cluster) {
 	c.expect(http.StatusOK, "POST /services/one-offs/submit", fmt.Sprintf(`{"id": "hi-1", "job": {"name": "hi",
 		"task": {"image": {"name": %q}, "network_mode": "none", "command": ["true"]}}}`, cluster.Image))
 	c.awaitTask("q=hi-1&state=ended")
-	c.succeed("GET /services/one-offs/watch?id=hi-1", "GET /services/one-offs?id=hi-1")
+	c.succeed("GET /services/one-offs/watch?id=hi-1", "GET /services/one-offs?id=hi-1", "GET /services/one-offs/queue")
 	c.expect(http.StatusOK, "POST /services/one-offs/kill", `{"id": "hi-1", "grace": "1s"}`)
 	c.expect(http.StatusNotFound, "POST /services/one-offs/kill", `{"id": "none"}`)
 }

@@ -8,7 +8,7 @@ import (
 	"mezzo/api/network/request"
 )
 
-// OneOff is a task that runs once, and is never repeated.
+// OneOff is a task that runs once. Only the terms of its submission can repeat it.
 type OneOff struct {
 	// Name is the name of the task: letters, digits, ".", "-" and "_".
 	Name string `json:"name"`

@@ -116,18 +116,24 @@ func adopt(c *Core, f Found) {
 	adoptInto(slotFor(s, v, f), v, f)
 }
 
-// adoptOneOff gives a found task to its job, which the backup lacks or shows as waiting.
+// adoptOneOff gives a found task to its job, which the backup lacks, shows as waiting, or shows with an earlier task.
 func adoptOneOff(c *Core, f Found) {
-	o := oneOff{c.oneOffs.services[f.Task]}
+	id, retried := api.JobOf(f.Task)
+	o := oneOff{c.oneOffs.services[id]}
 	if o.service == nil {
 		c.author = Author{} // like a placeholder, it has no grant
-		o = c.OneOffs().add(&oneOffRecord{Shown: api.OneOff{ID: f.Task, Name: f.Spec.Name, Submitted: c.now}}, f.Spec)
+		c.OneOffs().add(f.Spec, &oneOffRecord{Shown: api.OneOff{ID: id, Name: f.Spec.Name, Submitted: c.now}})
+		o.service = c.oneOffs.services[id]
 	}
 	if len(o.slots) == 0 {
 		o.slotSet().add(1)
 	}
 	r := o.OneOff
-	r.Launched, r.Arrived = true, true
+	if earlier := o.task(); earlier != nil { // A retry begins only after its end.
+		earlier.forget()
+	}
+	o.setLaunched(true)
+	r.Arrived, r.Shown.Retried, r.Entry.Expires = true, retried, time.Time{}
 	r.Shown.State, r.Shown.AgentID, r.Shown.Host = stateName(v1.TaskState_TASK_STAGING), f.Agent, f.Host
 	r.Shown.Size = showSize(f.Size, &f.Spec.Task.Size)
 	o.changed()

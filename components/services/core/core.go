@@ -10,6 +10,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
 	"mezzo/components/services/protection"
+	"mezzo/components/services/queue"
 	"mezzo/internal/minheap"
 	"mezzo/internal/sorted"
 	"mezzo/internal/timers"
@@ -56,7 +57,7 @@ type Core struct {
 	projects map[string]*project     // those that have a service
 	origins  map[string][]api.Origin // by project; they outlive it while it has volumes
 	oneOffs  *project                // has the one-off jobs that wait or run, by ID; its name is empty
-	results  results                 // of those that have ended
+	line     line                    // their order, and the results of those that have ended
 	volumes  map[string]*volume      // by name
 	tasks    map[string]*task        // by ID: all tasks of all slots
 	images   imageTables             // what follows from the images of the projects
@@ -100,6 +101,7 @@ func New(cfg Config, records map[string][]byte) (*Core, error) {
 	c := &Core{
 		cfg: cfg, random: rand.New(rand.NewPCG(cfg.Seed, 0)),
 		oneOffs:  &project{services: map[string]*service{}},
+		line:     line{arrays: map[string]*queue.Array{}, waiters: map[string]map[*service]bool{}},
 		projects: map[string]*project{}, volumes: map[string]*volume{}, tasks: map[string]*task{},
 		images:  imageTables{tags: map[tagKey]*tag{}, scouts: map[tagKey]*task{}, pulls: map[string]*task{}, anonymous: anonymousIndex{}},
 		origins: map[string][]api.Origin{},
@@ -322,10 +324,10 @@ func sortedServices(set map[*service]bool) []*service {
 	return all
 }
 
-// compareServices orders services by project and name. One-off jobs come first, the oldest first.
+// compareServices orders services by project and name. One-off jobs come first, in the order of the queue.
 func compareServices(a, b *service) int {
 	if a.OneOff != nil && b.OneOff != nil {
-		return cmp.Or(a.OneOff.Shown.Submitted.Compare(b.OneOff.Shown.Submitted), cmp.Compare(a.Name, b.Name))
+		return queue.Compare(&a.OneOff.Shown, &a.OneOff.Entry, &b.OneOff.Shown, &b.OneOff.Entry)
 	}
 	return cmp.Or(cmp.Compare(a.Project, b.Project), cmp.Compare(a.Name, b.Name))
 }

@@ -286,6 +286,10 @@ func (a *audience) outcome(w *watched) (api.DrainOutcome, string) {
 		}
 	}
 	switch {
+	case s.OneOff != nil && s.OneOff.Shown.Retried > 0 && !s.Removed:
+		return api.DrainRestarts, "it begins again, and uses up one retry"
+	case s.OneOff != nil && s.OneOff.Entry.Retries > 0:
+		return api.DrainEnds, "it has no retry left"
 	case s.OneOff != nil:
 		return api.DrainEnds, "a run is never repeated"
 	case next != nil && next.node.state == draining:

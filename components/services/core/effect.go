@@ -98,4 +98,6 @@ type Launch struct {
 	Pull bool
 	// OneOff is set for the task of a one-off job. Project is empty then.
 	OneOff bool
+	// Elements is the size of the job's array, or 0. Index counts its elements from 0.
+	Index, Elements int
 }

@@ -25,6 +25,12 @@ const (
 	slotBytes     = 500
 )
 
+// versionBytes estimates the memory of a version whose spec has that many bytes of JSON. Work counts as bytes too, so that the
+// limit on a tenant's memory also bounds the time to load it.
+func versionBytes(specBytes int, p spec.Patterns) int64 {
+	return int64(decodedFactor*specBytes + patternBytes*p.Cost.Size + p.Cost.Work)
+}
+
 // Footprint estimates the bytes of memory that the kept versions take, and the slots that they may need.
 func (c *Core) Footprint() (bytes int64) {
 	for _, s := range c.oneOffs.services {

@@ -12,12 +12,14 @@ import (
 	"mezzo/api/readable"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
+	"mezzo/components/services/queue"
 )
 
 // A one-off job is a service in Core.oneOffs, named after its ID, with one version and one slot. It has no rollout and no
-// runs. Its task has the job's ID. When that task ends, a result replaces the service (result.go).
+// runs. Its task has the job's ID. When that task ends, a result replaces the service (result.go). line.go has the queue.
 //
-// Its command must not run twice. So the slot launches again only if the last launch provably started nothing; see update.
+// Its command must not run twice, unless the user has asked for retries. So the slot launches again only if the last launch
+// provably started nothing; see update.
 
 // maxOneOffMessageBytes limits the message of a one-off job. Its client has no other source for why a launch failed.
 const maxOneOffMessageBytes = 2000
@@ -27,8 +29,9 @@ const noNetworkTime = 10 * time.Minute
 
 // oneOffRecord is the part of a serviceRecord that only a one-off job has.
 type oneOffRecord struct {
-	Shown    api.OneOff `json:"shown"` // what clients see
-	Attached bool       `json:"attached,omitempty"`
+	Shown    api.OneOff  `json:"shown"` // what clients see
+	Entry    queue.Entry `json:"entry,omitzero"`
+	Attached bool        `json:"attached,omitempty"`
 	// Project and Service name the service from which the job was made; both are empty for any other job.
 	Project string `json:"project,omitempty"`
 	Service string `json:"service,omitempty"`
@@ -44,8 +47,9 @@ type oneOffRecord struct {
 	Killed string         `json:"killed,omitempty"`
 	Grace  *spec.Duration `json:"grace,omitempty"`
 
-	clients int       // those that are attached now
-	alone   time.Time // since when it has had no client; zero if that was before this Core
+	clients   int       // those that are attached now
+	alone     time.Time // since when it has had no client; zero if that was before this Core
+	keepsRoom bool      // offers were withheld for it from jobs of lower priority
 }
 
 // oneOff is a service whose field OneOff is set.
@@ -73,7 +77,10 @@ func (o oneOff) task() *task {
 	return o.slots[0].Tasks[0]
 }
 
-// settle makes the job wait for an offer if it has no task, and kills it if its clients have left.
+// taskID returns the ID of the job's present or next task.
+func (o oneOff) taskID() string { return api.TaskOf(o.Name, o.OneOff.Shown.Retried) }
+
+// settle makes the job wait for an offer if it has no task and its terms allow one, and kills it if its clients have left.
 func (o oneOff) settle() {
 	r, c := o.OneOff, o.core
 	if len(o.slots) == 0 {
@@ -91,7 +98,9 @@ func (o oneOff) settle() {
 	case r.Launched:
 		o.end(v1.TaskState_TASK_UNKNOWN, "its agent is away, and its volume is used without it")
 		return
-	case o.reached(sl.NotBefore):
+	case o.dropIfHopeless():
+		return
+	case len(r.Entry.After) == 0 && o.reached(sl.NotBefore):
 		w = want{kind: fill, version: o.current, size: o.size(o.current)}
 	}
 	sl.setWant(w)
@@ -106,6 +115,9 @@ func (o oneOff) launched(l *Launch, n *node) {
 		l.ProjectNames = p.namesFor(&l.Spec.Task)
 	}
 	l.Pull = r.PullOnly
+	if a := o.array(); a != nil {
+		l.Index, l.Elements = r.Entry.Index, a.Shown.Array.Count
+	}
 	if r.AnyNetwork && o.core.now.Before(n.noNetworkUntil) {
 		l.Spec = l.Spec.Clone()
 		l.Spec.Task.NetworkMode, l.Spec.Task.Networks = spec.HostNetwork, nil
@@ -113,7 +125,7 @@ func (o oneOff) launched(l *Launch, n *node) {
 			r.Shown.Notes = append(slices.Clip(r.Shown.Notes), note)
 		}
 	}
-	r.Launched = true
+	o.setLaunched(true)
 	r.Shown.State, r.Shown.Message = stateName(v1.TaskState_TASK_STAGING), ""
 	r.Shown.AgentID, r.Shown.Host, r.Shown.Size = n.ID, n.Host, l.Size
 	o.changed()
@@ -191,11 +203,7 @@ func (o oneOff) launchAgain(t *task, why string) {
 	r, sl := o.OneOff, t.slot
 	t.forget()
 	t.releaseVolumes(dropped)
-	r.Launched, r.Arrived = false, false
-	r.Shown = api.OneOff{
-		ID: r.Shown.ID, Name: r.Shown.Name, User: r.Shown.User, State: api.OneOffWaiting, Message: why,
-		Notes: r.Shown.Notes, Submitted: r.Shown.Submitted,
-	}
+	o.waitAgain(why)
 	if r.Killed != "" {
 		o.end(v1.TaskState_TASK_KILLED, r.Killed)
 		return
@@ -203,6 +211,34 @@ func (o oneOff) launchAgain(t *task, why string) {
 	sl.drops++
 	sl.delay(sl.drops, 0)
 	o.changed()
+}
+
+// retry makes the job wait again after the end of its task t, and reports whether its terms allow that. A task that may still
+// run is never repeated, and neither is one that a user has killed or that the master has refused.
+func (o oneOff) retry(t *task, how ending) bool {
+	r, sl := o.OneOff, t.slot
+	final := how == succeeded || how == killed || t.State == v1.TaskState_TASK_ERROR || r.Killed != ""
+	if final || r.Shown.Retried >= r.Entry.Retries || isLost(t.State) || !t.Orphaned.IsZero() {
+		return false
+	}
+	r.Shown.Retried++
+	r.Entry.Expires = time.Time{}
+	o.waitAgain("task " + t.ID + " " + t.summary())
+	sl.Failures = r.Shown.Retried
+	sl.delay(sl.Failures, 0)
+	o.changed()
+	return true
+}
+
+// waitAgain forgets what the job shows of its last task.
+func (o oneOff) waitAgain(why string) {
+	r := o.OneOff
+	o.setLaunched(false)
+	r.Arrived = false
+	r.Shown = api.OneOff{
+		ID: r.Shown.ID, Name: r.Shown.Name, User: r.Shown.User, State: api.OneOffWaiting, Message: why,
+		Notes: r.Shown.Notes, Submitted: r.Shown.Submitted, Priority: r.Shown.Priority, Retried: r.Shown.Retried,
+	}
 }
 
 // show reports a status of a task that has not ended, unless it only confirms the known state.

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
@@ -14,6 +16,8 @@ import (
 // playOneOff performs a line of a script that begins with "job":
 //
 //	job submit ID [attached] [unique] [name=NAME] [network=NAME] [of=SERVICE] [command] KEY=VALUE…   the keys are those of parseService
+//	job submit ID [array=N] [parallel=N] [priority=N] [retries=N] [expire=DURATION] [after=ID+…] [after_any=ID+…] …
+//	job queue [ARRAY]
 //	job kill ID | clients ID N | show ID… | waiting | volumes
 //	job lose_launch                the next launch does not reach its agent
 //	job forget ID                  its agent loses its checkpoint, but not its history; its updates are lost
@@ -44,6 +48,17 @@ func (w *world) playOneOff(verb string, args []string) {
 		for _, t := range w.core.Waiting(w.now) {
 			w.print("waiting: %s %v, agent %s: %s", t.ID, t.Want, cmp.Or(t.Agent, "any"), cmp.Or(t.Why, "for room"))
 		}
+	case "queue":
+		for _, job := range w.core.OneOffs().Queue(w.now, append(args, "")[0]).Jobs {
+			line := fmt.Sprintf("queue: %s %s", job.ID, job.State)
+			if job.Array.Count > 0 {
+				line += fmt.Sprintf(" %+v", job.Array)
+			}
+			if job.Place > 0 {
+				line += fmt.Sprintf(", place %d, waits for %s", job.Place, job.WaitsFor)
+			}
+			w.print("%s", line)
+		}
 	case "volumes":
 		for _, v := range w.core.Volumes("") {
 			w.print("volume: %s of %q on %q, used by %v", v.Name, v.Project, v.Host, v.UsedBy)
@@ -69,8 +84,10 @@ func (w *world) submitOneOff(id string, args []string) {
 	_, options := split(args)
 	sub := &api.OneOffSubmission{ID: id, Attached: slices.Contains(args, "attached"), UniqueName: slices.Contains(args, "unique")}
 	keys := slices.DeleteFunc(slices.Clone(args), func(a string) bool {
-		return !strings.Contains(a, "=") || strings.HasPrefix(a, "name=") || strings.HasPrefix(a, "network=") || strings.HasPrefix(a, "of=")
+		key, _, ok := strings.Cut(a, "=")
+		return !ok || slices.Contains(strings.Fields("name network of array parallel priority retries expire after after_any"), key)
 	})
+	sub.Terms = parseTerms(options)
 	sub.Job = spec.OneOff{Name: cmp.Or(options["name"], id), Networks: strings.Fields(options["network"])}
 	s := parseService(id + " " + strings.Join(keys, " "))
 	sub.Job.Task, sub.Job.Placement = s.Task, s.Placement
@@ -90,6 +107,20 @@ func (w *world) submitOneOff(id string, args []string) {
 		return
 	}
 	w.core.OneOffs().Submit(w.now, sub, next, Author{Name: "ann"}, nil)
+}
+
+func parseTerms(options map[string]string) api.Terms {
+	number := func(key string) int { return must(strconv.Atoi(cmp.Or(options[key], "0"))) }
+	t := api.Terms{
+		Array: number("array"), Parallel: number("parallel"), Priority: number("priority"), Retries: number("retries"),
+		Expire: spec.Duration(must(time.ParseDuration(cmp.Or(options["expire"], "0")))),
+	}
+	for _, key := range []string{"after", "after_any"} {
+		for id := range strings.FieldsSeq(strings.ReplaceAll(options[key], "+", " ")) {
+			t.After = append(t.After, api.Prerequisite{ID: id, AnyEnd: key == "after_any"})
+		}
+	}
+	return t
 }
 
 // launchOneOff checks the launch of a one-off job, and reports whether its agent goes on to start it.

@@ -32,19 +32,21 @@ func (c *Core) useOffers() {
 	k.growTasks()
 	placeEarlyPulls(c)
 	// Services that can use only one agent choose first, and one-off jobs last.
-	waiting := sortedServices(c.wanting)
+	var waiting []*service
+	for s := range c.wanting {
+		if s.OneOff == nil {
+			waiting = append(waiting, s)
+		}
+	}
+	slices.SortFunc(waiting, compareServices)
 	for _, movable := range []bool{false, true} {
 		for _, s := range waiting {
-			if s.current.movable() == movable && s.OneOff == nil {
+			if s.current.movable() == movable {
 				s.place()
 			}
 		}
 	}
-	for _, s := range waiting {
-		if s.OneOff != nil {
-			s.place()
-		}
-	}
+	c.line.place(c)
 	for _, n := range k.offered {
 		var ids []string
 		for _, o := range n.offers {
@@ -412,7 +414,7 @@ func (sl *slot) launch(n *node) {
 		Unhealthy: w.version.checked(), Kept: strings.Join(sl.kept(w.version), " "), Lease: leaseFor(sl, w.version),
 	}}
 	if s.OneOff != nil {
-		t.ID = s.Name
+		t.ID = oneOff{s}.taskID()
 	}
 	if i := slices.IndexFunc(sl.Tasks, (*task).lost); i >= 0 && w.version.movable() && t.Kept == "" {
 		sl.Left = sl.Tasks[i].Agent

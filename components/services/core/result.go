@@ -37,6 +37,15 @@ func (all *results) add(r *result) {
 	all.byHash[r.Hash] = r
 }
 
+// addResult records the end of a job or an array, and reports it to its clients and to the jobs that wait for it.
+func (jobs OneOffs) addResult(r *result) {
+	c := jobs.core
+	c.line.results.add(r)
+	c.store.put("result/"+r.Shown.ID, r)
+	c.effects.OneOffs = append(c.effects.OneOffs, r.Shown)
+	c.line.wake(r.Shown.ID)
+}
+
 // end replaces a job that has no task with its result.
 func (o oneOff) end(state v1.TaskState, message string) {
 	c, r := o.core, &result{Shown: o.OneOff.Shown, Hash: o.current.hash, Profile: o.Profile}
@@ -44,9 +53,8 @@ func (o oneOff) end(state v1.TaskState, message string) {
 		message += "; " + killed
 	}
 	r.Shown.State, r.Shown.Message, r.Shown.Ended = stateName(state), message, c.now
-	c.results.add(r)
-	c.store.put("result/"+o.Name, r)
-	c.effects.OneOffs = append(c.effects.OneOffs, r.Shown)
+	c.OneOffs().addResult(r)
+	c.line.leave(o, &r.Shown)
 
 	volumes := o.volumes
 	o.Removed = true
@@ -67,7 +75,7 @@ func (o oneOff) end(state v1.TaskState, message string) {
 
 // ForgetResults makes all results expire at the next Flush, for a team that is removed.
 func (jobs OneOffs) ForgetResults() {
-	for _, r := range jobs.core.results.list {
+	for _, r := range jobs.core.line.results.list {
 		r.Shown.Ended = time.Time{}
 	}
 }
@@ -75,7 +83,7 @@ func (jobs OneOffs) ForgetResults() {
 // expireResults forgets the results that are too old or too many, and sets the time of the next Flush.
 func (jobs OneOffs) expireResults() {
 	c := jobs.core
-	all := &c.results
+	all := &c.line.results
 	for len(all.list) > 0 {
 		r := all.list[0]
 		if expiry := r.Shown.Ended.Add(api.OneOffRetention); len(all.list) <= maxResults && expiry.After(c.now) || c.store.full() {

@@ -11,6 +11,8 @@ import (
 
 	"mezzo/api/errs"
 	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/components/services/queue"
 	"mezzo/internal/sorted"
 )
 
@@ -25,6 +27,7 @@ import (
 //	volume/NAME
 //	tag/PROJECT/HASH                the digest of an image
 //	result/ID                       of a one-off job; until its end it is a service whose PROJECT is empty
+//	array/ID                        see package queue
 //	abandoned/TASK                  the ID of its agent
 //	protect/…                       see package protection
 //	transfer/ID, chore/ID           see package transfer
@@ -54,6 +57,9 @@ func (s *store) full() bool { return s.bytes >= maxChangedSlots*recordBytes }
 // recordBytes is about the most that a slot, a service or one attempt of a run takes in the log.
 const recordBytes = 1500
 
+// prerequisiteBytes is the most that one prerequisite adds to the record of a one-off job.
+const prerequisiteBytes = spec.MaxIDBytes + 30
+
 // sizeOf estimates the size of a record without encoding it.
 func sizeOf(value any) int {
 	switch v := value.(type) {
@@ -61,6 +67,12 @@ func sizeOf(value any) int {
 		return recordBytes + len(v.Spec) + 2*proto.Size(v.Grant.grant)
 	case *run:
 		return recordBytes * (1 + len(v.Attempts))
+	case *serviceRecord:
+		if v.OneOff != nil {
+			return recordBytes + prerequisiteBytes*len(v.OneOff.Entry.After)
+		}
+	case *queue.Array:
+		return recordBytes + len("999,")*v.Shown.Array.Count
 	}
 	return recordBytes
 }
@@ -95,7 +107,7 @@ func (l loader) restore(records map[string][]byte) error {
 	keys := sorted.Keys(records)
 	c.cluster.awaiting = records[awaitingKey] != nil
 	c.cluster.wasAwaiting = c.cluster.awaiting
-	for _, kind := range []string{"abandoned", "result", "tag", "origin", "project", "volume", "service", "version", "run", "slot"} {
+	for _, kind := range []string{"abandoned", "result", "array", "tag", "origin", "project", "volume", "service", "version", "run", "slot"} {
 		for _, key := range keys {
 			if path, ok := strings.CutPrefix(key, kind+"/"); ok {
 				if err := l.restoreRecord(kind, strings.Split(path, "/"), records[key]); err != nil {
@@ -104,11 +116,11 @@ func (l loader) restore(records map[string][]byte) error {
 			}
 		}
 	}
-	ended := c.results.list
-	c.results = results{}
+	ended := c.line.results.list
+	c.line.results = results{}
 	slices.SortStableFunc(ended, func(a, b *result) int { return a.Shown.Ended.Compare(b.Shown.Ended) })
 	for _, r := range ended {
-		c.results.add(r)
+		c.line.results.add(r)
 	}
 	var err error
 	c.eachServiceAndOneOff(func(s *service) {
@@ -119,6 +131,9 @@ func (l loader) restore(records map[string][]byte) error {
 		if s.current == nil {
 			err = fmt.Errorf("service %s of project %s lacks its version %d: %w", s.Name, s.Project, s.Current, errs.Corrupt)
 			return
+		}
+		if s.OneOff != nil {
+			c.line.enter(oneOff{s})
 		}
 		s.claimVolumes()
 		setAside(s)
@@ -136,8 +151,12 @@ func (l loader) restoreRecord(kind string, path []string, data []byte) error {
 		return err
 	case "result":
 		r := &result{}
-		c.results.list = append(c.results.list, r) // restore sorts and indexes them
+		c.line.results.list = append(c.line.results.list, r) // restore sorts and indexes them
 		return json.Unmarshal(data, r)
+	case "array":
+		a := &queue.Array{}
+		c.line.arrays[path[0]] = a
+		return json.Unmarshal(data, a)
 	case "tag":
 		t := &tag{}
 		err := json.Unmarshal(data, t)

@@ -10,12 +10,16 @@ import (
 	"mezzo/api/network/request"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
+	"mezzo/components/services/queue"
 	"mezzo/internal/sorted"
 	"mezzo/internal/spell"
 )
 
 // MaxOneOffs limits the one-off jobs of a tenant that wait or run.
 const MaxOneOffs = 20_000
+
+// maxArrayBytes limits the memory of one array. Its records take at most half as much.
+const maxArrayBytes = 9 << 20
 
 // maxNotes limits api.OneOff.Notes.
 const maxNotes = 10
@@ -29,12 +33,15 @@ type OneOffs struct{ core *Core }
 // OneOffs returns the one-off jobs of the tenant.
 func (c *Core) OneOffs() OneOffs { return OneOffs{c} }
 
-// Get returns the state of a one-off job, without Team and FrameworkID, and whether the core knows it.
+// Get returns the state of a one-off job or an array, without Team and FrameworkID, and whether the core knows it.
 func (jobs OneOffs) Get(id string) (api.OneOff, bool) {
 	if s := jobs.core.oneOffs.services[id]; s != nil {
 		return s.OneOff.Shown, true
 	}
-	if r := jobs.core.results.byID[id]; r != nil {
+	if a := jobs.core.line.arrays[id]; a != nil {
+		return a.Show(), true
+	}
+	if r := jobs.core.line.results.byID[id]; r != nil {
 		return r.Shown, true
 	}
 	return api.OneOff{}, false
@@ -63,8 +70,15 @@ func (jobs OneOffs) Plan(sub *api.OneOffSubmission) (*spec.Service, error) {
 	if !spec.IsID(sub.ID) || c.tasks[sub.ID] != nil || c.images.pulls[sub.ID] != nil {
 		p.refuse(errs.Invalid, "", "id: %.130q can't be used; choose up to %d random letters, digits, ., - and _", sub.ID, spec.MaxIDBytes)
 	}
+	for _, problem := range queue.Check(sub) {
+		p.refuse(errs.Invalid, "", "%s", problem)
+	}
 	if p.refusal.Class != nil {
 		return nil, &p.refusal
+	}
+	jobs.checkPrerequisites(p, sub.Terms.After)
+	if sub.Terms.Array > 0 {
+		jobs.checkArray(p, sub, next)
 	}
 	for _, name := range next.Task.CNI {
 		if slices.Contains(sub.Job.Networks, name) {
@@ -78,7 +92,7 @@ func (jobs OneOffs) Plan(sub *api.OneOffSubmission) (*spec.Service, error) {
 	if sub.UniqueName {
 		p.checkNameIsFree(next.Name)
 	}
-	p.checkLimit("one-off jobs", len(c.oneOffs.services)+1, MaxOneOffs)
+	p.checkLimit("one-off jobs", len(c.oneOffs.services)+max(sub.Terms.Array, 1), MaxOneOffs)
 	if added := jobs.newVolumes(next); len(added) > 0 {
 		p.checkLimit("volumes", len(c.volumes)+len(added), MaxVolumes)
 	}
@@ -88,13 +102,48 @@ func (jobs OneOffs) Plan(sub *api.OneOffSubmission) (*spec.Service, error) {
 	return next, err
 }
 
-// Submit adds the job that Plan has just returned for sub. Answer the user after the records of the next Flush are saved.
-// elsewhere has, by the name of a volume, another team that has one of that name.
+// checkPrerequisites refuses those that are unknown, or have failed. A job can only wait for earlier ones, so there is no cycle.
+func (jobs OneOffs) checkPrerequisites(p *proposal, after []api.Prerequisite) {
+	for _, one := range after {
+		if job, known := jobs.Get(one.ID); !known {
+			p.refuse(errs.NotFound, "", "after: the team has no job %.130q, or it ended more than %v ago; `mezzo queue` lists the jobs",
+				one.ID, api.OneOffRetention)
+		} else if why := queue.Unmet(one, &job); !job.Ended.IsZero() && why != "" {
+			p.refuse(errs.Conflict, "", "after: %s; run that again, or use --after-any", why)
+		}
+	}
+}
+
+// checkArray refuses an array that is too large for one entry of the log, or whose elements collide with other jobs or each other.
+func (jobs OneOffs) checkArray(p *proposal, sub *api.OneOffSubmission, next *spec.Service) {
+	t := sub.Terms
+	each := versionBytes(len(encode(next))+prerequisiteBytes*len(t.After), next.Placement.Patterns())
+	if most := maxArrayBytes / each; int64(t.Array) > most {
+		p.refuse(errs.Exhausted, "", "array: a task of this size can have %d elements; submit several arrays, or move data into files", most)
+	}
+	for i := range t.Array {
+		id := api.ElementID(sub.ID, i)
+		if _, known := jobs.Get(id); known || jobs.core.tasks[id] != nil || jobs.core.images.pulls[id] != nil {
+			p.refuse(errs.Conflict, "", "id: %s exists, so it can't be an element; choose another ID", id)
+			break
+		}
+	}
+	if task := &next.Task; t.Array > 1 && t.Parallel != 1 && len(task.Command)+len(task.Entrypoint) == 0 {
+		if i := slices.IndexFunc(task.Mounts, writesToVolume); i >= 0 {
+			p.refuse(errs.Conflict, "", "the elements would run the same image on volume %s, and two writers can destroy its data; "+
+				"add :ro, a command or --parallel=1", task.Mounts[i].Source)
+		}
+	}
+}
+
+// Submit adds the job or the array that Plan has just returned for sub. Answer the user after the records of the next Flush
+// are saved. elsewhere has, by the name of a volume, another team that has one of that name.
 func (jobs OneOffs) Submit(now time.Time, sub *api.OneOffSubmission, next *spec.Service, by Author, elsewhere map[string]string) {
 	c := jobs.core
 	c.now, c.author = now, by
 	r := &oneOffRecord{
-		Shown:    api.OneOff{ID: sub.ID, Name: next.Name, User: by.Name, State: api.OneOffWaiting, Submitted: now},
+		Shown:    api.OneOff{ID: sub.ID, Name: next.Name, User: by.Name, State: api.OneOffWaiting, Submitted: now, Priority: sub.Terms.Priority},
+		Entry:    queue.NewEntry(now, sub.Terms),
 		Attached: sub.Attached, alone: now, Project: sub.Job.Project, Service: sub.Job.Service,
 		AnyNetwork: len(sub.Job.Networks) == 0 && next.Task.NetworkMode == "" && len(next.Task.Ports) == 0 && next.Task.Service == "",
 	}
@@ -109,28 +158,54 @@ func (jobs OneOffs) Submit(now time.Time, sub *api.OneOffSubmission, next *spec.
 		}
 		r.Shown.Notes = append(r.Shown.Notes, note)
 	}
-	o := jobs.add(r, next)
-	if earlier := c.results.byHash[o.current.hash]; earlier != nil {
-		o.Profile = earlier.Profile
-		o.Profile.Days = slices.Clone(o.Profile.Days)
-	}
 	c.hurried = true
+	if sub.Terms.Array == 0 {
+		jobs.add(next, r)
+		return
+	}
+	a := &queue.Array{Shown: r.Shown, Parallel: sub.Terms.Parallel}
+	a.Shown.Array.Count = sub.Terms.Array
+	c.line.arrays[sub.ID] = a
+	c.store.put(arrayKey(sub.ID), a)
+	elements := make([]*oneOffRecord, sub.Terms.Array)
+	for i := range elements {
+		e := *r
+		e.Shown.ID, e.Shown.Notes, e.Entry.Array, e.Entry.Index = api.ElementID(sub.ID, i), nil, sub.ID, i
+		elements[i] = &e
+	}
+	jobs.add(next, elements...)
 }
 
-// add adds the service for a job.
-func (jobs OneOffs) add(r *oneOffRecord, next *spec.Service) oneOff {
-	s := jobs.core.newService("", r.Shown.ID)
-	s.OneOff = r
-	s.setCurrent(s.addVersion(encode(next), next.Task.Image.Resolved, next.Placement.Patterns(), false))
-	return oneOff{s}
+// add adds a service with the spec next for each job. It starts from the usage that an earlier job with that task has measured.
+func (jobs OneOffs) add(next *spec.Service, all ...*oneOffRecord) {
+	c, data, patterns := jobs.core, encode(next), next.Placement.Patterns()
+	for _, r := range all {
+		s := c.newService("", r.Shown.ID)
+		s.OneOff = r
+		s.setCurrent(s.addVersion(data, next.Task.Image.Resolved, patterns, false))
+		if earlier := c.line.results.byHash[s.current.hash]; earlier != nil {
+			s.Profile = earlier.Profile
+			s.Profile.Days = slices.Clone(s.Profile.Days)
+		}
+		c.line.enter(oneOff{s})
+	}
 }
 
-// Kill ends a job for good, and reports whether the core knows it. grace may be nil. Answer the user after the records
-// of the next Flush are saved.
+// Kill ends a job or all elements of an array for good, and reports whether the core knows the ID. grace may be nil. Answer the
+// user after the records of the next Flush are saved.
 func (jobs OneOffs) Kill(now time.Time, id string, grace *spec.Duration) bool {
 	jobs.core.now = now
 	if s := jobs.core.oneOffs.services[id]; s != nil {
 		oneOff{s}.kill(killedByUser, grace)
+	}
+	if a := jobs.core.line.arrays[id]; a != nil {
+		a.Killed = true
+		jobs.core.store.put(arrayKey(id), a)
+		for i := range a.Shown.Array.Count {
+			if s := jobs.core.oneOffs.services[api.ElementID(id, i)]; s != nil && s.OneOff.Entry.Array == id {
+				oneOff{s}.kill(killedByUser, grace)
+			}
+		}
 	}
 	_, known := jobs.Get(id)
 	return known
@@ -138,8 +213,8 @@ func (jobs OneOffs) Kill(now time.Time, id string, grace *spec.Duration) bool {
 
 // GraceOf returns the grace period with which to kill a task, or nil for the task's own.
 func (jobs OneOffs) GraceOf(task string) *spec.Duration {
-	if s := jobs.core.oneOffs.services[task]; s != nil {
-		return s.OneOff.Grace
+	if t := jobs.core.tasks[task]; t != nil && t.slot.service.OneOff != nil {
+		return t.slot.service.OneOff.Grace
 	}
 	return nil
 }

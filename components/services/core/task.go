@@ -358,6 +358,9 @@ func (t *task) end(state v1.TaskState, message string, how ending) {
 	}
 	grows := how == outOfMemory && s.grow(t)
 	if s.OneOff != nil {
+		if (oneOff{s}).retry(t, how) {
+			return
+		}
 		if grows {
 			message += "; the next run of it gets more memory"
 		}

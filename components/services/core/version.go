@@ -67,8 +67,7 @@ func (v *version) prepare(s *service) (err error) {
 	if v.patterns.ByText == nil {
 		v.patterns = v.spec.Placement.Patterns()
 	}
-	// Work counts as bytes too, so that the limit on a tenant's memory also bounds the time to load it.
-	v.bytes = int64(decodedFactor*len(v.Spec) + patternBytes*v.patterns.Cost.Size + v.patterns.Cost.Work)
+	v.bytes = versionBytes(len(v.Spec), v.patterns)
 	v.constraints = placement.Compile(v.spec.Placement.Constraints, v.patterns)
 	v.volumes = v.spec.Task.Volumes()
 	v.own = ownVolumes(v.spec)

@@ -32,7 +32,9 @@ func (c *Core) selected(project, name string) (all []*service) {
 }
 
 // Empty reports whether the core has no service and knows no one-off job, so that it needs no subscription. It may still have volumes.
-func (c *Core) Empty() bool { return len(c.projects)+len(c.oneOffs.services)+len(c.results.list) == 0 }
+func (c *Core) Empty() bool {
+	return len(c.projects)+len(c.oneOffs.services)+len(c.line.results.list) == 0
+}
 
 // Projects returns the state of services and jobs, with their tasks.
 func (c *Core) Projects(now time.Time, project, service string) (all []api.Project) {

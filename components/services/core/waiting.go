@@ -32,7 +32,10 @@ func (c *Core) Waiting(now time.Time) (all []api.WaitingTask) {
 	for _, s := range sortedServices(candidates) {
 		if s.OneOff != nil {
 			w := (&slot{service: s}).waiting()
-			w.ID, w.Name, w.Since = s.Name, s.OneOff.Shown.Name, s.OneOff.Shown.Submitted
+			w.ID, w.Name, w.Since = oneOff{s}.taskID(), s.OneOff.Shown.Name, s.OneOff.Shown.Submitted
+			if term := (oneOff{s}).heldBy(); term != "" {
+				w.Why = "it waits for " + term
+			}
 			all = append(all, w)
 		} else {
 			all = append(all, s.status().waitingReplicas()...)

@@ -53,7 +53,7 @@ func Tasks(a core.Accept, secret func(spec.Secret) *v1.Secret) (tasks []*v1.Task
 			Replicas: l.Replicas, Resources: l.Resources, Size: l.Size, Existing: l.Existing, OneOff: l.OneOff,
 			Secret: secret, Labels: map[string]string{},
 		}
-		launch.ProjectNames = l.ProjectNames
+		launch.ProjectNames, launch.Index, launch.Elements = l.ProjectNames, l.Index, l.Elements
 		if l.DrainNotice > 0 {
 			launch.Labels[labels.DrainNotice] = l.DrainNotice.String()
 		}

@@ -9,6 +9,7 @@ import (
 
 	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/api/shares"
 	"mezzo/containerizer/dockerrun"
@@ -83,7 +84,8 @@ func Describe(t *v1.Task) (d Description, ok bool) {
 	d.Service = &p.Services[0]
 	if oneOff {
 		d.Service.Task.Networks = nil
-		return d, plainName().MatchString(s.Name) && spec.IsID(t.GetTaskId().GetValue())
+		job, _ := services.JobOf(t.GetTaskId().GetValue())
+		return d, plainName().MatchString(s.Name) && spec.IsID(job)
 	}
 	named := plainName().MatchString(d.Project) && plainName().MatchString(s.Name) && plainName().MatchString(d.Hash)
 	return d, named && own[LabelProject] == d.Project && own[LabelPullOnly] == "" && d.Slot > 0

@@ -14,6 +14,12 @@ const (
 	replicasVariable = "MEZZO_REPLICAS"
 )
 
+// The variables that each element of an array gets, unless its spec sets them.
+const (
+	indexVariable    = "MEZZO_ARRAY_INDEX"
+	elementsVariable = "MEZZO_ARRAY_COUNT"
+)
+
 // fill replaces the placeholders in text with the values of this task.
 func (l *Launch) fill(text string) string {
 	return spec.Identity{Slot: l.Slot, Task: l.Task, Agent: l.Agent, Host: l.Host}.Fill(text)
@@ -48,7 +54,7 @@ func (l *Launch) options() []spec.Option {
 	return options
 }
 
-// environment returns the variables of the spec with their placeholders filled in, and those that number the replica.
+// environment returns the variables of the spec with their placeholders filled in, and those that number the replica or element.
 func (l *Launch) environment() []spec.Variable {
 	env := slices.Clone(l.Service.Task.Env)
 	for i, v := range env {
@@ -64,6 +70,10 @@ func (l *Launch) environment() []spec.Variable {
 	if l.Replicas > 0 {
 		add(replicaVariable, l.Slot)
 		add(replicasVariable, l.Replicas)
+	}
+	if l.Elements > 0 {
+		add(indexVariable, l.Index)
+		add(elementsVariable, l.Elements)
 	}
 	return env
 }

@@ -48,6 +48,8 @@ type Launch struct {
 	Replicas    int           // how many replicas or completions there are now; 0 for a pull and a one-off job
 	Run         uint64        // the number of a job's run; 0 for a service
 	OneOff      bool          // it is a one-off job, which has no Version, Slot and Run, and need not have a Project
+	Index       int           // of an element of an array, from 0
+	Elements    int           // the size of that array, or 0
 
 	Resources []*v1.Resource    // taken from offers
 	Size      api.Size          // only its limits are used

@@ -1,0 +1,86 @@
+package services
+
+import (
+	"strconv"
+	"strings"
+
+	"mezzo/api/services/spec"
+)
+
+// The bounds of Terms.
+const (
+	MaxArray    = 1000
+	MaxPriority = 1000
+	MaxRetries  = 100
+)
+
+// Terms say when a one-off job may start, and how often. The zero value starts one task as soon as there is room.
+type Terms struct {
+	// Array, unless 0, submits that many jobs with the same task. These elements have the IDs ID.0, ID.1 and so on, and the
+	// other terms apply to each. The ID of the submission stands for all of them.
+	Array int `json:"array,omitempty"`
+	// Parallel, unless 0, is how many elements may have a task at one time.
+	Parallel int `json:"parallel,omitempty"`
+	// Priority orders the waiting jobs of a team: the highest first, and then the oldest. It may be negative.
+	Priority int `json:"priority,omitempty"`
+	// After lists jobs of the team that must end first.
+	After []Prerequisite `json:"after,omitempty"`
+	// Retries is how often the command starts again after it has failed, or after the cluster has ended its task.
+	Retries int `json:"retries,omitempty"`
+	// Expire, unless 0, ends a job that has not been launched this long after its submission.
+	Expire spec.Duration `json:"expire,omitempty"`
+}
+
+// Prerequisite is a job or an array for which another job waits.
+type Prerequisite struct {
+	ID string `json:"id"`
+	// AnyEnd accepts each result. Otherwise the job that waits is dropped unless this one succeeds.
+	AnyEnd bool `json:"any_end,omitempty"`
+}
+
+// The values of OneOff.Reason for a job that the queue has dropped.
+const (
+	ReasonExpired            = "expired"
+	ReasonPrerequisiteFailed = "prerequisite_failed"
+)
+
+// ArrayStatus counts the elements of an array. The others wait.
+type ArrayStatus struct {
+	Count     int   `json:"count"`
+	Launched  int   `json:"launched"` // have a task now
+	Succeeded int   `json:"succeeded"`
+	Failed    []int `json:"failed,omitempty"` // the indexes of those that have ended in any other way, in the order of their ends
+}
+
+// MaxQueueShown limits Queue.Jobs.
+const MaxQueueShown = 1000
+
+// Queue lists the jobs and arrays of a team that wait or run, in the order in which they get room. For one array it lists the
+// elements instead, also those that have ended.
+type Queue struct {
+	Jobs    []OneOff `json:"jobs"`
+	Omitted int      `json:"omitted,omitempty"` // how many more there are
+}
+
+// ElementID returns the ID of an element of an array.
+func ElementID(array string, index int) string { return array + "." + strconv.Itoa(index) }
+
+// attemptMark is in no ID of a job, so the task of a retry can't have the ID of another job.
+const attemptMark = "~"
+
+// TaskOf returns the ID of a job's task after that many retries: the job's own, and then ID~2, ID~3 and so on.
+func TaskOf(job string, retried int) string {
+	if retried == 0 {
+		return job
+	}
+	return job + attemptMark + strconv.Itoa(retried+1)
+}
+
+// JobOf is the inverse of TaskOf. It returns any other text unchanged.
+func JobOf(task string) (job string, retried int) {
+	job, suffix, _ := strings.Cut(task, attemptMark)
+	if attempt, _ := strconv.Atoi(suffix); attempt > 1 && attempt <= MaxRetries+1 && TaskOf(job, attempt-1) == task {
+		return job, attempt - 1
+	}
+	return task, 0
+}

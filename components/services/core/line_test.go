@@ -1,0 +1,83 @@
+package core
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	v1 "mezzo/api/mesos/v1"
+	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+)
+
+// submitArray submits the largest array, with a variable of that many bytes.
+func (l *large) submitArray(id string, bytes int, terms api.Terms) error {
+	terms.Array = api.MaxArray
+	sub := &api.OneOffSubmission{ID: id, Terms: terms, Job: spec.OneOff{Name: "a", Task: parseService("a cpus=8").Task}}
+	sub.Job.Task.Env = []spec.Variable{{Name: "DATA", Value: strings.Repeat("x", bytes)}}
+	next, err := l.OneOffs().Plan(sub)
+	if err == nil {
+		l.OneOffs().Submit(l.now, sub, next, Author{Name: "ann"}, nil)
+	}
+	return err
+}
+
+// TestLargestArrays checks that the records of each Flush fit into the 8 MiB of a transaction, and that a failure reaches
+// all that waits for it, although it ends more jobs than the core keeps results of.
+func TestLargestArrays(t *testing.T) {
+	l := newLarge(1)
+	l.offers = nil
+	fits := func(fx Effects) {
+		bytes := 0
+		for _, r := range fx.Save {
+			bytes += len(r.Key) + len(r.Value)
+		}
+		if bytes > 6<<20 {
+			t.Errorf("one flush saves %d bytes", bytes)
+		}
+	}
+	size := 10_000
+	for l.submitArray("first", size, api.Terms{}) != nil {
+		size -= 100
+	}
+	fits(l.Flush(l.now))
+	for i := range 12 {
+		if err := l.submitArray(fmt.Sprint("next", i), 0, api.Terms{After: []api.Prerequisite{{ID: "first"}}}); err != nil {
+			t.Fatal(err)
+		}
+		fits(l.Flush(l.now))
+	}
+	l.OneOffs().Kill(l.now, "first", nil)
+	dropped := 0
+	l.run(func(fx Effects) {
+		fits(fx)
+		for _, job := range fx.OneOffs {
+			if strings.Contains(job.Message, "needs first to succeed") {
+				dropped++
+			}
+		}
+	})
+	if left := len(l.line.jobs) + len(l.line.arrays) + len(l.line.waiters); dropped != 12*api.MaxArray || left > 0 {
+		t.Errorf("%d jobs were dropped for their prerequisite, and the queue still has %d entries", dropped, left)
+	}
+}
+
+// BenchmarkQueue measures the end of a job and the launch of the next one, while 10,000 wait.
+func BenchmarkQueue(b *testing.B) {
+	l := newLarge(1)
+	l.offers = l.offers[:1]
+	for n := 0; b.Loop(); {
+		for len(l.line.jobs) < 10_000 {
+			n++
+			if err := l.submitArray(fmt.Sprint("a", n), 0, api.Terms{}); err != nil {
+				b.Fatal(err)
+			}
+			l.Flush(l.now)
+		}
+		l.now = l.now.Add(time.Millisecond)
+		l.Handle(l.now, Offers{l.offers})
+		a := l.Flush(l.now).Accept[0]
+		l.Handle(l.now, Status{statusOf(a.Launches[0].Task, a.Agent, v1.TaskState_TASK_FINISHED)})
+	}
+}

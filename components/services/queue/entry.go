@@ -1,0 +1,79 @@
+// Package queue has the rules by which the one-off jobs of a team wait: their order, prerequisites, expiry and arrays. The
+// scheduler's core applies them, and has the tasks. See docs/design/074-queue.md. The package is pure.
+//
+//mezzo:pure package
+package queue
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+)
+
+// Entry is what one job keeps of its terms. It is stored as JSON.
+type Entry struct {
+	Array   string             `json:"array,omitempty"` // the ID of its array, or empty
+	Index   int                `json:"index,omitempty"`
+	After   []api.Prerequisite `json:"after,omitempty"` // those that have not ended; replaced, never changed in place
+	Retries int                `json:"retries,omitempty"`
+	Expires time.Time          `json:"expires,omitzero"`
+}
+
+// NewEntry returns the entry of a job that is submitted now, or of an element but for its Array and Index.
+func NewEntry(now time.Time, t api.Terms) Entry {
+	e := Entry{After: slices.Clone(t.After), Retries: t.Retries}
+	if t.Expire > 0 {
+		e.Expires = now.Add(t.Expire.D())
+	}
+	return e
+}
+
+// Check returns the problems of a submission's terms, apart from its prerequisites.
+func Check(sub *api.OneOffSubmission) (problems []string) {
+	t := sub.Terms
+	require := func(ok bool, format string, args ...any) {
+		if !ok {
+			problems = append(problems, fmt.Sprintf(format, args...))
+		}
+	}
+	require(t.Array >= 0 && t.Array <= api.MaxArray, "array: it can have 1 to %d elements; submit several arrays", api.MaxArray)
+	require(t.Parallel == 0 || t.Parallel > 0 && t.Array > 0, "parallel: it must be positive, and needs an array")
+	require(t.Priority >= -api.MaxPriority && t.Priority <= api.MaxPriority, "priority: it must be between -%d and %[1]d", api.MaxPriority)
+	require(t.Retries >= 0 && t.Retries <= api.MaxRetries, "retries: it must be between 0 and %d", api.MaxRetries)
+	require(t.Expire >= 0, "expire: it can't be negative")
+	if t.Array > 0 {
+		require(!sub.Attached && sub.Pull == nil, "array: it can be neither attached nor a pull")
+		require(len(api.ElementID(sub.ID, t.Array-1)) <= spec.MaxIDBytes, "id: it leaves no room for the index; choose a shorter one")
+	}
+	return problems
+}
+
+// Compare orders two jobs: the higher priority first, then the older one, and the elements of an array by their index.
+func Compare(a *api.OneOff, ea *Entry, b *api.OneOff, eb *Entry) int {
+	return cmp.Or(cmp.Compare(b.Priority, a.Priority), a.Submitted.Compare(b.Submitted),
+		strings.Compare(cmp.Or(ea.Array, a.ID), cmp.Or(eb.Array, b.ID)), cmp.Compare(ea.Index, eb.Index))
+}
+
+// Unmet returns why a prerequisite can never be met, or "". ended is the last state of its job.
+func Unmet(p api.Prerequisite, ended *api.OneOff) string {
+	if p.AnyEnd || ended.Succeeded() {
+		return ""
+	}
+	return fmt.Sprintf("it needs %s to succeed, which has ended in the state %s", p.ID, ended.State)
+}
+
+// WaitsFor names the prerequisites that have not ended, or returns "".
+func (e *Entry) WaitsFor() string {
+	switch len(e.After) {
+	case 0:
+		return ""
+	case 1:
+		return "the end of " + e.After[0].ID
+	}
+	return fmt.Sprintf("the end of %s and %d more", e.After[0].ID, len(e.After)-1)
+}
