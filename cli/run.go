@@ -50,8 +50,8 @@ runs, and runs as the agent's user, usually root, unless you set --user. It has 
 The task is a job of your team, and runs at most once. It has the volumes, the network, the
 options and the size of a service: unless you name a size, it reserves 0.1 CPUs and 256MiB,
 and may use any idle CPU and 4GiB. It survives a failover of the master. If no master leads
-for --master-timeout, the command exits with 125. For work that should be repeated after a
-failure, write a job with x-mezzo.retries in a Compose file, and use mezzo up.
+for --master-timeout, the command exits with 125. --retries repeats it after a failure.
+--array, --after and --priority queue many jobs, and mezzo queue lists them.
 
 The task has an address of its own, and your team's other tasks in its network reach it by
 its --service or --name. With --network shop_default it reaches the services of project shop.
@@ -99,6 +99,7 @@ const runExample = `  mezzo run busybox:1.36 echo hello
   mezzo run -d -p 8080:80 --service web nginx:1.27
   mezzo run --network shop_default busybox:1.36 wget -qO- http://web
   mezzo run --gpus 1 ubuntu:24.04 nvidia-smi
+  mezzo run -d --array 100 --parallel 10 --retries 2 upload://render
   mezzo run --group pod.json`
 
 // runCommand returns `mezzo run`, which runs the task or task group that the flags describe.
@@ -164,6 +165,7 @@ func runCommand(d Deps) *cobra.Command {
 		"give up if the run loses the leading master and finds none for this `time`; 0 waits forever")
 	f.BoolVarP(&s.quiet, "quiet", "q", false, "print only the task's output, and problems")
 	s.serviceFlags.add(f)
+	s.queue.add(f)
 	acceptFlags(cmd, "build", "remove-orphans") // it always builds the image of a service
 	f.SetNormalizeFunc(terminalFlagNames)
 	addMoreHelp(cmd, runMore, "uri", "revocable")
@@ -205,6 +207,7 @@ type runSpec struct {
 	taskSpec
 	serviceFlags
 	service       *serviceRun // nil unless the first argument names a service
+	queue         queueFlags
 	groupFile     string
 	quiet, detach bool
 	wait          time.Duration // how long a detached run watches a task that waits
@@ -222,6 +225,8 @@ func (s *runSpec) check(flags *pflag.FlagSet, common []string) (err error) {
 		return errors.New("--wait needs --detach and a non-negative duration; without --detach, mezzo run waits until you interrupt it")
 	case s.masterTimeout < 0:
 		return fmt.Errorf("--master-timeout %v: can't be negative", s.masterTimeout)
+	case !s.detach && s.groupFile == "" && (s.queue.Array != 0 || s.queue.Retries != 0):
+		return errors.New("--array and --retries need --detach, because they start several tasks; `mezzo queue wait ID` waits for the end")
 	case s.groupFile == "":
 		return s.checkImageGiven(flags)
 	case s.detach:
@@ -272,6 +277,7 @@ func run(ctx context.Context, d Deps, o *options, s *runSpec) (int, error) {
 	}
 	// The user names a detached task in order to refer to it later.
 	sub := &services.OneOffSubmission{ID: newTaskID(job.Name), Job: *job, Attached: !s.detach, UniqueName: s.detach && s.name != ""}
+	sub.Terms = s.queue.terms()
 	r := &jobRun{console: c, spec: s, sub: sub}
 	code, err := r.run(ctx)
 	if err == nil && s.service != nil && s.service.guessedInput && r.interrupts == 0 && lacksShell(r.job) {

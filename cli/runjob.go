@@ -105,19 +105,26 @@ func (r *jobRun) submit(ctx context.Context) error {
 	}
 }
 
-// watch sends the states of the job until it has ended. It outlasts failovers.
+// watch sends the states of the job until it has ended.
 func (r *jobRun) watch(ctx context.Context, states chan<- *services.OneOff) error {
+	return watchJob(ctx, r.op, r.sub.ID, r.sub.Attached, func(job *services.OneOff) error {
+		r.outage.Store(nil)
+		select {
+		case states <- job:
+			return nil
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}, func(err error) { r.outage.Store(&err) })
+}
+
+// watchJob calls handle with each state of a job until it has ended. It outlasts failovers, and calls lost after each broken watch.
+func watchJob(ctx context.Context, op *operator, id string, attach bool, handle func(*services.OneOff) error, lost func(error)) error {
 	retry := liveness.NewRetry(backoff.Cluster)
 	for {
-		err := r.op.services().WatchOneOff(ctx, "", r.sub.ID, r.sub.Attached, func(job *services.OneOff) error {
+		err := op.services().WatchOneOff(ctx, "", id, attach, func(job *services.OneOff) error {
 			retry.Reset()
-			r.outage.Store(nil)
-			select {
-			case states <- job:
-				return nil
-			case <-ctx.Done():
-				return context.Cause(ctx)
-			}
+			return handle(job)
 		})
 		if !client.IsTransient(err) {
 			return err
@@ -125,7 +132,7 @@ func (r *jobRun) watch(ctx context.Context, states chan<- *services.OneOff) erro
 		if !errors.As(err, new(*client.NoLeaderError)) && client.StatusOf(err) == 0 {
 			err = errors.New("the leader does not answer")
 		}
-		r.outage.Store(&err)
+		lost(err)
 		if err := pause.For(ctx, retry.Next()); err != nil {
 			return err
 		}
@@ -167,7 +174,9 @@ func (r *jobRun) follow(ctx context.Context, stop context.CancelCauseFunc, state
 		case job := <-states:
 			r.show(job)
 			silence = remindAfter(client.RemindInterval, r.warn)
-			if r.spec.detach && !job.Started.IsZero() && r.interrupts == 0 {
+			// An array has no task of its own, and a job with prerequisites is meant to wait.
+			queued := r.sub.Terms.Array+len(r.sub.Terms.After) > 0
+			if r.spec.detach && (queued || !job.Started.IsZero()) && r.interrupts == 0 {
 				return errDetached
 			}
 			r.connect(ctx)
@@ -275,9 +284,9 @@ func (r *jobRun) show(job *services.OneOff) {
 	if !job.Started.IsZero() && old.Started.IsZero() && job.State != "running" { // the watch began later
 		r.progress("task %s: RUNNING", job.ID)
 	}
-	if job.State == services.OneOffWaiting && job.Message != "" {
+	if job.State == services.OneOffWaiting && job.Message != "" && job.Array.Count == 0 {
 		r.progress("task %s: %s; launching it again", job.ID, oneLine(job.Message))
-	} else if job.State != services.OneOffWaiting && job.State != "staging" {
+	} else if job.State != services.OneOffWaiting && job.State != "staging" && job.Array.Count == 0 {
 		r.printStatus(statusOf(job))
 	}
 }

@@ -1,0 +1,165 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/client"
+)
+
+// queueFlags are the flags of `mezzo run` that say when a job may start, and how often.
+type queueFlags struct {
+	services.Terms
+	after, afterAny []string
+	expire          time.Duration
+}
+
+func (q *queueFlags) add(f *pflag.FlagSet) {
+	f.IntVar(&q.Array, "array", 0, "with --detach: submit this `number` of jobs, each with its own $MEZZO_ARRAY_INDEX, from 0")
+	f.IntVar(&q.Parallel, "parallel", 0, "with --array: run at most this `number` of elements at one time")
+	f.IntVar(&q.Priority, "priority", 0, "start before your team's jobs with a lower `number`; from -1000 to 1000")
+	f.StringArrayVar(&q.after, "after", nil, "start only after the job or array with this `ID` has succeeded; can be repeated")
+	f.StringArrayVar(&q.afterAny, "after-any", nil, "start only after the job or array with this `ID` has ended; can be repeated")
+	f.IntVar(&q.Retries, "retries", 0, "with --detach: after a failure, start the command again, up to this `number` of times")
+	f.DurationVar(&q.expire, "expire", 0, "drop the job if it has not started within this `time` (default: never)")
+}
+
+func (q *queueFlags) terms() services.Terms {
+	t := q.Terms
+	t.Expire = spec.Duration(q.expire)
+	for _, id := range q.after {
+		t.After = append(t.After, services.Prerequisite{ID: id})
+	}
+	for _, id := range q.afterAny {
+		t.After = append(t.After, services.Prerequisite{ID: id, AnyEnd: true})
+	}
+	return t
+}
+
+// queueCommand returns `mezzo queue`, which lists one-off jobs, and its subcommands.
+func queueCommand(d Deps) *cobra.Command {
+	cmd := operatorCommand(d, &cobra.Command{
+		Use:   "queue [ARRAY]",
+		Short: "List the jobs of mezzo run that wait or run, and why they wait",
+		Long: "List your team's jobs of `mezzo run` that wait or run, in the order in which they get room.\n" +
+			"An array is one row. With its ID, list its elements, also those that have ended.",
+		Example: "  id=$(mezzo run -d --array 100 --retries 2 upload://render)\n" +
+			"  mezzo run -d --after $id upload://encode\n  mezzo queue\n  mezzo queue $id\n  mezzo queue wait $id",
+		Args: argCount("", 0, 1),
+	}, func(ctx context.Context, op *operator, o *options, args []string) error {
+		q, err := op.services().Queue(ctx, "", append(args, "")[0])
+		switch {
+		case err != nil:
+			return fmt.Errorf("list the queue: %w", err)
+		case o.json():
+			return op.printAny(q)
+		}
+		return printQueue(d, op, q)
+	})
+	cmd.AddCommand(queueWaitCommand(d), queueKillCommand(d))
+	return cmd
+}
+
+func printQueue(d Deps, op *operator, q *services.Queue) error {
+	t := newTable(d.Stdout, "ID", "USER", "PRIORITY", "STATE", "AGE", "PLACE", "DETAILS")
+	for i := range q.Jobs {
+		job, place := &q.Jobs[i], ""
+		if job.Place > 0 {
+			place = strconv.Itoa(job.Place)
+		}
+		t.row(job.ID, job.User, strconv.Itoa(job.Priority), stateWord(job.State), age(time.Now(), job.Submitted), place, jobDetails(job))
+	}
+	if q.Omitted > 0 {
+		defer op.progress("%d more jobs are not shown", q.Omitted)
+	}
+	return t.flush()
+}
+
+// jobDetails returns how far a job or an array has got, and what it waits for.
+func jobDetails(job *services.OneOff) string {
+	var text string
+	switch a := job.Array; {
+	case a.Count > 0 && job.Ended.IsZero():
+		text = fmt.Sprintf("of %d: %d succeeded, %d failed, %d running", a.Count, a.Succeeded, len(a.Failed), a.Launched)
+	case a.Count > 0 && job.Succeeded():
+		text = fmt.Sprintf("all %d elements succeeded", a.Count)
+	case job.Ended.IsZero() && job.Host != "":
+		text = "task " + services.TaskOf(job.ID, job.Retried) + " on " + job.Host
+	default:
+		text = job.Message
+	}
+	switch {
+	case job.WaitsFor == "":
+		return text
+	case text == "":
+		return "waits for " + job.WaitsFor
+	}
+	return "waits for " + job.WaitsFor + "; " + text
+}
+
+func queueWaitCommand(d Deps) *cobra.Command {
+	return operatorCommand(d, &cobra.Command{
+		Use:   "wait ID",
+		Short: "Wait until a job or an array has ended",
+		Long: "Wait until a job or an array has ended. The exit code is that of the job, as for `mezzo run`.\n" +
+			"For an array it is 0 if all elements have succeeded, and otherwise 1. Ctrl-C leaves the job alone.",
+		Example: "  mezzo queue wait $(mezzo run -d --array 100 upload://render)",
+		Args:    argCount("the ID of a job", 1, 1),
+	}, func(ctx context.Context, op *operator, o *options, args []string) error {
+		var job *services.OneOff
+		notice := remindAfter(client.ElectionTime, op.progress)
+		err := watchJob(ctx, op, args[0], false /* attach */, func(next *services.OneOff) error {
+			job = next
+			return nil
+		}, func(err error) { notice.remind("%v; retrying", err) })
+		if err != nil {
+			return &ExitError{Code: codeNotRun, Err: fmt.Errorf("wait for %s: %w", args[0], err)}
+		}
+		if err := printJob(d, op, o, job); err != nil || job.Succeeded() {
+			return err
+		}
+		if job.Array.Count > 0 {
+			return &ExitError{Code: 1}
+		}
+		return &ExitError{Code: exitCode(statusOf(job))}
+	})
+}
+
+func queueKillCommand(d Deps) *cobra.Command {
+	return operatorCommand(d, &cobra.Command{
+		Use:   "kill ID...",
+		Short: "End jobs, whole arrays, or single elements",
+		Long: "End jobs, whole arrays, or single elements for good, whether they wait or run. They are not retried.\n" +
+			"The command returns when that is saved; `mezzo queue wait` waits for the end.",
+		Example: "  mezzo queue kill render-5be0c1d27a43.17\n  mezzo queue kill render-5be0c1d27a43",
+		Args:    argCount("the ID of a job", 1, math.MaxInt),
+	}, func(ctx context.Context, op *operator, o *options, args []string) error {
+		var problems []error
+		for _, id := range args {
+			if job, err := op.services().KillOneOff(ctx, services.OneOffKill{ID: id}); err != nil {
+				problems = append(problems, fmt.Errorf("kill %s: %w", id, err))
+			} else {
+				problems = append(problems, printJob(d, op, o, job))
+			}
+		}
+		return errors.Join(problems...)
+	})
+}
+
+// printJob prints the state of a job on one line.
+func printJob(d Deps, op *operator, o *options, job *services.OneOff) error {
+	if o.json() {
+		return op.printAny(job)
+	}
+	_, err := fmt.Fprintf(d.Stdout, "%s\t%s\t%s\n", oneLine(job.ID), stateWord(job.State), oneLine(jobDetails(job)))
+	return err
+}

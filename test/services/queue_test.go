@@ -1,0 +1,62 @@
+package services
+
+import (
+	"errors"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"mezzo/access/site/sitetest"
+)
+
+// TestQueue runs a pipeline as a member of a closed cluster: an array with a flaky element, and the jobs that wait for it.
+func TestQueue(t *testing.T) {
+	t.Parallel()
+	c := startWithSite(t, sitetest.New(t).File)
+	ann := c.add("ann", "in the team default")
+	ann.Must(t, "image", "push", strings.TrimPrefix(c.Image, "file://"), "box")
+	run := func(script string, flags ...string) string {
+		t.Helper()
+		args := append([]string{"run", "--network=none", "--kill-grace=1ms", "-q", "-v", "work:/work"}, flags...)
+		return ann.Must(t, append(args, "upload://box", "sh", "-ec", script)...)
+	}
+	wantExit := func(code int, text, id string) {
+		t.Helper()
+		out, _, err := ann.Run(t, "queue", "wait", id)
+		if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != code || !strings.Contains(out, text) {
+			t.Errorf("the wait for %s ends with %v and %q; want code %d and %q", id, err, out, code, text)
+		}
+	}
+
+	gate := run("sleep 100000", "-d", "--name=gate", "--wait=1h")
+	// The mkdir fails if two elements run at one time. Element 1 fails at its first try.
+	squares := run(`cd /work; mkdir lock; i=$MEZZO_ARRAY_INDEX; echo "try $i of $MEZZO_ARRAY_COUNT" >>tries
+		if test $i = 1 && mkdir failed; then rmdir lock; exit 3; fi
+		echo $((i*i)) >square$i; rmdir lock`, "-d", "--name=squares", "--array=4", "--parallel=1", "--retries=1", "--after-any="+gate)
+	strict := run("touch /work/wrong", "-d", "--after="+squares)
+	late := run("touch /work/wrong", "-d", "--after="+gate, "--expire=1ms")
+	wantExit(125, "has not started within 1ms", late)
+	ann.Succeeds(t, "waits for the end of "+gate+"; of 4: 0 succeeded", "queue")
+	c.until(ann, "waits for the end of "+squares, "ps")
+
+	ann.Succeeds(t, "KILLED", "kill", squares+".2")
+	ann.Must(t, "queue", "kill", gate)
+	wantExit(1, "1 of 4 elements did not succeed, such as "+squares+".2", squares)
+	wantExit(125, "needs "+squares+" to succeed", strict)
+	ann.Succeeds(t, "FINISHED", "queue", "wait", squares+".1")
+	got := run("cd /work; sort tries; cat square*; test ! -e wrong", "--after="+squares+".3", "--priority=3")
+	if want := "try 0 of 4\ntry 1 of 4\ntry 1 of 4\ntry 3 of 4\n0\n1\n9"; got != want {
+		t.Errorf("the elements have written %q; want %q", got, want)
+	}
+
+	// The task of a retry has its own output, and its ID ends the job.
+	again := run("mkdir /work/once && exit 3; echo second try; sleep 100000", "-d", "--retries=5")
+	c.until(ann, "second try", "logs", again+"~2")
+	ann.Must(t, "kill", again+"~2")
+	wantExit(143, "KILLED", again)
+
+	ann.Fails(t, "--detach", "run", "--array=2", "upload://box", "true")
+	ann.Fails(t, "has no array", "queue", gate)
+	c.root.Must(t, "team", "add", "other")
+	c.add("mal", "", "--team=other").Fails(t, "default", "queue", "--team=default")
+}
