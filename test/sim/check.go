@@ -9,6 +9,7 @@ import (
 	"time"
 
 	v1 "mezzo/api/mesos/v1"
+	api "mezzo/api/services"
 	"mezzo/components/services/taskinfo"
 	"mezzo/internal/sorted"
 	"mezzo/master/workload"
@@ -22,6 +23,7 @@ const (
 	TwoWriters    Kind = "two writers"
 	SecondCopy    Kind = "a second copy despite at_most_once"
 	RanTwice      Kind = "a job ran twice"
+	OutOfTurn     Kind = "a job started against its terms"
 	Lost          Kind = "something acknowledged is lost"
 	NoCopy        Kind = "no complete copy of a volume"
 	FalseReady    Kind = "false ready"
@@ -169,6 +171,7 @@ func (c *checks) started(started *container, volumes []string) {
 		}
 	}
 	w.ledger.write(started)
+	checkTerms(w, t)
 	for _, other := range w.running() {
 		o := other.task
 		if o != t && o.label(labelOnce) != "" && t.label(labelOnce) != "" && o.service == t.service &&
@@ -178,6 +181,9 @@ func (c *checks) started(started *container, volumes []string) {
 	}
 	if job := t.label(labelJob); job != "" {
 		completion := job + " " + t.label(taskinfo.LabelSlot)
+		if t.label(labelAfter) != "" {
+			completion, _ = api.JobOf(t.id)
+		}
 		if t.label(labelEvery) != "" {
 			completion += " " + t.label(taskinfo.LabelRun)
 		}

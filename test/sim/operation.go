@@ -35,6 +35,7 @@ var operations = []operation{
 	{"restart NAME", 1, restart},
 	{"down NAME", 1, down},
 	{"run PROGRAM", 4, run},
+	{"run-array PROGRAM", 3, runArray},
 	{"drain HOST DURATION", 2, drain},
 	{"snapshot VOLUME", 2, takeSnapshot},
 	{"move VOLUME", 3, startTransfer(api.Move)},

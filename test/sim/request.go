@@ -148,23 +148,6 @@ func down(w *world, a arguments) {
 	}
 }
 
-// run submits a one-off job, as `mezzo run --detach` does.
-func run(w *world, a arguments) {
-	u := w.user
-	s := parseService(fmt.Sprint("run", u.made+1), append([]string{"takes=1s"}, a.step[1:]...), a)
-	sub := &api.OneOffSubmission{ID: s.Name, Job: spec.OneOff{Name: s.Name, Task: s.Task}}
-	u.add(&request{acknowledged: func() { u.oneOffs = append(u.oneOffs, sub.ID) }, apply: func(c *core.Core) error {
-		if _, known := c.OneOffs().Get(sub.ID); known {
-			return nil
-		}
-		job, err := c.OneOffs().Plan(sub)
-		if err == nil {
-			c.OneOffs().Submit(w.now, sub, job, author, nil)
-		}
-		return err
-	}})
-}
-
 // drainage is an operator who drains a machine, and reactivates it later.
 type drainage struct {
 	w        *world

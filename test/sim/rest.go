@@ -100,7 +100,7 @@ func (w *world) whyRestless(healed time.Duration) string {
 func (w *world) whyRunning(t *tenant) string {
 	for _, id := range w.user.oneOffs {
 		job, known := t.core.OneOffs().Get(id)
-		task := w.checks.tasks[id]
+		task := w.checks.tasks[api.TaskOf(id, job.Retried)]
 		switch {
 		case !known && w.elapsed < api.OneOffRetention:
 			w.fail(Lost, "the one-off job %s has vanished", id)
@@ -108,7 +108,7 @@ func (w *world) whyRunning(t *tenant) string {
 			return fmt.Sprintf("%s is %s: %s", id, job.State, job.Message)
 		case task != nil && task.container != nil && task.container.running:
 			return fmt.Sprintf("%s is %s, but still runs", id, job.State)
-		case job.State == "finished" && (task == nil || !task.succeeded):
+		case job.Succeeded() && job.Array.Count == 0 && (task == nil || !task.succeeded):
 			w.fail(Lost, "%s is shown as finished, but has not succeeded", id)
 		}
 	}
