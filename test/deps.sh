@@ -43,7 +43,7 @@ packages() {
 		;;
 	ui) command -v npm >/dev/null || echo nodejs npm ;;
 	bench) echo etcd-server ;;
-	long) echo etcd-server etcd-client xfsprogs btrfs-progs ;;
+	long) echo etcd-server etcd-client xfsprogs btrfs-progs python3-pip python3-cryptography ;;
 	isolation) echo postgresql docker-compose busybox-static ;;
 	gen) echo protobuf-compiler libprotobuf-dev ;; # the latter has google/protobuf/*.proto
 	*)

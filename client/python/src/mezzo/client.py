@@ -1,0 +1,158 @@
+"""The client, and the one-off jobs that it starts."""
+
+import base64
+import logging
+import os
+import secrets
+import threading
+import time
+from collections.abc import Callable, Generator, Mapping, Sequence
+from contextlib import closing, suppress
+from typing import Self
+
+from . import api
+from .errors import Error, Refused
+from .login import Login, load
+from .transport import PAUSE_SECONDS, Transport
+
+log = logging.getLogger("mezzo")
+
+
+class Client(api.Operations):
+    """Calls one cluster. Several threads may use it at once.
+
+    context, master and team mean the same as the flags of mezzo's commands, and have the same defaults. A login replaces
+    the stored one. A request waits for a leader for patience seconds.
+    """
+
+    def __init__(self, *, context: str = "", master: str = "", team: str = "", login: Login | None = None, patience: float = 90) -> None:
+        first = login or load(context, master)
+
+        def current() -> Login:
+            # A new `mezzo login` takes effect at once. `mezzo context use` must not move a running program.
+            return load(first.context, ",".join(first.masters)) if first.context and not login else first
+
+        self.transport = Transport(current, team or os.environ.get("MEZZO_TEAM", "") or first.team, patience)
+
+    def start(self, job: api.SpecOneOff, *, attached: bool = True) -> "Job":
+        """Submits a one-off job, and follows it. The cluster kills an attached job a minute after this process has ended."""
+        state = self.submit_one_off({"id": f"{job['name']}-{secrets.token_hex(6)}", "job": job, "attached": attached})
+        try:
+            return Job(self, state, attached)
+        except Error:  # such as the account's limit on streams
+            with suppress(Error):
+                self.kill_one_off({"id": state["id"]})
+            raise
+
+
+class Job:
+    """A one-off job. A thread follows it until its end, through one stream. Leaving a `with` block kills the job."""
+
+    def __init__(self, client: Client, state: api.ServicesOneOff, attached: bool) -> None:
+        self.id = state["id"]
+        self.state = state  # the latest that the leader has reported
+        self._client = client
+        self._attached = attached
+        self._changed = threading.Condition()
+        self._forgotten: Refused | None = None
+        self._released = False
+        updates = client.watch_one_off(self.id, attach=attached)
+        self._note(next(updates, api.ServicesOneOffUpdate()))  # so that the caller gets a refusal
+        threading.Thread(target=self._follow, args=(updates,), name=f"mezzo {self.id}", daemon=True).start()
+
+    @property
+    def ended(self) -> bool:
+        return "ended" in self.state or self._forgotten is not None
+
+    def wait(self, timeout: float | None = None) -> api.ServicesOneOff:
+        """Returns the job's last state. It raises TimeoutError after timeout seconds."""
+        return self._until(lambda: self.ended, timeout)
+
+    def wait_running(self, timeout: float | None = None) -> api.ServicesOneOff:
+        """Is like wait, but also returns once the job runs."""
+        return self._until(lambda: self.ended or self.state["state"] == "running", timeout)
+
+    def kill(self) -> None:
+        """Ends the job. If no leader answers, an attached job still ends, because this process no longer keeps it alive."""
+        try:
+            if not self.ended:
+                self._client.kill_one_off({"id": self.id})
+        except Error:
+            self._released = True
+            raise
+
+    def output(self, tail: int | None = None) -> str:
+        """Returns what the job has printed so far, or the last lines of that."""
+        state = self.state
+        if "agent_id" not in state:
+            return ""
+        events = self._client.get_log(
+            agent=state["agent_id"], framework=state["framework_id"], task=self.id, tail=None if tail is None else str(tail)
+        )
+        return "".join(event.get("text", "") for event in events)
+
+    def __str__(self) -> str:
+        return f"job {self.id} ({self.state['state']}): {self.state.get('message', 'no message')}"
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.kill()
+
+    def _until(self, done: Callable[[], bool], timeout: float | None) -> api.ServicesOneOff:
+        with self._changed:
+            if not self._changed.wait_for(done, timeout):
+                raise TimeoutError(f"gave up waiting for {self}")
+        if self._forgotten:
+            raise self._forgotten
+        return self.state
+
+    def _note(self, update: api.ServicesOneOffUpdate) -> None:
+        if "job" in update:
+            with self._changed:
+                self.state = update["job"]
+                self._changed.notify_all()
+
+    def _follow(self, updates: Generator[api.ServicesOneOffUpdate, None, None]) -> None:
+        reported = ""
+        while True:
+            try:
+                with closing(updates):
+                    for update in updates:
+                        self._note(update)
+                        if self._released and self._attached:
+                            break
+            except (Error, OSError) as e:
+                if isinstance(e, Refused) and e.status == 404:
+                    with self._changed:
+                        self._forgotten = e
+                        self._changed.notify_all()
+                elif str(e) != reported:
+                    reported = str(e)
+                    log.warning("lost contact with job %s, trying again: %s", self.id, e)
+            if self.ended:
+                return
+            time.sleep(2 * PAUSE_SECONDS)
+            self._attached = self._attached and not self._released
+            updates = self._client.watch_one_off(self.id, attach=self._attached)
+
+
+def task(
+    image: str, command: Sequence[str] = (), *, cpus: float = 0, mem_mb: int = 0, gpus: int = 0, env: Mapping[str, str] | None = None
+) -> api.SpecTask:
+    """Returns the description of a task. As in `mezzo run`, cpus and mem_mb set the reservation and the limit."""
+    size: api.SpecSize = {}
+    if cpus:
+        size["cpu_milli"] = size["cpu_limit_milli"] = round(cpus * 1000)
+    if mem_mb:
+        size["mem_mb"] = size["mem_limit_mb"] = mem_mb
+    if gpus:
+        size["scalars"] = {"gpus": gpus}
+    variables: list[api.SpecVariable] = [{"name": name, "value": value} for name, value in sorted((env or {}).items())]
+    return {"image": {"name": image}, "command": list(command), "size": size, "env": variables}
+
+
+def secret_value(text: str) -> api.SpecSecret:
+    """Returns a secret that carries its value. Only a job that names a project and a service may have one."""
+    return {"value": base64.b64encode(text.encode()).decode()}

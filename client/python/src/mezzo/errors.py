@@ -1,0 +1,25 @@
+"""The exceptions of this package."""
+
+
+class Error(Exception):
+    """The base of all exceptions of this package."""
+
+
+class LoginRequired(Error):
+    """The user has to run `mezzo login`."""
+
+
+class Refused(Error):
+    """The leader has refused a request, and has changed nothing."""
+
+    def __init__(self, status: int, message: str) -> None:
+        super().__init__(status, message)
+        self.status = status
+        self.message = message
+
+    def __str__(self) -> str:
+        return self.message
+
+
+class Unavailable(Error):
+    """No leader has answered, or its answer broke off. A change may have been saved."""

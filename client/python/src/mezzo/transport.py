@@ -1,0 +1,179 @@
+"""Sends requests to the leader, and finds the next one after a failover."""
+
+import base64
+import http.client
+import json
+import ssl
+import time
+from collections.abc import Callable, Generator
+from dataclasses import dataclass, field
+from typing import Any, TypeVar
+from urllib.parse import quote, urlencode, urlsplit
+
+from . import trust
+from .errors import Error, LoginRequired, Refused, Unavailable
+from .login import Login
+
+CONNECT_SECONDS = 5.0
+ANSWER_SECONDS = 30.0
+SILENCE_SECONDS = 10.0  # for streams that have a heartbeat each second
+PAUSE_SECONDS = 0.5  # between two attempts
+MAX_ANSWER_BYTES = 256 << 20
+MAX_LINE_BYTES = 16 << 20
+MAX_REFUSAL_BYTES = 1 << 20
+
+HEARTBEATS = {"/services/one-offs/watch", "/services/events"}
+REPEATABLE = {"/services/plan", "/services/one-offs/submit", "/services/one-offs/kill"}
+
+T = TypeVar("T")
+
+
+@dataclass(frozen=True)
+class Request:
+    method: str
+    path: str
+    parts: dict[str, Any] = field(default_factory=dict)  # the values for the {names} in path
+    query: dict[str, Any] = field(default_factory=dict)  # None leaves a parameter out
+    body: Any = None
+
+    def target(self) -> str:
+        path = self.path.format_map({name: quote(str(value), safe="") for name, value in self.parts.items()})
+        query = {name: str(v).lower() if isinstance(v, bool) else v for name, v in self.query.items() if v is not None}
+        return f"{path}?{urlencode(query, doseq=True)}" if query else path
+
+    def repeatable(self) -> bool:
+        """Reports whether a second copy of the request would change nothing more."""
+        return self.method == "GET" or self.path in REPEATABLE or self.path == "/services/submit" and bool(self.body.get("id"))
+
+
+class _Elsewhere(Exception):
+    """A master has not acted on a request. It may have named the leader."""
+
+    def __init__(self, why: object, leader: str = "") -> None:
+        super().__init__(why)
+        self.leader = leader
+
+
+class Transport:
+    """Calls one cluster. Several threads may use it at once."""
+
+    def __init__(self, login: Callable[[], Login], team: str, patience: float) -> None:
+        self._login = login
+        self._team = team
+        self._patience = patience
+        self._leader = ""
+
+    def json(self, request: Request) -> Any:
+        return json.loads(self.read(request))
+
+    def read(self, request: Request) -> bytes:
+        return self._call(request, ANSWER_SECONDS, _read)
+
+    def lines(self, request: Request) -> Generator[Any, None, None]:
+        """Yields the values of a stream. It raises Unavailable if the stream breaks."""
+        silence = SILENCE_SECONDS if request.path in HEARTBEATS else None
+        with self._call(request, silence, lambda response: response) as response:
+            try:
+                while line := response.readline(MAX_LINE_BYTES):
+                    yield json.loads(line)
+            except (OSError, ValueError, http.client.HTTPException) as e:
+                raise Unavailable(f"the stream of {request.path} broke: {e}") from e
+
+    def _call(self, request: Request, silence: float | None, take: Callable[[http.client.HTTPResponse], T]) -> T:
+        deadline = time.monotonic() + self._patience
+        while True:
+            login = self._login()
+            todo = [self._leader, *login.masters]
+            failures: dict[str, Exception] = {}
+            while todo:
+                address = todo.pop(0)
+                if not address or address in failures:
+                    continue
+                try:
+                    answer = take(self._send(login, address, request, silence))
+                    self._leader = address
+                    return answer
+                except _Elsewhere as e:
+                    failures[address] = e
+                    if len(failures) < 2 * len(login.masters) + 2:  # redirects must end
+                        todo.insert(0, e.leader)
+                except (OSError, http.client.HTTPException) as e:
+                    if not request.repeatable():
+                        raise Unavailable(f"{address} did not confirm {request.path} ({e}): check whether the change was saved") from e
+                    failures[address] = e
+            self._leader = ""
+            why = "; ".join(f"{address}: {e}" for address, e in failures.items())
+            if all(isinstance(e.__cause__, ssl.SSLCertVerificationError) for e in failures.values()):
+                raise LoginRequired(f"the login's authority vouches for no master ({why}): run `{_renewal(login)}`")
+            if time.monotonic() >= deadline:
+                raise Unavailable(f"no master leads, or none can be reached: {why}")
+            time.sleep(PAUSE_SECONDS)
+
+    def _send(self, login: Login, address: str, request: Request, silence: float | None) -> http.client.HTTPResponse:
+        """Returns the successful response of one master. The caller must close it."""
+        headers = {"Connection": "close", **_credentials(login, address)}
+        if self._team:
+            headers["Mezzo-Team"] = self._team
+        body = None
+        if request.body is not None:
+            body = json.dumps(request.body).encode()
+            headers["Content-Type"] = "application/json"
+        connection = http.client.HTTPConnection(address, timeout=CONNECT_SECONDS)
+        try:
+            if login.authority:
+                connection.sock = trust.connect(login, connection.host, connection.port, address in login.masters, CONNECT_SECONDS)
+            else:
+                connection.connect()
+        except OSError as e:
+            raise _Elsewhere(e) from e
+        with connection.sock as sock:  # the response keeps the socket open
+            sock.settimeout(silence or ANSWER_SECONDS)
+            connection.request(request.method, request.target(), body, headers)
+            response = http.client.HTTPResponse(sock, method=request.method)
+            response.begin()
+            sock.settimeout(silence)
+        if response.status < 300:
+            return response
+        with response:
+            message = _message(response.read(MAX_REFUSAL_BYTES)) or response.reason
+        if response.status == 307:
+            raise _Elsewhere("it does not lead", urlsplit(response.getheader("Location", "")).netloc)
+        if response.status == 503 and response.getheader("Retry-After"):
+            raise _Elsewhere(message)
+        if response.status == 503:
+            raise ConnectionError(message)
+        if response.status == 401:
+            raise LoginRequired(f"{message}: run `{_renewal(login)}`")
+        if response.status >= 500:
+            raise Unavailable(message)
+        raise Refused(response.status, message)
+
+
+def _read(response: http.client.HTTPResponse) -> bytes:
+    with response:
+        data = response.read(MAX_ANSWER_BYTES + 1)
+        if len(data) > MAX_ANSWER_BYTES:
+            raise Error(f"the answer has more than {MAX_ANSWER_BYTES >> 20} MiB: ask for less")
+        if response.length:
+            raise http.client.IncompleteRead(b"", response.length)
+        return data
+
+
+def _credentials(login: Login, address: str) -> dict[str, str]:
+    """Returns the header with the login. Without TLS, only a listed master gets a secret, and none gets a token."""
+    if login.token and login.authority:
+        return {"Authorization": "Bearer " + login.token}
+    if login.secret and (login.authority or address in login.masters):
+        return {"Authorization": "Basic " + base64.b64encode(f"{login.principal}:{login.secret}".encode()).decode()}
+    return {}
+
+
+def _renewal(login: Login) -> str:
+    return f"mezzo login --context={login.context}" if login.context else f"mezzo login --master={','.join(login.masters)}"
+
+
+def _message(body: bytes) -> str:
+    try:
+        return "; ".join(f"{p['service']}: {p['message']}" if p.get("service") else p["message"] for p in json.loads(body)["problems"])
+    except (KeyError, TypeError, ValueError):
+        return body.decode(errors="replace").strip()

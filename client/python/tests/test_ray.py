@@ -1,0 +1,44 @@
+import os
+import subprocess
+from pathlib import Path
+
+from conftest import active, until
+
+import mezzo
+
+DRIVER = """
+import os, ray, time
+ray.init()
+square = ray.remote(lambda x: x * x)
+print("sum", sum(ray.get([square.remote(i) for i in range(20)])), flush=True)
+while not os.path.exists("/tmp/again"):
+    time.sleep(0.5)
+print("again", ray.get(square.remote(7)), flush=True)
+ray.get(ray.remote(lambda: time.sleep(3600)).remote())
+"""
+
+# Ray's own time limits are too short for a loaded machine.
+PATIENCE = ["-eRAY_raylet_start_wait_time_s=300", "-eRAY_worker_register_timeout_seconds=300", "-eRAY_agent_register_timeout_ms=300000"]
+
+
+def command(*arguments: str) -> str:
+    return subprocess.run([os.environ["TEST_MEZZO"], *arguments], check=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True).stdout
+
+
+def test_workers_grow_from_zero_and_go_away(client: mezzo.Client, image: str) -> None:
+    command("secret", "put", "login", "--file", str(Path.home() / ".config/mezzo/logins.json"))
+    head = ["run", "-d", "--name=head", "--secret=login:/etc/mezzo/logins.json", "-eXDG_CONFIG_HOME=/etc", "--shm-size=1g", *PATIENCE, image]
+    command(*head, "python3", "-m", "mezzo.ray", f"--image={image}", "--max-workers=1", "--mem=1024", "--idle-seconds=10", "--", "python3", "-c", DRIVER)
+
+    def printed(text: str) -> bool:
+        output = command("logs", "head")
+        assert active(client, "head"), output
+        return text in output
+
+    until("the sum is right", lambda: printed("sum 2470"))  # 19 * 20 * 39 / 6; the head has no CPU for it
+    until("the idle worker is gone", lambda: not active(client, "ray-"))
+    command("exec", "head", "touch", "/tmp/again")
+    until("a new worker has answered", lambda: printed("again 49"))
+    assert len(active(client, "ray-")) == 1
+    command("kill", "head")
+    until("the busy worker has ended with its head", lambda: not active(client, "ray-"))
