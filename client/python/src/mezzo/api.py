@@ -652,6 +652,15 @@ class ServicesAnonymousVolume(TypedDict):
     target: NotRequired[str]
 
 
+class ServicesArrayStatus(TypedDict):
+    """ArrayStatus counts the elements of an array. The others wait."""
+
+    count: int
+    failed: NotRequired[list[int]]
+    launched: int
+    succeeded: int
+
+
 class ServicesCatalogue(TypedDict):
     """Catalogue has the snapshots of a team."""
 
@@ -790,9 +799,10 @@ class ServicesOldCopy(TypedDict):
 
 
 class ServicesOneOff(TypedDict):
-    """OneOff is the state of a one-off job."""
+    """OneOff is the state of a one-off job, or of an array."""
 
     agent_id: NotRequired[str]
+    array: NotRequired[ServicesArrayStatus]
     container_id: NotRequired[str]
     ended: NotRequired[str]
     exit_code: NotRequired[int]
@@ -804,17 +814,21 @@ class ServicesOneOff(TypedDict):
     message: NotRequired[str]
     name: str
     notes: NotRequired[list[str]]
+    place: NotRequired[int]
+    priority: NotRequired[int]
     reason: NotRequired[str]
+    retried: NotRequired[int]
     size: NotRequired[ServicesSize]
     started: NotRequired[str]
     state: str
     submitted: str
     team: NotRequired[str]
     user: NotRequired[str]
+    waits_for: NotRequired[str]
 
 
 class ServicesOneOffKill(TypedDict):
-    """OneOffKill ends a one-off job for good, whether it waits or runs. It can be repeated."""
+    """OneOffKill ends a one-off job or all elements of an array for good, whether they wait or run. It can be repeated."""
 
     grace: NotRequired[SpecDuration]
     id: str
@@ -829,6 +843,7 @@ class ServicesOneOffSubmission(TypedDict):
     job: SpecOneOff
     pull: NotRequired[ServicesPull]
     team: NotRequired[str]
+    terms: NotRequired[ServicesTerms]
     unique_name: NotRequired[bool]
 
 
@@ -867,6 +882,13 @@ class ServicesPlan(TypedDict):
 ServicesPolicySource: TypeAlias = 'Literal["command", "file", "team", "task"]'
 
 
+class ServicesPrerequisite(TypedDict):
+    """Prerequisite is a job or an array for which another job waits."""
+
+    any_end: NotRequired[bool]
+    id: str
+
+
 class ServicesProject(TypedDict):
     """Project is the state of one project."""
 
@@ -903,6 +925,14 @@ class ServicesPull(TypedDict):
 
     placement: NotRequired[SpecPlacement]
     project: NotRequired[str]
+
+
+class ServicesQueue(TypedDict):
+    """Queue lists the jobs and arrays of a team that wait or run, in the order in which they get room. For one array it lists the elements
+    instead, also those that have ended."""
+
+    jobs: NotRequired[list[ServicesOneOff] | None]
+    omitted: NotRequired[int]
 
 
 class ServicesRollout(TypedDict):
@@ -1068,6 +1098,17 @@ class ServicesTask(TypedDict):
     state: str
     version: int
     was_ready: NotRequired[bool]
+
+
+class ServicesTerms(TypedDict):
+    """Terms say when a one-off job may start, and how often. The zero value starts one task as soon as there is room."""
+
+    after: NotRequired[list[ServicesPrerequisite]]
+    array: NotRequired[int]
+    expire: NotRequired[SpecDuration]
+    parallel: NotRequired[int]
+    priority: NotRequired[int]
+    retries: NotRequired[int]
 
 
 ServicesTransfer = TypedDict("ServicesTransfer", {
@@ -1315,7 +1356,7 @@ SpecNetworkMode: TypeAlias = 'Literal["host", "none"]'
 
 
 class SpecOneOff(TypedDict):
-    """OneOff is a task that runs once, and is never repeated."""
+    """OneOff is a task that runs once. Only the terms of its submission can repeat it."""
 
     aliases: NotRequired[list[str]]
     name: str
@@ -2585,6 +2626,11 @@ class Operations:
         """End a one-off job for good."""
         request = Request("POST", "/services/one-offs/kill", body=body)
         return cast('ServicesOneOff', self.transport.json(request))
+
+    def get_queue(self, *, team: str | None = None, array: str | None = None) -> ServicesQueue:
+        """List the one-off jobs that wait or run."""
+        request = Request("GET", "/services/one-offs/queue", query={"team": team, "array": array})
+        return cast('ServicesQueue', self.transport.json(request))
 
     def submit_one_off(self, body: ServicesOneOffSubmission) -> ServicesOneOff:
         """Run a task once."""
