@@ -45,6 +45,18 @@ def test_runs_a_job(client: mezzo.Client, image: str) -> None:
     assert job.output() == "hello\n"
 
 
+def test_a_retry_has_its_own_output(client: mezzo.Client, image: str) -> None:
+    job = client.start({"name": "again", "task": mezzo.task(image, ["sh", "-c", "echo $MESOS_TASK_ID; exit 1"])}, terms={"retries": 1})
+    assert job.wait(TIMEOUT)["retried"] == 1
+    assert job.output() == f"{job.id}~2\n"
+
+
+def test_waits_for_an_array(client: mezzo.Client, image: str) -> None:
+    job = client.start({"name": "array", "task": mezzo.task(image, ["true"])}, terms={"array": 3}, attached=False)
+    assert job.wait(TIMEOUT)["state"] == "finished"
+    assert [element["state"] for element in client.get_queue(array=job.id)["jobs"] or []] == ["finished"] * 3
+
+
 def test_a_refusal_has_the_reason(client: mezzo.Client, image: str) -> None:
     with pytest.raises(mezzo.Refused, match="letters, digits") as refusal:
         client.start({"name": "no spaces", "task": mezzo.task(image)})

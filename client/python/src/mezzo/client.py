@@ -34,9 +34,12 @@ class Client(api.Operations):
 
         self.transport = Transport(current, team or os.environ.get("MEZZO_TEAM", "") or first.team, patience)
 
-    def start(self, job: api.SpecOneOff, *, attached: bool = True) -> "Job":
+    def start(self, job: api.SpecOneOff, *, terms: api.ServicesTerms | None = None, attached: bool = True) -> "Job":
         """Submits a one-off job, and follows it. The cluster kills an attached job a minute after this process has ended."""
-        state = self.submit_one_off({"id": f"{job['name']}-{secrets.token_hex(6)}", "job": job, "attached": attached})
+        submission: api.ServicesOneOffSubmission = {"id": f"{job['name']}-{secrets.token_hex(6)}", "job": job, "attached": attached}
+        if terms:
+            submission["terms"] = terms
+        state = self.submit_one_off(submission)
         try:
             return Job(self, state, attached)
         except Error:  # such as the account's limit on streams
@@ -82,12 +85,13 @@ class Job:
             raise
 
     def output(self, tail: int | None = None) -> str:
-        """Returns what the job has printed so far, or the last lines of that."""
+        """Returns what the job's latest task has printed so far, or the last lines of that. An array has no task of its own."""
         state = self.state
         if "agent_id" not in state:
             return ""
+        task_id = f"{self.id}~{state['retried'] + 1}" if state.get("retried") else self.id
         events = self._client.get_log(
-            agent=state["agent_id"], framework=state["framework_id"], task=self.id, tail=None if tail is None else str(tail)
+            agent=state["agent_id"], framework=state["framework_id"], task=task_id, tail=None if tail is None else str(tail)
         )
         return "".join(event.get("text", "") for event in events)
 
