@@ -124,6 +124,9 @@ func (x *executor) checkUpdate(e *taskEntry, p *pending, s *v1.TaskStatus) error
 	if _, err := updates.ParseUUID(s.GetUuid()); err != nil {
 		return err
 	}
+	if v1.TaskState_name[int32(s.GetState())] == "" {
+		return fmt.Errorf("%d is not a state of a task: %w", s.GetState(), errs.Invalid)
+	}
 	switch s.GetState() {
 	case v1.TaskState_TASK_STAGING, v1.TaskState_TASK_UNREACHABLE, v1.TaskState_TASK_UNKNOWN, v1.TaskState_TASK_GONE_BY_OPERATOR:
 		return fmt.Errorf("an executor must not report the state %s: %w", s.GetState(), errs.Invalid)
@@ -182,7 +185,10 @@ func applyUpdate(c *Core, x *executor, e *taskEntry, p *pending, s *v1.TaskStatu
 		if full.Timestamp == nil {
 			full.Timestamp = proto.Float64(unixSeconds(c.now))
 		}
-		if full.Source == nil {
+		if v1.TaskStatus_Reason_name[int32(full.GetReason())] == "" { // the master keeps a counter for each reason and source
+			full.Reason = nil
+		}
+		if full.Source == nil || v1.TaskStatus_Source_name[int32(full.GetSource())] == "" {
 			full.Source = v1.TaskStatus_SOURCE_EXECUTOR.Enum()
 		}
 		if full.ContainerStatus == nil || e.isConnected() { // an executor must not choose its addresses

@@ -119,3 +119,39 @@ func TestExecutorWithRevocableTask(t *testing.T) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
+
+// TestExitFollowsUpdates checks that the master learns of the end of an executor's tasks before it learns of the exit.
+// Otherwise it would take the tasks for a new launch, and keep the executor's resources for ever.
+func TestExitFollowsUpdates(t *testing.T) {
+	c := newCoreWithTimeouts()
+	c.Step(epoch, Attached{&link.Welcome{AgentId: ids.AgentID("another").Proto()}}) // so the agent refuses the task
+	info := &v1.ExecutorInfo{ExecutorId: ids.ExecutorID("e").Proto(), Command: &v1.CommandInfo{Value: new("x")}}
+	var sent []*link.FromAgent
+	for _, e := range c.Step(epoch, runTask(taskWithSecret(t, "t", info))) {
+		if s, ok := e.(Send); ok {
+			sent = append(sent, s.Message)
+		}
+	}
+	if len(sent) != 2 || sent[0].GetStatusUpdate() == nil || sent[1].GetExecutorExited() == nil {
+		t.Errorf("the master receives %v, want an update and then the exit", sent)
+	}
+}
+
+// TestUnknownEnumsOfExecutor checks that an executor's own numbers don't reach the master, which counts tasks by them.
+func TestUnknownEnumsOfExecutor(t *testing.T) {
+	c, id := startCustomExecutor(t, nil)
+	c.Step(epoch, ExecutorSubscribed{Container: id})
+	s := &v1.TaskStatus{
+		TaskId: ids.TaskID("t").Proto(), Uuid: make([]byte, 16),
+		State: v1.TaskState(999).Enum(), Source: v1.TaskStatus_Source(999).Enum(), Reason: v1.TaskStatus_Reason(999).Enum(),
+	}
+	if c.CheckUpdate(id, s) == nil {
+		t.Error("the agent accepts an unknown state")
+	}
+	s.State = v1.TaskState_TASK_FAILED.Enum()
+	c.Step(epoch, ExecutorUpdate{Container: id, Status: s})
+	got := c.Hello().GetTasks()[0].GetStatuses()[0]
+	if got.Reason != nil || got.GetSource() != v1.TaskStatus_SOURCE_EXECUTOR {
+		t.Errorf("the agent reports %v, want no reason and SOURCE_EXECUTOR", got)
+	}
+}

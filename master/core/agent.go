@@ -127,7 +127,7 @@ func (c *Core) agentMessage(ev AgentMessage) {
 	if !ok {
 		return // the master closed the connection while the message was on its way
 	}
-	// Any other message proves that the agent does its work, so a Pong needs no further handling.
+	// Any other message proves that the agent does its work.
 	if ev.Message.GetBeat() == nil && ev.Message.GetRenew() == nil {
 		a.missedPings = 0
 	}
@@ -135,7 +135,9 @@ func (c *Core) agentMessage(ev AgentMessage) {
 	a.uptime = ev.Message.GetUptimeMillis()
 	c.presence.Heard(a.ID)
 	switch m := ev.Message.GetMessage().(type) {
-	case *link.FromAgent_Pong, *link.FromAgent_Beat:
+	case *link.FromAgent_Pong:
+		a.work.ForgetOldEnds()
+	case *link.FromAgent_Beat:
 	case *link.FromAgent_Renew: // Like every effect, the answer leaves only while no other master can lead.
 		c.sendAgent(a, &link.FromMaster{Message: &link.FromMaster_Renewed{Renewed: &link.Renewed{UptimeMillis: a.uptime}}})
 	case *link.FromAgent_Restart:

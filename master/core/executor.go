@@ -22,18 +22,21 @@ func (c *Core) removeExecutor(x *workload.Executor) {
 	}
 }
 
-// executorExited removes an executor that exited, and sends a FAILURE event to its framework.
+// executorExited removes an executor that exited, and sends a FAILURE event to its framework. The executor stays if the exit
+// has crossed a launch into it, because the agent then starts it again, and later reports another exit.
 func (c *Core) executorExited(a *agent, m *link.ExecutorExited) {
 	c.counts[MessagesExitedExecutor]++
 	x := a.work.Executor(ids.FrameworkID(m.GetFrameworkId().GetValue()), ids.ExecutorID(m.GetExecutorId().GetValue()))
 	if x == nil {
 		return // its framework was removed
 	}
-	c.removeExecutor(x)
 	c.reclaimer.endLaunchesInto(a, x.Framework, x.ID, workload.Outcome{
 		State: v1.TaskState_TASK_DROPPED, Reason: v1.TaskStatus_REASON_EXECUTOR_TERMINATED,
 		Message: "the executor exited while the task waited for borrowed resources; launch again",
 	})
+	if a.work.Executor(x.Framework, x.ID) != nil && !a.work.HasStagingTask(x) {
+		c.removeExecutor(x)
+	}
 	c.send(c.frameworks.Get(x.Framework), &scheduler.Event{Type: scheduler.Event_FAILURE.Enum(), Failure: &scheduler.Event_Failure{
 		AgentId: a.ID.Proto(), ExecutorId: x.ID.Proto(), Status: proto.Int32(m.GetStatus()),
 	}})
@@ -49,7 +52,7 @@ func (c *Core) executorMessage(a *agent, m *link.ExecutorMessage) {
 	// a.endedFrameworks[f.ID] means that the agent reported a removed framework whose ID f now
 	// reuses. An executor that the master does not know then belongs to the removed framework.
 	// In a closed cluster, it may also be an invention of the agent.
-	isUnknown := f == nil || !a.work.MayRun(f.ID, ids.ExecutorID(m.GetExecutorId().GetValue()))
+	isUnknown := f == nil || a.work.Executor(f.ID, ids.ExecutorID(m.GetExecutorId().GetValue())) == nil
 	if f == nil || !f.Connected || isUnknown && (a.endedFrameworks[f.ID] || c.signer != nil) {
 		c.counts[InvalidExecutorToFrameworkMessages]++
 		c.counts[DroppedMessages]++

@@ -100,6 +100,10 @@ func (c *Core) statusUpdate(a *agent, u *link.StatusUpdate) {
 		c.counts[InvalidStatusUpdates]++
 		return
 	}
+	if t != nil && a.work.IsOfPredecessor(t, status.GetUuid()) {
+		c.counts[InvalidStatusUpdates]++
+		return
+	}
 	if t != nil {
 		c.taskChanged(c.workload.Update(t, status, newest))
 		announceIfOutdated(c, f, status)

@@ -63,14 +63,10 @@ func (a *Agent) Executor(f ids.FrameworkID, id ids.ExecutorID) *Executor {
 	return a.executors[executorKey{f, id}]
 }
 
-// MayRun reports whether the agent has an executor, or a task for it. If an executor's exit crosses a launch into
-// it, the master removes the executor while the agent starts it again.
-func (a *Agent) MayRun(f ids.FrameworkID, id ids.ExecutorID) bool {
-	if a.Executor(f, id) != nil {
-		return true
-	}
+// HasStagingTask reports whether an executor has a task for which the agent has sent no status yet.
+func (a *Agent) HasStagingTask(x *Executor) bool {
 	for _, t := range a.tasks {
-		if x := t.Info.GetExecutorId(); t.Framework == f && x != nil && x.GetValue() == string(id) {
+		if t.State == v1.TaskState_TASK_STAGING && t.Framework == x.Framework && t.Info.GetExecutorId().GetValue() == string(x.ID) {
 			return true
 		}
 	}

@@ -92,6 +92,7 @@ func (t *Tracker) Acknowledge(a *Agent, f ids.FrameworkID, id ids.TaskID, uuid [
 		return false
 	case task.Live(): // Its agent may have claimed a terminal update together with a later live state.
 	case IsTerminal(task.UpdateState) && bytes.Equal(task.UpdateUUID, uuid):
+		a.ends.add(task)
 		t.Complete(task)
 	}
 	return true

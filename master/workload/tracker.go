@@ -159,6 +159,7 @@ type Agent struct {
 	// kills maps each task with a kill request to the last request, so that the core
 	// can repeat the request when the agent reregisters.
 	kills map[taskKey]Kill
+	ends  recentEnds
 }
 
 // AddAgent adds an agent without tasks. It initializes *a, which the caller provides, and keeps it up to date from then on.
