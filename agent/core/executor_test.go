@@ -155,3 +155,18 @@ func TestUnknownEnumsOfExecutor(t *testing.T) {
 		t.Errorf("the agent reports %v, want no reason and SOURCE_EXECUTOR", got)
 	}
 }
+
+// TestRemovedFrameworkFits checks that a framework that is being shut down can't keep the agent from restarting. The master
+// has already given its resources to other tasks.
+func TestRemovedFrameworkFits(t *testing.T) {
+	c, _ := startCustomExecutor(t, resources.MustParse("cpus:2").Proto())
+	total := resources.MustParse("cpus:1")
+	if c.Fits(total) == nil {
+		t.Fatal("2 CPUs fit into 1")
+	}
+	m := &link.ShutdownFramework{FrameworkId: ids.FrameworkID("f").Proto()}
+	c.Step(epoch, Message{&link.FromMaster{Message: &link.FromMaster_ShutdownFramework{ShutdownFramework: m}}})
+	if err := c.Fits(total); err != nil {
+		t.Error(err)
+	}
+}

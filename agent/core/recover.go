@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"mezzo/agent/launch"
@@ -396,7 +397,8 @@ func (c *Core) loseAfterReboot(e *taskEntry) {
 }
 
 // Fits returns an error if the recovered tasks and executors need more than the agent's total resources. That
-// can happen when an agent is restarted with smaller --resources.
+// can happen when an agent is restarted with smaller --resources. Ended tasks and removed frameworks don't count, because
+// the master may have given their resources to other tasks.
 //
 // Errors: errs.Conflict; the message lists the tasks and executors.
 func (c *Core) Fits(total resources.Resources) error {
@@ -405,18 +407,21 @@ func (c *Core) Fits(total resources.Resources) error {
 		return r.Filter(func(i resources.Resource) bool { return i.PersistenceID() == "" }).NonRevocable().Unallocated().WithoutReservations()
 	}
 	var used resources.Resources
-	details := ""
+	var details strings.Builder
 	for _, f := range c.frameworks {
+		if f.removed {
+			continue
+		}
 		for _, x := range f.executors {
 			if r, err := resources.FromProto(x.info.GetResources()); err == nil && !r.IsEmpty() { // invalid ones were refused on arrival
 				r = plain(r)
 				used = used.Add(r)
-				details += fmt.Sprintf("\n  executor %s of framework %s: %s", x.id(), f.id(), r)
+				fmt.Fprintf(&details, "\n  executor %s of framework %s: %s", x.id(), f.id(), r)
 			}
 		}
 	}
 	for _, e := range c.live {
-		if e.life.State() == task.Done && !e.container.exists {
+		if e.life.State() == task.Done || e.framework.removed {
 			continue
 		}
 		r, err := resources.FromProto(e.info.GetResources())
@@ -425,7 +430,7 @@ func (c *Core) Fits(total resources.Resources) error {
 		}
 		r = plain(r)
 		used = used.Add(r)
-		details += fmt.Sprintf("\n  task %s of framework %s: %s", e.id(), e.framework.id(), r)
+		fmt.Fprintf(&details, "\n  task %s of framework %s: %s", e.id(), e.framework.id(), r)
 	}
 	total = plain(total)
 	if total.Contains(used) {
@@ -433,7 +438,7 @@ func (c *Core) Fits(total resources.Resources) error {
 	}
 	return fmt.Errorf("the running tasks and executors need %s, more than the %s this agent has now; "+
 		"start it with enough --resources, end these tasks, and only then reduce --resources:%s\n%w",
-		used, total, details, errs.Conflict)
+		used, total, details.String(), errs.Conflict)
 }
 
 // toNanos converts a time to the form used in records: nanoseconds since 1970, or 0 for the zero
