@@ -37,12 +37,18 @@ func (q *queueFlags) terms() services.Terms {
 	t := q.Terms
 	t.Expire = spec.Duration(q.expire)
 	for _, id := range q.after {
-		t.After = append(t.After, services.Prerequisite{ID: id})
+		t.After = append(t.After, services.Prerequisite{ID: jobOf(id)})
 	}
 	for _, id := range q.afterAny {
-		t.After = append(t.After, services.Prerequisite{ID: id, AnyEnd: true})
+		t.After = append(t.After, services.Prerequisite{ID: jobOf(id), AnyEnd: true})
 	}
 	return t
+}
+
+// jobOf returns the ID of a job. The user may have typed that of a retry's task.
+func jobOf(id string) string {
+	job, _ := services.JobOf(id)
+	return job
 }
 
 // queueCommand returns `mezzo queue`, which lists one-off jobs, and its subcommands.
@@ -117,7 +123,7 @@ func queueWaitCommand(d Deps) *cobra.Command {
 	}, func(ctx context.Context, op *operator, o *options, args []string) error {
 		var job *services.OneOff
 		notice := remindAfter(client.ElectionTime, op.progress)
-		err := watchJob(ctx, op, args[0], false /* attach */, func(next *services.OneOff) error {
+		err := watchJob(ctx, op, jobOf(args[0]), false /* attach */, func(next *services.OneOff) error {
 			job = next
 			return nil
 		}, func(err error) { notice.remind("%v; retrying", err) })

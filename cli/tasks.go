@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"mezzo/api/resources/shortage"
+	"mezzo/api/services"
 	"mezzo/api/teams"
 	"mezzo/api/views"
 	"mezzo/internal/liveness"
@@ -117,7 +118,12 @@ func ambiguousTaskError(l *views.Lookup, ref string) error {
 			names = append(names, shellWord(t.ID))
 		}
 	}
-	return severalError("task", ref, names, l.Total)
+	err := severalError("task", ref, names, l.Total)
+	job, _ := services.JobOf(l.Matches[0].ID)
+	if index, ok := strings.CutPrefix(job, ref+"."); ok && l.Matches[0].OneOff && strings.Trim(index, "0123456789") == "" {
+		return fmt.Errorf("%w; `mezzo queue` shows or ends a whole array", err)
+	}
+	return err
 }
 
 // findTask returns the task that ref means; see lookUp and taskOf.

@@ -205,6 +205,16 @@ func (s *Scheduler) Review(ctx context.Context, c access.Caller, final func(obst
 		return r, err
 	}
 	unsaved, err := review(true)
+	for more := true; more && err == nil; {
+		more = false
+		var others []string
+		others, err = t.visit(ctx, sorted.Keys(places), func(one *tenant) {
+			more = core.EndJobsOfBackup(one.core) || more
+			one.dirty = true
+		})
+		unsaved = append(unsaved, others...)
+		more = more && !slices.ContainsFunc(others, func(failure string) bool { return !slices.Contains(failures, failure) })
+	}
 	for _, failure := range unsaved {
 		if !slices.Contains(failures, failure) { // final has not seen it
 			return r, fmt.Errorf("%s: %w", failure, errs.Unavailable)

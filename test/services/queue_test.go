@@ -49,11 +49,12 @@ func TestQueue(t *testing.T) {
 		t.Errorf("the elements have written %q; want %q", got, want)
 	}
 
-	// The task of a retry has its own output, and its ID ends the job.
+	// The task of a retry has its own output, and the job's ID means that task.
 	again := run("mkdir /work/once && exit 3; echo second try; sleep 100000", "-d", "--retries=5")
 	c.until(ann, "second try", "logs", again+"~2")
-	ann.Must(t, "kill", again+"~2")
-	wantExit(143, "KILLED", again)
+	ann.Succeeds(t, "second try", "logs", again)
+	ann.Must(t, "kill", again)
+	wantExit(143, "KILLED", again+"~2")
 
 	ann.Fails(t, "--detach", "run", "--array=2", "upload://box", "true")
 	ann.Fails(t, "has no array", "queue", gate)

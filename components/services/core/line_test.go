@@ -9,6 +9,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
+	"mezzo/internal/testenv"
 )
 
 // submitArray submits the largest array, with a variable of that many bytes.
@@ -79,5 +80,50 @@ func BenchmarkQueue(b *testing.B) {
 		l.Handle(l.now, Offers{l.offers})
 		a := l.Flush(l.now).Accept[0]
 		l.Handle(l.now, Status{statusOf(a.Launches[0].Task, a.Agent, v1.TaskState_TASK_FINISHED)})
+	}
+}
+
+// TestWaitingJobsAreCheap checks that the list of waiting jobs costs the same for each job, also if all share a new volume.
+func TestWaitingJobsAreCheap(t *testing.T) {
+	l := newLarge(1)
+	sub := &api.OneOffSubmission{ID: "a", Job: spec.OneOff{Name: "a", Task: parseService("a volume=data").Task}}
+	sub.Job.Task.Command = []string{"true"}
+	const jobs = 1000
+	for i := range jobs { // They are no array, so each is examined by itself.
+		sub.ID = fmt.Sprint("a", i)
+		next, _ := sub.Job.AsService(nil)
+		l.OneOffs().Submit(l.now, sub, next, Author{}, nil)
+	}
+	l.Flush(l.now)
+	if bytes := testenv.AllocatedBy(func() { l.Waiting(l.now) }); bytes > jobs*4000 {
+		t.Errorf("the list allocates %d bytes for each job", bytes/jobs)
+	}
+}
+
+// TestResumeWithManyJobs checks that the jobs of a backup end in transactions that fit, and that they push out no other result.
+func TestResumeWithManyJobs(t *testing.T) {
+	l, records := newLarge(1), map[string][]byte{}
+	plain := &api.OneOffSubmission{ID: "plain", Job: spec.OneOff{Name: "a", Task: parseService("a").Task}}
+	l.OneOffs().Submit(l.now, plain, must(l.OneOffs().Plan(plain)), Author{}, nil)
+	for i := range 11 {
+		if err := l.submitArray(fmt.Sprint("z", i), 0, api.Terms{}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, r := range l.Flush(l.now).Save {
+		records[r.Key] = r.Value
+	}
+	c := must(New(Config{Restored: l.now.Add(time.Second)}, records))
+	c.Handle(l.now, Subscribed{})
+	Review(c, l.now, Inventory{}, true /* final */)
+	for more := true; more; {
+		more = EndJobsOfBackup(c)
+		if n := len(c.Flush(l.now).Save); n > maxChangedSlots+10 {
+			t.Errorf("one flush saves %d records", n)
+		}
+	}
+	c.Flush(l.now)
+	if job, _ := c.OneOffs().Get("plain"); job.State != "unknown" || len(c.line.jobs) > 0 {
+		t.Errorf("the first job is %q, and %d jobs still wait", job.State, len(c.line.jobs))
 	}
 }

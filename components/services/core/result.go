@@ -10,12 +10,13 @@ import (
 	"mezzo/internal/timers"
 )
 
-// maxResults limits the results that a tenant keeps.
+// maxResults limits the results of elements that a tenant keeps, and apart from those the results of other jobs and of arrays.
 const maxResults = 10_000
 
 // result is what remains of a one-off job for api.OneOffRetention after its end. It is stored as JSON.
 type result struct {
-	Shown api.OneOff `json:"shown"`
+	Shown   api.OneOff `json:"shown"`
+	Element bool       `json:"element,omitempty"` // the job was in an array
 	// Profile is the measured usage of the task with this Hash. The next job with the same task starts from it.
 	Hash    string         `json:"hash"`
 	Profile sizing.Profile `json:"profile,omitzero"`
@@ -23,16 +24,20 @@ type result struct {
 
 // results has the kept results of one tenant.
 type results struct {
-	list   []*result          // the oldest first
-	byID   map[string]*result // the same
-	byHash map[string]*result // the newest for each task
+	jobs, elements []*result          // the oldest first; jobs also has the arrays
+	byID           map[string]*result // both
+	byHash         map[string]*result // the newest for each task
 }
 
 func (all *results) add(r *result) {
 	if all.byID == nil {
 		all.byID, all.byHash = map[string]*result{}, map[string]*result{}
 	}
-	all.list = append(all.list, r)
+	if r.Element {
+		all.elements = append(all.elements, r)
+	} else {
+		all.jobs = append(all.jobs, r)
+	}
 	all.byID[r.Shown.ID] = r
 	all.byHash[r.Hash] = r
 }
@@ -48,7 +53,7 @@ func (jobs OneOffs) addResult(r *result) {
 
 // end replaces a job that has no task with its result.
 func (o oneOff) end(state v1.TaskState, message string) {
-	c, r := o.core, &result{Shown: o.OneOff.Shown, Hash: o.current.hash, Profile: o.Profile}
+	c, r := o.core, &result{Shown: o.OneOff.Shown, Element: o.array() != nil, Hash: o.current.hash, Profile: o.Profile}
 	if killed := o.OneOff.Killed; killed != "" && killed != killedByUser && !strings.Contains(message, killed) {
 		message += "; " + killed
 	}
@@ -75,23 +80,29 @@ func (o oneOff) end(state v1.TaskState, message string) {
 
 // ForgetResults makes all results expire at the next Flush, for a team that is removed.
 func (jobs OneOffs) ForgetResults() {
-	for _, r := range jobs.core.line.results.list {
+	for _, r := range jobs.core.line.results.byID {
 		r.Shown.Ended = time.Time{}
 	}
 }
 
 // expireResults forgets the results that are too old or too many, and sets the time of the next Flush.
 func (jobs OneOffs) expireResults() {
+	all := &jobs.core.line.results
+	all.jobs, all.elements = jobs.expire(all.jobs), jobs.expire(all.elements)
+}
+
+// expire does that for one list, and returns the rest of it.
+func (jobs OneOffs) expire(list []*result) []*result {
 	c := jobs.core
 	all := &c.line.results
-	for len(all.list) > 0 {
-		r := all.list[0]
-		if expiry := r.Shown.Ended.Add(api.OneOffRetention); len(all.list) <= maxResults && expiry.After(c.now) || c.store.full() {
+	for len(list) > 0 {
+		r := list[0]
+		if expiry := r.Shown.Ended.Add(api.OneOffRetention); len(list) <= maxResults && expiry.After(c.now) || c.store.full() {
 			c.effects.Wake = timers.Earliest(c.effects.Wake, latest(expiry, c.now))
-			return
+			return list
 		}
-		all.list[0] = nil
-		all.list = all.list[1:]
+		list[0] = nil
+		list = list[1:]
 		delete(all.byID, r.Shown.ID)
 		if all.byHash[r.Hash] == r {
 			delete(all.byHash, r.Hash)
@@ -99,4 +110,5 @@ func (jobs OneOffs) expireResults() {
 		c.store.put("result/"+r.Shown.ID, nil)
 		c.releaseAbandoned()
 	}
+	return nil
 }

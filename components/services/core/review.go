@@ -44,14 +44,11 @@ func Review(c *Core, now time.Time, inventory Inventory, final bool) (all []back
 		s.save()
 		s.unsettle()
 	})
-	for _, s := range c.oneOffs.sorted() {
-		if o := (oneOff{s}); o.task() == nil && !s.OneOff.Shown.Submitted.After(c.cfg.Restored) {
-			const why = "it may have run after the backup, so it is not launched; run it again if it has not"
-			all = append(all, backup.Finding{Name: "task " + s.Name, Message: why})
-			if final {
-				o.end(v1.TaskState_TASK_UNKNOWN, why)
-			}
-		}
+	for _, s := range jobsOfBackup(c) {
+		all = append(all, backup.Finding{Name: "task " + s.Name, Message: mayHaveRun})
+	}
+	if final {
+		EndJobsOfBackup(c)
 	}
 	names := slices.Concat(sorted.Keys(c.volumes), sorted.Keys(inventory.Volumes))
 	slices.Sort(names)
@@ -61,6 +58,28 @@ func Review(c *Core, now time.Time, inventory Inventory, final bool) (all []back
 		}
 	}
 	return all
+}
+
+// mayHaveRun is why a job that waited in the backup ends.
+const mayHaveRun = "it may have run after the backup, so it is not launched; run it again if it has not"
+
+// jobsOfBackup returns the one-off jobs that the backup has, and that have no task.
+func jobsOfBackup(c *Core) []*service {
+	return slices.DeleteFunc(slices.Clone(c.line.jobs), func(s *service) bool {
+		return oneOff{s}.task() != nil || s.OneOff.Shown.Submitted.After(c.cfg.Restored)
+	})
+}
+
+// EndJobsOfBackup ends as many of the jobs that waited in the backup as fit into one Flush, and reports whether more are left.
+// After the final Review, call it and Flush until none is.
+func EndJobsOfBackup(c *Core) (more bool) {
+	for _, s := range jobsOfBackup(c) {
+		if c.store.full() {
+			return true
+		}
+		oneOff{s}.end(v1.TaskState_TASK_UNKNOWN, mayHaveRun)
+	}
+	return false
 }
 
 // liveTasks returns the tasks of a service that are neither stopping nor lost.

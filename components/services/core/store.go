@@ -116,7 +116,7 @@ func (l loader) restore(records map[string][]byte) error {
 			}
 		}
 	}
-	ended := c.line.results.list
+	ended := c.line.results.jobs
 	c.line.results = results{}
 	slices.SortStableFunc(ended, func(a, b *result) int { return a.Shown.Ended.Compare(b.Shown.Ended) })
 	for _, r := range ended {
@@ -151,7 +151,7 @@ func (l loader) restoreRecord(kind string, path []string, data []byte) error {
 		return err
 	case "result":
 		r := &result{}
-		c.line.results.list = append(c.line.results.list, r) // restore sorts and indexes them
+		c.line.results.jobs = append(c.line.results.jobs, r) // restore sorts and indexes them
 		return json.Unmarshal(data, r)
 	case "array":
 		a := &queue.Array{}

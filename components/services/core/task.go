@@ -106,7 +106,7 @@ func (t *task) forget() {
 	for _, name := range t.volumes() {
 		v := c.volumes[name]
 		delete(v.tasks, t)
-		for _, s := range sortedServices(v.users) {
+		for _, s := range sortedServices(v.services) {
 			s.unsettle()
 		}
 	}

@@ -33,7 +33,7 @@ func (c *Core) selected(project, name string) (all []*service) {
 
 // Empty reports whether the core has no service and knows no one-off job, so that it needs no subscription. It may still have volumes.
 func (c *Core) Empty() bool {
-	return len(c.projects)+len(c.oneOffs.services)+len(c.line.results.list) == 0
+	return len(c.projects)+len(c.oneOffs.services)+len(c.line.results.byID) == 0
 }
 
 // Projects returns the state of services and jobs, with their tasks.

@@ -36,8 +36,9 @@ type volume struct {
 	// Generation is the highest that a transfer has used for it. The next one is higher, also if the clock was wrong then.
 	Generation int64 `json:"generation,omitempty"`
 
-	users map[*service]bool // the services whose current version mounts it
-	tasks map[*task]bool    // the tasks that mount it
+	users    map[*service]bool // the services whose current version mounts it
+	services map[*service]bool // those of them that are no one-off jobs, of which there can be thousands
+	tasks    map[*task]bool    // the tasks that mount it
 }
 
 // location says which agent has a volume.
@@ -55,7 +56,7 @@ type location struct {
 }
 
 func newVolume(name, project string) *volume {
-	return &volume{Name: name, Project: project, users: map[*service]bool{}, tasks: map[*task]bool{}}
+	return &volume{Name: name, Project: project, users: map[*service]bool{}, services: map[*service]bool{}, tasks: map[*task]bool{}}
 }
 
 // volume returns the volume with that name, and adds it if it is unknown.
@@ -131,6 +132,7 @@ func (k *cluster) home(v *volume) *node {
 func (s *service) claimVolumes() {
 	for _, v := range s.volumes {
 		delete(v.users, s)
+		delete(v.services, s)
 	}
 	s.volumes = nil
 	if s.Removed {
@@ -144,6 +146,9 @@ func (s *service) claimVolumes() {
 			s.core.saveVolume(v)
 		}
 		v.users[s] = true
+		if s.OneOff == nil {
+			v.services[s] = true
+		}
 		s.volumes = append(s.volumes, v)
 	}
 }
@@ -165,8 +170,8 @@ func (sl *slot) group(v *version) (members []*service, anchor *volume) {
 		if vol.Agent != "" {
 			return members, vol
 		}
-		for _, other := range sortedServices(vol.users) {
-			if seen[other] || other.OneOff != nil {
+		for _, other := range sortedServices(vol.services) {
+			if seen[other] {
 				continue
 			}
 			seen[other] = true

@@ -29,9 +29,16 @@ func (c *Core) Waiting(now time.Time) (all []api.WaitingTask) {
 	if c.blocked != "" {
 		c.eachService(func(s *service) { candidates[s] = true })
 	}
+	byArray := map[string]api.WaitingTask{} // Elements that have not run yet all wait for the same.
 	for _, s := range sortedServices(candidates) {
-		if s.OneOff != nil {
-			w := (&slot{service: s}).waiting()
+		if r := s.OneOff; r != nil {
+			w, known := byArray[r.Entry.Array]
+			if !known || r.Shown.Retried > 0 {
+				w = (&slot{service: s}).waiting()
+			}
+			if r.Entry.Array != "" && r.Shown.Retried == 0 {
+				byArray[r.Entry.Array] = w
+			}
 			w.ID, w.Name, w.Since = oneOff{s}.taskID(), s.OneOff.Shown.Name, s.OneOff.Shown.Submitted
 			if term := (oneOff{s}).heldBy(); term != "" {
 				w.Why = "it waits for " + term

@@ -8,6 +8,7 @@ import (
 
 	"mezzo/api/history"
 	"mezzo/api/ids"
+	"mezzo/api/services"
 	api "mezzo/api/views"
 )
 
@@ -92,7 +93,24 @@ func matchTasks(ref string, rows iter.Seq[*task]) (all, best []*task) {
 			all = append(all, t)
 		}
 	}
-	return all, bestMatches(wanted, all)
+	best = bestMatches(wanted, all)
+	for i, t := range best {
+		if string(t.src.ID) == ref && t.framework.isBuiltIn() {
+			best[i] = newestRetry(t, all)
+		}
+	}
+	return all, best
+}
+
+// newestRetry returns the latest of those tasks that belong to the same one-off job as first, whose ID is that of the job.
+func newestRetry(first *task, tasks []*task) *task {
+	newest, most := first, 0
+	for _, t := range tasks {
+		if job, retried := services.JobOf(string(t.src.ID)); retried > most && job == string(first.src.ID) && t.framework == first.framework {
+			newest, most = t, retried
+		}
+	}
+	return newest
 }
 
 func (t *task) names() (id, name string) { return string(t.src.ID), t.shownName() }

@@ -10,6 +10,9 @@ import (
 // complete agent ID, so it must not select m-S10, even if m-S1 is no longer listed.
 func TestFullAgentIDIsNotPrefix(t *testing.T) {
 	equal(t, "m-S1", rankOf("m-S1", "m-S10", ""), noMatch)
+	equal(t, "an element", []rank{rankOf("a.1", "a.10", ""), rankOf("a.1", "a.100~2", ""), rankOf("a~2", "a~20", "")}, make([]rank, 3))
+	equal(t, "its retry", rankOf("a.1", "a.1~2", ""), byPrefix)
+	equal(t, "a replica", rankOf("p.web.1.12", "p.web.1.123456789012", ""), byPrefix)
 	equal(t, "m-S", rankOf("m-S", "m-S10", ""), byPrefix)
 }
 

@@ -25,6 +25,19 @@ const (
 // for it must not act on …-S10.
 var fullAgentID = regexp.MustCompile(`-S\d+$`)
 
+// fullNumber matches the end of the ID of an array's element or of a retry, and moreDigits what makes it another one's ID.
+var (
+	fullNumber = regexp.MustCompile(`[.~]\d+$`)
+	moreDigits = regexp.MustCompile(`^\d{1,2}(~\d+)?$`)
+)
+
+// isPrefix reports whether ref abbreviates id. A command for the element a.1 must not act on a.10.
+func isPrefix(ref, id string) bool {
+	rest, ok := strings.CutPrefix(id, ref)
+	return ok && (!strings.Contains(ref, "-S") || !fullAgentID.MatchString(ref)) &&
+		(!strings.ContainsAny(ref, ".~") || !fullNumber.MatchString(ref) || !moreDigits.MatchString(rest))
+}
+
 func rankOf(ref, id, name string) rank {
 	switch {
 	case ref == "":
@@ -33,7 +46,7 @@ func rankOf(ref, id, name string) rank {
 		return byID
 	case name == ref:
 		return byName
-	case strings.HasPrefix(id, ref) && (!strings.Contains(ref, "-S") || !fullAgentID.MatchString(ref)):
+	case isPrefix(ref, id):
 		return byPrefix
 	}
 	return noMatch
