@@ -96,7 +96,12 @@ func TestSwappedTarget(t *testing.T) {
 		s = b.spec(t, "true")
 		s.Image = ""
 		s.Mounts = []containerizer.Mount{{Source: source, Target: s.Sandbox + "/data/sub/made"}}
-		s.PopulateSandbox = func(context.Context, containerizer.SandboxUser) error { return os.Symlink(outside, s.Sandbox+"/data") }
+		s.PopulateSandbox = func(context.Context, containerizer.SandboxUser) error {
+			if err := os.Symlink(outside, s.Sandbox+"/data"); !errors.Is(err, os.ErrExist) { // see launchWhileMountsChange
+				return err
+			}
+			return nil
+		}
 		if _, err := b.Launch(t.Context(), s); !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), "leads out of") {
 			t.Errorf("%s: launch: %v", source, err)
 		}
