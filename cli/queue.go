@@ -118,7 +118,7 @@ func queueWaitCommand(d Deps) *cobra.Command {
 		Short: "Wait until a job or an array has ended",
 		Long: "Wait until a job or an array has ended. The exit code is that of the job, as for `mezzo run`.\n" +
 			"For an array it is 0 if all elements have succeeded, and otherwise 1. Ctrl-C leaves the job alone.",
-		Example: "  mezzo queue wait $(mezzo run -d --array 100 upload://render)",
+		Example: "  id=$(mezzo run -d --array 100 upload://render)\n  mezzo queue wait $id",
 		Args:    argCount("the ID of a job", 1, 1),
 	}, func(ctx context.Context, op *operator, o *options, args []string) error {
 		var job *services.OneOff

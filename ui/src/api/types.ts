@@ -620,7 +620,7 @@ export interface Task {
   framework_name: string;
   /** that is mezzo's own scheduler of services, jobs and runs */
   built_in?: boolean;
-  /** it is the task of a one-off job, whose ID it has */
+  /** it is the task of a one-off job, whose ID begins its own */
   one_off?: boolean;
   /** empty if it belongs to a framework's login */
   team?: string;
