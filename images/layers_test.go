@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"compress/gzip"
 	"errors"
+	"io"
 	"strings"
 	"testing"
 
@@ -25,7 +26,8 @@ func withHeaders(t *testing.T, h *tar.Header, count int) v1.Image {
 	if err := errors.Join(tar.NewWriter(z).WriteHeader(h), z.Close()); err != nil {
 		t.Fatal(err)
 	}
-	layer := value(ocitarball.LayerFromReader(bytes.NewReader(bytes.Repeat(entry.Bytes(), count))))
+	content := bytes.Repeat(entry.Bytes(), count)
+	layer := value(ocitarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(content)), nil }))
 	return value(mutate.AppendLayers(buildImage(t, imagetest.Options{}), layer))
 }
 
