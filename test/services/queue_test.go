@@ -17,7 +17,7 @@ func TestQueue(t *testing.T) {
 	ann.Must(t, "image", "push", strings.TrimPrefix(c.Image, "file://"), "box")
 	run := func(script string, flags ...string) string {
 		t.Helper()
-		args := append([]string{"run", "--network=none", "--kill-grace=1ms", "-q", "-v", "work:/work"}, flags...)
+		args := append([]string{"run", "--network=none", "--kill-grace=1h", "-q", "-v", "work:/work"}, flags...)
 		return ann.Must(t, append(args, "upload://box", "sh", "-ec", script)...)
 	}
 	wantExit := func(code int, text, id string) {
