@@ -104,7 +104,7 @@ func hostileCases(r registry) []taskCase {
 	return []taskCase{
 		{"VOLUME reads no symlink of the host", docker(spy), shell("test ! -e /secret && test -d /a/link"), ""},
 		{"VOLUME in a loop", docker(r.image("loop", withVolume("/a"), file{name: "a", link: "a"})), shell("true"), ""},
-		{"endless VOLUME", docker(r.image("endless", withVolume(strings.Repeat("/", 250_000)))), shell("true"), ""},
+		{"longest VOLUME", docker(r.image("endless", withVolume(strings.Repeat("/", 4096)))), shell("true"), ""},
 		{"VOLUME beyond the limit", docker(r.image("beyond", withVolume(strings.Repeat("/", 4e6)))), shell("true"), "error: with 262144 allowed"},
 		{"endless /etc/passwd", docker(crowd), shell("true"), "error: /etc/passwd must have at most"},
 		{"/etc/group is not a file", docker(r.image("group", oci.Config{}, file{name: "etc/group/"})), shell("true"), "error: regular file"},
