@@ -18,6 +18,9 @@ import (
 // TestInterruptedErase stops an Erase after each of its changes. What is left must have no snapshot. List must not call
 // it missing or damaged, because the scheduler would then never repeat the Erase.
 func TestInterruptedErase(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it opens the repository after each interruption, which is too slow with the race detector")
+	}
 	f, _, s, _, want := twoSnapshots(t)
 	server := s3.Fake(t)
 	target, err := url.Parse(server.Endpoint)

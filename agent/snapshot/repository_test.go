@@ -402,6 +402,9 @@ func TestPruneDuringFetch(t *testing.T) {
 }
 
 func TestInterruptedFetch(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it opens the repository after each interruption, which is too slow with the race detector")
+	}
 	f, old, s, oldTree, newTree := twoSnapshots(t)
 	good := f.memory
 	f.wantCopy(old, oldTree)
