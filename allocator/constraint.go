@@ -77,8 +77,8 @@ func (a *Allocator) constraintAllows(ag *agent, c *client) bool {
 	return c.constraint == nil || a.meets(ag, c.constraint)
 }
 
-// surelyAllows is constraintAllows for the steps between cycles, which can be many. Once they have used maxWork,
-// it tests no costly constraint, and returns false.
+// surelyAllows is constraintAllows with a work limit, for calls between two cycles. Once those calls have spent maxWork, it
+// returns false for a costly constraint whose result is not cached.
 func surelyAllows(a *Allocator, ag *agent, c *client) bool {
 	if con := c.constraint; con != nil && !ag.tested.Has(con.index) && con.Work() > cheapWork {
 		if a.workSinceCycle += con.Work(); a.workSinceCycle > maxWork {

@@ -22,8 +22,8 @@ type cycle struct {
 	// be offered something. 1: agents are offered whole.
 	parts int
 
-	// remaining holds the indexes of the active clients that can still get an offer in this pass. The others, dropped, have
-	// no guarantee to satisfy, or their account has spent its work. They are paused until the pass ends.
+	// remaining holds the indexes of the active clients that can still get an offer in this pass. dropped lists those that
+	// can't, because they have no guarantee to satisfy or their account is over budget. They are paused until the pass ends.
 	remaining bitset.Set
 	dropped   []*client
 	// unskipped is remaining without the clients whose quota allowance is below their minimum offer. skipped lists those of
@@ -162,7 +162,8 @@ func (a *Allocator) offerAgent(ag *agent, guaranteedOnly bool) {
 			break
 		}
 		a.offer(ag, c, part)
-		a.budget.spend(c, len(ag.refusals)*clientWork/2) // the next search compares them with what is left
+		// Charge c for the next search, which compares each of the agent's refusals with the resources that are still free.
+		a.budget.spend(c, len(ag.refusals)*clientWork/2)
 	}
 	if !guaranteedOnly && ag.earmark == nil && !a.budget.cut {
 		// All clients were considered, so later cycles can skip the agent until something changes. With an

@@ -74,7 +74,7 @@ func (l Loans) Excluded(owner string) func(ids.AgentID) bool {
 	}
 }
 
-// count adds the work since the counter had the value before to the round.
+// count charges the current round for the work done since Allocator.work had the value before.
 func (l Loans) count(before int) { l.a.loanWork += l.a.work - before }
 
 // Offer makes a loan offer to the first eligible client in the role owner or below it. The offer has the

@@ -76,7 +76,8 @@ func (a *Allocator) visit(c *client) bool {
 	return s.client == nil
 }
 
-// countAllowed returns how many of the clients have no constraint that rejects the agent. It stops counting at most.
+// countAllowed counts the clients whose constraint, if any, allows the agent, up to the limit most. It drops clients whose
+// account is over budget.
 func countAllowed(a *Allocator, ag *agent, clients bitset.Set, most int) (n int) {
 	if len(a.constraints.byKey) == 0 {
 		return min(clients.Len(), most)

@@ -1,19 +1,19 @@
 package allocator
 
 // One tenant can have thousands of clients, each with minima, constraints and requests, and a cycle compares them with each
-// agent. The product can take minutes, and a leader resigns after 10 s. So the allocator counts its work, in units of about
-// one comparison of two amounts:
+// agent. That can take minutes, and a leader resigns after 10 s. So the allocator counts and limits its work. One unit is about
+// one comparison of two amounts. The limits are:
 //
-//   - A pass has a budget, which the accounts share. An account that has spent more than is left gets no further offers in
-//     that pass, and the pass goes on for the others. Each cycle has another random order, so all agents get their turn.
+//   - The accounts share one budget per pass. Once an account has spent more than the budget has left, it gets no offers in
+//     the rest of that pass; the others still do. Each cycle shuffles the agents, so all agents get their turn.
 //   - Requests break ties only as long as they have cost less than a quarter of that budget.
-//   - SetRequests accepts the requests that it has not checked.
-//   - Explain asks for one role, or for one agent.
-//   - Between two cycles, costly constraints that were not tested yet count as rejecting.
-//   - A round of loan offers ends early.
+//   - SetRequests stops checking at maxWork, and accepts the remaining requests unchecked.
+//   - Explain rejects a query that costs too much, and asks the caller to name one role or one agent.
+//   - Between two cycles, tests of costly constraints stop at maxWork. An untested one then counts as rejecting the agent.
+//   - A round of loan offers ends at maxClusterWork.
 const (
 	maxWork = 20_000_000
-	// maxClusterWork is for steps that go through all agents of a large cluster for an honest caller.
+	// maxClusterWork is the higher limit for steps that must visit every agent of a large cluster even in normal use.
 	maxClusterWork = 3 * maxWork
 
 	// The budget of a pass grows with its agents. One account can spend half of it.
@@ -24,7 +24,7 @@ const (
 const (
 	clientWork = 10  // to look at a client, or to copy one resource
 	partWork   = 100 // to compute a part of an agent, or to describe an agent
-	cheapWork  = 500 // the most for a constraint that is always tested
+	cheapWork  = 500 // a constraint that costs at most this much is always tested
 )
 
 // budget divides the work of one pass among the accounts.
@@ -33,7 +33,7 @@ type budget struct {
 	left  int    // what no account has spent yet; it can become negative
 	ties  int    // what preferRequester may still spend
 	bills map[string]*int
-	cut   bool // some client was left out for its account's work
+	cut   bool // set once a client was left out because its account was over budget
 }
 
 // begin starts a pass over that many agents.
@@ -59,7 +59,7 @@ func (b *budget) spend(c *client, work int) {
 	b.left -= work
 }
 
-// admits reports whether the account of a client may cause more work. Once it is false, it stays so for the pass.
+// admits reports whether the client's account is still within the budget. Once false, it stays false for the pass.
 func (b *budget) admits(c *client) bool {
 	ok := *b.billOf(c.framework) <= b.left
 	b.cut = b.cut || !ok

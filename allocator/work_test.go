@@ -80,8 +80,8 @@ func refuseAll(a *Allocator) {
 	}
 }
 
-// TestCostlyAccountStarvesNobody lets one account use up its work in each cycle. It has the smallest share, and gives back all
-// offers. The other account must get offers all the same.
+// TestCostlyAccountStarvesNobody checks that an account still gets offers when another one exceeds its work budget in every
+// cycle. The costly account has the smallest share, so it comes first, and it declines every offer.
 func TestCostlyAccountStarvesNobody(t *testing.T) {
 	const agents = 400
 	a, now := withAgents(t, agents, func(int) string { return "cpus:1;mem:1024" }), time.Unix(0, 0)

@@ -45,7 +45,7 @@ func (q *queueFlags) terms() services.Terms {
 	return t
 }
 
-// jobOf returns the ID of a job. The user may have typed that of a retry's task.
+// jobOf returns the job ID for id, which is either a job ID or the task ID of a retry.
 func jobOf(id string) string {
 	job, _ := services.JobOf(id)
 	return job

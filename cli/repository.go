@@ -264,7 +264,8 @@ keeps the earlier key too, for the snapshots that need it.`,
 	return cmd
 }
 
-// confirmKeys makes the masters stop warning about keys that the command has printed, unless its output is lost.
+// confirmKeys reports to the masters that the printed keys are saved, so that they stop warning. It skips the report if the
+// output went to /dev/null or to a file that can't be synced.
 func confirmKeys(ctx context.Context, op *operator, keys []string) error {
 	if file, ok := op.out.(*os.File); ok {
 		info, err := file.Stat()

@@ -118,7 +118,8 @@ func (r *jobRun) watch(ctx context.Context, states chan<- *services.OneOff) erro
 	}, func(err error) { r.outage.Store(&err) })
 }
 
-// watchJob calls handle with each state of a job until it has ended. It outlasts failovers, and calls lost after each broken watch.
+// watchJob calls handle with each state of a job until it has ended. It survives failovers: each time the watch breaks, it
+// calls lost and reconnects.
 func watchJob(ctx context.Context, op *operator, id string, attach bool, handle func(*services.OneOff) error, lost func(error)) error {
 	retry := liveness.NewRetry(backoff.Cluster)
 	for {

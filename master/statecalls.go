@@ -27,7 +27,7 @@ const (
 	stateCallWidth = 8
 	// stateCallTimeout limits a call from its first byte to the last byte of its answer.
 	stateCallTimeout = 2 * time.Minute
-	// stateCallCopies is how often the master holds a call's bytes until the call is in the log and answered.
+	// stateCallCopies is how many copies of a call's bytes the master holds until the call is in the log and answered.
 	stateCallCopies = 6
 )
 

@@ -299,8 +299,8 @@ func (s *Store) Erase(n repository.Name) error {
 	return errors.Join(atomicfile.SyncDir(filepath.Dir(s.dir(n))), tenantfs.RemoveAll(trash))
 }
 
-// eraseInPlace deletes a repository blob by blob. The caller of Erase has replaced or deleted its format, so no reader
-// trusts what a crash leaves.
+// eraseInPlace deletes a repository blob by blob, so a crash can leave some blobs. That is safe because the caller of Erase has
+// already replaced or deleted the format blob, without which no reader can open the repository.
 func (s *Store) eraseInPlace(n repository.Name) error {
 	all, err := s.List(n, "")
 	repository.SortForErase(all)

@@ -362,7 +362,7 @@ func (c *Core) maybeRetireExecutor(x *executor) {
 // Hello shows the master that the executor is gone.
 func (c *Core) sendExited(f *framework, id *v1.ExecutorID, status int32) {
 	if c.attached && !f.removed { // the agent is registered, and the master has not shut f down
-		// The ends of its tasks must arrive first, because the master keeps an executor that has a staging task.
+		// Send the tasks' terminal updates first, because the master keeps an executor that still has a staging task.
 		c.sendDueUpdates()
 		c.emit(Send{&link.FromAgent{Message: &link.FromAgent_ExecutorExited{ExecutorExited: &link.ExecutorExited{
 			FrameworkId: f.info.GetId(), ExecutorId: id, Status: status,

@@ -29,7 +29,7 @@ const (
 	// lookInterval is how often the guard reads the deadline, and overtime is how long the timer waits beyond that deadline.
 	lookInterval = time.Second
 	overtime     = time.Second
-	// The guard uses at most one cpuDivisor-th of a CPU, and cpuBurst more after a quiet time. It sleeps for at least minRest,
+	// The guard uses at most 1/cpuDivisor of a CPU, plus cpuBurst after an idle period. It skips sleeps shorter than minRest,
 	// because waking up costs CPU time too.
 	cpuDivisor = 50
 	cpuBurst   = 10 * time.Millisecond

@@ -15,8 +15,9 @@ import (
 	"mezzo/test/s3"
 )
 
-// TestInterruptedErase stops an Erase after each of its changes. What is left must have no snapshot. List must not call
-// it missing or damaged, because the scheduler would then never repeat the Erase.
+// TestInterruptedErase interrupts Erase after its first write or deletion, then after its second, and so on. Each time, List
+// must return no snapshots and no error. If List reported a missing or damaged repository, the scheduler would never retry the
+// Erase.
 func TestInterruptedErase(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it opens the repository after each interruption, which is too slow with the race detector")

@@ -15,15 +15,15 @@ import (
 // labelPrefix begins the name of a label, which continues with SNAPSHOT-CHUNK. kopia ignores such blobs.
 const labelPrefix = "label-"
 
-// label is an empty blob whose name says which chunk has the manifest of a snapshot. A snapshot's ID is inside its manifest.
-// So without labels, Prune could not tell one unreadable snapshot from another, nor notice one whose index is missing.
+// label is an empty blob whose name maps a snapshot's ID to the chunk with its manifest. The ID is otherwise stored only in the
+// manifest, so Prune needs labels to identify unreadable snapshots and to notice those whose index is missing.
 type label struct {
 	blob.Metadata
 	snapshot string
 	chunk    content.ID
 }
 
-// putLabel labels a new snapshot. before has the chunks of the other manifests.
+// putLabel writes the label of a new snapshot. before lists the manifest chunks that existed before the snapshot was saved.
 func (s *session) putLabel(ctx context.Context, snapshot string, before []content.ID) error {
 	chunks, err := s.manifestChunks(ctx)
 	i := slices.IndexFunc(chunks, func(id content.ID) bool { return !slices.Contains(before, id) })

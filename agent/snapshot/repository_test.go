@@ -204,7 +204,8 @@ func TestDamagedManifest(t *testing.T) {
 	}
 }
 
-// TestPruneKeepsUnreadableSnapshots repeats a Prune, and deletes one damaged snapshot, while a blob of another one is missing.
+// TestPruneKeepsUnreadableSnapshots checks that a snapshot with a temporarily missing blob survives a Prune of other snapshots,
+// whether those are already deleted or also damaged.
 func TestPruneKeepsUnreadableSnapshots(t *testing.T) {
 	for _, kind := range []string{"q", "n"} { // the pack of a manifest, and its index
 		t.Run(kind, func(t *testing.T) {

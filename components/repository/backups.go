@@ -331,10 +331,10 @@ func check(ctx context.Context, place *storage.Storage, name, key string, sum []
 	return max(m.Length, 1), nil
 }
 
-// expired returns the backups that have failed, or are older than the good ones which stay.
+// expired returns the backups that have failed, or are older than the oldest good backup to keep.
 func (s *settings) expired() (all []backup) {
 	good, first := s.good(), 0
-	// With fewer good ones, unchecked ones stay too: the cluster may have been restored from one.
+	// Until there are enough good backups, unchecked backups stay too: the cluster may have been restored from one.
 	if keep := cmp.Or(s.Schedule.Keep, api.DefaultKeep); len(good) >= keep {
 		first = slices.Index(s.Backups, good[keep-1])
 	}

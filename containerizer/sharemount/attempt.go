@@ -114,7 +114,8 @@ func (l *Launch) addHanging(n int) {
 	}
 }
 
-// awaitEarlier fails if an abandoned attempt still hangs. It waits a little, because a kill also abandons a healthy attempt.
+// awaitEarlier fails if an abandoned attempt of this principal still hangs on one of l's shares. It first waits briefly,
+// because killing a task also abandons a healthy attempt, which ends soon.
 func (l *Launch) awaitEarlier(ctx context.Context) error {
 	o := l.opener
 	for range 10 {

@@ -139,7 +139,7 @@ func TestMeasurementsShareAWalk(t *testing.T) {
 	}
 	close(resume)
 	all.Wait()
-	// With none, the callers would have got the result of a walk that began before their calls.
+	// Zero walks would mean that the callers got a stale result, from a walk that began before their calls.
 	if n := walks.Load(); n != 1 {
 		t.Errorf("%d callers have caused %d walks, want 1", callers, n)
 	}

@@ -20,7 +20,7 @@ import (
 // Each claim is in two groups: one for its own place, which is its agent or everywhere, and one for anyPlace. A port on
 // every agent meets all claims in anyPlace. A port on one agent meets those of that agent, and those of everywhere.
 
-// The places that are no agents. No agent's ID has a space.
+// Places that are not agents. They can't collide with an agent's ID, which never contains a space.
 const (
 	everywhere ids.AgentID = " everywhere"
 	anyPlace   ids.AgentID = " any"
@@ -112,7 +112,7 @@ func (c claims) set(e *endpoint, r *routes.Endpoint, present bool) {
 func (c claims) rivals(n *node, h holder, p *routes.Published) iter.Seq[*endpoint] {
 	return func(yield func(*endpoint) bool) {
 		own, more := socketOf(p), true
-		// visit goes through the groups of a place that have an address. With all, it takes those of each address.
+		// visit yields the rivals in a place that claim the port on address ip or, if all is set, on any address.
 		visit := func(place ids.AgentID, ip string, all bool) {
 			c.groups.Ascend(claimGroup{socket: socket{own.portID, ip}, place: place}, func(g claimGroup) bool {
 				if !more || g.portID != own.portID || g.place != place || !all && g.ip != ip {

@@ -19,7 +19,7 @@ func (r *recentEnds) add(t *Task) {
 	r.newer[endKey{t.key(), string(t.UpdateUUID)}] = true
 }
 
-// IsOfPredecessor reports whether an update belongs to an earlier task with the ID of t.
+// IsOfPredecessor reports whether an update belongs to an earlier task that had the same ID as t.
 func (a *Agent) IsOfPredecessor(t *Task, uuid []byte) bool {
 	key := endKey{t.key(), string(uuid)}
 	return t.Live() && (a.ends.newer[key] || a.ends.older[key])

@@ -116,7 +116,7 @@ func adopt(c *Core, f Found) {
 	adoptInto(slotFor(s, v, f), v, f)
 }
 
-// adoptOneOff gives a found task to its job, which the backup lacks, shows as waiting, or shows with an earlier task.
+// adoptOneOff gives a found task to its job. In the backup, the job may be missing, waiting, or running an earlier task.
 func adoptOneOff(c *Core, f Found) {
 	id, retried := api.JobOf(f.Task)
 	o := oneOff{c.oneOffs.services[id]}
@@ -129,7 +129,7 @@ func adoptOneOff(c *Core, f Found) {
 		o.slotSet().add(1)
 	}
 	r := o.OneOff
-	if earlier := o.task(); earlier != nil { // A retry begins only after its end.
+	if earlier := o.task(); earlier != nil { // It has ended, or the retry would not have begun.
 		earlier.forget()
 	}
 	o.setLaunched(true)

@@ -10,7 +10,7 @@ import (
 	"mezzo/internal/timers"
 )
 
-// maxResults limits the results of elements that a tenant keeps, and apart from those the results of other jobs and of arrays.
+// maxResults limits each of a tenant's two lists of results: one for array elements, and one for other jobs and whole arrays.
 const maxResults = 10_000
 
 // result is what remains of a one-off job for api.OneOffRetention after its end. It is stored as JSON.

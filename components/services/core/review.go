@@ -60,7 +60,7 @@ func Review(c *Core, now time.Time, inventory Inventory, final bool) (all []back
 	return all
 }
 
-// mayHaveRun is why a job that waited in the backup ends.
+// mayHaveRun is the reason for ending a job that was waiting when the backup was taken.
 const mayHaveRun = "it may have run after the backup, so it is not launched; run it again if it has not"
 
 // jobsOfBackup returns the one-off jobs that the backup has, and that have no task.
@@ -71,7 +71,7 @@ func jobsOfBackup(c *Core) []*service {
 }
 
 // EndJobsOfBackup ends as many of the jobs that waited in the backup as fit into one Flush, and reports whether more are left.
-// After the final Review, call it and Flush until none is.
+// After the final Review, call it and then Flush, and repeat until it returns false.
 func EndJobsOfBackup(c *Core) (more bool) {
 	for _, s := range jobsOfBackup(c) {
 		if c.store.full() {

@@ -137,7 +137,7 @@ func (jobs OneOffs) checkArray(p *proposal, sub *api.OneOffSubmission, next *spe
 }
 
 // Submit adds the job or the array that Plan has just returned for sub. Answer the user after the records of the next Flush
-// are saved. elsewhere has, by the name of a volume, another team that has one of that name.
+// are saved. elsewhere maps a volume's name to another team that has a volume with the same name.
 func (jobs OneOffs) Submit(now time.Time, sub *api.OneOffSubmission, next *spec.Service, by Author, elsewhere map[string]string) {
 	c := jobs.core
 	c.now, c.author = now, by

@@ -36,7 +36,7 @@ func (a *Array) End(now time.Time, index int, element *api.OneOff) bool {
 	return true
 }
 
-// Show returns the state of the array. It has finished only if each element has.
+// Show returns the state of the array. The state is "finished" only if every element has succeeded.
 func (a *Array) Show() api.OneOff {
 	shown := a.Shown
 	counts := &shown.Array

@@ -15,7 +15,7 @@ import (
 	"mezzo/api/services/spec"
 )
 
-// Entry is what one job keeps of its terms. It is stored as JSON.
+// Entry is the part of a job's api.Terms that the queue still needs after the submission. It is stored as JSON.
 type Entry struct {
 	Array   string             `json:"array,omitempty"` // the ID of its array, or empty
 	Index   int                `json:"index,omitempty"`
@@ -24,7 +24,7 @@ type Entry struct {
 	Expires time.Time          `json:"expires,omitzero"`
 }
 
-// NewEntry returns the entry of a job that is submitted now, or of an element but for its Array and Index.
+// NewEntry returns the entry of a job that is submitted now. For an array element, the caller must set Array and Index.
 func NewEntry(now time.Time, t api.Terms) Entry {
 	e := Entry{After: slices.Clone(t.After), Retries: t.Retries}
 	if t.Expire > 0 {

@@ -102,7 +102,8 @@ func matchTasks(ref string, rows iter.Seq[*task]) (all, best []*task) {
 	return all, best
 }
 
-// newestRetry returns the latest of those tasks that belong to the same one-off job as first, whose ID is that of the job.
+// newestRetry returns the latest retry of a one-off job among tasks, or first if there is none. first is the job's first task,
+// which has the job's ID.
 func newestRetry(first *task, tasks []*task) *task {
 	newest, most := first, 0
 	for _, t := range tasks {

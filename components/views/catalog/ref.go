@@ -25,7 +25,8 @@ const (
 // for it must not act on …-S10.
 var fullAgentID = regexp.MustCompile(`-S\d+$`)
 
-// fullNumber matches the end of the ID of an array's element or of a retry, and moreDigits what makes it another one's ID.
+// fullNumber matches the number that ends the ID of an array element (".1") or a retry ("~2"). moreDigits matches a suffix that
+// turns such an ID into a different one, as "0" turns a.1 into a.10.
 var (
 	fullNumber = regexp.MustCompile(`[.~]\d+$`)
 	moreDigits = regexp.MustCompile(`^\d{1,2}(~\d+)?$`)

@@ -30,8 +30,8 @@ type layerReader struct {
 	budget  *Budget
 
 	kept int64 // the estimate so far
-	// links has the hashes of the paths of all links. Once an entry lies behind one, its name no longer shows how long its
-	// path is, or where it makes further links.
+	// links has the hashes of the paths of all links. If an entry's path passes through a link, its real path is unknown, and
+	// so are the links it creates. behindLink is then set, and keep adds maxPath for this and every later entry.
 	links      map[uint64]bool
 	seed       maphash.Seed
 	behindLink bool

@@ -18,7 +18,7 @@ type account struct {
 	dropped []*int // the sizes of dropped indexes that bytes still includes
 }
 
-// settle subtracts the dropped indexes.
+// settle subtracts the sizes of the dropped indexes from a.bytes.
 func (a *account) settle() {
 	for _, size := range a.dropped {
 		a.bytes -= *size
