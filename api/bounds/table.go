@@ -143,6 +143,11 @@ var schedulerRows = []row{
 		AttributeConstraint.Predicate.TextEquals.value AttributeConstraint.Predicate.TextNotEquals.value`},
 	{text(Line), `AttributeConstraint.Predicate.TextMatches.regex AttributeConstraint.Predicate.TextNotMatches.regex`},
 	{text(Data), `Call.Message.data`},
+	{text(Name), `Call.Request.Gang.id`},
+	{text(Role), `Call.Request.Gang.role`},
+	{list(16), `Call.Request.Gang.resources`},
+	{list(100), `Call.Request.gangs`},
+	{list(10_000), `Call.Request.Gang.agent_ids`},
 	{list(1000), `Call.Request.requests OfferConstraints.RoleConstraints.groups
 		OfferConstraints.RoleConstraints.Group.attribute_constraints`},
 	{list(100_000), `Call.Accept.offer_ids Call.Decline.offer_ids Call.AcceptInverseOffers.inverse_offer_ids

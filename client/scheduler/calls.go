@@ -156,6 +156,17 @@ func (c *Client) Request(ctx context.Context, requests ...*v1.Request) error {
 	})
 }
 
+// RequestGangs asks for all-or-nothing offers, the preferred gang first. Handler.Offers gets all offers for a gang in one
+// call, each with the gang's ID. A gang is offered once, so another attempt needs a new ID.
+//
+// Each call replaces the gangs and the requests of the previous one, as Request does. The master forgets the gangs when
+// the subscription ends, so call RequestGangs in Handler.Subscribed.
+//
+// Errors: *RefusedError, with the reason, if a gang is invalid. Handler.Gangs reports a gang that does not fit.
+func (c *Client) RequestGangs(ctx context.Context, gangs ...*wire.Call_Request_Gang) error {
+	return c.Call(ctx, &wire.Call{Type: wire.Call_REQUEST.Enum(), Request: &wire.Call_Request{Gangs: gangs}})
+}
+
 // UpdateFramework changes the framework's info, suppressed roles and offer constraints. The client
 // fills in the framework ID, and sends the new values whenever it resubscribes.
 func (c *Client) UpdateFramework(ctx context.Context, u *wire.Call_UpdateFramework) error {

@@ -33,6 +33,8 @@ type Handler struct {
 	InverseOffers func(context.Context, []*v1.InverseOffer) error
 	// RescindInverseOffer receives an inverse offer that is no longer valid.
 	RescindInverseOffer func(context.Context, *v1.OfferID) error
+	// Gangs receives the reasons why requested gangs wait, whenever they change.
+	Gangs func(context.Context, []*wire.Event_Gangs_Status) error
 	// Update receives the state of a task. When it returns nil the update is
 	// acknowledged, unless Config.ExplicitAcknowledge is set.
 	Update func(context.Context, *v1.TaskStatus) error
@@ -61,6 +63,8 @@ func (c *Client) dispatch(ctx context.Context, h *Handler, ev *wire.Event) error
 		return invoke(ctx, h.InverseOffers, ev.GetInverseOffers().GetInverseOffers())
 	case wire.Event_RESCIND_INVERSE_OFFER:
 		return invoke(ctx, h.RescindInverseOffer, ev.GetRescindInverseOffer().GetInverseOfferId())
+	case wire.Event_GANGS:
+		return invoke(ctx, h.Gangs, ev.GetGangs().GetStatuses())
 	case wire.Event_UPDATE:
 		return c.handleUpdate(ctx, h, ev.GetUpdate().GetStatus())
 	case wire.Event_UPDATE_OPERATION_STATUS:

@@ -75,6 +75,9 @@ func (ev *SchedulerCall) CheckBounds() (err error) {
 		ev.oversized, err = takeOversized(call.GetAccept())
 	case scheduler.Call_REQUEST:
 		ev.requests, ev.requestsErr = parseRequests(call.GetRequest().GetRequests())
+		if len(call.GetRequest().GetGangs()) > 0 {
+			ev.requestsErr = invalid("this master does not support gangs")
+		}
 	default:
 	}
 	return err

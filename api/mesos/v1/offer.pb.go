@@ -224,7 +224,13 @@ type Offer struct {
 	// The role that it is offered to. Unset for frameworks without MULTI_ROLE.
 	AllocationInfo *Resource_AllocationInfo `protobuf:"bytes,10,opt,name=allocation_info,json=allocationInfo" json:"allocation_info,omitempty"`
 	// The agent's fault domain.
-	Domain        *DomainInfo `protobuf:"bytes,11,opt,name=domain" json:"domain,omitempty"`
+	Domain *DomainInfo `protobuf:"bytes,11,opt,name=domain" json:"domain,omitempty"`
+	// mezzo's own. Set if the offer is a part of the answer to a gang of a REQUEST.
+	GangId *string `protobuf:"bytes,1001,opt,name=gang_id,json=gangId" json:"gang_id,omitempty"`
+	// mezzo's own. Set if the resources are gathered for a gang that still waits for others. An ACCEPT with such an offer
+	// may only launch command tasks without persistent volumes and without the label mezzo.endless. Each needs a
+	// max_completion_time of at most this long, or the label mezzo.preemptible.
+	Gap           *DurationInfo `protobuf:"bytes,1002,opt,name=gap" json:"gap,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -332,6 +338,20 @@ func (x *Offer) GetAllocationInfo() *Resource_AllocationInfo {
 func (x *Offer) GetDomain() *DomainInfo {
 	if x != nil {
 		return x.Domain
+	}
+	return nil
+}
+
+func (x *Offer) GetGangId() string {
+	if x != nil && x.GangId != nil {
+		return *x.GangId
+	}
+	return ""
+}
+
+func (x *Offer) GetGap() *DurationInfo {
+	if x != nil {
+		return x.Gap
 	}
 	return nil
 }
@@ -1338,7 +1358,7 @@ var File_mesos_v1_offer_proto protoreflect.FileDescriptor
 
 const file_mesos_v1_offer_proto_rawDesc = "" +
 	"\n" +
-	"\x14mesos/v1/offer.proto\x12\bmesos.v1\x1a\x11mesos/v1/id.proto\x1a\x12mesos/v1/net.proto\x1a\x13mesos/v1/node.proto\x1a\x17mesos/v1/resource.proto\x1a\x13mesos/v1/task.proto\x1a\x14mesos/v1/value.proto\"\xcc\x16\n" +
+	"\x14mesos/v1/offer.proto\x12\bmesos.v1\x1a\x11mesos/v1/id.proto\x1a\x12mesos/v1/net.proto\x1a\x13mesos/v1/node.proto\x1a\x17mesos/v1/resource.proto\x1a\x13mesos/v1/task.proto\x1a\x14mesos/v1/value.proto\"\x91\x17\n" +
 	"\x05Offer\x12!\n" +
 	"\x02id\x18\x01 \x02(\v2\x11.mesos.v1.OfferIDR\x02id\x128\n" +
 	"\fframework_id\x18\x02 \x02(\v2\x15.mesos.v1.FrameworkIDR\vframeworkId\x12,\n" +
@@ -1353,7 +1373,9 @@ const file_mesos_v1_offer_proto_rawDesc = "" +
 	"\x0eunavailability\x18\t \x01(\v2\x18.mesos.v1.UnavailabilityR\x0eunavailability\x12J\n" +
 	"\x0fallocation_info\x18\n" +
 	" \x01(\v2!.mesos.v1.Resource.AllocationInfoR\x0eallocationInfo\x12,\n" +
-	"\x06domain\x18\v \x01(\v2\x14.mesos.v1.DomainInfoR\x06domain\x1a\x9e\x12\n" +
+	"\x06domain\x18\v \x01(\v2\x14.mesos.v1.DomainInfoR\x06domain\x12\x18\n" +
+	"\agang_id\x18\xe9\a \x01(\tR\x06gangId\x12)\n" +
+	"\x03gap\x18\xea\a \x01(\v2\x16.mesos.v1.DurationInfoR\x03gap\x1a\x9e\x12\n" +
 	"\tOperation\x122\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x1e.mesos.v1.Offer.Operation.TypeR\x04type\x128\n" +
 	"\x06launch\x18\x02 \x01(\v2 .mesos.v1.Offer.Operation.LaunchR\x06launch\x12;\n" +
@@ -1507,15 +1529,16 @@ var file_mesos_v1_offer_proto_goTypes = []any{
 	(*Unavailability)(nil),               // 27: mesos.v1.Unavailability
 	(*Resource_AllocationInfo)(nil),      // 28: mesos.v1.Resource.AllocationInfo
 	(*DomainInfo)(nil),                   // 29: mesos.v1.DomainInfo
-	(*UUID)(nil),                         // 30: mesos.v1.UUID
-	(*OperationID)(nil),                  // 31: mesos.v1.OperationID
-	(*ResourceProviderID)(nil),           // 32: mesos.v1.ResourceProviderID
-	(*TaskInfo)(nil),                     // 33: mesos.v1.TaskInfo
-	(*ExecutorInfo)(nil),                 // 34: mesos.v1.ExecutorInfo
-	(*TaskGroupInfo)(nil),                // 35: mesos.v1.TaskGroupInfo
-	(*Value_Scalar)(nil),                 // 36: mesos.v1.Value.Scalar
-	(Resource_DiskInfo_Source_Type)(0),   // 37: mesos.v1.Resource.DiskInfo.Source.Type
-	(*TaskID)(nil),                       // 38: mesos.v1.TaskID
+	(*DurationInfo)(nil),                 // 30: mesos.v1.DurationInfo
+	(*UUID)(nil),                         // 31: mesos.v1.UUID
+	(*OperationID)(nil),                  // 32: mesos.v1.OperationID
+	(*ResourceProviderID)(nil),           // 33: mesos.v1.ResourceProviderID
+	(*TaskInfo)(nil),                     // 34: mesos.v1.TaskInfo
+	(*ExecutorInfo)(nil),                 // 35: mesos.v1.ExecutorInfo
+	(*TaskGroupInfo)(nil),                // 36: mesos.v1.TaskGroupInfo
+	(*Value_Scalar)(nil),                 // 37: mesos.v1.Value.Scalar
+	(Resource_DiskInfo_Source_Type)(0),   // 38: mesos.v1.Resource.DiskInfo.Source.Type
+	(*TaskID)(nil),                       // 39: mesos.v1.TaskID
 }
 var file_mesos_v1_offer_proto_depIdxs = []int32{
 	20, // 0: mesos.v1.Offer.id:type_name -> mesos.v1.OfferID
@@ -1528,62 +1551,63 @@ var file_mesos_v1_offer_proto_depIdxs = []int32{
 	27, // 7: mesos.v1.Offer.unavailability:type_name -> mesos.v1.Unavailability
 	28, // 8: mesos.v1.Offer.allocation_info:type_name -> mesos.v1.Resource.AllocationInfo
 	29, // 9: mesos.v1.Offer.domain:type_name -> mesos.v1.DomainInfo
-	20, // 10: mesos.v1.InverseOffer.id:type_name -> mesos.v1.OfferID
-	26, // 11: mesos.v1.InverseOffer.url:type_name -> mesos.v1.URL
-	21, // 12: mesos.v1.InverseOffer.framework_id:type_name -> mesos.v1.FrameworkID
-	22, // 13: mesos.v1.InverseOffer.agent_id:type_name -> mesos.v1.AgentID
-	27, // 14: mesos.v1.InverseOffer.unavailability:type_name -> mesos.v1.Unavailability
-	23, // 15: mesos.v1.InverseOffer.resources:type_name -> mesos.v1.Resource
-	21, // 16: mesos.v1.Operation.framework_id:type_name -> mesos.v1.FrameworkID
-	22, // 17: mesos.v1.Operation.agent_id:type_name -> mesos.v1.AgentID
-	6,  // 18: mesos.v1.Operation.info:type_name -> mesos.v1.Offer.Operation
-	5,  // 19: mesos.v1.Operation.latest_status:type_name -> mesos.v1.OperationStatus
-	5,  // 20: mesos.v1.Operation.statuses:type_name -> mesos.v1.OperationStatus
-	30, // 21: mesos.v1.Operation.uuid:type_name -> mesos.v1.UUID
-	31, // 22: mesos.v1.OperationStatus.operation_id:type_name -> mesos.v1.OperationID
-	0,  // 23: mesos.v1.OperationStatus.state:type_name -> mesos.v1.OperationState
-	23, // 24: mesos.v1.OperationStatus.converted_resources:type_name -> mesos.v1.Resource
-	30, // 25: mesos.v1.OperationStatus.uuid:type_name -> mesos.v1.UUID
-	22, // 26: mesos.v1.OperationStatus.agent_id:type_name -> mesos.v1.AgentID
-	32, // 27: mesos.v1.OperationStatus.resource_provider_id:type_name -> mesos.v1.ResourceProviderID
-	1,  // 28: mesos.v1.Offer.Operation.type:type_name -> mesos.v1.Offer.Operation.Type
-	7,  // 29: mesos.v1.Offer.Operation.launch:type_name -> mesos.v1.Offer.Operation.Launch
-	8,  // 30: mesos.v1.Offer.Operation.reserve:type_name -> mesos.v1.Offer.Operation.Reserve
-	9,  // 31: mesos.v1.Offer.Operation.unreserve:type_name -> mesos.v1.Offer.Operation.Unreserve
-	10, // 32: mesos.v1.Offer.Operation.create:type_name -> mesos.v1.Offer.Operation.Create
-	11, // 33: mesos.v1.Offer.Operation.destroy:type_name -> mesos.v1.Offer.Operation.Destroy
-	12, // 34: mesos.v1.Offer.Operation.launch_group:type_name -> mesos.v1.Offer.Operation.LaunchGroup
-	31, // 35: mesos.v1.Offer.Operation.id:type_name -> mesos.v1.OperationID
-	13, // 36: mesos.v1.Offer.Operation.grow_volume:type_name -> mesos.v1.Offer.Operation.GrowVolume
-	14, // 37: mesos.v1.Offer.Operation.shrink_volume:type_name -> mesos.v1.Offer.Operation.ShrinkVolume
-	15, // 38: mesos.v1.Offer.Operation.create_disk:type_name -> mesos.v1.Offer.Operation.CreateDisk
-	16, // 39: mesos.v1.Offer.Operation.destroy_disk:type_name -> mesos.v1.Offer.Operation.DestroyDisk
-	17, // 40: mesos.v1.Offer.Operation.resize_task:type_name -> mesos.v1.Offer.Operation.ResizeTask
-	33, // 41: mesos.v1.Offer.Operation.Launch.task_infos:type_name -> mesos.v1.TaskInfo
-	23, // 42: mesos.v1.Offer.Operation.Reserve.resources:type_name -> mesos.v1.Resource
-	23, // 43: mesos.v1.Offer.Operation.Reserve.source:type_name -> mesos.v1.Resource
-	23, // 44: mesos.v1.Offer.Operation.Unreserve.resources:type_name -> mesos.v1.Resource
-	23, // 45: mesos.v1.Offer.Operation.Create.volumes:type_name -> mesos.v1.Resource
-	23, // 46: mesos.v1.Offer.Operation.Destroy.volumes:type_name -> mesos.v1.Resource
-	34, // 47: mesos.v1.Offer.Operation.LaunchGroup.executor:type_name -> mesos.v1.ExecutorInfo
-	35, // 48: mesos.v1.Offer.Operation.LaunchGroup.task_group:type_name -> mesos.v1.TaskGroupInfo
-	23, // 49: mesos.v1.Offer.Operation.GrowVolume.volume:type_name -> mesos.v1.Resource
-	23, // 50: mesos.v1.Offer.Operation.GrowVolume.addition:type_name -> mesos.v1.Resource
-	23, // 51: mesos.v1.Offer.Operation.ShrinkVolume.volume:type_name -> mesos.v1.Resource
-	36, // 52: mesos.v1.Offer.Operation.ShrinkVolume.subtract:type_name -> mesos.v1.Value.Scalar
-	23, // 53: mesos.v1.Offer.Operation.CreateDisk.source:type_name -> mesos.v1.Resource
-	37, // 54: mesos.v1.Offer.Operation.CreateDisk.target_type:type_name -> mesos.v1.Resource.DiskInfo.Source.Type
-	23, // 55: mesos.v1.Offer.Operation.DestroyDisk.source:type_name -> mesos.v1.Resource
-	38, // 56: mesos.v1.Offer.Operation.ResizeTask.task_id:type_name -> mesos.v1.TaskID
-	18, // 57: mesos.v1.Offer.Operation.ResizeTask.requests:type_name -> mesos.v1.Offer.Operation.ResizeTask.RequestsEntry
-	19, // 58: mesos.v1.Offer.Operation.ResizeTask.limits:type_name -> mesos.v1.Offer.Operation.ResizeTask.LimitsEntry
-	36, // 59: mesos.v1.Offer.Operation.ResizeTask.RequestsEntry.value:type_name -> mesos.v1.Value.Scalar
-	36, // 60: mesos.v1.Offer.Operation.ResizeTask.LimitsEntry.value:type_name -> mesos.v1.Value.Scalar
-	61, // [61:61] is the sub-list for method output_type
-	61, // [61:61] is the sub-list for method input_type
-	61, // [61:61] is the sub-list for extension type_name
-	61, // [61:61] is the sub-list for extension extendee
-	0,  // [0:61] is the sub-list for field type_name
+	30, // 10: mesos.v1.Offer.gap:type_name -> mesos.v1.DurationInfo
+	20, // 11: mesos.v1.InverseOffer.id:type_name -> mesos.v1.OfferID
+	26, // 12: mesos.v1.InverseOffer.url:type_name -> mesos.v1.URL
+	21, // 13: mesos.v1.InverseOffer.framework_id:type_name -> mesos.v1.FrameworkID
+	22, // 14: mesos.v1.InverseOffer.agent_id:type_name -> mesos.v1.AgentID
+	27, // 15: mesos.v1.InverseOffer.unavailability:type_name -> mesos.v1.Unavailability
+	23, // 16: mesos.v1.InverseOffer.resources:type_name -> mesos.v1.Resource
+	21, // 17: mesos.v1.Operation.framework_id:type_name -> mesos.v1.FrameworkID
+	22, // 18: mesos.v1.Operation.agent_id:type_name -> mesos.v1.AgentID
+	6,  // 19: mesos.v1.Operation.info:type_name -> mesos.v1.Offer.Operation
+	5,  // 20: mesos.v1.Operation.latest_status:type_name -> mesos.v1.OperationStatus
+	5,  // 21: mesos.v1.Operation.statuses:type_name -> mesos.v1.OperationStatus
+	31, // 22: mesos.v1.Operation.uuid:type_name -> mesos.v1.UUID
+	32, // 23: mesos.v1.OperationStatus.operation_id:type_name -> mesos.v1.OperationID
+	0,  // 24: mesos.v1.OperationStatus.state:type_name -> mesos.v1.OperationState
+	23, // 25: mesos.v1.OperationStatus.converted_resources:type_name -> mesos.v1.Resource
+	31, // 26: mesos.v1.OperationStatus.uuid:type_name -> mesos.v1.UUID
+	22, // 27: mesos.v1.OperationStatus.agent_id:type_name -> mesos.v1.AgentID
+	33, // 28: mesos.v1.OperationStatus.resource_provider_id:type_name -> mesos.v1.ResourceProviderID
+	1,  // 29: mesos.v1.Offer.Operation.type:type_name -> mesos.v1.Offer.Operation.Type
+	7,  // 30: mesos.v1.Offer.Operation.launch:type_name -> mesos.v1.Offer.Operation.Launch
+	8,  // 31: mesos.v1.Offer.Operation.reserve:type_name -> mesos.v1.Offer.Operation.Reserve
+	9,  // 32: mesos.v1.Offer.Operation.unreserve:type_name -> mesos.v1.Offer.Operation.Unreserve
+	10, // 33: mesos.v1.Offer.Operation.create:type_name -> mesos.v1.Offer.Operation.Create
+	11, // 34: mesos.v1.Offer.Operation.destroy:type_name -> mesos.v1.Offer.Operation.Destroy
+	12, // 35: mesos.v1.Offer.Operation.launch_group:type_name -> mesos.v1.Offer.Operation.LaunchGroup
+	32, // 36: mesos.v1.Offer.Operation.id:type_name -> mesos.v1.OperationID
+	13, // 37: mesos.v1.Offer.Operation.grow_volume:type_name -> mesos.v1.Offer.Operation.GrowVolume
+	14, // 38: mesos.v1.Offer.Operation.shrink_volume:type_name -> mesos.v1.Offer.Operation.ShrinkVolume
+	15, // 39: mesos.v1.Offer.Operation.create_disk:type_name -> mesos.v1.Offer.Operation.CreateDisk
+	16, // 40: mesos.v1.Offer.Operation.destroy_disk:type_name -> mesos.v1.Offer.Operation.DestroyDisk
+	17, // 41: mesos.v1.Offer.Operation.resize_task:type_name -> mesos.v1.Offer.Operation.ResizeTask
+	34, // 42: mesos.v1.Offer.Operation.Launch.task_infos:type_name -> mesos.v1.TaskInfo
+	23, // 43: mesos.v1.Offer.Operation.Reserve.resources:type_name -> mesos.v1.Resource
+	23, // 44: mesos.v1.Offer.Operation.Reserve.source:type_name -> mesos.v1.Resource
+	23, // 45: mesos.v1.Offer.Operation.Unreserve.resources:type_name -> mesos.v1.Resource
+	23, // 46: mesos.v1.Offer.Operation.Create.volumes:type_name -> mesos.v1.Resource
+	23, // 47: mesos.v1.Offer.Operation.Destroy.volumes:type_name -> mesos.v1.Resource
+	35, // 48: mesos.v1.Offer.Operation.LaunchGroup.executor:type_name -> mesos.v1.ExecutorInfo
+	36, // 49: mesos.v1.Offer.Operation.LaunchGroup.task_group:type_name -> mesos.v1.TaskGroupInfo
+	23, // 50: mesos.v1.Offer.Operation.GrowVolume.volume:type_name -> mesos.v1.Resource
+	23, // 51: mesos.v1.Offer.Operation.GrowVolume.addition:type_name -> mesos.v1.Resource
+	23, // 52: mesos.v1.Offer.Operation.ShrinkVolume.volume:type_name -> mesos.v1.Resource
+	37, // 53: mesos.v1.Offer.Operation.ShrinkVolume.subtract:type_name -> mesos.v1.Value.Scalar
+	23, // 54: mesos.v1.Offer.Operation.CreateDisk.source:type_name -> mesos.v1.Resource
+	38, // 55: mesos.v1.Offer.Operation.CreateDisk.target_type:type_name -> mesos.v1.Resource.DiskInfo.Source.Type
+	23, // 56: mesos.v1.Offer.Operation.DestroyDisk.source:type_name -> mesos.v1.Resource
+	39, // 57: mesos.v1.Offer.Operation.ResizeTask.task_id:type_name -> mesos.v1.TaskID
+	18, // 58: mesos.v1.Offer.Operation.ResizeTask.requests:type_name -> mesos.v1.Offer.Operation.ResizeTask.RequestsEntry
+	19, // 59: mesos.v1.Offer.Operation.ResizeTask.limits:type_name -> mesos.v1.Offer.Operation.ResizeTask.LimitsEntry
+	37, // 60: mesos.v1.Offer.Operation.ResizeTask.RequestsEntry.value:type_name -> mesos.v1.Value.Scalar
+	37, // 61: mesos.v1.Offer.Operation.ResizeTask.LimitsEntry.value:type_name -> mesos.v1.Value.Scalar
+	62, // [62:62] is the sub-list for method output_type
+	62, // [62:62] is the sub-list for method input_type
+	62, // [62:62] is the sub-list for extension type_name
+	62, // [62:62] is the sub-list for extension extendee
+	0,  // [0:62] is the sub-list for field type_name
 }
 
 func init() { file_mesos_v1_offer_proto_init() }

@@ -44,23 +44,26 @@ const (
 	Event_INVERSE_OFFERS          Event_Type = 9
 	Event_RESCIND_INVERSE_OFFER   Event_Type = 10
 	Event_UPDATE_OPERATION_STATUS Event_Type = 11
+	// mezzo's own. Only a framework that has requested gangs gets it.
+	Event_GANGS Event_Type = 1001
 )
 
 // Enum value maps for Event_Type.
 var (
 	Event_Type_name = map[int32]string{
-		0:  "UNKNOWN",
-		1:  "SUBSCRIBED",
-		2:  "OFFERS",
-		3:  "RESCIND",
-		4:  "UPDATE",
-		5:  "MESSAGE",
-		6:  "FAILURE",
-		7:  "ERROR",
-		8:  "HEARTBEAT",
-		9:  "INVERSE_OFFERS",
-		10: "RESCIND_INVERSE_OFFER",
-		11: "UPDATE_OPERATION_STATUS",
+		0:    "UNKNOWN",
+		1:    "SUBSCRIBED",
+		2:    "OFFERS",
+		3:    "RESCIND",
+		4:    "UPDATE",
+		5:    "MESSAGE",
+		6:    "FAILURE",
+		7:    "ERROR",
+		8:    "HEARTBEAT",
+		9:    "INVERSE_OFFERS",
+		10:   "RESCIND_INVERSE_OFFER",
+		11:   "UPDATE_OPERATION_STATUS",
+		1001: "GANGS",
 	}
 	Event_Type_value = map[string]int32{
 		"UNKNOWN":                 0,
@@ -75,6 +78,7 @@ var (
 		"INVERSE_OFFERS":          9,
 		"RESCIND_INVERSE_OFFER":   10,
 		"UPDATE_OPERATION_STATUS": 11,
+		"GANGS":                   1001,
 	}
 )
 
@@ -115,6 +119,76 @@ func (Event_Type) EnumDescriptor() ([]byte, []int) {
 	return file_mesos_v1_scheduler_scheduler_proto_rawDescGZIP(), []int{0, 0}
 }
 
+// State is the kind of the reason.
+type Event_Gangs_Status_State int32
+
+const (
+	Event_Gangs_Status_UNKNOWN Event_Gangs_Status_State = 0
+	// The gang fits, and waits for its turn.
+	Event_Gangs_Status_QUEUED Event_Gangs_Status_State = 1
+	// The master keeps resources for the gang as they become free.
+	Event_Gangs_Status_GATHERING Event_Gangs_Status_State = 2
+	// The gang would not fit even if all tasks without the label mezzo.endless ended. It holds nothing.
+	Event_Gangs_Status_TOO_LARGE Event_Gangs_Status_State = 3
+	// A limit of its role, or the guarantees of other roles, forbid the gang. It holds nothing.
+	Event_Gangs_Status_FORBIDDEN Event_Gangs_Status_State = 4
+)
+
+// Enum value maps for Event_Gangs_Status_State.
+var (
+	Event_Gangs_Status_State_name = map[int32]string{
+		0: "UNKNOWN",
+		1: "QUEUED",
+		2: "GATHERING",
+		3: "TOO_LARGE",
+		4: "FORBIDDEN",
+	}
+	Event_Gangs_Status_State_value = map[string]int32{
+		"UNKNOWN":   0,
+		"QUEUED":    1,
+		"GATHERING": 2,
+		"TOO_LARGE": 3,
+		"FORBIDDEN": 4,
+	}
+)
+
+func (x Event_Gangs_Status_State) Enum() *Event_Gangs_Status_State {
+	p := new(Event_Gangs_Status_State)
+	*p = x
+	return p
+}
+
+func (x Event_Gangs_Status_State) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Event_Gangs_Status_State) Descriptor() protoreflect.EnumDescriptor {
+	return file_mesos_v1_scheduler_scheduler_proto_enumTypes[1].Descriptor()
+}
+
+func (Event_Gangs_Status_State) Type() protoreflect.EnumType {
+	return &file_mesos_v1_scheduler_scheduler_proto_enumTypes[1]
+}
+
+func (x Event_Gangs_Status_State) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Do not use.
+func (x *Event_Gangs_Status_State) UnmarshalJSON(b []byte) error {
+	num, err := protoimpl.X.UnmarshalJSONEnum(x.Descriptor(), b)
+	if err != nil {
+		return err
+	}
+	*x = Event_Gangs_Status_State(num)
+	return nil
+}
+
+// Deprecated: Use Event_Gangs_Status_State.Descriptor instead.
+func (Event_Gangs_Status_State) EnumDescriptor() ([]byte, []int) {
+	return file_mesos_v1_scheduler_scheduler_proto_rawDescGZIP(), []int{0, 10, 0, 0}
+}
+
 // Type selects the field that is set.
 type Response_Type int32
 
@@ -147,11 +221,11 @@ func (x Response_Type) String() string {
 }
 
 func (Response_Type) Descriptor() protoreflect.EnumDescriptor {
-	return file_mesos_v1_scheduler_scheduler_proto_enumTypes[1].Descriptor()
+	return file_mesos_v1_scheduler_scheduler_proto_enumTypes[2].Descriptor()
 }
 
 func (Response_Type) Type() protoreflect.EnumType {
-	return &file_mesos_v1_scheduler_scheduler_proto_enumTypes[1]
+	return &file_mesos_v1_scheduler_scheduler_proto_enumTypes[2]
 }
 
 func (x Response_Type) Number() protoreflect.EnumNumber {
@@ -211,11 +285,11 @@ func (x AttributeConstraint_Selector_PseudoattributeType) String() string {
 }
 
 func (AttributeConstraint_Selector_PseudoattributeType) Descriptor() protoreflect.EnumDescriptor {
-	return file_mesos_v1_scheduler_scheduler_proto_enumTypes[2].Descriptor()
+	return file_mesos_v1_scheduler_scheduler_proto_enumTypes[3].Descriptor()
 }
 
 func (AttributeConstraint_Selector_PseudoattributeType) Type() protoreflect.EnumType {
-	return &file_mesos_v1_scheduler_scheduler_proto_enumTypes[2]
+	return &file_mesos_v1_scheduler_scheduler_proto_enumTypes[3]
 }
 
 func (x AttributeConstraint_Selector_PseudoattributeType) Number() protoreflect.EnumNumber {
@@ -317,11 +391,11 @@ func (x Call_Type) String() string {
 }
 
 func (Call_Type) Descriptor() protoreflect.EnumDescriptor {
-	return file_mesos_v1_scheduler_scheduler_proto_enumTypes[3].Descriptor()
+	return file_mesos_v1_scheduler_scheduler_proto_enumTypes[4].Descriptor()
 }
 
 func (Call_Type) Type() protoreflect.EnumType {
-	return &file_mesos_v1_scheduler_scheduler_proto_enumTypes[3]
+	return &file_mesos_v1_scheduler_scheduler_proto_enumTypes[4]
 }
 
 func (x Call_Type) Number() protoreflect.EnumNumber {
@@ -358,6 +432,7 @@ type Event struct {
 	InverseOffers         *Event_InverseOffers         `protobuf:"bytes,9,opt,name=inverse_offers,json=inverseOffers" json:"inverse_offers,omitempty"`
 	RescindInverseOffer   *Event_RescindInverseOffer   `protobuf:"bytes,10,opt,name=rescind_inverse_offer,json=rescindInverseOffer" json:"rescind_inverse_offer,omitempty"`
 	UpdateOperationStatus *Event_UpdateOperationStatus `protobuf:"bytes,11,opt,name=update_operation_status,json=updateOperationStatus" json:"update_operation_status,omitempty"`
+	Gangs                 *Event_Gangs                 `protobuf:"bytes,1001,opt,name=gangs" json:"gangs,omitempty"`
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -465,6 +540,13 @@ func (x *Event) GetRescindInverseOffer() *Event_RescindInverseOffer {
 func (x *Event) GetUpdateOperationStatus() *Event_UpdateOperationStatus {
 	if x != nil {
 		return x.UpdateOperationStatus
+	}
+	return nil
+}
+
+func (x *Event) GetGangs() *Event_Gangs {
+	if x != nil {
+		return x.Gangs
 	}
 	return nil
 }
@@ -1376,6 +1458,114 @@ func (x *Event_UpdateOperationStatus) GetStatus() *v1.OperationStatus {
 	return nil
 }
 
+// Gangs reports why requested gangs wait. It lists only those whose status has changed.
+type Event_Gangs struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Statuses      []*Event_Gangs_Status  `protobuf:"bytes,1,rep,name=statuses" json:"statuses,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Event_Gangs) Reset() {
+	*x = Event_Gangs{}
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Event_Gangs) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Event_Gangs) ProtoMessage() {}
+
+func (x *Event_Gangs) ProtoReflect() protoreflect.Message {
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Event_Gangs.ProtoReflect.Descriptor instead.
+func (*Event_Gangs) Descriptor() ([]byte, []int) {
+	return file_mesos_v1_scheduler_scheduler_proto_rawDescGZIP(), []int{0, 10}
+}
+
+func (x *Event_Gangs) GetStatuses() []*Event_Gangs_Status {
+	if x != nil {
+		return x.Statuses
+	}
+	return nil
+}
+
+// Status is the reason why one gang waits. No state is final.
+type Event_Gangs_Status struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID from the request.
+	Id    *string                   `protobuf:"bytes,1,opt,name=id" json:"id,omitempty"`
+	State *Event_Gangs_Status_State `protobuf:"varint,2,opt,name=state,enum=mesos.v1.scheduler.Event_Gangs_Status_State" json:"state,omitempty"`
+	// A human-readable explanation.
+	Message       *string `protobuf:"bytes,3,opt,name=message" json:"message,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Event_Gangs_Status) Reset() {
+	*x = Event_Gangs_Status{}
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Event_Gangs_Status) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Event_Gangs_Status) ProtoMessage() {}
+
+func (x *Event_Gangs_Status) ProtoReflect() protoreflect.Message {
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Event_Gangs_Status.ProtoReflect.Descriptor instead.
+func (*Event_Gangs_Status) Descriptor() ([]byte, []int) {
+	return file_mesos_v1_scheduler_scheduler_proto_rawDescGZIP(), []int{0, 10, 0}
+}
+
+func (x *Event_Gangs_Status) GetId() string {
+	if x != nil && x.Id != nil {
+		return *x.Id
+	}
+	return ""
+}
+
+func (x *Event_Gangs_Status) GetState() Event_Gangs_Status_State {
+	if x != nil && x.State != nil {
+		return *x.State
+	}
+	return Event_Gangs_Status_UNKNOWN
+}
+
+func (x *Event_Gangs_Status) GetMessage() string {
+	if x != nil && x.Message != nil {
+		return *x.Message
+	}
+	return ""
+}
+
 // ReconcileOperations is no longer filled: answers come as events.
 type Response_ReconcileOperations struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1387,7 +1577,7 @@ type Response_ReconcileOperations struct {
 
 func (x *Response_ReconcileOperations) Reset() {
 	*x = Response_ReconcileOperations{}
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[16]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1399,7 +1589,7 @@ func (x *Response_ReconcileOperations) String() string {
 func (*Response_ReconcileOperations) ProtoMessage() {}
 
 func (x *Response_ReconcileOperations) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[16]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1437,7 +1627,7 @@ type AttributeConstraint_Selector struct {
 
 func (x *AttributeConstraint_Selector) Reset() {
 	*x = AttributeConstraint_Selector{}
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[17]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1449,7 +1639,7 @@ func (x *AttributeConstraint_Selector) String() string {
 func (*AttributeConstraint_Selector) ProtoMessage() {}
 
 func (x *AttributeConstraint_Selector) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[17]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1526,7 +1716,7 @@ type AttributeConstraint_Predicate struct {
 
 func (x *AttributeConstraint_Predicate) Reset() {
 	*x = AttributeConstraint_Predicate{}
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[18]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1538,7 +1728,7 @@ func (x *AttributeConstraint_Predicate) String() string {
 func (*AttributeConstraint_Predicate) ProtoMessage() {}
 
 func (x *AttributeConstraint_Predicate) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[18]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1664,7 +1854,7 @@ type AttributeConstraint_Predicate_Exists struct {
 
 func (x *AttributeConstraint_Predicate_Exists) Reset() {
 	*x = AttributeConstraint_Predicate_Exists{}
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[19]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1676,7 +1866,7 @@ func (x *AttributeConstraint_Predicate_Exists) String() string {
 func (*AttributeConstraint_Predicate_Exists) ProtoMessage() {}
 
 func (x *AttributeConstraint_Predicate_Exists) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[19]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1701,7 +1891,7 @@ type AttributeConstraint_Predicate_NotExists struct {
 
 func (x *AttributeConstraint_Predicate_NotExists) Reset() {
 	*x = AttributeConstraint_Predicate_NotExists{}
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[20]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1713,7 +1903,7 @@ func (x *AttributeConstraint_Predicate_NotExists) String() string {
 func (*AttributeConstraint_Predicate_NotExists) ProtoMessage() {}
 
 func (x *AttributeConstraint_Predicate_NotExists) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[20]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1739,7 +1929,7 @@ type AttributeConstraint_Predicate_TextEquals struct {
 
 func (x *AttributeConstraint_Predicate_TextEquals) Reset() {
 	*x = AttributeConstraint_Predicate_TextEquals{}
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[21]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1751,7 +1941,7 @@ func (x *AttributeConstraint_Predicate_TextEquals) String() string {
 func (*AttributeConstraint_Predicate_TextEquals) ProtoMessage() {}
 
 func (x *AttributeConstraint_Predicate_TextEquals) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[21]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1784,7 +1974,7 @@ type AttributeConstraint_Predicate_TextNotEquals struct {
 
 func (x *AttributeConstraint_Predicate_TextNotEquals) Reset() {
 	*x = AttributeConstraint_Predicate_TextNotEquals{}
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[22]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1796,7 +1986,7 @@ func (x *AttributeConstraint_Predicate_TextNotEquals) String() string {
 func (*AttributeConstraint_Predicate_TextNotEquals) ProtoMessage() {}
 
 func (x *AttributeConstraint_Predicate_TextNotEquals) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[22]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1829,7 +2019,7 @@ type AttributeConstraint_Predicate_TextMatches struct {
 
 func (x *AttributeConstraint_Predicate_TextMatches) Reset() {
 	*x = AttributeConstraint_Predicate_TextMatches{}
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[23]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1841,7 +2031,7 @@ func (x *AttributeConstraint_Predicate_TextMatches) String() string {
 func (*AttributeConstraint_Predicate_TextMatches) ProtoMessage() {}
 
 func (x *AttributeConstraint_Predicate_TextMatches) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[23]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1874,7 +2064,7 @@ type AttributeConstraint_Predicate_TextNotMatches struct {
 
 func (x *AttributeConstraint_Predicate_TextNotMatches) Reset() {
 	*x = AttributeConstraint_Predicate_TextNotMatches{}
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[24]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1886,7 +2076,7 @@ func (x *AttributeConstraint_Predicate_TextNotMatches) String() string {
 func (*AttributeConstraint_Predicate_TextNotMatches) ProtoMessage() {}
 
 func (x *AttributeConstraint_Predicate_TextNotMatches) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[24]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1919,7 +2109,7 @@ type OfferConstraints_RoleConstraints struct {
 
 func (x *OfferConstraints_RoleConstraints) Reset() {
 	*x = OfferConstraints_RoleConstraints{}
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[25]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1931,7 +2121,7 @@ func (x *OfferConstraints_RoleConstraints) String() string {
 func (*OfferConstraints_RoleConstraints) ProtoMessage() {}
 
 func (x *OfferConstraints_RoleConstraints) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[25]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1964,7 +2154,7 @@ type OfferConstraints_RoleConstraints_Group struct {
 
 func (x *OfferConstraints_RoleConstraints_Group) Reset() {
 	*x = OfferConstraints_RoleConstraints_Group{}
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[27]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1976,7 +2166,7 @@ func (x *OfferConstraints_RoleConstraints_Group) String() string {
 func (*OfferConstraints_RoleConstraints_Group) ProtoMessage() {}
 
 func (x *OfferConstraints_RoleConstraints_Group) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[27]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2014,7 +2204,7 @@ type Call_Subscribe struct {
 
 func (x *Call_Subscribe) Reset() {
 	*x = Call_Subscribe{}
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[28]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2026,7 +2216,7 @@ func (x *Call_Subscribe) String() string {
 func (*Call_Subscribe) ProtoMessage() {}
 
 func (x *Call_Subscribe) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[28]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2077,7 +2267,7 @@ type Call_Accept struct {
 
 func (x *Call_Accept) Reset() {
 	*x = Call_Accept{}
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[29]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2089,7 +2279,7 @@ func (x *Call_Accept) String() string {
 func (*Call_Accept) ProtoMessage() {}
 
 func (x *Call_Accept) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[29]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2137,7 +2327,7 @@ type Call_Decline struct {
 
 func (x *Call_Decline) Reset() {
 	*x = Call_Decline{}
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[30]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2149,7 +2339,7 @@ func (x *Call_Decline) String() string {
 func (*Call_Decline) ProtoMessage() {}
 
 func (x *Call_Decline) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[30]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2193,7 +2383,7 @@ type Call_Kill struct {
 
 func (x *Call_Kill) Reset() {
 	*x = Call_Kill{}
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[31]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2205,7 +2395,7 @@ func (x *Call_Kill) String() string {
 func (*Call_Kill) ProtoMessage() {}
 
 func (x *Call_Kill) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[31]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2253,7 +2443,7 @@ type Call_Shutdown struct {
 
 func (x *Call_Shutdown) Reset() {
 	*x = Call_Shutdown{}
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[32]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2265,7 +2455,7 @@ func (x *Call_Shutdown) String() string {
 func (*Call_Shutdown) ProtoMessage() {}
 
 func (x *Call_Shutdown) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[32]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2309,7 +2499,7 @@ type Call_Acknowledge struct {
 
 func (x *Call_Acknowledge) Reset() {
 	*x = Call_Acknowledge{}
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[33]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2321,7 +2511,7 @@ func (x *Call_Acknowledge) String() string {
 func (*Call_Acknowledge) ProtoMessage() {}
 
 func (x *Call_Acknowledge) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[33]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2369,7 +2559,7 @@ type Call_Reconcile struct {
 
 func (x *Call_Reconcile) Reset() {
 	*x = Call_Reconcile{}
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[34]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2381,7 +2571,7 @@ func (x *Call_Reconcile) String() string {
 func (*Call_Reconcile) ProtoMessage() {}
 
 func (x *Call_Reconcile) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[34]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2416,7 +2606,7 @@ type Call_Message struct {
 
 func (x *Call_Message) Reset() {
 	*x = Call_Message{}
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[35]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2428,7 +2618,7 @@ func (x *Call_Message) String() string {
 func (*Call_Message) ProtoMessage() {}
 
 func (x *Call_Message) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[35]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2465,17 +2655,19 @@ func (x *Call_Message) GetData() []byte {
 	return nil
 }
 
-// Request asks for resources.
+// Request asks for resources. It replaces both lists of the previous call.
 type Call_Request struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Requests      []*v1.Request          `protobuf:"bytes,1,rep,name=requests" json:"requests,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Requests []*v1.Request          `protobuf:"bytes,1,rep,name=requests" json:"requests,omitempty"`
+	// mezzo's own. The gang that the framework prefers comes first. The list ends with the subscription.
+	Gangs         []*Call_Request_Gang `protobuf:"bytes,1001,rep,name=gangs" json:"gangs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Call_Request) Reset() {
 	*x = Call_Request{}
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[36]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2487,7 +2679,7 @@ func (x *Call_Request) String() string {
 func (*Call_Request) ProtoMessage() {}
 
 func (x *Call_Request) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[36]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2510,6 +2702,13 @@ func (x *Call_Request) GetRequests() []*v1.Request {
 	return nil
 }
 
+func (x *Call_Request) GetGangs() []*Call_Request_Gang {
+	if x != nil {
+		return x.Gangs
+	}
+	return nil
+}
+
 // AcceptInverseOffers promises to leave the agents.
 type Call_AcceptInverseOffers struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
@@ -2522,7 +2721,7 @@ type Call_AcceptInverseOffers struct {
 
 func (x *Call_AcceptInverseOffers) Reset() {
 	*x = Call_AcceptInverseOffers{}
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[37]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2534,7 +2733,7 @@ func (x *Call_AcceptInverseOffers) String() string {
 func (*Call_AcceptInverseOffers) ProtoMessage() {}
 
 func (x *Call_AcceptInverseOffers) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[37]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2576,7 +2775,7 @@ type Call_DeclineInverseOffers struct {
 
 func (x *Call_DeclineInverseOffers) Reset() {
 	*x = Call_DeclineInverseOffers{}
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[38]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2588,7 +2787,7 @@ func (x *Call_DeclineInverseOffers) String() string {
 func (*Call_DeclineInverseOffers) ProtoMessage() {}
 
 func (x *Call_DeclineInverseOffers) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[38]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2629,7 +2828,7 @@ type Call_Revive struct {
 
 func (x *Call_Revive) Reset() {
 	*x = Call_Revive{}
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[39]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2641,7 +2840,7 @@ func (x *Call_Revive) String() string {
 func (*Call_Revive) ProtoMessage() {}
 
 func (x *Call_Revive) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[39]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2675,7 +2874,7 @@ type Call_Suppress struct {
 
 func (x *Call_Suppress) Reset() {
 	*x = Call_Suppress{}
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[40]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2687,7 +2886,7 @@ func (x *Call_Suppress) String() string {
 func (*Call_Suppress) ProtoMessage() {}
 
 func (x *Call_Suppress) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[40]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2726,7 +2925,7 @@ type Call_AcknowledgeOperationStatus struct {
 
 func (x *Call_AcknowledgeOperationStatus) Reset() {
 	*x = Call_AcknowledgeOperationStatus{}
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[41]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2738,7 +2937,7 @@ func (x *Call_AcknowledgeOperationStatus) String() string {
 func (*Call_AcknowledgeOperationStatus) ProtoMessage() {}
 
 func (x *Call_AcknowledgeOperationStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[41]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2793,7 +2992,7 @@ type Call_ReconcileOperations struct {
 
 func (x *Call_ReconcileOperations) Reset() {
 	*x = Call_ReconcileOperations{}
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[42]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2805,7 +3004,7 @@ func (x *Call_ReconcileOperations) String() string {
 func (*Call_ReconcileOperations) ProtoMessage() {}
 
 func (x *Call_ReconcileOperations) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[42]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2843,7 +3042,7 @@ type Call_UpdateFramework struct {
 
 func (x *Call_UpdateFramework) Reset() {
 	*x = Call_UpdateFramework{}
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[43]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2855,7 +3054,7 @@ func (x *Call_UpdateFramework) String() string {
 func (*Call_UpdateFramework) ProtoMessage() {}
 
 func (x *Call_UpdateFramework) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[43]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2904,7 +3103,7 @@ type Call_Reconcile_Task struct {
 
 func (x *Call_Reconcile_Task) Reset() {
 	*x = Call_Reconcile_Task{}
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[44]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2916,7 +3115,7 @@ func (x *Call_Reconcile_Task) String() string {
 func (*Call_Reconcile_Task) ProtoMessage() {}
 
 func (x *Call_Reconcile_Task) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[44]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2946,6 +3145,100 @@ func (x *Call_Reconcile_Task) GetAgentId() *v1.AgentID {
 	return nil
 }
 
+// Gang asks for room for several equal tasks, its ranks: for all of them, or for none. The answer is one
+// OFFERS event with an offer of each chosen agent, marked with gang_id. It also comes while the role is suppressed.
+//
+// A gang is offered once. Later lists may repeat it, without effect. To get another offer, use a new ID.
+type Call_Request_Gang struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Unique in the list. A gang keeps its place as long as each list repeats it unchanged.
+	Id *string `protobuf:"bytes,1,opt,name=id" json:"id,omitempty"`
+	// One of the framework's roles.
+	Role *string `protobuf:"bytes,2,opt,name=role" json:"role,omitempty"`
+	// The number of ranks, from 1 to 10000.
+	Count *uint32 `protobuf:"varint,3,opt,name=count" json:"count,omitempty"`
+	// What one rank needs: unreserved scalars.
+	Resources []*v1.Resource `protobuf:"bytes,4,rep,name=resources" json:"resources,omitempty"`
+	// The most ranks on one agent. 0 means no limit.
+	MaxPerAgent *uint32 `protobuf:"varint,5,opt,name=max_per_agent,json=maxPerAgent" json:"max_per_agent,omitempty"`
+	// The agents that the gang may use. Empty means all.
+	AgentIds      []*v1.AgentID `protobuf:"bytes,6,rep,name=agent_ids,json=agentIds" json:"agent_ids,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Call_Request_Gang) Reset() {
+	*x = Call_Request_Gang{}
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[47]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Call_Request_Gang) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Call_Request_Gang) ProtoMessage() {}
+
+func (x *Call_Request_Gang) ProtoReflect() protoreflect.Message {
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[47]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Call_Request_Gang.ProtoReflect.Descriptor instead.
+func (*Call_Request_Gang) Descriptor() ([]byte, []int) {
+	return file_mesos_v1_scheduler_scheduler_proto_rawDescGZIP(), []int{4, 8, 0}
+}
+
+func (x *Call_Request_Gang) GetId() string {
+	if x != nil && x.Id != nil {
+		return *x.Id
+	}
+	return ""
+}
+
+func (x *Call_Request_Gang) GetRole() string {
+	if x != nil && x.Role != nil {
+		return *x.Role
+	}
+	return ""
+}
+
+func (x *Call_Request_Gang) GetCount() uint32 {
+	if x != nil && x.Count != nil {
+		return *x.Count
+	}
+	return 0
+}
+
+func (x *Call_Request_Gang) GetResources() []*v1.Resource {
+	if x != nil {
+		return x.Resources
+	}
+	return nil
+}
+
+func (x *Call_Request_Gang) GetMaxPerAgent() uint32 {
+	if x != nil && x.MaxPerAgent != nil {
+		return *x.MaxPerAgent
+	}
+	return 0
+}
+
+func (x *Call_Request_Gang) GetAgentIds() []*v1.AgentID {
+	if x != nil {
+		return x.AgentIds
+	}
+	return nil
+}
+
 // Operation names an operation whose state the scheduler wants.
 type Call_ReconcileOperations_Operation struct {
 	state              protoimpl.MessageState `protogen:"open.v1"`
@@ -2958,7 +3251,7 @@ type Call_ReconcileOperations_Operation struct {
 
 func (x *Call_ReconcileOperations_Operation) Reset() {
 	*x = Call_ReconcileOperations_Operation{}
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[45]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2970,7 +3263,7 @@ func (x *Call_ReconcileOperations_Operation) String() string {
 func (*Call_ReconcileOperations_Operation) ProtoMessage() {}
 
 func (x *Call_ReconcileOperations_Operation) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[45]
+	mi := &file_mesos_v1_scheduler_scheduler_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3011,7 +3304,7 @@ var File_mesos_v1_scheduler_scheduler_proto protoreflect.FileDescriptor
 
 const file_mesos_v1_scheduler_scheduler_proto_rawDesc = "" +
 	"\n" +
-	"\"mesos/v1/scheduler/scheduler.proto\x12\x12mesos.v1.scheduler\x1a\x16mesos/v1/command.proto\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a\x13mesos/v1/node.proto\x1a\x14mesos/v1/offer.proto\x1a\x17mesos/v1/resource.proto\x1a\x13mesos/v1/task.proto\"\xcd\x0e\n" +
+	"\"mesos/v1/scheduler/scheduler.proto\x12\x12mesos.v1.scheduler\x1a\x16mesos/v1/command.proto\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a\x13mesos/v1/node.proto\x1a\x14mesos/v1/offer.proto\x1a\x17mesos/v1/resource.proto\x1a\x13mesos/v1/task.proto\"\xa7\x11\n" +
 	"\x05Event\x122\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x1e.mesos.v1.scheduler.Event.TypeR\x04type\x12D\n" +
 	"\n" +
@@ -3026,7 +3319,8 @@ const file_mesos_v1_scheduler_scheduler_proto_rawDesc = "" +
 	"\x0einverse_offers\x18\t \x01(\v2'.mesos.v1.scheduler.Event.InverseOffersR\rinverseOffers\x12a\n" +
 	"\x15rescind_inverse_offer\x18\n" +
 	" \x01(\v2-.mesos.v1.scheduler.Event.RescindInverseOfferR\x13rescindInverseOffer\x12g\n" +
-	"\x17update_operation_status\x18\v \x01(\v2/.mesos.v1.scheduler.Event.UpdateOperationStatusR\x15updateOperationStatus\x1a\xbb\x01\n" +
+	"\x17update_operation_status\x18\v \x01(\v2/.mesos.v1.scheduler.Event.UpdateOperationStatusR\x15updateOperationStatus\x126\n" +
+	"\x05gangs\x18\xe9\a \x01(\v2\x1f.mesos.v1.scheduler.Event.GangsR\x05gangs\x1a\xbb\x01\n" +
 	"\n" +
 	"Subscribed\x128\n" +
 	"\fframework_id\x18\x01 \x02(\v2\x15.mesos.v1.FrameworkIDR\vframeworkId\x12<\n" +
@@ -3056,7 +3350,20 @@ const file_mesos_v1_scheduler_scheduler_proto_rawDesc = "" +
 	"\x13RescindInverseOffer\x12;\n" +
 	"\x10inverse_offer_id\x18\x01 \x02(\v2\x11.mesos.v1.OfferIDR\x0einverseOfferId\x1aJ\n" +
 	"\x15UpdateOperationStatus\x121\n" +
-	"\x06status\x18\x01 \x02(\v2\x19.mesos.v1.OperationStatusR\x06status\"\xc8\x01\n" +
+	"\x06status\x18\x01 \x02(\v2\x19.mesos.v1.OperationStatusR\x06status\x1a\x93\x02\n" +
+	"\x05Gangs\x12B\n" +
+	"\bstatuses\x18\x01 \x03(\v2&.mesos.v1.scheduler.Event.Gangs.StatusR\bstatuses\x1a\xc5\x01\n" +
+	"\x06Status\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12B\n" +
+	"\x05state\x18\x02 \x01(\x0e2,.mesos.v1.scheduler.Event.Gangs.Status.StateR\x05state\x12\x18\n" +
+	"\amessage\x18\x03 \x01(\tR\amessage\"M\n" +
+	"\x05State\x12\v\n" +
+	"\aUNKNOWN\x10\x00\x12\n" +
+	"\n" +
+	"\x06QUEUED\x10\x01\x12\r\n" +
+	"\tGATHERING\x10\x02\x12\r\n" +
+	"\tTOO_LARGE\x10\x03\x12\r\n" +
+	"\tFORBIDDEN\x10\x04\"\xd4\x01\n" +
 	"\x04Type\x12\v\n" +
 	"\aUNKNOWN\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -3073,7 +3380,9 @@ const file_mesos_v1_scheduler_scheduler_proto_rawDesc = "" +
 	"\x0eINVERSE_OFFERS\x10\t\x12\x19\n" +
 	"\x15RESCIND_INVERSE_OFFER\x10\n" +
 	"\x12\x1b\n" +
-	"\x17UPDATE_OPERATION_STATUS\x10\v\"\xc2\x02\n" +
+	"\x17UPDATE_OPERATION_STATUS\x10\v\x12\n" +
+	"\n" +
+	"\x05GANGS\x10\xe9\a\"\xc2\x02\n" +
 	"\bResponse\x125\n" +
 	"\x04type\x18\x01 \x01(\x0e2!.mesos.v1.scheduler.Response.TypeR\x04type\x12g\n" +
 	"\x14reconcile_operations\x18\x02 \x01(\v20.mesos.v1.scheduler.Response.ReconcileOperationsB\x02\x18\x01R\x13reconcileOperations\x1ac\n" +
@@ -3125,7 +3434,7 @@ const file_mesos_v1_scheduler_scheduler_proto_rawDesc = "" +
 	"\x15attribute_constraints\x18\x01 \x03(\v2'.mesos.v1.scheduler.AttributeConstraintR\x14attributeConstraints\x1ax\n" +
 	"\x14RoleConstraintsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12J\n" +
-	"\x05value\x18\x02 \x01(\v24.mesos.v1.scheduler.OfferConstraints.RoleConstraintsR\x05value:\x028\x01\"\xd3\x1e\n" +
+	"\x05value\x18\x02 \x01(\v24.mesos.v1.scheduler.OfferConstraints.RoleConstraintsR\x05value:\x028\x01\"\xdb \n" +
 	"\x04Call\x128\n" +
 	"\fframework_id\x18\x01 \x01(\v2\x15.mesos.v1.FrameworkIDR\vframeworkId\x121\n" +
 	"\x04type\x18\x02 \x01(\x0e2\x1d.mesos.v1.scheduler.Call.TypeR\x04type\x12@\n" +
@@ -3181,9 +3490,17 @@ const file_mesos_v1_scheduler_scheduler_proto_rawDesc = "" +
 	"\bagent_id\x18\x01 \x02(\v2\x11.mesos.v1.AgentIDR\aagentId\x125\n" +
 	"\vexecutor_id\x18\x02 \x02(\v2\x14.mesos.v1.ExecutorIDR\n" +
 	"executorId\x12\x12\n" +
-	"\x04data\x18\x03 \x02(\fR\x04data\x1a8\n" +
+	"\x04data\x18\x03 \x02(\fR\x04data\x1a\xbf\x02\n" +
 	"\aRequest\x12-\n" +
-	"\brequests\x18\x01 \x03(\v2\x11.mesos.v1.RequestR\brequests\x1a\x81\x01\n" +
+	"\brequests\x18\x01 \x03(\v2\x11.mesos.v1.RequestR\brequests\x12<\n" +
+	"\x05gangs\x18\xe9\a \x03(\v2%.mesos.v1.scheduler.Call.Request.GangR\x05gangs\x1a\xc6\x01\n" +
+	"\x04Gang\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
+	"\x04role\x18\x02 \x01(\tR\x04role\x12\x14\n" +
+	"\x05count\x18\x03 \x01(\rR\x05count\x120\n" +
+	"\tresources\x18\x04 \x03(\v2\x12.mesos.v1.ResourceR\tresources\x12\"\n" +
+	"\rmax_per_agent\x18\x05 \x01(\rR\vmaxPerAgent\x12.\n" +
+	"\tagent_ids\x18\x06 \x03(\v2\x11.mesos.v1.AgentIDR\bagentIds\x1a\x81\x01\n" +
 	"\x13AcceptInverseOffers\x12=\n" +
 	"\x11inverse_offer_ids\x18\x01 \x03(\v2\x11.mesos.v1.OfferIDR\x0finverseOfferIds\x12+\n" +
 	"\afilters\x18\x02 \x01(\v2\x11.mesos.v1.FiltersR\afilters\x1a\x82\x01\n" +
@@ -3251,174 +3568,185 @@ func file_mesos_v1_scheduler_scheduler_proto_rawDescGZIP() []byte {
 	return file_mesos_v1_scheduler_scheduler_proto_rawDescData
 }
 
-var file_mesos_v1_scheduler_scheduler_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_mesos_v1_scheduler_scheduler_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
+var file_mesos_v1_scheduler_scheduler_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
+var file_mesos_v1_scheduler_scheduler_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
 var file_mesos_v1_scheduler_scheduler_proto_goTypes = []any{
-	(Event_Type)(0),    // 0: mesos.v1.scheduler.Event.Type
-	(Response_Type)(0), // 1: mesos.v1.scheduler.Response.Type
-	(AttributeConstraint_Selector_PseudoattributeType)(0), // 2: mesos.v1.scheduler.AttributeConstraint.Selector.PseudoattributeType
-	(Call_Type)(0),                                       // 3: mesos.v1.scheduler.Call.Type
-	(*Event)(nil),                                        // 4: mesos.v1.scheduler.Event
-	(*Response)(nil),                                     // 5: mesos.v1.scheduler.Response
-	(*AttributeConstraint)(nil),                          // 6: mesos.v1.scheduler.AttributeConstraint
-	(*OfferConstraints)(nil),                             // 7: mesos.v1.scheduler.OfferConstraints
-	(*Call)(nil),                                         // 8: mesos.v1.scheduler.Call
-	(*APIResult)(nil),                                    // 9: mesos.v1.scheduler.APIResult
-	(*Event_Subscribed)(nil),                             // 10: mesos.v1.scheduler.Event.Subscribed
-	(*Event_Offers)(nil),                                 // 11: mesos.v1.scheduler.Event.Offers
-	(*Event_Rescind)(nil),                                // 12: mesos.v1.scheduler.Event.Rescind
-	(*Event_Update)(nil),                                 // 13: mesos.v1.scheduler.Event.Update
-	(*Event_Message)(nil),                                // 14: mesos.v1.scheduler.Event.Message
-	(*Event_Failure)(nil),                                // 15: mesos.v1.scheduler.Event.Failure
-	(*Event_Error)(nil),                                  // 16: mesos.v1.scheduler.Event.Error
-	(*Event_InverseOffers)(nil),                          // 17: mesos.v1.scheduler.Event.InverseOffers
-	(*Event_RescindInverseOffer)(nil),                    // 18: mesos.v1.scheduler.Event.RescindInverseOffer
-	(*Event_UpdateOperationStatus)(nil),                  // 19: mesos.v1.scheduler.Event.UpdateOperationStatus
-	(*Response_ReconcileOperations)(nil),                 // 20: mesos.v1.scheduler.Response.ReconcileOperations
-	(*AttributeConstraint_Selector)(nil),                 // 21: mesos.v1.scheduler.AttributeConstraint.Selector
-	(*AttributeConstraint_Predicate)(nil),                // 22: mesos.v1.scheduler.AttributeConstraint.Predicate
-	(*AttributeConstraint_Predicate_Exists)(nil),         // 23: mesos.v1.scheduler.AttributeConstraint.Predicate.Exists
-	(*AttributeConstraint_Predicate_NotExists)(nil),      // 24: mesos.v1.scheduler.AttributeConstraint.Predicate.NotExists
-	(*AttributeConstraint_Predicate_TextEquals)(nil),     // 25: mesos.v1.scheduler.AttributeConstraint.Predicate.TextEquals
-	(*AttributeConstraint_Predicate_TextNotEquals)(nil),  // 26: mesos.v1.scheduler.AttributeConstraint.Predicate.TextNotEquals
-	(*AttributeConstraint_Predicate_TextMatches)(nil),    // 27: mesos.v1.scheduler.AttributeConstraint.Predicate.TextMatches
-	(*AttributeConstraint_Predicate_TextNotMatches)(nil), // 28: mesos.v1.scheduler.AttributeConstraint.Predicate.TextNotMatches
-	(*OfferConstraints_RoleConstraints)(nil),             // 29: mesos.v1.scheduler.OfferConstraints.RoleConstraints
-	nil,                                                  // 30: mesos.v1.scheduler.OfferConstraints.RoleConstraintsEntry
-	(*OfferConstraints_RoleConstraints_Group)(nil),       // 31: mesos.v1.scheduler.OfferConstraints.RoleConstraints.Group
-	(*Call_Subscribe)(nil),                               // 32: mesos.v1.scheduler.Call.Subscribe
-	(*Call_Accept)(nil),                                  // 33: mesos.v1.scheduler.Call.Accept
-	(*Call_Decline)(nil),                                 // 34: mesos.v1.scheduler.Call.Decline
-	(*Call_Kill)(nil),                                    // 35: mesos.v1.scheduler.Call.Kill
-	(*Call_Shutdown)(nil),                                // 36: mesos.v1.scheduler.Call.Shutdown
-	(*Call_Acknowledge)(nil),                             // 37: mesos.v1.scheduler.Call.Acknowledge
-	(*Call_Reconcile)(nil),                               // 38: mesos.v1.scheduler.Call.Reconcile
-	(*Call_Message)(nil),                                 // 39: mesos.v1.scheduler.Call.Message
-	(*Call_Request)(nil),                                 // 40: mesos.v1.scheduler.Call.Request
-	(*Call_AcceptInverseOffers)(nil),                     // 41: mesos.v1.scheduler.Call.AcceptInverseOffers
-	(*Call_DeclineInverseOffers)(nil),                    // 42: mesos.v1.scheduler.Call.DeclineInverseOffers
-	(*Call_Revive)(nil),                                  // 43: mesos.v1.scheduler.Call.Revive
-	(*Call_Suppress)(nil),                                // 44: mesos.v1.scheduler.Call.Suppress
-	(*Call_AcknowledgeOperationStatus)(nil),              // 45: mesos.v1.scheduler.Call.AcknowledgeOperationStatus
-	(*Call_ReconcileOperations)(nil),                     // 46: mesos.v1.scheduler.Call.ReconcileOperations
-	(*Call_UpdateFramework)(nil),                         // 47: mesos.v1.scheduler.Call.UpdateFramework
-	(*Call_Reconcile_Task)(nil),                          // 48: mesos.v1.scheduler.Call.Reconcile.Task
-	(*Call_ReconcileOperations_Operation)(nil),           // 49: mesos.v1.scheduler.Call.ReconcileOperations.Operation
-	(*v1.FrameworkID)(nil),                               // 50: mesos.v1.FrameworkID
-	(*v1.MasterInfo)(nil),                                // 51: mesos.v1.MasterInfo
-	(*v1.Offer)(nil),                                     // 52: mesos.v1.Offer
-	(*v1.OfferID)(nil),                                   // 53: mesos.v1.OfferID
-	(*v1.TaskStatus)(nil),                                // 54: mesos.v1.TaskStatus
-	(*v1.AgentID)(nil),                                   // 55: mesos.v1.AgentID
-	(*v1.ExecutorID)(nil),                                // 56: mesos.v1.ExecutorID
-	(*v1.InverseOffer)(nil),                              // 57: mesos.v1.InverseOffer
-	(*v1.OperationStatus)(nil),                           // 58: mesos.v1.OperationStatus
-	(*v1.FrameworkInfo)(nil),                             // 59: mesos.v1.FrameworkInfo
-	(*v1.Offer_Operation)(nil),                           // 60: mesos.v1.Offer.Operation
-	(*v1.Filters)(nil),                                   // 61: mesos.v1.Filters
-	(*v1.TaskID)(nil),                                    // 62: mesos.v1.TaskID
-	(*v1.KillPolicy)(nil),                                // 63: mesos.v1.KillPolicy
-	(*v1.Request)(nil),                                   // 64: mesos.v1.Request
-	(*v1.ResourceProviderID)(nil),                        // 65: mesos.v1.ResourceProviderID
-	(*v1.OperationID)(nil),                               // 66: mesos.v1.OperationID
+	(Event_Type)(0),               // 0: mesos.v1.scheduler.Event.Type
+	(Event_Gangs_Status_State)(0), // 1: mesos.v1.scheduler.Event.Gangs.Status.State
+	(Response_Type)(0),            // 2: mesos.v1.scheduler.Response.Type
+	(AttributeConstraint_Selector_PseudoattributeType)(0), // 3: mesos.v1.scheduler.AttributeConstraint.Selector.PseudoattributeType
+	(Call_Type)(0),                                       // 4: mesos.v1.scheduler.Call.Type
+	(*Event)(nil),                                        // 5: mesos.v1.scheduler.Event
+	(*Response)(nil),                                     // 6: mesos.v1.scheduler.Response
+	(*AttributeConstraint)(nil),                          // 7: mesos.v1.scheduler.AttributeConstraint
+	(*OfferConstraints)(nil),                             // 8: mesos.v1.scheduler.OfferConstraints
+	(*Call)(nil),                                         // 9: mesos.v1.scheduler.Call
+	(*APIResult)(nil),                                    // 10: mesos.v1.scheduler.APIResult
+	(*Event_Subscribed)(nil),                             // 11: mesos.v1.scheduler.Event.Subscribed
+	(*Event_Offers)(nil),                                 // 12: mesos.v1.scheduler.Event.Offers
+	(*Event_Rescind)(nil),                                // 13: mesos.v1.scheduler.Event.Rescind
+	(*Event_Update)(nil),                                 // 14: mesos.v1.scheduler.Event.Update
+	(*Event_Message)(nil),                                // 15: mesos.v1.scheduler.Event.Message
+	(*Event_Failure)(nil),                                // 16: mesos.v1.scheduler.Event.Failure
+	(*Event_Error)(nil),                                  // 17: mesos.v1.scheduler.Event.Error
+	(*Event_InverseOffers)(nil),                          // 18: mesos.v1.scheduler.Event.InverseOffers
+	(*Event_RescindInverseOffer)(nil),                    // 19: mesos.v1.scheduler.Event.RescindInverseOffer
+	(*Event_UpdateOperationStatus)(nil),                  // 20: mesos.v1.scheduler.Event.UpdateOperationStatus
+	(*Event_Gangs)(nil),                                  // 21: mesos.v1.scheduler.Event.Gangs
+	(*Event_Gangs_Status)(nil),                           // 22: mesos.v1.scheduler.Event.Gangs.Status
+	(*Response_ReconcileOperations)(nil),                 // 23: mesos.v1.scheduler.Response.ReconcileOperations
+	(*AttributeConstraint_Selector)(nil),                 // 24: mesos.v1.scheduler.AttributeConstraint.Selector
+	(*AttributeConstraint_Predicate)(nil),                // 25: mesos.v1.scheduler.AttributeConstraint.Predicate
+	(*AttributeConstraint_Predicate_Exists)(nil),         // 26: mesos.v1.scheduler.AttributeConstraint.Predicate.Exists
+	(*AttributeConstraint_Predicate_NotExists)(nil),      // 27: mesos.v1.scheduler.AttributeConstraint.Predicate.NotExists
+	(*AttributeConstraint_Predicate_TextEquals)(nil),     // 28: mesos.v1.scheduler.AttributeConstraint.Predicate.TextEquals
+	(*AttributeConstraint_Predicate_TextNotEquals)(nil),  // 29: mesos.v1.scheduler.AttributeConstraint.Predicate.TextNotEquals
+	(*AttributeConstraint_Predicate_TextMatches)(nil),    // 30: mesos.v1.scheduler.AttributeConstraint.Predicate.TextMatches
+	(*AttributeConstraint_Predicate_TextNotMatches)(nil), // 31: mesos.v1.scheduler.AttributeConstraint.Predicate.TextNotMatches
+	(*OfferConstraints_RoleConstraints)(nil),             // 32: mesos.v1.scheduler.OfferConstraints.RoleConstraints
+	nil,                                                  // 33: mesos.v1.scheduler.OfferConstraints.RoleConstraintsEntry
+	(*OfferConstraints_RoleConstraints_Group)(nil),       // 34: mesos.v1.scheduler.OfferConstraints.RoleConstraints.Group
+	(*Call_Subscribe)(nil),                               // 35: mesos.v1.scheduler.Call.Subscribe
+	(*Call_Accept)(nil),                                  // 36: mesos.v1.scheduler.Call.Accept
+	(*Call_Decline)(nil),                                 // 37: mesos.v1.scheduler.Call.Decline
+	(*Call_Kill)(nil),                                    // 38: mesos.v1.scheduler.Call.Kill
+	(*Call_Shutdown)(nil),                                // 39: mesos.v1.scheduler.Call.Shutdown
+	(*Call_Acknowledge)(nil),                             // 40: mesos.v1.scheduler.Call.Acknowledge
+	(*Call_Reconcile)(nil),                               // 41: mesos.v1.scheduler.Call.Reconcile
+	(*Call_Message)(nil),                                 // 42: mesos.v1.scheduler.Call.Message
+	(*Call_Request)(nil),                                 // 43: mesos.v1.scheduler.Call.Request
+	(*Call_AcceptInverseOffers)(nil),                     // 44: mesos.v1.scheduler.Call.AcceptInverseOffers
+	(*Call_DeclineInverseOffers)(nil),                    // 45: mesos.v1.scheduler.Call.DeclineInverseOffers
+	(*Call_Revive)(nil),                                  // 46: mesos.v1.scheduler.Call.Revive
+	(*Call_Suppress)(nil),                                // 47: mesos.v1.scheduler.Call.Suppress
+	(*Call_AcknowledgeOperationStatus)(nil),              // 48: mesos.v1.scheduler.Call.AcknowledgeOperationStatus
+	(*Call_ReconcileOperations)(nil),                     // 49: mesos.v1.scheduler.Call.ReconcileOperations
+	(*Call_UpdateFramework)(nil),                         // 50: mesos.v1.scheduler.Call.UpdateFramework
+	(*Call_Reconcile_Task)(nil),                          // 51: mesos.v1.scheduler.Call.Reconcile.Task
+	(*Call_Request_Gang)(nil),                            // 52: mesos.v1.scheduler.Call.Request.Gang
+	(*Call_ReconcileOperations_Operation)(nil),           // 53: mesos.v1.scheduler.Call.ReconcileOperations.Operation
+	(*v1.FrameworkID)(nil),                               // 54: mesos.v1.FrameworkID
+	(*v1.MasterInfo)(nil),                                // 55: mesos.v1.MasterInfo
+	(*v1.Offer)(nil),                                     // 56: mesos.v1.Offer
+	(*v1.OfferID)(nil),                                   // 57: mesos.v1.OfferID
+	(*v1.TaskStatus)(nil),                                // 58: mesos.v1.TaskStatus
+	(*v1.AgentID)(nil),                                   // 59: mesos.v1.AgentID
+	(*v1.ExecutorID)(nil),                                // 60: mesos.v1.ExecutorID
+	(*v1.InverseOffer)(nil),                              // 61: mesos.v1.InverseOffer
+	(*v1.OperationStatus)(nil),                           // 62: mesos.v1.OperationStatus
+	(*v1.FrameworkInfo)(nil),                             // 63: mesos.v1.FrameworkInfo
+	(*v1.Offer_Operation)(nil),                           // 64: mesos.v1.Offer.Operation
+	(*v1.Filters)(nil),                                   // 65: mesos.v1.Filters
+	(*v1.TaskID)(nil),                                    // 66: mesos.v1.TaskID
+	(*v1.KillPolicy)(nil),                                // 67: mesos.v1.KillPolicy
+	(*v1.Request)(nil),                                   // 68: mesos.v1.Request
+	(*v1.ResourceProviderID)(nil),                        // 69: mesos.v1.ResourceProviderID
+	(*v1.OperationID)(nil),                               // 70: mesos.v1.OperationID
+	(*v1.Resource)(nil),                                  // 71: mesos.v1.Resource
 }
 var file_mesos_v1_scheduler_scheduler_proto_depIdxs = []int32{
 	0,  // 0: mesos.v1.scheduler.Event.type:type_name -> mesos.v1.scheduler.Event.Type
-	10, // 1: mesos.v1.scheduler.Event.subscribed:type_name -> mesos.v1.scheduler.Event.Subscribed
-	11, // 2: mesos.v1.scheduler.Event.offers:type_name -> mesos.v1.scheduler.Event.Offers
-	12, // 3: mesos.v1.scheduler.Event.rescind:type_name -> mesos.v1.scheduler.Event.Rescind
-	13, // 4: mesos.v1.scheduler.Event.update:type_name -> mesos.v1.scheduler.Event.Update
-	14, // 5: mesos.v1.scheduler.Event.message:type_name -> mesos.v1.scheduler.Event.Message
-	15, // 6: mesos.v1.scheduler.Event.failure:type_name -> mesos.v1.scheduler.Event.Failure
-	16, // 7: mesos.v1.scheduler.Event.error:type_name -> mesos.v1.scheduler.Event.Error
-	17, // 8: mesos.v1.scheduler.Event.inverse_offers:type_name -> mesos.v1.scheduler.Event.InverseOffers
-	18, // 9: mesos.v1.scheduler.Event.rescind_inverse_offer:type_name -> mesos.v1.scheduler.Event.RescindInverseOffer
-	19, // 10: mesos.v1.scheduler.Event.update_operation_status:type_name -> mesos.v1.scheduler.Event.UpdateOperationStatus
-	1,  // 11: mesos.v1.scheduler.Response.type:type_name -> mesos.v1.scheduler.Response.Type
-	20, // 12: mesos.v1.scheduler.Response.reconcile_operations:type_name -> mesos.v1.scheduler.Response.ReconcileOperations
-	21, // 13: mesos.v1.scheduler.AttributeConstraint.selector:type_name -> mesos.v1.scheduler.AttributeConstraint.Selector
-	22, // 14: mesos.v1.scheduler.AttributeConstraint.predicate:type_name -> mesos.v1.scheduler.AttributeConstraint.Predicate
-	30, // 15: mesos.v1.scheduler.OfferConstraints.role_constraints:type_name -> mesos.v1.scheduler.OfferConstraints.RoleConstraintsEntry
-	50, // 16: mesos.v1.scheduler.Call.framework_id:type_name -> mesos.v1.FrameworkID
-	3,  // 17: mesos.v1.scheduler.Call.type:type_name -> mesos.v1.scheduler.Call.Type
-	32, // 18: mesos.v1.scheduler.Call.subscribe:type_name -> mesos.v1.scheduler.Call.Subscribe
-	33, // 19: mesos.v1.scheduler.Call.accept:type_name -> mesos.v1.scheduler.Call.Accept
-	34, // 20: mesos.v1.scheduler.Call.decline:type_name -> mesos.v1.scheduler.Call.Decline
-	35, // 21: mesos.v1.scheduler.Call.kill:type_name -> mesos.v1.scheduler.Call.Kill
-	36, // 22: mesos.v1.scheduler.Call.shutdown:type_name -> mesos.v1.scheduler.Call.Shutdown
-	37, // 23: mesos.v1.scheduler.Call.acknowledge:type_name -> mesos.v1.scheduler.Call.Acknowledge
-	38, // 24: mesos.v1.scheduler.Call.reconcile:type_name -> mesos.v1.scheduler.Call.Reconcile
-	39, // 25: mesos.v1.scheduler.Call.message:type_name -> mesos.v1.scheduler.Call.Message
-	40, // 26: mesos.v1.scheduler.Call.request:type_name -> mesos.v1.scheduler.Call.Request
-	41, // 27: mesos.v1.scheduler.Call.accept_inverse_offers:type_name -> mesos.v1.scheduler.Call.AcceptInverseOffers
-	42, // 28: mesos.v1.scheduler.Call.decline_inverse_offers:type_name -> mesos.v1.scheduler.Call.DeclineInverseOffers
-	43, // 29: mesos.v1.scheduler.Call.revive:type_name -> mesos.v1.scheduler.Call.Revive
-	44, // 30: mesos.v1.scheduler.Call.suppress:type_name -> mesos.v1.scheduler.Call.Suppress
-	45, // 31: mesos.v1.scheduler.Call.acknowledge_operation_status:type_name -> mesos.v1.scheduler.Call.AcknowledgeOperationStatus
-	46, // 32: mesos.v1.scheduler.Call.reconcile_operations:type_name -> mesos.v1.scheduler.Call.ReconcileOperations
-	47, // 33: mesos.v1.scheduler.Call.update_framework:type_name -> mesos.v1.scheduler.Call.UpdateFramework
-	5,  // 34: mesos.v1.scheduler.APIResult.response:type_name -> mesos.v1.scheduler.Response
-	50, // 35: mesos.v1.scheduler.Event.Subscribed.framework_id:type_name -> mesos.v1.FrameworkID
-	51, // 36: mesos.v1.scheduler.Event.Subscribed.master_info:type_name -> mesos.v1.MasterInfo
-	52, // 37: mesos.v1.scheduler.Event.Offers.offers:type_name -> mesos.v1.Offer
-	53, // 38: mesos.v1.scheduler.Event.Rescind.offer_id:type_name -> mesos.v1.OfferID
-	54, // 39: mesos.v1.scheduler.Event.Update.status:type_name -> mesos.v1.TaskStatus
-	55, // 40: mesos.v1.scheduler.Event.Message.agent_id:type_name -> mesos.v1.AgentID
-	56, // 41: mesos.v1.scheduler.Event.Message.executor_id:type_name -> mesos.v1.ExecutorID
-	55, // 42: mesos.v1.scheduler.Event.Failure.agent_id:type_name -> mesos.v1.AgentID
-	56, // 43: mesos.v1.scheduler.Event.Failure.executor_id:type_name -> mesos.v1.ExecutorID
-	57, // 44: mesos.v1.scheduler.Event.InverseOffers.inverse_offers:type_name -> mesos.v1.InverseOffer
-	53, // 45: mesos.v1.scheduler.Event.RescindInverseOffer.inverse_offer_id:type_name -> mesos.v1.OfferID
-	58, // 46: mesos.v1.scheduler.Event.UpdateOperationStatus.status:type_name -> mesos.v1.OperationStatus
-	58, // 47: mesos.v1.scheduler.Response.ReconcileOperations.operation_statuses:type_name -> mesos.v1.OperationStatus
-	2,  // 48: mesos.v1.scheduler.AttributeConstraint.Selector.pseudoattribute_type:type_name -> mesos.v1.scheduler.AttributeConstraint.Selector.PseudoattributeType
-	23, // 49: mesos.v1.scheduler.AttributeConstraint.Predicate.exists:type_name -> mesos.v1.scheduler.AttributeConstraint.Predicate.Exists
-	24, // 50: mesos.v1.scheduler.AttributeConstraint.Predicate.not_exists:type_name -> mesos.v1.scheduler.AttributeConstraint.Predicate.NotExists
-	25, // 51: mesos.v1.scheduler.AttributeConstraint.Predicate.text_equals:type_name -> mesos.v1.scheduler.AttributeConstraint.Predicate.TextEquals
-	26, // 52: mesos.v1.scheduler.AttributeConstraint.Predicate.text_not_equals:type_name -> mesos.v1.scheduler.AttributeConstraint.Predicate.TextNotEquals
-	27, // 53: mesos.v1.scheduler.AttributeConstraint.Predicate.text_matches:type_name -> mesos.v1.scheduler.AttributeConstraint.Predicate.TextMatches
-	28, // 54: mesos.v1.scheduler.AttributeConstraint.Predicate.text_not_matches:type_name -> mesos.v1.scheduler.AttributeConstraint.Predicate.TextNotMatches
-	31, // 55: mesos.v1.scheduler.OfferConstraints.RoleConstraints.groups:type_name -> mesos.v1.scheduler.OfferConstraints.RoleConstraints.Group
-	29, // 56: mesos.v1.scheduler.OfferConstraints.RoleConstraintsEntry.value:type_name -> mesos.v1.scheduler.OfferConstraints.RoleConstraints
-	6,  // 57: mesos.v1.scheduler.OfferConstraints.RoleConstraints.Group.attribute_constraints:type_name -> mesos.v1.scheduler.AttributeConstraint
-	59, // 58: mesos.v1.scheduler.Call.Subscribe.framework_info:type_name -> mesos.v1.FrameworkInfo
-	7,  // 59: mesos.v1.scheduler.Call.Subscribe.offer_constraints:type_name -> mesos.v1.scheduler.OfferConstraints
-	53, // 60: mesos.v1.scheduler.Call.Accept.offer_ids:type_name -> mesos.v1.OfferID
-	60, // 61: mesos.v1.scheduler.Call.Accept.operations:type_name -> mesos.v1.Offer.Operation
-	61, // 62: mesos.v1.scheduler.Call.Accept.filters:type_name -> mesos.v1.Filters
-	53, // 63: mesos.v1.scheduler.Call.Decline.offer_ids:type_name -> mesos.v1.OfferID
-	61, // 64: mesos.v1.scheduler.Call.Decline.filters:type_name -> mesos.v1.Filters
-	62, // 65: mesos.v1.scheduler.Call.Kill.task_id:type_name -> mesos.v1.TaskID
-	55, // 66: mesos.v1.scheduler.Call.Kill.agent_id:type_name -> mesos.v1.AgentID
-	63, // 67: mesos.v1.scheduler.Call.Kill.kill_policy:type_name -> mesos.v1.KillPolicy
-	56, // 68: mesos.v1.scheduler.Call.Shutdown.executor_id:type_name -> mesos.v1.ExecutorID
-	55, // 69: mesos.v1.scheduler.Call.Shutdown.agent_id:type_name -> mesos.v1.AgentID
-	55, // 70: mesos.v1.scheduler.Call.Acknowledge.agent_id:type_name -> mesos.v1.AgentID
-	62, // 71: mesos.v1.scheduler.Call.Acknowledge.task_id:type_name -> mesos.v1.TaskID
-	48, // 72: mesos.v1.scheduler.Call.Reconcile.tasks:type_name -> mesos.v1.scheduler.Call.Reconcile.Task
-	55, // 73: mesos.v1.scheduler.Call.Message.agent_id:type_name -> mesos.v1.AgentID
-	56, // 74: mesos.v1.scheduler.Call.Message.executor_id:type_name -> mesos.v1.ExecutorID
-	64, // 75: mesos.v1.scheduler.Call.Request.requests:type_name -> mesos.v1.Request
-	53, // 76: mesos.v1.scheduler.Call.AcceptInverseOffers.inverse_offer_ids:type_name -> mesos.v1.OfferID
-	61, // 77: mesos.v1.scheduler.Call.AcceptInverseOffers.filters:type_name -> mesos.v1.Filters
-	53, // 78: mesos.v1.scheduler.Call.DeclineInverseOffers.inverse_offer_ids:type_name -> mesos.v1.OfferID
-	61, // 79: mesos.v1.scheduler.Call.DeclineInverseOffers.filters:type_name -> mesos.v1.Filters
-	55, // 80: mesos.v1.scheduler.Call.AcknowledgeOperationStatus.agent_id:type_name -> mesos.v1.AgentID
-	65, // 81: mesos.v1.scheduler.Call.AcknowledgeOperationStatus.resource_provider_id:type_name -> mesos.v1.ResourceProviderID
-	66, // 82: mesos.v1.scheduler.Call.AcknowledgeOperationStatus.operation_id:type_name -> mesos.v1.OperationID
-	49, // 83: mesos.v1.scheduler.Call.ReconcileOperations.operations:type_name -> mesos.v1.scheduler.Call.ReconcileOperations.Operation
-	59, // 84: mesos.v1.scheduler.Call.UpdateFramework.framework_info:type_name -> mesos.v1.FrameworkInfo
-	7,  // 85: mesos.v1.scheduler.Call.UpdateFramework.offer_constraints:type_name -> mesos.v1.scheduler.OfferConstraints
-	62, // 86: mesos.v1.scheduler.Call.Reconcile.Task.task_id:type_name -> mesos.v1.TaskID
-	55, // 87: mesos.v1.scheduler.Call.Reconcile.Task.agent_id:type_name -> mesos.v1.AgentID
-	66, // 88: mesos.v1.scheduler.Call.ReconcileOperations.Operation.operation_id:type_name -> mesos.v1.OperationID
-	55, // 89: mesos.v1.scheduler.Call.ReconcileOperations.Operation.agent_id:type_name -> mesos.v1.AgentID
-	65, // 90: mesos.v1.scheduler.Call.ReconcileOperations.Operation.resource_provider_id:type_name -> mesos.v1.ResourceProviderID
-	91, // [91:91] is the sub-list for method output_type
-	91, // [91:91] is the sub-list for method input_type
-	91, // [91:91] is the sub-list for extension type_name
-	91, // [91:91] is the sub-list for extension extendee
-	0,  // [0:91] is the sub-list for field type_name
+	11, // 1: mesos.v1.scheduler.Event.subscribed:type_name -> mesos.v1.scheduler.Event.Subscribed
+	12, // 2: mesos.v1.scheduler.Event.offers:type_name -> mesos.v1.scheduler.Event.Offers
+	13, // 3: mesos.v1.scheduler.Event.rescind:type_name -> mesos.v1.scheduler.Event.Rescind
+	14, // 4: mesos.v1.scheduler.Event.update:type_name -> mesos.v1.scheduler.Event.Update
+	15, // 5: mesos.v1.scheduler.Event.message:type_name -> mesos.v1.scheduler.Event.Message
+	16, // 6: mesos.v1.scheduler.Event.failure:type_name -> mesos.v1.scheduler.Event.Failure
+	17, // 7: mesos.v1.scheduler.Event.error:type_name -> mesos.v1.scheduler.Event.Error
+	18, // 8: mesos.v1.scheduler.Event.inverse_offers:type_name -> mesos.v1.scheduler.Event.InverseOffers
+	19, // 9: mesos.v1.scheduler.Event.rescind_inverse_offer:type_name -> mesos.v1.scheduler.Event.RescindInverseOffer
+	20, // 10: mesos.v1.scheduler.Event.update_operation_status:type_name -> mesos.v1.scheduler.Event.UpdateOperationStatus
+	21, // 11: mesos.v1.scheduler.Event.gangs:type_name -> mesos.v1.scheduler.Event.Gangs
+	2,  // 12: mesos.v1.scheduler.Response.type:type_name -> mesos.v1.scheduler.Response.Type
+	23, // 13: mesos.v1.scheduler.Response.reconcile_operations:type_name -> mesos.v1.scheduler.Response.ReconcileOperations
+	24, // 14: mesos.v1.scheduler.AttributeConstraint.selector:type_name -> mesos.v1.scheduler.AttributeConstraint.Selector
+	25, // 15: mesos.v1.scheduler.AttributeConstraint.predicate:type_name -> mesos.v1.scheduler.AttributeConstraint.Predicate
+	33, // 16: mesos.v1.scheduler.OfferConstraints.role_constraints:type_name -> mesos.v1.scheduler.OfferConstraints.RoleConstraintsEntry
+	54, // 17: mesos.v1.scheduler.Call.framework_id:type_name -> mesos.v1.FrameworkID
+	4,  // 18: mesos.v1.scheduler.Call.type:type_name -> mesos.v1.scheduler.Call.Type
+	35, // 19: mesos.v1.scheduler.Call.subscribe:type_name -> mesos.v1.scheduler.Call.Subscribe
+	36, // 20: mesos.v1.scheduler.Call.accept:type_name -> mesos.v1.scheduler.Call.Accept
+	37, // 21: mesos.v1.scheduler.Call.decline:type_name -> mesos.v1.scheduler.Call.Decline
+	38, // 22: mesos.v1.scheduler.Call.kill:type_name -> mesos.v1.scheduler.Call.Kill
+	39, // 23: mesos.v1.scheduler.Call.shutdown:type_name -> mesos.v1.scheduler.Call.Shutdown
+	40, // 24: mesos.v1.scheduler.Call.acknowledge:type_name -> mesos.v1.scheduler.Call.Acknowledge
+	41, // 25: mesos.v1.scheduler.Call.reconcile:type_name -> mesos.v1.scheduler.Call.Reconcile
+	42, // 26: mesos.v1.scheduler.Call.message:type_name -> mesos.v1.scheduler.Call.Message
+	43, // 27: mesos.v1.scheduler.Call.request:type_name -> mesos.v1.scheduler.Call.Request
+	44, // 28: mesos.v1.scheduler.Call.accept_inverse_offers:type_name -> mesos.v1.scheduler.Call.AcceptInverseOffers
+	45, // 29: mesos.v1.scheduler.Call.decline_inverse_offers:type_name -> mesos.v1.scheduler.Call.DeclineInverseOffers
+	46, // 30: mesos.v1.scheduler.Call.revive:type_name -> mesos.v1.scheduler.Call.Revive
+	47, // 31: mesos.v1.scheduler.Call.suppress:type_name -> mesos.v1.scheduler.Call.Suppress
+	48, // 32: mesos.v1.scheduler.Call.acknowledge_operation_status:type_name -> mesos.v1.scheduler.Call.AcknowledgeOperationStatus
+	49, // 33: mesos.v1.scheduler.Call.reconcile_operations:type_name -> mesos.v1.scheduler.Call.ReconcileOperations
+	50, // 34: mesos.v1.scheduler.Call.update_framework:type_name -> mesos.v1.scheduler.Call.UpdateFramework
+	6,  // 35: mesos.v1.scheduler.APIResult.response:type_name -> mesos.v1.scheduler.Response
+	54, // 36: mesos.v1.scheduler.Event.Subscribed.framework_id:type_name -> mesos.v1.FrameworkID
+	55, // 37: mesos.v1.scheduler.Event.Subscribed.master_info:type_name -> mesos.v1.MasterInfo
+	56, // 38: mesos.v1.scheduler.Event.Offers.offers:type_name -> mesos.v1.Offer
+	57, // 39: mesos.v1.scheduler.Event.Rescind.offer_id:type_name -> mesos.v1.OfferID
+	58, // 40: mesos.v1.scheduler.Event.Update.status:type_name -> mesos.v1.TaskStatus
+	59, // 41: mesos.v1.scheduler.Event.Message.agent_id:type_name -> mesos.v1.AgentID
+	60, // 42: mesos.v1.scheduler.Event.Message.executor_id:type_name -> mesos.v1.ExecutorID
+	59, // 43: mesos.v1.scheduler.Event.Failure.agent_id:type_name -> mesos.v1.AgentID
+	60, // 44: mesos.v1.scheduler.Event.Failure.executor_id:type_name -> mesos.v1.ExecutorID
+	61, // 45: mesos.v1.scheduler.Event.InverseOffers.inverse_offers:type_name -> mesos.v1.InverseOffer
+	57, // 46: mesos.v1.scheduler.Event.RescindInverseOffer.inverse_offer_id:type_name -> mesos.v1.OfferID
+	62, // 47: mesos.v1.scheduler.Event.UpdateOperationStatus.status:type_name -> mesos.v1.OperationStatus
+	22, // 48: mesos.v1.scheduler.Event.Gangs.statuses:type_name -> mesos.v1.scheduler.Event.Gangs.Status
+	1,  // 49: mesos.v1.scheduler.Event.Gangs.Status.state:type_name -> mesos.v1.scheduler.Event.Gangs.Status.State
+	62, // 50: mesos.v1.scheduler.Response.ReconcileOperations.operation_statuses:type_name -> mesos.v1.OperationStatus
+	3,  // 51: mesos.v1.scheduler.AttributeConstraint.Selector.pseudoattribute_type:type_name -> mesos.v1.scheduler.AttributeConstraint.Selector.PseudoattributeType
+	26, // 52: mesos.v1.scheduler.AttributeConstraint.Predicate.exists:type_name -> mesos.v1.scheduler.AttributeConstraint.Predicate.Exists
+	27, // 53: mesos.v1.scheduler.AttributeConstraint.Predicate.not_exists:type_name -> mesos.v1.scheduler.AttributeConstraint.Predicate.NotExists
+	28, // 54: mesos.v1.scheduler.AttributeConstraint.Predicate.text_equals:type_name -> mesos.v1.scheduler.AttributeConstraint.Predicate.TextEquals
+	29, // 55: mesos.v1.scheduler.AttributeConstraint.Predicate.text_not_equals:type_name -> mesos.v1.scheduler.AttributeConstraint.Predicate.TextNotEquals
+	30, // 56: mesos.v1.scheduler.AttributeConstraint.Predicate.text_matches:type_name -> mesos.v1.scheduler.AttributeConstraint.Predicate.TextMatches
+	31, // 57: mesos.v1.scheduler.AttributeConstraint.Predicate.text_not_matches:type_name -> mesos.v1.scheduler.AttributeConstraint.Predicate.TextNotMatches
+	34, // 58: mesos.v1.scheduler.OfferConstraints.RoleConstraints.groups:type_name -> mesos.v1.scheduler.OfferConstraints.RoleConstraints.Group
+	32, // 59: mesos.v1.scheduler.OfferConstraints.RoleConstraintsEntry.value:type_name -> mesos.v1.scheduler.OfferConstraints.RoleConstraints
+	7,  // 60: mesos.v1.scheduler.OfferConstraints.RoleConstraints.Group.attribute_constraints:type_name -> mesos.v1.scheduler.AttributeConstraint
+	63, // 61: mesos.v1.scheduler.Call.Subscribe.framework_info:type_name -> mesos.v1.FrameworkInfo
+	8,  // 62: mesos.v1.scheduler.Call.Subscribe.offer_constraints:type_name -> mesos.v1.scheduler.OfferConstraints
+	57, // 63: mesos.v1.scheduler.Call.Accept.offer_ids:type_name -> mesos.v1.OfferID
+	64, // 64: mesos.v1.scheduler.Call.Accept.operations:type_name -> mesos.v1.Offer.Operation
+	65, // 65: mesos.v1.scheduler.Call.Accept.filters:type_name -> mesos.v1.Filters
+	57, // 66: mesos.v1.scheduler.Call.Decline.offer_ids:type_name -> mesos.v1.OfferID
+	65, // 67: mesos.v1.scheduler.Call.Decline.filters:type_name -> mesos.v1.Filters
+	66, // 68: mesos.v1.scheduler.Call.Kill.task_id:type_name -> mesos.v1.TaskID
+	59, // 69: mesos.v1.scheduler.Call.Kill.agent_id:type_name -> mesos.v1.AgentID
+	67, // 70: mesos.v1.scheduler.Call.Kill.kill_policy:type_name -> mesos.v1.KillPolicy
+	60, // 71: mesos.v1.scheduler.Call.Shutdown.executor_id:type_name -> mesos.v1.ExecutorID
+	59, // 72: mesos.v1.scheduler.Call.Shutdown.agent_id:type_name -> mesos.v1.AgentID
+	59, // 73: mesos.v1.scheduler.Call.Acknowledge.agent_id:type_name -> mesos.v1.AgentID
+	66, // 74: mesos.v1.scheduler.Call.Acknowledge.task_id:type_name -> mesos.v1.TaskID
+	51, // 75: mesos.v1.scheduler.Call.Reconcile.tasks:type_name -> mesos.v1.scheduler.Call.Reconcile.Task
+	59, // 76: mesos.v1.scheduler.Call.Message.agent_id:type_name -> mesos.v1.AgentID
+	60, // 77: mesos.v1.scheduler.Call.Message.executor_id:type_name -> mesos.v1.ExecutorID
+	68, // 78: mesos.v1.scheduler.Call.Request.requests:type_name -> mesos.v1.Request
+	52, // 79: mesos.v1.scheduler.Call.Request.gangs:type_name -> mesos.v1.scheduler.Call.Request.Gang
+	57, // 80: mesos.v1.scheduler.Call.AcceptInverseOffers.inverse_offer_ids:type_name -> mesos.v1.OfferID
+	65, // 81: mesos.v1.scheduler.Call.AcceptInverseOffers.filters:type_name -> mesos.v1.Filters
+	57, // 82: mesos.v1.scheduler.Call.DeclineInverseOffers.inverse_offer_ids:type_name -> mesos.v1.OfferID
+	65, // 83: mesos.v1.scheduler.Call.DeclineInverseOffers.filters:type_name -> mesos.v1.Filters
+	59, // 84: mesos.v1.scheduler.Call.AcknowledgeOperationStatus.agent_id:type_name -> mesos.v1.AgentID
+	69, // 85: mesos.v1.scheduler.Call.AcknowledgeOperationStatus.resource_provider_id:type_name -> mesos.v1.ResourceProviderID
+	70, // 86: mesos.v1.scheduler.Call.AcknowledgeOperationStatus.operation_id:type_name -> mesos.v1.OperationID
+	53, // 87: mesos.v1.scheduler.Call.ReconcileOperations.operations:type_name -> mesos.v1.scheduler.Call.ReconcileOperations.Operation
+	63, // 88: mesos.v1.scheduler.Call.UpdateFramework.framework_info:type_name -> mesos.v1.FrameworkInfo
+	8,  // 89: mesos.v1.scheduler.Call.UpdateFramework.offer_constraints:type_name -> mesos.v1.scheduler.OfferConstraints
+	66, // 90: mesos.v1.scheduler.Call.Reconcile.Task.task_id:type_name -> mesos.v1.TaskID
+	59, // 91: mesos.v1.scheduler.Call.Reconcile.Task.agent_id:type_name -> mesos.v1.AgentID
+	71, // 92: mesos.v1.scheduler.Call.Request.Gang.resources:type_name -> mesos.v1.Resource
+	59, // 93: mesos.v1.scheduler.Call.Request.Gang.agent_ids:type_name -> mesos.v1.AgentID
+	70, // 94: mesos.v1.scheduler.Call.ReconcileOperations.Operation.operation_id:type_name -> mesos.v1.OperationID
+	59, // 95: mesos.v1.scheduler.Call.ReconcileOperations.Operation.agent_id:type_name -> mesos.v1.AgentID
+	69, // 96: mesos.v1.scheduler.Call.ReconcileOperations.Operation.resource_provider_id:type_name -> mesos.v1.ResourceProviderID
+	97, // [97:97] is the sub-list for method output_type
+	97, // [97:97] is the sub-list for method input_type
+	97, // [97:97] is the sub-list for extension type_name
+	97, // [97:97] is the sub-list for extension extendee
+	0,  // [0:97] is the sub-list for field type_name
 }
 
 func init() { file_mesos_v1_scheduler_scheduler_proto_init() }
@@ -3426,11 +3754,11 @@ func file_mesos_v1_scheduler_scheduler_proto_init() {
 	if File_mesos_v1_scheduler_scheduler_proto != nil {
 		return
 	}
-	file_mesos_v1_scheduler_scheduler_proto_msgTypes[17].OneofWrappers = []any{
+	file_mesos_v1_scheduler_scheduler_proto_msgTypes[19].OneofWrappers = []any{
 		(*AttributeConstraint_Selector_PseudoattributeType_)(nil),
 		(*AttributeConstraint_Selector_AttributeName)(nil),
 	}
-	file_mesos_v1_scheduler_scheduler_proto_msgTypes[18].OneofWrappers = []any{
+	file_mesos_v1_scheduler_scheduler_proto_msgTypes[20].OneofWrappers = []any{
 		(*AttributeConstraint_Predicate_Exists_)(nil),
 		(*AttributeConstraint_Predicate_NotExists_)(nil),
 		(*AttributeConstraint_Predicate_TextEquals_)(nil),
@@ -3443,8 +3771,8 @@ func file_mesos_v1_scheduler_scheduler_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_mesos_v1_scheduler_scheduler_proto_rawDesc), len(file_mesos_v1_scheduler_scheduler_proto_rawDesc)),
-			NumEnums:      4,
-			NumMessages:   46,
+			NumEnums:      5,
+			NumMessages:   49,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

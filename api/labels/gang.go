@@ -1,0 +1,13 @@
+package labels
+
+// Gang is a label of a rank of a gang. When a role reclaims what it has lent, the tasks of a framework and role that have
+// the same value are preempted together.
+const Gang = "mezzo.gang"
+
+// Endless is a label of a task that does not end by itself, such as that of a service. Its value is "true". No gang waits
+// for the resources of such a task.
+const Endless = "mezzo.endless"
+
+// Preemptible is a label of a task that is launched on a gap offer. Its value is "true". The task needs no time limit,
+// because the master kills it when a gang needs its resources.
+const Preemptible = "mezzo.preemptible"
