@@ -27,7 +27,8 @@ def command(*arguments: str) -> str:
 
 def test_workers_grow_from_zero_and_go_away(client: mezzo.Client, image: str) -> None:
     command("secret", "put", "login", "--file", str(Path.home() / ".config/mezzo/logins.json"))
-    head = ["run", "-d", "--name=head", "--secret=login:/etc/mezzo/logins.json", "-eXDG_CONFIG_HOME=/etc", "--shm-size=1g", *PATIENCE, image]
+    head = ["run", "-d", "--name=head", "--secret=login:/etc/mezzo/logins.json", "-eXDG_CONFIG_HOME=/etc", "--shm-size=1g", *PATIENCE]
+    head += [f"--bundle={mezzo.__path__[0]}:/opt/lib/mezzo", "-ePYTHONPATH=/opt/lib", image]  # the image has nothing of mezzo
     command(*head, "python3", "-m", "mezzo.ray", f"--image={image}", "--max-workers=1", "--mem=1024", "--idle-seconds=10", "--", "python3", "-c", DRIVER)
 
     def printed(text: str) -> bool:

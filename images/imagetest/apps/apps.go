@@ -6,6 +6,8 @@
 //
 // The first use builds all images of a set, which takes minutes and needs root and a Debian
 // mirror. They stay in the user's cache directory, and are built again when their recipe changes.
+//
+// programs.go adds Spark, PyTorch and other large programs from PyPI and conda-forge. Each of them is built alone.
 package apps
 
 import (
@@ -51,7 +53,7 @@ var sets = [][]App{{Nginx, Redis, Postgres}, {MariaDB, WordPress, RabbitMQ, PHP}
 // PostgresData is the data directory of the Postgres image.
 const PostgresData = "/var/lib/postgresql/data"
 
-//go:embed layers.sh entrypoints
+//go:embed layers.sh programs.sh entrypoints requirements
 var scripts embed.FS
 
 var configs = map[App]v1.Config{
@@ -85,24 +87,34 @@ var configs = map[App]v1.Config{
 // the cache lacks them, so a test calls it before it leaves the machine's network.
 func Image(tb testing.TB, app App) string {
 	tb.Helper()
+	if _, ok := programs[app]; ok {
+		return "file://" + filepath.Join(programDir(tb, app), string(app)+".tar")
+	}
 	testenv.NeedRoot(tb, "builds images from Debian's packages")
 	testenv.NeedProgram(tb, "mmdebstrap")
 	set := sets[slices.IndexFunc(sets, func(set []App) bool { return slices.Contains(set, app) })]
-	dir, err := cached(set)
+	files := []string{"layers.sh"}
+	var setConfigs []v1.Config
+	for _, member := range set {
+		files = append(files, "entrypoints/"+string(member)+".sh")
+		setConfigs = append(setConfigs, configs[member])
+	}
+	dir, err := cached(string(set[0]), files, setConfigs, func(work, out string) error { return buildSet(work, out, set) })
 	if err != nil {
 		tb.Fatalf("build the images %v: %v", set, err)
 	}
 	return "file://" + filepath.Join(dir, string(app)+".tar")
 }
 
-// cached returns the directory with the archives of a set, and builds them if it does not exist. Other
+// cached returns the directory with the result of a recipe, which consists of some scripts and configurations. If it does not
+// exist, cached calls build with a scratch directory that has all scripts, and an empty one for the result. Other
 // processes wait meanwhile.
-func cached(set []App) (string, error) {
+func cached(name string, files []string, configs []v1.Config, build func(work, out string) error) (string, error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		return "", err
 	}
-	cache = filepath.Join(cache, "mezzo", "test", "apps", string(set[0]))
+	cache = filepath.Join(cache, "mezzo", "test", "apps", name)
 	if err := os.MkdirAll(cache, 0o755); err != nil {
 		return "", err
 	}
@@ -114,7 +126,7 @@ func cached(set []App) (string, error) {
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
 		return "", err
 	}
-	hash, err := recipeHash(set)
+	hash, err := recipeHash(files, configs)
 	if err != nil {
 		return "", err
 	}
@@ -122,16 +134,29 @@ func cached(set []App) (string, error) {
 	if _, err := os.Stat(dir); err == nil {
 		return dir, nil
 	}
-	return dir, build(filepath.Join(cache, "build"), dir, set)
+	work := filepath.Join(cache, "build")
+	if err := os.RemoveAll(work); err != nil {
+		return "", err
+	}
+	defer os.RemoveAll(work)
+	if err := os.CopyFS(work, scripts); err != nil {
+		return "", err
+	}
+	out := filepath.Join(work, "out")
+	if err := os.Mkdir(out, 0o755); err != nil {
+		return "", err
+	}
+	if err := build(work, out); err != nil {
+		return "", err
+	}
+	return dir, os.Rename(out, dir)
 }
 
-// recipeHash returns a short hash of the scripts and the configurations of a set.
-func recipeHash(set []App) (string, error) {
+// recipeHash returns a short hash of some scripts and configurations.
+func recipeHash(files []string, configs []v1.Config) (string, error) {
 	h := sha256.New()
-	files := []string{"layers.sh"}
-	for _, app := range set {
-		files = append(files, "entrypoints/"+string(app)+".sh")
-		if err := json.NewEncoder(h).Encode(configs[app]); err != nil {
+	for _, config := range configs {
+		if err := json.NewEncoder(h).Encode(config); err != nil {
 			return "", err
 		}
 	}
@@ -145,25 +170,23 @@ func recipeHash(set []App) (string, error) {
 	return fmt.Sprintf("%.6x", h.Sum(nil)), nil
 }
 
-// build creates the archives in the scratch directory work, and moves them to dir when all are complete.
-func build(work, dir string, set []App) error {
-	if err := os.RemoveAll(work); err != nil {
-		return err
-	}
-	defer os.RemoveAll(work)
-	if err := os.CopyFS(work, scripts); err != nil {
-		return err
-	}
-	cmd := exec.Command("unshare", "--mount", "bash", "layers.sh")
-	for _, app := range set {
-		cmd.Args = append(cmd.Args, string(app))
-	}
+// runScript runs a command in the directory work. Its error has the end of the output.
+func runScript(work string, argv ...string) error {
+	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Dir = work
 	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("layers.sh: %w\n%s", err, out[max(0, len(out)-4096):])
+		return fmt.Errorf("%s: %w\n%s", cmd, err, out[max(0, len(out)-4096):])
 	}
-	out := filepath.Join(work, "out")
-	if err := os.Mkdir(out, 0o755); err != nil {
+	return nil
+}
+
+// buildSet creates the archives of a set in out.
+func buildSet(work, out string, set []App) error {
+	argv := []string{"unshare", "--mount", "bash", "layers.sh"}
+	for _, app := range set {
+		argv = append(argv, string(app))
+	}
+	if err := runScript(work, argv...); err != nil {
 		return err
 	}
 	for _, app := range set {
@@ -176,7 +199,7 @@ func build(work, dir string, set []App) error {
 			return err
 		}
 	}
-	return os.Rename(out, dir)
+	return nil
 }
 
 // assemble returns the image with a configuration and the layers in the given files, the lowest first.
