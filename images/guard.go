@@ -1,6 +1,6 @@
 package images
 
-// containerd stores and unpacks whatever it is given, for as long as that takes. So a Store uses a client in which two
+// containerd stores and unpacks whatever it is given, for as long as that takes. So a Store uses a client in which these
 // services are replaced, and every download, import and unpacking passes through one of them:
 //
 //   - guardedContent admits a blob by the size that its manifest declares, and returns only metadata that is cheap to
@@ -24,6 +24,7 @@ import (
 	"github.com/containerd/containerd/v2/core/content"
 	"github.com/containerd/containerd/v2/core/diff"
 	"github.com/containerd/containerd/v2/core/mount"
+	"github.com/containerd/containerd/v2/core/snapshots"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"google.golang.org/grpc"
@@ -59,6 +60,9 @@ func newGuard(cfg Config, d Deps) (*guard, *containerd.Client, error) {
 	}
 	guarded, err := containerd.NewWithConn(conn, containerd.WithDefaultNamespace(cfg.Namespace), containerd.WithServices(
 		containerd.WithContentStore(guardedContent{c.ContentStore(), g}), containerd.WithDiffService(guardedDiff{c.DiffService(), g}),
+		containerd.WithSnapshotters(map[string]snapshots.Snapshotter{
+			cfg.Snapshotter: leasedSnapshots{g.shares.snapshots, cfg.Snapshotter, c.LeasesService()},
+		}),
 	))
 	return g, guarded, err
 }
