@@ -303,9 +303,8 @@ func (s *Store) Erase(n repository.Name) error {
 // already replaced or deleted the format blob, without which no reader can open the repository.
 func (s *Store) eraseInPlace(n repository.Name) error {
 	all, err := s.List(n, "")
-	repository.SortForErase(all)
-	for i := 0; err == nil && i < len(all); i++ {
-		err = os.Remove(s.file(n, all[i].ID))
+	if err == nil {
+		err = repository.DeleteAll(all, func(id string) error { return os.Remove(s.file(n, id)) })
 	}
 	if err != nil {
 		return err

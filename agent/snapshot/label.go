@@ -30,7 +30,24 @@ func (s *session) putLabel(ctx context.Context, snapshot string, before []conten
 	if err != nil || i < 0 {
 		return err
 	}
-	return s.guard.PutBlob(ctx, blob.ID(labelPrefix+snapshot+"-"+chunks[i].String()), storage.Bytes(""), blob.PutOptions{})
+	return s.writeLabel(ctx, snapshot, chunks[i])
+}
+
+// addMissingLabels labels the snapshots whose Take was interrupted between the manifest and the label.
+func (s *session) addMissingLabels(ctx context.Context, snapshots []stored, labels []label) error {
+	for _, one := range snapshots {
+		if one.foreign || slices.ContainsFunc(labels, func(l label) bool { return l.snapshot == one.ID }) {
+			continue
+		}
+		if err := s.writeLabel(ctx, one.ID, one.chunk); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *session) writeLabel(ctx context.Context, snapshot string, chunk content.ID) error {
+	return s.guard.PutBlob(ctx, blob.ID(labelPrefix+snapshot+"-"+chunk.String()), storage.Bytes(""), blob.PutOptions{})
 }
 
 // labels returns all labels, and among them those of the snapshots that are neither readable nor deleted.

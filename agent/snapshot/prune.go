@@ -89,6 +89,9 @@ func prune(ctx context.Context, r Repository, ids []string, full bool) error {
 				}
 			}
 		}
+		if err := p.addMissingLabels(ctx, kept, labels); err != nil {
+			return err
+		}
 	}
 	if len(spared) > 0 {
 		return fail(volumes.Damaged, "no room was freed, because the snapshot %.64s can't be read: put its files back, or remove it", spared[0])

@@ -234,6 +234,20 @@ func TestPruneKeepsUnreadableSnapshots(t *testing.T) {
 	}
 }
 
+// A kill -9 ends a Take right before its label. Later the snapshot's index is away during a Prune.
+func TestPruneLabelsSnapshots(t *testing.T) {
+	f, _, s, _, want := twoSnapshots(t)
+	delete(f.memory.data, f.memory.named(labelPrefix + s.ID)[0])
+	f.check(Prune(t.Context(), f.repo, nil))
+	indexes := f.memory.named("n")
+	id := indexes[len(indexes)-1]
+	data := f.memory.data[id]
+	delete(f.memory.data, id)
+	f.wantFailure(Prune(t.Context(), f.repo, nil), volumes.Damaged)
+	f.memory.data[id] = data
+	f.wantCopy(s, want)
+}
+
 func TestReadBack(t *testing.T) {
 	f := newFixture(t)
 	f.write("file", noise(1, 100_000))

@@ -168,11 +168,10 @@ func finishErase(ctx context.Context, r Repository) error {
 		all = append(all, repository.Blob{ID: string(m.BlobID)})
 		return nil
 	})
-	repository.SortForErase(all)
-	for i := 0; err == nil && i < len(all); i++ {
-		err = r.Storage.DeleteBlob(ctx, blob.ID(all[i].ID))
+	if err != nil {
+		return err
 	}
-	return err
+	return repository.DeleteAll(all, func(id string) error { return r.Storage.DeleteBlob(ctx, blob.ID(id)) })
 }
 
 // create makes an empty repository. docs/design/068-snapshot-engine.md explains the parameters.

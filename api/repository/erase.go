@@ -13,9 +13,12 @@ const FormatBlob = "kopia.repository"
 // snapshots, and what a crash leaves can't pass for a repository. The next Erase or Take deletes the rest.
 const Erased = "mezzo has erased this repository\n"
 
-// SortForErase puts blobs in the order of their deletion: FormatBlob is last, and the packs are right before it. If a full store
-// has lost FormatBlob and could not take Erased, the packs show the damage for as long as any index is left.
-func SortForErase(all []Blob) {
+// DeleteAll calls remove for each blob, and stops at the first error. It reorders all.
+//
+// The order makes each interruption safe. FormatBlob goes last, so the mark Erased stays while anything else does. The packs
+// go right before it: a store that was too full for the mark has no FormatBlob, and a writer that finds packs without
+// FormatBlob refuses to make a new repository among the old indexes.
+func DeleteAll(all []Blob, remove func(id string) error) error {
 	rank := func(b Blob) int {
 		switch {
 		case b.ID == FormatBlob:
@@ -26,4 +29,10 @@ func SortForErase(all []Blob) {
 		return 0
 	}
 	slices.SortStableFunc(all, func(a, b Blob) int { return cmp.Compare(rank(a), rank(b)) })
+	for _, b := range all {
+		if err := remove(b.ID); err != nil {
+			return err
+		}
+	}
+	return nil
 }

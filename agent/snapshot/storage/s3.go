@@ -165,9 +165,8 @@ func (b *bucket) remove(ctx context.Context, id string) error {
 func (b *bucket) erase(ctx context.Context) error {
 	for _, prefix := range []string{"n", "label-", "p", "q", ""} { // in parts, because all together may exceed maxObjects
 		all, err := b.list(ctx, prefix)
-		repository.SortForErase(all)
-		for i := 0; err == nil && i < len(all); i++ {
-			err = b.remove(ctx, all[i].ID)
+		if err == nil {
+			err = repository.DeleteAll(all, func(id string) error { return b.remove(ctx, id) })
 		}
 		if err != nil {
 			return err
