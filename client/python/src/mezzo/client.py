@@ -26,11 +26,13 @@ class Client(api.Operations):
     """
 
     def __init__(self, *, context: str = "", master: str = "", team: str = "", login: Login | None = None, patience: float = 90) -> None:
+        if not context and not master:
+            context, master = os.environ.get("MEZZO_CONTEXT", ""), os.environ.get("MEZZO_MASTER", "")
         first = login or load(context, master)
 
         def current() -> Login:
             # A new `mezzo login` takes effect at once. `mezzo context use` must not move a running program.
-            return load(first.context, ",".join(first.masters)) if first.context and not login else first
+            return load(first.context, master) if first.context and not login else first
 
         self.transport = Transport(current, team or os.environ.get("MEZZO_TEAM", "") or first.team, patience)
 

@@ -3,6 +3,7 @@
 import asyncio
 import random
 import secrets
+import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
@@ -43,6 +44,7 @@ class _Launcher:
         self._client = client
         self._networks = list(networks)
         self._jobs: list[Job] = []
+        self._lock = threading.Lock()  # workers start in several threads
 
     def start(self, role: str, spec: api.SpecTask, arguments: Sequence[str]) -> Job:
         tls = self.security.get_tls_config_for_role("worker")
@@ -57,7 +59,8 @@ class _Launcher:
         job = self._client.start(
             {"name": name, "project": self.name, "service": role, "task": spec, "networks": self._networks, "aliases": [name]}
         )
-        self._jobs.append(job)
+        with self._lock:
+            self._jobs = [other for other in self._jobs if not other.ended] + [job]
         return job
 
     def kill_all(self) -> None:

@@ -78,10 +78,11 @@ class NodeProvider(BatchingNodeProvider):
         store = max(MIN_STORE_BYTES, (mem_mb << 20) * 3 // 10)
         command = ["ray", "start", "--block", f"--address={self.provider_config['head_address']}"]
         command += [f"--num-cpus={cpus}", f"--num-gpus={gpus}", f"--object-store-memory={store}"]
-        settings = {name: value for name, value in os.environ.items() if name in self.provider_config["variables"]}
-        spec = task(image, command, cpus=cpus, mem_mb=mem_mb, gpus=gpus, env=settings)
+        spec = task(image, command, cpus=cpus, mem_mb=mem_mb, gpus=gpus)
         spec["options"] = [{"key": "shm-size", "value": f"{mem_mb}m"}]
-        spec["env"].append({"name": TOKEN, "secret": secret_value(os.environ[TOKEN])})
+        # Any of the head's variables may have come from a secret. A secret can't be empty.
+        names = sorted(name for name in [TOKEN, *self.provider_config["variables"]] if os.environ.get(name))
+        spec["env"] = [{"name": name, "secret": secret_value(os.environ[name])} for name in names]
         return {"name": f"{self.cluster_name}-worker", "project": self.cluster_name, "service": "worker", "task": spec, "networks": networks}
 
 
