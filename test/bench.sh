@@ -10,6 +10,8 @@
 #              (ONLY=failover, AGENTS=1000, ROUNDS=10, CLOSED=1, NO_STANDBY=1)
 #   services   10,000 replicas on 1,000 simulated agents: placements, plans, healing, rest
 #              (AGENTS=200, ROUNDS=3, PER_NETWORK=500, CLOSED=1)
+#   queue      an array of 1,000 short tasks, compared with Slurm (SLOTS=16); the same on simulated agents, and
+#              10,000 waiting jobs (AGENTS=1000); only if it is named
 #   sharing    the workloads of `make frameworks` on 1,000 simulated agents, with simulated time (AGENTS=5)
 #   security   launches, calls and /state with and without TLS, logins and ACLs
 #   agent      1, 10, 100, 500 containers at once (WAVES=…, RUNTIME=crun), recovery, updates, sweeps
@@ -38,6 +40,8 @@ for name in ${*:-allocator parts replog launch api scale services sharing securi
 	api) go build -o bin/apibench ./test/bench/api && bin/apibench -agents "${AGENTS:-1000,10000,40000}" $([ "${ONLY:-}" != documents ] || echo -documents) ;;
 	scale) go build -o bin/scalebench ./test/bench/scale && bin/scalebench -agents "${AGENTS:-10000}" -only "${ONLY:-launch,failover,rest}" -rounds "${ROUNDS:-3}" ${CLOSED:+-closed} ${NO_STANDBY:+-no_standby} ${PROFILES:+-profiles "$PROFILES"} ;;
 	services) bench 3x ./components/services/core && go build -o bin/scalebench ./test/bench/scale && bin/scalebench -agents "${AGENTS:-1000}" -only services -rounds "${ROUNDS:-1}" -per_network "${PER_NETWORK:-0,5}" ${CLOSED:+-closed} ${PROFILES:+-profiles "$PROFILES"} ;;
+	queue) test/deps.sh demo queue && go run ./test/bench/queue -slots "${SLOTS:-16}" &&
+		go build -o bin/scalebench ./test/bench/scale && bin/scalebench -agents "${AGENTS:-1000}" -only queue ${CLOSED:+-closed} ;;
 	sharing) go run ./test/bench/sharing -agents "${AGENTS:-1000}" ;;
 	security) test/deps.sh native && go run ./test/bench -security -n 100 && go run ./test/bench/scale -agents "${AGENTS:-10000}" -only security ;;
 	agent) test/deps.sh native && go build -o bin/agentbench ./test/bench && bin/agentbench -waves "${WAVES:-1,10,100,500}" -runtime "${RUNTIME:-runc}" && bench 1s -bench Sample ./isolator/cgroups2 ;;
@@ -50,7 +54,7 @@ for name in ${*:-allocator parts replog launch api scale services sharing securi
 		bench 1x ./agent/snapshot ;;
 	page) go build -o bin/scalebench ./test/bench/scale && bin/scalebench -agents "${AGENTS:-10000}" -only page -window 30s $([ -n "${STAY:-}" ] && echo -stay || echo -closed) ;;
 	*)
-		echo "bench: unknown benchmark $name; choose from allocator, parts, replog, launch, run, api, scale, services, sharing, security, agent, network, isolation, volumes, page" >&2
+		echo "bench: unknown benchmark $name; choose from allocator, parts, replog, launch, run, api, scale, services, queue, sharing, security, agent, network, isolation, volumes, page" >&2
 		exit 1
 		;;
 	esac

@@ -43,11 +43,12 @@ packages() {
 		;;
 	ui) command -v npm >/dev/null || echo nodejs npm ;;
 	bench) echo etcd-server ;;
+	queue) echo crun slurmctld slurmd slurm-client munge ;;
 	long) echo etcd-server etcd-client xfsprogs btrfs-progs python3-pip python3-cryptography ;;
 	isolation) echo postgresql docker-compose busybox-static ;;
 	gen) echo protobuf-compiler libprotobuf-dev ;; # the latter has google/protobuf/*.proto
 	*)
-		echo "deps.sh: no group $1; there are demo, stories, native, libmesos, ui, bench, long, isolation and gen" >&2
+		echo "deps.sh: no group $1; there are demo, stories, native, libmesos, ui, bench, queue, long, isolation and gen" >&2
 		exit 2
 		;;
 	esac

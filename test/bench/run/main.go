@@ -10,17 +10,15 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"text/tabwriter"
 	"time"
 
 	"mezzo/images/imagetest"
 	"mezzo/internal/pause"
-	"mezzo/internal/setns"
+	"mezzo/test/bench/local"
 )
 
 // allowed is how much longer than with the base a run with equal work may take.
@@ -67,12 +65,12 @@ func compare(ctx context.Context, base, bin string, n int) (err error) {
 	if err := imagetest.WriteBusybox(archive, imagetest.Options{}); err != nil {
 		return err
 	}
-	var both [2]*cluster
+	var both [2]*local.Cluster
 	for i, path := range []string{base, bin} {
-		if both[i], err = start(ctx, path, filepath.Join(dir, fmt.Sprint(i)), 5050+10*i); err != nil {
+		if both[i], err = local.Start(ctx, path, filepath.Join(dir, fmt.Sprint(i)), 5050+10*i, 4); err != nil {
 			return err
 		}
-		defer both[i].stop()
+		defer both[i].Stop()
 	}
 	w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "MEDIAN OF\tUNTIL\tBASE\tNEW\tRATIO")
@@ -94,15 +92,15 @@ func compare(ctx context.Context, base, bin string, n int) (err error) {
 }
 
 // measure returns, for each cluster, the median times until the first line of output and until the exit.
-func measure(ctx context.Context, both [2]*cluster, k kind, n int) (line, exit [2]time.Duration, err error) {
+func measure(ctx context.Context, both [2]*local.Cluster, k kind, n int) (line, exit [2]time.Duration, err error) {
 	const warmUp = 2 // rounds that import the image, and build the network
 	var lines, exits [2][]time.Duration
 	for round := range warmUp + n {
 		for turn := range both {
 			i := (round + turn) % 2
-			first, last, err := both[i].time(ctx, k.args)
+			first, last, err := timeRun(ctx, both[i], k.args)
 			if err == nil {
-				err = both[i].awaitIdle(ctx)
+				err = awaitIdle(ctx, both[i])
 			}
 			if err != nil {
 				return line, exit, err
@@ -119,82 +117,29 @@ func measure(ctx context.Context, both [2]*cluster, k kind, n int) (line, exit [
 	return [2]time.Duration{median(lines[0]), median(lines[1])}, [2]time.Duration{median(exits[0]), median(exits[1])}, nil
 }
 
-// cluster is a running `mezzo local`.
-type cluster struct {
-	bin, master string
-	daemon      *exec.Cmd
-}
-
-func start(ctx context.Context, bin, dir string, port int) (*cluster, error) {
-	const script = `ip link set lo up && exec "$@"`
-	c := &cluster{bin: bin, master: fmt.Sprint("127.0.0.1:", port)}
-	c.daemon = exec.Command("sh", "-c", script, "sh", bin, "local", "--ip=127.0.0.1", fmt.Sprint("--port=", port), "--work_dir="+dir,
-		"--isolation=none", "--containerd=private", "--resources=cpus:4;mem:4096;disk:1024")
-	c.daemon.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
-	if err := c.daemon.Start(); err != nil {
-		return nil, fmt.Errorf("start %s in a network namespace, which needs root: %w", bin, err)
-	}
-	if err := c.await(ctx, func(out string) bool { return strings.Contains(out, "ACTIVE") }, "agents"); err != nil {
-		c.stop()
-		return nil, fmt.Errorf("%s local: no agent is active: %w", bin, err)
-	}
-	return c, nil
-}
-
-func (c *cluster) stop() {
-	_ = c.daemon.Process.Signal(syscall.SIGTERM)
-	_ = c.daemon.Wait() // the measurement is over
-}
-
-// command returns a command for the cluster. Start it through inside.
-func (c *cluster) command(ctx context.Context, verb string, args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, c.bin, append([]string{verb, "--master=" + c.master}, args...)...)
-	cmd.Env = append(os.Environ(), "MEZZO_NETWORK=")
-	return cmd
-}
-
-// inside calls f in the cluster's network namespace.
-func (c *cluster) inside(f func() error) error {
-	return setns.Network(fmt.Sprintf("/proc/%d/ns/net", c.daemon.Process.Pid), f)
-}
-
-// await repeats a command until it succeeds with an output for which ok returns true.
-func (c *cluster) await(ctx context.Context, ok func(string) bool, verb string) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
-	defer cancel()
-	return pause.Until(ctx, 50*time.Millisecond, func() bool {
-		var out []byte
-		err := c.inside(func() (err error) {
-			out, err = c.command(ctx, verb).Output()
-			return err
-		})
-		return err == nil && ok(string(out))
-	})
-}
-
 // awaitIdle returns when the last task has ended, and its agent has had a moment to remove it.
-func (c *cluster) awaitIdle(ctx context.Context) error {
+func awaitIdle(ctx context.Context, c *local.Cluster) error {
 	isIdle := func(out string) bool { return !strings.Contains(out, "busybox-") }
-	return errors.Join(c.await(ctx, isIdle, "ps"), pause.For(ctx, 150*time.Millisecond))
+	return errors.Join(c.Await(ctx, isIdle, "ps"), pause.For(ctx, 150*time.Millisecond))
 }
 
-// time runs `mezzo run args…`, and returns the times until its first line of output and until its exit.
-func (c *cluster) time(ctx context.Context, args []string) (line, exit time.Duration, err error) {
+// timeRun runs `mezzo run args…`, and returns the times until its first line of output and until its exit.
+func timeRun(ctx context.Context, c *local.Cluster, args []string) (line, exit time.Duration, err error) {
 	var stderr strings.Builder
-	cmd := c.command(ctx, "run", args...)
+	cmd := c.Command(ctx, "run", args...)
 	cmd.Stderr = &stderr
 	stdout, err := cmd.StdoutPipe()
 	if err != nil {
 		return 0, 0, err
 	}
 	began := time.Now()
-	if err := c.inside(cmd.Start); err != nil {
+	if err := c.Inside(cmd.Start); err != nil {
 		return 0, 0, err
 	}
 	_, readErr := bufio.NewReader(stdout).ReadString('\n')
 	line = time.Since(began)
 	if err := errors.Join(readErr, cmd.Wait()); err != nil || stderr.Len() > 0 {
-		return 0, 0, fmt.Errorf("%s run %s: %w", c.bin, args, errors.Join(err, errors.New(stderr.String())))
+		return 0, 0, fmt.Errorf("%s run %s: %w", cmd.Path, args, errors.Join(err, errors.New(stderr.String())))
 	}
 	return line, time.Since(began), nil
 }

@@ -1,0 +1,114 @@
+// Command queue runs an array of short tasks with mezzo and with Slurm, one after the other: `make bench BENCH=queue`.
+//
+// Each system has one machine that runs the same number of tasks at a time. A task writes a file, which proves that it ran.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"text/tabwriter"
+	"time"
+)
+
+// load is the work that each system gets.
+type load struct {
+	tasks, slots int
+	dir          string // for the system's own files
+	marks        string // in which each task creates a file, named by its index
+}
+
+// system is a running scheduler.
+type system interface {
+	// submit returns once the system has accepted the array.
+	submit(ctx context.Context) error
+	// wait returns once the system reports that all tasks have ended.
+	wait(ctx context.Context) error
+	stop()
+}
+
+func main() {
+	bin := flag.String("bin", "bin/mezzo", "the binary to measure")
+	tasks := flag.Int("tasks", 1000, "elements of the array")
+	slots := flag.Int("slots", 16, "tasks that may run at one time")
+	flag.Parse()
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	err := compare(ctx, *bin, load{tasks: *tasks, slots: *slots})
+	stop()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "bench:", err)
+		os.Exit(1)
+	}
+}
+
+func compare(ctx context.Context, bin string, l load) error {
+	rows := []struct {
+		name  string
+		start func(load) (system, error)
+	}{
+		{"mezzo, with runc", func(l load) (system, error) { return startMezzo(ctx, l, bin, "runc") }},
+		{"mezzo, with crun", func(l load) (system, error) { return startMezzo(ctx, l, bin, "crun") }},
+		{"Slurm, no containers", func(l load) (system, error) { return startSlurm(ctx, l, "") }},
+		{"Slurm, tuned, no containers", func(l load) (system, error) { return startSlurm(ctx, l, tunedSlurm) }},
+	}
+	w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
+	fmt.Fprintf(w, "%d TASKS, %d AT A TIME\tACCEPTED\tALL ENDED\tTASKS/S\n", l.tasks, l.slots)
+	for _, row := range rows {
+		fmt.Fprintln(os.Stderr, "bench:", row.name)
+		accepted, ended, err := measure(ctx, l, row.start)
+		if err != nil {
+			return errors.Join(w.Flush(), fmt.Errorf("%s: %w", row.name, err))
+		}
+		fmt.Fprintf(w, "%s\t%.2f s\t%.1f s\t%.1f\n", row.name, accepted.Seconds(), ended.Seconds(), float64(l.tasks)/ended.Seconds())
+	}
+	return w.Flush()
+}
+
+// measure returns the times from the start of the submission.
+func measure(ctx context.Context, l load, start func(load) (system, error)) (accepted, ended time.Duration, err error) {
+	if l.dir, err = os.MkdirTemp("/var/tmp", "bench"); err != nil {
+		return 0, 0, err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(l.dir)) }()
+	l.marks = filepath.Join(l.dir, "marks")
+	if err := errors.Join(os.Chmod(l.dir, 0o755), os.Mkdir(l.marks, 0o777), os.Chmod(l.marks, 0o777)); err != nil {
+		return 0, 0, err
+	}
+	s, err := start(l)
+	if err != nil {
+		return 0, 0, err
+	}
+	defer s.stop()
+	began := time.Now()
+	if err := s.submit(ctx); err != nil {
+		return 0, 0, err
+	}
+	accepted = time.Since(began)
+	if err := s.wait(ctx); err != nil {
+		return 0, 0, err
+	}
+	ended = time.Since(began)
+	marks, err := os.ReadDir(l.marks)
+	if err == nil && len(marks) != l.tasks {
+		err = fmt.Errorf("%d of %d tasks have run", len(marks), l.tasks)
+	}
+	return accepted, ended, err
+}
+
+// output runs a command, and returns what it has printed. An error includes its stderr.
+func output(cmd *exec.Cmd) (string, error) {
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return "", fmt.Errorf("%s: %w: %s", cmd, err, stderr.String())
+	}
+	return strings.TrimSpace(string(out)), nil
+}
