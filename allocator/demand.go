@@ -31,6 +31,7 @@ type answers struct {
 	// waitingSince is when the client first declined an offer after its last launch; zero if it has not.
 	waitingSince time.Time
 	launchedAt   time.Time // when the client last launched tasks
+	noGapsUntil  time.Time // the end of its refusal of gap offers. A launch and a REVIVE clear it.
 }
 
 // hasDeclined reports whether the client has recently declined an offer of at least q.

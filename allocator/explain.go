@@ -35,10 +35,12 @@ const (
 	WhyRefused      Why = "refused"
 	WhyEligible     Why = "eligible"
 
-	// The caller adds these two. An agent that counts for one of them also has one of the kinds above.
+	// The caller adds these. An agent that counts for one of them also has one of the kinds above.
 
 	WhyReclaiming Why = "reclaiming"
 	WhyBorrowed   Why = "borrowed"
+	WhyGathered   Why = "gathered"
+	WhyGang       Why = "gang" // concerns one of the framework's gangs, and no agent
 )
 
 // Reason is why a framework is offered nothing from some agents. Agents with the same

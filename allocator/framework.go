@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"mezzo/api/errs"
 	"mezzo/api/ids"
@@ -160,7 +161,7 @@ func (a *Allocator) Suppress(id ids.FrameworkID, roles []string, on bool) error 
 	for _, c := range clients {
 		c.suppressed = on
 		if !on {
-			c.declined = nil
+			c.declined, c.noGapsUntil = nil, time.Time{}
 		}
 		a.updateActive(c)
 	}

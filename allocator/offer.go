@@ -1,6 +1,8 @@
 package allocator
 
 import (
+	"time"
+
 	"mezzo/api/ids"
 	"mezzo/api/resources"
 )
@@ -14,6 +16,8 @@ type Offer struct {
 	Resources resources.Resources // allocated to Role
 	Requests  int                 // how many of the framework's pending requests (REQUEST call) the offer satisfies
 	Owner     string              // for a loan offer, the role whose guarantee it stands for; see Loans.Offer
+	Gang      string              // the ID of the gang that the offer is for, or ""
+	Gap       time.Duration       // for an offer of what a gang has gathered, the longest time limit of its tasks; else 0
 }
 
 // offer allocates part, a subset of ag.free, to client c and adds it to the cycle's offers. A client

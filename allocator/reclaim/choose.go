@@ -80,7 +80,8 @@ func pick(candidates []*Task, chosen map[*Task]bool, short resources.Quantities)
 		if chosen[t] {
 			continue
 		}
-		amount, lost := t.Amount, 1
+		ranks, _ := t.whole()
+		amount, lost := t.Amount, len(ranks)
 		for _, m := range t.Members {
 			if !chosen[m] {
 				amount = amount.Add(m.Amount)

@@ -105,7 +105,7 @@ func (o *Owner) proposal(a *Agent) (proposal, bool) {
 	if coverage(borrowed, o.Lack)+coverage(a.Hoarded, o.Lack) == 0 {
 		return proposal{}, false
 	}
-	p := proposal{agent: a.ID, free: a.Total.Minus(a.Taken), room: a.Total.Add(borrowed).Minus(a.Taken), borrowed: borrowed}
+	p := *a.proposal(borrowed)
 	amount := o.amount(&p)
 	p.size = coverage(amount, o.Lack)
 	// This estimates what Choose would do, which is too slow to run for every agent.
@@ -120,6 +120,16 @@ func (o *Owner) proposal(a *Agent) (proposal, bool) {
 		p.oldest = tasks[i].Started
 	}
 	return p, true
+}
+
+// Room returns the most that the owner could be offered of an agent.
+func (o *Owner) Room(a *Agent) resources.Quantities {
+	_, borrowed := a.Borrowed(o.Role)
+	return o.amount(a.proposal(borrowed))
+}
+
+func (a *Agent) proposal(borrowed resources.Quantities) *proposal {
+	return &proposal{agent: a.ID, free: a.Total.Minus(a.Taken), room: a.Total.Add(borrowed).Minus(a.Taken), borrowed: borrowed}
 }
 
 // amount returns what to offer now. Resources that are not in the guarantee are offered only as far as

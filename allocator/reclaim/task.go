@@ -35,12 +35,28 @@ type Task struct {
 	// They end with it.
 	Executor *Task
 	Members  []*Task
+	// Gang has the tasks that are preempted together with this one, or is nil. No Pinned task has one.
+	Gang *Gang
 
 	// safeIn is the deepest role whose guarantee has room for the task, or "". Classify sets it.
 	safeIn string
 	// partlyIn is the deepest role that would fall below its guarantee without the task, although the
 	// guarantee has room for only a part of it; or "". Classify sets it.
 	partlyIn string
+}
+
+// Gang is a set of tasks of one role that are of no use without each other. A guarantee protects all of them or none.
+type Gang struct {
+	Ranks  []*Task
+	Amount resources.Quantities // their sum
+}
+
+// whole returns the tasks that stand or fall with t, including t, and their sum.
+func (t *Task) whole() ([]*Task, resources.Quantities) {
+	if t.Gang != nil {
+		return t.Gang.Ranks, t.Gang.Amount
+	}
+	return []*Task{t}, t.Amount
 }
 
 // Guarantee is a role's guarantee, for the role and those below it.
@@ -89,16 +105,27 @@ func fill(role string, g Guarantee, tasks []*Task) {
 		}
 	}
 	slices.SortFunc(open, func(a, b *Task) int { return cmp.Or(cmp.Compare(a.rank(), b.rank()), older(a, b)) })
+	seen := map[*Gang]bool{} // a gang has the place of its first rank
+	open = slices.DeleteFunc(open, func(t *Task) bool {
+		later := seen[t.Gang]
+		seen[t.Gang] = t.Gang != nil
+		return later
+	})
 	for _, t := range open {
-		if t.State == Pinned || t.State != Dying && fits(t.Amount, left) && (t.Executor == nil || t.Executor.safeIn != "") {
-			t.safeIn = role
-			take(t.Amount, 1)
+		ranks, amount := t.whole()
+		if t.State == Pinned || t.State != Dying && fits(amount, left) && (t.Executor == nil || t.Executor.safeIn != "") {
+			for _, r := range ranks {
+				r.safeIn = role
+			}
+			take(amount, 1)
 		}
 	}
 	for _, t := range open {
-		if t.safeIn == "" && t.State != Dying && fitsPartly(t.Amount, left) {
-			t.partlyIn = cmp.Or(t.partlyIn, role)
-			take(t.Amount, 1)
+		if ranks, amount := t.whole(); t.safeIn == "" && t.State != Dying && fitsPartly(amount, left) {
+			for _, r := range ranks {
+				r.partlyIn = cmp.Or(r.partlyIn, role)
+			}
+			take(amount, 1)
 		}
 	}
 }

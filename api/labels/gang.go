@@ -1,5 +1,7 @@
 package labels
 
+import v1 "mezzo/api/mesos/v1"
+
 // Gang is a label of a rank of a gang. When a role reclaims what it has lent, the tasks of a framework and role that have
 // the same value are preempted together.
 const Gang = "mezzo.gang"
@@ -11,3 +13,6 @@ const Endless = "mezzo.endless"
 // Preemptible is a label of a task that is launched on a gap offer. Its value is "true". The task needs no time limit,
 // because the master kills it when a gang needs its resources.
 const Preemptible = "mezzo.preemptible"
+
+// IsTrue reports whether the first label with a key has the value "true".
+func IsTrue(l *v1.Labels, key string) bool { return Value(l, key) == "true" }

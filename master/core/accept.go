@@ -51,6 +51,7 @@ type acceptance struct {
 	grants    map[string]*grant.Grant // see SchedulerCall.Grants
 	secrets   map[*v1.TaskInfo]int    // see SchedulerCall.SecretBytes
 	owner     string                  // the offer.Offer.Owner of a loan offer among the accepted ones, or ""
+	gap       time.Duration           // the offer.Offer.Gap of a gap offer among the accepted ones, or 0
 	tally     *tally                  // the other offers; nil until the reclaimer needs it
 	// executors describes each of the framework's executors on the agent, together with its
 	// live tasks; nil until the reclaimer needs it.
@@ -100,6 +101,7 @@ func (c *Core) accept(f *framework.Member, ev SchedulerCall) {
 		c.offers.Remove(o)
 		acc.remaining.Add(o.Resources)
 		acc.owner = max(acc.owner, o.Owner)
+		acc.gap = max(acc.gap, o.Gap)
 	}
 	offered := acc.remaining.Resources()
 	acc.volumes.Total = acc.agent.Total
@@ -120,7 +122,7 @@ func (c *Core) accept(f *framework.Member, ev SchedulerCall) {
 	unused := remaining.Equal(offered)
 	if !remaining.IsEmpty() {
 		must(c.alloc.Release(c.now, allocator.Release{
-			Framework: f.ID, Agent: acc.agent.ID, Resources: remaining, Refuse: refusal, Declined: unused,
+			Framework: f.ID, Agent: acc.agent.ID, Resources: remaining, Refuse: refusal, Declined: unused, Gap: acc.gap > 0,
 		}))
 	}
 	if !unused {
@@ -192,6 +194,8 @@ func (c *Core) operate(acc *acceptance, op *v1.Offer_Operation) {
 	switch {
 	case isResize(op):
 		resize(c, acc, op)
+	case !isLaunch(op) && acc.gap > 0:
+		c.refuseOperation(acc.framework, op, "a gap offer is only for launches")
 	case !isLaunch(op):
 		c.convert(acc, op)
 	case op.Id != nil:

@@ -1,11 +1,13 @@
 package core
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
 	"mezzo/allocator/reclaim"
 	"mezzo/api/ids"
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/resources"
 	"mezzo/internal/sorted"
@@ -34,7 +36,7 @@ func (s roleSums) remove(role string, q resources.Quantities) {
 // what roles really use.
 type tally struct {
 	c       *Core
-	offered roleSums       // all offers
+	offered roleSums       // all offers, and what a gang has gathered
 	scraps  roleSums       // the offers that can't run a task
 	lentTo  roleSums       // the loan offers
 	loans   []*offer.Offer // the loan offers, in no particular order
@@ -53,6 +55,9 @@ func (r *reclaimer) tally() *tally {
 				t.scraps.add(o.Role, amount)
 			}
 		}
+	}
+	for _, h := range r.c.gatherer.Holds() {
+		t.offered.add(h.Role, h.Held)
 	}
 	return t
 }
@@ -94,10 +99,12 @@ type unit struct {
 func (r *reclaimer) takeCensus(t *tally) *census {
 	s := &census{agents: sorted.Keys(r.c.agents), byAgent: make(map[ids.AgentID][]*reclaim.Task, len(r.c.agents))}
 	all := make([]*reclaim.Task, 0, len(r.c.agents))
+	gangs := map[[3]string]*reclaim.Gang{}
 	for _, id := range s.agents {
 		first := len(all)
 		for _, u := range r.unitsOn(r.c.agents[id]) {
 			u.Index = len(all)
+			u.join(gangs)
 			s.units = append(s.units, u)
 			all = append(all, &u.Task)
 		}
@@ -111,6 +118,20 @@ func (r *reclaimer) takeCensus(t *tally) *census {
 	}
 	reclaim.Classify(guarantees, all)
 	return s
+}
+
+// join adds u to its gang, if it has one. gangs has them by framework, role and label. A rank with a volume stays apart, or
+// it would protect the others. So does a task that shares a custom executor, which may protect or end it.
+func (u *unit) join(gangs map[[3]string]*reclaim.Gang) {
+	if len(u.tasks) == 0 || u.State == reclaim.Pinned || u.Executor != nil || len(u.Members) > 0 {
+		return
+	}
+	key := [3]string{string(u.key.framework), u.Role, labels.Value(u.tasks[0].Info.GetLabels(), labels.Gang)}
+	if key[2] == "" {
+		return
+	}
+	u.Gang = cmp.Or(gangs[key], &reclaim.Gang{})
+	u.Gang.Ranks, u.Gang.Amount, gangs[key] = append(u.Gang.Ranks, &u.Task), u.Gang.Amount.Add(u.Amount), u.Gang
 }
 
 // unitsOn returns what could be preempted on an agent. An executor comes before its members.

@@ -43,6 +43,7 @@ type Core struct {
 	signer     *proof.Signer              // proves launches, and checks the agents' reports; nil in an open cluster
 	routes     *routing.Table             // the cluster network
 	reclaimer  *reclaimer                 // lends idle guarantees, and takes them back
+	gatherer   *gatherer                  // makes all-or-nothing offers for gangs
 	saved      *registry.Saved            // the current contents of the registry
 
 	// agents contains the registered agents, connected or not. connections indexes the connected
@@ -65,13 +66,18 @@ type Core struct {
 	// silence is what the core knows of agents that don't answer.
 	silence
 
-	// counts has the counters for the metrics. They start at zero in each term.
-	counts Counts
-	// taskEnds counts the tasks that ended in this term, by state, source and reason.
-	taskEnds map[TaskEnd]uint64
+	// counters are for the metrics.
+	counters
 
 	now    time.Time // the time of the current Step
 	output           // the effects of the current Step so far
+}
+
+// counters start at zero in each term.
+type counters struct {
+	counts Counts
+	// taskEnds counts the tasks that ended, by state, source and reason.
+	taskEnds map[TaskEnd]uint64
 }
 
 // postponed is work that a Step collects, so that it does it once for many tasks.
@@ -120,7 +126,7 @@ func New(now time.Time, cfg Config, stored *registry.State) (*Core, error) {
 		agents:      map[ids.AgentID]*agent{},
 		connections: map[ConnID]*agent{},
 		addresses:   map[string]map[ids.AgentID]bool{},
-		taskEnds:    map[TaskEnd]uint64{},
+		counters:    counters{taskEnds: map[TaskEnd]uint64{}},
 		newID:       idGenerator{master: cfg.Master.GetId()},
 		silence:     silence{removals: pacer{gap: cfg.AgentRemovalGap}},
 		now:         now,
@@ -139,6 +145,7 @@ func New(now time.Time, cfg Config, stored *registry.State) (*Core, error) {
 	c.offers = offer.NewTracker(&c.timers.Queue, cfg.OfferTimeout, c.rescind)
 	c.offers.Review(cfg.ContendedOfferTimeout, func(o *offer.Offer) { rescindIfWanted(c, o) })
 	c.reclaimer = newReclaimer(c)
+	c.gatherer = newGatherer(c)
 	c.timers.After(c.now, cfg.AllocationInterval, c.offerPeriodically)
 	c.timers.After(c.now, cfg.RegistryGCInterval, c.collectGarbage)
 	c.timers.After(c.now, orphanTimeout, c.acknowledgeOrphans) // orphans are operations whose framework is still unknown by then

@@ -3,6 +3,7 @@ package core
 import (
 	"slices"
 
+	"mezzo/allocator"
 	"mezzo/master/registry"
 )
 
@@ -19,3 +20,6 @@ func (c *Core) Records() []registry.Change {
 	}
 	return all
 }
+
+// AllocatorOf returns the allocator of a core, for reading.
+func AllocatorOf(c *Core) *allocator.Allocator { return c.alloc }

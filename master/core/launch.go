@@ -95,6 +95,9 @@ func (c *Core) launch(acc *acceptance, l *launch, message *link.FromMaster) {
 		}
 		tasks[i] = t
 		c.workload.Add(t)
+		if acc.gap > 0 {
+			c.gatherer.addFiller(t, info)
+		}
 		c.notify(TaskAdded{t, f.Info})
 		c.trace(Info, "task launched", "task_id", string(t.ID), "framework_id", string(f.ID),
 			"agent_id", string(a.ID), "resources", l.used[i].String())
@@ -181,7 +184,7 @@ func (acc *acceptance) checkLaunch(l *launch) error {
 	if err := acc.creators.Check(l.need, &acc.volumes); err != nil {
 		return err
 	}
-	if err := cmp.Or(acc.crowded, acc.reclaimer.checkDeferrable(acc), acc.reclaimer.checkPinned(acc, l)); err != nil {
+	if err := cmp.Or(acc.crowded, acc.checkGap(l), acc.reclaimer.checkDeferrable(acc), acc.reclaimer.checkPinned(acc, l)); err != nil {
 		return err
 	}
 	// Enforce the limits on the number and total size of the account's tasks.

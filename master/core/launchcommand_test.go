@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/cockroachdb/datadriven"
 	"google.golang.org/protobuf/proto"
@@ -141,6 +142,14 @@ var taskOptions = map[string]func(tester, *v1.TaskInfo, string){
 			info.Limits = map[string]*v1.Value_Scalar{}
 		}
 		info.Limits[name] = &v1.Value_Scalar{Value: proto.Float64(f)}
+	},
+	// time=5m sets a time limit.
+	"time": func(t tester, info *v1.TaskInfo, v string) {
+		d, err := time.ParseDuration(v)
+		if err != nil {
+			t.Fatal(err)
+		}
+		info.MaxCompletionTime = &v1.DurationInfo{Nanoseconds: new(d.Nanoseconds())}
 	},
 	// without=command removes the command.
 	"without": func(_ tester, info *v1.TaskInfo, _ string) { info.Command = nil },

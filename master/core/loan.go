@@ -17,16 +17,16 @@ import (
 // hoardedAfter is how long a borrower may leave an offer unanswered before an owner is offered the same resources.
 const hoardedAfter = time.Second
 
-// wanting returns the owners that could use more of their guarantee, and have a framework that wants offers.
+// wanting returns the owners that could use more of their guarantee, and have a gang or a framework that wants offers.
 func (r *reclaimer) wanting(t *tally) (list []*reclaim.Owner) {
-	wanted := allocator.LoansOf(r.c.alloc).Wanted()
+	wanted, withGangs := allocator.LoansOf(r.c.alloc).Wanted(), r.c.gatherer.Roles()
 	for _, role := range sorted.Keys(r.owners) {
-		if !wanted[role] {
+		if !wanted[role] && !withGangs[role] {
 			continue
 		}
 		o := &reclaim.Owner{Role: role, Guarantee: r.owners[role].Guarantee}
 		o.Lack = o.Guarantee.Minus(r.claimed(t, role))
-		if o.CanUse() {
+		if o.CanUse() || withGangs[role] && len(o.Lack) > 0 { // a gang may have gathered all of the memory
 			list = append(list, o)
 		}
 	}
@@ -67,7 +67,13 @@ func (r *reclaimer) offerLoans(s *census, t *tally, wanting []*reclaim.Owner) {
 			}
 		}
 		o.Spare = o.Spare.Add(c.alloc.Quotas().Unsatisfied(o.Role)).Minus(c.alloc.Quotas().Unsatisfied(""))
-		var made []allocator.Offer
+		made := c.gatherer.OfferLoan(c.now, o, agents)
+		if len(made) > 0 {
+			c.counts[LoanOffers] += uint64(len(made))
+			sendOffers(c, made)
+			*t = *r.tally()
+			continue
+		}
 		o.Propose(agents, func(id ids.AgentID, amount resources.Quantities) resources.Quantities {
 			if c.now.Sub(o.Offered[id]) < c.cfg.AllocationInterval { // the framework may have declined without a refusal
 				return nil
@@ -118,6 +124,13 @@ func (r *reclaimer) viewFor(owner string, s *census, a *agent) reclaim.Agent {
 			view.Hoarded = view.Hoarded.Add(amount)
 		}
 	}
+	switch h := r.c.gatherer.HoldOn(a.ID); { // A gang's hold is like an offer that was never answered.
+	case len(h.Held) == 0:
+	case r.offerYields(&offer.Offer{Role: h.Role, Resources: h.Held.Resources()}, owner):
+		view.Hoarded = view.Hoarded.Add(h.Held)
+	default:
+		view.Taken = view.Taken.Add(h.Held)
+	}
 	return view
 }
 
@@ -138,13 +151,13 @@ func (r *reclaimer) offerYields(o *offer.Offer, owner string) bool {
 	return r.c.now.Sub(o.CreatedAt) >= hoardedAfter
 }
 
-// excess returns what an agent has allocated beyond its total, apart from loan offers and deferred launches.
+// excess returns what an agent has allocated beyond its total, apart from loan offers, deferred launches and a gang's hold.
 func (r *reclaimer) excess(a *agent) resources.Resources {
 	excess := r.c.alloc.Overallocated(a.ID)
 	if excess.IsEmpty() {
 		return excess
 	}
-	return excess.Minus(r.promised(a).Resources())
+	return excess.Minus(r.promised(a).Add(r.c.gatherer.HoldOn(a.ID).Held).Resources())
 }
 
 // promised returns the amount that loan offers and deferred launches have on an agent.

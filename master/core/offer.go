@@ -29,7 +29,10 @@ func (c *Core) offerPeriodically() {
 func (c *Core) makeOffers() {
 	agents := c.cycle.Start(c.now) // the agents for which a run was requested; nil means all
 	c.counts[AllocationRuns]++
-	sendOffers(c, c.alloc.Allocate(c.now, agents))
+	offers, statuses := c.gatherer.Allocate(c.now, agents)
+	sendOffers(c, offers)
+	c.gatherer.report(statuses)
+	c.gatherer.clearWay()
 	c.makeInverseOffers(agents)
 }
 
@@ -52,9 +55,17 @@ func sendOffers(c *Core, list []allocator.Offer) {
 			ID: c.newID.offer(), Framework: f.ID, Agent: a.ID, Role: allocated.Role, Resources: allocated.Resources,
 			Executors: executors[h],
 			Info:      a.Info, URL: a.url, Unavailability: a.Unavailability, Owner: allocated.Owner,
+			Gang: allocated.Gang, Gap: allocated.Gap,
 		}
 		c.offers.Add(c.now, o, &f.Offers, &a.offers)
 		logOffer(c, "offer made", o, 0)
+		if o.Gang != "" {
+			c.timers.After(c.now, allocator.AnswerTime, func() {
+				if f.Offers.Get(o.ID) == o {
+					c.rescind(o)
+				}
+			})
+		}
 		c.counts[RequestsSatisfied] += uint64(allocated.Requests)
 		f.Counts.OffersSent++
 		events[f].Offers = append(events[f].Offers, o.ProtoFor(f.MultiRole(), f.ResourceFormat()))
@@ -141,7 +152,7 @@ func (c *Core) decline(f *framework.Member, call *scheduler.Call_Decline) {
 			logOffer(c, "offer declined", o, refusal)
 			c.offers.Remove(o)
 			must(c.alloc.Release(c.now, allocator.Release{
-				Framework: f.ID, Agent: o.Agent, Resources: o.Resources, Refuse: refusal, Declined: true,
+				Framework: f.ID, Agent: o.Agent, Resources: o.Resources, Refuse: refusal, Declined: true, Gap: o.Gap > 0,
 			}))
 			if refusal != 0 { // as in returnOffer
 				c.cycle.Request(c.now, o.Agent)

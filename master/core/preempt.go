@@ -76,6 +76,7 @@ func (r *reclaimer) preempt(s *census) (dropped bool) {
 			r.released(id)
 		}
 	}
+	r.addRanks(s)
 	asked := map[noticeKey]*notice{}
 	for _, u := range s.units {
 		if v := r.victims[u.key]; v != nil && !r.c.now.Before(v.Ask) {
@@ -90,6 +91,23 @@ func (r *reclaimer) preempt(s *census) (dropped bool) {
 		}
 	}
 	return dropped
+}
+
+// addRanks makes victims of all ranks of each gang that has one. They share the deadlines of the most urgent one.
+func (r *reclaimer) addRanks(s *census) {
+	first := map[*reclaim.Gang]*victim{}
+	for _, u := range s.units {
+		if v := r.victims[u.key]; v != nil && u.Gang != nil && (first[u.Gang] == nil || v.Kill.Before(first[u.Gang].Kill)) {
+			first[u.Gang] = v
+		}
+	}
+	for _, u := range s.units {
+		if v := first[u.Gang]; v != nil && u.State != reclaim.Waiting {
+			rank := &victim{owner: v.owner, role: u.Role, amount: u.Amount, charge: reclaim.Only(u.Amount, v.charge)}
+			r.victims[u.key] = cmp.Or(r.victims[u.key], rank)
+			r.victims[u.key].Deadlines = v.Deadlines
+		}
+	}
 }
 
 // chooseOn chooses the victims on one agent. The launches of one owner are considered together, because
@@ -187,20 +205,25 @@ func (r *reclaimer) strike(u *unit, v *victim) {
 		o.Preempt(c.now, v.charge)
 		o.Use(c.now, o.Kept(c.now).Add(v.charge.Minus(r.amountOn(a.ID)))) // the owner keeps what its launches leave over
 	}
-	limit := &v1.DrainConfig{MaxGracePeriod: &v1.DurationInfo{Nanoseconds: proto.Int64(grace.Nanoseconds())}}
 	for _, t := range u.tasks {
-		earlier, _ := a.work.Killed(t)
-		c.killTask(t, workload.Kill{
-			Policy: roster.DrainPolicy(limit, t.Info.GetKillPolicy(), earlier.Policy),
-			Reason: v1.TaskStatus_REASON_CONTAINER_PREEMPTED.Enum(), Message: message,
-		})
-		c.counts[TasksPreempted]++
-		c.trace(Info, "task preempted", "task_id", string(t.ID), "framework_id", string(t.Framework), "agent_id", string(a.ID),
-			"role", v.role, "for_role", v.owner)
+		preemptTask(c, t, grace, message, "role", v.role, "for_role", v.owner)
 	}
 	if u.executor != nil && u.executor.Info.GetType() != v1.ExecutorInfo_DEFAULT { // the default executor ends with its tasks
 		c.sendAgent(a, preemptExecutorMessage(u.key.framework, u.executor.ID, grace, message))
 	}
+}
+
+// preemptTask kills a task, which gets at most the time grace to exit. pairs are further keys and values for the log.
+func preemptTask(c *Core, t *workload.Task, grace time.Duration, message string, pairs ...string) {
+	limit := &v1.DrainConfig{MaxGracePeriod: &v1.DurationInfo{Nanoseconds: proto.Int64(grace.Nanoseconds())}}
+	earlier, _ := c.agents[t.Agent].work.Killed(t)
+	c.killTask(t, workload.Kill{
+		Policy: roster.DrainPolicy(limit, t.Info.GetKillPolicy(), earlier.Policy),
+		Reason: v1.TaskStatus_REASON_CONTAINER_PREEMPTED.Enum(), Message: message,
+	})
+	c.counts[TasksPreempted]++
+	pairs = append([]string{"task_id", string(t.ID), "framework_id", string(t.Framework), "agent_id", string(t.Agent)}, pairs...)
+	c.trace(Info, "task preempted", pairs...)
 }
 
 // forceExecutor shuts down the custom executor of a victim at once, unless that would hit a persistent volume.

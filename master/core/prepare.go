@@ -18,6 +18,7 @@ type prepared struct {
 	constraints map[string]*constraint.Constraint // of a SUBSCRIBE or an UPDATE_FRAMEWORK, by role
 	oversized   []oversized                       // the parts that Prepare has taken out of an ACCEPT
 	requests    []allocator.Request               // of a REQUEST
+	gangs       []allocator.Gang                  // of a REQUEST
 	requestsErr error                             // why they are invalid; the core counts such calls
 }
 
@@ -75,8 +76,8 @@ func (ev *SchedulerCall) CheckBounds() (err error) {
 		ev.oversized, err = takeOversized(call.GetAccept())
 	case scheduler.Call_REQUEST:
 		ev.requests, ev.requestsErr = parseRequests(call.GetRequest().GetRequests())
-		if len(call.GetRequest().GetGangs()) > 0 {
-			ev.requestsErr = invalid("this master does not support gangs")
+		if ev.requestsErr == nil {
+			ev.gangs, ev.requestsErr = parseGangs(call.GetRequest().GetGangs())
 		}
 	default:
 	}

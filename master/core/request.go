@@ -12,14 +12,17 @@ import (
 	"mezzo/master/framework"
 )
 
-// request performs REQUEST, with which a framework announces the resources that it needs. The list
-// replaces its earlier requests. The allocator prefers the framework for offers that satisfy a
+// request performs REQUEST, with which a framework announces the resources that it needs. The lists
+// replace its earlier requests and gangs. The allocator prefers the framework for offers that satisfy a
 // request.
 //
 // Errors: errs.Invalid for requests that no agent could ever satisfy.
 // Mesos differs: it ignores requests.
 func (c *Core) request(f *framework.Member, p prepared) error {
 	err := p.requestsErr
+	if err == nil {
+		err = c.gatherer.Validate(f.ID, p.gangs)
+	}
 	if err == nil {
 		err = c.alloc.SetRequests(f.ID, p.requests)
 	}
@@ -35,6 +38,7 @@ func (c *Core) request(f *framework.Member, p prepared) error {
 			return err
 		}
 	}
+	c.gatherer.Set(c.now, f.ID, p.gangs)
 	c.cycle.RequestAll(c.now) // schedules an allocation cycle over all agents
 	return nil
 }

@@ -297,9 +297,15 @@ func eventText(ev *scheduler.Event) string {
 			if o.AllocationInfo != nil {
 				fmt.Fprintf(&b, " for %s", o.GetAllocationInfo().GetRole())
 			}
-			b.WriteString(unavailabilityText(o.GetUnavailability()))
+			b.WriteString(unavailabilityText(o.GetUnavailability()) + gangText(o))
 		}
 		return b.String()
+	case scheduler.Event_GANGS:
+		text := "GANGS"
+		for _, s := range ev.GetGangs().GetStatuses() {
+			text += fmt.Sprintf("\n      %s %v: %s", s.GetId(), s.GetState(), s.GetMessage())
+		}
+		return text
 	case scheduler.Event_INVERSE_OFFERS:
 		var b strings.Builder
 		b.WriteString("INVERSE_OFFERS")

@@ -155,6 +155,7 @@ func (c *Core) disconnect(f *framework.Member, errorMessage string) {
 		return
 	}
 	must(c.alloc.SetConnected(f.ID, false))
+	c.gatherer.Set(c.now, f.ID, nil)
 	if errorMessage != "" {
 		c.failStream(f.Stream, errorMessage)
 	}

@@ -23,6 +23,8 @@ type Offer struct {
 	Executors []*v1.ExecutorID    // the executors of the framework on the agent, when the offer was made
 	// Owner is set if borrowers still use some of the resources. It is the role whose guarantee the offer stands for.
 	Owner string
+	Gang  string        // the ID of the gang that the offer is for, or ""
+	Gap   time.Duration // if a gang has gathered the resources, the longest time limit of the offer's tasks; else 0
 
 	// These describe the agent, as of the time of the offer.
 
@@ -42,7 +44,7 @@ type Offer struct {
 func (o *Offer) Proto() *v1.Offer { return o.protoWith(o.Resources.Proto()) }
 
 func (o *Offer) protoWith(list []*v1.Resource) *v1.Offer {
-	return &v1.Offer{
+	p := &v1.Offer{
 		Id:             o.ID.Proto(),
 		FrameworkId:    o.Framework.Proto(),
 		AgentId:        o.Agent.Proto(),
@@ -55,6 +57,13 @@ func (o *Offer) protoWith(list []*v1.Resource) *v1.Offer {
 		Resources:      list,
 		ExecutorIds:    o.Executors,
 	}
+	if o.Gang != "" {
+		p.GangId = &o.Gang
+	}
+	if o.Gap > 0 {
+		p.Gap = &v1.DurationInfo{Nanoseconds: proto.Int64(o.Gap.Nanoseconds())}
+	}
+	return p
 }
 
 // encodedResources caches the protobuf form of the resources in an agent's last offer, because after

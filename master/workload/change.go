@@ -8,6 +8,7 @@ import (
 
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
 	"mezzo/internal/sorted"
 )
 
@@ -61,7 +62,7 @@ func (t *Tracker) Update(task *Task, status, newest *v1.TaskStatus) Change {
 	c := Change{Before: task, After: task.withStatus(status, newest.GetState()), Status: newest}
 	if c.Frees() {
 		c.After.Usage = a.lastUsage(task)
-		a.used.MustSub(task.Resources)
+		a.count(task, (*resources.Tally).MustSub)
 	}
 	t.replace(a, c.After)
 	return c

@@ -19,8 +19,8 @@ func (t *Tracker) Resize(task *Task, res resources.Resources, limits map[string]
 	resized.Info.Resources, resized.Info.Limits = res.Proto(), limits
 	resized.Resources = res
 	if task.Live() {
-		a.used.MustSub(task.Resources)
-		a.used.Add(res)
+		a.count(task, (*resources.Tally).MustSub)
+		a.count(&resized, (*resources.Tally).Add)
 	}
 	t.replace(a, &resized)
 	return &resized

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/ids"
+	"mezzo/api/labels"
 	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/resources"
@@ -146,8 +147,9 @@ type Agent struct {
 	// Sampled is the usage of the agent's containers as of its last full report, unordered.
 	Sampled Samples
 
-	id   ids.AgentID
-	used resources.Tally // see Used
+	id      ids.AgentID
+	used    resources.Tally // see Used
+	endless resources.Tally // see Endless
 	// tasks contains each task until its terminal update is acknowledged.
 	tasks     map[taskKey]*Task
 	executors map[executorKey]*Executor
@@ -181,6 +183,17 @@ func (t *Tracker) RemoveAgent(a *Agent) { delete(t.agents, a.id) }
 // Used returns the sum of the resources of the executors and the live tasks. A task is live while it is neither terminal nor
 // unreachable. The first call after a change copies the sum, so don't call it for each task.
 func (a *Agent) Used() resources.Resources { return a.used.Resources() }
+
+// Endless returns the part of Used that belongs to tasks with the label labels.Endless.
+func (a *Agent) Endless() resources.Resources { return a.endless.Resources() }
+
+// count applies change, which adds or subtracts, to the sums that include a live task.
+func (a *Agent) count(t *Task, change func(*resources.Tally, resources.Resources)) {
+	change(&a.used, t.Resources)
+	if labels.IsTrue(t.Info.GetLabels(), labels.Endless) {
+		change(&a.endless, t.Resources)
+	}
+}
 
 // Task returns one task, or nil if the agent does not have it.
 func (a *Agent) Task(f ids.FrameworkID, id ids.TaskID) *Task { return a.tasks[taskKey{f, id}] }
@@ -257,7 +270,7 @@ func (t *Tracker) Add(task *Task) {
 	t.tasks++
 	t.addLoad(a, f, task.load())
 	if task.Live() {
-		a.used.Add(task.Resources)
+		a.count(task, (*resources.Tally).Add)
 	}
 }
 

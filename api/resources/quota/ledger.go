@@ -2,6 +2,7 @@ package quota
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"mezzo/api/resources"
@@ -51,6 +52,15 @@ const noLimit = -1
 func NewLedger() *Ledger {
 	root := &Account{}
 	return &Ledger{accounts: map[string]*Account{"": root}, root: root, quotas: map[string]*Quota{}}
+}
+
+// Unused returns a ledger with the same quotas, in which no role consumes anything and lenders keep nothing.
+func (l *Ledger) Unused() *Ledger {
+	unused := NewLedger()
+	for _, role := range slices.Sorted(maps.Keys(l.quotas)) {
+		unused.set(role, l.quotas[role])
+	}
+	return unused
 }
 
 // Pin returns the account of a role, which stays valid until the caller calls Unpin.

@@ -1,0 +1,148 @@
+package core
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"mezzo/allocator"
+	"mezzo/allocator/reclaim"
+	"mezzo/api/ids"
+	"mezzo/api/labels"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/resources"
+	"mezzo/internal/sorted"
+	"mezzo/master/workload"
+)
+
+// gatherer connects allocator.Gatherer, which decides about gangs, to offers and tasks. Nothing of it is saved: frameworks
+// request their gangs again from a new leader.
+type gatherer struct {
+	*allocator.Gatherer
+	c *Core
+	// fillers are the tasks that were launched on gap offers, until they are seen to have ended or no gang gathers.
+	fillers map[ids.AgentID][]*filler
+}
+
+// filler is a task in a gap.
+type filler struct {
+	task   *workload.Task // as it was launched
+	safeTo time.Time      // the end of its time limit; zero if it may be preempted
+	killed bool
+}
+
+const (
+	maxRanks = 10_000
+	// fillerGrace limits the time that a filler gets to exit.
+	fillerGrace = 10 * time.Second
+)
+
+func newGatherer(c *Core) *gatherer {
+	g := &gatherer{c: c, fillers: map[ids.AgentID][]*filler{}}
+	g.Gatherer = allocator.NewGatherer(c.alloc, g.tasksOn)
+	return g
+}
+
+// parseGangs validates and converts the gangs of a REQUEST.
+func parseGangs(list []*scheduler.Call_Request_Gang) (out []allocator.Gang, _ error) {
+	for _, p := range list {
+		r, err := resources.FromProto(p.GetResources())
+		switch {
+		case err != nil:
+			return nil, fmt.Errorf("gang %q: %w", p.GetId(), err)
+		case p.GetId() == "" || slices.ContainsFunc(out, func(g allocator.Gang) bool { return g.ID == p.GetId() }):
+			return nil, invalid("gang %q: each gang needs an id of its own", p.GetId())
+		case p.GetCount() < 1 || p.GetCount() > maxRanks:
+			return nil, invalid("gang %q: count must be from 1 to %d", p.GetId(), maxRanks)
+		case r.IsEmpty() || r.Filter(reclaim.Lendable).Len() < r.Len():
+			return nil, invalid("gang %q: resources must list what one rank needs, as unreserved scalars that are not revocable", p.GetId())
+		}
+		g := allocator.Gang{ID: p.GetId(), Role: p.GetRole(), Agents: map[ids.AgentID]bool{}}
+		g.Count, g.Rank, g.MaxPerAgent = int(p.GetCount()), r.Quantities(), int(min(p.GetMaxPerAgent(), maxRanks))
+		for _, id := range p.GetAgentIds() {
+			g.Agents[ids.AgentID(id.GetValue())] = true
+		}
+		out = append(out, g)
+	}
+	return out, nil
+}
+
+// tasksOn returns what endless tasks use of an agent, and what its gap offers and fillers have.
+func (g *gatherer) tasksOn(id ids.AgentID) (endless resources.Resources, gaps resources.Quantities) {
+	a := g.c.agents[id]
+	for o := range a.offers.All() {
+		if o.Gap > 0 {
+			gaps = gaps.Add(reclaim.Amount(o.Resources))
+		}
+	}
+	if len(g.fillers[id]) > 0 {
+		g.fillers[id] = slices.DeleteFunc(g.fillers[id], func(f *filler) bool { return !isCurrent(a, f.task) })
+	}
+	for _, f := range g.fillers[id] {
+		gaps = gaps.Add(reclaim.Amount(f.task.Resources))
+	}
+	return a.work.Endless(), gaps
+}
+
+// report sends each framework the statuses of its gangs.
+func (g *gatherer) report(statuses []allocator.GangStatus) {
+	events := map[ids.FrameworkID]*scheduler.Event_Gangs{}
+	for _, s := range statuses {
+		if events[s.Framework] == nil {
+			events[s.Framework] = &scheduler.Event_Gangs{}
+		}
+		events[s.Framework].Statuses = append(events[s.Framework].Statuses,
+			&scheduler.Event_Gangs_Status{Id: &s.ID, State: scheduler.Event_Gangs_Status_State(s.State).Enum(), Message: &s.Detail})
+	}
+	for _, id := range sorted.Keys(events) {
+		g.c.send(g.c.frameworks.Get(id), &scheduler.Event{Type: scheduler.Event_GANGS.Enum(), Gangs: events[id]})
+	}
+}
+
+// clearWay rescinds the offers and kills the fillers that have what the gathering gang lacks, once their time is over.
+func (g *gatherer) clearWay() {
+	c, gathers := g.c, false
+	for id, h := range g.Holds() {
+		gathers = true
+		inTheWay := func(res resources.Resources) bool {
+			return len(reclaim.Only(reclaim.Amount(res), h.Need.Minus(h.Held))) > 0
+		}
+		for _, o := range c.agents[id].offers.Sorted() {
+			if o.Owner == "" && (o.Gap > 0 && g.Due() || c.now.Sub(o.CreatedAt) >= allocator.AnswerTime) && inTheWay(o.Resources) {
+				c.rescind(o)
+			}
+		}
+		for _, f := range g.fillers[id] {
+			if g.Due() && !f.killed && !c.now.Before(f.safeTo) && isCurrent(c.agents[id], f.task) && inTheWay(f.task.Resources) {
+				f.killed = true
+				preemptTask(c, f.task, fillerGrace, "Preempted because it ran in a gap, and the gang needs the resources now")
+			}
+		}
+	}
+	if !gathers {
+		clear(g.fillers)
+	}
+}
+
+// checkGap returns an error if the call has a gap offer, and l might delay the gang for longer than that allows.
+func (acc *acceptance) checkGap(l *launch) error {
+	info := l.infos[0]
+	switch limit := time.Duration(info.GetMaxCompletionTime().GetNanoseconds()); {
+	case acc.gap == 0:
+	case l.executor != nil || !l.need.Volumes().IsEmpty() || labels.IsTrue(info.GetLabels(), labels.Endless):
+		return invalid("a gap offer is only for command tasks without persistent volumes and without the label %s", labels.Endless)
+	case (limit == 0 || limit > acc.gap) && !labels.IsTrue(info.GetLabels(), labels.Preemptible):
+		return invalid("a task on a gap offer needs a max_completion_time of at most %v, or the label %s", acc.gap, labels.Preemptible)
+	}
+	return nil
+}
+
+// addFiller records a task that has passed checkGap.
+func (g *gatherer) addFiller(t *workload.Task, info *v1.TaskInfo) {
+	f := &filler{task: t}
+	if !labels.IsTrue(info.GetLabels(), labels.Preemptible) {
+		f.safeTo = g.c.now.Add(time.Duration(info.GetMaxCompletionTime().GetNanoseconds()))
+	}
+	g.fillers[t.Agent] = append(g.fillers[t.Agent], f)
+}

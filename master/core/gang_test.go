@@ -1,0 +1,249 @@
+package core_test
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"mezzo/allocator"
+	"mezzo/api/labels"
+	"mezzo/api/mesos/v1/scheduler"
+)
+
+// These tests check the promises of docs/design/075-gathering.md, with the programs of gangyard_test.go.
+
+func randomYard(t *rapid.T) (y *yard, total int) {
+	cpus := rapid.SliceOfN(rapid.IntRange(2, 5), 1, 3).Draw(t, "cpus")
+	for _, n := range cpus {
+		total += n
+	}
+	return newYard(t, cpus...), total
+}
+
+func seconds(t *rapid.T, least, most int) time.Duration {
+	return time.Duration(rapid.IntRange(least, most).Draw(t, "seconds")) * time.Second
+}
+
+// verdict is the naive model. It puts one rank after the other on the first agent with room, as if only the endless tasks ran.
+func (y *yard) verdict(c *crew, limit int) scheduler.Event_Gangs_Status_State {
+	placed := 0
+	for agent, cpus := range y.cpus {
+		room := cpus - y.sum(func(o *chore) bool { return o.agent == agent && o.endless })
+		for n := 0; room >= c.size && n < cmp.Or(c.perAgent, c.count); n++ {
+			room -= c.size
+			placed++
+		}
+	}
+	switch {
+	case placed < c.count:
+		return scheduler.Event_Gangs_Status_TOO_LARGE
+	case c.count*c.size > limit:
+		return scheduler.Event_Gangs_Status_FORBIDDEN
+	}
+	return scheduler.Event_Gangs_Status_UNKNOWN
+}
+
+// TestGangsAgainstModel runs random gangs beside services and streams of small tasks. Ranks wait for each other, so a
+// deadlock shows as a gang that never finishes.
+func TestGangsAgainstModel(t *testing.T) {
+	t.Parallel()
+	rapid.Check(t, func(t *rapid.T) {
+		y, total := randomYard(t)
+		services := y.join(&tenant{name: "services", wants: rapid.IntRange(0, total/2).Draw(t, "services")})
+		y.until(time.Minute, func() bool { return services.launched == services.wants })
+		y.join(&tenant{name: "stream", small: seconds(t, 5, 20), wants: rapid.SampledFrom([]int{total, 0}).Draw(t, "stream")})
+		y.second()
+		limits, verdicts := map[*tenant]int{}, map[*crew]scheduler.Event_Gangs_Status_State{}
+		for i := range rapid.IntRange(1, 3).Draw(t, "tenants") {
+			user := &tenant{name: fmt.Sprint("user", i), small: 10 * time.Second, wants: rapid.SampledFrom([]int{0, 0, 0, 1}).Draw(t, "own")}
+			limits[user] = rapid.IntRange(1, 2*total).Draw(t, "limit")
+			y.command("quota", fmt.Sprintf("%s limit=cpus:%d", user.name, limits[user]))
+			y.join(user)
+			for range rapid.IntRange(1, 2).Draw(t, "gangs") {
+				c := &crew{
+					count: rapid.IntRange(1, total).Draw(t, "count"), size: rapid.IntRange(1, 2).Draw(t, "size"),
+					perAgent: rapid.IntRange(0, 3).Draw(t, "per agent"), runs: seconds(t, 1, 10),
+				}
+				verdicts[c] = y.verdict(c, limits[user])
+				y.request(user, c)
+			}
+		}
+		waits := func(c *crew) bool { return verdicts[c] == 0 && !c.finished }
+		y.second()
+		// A gang waits at most 5 minutes for frameworks with smaller shares, and then for tasks and rests.
+		finished := y.until(time.Duration(len(verdicts))*7*time.Minute, func() bool {
+			holders, done := 0, true
+			for user, limit := range limits {
+				held := y.gathered(user)
+				holders += min(held, 1)
+				done = done && !slices.ContainsFunc(user.crews, waits)
+				if held > 0 && !slices.ContainsFunc(user.crews, waits) || held+y.sum(func(c *chore) bool { return c.tenant == user }) > limit {
+					t.Fatalf("%s holds %d CPUs, with the limit %d", user.name, held, limit)
+				}
+			}
+			if holders > 1 {
+				t.Fatalf("%d roles gather at once", holders)
+			}
+			return done
+		})
+		for c, want := range verdicts {
+			if !finished && waits(c) || want != 0 && (c.offered || c.state != want) {
+				t.Fatalf("gang %+v, but the model says %v", c, want)
+			}
+		}
+	})
+}
+
+// TestGapsDelayAGangByABoundedTime has a gang that needs the whole cluster, and waits for one task.
+func TestGapsDelayAGangByABoundedTime(t *testing.T) {
+	t.Parallel()
+	for _, row := range []struct {
+		option      string
+		runs, delay time.Duration
+	}{
+		{"time=40s", 40 * time.Second, 40 * time.Second},
+		{"time=40s", time.Hour, 40 * time.Second}, // its agent fails to end it
+		{"time=5m", allocator.MaxGap, allocator.MaxGap},
+		{"label=" + labels.Preemptible + "=true", time.Hour, 0},
+	} {
+		for _, blocked := range []time.Duration{50 * time.Second, 290 * time.Second} {
+			y := newYard(t, 4, 4)
+			blocker := y.join(&tenant{name: "blocker", small: time.Hour, wants: 1})
+			y.second()
+			blocker.wants, y.chores[0].ends = 0, y.now.Add(blocked)
+			free, c := y.chores[0].ends, &crew{count: 8, size: 1}
+			y.request(y.join(&tenant{name: "user"}), c)
+			y.until(3*time.Second, func() bool { return false })
+			y.join(&tenant{name: "stream", small: time.Hour, wants: 8})
+			y.join(&tenant{name: "filler", gap: row.runs, fillerOption: row.option})
+			if !y.until(20*time.Second, func() bool { return y.sum(func(c *chore) bool { return c.isInGap }) == 7 }) {
+				t.Errorf("%+v: the gaps are not filled", row)
+			}
+			if !y.until(time.Hour, func() bool { return c.offered }) || c.started.Sub(free) > row.delay+3*time.Second {
+				t.Errorf("%+v: the gang started %v after its last obstacle had ended", row, c.started.Sub(free))
+			}
+		}
+	}
+}
+
+// TestGangOutlastsLongTasks has tasks that run for much longer than a first turn.
+func TestGangOutlastsLongTasks(t *testing.T) {
+	t.Parallel()
+	y := newYard(t, 3, 3)
+	y.join(&tenant{name: "stream", small: 25 * time.Minute, wants: 6})
+	y.second()
+	c := &crew{count: 6, size: 1}
+	y.request(y.join(&tenant{name: "user"}), c)
+	if !y.until(3*time.Hour, func() bool { return c.offered }) {
+		t.Errorf("the gang starves: %+v", c)
+	}
+}
+
+// TestGangsKeepFairShares has a tenant that always has small gangs. Each would take the next free CPU.
+func TestGangsKeepFairShares(t *testing.T) {
+	t.Parallel()
+	y := newYard(t, 4, 4)
+	stream, greedy := y.join(&tenant{name: "stream", small: 20 * time.Second, wants: 8}), y.join(&tenant{name: "greedy"})
+	y.second()
+	for range 30 {
+		y.request(greedy, &crew{count: 1, size: 1, runs: time.Hour})
+	}
+	y.until(4*time.Minute, func() bool { return false })
+	if got := y.sum(func(c *chore) bool { return c.tenant == stream }); got < 3 || got > 4 {
+		t.Errorf("the other tenant has %d of 8 CPUs, want about half", got)
+	}
+}
+
+// TestHostileGangsWasteAQuarter has a tenant that keeps requesting gangs, and does no work with them.
+func TestHostileGangsWasteAQuarter(t *testing.T) {
+	t.Parallel()
+	for _, row := range []struct {
+		name            string
+		blocked, spurns bool
+		renews          time.Duration
+	}{
+		{name: "it waits for its own task", blocked: true},
+		{name: "it changes the ID before the turn expires", blocked: true, renews: 4 * time.Minute},
+		{name: "it leaves the offers unanswered", spurns: true},
+		{name: "its ranks exit at once"},
+	} {
+		t.Run(row.name, func(t *testing.T) {
+			t.Parallel()
+			y := newYard(t, 4, 4)
+			hostile := y.join(&tenant{name: "hostile", small: 100 * time.Hour, spurns: row.spurns})
+			if row.blocked {
+				hostile.wants = 1
+			}
+			y.second()
+			stream, honest := y.join(&tenant{name: "stream", small: 30 * time.Second, wants: 8}), y.join(&tenant{name: "honest"})
+			const duration = time.Hour
+			start, requested, used, other := y.now, y.now, 0, &crew{count: 4, size: 1}
+			y.request(hostile, &crew{count: 8, size: 1})
+			y.until(duration, func() bool {
+				if c := hostile.crews[len(hostile.crews)-1]; c.offered || row.renews > 0 && y.now.Sub(requested) > row.renews {
+					c.offered, requested = true, y.now
+					y.request(hostile, &crew{count: 8, size: 1})
+				}
+				if y.now.Sub(start) == time.Minute {
+					y.request(honest, other)
+				}
+				used += y.sum(func(c *chore) bool { return c.tenant == stream || c.tenant == hostile && c.crew == nil })
+				return false
+			})
+			// The run may end in a turn, before the rest that pays for it.
+			if share := float64(used) / 8 / duration.Seconds(); share < 0.65 {
+				t.Errorf("tasks used %.0f %% of the cluster, want about 75 %%", 100*share)
+			}
+			if wait := other.started.Sub(start); !other.finished || wait > 7*time.Minute {
+				t.Errorf("an honest gang waited for %v: %+v", wait, other)
+			}
+		})
+	}
+}
+
+// TestLendingWithGangs lets gangs and tasks borrow a guarantee. The owner must get it back in time, for tasks or for a gang.
+func TestLendingWithGangs(t *testing.T) {
+	t.Parallel()
+	rapid.Check(t, func(t *rapid.T) {
+		y, total := randomYard(t)
+		owned := rapid.IntRange(1, total).Draw(t, "owned")
+		own := rapid.IntRange(0, total-owned).Draw(t, "borrower's guarantee")
+		y.command("quota", fmt.Sprintf("owner guarantee=%s lend=8s", sized(owned)))
+		if own > 0 {
+			y.command("quota", fmt.Sprintf("borrower guarantee=%s lend=8s", sized(own)))
+		}
+		y.join(&tenant{name: "tasks", small: seconds(t, 0, 1) * 3600, wants: rapid.IntRange(0, total).Draw(t, "tasks")})
+		y.second()
+		borrower := y.join(&tenant{name: "borrower"})
+		for range rapid.IntRange(1, 3).Draw(t, "gangs") {
+			y.request(borrower, &crew{count: rapid.IntRange(1, total).Draw(t, "count"), size: 1, runs: time.Hour})
+		}
+		y.until(20*time.Second, func() bool { return false })
+
+		owner := y.join(&tenant{name: "owner", small: time.Hour})
+		if rapid.Bool().Draw(t, "as a gang") {
+			y.request(owner, &crew{count: owned, size: 1, runs: time.Hour})
+		} else {
+			owner.wants = owned
+		}
+		runs := func() bool { return y.sum(func(c *chore) bool { return c.tenant == owner && c.started }) == owned }
+		// The yard ends a killed task at the next full second, and loan offers are made once a second.
+		if !y.until(8*time.Second+3*time.Second, runs) {
+			t.Fatalf("the owner does not run its %d CPUs", owned)
+		}
+		y.second()
+		kept := y.sum(func(c *chore) bool { return c.tenant == borrower })
+		for _, c := range borrower.crews {
+			if !c.preempted.IsZero() && !c.finished {
+				t.Fatalf("a gang was preempted in part: %+v", c)
+			}
+			if (!c.offered || !c.preempted.IsZero()) && kept+y.gathered(borrower)+c.count <= own {
+				t.Fatalf("a gang does not run, although it fits into the guarantee beside %d CPUs: %+v", kept, c)
+			}
+		}
+	})
+}
