@@ -74,7 +74,7 @@ func (e *ExitError) Unwrap() error { return e.Err }
 // TaskCommands returns the commands about tasks.
 func TaskCommands(d Deps) []*cobra.Command {
 	return []*cobra.Command{
-		runCommand(d), queueCommand(d), mpirunCommand(d), psCommand(d), topCommand(d), describeCommand(d),
+		runCommand(d), queueCommand(d), kubeconfigCommand(d), mpirunCommand(d), psCommand(d), topCommand(d), describeCommand(d),
 		logsCommand(d), attachCommand(d), execCommand(d), cpCommand(d), portForwardCommand(d), killCommand(d),
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/url"
 	"strconv"
+	"sync"
 
 	"mezzo/api/services"
 )
@@ -52,4 +53,21 @@ func (s *Services) WatchOneOff(ctx context.Context, team, id string, attach bool
 		return nil
 	}
 	return err
+}
+
+// WatchOneOffs calls handle with each new state of the team's jobs whose IDs have a prefix. It calls begun once it can miss no
+// further change, so the caller can read the present states then.
+//
+// Errors: as for WatchOneOff; it never returns nil.
+func (s *Services) WatchOneOffs(ctx context.Context, team, prefix string, begun func(), handle func(*services.OneOff)) error {
+	query := url.Values{"team": {team}, "id": {services.AnyOneOff}, "prefix": {prefix}}
+	r := Request{Path: services.OneOffWatchPath, Query: query, MaxBytes: maxEventBytes}
+	begun = sync.OnceFunc(begun)
+	return readLines(ctx, s.c, r, 3*services.HeartbeatInterval, func(u services.OneOffUpdate) error {
+		begun()
+		if u.Job != nil {
+			handle(u.Job)
+		}
+		return nil
+	})
 }

@@ -11,6 +11,7 @@ import (
 
 	specs "github.com/opencontainers/runtime-spec/specs-go"
 
+	"mezzo/api/network/request"
 	"mezzo/containerizer/etcfiles"
 	"mezzo/containerizer/tasknet"
 	"mezzo/internal/pause"
@@ -28,6 +29,9 @@ func (c *Containerizer) setUpNameService(s *Spec, o *specs.Spec, users *userMapp
 	hostname := cmp.Or(o.Hostname, machine)
 	if !slices.ContainsFunc(o.Process.Env, func(kv string) bool { return strings.HasPrefix(kv, "HOSTNAME=") }) {
 		o.Process.Env = append(o.Process.Env, "HOSTNAME="+hostname)
+	}
+	if network != nil && len(network.Addresses()) > 0 {
+		setAddressVariables(o.Process.Env, network.Addresses()[0].String())
 	}
 
 	overrides := etcfiles.Overrides{DNS: s.DNS, OwnNetwork: network != nil}
@@ -57,6 +61,23 @@ func (c *Containerizer) setUpNameService(s *Spec, o *specs.Spec, users *userMapp
 		mountBeforeSandbox(s, o, bindFile(c.etc.Path(string(s.ID), name), "/etc/"+name, readOnly))
 	}
 	return nil
+}
+
+// setAddressVariables gives an address to those variables in env that request.AddressVariables lists.
+func setAddressVariables(env []string, address string) {
+	listed := map[string]bool{}
+	for _, kv := range env {
+		if list, ok := strings.CutPrefix(kv, request.AddressVariables+"="); ok {
+			for name := range strings.SplitSeq(list, ",") {
+				listed[name] = true
+			}
+		}
+	}
+	for i, kv := range env {
+		if name, _, _ := strings.Cut(kv, "="); listed[name] {
+			env[i] = name + "=" + address
+		}
+	}
 }
 
 // HostGateway stands for the address at which a container reaches its machine, as in Docker.

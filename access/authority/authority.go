@@ -211,6 +211,13 @@ func (a *Authority) Sign(machine Machine, r Request, now time.Time) ([]byte, err
 			template.DNSNames = append(template.DNSNames, name)
 		}
 	}
+	// Tasks send tokens to the leader's name, and check only that name. So each master has it, and no agent does.
+	template.DNSNames = slices.DeleteFunc(template.DNSNames, func(name string) bool {
+		return (&x509.Certificate{DNSNames: []string{strings.TrimSuffix(name, ".")}}).VerifyHostname(discovery.LeaderName) == nil
+	})
+	if machine.Kind == Master && len(r.Names) > 0 { // see Identity.IsNameless
+		template.DNSNames = append(template.DNSNames, discovery.LeaderName)
+	}
 	der, err := x509.CreateCertificate(rand.Reader, template, a.roots[a.signer].certificate, csr.PublicKey, a.roots[a.signer].key)
 	if err != nil {
 		return nil, fmt.Errorf("sign a certificate: %w: %w", err, errs.Invalid)

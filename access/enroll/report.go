@@ -8,6 +8,7 @@ import (
 
 	"mezzo/access/authority"
 	"mezzo/access/channel"
+	"mezzo/api/discovery"
 	"mezzo/api/errs"
 	"mezzo/internal/httpserve"
 )
@@ -59,7 +60,7 @@ func (g *Registrar) Report(w http.ResponseWriter, r *http.Request) {
 	}
 	if m.Kind == authority.Agent { // operators can then revoke it by name, even if it never registers
 		report.Address = ""
-		if c := channel.From(r.Context()).Certificate; c != nil && len(c.DNSNames) > 0 {
+		if c := channel.From(r.Context()).Certificate; c != nil && len(c.DNSNames) > 0 && c.DNSNames[0] != discovery.LeaderName {
 			report.Address = fmt.Sprintf("%.253s", c.DNSNames[0])
 		}
 	}

@@ -87,6 +87,7 @@ type Guard struct {
 	inlineRules *access.Rules                     // nil unless the ACLs are given inline
 	policy      atomic.Pointer[policyCache]       // the last result of Policy
 	holdings    Holdings                          // nil unless Attach was called
+	onRelease   []func(team string) error         // see OnRelease
 
 	clients, agents throttle // count wrong secrets: those sent to this server, and those that agents ask about
 }

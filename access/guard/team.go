@@ -97,10 +97,17 @@ func (g *Guard) CheckContainer(ctx context.Context, c access.Caller, team string
 	return g.holdings.CheckContainer(ctx, c, team, container)
 }
 
+// OnRelease adds a function that removes what else a team has, once Holdings has released it. Call it before the master runs.
+func (g *Guard) OnRelease(remove func(team string) error) { g.onRelease = append(g.onRelease, remove) }
+
 // Release implements Holdings.
 func (g *Guard) Release(ctx context.Context, c access.Caller, team string) error {
 	if g.holdings == nil {
 		return nil
 	}
-	return g.holdings.Release(ctx, c, team)
+	err := g.holdings.Release(ctx, c, team)
+	for i := 0; err == nil && i < len(g.onRelease); i++ {
+		err = g.onRelease[i](team)
+	}
+	return err
 }

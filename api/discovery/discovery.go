@@ -23,6 +23,9 @@ const (
 	MaxSuccessors = 16       // length of Cluster.Successors
 )
 
+// LeaderName leads a task in a mezzo network to the leading master. The certificate of every master has this name.
+const LeaderName = "leader.mesos"
+
 // Cluster is what one master knows about its cluster.
 type Cluster struct {
 	Name    string   `json:"name,omitempty"` // the masters' --cluster

@@ -52,7 +52,7 @@ var operations = map[string][]operation{
 		{"kill_one_off", "POST /services/one-offs/kill", "End a one-off job for good", "", "services.OneOffKill", "services.OneOff", 0},
 		{"get_one_off", "GET /services/one-offs", "Get the state of a one-off job", "id! team", "", "services.OneOff", 0},
 		{"get_queue", "GET /services/one-offs/queue", "List the one-off jobs that wait or run", "team array", "", "services.Queue", 0},
-		{"watch_one_off", "GET /services/one-offs/watch", "Follow a one-off job until it has ended", "id! team attach", "",
+		{"watch_one_off", "GET /services/one-offs/watch", "Follow a one-off job, or with the ID * all of them", "id! team attach prefix", "",
 			"lines services.OneOffUpdate", 0},
 		{"get_events", "GET /services/events", "Follow the events of services, or list the latest ones", "Scope after last event.kind", "",
 			"services.Events | lines services.Event", 0},

@@ -17,6 +17,8 @@ type OneOffSubmission struct {
 	Attached bool `json:"attached,omitempty"`
 	// UniqueName refuses the submission with status 409 if a job with the same name waits or runs.
 	UniqueName bool `json:"unique_name,omitempty"`
+	// DryRun only checks the submission. The answer is empty unless the cluster knows the ID.
+	DryRun bool `json:"dry_run,omitempty"`
 	// Terms say when the job may start, and how often.
 	Terms Terms `json:"terms,omitzero"`
 	// Pull, unless nil, makes the job only get its image onto an agent, and report the digest. Nothing of the image runs.
@@ -74,6 +76,7 @@ type OneOff struct {
 	FrameworkID string `json:"framework_id,omitempty"`
 	AgentID     string `json:"agent_id,omitempty"` // empty while it waits
 	Host        string `json:"host,omitempty"`
+	Address     string `json:"address,omitempty"` // the IP address of its task, once that runs
 	ContainerID string `json:"container_id,omitempty"`
 	Size        Size   `json:"size,omitzero"` // set at the launch
 	// ImageDigest is set when a job with OneOffSubmission.Pull has got its image.
@@ -92,6 +95,10 @@ const (
 
 // Succeeded reports whether the job has ended with success.
 func (o *OneOff) Succeeded() bool { return o.State == OneOffFinished }
+
+// AnyOneOff is the ID that watches all jobs of a team, or those whose IDs have a prefix. That watch begins with a heartbeat, and
+// then has each change of those jobs.
+const AnyOneOff = "*"
 
 // OneOffUpdate is one line of a watch. The first has the job's state, and the last has its end.
 type OneOffUpdate struct {

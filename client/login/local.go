@@ -69,6 +69,7 @@ func (t *Transport) localSession(ctx context.Context, address string) *session {
 	}
 	if secure, ok := t.newTLSTransports(&Login{Authority: answer.Authority}); ok {
 		s.secure = secure
+		s.Authority = answer.Authority
 		s.Principal = answer.Principal
 		s.Token = answer.Token
 		s.Expires = time.Unix(answer.Expires, 0)

@@ -97,6 +97,14 @@ func (t *Transport) login() *Login {
 	return t.selected
 }
 
+// InUse returns the login with which the requests so far were sent. It is empty if they had none.
+func (t *Transport) InUse() Login {
+	if s := t.cluster.Load(); s != nil {
+		return s.Login
+	}
+	return Login{}
+}
+
 // Context returns the name of the stored login that is in use, or "".
 func (t *Transport) Context() string {
 	if l := t.login(); l != nil {

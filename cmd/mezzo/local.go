@@ -208,7 +208,7 @@ func (l *local) runCluster(ctx context.Context, d master.Deps, dir string) error
 		stop := l.maintainLogin(ctx, d.Registrar, m.Addr(), d.Log)
 		defer stop()
 	}
-	l.services.scheduler.Attach(m)
+	l.services.attach(m)
 	readAPI.Attach(m)
 	if l.agents == 0 {
 		l.printGreeting(m.Addr())

@@ -179,7 +179,7 @@ func (d *masterDaemon) serve(ctx context.Context, deps master.Deps, ens *ensembl
 			return err
 		}
 	}
-	d.services.scheduler.Attach(m)
+	d.services.attach(m)
 	readAPI.Attach(m)
 	if lookupEnv(d.service.p.environ, "GOGC") == "" {
 		go limitHeapGrowth(ctx)

@@ -8,6 +8,7 @@ import (
 	"mezzo/access/enroll"
 	api "mezzo/api/services"
 	"mezzo/components/backup"
+	"mezzo/components/pods"
 	"mezzo/components/services"
 	"mezzo/internal/flags"
 	"mezzo/master"
@@ -19,6 +20,7 @@ import (
 type servicesFeature struct {
 	cfg       services.Config
 	scheduler *services.Scheduler // set by start; it must be attached to the master before that runs
+	pods      *pods.Server        // likewise
 }
 
 // add sets the defaults of f and registers its flags.
@@ -30,7 +32,7 @@ func (f *servicesFeature) add(s *flags.Set) {
 		"Time without the masters after which a service with failover stops, from 10s to 1h. A failover waits a little longer.")
 }
 
-// start creates the scheduler, and adds its routes and its component to d, with those for backups and repositories.
+// start creates the scheduler, and adds its routes and its component to d, with those for backups, repositories and pods.
 // u must have been started. m is nil if the master has no certificate.
 func (f *servicesFeature) start(roles []string, u *uploadsFeature, m *enroll.Machine, ens *ensemble.Ensemble, d *master.Deps) {
 	f.cfg.Roles = roles
@@ -52,4 +54,11 @@ func (f *servicesFeature) start(roles []string, u *uploadsFeature, m *enroll.Mac
 		d.Routes = append(d.Routes, httpapi.Route{Path: path, Access: access.Path{Area: access.Read}, OnFollowers: true, Handler: s})
 	}
 	d.Components = append(d.Components, master.Component{Name: "services", Run: s.Run})
+	f.pods = addPods(ens, d)
+}
+
+// attach connects the components to their master, which must not be running yet.
+func (f *servicesFeature) attach(m *master.Master) {
+	f.scheduler.Attach(m)
+	f.pods.Attach(m)
 }

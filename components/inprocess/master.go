@@ -29,7 +29,8 @@ func (m Master) HTTP(actor func(context.Context) (access.Caller, error)) *http.C
 	return httpcall.Direct(transport{m, actor})
 }
 
-func (m Master) as(c access.Caller) *client.Client {
+// As returns a client whose requests are those of c.
+func (m Master) As(c access.Caller) *client.Client {
 	return client.New(client.Config{HTTP: m.HTTP(func(context.Context) (access.Caller, error) { return c, nil })}).At(Addr)
 }
 
@@ -37,7 +38,7 @@ func (m Master) as(c access.Caller) *client.Client {
 //
 // Errors: those of Plain.
 func (m Master) Get(ctx context.Context, c access.Caller, path string) ([]byte, error) {
-	body, err := m.as(c).Read(ctx, client.Request{Path: path})
+	body, err := m.As(c).Read(ctx, client.Request{Path: path})
 	return body, Plain(err)
 }
 
@@ -45,7 +46,7 @@ func (m Master) Get(ctx context.Context, c access.Caller, path string) ([]byte, 
 //
 // Errors: those of Plain.
 func (m Master) Call(ctx context.Context, c access.Caller, call *master.Call) (*master.Response, error) {
-	resp, err := m.as(c).Call(ctx, call)
+	resp, err := m.As(c).Call(ctx, call)
 	return resp, Plain(err)
 }
 

@@ -11,6 +11,7 @@ import (
 	"mezzo/access"
 	"mezzo/access/guard"
 	"mezzo/api/intake"
+	"mezzo/api/services"
 )
 
 // transport passes requests to the handler of a master. The handler gets the values of the request's context.
@@ -30,7 +31,7 @@ func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if served.Body == nil {
 		served.Body = http.NoBody
 	}
-	if !isSubscription(r) {
+	if !isStream(r) {
 		return t.call(served)
 	}
 	ctx, cancel := context.WithCancel(served.Context())
@@ -61,9 +62,9 @@ func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 }
 
-// isSubscription reports whether r is the SUBSCRIBE of a framework, whose other calls name their stream.
-func isSubscription(r *http.Request) bool {
-	return r.URL.Path == "/api/v1/scheduler" && r.Header.Get("Mesos-Stream-Id") == ""
+// isStream reports whether r is a watch of jobs, or the SUBSCRIBE of a framework, whose other calls name their stream.
+func isStream(r *http.Request) bool {
+	return r.URL.Path == services.OneOffWatchPath || r.URL.Path == "/api/v1/scheduler" && r.Header.Get("Mesos-Stream-Id") == ""
 }
 
 // call serves a request on the caller's goroutine, since a framework makes one for every status update. The answer

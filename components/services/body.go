@@ -50,39 +50,9 @@ func readBody(w http.ResponseWriter, r *http.Request, into any) error {
 
 // checkElements returns a refusal.TooLarge if JSON has too many elements. It does not check the syntax.
 func checkElements(text []byte) error {
-	var open []int // the elements so far of each list or object that is not closed yet
-	total := 0
-	for i := 0; i < len(text); i++ {
-		switch c := text[i]; {
-		case c == '"':
-			i = endOfString(text, i)
-			continue
-		case c == '[' || c == '{':
-			open = append(open, 1)
-			total++
-		case len(open) == 0:
-		case c == ']' || c == '}':
-			open = open[:len(open)-1]
-		case c == ',':
-			open[len(open)-1]++
-			total++
-		}
-		if len(open) > maxDepth || total > maxElements || len(open) > 0 && open[len(open)-1] > maxListElements {
-			return fmt.Errorf("the request has more than %d elements, %d in one list, or %d levels; split the project: %w",
-				maxElements, maxListElements, maxDepth, refusal.TooLarge)
-		}
+	if (bounds.JSON{Depth: maxDepth, List: maxListElements, Elements: maxElements}).Exceeded(text) {
+		return fmt.Errorf("the request has more than %d elements, %d in one list, or %d levels; split the project: %w",
+			maxElements, maxListElements, maxDepth, refusal.TooLarge)
 	}
 	return nil
-}
-
-// endOfString returns the index of the quote that closes the JSON string at start, or one beyond the text.
-func endOfString(text []byte, start int) int {
-	i := start + 1
-	for i < len(text) && text[i] != '"' {
-		if text[i] == '\\' {
-			i++
-		}
-		i++
-	}
-	return i
 }

@@ -50,7 +50,7 @@ func (t *term) serveOneOffSubmission(w http.ResponseWriter, r *http.Request) (an
 		}
 		return err
 	})
-	if err == nil && !known {
+	if err == nil && !known && !s.DryRun {
 		t.guard.AuditChange(r, fmt.Sprintf("run %s in team %s", s.ID, scope.Team))
 	}
 	return job, err
@@ -83,6 +83,9 @@ func (t *tenant) submitOneOff(
 			found.refusal.Problems[i].Service = "" // there is only one task
 		}
 		return err
+	}
+	if s.DryRun {
+		return nil
 	}
 	if len(values) > 0 {
 		if err := t.secrets().store(ctx, values); err != nil {
@@ -228,14 +231,16 @@ func (t *term) serveOneOffKill(w http.ResponseWriter, r *http.Request) (any, err
 	return job, err
 }
 
-// watcher is one watch of a job.
+// watcher is one watch of a job, or of all jobs whose IDs have a prefix.
 type watcher struct {
+	prefix   string
 	attached bool
 	// updates gets each saved state of the job. The tenant closes it if the reader falls behind, or the tenant is loaded again.
 	updates chan api.OneOff
 }
 
-// serveOneOffWatch streams the states of a job until it has ended. If the stream ends before that, the client opens another one.
+// serveOneOffWatch streams the states of a job until it has ended, or those of all jobs with a prefix. If the stream ends
+// before that, the client opens another one.
 func (t *term) serveOneOffWatch(w http.ResponseWriter, r *http.Request) (any, error) {
 	q, c := r.URL.Query(), guard.Caller(r.Context())
 	done, err := t.budget.streams.Open(guard.Account(r.Context()))
@@ -249,11 +254,20 @@ func (t *term) serveOneOffWatch(w http.ResponseWriter, r *http.Request) (any, er
 		action = access.ManageServices
 	}
 	var owner *tenant
-	err = t.withOneOff(r, q.Get("team"), id, action, func(one *tenant, job api.OneOff) {
+	begin := func(one *tenant, first api.OneOff) {
 		owner = one
-		watch.updates <- job
+		watch.updates <- first
 		one.watches().set(id, append(one.watchers[id], watch))
-	})
+	}
+	if id == api.AnyOneOff {
+		watch = &watcher{prefix: q.Get("prefix"), updates: make(chan api.OneOff, 128)}
+		err = withJobs(t, r, q.Get("team"), access.ViewServices, func(one *tenant) error {
+			begin(one, api.OneOff{})
+			return nil
+		})
+	} else {
+		err = t.withOneOff(r, q.Get("team"), id, action, begin)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -276,7 +290,9 @@ func (t *term) serveOneOffWatch(w http.ResponseWriter, r *http.Request) (any, er
 			if !open {
 				return nil, nil
 			}
-			line.Job = &job
+			if job.ID != "" {
+				line.Job = &job
+			}
 		case <-heartbeat.C:
 			if !t.sees(c, api.Scope{Team: owner.team}, owner.team) {
 				return nil, nil
@@ -284,7 +300,7 @@ func (t *term) serveOneOffWatch(w http.ResponseWriter, r *http.Request) (any, er
 		case <-r.Context().Done():
 			return nil, nil
 		}
-		if lines.Encode(line) != nil || control.Flush() != nil || line.Job != nil && !line.Job.Ended.IsZero() {
+		if lines.Encode(line) != nil || control.Flush() != nil || id != api.AnyOneOff && line.Job != nil && !line.Job.Ended.IsZero() {
 			return nil, nil
 		}
 	}
@@ -314,12 +330,17 @@ func (t watchList) set(id string, list []*watcher) {
 func (t watchList) notify(jobs []api.OneOff) {
 	for _, job := range jobs {
 		job.Team, job.FrameworkID = t.team, t.header.Framework
-		for _, w := range slices.Clone(t.watchers[job.ID]) {
-			select {
-			case w.updates <- job:
-			default:
-				close(w.updates)
-				t.set(job.ID, slices.DeleteFunc(t.watchers[job.ID], func(other *watcher) bool { return other == w }))
+		for _, id := range []string{job.ID, api.AnyOneOff} {
+			for _, w := range slices.Clone(t.watchers[id]) {
+				if !strings.HasPrefix(job.ID, w.prefix) {
+					continue
+				}
+				select {
+				case w.updates <- job:
+				default:
+					close(w.updates)
+					t.set(id, slices.DeleteFunc(t.watchers[id], func(other *watcher) bool { return other == w }))
+				}
 			}
 		}
 	}

@@ -54,6 +54,8 @@ var importRules = []importRule{
 	{"components/services", []string{"access", "access/guard", "client/...", "components/inprocess",
 		"containerizer/dockerrun", "network/dns/zone", "replog/state"},
 		"services reach the master through its public API alone"},
+	{"components/pods", []string{"access", "access/guard", "client/...", "components/inprocess", "replog/state"},
+		"pods reach the master and its jobs through the public API alone"},
 	{"components/views", []string{"access", "access/guard", "client", "components/inprocess",
 		"master/core", "master/policy", "master/workload"},
 		"the read API sees the master's snapshots and its public API, and changes nothing"},

@@ -24,6 +24,11 @@ type Route struct {
 	Public bool
 	// OnFollowers makes every master serve Path and the paths below it, also while none leads.
 	OnFollowers bool
+	// Forwarded makes a follower forward the requests to the leader, for clients that follow no redirect with their login.
+	Forwarded bool
+	// Front, unless nil, gets each request first, on every master and before the guard. It returns the request to go on with,
+	// or nil if it has answered. Nothing limits its callers, so it must do little.
+	Front func(http.ResponseWriter, *http.Request) *http.Request
 	// Bounded lets requests begin without a turn. Set it only if every answer is short, or is copied through a small buffer.
 	Bounded bool
 	// Handler serves the requests. It learns who calls from guard.Caller. It must bound the large bodies that it keeps.
@@ -47,7 +52,7 @@ func (s *Server) mount(route Route) error {
 	case !route.Public && area != access.Read && area != access.Write && area != access.Schedulers:
 		return errors.New("declare who may call it: set Access.Area to Read, Write or Schedulers, or set Public")
 	}
-	s.onFollowers[route.Path] = route.OnFollowers
+	s.mounted[route.Path] = route
 	next := route.Handler
 	route.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		mayChange := r.Method != http.MethodGet && r.Method != http.MethodHead

@@ -14,6 +14,7 @@ import (
 	"mezzo/api/web"
 	"mezzo/internal/httpserve"
 	"mezzo/internal/tenantfs/files"
+	"mezzo/master/httpapi/relay"
 )
 
 // routes returns the handlers of the API, by path. All paths are also served below /master, and
@@ -142,6 +143,11 @@ func (s *Server) route(w http.ResponseWriter, r *http.Request) {
 	if s.deps.Keeper != nil && needsNewestLogins(r, path) {
 		s.deps.Keeper.CatchUp(r.Context())
 	}
+	if mounted, _, _ := httpserve.Find(s.mounted, path); mounted.Front != nil {
+		if r = mounted.Front(w, r); r == nil {
+			return
+		}
+	}
 	r, done := openSession(r, path)
 	defer done()
 	if !s.redirectIfFollower(w, r) {
@@ -236,11 +242,11 @@ var followerPaths = map[string]bool{
 
 // followersServe reports whether a follower serves a request itself.
 func (s *Server) followersServe(method, path string) bool {
-	mounted, _, _ := httpserve.Find(s.onFollowers, path) // of the mounted route that serves path
+	mounted, _, _ := httpserve.Find(s.mounted, path)
 	// A handler also serves the paths below its own. A login there must not reach the leader with this master's address.
 	own, _, _ := httpserve.Find(followerPaths, path)
 	ofSession := strings.HasPrefix(path+"/", web.SessionPath+"/") && method != http.MethodDelete
-	return path == "" || own || mounted || ofSession || strings.HasPrefix(path, "/assets/")
+	return path == "" || own || mounted.OnFollowers || ofSession || strings.HasPrefix(path, "/assets/")
 }
 
 // redirectIfFollower handles a request that only the leader can serve when this master is a
@@ -258,7 +264,8 @@ func (s *Server) redirectIfFollower(w http.ResponseWriter, r *http.Request) bool
 		httpserve.Refuse(w, http.StatusServiceUnavailable, "no master leads at this moment; try again in a second")
 		return true
 	}
-	if wantsForwarding(r) {
+	mounted, _, _ := httpserve.Find(s.mounted, httpserve.Normalize(r.URL.Path, "/master"))
+	if mounted.Forwarded && !relay.IsForwarded(r) || wantsForwarding(r) {
 		s.forward(w, r, leader)
 		return true
 	}

@@ -85,8 +85,8 @@ type Server struct {
 	handlers map[string]http.HandlerFunc // the guarded handlers, by path
 	handler  http.Handler                // dispatches to them, with read and write deadlines
 	limiter  *limiter                    // charges requests to their accounts
-	// onFollowers has Route.OnFollowers for each mounted route, by path.
-	onFollowers map[string]bool
+	// mounted has Deps.Routes, by path.
+	mounted map[string]Route
 
 	scheduler *schedulerAPI  // /api/v1/scheduler
 	operator  *operatorAPI   // /api/v1
@@ -109,7 +109,7 @@ const slowClientTimeout = liveness.CallTimeout
 //
 // Errors: errs.Invalid if one of d.Routes is invalid.
 func New(cfg Config, d Deps) (*Server, error) {
-	s := &Server{cfg: cfg, deps: d, onFollowers: map[string]bool{}, limiter: newLimiter(d.Ledger, cfg.Rates)}
+	s := &Server{cfg: cfg, deps: d, mounted: map[string]Route{}, limiter: newLimiter(d.Ledger, cfg.Rates)}
 	reader := &stateReader{loop: d.Loop, guard: d.Guard, documents: documents.NewCache()}
 	calls := &callReader{log: d.Log, limiter: s.limiter, intake: intake.New(maxInFlightCallBytes)}
 	secrets := &secretStore{loop: d.Loop, guard: d.Guard, key: d.SealKey}

@@ -51,6 +51,9 @@ const (
 	LabelRoundRobin   = "mezzo.round_robin"   // true
 )
 
+// AddressVariables is a variable of a task that lists others, with commas. The agent sets those to the task's own address.
+const AddressVariables = "MEZZO_ADDRESS_VARIABLES"
+
 // Limits of one Request.
 const (
 	MaxNetworks = 16  // mezzo and CNI networks together

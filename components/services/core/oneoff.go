@@ -257,6 +257,7 @@ func (o oneOff) show(t *task, status *v1.TaskStatus) {
 func (o oneOff) describe(t *task, status *v1.TaskStatus) {
 	shown := &o.OneOff.Shown
 	shown.State, shown.Started, shown.Healthy = stateName(t.State), t.Running, status.Healthy
+	shown.Address = t.Address
 	notePull(o, status)
 	shown.Reason, shown.Message = "", readable.Cut(status.GetMessage(), maxOneOffMessageBytes)
 	shown.ContainerID = cmp.Or(readable.Cut(status.GetContainerStatus().GetContainerId().GetValue(), 255), shown.ContainerID)

@@ -68,6 +68,7 @@ func (l *Leader) Serve(w http.ResponseWriter, r *http.Request, addr string) {
 			for _, name := range []string{"Origin", "Sec-Fetch-Site", "Cookie", web.KeyHeader} { // so that no master forwards it again
 				out.Header.Del(name)
 			}
+			out.Header.Set(forwardedHeader, "true")
 		},
 		check: func(resp *http.Response) error {
 			if resp.StatusCode == http.StatusTemporaryRedirect {
@@ -80,3 +81,8 @@ func (l *Leader) Serve(w http.ResponseWriter, r *http.Request, addr string) {
 		},
 	}.serve(w, r.WithContext(ctx))
 }
+
+const forwardedHeader = "Mezzo-Forwarded"
+
+// IsForwarded reports whether a master has forwarded r. Two masters that take each other for the leader must not pass it back and forth.
+func IsForwarded(r *http.Request) bool { return r.Header.Get(forwardedHeader) != "" }

@@ -801,6 +801,7 @@ class ServicesOldCopy(TypedDict):
 class ServicesOneOff(TypedDict):
     """OneOff is the state of a one-off job, or of an array."""
 
+    address: NotRequired[str]
     agent_id: NotRequired[str]
     array: NotRequired[ServicesArrayStatus]
     container_id: NotRequired[str]
@@ -839,6 +840,7 @@ class ServicesOneOffSubmission(TypedDict):
     """OneOffSubmission asks the cluster to run a task once, as `mezzo run` does."""
 
     attached: NotRequired[bool]
+    dry_run: NotRequired[bool]
     id: str
     job: SpecOneOff
     pull: NotRequired[ServicesPull]
@@ -2637,9 +2639,9 @@ class Operations:
         request = Request("POST", "/services/one-offs/submit", body=body)
         return cast('ServicesOneOff', self.transport.json(request))
 
-    def watch_one_off(self, id: str, *, team: str | None = None, attach: bool | None = None) -> Generator[ServicesOneOffUpdate, None, None]:
-        """Follow a one-off job until it has ended."""
-        request = Request("GET", "/services/one-offs/watch", query={"id": id, "team": team, "attach": attach})
+    def watch_one_off(self, id: str, *, team: str | None = None, attach: bool | None = None, prefix: str | None = None) -> Generator[ServicesOneOffUpdate, None, None]:
+        """Follow a one-off job, or with the ID * all of them."""
+        request = Request("GET", "/services/one-offs/watch", query={"id": id, "team": team, "attach": attach, "prefix": prefix})
         return self.transport.lines(request)
 
     def plan(self, body: ServicesSubmission) -> ServicesPlan:

@@ -1,0 +1,108 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"mezzo/api/pods"
+	"mezzo/client/login"
+)
+
+const kubeconfigLong = `Print a kubeconfig, with which Spark, Airflow and kubectl run pods as jobs of your team.
+
+The file has no secret: its clients run this command to get the token of your current login. With --token
+it has that token itself, for a machine without mezzo. The token expires with your login.
+
+The file names one master, which forwards to the leader. To outlast that master, give --server a name
+that leads to all of them. mezzo has only pods, config maps and headless services, so Helm and operators
+don't work; see docs/pods.md.`
+
+const kubeconfigExample = `  mezzo kubeconfig > mezzo.kubeconfig
+  mezzo kubeconfig --team=shop --token --server=masters.example:5050`
+
+// kubeFields is a JSON object in a kubeconfig, which clients read as YAML.
+type kubeFields = map[string]any
+
+// kubeconfigCommand returns `mezzo kubeconfig`.
+func kubeconfigCommand(d Deps) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "kubeconfig", Short: "Print a kubeconfig for Spark, Airflow and kubectl", Long: kubeconfigLong, Example: kubeconfigExample,
+		Args: noArgs,
+	}
+	server := cmd.Flags().String("server", "", "the `HOST:PORT` at which clients reach a master (default: the leader)")
+	embed := cmd.Flags().Bool("token", false, "put your token into the file")
+	credential := cmd.Flags().Bool("credential", false, "print only your token, in the form that the file's clients read")
+	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, _ *options, _ []string) error {
+		team, err := op.team(ctx)
+		if err != nil {
+			return err
+		}
+		l := op.logins.InUse()
+		if *credential {
+			status := kubeFields{"token": l.Token, "expirationTimestamp": l.Expires.UTC()}
+			return op.printAny(kubeFields{"apiVersion": execVersion, "kind": "ExecCredential", "status": status})
+		}
+		if team == "" || strings.Contains(team, "/") {
+			return errors.New("a namespace is a team whose name has no slash; choose one with --team")
+		}
+		leader, err := op.client.Leader(ctx)
+		if err != nil {
+			return err
+		}
+		user, err := kubeUser(l, team, *embed)
+		if err != nil {
+			return err
+		}
+		return op.printAny(kubeconfig(l, cmp.Or(*server, leader), team, user))
+	})
+}
+
+const execVersion = "client.authentication.k8s.io/v1"
+
+// kubeUser returns how the clients of a kubeconfig log in.
+func kubeUser(l login.Login, team string, embed bool) (kubeFields, error) {
+	switch {
+	case l.Token == "" && l.Secret == "":
+		return kubeFields{}, nil
+	case l.Token == "" && !embed:
+		return nil, errors.New("this cluster has no tokens; add --token to put your password into the file")
+	case l.Token == "":
+		return kubeFields{"username": l.Principal, "password": l.Secret}, nil
+	case embed:
+		return kubeFields{"token": l.Token}, nil
+	}
+	program, err := os.Executable()
+	if err != nil {
+		return nil, fmt.Errorf("find this program: %w; use --token", err)
+	}
+	// The cluster is named, so that its master never gets the token of a context that the user has switched to.
+	target := kubeFields{"name": "MEZZO_CONTEXT", "value": l.Name}
+	other := kubeFields{"name": "MEZZO_MASTER", "value": ""}
+	if l.Name == "" {
+		other["value"] = strings.Join(l.Masters, ",")
+	}
+	return kubeFields{"exec": kubeFields{
+		"apiVersion": execVersion, "command": program, "args": []string{"kubeconfig", "--credential", "--team=" + team},
+		"env": []kubeFields{target, other}, "interactiveMode": "Never",
+	}}, nil
+}
+
+func kubeconfig(l login.Login, server, team string, user kubeFields) kubeFields {
+	cluster := kubeFields{"server": "http://" + withoutSchemes(server) + pods.Path}
+	if l.Authority != "" {
+		cluster = kubeFields{"server": "https://" + withoutSchemes(server) + pods.Path, "certificate-authority-data": []byte(l.Authority)}
+	}
+	const name = "mezzo"
+	return kubeFields{
+		"apiVersion": "v1", "kind": "Config", "current-context": name,
+		"clusters": []kubeFields{{"name": name, "cluster": cluster}},
+		"users":    []kubeFields{{"name": name, "user": user}},
+		"contexts": []kubeFields{{"name": name, "context": kubeFields{"cluster": name, "user": name, "namespace": team}}},
+	}
+}

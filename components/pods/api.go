@@ -1,0 +1,189 @@
+package pods
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"mezzo/access"
+	"mezzo/access/guard"
+	"mezzo/api/errs"
+	"mezzo/api/pods"
+	"mezzo/api/refusal"
+	"mezzo/client"
+	"mezzo/components/pods/object"
+	"mezzo/internal/httpserve"
+)
+
+const jsonType = "application/json"
+
+// request is an authorized request for the objects of one kind in one namespace.
+type request struct {
+	*namespace
+	w      http.ResponseWriter
+	r      *http.Request
+	query  url.Values
+	key    object.Key // its Name is empty for all objects of the kind
+	caller access.Caller
+	driver *driverLogin // nil unless the caller has sent a driver's token
+}
+
+// ServeHTTP serves pods.Path and the paths below it. The request must have passed Front, and then the master's guard.
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	err := s.serve(w, r)
+	if err == nil {
+		return
+	}
+	status := statusOf(err)
+	switch status.Code {
+	case http.StatusServiceUnavailable, http.StatusTooManyRequests:
+		w.Header().Set("Retry-After", "1") // nothing has changed
+	case http.StatusUnauthorized, http.StatusForbidden:
+		s.guard.AuditRefusal(r, status.Message)
+	}
+	answer(w, status.Code, object.Encode(status))
+}
+
+// statusOf returns an error in Kubernetes's form.
+func statusOf(err error) *object.Status {
+	if status, ok := errors.AsType[*object.Status](err); ok {
+		return status
+	}
+	if refused, ok := errors.AsType[*client.Error](err); ok && refused.Status >= http.StatusBadRequest {
+		return object.Refuse(refused.Status, "%.2000s", refused.Message)
+	}
+	return object.Refuse(httpserve.Status(refusal.Own, err), "%s", errs.Text(err))
+}
+
+func answer(w http.ResponseWriter, code int, text []byte) {
+	w.Header().Set("Content-Type", jsonType)
+	w.Header().Set("Content-Length", fmt.Sprint(len(text)))
+	w.WriteHeader(code)
+	_, _ = w.Write(text) // the client is gone
+}
+
+func (s *Server) serve(w http.ResponseWriter, r *http.Request) error {
+	driver, _ := r.Context().Value(driverKey{}).(*driverLogin)
+	if err := driver.check(); err != nil {
+		return err
+	}
+	c, action := guard.Caller(r.Context()), access.ManageServices
+	if r.Method == http.MethodGet {
+		action = access.ViewServices
+	}
+	if c == (access.Caller{}) && (s.guard.Requires(access.Read) || action == access.ManageServices && s.guard.Requires(access.Write)) {
+		return object.Refuse(http.StatusUnauthorized, "you have to log in: `mezzo kubeconfig` writes a file with your login, "+
+			"and a pod gets a token with serviceAccountName: %s", pods.DriverAccount)
+	}
+	path := strings.TrimSuffix(strings.TrimPrefix(r.URL.Path, pods.Path), "/")
+	if page := discoveryPage(path); page != nil && r.Method == http.MethodGet {
+		answer(w, http.StatusOK, object.Encode(page))
+		return nil
+	}
+	team, key, part, err := parsePath(path)
+	if err != nil {
+		return err
+	}
+	if driver != nil && team != driver.pod.Metadata.Namespace {
+		return object.Refuse(http.StatusForbidden, "a driver's token is only for its own namespace, %s", driver.pod.Metadata.Namespace)
+	}
+	if _, err := s.guard.Team(r, team); err != nil {
+		return err
+	}
+	if err := s.authorize(c, action, team); err != nil {
+		return err
+	}
+	t := s.current.Load()
+	if t == nil {
+		return errNotLeading()
+	}
+	n, done, err := t.open(team)
+	if err != nil {
+		return err
+	}
+	defer done()
+	q := &request{namespace: n, w: w, r: r, query: r.URL.Query(), key: key, caller: c, driver: driver}
+	return q.dispatch(part)
+}
+
+func (s *Server) authorize(c access.Caller, a access.Action, team string) error {
+	if d := s.guard.Policy().Decide(c, access.OnTeam(a, team)); !d.Allowed {
+		return object.Refuse(http.StatusForbidden, "%s", d.Refusal())
+	}
+	return nil
+}
+
+// parsePath splits /api/v1/namespaces/TEAM/RESOURCE[/NAME[/PART]].
+func parsePath(path string) (team string, key object.Key, part string, err error) {
+	const supported = "mezzo has only pods, configmaps and headless services, in one namespace at a time; see docs/pods.md"
+	rest, ok := strings.CutPrefix(path, "/api/v1/namespaces/")
+	parts := append(strings.SplitN(rest, "/", 4), "", "", "")
+	i := slices.IndexFunc(object.Kinds(), func(k object.Kind) bool { return k.Resource() == parts[1] })
+	switch {
+	case strings.Contains(path, "/networkpolicies"):
+		err = object.Refuse(http.StatusNotFound, "mezzo does not support networkpolicies: a team's pods reach each other, and no others do. "+
+			"For Spark, set spark.kubernetes.driver.pod.excludedFeatureSteps=org.apache.spark.deploy.k8s.features.NetworkPolicyFeatureStep")
+	case !ok || i < 0 || parts[0] == "":
+		err = object.Refuse(http.StatusNotFound, "%.200s is not supported: %s", path, supported)
+	case parts[3] != "" && (parts[3] != "log" || object.Kinds()[i] != object.Pod):
+		err = object.Refuse(http.StatusNotFound, "%s/%.50s is not supported; `mezzo exec` and `mezzo port-forward` reach a pod's task",
+			parts[1], parts[3])
+	default:
+		return parts[0], object.Key{Kind: object.Kinds()[i], Name: parts[2]}, parts[3], nil
+	}
+	return "", key, "", err
+}
+
+// dispatch serves the request. part is what follows the object's name in the path.
+func (q *request) dispatch(part string) error {
+	switch method, named := q.r.Method, q.key.Name != ""; {
+	case part != "":
+	case method == http.MethodGet && q.isTrue("watch"):
+		return q.watch()
+	case method == http.MethodGet && named:
+		return q.read()
+	case method == http.MethodGet:
+		return q.readAll()
+	case method == http.MethodDelete:
+		return q.delete()
+	case q.key.Kind == object.VolumeClaim:
+		return object.Refuse(http.StatusMethodNotAllowed, "mezzo does not support persistentvolumeclaims; use emptyDir")
+	case method == http.MethodPost && !named, method == http.MethodPut && named, method == http.MethodPatch && named:
+		return q.write()
+	}
+	return object.Refuse(http.StatusMethodNotAllowed, "%.20s is not allowed at this path", q.r.Method)
+}
+
+func (q *request) isTrue(parameter string) bool {
+	return q.query.Has(parameter) && !slices.Contains([]string{"false", "0"}, strings.ToLower(q.query.Get(parameter)))
+}
+
+// discoveryPage returns the description of the API that clients read at a path, or nil.
+func discoveryPage(path string) any {
+	type fields = map[string]any
+	switch path {
+	case "/version": // that of the kube-apiserver with which test/pods compares the answers
+		return fields{
+			"major": "1", "minor": "34", "gitVersion": "v1.34.0+mezzo", "gitCommit": "", "gitTreeState": "", "buildDate": "",
+			"goVersion": "", "compiler": "", "platform": "",
+		}
+	case "/api":
+		return fields{"kind": "APIVersions", "versions": []string{"v1"}, "serverAddressByClientCIDRs": []string{}}
+	case "/apis":
+		return fields{"kind": "APIGroupList", "apiVersion": "v1", "groups": []string{}}
+	case "/api/v1":
+		resource := func(name string, k object.Kind, verbs string) fields {
+			singular := strings.ToLower(string(k))
+			return fields{"name": name, "singularName": singular, "namespaced": true, "kind": k, "verbs": strings.Fields(verbs)}
+		}
+		all := []fields{resource("pods/log", object.Pod, "get")}
+		for _, k := range []object.Kind{object.ConfigMap, object.Pod, object.Service} {
+			all = append(all, resource(k.Resource(), k, "create delete deletecollection get list patch update watch"))
+		}
+		return fields{"kind": "APIResourceList", "groupVersion": "v1", "resources": all}
+	}
+	return nil
+}

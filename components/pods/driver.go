@@ -1,0 +1,91 @@
+package pods
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"crypto/subtle"
+	"net/http"
+	"strings"
+
+	"mezzo/access"
+	"mezzo/access/guard"
+	"mezzo/components/pods/history"
+	"mezzo/components/pods/object"
+)
+
+// A driver's token is mezzo-driver/TEAM/POD/SECRET. The pod's record has its hash. The guard does not know such tokens, so every
+// other path of every master and agent refuses them.
+const tokenPrefix = "mezzo-driver/"
+
+func newToken(pod *object.Object) (token string, hash []byte) {
+	token = tokenPrefix + pod.Metadata.Namespace + "/" + pod.Metadata.Name + "/" + rand.Text()
+	sum := sha256.Sum256([]byte(token))
+	return token, sum[:]
+}
+
+// driver returns the pod that has a token, or nil if there is none or it has ended.
+func (t *term) driver(token string) *history.Revision {
+	parts := strings.SplitN(strings.TrimPrefix(token, tokenPrefix), "/", 3)
+	n := t.find(parts[0])
+	if n == nil || len(parts) < 3 {
+		return nil
+	}
+	pod, sum := n.get(object.Key{Kind: object.Pod, Name: parts[1]}), sha256.Sum256([]byte(token))
+	if pod == nil || subtle.ConstantTimeCompare(pod.Launch.TokenHash, sum[:]) != 1 || pod.Object.Status.Ended() {
+		return nil
+	}
+	return pod
+}
+
+// driverLogin is what Front has found out about a request with a driver's token.
+type driverLogin struct {
+	term  *term // nil if this master could not check the token
+	token string
+	pod   *object.Object // nil if the token is not valid
+}
+
+type driverKey struct{}
+
+// Front prepares a request before the master's guard sees it. It returns nil if it has answered the request.
+func (s *Server) Front(w http.ResponseWriter, r *http.Request) *http.Request {
+	if r.Header.Get("Upgrade") != "" && r.URL.Query().Has("watch") {
+		w.WriteHeader(http.StatusOK) // Spark's client tries a WebSocket first. After this status it watches over plain HTTP.
+		return nil
+	}
+	token, _ := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
+	if !strings.HasPrefix(token, tokenPrefix) {
+		return r
+	}
+	// Unless the token is valid, the request is anonymous. A follower then forwards it with its token.
+	login, caller := &driverLogin{term: s.current.Load(), token: token}, access.Caller{}
+	if login.term != nil {
+		if pod := login.term.driver(token); pod != nil {
+			login.pod, caller = pod.Object, callerOf(pod.Launch.Creator)
+		}
+	}
+	return r.WithContext(context.WithValue(guard.ActingAs(r.Context(), caller), driverKey{}, login))
+}
+
+// check returns why the token does not count, or nil. d is nil for a request without a driver's token.
+func (d *driverLogin) check() error {
+	switch {
+	case d == nil:
+		return nil
+	case d.term == nil || d.term.ctx.Err() != nil:
+		return errNotLeading()
+	case d.pod == nil || d.term.driver(d.token) == nil:
+		return object.Refuse(http.StatusUnauthorized, "the token is not that of a driver, or its pod has ended")
+	}
+	return nil
+}
+
+// checkImage keeps a driver from using its creator's permission for the agents' archives, except for its own image.
+func (d *driverLogin) checkImage(pod *object.Object) error {
+	for _, c := range pod.Spec.Containers {
+		if d != nil && strings.HasPrefix(c.Image, "file:") && c.Image != d.pod.Spec.Containers[0].Image {
+			return object.Refuse(http.StatusForbidden, "a driver can't use a file of the agent as an image; use `mezzo image push`")
+		}
+	}
+	return nil
+}

@@ -1,0 +1,112 @@
+package object
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"strings"
+
+	"mezzo/api/bounds"
+	"mezzo/internal/sorted"
+)
+
+// MaxBytes limits the JSON of an object or a patch.
+const MaxBytes = 512 << 10
+
+// checkSize refuses JSON that would take too much memory or time to decode.
+func checkSize(text []byte) error {
+	limit := bounds.JSON{Depth: 16, List: 2000, Elements: 10_000}
+	if len(text) > MaxBytes || limit.Exceeded(text) {
+		return Refuse(413, "an object can have %d KiB, %d elements, %d in one list, and %d levels; move data into the image",
+			MaxBytes>>10, limit.Elements, limit.List, limit.Depth)
+	}
+	return nil
+}
+
+// Decode reads an object of a kind that a client has sent. It drops the status. It refuses each field that the types of this
+// package lack, unless the field is null or has no elements.
+//
+// Errors: *Status.
+func Decode(kind Kind, text []byte) (*Object, error) {
+	if err := checkSize(text); err != nil {
+		return nil, err
+	}
+	var tree map[string]any
+	if err := json.Unmarshal(text, &tree); err != nil {
+		return nil, Refuse(400, "the body is not a JSON object: %.200s", err.Error())
+	}
+	delete(tree, "status")
+	var in struct {
+		Object
+		Status json.RawMessage `json:"status"`
+	}
+	if err := json.Unmarshal(text, &in); err != nil {
+		return nil, Refuse(400, "the body is not a %s: %.300s", kind, err.Error())
+	}
+	o := &in.Object
+	if cmp.Or(o.Kind, kind) != kind || cmp.Or(o.APIVersion, "v1") != "v1" {
+		return nil, Refuse(400, "the body is a %.70s of %.70s, but the path is that of a %s of v1", o.Kind, o.APIVersion, kind)
+	}
+	o.Kind, o.APIVersion = kind, "v1"
+	w := walker{kind: kind}
+	w.walk("", tree, reflect.TypeFor[Object]())
+	return o, w.Err(o.Key())
+}
+
+// walker finds the fields of decoded JSON that a type lacks. Package json would name only the first, and without its path.
+type walker struct {
+	kind Kind
+	Problems
+}
+
+func (w *walker) walk(path string, value any, t reflect.Type) {
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	switch value := value.(type) {
+	case []any:
+		for i := 0; i < len(value) && t.Kind() == reflect.Slice; i++ {
+			w.walk(fmt.Sprintf("%s[%d]", path, i), value[i], t.Elem())
+		}
+	case map[string]any:
+		if t.Kind() != reflect.Struct {
+			return
+		}
+		for _, name := range sorted.Keys(value) {
+			at := strings.TrimPrefix(fmt.Sprintf("%s.%.70s", path, name), ".")
+			if field := w.field(t, name); field != nil {
+				w.walk(at, value[name], field)
+			} else {
+				w.Require(isEmpty(value[name]), at, "mezzo does not support this field; remove it")
+			}
+		}
+	}
+}
+
+// field returns the type of the field of a struct that has a name in JSON, or nil.
+func (w *walker) field(t reflect.Type, name string) reflect.Type {
+	for f := range t.Fields() {
+		own, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+		switch {
+		case cmp.Or(Kind(f.Tag.Get("only")), w.kind) != w.kind:
+		case f.Anonymous:
+			if inner := w.field(f.Type, name); inner != nil {
+				return inner
+			}
+		case own == name:
+			return f.Type
+		}
+	}
+	return nil
+}
+
+func isEmpty(value any) bool {
+	switch value := value.(type) {
+	case []any:
+		return len(value) == 0
+	case map[string]any:
+		return len(value) == 0
+	}
+	return value == nil
+}

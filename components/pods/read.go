@@ -1,0 +1,178 @@
+package pods
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"mezzo/access"
+	"mezzo/access/guard"
+	"mezzo/api/intake"
+	"mezzo/components/pods/history"
+	"mezzo/components/pods/object"
+	"mezzo/internal/httpserve"
+)
+
+func (q *request) read() error {
+	found := q.get(q.key)
+	if found == nil {
+		return q.key.NotFound()
+	}
+	answer(q.w, http.StatusOK, found.Text)
+	return nil
+}
+
+func (q *request) selector() (object.Selector, error) {
+	fields := q.query.Get("fieldSelector")
+	if q.key.Name != "" {
+		fields = "metadata.name=" + q.key.Name
+	}
+	return object.ParseSelector(q.key.Kind, q.query.Get("labelSelector"), fields)
+}
+
+// readAll answers with all selected objects. It ignores the parameter limit, as Kubernetes's API allows.
+func (q *request) readAll() error {
+	s, err := q.selector()
+	if err != nil {
+		return err
+	}
+	if q.query.Get("continue") != "" || q.query.Get("resourceVersionMatch") == "Exact" {
+		return object.Refuse(http.StatusGone, "mezzo lists only the latest objects, and all at once")
+	}
+	q.answerList(q.list(q.key.Kind, s))
+	return nil
+}
+
+func (q *request) answerList(all []*history.Revision, last uint64) {
+	kind, version := string(q.key.Kind), "v1"
+	first, _, _ := strings.Cut(q.r.Header.Get("Accept"), ",")
+	onlyMetadata := strings.Contains(first, "as=PartialObjectMetadataList")
+	if onlyMetadata {
+		kind, version = "PartialObjectMetadata", "meta.k8s.io/v1"
+	}
+	text := fmt.Appendf(nil, `{"kind":"%sList","apiVersion":"%s","metadata":{"resourceVersion":"%d"},"items":[`, kind, version, last)
+	for i, one := range all {
+		if i > 0 {
+			text = append(text, ',')
+		}
+		if onlyMetadata {
+			text = append(text, object.Encode(object.Object{Kind: object.Kind(kind), APIVersion: version, Metadata: one.Object.Metadata})...)
+		} else {
+			text = append(text, one.Text...)
+		}
+	}
+	httpserve.Respond(q.w, q.r, jsonType, append(text, "]}"...))
+}
+
+// bookmarkInterval is how often a watch checks its caller's permission, and tells a client that asks how far it has come.
+const bookmarkInterval = 10 * time.Second
+
+// watch streams the changes of the selected objects. It has only a position in the history, so a slow client takes no memory,
+// and delays no other. A client that falls too far behind gets the status 410, and lists again.
+func (q *request) watch() error {
+	s, err := q.selector()
+	if err != nil {
+		return err
+	}
+	position, timeout, err := q.watchParameters()
+	if err != nil {
+		return err
+	}
+	done, err := q.term.streams.Open(guard.Account(q.r.Context()))
+	if err != nil {
+		return err
+	}
+	defer done()
+	ctx, cancel := context.WithTimeout(q.r.Context(), timeout)
+	defer cancel()
+	var initial []*history.Revision
+	if sends := q.isTrue("sendInitialEvents"); sends || position == 0 {
+		initial, position = q.list(q.key.Kind, s)
+		if !sends && q.query.Has("sendInitialEvents") {
+			initial = nil
+		}
+	}
+	intake.EndTurn(ctx)
+	_ = http.NewResponseController(q.w).SetReadDeadline(time.Time{}) // the stream outlasts it
+	q.w.Header().Set("Content-Type", jsonType)
+	for _, one := range initial {
+		if !q.send("ADDED", one.Text) {
+			return nil
+		}
+	}
+	if q.isTrue("sendInitialEvents") {
+		q.bookmark(position, map[string]string{"k8s.io/initial-events-end": "true"})
+	}
+	q.stream(ctx, s, position)
+	return nil
+}
+
+func (q *request) watchParameters() (position uint64, timeout time.Duration, err error) {
+	var numbers [2]uint64
+	for i, name := range []string{"resourceVersion", "timeoutSeconds"} {
+		if text := q.query.Get(name); text != "" {
+			if numbers[i], err = strconv.ParseUint(text, 10, 64); err != nil {
+				return 0, 0, object.Refuse(http.StatusBadRequest, "%s: %.50q is not a number", name, text)
+			}
+		}
+	}
+	const longest = 24 * 60 * 60
+	if numbers[1] == 0 || numbers[1] > longest {
+		numbers[1] = longest
+	}
+	return numbers[0], time.Duration(numbers[1]) * time.Second, nil
+}
+
+// stream sends the changes after a position, until the client must open another watch.
+func (q *request) stream(ctx context.Context, s object.Selector, position uint64) {
+	tick := time.NewTicker(bookmarkInterval)
+	defer tick.Stop()
+	for ctx.Err() == nil && q.stillAllowed() {
+		q.mu.RLock()
+		c, known := q.history.After(position)
+		changed := q.changed
+		q.mu.RUnlock()
+		switch {
+		case !known:
+			q.send("ERROR", object.Encode(object.Refuse(http.StatusGone, "too old resource version: %d", position)))
+			return
+		case c.After != nil:
+			position++
+			if event, text := c.Event(s); event != "" && c.After.Object.Kind == q.key.Kind && !q.send(event, text) {
+				return
+			}
+			continue
+		case http.NewResponseController(q.w).Flush() != nil:
+			return
+		}
+		select {
+		case <-changed:
+		case <-tick.C:
+			if q.isTrue("allowWatchBookmarks") {
+				q.bookmark(position, nil)
+			}
+		case <-ctx.Done():
+		case <-q.ctx.Done():
+		}
+	}
+}
+
+// stillAllowed reports whether a stream may go on.
+func (q *request) stillAllowed() bool {
+	return q.ctx.Err() == nil && q.driver.check() == nil && q.term.authorize(q.caller, access.ViewServices, q.team) == nil
+}
+
+// send writes an event, and reports whether the client is still there.
+func (q *request) send(event string, text []byte) bool {
+	_, err := q.w.Write(slices.Concat([]byte(`{"type":"`+event+`","object":`), text, []byte("}\n")))
+	return err == nil
+}
+
+func (q *request) bookmark(position uint64, annotations map[string]string) {
+	m := object.Meta{ResourceVersion: strconv.FormatUint(position, 10), Annotations: annotations}
+	q.send("BOOKMARK", object.Encode(object.Object{Kind: q.key.Kind, APIVersion: "v1", Metadata: m}))
+}

@@ -1,0 +1,262 @@
+package pods
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"mezzo/access"
+	"mezzo/api/errs"
+	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/client"
+	"mezzo/components/pods/history"
+	"mezzo/components/pods/object"
+	"mezzo/components/pods/translate"
+	"mezzo/internal/liveness"
+	"mezzo/internal/liveness/backoff"
+	"mezzo/internal/pause"
+)
+
+// runner makes the jobs of a namespace follow its pods, and the pods' statuses follow the jobs. News only marks a pod. The runner
+// then compares the pod with its job, so a lost message or a failover needs nothing but a mark on all pods.
+type runner struct {
+	*namespace
+	own  *client.Services // acts as the team; a request was authorized before it changed a pod
+	wake chan struct{}    // has a value if there are marks
+	// killed has the grace period of the latest kill of each job that has not ended. It belongs to the goroutine of run.
+	killed map[string]int64
+
+	marks   sync.Mutex        // protects the fields below
+	due     map[string]bool   // the names of the marked pods
+	all     bool              // all pods that have not ended are marked
+	orphans bool              // some objects may have lost their owners
+	names   map[string]string // of the pods that may have a job, by its ID
+}
+
+// startRunner starts the runner, unless it has been started.
+func (n *namespace) startRunner() {
+	if n.runner.Load() != nil {
+		return
+	}
+	r := &runner{
+		namespace: n, own: n.term.jobs(access.Caller{Principal: n.principal()}), wake: make(chan struct{}, 1),
+		due: map[string]bool{}, all: true, orphans: true, names: map[string]string{}, killed: map[string]int64{},
+	}
+	n.term.mu.Lock()
+	defer n.term.mu.Unlock()
+	n.runner.Store(r)
+	if n.ctx.Err() == nil {
+		n.term.running.Go(r.run)
+	}
+}
+
+// mark calls set with r.marks locked, and wakes the runner.
+func (r *runner) mark(set func()) {
+	r.marks.Lock()
+	defer r.marks.Unlock()
+	set()
+	select {
+	case r.wake <- struct{}{}:
+	default:
+	}
+}
+
+// notice marks what a saved change may affect.
+func (r *runner) notice(rev *history.Revision) {
+	r.mark(func() {
+		o := rev.Object
+		r.orphans = r.orphans || rev.Deleted
+		r.all = r.all || o.Kind == object.ConfigMap && !rev.Deleted
+		if rev.Deleted || o.Status.Ended() {
+			delete(r.names, translate.JobID(o))
+		}
+		if len(o.Metadata.Owners) > 0 && r.history.IsOrphan(o) { // the caller holds r.writing
+			r.orphans = true
+		}
+		if o.Kind == object.Pod && (rev.Launch.Attempted.IsZero() || !o.Metadata.Deletion.IsZero()) {
+			r.due[o.Metadata.Name] = true
+		}
+	})
+}
+
+// retryBackoff spaces the attempts for pods whose jobs could not be reached.
+var retryBackoff = backoff.Policy{Min: backoff.Cluster.Min, Max: 10 * time.Second}
+
+func (r *runner) run() {
+	ctx, retry, failed := r.ctx, liveness.NewRetry(retryBackoff), map[string]bool{}
+	var again <-chan time.Time // nil unless some pods have failed
+	var stopFollowing context.CancelFunc
+	expiry := time.NewTicker(history.MaxAge / 3)
+	defer expiry.Stop()
+	for {
+		for _, name := range r.takeDue() {
+			if r.rest(ctx) != nil || ctx.Err() != nil {
+				break
+			}
+			if err := r.settle(name); err != nil && ctx.Err() == nil {
+				r.term.deps.Log.Debug("can't settle a pod yet", "team", r.team, "pod", name, "err", err)
+				failed[name] = true
+			}
+		}
+		if len(failed) > 0 && again == nil {
+			again = time.After(retry.Next())
+		} else if again == nil {
+			retry.Reset()
+		}
+		stopFollowing = r.followWhileBusy(stopFollowing)
+		select {
+		case <-ctx.Done():
+			return
+		case <-r.wake:
+		case <-expiry.C:
+			// A change of nothing forgets old changes. It fails only at the end of the term.
+			_, _ = r.change(object.Key{}, func(*history.Revision) (*history.Revision, error) { return nil, nil })
+		case <-again:
+			r.mark(func() { maps.Copy(r.due, failed) })
+			again = nil
+			clear(failed)
+		}
+	}
+}
+
+// takeDue deletes the objects that have lost their owners, and returns the marked pods in the order of their changes.
+func (r *runner) takeDue() (names []string) {
+	r.marks.Lock()
+	due, all, orphans := r.due, r.all, r.orphans
+	r.due, r.all, r.orphans = map[string]bool{}, false, false
+	r.marks.Unlock()
+	if orphans {
+		r.deleteOrphans()
+	}
+	var pods []*history.Revision
+	if all {
+		pods, _ = r.list(object.Pod, object.Selector{})
+	} else {
+		for name := range due {
+			if pod := r.get(object.Key{Kind: object.Pod, Name: name}); pod != nil {
+				pods = append(pods, pod)
+			}
+		}
+	}
+	slices.SortFunc(pods, func(a, b *history.Revision) int { return cmp.Compare(a.Number, b.Number) })
+	for _, pod := range pods {
+		names = append(names, pod.Object.Metadata.Name)
+	}
+	return names
+}
+
+func (r *runner) deleteOrphans() {
+	r.mu.RLock()
+	orphans := r.history.Orphans()
+	r.mu.RUnlock()
+	for _, k := range orphans {
+		_, err := r.change(k, func(old *history.Revision) (*history.Revision, error) {
+			if old == nil || !r.history.IsOrphan(old.Object) {
+				return nil, nil
+			}
+			return deletion(old, nil), nil
+		})
+		if err != nil { // the term is over
+			return
+		}
+	}
+}
+
+// followWhileBusy starts or stops following the jobs, so that an idle team has no stream. stop and the result are nil unless
+// the runner follows.
+func (r *runner) followWhileBusy(stop context.CancelFunc) context.CancelFunc {
+	r.marks.Lock()
+	busy := len(r.names) > 0
+	r.marks.Unlock()
+	switch {
+	case busy && stop == nil:
+		ctx, cancel := context.WithCancel(r.ctx)
+		r.term.running.Go(func() { r.follow(ctx) })
+		return cancel
+	case !busy && stop != nil:
+		stop()
+		return nil
+	}
+	return stop
+}
+
+// follow marks each pod whose job changes, until ctx ends.
+func (r *runner) follow(ctx context.Context) {
+	retry := liveness.NewRetry(retryBackoff)
+	for {
+		begun := func() {
+			retry.Reset()
+			r.mark(func() { r.all = true })
+		}
+		err := r.own.WatchOneOffs(ctx, r.team, translate.JobPrefix, begun, func(job *api.OneOff) {
+			r.mark(func() { r.due[r.names[job.ID]] = true })
+		})
+		if client.StatusOf(err) != 0 { // the team may have used up its streams, so look without one
+			r.mark(func() { r.all = true })
+		}
+		if pause.For(ctx, retry.Next()) != nil {
+			return
+		}
+	}
+}
+
+// settle takes the next step for a pod. After an error it must be called again.
+func (r *runner) settle(name string) error {
+	pod := r.get(object.Key{Kind: object.Pod, Name: name})
+	switch {
+	case pod == nil || pod.Object.Status.Ended():
+		return nil
+	case pod.Launch.Attempted.IsZero():
+		return r.launch(pod)
+	}
+	id, grace := translate.JobID(pod.Object), pod.Object.Metadata.DeletionGrace
+	r.mark(func() { r.names[id] = name })
+	job, err := r.own.OneOff(r.ctx, r.team, id)
+	if last, killed := r.killed[id]; err == nil && grace != nil && job.Ended.IsZero() && (!killed || *grace < last) {
+		job, err = r.own.KillOneOff(r.ctx, api.OneOffKill{Team: r.team, ID: id, Grace: new(spec.Duration(*grace * int64(time.Second)))})
+		if err == nil {
+			r.killed[id] = *grace
+		}
+	}
+	switch {
+	case err == nil:
+		return r.report(pod, job, translate.Status(pod.Object, job))
+	case !errors.Is(err, errs.NotFound):
+		return err
+	case grace == nil && !pod.Launch.Submitted && time.Since(pod.Launch.Attempted) < api.OneOffRetention/2:
+		return r.launch(pod) // the cluster would still know the job if the attempt had reached it
+	}
+	return r.report(pod, nil, translate.Failure("Lost", "the cluster does not know its job, which may or may not have run"))
+}
+
+// report saves the status of a pod, and removes a deleted pod that has ended. job is nil if the pod has none.
+func (r *runner) report(pod *history.Revision, job *api.OneOff, status object.PodStatus) error {
+	_, err := r.change(pod.Object.Key(), func(old *history.Revision) (*history.Revision, error) {
+		if old == nil || old.Object.Metadata.UID != pod.Object.Metadata.UID {
+			return nil, nil
+		}
+		next := old.Edit()
+		next.Object.Status = status
+		if job != nil {
+			next.Launch.Submitted = true
+			next.Object.Spec.NodeName = cmp.Or(job.Host, next.Object.Spec.NodeName)
+		}
+		// Without a grace period the pod goes as soon as its kill is saved, also if its agent is away.
+		forced := pod.Object.Metadata.DeletionGrace != nil && *pod.Object.Metadata.DeletionGrace == 0
+		next.Deleted = forced || status.Ended() && old.Object.Metadata.DeletionGrace != nil
+		if next.Deleted || status.Ended() {
+			delete(r.killed, translate.JobID(pod.Object))
+		}
+		if !next.Deleted && next.Launch.Submitted == old.Launch.Submitted && bytes.Equal(object.Encode(next.Object), old.Text) {
+			return nil, nil
+		}
+		return next, nil
+	})
+	return err
+}

@@ -1,0 +1,258 @@
+package pods
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"mezzo/access"
+	"mezzo/api/errs"
+	"mezzo/api/intake"
+	"mezzo/components/pods/history"
+	"mezzo/components/pods/object"
+)
+
+// body reads the body of a change, and waits until the team may write.
+func (q *request) body() (mediaType string, text []byte, err error) {
+	ctx := q.r.Context()
+	intake.EndTurn(ctx) // the body may arrive slowly; the account pays for its bytes
+	if err := q.rest(ctx); err != nil {
+		return "", nil, err
+	}
+	text, err = io.ReadAll(http.MaxBytesReader(q.w, q.r.Body, object.MaxBytes))
+	if errors.As(err, new(*http.MaxBytesError)) {
+		return "", nil, object.Refuse(http.StatusRequestEntityTooLarge, "the body has more than %d KiB", object.MaxBytes>>10)
+	} else if err != nil {
+		return "", nil, object.Refuse(http.StatusBadRequest, "read the request: %s", errs.Text(err))
+	}
+	if err := intake.TakeTurn(ctx); err != nil {
+		return "", nil, err
+	}
+	// The login, the driver or the membership may have ended while the body arrived.
+	if cause := context.Cause(ctx); cause != nil {
+		return "", nil, object.Refuse(http.StatusForbidden, "%s", errs.Text(cause))
+	}
+	mediaType, _, _ = strings.Cut(q.r.Header.Get("Content-Type"), ";")
+	return strings.TrimSpace(mediaType), text, cmp.Or(q.driver.check(), q.term.authorize(q.caller, access.ManageServices, q.team))
+}
+
+// apply is namespace.change for a request. It writes the audit line, and saves nothing in a dry run.
+func (q *request) apply(k object.Key, decide func(*history.Revision) (*history.Revision, error)) (*history.Revision, error) {
+	var decided *history.Revision
+	latest, err := q.change(k, func(old *history.Revision) (_ *history.Revision, err error) {
+		if decided, err = decide(old); q.query.Has("dryRun") {
+			return nil, err
+		}
+		return decided, err
+	})
+	if err != nil || decided == nil {
+		return latest, err
+	}
+	if q.query.Has("dryRun") {
+		decided.Text = object.Encode(decided.Object)
+		return decided, nil
+	}
+	what := fmt.Sprintf("%s %s/%s in team %s", q.r.Method, k.Kind.Resource(), k.Name, q.team)
+	if q.driver != nil {
+		what += ", with the token of pod " + q.driver.pod.Metadata.Name
+	}
+	q.term.guard.AuditChange(q.r, what)
+	return latest, nil
+}
+
+// write serves POST, PUT and PATCH.
+func (q *request) write() error {
+	mediaType, text, err := q.body()
+	if err != nil {
+		return err
+	}
+	isPatch := q.r.Method == http.MethodPatch
+	if isPatch && (mediaType != object.ApplyPatch || q.get(q.key) != nil) {
+		return q.update(func(old *object.Object) (*object.Object, error) { return object.Patch(old, mediaType, text) })
+	}
+	if !isPatch && cmp.Or(mediaType, jsonType) != jsonType {
+		return object.Refuse(http.StatusUnsupportedMediaType, "mezzo reads only %s, not %.100s", jsonType, mediaType)
+	}
+	o, err := object.Decode(q.key.Kind, text)
+	if err != nil {
+		return err
+	}
+	if q.r.Method == http.MethodPut {
+		return q.update(func(*object.Object) (*object.Object, error) { return o, nil })
+	}
+	return q.create(o)
+}
+
+// checkPlace refuses an object whose name or namespace differs from the path.
+func (q *request) checkPlace(o *object.Object) error {
+	m := &o.Metadata
+	m.Namespace = cmp.Or(m.Namespace, q.team)
+	if m.Namespace != q.team || cmp.Or(q.key.Name, m.Name) != m.Name {
+		return object.Refuse(http.StatusBadRequest, "the object is %.70s/%.253s, which differs from the path", m.Namespace, m.Name)
+	}
+	return nil
+}
+
+func (q *request) create(o *object.Object) error {
+	if err := q.checkPlace(o); err != nil {
+		return err
+	}
+	m := &o.Metadata
+	if m.Name == "" && m.GenerateName != "" {
+		m.Name = fmt.Sprintf("%.58s%.5s", m.GenerateName, strings.ToLower(rand.Text()))
+	}
+	m.UID, m.Created = uuid.NewString(), object.Stamp(time.Now())
+	m.ResourceVersion, m.Deletion, m.DeletionGrace = "", time.Time{}, nil
+	if err := o.Check(); err != nil {
+		return err
+	}
+	next := &history.Revision{Object: o}
+	if o.Kind == object.Pod {
+		o.Status.Phase = object.Pending
+		next.Launch = history.Launch{Creator: creatorOf(q.caller), ByDriver: q.driver != nil}
+		if err := q.driver.checkImage(o); err != nil {
+			return err
+		}
+		if err := q.review(q.r.Context(), next); err != nil {
+			return err
+		}
+	}
+	saved, err := q.apply(o.Key(), func(old *history.Revision) (*history.Revision, error) {
+		switch {
+		case old != nil:
+			return nil, o.Key().Exists()
+		case o.Kind == object.Service:
+			return next, cmp.Or(q.checkService(o), q.checkRoom(o, nil))
+		}
+		return next, q.checkRoom(o, nil)
+	})
+	if err == nil {
+		answer(q.w, http.StatusCreated, saved.Text)
+	}
+	return err
+}
+
+// update replaces an object with what edit returns for it.
+func (q *request) update(edit func(old *object.Object) (*object.Object, error)) error {
+	saved, err := q.apply(q.key, func(old *history.Revision) (*history.Revision, error) {
+		if old == nil {
+			return nil, q.key.NotFound()
+		}
+		o, err := edit(old.Object)
+		if err != nil {
+			return nil, err
+		}
+		if err := cmp.Or(q.checkPlace(o), o.Replace(old.Object)); err != nil || bytes.Equal(object.Encode(o), old.Text) {
+			return nil, err
+		}
+		return &history.Revision{Object: o, Launch: old.Launch}, q.checkRoom(o, old)
+	})
+	if err == nil {
+		answer(q.w, http.StatusOK, saved.Text)
+	}
+	return err
+}
+
+// deleteOptions are the options of a DELETE, from its body or its query.
+type deleteOptions struct {
+	Grace         *int64   `json:"gracePeriodSeconds"`
+	Propagation   string   `json:"propagationPolicy"`
+	Orphan        bool     `json:"orphanDependents"`
+	DryRun        []string `json:"dryRun"`
+	Preconditions struct {
+		UID             string `json:"uid"`
+		ResourceVersion string `json:"resourceVersion"`
+	} `json:"preconditions"`
+}
+
+func (q *request) deleteOptions() (o deleteOptions, err error) {
+	_, text, err := q.body()
+	if err != nil {
+		return o, err
+	}
+	o.Propagation, o.Orphan = q.query.Get("propagationPolicy"), q.isTrue("orphanDependents")
+	if q.query.Has("gracePeriodSeconds") {
+		o.Grace = new(int64)
+		*o.Grace, err = strconv.ParseInt(q.query.Get("gracePeriodSeconds"), 10, 64)
+	}
+	const maxOptionBytes = 4096
+	if len(text) > 0 && err == nil {
+		err = json.Unmarshal(text[:min(len(text), maxOptionBytes)], &o)
+	}
+	switch {
+	case err != nil:
+		return o, object.Refuse(http.StatusBadRequest, "the options are malformed: %.200s", err.Error())
+	case o.Orphan || cmp.Or(o.Propagation, "Background") != "Background":
+		return o, object.Refuse(http.StatusUnprocessableEntity, "propagationPolicy: mezzo supports only Background")
+	case o.Grace != nil && *o.Grace < 0:
+		*o.Grace = 1 // as in Kubernetes
+	case o.Grace != nil:
+		*o.Grace = min(*o.Grace, object.MaxGraceSeconds)
+	}
+	if len(o.DryRun) > 0 {
+		q.query.Set("dryRun", "All")
+	}
+	return o, nil
+}
+
+// delete deletes the named object, or all selected ones.
+func (q *request) delete() error {
+	options, err := q.deleteOptions()
+	if err != nil {
+		return err
+	}
+	if q.key.Name == "" {
+		return q.deleteAll(options)
+	}
+	last, err := q.apply(q.key, func(old *history.Revision) (*history.Revision, error) {
+		if old == nil {
+			return nil, q.key.NotFound()
+		}
+		m, want := &old.Object.Metadata, options.Preconditions
+		if cmp.Or(want.UID, m.UID) != m.UID || cmp.Or(want.ResourceVersion, m.ResourceVersion) != m.ResourceVersion {
+			return nil, q.key.Conflict()
+		}
+		return deletion(old, options.Grace), nil
+	})
+	switch {
+	case err != nil:
+		return err
+	case q.key.Kind == object.ConfigMap:
+		answer(q.w, http.StatusOK, object.Encode(object.Deleted(last.Object)))
+	default:
+		answer(q.w, http.StatusOK, last.Text)
+	}
+	return nil
+}
+
+func (q *request) deleteAll(options deleteOptions) error {
+	s, err := q.selector()
+	if err != nil {
+		return err
+	}
+	all, last := q.list(q.key.Kind, s)
+	for _, one := range all {
+		_, err := q.apply(one.Object.Key(), func(old *history.Revision) (*history.Revision, error) {
+			if old == nil || !s.Matches(old.Object) {
+				return nil, nil
+			}
+			return deletion(old, options.Grace), nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	q.answerList(all, last)
+	return nil
+}

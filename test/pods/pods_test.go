@@ -1,0 +1,197 @@
+package pods
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"mezzo/internal/testenv"
+	"mezzo/test/netns"
+)
+
+// site is a closed cluster with two teams.
+type site struct {
+	*netns.Cluster
+	t         *testing.T
+	member    netns.Shell // of the team shop
+	shop, lab kube
+}
+
+const (
+	mergePatch = " application/merge-patch+json"
+	applyPatch = " application/apply-patch+yaml"
+	account    = "/var/run/secrets/kubernetes.io/serviceaccount/"
+)
+
+// pod returns the JSON of a pod that runs a script. The other arguments are further fields, each with a comma at its end.
+func pod(name, script, metadata, spec, container string) string {
+	return fmt.Sprintf(`{"metadata": {%s "name": %q}, "spec": {%s "restartPolicy": "Never", "containers": [{%s "name": "main",
+		"image": "upload://box:1", "command": ["sh", "-c"], "args": [%q], "resources": {"requests": {"cpu": "50m", "memory": "32Mi"}}}]}}`,
+		metadata, name, spec, container, script)
+}
+
+const forever = "trap 'exit 7' TERM; sleep 100000 & wait"
+
+// TestPods uses pods as Spark's cluster mode does.
+func TestPods(t *testing.T) {
+	testenv.Story(t)
+	netns.Run(t, func(n *netns.Network) {
+		s := &site{Cluster: netns.StartCluster(n, netns.Options{Agents: 1}), t: t}
+		s.member = s.AddTeam(s.Client, "shop").With("MEZZO_TEAM=shop")
+		n.Busybox()
+		s.member.Succeeds("mezzo image push busybox.tar box:1")
+		// The follower outlasts the failover, and must forward each request.
+		follower := netns.Without(s.Masters, s.Leader())[0]
+		s.shop = fromKubeconfig(t, s.member, "--server="+follower.IP+":5050")
+		s.lab = fromKubeconfig(t, s.AddTeam(s.Client, "lab"), "--token --server="+follower.IP+":5050")
+		driver, owner := s.startDriver()
+		s.keepOut(driver)
+		s.runExecutors(driver, owner)
+		s.failOver(driver)
+		s.endDriver(driver)
+		s.removeTeam()
+	})
+}
+
+// output waits until the output of one of shop's pods has a text, and returns it.
+func (s *site) output(name, want string) string {
+	s.t.Helper()
+	var out string
+	s.Until("the output of "+name+" has "+want, func() (ok bool) {
+		out, ok = s.member.Run("mezzo logs " + name)
+		return ok && strings.Contains(out, want)
+	})
+	return out
+}
+
+// startDriver creates a pod, and then its service and its config map. It returns a client with the pod's token, and the field
+// that makes the pod the owner of an object.
+func (s *site) startDriver() (driver kube, owner string) {
+	script := `cd ` + account + `; echo "$(cat token) $(cat namespace) $KUBERNETES_SERVICE_HOST:$KUBERNETES_SERVICE_PORT $IP"; cat ca.crt;
+		echo "$(cat /etc/app/greeting) from $(ME) as $(id -u)" > /scratch/file; cat /scratch/file; mkdir /scratch/www;
+		echo served > /scratch/www/index.html; httpd -p 7078 -h /scratch/www; ` + forever
+	created := parse(s.t, s.shop.must(201, "POST pods", pod("driver", script, `"labels": {"role": "driver"},`,
+		`"serviceAccountName": "driver", "securityContext": {"runAsUser": 185},
+		"volumes": [{"name": "conf", "configMap": {"name": "conf"}}, {"name": "scratch", "emptyDir": {}}],`,
+		`"env": [{"name": "IP", "valueFrom": {"fieldRef": {"fieldPath": "status.podIP"}}},
+			{"name": "ME", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}],
+		"volumeMounts": [{"name": "conf", "mountPath": "/etc/app"}, {"name": "scratch", "mountPath": "/scratch"}],`)))
+	owner = `"ownerReferences": [{"apiVersion": "v1", "kind": "Pod", "name": "driver", "uid": "` + created.text("metadata.uid") + `"}],`
+	s.shop.await(200, "pods/driver", "it waits for the config map conf")
+	service := `"spec": {"clusterIP": "None", "selector": {"role": "driver"}}}`
+	s.shop.must(201, "PATCH services/driver-svc"+applyPatch, `{"metadata": {`+owner+`"name": "driver-svc"}, `+service)
+	s.shop.must(201, "PATCH configmaps/conf"+applyPatch, `{"metadata": {`+owner+`"name": "conf"}, "data": {"greeting": "hello"}}`)
+	running := parse(s.t, s.shop.await(200, "pods/driver", `"phase":"Running"`))
+	s.shop.must(422, "POST services", `{"metadata": {"name": "late"}, `+service, "create the service first")
+
+	first, rest, _ := strings.Cut(s.output("driver", "hello from driver as 185"), "\n")
+	words := strings.Fields(first)
+	if want := []string{"shop", "leader.mesos:5050/kubernetes", running.text("status.podIP")}; !slices.Equal(words[1:], want) {
+		s.t.Fatalf("the driver sees %q, want %q", words[1:], want)
+	}
+	driver = kube{t: s.t, server: s.shop.server, namespace: words[1], token: words[0], tls: trusting([]byte(rest))}
+	driver.tls.ServerName = "leader.mesos"
+	return driver, owner
+}
+
+// keepOut checks what other teams, strangers and the driver's token can't do.
+func (s *site) keepOut(driver kube) {
+	const ofShop = " /api/v1/namespaces/shop/"
+	stranger, forger := s.lab, s.lab
+	stranger.token, forger.token = "", driver.token[:len(driver.token)-1]+"0"
+	for status, clients := range map[int][]kube{403: {s.lab}, 401: {stranger, forger}} {
+		for _, k := range clients {
+			for _, request := range []string{"GET pods", "GET pods?watch=1", "GET pods/driver/log", "GET configmaps/conf", "DELETE pods"} {
+				k.must(status, strings.Replace(request, " ", ofShop, 1), "")
+			}
+			k.must(status, "POST"+ofShop+"pods", pod("intruder", "true", "", "", ""))
+		}
+	}
+	s.lab.must(200, "GET pods", "", `"items":[]`)
+
+	s.Mezzo("team", "join", "lab", "shop") // the driver's creator may now use both namespaces
+	s.shop.await(200, "/api/v1/namespaces/lab/pods", "")
+	driver.must(403, "GET /api/v1/namespaces/lab/pods", "", "only for its own namespace")
+	elsewhere := driver
+	elsewhere.server = "https://" + s.Leader().IP + ":5050"
+	for _, path := range []string{"/state", "/services?team=shop", "/whoami", "/login/agent?host=a1", "/kubernetes/../state"} {
+		if status, text := elsewhere.try("GET "+path, ""); status != 401 && status != 404 {
+			s.t.Errorf("with the driver's token, %s has the status %d: %s", path, status, text)
+		}
+	}
+	archive := strings.Replace(pod("archive", "true", "", "", ""), "upload://box:1", s.Busybox(), 1)
+	s.shop.must(403, "POST pods", archive, "use_host")
+	driver.must(403, "POST pods", archive, "a driver can't")
+	s.shop.must(422, "POST pods", pod("host", "true", "", `"hostPID": true,`, `"securityContext": {"privileged": true},`),
+		"spec.hostPID", "spec.containers[0].securityContext.privileged")
+	s.shop.must(404, "GET /apis/apps/v1/namespaces/shop/deployments", "", "deployments is not supported")
+}
+
+// runExecutors lets the driver start a pod that calls it by its service's name, and one that keeps running.
+func (s *site) runExecutors(driver kube, owner string) {
+	w := driver.watch("pods?watch=true&labelSelector=role%3Dexecutor")
+	labels := owner + `"labels": {"role": "executor"},`
+	script := "test -e " + account + "token || until wget -qO- driver-svc.shop.svc:7078; do sleep 0.1; done; exit 3"
+	driver.must(201, "POST pods", pod("short", script, labels, `"serviceAccountName": "driver",`, ""))
+	driver.await(200, "pods/short", `"exitCode":3`)
+	s.member.Succeeds("mezzo logs short", "served")
+	driver.must(200, "DELETE pods/short", "")
+	w.await("DELETED short")
+	got := w.events("metadata.name", "status.phase")
+	if got[0] != "ADDED short Pending" || !slices.Equal(got[len(got)-2:], []string{"MODIFIED short Failed", "DELETED short Failed"}) {
+		s.t.Errorf("the watch got %q", got)
+	}
+	driver.must(201, "POST pods", pod("long", "echo started; "+forever, labels, "", ""))
+	s.output("long", "started")
+	driver.await(200, "pods/long", `"phase":"Running"`)
+}
+
+// failOver checks that a watch on a new leader gets the changes that it has missed under the old one.
+func (s *site) failOver(driver kube) {
+	driver.must(201, "POST pods", pod("missed", "true", `"labels": {"role": "executor"},`, "", ""))
+	driver.await(200, "pods/missed", `"phase":"Succeeded"`)
+	version := parse(s.t, driver.must(200, "GET pods", "")).text("metadata.resourceVersion")
+	driver.must(200, "DELETE pods/missed", "")
+	driver.must(200, "PATCH pods/long"+mergePatch, `{"metadata": {"labels": {"role": "idle"}}}`)
+	s.Leader().Kill()
+	driver.await(200, "pods/long", `"phase":"Running"`)
+	w := driver.watch("pods?watch=true&labelSelector=role%3Dexecutor&resourceVersion=" + version)
+	driver.must(200, "PATCH pods/long"+mergePatch, `{"metadata": {"labels": {"role": "executor"}}}`)
+	w.await("ADDED long")
+	if got, want := w.events("metadata.name")[:3], []string{"DELETED missed", "DELETED long", "ADDED long"}; !slices.Equal(got, want) {
+		s.t.Errorf("the watch got %q, want %q", got, want)
+	}
+	if running := s.Agents[0].Processes("^sleep 100000"); strings.Count(running, "sleep") != 2 {
+		s.t.Errorf("want one process of the driver, and one of its pod: %s", running)
+	}
+}
+
+// endDriver checks that the token ends with its pod, and that the deletion of the pod takes all that it owns.
+func (s *site) endDriver(driver kube) {
+	own, w := driver.watch("pods?watch=true"), s.shop.watch("pods?watch=true&fieldSelector=metadata.name%3Dlong")
+	s.member.Succeeds("mezzo kill driver")
+	s.shop.await(200, "pods/driver", `"phase":"Failed"`)
+	driver.must(401, "GET pods", "")
+	s.Until("the driver's watch has ended", own.hasEnded)
+
+	s.shop.must(200, "DELETE pods/driver", "")
+	w.await("DELETED long")
+	if got := w.events("status.containerStatuses.0.state.terminated.exitCode"); got[len(got)-1] != "DELETED 7" {
+		s.t.Errorf("the pod has not ended by SIGTERM: %q", got)
+	}
+	for _, resource := range []string{"pods", "services", "configmaps"} {
+		s.shop.await(200, resource, `"items":[]`)
+	}
+}
+
+// removeTeam checks that a new team gets nothing of an earlier one with its name.
+func (s *site) removeTeam() {
+	s.lab.must(201, "POST configmaps", `{"metadata": {"name": "private"}}`)
+	s.Mezzo("team", "leave", "lab", "lab")
+	s.Mezzo("team", "leave", "lab", "shop")
+	s.Mezzo("team", "rm", "lab")
+	s.Mezzo("team", "add", "lab", "--reuse")
+	next := fromKubeconfig(s.t, s.AddUser(s.Client, "next", "--team=lab"), "")
+	next.must(200, "GET configmaps", "", `"items":[]`)
+}
