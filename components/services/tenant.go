@@ -44,6 +44,7 @@ type tenant struct {
 
 	mayWait atomic.Bool                       // the result of core.MayWait at the last settle
 	waiting atomic.Pointer[[]api.WaitingTask] // the result of the last listWaiting
+	listing atomic.Bool                       // askWaiting runs
 
 	memory // belongs to the loop's goroutine
 }
@@ -292,7 +293,7 @@ func (t *tenant) handle(e core.Event) {
 
 // settle saves what has changed, and then performs the core's effects.
 //
-// Errors: errNotSaved.
+// Errors: errNotSaved; errNotLeading.
 func (t *tenant) settle(ctx context.Context) error {
 	for t.dirty { // perform may report refused launches to the core
 		t.dirty = false
@@ -302,6 +303,9 @@ func (t *tenant) settle(ctx context.Context) error {
 			t.measure()
 		}
 		t.term.budget.spend(t.principal(), start)
+		if ctx.Err() != nil { // see term.wait
+			return errNotLeading
+		}
 		if t.header.Framework == "" && !t.core.Empty() {
 			t.header.Framework = api.FrameworkPrefix + uuid.NewString()
 		}

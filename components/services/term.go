@@ -74,12 +74,25 @@ func (t *term) start(team string, first *request) {
 	})
 }
 
-// wait returns when all goroutines have ended. t.ctx must have ended.
+// endPatience is how long the end of a term waits for a tenant that is in a long step.
+const endPatience = 2 * time.Second
+
+// wait returns when all goroutines have ended, or after endPatience. t.ctx must have ended. Nothing can interrupt a core, and
+// one team must not keep this master from leading again. Such a tenant ends after its step, without a write or a call.
 func (t *term) wait() {
 	t.mu.Lock() // a caller of start has either finished, or will see that the term is over
 	t.tenants = nil
 	t.mu.Unlock()
-	t.running.Wait()
+	ended := make(chan struct{})
+	go func() {
+		t.running.Wait()
+		close(ended)
+	}()
+	select {
+	case <-ended:
+	case <-time.After(endPatience):
+		t.deps.Log.Warn("the scheduler of a team is still busy after the end of the term; `mezzo profile` shows with what")
+	}
 }
 
 // list returns the tenants that match, sorted by team.

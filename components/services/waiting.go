@@ -2,27 +2,35 @@ package services
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	api "mezzo/api/services"
+	"mezzo/internal/pause"
 )
 
 // Waiting returns the one-off jobs and the replicas of all teams that have no agent yet. For a team that does not answer before
-// ctx ends, it returns those of its last answer. The caller must not change the elements.
+// ctx ends, or is still busy with an earlier call, it returns those of its last answer.
+// The caller must not change the elements.
 func (s *Scheduler) Waiting(ctx context.Context) (all []api.WaitingTask) {
 	current := s.current.Load()
 	if current == nil {
 		return nil
 	}
 	tenants := current.list(func(string) bool { return true })
-	var asked sync.WaitGroup
+	var asked []chan struct{}
 	for _, one := range tenants {
-		if one.mayWait.Load() {
-			asked.Go(func() { _ = one.do(ctx, (*tenant).listWaiting) }) // after an error, the last list counts
+		if one.mayWait.Load() && one.listing.CompareAndSwap(false, true) {
+			answered := make(chan struct{})
+			asked = append(asked, answered)
+			go askWaiting(current.ctx, one, answered)
 		}
 	}
-	asked.Wait()
+	for _, answered := range asked {
+		select {
+		case <-answered:
+		case <-ctx.Done():
+		}
+	}
 	for _, one := range tenants {
 		if list := one.waiting.Load(); list != nil && one.mayWait.Load() {
 			all = append(all, *list...)
@@ -31,12 +39,33 @@ func (s *Scheduler) Waiting(ctx context.Context) (all []api.WaitingTask) {
 	return all
 }
 
+// slowListing is the time from which a list of waiting tasks is followed by a rest of the same length.
+const slowListing = 250 * time.Millisecond
+
+// askWaiting has a tenant renew its list, closes answered, and clears t.listing, which the caller has set.
+func askWaiting(ctx context.Context, t *tenant, answered chan struct{}) {
+	var took time.Duration
+	_ = t.do(ctx, func(*tenant) error { // after an error, the last list counts
+		began := time.Now()
+		t.listWaiting()
+		took = time.Since(began)
+		return nil
+	})
+	if took < slowListing {
+		t.listing.Store(false)
+		close(answered)
+		return
+	}
+	close(answered)
+	_ = pause.For(ctx, took) // the term may end meanwhile
+	t.listing.Store(false)
+}
+
 // listWaiting sets t.waiting.
-func (t *tenant) listWaiting() error {
+func (t *tenant) listWaiting() {
 	list := t.core.Waiting(time.Now())
 	for i := range list {
 		list[i].Team, list[i].Framework = t.team, t.header.Framework
 	}
 	t.waiting.Store(&list)
-	return nil
 }

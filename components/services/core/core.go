@@ -11,7 +11,6 @@ import (
 	api "mezzo/api/services"
 	"mezzo/components/services/protection"
 	"mezzo/components/services/queue"
-	"mezzo/internal/minheap"
 	"mezzo/internal/sorted"
 	"mezzo/internal/timers"
 )
@@ -70,17 +69,11 @@ type Core struct {
 	revived    time.Time // of the last REVIVE
 	hurried    bool      // a one-off job has been submitted since then
 
-	unsettled []*service          // the services whose field unsettled is set
-	wanting   map[*service]bool   // the services that have a slot that waits for an offer
-	alarms    minheap.Heap[alarm] // an entry counts only while it equals its service's wake
-	store     store               // the records that have changed since the last Flush
-	effects   Effects             // collected since the last Flush
-}
-
-// alarm settles a service at a time.
-type alarm struct {
-	at      time.Time
-	service *service
+	unsettled []*service        // the services whose field unsettled is set
+	wanting   map[*service]bool // the services that have a slot that waits for an offer
+	alarms    timers.Queue      // at most one for each service, and none for a deleted one
+	store     store             // the records that have changed since the last Flush
+	effects   Effects           // collected since the last Flush
 }
 
 // project is a named set of services. It is stored as JSON.
@@ -108,7 +101,7 @@ func New(cfg Config, records map[string][]byte) (*Core, error) {
 		cluster: cluster{
 			nodes: map[string]*node{}, strays: map[string]map[string]bool{}, abandoned: map[string]string{}, growing: map[*task]bool{},
 		},
-		wanting: map[*service]bool{}, alarms: minheap.New(func(a, b *alarm) bool { return a.at.Before(b.at) }),
+		wanting: map[*service]bool{},
 	}
 	var err error
 	if c.keeper, err = protection.New(keeperView{c}, records, cfg.paused()); err != nil {
@@ -221,8 +214,9 @@ func (c *Core) block(reason string) {
 // Flush makes all decisions that are due, and returns the effects since the last Flush.
 func (c *Core) Flush(now time.Time) Effects {
 	c.now = now
+	c.cluster.effort = 0
 	if !c.subscribed.IsZero() {
-		c.ringAlarms()
+		c.alarms.Fire(now)
 		advanceTransfers(c)
 		c.settle()
 		c.useOffers()
@@ -243,15 +237,6 @@ func (c *Core) Flush(now time.Time) Effects {
 	return effects
 }
 
-func (c *Core) ringAlarms() {
-	for a := c.alarms.Min(); a != nil && !a.at.After(c.now); a = c.alarms.Min() {
-		if due := c.alarms.Pop(); due.at.Equal(due.service.wake) {
-			due.service.wake = time.Time{}
-			due.service.unsettle()
-		}
-	}
-}
-
 // settle settles the marked services. Each may mark others, but only when it has changed.
 func (c *Core) settle() {
 	for i := 0; i < len(c.unsettled); i++ {
@@ -265,8 +250,8 @@ func (c *Core) settle() {
 
 // askForOffers revives or suppresses the framework, and sets the time of the next Flush.
 func (c *Core) askForOffers() {
-	if a := c.alarms.Min(); a != nil {
-		c.effects.Wake = a.at
+	if c.alarms.Len() > 0 {
+		c.effects.Wake = c.alarms.Next()
 	}
 	next := c.revived.Add(reviveInterval)
 	if c.hurried {

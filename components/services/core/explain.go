@@ -230,6 +230,10 @@ func (sl *slot) whyUnplaced() string {
 	} else if t != nil {
 		return fmt.Sprintf("its task may still run on %s, which does not answer, and it runs at most once%s", t.Host, describeLease(t))
 	}
+	effort := &sl.service.core.cluster.effort
+	if effort.spent() {
+		return unexplained
+	}
 	needs, members, anchor := sl.demand()
 	nodes := k.sorted()
 	if n := k.nodes[sl.Agent]; n != nil {
@@ -243,10 +247,15 @@ func (sl *slot) whyUnplaced() string {
 		if n == nil {
 			return fmt.Sprintf("%s is on %s, which is away; the task waits for it, and does not start empty", anchor.title(), anchor.Host)
 		}
+		effort.add(effortOn(n, sl.want.version, nil))
 		return fmt.Sprintf("%s is on %s: %s", anchor.title(), n.Host, cmp.Or(sl.whyNot(n, needs, nil), lookingForRoom))
 	}
 	tally := placement.Tally{}
 	for _, n := range nodes {
+		if effort.spent() {
+			return unexplained
+		}
+		effort.add(effortOn(n, sl.want.version, members))
 		if n.state != unlisted {
 			tally[cmp.Or(sl.whyNot(n, needs, members), lookingForRoom)]++
 		}

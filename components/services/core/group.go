@@ -27,21 +27,45 @@ type group struct {
 	tasks []*task // also of one-off jobs and lost ones, sorted by ID
 }
 
+// nameQueue has the volumes that a search has found, each once. The zero value is empty.
+type nameQueue struct {
+	names []string
+	seen  map[string]bool
+}
+
+func (q *nameQueue) add(names ...string) {
+	if q.seen == nil {
+		q.seen = map[string]bool{}
+	}
+	for _, name := range names {
+		if !q.seen[name] {
+			q.seen[name] = true
+			q.names = append(q.names, name)
+		}
+	}
+}
+
+// all yields the names in their order, also those that are added meanwhile.
+func (q *nameQueue) all(yield func(string) bool) {
+	for i := 0; i < len(q.names); i++ {
+		if !yield(q.names[i]) {
+			return
+		}
+	}
+}
+
 // groupOf returns the group of some volumes.
 func groupOf(c *Core, names ...string) *group {
 	g := &group{core: c}
-	todo, seen := slices.Clone(names), map[string]bool{}
+	var todo nameQueue
+	todo.add(names...)
 	slots, tasks := map[*service][]*slot{}, map[string]*task{}
-	for i := 0; i < len(todo); i++ {
-		if seen[todo[i]] {
-			continue
-		}
-		seen[todo[i]] = true
-		if sl := slotWithout(c, todo[i]); sl != nil {
+	for name := range todo.all {
+		if sl := slotWithout(c, name); sl != nil {
 			g.slots = append(g.slots, sl)
-			todo = append(todo, sl.volumes(sl.service.current)...)
+			todo.add(sl.volumes(sl.service.current)...)
 		}
-		v := c.volumes[todo[i]]
+		v := c.volumes[name]
 		if v == nil {
 			continue
 		}
@@ -49,14 +73,14 @@ func groupOf(c *Core, names ...string) *group {
 			g.volumes = append(g.volumes, v)
 		}
 		for t := range v.tasks {
-			tasks[t.ID] = t
-			if t.slot.service.OneOff == nil {
-				todo = append(todo, slices.DeleteFunc(slices.Clone(t.volumes()), func(name string) bool { return c.volumes[name].standIn() })...)
+			if tasks[t.ID] == nil && t.slot.service.OneOff == nil {
+				todo.add(slices.DeleteFunc(slices.Clone(t.volumes()), func(name string) bool { return c.volumes[name].standIn() })...)
 			}
+			tasks[t.ID] = t
 		}
 		if sl := absentOwner(c, v); sl != nil {
 			g.slots = append(g.slots, sl)
-			todo = append(todo, sl.volumes(sl.service.current)...)
+			todo.add(sl.volumes(sl.service.current)...)
 		}
 		for s := range v.users {
 			if slots[s] == nil && s.OneOff == nil {
@@ -66,9 +90,9 @@ func groupOf(c *Core, names ...string) *group {
 				if sl != nil && slices.Contains(sl.volumes(s.current), v.Name) {
 					slots[s][j] = nil
 					g.slots = append(g.slots, sl)
-					todo = append(todo, sl.volumes(s.current)...)
+					todo.add(sl.volumes(s.current)...)
 					if stable := s.version(s.Stable); stable != nil { // A rollback may need them at any moment.
-						todo = append(todo, forSlot(stable.spec.Task.Volumes(), sl.Number)...)
+						todo.add(forSlot(stable.spec.Task.Volumes(), sl.Number)...)
 					}
 				}
 			}

@@ -11,11 +11,7 @@ import (
 	api "mezzo/api/services"
 	"mezzo/components/services/queue"
 	"mezzo/components/services/sizing"
-	"mezzo/internal/timers"
 )
-
-// expiryStep limits how far ahead a job sets an alarm for its expiry, because an alarm keeps an ended job in memory.
-const expiryStep = time.Minute
 
 // line is the queue of a tenant's one-off jobs. Package queue has the rules.
 type line struct {
@@ -117,7 +113,7 @@ func (o oneOff) dropIfHopeless() bool {
 		r.Entry.After = pending
 		o.save()
 	}
-	if at := r.Entry.Expires; !at.IsZero() && o.reached(timers.Earliest(at, c.now.Add(expiryStep))) {
+	if at := r.Entry.Expires; !at.IsZero() && o.reached(at) {
 		return drop(api.ReasonExpired, fmt.Sprintf("it has not started within %v", at.Sub(r.Shown.Submitted).Round(time.Millisecond)))
 	}
 	return false
@@ -212,6 +208,7 @@ func (o oneOff) heldBy() string {
 func (jobs OneOffs) Queue(now time.Time, array string) api.Queue {
 	c := jobs.core
 	c.now = now
+	c.cluster.effort = 0
 	q := api.Queue{Jobs: []api.OneOff{}}
 	rows := map[string]int{} // by ID: the index in q.Jobs, or -1 if it is omitted
 	add := func(id string) (row *api.OneOff) {

@@ -27,5 +27,5 @@ func (p *project) namesFor(t *spec.Task) (names []string) {
 	}
 	slices.Sort(names)
 	names = slices.Compact(names)
-	return names[:min(len(names), request.MaxProjectNames)]
+	return slices.Clone(names[:min(len(names), request.MaxProjectNames)]) // A launch must not keep the rest in memory.
 }

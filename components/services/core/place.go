@@ -159,6 +159,9 @@ func (p *placer) chooseLent(sl *slot) *node {
 func (p *placer) choose(sl *slot) *node {
 	k, w := &p.core.cluster, sl.want
 	needs, members, anchor := sl.demand()
+	if needs == nil {
+		return nil
+	}
 	allows := func(n *node) bool { return sl.obstacle(w, n) == "" && unmetInGroup(members, n) == "" }
 	fits := func(n *node) bool {
 		free := n.free
@@ -186,13 +189,14 @@ func (p *placer) choose(sl *slot) *node {
 
 // demand returns the resources that an offer must have for the slot. The first task of services that share volumes
 // chooses the agent for all of them, so it needs room for all. members and anchor are as for slot.group.
+// needs is nil if slot.group has given up.
 func (sl *slot) demand() (needs resources.Quantities, members []*service, anchor *volume) {
 	w := sl.want
 	one := needsOf(w.version, w.size)
 	if len(sl.volumes(w.version)) == 0 {
 		return one, nil, nil
 	}
-	members, anchor = sl.group(w.version)
+	members, anchor = sl.group(w.version) // If it gives up, there is no member whose needs could be added.
 	if anchor != nil {
 		return one, nil, anchor
 	}
@@ -438,6 +442,7 @@ func (sl *slot) launch(n *node) {
 	if s.OneOff != nil {
 		oneOff{s}.launched(&n.launches[len(n.launches)-1], n)
 	}
+	c.store.addLaunch(w.version, &n.launches[len(n.launches)-1])
 }
 
 // rebalanceTime is how long a rebalance may wait for room, for each replica that must stop first.

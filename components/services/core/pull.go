@@ -165,7 +165,7 @@ func (t *task) failPull(state v1.TaskState, message string, how ending) {
 	sl.pull = nil
 	t.State, t.Message, t.Ended = state, readable.Cut(message, maxMessageBytes), sl.service.core.now
 	t.report(t.summary())
-	sl.Last = &t.taskRecord
+	sl.Last = new(t.taskRecord)
 	sl.restart(t, how, false)
 	sl.save()
 }

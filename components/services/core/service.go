@@ -10,6 +10,7 @@ import (
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/components/services/sizing"
+	"mezzo/internal/timers"
 )
 
 // serviceRecord is the stored part of a service.
@@ -55,11 +56,12 @@ type service struct {
 	binders   []*task // the lost and retired tasks of an at-most-once service, as of its last settling
 	displaced bool    // a slot may have Left set
 
-	unsettled bool      // it is in Core.unsettled
-	wake      time.Time // when it must be settled again; zero: never
-	census    census    // from the last time that it was settled
-	standing  standing  // what the services that depend on it see
-	state     api.State // as last reported
+	unsettled bool          // it is in Core.unsettled
+	wake      time.Time     // when it must be settled again; zero: never
+	alarm     *timers.Timer // fires at wake
+	census    census        // from the last time that it was settled
+	standing  standing      // what the services that depend on it see
+	state     api.State     // as last reported
 	// patience is the time until which its replicas pass up offers for better agents; zero before they have.
 	patience time.Time
 	scaler   sizing.Scaler // for Autoscale
@@ -141,12 +143,19 @@ func (s *service) reached(t time.Time) bool {
 	if !t.After(s.core.now) {
 		return true
 	}
-	if s.wake.IsZero() || t.Before(s.wake) {
+	if (s.wake.IsZero() || t.Before(s.wake)) && !s.deleted() {
 		s.wake = t
-		s.core.alarms.Push(alarm{t, s})
+		s.core.alarms.Stop(s.alarm)
+		s.alarm = s.core.alarms.After(t, 0, func() {
+			s.wake = time.Time{}
+			s.unsettle()
+		})
 	}
 	return false
 }
+
+// deleted reports whether the core has forgotten the service. Nothing may keep it in memory then, because no account pays for it.
+func (s *service) deleted() bool { return s.project.services[s.Name] != s }
 
 // postponed reports whether this Flush may change no more records. The service is then settled in the next one.
 func (s *service) postponed() bool {
@@ -155,7 +164,7 @@ func (s *service) postponed() bool {
 
 // settle brings the service one step closer to its desired state.
 func (s *service) settle() {
-	if s.project.services[s.Name] != s || s.postponed() { // In the first case it has been deleted.
+	if s.deleted() || s.postponed() {
 		return
 	}
 	endOrphans(s)
@@ -254,6 +263,7 @@ func (s *service) delete() {
 	}
 	c.store.put("service/"+s.Project+"/"+s.Name, nil)
 	delete(s.project.services, s.Name)
+	c.alarms.Stop(s.alarm)
 	if len(s.project.services) == 0 && s.OneOff == nil {
 		delete(c.projects, s.Project)
 		c.store.put("project/"+s.Project, nil)

@@ -31,7 +31,7 @@ type slotRecord struct {
 	// Retired slots only wait for their tasks to end.
 	Retired bool        `json:"retired,omitempty"`
 	Tasks   []*task     `json:"tasks,omitempty"` // the oldest first; replaced, never changed in place
-	Last    *taskRecord `json:"last,omitempty"`  // the last task that ended, unless the core stopped it
+	Last    *taskRecord `json:"last,omitempty"`  // a copy of the last task that ended, unless the core stopped it
 	// Left is the ID of the agent on which the slot has lost a task, until the replicas have spread again.
 	Left string `json:"left,omitempty"`
 	// Reserved is the size of its latest task.

@@ -37,8 +37,9 @@ import (
 
 // store collects the records that have changed.
 type store struct {
-	changed map[string]any // by key; nil deletes the record. The values are encoded when they are taken.
-	bytes   int            // about their size; see sizeOf
+	changed     map[string]any // by key; nil deletes the record. The values are encoded when they are taken.
+	bytes       int            // about their size; see sizeOf
+	launchBytes int            // about the size of the tasks that are launched once they are saved
 }
 
 func (s *store) put(key string, value any) {
@@ -51,8 +52,22 @@ func (s *store) put(key string, value any) {
 	s.changed[key] = value
 }
 
-// full reports whether further changes must wait for the next Flush, so that the records fit into one entry of the log.
-func (s *store) full() bool { return s.bytes >= maxChangedSlots*recordBytes }
+// full reports whether further changes must wait for the next Flush, so that the records fit into one entry of the log, and
+// the launches into the leader's memory.
+func (s *store) full() bool {
+	return s.bytes >= maxChangedSlots*recordBytes || s.launchBytes >= maxLaunchBytes
+}
+
+// maxLaunchBytes limits the launches of one Flush. Replicas share their spec, but the shell makes a copy of it for each task.
+const maxLaunchBytes = 16 << 20
+
+// addLaunch counts the launch of a task of a version.
+func (s *store) addLaunch(v *version, l *Launch) {
+	s.launchBytes += len(v.Spec)
+	for _, name := range l.ProjectNames {
+		s.launchBytes += len(name)
+	}
+}
 
 // recordBytes is about the most that a slot, a service or one attempt of a run takes in the log.
 const recordBytes = 1500

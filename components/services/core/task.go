@@ -354,7 +354,7 @@ func (t *task) end(state v1.TaskState, message string, how ending) {
 		t.report(t.summary())
 	}
 	if !t.Stopping || len(sl.Tasks) == 0 && (sl.Last == nil || stopped(s)) {
-		sl.Last = &t.taskRecord
+		sl.Last = new(t.taskRecord)
 	}
 	grows := how == outOfMemory && s.grow(t)
 	if s.OneOff != nil {

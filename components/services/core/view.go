@@ -39,6 +39,7 @@ func (c *Core) Empty() bool {
 // Projects returns the state of services and jobs, with their tasks.
 func (c *Core) Projects(now time.Time, project, service string) (all []api.Project) {
 	c.now = now
+	c.cluster.effort = 0
 	for _, s := range c.selected(project, service) {
 		if len(all) == 0 || all[len(all)-1].Name != s.Project {
 			all = append(all, api.Project{Name: s.Project, Revision: s.project.Revision, Blocked: c.blocked})

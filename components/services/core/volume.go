@@ -155,28 +155,35 @@ func (s *service) claimVolumes() {
 
 // group returns the services that must share an agent with a task of a version in the slot, whose service is the first.
 // anchor is a volume of the group that is on an agent already, one of the task's own if possible, or nil.
+// Both are nil if the group has other services, and the current call has spent its effort.
 func (sl *slot) group(v *version) (members []*service, anchor *volume) {
-	s := sl.service
+	s, c := sl.service, sl.service.core
+	mayGrow := !c.cluster.effort.spent()
 	members = []*service{s}
 	seen := map[*service]bool{s: true}
-	names := slices.Clone(sl.volumes(v))
-	visited := map[string]bool{}
-	for i := 0; i < len(names); i++ {
-		if visited[names[i]] {
-			continue
-		}
-		visited[names[i]] = true
-		vol := s.core.volume(names[i], s.Project)
+	var todo nameQueue
+	todo.add(sl.volumes(v)...)
+	for name := range todo.all {
+		vol := c.volume(name, s.Project)
 		if vol.Agent != "" {
 			return members, vol
 		}
-		for _, other := range sortedServices(vol.services) {
+		known := len(members)
+		for other := range vol.services {
 			if seen[other] {
 				continue
 			}
+			if !mayGrow {
+				return nil, nil
+			}
 			seen[other] = true
 			members = append(members, other)
-			names = append(names, forSlot(other.current.volumes, numberIn(other.current, vol.Name))...)
+		}
+		slices.SortFunc(members[known:], compareServices)
+		c.cluster.effort.add(len(vol.services))
+		for _, other := range members[known:] {
+			c.cluster.effort.add(memberEffort + len(other.current.volumes))
+			todo.add(forSlot(other.current.volumes, numberIn(other.current, vol.Name))...)
 		}
 	}
 	return members, nil

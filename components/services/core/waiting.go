@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"mezzo/api/readable"
 	api "mezzo/api/services"
 )
 
@@ -17,6 +18,7 @@ func (c *Core) MayWait() bool { return len(c.wanting)+len(c.oneOffs.services) > 
 // Waiting returns the one-off jobs and the replicas that have no agent yet, without their owner and framework.
 func (c *Core) Waiting(now time.Time) (all []api.WaitingTask) {
 	c.now = now
+	c.cluster.effort = 0
 	candidates := map[*service]bool{}
 	for s := range c.wanting {
 		candidates[s] = true
@@ -90,17 +92,24 @@ func (sl slot) waiting() api.WaitingTask {
 	if w.Why != "" {
 		return w
 	}
+	if s.core.cluster.effort.spent() {
+		w.Why = unexplained
+		return w
+	}
 	_, members, anchor := sl.demand()
 	if anchor != nil {
-		if n := s.core.cluster.home(anchor); n != nil && n.state == active && sl.obstacle(sl.want, n) == "" {
-			w.Agent = n.ID
-			return w
+		if n := s.core.cluster.home(anchor); n != nil && n.state == active {
+			s.core.cluster.effort.add(effortOn(n, v, nil))
+			if sl.obstacle(sl.want, n) == "" {
+				w.Agent = n.ID
+				return w
+			}
 		}
 	}
 	placement := &v.spec.Placement
 	if anchor != nil || len(members) > 1 || sl.Agent != "" || sl.want.move ||
 		len(placement.Constraints)+placement.MaxPerAgent+len(v.localPorts) > 0 {
-		w.Why = sl.whyUnplaced()
+		w.Why = readable.Cut(sl.whyUnplaced(), maxOneOffMessageBytes)
 	}
 	return w
 }

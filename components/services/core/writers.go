@@ -116,6 +116,9 @@ func checkSecondServer(p *proposal, next *spec.Service) {
 // checkFirstServer refuses to start a server while a one-off job runs its program on its files.
 func checkFirstServer(p *proposal, next *spec.Service) {
 	for _, m := range next.Task.Mounts {
+		if v := p.core.volumes[m.Source]; v != nil && len(v.users) == len(v.services) { // No one-off job mounts it.
+			continue
+		}
 		for _, s := range usersOf(p.core, m) {
 			if s.OneOff != nil && !next.OneShot() && sameServer(&s.current.spec.Task, &next.Task, m) {
 				p.refuse(errs.Conflict, next.Name, "task %s runs the same image on volume %s, and two writers can destroy its data; "+

@@ -1,0 +1,170 @@
+package core
+
+import (
+	"fmt"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+	"weak"
+
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/network/request"
+	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+)
+
+// allocated returns how many bytes f allocates.
+func allocated(f func()) uint64 {
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	f()
+	runtime.ReadMemStats(&after)
+	return after.TotalAlloc - before.TotalAlloc
+}
+
+// TestForgottenVersionsAreFreed checks that nothing keeps a version in memory once Footprint has stopped counting it. A team
+// could otherwise repeat that until the leader has no memory left.
+func TestForgottenVersionsAreFreed(t *testing.T) {
+	for name, forget := range map[string]func(w *world) *version{
+		"a removed job that had a schedule": func(w *world) *version {
+			must(w.up(submission("p", "s cron=@yearly")))
+			w.pass(time.Second)
+			v := w.core.service("p", "s").current
+			must(w.command(api.Command{Verb: api.Down}))
+			return v
+		},
+		"a killed job that would have expired": func(w *world) *version {
+			sub := &api.OneOffSubmission{ID: "j", Job: spec.OneOff{Name: "j", Task: parseService("j cpus=99").Task}}
+			sub.Terms.Expire = spec.Duration(time.Hour)
+			w.core.OneOffs().Submit(w.now, sub, must(w.core.OneOffs().Plan(sub)), Author{}, nil)
+			w.wake = w.now
+			w.pass(time.Second)
+			v := w.core.service("", "j").current
+			w.core.OneOffs().Kill(w.now, "j", nil)
+			w.wake = w.now
+			return v
+		},
+		"the version of a slot's last task": func(w *world) *version {
+			must(w.up(submission("p", "s image=exit restart=none")))
+			w.pass(time.Minute)
+			v := w.core.service("p", "s").current
+			for i := range keptVersions + 1 {
+				must(w.up(submission("p", fmt.Sprint("s cpus=", 99+i))))
+				w.pass(time.Second)
+				w.core.service("p", "s").markStable()
+			}
+			if s := w.core.service("p", "s"); s.version(v.Number) != nil || s.slots[0].Last.Version != v.Number {
+				t.Fatal("the service still has the version, or its slot has had another task")
+			}
+			return v
+		},
+	} {
+		w := newWorld(t, time.Unix(1e9, 0))
+		w.addAgent("a", "", 4, 4096)
+		must(w.up(submission("q", "other")))
+		gone := weak.Make(forget(w))
+		w.pass(time.Second)
+		runtime.GC()
+		if gone.Value() != nil {
+			t.Errorf("%s is still in memory", name)
+		}
+		runtime.KeepAlive(w)
+	}
+}
+
+// TestLaunchesOfOneFlush checks that a Flush launches only as many large tasks as the shell can build at once, and that the
+// others follow.
+func TestLaunchesOfOneFlush(t *testing.T) {
+	const replicas, specBytes = 1000, 400 << 10
+	l := newLarge(1)
+	s := &l.sub.Project.Services[0]
+	s.Replicas, s.Task.Env[0].Value = replicas, strings.Repeat("x", specBytes)
+	must(l.Submit(l.now, l.sub, Author{}))
+	all, most := 0, 0
+	l.run(func(fx Effects) {
+		n := 0
+		for _, a := range fx.Accept {
+			n += len(a.Launches)
+		}
+		all, most = all+n, max(most, n)
+	})
+	if all != replicas || most*specBytes > 20<<20 {
+		t.Errorf("%d tasks were launched, with up to %d MiB in one Flush", all, most*specBytes>>20)
+	}
+}
+
+// TestLaunchKeepsOnlyItsNames checks that a launch does not keep all names of its project in memory.
+func TestLaunchKeepsOnlyItsNames(t *testing.T) {
+	w := newWorld(t, time.Unix(1e9, 0))
+	sub := submission("p", numbered(1000, "")...)
+	for i := range sub.Project.Services {
+		shared := spec.Network{Name: "shared"}
+		for k := range request.MaxAliases / 2 {
+			shared.Aliases = append(shared.Aliases, fmt.Sprint("n", i, "-", k))
+		}
+		sub.Project.Services[i].Task.Networks = []spec.Network{shared}
+	}
+	must(w.up(sub))
+	s := w.core.service("p", "s0")
+	if names := s.project.namesFor(&s.current.spec.Task); len(names) != request.MaxProjectNames || cap(names) > 2*len(names) {
+		t.Errorf("a launch has %d names, and keeps %d", len(names), cap(names))
+	}
+}
+
+// manyVolumes returns the options of parseService for the most volumes that a task can have.
+func manyVolumes() (options string) {
+	for i := range 128 {
+		options += fmt.Sprint(" volume=v", i)
+	}
+	return options
+}
+
+// TestMemoryOfAGroup checks that the search for a group takes no memory for each pair of a task's volumes.
+func TestMemoryOfAGroup(t *testing.T) {
+	w := newWorld(t, time.Unix(1e9, 0))
+	w.addAgent("a", "", 1000, 1<<20)
+	must(w.up(submission("p", "s replicas=60"+manyVolumes())))
+	w.pass(time.Minute)
+	var g *group
+	if bytes := allocated(func() { g = groupOf(w.core, "v0") }); bytes > 2<<20 || len(g.tasks) != 60 || len(g.volumes) != 128 {
+		t.Errorf("a group of %d tasks and %d volumes takes %d MiB", len(g.tasks), len(g.volumes), bytes>>20)
+	}
+}
+
+// TestCostOfSharedVolumes checks that no call goes through all services and volumes of a group for each of its services. Another
+// service of the team must still start.
+func TestCostOfSharedVolumes(t *testing.T) {
+	l := newLarge(1)
+	l.offers = l.offers[:1]
+	sub := submission("p", append(numbered(500, "cpus=1"+manyVolumes()), "z volume=own")...)
+	sub.Project.SetDefaults()
+	must(l.Submit(l.now, sub, Author{}))
+	for l.Flush(l.now); len(l.wanting) < len(sub.Project.Services); l.Flush(l.now) {
+		l.now = l.now.Add(time.Millisecond)
+	}
+	var fx Effects
+	l.Handle(l.now, Offers{[]*v1.Offer{l.offers[0]}})
+	for _, call := range []struct {
+		name string
+		f    func()
+	}{
+		{"Flush", func() { fx = l.Flush(l.now) }},
+		{"Waiting", func() { l.Waiting(l.now) }},
+		{"Projects", func() { l.Projects(l.now, "", "") }},
+	} {
+		if bytes := allocated(call.f); bytes > 200<<20 {
+			t.Errorf("%s allocates %d MiB", call.name, bytes>>20)
+		}
+	}
+	if len(fx.Accept) != 1 || fx.Accept[0].Launches[0].Spec.Name != "z" {
+		t.Errorf("got the launches %v, want one of z", fx.Accept)
+	}
+	all := l.Waiting(l.now)
+	if first, last := all[0].Why, all[len(all)-1].Why; !strings.Contains(first, "500 services share volumes") || first == last {
+		t.Errorf("the first task waits because %q, and the last because %q", first, last)
+	}
+	if got := l.Projects(l.now, "p", "s99")[0].Services[0].Message; !strings.Contains(got, "500 services share volumes") {
+		t.Errorf("a single service has the message %q", got)
+	}
+}
