@@ -25,6 +25,7 @@ import (
 
 	"mezzo/access"
 	"mezzo/access/guard"
+	"mezzo/agent/core"
 	"mezzo/api/backup"
 	"mezzo/api/ids"
 	"mezzo/api/intake/intaketest"
@@ -280,6 +281,43 @@ func TestReadsTakeTurns(t *testing.T) {
 		synctest.Wait()
 		if n := begun.Load(); n != maxReads+1 {
 			t.Errorf("%d reads have begun", n)
+		}
+	})
+}
+
+// launchingCore answers no call before launched is closed, like a core whose container is still being launched.
+type launchingCore struct {
+	launched chan struct{}
+	calls    atomic.Int64
+}
+
+func (c *launchingCore) Call(ctx context.Context, _ func(core.CallID) core.Event) (core.Answer, error) {
+	c.calls.Add(1)
+	select {
+	case <-c.launched:
+		return core.Answer{}, nil
+	case <-ctx.Done():
+		return core.Answer{}, ctx.Err()
+	}
+}
+
+// TestAbandonedKillsCount checks that a caller can't pile up signals for a container by hanging up after each call.
+func TestAbandonedKillsCount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, container := newClosedServer(t)
+		c := &launchingCore{launched: make(chan struct{})}
+		defer close(c.launched)
+		s.containers.core = c
+		call := fmt.Sprintf(`{"type": "KILL_CONTAINER", "kill_container": {"container_id": {"value": "n", "parent": {"value": %q}}}}`, container)
+		for range requestLimit.Each + 100 {
+			ctx, hangUp := context.WithCancel(t.Context())
+			go serveAs(ctx, s, "p", "/api/v1", strings.NewReader(call))
+			synctest.Wait()
+			hangUp()
+			synctest.Wait()
+		}
+		if got := c.calls.Load(); got != requestLimit.Each {
+			t.Errorf("the core keeps %d signals, want %d", got, requestLimit.Each)
 		}
 	})
 }

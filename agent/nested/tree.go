@@ -185,8 +185,8 @@ func (t *Tree) maybeRemoveSandbox(n *Container) {
 // SandboxRemoved handles the result of the effect RemoveSandbox, and answers the calls that wait for it.
 func (t *Tree) SandboxRemoved(name ids.ContainerID, err error) []Effect {
 	n := t.all[name]
-	if n == nil {
-		return nil // it was already forgotten when its parent ended
+	if n == nil || !n.removingSandbox {
+		return nil // it was already forgotten when its parent ended, and another container may have its ID now
 	}
 	n.removingSandbox = false
 	if err == nil {

@@ -229,3 +229,22 @@ func TestParentEndsDuringLaunch(t *testing.T) {
 		t.Errorf("got the effects %+v, want an answer with errs.Conflict", effects)
 	}
 }
+
+// TestLateRemovalSparesNamesake checks that the removal of a sandbox does not make the Tree forget a later container with that ID.
+func TestLateRemovalSparesNamesake(t *testing.T) {
+	tree, inner := New(), id("task", "outer", "inner")
+	name, outer := Name(inner), Name(inner.GetParent())
+	launch := func() {
+		tree.Add(&Container{ID: inner, Name: name, Place: Place{Parent: outer, Outermost: "task"}}, 0)
+		tree.Launched(name, 7)
+	}
+	launch()
+	tree.Exited(name, task.Exited{})
+	tree.Destroyed(name)
+	tree.Remove(1, inner)
+	tree.EndInside(outer)
+	launch()
+	if tree.SandboxRemoved(name, nil); !tree.Has(name) {
+		t.Error("the tree has forgotten a container that runs")
+	}
+}
