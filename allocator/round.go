@@ -39,10 +39,10 @@ func (g *Gatherer) round(now time.Time) (offers []Offer, changed []GangStatus) {
 	}
 	maps.DeleteFunc(g.rests, func(_ string, until time.Time) bool { return now.Sub(until) > firstTurn })
 	r := &round{Gatherer: g, now: now}
+	before := g.a.work
 	r.sort()
 	r.survey()
 	g.a.budget.begin(len(r.agents))
-	work := g.a.budget.left + (len(g.queue)+len(g.a.ledger.Quotas()))*partWork
 	var fitting []*waiter
 	for _, w := range g.queue {
 		if r.judge(w) {
@@ -50,7 +50,7 @@ func (g *Gatherer) round(now time.Time) (offers []Offer, changed []GangStatus) {
 			offers = append(offers, r.gather(w)...)
 		}
 	}
-	work -= g.a.budget.left
+	work := g.a.work - before + (len(g.queue)+len(g.a.ledger.Quotas()))*partWork
 	g.nextRound = now.Add((time.Duration(len(r.agents))*pausePerAgent + time.Duration(work)*pausePerWork).Truncate(time.Millisecond))
 
 	offers = append(offers, g.a.Allocate(now, nil)...)
@@ -124,6 +124,7 @@ func (r *round) survey() {
 	}
 	for _, ag := range r.a.agentList {
 		endless, gaps := r.tasksOn(ag.ID)
+		r.a.work += (ag.Total.Len() + ag.allocated.Len()) * clientWork
 		for item := range ag.Total.Add(endless.Unreserved()).All() {
 			if role := cmp.Or(item.ReservedTo(), item.AllocatedTo()); role != "" && underQuota(&item) && !ag.lost {
 				consume(role, resources.Quantities{{Name: item.Name(), Amount: item.Scalar()}})
@@ -153,7 +154,7 @@ func (r *round) measureFree() {
 func (g *Gatherer) allows(w *waiter, ag *agent) bool {
 	g.a.work += partWork
 	return (len(w.Agents) == 0 || w.Agents[ag.ID]) && ag.relevantCaps&^w.framework.Caps&(CapGPU|CapRegion) == 0 &&
-		g.a.constraintAllows(ag, w.client)
+		surelyAllows(g.a, ag, w.client)
 }
 
 // count returns how many ranks of w fit once tasks have ended, and how many fit now. example has room for one.
@@ -176,7 +177,8 @@ func (r *round) judge(w *waiter) (fits bool) {
 		w.set(GangQueued, "other gangs of its account come first")
 		return false
 	}
-	defer func(before int) { r.a.budget.spend(w.client, (maxSample+w.Count)*partWork+r.a.work-before) }(r.a.work)
+	defer func(before int) { r.a.budget.spend(w.client, r.a.work-before) }(r.a.work)
+	r.a.work += (maxSample + w.Count) * partWork // to compare it with other clients, and to place it
 	n, _, example := r.count(w)
 	if n < w.Count {
 		w.set(GangTooLarge, "only %d of its %d ranks of %v fit beside services and reservations; add agents, or ask for less", n, w.Count, w.Rank)
@@ -233,7 +235,7 @@ func (r *round) gather(w *waiter) []Offer {
 	}
 	r.turn.plan, r.turn.byAgent = nil, map[*agent]*Holding{}
 	ready := 0
-	for i, n := range r.place(w, r.agents, r.sites) {
+	for i, n := range w.Place(r.restrict(w, r.agents, r.sites)) {
 		if n > 0 {
 			h := &Holding{Role: w.Role, Need: w.Times(n), agent: r.agents[i], ranks: n}
 			r.turn.plan, r.turn.byAgent[h.agent] = append(r.turn.plan, h), h
@@ -246,15 +248,15 @@ func (r *round) gather(w *waiter) []Offer {
 	return nil
 }
 
-// place returns the ranks of w for each of the agents, whose sites are given.
-func (g *Gatherer) place(w *waiter, agents []*agent, sites []gang.Site) []int {
+// restrict returns a copy of the agents' sites, without room on those that w may not use.
+func (g *Gatherer) restrict(w *waiter, agents []*agent, sites []gang.Site) []gang.Site {
 	sites = slices.Clone(sites)
 	for i, ag := range agents {
 		if !g.allows(w, ag) {
 			sites[i].Room = nil
 		}
 	}
-	return w.Place(sites)
+	return sites
 }
 
 // offerIfFree returns the offers for w if all of it is free, and quotas allow it.
@@ -264,7 +266,7 @@ func (r *round) offerIfFree(w *waiter) []Offer {
 	if _, n, _ := r.count(w); n < w.Count || !allowed.Quantities().Contains(total) {
 		return nil
 	}
-	ranks := r.place(w, r.agents, r.sites)
+	ranks := w.Place(r.restrict(w, r.agents, r.sites))
 	for i, n := range ranks {
 		r.sites[i].Free, r.sites[i].Soon = r.sites[i].Free.Minus(w.Times(n)), r.sites[i].Soon.Minus(w.Times(n))
 	}
@@ -320,13 +322,13 @@ func (g *Gatherer) OfferLoan(now time.Time, o *reclaim.Owner, views []reclaim.Ag
 			free := v.Total.Add(held[v.ID]).Minus(v.Taken.Add(v.Hoarded))
 			agents[i], sites[i] = g.a.agents[v.ID], gang.Site{Room: o.Room(v).Add(held[v.ID]), Soon: free, Free: free}
 		}
-		ranks := g.place(w, agents, sites)
+		sites = g.restrict(w, agents, sites)
 		overLimit := func(q resources.Quantity) bool {
 			return q.Amount-lack.Minus(o.Lack).Get(q.Name) > g.a.ledger.UnderLimits(w.client.role.account, q.Name)
 		}
-		if ranks != nil && !slices.ContainsFunc(w.Times(w.Count), overLimit) {
+		if w.Fits(sites) && !slices.ContainsFunc(w.Times(w.Count), overLimit) {
 			g.endTurn(now, w)
-			return g.offer(w, agents, ranks, o.Role)
+			return g.offer(w, agents, w.Place(sites), o.Role)
 		}
 		if tries++; tries == maxTries {
 			break

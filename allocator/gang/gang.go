@@ -64,8 +64,17 @@ func (s Shape) missing(n int, amount resources.Quantities) (sum float64) {
 	return sum
 }
 
-// Place returns the number of ranks for each site, or nil if the sites have too little Room. Among equal choices it keeps
-// the previous plan, and then fills one site after the other.
+// Fits reports whether the sites have Room for all ranks.
+func (s Shape) Fits(sites []Site) bool {
+	n := 0
+	for i := range sites {
+		n += s.Fit(sites[i].Room)
+	}
+	return n >= s.Count
+}
+
+// Place returns the number of ranks for each site. Among equal choices it keeps the previous plan, and then fills one site
+// after the other. The gang must fit.
 func (s Shape) Place(sites []Site) []int {
 	type slot struct {
 		site int
@@ -82,9 +91,6 @@ func (s Shape) Place(sites []Site) []int {
 		push(i)
 	}
 	for range s.Count {
-		if next.Len() == 0 {
-			return nil
-		}
 		i := next.Pop().site
 		ranks[i]++
 		push(i)

@@ -115,10 +115,11 @@ func (c *Core) rescind(o *offer.Offer) { rescindFor(c, o, 0) }
 
 // rescindIfWanted rescinds an offer that has not been answered for ContendedOfferTimeout, if another
 // framework waits for its resources. The holder does not get them again for twice that time, because its
-// share would usually put it first.
+// share would usually put it first. The offers for a gang have a time of their own.
 func rescindIfWanted(c *Core, o *offer.Offer) {
 	hasOffers := func(id ids.FrameworkID) bool { return c.frameworks.Get(id).Offers.Len() > 0 }
-	if c.alloc.Wanted(c.now, allocator.Offer{Framework: o.Framework, Agent: o.Agent, Role: o.Role, Resources: o.Resources}, hasOffers) {
+	held := allocator.Offer{Framework: o.Framework, Agent: o.Agent, Role: o.Role, Resources: o.Resources}
+	if o.Gang == "" && c.alloc.Wanted(c.now, held, hasOffers) {
 		rescindFor(c, o, 2*c.cfg.ContendedOfferTimeout)
 	}
 }
