@@ -1,9 +1,11 @@
 package core
 
 import (
+	"fmt"
 	"slices"
 
 	"mezzo/allocator"
+	"mezzo/allocator/reclaim"
 	"mezzo/master/registry"
 )
 
@@ -23,3 +25,18 @@ func (c *Core) Records() []registry.Change {
 
 // AllocatorOf returns the allocator of a core, for reading.
 func AllocatorOf(c *Core) *allocator.Allocator { return c.alloc }
+
+// CheckHolds verifies that the allocator counts nothing but tasks, executors, offers and the holds of a gang.
+func CheckHolds(c *Core) error {
+	for id, a := range c.agents {
+		want := reclaim.Amount(a.work.Used()).Add(reclaim.Amount(a.offers.Resources)).Add(c.gatherer.HoldOn(id).Held)
+		got := want[:0:0]
+		for _, f := range c.alloc.FrameworksOn(id) {
+			got = got.Add(reclaim.Amount(allocator.AllocationOf(c.alloc, id, f)))
+		}
+		if !slices.Equal(got, want) {
+			return fmt.Errorf("agent %s has %v allocated, want %v", id, got, want)
+		}
+	}
+	return nil
+}

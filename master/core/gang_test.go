@@ -247,3 +247,14 @@ func TestLendingWithGangs(t *testing.T) {
 		}
 	})
 }
+
+// gangs is an action of TestRandomHistories, which has failures of all kinds. It requests gangs, and lets a cycle run.
+func (sim *simulation) gangs(t *rapid.T) {
+	s, request := sim.stream(t), &scheduler.Call_Request{}
+	for _, id := range rapid.SliceOfNDistinct(rapid.SampledFrom([]string{"g", "h", "i"}), 0, 2, rapid.ID).Draw(t, "gangs") {
+		role, count := rapid.SampledFrom([]string{"*", "*", "r"}).Draw(t, "role"), fmt.Sprint(rapid.IntRange(1, 6).Draw(t, "count"))
+		request.Gangs = append(request.Gangs, sim.world.gang([]string{id, role, count, "cpus:1;mem:32"}))
+	}
+	sim.stepCall(s, &scheduler.Call{Type: scheduler.Call_REQUEST.Enum(), FrameworkId: sim.framework(s), Request: request})
+	sim.pass(t)
+}

@@ -41,7 +41,7 @@ func TestRandomHistories(t *testing.T) {
 			"hello": sim.hello, "update": sim.update, "pong": sim.pong, "disconnect": sim.disconnect,
 			"usage": sim.usage, "pass": sim.pass, "policy": sim.policy, "explain": sim.explain, "hold": sim.hold,
 			"maintain": sim.maintain, "answer": sim.answer, "drain": sim.drain, "oversubscribe": sim.oversubscribe,
-			"failover": sim.failover, "watch": sim.watch, "exit": sim.exitExecutor,
+			"failover": sim.failover, "watch": sim.watch, "exit": sim.exitExecutor, "gangs": sim.gangs, "gangs 2": sim.gangs,
 			"accept 2": sim.accept, "accept 3": sim.accept, "update 2": sim.update, // These are repeated to make them more frequent.
 			"": sim.check,
 		})
@@ -80,6 +80,9 @@ func (sim *simulation) step(ev core.Event) {
 func (sim *simulation) check(t *rapid.T) {
 	if a, b := sim.world.out.String(), sim.twin.out.String(); a != b {
 		t.Fatalf("the same events had different effects on two cores:\n%s\n%s", a, b)
+	}
+	if err := core.CheckHolds(sim.world.core); err != nil {
+		t.Fatal(err)
 	}
 	sim.world.out.Reset()
 	sim.twin.out.Reset()
@@ -228,6 +231,7 @@ func (sim *simulation) subscribe(t *rapid.T) {
 			{Type: v1.FrameworkInfo_Capability_PARTITION_AWARE.Enum()},
 			{Type: v1.FrameworkInfo_Capability_REVOCABLE_RESOURCES.Enum()},
 			{Type: v1.FrameworkInfo_Capability_SHARED_RESOURCES.Enum()},
+			{Type: v1.FrameworkInfo_Capability_GAP_OFFERS.Enum()},
 		}
 	}
 	if rapid.Bool().Draw(t, "role") {

@@ -171,7 +171,7 @@ func (f *plainFramework) await(n int, state string) {
 // TestTwoGangs has two jobs of 6 ranks that wait for a full agent with 8 CPUs. Each rank waits for the others, as in MPI. With
 // ordinary offers, each job would get about half of the CPUs, and wait forever.
 func TestTwoGangs(t *testing.T) {
-	c := native.Start(t, "--resources=cpus:8;mem:2048")
+	c := native.Start(t, "--resources=cpus:8;mem:2048", "--insecure") // with one login, all frameworks would rest after each turn
 	dir := native.ShortDir(t)
 	release := func(ranks ...int) {
 		for _, rank := range ranks {
