@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/api/views"
+	"mezzo/client/sandbox"
 )
 
 const logsLong = `Print the output of a task: its stdout to stdout and its stderr to stderr. With -o json,
@@ -220,14 +221,14 @@ func (l *logPrinter) print(ctx context.Context, t *knownTask, follow bool) error
 	// err records why the sandbox could not be read. It is returned if there is no record either.
 	err := fmt.Errorf("task %s: its agent %s is not registered", t.ID, t.Agent)
 	if t.isOnRegisteredAgent() {
-		var s *sandbox
-		if s, err = findSandbox(ctx, l.op.agentHTTP(t.agent), t.agent, t.Framework, t.ID); err == nil {
+		var s *sandbox.Sandbox
+		if s, err = sandbox.Find(ctx, l.op.agentHTTP(t.agent), t.agent, t.Framework, t.ID); err == nil {
 			if err = l.read(ctx, s, t, follow); !isNotFound(err) {
 				return err
 			}
 		}
 	}
-	if errors.Is(err, errSandboxDenied) { // the output in a history record needs the same permission
+	if errors.Is(err, sandbox.ErrDenied) { // the output in a history record needs the same permission
 		if me, whoErr := l.op.identity(ctx); whoErr == nil {
 			return fmt.Errorf("%w%s", err, oneLine(sandboxAdvice(me, t.Team)))
 		}
@@ -242,7 +243,7 @@ func (l *logPrinter) print(ctx context.Context, t *knownTask, follow bool) error
 		return errors.Join(err, recordErr)
 	}
 	if t.isOnRegisteredAgent() && t.Sandbox != "" {
-		s := &sandbox{http: l.op.agentHTTP(t.agent), agent: t.agent.Address, dir: t.Sandbox}
+		s := &sandbox.Sandbox{HTTP: l.op.agentHTTP(t.agent), Agent: t.agent.Address, Dir: t.Sandbox}
 		if err := l.read(ctx, s, t, false /* follow */); !isNotFound(err) {
 			return err
 		}
@@ -258,17 +259,17 @@ func (l *logPrinter) print(ctx context.Context, t *knownTask, follow bool) error
 }
 
 // read prints the files of a sandbox. With --follow it continues until the task ends.
-func (l *logPrinter) read(ctx context.Context, s *sandbox, t *knownTask, follow bool) error {
+func (l *logPrinter) read(ctx context.Context, s *sandbox.Sandbox, t *knownTask, follow bool) error {
 	stdout, stderr := l.tailWriter(l.stdout), l.tailWriter(l.stderr)
 	// Read the existing output. With --tail, the writers buffer it until release prints the last
 	// lines.
-	out := s.output(stdout, stderr)
+	out := s.Output(stdout, stderr)
 	if l.timestamps || !l.since.IsZero() {
 		for _, stream := range out {
-			stream.times = &lineTimes{show: l.timestamps, since: l.since}
+			(&lineTimes{show: l.timestamps, since: l.since}).attach(stream)
 		}
 	}
-	if err := out.drain(ctx); err != nil {
+	if err := out.Drain(ctx); err != nil {
 		return err
 	}
 	if err := errors.Join(stdout.release(), stderr.release()); err != nil || !follow || t.HasEnded() {
@@ -277,14 +278,14 @@ func (l *logPrinter) read(ctx context.Context, s *sandbox, t *knownTask, follow 
 	if l.caughtUp != nil {
 		l.caughtUp()
 	}
-	s.followAgent(l.op, t.Agent, l.op.progress)
+	followAgent(s, l.op, t.Agent, l.op.progress)
 	ended := make(chan struct{})
 	var awaitErr error // set before ended is closed
 	go func() {
 		defer close(ended)
 		_, awaitErr = awaitEnd(ctx, l.op, t, func(*knownTask) error { return nil }) // an error also stops following
 	}()
-	if err := out.follow(ctx, ended); err != nil {
+	if err := out.Follow(ctx, ended); err != nil {
 		return err
 	}
 	<-ended

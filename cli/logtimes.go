@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"mezzo/api/outputtimes"
+	"mezzo/client/sandbox"
 )
 
 // timeLayout is how `mezzo logs -t` begins a line. It has a fixed width, so the texts sort like their times.
@@ -30,7 +31,7 @@ type lineTimes struct {
 	show  bool
 	since time.Time // zero: all lines are kept
 
-	file    *tail                         // reads the marks
+	file    *sandbox.Tail                 // reads the marks
 	marks   map[uint64][]outputtimes.Mark // by inode, sorted by offset
 	count   int                           // of all marks so far
 	partial []byte                        // the beginning of the next mark
@@ -56,18 +57,21 @@ func (l *lineTimes) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// apply returns what to print for the bytes that t has just read.
-func (l *lineTimes) apply(ctx context.Context, t *tail, data []byte) (out []byte, err error) {
-	if l.file == nil {
-		l.file = &tail{s: t.s, name: outputtimes.FileName(t.name), w: l}
-		l.marks = map[uint64][]outputtimes.Mark{}
-	}
-	if err := l.file.drain(ctx); err != nil && !isNotFound(err) {
+// attach makes l convert what t reads.
+func (l *lineTimes) attach(t *sandbox.Tail) {
+	l.file = &sandbox.Tail{Sandbox: t.Sandbox, Name: outputtimes.FileName(t.Name), To: l}
+	l.marks = map[uint64][]outputtimes.Mark{}
+	t.Convert = l.apply
+}
+
+// apply implements sandbox.Tail.Convert.
+func (l *lineTimes) apply(ctx context.Context, fileID string, offset int64, data []byte) (out []byte, err error) {
+	if err := l.file.Drain(ctx); err != nil && !isNotFound(err) {
 		return nil, err
 	}
-	number, _, _ := strings.Cut(t.fileID, "-")
+	number, _, _ := strings.Cut(fileID, "-")
 	inode, _ := strconv.ParseUint(number, 16, 64) // without an identity, no mark matches
-	return l.convert(l.marks[inode], t.offset, data), nil
+	return l.convert(l.marks[inode], offset, data), nil
 }
 
 // convert is apply for data at an offset of the file that has these marks.

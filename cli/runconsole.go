@@ -10,6 +10,7 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/views"
+	"mezzo/client/sandbox"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/pause"
@@ -49,7 +50,7 @@ func (c *console) copyOutput(ctx context.Context, m *runTask) {
 		if errors.Is(err, errNotAttached) {
 			err = c.copyFiles(ctx, m)
 		}
-		var writeErr *writeError
+		var writeErr *sandbox.WriteError
 		switch {
 		case errors.As(err, &writeErr):
 			c.fail(writeErr)
@@ -69,29 +70,29 @@ func (c *console) copyFiles(ctx context.Context, m *runTask) error {
 		return err
 	}
 	if !c.labelled {
-		return s.output(m.output(c.d.Stdout), m.output(c.d.Stderr)).follow(ctx, m.ended)
+		return s.Output(m.output(c.d.Stdout), m.output(c.d.Stderr)).Follow(ctx, m.ended)
 	}
 	name := m.name
 	stdout := labelledLines(name, &c.outputMu, c.d.Stdout)
 	stderr := labelledLines(name, &c.outputMu, c.d.Stderr)
-	err = s.output(m.output(stdout), m.output(stderr)).follow(ctx, m.ended)
+	err = s.Output(m.output(stdout), m.output(stderr)).Follow(ctx, m.ended)
 	return errors.Join(err, stdout.flush(), stderr.flush())
 }
 
 // sandboxOf returns m's sandbox. It waits for an agent that is restarting or unreachable.
-func (c *console) sandboxOf(ctx context.Context, m *runTask) (*sandbox, error) {
+func (c *console) sandboxOf(ctx context.Context, m *runTask) (*sandbox.Sandbox, error) {
 	retry := liveness.NewRetry(backoff.Cluster)
 	notice := remindAfter(electionTime, c.warn)
 	for {
-		var s *sandbox
+		var s *sandbox.Sandbox
 		a, err := c.agentOf(ctx, m)
 		if err == nil {
-			s, err = findSandbox(ctx, c.op.agentHTTP(a), a, m.framework, m.id)
+			s, err = sandbox.Find(ctx, c.op.agentHTTP(a), a, m.framework, m.id)
 		}
 		if err == nil {
 			m.steps.Add(1)
-			s.answered = func() { m.steps.Add(1) }
-			s.followAgent(c.op, m.agent, c.warn)
+			s.Answered = func() { m.steps.Add(1) }
+			followAgent(s, c.op, m.agent, c.warn)
 			return s, nil
 		}
 		if !isTransient(err) || pause.For(ctx, retry.Next()) != nil {

@@ -140,6 +140,8 @@ func parsePath(path string) (team string, key object.Key, part string, err error
 // dispatch serves the request. part is what follows the object's name in the path.
 func (q *request) dispatch(part string) error {
 	switch method, named := q.r.Method, q.key.Name != ""; {
+	case part != "" && method == http.MethodGet:
+		return q.log()
 	case part != "":
 	case method == http.MethodGet && q.isTrue("watch"):
 		return q.watch()

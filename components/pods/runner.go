@@ -244,7 +244,7 @@ func (r *runner) report(pod *history.Revision, job *api.OneOff, status object.Po
 		next := old.Edit()
 		next.Object.Status = status
 		if job != nil {
-			next.Launch.Submitted = true
+			next.Launch.Submitted, next.Launch.Agent, next.Launch.Framework = true, job.AgentID, job.FrameworkID
 			next.Object.Spec.NodeName = cmp.Or(job.Host, next.Object.Spec.NodeName)
 		}
 		// Without a grace period the pod goes as soon as its kill is saved, also if its agent is away.

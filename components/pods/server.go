@@ -57,6 +57,7 @@ type Server struct {
 
 	memory, streams *ledger.Shared
 	writes          *ledger.Meter
+	logs            *ledger.Shared // the requests for logs, each of which has buffers of a few MiB
 
 	current atomic.Pointer[term] // nil unless this master leads, and has loaded the namespaces
 }
@@ -64,7 +65,8 @@ type Server struct {
 // New returns a Server that does nothing until Run is called.
 func New(d Deps) *Server {
 	d.Log = d.Log.With("component", "pods")
-	return &Server{deps: d}
+	logs := ledger.Limit{What: "requests for the logs of pods", Each: 32, Total: 128, Fix: "end some, or use `mezzo logs`"}
+	return &Server{deps: d, logs: ledger.NewShared(logs)}
 }
 
 // Attach connects s to its master, which must not be running yet.

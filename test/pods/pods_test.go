@@ -31,7 +31,7 @@ func pod(name, script, metadata, spec, container string) string {
 		metadata, name, spec, container, script)
 }
 
-const forever = "trap 'exit 7' TERM; sleep 100000 & wait"
+const forever = "trap 'echo stopped; exit 7' TERM; sleep 100000 & wait"
 
 // TestPods uses pods as Spark's cluster mode does.
 func TestPods(t *testing.T) {
@@ -54,17 +54,6 @@ func TestPods(t *testing.T) {
 	})
 }
 
-// output waits until the output of one of shop's pods has a text, and returns it.
-func (s *site) output(name, want string) string {
-	s.t.Helper()
-	var out string
-	s.Until("the output of "+name+" has "+want, func() (ok bool) {
-		out, ok = s.member.Run("mezzo logs " + name)
-		return ok && strings.Contains(out, want)
-	})
-	return out
-}
-
 // startDriver creates a pod, and then its service and its config map. It returns a client with the pod's token, and the field
 // that makes the pod the owner of an object.
 func (s *site) startDriver() (driver kube, owner string) {
@@ -85,7 +74,7 @@ func (s *site) startDriver() (driver kube, owner string) {
 	running := parse(s.t, s.shop.await(200, "pods/driver", `"phase":"Running"`))
 	s.shop.must(422, "POST services", `{"metadata": {"name": "late"}, `+service, "create the service first")
 
-	first, rest, _ := strings.Cut(s.output("driver", "hello from driver as 185"), "\n")
+	first, rest, _ := strings.Cut(s.shop.await(200, "pods/driver/log", "hello from driver as 185"), "\n")
 	words := strings.Fields(first)
 	if want := []string{"shop", "leader.mesos:5050/kubernetes", running.text("status.podIP")}; !slices.Equal(words[1:], want) {
 		s.t.Fatalf("the driver sees %q, want %q", words[1:], want)
@@ -132,10 +121,15 @@ func (s *site) keepOut(driver kube) {
 func (s *site) runExecutors(driver kube, owner string) {
 	w := driver.watch("pods?watch=true&labelSelector=role%3Dexecutor")
 	labels := owner + `"labels": {"role": "executor"},`
-	script := "test -e " + account + "token || until wget -qO- driver-svc.shop.svc:7078; do sleep 0.1; done; exit 3"
+	script := "test -e " + account + "token || until wget -qO- driver-svc.shop.svc:7078 2>&-; do sleep 0.1; done; seq 3; exit 3"
 	driver.must(201, "POST pods", pod("short", script, labels, `"serviceAccountName": "driver",`, ""))
 	driver.await(200, "pods/short", `"exitCode":3`)
 	s.member.Succeeds("mezzo logs short", "served")
+	for query, want := range map[string]string{"tailLines=2": "2\n3\n", "tailLines=0": "", "limitBytes=3&container=main": "ser"} {
+		if got := driver.must(200, "GET pods/short/log?"+query, ""); got != want {
+			s.t.Errorf("the log with %s is %q, want %q", query, got, want)
+		}
+	}
 	driver.must(200, "DELETE pods/short", "")
 	w.await("DELETED short")
 	got := w.events("metadata.name", "status.phase")
@@ -143,8 +137,9 @@ func (s *site) runExecutors(driver kube, owner string) {
 		s.t.Errorf("the watch got %q", got)
 	}
 	driver.must(201, "POST pods", pod("long", "echo started; "+forever, labels, "", ""))
-	s.output("long", "started")
+	driver.must(400, "GET pods/long/log?timestamps=true", "", "timestamps")
 	driver.await(200, "pods/long", `"phase":"Running"`)
+	driver.await(200, "pods/long/log", "started")
 }
 
 // failOver checks that a watch on a new leader gets the changes that it has missed under the old one.
@@ -170,6 +165,7 @@ func (s *site) failOver(driver kube) {
 // endDriver checks that the token ends with its pod, and that the deletion of the pod takes all that it owns.
 func (s *site) endDriver(driver kube) {
 	own, w := driver.watch("pods?watch=true"), s.shop.watch("pods?watch=true&fieldSelector=metadata.name%3Dlong")
+	log := s.shop.watch("pods/long/log?follow=true")
 	s.member.Succeeds("mezzo kill driver")
 	s.shop.await(200, "pods/driver", `"phase":"Failed"`)
 	driver.must(401, "GET pods", "")
@@ -179,6 +175,10 @@ func (s *site) endDriver(driver kube) {
 	w.await("DELETED long")
 	if got := w.events("status.containerStatuses.0.state.terminated.exitCode"); got[len(got)-1] != "DELETED 7" {
 		s.t.Errorf("the pod has not ended by SIGTERM: %q", got)
+	}
+	s.Until("the log has ended", log.hasEnded)
+	if got := log.lines.String(); got != "started\nstopped\n" {
+		s.t.Errorf("the log is %q", got)
 	}
 	for _, resource := range []string{"pods", "services", "configmaps"} {
 		s.shop.await(200, resource, `"items":[]`)

@@ -48,6 +48,8 @@ type Launch struct {
 	// Attempted is saved before each submission of the pod's job. Submitted is set once the job is known to exist.
 	Attempted time.Time `json:"attempted,omitzero"`
 	Submitted bool      `json:"submitted,omitempty"`
+	Agent     string    `json:"agent,omitempty"`      // the ID of its job's agent
+	Framework string    `json:"framework,omitempty"`  // the ID of its job's framework
 	Services  []string  `json:"services,omitempty"`   // those whose names the job has got
 	TokenHash []byte    `json:"token_hash,omitempty"` // SHA-256; nil if the pod has no token
 }

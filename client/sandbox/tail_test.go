@@ -1,4 +1,4 @@
-package cli
+package sandbox
 
 import (
 	"bytes"
@@ -79,11 +79,12 @@ func TestTail(t *testing.T) {
 			files.ServeHTTP(w, req)
 		}))
 		var got bytes.Buffer
-		x := &tail{s: &sandbox{http: server.Client(), agent: strings.TrimPrefix(server.URL, "http://"), dir: "/box"}, name: "stdout", w: &got}
+		box := &Sandbox{HTTP: server.Client(), Agent: strings.TrimPrefix(server.URL, "http://"), Dir: "/box"}
+		x := &Tail{Sandbox: box, Name: "stdout", To: &got}
 		const drains = 8
 		for i := range drains {
 			paused = i == drains-1
-			if err := x.drain(context.Background()); err != nil {
+			if err := x.Drain(context.Background()); err != nil {
 				t.Fatalf("seed %d: %v", seed, err)
 			}
 		}
@@ -101,7 +102,8 @@ func TestTailFileRemoved(t *testing.T) {
 	server := httptest.NewServer(files)
 	defer server.Close()
 	var got strings.Builder
-	x := &tail{s: &sandbox{http: server.Client(), agent: strings.TrimPrefix(server.URL, "http://"), dir: "/box"}, name: "stdout", w: &got}
+	box := &Sandbox{HTTP: server.Client(), Agent: strings.TrimPrefix(server.URL, "http://"), Dir: "/box"}
+	x := &Tail{Sandbox: box, Name: "stdout", To: &got}
 
 	// Only two files are kept. Skipping the drain at i == 1 lets the file that the tail was reading
 	// disappear, while both unread files still exist.
@@ -112,7 +114,7 @@ func TestTailFileRemoved(t *testing.T) {
 		if i == 1 {
 			continue
 		}
-		if err := x.drain(t.Context()); err != nil {
+		if err := x.Drain(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -126,7 +128,7 @@ func TestTailFileRemoved(t *testing.T) {
 		files.rotate()
 		files.files[0].text = []byte("x\n")
 	}
-	if err := x.drain(t.Context()); err != nil || got.String() != "0\n1\n2\n3\nx\nx\nx\n" {
+	if err := x.Drain(t.Context()); err != nil || got.String() != "0\n1\n2\n3\nx\nx\nx\n" {
 		t.Errorf("got %q, %v; want lines 0 to 3 and three lines x", got.String(), err)
 	}
 }

@@ -1,50 +1,51 @@
-package cli
+package sandbox
 
 import (
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"strconv"
 	"time"
 
+	"mezzo/api/errs"
 	"mezzo/client"
 )
 
-// followInterval is the time between two reads of a growing file.
-const followInterval = 200 * time.Millisecond
+// FollowInterval is the time between two reads of a growing file.
+const FollowInterval = 200 * time.Millisecond
 
 // maxRotated bounds the number of files of one stream.
 const maxRotated = 1000
 
-// tail copies a task's stdout or stderr from its sandbox as it grows, like `tail -F`.
+// Tail copies a task's stdout or stderr from its sandbox as it grows, like `tail -F`.
 //
 // The agent rotates the files: when stdout is full, it becomes stdout.1, stdout.1 becomes stdout.2,
 // and so on. A tail starts with the oldest file, which has the highest number, and works down to
 // number 0, the file without a suffix. Because a rotation can happen between any two requests, it
 // tracks the current file not by name but by its identity, a string from the agent that
 // survives renaming.
-type tail struct {
-	s       *sandbox
-	name    string // "stdout" or "stderr"
-	w       io.Writer
+type Tail struct {
+	Sandbox *Sandbox
+	Name    string // such as "stdout" or "stderr"
+	To      io.Writer
+	// Convert, unless nil, returns what to write for the data at an offset of the file with an identity.
+	Convert func(ctx context.Context, fileID string, offset int64, data []byte) ([]byte, error)
+
 	started bool   // fileID and offset are set
 	fileID  string // identity of the file that is being copied
 	offset  int64  // how many bytes of that file have been copied
-
-	times *lineTimes // nil if the bytes are copied as they are
 }
 
-// writeError means that this process's output can't be written. Retrying does not help.
-type writeError struct{ err error }
+// WriteError means that this process's output can't be written. Retrying does not help.
+type WriteError struct{ err error }
 
-func (e *writeError) Error() string { return "write output: " + e.err.Error() }
+func (e *WriteError) Error() string { return "write output: " + e.err.Error() }
 
-func (e *writeError) Unwrap() error { return e.err }
+func (e *WriteError) Unwrap() error { return e.err }
 
-// drain copies everything up to the end of the newest file.
-func (t *tail) drain(ctx context.Context) error {
+// Drain copies everything up to the end of the newest file.
+func (t *Tail) Drain(ctx context.Context) error {
 	// i is the presumed number of the current file. Usually that is the newest one.
 	i, err := 0, error(nil)
 	if !t.started {
@@ -53,21 +54,21 @@ func (t *tail) drain(ctx context.Context) error {
 	for err == nil {
 		var b []byte
 		var fileID string
-		b, fileID, err = t.s.read(ctx, t.fileName(i), t.offset, chunkBytes)
+		b, fileID, err = t.Sandbox.read(ctx, t.fileName(i), t.offset, chunkBytes)
 		switch {
-		case isNotFound(err) && i > 0, err == nil && fileID != t.fileID: // the files were rotated
+		case errors.Is(err, errs.NotFound) && i > 0, err == nil && fileID != t.fileID: // the files were rotated
 			i, err = t.locate(ctx, i)
 		case err != nil: // ends the loop
 		case len(b) > 0:
 			shown := b
-			if t.times != nil {
-				if shown, err = t.times.apply(ctx, t, b); err != nil {
+			if t.Convert != nil {
+				if shown, err = t.Convert(ctx, t.fileID, t.offset, b); err != nil {
 					return err
 				}
 			}
 			t.offset += int64(len(b))
-			if _, err := t.w.Write(shown); err != nil {
-				return &writeError{err}
+			if _, err := t.To.Write(shown); err != nil {
+				return &WriteError{err}
 			}
 		case i == 0: // EOF of the newest file
 			return nil
@@ -81,14 +82,14 @@ func (t *tail) drain(ctx context.Context) error {
 // locate returns the current number of the file that is being copied. It searches upwards from the
 // given number, because rotation only increases a file's number. If the file has been removed, or
 // copying has not started, it moves t to the start of the oldest file and returns that number.
-func (t *tail) locate(ctx context.Context, from int) (int, error) {
+func (t *Tail) locate(ctx context.Context, from int) (int, error) {
 	var oldestID string
 	for i := from; i < maxRotated; i++ {
 		fileID, err := t.identity(ctx, i)
 		switch {
-		case isNotFound(err) && i > 0 && i == from: // the search began past the oldest file, so start over
+		case errors.Is(err, errs.NotFound) && i > 0 && i == from: // the search began past the oldest file, so start over
 			return t.locate(ctx, 0)
-		case isNotFound(err) && i > 0: // past the oldest file, unless this is only a gap
+		case errors.Is(err, errs.NotFound) && i > 0: // past the oldest file, unless this is only a gap
 			if _, err := t.identity(ctx, i+1); err == nil {
 				continue // a gap: the agent has just renamed file i to i+1
 			}
@@ -101,13 +102,13 @@ func (t *tail) locate(ctx context.Context, from int) (int, error) {
 		}
 		oldestID = fileID
 	}
-	return 0, fmt.Errorf("read %s of the task: more than %d files", t.name, maxRotated)
+	return 0, fmt.Errorf("read %s of the task: more than %d files", t.Name, maxRotated)
 }
 
 // next advances from file i, which has been copied completely, to the next newer file and returns
 // its number. If a rotation interferes, it stays on the current file and returns that file's new
 // number.
-func (t *tail) next(ctx context.Context, i int) (int, error) {
+func (t *Tail) next(ctx context.Context, i int) (int, error) {
 	newerID, err := t.identity(ctx, i-1)
 	if err != nil {
 		return 0, err
@@ -121,43 +122,39 @@ func (t *tail) next(ctx context.Context, i int) (int, error) {
 
 // identity returns the identity of file number i. It reads one byte, just to get the response
 // header.
-func (t *tail) identity(ctx context.Context, i int) (string, error) {
-	_, fileID, err := t.s.read(ctx, t.fileName(i), 0, 1)
+func (t *Tail) identity(ctx context.Context, i int) (string, error) {
+	_, fileID, err := t.Sandbox.read(ctx, t.fileName(i), 0, 1)
 	return fileID, err
 }
 
-func (t *tail) fileName(i int) string {
+func (t *Tail) fileName(i int) string {
 	if i == 0 {
-		return t.name
+		return t.Name
 	}
-	return t.name + "." + strconv.Itoa(i)
+	return t.Name + "." + strconv.Itoa(i)
 }
 
-// isNotFound reports whether err means that the file does not exist.
-func isNotFound(err error) bool {
-	statusErr := (*client.Error)(nil)
-	return errors.As(err, &statusErr) && statusErr.Status == http.StatusNotFound
+// Output is stdout and stderr of a task.
+type Output []*Tail
+
+// Output returns the output of the task, which is copied to two writers.
+func (s *Sandbox) Output(stdout, stderr io.Writer) Output {
+	return Output{{Sandbox: s, Name: "stdout", To: stdout}, {Sandbox: s, Name: "stderr", To: stderr}}
 }
 
-// output is stdout and stderr of a task.
-type output []*tail
-
-func (s *sandbox) output(stdout, stderr io.Writer) output {
-	return output{{s: s, name: "stdout", w: stdout}, {s: s, name: "stderr", w: stderr}}
-}
-
-func (o output) drain(ctx context.Context) error {
+// Drain copies all output so far.
+func (o Output) Drain(ctx context.Context) error {
 	for _, t := range o {
-		if err := t.drain(ctx); err != nil {
+		if err := t.Drain(ctx); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// follow copies o until the task has ended and everything is copied. It retries after errors, because
+// Follow copies o until the task has ended and everything is copied. It retries after errors, because
 // the agent may be restarting or have a new address, but only a few times after the end.
-func (o output) follow(ctx context.Context, ended <-chan struct{}) error {
+func (o Output) Follow(ctx context.Context, ended <-chan struct{}) error {
 	for retries := 3; ; {
 		// Check for the end before draining, so that the last drain sees all output.
 		last := false
@@ -166,18 +163,18 @@ func (o output) follow(ctx context.Context, ended <-chan struct{}) error {
 			last = true
 		default:
 		}
-		err := o.drain(ctx)
-		if last && retries > 0 && isTransient(err) {
+		err := o.Drain(ctx)
+		if last && retries > 0 && client.IsTransient(err) {
 			last = false
 			retries--
 		}
-		if writeErr := (*writeError)(nil); last || ctx.Err() != nil || errors.As(err, &writeErr) {
+		if writeErr := (*WriteError)(nil); last || ctx.Err() != nil || errors.As(err, &writeErr) {
 			return err
 		}
-		if s := o[0].s; s.afterPoll != nil {
-			s.afterPoll(ctx, err)
+		if s := o[0].Sandbox; s.AfterPoll != nil {
+			s.AfterPoll(ctx, err)
 		}
-		t := time.NewTimer(followInterval)
+		t := time.NewTimer(FollowInterval)
 		select {
 		case <-t.C:
 		case <-ended:

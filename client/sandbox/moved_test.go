@@ -1,4 +1,4 @@
-package cli
+package sandbox
 
 import (
 	"context"
@@ -35,14 +35,14 @@ func (movedAgent) RoundTrip(r *http.Request) (*http.Response, error) {
 func TestOutputOfMovedAgent(t *testing.T) {
 	for _, old := range []string{"silent", "closed"} {
 		synctest.Test(t, func(t *testing.T) {
-			ctx, cancel := context.WithTimeout(t.Context(), drainTimeout)
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 			defer cancel()
-			s := &sandbox{http: &http.Client{Transport: movedAgent{}}, agent: old}
-			s.afterPoll = func(context.Context, error) { s.agent = "new" }
+			s := &Sandbox{HTTP: &http.Client{Transport: movedAgent{}}, Agent: old}
+			s.AfterPoll = func(context.Context, error) { s.Agent = "new" }
 			ended := make(chan struct{})
 			close(ended)
 			var stdout strings.Builder
-			if err := s.output(&stdout, io.Discard).follow(ctx, ended); err != nil || stdout.String() != "last words" {
+			if err := s.Output(&stdout, io.Discard).Follow(ctx, ended); err != nil || stdout.String() != "last words" {
 				t.Errorf("from a %s address: got %q, %v", old, stdout.String(), err)
 			}
 		})
