@@ -20,8 +20,8 @@
 //	130  the user interrupted it
 //
 // Most commands are built with operatorCommand and reach the leading master through the type
-// operator, a client of the operator API. `mezzo run` and `mezzo mpirun` subscribe as frameworks
-// instead (runFramework, mpiJob).
+// operator, a client of the operator API. `mezzo run` and `mezzo mpirun` submit a job and follow
+// it (jobRun). `mezzo run --group` subscribes as a framework (groupRun).
 //
 // A "ref" is what the user typed to name an object: an ID, an ID prefix or a name (see matchRef).
 // A task also has a full ID (see tasks.go).
@@ -35,7 +35,7 @@
 //	maintenance             …_MAINTENANCE_…       master /api/v1
 //	weights                 …_WEIGHTS             master /api/v1
 //	quota set, rm           UPDATE_QUOTA          master /api/v1
-//	run, mpirun             a framework           master /api/v1/scheduler
+//	run, mpirun             /services/one-offs    master           (only in mezzo)
 //	logs, run               /state, /files        agent
 //	exec, attach, run -i    …_CONTAINER_…         agent /api/v1
 package cli

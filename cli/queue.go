@@ -21,15 +21,20 @@ type queueFlags struct {
 	services.Terms
 	after, afterAny []string
 	expire          time.Duration
+	perAgent        int
 }
 
 func (q *queueFlags) add(f *pflag.FlagSet) {
 	f.IntVar(&q.Array, "array", 0, "with --detach: submit this `number` of jobs, each with its own $MEZZO_ARRAY_INDEX, from 0")
 	f.IntVar(&q.Parallel, "parallel", 0, "with --array: run at most this `number` of elements at one time")
+	f.IntVar(&q.Gang, "gang", 0, "run this `number` of ranks that start, fail and restart together, each with its own $MEZZO_RANK, from 0")
+	f.IntVar(&q.perAgent, "per-agent", 0, "with --gang: put at most this `number` of ranks on one agent")
 	f.IntVar(&q.Priority, "priority", 0, "start before your team's jobs with a lower `number`; from -1000 to 1000")
 	f.StringArrayVar(&q.after, "after", nil, "start only after the job or array with this `ID` has succeeded; can be repeated")
 	f.StringArrayVar(&q.afterAny, "after-any", nil, "start only after the job or array with this `ID` has ended; can be repeated")
 	f.IntVar(&q.Retries, "retries", 0, "with --detach: after a failure, start the command again, up to this `number` of times")
+	f.BoolVar(&q.Preemptible, "preemptible", false,
+		"with --detach: also use room that is kept for a gang; the task is killed when the gang starts, and then runs again")
 	f.DurationVar(&q.expire, "expire", 0, "drop the job if it has not started within this `time` (default: never)")
 }
 
@@ -57,7 +62,7 @@ func queueCommand(d Deps) *cobra.Command {
 		Use:   "queue [ARRAY]",
 		Short: "List the jobs of mezzo run that wait or run, and why they wait",
 		Long: "List your team's jobs of `mezzo run` that wait or run, in the order in which they get room.\n" +
-			"An array is one row. With its ID, list its elements, also those that have ended.",
+			"An array or a gang is one row. With its ID, list its elements or ranks, also those that have ended.",
 		Example: "  id=$(mezzo run -d --array 100 --retries 2 upload://render)\n" +
 			"  mezzo run -d --after $id upload://encode\n  mezzo queue\n  mezzo queue $id\n  mezzo queue wait $id",
 		Args: argCount("", 0, 1),
@@ -94,6 +99,8 @@ func printQueue(d Deps, op *operator, q *services.Queue) error {
 func jobDetails(job *services.OneOff) string {
 	var text string
 	switch a := job.Array; {
+	case job.Gang:
+		text = gangDetails(job)
 	case a.Count > 0 && job.Ended.IsZero():
 		text = fmt.Sprintf("of %d: %d succeeded, %d failed, %d running", a.Count, a.Succeeded, len(a.Failed), a.Launched)
 	case a.Count > 0 && job.Succeeded():
@@ -133,7 +140,7 @@ func queueWaitCommand(d Deps) *cobra.Command {
 		if err := printJob(d, op, o, job); err != nil || job.Succeeded() {
 			return err
 		}
-		if job.Array.Count > 0 {
+		if job.Array.Count > 0 && !job.Gang {
 			return &ExitError{Code: 1}
 		}
 		return &ExitError{Code: exitCode(statusOf(job))}

@@ -53,6 +53,10 @@ and may use any idle CPU and 4GiB. It survives a failover of the master. If no m
 for --master-timeout, the command exits with 125. --retries repeats it after a failure.
 --array, --after and --priority queue many jobs, and mezzo queue lists them.
 
+With --gang, several ranks start together or not at all, and if one fails, all stop. Each
+has $MEZZO_RANK, $MEZZO_RANKS, $MEZZO_PEERS and the variables that torchrun reads. With
+--detach, a gang starts again after a drain or a preemption, even without --retries.
+
 The task has an address of its own, and your team's other tasks in its network reach it by
 its --service or --name. With --network shop_default it reaches the services of project shop.
 -v shop_data:/data mounts that project's volume, and runs the task on the volume's agent.
@@ -100,6 +104,7 @@ const runExample = `  mezzo run busybox:1.36 echo hello
   mezzo run --network shop_default busybox:1.36 wget -qO- http://web
   mezzo run --gpus 1 ubuntu:24.04 nvidia-smi
   mezzo run -d --array 100 --parallel 10 --retries 2 upload://render
+  mezzo run --gang 4 --gpus 1 upload://train torchrun train.py
   mezzo run --group pod.json`
 
 // runCommand returns `mezzo run`, which runs the task or task group that the flags describe.
@@ -225,8 +230,13 @@ func (s *runSpec) check(flags *pflag.FlagSet, common []string) (err error) {
 		return errors.New("--wait needs --detach and a non-negative duration; without --detach, mezzo run waits until you interrupt it")
 	case s.masterTimeout < 0:
 		return fmt.Errorf("--master-timeout %v: can't be negative", s.masterTimeout)
-	case !s.detach && s.groupFile == "" && (s.queue.Array != 0 || s.queue.Retries != 0):
-		return errors.New("--array and --retries need --detach, because they start several tasks; `mezzo queue wait ID` waits for the end")
+	case !s.detach && s.groupFile == "" && (s.queue.Array != 0 || s.queue.Retries != 0 || s.queue.Preemptible):
+		return errors.New("--array, --retries and --preemptible need --detach, because they start several tasks; " +
+			"`mezzo queue wait ID` waits for the end")
+	case s.queue.perAgent != 0 && s.queue.Gang == 0:
+		return errors.New("--per-agent needs --gang")
+	case s.queue.Gang != 0 && (s.tty || flags.Changed("stdin")):
+		return errors.New("--gang can't be combined with --stdin or --tty; `mezzo exec -it ID.RANK sh` enters a rank")
 	case s.groupFile == "":
 		return s.checkImageGiven(flags)
 	case s.detach:
@@ -277,7 +287,10 @@ func run(ctx context.Context, d Deps, o *options, s *runSpec) (int, error) {
 	}
 	// The user names a detached task in order to refer to it later.
 	sub := &services.OneOffSubmission{ID: newTaskID(job.Name), Job: *job, Attached: !s.detach, UniqueName: s.detach && s.name != ""}
-	sub.Terms = s.queue.terms()
+	sub.Terms, sub.Job.Placement.MaxPerAgent = s.queue.terms(), s.queue.perAgent
+	if sub.Terms.Gang > 0 {
+		c.labelled, c.interactive = true, false
+	}
 	r := &jobRun{console: c, spec: s, sub: sub}
 	code, err := r.run(ctx)
 	if err == nil && s.service != nil && s.service.guessedInput && r.interrupts == 0 && lacksShell(r.job) {

@@ -282,10 +282,12 @@ func (r *jobRun) show(job *services.OneOff) {
 		r.progress("task %s: sent to %s with %s", job.ID, oneLine(job.Host),
 			shortage.AllRounded(map[string]float64{"cpus": job.Size.CPUs, "mem": job.Size.MemMB}))
 	}
-	if !job.Started.IsZero() && old.Started.IsZero() && job.State != "running" { // the watch began later
+	if !job.Started.IsZero() && old.Started.IsZero() && job.State != "running" && !job.Gang { // the watch began later
 		r.progress("task %s: RUNNING", job.ID)
 	}
-	if job.State == services.OneOffWaiting && job.Message != "" && job.Array.Count == 0 {
+	if job.Gang && !job.Ended.IsZero() && !job.Succeeded() && r.interrupts == 0 {
+		r.warn("gang %s: %s: %s", job.ID, stateWord(job.State), oneLine(job.Message))
+	} else if job.State == services.OneOffWaiting && job.Message != "" && job.Array.Count == 0 {
 		r.progress("task %s: %s; launching it again", job.ID, oneLine(job.Message))
 	} else if job.State != services.OneOffWaiting && job.State != "staging" && job.Array.Count == 0 {
 		r.printStatus(statusOf(job))
@@ -303,10 +305,14 @@ func (r *jobRun) isAboutReadOnlyVolume(note string) bool {
 // connect begins to copy output and input, once the task has some.
 func (r *jobRun) connect(ctx context.Context) {
 	job := r.job
-	if r.task != nil || job.Started.IsZero() && (job.Ended.IsZero() || !commandRan(statusOf(job))) {
+	if r.task != nil || !hasOutput(job) {
 		return
 	}
 	r.task = newRunTask(job.ID, job.Name, job.FrameworkID, job.AgentID)
+	if job.Gang {
+		go r.followRanks(ctx, r.task)
+		return
+	}
 	if job.ContainerID != "" {
 		r.task.container.Store(&v1.ContainerID{Value: &job.ContainerID})
 	}
@@ -314,6 +320,11 @@ func (r *jobRun) connect(ctx context.Context) {
 	if r.interactive && !r.terminal && job.Ended.IsZero() {
 		go r.feedStdin(ctx, r.task) // with a terminal, copyOutput forwards the input too
 	}
+}
+
+// hasOutput reports whether the command of a job is known to have started.
+func hasOutput(job *services.OneOff) bool {
+	return !job.Started.IsZero() || !job.Ended.IsZero() && commandRan(statusOf(job))
 }
 
 // whyWaiting returns why the job waits, as `mezzo ps` shows it; "" if it does not wait, or the master does not answer.

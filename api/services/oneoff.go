@@ -64,10 +64,12 @@ type OneOff struct {
 	Notes []string `json:"notes,omitempty"`
 
 	Priority int `json:"priority,omitempty"`
-	// Retried is how many retries it has used. TaskOf gives the ID of its task.
+	// Retried is how often it has started again. TaskOf gives the ID of its task.
 	Retried int `json:"retried,omitempty"`
-	// Array is set only for a whole array, which has no task of its own.
+	// Array is set only for a whole array or gang, which has no task of its own. Gang is set for the latter. The ranks of a gang
+	// end together, so until then they count as launched.
 	Array ArrayStatus `json:"array,omitzero"`
+	Gang  bool        `json:"gang,omitempty"`
 	// Place counts the team's waiting jobs up to this one, and WaitsFor completes the sentence "It waits for". For an array they
 	// describe its first waiting element. Only a Queue has them.
 	Place    int    `json:"place,omitempty"`

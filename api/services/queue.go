@@ -12,7 +12,11 @@ const (
 	MaxArray    = 1000
 	MaxPriority = 1000
 	MaxRetries  = 100
+	MaxGang     = 256
 )
+
+// MaxRestarts limits how often a job or a gang starts again, including the restarts that cost no retry.
+const MaxRestarts = 1000
 
 // Terms say when a one-off job may start, and how often. The zero value starts one task as soon as there is room.
 type Terms struct {
@@ -21,15 +25,25 @@ type Terms struct {
 	Array int `json:"array,omitempty"`
 	// Parallel, unless 0, is how many elements may have a task at one time.
 	Parallel int `json:"parallel,omitempty"`
+	// Gang, unless 0, submits that many jobs that start together, and restart together if one of them fails. These ranks have
+	// IDs like the elements of an array. The job's max_per_agent limits the ranks on one agent. Unless the gang is attached, it
+	// also restarts after a drain or a preemption, which costs no retry.
+	Gang int `json:"gang,omitempty"`
 	// Priority orders the waiting jobs of a team: the highest first, and then the oldest. It may be negative.
 	Priority int `json:"priority,omitempty"`
 	// After lists jobs of the team that must end first.
 	After []Prerequisite `json:"after,omitempty"`
 	// Retries is how often the command starts again after it has failed, or after the cluster has ended its task.
 	Retries int `json:"retries,omitempty"`
+	// Preemptible lets the job use the room that is gathered for a gang, whatever its time limit. The cluster kills its task when
+	// the gang needs that room. The job then starts again, which costs no retry.
+	Preemptible bool `json:"preemptible,omitempty"`
 	// Expire, unless 0, ends a job that has not been launched this long after its submission.
 	Expire spec.Duration `json:"expire,omitempty"`
 }
+
+// Count returns how many elements or ranks the submission has, or 0 for a single job.
+func (t *Terms) Count() int { return max(t.Array, t.Gang) }
 
 // Prerequisite is a job or an array for which another job waits.
 type Prerequisite struct {
@@ -79,7 +93,7 @@ func TaskOf(job string, retried int) string {
 // JobOf is the inverse of TaskOf. It returns any other text unchanged.
 func JobOf(task string) (job string, retried int) {
 	job, suffix, _ := strings.Cut(task, attemptMark)
-	if attempt, _ := strconv.Atoi(suffix); attempt > 1 && attempt <= MaxRetries+1 && TaskOf(job, attempt-1) == task {
+	if attempt, _ := strconv.Atoi(suffix); attempt > 1 && attempt <= MaxRestarts+1 && TaskOf(job, attempt-1) == task {
 		return job, attempt - 1
 	}
 	return task, 0

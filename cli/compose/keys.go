@@ -126,6 +126,7 @@ var serviceRules = []rule{
 	{"x-mezzo.completions", Honoured, "makes the service a job, in which this many tasks must succeed. `deploy.replicas` run at once"},
 	{"x-mezzo.retries", Honoured, "failed tasks that one run of a job replaces. Default: 0, or 6 with a restart policy"},
 	{"x-mezzo.timeout", Honoured, "fails a run of a job that takes longer, such as `30m`"},
+	{"x-mezzo.gang", Refused, "Compose files have no gangs; start the ranks with `mezzo run --gang N`"},
 	{"x-mezzo.history", Honoured, "ended runs of a job that are remembered. Default: 10"},
 	{"x-mezzo.autoscale x-mezzo.autoscale.min x-mezzo.autoscale.max x-mezzo.autoscale.cpu_percent", Honoured,
 		"replicas follow the CPU usage, in percent of the reserved CPUs. Default: 70"},

@@ -3,6 +3,7 @@ package services
 import (
 	"context"
 	"errors"
+	"net/http"
 	"slices"
 	"time"
 
@@ -46,7 +47,7 @@ func (t *tenant) perform(ctx context.Context, e *core.Effects) {
 
 // callMaster makes the calls of perform, in steps. It begins no further call after one has failed.
 func (t *tenant) callMaster(ctx context.Context, calls *calls, e *core.Effects, unacked []*v1.TaskStatus) error {
-	client := t.framework.client
+	client, filter := t.framework.client, messages.Filter(false /* marked */)
 	step := func(wanted bool, call func() error) {
 		if wanted {
 			calls.wait()
@@ -83,10 +84,17 @@ func (t *tenant) callMaster(ctx context.Context, calls *calls, e *core.Effects, 
 		}
 		calls.start(func() error { return accept(guard.WithGrants(ctx, grants), client, a, infos, &refused[i]) })
 	}
-	step(len(e.Decline) > 0, func() error { return client.Decline(ctx, messages.Filter(), offers(e.Decline)...) })
-	step(len(e.AcceptInverse) > 0, func() error { return client.AcceptInverseOffers(ctx, messages.Filter(), offerIDs(e.AcceptInverse)...) })
+	step(len(e.Decline) > 0, func() error { return client.Decline(ctx, filter, offers(e.Decline)...) })
+	step(len(e.DeclineMarked) > 0, func() error {
+		return client.Decline(ctx, messages.Filter(true /* marked */), offers(e.DeclineMarked)...)
+	})
+	refusal := ""
+	step(e.RequestGangs, func() error {
+		return unlessRefused(client.RequestGangs(ctx, messages.Gangs(t.team, e.Gangs)...), &refusal)
+	})
+	step(len(e.AcceptInverse) > 0, func() error { return client.AcceptInverseOffers(ctx, filter, offerIDs(e.AcceptInverse)...) })
 	step(len(e.DeclineInverse) > 0, func() error {
-		return client.DeclineInverseOffers(ctx, messages.Filter(), offerIDs(e.DeclineInverse)...)
+		return client.DeclineInverseOffers(ctx, filter, offerIDs(e.DeclineInverse)...)
 	})
 	step(e.Revive, func() error { return client.Revive(ctx) })
 	step(e.Suppress, func() error { return client.Suppress(ctx) })
@@ -97,13 +105,26 @@ func (t *tenant) callMaster(ctx context.Context, calls *calls, e *core.Effects, 
 	for _, r := range slices.Concat(refused...) {
 		t.handle(r)
 	}
+	if refusal != "" {
+		t.handle(core.GangsRefused{Reason: refusal})
+	}
 	return calls.err()
+}
+
+// unlessRefused returns err, unless the master has found the call invalid. Then it sets reason instead.
+func unlessRefused(err error, reason *string) error {
+	refusal, ok := errors.AsType[*scheduler.RefusedError](err)
+	if !ok || errors.Is(err, scheduler.ErrDisconnected) || refusal.Status != http.StatusBadRequest {
+		return err
+	}
+	*reason = "the master refuses the request: " + refusal.Message
+	return nil
 }
 
 // accept launches and resizes tasks with the offers of one agent. It adds new tasks to refused if they certainly reach no agent.
 func accept(ctx context.Context, client *scheduler.Client, a core.Accept, tasks []*v1.TaskInfo, refused *[]core.Refused) error {
 	if operations := messages.Operations(a, tasks); len(operations) > 0 {
-		err := client.Accept(ctx, offers(a.Offers), operations, messages.Filter())
+		err := client.Accept(ctx, offers(a.Offers), operations, messages.Filter(a.Marked))
 		refusal, ok := errors.AsType[*scheduler.RefusedError](err)
 		if !ok || errors.Is(err, scheduler.ErrDisconnected) || refusal.Status/100 != 4 {
 			return err
@@ -112,7 +133,7 @@ func accept(ctx context.Context, client *scheduler.Client, a core.Accept, tasks 
 			*refused = append(*refused, core.Refused{Task: task.GetTaskId().GetValue(), Reason: refusal.Message})
 		}
 	}
-	return client.Decline(ctx, messages.Filter(), offers(a.Offers)...)
+	return client.Decline(ctx, messages.Filter(a.Marked), offers(a.Offers)...)
 }
 
 // agentID returns nil for an agent that is not known.

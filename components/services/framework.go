@@ -134,6 +134,13 @@ func (t *tenant) handler(f *framework) scheduler.Handler {
 		InverseOffers: func(ctx context.Context, offers []*v1.InverseOffer) error {
 			return pass(ctx, core.InverseOffers{Offers: offers})
 		},
+		Gangs: func(ctx context.Context, statuses []*wire.Event_Gangs_Status) error {
+			return f.post(ctx, func() {
+				for _, s := range statuses {
+					t.handle(core.GangStatus{ID: s.GetId(), Message: s.GetMessage()})
+				}
+			})
+		},
 		Update: func(ctx context.Context, s *v1.TaskStatus) error {
 			if s.GetState() == v1.TaskState_TASK_UNREACHABLE || s.GetReason() == v1.TaskStatus_REASON_AGENT_DRAINING {
 				t.term.observer.hurry()

@@ -1,6 +1,6 @@
 // Command mpi is a framework that runs an MPI program. It collects offers until all ranks (processes) fit,
 // asks MPICH's mpiexec for the command to run on each agent, and launches these commands as
-// tasks. It is a minimal version of `mezzo mpirun`.
+// tasks. It is an example; `mezzo mpirun` is the command for real work.
 //
 //	go run ./docs/mpi --master=127.0.0.1:5050 -n 3 ./hello
 package main

@@ -38,31 +38,27 @@ func TestMPI(t *testing.T) {
 			return c.Command(ctx, "mpirun", append([]string{"--address=127.0.0.1"}, args...)...)
 		})
 	}
-	// check verifies that three ranks ran under two executors, and that the exit code is wantCode.
-	check := func(what, out string, code, wantCode int) {
+	// check verifies that three ranks ran in that many tasks, and that the exit code is wantCode.
+	check := func(what, out string, tasks, code, wantCode int) {
 		t.Helper()
 		executors := map[string]bool{}
 		for _, m := range regexp.MustCompile(`rank \d of 3: sum 6, parent (\S+)`).FindAllStringSubmatch(out, -1) {
 			executors[m[1]] = true
 		}
-		if got := strings.Count(out, "of 3: sum 6"); got != 3 || code != wantCode || len(executors) != 2 {
-			t.Errorf("%s: code %d, want %d; %d ranks in %d executors, want 3 in 2:\n%s", what, code, wantCode, got, len(executors), out)
+		if got := strings.Count(out, "of 3: sum 6"); got != 3 || code != wantCode || len(executors) != tasks {
+			t.Errorf("%s: code %d, want %d; %d ranks in %d executors, want 3 in %d:\n%s", what, code, wantCode, got, len(executors), tasks, out)
 		}
 	}
 	out, code := mpirun("-n", "3", hello)
-	check("mpirun", out, code, 0)
+	check("mpirun", out, 3, code, 0)
 	out, code = mpirun("-n", "3", hello, "7")
-	check("mpirun of a program that fails", out, code, 7)
-	// --ppn=1 allows one rank per agent, although both would fit on one. mpirun prints
-	// "N ranks sent to HOST" for each agent.
-	out, code = mpirun("--ppn=1", "-n", "2", hello)
-	if code != 0 || strings.Count(out, "of 2: sum 3") != 2 || !strings.Contains(out, "1 ranks sent to") {
-		t.Errorf("one rank per agent: code %d\n%s", code, out)
-	}
+	check("mpirun of a program that fails", out, 3, code, 7)
+	out, code = mpirun("--ppn=2", "-n", "3", hello)
+	check("two ranks on each agent", out, 2, code, 0)
 	out, code = retryIfHung(t, func(ctx context.Context) *exec.Cmd {
 		return exec.CommandContext(ctx, example, "--master="+c.Master, "--address=127.0.0.1", "-n", "3", hello, "5")
 	})
-	check("the example", out, code, 5)
+	check("the example", out, 2, code, 5)
 
 	// Invalid invocations. Exit code 125 means that mezzo itself failed, not the program.
 	if out, code := mpirun("-n", "0", hello); code != 125 || !strings.Contains(out, "-n 0") {
@@ -79,8 +75,8 @@ func TestMPI(t *testing.T) {
 	}
 }
 
-// TestMPIWaits checks that mpirun starts its ranks once CPUs become free, even though it was first
-// offered the agent's memory without CPUs. Another task occupies the only CPU, and is killed when
+// TestMPIWaits checks that mpirun starts its ranks once CPUs become free, and says why it waits.
+// Another task occupies the only CPU, and is killed when
 // mpirun reports that it is waiting.
 func TestMPIWaits(t *testing.T) {
 	if _, err := exec.LookPath("mpiexec.hydra"); err != nil {
@@ -97,7 +93,7 @@ func TestMPIWaits(t *testing.T) {
 		t.Fatal(err)
 	}
 	stderr := bufio.NewScanner(out)
-	for stderr.Scan() && !strings.Contains(stderr.Text(), "0 of 1 ranks fit") {
+	for stderr.Scan() && !strings.Contains(stderr.Text(), "room for all ranks") {
 		t.Log(stderr.Text())
 	}
 	run(t, c.Command(timeoutContext(t), "kill", "first"))

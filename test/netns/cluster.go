@@ -24,6 +24,7 @@ type Options struct {
 	Masters, Agents         int      // numbers of hosts; default: 3 each
 	DiskMiB                 int      // the size of each host's disk; default: 4096
 	MasterFlags, AgentFlags []string // further flags
+	Resources               string   // of each agent; default: 8 CPUs, 8 GiB of memory and 1000 MiB of disk
 	// Combined runs an agent beside each master, on the hosts h1, h2, …, and no other agents. Host.Daemon is then the
 	// agent, and Host.Master the master.
 	Combined bool
@@ -53,7 +54,7 @@ func StartCluster(n *Network, o Options) *Cluster {
 	c.Leader()
 
 	c.AgentArgs = append([]string{"agent", "--master=" + c.MasterList, c.joinFlag("agent"), "--isolation=none", "--containerd=private",
-		"--resources=cpus:8;mem:8192;disk:1000"}, o.AgentFlags...)
+		"--resources=" + cmp.Or(o.Resources, "cpus:8;mem:8192;disk:1000")}, o.AgentFlags...)
 	if o.Combined {
 		c.Agents = slices.Clone(c.Masters)
 	} else {

@@ -24,6 +24,9 @@ const (
 	SecondCopy    Kind = "a second copy despite at_most_once"
 	RanTwice      Kind = "a job ran twice"
 	OutOfTurn     Kind = "a job started against its terms"
+	PartOfGang    Kind = "a part of a gang runs"
+	Starved       Kind = "a job has not succeeded in time"
+	WrongShare    Kind = "a team has the wrong share"
 	Lost          Kind = "something acknowledged is lost"
 	NoCopy        Kind = "no complete copy of a volume"
 	FalseReady    Kind = "false ready"
@@ -146,6 +149,9 @@ func (c *checks) placed(t *term, m *machine, info *v1.TaskInfo) {
 	}
 	if t != w.log.leader {
 		return // the task is never sent
+	}
+	if task.label(labelGap) != "" {
+		w.fail(OutOfTurn, "%s fills a gap, but has no time limit and can't be preempted", id)
 	}
 	w.logf("master %s: sends %s to %s", t.host.name, id, m.name)
 	if silence := w.log.led() - c.contacts[m.index].last; silence > w.options.Bounds.Suspect {

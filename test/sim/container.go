@@ -146,7 +146,9 @@ func (l launcher) start() {
 	c.started, c.running = true, true
 	w.logf("%s starts on %s", c.task.id, c.host.name)
 	w.checks.started(c, l.effect.Plan.NamedVolumes)
-	if takes, err := time.ParseDuration(c.task.label(labelTakes)); err == nil {
+	if takes, err := time.ParseDuration(c.task.label(labelTakes)); c.task.label(labelRanks) != "" {
+		w.gangs.started(c.task, takes)
+	} else if err == nil {
 		w.after(takes, func() { c.exit(c.task.number(labelExit)) })
 	}
 	c.guard()

@@ -100,6 +100,12 @@ func (f *framework) deliver(stream mastercore.StreamID, ev *wire.Event) {
 			t.hurry()
 		}
 		post(core.Status{Status: s})
+	case wire.Event_INVERSE_OFFERS, wire.Event_RESCIND_INVERSE_OFFER: // They announce a preemption, which no answer changes.
+	case wire.Event_GANGS:
+		for _, s := range ev.GetGangs().GetStatuses() {
+			t.w.logf("gang: %s %v: %s", s.GetId(), s.GetState(), s.GetMessage())
+			post(core.GangStatus{ID: s.GetId(), Message: s.GetMessage()})
+		}
 	case wire.Event_FAILURE:
 		t.hurry()
 	default:
@@ -116,6 +122,7 @@ func (f *framework) perform(e *core.Effects, unacked []*v1.TaskStatus, done func
 	for _, ref := range e.Verify {
 		f.verify(ref)
 	}
+	f.tenant.w.gangs.checkLaunches(e)
 	calls := f.callsFor(e)
 	for _, s := range unacked {
 		if len(s.GetUuid()) > 0 {
@@ -160,11 +167,14 @@ func (f *framework) callsFor(e *core.Effects) (calls []*wire.Call) {
 		for _, r := range refused {
 			f.tenant.w.fail(Broken, "task %s can't be built: %s", r.Task, r.Reason)
 		}
-		accept := &wire.Call_Accept{OfferIds: offerIDs(a.Offers), Operations: messages.Operations(a, infos), Filters: messages.Filter()}
+		accept := &wire.Call_Accept{OfferIds: offerIDs(a.Offers), Operations: messages.Operations(a, infos), Filters: messages.Filter(a.Marked)}
 		add(true, wire.Call_ACCEPT, &wire.Call{Accept: accept})
 	}
-	decline := &wire.Call_Decline{OfferIds: offerIDs(e.Decline), Filters: messages.Filter()}
+	decline := &wire.Call_Decline{OfferIds: offerIDs(e.Decline), Filters: messages.Filter(false /* marked */)}
 	add(len(e.Decline) > 0, wire.Call_DECLINE, &wire.Call{Decline: decline})
+	decline = &wire.Call_Decline{OfferIds: offerIDs(e.DeclineMarked), Filters: messages.Filter(true /* marked */)}
+	add(len(e.DeclineMarked) > 0, wire.Call_DECLINE, &wire.Call{Decline: decline})
+	add(e.RequestGangs, wire.Call_REQUEST, &wire.Call{Request: &wire.Call_Request{Gangs: messages.Gangs(team, e.Gangs)}})
 	add(e.Revive, wire.Call_REVIVE, &wire.Call{})
 	add(e.Suppress, wire.Call_SUPPRESS, &wire.Call{})
 	return calls

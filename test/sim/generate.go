@@ -112,6 +112,8 @@ func (g *generator) fill(word string) string {
 		return pick(g.random, awaitable...)
 	case "NUMBER":
 		return fmt.Sprint(g.IntN(6))
+	case "RANKS":
+		return pick(g.random, "2", "3", "4", "4")
 	case "MEGABYTES":
 		return pick(g.random, "32", "64", "128", "256")
 	case "NAME":

@@ -19,13 +19,14 @@ import (
 
 // term is one period in which a master leads. It stands in for packages master/loop and master/gate.
 type term struct {
-	*process        // a part of the master's process
-	w        *world // the world that it is in
-	host     *machine
-	chance   random
-	core     *core.Core
-	tenant   *tenant
-	wake     alarm
+	*process            // a part of the master's process
+	w        *world     // the world that it is in
+	host     *machine   // its master's
+	chance   random     // for the seeds of its cores
+	core     *core.Core // makes the master's decisions
+	tenant   *tenant    // the services
+	rival    *rival     // nil unless a step has started it
+	wake     alarm      // when the core wants the next Tick
 
 	stores, saved int      // how many Store effects there were, and how many are committed
 	held          []output // the outputs that wait for a commit or for the lease, in order
@@ -160,8 +161,13 @@ func (t *term) perform(effect core.Effect, reply func(error)) {
 			s.close()
 		}
 	case core.SendFramework:
-		t.tenant.framework.deliver(e.Stream, transfer(t.w, e.Event))
+		if e.Stream == rivalName {
+			t.rival.deliver(transfer(t.w, e.Event))
+		} else {
+			t.tenant.framework.deliver(e.Stream, transfer(t.w, e.Event))
+		}
 	case core.CloseFramework: // only after a TEARDOWN
+	case core.LaunchDeferred: // only for the values of secrets
 	case core.Reply:
 		if reply != nil {
 			t.after(timerSlack, func() { reply(e.Err) })

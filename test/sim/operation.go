@@ -25,6 +25,8 @@ type operation struct {
 var operations = []operation{
 	{"wait DURATION", 0, func(w *world, a arguments) { w.pass(a.duration(0)) }},
 	{"await EVENT", 0, await},
+	{"expect-success ID", 0, expectSuccess},
+	{"expect-share NUMBER", 0, expectShare},
 
 	// What users do.
 	{"up SERVICE", 3, up},
@@ -36,6 +38,10 @@ var operations = []operation{
 	{"down NAME", 1, down},
 	{"run PROGRAM", 4, run},
 	{"run-array PROGRAM", 3, runArray},
+	{"run-gang RANKS PROGRAM", 4, runGang},
+	{"kill ID", 0, killJob},
+	{"quota ROLE KIND NUMBER", 0, setQuota},
+	{"rival DURATION", 0, startRival},
 	{"drain HOST DURATION", 2, drain},
 	{"snapshot VOLUME", 2, takeSnapshot},
 	{"move VOLUME", 3, startTransfer(api.Move)},

@@ -21,7 +21,11 @@ const (
 // run submits a one-off job, as `mezzo run --detach` does.
 func run(w *world, a arguments) {
 	s := parseService(fmt.Sprint("run", w.user.made+1), append([]string{"takes=1s"}, a.step[1:]...), a)
-	submitOneOff(w, s, api.Terms{Retries: s.Job.Retries})
+	preemptible := s.Task.Labels[labelPreemptible] != ""
+	if preemptible { // It may start more often than its retries allow.
+		delete(s.Task.Labels, labelJob)
+	}
+	submitOneOff(w, s, api.Terms{Retries: s.Job.Retries, Preemptible: preemptible})
 }
 
 // runArray submits an array with one retry for each element. It waits for the end of the latest job or array.
@@ -39,7 +43,7 @@ func runArray(w *world, a arguments) {
 func submitOneOff(w *world, s *spec.Service, terms api.Terms) {
 	u, sub := w.user, &api.OneOffSubmission{ID: s.Name, Job: spec.OneOff{Name: s.Name, Task: s.Task}, Terms: terms}
 	acknowledged := func() {
-		for i := range terms.Array {
+		for i := range terms.Count() {
 			u.oneOffs = append(u.oneOffs, api.ElementID(sub.ID, i))
 		}
 		u.oneOffs = append(u.oneOffs, sub.ID)

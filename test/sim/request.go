@@ -24,6 +24,8 @@ const (
 	labelJob      = "job"          // differs for each step that describes a job
 	labelFailover = "failover"     // its volumes get a snapshot each minute, and fail over
 	labelEvery    = "every"        // its job has a schedule
+
+	labelPreemptible = "preemptible" // as in its job
 )
 
 // describe applies options such as "replicas=3" to a service.
@@ -39,6 +41,12 @@ func describe(s *spec.Service, options []string, a arguments) {
 			s.Global, s.Replicas = true, 0
 		case "mem":
 			s.Task.Size.MemMB, s.Task.Size.MemLimitMB = int64(a.parseNumber(value)), int64(a.parseNumber(value))
+		case "cpus":
+			s.Task.Size.CPUMilli = 1000 * int64(a.parseNumber(value))
+		case "limit":
+			limit, err := time.ParseDuration(value)
+			a.invalid(err)
+			s.Task.TimeLimit = spec.Duration(limit)
 		case "check":
 			s.Task.Health = &spec.Health{TCPPort: 80}
 		case "port":
@@ -51,7 +59,7 @@ func describe(s *spec.Service, options []string, a arguments) {
 			s.Task.Mounts = []spec.Mount{{Kind: spec.VolumeMount, Source: s.Name + "_data" + spec.SlotPlaceholder, Target: "/data"}}
 		case labelOnce:
 			s.AtMostOnce, s.Task.Labels[key] = new(true), "true"
-		case labelTakes, labelExit, labelStubborn, labelRetries, labelEvery, labelFailover:
+		case labelTakes, labelExit, labelStubborn, labelRetries, labelEvery, labelFailover, labelPreemptible:
 			s.Task.Labels[key] = "true"
 			if value != "" {
 				s.Task.Labels[key] = value
@@ -165,7 +173,7 @@ func drain(w *world, a arguments) {
 		return
 	}
 	d := &drainage{w: w, host: hosts[0], operator: newProcess(w.clock)}
-	w.user.draining = d
+	w.user.draining, w.gangs.excused = d, true
 	w.until(a.duration(1), func() { d.over = true })
 	d.operator.every(time.Second, d.call)
 	d.call()

@@ -58,6 +58,7 @@ type world struct {
 	terms    []*term        // the current term, and earlier terms whose masters still believe that they lead
 	user     *user          // makes the requests
 	checks   *checks        // knows what has really happened
+	gangs    *gangs         // knows that for gangs
 	ledger   *ledger        // knows what was written to the volumes
 
 	undo    []func() // end the faults; each may be called twice
@@ -87,7 +88,7 @@ func Play(story Story, options Options) (result Result) {
 	}
 	w.there = w.machines[0]
 	w.log, w.user, w.checks = newLog(w), newUser(w), newChecks(w)
-	w.ledger = newLedger(w)
+	w.ledger, w.gangs = newLedger(w), newGangs(w)
 	w.followFaults()
 	w.pass(5 * time.Second) // the agents register
 	for _, step := range story.Steps {

@@ -111,6 +111,20 @@ func (j *Job) Wait() (code int, err error) {
 	return j.cmd.ProcessState.ExitCode(), j.copyErr
 }
 
+// CommandFor returns one shell command for all hosts. index is a shell word for a host's index in Config.Ranks, such as "$RANK".
+//
+// Errors: errs.Unsupported if the Commands differ in more than that index.
+func (j *Job) CommandFor(index string) (string, error) {
+	const option = " --proxy-id "
+	common := strings.TrimSuffix(j.Commands[0], option+"0")
+	for i, command := range j.Commands {
+		if command != common+option+strconv.Itoa(i) {
+			return "", fmt.Errorf("mpiexec: unexpected command %q for host %d; use MPICH 4: %w", command, i, errs.Unsupported)
+		}
+	}
+	return common + option + index, nil
+}
+
 // arguments returns the arguments for mpiexec.
 //
 // Errors: errs.Invalid.

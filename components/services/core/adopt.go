@@ -134,6 +134,9 @@ func adoptOneOff(c *Core, f Found) {
 	}
 	o.setLaunched(true)
 	r.Arrived, r.Shown.Retried, r.Entry.Expires = true, retried, time.Time{}
+	if o.isRank() {
+		adoptRank(o)
+	}
 	r.Shown.State, r.Shown.AgentID, r.Shown.Host = stateName(v1.TaskState_TASK_STAGING), f.Agent, f.Host
 	r.Shown.Size = showSize(f.Size, &f.Spec.Task.Size)
 	o.changed()

@@ -209,6 +209,7 @@ func (c *Core) nodesChanged(nodes []*node) {
 		return
 	}
 	c.keeper.Changed()
+	c.line.gangs.suited = nil
 	reviewSoon(c)
 	concerned := maps.Clone(c.wanting)
 	var lost []string

@@ -11,6 +11,7 @@ import (
 	api "mezzo/api/services"
 	"mezzo/components/services/protection"
 	"mezzo/components/services/queue"
+	"mezzo/components/services/sizing"
 	"mezzo/internal/sorted"
 	"mezzo/internal/timers"
 )
@@ -103,6 +104,7 @@ func New(cfg Config, records map[string][]byte) (*Core, error) {
 		},
 		wanting: map[*service]bool{},
 	}
+	c.line.gangs.waiting = map[*service]sizing.Size{}
 	var err error
 	if c.keeper, err = protection.New(keeperView{c}, records, cfg.paused()); err != nil {
 		return nil, err
@@ -129,10 +131,16 @@ func (c *Core) Handle(now time.Time, ev Event) {
 	case Disconnected:
 		c.subscribed = time.Time{}
 		c.cluster.dropOffers()
+		c.line.gangs.reset()
 	case Offers:
-		c.addOffers(ev.Offers)
+		c.addOffers(c.line.gangs.takeMarked(ev.Offers))
 	case Rescind:
 		c.cluster.rescind(ev.Offer)
+		c.line.gangs.rescind(ev.Offer)
+	case GangStatus:
+		c.line.gangs.noteStatus(ev)
+	case GangsRefused:
+		c.line.gangs.refused(now, ev.Reason)
 	case InverseOffers:
 		c.answerInverse(ev.Offers)
 	case Status:
@@ -173,6 +181,7 @@ func (c *Core) subscribe() {
 	c.offering = true // It may be; the next Flush revives or suppresses.
 	c.stale = true
 	c.cluster.dropOffers()
+	c.line.gangs.reset()
 	clear(c.cluster.strays)
 	dropArrivals(c)
 	c.effects.ReconcileAll = true
@@ -220,10 +229,12 @@ func (c *Core) Flush(now time.Time) Effects {
 		advanceTransfers(c)
 		c.settle()
 		c.useOffers()
+		useMarkedOffers(c)
 	}
 	wake := advanceTransfers(c) // A team that has only volumes has no subscription.
 	if !c.subscribed.IsZero() {
 		c.settle()
+		requestGangs(c)
 		c.askForOffers()
 		c.OneOffs().expireResults()
 	}

@@ -24,7 +24,8 @@
 //
 // Volumes move with their services, and are restored; see transfer.go and evacuate.go.
 //
-// A one-off job, as of `mezzo run`, is a service with one slot and none of these rules; see oneoff.go.
+// A one-off job, as of `mezzo run`, is a service with one slot and none of these rules; see oneoff.go. A gang is a set
+// of those; see gang.go and gather.go.
 //
 // # Invariants
 //

@@ -235,8 +235,8 @@ func (a *audience) plan() (plan api.DrainPlan) {
 			row.Scope, row.Name, row.Slot = api.Scope{}, cmp.Or(s.OneOff.Shown.Name, s.Name), 0
 		}
 		row.Outcome, row.Detail = a.outcome(w)
-		if row.Outcome.Returns() {
-			row.To = w.slot.staying().Host
+		if next := w.slot.staying(); row.Outcome.Returns() && next != nil { // A one-off job may have to wait for room.
+			row.To = next.Host
 		}
 		if left := readyReplicas(s); row.Outcome == api.DrainDown && left > 0 && !row.Outage {
 			row.Detail += fmt.Sprintf("; %d of %s still serve", left, replicasText(s.census.slots))
@@ -286,6 +286,8 @@ func (a *audience) outcome(w *watched) (api.DrainOutcome, string) {
 		}
 	}
 	switch {
+	case s.OneOff != nil && (oneOff{s}).isRank() && !(oneOff{s}).array().Gang.Attached:
+		return api.DrainRestarts, "its whole gang stops, and begins again when there is room for all ranks"
 	case s.OneOff != nil && s.OneOff.Shown.Retried > 0 && !s.Removed:
 		return api.DrainRestarts, "it begins again, and uses up one retry"
 	case s.OneOff != nil && s.OneOff.Entry.Retries > 0:

@@ -5,8 +5,10 @@ import (
 
 	"mezzo/api/grant"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
+	"mezzo/components/services/gang"
 )
 
 // Effects is what the shell must do after a Flush. It commits Save as one transaction, and only then does the rest,
@@ -26,6 +28,11 @@ type Effects struct {
 	// Accept and Decline answer all offers. Both set the filter RefuseFor.
 	Accept  []Accept
 	Decline []string
+	// DeclineMarked declines offers for gangs and gaps, with the filter RefuseMarkedFor.
+	DeclineMarked []string
+	// Gangs replaces the list of the last REQUEST, if RequestGangs is set.
+	Gangs        []GangRequest
+	RequestGangs bool
 	// AcceptInverse and DeclineInverse answer all inverse offers, with the same filter.
 	AcceptInverse, DeclineInverse []string
 	// Revive asks for offers, and removes the filters. Suppress stops offers. At most one is set.
@@ -44,6 +51,17 @@ type Effects struct {
 
 // RefuseFor is how long the master should not repeat a declined offer. The core sets Revive when it wants one sooner.
 const RefuseFor = time.Minute
+
+// RefuseMarkedFor replaces it for offers for gangs and gaps. It is short, because it refuses the gaps of all agents.
+const RefuseMarkedFor = 2 * time.Second
+
+// GangRequest asks for room for all ranks of a gang at once. It must not be changed.
+type GangRequest struct {
+	ID              string
+	Count, PerAgent int                  // a PerAgent of 0 is no limit
+	Needs           resources.Quantities // of one rank
+	Agents          []string             // the IDs of those that it may use; empty: all
+}
 
 // Record is one part of the core's persistent state. New takes all records back.
 type Record struct {
@@ -67,6 +85,7 @@ type Accept struct {
 	Host     string
 	Launches []Launch
 	Resizes  []Resize
+	Marked   bool // the offers are for a gang or a gap; set the filter RefuseMarkedFor
 }
 
 // Launch has what the shell needs to build one TaskInfo.
@@ -100,4 +119,8 @@ type Launch struct {
 	OneOff bool
 	// Elements is the size of the job's array, or 0. Index counts its elements from 0.
 	Index, Elements int
+	// Preemptible is set if the master may kill the task for a gang.
+	Preemptible bool
+	// Member is set for a rank of a gang.
+	Member *gang.Member
 }

@@ -24,6 +24,12 @@ type Offers struct{ Offers []*v1.Offer }
 // Rescind reports that an offer is no longer valid. It matters only between Offers and the next Flush.
 type Rescind struct{ Offer string }
 
+// GangStatus has the master's reason why the gang of a GangRequest waits.
+type GangStatus struct{ ID, Message string }
+
+// GangsRefused reports that the master has refused Effects.Gangs, as when other frameworks of the team request too many.
+type GangsRefused struct{ Reason string }
+
 // InverseOffers announces maintenance. The next Flush answers each.
 type InverseOffers struct{ Offers []*v1.InverseOffer }
 
@@ -67,6 +73,8 @@ type Verified struct {
 	Unseen bool
 }
 
+func (GangStatus) isEvent()    {}
+func (GangsRefused) isEvent()  {}
 func (Attendance) isEvent()    {}
 func (Verified) isEvent()      {}
 func (Subscribed) isEvent()    {}

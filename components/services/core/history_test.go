@@ -45,6 +45,7 @@ import (
 //	write REPLICA [unseen] | data | remove_anonymous REPLICA [force]   see playAnonymous
 //	move, recover, snapshot …                        see playTransfer
 //	job …                                            see playOneOff
+//	gang …                                           see playGang
 //	snap …                                           see playSnapshots
 //	watch SERVICE                                    status then shows the fewest ready tasks since now
 //	states SERVICE DURATION                          passes the time, and shows each change of the service's state
@@ -239,6 +240,8 @@ func (w *world) play(line []string) {
 		w.playTransfer(verb, words, options)
 	case "job":
 		w.playOneOff(first, args[1:])
+	case "gang":
+		w.playGang(first, args[1:])
 	case "scale":
 		w.printPlan(w.command(api.Command{Scope: api.Scope{Service: first}, Verb: api.Scale, Replicas: new(must(strconv.Atoi(words[1])))}))
 	case "restart", "retry", "rebalance", "rollback", "run", "stop", "start", "down":

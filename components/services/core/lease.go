@@ -109,6 +109,9 @@ func leaseEnd(t *task) (at time.Time, ok bool) {
 // leaseFor returns the lease for the slot's next task, or 0.
 func leaseFor(sl *slot, v *version) time.Duration {
 	c := sl.service.core
+	if s := sl.service; s.OneOff != nil && needsLease(oneOff{s}) {
+		return c.cfg.Lease
+	}
 	if v.spec.Task.Failover || slices.ContainsFunc(forSlot(v.writes, sl.Number), func(name string) bool { return failsOver(c, name) }) {
 		return c.cfg.Lease
 	}

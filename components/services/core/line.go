@@ -18,6 +18,7 @@ type line struct {
 	jobs    []*service                   // all that wait or run, sorted by compareServices
 	arrays  map[string]*queue.Array      // by ID: those that have an element in jobs
 	waiters map[string]map[*service]bool // by the ID of a job or an array: the jobs that wait for its end
+	gangs   gathering                    // the gangs that wait for offers
 	results results                      // of the jobs and arrays that have ended
 }
 
@@ -119,8 +120,8 @@ func (o oneOff) dropIfHopeless() bool {
 	return false
 }
 
-// place gives the offers to the jobs that wait, in their order. A job may pass one of the same priority that does not fit.
-func (l *line) place(c *Core) {
+// place gives the offers to the eligible jobs, in their order. A job may pass one of the same priority that does not fit.
+func (l *line) place(c *Core, eligible func(oneOff) bool) {
 	type kind struct {
 		hash, array string
 		size        sizing.Size
@@ -130,7 +131,7 @@ func (l *line) place(c *Core) {
 	room := roomKeeper{cluster: &c.cluster}
 	for _, s := range l.jobs {
 		o := oneOff{s}
-		if !c.wanting[s] || o.array().Full() {
+		if !c.wanting[s] || o.array().Full() || !eligible(o) {
 			continue
 		}
 		if len(unplaced) > 0 && unplaced[0].OneOff.Shown.Priority > o.OneOff.Shown.Priority {
@@ -195,10 +196,12 @@ func (o oneOff) heldBy() string {
 	switch r, a := o.OneOff, o.array(); {
 	case len(r.Entry.After) > 0:
 		return r.Entry.WaitsFor()
+	case o.isRank():
+		return gangWaitsFor(o)
 	case a.Full():
 		return fmt.Sprintf("another element to end: its array runs %d at a time", a.Parallel)
-	case r.Shown.Retried > 0 && o.slots[0].NotBefore.After(o.core.now):
-		return fmt.Sprintf("retry %d of %d, in %v", r.Shown.Retried, r.Entry.Retries, o.slots[0].NotBefore.Sub(o.core.now).Round(time.Second))
+	case o.retriesUsed() > 0 && o.slots[0].NotBefore.After(o.core.now):
+		return fmt.Sprintf("retry %d of %d, in %v", o.retriesUsed(), r.Entry.Retries, o.slots[0].NotBefore.Sub(o.core.now).Round(time.Second))
 	}
 	return ""
 }

@@ -12,6 +12,7 @@ import (
 	"mezzo/api/readable"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
+	"mezzo/components/services/gang"
 	"mezzo/components/services/queue"
 )
 
@@ -46,6 +47,8 @@ type oneOffRecord struct {
 	// Killed says why the job must end; empty if it need not. Grace is that of the latest kill.
 	Killed string         `json:"killed,omitempty"`
 	Grace  *spec.Duration `json:"grace,omitempty"`
+	// RankEnd is set for a rank whose task has ended, until its gang restarts or ends.
+	RankEnd gang.End `json:"rank_end,omitempty"`
 
 	clients   int       // those that are attached now
 	alone     time.Time // since when it has had no client; zero if that was before this Core
@@ -92,6 +95,9 @@ func (o oneOff) settle() {
 	case r.Attached && r.clients == 0 && r.Killed == "" && o.reached(latest(r.alone, c.subscribed).Add(api.AttachTimeout)):
 		o.kill("its client has been away for "+api.AttachTimeout.String(), nil)
 		return
+	case o.isRank():
+		settleRank(o)
+		return
 	case t != nil:
 		t.askIfSilent()
 		o.showSilence(t)
@@ -115,7 +121,7 @@ func (o oneOff) launched(l *Launch, n *node) {
 		l.ProjectNames = p.namesFor(&l.Spec.Task)
 	}
 	l.Pull = r.PullOnly
-	if a := o.array(); a != nil {
+	if a := o.array(); a != nil && a.Gang == nil {
 		l.Index, l.Elements = r.Entry.Index, a.Shown.Array.Count
 	}
 	if r.AnyNetwork && o.core.now.Before(n.noNetworkUntil) {
@@ -135,11 +141,15 @@ func (o oneOff) launched(l *Launch, n *node) {
 func (o oneOff) kill(why string, grace *spec.Duration) {
 	r, t := o.OneOff, o.task()
 	r.Killed = cmp.Or(r.Killed, why)
-	if t == nil {
+	r.Grace = cmp.Or(grace, r.Grace)
+	if o.isRank() {
+		killGang(o)
+	} else if t == nil {
 		o.end(v1.TaskState_TASK_KILLED, r.Killed)
+	}
+	if t == nil {
 		return
 	}
-	r.Grace = cmp.Or(grace, r.Grace)
 	t.Stopping = true
 	t.slot.save()
 	o.save()
@@ -183,6 +193,8 @@ func (o oneOff) update(t *task, status *v1.TaskStatus) {
 		if isLost(state) && len(t.version.writes) > 0 {
 			rememberAbandoned(t)
 		}
+		t.drained = t.drained || reason == v1.TaskStatus_REASON_AGENT_DRAINING
+		t.evicted = reason == v1.TaskStatus_REASON_CONTAINER_PREEMPTED
 		t.end(state, r.Shown.Message, how)
 	}
 }
@@ -203,6 +215,11 @@ func (o oneOff) launchAgain(t *task, why string) {
 	r, sl := o.OneOff, t.slot
 	t.forget()
 	t.releaseVolumes(dropped)
+	if o.isRank() {
+		t.State, t.Message = v1.TaskState_TASK_DROPPED, cmp.Or(why, "its offer was no longer valid")
+		endRank(t, gang.Unstarted)
+		return
+	}
 	o.waitAgain(why)
 	if r.Killed != "" {
 		o.end(v1.TaskState_TASK_KILLED, r.Killed)
@@ -218,23 +235,29 @@ func (o oneOff) launchAgain(t *task, why string) {
 func (o oneOff) retry(t *task, how ending) bool {
 	r, sl := o.OneOff, t.slot
 	final := how == succeeded || how == killed || t.State == v1.TaskState_TASK_ERROR || r.Killed != ""
-	if final || r.Shown.Retried >= r.Entry.Retries || isLost(t.State) || !t.Orphaned.IsZero() {
+	excused := t.evicted && r.Entry.Preemptible && r.Shown.Retried < api.MaxRestarts-api.MaxRetries
+	if final || o.retriesUsed() >= r.Entry.Retries && !excused || isLost(t.State) || !t.Orphaned.IsZero() {
 		return false
+	}
+	if excused {
+		r.Entry.Preemptions++
 	}
 	r.Shown.Retried++
 	r.Entry.Expires = time.Time{}
 	o.waitAgain("task " + t.ID + " " + t.summary())
-	sl.Failures = r.Shown.Retried
+	sl.Failures = o.retriesUsed()
 	sl.delay(sl.Failures, 0)
 	o.changed()
 	return true
 }
 
+func (o oneOff) retriesUsed() int { return o.OneOff.Shown.Retried - o.OneOff.Entry.Preemptions }
+
 // waitAgain forgets what the job shows of its last task.
 func (o oneOff) waitAgain(why string) {
 	r := o.OneOff
 	o.setLaunched(false)
-	r.Arrived = false
+	r.Arrived, r.RankEnd = false, ""
 	r.Shown = api.OneOff{
 		ID: r.Shown.ID, Name: r.Shown.Name, User: r.Shown.User, State: api.OneOffWaiting, Message: why,
 		Notes: r.Shown.Notes, Submitted: r.Shown.Submitted, Priority: r.Shown.Priority, Retried: r.Shown.Retried,

@@ -17,6 +17,7 @@ import (
 //
 //	job submit ID [attached] [unique] [name=NAME] [network=NAME] [of=SERVICE] [command] KEY=VALUE…   the keys are those of parseService
 //	job submit ID [array=N] [parallel=N] [priority=N] [retries=N] [expire=DURATION] [after=ID+…] [after_any=ID+…] …
+//	job submit ID [gang=N] [per_agent=N] [limit=DURATION] [preemptible] …
 //	job queue [ARRAY]
 //	job kill ID | clients ID N | show ID… | waiting | volumes
 //	job lose_launch                the next launch does not reach its agent
@@ -51,7 +52,9 @@ func (w *world) playOneOff(verb string, args []string) {
 	case "queue":
 		for _, job := range w.core.OneOffs().Queue(w.now, append(args, "")[0]).Jobs {
 			line := fmt.Sprintf("queue: %s %s", job.ID, job.State)
-			if job.Array.Count > 0 {
+			if job.Gang {
+				line += fmt.Sprintf(", gang after %d restarts (%s)", job.Retried, job.Message)
+			} else if job.Array.Count > 0 {
 				line += fmt.Sprintf(" %+v", job.Array)
 			}
 			if job.Place > 0 {
@@ -83,14 +86,18 @@ func (w *world) playOneOff(verb string, args []string) {
 func (w *world) submitOneOff(id string, args []string) {
 	_, options := split(args)
 	sub := &api.OneOffSubmission{ID: id, Attached: slices.Contains(args, "attached"), UniqueName: slices.Contains(args, "unique")}
+	const own = "name network of array parallel priority retries expire after after_any gang per_agent limit"
 	keys := slices.DeleteFunc(slices.Clone(args), func(a string) bool {
 		key, _, ok := strings.Cut(a, "=")
-		return !ok || slices.Contains(strings.Fields("name network of array parallel priority retries expire after after_any"), key)
+		return !ok || slices.Contains(strings.Fields(own), key)
 	})
 	sub.Terms = parseTerms(options)
 	sub.Job = spec.OneOff{Name: cmp.Or(options["name"], id), Networks: strings.Fields(options["network"])}
 	s := parseService(id + " " + strings.Join(keys, " "))
 	sub.Job.Task, sub.Job.Placement = s.Task, s.Placement
+	sub.Job.Task.TimeLimit = spec.Duration(duration(cmp.Or(options["limit"], "0")))
+	sub.Job.Placement.MaxPerAgent = must(strconv.Atoi(cmp.Or(options["per_agent"], "0")))
+	sub.Terms.Preemptible = slices.Contains(args, "preemptible")
 	if service := options["of"]; service != "" {
 		sub.Job.Project, sub.Job.Service = "p", service
 	}
@@ -113,7 +120,7 @@ func parseTerms(options map[string]string) api.Terms {
 	number := func(key string) int { return must(strconv.Atoi(cmp.Or(options[key], "0"))) }
 	t := api.Terms{
 		Array: number("array"), Parallel: number("parallel"), Priority: number("priority"), Retries: number("retries"),
-		Expire: spec.Duration(must(time.ParseDuration(cmp.Or(options["expire"], "0")))),
+		Gang: number("gang"), Expire: spec.Duration(must(time.ParseDuration(cmp.Or(options["expire"], "0")))),
 	}
 	for _, key := range []string{"after", "after_any"} {
 		for id := range strings.FieldsSeq(strings.ReplaceAll(options[key], "+", " ")) {

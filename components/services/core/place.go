@@ -46,14 +46,23 @@ func (c *Core) useOffers() {
 			}
 		}
 	}
-	c.line.place(c)
+	c.line.place(c, func(oneOff) bool { return true })
+	answerOffers(c, false /* marked */)
+}
+
+// answerOffers accepts the offers of the agents that have got launches or resizes, and declines the others. marked is as in Accept.
+func answerOffers(c *Core, marked bool) {
+	k, declined := &c.cluster, &c.effects.Decline
+	if marked {
+		declined = &c.effects.DeclineMarked
+	}
 	for _, n := range k.offered {
 		var ids []string
 		for _, o := range n.offers {
 			ids = append(ids, o.GetId().GetValue())
 		}
 		if len(n.launches)+len(n.resizes) == 0 {
-			c.effects.Decline = append(c.effects.Decline, ids...)
+			*declined = append(*declined, ids...)
 			continue
 		}
 		wants := make([]map[string]float64, len(n.launches))
@@ -70,7 +79,8 @@ func (c *Core) useOffers() {
 		for i := range n.launches {
 			n.launches[i].Resources = restoreRevocable(picked[i])
 		}
-		c.effects.Accept = append(c.effects.Accept, Accept{Offers: ids, Agent: n.ID, Host: n.Host, Launches: n.launches, Resizes: n.resizes})
+		accept := Accept{Offers: ids, Agent: n.ID, Host: n.Host, Launches: n.launches, Resizes: n.resizes, Marked: marked}
+		c.effects.Accept = append(c.effects.Accept, accept)
 	}
 	k.dropOffers()
 }

@@ -10,6 +10,7 @@ import (
 	"mezzo/api/backup"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/volumes"
+	"mezzo/components/services/gang"
 	"mezzo/internal/sorted"
 )
 
@@ -66,7 +67,8 @@ const mayHaveRun = "it may have run after the backup, so it is not launched; run
 // jobsOfBackup returns the one-off jobs that the backup has, and that have no task.
 func jobsOfBackup(c *Core) []*service {
 	return slices.DeleteFunc(slices.Clone(c.line.jobs), func(s *service) bool {
-		return oneOff{s}.task() != nil || s.OneOff.Shown.Submitted.After(c.cfg.Restored)
+		settled := s.OneOff.RankEnd == gang.Succeeded || s.OneOff.RankEnd == gang.Final
+		return oneOff{s}.task() != nil || settled || s.OneOff.Shown.Submitted.After(c.cfg.Restored)
 	})
 }
 
@@ -77,7 +79,11 @@ func EndJobsOfBackup(c *Core) (more bool) {
 		if c.store.full() {
 			return true
 		}
-		oneOff{s}.end(v1.TaskState_TASK_UNKNOWN, mayHaveRun)
+		if o := (oneOff{s}); o.isRank() {
+			noteRankEnd(o, gang.Final, v1.TaskState_TASK_UNKNOWN, mayHaveRun, mayHaveRun)
+		} else {
+			o.end(v1.TaskState_TASK_UNKNOWN, mayHaveRun)
+		}
 	}
 	return false
 }

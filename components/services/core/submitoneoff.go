@@ -10,6 +10,7 @@ import (
 	"mezzo/api/network/request"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
+	"mezzo/components/services/gang"
 	"mezzo/components/services/queue"
 	"mezzo/internal/sorted"
 	"mezzo/internal/spell"
@@ -73,11 +74,16 @@ func (jobs OneOffs) Plan(sub *api.OneOffSubmission) (*spec.Service, error) {
 	for _, problem := range queue.Check(sub) {
 		p.refuse(errs.Invalid, "", "%s", problem)
 	}
+	if sub.Terms.Gang != 0 {
+		for _, problem := range gang.Check(sub, &next.Task) {
+			p.refuse(errs.Invalid, "", "%s", problem)
+		}
+	}
 	if p.refusal.Class != nil {
 		return nil, &p.refusal
 	}
 	jobs.checkPrerequisites(p, sub.Terms.After)
-	if sub.Terms.Array > 0 {
+	if sub.Terms.Count() > 0 {
 		jobs.checkArray(p, sub, next)
 	}
 	for _, name := range next.Task.CNI {
@@ -92,7 +98,7 @@ func (jobs OneOffs) Plan(sub *api.OneOffSubmission) (*spec.Service, error) {
 	if sub.UniqueName {
 		p.checkNameIsFree(next.Name)
 	}
-	p.checkLimit("one-off jobs", len(c.oneOffs.services)+max(sub.Terms.Array, 1), MaxOneOffs)
+	p.checkLimit("one-off jobs", len(c.oneOffs.services)+max(sub.Terms.Count(), 1), MaxOneOffs)
 	if added := jobs.newVolumes(next); len(added) > 0 {
 		p.checkLimit("volumes", len(c.volumes)+len(added), MaxVolumes)
 	}
@@ -118,10 +124,10 @@ func (jobs OneOffs) checkPrerequisites(p *proposal, after []api.Prerequisite) {
 func (jobs OneOffs) checkArray(p *proposal, sub *api.OneOffSubmission, next *spec.Service) {
 	t := sub.Terms
 	each := versionBytes(len(encode(next))+prerequisiteBytes*len(t.After), next.Placement.Patterns())
-	if most := maxArrayBytes / each; int64(t.Array) > most {
+	if most := maxArrayBytes / each; int64(t.Count()) > most {
 		p.refuse(errs.Exhausted, "", "array: a task of this size can have %d elements; submit several arrays, or move data into files", most)
 	}
-	for i := range t.Array {
+	for i := range t.Count() {
 		id := api.ElementID(sub.ID, i)
 		if _, known := jobs.Get(id); known || jobs.core.tasks[id] != nil || jobs.core.images.pulls[id] != nil {
 			p.refuse(errs.Conflict, "", "id: %s exists, so it can't be an element; choose another ID", id)
@@ -159,18 +165,22 @@ func (jobs OneOffs) Submit(now time.Time, sub *api.OneOffSubmission, next *spec.
 		r.Shown.Notes = append(r.Shown.Notes, note)
 	}
 	c.hurried = true
-	if sub.Terms.Array == 0 {
+	if sub.Terms.Count() == 0 {
 		jobs.add(next, r)
 		return
 	}
 	a := &queue.Array{Shown: r.Shown, Parallel: sub.Terms.Parallel}
-	a.Shown.Array.Count = sub.Terms.Array
+	a.Shown.Array.Count = sub.Terms.Count()
+	if sub.Terms.Gang > 0 {
+		a.Gang, r.AnyNetwork = gang.New(sub), false
+	}
 	c.line.arrays[sub.ID] = a
 	c.store.put(arrayKey(sub.ID), a)
-	elements := make([]*oneOffRecord, sub.Terms.Array)
+	elements := make([]*oneOffRecord, sub.Terms.Count())
 	for i := range elements {
 		e := *r
 		e.Shown.ID, e.Shown.Notes, e.Entry.Array, e.Entry.Index = api.ElementID(sub.ID, i), nil, sub.ID, i
+		e.Attached = e.Attached && i == 0 // The first rank counts the clients of a gang.
 		elements[i] = &e
 	}
 	jobs.add(next, elements...)
@@ -221,7 +231,13 @@ func (jobs OneOffs) GraceOf(task string) *spec.Duration {
 
 // attend counts the clients of a job.
 func (jobs OneOffs) attend(ev Attendance) {
-	if s := jobs.core.oneOffs.services[ev.Job]; s != nil {
+	s := jobs.core.oneOffs.services[ev.Job]
+	if a := jobs.core.line.arrays[ev.Job]; a != nil && a.Gang != nil {
+		s = rankOf(jobs.core, a, 0).service
+	} else if s != nil && (oneOff{s}).isRank() {
+		return
+	}
+	if s != nil {
 		s.OneOff.clients = ev.Clients
 		s.OneOff.alone = jobs.core.now
 		s.unsettle()

@@ -64,7 +64,7 @@ type task struct {
 	needs   resources.Quantities // follows from version and Size; part of node.used
 
 	resize     *resize         // nil unless it should have another size
-	evicted    bool            // its agent has ended it to take back what it had lent
+	evicted    bool            // it was ended to take back what was lent
 	confirmed  bool            // a status has arrived in this subscription
 	wasUnknown bool            // the result of unknown when its service was last settled
 	asked      time.Time       // when it was launched, or last reconciled for lack of a status
@@ -357,7 +357,9 @@ func (t *task) end(state v1.TaskState, message string, how ending) {
 		sl.Last = new(t.taskRecord)
 	}
 	grows := how == outOfMemory && s.grow(t)
-	if s.OneOff != nil {
+	if s.OneOff != nil && (oneOff{s}).isRank() {
+		endRank(t, rankEndOf(t, how))
+	} else if s.OneOff != nil {
 		if (oneOff{s}).retry(t, how) {
 			return
 		}

@@ -24,7 +24,7 @@ func (c *Core) Waiting(now time.Time) (all []api.WaitingTask) {
 		candidates[s] = true
 	}
 	for _, s := range c.oneOffs.services {
-		if (oneOff{s}).task() == nil {
+		if (oneOff{s}).task() == nil && s.OneOff.RankEnd == "" {
 			candidates[s] = true
 		}
 	}

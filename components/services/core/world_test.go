@@ -69,6 +69,7 @@ type world struct {
 	losesLaunch bool            // the next launch of one does not
 	losesResize bool            // the next resize does not reach its agent
 
+	desk  gangDesk
 	vault *vault // nil unless the history is about snapshots
 }
 
@@ -160,7 +161,7 @@ func (w *world) failover(outage time.Duration) {
 		w.fatalf("%v", err)
 	}
 	w.updates = slices.DeleteFunc(w.updates, func(u update) bool { return u.agent == nil })
-	w.suppressed = false
+	w.suppressed, w.desk = false, gangDesk{answered: map[string]bool{}}
 	if w.vault != nil {
 		w.core.Handle(w.now, Bucket{w.vault.bucket})
 	}
@@ -442,6 +443,9 @@ func (w *world) step() bool {
 	if w.core == nil {
 		return false
 	}
+	if w.offerGang() {
+		return true
+	}
 	offered := w.offerable()
 	var arrived []update
 	if w.trickle && len(offered) > 0 {
@@ -457,17 +461,24 @@ func (w *world) step() bool {
 	}
 	byOffer := map[string]*machine{}
 	for _, m := range offered {
-		w.offers++
-		id := fmt.Sprint("o", w.offers)
-		byOffer[id] = m
-		w.core.Handle(w.now, Offers{[]*v1.Offer{{
-			Id: &v1.OfferID{Value: &id}, AgentId: &v1.AgentID{Value: proto.String(m.id)}, Hostname: &m.host, Attributes: m.attributes(),
-			Resources: resourcesOf(w.free(m)), Unavailability: m.unavailability(),
-			Url: &v1.URL{Address: &v1.Address{Port: proto.Int32(5051)}},
-		}}})
+		o := w.offer(m, w.free(m))
+		if r, _ := w.nextGang(); r != nil {
+			o.Gap = &v1.DurationInfo{Nanoseconds: new(int64(worldGap))}
+		}
+		byOffer[o.GetId().GetValue()] = m
+		w.core.Handle(w.now, Offers{[]*v1.Offer{o}})
 	}
 	w.flush(byOffer, arrived)
 	return true
+}
+
+func (w *world) offer(m *machine, q resources.Quantities) *v1.Offer {
+	w.offers++
+	return &v1.Offer{
+		Id: &v1.OfferID{Value: new(fmt.Sprint("o", w.offers))}, AgentId: &v1.AgentID{Value: proto.String(m.id)}, Hostname: &m.host,
+		Attributes: m.attributes(), Resources: resourcesOf(q), Unavailability: m.unavailability(),
+		Url: &v1.URL{Address: &v1.Address{Port: proto.Int32(5051)}},
+	}
 }
 
 // flush performs the effects of one Flush, unless the leader dies.
@@ -529,7 +540,10 @@ func (w *world) flush(offers map[string]*machine, arrived []update) {
 	for _, r := range fx.Resize {
 		w.resize(r, nil)
 	}
-	answered := fx.Decline
+	if fx.RequestGangs {
+		w.desk.requests = fx.Gangs
+	}
+	answered := slices.Concat(fx.Decline, fx.DeclineMarked)
 	for _, a := range fx.Accept {
 		answered = append(answered, a.Offers...)
 		for _, l := range a.Launches {
@@ -548,6 +562,9 @@ func (w *world) flush(offers map[string]*machine, arrived []update) {
 	}
 	for _, m := range offers {
 		m.refused, m.refusedUntil = w.free(m), w.now.Add(RefuseFor)
+	}
+	for _, id := range fx.DeclineMarked {
+		offers[id].refusedUntil = w.now.Add(RefuseMarkedFor)
 	}
 	w.suppressed = fx.Suppress || w.suppressed && !fx.Revive
 	for _, m := range w.agents {

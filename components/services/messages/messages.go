@@ -16,6 +16,7 @@ import (
 	"mezzo/api/ids"
 	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
+	wire "mezzo/api/mesos/v1/scheduler"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/api/teams"
@@ -38,7 +39,7 @@ func Framework(id, team string) *v1.FrameworkInfo {
 	for _, c := range []v1.FrameworkInfo_Capability_Type{
 		v1.FrameworkInfo_Capability_MULTI_ROLE, v1.FrameworkInfo_Capability_RESERVATION_REFINEMENT, v1.FrameworkInfo_Capability_PARTITION_AWARE,
 		v1.FrameworkInfo_Capability_TASK_KILLING_STATE, v1.FrameworkInfo_Capability_GPU_RESOURCES, v1.FrameworkInfo_Capability_REGION_AWARE,
-		v1.FrameworkInfo_Capability_REVOCABLE_RESOURCES,
+		v1.FrameworkInfo_Capability_REVOCABLE_RESOURCES, v1.FrameworkInfo_Capability_GAP_OFFERS,
 	} {
 		info.Capabilities = append(info.Capabilities, &v1.FrameworkInfo_Capability{Type: c.Enum()})
 	}
@@ -54,6 +55,15 @@ func Tasks(a core.Accept, secret func(spec.Secret) *v1.Secret) (tasks []*v1.Task
 			Secret: secret, Labels: map[string]string{},
 		}
 		launch.ProjectNames, launch.Index, launch.Elements = l.ProjectNames, l.Index, l.Elements
+		if launch.Member = l.Member; l.Member != nil {
+			launch.Labels[labels.Gang] = l.Member.Gang
+		}
+		if l.Preemptible {
+			launch.Labels[labels.Preemptible] = "true"
+		}
+		if isEndless(&l) {
+			launch.Labels[labels.Endless] = "true"
+		}
 		if l.DrainNotice > 0 {
 			launch.Labels[labels.DrainNotice] = l.DrainNotice.String()
 		}
@@ -80,6 +90,12 @@ func Tasks(a core.Accept, secret func(spec.Secret) *v1.Secret) (tasks []*v1.Task
 	return tasks, refused
 }
 
+// isEndless reports whether a task is a server. A one-off job counts as one if it publishes a port and has no time limit.
+func isEndless(l *core.Launch) bool {
+	t := &l.Spec.Task
+	return !l.Pull && (l.Spec.Job == nil || l.OneOff && len(t.Ports) > 0 && t.TimeLimit == 0 && l.Member == nil && !l.Preemptible)
+}
+
 // Resizes returns the operations that resize tasks.
 func Resizes(resizes []core.Resize) (all []*v1.Offer_Operation) {
 	for _, r := range resizes {
@@ -99,7 +115,26 @@ func Operations(a core.Accept, tasks []*v1.TaskInfo) []*v1.Offer_Operation {
 	return operations
 }
 
-// Filter returns the filter for each answer to an offer.
-func Filter() *v1.Filters {
+// Filter returns the filter for an answer to an offer. marked is as in core.Accept.
+func Filter(marked bool) *v1.Filters {
+	if marked {
+		return &v1.Filters{RefuseSeconds: proto.Float64(core.RefuseMarkedFor.Seconds())}
+	}
 	return &v1.Filters{RefuseSeconds: proto.Float64(core.RefuseFor.Seconds())}
+}
+
+// Gangs returns the gangs of a team's REQUEST.
+func Gangs(team string, requests []core.GangRequest) (all []*wire.Call_Request_Gang) {
+	for _, r := range requests {
+		g := &wire.Call_Request_Gang{Id: new(r.ID), Role: &team, Count: new(uint32(r.Count)), MaxPerAgent: new(uint32(r.PerAgent))}
+		for _, q := range r.Needs {
+			amount := &v1.Value_Scalar{Value: new(q.Amount.Float())}
+			g.Resources = append(g.Resources, &v1.Resource{Name: new(q.Name), Type: v1.Value_SCALAR.Enum(), Scalar: amount})
+		}
+		for _, id := range r.Agents {
+			g.AgentIds = append(g.AgentIds, ids.AgentID(id).Proto())
+		}
+		all = append(all, g)
+	}
+	return all
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	api "mezzo/api/services"
+	"mezzo/components/services/gang"
 )
 
 // Array counts the elements of an array, until the last one has ended. It is stored as JSON, so its counts outlive the results
@@ -14,6 +15,7 @@ type Array struct {
 	Shown    api.OneOff `json:"shown"` // without its State, and without Array.Launched
 	Parallel int        `json:"parallel,omitempty"`
 	Killed   bool       `json:"killed,omitempty"` // a user has killed the whole array
+	Gang     *gang.Gang `json:"gang,omitempty"`   // nil unless the elements are the ranks of a gang
 	// Launched is how many elements have a task. The core counts them.
 	Launched int `json:"-"`
 }
@@ -28,6 +30,9 @@ func (a *Array) End(now time.Time, index int, element *api.OneOff) bool {
 		counts.Succeeded++
 	} else {
 		counts.Failed = append(slices.Clip(counts.Failed), index)
+		if a.Gang != nil && a.Gang.Cause == "" {
+			a.Gang.Cause = element.Message
+		}
 	}
 	if counts.Succeeded+len(counts.Failed) < counts.Count {
 		return false
@@ -53,7 +58,9 @@ func (a *Array) Show() api.OneOff {
 	default:
 		shown.State = "failed"
 	}
-	if len(counts.Failed) > 0 {
+	if a.Gang != nil {
+		shown.Gang, shown.Message, shown.ExitCode = true, a.Gang.Cause, a.Gang.ExitCode
+	} else if len(counts.Failed) > 0 {
 		shown.Message = fmt.Sprintf("%d of %d elements did not succeed, such as %s",
 			len(counts.Failed), counts.Count, api.ElementID(shown.ID, counts.Failed[0]))
 	}

@@ -17,16 +17,19 @@ import (
 
 // Entry is the part of a job's api.Terms that the queue still needs after the submission. It is stored as JSON.
 type Entry struct {
-	Array   string             `json:"array,omitempty"` // the ID of its array, or empty
+	Array   string             `json:"array,omitempty"` // the ID of its array or gang, or empty
 	Index   int                `json:"index,omitempty"`
 	After   []api.Prerequisite `json:"after,omitempty"` // those that have not ended; replaced, never changed in place
 	Retries int                `json:"retries,omitempty"`
 	Expires time.Time          `json:"expires,omitzero"`
+	// Preemptions counts the restarts of a Preemptible job that have cost no retry.
+	Preemptible bool `json:"preemptible,omitempty"`
+	Preemptions int  `json:"preemptions,omitempty"`
 }
 
 // NewEntry returns the entry of a job that is submitted now. For an array element, the caller must set Array and Index.
 func NewEntry(now time.Time, t api.Terms) Entry {
-	e := Entry{After: slices.Clone(t.After), Retries: t.Retries}
+	e := Entry{After: slices.Clone(t.After), Retries: t.Retries, Preemptible: t.Preemptible}
 	if t.Expire > 0 {
 		e.Expires = now.Add(t.Expire.D())
 	}
@@ -46,9 +49,10 @@ func Check(sub *api.OneOffSubmission) (problems []string) {
 	require(t.Priority >= -api.MaxPriority && t.Priority <= api.MaxPriority, "priority: it must be between -%d and %[1]d", api.MaxPriority)
 	require(t.Retries >= 0 && t.Retries <= api.MaxRetries, "retries: it must be between 0 and %d", api.MaxRetries)
 	require(t.Expire >= 0, "expire: it can't be negative")
-	if t.Array > 0 {
-		require(!sub.Attached && sub.Pull == nil, "array: it can be neither attached nor a pull")
-		require(len(api.ElementID(sub.ID, t.Array-1)) <= spec.MaxIDBytes, "id: it leaves no room for the index; choose a shorter one")
+	require(!t.Preemptible || t.Gang == 0 && !sub.Attached, "preemptible: the job can be neither a gang nor attached")
+	require(t.Array <= 0 || !sub.Attached && sub.Pull == nil, "array: it can be neither attached nor a pull")
+	if t.Count() > 0 {
+		require(len(api.ElementID(sub.ID, t.Count()-1)) <= spec.MaxIDBytes, "id: it leaves no room for the index; choose a shorter one")
 	}
 	return problems
 }

@@ -50,6 +50,9 @@ func (l *Launch) applyNetwork(info *v1.TaskInfo) error {
 		r.Naming = request.Naming{Project: l.Project, ProjectNames: l.ProjectNames, Hostnames: l.hostnames(), RoundRobin: t.RoundRobin}
 	} else if len(r.Networks) > 0 { // A job that is made from a service is a peer of its project, but no replica.
 		r.Naming = request.Naming{Project: l.Project, ProjectNames: l.ProjectNames}
+		if m := l.Member; m != nil {
+			r.Hostnames = []string{m.Peers[m.Rank]}
+		}
 	}
 	return r.Apply(info)
 }

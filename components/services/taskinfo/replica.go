@@ -25,11 +25,11 @@ func (l *Launch) fill(text string) string {
 	return spec.Identity{Slot: l.Slot, Task: l.Task, Agent: l.Agent, Host: l.Host}.Fill(text)
 }
 
-// Hostname returns the host name of a replica's task. It is empty if the task has its agent's, and for a one-off job,
+// Hostname returns the host name of a replica's task. It is empty if the task has its agent's, and for a one-off job
 // whose options or agent choose it.
 func (l *Launch) Hostname() string {
 	t := &l.Service.Task
-	if l.OneOff {
+	if l.OneOff && (l.Member == nil || t.HostFiles) {
 		return ""
 	}
 	for _, o := range slices.Backward(t.Options) {
@@ -39,6 +39,9 @@ func (l *Launch) Hostname() string {
 	}
 	if t.NetworkMode == spec.HostNetwork {
 		return ""
+	}
+	if m := l.Member; m != nil {
+		return m.Peers[m.Rank]
 	}
 	return spec.ReplicaName(l.Project, l.Service.Name, l.Slot)
 }
@@ -54,7 +57,7 @@ func (l *Launch) options() []spec.Option {
 	return options
 }
 
-// environment returns the variables of the spec with their placeholders filled in, and those that number the replica or element.
+// environment returns the variables of the spec with their placeholders filled in, and those that number the replica, element or rank.
 func (l *Launch) environment() []spec.Variable {
 	env := slices.Clone(l.Service.Task.Env)
 	for i, v := range env {
@@ -62,10 +65,9 @@ func (l *Launch) environment() []spec.Variable {
 			env[i].Value = l.fill(v.Value)
 		}
 	}
+	var defaults []spec.Variable
 	add := func(name string, n int) {
-		if !slices.ContainsFunc(env, func(v spec.Variable) bool { return v.Name == name }) {
-			env = append(env, spec.Variable{Name: name, Value: strconv.Itoa(n)})
-		}
+		defaults = append(defaults, spec.Variable{Name: name, Value: strconv.Itoa(n)})
 	}
 	if l.Replicas > 0 {
 		add(replicaVariable, l.Slot)
@@ -74,6 +76,14 @@ func (l *Launch) environment() []spec.Variable {
 	if l.Elements > 0 {
 		add(indexVariable, l.Index)
 		add(elementsVariable, l.Elements)
+	}
+	if l.Member != nil {
+		defaults = append(defaults, l.Member.Variables()...)
+	}
+	for _, d := range defaults {
+		if !slices.ContainsFunc(env, func(v spec.Variable) bool { return v.Name == d.Name }) {
+			env = append(env, d)
+		}
 	}
 	return env
 }

@@ -20,6 +20,7 @@ import (
 	"mezzo/api/network/request"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
+	"mezzo/components/services/gang"
 	"mezzo/containerizer/dockerrun"
 	"mezzo/internal/sorted"
 )
@@ -50,6 +51,7 @@ type Launch struct {
 	OneOff      bool          // it is a one-off job, which has no Version, Slot and Run, and need not have a Project
 	Index       int           // of an element of an array, from 0
 	Elements    int           // the size of that array, or 0
+	Member      *gang.Member  // nil unless it is a rank of a gang
 
 	Resources []*v1.Resource    // taken from offers
 	Size      api.Size          // only its limits are used

@@ -808,6 +808,7 @@ class ServicesOneOff(TypedDict):
     ended: NotRequired[str]
     exit_code: NotRequired[int]
     framework_id: NotRequired[str]
+    gang: NotRequired[bool]
     healthy: NotRequired[bool]
     host: NotRequired[str]
     id: str
@@ -1108,7 +1109,9 @@ class ServicesTerms(TypedDict):
     after: NotRequired[list[ServicesPrerequisite]]
     array: NotRequired[int]
     expire: NotRequired[SpecDuration]
+    gang: NotRequired[int]
     parallel: NotRequired[int]
+    preemptible: NotRequired[bool]
     priority: NotRequired[int]
     retries: NotRequired[int]
 

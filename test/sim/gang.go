@@ -1,0 +1,141 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"mezzo/api/labels"
+	api "mezzo/api/services"
+	"mezzo/components/services/core"
+	"mezzo/internal/sorted"
+)
+
+// A rank works only while all ranks of its attempt run. Otherwise it hangs until it is killed, as one of MPI does. So a
+// deadlock, and a rank that the cluster forgets, both leave the cluster restless.
+
+const (
+	// labelRanks has the size of a task's gang.
+	labelRanks = "ranks"
+	// maxGangs limits the gangs of a story, so that all can run one after the other before the cluster must be at rest.
+	maxGangs = 3
+	// lingerTime is how long a rank may run after the leader has learned that its gang is broken. It covers the grace period.
+	lingerTime = 25 * time.Second
+)
+
+// gangs knows what has really happened to the gangs.
+type gangs struct {
+	w         *world
+	submitted int
+	attempts  map[string][]*launched // by the value of labels.Gang: the ranks that have started
+	whole     map[string]int         // by the ID of the gang: in how many attempts all ranks have started
+	excused   bool                   // there has been a drain or a loan, so a restart may have cost no retry
+}
+
+func newGangs(w *world) *gangs {
+	g := &gangs{w: w, attempts: map[string][]*launched{}, whole: map[string]int{}}
+	w.outside.every(5*time.Second, g.checkBroken)
+	return g
+}
+
+// runGang submits a gang. By default two of its ranks fit on a machine, and it has one retry.
+func runGang(w *world, a arguments) {
+	if w.gangs.submitted++; w.gangs.submitted > maxGangs {
+		return
+	}
+	s := parseService(fmt.Sprint("gang", w.user.made+1), slices.Concat([]string{"takes=1s", "retries=1", "cpus=12"}, a.step[2:]), a)
+	delete(s.Task.Labels, labelJob)
+	s.Task.Labels[labelRanks] = a.word(0)
+	submitOneOff(w, s, api.Terms{Gang: a.number(0), Retries: s.Job.Retries})
+}
+
+// checkLaunches checks that one step of the services launches all ranks of a gang, or none.
+func (g *gangs) checkLaunches(e *core.Effects) {
+	missing := map[string]int{}
+	for _, a := range e.Accept {
+		for _, l := range a.Launches {
+			if m := l.Member; m != nil && missing[m.Gang] == 0 {
+				missing[m.Gang] = len(m.Peers) - 1
+			} else if m != nil {
+				missing[m.Gang]--
+			}
+		}
+	}
+	for _, attempt := range sorted.Keys(missing) {
+		if missing[attempt] > 0 {
+			g.w.fail(PartOfGang, "%s is launched without %d of its ranks", attempt, missing[attempt])
+		}
+	}
+}
+
+// started checks a rank that has just started. If it is the last one, the work begins. With an exit code only that rank exits.
+func (g *gangs) started(t *launched, takes time.Duration) {
+	w, attempt := g.w, t.label(labels.Gang)
+	for _, other := range w.running() {
+		if o := other.task; o.service == t.service && o.label(labels.Gang) != attempt {
+			w.fail(RanTwice, "%s starts, but %s of another attempt still runs on %s", t.id, o.id, other.host.name)
+		}
+	}
+	all := append(g.attempts[attempt], t)
+	if g.attempts[attempt] = all; len(all) < t.number(labelRanks) {
+		return
+	}
+	if g.whole[t.service]++; g.whole[t.service] > 1+t.number(labelRetries) && !g.excused {
+		w.fail(RanTwice, "%s has started %d times, but allows %d retries", t.service, g.whole[t.service], t.number(labelRetries))
+	}
+	w.after(takes, func() {
+		switch code := t.number(labelExit); {
+		case slices.ContainsFunc(all, func(rank *launched) bool { return !rank.container.running }):
+		case code != 0:
+			t.container.exit(code)
+		default:
+			for _, rank := range all {
+				w.after(w.chance.between(time.Millisecond, 2*time.Second), func() { rank.container.exit(0) })
+			}
+		}
+	})
+}
+
+// checkBroken checks that no rank within reach goes on after another one has failed.
+func (g *gangs) checkBroken() {
+	w, now := g.w, g.w.log.led()
+	for _, c := range w.running() {
+		k := w.checks.contacts[c.host.index]
+		if k.term == nil || k.term != w.leader() || now-k.last > 2*time.Second || now-k.since < lingerTime {
+			continue
+		}
+		for _, peer := range g.attempts[c.task.label(labels.Gang)] {
+			if !peer.succeeded && peer.reportedTo == k.term && now-peer.reported > lingerTime {
+				w.fail(PartOfGang, "%s still runs, although %s failed %v ago", c.task.id, peer.id, (now - peer.reported).Round(time.Second))
+			}
+		}
+	}
+}
+
+// expectSuccess fails the story unless the job, array or gang with an ID has succeeded by now.
+func expectSuccess(w *world, a arguments) {
+	if t := w.leader(); t != nil {
+		if job, known := t.tenant.core.OneOffs().Get(a.word(0)); known && !job.Succeeded() {
+			w.fail(Starved, "%s is %s: %s", job.ID, job.State, job.Message)
+		}
+	}
+}
+
+// expectShare fails the story unless the team's share has this many CPUs now. The team needs a quota.
+func expectShare(w *world, a arguments) {
+	if t := w.leader(); t != nil {
+		for _, q := range t.core.Snapshot().Sort().Quotas {
+			if got := q.Consumed.Get("cpus").Float(); q.Role == team && got != float64(a.number(0)) {
+				w.fail(WrongShare, "the team consumes %v CPUs, not %d", got, a.number(0))
+			}
+		}
+	}
+}
+
+// killJob kills the job, array or gang with an ID.
+func killJob(w *world, a arguments) {
+	w.user.add(&request{acknowledged: func() {}, apply: func(c *core.Core) error {
+		c.OneOffs().Kill(w.now, a.word(0), nil)
+		return nil
+	}})
+}
