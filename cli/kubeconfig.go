@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"mezzo/api/discovery"
 	"mezzo/api/pods"
 	"mezzo/client/login"
 )
@@ -51,7 +52,7 @@ func kubeconfigCommand(d Deps) *cobra.Command {
 		if team == "" || strings.Contains(team, "/") {
 			return errors.New("a namespace is a team whose name has no slash; choose one with --team")
 		}
-		leader, err := op.client.Leader(ctx)
+		leader, err := leaderAddress(ctx, op, l)
 		if err != nil {
 			return err
 		}
@@ -61,6 +62,22 @@ func kubeconfigCommand(d Deps) *cobra.Command {
 		}
 		return op.printAny(kubeconfig(l, cmp.Or(*server, leader), team, user))
 	})
+}
+
+// leaderAddress returns the address at which the user reaches the leader. For a trusted user of a master's machine that may be
+// 127.0.0.1, so it returns the advertised address then.
+func leaderAddress(ctx context.Context, op *operator, l login.Login) (string, error) {
+	if l.Name != "" || l.Token == "" {
+		return op.client.Leader(ctx)
+	}
+	var cluster discovery.Cluster
+	if err := op.exchange(ctx, discovery.Path, nil, &cluster); err != nil {
+		return "", err
+	}
+	if len(cluster.Masters) == 0 {
+		return op.client.Leader(ctx)
+	}
+	return cluster.Masters[0], nil
 }
 
 const execVersion = "client.authentication.k8s.io/v1"

@@ -176,6 +176,17 @@ func discoveryPage(path string) any {
 		return fields{"kind": "APIVersions", "versions": []string{"v1"}, "serverAddressByClientCIDRs": []string{}}
 	case "/apis":
 		return fields{"kind": "APIGroupList", "apiVersion": "v1", "groups": []string{}}
+	case "/openapi/v3":
+		return fields{"paths": fields{"api/v1": fields{"serverRelativeURL": "/openapi/v3/api/v1"}}}
+	case "/openapi/v3/api/v1": // kubectl learns from this that the server checks the fields, and then needs no schema
+		paths := fields{}
+		for _, k := range object.Kinds() {
+			paths["/api/v1/namespaces/{namespace}/"+k.Resource()+"/{name}"] = fields{"patch": fields{
+				"x-kubernetes-group-version-kind": fields{"group": "", "version": "v1", "kind": k},
+				"parameters":                      []fields{{"name": "fieldValidation", "in": "query"}},
+			}}
+		}
+		return fields{"openapi": "3.0.0", "paths": paths, "components": fields{"schemas": fields{}}}
 	case "/api/v1":
 		resource := func(name string, k object.Kind, verbs string) fields {
 			singular := strings.ToLower(string(k))

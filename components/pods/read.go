@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -15,6 +14,7 @@ import (
 	"mezzo/components/pods/history"
 	"mezzo/components/pods/object"
 	"mezzo/internal/httpserve"
+	"mezzo/internal/pause"
 )
 
 func (q *request) read() error {
@@ -68,7 +68,7 @@ func (q *request) answerList(all []*history.Revision, last uint64) {
 	httpserve.Respond(q.w, q.r, jsonType, append(text, "]}"...))
 }
 
-// bookmarkInterval is how often a watch checks its caller's permission, and tells a client that asks how far it has come.
+// bookmarkInterval is how often an idle watch checks its caller's permission, and sends its position if the client wants that.
 const bookmarkInterval = 10 * time.Second
 
 // watch streams the changes of the selected objects. It has only a position in the history, so a slow client takes no memory,
@@ -89,6 +89,7 @@ func (q *request) watch() error {
 	defer done()
 	ctx, cancel := context.WithTimeout(q.r.Context(), timeout)
 	defer cancel()
+	defer context.AfterFunc(q.ctx, cancel)()
 	var initial []*history.Revision
 	if sends := q.isTrue("sendInitialEvents"); sends || position == 0 {
 		initial, position = q.list(q.key.Kind, s)
@@ -100,7 +101,7 @@ func (q *request) watch() error {
 	_ = http.NewResponseController(q.w).SetReadDeadline(time.Time{}) // the stream outlasts it
 	q.w.Header().Set("Content-Type", jsonType)
 	for _, one := range initial {
-		if !q.send("ADDED", one.Text) {
+		if !q.sendPaid(ctx, "ADDED", one.Text) {
 			return nil
 		}
 	}
@@ -131,7 +132,7 @@ func (q *request) watchParameters() (position uint64, timeout time.Duration, err
 func (q *request) stream(ctx context.Context, s object.Selector, position uint64) {
 	tick := time.NewTicker(bookmarkInterval)
 	defer tick.Stop()
-	for ctx.Err() == nil && q.stillAllowed() {
+	for q.pay(ctx, stepCost) && q.stillAllowed() {
 		q.mu.RLock()
 		c, known := q.history.After(position)
 		changed := q.changed
@@ -142,7 +143,10 @@ func (q *request) stream(ctx context.Context, s object.Selector, position uint64
 			return
 		case c.After != nil:
 			position++
-			if event, text := c.Event(s); event != "" && c.After.Object.Kind == q.key.Kind && !q.send(event, text) {
+			if c.After.Object.Kind != q.key.Kind {
+				continue
+			}
+			if event, text := c.Event(s); event != "" && !q.sendPaid(ctx, event, text) {
 				return
 			}
 			continue
@@ -156,9 +160,30 @@ func (q *request) stream(ctx context.Context, s object.Selector, position uint64
 				q.bookmark(position, nil)
 			}
 		case <-ctx.Done():
-		case <-q.ctx.Done():
 		}
 	}
+}
+
+// Estimates of the CPU time of a watch. A clock would also count the wait for a slow client.
+const (
+	stepCost = 20 * time.Microsecond // to wake up, or to look at one change
+	byteCost = 4 * time.Nanosecond   // to encrypt and send
+)
+
+// pay charges the caller's account for the work of a watch, and waits while that account is beyond its share. So thousands of
+// watches of one busy namespace slow down only each other. It returns false if the watch is over.
+func (q *request) pay(ctx context.Context, cost time.Duration) bool {
+	now, account := time.Now(), guard.Account(ctx)
+	q.term.watchTime.Spend(now, account, int64(cost))
+	if delay := q.term.watchTime.Delay(now, account); delay > 0 {
+		return http.NewResponseController(q.w).Flush() == nil && pause.For(ctx, delay) == nil
+	}
+	return ctx.Err() == nil
+}
+
+// sendPaid is pay and send for an object.
+func (q *request) sendPaid(ctx context.Context, event string, text []byte) bool {
+	return q.pay(ctx, byteCost*time.Duration(len(text))) && q.stillAllowed() && q.send(event, text)
 }
 
 // stillAllowed reports whether a stream may go on.
@@ -168,8 +193,12 @@ func (q *request) stillAllowed() bool {
 
 // send writes an event, and reports whether the client is still there.
 func (q *request) send(event string, text []byte) bool {
-	_, err := q.w.Write(slices.Concat([]byte(`{"type":"`+event+`","object":`), text, []byte("}\n")))
-	return err == nil
+	for _, part := range [][]byte{[]byte(`{"type":"` + event + `","object":`), text, []byte("}\n")} { // all watches share text
+		if _, err := q.w.Write(part); err != nil {
+			return false
+		}
+	}
+	return true
 }
 
 func (q *request) bookmark(position uint64, annotations map[string]string) {

@@ -35,6 +35,7 @@ type runner struct {
 	marks   sync.Mutex        // protects the fields below
 	due     map[string]bool   // the names of the marked pods
 	all     bool              // all pods that have not ended are marked
+	waiting bool              // all pods that have no job are marked
 	orphans bool              // some objects may have lost their owners
 	names   map[string]string // of the pods that may have a job, by its ID
 }
@@ -72,7 +73,7 @@ func (r *runner) notice(rev *history.Revision) {
 	r.mark(func() {
 		o := rev.Object
 		r.orphans = r.orphans || rev.Deleted
-		r.all = r.all || o.Kind == object.ConfigMap && !rev.Deleted
+		r.waiting = r.waiting || o.Kind == object.ConfigMap && !rev.Deleted
 		if rev.Deleted || o.Status.Ended() {
 			delete(r.names, translate.JobID(o))
 		}
@@ -128,15 +129,18 @@ func (r *runner) run() {
 // takeDue deletes the objects that have lost their owners, and returns the marked pods in the order of their changes.
 func (r *runner) takeDue() (names []string) {
 	r.marks.Lock()
-	due, all, orphans := r.due, r.all, r.orphans
-	r.due, r.all, r.orphans = map[string]bool{}, false, false
+	due, all, waiting, orphans := r.due, r.all, r.waiting, r.orphans
+	r.due, r.all, r.waiting, r.orphans = map[string]bool{}, false, false, false
 	r.marks.Unlock()
 	if orphans {
 		r.deleteOrphans()
 	}
 	var pods []*history.Revision
-	if all {
+	if all || waiting {
 		pods, _ = r.list(object.Pod, object.Selector{})
+		pods = slices.DeleteFunc(pods, func(pod *history.Revision) bool {
+			return !all && !due[pod.Object.Metadata.Name] && !pod.Launch.Attempted.IsZero()
+		})
 	} else {
 		for name := range due {
 			if pod := r.get(object.Key{Kind: object.Pod, Name: name}); pod != nil {
@@ -188,17 +192,14 @@ func (r *runner) followWhileBusy(stop context.CancelFunc) context.CancelFunc {
 
 // follow marks each pod whose job changes, until ctx ends.
 func (r *runner) follow(ctx context.Context) {
-	retry := liveness.NewRetry(retryBackoff)
+	retry, markAll := liveness.NewRetry(retryBackoff), func() { r.mark(func() { r.all = true }) }
 	for {
-		begun := func() {
+		err := r.own.WatchOneOffs(ctx, r.team, translate.JobPrefix, markAll, func(job *api.OneOff) {
 			retry.Reset()
-			r.mark(func() { r.all = true })
-		}
-		err := r.own.WatchOneOffs(ctx, r.team, translate.JobPrefix, begun, func(job *api.OneOff) {
 			r.mark(func() { r.due[r.names[job.ID]] = true })
 		})
 		if client.StatusOf(err) != 0 { // the team may have used up its streams, so look without one
-			r.mark(func() { r.all = true })
+			markAll()
 		}
 		if pause.For(ctx, retry.Next()) != nil {
 			return

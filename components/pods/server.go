@@ -57,6 +57,7 @@ type Server struct {
 
 	memory, streams *ledger.Shared
 	writes          *ledger.Meter
+	watchTime       *ledger.Meter  // an estimate of the CPU time of each account's watches
 	logs            *ledger.Shared // the requests for logs, each of which has buffers of a few MiB
 
 	current atomic.Pointer[term] // nil unless this master leads, and has loaded the namespaces
@@ -75,6 +76,7 @@ func (s *Server) Attach(m Master) {
 	s.guard = m.Guard()
 	l := m.Ledger()
 	s.memory, s.streams, s.writes = l.Shared(ledger.ServiceMemory), l.Shared(ledger.Streams), l.Meter(ledger.LogWrites)
+	s.watchTime = ledger.NewMeter(l.Settings().Limit(ledger.SchedulerTime))
 	s.guard.OnRelease(s.release)
 }
 

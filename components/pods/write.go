@@ -221,7 +221,7 @@ func (q *request) delete() error {
 		}
 		m, want := &old.Object.Metadata, options.Preconditions
 		if cmp.Or(want.UID, m.UID) != m.UID || cmp.Or(want.ResourceVersion, m.ResourceVersion) != m.ResourceVersion {
-			return nil, q.key.Conflict()
+			return nil, q.key.Unmet()
 		}
 		return deletion(old, options.Grace), nil
 	})

@@ -37,7 +37,8 @@ const forever = "trap 'echo stopped; exit 7' TERM; sleep 100000 & wait"
 func TestPods(t *testing.T) {
 	testenv.Story(t)
 	netns.Run(t, func(n *netns.Network) {
-		s := &site{Cluster: netns.StartCluster(n, netns.Options{Agents: 1}), t: t}
+		options := netns.Options{Agents: 1, MasterFlags: []string{"--account_limits=streams@team:lab=3"}}
+		s := &site{Cluster: netns.StartCluster(n, options), t: t}
 		s.member = s.AddTeam(s.Client, "shop").With("MEZZO_TEAM=shop")
 		n.Busybox()
 		s.member.Succeeds("mezzo image push busybox.tar box:1")
@@ -98,6 +99,11 @@ func (s *site) keepOut(driver kube) {
 		}
 	}
 	s.lab.must(200, "GET pods", "", `"items":[]`)
+	fromKubeconfig(s.t, s.Leader().Shell(), "--team=shop").must(200, "GET pods/driver", "") // root on a master has no stored login
+	for range 3 {
+		s.lab.watch("pods?watch=true")
+	}
+	s.lab.must(429, "GET pods?watch=true", "", "streams")
 
 	s.Mezzo("team", "join", "lab", "shop") // the driver's creator may now use both namespaces
 	s.shop.await(200, "/api/v1/namespaces/lab/pods", "")
@@ -124,7 +130,7 @@ func (s *site) runExecutors(driver kube, owner string) {
 	script := "test -e " + account + "token || until wget -qO- driver-svc.shop.svc:7078 2>&-; do sleep 0.1; done; seq 3; exit 3"
 	driver.must(201, "POST pods", pod("short", script, labels, `"serviceAccountName": "driver",`, ""))
 	driver.await(200, "pods/short", `"exitCode":3`)
-	s.member.Succeeds("mezzo logs short", "served")
+	s.member.Succeeds("mezzo ps -a && mezzo logs short", "pod-short-", "served")
 	for query, want := range map[string]string{"tailLines=2": "2\n3\n", "tailLines=0": "", "limitBytes=3&container=main": "ser"} {
 		if got := driver.must(200, "GET pods/short/log?"+query, ""); got != want {
 			s.t.Errorf("the log with %s is %q, want %q", query, got, want)
@@ -149,6 +155,11 @@ func (s *site) failOver(driver kube) {
 	version := parse(s.t, driver.must(200, "GET pods", "")).text("metadata.resourceVersion")
 	driver.must(200, "DELETE pods/missed", "")
 	driver.must(200, "PATCH pods/long"+mergePatch, `{"metadata": {"labels": {"role": "idle"}}}`)
+	late := pod("late", "true", "", `"volumes": [{"name": "v", "configMap": {"name": "late"}}],`,
+		`"volumeMounts": [{"name": "v", "mountPath": "/v"}],`)
+	leaver := fromKubeconfig(s.t, s.AddUser(s.Client, "leaver", "--team=shop"), "")
+	leaver.must(201, "POST pods", late)
+	s.Mezzo("user", "rm", "leaver")
 	s.Leader().Kill()
 	driver.await(200, "pods/long", `"phase":"Running"`)
 	w := driver.watch("pods?watch=true&labelSelector=role%3Dexecutor&resourceVersion=" + version)
@@ -157,6 +168,11 @@ func (s *site) failOver(driver kube) {
 	if got, want := w.events("metadata.name")[:3], []string{"DELETED missed", "DELETED long", "ADDED long"}; !slices.Equal(got, want) {
 		s.t.Errorf("the watch got %q, want %q", got, want)
 	}
+	// A pod starts with its creator's permissions, also under a new leader, and not with those of the request that completes it.
+	driver.must(201, "POST configmaps", `{"metadata": {"name": "late"}}`)
+	driver.await(200, "pods/late", `"phase":"Failed","reason":"Refused"`)
+	driver.must(200, "DELETE pods/late", "")
+	driver.must(200, "DELETE configmaps/late", "")
 	if running := s.Agents[0].Processes("^sleep 100000"); strings.Count(running, "sleep") != 2 {
 		s.t.Errorf("want one process of the driver, and one of its pod: %s", running)
 	}
@@ -165,6 +181,7 @@ func (s *site) failOver(driver kube) {
 // endDriver checks that the token ends with its pod, and that the deletion of the pod takes all that it owns.
 func (s *site) endDriver(driver kube) {
 	own, w := driver.watch("pods?watch=true"), s.shop.watch("pods?watch=true&fieldSelector=metadata.name%3Dlong")
+	s.shop.await(200, "pods/long/log", "started") // the agent must have reached the new leader
 	log := s.shop.watch("pods/long/log?follow=true")
 	s.member.Succeeds("mezzo kill driver")
 	s.shop.await(200, "pods/driver", `"phase":"Failed"`)

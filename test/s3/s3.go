@@ -72,20 +72,7 @@ func Fake(t testing.TB) *Server {
 
 // Install returns rclone from conda-forge, or skips the test. Debian 12's rclone is too old to serve S3. Call Install before
 // netns.Run, because no registry is reachable from there.
-func Install(t *testing.T) string {
-	cache, err := os.UserCacheDir()
-	if err != nil {
-		t.Fatal(err)
-	}
-	dir := filepath.Join(cache, "mezzo", "test", "rclone")
-	path := filepath.Join(dir, "bin", "rclone")
-	if _, err := os.Stat(path); err != nil {
-		if out, err := exec.Command("micromamba", "create", "-qy", "-p", dir, "-c", "conda-forge", "rclone").CombinedOutput(); err != nil {
-			t.Skipf("needs micromamba to install rclone: %v %s", err, out)
-		}
-	}
-	return path
-}
+func Install(t *testing.T) string { return testenv.Conda(t, "rclone", "rclone") }
 
 // Real starts `rclone serve s3` on a free port of an IP address of this network namespace.
 func Real(t *testing.T, ip string) *Server {

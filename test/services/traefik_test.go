@@ -17,6 +17,7 @@ import (
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/components/services/export"
+	"mezzo/internal/testenv"
 	"mezzo/test/native"
 	"mezzo/test/netns"
 )
@@ -27,14 +28,7 @@ func needTraefik(t *testing.T) string {
 	if path, err := exec.LookPath("traefik"); err == nil {
 		return path
 	}
-	dir := filepath.Join(native.Cache(t), "traefik")
-	path := filepath.Join(dir, "bin", "traefik")
-	if _, err := os.Stat(path); err != nil {
-		if out, err := exec.Command("micromamba", "create", "-qy", "-p", dir, "-c", "conda-forge", "traefik").CombinedOutput(); err != nil {
-			t.Skipf("needs traefik in PATH, or micromamba to install it: %v %s", err, out)
-		}
-	}
-	return path
+	return testenv.Conda(t, "traefik", "traefik")
 }
 
 // get returns the status and the body of an answer, or the error.

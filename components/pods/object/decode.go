@@ -78,7 +78,8 @@ func (w *walker) walk(path string, value any, t reflect.Type) {
 			if field := w.field(t, name); field != nil {
 				w.walk(at, value[name], field)
 			} else {
-				w.Require(isEmpty(value[name]), at, "mezzo does not support this field; remove it")
+				isSource := t == reflect.TypeFor[Volume]() && value[name] != nil // an empty one still says what kind the volume is
+				w.Require(isEmpty(value[name]) && !isSource, at, "mezzo does not support this field; remove it")
 			}
 		}
 	}

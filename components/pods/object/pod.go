@@ -10,6 +10,7 @@ type PodSpec struct {
 	Grace            *int64            `json:"terminationGracePeriodSeconds,omitempty"`
 	Deadline         *int64            `json:"activeDeadlineSeconds,omitempty"`
 	Hostname         string            `json:"hostname,omitempty"`
+	DNSPolicy        string            `json:"dnsPolicy,omitempty"`
 	NodeSelector     map[string]string `json:"nodeSelector,omitempty"`
 	NodeName         string            `json:"nodeName,omitempty"`
 	ImagePullSecrets []Reference       `json:"imagePullSecrets,omitempty"`

@@ -1,7 +1,7 @@
 package object
 
 import (
-	"encoding/json"
+	"fmt"
 	"math/big"
 	"strconv"
 	"strings"
@@ -12,10 +12,10 @@ type Quantity string
 
 // UnmarshalJSON accepts a number as well as a string.
 func (q *Quantity) UnmarshalJSON(text []byte) error {
-	if text[0] == '"' {
-		return json.Unmarshal(text, (*string)(q))
+	*q = Quantity(strings.Trim(string(text), `"`))
+	if _, ok := Quantity(strings.TrimPrefix(string(*q), "-")).In(1<<30, 1); !ok {
+		return fmt.Errorf("%.50q is not a quantity such as 2, 500m or 1Gi", *q)
 	}
-	*q = Quantity(text)
 	return nil
 }
 

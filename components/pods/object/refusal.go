@@ -58,6 +58,13 @@ func (k Key) Conflict() error {
 	return k.refuse(409, "has been modified; please apply your changes to the latest version and try again")
 }
 
+// Unmet returns the failure for a deletion whose precondition does not hold.
+func (k Key) Unmet() error {
+	s := k.refuse(409, "does not have the uid or the resourceVersion of the precondition")
+	s.Details.Kind = string(k.Kind)
+	return s
+}
+
 // Deleted returns the answer to the deletion of o.
 func Deleted(o *Object) *Status {
 	details := Details{Name: o.Metadata.Name, Kind: o.Kind.Resource(), UID: o.Metadata.UID}

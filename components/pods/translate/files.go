@@ -34,10 +34,12 @@ func (b *builder) setMounts(s *object.PodSpec) {
 		b.Require(v.Secret == nil || len(v.Secret.Items) > 0, field+".secret.items", "list the keys of the secret")
 		volumes[v.Name] = v
 	}
-	mounted := map[string]bool{}
+	mounted, paths := map[string]bool{}, map[string]bool{}
 	for i, m := range mounts {
 		v, field := volumes[m.Name], fmt.Sprintf("%s.volumeMounts[%d]", container, i)
 		m.Path = path.Clean("/" + m.Path)
+		b.Require(!paths[m.Path], field+".mountPath", "%.100s is mounted twice", m.Path)
+		paths[m.Path] = true
 		switch {
 		case !b.Require(v != nil, field+".name", "the pod has no volume %.70q", m.Name):
 		case v.ConfigMap != nil:
@@ -85,6 +87,8 @@ func (b *builder) mountFiles(field string, m object.Mount, files object.Files, c
 	matched := len(files.Items) == 0
 	for _, item := range files.Items {
 		b.Require(path.Clean("/"+item.Path) == "/"+item.Path && item.Path != "", field, "%.70q is not a clean relative path", item.Path)
+		mode := cmp.Or(item.Mode, files.DefaultMode)
+		b.Require(labels.FileAccess{Mode: mode}.Valid(), field, "the mode of %.70q must be at most 0777", item.Path)
 		rest, inside := strings.CutPrefix(path.Join("/", item.Path)+"/", strings.TrimSuffix(path.Join("/", m.SubPath), "/")+"/")
 		if !inside {
 			continue
@@ -94,7 +98,7 @@ func (b *builder) mountFiles(field string, m object.Mount, files object.Files, c
 			return
 		}
 		if secret, ok := content(item.Key); ok {
-			b.addFile(path.Join(m.Path, rest), secret, cmp.Or(item.Mode, files.DefaultMode))
+			b.addFile(path.Join(m.Path, rest), secret, mode)
 		}
 	}
 	b.Require(matched, field+".subPath", "the volume has no %.70q", m.SubPath)

@@ -21,8 +21,10 @@ import (
 // JobPrefix begins the ID of each pod's job.
 const JobPrefix = "pod-"
 
-// JobID returns the ID of a pod's job.
-func JobID(pod *object.Object) string { return JobPrefix + pod.Metadata.UID }
+// JobID returns the ID of a pod's job. It has the pod's name for people, and 48 random bits from its UID.
+func JobID(pod *object.Object) string {
+	return fmt.Sprintf("%s%.100s-%.12s", JobPrefix, pod.Metadata.Name, strings.ReplaceAll(pod.Metadata.UID, "-", ""))
+}
 
 // project is the project of a job that carries files. The names of their secrets begin with it.
 const project = "kubernetes-pods"
@@ -73,6 +75,7 @@ func Job(pod *object.Object, c Context) (sub *api.OneOffSubmission, missing stri
 		return nil, "", b.Err(pod.Key())
 	}
 	b.Require(s.RestartPolicy == "Never", "spec.restartPolicy", "set it to Never; for tasks that restart, use `mezzo up`")
+	b.Require(cmp.Or(s.DNSPolicy, "ClusterFirst") == "ClusterFirst", "spec.dnsPolicy", "mezzo supports only ClusterFirst")
 	b.Require(slices.Contains([]string{"", "default", pods.DriverAccount}, s.Account), "spec.serviceAccountName",
 		"there are only default, which has no token, and %s", pods.DriverAccount)
 	job.Name = strings.TrimRight(fmt.Sprintf("%.*s", spec.MaxNameBytes, pod.Metadata.Name), "-.")
@@ -173,7 +176,7 @@ func (b *builder) setSize(r *object.Resources) {
 		amounts := func(numerator, denominator int64) (request, limit int64) {
 			request, isRequest := r.Requests[name].In(numerator, denominator)
 			limit, isLimit := cmp.Or(r.Limits[name], "0").In(numerator, denominator)
-			b.Require(isRequest && isLimit, field, "want amounts such as 2, 500m or 1Gi")
+			b.Require(isRequest && isLimit, field, "the amount is negative or too large")
 			b.Require(limit == 0 || request <= limit, field, "it must not exceed the limit")
 			return request, limit
 		}

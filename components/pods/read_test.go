@@ -1,0 +1,86 @@
+package pods
+
+import (
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"mezzo/access"
+	"mezzo/access/guard"
+	"mezzo/api/ledger"
+	"mezzo/components/pods/history"
+	"mezzo/components/pods/object"
+)
+
+// openMaster is a master that lets everybody in.
+type openMaster struct {
+	http.Handler
+	guard *guard.Guard
+}
+
+func (m openMaster) Guard() *guard.Guard    { return m.guard }
+func (m openMaster) Ledger() *ledger.Ledger { return ledger.New(ledger.Settings{}) }
+
+// countingWriter counts the bytes of answers.
+type countingWriter struct {
+	*httptest.ResponseRecorder
+	bytes *atomic.Int64
+}
+
+func (w countingWriter) Write(b []byte) (int, error) {
+	w.bytes.Add(int64(len(b)))
+	return len(b), nil
+}
+
+// TestShareOfWatches checks that an account with very many watches has to wait, and that another account does not.
+func TestShareOfWatches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := slog.New(slog.DiscardHandler)
+		g, err := guard.New(guard.Config{}, guard.Deps{Log: log, Audit: log})
+		if err != nil {
+			t.Fatal(err)
+		}
+		s := New(Deps{Log: log})
+		s.Attach(openMaster{guard: g})
+		current := &term{Server: s, ctx: t.Context(), namespaces: map[string]*namespace{}}
+		s.current.Store(current)
+		n, done, err := current.open("shop")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer done()
+		const changes, size, watches = 30, 400 << 10, 2000
+		large := map[string]string{"k": strings.Repeat("x", size)}
+		for range changes {
+			n.history.Apply(n.history.Plan(time.Now(), &history.Revision{Object: &object.Object{Kind: object.ConfigMap, Data: large}}))
+		}
+		var running sync.WaitGroup
+		var greedy, modest atomic.Int64
+		watch := func(login string, bytes *atomic.Int64) {
+			r := httptest.NewRequestWithContext(guard.ActingAs(t.Context(), access.Caller{Principal: login}), http.MethodGet,
+				"/kubernetes/api/v1/namespaces/shop/configmaps?watch=true&resourceVersion=1&timeoutSeconds=3600", nil)
+			running.Go(func() {
+				g.Serve(countingWriter{httptest.NewRecorder(), bytes}, r, access.Path{Area: access.Public}, s.ServeHTTP)
+			})
+		}
+		for range watches {
+			watch("greedy", &greedy)
+		}
+		synctest.Wait()
+		watch("modest", &modest)
+		synctest.Wait() // the clock has not moved
+		if greedy.Load() >= watches*changes*size || modest.Load() < changes*size {
+			t.Errorf("at once, the greedy account has got %d bytes, and the modest one %d", greedy.Load(), modest.Load())
+		}
+		running.Wait() // for their timeouts
+		if greedy.Load() < watches*changes*size {
+			t.Errorf("in the end, the greedy account has got only %d bytes", greedy.Load())
+		}
+	})
+}
