@@ -258,3 +258,46 @@ func (sim *simulation) gangs(t *rapid.T) {
 	sim.stepCall(s, &scheduler.Call{Type: scheduler.Call_REQUEST.Enum(), FrameworkId: sim.framework(s), Request: request})
 	sim.pass(t)
 }
+
+// TestOrderOfGangs has three tenants whose gangs wait for a full cluster.
+func TestOrderOfGangs(t *testing.T) {
+	t.Parallel()
+	y := newYard(t, 8)
+	rich := y.join(&tenant{name: "rich", wants: 2})
+	y.second()
+	y.join(&tenant{name: "stream", small: 20 * time.Second, wants: 6})
+	y.second()
+	poor := []*tenant{y.join(&tenant{name: "poor1"}), y.join(&tenant{name: "poor2"})}
+	late := &crew{count: 6, size: 1}
+	y.request(rich, late)
+	for _, user := range poor {
+		for range 100 {
+			y.request(user, &crew{count: 6, size: 1, runs: time.Minute})
+		}
+	}
+	start := y.now
+	if !y.until(10*time.Minute, func() bool { return late.offered }) || y.now.Sub(start) < 5*time.Minute {
+		t.Errorf("the gang with the larger share: %+v after %v, want an offer after 5 minutes and one more gang", late, y.now.Sub(start))
+	}
+	for _, user := range poor {
+		if !user.crews[0].offered || user.crews[99].offered {
+			t.Errorf("%s: the first gang is %+v, and the last %+v", user.name, user.crews[0], user.crews[99])
+		}
+	}
+}
+
+// TestStuckGangLetsOthersGo has a gang that waits for a task without an end. It holds nothing, so its account never rests.
+func TestStuckGangLetsOthersGo(t *testing.T) {
+	t.Parallel()
+	y := newYard(t, 2, 2)
+	stuck := y.join(&tenant{name: "stuck", small: 1000 * time.Hour, wants: 2})
+	y.second()
+	y.join(&tenant{name: "stream", small: 10 * time.Second, wants: 2})
+	y.request(stuck, &crew{count: 1, size: 2, only: y.chores[0].agent})
+	y.until(16*time.Minute, func() bool { return false }) // its second turn has just expired
+	c := &crew{count: 2, size: 1}
+	y.request(y.join(&tenant{name: "user"}), c)
+	if !y.until(time.Minute, func() bool { return c.offered }) {
+		t.Errorf("the other gang waits: %+v", c)
+	}
+}

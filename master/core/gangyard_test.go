@@ -89,6 +89,7 @@ type crew struct {
 	id                    string
 	count, size, perAgent int
 	runs                  time.Duration
+	only                  string // the one agent that it may use, or ""
 
 	state               scheduler.Event_Gangs_Status_State
 	offered, finished   bool
@@ -158,7 +159,8 @@ func (y *yard) request(t *tenant, more ...*crew) {
 	call := &scheduler.Call_Request{}
 	for _, c := range t.crews {
 		if !c.offered {
-			call.Gangs = append(call.Gangs, y.gang([]string{c.id, t.name, strconv.Itoa(c.count), sized(c.size), strconv.Itoa(c.perAgent)}))
+			line := fmt.Sprintln(c.id, t.name, c.count, sized(c.size), c.perAgent, c.only)
+			call.Gangs = append(call.Gangs, y.gang(strings.Fields(line)))
 		}
 	}
 	y.send(t, scheduler.Call_REQUEST, &scheduler.Call{Request: call})
