@@ -286,6 +286,24 @@ func TestOrderOfGangs(t *testing.T) {
 	}
 }
 
+// TestSmallestShareGathersFirst has two tenants that want offers only for their gangs. The larger one asks first.
+func TestSmallestShareGathersFirst(t *testing.T) {
+	t.Parallel()
+	y := newYard(t, 8)
+	rich := y.join(&tenant{name: "rich", wants: 2})
+	y.second()
+	y.join(&tenant{name: "stream", small: 20 * time.Second, wants: 6})
+	y.second()
+	poor := y.join(&tenant{name: "poor"})
+	for _, user := range []*tenant{rich, poor} {
+		y.send(user, scheduler.Call_SUPPRESS, &scheduler.Call{})
+		y.request(user, &crew{count: 6, size: 1, runs: time.Hour})
+	}
+	if !y.until(time.Minute, func() bool { return poor.crews[0].offered }) {
+		t.Errorf("the gang with the smaller share waits, and the other is %+v", rich.crews[0])
+	}
+}
+
 // TestStuckGangLetsOthersGo has a gang that waits for a task without an end. It holds nothing, so its account never rests.
 func TestStuckGangLetsOthersGo(t *testing.T) {
 	t.Parallel()
@@ -294,7 +312,7 @@ func TestStuckGangLetsOthersGo(t *testing.T) {
 	y.second()
 	y.join(&tenant{name: "stream", small: 10 * time.Second, wants: 2})
 	y.request(stuck, &crew{count: 1, size: 2, only: y.chores[0].agent})
-	y.until(16*time.Minute, func() bool { return false }) // its second turn has just expired
+	y.until(21*time.Minute, func() bool { return false }) // a turn of 5 minutes, 5 behind the others, and a turn of 10
 	c := &crew{count: 2, size: 1}
 	y.request(y.join(&tenant{name: "user"}), c)
 	if !y.until(time.Minute, func() bool { return c.offered }) {
