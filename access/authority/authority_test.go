@@ -322,3 +322,28 @@ func TestTokenExpires(t *testing.T) {
 		t.Errorf("with a changed expiry: got %v, want errs.Invalid", err)
 	}
 }
+
+// TestLeaderName checks that an agent can't get the name to which pods send their tokens.
+func TestLeaderName(t *testing.T) {
+	a := newAuthority(t)
+	trust, err := a.Trust()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for kind, names := range map[authority.Kind][]string{
+		authority.Master: {"m1"}, authority.Agent: {"a1", "leader.mesos", "Leader.Mesos", "*.mesos"},
+	} {
+		key, request, err := authority.NewKey()
+		if err != nil {
+			t.Fatal(err)
+		}
+		certificate, err := a.Sign(authority.Machine{Kind: kind, ID: "x"}, authority.Request{PublicKey: request, Names: names}, time.Now())
+		if err != nil {
+			t.Fatal(err)
+		}
+		i, err := authority.NewIdentity(certificate, key, trust)
+		if err != nil || !i.HasName(names[0]) || i.HasName("leader.mesos") != (kind == authority.Master) {
+			t.Errorf("the certificate of the %s has the wrong names: %v", kind, err)
+		}
+	}
+}

@@ -150,11 +150,11 @@ func (q *request) dispatch(part string) error {
 	case method == http.MethodGet:
 		return q.readAll()
 	case method == http.MethodDelete:
-		return q.delete()
+		return q.inLane(q.delete)
 	case q.key.Kind == object.VolumeClaim:
 		return object.Refuse(http.StatusMethodNotAllowed, "mezzo does not support persistentvolumeclaims; use emptyDir")
 	case method == http.MethodPost && !named, method == http.MethodPut && named, method == http.MethodPatch && named:
-		return q.write()
+		return q.inLane(q.write)
 	}
 	return object.Refuse(http.StatusMethodNotAllowed, "%.20s is not allowed at this path", q.r.Method)
 }

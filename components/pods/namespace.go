@@ -82,12 +82,19 @@ func (n *namespace) list(kind object.Kind, s object.Selector) ([]*history.Revisi
 	return n.history.List(kind, s), n.history.Last()
 }
 
-// rest waits while the team has written more than its share of the log.
+// rest waits while the team has used more than its share of the log or of the CPU.
 func (n *namespace) rest(ctx context.Context) error {
-	if delay := n.term.writes.Delay(time.Now(), n.principal()); delay > 0 {
+	now := time.Now()
+	if delay := max(n.term.writes.Delay(now, n.principal()), n.term.workTime.Delay(now, n.principal())); delay > 0 {
 		return pause.For(ctx, delay)
 	}
 	return nil
+}
+
+// spend charges the team for the time since start.
+func (n *namespace) spend(start time.Time) {
+	now := time.Now()
+	n.term.workTime.Spend(now, n.principal(), int64(now.Sub(start)))
 }
 
 // change calls decide with the current revision of an object, which may be nil, and saves the revision that it returns, unless
@@ -100,8 +107,9 @@ func (n *namespace) change(k object.Key, decide func(old *history.Revision) (*hi
 	if n.ctx.Err() != nil {
 		return nil, errNotLeading()
 	}
-	old := n.history.Get(k)
+	old, start := n.history.Get(k), time.Now()
 	next, err := decide(old)
+	n.spend(start)
 	if err != nil {
 		return nil, err
 	}

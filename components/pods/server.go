@@ -24,6 +24,7 @@ import (
 	"mezzo/client"
 	"mezzo/components/inprocess"
 	"mezzo/components/pods/object"
+	"mezzo/internal/lanes"
 	"mezzo/replog/state"
 )
 
@@ -58,16 +59,21 @@ type Server struct {
 	memory, streams *ledger.Shared
 	writes          *ledger.Meter
 	watchTime       *ledger.Meter  // an estimate of the CPU time of each account's watches
+	workTime        *ledger.Meter  // the time that each team's changes take, apart from saving them
+	bodies          *lanes.Lanes   // limits the changes of each account whose bodies are in memory
 	logs            *ledger.Shared // the requests for logs, each of which has buffers of a few MiB
 
 	current atomic.Pointer[term] // nil unless this master leads, and has loaded the namespaces
 }
 
+// maxBodies is how many changes of one account are in progress at a time. Further ones wait.
+const maxBodies = 8
+
 // New returns a Server that does nothing until Run is called.
 func New(d Deps) *Server {
 	d.Log = d.Log.With("component", "pods")
 	logs := ledger.Limit{What: "requests for the logs of pods", Each: 32, Total: 128, Fix: "end some, or use `mezzo logs`"}
-	return &Server{deps: d, logs: ledger.NewShared(logs)}
+	return &Server{deps: d, logs: ledger.NewShared(logs), bodies: lanes.New(maxBodies)}
 }
 
 // Attach connects s to its master, which must not be running yet.
@@ -77,6 +83,7 @@ func (s *Server) Attach(m Master) {
 	l := m.Ledger()
 	s.memory, s.streams, s.writes = l.Shared(ledger.ServiceMemory), l.Shared(ledger.Streams), l.Meter(ledger.LogWrites)
 	s.watchTime = ledger.NewMeter(l.Settings().Limit(ledger.SchedulerTime))
+	s.workTime = ledger.NewMeter(l.Settings().Limit(ledger.SchedulerTime))
 	s.guard.OnRelease(s.release)
 }
 

@@ -17,19 +17,31 @@ import (
 	"github.com/google/uuid"
 
 	"mezzo/access"
+	"mezzo/access/guard"
 	"mezzo/api/errs"
 	"mezzo/api/intake"
 	"mezzo/components/pods/history"
 	"mezzo/components/pods/object"
 )
 
-// body reads the body of a change, and waits until the team may write.
+// inLane calls serve when the account has room for another change, and the team may make one.
+func (q *request) inLane(serve func() error) error {
+	ctx := q.r.Context()
+	intake.EndTurn(ctx) // the lane bounds the bodies, which may arrive slowly
+	leave, err := q.term.bodies.Enter(ctx, guard.Account(ctx))
+	if err != nil {
+		return err
+	}
+	defer leave()
+	if err := q.rest(ctx); err != nil {
+		return err
+	}
+	return serve()
+}
+
+// body reads the body of a change. Call it from inLane.
 func (q *request) body() (mediaType string, text []byte, err error) {
 	ctx := q.r.Context()
-	intake.EndTurn(ctx) // the body may arrive slowly; the account pays for its bytes
-	if err := q.rest(ctx); err != nil {
-		return "", nil, err
-	}
 	text, err = io.ReadAll(http.MaxBytesReader(q.w, q.r.Body, object.MaxBytes))
 	if errors.As(err, new(*http.MaxBytesError)) {
 		return "", nil, object.Refuse(http.StatusRequestEntityTooLarge, "the body has more than %d KiB", object.MaxBytes>>10)

@@ -21,6 +21,7 @@ import (
 type kube struct {
 	t                        *testing.T
 	server, namespace, token string
+	user, password           string // count without a token
 	tls                      *tls.Config
 }
 
@@ -106,6 +107,8 @@ func (k kube) open(request, body string) (*http.Response, error) {
 	r.Header.Set(map[bool]string{true: "Accept", false: "Content-Type"}[body == ""], words[2])
 	if k.token != "" {
 		r.Header.Set("Authorization", "Bearer "+k.token)
+	} else if k.user != "" {
+		r.SetBasicAuth(k.user, k.password)
 	}
 	return (&http.Transport{TLSClientConfig: k.tls, DisableKeepAlives: true, ResponseHeaderTimeout: testenv.Timeout}).RoundTrip(r)
 }

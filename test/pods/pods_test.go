@@ -46,6 +46,8 @@ func TestPods(t *testing.T) {
 		follower := netns.Without(s.Masters, s.Leader())[0]
 		s.shop = fromKubeconfig(t, s.member, "--server="+follower.IP+":5050")
 		s.lab = fromKubeconfig(t, s.AddTeam(s.Client, "lab"), "--token --server="+follower.IP+":5050")
+		s.useFields()
+		s.deleteEarly()
 		driver, owner := s.startDriver()
 		s.keepOut(driver)
 		s.runExecutors(driver, owner)
@@ -53,6 +55,48 @@ func TestPods(t *testing.T) {
 		s.endDriver(driver)
 		s.removeTeam()
 	})
+}
+
+// useFields checks what a program sees of the fields that Airflow's templates have. It logs in with a password, as a service does.
+func (s *site) useFields() {
+	s.member.Succeeds(`echo '{"password": "swordfish"}' | mezzo secret put db`)
+	k := s.shop
+	k.token, k.user, k.password = "", s.member.Name, s.member.Secret
+	k.must(201, "POST configmaps", `{"metadata": {"name": "files"}, "data": {"app.cfg": "configured", "other": ""}}`)
+	script := `echo $PASSWORD $(cat /keys/p) $(cat /etc/app.cfg) $NODE $(hostname) $PWD $(id -G) \
+		$(stat -c %a /keys/p) $(stat -fc %T /fast);
+		touch /fast/a /logs/a && ! touch /tmp/a 2>&- && test -e /etc/passwd -a ! -e /etc/other -a ! -e ` + account
+	k.must(201, "POST pods", pod("fields", script, "", `"hostname": "own",
+		"nodeSelector": {"kubernetes.io/hostname": "a1"}, "securityContext": {"runAsUser": 50000, "runAsGroup": 7, "fsGroup": 9},
+		"volumes": [{"name": "cfg", "configMap": {"name": "files"}}, {"name": "logs"}, {"name": "fast", "emptyDir": {"medium": "Memory"}},
+			{"name": "keys", "secret": {"secretName": "db", "items": [{"key": "password", "path": "p", "mode": 256}]}}],`,
+		`"workingDir": "/logs", "imagePullPolicy": "Always",
+		"securityContext": {"readOnlyRootFilesystem": true, "capabilities": {"drop": ["ALL"]}},
+		"env": [{"name": "PASSWORD", "valueFrom": {"secretKeyRef": {"name": "db", "key": "password"}}},
+			{"name": "NODE", "valueFrom": {"fieldRef": {"fieldPath": "spec.nodeName"}}}],
+		"volumeMounts": [{"name": "cfg", "mountPath": "/etc/app.cfg", "subPath": "app.cfg"}, {"name": "logs", "mountPath": "/logs"},
+			{"name": "fast", "mountPath": "/fast"}, {"name": "keys", "mountPath": "/keys"}],`))
+	k.await(200, "pods/fields", `"terminated"`)
+	k.must(200, "GET pods/fields/log", "", "swordfish swordfish configured a1 own /logs 7 9 400 tmpfs\n")
+	k.must(200, "DELETE pods/fields", "", `"phase":"Succeeded"`)
+	k.must(201, "POST pods", pod("slow", "sleep 99999", "", `"activeDeadlineSeconds": 1,`, ""))
+	k.await(200, "pods/slow", `"phase":"Failed","reason":"DeadlineExceeded"`)
+	k.must(200, "DELETE configmaps/files", "")
+}
+
+// deleteEarly deletes a pod that waits for a GPU, and one that ignores SIGTERM.
+func (s *site) deleteEarly() {
+	s.shop.must(201, "POST pods", strings.Replace(pod("gpu", "true", "", "", ""), `"cpu"`, `"nvidia.com/gpu": 1, "cpu"`, 1))
+	s.shop.await(200, "pods/gpu", "it waits for an agent")
+	s.member.Succeeds("mezzo ps", "pod-gpu-", "WAITING")
+	s.shop.must(201, "POST pods", pod("deaf", "trap '' TERM; echo deaf; sleep 99999", "", `"terminationGracePeriodSeconds": 3600,`, ""))
+	s.shop.await(200, "pods/deaf/log", "deaf\n")
+	s.shop.must(200, "DELETE pods", "")
+	s.shop.await(404, "pods/gpu", "")
+	s.shop.must(200, "GET pods/deaf", "", `"deletionGracePeriodSeconds":3600`, `"phase":"Running"`)
+	s.shop.must(200, "DELETE pods/deaf?gracePeriodSeconds=0", "")
+	s.shop.await(404, "pods/deaf", "")
+	s.Until("both jobs have ended", func() bool { return !strings.Contains(s.member.Succeeds("mezzo ps"), "pod-") })
 }
 
 // startDriver creates a pod, and then its service and its config map. It returns a client with the pod's token, and the field
