@@ -6,21 +6,24 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"mezzo/internal/testenv"
 	"mezzo/test/netns"
 )
 
 // site is a cluster of three agents with two CPUs each. All of them have the same directory at /mnt.
 type site struct {
 	*netns.Cluster
-	t   *testing.T
-	dir string // that directory, as the test sees it
+	t        *testing.T
+	dir      string        // that directory, as the test sees it
+	patience time.Duration // limits await
 }
 
 func startSite(t *testing.T, n *netns.Network, o netns.Options) *site {
 	o.MasterFlags = []string{"--writer_lease=20s"}
 	o.AgentFlags, o.Resources = []string{"--shared_paths=/mnt"}, "cpus:2;mem:4096;disk:1000"
-	s := &site{Cluster: netns.StartCluster(n, o), t: t, dir: filepath.Join(n.Dir, "shared")}
+	s := &site{Cluster: netns.StartCluster(n, o), t: t, dir: filepath.Join(n.Dir, "shared"), patience: testenv.Timeout}
 	s.Client.Run("mkdir", s.dir)
 	for _, h := range s.Agents {
 		h.Run("mount", "--bind", s.dir, "/mnt")
@@ -47,10 +50,14 @@ func (s *site) await(member netns.Shell, line, want string) {
 			s.Logf("the last output of %s:\n%s\n%s", line, output, queue)
 		}
 	}()
-	s.Until(line+" prints "+want, func() bool {
-		output, _ = member.Run(line)
-		return strings.Contains(output, want)
-	})
+	for deadline := time.Now().Add(s.patience); ; <-time.After(500 * time.Millisecond) {
+		if output, _ = member.Run(line); strings.Contains(output, want) {
+			return
+		}
+		if time.Now().After(deadline) {
+			s.t.Fatalf("after %v, %s does not print %q", s.patience, line, want)
+		}
+	}
 }
 
 // submit runs `mezzo run -d`, and returns the ID of the job.

@@ -24,6 +24,7 @@ func TestPyTorch(t *testing.T) {
 	netns.Run(t, func(n *netns.Network) {
 		n.UseRealDisks("ext4") // the image would take too much memory
 		s := startSite(t, n, netns.Options{Masters: 1, DiskMiB: 16 << 10})
+		s.patience *= 4 // Each agent unpacks a gigabyte.
 		red, blue := s.addTeam("red"), s.addTeam("blue")
 		train := func(member netns.Shell, slope int) string {
 			return submit(member, "--name=train --gang=2 --retries=2 --cpus=2 --mem=1GiB -v /mnt/%s:/data --bundle %s:/train.py "+

@@ -149,6 +149,14 @@ func TestFailoverHasOneWriter(t *testing.T) {
 	}
 }
 
+// TestGangWaitsForLease checks that the saved story has two attempts at once if a leader does not wait for the lost rank's lease.
+func TestGangWaitsForLease(t *testing.T) {
+	story := read(t, "testdata/gang_loses_leader_and_agent.txt")
+	if v := sim.Play(story, sim.Options{ClockError: time.Hour}).Violation; v == nil || v.Kind != sim.RanTwice {
+		t.Errorf("got %v, want %q", v, sim.RanTwice)
+	}
+}
+
 // TestShrink checks that a failing story loses its needless steps.
 func TestShrink(t *testing.T) {
 	story := parse(t, `seed 1 machines 4
