@@ -119,12 +119,15 @@ type state struct {
 type framework struct {
 	Name, Principal string
 
-	Used  amount `json:"used_resources"` // by its tasks and executors
-	Tasks []struct {
-		Agent     string `json:"slave_id"`
-		Resources amount
-	}
+	Used      amount `json:"used_resources"` // by its tasks and executors
+	Tasks     []task
 	Completed []struct{ ID string } `json:"completed_tasks"`
+}
+
+type task struct {
+	Name      string
+	Agent     string `json:"slave_id"`
+	Resources amount
 }
 
 type amount struct {
@@ -141,7 +144,29 @@ func (f *framework) runs(job string) bool {
 
 func (c *cluster) state(ctx context.Context) (*state, error) {
 	s := new(state)
-	return s, callJSON(ctx, http.MethodGet, "http://"+c.master+"/state", "", s)
+	err := callJSON(ctx, http.MethodGet, "http://"+c.master+"/state", "", s)
+	s.separateRanks(filepath.Base(c.kit.mpiProgram))
+	return s, err
+}
+
+// separateRanks gives the tasks of an MPI program a framework of their own. They share the real one with the runs of their team.
+func (s *state) separateRanks(program string) {
+	mpi := framework{Name: mpiName}
+	for i := range s.Frameworks {
+		f := &s.Frameworks[i]
+		var others []task
+		for _, t := range f.Tasks {
+			if t.Name != program {
+				others = append(others, t)
+				continue
+			}
+			mpi.Tasks = append(mpi.Tasks, t)
+			mpi.Used.CPUs += t.Resources.CPUs
+			f.Used.CPUs -= t.Resources.CPUs
+		}
+		f.Tasks = others
+	}
+	s.Frameworks = append(s.Frameworks, mpi)
 }
 
 // callJSON sends a request, and decodes the response into answer unless that is nil.
