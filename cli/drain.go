@@ -76,7 +76,7 @@ AGENT is an ID, the beginning of an ID, or a host name.`,
 			plan, r.unplanned = &services.DrainPlan{}, true
 		case *dryRun && o.json():
 			return op.printAny(plan)
-		case *dryRun && len(plan.Tasks)+len(plan.Volumes)+plan.Hidden+plan.HiddenVolumes == 0:
+		case *dryRun && len(plan.Tasks)+len(plan.Volumes)+len(plan.UnknownTeams)+plan.Hidden+plan.HiddenVolumes == 0:
 			op.progress("the drain would stop no task, and move no volume")
 			return nil
 		case *dryRun:

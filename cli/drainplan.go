@@ -46,6 +46,9 @@ func printDrainPlan(w io.Writer, plan *services.DrainPlan) error {
 	if plan.HiddenVolumes > 0 {
 		fmt.Fprintf(w, "Volumes that you may not see: %d, of which %d will move.\n", plan.HiddenVolumes, plan.HiddenMoves)
 	}
+	if text := plan.Describe(); text != "" {
+		fmt.Fprintf(w, "This plan is incomplete: %s.\n", oneLine(text))
+	}
 	return nil
 }
 
@@ -59,10 +62,13 @@ func confirmDrain(ctx context.Context, d Deps, plan *services.DrainPlan) error {
 	if plan.Outages != 1 {
 		outages = fmt.Sprintf("%d services would be down or lose their quorum", plan.Outages)
 	}
+	if plan.Outages == 0 {
+		outages = oneLine(plan.Describe())
+	}
 	switch {
-	case plan.Outages > 0 && d.Keyboard == nil:
+	case outages != "" && d.Keyboard == nil:
 		return fmt.Errorf("%s, so nothing has changed; to drain all the same, add --yes", outages)
-	case plan.Outages > 0:
+	case outages != "":
 		return askYes(ctx, d, outages+". Drain all the same?")
 	case d.Keyboard != nil && (plan.HiddenDown > 0 || slices.ContainsFunc(plan.Tasks, stops)):
 		return askYes(ctx, d, "Some tasks will be down or end. Drain all the same?")
@@ -159,6 +165,10 @@ func (f *drainFollower) lookAtRest(ctx context.Context, state *drainState) error
 	state.moving = state.moving || progress.Moving > 0
 	text := ""
 	switch late := progress.HiddenVolumes - (f.plan.HiddenVolumes - f.plan.HiddenMoves); {
+	case len(progress.UnknownTeams) > 0:
+		f.print("other volumes", progress.Describe())
+		state.missing = append(state.missing, progress.Describe())
+		return nil
 	case late > 0 && !f.unplanned:
 		text = fmt.Sprintf("volumes that you may not see, and that have not moved yet: %d", late)
 	case progress.Leaving > 0 && len(state.missing) == 0:

@@ -51,6 +51,10 @@ The snapshots of volume shop_files of team ann stay on host1. No restore can use
 	if r := c.run("drain", "host1"); !strings.HasSuffix(fmt.Sprint(r.err), "to drain without a plan, add --yes") {
 		t.Errorf("without a plan: %v", r.err)
 	}
+	c.drainPlan = `{"unknown_teams": ["ann"]}`
+	if r := c.run("drain", "host1"); !strings.Contains(fmt.Sprint(r.err), "team ann is unknown") || !strings.Contains(r.stderr, "incomplete") {
+		t.Errorf("with an unknown team: %v\n%s", r.err, r.stderr)
+	}
 	c.wantCalls()
 }
 
@@ -61,6 +65,7 @@ func TestDrainAwaitsHiddenVolumes(t *testing.T) {
 		"under way":        {plan, `{"hidden_volumes": 2, "leaving": 1, "moving": 1}`, `{"hidden_volumes": 1}`},
 		"no target by now": {plan, `{"hidden_volumes": 2}`, `{"hidden_volumes": 1}`},
 		"without a plan":   {"no JSON", `{"leaving": 1}`, `{}`},
+		"an unknown team":  {`{}`, `{"unknown_teams": ["ann"]}`, `{}`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -45,7 +45,7 @@ func jobsCommand(d Deps) *cobra.Command {
 		}
 		runs, err := op.services().Runs(ctx, *scope)
 		switch {
-		case err != nil:
+		case warnIfIncomplete(op, err) != nil:
 			return err
 		case o.json():
 			return op.printAny(runs)

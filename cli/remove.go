@@ -215,7 +215,7 @@ func (m *remover) addLosses(ctx context.Context, r *removal) error {
 		r.Tasks = append(r.Tasks, tasks.Items...)
 	}
 	status, err := m.op.services().Status(ctx, services.Scope{Team: services.AllTeams})
-	if err != nil {
+	if warnIfIncomplete(m.op, err) != nil {
 		return err
 	}
 	for _, p := range status.Projects {

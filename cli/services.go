@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/api/services"
+	"mezzo/client"
 )
 
 // ServiceCommands returns the commands about services and jobs.
@@ -46,9 +47,9 @@ func servicesCommand(d Deps) *cobra.Command {
 		scope.Project = strings.TrimSuffix(strings.Join(args, ""), "/")
 		status, err := op.services().Status(ctx, *scope)
 		switch {
-		case err != nil:
+		case warnIfIncomplete(op, err) != nil || err != nil && len(status.Projects) == 0 && !o.json():
 			return err
-		case len(status.Projects) == 0 && scope.Project != "":
+		case err == nil && len(status.Projects) == 0 && scope.Project != "":
 			return fmt.Errorf("project %s is not up; `mezzo services` lists those that are%s", scope.Project, otherTeamsHint(ctx, op, scope.Project))
 		case o.json():
 			return op.printAny(status)
@@ -63,6 +64,15 @@ func servicesCommand(d Deps) *cobra.Command {
 		}
 		return printServices(d, status.Projects, everyone || status.Projects[0].Team != status.Projects[len(status.Projects)-1].Team)
 	})
+}
+
+// warnIfIncomplete returns err, unless that only says that a list lacks some teams. It prints a warning then.
+func warnIfIncomplete(op *operator, err error) error {
+	if incomplete, ok := errors.AsType[*client.IncompleteError](err); ok {
+		op.progress("warning: %s", oneLine(incomplete.Text))
+		return nil
+	}
+	return err
 }
 
 // otherTeamsHint returns the end of a message about an empty list: the teams that have services, or that project.

@@ -258,7 +258,7 @@ AGENT is an ID, the beginning of an ID, or a host name. The volume of a project 
 // projectVolumes returns the volumes of projects. It returns none if the master has no services, or the user may not see them.
 func projectVolumes(ctx context.Context, op *operator, scope services.Scope) []services.Volume {
 	list, err := op.services().Volumes(ctx, scope)
-	if err != nil {
+	if warnIfIncomplete(op, err) != nil {
 		return nil
 	}
 	return list.Volumes

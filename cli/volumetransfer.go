@@ -230,11 +230,11 @@ An old copy takes room on its agent until ` + "`mezzo volumes rm COPY`" + ` dele
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
 		scope := services.Scope{Team: orEmpty(*all, services.AllTeams)}
 		found, err := op.services().Transfers(ctx, scope, "")
-		if err != nil {
+		if warnIfIncomplete(op, err) != nil {
 			return err
 		}
 		volumes, err := op.services().Volumes(ctx, scope)
-		if err != nil {
+		if warnIfIncomplete(op, err) != nil {
 			return err
 		}
 		wanted := func(name string) bool { return len(args) == 0 || args[0] == name }

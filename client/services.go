@@ -22,6 +22,23 @@ type Services struct{ c *Client }
 // Services returns the client of the API for services and jobs.
 func (c *Client) Services() *Services { return &Services{c} }
 
+// IncompleteError says that a list about all teams lacks some of them. Status, StatusWith, Runs, Volumes and Transfers return it
+// together with the rest of the list. It is an errs.Unavailable.
+type IncompleteError struct{ Text string }
+
+func (e *IncompleteError) Error() string { return e.Text }
+
+// Unwrap returns the class.
+func (e *IncompleteError) Unwrap() error { return errs.Unavailable }
+
+// complete adds an *IncompleteError to a list that lacks teams, so that no caller takes it for the whole by mistake.
+func complete[T interface{ Describe() string }](list *T, err error) (*T, error) {
+	if err == nil && (*list).Describe() != "" {
+		err = &IncompleteError{(*list).Describe()}
+	}
+	return list, err
+}
+
 // Plan returns what Submit would change.
 func (s *Services) Plan(ctx context.Context, sub *services.Submission) (*services.Plan, error) {
 	return fetch[services.Plan](ctx, s.c, Request{Path: services.PlanPath, JSON: sub, Repeatable: true})
@@ -43,7 +60,7 @@ func (s *Services) Do(ctx context.Context, command services.Command) (*services.
 
 // Status returns the state of the selected services. It is empty if there are none.
 func (s *Services) Status(ctx context.Context, scope services.Scope) (*services.Status, error) {
-	return fetch[services.Status](ctx, s.c, Request{Path: services.Path, Query: query(scope)})
+	return complete(fetch[services.Status](ctx, s.c, Request{Path: services.Path, Query: query(scope)}))
 }
 
 // StatusWith is like Status, with only some tasks of each service: those of one slot, unless that is negative, and at most
@@ -56,7 +73,7 @@ func (s *Services) StatusWith(ctx context.Context, scope services.Scope, slot, m
 	if maxTasks > 0 {
 		q.Set("max_tasks", strconv.Itoa(maxTasks))
 	}
-	return fetch[services.Status](ctx, s.c, Request{Path: services.Path, Query: q})
+	return complete(fetch[services.Status](ctx, s.c, Request{Path: services.Path, Query: q}))
 }
 
 // Versions returns the kept versions of one service.
@@ -74,12 +91,12 @@ func (s *Services) Changes(ctx context.Context, scope services.Scope, n int) (*s
 
 // Runs returns the kept runs of the selected jobs.
 func (s *Services) Runs(ctx context.Context, scope services.Scope) (*services.Runs, error) {
-	return fetch[services.Runs](ctx, s.c, Request{Path: services.RunsPath, Query: query(scope)})
+	return complete(fetch[services.Runs](ctx, s.c, Request{Path: services.RunsPath, Query: query(scope)}))
 }
 
 // Volumes returns the volumes of the selected projects.
 func (s *Services) Volumes(ctx context.Context, scope services.Scope) (*services.Volumes, error) {
-	return fetch[services.Volumes](ctx, s.c, Request{Path: services.VolumesPath, Query: query(scope)})
+	return complete(fetch[services.Volumes](ctx, s.c, Request{Path: services.VolumesPath, Query: query(scope)}))
 }
 
 // DrainPlan returns what a drain of the agents with these IDs would do. grace is its max_grace_period, or nil.

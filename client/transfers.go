@@ -14,7 +14,7 @@ func (s *Services) Transfers(ctx context.Context, scope services.Scope, id strin
 	if id != "" {
 		q.Set("id", id)
 	}
-	return fetch[services.Transfers](ctx, s.c, Request{Path: services.TransfersPath, Query: q})
+	return complete(fetch[services.Transfers](ctx, s.c, Request{Path: services.TransfersPath, Query: q}))
 }
 
 // StartTransfers returns when the transfers of a request are saved, before they have ended. It chooses an ID if req has none.

@@ -2,6 +2,7 @@ package services
 
 // DrainPlan says what a drain of some agents would do now. It assumes that new tasks start, and that nothing else changes.
 type DrainPlan struct {
+	Unknown
 	Tasks   []DrainedTask   `json:"tasks"`   // those on the agents; the gravest outcomes come first
 	Volumes []DrainedVolume `json:"volumes"` // those on the agents, and those that have snapshots there
 	// Outages counts the services that lose their last replica, or a majority of replicas that each have their own data.
@@ -18,6 +19,7 @@ type DrainPlan struct {
 // DrainProgress counts the volumes that are still on some drained agents. The master calls an agent drained without regard
 // to its unused volumes.
 type DrainProgress struct {
+	Unknown
 	// Leaving counts the volumes of all teams that the scheduler moves, or will soon try to move.
 	Leaving int `json:"leaving"`
 	// Moving counts those of them whose move has found room, and is under way.

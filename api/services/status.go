@@ -8,6 +8,7 @@ import (
 
 // Status is the state of the selected projects.
 type Status struct {
+	Unknown
 	Projects []Project `json:"projects"` // sorted by team and name
 	// LastEvent is the ID after which a stream of events continues this status without a gap.
 	LastEvent string `json:"last_event"`
@@ -157,6 +158,7 @@ type Version struct {
 
 // Runs has the kept runs of the selected jobs, the newest first for each job.
 type Runs struct {
+	Unknown
 	Runs []Run `json:"runs"`
 }
 
@@ -176,6 +178,7 @@ type Run struct {
 
 // Volumes has the volumes of the selected projects, also of those that are down.
 type Volumes struct {
+	Unknown
 	Volumes []Volume `json:"volumes"`
 	// Origins is set if the request names a project. They are kept until the project is down and has no volume.
 	Origins []Origin `json:"origins,omitempty"`

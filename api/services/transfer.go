@@ -51,6 +51,7 @@ type TransferCancel struct {
 
 // Transfers lists transfers, or plans of them, by team and then the oldest first. Ended ones are kept for a day.
 type Transfers struct {
+	Unknown
 	Transfers []Transfer `json:"transfers"`
 	Notes     []string   `json:"notes,omitempty"` // what else the user should know
 }
@@ -89,6 +90,7 @@ type Transfer struct {
 	Message string           `json:"message,omitempty"`
 	Volumes []TransferVolume `json:"volumes"`
 	// Services has all that mount the volumes, as PROJECT/SERVICE. Stops has those of them that run now, and must stop.
+	// After the end, each has at most 20 names, and then the number of the others.
 	Services []string `json:"services,omitempty"`
 	Stops    []string `json:"stops,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`

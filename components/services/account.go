@@ -83,6 +83,9 @@ func isStale(t *tenant) bool {
 // projectsOf returns the state of the projects in a scope, for users.
 func projectsOf(t *tenant, scope api.Scope) []api.Project {
 	all := t.core.Projects(time.Now(), scope.Project, scope.Service)
+	for i := range all {
+		all[i].Team, all[i].FrameworkID, all[i].Blocked = t.team, t.header.Framework, t.blocked
+	}
 	if isStale(t) {
 		for _, p := range all {
 			for i := range p.Services {

@@ -173,7 +173,11 @@ func (t reviewer) review(
 	if len(services) > 0 {
 		found.add("", t.requireSomeUser(c))
 	}
-	framework, policy, index := t.frameworkInfo(), t.term.guard.Policy(), sync.OnceValues(t.powers().fullIndex)
+	framework, policy := t.frameworkInfo(), t.term.guard.Policy()
+	powersReview := sync.OnceValues(func() (*powers.Review, error) {
+		index, err := t.powers().fullIndex()
+		return index.Review(policy, c), err
+	})
 	var vault map[string]bool // nil until it is needed
 	for _, s := range services {
 		info, err := sampleTask(project, s)
@@ -189,10 +193,10 @@ func (t reviewer) review(
 		}
 		written := powers.WrittenBy(info, core.VolumeExists(t.core))
 		if len(written) > 0 && !c.IsTeam() && !policy.HasAllPowers(c) {
-			x, err := index()
+			review, err := powersReview()
 			for i := 0; err == nil && i < len(written); i++ {
 				what := "creating or writing to the volume " + powers.Shown(written[i])
-				err = x.Check(policy, c, what, x.Using(access.VolumeInput, written[i])...)
+				err = review.Volume(what, written[i])
 			}
 			found.add(s.Name, err)
 		}

@@ -5,8 +5,10 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"time"
@@ -40,12 +42,8 @@ func serveDrain(of *term, w http.ResponseWriter, r *http.Request) (any, error) {
 	defer done()
 	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // a large plan may outlast it
 	plan := api.DrainPlan{Tasks: []api.DrainedTask{}, Volumes: []api.DrainedVolume{}}
-	for _, one := range t.list(func(string) bool { return true }) {
-		part, err := t.rehearse(ctx, one.team, drain)
-		if err != nil {
-			return nil, err
-		}
-		addToPlan(&plan, part, one.team, t.sees(c, api.Scope{Team: api.AllTeams}, one.team))
+	if err := t.addTeams(ctx, drain, &plan); err != nil {
+		return nil, err
 	}
 	for _, agent := range drain.Agents {
 		if err := t.addOtherTasks(ctx, c, agent, &plan); err != nil {
@@ -67,29 +65,31 @@ func serveDrainProgress(of *term, _ http.ResponseWriter, r *http.Request) (any, 
 		return nil, err
 	}
 	defer done()
-	var progress api.DrainProgress
 	c := guard.Caller(r.Context())
-	err = t.each(r.Context(), func(string) bool { return true }, func(one *tenant) error {
-		all, leaving, moving := core.CountVolumesOn(one.core, drain.Agents)
-		progress.Leaving += leaving
-		progress.Moving += moving
-		if !t.sees(c, api.Scope{Team: api.AllTeams}, one.team) {
-			progress.HiddenVolumes += all
-		}
-		return nil
+	parts, unknown, err := gather(r.Context(), of, anyTeam, func(one *tenant) (p api.DrainProgress) {
+		p.HiddenVolumes, p.Leaving, p.Moving = core.CountVolumesOn(one.core, drain.Agents)
+		return p
 	})
-	if err != nil {
-		return nil, t.hideTeam(err)
+	progress := api.DrainProgress{Unknown: t.hide(c, unknown)}
+	for _, p := range parts {
+		progress.Leaving += p.value.Leaving
+		progress.Moving += p.value.Moving
+		if !t.sees(c, api.Scope{Team: api.AllTeams}, p.tenant.team) {
+			progress.HiddenVolumes += p.value.HiddenVolumes
+		}
 	}
-	return progress, nil
+	return progress, err
 }
 
-// hideTeam replaces the error of a tenant, which may name a team that the caller may not see.
-func (t drainPlanner) hideTeam(err error) error {
-	if err != nil && t.ctx.Err() == nil {
-		return fmt.Errorf("the scheduler of a team does not answer; see `mezzo doctor cluster`: %w", errs.Unavailable)
+// hide returns the teams that have not answered, without the names that c may not see.
+func (t drainPlanner) hide(c access.Caller, teams []string) api.Unknown {
+	for i, team := range teams {
+		if !t.sees(c, api.Scope{Team: api.AllTeams}, team) {
+			teams[i] = api.HiddenTeam
+		}
 	}
-	return err
+	slices.Sort(teams)
+	return api.Unknown{UnknownTeams: teams}
 }
 
 // beginDrainRequest waits for the turn of a request, and returns its drain. done ends the turn. Requests take turns, because a
@@ -145,36 +145,90 @@ func (t drainPlanner) drainOf(r *http.Request) (d core.Drain, err error) {
 	return d, nil
 }
 
-// rehearse returns one team's part of the plan. The team's scheduler goes on meanwhile.
+// drainedTeam is what a plan needs of one team.
+type drainedTeam struct {
+	scene   *core.Scene // nil if the team does not use the agents
+	stored  []api.DrainedVolume
+	volumes []api.Volume // those on the agents
+}
+
+// addTeams adds the parts of all teams to a plan, and names the teams whose part is unknown.
 //
-// Errors: errs.Unavailable; errs.Exhausted; that of ctx.
-func (t drainPlanner) rehearse(ctx context.Context, team string, d core.Drain) (plan api.DrainPlan, err error) {
-	var scene *core.Scene
-	var stored []api.DrainedVolume
-	var volumes []api.Volume
-	err = t.each(ctx, func(other string) bool { return other == team }, func(one *tenant) error {
-		stored = core.StoredOn(one.core, d.Agents)
+// Errors: errs.Unavailable; that of ctx.
+func (t drainPlanner) addTeams(ctx context.Context, d core.Drain, plan *api.DrainPlan) error {
+	parts, unknown, err := gather(ctx, t.term, anyTeam, func(one *tenant) drainedTeam {
+		team := drainedTeam{stored: core.StoredOn(one.core, d.Agents)}
 		if core.UsesAgents(one.core, d.Agents) {
-			volumes = slices.DeleteFunc(volumesOf(one, api.Scope{}), func(v api.Volume) bool { return !slices.Contains(d.Agents, v.AgentID) })
-			scene = new(core.SceneOf(one.core, one.records.below(one.records.core)))
+			team.volumes = slices.DeleteFunc(volumesOf(one, api.Scope{}), func(v api.Volume) bool { return !slices.Contains(d.Agents, v.AgentID) })
+			team.scene = new(core.SceneOf(one.core, one.records.below(one.records.core)))
 		}
-		return nil
+		return team
 	})
-	if err != nil || scene == nil {
-		return api.DrainPlan{Volumes: stored}, t.hideTeam(err)
-	}
-	start := time.Now()
-	d.Abort = func() error {
-		if time.Since(start) > maxRehearsal {
-			return fmt.Errorf("a team has so many tasks and volumes there that its part takes more than %v: %w", maxRehearsal, errs.Exhausted)
+	c := guard.Caller(ctx)
+	for _, p := range parts {
+		var share api.DrainPlan
+		if scene := p.value.scene; scene != nil {
+			var known bool
+			if share, known = t.rehearse(ctx, p.tenant, d, func(d core.Drain) (api.DrainPlan, error) {
+				return core.Rehearse(time.Now(), *scene, d)
+			}); !known {
+				unknown = append(unknown, p.tenant.team)
+			}
+			t.addBytes(ctx, &share, p.value.volumes)
 		}
-		return ctx.Err()
+		share.Volumes = append(share.Volumes, p.value.stored...)
+		addToPlan(plan, share, p.tenant.team, t.sees(c, api.Scope{Team: api.AllTeams}, p.tenant.team))
 	}
-	plan, err = core.Rehearse(start, *scene, d)
-	t.budget.spendOnRequest(guard.Account(ctx), start)
+	plan.Unknown = t.hide(c, unknown)
+	return cmp.Or(err, ctx.Err())
+}
+
+// rehearse returns the result of play, which is one team's part of the plan, and updates d.Taken. It returns false if play fails
+// or takes too long. play notices that only between two steps, so the team gets no further rehearsal until play has ended.
+func (t drainPlanner) rehearse(
+	ctx context.Context, of *tenant, d core.Drain, play func(core.Drain) (api.DrainPlan, error),
+) (_ api.DrainPlan, known bool) {
+	if of.overdue.Load() > 0 || ctx.Err() != nil {
+		return api.DrainPlan{}, false
+	}
+	ctx, cancel := context.WithTimeout(ctx, maxRehearsal)
+	defer cancel()
+	own, ended := d, make(chan struct{})
+	own.Taken, own.Abort = maps.Clone(d.Taken), ctx.Err
+	var plan api.DrainPlan
+	var err error
+	go func() {
+		start := time.Now()
+		defer func() {
+			if p := recover(); p != nil {
+				of.log.Error("internal error", "err", p, "stack", string(debug.Stack()))
+				err = fmt.Errorf("internal error: %v", p)
+			}
+			t.budget.spendOnRequest(readsOf(ctx, of.team), start)
+			t.budget.chargeReader(ctx, start)
+			close(ended)
+		}()
+		plan, err = play(own)
+	}()
+	select {
+	case <-ended:
+	case <-ctx.Done():
+		of.overdue.Add(1)
+		go func() {
+			<-ended
+			of.overdue.Add(-1)
+		}()
+		return api.DrainPlan{}, false
+	}
 	if err != nil {
-		return plan, err
+		return api.DrainPlan{}, false
 	}
+	maps.Copy(d.Taken, own.Taken)
+	return plan, true
+}
+
+// addBytes sets the sizes of the volumes in one team's part of a plan.
+func (t drainPlanner) addBytes(ctx context.Context, plan *api.DrainPlan, volumes []api.Volume) {
 	awaitSizes(ctx, t.term, volumes)
 	sizes := map[string]int64{}
 	for _, v := range volumes {
@@ -187,8 +241,6 @@ func (t drainPlanner) rehearse(ctx context.Context, team string, d core.Drain) (
 	for i := range plan.Volumes {
 		plan.Volumes[i].Bytes = sizes[plan.Volumes[i].Name]
 	}
-	plan.Volumes = append(plan.Volumes, stored...)
-	return plan, nil
 }
 
 // addToPlan adds one team's part to a plan. If the caller does not see the team, it only counts the tasks and volumes.

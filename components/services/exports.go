@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 
 	"mezzo/access"
 	"mezzo/access/guard"
@@ -20,8 +21,8 @@ import (
 func FollowerPaths() []string { return []string{api.TraefikPath, api.PrometheusPath, api.MetricsPath} }
 
 // exported returns the services that a GET selects.
-func (t *term) exported(r *http.Request) (all []export.Service, err error) {
-	err = t.view(r, func(one *tenant, scope api.Scope) {
+func (t *term) exported(r *http.Request) ([]export.Service, api.Unknown, error) {
+	return view(t, r, func(one *tenant, scope api.Scope) (all []export.Service) {
 		var tenant map[string]string
 		if scope.Team == api.AllTeams {
 			tenant = map[string]string{"team": one.team}
@@ -33,8 +34,8 @@ func (t *term) exported(r *http.Request) (all []export.Service, err error) {
 				}
 			}
 		}
+		return all
 	})
-	return all, err
 }
 
 func (t *term) serveTraefik(_ http.ResponseWriter, r *http.Request) (any, error) {
@@ -48,35 +49,34 @@ func (t *term) serveTraefik(_ http.ResponseWriter, r *http.Request) (any, error)
 	case servers != "" && servers != "names" && servers != "tasks":
 		return nil, fmt.Errorf("servers must be names or tasks: %w", errs.Invalid)
 	}
-	all, err := t.exported(r)
+	all, _, err := t.exported(r)
 	return export.Traefik(all, q.Get("servers") != "tasks"), err
 }
 
 func (t *term) servePrometheus(_ http.ResponseWriter, r *http.Request) (any, error) {
-	all, err := t.exported(r)
-	return export.Prometheus(all), err
+	all, missing, err := t.exported(r)
+	return append(export.Prometheus(all), export.UnknownTargets(missing)...), err
 }
 
 func (t *term) serveMetrics(w http.ResponseWriter, r *http.Request) (any, error) {
-	var projects []api.Project
-	var runs []api.Run
-	var volumes []api.Volume
-	err := t.view(r, func(one *tenant, scope api.Scope) {
-		for _, p := range projectsOf(one, scope) {
-			p.Team, p.Blocked = one.team, one.blocked
-			projects = append(projects, p)
-		}
-		for _, run := range one.core.Runs(scope.Project, scope.Service) {
-			run.Team = one.team
-			runs = append(runs, run)
-		}
-		volumes = append(volumes, volumesOf(one, scope)...)
+	type state struct {
+		projects []api.Project
+		runs     []api.Run
+		volumes  []api.Volume
+	}
+	parts, missing, err := view(t, r, func(one *tenant, scope api.Scope) []state {
+		return []state{{projectsOf(one, scope), runsOf(one, scope), volumesOf(one, scope)}}
 	})
 	if err != nil {
 		return nil, err
 	}
-	addSizes(t, volumes)
-	prom.ServeOnly(w, r, append(export.Metrics(projects, runs), export.VolumeMetrics(volumes)...))
+	var all state
+	for _, p := range parts {
+		all = state{append(all.projects, p.projects...), append(all.runs, p.runs...), append(all.volumes, p.volumes...)}
+	}
+	addSizes(t, all.volumes)
+	series := slices.Concat(export.Metrics(all.projects, all.runs), export.VolumeMetrics(all.volumes), export.UnknownMetrics(missing))
+	prom.ServeOnly(w, r, series)
 	return nil, nil
 }
 

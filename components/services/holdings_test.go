@@ -2,6 +2,7 @@ package services
 
 import (
 	"errors"
+	"fmt"
 	"log/slog"
 	"testing"
 	"time"
@@ -65,5 +66,41 @@ func TestReaderCannotFillVolume(t *testing.T) {
 	jobs.ReadOnly = false
 	if err := review(jobs); !errors.Is(err, errs.Forbidden) {
 		t.Errorf("writing to the volume: got %v, want a refusal", err)
+	}
+}
+
+// TestCostOfSharedVolumesInAReview checks that the check of a submission does not go through all services for each of its
+// mounts. Allocations stand for the work.
+func TestCostOfSharedVolumesInAReview(t *testing.T) {
+	cost := func(services int) float64 {
+		_, one := newServer(t)
+		one.term.master = idleMaster{}
+		one.core, _ = core.New(core.Config{}, nil)
+		p := spec.Project{Name: "p", Services: make([]spec.Service, services)}
+		var all []*spec.Service
+		var rewrites []core.Rewrite
+		for i := range p.Services {
+			s := &p.Services[i]
+			s.Name, s.Task = fmt.Sprint("s", i), spec.Task{Image: spec.Image{Name: "x"}, NetworkMode: spec.NoNetwork}
+			for v := range 8 {
+				s.Task.Mounts = append(s.Task.Mounts, spec.Mount{Kind: spec.VolumeMount, Source: fmt.Sprint("v", v), Target: fmt.Sprint("/", v)})
+			}
+			all, rewrites = append(all, s), append(rewrites, core.Rewrite{Service: s.Name})
+		}
+		p.SetDefaults()
+		if _, err := one.core.Submit(time.Now(), api.Submission{Project: p}, core.Author{}); err != nil {
+			t.Fatal(err)
+		}
+		return testing.AllocsPerRun(1, func() {
+			var found problems
+			ann := access.Caller{Principal: "ann", Level: access.Member}
+			one.powers().reviewRewrites(ann, "p", rewrites, &found)
+			if one.reviewer().review(t.Context(), ann, "p", all, nil, &found); found.err() != nil {
+				t.Fatal(found.err())
+			}
+		})
+	}
+	if few, many := cost(20), cost(100); many > 7*few {
+		t.Errorf("20 services cost %v, and 100 cost %v", few, many)
 	}
 }

@@ -110,11 +110,12 @@ func (t powerGuard) reviewRewrites(c access.Caller, project string, rewrites []c
 		return
 	}
 	index := t.index()
+	review := index.Review(policy, c)
 	for _, r := range rewrites {
 		controlled := slices.Clip(index.Named(project + "/" + r.Service))
 		if r.Earlier != nil {
 			controlled = append(controlled, new(t.holder(*r.Earlier)))
 		}
-		found.add(r.Service, index.Check(policy, c, "this change", controlled...))
+		found.add(r.Service, review.Holders("this change", controlled...))
 	}
 }

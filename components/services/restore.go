@@ -2,6 +2,7 @@ package services
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -57,16 +58,21 @@ func (t *term) adoptTasks(ctx context.Context) (agents *master.Response_GetAgent
 	return resp.GetGetState().GetGetAgents(), append(obstacles, failures...), err
 }
 
+// visitPatience is how long visit waits for a tenant to end its step.
+const visitPatience = 20 * time.Second
+
 // visit calls f on the goroutine of each tenant. If that fails for a tenant, visit notes it in failures and goes on, so that
 // one broken tenant can't keep the whole cluster paused.
 //
 // Errors: errs.Unavailable if ctx or the term has ended.
 func (t *term) visit(ctx context.Context, names []string, f func(*tenant)) (failures []string, err error) {
 	for _, team := range names {
-		err := t.with(ctx, team, func(one *tenant) error {
+		patience, cancel := context.WithTimeoutCause(ctx, visitPatience, errors.New("its scheduler is busy"))
+		err := t.with(patience, team, func(one *tenant) error {
 			f(one)
 			return nil
 		})
+		cancel()
 		if ctx.Err() != nil || t.ctx.Err() != nil {
 			return nil, errNotLeading
 		}

@@ -31,7 +31,12 @@ func serveSnapshots(t *term, _ http.ResponseWriter, r *http.Request) (any, error
 		names = []string{name}
 	}
 	answer := api.Catalogue{Volumes: []api.VolumeSnapshots{}}
-	err = t.view(r, func(one *tenant, _ api.Scope) { answer = core.Snapshots(one.core, time.Now()).Catalogue(names...) })
+	found, _, err := view(t, r, func(one *tenant, _ api.Scope) []api.Catalogue {
+		return []api.Catalogue{core.Snapshots(one.core, time.Now()).Catalogue(names...)}
+	})
+	if len(found) > 0 {
+		answer = found[0]
+	}
 	answer.Team = scope.Team
 	return answer, err
 }

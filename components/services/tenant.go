@@ -45,6 +45,7 @@ type tenant struct {
 	mayWait atomic.Bool                       // the result of core.MayWait at the last settle
 	waiting atomic.Pointer[[]api.WaitingTask] // the result of the last listWaiting
 	listing atomic.Bool                       // askWaiting runs
+	overdue atomic.Int32                      // the rehearsals that still run although their requests have given up
 
 	memory // belongs to the loop's goroutine
 }
@@ -81,8 +82,8 @@ type request struct {
 	done    chan error // has room for the one result
 }
 
-func newRequest(ctx context.Context, f func(*tenant) error) *request {
-	return &request{account: guard.Account(ctx), run: f, done: make(chan error, 1)}
+func newRequest(account string, f func(*tenant) error) *request {
+	return &request{account: account, run: f, done: make(chan error, 1)}
 }
 
 var errTenantGone = errors.New("the tenant has ended")
@@ -98,7 +99,12 @@ func newTenant(t *term, team string) *tenant {
 //
 // Errors: errTenantGone, or errs.Unavailable if ctx ends, in both cases before f has begun.
 func (t *tenant) do(ctx context.Context, f func(*tenant) error) error {
-	r := newRequest(ctx, f)
+	return ask(ctx, t, guard.Account(ctx), f)
+}
+
+// ask is like tenant.do, and charges the time of f to an account.
+func ask(ctx context.Context, t *tenant, account string, f func(*tenant) error) error {
+	r := newRequest(account, f)
 	select {
 	case t.requests <- r:
 		return <-r.done

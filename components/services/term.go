@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"mezzo/access/guard"
 	"mezzo/api/errs"
 	"mezzo/api/teams"
 	"mezzo/replog/state"
@@ -108,7 +109,8 @@ func (t *term) list(match func(team string) bool) (all []*tenant) {
 	return all
 }
 
-// each calls read on the goroutine of each tenant that matches, one after the other.
+// each calls read on the goroutine of each tenant that matches, one after the other. It waits for each, so a read about
+// other teams than the caller's must use gather.
 //
 // Errors: that of read; errs.Unavailable.
 func (t *term) each(ctx context.Context, match func(team string) bool, read func(*tenant) error) error {
@@ -129,7 +131,7 @@ func (t *term) each(ctx context.Context, match func(team string) bool, read func
 // Errors: that of f; errs.Conflict if there are too many tenants; errs.Unavailable.
 func (t *term) with(ctx context.Context, team string, f func(*tenant) error) error {
 	for {
-		r := newRequest(ctx, f)
+		r := newRequest(guard.Account(ctx), f)
 		existing, err := t.findOrStart(team, r)
 		switch {
 		case err != nil:

@@ -21,15 +21,16 @@ import (
 type transferAPI struct{ *term }
 
 func serveTransfers(t *term, _ http.ResponseWriter, r *http.Request) (any, error) {
-	answer, id := api.Transfers{Transfers: []api.Transfer{}}, r.URL.Query().Get("id")
-	err := t.view(r, func(one *tenant, scope api.Scope) {
+	id := r.URL.Query().Get("id")
+	transfers, missing, err := view(t, r, func(one *tenant, scope api.Scope) (all []api.Transfer) {
 		for _, found := range core.Transfers(one.core, scope.Project) {
 			if found.Team = one.team; id == "" || id == found.ID {
-				answer.Transfers = append(answer.Transfers, found)
+				all = append(all, found)
 			}
 		}
+		return all
 	})
-	return answer, err
+	return api.Transfers{Transfers: transfers, Unknown: missing}, err
 }
 
 func serveTransferStart(t *term, w http.ResponseWriter, r *http.Request) (any, error) {
@@ -101,13 +102,17 @@ func (x transferAPI) teams(r *http.Request, req api.TransferRequest, answer *api
 		return []string{scope.Team}, err
 	}
 	policy, c := x.guard.Policy(), guard.Caller(r.Context())
-	others := 0
-	for _, one := range x.list(func(string) bool { return true }) {
-		if policy.Allows(c, access.OnTeam(access.ManageServices, one.team)) {
-			all = append(all, one.team)
-		} else {
-			others++
-		}
+	manages := func(team string) bool { return policy.Allows(c, access.OnTeam(access.ManageServices, team)) }
+	others := len(x.list(func(team string) bool { return !manages(team) }))
+	ready, busy, err := gather(r.Context(), x.term, manages, func(one *tenant) string { return one.team })
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range ready {
+		all = append(all, p.value)
+	}
+	if answer.UnknownTeams = busy; len(busy) > 0 {
+		answer.Notes = append(answer.Notes, answer.Describe()+", and this leaves out those volumes; repeat the command later")
 	}
 	if others > 0 {
 		answer.Notes = append(answer.Notes, fmt.Sprintf("this leaves out the teams whose services you may not manage: %d", others))
@@ -121,7 +126,7 @@ func (x transferAPI) start(r *http.Request, team string, req api.TransferRequest
 	var result api.Transfers
 	err := x.with(r.Context(), team, func(one *tenant) (err error) {
 		one.observeAgents(current.agents)
-		if req.Kind == api.Restore {
+		if req.Kind == api.Restore || req.Kind == api.Move { // The other kinds need an operator.
 			if err := one.checkSpace(); err != nil {
 				return err
 			}

@@ -34,33 +34,44 @@ func (t *term) sees(c access.Caller, scope api.Scope, team string) bool {
 		t.guard.Policy().Allows(c, access.OnTeam(access.ViewServices, team))
 }
 
-// view calls read for each tenant that a GET selects, on the tenant's goroutine.
-func (t *term) view(r *http.Request, read func(*tenant, api.Scope)) error {
+// view returns the results of read for the tenants that a GET selects. A GET about one team waits for that team. A GET about
+// all teams follows the rules of gather.
+func view[T any](t *term, r *http.Request, read func(*tenant, api.Scope) []T) (all []T, missing api.Unknown, err error) {
 	scope, err := t.scopeOf(r)
 	if err != nil {
-		return err
+		return nil, missing, err
 	}
 	c := guard.Caller(r.Context())
-	return t.each(r.Context(), func(team string) bool { return t.sees(c, scope, team) }, func(one *tenant) error {
-		read(one, scope)
-		return nil
-	})
+	match := func(team string) bool { return t.sees(c, scope, team) }
+	all = []T{}
+	if scope.Team != api.AllTeams {
+		err = t.each(r.Context(), match, func(one *tenant) error {
+			all = append(all, read(one, scope)...)
+			return nil
+		})
+		return all, missing, err
+	}
+	parts, unknown, err := gather(r.Context(), t, match, func(one *tenant) []T { return read(one, scope) })
+	for _, p := range parts {
+		all = append(all, p.value...)
+	}
+	return all, api.Unknown{UnknownTeams: unknown}, err
 }
 
 func (t *term) serveStatus(_ http.ResponseWriter, r *http.Request) (any, error) {
-	status := api.Status{Projects: []api.Project{}, LastEvent: t.events.newest()}
+	status := api.Status{LastEvent: t.events.newest()}
 	filter, err := taskFilterOf(r.URL.Query())
 	if err != nil {
 		return nil, err
 	}
-	err = t.view(r, func(one *tenant, scope api.Scope) {
-		for _, p := range projectsOf(one, scope) {
+	status.Projects, status.Unknown, err = view(t, r, func(one *tenant, scope api.Scope) []api.Project {
+		all := projectsOf(one, scope)
+		for _, p := range all {
 			for i := range p.Services {
 				p.Services[i].Tasks = filter.apply(p.Services[i].Tasks)
 			}
-			p.Team, p.FrameworkID, p.Blocked = one.team, one.header.Framework, one.blocked
-			status.Projects = append(status.Projects, p)
 		}
+		return all
 	})
 	return status, err
 }
@@ -69,23 +80,23 @@ func (t *term) serveVersions(_ http.ResponseWriter, r *http.Request) (any, error
 	if q := r.URL.Query(); q.Get("project") == "" || q.Get("service") == "" {
 		return nil, fmt.Errorf("name one service, with ?project=…&service=…: %w", errs.Invalid)
 	}
-	var answer api.Versions
-	owners := 0
-	err := t.view(r, func(one *tenant, scope api.Scope) {
+	owners, missing, err := view(t, r, func(one *tenant, scope api.Scope) []api.Versions {
 		if versions := one.core.Versions(scope.Project, scope.Service); len(versions) > 0 {
-			answer.Versions = versions
-			owners++
+			return []api.Versions{{Versions: versions}}
 		}
+		return nil
 	})
-	if err != nil {
+	switch {
+	case err != nil:
 		return nil, err
-	}
-	if owners > 1 {
+	case len(owners) > 1:
 		return nil, fmt.Errorf("several teams have this service; name one, with ?team=: %w", errs.Invalid)
-	}
-	if len(answer.Versions) == 0 {
+	case len(missing.UnknownTeams) > 0:
+		return nil, fmt.Errorf("%s; name one team, with ?team=: %w", missing.Describe(), errs.Unavailable)
+	case len(owners) == 0:
 		return nil, fmt.Errorf("there is no such service; `mezzo services` lists them: %w", errs.NotFound)
 	}
+	answer := owners[0]
 	return answer, compareVersions(answer.Versions, r.URL.Query().Get("against"))
 }
 
@@ -111,14 +122,17 @@ func compareVersions(versions []api.Version, against string) error {
 }
 
 func (t *term) serveRuns(_ http.ResponseWriter, r *http.Request) (any, error) {
-	answer := api.Runs{Runs: []api.Run{}}
-	err := t.view(r, func(one *tenant, scope api.Scope) {
-		for _, run := range one.core.Runs(scope.Project, scope.Service) {
-			run.Team = one.team
-			answer.Runs = append(answer.Runs, run)
-		}
-	})
-	return answer, err
+	runs, missing, err := view(t, r, runsOf)
+	return api.Runs{Runs: runs, Unknown: missing}, err
+}
+
+// runsOf returns the runs of the jobs in a scope.
+func runsOf(t *tenant, scope api.Scope) []api.Run {
+	all := t.core.Runs(scope.Project, scope.Service)
+	for i := range all {
+		all[i].Team = t.team
+	}
+	return all
 }
 
 // volumesOf returns the volumes of the projects in a scope, without their sizes.
@@ -132,11 +146,14 @@ func volumesOf(t *tenant, scope api.Scope) []api.Volume {
 }
 
 func (t *term) serveVolumes(_ http.ResponseWriter, r *http.Request) (any, error) {
-	answer := api.Volumes{Volumes: []api.Volume{}}
-	err := t.view(r, func(one *tenant, scope api.Scope) {
-		answer.Volumes = append(answer.Volumes, volumesOf(one, scope)...)
-		answer.Origins = append(answer.Origins, core.Origins(one.core, scope.Project)...)
+	parts, missing, err := view(t, r, func(one *tenant, scope api.Scope) []api.Volumes {
+		return []api.Volumes{{Volumes: volumesOf(one, scope), Origins: core.Origins(one.core, scope.Project)}}
 	})
+	answer := api.Volumes{Volumes: []api.Volume{}, Unknown: missing}
+	for _, p := range parts {
+		answer.Volumes = append(answer.Volumes, p.Volumes...)
+		answer.Origins = append(answer.Origins, p.Origins...)
+	}
 	addSizes(t, answer.Volumes)
 	return answer, err
 }

@@ -151,6 +151,12 @@ func (t *term) fetchServices() (all []catalog.Service, bytes int) {
 	if status.Projects != nil {
 		all = []catalog.Service{}
 	}
+	for _, team := range status.UnknownTeams {
+		all = append(all, catalog.Service{
+			Ref: api.Ref{Kind: api.KindRole, ID: team, Name: "team " + team, Team: team}, State: "unknown",
+			Message: "Its scheduler is busy or has failed, so the lists lack its services and volumes.",
+		})
+	}
 	for _, p := range status.Projects {
 		for _, s := range p.Services {
 			ref := api.Ref{Kind: api.KindService, ID: s.Name, Name: p.Name + "/" + s.Name, Team: p.Team, Project: p.Name}

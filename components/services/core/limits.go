@@ -23,6 +23,7 @@ const (
 	decodedFactor = 3   // for each byte of a spec's JSON
 	patternBytes  = 200 // for each unit of pattern.Cost.Size
 	slotBytes     = 500
+	useBytes      = 400 // for each use of a volume, with its part of a list of volumes
 )
 
 // versionBytes estimates the memory of a version whose spec has that many bytes of JSON. Work counts as bytes too, so that the
@@ -31,14 +32,27 @@ func versionBytes(specBytes int, p spec.Patterns) int64 {
 	return int64(decodedFactor*specBytes + patternBytes*p.Cost.Size + p.Cost.Work)
 }
 
-// Footprint estimates the bytes of memory that the kept versions take, and the slots that they may need.
+// usesOf returns the most pairs of a replica and a volume that the core lists for a service, with any of its kept versions. One
+// short mount can stand for a volume of each replica, so the size of a spec does not bound this.
+func usesOf(s *service) (most int) {
+	for _, v := range s.versions {
+		lists := 1
+		if len(v.own) > 0 {
+			lists = max(mostNumbers(&s.core.cluster, v.spec), s.Replicas, 1)
+		}
+		most = max(most, lists*len(v.volumes))
+	}
+	return most
+}
+
+// Footprint estimates the bytes of memory that the kept versions take, and the slots and uses of volumes that they may need.
 func (c *Core) Footprint() (bytes int64) {
 	for _, s := range c.oneOffs.services {
-		bytes += slotBytes + s.current.bytes
+		bytes += slotBytes + s.current.bytes + useBytes*int64(len(s.current.volumes))
 	}
 	for _, p := range c.projects {
 		for _, s := range p.services {
-			bytes += slotBytes * int64(claimOf(s))
+			bytes += slotBytes*int64(claimOf(s)) + useBytes*int64(usesOf(s))
 			for _, v := range s.versions {
 				bytes += v.bytes
 			}

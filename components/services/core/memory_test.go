@@ -168,3 +168,60 @@ func TestCostOfSharedVolumes(t *testing.T) {
 		t.Errorf("a single service has the message %q", got)
 	}
 }
+
+// retained returns how many bytes stay in use after f.
+func retained(f func()) int64 {
+	var before, after runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&before)
+	f()
+	runtime.GC()
+	runtime.ReadMemStats(&after)
+	return int64(after.HeapAlloc) - int64(before.HeapAlloc)
+}
+
+// TestFootprintCoversUsesOfVolumes checks that a team pays for each pair of a service and a volume. One short mount can stand
+// for a thousand volumes, and all services can name the same ones.
+func TestFootprintCoversUsesOfVolumes(t *testing.T) {
+	w := newWorld(t, time.Unix(1e9, 0))
+	add := func(i int) {
+		sub := submission(fmt.Sprint("p", i), "j cron=@yearly volume=v"+spec.SlotPlaceholder)
+		sub.Project.Services[0].Job.Completions = spec.MaxVolumes
+		sub.Project.Services[0].Task.Mounts[0].ReadOnly = true
+		must(w.core.Submit(w.now, sub, Author{}))
+		w.core.Flush(w.now)
+	}
+	add(0)
+	before := w.core.Footprint()
+	kept := retained(func() {
+		for i := range 100 {
+			add(1 + i)
+		}
+	})
+	if charged := w.core.Footprint() - before; charged < kept {
+		t.Errorf("the jobs take %d KiB, and the team pays for %d", kept>>10, charged>>10)
+	}
+}
+
+// TestEndedTransfersAreSmall checks that a team can't fill the log with cancelled moves, of which it keeps thousands.
+func TestEndedTransfersAreSmall(t *testing.T) {
+	w, do := newScriptWorld(t)
+	do("agents a b; up db volume=x; pass 1m")
+	var services []string
+	for i := range 500 {
+		services = append(services, fmt.Sprintf("s%062d volume=x", i))
+	}
+	sub := submission(strings.Repeat("p", 63), services...)
+	for i := range sub.Project.Services {
+		task := &sub.Project.Services[i].Task
+		task.Mounts[0].ReadOnly, task.Size.CPUMilli, task.Size.MemMB = true, 1, 1
+	}
+	must(w.core.Submit(w.now, sub, Author{}))
+	w.core.Flush(w.now)
+	anyone := func(string) error { return nil }
+	started := must(StartTransfers(w.core, w.now, api.TransferRequest{Kind: api.Move, Volume: "x"}, "ann", anyone))
+	must(CancelTransfer(w.core, w.now, "x", "ann", anyone))
+	if n, size := len(started.Transfers[0].Services), len(encode(w.core.cluster.transfers.book.All()[0])); n < 500 || size > 8<<10 {
+		t.Errorf("the cancelled move of %d services takes %d KiB", n, size>>10)
+	}
+}

@@ -153,55 +153,77 @@ func (x *Index) Using(kind access.InputKind, name string) (all []*Holder) {
 
 // Reached returns the controlled holders, and then all others that they reach through volumes. The controlled ones need not be in x.
 func (x *Index) Reached(controlled ...*Holder) []*Holder {
-	return x.reach(map[*Holder]bool{}, map[string]bool{}, controlled)
+	return x.Review(nil, access.Caller{}).reach(controlled, nil)
 }
 
-// reach is like Reached, but skips the holders and the volumes that earlier calls have added to seen and visited.
-func (x *Index) reach(seen map[*Holder]bool, visited map[string]bool, controlled []*Holder) (all []*Holder) {
+// Review checks the changes of one request. It visits each holder and each volume once, however many changes reach them. So
+// it reports a holder only for the first of those changes, and the caller must refuse the whole request after any error.
+type Review struct {
+	index   *Index
+	policy  *access.Policy
+	caller  access.Caller
+	seen    map[*Holder]bool
+	visited map[string]bool // the keys of volumes
+}
+
+// Review begins the check of a request of c.
+func (x *Index) Review(p *access.Policy, c access.Caller) *Review {
+	return &Review{index: x, policy: p, caller: c, seen: map[*Holder]bool{}, visited: map[string]bool{}}
+}
+
+// reach returns the new holders among the controlled ones, the users of the volumes, and all that those reach.
+func (r *Review) reach(controlled []*Holder, volumes []string) (all []*Holder) {
 	add := func(holders []*Holder) {
 		for _, h := range holders {
-			if !seen[h] {
-				seen[h] = true
+			if !r.seen[h] {
+				r.seen[h] = true
 				all = append(all, h)
 			}
 		}
 	}
-	add(controlled)
-	for i := 0; i < len(all); i++ { // add appends to all
-		for _, volume := range all[i].writes {
+	visit := func(volumes []string) {
+		for _, volume := range volumes {
 			for _, key := range foundAs(volume) {
-				if !visited[key] {
-					visited[key] = true
-					add(x.byInput[access.Input{Kind: access.VolumeInput, Name: key}])
+				if !r.visited[key] {
+					r.visited[key] = true
+					add(r.index.byInput[access.Input{Kind: access.VolumeInput, Name: key}])
 				}
 			}
 		}
 	}
+	add(controlled)
+	visit(volumes)
+	for i := 0; i < len(all); i++ { // add appends to all
+		visit(all[i].writes)
+	}
 	return all
 }
 
-// Check returns an errs.Forbidden, with the fix, unless c has the powers of all holders that the controlled ones reach. what
-// names the change, such as "secret db-password".
-func (x *Index) Check(p *access.Policy, c access.Caller, what string, controlled ...*Holder) error {
-	return check(p, c, what, x.Reached(controlled...))
+// Holders returns an errs.Forbidden, with the fix, unless the caller has the powers of all holders that the controlled ones
+// reach. what names the change, such as "secret db-password".
+func (r *Review) Holders(what string, controlled ...*Holder) error {
+	return r.check(what, r.reach(controlled, nil))
 }
 
-// CheckInputs is like Check for the holders that use some inputs. It visits each holder once, however many inputs reach it.
-func (x *Index) CheckInputs(p *access.Policy, c access.Caller, kind access.InputKind, names ...string) error {
-	seen, visited := map[*Holder]bool{}, map[string]bool{}
-	for _, name := range names {
-		what := strings.TrimSpace(fmt.Sprintf("changing the %s %.200s", kind, name))
-		if err := check(p, c, what, x.reach(seen, visited, x.Using(kind, name))); err != nil {
-			return err
+// Volume is like Holders for the users of a volume.
+func (r *Review) Volume(what, name string) error { return r.check(what, r.reach(nil, []string{name})) }
+
+func (r *Review) check(what string, reached []*Holder) error {
+	for _, h := range reached {
+		if d, lacks := r.policy.Lacks(r.caller, h.Powers); lacks {
+			return fmt.Errorf("%s (%.200s has that power, and %s would affect it)%s: %w", d, h.Name, what, d.Fix(), errs.Forbidden)
 		}
 	}
 	return nil
 }
 
-func check(p *access.Policy, c access.Caller, what string, reached []*Holder) error {
-	for _, h := range reached {
-		if d, lacks := p.Lacks(c, h.Powers); lacks {
-			return fmt.Errorf("%s (%.200s has that power, and %s would affect it)%s: %w", d, h.Name, what, d.Fix(), errs.Forbidden)
+// CheckInputs is like Review.Holders for the holders that use some inputs.
+func (x *Index) CheckInputs(p *access.Policy, c access.Caller, kind access.InputKind, names ...string) error {
+	r := x.Review(p, c)
+	for _, name := range names {
+		what := strings.TrimSpace(fmt.Sprintf("changing the %s %.200s", kind, name))
+		if err := r.Holders(what, x.Using(kind, name)...); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -52,11 +52,11 @@ func TestCheck(t *testing.T) {
 		{access.SecretInput, "jobs", false},
 	} {
 		users := x.Using(row.kind, row.name)
-		err := x.Check(policy, access.Caller{Principal: "ci", Level: access.Member}, "it", users...)
+		err := x.Review(policy, access.Caller{Principal: "ci", Level: access.Member}).Holders("it", users...)
 		if errors.Is(err, errs.Forbidden) != row.refused {
 			t.Errorf("a member changes the %s %q: %v", row.kind, row.name, err)
 		}
-		if err := x.Check(policy, access.Caller{Principal: "ann", Level: access.Admin}, "it", users...); err != nil {
+		if err := x.Review(policy, access.Caller{Principal: "ann", Level: access.Admin}).Holders("it", users...); err != nil {
 			t.Errorf("an admin changes the %s %q: %v", row.kind, row.name, err)
 		}
 	}

@@ -426,6 +426,15 @@ func (r run) abort(why string) {
 	r.end(api.Aborted, why)
 }
 
+// shorten returns the beginning of a list for an ended transfer. A team keeps thousands of those, and each can concern all its services.
+func shorten(list []string) []string {
+	const most = 20
+	if len(list) <= most {
+		return list
+	}
+	return append(slices.Clone(list[:most]), fmt.Sprintf("and %d more", len(list)-most))
+}
+
 func (r run) end(phase api.TransferPhase, message string) {
 	t := r.t
 	r.dropSteps()
@@ -433,6 +442,7 @@ func (r run) end(phase api.TransferPhase, message string) {
 		message += "; it may have replaced only some of the volumes, so their services stay stopped; `mezzo services` shows what to do"
 	}
 	t.Phase, t.Ended, t.State.Round = phase, r.now, ""
+	t.Services, t.Stops, t.Warnings = shorten(t.Services), shorten(t.Stops), shorten(t.Warnings)
 	r.say(message)
 	r.active = slices.DeleteFunc(r.active, func(other *Transfer) bool { return other == t })
 	r.ended = append(r.ended, t)

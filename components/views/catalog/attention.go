@@ -103,6 +103,7 @@ func (all findings) addAsides(c *Catalog, s *Sight) {
 
 var serviceProblems = map[string]string{
 	"degraded": "is degraded", "failing": "keeps failing", "failed": "has failed", "rolling_back": "is rolling back", "waiting": "waits",
+	"unknown": "does not answer",
 }
 
 // addServices leaves out a degraded or failing service if addTasks has reported its crash loop, because that entry leads to the log.

@@ -715,6 +715,7 @@ class ServicesDrainPlan(TypedDict):
     hidden_volumes: NotRequired[int]
     outages: int
     tasks: NotRequired[list[ServicesDrainedTask] | None]
+    unknown_teams: NotRequired[list[str]]
     volumes: NotRequired[list[ServicesDrainedVolume] | None]
 
 
@@ -725,6 +726,7 @@ class ServicesDrainProgress(TypedDict):
     hidden_volumes: int
     leaving: int
     moving: int
+    unknown_teams: NotRequired[list[str]]
 
 
 class ServicesDrainedTask(TypedDict):
@@ -969,6 +971,7 @@ class ServicesRuns(TypedDict):
     """Runs has the kept runs of the selected jobs, the newest first for each job."""
 
     runs: NotRequired[list[ServicesRun] | None]
+    unknown_teams: NotRequired[list[str]]
 
 
 class ServicesService(TypedDict):
@@ -1069,6 +1072,7 @@ class ServicesStatus(TypedDict):
 
     last_event: str
     projects: NotRequired[list[ServicesProject] | None]
+    unknown_teams: NotRequired[list[str]]
 
 
 class ServicesSubmission(TypedDict):
@@ -1187,6 +1191,7 @@ class ServicesTransfers(TypedDict):
 
     notes: NotRequired[list[str]]
     transfers: NotRequired[list[ServicesTransfer] | None]
+    unknown_teams: NotRequired[list[str]]
 
 
 ServicesVerb: TypeAlias = 'Literal["scale", "restart", "retry", "rebalance", "rollback", "stop", "start", "down", "run", "remove_volume", "use_volume", "pin_volume", "unpin_volume"]'
@@ -1247,6 +1252,7 @@ class ServicesVolumes(TypedDict):
     """Volumes has the volumes of the selected projects, also of those that are down."""
 
     origins: NotRequired[list[ServicesOrigin]]
+    unknown_teams: NotRequired[list[str]]
     volumes: NotRequired[list[ServicesVolume] | None]
 
 
