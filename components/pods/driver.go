@@ -49,9 +49,14 @@ type driverKey struct{}
 
 // Front prepares a request before the master's guard sees it. It returns nil if it has answered the request.
 func (s *Server) Front(w http.ResponseWriter, r *http.Request) *http.Request {
-	if r.Header.Get("Upgrade") != "" && r.URL.Query().Has("watch") {
-		w.WriteHeader(http.StatusOK) // Spark's client tries a WebSocket first. After this status it watches over plain HTTP.
-		return nil
+	if r.Method == http.MethodGet && r.URL.Query().Has("watch") {
+		if r.Header.Get("Upgrade") != "" {
+			w.WriteHeader(http.StatusOK) // Spark's client tries a WebSocket first. After this status it watches over plain HTTP.
+			return nil
+		}
+		if r.Header.Get("Origin") != "" {
+			r = asPlainWatch(r)
+		}
 	}
 	token, _ := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 	if !strings.HasPrefix(token, tokenPrefix) {
@@ -65,6 +70,19 @@ func (s *Server) Front(w http.ResponseWriter, r *http.Request) *http.Request {
 		}
 	}
 	return r.WithContext(context.WithValue(guard.ActingAs(r.Context(), caller), driverKey{}, login))
+}
+
+// asPlainWatch returns the watch of Spark's client without two leftovers of its attempt at a WebSocket.
+func asPlainWatch(r *http.Request) *http.Request {
+	r = r.Clone(r.Context())
+	// The guard would take the client for a browser. The header protects nothing here: a page whose name an attacker has
+	// pointed at this master sends none with a GET.
+	r.Header.Del("Origin")
+	// The client would hand each bookmark to Spark as a pod, and Spark would crash.
+	query := r.URL.Query()
+	query.Del("allowWatchBookmarks")
+	r.URL.RawQuery = query.Encode()
+	return r
 }
 
 // check returns why the token does not count, or nil. d is nil for a request without a driver's token.

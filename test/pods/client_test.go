@@ -105,6 +105,10 @@ func (k kube) open(request, body string) (*http.Response, error) {
 		return nil, err
 	}
 	r.Header.Set(map[bool]string{true: "Accept", false: "Content-Type"}[body == ""], words[2])
+	if r.URL.Query().Has("watch") { // as Spark's driver does
+		r.Host = "leader.mesos:5050"
+		r.Header.Set("Origin", "https://"+r.Host)
+	}
 	if k.token != "" {
 		r.Header.Set("Authorization", "Bearer "+k.token)
 	} else if k.user != "" {
