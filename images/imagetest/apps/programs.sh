@@ -46,6 +46,8 @@ fill_spark() {
 	mkdir root/opt/java
 	tar -C $java -c --dereference --exclude=src.zip --exclude='libawt_xawt.so' --exclude='libjawt.so' --exclude='libatk*' \
 		bin/java conf lib release | tar -C root/opt/java -x
+	# The jars have native libraries, which need these.
+	cp -L --parents /lib/*-linux-gnu/lib{pthread.so.0,dl.so.2,rt.so.1} root
 }
 
 fill_airflow() {
