@@ -14,7 +14,7 @@ import (
 	"mezzo/test/native"
 )
 
-// TestSpark follows docs/frameworks/spark.md on a closed cluster. It checks that unmodified Spark from
+// TestSpark follows docs/frameworks/spark3.md on a closed cluster. It checks that unmodified Spark from
 // PyPI correctly runs a word count that includes a shuffle, and that the reason shows if its executors are
 // refused. Spark finds the master once by its address and once through ZooKeeper.
 func TestSpark(t *testing.T) {

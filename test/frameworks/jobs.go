@@ -52,7 +52,7 @@ func (k *kit) run(ctx context.Context, j job, master string) error {
 		all.Go(func() error {
 			err := p.run(ctx)
 			for retries := 0; err != nil && j.retry && retries < maxRetries && ctx.Err() == nil; retries++ {
-				fmt.Printf("        a program of %s has failed, and is started again\n", j.name)
+				fmt.Printf("        a program of %s has failed, and is started again\n", j.Name)
 				err = p.run(ctx)
 			}
 			return err
@@ -63,7 +63,7 @@ func (k *kit) run(ctx context.Context, j job, master string) error {
 
 // programs returns the programs of a job, which run at the same time.
 func (k *kit) programs(j job, master string) []program {
-	switch j.name {
+	switch j.Name {
 	case sparkName:
 		return []program{k.sparkJob(j, master)}
 	case mpiName:
@@ -81,8 +81,8 @@ func (k *kit) programs(j job, master string) []program {
 func (k *kit) mpiJob(j job, master string) program {
 	return program{
 		args: []string{k.bin, "mpirun", "--master=" + master, j.teamFlag(), "--address=127.0.0.1",
-			"-n", "2", k.mpiProgram, strconv.Itoa(j.seconds)},
-		want: fmt.Sprintf(": sum %d\n", 1<<j.seconds-1), times: 2,
+			"-n", "2", k.mpiProgram, strconv.Itoa(j.Seconds)},
+		want: fmt.Sprintf(": sum %d\n", 1<<j.Seconds-1), times: 2,
 	}
 }
 
@@ -91,9 +91,9 @@ func (k *kit) javaJob(j job, master string) program {
 	log := filepath.Join(k.dir, "log"+strconv.FormatInt(time.Now().UnixNano(), 10))
 	return program{
 		args: []string{"java", "-Xmx100m", "-XX:+UseSerialGC", "-cp", k.classpath, "Counting", master, log,
-			strconv.Itoa(j.tasks), "sleep " + strconv.Itoa(j.seconds), j.role},
+			strconv.Itoa(j.Tasks), "sleep " + strconv.Itoa(j.Seconds), j.role},
 		env:  []string{"MESOS_NATIVE_JAVA_LIBRARY=" + k.lib, "LIBPROCESS_IP=127.0.0.1"},
-		want: fmt.Sprintf("the log has %d finished tasks", j.tasks), times: 1,
+		want: fmt.Sprintf("the log has %d finished tasks", j.Tasks), times: 1,
 	}
 }
 
@@ -103,7 +103,7 @@ func (k *kit) dparkJob(j job, master string) program {
 	return program{
 		args: []string{d.python, d.script, "-m", master, "--role", j.role},
 		env: []string{"HOME=" + d.home, "LOGNAME=nobody", "LD_LIBRARY_PATH=" + d.libDir(),
-			"PARTS=" + strconv.Itoa(j.tasks), "WAIT=" + strconv.Itoa(j.seconds)},
+			"PARTS=" + strconv.Itoa(j.Tasks), "WAIT=" + strconv.Itoa(j.Seconds)},
 		uid:  nobody,
 		want: "added 8995500500", times: 1, // the sum of the squares of 0 to 2999
 	}
@@ -112,10 +112,10 @@ func (k *kit) dparkJob(j job, master string) program {
 // commands returns a `mezzo run` for each task.
 func (k *kit) commands(j job, master string) []program {
 	var all []program
-	for i := range j.tasks {
+	for i := range j.Tasks {
 		all = append(all, program{
 			args: []string{k.bin, "run", "--master=" + master, "--name=command" + strconv.Itoa(i), "--host-files", "--cpus=1", "--quiet",
-				j.teamFlag(), "--", "sh", "-c", fmt.Sprintf("sleep %d; echo $((6*7))", j.seconds)},
+				j.teamFlag(), "--", "sh", "-c", fmt.Sprintf("sleep %d; echo $((6*7))", j.Seconds)},
 			want: "42\n", times: 1,
 		})
 	}

@@ -1,7 +1,7 @@
 // Command frameworks measures the benefit of sharing a cluster. It runs several frameworks (Spark, MPI,
 // DPark, a Java framework and `mezzo run` commands) beside a service, and checks their results. It
 // runs each scenario on one shared cluster, with and without guarantees, and statically partitioned with
-// one agent per framework.
+// one agent per framework. One scenario has Spark 4, Ray, Dask and a gang of PyTorch instead.
 // Then it compares the completion times, and draws each framework's CPUs over time.
 package main
 
@@ -15,6 +15,8 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+
+	"mezzo/test/frameworks/record"
 )
 
 // The ways to set up the agents.
@@ -42,7 +44,7 @@ func main() {
 	var o options
 	flag.StringVar(&o.bin, "bin", "bin/mezzo", "path of the mezzo binary")
 	flag.StringVar(&o.lib, "libmesos", "bin/libmesos.so", "the library for frameworks on the JVM")
-	flag.StringVar(&o.scenarios, "scenario", "together,bursts,loss", "the scenarios to run, separated by commas")
+	flag.StringVar(&o.scenarios, "scenario", "together,bursts,loss,teams", "the scenarios to run, separated by commas")
 	flag.StringVar(&o.only, "only", "", "shared, lending or partitioned: run that setup alone")
 	flag.IntVar(&o.rounds, "rounds", 1, "how often to run each scenario; the report shows medians")
 	flag.BoolVar(&o.keep, "keep", false, "report on the earlier runs in -out too; with -rounds=0, only on those")
@@ -69,7 +71,7 @@ func run(ctx context.Context, o *options) error {
 	if err := os.MkdirAll(o.out, 0o755); err != nil {
 		return err
 	}
-	var results []*result
+	var results []*record.Result
 	if o.keep || o.sparkModes {
 		if results, err = loadResults(o.out); err != nil {
 			return err
@@ -93,7 +95,7 @@ func run(ctx context.Context, o *options) error {
 }
 
 // runAll prepares the frameworks, and runs all rounds of the scenarios.
-func runAll(ctx context.Context, o *options, selected []*scenario) ([]*result, error) {
+func runAll(ctx context.Context, o *options, selected []*scenario) ([]*record.Result, error) {
 	// Avoid /tmp, because even tasks that use the host's file system get a private /tmp.
 	dir, err := os.MkdirTemp("/var/tmp", "mezzo-frameworks")
 	if err != nil {
@@ -104,22 +106,30 @@ func runAll(ctx context.Context, o *options, selected []*scenario) ([]*result, e
 		return nil, err
 	}
 	heading("Getting the frameworks ready (the first time downloads them)")
-	k, err := prepare(ctx, o, dir)
-	if err != nil {
-		return nil, err
+	var k *kit
+	if o.sparkModes || slices.ContainsFunc(selected, func(s *scenario) bool { return !s.inTeams }) {
+		k, err = prepare(ctx, o, dir)
+		if err != nil {
+			return nil, err
+		}
 	}
 	if o.sparkModes {
 		return nil, checkSparkModes(ctx, k)
 	}
-	var results []*result
+	var results []*record.Result
 	for round := range o.rounds {
 		for _, s := range selected {
 			for _, setup := range setups {
-				if o.only != "" && o.only != setup {
+				if o.only != "" && o.only != setup || s.inTeams && setup == lending {
 					continue
 				}
 				heading("%s: %s, round %d of %d", s.title, setup, round+1, o.rounds)
-				r, err := runOnce(ctx, k, s, setup, o.out)
+				var r *record.Result
+				if s.inTeams {
+					r, err = runInTeams(ctx, o, s, setup)
+				} else {
+					r, err = runOnce(ctx, k, s, setup, o.out)
+				}
 				if err != nil {
 					return nil, err
 				}
@@ -131,12 +141,15 @@ func runAll(ctx context.Context, o *options, selected []*scenario) ([]*result, e
 }
 
 // runOnce sets up new clusters, runs a scenario on them, and saves its result and a master's log in out.
-func runOnce(ctx context.Context, k *kit, s *scenario, setup, out string) (*result, error) {
-	jobs := slices.DeleteFunc(slices.Clone(s.jobs), func(j job) bool { return j.name == dparkName && k.dpark == nil })
-	for i := range jobs {
-		jobs[i].role, jobs[i].retry = "*", s.loss != nil || setup == lending
+func runOnce(ctx context.Context, k *kit, s *scenario, setup, out string) (*record.Result, error) {
+	var jobs []job
+	for _, planned := range s.jobs {
+		j := job{Job: planned, role: "*", retry: s.loss != nil || setup == lending}
 		if setup == lending {
-			jobs[i].role = strings.ReplaceAll(jobs[i].name, " ", "-")
+			j.role = strings.ReplaceAll(j.Name, " ", "-")
+		}
+		if j.Name != dparkName || k.dpark != nil {
+			jobs = append(jobs, j)
 		}
 	}
 	site, err := startSite(ctx, k, jobs, setup)
@@ -153,7 +166,7 @@ func runOnce(ctx context.Context, k *kit, s *scenario, setup, out string) (*resu
 		return nil, fmt.Errorf("%w\nthe master's log is %s.log", failed, name)
 	}
 	r.Setup = setup
-	return r, r.save(name + resultSuffix)
+	return r, r.Save(name + resultSuffix)
 }
 
 // heading prints a line in bold.

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -14,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"mezzo/internal/pause"
+	"mezzo/test/frameworks/record"
 )
 
 const (
@@ -27,42 +27,12 @@ const (
 	resultSuffix = ".run.json"
 )
 
-// result describes one run of a scenario. Times are seconds since its start.
-type result struct {
-	Scenario, Setup string
-	Done            map[string]float64 // when each job was done
-	Samples         []sample
-	Visits          int // requests to the service, which answered all of them
-}
-
-// sample is the CPUs that are allocated to each job's tasks and executors at one moment.
-type sample struct {
-	At   float64
-	CPUs map[string]float64
-}
-
-// total returns when the last job was done.
-func (r *result) total() (end float64) {
-	for _, t := range r.Done {
-		end = max(end, t)
-	}
-	return end
-}
-
-// firstTask returns when the job first had CPUs.
-func (r *result) firstTask(job string) float64 {
-	if i := slices.IndexFunc(r.Samples, func(s sample) bool { return s.CPUs[job] > 0 }); i >= 0 {
-		return r.Samples[i].At
-	}
-	return r.Done[job]
-}
-
 // measure submits each job at its time, and waits for the last one. It fails if a job fails or has a
 // wrong result, or if the service fails to answer.
-func measure(ctx context.Context, k *kit, s *scenario, jobs []job, site *site) (*result, error) {
+func measure(ctx context.Context, k *kit, s *scenario, jobs []job, site *site) (*record.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, runTimeout)
 	defer cancel()
-	r, began := &result{Scenario: s.name, Done: map[string]float64{}}, time.Now()
+	r, began := &record.Result{Scenario: s.name, Done: map[string]float64{}}, time.Now()
 	helpers, ctx := errgroup.WithContext(ctx)
 	helpers.Go(func() (err error) {
 		r.Visits, err = site.watchService(ctx)
@@ -75,43 +45,43 @@ func measure(ctx context.Context, k *kit, s *scenario, jobs []job, site *site) (
 	work, workCtx := errgroup.WithContext(ctx)
 	done := make([]float64, len(jobs))
 	for i, j := range jobs {
-		if s.loss != nil && s.loss.victim == j.name {
+		if s.loss != nil && s.loss.victim == j.Name {
 			helpers.Go(func() error { return loseAgent(ctx, site.clusterOf(i), s.loss, began) })
 		}
 		work.Go(func() error {
-			sleepUntil(workCtx, began, j.arrival) // if the context has ended, the job fails
+			sleepUntil(workCtx, began, j.Arrival) // if the context has ended, the job fails
 			if err := k.run(workCtx, j, site.clusterOf(i).master); err != nil {
-				return fmt.Errorf("%s: %w", j.name, err)
+				return fmt.Errorf("%s: %w", j.Name, err)
 			}
 			done[i] = time.Since(began).Seconds()
-			progress(began, "%s is done, its result is correct", j.name)
+			progress(began, "%s is done, its result is correct", j.Name)
 			return nil
 		})
 	}
 	failed := work.Wait()
 	cancel()
 	for i, j := range jobs {
-		r.Done[j.name] = done[i]
+		r.Done[j.Name] = done[i]
 	}
 	return r, cmp.Or(helpers.Wait(), failed) // a helper's failure cancels the jobs
 }
 
 // takeSamples samples the jobs' allocations until ctx is canceled, and prints some of them.
-func takeSamples(ctx context.Context, jobs []job, site *site, began time.Time) []sample {
-	var all []sample
+func takeSamples(ctx context.Context, jobs []job, site *site, began time.Time) []record.Sample {
+	var all []record.Sample
 	for pause.For(ctx, sampleInterval) == nil {
 		cpus, err := allocations(ctx, jobs, site)
 		if err != nil {
 			continue // the next sample covers this interval too
 		}
-		all = append(all, sample{At: time.Since(began).Seconds(), CPUs: cpus})
+		all = append(all, record.Sample{At: time.Since(began).Seconds(), CPUs: cpus})
 		if len(all)%samplesPerLine != 0 {
 			continue
 		}
 		var busy []string
 		for _, j := range jobs {
-			if cpus[j.name] > 0 {
-				busy = append(busy, fmt.Sprintf("%s %.0f", j.name, cpus[j.name]))
+			if cpus[j.Name] > 0 {
+				busy = append(busy, fmt.Sprintf("%s %.0f", j.Name, cpus[j.Name]))
 			}
 		}
 		progress(began, "CPUs: %s", cmp.Or(strings.Join(busy, ", "), "none"))
@@ -128,8 +98,8 @@ func allocations(ctx context.Context, jobs []job, site *site) (map[string]float6
 			return nil, err
 		}
 		for _, f := range s.Frameworks {
-			if i := slices.IndexFunc(jobs, func(j job) bool { return f.runs(j.name) }); i >= 0 {
-				cpus[jobs[i].name] += f.Used.CPUs
+			if i := slices.IndexFunc(jobs, func(j job) bool { return f.runs(j.Name) }); i >= 0 {
+				cpus[jobs[i].Name] += f.Used.CPUs
 			}
 		}
 	}
@@ -141,28 +111,16 @@ func progress(began time.Time, format string, args ...any) {
 	fmt.Printf("%4.0f s  %s\n", time.Since(began).Seconds(), fmt.Sprintf(format, args...))
 }
 
-func (r *result) save(path string) error {
-	text, err := json.Marshal(r)
-	if err != nil {
-		return err
-	}
-	return os.WriteFile(path, text, 0o644)
-}
-
 // loadResults reads the results that earlier runs saved in dir.
-func loadResults(dir string) ([]*result, error) {
+func loadResults(dir string) ([]*record.Result, error) {
 	files, err := filepath.Glob(filepath.Join(dir, "*"+resultSuffix))
 	if err != nil {
 		return nil, err
 	}
-	var all []*result
+	var all []*record.Result
 	for _, file := range files {
-		text, err := os.ReadFile(file)
+		r, err := record.Load(file)
 		if err != nil {
-			return nil, err
-		}
-		r := new(result)
-		if err := json.Unmarshal(text, r); err != nil {
 			return nil, fmt.Errorf("%s: %w", file, err)
 		}
 		all = append(all, r)

@@ -6,15 +6,18 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"text/tabwriter"
+
+	"mezzo/test/frameworks/record"
 )
 
 // report prints the median times of a scenario in each setup that has results, and writes its chart to dir.
-func report(out io.Writer, dir string, s *scenario, results []*result) error {
-	var columns [][]*result // the runs of each setup
-	var typical []*result   // the median run of each setup
+func report(out io.Writer, dir string, s *scenario, results []*record.Result) error {
+	var columns [][]*record.Result // the runs of each setup
+	var typical []*record.Result   // the median run of each setup
 	for _, setup := range setups {
 		if runs := runsOf(results, s, setup); len(runs) > 0 {
 			columns, typical = append(columns, runs), append(typical, runs[len(runs)/2])
@@ -30,21 +33,29 @@ func report(out io.Writer, dir string, s *scenario, results []*result) error {
 	}
 	fmt.Fprint(w, "\tideal shared\tideal partitioned\n")
 	for _, j := range s.jobs {
-		if typical[0].Done[j.name] == 0 {
+		if typical[0].Done[j.Name] == 0 {
 			continue // it is not installed
 		}
-		fmt.Fprintf(w, "%s, %d tasks of %d s, at %d s", j.name, j.tasks, j.seconds, j.arrival)
+		fmt.Fprintf(w, "%s, %d tasks of %d s, at %d s", j.Name, j.Tasks, j.Seconds, j.Arrival)
 		for _, runs := range columns {
-			fmt.Fprintf(w, "\t%.0f (%.0f)", median(runs, func(r *result) float64 { return r.Done[j.name] - float64(j.arrival) }),
-				median(runs, func(r *result) float64 { return r.firstTask(j.name) - float64(j.arrival) }))
+			fmt.Fprintf(w, "\t%.0f (%.0f)", median(runs, func(r *record.Result) float64 { return r.Done[j.Name] - float64(j.Arrival) }),
+				median(runs, func(r *record.Result) float64 { return r.FirstTask(j.Name) - float64(j.Arrival) }))
 		}
 		fmt.Fprintf(w, "\t%d\t%d\n", idealJob(j, len(s.jobs)*agentCPUs), s.idealPartitioned(j))
 	}
 	fmt.Fprint(w, "all done after")
 	for _, runs := range columns {
-		fmt.Fprintf(w, "\t%.0f", median(runs, (*result).total))
+		fmt.Fprintf(w, "\t%.0f", median(runs, (*record.Result).Total))
 	}
-	fmt.Fprintf(w, "\t%.0f\t%.0f\n\n", s.ideal(shared), s.ideal(partitioned))
+	fmt.Fprintf(w, "\t%.0f\t%.0f\n", s.ideal(shared), s.ideal(partitioned))
+	if typical[0].CPUSeconds > 0 {
+		fmt.Fprintf(w, "real CPU time, on %d CPUs", runtime.NumCPU())
+		for _, runs := range columns {
+			fmt.Fprintf(w, "\t%.0f", median(runs, func(r *record.Result) float64 { return r.CPUSeconds }))
+		}
+		fmt.Fprint(w, "\t\t\n")
+	}
+	fmt.Fprintln(w)
 	if err := w.Flush(); err != nil {
 		return err
 	}
@@ -57,26 +68,26 @@ func report(out io.Writer, dir string, s *scenario, results []*result) error {
 }
 
 // summarize prints a line about the runs of one setup, and compares them with the partitioned ones if there are any.
-func summarize(out io.Writer, runs, apart []*result) {
+func summarize(out io.Writer, runs, apart []*record.Result) {
 	visits := 0
 	for _, r := range runs {
 		visits += r.Visits
 	}
 	fmt.Fprintf(out, "%s: the rounds took %s s", runs[0].Setup, totals(runs))
 	if len(apart) > 0 && runs[0].Setup != partitioned {
-		fmt.Fprintf(out, ", a speed-up of %.2f", median(apart, (*result).total)/median(runs, (*result).total))
+		fmt.Fprintf(out, ", a speed-up of %.2f", median(apart, (*record.Result).Total)/median(runs, (*record.Result).Total))
 	}
 	fmt.Fprintf(out, "; the service answered all %d requests\n", visits)
 }
 
 // runsOf returns the results of a scenario in one setup, the fastest first.
-func runsOf(results []*result, s *scenario, setup string) []*result {
-	runs := slices.DeleteFunc(slices.Clone(results), func(r *result) bool { return r.Scenario != s.name || r.Setup != setup })
-	slices.SortFunc(runs, func(a, b *result) int { return cmp.Compare(a.total(), b.total()) })
+func runsOf(results []*record.Result, s *scenario, setup string) []*record.Result {
+	runs := slices.DeleteFunc(slices.Clone(results), func(r *record.Result) bool { return r.Scenario != s.name || r.Setup != setup })
+	slices.SortFunc(runs, func(a, b *record.Result) int { return cmp.Compare(a.Total(), b.Total()) })
 	return runs
 }
 
-func median(runs []*result, figure func(*result) float64) float64 {
+func median(runs []*record.Result, figure func(*record.Result) float64) float64 {
 	var all []float64
 	for _, r := range runs {
 		all = append(all, figure(r))
@@ -86,10 +97,10 @@ func median(runs []*result, figure func(*result) float64) float64 {
 }
 
 // totals lists how long each run took.
-func totals(runs []*result) string {
+func totals(runs []*record.Result) string {
 	var all []string
 	for _, r := range runs {
-		all = append(all, fmt.Sprintf("%.0f", r.total()))
+		all = append(all, fmt.Sprintf("%.0f", r.Total()))
 	}
 	return strings.Join(all, ", ")
 }

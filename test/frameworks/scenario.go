@@ -4,25 +4,21 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"mezzo/test/frameworks/record"
 )
 
 // scenario is a workload that runs both shared and partitioned. All its times are seconds since its start.
 type scenario struct {
 	name, title string
-	jobs        []job
+	jobs        []record.Job
 	loss        *loss // nil if all agents survive
+	inTeams     bool  // its jobs run from images, each in a team of a closed cluster; see teams.go
 }
 
-// job is one framework's work: a number of tasks that each need one CPU and mostly wait.
+// job is a job in one run.
 type job struct {
-	name    string // lower-case substring of the framework's name, which finds it in /state
-	arrival int    // when it is submitted
-	tasks   int
-	seconds int // how long each task takes
-	maxCPUs int // how many CPUs it takes at most; 0: one for each task
-
-	// runOnce sets these for each run.
-
+	record.Job
 	role  string
 	retry bool // a program that fails is started again, as its user would after the loss of a task
 }
@@ -44,24 +40,30 @@ const (
 	dparkName    = "dpark"
 )
 
-var allAtOnce = []job{
-	{name: sparkName, tasks: 32, seconds: 5, maxCPUs: 8},
-	{name: mpiName, tasks: 2, seconds: 20},
-	{name: javaName, tasks: 8, seconds: 6},
-	{name: commandsName, tasks: 32, seconds: 5},
-	{name: dparkName, tasks: 6, seconds: 4},
+var allAtOnce = []record.Job{
+	{Name: sparkName, Tasks: 32, Seconds: 5, MaxCPUs: 8},
+	{Name: mpiName, Tasks: 2, Seconds: 20},
+	{Name: javaName, Tasks: 8, Seconds: 6},
+	{Name: commandsName, Tasks: 32, Seconds: 5},
+	{Name: dparkName, Tasks: 6, Seconds: 4},
 }
 
 var scenarios = []*scenario{
 	{name: "together", title: "All jobs at once", jobs: allAtOnce},
-	{name: "bursts", title: "Bursts at different times", jobs: []job{
-		{name: sparkName, arrival: 10, tasks: 48, seconds: 5, maxCPUs: 12},
-		{name: mpiName, arrival: 25, tasks: 2, seconds: 20},
-		{name: javaName, arrival: 35, tasks: 60, seconds: 5},
-		{name: commandsName, tasks: 40, seconds: 5},
-		{name: dparkName, arrival: 20, tasks: 30, seconds: 4},
+	{name: "bursts", title: "Bursts at different times", jobs: []record.Job{
+		{Name: sparkName, Arrival: 10, Tasks: 48, Seconds: 5, MaxCPUs: 12},
+		{Name: mpiName, Arrival: 25, Tasks: 2, Seconds: 20},
+		{Name: javaName, Arrival: 35, Tasks: 60, Seconds: 5},
+		{Name: commandsName, Tasks: 40, Seconds: 5},
+		{Name: dparkName, Arrival: 20, Tasks: 30, Seconds: 4},
 	}},
 	{name: "loss", title: "An agent is lost", jobs: allAtOnce, loss: &loss{victim: commandsName, at: 10, gone: 15, replaced: 55}},
+	{name: "teams", title: "Teams with today's frameworks", inTeams: true, jobs: []record.Job{
+		{Name: "spark", Tasks: 48, Seconds: 10, MaxCPUs: 12},
+		{Name: "pytorch", Arrival: 20, Tasks: 2, Seconds: 40},
+		{Name: "dask", Arrival: 40, Tasks: 48, Seconds: 10, MaxCPUs: 12},
+		{Name: "ray", Arrival: 80, Tasks: 48, Seconds: 10, MaxCPUs: 12},
+	}},
 }
 
 // selectScenarios returns the scenarios with the given names, which are separated by commas.
@@ -70,7 +72,7 @@ func selectScenarios(names string) ([]*scenario, error) {
 	for name := range strings.SplitSeq(names, ",") {
 		i := slices.IndexFunc(scenarios, func(s *scenario) bool { return s.name == name })
 		if i < 0 {
-			return nil, fmt.Errorf("-scenario=%s: want together, bursts or loss", name)
+			return nil, fmt.Errorf("-scenario=%s: want together, bursts, loss or teams", name)
 		}
 		selected = append(selected, scenarios[i])
 	}
@@ -78,19 +80,19 @@ func selectScenarios(names string) ([]*scenario, error) {
 }
 
 // idealJob returns how long a job takes if it has the given CPUs to itself, and nothing needs time to start.
-func idealJob(j job, cpus int) int {
-	if j.maxCPUs > 0 {
-		cpus = min(cpus, j.maxCPUs)
+func idealJob(j record.Job, cpus int) int {
+	if j.MaxCPUs > 0 {
+		cpus = min(cpus, j.MaxCPUs)
 	}
-	return (j.tasks + cpus - 1) / cpus * j.seconds
+	return (j.Tasks + cpus - 1) / cpus * j.Seconds
 }
 
 // idealPartitioned returns how long a job of s takes on its own agent, if nothing needs time to start.
-func (s *scenario) idealPartitioned(j job) int {
+func (s *scenario) idealPartitioned(j record.Job) int {
 	t := idealJob(j, agentCPUs)
-	if l := s.loss; l != nil && l.victim == j.name && j.arrival+t > l.at {
-		saved := (l.at - j.arrival) / j.seconds * j.seconds // the tasks that ended in time
-		return l.replaced - j.arrival + t - saved
+	if l := s.loss; l != nil && l.victim == j.Name && j.Arrival+t > l.at {
+		saved := (l.at - j.Arrival) / j.Seconds * j.Seconds // the tasks that ended in time
+		return l.replaced - j.Arrival + t - saved
 	}
 	return t
 }
@@ -100,17 +102,17 @@ func (s *scenario) ideal(setup string) float64 {
 	cpus, end := len(s.jobs)*agentCPUs, 0.0
 	for _, j := range s.jobs {
 		if setup == partitioned {
-			end = max(end, float64(j.arrival+s.idealPartitioned(j)))
+			end = max(end, float64(j.Arrival+s.idealPartitioned(j)))
 			continue
 		}
 		// Neither can j be faster than alone, nor can the work that arrives from then on exceed the CPUs.
 		work := 0
 		for _, later := range s.jobs {
-			if later.arrival >= j.arrival {
-				work += later.tasks * later.seconds
+			if later.Arrival >= j.Arrival {
+				work += later.Tasks * later.Seconds
 			}
 		}
-		end = max(end, float64(j.arrival+idealJob(j, cpus)), s.timeToWork(j.arrival, work, cpus))
+		end = max(end, float64(j.Arrival+idealJob(j, cpus)), s.timeToWork(j.Arrival, work, cpus))
 	}
 	return end
 }

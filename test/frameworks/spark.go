@@ -46,12 +46,12 @@ func (k *kit) sparkSubmit(master string, settings ...string) program {
 // sparkJob runs jobs/words.py, which counts words in partitions that each sleep. Each executor gets 4 CPUs,
 // because starting a JVM is expensive.
 func (k *kit) sparkJob(j job, master string) program {
-	p := k.sparkSubmit(master, "spark.cores.max="+strconv.Itoa(j.maxCPUs), "spark.executor.cores=4", "spark.mesos.role="+j.role)
-	p.args = append(p.args, sourceDir+"/words.py", strconv.Itoa(j.tasks), strconv.Itoa(j.seconds))
+	p := k.sparkSubmit(master, "spark.cores.max="+strconv.Itoa(j.MaxCPUs), "spark.executor.cores=4", "spark.mesos.role="+j.role)
+	p.args = append(p.args, sourceDir+"/words.py", strconv.Itoa(j.Tasks), strconv.Itoa(j.Seconds))
 	return p
 }
 
-// checkSparkModes runs Spark with dynamic allocation and in cluster mode, as docs/frameworks/spark.md describes.
+// checkSparkModes runs Spark with dynamic allocation and in cluster mode, as docs/frameworks/spark3.md describes.
 func checkSparkModes(ctx context.Context, k *kit) error {
 	c, err := startCluster(ctx, k, agentResources, agentResources)
 	if err != nil {
