@@ -62,6 +62,8 @@ var foreignPaths = []string{
 	"/state", "/state-summary", "/system", "/tasks", "/teardown", "/unreserve", "/usage", "/version", "/weights",
 	// OCI's distribution protocol, for users and for machines
 	"/v2", "/uploads",
+	// Kubernetes's API
+	"/kubernetes",
 	// the files of the web page
 	"/assets", "/licenses.txt",
 }

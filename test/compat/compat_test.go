@@ -219,7 +219,7 @@ func checkEndpoints(t *testing.T, c *native.Cluster, s section, notes []note) {
 			url = "http://" + c.Agents[0] + "/api/v1"
 		// Paths are requested in their legacy form, with the daemon's prefix and a .json suffix.
 		case "master-path":
-			if slices.Contains(webPaths, name) {
+			if slices.Contains(webPaths, name) || name == "/kubernetes" { // test/pods requests the latter
 				continue
 			}
 			method = http.MethodGet
