@@ -20,6 +20,9 @@ import (
 
 const jsonType = "application/json"
 
+// maxParameters limits a query. A request keeps its parameters while it lasts, and each takes far more than its text.
+const maxParameters = 32
+
 // request is an authorized request for the objects of one kind in one namespace.
 type request struct {
 	*namespace
@@ -66,6 +69,9 @@ func answer(w http.ResponseWriter, code int, text []byte) {
 }
 
 func (s *Server) serve(w http.ResponseWriter, r *http.Request) error {
+	if strings.Count(r.URL.RawQuery, "&") >= maxParameters {
+		return object.Refuse(http.StatusBadRequest, "a request can have %d parameters", maxParameters)
+	}
 	driver, _ := r.Context().Value(driverKey{}).(*driverLogin)
 	if err := driver.check(); err != nil {
 		return err
@@ -105,6 +111,11 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	defer done()
+	if r.Method == http.MethodGet { // a change checks that when its body has arrived
+		if err := driver.checkJob(r.Context()); err != nil {
+			return err
+		}
+	}
 	q := &request{namespace: n, w: w, r: r, query: r.URL.Query(), key: key, caller: c, driver: driver}
 	return q.dispatch(part)
 }

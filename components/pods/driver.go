@@ -5,13 +5,17 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/subtle"
+	"errors"
 	"net/http"
 	"strings"
 
 	"mezzo/access"
 	"mezzo/access/guard"
+	"mezzo/api/errs"
+	"mezzo/api/teams"
 	"mezzo/components/pods/history"
 	"mezzo/components/pods/object"
+	"mezzo/components/pods/translate"
 )
 
 // A driver's token is mezzo-driver/TEAM/POD/SECRET. The pod's record has its hash. The guard does not know such tokens, so every
@@ -93,9 +97,27 @@ func (d *driverLogin) check() error {
 	case d.term == nil || d.term.ctx.Err() != nil:
 		return errNotLeading()
 	case d.pod == nil || d.term.driver(d.token) == nil:
-		return object.Refuse(http.StatusUnauthorized, "the token is not that of a driver, or its pod has ended")
+		return errNoDriver()
 	}
 	return nil
+}
+
+func errNoDriver() error {
+	return object.Refuse(http.StatusUnauthorized, "the token is not that of a driver, or its pod has ended")
+}
+
+// checkJob refuses a token that has passed check if the job of its pod has ended. The pod's status is not enough: the token's
+// holder can keep the runner from updating it.
+func (d *driverLogin) checkJob(ctx context.Context) error {
+	if d == nil {
+		return nil
+	}
+	team := d.pod.Metadata.Namespace
+	job, err := d.term.jobs(access.Caller{Principal: teams.Principal(team)}).OneOff(ctx, team, translate.JobID(d.pod))
+	if errors.Is(err, errs.NotFound) || err == nil && !job.Ended.IsZero() {
+		return errNoDriver()
+	}
+	return err
 }
 
 // checkImage keeps a driver from using its creator's permission for the agents' archives, except for its own image.

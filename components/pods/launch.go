@@ -58,11 +58,12 @@ func (n *namespace) prepare(pod *history.Revision) (sub *api.OneOffSubmission, m
 
 // review returns why the job of a new pod would be refused, or nil. It reviews the job without the config maps that are missing.
 func (n *namespace) review(ctx context.Context, pod *history.Revision) error {
-	n.mu.RLock()
-	start := time.Now()
-	sub, _, err := n.prepare(pod.Edit())
-	n.spend(start)
-	n.mu.RUnlock()
+	sub, _, err := func() (*api.OneOffSubmission, string, error) {
+		n.mu.RLock()
+		defer n.mu.RUnlock()
+		defer n.spend(time.Now())
+		return n.prepare(pod.Edit())
+	}()
 	if err != nil {
 		return err
 	}

@@ -90,17 +90,30 @@ func (q *request) watch() error {
 	ctx, cancel := context.WithTimeout(q.r.Context(), timeout)
 	defer cancel()
 	defer context.AfterFunc(q.ctx, cancel)()
-	var initial []*history.Revision
+	var initial []uint64 // the numbers of revisions; a slow client must not keep the revisions alive
 	if sends := q.isTrue("sendInitialEvents"); sends || position == 0 {
-		initial, position = q.list(q.key.Kind, s)
-		if !sends && q.query.Has("sendInitialEvents") {
-			initial = nil
+		var all []*history.Revision
+		if all, position = q.list(q.key.Kind, s); sends || !q.query.Has("sendInitialEvents") {
+			initial = make([]uint64, len(all))
+			for i, one := range all {
+				initial[i] = one.Number
+			}
 		}
 	}
 	intake.EndTurn(ctx)
 	_ = http.NewResponseController(q.w).SetReadDeadline(time.Time{}) // the stream outlasts it
 	q.w.Header().Set("Content-Type", jsonType)
-	for _, one := range initial {
+	for _, number := range initial {
+		if !q.pay(ctx, stepCost) || !q.stillAllowed() {
+			return nil
+		}
+		q.mu.RLock()
+		one := q.history.Numbered(number)
+		q.mu.RUnlock()
+		if one == nil {
+			q.sendExpired(position)
+			return nil
+		}
 		if !q.sendPaid(ctx, "ADDED", one.Text) {
 			return nil
 		}
@@ -139,7 +152,7 @@ func (q *request) stream(ctx context.Context, s object.Selector, position uint64
 		q.mu.RUnlock()
 		switch {
 		case !known:
-			q.send("ERROR", object.Encode(object.Refuse(http.StatusGone, "too old resource version: %d", position)))
+			q.sendExpired(position)
 			return
 		case c.After != nil:
 			position++
@@ -181,9 +194,14 @@ func (q *request) pay(ctx context.Context, cost time.Duration) bool {
 	return ctx.Err() == nil
 }
 
-// sendPaid is pay and send for an object.
+// sendPaid is send for an object. The next call of pay waits for its cost, because only a Write charges for the memory of text.
 func (q *request) sendPaid(ctx context.Context, event string, text []byte) bool {
-	return q.pay(ctx, byteCost*time.Duration(len(text))) && q.stillAllowed() && q.send(event, text)
+	q.term.watchTime.Spend(time.Now(), guard.Account(ctx), int64(byteCost)*int64(len(text)))
+	return q.send(event, text)
+}
+
+func (q *request) sendExpired(position uint64) {
+	q.send("ERROR", object.Encode(object.Refuse(http.StatusGone, "too old resource version: %d", position)))
 }
 
 // stillAllowed reports whether a stream may go on.

@@ -1,7 +1,6 @@
 package pods
 
 import (
-	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -9,7 +8,6 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"mezzo/access"
 	"mezzo/access/guard"
@@ -41,33 +39,18 @@ func (w countingWriter) Write(b []byte) (int, error) {
 // TestShareOfWatches checks that an account with very many watches has to wait, and that another account does not.
 func TestShareOfWatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		log := slog.New(slog.DiscardHandler)
-		g, err := guard.New(guard.Config{}, guard.Deps{Log: log, Audit: log})
-		if err != nil {
-			t.Fatal(err)
-		}
-		s := New(Deps{Log: log})
-		s.Attach(openMaster{guard: g})
-		current := &term{Server: s, ctx: t.Context(), namespaces: map[string]*namespace{}}
-		s.current.Store(current)
-		n, done, err := current.open("shop")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer done()
+		n := openShop(t, nil)
 		const changes, size, watches = 30, 400 << 10, 2000
 		large := map[string]string{"k": strings.Repeat("x", size)}
 		for range changes {
-			n.history.Apply(n.history.Plan(time.Now(), &history.Revision{Object: &object.Object{Kind: object.ConfigMap, Data: large}}))
+			n.put(&history.Revision{Object: &object.Object{Kind: object.ConfigMap, Data: large}})
 		}
 		var running sync.WaitGroup
 		var greedy, modest atomic.Int64
 		watch := func(login string, bytes *atomic.Int64) {
 			r := httptest.NewRequestWithContext(guard.ActingAs(t.Context(), access.Caller{Principal: login}), http.MethodGet,
 				"/kubernetes/api/v1/namespaces/shop/configmaps?watch=true&resourceVersion=1&timeoutSeconds=3600", nil)
-			running.Go(func() {
-				g.Serve(countingWriter{httptest.NewRecorder(), bytes}, r, access.Path{Area: access.Public}, s.ServeHTTP)
-			})
+			running.Go(func() { n.serve(countingWriter{httptest.NewRecorder(), bytes}, r) })
 		}
 		for range watches {
 			watch("greedy", &greedy)

@@ -48,6 +48,9 @@ func (q *request) body() (mediaType string, text []byte, err error) {
 	} else if err != nil {
 		return "", nil, object.Refuse(http.StatusBadRequest, "read the request: %s", errs.Text(err))
 	}
+	if err := q.driver.checkJob(ctx); err != nil {
+		return "", nil, err
+	}
 	if err := intake.TakeTurn(ctx); err != nil {
 		return "", nil, err
 	}

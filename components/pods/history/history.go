@@ -74,6 +74,7 @@ func (r *Revision) Edit() *Revision {
 type Change struct {
 	Before *Revision // nil if the object is new
 	After  *Revision
+	left   []byte // the text for the watches that select Before, but not After; all share it
 }
 
 // Event returns the type and the object of the event that a watch with a selector gets, or "" if it gets none.
@@ -89,9 +90,7 @@ func (c Change) Event(s object.Selector) (string, []byte) {
 	case c.After.Deleted:
 		return "DELETED", c.After.Text
 	}
-	left := *c.Before.Object // as in Kubernetes, the watch gets the last state that it selects
-	left.Metadata.ResourceVersion = c.After.Object.Metadata.ResourceVersion
-	return "DELETED", object.Encode(left)
+	return "DELETED", c.left
 }
 
 // History is the state of one namespace.
@@ -99,13 +98,15 @@ type History struct {
 	floor   uint64   // at least 1, because the resource version 0 means "any"
 	changes []Change // those with the numbers from floor+1 on
 	objects map[object.Key]*Revision
+	// numbered has the revisions in objects and in changes.
+	numbered map[uint64]*Revision
 
 	objectBytes, pastBytes int // of the texts in objects, and of those of other revisions that are kept
 }
 
 // New returns the history with a saved floor, or 0, and all saved revisions.
 func New(floor uint64, saved []*Revision) *History {
-	h := &History{floor: max(floor, 1), objects: map[object.Key]*Revision{}}
+	h := &History{floor: max(floor, 1), objects: map[object.Key]*Revision{}, numbered: map[uint64]*Revision{}}
 	slices.SortFunc(saved, func(a, b *Revision) int { return cmp.Compare(a.Number, b.Number) })
 	for _, r := range saved {
 		r.Text = object.Encode(r.Object)
@@ -115,7 +116,13 @@ func New(floor uint64, saved []*Revision) *History {
 }
 
 func (h *History) add(r *Revision) {
-	c := Change{h.objects[r.Object.Key()], r}
+	c := Change{Before: h.objects[r.Object.Key()], After: r}
+	if c.Before != nil && !r.Deleted && !object.SelectedAlike(c.Before.Object, r.Object) {
+		left := *c.Before.Object // as in Kubernetes, the watch gets the last state that it selects
+		left.Metadata.ResourceVersion = r.Object.Metadata.ResourceVersion
+		c.left = object.Encode(left)
+	}
+	h.numbered[r.Number] = r
 	if r.Number > h.floor {
 		h.changes = append(h.changes, c)
 	}
@@ -159,6 +166,9 @@ func (h *History) Size() (objects, bytes, pastBytes int) {
 
 // Get returns the current revision of an object, or nil.
 func (h *History) Get(k object.Key) *Revision { return h.objects[k] }
+
+// Numbered returns the revision with a number, or nil if the history has forgotten it.
+func (h *History) Numbered(number uint64) *Revision { return h.numbered[number] }
 
 // List returns the current revisions of the selected objects of a kind, by name.
 func (h *History) List(kind object.Kind, s object.Selector) (all []*Revision) {
@@ -234,6 +244,9 @@ func (h *History) Apply(s Step) {
 		h.pastBytes -= h.changes[0].pastBytes()
 		h.changes[0] = Change{}
 		h.changes = h.changes[1:]
+	}
+	for _, number := range s.Forget {
+		delete(h.numbered, number)
 	}
 	if s.Add != nil {
 		h.add(s.Add)

@@ -1,6 +1,7 @@
 package object
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
@@ -33,18 +34,18 @@ func Decode(kind Kind, text []byte) (*Object, error) {
 		return nil, err
 	}
 	var tree map[string]any
-	if err := json.Unmarshal(text, &tree); err != nil {
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.UseNumber()
+	if err := cmp.Or(json.Unmarshal(text, new(struct{})), decoder.Decode(&tree)); err != nil {
 		return nil, Refuse(400, "the body is not a JSON object: %.200s", err.Error())
 	}
 	delete(tree, "status")
-	var in struct {
-		Object
-		Status json.RawMessage `json:"status"`
-	}
-	if err := json.Unmarshal(text, &in); err != nil {
+	// The object comes from the tree, and not from the text. Otherwise it would keep the earlier values of a repeated key, which
+	// the walker does not see, and for which no team pays.
+	o := &Object{}
+	if err := json.Unmarshal(Encode(tree), o); err != nil {
 		return nil, Refuse(400, "the body is not a %s: %.300s", kind, err.Error())
 	}
-	o := &in.Object
 	if cmp.Or(o.Kind, kind) != kind || cmp.Or(o.APIVersion, "v1") != "v1" {
 		return nil, Refuse(400, "the body is a %.70s of %.70s, but the path is that of a %s of v1", o.Kind, o.APIVersion, kind)
 	}

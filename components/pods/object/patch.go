@@ -3,6 +3,7 @@ package object
 import (
 	"encoding/json"
 	"slices"
+	"strings"
 
 	jsonpatch "github.com/evanphx/json-patch/v5"
 )
@@ -15,8 +16,12 @@ const (
 	ApplyPatch     = "application/apply-patch+yaml"
 )
 
-// maxOperations limits a JSON patch.
-const maxOperations = 200
+// Limits of a JSON patch. The library keeps a copy of a value for each level above it, so a patch must not nest values deeply.
+const (
+	maxOperations = 200
+	maxPathDepth  = 12
+	maxSinking    = 16 // the levels by which all moves and copies together may take values down
+)
 
 // Patch returns a copy of old with a patch of some media type. Pass it to Replace next.
 //
@@ -65,6 +70,18 @@ func applyOperations(text, patch []byte) ([]byte, error) {
 	}
 	if len(operations) > maxOperations {
 		return nil, Refuse(413, "a JSON patch can have %d operations", maxOperations)
+	}
+	sinking := 0
+	for _, op := range operations {
+		path, _ := op.Path() // the library refuses an operation without one
+		from, err := op.From()
+		depth, fromDepth := strings.Count(path, "/"), strings.Count(from, "/")
+		if err == nil {
+			sinking += max(0, depth-fromDepth)
+		}
+		if max(depth, fromDepth) > maxPathDepth || sinking > maxSinking {
+			return nil, Refuse(413, "the patch nests values too deeply; use %s", MergePatch)
+		}
 	}
 	options := jsonpatch.NewApplyOptions()
 	options.AccumulatedCopySizeLimit = MaxBytes // each copy could double the object

@@ -1,6 +1,7 @@
 package object
 
 import (
+	"maps"
 	"slices"
 	"strings"
 )
@@ -12,8 +13,25 @@ type Selector struct{ terms []term }
 type term struct {
 	field   bool // key names a field, and not a label
 	key     string
-	values  []string // nil if any value will do
 	negated bool
+	// values has the ranges of text that are the values, sorted by those. It is nil if any value will do. A watch keeps it for
+	// hours, and a string would take 16 bytes for each comma.
+	values [][2]uint16
+	text   string
+}
+
+func (t *term) value(at [2]uint16) string { return t.text[at[0]:at[1]] }
+
+// setValues sets the values, which have at most maxSelectorBytes.
+func (t *term) setValues(values ...string) {
+	slices.Sort(values)
+	values = slices.Compact(values)
+	t.text, t.values = strings.Join(values, ""), make([][2]uint16, len(values))
+	var end uint16
+	for i, value := range values {
+		t.values[i] = [2]uint16{end, end + uint16(len(value))}
+		end = t.values[i][1]
+	}
 }
 
 // Limits of a selector's text. Spark lists the IDs of many executors in one term.
@@ -70,7 +88,9 @@ func parseComparison(text string) (term, bool) {
 	if !negated {
 		value = strings.TrimPrefix(value, "=")
 	}
-	return term{key: strings.TrimSpace(key), values: []string{strings.TrimSpace(value)}, negated: negated}, ok
+	t := term{key: strings.TrimSpace(key), negated: negated}
+	t.setValues(strings.TrimSpace(value))
+	return t, ok
 }
 
 func parseLabelTerm(text string) (term, bool) {
@@ -82,15 +102,16 @@ func parseLabelTerm(text string) (term, bool) {
 			return t, false
 		}
 		t = term{key: words[0], negated: words[1] == "notin"}
-		for value := range strings.SplitSeq(list, ",") {
-			t.values = append(t.values, strings.TrimSpace(value))
+		values := strings.Split(list, ",")
+		for i := range values {
+			values[i] = strings.TrimSpace(values[i])
 		}
-		slices.Sort(t.values)
+		t.setValues(values...)
 	} else if !ok {
 		key, negated := strings.CutPrefix(text, "!")
 		t = term{key: strings.TrimSpace(key), negated: negated}
 	}
-	return t, isLabelKey(t.key) && !slices.ContainsFunc(t.values, func(value string) bool { return !isLabelValue(value) })
+	return t, isLabelKey(t.key) && !slices.ContainsFunc(t.values, func(at [2]uint16) bool { return !isLabelValue(t.value(at)) })
 }
 
 // fieldOf returns a field of o, and whether a selector may name it.
@@ -108,6 +129,11 @@ func fieldOf(o *Object, name string) (string, bool) {
 	return "", false
 }
 
+// SelectedAlike reports whether each selector selects either both versions of an object, or neither.
+func SelectedAlike(a, b *Object) bool {
+	return a.Status.Phase == b.Status.Phase && a.Spec.NodeName == b.Spec.NodeName && maps.Equal(a.Metadata.Labels, b.Metadata.Labels)
+}
+
 // Matches reports whether s selects o.
 func (s Selector) Matches(o *Object) bool {
 	for _, t := range s.terms {
@@ -116,7 +142,7 @@ func (s Selector) Matches(o *Object) bool {
 			value, holds = fieldOf(o, t.key)
 		}
 		if holds && t.values != nil {
-			_, holds = slices.BinarySearch(t.values, value)
+			_, holds = slices.BinarySearchFunc(t.values, value, func(at [2]uint16, v string) int { return strings.Compare(t.value(at), v) })
 		}
 		if holds == t.negated {
 			return false

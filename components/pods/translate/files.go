@@ -18,7 +18,7 @@ import (
 const accountDir = "/var/run/secrets/kubernetes.io/serviceaccount/"
 
 // Limits of a pod's volumes. Its files are part of the submission of its job.
-const maxMounts, maxFiles, maxFileBytes = 64, 100, 256 << 10
+const maxMounts, maxFiles, maxFileBytes, maxPathBytes = 64, 100, 256 << 10, 1024
 
 func (b *builder) setMounts(s *object.PodSpec) {
 	mounts := s.Containers[0].Mounts
@@ -41,6 +41,7 @@ func (b *builder) setMounts(s *object.PodSpec) {
 		b.Require(!paths[m.Path], field+".mountPath", "%.100s is mounted twice", m.Path)
 		paths[m.Path] = true
 		switch {
+		case !b.Require(max(len(m.Path), len(m.SubPath)) <= maxPathBytes, field, "a path can have %d bytes", maxPathBytes):
 		case !b.Require(v != nil, field+".name", "the pod has no volume %.70q", m.Name):
 		case v.ConfigMap != nil:
 			b.mountConfigMap(field, m, v)
@@ -84,12 +85,12 @@ func (b *builder) mountConfigMap(field string, m object.Mount, v *object.Volume)
 
 // mountFiles adds the files that a mount shows. content returns false for a file that is left out.
 func (b *builder) mountFiles(field string, m object.Mount, files object.Files, content func(key string) (spec.Secret, bool)) {
-	matched := len(files.Items) == 0
+	matched, shown := len(files.Items) == 0, strings.TrimSuffix(path.Join("/", m.SubPath), "/")+"/"
 	for _, item := range files.Items {
 		b.Require(path.Clean("/"+item.Path) == "/"+item.Path && item.Path != "", field, "%.70q is not a clean relative path", item.Path)
 		mode := cmp.Or(item.Mode, files.DefaultMode)
 		b.Require(labels.FileAccess{Mode: mode}.Valid(), field, "the mode of %.70q must be at most 0777", item.Path)
-		rest, inside := strings.CutPrefix(path.Join("/", item.Path)+"/", strings.TrimSuffix(path.Join("/", m.SubPath), "/")+"/")
+		rest, inside := strings.CutPrefix(path.Join("/", item.Path)+"/", shown)
 		if !inside {
 			continue
 		}
