@@ -139,7 +139,8 @@ func TestEndlessRehearsal(t *testing.T) {
 			return known
 		}
 		began := time.Now()
-		if rehearse(time.Hour) || rehearse(time.Hour) || time.Since(began) != maxRehearsal || len(d.Taken) > 0 {
+		first, second := rehearse(time.Hour), rehearse(time.Hour)
+		if first || second || time.Since(began) != maxRehearsal || len(d.Taken) > 0 {
 			t.Errorf("two plans took %v, and have taken %v", time.Since(began), d.Taken)
 		}
 		<-time.After(time.Hour)

@@ -87,6 +87,7 @@ func (o *Object) Check() error {
 		}
 	case Service:
 		o.Spec.ServiceSpec.check(&p)
+	case VolumeClaim: // nobody can create one
 	}
 	return p.Err(o.Key())
 }
