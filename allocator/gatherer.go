@@ -126,6 +126,7 @@ func (g *Gatherer) Set(now time.Time, id ids.FrameworkID, list []Gang) {
 		w := old[n.ID]
 		if w != nil && (w.done || w.equal(n)) {
 			delete(old, n.ID)
+			w.Agents = n.Agents // Validate has counted these, and a done gang may have had far more
 		} else {
 			w = &waiter{Gang: n, framework: g.a.frameworks[id], since: now, patience: firstTurn}
 		}

@@ -97,3 +97,31 @@ func TestCostlyGangsStarveNobody(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// TestDoneGangsKeepNoAgents repeats the IDs of offered gangs with short lists, which are all that Validate counts.
+func TestDoneGangsKeepNoAgents(t *testing.T) {
+	a, g := withGatherer(t, 1, quiet("f", "hostile"))
+	now := time.Unix(0, 0)
+	for n := range 20 {
+		list := gangs(n+1, 1, "hostile", "cpus:0.01")
+		list[n].Agents = map[ids.AgentID]bool{a.agentList[0].ID: true}
+		for i := range 9999 {
+			list[n].Agents[ids.AgentID(fmt.Sprint("other", i))] = true
+		}
+		if err := g.Validate("f", list); err != nil {
+			t.Fatal(err)
+		}
+		g.Set(now, "f", list)
+		now = now.Add(time.Hour)
+		if offers, _ := g.Allocate(now, nil); len(offers) != 1 {
+			t.Fatalf("gang %d has got %d offers", n, len(offers))
+		}
+	}
+	kept := 0
+	for _, w := range g.lists["f"] {
+		kept += len(w.Agents)
+	}
+	if kept > 100*maxGangs {
+		t.Errorf("the account keeps %d agent IDs", kept)
+	}
+}

@@ -34,6 +34,8 @@ type filler struct {
 
 const (
 	maxRanks = 10_000
+	// maxAgentIDBytes bounds the memory of a gang's agents, which only their number limits otherwise. Masters make shorter IDs.
+	maxAgentIDBytes = 100
 	// fillerGrace limits the time that a filler gets to exit.
 	fillerGrace = 10 * time.Second
 )
@@ -61,6 +63,9 @@ func parseGangs(list []*scheduler.Call_Request_Gang) (out []allocator.Gang, _ er
 		g := allocator.Gang{ID: p.GetId(), Role: p.GetRole(), Agents: map[ids.AgentID]bool{}}
 		g.Count, g.Rank, g.MaxPerAgent = int(p.GetCount()), r.Quantities(), int(min(p.GetMaxPerAgent(), maxRanks))
 		for _, id := range p.GetAgentIds() {
+			if len(id.GetValue()) > maxAgentIDBytes {
+				return nil, invalid("gang %q: agent_ids has one of more than %d bytes; use the IDs from offers", p.GetId(), maxAgentIDBytes)
+			}
 			g.Agents[ids.AgentID(id.GetValue())] = true
 		}
 		out = append(out, g)

@@ -11,6 +11,7 @@ import (
 
 	"mezzo/allocator"
 	"mezzo/api/labels"
+	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
 )
 
@@ -253,10 +254,24 @@ func (sim *simulation) gangs(t *rapid.T) {
 	s, request := sim.stream(t), &scheduler.Call_Request{}
 	for _, id := range rapid.SliceOfNDistinct(rapid.SampledFrom([]string{"g", "h", "i"}), 0, 2, rapid.ID).Draw(t, "gangs") {
 		role, count := rapid.SampledFrom([]string{"*", "*", "r"}).Draw(t, "role"), fmt.Sprint(rapid.IntRange(1, 6).Draw(t, "count"))
-		request.Gangs = append(request.Gangs, sim.world.gang([]string{id, role, count, "cpus:1;mem:32"}))
+		g := sim.world.gang([]string{id, role, count, "cpus:1;mem:32"})
+		if rarely(t, "odd gang") {
+			g.Count, g.MaxPerAgent = new(rapid.Uint32Range(0, 10_000).Draw(t, "ranks")), new(rapid.Uint32().Draw(t, "per agent"))
+			for _, r := range g.Resources {
+				r.Name = new(rapid.SampledFrom([]string{"cpus", "mem", "disk", "ports", "gpus"}).Draw(t, "resource"))
+				r.Scalar.Value = new(rapid.SampledFrom([]float64{0, 0.001, 1, 999e9}).Draw(t, "amount"))
+			}
+		}
+		request.Gangs = append(request.Gangs, g)
 	}
 	sim.stepCall(s, &scheduler.Call{Type: scheduler.Call_REQUEST.Enum(), FrameworkId: sim.framework(s), Request: request})
 	sim.pass(t)
+	if rarely(t, "leave the role") {
+		role := rapid.SampledFrom([]string{"*", "r"}).Draw(t, "role")
+		info := &v1.FrameworkInfo{Id: sim.framework(s), User: new("u"), Name: new("n"), Role: &role}
+		update := &scheduler.Call_UpdateFramework{FrameworkInfo: info}
+		sim.stepCall(s, &scheduler.Call{Type: scheduler.Call_UPDATE_FRAMEWORK.Enum(), FrameworkId: info.Id, UpdateFramework: update})
+	}
 }
 
 // TestOrderOfGangs has three tenants whose gangs wait for a full cluster.
