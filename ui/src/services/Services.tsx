@@ -3,7 +3,7 @@ import { isJob, type Project, type Status as Projects, type Run, type Service } 
 import type { List, ServiceUsage } from "../api/types";
 import { Age, type Column, Empty, Loaded, LocalTable, Page, Status, UsageBar } from "../components";
 import { bytes, cpus } from "../lib/format";
-import { type SectionProps, to } from "../lib/router";
+import { href, type SectionProps, to } from "../lib/router";
 import { useTeam } from "../lib/team";
 import { ServicePage } from "./ServicePage";
 import { readyText, ServiceStatus, toneOfService } from "./ServiceStatus";
@@ -91,8 +91,9 @@ function Rows({ jobs, columns }: { jobs: boolean; columns: Column<Row>[] }) {
     </>
   );
   const empty = jobs ? (
-    <Empty title="There are no jobs" command="mezzo up">
-      A job is a service of a Compose file that runs to completion, once or on a schedule. Run this in the file's directory:
+    <Empty title="There are no jobs of Compose files" command="mezzo up">
+      Arrays, gangs, pods and other jobs of <code>mezzo run</code> are under <a href={href(["tasks"])}>Tasks</a>. This page lists the
+      services of Compose files that run to completion, once or on a schedule. Run this in such a file's directory:
     </Empty>
   ) : (
     <Empty title="There are no services" command="mezzo up">
