@@ -102,6 +102,9 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) error {
 	if err := s.authorize(c, action, team); err != nil {
 		return err
 	}
+	if key.Kind == "" {
+		return serveNamespace(w, r, team)
+	}
 	t := s.current.Load()
 	if t == nil {
 		return errNotLeading()
@@ -127,7 +130,19 @@ func (s *Server) authorize(c access.Caller, a access.Action, team string) error 
 	return nil
 }
 
-// parsePath splits /api/v1/namespaces/TEAM/RESOURCE[/NAME[/PART]].
+// serveNamespace confirms that a namespace exists. kubectl asks after each missing object, and would otherwise show this error
+// instead of that one.
+func serveNamespace(w http.ResponseWriter, r *http.Request, team string) error {
+	if r.Method != http.MethodGet {
+		return object.Refuse(http.StatusMethodNotAllowed, "a namespace is a team; an admin changes it with `mezzo team`")
+	}
+	answer(w, http.StatusOK, object.Encode(object.Object{
+		Kind: "Namespace", APIVersion: "v1", Metadata: object.Meta{Name: team}, Status: object.PodStatus{Phase: "Active"},
+	}))
+	return nil
+}
+
+// parsePath splits /api/v1/namespaces/TEAM[/RESOURCE[/NAME[/PART]]].
 func parsePath(path string) (team string, key object.Key, part string, err error) {
 	const supported = "mezzo has only pods, configmaps and headless services, in one namespace at a time; see docs/pods.md"
 	rest, ok := strings.CutPrefix(path, "/api/v1/namespaces/")
@@ -137,6 +152,8 @@ func parsePath(path string) (team string, key object.Key, part string, err error
 	case strings.Contains(path, "/networkpolicies"):
 		err = object.Refuse(http.StatusNotFound, "mezzo does not support networkpolicies: a team's pods reach each other, and no others do. "+
 			"For Spark, set spark.kubernetes.driver.pod.excludedFeatureSteps=org.apache.spark.deploy.k8s.features.NetworkPolicyFeatureStep")
+	case ok && rest != "" && rest == parts[0]:
+		return rest, key, "", nil
 	case !ok || i < 0 || parts[0] == "":
 		err = object.Refuse(http.StatusNotFound, "%.200s is not supported: %s", path, supported)
 	case parts[3] != "" && (parts[3] != "log" || object.Kinds()[i] != object.Pod):

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
-	"strings"
 	"time"
 
 	"mezzo/access"
@@ -22,7 +21,11 @@ func (q *request) read() error {
 	if found == nil {
 		return q.key.NotFound()
 	}
-	answer(q.w, http.StatusOK, found.Text)
+	if q.wantsTable() {
+		answer(q.w, http.StatusOK, table(found.Object.Metadata.ResourceVersion, found))
+	} else {
+		answer(q.w, http.StatusOK, found.Text)
+	}
 	return nil
 }
 
@@ -48,9 +51,12 @@ func (q *request) readAll() error {
 }
 
 func (q *request) answerList(all []*history.Revision, last uint64) {
+	if q.wantsTable() {
+		httpserve.Respond(q.w, q.r, jsonType, table(strconv.FormatUint(last, 10), all...))
+		return
+	}
 	kind, version := string(q.key.Kind), "v1"
-	first, _, _ := strings.Cut(q.r.Header.Get("Accept"), ",")
-	onlyMetadata := strings.Contains(first, "as=PartialObjectMetadataList")
+	onlyMetadata := q.prefers("PartialObjectMetadataList")
 	if onlyMetadata {
 		kind, version = "PartialObjectMetadata", "meta.k8s.io/v1"
 	}
@@ -114,7 +120,7 @@ func (q *request) watch() error {
 			q.sendExpired(position)
 			return nil
 		}
-		if !q.sendPaid(ctx, "ADDED", one.Text) {
+		if !q.sendPaid(ctx, "ADDED", one, one.Text) {
 			return nil
 		}
 	}
@@ -159,7 +165,7 @@ func (q *request) stream(ctx context.Context, s object.Selector, position uint64
 			if c.After.Object.Kind != q.key.Kind {
 				continue
 			}
-			if event, text := c.Event(s); event != "" && !q.sendPaid(ctx, event, text) {
+			if event, text := c.Event(s); event != "" && !q.sendPaid(ctx, event, c.After, text) {
 				return
 			}
 			continue
@@ -195,7 +201,11 @@ func (q *request) pay(ctx context.Context, cost time.Duration) bool {
 }
 
 // sendPaid is send for an object. The next call of pay waits for its cost, because only a Write charges for the memory of text.
-func (q *request) sendPaid(ctx context.Context, event string, text []byte) bool {
+// A client that wants a table gets the row of r instead of text.
+func (q *request) sendPaid(ctx context.Context, event string, r *history.Revision, text []byte) bool {
+	if q.wantsTable() {
+		text = table(r.Object.Metadata.ResourceVersion, r)
+	}
 	q.term.watchTime.Spend(time.Now(), guard.Account(ctx), int64(byteCost)*int64(len(text)))
 	return q.send(event, text)
 }

@@ -97,7 +97,8 @@ func (q *request) write() error {
 		return q.update(func(old *object.Object) (*object.Object, error) { return object.Patch(old, mediaType, text) })
 	}
 	if !isPatch && cmp.Or(mediaType, jsonType) != jsonType {
-		return object.Refuse(http.StatusUnsupportedMediaType, "mezzo reads only %s, not %.100s", jsonType, mediaType)
+		return object.Refuse(http.StatusUnsupportedMediaType, "mezzo reads only %s, not %.100s; "+
+			"with `kubectl create`, append `--dry-run=client -o json | kubectl apply -f -`", jsonType, mediaType)
 	}
 	o, err := object.Decode(q.key.Kind, text)
 	if err != nil {

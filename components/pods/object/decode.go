@@ -4,12 +4,17 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"maps"
 	"reflect"
+	"slices"
 	"strings"
+	"unicode"
 
 	"mezzo/api/bounds"
 	"mezzo/internal/sorted"
+	"mezzo/internal/spell"
 )
 
 // MaxBytes limits the JSON of an object or a patch.
@@ -44,6 +49,9 @@ func Decode(kind Kind, text []byte) (*Object, error) {
 	// the walker does not see, and for which no team pays.
 	o := &Object{}
 	if err := json.Unmarshal(Encode(tree), o); err != nil {
+		if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+			err = describeMismatch(wrong)
+		}
 		return nil, Refuse(400, "the body is not a %s: %.300s", kind, err.Error())
 	}
 	if cmp.Or(o.Kind, kind) != kind || cmp.Or(o.APIVersion, "v1") != "v1" {
@@ -53,6 +61,16 @@ func Decode(kind Kind, text []byte) (*Object, error) {
 	w := walker{kind: kind}
 	w.walk("", tree, reflect.TypeFor[Object]())
 	return o, w.Err(o.Key())
+}
+
+// describeMismatch returns the error for a value of the wrong type, without the names of Go's types.
+func describeMismatch(e *json.UnmarshalTypeError) error {
+	path := slices.DeleteFunc(strings.Split(e.Field, "."), func(name string) bool { return name != "" && unicode.IsUpper(rune(name[0])) })
+	want := map[reflect.Kind]string{
+		reflect.String: "text in quotes", reflect.Bool: "true or false", reflect.Slice: "a list",
+		reflect.Map: "an object", reflect.Struct: "an object",
+	}[e.Type.Kind()]
+	return fmt.Errorf("%s: want %s; found: %s", strings.Join(path, "."), cmp.Or(want, "a whole number"), e.Value)
 }
 
 // walker finds the fields of decoded JSON that a type lacks. Package json would name only the first, and without its path.
@@ -74,33 +92,44 @@ func (w *walker) walk(path string, value any, t reflect.Type) {
 		if t.Kind() != reflect.Struct {
 			return
 		}
+		fields := w.fields(t)
 		for _, name := range sorted.Keys(value) {
 			at := strings.TrimPrefix(fmt.Sprintf("%s.%.70s", path, name), ".")
-			if field := w.field(t, name); field != nil {
+			if field := fields[name]; field != nil {
 				w.walk(at, value[name], field)
 			} else {
 				isSource := t == reflect.TypeFor[Volume]() && value[name] != nil // an empty one still says what kind the volume is
-				w.Require(isEmpty(value[name]) && !isSource, at, "mezzo does not support this field; remove it")
+				if (!isEmpty(value[name]) || isSource) && len(w.Problems) < maxProblems {
+					w.Require(false, at, "mezzo does not support this field; %s", adviceFor(name, fields))
+				}
 			}
 		}
 	}
 }
 
-// field returns the type of the field of a struct that has a name in JSON, or nil.
-func (w *walker) field(t reflect.Type, name string) reflect.Type {
+// adviceFor returns what to do about a field that is not among the known ones.
+func adviceFor(name string, known map[string]reflect.Type) string {
+	const longest = 40 // of the known names; the comparison takes time
+	if guess := spell.OneTypo(name[:min(len(name), longest)], sorted.Keys(known)); guess != "" {
+		return "did you mean " + guess + "?"
+	}
+	return "remove it"
+}
+
+// fields returns the types of the fields of a struct, by their names in JSON.
+func (w *walker) fields(t reflect.Type) map[string]reflect.Type {
+	all := map[string]reflect.Type{}
 	for f := range t.Fields() {
-		own, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 		switch {
 		case cmp.Or(Kind(f.Tag.Get("only")), w.kind) != w.kind:
 		case f.Anonymous:
-			if inner := w.field(f.Type, name); inner != nil {
-				return inner
-			}
-		case own == name:
-			return f.Type
+			maps.Copy(all, w.fields(f.Type))
+		default:
+			all[name] = f.Type
 		}
 	}
-	return nil
+	return all
 }
 
 func isEmpty(value any) bool {
