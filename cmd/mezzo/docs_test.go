@@ -129,7 +129,7 @@ func splitWords(line string) (all []string) {
 			word.WriteRune(r)
 		case r == '\'' || r == '"':
 			quote, inWord = r, true
-		case (r == '#' || r == '>') && !inWord:
+		case (r == '#' || r == '>' || r == '|') && !inWord:
 			endWord()
 			return all
 		case r == ' ' || r == '\t':
