@@ -110,6 +110,11 @@ var flagHints = map[string]string{
 	"mount":        "use --volume=HOST:CONTAINER",
 	"stop-timeout": "use --kill-grace",
 	"env-file":     "use --env, once for each variable",
+	// Slurm
+	"ntasks": "use --gang", "n": "use --gang", "nodes": "use --gang with --per-agent 1", "N": "use --gang with --per-agent 1",
+	"ntasks-per-node": "use --per-agent", "cpus-per-task": "use --cpus", "gres": "use --gpus or --device", "job-name": "use --name",
+	"time": "use --timeout", "dependency": "use --after or --after-any", "nice": "use --priority", "requeue": "use --retries",
+	"retry": "use --retries",
 }
 
 // upFlagHints has the advice for flags of `docker compose up` that `mezzo up` lacks.
@@ -161,6 +166,11 @@ func FlagError(c *cobra.Command, err error) error {
 			return wrong
 		}
 	}
+	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok && wantedValue(invalid.GetFlag()) != "" {
+		f := invalid.GetFlag()
+		return fmt.Errorf("invalid argument %q for \"--%s\": want %s; see `%s --help`",
+			invalid.GetValue(), f.Name, wantedValue(f), c.CommandPath())
+	}
 	var unknown *pflag.NotExistError
 	switch {
 	case !errors.As(err, &unknown): // only unknown flags have specific advice
@@ -170,6 +180,25 @@ func FlagError(c *cobra.Command, err error) error {
 		return fmt.Errorf("%w; %s", err, upFlagHints[unknown.GetSpecifiedName()])
 	case otherFlagHints[c.Name()+" "+unknown.GetSpecifiedName()] != "":
 		return fmt.Errorf("%w; %s", err, otherFlagHints[c.Name()+" "+unknown.GetSpecifiedName()])
+	default:
+		var names []string
+		c.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
+		if guess := spell.OneTypo(unknown.GetSpecifiedName(), names); guess != "" && unknown.GetSpecifiedShortnames() == "" {
+			return fmt.Errorf("%w; did you mean --%s?", err, guess)
+		}
 	}
 	return fmt.Errorf("%w; see `%s --help`", err, c.CommandPath())
+}
+
+// wantedValue describes the values of a flag whose parser is Go's own, and so has errors for programmers. Otherwise it returns "".
+func wantedValue(f *pflag.Flag) string {
+	switch kind := f.Value.Type(); {
+	case f.Name == "array":
+		return "the number of jobs; Slurm's 0-99%10 is --array 100 --parallel 10"
+	case kind == "int":
+		return "a whole number"
+	case kind == "duration":
+		return "a time with a unit, such as 90s, 5m or 1h30m"
+	}
+	return ""
 }

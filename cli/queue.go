@@ -38,6 +38,16 @@ func (q *queueFlags) add(f *pflag.FlagSet) {
 	f.DurationVar(&q.expire, "expire", 0, "drop the job if it has not started within this `time` (default: never)")
 }
 
+// checkCounts refuses a count of 0. The API would take it as not set, so `--array $n` would run one job for an empty list.
+func checkCounts(f *pflag.FlagSet) error {
+	for _, name := range []string{"array", "parallel", "gang", "per-agent"} {
+		if n, err := f.GetInt(name); err == nil && n == 0 && f.Changed(name) {
+			return fmt.Errorf("--%s 0: it must be at least 1", name)
+		}
+	}
+	return nil
+}
+
 func (q *queueFlags) terms() services.Terms {
 	t := q.Terms
 	t.Expire = spec.Duration(q.expire)
@@ -59,25 +69,45 @@ func jobOf(id string) string {
 // queueCommand returns `mezzo queue`, which lists one-off jobs, and its subcommands.
 func queueCommand(d Deps) *cobra.Command {
 	cmd := operatorCommand(d, &cobra.Command{
-		Use:   "queue [ARRAY]",
+		Use:   "queue [ID]",
 		Short: "List the jobs of mezzo run that wait or run, and why they wait",
 		Long: "List your team's jobs of `mezzo run` that wait or run, in the order in which they get room.\n" +
-			"An array or a gang is one row. With its ID, list its elements or ranks, also those that have ended.",
+			"An array or a gang is one row. With its ID, list its elements or ranks, also those that have ended.\n" +
+			"With the ID of another job, show that job, even if it has ended in the last hour.",
 		Example: "  id=$(mezzo run -d --array 100 --retries 2 upload://render)\n" +
 			"  mezzo run -d --after $id upload://encode\n  mezzo queue\n  mezzo queue $id\n  mezzo queue wait $id",
 		Args: argCount("", 0, 1),
 	}, func(ctx context.Context, op *operator, o *options, args []string) error {
 		q, err := op.services().Queue(ctx, "", append(args, "")[0])
-		switch {
-		case err != nil:
+		if err != nil {
 			return fmt.Errorf("list the queue: %w", err)
-		case o.json():
+		}
+		explainRoom(ctx, op, q.Jobs)
+		if o.json() {
 			return op.printAny(q)
 		}
 		return printQueue(d, op, q)
 	})
 	cmd.AddCommand(queueWaitCommand(d), queueKillCommand(d))
 	return cmd
+}
+
+// maxExplainedJobs limits the requests of explainRoom. A job that never fits moves up to the first rows.
+const maxExplainedJobs = 10
+
+// explainRoom adds the cause to the first jobs that wait only for room. The queue does not know it: it may be a quota, or a size
+// that no agent has.
+func explainRoom(ctx context.Context, op *operator, jobs []services.OneOff) {
+	for i, left := 0, maxExplainedJobs; i < len(jobs) && left > 0; i++ {
+		if job := &jobs[i]; job.WaitsFor == services.WaitsForRoom {
+			why := whyWaiting(ctx, op, job.ID)
+			if why == "" {
+				return // The master may not answer, and each further request would wait as long.
+			}
+			job.WaitsFor += ": " + why
+			left--
+		}
+	}
 }
 
 func printQueue(d Deps, op *operator, q *services.Queue) error {
@@ -122,8 +152,8 @@ func jobDetails(job *services.OneOff) string {
 func queueWaitCommand(d Deps) *cobra.Command {
 	return operatorCommand(d, &cobra.Command{
 		Use:   "wait ID",
-		Short: "Wait until a job or an array has ended",
-		Long: "Wait until a job or an array has ended. The exit code is that of the job, as for `mezzo run`.\n" +
+		Short: "Wait until a job, an array or a gang has ended",
+		Long: "Wait until a job, an array or a gang has ended. The exit code is that of the job, as for `mezzo run`.\n" +
 			"For an array it is 0 if all elements have succeeded, and otherwise 1. Ctrl-C leaves the job alone.",
 		Example: "  id=$(mezzo run -d --array 100 upload://render)\n  mezzo queue wait $id",
 		Args:    argCount("the ID of a job", 1, 1),
@@ -137,7 +167,7 @@ func queueWaitCommand(d Deps) *cobra.Command {
 		if err != nil {
 			return &ExitError{Code: codeNotRun, Err: fmt.Errorf("wait for %s: %w", args[0], err)}
 		}
-		if err := printJob(d, op, o, job); err != nil || job.Succeeded() {
+		if err := printJob(d, op, o, job, stateWord(job.State)); err != nil || job.Succeeded() {
 			return err
 		}
 		if job.Array.Count > 0 && !job.Gang {
@@ -150,8 +180,8 @@ func queueWaitCommand(d Deps) *cobra.Command {
 func queueKillCommand(d Deps) *cobra.Command {
 	return operatorCommand(d, &cobra.Command{
 		Use:   "kill ID...",
-		Short: "End jobs, whole arrays, or single elements",
-		Long: "End jobs, whole arrays, or single elements for good, whether they wait or run. They are not retried.\n" +
+		Short: "End jobs, gangs, whole arrays, or single elements",
+		Long: "End jobs, gangs, whole arrays, or single elements for good, whether they wait or run. They are not retried.\n" +
 			"The command returns when that is saved; `mezzo queue wait` waits for the end.",
 		Example: "  mezzo queue kill render-5be0c1d27a43.17\n  mezzo queue kill render-5be0c1d27a43",
 		Args:    argCount("the ID of a job", 1, math.MaxInt),
@@ -161,7 +191,11 @@ func queueKillCommand(d Deps) *cobra.Command {
 			if job, err := op.services().KillOneOff(ctx, services.OneOffKill{ID: id}); err != nil {
 				problems = append(problems, fmt.Errorf("kill %s: %w", id, err))
 			} else {
-				problems = append(problems, printJob(d, op, o, job))
+				state := stateWord(job.State)
+				if job.Ended.IsZero() {
+					state = "KILLING"
+				}
+				problems = append(problems, printJob(d, op, o, job, state))
 			}
 		}
 		return errors.Join(problems...)
@@ -169,10 +203,10 @@ func queueKillCommand(d Deps) *cobra.Command {
 }
 
 // printJob prints the state of a job on one line.
-func printJob(d Deps, op *operator, o *options, job *services.OneOff) error {
+func printJob(d Deps, op *operator, o *options, job *services.OneOff, state string) error {
 	if o.json() {
 		return op.printAny(job)
 	}
-	_, err := fmt.Fprintf(d.Stdout, "%s\t%s\t%s\n", oneLine(job.ID), stateWord(job.State), oneLine(jobDetails(job)))
+	_, err := fmt.Fprintf(d.Stdout, "%s\t%s\t%s\n", oneLine(job.ID), state, oneLine(jobDetails(job)))
 	return err
 }

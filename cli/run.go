@@ -225,6 +225,9 @@ var groupFlags = []string{"group", "host-files", "network", "publish", "service"
 
 // check rejects flags that contradict each other, and a command without an image. common has the flags of all commands.
 func (s *runSpec) check(flags *pflag.FlagSet, common []string) (err error) {
+	if err := checkCounts(flags); err != nil {
+		return err
+	}
 	switch {
 	case flags.Changed("wait") && (!s.detach || s.wait < 0):
 		return errors.New("--wait needs --detach and a non-negative duration; without --detach, mezzo run waits until you interrupt it")

@@ -156,7 +156,7 @@ func (r *jobRun) follow(ctx context.Context, stop context.CancelCauseFunc, state
 	defer tick.Stop()
 	reasons, lastReason := make(chan string), ""
 	explain := func() {
-		why := r.whyWaiting(ctx)
+		why := whyWaiting(ctx, r.op, r.sub.ID)
 		select {
 		case reasons <- why:
 		case <-ctx.Done():
@@ -327,15 +327,15 @@ func hasOutput(job *services.OneOff) bool {
 	return !job.Started.IsZero() || !job.Ended.IsZero() && commandRan(statusOf(job))
 }
 
-// whyWaiting returns why the job waits, as `mezzo ps` shows it; "" if it does not wait, or the master does not answer.
-func (r *jobRun) whyWaiting(ctx context.Context) string {
+// whyWaiting returns why a job waits, as `mezzo ps` shows it; "" if it does not wait, or the master does not answer.
+func whyWaiting(ctx context.Context, op *operator, id string) string {
 	ctx, cancel := context.WithTimeout(ctx, client.ElectionTime)
 	defer cancel()
-	list, err := readList[views.Task](ctx, r.op, "tasks", url.Values{"state": {string(views.TaskWaiting)}, "q": {r.sub.ID}}, 1)
+	list, err := readList[views.Task](ctx, op, "tasks", url.Values{"state": {string(views.TaskWaiting)}, "q": {id}}, 1)
 	if err != nil || len(list.Items) == 0 {
 		return ""
 	}
-	replaceGuesses(ctx, r.op, list.Items)
+	replaceGuesses(ctx, op, list.Items)
 	return oneLine(list.Items[0].Message)
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -93,6 +94,10 @@ func taskOf(l *views.Lookup, ref string, includeEnded bool) (*knownTask, error) 
 func awaitTaskOrService(ctx context.Context, op *operator, l *views.Lookup, ref string, includeEnded bool) (*knownTask, error) {
 	t, err := awaitTask(ctx, op, l, ref, includeEnded)
 	if errors.Is(err, errUnknown) && l.Reconnecting == 0 && !isFullID(ref) {
+		job, unknown := op.services().OneOff(ctx, "", ref) // A job that was dropped has never had a task.
+		if unknown == nil && !job.Ended.IsZero() && job.AgentID == "" && job.Array.Count == 0 {
+			return nil, fmt.Errorf("job %s has no task: %s: %s", ref, stateWord(job.State), oneLine(job.Message))
+		}
 		err = &unknownError{fmt.Sprintf("%q: no such service or task; %s`mezzo services` and `mezzo ps%s` list them",
 			ref, didYouMean(l.Guess), orEmpty(includeEnded, " -a"))}
 	}
@@ -119,11 +124,20 @@ func ambiguousTaskError(l *views.Lookup, ref string) error {
 		}
 	}
 	err := severalError("task", ref, names, l.Total)
-	job, _ := services.JobOf(l.Matches[0].ID)
-	if index, ok := strings.CutPrefix(job, ref+"."); ok && l.Matches[0].OneOff && strings.Trim(index, "0123456789") == "" {
-		return fmt.Errorf("%w; `mezzo queue` shows or ends a whole array", err)
+	whole := arrayOf(&l.Matches[0])
+	if whole != "" && !slices.ContainsFunc(l.Matches, func(t views.Task) bool { return arrayOf(&t) != whole }) {
+		return fmt.Errorf("%w; `mezzo queue %[2]s` shows the whole array or gang, and `mezzo queue kill %[2]s` ends it", err, shellWord(whole))
 	}
 	return err
+}
+
+// arrayOf returns the ID of the array or the gang to which a task belongs, or "".
+func arrayOf(t *views.Task) string {
+	job, _ := services.JobOf(t.ID)
+	if i := strings.LastIndex(job, "."); i > 0 && t.OneOff && strings.Trim(job[i+1:], "0123456789") == "" {
+		return job[:i]
+	}
+	return ""
 }
 
 // findTask returns the task that ref means; see lookUp and taskOf.

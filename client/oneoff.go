@@ -27,6 +27,7 @@ func (s *Services) OneOff(ctx context.Context, team, id string) (*services.OneOf
 }
 
 // Queue returns the one-off jobs of a team that wait or run, or the elements of array if that is not empty.
+// array may also be the ID of a single job.
 func (s *Services) Queue(ctx context.Context, team, array string) (*services.Queue, error) {
 	return fetch[services.Queue](ctx, s.c, Request{Path: services.OneOffQueuePath, Query: url.Values{"team": {team}, "array": {array}}})
 }

@@ -71,7 +71,7 @@ type OneOff struct {
 	Array ArrayStatus `json:"array,omitzero"`
 	Gang  bool        `json:"gang,omitempty"`
 	// Place counts the team's waiting jobs up to this one, and WaitsFor completes the sentence "It waits for". For an array they
-	// describe its first waiting element. Only a Queue has them.
+	// describe its first waiting element, unless the agent of another one does not answer. Only a Queue has them.
 	Place    int    `json:"place,omitempty"`
 	WaitsFor string `json:"waits_for,omitempty"`
 
@@ -94,6 +94,9 @@ const (
 	OneOffWaiting  = "waiting" // it has no task on an agent
 	OneOffFinished = "finished"
 )
+
+// WaitsForRoom is OneOff.WaitsFor of a job that only lacks an offer that is large enough.
+const WaitsForRoom = "room"
 
 // Succeeded reports whether the job has ended with success.
 func (o *OneOff) Succeeded() bool { return o.State == OneOffFinished }

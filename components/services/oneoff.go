@@ -152,6 +152,11 @@ func (t *tenant) oneOff(id string) (api.OneOff, bool) {
 	return job, known
 }
 
+// unknownJob returns the error for an ID that the tenant does not know.
+func unknownJob(t *tenant, id string) error {
+	return fmt.Errorf("team %s: %s: %w", t.team, t.core.OneOffs().Unknown(id), errs.NotFound)
+}
+
 // withJobs checks that the caller of r may do something with the services of one team, and calls f with its tenant.
 //
 // Errors: those of authorize and with.
@@ -173,8 +178,7 @@ func (t *term) withOneOff(r *http.Request, team, id string, a access.Action, f f
 	return withJobs(t, r, team, a, func(one *tenant) error {
 		job, known := one.oneOff(id)
 		if !known {
-			return fmt.Errorf("team %s has no one-off job %.130q, or it ended more than %v ago; `mezzo ps -a` lists the tasks: %w",
-				one.team, id, api.OneOffRetention, errs.NotFound)
+			return unknownJob(one, id)
 		}
 		f(one, job)
 		return nil
@@ -192,9 +196,8 @@ func serveQueue(t *term, _ http.ResponseWriter, r *http.Request) (any, error) {
 	var answer api.Queue
 	array := r.URL.Query().Get("array")
 	err := withJobs(t, r, r.URL.Query().Get("team"), access.ViewServices, func(one *tenant) error {
-		if job, _ := one.oneOff(array); array != "" && job.Array.Count == 0 {
-			return fmt.Errorf("team %s has no array %.130q, or it ended more than %v ago; `mezzo queue` lists the jobs: %w",
-				one.team, array, api.OneOffRetention, errs.NotFound)
+		if _, known := one.oneOff(array); array != "" && !known {
+			return unknownJob(one, array)
 		}
 		answer = one.core.OneOffs().Queue(time.Now(), array)
 		for i := range answer.Jobs {

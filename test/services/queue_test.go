@@ -57,7 +57,34 @@ func TestQueue(t *testing.T) {
 	wantExit(143, "KILLED", again+"~2")
 
 	ann.Fails(t, "--detach", "run", "--array=2", "upload://box", "true")
-	ann.Fails(t, "has no array", "queue", gate)
+	ann.Succeeds(t, "needs "+squares+" to succeed", "queue", strict)
+	ann.Fails(t, "needs "+squares+" to succeed", "logs", strict)
 	c.root.Must(t, "team", "add", "other")
 	c.add("mal", "", "--team=other").Fails(t, "default", "queue", "--team=default")
+}
+
+// TestQueueMistakes checks that each common mistake gets an answer that leads to the fix.
+func TestQueueMistakes(t *testing.T) {
+	t.Parallel()
+	c := startWithSite(t, sitetest.New(t).File)
+	ann := c.add("ann", "in the team default")
+	ann.Must(t, "image", "push", strings.TrimPrefix(c.Image, "file://"), "box")
+	for flag, want := range map[string]string{
+		"--array=0": "at least 1", "--gang=0": "at least 1", "--array=0-9": "--array 100 --parallel 10", "--priority=high": "a whole number",
+		"--timeout=01:00:00": "such as 90s", "--ntasks=2": "use --gang", "--priorty=1": "did you mean --priority?",
+	} {
+		ann.Fails(t, want, "run", "-d", "--network=none", flag, "upload://box", "true")
+	}
+	submit := func(flags ...string) string {
+		return ann.Must(t, append(append([]string{"run", "-dq", "--wait=0s", "--network=mezzo"}, flags...), "upload://box", "true")...)
+	}
+	array, gang := submit("--name=frames", "--array=2", "--cpus=1000"), submit("--name=train", "--gang=2", "--cpus=1000")
+	ann.Fails(t, "did you mean "+array+"?", "queue", "frames")
+	ann.Fails(t, "did you mean "+gang+"?", "queue", "kill", "train")
+	ann.Fails(t, "did you mean "+array+"?", "run", "-d", "--network=none", "--after=frames", "upload://box", "true")
+	ann.Fails(t, "`mezzo queue kill "+gang+"`", "kill", "train")
+	if out := ann.Must(t, "queue", "kill", gang); !strings.Contains(out, "\tKILL") {
+		t.Errorf("the kill of a gang prints %q", out)
+	}
+	c.until(ann, "waits for room: no agent fits cpus:1000", "queue")
 }

@@ -206,8 +206,18 @@ func (o oneOff) heldBy() string {
 	return ""
 }
 
+// Unknown returns the text of the error for an ID that Get does not know. Users often give the name of a job instead.
+func (jobs OneOffs) Unknown(id string) string {
+	for _, s := range jobs.core.line.jobs {
+		if r := s.OneOff; r.Shown.Name == id {
+			return fmt.Sprintf("%q is a name, and not an ID; did you mean %s?", id, cmp.Or(r.Entry.Array, s.Name))
+		}
+	}
+	return fmt.Sprintf("the team has no job %.130q, or it ended more than %v ago; `mezzo queue` lists the jobs", id, api.OneOffRetention)
+}
+
 // Queue returns the jobs and arrays that wait or run, without Team and FrameworkID. If array is not empty, it returns the
-// elements of that array instead.
+// elements of that array instead, or the job with that ID.
 func (jobs OneOffs) Queue(now time.Time, array string) api.Queue {
 	c := jobs.core
 	c.now = now
@@ -227,7 +237,10 @@ func (jobs OneOffs) Queue(now time.Time, array string) api.Queue {
 		}
 		return &q.Jobs[rows[id]]
 	}
-	whole, _ := jobs.Get(array)
+	whole, known := jobs.Get(array)
+	if known && whole.Array.Count == 0 {
+		add(array)
+	}
 	for i := range whole.Array.Count {
 		if _, known := jobs.Get(api.ElementID(array, i)); known {
 			add(api.ElementID(array, i))
@@ -240,8 +253,11 @@ func (jobs OneOffs) Queue(now time.Time, array string) api.Queue {
 		var row *api.OneOff
 		if array == "" {
 			row = add(cmp.Or(r.Entry.Array, s.Name))
-		} else if r.Entry.Array == array {
+		} else if r.Entry.Array == array || s.Name == array {
 			row = add(s.Name)
+		}
+		if t := o.task(); row != nil && t != nil && (t.unknown() || t.unreachable()) { // The counts of an array would hide that.
+			row.WaitsFor = "agent " + t.Host + ", which does not answer and may still run " + o.taskID()
 		}
 		if r.Launched {
 			continue
@@ -251,7 +267,7 @@ func (jobs OneOffs) Queue(now time.Time, array string) api.Queue {
 			first = &r.Shown
 		}
 		if row != nil && row.Place == 0 {
-			row.Place, row.WaitsFor = place, o.waitsFor(first)
+			row.Place, row.WaitsFor = place, cmp.Or(row.WaitsFor, o.waitsFor(first))
 		}
 	}
 	return q
@@ -268,5 +284,5 @@ func (o oneOff) waitsFor(first *api.OneOff) string {
 	if first != nil && first.Priority > o.OneOff.Shown.Priority {
 		return "room, after " + first.ID + " with a higher priority"
 	}
-	return "room"
+	return api.WaitsForRoom
 }

@@ -59,6 +59,8 @@ func (w *world) playOneOff(verb string, args []string) {
 			}
 			if job.Place > 0 {
 				line += fmt.Sprintf(", place %d, waits for %s", job.Place, job.WaitsFor)
+			} else if job.WaitsFor != "" {
+				line += ", waits for " + job.WaitsFor
 			}
 			w.print("%s", line)
 		}

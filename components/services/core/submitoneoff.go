@@ -112,8 +112,7 @@ func (jobs OneOffs) Plan(sub *api.OneOffSubmission) (*spec.Service, error) {
 func (jobs OneOffs) checkPrerequisites(p *proposal, after []api.Prerequisite) {
 	for _, one := range after {
 		if job, known := jobs.Get(one.ID); !known {
-			p.refuse(errs.NotFound, "", "after: the team has no job %.130q, or it ended more than %v ago; `mezzo queue` lists the jobs",
-				one.ID, api.OneOffRetention)
+			p.refuse(errs.NotFound, "", "after: %s", jobs.Unknown(one.ID))
 		} else if why := queue.Unmet(one, &job); !job.Ended.IsZero() && why != "" {
 			p.refuse(errs.Conflict, "", "after: %s; run that again, or use --after-any", why)
 		}
