@@ -13,7 +13,7 @@ import (
 // levels have no effect here.
 func (p *Policy) Reach(role, principal string) reach.Rules {
 	r := reach.Rules{Subject: principal, Open: p.open}
-	if p.hasTeam(role) {
+	if p.HasTeam(role) {
 		r.Subject = teams.Principal(role)
 	}
 	for _, rule := range p.rules.lists[ReachAddresses] {

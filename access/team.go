@@ -36,8 +36,8 @@ func OnTeam(a Action, team string) Need {
 	return Need{Action: a, Object: Services(teams.Principal(team))}
 }
 
-// hasTeam reports whether the cluster has stored a team.
-func (p *Policy) hasTeam(team string) bool {
+// HasTeam reports whether the cluster has stored a team.
+func (p *Policy) HasTeam(team string) bool {
 	_, found := slices.BinarySearch(p.teams.Names, team)
 	return found
 }
@@ -64,7 +64,7 @@ func (p *Policy) Owns(c Caller, principal string) bool {
 
 // ownsRole reports whether a role is that of one of c's teams, or one of those that a framework's login has.
 func (p *Policy) ownsRole(c Caller, role string) bool {
-	if p.hasTeam(role) || c.Level != Framework {
+	if p.HasTeam(role) || c.Level != Framework {
 		return p.IsMember(c, role) && teams.CheckName(role) == nil
 	}
 	return role == "*" || c.Principal != "" && (role == c.Principal || strings.HasPrefix(role, c.Principal+"/"))
@@ -85,7 +85,7 @@ func (p *Policy) TeamsOf(c Caller) []string {
 
 // KnowsTeam reports whether a team exists, and c may know that.
 func (p *Policy) KnowsTeam(c Caller, team string) bool {
-	return (p.teams.Names == nil || p.hasTeam(team)) &&
+	return (p.teams.Names == nil || p.HasTeam(team)) &&
 		(p.IsMember(c, team) || p.Allows(c, OnTeam(ViewServices, team)) || p.Allows(c, OnTeam(ManageServices, team)))
 }
 

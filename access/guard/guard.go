@@ -171,7 +171,7 @@ func (g *Guard) Enter(w http.ResponseWriter, r *http.Request, p access.Path) *ht
 		return nil
 	}
 	account := &atomic.Pointer[string]{}
-	account.Store(new(g.Policy().Account(c, r.Header.Get(teams.Header))))
+	account.Store(new(accountOf(r.Context(), g.Policy(), c, r.Header.Get(teams.Header))))
 	r = r.WithContext(context.WithValue(context.WithValue(r.Context(), callerKey{}, c), accountKey{}, account))
 	if !g.LoggedIn(w, r, p.Area) {
 		return nil

@@ -27,7 +27,7 @@ func (g *Guard) Team(r *http.Request, named string) (string, error) {
 func (g *Guard) charge(ctx context.Context, team string) {
 	policy, c := g.Policy(), Caller(ctx)
 	if account, ok := ctx.Value(accountKey{}).(*atomic.Pointer[string]); ok && policy.IsMember(c, team) {
-		account.Store(new(policy.Account(c, team)))
+		account.Store(new(accountOf(ctx, policy, c, team)))
 	}
 }
 

@@ -68,12 +68,14 @@ func (s *Server) Front(w http.ResponseWriter, r *http.Request) *http.Request {
 	}
 	// Unless the token is valid, the request is anonymous. A follower then forwards it with its token.
 	login, caller := &driverLogin{term: s.current.Load(), token: token}, access.Caller{}
+	ctx := r.Context()
 	if login.term != nil {
 		if pod := login.term.driver(token); pod != nil {
 			login.pod, caller = pod.Object, callerOf(pod.Launch.Creator)
+			ctx = guard.PaidBy(ctx, caller, pod.Object.Metadata.Namespace)
 		}
 	}
-	return r.WithContext(context.WithValue(guard.ActingAs(r.Context(), caller), driverKey{}, login))
+	return r.WithContext(context.WithValue(guard.ActingAs(ctx, caller), driverKey{}, login))
 }
 
 // asPlainWatch returns the watch of Spark's client without two leftovers of its attempt at a WebSocket.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mezzo/access"
+	"mezzo/access/guard"
 	"mezzo/api/discovery"
 	"mezzo/api/errs"
 	api "mezzo/api/services"
@@ -120,7 +121,8 @@ func (r *runner) launch(pod *history.Revision) error {
 		return nil
 	}
 	r.mark(func() { r.names[sub.ID] = pod.Object.Metadata.Name })
-	job, err := r.term.jobs(callerOf(saved.Launch.Creator)).SubmitOneOff(r.ctx, sub)
+	creator := callerOf(saved.Launch.Creator)
+	job, err := r.term.jobs(creator).SubmitOneOff(guard.PaidBy(r.ctx, creator, r.team), sub)
 	switch code := client.StatusOf(err); {
 	case err == nil:
 		return r.report(saved, job, translate.Status(saved.Object, job))
