@@ -6,12 +6,13 @@ import (
 	"net/url"
 	"strconv"
 	"sync"
+	"time"
 
 	"mezzo/api/services"
 )
 
 // SubmitOneOff asks the cluster to run a task once. It returns when the job is saved, before its task has started. It can be
-// repeated with the same ID until services.OneOffRetention after the job's end.
+// repeated with the same ID until services.OneOffRetention after the job's end, unless 10,000 more jobs end; see OneOffSince.
 func (s *Services) SubmitOneOff(ctx context.Context, sub *services.OneOffSubmission) (*services.OneOff, error) {
 	return fetch[services.OneOff](ctx, s.c, Request{Path: services.OneOffSubmitPath, JSON: sub, Repeatable: true})
 }
@@ -24,6 +25,13 @@ func (s *Services) KillOneOff(ctx context.Context, kill services.OneOffKill) (*s
 // OneOff returns the state of a one-off job. team may be empty, as in services.Scope.
 func (s *Services) OneOff(ctx context.Context, team, id string) (*services.OneOff, error) {
 	return fetch[services.OneOff](ctx, s.c, Request{Path: services.OneOffPath, Query: url.Values{"team": {team}, "id": {id}}})
+}
+
+// OneOffSince is like OneOff, for a job that may have been submitted at a time or later. After errs.NotFound, no such submission
+// has reached the cluster. The error is errs.Conflict if the cluster may have forgotten the job.
+func (s *Services) OneOffSince(ctx context.Context, team, id string, since time.Time) (*services.OneOff, error) {
+	query := url.Values{"team": {team}, "id": {id}, "submitted_since": {since.UTC().Format(time.RFC3339)}}
+	return fetch[services.OneOff](ctx, s.c, Request{Path: services.OneOffPath, Query: query})
 }
 
 // Queue returns the one-off jobs of a team that wait or run, or the elements of array if that is not empty.

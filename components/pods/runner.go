@@ -207,6 +207,9 @@ func (r *runner) follow(ctx context.Context) {
 	}
 }
 
+// maxClockSkew is how far the clock of an earlier leader may have been ahead.
+const maxClockSkew = 5 * time.Minute
+
 // settle takes the next step for a pod. After an error it must be called again.
 func (r *runner) settle(name string) error {
 	pod := r.get(object.Key{Kind: object.Pod, Name: name})
@@ -218,7 +221,7 @@ func (r *runner) settle(name string) error {
 	}
 	id, grace := translate.JobID(pod.Object), pod.Object.Metadata.DeletionGrace
 	r.mark(func() { r.names[id] = name })
-	job, err := r.own.OneOff(r.ctx, r.team, id)
+	job, err := r.own.OneOffSince(r.ctx, r.team, id, pod.Launch.Attempted.Add(-maxClockSkew))
 	if last, killed := r.killed[id]; err == nil && grace != nil && job.Ended.IsZero() && (!killed || *grace < last) {
 		job, err = r.own.KillOneOff(r.ctx, api.OneOffKill{Team: r.team, ID: id, Grace: new(spec.Duration(*grace * int64(time.Second)))})
 		if err == nil {
@@ -228,10 +231,11 @@ func (r *runner) settle(name string) error {
 	switch {
 	case err == nil:
 		return r.report(pod, job, translate.Status(pod.Object, job))
+	case errors.Is(err, errs.Conflict): // the cluster may have forgotten the job
 	case !errors.Is(err, errs.NotFound):
 		return err
-	case grace == nil && !pod.Launch.Submitted && time.Since(pod.Launch.Attempted) < api.OneOffRetention/2:
-		return r.launch(pod) // the cluster would still know the job if the attempt had reached it
+	case grace == nil && !pod.Launch.Submitted:
+		return r.launch(pod) // the attempt has not reached the cluster
 	}
 	return r.report(pod, nil, translate.Failure("Lost", "the cluster does not know its job, which may or may not have run"))
 }

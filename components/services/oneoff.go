@@ -188,7 +188,22 @@ func (t *term) withOneOff(r *http.Request, team, id string, a access.Action, f f
 func (t *term) serveOneOff(_ http.ResponseWriter, r *http.Request) (any, error) {
 	var answer api.OneOff
 	q := r.URL.Query()
-	err := t.withOneOff(r, q.Get("team"), q.Get("id"), access.ViewServices, func(_ *tenant, job api.OneOff) { answer = job })
+	id := q.Get("id")
+	since, err := time.Parse(time.RFC3339, q.Get("submitted_since"))
+	if err != nil && q.Has("submitted_since") {
+		return nil, fmt.Errorf("?submitted_since= wants a time such as 2026-01-31T12:00:00Z: %w", errs.Invalid)
+	}
+	err = withJobs(t, r, q.Get("team"), access.ViewServices, func(one *tenant) error {
+		var known bool
+		switch answer, known = one.oneOff(id); {
+		case known:
+			return nil
+		case q.Has("submitted_since") && !one.core.OneOffs().KnowsAllSince(time.Now(), since):
+			return fmt.Errorf("team %s may have had the job %.130q, but has forgotten some jobs of that time; "+
+				"`mezzo ps -a` may still list its task: %w", one.team, id, errs.Conflict)
+		}
+		return unknownJob(one, id)
+	})
 	return answer, err
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"mezzo/internal/testenv"
 	"mezzo/test/netns"
@@ -48,6 +49,7 @@ func TestPods(t *testing.T) {
 		s.lab = fromKubeconfig(t, s.AddTeam(s.Client, "lab"), "--token --server="+follower.IP+":5050")
 		s.useFields()
 		s.deleteEarly()
+		s.askForUnknownJob()
 		driver, owner := s.startDriver()
 		s.keepOut(driver)
 		s.runExecutors(driver, owner)
@@ -97,6 +99,16 @@ func (s *site) deleteEarly() {
 	s.shop.must(200, "DELETE pods/deaf?gracePeriodSeconds=0", "")
 	s.shop.await(404, "pods/deaf", "")
 	s.Until("both jobs have ended", func() bool { return !strings.Contains(s.member.Succeeds("mezzo ps"), "pod-") })
+}
+
+// askForUnknownJob checks the answers on which the runner relies before it repeats a submission.
+func (s *site) askForUnknownJob() {
+	k := s.shop
+	k.server = "https://" + s.Leader().IP + ":5050"
+	const request = "GET /services/one-offs?team=shop&id=none&submitted_since="
+	k.must(404, request+time.Now().UTC().Format(time.RFC3339), "")
+	k.must(409, request+"2020-01-01T00:00:00Z", "", "forgotten")
+	k.must(400, request+"yesterday", "")
 }
 
 // startDriver creates a pod, and then its service and its config map. It returns a client with the pod's token, and the field

@@ -85,6 +85,13 @@ func (jobs OneOffs) ForgetResults() {
 	}
 }
 
+// KnowsAllSince reports whether the core still knows each job that was submitted at a time or later, apart from array elements.
+// A list that has lost a result early stays full until its oldest one expires.
+func (jobs OneOffs) KnowsAllSince(now, since time.Time) bool {
+	kept := jobs.core.line.results.jobs
+	return now.Sub(since) < api.OneOffRetention && (len(kept) < maxResults || kept[0].Shown.Ended.Before(since))
+}
+
 // expireResults forgets the results that are too old or too many, and sets the time of the next Flush.
 func (jobs OneOffs) expireResults() {
 	all := &jobs.core.line.results
