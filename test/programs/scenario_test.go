@@ -74,10 +74,17 @@ func (s *site) addAgents(plan record.Plan) {
 		resources := fmt.Sprintf("cpus:%v;mem:%d", cpus*float64(len(pair)), teamMemory*len(pair))
 		users := plan.Jobs
 		if plan.Partitioned {
-			resources, users = "cpus:0;mem:0", pair
+			var parts []string
 			for _, j := range pair {
-				resources += fmt.Sprintf(";cpus(%[1]s):%[2]v;mem(%[1]s):%[3]d", j.Name, cpus, teamMemory)
+				// A gang can't use reservations. So its part has none, and the quotas keep the other teams out of it.
+				role := j.Name
+				if apps.App(j.Name) == apps.PyTorch {
+					role = "*"
+				}
+				parts = append(parts, fmt.Sprintf("cpus(%[1]s):%[2]v;mem(%[1]s):%[3]d", role, cpus, teamMemory))
+				s.Mezzo("quota", "set", j.Name, "--limit", fmt.Sprint("cpus:", cpus))
 			}
+			resources, users = strings.Join(parts, ";"), pair
 		}
 		agent := s.AddHost(fmt.Sprint("a", len(s.Agents)+1), diskMiB)
 		s.Agents = append(s.Agents, agent)
