@@ -257,6 +257,7 @@ func (a *Allocator) updateFree(ag *agent) {
 // setFree sets ag.free and updates or invalidates everything derived from it.
 func (a *Allocator) setFree(ag *agent, free resources.Resources) {
 	a.countFree(ag, -1)
+	before, hadReserved := ag.free, len(ag.reservedRoles) > 0
 	ag.free, ag.skipVersion = free, 0
 	a.countFree(ag, 1)
 	ag.views = ag.views[:0]
@@ -271,6 +272,9 @@ func (a *Allocator) setFree(ag *agent, free resources.Resources) {
 	}
 	slices.Sort(ag.reservedRoles)
 	ag.reservedRoles = slices.Compact(ag.reservedRoles)
+	if hadReserved || len(ag.reservedRoles) > 0 {
+		countReserved(a.ledger, before, free)
+	}
 	// An agent with GPUs is offered only to frameworks with the GPU capability, even while all its
 	// GPUs are in use. Likewise, an agent in another region is offered only to region-aware
 	// frameworks.

@@ -162,8 +162,9 @@ func (a *Allocator) offerAgent(ag *agent, guaranteedOnly bool) {
 			break
 		}
 		a.offer(ag, c, part)
-		// Charge c for the next search, which compares each of the agent's refusals with the resources that are still free.
-		a.budget.spend(c, len(ag.refusals)*clientWork/2)
+		// Charge c for the offer, and for the next search, which compares each of the agent's refusals with the resources that
+		// are still free.
+		a.budget.spend(c, (offerSize(ag, c.framework.ID)-minOfferSize)*sizeWork+len(ag.refusals)*clientWork/2)
 	}
 	if !guaranteedOnly && ag.earmark == nil && !a.budget.cut {
 		// All clients were considered, so later cycles can skip the agent until something changes. With an

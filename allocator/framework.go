@@ -41,6 +41,8 @@ type framework struct {
 	// bill is what its account has spent in the pass billPass; see budget.billOf.
 	bill     *int
 	billPass uint64
+	// owesAnswers is set if its account had too many unanswered offers in that pass; see MaxUnanswered.
+	owesAnswers bool
 }
 
 // validate returns errs.Invalid, with the reason, if the description contradicts itself.

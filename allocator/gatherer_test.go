@@ -125,3 +125,22 @@ func TestDoneGangsKeepNoAgents(t *testing.T) {
 		t.Errorf("the account keeps %d agent IDs", kept)
 	}
 }
+
+// TestOffersForGangsCount has 1000 frameworks of one account. Each wants a tiny part of each agent, where it has many reservations.
+func TestOffersForGangsCount(t *testing.T) {
+	const agents, reservations = 5, 1500
+	total, _ := reservedToRoles(reservations, "")
+	a, now := withAgents(t, agents, func(int) string { return total }), time.Unix(0, 0)
+	g := NewGatherer(a, func(ids.AgentID) (resources.Resources, resources.Quantities) { return resources.Resources{}, nil })
+	for i := range maxGangs {
+		f, list := quiet(fmt.Sprint(i), "hostile"), gangs(1, agents, "hostile", "mem:0.001")
+		list[0].MaxPerAgent = 1
+		if err := errors.Join(a.AddFramework(f), g.Validate(f.ID, list)); err != nil {
+			t.Fatal(err)
+		}
+		g.Set(now, f.ID, list)
+	}
+	if offers, _ := g.Allocate(now, nil); len(offers) == 0 || len(offers)*reservations*clientWork > maxWork {
+		t.Errorf("one round has made %d offers, and has counted %d units of work", len(offers), a.work)
+	}
+}

@@ -68,8 +68,7 @@ func countAllocated(a *Allocator, ag *agent, sign resources.Scalar) {
 // ag.holds. It also recomputes the agent's unreserved amounts, and into how many parts they can be
 // split for separate offers.
 //
-// Reserved resources count as consumed by their role even while they are free, because other roles
-// cannot use them. Unreserved resources count as free only if the agent is not on hold.
+// Only unreserved resources count, and only if the agent is not on hold. See countReserved for the others.
 func (a *Allocator) countFree(ag *agent, sign resources.Scalar) {
 	if !a.ledger.IsEmpty() { // some role has a quota
 		a.eligibilityVersion++ // more headroom may make clients eligible elsewhere
@@ -79,13 +78,9 @@ func (a *Allocator) countFree(ag *agent, sign resources.Scalar) {
 	}
 	ag.unreserved, ag.maxParts = ag.unreserved[:0], 0
 	for item := range ag.free.All() {
-		switch reservedTo, dim, amount := item.ReservedTo(), a.ledger.Names.Of(item.Name()), item.Scalar(); {
-		case !underQuota(&item):
-		case reservedTo != "":
-			a.ledger.Consume(reservedTo, dim, sign*amount)
-		case len(ag.holds) == 0:
-			ag.unreserved.Add(dim, amount)
-			a.freeUnreserved.Add(dim, sign*amount)
+		if dim := a.ledger.Names.Of(item.Name()); underQuota(&item) && item.ReservedTo() == "" && len(ag.holds) == 0 {
+			ag.unreserved.Add(dim, item.Scalar())
+			a.freeUnreserved.Add(dim, sign*item.Scalar())
 		}
 	}
 	// The scarcest resource determines how many parts of the minimum size fit. With sign -1,
@@ -100,6 +95,20 @@ func (a *Allocator) countFree(ag *agent, sign resources.Scalar) {
 	if ag.maxParts > 0 {
 		a.splittableAgents++
 	}
+}
+
+// countReserved updates the ledger when the free resources of an agent change. Reserved resources count as consumed by their role
+// even while they are free, because other roles cannot use them. Only the difference goes to the ledger, where each role
+// costs a step for each of its ancestors.
+func countReserved(ledger *quota.Ledger, before, after resources.Resources) {
+	count := func(res, without resources.Resources, sign resources.Scalar) {
+		counts := func(item resources.Resource) bool { return item.ReservedTo() != "" && underQuota(&item) }
+		for item := range res.Filter(counts).Minus(without).All() {
+			ledger.Consume(item.ReservedTo(), ledger.Names.Of(item.Name()), sign*item.Scalar())
+		}
+	}
+	count(after, before, 1)
+	count(before, after, -1)
 }
 
 // allowanceOf returns the resources that a role may still receive, or nil if quotas do not restrict

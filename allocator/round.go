@@ -47,27 +47,36 @@ func (g *Gatherer) round(now time.Time) (offers []Offer, changed []GangStatus) {
 	for _, w := range g.queue {
 		if r.judge(w) {
 			fitting = append(fitting, w)
-			offers = append(offers, r.gather(w)...)
+			offers = append(offers, r.charged(w, r.gather)...)
 		}
 	}
 	work := g.a.work - before + (len(g.queue)+len(g.a.ledger.Quotas()))*partWork
-	g.nextRound = now.Add((time.Duration(len(r.agents))*pausePerAgent + time.Duration(work)*pausePerWork).Truncate(time.Millisecond))
 
 	offers = append(offers, g.a.Allocate(now, nil)...)
+	before = g.a.work
 	r.measureFree()
+	g.a.budget.begin(len(r.agents))
 	served := map[*client]bool{} // one gang for each client, because the order of the queue is out of date after that
 	for _, w := range fitting {
-		if !w.done && !g.hasTurn(w) && !served[w.client] {
-			offers = append(offers, r.offerIfFree(w)...)
+		if !w.done && !g.hasTurn(w) && !served[w.client] && g.a.budget.admits(w.client) {
+			offers = append(offers, r.charged(w, r.offerIfFree)...)
 			served[w.client] = w.done
 		}
 	}
+	work += g.a.work - before
+	g.nextRound = now.Add((time.Duration(len(r.agents))*pausePerAgent + time.Duration(work)*pausePerWork).Truncate(time.Millisecond))
 	for _, w := range g.queue {
 		if !w.done && w.status != w.reported {
 			changed, w.reported = append(changed, w.status), w.status
 		}
 	}
 	return append(offers, g.offerGaps(now)...), changed
+}
+
+// charged returns step(w), and charges its work to the account of w.
+func (r *round) charged(w *waiter, step func(*waiter) []Offer) []Offer {
+	defer func(before int) { r.a.budget.spend(w.client, r.a.work-before) }(r.a.work)
+	return step(w)
 }
 
 // sort fills the queue. The gangs of one client keep their order, except for those that are behind.
@@ -174,7 +183,7 @@ func (w *waiter) set(state GangState, format string, args ...any) {
 // judge reports whether w fits. It sets the status of w, and gives w the turn or ends it.
 func (r *round) judge(w *waiter) (fits bool) {
 	if !r.a.budget.admits(w.client) && !r.hasTurn(w) {
-		w.set(GangQueued, "other gangs of its account come first")
+		w.set(GangQueued, "other gangs of its account come first, or the account must first answer its offers")
 		return false
 	}
 	defer func(before int) { r.a.budget.spend(w.client, r.a.work-before) }(r.a.work)
@@ -279,6 +288,7 @@ func (g *Gatherer) offer(w *waiter, agents []*agent, ranks []int, owner string) 
 		if ranks[i] > 0 {
 			ports := ag.free.Unreserved().NonRevocable().Filter(func(item resources.Resource) bool { return item.Kind() != resources.KindScalar })
 			o := g.give(ag, w.client, w.Times(ranks[i]).Resources().Add(ports))
+			g.a.work += offerSize(ag, o.Framework) * sizeWork
 			o.Gang, o.Owner = w.ID, owner
 			offers = append(offers, o)
 		}

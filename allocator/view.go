@@ -1,6 +1,10 @@
 package allocator
 
-import "mezzo/api/resources"
+import (
+	"slices"
+
+	"mezzo/api/resources"
+)
 
 // Caps is a set of framework capabilities. Some resources and agents are only offered
 // to frameworks that know how to handle them.
@@ -56,15 +60,19 @@ type view struct {
 func (a *Allocator) view(ag *agent, role string, caps Caps) *view {
 	caps &= ag.relevantCaps
 	var deepest string
-	for _, r := range ag.reservedRoles {
-		if len(r) > len(deepest) && resources.Within(role, r) {
-			deepest = r
+	for path := role; len(ag.reservedRoles) > 0 && path != "" && deepest == ""; path = resources.Parent(path) {
+		if _, found := slices.BinarySearch(ag.reservedRoles, path); found {
+			deepest = path
 		}
 	}
 	for i := range ag.views {
 		if v := &ag.views[i]; v.caps == caps && v.reservedRole == deepest {
+			a.work += i
 			return v
 		}
+	}
+	if deepest != "" { // An agent has few other views.
+		a.work += len(ag.views) + ag.free.Len()*clientWork
 	}
 	v := view{agent: ag, reservedRole: deepest, caps: caps, resources: usableResources(ag, ag.free, deepest, caps)}
 	v.amount = ag.lastOffer.amountOf(v.resources) // lastOffer is only a cache here

@@ -129,3 +129,44 @@ func TestExplanationWritesMinimaOnce(t *testing.T) {
 		t.Errorf("got %v, with %d allocations", err, n)
 	}
 }
+
+// reservedToRoles returns the resources of an agent with a small reservation for each of n roles, and those roles.
+func reservedToRoles(n int, suffix string) (total string, roles []string) {
+	total = "cpus:4;mem:4096"
+	for i := range n {
+		roles = append(roles, fmt.Sprint("r/", i, suffix))
+		total += ";mem(" + roles[i] + "):32"
+	}
+	return total, roles
+}
+
+// TestOffersOfLargeAgentsCount has a framework with a reservation for each of its roles on each agent. Each offer copies them all.
+func TestOffersOfLargeAgentsCount(t *testing.T) {
+	const reservations = 1500
+	total, roles := reservedToRoles(reservations, "")
+	a := withAgents(t, 3, func(int) string { return total })
+	if err := a.AddFramework(Framework{ID: "f", Account: "hostile", Roles: roles}); err != nil {
+		t.Fatal(err)
+	}
+	if n := len(a.Allocate(time.Unix(0, 0), nil)); n == 0 || n*reservations*clientWork > maxWork {
+		t.Errorf("one cycle has made %d offers, and has counted %d units of work", n, a.work)
+	}
+}
+
+// TestOfferLeavesOtherRolesAlone checks that an offer does not rebuild the ledger's tree for the agent's reservations.
+func TestOfferLeavesOtherRolesAlone(t *testing.T) {
+	total, _ := reservedToRoles(200, strings.Repeat("/a", 14))
+	a, now := withAgents(t, 1, func(int) string { return total }), time.Unix(0, 0)
+	if err := a.AddFramework(Framework{ID: "f", Roles: []string{"other"}}); err != nil {
+		t.Fatal(err)
+	}
+	n := testing.AllocsPerRun(3, func() {
+		o := a.Allocate(now, nil)[0]
+		if err := a.Release(now, Release{Framework: o.Framework, Agent: o.Agent, Resources: o.Resources}); err != nil {
+			t.Fatal(err)
+		}
+	})
+	if err := a.Check(); err != nil || n > 200 {
+		t.Errorf("an offer and its release make %v allocations: %v", n, err)
+	}
+}

@@ -144,6 +144,7 @@ func New(now time.Time, cfg Config, stored *registry.State) (*Core, error) {
 	})
 	c.offers = offer.NewTracker(&c.timers.Queue, cfg.OfferTimeout, c.rescind)
 	c.offers.Review(cfg.ContendedOfferTimeout, func(o *offer.Offer) { rescindIfWanted(c, o) })
+	allocator.LimitUnanswered(c.alloc, c.offers.SizeOf)
 	c.reclaimer = newReclaimer(c)
 	c.gatherer = newGatherer(c)
 	c.timers.After(c.now, cfg.AllocationInterval, c.offerPeriodically)

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"mezzo/allocator"
 	"mezzo/api/bounds"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
@@ -65,6 +66,22 @@ func checkItems(allocation resources.Resources) error {
 	}
 	return fmt.Errorf("the framework uses or is offered %d different resources on this agent, and the limit is %d; "+
 		"use fewer roles or reservations there: %w", allocation.Len(), maxAllocatedItems, errs.Exhausted)
+}
+
+// checkUnanswered returns an error if an operation that adds resources to an agent would make the unanswered offers of the
+// caller's account too costly to release. The account could otherwise collect cheap offers first.
+func checkUnanswered(c *Core, acc *acceptance, added int) error {
+	account, _ := allocator.SizeOf(c.alloc, allocator.Offer{Framework: acc.framework.ID, Agent: acc.agent.ID})
+	growth := 0
+	for o := range acc.agent.offers.All() {
+		if o.Account == account {
+			growth += added
+		}
+	}
+	if growth == 0 || c.offers.SizeOf(account)+growth <= allocator.MaxUnanswered {
+		return nil
+	}
+	return fmt.Errorf("the framework's account has too many unanswered offers; decline some, and try again: %w", errs.Exhausted)
 }
 
 // holder is a framework on an agent.

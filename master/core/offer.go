@@ -57,6 +57,7 @@ func sendOffers(c *Core, list []allocator.Offer) {
 			Info:      a.Info, URL: a.url, Unavailability: a.Unavailability, Owner: allocated.Owner,
 			Gang: allocated.Gang, Gap: allocated.Gap,
 		}
+		o.Account, o.Size = allocator.SizeOf(c.alloc, allocated)
 		c.offers.Add(c.now, o, &f.Offers, &a.offers)
 		logOffer(c, "offer made", o, 0)
 		if o.Gang != "" {

@@ -22,7 +22,7 @@ import (
 // back there, so that later operations of the same call can use it.
 func (c *Core) convert(acc *acceptance, op *v1.Offer_Operation) {
 	f, a := acc.framework, acc.agent
-	if err := acc.spendOnAgent(a.work.Count()); err != nil {
+	if err := acc.spendOnAgent(a.work.Count() + a.offers.Len()); err != nil {
 		c.refuseOperation(f, op, errs.Text(err))
 		return
 	}
@@ -45,6 +45,9 @@ func (c *Core) convert(acc *acceptance, op *v1.Offer_Operation) {
 	}
 	if err == nil {
 		err = operation.CheckSize(op, a.Total, conversion)
+	}
+	if err == nil {
+		err = checkUnanswered(c, acc, conversion.To.Len())
 	}
 	if err == nil {
 		err = c.operations.Check(f.ID, op)
@@ -130,6 +133,7 @@ func (c *Core) startOperation(f ids.FrameworkID, a *agent, op *v1.Offer_Operatio
 	conversion = operation.Unallocated(conversion)
 	total, err := conversion.Apply(a.Total)
 	must(err)
+	c.offers.Grow(&a.offers, max(0, total.Len()-a.Total.Len()))
 	a.Total = total // a.Info keeps what the agent had when it registered.
 	if l := c.roster.Get(a.ID).Dossier; l != nil {
 		c.roster.SetDossier(a.ID, proof.WithReserved(l.GetProofs(), total, l))

@@ -25,6 +25,10 @@ type Offer struct {
 	Owner string
 	Gang  string        // the ID of the gang that the offer is for, or ""
 	Gap   time.Duration // if a gang has gathered the resources, the longest time limit of the offer's tasks; else 0
+	// Account is the account of the framework, and Size what the offer counts against it; see allocator.SizeOf. After
+	// Tracker.Add, only the Tracker changes them.
+	Account string
+	Size    int
 
 	// These describe the agent, as of the time of the offer.
 

@@ -14,6 +14,8 @@ import (
 type Tracker struct {
 	all        List
 	lastNumber uint64 // sequence number of the newest offer; these numbers sort offers by age
+	// sizes has the sum of Offer.Size for each account, unless that is 0.
+	sizes map[string]int
 
 	timers   *timers.Queue
 	timeout  time.Duration // time after which an offer expires; 0: never
@@ -27,7 +29,7 @@ type Tracker struct {
 // after the timeout, and onExpiry is responsible for removing the offer. If timeout is 0, offers never
 // expire.
 func NewTracker(queue *timers.Queue, timeout time.Duration, onExpiry func(*Offer)) *Tracker {
-	return &Tracker{timers: queue, timeout: timeout, onExpiry: onExpiry}
+	return &Tracker{timers: queue, timeout: timeout, onExpiry: onExpiry, sizes: map[string]int{}}
 }
 
 // Review makes the Tracker call review at the given interval for each offer, until the offer expires or is
@@ -54,6 +56,7 @@ func (t *Tracker) Add(now time.Time, o *Offer, f *List, a *Agent) {
 	t.all.add(o)
 	f.add(o)
 	a.add(o)
+	t.count(o.Account, o.Size)
 	a.Resources = a.Resources.Add(o.Resources)
 	if t.timeout > 0 {
 		t.startTimer(o, 0)
@@ -80,7 +83,25 @@ func (t *Tracker) Remove(o *Offer) {
 	delete(t.all.offers, o.ID)
 	delete(o.framework.offers, o.ID)
 	delete(o.agent.offers, o.ID)
+	t.count(o.Account, -o.Size)
 	o.agent.Resources = o.agent.Resources.MustSub(o.Resources)
+}
+
+func (t *Tracker) count(account string, size int) {
+	if t.sizes[account] += size; t.sizes[account] == 0 {
+		delete(t.sizes, account)
+	}
+}
+
+// SizeOf returns the sum of the sizes of an account's outstanding offers.
+func (t *Tracker) SizeOf(account string) int { return t.sizes[account] }
+
+// Grow adds n to the size of each offer of an agent, whose resources have become more numerous.
+func (t *Tracker) Grow(a *Agent, n int) {
+	for o := range a.All() {
+		o.Size += n
+		t.count(o.Account, n)
+	}
 }
 
 // All returns all outstanding offers, the oldest first.
