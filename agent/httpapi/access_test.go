@@ -138,6 +138,8 @@ func TestAccess(t *testing.T) {
 		{"an anonymous caller reads /state", "", "/state", "", 401, "log in", ""},
 		{"the owner reads /state", ownerAuth, "/state", "", 200, quotedTaskID, ""},
 		{"the owner asks for the task", ownerAuth, "/state?task_id=" + running.Info.GetTaskId().GetValue(), "", 200, quotedTaskID, ""},
+		{"the owner asks for another framework's task", ownerAuth, "/state?framework_id=other&task_id=" + running.Info.GetTaskId().GetValue(),
+			"", 200, "frameworks", quotedTaskID},
 		{"the owner asks for another task", ownerAuth, "/state?task_id=other", "", 200, "frameworks", quotedTaskID},
 		{"a stranger reads /state", stranger, "/state", "", 200, "frameworks", quotedTaskID},
 		{"a stranger calls GET_STATE", stranger, "/api/v1", `{"type":"GET_STATE"}`, 200, "GET_STATE", quotedTaskID},

@@ -29,7 +29,7 @@ func (s *Server) versionView(*Snapshot, *http.Request) (any, error) {
 //
 // Source: mesos slave/http.cpp.
 func (s *Server) state(snap *Snapshot, r *http.Request) (any, error) {
-	only := r.URL.Query().Get("task_id") // not in Mesos
+	only, of := r.URL.Query().Get("task_id"), r.URL.Query().Get("framework_id") // not in Mesos
 	total, allocated := resourcesOf(snap.Agent.GetResources()), snap.allocated()
 	o := object{
 		"version": s.Version.GetVersion(), "build_date": s.Version.GetBuildDate(),
@@ -44,8 +44,8 @@ func (s *Server) state(snap *Snapshot, r *http.Request) (any, error) {
 		"reserved_resources_allocated":   legacy.ByRole(allocated, legacy.Amounts),
 		"unreserved_resources_full":      legacy.FullResources(total.Unreserved()),
 		"reserved_resources_full":        legacy.ByRole(total, legacy.FullResources),
-		"frameworks":                     s.frameworks(withTask(snap.Frameworks, only)),
-		"completed_frameworks":           s.frameworks(withTask(snap.Completed, only)),
+		"frameworks":                     s.frameworks(withTask(snap.Frameworks, only, of)),
+		"completed_frameworks":           s.frameworks(withTask(snap.Completed, only, of)),
 		"resource_providers":             []any{},
 	}
 	if !snap.hidesFlags {
@@ -81,8 +81,8 @@ func resourcesOf(list []*v1.Resource) resources.Resources {
 }
 
 // withTask returns list with only the tasks that have that ID, their executors and their frameworks. If id is empty, it
-// returns list.
-func withTask(list []core.Framework, id string) (out []core.Framework) {
+// returns list. Unless framework is empty, the tasks must belong to the framework with that ID.
+func withTask(list []core.Framework, id, framework string) (out []core.Framework) {
 	if id == "" {
 		return list
 	}
@@ -93,7 +93,7 @@ func withTask(list []core.Framework, id string) (out []core.Framework) {
 		f.Executors = slices.DeleteFunc(slices.Clone(f.Executors), func(x core.Executor) bool {
 			return !slices.ContainsFunc(tasks, func(t core.Task) bool { return t.Parent == x.Container })
 		})
-		if len(tasks) > 0 {
+		if len(tasks) > 0 && (framework == "" || f.Info.GetId().GetValue() == framework) {
 			out = append(out, f)
 		}
 	}

@@ -45,7 +45,7 @@ func Find(ctx context.Context, hc *http.Client, a *views.Agent, framework, task 
 	}
 	ctx, cancel := client.WithTimeout(ctx)
 	defer cancel()
-	body, _, err := s.get(ctx, "/state", url.Values{"task_id": {task}}, 0, 0)
+	body, _, err := s.get(ctx, "/state", url.Values{"task_id": {task}, "framework_id": {framework}}, 0, 0)
 	if err != nil {
 		return nil, fmt.Errorf("ask agent %s at %s: %w", a.Host, s.Agent, err)
 	}

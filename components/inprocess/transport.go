@@ -70,25 +70,38 @@ func isStream(r *http.Request) bool {
 // call serves a request on the caller's goroutine, since a framework makes one for every status update. The answer
 // is no stream, and the master gives it or ends its term within --registry_store_timeout.
 func (t transport) call(r *http.Request) (resp *http.Response, err error) {
+	w := &bufferWriter{header: http.Header{}, limit: t.master.MaxAnswerBytes}
 	defer func() {
 		if p := recover(); p != nil { // as net/http does
 			err = fmt.Errorf("the master's handler failed: %v", p)
 		}
+		if w.err != nil {
+			resp, err = nil, w.err
+		}
 	}()
-	w := &bufferWriter{header: http.Header{}}
 	t.master.Handler.ServeHTTP(w, r)
 	w.WriteHeader(http.StatusOK)
 	return &http.Response{
 		StatusCode: w.status, Status: http.StatusText(w.status), Header: w.header, Request: r,
-		ContentLength: int64(w.Len()), Body: io.NopCloser(&w.Buffer),
+		ContentLength: int64(w.body.Len()), Body: io.NopCloser(&w.body),
 	}, nil
 }
 
 // bufferWriter is an http.ResponseWriter that keeps the answer.
 type bufferWriter struct {
-	bytes.Buffer
+	body   bytes.Buffer
 	header http.Header
-	status int // 0 until WriteHeader
+	status int   // 0 until WriteHeader
+	limit  int   // see Master.MaxAnswerBytes
+	err    error // set once the answer has exceeded the limit
+}
+
+func (w *bufferWriter) Write(b []byte) (int, error) {
+	if w.limit > 0 && w.body.Len()+len(b) > w.limit {
+		w.err = fmt.Errorf("the answer has more than %d bytes", w.limit)
+		return 0, w.err
+	}
+	return w.body.Write(b)
 }
 
 func (w *bufferWriter) Header() http.Header { return w.header }

@@ -217,3 +217,30 @@ func TestLongPaths(t *testing.T) {
 		}
 	}
 }
+
+// TestLargeStateOfAgent checks what the leader reads for a log. A member can give its own frameworks' large tasks the ID of a pod's job.
+func TestLargeStateOfAgent(t *testing.T) {
+	var read atomic.Int64
+	var query atomic.Value
+	n := openShop(t, func(w http.ResponseWriter, r *http.Request) {
+		query.Store(r.URL.RawQuery)
+		for part := make([]byte, 32<<10); read.Load() < 64<<20; read.Add(int64(len(part))) {
+			if _, err := w.Write(part); err != nil {
+				return
+			}
+		}
+	})
+	pod := &history.Revision{Object: &object.Object{Kind: object.Pod, Metadata: object.Meta{Name: "p", Namespace: "shop"}}}
+	pod.Object.Spec.Containers, pod.Object.Spec.NodeName = []object.Container{{Name: "main"}}, "a1"
+	pod.Object.Status.Phase, pod.Object.Status.StartTime = object.Running, object.Stamp(time.Now())
+	pod.Launch.Agent, pod.Launch.Framework = "a1", "f"
+	n.put(pod)
+	w := httptest.NewRecorder()
+	n.serve(w, newRequest(t.Context(), "GET", "pods/p/log", ""))
+	if got := read.Load(); got == 0 || got > 8<<20 || w.Code == http.StatusOK {
+		t.Errorf("the leader has read %d MiB, and answers %d: %.200s", got>>20, w.Code, w.Body)
+	}
+	if !strings.Contains(fmt.Sprint(query.Load()), "framework_id=f") {
+		t.Errorf("the leader asks for the tasks of all frameworks: %v", query.Load())
+	}
+}

@@ -74,9 +74,14 @@ func (q *request) log() error {
 	return err
 }
 
+// maxRelayedBytes limits one answer of an agent. The description of the agent's reservations may need half of that.
+const maxRelayedBytes = 8 << 20
+
 // relayTo returns a client whose requests reach an agent.
 func (q *request) relayTo(agent string) *http.Client {
-	master := q.term.master.HTTP(func(context.Context) (access.Caller, error) { return q.caller, nil })
+	bounded := q.term.master
+	bounded.MaxAnswerBytes = maxRelayedBytes
+	master := bounded.HTTP(func(context.Context) (access.Caller, error) { return q.caller, nil })
 	return httpcall.Direct(httpcall.Transport(func(r *http.Request) (*http.Response, error) {
 		r = r.Clone(r.Context())
 		r.URL.Path = web.RelayPath + "/" + agent + r.URL.Path
