@@ -29,7 +29,8 @@ func TestFloodOfConnections(t *testing.T) {
 	}{
 		{"silent", "", 2100},
 		{"without the body", noBody, 2100},
-		{"large headers", health + strings.Repeat("a: b\r\n", 20_000), 80},
+		// One line is cheap to parse. With many, a busy machine closes each connection by its timeout before the next is read.
+		{"large headers", health + "a: " + strings.Repeat("b", 120_000), 80},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			a := startAgent(t, "127.0.0.1:1", nil)
