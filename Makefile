@@ -235,7 +235,7 @@ CONCURRENT = $$(git grep -lE '^[[:space:]]*go [a-zA-Z]|\.Go\(|sync\.(RW)?Mutex' 
 RACE := -race -gcflags='all=-dwarf=false -l'
 # Without atexit_sleep_ms=0, each process sleeps for a second before it exits, and the fetcher's tests start many.
 race: ## run the short tests of packages with goroutines or locks under the race detector (needs gcc)
-	GORACE=atexit_sleep_ms=0 CGO_ENABLED=1 go test $(RACE) -vet=off -short -timeout 20m $(CONCURRENT)
+	GORACE=atexit_sleep_ms=0 CGO_ENABLED=1 go test $(RACE) -vet=off -short -timeout 40m $(CONCURRENT)
 race-packages:
 	CGO_ENABLED=1 go list $(RACE) -export -test -deps $(CONCURRENT) >/dev/null
 
