@@ -20,7 +20,7 @@ type Release struct {
 	Resources resources.Resources // as they were offered: allocated to a role
 	Refuse    time.Duration       // how long the framework refuses them; 0: not at all
 	Declined  bool                // they are a whole offer, of which the framework used nothing
-	Gap       bool                // they are of a gap offer. A decline then says nothing about other offers, and refuses all gaps.
+	Gap       bool                // they come from a gap offer. Declining one refuses all gap offers, and no others.
 }
 
 // Release makes allocated resources free again. The framework may have been removed since.

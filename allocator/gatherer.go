@@ -14,16 +14,17 @@ import (
 )
 
 // Two gangs of 6 tasks that collect offers on 8 CPUs get 4 each, and wait forever. So a framework describes its gangs, and
-// the Gatherer offers each one whole or not at all. It works around a cycle, which knows nothing of gangs. In a round:
+// the Gatherer offers each one whole or not at all. It wraps the allocation cycle, which knows nothing of gangs. Only one
+// gang at a time has the turn: the right to hold free resources until it has enough. In a round:
 //
-//  1. The gang that has the turn gives back what it holds. So no hold outlives a change of agents, quotas or loans.
-//  2. Each gang is judged: would it fit once all tasks that end have ended? If no gang has the turn, the most entitled
+//  1. The Gatherer frees all holds. Step 3 takes them again, so they always reflect the current agents, quotas and loans.
+//  2. It checks whether each gang would fit if only endless tasks ran. If no gang has the turn, the most entitled
 //     one that fits gets it.
-//  3. That gang is offered if all of it is free. Otherwise it holds what is free of its plan. A hold is an ordinary
+//  3. That gang gets its offers if all ranks fit now. Otherwise it holds the free resources in its plan. A hold is an ordinary
 //     allocation, so it counts toward share and quota.
 //  4. A cycle offers the rest.
-//  5. Other gangs are offered if they fit into what no framework wanted.
-//  6. A second cycle offers the holds to the frameworks that can fill a gap.
+//  5. Other gangs get their offers if they fit into the resources that the cycle left free.
+//  6. A second cycle offers the held resources for short or preemptible tasks, which fill the gap until the gang starts.
 //
 // This file has the requests, round.go the round, and turn.go the holds. docs/design/075-gathering.md has the reasons.
 
@@ -59,7 +60,7 @@ type GangStatus struct {
 // Gatherer makes all-or-nothing offers. Its caller runs cycles through it.
 type Gatherer struct {
 	a *Allocator
-	// tasksOn returns what the tasks that never end use of an agent, and what the offers and tasks in its gaps have.
+	// tasksOn returns the resources of an agent's endless tasks, and those of its gap offers and the tasks launched on them.
 	tasksOn func(ids.AgentID) (endless resources.Resources, gaps resources.Quantities)
 
 	lists map[ids.FrameworkID][]*waiter // in the order of preference; no list is empty
@@ -114,7 +115,7 @@ func (g *Gatherer) Validate(id ids.FrameworkID, list []Gang) error {
 	return nil
 }
 
-// Set replaces the gangs of a framework with a valid list. An unchanged gang keeps its place, or stays done. The caller
+// Set replaces the gangs of a framework with a valid list. An unchanged gang keeps its place, and no gang is offered twice. The caller
 // sets an empty list when the framework disconnects.
 func (g *Gatherer) Set(now time.Time, id ids.FrameworkID, list []Gang) {
 	old := map[string]*waiter{}

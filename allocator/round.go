@@ -22,10 +22,10 @@ const pausePerAgent, pausePerWork = 50 * time.Microsecond, 20 * time.Nanosecond
 type round struct {
 	*Gatherer
 	now time.Time
-	// sites has the agents that are not on hold, in the order of agents.
+	// agents lists the agents that are not on hold. sites[i] describes agents[i].
 	agents []*agent
 	sites  []gang.Site
-	// lasting is the ledger as it will be when all tasks that end have ended, and room is what will be free then.
+	// lasting is the ledger as it will be when only endless tasks remain, and room is the amount that will be free then.
 	lasting *quota.Ledger
 	room    resources.Amounts
 }
@@ -166,7 +166,7 @@ func (g *Gatherer) allows(w *waiter, ag *agent) bool {
 		surelyAllows(g.a, ag, w.client)
 }
 
-// count returns how many ranks of w fit once tasks have ended, and how many fit now. example has room for one.
+// count returns how many ranks of w fit once tasks have ended, and how many fit now. example is an agent with room for a rank.
 func (r *round) count(w *waiter) (later, now int, example *agent) {
 	for i, ag := range r.agents {
 		if n := w.Fit(r.sites[i].Room); r.allows(w, ag) && n > 0 {
@@ -268,7 +268,7 @@ func (g *Gatherer) restrict(w *waiter, agents []*agent, sites []gang.Site) []gan
 	return sites
 }
 
-// offerIfFree returns the offers for w if all of it is free, and quotas allow it.
+// offerIfFree returns the offers for w if all its ranks fit into free resources, and quotas allow them.
 func (r *round) offerIfFree(w *waiter) []Offer {
 	total := w.Times(w.Count)
 	allowed := r.a.limitTo(total.Resources(), 1 /* parts */, r.a.allowanceOf(w.client.role, false /* guaranteedOnly */))

@@ -12,7 +12,7 @@ import (
 
 // Holds are idle, and a gang may wait for a task that never ends, or never use its offers. So turns are limited:
 //
-//   - A turn expires after firstTurn. The gang's next one is twice as long, so that it outlasts any task in the end.
+//   - A turn expires after firstTurn. The gang's next one is twice as long, so that some turn eventually outlasts the tasks in its way.
 //   - After any turn the account rests: restFactor times as long as the turn has kept the whole cluster idle. Half of the
 //     cluster for two minutes costs three minutes. One account thus wastes at most a quarter of the cluster.
 //   - A gang whose turn has expired goes behind all others, for as long as that turn lasted.
@@ -20,8 +20,8 @@ const (
 	firstTurn = 5 * time.Minute
 	// MaxGap is the longest time limit of a task in a gap. A turn does not expire while it waits only for such tasks.
 	MaxGap = 5 * time.Minute
-	// AnswerTime is how long a framework has to answer the offers for a gang, or an offer that a gang waits for. The
-	// former count as idle for that long, whatever the framework does with them.
+	// AnswerTime is how long a framework has to answer the offers for a gang, or an offer that a gang waits for. A
+	// gang's offers count as idle for that long, even if the framework accepts them at once.
 	AnswerTime = 10 * time.Second
 )
 
@@ -66,13 +66,13 @@ func (g *Gatherer) HoldOn(id ids.AgentID) Holding {
 	return Holding{}
 }
 
-// Due reports whether a gang waits only for the offers and tasks in its gaps. It gets no new ones then.
+// Due reports whether a gang waits only for the offers and tasks in its gaps. No new gap offers are made then.
 func (g *Gatherer) Due() bool { return g.turn != nil && g.turn.due }
 
 // hasTurn reports whether w gathers.
 func (g *Gatherer) hasTurn(w *waiter) bool { return g.turn != nil && g.turn.gang == w }
 
-// take adds to the holds what is free of the plan, as far as quotas allow.
+// take adds the free resources that the plan needs to the holds, as far as quotas allow.
 func (g *Gatherer) take() {
 	for _, h := range g.Holds() {
 		c, part := g.turn.gang.framework.clients[h.Role], reclaim.Least(h.Need.Minus(h.Held), reclaim.Amount(h.agent.free))
@@ -92,7 +92,7 @@ func (g *Gatherer) give(ag *agent, c *client, res resources.Resources) Offer {
 	return o
 }
 
-// Yield frees the holds until the next cycle. The caller uses it before a change that they must not prevent.
+// Yield frees the holds until the next cycle. The caller uses it before a change that held resources must not block, such as a new quota.
 func (g *Gatherer) Yield(now time.Time) {
 	if g.turn == nil {
 		return

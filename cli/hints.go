@@ -190,7 +190,8 @@ func FlagError(c *cobra.Command, err error) error {
 	return fmt.Errorf("%w; see `%s --help`", err, c.CommandPath())
 }
 
-// wantedValue describes the values of a flag whose parser is Go's own, and so has errors for programmers. Otherwise it returns "".
+// wantedValue describes the valid values of an int or duration flag, because Go's parse errors are written for programmers.
+// It returns "" for other flags.
 func wantedValue(f *pflag.Flag) string {
 	switch kind := f.Value.Type(); {
 	case f.Name == "array":

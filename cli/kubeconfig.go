@@ -64,8 +64,8 @@ func kubeconfigCommand(d Deps) *cobra.Command {
 	})
 }
 
-// leaderAddress returns the address at which the user reaches the leader. For a trusted user of a master's machine that may be
-// 127.0.0.1, so it returns the advertised address then.
+// leaderAddress returns the address at which the user reaches the leader. A trusted user on a master's machine may connect
+// through 127.0.0.1, so for that user leaderAddress returns a master's advertised address instead.
 func leaderAddress(ctx context.Context, op *operator, l login.Login) (string, error) {
 	if l.Name != "" || l.Token == "" {
 		return op.client.Leader(ctx)
@@ -98,7 +98,7 @@ func kubeUser(l login.Login, team string, embed bool) (kubeFields, error) {
 	if err != nil {
 		return nil, fmt.Errorf("find this program: %w; use --token", err)
 	}
-	// The cluster is named, so that its master never gets the token of a context that the user has switched to.
+	// Pin the cluster. Otherwise, after the user switches contexts, clients would send another cluster's token to this master.
 	target := kubeFields{"name": "MEZZO_CONTEXT", "value": l.Name}
 	other := kubeFields{"name": "MEZZO_MASTER", "value": ""}
 	if l.Name == "" {

@@ -57,7 +57,7 @@ func (l *lineTimes) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// attach makes l convert what t reads.
+// attach makes t pass its data through l.apply before writing it.
 func (l *lineTimes) attach(t *sandbox.Tail) {
 	l.file = &sandbox.Tail{Sandbox: t.Sandbox, Name: outputtimes.FileName(t.Name), To: l}
 	l.marks = map[uint64][]outputtimes.Mark{}

@@ -81,7 +81,7 @@ func mpirunCommand(d Deps) *cobra.Command {
 	return cmd
 }
 
-// submission checks s, and returns a gang without its command. It also returns how many MPI ranks each of its tasks starts.
+// submission checks s, and returns a gang without its command. It also returns how many MPI ranks each task starts.
 func (s *mpiSpec) submission() (sub *services.OneOffSubmission, ranks []int, err error) {
 	cpus, cpusErr := parseCPUs("--cpus", s.cpus)
 	mem, memErr := parseMiB("--mem", s.mem)
@@ -155,7 +155,7 @@ func mpirun(ctx context.Context, d Deps, o *options, s *mpiSpec) (int, error) {
 	r := &jobRun{console: c, spec: &runSpec{masterTimeout: defaultMasterTimeout}, sub: sub}
 	proxies := startOutcome(func() (int, error) { return r.run(ctx) })
 
-	// The end of one side usually ends the other. But each may also wait for ever.
+	// When mpiexec exits, the proxies usually exit too, and vice versa. But either side may also wait forever.
 	select {
 	case <-program.done:
 		if !proxies.endsSoon() {

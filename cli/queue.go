@@ -92,11 +92,11 @@ func queueCommand(d Deps) *cobra.Command {
 	return cmd
 }
 
-// maxExplainedJobs limits the requests of explainRoom. A job that never fits moves up to the first rows.
+// maxExplainedJobs limits the requests of explainRoom. A job that never fits rises to the first rows, so it is explained in the end.
 const maxExplainedJobs = 10
 
-// explainRoom adds the cause to the first jobs that wait only for room. The queue does not know it: it may be a quota, or a size
-// that no agent has.
+// explainRoom adds the cause to the first jobs that wait only for room. The queue does not know the cause, which may be a
+// quota, or a size that no agent has.
 func explainRoom(ctx context.Context, op *operator, jobs []services.OneOff) {
 	for i, left := 0, maxExplainedJobs; i < len(jobs) && left > 0; i++ {
 		if job := &jobs[i]; job.WaitsFor == services.WaitsForRoom {

@@ -10,13 +10,13 @@ import (
 	"mezzo/internal/pause"
 )
 
-// rankInterval is the time between two looks at the ranks of a gang. A watch for each would use up the account's streams.
+// rankInterval is the time between two polls of a gang's ranks. One watch per rank would use up the account's streams.
 const rankInterval = 500 * time.Millisecond
 
 // followRanks copies the output of all ranks. whole stands for the gang: followRanks closes its outputCopied when it is done.
 func (r *jobRun) followRanks(ctx context.Context, whole *runTask) {
 	defer close(whole.outputCopied)
-	ranks := map[string]*runTask{} // by the ID of the job: those whose output is copied
+	ranks := map[string]*runTask{} // the ranks whose output is being copied, by job ID
 	ended := map[string]bool{}
 	for last := false; !last; {
 		select {

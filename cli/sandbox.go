@@ -16,7 +16,7 @@ import (
 	"mezzo/internal/pause"
 )
 
-// followInterval is the time between two looks at something that a user waits for.
+// followInterval is the time between two polls while a command waits for a change.
 const followInterval = sandbox.FollowInterval
 
 // isNotFound reports whether err means that the file does not exist.

@@ -66,7 +66,7 @@ func servicesCommand(d Deps) *cobra.Command {
 	})
 }
 
-// warnIfIncomplete returns err, unless that only says that a list lacks some teams. It prints a warning then.
+// warnIfIncomplete prints a warning and returns nil if err only reports that a list lacks some teams. Otherwise it returns err.
 func warnIfIncomplete(op *operator, err error) error {
 	if incomplete, ok := errors.AsType[*client.IncompleteError](err); ok {
 		op.progress("warning: %s", oneLine(incomplete.Text))

@@ -28,7 +28,7 @@ type IncompleteError struct{ Text string }
 
 func (e *IncompleteError) Error() string { return e.Text }
 
-// Unwrap returns the class.
+// Unwrap returns the error class, errs.Unavailable.
 func (e *IncompleteError) Unwrap() error { return errs.Unavailable }
 
 // complete adds an *IncompleteError to a list that lacks teams, so that no caller takes it for the whole by mistake.

@@ -211,7 +211,7 @@ func (a *Authority) Sign(machine Machine, r Request, now time.Time) ([]byte, err
 			template.DNSNames = append(template.DNSNames, name)
 		}
 	}
-	// Tasks send tokens to the leader's name, and check only that name. So each master has it, and no agent does.
+	// Tasks send tokens to the leader's name, and check only that name. So only masters' certificates may have the name.
 	template.DNSNames = slices.DeleteFunc(template.DNSNames, func(name string) bool {
 		return (&x509.Certificate{DNSNames: []string{strings.TrimSuffix(name, ".")}}).VerifyHostname(discovery.LeaderName) == nil
 	})

@@ -25,7 +25,7 @@ type payer struct {
 	team   string
 }
 
-// PaidBy returns a context in which one team pays for all requests of c, whatever they name. It is for a program of that team
+// PaidBy returns a context in which one team pays for all requests of c, whichever team they name. Use it for a program of that team
 // which acts as c, and must not use up the limits of c, or those of c's other teams.
 func PaidBy(ctx context.Context, c access.Caller, team string) context.Context {
 	return context.WithValue(ctx, payerKey{}, payer{c, team})

@@ -97,7 +97,7 @@ func (g *Guard) CheckContainer(ctx context.Context, c access.Caller, team string
 	return g.holdings.CheckContainer(ctx, c, team, container)
 }
 
-// OnRelease adds a function that removes what else a team has, once Holdings has released it. Call it before the master runs.
+// OnRelease adds a function that removes a team's other data after Holdings.Release succeeds. Call it before the master runs.
 func (g *Guard) OnRelease(remove func(team string) error) { g.onRelease = append(g.onRelease, remove) }
 
 // Release implements Holdings.

@@ -163,7 +163,8 @@ func (s *containerCalls) kill(ctx context.Context, id *v1.ContainerID, sig *int3
 	if number <= 0 || number > 64 { // 64 is SIGRTMAX on Linux
 		return fmt.Errorf("unknown signal %d: %w", int(number), errs.Invalid)
 	}
-	// The agent sends the signal even if the caller hangs up, perhaps after a long launch. So the request must count until then.
+	// The agent sends the signal even if the caller hangs up, perhaps after a long launch. So the request stays open until then,
+	// and keeps counting against the caller's limit.
 	counted := context.WithoutCancel(ctx)
 	_, err := s.core.Call(counted, func(n core.CallID) core.Event { return core.KillContainer{Call: n, ID: id, Signal: int(number)} })
 	if !errors.Is(err, errs.NotFound) {

@@ -1,7 +1,7 @@
 // Package gang decides on which agents the ranks of a gang go.
 //
-// A gang is a number of equal tasks, its ranks, that are of no use unless all of them run. Place puts each rank where the
-// least is missing for it.
+// A gang is a number of equal tasks, its ranks, that are of no use unless all of them run. Place puts each rank on the
+// agent that lacks the fewest resources for it.
 //
 // # Example
 //
@@ -9,7 +9,7 @@
 // 1 CPU of a3 is free. The first rank goes to a1, where nothing is missing. The others go to a1 and a3, where half a rank is
 // missing. Nothing goes to a2.
 //
-// The caller keeps what is free for the plan, and plans again. What is missing thus never grows, and a rank moves only to
+// The caller holds the free resources in the plan, and plans again. So the shortfall never grows, and a rank moves only to
 // an agent where less is missing. So the gang is complete at the latest when the tasks in its way have ended.
 //
 //mezzo:pure package
@@ -30,10 +30,10 @@ type Shape struct {
 	MaxPerAgent int                  // 0: no limit
 }
 
-// Site is what an agent has for a gang.
+// Site describes the resources that a gang could use on one agent.
 type Site struct {
-	Room    resources.Quantities // what is free once the tasks that end have ended
-	Soon    resources.Quantities // what is free, or only fills a gap
+	Room    resources.Quantities // the amount that is free once only endless tasks remain
+	Soon    resources.Quantities // the amount that is free, or taken only by gap offers and their tasks
 	Free    resources.Quantities
 	Planned int // its ranks in the previous plan
 }

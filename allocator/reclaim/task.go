@@ -51,7 +51,7 @@ type Gang struct {
 	Amount resources.Quantities // their sum
 }
 
-// whole returns the tasks that stand or fall with t, including t, and their sum.
+// whole returns the tasks that are protected or preempted together with t, including t, and their sum.
 func (t *Task) whole() ([]*Task, resources.Quantities) {
 	if t.Gang != nil {
 		return t.Gang.Ranks, t.Gang.Amount

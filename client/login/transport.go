@@ -97,7 +97,7 @@ func (t *Transport) login() *Login {
 	return t.selected
 }
 
-// InUse returns the login with which the requests so far were sent. It is empty if they had none.
+// InUse returns the login that earlier requests used. The result is empty if they were sent without a login.
 func (t *Transport) InUse() Login {
 	if s := t.cluster.Load(); s != nil {
 		return s.Login

@@ -29,7 +29,7 @@ type Tail struct {
 	Sandbox *Sandbox
 	Name    string // such as "stdout" or "stderr"
 	To      io.Writer
-	// Convert, unless nil, returns what to write for the data at an offset of the file with an identity.
+	// Convert, unless nil, returns the bytes to write in place of data, given the file's identity and the data's offset.
 	Convert func(ctx context.Context, fileID string, offset int64, data []byte) ([]byte, error)
 
 	started bool   // fileID and offset are set

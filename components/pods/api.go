@@ -20,7 +20,7 @@ import (
 
 const jsonType = "application/json"
 
-// maxParameters limits a query. A request keeps its parameters while it lasts, and each takes far more than its text.
+// maxParameters limits a query. A request keeps its parameters while it lasts, and each takes far more memory than its text.
 const maxParameters = 32
 
 // request is an authorized request for the objects of one kind in one namespace.
@@ -114,7 +114,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	defer done()
-	if r.Method == http.MethodGet { // a change checks that when its body has arrived
+	if r.Method == http.MethodGet { // for other methods, request.body checks the job once the body has arrived
 		if err := driver.checkJob(r.Context()); err != nil {
 			return err
 		}
@@ -130,8 +130,8 @@ func (s *Server) authorize(c access.Caller, a access.Action, team string) error 
 	return nil
 }
 
-// serveNamespace confirms that a namespace exists. kubectl asks after each missing object, and would otherwise show this error
-// instead of that one.
+// serveNamespace confirms that a namespace exists. kubectl asks for the namespace whenever an object is missing, and would
+// otherwise report the namespace as missing instead of the object.
 func serveNamespace(w http.ResponseWriter, r *http.Request, team string) error {
 	if r.Method != http.MethodGet {
 		return object.Refuse(http.StatusMethodNotAllowed, "a namespace is a team; an admin changes it with `mezzo team`")

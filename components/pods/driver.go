@@ -28,7 +28,7 @@ func newToken(pod *object.Object) (token string, hash []byte) {
 	return token, sum[:]
 }
 
-// driver returns the pod that has a token, or nil if there is none or it has ended.
+// driver returns the pod to which token belongs, or nil if there is no such pod or the pod has ended.
 func (t *term) driver(token string) *history.Revision {
 	parts := strings.SplitN(strings.TrimPrefix(token, tokenPrefix), "/", 3)
 	n := t.find(parts[0])
@@ -42,7 +42,7 @@ func (t *term) driver(token string) *history.Revision {
 	return pod
 }
 
-// driverLogin is what Front has found out about a request with a driver's token.
+// driverLogin is the result of Front's check of a driver's token.
 type driverLogin struct {
 	term  *term // nil if this master could not check the token
 	token string
@@ -91,7 +91,7 @@ func asPlainWatch(r *http.Request) *http.Request {
 	return r
 }
 
-// check returns why the token does not count, or nil. d is nil for a request without a driver's token.
+// check returns an error unless the token is valid now. d is nil for a request without a driver's token.
 func (d *driverLogin) check() error {
 	switch {
 	case d == nil:
@@ -108,8 +108,8 @@ func errNoDriver() error {
 	return object.Refuse(http.StatusUnauthorized, "the token is not that of a driver, or its pod has ended")
 }
 
-// checkJob refuses a token that has passed check if the job of its pod has ended. The pod's status is not enough: the token's
-// holder can keep the runner from updating it.
+// checkJob refuses a token if the job of its pod has ended. Call check first. The pod's status is not enough: the token's
+// holder can keep the runner too busy to update that status.
 func (d *driverLogin) checkJob(ctx context.Context) error {
 	if d == nil {
 		return nil

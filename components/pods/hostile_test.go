@@ -181,7 +181,7 @@ func TestMemoryOfWatches(t *testing.T) {
 	}
 }
 
-// TestTokenEndsWithJob checks that a token does not wait for the runner, which its holder can keep busy for hours.
+// TestTokenEndsWithJob checks that a token ends as soon as its job does. The token's holder can keep the runner busy for hours.
 func TestTokenEndsWithJob(t *testing.T) {
 	var job atomic.Pointer[api.OneOff]
 	n := openShop(t, func(w http.ResponseWriter, _ *http.Request) { answer(w, http.StatusOK, object.Encode(job.Load())) })
@@ -218,7 +218,8 @@ func TestLongPaths(t *testing.T) {
 	}
 }
 
-// TestLargeStateOfAgent checks what the leader reads for a log. A member can give its own frameworks' large tasks the ID of a pod's job.
+// TestLargeStateOfAgent checks how much the leader reads from an agent to serve a log. A team member can give the ID of a pod's
+// job to large tasks of the member's own frameworks.
 func TestLargeStateOfAgent(t *testing.T) {
 	var read atomic.Int64
 	var query atomic.Value

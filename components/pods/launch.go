@@ -78,7 +78,7 @@ func (n *namespace) review(ctx context.Context, pod *history.Revision) error {
 	return err
 }
 
-// checkService refuses a new service that selects a pod which has its names already. The caller holds n.writing.
+// checkService refuses a new service that selects a pod whose DNS names are fixed already. The caller holds n.writing.
 func (n *namespace) checkService(service *object.Object) error {
 	var p object.Problems
 	for _, pod := range n.history.List(object.Pod, object.Selector{}) {
@@ -95,7 +95,7 @@ func (r *runner) launch(pod *history.Revision) error {
 	var status object.PodStatus // of a pod that gets no job now
 	saved, err := r.change(pod.Object.Key(), func(old *history.Revision) (*history.Revision, error) {
 		if old == nil || old.Object.Metadata.UID != pod.Object.Metadata.UID || old.Object.Metadata.DeletionGrace != nil {
-			return nil, nil // that change has marked the pod again
+			return nil, nil // the pod was deleted or replaced, and that change has marked it for the runner
 		}
 		next := old.Edit()
 		job, missing, err := r.prepare(next)

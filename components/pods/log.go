@@ -25,7 +25,7 @@ import (
 	"mezzo/internal/httpcall"
 )
 
-// log answers with the output of a pod. It reads that through the master's relay, as the caller.
+// log answers with the output of a pod. It reads the output through the master's relay, as the caller.
 func (q *request) log() error {
 	pod := q.get(q.key)
 	if pod == nil {
@@ -43,7 +43,7 @@ func (q *request) log() error {
 	ctx, cancel := context.WithCancel(q.r.Context())
 	defer cancel()
 	intake.EndTurn(ctx)
-	_ = http.NewResponseController(q.w).SetReadDeadline(time.Time{}) // the stream outlasts it
+	_ = http.NewResponseController(q.w).SetReadDeadline(time.Time{}) // the stream lasts longer than the server's read deadline
 	agent := &views.Agent{ID: pod.Launch.Agent, Host: pod.Object.Spec.NodeName, Address: inprocess.Addr}
 	files, err := sandbox.Find(ctx, q.relayTo(agent.ID), agent, pod.Launch.Framework, translate.JobID(pod.Object))
 	switch {
@@ -74,7 +74,7 @@ func (q *request) log() error {
 	return err
 }
 
-// maxRelayedBytes limits one answer of an agent. The description of the agent's reservations may need half of that.
+// maxRelayedBytes limits one answer of an agent. The agent's reservations alone may take half of this limit.
 const maxRelayedBytes = 8 << 20
 
 // relayTo returns a client whose requests reach an agent.
@@ -111,9 +111,9 @@ var errEnough = errors.New("the log has reached limitBytes")
 // logWriter applies the parameters of a request for a log.
 type logWriter struct {
 	w     http.ResponseWriter
-	lines int64  // of tailLines; negative without it, and after release
+	lines int64  // the value of tailLines; negative if that parameter is not set, and after release
 	held  []byte // the end of the output so far, while lines is not negative
-	room  int64  // what is left of limitBytes
+	room  int64  // how many more bytes limitBytes allows
 	begun bool   // the answer has begun
 }
 
@@ -157,7 +157,7 @@ func (l *logWriter) Write(b []byte) (int, error) {
 	return n, cmp.Or(err, http.NewResponseController(l.w).Flush())
 }
 
-// release writes the last lines of what is held, and lets all further output pass.
+// release writes the last l.lines lines of the buffered output. After that, Write no longer buffers.
 func (l *logWriter) release() error {
 	start := len(l.held)
 	for ; l.lines > 0 && start > 0; l.lines-- {

@@ -52,7 +52,7 @@ func newNamespace(t *term, team string) *namespace {
 
 func (n *namespace) principal() string { return teams.Principal(n.team) }
 
-// close ends the watches and the runner, and all changes.
+// close ends the watches and the runner, and makes all later changes fail.
 func (n *namespace) close() {
 	n.cancel()
 	n.writing.Lock()
@@ -175,8 +175,8 @@ func (n *namespace) checkRoom(o *object.Object, old *history.Revision) error {
 	return n.term.memory.Check(n.principal(), int64(memoryFactor*growth))
 }
 
-// deletion returns the revision that deletes an object, or nil if that is under way. A pod whose job may run only gets a mark, and
-// the runner removes it later. grace is in seconds, and may be nil.
+// deletion returns the revision that deletes an object, or nil if its deletion is under way. A pod whose job may be running only
+// gets a deletion timestamp, and the runner removes it later. grace is in seconds, and may be nil.
 func deletion(old *history.Revision, grace *int64) *history.Revision {
 	next := old.Edit()
 	next.Deleted = old.Launch.Attempted.IsZero() || old.Object.Status.Ended()

@@ -107,7 +107,7 @@ func (q *request) watch() error {
 		}
 	}
 	intake.EndTurn(ctx)
-	_ = http.NewResponseController(q.w).SetReadDeadline(time.Time{}) // the stream outlasts it
+	_ = http.NewResponseController(q.w).SetReadDeadline(time.Time{}) // the stream lasts longer than the server's read deadline
 	q.w.Header().Set("Content-Type", jsonType)
 	for _, number := range initial {
 		if !q.pay(ctx, stepCost) || !q.stillAllowed() {
@@ -200,7 +200,8 @@ func (q *request) pay(ctx context.Context, cost time.Duration) bool {
 	return ctx.Err() == nil
 }
 
-// sendPaid is send for an object. The next call of pay waits for its cost, because only a Write charges for the memory of text.
+// sendPaid sends an object's event, and charges the account for it. The wait is left to the next call of pay: during a wait here,
+// text would stay in memory, and the account pays for that memory only during a Write.
 // A client that wants a table gets the row of r instead of text.
 func (q *request) sendPaid(ctx context.Context, event string, r *history.Revision, text []byte) bool {
 	if q.wantsTable() {

@@ -23,7 +23,7 @@ import (
 	"mezzo/internal/pause"
 )
 
-// runner makes the jobs of a namespace follow its pods, and the pods' statuses follow the jobs. News only marks a pod. The runner
+// runner makes the jobs of a namespace follow its pods, and the pods' statuses follow the jobs. An event only marks a pod. The runner
 // then compares the pod with its job, so a lost message or a failover needs nothing but a mark on all pods.
 type runner struct {
 	*namespace
@@ -37,7 +37,7 @@ type runner struct {
 	all     bool              // all pods that have not ended are marked
 	waiting bool              // all pods that have no job are marked
 	orphans bool              // some objects may have lost their owners
-	names   map[string]string // of the pods that may have a job, by its ID
+	names   map[string]string // the names of the pods that may have a job, by job ID
 }
 
 // startRunner starts the runner, unless it has been started.
@@ -68,7 +68,7 @@ func (r *runner) mark(set func()) {
 	}
 }
 
-// notice marks what a saved change may affect.
+// notice marks the pods that a saved change may affect, and notes whether objects may have lost their owners.
 func (r *runner) notice(rev *history.Revision) {
 	r.mark(func() {
 		o := rev.Object
@@ -116,7 +116,7 @@ func (r *runner) run() {
 			return
 		case <-r.wake:
 		case <-expiry.C:
-			// A change of nothing forgets old changes. It fails only at the end of the term.
+			// An empty change makes the history forget old changes. It fails only at the end of the term.
 			_, _ = r.change(object.Key{}, func(*history.Revision) (*history.Revision, error) { return nil, nil })
 		case <-again:
 			r.mark(func() { maps.Copy(r.due, failed) })

@@ -145,7 +145,7 @@ func (t drainPlanner) drainOf(r *http.Request) (d core.Drain, err error) {
 	return d, nil
 }
 
-// drainedTeam is what a plan needs of one team.
+// drainedTeam holds one team's input to a drain plan.
 type drainedTeam struct {
 	scene   *core.Scene // nil if the team does not use the agents
 	stored  []api.DrainedVolume
@@ -184,7 +184,7 @@ func (t drainPlanner) addTeams(ctx context.Context, d core.Drain, plan *api.Drai
 }
 
 // rehearse returns the result of play, which is one team's part of the plan, and updates d.Taken. It returns false if play fails
-// or takes too long. play notices that only between two steps, so the team gets no further rehearsal until play has ended.
+// or takes too long. play checks for a timeout only between steps, so the team gets no further rehearsal until play returns.
 func (t drainPlanner) rehearse(
 	ctx context.Context, of *tenant, d core.Drain, play func(core.Drain) (api.DrainPlan, error),
 ) (_ api.DrainPlan, known bool) {

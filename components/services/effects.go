@@ -111,7 +111,7 @@ func (t *tenant) callMaster(ctx context.Context, calls *calls, e *core.Effects, 
 	return calls.err()
 }
 
-// unlessRefused returns err, unless the master has found the call invalid. Then it sets reason instead.
+// unlessRefused returns err, unless the master has rejected the call as invalid. In that case it sets reason and returns nil.
 func unlessRefused(err error, reason *string) error {
 	refusal, ok := errors.AsType[*scheduler.RefusedError](err)
 	if !ok || errors.Is(err, scheduler.ErrDisconnected) || refusal.Status != http.StatusBadRequest {

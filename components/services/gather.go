@@ -16,18 +16,18 @@ import (
 const (
 	// gatherPatience is how long gather waits after the last answer of any team.
 	gatherPatience = 4 * time.Second
-	// readerShare is the most time that the account of a read about several teams pays for each of them. Otherwise one team
+	// readerShare is the most time per team that a multi-team read charges to the caller's account. Otherwise one team
 	// could use up the account, and so stop the reads about the others.
 	readerShare = 250 * time.Millisecond
 )
 
-// part is what one team has answered.
+// part is one team's answer.
 type part[T any] struct {
 	tenant *tenant
 	value  T
 }
 
-// readsOf returns the account that pays for all the time that the caller of ctx takes of one team, in reads about several.
+// readsOf returns the account that is charged for the time that one team spends on the caller's multi-team reads.
 func readsOf(ctx context.Context, team string) string {
 	return fmt.Sprintf("reads of team %q by %s", team, guard.Account(ctx))
 }

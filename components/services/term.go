@@ -79,7 +79,7 @@ func (t *term) start(team string, first *request) {
 const endPatience = 2 * time.Second
 
 // wait returns when all goroutines have ended, or after endPatience. t.ctx must have ended. Nothing can interrupt a core, and
-// one team must not keep this master from leading again. Such a tenant ends after its step, without a write or a call.
+// one team must not keep this master from leading again. A busy tenant exits after its step, and saves and sends nothing.
 func (t *term) wait() {
 	t.mu.Lock() // a caller of start has either finished, or will see that the term is over
 	t.tenants = nil

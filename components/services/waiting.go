@@ -39,7 +39,7 @@ func (s *Scheduler) Waiting(ctx context.Context) (all []api.WaitingTask) {
 	return all
 }
 
-// slowListing is the time from which a list of waiting tasks is followed by a rest of the same length.
+// slowListing is a threshold: if listing the waiting tasks takes this long or longer, askWaiting pauses for as long as it took.
 const slowListing = 250 * time.Millisecond
 
 // askWaiting has a tenant renew its list, closes answered, and clears t.listing, which the caller has set.

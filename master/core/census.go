@@ -120,8 +120,8 @@ func (r *reclaimer) takeCensus(t *tally) *census {
 	return s
 }
 
-// join adds u to its gang, if it has one. gangs has them by framework, role and label. A rank with a volume stays apart, or
-// it would protect the others. So does a task that shares a custom executor, which may protect or end it.
+// join adds u to its gang, if it has one. gangs has them by framework, role and label. join skips a rank with a volume, which
+// would protect the whole gang. It also skips a task that shares a custom executor, because the executor may protect or end the task.
 func (u *unit) join(gangs map[[3]string]*reclaim.Gang) {
 	if len(u.tasks) == 0 || u.State == reclaim.Pinned || u.Executor != nil || len(u.Members) > 0 {
 		return

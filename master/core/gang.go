@@ -16,12 +16,12 @@ import (
 	"mezzo/master/workload"
 )
 
-// gatherer connects allocator.Gatherer, which decides about gangs, to offers and tasks. Nothing of it is saved: frameworks
+// gatherer connects allocator.Gatherer, which decides about gangs, to offers and tasks. Its state is not saved: frameworks
 // request their gangs again from a new leader.
 type gatherer struct {
 	*allocator.Gatherer
 	c *Core
-	// fillers are the tasks that were launched on gap offers, until they are seen to have ended or no gang gathers.
+	// fillers are the tasks that were launched on gap offers. tasksOn removes ended ones, and clearWay all if no gang gathers.
 	fillers map[ids.AgentID][]*filler
 }
 
@@ -34,7 +34,7 @@ type filler struct {
 
 const (
 	maxRanks = 10_000
-	// maxAgentIDBytes bounds the memory of a gang's agents, which only their number limits otherwise. Masters make shorter IDs.
+	// maxAgentIDBytes bounds the memory that a gang's list of agent IDs takes. The IDs that masters generate are shorter.
 	maxAgentIDBytes = 100
 	// fillerGrace limits the time that a filler gets to exit.
 	fillerGrace = 10 * time.Second
@@ -73,7 +73,7 @@ func parseGangs(list []*scheduler.Call_Request_Gang) (out []allocator.Gang, _ er
 	return out, nil
 }
 
-// tasksOn returns what endless tasks use of an agent, and what its gap offers and fillers have.
+// tasksOn returns the resources of an agent's endless tasks, and those of its gap offers and fillers.
 func (g *gatherer) tasksOn(id ids.AgentID) (endless resources.Resources, gaps resources.Quantities) {
 	a := g.c.agents[id]
 	for o := range a.offers.All() {
@@ -105,7 +105,7 @@ func (g *gatherer) report(statuses []allocator.GangStatus) {
 	}
 }
 
-// clearWay rescinds the offers and kills the fillers that have what the gathering gang lacks, once their time is over.
+// clearWay rescinds the offers and kills the fillers whose resources the gathering gang needs, once their time is over.
 func (g *gatherer) clearWay() {
 	c, gathers := g.c, false
 	for id, h := range g.Holds() {
@@ -130,7 +130,7 @@ func (g *gatherer) clearWay() {
 	}
 }
 
-// checkGap returns an error if the call has a gap offer, and l might delay the gang for longer than that allows.
+// checkGap returns an error if the call has a gap offer, and l might delay the gang for longer than the offer allows.
 func (acc *acceptance) checkGap(l *launch) error {
 	info := l.infos[0]
 	switch limit := time.Duration(info.GetMaxCompletionTime().GetNanoseconds()); {

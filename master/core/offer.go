@@ -116,7 +116,7 @@ func (c *Core) rescind(o *offer.Offer) { rescindFor(c, o, 0) }
 
 // rescindIfWanted rescinds an offer that has not been answered for ContendedOfferTimeout, if another
 // framework waits for its resources. The holder does not get them again for twice that time, because its
-// share would usually put it first. The offers for a gang have a time of their own.
+// share would usually put it first. A gang's offers are exempt: they expire after allocator.AnswerTime.
 func rescindIfWanted(c *Core, o *offer.Offer) {
 	hasOffers := func(id ids.FrameworkID) bool { return c.frameworks.Get(id).Offers.Len() > 0 }
 	held := allocator.Offer{Framework: o.Framework, Agent: o.Agent, Role: o.Role, Resources: o.Resources}

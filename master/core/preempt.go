@@ -93,7 +93,7 @@ func (r *reclaimer) preempt(s *census) (dropped bool) {
 	return dropped
 }
 
-// addRanks makes victims of all ranks of each gang that has one. They share the deadlines of the most urgent one.
+// addRanks makes all ranks of a gang victims if one rank is a victim. All ranks get the deadlines of the most urgent victim.
 func (r *reclaimer) addRanks(s *census) {
 	first := map[*reclaim.Gang]*victim{}
 	for _, u := range s.units {

@@ -24,10 +24,10 @@ type Route struct {
 	Public bool
 	// OnFollowers makes every master serve Path and the paths below it, also while none leads.
 	OnFollowers bool
-	// Forwarded makes a follower forward the requests to the leader, for clients that follow no redirect with their login.
+	// Forwarded makes a follower forward the requests to the leader, for clients that drop their login on a redirect.
 	Forwarded bool
 	// Front, unless nil, gets each request first, on every master and before the guard. It returns the request to go on with,
-	// or nil if it has answered. Nothing limits its callers, so it must do little.
+	// or nil if it has answered. No login or rate limit applies yet, so Front must be cheap.
 	Front func(http.ResponseWriter, *http.Request) *http.Request
 	// Bounded lets requests begin without a turn. Set it only if every answer is short, or is copied through a small buffer.
 	Bounded bool

@@ -8,8 +8,8 @@ import (
 	"mezzo/test/netns"
 )
 
-// TestAccountOfDriver checks that a driver can use up only the requests of its own team. It must reach neither another team of
-// its creator, nor the admin who has created it. A lock of the creator ends the token.
+// TestAccountOfDriver checks that a driver can use up only its own team's limit on requests. The driver must not use up the limit
+// of its creator's other teams, or that of the admin who created it. Locking the creator's login makes the driver's token invalid.
 func TestAccountOfDriver(t *testing.T) {
 	netns.Run(t, func(n *netns.Network) {
 		c := netns.StartCluster(n, netns.Options{Masters: 1, Agents: 1})

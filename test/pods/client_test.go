@@ -21,7 +21,7 @@ import (
 type kube struct {
 	t                        *testing.T
 	server, namespace, token string
-	user, password           string // count without a token
+	user, password           string // used only if there is no token
 	tls                      *tls.Config
 }
 

@@ -107,7 +107,7 @@ var (
 	ownValues = strings.Fields("uid resourceVersion creationTimestamp deletionTimestamp message")
 	// These fields are not compared. Only mezzo has a scheduler here, and the servers word their reasons differently.
 	ignored = strings.Fields("conditions causes")
-	// mezzo may lack these fields. Most are defaults of what it does not support.
+	// mezzo may lack these fields. Most are defaults for features that mezzo does not support.
 	optional = strings.Fields(`managedFields generation qosClass dnsPolicy schedulerName securityContext enableServiceLinks priority
 		preemptionPolicy tolerations terminationMessagePath terminationMessagePolicy defaultMode protocol targetPort clusterIPs
 		ipFamilies ipFamilyPolicy sessionAffinity internalTrafficPolicy loadBalancer`)
@@ -248,7 +248,7 @@ func serviceCalls() []call {
 	}
 }
 
-// lastCalls give each watch an event that shows that it has had all others.
+// lastCalls cause a final event on each watch. A watch that has received this event has received all earlier ones.
 func lastCalls() []call {
 	return []call{
 		{"POST configmaps", `{"metadata": {"name": "last", "labels": {"app": "a"}}}`},

@@ -239,7 +239,7 @@ func (s *site) failOver(driver kube) {
 	}
 }
 
-// endDriver checks that the token ends with its pod, and that the deletion of the pod takes all that it owns.
+// endDriver checks that the token ends with its pod, and that deleting the pod deletes all objects that the pod owns.
 func (s *site) endDriver(driver kube) {
 	own, w := driver.watch("pods?watch=true"), s.shop.watch("pods?watch=true&fieldSelector=metadata.name%3Dlong")
 	s.shop.await(200, "pods/long/log", "started") // the agent must have reached the new leader

@@ -8,7 +8,8 @@
 //	              ▲ floor
 //
 // A watch can begin at the floor or later. Here revision 4 stays although it is below the floor, because a watch needs to know
-// whether it had selected a before revision 6. When the floor passes 6, revision 4 goes. When it passes 7, so do 5 and 7.
+// whether it had selected the object a before revision 6. The history forgets revision 4 when the floor reaches 6, and revisions
+// 5 and 7 when the floor reaches 7.
 //
 //mezzo:pure package
 package history
@@ -40,7 +41,7 @@ type Revision struct {
 	Text []byte `json:"-"` // the JSON of Object
 }
 
-// Launch is what clients don't see of a pod.
+// Launch is the server's own record of how a pod starts. Clients don't see it.
 type Launch struct {
 	Creator Creator `json:"creator"`
 	// ByDriver is set if the creator has used a driver's token. Such a pod gets no token, which could outlive that driver.
@@ -50,7 +51,7 @@ type Launch struct {
 	Submitted bool      `json:"submitted,omitempty"`
 	Agent     string    `json:"agent,omitempty"`      // the ID of its job's agent
 	Framework string    `json:"framework,omitempty"`  // the ID of its job's framework
-	Services  []string  `json:"services,omitempty"`   // those whose names the job has got
+	Services  []string  `json:"services,omitempty"`   // the services whose names are aliases of the job
 	TokenHash []byte    `json:"token_hash,omitempty"` // SHA-256; nil if the pod has no token
 }
 
@@ -209,7 +210,7 @@ func (h *History) After(number uint64) (c Change, ok bool) {
 	return h.changes[number-h.floor], true
 }
 
-// Step is what the shell saves in one transaction, and then passes to Apply.
+// Step is one update of a History. The caller saves it in one transaction, and then passes it to Apply.
 type Step struct {
 	Add    *Revision // may be nil
 	Floor  uint64

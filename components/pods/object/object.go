@@ -95,7 +95,7 @@ type ServiceSpec struct {
 	PublishNotReady bool `json:"publishNotReadyAddresses,omitempty"`
 }
 
-// ServicePort only informs, because a headless service forwards nothing.
+// ServicePort has no effect, because a headless service forwards nothing.
 type ServicePort struct {
 	Name        string          `json:"name,omitempty"`
 	Protocol    string          `json:"protocol,omitempty"`
@@ -129,7 +129,7 @@ func (o *Object) Selects(pod *Object) bool {
 // Stamp returns t as Kubernetes shows times: in whole seconds, and in UTC.
 func Stamp(t time.Time) time.Time { return t.UTC().Truncate(time.Second) }
 
-// Encode returns the JSON of a value that has nothing that JSON can't encode.
+// Encode returns the JSON of a value. The caller must pass only values that package json can encode.
 func Encode(v any) []byte {
 	text, err := json.Marshal(v)
 	if err != nil {

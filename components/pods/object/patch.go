@@ -20,13 +20,13 @@ const (
 const (
 	maxOperations = 200
 	maxPathDepth  = 12
-	maxSinking    = 16 // the levels by which all moves and copies together may take values down
+	maxSinking    = 16 // how many levels of nesting all moves and copies together may add
 )
 
 // Patch returns a copy of old with a patch of some media type. Pass it to Replace next.
 //
 // Only labels, annotations, owners and data can change. For these, a strategic patch is a merge patch that also merges the owners.
-// So is an apply, because objects don't record which client has set a field.
+// An apply is treated the same way, because objects don't record which client has set a field.
 //
 // Errors: *Status.
 func Patch(old *Object, mediaType string, patch []byte) (*Object, error) {

@@ -28,7 +28,7 @@ type Reference struct {
 	Name string `json:"name"`
 }
 
-// Identity is what the security contexts of pods and containers share.
+// Identity has the fields that the security contexts of pods and containers share.
 type Identity struct {
 	User    *int64 `json:"runAsUser,omitempty"`
 	Group   *int64 `json:"runAsGroup,omitempty"`
@@ -64,7 +64,7 @@ type Container struct {
 	Resources  Resources  `json:"resources"`
 	Mounts     []Mount    `json:"volumeMounts,omitempty"`
 	Security   *Security  `json:"securityContext,omitempty"`
-	// Ports only inform: all ports are open within a team's network.
+	// Ports has no effect: all ports are open within a team's network.
 	Ports []struct {
 		Name     string `json:"name,omitempty"`
 		Port     int32  `json:"containerPort"`

@@ -29,13 +29,13 @@ func JobID(pod *object.Object) string {
 // project is the project of a job that carries files. The names of their secrets begin with it.
 const project = "kubernetes-pods"
 
-// maxServices limits the services that select one pod. Each gives it three of its 16 aliases.
+// maxServices limits the services that select one pod. Each service takes three of the pod's 16 aliases.
 const maxServices = 5
 
 // Context is what a job needs besides its pod.
 type Context struct {
 	ConfigMap func(name string) *object.Object // returns nil if there is none
-	Services  []string                         // the names of those that select the pod
+	Services  []string                         // the names of the services that select the pod
 	Driver    *Driver                          // nil unless the pod gets a token
 }
 

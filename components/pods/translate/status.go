@@ -7,7 +7,7 @@ import (
 	"mezzo/components/pods/object"
 )
 
-// Waiting returns the status of a pod that has no agent. what completes the sentence "it waits for".
+// Waiting returns the status of a pod that has no agent. The argument completes the sentence "it waits for".
 func Waiting(what string) object.PodStatus {
 	return object.PodStatus{Phase: object.Pending, Conditions: []object.Condition{
 		{Type: "PodScheduled", Status: "False", Reason: "Unschedulable", Message: "it waits for " + what},

@@ -38,7 +38,7 @@ type cluster struct {
 	// abandoned has the agent of each lost task whose volume a user has given up, by task ID. See orphan.go.
 	abandoned map[string]string
 	transfers transfers // the volumes that are on their way to an agent
-	effort    effort    // that the current call has spent on searches for agents
+	effort    effort    // the steps that the current Flush or read has spent searching for agents
 }
 
 // nodeState says whether an agent takes tasks. Its text completes "the agent is".

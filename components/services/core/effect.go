@@ -52,7 +52,7 @@ type Effects struct {
 // RefuseFor is how long the master should not repeat a declined offer. The core sets Revive when it wants one sooner.
 const RefuseFor = time.Minute
 
-// RefuseMarkedFor replaces it for offers for gangs and gaps. It is short, because it refuses the gaps of all agents.
+// RefuseMarkedFor replaces RefuseFor for gang and gap offers. It is short, because the filter blocks gap offers from all agents.
 const RefuseMarkedFor = 2 * time.Second
 
 // GangRequest asks for room for all ranks of a gang at once. It must not be changed.
@@ -60,7 +60,7 @@ type GangRequest struct {
 	ID              string
 	Count, PerAgent int                  // a PerAgent of 0 is no limit
 	Needs           resources.Quantities // of one rank
-	Agents          []string             // the IDs of those that it may use; empty: all
+	Agents          []string             // the IDs of the agents that the gang may use; empty means all
 }
 
 // Record is one part of the core's persistent state. New takes all records back.

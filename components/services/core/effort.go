@@ -16,7 +16,7 @@ const (
 	memberEffort = 20
 )
 
-// unexplained is the reason of a wait when the call has spent its effort.
+// unexplained is the reason shown for a waiting task once the call has exceeded maxEffort.
 const unexplained = "too many tasks of the team wait to explain each; `mezzo describe SERVICE` explains one"
 
 func (e *effort) add(steps int) { *e += effort(steps) }

@@ -14,7 +14,7 @@ import (
 
 // A gang is an array whose elements, the ranks, follow the rules of package gang. A rank never waits for an ordinary offer,
 // and never retries or ends by itself: it keeps the end of its task until the whole gang restarts or ends, in one transaction.
-// So all ranks exist for as long as the gang does. The settling of rank 0 settles the gang. gather.go gets the offers.
+// So all ranks exist for as long as the gang does. Settling rank 0 settles the whole gang. gather.go gets the offers.
 
 // ranks is a gang with its ranks, in their order.
 type ranks struct {
@@ -51,7 +51,8 @@ func (g ranks) changed() {
 	g.core.effects.OneOffs = append(g.core.effects.OneOffs, g.Show())
 }
 
-// needsLease reports whether a job is a rank that may be repeated after the loss of its agent. Its lease proves that it has ended.
+// needsLease reports whether a job is a rank that may be repeated after the loss of its agent.
+// The expiry of its lease then proves that the old task has ended.
 func needsLease(o oneOff) bool {
 	return o.isRank() && !o.array().Gang.Attached && o.array().Gang.Failures < o.array().Gang.Retries
 }

@@ -16,8 +16,8 @@ import (
 	"mezzo/internal/sorted"
 )
 
-// The core holds no offer, so the allocator gathers the resources of a gang, and offers them at once. Meanwhile it offers what
-// it has gathered as gaps, to jobs that will be gone in time. Neither kind of offer is pooled with ordinary ones.
+// The core holds no offer, so the allocator gathers the resources of a gang, and offers them at once. Meanwhile the allocator
+// lends the gathered resources, in gap offers, to jobs that will end in time. The core never pools either kind with ordinary offers.
 
 const (
 	// These are the bounds of one REQUEST.
@@ -28,7 +28,7 @@ const (
 	requestPause = 10 * time.Second
 )
 
-// gathering is what the core has asked of the allocator, and what it has got.
+// gathering tracks the core's gang requests, and the gang and gap offers that the allocator has sent.
 type gathering struct {
 	waiting   map[*service]sizing.Size // by rank 0: the gangs whose terms let them start, with the size of each rank
 	requested []GangRequest            // the list that the master has
@@ -36,7 +36,7 @@ type gathering struct {
 	made      int                      // how many asks there have been
 	ahead     string                   // the ID of a job for which gangs of a lower priority wait, or empty
 	repeatAt  time.Time                // when to send requested again; zero unless the master has refused it
-	// suited has the result of agentsFor, by rank 0, for the gangs in turn that can't use each agent. A change of an agent clears it.
+	// suited caches agentsFor, by rank 0, for the gangs from gangsInTurn that can use only some agents. Any agent change clears it.
 	suited map[*service][]string
 
 	// These fields are empty after each Flush.
@@ -50,7 +50,7 @@ type ask struct {
 	status string // the master's reason for the wait; empty until it has given one
 }
 
-// reset forgets all that has ended with the subscription.
+// reset forgets the requests and offers of the previous subscription.
 func (g *gathering) reset() { *g = gathering{waiting: g.waiting, made: g.made} }
 
 // takeMarked keeps the offers for gangs and gaps until the next Flush, and returns the others.

@@ -206,7 +206,7 @@ func (sl *slot) demand() (needs resources.Quantities, members []*service, anchor
 	if len(sl.volumes(w.version)) == 0 {
 		return one, nil, nil
 	}
-	members, anchor = sl.group(w.version) // If it gives up, there is no member whose needs could be added.
+	members, anchor = sl.group(w.version) // If group gives up, members is empty, so needs stays nil.
 	if anchor != nil {
 		return one, nil, anchor
 	}

@@ -86,7 +86,7 @@ func (jobs OneOffs) ForgetResults() {
 }
 
 // KnowsAllSince reports whether the core still knows each job that was submitted at a time or later, apart from array elements.
-// A list that has lost a result early stays full until its oldest one expires.
+// The core drops a result early only from a full list, and that list stays full until its oldest result expires.
 func (jobs OneOffs) KnowsAllSince(now, since time.Time) bool {
 	kept := jobs.core.line.results.jobs
 	return now.Sub(since) < api.OneOffRetention && (len(kept) < maxResults || kept[0].Shown.Ended.Before(since))

@@ -154,7 +154,7 @@ func (s *service) reached(t time.Time) bool {
 	return false
 }
 
-// deleted reports whether the core has forgotten the service. Nothing may keep it in memory then, because no account pays for it.
+// deleted reports whether the core has forgotten the service. No reference to it may remain, because Footprint omits it.
 func (s *service) deleted() bool { return s.project.services[s.Name] != s }
 
 // postponed reports whether this Flush may change no more records. The service is then settled in the next one.

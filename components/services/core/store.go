@@ -39,7 +39,7 @@ import (
 type store struct {
 	changed     map[string]any // by key; nil deletes the record. The values are encoded when they are taken.
 	bytes       int            // about their size; see sizeOf
-	launchBytes int            // about the size of the tasks that are launched once they are saved
+	launchBytes int            // about the size of the tasks that the shell launches after saving these records
 }
 
 func (s *store) put(key string, value any) {

@@ -64,7 +64,7 @@ type task struct {
 	needs   resources.Quantities // follows from version and Size; part of node.used
 
 	resize     *resize         // nil unless it should have another size
-	evicted    bool            // it was ended to take back what was lent
+	evicted    bool            // its agent or the master has preempted it to reclaim lent resources
 	confirmed  bool            // a status has arrived in this subscription
 	wasUnknown bool            // the result of unknown when its service was last settled
 	asked      time.Time       // when it was launched, or last reconciled for lack of a status

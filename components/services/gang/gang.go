@@ -6,7 +6,7 @@
 //	Wait ──offers──▶ Run ──a rank ends badly──▶ Stop ──no task is left──▶ Restart ──▶ Wait
 //	                  └───────all have succeeded────────┴───────────────▶ Finish
 //
-// The step follows from the ranks alone. So a new leader has no procedure to resume.
+// Gang.Next derives the step from stored state alone. So a new leader has no procedure to resume.
 //
 //mezzo:pure package
 package gang
@@ -46,8 +46,8 @@ type Gang struct {
 	Attached bool `json:"attached,omitempty"`  // a client follows its tasks, so it starts only once
 	Retries  int  `json:"retries,omitempty"`
 	Failures int  `json:"failures,omitempty"` // how many retries it has used
-	// Cause describes the end that has broken the latest attempt, and ExitCode belongs to it. CauseEnd is empty until an end
-	// breaks the present attempt.
+	// Cause describes the task whose end made the latest attempt fail, and ExitCode is that task's exit code. CauseEnd classifies
+	// that end; it is empty until the present attempt fails.
 	Cause    string `json:"cause,omitempty"`
 	CauseEnd End    `json:"cause_end,omitempty"`
 	ExitCode *int   `json:"exit_code,omitempty"`
@@ -109,7 +109,7 @@ func (g *Gang) Next(ranks []Rank, restarts int) Step {
 			ends[r.End]++
 		}
 	}
-	// Ranks that are all out of reach may well go on with each other.
+	// If all running ranks are unreachable, they may still reach each other, so the gang keeps running.
 	whole := tasks+ends[Succeeded] == len(ranks) && (lost == 0 || lost == tasks)
 	switch {
 	case tasks > 0 && whole && !killed:

@@ -426,7 +426,8 @@ func (r run) abort(why string) {
 	r.end(api.Aborted, why)
 }
 
-// shorten returns the beginning of a list for an ended transfer. A team keeps thousands of those, and each can concern all its services.
+// shorten returns the first entries of a list, to save memory: a team keeps thousands of ended transfers, and each can list
+// all of the team's services.
 func shorten(list []string) []string {
 	const most = 20
 	if len(list) <= most {
