@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"mezzo/access"
 	"mezzo/access/guard"
@@ -32,6 +33,8 @@ type request struct {
 	key    object.Key // its Name is empty for all objects of the kind
 	caller access.Caller
 	driver *driverLogin // nil unless the caller has sent a driver's token
+	// jobChecked is when a GET last checked the job of driver.
+	jobChecked time.Time
 }
 
 // ServeHTTP serves pods.Path and the paths below it. The request must have passed Front, and then the master's guard.
@@ -119,7 +122,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 	}
-	q := &request{namespace: n, w: w, r: r, query: r.URL.Query(), key: key, caller: c, driver: driver}
+	q := &request{namespace: n, w: w, r: r, query: r.URL.Query(), key: key, caller: c, driver: driver, jobChecked: time.Now()}
 	return q.dispatch(part)
 }
 

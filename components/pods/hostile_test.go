@@ -203,6 +203,54 @@ func TestTokenEndsWithJob(t *testing.T) {
 	}
 }
 
+// TestStreamsEndWithJob checks, on a fake clock, that the open streams of a token end with its job, although no runner updates the
+// status of its pod.
+func TestStreamsEndWithJob(t *testing.T) {
+	for _, path := range []string{"configmaps?watch=1", "pods/driver/log"} {
+		t.Run(path, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var job atomic.Pointer[api.OneOff]
+				job.Store(&api.OneOff{})
+				n := openShop(t, func(w http.ResponseWriter, r *http.Request) {
+					if r.URL.Path == api.OneOffPath {
+						answer(w, http.StatusOK, object.Encode(job.Load()))
+						return
+					}
+					<-r.Context().Done() // the agent is slow
+				})
+				pod := &history.Revision{Object: &object.Object{Kind: object.Pod, Metadata: object.Meta{Name: "driver", Namespace: "shop"}}}
+				pod.Object.Spec.Containers, pod.Object.Spec.NodeName = []object.Container{{Name: "main"}}, "a1"
+				pod.Object.Status.Phase, pod.Object.Status.StartTime = object.Running, object.Stamp(time.Now())
+				pod.Launch.Creator.Principal, pod.Launch.Agent = "ann", "a1"
+				var token string
+				token, pod.Launch.TokenHash = newToken(pod.Object)
+				n.put(pod)
+				r, ended := newRequest(t.Context(), "GET", path, ""), make(chan struct{})
+				r.Header.Set("Authorization", "Bearer "+token)
+				go func() {
+					defer close(ended)
+					n.serve(httptest.NewRecorder(), r)
+				}()
+				endsSoon := func() bool {
+					select {
+					case <-ended:
+						return true
+					case <-time.After(bookmarkInterval + time.Second):
+						return false
+					}
+				}
+				if endsSoon() {
+					t.Errorf("%s ends before the job", path)
+				}
+				job.Store(&api.OneOff{Ended: time.Now()})
+				if !endsSoon() {
+					t.Errorf("%s outlasts the job", path)
+				}
+			})
+		})
+	}
+}
+
 // TestLongPaths checks that a mount's paths are short. The translation goes through them once for each file.
 func TestLongPaths(t *testing.T) {
 	n := openShop(t, nil)

@@ -8,6 +8,7 @@ import (
 	"math"
 	"net/http"
 	"strconv"
+	"sync"
 	"time"
 
 	"mezzo/access"
@@ -43,6 +44,8 @@ func (q *request) log() error {
 	ctx, cancel := context.WithCancel(q.r.Context())
 	defer cancel()
 	intake.EndTurn(ctx)
+	ended := make(chan struct{})
+	go q.superviseLog(ctx, pod, sync.OnceFunc(func() { close(ended) }), cancel)
 	_ = http.NewResponseController(q.w).SetReadDeadline(time.Time{}) // the stream lasts longer than the server's read deadline
 	agent := &views.Agent{ID: pod.Launch.Agent, Host: pod.Object.Spec.NodeName, Address: inprocess.Addr}
 	files, err := sandbox.Find(ctx, q.relayTo(agent.ID), agent, pod.Launch.Framework, translate.JobID(pod.Object))
@@ -61,8 +64,6 @@ func (q *request) log() error {
 		err = out.release()
 	}
 	if err == nil && q.isTrue("follow") {
-		ended := make(chan struct{})
-		go q.awaitEnd(ctx, pod, ended, cancel)
 		err = output.Follow(ctx, ended)
 	}
 	if err == nil || errors.Is(err, errEnough) {
@@ -89,16 +90,18 @@ func (q *request) relayTo(agent string) *http.Client {
 	}))
 }
 
-// awaitEnd closes ended when a pod has ended or is gone. It calls abort if the caller may no longer read.
-func (q *request) awaitEnd(ctx context.Context, pod *history.Revision, ended chan<- struct{}, abort func()) {
+// superviseLog calls abort if the caller may no longer read. Until then, it calls ended whenever the pod has ended or is gone.
+func (q *request) superviseLog(ctx context.Context, pod *history.Revision, ended, abort func()) {
 	tick := time.NewTicker(sandbox.FollowInterval)
 	defer tick.Stop()
 	for ctx.Err() == nil && q.stillAllowed() {
 		if now := q.get(q.key); now == nil || now.Object.Metadata.UID != pod.Object.Metadata.UID || now.Object.Status.Ended() {
-			close(ended)
-			return
+			ended()
 		}
-		<-tick.C
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+		}
 	}
 	abort()
 }

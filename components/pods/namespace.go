@@ -82,10 +82,15 @@ func (n *namespace) list(kind object.Kind, s object.Selector) ([]*history.Revisi
 	return n.history.List(kind, s), n.history.Last()
 }
 
-// rest waits while the team has used more than its share of the log or of the CPU.
-func (n *namespace) rest(ctx context.Context) error {
+// delay returns how long the team must wait because it has used more than its share of the log or of the CPU, or 0.
+func (n *namespace) delay() time.Duration {
 	now := time.Now()
-	if delay := max(n.term.writes.Delay(now, n.principal()), n.term.workTime.Delay(now, n.principal())); delay > 0 {
+	return max(n.term.writes.Delay(now, n.principal()), n.term.workTime.Delay(now, n.principal()))
+}
+
+// rest waits until the team may make its next change.
+func (n *namespace) rest(ctx context.Context) error {
+	if delay := n.delay(); delay > 0 {
 		return pause.For(ctx, delay)
 	}
 	return nil
@@ -109,11 +114,12 @@ func (n *namespace) change(k object.Key, decide func(old *history.Revision) (*hi
 	}
 	old, start := n.history.Get(k), time.Now()
 	next, err := decide(old)
-	n.spend(start)
 	if err != nil {
+		n.spend(start)
 		return nil, err
 	}
 	step := n.history.Plan(time.Now(), next)
+	n.spend(start)
 	if next == nil && step.Floor == n.history.Floor() {
 		return old, nil
 	}

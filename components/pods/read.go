@@ -215,9 +215,19 @@ func (q *request) sendExpired(position uint64) {
 	q.send("ERROR", object.Encode(object.Refuse(http.StatusGone, "too old resource version: %d", position)))
 }
 
-// stillAllowed reports whether a stream may go on.
+// jobCheckInterval is how often a stream checks the job of a driver's token. Each check is a request to the team's scheduler.
+const jobCheckInterval = bookmarkInterval / 2
+
+// stillAllowed reports whether a stream may go on. Only one goroutine of a request may call it.
 func (q *request) stillAllowed() bool {
-	return q.ctx.Err() == nil && q.driver.check() == nil && q.term.authorize(q.caller, access.ViewServices, q.team) == nil
+	if q.ctx.Err() != nil || q.driver.check() != nil || q.term.authorize(q.caller, access.ViewServices, q.team) != nil {
+		return false
+	}
+	if q.driver == nil || time.Since(q.jobChecked) < jobCheckInterval {
+		return true
+	}
+	q.jobChecked = time.Now()
+	return q.driver.checkJob(q.r.Context()) == nil // any error ends the stream, because the token's holder can cause errors
 }
 
 // send writes an event, and reports whether the client is still there.

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -90,7 +89,7 @@ func (r *runner) notice(rev *history.Revision) {
 var retryBackoff = backoff.Policy{Min: backoff.Cluster.Min, Max: 10 * time.Second}
 
 func (r *runner) run() {
-	ctx, retry, failed := r.ctx, liveness.NewRetry(retryBackoff), map[string]bool{}
+	ctx, retry, failed := r.ctx, liveness.NewRetry(retryBackoff), failures{runner: r, since: map[string]time.Time{}}
 	var again <-chan time.Time // nil unless some pods have failed
 	var stopFollowing context.CancelFunc
 	expiry := time.NewTicker(history.MaxAge / 3)
@@ -100,12 +99,12 @@ func (r *runner) run() {
 			if r.rest(ctx) != nil || ctx.Err() != nil {
 				break
 			}
-			if err := r.settle(name); err != nil && ctx.Err() == nil {
-				r.term.deps.Log.Debug("can't settle a pod yet", "team", r.team, "pod", name, "err", err)
-				failed[name] = true
+			began := time.Now()
+			if err := r.settle(name); ctx.Err() == nil {
+				failed.note(name, began, err)
 			}
 		}
-		if len(failed) > 0 && again == nil {
+		if len(failed.since) > 0 && again == nil {
 			again = time.After(retry.Next())
 		} else if again == nil {
 			retry.Reset()
@@ -119,9 +118,8 @@ func (r *runner) run() {
 			// An empty change makes the history forget old changes. It fails only at the end of the term.
 			_, _ = r.change(object.Key{}, func(*history.Revision) (*history.Revision, error) { return nil, nil })
 		case <-again:
-			r.mark(func() { maps.Copy(r.due, failed) })
+			failed.markAll()
 			again = nil
-			clear(failed)
 		}
 	}
 }
@@ -135,6 +133,7 @@ func (r *runner) takeDue() (names []string) {
 	if orphans {
 		r.deleteOrphans()
 	}
+	defer r.spend(time.Now())
 	var pods []*history.Revision
 	if all || waiting {
 		pods, _ = r.list(object.Pod, object.Selector{})
@@ -157,9 +156,14 @@ func (r *runner) takeDue() (names []string) {
 
 func (r *runner) deleteOrphans() {
 	r.mu.RLock()
+	start := time.Now()
 	orphans := r.history.Orphans()
+	r.spend(start)
 	r.mu.RUnlock()
 	for _, k := range orphans {
+		if r.rest(r.ctx) != nil { // the term is over
+			return
+		}
 		_, err := r.change(k, func(old *history.Revision) (*history.Revision, error) {
 			if old == nil || !r.history.IsOrphan(old.Object) {
 				return nil, nil

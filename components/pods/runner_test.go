@@ -1,12 +1,21 @@
 package pods
 
 import (
+	"bytes"
 	"context"
+	"fmt"
+	"log/slog"
 	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"mezzo/access"
+	"mezzo/api/ledger"
+	api "mezzo/api/services"
 	"mezzo/components/pods/history"
 	"mezzo/components/pods/object"
 	"mezzo/replog/state"
@@ -56,4 +65,94 @@ func TestPodRunsOnce(t *testing.T) {
 			t.Errorf("forgotten is %v, and the pod has %d more submissions and the reason %q", forgotten, submissions, reason)
 		}
 	}
+}
+
+// TestDeletionsAreThrottled checks, on a fake clock, that a team without log_writes left can't write more by deleting many objects
+// at once. Each deletion saves its whole object.
+func TestDeletionsAreThrottled(t *testing.T) {
+	for name, deleteAll := range map[string]func(*runner){
+		"by selector": func(r *runner) { r.serve(httptest.NewRecorder(), newRequest(r.ctx, "DELETE", "configmaps", "")) },
+		"by owner":    (*runner).deleteOrphans,
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := openShop(t, nil)
+				n.term.deps.Ensemble, n.term.store = noLog{}, noLog{}
+				r := &runner{namespace: n}
+				n.runner.Store(r)
+				const objects, size, rate = 20, 400 << 10, 4 << 20
+				for i := range objects {
+					m := object.Meta{Name: fmt.Sprint("c", i), Owners: []object.Owner{{Kind: object.Pod, Name: "gone"}}}
+					n.put(&history.Revision{Object: &object.Object{
+						Kind: object.ConfigMap, Metadata: m, Data: map[string]string{"k": strings.Repeat("x", size)},
+					}})
+				}
+				began := time.Now()
+				n.term.writes.Spend(began, n.principal(), rate*int64(ledger.Burst.Seconds()))
+				deleteAll(r)
+				if left, _, _ := n.history.Size(); left > 0 || time.Since(began) < (objects-1)*size*time.Second/rate {
+					t.Errorf("after %v, %d objects are left", time.Since(began), left)
+				}
+			})
+		})
+	}
+}
+
+// TestSearchForOrphansIsCharged checks that a team pays for the search, which the runner repeats for each link in a chain of owners.
+func TestSearchForOrphansIsCharged(t *testing.T) {
+	n := openShop(t, nil)
+	n.term.workTime = ledger.NewMeter(ledger.Limit{Each: 1}) // so that a nanosecond of work takes a second to pay off
+	(&runner{namespace: n}).deleteOrphans()
+	if len(n.term.workTime.Uses(time.Now())) == 0 {
+		t.Error("the search is free")
+	}
+}
+
+// TestUnreadableJobIsUnknown checks, on a fake clock, that a pod does not stay Running while the state of its job can't be read,
+// and that the log says so once. A forced deletion must still wait for its kill.
+func TestUnreadableJobIsUnknown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var down atomic.Bool
+		down.Store(true)
+		job := object.Encode(api.OneOff{State: "running", Started: time.Now()})
+		n := openShop(t, func(w http.ResponseWriter, r *http.Request) {
+			switch {
+			case r.URL.Path == api.OneOffWatchPath:
+				<-r.Context().Done()
+			case down.Load():
+				w.WriteHeader(http.StatusServiceUnavailable)
+			default:
+				answer(w, http.StatusOK, job)
+			}
+		})
+		var log bytes.Buffer
+		n.term.deps.Ensemble, n.term.store, n.term.deps.Log = noLog{}, noLog{}, slog.New(slog.NewTextHandler(&log, nil))
+		for name, grace := range map[string]*int64{"kept": nil, "forced": new(int64(0))} {
+			pod := &object.Object{Kind: object.Pod, Metadata: object.Meta{Name: name, UID: strings.Repeat(name, 9), DeletionGrace: grace}}
+			pod.Spec.Containers = []object.Container{{Name: "c"}}
+			pod.Status = object.PodStatus{Phase: object.Running, Containers: []object.ContainerStatus{{Name: "c", Ready: true}}}
+			n.put(&history.Revision{Object: pod, Launch: history.Launch{Attempted: time.Now(), Submitted: true}})
+		}
+		after := func(d time.Duration, want string) {
+			t.Helper()
+			<-time.After(d)
+			synctest.Wait()
+			var got []string
+			pods, _ := n.list(object.Pod, object.Selector{})
+			for _, pod := range pods {
+				got = append(got, cells(time.Now(), pod.Object)[0], pod.Object.Status.Phase, cells(time.Now(), pod.Object)[1])
+			}
+			if strings.Join(got, " ") != want {
+				t.Errorf("got %v, want %s", got, want)
+			}
+		}
+		n.startRunner()
+		after(time.Second, "forced Running 1/1 kept Running 1/1") // a failover takes as long
+		after(time.Minute, "forced Unknown 0/1 kept Unknown 0/1")
+		down.Store(false)
+		after(time.Minute, "kept Running 1/1")
+		if strings.Count(log.String(), "level=WARN") != 1 {
+			t.Errorf("the log has:\n%s", &log)
+		}
+	})
 }

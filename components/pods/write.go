@@ -41,25 +41,41 @@ func (q *request) inLane(serve func() error) error {
 
 // body reads the body of a change. Call it from inLane.
 func (q *request) body() (mediaType string, text []byte, err error) {
-	ctx := q.r.Context()
 	text, err = io.ReadAll(http.MaxBytesReader(q.w, q.r.Body, object.MaxBytes))
 	if errors.As(err, new(*http.MaxBytesError)) {
 		return "", nil, object.Refuse(http.StatusRequestEntityTooLarge, "the body has more than %d KiB", object.MaxBytes>>10)
 	} else if err != nil {
 		return "", nil, object.Refuse(http.StatusBadRequest, "read the request: %s", errs.Text(err))
 	}
+	mediaType, _, _ = strings.Cut(q.r.Header.Get("Content-Type"), ";")
+	return strings.TrimSpace(mediaType), text, q.resume()
+}
+
+// resume takes a turn for a change that has waited. It returns an error if the login, the driver or the membership has ended.
+func (q *request) resume() error {
+	ctx := q.r.Context()
 	if err := q.driver.checkJob(ctx); err != nil {
-		return "", nil, err
+		return err
 	}
 	if err := intake.TakeTurn(ctx); err != nil {
-		return "", nil, err
+		return err
 	}
-	// The login, the driver or the membership may have ended while the body arrived.
 	if cause := context.Cause(ctx); cause != nil {
-		return "", nil, object.Refuse(http.StatusForbidden, "%s", errs.Text(cause))
+		return object.Refuse(http.StatusForbidden, "%s", errs.Text(cause))
 	}
-	mediaType, _, _ = strings.Cut(q.r.Header.Get("Content-Type"), ";")
-	return strings.TrimSpace(mediaType), text, cmp.Or(q.driver.check(), q.term.authorize(q.caller, access.ManageServices, q.team))
+	return cmp.Or(q.driver.check(), q.term.authorize(q.caller, access.ManageServices, q.team))
+}
+
+// restBetweenChanges is namespace.rest for a request that has a turn.
+func (q *request) restBetweenChanges() error {
+	if q.delay() == 0 {
+		return nil
+	}
+	intake.EndTurn(q.r.Context())
+	if err := q.rest(q.r.Context()); err != nil {
+		return err
+	}
+	return q.resume()
 }
 
 // apply is namespace.change for a request. It writes the audit line, and saves nothing in a dry run.
@@ -75,6 +91,7 @@ func (q *request) apply(k object.Key, decide func(*history.Revision) (*history.R
 		return latest, err
 	}
 	if q.query.Has("dryRun") {
+		defer q.spend(time.Now())
 		decided.Text = object.Encode(decided.Object)
 		return decided, nil
 	}
@@ -259,6 +276,9 @@ func (q *request) deleteAll(options deleteOptions) error {
 	}
 	all, last := q.list(q.key.Kind, s)
 	for _, one := range all {
+		if err := q.restBetweenChanges(); err != nil {
+			return err
+		}
 		_, err := q.apply(one.Object.Key(), func(old *history.Revision) (*history.Revision, error) {
 			if old == nil || !s.Matches(old.Object) {
 				return nil, nil

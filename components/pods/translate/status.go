@@ -2,6 +2,7 @@ package translate
 
 import (
 	"cmp"
+	"fmt"
 
 	api "mezzo/api/services"
 	"mezzo/components/pods/object"
@@ -17,6 +18,16 @@ func Waiting(what string) object.PodStatus {
 // Failure returns the status of a pod that ends without a result of its job.
 func Failure(reason, message string) object.PodStatus {
 	return object.PodStatus{Phase: object.Failed, Reason: reason, Message: message}
+}
+
+// Unreadable returns the status of a pod whose job exists, but may be in any state by now.
+func Unreadable(pod *object.Object, why string) object.PodStatus {
+	s := Status(pod, &api.OneOff{
+		State: "unknown", Message: fmt.Sprintf("mezzo can't read the state of its job: %.500s", why),
+		Host: pod.Spec.NodeName, Address: pod.Status.PodIP, Submitted: pod.Status.StartTime,
+	})
+	s.Reason = "" // its agent may be well
+	return s
 }
 
 // unknownExit is the exit code that Kubernetes shows if it has none.
