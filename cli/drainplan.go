@@ -53,18 +53,21 @@ func printDrainPlan(w io.Writer, plan *services.DrainPlan) error {
 }
 
 // confirmDrain returns an error unless the user accepts what a plan takes down. A script needs --yes only for the outage of
-// a whole service, because a drain is meant to end tasks.
+// a whole service, or for a team whose state is unknown, because a drain is meant to end tasks.
 func confirmDrain(ctx context.Context, d Deps, plan *services.DrainPlan) error {
 	stops := func(t services.DrainedTask) bool {
 		return t.Outcome == services.DrainDown || t.Outcome == services.DrainEnds
 	}
-	outages := "1 service would be down or lose its quorum"
-	if plan.Outages != 1 {
-		outages = fmt.Sprintf("%d services would be down or lose their quorum", plan.Outages)
+	var risks []string
+	if plan.Outages == 1 {
+		risks = append(risks, "1 service would be down or lose its quorum")
+	} else if plan.Outages > 1 {
+		risks = append(risks, fmt.Sprintf("%d services would be down or lose their quorum", plan.Outages))
 	}
-	if plan.Outages == 0 {
-		outages = oneLine(plan.Describe())
+	if unknown := plan.Describe(); unknown != "" {
+		risks = append(risks, oneLine(unknown))
 	}
+	outages := strings.Join(risks, ", and ")
 	switch {
 	case outages != "" && d.Keyboard == nil:
 		return fmt.Errorf("%s, so nothing has changed; to drain all the same, add --yes", outages)

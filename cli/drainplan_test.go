@@ -55,6 +55,10 @@ The snapshots of volume shop_files of team ann stay on host1. No restore can use
 	if r := c.run("drain", "host1"); !strings.Contains(fmt.Sprint(r.err), "team ann is unknown") || !strings.Contains(r.stderr, "incomplete") {
 		t.Errorf("with an unknown team: %v\n%s", r.err, r.stderr)
 	}
+	c.drainPlan = `{"outages": 1, "unknown_teams": ["ann"]}`
+	if r := c.run("drain", "host1"); !strings.Contains(fmt.Sprint(r.err), "lose its quorum, and the state of team ann is unknown") {
+		t.Errorf("with an outage and an unknown team: %v", r.err)
+	}
 	c.wantCalls()
 }
 

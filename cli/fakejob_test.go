@@ -24,6 +24,7 @@ type oneOffs struct {
 	waiting   atomic.Pointer[[]services.WaitingTask] // what /views lists; may be nil
 	submitted atomic.Pointer[services.OneOffSubmission]
 	kills     chan services.OneOffKill
+	queue     services.Queue
 }
 
 // serveOneOffs adds the paths for one-off jobs to mux.
@@ -44,6 +45,7 @@ func (c *cluster) serveOneOffs(mux *http.ServeMux) {
 		c.kills <- kill
 		_ = json.NewEncoder(w).Encode(services.OneOff{ID: kill.ID})
 	})
+	mux.HandleFunc("GET "+services.OneOffQueuePath, func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(c.queue) })
 	mux.HandleFunc("GET "+services.OneOffWatchPath, func(w http.ResponseWriter, r *http.Request) {
 		j := &fakeJob{OneOff: services.OneOff{ID: r.URL.Query().Get("id"), FrameworkID: "fw"}, c: c, w: w, r: r}
 		c.play(j)

@@ -65,7 +65,7 @@ func kubeconfigCommand(d Deps) *cobra.Command {
 }
 
 // leaderAddress returns the address at which the user reaches the leader. A trusted user on a master's machine may connect
-// through 127.0.0.1, so for that user leaderAddress returns a master's advertised address instead.
+// through 127.0.0.1, so for that user leaderAddress returns the leader's advertised address instead.
 func leaderAddress(ctx context.Context, op *operator, l login.Login) (string, error) {
 	if l.Name != "" || l.Token == "" {
 		return op.client.Leader(ctx)
@@ -77,7 +77,7 @@ func leaderAddress(ctx context.Context, op *operator, l login.Login) (string, er
 	if len(cluster.Masters) == 0 {
 		return op.client.Leader(ctx)
 	}
-	return cluster.Masters[0], nil
+	return cluster.Masters[0], nil // the leader has answered, and each master lists itself first
 }
 
 const execVersion = "client.authentication.k8s.io/v1"

@@ -100,11 +100,11 @@ const maxExplainedJobs = 10
 func explainRoom(ctx context.Context, op *operator, jobs []services.OneOff) {
 	for i, left := 0, maxExplainedJobs; i < len(jobs) && left > 0; i++ {
 		if job := &jobs[i]; job.WaitsFor == services.WaitsForRoom {
-			why := whyWaiting(ctx, op, job.ID)
-			if why == "" {
+			why, err := whyWaiting(ctx, op, job.ID)
+			if err != nil {
 				return // The master may not answer, and each further request would wait as long.
 			}
-			job.WaitsFor += ": " + why
+			job.WaitsFor += orEmpty(why != "", ": "+why)
 			left--
 		}
 	}

@@ -156,7 +156,7 @@ func (r *jobRun) follow(ctx context.Context, stop context.CancelCauseFunc, state
 	defer tick.Stop()
 	reasons, lastReason := make(chan string), ""
 	explain := func() {
-		why := whyWaiting(ctx, r.op, r.sub.ID)
+		why, _ := whyWaiting(ctx, r.op, r.sub.ID) // the watch reports a master that does not answer
 		select {
 		case reasons <- why:
 		case <-ctx.Done():
@@ -327,16 +327,16 @@ func hasOutput(job *services.OneOff) bool {
 	return !job.Started.IsZero() || !job.Ended.IsZero() && commandRan(statusOf(job))
 }
 
-// whyWaiting returns why a job waits, as `mezzo ps` shows it; "" if it does not wait, or the master does not answer.
-func whyWaiting(ctx context.Context, op *operator, id string) string {
+// whyWaiting returns why a job waits, as `mezzo ps` shows it, or "" if it does not wait.
+func whyWaiting(ctx context.Context, op *operator, id string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, client.ElectionTime)
 	defer cancel()
 	list, err := readList[views.Task](ctx, op, "tasks", url.Values{"state": {string(views.TaskWaiting)}, "q": {id}}, 1)
 	if err != nil || len(list.Items) == 0 {
-		return ""
+		return "", err
 	}
 	replaceGuesses(ctx, op, list.Items)
-	return oneLine(list.Items[0].Message)
+	return oneLine(list.Items[0].Message), nil
 }
 
 // printID prints the result of a detached run.

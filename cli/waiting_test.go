@@ -142,3 +142,13 @@ func TestRunWaits(t *testing.T) {
 		t.Errorf("with --detach: %+v", r)
 	}
 }
+
+// TestQueueExplainsLaterRows checks that a job which has started since the queue was read leaves the next rows their reasons.
+func TestQueueExplainsLaterRows(t *testing.T) {
+	c := waitingCluster(t)
+	c.setRoles(smallQuota)
+	c.queue.Jobs = []services.OneOff{{ID: "started", WaitsFor: services.WaitsForRoom}, {ID: waitingTask.ID, WaitsFor: services.WaitsForRoom}}
+	if r := c.run("queue"); !strings.HasSuffix(r.stdout, ": role eng may use 0.5 CPUs; this task wants 1\n") {
+		t.Errorf("%v\n%s", r.err, r.stdout)
+	}
+}
