@@ -14,7 +14,7 @@ import (
 // several teams asks them side by side, and goes on without those that don't answer.
 
 const (
-	// gatherPatience is how long gather waits after the last answer of any team.
+	// gatherPatience is how long gather waits for all teams together.
 	gatherPatience = 4 * time.Second
 	// readerShare is the most time per team that a multi-team read charges to the caller's account. Otherwise one team
 	// could use up the account, and so stop the reads about the others.
@@ -70,11 +70,12 @@ func gather[T any](
 		}()
 	}
 	answers := map[*tenant]answer{}
+	timeout := time.After(gatherPatience)
 	for ; pending > 0; pending-- {
 		select {
 		case a := <-arrived:
 			answers[a.tenant] = a
-		case <-time.After(gatherPatience):
+		case <-timeout:
 			pending = 0
 		case <-ctx.Done():
 			return nil, nil, fmt.Errorf("%w: %w", context.Cause(ctx), errs.Unavailable)
@@ -94,4 +95,5 @@ func gather[T any](
 	return parts, unknown, nil
 }
 
+// anyTeam matches all teams.
 func anyTeam(string) bool { return true }

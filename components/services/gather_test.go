@@ -89,6 +89,22 @@ func TestReadsDespiteBusyTenants(t *testing.T) {
 	}
 }
 
+// TestLateAnswersDontExtendARead checks, on a fake clock, that teams which answer one after the other can't keep a read waiting.
+func TestLateAnswersDontExtendARead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, one := newServer(t)
+		clear(one.term.tenants)
+		for i := range 5 {
+			addTenant(t, one.term, fmt.Sprint(i), time.Duration(i)*(gatherPatience-time.Second))
+		}
+		began := time.Now()
+		_, unknown, err := gather(t.Context(), one.term, anyTeam, func(*tenant) bool { return true })
+		if took := time.Since(began); err != nil || took != gatherPatience || fmt.Sprint(unknown) != "[2 3 4]" {
+			t.Errorf("after %v, the teams %v are unknown: %v", took, unknown, err)
+		}
+	})
+}
+
 // TestCostlyTenantSparesTheReader checks, on a fake clock, that a team whose state is costly to read uses up only the time for
 // reads of that team.
 func TestCostlyTenantSparesTheReader(t *testing.T) {

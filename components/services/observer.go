@@ -110,7 +110,7 @@ func (o *observer) run(ctx context.Context) {
 			o.term.deps.Log.Warn("can't read the state of the cluster", "err", err)
 		}
 		o.latest.Store(new(now))
-		for _, t := range o.term.list(func(string) bool { return true }) {
+		for _, t := range o.term.list(anyTeam) {
 			signal(t.observed) // also if nothing has changed: the tenant then checks its permissions
 		}
 		select {

@@ -188,7 +188,7 @@ func (s *Scheduler) Review(ctx context.Context, c access.Caller, final func(obst
 		return r, err
 	}
 	asked, places, silent := t.findVolumes(ctx, c, agents.GetAgents())
-	for _, one := range t.list(func(string) bool { return true }) {
+	for _, one := range t.list(anyTeam) {
 		if places[one.team] == nil {
 			places[one.team] = map[string][]volumes.Place{}
 		}

@@ -172,7 +172,7 @@ func (s *Scheduler) Uses(ctx context.Context) (all []uploads.Use, err error) {
 	if current.unreadable != nil {
 		return nil, current.unreadable
 	}
-	for _, one := range current.list(func(string) bool { return true }) {
+	for _, one := range current.list(anyTeam) {
 		patience, cancel := context.WithTimeout(ctx, usesPatience)
 		err := one.do(patience, func(t *tenant) error {
 			for _, service := range t.core.Specs() {
