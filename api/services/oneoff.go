@@ -110,7 +110,8 @@ type OneOffUpdate struct {
 	Job *OneOff `json:"job,omitempty"` // nil in a heartbeat, which comes every HeartbeatInterval
 }
 
-// WaitingTask is a one-off job or a replica that has no agent yet. Package components/views lists them among the tasks.
+// WaitingTask is a one-off job or a replica that has no agent yet, or a task that waits for the return of its agent. The
+// master may know neither, so package components/views adds them to its tasks.
 type WaitingTask struct {
 	Framework, Team string // the ID of the team's framework, and the name of the team
 
@@ -124,4 +125,8 @@ type WaitingTask struct {
 	Revocable bool               // its CPUs are revocable ones
 	Agent     string             // the ID of the agent that has its volumes; empty if any agent will do
 	Why       string             // empty if it only waits for room
+
+	// Host is set only for a task that was launched. ID is then that of the task, and Agent that of its agent, which is away.
+	Host        string
+	Unreachable bool // the master has marked that agent unreachable
 }

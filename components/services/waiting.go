@@ -5,18 +5,19 @@ import (
 	"time"
 
 	api "mezzo/api/services"
+	"mezzo/components/services/core"
 	"mezzo/internal/pause"
 )
 
-// Waiting returns the one-off jobs and the replicas of all teams that have no agent yet. For a team that does not answer before
-// ctx ends, or is still busy with an earlier call, it returns those of its last answer.
+// Waiting returns the one-off jobs and the replicas of all teams that have no agent yet, and the tasks on agents that are away.
+// For a team that does not answer before ctx ends, or is still busy with an earlier call, it returns those of its last answer.
 // The caller must not change the elements.
 func (s *Scheduler) Waiting(ctx context.Context) (all []api.WaitingTask) {
 	current := s.current.Load()
 	if current == nil {
 		return nil
 	}
-	tenants := current.list(func(string) bool { return true })
+	tenants := current.list(anyTeam)
 	var asked []chan struct{}
 	for _, one := range tenants {
 		if one.mayWait.Load() && one.listing.CompareAndSwap(false, true) {
@@ -63,7 +64,7 @@ func askWaiting(ctx context.Context, t *tenant, answered chan struct{}) {
 
 // listWaiting sets t.waiting.
 func (t *tenant) listWaiting() {
-	list := t.core.Waiting(time.Now())
+	list := append(t.core.Waiting(time.Now()), core.SilentTasks(t.core)...)
 	for i := range list {
 		list[i].Team, list[i].Framework = t.team, t.header.Framework
 	}

@@ -46,6 +46,7 @@ func TestRemoveDeadMachine(t *testing.T) {
 		admin.Fails("mezzo agents rm --yes "+netns.Without(c.Masters, dead)[0].IP, "is not dead: its master answers")
 		n.Cut([]*netns.Host{dead}, netns.Without(c.Masters, dead))
 		until("mezzo agents", dead.Name+` .* UNREACHABLE`)
+		until("mezzo ps", `shop\.db\.1\.\S+ +UNREACHABLE .* `+dead.Name)
 		admin.Fails(remove+" --yes", "is not dead: its agent answers") // only this command still reaches it
 		dead.PowerOff()
 		n.Heal()

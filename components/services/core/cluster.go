@@ -30,6 +30,7 @@ type cluster struct {
 	largest resources.Quantities
 	offered []*node // the nodes that have offers
 	silent  []*node // the nodes whose field silence is set
+	unheard []*node // those that were away in the last list of agents, and that the master has judged; sorted by ID
 	quota   Quota
 	// growing has the tasks whose resize waits for an offer of their agent.
 	growing map[*task]bool
@@ -39,6 +40,7 @@ type cluster struct {
 	abandoned map[string]string
 	transfers transfers // the volumes that are on their way to an agent
 	effort    effort    // the steps that the current Flush or read has spent searching for agents
+	turns     groupTurns
 }
 
 // nodeState says whether an agent takes tasks. Its text completes "the agent is".
@@ -193,6 +195,7 @@ func (c *Core) setAgents(list *master.Response_GetAgents) {
 			k.list = nil
 		}
 	}
+	k.unheard = slices.DeleteFunc(slices.Clone(k.sorted()), func(n *node) bool { return n.state != away || n.verdict == present })
 	noteSilences(c, list)
 	c.keeper.Changed()
 	if !k.known {
@@ -209,7 +212,7 @@ func (c *Core) nodesChanged(nodes []*node) {
 		return
 	}
 	c.keeper.Changed()
-	c.line.gangs.suited = nil
+	c.line.gangs.surveyor.changes++
 	reviewSoon(c)
 	concerned := maps.Clone(c.wanting)
 	var lost []string

@@ -322,7 +322,7 @@ func (a *audience) outcome(w *watched) (api.DrainOutcome, string) {
 
 // whyStays returns why no other agent takes a slot's task.
 func whyStays(sl *slot) string {
-	if _, _, anchor := sl.demand(); anchor != nil {
+	if _, _, anchor := sl.demand(!sl.service.core.cluster.effort.spent()); anchor != nil {
 		if n := sl.service.core.cluster.home(anchor); n != nil && n.state == draining {
 			return cmp.Or(whyVolumeStays(sl.service.core, anchor), anchor.title()+" stays on "+n.Host)
 		}

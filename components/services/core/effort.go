@@ -1,9 +1,10 @@
 package core
 
-// effort counts the steps of one Flush or one read, in the two searches whose cost is a product of several limits:
+// effort counts the steps of one Flush or one read, in the searches whose cost is a product of several limits:
 //
 //   - slot.group, for each task that waits, goes through all services that share volumes with it, and through their volumes.
 //   - slot.whyUnplaced, for each task that waits, goes through all agents, and through the constraints of those services.
+//   - The surveyor, for each gang and each job before one, goes through all agents. It has an effort of its own.
 //
 // A team could make these take hours, and nobody could read or remove its services meanwhile. So once a call has spent its
 // effort, further tasks get a general reason, and those that share a volume without an agent wait for a later Flush.
@@ -22,6 +23,41 @@ const unexplained = "too many tasks of the team wait to explain each; `mezzo des
 func (e *effort) add(steps int) { *e += effort(steps) }
 
 func (e *effort) spent() bool { return *e > maxEffort }
+
+// groupTurns shares the effort of slot.group among the slots that wait. The core places slots in a fixed order, so groups that fit
+// nowhere could otherwise spend it all in each Flush. A slot searches once in a round, and the core asks for offers again until
+// all slots have had their turn.
+type groupTurns struct {
+	rounds  int  // how many have ended
+	open    bool // the core is placing tasks with ordinary offers; gap offers are only for some jobs, and take no turns
+	skipped bool // a slot still waits for its turn in this round
+}
+
+// mayGrow reports whether a slot may search for its group now. If so, that is its turn.
+func (t *groupTurns) mayGrow(sl *slot) bool {
+	if sl.service.core.cluster.effort.spent() || t.open && t.hadTurn(sl) {
+		return false
+	}
+	if t.open {
+		sl.searchedIn = t.rounds + 1
+	}
+	return true
+}
+
+func (t *groupTurns) hadTurn(sl *slot) bool { return sl.searchedIn > t.rounds }
+
+// noteGaveUp records that slot.group has given up for a slot.
+func (t *groupTurns) noteGaveUp(sl *slot) { t.skipped = t.skipped || t.open && !t.hadTurn(sl) }
+
+// end ends the placements of one Flush, and reports whether the round needs further offers.
+func (t *groupTurns) end() (unfinished bool) {
+	unfinished = t.skipped
+	t.open, t.skipped = false, false
+	if !unfinished {
+		t.rounds++
+	}
+	return unfinished
+}
 
 // effortOn estimates the steps of slot.whyNot for an agent.
 func effortOn(n *node, v *version, members []*service) int {

@@ -234,7 +234,7 @@ func (sl *slot) whyUnplaced() string {
 	if effort.spent() {
 		return unexplained
 	}
-	needs, members, anchor := sl.demand()
+	needs, members, anchor := sl.demand(true /* mayGrow */)
 	nodes := k.sorted()
 	if n := k.nodes[sl.Agent]; n != nil {
 		nodes = []*node{n}

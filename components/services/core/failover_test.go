@@ -53,3 +53,24 @@ func TestFailoverNeedsRecentSnapshot(t *testing.T) {
 		})
 	}
 }
+
+// TestTasksThatOnlyTheCoreKnows checks that a new leader's core lists the tasks of an agent that was lost with the last leader.
+func TestTasksThatOnlyTheCoreKnows(t *testing.T) {
+	w := newWorld(t, time.Unix(1e9, 0))
+	w.addAgent("a", "", 4, 4096)
+	must(w.up(submission("p", "db volume=data")))
+	w.pass(time.Minute)
+	w.agents[0].lost = true
+	w.failover(time.Second)
+	w.pass(time.Minute)
+	all := SilentTasks(w.core)
+	if len(all) != 1 || all[0].ID != w.tasks[0].Task || all[0].Name != "p/db" || all[0].Host != "a" || !all[0].Unreachable {
+		t.Errorf("got %+v", all)
+	}
+	w.agents[0].lost = false
+	w.listAgents()
+	w.pass(time.Minute)
+	if all := SilentTasks(w.core); len(all) > 0 || w.core.MayWait() {
+		t.Errorf("after the agent's return, got %+v", all)
+	}
+}

@@ -36,8 +36,7 @@ type gathering struct {
 	made      int                      // how many asks there have been
 	ahead     string                   // the ID of a job for which gangs of a lower priority wait, or empty
 	repeatAt  time.Time                // when to send requested again; zero unless the master has refused it
-	// suited caches agentsFor, by rank 0, for the gangs from gangsInTurn that can use only some agents. Any agent change clears it.
-	suited map[*service][]string
+	surveyor  surveyor                 // knows which agents suit the gangs, and the jobs before them
 
 	// These fields are empty after each Flush.
 	answers map[string][]*v1.Offer // by the ID of an ask; a list is empty if its offers were rescinded
@@ -104,26 +103,29 @@ func (g *gathering) refused(now time.Time, reason string) {
 // requestGangs sets Effects.Gangs if the list of the gangs that may start has changed.
 func requestGangs(c *Core) {
 	g := &c.line.gangs
-	if len(g.waiting)+len(g.requested)+len(g.suited) == 0 {
+	if len(g.waiting)+len(g.requested)+len(g.surveyor.latest) == 0 {
 		return
 	}
+	g.surveyor.begin(&c.cluster)
 	var list []GangRequest
-	asks, suited, agents, repeat := map[*service]*ask{}, map[*service][]string{}, 0, false
+	asks, agents, repeat := map[*service]*ask{}, 0, false
+	unsurveyed := false // the agents of an earlier gang are not known yet, and no new request may overtake that gang
 	for _, s := range gangsInTurn(c) {
 		whole := oneOff{s}.array()
 		r := GangRequest{Count: whole.Shown.Array.Count, Needs: needsOf(s.current, g.waiting[s]), PerAgent: whole.Gang.PerAgent}
 		if isChoosy(s.current) {
 			var known bool
-			if r.Agents, known = g.suited[s]; !known {
-				r.Agents = agentsFor(s)
-			}
-			suited[s] = r.Agents
+			r.Agents, known = g.surveyor.agents(s, false /* volatile */, agentsFor)
+			unsurveyed = unsurveyed || !known
 			if agents += len(r.Agents); len(r.Agents) == 0 || agents > maxGangAgents {
 				continue
 			}
 		}
-		repeat = !g.repeatAt.IsZero() && s.reached(g.repeatAt)
 		a := g.asks[s]
+		if a == nil && unsurveyed {
+			continue
+		}
+		repeat = !g.repeatAt.IsZero() && s.reached(g.repeatAt)
 		if a == nil {
 			g.made++
 			a = &ask{GangRequest: GangRequest{ID: s.OneOff.Entry.Array + "#" + strconv.Itoa(g.made)}}
@@ -132,7 +134,8 @@ func requestGangs(c *Core) {
 		a.GangRequest, asks[s] = r, a
 		list = append(list, r)
 	}
-	g.asks, g.suited = asks, suited
+	g.asks = asks
+	g.surveyor.end()
 	if repeat || !reflect.DeepEqual(list, g.requested) {
 		g.requested, g.repeatAt = list, time.Time{}
 		c.effects.Gangs, c.effects.RequestGangs = list, true
@@ -170,10 +173,25 @@ func lacksOnlyRoom(o oneOff) bool {
 	if o.array().Full() || !sl.unplaced() {
 		return false
 	}
+	found, _ := o.core.line.gangs.surveyor.agents(o.service, true /* volatile */, firstAgentFor)
+	return len(found) > 0
+}
+
+// firstAgentFor returns the ID of one agent that would take a waiting job if it were empty, or nil.
+func firstAgentFor(s *service) []string {
+	k, sl := &s.core.cluster, s.slots[0]
 	needs := needsOf(sl.want.version, sl.want.size)
-	return slices.ContainsFunc(o.core.cluster.sorted(), func(n *node) bool {
-		return n.state == active && n.total.Contains(needs) && sl.obstacle(sl.want, n) == ""
-	})
+	for _, n := range k.sorted() {
+		k.effort.add(1 + len(needs))
+		if n.state != active || !n.total.Contains(needs) {
+			continue
+		}
+		k.effort.add(effortOn(n, sl.want.version, nil))
+		if sl.obstacle(sl.want, n) == "" {
+			return []string{n.ID}
+		}
+	}
+	return nil
 }
 
 // isChoosy reports whether some agents may not suit the ranks of a version.
@@ -184,7 +202,9 @@ func isChoosy(v *version) bool {
 
 // agentsFor returns the IDs of the agents that suit a rank.
 func agentsFor(s *service) (ids []string) {
-	for _, n := range s.core.cluster.sorted() {
+	k := &s.core.cluster
+	for _, n := range k.sorted() {
+		k.effort.add(effortOn(n, s.current, nil))
 		if n.registered() && suitsRanks(s.current, n) && len(ids) < maxAgentsOfGang {
 			ids = append(ids, n.ID)
 		}
@@ -211,7 +231,7 @@ func gangWaitsFor(o oneOff) string {
 	case a != nil:
 		return "room for all ranks"
 	}
-	if agents, known := g.suited[first.service]; known && len(agents) == 0 {
+	if found := g.surveyor.latest[first.service]; found != nil && len(found.agents) == 0 {
 		return "an agent that meets its constraints and has its shared paths"
 	}
 	if g.ahead != "" {

@@ -29,6 +29,7 @@ func (c *Core) useOffers() {
 	if len(k.offered) == 0 {
 		return
 	}
+	k.turns.open = true
 	k.growTasks()
 	placeEarlyPulls(c)
 	// Services that can use only one agent choose first, and one-off jobs last.
@@ -47,6 +48,9 @@ func (c *Core) useOffers() {
 		}
 	}
 	c.line.place(c, func(oneOff) bool { return true })
+	if k.turns.end() {
+		c.stale = true
+	}
 	answerOffers(c, false /* marked */)
 }
 
@@ -91,6 +95,7 @@ type placer struct {
 	// spreader serves all slots that want the same as pattern. It is nil before the first, and if none of them fits.
 	spreader *placement.Spreader
 	pattern  want
+	mayGrow  bool // for the slot that is being placed; see slot.group
 }
 
 func (s *service) place() {
@@ -133,6 +138,7 @@ func (s *service) place() {
 		if w.version.spec.Task.Size.Revocable {
 			choose = p.chooseLent
 		}
+		p.mayGrow = s.core.cluster.turns.mayGrow(sl)
 		n := choose(sl)
 		switch {
 		case n == nil && alike:
@@ -168,8 +174,9 @@ func (p *placer) chooseLent(sl *slot) *node {
 // choose returns an offered agent on which the slot can have what it wants, or nil.
 func (p *placer) choose(sl *slot) *node {
 	k, w := &p.core.cluster, sl.want
-	needs, members, anchor := sl.demand()
+	needs, members, anchor := sl.demand(p.mayGrow)
 	if needs == nil {
+		k.turns.noteGaveUp(sl)
 		return nil
 	}
 	allows := func(n *node) bool { return sl.obstacle(w, n) == "" && unmetInGroup(members, n) == "" }
@@ -198,15 +205,15 @@ func (p *placer) choose(sl *slot) *node {
 }
 
 // demand returns the resources that an offer must have for the slot. The first task of services that share volumes
-// chooses the agent for all of them, so it needs room for all. members and anchor are as for slot.group.
+// chooses the agent for all of them, so it needs room for all. mayGrow, members and anchor are as for slot.group.
 // needs is nil if slot.group has given up.
-func (sl *slot) demand() (needs resources.Quantities, members []*service, anchor *volume) {
+func (sl *slot) demand(mayGrow bool) (needs resources.Quantities, members []*service, anchor *volume) {
 	w := sl.want
 	one := needsOf(w.version, w.size)
 	if len(sl.volumes(w.version)) == 0 {
 		return one, nil, nil
 	}
-	members, anchor = sl.group(w.version) // If group gives up, members is empty, so needs stays nil.
+	members, anchor = sl.group(w.version, mayGrow) // If group gives up, members is empty, so needs stays nil.
 	if anchor != nil {
 		return one, nil, anchor
 	}

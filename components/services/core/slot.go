@@ -69,6 +69,8 @@ type slot struct {
 	pull  *pull     // nil unless its old task waits for one
 	want  want      // what it needs an offer for
 	since time.Time // since when it has wanted a task of that version
+	// searchedIn is the latest round of groupTurns in which it has had its turn. Rounds count from 1.
+	searchedIn int
 }
 
 // wantKind is the reason why a slot needs an offer. Lower kinds are served first.

@@ -155,10 +155,9 @@ func (s *service) claimVolumes() {
 
 // group returns the services that must share an agent with a task of a version in the slot, whose service is the first.
 // anchor is a volume of the group that is on an agent already, one of the task's own if possible, or nil.
-// Both are nil if the group has other services, and the current call has spent its effort.
-func (sl *slot) group(v *version) (members []*service, anchor *volume) {
+// Both are nil if the group has other services, and mayGrow is false. See effort.
+func (sl *slot) group(v *version, mayGrow bool) (members []*service, anchor *volume) {
 	s, c := sl.service, sl.service.core
-	mayGrow := !c.cluster.effort.spent()
 	members = []*service{s}
 	seen := map[*service]bool{s: true}
 	var todo nameQueue

@@ -3,17 +3,57 @@ package core
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"mezzo/api/readable"
+	"mezzo/api/resources"
 	api "mezzo/api/services"
 )
 
 // maxWaitingShown limits the replicas of one service that Waiting returns.
 const maxWaitingShown = 1000
 
-// MayWait reports whether Waiting may return anything.
-func (c *Core) MayWait() bool { return len(c.wanting)+len(c.oneOffs.services) > 0 || c.blocked != "" }
+// MayWait reports whether Waiting or SilentTasks may return anything.
+func (c *Core) MayWait() bool {
+	return len(c.wanting)+len(c.oneOffs.services) > 0 || c.blocked != "" ||
+		slices.ContainsFunc(c.cluster.unheard, func(n *node) bool { return len(n.tasks) > 0 })
+}
+
+// SilentTasks returns the tasks on agents that are away, without their owner and framework. A master learns tasks only from their
+// agents, so it does not know these if the agent has been silent since the master began to lead.
+func SilentTasks(c *Core) (all []api.WaitingTask) {
+	for _, n := range c.cluster.unheard {
+		for t := range n.tasks {
+			if c.tasks[t.ID] != t { // It only pulls an image.
+				continue
+			}
+			s := t.slot.service
+			w := api.WaitingTask{
+				ID: t.ID, Name: s.title(), Project: s.Project, Slot: t.slot.Number, Image: t.version.spec.Task.Image.Name, Since: t.Launched,
+				Want: amountsOf(t.needs), Agent: n.ID, Host: n.Host, Unreachable: n.verdict == unreachable,
+			}
+			if s.OneOff != nil {
+				w.Name = s.OneOff.Shown.Name
+			}
+			all = append(all, w)
+		}
+	}
+	slices.SortFunc(all, func(a, b api.WaitingTask) int { return cmp.Compare(a.ID, b.ID) })
+	return all
+}
+
+// amountsOf returns needs in the form of api.WaitingTask.Want.
+func amountsOf(needs resources.Quantities) map[string]float64 {
+	amounts := map[string]float64{}
+	for _, q := range needs {
+		if q.Name == revocableCPUs {
+			q.Name = "cpus"
+		}
+		amounts[q.Name] = q.Amount.Float()
+	}
+	return amounts
+}
 
 // Waiting returns the one-off jobs and the replicas that have no agent yet, without their owner and framework.
 func (c *Core) Waiting(now time.Time) (all []api.WaitingTask) {
@@ -82,13 +122,8 @@ func (sl slot) waiting() api.WaitingTask {
 		sl.want, sl.since = want{kind: fill, version: s.current, size: s.size(s.current)}, s.core.now
 	}
 	v := sl.want.version
-	w := api.WaitingTask{Image: v.spec.Task.Image.Name, Want: map[string]float64{}, Revocable: v.spec.Task.Size.Revocable, Why: s.blocked()}
-	for _, q := range needsOf(v, sl.want.size) {
-		if q.Name == revocableCPUs {
-			q.Name = "cpus"
-		}
-		w.Want[q.Name] = q.Amount.Float()
-	}
+	w := api.WaitingTask{Image: v.spec.Task.Image.Name, Revocable: v.spec.Task.Size.Revocable, Why: s.blocked()}
+	w.Want = amountsOf(needsOf(v, sl.want.size))
 	if w.Why != "" {
 		return w
 	}
@@ -96,7 +131,7 @@ func (sl slot) waiting() api.WaitingTask {
 		w.Why = unexplained
 		return w
 	}
-	_, members, anchor := sl.demand()
+	_, members, anchor := sl.demand(true /* mayGrow */)
 	if anchor != nil {
 		if n := s.core.cluster.home(anchor); n != nil && n.state == active {
 			s.core.cluster.effort.add(effortOn(n, v, nil))

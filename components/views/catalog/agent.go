@@ -26,6 +26,7 @@ type agent struct {
 	host  string         // its host name
 	text  string         // host, in lower case
 	round uint64         // the Catalog.round of the Update that saw it last
+	heard bool           // it has been registered with this leader
 
 	// parts splits its resources by the role that they are reserved for. The first has the unreserved ones.
 	parts   []api.Reservation
@@ -117,6 +118,7 @@ func (c *Catalog) updateAgent(src *core.Agent, state api.AgentState) {
 		a = &agent{}
 		c.agentByID[src.ID] = a
 	}
+	a.heard = a.heard || state != api.AgentReconnecting && state != api.AgentUnreachable
 	if a.state == "" || a.src.Info != src.Info {
 		host := readable.Cut(cmp.Or(src.Info.GetHostname(), string(src.ID)), maxName)
 		if host != a.host {

@@ -31,8 +31,9 @@ type framework struct {
 	text  string             // name, in lower case
 	round uint64             // the Catalog.round of the Update that saw it last
 
-	tasks       []*task                // the rows of all tasks in src, and then the waiting ones
-	waiting     []*task                // the end of tasks: those that wait, in the order in which they are served
+	tasks       []*task                // the rows of all tasks in src, and then those that only its scheduler knows
+	reported    int                    // how many of tasks are in src
+	waiting     []*task                // those of tasks that wait, in the order in which they are served
 	executors   []*executor            // the rows of its executors
 	sum         sum                    // over all these rows
 	offers      int                    // the number of its offers
@@ -92,7 +93,7 @@ func (c *Catalog) updateFramework(src *core.FrameworkView, state api.FrameworkSt
 	} else if f.round == c.round { // a newer framework has the same key
 		return
 	}
-	f.tasks = f.tasks[:len(f.tasks)-len(f.waiting)]
+	f.tasks = f.tasks[:f.reported]
 	if f.src.Info != src.Info || f.state != state || !slices.Equal(f.src.Tasks, src.Tasks) ||
 		!slices.Equal(f.src.Unreachable, src.Unreachable) || !slices.Equal(f.src.Completed, src.Completed) {
 		f.name = readable.Cut(cmp.Or(src.Info.GetName(), string(src.ID)), maxName)

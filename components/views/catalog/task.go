@@ -31,6 +31,9 @@ var taskStates = [...]api.TaskState{
 // waiting is the state of a one-off job or replica that has no agent yet.
 const waiting = 14
 
+// silentAgent is the message of a task whose state nothing can confirm.
+const silentAgent = "its agent does not answer"
+
 // Limits of the texts in answers, in bytes.
 const (
 	maxName    = 255
@@ -39,7 +42,7 @@ const (
 
 // task is the row of a task.
 type task struct {
-	src       *workload.Task // made up for a waiting task, and for an agent's record
+	src       *workload.Task // made up for a services.WaitingTask, and for an agent's record
 	framework *framework     // never nil
 	account   *account       // never nil
 	agent     *agent         // noAgent while it waits; not in Catalog.agents if the master has forgotten it
@@ -186,7 +189,7 @@ func (t *task) show() api.Task {
 		}
 	}
 	if t.isUnconfirmed() {
-		out.Healthy, out.Used, out.Reason, out.Message = nil, nil, "", "its agent does not answer"
+		out.Healthy, out.Used, out.Reason, out.Message = nil, nil, "", silentAgent
 	}
 	return out
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"strconv"
+	"strings"
 
 	"mezzo/api/condition"
 	"mezzo/api/ids"
@@ -48,23 +49,23 @@ func unsubscribed(key frameworkKey, team string) *core.FrameworkView {
 	return f
 }
 
-// addWaiting appends rows for the waiting tasks of f to its launched ones. waits may be older than those.
+// addWaiting appends rows for the tasks that only the scheduler of f knows to those that the master knows. waits may be older.
 func (c *Catalog) addWaiting(f *framework, waits []*services.WaitingTask) {
-	f.waiting = nil
+	f.waiting, f.reported = nil, len(f.tasks)
 	if len(waits) == 0 {
 		return
 	}
-	unlaunched := make(map[ids.TaskID]bool, len(waits))
+	missing := make(map[ids.TaskID]*services.WaitingTask, len(waits))
 	for _, w := range waits {
-		unlaunched[ids.TaskID(w.ID)] = true
+		missing[ids.TaskID(w.ID)] = w
 	}
 	for _, t := range f.tasks {
-		if !t.isEnded {
-			delete(unlaunched, t.src.ID)
+		if w := missing[t.src.ID]; w != nil && (!t.isEnded || w.Host != "") {
+			delete(missing, t.src.ID)
 		}
 	}
 	for _, w := range waits {
-		if !unlaunched[ids.TaskID(w.ID)] {
+		if missing[ids.TaskID(w.ID)] == nil {
 			continue
 		}
 		own := []*v1.Label{{Key: new(labels.OneOff), Value: new("true")}}
@@ -75,14 +76,32 @@ func (c *Catalog) addWaiting(f *framework, waits []*services.WaitingTask) {
 		t.describe(w.Since, &workload.Task{ID: ids.TaskID(w.ID), Info: &v1.Task{
 			Name: &w.Name, Labels: &v1.Labels{Labels: own}, Container: &v1.ContainerInfo{Docker: &v1.ContainerInfo_DockerInfo{Image: &w.Image}},
 		}})
-		t.state, t.live = waiting, false
-		t.demand = &demand{shortage.Demand{Role: w.Team, Revocable: w.Revocable, Want: w.Want, Tasks: 1}, w.Agent, w.Why}
+		t.live = false
 		for name, amount := range w.Want {
 			addAmount(&t.allocated, name, amount)
 		}
+		f.tasks = append(f.tasks, t)
+		if w.Host != "" {
+			t.describeSilent(w)
+			continue
+		}
+		t.state = waiting
+		t.demand = &demand{shortage.Demand{Role: w.Team, Revocable: w.Revocable, Want: w.Want, Tasks: 1}, w.Agent, w.Why}
 		f.waiting = append(f.waiting, t)
 	}
-	f.tasks = append(f.tasks, f.waiting...)
+}
+
+// describeSilent completes the made-up row of a task whose agent is away.
+func (t *task) describeSilent(w *services.WaitingTask) {
+	state := v1.TaskState_TASK_UNKNOWN
+	if w.Unreachable {
+		state = v1.TaskState_TASK_UNREACHABLE
+	}
+	t.src.Agent, t.src.State = ids.AgentID(w.Agent), state
+	t.src.Statuses = []*v1.TaskStatus{{State: &state, Message: new(silentAgent)}}
+	t.state = uint8(state)
+	host := readable.Cut(w.Host, maxName)
+	t.agent = &agent{host: host, text: strings.ToLower(host)} // until updateFramework finds the agent's row
 }
 
 // reasons explains to one caller why tasks wait, in the words of `mezzo ps`.

@@ -1,11 +1,15 @@
 package catalog
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/resources"
+	"mezzo/api/services"
+	"mezzo/master/roster"
 )
 
 // TestWaitingForLentResources checks that the reason of a revocable job says that only lent resources count.
@@ -23,4 +27,42 @@ waiting batch x1: batch waits. no agent lends CPUs or memory: no reservation is 
 	c.pass(time.Second)
 	equal(t, "too little is lent", c.problems(admin()), `
 waiting batch x1: batch waits. counting only lent CPUs, no agent fits cpus:2: the largest is n0 with cpus:1`)
+}
+
+// TestTasksOfAgentLostWithLeader checks the list of tasks of a new leader that has never heard from an agent. Only a team's
+// scheduler knows the tasks there, and nothing knows those of other frameworks.
+func TestTasksOfAgentLostWithLeader(t *testing.T) {
+	c := newCluster(2)
+	lose := func() {
+		a := c.state.Agents[len(c.state.Agents)-1]
+		c.state.Agents = c.state.Agents[:len(c.state.Agents)-1]
+		c.state.Unreachable = append(c.state.Unreachable, roster.Agent{Info: a.Info, Since: c.clock})
+	}
+	list := func(s *Sight) string {
+		c.pass(time.Second)
+		l := must(c.Tasks(s, &Query{States: []string{"active"}, Limit: 10}))
+		text := l.Incomplete
+		for _, task := range l.Items {
+			text += fmt.Sprintf("|%s %s on %s, slot %d", task.Name, task.State, task.Host, task.Slot)
+		}
+		return text
+	}
+	lose()
+	c.waiting = []services.WaitingTask{{
+		Framework: "team:ann", Team: "ann", ID: "shop.db.1.5e", Name: "shop/db", Project: "shop", Slot: 1, Since: c.clock,
+		Agent: "n1", Host: "n1", Unreachable: true,
+	}}
+	const warning = "This leader has never heard from the unreachable agent n1, which may have more tasks."
+	equal(t, "for an admin", list(admin()), warning+"|shop/db unreachable on n1, slot 1")
+	equal(t, "for a stranger", list(tenant("bob")), warning)
+	if detail := c.answers(t, admin(), "shop.db.1.5e", "team:ann")["task"]; !strings.Contains(detail, `"state":"unreachable"`) {
+		t.Errorf("the task has the details %s", detail)
+	}
+	c.launch("team:ann", "shop/db", "shop.db.1.5e", 0)
+	equal(t, "once the master knows the task", list(admin()), warning+"|shop/db running on n0, slot 0")
+
+	c.waiting, c.state.Frameworks = nil, nil
+	c.pass(awayWindow)
+	lose()
+	equal(t, "after the loss of an agent that has registered", list(admin()), "")
 }
