@@ -10,6 +10,7 @@ import secrets
 import subprocess
 import sys
 import tempfile
+from pathlib import Path
 from typing import Any
 
 from ray.autoscaler.batching_node_provider import BatchingNodeProvider, NodeData, ScaleRequest
@@ -23,6 +24,33 @@ HEAD = "head"
 HEAD_PORT = 6379
 TOKEN = "RAY_AUTH_TOKEN"
 MIN_STORE_BYTES = 80 << 20  # Ray refuses a smaller object store
+
+# Ray gives a node's processes 30 to 60 seconds to start, which is too short on a busy agent. The user's variables win.
+PATIENCE = {"RAY_raylet_start_wait_time_s": "300", "RAY_worker_register_timeout_seconds": "300", "RAY_agent_register_timeout_ms": "300000"}
+
+# This program is the command `ray`. It also passes one port on to the raylet, which `ray start` passes only to the helper process.
+RAY_COMMAND = """
+from ray._private import services
+from ray.scripts.scripts import main
+start = services.start_ray_process
+def start_with_port(command, kind, *args, **kwargs):
+    return start(command + (["--dashboard_agent_listen_port=%d"] if kind == "raylet" else []), kind, *args, **kwargs)
+services.start_ray_process = start_with_port
+main()
+"""
+
+
+def start_command(python: str, networks: list[str]) -> list[str]:
+    """Returns `ray start`, with fixed ports for the node's helper processes.
+
+    Otherwise the raylet waits for the helpers to report their ports, and exits after 15 seconds. That is too short on a busy agent,
+    and no setting changes it. Nodes in the host's network may share an agent, so they can't have fixed ports.
+    """
+    if "host" in networks:
+        return ["ray", "start"]
+    helpers = ["dashboard-agent-listen", "dashboard-agent-grpc", "metrics-export", "runtime-env-agent"]
+    flags = [f"--{helper}-port={port}" for port, helper in enumerate(helpers, HEAD_PORT + 1)]
+    return [python, "-c", RAY_COMMAND % (HEAD_PORT + 1), "start", *flags]
 
 
 class NodeProvider(BatchingNodeProvider):
@@ -76,7 +104,7 @@ class NodeProvider(BatchingNodeProvider):
 
     def _worker(self, image: str, cpus: int, mem_mb: int, gpus: int, networks: list[str]) -> api.SpecOneOff:
         store = max(MIN_STORE_BYTES, (mem_mb << 20) * 3 // 10)
-        command = ["ray", "start", "--block", f"--address={self.provider_config['head_address']}"]
+        command = [*start_command("python3", networks), "--block", f"--address={self.provider_config['head_address']}"]
         command += [f"--num-cpus={cpus}", f"--num-gpus={gpus}", f"--object-store-memory={store}"]
         spec = task(image, command, cpus=cpus, mem_mb=mem_mb, gpus=gpus)
         spec["options"] = [{"key": "shm-size", "value": f"{mem_mb}m"}]
@@ -137,6 +165,8 @@ def main() -> int:
 
     os.environ.setdefault(TOKEN, secrets.token_hex(32))
     os.environ.setdefault("RAY_USAGE_STATS_ENABLED", "0")
+    for name, value in PATIENCE.items():
+        os.environ.setdefault(name, value)
     os.environ["RAY_AUTH_MODE"] = "token"
     os.environ["RAY_enable_autoscaler_v2"] = "0"  # version 2 can't use a BatchingNodeProvider
     variables = [name for name in os.environ if name.startswith("RAY_") and name != TOKEN]
@@ -145,9 +175,15 @@ def main() -> int:
     with tempfile.NamedTemporaryFile("w", suffix=".yaml") as config:
         json.dump(autoscaling_config(options, address, variables), config)
         config.flush()
-        head = ["ray", "start", "--head", f"--node-ip-address={ip}", f"--port={HEAD_PORT}", "--num-cpus=0", "--include-dashboard=false"]
+        head = [*start_command(sys.executable, options.network), "--head", f"--node-ip-address={ip}", f"--port={HEAD_PORT}"]
+        head += ["--num-cpus=0", "--include-dashboard=false"]
         head += [f"--object-store-memory={MIN_STORE_BYTES * 3}", f"--autoscaling-config={config.name}"]
-        return subprocess.call(head, stdout=sys.stderr) or subprocess.call(options.command, env=os.environ | {"RAY_ADDRESS": address})
+        if code := subprocess.call(head, stdout=sys.stderr):
+            # Ray reports only a timeout if the raylet has exited, and the raylet's log ends with this task.
+            for path in Path(tempfile.gettempdir()).glob("ray/session_latest/logs/raylet.err"):
+                print(f"mezzo.ray: {path} begins with:\n{path.read_text(errors='replace')[:4000]}", file=sys.stderr)
+            return code
+        return subprocess.call(options.command, env=os.environ | {"RAY_ADDRESS": address})
 
 
 if __name__ == "__main__":
