@@ -38,6 +38,9 @@ type Gang struct {
 	Agents   map[ids.AgentID]bool // those that it may use; empty: all
 }
 
+// size returns how much a gang counts toward maxGangs.
+func (w *Gang) size() int { return 1 + len(w.Agents)/100 }
+
 // GangState is the kind of reason why a gang waits. The values are those of the scheduler API.
 type GangState int32
 
@@ -97,7 +100,7 @@ func (f *framework) account() string { return cmp.Or(f.Account, " "+string(f.ID)
 func (g *Gatherer) Validate(id ids.FrameworkID, list []Gang) error {
 	fw, size := g.a.frameworks[id], 0
 	for _, w := range list {
-		size += 1 + len(w.Agents)/100
+		size += w.size()
 		if c := fw.clients[w.Role]; c == nil || !c.subscribed {
 			return fmt.Errorf("gang %q: role %q is not one of the framework's roles: %w", w.ID, w.Role, errs.Invalid)
 		}
@@ -105,7 +108,7 @@ func (g *Gatherer) Validate(id ids.FrameworkID, list []Gang) error {
 	for _, others := range g.lists { // The order does not affect the sum.
 		if other := others[0].framework; other != fw && other.account() == fw.account() {
 			for _, w := range others {
-				size += 1 + len(w.Agents)/100
+				size += w.size()
 			}
 		}
 	}

@@ -79,8 +79,8 @@ func (l Loans) count(before int) { l.a.loanWork += l.a.work - before }
 
 // Offer makes a loan offer to the first eligible client in the role owner or below it. The offer has the
 // given unreserved amount, whether that is free or not, and the agent's other free resources, such as
-// ports. The agent may therefore be Overallocated afterwards. Limits, minima, constraints and refusals
-// apply as in a cycle. Offer returns false if no client is eligible.
+// ports. The agent may therefore be Overallocated afterwards. Limits, minima, constraints, refusals and
+// MaxUnanswered apply as in a cycle. Offer returns false if no client is eligible.
 func (l Loans) Offer(now time.Time, owner string, id ids.AgentID, amount resources.Quantities) (Offer, bool) {
 	a, ag := l.a, l.a.agents[id]
 	if a.loanWork > maxClusterWork {
@@ -126,7 +126,8 @@ func (l Loans) partFor(ag *agent, c *client, amount resources.Quantities) resour
 	}
 	amount = slices.DeleteFunc(amount, func(q resources.Quantity) bool { return q.Amount <= 0 })
 	part := usableResources(ag, amount.Resources().Add(others), c.role.path, c.framework.Caps)
-	if !reclaim.Usable(amount) || !a.minimaOf(c).MetBy(amount) || !a.constraintAllows(ag, c) || ag.refuses(c, part) {
+	if !reclaim.Usable(amount) || !a.minimaOf(c).MetBy(amount) || !a.constraintAllows(ag, c) || ag.refuses(c, part) ||
+		a.budget.owesAnswers(c.framework) {
 		return resources.Resources{}
 	}
 	return part

@@ -309,12 +309,12 @@ func (g *Gatherer) Roles() map[string]bool {
 }
 
 // OfferLoan returns loan offers for the first gang of an owner that fits into what the owner lacks.
-// It tries only a few gangs, because each costs a search through all agents.
+// It tries only a few gangs, because each costs a search through all agents. A rest does not delay the owner's guarantee.
 func (g *Gatherer) OfferLoan(now time.Time, o *reclaim.Owner, views []reclaim.Agent) []Offer {
 	const maxTries = 4
 	tries := 0
 	for _, w := range g.queue {
-		if w.done || !w.client.subscribed || !resources.Within(w.Role, o.Role) {
+		if w.done || !w.client.subscribed || !resources.Within(w.Role, o.Role) || g.a.budget.owesAnswers(w.framework) {
 			continue
 		}
 		held, lack := map[ids.AgentID]resources.Quantities{}, o.Lack

@@ -77,9 +77,14 @@ func (b *budget) billOf(fw *framework) *int {
 			b.bills[fw.Account] = new(int)
 		}
 		fw.bill, fw.billPass = b.bills[fw.Account], b.pass
-		fw.owesAnswers = b.unanswered != nil && b.unanswered(fw.account()) > MaxUnanswered
+		fw.owesAnswers = b.owesAnswers(fw)
 	}
 	return fw.bill
+}
+
+// owesAnswers reports whether the account of a framework exceeds MaxUnanswered now.
+func (b *budget) owesAnswers(fw *framework) bool {
+	return b.unanswered != nil && b.unanswered(fw.account()) > MaxUnanswered
 }
 
 // spend charges work to the account of a client.
