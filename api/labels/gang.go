@@ -11,7 +11,7 @@ const Gang = "mezzo.gang"
 const Endless = "mezzo.endless"
 
 // Preemptible is a label of a task that is launched on a gap offer. Its value is "true". The task needs no time limit,
-// because the master kills it when a gang needs its resources.
+// because the master kills it when a gang needs its resources. A new leader recognizes such a task by this label alone.
 const Preemptible = "mezzo.preemptible"
 
 // IsTrue reports whether the first label with a key has the value "true".

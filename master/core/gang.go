@@ -21,13 +21,13 @@ import (
 type gatherer struct {
 	*allocator.Gatherer
 	c *Core
-	// fillers are the tasks that were launched on gap offers. tasksOn removes ended ones, and clearWay all if no gang gathers.
+	// fillers are the tasks that were launched on gap offers. A task stays a filler for later turns and gangs, until it ends.
 	fillers map[ids.AgentID][]*filler
 }
 
 // filler is a task in a gap.
 type filler struct {
-	task   *workload.Task // as it was launched
+	task   *workload.Task // as it was launched; its Info identifies it, because only a resize replaces that
 	safeTo time.Time      // the end of its time limit; zero if it may be preempted
 	killed bool
 }
@@ -81,13 +81,22 @@ func (g *gatherer) tasksOn(id ids.AgentID) (endless resources.Resources, gaps re
 			gaps = gaps.Add(reclaim.Amount(o.Resources))
 		}
 	}
-	if len(g.fillers[id]) > 0 {
-		g.fillers[id] = slices.DeleteFunc(g.fillers[id], func(f *filler) bool { return !isCurrent(a, f.task) })
-	}
 	for _, f := range g.fillers[id] {
-		gaps = gaps.Add(reclaim.Amount(f.task.Resources))
+		if isCurrent(a, f.task) {
+			gaps = gaps.Add(reclaim.Amount(f.task.Resources))
+		}
 	}
 	return a.work.Endless(), gaps
+}
+
+// forgetEnded removes the fillers that have ended, or whose agent is no longer registered.
+func (g *gatherer) forgetEnded() {
+	for id, list := range g.fillers {
+		a := g.c.agents[id]
+		if g.fillers[id] = slices.DeleteFunc(list, func(f *filler) bool { return a == nil || !isCurrent(a, f.task) }); len(g.fillers[id]) == 0 {
+			delete(g.fillers, id)
+		}
+	}
 }
 
 // report sends each framework the statuses of its gangs.
@@ -107,9 +116,8 @@ func (g *gatherer) report(statuses []allocator.GangStatus) {
 
 // clearWay rescinds the offers and kills the fillers whose resources the gathering gang needs, once their time is over.
 func (g *gatherer) clearWay() {
-	c, gathers := g.c, false
+	c := g.c
 	for id, h := range g.Holds() {
-		gathers = true
 		inTheWay := func(res resources.Resources) bool {
 			return len(reclaim.Only(reclaim.Amount(res), h.Need.Minus(h.Held))) > 0
 		}
@@ -124,9 +132,6 @@ func (g *gatherer) clearWay() {
 				preemptTask(c, f.task, fillerGrace, "Preempted because it ran in a gap, and the gang needs the resources now")
 			}
 		}
-	}
-	if !gathers {
-		clear(g.fillers)
 	}
 }
 
@@ -150,4 +155,13 @@ func (g *gatherer) addFiller(t *workload.Task, info *v1.TaskInfo) {
 		f.safeTo = g.c.now.Add(time.Duration(info.GetMaxCompletionTime().GetNanoseconds()))
 	}
 	g.fillers[t.Agent] = append(g.fillers[t.Agent], f)
+}
+
+// adopt records a task that its agent has reported, if the task is a preemptible filler. Agents don't report time limits, so
+// the other fillers become ordinary tasks, which end within minutes.
+func (g *gatherer) adopt(t *workload.Task) {
+	if labels.IsTrue(t.Info.GetLabels(), labels.Preemptible) && !labels.IsTrue(t.Info.GetLabels(), labels.Endless) &&
+		executorOf(g.c.agents[t.Agent], t) == nil && t.Resources.Volumes().IsEmpty() {
+		g.fillers[t.Agent] = append(g.fillers[t.Agent], &filler{task: t})
+	}
 }

@@ -131,6 +131,30 @@ func TestGapsDelayAGangByABoundedTime(t *testing.T) {
 	}
 }
 
+// TestFillersOutliveTheirTurn has a pause between two gangs, in which no gang gathers.
+func TestFillersOutliveTheirTurn(t *testing.T) {
+	t.Parallel()
+	y := newYard(t, 4)
+	blocker := y.join(&tenant{name: "blocker", small: time.Hour, wants: 1})
+	y.second()
+	blocker.wants = 0
+	user, first, second := y.join(&tenant{name: "user"}), &crew{count: 4, size: 1}, &crew{count: 4, size: 1}
+	y.request(user, first)
+	y.until(3*time.Second, func() bool { return false })
+	y.join(&tenant{name: "filler", gap: 10 * time.Hour, fillerOption: "label=" + labels.Preemptible + "=true"})
+	if !y.until(20*time.Second, func() bool { return y.sum(func(c *chore) bool { return c.isInGap }) == 3 }) {
+		t.Fatal("the gaps are not filled")
+	}
+	first.offered = true // so the next request withdraws it
+	y.request(user)
+	y.end(y.chores[0])
+	y.until(3*time.Second, func() bool { return false })
+	y.request(user, second)
+	if !y.until(time.Minute, func() bool { return second.offered }) {
+		t.Errorf("the second gang waits for preemptible tasks: %+v", second)
+	}
+}
+
 // TestGangOutlastsLongTasks has tasks that run for much longer than a first turn.
 func TestGangOutlastsLongTasks(t *testing.T) {
 	t.Parallel()

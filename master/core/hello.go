@@ -220,6 +220,7 @@ func (c *Core) attach(a *agent, conn ConnID, h *hello) bool {
 	for _, t := range diff.Tasks {
 		f := c.findOrRecover(h.frameworks[t.Framework])
 		c.workload.Add(t)
+		c.gatherer.adopt(t)
 		c.notify(TaskAdded{t, f.Info})
 		if t.Live() { // For an ended task, the agent itself sends the terminal update.
 			c.send(f, updateEvent(f.Work.StateOf(c.now, t, v1.TaskStatus_REASON_AGENT_REREGISTERED, "the agent came back with the task")))

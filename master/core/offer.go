@@ -20,6 +20,7 @@ import (
 // offerPeriodically requests an allocator run over all agents every AllocationInterval. This picks
 // up resources whose refusal (the filter that a framework sets when it declines) has expired.
 func (c *Core) offerPeriodically() {
+	c.gatherer.forgetEnded()
 	c.cycle.RequestAll(c.now)
 	c.cycle.SkipPause() // A periodic run does not wait for the usual pause between two runs.
 	c.timers.After(c.now, c.cfg.AllocationInterval, c.offerPeriodically)
