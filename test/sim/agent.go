@@ -40,7 +40,7 @@ func startAgent(m *machine) {
 	a.core = core.New(core.Config{
 		Agent: &v1.AgentInfo{
 			Id: m.disk.agentID, Hostname: &m.name, Port: new(int32(5051)),
-			Resources: []*v1.Resource{scalar("cpus", 32), scalar("mem", 64<<10), scalar("disk", 1<<20)},
+			Resources: []*v1.Resource{scalar("cpus", machineCPUs), scalar("mem", 64<<10), scalar("disk", 1<<20)},
 		},
 		Address: m.ip + ":5051", IP: m.ip, NewID: m.chance.id, ShutdownGrace: 5 * time.Second, WorkDir: "/var/lib/mezzo",
 		CheckURIs: func([]*v1.CommandInfo_URI) error { return nil }, MaxCompletedFrameworks: 2, MaxCompletedTasksPerFramework: 2,

@@ -26,6 +26,10 @@ const (
 	OutOfTurn     Kind = "a job started against its terms"
 	PartOfGang    Kind = "a part of a gang runs"
 	Starved       Kind = "a job has not succeeded in time"
+	HeldInVain    Kind = "a team holds resources for no gang that fits"
+	TwoGatherers  Kind = "two teams gather at once"
+	WrongReason   Kind = "a gang shows the wrong reason"
+	WrongVictim   Kind = "a task was preempted against its terms"
 	WrongShare    Kind = "a team has the wrong share"
 	Lost          Kind = "something acknowledged is lost"
 	NoCopy        Kind = "no complete copy of a volume"
@@ -87,6 +91,7 @@ type launched struct {
 	began       time.Duration // when its program started, since the beginning of the story
 	ended       time.Duration // when the program ended
 	succeeded   bool          // it exited with 0
+	killed      bool          // a leader has decided to kill it
 
 	reportedTo *term         // the last leader that has got a message with its end; nil if none has
 	reported   time.Duration // when that leader first got one
@@ -115,6 +120,12 @@ func newChecks(w *world) *checks {
 	w.outside.every(3*time.Second, c.checkRoutes)
 	w.outside.every(17*time.Second, c.checkCores)
 	return c
+}
+
+// inTouch reports whether the leader has heard the agent on m for some time, without a long pause.
+func (c *checks) inTouch(m *machine, atLeast time.Duration) bool {
+	k, now := c.contacts[m.index], c.w.log.led()
+	return k.term != nil && k.term == c.w.leader() && now-k.last <= 2*time.Second && now-k.since >= atLeast
 }
 
 // heard notes a message of the agent on m.
@@ -150,9 +161,7 @@ func (c *checks) placed(t *term, m *machine, info *v1.TaskInfo) {
 	if t != w.log.leader {
 		return // the task is never sent
 	}
-	if task.label(labelGap) != "" {
-		w.fail(OutOfTurn, "%s fills a gap, but has no time limit and can't be preempted", id)
-	}
+	w.gangs.checkFiller(task)
 	w.logf("master %s: sends %s to %s", t.host.name, id, m.name)
 	if silence := w.log.led() - c.contacts[m.index].last; silence > w.options.Bounds.Suspect {
 		w.fail(SentToSuspect, "%s is sent to %s, which has been silent for %v", id, m.name, silence.Round(time.Millisecond))
@@ -242,11 +251,9 @@ func (c *checks) checkReady() {
 
 // checkRoutes checks the views of the agents that have been in touch with the leader for some time.
 func (c *checks) checkRoutes() {
-	w, now := c.w, c.w.log.led()
+	w := c.w
 	for _, m := range w.machines {
-		k := c.contacts[m.index]
-		attached := m.agent != nil && !m.agent.frozen && m.agent.uplink != nil && k.term == w.leader()
-		if !attached || now-k.last > 2*time.Second || now-k.since < w.options.Bounds.Ready {
+		if m.agent == nil || m.agent.frozen || m.agent.uplink == nil || !c.inTouch(m, w.options.Bounds.Ready) {
 			continue
 		}
 		for _, network := range m.agent.routes.snapshot.Networks() {
@@ -278,7 +285,7 @@ func (c *checks) checkCores() {
 // must soon run all replicas that can move, unless something else happens.
 func (c *checks) expectRepair(m *machine) {
 	w, steps := c.w, c.steps
-	if w.result.Faults > 0 || len(w.machines) < 3 || w.whyRestless(0) != "" {
+	if w.result.Faults > 0 || w.contest.begun || len(w.machines) < 3 || w.whyRestless(0) != "" {
 		return
 	}
 	w.after(w.options.Bounds.Repair, func() {

@@ -31,7 +31,8 @@ type framework struct {
 
 func (f *framework) subscribe() {
 	f.stream, f.pending = mastercore.StreamID(fmt.Sprint(f.tenant.chance.Uint32())), followup.New()
-	f.call(&wire.Call{Type: wire.Call_SUBSCRIBE.Enum(), Subscribe: &wire.Call_Subscribe{FrameworkInfo: messages.Framework(f.id, team)}}, nil)
+	info := messages.Framework(f.id, f.tenant.team)
+	f.call(&wire.Call{Type: wire.Call_SUBSCRIBE.Enum(), Subscribe: &wire.Call_Subscribe{FrameworkInfo: info}}, nil)
 }
 
 // tearDown removes the framework, which the master may not know, and then calls done.
@@ -174,7 +175,7 @@ func (f *framework) callsFor(e *core.Effects) (calls []*wire.Call) {
 	add(len(e.Decline) > 0, wire.Call_DECLINE, &wire.Call{Decline: decline})
 	decline = &wire.Call_Decline{OfferIds: offerIDs(e.DeclineMarked), Filters: messages.Filter(true /* marked */)}
 	add(len(e.DeclineMarked) > 0, wire.Call_DECLINE, &wire.Call{Decline: decline})
-	add(e.RequestGangs, wire.Call_REQUEST, &wire.Call{Request: &wire.Call_Request{Gangs: messages.Gangs(team, e.Gangs)}})
+	add(e.RequestGangs, wire.Call_REQUEST, &wire.Call{Request: &wire.Call_Request{Gangs: messages.Gangs(f.tenant.team, e.Gangs)}})
 	add(e.Revive, wire.Call_REVIVE, &wire.Call{})
 	add(e.Suppress, wire.Call_SUPPRESS, &wire.Call{})
 	return calls

@@ -6,6 +6,10 @@ import (
 	"time"
 
 	"mezzo/api/labels"
+	"mezzo/api/link"
+	v1 "mezzo/api/mesos/v1"
+	wire "mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/resources"
 	api "mezzo/api/services"
 	"mezzo/components/services/core"
 	"mezzo/internal/sorted"
@@ -18,7 +22,10 @@ const (
 	// labelRanks has the size of a task's gang.
 	labelRanks = "ranks"
 	// maxGangs limits the gangs of a story, so that all can run one after the other before the cluster must be at rest.
+	// A contest gives its gangs more time, so it may have twice as many.
 	maxGangs = 3
+	// maxGap is the longest time limit of a task in a gap.
+	maxGap = 5 * time.Minute
 	// lingerTime is how long a rank may run after the leader has learned that its gang is broken. It covers the grace period.
 	lingerTime = 25 * time.Second
 )
@@ -26,27 +33,40 @@ const (
 // gangs knows what has really happened to the gangs.
 type gangs struct {
 	w         *world
-	submitted int
+	submitted []gang
 	attempts  map[string][]*launched // by the value of labels.Gang: the ranks that have started
 	whole     map[string]int         // by the ID of the gang: in how many attempts all ranks have started
 	excused   bool                   // there has been a drain or a loan, so a restart may have cost no retry
+	lent      bool                   // a role has lent its guarantee
+	gaps      map[string]bool        // the IDs of the gap offers
+	fillers   map[string]bool        // by the ID of a task: whether its last launch has used a gap offer
 }
 
+// gang is a gang as a step describes it.
+type gang struct {
+	id, team string
+	ranks    int
+	cpus     resources.Scalar // of each rank
+}
+
+func (g gang) needs() resources.Scalar { return resources.Scalar(g.ranks) * g.cpus }
+
 func newGangs(w *world) *gangs {
-	g := &gangs{w: w, attempts: map[string][]*launched{}, whole: map[string]int{}}
+	g := &gangs{w: w, attempts: map[string][]*launched{}, whole: map[string]int{}, gaps: map[string]bool{}, fillers: map[string]bool{}}
 	w.outside.every(5*time.Second, g.checkBroken)
 	return g
 }
 
 // runGang submits a gang. By default two of its ranks fit on a machine, and it has one retry.
 func runGang(w *world, a arguments) {
-	if w.gangs.submitted++; w.gangs.submitted > maxGangs {
+	if n := len(w.gangs.submitted); n >= maxGangs && !w.contest.begun || n >= 2*maxGangs {
 		return
 	}
 	s := parseService(fmt.Sprint("gang", w.user.made+1), slices.Concat([]string{"takes=1s", "retries=1", "cpus=12"}, a.step[2:]), a)
 	delete(s.Task.Labels, labelJob)
 	s.Task.Labels[labelRanks] = a.word(0)
 	submitOneOff(w, s, api.Terms{Gang: a.number(0), Retries: s.Job.Retries})
+	w.gangs.submitted = append(w.gangs.submitted, gang{s.Name, w.user.teamOf(s.Name), a.number(0), resources.Scalar(s.Task.Size.CPUMilli)})
 }
 
 // checkLaunches checks that one step of the services launches all ranks of a gang, or none.
@@ -100,32 +120,81 @@ func (g *gangs) started(t *launched, takes time.Duration) {
 func (g *gangs) checkBroken() {
 	w, now := g.w, g.w.log.led()
 	for _, c := range w.running() {
-		k := w.checks.contacts[c.host.index]
-		if k.term == nil || k.term != w.leader() || now-k.last > 2*time.Second || now-k.since < lingerTime {
+		if !w.checks.inTouch(c.host, lingerTime) {
 			continue
 		}
 		for _, peer := range g.attempts[c.task.label(labels.Gang)] {
-			if !peer.succeeded && peer.reportedTo == k.term && now-peer.reported > lingerTime {
+			if !peer.succeeded && peer.reportedTo == w.leader() && now-peer.reported > lingerTime {
 				w.fail(PartOfGang, "%s still runs, although %s failed %v ago", c.task.id, peer.id, (now - peer.reported).Round(time.Second))
 			}
 		}
 	}
 }
 
+// checkKills checks the kills of one step of a master. A preemption hits only a borrower or a filler, and all ranks within reach.
+func (g *gangs) checkKills(t *term, kills []*link.KillTask) {
+	w := g.w
+	var victims []*launched
+	for _, k := range kills {
+		if task := w.checks.tasks[k.GetTaskId().GetValue()]; task != nil && !task.killed && t == w.leader() {
+			if task.killed = true; k.Reason != nil && v1.TaskStatus_Reason(k.GetReason()) == v1.TaskStatus_REASON_CONTAINER_PREEMPTED {
+				victims = append(victims, task)
+			}
+		}
+	}
+	for _, victim := range victims {
+		if !g.lent && !g.fillers[victim.id] {
+			w.fail(WrongVictim, "%s is preempted, but fills no gap, and no role lends", victim.id)
+		}
+		for _, peer := range g.attempts[victim.label(labels.Gang)] {
+			if peer.container.running && !peer.killed && w.checks.inTouch(peer.container.host, w.options.Bounds.Ready) {
+				w.fail(PartOfGang, "%s is preempted without %s", victim.id, peer.id)
+			}
+		}
+	}
+}
+
+// offered notes the gap offers among the offers of an event.
+func (g *gangs) offered(offers []*v1.Offer) {
+	for _, o := range offers {
+		if o.Gap != nil {
+			g.gaps[o.GetId().GetValue()] = true
+		}
+	}
+}
+
+// accepted notes which tasks of an ACCEPT, which may be nil, are fillers.
+func (g *gangs) accepted(call *wire.Call_Accept) {
+	inGap := slices.ContainsFunc(call.GetOfferIds(), func(id *v1.OfferID) bool { return g.gaps[id.GetValue()] })
+	for _, op := range call.GetOperations() {
+		for _, info := range op.GetLaunch().GetTaskInfos() {
+			g.fillers[info.GetTaskId().GetValue()] = inGap
+		}
+	}
+}
+
+// checkFiller checks that a task on a gap offer has a short time limit, or that its user allows a preemption.
+func (g *gangs) checkFiller(t *launched) {
+	limit := time.Duration(t.info.GetMaxCompletionTime().GetNanoseconds())
+	if g.fillers[t.id] && (limit == 0 || limit > maxGap) && t.label(labelPreemptible) == "" {
+		g.w.fail(OutOfTurn, "%s fills a gap, but has no short time limit and can't be preempted", t.id)
+	}
+}
+
 // expectSuccess fails the story unless the job, array or gang with an ID has succeeded by now.
 func expectSuccess(w *world, a arguments) {
 	if t := w.leader(); t != nil {
-		if job, known := t.tenant.core.OneOffs().Get(a.word(0)); known && !job.Succeeded() {
+		if job, known := w.user.oneOff(t, a.word(0)); known && !job.Succeeded() {
 			w.fail(Starved, "%s is %s: %s", job.ID, job.State, job.Message)
 		}
 	}
 }
 
-// expectShare fails the story unless the team's share has this many CPUs now. The team needs a quota.
+// expectShare fails the story unless the main team's share has this many CPUs now. The team needs a quota.
 func expectShare(w *world, a arguments) {
 	if t := w.leader(); t != nil {
 		for _, q := range t.core.Snapshot().Sort().Quotas {
-			if got := q.Consumed.Get("cpus").Float(); q.Role == team && got != float64(a.number(0)) {
+			if got := q.Consumed.Get("cpus").Float(); q.Role == mainTeam && got != float64(a.number(0)) {
 				w.fail(WrongShare, "the team consumes %v CPUs, not %d", got, a.number(0))
 			}
 		}
@@ -133,9 +202,9 @@ func expectShare(w *world, a arguments) {
 }
 
 // killJob kills the job, array or gang with an ID.
-func killJob(w *world, a arguments) {
-	w.user.add(&request{acknowledged: func() {}, apply: func(c *core.Core) error {
-		c.OneOffs().Kill(w.now, a.word(0), nil)
+func killJob(w *world, id string) {
+	w.user.add(&request{team: w.user.teamOf(id), acknowledged: func() {}, apply: func(c *core.Core) error {
+		c.OneOffs().Kill(w.now, id, nil)
 		return nil
 	}})
 }

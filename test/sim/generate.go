@@ -16,11 +16,18 @@ type generator struct {
 	there   bool          // the last step was an await
 }
 
+// contestEvery says which seeds give a story about teams that compete.
+const contestEvery = 5
+
 // Generate returns the story of a seed.
 func Generate(seed uint64) Story {
 	g := &generator{random: newRandom(seed, "story"), story: Story{Seed: seed}}
 	g.story.Machines = pick(g.random, 3, 3, 3, 3, 4, 5)
 	g.pace = pick(g.random, 3*time.Second, 10*time.Second, 10*time.Second, 40*time.Second)
+	if seed%contestEvery == 0 {
+		g.addContest()
+		return g.story
+	}
 	for _, o := range operations {
 		g.weights = append(g.weights, o.weight*pick(g.random, 0, 1, 1, 3))
 	}
@@ -66,6 +73,36 @@ func Generate(seed uint64) Story {
 		}
 	}
 	return g.story
+}
+
+// addContest adds the steps of teams whose jobs and gangs want more than the cluster has. It has few faults, because most
+// promises to gangs hold only in a calm cluster.
+func (g *generator) addContest() {
+	usages := []string{
+		"run-gang RANKS PROGRAM SIZE TEAM", "run-gang RANKS PROGRAM SIZE TEAM", "run-gang RANKS takes=1m SIZE TEAM",
+		"run PROGRAM SIZE TEAM", "run takes=1h SIZE TEAM", "run takes=1h SIZE TEAM",
+		"run takes=1h SIZE TEAM preemptible", "run takes=1h SIZE TEAM preemptible", "run takes=1h SIZE TEAM LIMIT",
+	}
+	if g.oneIn(2) {
+		g.add("up web replicas=" + pick(g.random, "1", "2", "3") + " cpus=" + pick(g.random, "4", "10"))
+	}
+	if !g.oneIn(3) {
+		usages = append(usages, "quota ROLE QUOTA")
+		for range 1 + g.IntN(3) {
+			g.add("quota ROLE QUOTA")
+		}
+	}
+	if g.oneIn(2) {
+		usages = append(usages, "drain HOST DURATION", "kill-master leader DURATION", pick(g.random, "power-off", "isolate", "kill-agent")+" HOST DURATION")
+	}
+	steps, rivalAt := 8+g.IntN(10), g.IntN(16)
+	for i := range steps {
+		if i == rivalAt {
+			g.add("rival 1h 8")
+		}
+		g.add(pick(g.random, usages...))
+		g.add(pick(g.random, "await EVENT", "wait MOMENT", "wait MOMENT", "wait 20s"))
+	}
 }
 
 // choose returns the usage of a random operation.
@@ -114,6 +151,16 @@ func (g *generator) fill(word string) string {
 		return fmt.Sprint(g.IntN(6))
 	case "RANKS":
 		return pick(g.random, "2", "3", "4", "4")
+	case "SIZE":
+		return "cpus=" + pick(g.random, "8", "12", "12", "16", "20")
+	case "TEAM":
+		return "team=" + pick(g.random, mainTeam, "red", "blue")
+	case "ROLE":
+		return pick(g.random, mainTeam, "red", "red", "blue", "blue", rivalName)
+	case "QUOTA":
+		return pick(g.random, "limit 40", "limit 64", "guarantee 16", "guarantee 32", "lend 24", "lend 48", "lend 48")
+	case "LIMIT":
+		return "limit=" + pick(g.random, "30s", "30s", "10m")
 	case "MEGABYTES":
 		return pick(g.random, "32", "64", "128", "256")
 	case "NAME":

@@ -16,9 +16,9 @@ type replicatedLog struct {
 	chance random // for delays and elections
 
 	// What the committed entries have written.
-	registry  map[string][]byte
-	services  map[string][]byte
-	framework string // the ID of the services' framework; empty if they have none
+	registry   map[string][]byte
+	services   map[string]map[string][]byte // by team
+	frameworks map[string]string            // by team: the ID of its framework; empty if it has none
 
 	leader   *term         // nil between two terms
 	terms    int           // how many there have been
@@ -34,7 +34,10 @@ type replicatedLog struct {
 type entry struct{ apply, done func() }
 
 func newLog(w *world) *replicatedLog {
-	l := &replicatedLog{w: w, chance: newRandom(w.story.Seed, "log"), registry: map[string][]byte{}, services: map[string][]byte{}}
+	l := &replicatedLog{
+		w: w, chance: newRandom(w.story.Seed, "log"), registry: map[string][]byte{},
+		services: map[string]map[string][]byte{mainTeam: {}}, frameworks: map[string]string{},
+	}
 	l.election = alarm{owner: w.outside, ring: l.elect}
 	l.commit = alarm{owner: w.outside, ring: l.commitPending}
 	return l

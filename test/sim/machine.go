@@ -6,6 +6,9 @@ import (
 	"time"
 )
 
+// machineCPUs is the size of each machine.
+const machineCPUs = 32
+
 // machine runs a master and an agent.
 type machine struct {
 	w      *world // the world that it is in

@@ -24,8 +24,9 @@ type term struct {
 	host     *machine   // its master's
 	chance   random     // for the seeds of its cores
 	core     *core.Core // makes the master's decisions
-	tenant   *tenant    // the services
-	rival    *rival     // nil unless a step has started it
+	tenant   *tenant    // that of mainTeam
+	tenants  []*tenant  // those of all teams
+	rival    *rival     // nil unless it has subscribed
 	wake     alarm      // when the core wants the next Tick
 
 	stores, saved int      // how many Store effects there were, and how many are committed
@@ -77,7 +78,11 @@ func startTerm(m *machine, number int) *term {
 	w.must(err)
 	t.wake = alarm{owner: t.process, ring: func() { t.step(core.Tick{Backlog: t.backlog()}, nil) }}
 	t.wake.set(w.now)
-	t.tenant = startTenant(t)
+	t.tenant = t.tenantOf(mainTeam)
+	for _, team := range sorted.Keys(w.log.services) {
+		t.tenantOf(team)
+	}
+	t.subscribeRival()
 	w.notice("election", m)
 	return t
 }
@@ -93,6 +98,10 @@ func (t *term) end() {
 
 // step applies an event. reply, which may be nil, gets the error of the core's Reply.
 func (t *term) step(ev core.Event, reply func(error)) {
+	if call, ok := ev.(core.SchedulerCall); ok {
+		t.w.gangs.accepted(call.Call.GetAccept())
+	}
+	var kills []*link.KillTask
 	for _, e := range t.core.Step(t.w.now, ev) {
 		switch e := e.(type) {
 		case core.Store:
@@ -102,10 +111,13 @@ func (t *term) step(ev core.Event, reply func(error)) {
 		default:
 			if send, ok := e.(core.SendAgent); ok && send.Message.GetRunTask() != nil && t.streams[send.Conn] != nil {
 				t.w.checks.placed(t, t.streams[send.Conn].peer.host, send.Message.GetRunTask().GetTask())
+			} else if ok && send.Message.GetKillTask() != nil {
+				kills = append(kills, send.Message.GetKillTask())
 			}
 			t.pass(func() { t.perform(e, reply) })
 		}
 	}
+	t.w.gangs.checkKills(t, kills)
 	t.wake.follow(t.core.NextWake(), true)
 }
 
@@ -161,10 +173,13 @@ func (t *term) perform(effect core.Effect, reply func(error)) {
 			s.close()
 		}
 	case core.SendFramework:
+		ev := transfer(t.w, e.Event)
+		t.w.gangs.offered(ev.GetOffers().GetOffers())
 		if e.Stream == rivalName {
-			t.rival.deliver(transfer(t.w, e.Event))
-		} else {
-			t.tenant.framework.deliver(e.Stream, transfer(t.w, e.Event))
+			t.rival.deliver(ev)
+		}
+		for _, one := range t.tenants {
+			one.framework.deliver(e.Stream, ev)
 		}
 	case core.CloseFramework: // only after a TEARDOWN
 	case core.LaunchDeferred: // only for the values of secrets
@@ -173,7 +188,9 @@ func (t *term) perform(effect core.Effect, reply func(error)) {
 			t.after(timerSlack, func() { reply(e.Err) })
 		}
 	case core.AgentsJudged:
-		t.tenant.hurry()
+		for _, one := range t.tenants {
+			one.hurry()
+		}
 	case core.Fatal:
 		t.w.fail(Broken, "the master gives up: %v", e.Err)
 	default:

@@ -28,12 +28,12 @@ func run(w *world, a arguments) {
 	submitOneOff(w, s, api.Terms{Retries: s.Job.Retries, Preemptible: preemptible})
 }
 
-// runArray submits an array with one retry for each element. It waits for the end of the latest job or array.
+// runArray submits an array with one retry for each element. With one team, it waits for the end of the latest job or array.
 func runArray(w *world, a arguments) {
 	s := parseService(fmt.Sprint("array", w.user.made+1), append([]string{"takes=1s", "retries=1"}, a.step[1:]...), a)
 	terms := api.Terms{Array: arrayElements, Parallel: arrayParallel, Retries: s.Job.Retries, Priority: w.user.made % 3}
 	s.Task.Labels[labelAfter] = "-"
-	if earlier := w.user.oneOffs; len(earlier) > 0 && w.elapsed < api.OneOffRetention/2 {
+	if earlier := w.user.oneOffs; len(earlier) > 0 && w.elapsed < api.OneOffRetention/2 && !w.contest.begun {
 		terms.After = []api.Prerequisite{{ID: earlier[len(earlier)-1], AnyEnd: true}}
 		s.Task.Labels[labelAfter] = terms.After[0].ID
 	}
@@ -42,13 +42,19 @@ func runArray(w *world, a arguments) {
 
 func submitOneOff(w *world, s *spec.Service, terms api.Terms) {
 	u, sub := w.user, &api.OneOffSubmission{ID: s.Name, Job: spec.OneOff{Name: s.Name, Task: s.Task}, Terms: terms}
+	team := s.Task.Labels[labelTeam]
+	w.contest.begun = w.contest.begun || team != ""
+	u.teams[sub.ID] = team
+	for i := range terms.Count() {
+		u.teams[api.ElementID(sub.ID, i)] = team
+	}
 	acknowledged := func() {
 		for i := range terms.Count() {
 			u.oneOffs = append(u.oneOffs, api.ElementID(sub.ID, i))
 		}
 		u.oneOffs = append(u.oneOffs, sub.ID)
 	}
-	u.add(&request{acknowledged: acknowledged, apply: func(c *core.Core) error {
+	u.add(&request{team: team, acknowledged: acknowledged, apply: func(c *core.Core) error {
 		if _, known := c.OneOffs().Get(sub.ID); known {
 			return nil
 		}

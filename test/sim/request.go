@@ -26,6 +26,7 @@ const (
 	labelEvery    = "every"        // its job has a schedule
 
 	labelPreemptible = "preemptible" // as in its job
+	labelTeam        = "team"        // the team of its one-off job, if that is not mainTeam
 )
 
 // describe applies options such as "replicas=3" to a service.
@@ -59,7 +60,7 @@ func describe(s *spec.Service, options []string, a arguments) {
 			s.Task.Mounts = []spec.Mount{{Kind: spec.VolumeMount, Source: s.Name + "_data" + spec.SlotPlaceholder, Target: "/data"}}
 		case labelOnce:
 			s.AtMostOnce, s.Task.Labels[key] = new(true), "true"
-		case labelTakes, labelExit, labelStubborn, labelRetries, labelEvery, labelFailover, labelPreemptible:
+		case labelTakes, labelExit, labelStubborn, labelRetries, labelEvery, labelFailover, labelPreemptible, labelTeam:
 			s.Task.Labels[key] = "true"
 			if value != "" {
 				s.Task.Labels[key] = value

@@ -64,7 +64,7 @@ func (w *world) whyRestless(healed time.Duration) string {
 	if active != len(w.machines) {
 		return fmt.Sprintf("%d agents are active", active)
 	}
-	if why := cmp.Or(w.whyRunning(t.tenant), w.whyTransferring(t.tenant)); why != "" {
+	if why := cmp.Or(w.whyRunning(t), w.whyTransferring(t.tenant)); why != "" {
 		return why
 	}
 	shown, running := map[string]api.Service{}, w.runningByService()
@@ -97,9 +97,9 @@ func (w *world) whyRestless(healed time.Duration) string {
 }
 
 // whyRunning returns why a one-off job is not over, or "".
-func (w *world) whyRunning(t *tenant) string {
+func (w *world) whyRunning(t *term) string {
 	for _, id := range w.user.oneOffs {
-		job, known := t.core.OneOffs().Get(id)
+		job, known := w.user.oneOff(t, id)
 		task := w.checks.tasks[api.TaskOf(id, job.Retried)]
 		switch {
 		case !known && w.elapsed < api.OneOffRetention:

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"errors"
 	"fmt"
 	"time"
 
@@ -18,24 +19,33 @@ import (
 	mastercore "mezzo/master/core"
 )
 
-const (
-	// rivalName is the role, the ID and the stream of the rival.
-	rivalName = "rival"
-	// labelGap marks a task without a time limit that the rival launches on a gap offer. The master must refuse it.
-	labelGap = "gap"
-)
+// rivalName is the role, the ID and the stream of the rival.
+const rivalName = "rival"
 
-// rival is the greedy framework of another team. It fills each offer with small tasks, also the gaps. It lives for one term.
-type rival struct {
-	term     *term
+// rival is the subscription of a greedy framework in one term. It fills each offer with small tasks. It tries the gaps too, although
+// its tasks have no time limit.
+type rival struct{ term *term }
+
+// greed is what the rival keeps from one term to the next.
+type greed struct {
 	until    time.Duration // when it stops launching
+	cpus     int           // of each task
 	launched int
 }
 
-// startRival starts the rival for some time.
+// startRival starts the rival for some time, with tasks of some CPUs.
 func startRival(w *world, a arguments) {
-	if t := w.leader(); t != nil && t.rival == nil {
-		t.rival = &rival{term: t, until: w.elapsed + a.duration(0)}
+	w.contest.begun = true
+	w.contest.greed.until, w.contest.greed.cpus = w.elapsed+a.duration(0), max(a.number(1), 1)
+	if t := w.leader(); t != nil {
+		t.subscribeRival()
+	}
+}
+
+// subscribeRival subscribes the rival, if a step has started it. It also does so after the rival's time, to acknowledge updates.
+func (t *term) subscribeRival() {
+	if t.rival == nil && t.w.contest.greed.cpus > 0 {
+		t.rival = &rival{term: t}
 		info := messages.Framework(rivalName, rivalName)
 		t.rival.call(&wire.Call{Type: wire.Call_SUBSCRIBE.Enum(), Subscribe: &wire.Call_Subscribe{FrameworkInfo: info}})
 	}
@@ -56,6 +66,9 @@ func (r *rival) deliver(ev *wire.Event) {
 		ack := &wire.Call_Acknowledge{AgentId: s.GetAgentId(), TaskId: s.GetTaskId(), Uuid: s.GetUuid()}
 		r.call(&wire.Call{Type: wire.Call_ACKNOWLEDGE.Enum(), Acknowledge: ack})
 	}
+	if w := r.term.w; ev.GetOffers() != nil && w.elapsed >= w.contest.greed.until {
+		r.call(&wire.Call{Type: wire.Call_SUPPRESS.Enum()})
+	}
 	for _, o := range ev.GetOffers().GetOffers() {
 		a := core.Accept{Agent: o.GetAgentId().GetValue(), Host: o.GetHostname(), Launches: r.fill(o)}
 		tasks, _ := messages.Tasks(a, taskinfo.Reference) // the specs are valid
@@ -65,13 +78,13 @@ func (r *rival) deliver(ev *wire.Event) {
 	}
 }
 
-// fill returns as many tasks as fit into an offer. Each takes 4 CPUs for 5 to 30 s.
+// fill returns as many tasks as fit into an offer. One of 4 CPUs takes 5 to 30 s, and larger ones take longer.
 func (r *rival) fill(o *v1.Offer) (all []core.Launch) {
-	w := r.term.w
+	w, g := r.term.w, &r.term.w.contest.greed
 	var wants []map[string]float64
 	var taken [][]*v1.Resource
-	for w.elapsed < r.until {
-		wants = append(wants, map[string]float64{"cpus": 4, "mem": 64})
+	for w.elapsed < g.until {
+		wants = append(wants, map[string]float64{"cpus": float64(g.cpus), "mem": 64})
 		more, ok := scheduler.TakeAll(o, wants...)
 		if !ok {
 			break
@@ -79,27 +92,31 @@ func (r *rival) fill(o *v1.Offer) (all []core.Launch) {
 		taken = more
 	}
 	for _, res := range taken {
-		r.launched++
-		job := spec.OneOff{Name: rivalName, Task: spec.Task{
-			Image: spec.Image{Name: rivalName}, Labels: map[string]string{labelTakes: w.chance.between(5*time.Second, 30*time.Second).String()},
-		}}
-		if o.Gap != nil {
-			job.Task.Labels[labelGap] = "true"
-		}
+		g.launched++
+		takes := w.chance.between(5*time.Second, 30*time.Second) * time.Duration(g.cpus) / 4
+		job := spec.OneOff{Name: rivalName, Task: spec.Task{Image: spec.Image{Name: rivalName}, Labels: map[string]string{labelTakes: takes.String()}}}
 		s, _ := job.AsService(func(string) bool { return false }) // it is valid
-		all = append(all, core.Launch{Task: fmt.Sprint(rivalName, r.launched), Spec: s, OneOff: true, Resources: res})
+		all = append(all, core.Launch{Task: fmt.Sprint(rivalName, g.launched), Spec: s, OneOff: true, Resources: res})
 	}
 	return all
 }
 
-// setQuota performs "quota ROLE limit CPUS" and "quota ROLE lend CPUS". A loan is reclaimed within 10 s.
+// setQuota performs "quota ROLE limit CPUS", "quota ROLE guarantee CPUS" and "quota ROLE lend CPUS". A loan is reclaimed within 10 s.
 func setQuota(w *world, a arguments) {
 	cpus := resources.Quantities{{Name: "cpus", Amount: resources.Scalar(1000 * a.number(2))}}
-	q := allocator.Quota{Limit: cpus}
-	if a.word(1) == "lend" {
+	var q allocator.Quota
+	switch a.word(1) {
+	case "limit":
+		q.Limit = cpus
+	case "guarantee":
+		q.Guarantee = cpus
+	case "lend":
 		q = allocator.Quota{Guarantee: cpus, Lend: true, ReclaimAfter: 10 * time.Second}
-		w.gangs.excused = true
+		w.gangs.excused, w.gangs.lent = true, true
+	default:
+		a.invalid(errors.New("want limit, guarantee or lend"))
 	}
+	w.contest.begun = true
 	if t := w.leader(); t != nil {
 		t.step(mastercore.SetQuotas{Quotas: map[string]allocator.Quota{a.word(0): q}, Force: true}, w.must)
 	}

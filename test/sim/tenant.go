@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	v1 "mezzo/api/mesos/v1"
@@ -12,15 +13,16 @@ import (
 )
 
 const (
-	// team owns all services of a story, and project is the name of their project.
-	team, project = "sim", "app"
+	// mainTeam owns all services of a story, and project is the name of their project. Other teams have only jobs and gangs.
+	mainTeam, project = "sim", "app"
 	// observeInterval is the time between two GET_AGENTS of the services.
 	observeInterval = 2 * time.Second
 )
 
-// tenant runs the core of the services in one term. It stands in for the loop and the observer of package services.
+// tenant runs a team's core of the services in one term. It stands in for the loop and the observer of package services.
 type tenant struct {
 	*term
+	team      string
 	core      *core.Core // makes all decisions
 	framework framework  // its subscription
 	asker     asker      // follows its steps on volumes
@@ -38,15 +40,28 @@ type tenant struct {
 	shown []api.Project // the status that users see; nil until it is needed, and after each Flush
 }
 
-func startTenant(leader *term) *tenant {
+// tenantOf returns the tenant of a team, and starts it if necessary.
+func (t *term) tenantOf(team string) *tenant {
+	if i := slices.IndexFunc(t.tenants, func(one *tenant) bool { return one.team == team }); i >= 0 {
+		return t.tenants[i]
+	}
+	started := startTenant(t, team)
+	t.tenants = append(t.tenants, started)
+	return started
+}
+
+func startTenant(leader *term, team string) *tenant {
 	w := leader.w
-	t := &tenant{term: leader, dirty: true}
-	t.framework = framework{tenant: t, id: w.log.framework}
+	if w.log.services[team] == nil {
+		w.log.services[team] = map[string][]byte{}
+	}
+	t := &tenant{term: leader, team: team, dirty: true}
+	t.framework = framework{tenant: t, id: w.log.frameworks[team]}
 	t.asker = asker{tenant: t, wanted: map[string]*machine{}}
 	var err error
-	t.core, err = core.New(core.Config{Seed: leader.chance.Uint64()}, maps.Clone(w.log.services))
+	t.core, err = core.New(core.Config{Seed: leader.chance.Uint64()}, maps.Clone(w.log.services[team]))
 	w.must(err)
-	w.user.checkSaved(t.core)
+	w.user.checkSaved(team, t.core)
 	t.wake = alarm{owner: t.process, ring: func() { t.post(func() { t.dirty = true }) }}
 	t.observer = alarm{owner: t.process, ring: t.observe}
 	t.observer.setAfter(time.Millisecond)
@@ -164,14 +179,14 @@ func (t *tenant) settle() {
 		t.asker.perform(&effects)
 		f.perform(&effects, unacked, t.work)
 	}
-	if len(effects.Save) == 0 && id == w.log.framework {
+	if len(effects.Save) == 0 && id == w.log.frameworks[t.team] {
 		perform()
 		return
 	}
 	w.log.append(t.term, entry{done: perform, apply: func() {
-		w.log.framework = id
+		w.log.frameworks[t.team] = id
 		for _, r := range effects.Save {
-			w.log.write(w.log.services, r.Key, r.Value)
+			w.log.write(w.log.services[t.team], r.Key, r.Value)
 		}
 	}})
 }

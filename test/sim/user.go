@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"time"
@@ -21,6 +22,7 @@ type user struct {
 
 	file    map[string]*spec.Service // the services as the steps so far describe them, by name
 	made    int                      // how many jobs the steps have described
+	teams   map[string]string        // by the ID of a one-off job, or of an element; empty for mainTeam
 	crashed map[string]bool          // the services of which a step has crashed a task
 
 	submissions int // how many it has made, without repetitions
@@ -41,6 +43,7 @@ type promise struct {
 
 // request is a change of the services.
 type request struct {
+	team         string // empty for mainTeam
 	service      string // the name of the one that it changes; empty for a one-off job
 	apply        func(*core.Core) error
 	acknowledged func()
@@ -50,9 +53,17 @@ type request struct {
 var author = core.Author{Name: "ann", Grant: grant.Everything()}
 
 func newUser(w *world) *user {
-	u := &user{w: w, file: map[string]*spec.Service{}, crashed: map[string]bool{}, services: map[string]*promise{}}
+	u := &user{w: w, file: map[string]*spec.Service{}, teams: map[string]string{}, crashed: map[string]bool{}, services: map[string]*promise{}}
 	w.outside.every(time.Second, u.ask)
 	return u
+}
+
+// teamOf returns the team of a one-off job.
+func (u *user) teamOf(id string) string { return cmp.Or(u.teams[id], mainTeam) }
+
+// oneOff returns a one-off job as a leader shows it.
+func (u *user) oneOff(t *term, id string) (api.OneOff, bool) {
+	return t.tenantOf(u.teamOf(id)).core.OneOffs().Get(id)
 }
 
 func (u *user) add(r *request) {
@@ -68,17 +79,18 @@ func (u *user) ask() {
 	}
 	u.asked = t
 	r := u.requests[0]
-	t.tenant.post(func() {
+	tenant := t.tenantOf(cmp.Or(r.team, mainTeam))
+	tenant.post(func() {
 		if u.asked != t {
 			return
 		}
 		// An earlier attempt may have removed the service.
-		if err := r.apply(t.tenant.core); r.attempts == 0 || !errors.Is(err, errs.NotFound) {
+		if err := r.apply(tenant.core); r.attempts == 0 || !errors.Is(err, errs.NotFound) {
 			u.w.must(err)
 		}
 		r.attempts++
-		t.tenant.dirty = true
-		t.tenant.answers = append(t.tenant.answers, func() {
+		tenant.dirty = true
+		tenant.answers = append(tenant.answers, func() {
 			if u.asked == t {
 				u.requests, u.asked = u.requests[1:], nil
 				r.acknowledged()
@@ -103,12 +115,15 @@ func (u *user) change(name string, verb api.Verb, after *spec.Service, apply fun
 	}})
 }
 
-// checkSaved checks that the core of a new leader has all that was acknowledged.
-func (u *user) checkSaved(c *core.Core) {
+// checkSaved checks that a team's core in a new leader has all that was acknowledged.
+func (u *user) checkSaved(team string, c *core.Core) {
 	for _, id := range u.oneOffs {
-		if _, ok := c.OneOffs().Get(id); !ok && u.w.elapsed < time.Hour {
+		if _, ok := c.OneOffs().Get(id); !ok && u.teamOf(id) == team && u.w.elapsed < time.Hour {
 			u.w.fail(Lost, "the new leader does not know the one-off job %s", id)
 		}
+	}
+	if team != mainTeam {
+		return
 	}
 	for _, name := range sorted.Keys(u.services) {
 		want, got := u.services[name].spec, c.Spec(project, name)

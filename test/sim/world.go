@@ -59,6 +59,7 @@ type world struct {
 	user     *user          // makes the requests
 	checks   *checks        // knows what has really happened
 	gangs    *gangs         // knows that for gangs
+	contest  *contest       // checks the gangs of teams that compete
 	ledger   *ledger        // knows what was written to the volumes
 
 	undo    []func() // end the faults; each may be called twice
@@ -88,7 +89,7 @@ func Play(story Story, options Options) (result Result) {
 	}
 	w.there = w.machines[0]
 	w.log, w.user, w.checks = newLog(w), newUser(w), newChecks(w)
-	w.ledger, w.gangs = newLedger(w), newGangs(w)
+	w.ledger, w.gangs, w.contest = newLedger(w), newGangs(w), newContest(w)
 	w.followFaults()
 	w.pass(5 * time.Second) // the agents register
 	for _, step := range story.Steps {
@@ -100,6 +101,7 @@ func Play(story Story, options Options) (result Result) {
 	for _, undo := range w.undo {
 		undo()
 	}
+	w.contest.finish()
 	w.awaitRest()
 	return w.result
 }
