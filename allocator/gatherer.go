@@ -1,10 +1,7 @@
 package allocator
 
 import (
-	"cmp"
 	"fmt"
-	"maps"
-	"slices"
 	"time"
 
 	"mezzo/allocator/gang"
@@ -26,158 +23,51 @@ import (
 //  5. Other gangs get their offers if they fit into the resources that the cycle left free.
 //  6. A second cycle offers the held resources for short or preemptible tasks, which fill the gap until the gang starts.
 //
-// This file has the requests, round.go the round, and turn.go the holds. docs/design/075-gathering.md has the reasons.
-
-// maxGangs limits the gangs of one account. A hundred listed agents count as one more gang.
-const maxGangs = 1000
-
-// Gang is a request for an all-or-nothing offer.
-type Gang struct {
-	gang.Shape
-	ID, Role string
-	Agents   map[ids.AgentID]bool // those that it may use; empty: all
-}
-
-// size returns how much a gang counts toward maxGangs.
-func (w *Gang) size() int { return 1 + len(w.Agents)/100 }
-
-// GangState is the kind of reason why a gang waits. The values are those of the scheduler API.
-type GangState int32
-
-// The states.
-const (
-	GangQueued GangState = iota + 1
-	GangGathering
-	GangTooLarge
-	GangForbidden
-)
-
-// GangStatus is why a gang waits.
-type GangStatus struct {
-	Framework ids.FrameworkID
-	ID        string
-	State     GangState
-	Detail    string // a human-readable sentence that names no other role
-}
+// round.go has the round, and hold.go the holds. Package gang has the requests and the rules for turns.
+// docs/design/075-gathering.md has the reasons.
 
 // Gatherer makes all-or-nothing offers. Its caller runs cycles through it.
 type Gatherer struct {
+	*gang.Queue[*client]
 	a *Allocator
 	// tasksOn returns the resources of an agent's endless tasks, and those of its gap offers and the tasks launched on them.
 	tasksOn func(ids.AgentID) (endless resources.Resources, gaps resources.Quantities)
 
-	lists map[ids.FrameworkID][]*waiter // in the order of preference; no list is empty
-	queue []*waiter                     // the waiters of the last round, the most entitled first
-	turn  *turn                         // nil if no gang gathers
-	// rests has the time before which an account gets no turn. An entry is removed firstTurn after that.
-	rests     map[string]time.Time
+	plan      plan      // zero if no gang gathers
 	nextRound time.Time // cycles before this time only fill the holds
 }
 
 // waiter is a requested gang.
-type waiter struct {
-	Gang
-	framework *framework
-	client    *client   // as of the last round; nil if the framework had left the role
-	since     time.Time // when it was requested, or its framework's last turn ended
-	done      bool      // it was offered or withdrawn
-
-	patience    time.Duration // the length of its next turn
-	behindUntil time.Time     // until then all other gangs go first, because its last turn expired
-
-	status, reported GangStatus
-}
+type waiter = gang.Waiter[*client]
 
 // NewGatherer returns a Gatherer without gangs. See Gatherer.tasksOn for the function.
 func NewGatherer(a *Allocator, tasksOn func(ids.AgentID) (resources.Resources, resources.Quantities)) *Gatherer {
-	return &Gatherer{a: a, tasksOn: tasksOn, lists: map[ids.FrameworkID][]*waiter{}, rests: map[string]time.Time{}}
+	g := &Gatherer{a: a, tasksOn: tasksOn}
+	g.Queue = gang.NewQueue[*client](g.free)
+	return g
 }
 
-// account returns the key of a framework for limits and rests.
-func (f *framework) account() string { return cmp.Or(f.Account, " "+string(f.ID)) }
-
 // Validate returns errs.Invalid if a known framework may not request these gangs.
-func (g *Gatherer) Validate(id ids.FrameworkID, list []Gang) error {
-	fw, size := g.a.frameworks[id], 0
+func (g *Gatherer) Validate(id ids.FrameworkID, list []gang.Request) error {
+	fw := g.a.frameworks[id]
 	for _, w := range list {
-		size += w.size()
 		if c := fw.clients[w.Role]; c == nil || !c.subscribed {
 			return fmt.Errorf("gang %q: role %q is not one of the framework's roles: %w", w.ID, w.Role, errs.Invalid)
 		}
 	}
-	for _, others := range g.lists { // The order does not affect the sum.
-		if other := others[0].framework; other != fw && other.account() == fw.account() {
-			for _, w := range others {
-				size += w.size()
-			}
-		}
-	}
-	if len(list) > 0 && size > maxGangs {
-		return fmt.Errorf("an account may request %d gangs, and 100 agent IDs count as one; request fewer: %w", maxGangs, errs.Invalid)
-	}
-	return nil
+	return g.CheckSize(id, fw.account(), list)
 }
 
-// Set replaces the gangs of a framework with a valid list. An unchanged gang keeps its place, and no gang is offered twice. The caller
-// sets an empty list when the framework disconnects.
-func (g *Gatherer) Set(now time.Time, id ids.FrameworkID, list []Gang) {
-	old := map[string]*waiter{}
-	for _, w := range g.lists[id] {
-		old[w.ID] = w
-	}
-	delete(g.lists, id)
-	for _, n := range list {
-		w := old[n.ID]
-		if w != nil && (w.done || w.equal(n)) {
-			delete(old, n.ID)
-			w.Agents = n.Agents // Validate has counted these, and a done gang may have had far more
-		} else {
-			w = &waiter{Gang: n, framework: g.a.frameworks[id], since: now, patience: firstTurn}
-		}
-		g.lists[id] = append(g.lists[id], w)
-	}
-	for _, w := range old { // At most one has the turn, so the order does not matter.
-		w.done = true
-		g.endTurn(now, w)
-	}
-}
-
-func (w *Gang) equal(o Gang) bool {
-	return w.Role == o.Role && w.Count == o.Count && w.MaxPerAgent == o.MaxPerAgent && slices.Equal(w.Rank, o.Rank) &&
-		maps.Equal(w.Agents, o.Agents)
+// Set replaces the gangs of a known framework with a valid list. The caller sets an empty list when the framework disconnects.
+func (g *Gatherer) Set(now time.Time, id ids.FrameworkID, list []gang.Request) {
+	g.Replace(now, id, g.a.frameworks[id].account(), list)
 }
 
 // Allocate is Allocator.Allocate with gangs. It also returns the statuses that have changed.
-func (g *Gatherer) Allocate(now time.Time, agents []ids.AgentID) ([]Offer, []GangStatus) {
-	if len(g.lists) == 0 {
-		g.queue = nil
-	} else if !now.Before(g.nextRound) {
-		return g.round(now)
+func (g *Gatherer) Allocate(now time.Time, agents []ids.AgentID) ([]Offer, []gang.Status) {
+	if !g.IsEmpty() && !now.Before(g.nextRound) {
+		return g.round(now), g.Changed()
 	}
 	g.take()
 	return g.a.Allocate(now, agents), nil
 }
-
-// Explain puts the gangs of e's framework and role, and the agents on which a gang gathers, before the other reasons of e.
-func (g *Gatherer) Explain(e *Explanation, onlyAgent ids.AgentID) {
-	var reasons []Reason
-	holds := Reason{Why: WhyGathered, Detail: "what becomes free is kept for a gang"}
-	for id := range g.Holds() {
-		if onlyAgent == "" || id == onlyAgent {
-			holds.Agents, holds.Example = holds.Agents+1, min(id, cmp.Or(holds.Example, id))
-		}
-	}
-	for _, w := range g.lists[e.Framework] {
-		if !w.done && w.Role == e.Role && w.status.State != 0 {
-			reasons = append(reasons, Reason{Why: WhyGang, Detail: fmt.Sprintf("gang %q: %s", w.ID, w.status.Detail)})
-		}
-	}
-	reasons = reasons[:min(len(reasons), maxGangsExplained)]
-	if holds.Agents > 0 {
-		reasons = append(reasons, holds)
-	}
-	e.Reasons = append(reasons, e.Reasons...)
-}
-
-// maxGangsExplained leaves room in an Explanation for the reasons that concern agents.
-const maxGangsExplained = 10

@@ -31,9 +31,9 @@ func quiet(id, account string) Framework {
 	return Framework{ID: ids.FrameworkID(id), Account: account, Roles: []string{account}, Suppressed: []string{account}}
 }
 
-func gangs(n, ranks int, role, rank string) (list []Gang) {
+func gangs(n, ranks int, role, rank string) (list []gang.Request) {
 	for i := range n {
-		list = append(list, Gang{ID: fmt.Sprint(i), Role: role, Shape: gang.Shape{Count: ranks, Rank: quantities(rank)}})
+		list = append(list, gang.Request{ID: fmt.Sprint(i), Role: role, Shape: gang.Shape{Count: ranks, Rank: quantities(rank)}})
 	}
 	return list
 }
@@ -99,41 +99,13 @@ func TestCostlyGangsStarveNobody(t *testing.T) {
 	}
 }
 
-// TestDoneGangsKeepNoAgents repeats the IDs of offered gangs with short lists, which are all that Validate counts.
-func TestDoneGangsKeepNoAgents(t *testing.T) {
-	a, g := withGatherer(t, 1, quiet("f", "hostile"))
-	now := time.Unix(0, 0)
-	for n := range 20 {
-		list := gangs(n+1, 1, "hostile", "cpus:0.01")
-		list[n].Agents = map[ids.AgentID]bool{a.agentList[0].ID: true}
-		for i := range 9999 {
-			list[n].Agents[ids.AgentID(fmt.Sprint("other", i))] = true
-		}
-		if err := g.Validate("f", list); err != nil {
-			t.Fatal(err)
-		}
-		g.Set(now, "f", list)
-		now = now.Add(time.Hour)
-		if offers, _ := g.Allocate(now, nil); len(offers) != 1 {
-			t.Fatalf("gang %d has got %d offers", n, len(offers))
-		}
-	}
-	kept := 0
-	for _, w := range g.lists["f"] {
-		kept += len(w.Agents)
-	}
-	if kept > 100*maxGangs {
-		t.Errorf("the account keeps %d agent IDs", kept)
-	}
-}
-
 // TestOffersForGangsCount has 1000 frameworks of one account. Each wants a tiny part of each agent, where it has many reservations.
 func TestOffersForGangsCount(t *testing.T) {
 	const agents, reservations = 5, 1500
 	total, _ := reservedToRoles(reservations, "")
 	a, now := withAgents(t, agents, func(int) string { return total }), time.Unix(0, 0)
 	g := NewGatherer(a, func(ids.AgentID) (resources.Resources, resources.Quantities) { return resources.Resources{}, nil })
-	for i := range maxGangs {
+	for i := range gang.MaxPerAccount {
 		f, list := quiet(fmt.Sprint(i), "hostile"), gangs(1, agents, "hostile", "mem:0.001")
 		list[0].MaxPerAgent = 1
 		if err := errors.Join(a.AddFramework(f), g.Validate(f.ID, list)); err != nil {

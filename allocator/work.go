@@ -1,6 +1,10 @@
 package allocator
 
-import "mezzo/api/ids"
+import (
+	"cmp"
+
+	"mezzo/api/ids"
+)
 
 // One tenant can have thousands of clients, each with minima, constraints and requests, and a cycle compares them with each
 // agent. That can take minutes, and a leader resigns after 10 s. So the allocator counts and limits its work. One unit is about
@@ -44,6 +48,9 @@ const (
 func offerSize(ag *agent, f ids.FrameworkID) int {
 	return minOfferSize + ag.Total.Len() + ag.allocations[f].Len()
 }
+
+// account returns the key of a framework for limits and rests.
+func (f *framework) account() string { return cmp.Or(f.Account, " "+string(f.ID)) }
 
 // SizeOf returns the present size of an offer of a known agent to a known framework, and the account that pays for it.
 func SizeOf(a *Allocator, o Offer) (account string, size int) {

@@ -1,11 +1,13 @@
 package core
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
 
 	"mezzo/allocator"
+	"mezzo/allocator/gang"
 	"mezzo/allocator/reclaim"
 	"mezzo/api/ids"
 	"mezzo/api/labels"
@@ -38,6 +40,8 @@ const (
 	maxAgentIDBytes = 100
 	// fillerGrace limits the time that a filler gets to exit.
 	fillerGrace = 10 * time.Second
+	// maxGangsExplained leaves room in an Explanation for the reasons that concern agents.
+	maxGangsExplained = 10
 )
 
 func newGatherer(c *Core) *gatherer {
@@ -47,20 +51,20 @@ func newGatherer(c *Core) *gatherer {
 }
 
 // parseGangs validates and converts the gangs of a REQUEST.
-func parseGangs(list []*scheduler.Call_Request_Gang) (out []allocator.Gang, _ error) {
+func parseGangs(list []*scheduler.Call_Request_Gang) (out []gang.Request, _ error) {
 	for _, p := range list {
 		r, err := resources.FromProto(p.GetResources())
 		switch {
 		case err != nil:
 			return nil, fmt.Errorf("gang %q: %w", p.GetId(), err)
-		case p.GetId() == "" || slices.ContainsFunc(out, func(g allocator.Gang) bool { return g.ID == p.GetId() }):
+		case p.GetId() == "" || slices.ContainsFunc(out, func(g gang.Request) bool { return g.ID == p.GetId() }):
 			return nil, invalid("gang %q: each gang needs an id of its own", p.GetId())
 		case p.GetCount() < 1 || p.GetCount() > maxRanks:
 			return nil, invalid("gang %q: count must be from 1 to %d", p.GetId(), maxRanks)
 		case r.IsEmpty() || r.Filter(reclaim.Lendable).Len() < r.Len():
 			return nil, invalid("gang %q: resources must list what one rank needs, as unreserved scalars that are not revocable", p.GetId())
 		}
-		g := allocator.Gang{ID: p.GetId(), Role: p.GetRole(), Agents: map[ids.AgentID]bool{}}
+		g := gang.Request{ID: p.GetId(), Role: p.GetRole(), Agents: map[ids.AgentID]bool{}}
 		g.Count, g.Rank, g.MaxPerAgent = int(p.GetCount()), r.Quantities(), int(min(p.GetMaxPerAgent(), maxRanks))
 		for _, id := range p.GetAgentIds() {
 			if len(id.GetValue()) > maxAgentIDBytes {
@@ -100,7 +104,7 @@ func (g *gatherer) forgetEnded() {
 }
 
 // report sends each framework the statuses of its gangs.
-func (g *gatherer) report(statuses []allocator.GangStatus) {
+func (g *gatherer) report(statuses []gang.Status) {
 	events := map[ids.FrameworkID]*scheduler.Event_Gangs{}
 	for _, s := range statuses {
 		if events[s.Framework] == nil {
@@ -114,6 +118,25 @@ func (g *gatherer) report(statuses []allocator.GangStatus) {
 	}
 }
 
+// explain puts the gangs of e's framework and role, and the agents on which a gang gathers, before the other reasons of e.
+func (g *gatherer) explain(e *allocator.Explanation, onlyAgent ids.AgentID) {
+	var reasons []allocator.Reason
+	statuses := g.Statuses(e.Framework, e.Role)
+	for _, s := range statuses[:min(len(statuses), maxGangsExplained)] {
+		reasons = append(reasons, allocator.Reason{Why: allocator.WhyGang, Detail: fmt.Sprintf("gang %q: %s", s.ID, s.Detail)})
+	}
+	holds := allocator.Reason{Why: allocator.WhyGathered, Detail: "what becomes free is kept for a gang"}
+	for id := range g.Holds() {
+		if onlyAgent == "" || id == onlyAgent {
+			holds.Agents, holds.Example = holds.Agents+1, min(id, cmp.Or(holds.Example, id))
+		}
+	}
+	if holds.Agents > 0 {
+		reasons = append(reasons, holds)
+	}
+	e.Reasons = append(reasons, e.Reasons...)
+}
+
 // clearWay rescinds the offers and kills the fillers whose resources the gathering gang needs, once their time is over.
 func (g *gatherer) clearWay() {
 	c := g.c
@@ -122,7 +145,7 @@ func (g *gatherer) clearWay() {
 			return len(reclaim.Only(reclaim.Amount(res), h.Need.Minus(h.Held))) > 0
 		}
 		for _, o := range c.agents[id].offers.Sorted() {
-			if o.Owner == "" && (o.Gap > 0 && g.Due() || c.now.Sub(o.CreatedAt) >= allocator.AnswerTime) && inTheWay(o.Resources) {
+			if o.Owner == "" && (o.Gap > 0 && g.Due() || c.now.Sub(o.CreatedAt) >= gang.AnswerTime) && inTheWay(o.Resources) {
 				c.rescind(o)
 			}
 		}

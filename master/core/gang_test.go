@@ -9,7 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"mezzo/allocator"
+	"mezzo/allocator/gang"
 	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
@@ -108,7 +108,7 @@ func TestGapsDelayAGangByABoundedTime(t *testing.T) {
 	}{
 		{"time=40s", 40 * time.Second, 40 * time.Second},
 		{"time=40s", time.Hour, 40 * time.Second}, // its agent fails to end it
-		{"time=5m", allocator.MaxGap, allocator.MaxGap},
+		{"time=5m", gang.MaxGap, gang.MaxGap},
 		{"label=" + labels.Preemptible + "=true", time.Hour, 0},
 	} {
 		for _, blocked := range []time.Duration{50 * time.Second, 290 * time.Second} {

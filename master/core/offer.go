@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"mezzo/allocator"
+	"mezzo/allocator/gang"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
@@ -62,7 +63,7 @@ func sendOffers(c *Core, list []allocator.Offer) {
 		c.offers.Add(c.now, o, &f.Offers, &a.offers)
 		logOffer(c, "offer made", o, 0)
 		if o.Gang != "" {
-			c.timers.After(c.now, allocator.AnswerTime, func() {
+			c.timers.After(c.now, gang.AnswerTime, func() {
 				if f.Offers.Get(o.ID) == o {
 					c.rescind(o)
 				}
@@ -117,7 +118,7 @@ func (c *Core) rescind(o *offer.Offer) { rescindFor(c, o, 0) }
 
 // rescindIfWanted rescinds an offer that has not been answered for ContendedOfferTimeout, if another
 // framework waits for its resources. The holder does not get them again for twice that time, because its
-// share would usually put it first. A gang's offers are exempt: they expire after allocator.AnswerTime.
+// share would usually put it first. A gang's offers are exempt: they expire after gang.AnswerTime.
 func rescindIfWanted(c *Core, o *offer.Offer) {
 	hasOffers := func(id ids.FrameworkID) bool { return c.frameworks.Get(id).Offers.Len() > 0 }
 	held := allocator.Offer{Framework: o.Framework, Agent: o.Agent, Role: o.Role, Resources: o.Resources}

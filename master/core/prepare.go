@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"mezzo/allocator"
+	"mezzo/allocator/gang"
 	"mezzo/api/bounds"
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
@@ -18,7 +19,7 @@ type prepared struct {
 	constraints map[string]*constraint.Constraint // of a SUBSCRIBE or an UPDATE_FRAMEWORK, by role
 	oversized   []oversized                       // the parts that Prepare has taken out of an ACCEPT
 	requests    []allocator.Request               // of a REQUEST
-	gangs       []allocator.Gang                  // of a REQUEST
+	gangs       []gang.Request                    // of a REQUEST
 	requestsErr error                             // why they are invalid; the core counts such calls
 }
 
