@@ -138,7 +138,8 @@ func (r *round) judge(w *waiter) (fits bool) {
 	r.a.work += (maxSample + w.Count) * partWork // to compare it with other clients, and to place it
 	n, _, example := r.count(w)
 	if n < w.Count {
-		w.SetStatus(gang.TooLarge, "only %d of its %d ranks of %v fit beside services and reservations; add agents, or ask for less", n, w.Count, w.Rank)
+		w.SetStatus(gang.TooLarge, "only %d of its %d ranks of %v fit beside services and reservations; add agents, or ask for less",
+			n, w.Count, w.Rank)
 		r.EndTurn(r.now, w)
 		return false
 	}
