@@ -208,7 +208,8 @@ func (m *model) compare(reasons map[string]string, gangs []gang, suspect func(ki
 		}
 	}
 	var gatherers []string
-	for _, share := range slices.SortedFunc(slices.Values(m.Shares), func(a, b allocator.Share) int { return strings.Compare(a.Role, b.Role) }) {
+	slices.SortFunc(m.Shares, func(a, b allocator.Share) int { return strings.Compare(a.Role, b.Role) })
+	for _, share := range m.Shares {
 		team, consumed := share.Role, m.Consumed[share.Role]
 		gathered := consumed.Get("cpus") - m.taken(team)
 		if gathered > 0 {
@@ -221,7 +222,8 @@ func (m *model) compare(reasons map[string]string, gangs []gang, suspect func(ki
 			suspect(WrongShare, team, "has a gang that gathers, but only %v of at least %v idle CPUs count for it", gathered, least[team])
 		case gathered > 0 && consumed.Get("cpus") > m.limit(team):
 			suspect(WrongShare, team, "has gathered %v CPUs, and so consumes %v, beyond its limit", gathered, consumed.Get("cpus"))
-		case share.Used != consumed.Get(share.Resource) || share.Fraction() < consumed.Get("cpus").Float()/float64(machineCPUs*len(m.room))-0.001:
+		case share.Used != consumed.Get(share.Resource) ||
+			share.Fraction() < consumed.Get("cpus").Float()/float64(machineCPUs*len(m.room))-0.001:
 			suspect(WrongShare, team, "consumes %v, but has the share %+v", consumed, share.Share)
 		}
 	}

@@ -93,7 +93,8 @@ func (g *generator) addContest() {
 		}
 	}
 	if g.oneIn(2) {
-		usages = append(usages, "drain HOST DURATION", "kill-master leader DURATION", pick(g.random, "power-off", "isolate", "kill-agent")+" HOST DURATION")
+		fault := pick(g.random, "power-off", "isolate", "kill-agent")
+		usages = append(usages, "drain HOST DURATION", "kill-master leader DURATION", fault+" HOST DURATION")
 	}
 	steps, rivalAt := 8+g.IntN(10), g.IntN(16)
 	for i := range steps {

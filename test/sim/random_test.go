@@ -21,6 +21,7 @@ import (
 var (
 	minFaults = flag.Int("faults", 0, "play random stories until this many faults have struck, instead of -seeds")
 	shrinks   = flag.Int("shrinks", 1, "how many failing stories of each kind to shrink")
+	seedStep  = flag.Uint64("step", 1, "distance between two seeds; -first 5 -step 5 plays only contests")
 	saveDir   = flag.String("save", "", "directory that gets each failing story as SEED.txt")
 )
 
@@ -45,7 +46,7 @@ func (y *tally) next() (uint64, bool) {
 		fmt.Println(y)
 	}
 	y.stories++
-	return *firstSeed + y.stories - 1, true
+	return *firstSeed + (y.stories-1)**seedStep, true
 }
 
 // add counts the result of a seed, and reports whether its story is to be shrunk.

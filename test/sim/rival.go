@@ -94,7 +94,9 @@ func (r *rival) fill(o *v1.Offer) (all []core.Launch) {
 	for _, res := range taken {
 		g.launched++
 		takes := w.chance.between(5*time.Second, 30*time.Second) * time.Duration(g.cpus) / 4
-		job := spec.OneOff{Name: rivalName, Task: spec.Task{Image: spec.Image{Name: rivalName}, Labels: map[string]string{labelTakes: takes.String()}}}
+		job := spec.OneOff{Name: rivalName, Task: spec.Task{
+			Image: spec.Image{Name: rivalName}, Labels: map[string]string{labelTakes: takes.String()},
+		}}
 		s, _ := job.AsService(func(string) bool { return false }) // it is valid
 		all = append(all, core.Launch{Task: fmt.Sprint(rivalName, g.launched), Spec: s, OneOff: true, Resources: res})
 	}

@@ -22,7 +22,7 @@ const (
 // tenant runs a team's core of the services in one term. It stands in for the loop and the observer of package services.
 type tenant struct {
 	*term
-	team      string
+	team      string     // also its role
 	core      *core.Core // makes all decisions
 	framework framework  // its subscription
 	asker     asker      // follows its steps on volumes
