@@ -16,8 +16,8 @@ type generator struct {
 	there   bool          // the last step was an await
 }
 
-// contestEvery says which seeds give a story about teams that compete.
-const contestEvery = 5
+// contestEvery says which seeds give a story about teams that compete. Such a story costs more than twice as much as others.
+const contestEvery = 10
 
 // Generate returns the story of a seed.
 func Generate(seed uint64) Story {

@@ -21,7 +21,7 @@ import (
 var (
 	minFaults = flag.Int("faults", 0, "play random stories until this many faults have struck, instead of -seeds")
 	shrinks   = flag.Int("shrinks", 1, "how many failing stories of each kind to shrink")
-	seedStep  = flag.Uint64("step", 1, "distance between two seeds; -first 5 -step 5 plays only contests")
+	seedStep  = flag.Uint64("step", 1, "distance between two seeds; -first 10 -step 10 plays only contests")
 	saveDir   = flag.String("save", "", "directory that gets each failing story as SEED.txt")
 )
 
