@@ -199,7 +199,7 @@ type Volume struct {
 	Measured  time.Time `json:"measured,omitzero"`
 	// Pinned means that the volume does not move when its agent is drained.
 	Pinned    bool      `json:"pinned,omitempty"`
-	Transfer  *Transfer `json:"transfer,omitempty"`   // the active one
+	Transfer  *Transfer `json:"transfer,omitempty"`   // the active one, with at most 20 entries of each list of texts
 	OldCopies []OldCopy `json:"old_copies,omitempty"` // the oldest first
 	// External means that the project has not created the volume. `mezzo down --volumes` keeps it.
 	External bool `json:"external,omitempty"`

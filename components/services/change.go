@@ -75,6 +75,14 @@ func (t *tenant) submit(ctx context.Context, c access.Caller, s *api.Submission,
 	if err := useSharedPaths(ctx, t, s.Project.Name, s.Project.Services); err != nil {
 		return api.Plan{}, err
 	}
+	hasVolumesOnAll := func(s spec.Service) bool { return s.Global && len(s.Task.Volumes()) > 0 }
+	if t.seen.agents == nil && slices.ContainsFunc(s.Project.Services, hasVolumesOnAll) { // The limit of volumes depends on the agents.
+		var now observation
+		if err := t.term.observer.readAgents(ctx, &now); err != nil {
+			return api.Plan{}, err
+		}
+		t.observeAgents(now.agents)
+	}
 	values := s.Project.Seal(t.header.Salt)
 	var plan api.Plan
 	var rewrites []core.Rewrite

@@ -123,7 +123,9 @@ func proposeScale(p *proposal, s *service, replicas *int) {
 	case *replicas == s.Replicas && !stopped(s):
 		p.add(api.Change{Service: s.Name, Action: api.Unchanged, Version: s.Current}, nil)
 	default:
-		checkOwnVolumes(p, s, *replicas)
+		if *replicas > s.Replicas {
+			checkNewVolumes(p, newOwnVolumes(p, s, s.current.spec, *replicas))
+		}
 		d := api.Difference{Field: "replicas", Old: strconv.Itoa(s.Replicas), New: strconv.Itoa(*replicas)}
 		p.add(api.Change{Service: s.Name, Action: api.Adjust, Version: s.Current, Differences: []api.Difference{d}}, func() {
 			s.Replicas = *replicas
@@ -205,7 +207,7 @@ func hasCompleted(s *service) bool {
 // proposeRollback returns a service to an earlier version. For a whole project, it undoes the latest change.
 func proposeRollback(p *proposal, selected []*service, number uint64) {
 	var latest uint64
-	growth := 0 // of the tenant's claims
+	growth, newVolumes := 0, 0 // growth is that of the tenant's claims
 	for _, s := range selected {
 		latest = max(latest, s.current.Revision)
 	}
@@ -232,6 +234,7 @@ func proposeRollback(p *proposal, selected []*service, number uint64) {
 		}
 		p.checkService(v.spec, s)
 		growth += claimWith(s, v.spec, v.spec.Replicas) - claimOf(s)
+		newVolumes += newOwnVolumes(p, s, v.spec, replicasWith(s, v))
 		p.rewrites = append(p.rewrites, Rewrite{Service: s.Name, Earlier: &Granted{s.Project, v.spec, v.Grant.grant}})
 		p.add(change, func() {
 			v.RolledBack, v.RolledBackBy = s.core.now, s.core.author.Name
@@ -246,6 +249,7 @@ func proposeRollback(p *proposal, selected []*service, number uint64) {
 			}
 		})
 	}
+	checkNewVolumes(p, newVolumes)
 	if growth > 0 {
 		p.checkLimit("replicas", selected[0].core.claims()+growth, MaxReplicas)
 	}

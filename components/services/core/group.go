@@ -92,7 +92,7 @@ func groupOf(c *Core, names ...string) *group {
 					g.slots = append(g.slots, sl)
 					todo.add(sl.volumes(s.current)...)
 					if stable := s.version(s.Stable); stable != nil { // A rollback may need them at any moment.
-						todo.add(forSlot(stable.spec.Task.Volumes(), sl.Number)...)
+						todo.add(volumesAfterRollback(sl, stable)...)
 					}
 				}
 			}
@@ -107,6 +107,15 @@ func groupOf(c *Core, names ...string) *group {
 		g.tasks = append(g.tasks, tasks[id])
 	}
 	return g
+}
+
+// volumesAfterRollback returns the named volumes of a slot with an earlier version. A job would have only that version's completions.
+func volumesAfterRollback(sl *slot, v *version) []string {
+	number := sl.Number
+	if v.spec.Job != nil && number > v.spec.MostNumbers() {
+		number = 0
+	}
+	return forSlot(v.spec.Task.Volumes(), number)
 }
 
 // absentOwner returns a temporary slot for the replica that has a volume for itself, if that replica does not exist now, as after
@@ -132,7 +141,7 @@ func absentOwner(c *Core, v *volume) *slot {
 func replicasOf(s *service) (all []*slot) {
 	count := 1
 	if v := s.current; v.spec.Job == nil {
-		all = slices.DeleteFunc(slices.Clone(s.slots), func(sl *slot) bool { return sl.Retired })
+		all = wantedSlots(s)
 	} else if len(v.own) > 0 {
 		count = v.spec.MostNumbers()
 	}

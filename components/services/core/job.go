@@ -114,6 +114,7 @@ func (j job) lostTaskOf(r *run) (lost *task) {
 func (j job) settleRuns() {
 	r := &j.Rollout
 	j.retireEnded()
+	j.slotSet().sweep() // New slots could fill each Flush, and the old ones would never be deleted.
 	if r.Released && !j.held() && j.current.schedule != nil {
 		j.followSchedule()
 	} else if r.Released && !j.held() && j.Job.Template != j.current.Template {

@@ -1,8 +1,6 @@
 package core
 
 import (
-	"slices"
-
 	"mezzo/api/errs"
 	"mezzo/api/services/spec"
 )
@@ -52,7 +50,8 @@ func (c *Core) Footprint() (bytes int64) {
 	}
 	for _, p := range c.projects {
 		for _, s := range p.services {
-			bytes += slotBytes*int64(claimOf(s)) + useBytes*int64(usesOf(s))
+			// A service that is removed, or waits for its start, keeps slots beyond its claim.
+			bytes += slotBytes*int64(max(claimOf(s), len(s.slots))) + useBytes*int64(usesOf(s))
 			for _, v := range s.versions {
 				bytes += v.bytes
 			}
@@ -121,7 +120,8 @@ func (p *proposal) checkLimits(project *spec.Project, others []*service) {
 	volumes := len(c.volumes)
 	for i := range project.Services {
 		next := &project.Services[i]
-		if s := c.service(project.Name, next.Name); s != nil && !s.Removed {
+		s := c.service(project.Name, next.Name)
+		if s != nil && !s.Removed {
 			replicas += claimWith(s, next, next.Replicas)
 		} else {
 			replicas += c.cluster.mostSlots(next, next.Replicas)
@@ -129,7 +129,7 @@ func (p *proposal) checkLimits(project *spec.Project, others []*service) {
 		if next.Task.HostPaths() && c.volumes[project.Name+"/"+next.Name] == nil {
 			volumes++
 		}
-		volumes += len(slices.DeleteFunc(forSlots(ownVolumes(next), mostNumbers(&c.cluster, next)), c.HasVolume))
+		volumes += newOwnVolumes(p, s, next, next.Replicas)
 	}
 	for _, v := range project.Volumes {
 		if c.volumes[v.Name] == nil && !spec.PerReplica(v.Name) {
@@ -140,6 +140,13 @@ func (p *proposal) checkLimits(project *spec.Project, others []*service) {
 	p.checkLimit("volumes", volumes, MaxVolumes)
 	if replicas > c.claims() { // New agents can bring a tenant over the limit. It may still update its services.
 		p.checkLimit("replicas", replicas, MaxReplicas)
+	}
+}
+
+// checkNewVolumes refuses a request that adds more volumes than the tenant has room for.
+func checkNewVolumes(p *proposal, added int) {
+	if added > 0 {
+		p.checkLimit("volumes", len(p.core.volumes)+added, MaxVolumes)
 	}
 }
 

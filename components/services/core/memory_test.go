@@ -1,6 +1,7 @@
 package core
 
 import (
+	"errors"
 	"fmt"
 	"runtime"
 	"strings"
@@ -8,10 +9,12 @@ import (
 	"time"
 	"weak"
 
+	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/network/request"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
+	"mezzo/api/volumes"
 )
 
 // allocated returns how many bytes f allocates.
@@ -203,7 +206,8 @@ func TestFootprintCoversUsesOfVolumes(t *testing.T) {
 	}
 }
 
-// TestEndedTransfersAreSmall checks that a team can't fill the log with cancelled moves, of which it keeps thousands.
+// TestEndedTransfersAreSmall checks that a team can't fill the log with cancelled moves, of which it keeps thousands. A list of
+// volumes repeats a move for each of its volumes, so the move must be small there too.
 func TestEndedTransfersAreSmall(t *testing.T) {
 	w, do := newScriptWorld(t)
 	do("agents a b; up db volume=x; pass 1m")
@@ -220,8 +224,144 @@ func TestEndedTransfersAreSmall(t *testing.T) {
 	w.core.Flush(w.now)
 	anyone := func(string) error { return nil }
 	started := must(StartTransfers(w.core, w.now, api.TransferRequest{Kind: api.Move, Volume: "x"}, "ann", anyone))
+	if size := len(encode(w.core.Volumes("")[0].Transfer)); size > 8<<10 {
+		t.Errorf("the move takes %d KiB in the status of a volume", size>>10)
+	}
 	must(CancelTransfer(w.core, w.now, "x", "ann", anyone))
 	if n, size := len(started.Transfers[0].Services), len(encode(w.core.cluster.transfers.book.All()[0])); n < 500 || size > 8<<10 {
 		t.Errorf("the cancelled move of %d services takes %d KiB", n, size>>10)
+	}
+}
+
+// ownMounts returns the options for 20 volumes of which each replica has its own.
+func ownMounts() (options string) {
+	for i := range 20 {
+		options += fmt.Sprintf(" own=v%d-", i)
+	}
+	return options
+}
+
+// flushAll calls Flush until the core has nothing left to save.
+func flushAll(w *world) {
+	for len(w.core.Flush(w.now).Save) > 0 {
+		w.now = w.now.Add(time.Millisecond)
+	}
+}
+
+// TestVolumesOfReplicasAreLimited tries to combine the many replicas of one version with the many volumes of another. Replicas
+// need no agent, so any team could make the leader record millions of volumes.
+func TestVolumesOfReplicasAreLimited(t *testing.T) {
+	const many = 2000
+	crowd, owner := fmt.Sprint("s replicas=", many), "s replicas=0"+ownMounts()
+	up := func(w *world, services ...string) error {
+		_, err := w.up(submission("p", services...))
+		flushAll(w)
+		return err
+	}
+	command := func(w *world, verb api.Verb, replicas int) error {
+		_, err := w.command(api.Command{Scope: api.Scope{Service: "s"}, Verb: verb, Replicas: &replicas, Version: 1})
+		flushAll(w)
+		return err
+	}
+	for name, c := range map[string]struct {
+		attack func(w *world) error
+		want   error
+	}{
+		"an update": {attack: func(w *world) error { return errors.Join(up(w, crowd), up(w, "s"+ownMounts())) }},
+		"an update after a scale": {attack: func(w *world) error {
+			return errors.Join(up(w, "s"), command(w, api.Scale, many), up(w, "s"+ownMounts()))
+		}},
+		"an update of a stopped service": {attack: func(w *world) error {
+			return errors.Join(up(w, crowd), command(w, api.Stop, 0), up(w, "never", "s after=never"+ownMounts()))
+		}},
+		"an update of a job": {attack: func(w *world) error {
+			return errors.Join(up(w, crowd+" cron=@yearly"), command(w, api.RunNow, 0), up(w, "s cron=@yearly"+ownMounts()))
+		}},
+		"a job that waits": {attack: func(w *world) error {
+			return errors.Join(up(w, "s cron=@yearly"+ownMounts()), up(w, "never", "s after=never cron=@yearly completions=1000 own=a volume=b"))
+		}},
+		"a rollback": {want: errs.Exhausted, attack: func(w *world) error {
+			return errors.Join(up(w, owner), up(w, "s replicas=0"), command(w, api.Scale, many), command(w, api.Rollback, 0))
+		}},
+		"a scale in an update that will roll back": {want: errs.Exhausted, attack: func(w *world) error {
+			return errors.Join(up(w, owner), up(w, "never", "s replicas=0 after=never"), command(w, api.Scale, many))
+		}},
+		"an update that starts replicas with the stable version": {want: errs.Exhausted, attack: func(w *world) error {
+			return errors.Join(up(w, owner), up(w, "never", crowd+" after=never"))
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, time.Unix(1e9, 0))
+			if err := c.attack(w); !errors.Is(err, c.want) {
+				t.Errorf("got %v, want %v", err, c.want)
+			}
+			listed := 0
+			for _, names := range (keeperView{w.core}).Facts().Together {
+				listed += len(names)
+			}
+			if len(w.core.volumes) > MaxVolumes || listed > MaxVolumes {
+				t.Errorf("the core has %d volumes, and lists %d for snapshots", len(w.core.volumes), listed)
+			}
+			if bytes := allocated(func() { groupOf(w.core, "b") }); bytes > 2<<20 {
+				t.Errorf("the search for a group allocates %d KiB", bytes>>10)
+			}
+		})
+	}
+}
+
+// TestTiedVolumesAreLimited checks that `mezzo volumes use` adds no volume beyond the team's limit.
+func TestTiedVolumesAreLimited(t *testing.T) {
+	w := newWorld(t, time.Unix(1e9, 0))
+	use := func(i int) error {
+		_, err := UseVolume(w.core, w.now, api.Command{Volume: fmt.Sprint("v", i)}, volumes.Place{Agent: "a", Host: "a"})
+		return err
+	}
+	for i := range MaxVolumes {
+		must(0, use(i))
+	}
+	if known, added := use(0), use(MaxVolumes); known != nil || !errors.Is(added, errs.Exhausted) {
+		t.Errorf("got %v for a known volume, and %v for a new one", known, added)
+	}
+}
+
+// TestFootprintCoversSlots checks that a team pays for the slots that a service keeps beyond its replicas.
+func TestFootprintCoversSlots(t *testing.T) {
+	const crowd = "s replicas=10000 after=other"
+	for name, attack := range map[string]func(w *world){
+		"a service that waits for its start": func(w *world) {
+			must(w.command(api.Command{Verb: api.Stop}))
+			must(w.command(api.Command{Scope: api.Scope{Service: "s"}, Verb: api.Scale, Replicas: new(0)}))
+		},
+		"removed services that wait for each other": func(w *world) {
+			sub := submission("p", "other after=s", "s")
+			sub.Only = []string{"other"}
+			must(w.up(sub))
+			must(w.command(api.Command{Verb: api.Down}))
+		},
+	} {
+		w := newWorld(t, time.Unix(1e9, 0))
+		kept := retained(func() {
+			must(w.up(submission("p", "other", crowd)))
+			flushAll(w)
+			attack(w)
+			flushAll(w)
+		})
+		if charged := w.core.Footprint(); charged < kept*3/4 {
+			t.Errorf("%s: the slots take %d KiB, and the team pays for %d", name, kept>>10, charged>>10)
+		}
+	}
+}
+
+// TestSlotsOfEndedRunsAreDeleted checks that a job whose runs fill each Flush does not pile up their slots.
+func TestSlotsOfEndedRunsAreDeleted(t *testing.T) {
+	w := newWorld(t, time.Unix(1e9, 0))
+	const replicas = 3 * maxChangedSlots
+	must(w.up(submission("p", fmt.Sprint("s cron=*_*_*_*_* overlap=replace replicas=", replicas))))
+	for range 20 {
+		w.core.Flush(w.now)
+		w.now = w.now.Add(time.Minute)
+	}
+	if n := len(w.core.service("p", "s").slots); n > replicas {
+		t.Errorf("a job with %d replicas has %d slots", replicas, n)
 	}
 }

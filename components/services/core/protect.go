@@ -112,8 +112,11 @@ func (k keeperView) Facts() (f protection.Facts) {
 	}
 	for s := range users {
 		f.Together = append(f.Together, forSlot(s.current.volumes, 0))
-		for i := 0; len(s.current.own)+len(anonymousOf(s)) > 0 && i < len(s.slots); i++ {
-			f.Together = append(f.Together, s.slots[i].volumes(s.current))
+		if len(s.current.own)+len(anonymousOf(s)) == 0 {
+			continue
+		}
+		for _, sl := range replicasOf(s) {
+			f.Together = append(f.Together, sl.volumes(s.current))
 		}
 	}
 	return f

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -60,12 +61,21 @@ func volumesOf(s *service, v *version) []string {
 	if v.spec.Job != nil { // It has no slots between its runs.
 		return append(names, forSlots(v.own, v.spec.MostNumbers())...)
 	}
-	for _, sl := range s.slots {
-		if !sl.Retired {
-			names = append(names, withKept(forSlot(v.own, sl.Number), sl.kept(v))...)
-		}
+	for _, sl := range wantedSlots(s) {
+		names = append(names, withKept(forSlot(v.own, sl.Number), sl.kept(v))...)
 	}
 	return names
+}
+
+// wantedSlots returns the slots of a service that is not a job, without those that are retired or surplus. Surplus slots remain
+// until the service is settled and not halted. No limit covers the volumes that they would have with the current version.
+func wantedSlots(s *service) []*slot {
+	all := slices.DeleteFunc(slices.Clone(s.slots), func(sl *slot) bool { return sl.Retired })
+	if s.current.spec.Global || len(all) <= s.Replicas {
+		return all
+	}
+	slices.SortFunc(all, func(a, b *slot) int { return cmp.Compare(a.Number, b.Number) })
+	return all[:s.Replicas]
 }
 
 // numberIn returns the number of the replica that has a volume for itself with a version, or 0.
@@ -111,17 +121,29 @@ func countOf(sl *slot, v *version) int {
 	}
 }
 
-// checkOwnVolumes refuses a number of replicas whose volumes would exceed a limit.
-func checkOwnVolumes(p *proposal, s *service, replicas int) {
-	own := s.current.own
-	if len(own) == 0 || replicas <= s.Replicas {
-		return
+// newOwnVolumes returns how many volumes the core may have to add if a service gets a spec and a number of replicas. It refuses
+// replicas that would have too many. The stable version counts too, because replicas get that one while an update waits or after
+// it has failed. s is the existing service, or nil.
+func newOwnVolumes(p *proposal, s *service, next *spec.Service, replicas int) int {
+	own, count := ownVolumes(next), mostNumbers(&p.core.cluster, next)
+	var stable []string
+	if !next.Global && next.Job == nil {
+		count = mostReplicas(next, replicas)
+		if s != nil && !s.Removed && s.version(s.Stable) != nil {
+			stable = s.version(s.Stable).own
+		}
+		if len(own)*count > spec.MaxVolumes {
+			p.refuse(errs.Exhausted, next.Name, "its replicas would have %d volumes, and the limit is %d", len(own)*count, spec.MaxVolumes)
+			return 0
+		}
+		if len(stable)*count > spec.MaxVolumes {
+			p.refuse(errs.Exhausted, next.Name, "its replicas would have %d volumes after a return to version %d, and the limit is %d; "+
+				"add the replicas after the update has succeeded", len(stable)*count, s.Stable, spec.MaxVolumes)
+			return 0
+		}
 	}
-	if len(own)*replicas > spec.MaxVolumes {
-		p.refuse(errs.Exhausted, s.Name, "its replicas would have %d volumes, and the limit is %d", len(own)*replicas, spec.MaxVolumes)
-		return
-	}
-	p.checkLimit("volumes", len(p.core.volumes)+len(slices.DeleteFunc(forSlots(own, replicas), p.core.HasVolume)), MaxVolumes)
+	both := slices.Compact(slices.Sorted(slices.Values(slices.Concat(own, stable))))
+	return len(slices.DeleteFunc(forSlots(both, count), p.core.HasVolume))
 }
 
 // home returns the registered agent that has a volume of the slot's own, or nil.

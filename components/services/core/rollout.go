@@ -91,14 +91,21 @@ func (s *service) prepareRollout(v *version, policy spec.Update) {
 	s.setCurrent(v)
 }
 
-// setCurrent makes v the version that the tasks should have. The number of replicas follows if v names another one.
-func (s *service) setCurrent(v *version) {
+// replicasWith returns the number of replicas once v is the current version. The number follows v if v names another one.
+func replicasWith(s *service, v *version) int {
+	n := s.Replicas
 	if s.current == nil || s.current.spec.Replicas != v.spec.Replicas && v.spec.Autoscale == nil {
-		s.Replicas = v.spec.Replicas
+		n = v.spec.Replicas
 	}
 	if a := v.spec.Autoscale; a != nil {
-		s.Replicas = max(a.Min, min(s.Replicas, a.Max))
+		n = max(a.Min, min(n, a.Max))
 	}
+	return n
+}
+
+// setCurrent makes v the version that the tasks should have.
+func (s *service) setCurrent(v *version) {
+	s.Replicas = replicasWith(s, v)
 	if s.current == nil || scheduleOf(s.current) != scheduleOf(v) {
 		s.Job.Scheduled = s.core.now
 	}

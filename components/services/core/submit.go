@@ -204,6 +204,9 @@ func (p *proposal) proposeService(next *spec.Service, data []byte, replaced bool
 		if v == s.current && replicas != s.Replicas && !s.hasFailed() && s.Frozen == "" && !stopped(s) {
 			s.beginScaling()
 		} else {
+			if len(v.own) > 0 { // The rollout claims the volumes of all replicas, and an earlier scale may have added many.
+				s.Replicas = min(s.Replicas, replicas)
+			}
 			s.begin(v, v.spec.Update)
 		}
 		s.Replicas, s.Rollout.Submission = replicas, p.submission

@@ -99,9 +99,7 @@ func (jobs OneOffs) Plan(sub *api.OneOffSubmission) (*spec.Service, error) {
 		p.checkNameIsFree(next.Name)
 	}
 	p.checkLimit("one-off jobs", len(c.oneOffs.services)+max(sub.Terms.Count(), 1), MaxOneOffs)
-	if added := jobs.newVolumes(next); len(added) > 0 {
-		p.checkLimit("volumes", len(c.volumes)+len(added), MaxVolumes)
-	}
+	checkNewVolumes(p, len(jobs.newVolumes(next)))
 	checkSecondServer(p, next)
 	p.checkService(next, nil)
 	_, err := p.result()

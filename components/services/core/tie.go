@@ -34,6 +34,9 @@ func UseVolume(c *Core, now time.Time, cmd api.Command, at volumes.Place) (api.P
 			p.warn("the copy of %s on %s is no longer used; `mezzo volumes rm` deletes it", v.Name, v.Host)
 		}
 	}
+	if !c.HasVolume(cmd.Volume) {
+		checkNewVolumes(p, 1)
+	}
 	if cmd.DryRun {
 		return p.result()
 	}

@@ -406,7 +406,7 @@ func holdsDrain(c *Core, s *v1.TaskStatus) bool {
 func showTransfer(c *Core, v *volume, out *api.Volume) {
 	out.Pinned, out.OldCopies = v.Pinned, slices.Clone(v.OldCopies)
 	if t := c.cluster.transfers.book.Of(v.Name); t != nil {
-		out.Transfer = new(t.Show())
+		out.Transfer = new(t.ShowBriefly())
 	}
 }
 

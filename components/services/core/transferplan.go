@@ -409,9 +409,7 @@ func (r requester) planRestore(to *node) *transfer.Transfer {
 			t.From = v.place()
 		}
 	}
-	if added > 0 {
-		r.checkLimit("volumes", len(c.volumes)+added, MaxVolumes)
-	}
+	checkNewVolumes(r.proposal, added)
 	if home := c.cluster.find(t.From); to == nil && home != nil && home.verdict == present {
 		to = home
 	}

@@ -159,6 +159,13 @@ func (t *Transfer) Show() api.Transfer {
 	return out
 }
 
+// ShowBriefly is like Show, but has only the first entries of the lists of services and warnings.
+func (t *Transfer) ShowBriefly() api.Transfer {
+	brief := *t
+	brief.Services, brief.Stops, brief.Warnings = shorten(t.Services), shorten(t.Stops), shorten(t.Warnings)
+	return brief.Show()
+}
+
 // Title returns a text such as "the move of volume shop_data to n2".
 func (t *Transfer) Title() string {
 	noun := string(t.Kind)

@@ -1,0 +1,64 @@
+package services
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	"mezzo/access"
+	"mezzo/access/guard"
+	"mezzo/api/errs"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mesos/v1/master"
+	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/components/services/core"
+)
+
+// masterWithAgents answers each request with a list of agents.
+type masterWithAgents struct {
+	idleMaster
+	agents int
+}
+
+func (m masterWithAgents) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
+	list := &master.Response_GetAgents{}
+	for i := range m.agents {
+		name := fmt.Sprint("n", i)
+		list.Agents = append(list.Agents, &master.Response_GetAgents_Agent{
+			AgentInfo: &v1.AgentInfo{Id: &v1.AgentID{Value: &name}, Hostname: &name}, Active: new(true), Version: new("1"),
+		})
+	}
+	data, _ := proto.Marshal(&master.Response{Type: master.Response_GET_AGENTS.Enum(), GetAgents: list})
+	w.Header().Set("Content-Type", "application/x-protobuf")
+	_, _ = w.Write(data)
+}
+
+// TestVolumesOfFirstGlobalService checks that the limit of volumes also applies to a tenant that has not seen the agents yet.
+func TestVolumesOfFirstGlobalService(t *testing.T) {
+	const volumes = 100
+	for agents, want := range map[int]error{core.MaxVolumes / volumes: nil, core.MaxVolumes/volumes + 1: errs.Exhausted} {
+		one, _ := tenantsWith(nil)
+		quiet := slog.New(slog.DiscardHandler)
+		var err error
+		if one.term.guard, err = guard.New(guard.Config{}, guard.Deps{Log: quiet, Audit: quiet}); err != nil {
+			t.Fatal(err)
+		}
+		one.term.master, one.term.observer = masterWithAgents{agents: agents}, newObserver(one.term)
+		s := spec.Service{Name: "s", Global: true, Task: spec.Task{Image: spec.Image{Name: "x"}, NetworkMode: spec.NoNetwork}}
+		for i := range volumes {
+			name := fmt.Sprintf("v%d-%s", i, spec.SlotPlaceholder)
+			s.Task.Mounts = append(s.Task.Mounts, spec.Mount{Kind: spec.VolumeMount, Source: name, Target: fmt.Sprint("/v", i)})
+		}
+		sub := &api.Submission{Project: spec.Project{Name: "p", Services: []spec.Service{s}}}
+		sub.Project.SetDefaults()
+		_, err = one.submit(t.Context(), access.Caller{Principal: "root", Level: access.Admin}, sub, nil, true /* dryRun */)
+		if !errors.Is(err, want) {
+			t.Errorf("with %d agents: got %v, want %v", agents, err, want)
+		}
+	}
+}
