@@ -28,6 +28,8 @@ type Config struct {
 	// roles), as Mesos does. Otherwise agents are split into several offers when waiting clients
 	// outnumber the agents with free resources.
 	WholeAgents bool
+	// SharePorts divides each range and set of an agent among the accounts: see ports.go.
+	SharePorts bool
 	// MinOfferShare is the minimum size of each part when an agent is split. It is an absolute
 	// amount, not a fraction.
 	MinOfferShare resources.Quantities

@@ -76,6 +76,7 @@
 //	part.go        the part of an agent that one client is offered
 //	view.go        what clients of one kind may use of an agent
 //	scrap.go       what remains of an agent without free CPUs
+//	ports.go       the share of an account in an agent's ranges and sets
 //	offer.go       an offer
 //	agent.go       an agent and its free resources
 //	allocation.go  allocating and releasing resources on an agent

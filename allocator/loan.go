@@ -120,6 +120,7 @@ func (l Loans) partFor(ag *agent, c *client, amount resources.Quantities) resour
 		// Reserved scalars other than volumes are left to cycles, which apply limits to them.
 		return !reclaim.Lendable(item) && (item.Kind() != resources.KindScalar || item.PersistenceID() != "") && !item.Shared()
 	})
+	others = portShareOf(a, ag, c.framework).trim(others, false /* highest */)
 	amount = slices.Clone(amount)
 	for i := range amount {
 		amount[i].Amount = min(amount[i].Amount, a.ledger.UnderLimits(c.role.account, amount[i].Name))

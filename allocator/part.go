@@ -57,7 +57,9 @@ func (a *Allocator) partFor(ag *agent, c *client, parts int, guaranteedOnly bool
 			part = a.limitTo(part, parts, allowance)
 		}
 		if a.accepts(v, c, part, trimmed) {
-			return part
+			if part = withinPortShare(a, v, c, part); !part.IsEmpty() {
+				return part
+			}
 		}
 		if parts <= 1 {
 			return resources.Resources{}

@@ -216,11 +216,12 @@ func (r *round) offerIfFree(w *waiter) []Offer {
 	return r.offer(w, r.agents, ranks, "")
 }
 
-// offer returns the offers for w: on each agent its ranks, and the free ports.
+// offer returns the offers for w: on each agent its ranks, and its share of the free ports.
 func (g *Gatherer) offer(w *waiter, agents []*agent, ranks []int, owner string) (offers []Offer) {
 	for i, ag := range agents {
 		if ranks[i] > 0 {
 			ports := ag.free.Unreserved().NonRevocable().Filter(func(item resources.Resource) bool { return item.Kind() != resources.KindScalar })
+			ports = portShareOf(g.a, ag, w.Client.framework).trim(ports, false /* highest */)
 			o := g.give(ag, w.Client, w.Times(ranks[i]).Resources().Add(ports))
 			g.a.work += offerSize(ag, o.Framework) * sizeWork
 			o.Gang, o.Owner = w.ID, owner

@@ -39,8 +39,8 @@ const (
 const (
 	// minOfferSize is the part of an offer's size that does not depend on its agent.
 	minOfferSize = 64
-	// MaxUnanswered limits the sum of the sizes of an account's unanswered offers. That is about 55,000 ordinary offers, or 2,500
-	// of agents with 1,500 reservations. One cycle can exceed it, within its budget.
+	// MaxUnanswered limits the sum of the sizes of an account's unanswered offers. That is about 55,000 ordinary offers, or 20,000
+	// of agents with 128 reservations. One cycle can exceed it, within its budget.
 	MaxUnanswered = 4_000_000
 )
 

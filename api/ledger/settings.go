@@ -31,6 +31,9 @@ const (
 	Filters    Kind = "filters"
 	Memory     Kind = "memory"
 
+	// Reservations applies to each agent alone.
+	Reservations Kind = "reservations"
+
 	Secrets        Kind = "secrets"
 	SecretSpace    Kind = "secret_space"
 	Uploads        Kind = "uploads"
@@ -75,6 +78,8 @@ func Defaults() []Limit {
 		open(Limit{Kind: Filters, What: "filters of declined offers", Each: 1_000_000, Total: 4_000_000, Fix: "use SUPPRESS"}),
 		open(Limit{Kind: Memory, What: "the leader's memory for frameworks, tasks and operations", Unit: Bytes, Each: gb, Total: 4 * gb,
 			Soft: true, Fix: "end some, give them smaller descriptions"}),
+		open(Limit{Kind: Reservations, What: "reservations and volumes on this agent", Each: 128, Total: 512,
+			Soft: true, Fix: "remove some, give them fewer and shorter labels, use another agent"}),
 
 		{Kind: Secrets, What: "secrets", Each: 500, Total: Unlimited, Fix: "remove some with `mezzo secret rm`"},
 		{Kind: SecretSpace, What: "space for secrets", Unit: Bytes, Each: 40 * mb, Total: 256 * mb, Fix: "remove some with `mezzo secret rm`"},

@@ -39,6 +39,39 @@ func (r Resources) Trim(limit func(Resource) Scalar) Resources {
 	return Resources{out}
 }
 
+// TrimValues caps the number of values in each range and set of r at limit(item). It keeps the lowest values, or the highest.
+func (r Resources) TrimValues(highest bool, limit func(Resource) int64) Resources {
+	out := make([]Resource, 0, len(r.items))
+	for _, item := range r.items {
+		if item.kind != KindScalar {
+			item.keepValues(max(0, limit(item)), highest)
+		}
+		if !item.empty() {
+			out = append(out, item)
+		}
+	}
+	return Resources{out}
+}
+
+func (r *Resource) keepValues(n int64, highest bool) {
+	switch rs, set := r.ranges(), r.set(); {
+	case n >= r.Values():
+	case n == 0:
+		r.list = nil
+	case r.kind == KindRanges && highest:
+		r.setList(rs.Minus(rs.first(rs.Len()-uint64(n))), nil)
+	case r.kind == KindRanges:
+		r.setList(rs.first(uint64(n)), nil)
+	case highest:
+		r.setList(nil, set[len(set)-int(n):])
+	default:
+		r.setList(nil, set[:n:n])
+	}
+}
+
+// Values returns the number of values in a range or a set.
+func (r Resource) Values() int64 { return int64(r.size() / scalarUnit) }
+
 // size is Size without copying the receiver.
 func (r *Resource) size() Scalar {
 	switch r.kind {

@@ -46,6 +46,7 @@ type acceptance struct {
 	// shared has the copies of shared volumes that launches have taken. They stay in remaining for later tasks, and the allocator
 	// counts one copy for each task or executor, so allocateShared must add them.
 	shared resources.Tally
+	ports  *allocator.PortShare // what the account uses or has reserved; nil until checkPorts needs it
 
 	reclaimer *reclaimer              // that of the core
 	grants    map[string]*grant.Grant // see SchedulerCall.Grants

@@ -64,6 +64,9 @@ type Config struct {
 	MaxTaskMemory                   int // how many bytes all completed and unreachable tasks may take; 0: workload.DefaultMaxMemory
 }
 
+// isClosed reports whether the cluster is closed, so that callers can't make up principals.
+func (c *Config) isClosed() bool { return len(c.ProofKey) > 0 }
+
 // usageInterval returns the interval between usage reports that keeps a cluster with the given
 // number of tasks within MaxUsageSamplesPerSecond. It returns 0 if there is no limit.
 func (c *Config) usageInterval(tasks int) time.Duration {

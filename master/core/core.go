@@ -103,6 +103,7 @@ func Accounts(c *Core) *ledger.Pools { return c.frameworks.Accounts() }
 func New(now time.Time, cfg Config, stored *registry.State) (*Core, error) {
 	accounts := ledger.NewPools(cfg.Limits)
 	cfg.Allocator.Filters = accounts.Of(ledger.Filters)
+	cfg.Allocator.SharePorts = cfg.isClosed()
 	alloc, err := allocator.New(cfg.Allocator)
 	if err != nil {
 		return nil, fmt.Errorf("create core: %w", err)

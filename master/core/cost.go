@@ -27,6 +27,9 @@ const (
 	maxWork = 16 * bounds.MiB
 	// itemWork is the work for one task, item, range, reservation or label.
 	itemWork = 16
+	// encodeWork is the work of an operation for each resource of its agent, which the checks of size and count encode several
+	// times. Only a closed cluster charges it.
+	encodeWork = 768
 	// maxAllocatedItems bounds the different resources of one framework on one agent. Each of its roles can have a part of each
 	// reservation, and each offer and each end of a task copies them all.
 	maxAllocatedItems = 8192

@@ -48,7 +48,7 @@ func (l *launch) claim(r resources.Resources) error {
 func (c *Core) launchTask(acc *acceptance, info *v1.TaskInfo) {
 	validation.InferHealthCheck(info) // Old frameworks omit the health check's type.
 	l := &launch{infos: []*v1.TaskInfo{info}, executor: info.Executor}
-	if err := acc.checkLaunch(l); err != nil {
+	if err := acc.checkLaunch(c, l); err != nil {
 		c.refuseTasks(acc.framework, l.infos, taskError(v1.TaskStatus_REASON_TASK_INVALID, errs.Text(err)))
 		return
 	}
@@ -67,7 +67,7 @@ func (c *Core) launchGroup(acc *acceptance, op *v1.Offer_Operation_LaunchGroup) 
 	l := &launch{infos: op.GetTaskGroup().GetTasks(), executor: op.GetExecutor(), inGroup: true}
 	err := checkGroup(op)
 	if err == nil {
-		err = acc.checkLaunch(l)
+		err = acc.checkLaunch(c, l)
 	}
 	if err != nil {
 		c.refuseTasks(acc.framework, l.infos, taskError(v1.TaskStatus_REASON_TASK_GROUP_INVALID, "task group: "+errs.Text(err)))
@@ -115,6 +115,7 @@ func (c *Core) launch(acc *acceptance, l *launch, message *link.FromMaster) {
 	c.reclaimer.send(acc, l, tasks, message)
 	acc.remaining.MustSub(l.need.NonShared())
 	acc.shared.Add(l.need.Shared())
+	acc.ports.Use(l.need)
 }
 
 // checkGroup validates a task group as a whole. checkTask validates the individual tasks.
@@ -143,7 +144,7 @@ func checkGroup(op *v1.Offer_Operation_LaunchGroup) error {
 
 // checkLaunch checks that the tasks of l are valid and fit into the remaining offered resources. It
 // fills in l's resources and executor, and changes no other state.
-func (acc *acceptance) checkLaunch(l *launch) error {
+func (acc *acceptance) checkLaunch(c *Core, l *launch) error {
 	for _, info := range l.infos {
 		used, err := acc.checkTask(info, l.inGroup)
 		if err == nil {
@@ -185,6 +186,9 @@ func (acc *acceptance) checkLaunch(l *launch) error {
 		return err
 	}
 	if err := cmp.Or(acc.crowded, acc.checkGap(l), acc.reclaimer.checkDeferrable(acc), acc.reclaimer.checkPinned(acc, l)); err != nil {
+		return err
+	}
+	if err := acc.checkPorts(c, l.need); err != nil {
 		return err
 	}
 	// Enforce the limits on the number and total size of the account's tasks.

@@ -119,11 +119,14 @@ func (c *Core) rescind(o *offer.Offer) { rescindFor(c, o, 0) }
 // rescindIfWanted rescinds an offer that has not been answered for ContendedOfferTimeout, if another
 // framework waits for its resources. The holder does not get them again for twice that time, because its
 // share would usually put it first. A gang's offers are exempt: they expire after gang.AnswerTime.
+// It also rescinds an offer that keeps the ports from an agent's free CPUs.
 func rescindIfWanted(c *Core, o *offer.Offer) {
 	hasOffers := func(id ids.FrameworkID) bool { return c.frameworks.Get(id).Offers.Len() > 0 }
 	held := allocator.Offer{Framework: o.Framework, Agent: o.Agent, Role: o.Role, Resources: o.Resources}
 	if o.Gang == "" && c.alloc.Wanted(c.now, held, hasOffers) {
 		rescindFor(c, o, 2*c.cfg.ContendedOfferTimeout)
+	} else if allocator.HoardsPorts(c.alloc, held) {
+		c.rescind(o)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/ids"
+	"mezzo/api/ledger"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
@@ -46,6 +47,13 @@ func (c *Core) convert(acc *acceptance, op *v1.Offer_Operation) {
 	if err == nil {
 		err = operation.CheckSize(op, a.Total, conversion)
 	}
+	if err == nil && c.cfg.isClosed() {
+		acc.work += a.Total.Len() * encodeWork
+		err = operation.CheckCount(c.cfg.Limits.Limit(ledger.Reservations), f.Info.GetPrincipal(), a.Total, conversion)
+	}
+	if err == nil {
+		err = acc.checkPorts(c, conversion.From)
+	}
 	if err == nil {
 		err = checkUnanswered(c, acc, conversion.To.Len())
 	}
@@ -67,6 +75,7 @@ func (c *Core) convert(acc *acceptance, op *v1.Offer_Operation) {
 	acc.volumes = operation.Volumes{Total: a.Total}
 	acc.remaining.MustSub(conversion.From)
 	acc.remaining.Add(conversion.To)
+	acc.ports.Convert(conversion)
 	// Each accepted offer can contain a copy of a shared volume, and DESTROY consumes only one.
 	// Return the other copies to the allocator, so that later operations can't use them.
 	if destroyed := acc.remaining.Resources().Shared().Filter(conversion.From.HasVolume); !destroyed.IsEmpty() {

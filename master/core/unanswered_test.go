@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
@@ -15,13 +17,19 @@ import (
 // hoard is a core whose frameworks answer no offer. Unlike a world, it does not check the whole state after each Step.
 type hoard struct {
 	*world
-	ids    map[string]*v1.FrameworkID // by the name of a framework, which is also that of its stream and its principal
+	ids    map[string]*v1.FrameworkID // by the name of a framework, which is also that of its stream and, up to a #, its principal
 	offers map[string][]*v1.Offer     // likewise
-	errors string                     // the messages of the operations' updates
+	errors string                     // the messages of the updates of operations and tasks
+
+	longest time.Duration // the CPU time of the slowest Step, for benchmarks
 }
 
 func newHoard(t *testing.T, agents int, total []*v1.Resource) *hoard {
-	h := &hoard{world: newWorld(t, core.Config{}), ids: map[string]*v1.FrameworkID{}, offers: map[string][]*v1.Offer{}}
+	return newHoardWith(t, core.Config{}, agents, total)
+}
+
+func newHoardWith(t tester, cfg core.Config, agents int, total []*v1.Resource) *hoard {
+	h := &hoard{world: newWorld(t, cfg), ids: map[string]*v1.FrameworkID{}, offers: map[string][]*v1.Offer{}}
 	for i := range agents {
 		info := &v1.AgentInfo{Hostname: new(fmt.Sprint("h", i)), Resources: total}
 		h.do(core.AgentHello{Conn: core.ConnID(i + 1), Hello: &link.Hello{Agent: info, Address: info.GetHostname() + ":5051"}})
@@ -29,8 +37,20 @@ func newHoard(t *testing.T, agents int, total []*v1.Resource) *hoard {
 	return h
 }
 
+// cpuTime returns the CPU time of this process, which other programs on the machine hardly affect.
+func cpuTime(t tester) time.Duration {
+	var now unix.Timespec
+	if err := unix.ClockGettime(unix.CLOCK_PROCESS_CPUTIME_ID, &now); err != nil {
+		t.Fatal(err)
+	}
+	return time.Duration(now.Nano())
+}
+
 func (h *hoard) do(ev core.Event) {
-	for _, e := range h.core.Step(h.now, ev) {
+	start := cpuTime(h.t)
+	effects := h.core.Step(h.now, ev)
+	h.longest = max(h.longest, cpuTime(h.t)-start)
+	for _, e := range effects {
 		if reply, ok := e.(core.Reply); ok && reply.Err != nil {
 			h.t.Fatal(reply.Err)
 		}
@@ -40,7 +60,7 @@ func (h *hoard) do(ev core.Event) {
 				h.ids[name] = s.GetFrameworkId()
 			}
 			h.offers[name] = append(h.offers[name], e.Event.GetOffers().GetOffers()...)
-			h.errors += e.Event.GetUpdateOperationStatus().GetStatus().GetMessage()
+			h.errors += e.Event.GetUpdateOperationStatus().GetStatus().GetMessage() + e.Event.GetUpdate().GetStatus().GetMessage()
 		}
 	}
 }
@@ -55,9 +75,10 @@ func (h *hoard) send(name string, kind scheduler.Call_Type, call *scheduler.Call
 }
 
 func (h *hoard) join(name string, roles, suppressed []string) {
+	principal, _, _ := strings.Cut(name, "#")
 	h.send(name, scheduler.Call_SUBSCRIBE, &scheduler.Call{Subscribe: &scheduler.Call_Subscribe{
 		SuppressedRoles: suppressed, FrameworkInfo: &v1.FrameworkInfo{
-			User: new("u"), Name: &name, Principal: &name, Roles: roles, Capabilities: []*v1.FrameworkInfo_Capability{
+			User: new("u"), Name: &name, Principal: &principal, Roles: roles, Capabilities: []*v1.FrameworkInfo_Capability{
 				{Type: v1.FrameworkInfo_Capability_MULTI_ROLE.Enum()}, {Type: v1.FrameworkInfo_Capability_RESERVATION_REFINEMENT.Enum()},
 			},
 		},

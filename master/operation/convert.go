@@ -199,6 +199,47 @@ func reservedBytes(res resources.Resources) (byRole map[string]int64, all int64)
 	return byRole, all
 }
 
+// CheckCount returns an error if a conversion by a principal adds reservations or volumes to an agent, and its account has no
+// room for them. Offers, launches and the ends of tasks go through all resources of their agent, some of them once for each
+// role. A low limit keeps all of that cheap. An account that is above the limit can still use, resize and remove what it has.
+//
+// Errors: errs.Exhausted.
+func CheckCount(limit ledger.Limit, principal string, total resources.Resources, c resources.Conversion) error {
+	after, err := Unallocated(c).Apply(total)
+	if err != nil {
+		return err
+	}
+	pool, growth := ledger.NewPool(limit), int64(0)
+	for r := range total.All() {
+		owner, n := countOf(r)
+		pool.Add(owner, n)
+		growth -= n
+	}
+	for r := range after.All() {
+		_, n := countOf(r)
+		growth += n
+	}
+	return pool.Check(principal, growth)
+}
+
+// countOf returns the principal that pays for a resource, and how often the resource counts. A volume or a dynamic reservation
+// counts once, and once more for each KiB of its description. Each label adds labelBytes to that size.
+func countOf(r resources.Resource) (principal string, n int64) {
+	const labelBytes = 64
+	if r.PersistenceID() == "" && !r.Dynamic() {
+		return "", 0
+	}
+	size := proto.Size(r.Proto())
+	for _, v := range r.Reservations() {
+		principal = v.Principal
+		size += labelBytes * len(v.Labels)
+	}
+	if r.PersistenceID() != "" {
+		principal = r.Disk().GetPersistence().GetPrincipal()
+	}
+	return principal, int64(1 + size/bounds.KiB)
+}
+
 // Unallocated returns c without allocation info, which is the form that applies to an agent's total resources.
 func Unallocated(c resources.Conversion) resources.Conversion {
 	return resources.Conversion{From: c.From.Unallocated(), To: c.To.Unallocated()}

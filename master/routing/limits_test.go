@@ -24,7 +24,10 @@ func TestLocalPortLimit(t *testing.T) {
 	w.refused(w.agents[0], "ann", "local=127.0.0.1:8080:80", errs.Exhausted, "1024 ports")
 	w.run(w.agents[0], "ann", "replica", "service=web local=40000:80")
 	w.run(w.agents[0], "bob", "bob", "local=8080:80")
-	w.run(w.agents[1], "ann", "elsewhere", "local=8080:80")
+	w.run(w.agents[1], "ann", "elsewhere", "service=web local=40000:80")
+	// With other numbers on each agent, one principal could keep all ports from being published on every agent.
+	w.refused(w.agents[1], "ann", "local=8081:80", errs.Exhausted, "1024 different ports")
+	w.run(w.agents[1], "bob", "everywhere", "publish=8081:80")
 }
 
 // A record is sent once for each of its networks, and that of a service outlives its tasks.

@@ -22,6 +22,7 @@ import (
 
 const (
 	// maxLocal limits the ports that one principal publishes on one agent alone. They could take all ports of outgoing connections.
+	// It also limits their different numbers on all agents together, because nobody can publish those on every agent.
 	maxLocal   = 1024
 	sshPort    = 22
 	tunnelPort = 4789 // the default port of VXLAN
@@ -48,6 +49,7 @@ type ports struct {
 	claims
 	everywhere map[portID]int                // how many endpoints claim each port on all agents; they have the same holder
 	local      map[localOwner]map[socket]int // how many of a principal's endpoints claim each socket on one agent alone
+	numbers    map[string]map[portID]int     // how many such claims of a principal have each port, on all agents together
 	counts     *ledger.Pool                  // the number of ports in everywhere; each costs every agent a socket
 	reserved   *reserved                     // nil if an agent has come or gone since it was computed
 }
@@ -67,7 +69,7 @@ type reserved struct {
 func newPorts(accounts *ledger.Pools) ports {
 	return ports{
 		claims: newClaims(), everywhere: map[portID]int{}, local: map[localOwner]map[socket]int{},
-		counts: accounts.Of(ledger.PublishedPorts),
+		numbers: map[string]map[portID]int{}, counts: accounts.Of(ledger.PublishedPorts),
 	}
 }
 
@@ -83,10 +85,14 @@ func (ps *ports) count(e *endpoint, r *routes.Endpoint, by int) {
 	if ps.local[owner] == nil {
 		ps.local[owner] = map[socket]int{}
 	}
-	local, before := ps.local[owner], len(ps.everywhere)
+	if ps.numbers[owner.principal] == nil {
+		ps.numbers[owner.principal] = map[portID]int{}
+	}
+	local, numbers, before := ps.local[owner], ps.numbers[owner.principal], len(ps.everywhere)
 	for _, p := range r.GetPublished() {
 		if p.GetLocal() {
 			addCount(local, socketOf(p), by)
+			addCount(numbers, portOf(p), by)
 		} else {
 			addCount(ps.everywhere, portOf(p), by)
 		}
@@ -94,6 +100,9 @@ func (ps *ports) count(e *endpoint, r *routes.Endpoint, by int) {
 	ps.counts.Add(owner.principal, int64(len(ps.everywhere)-before))
 	if len(local) == 0 {
 		delete(ps.local, owner)
+	}
+	if len(numbers) == 0 {
+		delete(ps.numbers, owner.principal)
 	}
 }
 
@@ -117,6 +126,7 @@ type portCheck struct {
 	earlier    claims
 	everywhere map[portID]bool // those that the table lacks
 	local      map[socket]bool // likewise
+	numbers    map[portID]bool // likewise
 }
 
 // add returns an error unless record r can have its published ports, beside those of the earlier records. held has the
@@ -127,13 +137,17 @@ func (c *portCheck) add(r *routes.Endpoint, held []*v1.Resource) error {
 	}
 	if c.local == nil {
 		c.earlier, c.everywhere, c.local = newClaims(), map[portID]bool{}, map[socket]bool{}
+		c.numbers = map[portID]bool{}
 		c.offered, c.shared = portsIn(c.node.info.GetResources()), portsIn(c.executor)
 	}
 	ps, h, own := &c.table.ports, holderOf(r), portsIn(held)
-	local := ps.local[localOwner{c.node, r.Principal()}]
+	local, numbers := ps.local[localOwner{c.node, r.Principal()}], ps.numbers[r.Principal()]
 	for _, p := range r.GetPublished() {
 		if err := cmp.Or(c.checkReserved(p, own), c.checkRivals(h, p)); err != nil {
 			return err
+		}
+		if p.GetLocal() && numbers[portOf(p)] == 0 {
+			c.numbers[portOf(p)] = true
 		}
 		switch {
 		case p.GetLocal() && local[socketOf(p)] == 0:
@@ -144,6 +158,10 @@ func (c *portCheck) add(r *routes.Endpoint, held []*v1.Resource) error {
 	}
 	if len(c.local) > 0 && len(local)+len(c.local) > maxLocal {
 		return fmt.Errorf("a principal can publish %d ports on one agent alone: publish fewer, or use port_mappings: %w",
+			maxLocal, errs.Exhausted)
+	}
+	if len(c.numbers) > 0 && len(numbers)+len(c.numbers) > maxLocal && r.Principal() != "" && !c.running {
+		return fmt.Errorf("a principal can publish %d different ports on single agents: use the same ones on each, or use port_mappings: %w",
 			maxLocal, errs.Exhausted)
 	}
 	c.earlier.set(&endpoint{node: c.node, record: r}, r, true)
