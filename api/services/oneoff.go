@@ -126,7 +126,6 @@ type WaitingTask struct {
 	Agent     string             // the ID of the agent that has its volumes; empty if any agent will do
 	Why       string             // empty if it only waits for room
 
-	// Host is set only for a task that was launched. ID is then that of the task, and Agent that of its agent, which is away.
-	Host        string
-	Unreachable bool // the master has marked that agent unreachable
+	// Launched is set if it waits for the return of its agent. ID is then that of the task, and Agent that of its agent.
+	Launched bool
 }

@@ -64,7 +64,7 @@ func TestTasksThatOnlyTheCoreKnows(t *testing.T) {
 	w.failover(time.Second)
 	w.pass(time.Minute)
 	all := SilentTasks(w.core)
-	if len(all) != 1 || all[0].ID != w.tasks[0].Task || all[0].Name != "p/db" || all[0].Host != "a" || !all[0].Unreachable {
+	if len(all) != 1 || all[0].ID != w.tasks[0].Task || all[0].Name != "p/db" || all[0].Agent != "id-a" || !all[0].Launched {
 		t.Errorf("got %+v", all)
 	}
 	w.agents[0].lost = false

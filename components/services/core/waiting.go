@@ -31,7 +31,7 @@ func SilentTasks(c *Core) (all []api.WaitingTask) {
 			s := t.slot.service
 			w := api.WaitingTask{
 				ID: t.ID, Name: s.title(), Project: s.Project, Slot: t.slot.Number, Image: t.version.spec.Task.Image.Name, Since: t.Launched,
-				Want: amountsOf(t.needs), Agent: n.ID, Host: n.Host, Unreachable: n.verdict == unreachable,
+				Want: amountsOf(t.needs), Agent: n.ID, Launched: true,
 			}
 			if s.OneOff != nil {
 				w.Name = s.OneOff.Shown.Name

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"strconv"
-	"strings"
 
 	"mezzo/api/condition"
 	"mezzo/api/ids"
@@ -60,12 +59,14 @@ func (c *Catalog) addWaiting(f *framework, waits []*services.WaitingTask) {
 		missing[ids.TaskID(w.ID)] = w
 	}
 	for _, t := range f.tasks {
-		if w := missing[t.src.ID]; w != nil && (!t.isEnded || w.Host != "") {
+		if w := missing[t.src.ID]; w != nil && (!t.isEnded || w.Launched) {
 			delete(missing, t.src.ID)
 		}
 	}
 	for _, w := range waits {
-		if missing[ids.TaskID(w.ID)] == nil {
+		a := c.agentByID[ids.AgentID(w.Agent)]
+		isAway := a != nil && (a.state == api.AgentReconnecting || a.state == api.AgentUnreachable)
+		if missing[ids.TaskID(w.ID)] == nil || w.Launched && !isAway { // the agent may have returned or been removed since
 			continue
 		}
 		own := []*v1.Label{{Key: new(labels.OneOff), Value: new("true")}}
@@ -81,8 +82,8 @@ func (c *Catalog) addWaiting(f *framework, waits []*services.WaitingTask) {
 			addAmount(&t.allocated, name, amount)
 		}
 		f.tasks = append(f.tasks, t)
-		if w.Host != "" {
-			t.describeSilent(w)
+		if w.Launched {
+			t.describeSilent(a)
 			continue
 		}
 		t.state = waiting
@@ -92,16 +93,15 @@ func (c *Catalog) addWaiting(f *framework, waits []*services.WaitingTask) {
 }
 
 // describeSilent completes the made-up row of a task whose agent is away.
-func (t *task) describeSilent(w *services.WaitingTask) {
+func (t *task) describeSilent(a *agent) {
 	state := v1.TaskState_TASK_UNKNOWN
-	if w.Unreachable {
+	if a.state == api.AgentUnreachable {
 		state = v1.TaskState_TASK_UNREACHABLE
 	}
-	t.src.Agent, t.src.State = ids.AgentID(w.Agent), state
+	t.src.Agent, t.src.State = a.src.ID, state
 	t.src.Statuses = []*v1.TaskStatus{{State: &state, Message: new(silentAgent)}}
 	t.state = uint8(state)
-	host := readable.Cut(w.Host, maxName)
-	t.agent = &agent{host: host, text: strings.ToLower(host)} // until updateFramework finds the agent's row
+	t.agent = a
 }
 
 // reasons explains to one caller why tasks wait, in the words of `mezzo ps`.

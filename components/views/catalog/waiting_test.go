@@ -50,7 +50,7 @@ func TestTasksOfAgentLostWithLeader(t *testing.T) {
 	lose()
 	c.waiting = []services.WaitingTask{{
 		Framework: "team:ann", Team: "ann", ID: "shop.db.1.5e", Name: "shop/db", Project: "shop", Slot: 1, Since: c.clock,
-		Agent: "n1", Host: "n1", Unreachable: true,
+		Agent: "n1", Launched: true,
 	}}
 	const warning = "This leader has never heard from the unreachable agent n1, which may have more tasks."
 	equal(t, "for an admin", list(admin()), warning+"|shop/db unreachable on n1, slot 1")
@@ -61,8 +61,9 @@ func TestTasksOfAgentLostWithLeader(t *testing.T) {
 	c.launch("team:ann", "shop/db", "shop.db.1.5e", 0)
 	equal(t, "once the master knows the task", list(admin()), warning+"|shop/db running on n0, slot 0")
 
-	c.waiting, c.state.Frameworks = nil, nil
-	c.pass(awayWindow)
+	c.state.Frameworks, c.state.Unreachable = nil, nil
+	equal(t, "after the agent's removal, which the scheduler has yet to see", list(admin()), "")
+	c.waiting = nil
 	lose()
 	equal(t, "after the loss of an agent that has registered", list(admin()), "")
 }
