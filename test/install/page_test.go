@@ -6,24 +6,12 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"mezzo/internal/testenv"
 )
 
-// blockPattern matches a named code block of the page, which is either fenced or indented.
-var blockPattern = regexp.MustCompile("<!-- test: (\\S+) -->\n\n(?:```.*\n((?s:.*?))```|((?: {4}.*\n)+))")
-
 // readPage returns the named code blocks of docs/install.md.
-func readPage(t *testing.T) map[string]string {
-	t.Helper()
-	text, err := os.ReadFile("../../docs/install.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	blocks := make(map[string]string)
-	for _, m := range blockPattern.FindAllStringSubmatch(string(text), -1) {
-		blocks[m[1]] = m[2] + m[3]
-	}
-	return blocks
-}
+func readPage(t *testing.T) map[string]string { return testenv.Blocks(t, "../../docs/install.md") }
 
 // TestPageHasTheBlocks checks without a VM that the page has each block that the steps use, and no other.
 func TestPageHasTheBlocks(t *testing.T) {

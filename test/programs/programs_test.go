@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"mezzo/images/imagetest/apps"
+	"mezzo/internal/testenv"
 	"mezzo/test/native"
 )
 
@@ -37,21 +38,23 @@ func (m *team) arguments(w work) string { return fmt.Sprint(m.gateURL(), " ", w.
 // leader is the address of the leading master within the cluster network.
 const leader = "leader.mesos:5050"
 
-// storeKubeconfig stores a kubeconfig as a secret, and returns the flags that give it to a task. edit is a script for sed.
-func (m *team) storeKubeconfig(edit string) (flags string) {
-	m.Succeeds(fmt.Sprintf("mezzo kubeconfig --token --server=%s | sed '%s' | mezzo secret put kubeconfig", leader, edit))
-	return "--secret kubeconfig:/etc/kubeconfig -e KUBECONFIG=/etc/kubeconfig"
+// example returns a block of a page in docs/frameworks, with some texts replaced; see testenv.Example.
+func (m *team) example(page, block string, changes ...string) string {
+	m.site.t.Helper()
+	return testenv.Example(m.site.t, "../../docs/frameworks/"+page+".md", block, changes...)
 }
 
 // smallJVM makes a JVM start with less CPU time.
 const smallJVM = "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
 
-// sparkFlags returns the flags of spark-submit that both modes need. master is HOST:PORT.
-func (m *team) sparkFlags(master string, w work) string {
+// writeSparkConf writes the page's spark.conf.
+func (m *team) writeSparkConf() {
+	m.site.Write("spark.conf", m.example("spark", "spark.conf", "etl", m.Name, "apache/spark:4.3.0", m.image))
+}
+
+// sparkFlags returns the flags of spark-submit that adapt spark.conf to some work.
+func sparkFlags(w work) string {
 	settings := []string{
-		"kubernetes.namespace=" + m.Name,
-		"kubernetes.container.image=" + m.image,
-		"dynamicAllocation.enabled=true",
 		fmt.Sprint("dynamicAllocation.maxExecutors=", w.workers),
 		"dynamicAllocation.executorIdleTimeout=5s",
 		"dynamicAllocation.shuffleTracking.timeout=5s",
@@ -63,14 +66,14 @@ func (m *team) sparkFlags(master string, w work) string {
 		"network.timeout=600s",
 		"ui.enabled=false",
 	}
-	return fmt.Sprintf("--master k8s://https://%s/kubernetes --conf 'spark.%s'", master, strings.Join(settings, "' --conf 'spark."))
+	return "--conf 'spark." + strings.Join(settings, "' --conf 'spark.") + "'"
 }
 
 // startSparkClient runs Spark's driver in client mode, in a job.
 func (m *team) startSparkClient(w work) {
-	m.start("mezzo run --name driver %s --bundle jobs:/jobs %s "+
-		"/opt/spark/bin/spark-submit %s --conf spark.driver.host=driver /jobs/on_spark.py %s",
-		m.storeKubeconfig(""), m.image, m.sparkFlags(leader, w), m.arguments(w))
+	m.writeSparkConf()
+	m.start("set -e\n%s", m.example("spark", "client", "apache/spark:4.3.0", m.image,
+		"/jobs/words.py", sparkFlags(w)+" /jobs/on_spark.py "+m.arguments(w)))
 }
 
 // airflowPod is the template of Airflow's pods. Its arguments are the image, the CPUs, the team's URL at the gate, and the tasks.
@@ -95,24 +98,33 @@ spec:
   volumes: [{name: dags, configMap: {name: dags}}]
 `
 
-func (m *team) startAirflow(w work) { m.startDAG("squares", w) }
-
-// startDAG runs Airflow's servers in a job, until one run of a DAG has ended.
-func (m *team) startDAG(dag string, w work) {
+// startAirflow runs Airflow's servers in a job, until one run of the DAG "squares" has ended. Unlike the page's example, they log in
+// with a password, and keep the DAG in a config map.
+func (m *team) startAirflow(w work) {
 	pod := m.site.Write("pod.yaml", fmt.Sprintf(airflowPod, m.image, w.cpus, m.gateURL(), w.tasks))
-	kubeconfig := m.storeKubeconfig(fmt.Sprintf(`s|"token": *"[^"]*"|"username": %q, "password": %q|`, m.Name, m.Secret))
-	m.start("mezzo run -d --name airflow -p 8080:8080 %s --bundle jobs/airflow:/jobs --bundle %s:/etc/pod.yaml "+
-		"%s bash /jobs/start.sh %s %s %d && %s jobs/airflow/user.py http://%s:8080 %s && mezzo kill airflow",
-		kubeconfig, pod, m.image, m.arguments(w), m.Name, w.workers, native.Python, m.site.Agents[0].IP, dag)
+	script := m.site.Write("start.sh", m.example("airflow", "start.sh", "=etl", "="+m.Name))
+	m.Succeeds(fmt.Sprintf(`mezzo kubeconfig --token --server=%s | sed 's|"token": *"[^"]*"|"username": %q, "password": %q|' | `+
+		"mezzo secret put kubeconfig", leader, m.Name, m.Secret))
+	m.start("mezzo run -d --name airflow -p 8080:8080 --secret kubeconfig:/etc/kubeconfig -e KUBECONFIG=/etc/kubeconfig "+
+		"--bundle jobs/airflow:/jobs --bundle %s:/etc/pod.yaml --bundle %s:/etc/start.sh %s bash /jobs/start.sh %s %s %d && %s",
+		pod, script, m.image, m.arguments(w), m.Name, w.workers, m.runDAG("squares", ""))
 }
 
+// runDAG returns a command line that runs a DAG, prints its states and its result, and then stops Airflow's servers.
+func (m *team) runDAG(dag, password string) string {
+	const line = "%s jobs/airflow/user.py http://%s:8080 %s %s && mezzo kill airflow"
+	return fmt.Sprintf(line, native.Python, m.site.Agents[0].IP, dag, password)
+}
+
+// startRay stores a login for the head, and runs the head in a job.
 func (m *team) startRay(w work) {
-	const patient = "-e RAY_raylet_start_wait_time_s=600 -e RAY_worker_register_timeout_seconds=600 -e RAY_agent_register_timeout_ms=600000"
-	m.Succeeds("mezzo secret put ray-login --file $HOME/.config/mezzo/logins.json")
-	m.start("mezzo run --secret ray-login:/etc/mezzo/logins.json -e XDG_CONFIG_HOME=/etc --shm-size 1g %s "+
-		"--bundle lib:/opt/lib -e PYTHONPATH=/opt/lib --bundle jobs:/jobs %s "+
-		"python -m mezzo.ray --image %[2]s --max-workers %d --cpus %d --mem 1024 --idle-seconds 5 -- python /jobs/on_ray.py %s",
-		patient, m.image, w.workers, w.cpus, m.arguments(w))
+	password := m.site.Mezzo(strings.Fields(m.example("ray", "user", "h1$ sudo mezzo", "", "etl", m.Name))...)
+	login := m.example("ray", "login", "h1", m.site.Masters[0].Name)
+	m.Succeeds(fmt.Sprintf("set -e; cd $HOME; echo %s | {\n%s}", strings.TrimSpace(password), login))
+	m.start("%s", m.example("ray", "run",
+		"mezzo run", "mezzo run --bundle lib:/opt/lib -e PYTHONPATH=/opt/lib --bundle jobs:/jobs", "registry.example/train:1", m.image,
+		"--max-workers 8", fmt.Sprintf("--max-workers %d --cpus %d --mem 1024 --idle-seconds 5", w.workers, w.cpus),
+		"train.py", "/jobs/on_ray.py "+m.arguments(w)))
 }
 
 // startDask runs a notebook on the member's machine.

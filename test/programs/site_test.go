@@ -21,7 +21,7 @@ import (
 )
 
 // patience limits a wait for a program. Several of them may unpack their images and start at once on two busy CPUs.
-const patience = 4 * testenv.Timeout
+const patience = 6 * testenv.Timeout
 
 // diskMiB is the size of each disk. It has room for all images.
 const diskMiB = 16 << 10

@@ -1,6 +1,8 @@
 package programs
 
 import (
+	"fmt"
+	"regexp"
 	"syscall"
 	"testing"
 
@@ -11,13 +13,10 @@ import (
 
 var sparkWork = work{tasks: 10, workers: 2, cpus: 1}
 
-const clusterModeFlags = "--conf spark.kubernetes.authenticate.driver.serviceAccountName=driver " +
-	"--conf spark.kubernetes.driver.master=https://" + leader + "/kubernetes " +
-	"--conf spark.kubernetes.driver.pod.excludedFeatureSteps=org.apache.spark.deploy.k8s.features.NetworkPolicyFeatureStep"
-
 // refusedCall matches what Spark logs if the API refuses a call. Spark goes on after most of them, also without its watch.
 const refusedCall = `code=4\d\d`
 
+// TestSparkClientMode runs the page's example of client mode. The agents then have the image, so it also runs the page's first example.
 func TestSparkClientMode(t *testing.T) {
 	testenv.Long(t)
 	withSite(t, netns.Options{Masters: 1, Agents: 2}, []apps.App{apps.Spark4}, func(s *site) {
@@ -25,7 +24,21 @@ func TestSparkClientMode(t *testing.T) {
 		m.growsAndShrinks(func() { m.startSparkClient(sparkWork) }, func() {})
 		m.checkResult(m.command.Output(), sparkWork)
 		m.checkNoLine(m.command.Output(), refusedCall)
+
+		m.start("set -e; %s\n%s", m.sparkVariables(), m.example("spark", "cluster", "pip install pyspark==4.3.0", "", "h1", "m1"))
+		m.awaitEnd()
+		pod := regexp.MustCompile(`pod name: (\S+)`).FindStringSubmatch(m.command.Output())
+		if pod == nil {
+			t.Fatal("spark-submit has not printed the name of the driver's pod")
+		}
+		m.checkNoLine(m.Succeeds("mezzo logs "+pod[1], "Pi is roughly 3.1"), refusedCall)
 	})
+}
+
+// sparkVariables returns a command after which spark-submit works on the member's machine.
+func (m *team) sparkVariables() string {
+	home := apps.Packages(m.site.t, apps.Spark4) + "/pyspark"
+	return fmt.Sprintf("export SPARK_HOME=%s PATH=%[1]s/bin:$PATH SPARK_LOCAL_IP=127.0.0.1 SPARK_SUBMIT_OPTS='%s'", home, smallJVM)
 }
 
 // TestSparkClusterMode submits from the member's own machine. The leader dies while the executors run.
@@ -35,10 +48,11 @@ func TestSparkClusterMode(t *testing.T) {
 		m, first := s.addTeam("etl", apps.Image(t, apps.Spark4)), s.Leader()
 		follower := netns.Without(s.Masters, first)[0].IP + ":5050"
 		m.Succeeds("mezzo kubeconfig --server=" + follower + " >$HOME/kubeconfig")
+		m.writeSparkConf()
 		submit := func() {
-			m.start("export KUBECONFIG=$HOME/kubeconfig SPARK_LOCAL_IP=127.0.0.1 SPARK_HOME=%s/pyspark SPARK_SUBMIT_OPTS='%s'; "+
-				"$SPARK_HOME/bin/spark-submit --deploy-mode cluster --name squares %s %s %s/files/on_spark.py %s",
-				apps.Packages(t, apps.Spark4), smallJVM, m.sparkFlags(follower, sparkWork), clusterModeFlags, s.gate.url, m.arguments(sparkWork))
+			m.start("%s; KUBECONFIG=$HOME/kubeconfig spark-submit --master k8s://https://%s/kubernetes --deploy-mode cluster "+
+				"--properties-file spark.conf --name squares %s %s/files/on_spark.py %s",
+				m.sparkVariables(), follower, sparkFlags(sparkWork), s.gate.url, m.arguments(sparkWork))
 		}
 		m.growsAndShrinks(submit, func() {
 			first.Master.Signal(syscall.SIGKILL)

@@ -1,11 +1,7 @@
-# start.sh GATE TASKS TEAM WORKERS starts Airflow's servers.
+# start.sh GATE TASKS TEAM WORKERS starts Airflow's servers from an image without DAGs. /etc/start.sh is the script of the page.
 set -e
 export GATE=$1 TASKS=$2
-export AIRFLOW__CORE__EXECUTOR=KubernetesExecutor AIRFLOW__CORE__PARALLELISM=$4
-export AIRFLOW__KUBERNETES_EXECUTOR__NAMESPACE=$3
-export AIRFLOW__KUBERNETES_EXECUTOR__IN_CLUSTER=False
-export AIRFLOW__KUBERNETES_EXECUTOR__CONFIG_FILE=/etc/kubeconfig
-export AIRFLOW__KUBERNETES_EXECUTOR__POD_TEMPLATE_FILE=/etc/pod.yaml
+export AIRFLOW__CORE__PARALLELISM=$4
 export AIRFLOW__CORE__LOAD_EXAMPLES=False AIRFLOW__CORE__SIMPLE_AUTH_MANAGER_ALL_ADMINS=True
 export AIRFLOW__CORE__DAGBAG_IMPORT_TIMEOUT=600 AIRFLOW__DAG_PROCESSOR__DAG_FILE_PROCESSOR_TIMEOUT=600 # for a busy machine
 
@@ -19,8 +15,4 @@ client.CoreV1Api().create_namespaced_config_map(sys.argv[1], {"metadata": {"name
 END
 
 cp /jobs/dags/* dags
-airflow db migrate
-airflow api-server &
-airflow dag-processor &
-airflow scheduler &
-wait -n
+exec bash /etc/start.sh

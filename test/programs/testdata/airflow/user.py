@@ -1,11 +1,12 @@
-"""user.py URL DAG runs a DAG through Airflow's API. It prints the state of each task, and the result of the task total."""
+"""user.py URL DAG [PASSWORD] runs a DAG through Airflow's API. It prints the state of each task, and the result of the task total."""
 
 import json
 import sys
 import time
 from urllib.request import Request, urlopen
 
-url, dag = sys.argv[1:]
+url, dag, *password = sys.argv[1:]
+login = {"username": "admin", "password": password[0]} if password else None
 path = f"/api/v2/dags/{dag}"
 headers = {"Content-Type": "application/json"}
 
@@ -17,7 +18,7 @@ def call(method, path, body=None):
 
 while True:  # until the servers have started, and have read the DAG
     try:
-        headers["Authorization"] = "Bearer " + call("GET", "/auth/token")["access_token"]
+        headers["Authorization"] = "Bearer " + call("POST" if login else "GET", "/auth/token", login)["access_token"]
         call("PATCH", path, {"is_paused": False})
         break
     except OSError:
