@@ -1,6 +1,6 @@
 """Fits y = w*x with DistributedDataParallel. Each rank has its own sample, so the result needs all of them.
 
-Usage: train.py SLOPE. It saves a checkpoint after each step, and waits halfway for the file /data/go.
+Usage: train.py [SLOPE]. If /data exists, it saves a checkpoint there after each step. It waits halfway while /data/pause exists.
 """
 import os
 import sys
@@ -10,6 +10,7 @@ import torch
 import torch.distributed as dist
 
 STEPS, CHECKPOINT = 20, "/data/checkpoint.pt"
+slope = float(sys.argv[1]) if len(sys.argv) > 1 else 3.0
 
 dist.init_process_group("gloo")
 rank = dist.get_rank()
@@ -27,12 +28,12 @@ x = torch.tensor([[rank + 1.0]], dtype=torch.float64)
 for step in range(first, STEPS):
     if step == STEPS // 2:
         print("halfway", flush=True)
-        while not os.path.exists("/data/go"):
+        while os.path.exists("/data/pause"):
             time.sleep(0.1)
     optimizer.zero_grad()
-    torch.nn.functional.mse_loss(parallel(x), float(sys.argv[1]) * x).backward()
+    torch.nn.functional.mse_loss(parallel(x), slope * x).backward()
     optimizer.step()
-    if rank == 0:
+    if rank == 0 and os.path.isdir("/data"):
         torch.save((step + 1, model.state_dict()), CHECKPOINT + ".new")
         os.replace(CHECKPOINT + ".new", CHECKPOINT)
 print(f"weight {model.weight.item():.9f}", flush=True)
