@@ -50,7 +50,7 @@ dist: build ## build a release into dist/: binaries, .deb, .rpm, libmesos, SBOM 
 	@test/deps.sh libmesos
 	LDFLAGS='$(LDFLAGS)' packaging/dist.sh $(ARCHS)
 
-install-test: ## follow docs/install.md on three fresh VMs; DEB=FILE uses a ready package, STEPS=a,b continues on VMs that KEEP=1 kept
+install-test: ## follow docs/operation/install.md on three fresh VMs; DEB=FILE uses a ready package, STEPS=a,b continues on VMs that KEEP=1 kept
 	$(if $(DEB),,$(MAKE) dist ARCHS=amd64)
 	test/e2e/vm/host-deps.sh
 	$(if $(STEPS),,go run ./test/e2e/vm up -fresh -n 3 -cpus 1 -memory 1536)
@@ -242,7 +242,7 @@ race-packages:
 	CGO_ENABLED=1 go list $(RACE) -export -test -deps $(CONCURRENT) >/dev/null
 
 BENCH ?=
-bench: build ## run benchmarks; BENCH=allocator, parts, replog, launch, run, api, scale, services, queue, sharing, security, agent, network, isolation, volumes or page selects one; MARKDOWN=1 prints tables for docs/performance.md
+bench: build ## run benchmarks; BENCH=allocator, parts, replog, launch, run, api, scale, services, queue, sharing, security, agent, network, isolation, volumes or page selects one; MARKDOWN=1 prints tables for docs/reference/performance.md
 	@test/bench.sh $(BENCH)
 
 FUZZTIME ?= 20s

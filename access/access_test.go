@@ -45,7 +45,7 @@ func parsePolicy(t *testing.T, text string) *access.Policy {
 }
 
 // TestDecisions checks the outcome and the explanation of Policy.Decide. Rules must behave as in
-// Mesos, and access levels as docs/security.md describes.
+// Mesos, and access levels as docs/operation/security.md describes.
 func TestDecisions(t *testing.T) {
 	strict, noRules := parsePolicy(t, exampleRules), access.NewPolicy(nil)
 	web := access.Caller{Principal: "web"}

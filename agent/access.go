@@ -54,7 +54,7 @@ func blobServer(disk *diskWatch, d Deps, g *guard.Guard) http.Handler {
 		if d.TokenKeys != nil {
 			err = token.CheckTicket(d.TokenKeys(), r.Header.Get(repository.TicketHeader), name.String(), d.Identity().Machine.ID, time.Now())
 		} else if g.Requires(access.Read) || g.Requires(access.Write) {
-			err = errors.New("this agent has no certificate, so it can't check who stores snapshots on it: see docs/closing.md")
+			err = errors.New("this agent has no certificate, so it can't check who stores snapshots on it: see docs/operation/closing.md")
 		}
 		if err != nil {
 			g.Forbid(w, r, "%s", errs.Text(err))

@@ -436,7 +436,7 @@ func (a *Agent) info(port int) (*v1.AgentInfo, error) {
 		return nil, err
 	}
 	if total.Total(resources.GPUs) > 0 && a.cfg.Devices[resources.GPUs] == 0 {
-		a.log.Warn("--resources has gpus, but no CDI file describes a GPU, so tasks get no devices; see docs/devices.md")
+		a.log.Warn("--resources has gpus, but no CDI file describes a GPU, so tasks get no devices; see docs/guides/devices.md")
 	}
 	attributes, err := attributesOf(a.cfg)
 	if err != nil {

@@ -48,7 +48,7 @@ func (s *deviceSpec) addTo(want map[string]int64) error {
 		case strings.HasPrefix(value, "/"): // see files
 			continue
 		case vendor == "" || class == "":
-			return fmt.Errorf("--device %q: want a CDI kind such as example.com/fpga; see docs/devices.md", value)
+			return fmt.Errorf("--device %q: want a CDI kind such as example.com/fpga; see docs/guides/devices.md", value)
 		case class == "gpu":
 			return fmt.Errorf("--device %s: use --gpus NUMBER for the GPUs of any vendor", value)
 		case !hasNumber:

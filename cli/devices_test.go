@@ -14,7 +14,7 @@ func TestDeviceFlags(t *testing.T) {
 		{"", "a.com/fpga=first", "the agent chooses which ones"},
 		{"", "nvidia.com/gpu=0", "use --gpus"},
 		{"", "/dev/kvm", "map[] <nil>"},
-		{"", "kvm", "docs/devices.md"},
+		{"", "kvm", "docs/guides/devices.md"},
 	} {
 		want := map[string]int64{}
 		err := (&deviceSpec{tt.gpus, strings.Fields(tt.devices)}).addTo(want)

@@ -99,7 +99,7 @@ func DoctorCommand(d Deps, load func(role doctor.Role, flags []string) LocalDaem
 func (r *doctorRun) validate(scope string, daemonFlags []string) error {
 	for _, id := range r.ignore {
 		if !doctor.Known(id) {
-			return fmt.Errorf("--ignore: no finding or check %q; docs/doctor.md lists them", id)
+			return fmt.Errorf("--ignore: no finding or check %q; docs/operation/doctor.md lists them", id)
 		}
 	}
 	switch {

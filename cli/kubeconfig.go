@@ -22,7 +22,7 @@ it has that token itself, for a machine without mezzo. The token expires with yo
 
 The file names one master, which forwards to the leader. To outlast that master, give --server a name
 that leads to all of them. mezzo has only pods, config maps and headless services, so Helm and operators
-don't work; see docs/pods.md.`
+don't work; see docs/guides/pods.md.`
 
 const kubeconfigExample = `  mezzo kubeconfig > mezzo.kubeconfig
   mezzo kubeconfig --team=shop --token --server=masters.example:5050`

@@ -18,7 +18,7 @@ func limitsCommand(d Deps) *cobra.Command {
 to its account. You see your own accounts, and an admin sees all. A limit that an account
 does not use has no row. For a limit per second, USED is the spent part of two minutes' worth.
 
-An admin changes the limits with the masters' --account_limits: see docs/limits.md.`
+An admin changes the limits with the masters' --account_limits: see docs/reference/limits.md.`
 	list := operatorCommand(d, &cobra.Command{
 		Use:     "ls",
 		Short:   "List what each account uses, and its limits",

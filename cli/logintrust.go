@@ -141,7 +141,7 @@ func (l *loginFlow) checkPlaintext(masters []string) error {
 		return nil
 	}
 	return fmt.Errorf("%s has no certificates, so that others on the network could read your secret: "+
-		"close the cluster as docs/closing.md says, or add --plaintext if you trust the network: %w", l.masters[0], errs.Invalid)
+		"close the cluster as docs/operation/closing.md says, or add --plaintext if you trust the network: %w", l.masters[0], errs.Invalid)
 }
 
 // systemRoot verifies chain against the system's trust store and returns its root, or nil if

@@ -17,7 +17,7 @@ import (
 const sandboxInContainer = "/mnt/mesos/sandbox"
 
 // dockerFlags are the flags of `mezzo run` that become the options of docker run with the same names, as keys of a Compose
-// file do. A help text without a `VALUE` is that of a flag without one. docs/docker.md has the details.
+// file do. A help text without a `VALUE` is that of a flag without one. docs/reference/docker.md has the details.
 var dockerFlags = []struct{ name, short, help string }{
 	{"add-host", "", "add `NAME:IP` to /etc/hosts"},
 	{"cap-add", "", "add a `capability`, such as NET_ADMIN"},

@@ -24,7 +24,7 @@ func TestUpCheck(t *testing.T) {
 Adapted:
   a, b  container_name: it is a further DNS name of the service; tasks have IDs of their own
 
-Differs from Docker Compose (see docs/compose.md):
+Differs from Docker Compose (see docs/reference/compose.md):
   a, b  `, "", ""},
 		{good, "--check", "\n\ncompose.yaml: project shop, 2 services, nothing refused.\n", "", ""},
 		{good, "--check -o json", `"admitted": true`, "", ""},

@@ -99,7 +99,7 @@ func printNotes(w io.Writer, r *compose.Result, outcome compose.Outcome) {
 	}
 	heading := strings.ToUpper(string(outcome[:1])) + string(outcome[1:])
 	if outcome == compose.Differs {
-		heading += " from Docker Compose (see docs/compose.md)"
+		heading += " from Docker Compose (see docs/reference/compose.md)"
 	}
 	fmt.Fprintf(w, "%s:\n%s\n", heading, indented(rows))
 }

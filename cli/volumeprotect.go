@@ -62,7 +62,7 @@ They go to the cluster's bucket, or else to another machine. A flag that you lea
 ` + precedenceHelp + `
 
 --keep 3,24h,7d,4w keeps the last 3 snapshots, and the last one of each of 24 hours, 7 days and 4 weeks
-that have one; mo stands for months. docs/snapshots.md has the details.`,
+that have one; mo stands for months. docs/guides/snapshots.md has the details.`,
 		Example: `  mezzo volumes protect shop_data
   mezzo volumes protect shop_data --every 15m --keep 8,24h,7d,6mo
   mezzo volumes protect --all --every 1d

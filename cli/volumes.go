@@ -29,7 +29,7 @@ machine" if a volume could not be restored as it should. NOTE has errors and run
 
 Volumes come from mezzo up and mezzo run -v NAME:/path. They remain after the tasks have
 ended, until you remove them. Of an agent that is away, only the volumes of your projects
-are listed. docs/volumes.md describes the other kinds, which other schedulers create.
+are listed. docs/guides/volumes.md describes the other kinds, which other schedulers create.
 
 --all adds the other teams that you may see, unless --team names one. It also asks every agent
 for the Docker volumes that belong to no project.`,

@@ -52,7 +52,7 @@ const (
 
 	// In the findings about one volume, VOLUME and TEAM are replaced by their names.
 	fixSnapshot    = "Then run `mezzo volumes snapshot VOLUME --team TEAM`."
-	fixVolumeError = "Remove the cause that the message names; docs/snapshots.md lists the usual ones. " + fixSnapshot
+	fixVolumeError = "Remove the cause that the message names; docs/guides/snapshots.md lists the usual ones. " + fixSnapshot
 	fixOwnMachine  = "If the team can use no other machine, start or add one, or set a bucket with `mezzo repository set`. " + fixSnapshot
 )
 
@@ -121,7 +121,7 @@ var kinds = map[string]struct{ consequence, fix string }{
 		"Remove the flag, and restart the agent."},
 	"disk.unreliable": {
 		"When a task fills the disk, writes within a neighbour's reservation can fail.",
-		"Put the work_dir on ext4 or XFS, best with project quotas (docs/isolation.md)."},
+		"Put the work_dir on ext4 or XFS, best with project quotas (docs/operation/isolation.md)."},
 	"disk.overcommitted": {
 		"Tasks without a disk size can take space that other tasks have reserved.",
 		"Delete files, offer less disk with --resources, or raise --max_disk_set_aside."},
@@ -145,7 +145,7 @@ var kinds = map[string]struct{ consequence, fix string }{
 			"Replace a file of --cert or --ca_cert."},
 	"access.open": {
 		"Anyone who can reach the port may be able to run programs as root.",
-		"Close the cluster as docs/closing.md describes. That ends no task."},
+		"Close the cluster as docs/operation/closing.md describes. That ends no task."},
 	"port.taken": {
 		"The daemon can't start, or tasks can't use the cluster network.",
 		"Stop the other program (`ss -tulpn` names it), or choose another --port or --network_tunnel_port."},
@@ -189,7 +189,7 @@ var kinds = map[string]struct{ consequence, fix string }{
 		"Save what you need with `mezzo volumes export HOST COPY FILE`. Then remove the copy with `mezzo volumes rm HOST COPY`."},
 	"record.set_aside": {
 		"An earlier release stored it, and it exceeds a bound. What runs goes on, but nothing new can use it.",
-		"Replace or remove it, as the message says. docs/limits.md lists the bounds."},
+		"Replace or remove it, as the message says. docs/reference/limits.md lists the bounds."},
 	"repository.key": {
 		"If all masters are lost, nobody can read a snapshot, nor a scheduled backup of the masters.",
 		"As an admin, run `mezzo repository key --all`, and keep its output outside the cluster, such as in a password manager."},
@@ -207,26 +207,26 @@ var kinds = map[string]struct{ consequence, fix string }{
 		"Run `sudo mezzo token` on a master, and the command that it prints on another machine."},
 	"replica.leaderless": {
 		"Running tasks continue, but nothing can be started, stopped or changed.",
-		"Start a majority of the masters, and let them reach each other. If they are lost, see docs/replog.md."},
+		"Start a majority of the masters, and let them reach each other. If they are lost, see docs/operation/replog.md."},
 	"replica.down": {
 		"The cluster survives one failure fewer. If half of the masters are missing, none leads.",
 		"Start that master, or let the others reach it. If its machine is lost for good, run `mezzo agents rm MACHINE`, and join a new one."},
 	"replica.refused": {
 		"The master with that certificate takes no part in the cluster. The others may be working well.",
 		"Run `mezzo authority` on a machine that refuses. If it lists the certificate as revoked, as after `mezzo agents rm`, " +
-			"switch that master's machine off, or join it again as docs/join.md describes."},
+			"switch that master's machine off, or join it again as docs/operation/join.md describes."},
 	"replica.lagging": {
 		"If another master fails, changes wait until this one has caught up.",
 		"Run the check again in a minute. If it still lags, look at its disk, its network and its log."},
 	"replica.problem": {
 		"That master may not count for a majority.",
-		"Do what its message says; docs/replog.md explains how to repair a replica."},
+		"Do what its message says; docs/operation/replog.md explains how to repair a replica."},
 	"replica.even": {
 		"An even number of masters survives no more failures than one master fewer.",
-		"Join another master: `sudo mezzo token master` prints the command. Or remove one, as docs/replog.md describes."},
+		"Join another master: `sudo mezzo token master` prints the command. Or remove one, as docs/operation/replog.md describes."},
 	"version.mixed": {
 		"That is fine during an upgrade, but new features work only when all machines have them.",
-		"Finish the upgrade, as docs/upgrades.md describes."},
+		"Finish the upgrade, as docs/operation/upgrades.md describes."},
 	"check.incomplete": {
 		"There may be problems that this report does not show.",
 		"Run the command as root on a machine, or as an admin for a cluster."},

@@ -99,7 +99,7 @@ func summary(r Report) string {
 	return strings.Join(all, "; ")
 }
 
-// The expected findings follow the table in docs/doctor.md.
+// The expected findings follow the table in docs/operation/doctor.md.
 var cases = []struct {
 	name string
 	edit func(*world)
@@ -292,7 +292,7 @@ func seenBy(r Report, name string) string {
 }
 
 func TestEveryFindingIsTestedAndDocumented(t *testing.T) {
-	page, err := os.ReadFile("../docs/doctor.md")
+	page, err := os.ReadFile("../docs/operation/doctor.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -305,7 +305,7 @@ func TestEveryFindingIsTestedAndDocumented(t *testing.T) {
 			t.Errorf("no case expects %s", id)
 		}
 		if !strings.Contains(string(page), "\n| `"+id+"` |") {
-			t.Errorf("docs/doctor.md has no row for %s", id)
+			t.Errorf("docs/operation/doctor.md has no row for %s", id)
 		}
 	}
 }

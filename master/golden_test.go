@@ -15,7 +15,7 @@ import (
 var updateGolden = flag.Bool("update", false, "rewrite testdata/*.json")
 
 // TestGolden checks the JSON of the legacy endpoints against testdata/*.json; run it with -update to
-// rewrite the files. External tools parse this JSON, so explain any change in docs/compat.md.
+// rewrite the files. External tools parse this JSON, so explain any change in docs/reference/compat.md.
 func TestGolden(t *testing.T) {
 	// The cluster has one agent, a completed framework, and the framework s with an offer and two
 	// tasks.

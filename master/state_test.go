@@ -268,10 +268,10 @@ func TestMetrics(t *testing.T) {
 	}
 }
 
-// TestMetricsDocumented checks that docs/monitoring.md lists the master's metrics with the right
+// TestMetricsDocumented checks that docs/operation/monitoring.md lists the master's metrics with the right
 // names, kinds and descriptions.
 func TestMetricsDocumented(t *testing.T) {
-	doc, err := os.ReadFile("../docs/monitoring.md")
+	doc, err := os.ReadFile("../docs/operation/monitoring.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -285,7 +285,7 @@ func TestMetricsDocumented(t *testing.T) {
 	}
 	for _, m := range metrics.Declared() {
 		if want := fmt.Sprintf("| `%s` | %s | %s |\n", m.Name, m.Kind, m.Help); listed[m.Name] != want {
-			t.Errorf("docs/monitoring.md lacks the line\n%s", want)
+			t.Errorf("docs/operation/monitoring.md lacks the line\n%s", want)
 		}
 		delete(listed, m.Name)
 	}
@@ -293,7 +293,7 @@ func TestMetricsDocumented(t *testing.T) {
 	// Those that begin with mezzo_ exist only for Prometheus, and test/monitoring checks them.
 	for name := range listed {
 		if !strings.Contains(name, "<") && !strings.HasPrefix(name, "system/") && !strings.HasPrefix(name, "mezzo_") {
-			t.Errorf("%s is in docs/monitoring.md, but not served", name)
+			t.Errorf("%s is in docs/operation/monitoring.md, but not served", name)
 		}
 	}
 }

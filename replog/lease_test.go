@@ -13,7 +13,7 @@ import (
 	"mezzo/replog/paxos"
 )
 
-// TestChangeLease shortens the lease of one replica after the other, as docs/replog.md describes.
+// TestChangeLease shortens the lease of one replica after the other, as docs/operation/replog.md describes.
 func TestChangeLease(t *testing.T) {
 	t.Parallel()
 	const before, after = 110 * time.Millisecond, 100 * time.Millisecond

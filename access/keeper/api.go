@@ -82,7 +82,7 @@ func decodeCall(w http.ResponseWriter, r *http.Request, into any) bool {
 func (a *API) hasKeeper(w http.ResponseWriter) bool {
 	if a.keeper == nil {
 		httpserve.Refuse(w, http.StatusBadRequest, "this master runs without certificates, and has only its files --credentials "+
-			"and --acls: edit those, or close the cluster as docs/closing.md says")
+			"and --acls: edit those, or close the cluster as docs/operation/closing.md says")
 	}
 	return a.keeper != nil
 }

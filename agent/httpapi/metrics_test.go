@@ -8,16 +8,16 @@ import (
 	"testing"
 )
 
-// TestMetricsDocumented checks that docs/monitoring.md lists exactly the metrics that the agent
+// TestMetricsDocumented checks that docs/operation/monitoring.md lists exactly the metrics that the agent
 // serves, with the same help texts.
 func TestMetricsDocumented(t *testing.T) {
-	doc, err := os.ReadFile("../../docs/monitoring.md")
+	doc, err := os.ReadFile("../../docs/operation/monitoring.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, section, found := strings.Cut(string(doc), "\n## Agent\n")
 	if !found {
-		t.Fatal("docs/monitoring.md has no section Agent")
+		t.Fatal("docs/operation/monitoring.md has no section Agent")
 	}
 	// Map names to kinds and help texts. A table row is "| `name` | kind | help |", so cells[0] is empty.
 	listed := make(map[string]string)
@@ -31,13 +31,13 @@ func TestMetricsDocumented(t *testing.T) {
 		kind, help := describeMetric(name)
 		switch got, ok := listed[name]; {
 		case !ok:
-			t.Errorf("%s is served, but not in docs/monitoring.md", name)
+			t.Errorf("%s is served, but not in docs/operation/monitoring.md", name)
 		case got != kind+" | "+help:
-			t.Errorf("%s is %q in docs/monitoring.md, want %q", name, got, kind+" | "+help)
+			t.Errorf("%s is %q in docs/operation/monitoring.md, want %q", name, got, kind+" | "+help)
 		}
 		delete(listed, name)
 	}
 	for name := range listed {
-		t.Errorf("%s is in docs/monitoring.md, but not served", name)
+		t.Errorf("%s is in docs/operation/monitoring.md, but not served", name)
 	}
 }

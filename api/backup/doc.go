@@ -1,5 +1,5 @@
 // Package backup defines the file that holds a backup of the masters, and the paths and JSON with which clients take one
-// and end the pause after a restore. docs/backup.md describes both for users.
+// and end the pause after a restore. docs/operation/backup.md describes both for users.
 //
 // A backup is a tar archive, which `tar x` and `sha256sum -c` can check without mezzo:
 //

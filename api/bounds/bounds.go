@@ -29,11 +29,11 @@ const (
 
 // Limit is the limit for one kind of message.
 type Limit struct {
-	Name      string // names the kind of message, for errors and docs/compat.md
+	Name      string // names the kind of message, for errors and docs/reference/compat.md
 	Bytes     int    // maximum size of the protobuf encoding
 	Elements  int    // maximum number of nested messages, strings and byte strings; 0 means not counted
-	Rationale string // why the limit suffices for real programs, for docs/compat.md
-	Response  string // the response to a sender that exceeds the limit, for docs/compat.md
+	Rationale string // why the limit suffices for real programs, for docs/reference/compat.md
+	Response  string // the response to a sender that exceeds the limit, for docs/reference/compat.md
 }
 
 // The limits. OnAgent and Pending apply to many messages together (see CheckTotal). Their
@@ -125,7 +125,7 @@ var (
 	}
 )
 
-// All returns the limits, in the order of docs/compat.md.
+// All returns the limits, in the order of docs/reference/compat.md.
 func All() []Limit {
 	return []Limit{
 		Call, Framework, Task, TaskData, Executor, Group, OnAgent, Status, StatusData, Pending, Message, Operation, Reserved,

@@ -152,9 +152,9 @@ func TestCheckURL(t *testing.T) {
 	}
 }
 
-// TestTextsAreDocumented checks the table in docs/limits.md.
+// TestTextsAreDocumented checks the table in docs/reference/limits.md.
 func TestTextsAreDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../docs/limits.md")
+	page, err := os.ReadFile("../../docs/reference/limits.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -169,7 +169,7 @@ func TestTextsAreDocumented(t *testing.T) {
 			size += fmt.Sprintf(", %d parts", text.Depth)
 		}
 		if row := fmt.Sprintf("| %s | %s |", text.Name, size); !strings.Contains(string(page), row) {
-			t.Errorf("docs/limits.md lacks the row %q", row)
+			t.Errorf("docs/reference/limits.md lacks the row %q", row)
 		}
 	}
 }

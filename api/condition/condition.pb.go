@@ -28,7 +28,7 @@ const (
 // Condition is a fault that keeps an agent from running new tasks.
 type Condition struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The kind of fault, such as "DISK_FULL". docs/monitoring.md lists them. It is not an
+	// The kind of fault, such as "DISK_FULL". docs/operation/monitoring.md lists them. It is not an
 	// enum, so that masters and clients can show the conditions of newer agents.
 	Type *string `protobuf:"bytes,1,opt,name=type" json:"type,omitempty"`
 	// What the agent saw and what to do about it, in one line.

@@ -15,7 +15,7 @@ import (
 // Kind names a limit of the masters.
 type Kind string
 
-// The limits of the masters. docs/limits.md says what each counts.
+// The limits of the masters. docs/reference/limits.md says what each counts.
 const (
 	Requests   Kind = "requests"
 	Streams    Kind = "streams"

@@ -132,7 +132,7 @@ var operations = map[string][]operation{
 			"lines web.LogEvent | application/octet-stream", atAgent | relayed},
 		{"list_files", "GET /task/files", "List a directory of a task", ofTask + "path", "", "web.Files", atAgent | relayed},
 		{"get_file", "GET /task/file", "Download a file of a task", ofTask + "path!", "", "application/octet-stream", atAgent | relayed},
-		{"open_terminal", "GET /task/terminal", "Run a program with a terminal in a task, over a WebSocket: see docs/web-api.md",
+		{"open_terminal", "GET /task/terminal", "Run a program with a terminal in a task, over a WebSocket: see docs/reference/web-api.md",
 			ofTask + "command columns rows", "", "", atAgent | relayed | webSocket},
 		{"export_volume", "GET /volumes/archive", "Download a volume as a .tar.gz", ofVolume + "live", "", "application/gzip", atAgent},
 		{"import_volume", "PUT /volumes/archive", "Create a volume from a .tar.gz", ofVolume, "application/gzip", "", atAgent},
@@ -175,7 +175,7 @@ var parameters = map[string]parameter{
 
 	"q":             {"string", "words that must all occur in an item's names, IDs or state"},
 	"state":         {"string", "states, separated by commas"},
-	"sort":          {"string", "the key to sort by, as docs/views-api.md lists them; a leading - puts the largest first"},
+	"sort":          {"string", "the key to sort by, as docs/reference/views-api.md lists them; a leading - puts the largest first"},
 	"limit":         {"int", "the most items in the answer, from 1 to 1000"},
 	"cursor":        {"string", "the field next of the previous page"},
 	"current":       {"bool", "wait until the answer has all changes that were made before the request"},

@@ -1,4 +1,4 @@
-// Package pods has the names under which masters serve Kubernetes's API for pods. docs/pods.md describes that API.
+// Package pods has the names under which masters serve Kubernetes's API for pods. docs/guides/pods.md describes that API.
 //
 //mezzo:pure package
 package pods

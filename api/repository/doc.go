@@ -1,5 +1,5 @@
 // Package repository says where snapshots go. It has the names of repositories, the protocol with which an agent stores those
-// of other agents, the keys, and the JSON of the masters' path /repository. docs/repository.md describes all that for users.
+// of other agents, the keys, and the JSON of the masters' path /repository. docs/operation/repository.md describes all that for users.
 //
 // A bucket's prefix and an agent's directory have the same layout:
 //

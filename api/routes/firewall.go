@@ -26,7 +26,7 @@ type ClosedPorts struct {
 
 // FirewallFix tells a user what to do about a result of PassedFirewalls.
 const FirewallFix = "Publish it on 127.0.0.1 or not at all; if it is meant to be public, allow it in that firewall. " +
-	"docs/network.md shows how to filter it."
+	"docs/guides/network.md shows how to filter it."
 
 // FirewallWarnings returns the results of PassedFirewalls for all of l's ports that are not empty.
 func (l *Listing) FirewallWarnings() (warnings []string) {

@@ -2,7 +2,7 @@ package services
 
 import "time"
 
-// The paths for transfers, which bring the data of volumes to an agent. docs/moving-data.md describes them for users.
+// The paths for transfers, which bring the data of volumes to an agent. docs/guides/moving-data.md describes them for users.
 const (
 	TransfersPath      = "/services/transfers"        // GET ?Scope, optionally with id=ID: Transfers
 	TransferStartPath  = "/services/transfers/start"  // POST TransferRequest: Transfers

@@ -10,7 +10,7 @@ import (
 // difference is one way in which a service behaves otherwise than under Docker Compose, although all its keys are
 // honoured.
 type difference struct {
-	// id names the row in plans, in docs/compose.md and in test/conformance/testdata/differences.txt.
+	// id names the row in plans, in docs/reference/compose.md and in test/conformance/testdata/differences.txt.
 	id     string
 	reason reason
 	// docker and mezzo say what each does. The plan prints mezzo, so it must make sense alone and fit on a line.
@@ -21,7 +21,7 @@ type difference struct {
 	applies func(s *service) bool
 }
 
-// reason is why a difference stays. It is a heading in docs/compose.md.
+// reason is why a difference stays. It is a heading in docs/reference/compose.md.
 type reason string
 
 const (

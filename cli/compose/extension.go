@@ -39,7 +39,7 @@ func (s *service) extension() {
 	}
 	if mismatch := (*json.UnmarshalTypeError)(nil); errors.As(err, &mismatch) {
 		key := strings.TrimSuffix(extensionKey+"."+strings.TrimPrefix(mismatch.Field, "Job."), ".")
-		s.refuse(key, "must be %s; see docs/compose.md", wantedType(mismatch.Type))
+		s.refuse(key, "must be %s; see docs/reference/compose.md", wantedType(mismatch.Type))
 	} else if err != nil {
 		s.refuse(extensionKey, "%s", explainValue(errs.Text(err)))
 	}

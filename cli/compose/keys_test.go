@@ -18,7 +18,7 @@ import (
 	"mezzo/internal/sorted"
 )
 
-var update = flag.Bool("update", false, "write the tables in docs/compose.md")
+var update = flag.Bool("update", false, "write the tables in docs/reference/compose.md")
 
 // find returns the node whose rule applies to a path, or nil.
 func (k *keyTree) find(path []string) *keyTree {
@@ -147,9 +147,9 @@ func TestHonouredKeysHaveAnEffect(t *testing.T) {
 	}
 }
 
-// TestReference compares the tables in docs/compose.md with the rules and the differences.
+// TestReference compares the tables in docs/reference/compose.md with the rules and the differences.
 func TestReference(t *testing.T) {
-	const page = "../../docs/compose.md"
+	const page = "../../docs/reference/compose.md"
 	const begin, end = "<!-- from here on made by: go test ./cli/compose -update -->\n", "<!-- up to here -->"
 	var b strings.Builder
 	b.WriteString("\n## Differences from Docker Compose\n\nWhat a file does under Docker Compose is the specification. " +

@@ -41,7 +41,7 @@ func showField(s *spec.Service, path string) string {
 //	file name=PATH                         writes the input to a file
 //	load [env=(A=b,…)] [show=(FIELD,…)]    loads the input, and prints its notes and the fields of each service
 //
-// The expected meanings are those of the Compose specification, and of docs/services.md where they differ.
+// The expected meanings are those of the Compose specification, and of docs/guides/services.md where they differ.
 func TestStories(t *testing.T) {
 	datadriven.Walk(t, "testdata/stories", func(t *testing.T, path string) {
 		dir := filepath.Join(t.TempDir(), "shop")
@@ -85,7 +85,7 @@ func TestStories(t *testing.T) {
 
 // TestExamplesInDocs checks the Compose files that the pages show.
 func TestExamplesInDocs(t *testing.T) {
-	for _, page := range []string{"README.md", "docs/services.md"} {
+	for _, page := range []string{"README.md", "docs/guides/services.md"} {
 		text, _ := os.ReadFile("../../" + page)
 		examples := regexp.MustCompile("(?s)```yaml\n((?:name|services):.*?)```").FindAllSubmatch(text, -1)
 		if len(examples) == 0 {

@@ -264,7 +264,7 @@ func (s *service) mountHost(m spec.Mount, source string) {
 	case slices.Contains(runtimeSockets, path.Base(source)):
 		fix := "`mezzo ps`, `mezzo logs` and the metrics of agents show what runs. Remove the mount, or this service"
 		if strings.Contains(s.in.Image, "traefik") {
-			fix = "remove the mount, and give Traefik --providers.http.endpoint; see docs/traefik.md"
+			fix = "remove the mount, and give Traefik --providers.http.endpoint; see docs/guides/traefik.md"
 		}
 		s.refuse("volumes", "%s: agents have no Docker daemon; %s", source, fix)
 		return

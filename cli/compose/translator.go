@@ -196,7 +196,7 @@ func (s *service) labels() {
 	for key, set := range map[string]map[string]string{"labels": labels, "deploy.labels": s.deploy.Labels} {
 		s.warnOfPasswords(key, slices.Collect(maps.Values(set))...)
 		if slices.ContainsFunc(sorted.Keys(set), func(name string) bool { return strings.HasPrefix(name, "traefik.") }) {
-			s.adapt(key, "Traefik gets the traefik.* labels through its HTTP provider, not from Docker; see docs/traefik.md")
+			s.adapt(key, "Traefik gets the traefik.* labels through its HTTP provider, not from Docker; see docs/guides/traefik.md")
 		}
 	}
 }

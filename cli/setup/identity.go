@@ -50,7 +50,7 @@ func (r *run) loadIdentity(d *daemon) (err error) {
 func (r *run) checkCluster() error {
 	m, a := r.master, r.agent
 	if _, err := os.Stat(filepath.Join(m.flag("work_dir"), "log")); err == nil && m.machine == nil && slices.Contains(r.wanted, m) {
-		return fmt.Errorf("%s has the log of a master without a certificate: close that cluster as docs/closing.md describes, "+
+		return fmt.Errorf("%s has the log of a master without a certificate: close that cluster as docs/operation/closing.md describes, "+
 			"or move the directory away: %w", m.flag("work_dir"), errs.Conflict)
 	}
 	if r.token != nil {

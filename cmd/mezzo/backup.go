@@ -56,7 +56,7 @@ func restoreBackup(ctx context.Context, o cli.RestoreOptions, open func() (io.Re
 			return addr, nil
 		})
 		if running != "" {
-			return fmt.Errorf("a master of this backup still answers at %s: if it has its log, follow docs/replog.md, which loses less; "+
+			return fmt.Errorf("a master of this backup still answers at %s: if it has its log, follow docs/operation/replog.md, which loses less; "+
 				"otherwise stop it; for a rehearsal that no agent will reach, add --force: %w", running, errs.Conflict)
 		}
 		return ctx.Err()

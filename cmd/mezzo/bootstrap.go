@@ -43,7 +43,7 @@ func (s *secureConfig) checkMayCreateAuthority(ctx context.Context, c *master.Co
 	if r.masters == "" {
 		if r.zk != "" && r.quorum != 1 { // several masters, but no list that determines the first
 			return fmt.Errorf("add --masters with the addresses of all masters: "+
-				"the first of them creates the cluster's authority, and the others join it (docs/security.md). "+
+				"the first of them creates the cluster's authority, and the others join it (docs/operation/security.md). "+
 				"To allow anyone access, as Mesos does, add --insecure: %w", errs.Invalid)
 		}
 		return nil // this is the only master
@@ -61,7 +61,7 @@ func (s *secureConfig) checkMayCreateAuthority(ctx context.Context, c *master.Co
 			return fmt.Errorf("the cluster already has an authority: run `sudo mezzo token master` on %s, and %w", other, errMustJoin)
 		case reachable && !insecure:
 			return fmt.Errorf("master %s runs without TLS, which this master requires: "+
-				"start this master with --insecure, too, or close all masters as docs/closing.md says: %w", other, errs.Invalid)
+				"start this master with --insecure, too, or close all masters as docs/operation/closing.md says: %w", other, errs.Invalid)
 		}
 	}
 	if ownAddr != addrs[0] {
@@ -126,7 +126,7 @@ Let in a framework, and allow it more than its access level does:
   sudo mezzo user add spark --access framework
   sudo mezzo acl allow spark use_host files network
 
-docs/security.md has more. To allow anyone access, as Mesos does, start with --insecure.
+docs/operation/security.md has more. To allow anyone access, as Mesos does, start with --insecure.
 `, lines[0], lines[1], ownAddr)
 	return err
 }

@@ -124,7 +124,7 @@ func configCommand(p process, d cli.Deps) *cobra.Command {
 			"The output has your passwords. This needs no cluster.\n\n" +
 			"The subcommands are about this machine's daemons.\nThe master and the agent read " +
 			setup.ConfigDir + "/master.conf and agent.conf, and then the files *.conf in\n" +
-			"master.conf.d and agent.conf.d. docs/configuration.md describes them.",
+			"master.conf.d and agent.conf.d. docs/operation/configuration.md describes them.",
 		Example: "  mezzo config\n  mezzo config --services\n  sudo mezzo config check\n  sudo mezzo config show agent",
 	}
 	cli.PrintsComposeFile(d, c)

@@ -22,11 +22,11 @@ func TestDocs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	frameworks, err := filepath.Glob("../../docs/frameworks/*.md")
+	sorted, err := filepath.Glob("../../docs/[^d]*/*.md") // all folders but design
 	if err != nil {
 		t.Fatal(err)
 	}
-	pages = append(pages, frameworks...)
+	pages = append(pages, sorted...)
 	lines := 0
 	for _, page := range append(pages, "../../README.md") {
 		text, err := os.ReadFile(page)

@@ -47,7 +47,7 @@ func (c *ioControl) apply(m *machine, workDir string, log *slog.Logger) []disks.
 	for _, d := range all {
 		switch mechanism, ours, err := disks.Host.Enable(d, record); {
 		case err != nil:
-			log.Warn("one task can slow down all others on this disk: see docs/isolation.md", "disk", d.Name, "why", errs.Text(err))
+			log.Warn("one task can slow down all others on this disk: see docs/operation/isolation.md", "disk", d.Name, "why", errs.Text(err))
 		case ours:
 			log.Info("the agent has switched on I/O weights for this disk; --io_control=off undoes that", "disk", d.Name, "mechanism", mechanism)
 		default:

@@ -261,7 +261,7 @@ Let in a colleague, who then logs in on any machine with the secret that this pr
 func encryptionText(encryption string) string {
 	const (
 		clearText = "Traffic between tasks on different machines is CLEAR TEXT"
-		fix       = "To encrypt it, give all agents a kernel with WireGuard, and all masters --network_encryption=on (docs/network.md).\n"
+		fix       = "To encrypt it, give all agents a kernel with WireGuard, and all masters --network_encryption=on (docs/guides/network.md).\n"
 	)
 	switch encryption {
 	case routes.Encryption_ON.Word():

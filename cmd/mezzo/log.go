@@ -114,7 +114,7 @@ type replicaStatus struct {
 }
 
 // logCommand returns `mezzo replog`, with which operators inspect and repair the masters' replicated
-// log; see docs/replog.md.
+// log; see docs/operation/replog.md.
 func logCommand(p process, d cli.Deps) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "replog",
@@ -236,7 +236,7 @@ func logMember(p process, d cli.Deps, isAdd bool) *cobra.Command {
 	c := &cobra.Command{
 		Use: "rm ADDR", Short: "Remove a master for good: take its vote and revoke its certificate", Args: cobra.ExactArgs(1),
 		Long: `Remove a master that will not return. It loses its vote, and a closed cluster revokes its
-certificate. A new master that waits for a vote then gets it. docs/replog.md shows all steps.
+certificate. A new master that waits for a vote then gets it. docs/operation/replog.md shows all steps.
 
 In a closed cluster, log in as an admin, or run this as root on a master's machine.`,
 		Example: "  mezzo replog rm h3:5050 --master=h1:5050,h2:5050",
@@ -354,7 +354,7 @@ If the log had one or two members, nothing is lost. If it had more, or if its en
 damaged, acknowledged entries may be missing, and you need --accept-loss.
 
 The other replicas lose their vote. To join again, each needs an empty directory.
-docs/replog.md shows all steps.`,
+docs/operation/replog.md shows all steps.`,
 		Example: "  mezzo replog recover --dir=/var/lib/mezzo/master",
 		RunE: func(*cobra.Command, []string) error {
 			if err := workformat.Check(filepath.Join(logDir(o.dir), "..")); err != nil {

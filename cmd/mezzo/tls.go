@@ -35,7 +35,7 @@ import (
 // secureConfig holds the TLS flags of a master or an agent, and obtains its identity: a private key
 // and a certificate signed by the cluster's certificate authority. A machine gets its first
 // certificate by presenting a join token, or a certificate from the authority of the site (the
-// organization that runs the cluster). See docs/security.md.
+// organization that runs the cluster). See docs/operation/security.md.
 type secureConfig struct {
 	enabled   bool             // --tls; implied by site certificates and on a closed server
 	joinToken string           // --join
@@ -64,7 +64,7 @@ func (s *secureConfig) addSite(f *flags.Set) {
 	f.Path(&s.files.Authority, "ca_cert", "File with the certificate of your own authority. Callers can then log in with certificates "+
 		"that it signed, if they have a login (`mezzo user add --certificate`).")
 	f.Path(&s.files.Certificate, "cert", "File with a certificate of your own authority, which this server shows to browsers and frameworks. "+
-		"It can also replace --join: see docs/security.md. The server reads it again when it changes.")
+		"It can also replace --join: see docs/operation/security.md. The server reads it again when it changes.")
 	f.Path(&s.files.Key, "key", "File with the private key of --cert.")
 }
 

@@ -147,7 +147,7 @@ func serveNamespace(w http.ResponseWriter, r *http.Request, team string) error {
 
 // parsePath splits /api/v1/namespaces/TEAM[/RESOURCE[/NAME[/PART]]].
 func parsePath(path string) (team string, key object.Key, part string, err error) {
-	const supported = "mezzo has only pods, configmaps and headless services, in one namespace at a time; see docs/pods.md"
+	const supported = "mezzo has only pods, configmaps and headless services, in one namespace at a time; see docs/guides/pods.md"
 	rest, ok := strings.CutPrefix(path, "/api/v1/namespaces/")
 	parts := append(strings.SplitN(rest, "/", 4), "", "", "")
 	i := slices.IndexFunc(object.Kinds(), func(k object.Kind) bool { return k.Resource() == parts[1] })

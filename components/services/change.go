@@ -272,7 +272,8 @@ func (t *tenant) warnings(p *spec.Project, changed []*spec.Service, values map[s
 		all = append(all, "the masters run without --tls, so they store this project's secrets unencrypted")
 	}
 	if slices.ContainsFunc(changed, export.UsesTraefik) {
-		all = append(all, fmt.Sprintf("the Traefik labels of %s take effect in a Traefik whose HTTP provider reads %s; see docs/traefik.md",
+		all = append(all, fmt.Sprintf("the Traefik labels of %s take effect in a Traefik whose HTTP provider reads %s; "+
+			"see docs/guides/traefik.md",
 			p.Name, api.TraefikPath))
 	}
 	for _, s := range changed {

@@ -256,7 +256,7 @@ func TestRefusals(t *testing.T) {
 
 // TestDocumentedSorts checks that each list has the sort keys that the docs name.
 func TestDocumentedSorts(t *testing.T) {
-	doc, err := os.ReadFile("../../docs/views-api.md")
+	doc, err := os.ReadFile("../../docs/reference/views-api.md")
 	if err != nil {
 		t.Fatal(err)
 	}

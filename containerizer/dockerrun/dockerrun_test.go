@@ -14,7 +14,7 @@ import (
 	"mezzo/api/errs"
 )
 
-var update = flag.Bool("update", false, "write the table in docs/docker.md")
+var update = flag.Bool("update", false, "write the table in docs/reference/docker.md")
 
 // TestParse checks that each option either has the meaning that it has for docker run, or is
 // rejected with the expected error class.
@@ -178,12 +178,12 @@ func TestTable(t *testing.T) {
 
 // The documentation page, and the markers around its generated part.
 const (
-	page        = "../../docs/docker.md"
+	page        = "../../docs/reference/docker.md"
 	beginMarker = "<!-- from here on made by: go test ./containerizer/dockerrun -update -->\n"
 	endMarker   = "<!-- up to here -->\n"
 )
 
-// TestDocs checks that docs/docker.md matches the table. With -update, it rewrites the page instead.
+// TestDocs checks that docs/reference/docker.md matches the table. With -update, it rewrites the page instead.
 func TestDocs(t *testing.T) {
 	var generated strings.Builder
 	for _, supported := range []bool{true, false} {

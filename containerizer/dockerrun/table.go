@@ -32,7 +32,7 @@ const (
 
 // table lists every option of docker run, and must stay sorted by first name. An entry without a
 // parse function is unsupported. The parse functions are in values.go and volumes.go; oneOf accepts
-// only the listed values and changes no setting. After changing the table, regenerate docs/docker.md
+// only the listed values and changes no setting. After changing the table, regenerate docs/reference/docker.md
 // with
 //
 //	go test ./containerizer/dockerrun -update

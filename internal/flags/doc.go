@@ -4,7 +4,7 @@
 //	--name=value  --name value  --name (true)  --no-name (false)
 //	MEZZO_NAME=value, then MESOS_NAME=value; lower case works too
 //	/path.d/*.conf: the drop-ins of --config=/path; a later name overrides an earlier one
-//	--config=/path: a file with lines name=value or name="value" # comment (docs/configuration.md)
+//	--config=/path: a file with lines name=value or name="value" # comment (docs/operation/configuration.md)
 //	the default: the value that the flag's Go variable had when the flag was registered
 //
 // A name may be written with dashes instead of underscores: --work-dir.

@@ -7,7 +7,7 @@ import (
 )
 
 // FromMesos converts a metric of /metrics/snapshot to a series. It returns false for one that exists only for
-// Mesos's tools, whose help begins with "always 0". docs/monitoring.md has the rules for names.
+// Mesos's tools, whose help begins with "always 0". docs/operation/monitoring.md has the rules for names.
 //
 //	master/frameworks/web/F1/calls → mezzo_master_framework_calls_total{framework="web",framework_id="F1"}
 //	slave/mem_used, in MiB         → mezzo_agent_mem_allocated_bytes

@@ -52,7 +52,7 @@ func (h *agentRelay) serve(w http.ResponseWriter, r *http.Request) {
 		actions, known = []access.Action{access.Diagnose}, true
 	}
 	if !known {
-		httpserve.Refuse(w, http.StatusNotFound, "no page at %.200s; docs/web-api.md lists the paths that masters relay", r.URL.Path)
+		httpserve.Refuse(w, http.StatusNotFound, "no page at %.200s; docs/reference/web-api.md lists the paths that masters relay", r.URL.Path)
 		return
 	}
 	var agent core.AgentLocation
@@ -102,7 +102,7 @@ func (h *agentRelay) mayRelayAnonymously(w http.ResponseWriter, r *http.Request,
 	for _, a := range actions {
 		if !policy.AllowsAllObjects(c, a) {
 			h.guard.Forbid(w, r, "the agent can't identify you, so the master relays this only for callers that may %s on all objects; "+
-				"it needs your login and an agent with a certificate to decide for one task (see docs/closing.md)", a)
+				"it needs your login and an agent with a certificate to decide for one task (see docs/operation/closing.md)", a)
 			return false
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"mezzo/master/vault"
 )
 
-const perAccount = 500 // docs/limits.md
+const perAccount = 500 // docs/reference/limits.md
 
 // TestVault checks storing, replacing and removing secrets at the per-principal limit. It then
 // checks that a new leader restores the secrets from the saved changes.

@@ -29,7 +29,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The replica of the log on {{ $labels.instance }} has a problem."
-          description: "`mezzo replog status` names it, and docs/replog.md has the repair."
+          description: "`mezzo replog status` names it, and docs/operation/replog.md has the repair."
       - alert: MezzoLogLags
         expr: max by (replica) (mezzo_log_replica_lag_entries) > 100
         for: 5m

@@ -60,7 +60,7 @@ tests:
           - exp_labels: {instance: "bad", severity: "critical"}
             exp_annotations:
               summary: "The replica of the log on bad has a problem."
-              description: "`mezzo replog status` names it, and docs/replog.md has the repair."
+              description: "`mezzo replog status` names it, and docs/operation/replog.md has the repair."
   - interval: 1m
     input_series:
       - series: 'mezzo_log_replica_lag_entries{replica="m2"}'

@@ -1,4 +1,4 @@
-# Scrapes a closed mezzo cluster. Replace the targets. docs/monitoring.md explains the two files.
+# Scrapes a closed mezzo cluster. Replace the targets. docs/operation/monitoring.md explains the two files.
 global: {scrape_interval: 15s, evaluation_interval: 15s}
 rule_files: [/usr/share/mezzo/monitoring/alerts.yml]
 scrape_configs:

@@ -8,7 +8,7 @@
 //	go test ./test/browser -v -stay         # keep the cluster, until Ctrl-C; then, in another terminal:
 //	test/browser/again.sh --grep terminal   # run tests on it, with the page in ui/dist instead of the embedded one
 //
-// measure.mjs is no test: it measures the page's first paint and its memory (docs/performance.md).
+// measure.mjs is no test: it measures the page's first paint and its memory (docs/reference/performance.md).
 //
 // A test that changes something creates its own objects, so that the tests can run in any order, and again.
 package browser

@@ -199,7 +199,7 @@ func (r *rawClient) awaitState(task, state string) object {
 }
 
 // TestRequirements checks the requirements in order on one cluster. Keep the numbers stable, because
-// docs/faults.md refers to them. Subtest 22 depends on 11 having run.
+// docs/operation/faults.md refers to them. Subtest 22 depends on 11 having run.
 func TestRequirements(t *testing.T) {
 	// The long interval disables periodic allocation, so every offer must be triggered by an event.
 	// testExecutorAPI checks that executors get SITE, and that the agent's own value of

@@ -17,7 +17,7 @@ import (
 	"mezzo/test/native"
 )
 
-// TestDocs runs the example commands of docs/quota.md and docs/maintenance.md in a shell, and checks
+// TestDocs runs the example commands of docs/operation/quota.md and docs/operation/maintenance.md in a shell, and checks
 // that they succeed. Examples on other pages are run by the tests of their features. TestDocs in
 // cmd/mezzo checks that the commands on all pages parse.
 func TestDocs(t *testing.T) {
@@ -54,7 +54,7 @@ func TestDocs(t *testing.T) {
 
 	// The examples of quota.md assume a framework named spark and the role eng.
 	id := subscribeIdleFramework(t, c, `{"user":"nobody","name":"spark","roles":["eng"],"capabilities":[{"type":"MULTI_ROLE"}]}`)
-	quota := pageCommands(t, "quota.md")
+	quota := pageCommands(t, "operation/quota.md")
 	if len(quota) < 6 { // guards against commandPattern no longer matching the page
 		t.Fatalf("found too few commands in quota.md: %q", quota)
 	}
@@ -66,7 +66,7 @@ func TestDocs(t *testing.T) {
 	// own process. Run the mezzo examples first, then the curl examples.
 	spare := &spareAgent{c: c, dir: t.TempDir(), containerd: daemontest.Start(t).Address(), host: "host1"}
 	proc, _ := spare.join(t)
-	maintenance := pageCommands(t, "maintenance.md")
+	maintenance := pageCommands(t, "operation/maintenance.md")
 	if len(maintenance) < 7 {
 		t.Fatalf("found too few commands in maintenance.md: %q", maintenance)
 	}

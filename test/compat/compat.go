@@ -1,4 +1,4 @@
-// Package compat generates and checks the tables of docs/compat.md. Every call, event, operation,
+// Package compat generates and checks the tables of docs/reference/compat.md. Every call, event, operation,
 // path and flag of Mesos must have a row there, and each row must agree with the code and the built
 // binary.
 //

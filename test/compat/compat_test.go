@@ -28,11 +28,11 @@ import (
 	"mezzo/test/native"
 )
 
-var update = flag.Bool("update", false, "regenerate the tables of docs/compat.md")
+var update = flag.Bool("update", false, "regenerate the tables of docs/reference/compat.md")
 
 // The generated part of the page is between the two markers.
 const (
-	page        = "../../docs/compat.md"
+	page        = "../../docs/reference/compat.md"
 	beginMarker = "<!-- from here on made by: go test ./test/compat -update -->\n"
 	endMarker   = "<!-- up to here -->\n"
 )
@@ -48,7 +48,7 @@ func enumNames(e protoreflect.Enum) (names []string) {
 	return names
 }
 
-// TestTable checks that notes.txt agrees with mezzo's behavior and that the tables of docs/compat.md
+// TestTable checks that notes.txt agrees with mezzo's behavior and that the tables of docs/reference/compat.md
 // are up to date. With -update it rewrites the tables.
 //
 // The names come from the protobuf descriptors and from the binary's /help and --help. Calls and

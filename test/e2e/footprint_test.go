@@ -27,11 +27,11 @@ find /etc /usr/bin /usr/sbin /usr/local -type f -printf '%p %s:%T@\n'
 `
 
 // TestFootprint compares the machine before the agent's first start with the machine while a task runs. Each difference must be
-// in the table of docs/isolation.md.
+// in the table of docs/operation/isolation.md.
 func TestFootprint(t *testing.T) {
 	testenv.Story(t)
 	s := setup(t)
-	page, err := os.ReadFile("../../docs/isolation.md")
+	page, err := os.ReadFile("../../docs/operation/isolation.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,7 @@ import (
 	"mezzo/test/native"
 )
 
-// TestClosedCluster checks access control in a closed cluster that is set up as docs/security.md
+// TestClosedCluster checks access control in a closed cluster that is set up as docs/operation/security.md
 // describes: only machines with a certificate can join, callers must log in, and tenants cannot see
 // or touch each other's tasks. The test uses an admin (ann), two tenants (web and ads) and an agent
 // without a join token.

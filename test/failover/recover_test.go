@@ -32,7 +32,7 @@ func documentedCommands(t *testing.T, page, words, dir string) (commands [][]str
 	return commands
 }
 
-// TestRecoverLog checks that after one of two masters is lost, the commands in docs/replog.md let
+// TestRecoverLog checks that after one of two masters is lost, the commands in docs/operation/replog.md let
 // the survivor lead alone without losing data, represented here by a role's weight. When the lost
 // master returns, it must not disturb the survivor, and it can rejoin once its log is removed.
 func TestRecoverLog(t *testing.T) {
@@ -58,14 +58,14 @@ func TestRecoverLog(t *testing.T) {
 	}
 
 	// Recovery must fail while master 0 is running, and succeed once it is stopped.
-	for _, c := range documentedCommands(t, "replog.md", "replog recover", dirs[0]) {
+	for _, c := range documentedCommands(t, "operation/replog.md", "replog recover", dirs[0]) {
 		if out, err := runMezzo(t, c...); err == nil {
 			t.Errorf("recovered a log that is in use: %s", out)
 		}
 	}
 	procs[0].Kill()
 	for _, words := range []string{"replog status --dir", "replog recover"} {
-		for _, c := range documentedCommands(t, "replog.md", words, dirs[0]) {
+		for _, c := range documentedCommands(t, "operation/replog.md", words, dirs[0]) {
 			out, err := runMezzo(t, c...)
 			if err != nil || !strings.Contains(out, addrs[0]) {
 				t.Errorf("mezzo %s: %v, %s", strings.Join(c, " "), err, out)

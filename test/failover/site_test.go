@@ -1,7 +1,7 @@
 package failover
 
 // The tests in this file check that a site (the organization that runs a cluster) can use its
-// existing accounts and certificate authority, as docs/security.md describes. The identity provider
+// existing accounts and certificate authority, as docs/operation/security.md describes. The identity provider
 // and the authority are fakes in the test process.
 
 import (

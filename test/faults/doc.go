@@ -1,5 +1,5 @@
 // Package faults injects faults into a closed cluster of several hosts (test/netns) while it has
-// work, and checks the promises of docs/faults.md: the cluster recovers, no task runs twice, nothing
+// work, and checks the promises of docs/operation/faults.md: the cluster recovers, no task runs twice, nothing
 // acknowledged is lost, and nothing is left behind.
 //
 //	make test-all                     a short selection

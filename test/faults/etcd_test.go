@@ -20,7 +20,7 @@ import (
 	"mezzo/test/netns"
 )
 
-// TestEtcd runs the file of docs/replicas.md with Debian's etcd, on three machines that are each a master and an agent.
+// TestEtcd runs the file of docs/guides/replicas.md with Debian's etcd, on three machines that are each a master and an agent.
 // A client writes all the time. After each event, every acknowledged key must be there.
 func TestEtcd(t *testing.T) {
 	testenv.Long(t)
@@ -94,7 +94,7 @@ func etcdImage(t *testing.T, dir string) string {
 
 // up starts `mezzo up` for a version. A second file names the image, and publishes the port.
 func (e *etcd) up(version string) *netns.Process {
-	page, err := os.ReadFile("../../docs/replicas.md")
+	page, err := os.ReadFile("../../docs/guides/replicas.md")
 	check(e.t, err)
 	file := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindSubmatch(page)[1]
 	override := fmt.Sprintf(`services: {etcd: {image: %q, ports: ["2379:2379"], environment: {VERSION: %s}}}`, e.image, version)

@@ -17,7 +17,7 @@ func eventually(n *netns.Network, l netns.Shell, line string) {
 	})
 }
 
-// checkCurl checks the curl command of docs/security.md on a follower, and what a browser gets at http://.
+// checkCurl checks the curl command of docs/operation/security.md on a follower, and what a browser gets at http://.
 func checkCurl(ann netns.Shell, c *netns.Cluster) {
 	follower := netns.Without(c.Masters, c.Leader())[0].Name + ":5050"
 	ann.Succeeds("mezzo context ca >" + c.Dir + "/ann.crt")
@@ -41,7 +41,7 @@ func checkNewLogins(ann netns.Shell, c *netns.Cluster) {
 	}
 }
 
-// TestLogin follows docs/contexts.md: a user logs in once at one master, and keeps using the cluster while the authority is
+// TestLogin follows docs/operation/contexts.md: a user logs in once at one master, and keeps using the cluster while the authority is
 // rotated and that master dies.
 func TestLogin(t *testing.T) {
 	testenv.NeedProgram(t, "curl")

@@ -13,9 +13,9 @@ import (
 	"mezzo/test/netns"
 )
 
-// recipe returns the commands in the section "Replace a master" of docs/replog.md, without their prompts.
+// recipe returns the commands in the section "Replace a master" of docs/operation/replog.md, without their prompts.
 func recipe(t *testing.T) (commands []string) {
-	text, err := os.ReadFile("../../docs/replog.md")
+	text, err := os.ReadFile("../../docs/operation/replog.md")
 	check(t, err)
 	_, section, _ := strings.Cut(string(text), "## Replace a master")
 	section, _, _ = strings.Cut(section, "\n## ")
@@ -61,7 +61,7 @@ func replaceMaster(t *testing.T, c *netns.Cluster, old *netns.Host, name string)
 	return fresh
 }
 
-// TestReplaceMasters replaces all masters of a closed cluster as docs/replog.md says: a dead one, the leader, and the
+// TestReplaceMasters replaces all masters of a closed cluster as docs/operation/replog.md says: a dead one, the leader, and the
 // last. The others are never restarted. A task runs throughout, and its agent restarts with its original list.
 func TestReplaceMasters(t *testing.T) {
 	t.Parallel()

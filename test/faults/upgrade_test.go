@@ -31,7 +31,7 @@ type upgrade struct {
 
 const residentProcess = "^sleep 4242424"
 
-// TestLastRelease follows docs/upgrades.md: it upgrades a busy cluster that an older mezzo has created, one
+// TestLastRelease follows docs/operation/upgrades.md: it upgrades a busy cluster that an older mezzo has created, one
 // machine at a time, rolls it back, and upgrades it again. No step may end a task.
 func TestLastRelease(t *testing.T) {
 	if *older == "" {

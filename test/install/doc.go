@@ -1,4 +1,4 @@
-// Package install tests the .deb and docs/install.md together, on fresh virtual machines. It runs the page's own
+// Package install tests the .deb and docs/operation/install.md together, on fresh virtual machines. It runs the page's own
 // commands: a comment such as <!-- test: init --> names the code block below it.
 //
 //	make install-test                          builds the package, and runs all steps on three new VMs

@@ -10,8 +10,10 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// readPage returns the named code blocks of docs/install.md.
-func readPage(t *testing.T) map[string]string { return testenv.Blocks(t, "../../docs/install.md") }
+// readPage returns the named code blocks of docs/operation/install.md.
+func readPage(t *testing.T) map[string]string {
+	return testenv.Blocks(t, "../../docs/operation/install.md")
+}
 
 // TestPageHasTheBlocks checks without a VM that the page has each block that the steps use, and no other.
 func TestPageHasTheBlocks(t *testing.T) {
@@ -29,13 +31,13 @@ func TestPageHasTheBlocks(t *testing.T) {
 		for _, m := range regexp.MustCompile(`s\.page\["([^"]+)"\]`).FindAllStringSubmatch(string(source), -1) {
 			used[m[1]] = true
 			if strings.TrimSpace(page[m[1]]) == "" {
-				t.Errorf("%s uses the block %q, which docs/install.md does not have", file, m[1])
+				t.Errorf("%s uses the block %q, which docs/operation/install.md does not have", file, m[1])
 			}
 		}
 	}
 	for name := range page {
 		if !used[name] {
-			t.Errorf("no step uses the block %q of docs/install.md", name)
+			t.Errorf("no step uses the block %q of docs/operation/install.md", name)
 		}
 	}
 }

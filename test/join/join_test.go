@@ -81,7 +81,7 @@ func joinLine(t *testing.T, text string) string {
 	return m[1]
 }
 
-// TestGrow follows docs/install.md: one machine becomes three masters and an agent, and then loses the first master.
+// TestGrow follows docs/operation/install.md: one machine becomes three masters and an agent, and then loses the first master.
 func TestGrow(t *testing.T) {
 	testenv.Long(t)
 	netns.Run(t, func(n *netns.Network) {
@@ -145,7 +145,7 @@ func replaceMasters(t *testing.T, n *netns.Network, h1, h2, h4 machine) {
 	h4.says(asMaster+" --set agent.oci_runtime=", 0, "removed oci_runtime")
 }
 
-// TestRestoreOnNewMachine follows docs/backup.md on a machine that has only the name and the address of the lost one.
+// TestRestoreOnNewMachine follows docs/operation/backup.md on a machine that has only the name and the address of the lost one.
 func TestRestoreOnNewMachine(t *testing.T) {
 	testenv.Long(t)
 	netns.Run(t, func(n *netns.Network) {

@@ -40,14 +40,14 @@ func TestRules(t *testing.T) {
 	testenv.NotShort(t, "needs promtool")
 	testenv.NeedProgram(t, "promtool")
 	promtool(t, "", "test", "rules", shipped+"alerts_test.yml")
-	tests, page := read(t, shipped+"alerts_test.yml"), read(t, "../../docs/monitoring.md")
+	tests, page := read(t, shipped+"alerts_test.yml"), read(t, "../../docs/operation/monitoring.md")
 	for _, match := range regexp.MustCompile(`- alert: (\w+)`).FindAllStringSubmatch(read(t, shipped+"alerts.yml"), -1) {
 		if !strings.Contains(tests, "- alertname: "+match[1]+"\n") || !strings.Contains(page, match[1]) {
-			t.Errorf("%s has no test, or is not in docs/monitoring.md", match[1])
+			t.Errorf("%s has no test, or is not in docs/operation/monitoring.md", match[1])
 		}
 	}
 	if _, config, _ := strings.Cut(read(t, shipped+"prometheus.yml"), "\n"); !strings.Contains(page, config) {
-		t.Error("docs/monitoring.md does not show prometheus.yml")
+		t.Error("docs/operation/monitoring.md does not show prometheus.yml")
 	}
 }
 
@@ -66,7 +66,7 @@ func (c *cluster) scrape(user string, h *netns.Host, path string) string {
 // testLint checks each page with promtool, once it has the series of a service. The docs must list what Mesos lacks.
 func testLint(t *testing.T, c *cluster) {
 	follower := func() *netns.Host { return netns.Without(c.Masters, c.Leader())[0] }
-	page := read(t, "../../docs/monitoring.md") + read(t, "../../docs/services.md")
+	page := read(t, "../../docs/operation/monitoring.md") + read(t, "../../docs/guides/services.md")
 	for _, tc := range []struct {
 		host          func() *netns.Host // the leader may change on a loaded machine
 		path, pattern string
@@ -114,7 +114,7 @@ func testTenants(t *testing.T, c *cluster) {
 // prometheus is the URL of a running Prometheus.
 type prometheus string
 
-// startPrometheus follows docs/monitoring.md, with the test's own hosts and paths, and with shorter times.
+// startPrometheus follows docs/operation/monitoring.md, with the test's own hosts and paths, and with shorter times.
 func startPrometheus(t *testing.T, c *cluster) prometheus {
 	rules, err := filepath.Abs(shipped)
 	must(t, err)

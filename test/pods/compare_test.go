@@ -14,7 +14,7 @@ import (
 )
 
 // TestSameAnswers gives the same calls to mezzo and to kube-apiserver, and compares the answers. It then uses kubectl as
-// docs/pods.md does.
+// docs/guides/pods.md does.
 func TestSameAnswers(t *testing.T) {
 	testenv.Long(t)
 	programs := filepath.Dir(testenv.Conda(t, "kube-apiserver", "kubernetes-server=1.34.3", "kubernetes-client=1.34.3", "etcd"))

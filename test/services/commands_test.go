@@ -78,7 +78,7 @@ func (u *terminal) expect(line string, code int, patterns ...string) (stdout str
 	return p.Stdout.String()
 }
 
-// TestCommands types the commands of docs/services.md, as a user would.
+// TestCommands types the commands of docs/guides/services.md, as a user would.
 func TestCommands(t *testing.T) {
 	testenv.Story(t)
 	t.Parallel()

@@ -21,7 +21,7 @@ volumes:
   data:
 `
 
-// TestRemoveDeadMachine removes a machine that has a master, an agent and a database, as docs/maintenance.md says.
+// TestRemoveDeadMachine removes a machine that has a master, an agent and a database, as docs/operation/maintenance.md says.
 func TestRemoveDeadMachine(t *testing.T) {
 	testenv.Long(t)
 	t.Parallel()

@@ -91,7 +91,7 @@ func volumeField(name, mode string) string {
 		"source": {"type": "DOCKER_VOLUME", "docker_volume": {"name": %q}}}]`, mode, name)
 }
 
-// TestTeams follows docs/teams.md on a closed cluster.
+// TestTeams follows docs/guides/teams.md on a closed cluster.
 func TestTeams(t *testing.T) {
 	testenv.Story(t)
 	t.Parallel()

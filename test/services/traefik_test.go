@@ -50,7 +50,7 @@ func get(c *http.Client, url, host string) string {
 // fresh opens a new connection for each request.
 var fresh = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: 30 * time.Second}
 
-// TestTraefik runs the recipe of docs/traefik.md with a real Traefik, which asks a master that does not lead.
+// TestTraefik runs the recipe of docs/guides/traefik.md with a real Traefik, which asks a master that does not lead.
 func TestTraefik(t *testing.T) {
 	native.Binary(t)
 	traefik := needTraefik(t)

@@ -12,7 +12,7 @@ import (
 	"mezzo/test/netns"
 )
 
-// TestUploads follows docs/uploads.md on three masters. The stories share the cluster, and run in order.
+// TestUploads follows docs/guides/uploads.md on three masters. The stories share the cluster, and run in order.
 func TestUploads(t *testing.T) {
 	testenv.Story(t)
 	for _, program := range []string{"curl", "buildah", "busybox"} {

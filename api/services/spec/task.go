@@ -98,7 +98,7 @@ type Variable struct {
 	Template bool `json:"template,omitempty"`
 }
 
-// Option is an option of docker run, without dashes. docs/docker.md lists them.
+// Option is an option of docker run, without dashes. docs/reference/docker.md lists them.
 type Option struct {
 	Key   string `json:"key"`
 	Value string `json:"value"`

@@ -37,7 +37,7 @@
 //  3. A ready task stops for an update or a move only if its replacement is ready, or has room to start.
 //  4. The framework is suppressed unless a slot or a resize waits for an offer.
 //
-// docs/services.md describes the behaviour for users, and docs/design/028-services.md gives the reasons.
+// docs/guides/services.md describes the behaviour for users, and docs/design/028-services.md gives the reasons.
 //
 //mezzo:pure package
 package core

@@ -51,7 +51,7 @@ func (k *Keeper) Command(cmd api.SnapshotCommand) (done string, err error) {
 	case api.TakeSnapshot, api.VerifySnapshots, api.RemoveSnapshots, api.ScanSnapshots:
 		done, err = k.ask(cmd)
 	default:
-		err = fmt.Errorf("the verb %.40q is unknown; docs/snapshots.md lists the verbs: %w", cmd.Verb, errs.Invalid)
+		err = fmt.Errorf("the verb %.40q is unknown; docs/guides/snapshots.md lists the verbs: %w", cmd.Verb, errs.Invalid)
 	}
 	if done != "" {
 		k.hurry()

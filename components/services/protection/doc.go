@@ -19,7 +19,7 @@
 //  3. A repository is erased only if a List has shown that it has no snapshot that the catalogue lacks or wants. The
 //     catalogue may be older than the repository, as after a restore of the masters.
 //
-// docs/snapshots.md describes the behaviour for users.
+// docs/guides/snapshots.md describes the behaviour for users.
 //
 //mezzo:pure package
 package protection

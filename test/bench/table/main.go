@@ -1,5 +1,5 @@
 // Command table formats the output of `go test -bench` as a table, with times in readable
-// units. With -markdown it prints a table for docs/performance.md.
+// units. With -markdown it prints a table for docs/reference/performance.md.
 package main
 
 import (

@@ -4864,7 +4864,7 @@ func (x *Response_GetAuthority_Machine) GetRevoked() bool {
 // apply to an agent, only the first is reported.
 type Response_Explain_Reason struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The kind of reason in a few words, such as "quota limit". docs/quota.md lists
+	// The kind of reason in a few words, such as "quota limit". docs/operation/quota.md lists
 	// them.
 	Why *string `protobuf:"bytes,1,req,name=why" json:"why,omitempty"`
 	// A human-readable explanation with figures. It is the same for all these agents.

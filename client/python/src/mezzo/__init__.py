@@ -1,4 +1,4 @@
-"""The client of the cluster manager mezzo. See docs/python.md in its repository."""
+"""The client of the cluster manager mezzo. See docs/guides/python.md in its repository."""
 
 from .client import Client, Job, task
 from .errors import Error, LoginRequired, Refused, Unavailable

@@ -1382,7 +1382,7 @@ SpecOperator: TypeAlias = 'Literal["==", "!=", "like", "unlike"]'
 
 
 class SpecOption(TypedDict):
-    """Option is an option of docker run, without dashes. docs/docker.md lists them."""
+    """Option is an option of docker run, without dashes. docs/reference/docker.md lists them."""
 
     key: str
     value: str
@@ -1905,7 +1905,7 @@ class ViewsLabel(TypedDict):
 
 
 class ViewsLookup(TypedDict):
-    """Lookup is the answer to GET /views/lookup: the task that a person means by ?ref=. docs/views-api.md has the rules."""
+    """Lookup is the answer to GET /views/lookup: the task that a person means by ?ref=. docs/reference/views-api.md has the rules."""
 
     agent: NotRequired[ViewsAgent]
     contested: NotRequired[bool]
