@@ -17,18 +17,23 @@ print("again", ray.get(square.remote(7)), flush=True)
 ray.get(ray.remote(lambda: time.sleep(3600)).remote())
 """
 
-# Ray's own time limits are too short for a loaded machine.
-PATIENCE = ["-eRAY_raylet_start_wait_time_s=300", "-eRAY_worker_register_timeout_seconds=300", "-eRAY_agent_register_timeout_ms=300000"]
+# As on a busy agent, the head's helper processes take more than the 15 seconds that a raylet waits for their ports.
+SLOW_HELPERS = """
+import sys, time
+if any(argument.endswith(("dashboard/agent.py", "agent/main.py")) for argument in sys.orig_argv[:3]):
+    time.sleep(20)
+"""
 
 
 def command(*arguments: str) -> str:
     return subprocess.run([os.environ["TEST_MEZZO"], *arguments], check=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True).stdout
 
 
-def test_workers_grow_from_zero_and_go_away(client: mezzo.Client, image: str) -> None:
+def test_workers_grow_from_zero_and_go_away(client: mezzo.Client, image: str, tmp_path: Path) -> None:
+    (tmp_path / "sitecustomize.py").write_text(SLOW_HELPERS)
     command("secret", "put", "login", "--file", str(Path.home() / ".config/mezzo/logins.json"))
-    head = ["run", "-d", "--name=head", "--secret=login:/etc/mezzo/logins.json", "-eXDG_CONFIG_HOME=/etc", "--shm-size=1g", *PATIENCE]
-    head += [f"--bundle={mezzo.__path__[0]}:/opt/lib/mezzo", "-ePYTHONPATH=/opt/lib", image]  # the image has nothing of mezzo
+    head = ["run", "-d", "--name=head", "--secret=login:/etc/mezzo/logins.json", "-eXDG_CONFIG_HOME=/etc", "--shm-size=1g", f"--bundle={tmp_path}:/opt/slow"]
+    head += [f"--bundle={mezzo.__path__[0]}:/opt/lib/mezzo", "-ePYTHONPATH=/opt/lib:/opt/slow", image]  # the image has nothing of mezzo
     command(*head, "python3", "-m", "mezzo.ray", f"--image={image}", "--max-workers=1", "--mem=1024", "--idle-seconds=10", "--", "python3", "-c", DRIVER)
 
     def printed(text: str) -> bool:
