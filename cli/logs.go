@@ -57,7 +57,7 @@ func logsCommand(d Deps) *cobra.Command {
 		},
 		ValidArgsFunction: completeArguments(d, 1, taskIDs(true /* includeEnded */)),
 	}
-	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "print new output until the task ends")
+	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "wait until the task starts, and print new output until it ends")
 	cmd.Flags().IntVarP(&l.tail, "tail", "n", -1, "print only the last `lines` of each stream (default: all)")
 	cmd.Flags().BoolVarP(&previous, "previous", "p", false, "print the output of the task with the same name that ended before this one")
 	cmd.Flags().StringVar(&from, "since", "",
@@ -108,6 +108,9 @@ func (l *logPrinter) printNamed(ctx context.Context, args []string, follow, prev
 		return l.printServices(ctx, all, begin, follow, previous, asJSON)
 	}
 	t, err := awaitTaskOrService(ctx, op, found, ref, true /* includeEnded */)
+	if waiting := (*waitingError)(nil); follow && errors.As(err, &waiting) {
+		t, err = awaitStart(ctx, op, waiting.task.ID)
+	}
 	if errors.Is(err, errUnknown) {
 		t, err = findArchived(ctx, op, ref, err)
 	}

@@ -184,6 +184,26 @@ func activeTasks(ctx context.Context, op *operator, kind, id string, limit int) 
 // maxPollInterval caps the backoff of commands that poll for the end of a task or a drain.
 const maxPollInterval = 2 * time.Second
 
+// awaitStart waits until a waiting task has reached its agent or has ended. It outlasts an outage of the masters.
+func awaitStart(ctx context.Context, op *operator, id string) (*knownTask, error) {
+	op.progress("waiting for task %s to start; `mezzo ps` says why it waits", oneLine(id))
+	for wait := followInterval; ; wait = min(2*wait, maxPollInterval) {
+		if err := pause.For(ctx, wait); err != nil {
+			return nil, err
+		}
+		var l *views.Lookup
+		if err := op.outlast(ctx, func() (err error) {
+			l, err = lookUp(ctx, op, id, true /* includeEnded */)
+			return err
+		}); err != nil {
+			return nil, err
+		}
+		if l.Task == nil || l.Task.State != views.TaskWaiting && l.Task.State != views.TaskStaging {
+			return awaitTaskOrService(ctx, op, l, id, true /* includeEnded */)
+		}
+	}
+}
+
 // awaitEnd waits until the task has ended and returns it in its last state. It calls notYet after each poll before that,
 // with the task as it was last seen. It outlasts an outage of the masters.
 func awaitEnd(ctx context.Context, op *operator, t *knownTask, notYet func(*knownTask) error) (*knownTask, error) {

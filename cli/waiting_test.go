@@ -152,3 +152,19 @@ func TestQueueExplainsLaterRows(t *testing.T) {
 		t.Errorf("%v\n%s", r.err, r.stdout)
 	}
 }
+
+// TestFollowWaitingTask checks that `mezzo logs -f` waits until a queued job starts, and then prints its output.
+func TestFollowWaitingTask(t *testing.T) {
+	c := waitingCluster(t)
+	c.agentState = `{"completed_frameworks":[{"id":"old","completed_executors":[{"id":"web-aaaaaa","directory":"/box"}]}]}`
+	c.write("/box/stdout", "eating\n")
+	c.write("/box/stderr", "")
+	stderr := writerFunc(func(p []byte) (int, error) {
+		if strings.Contains(string(p), "waiting for task web-aaaaaa to start") {
+			c.waiting.Store(nil)
+			c.set(master.Call_GET_STATE, strings.ReplaceAll(clusterState, "greedy-4444", "web-aaaaaa"))
+		}
+		return len(p), nil
+	})
+	wantOutput(t, executeWith(t, cli.Deps{Stderr: stderr}, "logs", "-f", "web-aaaaaa", "--master="+c.addr()), "eating\n")
+}
