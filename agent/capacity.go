@@ -17,7 +17,7 @@ type machine struct {
 }
 
 // The agent leaves this much memory and disk to the system, but at most half of what the machine
-// has (mesos docs/attributes-resources.md).
+// has (mesos attributes-resources.md).
 const (
 	systemMemBytes  = 1 << 30
 	systemDiskBytes = 5 << 30

@@ -280,7 +280,9 @@ func TestMetricsDocumented(t *testing.T) {
 	masters, _, _ := strings.Cut(string(doc), "\n## Agent\n")
 	for line := range strings.Lines(masters) {
 		if cells := strings.Split(line, "|"); len(cells) > 3 && strings.HasPrefix(cells[1], " `") {
-			listed[strings.Trim(cells[1], " `")] = line
+			for name := range strings.SplitSeq(strings.Trim(cells[1], " `"), "`, `") { // metrics with one meaning share a row
+				listed[name] = "| `" + name + "` |" + strings.Join(cells[2:], "|")
+			}
 		}
 	}
 	for _, m := range metrics.Declared() {

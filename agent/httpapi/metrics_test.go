@@ -23,7 +23,9 @@ func TestMetricsDocumented(t *testing.T) {
 	listed := make(map[string]string)
 	for line := range strings.Lines(section) {
 		if cells := strings.Split(line, "|"); len(cells) > 3 && strings.HasPrefix(cells[1], " `") {
-			listed[strings.Trim(cells[1], " `")] = strings.TrimSpace(cells[2] + "|" + cells[3])
+			for name := range strings.SplitSeq(strings.Trim(cells[1], " `"), "`, `") { // metrics with one meaning share a row
+				listed[name] = strings.TrimSpace(cells[2] + "|" + cells[3])
+			}
 		}
 	}
 	served := getJSON(t, newTestServer(t), "/metrics/snapshot").(map[string]any)

@@ -32,7 +32,7 @@ func applyCommand(s *containerizer.Spec, t Task) error {
 
 // applyArgv sets the command line by the rules of the container's type.
 //
-// Source: mesos docs/container-image.md (MESOS), docker/docker.cpp (DOCKER).
+// Source: mesos container-image.md (MESOS), docker/docker.cpp (DOCKER).
 func applyArgv(s *containerizer.Spec, info *v1.TaskInfo) error {
 	c := info.GetCommand()
 	s.Shell = c.GetShell()

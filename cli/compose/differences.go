@@ -44,28 +44,28 @@ var differences = []difference{
 		docker: "an unhealthy container keeps running, and keeps its traffic",
 		mezzo:  "a task that turns unhealthy is replaced; its project reaches it only while no replica is healthy",
 		advice: "this also holds for the image's check; `healthcheck: {disable: true}` switches that off. " +
-			"A [slow first start](services.md#a-slow-first-start) may finish",
+			"A [slow first start](../guides/services.md#a-slow-first-start) may finish",
 		applies: func(s *service) bool { return !s.out.OneShot() && (s.task.Health == nil || !s.task.Health.Disabled) },
 	},
 	{
 		id: "own-files", reason: ofCluster,
 		docker:  "a container keeps its own files through a crash and a restart, until an update",
 		mezzo:   "files outside of volumes are lost at a crash or a restart too, not only at an update",
-		advice:  "keep data in a [volume](services.md#files-and-data)",
+		advice:  "keep data in a [volume](../guides/services.md#files-and-data)",
 		applies: func(s *service) bool { return s.out.Job == nil && !s.in.ReadOnly },
 	},
 	{
 		id: "rolling-updates", reason: ofCluster,
 		docker:  "`up` stops the old containers, starts the new ones, and leaves them if they fail",
 		mezzo:   "an update replaces tasks in turns, may run old and new side by side, and is rolled back if it fails",
-		advice:  "[`deploy.update_config`](services.md#how-an-update-works) changes this",
+		advice:  "[`deploy.update_config`](../guides/services.md#how-an-update-works) changes this",
 		applies: func(s *service) bool { return !s.out.OneShot() },
 	},
 	{
 		id: "uploaded-paths", reason: ofCluster,
 		docker: "a relative path is shared with your machine, in both directions",
 		mezzo:  "relative paths are copied to the cluster: what tasks write stays there, and is not written back",
-		advice: "see [Files and data](services.md#files-and-data)",
+		advice: "see [Files and data](../guides/services.md#files-and-data)",
 		applies: func(s *service) bool {
 			return slices.ContainsFunc(s.task.Mounts, func(m spec.Mount) bool {
 				return m.Kind == spec.BundleMount || m.Kind == spec.VolumeMount && s.volumes[m.Source].Origin != ""
@@ -76,7 +76,7 @@ var differences = []difference{
 		id: "nfs-volumes", reason: ofCluster,
 		docker: "an empty NFS volume gets the image's files, and the server sees the container's user IDs",
 		mezzo:  "an NFS volume is never filled from the image, and with user namespaces its server sees other user IDs",
-		advice: "see [Shared storage](volumes.md#shared-storage)",
+		advice: "see [Shared storage](../guides/volumes.md#shared-storage)",
 		applies: func(s *service) bool {
 			return slices.ContainsFunc(s.task.Mounts, func(m spec.Mount) bool { return m.Kind == spec.ShareMount })
 		},
@@ -85,14 +85,14 @@ var differences = []difference{
 		id: "service-addresses", reason: ofCluster,
 		docker:  "a service's name leads straight to each of its containers, healthy or not",
 		mezzo:   "a service's name is one address, which spreads connections over the healthy replicas and ignores ping",
-		advice:  "`tasks.NAME` lists the replicas; see [network.md](network.md)",
+		advice:  "`tasks.NAME` lists the replicas; see [network.md](../guides/network.md)",
 		applies: func(s *service) bool { return s.out.Job == nil && s.task.NetworkMode == "" },
 	},
 	{
 		id: "surroundings", reason: ofCluster,
 		docker: "a container gets only the variables and names that you ask for",
 		mezzo:  "a task also gets the cluster's variables, such as MEZZO_REPLICA, its search domain, and the agent's /etc/hosts",
-		advice: "with `tty`, an exec gets TERM too; see [Inside a task](network.md#inside-a-task)",
+		advice: "with `tty`, an exec gets TERM too; see [Inside a task](../guides/network.md#inside-a-task)",
 	},
 	{
 		id: "commands", reason: ofCluster,
@@ -105,7 +105,7 @@ var differences = []difference{
 		id: "permissions", reason: ofCluster,
 		docker: "anyone who may use Docker is root of the machine",
 		mezzo:  "the agent's paths, network, devices and privileges need the permission use_host",
-		advice: "`mezzo up --check` names each; see [security.md](security.md)",
+		advice: "`mezzo up --check` names each; see [security.md](../operation/security.md)",
 		applies: func(s *service) bool {
 			return slices.ContainsFunc(s.result.Notes, func(n Note) bool {
 				return n.Service == s.out.Name && n.Outcome != Differs && strings.Contains(n.Message, "use_host")
@@ -116,7 +116,7 @@ var differences = []difference{
 		id: "anonymous-volumes", reason: onPurpose,
 		docker: "`down` orphans an anonymous volume, and an update keeps the old image's files in one that was never written to",
 		mezzo:  "an anonymous volume with data pins its replica and survives `down`; one without gets each new image's files",
-		advice: "the same holds for an image's VOLUME; see [Anonymous volumes](services.md#anonymous-volumes)",
+		advice: "the same holds for an image's VOLUME; see [Anonymous volumes](../guides/services.md#anonymous-volumes)",
 		applies: func(s *service) bool {
 			return s.out.KeepsVolumes() && slices.ContainsFunc(s.task.Mounts, func(m spec.Mount) bool { return m.Kind == spec.AnonymousMount })
 		},
@@ -141,7 +141,7 @@ var differences = []difference{
 		id: "default-limits", reason: onPurpose,
 		docker: "a container without limits may take all memory, swap and processes",
 		mezzo:  "without limits, a task gets 4096 processes, no swap, and a memory limit that grows with its use",
-		advice: "`mem_limit`, `memswap_limit` and `pids_limit`; see [Sizes](services.md#sizes)",
+		advice: "`mem_limit`, `memswap_limit` and `pids_limit`; see [Sizes](../guides/services.md#sizes)",
 		applies: func(s *service) bool {
 			return s.task.Size.MemLimitMB == 0 || s.in.MemSwapLimit == 0 || s.in.PidsLimit == 0
 		},
@@ -157,7 +157,7 @@ var differences = []difference{
 		id: "host-names", reason: onPurpose,
 		docker:  "a container gets a new random host name at each update",
 		mezzo:   "a replica keeps its host name, PROJECT-SERVICE-N, also through updates",
-		advice:  "`hostname`; see [replicas.md](replicas.md)",
+		advice:  "`hostname`; see [replicas.md](../guides/replicas.md)",
 		applies: func(s *service) bool { return s.in.Hostname == "" && s.task.NetworkMode != spec.HostNetwork },
 	},
 	{

@@ -73,7 +73,8 @@ var serviceRules = []rule{
 	{"cpu_rt_period cpu_rt_runtime", Refused, "there is no real-time scheduling; remove it"},
 	{"mem_swappiness", Adapted, "no effect: the agent's setting applies"},
 	{"oom_kill_disable oom_score_adj", Adapted, "no effect: the agent decides which task is killed; raise mem_reservation to protect one"},
-	{"blkio_config", Honoured, "a weight can only lower the [share of a busy disk](isolation.md#disk-io). Rates are at least 1mb or 10"},
+	{"blkio_config", Honoured, "a weight can only lower the " +
+		"[share of a busy disk](../operation/isolation.md#disk-io). Rates are at least 1mb or 10"},
 	{"storage_opt", Adapted, "no effect: use x-mezzo.disk"},
 	{"cgroup_parent", Adapted, "no effect: the agent chooses the cgroup"},
 
@@ -88,12 +89,12 @@ var serviceRules = []rule{
 	{"networks.*.use_service_name_alias", Adapted, "no effect: a service always has its name in all its networks"},
 	{"container_name", Adapted, "it is a further DNS name of the service; tasks have IDs of their own"},
 	{"hostname domainname links external_links", Honoured, "`hostname` and the aliases of `links` are further DNS names of the service. " +
-		"Without `hostname`, a replica is called PROJECT-SERVICE-NUMBER; see [replicas.md](replicas.md)"},
+		"Without `hostname`, a replica is called PROJECT-SERVICE-NUMBER; see [replicas.md](../guides/replicas.md)"},
 	{"dns dns_opt dns_search extra_hosts", Honoured, "`dns` is left out if it would hide the names of other services"},
 
 	{"volumes volumes.type volumes.source volumes.target volumes.read_only volumes.bind volumes.bind.propagation volumes.volume " +
 		"volumes.volume.nocopy volumes.volume.subpath volumes.tmpfs volumes.tmpfs.size volumes.tmpfs.mode volumes_from tmpfs",
-		Honoured, "see [Files and data](services.md#files-and-data)"},
+		Honoured, "see [Files and data](../guides/services.md#files-and-data)"},
 	{"volumes.bind.create_host_path", Honoured, "with `false`, a relative path must exist"},
 	{"volumes.consistency", Honoured, "changes nothing, as in Docker on Linux"},
 	{"volumes.bind.selinux", Adapted, "no effect: agents set no SELinux labels"},
@@ -106,7 +107,7 @@ var serviceRules = []rule{
 		"also for a `file`, for which Docker Compose ignores them. The file stays read-only. A config may then have up to 64 KiB"},
 
 	{"privileged cap_add cap_drop devices security_opt sysctls userns_mode ipc cgroup isolation runtime", Honoured,
-		"as [options of docker run](docker.md#options); some need [permissions](security.md)"},
+		"as [options of docker run](docker.md#options); some need [permissions](../operation/security.md)"},
 	{"pid", Refused, "each task has its own processes; remove it. To watch the agent, mount its /proc"},
 	{"uts", Refused, "each task has its own host name; remove it, and set hostname"},
 	{"device_cgroup_rules", Refused, "list the devices under devices instead"},
@@ -134,19 +135,20 @@ var serviceRules = []rule{
 	{"x-mezzo.disposable_volumes", Honoured,
 		"`true` removes the service's anonymous volumes, and its image's VOLUMEs, with each task, so that they never pin a replica"},
 	{"x-mezzo.snapshots x-mezzo.snapshots.every x-mezzo.snapshots.keep x-mezzo.snapshots.max_pause x-mezzo.snapshots.failover", Honoured,
-		"[protects](snapshots.md) all volumes of the service, including anonymous ones and those for directories. Example: `1h`"},
+		"[protects](../guides/snapshots.md) all volumes of the service, including anonymous ones and those for directories. Example: `1h`"},
 	{"x-mezzo.snapshot_hook x-mezzo.snapshot_hook.before x-mezzo.snapshot_hook.after x-mezzo.snapshot_hook.timeout", Honoured,
-		"[commands](snapshots.md#let-a-database-prepare) that run in each task around a snapshot"},
+		"[commands](../guides/snapshots.md#let-a-database-prepare) that run in each task around a snapshot"},
 	{"x-mezzo.at_most_once", Honoured,
-		"`true` starts no second task while the first [may still run](faults.md#a-dead-machine). " +
+		"`true` starts no second task while the first [may still run](../operation/faults.md#a-dead-machine). " +
 			"Default: `true` with a device, `restart: \"no\"`, or writable shared storage"},
 	{"x-mezzo.failover", Honoured,
-		"`true` gives a writer of [shared storage](volumes.md#shared-storage) a lease, so that it can leave a silent agent. " +
+		"`true` gives a writer of [shared storage](../guides/volumes.md#shared-storage) a lease, so that it can leave a silent agent. " +
 			"Losing the masters then stops it"},
 	{"x-mezzo.update_deadline", Honoured, "an update fails after this time without progress. Default: `10m`"},
 	{"x-mezzo.disk", Honoured, "reserves and limits the disk space of a task, such as `10g`"},
-	{"x-mezzo.revocable", Honoured, "`true` uses [idle CPUs or memory](oversubscription.md) of other tasks, which may take them back"},
-	{"x-mezzo.pull_secret", Honoured, "the [secret](secrets.md#pull-a-private-image) with the login for the image's registry"},
+	{"x-mezzo.revocable", Honoured, "`true` uses " +
+		"[idle CPUs or memory](../operation/oversubscription.md) of other tasks, which may take them back"},
+	{"x-mezzo.pull_secret", Honoured, "the [secret](../guides/secrets.md#pull-a-private-image) with the login for the image's registry"},
 }
 
 func updateKeys(parent string) string {
@@ -180,10 +182,10 @@ var fileRules = []rule{
 	{"networks.*.enable_ipv4 networks.*.enable_ipv6", Adapted, "no effect: the cluster's network has only IPv4"},
 
 	{"volumes volumes.* volumes.*.name volumes.*.external volumes.*.driver volumes.*.driver_opts", Honoured,
-		"only the driver `local`. Its options can describe a bind mount, a tmpfs or an [NFS export](volumes.md#shared-storage)"},
+		"only the driver `local`. Its options can describe a bind mount, a tmpfs or an [NFS export](../guides/volumes.md#shared-storage)"},
 	{"volumes.*.x-mezzo volumes.*.x-mezzo.snapshots volumes.*.x-mezzo.snapshots.every volumes.*.x-mezzo.snapshots.keep " +
 		"volumes.*.x-mezzo.snapshots.max_pause volumes.*.x-mezzo.snapshots.failover", Honoured,
-		"[protects](snapshots.md) the volume. Example: `snapshots: 1h`"},
+		"[protects](../guides/snapshots.md) the volume. Example: `snapshots: 1h`"},
 	{"configs configs.* configs.*.name configs.*.file configs.*.content configs.*.environment configs.*.external " +
 		"secrets secrets.* secrets.*.name secrets.*.file secrets.*.environment secrets.*.external", Honoured,
 		"`external` names a secret of `mezzo secret put`. Content with variables travels as a secret"},

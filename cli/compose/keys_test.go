@@ -16,6 +16,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"mezzo/internal/sorted"
+	"mezzo/internal/testenv"
 )
 
 var update = flag.Bool("update", false, "write the tables in docs/reference/compose.md")
@@ -149,8 +150,6 @@ func TestHonouredKeysHaveAnEffect(t *testing.T) {
 
 // TestReference compares the tables in docs/reference/compose.md with the rules and the differences.
 func TestReference(t *testing.T) {
-	const page = "../../docs/reference/compose.md"
-	const begin, end = "<!-- from here on made by: go test ./cli/compose -update -->\n", "<!-- up to here -->"
 	var b strings.Builder
 	b.WriteString("\n## Differences from Docker Compose\n\nWhat a file does under Docker Compose is the specification. " +
 		"Apart from the keys that are adapted or refused, only these things differ. " +
@@ -181,19 +180,5 @@ func TestReference(t *testing.T) {
 			fmt.Fprintf(&b, "| `%s` | %s | %s |\n", strings.Join(shown, "`, `"), r.outcome, r.text)
 		}
 	}
-	data, err := os.ReadFile(page)
-	before, rest, found := strings.Cut(string(data), begin)
-	_, after, _ := strings.Cut(rest, end)
-	if err != nil || !found {
-		t.Fatalf("%s lacks its marker: %v", page, err)
-	}
-	want := before + begin + b.String() + "\n" + end + after
-	if *update {
-		err = os.WriteFile(page, []byte(want), 0o644)
-	} else if want != string(data) {
-		t.Errorf("%s differs from the rules; run go test ./cli/compose -update", page)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Generated(t, "../../docs/reference/compose.md", "./cli/compose", b.String()+"\n", *update)
 }

@@ -4,14 +4,13 @@ import (
 	"encoding/json"
 	"errors"
 	"flag"
-	"fmt"
-	"os"
 	"path"
 	"slices"
 	"strings"
 	"testing"
 
 	"mezzo/api/errs"
+	"mezzo/internal/testenv"
 )
 
 var update = flag.Bool("update", false, "write the table in docs/reference/docker.md")
@@ -177,41 +176,19 @@ func TestTable(t *testing.T) {
 }
 
 // The documentation page, and the markers around its generated part.
-const (
-	page        = "../../docs/reference/docker.md"
-	beginMarker = "<!-- from here on made by: go test ./containerizer/dockerrun -update -->\n"
-	endMarker   = "<!-- up to here -->\n"
-)
-
 // TestDocs checks that docs/reference/docker.md matches the table. With -update, it rewrites the page instead.
 func TestDocs(t *testing.T) {
-	var generated strings.Builder
-	for _, supported := range []bool{true, false} {
-		fmt.Fprintf(&generated, "\n%s\n\n| option | |\n|---|---|\n",
-			map[bool]string{true: "### Supported options", false: "### Unsupported options, and what to use instead"}[supported])
-		for _, o := range Table() {
-			if o.Supported() == supported {
-				fmt.Fprintf(&generated, "| `%s` | %s |\n", strings.Join(o.Names, "`, `"), o.Text)
-			}
+	text := "\n### Supported options\n\n| option | |\n|---|---|\n"
+	var unsupported []string
+	for _, o := range Table() {
+		if o.Supported() {
+			text += testenv.TableRow("`"+strings.Join(o.Names, "`, `")+"`", o.Text)
+		} else {
+			unsupported = append(unsupported, o.Names...)
 		}
 	}
-	generated.WriteString("\n")
-	text, err := os.ReadFile(page)
-	if err != nil {
-		t.Fatal(err)
-	}
-	before, rest, ok := strings.Cut(string(text), beginMarker)
-	old, after, ok2 := strings.Cut(rest, endMarker)
-	switch {
-	case !ok || !ok2:
-		t.Fatalf("%s lacks the markers around the generated table", page)
-	case *update:
-		if err := os.WriteFile(page, []byte(before+beginMarker+generated.String()+endMarker+after), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	case old != generated.String():
-		t.Errorf("%s is out of date; run go test ./containerizer/dockerrun -update", page)
-	}
+	text += "\n### Unsupported options\n\nThe error says what to use instead of each: `" + strings.Join(unsupported, "`, `") + "`.\n\n"
+	testenv.Generated(t, "../../docs/reference/docker.md", "./containerizer/dockerrun", text, *update)
 }
 
 // FuzzParse checks that Parse either fails with errs.Invalid or errs.Unsupported, or returns safe

@@ -40,7 +40,8 @@ var table = []Option{
 	{Names: []string{"add-host"}, Text: "adds `name:ip` to `/etc/hosts`; `host-gateway` is the machine itself", parse: addHost},
 	{Names: []string{"annotation"}, Text: "use the task's labels"},
 	{Names: []string{"attach", "a"}, Text: clientOnly + "; use `mezzo attach`"},
-	{Names: []string{"blkio-weight"}, Text: "lowers the task's [share of busy disks](isolation.md#disk-io); 500 or more leave it as it is",
+	{Names: []string{"blkio-weight"}, Text: "lowers the task's " +
+		"[share of busy disks](../operation/isolation.md#disk-io); 500 or more leave it as it is",
 		parse: parseIOWeight},
 	{Names: []string{"blkio-weight-device"}, Text: "like `blkio-weight` for one disk: `/dev/sda:200`", parse: parseDiskWeight},
 	{
@@ -113,7 +114,8 @@ var table = []Option{
 		Text:  "has no effect: within a network, all ports are reachable",
 		parse: func(*Options, string) error { return nil },
 	},
-	{Names: []string{"gpus"}, Text: "`all`, or the number of `gpus` in the task's resources, which [give it GPUs](devices.md) anyway",
+	{Names: []string{"gpus"}, Text: "`all`, or the number of `gpus` in the task's resources, which " +
+		"[give it GPUs](../guides/devices.md) anyway",
 		parse: parseGPUs},
 	{Names: []string{"group-add"}, Text: "adds the command's user to a group, by number or by its name in the image", parse: addGroup},
 	{Names: []string{"health-cmd"}, Text: "use the task's `health_check`"},

@@ -30,7 +30,7 @@ const Size = 1 << 16
 
 // Ranges lie between these IDs, which are set aside for containers on Linux. Users of the host have lower ones.
 //
-// Source: systemd, docs/UIDS-GIDS.md.
+// Source: systemd, UIDS-GIDS.md.
 const (
 	Lowest  = 0x00080000
 	Highest = 0x6fffffff

@@ -123,6 +123,9 @@ func (s *Set) Alias(old, name string) { s.aliases[old] = name }
 // Names returns the names of all flags, sorted.
 func (s *Set) Names() []string { return slices.Sorted(maps.Keys(s.flags)) }
 
+// Help returns the help text of a flag that Names lists.
+func (s *Set) Help(name string) string { return s.flags[name].usage }
+
 // Given reports whether Parse found a value for a flag, even if it is the default.
 func (s *Set) Given(name string) bool { return s.Source(name) != "" }
 

@@ -9,7 +9,7 @@ import (
 )
 
 // defaultRefusal is the default of Filters.refuse_seconds.
-// Source: Mesos, docs/app-framework-development-guide.md.
+// Source: Mesos, app-framework-development-guide.md.
 const defaultRefusal = 5 * time.Second
 
 // RefusalTime returns how long resources that a framework declined with filters f are withheld from

@@ -64,7 +64,7 @@ func (r *Roster) SetDrainState(id ids.AgentID, state v1.DrainState) {
 func (a *Agent) Draining() bool { return a.Drain.GetState() == v1.DrainState_DRAINING }
 
 // defaultGrace is the grace period of a task that does not set one.
-// Source: Mesos, docs/high-availability-framework-guide.md, KillPolicy.
+// Source: Mesos, high-availability-framework-guide.md, KillPolicy.
 const defaultGrace = 3 * time.Second
 
 // DrainPolicy returns the policy with which to kill a task on a draining agent. It caps the task's

@@ -227,7 +227,7 @@ func TestRefusals(t *testing.T) {
 }
 
 // TestArguments checks what a plugin receives. Source: the section "Passing network labels and port-mapping
-// information to CNI plugins" of Mesos's docs/cni.md.
+// information to CNI plugins" of Mesos's cni.md.
 func TestArguments(t *testing.T) {
 	h := newHost(t)
 	h.write("bin/spy", "#!/bin/sh\ncat > DIR/$CNI_COMMAND.json; echo \"$CNI_IFNAME [$CNI_ARGS]\" > DIR/env; "+

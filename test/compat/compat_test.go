@@ -25,17 +25,11 @@ import (
 	"mezzo/api/mesos/v1/executor"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/internal/testenv"
 	"mezzo/test/native"
 )
 
 var update = flag.Bool("update", false, "regenerate the tables of docs/reference/compat.md")
-
-// The generated part of the page is between the two markers.
-const (
-	page        = "../../docs/reference/compat.md"
-	beginMarker = "<!-- from here on made by: go test ./test/compat -update -->\n"
-	endMarker   = "<!-- up to here -->\n"
-)
 
 // enumNames returns the names of all values of e's enum type, except the zero value (UNKNOWN).
 func enumNames(e protoreflect.Enum) (names []string) {
@@ -112,24 +106,7 @@ func TestTable(t *testing.T) {
 	for _, s := range sections {
 		generated.WriteString(render(s, notes))
 	}
-	text, err := os.ReadFile(page)
-	if err != nil {
-		t.Fatal(err)
-	}
-	before, rest, ok := strings.Cut(string(text), beginMarker)
-	old, after, ok2 := strings.Cut(rest, endMarker)
-	if !ok || !ok2 {
-		t.Fatalf("%s lacks the markers around the generated tables", page)
-	}
-	if *update && !t.Failed() {
-		if err := os.WriteFile(page, []byte(before+beginMarker+"\n"+generated.String()+endMarker+after), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		return
-	}
-	if old != "\n"+generated.String() {
-		t.Errorf("%s is out of date: run `go test ./test/compat -update`", page)
-	}
+	testenv.Generated(t, "../../docs/reference/compat.md", "./test/compat", "\n"+generated.String(), *update && !t.Failed())
 }
 
 // listPaths returns the HTTP paths that the daemon at addr lists in /help.
