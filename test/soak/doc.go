@@ -4,6 +4,9 @@
 // A run is a series of rounds. In each round, random operations overlap with at most one fault. The
 // cluster then recovers, the test checks its tasks and data, and measures every host while it is calm.
 //
+// The agents have no cgroups, so only the limit on disk stops a hog. The soak shows that hogs leave nothing behind, and
+// test/e2e shows that they don't harm their neighbours.
+//
 // A restart would hide a leak, so the faults differ from host to host:
 //
 //	m1, m2, a1  are frozen and cut off, but their processes live throughout

@@ -22,6 +22,9 @@ type operation struct {
 }
 
 var operations = []operation{
+	{"gang", 1, (*soak).gang},
+	{"hog of disk", 1, (*soak).diskHog},
+	{"hog of CPU, memory, processes and logs", 1, (*soak).hog},
 	{"task", 4, func(s *soak, n int) error { return s.task(n, 0) }},
 	{"failing task", 1, func(s *soak, n int) error { return s.task(n, 3) }},
 	{"task with a network", 2, func(s *soak, n int) error { return s.task(n, 0, fmt.Sprint("--network=mezzo/net-", n)) }},
@@ -33,7 +36,12 @@ var operations = []operation{
 	{"watches", 6, (*soak).watch},
 }
 
-func (s *soak) randomOperation() operation {
+// nextOperation returns each operation once, so that a short run has them all, and then random ones.
+func (s *soak) nextOperation() operation {
+	s.chosen++
+	if s.chosen <= len(operations) {
+		return operations[s.chosen-1]
+	}
 	var lots []operation
 	for _, o := range operations {
 		for range o.weight {
@@ -60,6 +68,27 @@ func (s *soak) task(n, code int, flags ...string) error {
 	args := append([]string{"run", fmt.Sprint("--name=batch-", n), "--image=" + s.image}, flags...)
 	args = append(args, "--", "sh", "-c", fmt.Sprintf("echo result $((2*%d)); exit %d", n, code))
 	return s.expect(code, fmt.Sprint("result ", 2*n), args...)
+}
+
+// gang runs two ranks on two agents. Rank 0 ends only after rank 1 has reached it by its name.
+func (s *soak) gang(n int) error {
+	const script = `if test $MEZZO_RANK = 0; then echo met $(timeout 60 nc -l -p 99 -e echo hello && echo once); exit; fi
+for try in $(seq 120); do test "$(nc -w 5 ${MEZZO_PEERS%%,*} 99 </dev/null)" = hello && exit; sleep 0.5; done; exit 1`
+	return s.expect(0, "met once", "run", fmt.Sprint("--name=gang-", n), "--gang=2", "--per-agent=1", "--image="+s.image,
+		"--", "sh", "-c", script)
+}
+
+// diskHog writes more than its size, and waits until its agent kills it for that.
+func (s *soak) diskHog(n int) error {
+	return s.expect(128+int(syscall.SIGKILL), "Disk limit exceeded", "run", fmt.Sprint("--name=hog-", n), "--disk=8", "--image="+s.image,
+		"--", "sh", "-c", "head -c 20000000 /dev/zero >/tmp/file; sleep 90")
+}
+
+// hog fills 64 MiB of memory, floods its log, spins for three seconds, and leaves 100 processes for its agent to remove.
+func (s *soak) hog(n int) error {
+	const script = `for i in $(seq 100); do sleep 66666666 & done
+dd if=/dev/zero of=/dev/null bs=64M count=1; seq 50000; timeout 3 sh -c 'while :; do :; done'; exit 5`
+	return s.expect(5, "", "run", fmt.Sprint("--name=hog-", n), "--mem=128", "--image="+s.image, "--", "sh", "-c", script)
 }
 
 // writeEntry appends n to the file in the volume. After a success, the entry must never be lost.

@@ -1,6 +1,7 @@
 package soak
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -8,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"mezzo/api/services"
 	"mezzo/test/netns"
 )
 
@@ -37,6 +39,7 @@ services:
     x-mezzo: {schedule: "@every 1m", overlap: allow, history: 3, retries: 2}
 volumes:
   data:
+    x-mezzo: {snapshots: {every: 1m, keep: "3"}}
 `
 
 // guestFile is a project that comes and goes. Its arguments are the image and a unique number.
@@ -74,6 +77,48 @@ func (s *soak) deploy(round int) (finish func()) {
 		}
 	}
 	return func() {}
+}
+
+// snapshot starts a snapshot of the ledger's volume in every second round, beside those of its schedule. A fault may
+// disturb it. Call finish after the fault: it reads all snapshots back, and deletes those that retention would keep for ever.
+func (s *soak) snapshot(round int) (finish func()) {
+	if round%2 == 1 {
+		return func() {}
+	}
+	s.start(operation{name: "snapshot", run: func(s *soak, _ int) error {
+		return s.expect(0, "of shop_data is in", "volumes", "snapshot", "shop_data")
+	}})
+	return func() {
+		s.eventually("the volume is protected", s.tidySnapshots)
+		s.eventually("all snapshots are good", func() error { return s.expect(0, "", "volumes", "snapshots", "verify", "shop_data", "--all") })
+	}
+}
+
+// tidySnapshots deletes the manual snapshots, and returns an error unless the ledger's volume is protected.
+// No fault of the soak may damage a snapshot.
+func (s *soak) tidySnapshots() error {
+	list := s.SpawnMezzo("volumes", "snapshots", "-o", "json", "shop_data")
+	if err := outcome(list, 0, "shop_data"); err != nil {
+		return err
+	}
+	var c services.Catalogue
+	check(s.t, json.Unmarshal([]byte(list.Stdout.String()), &c))
+	v := c.Volumes[0]
+	if v.Protection.Damaged > 0 {
+		s.t.Fatalf("a snapshot is damaged:\n%s", list.Output())
+	}
+	for _, one := range v.Snapshots {
+		if !one.Manual {
+			continue
+		}
+		if err := s.expect(0, "", "volumes", "snapshots", "rm", "shop_data", one.ID); err != nil {
+			return err
+		}
+	}
+	if v.Protection.State != services.Protected {
+		return fmt.Errorf("the volume is %s: %s", v.Protection.State, v.Protection.Error)
+	}
+	return nil
 }
 
 func (s *soak) writeShop(version string) (path string) {

@@ -37,7 +37,8 @@ var smallCaches = netns.Options{
 	DiskMiB:     1024,
 	MasterFlags: []string{"--max_completed_frameworks=10", "--max_completed_tasks_per_framework=10"},
 	AgentFlags: []string{"--max_completed_frameworks=5", "--max_completed_executors_per_framework=5", "--gc_delay=1mins",
-		"--disk_watch_interval=15secs", "--history_max_age=2mins", "--max_log_size=32KB", "--max_log_files=2"},
+		"--disk_watch_interval=15secs", "--history_max_age=2mins", "--max_log_size=32KB", "--max_log_files=2",
+		"--container_disk_watch_interval=5secs"},
 }
 
 // soak is the state of one run.
@@ -51,6 +52,7 @@ type soak struct {
 	began   time.Time
 
 	rounds, faults, started int                    // how many rounds, faults and operations have begun
+	chosen                  int                    // how many operations nextOperation has returned
 	version                 string                 // the version that web should have
 	witnesses               map[*netns.Host]string // the process of the service witness on an agent
 	running                 sync.WaitGroup         // the operations of the current round
@@ -118,12 +120,13 @@ func (s *soak) round(hosts []*netns.Host) {
 	calm, term := s.rounds%3 == 1, s.term()
 	s.Logf("round %d, after %v of %v", s.rounds, time.Since(s.began).Round(time.Second), *duration)
 	finishDeployment := s.deploy(s.rounds)
+	finishSnapshot := s.snapshot(s.rounds)
 	count := max(1, int(*rate*busyTime.Minutes()))
 	faultFrom := s.random.IntN(count)
 	faultTo := faultFrom + s.random.IntN(count-faultFrom)
 	repair := func() {}
 	for i := range count {
-		s.start(s.randomOperation())
+		s.start(s.nextOperation())
 		if i == faultFrom && !calm {
 			repair = s.inject(hosts)
 		}
@@ -147,6 +150,7 @@ func (s *soak) round(hosts []*netns.Host) {
 	s.failures = nil
 	s.settle()
 	finishDeployment()
+	finishSnapshot()
 }
 
 // start runs an operation in the background, and counts its result.
@@ -204,6 +208,11 @@ func (s *soak) report(phases ...*phase) {
 	fmt.Fprintf(out, "\nseed %d: %d rounds and %d faults in %v\n", *seed, s.rounds, s.faults, time.Since(s.began).Round(time.Second))
 	for _, name := range slices.Sorted(maps.Keys(s.tallies)) {
 		fmt.Fprintf(out, "%5d succeeded, %3d failed: %s\n", s.tallies[name].succeeded, s.tallies[name].failed, name)
+	}
+	for name, count := range s.tallies {
+		if count.succeeded == 0 && *duration >= judgedFrom {
+			s.t.Errorf("%q has never succeeded", name)
+		}
 	}
 	switch {
 	case unjudged > 0 && *duration >= judgedFrom:
