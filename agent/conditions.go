@@ -73,7 +73,7 @@ func (c *conditions) watch(v *health.Reader) {
 }
 
 func isRoomy(r health.Reading) bool {
-	return !slices.ContainsFunc(r.Disks, func(d health.Disk) bool { return !health.Roomy(d.Space) })
+	return !slices.ContainsFunc(r.Disks, func(d health.Disk) bool { return !d.Roomy() })
 }
 
 // observe acts on a reading.

@@ -13,6 +13,7 @@ import (
 
 	"mezzo/api/network/request"
 	"mezzo/containerizer/etcfiles"
+	"mezzo/containerizer/settings"
 	"mezzo/containerizer/tasknet"
 	"mezzo/internal/pause"
 	"mezzo/network/dns/zone"
@@ -80,21 +81,18 @@ func setAddressVariables(env []string, address string) {
 	}
 }
 
-// HostGateway stands for the address at which a container reaches its machine, as in Docker.
-const HostGateway = "host-gateway"
-
 // hostsLines returns the lines that a container adds to /etc/hosts. hostname is empty if it has the machine's,
 // and network is nil on the host's network.
 func hostsLines(s *Spec, hostname string, network *tasknet.Namespace) (lines []string, err error) {
 	for _, line := range s.Hosts {
-		if names, ok := strings.CutPrefix(line, HostGateway); ok {
+		if names, ok := strings.CutPrefix(line, settings.HostGateway); ok {
 			switch {
 			case network == nil:
 				line = "127.0.0.1" + names
 			case network.Cluster != nil:
 				line = network.Cluster.Gateway.String() + names
 			default:
-				return nil, invalid("%s is not known in a CNI network: use the machine's address", HostGateway)
+				return nil, invalid("%s is not known in a CNI network: use the machine's address", settings.HostGateway)
 			}
 		}
 		lines = append(lines, line)

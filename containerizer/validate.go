@@ -40,7 +40,7 @@ func (s *Spec) validate(hidden []string) error {
 			return err
 		}
 	}
-	if err := s.Settings.validate(); err != nil {
+	if err := validateSettings(&s.Settings); err != nil {
 		return err
 	}
 	if s.Image == "" && len(s.Tmpfs) > 0 {

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"mezzo/agent/health"
 	"mezzo/api/readable"
 	"mezzo/internal/diskspace"
 )
@@ -114,15 +113,15 @@ func (j *judge) disk(name string, d Disk) {
 	device := fmt.Sprint(d.Bytes, d.Inodes) // the same for all directories of a file system
 	space := fmt.Sprintf("the disk of %s has %s of %s free", d.Dir, readable.Bytes(float64(d.FreeBytes)), readable.Bytes(float64(d.Bytes)))
 	switch {
-	case !health.Roomy(bytes):
+	case !bytes.Roomy():
 		j.add(Failure, "disk.full", name, device, "%s", space)
-	case d.NoSpace && health.Roomy(inodes):
+	case d.NoSpace && inodes.Roomy():
 		j.add(Failure, "disk.full", name, device, "%s, but a write fails, perhaps for a quota: %s", space, d.WriteError)
 	case d.FreeBytes < min(d.Bytes/lowFraction, plentyBytes):
 		j.add(Warning, "disk.low", name, device, "%s", space)
 	}
 	if d.FreeInodes < d.Inodes/lowFraction {
-		j.add(severity(!health.Roomy(inodes)), "disk.inodes", name, device, "the disk of %s has %d of %d inodes free",
+		j.add(severity(!inodes.Roomy()), "disk.inodes", name, device, "the disk of %s has %d of %d inodes free",
 			d.Dir, d.FreeInodes, d.Inodes)
 	}
 	if d.WriteError != "" && !d.NoSpace {

@@ -42,33 +42,18 @@ var rules = [...]struct {
 	{ContainerdDown, containerdDown},
 }
 
-// Minimum returns how much must be free on a disk that is not full. What a launch needs does not grow
-// with the disk, so the fraction matters only for disks of a few gigabytes.
-func Minimum(s diskspace.Space) (bytes, inodes uint64) {
-	return min(128<<20, s.Bytes/50), min(2000, s.Inodes/50)
-}
-
-// healFactor is how many times the minimum must be free before a full disk counts as healed.
-const healFactor = 2
-
-// Roomy reports whether a disk has enough free to end DISK_FULL.
-func Roomy(s diskspace.Space) bool {
-	bytes, inodes := Minimum(s)
-	return s.FreeBytes >= healFactor*bytes && s.FreeInodes >= healFactor*inodes
-}
-
 func diskFull(r Reading, sick bool) string {
 	factor := uint64(1)
 	if sick {
-		factor = healFactor
+		factor = diskspace.RoomFactor
 	}
 	for _, d := range r.Disks {
-		bytes, inodes := Minimum(d.Space)
+		bytes, inodes := d.Minimum()
 		if d.FreeBytes < factor*bytes {
-			return fmt.Sprintf("the disk of %s is full: delete files until %s are free", d.Dir, readable.Bytes(float64(healFactor*bytes)))
+			return fmt.Sprintf("the disk of %s is full: delete files until %s are free", d.Dir, readable.Bytes(float64(diskspace.RoomFactor*bytes)))
 		}
 		if d.FreeInodes < factor*inodes {
-			return fmt.Sprintf("the disk of %s is full: delete files until %d inodes are free", d.Dir, healFactor*inodes)
+			return fmt.Sprintf("the disk of %s is full: delete files until %d inodes are free", d.Dir, diskspace.RoomFactor*inodes)
 		}
 	}
 	if diskspace.IsFull(r.WriteErr) {

@@ -4,7 +4,7 @@
 // preallocated file, together with a little room for the daemons. The rest of the free space is shared. A
 // borrower is a container that has no reservation, or uses more than that.
 //
-// All thresholds are multiples of a unit: 128 MiB, or 2 % of a small disk (see health.Minimum).
+// All thresholds are multiples of a unit: 128 MiB, or 2 % of a small disk (see diskspace.Space.Minimum).
 //
 //	shared space    what happens
 //	below 32 units  a tenant that uses three times the shared space is frozen if it grows (see share.go)
@@ -31,7 +31,6 @@ import (
 	"slices"
 	"time"
 
-	"mezzo/agent/health"
 	"mezzo/api/ids"
 	"mezzo/internal/diskspace"
 )
@@ -57,7 +56,7 @@ type Disk struct {
 }
 
 func unitOf(d Disk) Use {
-	bytes, files := health.Minimum(d.Space)
+	bytes, files := d.Minimum()
 	return Use{int64(bytes), int64(files)}
 }
 

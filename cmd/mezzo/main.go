@@ -17,49 +17,26 @@
 package main
 
 import (
-	"context"
-	"errors"
-	"fmt"
 	"io"
-	"io/fs"
-	"net/http"
 	"os"
-	"os/signal"
 	"path/filepath"
-	"slices"
-	"syscall"
-	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
-	"mezzo/access/authority"
 	"mezzo/access/socket"
 	"mezzo/agent/steps"
 	"mezzo/agent/steps/worker"
-	"mezzo/api/errs"
 	"mezzo/cli"
-	"mezzo/client/login"
-	"mezzo/internal/liveness"
+	"mezzo/cmd/internal/program"
 	"mezzo/internal/tasktool"
 )
 
 func main() {
-	// An impatient user may press Ctrl-C several times before the first signal is handled.
-	interrupts := make(chan os.Signal, 3)
-	signal.Notify(interrupts, syscall.SIGINT, syscall.SIGTERM)
-	// Catch SIGPIPE, so that writes to a closed pipe return EPIPE instead of killing this process.
-	// signal.Ignore would do the same, but tasks would inherit it.
-	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
-	p := process{args: os.Args, environ: os.Environ(), stdin: os.Stdin, stdout: os.Stdout, stderr: os.Stderr, interrupts: interrupts}
-	if term.IsTerminal(int(os.Stdout.Fd())) {
-		t := terminal{in: int(os.Stdin.Fd()), out: int(os.Stdout.Fd())}
-		p.terminal = t
-		if term.IsTerminal(t.in) {
-			p.keyboard = t
-		}
-	}
-	os.Exit(run(p))
+	d := program.Connect()
+	os.Exit(run(process{
+		args: os.Args, environ: d.Environ, stdin: d.Stdin, stdout: d.Stdout, stderr: d.Stderr,
+		terminal: d.Terminal, keyboard: d.Keyboard, interrupts: d.Interrupts,
+	}))
 }
 
 // process holds the arguments, environment, standard streams and signals of the program. Tests pass
@@ -88,102 +65,30 @@ func run(p process) int {
 	case "mesos-local":
 		return newLocal(p, "mesos-local").main(p.args[1:])
 	}
-	project, args, err := cli.CutProjectFlags(p.args[1:])
-	if err == nil {
+	return program.Run(p.args[1:], p.stderr, func(project cli.ProjectFlags) *cobra.Command {
 		p.project = project
-		root := rootCommand(p)
-		root.SetArgs(append([]string{}, args...)) // for nil, cobra would read os.Args
-		err = root.ExecuteContext(context.Background())
-	}
-	var exit *cli.ExitError
-	switch {
-	case err == nil:
-		return 0
-	case isBrokenPipe(err):
-		return exitBrokenPipe
-	case errors.As(err, &exit):
-		if exit.Err != nil {
-			fmt.Fprintf(p.stderr, "mezzo: %s\n", errs.Text(exit.Err))
-		}
-		return exit.Code
-	}
-	fmt.Fprintf(p.stderr, "mezzo: %s\n", errs.Text(err))
-	return 1
-}
-
-const exitBrokenPipe = 141 // 128 + SIGPIPE, as a shell would report it
-
-// isBrokenPipe reports whether err means that the reader of our output has exited, as in `mezzo ps |
-// head`. The program then exits without an error message.
-func isBrokenPipe(err error) bool {
-	var file *fs.PathError // an error of a network connection is not a PathError
-	return errors.As(err, &file) && errors.Is(file, syscall.EPIPE)
+		return rootCommand(p)
+	})
 }
 
 // rootCommand builds the tree of all commands, with their real dependencies.
 func rootCommand(p process) *cobra.Command {
-	root := &cobra.Command{
-		Use:   "mezzo",
-		Short: "A cluster manager for containers",
-		Long: `mezzo runs containers on a cluster of machines. Masters decide where each task runs,
-and an agent on each machine runs it.
-
-To try it, start a cluster on this machine:
-  sudo mezzo local
-
-Then run a container from another terminal:
-  mezzo run busybox echo hello
-
-Or run the services of a Compose file:
-  mezzo up
-
--f FILE, -p PROJECT, --profile and --env-file before any command choose the project:
-  mezzo -f prod.yaml logs web
-
-A noun works in singular and plural, and lists when it stands alone or with ls:
-mezzo volumes, mezzo volume ls. Only agent and master are the daemons.`,
-		Version:       versionText(),
-		SilenceErrors: true,
-		SilenceUsage:  true,
-	}
-	root.SetOut(p.stdout)
-	root.SetErr(p.stderr)
-	root.SetVersionTemplate("mezzo {{.Version}}\n")
-	env := func(name string) string { return lookupEnv(p.environ, name) }
-	// This transport authenticates requests, with a saved login or through a local admin socket.
-	logins := &login.Transport{
-		Store: login.Store{Path: login.DefaultPath(env)}, VerifyMaster: authority.CheckMaster, Now: time.Now, Local: socket.Find,
-		Base: liveness.Transport(nil),
-	}
-	deps := cli.Deps{
+	d := cli.Deps{
 		Stdout: p.stdout, Stderr: p.stderr, Stdin: p.stdin, Terminal: p.terminal, Keyboard: p.keyboard,
-		Env:        env,
+		Env:        func(name string) string { return lookupEnv(p.environ, name) },
 		Environ:    p.environ,
-		Now:        time.Now,
-		HTTP:       &http.Client{Transport: logins},
-		Logins:     logins,
 		Interrupts: p.interrupts,
 		Project:    p.project,
 		Membership: func() cli.Membership { return membership(p) },
 	}
-	root.AddCommand(slices.Concat(cli.ServiceCommands(deps), cli.TaskCommands(deps), cli.ClusterCommands(deps), cli.LoginCommands(deps))...)
-	root.AddCommand(
-		doctorCommand(p, deps), cli.BackupCommand(deps, restoreBackup), logCommand(p, deps), stateCommand(p, deps),
-		tokenCommand(p, deps), aclCommand(deps), initCommand(p), joinCommand(p), configCommand(p, deps), versionCommand(deps),
+	d = program.WithLogins(d, socket.Find)
+	return program.Root(d, versionText(),
+		doctorCommand(p, d), cli.BackupCommand(d, restoreBackup), logCommand(p, d), stateCommand(p, d),
+		tokenCommand(p, d), initCommand(p), joinCommand(p), configCommand(p, d),
 		newMaster(p, "mezzo master").command("master", "Run a master"),
 		newAgent(p, "mezzo agent").command("agent", "Run an agent"),
 		newLocal(p, "mezzo local").command("local", "Start a cluster on this machine, to try mezzo"),
 	)
-	cli.Root(root) // must follow all AddCommand calls
-	return root
-}
-
-func versionCommand(d cli.Deps) *cobra.Command {
-	c := &cobra.Command{Use: "version", Short: "Print the version", Example: "  mezzo version"}
-	return cli.PrintCommand(d, c, map[string]string{"version": versionText()}, func() error {
-		_, err := fmt.Fprintf(d.Stdout, "mezzo %s\n", versionText())
-		return err
-	})
 }
 
 // lookupEnv returns the value of a variable in environ, or "" if it is not set. If the variable

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"mezzo/agent"
-	"mezzo/agent/health"
 	"mezzo/agent/workdir"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
@@ -22,6 +21,7 @@ import (
 	"mezzo/containerizer/ociruntime"
 	"mezzo/containerizer/tasknet"
 	"mezzo/images"
+	"mezzo/internal/diskspace"
 	"mezzo/internal/flags"
 	"mezzo/isolator"
 	"mezzo/isolator/cgroups2"
@@ -174,7 +174,7 @@ func (c nodeConfig) open(ctx context.Context, dir string, workDirs []string, log
 		return nil, errors.Join(err, m.stopIfUnused(ctx))
 	}
 	c.images.Owner = dir
-	c.images.Roomy = health.Roomy
+	c.images.Roomy = diskspace.Space.Roomy
 	deps := images.Deps{Client: m.daemon.Client(), Log: log, Dirs: m.daemon.Dirs(), ClusterRange: m.clusterRange}
 	if m.images, err = images.New(c.images, deps); err != nil {
 		return nil, errors.Join(err, m.stopIfUnused(ctx))

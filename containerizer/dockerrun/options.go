@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"mezzo/api/errs"
-	"mezzo/containerizer"
+	"mezzo/containerizer/settings"
 	"mezzo/internal/spell"
 	"mezzo/isolator"
 )
@@ -14,7 +14,7 @@ import (
 // Options are the container settings that Parse derives from a list of docker run parameters. A
 // field has its zero value if no parameter sets it.
 type Options struct {
-	containerizer.Settings // rlimits, devices, DNS, sysctls and other settings for the runtime
+	settings.Settings // rlimits, devices, DNS, sysctls and other settings for the runtime
 
 	CPUMilli         int64 // CPU limit, in thousandths of a CPU
 	CPUShares        int64 // CPU weight; 1024 for a whole CPU

@@ -16,7 +16,7 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/network/request"
-	"mezzo/containerizer"
+	"mezzo/containerizer/settings"
 	"mezzo/isolator"
 )
 
@@ -131,8 +131,8 @@ func parseUlimit(o *Options, value string) error {
 	if err != nil || u.Soft < -1 || u.Hard < -1 {
 		return invalid("%.60q is not name=soft[:hard] with soft ≤ hard, as nofile=1024:4096", value)
 	}
-	l := containerizer.Rlimit{Type: "RLIMIT_" + strings.ToUpper(u.Name), Soft: uint64(u.Soft), Hard: uint64(u.Hard)} // -1 wraps to infinity
-	o.Rlimits = slices.DeleteFunc(o.Rlimits, func(old containerizer.Rlimit) bool { return old.Type == l.Type })
+	l := settings.Rlimit{Type: "RLIMIT_" + strings.ToUpper(u.Name), Soft: uint64(u.Soft), Hard: uint64(u.Hard)} // -1 wraps to infinity
+	o.Rlimits = slices.DeleteFunc(o.Rlimits, func(old settings.Rlimit) bool { return old.Type == l.Type })
 	o.Rlimits = append(o.Rlimits, l)
 	return nil
 }
@@ -196,7 +196,7 @@ func parseDevice(o *Options, value string) error {
 		return unsupported("%.60q: the agent chooses CDI devices: add gpus, or their kind, to the task's resources", value)
 	}
 	parts := strings.Split(value, ":")
-	d := containerizer.Device{Source: parts[0], Target: parts[0], Access: "rwm"}
+	d := settings.Device{Source: parts[0], Target: parts[0], Access: "rwm"}
 	switch {
 	case len(parts) == 2 && isAccess(parts[1]):
 		d.Access = parts[1]
@@ -249,7 +249,7 @@ func addHost(o *Options, value string) error {
 		return invalid("%.60q is not name:ip", value)
 	}
 	ip := strings.Trim(value[sep+1:], "[]")
-	if ip != containerizer.HostGateway && !isIPAddress(ip) {
+	if ip != settings.HostGateway && !isIPAddress(ip) {
 		return invalid("%.60q is not name:ip", value)
 	}
 	o.Hosts = append(o.Hosts, ip+"\t"+value[:sep])

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"mezzo/containerizer"
+	"mezzo/containerizer/settings"
 )
 
 // volumeName matches the names that docker accepts for volumes.
@@ -206,6 +206,6 @@ func (o *Options) addTmpfs(target string, options []string) error {
 	if !path.IsAbs(target) || path.Clean(target) == "/" {
 		return invalid("%.60q is not an absolute path in the container", target)
 	}
-	o.Tmpfs = append(o.Tmpfs, containerizer.Tmpfs{Target: path.Clean(target), Options: options})
+	o.Tmpfs = append(o.Tmpfs, settings.Tmpfs{Target: path.Clean(target), Options: options})
 	return nil
 }

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"mezzo/containerizer/settings"
 )
 
 // Overrides is how a container's files differ from the host's.
@@ -17,11 +19,8 @@ type Overrides struct {
 	OwnNetwork bool `json:",omitempty"`
 }
 
-// DNS has the values for a container's /etc/resolv.conf. For each empty list, the host's values apply.
-type DNS struct {
-	Servers, Search, Options []string
-	FirstSearch              string `json:",omitempty"` // comes before the other search domains; may be empty
-}
+// DNS has the values for a container's /etc/resolv.conf.
+type DNS = settings.DNS
 
 // Changes reports whether o affects the file with this name.
 func (o Overrides) Changes(name string) bool {
@@ -43,7 +42,7 @@ func (o Overrides) apply(name string, host []byte) string {
 	if name == Hosts {
 		return text + strings.Join(o.Hosts, "\n") + "\n"
 	}
-	return o.DNS.applyTo(text)
+	return applyDNS(o.DNS, text)
 }
 
 // withoutLocalNames returns the text of a hosts file in which only localhost has loopback addresses.
@@ -98,9 +97,9 @@ func searchDomains(text string) (domains []string) {
 	return domains
 }
 
-// applyTo returns the text of a resolv.conf with d applied: each list that is not empty replaces the lines
+// applyDNS returns the text of a resolv.conf with d applied: each list that is not empty replaces the lines
 // of its kind.
-func (d DNS) applyTo(text string) string {
+func applyDNS(d DNS, text string) string {
 	if d.FirstSearch != "" {
 		others := d.Search
 		if len(others) == 0 {

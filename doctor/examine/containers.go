@@ -7,7 +7,6 @@ import (
 	"os/exec"
 	"path/filepath"
 
-	"mezzo/agent/health"
 	"mezzo/api/errs"
 	"mezzo/containerizer"
 	"mezzo/containerizer/daemon"
@@ -74,7 +73,7 @@ func tryUserNamespaces(c *doctor.Containers, s Settings) {
 	}
 	dir := existing(s.WorkDir)
 	err := containerizer.TryUserNamespaces(dir)
-	if space, _ := diskspace.Of(dir); err != nil && diskspace.IsFull(err) && !health.Roomy(space) {
+	if space, _ := diskspace.Of(dir); err != nil && diskspace.IsFull(err) && !space.Roomy() {
 		c.UserNamespaces = "" // the kernel has the same error for too many namespaces
 	} else if err != nil {
 		c.UserNamespacesError = errs.Text(err)

@@ -23,10 +23,10 @@ func Of(path string) (Space, error) {
 	if err := unix.Statfs(path, &st); err != nil {
 		return Space{}, fmt.Errorf("measure the disk of %s: %w", path, err)
 	}
-	block := uint64(st.Frsize)
+	block := blockBytes(&st)
 	return Space{
 		Bytes: st.Blocks * block, FreeBytes: st.Bavail * block,
-		Inodes: st.Files, FreeInodes: st.Ffree, ReadOnly: st.Flags&unix.ST_RDONLY != 0,
+		Inodes: st.Files, FreeInodes: st.Ffree, ReadOnly: st.Flags&readOnly != 0,
 	}, nil
 }
 
@@ -40,6 +40,21 @@ func fraction(free, total uint64) float64 {
 		return 1
 	}
 	return float64(free) / float64(total)
+}
+
+// Minimum returns how much must be free on a disk that is not full. What a launch needs does not grow
+// with the disk, so the fraction matters only for disks of a few gigabytes.
+func (s Space) Minimum() (bytes, inodes uint64) {
+	return min(128<<20, s.Bytes/50), min(2000, s.Inodes/50)
+}
+
+// RoomFactor is how many times the minimum must be free before a full disk counts as healed.
+const RoomFactor = 2
+
+// Roomy reports whether a disk has enough free to end an agent's condition DISK_FULL.
+func (s Space) Roomy() bool {
+	bytes, inodes := s.Minimum()
+	return s.FreeBytes >= RoomFactor*bytes && s.FreeInodes >= RoomFactor*inodes
 }
 
 // IsFull reports whether a system call failed for lack of bytes or inodes.
@@ -66,7 +81,7 @@ func Preallocate(path string, size int64) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, size), f.Close())
+	return errors.Join(allocate(f, size), f.Close())
 }
 
 // Settle asks the file system of dir to commit its journal. Until then, ext4 may count deleted files

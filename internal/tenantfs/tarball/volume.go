@@ -67,7 +67,7 @@ func UnpackVolume(ctx context.Context, r io.Reader, dir string, minFree float64)
 		return err
 	}
 	defer f.Close()
-	return os.NewSyscallError("syncfs", unix.Syncfs(int(f.Fd())))
+	return syncFileSystem(f)
 }
 
 func unpackCompressed(ctx context.Context, r io.Reader, root *os.Root, room *headroom) error {

@@ -55,8 +55,9 @@ type packer struct {
 
 // inode identifies a file. The time of its last change distinguishes it from a removed file that had the same number.
 type inode struct {
-	device, number uint64
-	changed        syscall.Timespec
+	device  deviceID
+	number  uint64
+	changed syscall.Timespec
 }
 
 type firstLink struct {
@@ -147,7 +148,7 @@ func (p *packer) header(h *tar.Header, info fs.FileInfo) error {
 
 // changed reports whether a file has changed after p.since. It goes by the inode's time, which tasks can't set.
 func (p *packer) changed(info fs.FileInfo) bool {
-	at := time.Unix(info.Sys().(*syscall.Stat_t).Ctim.Unix())
+	at := time.Unix(changeTime(info.Sys().(*syscall.Stat_t)).Unix())
 	return !p.since.IsZero() && at.After(p.since) && !at.After(time.Now()) // a later time comes from a clock that was set back
 }
 
@@ -175,7 +176,7 @@ func openSame(dir *os.Root, name string, info fs.FileInfo) (*os.File, error) {
 
 func (p *packer) addFile(dir *os.Root, name, as string, info fs.FileInfo) error {
 	st := info.Sys().(*syscall.Stat_t)
-	id := inode{st.Dev, st.Ino, st.Ctim}
+	id := inode{st.Dev, st.Ino, *changeTime(st)}
 	if first, known := p.linked[id]; known {
 		first.missing--
 		p.linked[id] = first

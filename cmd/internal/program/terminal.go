@@ -1,4 +1,4 @@
-package main
+package program
 
 import (
 	"os"
@@ -35,13 +35,13 @@ func (t terminal) Watch() (keys <-chan byte, stop func()) {
 			return false
 		}
 	}
-	saved, err := unix.IoctlGetTermios(t.in, unix.TCGETS)
+	saved, err := unix.IoctlGetTermios(t.in, getTermios)
 	isTTY := err == nil
 	setCbreakMode := func() {
 		if isTTY {
 			mode := *saved
 			mode.Lflag &^= unix.ICANON | unix.ECHO // deliver each key at once, without echo; Ctrl-C stays a signal
-			_ = unix.IoctlSetTermios(t.in, unix.TCSETS, &mode)
+			_ = unix.IoctlSetTermios(t.in, setTermios, &mode)
 		}
 	}
 	setCbreakMode()
@@ -70,7 +70,7 @@ func (t terminal) Watch() (keys <-chan byte, stop func()) {
 		close(done)
 		handlers.Wait()
 		if isTTY {
-			_ = unix.IoctlSetTermios(t.in, unix.TCSETS, saved)
+			_ = unix.IoctlSetTermios(t.in, setTermios, saved)
 		}
 	}
 }

@@ -1,0 +1,133 @@
+// Package program has what cmd/mezzo and cmd/mezzo-macos share: the streams, signals and exit code of the process, and
+// the commands that need nothing but a cluster's API.
+package program
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"os"
+	"os/signal"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"mezzo/access/authority"
+	"mezzo/api/errs"
+	"mezzo/cli"
+	"mezzo/client/login"
+	"mezzo/internal/liveness"
+)
+
+// Connect catches the signals of this process, and returns them with its streams, terminal and environment.
+func Connect() cli.Deps {
+	// An impatient user may press Ctrl-C several times before the first signal is handled.
+	interrupts := make(chan os.Signal, 3)
+	signal.Notify(interrupts, syscall.SIGINT, syscall.SIGTERM)
+	// Catch SIGPIPE, so that writes to a closed pipe return EPIPE instead of killing this process.
+	// signal.Ignore would do the same, but tasks would inherit it.
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
+	d := cli.Deps{Env: os.Getenv, Environ: os.Environ(), Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Interrupts: interrupts}
+	if term.IsTerminal(int(os.Stdout.Fd())) {
+		t := terminal{in: int(os.Stdin.Fd()), out: int(os.Stdout.Fd())}
+		d.Terminal = t
+		if term.IsTerminal(t.in) {
+			d.Keyboard = t
+		}
+	}
+	return d
+}
+
+// WithLogins returns d with the clock, and with an HTTP client that authenticates requests: with a saved login, or through
+// the admin socket that findSocket returns. findSocket may be nil.
+func WithLogins(d cli.Deps, findSocket func(ctx context.Context, address string) string) cli.Deps {
+	d.Now = time.Now
+	d.Logins = &login.Transport{
+		Store: login.Store{Path: login.DefaultPath(d.Env)}, VerifyMaster: authority.CheckMaster, Now: time.Now, Local: findSocket,
+		Base: liveness.Transport(nil),
+	}
+	d.HTTP = &http.Client{Transport: d.Logins}
+	return d
+}
+
+// Run runs the command that args name, prints its error, and returns the exit code. newRoot gets the flags before the command.
+func Run(args []string, stderr io.Writer, newRoot func(cli.ProjectFlags) *cobra.Command) int {
+	project, args, err := cli.CutProjectFlags(args)
+	if err == nil {
+		root := newRoot(project)
+		root.SetArgs(append([]string{}, args...)) // for nil, cobra would read os.Args
+		err = root.ExecuteContext(context.Background())
+	}
+	var exit *cli.ExitError
+	switch {
+	case err == nil:
+		return 0
+	case isBrokenPipe(err):
+		return exitBrokenPipe
+	case errors.As(err, &exit):
+		if exit.Err != nil {
+			fmt.Fprintf(stderr, "mezzo: %s\n", errs.Text(exit.Err))
+		}
+		return exit.Code
+	}
+	fmt.Fprintf(stderr, "mezzo: %s\n", errs.Text(err))
+	return 1
+}
+
+const exitBrokenPipe = 141 // 128 + SIGPIPE, as a shell would report it
+
+// isBrokenPipe reports whether err means that the reader of our output has exited, as in `mezzo ps |
+// head`. The program then exits without an error message.
+func isBrokenPipe(err error) bool {
+	var file *fs.PathError // an error of a network connection is not a PathError
+	return errors.As(err, &file) && errors.Is(file, syscall.EPIPE)
+}
+
+// Root returns the tree of the commands that work on every system, and of further ones.
+func Root(d cli.Deps, version string, further ...*cobra.Command) *cobra.Command {
+	root := &cobra.Command{
+		Use:   "mezzo",
+		Short: "A cluster manager for containers",
+		Long: `mezzo runs containers on a cluster of machines. Masters decide where each task runs,
+and an agent on each machine runs it.
+
+To try it, start a cluster on this machine:
+  sudo mezzo local
+
+Then run a container from another terminal:
+  mezzo run busybox echo hello
+
+Or run the services of a Compose file:
+  mezzo up
+
+-f FILE, -p PROJECT, --profile and --env-file before any command choose the project:
+  mezzo -f prod.yaml logs web
+
+A noun works in singular and plural, and lists when it stands alone or with ls:
+mezzo volumes, mezzo volume ls. Only agent and master are the daemons.`,
+		Version:       version,
+		SilenceErrors: true,
+		SilenceUsage:  true,
+	}
+	root.SetOut(d.Stdout)
+	root.SetErr(d.Stderr)
+	root.SetVersionTemplate("mezzo {{.Version}}\n")
+	root.AddCommand(slices.Concat(cli.ServiceCommands(d), cli.TaskCommands(d), cli.ClusterCommands(d), cli.LoginCommands(d), further)...)
+	root.AddCommand(aclCommand(d), versionCommand(d, version))
+	cli.Root(root) // must follow all AddCommand calls
+	return root
+}
+
+func versionCommand(d cli.Deps, version string) *cobra.Command {
+	c := &cobra.Command{Use: "version", Short: "Print the version", Example: "  mezzo version"}
+	return cli.PrintCommand(d, c, map[string]string{"version": version}, func() error {
+		_, err := fmt.Fprintf(d.Stdout, "mezzo %s\n", version)
+		return err
+	})
+}

@@ -1,0 +1,48 @@
+// Command mezzo-macos is `mezzo` for a Mac: the commands that call a cluster. The daemons, and the commands that work
+// on their files, need Linux and only say so. This program also builds on Linux, where its test runs.
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"mezzo/api/backup"
+	"mezzo/cli"
+	"mezzo/cmd/internal/program"
+)
+
+// The linker sets version to that of cmd/mezzo.
+var version = "unknown"
+
+// linuxOnly lists the commands of cmd/mezzo that are left out.
+var linuxOnly = []string{"master", "agent", "local", "init", "join", "token", "config", "doctor", "replog", "state"}
+
+func main() { os.Exit(run(os.Args[1:], program.Connect())) }
+
+func run(args []string, d cli.Deps) int {
+	return program.Run(args, d.Stderr, func(project cli.ProjectFlags) *cobra.Command {
+		d.Project = project
+		d = program.WithLogins(d, nil /* findSocket */)
+		further := []*cobra.Command{cli.BackupCommand(d, refuseRestore)}
+		for _, name := range linuxOnly {
+			further = append(further, &cobra.Command{
+				Use: name, Short: "Only on Linux", DisableFlagParsing: true, Args: cobra.ArbitraryArgs,
+				RunE: func(*cobra.Command, []string) error { return needsLinux(name) },
+			})
+		}
+		return program.Root(d, version, further...)
+	})
+}
+
+func refuseRestore(context.Context, cli.RestoreOptions, func() (io.ReadCloser, error)) (backup.Restore, error) {
+	return backup.Restore{}, needsLinux("backup restore")
+}
+
+func needsLinux(command string) error {
+	return fmt.Errorf("`mezzo %s` needs Linux: run it on a machine of the cluster, or in a Linux VM. "+
+		"To use a cluster from this Mac, run `mezzo login`", command)
+}
