@@ -1,8 +1,10 @@
 #!/bin/bash
-# dist.sh ARCH… builds a release into dist/. `make dist` runs it, after it has built bin/mezzo, and sets LDFLAGS.
+# dist.sh ARCH… builds a release into dist/. `make dist` runs it, after it has built bin/mezzo, and sets LDFLAGS
+# and MACOS, which lists the architectures for macOS.
 #
-# For each architecture there is a static binary, libmesos, a .deb, a .rpm and an SBOM. The same commit and Go release
-# give the same bytes: all times are that of the commit, and no path or host name gets into a file.
+# For each ARCH there is a static binary, libmesos, a .deb, a .rpm and an SBOM. The commands for macOS and the Python
+# wheel have an SBOM too. The same commit and Go release give the same bytes: all times are that of the commit,
+# and no path or host name gets into a file.
 set -euo pipefail
 shopt -s nullglob
 cd "$(dirname "$0")/.."
@@ -17,7 +19,7 @@ if [ "$(git describe --tags --exact-match --dirty 2>/dev/null)" = "v$release" ];
 
 nfpm_version=v2.47.0
 nfpm=${XDG_CACHE_HOME:-$HOME/.cache}/mezzo/nfpm-$nfpm_version/nfpm
-if [ ! -x "$nfpm" ]; then
+if [ $# -gt 0 ] && [ ! -x "$nfpm" ]; then
 	echo "building nfpm $nfpm_version" >&2
 	GOBIN=$(dirname "$nfpm") go install -trimpath github.com/goreleaser/nfpm/v2/cmd/nfpm@$nfpm_version
 fi
@@ -28,13 +30,16 @@ trap 'rm -rf "$stage"' EXIT
 rm -rf "$out"
 mkdir -p "$out" "$stage"/{man,completions,doc,share/monitoring}
 
-# licenses prints the licenses of all code in the binary and in libmesos.
+# licenses prints the licenses of all code in the binaries and in libmesos.
 licenses() {
 	cat LICENSE
 	printf '\n\n## Go\n\n'
 	cat "$(go env GOROOT)/LICENSE" 2>/dev/null || echo "BSD-3-Clause" # some distributions move this file
-	CGO_ENABLED=1 go list -tags libmesos -deps -f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Dir}}{{end}}{{end}}' ./cmd/mezzo ./client/libmesos |
-		sort -u | while read -r module dir; do
+	local format='{{with .Module}}{{if not .Main}}{{.Path}} {{.Dir}}{{end}}{{end}}'
+	{
+		CGO_ENABLED=1 go list -tags libmesos -deps -f "$format" ./cmd/mezzo ./client/libmesos
+		GOOS=darwin go list -deps -f "$format" ./cmd/mezzo-macos
+	} | sort -u | while read -r module dir; do
 		printf '\n\n## %s\n\n' "$module"
 		cat /dev/null "$dir"/{LICEN[SC]E,COPYING,NOTICE}*
 	done
@@ -72,6 +77,18 @@ for arch; do
 		(cd "$stage" && ARCH=$arch PACKAGE_VERSION=$version "$nfpm" package -f packaging/nfpm.yaml -p $format -t "$out" >/dev/null)
 	done
 done
+
+for arch in $MACOS; do
+	echo "building $arch for macOS" >&2
+	file=$out/mezzo_${version}_macos_$arch
+	GOOS=darwin GOARCH=$arch go build -trimpath -buildvcs=false \
+		-ldflags "-s -w -X 'main.version=$(bin/mezzo version | cut -d' ' -f2-)'" -o "$file" ./cmd/mezzo-macos
+	go run ./packaging/sbom "$version" "" "$file" >"$file.cdx.json"
+done
+
+python_version=${version/\~git/.dev} # the same order, in Python's notation
+packaging/wheel.sh "$python_version" "$out"
+go run ./packaging/sbom "$python_version" "" >"$out/mezzo-$python_version-py3-none-any.cdx.json"
 
 cp "$stage/doc/copyright" "$out/LICENSES.txt"
 cd "$out"

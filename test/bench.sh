@@ -47,7 +47,7 @@ for name in ${*:-allocator parts replog launch api scale services sharing securi
 	agent) test/deps.sh native && go build -o bin/agentbench ./test/bench && bin/agentbench -waves "${WAVES:-1,10,100,500}" -runtime "${RUNTIME:-runc}" && bench 1s -bench Sample ./isolator/cgroups2 ;;
 	network) test/deps.sh native && go build -o bin/networkbench ./test/bench/network && bin/networkbench && bench 200ms ./network/view ./master/routing &&
 		go build -o bin/scalebench ./test/bench/scale && bin/scalebench -agents "${AGENTS:-10000}" -only network -masters "${MASTERS:-3}" -tasks "${TASKS:-3}" -rounds "${ROUNDS:-3}" ${CLOSED:+-closed} ${PROFILES:+-profiles "$PROFILES"} ;;
-	isolation) test/deps.sh isolation && test/e2e/vm/host-deps.sh && { [ -n "${DEB:-}" ] || make dist ARCHS=amd64; } &&
+	isolation) test/deps.sh isolation && test/e2e/vm/host-deps.sh && { [ -n "${DEB:-}" ] || make dist ARCHS=amd64 MACOS=; } &&
 		go run ./test/bench/isolation -deb "${DEB:-$(echo dist/*_amd64.deb)}" ${ONLY:+-only "$ONLY"} ${HOGS:+-hogs "$HOGS"} ${WINDOW:+-window "$WINDOW"} ;;
 	volumes) test/deps.sh native long && MEZZO_TEST_LONG=1 MEZZO_TEST_REQUIRED=1 MEZZO_BIN=$PWD/bin/mezzo go test ./test/volumes -v -count=1 -timeout 0 \
 		-run "TestMeasure/${ONLY:-}" -measure "${SCALE:-68}" | tee bin/volumes.log | sed -n 's/.* FIGURE //p; /^ok\|FAIL/p' &&

@@ -3,8 +3,8 @@
 //	sbom VERSION LICENSES BINARY…
 //
 // It lists what is really in the release: the Go modules that the linker recorded in each BINARY, and the libraries of
-// the web page, which its bundler listed in the file LICENSES. The output has no time and no serial number, so it is
-// reproducible.
+// the web page, which its bundler listed in the file LICENSES. LICENSES is empty for a file without the page. The output
+// has no time and no serial number, so it is reproducible.
 package main
 
 import (
@@ -23,7 +23,7 @@ import (
 
 func main() {
 	err := errors.New("usage: sbom VERSION LICENSES BINARY…")
-	if len(os.Args) > 3 {
+	if len(os.Args) > 2 {
 		err = write(os.Stdout, os.Args[1], os.Args[2], os.Args[3:])
 	}
 	if err != nil {
@@ -53,20 +53,16 @@ func write(w io.Writer, version, licenses string, binaries []string) error {
 			add("golang", module.Path, module.Version, nil)
 		}
 	}
-	text, err := os.ReadFile(licenses)
+	bundled, err := readBundled(licenses)
 	if err != nil {
 		return err
-	}
-	bundled := bundledPattern.FindAllStringSubmatch(string(text), -1)
-	if len(bundled) == 0 {
-		return fmt.Errorf("%s lists no library: has its format changed?", licenses)
 	}
 	for _, m := range bundled {
 		add("npm", m[1], m[2], &cdx.Licenses{{Expression: m[3]}})
 	}
 
 	urls := slices.Sorted(maps.Keys(components))
-	var list []cdx.Component
+	list := []cdx.Component{}
 	for _, url := range urls {
 		list = append(list, components[url])
 	}
@@ -77,4 +73,20 @@ func write(w io.Writer, version, licenses string, binaries []string) error {
 	bom.Components = &list
 	bom.Dependencies = &[]cdx.Dependency{{Ref: "mezzo", Dependencies: &urls}}
 	return cdx.NewBOMEncoder(w, cdx.BOMFileFormatJSON).SetPretty(true).EncodeVersion(bom, cdx.SpecVersion1_5)
+}
+
+// readBundled returns the matches of bundledPattern in a file, or none if its path is empty.
+func readBundled(path string) ([][]string, error) {
+	if path == "" {
+		return nil, nil
+	}
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	bundled := bundledPattern.FindAllStringSubmatch(string(text), -1)
+	if len(bundled) == 0 {
+		return nil, fmt.Errorf("%s lists no library: has its format changed?", path)
+	}
+	return bundled, nil
 }
