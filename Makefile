@@ -46,12 +46,17 @@ libmesos: ## build the library for frameworks on the JVM: bin/libmesos-amd64.so 
 	client/libmesos/build.sh bin/libmesos-arm64.so arm64
 
 ARCHS ?= amd64 arm64
-dist: build ## build a release into dist/: binaries, .deb, .rpm, libmesos, SBOM and checksums, for ARCHS (amd64 arm64)
+MACOS ?= $(ARCHS)
+dist: build ## build a release into dist/: packages for Linux on ARCHS (amd64 arm64), commands for MACOS (the same), the Python wheel, SBOMs and checksums
 	@test/deps.sh libmesos
-	LDFLAGS='$(LDFLAGS)' packaging/dist.sh $(ARCHS)
+	LDFLAGS='$(LDFLAGS)' MACOS='$(MACOS)' packaging/dist.sh $(ARCHS)
+
+.PHONY: release-check
+release-check: ## run all checks of a release on this commit, for many hours; it continues where it stopped, and PARTS="a b" selects some
+	@test/release-check.sh $(PARTS)
 
 install-test: ## follow docs/operation/install.md on three fresh VMs; DEB=FILE uses a ready package, STEPS=a,b continues on VMs that KEEP=1 kept
-	$(if $(DEB),,$(MAKE) dist ARCHS=amd64)
+	$(if $(DEB),,$(MAKE) dist ARCHS=amd64 MACOS=)
 	test/e2e/vm/host-deps.sh
 	$(if $(STEPS),,go run ./test/e2e/vm up -fresh -n 3 -cpus 1 -memory 1536)
 	rc=0; MEZZO_E2E_REQUIRED=1 go test ./test/install -v -count=1 -timeout 0 -run 'TestInstall//$(FAULT)' \
@@ -80,7 +85,7 @@ PHASE = @test/phase.sh $(@:phase-%=%) $(SHELL) $(.SHELLFLAGS)
 TESTENV := MEZZO_BIN=$(CURDIR)/bin/mezzo MEZZO_TEST_REQUIRED=1 MEZZO_E2E_REQUIRED=1
 # Agents read this variable too, and don't start if its file is missing. So only targets that build the file set it.
 phase-rest unit e2e flakes test-long: export MEZZO_LIBMESOS := $(LIBMESOS)
-GOTEST := $(TESTENV) go test -json -vet=off -timeout 60m
+GOTEST := $(TESTENV) go test -json -vet=off -timeout $(or $(TIMEOUT),60m)
 REPORT := go run ./test/runner report
 # The packages that match the patterns and have tests.
 tested = $$(go list -f "{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}" $(1))
@@ -142,6 +147,12 @@ e2e: build ## run the end-to-end tests in a VM, or on the machines of MEZZO_E2E_
 	@test/deps.sh native
 	client/libmesos/build.sh $(LIBMESOS)
 	rc=0; $(GOTEST) -count=1 -run '$(RUN)' $(E2E) | $(REPORT) || rc=$$?; $(VM_DOWN); exit $$rc
+
+.PHONY: vagrant-test
+vagrant-test: build ## run all end-to-end tests, also the long ones, on NODES (3) machines from the Vagrantfile; RUN=PATTERN selects some
+	@test/e2e/vm/host-deps.sh
+	@test/deps.sh vagrant
+	MEZZO_NODES=$(or $(NODES),3) MEZZO_TEST_LONG=1 test/e2e/vagrant/run.sh $(MAKE) e2e TIMEOUT=6h
 
 # The packages with tests that need root, a daemon or a VM.
 WITH_DAEMONS = $(shell git grep -lE 'testenv\.(NotShort|Need|Story)|native\.[A-Z]|netns\.Run|daemontest\.|[ .]Require.t\b' -- '*_test.go' | \

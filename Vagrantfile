@@ -1,22 +1,27 @@
 # -*- mode: ruby -*-
-# Creates the machines for the end-to-end tests on a host with KVM or VirtualBox:
+# Creates the machines for the end-to-end tests with libvirt or VirtualBox. `make vagrant-test` does
+# everything, from the installation of Vagrant to the removal of the machines. With a Vagrant of your own:
 #
-#   vagrant up && go test ./test/e2e/...
-#
-# Without either, `make vm` creates the same machines with QEMU alone. Both methods write
-# .e2e/cluster.json, which tells the tests how to reach the machines.
+#   vagrant up && make e2e
 #
 # Environment variables, with their defaults:
-#   MEZZO_NODES  number of machines (1)
-#   MEZZO_BOX    Vagrant box (debian/bookworm64)
-#   MEZZO_NET    first three octets of the machines' network (192.168.56)
+#   MEZZO_NODES        number of machines (1)
+#   MEZZO_BOX          Vagrant box (debian/bookworm64)
+#   MEZZO_NET          first three octets of the machines' network (192.168.56)
+#   MEZZO_VM_ACCEL     kvm, or tcg for libvirt with QEMU's emulation (kvm)
+#   MEZZO_E2E_CLUSTER  file to write, from which the tests learn how to reach the machines (.e2e/cluster.json)
+#   MEZZO_NETNS        network namespace in which libvirt runs (none)
+#   MEZZO_CONSOLES     directory for the output of the machines' consoles under libvirt (none)
 
 require "fileutils"
 require "json"
 
 NODES = Integer(ENV.fetch("MEZZO_NODES", "1"))
 NET = ENV.fetch("MEZZO_NET", "192.168.56") # VirtualBox allows this network by default
-OUT = File.join(__dir__, ".e2e")
+EMULATED = ENV["MEZZO_VM_ACCEL"] == "tcg"
+SLOW = EMULATED ? 5 : 1 # the factor for timeouts
+CLUSTER = ENV.fetch("MEZZO_E2E_CLUSTER", File.join(__dir__, ".e2e", "cluster.json"))
+OUT = File.join(File.dirname(CLUSTER), "vagrant") # has a file for each machine
 NAMES = (1..NODES).to_h { |i| ["n#{i}", "#{NET}.#{10 + i}"] }
 
 # This script lets the tests log in as root with the key that Vagrant generated for the node, and
@@ -36,12 +41,20 @@ end
 Vagrant.configure("2") do |config|
   config.vm.box = ENV.fetch("MEZZO_BOX", "debian/bookworm64")
   config.vm.box_check_update = false
+  config.vm.boot_timeout = 300 * SLOW
   config.vm.synced_folder ".", "/vagrant", disabled: true # programs are pushed for each run
 
   config.vm.provider :libvirt do |v|
     v.cpus = 2
     v.memory = 2048
-    v.cpu_mode = "host-passthrough"
+    if EMULATED
+      v.driver = "qemu"
+      v.cpu_mode = "custom"
+      v.cpu_model = "Nehalem" # see test/e2e/vm/accel.go
+    else
+      v.cpu_mode = "host-passthrough"
+    end
+    v.graphics_type = "none"
     v.disk_driver cache: "unsafe"
     v.random model: "random"
   end
@@ -56,6 +69,11 @@ Vagrant.configure("2") do |config|
       node.vm.hostname = name
       node.vm.network :private_network, ip: ip, libvirt__network_name: "mezzo-e2e",
                                         libvirt__forward_mode: "none", libvirt__dhcp_enabled: false
+      if ENV["MEZZO_CONSOLES"]
+        node.vm.provider :libvirt do |v|
+          v.serial type: "file", source: { path: File.join(ENV["MEZZO_CONSOLES"], "#{name}.console") }
+        end
+      end
       # provision.sh enables pressure stall information (PSI), which requires a reboot.
       node.vm.provision "node", type: :shell, path: "test/e2e/vm/provision.sh", reboot: true
       node.vm.provision "root", type: :shell, inline: ROOT
@@ -63,20 +81,22 @@ Vagrant.configure("2") do |config|
   end
 
   config.trigger.after [:up, :reload, :provision] do |t|
-    t.name = "write .e2e/cluster.json"
+    t.name = "write the cluster file"
     t.ruby do |_, machine|
       ssh = machine.ssh_info or next
-      dir = File.join(OUT, "vagrant")
-      FileUtils.mkdir_p(dir)
-      save(File.join(dir, "#{machine.name}.json"),
+      FileUtils.mkdir_p(OUT)
+      save(File.join(OUT, "#{machine.name}.json"),
            name: machine.name, address: NAMES.fetch(machine.name.to_s), ssh: "#{ssh[:host]}:#{ssh[:port]}",
            user: "root", key: Array(ssh[:private_key_path]).first)
-      nodes = Dir[File.join(dir, "*.json")].sort.map { |f| JSON.parse(File.read(f)) }
-      save(File.join(OUT, "cluster.json"), host: "#{NET}.1", slow: 1, nodes: nodes)
+      File.open(File.join(OUT, "lock"), "w") do |lock|
+        lock.flock(File::LOCK_EX) # machines start in parallel
+        nodes = Dir[File.join(OUT, "*.json")].sort.map { |f| JSON.parse(File.read(f)) }
+        save(CLUSTER, netns: ENV.fetch("MEZZO_NETNS", ""), host: "#{NET}.1", slow: SLOW, nodes: nodes)
+      end
     end
   end
 
   config.trigger.after :destroy do |t|
-    t.ruby { |_, machine| FileUtils.rm_f([File.join(OUT, "vagrant", "#{machine.name}.json"), File.join(OUT, "cluster.json")]) }
+    t.ruby { |_, machine| FileUtils.rm_f([File.join(OUT, "#{machine.name}.json"), CLUSTER]) }
   end
 end

@@ -64,6 +64,7 @@ func TestEncryptedCluster(t *testing.T) {
 	fromClient := "nsenter -n -t $(pgrep -fx 'sleep 3600') timeout 9 busybox wget -qO- http://"
 	askService := fromClient + c.do("mezzo network services | awk '$1 == \"server\" { print $2 }'")
 	askForwardedPort := strings.Replace(askPort, "127.0.0.1", other.node.Address, 1)
+	device := other.do("ip -o address show to " + other.node.Address + " | awk '{ print $2 }'") // Vagrant's machines have two
 
 	// expect checks the kind of both tunnels, and whether a capture on the client's machine shows the server's answers.
 	expect := func(kind string, readable bool) {
@@ -72,7 +73,7 @@ func TestEncryptedCluster(t *testing.T) {
 			machine.awaitOutput(kind, "ip -d link show mzvx")
 		}
 		other.awaitOutput(secret, askService)
-		other.do("rm -f capture*; tcpdump -Z root --immediate-mode -U -i eth0 -w capture udp >capture.log 2>&1 & echo $! >capture.pid")
+		other.do("rm -f capture*; tcpdump -Z root --immediate-mode -U -i " + device + " -w capture udp >capture.log 2>&1 & echo $! >capture.pid")
 		other.awaitOutput("listening", "cat capture.log")
 		for _, ask := range []string{askService, askPort, askForwardedPort} {
 			other.awaitOutput(secret, ask)

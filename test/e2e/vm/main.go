@@ -36,6 +36,7 @@ const usage = `usage: go run ./test/e2e/vm COMMAND
 
   build                    build the image if it is not cached, and print its directory
   template                 build the image and the template if they are not cached
+  accel                    print kvm if a guest boots with it, or else tcg and the kernel's arguments for emulation
   up [-n N]                start N nodes, n1 to nN; reuses running nodes if their number and size match
   run NODE [CMD...]        run a command as root on a node, or a shell; passes on its exit status
   push [-to NODE] SRC DST  copy a file to all nodes, or to one
@@ -98,6 +99,13 @@ func dispatch(ctx context.Context, args []string) error {
 		t, err := w.template(ctx, size)
 		if err == nil {
 			fmt.Println(t.dir)
+		}
+		return err
+	case "accel":
+		t, err := w.template(ctx, size)
+		if err == nil {
+			name, _, _ := strings.Cut(t.accel.Name, ",")
+			fmt.Println(name, t.accel.Kernel)
 		}
 		return err
 	case "up":
