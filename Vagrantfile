@@ -17,6 +17,7 @@ require "fileutils"
 require "json"
 
 NODES = Integer(ENV.fetch("MEZZO_NODES", "1"))
+BOX = ENV.fetch("MEZZO_BOX", "debian/bookworm64")
 NET = ENV.fetch("MEZZO_NET", "192.168.56") # VirtualBox allows this network by default
 EMULATED = ENV["MEZZO_VM_ACCEL"] == "tcg"
 SLOW = EMULATED ? 5 : 1 # the factor for timeouts
@@ -39,7 +40,7 @@ def save(path, value)
 end
 
 Vagrant.configure("2") do |config|
-  config.vm.box = ENV.fetch("MEZZO_BOX", "debian/bookworm64")
+  config.vm.box = BOX
   config.vm.box_check_update = false
   config.vm.boot_timeout = 300 * SLOW
   config.vm.synced_folder ".", "/vagrant", disabled: true # programs are pushed for each run
@@ -74,8 +75,9 @@ Vagrant.configure("2") do |config|
           v.serial type: "file", source: { path: File.join(ENV["MEZZO_CONSOLES"], "#{name}.console") }
         end
       end
-      # provision.sh enables pressure stall information (PSI), which requires a reboot.
-      node.vm.provision "node", type: :shell, path: "test/e2e/vm/provision.sh", reboot: true
+      # provision.sh enables pressure stall information (PSI), which requires a reboot. The box of
+      # test/e2e/vagrant/box.sh has PSI, and Vagrant can wait for ever for its reboot, which closes no SSH session.
+      node.vm.provision "node", type: :shell, path: "test/e2e/vm/provision.sh", reboot: !BOX.start_with?("mezzo/")
       node.vm.provision "root", type: :shell, inline: ROOT
     end
   end
