@@ -65,39 +65,45 @@ func (d *diskShares) reserve(ctx context.Context, p *payer, need tarball.Cost) (
 	if p.key == "" {
 		return func() {}, nil
 	}
-	own, all := d.addPending(p.key, need)
-	release = sync.OnceFunc(func() { d.addPending(p.key, tarball.Cost{}.Minus(need)) })
-	used, free := d.measure()
-	free = free.Minus(all)
-	if need.FitsShare(used.Plus(own), free) { // p has at most all that is used, which saves adding it up
+	release = sync.OnceFunc(func() {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		if d.pending[p.key] = d.pending[p.key].Minus(need); d.pending[p.key] == (tarball.Cost{}) {
+			delete(d.pending, p.key)
+		}
+	})
+	used, _ := d.measure()
+	if d.admit(p.key, used, need) { // p has at most all that is used, which saves adding it up
 		return release, nil
 	}
 	held, err := d.stored(ctx, p)
-	if err == nil && !need.FitsShare(held.Plus(own), free) {
-		err = fmt.Errorf("the images of %.300s take %s in %d files on this agent, and need %s in %d more, but a tenant must leave "+
+	if err != nil {
+		return nil, err
+	}
+	if !d.admit(p.key, held, need) {
+		return nil, fmt.Errorf("the images of %.300s take %s in %d files on this agent, and need %s in %d more, but a tenant must leave "+
 			"a quarter of its room to others: end tasks with large images, or use another agent: %w", teams.Describe(p.principal),
 			readable.Bytes(float64(held.Bytes)), held.Files, readable.Bytes(float64(need.Bytes)), need.Files, errs.Exhausted)
-	}
-	if err != nil {
-		release()
-		return nil, err
 	}
 	return release, nil
 }
 
-// addPending changes what is pending for a payer. It returns what was pending before, for that payer and for all.
-func (d *diskShares) addPending(key string, c tarball.Cost) (own, all tarball.Cost) {
+// admit adds need to what is pending for a payer that has stored held, and reports whether that fits into its share. If not, it
+// changes nothing: a manifest can declare any size, and other tenants must not lack that space even for a moment.
+func (d *diskShares) admit(key string, held, need tarball.Cost) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	_, free := d.measure()
 	for _, other := range d.pending {
-		all = all.Plus(other)
+		free = free.Minus(other)
 	}
-	own = d.pending[key]
-	d.pending[key] = own.Plus(c)
-	if d.pending[key] == (tarball.Cost{}) {
-		delete(d.pending, key)
+	if !need.FitsShare(held.Plus(d.pending[key]), free) {
+		return false
 	}
-	return own, all
+	if need != (tarball.Cost{}) {
+		d.pending[key] = d.pending[key].Plus(need)
+	}
+	return true
 }
 
 // measure returns what is used on all disks of the images together, and the least that is free on one.
