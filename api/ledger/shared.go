@@ -16,6 +16,13 @@ type Shared struct {
 // NewShared returns a pool of which nothing is in use.
 func NewShared(l Limit) *Shared { return &Shared{pool: NewPool(l)} }
 
+// Held returns what an account holds, and its ceiling.
+func (s *Shared) Held(account string) (held, ceiling int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.pool.Held(account), s.pool.limit.Of(account)
+}
+
 // Check is Pool.Check.
 func (s *Shared) Check(account string, n int64) error {
 	s.mu.Lock()

@@ -13,6 +13,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
 	"mezzo/api/teams"
+	"mezzo/components/services/core"
 	"mezzo/internal/pause"
 )
 
@@ -127,4 +128,14 @@ func (t *tenant) measure() { t.chargeMemory(int64(t.records.bytes) + t.core.Foot
 func (t *tenant) checkSpace() error {
 	t.measure()
 	return t.term.budget.memory.Check(t.principal(), 1)
+}
+
+// isFull reports whether the team's account pays for twice the memory that it may have. The history of jobs, autoscaling and
+// anonymous volumes grow without a request that checkSpace could refuse, so the core must then start nothing.
+func isFull(t *tenant) bool {
+	if t.blocked == core.FullReason && time.Since(t.measured) >= measureInterval { // A blocked core may have no further Flush.
+		t.measure()
+	}
+	held, ceiling := t.term.budget.memory.Held(t.principal())
+	return held/2 > ceiling
 }

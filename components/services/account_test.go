@@ -75,6 +75,21 @@ func TestMemoryOfOneTeam(t *testing.T) {
 	}
 }
 
+// TestFullTeamIsBlocked checks that a team which has grown to twice its memory without a request launches nothing, until it shrinks.
+func TestFullTeamIsBlocked(t *testing.T) {
+	one, _ := tenantsWith(ledger.Settings{"service_memory": 1000})
+	for _, c := range []struct {
+		bytes int
+		want  string
+	}{{1900, ""}, {2100, core.FullReason}, {1900, ""}} {
+		one.records.bytes = c.bytes
+		one.measure()
+		if one.recheck(); one.blocked != c.want {
+			t.Errorf("with %d bytes, the team is blocked because %q", c.bytes, one.blocked)
+		}
+	}
+}
+
 // TestEventsOfOneTeam checks that a flood of one team's events leaves another its recent ones.
 func TestEventsOfOneTeam(t *testing.T) {
 	l := newEventLog()

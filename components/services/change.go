@@ -107,8 +107,10 @@ func (t *tenant) submit(ctx context.Context, c access.Caller, s *api.Submission,
 			changed = append(changed, service)
 		}
 	}
-	if grows {
-		found.add("", t.checkSpace())
+	if full := t.checkSpace(); grows {
+		found.add("", full)
+	} else if full != nil {
+		s.Origin = nil // It would take memory too.
 	}
 	found.add("", reviewPolicies(t, c, &s.Project, plan))
 	t.powers().reviewRewrites(c, s.Project.Name, rewrites, &found)
@@ -291,7 +293,7 @@ func (t *tenant) command(ctx context.Context, c access.Caller, command api.Comma
 	var found problems
 	rewrites, launched := t.core.CommandRewrites(command), t.launchedBy(command)
 	t.powers().reviewRewrites(c, command.Project, rewrites, &found)
-	if len(launched) > 0 && (command.Verb == api.Restart || command.Verb == api.Scale || command.Verb == api.Rollback) {
+	if len(launched) > 0 && slices.Contains([]api.Verb{api.Restart, api.Scale, api.Rollback, api.RunNow}, command.Verb) {
 		found.add("", t.checkSpace())
 	}
 	t.reviewer().review(ctx, t.self(), command.Project, launched, nil, &found) // the versions have their grants already

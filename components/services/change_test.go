@@ -6,12 +6,14 @@ import (
 	"log/slog"
 	"net/http"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/access"
 	"mezzo/access/guard"
 	"mezzo/api/errs"
+	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	api "mezzo/api/services"
@@ -60,5 +62,32 @@ func TestVolumesOfFirstGlobalService(t *testing.T) {
 		if !errors.Is(err, want) {
 			t.Errorf("with %d agents: got %v, want %v", agents, err, want)
 		}
+	}
+}
+
+// TestRequestsOfFullTeam checks that requests which change no service add nothing once the team has used up its memory.
+func TestRequestsOfFullTeam(t *testing.T) {
+	one, _ := tenantsWith(ledger.Settings{"service_memory": 1})
+	quiet, admin := slog.New(slog.DiscardHandler), access.Caller{Principal: "root", Level: access.Admin}
+	var err error
+	if one.term.guard, err = guard.New(guard.Config{}, guard.Deps{Log: quiet, Audit: quiet}); err != nil {
+		t.Fatal(err)
+	}
+	s := spec.Service{Name: "s", Job: &spec.Job{Schedule: "@daily"}, Task: spec.Task{Image: spec.Image{Name: "x"}}}
+	sub := &api.Submission{Project: spec.Project{Name: "p", Services: []spec.Service{s}}}
+	sub.Project.SetDefaults()
+	if _, err := one.core.Submit(time.Now(), *sub, core.Author{}); err != nil {
+		t.Fatal(err)
+	}
+	one.core.Handle(time.Now(), core.Subscribed{})
+	one.core.Flush(time.Now())
+
+	sub.Origin = &api.Origin{Host: "h", Dir: "/new"}
+	if _, err := one.submit(t.Context(), admin, sub, nil, false /* dryRun */); err != nil || core.Origins(one.core, "p") != nil {
+		t.Errorf("an unchanged project: got %v, and the origins %v", err, core.Origins(one.core, "p"))
+	}
+	run := api.Command{Scope: api.Scope{Project: "p", Service: "s"}, Verb: api.RunNow}
+	if _, err := one.command(t.Context(), admin, run); !errors.Is(err, errs.Exhausted) {
+		t.Errorf("a run: got %v", err)
 	}
 }

@@ -51,6 +51,8 @@ func (t reviewer) requireSomeUser(c access.Caller) error {
 func (t *tenant) recheck() {
 	var reason string
 	switch {
+	case isFull(t): // first, because it also stops the schedules of jobs
+		reason = core.FullReason
 	case t.header.TornDown:
 		reason = "an operator has stopped all services of the team; `mezzo up` starts them again"
 	case t.framework != nil:

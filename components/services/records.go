@@ -64,7 +64,7 @@ type records struct {
 	event  string // the prefix of the events' variables
 
 	saved     map[string]state.Variable // all of the tenant's variables, by name
-	bytes     int                       // the size of their values
+	bytes     int                       // the sum of chargeOf for them
 	uncharged int64                     // the bytes of the writes that the team has not paid for yet
 }
 
@@ -78,10 +78,18 @@ func loadRecords(t *term, team string) *records {
 	for _, part := range []string{r.header, r.core, r.secret, r.event} {
 		for _, v := range t.deps.Ensemble.State().All(part) {
 			r.saved[v.Name()] = v
-			r.bytes += len(v.Value())
+			r.bytes += chargeOf(v)
 		}
 	}
 	return r
+}
+
+// chargeOf returns the bytes of memory that a team pays for a variable, which may be the zero value.
+func chargeOf(v state.Variable) int {
+	if v.Version() == 0 {
+		return 0
+	}
+	return core.RecordBytes(v.Name(), v.Value())
 }
 
 // exists reports whether the log has the tenant.
@@ -139,11 +147,11 @@ func (r *records) commit(ctx context.Context, changes []core.Record) error {
 		return fmt.Errorf("%w, because another master wrote to the log: %w", errNotSaved, errs.Unavailable)
 	}
 	for _, v := range txn.Delete {
-		r.bytes -= len(v.Value())
+		r.bytes -= chargeOf(v)
 		delete(r.saved, v.Name())
 	}
 	for _, v := range newest {
-		r.bytes += len(v.Value()) - len(r.saved[v.Name()].Value())
+		r.bytes += chargeOf(v) - chargeOf(r.saved[v.Name()])
 		r.saved[v.Name()] = v
 	}
 	return nil

@@ -122,7 +122,7 @@ func (m mover) Prove(t *transfer.Transfer) (to volumes.Place, why string) {
 	}
 	if a.asked.IsZero() {
 		a.asked = c.now
-		c.stale, c.hurried = true, true
+		c.stale, c.revive.hurried = true, true
 	}
 	waited := c.now.Sub(a.asked)
 	for i, n := range targets {

@@ -67,14 +67,18 @@ type Core struct {
 	subscribed time.Time // when the subscription began; zero while there is none
 	offering   bool      // the framework is not suppressed
 	stale      bool      // an offer that was declined may be useful now
-	revived    time.Time // of the last REVIVE
-	hurried    bool      // a one-off job has been submitted since then
+	revive     struct {
+		last    time.Time // of the last REVIVE
+		hurried bool      // a one-off job has been submitted since then
+	}
 
 	unsettled []*service        // the services whose field unsettled is set
 	wanting   map[*service]bool // the services that have a slot that waits for an offer
 	alarms    timers.Queue      // at most one for each service, and none for a deleted one
 	store     store             // the records that have changed since the last Flush
 	effects   Effects           // collected since the last Flush
+
+	compaction compaction // see compact.go
 }
 
 // project is a named set of services. It is stored as JSON.
@@ -245,6 +249,7 @@ func (c *Core) Flush(now time.Time) Effects {
 	effects := c.effects
 	c.effects = Effects{}
 	effects.Save = c.store.take()
+	compactIfDue(c)
 	return effects
 }
 
@@ -264,23 +269,23 @@ func (c *Core) askForOffers() {
 	if c.alarms.Len() > 0 {
 		c.effects.Wake = c.alarms.Next()
 	}
-	next := c.revived.Add(reviveInterval)
-	if c.hurried {
-		next = c.revived.Add(min(reviveInterval, hurriedInterval*time.Duration(len(c.cluster.nodes))))
+	next := c.revive.last.Add(reviveInterval)
+	if c.revive.hurried {
+		next = c.revive.last.Add(min(reviveInterval, hurriedInterval*time.Duration(len(c.cluster.nodes))))
 	}
 	switch {
 	case len(c.wanting)+len(c.cluster.growing) == 0 && !c.cluster.transfers.wantOffers():
 		c.effects.Suppress = c.offering
 		c.offering = false
 	case c.offering && !c.stale:
-	case c.now.Before(next) && !c.now.Before(c.revived):
+	case c.now.Before(next) && !c.now.Before(c.revive.last):
 		c.effects.Wake = timers.Earliest(c.effects.Wake, next)
 	default:
 		c.effects.Revive = true
 		c.offering = true
 		c.stale = false
-		c.revived = c.now
-		c.hurried = false
+		c.revive.last = c.now
+		c.revive.hurried = false
 	}
 }
 

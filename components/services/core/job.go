@@ -115,10 +115,12 @@ func (j job) settleRuns() {
 	r := &j.Rollout
 	j.retireEnded()
 	j.slotSet().sweep() // New slots could fill each Flush, and the old ones would never be deleted.
-	if r.Released && !j.held() && j.current.schedule != nil {
-		j.followSchedule()
-	} else if r.Released && !j.held() && j.Job.Template != j.current.Template {
+	switch {
+	case !r.Released || j.held():
+	case j.current.schedule == nil && j.Job.Template != j.current.Template:
 		j.startRun(time.Time{})
+	case j.current.schedule != nil && j.core.blocked != FullReason: // Even a run without a task adds to the history.
+		j.followSchedule()
 	}
 	j.settleActive()
 	last := j.lastRun()

@@ -16,13 +16,28 @@ const (
 // of a new tenant does not know them yet.
 const globalReplicas = 1000
 
-// Estimates for Footprint, in bytes.
+// Estimates for Footprint, in bytes. TestFootprintCoversTheHeap checks them.
 const (
-	decodedFactor = 3   // for each byte of a spec's JSON
-	patternBytes  = 200 // for each unit of pattern.Cost.Size
+	decodedFactor = 3    // for each byte of a spec's JSON
+	elementBytes  = 16   // for each comma in that, because an element of a list takes more than its text
+	zoneBytes     = 4000 // for the time zone of a schedule
+	patternBytes  = 200  // for each unit of pattern.Cost.Size
 	slotBytes     = 500
+	attemptBytes  = 400
+	volumeBytes   = 400
 	useBytes      = 400 // for each use of a volume, with its part of a list of volumes
+	mountBytes    = 32  // for each pair of a task and a volume
 )
+
+// FullReason is the reason of a Blocked event for a team that takes far more memory than it may. Its jobs then start no runs either.
+const FullReason = "the team uses twice its service_memory; remove services or jobs with `mezzo down`, and see `mezzo limits ls`"
+
+// RecordBytes estimates the memory that the shell and the log need for a record. A team pays that in addition to Footprint. It also
+// stands for what the core has decoded from the record, so the team takes at most about twice of what it pays.
+func RecordBytes(key string, value []byte) int {
+	const entries = 256
+	return entries + len(key) + len(value)
+}
 
 // versionBytes estimates the memory of a version whose spec has that many bytes of JSON. Work counts as bytes too, so that the
 // limit on a tenant's memory also bounds the time to load it.
@@ -43,7 +58,8 @@ func usesOf(s *service) (most int) {
 	return most
 }
 
-// Footprint estimates the bytes of memory that the kept versions take, and the slots and uses of volumes that they may need.
+// Footprint estimates the bytes of memory that RecordBytes does not cover. It includes the slots and the uses of volumes that the
+// kept versions may need.
 func (c *Core) Footprint() (bytes int64) {
 	for _, s := range c.oneOffs.services {
 		bytes += slotBytes + s.current.bytes + useBytes*int64(len(s.current.volumes))
@@ -55,7 +71,13 @@ func (c *Core) Footprint() (bytes int64) {
 			for _, v := range s.versions {
 				bytes += v.bytes
 			}
+			for _, r := range s.runs {
+				bytes += attemptBytes * int64(len(r.Attempts))
+			}
 		}
+	}
+	for _, v := range c.volumes {
+		bytes += volumeBytes + mountBytes*int64(len(v.tasks))
 	}
 	return bytes + c.keeper.Footprint()
 }

@@ -42,6 +42,7 @@ func (l *line) leave(o oneOff, ended *api.OneOff) {
 	c, e := o.core, &o.OneOff.Entry
 	i := slices.Index(l.jobs, o.service)
 	l.jobs = slices.Delete(l.jobs, i, i+1)
+	c.compaction.removed += len(e.After)
 	for _, p := range e.After {
 		if delete(l.waiters[p.ID], o.service); len(l.waiters[p.ID]) == 0 {
 			delete(l.waiters, p.ID)

@@ -111,6 +111,7 @@ func (jobs OneOffs) expire(list []*result) []*result {
 		list[0] = nil
 		list = list[1:]
 		delete(all.byID, r.Shown.ID)
+		c.compaction.removed++
 		if all.byHash[r.Hash] == r {
 			delete(all.byHash, r.Hash)
 		}

@@ -263,6 +263,7 @@ func (s *service) delete() {
 	}
 	c.store.put("service/"+s.Project+"/"+s.Name, nil)
 	delete(s.project.services, s.Name)
+	c.compaction.removed += 8
 	c.alarms.Stop(s.alarm)
 	if len(s.project.services) == 0 && s.OneOff == nil {
 		delete(c.projects, s.Project)

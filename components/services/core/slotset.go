@@ -97,6 +97,7 @@ func (s slotSet) fitToAgents() {
 
 // sweep deletes the retired slots whose tasks have ended. A lost task matters only if it is binding.
 func (s slotSet) sweep() {
+	before := len(s.slots)
 	s.slots = slices.DeleteFunc(s.slots, func(sl *slot) bool {
 		if !sl.Retired || s.postponed() {
 			return false
@@ -112,6 +113,7 @@ func (s slotSet) sweep() {
 		}
 		return len(sl.Tasks) == 0
 	})
+	s.core.compaction.removed += before - len(s.slots)
 }
 
 // surplus returns the n slots to give up: first those that serve least, then those in the most crowded places.

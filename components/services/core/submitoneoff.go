@@ -161,7 +161,7 @@ func (jobs OneOffs) Submit(now time.Time, sub *api.OneOffSubmission, next *spec.
 		}
 		r.Shown.Notes = append(r.Shown.Notes, note)
 	}
-	c.hurried = true
+	c.revive.hurried = true
 	if sub.Terms.Count() == 0 {
 		jobs.add(next, r)
 		return

@@ -103,9 +103,11 @@ func (t *task) forget() {
 	t.version.tasks--
 	delete(t.node.tasks, t)
 	t.node.used = t.node.used.Minus(t.needs)
+	c.compaction.removed += 2
 	for _, name := range t.volumes() {
 		v := c.volumes[name]
 		delete(v.tasks, t)
+		c.compaction.removed++
 		for _, s := range sortedServices(v.services) {
 			s.unsettle()
 		}

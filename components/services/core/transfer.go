@@ -243,7 +243,7 @@ func (m mover) Commit(t *transfer.Transfer) {
 		}
 		c.keeper.Soon(item.Name)
 	}
-	c.hurried = true
+	c.revive.hurried = true
 }
 
 // writeOff ends a task whose machine is known to be off. A command that must not run twice counts as failed.

@@ -67,7 +67,7 @@ func (v *version) prepare(s *service) (err error) {
 	if v.patterns.ByText == nil {
 		v.patterns = v.spec.Placement.Patterns()
 	}
-	v.bytes = versionBytes(len(v.Spec), v.patterns)
+	v.bytes = versionBytes(len(v.Spec), v.patterns) + elementBytes*int64(bytes.Count(v.Spec, []byte(",")))
 	v.constraints = placement.Compile(v.spec.Placement.Constraints, v.patterns)
 	v.volumes = v.spec.Task.Volumes()
 	v.own = ownVolumes(v.spec)
@@ -92,6 +92,7 @@ func (v *version) prepare(s *service) (err error) {
 	}
 	if j := v.spec.Job; j != nil && j.Schedule != "" {
 		v.schedule, err = cron.Parse(j.Schedule, j.TimeZone)
+		v.bytes += zoneBytes
 	}
 	return err
 }

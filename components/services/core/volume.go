@@ -86,6 +86,7 @@ func (c *Core) saveVolume(v *volume) {
 // forgetVolume deletes the record of a volume that no task mounts.
 func forgetVolume(c *Core, v *volume) {
 	delete(c.volumes, v.Name)
+	c.compaction.removed += 5
 	c.images.anonymous.remove(v.Name)
 	c.store.put("volume/"+v.Name, nil)
 	c.keeper.Changed()
@@ -134,6 +135,7 @@ func (s *service) claimVolumes() {
 		delete(v.users, s)
 		delete(v.services, s)
 	}
+	s.core.compaction.removed += 2 * len(s.volumes)
 	s.volumes = nil
 	if s.Removed {
 		return
