@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -99,7 +100,12 @@ func (m *remover) prepare(ctx context.Context) (*removal, error) {
 	}
 	notice := remindAfter(0, m.op.progress)
 	for {
-		r, err := m.inspect(ctx)
+		var r *removal
+		err := untilLossIsNoticed(ctx, m.op, m.ref, func() (unnoticed bool, err error) {
+			r, err = m.inspect(ctx)
+			_, unnoticed = errors.AsType[hearsayError](err)
+			return unnoticed, err
+		})
 		if err != nil {
 			return nil, err
 		}
@@ -113,6 +119,26 @@ func (m *remover) prepare(ctx context.Context) (*removal, error) {
 		}
 	}
 }
+
+// untilLossIsNoticed repeats try while it reports that a machine is silent, but still counts as connected. The leader needs some
+// seconds to notice that a machine was switched off. After op.leaderTimeout it returns the last error, because the machine
+// may be out of reach only for this command.
+func untilLossIsNoticed(ctx context.Context, op *operator, machine string, try func() (unnoticed bool, err error)) error {
+	notice := remindAfter(0, op.progress)
+	for deadline := time.Now().Add(op.leaderTimeout); ; {
+		unnoticed, err := try()
+		if !unnoticed || time.Now().After(deadline) {
+			return err
+		}
+		notice.remind("%s does not answer; waiting until the leader notices that", oneLine(machine))
+		if err := pause.For(ctx, maxPollInterval); err != nil {
+			return err
+		}
+	}
+}
+
+// hearsayError is the refusal of a machine that counts as alive for the leader, but does not answer this command.
+type hearsayError struct{ error }
 
 // inspect returns the agents, masters and certificates that the cluster still lists for the machine. It fails if the
 // machine answers, or if the other masters would have no quorum.
@@ -168,17 +194,25 @@ func (m *remover) checkSilent(ctx context.Context, r *removal, all *members) err
 		addresses = append(addresses, address)
 		alive = append(alive, all.answers(address))
 	}
-	inParallel(len(addresses), func(i int) { alive[i] = alive[i] || answers(ctx, addresses[i]) })
+	reached := make([]bool, len(addresses))
+	inParallel(len(addresses), func(i int) {
+		reached[i] = answers(ctx, addresses[i])
+		alive[i] = alive[i] || reached[i]
+	})
+	var err error
 	switch i := slices.Index(alive, true); {
 	case i >= len(r.Agents):
-		return fmt.Errorf("%s is not dead: its master answers at %s. %s%s", m.ref, addresses[i], retire,
+		err = fmt.Errorf("%s is not dead: its master answers at %s. %s%s", m.ref, addresses[i], retire,
 			orEmpty(len(r.Agents) > 0, ". To remove only its agent, add --keep-master"))
 	case i >= 0:
-		return fmt.Errorf("%s is not dead: its agent answers at %s. %s", m.ref, addresses[i], retire)
+		err = fmt.Errorf("%s is not dead: its agent answers at %s. %s", m.ref, addresses[i], retire)
 	case r.hasReported(m.d.Now()):
 		return fmt.Errorf("%s may be alive: it used its certificate %s; try again in a minute", m.ref, ago(m.d.Now(), r.seen))
 	}
-	return nil
+	if err != nil && !slices.Contains(reached, true) {
+		return hearsayError{err}
+	}
+	return err
 }
 
 // answers reports whether a server at an address responds to a request, even with a refusal. It sends no login.

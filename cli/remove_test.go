@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"mezzo/api/mesos/v1/master"
 	"mezzo/cli"
@@ -79,8 +80,9 @@ func TestRemoveMachine(t *testing.T) {
 	typing := func(line string) cli.Deps {
 		return cli.Deps{Keyboard: silentKeyboard{}, Stdin: strings.NewReader(line)}
 	}
-	c.expect(cli.Deps{}, "alive --yes", "alive is not dead: its agent answers", "")
-	c.expect(cli.Deps{}, "m2 --yes", "m2 is not dead: its master answers", "")
+	impatient := cli.Deps{LeaderTimeout: time.Millisecond}
+	c.expect(impatient, "alive --yes", "alive is not dead: its agent answers", "")
+	c.expect(impatient, "m2 --yes", "m2 is not dead: its master answers", "")
 	c.expect(cli.Deps{}, "127.0.0.8 --yes", "no such machine; `mezzo agents`", "")
 	c.expect(typing("y\n"), "127.0.0.9", "nothing has changed", "")
 	c.expect(cli.Deps{}, "127.0.0.9", `This removes 127.0.0.9 for good:

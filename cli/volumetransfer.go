@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"mezzo/api/readable"
 	"mezzo/api/services"
 	"mezzo/api/views"
+	"mezzo/client"
 )
 
 // transferCommands returns the subcommands of `mezzo volumes` that bring data to an agent.
@@ -144,7 +146,14 @@ HOST is a host name, or the whole ID of an agent.`,
 		if cmd.Flags().Changed("team") {
 			req.Team = op.chosenTeam()
 		}
-		return transferRun{d, op, o, f}.run(ctx, req, fmt.Sprintf("Is %s switched off?", oneLine(args[0])))
+		return untilLossIsNoticed(ctx, op, args[0], func() (unnoticed bool, err error) {
+			err = transferRun{d, op, o, f}.run(ctx, req, fmt.Sprintf("Is %s switched off?", oneLine(args[0])))
+			if client.StatusOf(err) != http.StatusConflict || !strings.Contains(err.Error(), " is connected, ") {
+				return false, err
+			}
+			a, findErr := findAgent(ctx, op, args[0])
+			return findErr == nil && !answers(ctx, a.Address), err
+		})
 	})
 }
 
