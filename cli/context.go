@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"math"
@@ -12,6 +13,7 @@ import (
 
 	"mezzo/api/discovery"
 	"mezzo/api/errs"
+	"mezzo/api/mesos/v1/master"
 	"mezzo/client/login"
 )
 
@@ -28,7 +30,7 @@ const contextExample = `  mezzo context
 
 const missingContext = "CONTEXT: `mezzo context` lists them"
 
-// contextCommand returns `mezzo context`. It only reads and writes the user's own file of logins.
+// contextCommand returns `mezzo context`. It changes only the user's own file of logins.
 func contextCommand(d Deps) *cobra.Command {
 	return commandGroup(
 		&cobra.Command{Use: "context", Short: "List your clusters, and switch between them", Long: contextLong, Example: contextExample},
@@ -123,7 +125,7 @@ func contextAuthorityCommand(d Deps) *cobra.Command {
 	return &cobra.Command{
 		Use: "ca [CONTEXT]", Short: "Print the certificate of a cluster's authority, for curl and other programs",
 		Example: "  mezzo context ca > authority.crt", Args: argCount(missingContext, 0, 1), ValidArgsFunction: completeContexts(d),
-		RunE: func(_ *cobra.Command, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
 			var flags clusterFlags
 			if len(args) > 0 {
 				flags.context = args[0]
@@ -140,13 +142,29 @@ func contextAuthorityCommand(d Deps) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if l == nil || l.Authority == "" {
+			if l == nil {
+				l = localLogin(cmd.Context(), d, flags)
+			}
+			if l.Authority == "" {
 				return errors.New("this context has no authority: run `mezzo login`, or copy identity/authority.crt from a master's work_dir")
 			}
 			_, err = fmt.Fprint(d.Stdout, l.Authority)
 			return err
 		},
 	}
+}
+
+// localLogin returns the login that a master on this machine gives to a user that it trusts, such as root. The result is empty
+// for other users, and if no master answers.
+func localLogin(ctx context.Context, d Deps, flags clusterFlags) *login.Login {
+	op, err := newOperator(flags, d)
+	if err == nil {
+		_, err = op.get(ctx, master.Call_GET_VERSION)
+	}
+	if err != nil {
+		return &login.Login{}
+	}
+	return new(d.Logins.InUse())
 }
 
 // contextEditCommand returns a subcommand that changes the stored contexts with edit, and prints the line that edit returns.

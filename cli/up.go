@@ -40,6 +40,7 @@ const upExample = `  mezzo up
   mezzo up --pull                # with the newest image of each tag
   mezzo up --no-deps web         # only web
   mezzo up --plan                # what would change
+  mezzo up --strict --plan --exit-code   # for a pipeline: 0 no changes, 2 changes, 1 an error
   mezzo up -f compose.yaml -f production.yaml --team web`
 
 func upCommand(d Deps) *cobra.Command {
@@ -56,6 +57,8 @@ func upCommand(d Deps) *cobra.Command {
 	noDeps := f.Bool("no-deps", false, "with SERVICE: leave the services that it depends on as they are, and don't wait for them")
 	f.BoolVar(&check, "check", false, "only check the file; this needs no cluster")
 	f.BoolVar(&u.planOnly, "plan", false, "only show what would change; this builds images, but uploads nothing")
+	f.BoolVar(&u.exitCode, "exit-code", false, "with --plan: exit with 2 if something would change")
+	f.BoolVar(&load.Strict, "strict", false, "fail if a variable without a default is not set, or is empty")
 	f.BoolVar(&u.prune, "prune", false, "remove the project's services that the file lacks; their volumes stay")
 	f.BoolVar(&u.noBuild, "no-build", false, "pull the image of services that have both image and build")
 	acceptFlags(cmd, "build", "wait") // it does both by default
@@ -66,6 +69,9 @@ func upCommand(d Deps) *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		if err := o.check(); err != nil {
 			return err
+		}
+		if u.exitCode && !u.planOnly {
+			return errors.New("--exit-code needs --plan")
 		}
 		if load, err = d.composeOptions(load); err != nil {
 			return err
@@ -106,6 +112,7 @@ type upper struct {
 	op                             *operator  // the client
 	wait                           *waitFlags // nil unless run is called
 	planOnly, prune, noBuild, json bool       // the flags
+	exitCode                       bool       // the flag
 	pull                           string     // the value of --pull
 	only                           []string   // see services.Submission.Only
 	terse                          bool       // print no plan that changes nothing
@@ -165,14 +172,22 @@ func (u *upper) run(ctx context.Context) error {
 		defer warnAboutRepository(ctx, u.op.client, u.d.Stderr)
 	}
 	defer warnOfFirewalls(ctx, u.op, u.d.Stderr, plan, &u.file.Project) // last, because agents check again for a new port
-	switch {
-	case u.planOnly && u.json:
-		return u.op.printAny(plan)
-	case u.planOnly:
-		return nil
+	if !u.planOnly {
+		return u.wait.finish(ctx, u.d, u.op, plan, u.json)
 	}
-	return u.wait.finish(ctx, u.d, u.op, plan, u.json)
+	if u.json {
+		if err := u.op.printAny(plan); err != nil {
+			return err
+		}
+	}
+	if u.exitCode && (!isIdle(plan) || len(plan.Snapshots) > 0) {
+		return &ExitError{Code: codeChanges}
+	}
+	return nil
 }
+
+// codeChanges is the exit code of `mezzo up --plan --exit-code` for a plan that changes something. Errors have the code 1.
+const codeChanges = 2
 
 // submit prints the plan and, unless u.planOnly, carries out exactly that plan. If another request changes the
 // project in between, it plans again.
@@ -189,7 +204,7 @@ func (u *upper) submit(ctx context.Context) (*services.Plan, error) {
 		}
 		annotatePlan(plan, u.file)
 		if attempt == 1 && !u.terse {
-			printDifferences(u.d.Stderr, u.file, plan, u.planOnly)
+			printDifferences(u.d.Stderr, u.file, plan)
 		}
 		if !u.json && (!u.terse || !isIdle(plan)) {
 			printPlan(u.d.Stdout, plan)

@@ -104,13 +104,12 @@ func printNotes(w io.Writer, r *compose.Result, outcome compose.Outcome) {
 	fmt.Fprintf(w, "%s:\n%s\n", heading, indented(rows))
 }
 
-// printDifferences prints how the services that the plan creates differ from Docker Compose. With updates, it includes
-// those that the plan updates.
-func printDifferences(w io.Writer, file *compose.Result, plan *services.Plan, updates bool) {
+// printDifferences prints how the services that the plan creates differ from Docker Compose.
+func printDifferences(w io.Writer, file *compose.Result, plan *services.Plan) {
 	changed := *file
 	changed.Notes = slices.DeleteFunc(slices.Clone(file.Notes), func(n compose.Note) bool {
 		return !slices.ContainsFunc(plan.Changes, func(c services.Change) bool {
-			return c.Service == n.Service && (c.Action == services.Create || updates && c.Action == services.Update)
+			return c.Service == n.Service && c.Action == services.Create
 		})
 	})
 	printNotes(w, &changed, compose.Differs)

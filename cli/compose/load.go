@@ -41,6 +41,8 @@ type Options struct {
 	EnvFiles []string
 	// Environ is the user's environment, as os.Environ returns it. It takes precedence over EnvFiles.
 	Environ []string
+	// Strict refuses each variable that is not set or is empty, unless the file gives it a default.
+	Strict bool
 }
 
 // Load reads and translates a project. It reports all problems of the files as notes. It only reads files,
@@ -49,6 +51,7 @@ type Options struct {
 // Errors: errs.NotFound if there is no file; others if a file that o names can't be read.
 func Load(ctx context.Context, o Options) (*Result, error) {
 	vars := newVariables(o.Environ)
+	vars.strict = o.Strict
 	files, err := o.readFiles(vars.values["COMPOSE_FILE"])
 	if err != nil {
 		return nil, err

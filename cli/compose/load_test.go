@@ -151,3 +151,37 @@ func TestPlace(t *testing.T) {
 		}
 	}
 }
+
+// TestStrict checks each way in which a variable without a value can reach a service.
+func TestStrict(t *testing.T) {
+	for _, c := range []struct {
+		keys, envFile string
+		refused       bool
+	}{
+		{`environment: {A: "${UNSET}"}`, "", true},
+		{`environment: {A: "$EMPTY"}`, "", true},
+		{`command: "run ${UNSET}"`, "", true},
+		{`environment: [UNSET]`, "", true},
+		{`environment: {EMPTY: }`, "", true},
+		{`environment: {A: "${URL}"}`, "URL=db://${UNSET}@db", true},
+		{`env_file: .env`, "URL=db://${EMPTY}@db", true},
+		{`env_file: .env`, "A=1\nB=${A}${SET}${UNSET:-}\nC=", false},
+		{`environment: {A: "${SET}", B: "${UNSET:-}", EMPTY: "${EMPTY:-}", C: "", D: "$$UNSET"}`, "", false},
+	} {
+		for _, strict := range []bool{false, true} {
+			o := Options{Dir: t.TempDir(), Name: "shop", Environ: []string{"SET=1", "EMPTY="}, Strict: strict}
+			for name, text := range map[string]string{".env": c.envFile, "compose.yaml": "services: {web: {image: web, " + c.keys + "}}"} {
+				if err := os.WriteFile(filepath.Join(o.Dir, name), []byte(text), 0o600); err != nil {
+					t.Fatal(err)
+				}
+			}
+			r, err := Load(t.Context(), o)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if want := strict && c.refused; (r.Count(Refused) > 0) != want {
+				t.Errorf("%s with %q, strict %v: want a refusal: %v, got %q", c.keys, c.envFile, strict, want, showNotes(r, Refused))
+			}
+		}
+	}
+}

@@ -185,7 +185,7 @@ func (s *service) process() {
 func (s *service) labels() {
 	labels := types.Mapping{}
 	for _, name := range s.in.LabelFiles {
-		if err := parseEnvFile(s.localPath(name), "", labels, labels.Resolve); err != nil {
+		if err := s.vars.parseEnvFile(s.localPath(name), "", labels, labels.Resolve); err != nil {
 			s.refuse("label_file", "%s", errs.Text(err))
 		}
 	}

@@ -25,12 +25,16 @@ type variables struct {
 	tainted map[string]bool   // strings of the files, after substitution, that do
 	used    map[string]string // the variables that have a value and were substituted
 	unset   map[string]bool   // the variables that were substituted with neither a value nor a default
+	missing map[string]bool   // those of unset, the empty ones without a default, and both kinds in env files
+	known   map[string]bool   // all variables that were substituted, with or without a value
+	strict  bool              // see Options.Strict
 }
 
 func newVariables(environ []string) *variables {
 	return &variables{
 		values:  types.NewMapping(environ),
 		literal: map[string]bool{}, tainted: map[string]bool{}, used: map[string]string{}, unset: map[string]bool{},
+		missing: map[string]bool{}, known: map[string]bool{},
 	}
 }
 
@@ -45,7 +49,7 @@ func (v *variables) readEnvFiles(o Options, dir string) error {
 	}
 	fromFiles := types.Mapping{}
 	for _, name := range names {
-		if err := parseEnvFile(name, "", fromFiles, v.values.Resolve); err != nil {
+		if err := v.parseEnvFile(name, "", fromFiles, v.values.Resolve); err != nil {
 			return err
 		}
 	}
@@ -54,14 +58,22 @@ func (v *variables) readEnvFiles(o Options, dir string) error {
 }
 
 // parseEnvFile adds the variables of a file to into. lookup resolves the variables within its values.
-func parseEnvFile(name, format string, into types.Mapping, lookup func(string) (string, bool)) error {
+func (v *variables) parseEnvFile(name, format string, into types.Mapping, lookup func(string) (string, bool)) error {
 	data, err := readFile(name, maxFileBytes)
 	if err != nil {
 		return err
 	}
 	data = bytes.TrimPrefix(data, []byte("\uFEFF"))
 	if format != "raw" {
-		return callLoader(func() error { return dotenv.ParseWithFormat(bytes.NewReader(data), name, into, lookup, format) })
+		text := string(data)
+		watched := func(key string) (string, bool) {
+			value, ok := lookup(key)
+			if value == "" && (ok || into[key] == "") && !hasDefault(text, key) {
+				v.missing[key] = true
+			}
+			return value, ok
+		}
+		return callLoader(func() error { return dotenv.ParseWithFormat(bytes.NewReader(data), name, into, watched, format) })
 	}
 	for line := range strings.Lines(string(data)) {
 		key, value, ok := strings.Cut(strings.TrimLeft(strings.TrimRight(line, "\r\n"), " \t"), "=")
@@ -84,9 +96,12 @@ func (v *variables) substitute(text string, lookup template.Mapping) (string, er
 			v.used[name] = value
 			tainted = tainted || name != "COMPOSE_PROJECT_NAME"
 		}
-		hasDefault := slices.ContainsFunc([]string{":", "-", "+", "?"}, func(op string) bool { return strings.Contains(text, "${"+name+op) })
-		if !ok && !hasDefault {
-			v.unset[name] = true
+		v.known[name] = true
+		if value == "" && !hasDefault(text, name) {
+			v.missing[name] = true
+			if !ok {
+				v.unset[name] = true
+			}
 		}
 		return value, ok
 	})
@@ -96,6 +111,11 @@ func (v *variables) substitute(text string, lookup template.Mapping) (string, er
 		v.literal[result] = true
 	}
 	return result, err
+}
+
+// hasDefault reports whether a text says what happens if a variable has no value, as ${NAME:-default} and ${NAME:?error} do.
+func hasDefault(text, name string) bool {
+	return slices.ContainsFunc([]string{":", "-", "+", "?"}, func(op string) bool { return strings.Contains(text, "${"+name+op) })
 }
 
 // isSecret reports whether a value under the key environment comes from outside the Compose files.
@@ -119,8 +139,13 @@ func suggestsPassword(name string) bool {
 }
 
 func (v *variables) report(r reporter) {
-	for _, name := range sorted.Keys(v.unset) {
-		r.adapt("${"+name+"}", "not set, so it is empty; set it in .env or in your environment")
+	for _, name := range sorted.Keys(v.missing) {
+		switch key := "${" + name + "}"; {
+		case v.strict:
+			r.refuse(key, "not set, or empty; set it in .env or in your environment, or write ${%s:-} if it may be empty", name)
+		case v.unset[name]:
+			r.adapt(key, "not set, so it is empty; set it in .env or in your environment")
+		}
 	}
 	r.result.hidden = slices.SortedFunc(maps.Values(v.passwords()), func(a, b string) int { return cmp.Or(len(b)-len(a), cmp.Compare(a, b)) })
 	public := slices.Collect(maps.Keys(v.literal))
@@ -151,7 +176,7 @@ func (s *service) environment() {
 			if f.Required {
 				s.refuse("env_file", "%s does not exist; create it, or add `required: false`", f.Path)
 			}
-		} else if err := parseEnvFile(name, f.Format, fromFiles, lookup); err != nil {
+		} else if err := s.vars.parseEnvFile(name, f.Format, fromFiles, lookup); err != nil {
 			s.refuse("env_file", "%s", errs.Text(err))
 		}
 	}
@@ -174,6 +199,11 @@ func (s *service) environment() {
 	for _, name := range sorted.Keys(explicit) {
 		if _, inFile := fromFiles[name]; explicit[name] == nil && !inFile {
 			s.option("environment", "unset-env", name)
+			s.vars.missing[name] = true
+		}
+		// The file may have only the name of a variable that is empty in the user's environment.
+		if outer, ok := s.vars.values[name]; ok && outer == "" && explicit[name] != nil && *explicit[name] == "" && !s.vars.known[name] {
+			s.vars.missing[name] = true
 		}
 	}
 }
