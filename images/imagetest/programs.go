@@ -2,10 +2,12 @@ package imagetest
 
 import (
 	"compress/gzip"
+	"debug/elf"
 	"fmt"
 	"os"
 	"os/exec"
 	"regexp"
+	"strings"
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
@@ -23,7 +25,7 @@ func WithPrograms(root string, programs ...string) (v1.Image, error) {
 		if err != nil {
 			return nil, fmt.Errorf("list the libraries of %s: %w", program, err)
 		}
-		files = append(files, regexp.MustCompile(`/\S+`).FindAllString(string(libraries), -1)...)
+		files = append(files, regexp.MustCompile(`/\S+`).FindAllString(string(libraries)+" "+loader(program), -1)...)
 	}
 	if err := os.MkdirAll(root, 0o755); err != nil {
 		return nil, err
@@ -41,4 +43,19 @@ func WithPrograms(root string, programs ...string) (v1.Image, error) {
 		return nil, err
 	}
 	return mutate.AppendLayers(base, layer)
+}
+
+// loader returns the path of a program's dynamic loader, or "". ldd leaves it out if the program needs no libraries.
+func loader(program string) string {
+	f, err := elf.Open(program)
+	if err != nil {
+		return ""
+	}
+	defer f.Close()
+	section := f.Section(".interp")
+	if section == nil {
+		return ""
+	}
+	path, _ := section.Data() // the image then fails to start
+	return strings.TrimRight(string(path), "\x00")
 }

@@ -1,5 +1,5 @@
-// Package install tests the .deb and docs/operation/install.md together, on fresh virtual machines. It runs the page's own
-// commands: a comment such as <!-- test: init --> names the code block below it.
+// Package install tests the .deb, the first guide and docs/operation/install.md together, on fresh virtual machines. It runs the
+// pages' own commands: a comment such as <!-- test: init --> names the code block below it.
 //
 //	make install-test                          builds the package, and runs all steps on three new VMs
 //	make install-test DEB=FILE KEEP=1          uses a ready package, and leaves the VMs running

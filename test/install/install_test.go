@@ -23,7 +23,7 @@ var (
 	stepsFlag = flag.String("steps", "", "the steps to run, separated by commas; empty: all")
 )
 
-// TestInstall follows docs/operation/install.md. Each step relies on those before it, so the first failure ends the test.
+// TestInstall follows the first guide and docs/operation/install.md. Each step relies on those before it, so the first failure ends the test.
 func TestInstall(t *testing.T) {
 	if *debFlag == "" {
 		t.Skip("needs three VMs and a long time; `make install-test` runs it")
@@ -127,10 +127,27 @@ func (s *site) awaitMasters(t *testing.T) {
 	s.untilCount(t, s.page["masters"], "follows", len(s.Nodes)-1)
 }
 
-// up runs the page's Compose file.
+// helloFile is a project that emulated machines can run, unlike that of the second guide. notes writes the time of each of its
+// starts to a volume, and web shows these times.
+const helloFile = `name: hello
+services:
+  notes:
+    image: busybox:1.36
+    command: sh -c 'date >> /data/starts; exec httpd -f -h /data'
+    volumes: ["data:/data"]
+  web:
+    image: busybox:1.36
+    command: sh -c 'httpd -h /tmp; while sleep 5; do timeout 5 wget -q -O /tmp/index.html http://notes/starts; done'
+    ports: ["8080:80"]
+    deploy: {replicas: 2}
+volumes:
+  data:
+`
+
+// up runs helloFile.
 func (s *site) up(t *testing.T) {
-	write(t, s.h1, "/root/compose.yaml", s.page["compose.yaml"])
-	s.sh(t, s.h1, s.page["up"])
+	write(t, s.h1, "/root/compose.yaml", helloFile)
+	s.sh(t, s.h1, "sudo mezzo up; sudo mezzo services")
 	s.awaitServices(t, func(starts string) bool { return starts != "" })
 }
 

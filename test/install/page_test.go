@@ -1,6 +1,7 @@
 package install
 
 import (
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -10,9 +11,11 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// readPage returns the named code blocks of docs/operation/install.md.
+// readPage returns the named code blocks of the first guide and of docs/operation/install.md.
 func readPage(t *testing.T) map[string]string {
-	return testenv.Blocks(t, "../../docs/operation/install.md")
+	blocks := testenv.Blocks(t, "../../docs/guides/first-week/1-cluster.md")
+	maps.Copy(blocks, testenv.Blocks(t, "../../docs/operation/install.md"))
+	return blocks
 }
 
 // TestPageHasTheBlocks checks without a VM that the page has each block that the steps use, and no other.
@@ -31,13 +34,13 @@ func TestPageHasTheBlocks(t *testing.T) {
 		for _, m := range regexp.MustCompile(`s\.page\["([^"]+)"\]`).FindAllStringSubmatch(string(source), -1) {
 			used[m[1]] = true
 			if strings.TrimSpace(page[m[1]]) == "" {
-				t.Errorf("%s uses the block %q, which docs/operation/install.md does not have", file, m[1])
+				t.Errorf("%s uses the block %q, which neither page has", file, m[1])
 			}
 		}
 	}
 	for name := range page {
 		if !used[name] {
-			t.Errorf("no step uses the block %q of docs/operation/install.md", name)
+			t.Errorf("no step uses the block %q", name)
 		}
 	}
 }

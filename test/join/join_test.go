@@ -1,5 +1,5 @@
-// Package join tests `mezzo init` and `mezzo join` on several hosts. A script stands in for systemd; test/install
-// runs the packaged units.
+// Package join tests `mezzo init` and `mezzo join` on several hosts, and follows the guides of the first week. Scripts stand in
+// for systemd and apt; test/install runs the packaged units.
 package join
 
 import (
@@ -29,7 +29,8 @@ func newMachine(t *testing.T, n *netns.Network, name string) machine {
 	}
 	bin := filepath.Join(n.Dir, "bin")
 	n.Client.Sh(fmt.Sprintf("mkdir -p %s; ln -sf '%s' %[1]s/mezzo; ln -sf '%[3]s'/* %[1]s", bin, native.Binary(t), testdata))
-	m := machine{n.AddHost(name, 2048), t, fmt.Sprintf("export PATH=%s:$PATH LOGS=%s; ", bin, n.Dir)}
+	m := machine{Host: n.AddHost(name, 4096), t: t}
+	m.env = fmt.Sprintf("export INSTALLED=%s/bin PATH=%[1]s/bin:%s:$PATH LOGS=%s; ", m.Disk, bin, n.Dir)
 	m.Sh("cd " + m.Disk + `; mkdir etc etc.work lib; mkdir -p /run/systemd/system
 		mount -t overlay -o lowerdir=/etc,upperdir=$PWD/etc,workdir=$PWD/etc.work etc /etc
 		mount --bind lib /var/lib
@@ -45,14 +46,15 @@ func (m machine) run(script string) string {
 	return m.Sh(m.env + script)
 }
 
-// says runs a script, and checks its exit code and that its output has a text.
-func (m machine) says(script string, code int, want string) {
+// says runs a script, and checks its exit code and that its output has a text. It returns the output.
+func (m machine) says(script string, code int, want string) string {
 	m.t.Helper()
 	p := m.Spawn("sh", "-ec", m.env+script)
 	if got := p.Wait(); got != code || !strings.Contains(p.Output(), want) {
 		m.t.Fatalf("%s: %s: got the exit code %d, want %d and %q in:\n%s", m, script, got, code, want, p.Output())
 	}
-	m.t.Logf("%s$ %s\n%s%s", m, script, p.Stderr.String(), p.Stdout.String())
+	m.t.Logf("%s$ %s\n%s%s", m, strings.TrimSpace(script), p.Stderr.String(), p.Stdout.String())
+	return p.Output()
 }
 
 // state returns a text that changes when a daemon restarts, or its configuration or key is written.
@@ -81,7 +83,7 @@ func joinLine(t *testing.T, text string) string {
 	return m[1]
 }
 
-// TestGrow follows docs/operation/install.md: one machine becomes three masters and an agent, and then loses the first master.
+// TestGrow follows docs/operation/join.md: one machine becomes three masters and an agent, and then loses the first master.
 func TestGrow(t *testing.T) {
 	testenv.Long(t)
 	netns.Run(t, func(n *netns.Network) {

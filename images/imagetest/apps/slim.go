@@ -55,6 +55,16 @@ func writeSlim(archive, full, work string) error {
 	return imagetest.WriteFile(archive, imagetest.Named{Image: slim})
 }
 
+// Open is like Image, but returns the image itself, for a test that pushes it to a registry.
+func Open(tb testing.TB, app App) v1.Image {
+	tb.Helper()
+	img, err := readImage(strings.TrimPrefix(Image(tb, app), "file://"), tb.TempDir())
+	if err != nil {
+		tb.Fatalf("read the image %s: %v", app, err)
+	}
+	return img
+}
+
 // readImage unpacks an OCI archive into dir, and returns its first image.
 func readImage(archive, dir string) (v1.Image, error) {
 	if err := exec.Command("tar", "-xf", archive, "-C", dir).Run(); err != nil {
