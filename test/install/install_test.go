@@ -23,7 +23,8 @@ var (
 	stepsFlag = flag.String("steps", "", "the steps to run, separated by commas; empty: all")
 )
 
-// TestInstall follows the first guide and docs/operation/install.md. Each step relies on those before it, so the first failure ends the test.
+// TestInstall follows the first guide and docs/operation/install.md. Each step relies on those before it, so the first
+// failure ends the test.
 func TestInstall(t *testing.T) {
 	if *debFlag == "" {
 		t.Skip("needs three VMs and a long time; `make install-test` runs it")

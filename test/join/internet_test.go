@@ -32,7 +32,9 @@ import (
 )
 
 // publicNames are the servers that internet stands in for.
-var publicNames = []string{"registry-1.docker.io", "index.docker.io", "acme-v02.api.letsencrypt.org", "acme-staging-v02.api.letsencrypt.org"}
+var publicNames = []string{
+	"registry-1.docker.io", "index.docker.io", "acme-v02.api.letsencrypt.org", "acme-staging-v02.api.letsencrypt.org",
+}
 
 // internet stands in for DNS, Docker Hub and Let's Encrypt under their real names, so that the guides need no change.
 type internet struct {
@@ -103,7 +105,8 @@ func (i *internet) serveNames() {
 			reply.Rcode = dns.RcodeNameError
 		} else if q.Qtype == dns.TypeA {
 			for _, ip := range ips.([]string) {
-				reply.Answer = append(reply.Answer, &dns.A{Hdr: dns.RR_Header{Name: q.Name, Rrtype: dns.TypeA, Class: dns.ClassINET}, A: net.ParseIP(ip)})
+				header := dns.RR_Header{Name: q.Name, Rrtype: dns.TypeA, Class: dns.ClassINET}
+				reply.Answer = append(reply.Answer, &dns.A{Hdr: header, A: net.ParseIP(ip)})
 			}
 		}
 		_ = w.WriteMsg(reply) // the client asks again
