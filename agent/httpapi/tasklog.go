@@ -41,6 +41,7 @@ type taskLog struct {
 	task    *namedTask
 	streams []string          // logger.Stdout, logger.Stderr or both
 	readers []*tasklog.Reader // one for each stream; nil if the sandbox was removed
+	times   bool              // the request asks for the times of the lines
 }
 
 // openLog opens the output of r's task. The caller must close the result.
@@ -48,7 +49,7 @@ type taskLog struct {
 // Errors: errs.Invalid; errs.Forbidden; errs.NotFound.
 func (s taskAPI) openLog(r *http.Request, tailBytes int64) (*taskLog, error) {
 	q := r.URL.Query()
-	l := &taskLog{streams: []string{logger.Stdout, logger.Stderr}}
+	l := &taskLog{streams: []string{logger.Stdout, logger.Stderr}, times: isSet(q, "times")}
 	if name := q.Get("stream"); slices.Contains(l.streams, name) {
 		l.streams = []string{name}
 	} else if name != "" {
@@ -138,7 +139,11 @@ func (l *taskLog) drain(ended bool, send func(any) error) error {
 			}
 			if len(chunk) > 0 {
 				more = true
-				err = send(web.LogEvent{Stream: l.streams[i], Text: string(chunk), Skipped: skipped, Cursor: l.cursor()})
+				event := web.LogEvent{Stream: l.streams[i], Text: string(chunk), Skipped: skipped, Cursor: l.cursor()}
+				if l.times {
+					event.Times = tasklog.Times(r, chunk)
+				}
+				err = send(event)
 			}
 			if err != nil {
 				return err

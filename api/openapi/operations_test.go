@@ -128,7 +128,7 @@ var operations = map[string][]operation{
 		{"remove_upload", "DELETE /v2/{repository}/manifests/{reference}", "Remove an upload", "", "", "uploads.Removed", oci | accepted},
 	},
 	"agents": {
-		{"get_log", "GET /task/log", "Read or follow a task's output", ofTask + "stream tail log.cursor follow download", "",
+		{"get_log", "GET /task/log", "Read or follow a task's output", ofTask + "stream tail log.cursor follow times download", "",
 			"lines web.LogEvent | application/octet-stream", atAgent | relayed},
 		{"list_files", "GET /task/files", "List a directory of a task", ofTask + "path", "", "web.Files", atAgent | relayed},
 		{"get_file", "GET /task/file", "Download a file of a task", ofTask + "path!", "", "application/octet-stream", atAgent | relayed},
@@ -213,6 +213,7 @@ var parameters = map[string]parameter{
 	"tail":             {"string", "how many bytes of each stream's earlier output to send, or all; the default is 65536"},
 	"log.cursor":       {"string", "continue after the event that had this cursor"},
 	"follow":           {"bool", "send new output until the task ends"},
+	"times":            {"bool", "add the time of each line"},
 	"download":         {"bool", "send all bytes of one stream, instead of JSON"},
 	"path":             {"string", "a path in the task's working directory"},
 	"command":          {"[]string", "the program, and each argument; the default is bash, or else sh"},

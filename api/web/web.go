@@ -95,11 +95,20 @@ type LogEvent struct {
 	Text    string `json:"text,omitempty"`    // any piece of the output; invalid UTF-8 is replaced
 	Skipped bool   `json:"skipped,omitempty"` // some output before Text is missing: not asked for, or rotated away
 	Cursor  string `json:"cursor,omitempty"`  // resumes the log after this event
+	// Times, with the parameter times, has an entry for each line of Text whose time differs from that of the line before it.
+	// The time of the lines before the first entry is unknown.
+	Times []LogTime `json:"times,omitempty"`
 
 	Live    bool `json:"live,omitempty"`    // the earlier output is complete, and new output follows
 	End     bool `json:"end,omitempty"`     // this is the last event
 	Removed bool `json:"removed,omitempty"` // with End: the sandbox is gone, so this was only the last output
 	Failure
+}
+
+// LogTime is the time at which the agent got a line of output.
+type LogTime struct {
+	Line       int   `json:"line"`                  // the number of newlines before it in LogEvent.Text
+	UnixMillis int64 `json:"unix_millis,omitempty"` // not set if the time is unknown
 }
 
 // Files lists a directory of a sandbox, sorted by name.

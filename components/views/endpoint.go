@@ -62,7 +62,7 @@ func endpointAt(path string) *endpoint {
 	case "roles":
 		return list("", fromCatalog((*catalog.Catalog).Roles))
 	case "volumes":
-		return list("id agent role team for_team", (*call).volumes)
+		return list("id agent role team for_team project", (*call).volumes)
 	case "masters":
 		return list("", (*call).masters)
 	case "services":
@@ -78,7 +78,9 @@ func endpointAt(path string) *endpoint {
 	case "explain":
 		return &endpoint{parameters: "id role agent", needsID: true, answer: (*call).explain}
 	case "history":
-		return &endpoint{parameters: "role agent task framework", shared: ifSeesAll, answer: fromCatalog((*catalog.Catalog).History)}
+		return &endpoint{
+			parameters: "role agent task framework team project service", shared: ifSeesAll, answer: fromCatalog((*catalog.Catalog).History),
+		}
 	case "shares":
 		return &endpoint{parameters: "limit", shared: ifSeesAll, answer: infallible((*catalog.Catalog).Shares)}
 	}

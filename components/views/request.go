@@ -48,7 +48,9 @@ func parseRequest(text string) (*request, error) {
 		return nil, fmt.Errorf("%w: %w", err, errs.Invalid)
 	}
 	r := &request{text: path + "?" + values.Encode(), endpoint: endpointAt(path)}
-	if slices.Contains([]string{services.Path, services.VersionsPath, services.RunsPath, services.VolumesPath, services.SnapshotsPath}, path) {
+	if slices.Contains([]string{
+		services.Path, services.VersionsPath, services.RunsPath, services.VolumesPath, services.SnapshotsPath, services.OneOffQueuePath,
+	}, path) {
 		return r, nil
 	}
 	if r.endpoint == nil {

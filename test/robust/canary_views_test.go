@@ -37,6 +37,7 @@ func (p *prober) useViews(victim known) {
 		named("lookup", "ref", "task_id"), named("lookup", "ref", "ended_task") + "&archive=true", "lookup?ref=canary&current=true",
 		"frameworks?ref=canary", named("agents", "ref", "agent_id"), named("tasks", "prefix", "task_id"),
 		named("history", "task", "task_id"), named("history", "role", "role"), named("history", "agent", "agent_id"),
+		named("history", "team", "team", "project", "project"),
 	}, watched...) {
 		path, _, _ := strings.Cut(target, "?")
 		p.send(api.Path+"/"+path, http.MethodGet, p.cluster.Master, api.Path+"/"+target, http.Header{}, nil)

@@ -2,23 +2,30 @@ package catalog
 
 import (
 	"cmp"
+	"fmt"
 	"math"
 	"slices"
 
+	"mezzo/api/errs"
 	"mezzo/api/ids"
 	api "mezzo/api/views"
 	"mezzo/components/views/series"
 )
 
-// History returns the usage of q.Task, or else of q.Agent, or else of q.Role, or else of the cluster.
+// History returns the usage of q.Task, or else of q.Agent, or else of q.Project or its q.Service, or else of q.Role, or else
+// of the cluster.
 //
-// Errors: errs.NotFound.
+// Errors: errs.Invalid; errs.NotFound.
 func (c *Catalog) History(s *Sight, q *Query) (h api.History, err error) {
 	switch {
 	case q.Task != "":
 		h, err = c.taskHistory(s, q)
 	case q.Agent != "":
 		h, err = c.agentHistory(s, q.Agent)
+	case q.Project != "":
+		h = c.serviceHistory(s, q)
+	case q.Service != "" || q.Team != "":
+		err = fmt.Errorf("team and service need the parameter project: %w", errs.Invalid)
 	case q.Role != "" && !s.seesRole(q.Role):
 		err = notFound(api.KindRole, q.Role)
 	default:
@@ -42,6 +49,12 @@ func addPoint(h *api.History, unix int64, p taskPoint) {
 	h.CPUPressure = append(h.CPUPressure, float64(p.cpuPressure)/shareSteps)
 	h.MemPressure = append(h.MemPressure, float64(p.memPressure)/shareSteps)
 	h.IOPressure = append(h.IOPressure, float64(p.ioPressure)/shareSteps)
+}
+
+func addLoad(h *api.History, l load) {
+	h.CPUUsed, h.MemUsed = append(h.CPUUsed, thousandths(l.cpus)), append(h.MemUsed, math.Round(float64(l.memBytes)))
+	h.CPUAllocated = append(h.CPUAllocated, thousandths(l.cpuAllocated))
+	h.MemAllocated = append(h.MemAllocated, math.Round(float64(l.memAllocated)))
 }
 
 // isNewer reports whether unix is later than all times.
@@ -147,9 +160,7 @@ func (c *Catalog) sumHistory(s *Sight, role string) api.History {
 	}
 	h := api.History{Times: x.times}
 	for i, l := range sums {
-		h.CPUUsed, h.MemUsed = append(h.CPUUsed, thousandths(l.cpus)), append(h.MemUsed, math.Round(float64(l.memBytes)))
-		h.CPUAllocated = append(h.CPUAllocated, thousandths(l.cpuAllocated))
-		h.MemAllocated = append(h.MemAllocated, math.Round(float64(l.memAllocated)))
+		addLoad(&h, l)
 		if role == "" {
 			h.CPUTotal = append(h.CPUTotal, thousandths(x.total[i].cpuAllocated))
 			h.MemTotal = append(h.MemTotal, math.Round(float64(x.total[i].memAllocated)))

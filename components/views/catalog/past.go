@@ -8,7 +8,7 @@ import (
 	"mezzo/components/views/series"
 )
 
-// The limits of the history. Together they keep it below about 80 MB.
+// The limits of the history. Together they keep it below about 100 MB.
 const (
 	// finestStep is the time between two samples in a small cluster, and of the cluster's sums.
 	finestStep = 10 * time.Second
@@ -20,6 +20,9 @@ const (
 	// maxAccounts have a history, and maxAccountsOfPrincipal of one principal.
 	maxAccounts            = 4096
 	maxAccountsOfPrincipal = 1024
+	// maxServices have a history, and maxServicesOfPrincipal of one principal.
+	maxServices            = 2048
+	maxServicesOfPrincipal = 256
 	// maxReservedRoles have a history of their reserved resources.
 	maxReservedRoles = 1024
 )
@@ -65,15 +68,18 @@ func (a *agent) point() agentPoint {
 // clusterPoint has the sums over all accounts and agents.
 type clusterPoint struct{ load, total load }
 
-// past has the history of the cluster. The histories of accounts and capacities have samples only at its times.
+// past has the history of the cluster. The histories of accounts, services and capacities have samples only at its times.
 type past struct {
 	cluster  series.Series[clusterPoint]
-	capacity map[string]*series.Series[load] // by the keys of Catalog.capacity
-	watched  map[*task]time.Time             // when a caller last read the task's history
+	capacity map[string]*series.Series[load]         // by the keys of Catalog.capacity
+	services map[serviceAccount]*series.Series[load] // empty if too many other services have one
+	watched  map[*task]time.Time                     // when a caller last read the task's history
 }
 
 func newPast() past {
-	return past{capacity: map[string]*series.Series[load]{}, watched: map[*task]time.Time{}}
+	return past{
+		capacity: map[string]*series.Series[load]{}, services: map[serviceAccount]*series.Series[load]{}, watched: map[*task]time.Time{},
+	}
 }
 
 // stepFor returns the time between two samples of each task and agent, if there are so many.
@@ -130,6 +136,7 @@ func (c *Catalog) record() {
 	}
 	p.cluster.Add(c.now, c.point())
 	c.recordAccounts()
+	c.recordServices()
 	maps.DeleteFunc(p.capacity, func(_ string, s *series.Series[load]) bool { return s.Due(c.now, series.Span) })
 	for role, amounts := range c.capacity {
 		if p.capacity[role] == nil && (role == "" || len(p.capacity) < maxReservedRoles) {

@@ -81,7 +81,8 @@ func (v *volume) matches(q *Query) bool {
 func (c *Catalog) Volumes(s *Sight, q *Query, ofProjects []api.Volume) (api.List[api.Volume], error) {
 	states := []api.VolumeState{api.VolumeInUse, api.VolumeUnused, api.VolumeLost}
 	return listOf(s, q, volumeOrder, c.volumes(s, ofProjects), states, func(v *volume) (api.VolumeState, bool) {
-		return v.State, selects(q.ID, v.ID) && selects(q.Agent, v.Agent) && selects(q.Role, v.Role) && q.selectsTeam(v.Team) && v.matches(q)
+		return v.State, selects(q.ID, v.ID) && selects(q.Agent, v.Agent) && selects(q.Role, v.Role) &&
+			selects(q.Project, v.Project) && q.selectsTeam(v.Team) && v.matches(q)
 	}, func(v *volume) api.Volume {
 		if v.agent != nil {
 			v.UsedBy = []api.Ref{}

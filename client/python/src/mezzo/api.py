@@ -2405,6 +2405,14 @@ class WebLogEvent(TypedDict):
     status: NotRequired[int]
     stream: NotRequired[Literal["stdout", "stderr"]]
     text: NotRequired[str]
+    times: NotRequired[list[WebLogTime]]
+
+
+class WebLogTime(TypedDict):
+    """LogTime is the time at which the agent got a line of output."""
+
+    line: int
+    unix_millis: NotRequired[int]
 
 
 class WebLogin(TypedDict):
@@ -2568,14 +2576,14 @@ class Operations:
         request = Request("GET", "/relay/{agent}/task/files", parts={"agent": agent}, query={"framework": framework, "task": task, "path": path})
         return cast('WebFiles', self.transport.json(request))
 
-    def get_log(self, agent: str, framework: str, task: str, *, stream: Literal["stdout", "stderr"] | None = None, tail: str | None = None, cursor: str | None = None, follow: bool | None = None, download: bool | None = None) -> Generator[WebLogEvent, None, None]:
+    def get_log(self, agent: str, framework: str, task: str, *, stream: Literal["stdout", "stderr"] | None = None, tail: str | None = None, cursor: str | None = None, follow: bool | None = None, times: bool | None = None, download: bool | None = None) -> Generator[WebLogEvent, None, None]:
         """Read or follow a task's output."""
-        request = Request("GET", "/relay/{agent}/task/log", parts={"agent": agent}, query={"framework": framework, "task": task, "stream": stream, "tail": tail, "cursor": cursor, "follow": follow, "download": download})
+        request = Request("GET", "/relay/{agent}/task/log", parts={"agent": agent}, query={"framework": framework, "task": task, "stream": stream, "tail": tail, "cursor": cursor, "follow": follow, "times": times, "download": download})
         return self.transport.lines(request)
 
-    def get_log_once(self, agent: str, framework: str, task: str, *, stream: Literal["stdout", "stderr"] | None = None, tail: str | None = None, cursor: str | None = None, follow: bool | None = None, download: bool | None = None) -> bytes:
+    def get_log_once(self, agent: str, framework: str, task: str, *, stream: Literal["stdout", "stderr"] | None = None, tail: str | None = None, cursor: str | None = None, follow: bool | None = None, times: bool | None = None, download: bool | None = None) -> bytes:
         """Read or follow a task's output."""
-        request = Request("GET", "/relay/{agent}/task/log", parts={"agent": agent}, query={"framework": framework, "task": task, "stream": stream, "tail": tail, "cursor": cursor, "follow": follow, "download": download})
+        request = Request("GET", "/relay/{agent}/task/log", parts={"agent": agent}, query={"framework": framework, "task": task, "stream": stream, "tail": tail, "cursor": cursor, "follow": follow, "times": times, "download": download})
         return self.transport.read(request)
 
     def get_repository(self) -> RepositoryStatus:
@@ -2803,9 +2811,9 @@ class Operations:
         request = Request("GET", "/views/frameworks", query={"current": current, "cursor": cursor, "external": external, "limit": limit, "prefix": prefix, "q": q, "ref": ref, "role": role, "sort": sort, "state": state})
         return cast('ViewsFrameworkList', self.transport.json(request))
 
-    def view_history(self, *, agent: str | None = None, current: bool | None = None, framework: str | None = None, role: str | None = None, task: str | None = None) -> ViewsHistory:
+    def view_history(self, *, agent: str | None = None, current: bool | None = None, framework: str | None = None, project: str | None = None, role: str | None = None, service: str | None = None, task: str | None = None, team: str | None = None) -> ViewsHistory:
         """Get the last hour of usage."""
-        request = Request("GET", "/views/history", query={"agent": agent, "current": current, "framework": framework, "role": role, "task": task})
+        request = Request("GET", "/views/history", query={"agent": agent, "current": current, "framework": framework, "project": project, "role": role, "service": service, "task": task, "team": team})
         return cast('ViewsHistory', self.transport.json(request))
 
     def view_lookup(self, *, archive: bool | None = None, current: bool | None = None, ref: str | None = None, state: str | None = None) -> ViewsLookup:
@@ -2873,9 +2881,9 @@ class Operations:
         request = Request("GET", "/views/tasks", query={"agent": agent, "archive": archive, "current": current, "cursor": cursor, "for_team": for_team, "framework": framework, "limit": limit, "name": name, "prefix": prefix, "principal": principal, "project": project, "q": q, "records_since": records_since, "role": role, "service": service, "since": since, "sort": sort, "state": state, "team": team})
         return cast('ViewsTaskList', self.transport.json(request))
 
-    def view_volumes(self, *, agent: str | None = None, current: bool | None = None, cursor: str | None = None, for_team: str | None = None, id: str | None = None, limit: int | None = None, q: str | None = None, role: str | None = None, sort: str | None = None, state: str | None = None, team: str | None = None) -> ViewsVolumeList:
+    def view_volumes(self, *, agent: str | None = None, current: bool | None = None, cursor: str | None = None, for_team: str | None = None, id: str | None = None, limit: int | None = None, project: str | None = None, q: str | None = None, role: str | None = None, sort: str | None = None, state: str | None = None, team: str | None = None) -> ViewsVolumeList:
         """List volumes."""
-        request = Request("GET", "/views/volumes", query={"agent": agent, "current": current, "cursor": cursor, "for_team": for_team, "id": id, "limit": limit, "q": q, "role": role, "sort": sort, "state": state, "team": team})
+        request = Request("GET", "/views/volumes", query={"agent": agent, "current": current, "cursor": cursor, "for_team": for_team, "id": id, "limit": limit, "project": project, "q": q, "role": role, "sort": sort, "state": state, "team": team})
         return cast('ViewsVolumeList', self.transport.json(request))
 
     def watch_views(self, *, get: list[str] | None = None, have: list[str] | None = None) -> Generator[ViewsUpdate, None, None]:
