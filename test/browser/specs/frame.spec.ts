@@ -196,3 +196,32 @@ test("updates and navigation leave no nodes, listeners or streams behind", async
   expect(after.jsEventListeners).toBeLessThan(before.jsEventListeners + 60);
   await expect.poll(() => master.streams.size).toBe(1);
 });
+
+test("a project shows a stalled replica with its neighbour, and the list of services shows what is unknown", async ({ page, master }) => {
+  const replicas = [{ id: "db-1", slot: 1, version: 1, state: "TASK_RUNNING", ready: true, agent_id: "n1", host: "n1" }];
+  const next = { cpus: 0.1, mem_mb: 64, automatic: true }; // smaller than the running task
+  const db = { name: "db", mode: "replicated", version: 1, state: "healthy", desired: 1, ready: 1, size: next, tasks: replicas };
+  const report = { name: "report", mode: "job", version: 1, state: "scheduled", last_outcome: "failed" };
+  const stall = { message: "It waits for disks, because of backup.", cause: { kind: "task", id: "backup-1", name: "backup", framework: "f" } };
+  const task = { id: "db-1", name: "shop/db", framework: "f", agent: "n1", service: "db", slot: 1, state: "running", allocated: size, stall };
+  const project = { team: "ann", name: "shop", framework_id: "f", services: [db, report] };
+  master.answers = {
+    me: { teams: ["ann"], may: ["manage_services"] },
+    "/services": { projects: [project], unknown_teams: ["bob"] },
+    tasks: { items: [task] },
+  };
+  const main = page.getByRole("main");
+  await page.goto(`${master.url}#/services`);
+  await expect(main).toContainText(/incomplete.*don't answer: bob/);
+  await page.getByRole("link", { name: "shop", exact: true }).click();
+  await expect(page.locator(".page-title")).toContainText("last run failed");
+  await expect(main).toContainText("db.1 is stalled");
+  await expect(page.getByRole("link", { name: "Open backup" })).toHaveAttribute("href", /backup-1/);
+  await page.getByRole("link", { name: "db", exact: true }).click();
+  await expect(page.getByRole("table", { name: "replicas" })).toContainText("stalled");
+  await page.getByRole("button", { name: "Scale" }).click();
+  await page.getByRole("dialog").getByLabel("Replicas").fill("0");
+  await expect(page.getByRole("dialog")).toContainText(/frees 4 CPUs, 4\sGiB memory/);
+  await page.goto(`${master.url}#/tasks`);
+  await expect(page.getByRole("row").filter({ hasText: "shop/db" })).toContainText(/because of backup.*stalled/);
+});

@@ -11,6 +11,8 @@ test("a log stands still while it is paused, and keeps only its end of a flood",
   await button(page, "Pause").click();
   await mezzo("ann", "exec", id, "sh", "-c", "touch $MESOS_SANDBOX/go").catch(() => {}); // the task may end first
   await expect(page.getByText("End of the output")).toBeVisible();
+  await expect(log).toHaveText(/^[\d :-]+\d\d ready$/);
+  await page.getByLabel("Times").uncheck();
   await expect(log).toHaveText("ready");
 
   await button(page, "Go to the end").click();

@@ -1,5 +1,5 @@
 import { writeFileSync } from "node:fs";
-import { accessible, act, button, cluster, expect, link, logIn, mezzo, open, row, section, tab, test, unique } from "./fixtures";
+import { accessible, act, button, cluster, expect, heading, link, logIn, mezzo, open, row, section, tab, test, unique } from "./fixtures";
 
 /** up submits a project of bob, and does not wait for it. */
 function up(project: string, services: Record<string, object>) {
@@ -45,6 +45,32 @@ test("a service shows its update as it goes, the difference, and the logs of bot
   await expect(second).toContainText("current"); // the plan has changed nothing
   await button(dialog, "Roll back").click();
   await expect(page.getByRole("region", { name: "Version 1" })).toContainText("current");
+  await mezzo("bob", "down", "-d", project);
+});
+
+test("a project shows its address, authors and charts, and a service merges its logs by time", async ({ page }) => {
+  const project = unique("site");
+  const script = "for n in 1 2 3 4; do echo out $$n; sleep 0.1; echo err $$n >&2; sleep 0.1; done; exec httpd -f -p 8000";
+  await up(project, { www: { command: ["sh", "-c", script], network_mode: undefined, ports: ["8000"] } });
+  await logIn(page, "bob");
+  await open(page, "Services", project);
+  await expect(page.getByRole("figure").filter({ hasText: "Memory" })).toContainText(/allocated\s[\d.]+\sMiB/);
+  await link(page, project).click();
+  await expect(heading(page)).toHaveText(project);
+  await expect(link(page, /^a\d:\d+$/)).toHaveAttribute("href", /^http:\/\/a\d:[1-9]\d+\/$/);
+  await expect(row(page, "www")).toContainText("1 by bob");
+  await expect(page.getByRole("figure")).toHaveCount(2);
+  await accessible(page);
+
+  await row(page, "www").getByRole("link").first().click();
+  await tab(page, "Logs");
+  await expect(page.getByRole("log")).toContainText("err 4");
+  await page.reload(); // the agent now sends all of stdout first
+  const lines = page.getByRole("log").locator(".log-line");
+  await expect(lines).toHaveCount(8);
+  const times = await lines.locator(".log-time").evaluateAll((all) => all.map((e) => Date.parse(e.getAttribute("title") ?? "")));
+  expect(times.every(Number.isFinite)).toBe(true);
+  expect(times).toEqual(times.toSorted());
   await mezzo("bob", "down", "-d", project);
 });
 

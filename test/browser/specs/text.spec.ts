@@ -4,8 +4,10 @@ import { execFileSync } from "node:child_process";
 import { expect, test } from "@playwright/test";
 import { amountText, parseAmount } from "../../../ui/src/actions/amounts";
 import { commandLine } from "../../../ui/src/actions/commands";
+import { freedText } from "../../../ui/src/actions/scale";
 import { plain, spans } from "../../../ui/src/logs/ansi";
 import { LogBuffer, maxCharacters, maxLineLength, maxLines } from "../../../ui/src/logs/buffer";
+import { addressOf } from "../../../ui/src/services/address";
 
 const texts = (buffer: LogBuffer) => buffer.snapshot().map((line) => line.text);
 
@@ -41,6 +43,34 @@ test("lines do not depend on how the output is cut into pieces", () => {
   buffer.add("b", "stdout", "other\n");
   buffer.add("a", "stdout", "llo\n");
   expect(texts(buffer)).toEqual(["oops", "other", "hello"]);
+});
+
+test("lines are merged by the time of their beginning, and each stream keeps its order", () => {
+  const at = (...times: number[]) => times.map((unix_millis, line) => ({ line, unix_millis }));
+  const buffer = new LogBuffer();
+  buffer.add("a", "stdout", "a10\na30\na4", at(10, 30, 40));
+  buffer.add("a", "stdout", "0\nclock set back\n", at(60, 5));
+  expect(texts(buffer)).toEqual(["a10", "a30", "a40", "clock set back"]);
+  buffer.add("b", "stdout", "unknown\nb20\nb20\nb35\n", [{ line: 1, unix_millis: 20 }, { line: 3, unix_millis: 35 }]);
+  expect(texts(buffer)).toEqual(["unknown", "a10", "b20", "b20", "a30", "b35", "a40", "clock set back"]);
+  expect(buffer.snapshot().map((line) => line.time)).toEqual([undefined, 10, 20, 20, 30, 35, 40, 5]);
+  expect(buffer.snapshot().map((line) => line.id)).toEqual([0, 1, 2, 3, 4, 5, 6, 7]);
+});
+
+test("only a port that a browser can reach is a link", () => {
+  expect(addressOf("8080:80/tcp", "n1").url).toBe("http://n1:8080/");
+  expect(addressOf("10.0.0.7:8443:443/tcp", "n1").url).toBe("https://10.0.0.7:8443/");
+  expect(addressOf("127.0.0.1:8080:80/tcp", "n1")).toEqual({ text: "127.0.0.1:8080 on n1" });
+  expect(addressOf("8080:80/tcp")).toEqual({ text: "8080:80/tcp" });
+  for (const port of ["5353:5353/udp", "15432:5432/tcp", "0:80/tcp"]) expect(addressOf(port, "n1").url, port).toBeUndefined();
+  for (const host of ["evil.example/x", "a@b", "a#"]) expect(addressOf("8080:80/tcp", host).url, host).toBeUndefined();
+});
+
+test("scaling down frees what the tasks have reserved", () => {
+  const [small, large] = [{ cpus: 0.1, mem_bytes: 64 << 20 }, { cpus: 0.2, mem_bytes: 512 << 20 }];
+  expect(freedText([large, large, large], 1)).toMatch(/stops 2 replicas, and frees 0.4 CPUs, 1\sGiB memory/);
+  expect(freedText([large, small], 1)).toMatch(/at least 0.1 CPUs, 64\sMiB memory and at most 0.2 CPUs, 512\sMiB/);
+  expect(freedText([large], 1)).toBe("No task stops.");
 });
 
 test("the buffer stays bounded, also without line breaks", () => {

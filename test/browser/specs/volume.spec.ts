@@ -1,5 +1,5 @@
 import { writeFileSync } from "node:fs";
-import { accessible, button, cluster, expect, logIn, mezzo, open, row, section, test, unique } from "./fixtures";
+import { accessible, button, cluster, expect, link, logIn, mezzo, open, row, section, test, unique } from "./fixtures";
 
 /** deploy starts a project of bob's, and returns the agent that has its volume. */
 async function deploy(project: string): Promise<string> {
@@ -40,5 +40,7 @@ test("a volume shows its size and its snapshots, and a drain its plan", async ({
   await expect(page.getByRole("table", { name: "snapshots" })).toContainText("good");
   await expect(main).not.toContainText("unprotected");
   await accessible(page);
+  await link(page, project).click();
+  await expect(page.getByRole("table", { name: "volumes" }).getByRole("row")).toHaveText([/Name/, /_data\s*protected/]);
   await mezzo("bob", "down", "--volumes", "-f", `${project}.yaml`);
 });

@@ -1,5 +1,5 @@
 import type { Page } from "@playwright/test";
-import { button, expect, follower, heading, logIn, mezzo, open, run, section, tab, test, unique } from "./fixtures";
+import { button, expect, follower, heading, link, logIn, mezzo, open, run, section, tab, test, unique } from "./fixtures";
 
 /** The words of Mesos. internal/testenv/words.go has the same list for the commands. */
 const mesosWords = /framework|\boffer|principal|\brole|executor|sandbox|mesos|slave|revocable|TASK_|REASON_|1\.11\.0|(^|\t)\*(\t|$)/i;
@@ -38,6 +38,7 @@ test("a person with an application meets no word of Mesos", async ({ page }) => 
   const places: [list: string, row: string, ...tabs: string[]][] = [
     ["Services", "shop/web", "Logs", "Versions"],
     ["Jobs", "shop/report"],
+    ["Queue", waiting],
     ["Tasks", "web", "Logs", "Files"],
     ["Tasks", running],
     ["Tasks", waiting],
@@ -61,5 +62,9 @@ test("a person with an application meets no word of Mesos", async ({ page }) => 
       await plain(page);
     }
   }
+  await open(page, "Services", "shop/web");
+  await link(page, "shop").click();
+  await expect(heading(page)).toHaveText("shop");
+  await plain(page);
   await mezzo("ann", "kill", running, waiting);
 });

@@ -5,12 +5,14 @@ import { useLive } from "../api/live";
 import { type Change, type Command, isJob, type Plan } from "../api/services";
 import type { Caller } from "../api/types";
 import { Notice } from "../components";
-import { cpus, megabytes, plural } from "../lib/format";
+import { amounts, plural } from "../lib/format";
 import { useResult } from "../lib/result";
 import { Differences } from "../services/Differences";
 import { fullName, policyText, type Subject } from "../services/subject";
+import { useLiveTasks } from "../services/Usage";
 import { Action, Confirm } from "./Action";
 import { commandLine, type Flags } from "./commands";
+import { freedText } from "./scale";
 
 /** useManager returns the user if they may change this service. */
 function useManager({ scope, service }: Subject): Caller | undefined {
@@ -83,8 +85,10 @@ function ScaleDialog({ subject, me, onClose }: { subject: Subject; me: Caller; o
   const [text, setText] = useState(String(desired));
   const replicas = /^\d{1,6}$/.test(text) ? Number(text) : undefined;
   const more = (replicas ?? desired) - desired;
-  const n = Math.abs(more);
-  const amounts = `${cpus(n * size.cpus)} CPUs and ${megabytes(n * size.mem_mb)}`;
+  const added = amounts({ cpus: more * size.cpus, mem_bytes: more * size.mem_mb * 2 ** 20 });
+  // size is that of the next task. A running one keeps the size of its launch.
+  const live = useLiveTasks(subject.scope);
+  const reserved = live && !live.next && new Map(live.items.filter((task) => task.agent).map((task) => [task.slot, task.allocated]));
   return (
     <Planned
       {...{ subject, me, onClose }}
@@ -98,8 +102,8 @@ function ScaleDialog({ subject, me, onClose }: { subject: Subject; me: Caller; o
         <input type="number" min={0} required value={text} onInput={(event) => setText(event.currentTarget.value)} />
       </label>
       <p>
-        {more > 0 && `It starts ${plural(n, "replica")}, and reserves ${amounts}. `}
-        {more < 0 && `It stops ${plural(n, "replica")}, and frees ${amounts}. `}
+        {more > 0 && `It starts ${plural(more, "replica")}, and reserves ${size.automatic ? "about " : ""}${added}. `}
+        {more < 0 && (reserved ? `${freedText([...reserved.values()], desired + more)} ` : `It removes ${plural(-more, "replica")}. `)}
         The next <code>mezzo up</code> sets the file's number again.
       </p>
     </Planned>

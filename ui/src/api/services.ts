@@ -2,6 +2,7 @@
 
 export interface Status {
   projects: Project[];
+  unknown_teams?: string[];
 }
 
 export interface Project {
@@ -32,6 +33,7 @@ export interface Service {
   size: Size;
   recommended?: Size;
   next_run?: string;
+  last_outcome?: Outcome;
   tasks?: Replica[];
 }
 
@@ -127,6 +129,7 @@ export interface ServiceEvent {
   id: string;
   time: string;
   kind: string;
+  service?: string;
   user?: string;
   task?: string;
   message?: string;
@@ -202,4 +205,28 @@ export interface Snapshot {
   former?: boolean;
   unreachable?: boolean;
   same_machine?: boolean;
+}
+
+export interface Queue {
+  jobs: OneOff[] | null;
+  omitted?: number;
+}
+
+export interface OneOff {
+  id: string;
+  name: string;
+  user?: string;
+  state: string;
+  message?: string;
+  priority?: number;
+  retried?: number;
+  array?: { count: number; launched: number; succeeded: number; failed?: number[] };
+  gang?: boolean;
+  place?: number;
+  waits_for?: string;
+  framework_id?: string;
+  agent_id?: string;
+  host?: string;
+  submitted: string;
+  ended?: string;
 }

@@ -5,6 +5,7 @@ import { useMesos } from "../frameworks/mesos";
 import type { SectionProps } from "../lib/router";
 import { Masters } from "../masters/Masters";
 import { Overview } from "../overview/Overview";
+import { Queue } from "../queue/Queue";
 import { Roles } from "../roles/Roles";
 import { Jobs, Services } from "../services/Services";
 import { Tasks } from "../tasks/Tasks";
@@ -24,6 +25,7 @@ export const sections: Section[] = [
   { name: "", title: "Overview", key: "o", View: Overview },
   { name: "services", title: "Services", key: "s", View: Services },
   { name: "jobs", title: "Jobs", key: "j", View: Jobs },
+  { name: "queue", title: "Queue", key: "q", View: Queue },
   { name: "tasks", title: "Tasks", key: "t", View: Tasks },
   { name: "agents", title: "Agents", key: "a", View: Agents },
   { name: "frameworks", title: "Frameworks", key: "f", View: Frameworks },

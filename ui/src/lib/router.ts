@@ -50,6 +50,7 @@ export const to = {
   role: (name: string) => href(["roles", name]),
   volume: (id: string) => href(["volumes", id]),
   master: (address: string) => href(["masters", address]),
+  project: (team: string, name: string) => href(["services", team, name]),
   service: (team: string, project: string, name: string, tab?: string) => href(withTab(["services", team, project, name], tab)),
   job: (team: string, project: string, name: string, tab?: string) => href(withTab(["jobs", team, project, name], tab)),
 };

@@ -1,5 +1,6 @@
 import type { ComponentChildren } from "preact";
 import { useMemo } from "preact/hooks";
+import { clock, dateTime, none } from "../lib/format";
 import { plain, spans } from "./ansi";
 import type { Line } from "./buffer";
 
@@ -13,6 +14,8 @@ interface Props {
   pattern?: RegExp;
   /** Shows the source of each line. */
   labelled?: boolean;
+  /** Shows the time of each line. */
+  timed?: boolean;
 }
 
 /** Lines shows output of tasks. It only ever makes text nodes of it. */
@@ -33,12 +36,13 @@ export function Lines({ lines, ...rest }: Props) {
   );
 }
 
-function Block({ lines, pattern, labelled }: Props) {
+function Block({ lines, pattern, labelled, timed }: Props) {
   return useMemo(
     () => (
       <div class="log-block" style={{ containIntrinsicBlockSize: `auto ${lines.length * 19}px` }}>
         {lines.map((line) => (
           <div key={line.id} class={line.stream === "stderr" ? "log-line log-stderr" : "log-line"}>
+            {timed && <Time millis={line.time} />}
             {labelled && (
               <span class="log-source" style={{ "--source": `var(--series-${colorOf(line.source)})` }}>
                 {line.source}{" "}
@@ -50,7 +54,20 @@ function Block({ lines, pattern, labelled }: Props) {
       </div>
     ),
     // Finished lines never change, and unfinished ones are at the end.
-    [lines.length, lines[0], lines.at(-1), pattern, labelled],
+    [lines.length, lines[0], lines.at(-1), pattern, labelled, timed],
+  );
+}
+
+/** exactTime returns the local time of a line, as "2026-12-26 14:05:09.042". */
+export const exactTime = (millis?: number) => (millis ? `${dateTime(millis / 1000)}.${String(millis % 1000).padStart(3, "0")}` : none);
+
+/** Time has the date only if that is not today's. */
+function Time({ millis }: { millis?: number }) {
+  const format = new Date(millis ?? 0).toDateString() === new Date().toDateString() ? clock : dateTime;
+  return (
+    <span class="log-time" title={millis ? exactTime(millis) : "The time is unknown"}>
+      {format(millis && millis / 1000)}{" "}
+    </span>
   );
 }
 

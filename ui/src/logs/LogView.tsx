@@ -7,7 +7,7 @@ import { useParam } from "../lib/router";
 import { plain } from "./ansi";
 import type { Line } from "./buffer";
 import type { LogState } from "./follow";
-import { Lines } from "./Lines";
+import { exactTime, Lines } from "./Lines";
 import "./logs.css";
 import { type Logs, type Source, useLogs } from "./useLogs";
 
@@ -35,6 +35,7 @@ export function LogView({ sources, merged, name = "output", children }: Props) {
   const [filter, setFilter] = useParam("find");
   const [stream, setStream] = useParam("stream");
   const [wrap, setWrap] = useState(true);
+  const [timed, setTimed] = useState(true);
   const [more, setMore] = useState(false);
   /** The output as it was when the view stopped following. */
   const [frozen, setFrozen] = useState<Logs>();
@@ -54,7 +55,7 @@ export function LogView({ sources, merged, name = "output", children }: Props) {
     if (frozen || !box.current) return;
     box.current.scrollTop = box.current.scrollHeight;
     lastTop.current = box.current.scrollTop;
-  }, [shown, frozen, wrap]);
+  }, [shown, frozen, wrap, timed]);
   const onScroll = () => {
     if (!box.current) return;
     const { scrollTop, scrollHeight, clientHeight } = box.current;
@@ -80,6 +81,9 @@ export function LogView({ sources, merged, name = "output", children }: Props) {
         <label class="check">
           <input type="checkbox" checked={wrap} onChange={() => setWrap(!wrap)} /> Wrap
         </label>
+        <label class="check">
+          <input type="checkbox" checked={timed} onChange={() => setTimed(!timed)} /> Times
+        </label>
         <span class="buttons end">
           {single && !removed ? (
             ["stdout", "stderr"].map((file) => (
@@ -88,7 +92,7 @@ export function LogView({ sources, merged, name = "output", children }: Props) {
               </a>
             ))
           ) : (
-            <button type="button" disabled={!shown.length} onClick={() => save(name, shown, merged)}>
+            <button type="button" disabled={!shown.length} onClick={() => save(name, shown, timed, merged)}>
               Download these lines
             </button>
           )}
@@ -116,7 +120,7 @@ export function LogView({ sources, merged, name = "output", children }: Props) {
               {!removed && (more || dropped) && (merged ? "Each task's page has its full download." : "The download has all that is kept.")}
             </p>
           )}
-          <Lines key={more} lines={shown} pattern={pattern} labelled={merged} />
+          <Lines key={more} lines={shown} pattern={pattern} labelled={merged} timed={timed} />
           {!shown.length && <p class="log-note muted">{emptyText(logs, all.length > 0)}</p>}
         </div>
         <div class="log-foot">
@@ -162,8 +166,10 @@ function Problems({ sources, states, merged }: { sources: Source[]; states: LogS
 }
 
 /** save downloads lines as a file. Its type keeps a browser from rendering it in the page's origin. */
-function save(name: string, lines: Line[], labelled?: boolean): void {
-  const texts = lines.map((line) => `${labelled ? `${line.source} | ` : ""}${plain(line.text)}\n`);
+function save(name: string, lines: Line[], timed: boolean, labelled?: boolean): void {
+  const texts = lines.map(
+    (line) => `${timed ? `${exactTime(line.time)} ` : ""}${labelled ? `${line.source} | ` : ""}${plain(line.text)}\n`,
+  );
   const link = document.createElement("a");
   link.href = URL.createObjectURL(new Blob(texts, { type: "application/octet-stream" }));
   link.download = `${name}.log`;

@@ -1,5 +1,5 @@
 import { socketURL, type TaskRef } from "../api/relay";
-import type { Stream } from "./buffer";
+import type { LineTime, Stream } from "./buffer";
 
 /** LogState is how far the output of one task has arrived. "ended" and "refused" are final. */
 export interface LogState {
@@ -15,6 +15,7 @@ export interface LogState {
 interface Message {
   stream?: Stream;
   text?: string;
+  times?: LineTime[];
   cursor?: string;
   skipped?: boolean;
   live?: boolean;
@@ -31,7 +32,12 @@ const silence = 45_000;
  * followLog passes the last tail bytes of a task's output to onText, and then its new output. After a broken
  * connection it continues where it was. The returned function stops it.
  */
-export function followLog(task: TaskRef, tail: number, onText: (stream: Stream, text: string) => void, onState: (state: LogState) => void) {
+export function followLog(
+  task: TaskRef,
+  tail: number,
+  onText: (stream: Stream, text: string, times?: LineTime[]) => void,
+  onState: (state: LogState) => void,
+) {
   let state: LogState = { phase: "connecting" };
   let cursor: string | undefined;
   let socket: WebSocket | undefined;
@@ -65,7 +71,7 @@ export function followLog(task: TaskRef, tail: number, onText: (stream: Stream, 
     expectMessage();
     cursor = m.cursor ?? cursor;
     if (m.skipped) update({ skipped: true });
-    if (m.text) onText(m.stream ?? "stdout", m.text);
+    if (m.text) onText(m.stream ?? "stdout", m.text, m.times);
     if (m.live) {
       failures = 0;
       update({ phase: "live" });
@@ -82,7 +88,7 @@ export function followLog(task: TaskRef, tail: number, onText: (stream: Stream, 
     update({ phase: "refused", problem: m.error });
   };
   const connect = () => {
-    socket = new WebSocket(socketURL(task, "log", { follow: 1, tail, cursor }));
+    socket = new WebSocket(socketURL(task, "log", { follow: 1, times: 1, tail, cursor }));
     socket.onmessage = (event) => receive(JSON.parse(event.data));
     socket.onclose = () => retry("The connection was lost.");
     expectMessage();

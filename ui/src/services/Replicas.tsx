@@ -1,11 +1,10 @@
-import { useLive } from "../api/live";
 import type { Replica } from "../api/services";
-import type { List, Task } from "../api/types";
 import { Age, type Column, LocalTable, Section, Status, Table, UsageBar } from "../components";
 import { bytes, cpus } from "../lib/format";
 import { to } from "../lib/router";
 import { hasEnded } from "../tasks/state";
 import type { Subject } from "./subject";
+import { useLiveTasks } from "./Usage";
 
 /** A longer list gets a filter and pages. */
 const fewReplicas = 12;
@@ -13,8 +12,7 @@ const fewReplicas = 12;
 /** Replicas lists the live tasks of a service, and the last ended one of each replica that has none. */
 export function Replicas({ subject: { scope, project, service, readable } }: { subject: Subject }) {
   const framework = project.framework_id ?? "";
-  const params = { framework, project: scope.project, service: scope.service, state: "active", limit: 500 };
-  const measured = new Map(useLive<List<Task>>("views/tasks", params).data?.items.map((task) => [task.id, task]));
+  const measured = new Map(useLiveTasks(scope)?.items.map((task) => [task.id, task]));
   const all = service.tasks ?? [];
   const occupied = new Set(all.filter((task) => !hasEnded(task.state)).map((task) => task.slot));
   const rows = all.filter((task) => !hasEnded(task.state) || !occupied.has(task.slot));
@@ -39,7 +37,7 @@ export function Replicas({ subject: { scope, project, service, readable } }: { s
         </>
       ),
     },
-    { title: "State", cell: (task) => <ReplicaStatus task={task} /> },
+    { title: "State", cell: (task) => <ReplicaStatus task={task} stalled={!!measured.get(task.id)?.stall} /> },
     { title: "Version", kind: "number", wide: true, cell: (task) => task.version },
     { title: "Agent", wide: true, cell: (task) => task.agent_id && <a href={to.agent(task.agent_id)}>{task.host}</a> },
     { title: "CPUs used / allocated", kind: "usage", wide: true, cell: bar("cpus") },
@@ -74,8 +72,8 @@ export function Replicas({ subject: { scope, project, service, readable } }: { s
   );
 }
 
-function ReplicaStatus({ task }: { task: Replica }) {
+function ReplicaStatus({ task, stalled }: { task: Replica; stalled: boolean }) {
   if (task.moving) return <Status state="updating" label="moving" />;
-  if (task.ready) return <Status state="ready" />;
+  if (task.ready) return stalled ? <Status state="stalled" tone="warn" /> : <Status state="ready" />;
   return task.state === "TASK_RUNNING" ? <Status state="starting" label="not ready" /> : <Status state={task.state} />;
 }

@@ -1,12 +1,12 @@
 import { useLive } from "../api/live";
 import { isJob, type Project, type Status as Projects, type Run, type Service } from "../api/services";
-import type { List, ServiceUsage } from "../api/types";
-import { Age, type Column, Empty, Loaded, LocalTable, Page, Status, UsageBar } from "../components";
-import { bytes, cpus } from "../lib/format";
+import { Age, type Column, Empty, Loaded, LocalTable, Notice, Page, Status } from "../components";
 import { href, type SectionProps, to } from "../lib/router";
 import { useTeam } from "../lib/team";
+import { ProjectPage } from "./ProjectPage";
 import { ServicePage } from "./ServicePage";
-import { readyText, ServiceStatus, toneOfService } from "./ServiceStatus";
+import { readyText, ServiceName, ServiceStatus, urgency } from "./ServiceStatus";
+import { keyOf, useUsageColumns } from "./Usage";
 import "./services.css";
 
 export const Services = ({ path }: SectionProps) => <Route path={path} jobs={false} />;
@@ -17,6 +17,7 @@ function Route({ path: [team, project, service, tab = ""], jobs }: SectionProps 
     const scope = { team, project, service };
     return <ServicePage key={JSON.stringify(scope)} scope={scope} tab={tab} />;
   }
+  if (team && project) return <ProjectPage key={`${team} ${project}`} scope={{ team, project }} />;
   return <Page title={jobs ? "Jobs" : "Services"}>{jobs ? <JobList /> : <ServiceList />}</Page>;
 }
 
@@ -25,25 +26,17 @@ interface Row {
   service: Service;
 }
 
-const keyOf = (team: string | undefined, project: string, service: string) => JSON.stringify([team ?? "", project, service]);
 const rowKey = ({ project, service }: Row) => keyOf(project.team, project.name, service.name);
-const urgency = ({ service }: Row) => ["bad", "warn"].indexOf(toneOfService(service)) >>> 0;
 
 function ServiceList() {
-  const usage = useLive<List<ServiceUsage>>("views/services").data?.items ?? [];
-  const byKey = new Map(usage.map((u) => [keyOf(u.team, u.project, u.service), u]));
-  const bar = (field: "cpus" | "mem_bytes") => (row: Row) => {
-    const u = byKey.get(rowKey(row));
-    return <UsageBar used={u?.used[field]} allocated={u?.allocated[field]} format={field === "cpus" ? cpus : bytes} />;
-  };
+  const usage = useUsageColumns({}, rowKey);
   return (
     <Rows
       jobs={false}
       columns={[
         { title: "Ready", kind: "number", cell: ({ service }) => readyText(service) },
         { title: "Restarts", kind: "number", wide: true, cell: ({ service }) => service.restarts ?? 0 },
-        { title: "CPUs used / allocated", kind: "usage", wide: true, cell: bar("cpus") },
-        { title: "Memory used / allocated", kind: "usage", wide: true, cell: bar("mem_bytes") },
+        ...usage,
         { title: "Ports", wide: true, cell: ({ service }) => <span class="mono">{service.ports?.join(", ")}</span> },
       ]}
     />
@@ -82,18 +75,13 @@ function Rows({ jobs, columns }: { jobs: boolean; columns: Column<Row>[] }) {
   const name = ({ project, service }: Row) => (
     <>
       <span class="muted">{project.name}/</span>
-      {service.name}
-      {service.message && (
-        <span class="row-note" title={service.message}>
-          {service.message}
-        </span>
-      )}
+      <ServiceName service={service} note={service.message} />
     </>
   );
   const empty = jobs ? (
     <Empty title="There are no jobs of Compose files" command="mezzo up">
-      Arrays, gangs, pods and other jobs of <code>mezzo run</code> are under <a href={href(["tasks"])}>Tasks</a>. This page lists the
-      services of Compose files that run to completion, once or on a schedule. Run this in such a file's directory:
+      Arrays, gangs and other jobs of <code>mezzo run</code> are in the <a href={href(["queue"])}>queue</a>. This page lists the services of
+      Compose files that run to completion, once or on a schedule. Run this in such a file's directory:
     </Empty>
   ) : (
     <Empty title="There are no services" command="mezzo up">
@@ -102,25 +90,39 @@ function Rows({ jobs, columns }: { jobs: boolean; columns: Column<Row>[] }) {
   );
   return (
     <Loaded live={live} what={jobs ? "jobs" : "services"}>
-      {({ projects }) => {
+      {({ projects, unknown_teams }) => {
         const rows = projects.flatMap((project) =>
           project.services.filter((s) => isJob(s) === jobs).map((service) => ({ project, service })),
         );
         return (
-          <LocalTable
-            label={jobs ? "jobs" : "services"}
-            rows={rows.sort((a, b) => urgency(a) - urgency(b))}
-            columns={[
-              { title: "Name", cell: name },
-              { title: "State", cell: ({ service }) => <ServiceStatus service={service} /> },
-              ...columns,
-              { title: "Team", wide: true, cell: ({ project }) => project.team },
-            ]}
-            text={({ project, service }) => [`${project.name}/${service.name}`, service.state, service.image, project.team].join(" ")}
-            rowKey={rowKey}
-            rowHref={({ project, service }) => (jobs ? to.job : to.service)(project.team, project.name, service.name)}
-            empty={empty}
-          />
+          <>
+            {unknown_teams && (
+              <Notice title="This list is incomplete">The schedulers of these teams don't answer: {unknown_teams.join(", ")}.</Notice>
+            )}
+            <LocalTable
+              label={jobs ? "jobs" : "services"}
+              rows={rows.sort((a, b) => urgency(a.service) - urgency(b.service))}
+              columns={[
+                { title: "Name", cell: name },
+                { title: "State", cell: ({ service }) => <ServiceStatus service={service} /> },
+                ...columns,
+                {
+                  title: "Project",
+                  wide: true,
+                  cell: ({ project }) => (
+                    <a class="log-link" href={to.project(project.team, project.name)}>
+                      {project.name}
+                    </a>
+                  ),
+                },
+                { title: "Team", wide: true, cell: ({ project }) => project.team },
+              ]}
+              text={({ project, service }) => [`${project.name}/${service.name}`, service.state, service.image, project.team].join(" ")}
+              rowKey={rowKey}
+              rowHref={({ project, service }) => (jobs ? to.job : to.service)(project.team, project.name, service.name)}
+              empty={!unknown_teams && empty}
+            />
+          </>
         );
       }}
     </Loaded>

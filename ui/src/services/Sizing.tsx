@@ -9,7 +9,7 @@ export function Sizing({ service: { size, recommended, desired } }: { service: S
   const freed = (field: "cpus" | "mem_mb") => (size[field] - (recommended ?? size)[field]) * Math.max(desired, 1);
   const effects = [effect(freed("cpus"), (n) => `${cpus(n)} CPUs`), effect(freed("mem_mb"), megabytes)].filter(Boolean);
   return (
-    <Section title="Size of a task">
+    <Section title="Size of the next task">
       <Table
         label="sizes"
         rows={rows}

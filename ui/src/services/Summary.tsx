@@ -3,6 +3,7 @@ import { Facts, Grid, Notice, Prose, Section, toneOf } from "../components";
 import { capital, unix } from "../lib/format";
 import { to } from "../lib/router";
 import { hasFailed } from "../tasks/state";
+import { Addresses } from "./Addresses";
 import { Events } from "./Events";
 import { Replicas } from "./Replicas";
 import { isRolling, Rollout } from "./Rollout";
@@ -10,6 +11,7 @@ import { Runs } from "./Runs";
 import { toneOfService } from "./ServiceStatus";
 import { Sizing } from "./Sizing";
 import { policyText, type Subject } from "./subject";
+import { Stalls, Usage } from "./Usage";
 
 /** Summary is the first tab of a service or job. What went wrong comes first. */
 export function Summary({ subject }: { subject: Subject }) {
@@ -17,8 +19,10 @@ export function Summary({ subject }: { subject: Subject }) {
   return (
     <>
       <Why subject={subject} />
+      <Stalls scope={subject.scope} />
       {!job && <Rollout subject={subject} />}
       {job ? <Runs subject={subject} /> : <Replicas subject={subject} />}
+      <Usage scope={subject.scope} />
       <Grid>
         <div class="stack">
           <Section title="Details">
@@ -90,6 +94,7 @@ function Details({ subject: { project, service, spec } }: { subject: Subject }) 
         ["Retries", job?.retries],
         ["Autoscale", autoscale && `${autoscale.min} to ${autoscale.max} replicas, at ${autoscale.cpu_percent}% CPU`],
         ["Updates", spec && !job && policyText(spec.update)],
+        ["Address", service.ports && service.ready > 0 && <Addresses service={service} />],
         ["Ports", lines(service.ports)],
         ["Networks", spec?.task.network_mode ?? lines(spec?.task.networks?.map((network) => network.name))],
         ["Mounts", lines(spec?.task.mounts?.map((mount) => `${mount.target} (${mount.source ?? mount.kind})`))],

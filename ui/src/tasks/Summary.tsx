@@ -1,5 +1,5 @@
 import type { TaskDetail, Traffic } from "../api/types";
-import { Facts, Grid, Labels, Section, Table, Timeline, toneOf } from "../components";
+import { Facts, Grid, Labels, Notice, Section, Table, Timeline, toneOf } from "../components";
 import { Explanation } from "../frameworks/Explanation";
 import { bytes, cpus, duration, words } from "../lib/format";
 import { to } from "../lib/router";
@@ -8,7 +8,7 @@ import type { Source } from "../logs/useLogs";
 import { Charts } from "./Charts";
 import { hasEnded, lifetime } from "./state";
 import { briefColumns, taskKey, taskLink } from "./TaskTable";
-import { Why } from "./Why";
+import { StallText, Why } from "./Why";
 
 interface Props {
   task: TaskDetail;
@@ -28,6 +28,11 @@ export function Summary({ task, output }: Props) {
   return (
     <>
       <Why task={task} />
+      {task.stall && (
+        <Notice title="It is stalled">
+          <StallText task={task} />
+        </Notice>
+      )}
       {task.state === "waiting" && !task.built_in && <Explanation framework={task.framework} brief={!!task.message} />}
       {output && (hasEnded(task.state) || task.healthy === false) && (
         <Section title="Last output" aside={<a href={output.link}>The whole log</a>}>

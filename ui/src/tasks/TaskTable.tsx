@@ -23,7 +23,7 @@ export const taskLink = (task: Task, tab?: string) => to.task(task.framework, ta
 function Name({ task }: { task: Task }) {
   const throttled = task.state === "running" && (task.used?.throttled ?? 0) >= muchThrottling;
   const why = throttled ? `throttled in ${percent(task.used?.throttled)} of periods` : task.state !== "finished" && task.message;
-  const note = why || (task.id !== titleOf(task) && task.id); // tasks often share a name
+  const note = task.stall?.message || why || (task.id !== titleOf(task) && task.id); // tasks often share a name
   return (
     <>
       <span title={task.id}>{titleOf(task)}</span>

@@ -4,6 +4,15 @@ import { bytes, capital, cpus, percent, plural } from "../lib/format";
 import { linkTo } from "../lib/router";
 import { hasEnded, hasFailed, isStarting, muchThrottling, outcome } from "./state";
 
+/** StallText says what a stalled task waits for, and links to the neighbour that causes it. */
+export function StallText({ task: { stall } }: { task: Task }) {
+  return (
+    <>
+      {stall?.message} {stall?.cause && <a href={linkTo(stall.cause)}>Open {stall.cause.name}</a>}
+    </>
+  );
+}
+
 /** Why says what is wrong with a task, and what to do about it. It shows nothing for a task that is well. */
 export function Why({ task }: { task: Task }) {
   const { used } = task;
@@ -29,11 +38,6 @@ export function Why({ task }: { task: Task }) {
                 Its limit is {bytes(task.mem_limit_bytes)}. {raise("mem_limit", "--mem")}
               </>
             )}
-          </Notice>
-        )}
-        {task.stall && (
-          <Notice title="A neighbour slows it down">
-            {task.stall.message} {task.stall.cause && <a href={linkTo(task.stall.cause)}>Open {task.stall.cause.name}</a>}
           </Notice>
         )}
         {(used?.throttled ?? 0) >= muchThrottling && (

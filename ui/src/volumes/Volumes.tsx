@@ -27,6 +27,9 @@ const columns: Column<Volume>[] = [
   { title: "Note", kind: "text", wide: true, cell: noteOf },
 ];
 
+/** briefColumns suit the volumes of one project. */
+export const briefColumns = columns.filter(({ title }) => ["Name", "Snapshot", "Size", "Agent"].includes(title));
+
 export function Volumes({ path: [id] }: SectionProps) {
   const team = useTeam();
   if (id) return <VolumePage id={id} />;
@@ -74,7 +77,14 @@ function VolumePage({ id }: { id: string }) {
             <Section title="Details">
               <Facts
                 items={[
-                  ["Kind", v.project ? `volume of the project ${v.project}` : v.resource ? "persistent volume" : "volume of a run"],
+                  [
+                    "Kind",
+                    v.project
+                      ? ["volume of the project ", <a href={to.project(v.team ?? "", v.project)}>{v.project}</a>]
+                      : v.resource
+                        ? "persistent volume"
+                        : "volume of a run",
+                  ],
                   ["Agent", agentOf(v)],
                   ["Used by", v.used_by.length > 0 ? usersOf(v) : "nothing"],
                   [
