@@ -86,7 +86,7 @@ function ScaleDialog({ subject, me, onClose }: { subject: Subject; me: Caller; o
   const replicas = /^\d{1,6}$/.test(text) ? Number(text) : undefined;
   const more = (replicas ?? desired) - desired;
   const added = amounts({ cpus: more * size.cpus, mem_bytes: more * size.mem_mb * 2 ** 20 });
-  // size is that of the next task. A running one keeps the size of its launch.
+  // size is that of the next task. A running one may have another size.
   const live = useLiveTasks(subject.scope);
   const reserved = live && !live.next && new Map(live.items.filter((task) => task.agent).map((task) => [task.slot, task.allocated]));
   return (

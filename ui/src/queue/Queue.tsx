@@ -24,7 +24,7 @@ export function Queue({ path: [team, array] }: SectionProps) {
   }
   const teams = chosen ? [chosen] : (all ?? []);
   return (
-    <Page title="Queue" summary="The jobs of mezzo run that wait or run, in the order in which they get room.">
+    <Page title="Queue" summary={<Prose text="The jobs of `mezzo run` that wait or run, in the order in which they get room." />}>
       {teams.length > maxTeams && (
         <Notice title={`These are ${maxTeams} of ${plural(teams.length, "team")}`}>Choose another one at the top of the page.</Notice>
       )}

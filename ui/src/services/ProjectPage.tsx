@@ -143,7 +143,7 @@ function Volumes({ scope }: { scope: Scope }) {
 }
 
 function Changes({ scope, project }: { scope: Scope; project: Project }) {
-  const load = () => get<{ events: ServiceEvent[] }>("services/events", { ...scope, kind: "change", last: 8 });
+  const load = () => get<{ events: ServiceEvent[] }>("services/events", { ...scope, kind: "change", last: 5 });
   const events = useResult(String(project.revision), load).data?.events;
   if (!events?.length) return null;
   const items = events.map((e) => ({ key: e.id, at: e.time, title: `${e.service ? `${e.service}: ` : ""}${e.message} by ${e.user}` }));

@@ -28,7 +28,10 @@ const columns: Column<Volume>[] = [
 ];
 
 /** briefColumns suit the volumes of one project. */
-export const briefColumns = columns.filter(({ title }) => ["Name", "Snapshot", "Size", "Agent"].includes(title));
+export const briefColumns: Column<Volume>[] = [
+  ...columns.filter(({ title }) => ["Name", "Snapshot", "Size"].includes(title)),
+  { title: "Agent", wide: true, cell: agentOf },
+];
 
 export function Volumes({ path: [id] }: SectionProps) {
   const team = useTeam();
