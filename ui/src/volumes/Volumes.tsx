@@ -80,14 +80,8 @@ function VolumePage({ id }: { id: string }) {
             <Section title="Details">
               <Facts
                 items={[
-                  [
-                    "Kind",
-                    v.project
-                      ? ["volume of the project ", <a href={to.project(v.team ?? "", v.project)}>{v.project}</a>]
-                      : v.resource
-                        ? "persistent volume"
-                        : "volume of a run",
-                  ],
+                  ["Kind", v.project ? "volume of a project" : v.resource ? "persistent volume" : "volume of a run"],
+                  ["Project", v.project && <a href={to.project(v.team ?? "", v.project)}>{v.project}</a>],
                   ["Agent", agentOf(v)],
                   ["Used by", v.used_by.length > 0 ? usersOf(v) : "nothing"],
                   [
