@@ -23,7 +23,7 @@ func (c *Catalog) History(s *Sight, q *Query) (h api.History, err error) {
 	case q.Agent != "":
 		h, err = c.agentHistory(s, q.Agent)
 	case q.Project != "":
-		h = c.serviceHistory(s, q)
+		h = serviceHistory(c, s, q)
 	case q.Service != "" || q.Team != "":
 		err = fmt.Errorf("team and service need the parameter project: %w", errs.Invalid)
 	case q.Role != "" && !s.seesRole(q.Role):

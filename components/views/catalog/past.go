@@ -136,7 +136,7 @@ func (c *Catalog) record() {
 	}
 	p.cluster.Add(c.now, c.point())
 	c.recordAccounts()
-	c.recordServices()
+	recordServices(c)
 	maps.DeleteFunc(p.capacity, func(_ string, s *series.Series[load]) bool { return s.Due(c.now, series.Span) })
 	for role, amounts := range c.capacity {
 		if p.capacity[role] == nil && (role == "" || len(p.capacity) < maxReservedRoles) {

@@ -27,7 +27,7 @@ func serviceLoad(t *task) load {
 }
 
 // recordServices adds a sample to the history of each service that has live tasks. The samples outlast those tasks.
-func (c *Catalog) recordServices() {
+func recordServices(c *Catalog) {
 	histories := c.past.services
 	maps.DeleteFunc(histories, func(_ serviceAccount, s *series.Series[load]) bool { return s.Due(c.now, series.Span) })
 	total, ofPrincipal := len(histories), map[string]int{}
@@ -61,7 +61,7 @@ func (c *Catalog) recordServices() {
 
 // serviceHistory returns the sums over the services that q selects, from their first sample on. If one of them has no history,
 // it returns only the present.
-func (c *Catalog) serviceHistory(s *Sight, q *Query) (h api.History) {
+func serviceHistory(c *Catalog, s *Sight, q *Query) (h api.History) {
 	x := newAxis(c, s)
 	sums, last := make([]load, len(x.times)), len(x.times)-1
 	complete := true
