@@ -15,6 +15,7 @@ import (
 	"mezzo/cli"
 	"mezzo/client/election"
 	"mezzo/containerizer/daemon"
+	"mezzo/containerizer/ociruntime"
 	"mezzo/doctor"
 	"mezzo/doctor/debugapi"
 	"mezzo/doctor/examine"
@@ -48,9 +49,11 @@ func doctorSettings(f *flags.Set, k authority.Kind, workDir, machineDir string) 
 		Role: doctor.Role(k), Release: versionText(), Hostname: v["hostname"], IP: v["ip"], Port: number("port"),
 		WorkDir: workDir, Open: open.insecure, IdentityDir: identityDir(workDir, k), SiteFiles: []string{v["cert"], v["ca_cert"]},
 		Unlimited: v["isolation"] == isolationNone, Containerd: v["containerd"], ContainerdDir: filepath.Join(machineDir, "containerd"),
-		Runtime: v["oci_runtime"], UserNamespaces: node.userNamespaces, NoDiskLimits: v["enforce_container_disk_quota"] == "false",
+		UserNamespaces: node.userNamespaces, NoDiskLimits: v["enforce_container_disk_quota"] == "false",
 		TunnelPort: uint16(number("network_tunnel_port")), MTU: number("network_mtu"),
 	}
+	// A daemon calls this at its start. So the doctor examines the runtime in use, also if crun is installed later.
+	s.Runtime = ociruntime.Choose(context.Background(), v["oci_runtime"])
 	if masters, err := election.Parse(v["master"] + v["masters"]); err == nil { // each daemon has only one of these flags
 		s.Masters = election.Listed(masters)
 	}

@@ -55,7 +55,7 @@ type nodeConfig struct {
 // add sets the defaults of c and registers its flags.
 func (c *nodeConfig) add(s *flags.Set) {
 	c.isolation = isolationCgroups2
-	c.runtime = ociruntime.Runc
+	c.runtime = ociruntime.Auto
 	c.userNamespaces = containerizer.UsersAuto
 	c.images.SetDefaults()
 	c.images.Headroom = images.DefaultHeadroom
@@ -68,8 +68,8 @@ func (c *nodeConfig) add(s *flags.Set) {
 			"keeps the one that it used before. At its first start, it uses the system's if that runs, and otherwise a private "+
 			"one. Change this only while no task runs.")
 	s.String(&c.runtime, "oci_runtime",
-		"Program that starts containers: runc, crun (which is faster), or the path of either. Running "+
-			"containers keep the one that started them.")
+		"Program that starts containers: runc, crun (which is faster), or the path of either. auto takes crun if version 1.28 "+
+			"or later is installed, and otherwise runc. Running containers keep the one that started them.")
 	s.Var("user_namespaces",
 		"Whether to map root in containers with an image to an unprivileged host user: auto (if the machine "+
 			"supports it), required (otherwise the agent does not start) or off (the default in open clusters).",
@@ -170,7 +170,7 @@ func (c nodeConfig) open(ctx context.Context, dir string, workDirs []string, log
 	if m.daemon, err = daemon.Connect(ctx, containerd, log); err != nil {
 		return nil, err
 	}
-	if m.runtime, err = findRuntime(ctx, c.runtime, m.daemon.Private(), log); err != nil {
+	if m.runtime, err = findRuntime(ctx, ociruntime.Choose(ctx, c.runtime), m.daemon.Private(), log); err != nil {
 		return nil, errors.Join(err, m.stopIfUnused(ctx))
 	}
 	c.images.Owner = dir

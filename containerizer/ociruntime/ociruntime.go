@@ -26,6 +26,22 @@ const (
 	Crun = "crun"
 )
 
+// Auto lets Choose pick the runtime.
+const Auto = "auto"
+
+// Choose returns the program to pass to Find. For Auto, that is crun if it is installed, fits this machine and has no known
+// security hole, and otherwise runc. Any other setting is returned as it is.
+func Choose(ctx context.Context, setting string) string {
+	if setting != Auto {
+		return setting
+	}
+	r, err := Find(ctx, Crun)
+	if err == nil && r.Name == Crun && r.numbers(3) != nil && r.Warning() == "" {
+		return Crun
+	}
+	return Runc
+}
+
 // Runtime describes an installed OCI runtime. The zero value is a runc of unknown version in containerd's PATH.
 type Runtime struct {
 	Name    string // Runc or Crun
@@ -146,7 +162,8 @@ func (r Runtime) IgnoresZeroOOMScore() bool { return r.Name == Crun && r.before(
 // Warning describes a known security hole of r; it is empty if there is none. Distributions may have fixed the
 // hole without changing the version.
 //
-// Sources: runc's advisories, whose fixes are in 1.2.8, 1.3.3 and 1.4.0; crun's NEWS for 1.28.
+// Sources: runc's advisories, whose fixes are in 1.2.8, 1.3.3 and 1.4.0; crun's NEWS for 1.28. Its later holes,
+// CVE-2026-88264 and CVE-2026-88265, need a container without a mount on /dev, which mezzo never creates.
 func (r Runtime) Warning() string {
 	switch {
 	case r.Name == Runc && (r.before(1, 2, 8) || r.before(1, 3, 3) && !r.before(1, 3, 0)):
@@ -161,19 +178,25 @@ func (r Runtime) Warning() string {
 
 // before reports whether r is older than the given version. It returns false if r's version has an unknown format.
 func (r Runtime) before(version ...int) bool {
+	numbers := r.numbers(len(version))
+	return numbers != nil && slices.Compare(numbers, version) < 0
+}
+
+// numbers returns the first count numbers of r's version, or nil if the version has an unknown format.
+func (r Runtime) numbers(count int) []int {
 	text := strings.TrimPrefix(r.Version, "v")
 	if i := strings.IndexAny(text, "+-~"); i >= 0 {
 		text = text[:i]
 	}
-	numbers := make([]int, len(version)) // crun leaves out a patch number of 0
+	numbers := make([]int, count) // crun leaves out a patch number of 0
 	for i, part := range strings.Split(text, ".") {
 		n, err := strconv.Atoi(part)
 		if err != nil {
-			return false
+			return nil
 		}
 		if i < len(numbers) {
 			numbers[i] = n
 		}
 	}
-	return slices.Compare(numbers, version) < 0
+	return numbers
 }

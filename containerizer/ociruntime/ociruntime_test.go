@@ -61,6 +61,33 @@ func TestKnownProblems(t *testing.T) {
 	}
 }
 
+// TestChoose checks that the default is crun only if that is known to be safe. Debian 12 has 1.8.1, and Debian 13 has 1.21.
+func TestChoose(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv("PATH", dir)
+	if got := Choose(t.Context(), Auto); got != Runc {
+		t.Errorf("without crun, got %s", got)
+	}
+	whereFit := Crun
+	if readCgroups("/sys/fs/cgroup").split {
+		whereFit = Runc
+	}
+	for version, want := range map[string]string{
+		"1.8.1" + allFeatures: Runc, "1.21" + allFeatures: Runc, "1.27.1" + allFeatures: Runc, "UNKNOWN" + allFeatures: Runc,
+		"1.28\n+CAP +EBPF": Runc, "1.28" + allFeatures: whereFit, "2.0" + allFeatures: whereFit,
+	} {
+		if err := os.WriteFile(filepath.Join(dir, Crun), []byte("#!/bin/sh\necho 'crun version "+version+"'"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if got := Choose(t.Context(), Auto); got != want {
+			t.Errorf("with crun %q, got %s, want %s", version, got, want)
+		}
+		if got := Choose(t.Context(), Runc); got != Runc {
+			t.Errorf("with crun %q, the setting runc became %s", version, got)
+		}
+	}
+}
+
 func TestFind(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("PATH", dir)
