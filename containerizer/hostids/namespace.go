@@ -36,15 +36,14 @@ var mayHaveOwners = sync.OnceValue(func() bool {
 // mounts them.
 //
 // A thread can't create a user namespace, so a child process does. The child never runs: tracing stops it at its exec.
+// Until then it shares the agent's memory, because a copy would cost a page fault for each page that the agent then writes.
+// The agent's thread is suspended meanwhile. So it writes the mapping afterwards: with attr.UidMappings, the child would
+// wait for it forever.
 func NewNamespaces(m Mapping, flags uintptr, keep func(dir string) error) error {
-	attr := &syscall.SysProcAttr{Cloneflags: flags, Ptrace: true, Pdeathsig: syscall.SIGKILL}
-	for _, e := range m {
+	attr := &syscall.SysProcAttr{Cloneflags: flags | unix.CLONE_VM | unix.CLONE_VFORK, Ptrace: true, Pdeathsig: syscall.SIGKILL}
+	if m != nil {
 		attr.Cloneflags |= unix.CLONE_NEWUSER
-		attr.GidMappingsEnableSetgroups = true
-		attr.UidMappings = append(attr.UidMappings,
-			syscall.SysProcIDMap{ContainerID: int(e.ContainerID), HostID: int(e.HostID), Size: int(e.Size)})
 	}
-	attr.GidMappings = attr.UidMappings
 	return setns.OnSpareThread(func() error { // the child dies with the thread that has started it
 		if m != nil && mayHaveOwners() {
 			if err := actAs(m.Owner()); err != nil {
@@ -56,8 +55,24 @@ func NewNamespaces(m Mapping, flags uintptr, keep func(dir string) error) error 
 			return fmt.Errorf("%w; check the sysctls user.max_user_namespaces and user.max_net_namespaces", err)
 		}
 		defer killAndReap(pid)
+		if err := m.apply(pid); err != nil {
+			return err
+		}
 		return keep(fmt.Sprintf("/proc/%d/ns", pid))
 	})
+}
+
+// apply maps the users and groups of a process's new user namespace. It does nothing if m is nil.
+func (m Mapping) apply(pid int) error {
+	if m == nil {
+		return nil
+	}
+	var text []byte
+	for _, e := range m {
+		text = fmt.Appendf(text, "%d %d %d\n", e.ContainerID, e.HostID, e.Size)
+	}
+	dir := fmt.Sprint("/proc/", pid)
+	return errors.Join(os.WriteFile(dir+"/uid_map", text, 0), os.WriteFile(dir+"/gid_map", text, 0))
 }
 
 // actAs changes the effective user of the calling thread, which must end afterwards. The thread keeps its capabilities, and
