@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"mezzo/api/errs"
 	"mezzo/api/services"
@@ -66,6 +67,35 @@ func TestOnlySafeRequestsAreRepeated(t *testing.T) {
 		if requests.Load() != c.want || (err == nil) != (c.want == 2) {
 			t.Errorf("%+v: %d requests, and the error %v", c, requests.Load(), err)
 		}
+	}
+}
+
+// TestReadsShareAProbe checks that reads in quick succession need no probe of their own, and that each change has one.
+func TestReadsShareAProbe(t *testing.T) {
+	var probes atomic.Int64
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == operatorPath {
+			probes.Add(1)
+			w.WriteHeader(http.StatusMethodNotAllowed)
+		}
+	}))
+	defer s.Close()
+	c := New(Config{Masters: Addresses{s.Listener.Addr().String()}})
+	const requests = 20
+	probesFor := func(repeatable bool) int64 {
+		for range requests {
+			if err := c.WithLeader(t.Context(), repeatable, func(context.Context, string) error { return nil }); err != nil {
+				t.Fatal(err)
+			}
+		}
+		return probes.Swap(0)
+	}
+	began := time.Now()
+	if got := probesFor(true); got > 1+int64(time.Since(began)/probeLifetime) {
+		t.Errorf("%d reads in %v took %d probes", requests, time.Since(began), got)
+	}
+	if got := probesFor(false); got < requests {
+		t.Errorf("%d changes took only %d probes", requests, got)
 	}
 }
 

@@ -31,6 +31,8 @@ const (
 	quietRounds = 5
 	// slowFactor stretches the wait for a leader if a master has not answered at all, because it may be a busy leader.
 	slowFactor = 3
+	// probeLifetime is how long repeatable requests go to a leader without a new probe. That covers the reads of one command.
+	probeLifetime = 100 * time.Millisecond
 )
 
 // electionBackoff spaces the rounds. It stays short, because a person waits and the request soon gives up.
@@ -55,16 +57,19 @@ func (c *Client) WithLeader(ctx context.Context, repeatable bool, send func(ctx 
 			reminded = time.Now()
 		}
 	}
-	for {
-		addr, err := c.finder.Find(ctx, func(e *leader.NotFoundError) error {
-			err := c.GiveUp(e)
-			if err == nil && e.Rounds > quietRounds && (!e.Silent || e.Elapsed > ElectionTime) {
-				remind(e)
+	failed := func(e *leader.NotFoundError) error {
+		err := c.GiveUp(e)
+		if err == nil && e.Rounds > quietRounds && (!e.Silent || e.Elapsed > ElectionTime) {
+			remind(e)
+		}
+		return err
+	}
+	for addr := c.finder.Recent(probeLifetime); ; addr = "" {
+		var err error
+		if addr == "" || !repeatable {
+			if addr, err = c.finder.Find(ctx, failed); err != nil {
+				return err
 			}
-			return err
-		})
-		if err != nil {
-			return err
 		}
 		err = c.whileLeading(ctx, addr, send)
 		switch {

@@ -38,7 +38,21 @@ type Finder struct {
 	Path    string         // the API that the caller uses, such as "/api/v1"
 	Backoff backoff.Policy // spaces the rounds of a search
 
-	last atomic.Pointer[string] // the leader that was found last, which is probed first; nil at first
+	last atomic.Pointer[found] // the leader that was found last, which is probed first; nil at first
+}
+
+// found is a leader, with the time of its answer.
+type found struct {
+	addr string
+	at   time.Time
+}
+
+// Recent returns the leader that Find has found within maxAge, or "".
+func (f *Finder) Recent(maxAge time.Duration) string {
+	if last := f.last.Load(); last != nil && time.Since(last.at) < maxAge {
+		return last.addr
+	}
+	return ""
 }
 
 // Find returns the address of the leader. It probes the masters in rounds. Each master has a
@@ -68,9 +82,8 @@ func (f *Finder) Find(ctx context.Context, failed func(*NotFoundError) error) (s
 		}
 		s.await(ctx, retry.Next(), func() bool { return false })
 	}
-	addr := s.leader
-	f.last.Store(&addr)
-	return addr, nil
+	f.last.Store(&found{s.leader, time.Now()})
+	return s.leader, nil
 }
 
 // Leads reports whether the master at addr confirms within liveness.Suspect that it leads.

@@ -55,7 +55,7 @@ func (s *search) runRound(ctx context.Context) (*NotFoundError, error) {
 	s.round++
 	s.probed = 0
 	if last := s.finder.last.Load(); last != nil {
-		s.giveHeadStart(ctx, *last)
+		s.giveHeadStart(ctx, last.addr)
 	}
 	if s.leader != "" {
 		return nil, nil
