@@ -28,6 +28,7 @@ import (
 	"mezzo/agent/steps/worker"
 	"mezzo/cli"
 	"mezzo/cmd/internal/program"
+	_ "mezzo/internal/startheap" // saves each command three garbage collections
 	"mezzo/internal/tasktool"
 )
 

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"os"
 	"os/exec"
+	"runtime/debug"
 	"slices"
 	"syscall"
 	"time"
@@ -53,6 +54,9 @@ func Begin(prepare func() error) {
 		os.Exit(1)
 	}
 	_ = unix.Send(LinkFD, []byte(ready), unix.MSG_NOSIGNAL) // if the agent is gone, the next read shows that
+
+	// The process may now idle for months, so it returns the garbage of the init functions before it.
+	debug.FreeOSMemory()
 }
 
 func confine() error {

@@ -14,11 +14,14 @@ import (
 // so does each step of a fetch. The largest package needs about 0.4 MB, apart from the one named below.
 func TestStartupIsCheap(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), native.Binary(t), "version")
-	cmd.Env = append(os.Environ(), "GODEBUG=inittrace=1")
+	cmd.Env = append(os.Environ(), "GODEBUG=inittrace=1,gctrace=1", "GOGC=")
 	out, err := cmd.CombinedOutput()
 	inits := regexp.MustCompile(`(?m)^init (\S+) .* (\d+) bytes`).FindAllStringSubmatch(string(out), -1)
 	if err != nil || len(inits) == 0 {
 		t.Fatalf("got no trace: %v\n%s", err, out)
+	}
+	if gc := regexp.MustCompile(`gc \d+ @.*`).Find(out); gc != nil {
+		t.Errorf("the command has collected garbage, which package startheap should prevent: %s", gc)
 	}
 	// compose-go imports this library, which compiles five schemas: 1.7 MB and about 10 ms. The logger of each
 	// container must take over before that.
