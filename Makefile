@@ -253,7 +253,7 @@ race-packages:
 	CGO_ENABLED=1 go list $(RACE) -export -test -deps $(CONCURRENT) >/dev/null
 
 BENCH ?=
-bench: build ## run benchmarks; BENCH=allocator, parts, replog, launch, run, api, scale, services, queue, sharing, security, agent, network, isolation, volumes or page selects one; MARKDOWN=1 prints tables for docs/reference/performance.md
+bench: build ## run benchmarks; BENCH=allocator, parts, replog, launch, run, api, scale, services, queue, sharing, security, agent, network, isolation, peers, volumes or page selects one; MARKDOWN=1 prints tables for docs/reference/performance.md
 	@test/bench.sh $(BENCH)
 
 FUZZTIME ?= 20s

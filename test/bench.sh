@@ -20,6 +20,9 @@
 #              PROFILES=DIR saves profiles of the masters in scale, services and network
 #   isolation  PostgreSQL, a request server and the master beside seven kinds of hogs, in a VM, compared with Docker
 #              (DEB=FILE for a ready package; ONLY=mezzo, HOGS=io,memory, WINDOW=20s); only if it is named
+#   peers      the same work for mezzo, Docker Swarm, Nomad and the bare runtime, with limits: in a VM unless this machine has cgroups v2
+#              (ONLY=mezzo,swarm, ROWS=idle,start, REPLICAS=50, ROUNDS=2, IMAGE_MIB=256; NO_LIMITS=1 stays on a machine with
+#              cgroups v1; `bin/peersbench -h` lists all names); only if it is named
 #   volumes    PostgreSQL with 1 GiB under pgbench: pauses, downtime and bytes sent (ONLY=ext4, SCALE=68); only if it is named
 #   page       the web page's API with 10,000 simulated agents: first answers, 100 open pages
 #              (AGENTS=1000; STAY=1 keeps an open cluster running for a browser, or for test/browser/measure.mjs)
@@ -49,12 +52,15 @@ for name in ${*:-allocator parts replog launch api scale services sharing securi
 		go build -o bin/scalebench ./test/bench/scale && bin/scalebench -agents "${AGENTS:-10000}" -only network -masters "${MASTERS:-3}" -tasks "${TASKS:-3}" -rounds "${ROUNDS:-3}" ${CLOSED:+-closed} ${PROFILES:+-profiles "$PROFILES"} ;;
 	isolation) test/deps.sh isolation && test/e2e/vm/host-deps.sh && { [ -n "${DEB:-}" ] || make dist ARCHS=amd64 MACOS=; } &&
 		go run ./test/bench/isolation -deb "${DEB:-$(echo dist/*_amd64.deb)}" ${ONLY:+-only "$ONLY"} ${HOGS:+-hogs "$HOGS"} ${WINDOW:+-window "$WINDOW"} ;;
+	peers) test/deps.sh peers && CGO_ENABLED=0 go build -o bin/peersbench ./test/bench/peers && programs=$(test/bench/peers/programs.sh) &&
+		bin/peersbench -programs "$programs" ${ONLY:+-only "$ONLY"} ${ROWS:+-rows "$ROWS"} -replicas "${REPLICAS:-50}" -rounds "${ROUNDS:-2}" \
+			-image "${IMAGE_MIB:-256}" ${NO_LIMITS:+-no_limits} ${KEEP:+-keep} ;;
 	volumes) test/deps.sh native long && MEZZO_TEST_LONG=1 MEZZO_TEST_REQUIRED=1 MEZZO_BIN=$PWD/bin/mezzo go test ./test/volumes -v -count=1 -timeout 0 \
 		-run "TestMeasure/${ONLY:-}" -measure "${SCALE:-68}" | tee bin/volumes.log | sed -n 's/.* FIGURE //p; /^ok\|FAIL/p' &&
 		bench 1x ./agent/snapshot ;;
 	page) go build -o bin/scalebench ./test/bench/scale && bin/scalebench -agents "${AGENTS:-10000}" -only page -window 30s $([ -n "${STAY:-}" ] && echo -stay || echo -closed) ;;
 	*)
-		echo "bench: unknown benchmark $name; choose from allocator, parts, replog, launch, run, api, scale, services, queue, sharing, security, agent, network, isolation, volumes, page" >&2
+		echo "bench: unknown benchmark $name; choose from allocator, parts, replog, launch, run, api, scale, services, queue, sharing, security, agent, network, isolation, peers, volumes, page" >&2
 		exit 1
 		;;
 	esac

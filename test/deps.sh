@@ -48,9 +48,10 @@ packages() {
 	isolation) echo postgresql docker-compose busybox-static ;;
 	# Without libvirt-daemon-system, which would start a libvirt on the host, with a bridge and firewall rules.
 	vagrant) echo vagrant vagrant-libvirt libvirt-daemon libvirt-daemon-driver-qemu libvirt-clients dnsmasq-base iptables slirp4netns ;;
+	peers) packages demo && echo crun iptables libdevmapper1.02.1 ;;
 	gen) echo protobuf-compiler libprotobuf-dev ;; # the latter has google/protobuf/*.proto
 	*)
-		echo "deps.sh: no group $1; there are demo, stories, native, libmesos, ui, bench, queue, long, isolation, vagrant and gen" >&2
+		echo "deps.sh: no group $1; there are demo, stories, native, libmesos, ui, bench, queue, long, isolation, peers, vagrant and gen" >&2
 		exit 2
 		;;
 	esac

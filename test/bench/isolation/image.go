@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"mezzo/images/imagetest"
+	"mezzo/test/bench/guest"
 )
 
 // prepareFiles runs in a scratch directory, with the checkout as $1 and PostgreSQL's directory of programs as $2. It puts load and a
@@ -39,7 +40,7 @@ func writeImage(ctx context.Context, checkout, dir string) (err error) {
 	if len(servers) == 0 {
 		return errors.New("PostgreSQL is not installed: run `test/deps.sh isolation`")
 	}
-	if err := shell(ctx, dir, prepareFiles, checkout, filepath.Dir(servers[0])); err != nil {
+	if err := guest.Shell(ctx, dir, prepareFiles, checkout, filepath.Dir(servers[0])); err != nil {
 		return err
 	}
 	img, err := imagetest.WithPrograms(filepath.Join(dir, "root"), servers[0])

@@ -11,13 +11,12 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"strings"
 	"syscall"
-	"time"
 
+	"mezzo/test/bench/guest"
 	"mezzo/test/e2e/cluster"
 )
 
@@ -34,8 +33,7 @@ type bench struct {
 	diskMiB           int
 	keep              bool
 
-	*cluster.Cluster
-	node *cluster.Node
+	*guest.Guest
 }
 
 func main() {
@@ -63,12 +61,12 @@ func (b *bench) run(ctx context.Context, systems []string) (err error) {
 		return err
 	}
 	defer os.RemoveAll(b.dir)
-	progress("building the image")
+	guest.Progress("building the image")
 	if err := writeImage(ctx, b.checkout, b.dir); err != nil {
 		return err
 	}
 	if !b.keep {
-		defer func() { _ = b.vm(context.WithoutCancel(ctx), "down") }() // it prints its own error
+		defer func() { _ = guest.VM(context.WithoutCancel(ctx), "down") }() // it prints its own error
 	}
 	for _, name := range systems {
 		start, ok := map[string]func(context.Context) (system, error){"mezzo": b.startMezzo, "docker": b.startDocker}[name]
@@ -84,15 +82,11 @@ func (b *bench) run(ctx context.Context, systems []string) (err error) {
 
 // measure starts a system on a fresh VM, and prints its table, what the kernel has killed, and whether its daemons have survived.
 func (b *bench) measure(ctx context.Context, start func(context.Context) (system, error)) (err error) {
-	if err := b.vm(ctx, "up", "-fresh"); err != nil {
-		return err
-	}
-	if b.Cluster, err = cluster.Load(); err != nil {
+	if b.Guest, err = guest.Up(ctx, nodeDir, "-fresh"); err != nil {
 		return err
 	}
 	defer b.Close()
-	b.node = b.Nodes[0]
-	if err := b.push(ctx, filepath.Join(b.dir, "image.tar"), filepath.Join(b.dir, "root/bin/load")); err != nil {
+	if err := b.Push(ctx, filepath.Join(b.dir, "image.tar"), filepath.Join(b.dir, "root/bin/load")); err != nil {
 		return err
 	}
 	s, err := start(ctx)
@@ -100,16 +94,16 @@ func (b *bench) measure(ctx context.Context, start func(context.Context) (system
 		return err
 	}
 	const daemons = "systemctl show --value -p MainPID containerd mezzo-master mezzo-agent docker"
-	before, err := b.sh(ctx, "sync; "+daemons)
+	before, err := b.Sh(ctx, "sync; "+daemons)
 	if err != nil {
 		return err
 	}
-	if err := b.vm(ctx, "throttle", fmt.Sprint(b.diskMiB)); err != nil {
+	if err := guest.VM(ctx, "throttle", fmt.Sprint(b.diskMiB)); err != nil {
 		return err
 	}
 	fmt.Printf("\n**%s**\n\n", s.version)
 	// The probe has the highest weights, in a slice of its own.
-	p, err := b.node.Start(ctx, cluster.Command{Stdout: os.Stdout, Stderr: os.Stderr, Args: []string{"sh", "-ec", `
+	p, err := b.Node.Start(ctx, cluster.Command{Stdout: os.Stdout, Stderr: os.Stderr, Args: []string{"sh", "-ec", `
 		systemctl set-property --runtime probe.slice CPUWeight=10000 MemoryMin=32M
 		exec systemd-run --quiet --scope --slice=probe.slice -p MemoryMin=32M ` + nodeDir + "/load probe -hogs=" + b.hogs +
 		" -window=" + b.window + " -agent=/sys/fs/cgroup$(systemctl show --value -p ControlGroup " + s.unit + ") " + s.probeFlags}})
@@ -120,48 +114,14 @@ func (b *bench) measure(ctx context.Context, start func(context.Context) (system
 	if err != nil {
 		return err
 	}
-	after, err := b.sh(ctx, daemons)
+	after, err := b.Sh(ctx, daemons)
 	if err != nil {
 		return err
 	}
-	kills, err := b.sh(ctx, `dmesg | sed -n 's/.*Killed process [0-9]* (\([^)]*\)).*/\1/p' | sort | uniq -c | xargs`)
+	kills, err := b.Sh(ctx, `dmesg | sed -n 's/.*Killed process [0-9]* (\([^)]*\)).*/\1/p' | sort | uniq -c | xargs`)
 	fmt.Printf("\nThe daemons have survived: %v. The kernel has killed these processes (a hog's are exe): [%s]\n", before == after, kills)
 	if err == nil && code != 0 {
-		progress("a victim did not come back, so the table is incomplete")
+		guest.Progress("a victim did not come back, so the table is incomplete")
 	}
 	return err
 }
-
-// vm runs a subcommand of test/e2e/vm.
-func (b *bench) vm(ctx context.Context, args ...string) error {
-	return shell(ctx, b.checkout, `exec go run ./test/e2e/vm "$@"`, args...)
-}
-
-// push copies files to nodeDir.
-func (b *bench) push(ctx context.Context, paths ...string) error {
-	for _, path := range paths {
-		if err := b.node.Push(ctx, path, nodeDir+"/"+filepath.Base(path)); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// sh runs a script in the VM's nodeDir, and returns its output.
-func (b *bench) sh(ctx context.Context, script string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, 20*time.Minute)
-	defer cancel()
-	return b.node.Output(ctx, "sh", "-ec", "cd "+nodeDir+"; "+script)
-}
-
-// shell runs a script on this machine, in dir. Its output goes to stderr.
-func shell(ctx context.Context, dir, script string, args ...string) error {
-	cmd := exec.CommandContext(ctx, "sh", append([]string{"-ec", script, "sh"}, args...)...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr = dir, os.Stderr, os.Stderr
-	if err := cmd.Run(); err != nil {
-		return fmt.Errorf("%.60q: %w", strings.TrimSpace(script), err)
-	}
-	return nil
-}
-
-func progress(what string) { fmt.Fprintln(os.Stderr, time.Now().Format(time.TimeOnly), what) }
