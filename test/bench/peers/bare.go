@@ -30,8 +30,8 @@ func (b *bare) settle(service) {}
 
 // forAll returns a command that runs a script for all containers of a service at once, with the container's name in $c.
 func (b *bare) forAll(s service, script string) []string {
-	return []string{"sh", "-ec", fmt.Sprintf(`cd %s; for c in %s.*; do %s >>runtime.log 2>&1 & all="$all $!"; done; for p in $all; do wait $p; done`,
-		b.first.dir, s.name, script)}
+	const loop = `cd %s; for c in %s.*; do %s >>runtime.log 2>&1 & all="$all $!"; done; for p in $all; do wait $p; done`
+	return []string{"sh", "-ec", fmt.Sprintf(loop, b.first.dir, s.name, script)}
 }
 
 func (b *bare) deploy(s service, _ bool) []string {

@@ -114,7 +114,8 @@ func (m *machine) powerOff() {
 
 // command returns a command that runs on the machine.
 func (m *machine) command(ctx context.Context, args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, "nsenter", slices.Concat([]string{"-m", "-u", "-i", "-n", "-p", "-C", "-t", fmt.Sprint(m.init.Pid)}, args)...)
+	enter := []string{"-m", "-u", "-i", "-n", "-p", "-C", "-t", fmt.Sprint(m.init.Pid)}
+	cmd := exec.CommandContext(ctx, "nsenter", slices.Concat(enter, args)...)
 	cmd.WaitDelay = time.Second
 	cmd.Env = append(os.Environ(), "HOME="+m.dir, "TMPDIR="+m.dir+"/tmp", "NOMAD_ADDR=http://"+m.ip+":4646", "CHECKPOINT_DISABLE=1")
 	if m.cgroup != nil {

@@ -136,7 +136,10 @@ func (s settings) compareInVM(ctx context.Context) error {
 		return err
 	}
 	peers, _ := filepath.Glob(filepath.Join(s.programs, "*"))
-	if err := errors.Join(g.Push(ctx, append(peers, self, s.mezzo)...), g.PushPackages(ctx, "crun", "iptables", "libdevmapper1.02.1")); err != nil {
+	if err := g.Push(ctx, append(peers, self, s.mezzo)...); err != nil {
+		return err
+	}
+	if err := g.PushPackages(ctx, "crun", "iptables", "libdevmapper1.02.1"); err != nil {
 		return err
 	}
 	if _, err := g.Sh(ctx, "find . -name '*.deb' | xargs -r dpkg -i; rm -f ./*.deb; systemctl stop containerd; sync"); err != nil {

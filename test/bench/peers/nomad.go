@@ -69,7 +69,8 @@ func (n *nomad) join(m *machine) {
 		Drivers map[string]struct{ Healthy bool }
 	}
 	awaitNomad(n.first, "nodes", func(all []node) bool {
-		return len(all) == n.clients && !slices.ContainsFunc(all, func(c node) bool { return c.Status != "ready" || !c.Drivers["docker"].Healthy })
+		unready := func(c node) bool { return c.Status != "ready" || !c.Drivers["docker"].Healthy }
+		return len(all) == n.clients && !slices.ContainsFunc(all, unready)
 	})
 }
 

@@ -139,7 +139,9 @@ func (o *observer) measureOneMachine() {
 	if o.wants("update") {
 		old := o.start("", o.service("update", o.updated()))
 		updated := o.service(old.name, old.replicas)
-		o.timed("update", o.system.deploy(updated, true), func(time.Duration) bool { return o.runs(updated) && len(o.census.replicas(old.mark)) == 0 })
+		o.timed("update", o.system.deploy(updated, true), func(time.Duration) bool {
+			return o.runs(updated) && len(o.census.replicas(old.mark)) == 0
+		})
 		o.system.settle(updated)
 		o.remove("", updated)
 	}
@@ -190,7 +192,7 @@ func calm() {
 	}
 }
 
-// pollInterval bounds the error of all times.
+// pollInterval bounds the error of all times, unless the machine is so slow that a look at /proc takes milliseconds.
 const pollInterval = 10 * time.Millisecond
 
 // timed runs a command, and records the time and the machine's CPU time until done returns true. done gets the time so far.

@@ -39,10 +39,15 @@ func number(text string) int {
 
 // until polls a condition. If that takes longer than patience, the round ends.
 func until(what string, patience, step time.Duration, condition func() bool) {
-	for began := time.Now(); !condition(); time.Sleep(step) {
+	for began := time.Now(); ; {
+		asked := time.Now()
+		if condition() {
+			return
+		}
 		if time.Since(began) > patience {
 			must(fmt.Errorf("waited %v for %s", patience, what))
 		}
+		time.Sleep(max(step, min(4*time.Since(asked), 20*step))) // on an emulated CPU, polling would starve the system
 	}
 }
 

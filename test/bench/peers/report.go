@@ -105,7 +105,8 @@ func (s settings) report(all map[string][]sample) string {
 	}
 	text := s.table(all, peers)
 	if len(costs) > 0 {
-		text += "\nWhat mezzo's protections cost. Each column lacks one; no-tls also lacks logins.\n" + s.table(all, append([]string{"mezzo"}, costs...))
+		text += "\nWhat mezzo's protections cost. Each column lacks one; no-tls also lacks logins.\n"
+		text += s.table(all, append([]string{"mezzo"}, costs...))
 	}
 	text += notes
 	if !hasCgroups2() {

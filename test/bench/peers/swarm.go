@@ -60,6 +60,7 @@ func (w *swarm) commands(s service) map[string][]string {
 	task := strings.Fields(w.first.run("docker", "service", "ps", "-q", s.name))[0]
 	container := strings.Fields(w.first.run("docker", "ps", "-q"))[0]
 	return map[string][]string{
-		"ps": {"docker", "service", "ps", s.name}, "logs": {"docker", "service", "logs", task}, "exec": {"docker", "exec", container, "/bin/true"},
+		"ps": {"docker", "service", "ps", s.name}, "logs": {"docker", "service", "logs", task},
+		"exec": {"docker", "exec", container, "/bin/true"},
 	}
 }
