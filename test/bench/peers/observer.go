@@ -252,9 +252,13 @@ func (o *observer) remove(row string, s service) {
 
 func (o *observer) measureIdle(row string) {
 	calm()
-	cpu, began := systemCPU(), time.Now()
+	before, began := systemCPU(), time.Now()
 	time.Sleep(o.idle)
-	o.record(row+".cpu", 100*(systemCPU()-cpu)/time.Since(began).Seconds())
+	used := 0.0
+	for pid, seconds := range systemCPU() { // a difference of sums would be negative after a helper has exited
+		used += max(0, seconds-before[pid])
+	}
+	o.record(row+".cpu", 100*used/time.Since(began).Seconds())
 	total, parts := systemMemory()
 	o.record(row+".memory", total)
 	o.record(row+".processes", float64(len(systemPIDs())))

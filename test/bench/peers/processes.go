@@ -144,12 +144,13 @@ func systemPIDs() []int {
 	})
 }
 
-// systemCPU returns the CPU seconds of the system's processes, and of their children that have ended.
-func systemCPU() (sum float64) {
+// systemCPU returns the CPU seconds of each of the system's processes, with those of its children that have ended.
+func systemCPU() map[int]float64 {
+	all := map[int]float64{}
 	for _, pid := range systemPIDs() {
-		sum += cpuTime(pid) + float64(stat(pid, statChildrenUser)+stat(pid, statChildrenSystem))/ticksPerSecond
+		all[pid] = cpuTime(pid) + float64(stat(pid, statChildrenUser)+stat(pid, statChildrenSystem))/ticksPerSecond
 	}
-	return sum
+	return all
 }
 
 var (
