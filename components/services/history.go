@@ -84,8 +84,10 @@ func describeChange(verb api.Verb, c api.Change) string {
 		return "run"
 	case verb == api.Rebalance:
 		return "rebalanced"
+	case verb == api.Retry:
+		return "tried again"
 	}
-	return "tried again"
+	return fmt.Sprintf("submitted as version %d", c.Version)
 }
 
 // causesFirst returns the events of one commit: what users have done, and then its effects. A change is recorded after the core
