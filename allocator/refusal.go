@@ -20,6 +20,9 @@ type refusal struct {
 	// force. Each repeat has its own entry in Allocator.expiries, and the client's refusal ends when
 	// the last of these entries expires.
 	repeats map[*client]int
+	// weight is how often each of its entries in Allocator.expiries counts in Config.Filters: once, and once more for each KiB.
+	// The resources can have reservations that the agent has long lost.
+	weight int64
 }
 
 // expiry is an entry in the heap Allocator.expiries. It says when one client's refusal ends.
@@ -47,16 +50,16 @@ func (a *Allocator) refuse(now time.Time, ag *agent, c *client, res resources.Re
 	if res.Equal(ag.Total) {
 		res = ag.Total // share the memory instead of retaining an equal copy
 	}
-	if a.cfg.Filters.Room(c.framework.Account) == 0 {
-		d = 0
-	}
-	d = min(max(d, a.cfg.MinRefuse), MaxRefuse)
 	i := slices.IndexFunc(ag.refusals, func(o *refusal) bool { return o.resources.Equal(res) })
 	if i < 0 {
 		i = len(ag.refusals)
-		ag.refusals = append(ag.refusals, &refusal{agent: ag, resources: res})
+		ag.refusals = append(ag.refusals, &refusal{agent: ag, resources: res, weight: 1 + int64(res.Footprint()>>10)})
 	}
 	ref := ag.refusals[i]
+	if a.cfg.Filters.Room(c.framework.Account) < ref.weight {
+		d = 0
+	}
+	d = min(max(d, a.cfg.MinRefuse), MaxRefuse)
 	if !ref.clients.Has(c.index) {
 		ref.clients.Add(c.index)
 		c.refusalCount++
@@ -81,15 +84,15 @@ func (a *Allocator) refuse(now time.Time, ag *agent, c *client, res resources.Re
 	if c.expiryCount == 0 {
 		c.payer = c.framework.Account
 	}
-	c.expiryCount++
-	a.cfg.Filters.Add(c.payer, 1)
+	c.expiryCount += ref.weight
+	a.cfg.Filters.Add(c.payer, ref.weight)
 }
 
 // refund credits the account for an entry that leaves the heap, unless clearRefusals has already done so.
 func (e *expiry) refund(filters *ledger.Pool) {
 	if e.generation == e.client.generation {
-		e.client.expiryCount--
-		filters.Add(e.client.payer, -1)
+		e.client.expiryCount -= e.refusal.weight
+		filters.Add(e.client.payer, -e.refusal.weight)
 	}
 }
 
@@ -97,6 +100,7 @@ func (e *expiry) refund(filters *ledger.Pool) {
 // of the heap.
 func (a *Allocator) expire(now time.Time) {
 	a.earmarks.expire(now)
+	var changed map[*agent]bool // Each is swept once, because all its refusals can end at the same time.
 	for e := a.expiries.Min(); e != nil && (!e.endsAt.After(now) || !e.inForce()); e = a.expiries.Min() {
 		e.refund(a.cfg.Filters)
 		switch e := a.expiries.Pop(); {
@@ -104,8 +108,15 @@ func (a *Allocator) expire(now time.Time) {
 		case e.refusal.repeats[e.client] > 0: // another entry keeps the refusal in force
 			e.refusal.repeats[e.client]--
 		default:
-			e.refusal.removeClient(e.client)
+			e.refusal.end(e.client)
+			if changed == nil {
+				changed = map[*agent]bool{}
+			}
+			changed[e.refusal.agent] = true
 		}
+	}
+	for ag := range changed { // The order does not matter.
+		ag.refusals = slices.DeleteFunc(ag.refusals, func(r *refusal) bool { return r.clients.IsEmpty() })
 	}
 }
 
@@ -155,15 +166,8 @@ func (r *refusal) end(c *client) {
 	r.clients.Remove(c.index)
 	delete(r.repeats, c)
 	c.refusalCount--
-	r.agent.skipVersion = 0 // makes the next cycle reconsider the agent
-}
-
-// removeClient ends the refusal for one client, and removes it from the agent if no other
-// client has it.
-func (r *refusal) removeClient(c *client) {
-	r.end(c)
-	if ag := r.agent; r.clients.IsEmpty() {
-		i := slices.Index(ag.refusals, r)
-		ag.refusals = slices.Delete(ag.refusals, i, i+1)
+	r.agent.skipVersion = 0  // makes the next cycle reconsider the agent
+	if r.clients.IsEmpty() { // Stale entries of Allocator.expiries keep r in memory, and nobody pays for them.
+		r.resources, r.repeats = resources.Resources{}, nil
 	}
 }

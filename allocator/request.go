@@ -24,6 +24,16 @@ func (r Request) String() string {
 	return r.Amount.String() + " of agent " + string(r.Agent)
 }
 
+// Footprint estimates the bytes of memory that the request takes.
+func (r Request) Footprint() int {
+	const requestBytes, quantityBytes = 64, 32
+	bytes := requestBytes + len(r.Agent)
+	for _, q := range r.Amount {
+		bytes += quantityBytes + len(q.Name)
+	}
+	return bytes
+}
+
 // SetRequests replaces the pending requests of a framework. Unless the list is empty, it
 // also clears the framework's refusals: a framework that asks for resources wants offers.
 //

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/bounds"
+	"mezzo/api/ledger"
 )
 
 // The agent remembers a limited number of completed tasks (see Config), and limits their size, too: each
@@ -15,10 +16,12 @@ import (
 // describe` is separate: it is on disk and has other limits.
 
 const (
-	maxCompletedBytes     = 64 * bounds.MiB
 	completedTaskBytes    = 64 * bounds.KiB
 	completedTaskOverhead = 2 * bounds.KiB // size of a taskEntry without its messages
+	acknowledgedBytes     = 64             // for each update that its stream remembers
 )
+
+var maxCompletedBytes = 64 * bounds.MiB // tests lower it
 
 // addCompleted adds a task to its framework's completed tasks, and evicts old ones if a limit is
 // exceeded.
@@ -32,7 +35,13 @@ func (c *Core) addCompleted(e *taskEntry) {
 		c.markUnsaved(e)
 	}
 	e.cachedProto = bounds.ShortenTask(e.proto(), completedTaskBytes)
-	e.bytes = completedTaskOverhead + proto.Size(e.info) + proto.Size(e.cachedProto)
+	// Keep nothing that e.bytes does not count.
+	e.statuses, e.imageCheck = e.cachedProto.Statuses, nil
+	e.container.ports, e.container.networks, e.container.frozenWhy = portWatch{}, nil, ""
+	e.bytes = completedTaskOverhead + footprint(e.info) + footprint(e.cachedProto) + acknowledgedBytes*len(e.stream.Save().Acked)
+	for _, v := range e.container.image.volumes {
+		e.bytes += len(v.Name) + len(v.Target)
+	}
 	f := e.framework
 	f.completed = append(f.completed, e)
 	f.completedBytes += e.bytes
@@ -45,6 +54,8 @@ func (c *Core) addCompleted(e *taskEntry) {
 		c.forgetOldest(slices.MaxFunc(own, func(a, b *framework) int { return cmp.Compare(a.completedBytes, b.completedBytes) }))
 	}
 }
+
+func footprint(m proto.Message) int { return int(ledger.Footprint(m, proto.Size(m))) }
 
 // forgetOldest drops f's oldest completed task and marks it for deletion from the checkpoint at the
 // end of this step. f.completed must not be empty.

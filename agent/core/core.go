@@ -13,6 +13,7 @@ import (
 	"mezzo/agent/task"
 	"mezzo/api/bounds"
 	"mezzo/api/ids"
+	"mezzo/api/ledger"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/internal/trace"
@@ -69,7 +70,8 @@ type Core struct {
 	operations operation.Tracker               // operation statuses that the master has not acknowledged
 	counters   Counters                        // totals for the metrics, since this process started
 
-	completedBytes int // the sum over all frameworks; at most maxCompletedBytes between steps
+	completedBytes int          // the sum over all frameworks; at most maxCompletedBytes between steps
+	statusSpace    *ledger.Pool // see chargeStatuses
 
 	lastArrived int64            // the newest number given to a task or an executor; see nextArrival
 	unsaved     []checkpointable // objects whose records on disk are out of date, each once; empty between steps
@@ -96,7 +98,7 @@ type stopping struct {
 func New(cfg Config) *Core {
 	return &Core{
 		cfg: cfg, agent: cfg.Agent, containers: make(map[ids.ContainerID]parentOwner),
-		nested: nested.New(),
+		nested: nested.New(), statusSpace: ledger.NewPool(statusLimit),
 	}
 }
 

@@ -65,6 +65,8 @@ type taskEntry struct {
 type tally struct {
 	updateCount                int // the updates that were queued in this process
 	pendingCount, pendingBytes int // its part of the framework's sums
+
+	statusCharge statusCharge
 }
 
 // saveState is what the checkpoint and the shell have of a task.
@@ -131,6 +133,7 @@ func addLive(c *Core, e *taskEntry) {
 	f.tasks = append(f.tasks, e)
 	c.live = append(c.live, e)
 	c.containers[e.container.id] = e
+	chargeStatuses(c.statusSpace, e) // a recovered task has some
 	e.touch(c)
 }
 
@@ -276,6 +279,7 @@ func (c *Core) recordStatus(e *taskEntry, s *v1.TaskStatus, id updates.UUID, u t
 		return
 	}
 	e.statuses = bounds.RecordStatus(e.statuses, s)
+	chargeStatuses(c.statusSpace, e)
 	e.invalidateProto()
 	c.counters.countUpdate(u)
 	attrs := e.attrs(Attr{"state", u.State.String()})

@@ -198,7 +198,7 @@ func applyUpdate(c *Core, x *executor, e *taskEntry, p *pending, s *v1.TaskStatu
 		c.stepTask(e, task.Reported{State: s.GetState()})
 		e.secrets = nil // the executor has received the task, so it won't be resent
 		c.recordStatus(e, full, id, task.Update{State: s.GetState(), Reason: full.Reason, Message: full.GetMessage()})
-		p.add(1, updates.Size(full))
+		p.add(1, bounds.StatusBytes(full))
 		c.maybeRetire(e) // an ended task of a shut-down framework completes now: no acknowledgement will come
 	}
 	c.emit(ToExecutor{x.container.id, &wire.Event{Type: wire.Event_ACKNOWLEDGED.Enum(), Acknowledged: &wire.Event_Acknowledged{

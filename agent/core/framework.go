@@ -87,6 +87,9 @@ func (c *Core) ensureFramework(info *v1.FrameworkInfo) *framework {
 			f.completed, f.completedBytes = previous.completed, previous.completedBytes
 			for _, e := range f.completed {
 				e.framework = f
+				if e.executor != nil { // It is retired, and would keep the previous record in memory.
+					e.executor.framework = f
+				}
 			}
 			c.completed = slices.Delete(c.completed, i, i+1)
 			break
@@ -117,6 +120,7 @@ func (c *Core) maybeRetire(tasks ...*taskEntry) {
 		delete(c.containers, e.container.id)
 		delete(e.framework.tasksByID, e.id())
 		e.completedAt, e.secrets, e.plan = c.now, nil, nil // the plan of a task that never started has its secrets
+		refundStatuses(c.statusSpace, e)
 		c.markUnsaved(e)
 		c.addCompleted(e)
 	}

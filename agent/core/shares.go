@@ -6,7 +6,6 @@ import (
 	"cmp"
 
 	"mezzo/agent/nested"
-	"mezzo/agent/updates"
 	"mezzo/api/bounds"
 	"mezzo/api/ids"
 	"mezzo/api/ledger"
@@ -34,6 +33,8 @@ var (
 		What: "unacknowledged updates on this agent", OpenToAnonymous: true, Fix: "acknowledge them",
 		Each: 2 * int64(bounds.Pending.Elements), Total: 8 * int64(bounds.Pending.Elements),
 	}
+	// statusLimit bounds the histories of statuses that custom executors have sent for live tasks; see chargeStatuses.
+	statusLimit = ledger.Limit{Unit: ledger.Bytes, Each: 64 << 20, Total: 256 << 20, OpenToAnonymous: true, Soft: true}
 )
 
 // Principal returns the principal of a live framework, or "".
@@ -71,6 +72,41 @@ func (c *Core) checkNestedShare(child *nested.Container) error {
 	return cmp.Or(counts.Check(principal, 1), sizes.Check(principal, child.Bytes))
 }
 
+// statusCharge is what a principal pays for the statuses of one live task.
+type statusCharge struct {
+	payer string
+	bytes int64
+}
+
+// chargeStatuses charges the statuses of a custom executor's live task to its principal. If the principal has no room, the
+// task keeps only a short form of its newest status.
+func chargeStatuses(pool *ledger.Pool, e *taskEntry) {
+	if x := e.executor; x == nil || x.runsTaskGroups {
+		return
+	}
+	refundStatuses(pool, e)
+	payer, bytes := e.framework.info.GetPrincipal(), statusBytes(e.statuses)
+	if bytes > pool.Room(payer) {
+		e.statuses = bounds.OnlyNewest(e.statuses)
+		bytes = statusBytes(e.statuses)
+	}
+	e.statusCharge = statusCharge{payer, bytes}
+	pool.Add(payer, bytes)
+}
+
+func refundStatuses(pool *ledger.Pool, e *taskEntry) {
+	pool.Add(e.statusCharge.payer, -e.statusCharge.bytes)
+	e.statusCharge = statusCharge{}
+}
+
+func statusBytes(list []*v1.TaskStatus) (bytes int64) {
+	const usualBytes = 1 << 10 // the usual elements of a decoded status
+	for _, s := range list {
+		bytes += usualBytes + int64(bounds.StatusBytes(s))
+	}
+	return bytes
+}
+
 // pending counts the updates that are not acknowledged, for the limits of one framework.
 type pending struct {
 	principal     string
@@ -103,7 +139,7 @@ func (p *pending) add(count, bytes int) {
 //
 // Errors: errs.Exhausted.
 func (p *pending) check(s *v1.TaskStatus) error {
-	size := updates.Size(s)
+	size := bounds.StatusBytes(s)
 	if err := bounds.Pending.CheckTotal(p.count+1, p.bytes+size); err != nil {
 		return err
 	}

@@ -2,10 +2,9 @@ package updates
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"time"
-
-	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/bounds"
 	"mezzo/api/errs"
@@ -37,23 +36,16 @@ type Update struct {
 	Terminal bool // this is the task's last update
 }
 
-// Size returns the bytes that a status counts while it waits: those of its encoding, and more for each element beyond the
-// usual ones. An empty label has four bytes on the wire, and about a hundred in memory.
-func Size(s *v1.TaskStatus) int {
-	const usualElements, elementBytes = 32, 64
-	size := proto.Size(s)
-	return size + elementBytes*max(0, bounds.Elements(s, size)-usualElements)
-}
-
 // Stream queues the unacknowledged status updates of one task. Only the oldest, called the head, is
 // sent, and it is retried until the framework acknowledges it. The zero value is an empty stream.
 //
 // Concurrency: a Stream is not safe for concurrent use.
 type Stream struct {
 	queue         []Update          // updates that are not acknowledged, the oldest first; the first is the head
-	bytes         int               // the Size of the statuses in queue
+	bytes         int               // the bounds.StatusBytes of the statuses in queue
 	seen          map[UUID]struct{} // exactly the UUIDs in queue and acked
 	acked         []UUID            // updates that were acknowledged, the oldest first; at most maxAcked
+	removed       int               // the updates that have left queue since the last copy; see compact
 	terminalAdded bool              // the terminal update was added
 
 	backoff       time.Duration // current retry interval; 0 if the head has not been sent
@@ -76,7 +68,7 @@ func (s *Stream) Add(u Update) (added bool, err error) {
 	}
 	s.seen[u.UUID] = struct{}{}
 	s.queue = append(s.queue, u)
-	s.bytes += Size(u.Status)
+	s.bytes += bounds.StatusBytes(u.Status)
 	s.terminalAdded = u.Terminal
 	return true, nil
 }
@@ -95,13 +87,14 @@ func (s *Stream) Seen(id UUID) bool {
 // added. Nothing changes then.
 func (s *Stream) Ack(id UUID) error {
 	if len(s.queue) > 0 && s.queue[0].UUID == id {
-		s.bytes -= Size(s.queue[0].Status)
+		s.bytes -= bounds.StatusBytes(s.queue[0].Status)
 		s.queue[0] = Update{} // lets the status be garbage collected
 		s.queue = s.queue[1:]
 		if len(s.queue) == 0 {
 			s.queue = nil
 		}
 		s.remember(id)
+		s.compact()
 		s.Rewind() // the next update is due at once
 		return nil
 	}
@@ -114,6 +107,16 @@ func (s *Stream) Ack(id UUID) error {
 	return fmt.Errorf("acknowledge update %x: %w", id, errs.Exists)
 }
 
+// compact counts a removed update, and sometimes copies queue and seen. Both would keep the room of the longest queue.
+func (s *Stream) compact() {
+	if s.removed++; s.removed < maxAcked+len(s.queue) {
+		return
+	}
+	seen := make(map[UUID]struct{}, len(s.seen))
+	maps.Copy(seen, s.seen)
+	s.queue, s.seen, s.removed = slices.Clone(s.queue), seen, 0
+}
+
 // Supersede removes the newest update if it has the given state. Call it before adding an update
 // that makes the previous one obsolete, such as a newer health check result. It never removes the
 // head, which may have been sent, or a terminal update.
@@ -123,7 +126,7 @@ func (s *Stream) Supersede(state v1.TaskState) {
 		return
 	}
 	delete(s.seen, s.queue[n].UUID)
-	s.bytes -= Size(s.queue[n].Status)
+	s.bytes -= bounds.StatusBytes(s.queue[n].Status)
 	s.queue = slices.Delete(s.queue, n, n+1)
 }
 
@@ -156,7 +159,7 @@ func Restore(from Saved) Stream {
 	s := Stream{queue: from.Queue, terminalAdded: from.Ended, seen: make(map[UUID]struct{})}
 	for _, u := range from.Queue {
 		s.seen[u.UUID] = struct{}{}
-		s.bytes += Size(u.Status)
+		s.bytes += bounds.StatusBytes(u.Status)
 	}
 	for _, id := range from.Acked {
 		s.seen[id] = struct{}{}

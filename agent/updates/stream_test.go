@@ -3,6 +3,7 @@ package updates
 import (
 	"errors"
 	"fmt"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -177,5 +178,31 @@ func TestParseUUID(t *testing.T) {
 		if _, err := ParseUUID(b); !errors.Is(err, errs.Invalid) {
 			t.Errorf("%d bytes: %v", len(b), err)
 		}
+	}
+}
+
+// TestLongQueueLeavesNoRoom checks that a stream frees the memory of a long queue, although it never becomes empty.
+func TestLongQueueLeavesNoRoom(t *testing.T) {
+	const count = 100_000
+	heap := func() int64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc)
+	}
+	id := func(n int) UUID { return UUID{byte(n), byte(n >> 8), byte(n >> 16)} }
+	s, status, before := &Stream{}, &v1.TaskStatus{}, heap()
+	for n := range count {
+		if _, err := s.Add(Update{UUID: id(n), Status: status}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for n := range count - 1 {
+		if err := s.Ack(id(n)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if grown := heap() - before; grown > 1<<20 || s.Pending() != 1 {
+		t.Errorf("%d updates take %d KiB", s.Pending(), grown>>10)
 	}
 }

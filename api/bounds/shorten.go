@@ -115,8 +115,8 @@ const (
 // MaxStatuses entries. The framework receives s in full, so the history only needs a shortened copy.
 func AppendStatus(list []*v1.TaskStatus, s *v1.TaskStatus) []*v1.TaskStatus {
 	list = append(slices.Clip(list), trimStatus(s, maxNewestStatusBytes))
-	if n := len(list); n > 1 {
-		list[n-2] = trimStatus(list[n-2], maxOlderStatusBytes) // it is no longer the newest
+	if n := len(list); n > 1 && StatusBytes(list[n-2]) > maxOlderStatusBytes {
+		list[n-2] = CutStatus(list[n-2]) // it is no longer the newest
 	}
 	return list[max(0, len(list)-MaxStatuses):]
 }
@@ -130,6 +130,27 @@ func RecordStatus(list []*v1.TaskStatus, s *v1.TaskStatus) []*v1.TaskStatus {
 		list = list[:n-1]
 	}
 	return AppendStatus(list, s)
+}
+
+// StatusBytes returns the bytes that a kept status counts: those of its encoding, and more for each element beyond the usual
+// ones. An empty label has four bytes on the wire, and about a hundred in memory.
+func StatusBytes(s *v1.TaskStatus) int {
+	const usualElements, elementBytes = 32, 64
+	size := proto.Size(s)
+	return size + elementBytes*max(0, Elements(s, size)-usualElements)
+}
+
+// OnlyNewest returns a short form of the last status in a history that is not empty. An executor can add statuses without
+// asking for room, so a daemon keeps no more than this for an account that has none.
+func OnlyNewest(list []*v1.TaskStatus) []*v1.TaskStatus {
+	const maxBytes = 2 * KiB
+	s := list[len(list)-1]
+	if StatusBytes(s) > maxBytes {
+		if s = CutStatus(s); StatusBytes(s) > maxBytes {
+			s.ContainerStatus, s.Limitation = nil, nil
+		}
+	}
+	return []*v1.TaskStatus{s}
 }
 
 // trimStatus drops the data of s, and applies CutStatus if s is still larger than maxBytes.

@@ -34,6 +34,9 @@ type Cost struct {
 	Steps int
 }
 
+// SizeBytes is the most memory that a unit of Cost.Size takes.
+const SizeBytes = 200
+
 // typicalBytes is the length of a long host name or attribute.
 const typicalBytes = 32
 

@@ -27,6 +27,7 @@ type Constraint struct {
 	groups [][]predicate // at least one; none is empty
 	key    string        // equal for equal constraints
 	work   int           // see Work
+	bytes  int           // see Footprint
 }
 
 var _ allocator.Constraint = (*Constraint)(nil)
@@ -60,7 +61,7 @@ func compile(groups []*scheduler.OfferConstraints_RoleConstraints_Group, b *budg
 		return nil, fmt.Errorf("there are no groups, so no agent could match: %w", errs.Invalid)
 	}
 	c := &Constraint{}
-	stepsBefore := b.patterns.Used.Steps
+	before := b.patterns.Used
 	var key strings.Builder
 	for i, g := range groups {
 		var group []predicate
@@ -75,6 +76,7 @@ func compile(groups []*scheduler.OfferConstraints_RoleConstraints_Group, b *budg
 			}
 			group = append(group, compiled)
 			c.work += predicateWork
+			c.bytes += predicateBytes
 			key.WriteString(compiled.key())
 			key.WriteByte('&')
 		}
@@ -85,9 +87,16 @@ func compile(groups []*scheduler.OfferConstraints_RoleConstraints_Group, b *budg
 		c.groups = append(c.groups, group)
 	}
 	c.key = key.String()
-	c.work += stepWork * (b.patterns.Used.Steps - stepsBefore)
+	c.work += stepWork * (b.patterns.Used.Steps - before.Steps)
+	c.bytes += len(c.key) + pattern.SizeBytes*(b.patterns.Used.Size-before.Size)
 	return c, nil
 }
+
+// predicateBytes is the memory of a predicate, including the fixed part of a regular expression.
+const predicateBytes = 1 << 10
+
+// Footprint estimates the bytes of memory that the constraint takes.
+func (c *Constraint) Footprint() int { return c.bytes }
 
 // Key returns a string that is the same for equal constraints. The allocator uses it to avoid
 // evaluating the same constraint twice.

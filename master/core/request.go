@@ -16,9 +16,17 @@ import (
 // replace its earlier requests and gangs. The allocator prefers the framework for offers that satisfy a
 // request.
 //
-// Errors: errs.Invalid for requests that no agent could ever satisfy.
+// Errors: errs.Invalid for requests that no agent could ever satisfy; errs.Exhausted if the account has no memory for them.
 // Mesos differs: it ignores requests.
 func (c *Core) request(f *framework.Member, p prepared) error {
+	var bytes int64
+	for _, r := range p.requests {
+		bytes += int64(r.Footprint())
+	}
+	if err := c.frameworks.CheckRequests(f, bytes); err != nil {
+		c.counts[RequestsRefused]++
+		return err
+	}
 	err := p.requestsErr
 	if err == nil {
 		err = c.gatherer.Validate(f.ID, p.gangs)
@@ -38,6 +46,7 @@ func (c *Core) request(f *framework.Member, p prepared) error {
 			return err
 		}
 	}
+	c.frameworks.ChargeRequests(f, bytes)
 	c.gatherer.Set(c.now, f.ID, p.gangs)
 	c.cycle.RequestAll(c.now) // schedules an allocation cycle over all agents
 	return nil

@@ -7,8 +7,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/ledger"
-	v1 "mezzo/api/mesos/v1"
-	"mezzo/api/mesos/v1/scheduler"
 )
 
 // cost is what a registered framework is charged. The zero value is nothing.
@@ -18,12 +16,16 @@ type cost struct {
 }
 
 // costOf returns the cost of a framework. A role counts once for each of its parts, as the allocator has a node for each.
-func costOf(info *v1.FrameworkInfo, constraints *scheduler.OfferConstraints) cost {
+func costOf(d Description) cost {
+	info, constraints := d.Info, d.Constraints
 	c := cost{account: info.GetPrincipal(), count: 1}
 	for _, role := range rolesOf(info) {
 		c.roles += int64(1 + strings.Count(role, "/"))
 	}
 	c.bytes = ledger.Footprint(info, proto.Size(info)) + ledger.Footprint(constraints, proto.Size(constraints))
+	for _, compiled := range d.Compiled { // The order does not affect the sum.
+		c.bytes += int64(compiled.Footprint())
+	}
 	return c
 }
 
@@ -32,6 +34,8 @@ func (t *Tracker) Accounts() *ledger.Pools { return t.cfg.Accounts }
 
 // charge replaces the cost of f.
 func (t *Tracker) charge(f *Member, c cost) {
+	t.memory.Add(f.cost.account, -f.requestBytes)
+	t.memory.Add(c.account, f.requestBytes)
 	add := func(c cost, sign int64) {
 		t.count.Add(c.account, sign*c.count)
 		t.roles.Add(c.account, sign*c.roles)
@@ -40,6 +44,19 @@ func (t *Tracker) charge(f *Member, c cost) {
 	add(f.cost, -1)
 	add(c, 1)
 	f.cost = c
+}
+
+// CheckRequests returns an error unless the account has room for f to replace its requests with some that take that many bytes.
+//
+// Errors: errs.Exhausted.
+func (t *Tracker) CheckRequests(f *Member, bytes int64) error {
+	return t.memory.Check(f.cost.account, bytes-f.requestBytes)
+}
+
+// ChargeRequests replaces the charge for the requests of f.
+func (t *Tracker) ChargeRequests(f *Member, bytes int64) {
+	t.memory.Add(f.cost.account, bytes-f.requestBytes)
+	f.requestBytes = bytes
 }
 
 // checkGrowth returns an error unless the account has room for the increase in roles and memory from before to after. Only the
@@ -53,7 +70,7 @@ func (t *Tracker) checkGrowth(before, after cost) error {
 //
 // Errors: errs.Exhausted if a limit is reached and no framework can be removed.
 func (t *Tracker) Removable(d Description) (*Member, error) {
-	c, limit := costOf(d.Info, d.Constraints), t.count.Limit()
+	c, limit := costOf(d), t.count.Limit()
 	full := t.count.Check(c.account, 1)
 	if full == nil {
 		return nil, t.checkGrowth(cost{}, c)

@@ -64,7 +64,8 @@ type Member struct {
 	// stays set after the framework subscribes.
 	Inherited bool
 
-	cost cost // what its account pays for it; only the Tracker changes it
+	cost         cost  // what its account pays for it; only the Tracker changes it
+	requestBytes int64 // likewise for its last REQUEST
 }
 
 // New returns a framework that has just registered. It is not connected yet.

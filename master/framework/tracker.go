@@ -106,7 +106,7 @@ func (t *Tracker) CheckSubscribe(d Description) (*Member, error) {
 		return nil, invalid("another member of the team has subscribed this framework")
 	}
 	if f != nil {
-		return f, t.checkGrowth(f.cost, costOf(d.Info, d.Constraints))
+		return f, t.checkGrowth(f.cost, costOf(d))
 	}
 	return nil, nil
 }
@@ -145,7 +145,7 @@ func (t *Tracker) longestIdle(filter func(*Member) bool) *Member {
 // Add adds a registered framework.
 func (t *Tracker) Add(f *Member) {
 	t.registered[f.ID] = f
-	t.charge(f, costOf(f.Info, f.Constraints))
+	t.charge(f, costOf(Description{Info: f.Info, Constraints: f.Constraints, Compiled: f.compiled}))
 	t.changed[f.ID] = true
 }
 
@@ -185,7 +185,7 @@ func (t *Tracker) Describe(f *Member, d Description) {
 	f.Constraints, f.compiled = d.Constraints, d.Compiled
 	f.Suppressed = distinct(d.Suppressed)
 	f.Work.Describe(info)
-	t.charge(f, costOf(info, d.Constraints))
+	t.charge(f, costOf(Description{Info: info, Constraints: d.Constraints, Compiled: d.Compiled}))
 	t.changed[f.ID] = true
 }
 
@@ -200,7 +200,7 @@ func (t *Tracker) CheckUpdate(f *Member, d Description) error {
 	if err := f.checkImmutable(d.Info); err != nil {
 		return err
 	}
-	return t.checkGrowth(f.cost, costOf(d.Info, d.Constraints))
+	return t.checkGrowth(f.cost, costOf(d))
 }
 
 // Complete marks a disconnected framework as completed, with now as the time of its removal. If that exceeds
@@ -210,7 +210,9 @@ func (t *Tracker) Complete(now time.Time, f *Member) (forgotten *Member) {
 	f.Unregistered = now
 	delete(t.registered, f.ID)
 	t.changed[f.ID] = true
+	t.ChargeRequests(f, 0)
 	t.charge(f, cost{})
+	f.compiled = nil
 	t.completed.Put(f.ID, f)
 	if t.completed.Len() <= t.cfg.MaxCompleted {
 		return nil

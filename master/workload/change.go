@@ -60,6 +60,7 @@ func (t *Tracker) Update(task *Task, status, newest *v1.TaskStatus) Change {
 		newest = status
 	}
 	c := Change{Before: task, After: task.withStatus(status, newest.GetState()), Status: newest}
+	t.fitStatuses(c.After, c.After.statusMemory-task.statusMemory)
 	if c.Frees() {
 		c.After.Usage = a.lastUsage(task)
 		a.count(task, (*resources.Tally).MustSub)

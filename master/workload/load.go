@@ -36,9 +36,20 @@ func loadOf(info proto.Message, size int) load {
 // statusMemory estimates the memory of a task's statuses.
 func statusMemory(list []*v1.TaskStatus) (bytes int64) {
 	for _, s := range list {
-		bytes += ledger.Footprint(s, proto.Size(s))
+		bytes += max(ledger.Footprint(s, proto.Size(s)), int64(bounds.StatusBytes(s))) // Footprint misses the elements of a short one
 	}
 	return bytes
+}
+
+// fitStatuses shortens the statuses of a task that is not stored yet, unless its account has room for growth more bytes.
+// It reports whether it did.
+func (t *Tracker) fitStatuses(task *Task, growth int64) bool {
+	if len(task.Statuses) == 0 || growth <= t.memoryPool.Room(t.frameworks[task.Framework].account) {
+		return false
+	}
+	task.Statuses = bounds.OnlyNewest(task.Statuses)
+	task.statusMemory = statusMemory(task.Statuses)
+	return true
 }
 
 // payer is the unit to which the limits on one agent apply: an account, or a single framework if that has no principal.

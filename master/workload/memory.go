@@ -8,6 +8,7 @@ import (
 
 	"mezzo/api/bounds"
 	"mezzo/api/ids"
+	"mezzo/api/ledger"
 	"mezzo/internal/recent"
 )
 
@@ -69,12 +70,14 @@ func (t *Task) shorten() *Task {
 		short.State, short.Statuses = nil, nil
 		u.Info = short
 	}
-	u.Bytes = taskOverhead + proto.Size(u.Info)
+	u.Bytes = taskOverhead + footprint(u.Info) + u.Resources.Footprint()
 	for _, s := range u.Statuses {
-		u.Bytes += proto.Size(s)
+		u.Bytes += footprint(s)
 	}
 	return &u
 }
+
+func footprint(m proto.Message) int { return int(ledger.Footprint(m, proto.Size(m))) }
 
 // Completed returns the completed tasks that are remembered, the oldest first.
 func (f *Framework) Completed() []*Task { return slices.Clone(f.completed) }

@@ -264,6 +264,10 @@ func (t *Task) key() taskKey { return taskKey{t.Framework, t.ID} }
 // Add adds a task that its framework launched or its agent reported. An unreachable task with the same id is removed.
 func (t *Tracker) Add(task *Task) {
 	f, a := t.frameworks[task.Framework], t.agents[task.Agent]
+	if t.fitStatuses(task, task.infoMemory) { // a reported description has them too
+		task.Info.Statuses = nil
+		task.infoMemory = ledger.Footprint(task.Info, proto.Size(task.Info))
+	}
 	t.memory.removeUnreachable(f, task.ID)
 	f.agents[a.id] = true
 	t.replace(a, task)

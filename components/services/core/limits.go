@@ -2,6 +2,7 @@ package core
 
 import (
 	"mezzo/api/errs"
+	"mezzo/api/pattern"
 	"mezzo/api/services/spec"
 )
 
@@ -21,7 +22,6 @@ const (
 	decodedFactor = 3    // for each byte of a spec's JSON
 	elementBytes  = 16   // for each comma in that, because an element of a list takes more than its text
 	zoneBytes     = 4000 // for the time zone of a schedule
-	patternBytes  = 200  // for each unit of pattern.Cost.Size
 	slotBytes     = 500
 	attemptBytes  = 400
 	volumeBytes   = 400
@@ -42,7 +42,7 @@ func RecordBytes(key string, value []byte) int {
 // versionBytes estimates the memory of a version whose spec has that many bytes of JSON. Work counts as bytes too, so that the
 // limit on a tenant's memory also bounds the time to load it.
 func versionBytes(specBytes int, p spec.Patterns) int64 {
-	return int64(decodedFactor*specBytes + patternBytes*p.Cost.Size + p.Cost.Work)
+	return int64(decodedFactor*specBytes + pattern.SizeBytes*p.Cost.Size + p.Cost.Work)
 }
 
 // usesOf returns the most pairs of a replica and a volume that the core lists for a service, with any of its kept versions. One
