@@ -28,6 +28,12 @@ func (l load) negated() load { return load{-l.count, -l.bytes, -l.memory} }
 func (t *Task) load() load     { return load{1, t.Bytes + t.escapeBytes, t.infoMemory + t.statusMemory} }
 func (x *Executor) load() load { return loadOf(x.Info, x.Bytes) }
 
+// Footprint estimates the bytes of memory that the task takes.
+func (t *Task) Footprint() int64 { return t.load().memory }
+
+// Footprint estimates the bytes of memory that the executor takes.
+func (x *Executor) Footprint() int64 { return ledger.Footprint(x.Info, x.Bytes) }
+
 // loadOf returns the load of one description, whose encoding has that size.
 func loadOf(info proto.Message, size int) load {
 	return load{1, size + bounds.EscapeBytes(info, size), ledger.Footprint(info, size)}

@@ -102,7 +102,9 @@ func (c *Cache) Document(v *View, f *Format, name string, write func(*Writer, *c
 		d.cache = c
 		// The text cache clears itself if it has far more entries than the count passed here. Count the
 		// whole cluster, so that a small filtered View does not trigger that.
-		d.text, d.size, d.err = c.textsOf(f, v.whole).write(countElements(v.whole.Snapshot()), func(w *Writer) { write(w, s) })
+		texts := c.textsOf(f, v.whole)
+		d.text, d.size, d.err = texts.write(countElements(v.whole.Snapshot()), func(w *Writer) { write(w, s) })
+		texts.sweepIfDue(v.whole.Snapshot())
 	})
 	return d, d.err
 }

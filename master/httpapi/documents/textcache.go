@@ -21,6 +21,7 @@ type textCache struct {
 	executors map[*v1.ExecutorInfo]cacheEntry[*workload.Executor]
 	agents    map[ids.AgentID]cacheEntry[*core.Agent]
 	idle      *time.Timer // clears the cache if no document is written for textTTL
+	added     int64       // the bytes of memory of the tasks and executors that were encoded since the last sweep
 }
 
 // cacheEntry holds a value and its encoding as a list element, which in JSON includes a leading comma.
@@ -33,6 +34,9 @@ const (
 	// minTexts is the number of entries that the cache may hold however small the cluster is. It is low because
 	// each stale entry keeps its task in memory, which takes about 10 KB.
 	minTexts = 32
+	// sweepBytes is the value of textCache.added at which the cache removes its stale entries. Their number does not bound their
+	// memory, because a tenant can replace large tasks beside many small ones.
+	sweepBytes = 64 << 20
 	// textTTL is how long entries are kept after the last document in their format was written.
 	textTTL = 5 * time.Minute
 )
@@ -46,9 +50,8 @@ func newTextCache(f *Format) *textCache {
 
 // write builds a document by calling the function body, and returns the document and its size in bytes.
 //
-// total is the number of tasks, executors and agents in the whole cluster. Entries are never evicted
-// individually. Instead, write clears the cache when it is much larger than total, because many
-// entries are then stale.
+// total is the number of tasks, executors and agents in the whole cluster. write clears the cache when it is much larger
+// than total, because many entries are then stale.
 func (c *textCache) write(total int, body func(*Writer)) (Text, int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -68,6 +71,30 @@ func (c *textCache) write(total int, body func(*Writer)) (Text, int, error) {
 	return w.text, w.size, nil
 }
 
+// sweepIfDue removes the tasks and executors that the whole cluster s does not have, once enough have been added.
+func (c *textCache) sweepIfDue(s *core.Snapshot) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.added < sweepBytes {
+		return
+	}
+	tasks, executors, agents := c.tasks, c.executors, c.agents
+	c.clear()
+	c.agents = agents
+	for _, f := range slices.Concat(s.Frameworks, s.Completed) {
+		for _, t := range slices.Concat(f.Tasks, f.Unreachable, f.Completed) {
+			if entry, ok := tasks[t.Info]; ok && (entry.value == t || sameTask(entry.value, t)) {
+				c.tasks[t.Info] = entry
+			}
+		}
+	}
+	for _, x := range s.Executors {
+		if entry, ok := executors[x.Info]; ok {
+			c.executors[x.Info] = entry
+		}
+	}
+}
+
 // lockAndClear empties the cache when the idle timer fires.
 func (c *textCache) lockAndClear() {
 	c.mu.Lock()
@@ -76,6 +103,7 @@ func (c *textCache) lockAndClear() {
 }
 
 func (c *textCache) clear() {
+	c.added = 0
 	c.tasks = map[*v1.Task]cacheEntry[*workload.Task]{}
 	c.executors = map[*v1.ExecutorInfo]cacheEntry[*workload.Executor]{}
 	c.agents = map[ids.AgentID]cacheEntry[*core.Agent]{}
@@ -94,6 +122,7 @@ func (c *textCache) task(w *Writer, t *workload.Task) []byte {
 	}
 	if !ok || !sameTask(entry.value, t) {
 		entry.text = w.element(c.format.Task(t))
+		c.added += int64(len(entry.text)) + t.Footprint()
 		if w.err != nil {
 			return nil
 		}
@@ -112,6 +141,7 @@ func (c *textCache) executor(w *Writer, e *workload.Executor) []byte {
 	}
 	if !ok || !sameExecutor(entry.value, e) {
 		entry.text = w.element(c.format.Executor(e))
+		c.added += int64(len(entry.text)) + e.Footprint()
 		if w.err != nil {
 			return nil
 		}

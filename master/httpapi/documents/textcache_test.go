@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
@@ -142,6 +144,41 @@ func TestElementEncodingError(t *testing.T) {
 			if text, _, err := cache.write(1, body); err == nil || text != nil {
 				t.Errorf("%s: got %s, %v; want only an error", name, text.Bytes(), err)
 			}
+		}
+	}
+}
+
+// TestLargeStaleEntriesAreEvicted replaces a large task or executor after each document. The cluster has so many small tasks
+// that the number of entries never empties the cache.
+func TestLargeStaleEntriesAreEvicted(t *testing.T) {
+	const size = 4 << 20
+	large := strings.Repeat("x", size)
+	for kind, add := range map[string]func(*core.Snapshot){
+		"task": func(s *core.Snapshot) {
+			s.Frameworks[0].Tasks = []*workload.Task{workload.NewTask("f", &v1.TaskInfo{Name: &large}, resources.Resources{})}
+		},
+		"executor": func(s *core.Snapshot) {
+			s.Executors = []*workload.Executor{{Info: &v1.ExecutorInfo{Name: &large}, Bytes: size}}
+		},
+	} {
+		f, encoded := countingFormat()
+		c, small := NewCache(), make([]*workload.Task, 1000)
+		for i := range small {
+			small[i] = &workload.Task{Info: &v1.Task{}}
+		}
+		for range 40 {
+			s := &core.Snapshot{Frameworks: []core.FrameworkView{{Completed: small}}}
+			add(s)
+			_, err := c.Document(NewView(func() *core.Snapshot { return s }), f, "", func(w *Writer, s *core.Snapshot) {
+				w.Tasks("tasks", slices.Concat(s.Frameworks[0].Tasks, s.Frameworks[0].Completed))
+				w.Executors("executors", s.Executors)
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		if n := len(c.texts[f].tasks) + len(c.texts[f].executors) - len(small); n*size > 80<<20 || *encoded != len(small)+40 {
+			t.Errorf("%s: the cache keeps %d large ones, and has encoded %d elements", kind, n, *encoded)
 		}
 	}
 }
