@@ -126,6 +126,26 @@ func TestTaskOfRecoveredAgent(t *testing.T) {
 	wantOutput(t, executeWith(t, cli.Deps{LeaderTimeout: time.Hour}, "kill", "--detach", "db", "--master="+addr), "web-2222\tRUNNING\n")
 }
 
+// TestTaskThatOnlyItsSchedulerKnows checks that a command waits for the agent of a task that the new leader lists as unknown.
+func TestTaskThatOnlyItsSchedulerKnows(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	c.set(master.Call_GET_STATE, `{"get_state":{"get_agents":{"recovered_agents":[{"hostname":"host1","id":{"value":"a1"}}]}}}`)
+	c.waiting.Store(&[]services.WaitingTask{{Framework: "fw", ID: "web-2222", Name: "web", Agent: "a1", Launched: true}})
+	c.agentState = `{"frameworks":[{"id":"fw","executors":[{"id":"web-2222","directory":"/box"}]}]}`
+	c.write("/box/stdout", "back\n")
+	c.write("/box/stderr", "")
+	var polls atomic.Int64
+	addr := c.front(func(_ http.ResponseWriter, call master.Call_Type) bool {
+		if call == master.Call_GET_STATE && polls.Add(1) == 4 {
+			c.waiting.Store(nil)
+			c.set(master.Call_GET_STATE, clusterState)
+		}
+		return false
+	})
+	wantOutput(t, executeWith(t, cli.Deps{LeaderTimeout: time.Hour}, "logs", "web-2222", "--master="+addr), "back\n")
+}
+
 // TestRunGivesUp checks that `mezzo run` reports a frozen master, even with -o json, and ends after
 // --master-timeout.
 func TestRunGivesUp(t *testing.T) {

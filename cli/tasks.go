@@ -149,15 +149,16 @@ func findTask(ctx context.Context, op *operator, ref string, includeEnded bool) 
 	return awaitTask(ctx, op, l, ref, includeEnded)
 }
 
-// awaitTask is like taskOf. A new leader knows a task only once its agent has reregistered, so it waits for that as a
-// command does for an election.
+// awaitTask is like taskOf. A new leader knows a task's state only once its agent has reregistered, so awaitTask waits for
+// that as a command does for an election.
 func awaitTask(ctx context.Context, op *operator, l *views.Lookup, ref string, includeEnded bool) (*knownTask, error) {
 	start := time.Now()
 	retry := liveness.NewRetry(backoff.Cluster)
 	notice := remindAfter(electionTime, op.progress)
 	for {
 		t, err := taskOf(l, ref, includeEnded)
-		missing := errors.Is(err, errUnknown) || errors.As(err, new(*waitingError))
+		missing := errors.Is(err, errUnknown) || errors.As(err, new(*waitingError)) ||
+			err == nil && t.State == views.TaskUnknown && t.agent != nil && t.agent.State == views.AgentReconnecting
 		if !missing || l.Reconnecting == 0 || time.Since(start) > op.leaderTimeout {
 			return t, err
 		}
