@@ -1,18 +1,23 @@
 package httpapi
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"runtime"
+	"strings"
 	"testing"
 	"testing/synctest"
 
 	"github.com/coder/websocket"
 
+	"mezzo/agent/core"
 	"mezzo/api/errs"
+	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/internal/tenantfs/files"
 	"mezzo/internal/testenv"
@@ -71,6 +76,38 @@ func TestUnreadSocketsAreCharged(t *testing.T) {
 		}
 		if held != 32 || isRefused("modest") {
 			t.Errorf("one account holds %d MiB; want 32, and room for another account", held)
+		}
+	})
+}
+
+// TestFollowersKeepNoSnapshot checks that the follower of a nested container does not keep the list of all the others in memory.
+func TestFollowersKeepNoSnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, container := newClosedServer(t)
+		first, _ := s.Snapshot(t.Context()) // newClosedServer has checked it
+		id := &v1.ContainerID{Value: new("n"), Parent: container.Proto()}
+		s.containers.snapshot = func(context.Context) (*Snapshot, error) { // like the core, it returns a new list each time
+			view := *first.View
+			view.Nested = make([]core.Nested, 1536)
+			view.Nested[0] = core.Nested{ID: id, Container: "n", Outermost: container, Dir: "n", PID: 7}
+			return &Snapshot{View: &view}, nil
+		}
+		ctx, leave := context.WithCancel(t.Context())
+		defer leave()
+		s.accounts.watchers.Add("p", watcherLimit.Each) // inotify would block outside the bubble
+		call := fmt.Sprintf(`{"type": "ATTACH_CONTAINER_OUTPUT",
+			"attach_container_output": {"container_id": {"value": "n", "parent": {"value": %q}}}}`, container)
+		const n = 200
+		before := testenv.LiveBytes()
+		for range n {
+			go serveAs(ctx, s, "p", "/api/v1", strings.NewReader(call))
+		}
+		synctest.Wait()
+		if open := s.accounts.requests.All(); open < n {
+			t.Fatalf("only %d followers are open", open)
+		}
+		if each := (testenv.LiveBytes() - before) / n; each > 32<<10 {
+			t.Errorf("each follower keeps %d bytes", each)
 		}
 	})
 }

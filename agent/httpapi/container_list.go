@@ -86,8 +86,8 @@ func (s *Snapshot) list() iter.Seq[listedContainer] {
 				}
 			}
 		}
-		for i := range s.Nested {
-			if n := &s.Nested[i]; !n.Ended && !s.hidden[n.Outermost] && !yield(listedNested(n)) {
+		for _, n := range s.Nested {
+			if !n.Ended && !s.hidden[n.Outermost] && !yield(listedNested(n)) {
 				return
 			}
 		}
@@ -113,10 +113,12 @@ func listedExecutor(f core.Framework, x core.Executor) listedContainer {
 	return c
 }
 
-func listedNested(n *core.Nested) listedContainer {
+// listedNested takes a copy, because a stream keeps the result. A pointer into a snapshot would keep all its nested
+// containers in memory, also those that were removed since.
+func listedNested(n core.Nested) listedContainer {
 	c := listedContainer{
 		id: n.Container, framework: n.Framework, executor: n.Executor, name: nested.Path(n.ID), limits: n.Limits,
-		status: &v1.ContainerStatus{ContainerId: n.ID}, nested: n,
+		status: &v1.ContainerStatus{ContainerId: n.ID}, nested: &n,
 	}
 	if n.PID > 0 {
 		c.status.ExecutorPid = &n.PID
