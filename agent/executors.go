@@ -166,17 +166,23 @@ func (x *executors) withSubscribed(ctx context.Context, c *executor.Call, do fun
 	return errors.Join(err, loopErr)
 }
 
-// send queues an event for an executor without blocking. If the queue is full, it closes the stream,
-// so that the executor resubscribes and catches up. Messages are best effort, and are dropped if their tenant has too many unread.
+// send queues an event for an executor without blocking. If the queue is full, or its tenant has too many unread launches, it
+// closes the stream, so that the executor resubscribes and catches up. Messages are best effort, and are dropped if their tenant
+// has too many unread.
 func (x *executors) send(e core.ToExecutor) {
 	s := x.streams[e.Container]
-	if s == nil || !x.unread.admit(s, x.core.PrincipalIn(e.Container), e.Event) {
+	if s == nil {
 		return
 	}
-	select {
-	case s <- e.Event:
-	default:
-		x.log.Warn("executor does not read its events", "container_id", e.Container)
-		x.hangUp(e.Container)
+	if x.unread.admit(s, x.core.PrincipalIn(e.Container), e.Event) {
+		select {
+		case s <- e.Event:
+			return
+		default:
+		}
+	} else if e.Event.GetMessage() != nil {
+		return
 	}
+	x.log.Warn("executor does not read its events", "container_id", e.Container)
+	x.hangUp(e.Container)
 }

@@ -3,6 +3,8 @@ package agent
 import (
 	"context"
 	"errors"
+	"fmt"
+	"log/slog"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,6 +14,7 @@ import (
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/executor"
+	"mezzo/internal/testenv"
 )
 
 // TestCanceledSubscribe checks that no stream stays open if an executor disconnects before the loop
@@ -56,4 +59,57 @@ func TestCanceledSubscribe(t *testing.T) {
 			t.Error("the executor has a stream that nothing reads")
 		}
 	})
+}
+
+// TestUnreadLaunchesAreBounded lets an executor subscribe again and again without reading. Each stream gets copies of its tasks.
+func TestUnreadLaunchesAreBounded(t *testing.T) {
+	var n byte
+	c := core.New(core.Config{
+		Agent: &v1.AgentInfo{}, WorkDir: "/work", CheckURIs: fetch.Check, ExecutorRegistrationTimeout: time.Minute,
+		NewID: func() [16]byte { n++; return [16]byte{n} },
+	})
+	x := &executors{log: slog.New(slog.DiscardHandler), core: c, streams: map[ids.ContainerID]chan *executor.Event{}, unread: newUnread()}
+	var container ids.ContainerID
+	x.step = func(ev core.Event) {
+		for _, effect := range c.Step(time.Now(), ev) {
+			switch e := effect.(type) {
+			case core.Launch:
+				container = e.Container
+			case core.ToExecutor:
+				x.send(e)
+			}
+		}
+	}
+	x.step(core.Attached{Welcome: welcome().GetWelcome()})
+	const tasks = 16
+	for i := range tasks {
+		m := runMessage(ids.TaskID(fmt.Sprint("t", i)), "sleep")
+		m.GetRunTask().Framework.Principal = new("greedy")
+		task := m.GetRunTask().Task
+		task.Executor = &v1.ExecutorInfo{ExecutorId: ids.ExecutorID("e").Proto(), Command: task.Command}
+		task.Command, task.Data = nil, make([]byte, 2<<20)
+		x.step(core.Message{Message: m})
+	}
+	x.step(core.Launched{Container: container, PID: 7})
+	subscribe := func() chan *executor.Event {
+		stream := make(chan *executor.Event, executorQueue)
+		x.hangUp(container)
+		x.streams[container] = stream
+		x.step(core.ExecutorSubscribed{Container: container})
+		return stream
+	}
+
+	before := testenv.LiveBytes()
+	var stalled []chan *executor.Event
+	for range 16 {
+		stalled = append(stalled, subscribe())
+	}
+	if kept := testenv.LiveBytes() - before; kept > 300<<20 {
+		t.Errorf("the streams keep %d MiB", kept>>20)
+	}
+	wantEqual(t, "events in the first stream", len(stalled[0]), 1+tasks)
+	for _, stream := range stalled {
+		x.unread.forget(stream)
+	}
+	wantEqual(t, "events once the readers have left", len(subscribe()), 1+tasks)
 }
