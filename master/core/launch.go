@@ -188,7 +188,7 @@ func (acc *acceptance) checkLaunch(c *Core, l *launch) error {
 	if err := cmp.Or(acc.crowded, acc.checkGap(l), acc.reclaimer.checkDeferrable(acc), acc.reclaimer.checkPinned(acc, l)); err != nil {
 		return err
 	}
-	if err := acc.checkPorts(c, l.need); err != nil {
+	if err := acc.checkLaunchPorts(c, l); err != nil {
 		return err
 	}
 	// Enforce the limits on the number and total size of the account's tasks.

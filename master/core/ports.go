@@ -25,3 +25,16 @@ func (acc *acceptance) checkPorts(c *Core, res resources.Resources) error {
 	}
 	return acc.ports.Check(res)
 }
+
+// checkLaunchPorts is checkPorts for a launch. A single task with a quarter of the agent's CPUs may have any ports of its offer,
+// because some frameworks give a task their whole offer. Its role's share pays for that.
+func (acc *acceptance) checkLaunchPorts(c *Core, l *launch) error {
+	err := acc.checkPorts(c, l.need)
+	if err == nil || len(l.used) != 1 || l.newExecutor && allocator.HasPorts(l.runsIn.Resources) {
+		return err
+	}
+	if cpus := l.used[0].NonRevocable().Total("cpus"); cpus > 0 && 4*cpus >= acc.agent.Total.NonRevocable().Total("cpus") {
+		return nil
+	}
+	return err
+}

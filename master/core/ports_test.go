@@ -137,6 +137,19 @@ func TestPortsAreShared(t *testing.T) {
 	}
 }
 
+// TestTaskOfWholeOffer checks that one large task can use all of its offer, as frameworks for Mesos expect.
+func TestTaskOfWholeOffer(t *testing.T) {
+	h := newHoardWith(t, closedCluster, 1, mustResources(t, withPorts))
+	h.enter("small")
+	if got := h.finish("small", launchOf(h.task("t", "cpus:0.9;ports:[1-100]"))); !strings.Contains(got, "the account of") {
+		t.Errorf("a task with less than a quarter of the CPUs gets all ports: %q", got)
+	}
+	h.enter("whole")
+	if got := h.finish("whole", launchOf(h.task("t", withPorts))); got != "" {
+		t.Errorf("a task with all resources of its offer is refused: %s", got)
+	}
+}
+
 // TestPortsOfOneCall checks that the operations of one call add up, and that ports count once, however they are reserved and used.
 func TestPortsOfOneCall(t *testing.T) {
 	h := newHoardWith(t, closedCluster, 1, mustResources(t, withPorts+";ports(greedy):[200-999]"))
