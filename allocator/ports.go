@@ -13,7 +13,7 @@ import (
 // that needs one could use the agent's CPUs. With Config.SharePorts, accounts therefore share each range and each set of an agent
 // by the rule of package ledger. In this file, "ports" stands for all of them.
 //
-// An account pays for the unreserved ports that it uses, and for those that it has reserved. Static reservations stay outside.
+// An account pays for the unreserved ports that it uses, and for those that it has reserved. Static reservations do not count.
 //
 // Offers count too, with one exception: an offer with all free CPUs of its agent has all free ports, as in Mesos. No other
 // framework could use them meanwhile. The master therefore checks launches and reservations with a PortShare, and takes such
@@ -88,7 +88,7 @@ func (s *PortShare) of(item resources.Resource) *portCount {
 	return &s.counts[i]
 }
 
-// count adds the unreserved ports in res, times the factors, to what all accounts have and to what this account has.
+// count adds the unreserved ports in res to portCount.all and portCount.held. Each factor is 1 (add), -1 (subtract) or 0 (skip).
 func (s *PortShare) count(res resources.Resources, toAll, toHeld int64) {
 	for item := range res.All() {
 		if isPort(item) {
@@ -131,7 +131,7 @@ func (s *PortShare) Use(res resources.Resources) {
 	}
 }
 
-// Convert counts a conversion of resources that were ignored.
+// Convert counts the ports that a conversion reserves or unreserves. The caller must have passed their offer to Ignore.
 func (s *PortShare) Convert(c resources.Conversion) {
 	if s != nil {
 		s.countReserved(c.From, -1)
@@ -178,7 +178,7 @@ func (s *PortShare) trim(res resources.Resources, highest bool) resources.Resour
 
 func firmCPUs(res resources.Resources) resources.Scalar { return res.NonRevocable().Total("cpus") }
 
-// withinPortShare returns what client c may be offered of a part that it accepts. The result is empty if c has refused that.
+// withinPortShare trims the ports in part to the share of c's account. The result is empty if c has refused the trimmed part.
 // A client that has refused the lowest ports gets the highest ones, because it may need a certain port.
 func withinPortShare(a *Allocator, v *view, c *client, part resources.Resources) resources.Resources {
 	if !a.cfg.SharePorts || !HasPorts(part) {

@@ -20,8 +20,8 @@ type refusal struct {
 	// force. Each repeat has its own entry in Allocator.expiries, and the client's refusal ends when
 	// the last of these entries expires.
 	repeats map[*client]int
-	// weight is how often each of its entries in Allocator.expiries counts in Config.Filters: once, and once more for each KiB.
-	// The resources can have reservations that the agent has long lost.
+	// weight is what each of its entries in Allocator.expiries costs in Config.Filters: 1, plus 1 for each KiB of resources.
+	// Size matters because a refusal can keep reservations in memory that the agent no longer has.
 	weight int64
 }
 

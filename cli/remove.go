@@ -137,7 +137,7 @@ func untilLossIsNoticed(ctx context.Context, op *operator, machine string, try f
 	}
 }
 
-// hearsayError is the refusal of a machine that counts as alive for the leader, but does not answer this command.
+// hearsayError refuses to remove a machine that the leader still reports as alive, although this command can't reach it.
 type hearsayError struct{ error }
 
 // inspect returns the agents, masters and certificates that the cluster still lists for the machine. It fails if the

@@ -87,7 +87,7 @@ func (c *Core) ensureFramework(info *v1.FrameworkInfo) *framework {
 			f.completed, f.completedBytes = previous.completed, previous.completedBytes
 			for _, e := range f.completed {
 				e.framework = f
-				if e.executor != nil { // It is retired, and would keep the previous record in memory.
+				if e.executor != nil { // Otherwise the retired executor keeps the previous framework in memory.
 					e.executor.framework = f
 				}
 			}

@@ -107,7 +107,7 @@ func (s *Stream) Ack(id UUID) error {
 	return fmt.Errorf("acknowledge update %x: %w", id, errs.Exists)
 }
 
-// compact counts a removed update, and sometimes copies queue and seen. Both would keep the room of the longest queue.
+// compact counts a removed update, and sometimes copies queue and seen to free memory: slices and maps never shrink.
 func (s *Stream) compact() {
 	if s.removed++; s.removed < maxAcked+len(s.queue) {
 		return

@@ -1,4 +1,4 @@
-// Package gang decides which gang may gather resources, and on which agents its ranks go. Queue does the former.
+// Package gang decides which gang may gather resources (Queue), and on which agents its ranks go (Place).
 //
 // A gang is a number of equal tasks, its ranks, that are of no use unless all of them run. Place puts each rank on the
 // agent that lacks the fewest resources for it.

@@ -76,7 +76,7 @@ type Queue[C comparable] struct {
 	lists map[ids.FrameworkID][]*Waiter[C] // in the order of preference; no list is empty
 	order []*Waiter[C]                     // as of the last Sort, the most entitled first
 	turn  *turn[C]                         // nil if no gang gathers
-	// rests has the time before which an account gets no turn. An entry is removed firstTurn after that.
+	// rests has the time before which an account gets no turn. Expire removes an entry once it is firstTurn in the past.
 	rests map[string]time.Time
 }
 

@@ -132,7 +132,7 @@ func RecordStatus(list []*v1.TaskStatus, s *v1.TaskStatus) []*v1.TaskStatus {
 	return AppendStatus(list, s)
 }
 
-// StatusBytes returns the bytes that a kept status counts: those of its encoding, and more for each element beyond the usual
+// StatusBytes estimates the memory of a status: the size of its encoding, plus a charge for each element beyond the usual
 // ones. An empty label has four bytes on the wire, and about a hundred in memory.
 func StatusBytes(s *v1.TaskStatus) int {
 	const usualElements, elementBytes = 32, 64

@@ -25,7 +25,7 @@ type variables struct {
 	tainted map[string]bool   // strings of the files, after substitution, that do
 	used    map[string]string // the variables that have a value and were substituted
 	unset   map[string]bool   // the variables that were substituted with neither a value nor a default
-	missing map[string]bool   // those of unset, the empty ones without a default, and both kinds in env files
+	missing map[string]bool   // the variables without a default that are unset or empty, including those in env files
 	known   map[string]bool   // all variables that were substituted, with or without a value
 	strict  bool              // see Options.Strict
 }

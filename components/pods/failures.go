@@ -17,10 +17,10 @@ const unknownAfter = 10 * time.Second
 type failures struct {
 	*runner
 	since  map[string]time.Time // by name: when the first of the failed attempts in a row began
-	warned bool                 // the log has a warning, and since has not been empty after that
+	warned bool                 // a warning has been logged; reset when no pod fails any more
 }
 
-// note records the result of an attempt to settle a pod. If the attempts have failed for a while, it makes that visible.
+// note records the result of an attempt to settle a pod. After unknownAfter of failures, it warns and shows the pod as Unknown.
 func (f *failures) note(name string, began time.Time, err error) {
 	if err == nil {
 		delete(f.since, name)

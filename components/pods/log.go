@@ -90,7 +90,7 @@ func (q *request) relayTo(agent string) *http.Client {
 	}))
 }
 
-// superviseLog calls abort if the caller may no longer read. Until then, it calls ended whenever the pod has ended or is gone.
+// superviseLog calls abort if the caller may no longer read. It calls ended at each poll once the pod has ended or is gone.
 func (q *request) superviseLog(ctx context.Context, pod *history.Revision, ended, abort func()) {
 	tick := time.NewTicker(sandbox.FollowInterval)
 	defer tick.Stop()

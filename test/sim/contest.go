@@ -24,10 +24,10 @@ const (
 	reviewInterval = 3100 * time.Millisecond
 	// patience is how long the leader may disagree with the model, because tasks start and end meanwhile.
 	patience = 12 * time.Second
-	// maxGangWait is how long after the last fault all gangs that fit have ended. A team may have to rest for three turns of 5
+	// maxGangWait is the time after the last fault by which all gangs that fit must end. A team may have to rest for three turns of 5
 	// minutes, and each gang may wait for as long as one turn for smaller shares.
 	maxGangWait = 45 * time.Minute
-	// longJob is the time of a job that is only in the way. It ends soon after the last fault.
+	// longJob is the duration of a job whose only purpose is to block others. The job ends soon after the last fault.
 	longJob = time.Hour
 )
 
@@ -45,7 +45,7 @@ type contest struct {
 	begun  bool
 	over   bool
 	greed  greed
-	doubts map[doubt]time.Duration // since when each review has had a doubt
+	doubts map[doubt]time.Duration // when each doubt first appeared; every review since has confirmed it
 }
 
 // doubt is a promise that seems broken for a gang or a team.
@@ -68,7 +68,7 @@ type model struct {
 	quotas   map[string]allocator.Quota  // by role
 }
 
-// model returns nil unless the cluster is calm: all agents are active and in touch with a leader.
+// model returns the current model, or nil unless the cluster is calm: all agents are active and in touch with a leader.
 func (c *contest) model() *model {
 	w := c.w
 	if w.user.draining != nil || slices.ContainsFunc(w.machines, func(m *machine) bool { return !w.checks.inTouch(m, time.Second) }) {

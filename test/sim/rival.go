@@ -26,7 +26,7 @@ const rivalName = "rival"
 // its tasks have no time limit.
 type rival struct{ term *term }
 
-// greed is what the rival keeps from one term to the next.
+// greed is the state that the rival keeps across changes of the leader.
 type greed struct {
 	until    time.Duration // when it stops launching
 	cpus     int           // of each task

@@ -30,7 +30,7 @@ type cluster struct {
 	largest resources.Quantities
 	offered []*node // the nodes that have offers
 	silent  []*node // the nodes whose field silence is set
-	unheard []*node // those that were away in the last list of agents, and that the master has judged; sorted by ID
+	unheard []*node // the nodes that were away in the last list of agents, with a verdict other than present; sorted by ID
 	quota   Quota
 	// growing has the tasks whose resize waits for an offer of their agent.
 	growing map[*task]bool

@@ -207,7 +207,7 @@ func hasCompleted(s *service) bool {
 // proposeRollback returns a service to an earlier version. For a whole project, it undoes the latest change.
 func proposeRollback(p *proposal, selected []*service, number uint64) {
 	var latest uint64
-	growth, newVolumes := 0, 0 // growth is that of the tenant's claims
+	growth, newVolumes := 0, 0 // growth is the increase in the tenant's claims
 	for _, s := range selected {
 		latest = max(latest, s.current.Revision)
 	}

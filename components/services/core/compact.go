@@ -7,7 +7,7 @@ import (
 
 // A map or a slice keeps its room when elements leave it, and Footprint counts only the elements. A team could fill and empty
 // the lists of thousands of services and volumes, one after the other, and pay for none of them. So the core counts what it
-// removes, and copies all its lists once that is as much as half of what they had. That costs a constant for each removal.
+// removes, and copies all its lists once about half of their elements are gone. The amortized cost per removal is constant.
 
 // minRemovals is the least number of removals after which the core copies its lists.
 const minRemovals = 500
@@ -18,7 +18,7 @@ type compaction struct {
 	removed int // about how many have left them since
 }
 
-// compactIfDue frees the unused room of the core's lists. No caller may hold one of them.
+// compactIfDue frees the unused room of the core's lists. It replaces them, so callers must not keep a reference to one.
 func compactIfDue(c *Core) {
 	x := &c.compaction
 	if x.removed < minRemovals+x.kept/2 {

@@ -20,7 +20,7 @@ const globalReplicas = 1000
 // Estimates for Footprint, in bytes. TestFootprintCoversTheHeap checks them.
 const (
 	decodedFactor = 3    // for each byte of a spec's JSON
-	elementBytes  = 16   // for each comma in that, because an element of a list takes more than its text
+	elementBytes  = 16   // for each comma in that JSON, because a list element takes more memory than its text
 	zoneBytes     = 4000 // for the time zone of a schedule
 	slotBytes     = 500
 	attemptBytes  = 400
@@ -33,7 +33,7 @@ const (
 const FullReason = "the team uses twice its service_memory; remove services or jobs with `mezzo down`, and see `mezzo limits ls`"
 
 // RecordBytes estimates the memory that the shell and the log need for a record. A team pays that in addition to Footprint. It also
-// stands for what the core has decoded from the record, so the team takes at most about twice of what it pays.
+// covers the core's decoded copy of the record, so a team uses at most about twice the memory that it is charged for.
 func RecordBytes(key string, value []byte) int {
 	const entries = 256
 	return entries + len(key) + len(value)

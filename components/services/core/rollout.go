@@ -91,7 +91,7 @@ func (s *service) prepareRollout(v *version, policy spec.Update) {
 	s.setCurrent(v)
 }
 
-// replicasWith returns the number of replicas once v is the current version. The number follows v if v names another one.
+// replicasWith returns the number of replicas once v is the current version. A manual scale stays unless v changes the spec's count.
 func replicasWith(s *service, v *version) int {
 	n := s.Replicas
 	if s.current == nil || s.current.spec.Replicas != v.spec.Replicas && v.spec.Autoscale == nil {

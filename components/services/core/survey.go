@@ -10,7 +10,7 @@ import "time"
 
 // surveyor spreads the surveys over several calls of Flush.
 type surveyor struct {
-	latest  map[*service]*survey // of the jobs that the last Flush has asked about
+	latest  map[*service]*survey // the results for the jobs that the last Flush asked about
 	changes int                  // counts the changes of agents
 	round   int
 
@@ -22,10 +22,10 @@ type surveyor struct {
 // survey is the result for one job.
 type survey struct {
 	agents         []string // their IDs
-	changes, round int      // those of the surveyor at that time
+	changes, round int      // the surveyor's counters when this survey was made
 }
 
-// begin prepares the calls of agents in one Flush. They get an effort of their own, so that placements can't starve them.
+// begin starts the surveys of one Flush. It resets the effort counter, so that placements can't starve them.
 func (v *surveyor) begin(k *cluster) {
 	k.effort = 0
 	v.previous = v.latest

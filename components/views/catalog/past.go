@@ -72,7 +72,7 @@ type clusterPoint struct{ load, total load }
 type past struct {
 	cluster  series.Series[clusterPoint]
 	capacity map[string]*series.Series[load]         // by the keys of Catalog.capacity
-	services map[serviceAccount]*series.Series[load] // empty if too many other services have one
+	services map[serviceAccount]*series.Series[load] // a series stays empty if too many other services have a history
 	watched  map[*task]time.Time                     // when a caller last read the task's history
 }
 

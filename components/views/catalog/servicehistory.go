@@ -10,7 +10,7 @@ import (
 	"mezzo/components/views/series"
 )
 
-// serviceAccount names the tasks of a service or job that the same callers may see.
+// serviceAccount is the key of a service's or job's history. It includes the account, which decides who may see the history.
 type serviceAccount struct {
 	account          *account
 	project, service string

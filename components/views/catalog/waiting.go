@@ -48,7 +48,7 @@ func unsubscribed(key frameworkKey, team string) *core.FrameworkView {
 	return f
 }
 
-// addWaiting appends rows for the tasks that only the scheduler of f knows to those that the master knows. waits may be older.
+// addWaiting appends to f.tasks a row for each task that only the scheduler of f knows. waits may be older than the master's rows.
 func (c *Catalog) addWaiting(f *framework, waits []*services.WaitingTask) {
 	f.waiting, f.reported = nil, len(f.tasks)
 	if len(waits) == 0 {

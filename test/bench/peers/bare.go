@@ -9,7 +9,7 @@ import (
 	specs "github.com/opencontainers/runtime-spec/specs-go"
 )
 
-// bare is the floor: an OCI runtime alone. Its containers have namespaces and a memory limit, but no image, shim, log,
+// bare is the baseline: an OCI runtime alone. Its containers have namespaces and a memory limit, but no image, shim, log,
 // address or seccomp profile. It has only one machine.
 type bare struct {
 	runtime string

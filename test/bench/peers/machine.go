@@ -26,7 +26,7 @@ const (
 type machine struct {
 	name, ip, dir string
 	init          *os.Process
-	cgroup        *os.File // in which its commands start; nil with cgroups v1
+	cgroup        *os.File // the cgroup in which the machine's commands start; nil with cgroups v1
 	patience      time.Duration
 }
 
@@ -141,7 +141,7 @@ func (m *machine) try(args ...string) (string, error) {
 // run is like try, but a failure ends the round.
 func (m *machine) run(args ...string) string { return value(m.try(args...)) }
 
-// await repeats a command until it succeeds with an output for which ok returns true, and returns that output.
+// await repeats a command until it succeeds and ok accepts its output. It returns that output.
 func (m *machine) await(ok func(string) bool, args ...string) (out string) {
 	until(strings.Join(args, " "), m.patience, time.Second, func() bool {
 		var err error
@@ -153,7 +153,7 @@ func (m *machine) await(ok func(string) bool, args ...string) (out string) {
 
 func anything(string) bool { return true }
 
-// daemon starts a daemon. If it exits while the machine has power, the round ends.
+// daemon starts a daemon. If the daemon exits, the round fails; a signal that kills it is ignored.
 func (m *machine) daemon(name string, args ...string) {
 	log := value(os.Create(filepath.Join(m.dir, name+".log")))
 	defer log.Close()

@@ -1,8 +1,8 @@
 // Command peers gives mezzo, Docker Swarm, Nomad and the bare OCI runtimes the same work, one after another, and prints
-// Markdown tables. It needs root. Limits need cgroups v2, so on another machine it copies itself into a VM, and runs there.
+// Markdown tables. It needs root. Limits need cgroups v2, so on a machine without them it copies itself into a VM.
 //
 // For each system and round it starts itself again, as the observer: the first process of new namespaces. The observer
-// serves the images, and boots machines, which are further namespaces on a bridge. It judges by /proc when a replica
+// serves the images, and boots machines, which are further namespaces on a bridge. It reads /proc to see when a replica
 // runs, so no system reports its own times. All processes of a round end with the observer.
 package main
 
@@ -96,7 +96,7 @@ func main() {
 	must(err)
 }
 
-// listed reports whether a list with commas contains name.
+// listed reports whether a comma-separated list contains name.
 func listed(list, name string) bool { return slices.Contains(strings.Split(list, ","), name) }
 
 func checkNames(flag, list, known string) error {

@@ -34,14 +34,15 @@ func awaitNomad[T any](m *machine, path string, ok func(T) bool) (answer T) {
 func (n *nomad) start(_ *observer, m *machine) string {
 	n.first = m
 	m.daemon("server", "nomad", "agent", "-bind="+m.ip, "-server", "-bootstrap-expect=1", "-data-dir=/var/lib/nomad-server")
-	// A client that comes before the server has its keys tries again only after 15 s.
+	// Wait for the server's keys: a client that connects earlier retries only after 15 s.
 	awaitNomad(m, "operator/keyring/keys", func(keys []any) bool { return len(keys) > 0 })
 	n.join(m)
 	version, _, _ := strings.Cut(m.run("nomad", "version"), "\n")
 	return version
 }
 
-// nomadClient is the configuration of a client, with its server and its MHz. Like the other systems, it keeps unused images.
+// nomadClient is a client's configuration. Its format arguments are the server's address and the total CPU in MHz.
+// Like the other systems, the client keeps unused images.
 const nomadClient = `
 data_dir = "/var/lib/nomad-client"
 ports { http = 5656 }

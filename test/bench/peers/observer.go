@@ -22,7 +22,7 @@ import (
 	"mezzo/test/bench/guest"
 )
 
-// The images, and what each replica gets: so little that all fit.
+// The images, and each replica's memory, which is small enough for all replicas to fit on one machine.
 const (
 	smallImage = registryHost + "/small:1"
 	largeImage = registryHost + "/large:1"
@@ -39,15 +39,15 @@ type service struct {
 
 // system is mezzo, a peer or a bare runtime. The commands that it returns run on the first machine, and don't wait for replicas.
 type system interface {
-	// start starts a manager and an agent on the first machine, and returns the system's version once it takes work.
+	// start starts a manager and an agent on the first machine, and returns the system's version once it accepts work.
 	start(o *observer, m *machine) string
-	// join starts an agent on a further machine, and returns once that takes work.
+	// join starts an agent on another machine, and returns once that agent accepts work.
 	join(m *machine)
 	deploy(s service, update bool) []string
 	// settle returns once the system knows that all replicas run.
 	settle(s service)
 	remove(s service) []string
-	// commands returns the commands for the rows ps, logs and exec, as far as the system has them.
+	// commands returns the commands for the rows ps, logs and exec. It omits those that the system lacks.
 	commands(s service) map[string][]string
 }
 
@@ -147,7 +147,7 @@ func (o *observer) measureOneMachine() {
 	}
 }
 
-// updated returns the number of replicas in the rows of the update.
+// updated returns the number of replicas that the rolling update replaces.
 func (s settings) updated() int { return min(s.replicas, 10) }
 
 func (o *observer) measureThreeMachines() {
@@ -161,7 +161,7 @@ func (o *observer) measureThreeMachines() {
 		pushImage(largeImage, o.imageMiB)
 		o.remove("", o.start("cold", spread("cold", largeImage, len(o.machines))))
 	}
-	if o.wants("loss") { // at least one of two replicas is not beside the manager, and one machine is free
+	if o.wants("loss") { // of two replicas, at least one is not on the manager's machine; the third machine is free
 		o.measureRepair("loss", o.start("", spread("loss", smallImage, 2)), func(running []int) {
 			o.machines[max(o.machineOf(running[0]), o.machineOf(running[1]))].powerOff()
 		})

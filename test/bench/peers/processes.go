@@ -17,7 +17,7 @@ import (
 
 // This file reads /proc, which shows the observer only the processes of its round. It knows nothing of the systems.
 
-// value returns v, unless err ends the round.
+// value returns v. If err is not nil, it ends the round instead.
 func value[T any](v T, err error) T {
 	must(err)
 	return v
@@ -62,7 +62,7 @@ func pids() (all []int) {
 	return all
 }
 
-// arguments returns at least two arguments of a process. They are empty if it has exited.
+// arguments returns a process's command line, padded to at least two elements. They are empty if the process has exited.
 func arguments(pid int) []string { return strings.Split(read(procFile(pid, "cmdline"))+"\x00", "\x00") }
 
 // The fields of /proc/PID/stat, counted from the process's state, and their unit.
@@ -103,8 +103,8 @@ func replicaCommand(mark int) []string {
 	return []string{"/bin/sh", "-c", fmt.Sprintf("trap 'exit 0' TERM; echo hello; /bin/sleep %d & wait", mark)}
 }
 
-// census finds replicas cheaply. It maps a process to its mark, or to 0 if it is no replica's sleep process. Only a
-// fork of a replica's shell can become one, so other processes are read once.
+// census finds replicas cheaply. It maps a process to its mark, or to 0 if it is not a replica's sleep process. Only a
+// fork of a replica's shell can later become a sleep process, so the command line of any other process is read only once.
 type census map[int]int
 
 // replicas returns the sleep processes with this mark.
