@@ -30,7 +30,7 @@ changes() {
 [ -z "$(changes)" ] || die "the results belong to a commit, so commit or remove these changes:"$'\n'"$(changes)"
 
 # A variable such as RUN or DURATION would make a part check less. make takes them from MAKEFLAGS and from the environment.
-unset MAKEFLAGS MAKEOVERRIDES MFLAGS MEZZO_E2E_CLUSTER MEZZO_TEST_QUICK \
+unset GOFLAGS MAKEFLAGS MAKEOVERRIDES MFLAGS MEZZO_E2E_CLUSTER MEZZO_TEST_QUICK \
 	ARCHS COMMIT DEB DURATION FAULT FAULTS FIRST KEEP MACOS NODES RATE RUN SEED SEEDS STARTS STEPS TIMEOUT VERSION VM
 
 records=.release/$commit

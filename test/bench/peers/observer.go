@@ -131,7 +131,13 @@ func (o *observer) measureOneMachine() {
 			o.measureCommands(many)
 		}
 		if o.wants("kill") {
-			o.measureRepair("kill", many, func(running []int) { must(syscall.Kill(stat(running[0], statParent), syscall.SIGKILL)) })
+			o.measureRepair("kill", many, func(running []int) {
+				parent := stat(running[0], statParent)
+				if parent <= 1 { // a signal to 0 would kill our own process group
+					must(syscall.ESRCH)
+				}
+				must(syscall.Kill(parent, syscall.SIGKILL))
+			})
 			o.system.settle(many)
 		}
 		o.remove(o.rowIf("remove", "remove"), many)
