@@ -6,11 +6,9 @@ package master_test
 import (
 	"cmp"
 	"encoding/json"
-	"fmt"
 	"io"
 	"math"
 	"net/http"
-	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -268,34 +266,11 @@ func TestMetrics(t *testing.T) {
 	}
 }
 
-// TestMetricsDocumented checks that docs/operation/monitoring.md lists the master's metrics with the right
-// names, kinds and descriptions.
-func TestMetricsDocumented(t *testing.T) {
-	doc, err := os.ReadFile("../docs/operation/monitoring.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	// Collect the table rows above the agent's section, by metric name.
-	listed := make(map[string]string)
-	masters, _, _ := strings.Cut(string(doc), "\n## Agent\n")
-	for line := range strings.Lines(masters) {
-		if cells := strings.Split(line, "|"); len(cells) > 3 && strings.HasPrefix(cells[1], " `") {
-			for name := range strings.SplitSeq(strings.Trim(cells[1], " `"), "`, `") { // metrics with one meaning share a row
-				listed[name] = "| `" + name + "` |" + strings.Join(cells[2:], "|")
-			}
-		}
-	}
+// TestMetricsDescribed checks that each metric has a kind and a help text. /metrics shows them, and the docs refer to that.
+func TestMetricsDescribed(t *testing.T) {
 	for _, m := range metrics.Declared() {
-		if want := fmt.Sprintf("| `%s` | %s | %s |\n", m.Name, m.Kind, m.Help); listed[m.Name] != want {
-			t.Errorf("docs/operation/monitoring.md lacks the line\n%s", want)
-		}
-		delete(listed, m.Name)
-	}
-	// Declared omits the system/ metrics, and those whose names contain a <placeholder>.
-	// Those that begin with mezzo_ exist only for Prometheus, and test/monitoring checks them.
-	for name := range listed {
-		if !strings.Contains(name, "<") && !strings.HasPrefix(name, "system/") && !strings.HasPrefix(name, "mezzo_") {
-			t.Errorf("%s is in docs/operation/monitoring.md, but not served", name)
+		if m.Kind == "" || m.Help == "" {
+			t.Errorf("%s has the kind %q and the help text %q", m.Name, m.Kind, m.Help)
 		}
 	}
 }

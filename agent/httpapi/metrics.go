@@ -35,7 +35,7 @@ type reading struct {
 }
 
 // metrics lists all metrics except those of resources. Some are "always 0": this agent has no use for
-// them, but tools for Mesos expect them. A test compares the help texts with docs/operation/monitoring.md.
+// them, but tools for Mesos expect them.
 var metrics = []metric{
 	{"slave/registered", "1 if the agent is registered with a master", func(r *reading) float64 { return boolToFloat(r.snap.Registered) }},
 	{"slave/conditions/disk_full", "1 while a disk that the agent needs is full", hasCondition(health.DiskFull)},

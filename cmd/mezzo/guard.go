@@ -19,7 +19,7 @@ func guardFlags(s *flags.Set, c *guard.Config) {
 		"again when it changes, or the JSON itself. Without rules, callers may do what their access level allows. "+
 		"In a closed cluster, `mezzo acl` adds rules without a file.")
 	s.Strings(&c.Hosts, "allowed_hosts",
-		"Names, separated by commas, by which browsers may reach this server besides its host name, its address and localhost.")
+		"Names by which browsers may reach this server besides its host name, its address and localhost, separated by commas.")
 	s.Bool(&c.JSONP, "allow_jsonp", "Support the parameter jsonp. Any web site that a user visits can then read what the API shows.")
 }
 

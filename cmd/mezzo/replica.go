@@ -86,8 +86,8 @@ func registryFlags(s *flags.Set, c *master.Config) {
 			"unreachable. With 0secs, they have as long as for their pings, counted from the last agent that has returned.")
 	s.Alias("slave_reregister_timeout", "agent_reregister_timeout")
 	s.Var("recovery_agent_removal_limit",
-		"If more than this percentage of all agents, as \"90%\", does not reregister within "+
-			"--agent_reregister_timeout, the master exits instead of marking them unreachable.", func(v string) error {
+		"Percentage of all agents that may miss --agent_reregister_timeout, as \"90%\". "+
+			"If more do, the master exits instead of marking them unreachable.", func(v string) error {
 			number, found := strings.CutSuffix(v, "%")
 			p, err := strconv.ParseFloat(number, 64)
 			if !found || err != nil || !(p > 0 && p <= 100) { // the negation also rejects NaN

@@ -4,7 +4,7 @@ import "mezzo/master/core"
 
 // counters lists the metrics that are read directly from the counters of the master's core.
 // The arguments are the name, the help text and the core's counter. Names that come from Mesos say
-// "slave" for agent. A test compares the help texts with docs/operation/monitoring.md.
+// "slave" for agent.
 var counters = []Metric{
 	counter("master/messages_register_framework", "SUBSCRIBE calls without a framework ID", core.MessagesRegisterFramework),
 	counter("master/messages_reregister_framework", "SUBSCRIBE calls with a framework ID", core.MessagesReregisterFramework),

@@ -9,7 +9,7 @@ import (
 )
 
 // Metric describes a metric that every master exports, as opposed to those that exist per framework,
-// role or principal. docs/operation/monitoring.md must list the same names and help texts; a test checks that.
+// role or principal.
 type Metric struct {
 	Name  string
 	Kind  string // counter or gauge
