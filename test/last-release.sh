@@ -1,28 +1,31 @@
 #!/bin/bash
-# Prints the path of a binary of the latest release before HEAD, or of bin/mezzo while there is none.
+# Prints the path of a binary of the latest release that CHANGELOG.md names, or of bin/mezzo while there is none.
 # The binary is cached, because the first build takes minutes.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-if [ "$(git rev-parse --is-shallow-repository)" = true ]; then
-	echo "this checkout may lack the tags of releases; get the whole history with: git fetch --unshallow --tags" >&2
-	exit 1
-fi
-if ! tag=$(git describe --tags --abbrev=0 --match 'v[0-9]*' HEAD^ 2>/dev/null); then
+if ! read -r version commit < <(sed -n 's/^## \([0-9.]*\) (commit \([0-9a-f]\{40\}\))$/\1 \2/p' CHANGELOG.md); then
+	if [ "$(grep -c '^## ' CHANGELOG.md)" != 1 ] || ! grep -q '^## .* (not released yet)$' CHANGELOG.md; then
+		echo "CHANGELOG.md names no commit; a release needs the heading: ## VERSION (commit HASH), with all 40 digits" >&2
+		exit 1
+	fi
 	echo "there is no release yet, so the upgrade goes from this build to itself" >&2
 	echo "$PWD/bin/mezzo"
 	exit
 fi
-commit=$(git rev-parse "$tag^{commit}")
+if ! git cat-file -e "$commit^{commit}" 2>/dev/null; then
+	echo "this checkout lacks $commit, which is release $version; get the whole history with: git fetch --unshallow" >&2
+	exit 1
+fi
 binary=${XDG_CACHE_HOME:-$HOME/.cache}/mezzo/test/releases/$commit/mezzo
 if [ ! -x "$binary" ]; then
-	echo "building mezzo $tag" >&2
+	echo "building mezzo $version" >&2
 	mkdir -p "$(dirname "$binary")"
 	source=$(mktemp -d "$binary.XXXXXX")
 	trap 'rm -rf "$source"' EXIT
 	git archive "$commit" | tar -x -C "$source"
 	CGO_ENABLED=0 go build -C "$source" -trimpath -buildvcs=false -o built \
-		-ldflags "-s -w -X main.version=$tag -X main.commit=$commit" ./cmd/mezzo >&2
+		-ldflags "-s -w -X main.version=v$version -X main.commit=$commit" ./cmd/mezzo >&2
 	mv "$source/built" "$binary"
 fi
 echo "$binary"
