@@ -2,8 +2,24 @@ package core
 
 import (
 	"mezzo/allocator"
+	"mezzo/api/errs"
 	"mezzo/api/resources"
+	"mezzo/master/workload"
 )
+
+// portShare returns what the caller's account uses or has reserved of a's ports, without offers. It returns nil if no limit
+// applies.
+func (acc *acceptance) portShare(c *Core, a *agent) *allocator.PortShare {
+	share := allocator.PortShareOf(c.alloc, a.ID, acc.framework.ID)
+	if share == nil {
+		return nil
+	}
+	share.Ignore(acc.remaining.Resources(), acc.framework.Info.GetPrincipal())
+	for o := range a.offers.All() {
+		share.Ignore(o.Resources, c.frameworks.Get(o.Framework).Info.GetPrincipal())
+	}
+	return share
+}
 
 // checkPorts returns an error if the caller's account would get more than its share of the agent's ports, or of another range
 // or set, by using or reserving res. res must be part of acc.remaining.
@@ -14,27 +30,36 @@ func (acc *acceptance) checkPorts(c *Core, res resources.Resources) error {
 		return nil
 	}
 	if acc.ports == nil {
-		acc.ports = allocator.PortShareOf(c.alloc, acc.agent.ID, acc.framework.ID)
-		if acc.ports == nil {
-			return nil
-		}
-		acc.ports.Ignore(acc.remaining.Resources(), acc.framework.Info.GetPrincipal())
-		for o := range acc.agent.offers.All() {
-			acc.ports.Ignore(o.Resources, c.frameworks.Get(o.Framework).Info.GetPrincipal())
-		}
+		acc.ports = acc.portShare(c, acc.agent)
 	}
 	return acc.ports.Check(res)
 }
 
-// checkLaunchPorts is checkPorts for a launch. A single task with a quarter of the agent's CPUs may have any ports of its offer,
+// isLarge reports whether a task's resources include a quarter of a's CPUs. Such a task may have any ports of its offer,
 // because some frameworks give a task their whole offer. Its role's share pays for that.
+func isLarge(task resources.Resources, a *agent) bool {
+	cpus := task.NonRevocable().Total("cpus")
+	return cpus > 0 && 4*cpus >= a.Total.NonRevocable().Total("cpus")
+}
+
+// checkLaunchPorts is checkPorts for a launch. It makes an exception for a single large task.
 func (acc *acceptance) checkLaunchPorts(c *Core, l *launch) error {
 	err := acc.checkPorts(c, l.need)
-	if err == nil || len(l.used) != 1 || l.newExecutor && allocator.HasPorts(l.runsIn.Resources) {
+	if err == nil || len(l.used) != 1 || l.newExecutor && allocator.HasPorts(l.runsIn.Resources) || !isLarge(l.used[0], acc.agent) {
 		return err
 	}
-	if cpus := l.used[0].NonRevocable().Total("cpus"); cpus > 0 && 4*cpus >= acc.agent.Total.NonRevocable().Total("cpus") {
+	return nil
+}
+
+// checkResizedPorts returns an error if a large task would shrink to res, and keep more ports than a small task may get.
+func (acc *acceptance) checkResizedPorts(c *Core, a *agent, t *workload.Task, res resources.Resources) error {
+	if !allocator.HasPorts(res) || !isLarge(t.Resources, a) || isLarge(res, a) {
 		return nil
 	}
-	return err
+	share := acc.portShare(c, a)
+	share.Ignore(t.Resources, acc.framework.Info.GetPrincipal())
+	if err := share.Check(res); err != nil {
+		return invalid("a task with so many ports must keep a quarter of its agent's CPUs: %s", errs.Text(err))
+	}
+	return nil
 }

@@ -234,3 +234,31 @@ func TestHeldOfferGivesPortsBack(t *testing.T) {
 	h.seconds(6)
 	h.neighbourWorks("ports:[90-100]")
 }
+
+func TestLargeTaskShrinks(t *testing.T) {
+	for _, c := range []struct {
+		ports   string
+		cpus    float64
+		refused bool
+	}{
+		{"[1-100]", 1, false},
+		{"[1-100]", 0.9, true},
+		{"[1-75]", 0.1, false},
+	} {
+		h := newHoardWith(t, closedCluster, 1, mustResources(t, withPorts))
+		h.enter("whole")
+		if got := h.finish("whole", launchOf(h.task("t", "cpus:4;mem:64;ports:"+c.ports))); got != "" {
+			t.Fatal(got)
+		}
+		h.report("whole", "t", v1.TaskState_TASK_RUNNING, nil)
+		got := h.answer("whole", 0, &v1.Offer_Operation{
+			Type: v1.Offer_Operation_RESIZE_TASK.Enum(),
+			ResizeTask: &v1.Offer_Operation_ResizeTask{
+				TaskId: taskID("t"), Requests: map[string]*v1.Value_Scalar{"cpus": {Value: &c.cpus}},
+			},
+		})
+		if c.refused && !strings.Contains(got, "must keep a quarter") || !c.refused && got != "" {
+			t.Errorf("a task with the ports %s shrinks to %v CPUs, and gets the answer %q", c.ports, c.cpus, got)
+		}
+	}
+}

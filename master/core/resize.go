@@ -55,6 +55,9 @@ func resize(c *Core, acc *acceptance, op *v1.Offer_Operation) {
 	if err == nil {
 		err = validation.Limits(limits, res)
 	}
+	if err == nil {
+		err = acc.checkResizedPorts(c, a, t, res)
+	}
 	if err == nil && !gained.IsEmpty() {
 		err = acc.evasion
 	}
