@@ -355,7 +355,7 @@ func (a *Agent) initLoopParts(d Deps) error {
 		finalUsage: make(map[ids.ContainerID]*usage.ContainerUsage), writing: make(map[ids.ContainerID]chan struct{}),
 	}
 	l.disk = newDiskWatch(l, d, a.log)
-	l.volumes = &volumes{inbox: l.inbox, log: a.log, workDir: cfg.WorkDir, enqueue: l.enqueue, all: make(map[string]*volume)}
+	l.volumes = &volumes{inbox: l.inbox, log: a.log, workDir: cfg.WorkDir, enqueue: l.enqueue, core: l.core, all: make(map[string]*volume)}
 	l.conditions = &conditions{
 		inbox: l.inbox, log: a.log, master: l.master, saveErr: func() error { return l.journal.failure }, reclaim: l.reclaimDisk,
 		disk: l.disk.guard.Status,

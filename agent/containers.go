@@ -218,6 +218,8 @@ func (s *containers) start(ctx context.Context, e core.Launch) (containerizer.La
 	return launched, err
 }
 
+const orphanProgress = "Waiting until a task of a removed framework has stopped using the volume"
+
 // awaitGone blocks until the containers in e.After are gone. It is called from a worker.
 func (s *containers) awaitGone(ctx context.Context, e core.Launch) error {
 	for _, id := range e.After {
@@ -229,7 +231,7 @@ func (s *containers) awaitGone(ctx context.Context, e core.Launch) error {
 			if !exists {
 				break
 			}
-			s.reportProgress(e.Container, "Waiting until a task of a removed framework has stopped using the volume")
+			s.reportProgress(e.Container, orphanProgress)
 			if err := pause.For(ctx, retryPause/4); err != nil {
 				return err
 			}

@@ -249,6 +249,7 @@ func (l *loop) checkCapacity() error {
 func (l *loop) resume() {
 	l.enqueue(l.recovery.effects)
 	l.recovery.effects = nil
+	l.volumes.awaitOrphans()
 	l.records.recordMissed(l.core.View())
 	if l.cfg.Recover == RecoverCleanup {
 		l.step(core.Stop{Why: "The agent was started with --recover=cleanup"})

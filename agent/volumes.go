@@ -14,6 +14,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/resources"
 	"mezzo/internal/inode"
+	"mezzo/internal/pause"
 )
 
 // volumes is the part of the loop that manages the directories of persistent volumes. Each CREATE and
@@ -30,9 +31,11 @@ type volumes struct {
 	log     *slog.Logger
 	workDir string
 	enqueue func(effects []core.Effect) // adds effects to the journal
+	core    *core.Core
 
 	converted resources.Resources // all reservations and volumes
 	all       map[string]*volume  // by path: volumes with unfinished work, and those that are MOUNT disks
+	polling   bool                // a worker is going to call awaitOrphans
 }
 
 // volume is the state of a volume's directory. The first four fields are those of checkpoint.Volume.
@@ -42,7 +45,8 @@ type volume struct {
 	root         inode.Info
 
 	path    string
-	busy    int           // commits and wipes in progress
+	inUse   bool          // the wipe waits for a container of a removed framework
+	busy    int           // commits and wipes in progress, plus one if inUse is set
 	idle    chan struct{} // closed when busy returns to 0
 	problem error         // why the last attempt at the work failed; nil if it succeeded
 }
@@ -88,7 +92,39 @@ func (s *volumes) update(e core.Volumes) {
 		v.create = true
 		s.save(v)
 	}
+	if !e.Destroyed.IsEmpty() {
+		s.awaitOrphans()
+	}
 	s.enqueue([]core.Effect{afterCommit{run: s.backUp}})
+}
+
+// awaitOrphans delays the wipes of volumes that containers of removed frameworks still use, and begins those that no longer
+// have to wait. It repeats itself while any waits.
+func (s *volumes) awaitOrphans() {
+	used, waits := core.OrphanedVolumes(s.core, s.workDir), false
+	for _, v := range s.all {
+		was := v.inUse
+		v.inUse = v.wipe && used[v.path]
+		waits = waits || v.inUse
+		if v.inUse && !was {
+			v.begin()
+		} else if was && !v.inUse {
+			v.end()
+			s.advance(v)
+		}
+	}
+	if !waits || s.polling {
+		return
+	}
+	s.polling = true
+	s.workers.Go(func() {
+		if pause.For(s.ctx, retryPause/2) == nil {
+			s.postResult(func() {
+				s.polling = false
+				s.awaitOrphans()
+			})
+		}
+	})
 }
 
 // recover restores the saved records, and logs the volumes whose data is missing. resourceList is all of
@@ -280,6 +316,8 @@ func (s *volumes) await(ctx context.Context, path string, progress func(string))
 			return v.problem
 		case v.busy == 0:
 			return v.check()
+		case v.inUse:
+			progress(orphanProgress)
 		case v.wipe && v.wholeDisk():
 			progress("Waiting until the disk is wiped")
 		}

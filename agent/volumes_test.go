@@ -1,9 +1,11 @@
 package agent
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"net/http"
 	"os"
 	"os/exec"
@@ -274,5 +276,39 @@ func TestLostOrigin(t *testing.T) {
 		h := d.start()
 		wantEqual(t, "ID", h.GetAgent().GetId().GetValue(), "a1")
 		wantEqual(t, "generation", h.GetGeneration(), want)
+	}
+}
+
+// TestDestroyAfterTeardown destroys a volume while a task of a removed framework still uses it. The master has forgotten that
+// task, and would disconnect the agent after a refusal. The task must not reach the files of the disk's next volume.
+func TestDestroyAfterTeardown(t *testing.T) {
+	for name, root := range map[string]string{"directory": "", "disk": t.TempDir()} {
+		t.Run(name, func(t *testing.T) {
+			d := newDatabase(t, root)
+			d.launch("old", v1.TaskState_TASK_RUNNING)
+			d.containers.mu.Lock()
+			d.containers.signalFailures = math.MaxInt // the task outlives its grace period
+			d.containers.mu.Unlock()
+			d.send(&link.FromMaster{Message: &link.FromMaster_ShutdownFramework{ShutdownFramework: &link.ShutdownFramework{
+				FrameworkId: ids.FrameworkID("f1").Proto(),
+			}}})
+			d.convert(d.volume, d.disk)
+			d.convert(d.disk, d.volume)
+			d.stop()
+			d.start()
+
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			progress := ""
+			_ = d.agent.loop.volumes.await(ctx, d.dir, func(what string) { // as a launch does
+				progress = what
+				cancel()
+			})
+			wantEqual(t, "why a launch waits", progress, orphanProgress)
+			wantEqual(t, "the old task has its data", d.hasRows(), true)
+			d.containers.process(d.containers.containerOf("old")).end(0)
+			d.must(d.agent.loop.volumes.await(t.Context(), d.dir, func(string) {}))
+			wantEqual(t, "the new volume has the old data", d.hasRows(), false)
+		})
 	}
 }

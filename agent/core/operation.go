@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/agent/operation"
+	"mezzo/agent/workdir"
 	"mezzo/api/checkpoint"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
@@ -63,22 +64,52 @@ func SaveConverted(all []*v1.Resource) Save {
 	return Save{Key{ConvertedRecord, "all"}, &checkpoint.Converted{Resources: all}}
 }
 
-// userOf names a task or an executor that uses a volume, which therefore must not be destroyed. It
-// returns "" if there is none.
+// userOf names a task or an executor that uses a volume, which therefore must not be destroyed. It returns "" if there is
+// none. Those of removed frameworks don't count: the master has forgotten them, and disconnects an agent that refuses an operation.
 func (c *Core) userOf(volume resources.Resource) string {
 	for _, e := range c.live {
-		if !e.hasTerminalStatus() && resourcesOf(e.info.GetResources()).HasVolume(volume) {
+		if !e.framework.removed && !e.hasTerminalStatus() && resourcesOf(e.info.GetResources()).HasVolume(volume) {
 			return fmt.Sprintf("task %q", e.id())
 		}
 	}
 	for _, f := range c.frameworks {
 		for _, x := range f.executors {
-			if resourcesOf(x.info.GetResources()).HasVolume(volume) {
+			if !f.removed && resourcesOf(x.info.GetResources()).HasVolume(volume) {
 				return fmt.Sprintf("executor %q", x.id())
 			}
 		}
 	}
 	return ""
+}
+
+// OrphanedVolumes returns the directories of the persistent volumes that tasks or executors of removed frameworks still use.
+// Such a volume can be destroyed, but the shell must not yet delete its data or give its disk to another volume.
+func OrphanedVolumes(c *Core, workDir string) map[string]bool {
+	dirs := map[string]bool{}
+	add := func(list []*v1.Resource) {
+		for _, r := range list {
+			if r.GetDisk().GetPersistence() == nil {
+				continue
+			}
+			for v := range resourcesOf([]*v1.Resource{r}).All() {
+				dirs[workdir.Volume(workDir, v)] = true
+			}
+		}
+	}
+	for _, f := range c.frameworks {
+		if !f.removed {
+			continue
+		}
+		for _, x := range f.executors {
+			add(x.info.GetResources())
+		}
+		for _, e := range f.tasks {
+			if e.container.exists { // a custom executor has all volumes of its tasks
+				add(e.info.GetResources())
+			}
+		}
+	}
+	return dirs
 }
 
 // sendOperation returns the effect that sends o's status to the master.
