@@ -92,6 +92,8 @@ type agent struct {
 	// contested is when another address first claimed the agent's ID. Each message from the agent
 	// resets it to zero.
 	contested time.Time
+	// unconfirmed is the UUID of the newest operation, until the agent answers it. An agent answers in order.
+	unconfirmed string
 
 	// offers are its outstanding offers.
 	offers offer.Agent

@@ -143,11 +143,12 @@ func (c *Core) startOperation(f ids.FrameworkID, a *agent, op *v1.Offer_Operatio
 	total, err := conversion.Apply(a.Total)
 	must(err)
 	c.offers.Grow(&a.offers, max(0, total.Len()-a.Total.Len()))
-	a.Total = total // a.Info keeps what the agent had when it registered.
 	if l := c.roster.Get(a.ID).Dossier; l != nil {
-		c.roster.SetDossier(a.ID, proof.WithReserved(l.GetProofs(), total, l))
+		c.roster.SetDossier(a.ID, proof.AfterOperation(l, a.Total, total, a.unconfirmed == ""))
 	}
+	a.Total = total // a.Info keeps what the agent had when it registered.
 	o := c.operations.Start(f, a.ID, op)
+	a.unconfirmed = o.UUID
 	c.sendAgent(a, o.ApplyMessage(conversion))
 	c.trace(Info, "operation applied", "type", op.GetType().String(), "framework_id", string(f), "agent_id", string(a.ID),
 		"from", conversion.From.String(), "to", conversion.To.String())
@@ -159,6 +160,9 @@ func (c *Core) startOperation(f ids.FrameworkID, a *agent, op *v1.Offer_Operatio
 // which reports its actual resources when it reregisters.
 func (c *Core) operationUpdate(a *agent, m *link.OperationUpdate) {
 	wasPending := c.operations.IsPending(a.ID, m.GetUuid())
+	if string(m.GetUuid()) == a.unconfirmed {
+		a.unconfirmed = ""
+	}
 	c.applyOperationUpdate(a, m)
 	if why := m.GetStatus().GetMessage(); wasPending && m.GetStatus().GetState() == v1.OperationState_OPERATION_FAILED {
 		c.trace(Warn, "operation failed", "agent_id", string(a.ID), "reason", why)

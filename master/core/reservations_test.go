@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/datadriven"
+
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
 )
@@ -165,6 +167,40 @@ func BenchmarkReservations(b *testing.B) {
 				}
 				b.ReportMetric(float64(longest.Milliseconds()), "ms/slowest-step")
 			})
+		}
+	}
+}
+
+// TestLostUnreserve checks that an agent can return with reservations whose UNRESERVE it never got, however many ended
+// reservations the master remembers at that moment. Otherwise a tenant with a quota could have the agent refused for good.
+func TestLostUnreserve(t *testing.T) {
+	for ended := range 80 {
+		w := newWorld(t, closedCluster)
+		run := func(line, input string) string {
+			cmd, args, err := datadriven.ParseLine(line)
+			if err != nil {
+				t.Fatal(err)
+			}
+			w.out = &strings.Builder{}
+			commands[cmd](w, &datadriven.TestData{Cmd: cmd, CmdArgs: args, Input: input})
+			return w.out.String()
+		}
+		confirmed := func(operation string) {
+			run("operate a1", operation)
+			run("operated a1 - - OPERATION_FINISHED -", "")
+		}
+		run("quota", "r limit=cpus:10")
+		run("hello a1 machine=m1", "")
+		confirmed("RESERVE cpus(r,p):1 mem(r,p):1")
+		for i := range ended {
+			confirmed(fmt.Sprintf("RESERVE cpus(r/%d,p):1", i))
+			confirmed(fmt.Sprintf("UNRESERVE cpus(r/%d,p):1", i))
+		}
+		run("operate a1", "UNRESERVE cpus(r,p):1")
+		run("operate a1", "UNRESERVE mem(r,p):1")
+		run("operate a1", "RESERVE cpus(other,p):1")
+		if got := run("hello a1 id=a1 machine=m1", "resources cpus:3 cpus(r,p):1 mem(r,p):1"); !strings.Contains(got, "Welcome") {
+			t.Errorf("after %d ended reservations: %s", ended, got)
 		}
 	}
 }

@@ -15,6 +15,10 @@ import (
 // list is twice as long as necessary, plus slack entries.
 const slack = 32
 
+// maxUnconfirmed is the length up to which a dossier loses no entry while its agent is behind. It is about the length that
+// the 512 reservations of all tenants can cause anyway.
+const maxUnconfirmed = 1100
+
 // reservation names the resources of one kind that are reserved for one role.
 type reservation struct{ role, name string }
 
@@ -63,14 +67,30 @@ func CheckReserved(total resources.Resources, dossiers []*pb.Dossier, hasQuota f
 	return nil
 }
 
-// WithReserved returns a dossier with the given proofs that allows the reservations in total. It also
-// allows those of the earlier dossiers, because an UNRESERVE may never reach the agent.
+// WithReserved returns a dossier with the given proofs that allows the reservations in total, which the agent is known to have.
+// It also allows those of the earlier dossiers, unless these have become too many.
 func WithReserved(proofs [][]byte, total resources.Resources, earlier ...*pb.Dossier) *pb.Dossier {
-	amounts := reserved(total)
-	if before := ceilings(earlier); len(before) <= 2*len(amounts)+slack {
-		for k, amount := range before {
-			amounts[k] = max(amounts[k], amount)
-		}
+	amounts, before := reserved(total), ceilings(earlier)
+	if len(before) > 2*len(amounts)+slack {
+		before = nil
+	}
+	return merged(proofs, amounts, before)
+}
+
+// AfterOperation returns the dossier l for an agent whose total an operation changes from before to after. The operation may
+// never reach the agent, so the result allows both. confirmed means that the agent has applied all earlier operations.
+// Otherwise it may still have any reservation in l.
+func AfterOperation(l *pb.Dossier, before, after resources.Resources, confirmed bool) *pb.Dossier {
+	if n := len(l.GetReserved()); confirmed && n > slack || n > maxUnconfirmed {
+		l = WithReserved(l.GetProofs(), before, l)
+	}
+	return merged(l.GetProofs(), reserved(after), ceilings([]*pb.Dossier{l}))
+}
+
+// merged returns a dossier with the higher amount of each reservation. It changes amounts.
+func merged(proofs [][]byte, amounts, others map[reservation]resources.Scalar) *pb.Dossier {
+	for k, amount := range others {
+		amounts[k] = max(amounts[k], amount)
 	}
 	l := &pb.Dossier{Proofs: proofs}
 	for _, k := range sortedKeys(amounts) {
