@@ -15,6 +15,7 @@ package catalog
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/opencontainers/go-digest"
@@ -215,13 +216,20 @@ func (c *Catalog) Put(owner string, d digest.Digest, b Blob, tag string) (change
 		return nil, fmt.Errorf("the names of the principal and the upload are too long together: %w", errs.Invalid)
 	}
 	for _, ref := range b.Refs {
-		if _, ok := s.blobs[ref]; !ok {
+		stored, ok := s.blobs[ref]
+		if !ok {
 			return nil, uploads.NotFound(owner, "the blob "+ref.String())
+		}
+		if !mayList(b, stored) { // it may have changed since Describe
+			return nil, errNesting
 		}
 	}
 	var records, refs int64 // how many the changes add
 	// The same bytes may first arrive as a blob and then as a manifest. A manifest stays one.
 	if old, had := s.blobs[d]; !had || old.MediaType == "" && b.MediaType != "" {
+		if had && s.isListed(d) {
+			return nil, errNesting
+		}
 		changes = append(changes, Change{Owner: owner, Digest: d, Blob: &b})
 		refs += int64(len(b.Refs))
 		if !had {
@@ -239,6 +247,16 @@ func (c *Catalog) Put(owner string, d digest.Digest, b Blob, tag string) (change
 		return nil, err
 	}
 	return changes, nil
+}
+
+// isListed reports whether a manifest lists a blob.
+func (s *shelf) isListed(d digest.Digest) bool {
+	for _, b := range s.blobs {
+		if slices.Contains(b.Refs, d) {
+			return true
+		}
+	}
+	return false
 }
 
 // Empty reports whether no principal has an upload.

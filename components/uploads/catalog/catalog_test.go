@@ -227,3 +227,28 @@ func TestRecordsHaveATotal(t *testing.T) {
 		t.Errorf("the owners have %v manifests, want %v", got, want)
 	}
 }
+
+// TestLayersStayLayers checks both orders in which a blob could become a layer and a manifest. A chain of 10,000 such
+// manifests would make each listing take the square of that.
+func TestLayersStayLayers(t *testing.T) {
+	c := New(limits)
+	put := func(name string, refs ...digest.Digest) error {
+		b := Blob{Size: 1, Refs: refs}
+		if len(refs) > 0 {
+			b.MediaType = ocispec.MediaTypeImageManifest
+		}
+		changes, err := c.Put("o", digest.FromString(name), b, "")
+		c.Apply(changes...)
+		return err
+	}
+	a, b := digest.FromString("a"), digest.FromString("b")
+	if err := errors.Join(put("a"), put("b"), put("c"), put("b", a), put("a")); err != nil {
+		t.Fatal(err)
+	}
+	if err := put("a", digest.FromString("c")); !errors.Is(err, errs.Invalid) {
+		t.Errorf("a layer becomes a manifest: %v", err)
+	}
+	if err := put("c", b); !errors.Is(err, errs.Invalid) {
+		t.Errorf("a manifest becomes a layer: %v", err)
+	}
+}

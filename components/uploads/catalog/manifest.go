@@ -70,19 +70,26 @@ func ParseManifest(mediaType string, content []byte) (Manifest, error) {
 
 var errFormat = fmt.Errorf("want a manifest or an index in OCI's or Docker's format, with 1 to %d parts: %w", maxParts, errs.Invalid)
 
+var errNesting = fmt.Errorf("an index can list only manifests, and a manifest only blobs: %w", errs.Invalid)
+
+// mayList reports whether the manifest or index b may list a part. The rule bounds the depth, and thus the cost of a listing.
+func mayList(b, part Blob) bool {
+	return !isIndexType(part.MediaType) && isIndexType(b.MediaType) == (part.MediaType != "")
+}
+
 // Describe returns the record for a manifest, without its size, name and time. It checks that the owner has
 // every blob that the manifest lists.
 //
 // Errors: errs.Invalid, errs.NotFound.
 func (c *Catalog) Describe(owner string, m Manifest) (Blob, error) {
-	b, isIndex := Blob{MediaType: m.mediaType, Bundle: m.bundle}, isIndexType(m.mediaType)
+	b := Blob{MediaType: m.mediaType, Bundle: m.bundle}
 	for _, part := range m.parts {
 		stored, ok := c.Blob(owner, part.Digest)
 		switch {
 		case !ok:
 			return Blob{}, uploads.NotFound(owner, "the blob "+part.Digest.String())
-		case isIndexType(stored.MediaType) || isIndex != (stored.MediaType != ""):
-			return Blob{}, fmt.Errorf("an index can list only manifests, and a manifest only blobs: %w", errs.Invalid)
+		case !mayList(b, stored):
+			return Blob{}, errNesting
 		case stored.Size != part.Size:
 			return Blob{}, fmt.Errorf("the blob %s has %d bytes, not %d: %w", part.Digest, stored.Size, part.Size, errs.Invalid)
 		}
