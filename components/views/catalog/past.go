@@ -1,7 +1,9 @@
 package catalog
 
 import (
+	"cmp"
 	"maps"
+	"strings"
 	"time"
 
 	api "mezzo/api/views"
@@ -137,13 +139,25 @@ func (c *Catalog) record() {
 	p.cluster.Add(c.now, c.point())
 	c.recordAccounts()
 	recordServices(c)
-	maps.DeleteFunc(p.capacity, func(_ string, s *series.Series[load]) bool { return s.Due(c.now, series.Span) })
+	recordCapacity(c)
+}
+
+// recordCapacity adds to the histories of the unreserved resources, and of each role's reserved ones. Top-level roles own the latter.
+func recordCapacity(c *Catalog) {
+	histories, shared := c.past.capacity, newTable(maxReservedRoles, maxReservedRoles)
+	ownerOf := func(role string) string {
+		top, _, _ := strings.Cut(role, "/")
+		return top
+	}
+	maps.DeleteFunc(histories, func(_ string, s *series.Series[load]) bool { return s.Due(c.now, series.Span) })
+	for role, history := range histories {
+		shared.count(ownerOf(role), history)
+	}
 	for role, amounts := range c.capacity {
-		if p.capacity[role] == nil && (role == "" || len(p.capacity) < maxReservedRoles) {
-			p.capacity[role] = &series.Series[load]{}
-		}
-		if s := p.capacity[role]; s != nil {
-			s.Add(c.now, loadOfAmounts(amounts))
+		history := cmp.Or(histories[role], &series.Series[load]{})
+		if history.Len() > 0 || role == "" || shared.admit(ownerOf(role), history) {
+			histories[role] = history
+			history.Add(c.now, loadOfAmounts(amounts))
 		}
 	}
 }
@@ -157,26 +171,15 @@ func (c *Catalog) point() clusterPoint {
 }
 
 func (c *Catalog) recordAccounts() {
-	total, ofPrincipal := 0, map[string]int{}
-	var newcomers []*account
+	shared := newTable(maxAccounts, maxAccountsOfPrincipal)
 	for _, a := range c.accounts {
-		l := a.sum.load()
-		switch {
-		case a.history.Len() > 0:
-			total++
-			ofPrincipal[a.principal]++
-			if l != (load{}) {
-				a.history.Add(c.now, l)
-			}
-		case l != (load{}):
-			newcomers = append(newcomers, a)
+		if a.history.Len() > 0 {
+			shared.count(a.principal, &a.history)
 		}
 	}
-	for _, a := range newcomers {
-		if total < maxAccounts && ofPrincipal[a.principal] < maxAccountsOfPrincipal {
-			total++
-			ofPrincipal[a.principal]++
-			a.history.Add(c.now, a.sum.load())
+	for _, a := range c.accounts {
+		if l := a.sum.load(); l != (load{}) && (a.history.Len() > 0 || shared.admit(a.principal, &a.history)) {
+			a.history.Add(c.now, l)
 		}
 	}
 }

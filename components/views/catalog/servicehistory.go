@@ -30,10 +30,6 @@ func serviceLoad(t *task) load {
 func recordServices(c *Catalog) {
 	histories := c.past.services
 	maps.DeleteFunc(histories, func(_ serviceAccount, s *series.Series[load]) bool { return s.Due(c.now, series.Span) })
-	total, ofPrincipal := len(histories), map[string]int{}
-	for key := range histories {
-		ofPrincipal[key.account.principal]++
-	}
 	sums := map[serviceAccount]load{}
 	for _, f := range c.frameworks {
 		for _, t := range f.tasks {
@@ -46,16 +42,19 @@ func recordServices(c *Catalog) {
 			}
 		}
 	}
+	shared := newTable(maxServices, maxServicesOfPrincipal)
+	for key, history := range histories {
+		shared.count(key.account.principal, history)
+	}
 	for key, l := range sums {
-		if histories[key] == nil {
-			histories[key] = &series.Series[load]{}
-			if total >= maxServices || ofPrincipal[key.account.principal] >= maxServicesOfPrincipal {
-				continue
-			}
-			total++
-			ofPrincipal[key.account.principal]++
+		history := histories[key]
+		if history == nil {
+			history = &series.Series[load]{}
+			histories[key] = history
 		}
-		histories[key].Add(c.now, l)
+		if history.Len() > 0 || shared.admit(key.account.principal, history) {
+			history.Add(c.now, l)
+		}
 	}
 }
 

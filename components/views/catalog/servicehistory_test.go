@@ -47,3 +47,23 @@ func TestServiceHistoryIsBounded(t *testing.T) {
 	equal(t, "eve's", must(c.History(tenant("eve"), &Query{Project: "shop"})).CPUAllocated, []int{maxServicesOfPrincipal + 1})
 	equal(t, "bob's", must(c.History(tenant("bob"), &Query{Project: "shop"})).CPUAllocated, "[1 1]")
 }
+
+// TestHistoriesAreShared lets some tenants take all histories of one kind. A later tenant must still get one.
+func TestHistoriesAreShared(t *testing.T) {
+	c := newCluster(1)
+	for i := range maxAccounts {
+		principal := fmt.Sprint("eve", i%(maxServices/maxServicesOfPrincipal))
+		c.launchReplica(principal, fmt.Sprint("s", i), fmt.Sprint("t", i)).Info.User = new(fmt.Sprint("u", i))
+	}
+	c.pass(finestStep)
+	c.launchReplica("bob", "web", "b")
+	c.pass(finestStep)
+	c.pass(finestStep)
+	equal(t, "bob's service", must(c.History(tenant("bob"), &Query{Project: "shop"})).CPUAllocated, "[1 1]")
+	equal(t, "bob's account", must(c.History(tenant("bob"), &Query{})).CPUAllocated, "[0 1 1]")
+	kept := 0
+	for _, history := range c.past.services {
+		kept += min(history.Len(), 1)
+	}
+	equal(t, "services with a history", kept, maxServices)
+}
