@@ -72,7 +72,7 @@ func stateOfAgent(a *core.Agent) api.AgentState {
 
 func (c *Catalog) updateAgents(s *core.Snapshot) {
 	clear(c.agents)
-	c.agents, c.troubledAgents = c.agents[:0], nil
+	c.agents, c.troubledAgents, c.unheard = c.agents[:0], nil, nil
 	c.agentStates, c.capacity = map[string]int{}, map[string]api.Amounts{}
 	for i := range s.Agents {
 		c.updateAgent(&s.Agents[i], stateOfAgent(&s.Agents[i]))
@@ -145,6 +145,9 @@ func (c *Catalog) updateAgent(src *core.Agent, state api.AgentState) {
 	a.tasks, a.executors = a.tasks[:0], nil
 	c.agents = append(c.agents, a)
 	c.agentStates[string(state)]++
+	if state == api.AgentUnreachable && !a.heard {
+		c.unheard = append(c.unheard, a.host)
+	}
 	if a.isTroubled(c.now) {
 		c.troubledAgents = append(c.troubledAgents, a)
 	}

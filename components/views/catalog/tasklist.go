@@ -129,29 +129,23 @@ func TasksWithRecords(c *Catalog, s *Sight, q *Query, records []*history.Record)
 		}
 		maps.Values(forgotten)(yield)
 	})
-	list.Incomplete = missingTasks(c, s)
+	list.Incomplete = missingTasks(c)
 	return list, err
 }
 
 // missingTasks returns why the master may not know all tasks, or "". It learns them from their agents.
-func missingTasks(c *Catalog, s *Sight) string {
+func missingTasks(c *Catalog) string {
 	if n := c.agentStates[string(api.AgentReconnecting)]; n > 0 {
 		return shortage.NotReregistered(n) + ", and may have more tasks."
 	}
-	var hosts []string
-	s.Work += len(c.troubledAgents)
-	for _, a := range c.troubledAgents { // an unreachable agent leaves this list after awayWindow
-		if a.state == api.AgentUnreachable && !a.heard {
-			hosts = append(hosts, a.host)
-		}
-	}
-	switch len(hosts) {
+	const rest = ", which may have more tasks. `mezzo agents rm` removes a machine that is lost for good."
+	switch len(c.unheard) {
 	case 0:
 		return ""
 	case 1:
-		return "This leader has never heard from the unreachable agent " + hosts[0] + ", which may have more tasks."
+		return "This leader has never heard from the unreachable agent " + c.unheard[0] + rest
 	}
-	return fmt.Sprintf("This leader has never heard from %d unreachable agents, which may have more tasks.", len(hosts))
+	return fmt.Sprintf("This leader has never heard from %d unreachable agents", len(c.unheard)) + rest
 }
 
 // ArchivedTasks returns a page of the tasks in records, which must be those that s may see.

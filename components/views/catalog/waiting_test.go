@@ -52,9 +52,11 @@ func TestTasksOfAgentLostWithLeader(t *testing.T) {
 		Framework: "team:ann", Team: "ann", ID: "shop.db.1.5e", Name: "shop/db", Project: "shop", Slot: 1, Since: c.clock,
 		Agent: "n1", Launched: true,
 	}}
-	const warning = "This leader has never heard from the unreachable agent n1, which may have more tasks."
+	const warning = "This leader has never heard from the unreachable agent n1, which may have more tasks. " +
+		"`mezzo agents rm` removes a machine that is lost for good."
 	equal(t, "for an admin", list(admin()), warning+"|shop/db unreachable on n1, slot 1")
-	equal(t, "for a stranger", list(tenant("bob")), warning)
+	c.pass(2 * awayWindow)
+	equal(t, "for a stranger, days later", list(tenant("bob")), warning)
 	if detail := c.answers(t, admin(), "shop.db.1.5e", "team:ann")["task"]; !strings.Contains(detail, `"state":"unreachable"`) {
 		t.Errorf("the task has the details %s", detail)
 	}
