@@ -165,6 +165,10 @@ func TestStrict(t *testing.T) {
 		{`environment: {EMPTY: }`, "", true},
 		{`environment: {A: "${URL}"}`, "URL=db://${UNSET}@db", true},
 		{`env_file: .env`, "URL=db://${EMPTY}@db", true},
+		{`env_file: .env`, "A=${UNSET:-}\nB=${UNSET}", true},
+		{`environment: {A: "${A}"}`, "# or ${UNSET:-x}\nA=x$UNSET", true},
+		{`command: "run ${UNSET:-x} ${UNSET}"`, "", true},
+		{`command: "run ${UNSET:+--at=${UNSET}} ${SET:-${UNSET}}"`, "A=${UNSET:-1}\nB=${A:?}\nC=${B}${A:-${UNSET}}", false},
 		{`env_file: .env`, "A=1\nB=${A}${SET}${UNSET:-}\nC=", false},
 		{`environment: {A: "${SET}", B: "${UNSET:-}", EMPTY: "${EMPTY:-}", C: "", D: "$$UNSET"}`, "", false},
 	} {

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"maps"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -65,15 +66,20 @@ func (v *variables) parseEnvFile(name, format string, into types.Mapping, lookup
 	}
 	data = bytes.TrimPrefix(data, []byte("\uFEFF"))
 	if format != "raw" {
-		text := string(data)
-		watched := func(key string) (string, bool) {
+		trial := into.Clone()
+		watched := watchBare(func(key string) (string, bool) {
 			value, ok := lookup(key)
-			if value == "" && (ok || into[key] == "") && !hasDefault(text, key) {
-				v.missing[key] = true
+			if !ok {
+				value, ok = trial[key]
 			}
 			return value, ok
-		}
-		return callLoader(func() error { return dotenv.ParseWithFormat(bytes.NewReader(data), name, into, watched, format) })
+		}, func(key string, _ bool) { v.missing[key] = true })
+		return callLoader(func() error {
+			if err := dotenv.ParseWithFormat(bytes.NewReader(data), name, into, lookup, format); err != nil {
+				return err
+			}
+			return dotenv.ParseWithFormat(strings.NewReader(markDefaults(string(data))), name, trial, watched, format)
+		})
 	}
 	for line := range strings.Lines(string(data)) {
 		key, value, ok := strings.Cut(strings.TrimLeft(strings.TrimRight(line, "\r\n"), " \t"), "=")
@@ -89,7 +95,7 @@ func (v *variables) parseEnvFile(name, format string, into types.Mapping, lookup
 
 // substitute replaces the variables in one string of a file.
 func (v *variables) substitute(text string, lookup template.Mapping) (string, error) {
-	tainted := false
+	tainted, empty := false, false
 	result, err := template.Substitute(text, func(name string) (string, bool) {
 		value, ok := lookup(name)
 		if value != "" {
@@ -97,14 +103,15 @@ func (v *variables) substitute(text string, lookup template.Mapping) (string, er
 			tainted = tainted || name != "COMPOSE_PROJECT_NAME"
 		}
 		v.known[name] = true
-		if value == "" && !hasDefault(text, name) {
-			v.missing[name] = true
-			if !ok {
-				v.unset[name] = true
-			}
-		}
+		empty = empty || value == ""
 		return value, ok
 	})
+	if empty {
+		_, _ = template.Substitute(markDefaults(text), watchBare(lookup, func(name string, isSet bool) { // it fails only as above
+			v.missing[name] = true
+			v.unset[name] = v.unset[name] || !isSet
+		}))
+	}
 	if tainted {
 		v.tainted[result] = true
 	} else {
@@ -113,9 +120,27 @@ func (v *variables) substitute(text string, lookup template.Mapping) (string, er
 	return result, err
 }
 
-// hasDefault reports whether a text says what happens if a variable has no value, as ${NAME:-default} and ${NAME:?error} do.
-func hasDefault(text, name string) bool {
-	return slices.ContainsFunc([]string{":", "-", "+", "?"}, func(op string) bool { return strings.Contains(text, "${"+name+op) })
+// compose-go does not tell a lookup whether that use of the variable has a default. So a second pass reads a text in which those
+// uses have other names.
+const defaultMark = "_mezzo_default_"
+
+var useWithDefault = regexp.MustCompile(`\$\{(\w+[:+?-])`)
+
+// markDefaults renames the uses that say what happens if their variable has no value, as ${NAME:-default} and ${NAME:?error} do.
+func markDefaults(text string) string {
+	return useWithDefault.ReplaceAllString(text, "$${"+defaultMark+"${1}")
+}
+
+// watchBare returns lookup for a result of markDefaults. It calls missing for each use that has neither a value nor a default.
+func watchBare(lookup func(string) (string, bool), missing func(name string, isSet bool)) func(string) (string, bool) {
+	return func(name string) (string, bool) {
+		name, hasDefault := strings.CutPrefix(name, defaultMark)
+		value, ok := lookup(name)
+		if value == "" && !hasDefault {
+			missing(name, ok)
+		}
+		return value, ok
+	}
 }
 
 // isSecret reports whether a value under the key environment comes from outside the Compose files.
