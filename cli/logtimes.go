@@ -19,7 +19,7 @@ import (
 // timeLayout is how `mezzo logs -t` begins a line. It has a fixed width, so the texts sort like their times.
 const timeLayout = "2006-01-02T15:04:05.000000000Z"
 
-// unknownTime replaces the time of a line that has no mark, and sorts first.
+// unknownTime replaces the time of a line if that is unknown, and sorts first.
 var unknownTime = fmt.Sprintf("%-*s", len(timeLayout), "-")
 
 // maxMarks limits the marks that are read for one stream, because a task can write to that file.
@@ -80,7 +80,7 @@ func (l *lineTimes) convert(marks []outputtimes.Mark, offset int64, data []byte)
 		if !l.midLine {
 			text := unknownTime
 			l.drops = false
-			if i := sort.Search(len(marks), func(i int) bool { return marks[i].Offset > offset }); i > 0 {
+			if i := sort.Search(len(marks), func(i int) bool { return marks[i].Offset > offset }); i > 0 && marks[i-1].UnixNanos > 0 {
 				at := time.Unix(0, marks[i-1].UnixNanos)
 				text, l.drops = at.UTC().Format(timeLayout), at.Before(l.since)
 			}

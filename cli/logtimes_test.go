@@ -14,20 +14,21 @@ func TestLineTimes(t *testing.T) {
 	var stored []byte
 	for _, m := range []outputtimes.Mark{
 		{Inode: 7, Offset: 0, UnixNanos: 9e9}, {Inode: 7, Offset: 50, UnixNanos: 9e9}, // a deleted file with the same inode
+		{Inode: 7, Offset: 2}, // an unknown time
 		{Inode: 7, Offset: 4, UnixNanos: 1e9}, {Inode: 8, Offset: 0, UnixNanos: 8e9},
 		{Inode: 7, Offset: 10, UnixNanos: 2e9}, {Inode: 7, Offset: 13, UnixNanos: 3e9},
 	} {
 		b := m.Bytes()
 		stored = append(stored, b[:]...)
 	}
-	const output = "old\none\nhalf\nlast"
+	const output = "o\nx\none\nhalf\nlast"
 	for _, tc := range []struct {
 		times lineTimes
 		want  string
 	}{
-		{lineTimes{show: true}, unknownTime + " old\n1970-01-01T00:00:01.000000000Z one\n1970-01-01T00:00:01.000000000Z half\n" +
-			"1970-01-01T00:00:03.000000000Z last"},
-		{lineTimes{since: time.Unix(2, 0)}, "old\nlast"},
+		{lineTimes{show: true}, unknownTime + " o\n" + unknownTime + " x\n1970-01-01T00:00:01.000000000Z one\n" +
+			"1970-01-01T00:00:01.000000000Z half\n1970-01-01T00:00:03.000000000Z last"},
+		{lineTimes{since: time.Unix(2, 0)}, "o\nx\nlast"},
 	} {
 		for size := 1; size <= len(output); size++ {
 			l := tc.times

@@ -19,8 +19,8 @@ const (
 	maxTimes = 8 << 10
 )
 
-// Times returns the times of the lines in chunk, which must be the last result of r.Next. A line's time is unknown if its mark is
-// missing, can't be read, or is not among the newest ones.
+// Times returns the times of the lines in chunk, which must be the last result of r.Next. A line's time is unknown if its mark has
+// no time, can't be read, or is not among the newest ones.
 func Times(r *Reader, chunk []byte) (times []web.LogTime) {
 	offset := r.offset - int64(len(chunk))
 	marks := marksOf(r, offset)

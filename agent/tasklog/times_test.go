@@ -59,11 +59,13 @@ func TestTimes(t *testing.T) {
 	l.write("a\nb\nc\nd\n")
 	expect("without marks", l.times(math.MaxInt64), "[[]]")
 	older := l.mark(2, 1) + l.mark(0, 10) + l.mark(3, 20) + l.mark(6, 30) // the first is of a deleted file with that inode
+	unknown := l.mark(2, 0)
 	l.rotate()
 	l.write("e\n")
 	newer := l.mark(0, 40) + "half a mark"
 	expect("all", l.times(math.MaxInt64, newer, older), "[[{0 10} {2 20} {3 30}] [{0 40}]]")
 	expect("a tail", l.times(6, newer, older), "[[{0 20} {1 30}] [{0 40}]]")
+	expect("a mark without a time", l.times(math.MaxInt64, newer, older[:2*outputtimes.MarkBytes]+unknown), "[[{0 10} {1 0}] [{0 40}]]")
 	expect("behind too many marks", l.times(2, l.mark(0, 40)+strings.Repeat(l.mark(9, 50), maxMarks)), "[[]]")
 }
 

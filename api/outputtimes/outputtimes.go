@@ -14,7 +14,7 @@ func FileName(stream string) string { return "." + stream + ".times" }
 type Mark struct {
 	Inode     uint64 // of the output file; its name changes in a rotation
 	Offset    int64
-	UnixNanos int64
+	UnixNanos int64 // 0 if the time is unknown
 }
 
 // MarkBytes is the size of a stored Mark: its three fields, in little-endian order.

@@ -11,7 +11,15 @@ import (
 // markInterval is the shortest time between two marks for one output file.
 const markInterval = time.Millisecond
 
-// timesFile writes the marks of one stream. It drops a mark that it can't write.
+const (
+	// blockBytes divides the block size of file systems. On a full disk, a file can still grow to the end of its last block.
+	blockBytes = 1024
+	// wholeBytes is a multiple of blockBytes and of outputtimes.MarkBytes. A file of marks is rotated only at a multiple of it.
+	wholeBytes = 3 * blockBytes
+)
+
+// timesFile writes the marks of one stream. It drops a mark that it can't write. The output would then get the time of the previous
+// mark, so the last mark that fits into a block has no time. The real one follows it, and replaces it.
 type timesFile struct {
 	out  *rotatingFile // nil until there is output
 	file *os.File      // the output file of the last mark
@@ -27,9 +35,18 @@ func (t *timesFile) mark(stream *rotatingFile) {
 	}
 	t.file = stream.f
 	t.last = now
-	b := outputtimes.Mark{Inode: st.Ino, Offset: st.Size, UnixNanos: now.UnixNano()}.Bytes()
+	if lastByte := t.out.size + outputtimes.MarkBytes - 1; lastByte/blockBytes != (lastByte+outputtimes.MarkBytes)/blockBytes {
+		t.write(outputtimes.Mark{Inode: st.Ino, Offset: st.Size})
+	}
+	t.write(outputtimes.Mark{Inode: st.Ino, Offset: st.Size, UnixNanos: now.UnixNano()})
+}
+
+func (t *timesFile) write(m outputtimes.Mark) {
+	var st syscall.Stat_t
+	b := m.Bytes()
 	if n, err := t.out.Write(b[:]); err != nil && n > 0 && syscall.Fstat(int(t.out.f.Fd()), &st) == nil {
 		t.out.f.Truncate(st.Size - st.Size%outputtimes.MarkBytes) // a part of a mark would shift all later ones
+		t.out.size -= int64(n)
 	}
 }
 
@@ -40,7 +57,7 @@ func (t *timesFile) open(stream *rotatingFile) bool {
 	}
 	out := &rotatingFile{dir: stream.dir, name: outputtimes.FileName(stream.name), f: stream.f, keep: stream.keep, exchange: exchange}
 	if stream.maxBytes > 0 {
-		out.maxBytes = max(stream.maxBytes/4, 4096)
+		out.maxBytes = max(stream.maxBytes/4/wholeBytes, 1) * wholeBytes
 	}
 	f, err := out.create()
 	if err != nil {
