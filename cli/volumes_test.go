@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"regexp"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
 
 	"mezzo/api/mesos/v1/master"
@@ -58,6 +60,24 @@ func TestRecoverConfirmsItsPlan(t *testing.T) {
 	r := c.run("recover", "host1", "--yes", "--detach")
 	if want := []string{"ann/x=s1", "ann/y="}; !slices.Equal(last.Confirmed, want) {
 		t.Errorf("the request confirms %q, want %q: %v", last.Confirmed, want, r.err)
+	}
+}
+
+// TestRecoverWaitsForLeader checks that `mezzo recover` waits while only the leader counts a machine as connected, whatever the
+// words of its refusal are.
+func TestRecoverWaitsForLeader(t *testing.T) {
+	c := newCluster(t)
+	c.set(master.Call_GET_STATE, strings.Replace(drainState(""), "10.0.0.1:5051", "127.0.0.1:1", 1))
+	var requests atomic.Int32
+	c.server.Config.Handler.(*http.ServeMux).HandleFunc("POST "+services.TransferStartPath, func(w http.ResponseWriter, _ *http.Request) {
+		if requests.Add(1) == 1 {
+			http.Error(w, "host1 is alive", http.StatusConflict)
+			return
+		}
+		_, _ = io.WriteString(w, `{"transfers": [{"kind": "recover", "phase": "planned", "volumes": [{"name": "x"}]}]}`)
+	})
+	if r := c.run("recover", "host1", "--dry-run"); r.err != nil {
+		t.Error(r.err)
 	}
 }
 

@@ -146,14 +146,19 @@ HOST is a host name, or the whole ID of an agent.`,
 		if cmd.Flags().Changed("team") {
 			req.Team = op.chosenTeam()
 		}
-		return untilLossIsNoticed(ctx, op, args[0], func() (unnoticed bool, err error) {
-			err = transferRun{d, op, o, f}.run(ctx, req, fmt.Sprintf("Is %s switched off?", oneLine(args[0])))
-			if client.StatusOf(err) != http.StatusConflict || !strings.Contains(err.Error(), " is connected, ") {
+		trial := req
+		trial.DryRun = true // The only conflict of a dry run is that the agent counts as connected.
+		err := untilLossIsNoticed(ctx, op, args[0], func() (unnoticed bool, err error) {
+			if _, err = op.services().StartTransfers(ctx, trial); client.StatusOf(err) != http.StatusConflict {
 				return false, err
 			}
 			a, findErr := findAgent(ctx, op, args[0])
 			return findErr == nil && !answers(ctx, a.Address), err
 		})
+		if err != nil {
+			return err
+		}
+		return transferRun{d, op, o, f}.run(ctx, req, fmt.Sprintf("Is %s switched off?", oneLine(args[0])))
 	})
 }
 

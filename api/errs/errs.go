@@ -5,9 +5,9 @@
 //
 //	fmt.Errorf("task %q: %w", id, errs.NotFound)
 //
-// HTTP handlers map the class to a status code. No code depends on the text of an error, with one
-// exception: containerd and runc report some causes as text only. The files
-// containerizer/errors.go and images/errors.go read these texts and add the class.
+// HTTP handlers map the class to a status code. No code depends on the text of an error, unless
+// containerd, runc, Go's TLS or Mesos's protocol reports a cause as text only. The files
+// containerizer/errors.go and images/errors.go read most of these texts, and add the class.
 package errs
 
 import (
