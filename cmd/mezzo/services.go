@@ -54,7 +54,7 @@ func (f *servicesFeature) start(roles []string, u *uploadsFeature, m *enroll.Mac
 		d.Routes = append(d.Routes, httpapi.Route{Path: path, Access: access.Path{Area: access.Read}, OnFollowers: true, Handler: s})
 	}
 	d.Components = append(d.Components, master.Component{Name: "services", Run: s.Run})
-	f.pods = addPods(ens, d)
+	f.pods = addPods(ens, s, d)
 }
 
 // attach connects the components to their master, which must not be running yet.

@@ -8,6 +8,7 @@ import (
 	"mezzo/components/pods/history"
 	"mezzo/components/pods/object"
 	"mezzo/components/pods/translate"
+	"mezzo/internal/pause"
 )
 
 // unknownAfter is how long a pod keeps its status while the runner can't settle it. It outlasts a failover.
@@ -38,15 +39,43 @@ func (f *failures) note(name string, began time.Time, err error) {
 		f.warned = true
 		f.term.deps.Log.Warn("can't reach the job of a pod; trying again", "team", f.team, "pod", name, "err", err)
 	}
-	// runner.report would remove a deleted pod whose kill is not saved yet. The change fails only at the end of the term.
-	_, _ = f.change(object.Key{Kind: object.Pod, Name: name}, func(old *history.Revision) (*history.Revision, error) {
+	f.showUnknown(name, errs.Text(err))
+}
+
+// showUnknown gives the phase Unknown to a pod whose job may run. report would remove a deleted pod whose kill is not saved yet.
+func (r *runner) showUnknown(name, why string) {
+	// The change fails only at the end of the term.
+	_, _ = r.change(object.Key{Kind: object.Pod, Name: name}, func(old *history.Revision) (*history.Revision, error) {
 		if old == nil || !old.Launch.Submitted || old.Object.Status.Ended() || old.Object.Status.Phase == object.Unknown {
 			return nil, nil
 		}
 		next := old.Edit()
-		next.Object.Status = translate.Unreadable(old.Object, errs.Text(err))
+		next.Object.Status = translate.Unreadable(old.Object, why)
 		return next, nil
 	})
+}
+
+const lagReason = "the team's scheduler is busy, or rests; see `mezzo limits ls`"
+
+// watchScheduler shows running pods as Unknown while the team's scheduler lags by unknownAfter, until r.ctx ends. The goroutine of
+// run can't notice that: such a scheduler sends no events, and may answer no request.
+func (r *runner) watchScheduler() {
+	for r.term.deps.Lag != nil && pause.For(r.ctx, unknownAfter/5) == nil {
+		lags := r.term.deps.Lag(r.team) >= unknownAfter
+		lagged := r.lags.Swap(lags)
+		switch {
+		case lags && !lagged:
+			// These changes need no rest, because each undoes one that had a rest.
+			pods, _ := r.list(object.Pod, object.Selector{})
+			for _, pod := range pods {
+				if pod.Object.Status.Phase == object.Running {
+					r.showUnknown(pod.Object.Metadata.Name, lagReason)
+				}
+			}
+		case lagged && !lags:
+			r.mark(func() { r.all = true })
+		}
+	}
 }
 
 // markAll marks the pods for their next attempt, and forgets those that are gone.

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"mezzo/access"
@@ -30,6 +31,7 @@ type runner struct {
 	wake chan struct{}    // has a value if there are marks
 	// killed has the grace period of the latest kill of each job that has not ended. It belongs to the goroutine of run.
 	killed map[string]int64
+	lags   atomic.Bool // the team's scheduler may report jobs as running that have ended; see watchScheduler
 
 	marks   sync.Mutex        // protects the fields below
 	due     map[string]bool   // the names of the marked pods
@@ -53,6 +55,7 @@ func (n *namespace) startRunner() {
 	n.runner.Store(r)
 	if n.ctx.Err() == nil {
 		n.term.running.Go(r.run)
+		n.term.running.Go(r.watchScheduler)
 	}
 }
 
@@ -255,6 +258,9 @@ func (r *runner) report(pod *history.Revision, job *api.OneOff, status object.Po
 		if job != nil {
 			next.Launch.Submitted, next.Launch.Agent, next.Launch.Framework = true, job.AgentID, job.FrameworkID
 			next.Object.Spec.NodeName = cmp.Or(job.Host, next.Object.Spec.NodeName)
+		}
+		if status.Phase == object.Running && r.lags.Load() {
+			next.Object.Status = translate.Unreadable(next.Object, lagReason)
 		}
 		// Without a grace period the pod goes as soon as its kill is saved, also if its agent is away.
 		forced := pod.Object.Metadata.DeletionGrace != nil && *pod.Object.Metadata.DeletionGrace == 0

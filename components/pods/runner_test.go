@@ -156,3 +156,50 @@ func TestUnreadableJobIsUnknown(t *testing.T) {
 		}
 	})
 }
+
+// TestLaggingSchedulerIsUnknown checks, on a fake clock, that a pod does not stay Running while its team's scheduler is in a long
+// step, and so answers nothing, or rests, and so answers with old states.
+func TestLaggingSchedulerIsUnknown(t *testing.T) {
+	for _, rests := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			const lagging = time.Minute + time.Second
+			began := time.Now()
+			job := object.Encode(api.OneOff{State: "running", Started: began})
+			n := openShop(t, func(w http.ResponseWriter, r *http.Request) {
+				if r.URL.Path == api.OneOffWatchPath {
+					<-r.Context().Done()
+					return
+				}
+				if !rests {
+					<-time.After(lagging - time.Since(began))
+				}
+				answer(w, http.StatusOK, job)
+			})
+			n.term.deps.Ensemble, n.term.store = noLog{}, noLog{}
+			n.term.deps.Lag = func(string) time.Duration {
+				if time.Since(began) > lagging {
+					return 0
+				}
+				return time.Since(began)
+			}
+			pod := &object.Object{Kind: object.Pod, Metadata: object.Meta{Name: "p", UID: strings.Repeat("p", 36)}}
+			pod.Spec.Containers = []object.Container{{Name: "c"}}
+			pod.Status.Phase = object.Running
+			n.put(&history.Revision{Object: pod, Launch: history.Launch{Attempted: began, Submitted: true}})
+			n.startRunner()
+			r := n.runner.Load()
+			after := func(d time.Duration, want string) {
+				<-time.After(d)
+				synctest.Wait()
+				if got := n.get(pod.Key()).Object.Status.Phase; got != want {
+					t.Errorf("rests is %v: after %v the pod is %s, want %s", rests, time.Since(began), got, want)
+				}
+			}
+			after(5*time.Second, object.Running)
+			after(10*time.Second, object.Unknown)
+			r.mark(func() { r.all = true })
+			after(time.Second, object.Unknown)
+			after(time.Minute, object.Running)
+		})
+	}
+}

@@ -16,6 +16,7 @@ import (
 	"log/slog"
 	"net/http"
 	"sync/atomic"
+	"time"
 
 	"mezzo/access"
 	"mezzo/access/guard"
@@ -41,6 +42,8 @@ type Deps struct {
 	Prefix   string // begins the names of all variables; only masters may have access to them
 	// Authority returns the cluster's root certificates in PEM. It is nil without certificates.
 	Authority func() (string, error)
+	// Lag returns for how long the scheduler of a team has read no news of its tasks. It may be nil.
+	Lag func(team string) time.Duration
 }
 
 // Master is the master beside which a Server runs.

@@ -81,6 +81,23 @@ func isStale(t *tenant) bool {
 	return !t.behind.IsZero() && time.Since(t.behind) > tolerance && hasUnread(t)
 }
 
+// Lag returns for how long the scheduler of a team has read no news of its tasks, because it is in a step, rests or has failed.
+// It never waits for that scheduler.
+func (s *Scheduler) Lag(team string) time.Duration {
+	current := s.current.Load()
+	if current == nil {
+		return 0
+	}
+	current.mu.Lock()
+	defer current.mu.Unlock()
+	if one := current.tenants[team]; one != nil {
+		if since := one.deaf.Load(); since != nil {
+			return time.Since(*since)
+		}
+	}
+	return 0
+}
+
 // projectsOf returns the state of the projects in a scope, for users.
 func projectsOf(t *tenant, scope api.Scope) []api.Project {
 	all := t.core.Projects(time.Now(), scope.Project, scope.Service)

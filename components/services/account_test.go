@@ -64,6 +64,34 @@ func TestSchedulerRests(t *testing.T) {
 	}
 }
 
+// TestLag checks, on a fake clock, that a scheduler lags in a long step and in a rest, and that an idle one does not.
+func TestLag(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		one, _ := tenantsWith(ledger.Settings{"scheduler_time": 1000})
+		one.framework = &framework{inbox: make(chan func(), 1)}
+		one.term.tenants = map[string]*tenant{one.team: one}
+		one.term.current.Store(one.term)
+		go func() {
+			for t.Context().Err() == nil {
+				_, _ = one.await(t.Context())
+			}
+		}()
+		expect := func(what string, after, want time.Duration) {
+			<-time.After(after)
+			if got := one.term.Lag(one.team); got != want {
+				t.Errorf("%s: the lag is %v, want %v", what, got, want)
+			}
+		}
+		expect("idle", time.Hour, 0)
+		one.framework.inbox <- func() { <-time.After(time.Minute) }
+		expect("in a step", 40*time.Second, 40*time.Second)
+		expect("after it", 40*time.Second, 0)
+		one.framework.inbox <- func() { one.term.budget.spend(one.principal(), time.Now().Add(-1000*130)) } // ten seconds beyond the burst
+		expect("in a rest", 8*time.Second, 8*time.Second)
+		expect("after it", 8*time.Second, 0)
+	})
+}
+
 // TestMemoryOfOneTeam checks that a team that grows as long as it may leaves room for another.
 func TestMemoryOfOneTeam(t *testing.T) {
 	greedy, modest := tenantsWith(ledger.Settings{"service_memory.total": 1000})

@@ -46,6 +46,7 @@ type tenant struct {
 	waiting atomic.Pointer[[]api.WaitingTask] // the result of the last listWaiting
 	listing atomic.Bool                       // askWaiting runs
 	overdue atomic.Int32                      // the rehearsals that still run although their requests have given up
+	deaf    atomic.Pointer[time.Time]         // since when the loop has not waited for the news of tasks; nil while it does
 
 	memory // belongs to the loop's goroutine
 }
@@ -89,10 +90,12 @@ func newRequest(account string, f func(*tenant) error) *request {
 var errTenantGone = errors.New("the tenant has ended")
 
 func newTenant(t *term, team string) *tenant {
-	return &tenant{
+	added := &tenant{
 		term: t, team: team, log: t.deps.Log.With("team", team),
 		requests: make(chan *request), observed: make(chan struct{}, 1), gone: make(chan struct{}),
 	}
+	added.deaf.Store(new(time.Now()))
+	return added
 }
 
 // do runs f on the tenant's goroutine, and returns its result.
@@ -262,24 +265,32 @@ func (t *tenant) await(ctx context.Context) (*request, error) {
 	if delay := t.term.budget.delay(t.principal()); delay > 0 { // over its budget: the scheduler pauses, but answers requests
 		wake, observed, reports, inbox, rested = nil, nil, nil, nil, time.After(delay)
 		t.behind = cmp.Or(t.behind, time.Now())
+	} else {
+		t.deaf.Store(nil)
 	}
+	stopWaiting := func() { t.deaf.CompareAndSwap(nil, new(time.Now())) }
+	defer stopWaiting()
 	select {
 	case <-ctx.Done():
 		return nil, errNotLeading
 	case r := <-t.requests:
+		stopWaiting()
 		observeBucket(t) // a snapshot that follows `mezzo repository set` must go to that bucket
 		return r, nil
 	case <-rested:
 	case <-wake:
 		t.dirty = true
 	case <-observed:
+		stopWaiting()
 		t.observe()
 		return nil, t.secrets().sweep(ctx)
 	case news := <-reports:
+		stopWaiting()
 		if worked, ok := t.steps.Take(news); ok {
 			t.handle(worked)
 		}
 	case apply := <-inbox:
+		stopWaiting()
 		f := t.framework
 		apply()
 		for n := 1; n < maxBatch && t.framework == f && len(f.inbox) > 0; n++ {
