@@ -77,8 +77,8 @@ func (a *Allocator) Launched(now time.Time, id ids.FrameworkID, role string, age
 // Wanted reports whether an unanswered offer keeps another framework waiting: one that could be
 // offered these resources, has not declined as much recently, and whose share is not larger than the
 // holder's. A framework that collects offers for a large job may thus keep its fair share of them.
-// A framework for which hasOffers returns true does not count as waiting.
-func (a *Allocator) Wanted(now time.Time, o Offer, hasOffers func(ids.FrameworkID) bool) bool {
+// A framework for which hasOffers returns true does not count as waiting. If the offer has expired, any share counts.
+func (a *Allocator) Wanted(now time.Time, o Offer, expired bool, hasOffers func(ids.FrameworkID) bool) bool {
 	fw, ag := a.frameworks[o.Framework], a.agents[o.Agent]
 	if fw == nil || ag == nil || fw.clients[o.Role] == nil {
 		return false
@@ -86,7 +86,7 @@ func (a *Allocator) Wanted(now time.Time, o Offer, hasOffers func(ids.FrameworkI
 	a.expire(now)
 	free := ag.free.Add(o.Resources.NonShared().Unallocated())
 	for c := range a.sampleClients() {
-		if c.framework == fw || hasOffers(c.framework.ID) || c.compare(fw.clients[o.Role], a.roleOrder) > 0 {
+		if c.framework == fw || hasOffers(c.framework.ID) || !expired && c.compare(fw.clients[o.Role], a.roleOrder) > 0 {
 			continue
 		}
 		part := usableResources(ag, free, c.role.path, c.framework.Caps)

@@ -186,7 +186,7 @@ func (p *pair) wanted(t *rapid.T) {
 	}
 	o := Offer{Framework: holder.framework, Agent: agent, Role: holder.role, Resources: part}
 	for _, a := range []*Allocator{p.a, p.twin} {
-		if got := a.Wanted(w.now, o, func(id ids.FrameworkID) bool { return id == busy }); got != want {
+		if got := a.Wanted(w.now, o, false /* expired */, func(id ids.FrameworkID) bool { return id == busy }); got != want {
 			t.Fatalf("Wanted(%v) = %t, want %t", o, got, want)
 		}
 	}

@@ -143,7 +143,7 @@ func New(now time.Time, cfg Config, stored *registry.State) (*Core, error) {
 	c.operations = operation.NewTracker(cfg.Master.GetId(), accounts, func(id ids.FrameworkID) string {
 		return c.FrameworkInfo(id).GetPrincipal()
 	})
-	c.offers = offer.NewTracker(&c.timers.Queue, cfg.OfferTimeout, c.rescind)
+	c.offers = offer.NewTracker(&c.timers.Queue, cfg.OfferTimeout, func(o *offer.Offer) { rescindExpired(c, o) })
 	c.offers.Review(cfg.ContendedOfferTimeout, func(o *offer.Offer) { rescindIfWanted(c, o) })
 	allocator.LimitUnanswered(c.alloc, c.offers.SizeOf)
 	c.reclaimer = newReclaimer(c)

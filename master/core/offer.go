@@ -121,13 +121,30 @@ func (c *Core) rescind(o *offer.Offer) { rescindFor(c, o, 0) }
 // share would usually put it first. A gang's offers are exempt: they expire after gang.AnswerTime.
 // It also rescinds an offer that keeps the ports from an agent's free CPUs.
 func rescindIfWanted(c *Core, o *offer.Offer) {
-	hasOffers := func(id ids.FrameworkID) bool { return c.frameworks.Get(id).Offers.Len() > 0 }
-	held := allocator.Offer{Framework: o.Framework, Agent: o.Agent, Role: o.Role, Resources: o.Resources}
-	if o.Gang == "" && c.alloc.Wanted(c.now, held, hasOffers) {
+	if isWanted(c, o, false /* expired */) {
 		rescindFor(c, o, 2*c.cfg.ContendedOfferTimeout)
-	} else if allocator.HoardsPorts(c.alloc, held) {
+	} else if allocator.HoardsPorts(c.alloc, allocationOf(o)) {
 		c.rescind(o)
 	}
+}
+
+// rescindExpired rescinds an offer after OfferTimeout. If another framework waits, the holder does not get the resources back
+// at once. Otherwise a framework that never answers would keep them from all larger shares.
+func rescindExpired(c *Core, o *offer.Offer) {
+	refusal := min(2*c.cfg.ContendedOfferTimeout, c.cfg.OfferTimeout)
+	if refusal > 0 && !isWanted(c, o, true /* expired */) {
+		refusal = 0
+	}
+	rescindFor(c, o, refusal)
+}
+
+func isWanted(c *Core, o *offer.Offer, expired bool) bool {
+	hasOffers := func(id ids.FrameworkID) bool { return c.frameworks.Get(id).Offers.Len() > 0 }
+	return o.Gang == "" && c.alloc.Wanted(c.now, allocationOf(o), expired, hasOffers)
+}
+
+func allocationOf(o *offer.Offer) allocator.Offer {
+	return allocator.Offer{Framework: o.Framework, Agent: o.Agent, Role: o.Role, Resources: o.Resources}
 }
 
 // rescindFor rescinds an offer, and withholds its resources from its framework for the given time.
