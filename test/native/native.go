@@ -167,7 +167,7 @@ func (c *Cluster) Get(ctx context.Context, url string, v any) error {
 // Command returns the command `mezzo VERB args…` for this cluster.
 func (c *Cluster) Command(ctx context.Context, verb string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, c.Daemon.Bin, append([]string{verb, "--master=" + c.Master}, args...)...)
-	cmd.Env = append(os.Environ(), "MEZZO_MASTER=") // ignore the developer's setting
+	cmd.Env = slices.Concat(os.Environ(), []string{"MEZZO_MASTER="}, diskEnv(cmd.Args[1:])) // ignore the developer's master
 	return cmd
 }
 

@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -65,7 +66,7 @@ func (p *Process) Start() {
 	defer log.Close()
 	cmd, done := exec.Command(p.Bin, p.Args...), make(chan struct{})
 	cmd.Stdout, cmd.Stderr = log, log
-	cmd.Env = append(append(os.Environ(), "MEZZO_MASTER="), p.env...) // ignore the developer's master
+	cmd.Env = slices.Concat(os.Environ(), []string{"MEZZO_MASTER="}, diskEnv(p.Args), p.env) // ignore the developer's master
 	if err := cmd.Start(); err != nil {
 		p.tb.Fatal(err)
 	}
