@@ -14,6 +14,8 @@ type Event struct {
 	Task    string `json:"task,omitempty"` // the ID of the task, if the event is about one; a one-off job has no Project
 	Version uint64 `json:"version,omitempty"`
 	Message string `json:"message,omitempty"` // a sentence for people
+	// Services has the project's services that mount the volumes of an event about volumes. It is not set if they are many.
+	Services []string `json:"services,omitzero"`
 }
 
 // Events is the answer to GET /services/events?last=N.

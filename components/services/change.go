@@ -309,7 +309,7 @@ func (t *tenant) command(ctx context.Context, c access.Caller, command api.Comma
 	}
 	t.recordPlan(c, command.Verb, plan)
 	if command.Verb == api.RemoveVolume {
-		t.record(c, command.Project, "", 0, "volume "+command.Volume+" removed")
+		recordVolumes(t, c, command.Project, "volume "+command.Volume+" removed", command.Volume)
 	}
 	if len(launched) > 0 {
 		t.resume()

@@ -1,6 +1,9 @@
 package services
 
 import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strconv"
 	"testing"
@@ -67,6 +70,30 @@ func TestLatestEvents(t *testing.T) {
 		}
 		if !slices.Equal(got, want) {
 			t.Errorf("the last %d events have the versions %v, want %v", n, got, want)
+		}
+	}
+}
+
+// TestEventsOfService checks that a service has the events of its project, except those about volumes that it does not mount.
+func TestEventsOfService(t *testing.T) {
+	serve, one := newServer(t)
+	for i, users := range [][]string{nil, {"db", "web"}, {"db"}, {}} {
+		var e api.Event // as after a failover
+		if err := json.Unmarshal(encode(api.Event{Scope: api.Scope{Project: "p"}, Message: strconv.Itoa(i), Services: users}), &e); err != nil {
+			t.Fatal(err)
+		}
+		one.term.events.publish("shop", []api.Event{e})
+	}
+	for query, want := range map[string]string{"last=2&service=web": "10", "last=4": "3210"} {
+		w, got := httptest.NewRecorder(), ""
+		serve(w, "admin", http.MethodGet, api.EventsPath+"?team=shop&project=p&"+query)
+		var answer api.Events
+		err := json.Unmarshal(w.Body.Bytes(), &answer)
+		for _, e := range answer.Events {
+			got += e.Message
+		}
+		if err != nil || got != want {
+			t.Errorf("%s: got %s, want the events %s", query, w.Body, want)
 		}
 	}
 }

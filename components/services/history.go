@@ -43,6 +43,13 @@ func (t *tenant) record(c access.Caller, project, service string, version uint64
 	t.dirty = true
 }
 
+// recordVolumes is like record for a change of some volumes.
+func recordVolumes(t *tenant, c access.Caller, project, message string, volumes ...string) {
+	t.record(c, project, "", 0, message)
+	last := &t.recorded[len(t.recorded)-1]
+	*last = core.AboutVolumes(t.core, *last, volumes...)
+}
+
 // recordOneOff is like record for a one-off job. These events count as those of one project, so that many runs can't push
 // out the changes of services.
 func (t *tenant) recordOneOff(c access.Caller, id, message string) {

@@ -79,7 +79,7 @@ func serveSnapshotCommand(t *term, w http.ResponseWriter, r *http.Request) (any,
 			return err
 		}
 		if what != "" {
-			one.record(c, projectOfVolumes(one, command.Volumes), "", 0, what)
+			recordVolumes(one, c, projectOfVolumes(one, command.Volumes), what, command.Volumes...)
 		}
 		answer = keeper.Catalogue(command.Volumes...)
 		return nil

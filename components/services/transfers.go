@@ -138,7 +138,7 @@ func (x transferAPI) start(r *http.Request, team string, req api.TransferRequest
 		one.dirty = true
 		for _, started := range result.Transfers {
 			if started.ID != "" {
-				one.record(c, core.ProjectOf(one.core, started.Volumes[0].Name), "", 0, describeTransfer(started))
+				recordTransfer(one, c, started, describeTransfer(started))
 			}
 		}
 		return nil
@@ -155,6 +155,15 @@ func (x transferAPI) start(r *http.Request, team string, req api.TransferRequest
 	}
 	answer.Notes = append(answer.Notes, result.Notes...)
 	return nil
+}
+
+// recordTransfer records that c has started or cancelled a transfer.
+func recordTransfer(one *tenant, c access.Caller, t api.Transfer, message string) {
+	var names []string
+	for _, v := range t.Volumes {
+		names = append(names, v.Name)
+	}
+	recordVolumes(one, c, core.ProjectOf(one.core, names[0]), message, names...)
 }
 
 // describeTransfer returns a text such as "move of volume shop_data from n1 to n2".
@@ -187,7 +196,7 @@ func serveTransferCancel(t *term, w http.ResponseWriter, r *http.Request) (any, 
 	err = t.with(r.Context(), scope.Team, func(one *tenant) (err error) {
 		ended, err = core.CancelTransfer(one.core, time.Now(), req.ID, userName(c), volumeChecker(one, c))
 		if err == nil {
-			one.record(c, core.ProjectOf(one.core, ended.Volumes[0].Name), "", 0, "cancelled the "+describeTransfer(ended))
+			recordTransfer(one, c, ended, "cancelled the "+describeTransfer(ended))
 		}
 		return err
 	})
@@ -209,7 +218,7 @@ func (x transferAPI) pin(ctx context.Context, c access.Caller, command api.Comma
 			plan, err = one.core.PlanCommand(command)
 		} else if plan, err = one.core.Command(time.Now(), command, one.author(c)); err == nil {
 			verb := strings.TrimSuffix(string(command.Verb), "_volume")
-			one.record(c, core.ProjectOf(one.core, command.Volume), "", 0, "volume "+command.Volume+" "+verb+"ned")
+			recordVolumes(one, c, core.ProjectOf(one.core, command.Volume), "volume "+command.Volume+" "+verb+"ned", command.Volume)
 		}
 		plan.Team = one.team
 		return err
@@ -251,7 +260,7 @@ func (x transferAPI) removeOldCopy(ctx context.Context, c access.Caller, command
 	}
 	return plan, x.with(ctx, command.Team, func(one *tenant) error {
 		core.ForgetOldCopy(one.core, time.Now(), old)
-		one.record(c, core.ProjectOf(one.core, volume), "", 0, fmt.Sprintf("old copy %s on %s removed", old.Name, old.Host))
+		recordVolumes(one, c, core.ProjectOf(one.core, volume), fmt.Sprintf("old copy %s on %s removed", old.Name, old.Host), volume)
 		return nil
 	})
 }

@@ -170,6 +170,9 @@ func (t *term) serveEvents(w http.ResponseWriter, r *http.Request) (any, error) 
 		if e.Project == "" && e.Task != "" && scope.Project+scope.Service != "" { // a one-off job is in no project
 			return false
 		}
+		if scope.Service != "" && e.Services != nil && !slices.Contains(e.Services, scope.Service) {
+			return false
+		}
 		return selects(scope.Project, e.Project) && selects(scope.Service, e.Service) && selects(kind, string(e.Kind)) && t.sees(c, scope, e.Team)
 	}
 	if q := r.URL.Query(); q.Has("last") {

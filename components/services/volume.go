@@ -114,7 +114,7 @@ func (t *term) useVolume(ctx context.Context, c access.Caller, command api.Comma
 			return err
 		}
 		if !command.DryRun {
-			one.record(c, command.Project, "", 0, fmt.Sprintf("volume %s tied to %s", command.Volume, placeOf(a).Host))
+			recordVolumes(one, c, command.Project, fmt.Sprintf("volume %s tied to %s", command.Volume, placeOf(a).Host), command.Volume)
 		}
 		plan = one.complete(plan)
 		return nil

@@ -330,7 +330,8 @@ func (p *proposal) proposeRemoveVolume(cmd api.Command) {
 			}
 			forgetVolume(c, v)
 			dropOrigins(c, v.Project)
-			c.report(api.Event{Kind: api.VolumeEvent, Scope: api.Scope{Project: v.Project}, Message: "volume " + v.Name + " is removed"})
+			e := api.Event{Kind: api.VolumeEvent, Scope: api.Scope{Project: v.Project}, Message: "volume " + v.Name + " is removed"}
+			c.report(AboutVolumes(c, e, v.Name))
 			for _, s := range first {
 				startEmpty(s, v.Name)
 			}

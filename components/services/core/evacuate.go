@@ -159,7 +159,7 @@ func evacuate(g *group, v *volume) {
 		}
 	}
 	if why != s.why && why != "" {
-		reportTransfer(c, v.Name, why)
+		reportTransfer(c, why, v.Name)
 	}
 	if t.Kind == api.Move && (t.Phase == api.Impossible && x.book.Open(v.Name) == nil && !c.cluster.unsure() || s.failures >= drainTries) {
 		stopDrained(g)

@@ -1,11 +1,14 @@
 package core
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	v1 "mezzo/api/mesos/v1"
+	api "mezzo/api/services"
 )
 
 // TestFailoverNeedsRecentSnapshot loses a machine whose hourly snapshots have failed for some time.
@@ -72,5 +75,20 @@ func TestTasksThatOnlyTheCoreKnows(t *testing.T) {
 	w.pass(time.Minute)
 	if all := SilentTasks(w.core); len(all) > 0 || w.core.MayWait() {
 		t.Errorf("after the agent's return, got %+v", all)
+	}
+}
+
+// TestEventsNameUsersOfVolumes checks that the events of a snapshot and of a move name only the services that mount the volume.
+func TestEventsNameUsersOfVolumes(t *testing.T) {
+	for _, script := range []string{"snap on; %s; snap snapshot x", "%s; move x"} {
+		w, do := newScriptWorld(t)
+		do(fmt.Sprintf(script, "agents a b; up db volume=x, dump volume=x, web volume=y; pass 1m") + "; pass 5m")
+		other := func(e api.Event) bool { return fmt.Sprint(e.Services) != "[db dump]" }
+		if len(w.events) == 0 || slices.ContainsFunc(w.events, other) {
+			w.fatalf("the events are %+v", w.events)
+		}
+		if e := AboutVolumes(w.core, api.Event{}, "unused"); e.Services == nil {
+			t.Error("the event of an unused volume is for all services")
+		}
 	}
 }

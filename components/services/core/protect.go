@@ -32,6 +32,29 @@ func ProjectOf(c *Core, volume string) string {
 	return ""
 }
 
+// maxEventServices limits api.Event.Services.
+const maxEventServices = 16
+
+// AboutVolumes returns e with the services that mount some volumes, so that the events of other services leave it out.
+// Without volumes, it returns e.
+func AboutVolumes(c *Core, e api.Event, volumes ...string) api.Event {
+	found := map[string]bool{}
+	for _, name := range volumes {
+		for s := range cmp.Or(c.volumes[name], &volume{}).services {
+			if e.Project == "" || e.Project == s.Project {
+				found[s.Name] = true
+			}
+			if len(found) > maxEventServices {
+				return e
+			}
+		}
+	}
+	if len(volumes) > 0 {
+		e.Services = append([]string{}, sorted.Keys(found)...)
+	}
+	return e
+}
+
 // failsOver reports whether a volume has opted in to an automatic restore after the loss of its machine.
 func failsOver(c *Core, volume string) bool {
 	p, _ := c.keeper.Policy(volume)
@@ -59,7 +82,10 @@ func (k keeperView) Now() time.Time             { return k.core.now }
 func (k keeperView) NewStepID() string          { return newStepID(k.core) }
 func (k keeperView) Save(key string, value any) { k.core.store.put(key, value) }
 func (k keeperView) Full() bool                 { return k.core.store.full() }
-func (k keeperView) Report(e api.Event)         { k.core.report(e) }
+
+func (k keeperView) Report(e api.Event, volume string) {
+	k.core.report(AboutVolumes(k.core, e, volume))
+}
 
 func (k keeperView) Start(id string, on volumes.Place, step volumes.Step) {
 	k.core.effects.Work = append(k.core.effects.Work, Work{ID: id, Agent: on, Step: step})

@@ -70,7 +70,8 @@ func tie(c *Core, name string, at volumes.Place) *volume {
 	v := c.volume(name, api.ProjectOfVolume(name))
 	v.Unclaimed = v.Unclaimed || isNew
 	if v.Agent != at.Agent {
-		c.report(api.Event{Kind: api.VolumeEvent, Scope: api.Scope{Project: v.Project}, Message: fmt.Sprintf("%s is on %s", v.title(), at.Host)})
+		e := api.Event{Kind: api.VolumeEvent, Scope: api.Scope{Project: v.Project}, Message: fmt.Sprintf("%s is on %s", v.title(), at.Host)}
+		c.report(AboutVolumes(c, e, name))
 	}
 	v.location = location{Agent: at.Agent, Host: at.Host, Port: at.Port, Touched: true}
 	v.Exists = true

@@ -291,7 +291,7 @@ func (m mover) Changed(t *transfer.Transfer) {
 		message = t.Title() + " has succeeded"
 	}
 	if message != "" {
-		reportTransfer(c, t.Items[0].Name, message)
+		reportTransfer(c, message, t.Names()...)
 	}
 	if t.Phase == api.Aborted { // Its services may start again.
 		for _, name := range t.Names() {
@@ -332,19 +332,20 @@ func unsettleUsers(c *Core, volume string) {
 	}
 }
 
-func reportTransfer(c *Core, volume, message string) {
-	project := api.ProjectOfVolume(volume)
-	if v := c.volumes[volume]; v != nil {
+// reportTransfer publishes an event about some volumes, in the project of the first.
+func reportTransfer(c *Core, message string, volumes ...string) {
+	project := api.ProjectOfVolume(volumes[0])
+	if v := c.volumes[volumes[0]]; v != nil {
 		project = v.Project
 	}
-	c.report(api.Event{Kind: api.TransferEvent, Scope: api.Scope{Project: project}, Message: message})
+	c.report(AboutVolumes(c, api.Event{Kind: api.TransferEvent, Scope: api.Scope{Project: project}, Message: message}, volumes...))
 }
 
 func (m mover) SetAside(name string, old api.OldCopy, used string) {
 	c := m.core
 	v := c.volumes[name]
 	if v == nil && old.Name != "" { // The agent had a volume of that name, which no service of the team has used.
-		reportTransfer(c, name, fmt.Sprintf("%s keeps its former volume %s as %s", old.Host, name, old.Name))
+		reportTransfer(c, fmt.Sprintf("%s keeps its former volume %s as %s", old.Host, name, old.Name), name)
 	}
 	if v == nil {
 		return
@@ -364,7 +365,7 @@ func (m mover) SetAside(name string, old api.OldCopy, used string) {
 			"`mezzo volumes return %[4]s` would replace the volume with that copy",
 			old.Host, old.Written.UTC().Format(time.RFC3339), name, old.Name)
 	}
-	reportTransfer(c, name, text)
+	reportTransfer(c, text, name)
 }
 
 // Transfers returns the active transfers, and those that have ended lately, without their team.

@@ -60,6 +60,7 @@ type world struct {
 	trickle    bool // offers arrive one at a time, and before status updates
 	// crash, unless nil, is asked twice in each Flush that saves whether the leader dies: before and after the records are saved.
 	crash    func() bool
+	events   []api.Event    // those about snapshots and transfers
 	onStop   func(*task)    // called when the core has decided to stop a task
 	fewest   map[string]int // ready tasks of each service, since the last report
 	created  map[string]int // how often each volume was made
@@ -486,6 +487,9 @@ func (w *world) flush(offers map[string]*machine, arrived []update) {
 	w.markRepeatable()
 	fx := w.core.Flush(w.now)
 	for _, ev := range fx.Events {
+		if ev.Kind == api.SnapshotEvent || ev.Kind == api.TransferEvent {
+			w.events = append(w.events, ev)
+		}
 		if t := w.core.tasks[ev.Task]; t != nil && w.onStop != nil && strings.Contains(ev.Message, " stops: ") {
 			w.onStop(t)
 		}

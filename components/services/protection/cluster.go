@@ -24,7 +24,7 @@ type Cluster interface {
 	// Start begins a step after the next commit, and Cancel ends one.
 	Start(id string, on volumes.Place, step volumes.Step)
 	Cancel(id string)
-	Report(api.Event)
+	Report(e api.Event, volume string)
 }
 
 // Facts describes the team's volumes and the agents.

@@ -215,7 +215,7 @@ func (k *Keeper) report(volume, format string, args ...any) {
 	if v := k.look().volumes[volume]; v != nil {
 		e.Project = v.Project
 	}
-	k.cluster.Report(e)
+	k.cluster.Report(e, volume)
 }
 
 // sight is the Facts with their indexes, and what follows from them.

@@ -770,6 +770,7 @@ class ServicesEvent(TypedDict):
     message: NotRequired[str]
     project: NotRequired[str]
     service: NotRequired[str]
+    services: NotRequired[list[str]]
     task: NotRequired[str]
     team: NotRequired[str]
     time: str
