@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -28,6 +29,7 @@ type machine struct {
 	init          *os.Process
 	cgroup        *os.File // the cgroup in which the machine's commands start; nil with cgroups v1
 	patience      time.Duration
+	off           atomic.Bool // powerOff was called
 }
 
 // bootScript runs in a machine's directory, and then stays as the process that reaps orphans. Its arguments are the
@@ -108,6 +110,7 @@ func shell(script string) { must(guest.Shell(context.Background(), "", script)) 
 
 // powerOff ends all processes of the machine. Their peers get no FIN or RST.
 func (m *machine) powerOff() {
+	m.off.Store(true)
 	shell("ip link set dev " + m.name + " nomaster")
 	must(m.init.Kill())
 }
@@ -153,7 +156,7 @@ func (m *machine) await(ok func(string) bool, args ...string) (out string) {
 
 func anything(string) bool { return true }
 
-// daemon starts a daemon. If the daemon exits, the round fails; a signal that kills it is ignored.
+// daemon starts a daemon. If the daemon ends before powerOff, the round fails.
 func (m *machine) daemon(name string, args ...string) {
 	log := value(os.Create(filepath.Join(m.dir, name+".log")))
 	defer log.Close()
@@ -161,8 +164,9 @@ func (m *machine) daemon(name string, args ...string) {
 	cmd.Stdout, cmd.Stderr = log, log
 	must(cmd.Start())
 	go func() {
-		if err := cmd.Wait(); cmd.ProcessState.Exited() { // powerOff ends it with a signal instead
-			must(fmt.Errorf("%s on %s has exited: %w", name, m.name, err))
+		_ = cmd.Wait() // how it ended is in cmd.ProcessState
+		if !m.off.Load() {
+			must(fmt.Errorf("%s on %s has ended: %v", name, m.name, cmd.ProcessState))
 		}
 	}()
 }

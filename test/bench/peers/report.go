@@ -86,6 +86,7 @@ func (s settings) table(all map[string][]sample, columns []string) string {
 // report returns the comparison, the table of costs, and the notes. all has the samples of each subject that has run.
 func (s settings) report(all map[string][]sample) string {
 	var peers, costs []string
+	failures := ""
 	details := "\nVersions, and the MiB of each program with all replicas:\n\n"
 	for _, subject := range subjects {
 		samples, ran := all[subject.name]
@@ -100,17 +101,20 @@ func (s settings) report(all map[string][]sample) string {
 		texts := map[string]string{}
 		for _, one := range samples {
 			texts[one.Row] = one.Text
+			if one.Row == failedRow {
+				failures += "\nA ROUND OF " + subject.name + " HAS FAILED. The tables leave it out.\n"
+			}
 		}
 		details += strings.TrimSuffix(fmt.Sprintf("- %s: %s; %s", subject.name, texts["version"], texts["full.parts"]), "; ") + "\n"
 	}
-	text := s.table(all, peers)
+	text := failures + s.table(all, peers)
 	if len(costs) > 0 {
 		text += "\nWhat mezzo's protections cost. Each column lacks one; no-tls also lacks logins.\n"
 		text += s.table(all, append([]string{"mezzo"}, costs...))
 	}
 	text += notes
 	if !hasCgroups2() {
-		text += "- WITHOUT CGROUPS V2, mezzo sets no limits, which flatters its starts. It also asks each shim for usage, which costs idle CPU.\n"
+		text += "- WITHOUT CGROUPS V2, mezzo sets no limits, which flatters its starts.\n"
 	}
 	return text + details
 }

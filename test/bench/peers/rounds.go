@@ -24,6 +24,9 @@ type sample struct {
 	Text  string // instead of Value, for the rows below the tables
 }
 
+// failedRow is the row of the only sample that a failed round leaves.
+const failedRow = "failed"
+
 // compare runs all rounds on this machine, and prints the tables. If a system fails, the others still run.
 func (s settings) compare(ctx context.Context) (err error) {
 	before := machineCPU()
@@ -39,17 +42,18 @@ func (s settings) compare(ctx context.Context) (err error) {
 			}
 			guest.Progress(fmt.Sprintf("round %d: %s", round, subject.name))
 			samples, failure := s.runObserver(ctx, subject.name)
-			all[subject.name] = append(all[subject.name], samples...)
-			if failure != nil {
+			if failure != nil { // the fault may be older than its discovery, so no sample of the round counts
+				samples = []sample{{Row: failedRow}}
 				err = errors.Join(err, fmt.Errorf("%s, round %d: %w", subject.name, round, failure))
 			}
+			all[subject.name] = append(all[subject.name], samples...)
 		}
 	}
 	fmt.Print(s.report(all))
 	return errors.Join(err, ctx.Err())
 }
 
-// runObserver measures one system once. After an error, it returns the samples so far.
+// runObserver measures one system once.
 func (s settings) runObserver(ctx context.Context, name string) (samples []sample, err error) {
 	self, err1 := os.Executable()
 	bin, err2 := filepath.Abs(s.mezzo)
