@@ -28,6 +28,7 @@ import (
 	"mezzo/internal/pause"
 	"mezzo/internal/tenantfs"
 	"mezzo/isolator"
+	"mezzo/isolator/cgroups1"
 	"mezzo/isolator/freezer"
 )
 
@@ -377,7 +378,12 @@ func ignoreNotFound(err error) error {
 	return classify(err)
 }
 
+// usage reads the cgroup that the runtime has made for a container. It asks the shim unless that cgroup is of version 1, and in
+// its usual place.
 func (e *containerdEngine) usage(ctx context.Context, id ids.ContainerID) (isolator.Usage, error) {
+	if u, err := cgroups1.Usage(cgroups1.MountPoint, filepath.Join("/", e.cfg.Namespace, string(id))); err == nil {
+		return u, nil
+	}
 	r, err := e.client.TaskService().Metrics(e.context(ctx), &tasks.MetricsRequest{Filters: []string{"id==" + string(id)}})
 	if err != nil {
 		return isolator.Usage{}, fmt.Errorf("get metrics: %w", classify(errgrpc.ToNative(err)))

@@ -13,8 +13,7 @@ import (
 	"mezzo/isolator"
 )
 
-// decodeMetrics converts the cgroup statistics that a shim reports. Containerizer.Usage falls back
-// on them if no isolator measures usage.
+// decodeMetrics converts the cgroup statistics that a shim reports. They are the last resort of Containerizer.Usage.
 func decodeMetrics(m *types.Metric, at time.Time) (isolator.Usage, error) {
 	data, err := typeurl.UnmarshalAny(m.Data)
 	if err != nil {

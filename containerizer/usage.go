@@ -12,7 +12,7 @@ import (
 )
 
 // Usage returns a container's current resource usage, as measured by the isolators. If no isolator
-// measures usage, it falls back on the shim's metrics.
+// measures usage, it reads the cgroup that the runtime has made.
 //
 // Errors: errs.NotFound if there is no such container.
 func (c *Containerizer) Usage(ctx context.Context, id ids.ContainerID) (isolator.Usage, error) {
