@@ -43,6 +43,7 @@ func init() { Run() }
 // Programs need not call it: the package's init function does.
 func Run() {
 	if len(os.Args) == 3 && os.Args[1] == Command && os.Getenv(containerEnv) != "" {
+		avoidHugePages()
 		os.Exit(run(os.Args[2]))
 	}
 }

@@ -7,9 +7,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
+
+	"mezzo/internal/testenv"
 )
 
 // The tests run their own binary as the logger process. The package's init function takes over
@@ -51,6 +54,32 @@ func TestProcess(t *testing.T) {
 	}
 }
 
+// TestNoHugePages checks that a logger refuses huge pages on a machine that gives them to all processes, and still works.
+func TestNoHugePages(t *testing.T) {
+	testenv.NeedRoot(t, "it covers a file in /sys")
+	testenv.NeedProgram(t, "unshare", "mount")
+	dir := t.TempDir()
+	for name, text := range map[string]string{Stdout: "", Stderr: "", "mode": "[always] madvise never\n"} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	l := startLogger(t, dir, "unshare", "--mount", "/bin/sh", "-ec", `mount -n --bind "$0" `+hugePagesFile+`; exec "$@"`, dir+"/mode")
+	status, err := os.ReadFile("/proc/" + decimal(l.cmd.Process.Pid) + "/status")
+	if !bytes.Contains(status, []byte("THP_enabled:\t0")) {
+		t.Errorf("the logger accepts huge pages: %v\n%s", err, status)
+	}
+	io.WriteString(l.stdout, "hello")
+	l.stdout.Close()
+	l.stderr.Close()
+	if err := l.cmd.Wait(); err != nil {
+		t.Error(err)
+	}
+	if got, err := os.ReadFile(filepath.Join(dir, Stdout)); string(got) != "hello" {
+		t.Errorf("stdout has %q, %v; want hello", got, err)
+	}
+}
+
 // process is a running logger, with the write ends of its pipes.
 type process struct {
 	cmd            *exec.Cmd
@@ -59,7 +88,8 @@ type process struct {
 
 // startLogger starts a logger as the shim does, and waits until it is ready. dir is the sandbox,
 // optionally with rotation settings in front: "<max bytes>:<files>:<sandbox>".
-func startLogger(t *testing.T, dir string) process {
+// wrapper is a command that executes its further arguments.
+func startLogger(t *testing.T, dir string, wrapper ...string) process {
 	t.Helper()
 	self, err := os.Executable()
 	if err != nil {
@@ -68,7 +98,8 @@ func startLogger(t *testing.T, dir string) process {
 	outR, outW := pipe(t)
 	errR, errW := pipe(t)
 	readyR, readyW := pipe(t)
-	cmd := exec.Command(self, Command, dir)
+	args := slices.Concat(wrapper, []string{self, Command, dir})
+	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Env = []string{containerEnv + "=c1"}
 	cmd.ExtraFiles = []*os.File{outR, errR, readyW} // StdoutFD, StderrFD and readyFD
 	if err := cmd.Start(); err != nil {
