@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -385,19 +386,35 @@ func listenerPID(socket string) (int, error) {
 	return int(cred.Pid), nil
 }
 
-// awaitExit waits until the process that the pidfd fd refers to has exited. It checks ctx every 200
-// ms.
+// awaitExit waits until the process that the pidfd fd refers to has exited.
 func awaitExit(ctx context.Context, fd int) error {
-	for ctx.Err() == nil {
-		n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 200)
-		if err != nil && !errors.Is(err, unix.EINTR) {
-			return fmt.Errorf("wait for containerd to exit: %w", err)
-		}
-		if n > 0 {
-			return nil
+	// Go's poller waits without waking a thread. It needs a non-blocking file, which gets a descriptor of its own.
+	own, err := unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 0)
+	if err != nil {
+		return fmt.Errorf("wait for containerd to exit: %w", err)
+	}
+	err = unix.SetNonblock(own, true)
+	f := os.NewFile(uintptr(own), "pidfd")
+	defer f.Close()
+	defer context.AfterFunc(ctx, func() { _ = f.SetReadDeadline(time.Now()) })() // fails only once f is closed
+	raw, rawErr := f.SyscallConn()
+	if err = errors.Join(err, rawErr); err == nil {
+		err = raw.Read(hasExited)
+	}
+	if err != nil {
+		return fmt.Errorf("wait for containerd to exit: %w", cmp.Or(ctx.Err(), err))
+	}
+	return nil
+}
+
+// hasExited reports whether the process of a pidfd has exited.
+func hasExited(pidfd uintptr) bool {
+	for {
+		n, err := unix.Poll([]unix.PollFd{{Fd: int32(pidfd), Events: unix.POLLIN}}, 0)
+		if !errors.Is(err, unix.EINTR) {
+			return n > 0
 		}
 	}
-	return fmt.Errorf("wait for containerd to exit: %w", ctx.Err())
 }
 
 // tail returns the last bytes of a log file, for use in an error message.
