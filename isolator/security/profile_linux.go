@@ -6,6 +6,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"slices"
 
 	"github.com/containerd/containerd/v2/contrib/seccomp"
 	profiles "github.com/moby/profiles/seccomp"
@@ -43,7 +44,7 @@ func (p Profiles) load(name string, s *specs.Spec) (*specs.LinuxSeccomp, error) 
 		name = p.Default
 	}
 	if name == "" {
-		return seccomp.DefaultProfile(s), nil
+		return defaultProfile(s), nil
 	}
 	text, err := p.read(name)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -60,6 +61,14 @@ func (p Profiles) load(name string, s *specs.Spec) (*specs.LinuxSeccomp, error) 
 		return nil, fmt.Errorf("seccomp profile %q has no defaultAction and no syscalls: %w", name, errs.Invalid)
 	}
 	return profile, nil
+}
+
+// defaultProfile returns containerd's profile without x32, a rare ABI that most kernels lack. 32-bit programs don't use it.
+// The runtime compiles the profile for each start, exec and check, and x32 would nearly double that work.
+func defaultProfile(s *specs.Spec) *specs.LinuxSeccomp {
+	profile := seccomp.DefaultProfile(s)
+	profile.Architectures = slices.DeleteFunc(profile.Architectures, func(a specs.Arch) bool { return a == specs.ArchX32 })
+	return profile
 }
 
 // read returns the text of a profile. It rejects names that escape p.Dir.

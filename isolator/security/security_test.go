@@ -187,6 +187,9 @@ func TestSeccomp(t *testing.T) {
 	if got := s.Linux.Seccomp.DefaultAction; got != specs.ActErrno {
 		t.Errorf("default action: got %v, want %v", got, specs.ActErrno)
 	}
+	if got := s.Linux.Seccomp.Architectures; len(got) != 2 || slices.Contains(got, specs.ArchX32) {
+		t.Errorf("architectures: got %v, want the machine's own and its 32-bit predecessor", got)
+	}
 	for call, want := range map[string]bool{"openat": true, "mount": false, "keyctl": false} {
 		if got := allowed(s, call); got != want {
 			t.Errorf("%s allowed: got %v, want %v", call, got, want)
