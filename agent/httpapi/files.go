@@ -54,6 +54,9 @@ func (s *Server) resolvePath(snap *Snapshot, p string) (files.Place, error) {
 	// newest run, and a task's sandbox is preferred to its group's.
 	var found *files.Place
 	for run := range snap.runs() {
+		if !strings.Contains(clean, string(run.Executor)) { // each of its names has this ID, and building them is costly
+			continue
+		}
 		root := run.Path(s.WorkDir)
 		aliasRun := run
 		aliasRun.Container = "latest"
