@@ -8,6 +8,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/grant"
+	"mezzo/api/lazy"
 	"mezzo/api/network/reach"
 	"mezzo/api/network/request"
 	"mezzo/api/resources"
@@ -23,7 +24,7 @@ var objectless = []Action{
 }
 
 // agentID matches the IDs that masters give to agents.
-var agentID = regexp.MustCompile(`^[0-9a-f-]{36}-S[0-9]+$`)
+var agentID = lazy.Regexp(`^[0-9a-f-]{36}-S[0-9]+$`)
 
 // cniNetwork matches the objects of UseHost that name a CNI network.
 var cniNetwork = regexp.MustCompile(`^` + grant.NetworkPrefix + `[\w.-]+$`)
@@ -70,7 +71,7 @@ func (a Action) checkObject(object string) error {
 		why = "has a group, but rules match only the user"
 	case k.field == "secrets" && !isSubtree && !strings.Contains(name, "/"):
 		why = "lacks the owner of the secret: write PRINCIPAL/NAME, or PRINCIPAL/% for all of its secrets"
-	case k.field == "agents" && agentID.MatchString(name):
+	case k.field == "agents" && agentID().MatchString(name):
 		why = "is the ID of an agent, but rules match its host name"
 	case k.field == "roles" && resources.ValidateRole(name) != nil:
 		return resources.ValidateRole(name)

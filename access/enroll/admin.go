@@ -3,13 +3,13 @@ package enroll
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"mezzo/access/authority"
 	"mezzo/api/errs"
+	"mezzo/api/lazy"
 )
 
 // RotateToken invalidates all join tokens for machines of kind k, and returns a new one. Like the
@@ -116,7 +116,7 @@ func (g *Registrar) revoke(ctx context.Context, machines ...MachineState) error 
 }
 
 // idPattern matches the IDs that machines get when they join, with a token or with a certificate of the site.
-var idPattern = regexp.MustCompile(`^([a-z2-7]{26}|\S{1,255}\.(master|agent))$`)
+var idPattern = lazy.Regexp(`^([a-z2-7]{26}|\S{1,255}\.(master|agent))$`)
 
 // minPrefix is the minimum length of an ID prefix that can name a machine.
 const minPrefix = 4
@@ -146,7 +146,7 @@ func findMachine(all []MachineState, name string) (MachineState, error) {
 			len(found), name, errs.Conflict)
 	case slices.ContainsFunc(all, func(s MachineState) bool { return s.Revoked && (s.ID == name || s.Name == name) }):
 		return MachineState{}, fmt.Errorf("%s is already revoked: %w", name, errs.Conflict)
-	case idPattern.MatchString(name):
+	case idPattern().MatchString(name):
 		return MachineState{Machine: authority.Machine{ID: name}}, nil
 	}
 	return MachineState{}, fmt.Errorf("no machine %q is known; `mezzo authority` lists them, and others can be revoked by their whole ID: %w",

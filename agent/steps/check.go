@@ -2,11 +2,11 @@ package steps
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"time"
 
 	"mezzo/api/errs"
+	"mezzo/api/lazy"
 	"mezzo/api/teams"
 	"mezzo/api/volumes"
 	"mezzo/containerizer/dockerrun"
@@ -23,8 +23,8 @@ const (
 )
 
 var (
-	stepID     = regexp.MustCompile(`^[a-z0-9-]{1,64}$`)
-	snapshotID = regexp.MustCompile(`^[a-zA-Z0-9-]{1,128}$`)
+	stepID     = lazy.Regexp(`^[a-z0-9-]{1,64}$`)
+	snapshotID = lazy.Regexp(`^[a-zA-Z0-9-]{1,128}$`)
 )
 
 func invalid(format string, args ...any) error {
@@ -73,7 +73,7 @@ func sameRepositories(a, b volumes.Step) bool {
 func checkOrder(id string, o volumes.Order) error {
 	s := o.Step
 	switch {
-	case !stepID.MatchString(id):
+	case !stepID().MatchString(id):
 		return invalid("%.80q is not the ID of a step: use 1 to 64 small letters, digits and -", id)
 	case kindOf(s) == "":
 		return invalid("a step must have exactly one kind that this agent knows; upgrade the agent if the masters are newer")
@@ -112,7 +112,7 @@ func checkOrder(id string, o volumes.Order) error {
 }
 
 func checkSnapshot(id string) error {
-	if !snapshotID.MatchString(id) {
+	if !snapshotID().MatchString(id) {
 		return invalid("%.80q is not the ID of a snapshot", id)
 	}
 	return nil

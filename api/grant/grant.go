@@ -9,11 +9,11 @@ package grant
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 
 	"mezzo/api/errs"
+	"mezzo/api/lazy"
 )
 
 // The features of the host, which are the objects of the action use_host.
@@ -157,7 +157,7 @@ func Fix(principal, action, object string) string {
 // ShellWord returns a name as one word of a command. A tenant chooses the name of its user, and an admin
 // pastes the command into a shell, so a name with special characters is replaced.
 func ShellWord(name string) string {
-	if len(name) > 256 || !plainName.MatchString(name) {
+	if len(name) > 256 || !plainName().MatchString(name) {
 		return "NAME"
 	}
 	return name
@@ -165,4 +165,4 @@ func ShellWord(name string) string {
 
 // plainName has no limit on the length, because a counted repetition of these classes takes 10 MB to
 // compile, at every start of the program.
-var plainName = regexp.MustCompile(`^[\pL\pN_][\pL\pN_.@/+=:-]*$`)
+var plainName = lazy.Regexp(`^[\pL\pN_][\pL\pN_.@/+=:-]*$`)

@@ -2,10 +2,10 @@ package repository
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 
 	"mezzo/api/errs"
+	"mezzo/api/lazy"
 	"mezzo/api/teams"
 )
 
@@ -36,14 +36,14 @@ func (n Name) String() string {
 	return string(n.Kind) + "/" + strings.ReplaceAll(n.Team, "/", teamSeparator) + "/" + n.Volume
 }
 
-var validPart = regexp.MustCompile(`^[a-zA-Z0-9_][a-zA-Z0-9_.-]{0,199}$`)
+var validPart = lazy.Regexp(`^[a-zA-Z0-9_][a-zA-Z0-9_.-]{0,199}$`)
 
 // Check returns an errs.Invalid unless a repository can have this name.
 func (n Name) Check() error {
 	switch {
 	case n == Name{Kind: Masters}:
 		return nil
-	case n.Kind != Volumes && n.Kind != Moves || !validPart.MatchString(n.Volume):
+	case n.Kind != Volumes && n.Kind != Moves || !validPart().MatchString(n.Volume):
 		return fmt.Errorf("%.300q is not the name of a repository: %w", n, errs.Invalid)
 	}
 	return teams.CheckName(n.Team)
@@ -61,7 +61,7 @@ func ParseName(path string) (Name, error) {
 
 // CheckBlobID returns an errs.Invalid unless a blob can have this ID.
 func CheckBlobID(id string) error {
-	if !validPart.MatchString(id) {
+	if !validPart().MatchString(id) {
 		return fmt.Errorf("%.220q is not the ID of a blob: %w", id, errs.Invalid)
 	}
 	return nil

@@ -25,6 +25,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"mezzo/api/errs"
+	"mezzo/api/lazy"
 	v1 "mezzo/api/mesos/v1"
 )
 
@@ -175,7 +176,7 @@ func collect(found []*v1.Secret, m protoreflect.Message) []*v1.Secret {
 		}
 		return found
 	}
-	for _, f := range secretFields[m.Descriptor().FullName()] {
+	for _, f := range secretFields()[m.Descriptor().FullName()] {
 		switch {
 		case !m.Has(f):
 		case f.IsMap():
@@ -208,7 +209,9 @@ func sortedKeys(m protoreflect.Map) []protoreflect.MapKey {
 // secretFields maps a message type to those of its fields that can contain a secret, directly or
 // nested. collect visits only these fields, because tasks have many others. A map counts as a field
 // whose type is its entry message.
-var secretFields = fieldsToSecrets((&v1.TaskInfo{}).ProtoReflect().Descriptor())
+var secretFields = lazy.Value(func() map[protoreflect.FullName][]protoreflect.FieldDescriptor {
+	return fieldsToSecrets((&v1.TaskInfo{}).ProtoReflect().Descriptor())
+})
 
 // fieldsToSecrets computes secretFields in three passes. It lists the message types reachable from
 // root, marks those that can contain a Secret, and then selects the fields whose type is marked.

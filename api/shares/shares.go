@@ -19,6 +19,7 @@ import (
 	"strings"
 
 	"mezzo/api/errs"
+	"mezzo/api/lazy"
 	v1 "mezzo/api/mesos/v1"
 )
 
@@ -51,7 +52,7 @@ type Share struct {
 
 var (
 	hostName  = regexp.MustCompile(`^[a-z0-9]([a-z0-9_.-]*[a-z0-9])?$`)
-	plainPath = regexp.MustCompile(`^/[\pL\pN_.@/+=-]*$`)
+	plainPath = lazy.Regexp(`^/[\pL\pN_.@/+=-]*$`)
 	number    = regexp.MustCompile(`^[0-9]{1,7}$`)
 )
 
@@ -102,7 +103,7 @@ func Parse(name string) (s Share, err error) {
 }
 
 // IsPath reports whether p can be the Path of a share.
-func IsPath(p string) bool { return plainPath.MatchString(p) && path.Clean(p) == p }
+func IsPath(p string) bool { return plainPath().MatchString(p) && path.Clean(p) == p }
 
 // Root returns the innermost of an agent's shared paths that contains p, or "". list is the value of Attribute.
 func Root(list, p string) (root string) {

@@ -8,11 +8,11 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"syscall"
 
 	"mezzo/api/errs"
+	"mezzo/api/lazy"
 	"mezzo/internal/atomicfile"
 )
 
@@ -180,14 +180,14 @@ func (c *Contexts) Listing(addresses ...string) *Login {
 	return found[0]
 }
 
-var contextName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@-]{0,99}$`)
+var contextName = lazy.Regexp(`^[A-Za-z0-9][A-Za-z0-9._@-]{0,99}$`)
 
 // CheckName returns an errs.Invalid if a login can't have this name.
 func CheckName(name string) error {
 	if name == LocalContext {
 		return fmt.Errorf("the context %q is always the master on this machine: choose another name: %w", name, errs.Invalid)
 	}
-	if !contextName.MatchString(name) {
+	if !contextName().MatchString(name) {
 		return fmt.Errorf("context %q: want at most 100 letters, digits and . _ @ -: %w", name, errs.Invalid)
 	}
 	return nil

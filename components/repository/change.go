@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -17,6 +16,7 @@ import (
 
 	"mezzo/agent/snapshot/storage"
 	"mezzo/api/errs"
+	"mezzo/api/lazy"
 	api "mezzo/api/repository"
 )
 
@@ -30,7 +30,7 @@ const (
 	maxURLBytes = 250
 )
 
-var validURL = regexp.MustCompile(`^s3://[a-zA-Z0-9][a-zA-Z0-9._-]{2,62}(/[a-zA-Z0-9_][a-zA-Z0-9._-]*)*$`)
+var validURL = lazy.Regexp(`^s3://[a-zA-Z0-9][a-zA-Z0-9._-]{2,62}(/[a-zA-Z0-9_][a-zA-Z0-9._-]*)*$`)
 
 // checkChange returns an errs.Invalid for a change that is wrong by itself. It removes slashes from the ends of URLs.
 func checkChange(c *api.Change) error {
@@ -46,7 +46,7 @@ func checkChange(c *api.Change) error {
 		return checkSchedule(*c.Backups)
 	case c.Set != nil:
 		c.Set.URL, c.Set.Endpoint = strings.TrimRight(c.Set.URL, "/"), strings.TrimRight(c.Set.Endpoint, "/")
-		if !validURL.MatchString(c.Set.URL) || len(c.Set.URL) > maxURLBytes {
+		if !validURL().MatchString(c.Set.URL) || len(c.Set.URL) > maxURLBytes {
 			return fmt.Errorf("name the bucket as s3://BUCKET or s3://BUCKET/PREFIX, with up to %d letters, digits and . _ - /: %w",
 				maxURLBytes, errs.Invalid)
 		}

@@ -3,20 +3,20 @@ package dockerrun
 import (
 	"encoding/csv"
 	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"mezzo/api/lazy"
 	"mezzo/containerizer/settings"
 )
 
 // volumeName matches the names that docker accepts for volumes.
-var volumeName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,127}$`)
+var volumeName = lazy.Regexp(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,127}$`)
 
 // CheckVolumeName returns an error unless name is valid for a named volume.
 func CheckVolumeName(name string) error {
-	if !volumeName.MatchString(name) {
+	if !volumeName().MatchString(name) {
 		return invalid("%.60q is not the name of a volume: use 1 to 128 letters, digits, and _ . - after the first", name)
 	}
 	return nil

@@ -3,7 +3,6 @@ package core
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 
@@ -11,6 +10,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/features"
 	"mezzo/api/ids"
+	"mezzo/api/lazy"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	pb "mezzo/api/registry"
@@ -161,11 +161,11 @@ func (h *hello) parseAddress(peerIP string) error {
 }
 
 // addressPattern matches "host:port", with an IPv6 address in brackets, and captures the port.
-var addressPattern = regexp.MustCompile(`^(?:[\w.-]{1,255}|\[[\w:.%]{2,64}\]):(\d{1,5})$`)
+var addressPattern = lazy.Regexp(`^(?:[\w.-]{1,255}|\[[\w:.%]{2,64}\]):(\d{1,5})$`)
 
 // checkAddress validates an agent's address, which is later embedded in URLs and messages.
 func checkAddress(address string) error {
-	match := addressPattern.FindStringSubmatch(address)
+	match := addressPattern().FindStringSubmatch(address)
 	if match == nil {
 		return invalid("address %.100q is not host:port", address)
 	}

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"errors"
 	"net/http"
+	"sync"
 
 	"mezzo/access"
 	"mezzo/access/guard"
@@ -115,9 +116,11 @@ func (s *watcherStream) event(ev *loop.WatcherEvent) error {
 	return s.writeEncoded(data)
 }
 
-var heartbeatEvent = loop.NewWatcherEvent(nil, &master.Event{Type: master.Event_HEARTBEAT.Enum()})
+var heartbeatEvent = sync.OnceValue(func() *loop.WatcherEvent {
+	return loop.NewWatcherEvent(nil, &master.Event{Type: master.Event_HEARTBEAT.Enum()})
+})
 
-func (s *watcherStream) heartbeat() error { return s.event(heartbeatEvent) }
+func (s *watcherStream) heartbeat() error { return s.event(heartbeatEvent()) }
 
 // writeEndReason writes nothing: the operator API has no error event.
 func (s *watcherStream) writeEndReason(string) {}

@@ -1,20 +1,21 @@
 package firewall
 
 import (
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"mezzo/api/lazy"
 )
 
 // quoted matches the text of a comment or of a prefix for the log.
-var quoted = regexp.MustCompile(`"(\\.|[^"\\])*"`)
+var quoted = lazy.Regexp(`"(\\.|[^"\\])*"`)
 
 // AddIPTables adds the output of `iptables -S`.
 func (f *Firewall) AddIPTables(listing string) {
 	c, deniesByDefault := chains{}, false
 	for line := range strings.Lines(listing) {
-		switch words := strings.Fields(quoted.ReplaceAllString(line, "text")); {
+		switch words := strings.Fields(quoted().ReplaceAllString(line, "text")); {
 		case slices.Equal(words, []string{"-P", "INPUT", "DROP"}):
 			deniesByDefault = true
 		case len(words) > 2 && words[0] == "-A":

@@ -5,6 +5,7 @@ import (
 	"os/exec"
 	"regexp"
 	"strconv"
+	"strings"
 	"testing"
 
 	"mezzo/test/native"
@@ -30,11 +31,14 @@ func TestStartupIsCheap(t *testing.T) {
 	for _, m := range inits {
 		afterLogger = afterLogger || m[1] == logger
 		limit := 1 << 20
+		if strings.HasPrefix(m[1], "mezzo/") {
+			limit = 256 << 10
+		}
 		if m[1] == schemas && afterLogger {
 			limit = 2 << 20
 		}
 		if n, _ := strconv.Atoi(m[2]); n > limit {
-			t.Errorf("package %s allocates %d bytes at every start; use sync.OnceValue", m[1], n)
+			t.Errorf("package %s allocates %d bytes at every start; use package api/lazy", m[1], n)
 		}
 	}
 }

@@ -2,12 +2,11 @@ package taskinfo
 
 import (
 	"math"
-	"regexp"
 	"strconv"
 	"strings"
-	"sync"
 
 	"mezzo/api/labels"
+	"mezzo/api/lazy"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/services"
 	"mezzo/api/services/spec"
@@ -29,7 +28,7 @@ type Description struct {
 }
 
 // plainName matches the names of projects and services, and hashes. It keeps other texts out of the names of records.
-var plainName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^\w[\w.-]{0,127}$`) })
+var plainName = lazy.Regexp(`^\w[\w.-]{0,127}$`)
 
 // Describe reads a task as the master lists it. It returns false unless Build has made the task.
 func Describe(t *v1.Task) (d Description, ok bool) {

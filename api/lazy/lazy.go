@@ -1,0 +1,16 @@
+// Package lazy delays the work of a package's variable until its first use. Every command would otherwise pay for it
+// before main runs. The result does not depend on the time of that use, so pure code may import this package.
+package lazy
+
+import (
+	"regexp"
+	"sync"
+)
+
+// Value is sync.OnceValue.
+func Value[T any](compute func() T) func() T { return sync.OnceValue(compute) }
+
+// Regexp is a lazy regexp.MustCompile. An expression with a count such as {1,255} takes half a millisecond to compile.
+func Regexp(expr string) func() *regexp.Regexp {
+	return Value(func() *regexp.Regexp { return regexp.MustCompile(expr) })
+}
