@@ -29,7 +29,7 @@ func (o *operator) noMasterAdvice(asked []string) string {
 		return fmt.Sprintf("this machine is only an agent. Run the command on a master, or log in with `mezzo login --master=%s`. %s",
 			here.Masters, tasksKeepRunning)
 	case allLoopback(asked):
-		return "start one with `sudo mezzo local`, or log in to a cluster with `mezzo login --master=HOST`"
+		return "start one with `sudo mezzo local` (a trial) or `sudo mezzo init`, or log in to a cluster with `mezzo login --master=HOST`"
 	}
 	return "check --master and MEZZO_MASTER, and that a master runs there. " + tasksKeepRunning
 }

@@ -13,7 +13,7 @@ func TestNoMasterAdvice(t *testing.T) {
 		here        Membership
 		asked, want string
 	}{
-		{Membership{}, DefaultMaster, "start one with `sudo mezzo local`"},
+		{Membership{}, DefaultMaster, "start one with `sudo mezzo local` (a trial) or `sudo mezzo init`"},
 		{Membership{MasterUnit: "mezzo-master.service", Masters: "h1:5050"}, DefaultMaster, "`sudo systemctl start mezzo-master.service`"},
 		{Membership{Masters: "h1:5050,h2:5050"}, DefaultMaster, "`mezzo login --master=h1:5050,h2:5050`"},
 		{Membership{}, "h1:5050", "check --master"},

@@ -243,3 +243,17 @@ func TestNoHome(t *testing.T) {
 	}
 	resp.Body.Close()
 }
+
+// TestRequiredNamesSudo checks that a user who has named no cluster, and so asks this machine's master, learns that sudo helps.
+func TestRequiredNamesSudo(t *testing.T) {
+	for _, masters := range [][]string{nil, {"h1:5050"}} {
+		transport := &login.Transport{Store: login.Store{Path: filepath.Join(t.TempDir(), "logins.json")}}
+		if err := transport.Select(login.Target{Masters: masters}); err != nil {
+			t.Fatal(err)
+		}
+		got := transport.Required("").Error()
+		if strings.Contains(got, "sudo") != (masters == nil) || !strings.Contains(got, "`mezzo login --master=") {
+			t.Errorf("masters %q: got %q", masters, got)
+		}
+	}
+}

@@ -139,6 +139,9 @@ func (t *Transport) Required(why string) *RequiredError {
 		why, _, _ = strings.Cut(why, "; log in again") // the error names the exact command
 		return t.required(l, fmt.Sprintf("the cluster no longer accepts your login as %s (%s)", l.Principal, why))
 	}
+	if t.IsLocal() { // the master is on this machine, where root needs no login
+		return t.required(nil, "without sudo, you have to log in to this cluster")
+	}
 	return t.required(nil, "you have to log in to this cluster")
 }
 
