@@ -288,7 +288,8 @@ func (l *loginFlow) prompt(prompt string, secret bool) (string, error) {
 	line, err := l.stdin.ReadString('\n')
 	line = strings.TrimRight(line, "\r\n")
 	if line == "" {
-		return "", fmt.Errorf("%s is missing: %w", strings.ToLower(strings.TrimSuffix(prompt, ": ")), errs.Invalid)
+		return "", fmt.Errorf("%s is missing: pass it as a line on standard input; if a variable supplies it, check that it is set: %w",
+			strings.ToLower(strings.TrimSuffix(prompt, ": ")), errs.Invalid)
 	}
 	if errors.Is(err, io.EOF) {
 		err = nil

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bufio"
 	"encoding/pem"
 	"io"
 	"net/http"
@@ -123,6 +124,16 @@ func TestLoginAgainRefusesImpostors(t *testing.T) {
 		cmd.SetErr(&out)
 		if err := cmd.ExecuteContext(t.Context()); err == nil || !strings.Contains(out.String(), want) {
 			t.Errorf("%s: error %v, output %q; want a failure with %q", server.URL, err, out.String(), want)
+		}
+	}
+}
+
+// TestPromptWithoutInput checks that a pipeline whose variable is unset or empty learns where the secret should come from.
+func TestPromptWithoutInput(t *testing.T) {
+	for _, input := range []string{"", "\n"} {
+		flow := &loginFlow{stdin: bufio.NewReader(strings.NewReader(input))}
+		if _, err := flow.prompt("Secret: ", true /* secret */); err == nil || !strings.Contains(err.Error(), "standard input") {
+			t.Errorf("input %q: got %v, want an error that names standard input", input, err)
 		}
 	}
 }
