@@ -141,3 +141,6 @@ func Footprint(m proto.Message, size int) int64 {
 	}
 	return int64(size+bounds.EscapeBytes(m, size)) + elementBytes*int64(bounds.Elements(m, size))
 }
+
+// FootprintOf is Footprint for a caller that does not know the size.
+func FootprintOf(m proto.Message) int64 { return Footprint(m, proto.Size(m)) }

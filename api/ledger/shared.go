@@ -16,6 +16,9 @@ type Shared struct {
 // NewShared returns a pool of which nothing is in use.
 func NewShared(l Limit) *Shared { return &Shared{pool: NewPool(l)} }
 
+// Limit is Pool.Limit.
+func (s *Shared) Limit() Limit { return s.pool.Limit() }
+
 // Held returns what an account holds, and its ceiling.
 func (s *Shared) Held(account string) (held, ceiling int64) {
 	s.mu.Lock()

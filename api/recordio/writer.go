@@ -6,8 +6,9 @@ import (
 	"strconv"
 )
 
-// maxRetainedBytes is the largest buffer a Writer keeps between records.
-const maxRetainedBytes = 1 << 20
+// maxRetainedBytes is the largest buffer a Writer keeps between records. A server has a Writer for each stream, and no
+// account pays for that buffer.
+const maxRetainedBytes = 8 << 10
 
 // Writer writes records to a stream, each preceded by its length in decimal and a newline.
 type Writer struct {

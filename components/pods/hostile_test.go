@@ -15,6 +15,7 @@ import (
 
 	"mezzo/access"
 	"mezzo/access/guard"
+	"mezzo/api/ledger"
 	api "mezzo/api/services"
 	"mezzo/components/pods/history"
 	"mezzo/components/pods/object"
@@ -179,6 +180,23 @@ func TestMemoryOfWatches(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestFirstObjectsOfWatchesCount checks that a watch pays for its list of the objects that it has not sent yet.
+func TestFirstObjectsOfWatchesCount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := openShop(t, nil)
+		n.term.streams = ledger.NewShared(ledger.Limit{Each: 100, Total: 100})
+		for i := range 2 * objectsPerStream {
+			n.put(&history.Revision{Object: &object.Object{Kind: object.ConfigMap, Metadata: object.Meta{Name: fmt.Sprint("c", i)}}})
+		}
+		go n.serve(stalledClient{httptest.NewRecorder(), t.Context()}, newRequest(t.Context(), "GET", "configmaps?watch=1", ""))
+		go n.serve(httptest.NewRecorder(), newRequest(t.Context(), "GET", "configmaps?watch=1", ""))
+		<-time.After(time.Second)
+		if got := n.term.streams.All(); got != 3+1 {
+			t.Errorf("a stalled and a quick watch count as %d streams, want 4", got)
+		}
+	})
 }
 
 // TestTokenEndsWithJob checks that a token ends as soon as its job does. The token's holder can keep the runner busy for hours.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
+	"sync"
 	"time"
 
 	"mezzo/access"
@@ -77,6 +78,9 @@ func (q *request) answerList(all []*history.Revision, last uint64) {
 // bookmarkInterval is how often an idle watch checks its caller's permission, and sends its position if the client wants that.
 const bookmarkInterval = 10 * time.Second
 
+// objectsPerStream is how many first objects of a watch count as one more stream, until all are sent.
+const objectsPerStream = 1024
+
 // watch streams the changes of the selected objects. It has only a position in the history, so a slow client takes no memory,
 // and delays no other. A client that falls too far behind gets the status 410, and lists again.
 func (q *request) watch() error {
@@ -106,6 +110,12 @@ func (q *request) watch() error {
 			}
 		}
 	}
+	extra := int64(len(initial) / objectsPerStream)
+	if err := q.term.streams.Take(guard.Account(ctx), extra); err != nil {
+		return err
+	}
+	refund := sync.OnceFunc(func() { q.term.streams.Add(guard.Account(ctx), -extra) })
+	defer refund()
 	intake.EndTurn(ctx)
 	_ = http.NewResponseController(q.w).SetReadDeadline(time.Time{}) // the stream lasts longer than the server's read deadline
 	q.w.Header().Set("Content-Type", jsonType)
@@ -124,6 +134,7 @@ func (q *request) watch() error {
 			return nil
 		}
 	}
+	refund()
 	if q.isTrue("sendInitialEvents") {
 		q.bookmark(position, map[string]string{"k8s.io/initial-events-end": "true"})
 	}

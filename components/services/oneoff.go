@@ -254,7 +254,8 @@ type watcher struct {
 	prefix   string
 	attached bool
 	// updates gets each saved state of the job. The tenant closes it if the reader falls behind, or the tenant is loaded again.
-	updates chan api.OneOff
+	// All watchers share the states.
+	updates chan *api.OneOff
 }
 
 // serveOneOffWatch streams the states of a job until it has ended, or those of all jobs with a prefix. If the stream ends
@@ -266,7 +267,7 @@ func (t *term) serveOneOffWatch(w http.ResponseWriter, r *http.Request) (any, er
 		return nil, err
 	}
 	defer done()
-	id, watch := q.Get("id"), &watcher{attached: q.Get("attach") == "true", updates: make(chan api.OneOff, 16)}
+	id, watch := q.Get("id"), &watcher{attached: q.Get("attach") == "true", updates: make(chan *api.OneOff, 16)}
 	action := access.ViewServices
 	if watch.attached { // it keeps the job alive
 		action = access.ManageServices
@@ -274,11 +275,11 @@ func (t *term) serveOneOffWatch(w http.ResponseWriter, r *http.Request) (any, er
 	var owner *tenant
 	begin := func(one *tenant, first api.OneOff) {
 		owner = one
-		watch.updates <- first
+		watch.updates <- &first
 		one.watches().set(id, append(one.watchers[id], watch))
 	}
 	if id == api.AnyOneOff {
-		watch = &watcher{prefix: q.Get("prefix"), updates: make(chan api.OneOff, 128)}
+		watch = &watcher{prefix: q.Get("prefix"), updates: make(chan *api.OneOff, 128)}
 		err = withJobs(t, r, q.Get("team"), access.ViewServices, func(one *tenant) error {
 			begin(one, api.OneOff{})
 			return nil
@@ -309,7 +310,7 @@ func (t *term) serveOneOffWatch(w http.ResponseWriter, r *http.Request) (any, er
 				return nil, nil
 			}
 			if job.ID != "" {
-				line.Job = &job
+				line.Job = job
 			}
 		case <-heartbeat.C:
 			if !t.sees(c, api.Scope{Team: owner.team}, owner.team) {
@@ -354,7 +355,7 @@ func (t watchList) notify(jobs []api.OneOff) {
 					continue
 				}
 				select {
-				case w.updates <- job:
+				case w.updates <- &job:
 				default:
 					close(w.updates)
 					t.set(id, slices.DeleteFunc(t.watchers[id], func(other *watcher) bool { return other == w }))

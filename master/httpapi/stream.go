@@ -79,6 +79,7 @@ type eventWriter[M any] interface {
 func serve[M any](r *http.Request, events *outbox.Queue[M], s eventWriter[M], interval time.Duration) error {
 	heartbeat := time.NewTicker(interval)
 	defer heartbeat.Stop()
+	defer events.Sent()
 	end := func(reason error) error {
 		if reason != nil {
 			s.writeEndReason(reason.Error())
@@ -114,6 +115,7 @@ func serve[M any](r *http.Request, events *outbox.Queue[M], s eventWriter[M], in
 			if closed {
 				return end(reason)
 			}
+			events.Sent()
 		}
 	}
 }

@@ -53,6 +53,11 @@ func (h *operatorAPI) watch(w http.ResponseWriter, r *http.Request, out codec.Co
 		return
 	}
 	defer release()
+	// The first event is as large as /state, so it takes a turn, like a read. A watcher that waits for it must hold no view.
+	if err := intake.TakeTurn(r.Context()); err != nil {
+		fail(w, err)
+		return
+	}
 	events := &loop.WatcherQueue{Queue: h.toWatchers.NewQueueOf(account), Account: account}
 	defer events.Abort(nil)
 	v, unwatch, err := h.loop().Watch(events)
@@ -77,11 +82,8 @@ func (h *operatorAPI) watch(w http.ResponseWriter, r *http.Request, out codec.Co
 	}
 }
 
-// sendSubscribed sends a watcher its first event, which is as large as /state. So it takes a turn, like a read.
+// sendSubscribed sends a watcher its first event, and ends the request's turn.
 func (h *operatorAPI) sendSubscribed(r *http.Request, s *watcherStream, v *loop.View) error {
-	if err := intake.TakeTurn(r.Context()); err != nil {
-		return err
-	}
 	first, err := h.reader.documentOf(r.Context(), v, v1Formats[s.codec], "SUBSCRIBED", writeSubscribed)
 	if err != nil {
 		return err

@@ -49,12 +49,19 @@ func laneOf(ev core.Event) string {
 	return strconv.FormatUint(uint64(conn), 10)
 }
 
+// hasLargeData reports whether an event has so much data of an executor that its connection must send no more meanwhile.
+func hasLargeData(ev core.Event) bool {
+	const largeBytes = 256 << 10
+	m, _ := ev.(core.AgentMessage)
+	return len(m.Message.GetExecutorMessage().GetData())+len(m.Message.GetStatusUpdate().GetStatus().GetData()) > largeBytes
+}
+
 // put adds a message. If it returns a channel, the caller must wait until that is closed before it sends another.
 func (in *agentInbox) put(r request) (taken chan struct{}) {
 	lane := laneOf(r.event)
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if in.queue.Len() >= agentInboxSize || in.queue.LenOf(lane) >= agentLaneSize {
+	if in.queue.Len() >= agentInboxSize || in.queue.LenOf(lane) >= agentLaneSize || hasLargeData(r.event) {
 		taken = make(chan struct{})
 	}
 	in.queue.Push(lane, agentItem{r, in.arrivals.PushBack(time.Now()), taken})

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mezzo/api/ledger"
+	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/master/core"
 	"mezzo/master/registry"
@@ -127,4 +128,19 @@ func TestAgentsAreServedInTurn(t *testing.T) {
 			}
 		}
 	})
+}
+
+// TestLargeMessagesWait checks that executors' large messages don't pile up while the loop is busy.
+func TestLargeMessagesWait(t *testing.T) {
+	var in agentInbox
+	for size, wantsWait := range map[int]bool{1 << 10: false, 1 << 20: true} {
+		for _, m := range []*link.FromAgent{
+			{Message: &link.FromAgent_ExecutorMessage{ExecutorMessage: &link.ExecutorMessage{Data: make([]byte, size)}}},
+			{Message: &link.FromAgent_StatusUpdate{StatusUpdate: &link.StatusUpdate{Status: &v1.TaskStatus{Data: make([]byte, size)}}}},
+		} {
+			if waits := in.put(request{event: core.AgentMessage{Conn: 1, Message: m}}) != nil; waits != wantsWait {
+				t.Errorf("the sender of %d bytes waits: %t", size, waits)
+			}
+		}
+	}
 }

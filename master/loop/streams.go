@@ -26,7 +26,15 @@ type (
 // NewFrameworkQueues returns the group that creates the outgoing queues to frameworks and limits
 // their total size.
 func NewFrameworkQueues(unsent *ledger.Shared) *outbox.Group[*scheduler.Event] {
-	return &outbox.Group[*scheduler.Event]{Unsent: unsent, Size: func(ev *scheduler.Event) int { return proto.Size(ev) }}
+	return &outbox.Group[*scheduler.Event]{
+		Unsent: unsent, Size: func(ev *scheduler.Event) int { return proto.Size(ev) },
+		Footprint: func(ev *scheduler.Event, size int) int64 {
+			if ev.GetUpdate() == nil { // counting the elements of all offers would slow the loop
+				return int64(size)
+			}
+			return ledger.Footprint(ev, size)
+		},
+	}
 }
 
 // agentQueueScale multiplies the size limit of an agent's queue. An overflow closes the agent's

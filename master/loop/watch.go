@@ -30,13 +30,17 @@ type WatcherQueue struct {
 
 // NewWatcherQueues returns the group of the outgoing queues to watchers.
 func NewWatcherQueues(unsent *ledger.Shared) *outbox.Group[*WatcherEvent] {
-	return &outbox.Group[*WatcherEvent]{Unsent: unsent, Size: func(ev *WatcherEvent) int { return ev.size }}
+	return &outbox.Group[*WatcherEvent]{
+		Unsent: unsent, Size: func(ev *WatcherEvent) int { return ev.size },
+		Footprint: func(ev *WatcherEvent, _ int) int64 { return ev.footprint },
+	}
 }
 
 // WatcherEvent is an event shared by all watchers. It is encoded lazily, at most once per format.
 type WatcherEvent struct {
 	Change         core.Effect // what the event reports; nil for a heartbeat
 	size           int         // the event's size in protobuf, in bytes
+	footprint      int64       // its memory, in bytes
 	json, protobuf func() ([]byte, error)
 }
 
@@ -45,7 +49,10 @@ func NewWatcherEvent(change core.Effect, ev *master.Event) *WatcherEvent {
 	encode := func(c codec.Codec) func() ([]byte, error) {
 		return sync.OnceValues(func() ([]byte, error) { return c.Marshal(ev) })
 	}
-	return &WatcherEvent{Change: change, size: proto.Size(ev), json: encode(codec.JSON), protobuf: encode(codec.Protobuf)}
+	size := proto.Size(ev)
+	return &WatcherEvent{
+		Change: change, size: size, footprint: ledger.Footprint(ev, size), json: encode(codec.JSON), protobuf: encode(codec.Protobuf),
+	}
 }
 
 // Encoded returns the event in the format of c.

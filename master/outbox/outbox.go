@@ -31,6 +31,17 @@ const (
 	batchBytes = 256 << 10
 )
 
+// The limits above leave each stream 1 MiB, and an empty queue any message, but an account has thousands of streams. So the
+// memory of an account's queues, with the batches that are being sent, has a hard limit too.
+const (
+	// memoryFactor is the ratio of that limit to the limit of Group.Unsent.
+	memoryFactor = 4
+	// messageBytes is about what a small message takes beyond its size.
+	messageBytes = 512
+	// freeMemoryBytes is the memory that each queue gets, whatever its account has.
+	freeMemoryBytes = 16 << 10
+)
+
 // Group is a set of queues whose bytes are bounded together.
 type Group[M any] struct {
 	Size  func(M) int // size of a message in bytes
@@ -38,7 +49,12 @@ type Group[M any] struct {
 	// Unsent, if it is set, is charged for the messages of accounts. For a queue of one account, it takes the place of
 	// MaxGroupBytes: only the queues of an account that has used up its part are held to FairQueueBytes.
 	Unsent *ledger.Shared
-	bytes  atomic.Int64 // size of the messages in all queues of the group
+	// Footprint estimates the memory of a message of the given size. If it is nil, the estimate is the size.
+	Footprint func(m M, size int) int64
+
+	bytes      atomic.Int64   // size of the messages in all queues of the group
+	memory     *ledger.Shared // the memory of the queues with an account, in units of memoryFactor bytes; nil without Unsent
+	memoryOnce sync.Once      // sets memory
 }
 
 // Queue buffers the messages for one peer. All methods are safe for concurrent use.
@@ -53,12 +69,15 @@ type Queue[M any] struct {
 	bytes   int        // total size of the waiting messages
 	closed  bool
 	reason  error // why the queue was closed; may be nil
+	memory  int64 // the queue's part of Group.memory
+	taken   int64 // the part of memory that is for messages between Take and Sent
 }
 
 // entry is a queued message. Its size is cached because it is expensive to compute.
 type entry[M any] struct {
 	message M
 	size    int
+	memory  int64  // its part of Queue.memory
 	account string // pays for it; empty: no account does
 }
 
@@ -67,6 +86,9 @@ func (g *Group[M]) NewQueue() *Queue[M] { return g.NewQueueOf("") }
 
 // NewQueueOf returns an empty queue whose messages are charged to an account in g.Unsent.
 func (g *Group[M]) NewQueueOf(account string) *Queue[M] {
+	if g.Unsent != nil {
+		g.memoryOnce.Do(func() { g.memory = ledger.NewShared(g.Unsent.Limit()) })
+	}
 	return &Queue[M]{group: g, account: account, ready: make(chan struct{}, 1), ended: make(chan struct{})}
 }
 
@@ -76,12 +98,13 @@ func (g *Group[M]) Bytes() int64 { return g.bytes.Load() }
 func (g *Group[M]) scale() int { return max(1, g.Scale) }
 
 // Push adds m. It returns false if m does not fit. An empty queue accepts a message of any
-// size. A closed queue accepts every message and drops it.
+// size, unless its account's other queues take too much memory. A closed queue accepts every message and drops it.
 func (q *Queue[M]) Push(m M) bool { return q.PushFor(q.account, m) }
 
 // PushFor is Push for a message that an account has caused in a queue that all accounts share.
 func (q *Queue[M]) PushFor(account string, m M) bool {
 	size := q.group.Size(m)
+	memory := q.memoryOf(m, size)
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.closed {
@@ -91,10 +114,54 @@ func (q *Queue[M]) PushFor(account string, m M) bool {
 	if q.bytes > 0 && (after > scale*MaxQueueBytes || after > scale*FairQueueBytes && q.isCrowded(size)) {
 		return false
 	}
-	q.waiting = append(q.waiting, entry[M]{m, size, account})
+	if !q.takeMemoryLocked(memory) {
+		return false
+	}
+	q.waiting = append(q.waiting, entry[M]{m, size, memory, account})
 	q.addBytesLocked(account, size)
 	q.signal()
 	return true
+}
+
+// memoryOf returns what a message and its encoding add to Group.memory.
+func (q *Queue[M]) memoryOf(m M, size int) int64 {
+	g, footprint := q.group, int64(size)
+	if g.memory == nil || q.account == "" {
+		return 0
+	}
+	if g.Footprint != nil {
+		footprint = g.Footprint(m, size)
+	}
+	return (int64(size) + max(footprint, int64(size)+messageBytes)) / memoryFactor
+}
+
+// takeMemoryLocked charges n to Group.memory if there is room. An account's only message always fits. The caller holds mu.
+func (q *Queue[M]) takeMemoryLocked(n int64) bool {
+	switch {
+	case n == 0:
+	case q.memory+n <= freeMemoryBytes/memoryFactor:
+		q.group.memory.Add(q.account, n)
+	case q.group.memory.TakeFor(q.account, 0, n) != nil:
+		return false
+	}
+	q.memory += n
+	return true
+}
+
+// refundLocked refunds n of Group.memory. The caller holds mu.
+func (q *Queue[M]) refundLocked(n int64) {
+	if n > 0 {
+		q.memory -= n
+		q.group.memory.Add(q.account, -n)
+	}
+}
+
+// Sent refunds the batches from Take. The reader of a queue with an account must call it once it no longer has them.
+func (q *Queue[M]) Sent() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.refundLocked(q.taken)
+	q.taken = 0
 }
 
 // isCrowded reports whether the group, or the queue's account, has no room for size more bytes.
@@ -143,6 +210,7 @@ func (q *Queue[M]) Abort(reason error) {
 	for _, e := range q.waiting {
 		q.addBytesLocked(e.account, -e.size)
 	}
+	q.refundLocked(q.memory - q.taken)
 	q.waiting = nil
 	q.closeLocked(reason)
 }
@@ -186,6 +254,7 @@ func (q *Queue[M]) Take() (batch []M, closed bool, reason error) {
 	for len(q.waiting) > 0 && size < batchBytes {
 		batch = append(batch, q.waiting[0].message)
 		size += q.waiting[0].size
+		q.taken += q.waiting[0].memory
 		q.addBytesLocked(q.waiting[0].account, -q.waiting[0].size)
 		q.waiting[0] = entry[M]{} // don't let the backing array retain the message
 		q.waiting = q.waiting[1:]

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
 	"mezzo/api/bounds"
 	"mezzo/api/ids"
 	"mezzo/api/ledger"
@@ -70,14 +68,12 @@ func (t *Task) shorten() *Task {
 		short.State, short.Statuses = nil, nil
 		u.Info = short
 	}
-	u.Bytes = taskOverhead + footprint(u.Info) + u.Resources.Footprint()
+	u.Bytes = taskOverhead + int(ledger.FootprintOf(u.Info)) + u.Resources.Footprint()
 	for _, s := range u.Statuses {
-		u.Bytes += footprint(s)
+		u.Bytes += int(ledger.FootprintOf(s))
 	}
 	return &u
 }
-
-func footprint(m proto.Message) int { return int(ledger.Footprint(m, proto.Size(m))) }
 
 // Completed returns the completed tasks that are remembered, the oldest first.
 func (f *Framework) Completed() []*Task { return slices.Clone(f.completed) }

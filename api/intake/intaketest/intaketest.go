@@ -65,12 +65,7 @@ func held(ctx context.Context, h http.Handler, method, path, authorization strin
 		}
 		running.Go(func() {
 			defer settle()
-			defer func() {
-				if p := recover(); p != nil && p != any(http.ErrAbortHandler) { // net/http would close the connection
-					panic(p)
-				}
-			}()
-			h.ServeHTTP(c, r)
+			serve(h, c, r)
 		})
 		<-settled.Done()
 	}
@@ -82,9 +77,20 @@ func held(ctx context.Context, h http.Handler, method, path, authorization strin
 	return grown
 }
 
+// serve calls a handler, which may abort its answer.
+func serve(h http.Handler, w http.ResponseWriter, r *http.Request) {
+	defer func() {
+		if p := recover(); p != nil && p != any(http.ErrAbortHandler) { // net/http would close the connection
+			panic(p)
+		}
+	}()
+	h.ServeHTTP(w, r)
+}
+
 func heap() int64 {
 	var m runtime.MemStats
 	runtime.GC()
+	runtime.GC() // a sync.Pool keeps its objects for one collection
 	runtime.ReadMemStats(&m)
 	return int64(m.HeapAlloc)
 }
