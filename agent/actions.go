@@ -79,6 +79,10 @@ func (s *containers) signalAndAnswer(e core.Signal, answer func(core.Answer)) {
 func (s *containers) resize(e core.Resize) {
 	if c := s.all[e.Container]; c != nil { // nil if the container has ended
 		c.Limits = e.Limits
+		if c.Executor != "" && c.resizeWaits { // each task of an executor changes its limits, and the core awaits no report
+			return
+		}
+		c.resizeWaits = true
 		s.workers.Go(func() {
 			err := s.writeLimits(e.Container, c)
 			s.postResult(func() { s.step(core.Resized{Container: e.Container, Limits: e.Limits, Err: err}) })
@@ -107,7 +111,10 @@ func (s *containers) applyLimits(id ids.ContainerID, c *container) {
 func (s *containers) writeLimits(id ids.ContainerID, c *container) error {
 	c.resizing.Lock()
 	defer c.resizing.Unlock()
-	limits, err := ask(s.ctx, s.inbox, c.targetLimits) // calls it on the loop's goroutine, which owns c
+	limits, err := ask(s.ctx, s.inbox, func() isolator.Limits { // the loop's goroutine owns c
+		c.resizeWaits = false
+		return c.targetLimits()
+	})
 	if err != nil {
 		return err // the agent is shutting down
 	}

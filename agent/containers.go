@@ -81,7 +81,8 @@ type container struct {
 	running    bool               // from Launched until Exited
 	lastSample *isolator.Usage    // the newest sample; nil before the first. It is replaced, never changed.
 
-	resizing sync.Mutex // held by the worker that changes the limits
+	resizing    sync.Mutex // held by the worker that changes the limits
+	resizeWaits bool       // a worker will still read the limits, and apply them
 	// throttleMilli is the lowered limit in milli-CPUs while the container is throttled to protect others; 0
 	// while its normal limits apply.
 	throttleMilli int64

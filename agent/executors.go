@@ -116,15 +116,16 @@ func (x *executors) hangUp(id ids.ContainerID) {
 }
 
 // Unsubscribe ends a stream whose connection has ended.
-func (x *executors) Unsubscribe(s <-chan *executor.Event) {
-	x.postResult(func() {
-		x.unread.forget(s)
-		for id, current := range x.streams {
-			if current == s {
-				x.hangUp(id)
-			}
+func (x *executors) Unsubscribe(s <-chan *executor.Event) { x.postResult(func() { x.discard(s) }) }
+
+// discard ends a stream if it is still open, and drops its unread events.
+func (x *executors) discard(s <-chan *executor.Event) {
+	for id, current := range x.streams {
+		if current == s {
+			x.hangUp(id)
 		}
-	})
+	}
+	x.unread.forget(s)
 }
 
 // Update validates an executor's status update and passes it to the core.
@@ -166,22 +167,32 @@ func (x *executors) withSubscribed(ctx context.Context, c *executor.Call, do fun
 	return errors.Join(err, loopErr)
 }
 
-// send queues an event for an executor without blocking. If the queue is full, or its tenant has too many unread launches, it
-// closes the stream, so that the executor resubscribes and catches up. Messages are best effort, and are dropped if their tenant
-// has too many unread.
+// send queues an event for an executor without blocking. A message is best effort, and is dropped if it has no room. Any other
+// event makes room: the stream with the most unread events is closed, so that its executor resubscribes and catches up.
 func (x *executors) send(e core.ToExecutor) {
 	s := x.streams[e.Container]
 	if s == nil {
 		return
 	}
-	if x.unread.admit(s, x.core.PrincipalIn(e.Container), e.Event) {
+	account := x.core.PrincipalIn(e.Container)
+	err := x.unread.admit(s, account, e.Event)
+	if err != nil && e.Event.GetMessage() != nil {
+		return
+	}
+	for err != nil {
+		slowest := x.unread.slowest(err)
+		if slowest == nil || slowest == s { // s keeps its events, so an executor that reads them gets further each time
+			break
+		}
+		x.discard(slowest)
+		err = x.unread.admit(s, account, e.Event)
+	}
+	if err == nil {
 		select {
 		case s <- e.Event:
 			return
 		default:
 		}
-	} else if e.Event.GetMessage() != nil {
-		return
 	}
 	x.log.Warn("executor does not read its events", "container_id", e.Container)
 	x.hangUp(e.Container)

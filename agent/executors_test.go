@@ -12,6 +12,7 @@ import (
 	"mezzo/agent/core"
 	"mezzo/agent/fetch"
 	"mezzo/api/ids"
+	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/executor"
 	"mezzo/internal/testenv"
@@ -107,9 +108,52 @@ func TestUnreadLaunchesAreBounded(t *testing.T) {
 	if kept := testenv.LiveBytes() - before; kept > 300<<20 {
 		t.Errorf("the streams keep %d MiB", kept>>20)
 	}
-	wantEqual(t, "events in the first stream", len(stalled[0]), 1+tasks)
+	wantEqual(t, "events in the last stream", len(stalled[15]), 1+tasks)
 	for _, stream := range stalled {
 		x.unread.forget(stream)
 	}
 	wantEqual(t, "events once the readers have left", len(subscribe()), 1+tasks)
+}
+
+// TestStalledExecutorsMakeRoom fills the room for unread events with the launches of several accounts. The executor of
+// another account must still get a launch, on the stream that it has. In an open cluster, all have the same account.
+func TestStalledExecutorsMakeRoom(t *testing.T) {
+	for _, isOpen := range []bool{false, true} {
+		lowerUnreadLimits(t, ledger.Limit{Each: 4 << 20, Total: 8 << 20, OpenToAnonymous: true})
+		var n byte
+		c := core.New(core.Config{
+			Agent: &v1.AgentInfo{}, WorkDir: "/work", CheckURIs: fetch.Check, ExecutorRegistrationTimeout: time.Minute,
+			NewID: func() [16]byte { n++; return [16]byte{n} },
+		})
+		x := &executors{log: slog.New(slog.DiscardHandler), core: c, streams: map[ids.ContainerID]chan *executor.Event{}, unread: newUnread()}
+		x.step = func(ev core.Event) {
+			for _, effect := range c.Step(time.Now(), ev) {
+				if e, ok := effect.(core.ToExecutor); ok {
+					x.send(e)
+				}
+			}
+		}
+		x.step(core.Attached{Welcome: welcome().GetWelcome()})
+		// run launches tasks on a new executor that reads nothing, and returns its container.
+		run := func(name string, tasks, size int) (id ids.ContainerID) {
+			for i := range tasks {
+				m := executorTask(name, "e", "sleep", fmt.Sprint(i), size)
+				if isOpen {
+					m.GetRunTask().Framework.Principal = nil
+				}
+				x.step(core.Message{Message: m})
+			}
+			id, _, _ = c.ExecutorContainer(ids.FrameworkID(name), "e")
+			x.step(core.Launched{Container: id, PID: 7})
+			x.streams[id] = make(chan *executor.Event, executorQueue)
+			x.step(core.ExecutorSubscribed{Container: id})
+			return id
+		}
+		for i := range 5 {
+			run(fmt.Sprint("stalled", i), 16, 256<<10)
+		}
+		if got := len(x.streams[run("healthy", 1, 1<<20)]); got != 2 {
+			t.Errorf("open cluster: %t: the healthy executor's stream has %d events, want SUBSCRIBED and LAUNCH", isOpen, got)
+		}
+	}
 }

@@ -234,7 +234,7 @@ func (f *fakeContainers) Update(_ context.Context, id ids.ContainerID, l isolato
 	return nil
 }
 
-// Exec ignores the command. The process prints "checked" and exits with f.execExitCode.
+// Exec ignores the command. A check prints "checked". The process exits with f.execExitCode.
 func (f *fakeContainers) Exec(
 	_ context.Context, id ids.ContainerID, s containerizer.ExecSpec, io containerizer.Streams,
 ) (containerizer.Process, error) {
@@ -247,7 +247,9 @@ func (f *fakeContainers) Exec(
 		f.failingExecs--
 		return nil, syscall.ENOSPC
 	}
-	_, _ = io.Stdout.Write([]byte("checked\n")) // writes to a buffer, which can't fail
+	if io.Stdin == nil { // a session's output would block until Exec has returned
+		_, _ = io.Stdout.Write([]byte("checked\n")) // writes to a buffer, which can't fail
+	}
 	return fakeExec(f.execExitCode), nil
 }
 

@@ -56,11 +56,7 @@ func (i *inbox) close() {
 // Errors: errStopped; errs.Exhausted; ctx.Err().
 func (i *inbox) post(ctx context.Context, job func()) error {
 	if account, ok := httpapi.AccountOf(ctx); ok {
-		return i.turns.add(account, func() {
-			if ctx.Err() == nil {
-				job()
-			}
-		})
+		return i.turns.addWhile(ctx, account, job)
 	}
 	select {
 	case i.jobs <- job:

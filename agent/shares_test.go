@@ -53,7 +53,7 @@ func TestUnreadMessagesAreShared(t *testing.T) {
 	message := &executor.Event{Message: &executor.Event_Message{Data: make([]byte, bounds.Message.Bytes)}}
 	fill := func(account string) chan *executor.Event {
 		stream := make(chan *executor.Event, executorQueue)
-		for len(stream) < executorQueue && u.admit(stream, account, message) {
+		for len(stream) < executorQueue && u.admit(stream, account, message) == nil {
 			stream <- message
 		}
 		return stream
@@ -61,7 +61,7 @@ func TestUnreadMessagesAreShared(t *testing.T) {
 	first := fill("greedy")
 	wantEqual(t, "messages for the first executor", len(first), 8)
 	wantEqual(t, "messages for another of the same tenant", len(fill("greedy")), 0)
-	wantEqual(t, "a kill is admitted", u.admit(first, "greedy", &executor.Event{Kill: &executor.Event_Kill{}}), true)
+	wantEqual(t, "a kill is admitted", u.admit(first, "greedy", &executor.Event{Kill: &executor.Event_Kill{}}), nil)
 	first <- nil
 	wantEqual(t, "messages for another tenant", len(fill("second")), 8)
 	<-first

@@ -1,8 +1,10 @@
 package agent
 
 import (
+	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"mezzo/api/errs"
@@ -10,7 +12,7 @@ import (
 )
 
 const (
-	// maxWaitingJobs limits the jobs of one account that wait for the loop. A canceled request leaves its job behind.
+	// maxWaitingJobs limits the jobs of one account that wait for the loop. A canceled request leaves an empty job behind.
 	maxWaitingJobs = 16_384
 	// turnsTime is how long the loop runs callers' jobs before it saves their changes, and looks at its other events.
 	turnsTime = 10 * time.Millisecond
@@ -26,6 +28,20 @@ type turns struct {
 }
 
 func newTurns() *turns { return &turns{ready: make(chan struct{}, 1)} }
+
+// addWhile is add for the job of a request, which runs only if ctx has not ended. The queue drops the job as soon as ctx ends,
+// because the job keeps the request's call, for which the account then no longer pays.
+func (t *turns) addWhile(ctx context.Context, account string, job func()) error {
+	var kept atomic.Pointer[func()]
+	kept.Store(&job)
+	stop := context.AfterFunc(ctx, func() { kept.Store(nil) })
+	return t.add(account, func() {
+		stop()
+		if job := kept.Load(); job != nil && ctx.Err() == nil {
+			(*job)()
+		}
+	})
+}
 
 // add queues a job without blocking.
 //

@@ -1,7 +1,7 @@
 package agent
 
 import (
-	"google.golang.org/protobuf/proto"
+	"errors"
 
 	"mezzo/api/bounds"
 	"mezzo/api/ledger"
@@ -11,25 +11,28 @@ import (
 var (
 	// unreadLimit limits the bytes of schedulers' messages that executors have not read yet.
 	unreadLimit = ledger.Limit{Each: 128 * bounds.MiB, Total: 512 * bounds.MiB, OpenToAnonymous: true}
-	// unreadLaunchLimit does the same for launches. Each is a copy of its task, which stays in a stream after the task has
-	// ended, and after the executor has subscribed again. The limit is twice what the masters let an account run on an agent.
-	unreadLaunchLimit = ledger.Limit{Each: 256 * bounds.MiB, Total: 1024 * bounds.MiB, OpenToAnonymous: true}
+	// unreadEventLimit does the same for all other events. A launch is a copy of its task, which stays in a stream after the task
+	// has ended, and after the executor has subscribed again. The limit is twice what the masters let an account run on an agent.
+	unreadEventLimit = ledger.Limit{Each: 256 * bounds.MiB, Total: 1024 * bounds.MiB, OpenToAnonymous: true}
 )
 
-// unread counts the bytes of the messages and launches that wait in executors' streams. Only the loop uses it.
+// smallEventBytes is the least that an event costs.
+const smallEventBytes = 512
+
+// unread counts the bytes of the events that wait in executors' streams. Only the loop uses it.
 type unread struct {
-	messages, launches *ledger.Pool
-	backlogs           map[<-chan *executor.Event]*backlog // from a stream's first event until its reader has left
+	messages, events *ledger.Pool
+	backlogs         map[<-chan *executor.Event]*backlog // from a stream's first event until forget
 }
 
 // backlog describes the newest events of a stream. They include all that are still in its channel.
 type backlog struct {
 	account       string
 	charges       []eventCharge // the oldest first
-	executorBytes int64         // the executor's description, which all launches share; 0 before the first launch
+	executorBytes int64         // the executor's description, which all launches share; 0 if charges is empty
 }
 
-// eventCharge is what one event costs. Small kinds of events cost nothing.
+// eventCharge is what one event costs.
 type eventCharge struct {
 	pool  *ledger.Pool
 	bytes int64
@@ -37,51 +40,87 @@ type eventCharge struct {
 
 func newUnread() *unread {
 	return &unread{
-		messages: ledger.NewPool(unreadLimit), launches: ledger.NewPool(unreadLaunchLimit), backlogs: map[<-chan *executor.Event]*backlog{},
+		messages: ledger.NewPool(unreadLimit), events: ledger.NewPool(unreadEventLimit), backlogs: map[<-chan *executor.Event]*backlog{},
 	}
 }
 
-// admit charges an event that is about to enter a stream. It returns false for a message or a launch that has no room.
-func (u *unread) admit(stream <-chan *executor.Event, account string, e *executor.Event) bool {
+// admit charges an event that is about to enter a stream.
+//
+// Errors: *ledger.Error if the event has no room.
+func (u *unread) admit(stream <-chan *executor.Event, account string, e *executor.Event) error {
 	b := u.backlogs[stream]
 	if b == nil {
 		b = &backlog{account: account}
 		u.backlogs[stream] = b
 	}
-	b.refund(len(stream))
-	charge, once := eventCharge{u.messages, int64(len(e.GetMessage().GetData()))}, int64(0)
+	u.refund(b, len(stream))
+	charge, once := eventCharge{u.events, smallEventBytes}, int64(0)
+	if m := e.GetMessage(); m != nil {
+		charge = eventCharge{u.messages, max(smallEventBytes, int64(len(m.GetData())))}
+	}
 	if task := e.GetLaunch().GetTask(); task != nil {
-		shared := footprint(task.GetExecutor())
-		charge = eventCharge{u.launches, max(0, footprint(task)-shared)}
+		shared := ledger.FootprintOf(task.GetExecutor())
+		charge.bytes = max(smallEventBytes, ledger.FootprintOf(task)-shared)
 		once = max(0, shared-b.executorBytes)
 	}
 	if charge.bytes+once > charge.pool.Room(b.account) {
 		for other, theirs := range u.backlogs {
-			theirs.refund(len(other))
+			if theirs != b {
+				u.refund(theirs, len(other))
+			}
 		}
 	}
-	if charge.pool.Take(b.account, charge.bytes+once) != nil {
-		return false
+	if err := charge.pool.Take(b.account, charge.bytes+once); err != nil {
+		return err
 	}
 	b.charges = append(b.charges, charge)
 	b.executorBytes += once
-	return true
+	return nil
 }
 
-func footprint(m proto.Message) int64 { return ledger.Footprint(m, proto.Size(m)) }
+// slowest returns the stream that must make room after admit has refused an event other than a message, or nil. It is the
+// fullest stream of the account with the most, or of the event's account if that has reached its ceiling.
+func (u *unread) slowest(refusal error) (found <-chan *executor.Event) {
+	full, _ := errors.AsType[*ledger.Error](refusal) // admit has no other errors
+	var mostHeld, mostBytes int64
+	for stream, b := range u.backlogs {
+		held, bytes := u.events.Held(b.account), b.executorBytes
+		if held < mostHeld || full.IsOwn() && b.account != full.Account {
+			continue
+		}
+		for _, c := range b.charges {
+			if c.pool == u.events {
+				bytes += c.bytes
+			}
+		}
+		if bytes > mostBytes || bytes > 0 && held > mostHeld {
+			found, mostHeld, mostBytes = stream, held, bytes
+		}
+	}
+	return found
+}
 
 // refund stops charging for all but the newest events of a stream.
-func (b *backlog) refund(keep int) {
+func (u *unread) refund(b *backlog, keep int) {
 	for ; len(b.charges) > keep; b.charges = b.charges[1:] {
 		b.charges[0].pool.Add(b.account, -b.charges[0].bytes)
 	}
+	if keep == 0 {
+		u.events.Add(b.account, -b.executorBytes)
+		b.charges, b.executorBytes = nil, 0
+	}
 }
 
-// forget refunds the events of a stream whose reader has left.
+// forget drops and refunds the events of a stream that has ended.
 func (u *unread) forget(stream <-chan *executor.Event) {
+	for len(stream) > 0 {
+		select {
+		case <-stream:
+		default: // its reader was faster
+		}
+	}
 	if b := u.backlogs[stream]; b != nil {
-		b.refund(0)
-		u.launches.Add(b.account, -b.executorBytes)
+		u.refund(b, 0)
 		delete(u.backlogs, stream)
 	}
 }

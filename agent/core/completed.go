@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
 	"mezzo/api/bounds"
 	"mezzo/api/ledger"
 )
@@ -38,7 +36,8 @@ func (c *Core) addCompleted(e *taskEntry) {
 	// Keep nothing that e.bytes does not count.
 	e.statuses, e.imageCheck = e.cachedProto.Statuses, nil
 	e.container.ports, e.container.networks, e.container.frozenWhy = portWatch{}, nil, ""
-	e.bytes = completedTaskOverhead + footprint(e.info) + footprint(e.cachedProto) + acknowledgedBytes*len(e.stream.Save().Acked)
+	e.bytes = completedTaskOverhead + acknowledgedBytes*len(e.stream.Save().Acked)
+	e.bytes += int(ledger.FootprintOf(e.info) + ledger.FootprintOf(e.cachedProto))
 	for _, v := range e.container.image.volumes {
 		e.bytes += len(v.Name) + len(v.Target)
 	}
@@ -54,8 +53,6 @@ func (c *Core) addCompleted(e *taskEntry) {
 		c.forgetOldest(slices.MaxFunc(own, func(a, b *framework) int { return cmp.Compare(a.completedBytes, b.completedBytes) }))
 	}
 }
-
-func footprint(m proto.Message) int { return int(ledger.Footprint(m, proto.Size(m))) }
 
 // forgetOldest drops f's oldest completed task and marks it for deletion from the checkpoint at the
 // end of this step. f.completed must not be empty.

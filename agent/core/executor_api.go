@@ -40,7 +40,8 @@ func (c *Core) handleExecutorSubscribed(ev ExecutorSubscribed) {
 		return
 	}
 	if x.life.State == task.ExecutorStarting || x.life.State == task.ExecutorAborting {
-		x.earlySubscription = &ev // handled again once the shell reports that the container was launched
+		// It is handled again once the container was launched. The executor has no task yet, so its lists mean nothing.
+		x.earlySubscription = &ExecutorSubscribed{Container: ev.Container}
 		return
 	}
 	x.attached = true
