@@ -25,6 +25,9 @@ type removal struct {
 	Tasks        []views.Task   `json:"tasks"`        // the tasks that were last seen running on the machine
 	Removed      bool           `json:"removed"`      // false if the command has changed nothing
 
+	// Snapshots lists the volumes whose last snapshot is stored on the machine.
+	Snapshots []services.Volume `json:"snapshots"`
+
 	voters  []string  // the addresses of all masters that have a vote before the removal
 	silent  []string  // the voters that don't answer
 	revoked bool      // a certificate of the machine was revoked earlier
@@ -72,6 +75,7 @@ func (m *members) isReused(dead *views.Agent) bool {
 func (m *members) find(ref string, keepMaster bool) *removal {
 	r := &removal{
 		Machine: ref, Agents: []views.Agent{}, Masters: []string{}, Certificates: []string{}, Volumes: []views.Volume{}, Tasks: []views.Task{},
+		Snapshots: []services.Volume{},
 	}
 	hosts := []string{hostOf(ref)} // the names and addresses of the machine
 	if i := slices.IndexFunc(m.agents, func(a views.Agent) bool { return a.ID == ref }); i >= 0 {
@@ -193,6 +197,9 @@ func (r *removal) print(w io.Writer, now time.Time) {
 		text := v.Name + " of team " + v.Team + orEmpty(len(users) > 0, ", used by "+abridged(users, 5))
 		losses = append(losses, [2]string{"volume", oneLine(text)})
 	}
+	for _, v := range r.Snapshots {
+		losses = append(losses, [2]string{"snapshots", oneLine("of volume " + v.Name + " of team " + v.Team)})
+	}
 	for _, t := range r.Tasks[:min(len(r.Tasks), maxTasksShown)] {
 		losses = append(losses, [2]string{"task", oneLine(fmt.Sprintf("%s (%s) of %s", t.Name, t.ID, tenantText(t.Principal, t.Role)))})
 	}
@@ -217,7 +224,11 @@ func (r *removal) printNextSteps(w io.Writer) {
 		fmt.Fprintf(w, "The master at %s does not answer either. If it is lost too, run `mezzo agents rm %[1]s`.\n", oneLine(address))
 	}
 	if len(r.Volumes) > 0 {
-		fmt.Fprintln(w, "Services wait for the lost volumes, and don't start empty. For each, run `mezzo down PROJECT/SERVICE`, then\n"+
-			"`mezzo volumes import AGENT VOLUME FILE --force` or `mezzo volumes rm VOLUME --force`, and then `mezzo up`.")
+		fmt.Fprintf(w, "Services wait for the lost volumes, and don't start empty. `mezzo recover %s` restores their last snapshots.\n"+
+			"For a volume without a snapshot, run `mezzo down PROJECT/SERVICE`, then `mezzo volumes import AGENT VOLUME FILE --force`\n"+
+			"or `mezzo volumes rm VOLUME --force`, and then `mezzo up`.\n", oneLine(r.Volumes[0].Host))
+	}
+	if len(r.Snapshots) > 0 {
+		fmt.Fprintln(w, "Some volumes have lost snapshots. Check with `mezzo volumes snapshots` that they get new ones.")
 	}
 }

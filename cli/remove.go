@@ -228,7 +228,7 @@ func answers(ctx context.Context, address string) bool {
 	return err == nil || client.StatusOf(err) != 0
 }
 
-// addLosses sets the volumes and the tasks of r. A volume may name an earlier ID of its agent, so its host counts too.
+// addLosses sets the volumes, the tasks and the snapshots of r. A volume may name an earlier ID of its agent, so its host counts too.
 func (m *remover) addLosses(ctx context.Context, r *removal) error {
 	volumes, err := readList[views.Volume](ctx, m.op, "volumes", url.Values{"state": {string(views.VolumeLost)}}, everything)
 	if err != nil {
@@ -254,6 +254,21 @@ func (m *remover) addLosses(ctx context.Context, r *removal) error {
 	}
 	for _, p := range status.Projects {
 		r.addTasksOf(&p)
+	}
+	return m.addSnapshots(ctx, r)
+}
+
+func (m *remover) addSnapshots(ctx context.Context, r *removal) error {
+	all, err := m.op.services().Volumes(ctx, services.Scope{Team: services.AllTeams})
+	if warnIfIncomplete(m.op, err) != nil {
+		return err
+	}
+	for _, v := range all.Volumes {
+		last := v.Protection.Last
+		storesIt := func(a views.Agent) bool { return a.ID == last.Store.Agent || a.Host == last.Store.Host }
+		if last != nil && slices.ContainsFunc(r.Agents, storesIt) {
+			r.Snapshots = append(r.Snapshots, v)
+		}
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/services"
 	"mezzo/cli"
 )
 
@@ -48,6 +49,11 @@ func newDeadMachine(t *testing.T) *deadMachine {
 		  {"id": "lost", "agent_id": "m-S1", "state": "TASK_UNREACHABLE", "ended": "2027-01-15T07:50:00Z"},
 		  {"id": "earlier", "agent_id": "m-S1", "state": "TASK_FAILED", "ended": "2027-01-15T07:00:00Z"},
 		  {"id": "elsewhere", "agent_id": "m-S0", "state": "TASK_RUNNING"}]}]}]}`)
+	})
+	mux.HandleFunc("GET "+services.VolumesPath, func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, `{"volumes": [{"team": "eng", "name": "plain"},
+		  {"team": "eng", "name": "shop_data", "protection": {"last": {"store": {"agent": "m-S1", "host": "127.0.0.9"}}}},
+		  {"team": "eng", "name": "shop_media", "protection": {"last": {"store": {"agent": "m-S0", "host": "alive"}}}}]}`)
 	})
 	server := httptest.NewServer(mux)
 	t.Cleanup(server.Close)
@@ -90,7 +96,8 @@ func TestRemoveMachine(t *testing.T) {
   agent        127.0.0.9 (m-S1), unreachable for 10m
   certificate  c9
 Lost with it:
-  task  shop/db (lost) of eng
+  snapshots  of volume shop_data of team eng
+  task       shop/db (lost) of eng
 nothing has changed; to remove 127.0.0.9, add --yes`, "")
 	all := c.voters
 	c.voters = `"m1:1", "silent:1", "127.0.0.9:1"`
@@ -106,6 +113,6 @@ nothing has changed; to remove 127.0.0.9, add --yes`, "")
 	c.wantCalls(revoke, markGone)
 	clear(c.refuse)
 	c.setCertificate(true)
-	c.expect(cli.Deps{}, "127.0.0.9 --yes", "127.0.0.9 is removed.\n<nil>", "127.0.0.9:1")
+	c.expect(cli.Deps{}, "127.0.0.9 --yes", "127.0.0.9 is removed.\nSome volumes have lost snapshots.", "127.0.0.9:1")
 	c.wantCalls(markGone)
 }
