@@ -7,6 +7,8 @@ import (
 	"os"
 	"slices"
 
+	"golang.org/x/sys/unix"
+
 	"mezzo/agent/sandbox"
 	"mezzo/agent/space"
 	"mezzo/internal/tenantfs"
@@ -83,8 +85,9 @@ func (g *Guard) AddDir(sandboxDir, dir string) {
 	}
 }
 
+// isEmpty reports whether dir is an empty directory. A tenant may have put a FIFO there, or a symlink to a device.
 func isEmpty(dir string) bool {
-	f, err := os.Open(dir)
+	f, err := os.OpenFile(dir, os.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
 	if err != nil {
 		return false
 	}
