@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/agent/nested"
+	"mezzo/agent/operation"
 	"mezzo/api/bounds"
 	"mezzo/api/checkpoint"
 	"mezzo/api/errs"
@@ -112,6 +113,39 @@ func TestHelloFits(t *testing.T) {
 	}
 	if len(h.Tasks[10].GetLabels().GetLabels()[0].GetKey()) != 10_000 { // its original length
 		t.Error("a short description was shortened")
+	}
+}
+
+// TestHelloOfOneAccountFits checks that a master can accept the Hello, whatever one account has within its limits.
+func TestHelloOfOneAccountFits(t *testing.T) {
+	text := strings.Repeat("x", 250*bounds.KiB)
+	labelOf := func(bytes int) *v1.Labels { return &v1.Labels{Labels: []*v1.Label{{Key: new(text[:bytes])}}} }
+	for name, fill := range map[string]func(*Core){
+		"operations": func(c *Core) {
+			converted := []*v1.Resource{{Reservations: []*v1.Resource_ReservationInfo{{Labels: labelOf(60 * bounds.KiB)}}}}
+			for range 10_000 {
+				c.operations.Add(&operation.Operation{Status: &v1.OperationStatus{ConvertedResources: converted}})
+			}
+		},
+		"frameworks and executors": func(c *Core) {
+			for range 1000 {
+				f := &framework{info: &v1.FrameworkInfo{Labels: labelOf(len(text))}}
+				f.executors = []*executor{{info: &v1.ExecutorInfo{Labels: labelOf(100 * bounds.KiB)}}}
+				c.frameworks = append(c.frameworks, f)
+			}
+		},
+		"statuses": func(c *Core) { // of several accounts
+			status := &v1.TaskStatus{ContainerStatus: &v1.ContainerStatus{ContainerId: &v1.ContainerID{Value: &text}}}
+			for range 1100 {
+				c.live = append(c.live, &taskEntry{cachedProto: &v1.Task{Statuses: []*v1.TaskStatus{status}}})
+			}
+		},
+	} {
+		c := newTestCore()
+		fill(c)
+		if size := proto.Size(c.Hello()); size > link.MaxHelloBytes {
+			t.Errorf("with large %s, the Hello has %d MiB", name, size>>20)
+		}
 	}
 }
 

@@ -200,8 +200,7 @@ func (c *Core) NextWake() (time.Time, bool) {
 }
 
 // Hello returns the first message on a stream to a master, which lists everything that runs on this
-// agent. If the message would be too large for the master, the longest task descriptions are
-// shortened.
+// agent. If the message would be too large for the master, it is shortened.
 func (c *Core) Hello() *link.Hello {
 	h := &link.Hello{Agent: c.agent, Version: c.cfg.Version, Address: c.cfg.Address, Capabilities: capabilities()}
 	for _, f := range c.frameworks {
@@ -221,12 +220,34 @@ func (c *Core) Hello() *link.Hello {
 	for _, o := range c.operations.All() {
 		h.Operations = append(h.Operations, o.Update())
 	}
-	shortenTasks(h, link.MaxHelloBytes-helloSlack)
+	shortenHello(h, link.MaxHelloBytes-helloSlack)
 	return h
 }
 
 // helloSlack is the number of bytes reserved for framing overhead when a Hello is sent.
 const helloSlack = 1 << 20
+
+// shortenHello makes h fit into maxBytes, and drops first what the master needs least. It never shortens executors and the
+// resources of tasks, because the master limits those for each agent.
+func shortenHello(h *link.Hello, maxBytes int) {
+	if proto.Size(h) <= maxBytes {
+		return
+	}
+	for _, o := range h.Operations {
+		if s := o.GetStatus(); proto.Size(s) > bounds.KiB {
+			o.Status = &v1.OperationStatus{OperationId: s.OperationId, State: s.State, Uuid: s.Uuid, AgentId: s.AgentId}
+		}
+	}
+	for i, f := range h.Frameworks {
+		h.Frameworks[i] = bounds.ShortenFramework(f)
+	}
+	shortenTasks(h, maxBytes)
+	if proto.Size(h) > maxBytes {
+		for i, t := range h.Tasks {
+			h.Tasks[i] = bounds.WithoutStatuses(t)
+		}
+	}
+}
 
 // shortenTasks truncates the task descriptions in h until h fits into maxBytes. It halves the size
 // allowed per task in each round, so the longest descriptions are cut first, and gives up at 1 KiB.

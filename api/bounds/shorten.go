@@ -55,6 +55,23 @@ func ShortenTask(t *v1.Task, maxBytes int) *v1.Task {
 	return t
 }
 
+// WithoutStatuses returns a copy of t without its history. The copy keeps the state.
+func WithoutStatuses(t *v1.Task) *v1.Task {
+	t = shallowCopy(t)
+	t.Statuses = nil
+	return t
+}
+
+// ShortenFramework returns f if it is small, and otherwise only what a master needs until the framework subscribes.
+func ShortenFramework(f *v1.FrameworkInfo) *v1.FrameworkInfo {
+	if proto.Size(f) <= 4*KiB {
+		return f
+	}
+	return &v1.FrameworkInfo{
+		Id: f.Id, Name: cutText(f.Name), User: f.User, Principal: f.Principal, Checkpoint: f.Checkpoint, FailoverTimeout: f.FailoverTimeout,
+	}
+}
+
 // ShortenStatus returns s, shortened if it exceeds the limits.
 func ShortenStatus(s *v1.TaskStatus) *v1.TaskStatus {
 	if CheckStatus(s) == nil {

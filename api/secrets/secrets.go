@@ -34,6 +34,8 @@ const (
 	MaxValueBytes = 64 << 10
 	// MaxLaunchBytes bounds the values of one task with its executor, or of one task group.
 	MaxLaunchBytes = 1 << 20
+	// maxKeyBytes bounds the keys of these values, which travel with them and may be longer.
+	maxKeyBytes = 4 << 20
 	// maxNameBytes is the length of the longest name.
 	maxNameBytes = 128
 )
@@ -88,8 +90,11 @@ func (v Values) Restore(m proto.Message) {
 //
 // Errors: errs.Invalid.
 func (v Values) Check() error {
-	sum := 0
-	for _, value := range v {
+	sum, keys := 0, 0
+	for key, value := range v {
+		if keys += len(key); keys > maxKeyBytes {
+			return fmt.Errorf("the launch has too many secrets; use fewer, or shorter task IDs and keys: %w", errs.Invalid)
+		}
 		if err := CheckValue(value); err != nil {
 			return err
 		}

@@ -165,3 +165,14 @@ func TestMapOrder(t *testing.T) {
 		t.Errorf("got %v, want the secrets a to z", got)
 	}
 }
+
+// TestKeysAreBounded checks that empty secrets with long keys can't make a launch too large for the agent's link.
+func TestKeysAreBounded(t *testing.T) {
+	v := secrets.Values{}
+	for i := range 20_000 {
+		v[fmt.Sprint(i, strings.Repeat("x", 1000))] = nil
+	}
+	if err := v.Check(); !errors.Is(err, errs.Invalid) {
+		t.Errorf("20 MB of keys: %v", err)
+	}
+}

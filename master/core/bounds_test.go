@@ -361,3 +361,24 @@ func TestShortReservationsAreBounded(t *testing.T) {
 		t.Errorf("%d of 20 operations were refused, want the 5 beyond 1,500 reservations", n)
 	}
 }
+
+// TestResizeByLargeReservation checks that a resize can't add much to the description of a task. No limit would count that, and
+// thousands of such tasks would make the agent's Hello too large.
+func TestResizeByLargeReservation(t *testing.T) {
+	for bytes, want := range map[int]string{100: "ResizeTask", 60_000: "shorter labels"} {
+		f := newLimitsFixture(t)
+		f.launch(&v1.TaskInfo{TaskId: taskID("t"), Command: &v1.CommandInfo{Value: new("true")}})
+		f.step(core.AgentMessage{Conn: 1, Message: &link.FromAgent{Message: &link.FromAgent_StatusUpdate{StatusUpdate: &link.StatusUpdate{
+			FrameworkId: f.framework("s1"), Status: &v1.TaskStatus{TaskId: taskID("t"), State: v1.TaskState_TASK_RUNNING.Enum(), Uuid: uuidOf("u")},
+		}}}})
+		r := mustResources(t, "cpus(r,p):0.1")
+		r[0].Reservations[0].Labels = labelOfSize(bytes)
+		got := f.accept(reserveOf(r...), &v1.Offer_Operation{
+			Type:       v1.Offer_Operation_RESIZE_TASK.Enum(),
+			ResizeTask: &v1.Offer_Operation_ResizeTask{TaskId: taskID("t"), Requests: map[string]*v1.Value_Scalar{"cpus": {Value: new(0.2)}}},
+		})
+		if !strings.Contains(got, want) {
+			t.Errorf("a label of %d bytes: want %q in %.200s … %s", bytes, want, got, got[max(0, len(got)-200):])
+		}
+	}
+}

@@ -3,7 +3,10 @@ package core
 import (
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	"mezzo/allocator/reclaim"
+	"mezzo/api/bounds"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/api/link"
@@ -58,6 +61,9 @@ func resize(c *Core, acc *acceptance, op *v1.Offer_Operation) {
 	if err == nil {
 		err = acc.checkResizedPorts(c, a, t, res)
 	}
+	if err == nil && res.Len() > t.Resources.Len() {
+		err = checkResizedLength(res)
+	}
 	if err == nil && !gained.IsEmpty() {
 		err = acc.evasion
 	}
@@ -89,6 +95,15 @@ func resize(c *Core, acc *acceptance, op *v1.Offer_Operation) {
 		releaseUsed(c, f.ID, a.ID, freed)
 	}
 	c.trace(Info, "task resized", "task_id", string(t.ID), "framework_id", string(f.ID), "agent_id", string(a.ID), "resources", res.String())
+}
+
+// checkResizedLength bounds what resizes add to the description of a task, because no account pays for that.
+func checkResizedLength(res resources.Resources) error {
+	const limit = 4 * bounds.KiB
+	if proto.Size(&v1.Task{Resources: res.Named("cpus").Add(res.Named("mem")).Proto()}) > limit {
+		return invalid("the task's CPUs and memory would take more than %d bytes to describe; use fewer reservations, or shorter labels", limit)
+	}
+	return nil
 }
 
 // executorOf returns the executor of a task on agent a, or nil for a command task.

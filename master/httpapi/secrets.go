@@ -149,7 +149,7 @@ func (s *secretReader) resolve(l launch, values secrets.Values) (bytes int, err 
 			}
 		}
 	}
-	return bytes, nil
+	return bytes, values.Check()
 }
 
 // authorize returns an error if l references a secret that the caller may not use.
