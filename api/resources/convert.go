@@ -39,6 +39,12 @@ func Reserve(to, source Resources) (Conversion, error) {
 	if err := checkDynamic(to); err != nil {
 		return c, err
 	}
+	var seen Tally
+	for i := range to.items {
+		if !seen.AddDisjoint(Resources{to.items[i : i+1]}.Base()) {
+			return c, fmt.Errorf("%v overlaps another of the reserved resources: %w", to.items[i], errs.Invalid)
+		}
+	}
 	if !source.IsEmpty() {
 		if !source.WithoutReservations().Equal(to.WithoutReservations()) {
 			return c, fmt.Errorf("source %v and reserved resources %v are not the same apart from reservations: %w", source, to, errs.Invalid)

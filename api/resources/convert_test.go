@@ -180,3 +180,14 @@ func TestConversions(t *testing.T) {
 		}
 	}
 }
+
+// TestReserveOnePortTwice checks that a RESERVE can't make two ports out of one.
+func TestReserveOnePortTwice(t *testing.T) {
+	for text, want := range map[string]error{"ports(r,p):[1-2];ports(r,q):[2-3]": errs.Invalid, "ports(r,p):[1-2];ports(r,q):[3-3]": nil} {
+		for _, source := range []string{"", "ports(s,p):[1-3]"} {
+			if _, err := Reserve(mustParse(t, text), mustParse(t, source)); !errors.Is(err, want) {
+				t.Errorf("reserve %s from %q: %v, want %v", text, source, err, want)
+			}
+		}
+	}
+}
