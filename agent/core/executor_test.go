@@ -170,3 +170,14 @@ func TestRemovedFrameworkFits(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// TestEndingExecutorFits is TestRemovedFrameworkFits for an executor that the master shuts down, as it does for a task that
+// it can't count.
+func TestEndingExecutorFits(t *testing.T) {
+	c, _ := startCustomExecutor(t, resources.MustParse("cpus:2").Proto())
+	m := &link.ShutdownExecutor{FrameworkId: ids.FrameworkID("f").Proto(), ExecutorId: c.Hello().GetExecutors()[0].GetExecutorId()}
+	c.Step(epoch, Message{&link.FromMaster{Message: &link.FromMaster_ShutdownExecutor{ShutdownExecutor: m}}})
+	if err := c.Fits(resources.MustParse("cpus:1")); err != nil {
+		t.Error(err)
+	}
+}

@@ -397,8 +397,8 @@ func (c *Core) loseAfterReboot(e *taskEntry) {
 }
 
 // Fits returns an error if the recovered tasks and executors need more than the agent's total resources. That
-// can happen when an agent is restarted with smaller --resources. Ended tasks and removed frameworks don't count, because
-// the master may have given their resources to other tasks.
+// can happen when an agent is restarted with smaller --resources. Tasks and executors that have ended or are being killed
+// don't count, because the master may have given their resources to other tasks.
 //
 // Errors: errs.Conflict; the message lists the tasks and executors.
 func (c *Core) Fits(total resources.Resources) error {
@@ -413,7 +413,7 @@ func (c *Core) Fits(total resources.Resources) error {
 			continue
 		}
 		for _, x := range f.executors {
-			if r, err := resources.FromProto(x.info.GetResources()); err == nil && !r.IsEmpty() { // invalid ones were refused on arrival
+			if r, err := resources.FromProto(x.info.GetResources()); err == nil && !r.IsEmpty() && x.acceptsTasks() { // invalid ones were refused
 				r = plain(r)
 				used = used.Add(r)
 				fmt.Fprintf(&details, "\n  executor %s of framework %s: %s", x.id(), f.id(), r)
@@ -421,7 +421,10 @@ func (c *Core) Fits(total resources.Resources) error {
 		}
 	}
 	for _, e := range c.live {
-		if e.life.State() == task.Done || e.framework.removed {
+		state := e.life.State()
+		delegated := state == task.Queued || state == task.Delivered
+		if state == task.Done || state == task.Killing || state == task.Aborting || e.framework.removed ||
+			delegated && e.executor != nil && !e.executor.acceptsTasks() {
 			continue
 		}
 		r, err := resources.FromProto(e.info.GetResources())

@@ -94,6 +94,7 @@ type agent struct {
 	contested time.Time
 	// unconfirmed is the UUID of the newest operation, until the agent answers it. An agent answers in order.
 	unconfirmed string
+	farewells   farewells // the removed frameworks of which messages may still arrive
 
 	// offers are its outstanding offers.
 	offers offer.Agent
@@ -139,6 +140,7 @@ func (c *Core) agentMessage(ev AgentMessage) {
 	switch m := ev.Message.GetMessage().(type) {
 	case *link.FromAgent_Pong:
 		a.work.ForgetOldEnds()
+		a.farewells.pong()
 	case *link.FromAgent_Beat:
 	case *link.FromAgent_Renew: // Like every effect, the answer leaves only while no other master can lead.
 		c.sendAgent(a, &link.FromMaster{Message: &link.FromMaster_Renewed{Renewed: &link.Renewed{UptimeMillis: a.uptime}}})
@@ -172,6 +174,9 @@ func (c *Core) agentMessage(ev AgentMessage) {
 
 // sendAgent sends m to a. The message is dropped if a is disconnected.
 func (c *Core) sendAgent(a *agent, m *link.FromMaster) {
+	if m.GetPing() != nil {
+		a.farewells.pings++
+	}
 	if a.Connected {
 		c.emit(SendAgent{a.conn, m})
 	}

@@ -268,7 +268,7 @@ func helloCommand(w *world, d *datadriven.TestData) {
 			hello.Operations = append(hello.Operations, w.operationUpdate(l[1], l[2], l[3], l[4]))
 			continue
 		}
-		// The line is "task FRAMEWORK ID STATE RESOURCES". A Hello must also describe the framework
+		// The line is "task FRAMEWORK ID STATE RESOURCES [EXECUTOR]". A Hello must also describe the framework
 		// of each task.
 		hello.Tasks = append(hello.Tasks, &v1.Task{
 			Name: proto.String(l[2]), TaskId: taskID(l[2]), AgentId: w.agentID(name),
@@ -276,6 +276,9 @@ func helloCommand(w *world, d *datadriven.TestData) {
 			State:       v1.TaskState(v1.TaskState_value[l[3]]).Enum(),
 			Resources:   mustResources(w.t, l[4]),
 		})
+		if len(l) > 5 {
+			hello.Tasks[len(hello.Tasks)-1].ExecutorId = executorID(l[5])
+		}
 		if !slices.ContainsFunc(hello.Frameworks, func(f *v1.FrameworkInfo) bool { return f.GetId().GetValue() == l[1] }) {
 			hello.Frameworks = append(hello.Frameworks, &v1.FrameworkInfo{
 				Name: proto.String("reported"), User: proto.String("nobody"), Id: &v1.FrameworkID{Value: proto.String(l[1])},

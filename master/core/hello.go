@@ -194,7 +194,12 @@ func (c *Core) reregister(a *agent, conn ConnID, h *hello) bool {
 // false.
 func (c *Core) attach(a *agent, conn ConnID, h *hello) bool {
 	diff := c.workload.DiffReport(a.ID, h.report, func(id ids.FrameworkID) bool { return h.ended[id] })
-	if err := c.addToAllocator(a, h.Agent, h.total, diff); err != nil {
+	err := c.addToAllocator(a, h.Agent, h.total, diff)
+	if err != nil && diff.DropOverlaps(&a.work) { // A refusal would last, because nobody can kill the tasks of a refused agent.
+		c.trace(Warn, "several tasks of an agent have the same port", "agent_id", string(a.ID), "err", errs.Text(err))
+		err = c.addToAllocator(a, h.Agent, h.total, diff)
+	}
+	if err != nil {
 		c.refuseAgent(conn, h.Hello, err)
 		return false
 	}
@@ -228,10 +233,14 @@ func (c *Core) attach(a *agent, conn ConnID, h *hello) bool {
 	}
 	announceReportedEnds(c, a, h.report)
 	for _, t := range diff.Elsewhere {
-		c.trace(Warn, "task reported by two agents", "task_id", string(t.ID), "agent_id", string(a.ID), "other_agent_id", string(t.Agent))
+		other := c.frameworks.Get(t.Framework).Work.Task(t.ID).Agent
+		c.trace(Warn, "task reported by two agents", "task_id", string(t.ID), "agent_id", string(a.ID), "other_agent_id", string(other))
+		if t.Live() {
+			stopDuplicate(c, a, t)
+		}
 	}
 	for _, id := range diff.Completed { // removed frameworks that still run on the agent
-		c.sendAgent(a, shutdownFrameworkMessage(id))
+		shutDownFramework(c, a, id)
 	}
 	c.sendOperationStatuses(c.operations.RemoveUnreported(a.ID, h.GetOperations()))
 	for _, m := range h.GetOperations() {
@@ -266,7 +275,7 @@ func (c *Core) connectAgent(a *agent, conn ConnID, h *hello) {
 	logAsides(c, asideReservations(a.ID, a.Total))
 	a.conn = conn
 	a.Connected = true
-	a.missedPings = 0
+	a.missedPings, a.farewells = 0, farewells{}
 	a.uptime = h.GetUptimeMillis()
 	a.contested = time.Time{}
 	if c.roster.Get(a.ID).State == roster.Recovered {

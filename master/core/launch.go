@@ -145,6 +145,9 @@ func checkGroup(op *v1.Offer_Operation_LaunchGroup) error {
 // checkLaunch checks that the tasks of l are valid and fit into the remaining offered resources. It
 // fills in l's resources and executor, and changes no other state.
 func (acc *acceptance) checkLaunch(c *Core, l *launch) error {
+	if err := acc.agent.farewells.check(acc.framework.ID); err != nil {
+		return err
+	}
 	for _, info := range l.infos {
 		used, err := acc.checkTask(info, l.inGroup)
 		if err == nil {

@@ -8,6 +8,7 @@ import (
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/internal/sorted"
 	"mezzo/master/framework"
 	"mezzo/master/roster"
 	"mezzo/master/workload"
@@ -21,11 +22,16 @@ func (c *Core) removeFramework(f *framework.Member) {
 	c.timers.Stop(f.Failover)
 	c.disconnect(f, "") // No error message: the caller has closed the stream, if there was one.
 	agents := c.agentsOf(f)
+	concerned := map[ids.AgentID]bool{}
 	for _, a := range agents {
-		c.sendAgent(a, shutdownFrameworkMessage(f.ID))
+		concerned[a.ID] = true
 	}
 	for _, o := range c.operations.Of(f.ID) {
+		concerned[o.Agent] = true // or it would keep the operation
 		c.removeOperation(o)
+	}
+	for _, id := range sorted.Keys(concerned) {
+		shutDownFramework(c, c.agents[id], f.ID)
 	}
 	releaseTogether(c, func() {
 		for _, a := range agents {

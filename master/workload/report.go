@@ -122,8 +122,7 @@ func (r *Report) HasExecutor(x *Executor) bool { return r.executors[x.key()] != 
 type ReportDiff struct {
 	Tasks     []*Task
 	Executors []*Executor
-	// Elsewhere lists the reported tasks that, according to the master, run on another agent. The
-	// elements are the master's records, so they name that other agent.
+	// Elsewhere lists the reported tasks that, according to the master, run on another agent.
 	Elsewhere []*Task
 	// Completed are the frameworks that were removed but still have tasks or executors on the agent.
 	Completed []ids.FrameworkID
@@ -151,7 +150,7 @@ func (t *Tracker) DiffReport(id ids.AgentID, r *Report, isCompleted func(ids.Fra
 		case isCompleted(task.Framework):
 			completed[task.Framework] = true
 		case f != nil && f.Task(task.ID) != nil:
-			diff.Elsewhere = append(diff.Elsewhere, f.Task(task.ID))
+			diff.Elsewhere = append(diff.Elsewhere, task)
 		default:
 			task.Agent, task.Info.AgentId = id, agentID
 			t.sharer.shareParts(task.Info)
@@ -161,6 +160,34 @@ func (t *Tracker) DiffReport(id ids.AgentID, r *Report, isCompleted func(ids.Fra
 	}
 	diff.Completed = sorted.Keys(completed)
 	return diff
+}
+
+// DropOverlaps removes from the tasks and executors of d the ports, and other values of ranges and sets, that an earlier one
+// has too. Those that a already has come first. It reports whether it removed any.
+func (d ReportDiff) DropOverlaps(a *Agent) (dropped bool) {
+	valuesOf := func(r resources.Resources) resources.Resources {
+		return r.Filter(func(i resources.Resource) bool { return len(i.Ranges())+len(i.Set()) > 0 }).Unallocated()
+	}
+	taken := valuesOf(a.Used())
+	drop := func(r *resources.Resources) {
+		own := valuesOf(*r)
+		if twice := own.Minus(own.Minus(taken)); !twice.IsEmpty() {
+			for role := range r.Allocations() {
+				*r = r.Minus(twice.Allocated(role))
+			}
+			dropped = true
+		}
+		taken = taken.Add(own)
+	}
+	for _, x := range d.Executors {
+		drop(&x.Resources)
+	}
+	for _, t := range slices.Backward(d.Tasks) { // the newest has probably got the port from an offer
+		if t.Live() {
+			drop(&t.Resources)
+		}
+	}
+	return dropped
 }
 
 // UsedBy returns the resources that each framework will use on the agent once the tasks and executors in diff are added.

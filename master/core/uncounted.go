@@ -1,0 +1,62 @@
+package core
+
+import (
+	"maps"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"mezzo/api/ids"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/master/workload"
+)
+
+// This file keeps an agent from running tasks that the master does not count. Their resources would go to others too.
+// That can happen when a framework reuses its own ID, or that of a task.
+
+// farewells has the removed frameworks about which an agent may still send messages on its current connection. If a new
+// framework with the same ID launched a task there, the end of an old task could count for the new one.
+type farewells struct {
+	pings, pongs int                     // how many were sent and received
+	until        map[ids.FrameworkID]int // the value of pongs after which no such message can follow
+}
+
+// pong notes the answer to a ping.
+func (f *farewells) pong() {
+	f.pongs++
+	maps.DeleteFunc(f.until, func(_ ids.FrameworkID, n int) bool { return n <= f.pongs })
+}
+
+// check returns an error if a framework must not launch tasks on the agent yet.
+func (f *farewells) check(id ids.FrameworkID) error {
+	if _, waits := f.until[id]; waits {
+		return invalid("the agent is still removing an earlier framework with the same ID; launch again in a minute")
+	}
+	return nil
+}
+
+// shutDownFramework tells an agent that a framework was removed.
+func shutDownFramework(c *Core, a *agent, id ids.FrameworkID) {
+	if !a.Connected {
+		return // its next Hello shows what is left
+	}
+	c.sendAgent(a, shutdownFrameworkMessage(id))
+	if a.farewells.until == nil {
+		a.farewells.until = map[ids.FrameworkID]int{}
+	}
+	a.farewells.until[id] = a.farewells.pings + 2 // the first pong can overtake updates that wait for the agent's disk
+}
+
+// duplicateGrace is the grace period of a task that stopDuplicate kills.
+const duplicateGrace = 5 * time.Second
+
+// stopDuplicate kills a task that a reports, although its framework has another task with that ID elsewhere. A custom executor
+// could ignore the kill, so it ends too.
+func stopDuplicate(c *Core, a *agent, t *workload.Task) {
+	const message = "Killed because its framework has a task with the same ID on another agent"
+	grace := &v1.KillPolicy{GracePeriod: &v1.DurationInfo{Nanoseconds: proto.Int64(duplicateGrace.Nanoseconds())}}
+	c.sendAgent(a, killMessage(t, workload.Kill{Policy: grace, Message: message}))
+	if x := executorOf(a, t); x != nil && x.Info.GetType() != v1.ExecutorInfo_DEFAULT {
+		c.sendAgent(a, preemptExecutorMessage(t.Framework, x.ID, duplicateGrace, message))
+	}
+}
