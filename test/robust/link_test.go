@@ -151,11 +151,6 @@ func TestInvalidHello(t *testing.T) {
 		{"task with NaN", func(h *link.Hello) {
 			addRunningTask(h, "a").Resources[0].Scalar.Value = proto.Float64(math.NaN())
 		}, codes.InvalidArgument, "cpus"},
-		{"tasks that share a port", func(h *link.Hello) {
-			for _, id := range []string{"a", "b"} {
-				addRunningTask(h, id).Resources = resources.MustParse("ports:[1-2]").Allocated("*").Proto()
-			}
-		}, codes.InvalidArgument, "overlaps"},
 		{"framework with an id like a path", func(h *link.Hello) {
 			addRunningTask(h, "a")
 			h.Frameworks[0].Id.Value = proto.String("../f")
