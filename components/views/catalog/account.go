@@ -19,8 +19,8 @@ type account struct {
 	sum     sum
 	history series.Series[load] // empty if too many other accounts have one
 
-	// seen is whether seenBy may see the account. It saves a decision for each task of a list.
-	seenBy *Sight
+	// seen is whether the Sight with the mark seenBy may see the account. It saves a decision for each task of a list.
+	seenBy *byte
 	seen   bool
 }
 

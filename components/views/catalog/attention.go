@@ -234,7 +234,7 @@ func (all findings) addTasks(c *Catalog, s *Sight, services serviceIndex) map[gr
 		join(t.live && t.lostProcess(c.now), api.MemoryKill, float64(t.used.oomSeen))
 		join(t.isStalled(), api.StalledTask, t.started)
 		join(t.unhealthy, api.UnhealthyTask, t.started)
-		join(t.live && t.used.throttled >= throttledShare, api.ThrottledTask, float64(t.used.throttled))
+		join(t.live && !t.isUnconfirmed() && t.used.throttled >= throttledShare, api.ThrottledTask, float64(t.used.throttled))
 	}
 	s.Work += len(c.troubled) / parseWork
 	for key, g := range groups {

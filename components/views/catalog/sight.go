@@ -17,11 +17,12 @@ type Sight struct {
 	caller  access.Caller
 	all     bool
 	decided map[access.Need]bool
+	mark    *byte // stands for this Sight in the catalog, which must not keep decided alive; nil only if all is set
 }
 
 // NewSight returns the sight of c.
 func NewSight(p *access.Policy, c access.Caller) *Sight {
-	s := &Sight{policy: p, caller: c, all: true}
+	s := &Sight{policy: p, caller: c, all: true, mark: new(byte)}
 	for _, a := range []access.Action{
 		access.ViewFrameworks, access.ViewTasks, access.ViewExecutors, access.ViewRoles, access.GetQuotas, access.ViewServices, access.ViewFlags,
 	} {
@@ -62,12 +63,12 @@ func (s *Sight) seesAccount(a *account) bool {
 	if s.all {
 		return true
 	}
-	if a.seenBy != s {
+	if a.seenBy != s.mark {
 		action := access.ViewTasks
 		if a.executor {
 			action = access.ViewExecutors
 		}
-		a.seenBy = s
+		a.seenBy = s.mark
 		a.seen = s.allows(access.ViewFrameworks, a.frameworkUser, a.principal) && s.allows(action, cmp.Or(a.user, a.frameworkUser), a.principal)
 	}
 	return a.seen

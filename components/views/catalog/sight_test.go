@@ -1,0 +1,41 @@
+package catalog
+
+import (
+	"runtime"
+	"slices"
+	"testing"
+	"time"
+	"weak"
+
+	api "mezzo/api/views"
+)
+
+// TestCatalogKeepsNoSight checks that a request's decisions end with it. A tenant could otherwise leave megabytes in each account.
+func TestCatalogKeepsNoSight(t *testing.T) {
+	c := newCluster(1)
+	c.launch("ann", "web", "a", 0)
+	c.pass(time.Second)
+	s := tenant("ann")
+	equal(t, "tasks", must(c.Tasks(s, &Query{})).Total, 1)
+	left := weak.Make(s)
+	runtime.GC()
+	if left.Value() != nil {
+		t.Error("the catalog keeps the sight of a request that has ended")
+	}
+	equal(t, "tasks of another tenant", must(c.Tasks(tenant("bob"), &Query{Agent: "n0"})).Total, 0)
+}
+
+// TestThrottledTaskOfSilentAgent checks that the problems can be listed although a throttled task shows no usage.
+func TestThrottledTaskOfSilentAgent(t *testing.T) {
+	c := newCluster(1)
+	limited := c.sample(c.launch("ann", "web", "a", 0), 0.5)
+	limited.Cpu.ThrottledShare = new(0.8)
+	c.report(0, 0, limited)
+	c.pass(time.Second)
+	c.state.Agents[0].Suspect = true
+	c.pass(time.Second)
+	problems := c.Attention(admin(), &Query{}, Outside{}).Problems
+	if !slices.ContainsFunc(problems, func(p api.Problem) bool { return p.Kind == api.AgentAway }) {
+		t.Errorf("the silent agent is not among %+v", problems)
+	}
+}
