@@ -137,7 +137,7 @@ func TestHelloOfOneAccountFits(t *testing.T) {
 		"statuses": func(c *Core) { // of several accounts
 			status := &v1.TaskStatus{ContainerStatus: &v1.ContainerStatus{ContainerId: &v1.ContainerID{Value: &text}}}
 			for range 1100 {
-				c.live = append(c.live, &taskEntry{cachedProto: &v1.Task{Statuses: []*v1.TaskStatus{status}}})
+				c.live = append(c.live, &taskEntry{framework: &framework{}, cachedProto: &v1.Task{Statuses: []*v1.TaskStatus{status}}})
 			}
 		},
 	} {

@@ -199,19 +199,22 @@ func (c *Core) NextWake() (time.Time, bool) {
 	return next.at, next.found
 }
 
-// Hello returns the first message on a stream to a master, which lists everything that runs on this
+// Hello returns the first message on a stream to a master, which lists what the master must count on this
 // agent. If the message would be too large for the master, it is shortened.
 func (c *Core) Hello() *link.Hello {
 	h := &link.Hello{Agent: c.agent, Version: c.cfg.Version, Address: c.cfg.Address, Capabilities: capabilities()}
 	for _, f := range c.frameworks {
 		h.Frameworks = append(h.Frameworks, f.info)
+		if f.removed { // The agent will not report the end of its tasks and executors, so no master may learn of them.
+			continue
+		}
 		for _, x := range f.executors {
 			h.Executors = append(h.Executors, bounds.ShortenExecutor(x.info))
 			h.AddProof(x.proof)
 		}
 	}
 	for _, e := range c.live {
-		if e.stream.Closed() { // Only its container is left. No update would ever let the master complete it.
+		if e.stream.Closed() || e.framework.removed { // No update would ever let the master complete it.
 			continue
 		}
 		h.Tasks = append(h.Tasks, e.proto())

@@ -66,7 +66,6 @@ func (c *Core) findTask(fid *v1.FrameworkID, tid *v1.TaskID) *taskEntry {
 func (c *Core) ensureFramework(info *v1.FrameworkInfo) *framework {
 	if f := c.findFramework(ids.FrameworkID(info.GetId().GetValue())); f != nil {
 		if f.hasOtherPrincipal(info) {
-			c.trace(Warn, "ignored a launch: another principal's framework still has this ID", Attr{"framework_id", f.id()})
 			return nil
 		}
 		if !proto.Equal(f.info, info) {

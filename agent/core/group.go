@@ -22,12 +22,8 @@ func (c *Core) runGroup(m *link.RunTaskGroup) {
 		c.trace(Warn, "ignored a task group without framework, executor or tasks")
 		return
 	}
-	f := c.ensureFramework(m.Framework)
-	if f == nil { // another principal's framework has this ID; already logged
-		return
-	}
-	if f.removed {
-		c.trace(Warn, "ignored a task group whose framework is being removed", Attr{"framework_id", f.id()})
+	f := admit(c, m.Framework, m.Executor, m.GetGroup().GetTasks()...)
+	if f == nil {
 		return
 	}
 	values := secretValues(m.GetSecrets())

@@ -62,14 +62,13 @@ func (c *Core) runTask(m *link.RunTask) {
 		c.trace(Warn, "ignored a RunTask message without a framework or task")
 		return
 	}
-	f := c.ensureFramework(m.Framework)
+	f := admit(c, m.Framework, m.Task.GetExecutor(), m.Task)
 	if f == nil {
-		return // the ID belongs to another principal's framework; ensureFramework has logged that
+		return
 	}
 	id := ids.TaskID(m.Task.GetTaskId().GetValue())
-	if f.removed || f.find(id) != nil {
-		c.trace(Warn, "ignored a duplicate task, or one whose framework is being removed",
-			Attr{"framework_id", f.id()}, Attr{"task_id", string(id)})
+	if f.find(id) != nil {
+		c.trace(Warn, "ignored a duplicate task", Attr{"framework_id", f.id()}, Attr{"task_id", string(id)})
 		return
 	}
 	values := secretValues(m.GetSecrets())
