@@ -11,6 +11,7 @@ import (
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/resources"
 )
 
 // agent is one process of an agent. It stands in for the loop and the journal of package agent.
@@ -37,11 +38,12 @@ func startAgent(m *machine) {
 	}
 	a := &agent{process: newProcess(m.w.clock), w: m.w, host: m, steps: map[string]*step{}}
 	m.agent = a
+	has := []*v1.Resource{scalar("cpus", machineCPUs), scalar("mem", 64<<10), scalar("disk", 1<<20)}
+	if m.w.story.hasReuser() {
+		has = append(has, resources.MustParse("ports:[31000-31007]").Proto()...)
+	}
 	a.core = core.New(core.Config{
-		Agent: &v1.AgentInfo{
-			Id: m.disk.agentID, Hostname: &m.name, Port: new(int32(5051)),
-			Resources: []*v1.Resource{scalar("cpus", machineCPUs), scalar("mem", 64<<10), scalar("disk", 1<<20)},
-		},
+		Agent:   &v1.AgentInfo{Id: m.disk.agentID, Hostname: &m.name, Port: new(int32(5051)), Resources: has},
 		Address: m.ip + ":5051", IP: m.ip, NewID: m.chance.id, ShutdownGrace: 5 * time.Second, WorkDir: "/var/lib/mezzo",
 		CheckURIs: func([]*v1.CommandInfo_URI) error { return nil }, MaxCompletedFrameworks: 2, MaxCompletedTasksPerFramework: 2,
 	})
@@ -54,7 +56,8 @@ func startAgent(m *machine) {
 // recover restores the core from the disk, and destroys the containers that it does not expect.
 func (a *agent) recover() {
 	m := a.host
-	r := m.disk.load(a.w)
+	r, converted := m.disk.load(a.w)
+	a.w.must(a.core.RestoreReservations(converted))
 	r.Rebooted = m.disk.agentID != nil && m.disk.boot != m.boots
 	var adopted []*container
 	for i := range r.Tasks {
@@ -171,6 +174,7 @@ func (a *agent) perform(effect core.Effect) {
 		check(a, e)
 	case core.CheckPorts: // every program listens on its ports
 		a.after(time.Millisecond, func() { a.tell(core.PortsChecked{Container: e.Container}) })
+	case core.Volumes: // persistent volumes have no data here
 	case core.Ended:
 		a.host.disk.history[e.Task.Info.GetTaskId().GetValue()] = true
 	case core.Exit:

@@ -56,6 +56,9 @@ type launcher struct {
 
 func launch(a *agent, e core.Launch) {
 	c := &container{id: e.Container, host: a.host, task: a.w.checks.tasks[string(e.Owner.Task)], memBytes: e.Owner.Limits.MemLimitBytes}
+	if e.Owner.Framework == reuserName {
+		c.task = reusedTask(a.host, e.Owner.Task)
+	}
 	a.host.containers = append(a.host.containers, c)
 	c.beginLease(e)
 	l := launcher{c, a, e}
@@ -104,6 +107,10 @@ func (l launcher) pull() {
 	l.agent.after(l.host.chance.between(20*time.Millisecond, 2*time.Second), func() {
 		if l.task.label(taskinfo.LabelPullOnly) != "" {
 			l.fail(errors.New("no such command"), new(127))
+			return
+		}
+		if l.task.service == reuserName { // it uses the host's network
+			l.start()
 			return
 		}
 		l.await(func() bool { return l.agent.routes.view.Config().Subnet.IsValid() }, view.SubnetPatience, l.connect)

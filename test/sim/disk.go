@@ -40,7 +40,7 @@ func (d *disk) apply(changes []change) {
 }
 
 // load decodes the records.
-func (d *disk) load(w *world) (r core.Recovered) {
+func (d *disk) load(w *world) (r core.Recovered, converted []*v1.Resource) {
 	r.Updates = map[string]*v1.TaskStatus{}
 	byID := func(a, b core.Key) int { return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.Kind, b.Kind)) }
 	for _, key := range slices.SortedFunc(maps.Keys(d.records), byID) {
@@ -52,10 +52,14 @@ func (d *disk) load(w *world) (r core.Recovered) {
 			r.Tasks = append(r.Tasks, core.RecoveredTask{Task: decode[checkpoint.Task](w, data), Life: life})
 		case core.UpdateRecord:
 			r.Updates[key.ID] = decode[v1.TaskStatus](w, data)
+		case core.OperationRecord:
+			r.Operations = append(r.Operations, decode[checkpoint.Operation](w, data))
+		case core.ConvertedRecord:
+			converted = decode[checkpoint.Converted](w, data).GetResources()
 		case core.LifeRecord:
 		default:
 			w.fail(Broken, "the simulation lacks the agent's records of kind %d", key.Kind)
 		}
 	}
-	return r
+	return r, converted
 }

@@ -31,6 +31,9 @@ func Generate(seed uint64) Story {
 	for _, o := range operations {
 		g.weights = append(g.weights, o.weight*pick(g.random, 0, 1, 1, 3))
 	}
+	if seed%contestEvery == contestEvery/2 {
+		g.add("reuse-ids")
+	}
 	g.add("up SERVICE")
 	g.add("up SERVICE")
 	g.add("up JOB")

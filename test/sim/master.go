@@ -27,6 +27,7 @@ type term struct {
 	tenant   *tenant    // that of mainTeam
 	tenants  []*tenant  // those of all teams
 	rival    *rival     // nil unless it has subscribed
+	reuser   *reuser    // likewise
 	wake     alarm      // when the core wants the next Tick
 
 	stores, saved int      // how many Store effects there were, and how many are committed
@@ -83,6 +84,7 @@ func startTerm(m *machine, number int) *term {
 		t.tenantOf(team)
 	}
 	t.subscribeRival()
+	t.subscribeReuser()
 	w.notice("election", m)
 	return t
 }
@@ -177,6 +179,9 @@ func (t *term) perform(effect core.Effect, reply func(error)) {
 		t.w.gangs.offered(ev.GetOffers().GetOffers())
 		if e.Stream == rivalName {
 			t.rival.deliver(ev)
+		}
+		if t.reuser != nil && e.Stream == t.reuser.stream {
+			t.reuser.deliver(ev)
 		}
 		for _, one := range t.tenants {
 			one.framework.deliver(e.Stream, ev)

@@ -42,6 +42,7 @@ var operations = []operation{
 	{"kill ID", 0, func(w *world, a arguments) { killJob(w, a.word(0)) }},
 	{"quota ROLE QUOTA", 0, setQuota},
 	{"rival DURATION NUMBER", 0, startRival},
+	{"reuse-ids", 0, startReuser},
 	{"drain HOST DURATION", 2, drain},
 	{"snapshot VOLUME", 2, takeSnapshot},
 	{"move VOLUME", 3, startTransfer(api.Move)},

@@ -64,7 +64,7 @@ func (w *world) whyRestless(healed time.Duration) string {
 	if active != len(w.machines) {
 		return fmt.Sprintf("%d agents are active", active)
 	}
-	if why := cmp.Or(w.whyRunning(t), w.whyTransferring(t.tenant)); why != "" {
+	if why := cmp.Or(w.whyMiscounted(t), w.whyRunning(t), w.whyTransferring(t.tenant)); why != "" {
 		return why
 	}
 	shown, running := map[string]api.Service{}, w.runningByService()

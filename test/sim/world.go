@@ -64,6 +64,7 @@ type world struct {
 
 	undo    []func() // end the faults; each may be called twice
 	healed  bool     // they have been called
+	reusing bool     // a step has started the reuser
 	awaited string   // what the current step waits for; empty if nothing, or once that has happened
 	there   *machine // where that last happened
 }
