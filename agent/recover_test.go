@@ -5,6 +5,7 @@ package agent
 // fake master (see fake_test.go).
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"log/slog"
@@ -247,12 +248,14 @@ func TestRestartWithTooFewResources(t *testing.T) {
 	prev := newStoppedAgent(t)
 	a, err := newAgentOn(t, prev.master.addr, prev.containers, func(c *Config) {
 		prev.config(c)
-		c.Resources = "cpus:1;mem:1024;disk:100" // the three tasks use 0.5 CPUs each
+		c.Resources = "cpus:0.9;mem:1024;disk:100" // each task uses 0.5 CPUs, but the one that is being killed does not count
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = a.Run(t.Context())
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // an agent that does start would run for ever
+	defer cancel()
+	err = a.Run(ctx)
 	if !errors.Is(err, errs.Conflict) || !strings.Contains(err.Error(), "task running of framework f1") {
 		t.Errorf("Run = %v, want errs.Conflict that names the task", err)
 	}
