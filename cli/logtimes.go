@@ -19,7 +19,7 @@ import (
 // timeLayout is how `mezzo logs -t` begins a line. It has a fixed width, so the texts sort like their times.
 const timeLayout = "2006-01-02T15:04:05.000000000Z"
 
-// unknownTime replaces the time of a line if that is unknown, and sorts first.
+// unknownTime is printed for a line whose time is unknown. It sorts first.
 var unknownTime = fmt.Sprintf("%-*s", len(timeLayout), "-")
 
 // maxMarks limits the marks that are read for one stream, because a task can write to that file.

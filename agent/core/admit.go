@@ -8,10 +8,10 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// admit returns the framework of a launch. It returns nil if the agent still removes something that had the same ID, and
+// admit returns the framework of a launch. It returns nil while the agent is removing a task or framework with the same ID, and
 // then reports the tasks as dropped. Otherwise the master would count them as staging for good, and no kill could end them.
 //
-// The agent has no place for these updates, so it sends them once. If they get lost, the next Hello lacks the tasks.
+// The agent does not store these updates, so it sends them once. If they get lost, the next Hello lacks the tasks.
 func admit(c *Core, info *v1.FrameworkInfo, executor *v1.ExecutorInfo, tasks ...*v1.TaskInfo) *framework {
 	f := c.ensureFramework(info) // nil if another principal's framework has the ID
 	usable := f != nil && !f.removed

@@ -65,7 +65,7 @@ func (r *runner) watchScheduler() {
 		lagged := r.lags.Swap(lags)
 		switch {
 		case lags && !lagged:
-			// These changes need no rest, because each undoes one that had a rest.
+			// The runner need not rest after these changes: each undoes a change after which it has rested.
 			pods, _ := r.list(object.Pod, object.Selector{})
 			for _, pod := range pods {
 				if pod.Object.Status.Phase == object.Running {

@@ -129,7 +129,7 @@ func rescindIfWanted(c *Core, o *offer.Offer) {
 }
 
 // rescindExpired rescinds an offer after OfferTimeout. If another framework waits, the holder does not get the resources back
-// at once. Otherwise a framework that never answers would keep them from all larger shares.
+// at once. Otherwise a framework that never answers would keep them from every framework with a larger share.
 func rescindExpired(c *Core, o *offer.Offer) {
 	refusal := min(2*c.cfg.ContendedOfferTimeout, c.cfg.OfferTimeout)
 	if refusal > 0 && !isWanted(c, o, true /* expired */) {

@@ -14,7 +14,7 @@ import (
 // This file keeps an agent from running tasks that the master does not count. Their resources would go to others too.
 // That can happen when a framework reuses its own ID, or that of a task.
 
-// farewells has the removed frameworks about which an agent may still send messages on its current connection. If a new
+// farewells lists the removed frameworks about which an agent may still send messages on its current connection. If a new
 // framework with the same ID launched a task there, the end of an old task could count for the new one.
 type farewells struct {
 	pings, pongs int                     // how many were sent and received
@@ -50,7 +50,7 @@ func shutDownFramework(c *Core, a *agent, id ids.FrameworkID) {
 // duplicateGrace is the grace period of a task that stopDuplicate kills.
 const duplicateGrace = 5 * time.Second
 
-// stopDuplicate kills a task that a reports, although its framework has another task with that ID elsewhere. A custom executor
+// stopDuplicate kills a task that agent a reports, although its framework has another task with that ID elsewhere. A custom executor
 // could ignore the kill, so it ends too.
 func stopDuplicate(c *Core, a *agent, t *workload.Task) {
 	const message = "Killed because its framework has a task with the same ID on another agent"

@@ -163,7 +163,7 @@ func (t *Tracker) DiffReport(id ids.AgentID, r *Report, isCompleted func(ids.Fra
 }
 
 // DropOverlaps removes from the tasks and executors of d the ports, and other values of ranges and sets, that an earlier one
-// has too. Those that a already has come first. It reports whether it removed any.
+// has too. The tasks and executors that agent a already has count as earlier. It reports whether it removed any.
 func (d ReportDiff) DropOverlaps(a *Agent) (dropped bool) {
 	valuesOf := func(r resources.Resources) resources.Resources {
 		return r.Filter(func(i resources.Resource) bool { return len(i.Ranges())+len(i.Set()) > 0 }).Unallocated()

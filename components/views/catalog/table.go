@@ -2,8 +2,8 @@ package catalog
 
 import "mezzo/components/views/series"
 
-// table shares a limited number of histories among their owners. In a full table, a new history replaces one of the owner with the
-// most, so no owners can keep another from its equal share. A table serves one round of samples.
+// table shares a limited number of histories among their owners. In a full table, a new history replaces one of the largest
+// owner, so each owner can get an equal share. A table serves one round of samples.
 type table struct {
 	room, each int                               // how many more histories fit, and how many one owner may have
 	owned      map[string][]*series.Series[load] // the histories that have samples, by owner
