@@ -79,7 +79,7 @@ func (s *containers) signalAndAnswer(e core.Signal, answer func(core.Answer)) {
 func (s *containers) resize(e core.Resize) {
 	if c := s.all[e.Container]; c != nil { // nil if the container has ended
 		c.Limits = e.Limits
-		if c.Executor != "" && c.resizeWaits { // each task of an executor changes its limits, and the core awaits no report
+		if c.Executor != "" && c.resizeWaits { // the waiting worker applies these limits; the core needs no report for an executor
 			return
 		}
 		c.resizeWaits = true

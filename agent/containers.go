@@ -82,7 +82,7 @@ type container struct {
 	lastSample *isolator.Usage    // the newest sample; nil before the first. It is replaced, never changed.
 
 	resizing    sync.Mutex // held by the worker that changes the limits
-	resizeWaits bool       // a worker will still read the limits, and apply them
+	resizeWaits bool       // a worker has started, but has not read the limits yet
 	// throttleMilli is the lowered limit in milli-CPUs while the container is throttled to protect others; 0
 	// while its normal limits apply.
 	throttleMilli int64

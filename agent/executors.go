@@ -167,8 +167,8 @@ func (x *executors) withSubscribed(ctx context.Context, c *executor.Call, do fun
 	return errors.Join(err, loopErr)
 }
 
-// send queues an event for an executor without blocking. A message is best effort, and is dropped if it has no room. Any other
-// event makes room: the stream with the most unread events is closed, so that its executor resubscribes and catches up.
+// send queues an event for an executor without blocking. If the limit on unread events is reached, send drops a message,
+// which is best effort. For any other event, it closes the fullest stream, whose executor then resubscribes and catches up.
 func (x *executors) send(e core.ToExecutor) {
 	s := x.streams[e.Container]
 	if s == nil {
@@ -181,7 +181,7 @@ func (x *executors) send(e core.ToExecutor) {
 	}
 	for err != nil {
 		slowest := x.unread.slowest(err)
-		if slowest == nil || slowest == s { // s keeps its events, so an executor that reads them gets further each time
+		if slowest == nil || slowest == s { // keep the events in s, so that its executor makes progress with each subscription
 			break
 		}
 		x.discard(slowest)

@@ -116,7 +116,7 @@ func TestUnreadLaunchesAreBounded(t *testing.T) {
 }
 
 // TestStalledExecutorsMakeRoom fills the room for unread events with the launches of several accounts. The executor of
-// another account must still get a launch, on the stream that it has. In an open cluster, all have the same account.
+// another account must still get a launch, on its current stream. In an open cluster, all executors share one account.
 func TestStalledExecutorsMakeRoom(t *testing.T) {
 	for _, isOpen := range []bool{false, true} {
 		lowerUnreadLimits(t, ledger.Limit{Each: 4 << 20, Total: 8 << 20, OpenToAnonymous: true})

@@ -33,14 +33,14 @@ import (
 )
 
 const (
-	unreadBytes = 8 * bounds.MiB // what these tests make of both limits on unread events
+	unreadBytes = 8 * bounds.MiB // these tests lower both limits on unread events to this
 	// maxStreamHeap is those two limits, and 16 MiB for the rest.
 	maxStreamHeap = 2*unreadBytes + 16*bounds.MiB
 	// maxCallHeap adds the limits on large calls and on unread answers.
 	maxCallHeap = maxStreamHeap + (128+32)*bounds.MiB
 )
 
-// hostile is a flood of web against an agent on which web has the executor "e". A framework has the name of its principal.
+// hostile is an agent that the account web floods with calls. web runs the executor "e". Each framework is named after its principal.
 type hostile struct {
 	*intaketest.Flood
 	*testAgent
@@ -162,7 +162,7 @@ func TestHeapOfEveryCall(t *testing.T) {
 	login := http.Header{"Authorization": {"Basic d2ViOnc="}}
 	runHostile(t, maxCallHeap, func(h *hostile) {
 		flood := func(kind boundstest.Kind, maxHeap int64, path string, header http.Header, bodies [][]byte) {
-			h.master.send(ping()) // or a slow test would lose its master
+			h.master.send(ping()) // keeps the master connection alive in a slow test
 			t.Run(path[1:]+"/"+kind.Name, func(t *testing.T) {
 				f := intaketest.NewFlood(t, h.server)
 				for _, body := range bodies {

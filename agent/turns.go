@@ -29,8 +29,8 @@ type turns struct {
 
 func newTurns() *turns { return &turns{ready: make(chan struct{}, 1)} }
 
-// addWhile is add for the job of a request, which runs only if ctx has not ended. The queue drops the job as soon as ctx ends,
-// because the job keeps the request's call, for which the account then no longer pays.
+// addWhile queues a request's job, which runs only if ctx has not ended. The queue drops the job as soon as ctx ends.
+// Otherwise the job would keep the call in memory when the account is no longer charged for it.
 func (t *turns) addWhile(ctx context.Context, account string, job func()) error {
 	var kept atomic.Pointer[func()]
 	kept.Store(&job)

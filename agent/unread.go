@@ -78,8 +78,9 @@ func (u *unread) admit(stream <-chan *executor.Event, account string, e *executo
 	return nil
 }
 
-// slowest returns the stream that must make room after admit has refused an event other than a message, or nil. It is the
-// fullest stream of the account with the most, or of the event's account if that has reached its ceiling.
+// slowest returns the stream that must make room after admit has refused an event other than a message, or nil. If the event's
+// account has reached its own limit, slowest picks that account's fullest stream. Otherwise it picks the fullest stream of
+// the account with the most unread bytes.
 func (u *unread) slowest(refusal error) (found <-chan *executor.Event) {
 	full, _ := errors.AsType[*ledger.Error](refusal) // admit has no other errors
 	var mostHeld, mostBytes int64
@@ -116,7 +117,7 @@ func (u *unread) forget(stream <-chan *executor.Event) {
 	for len(stream) > 0 {
 		select {
 		case <-stream:
-		default: // its reader was faster
+		default: // the stream's reader took the event first
 		}
 	}
 	if b := u.backlogs[stream]; b != nil {

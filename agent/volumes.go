@@ -98,8 +98,8 @@ func (s *volumes) update(e core.Volumes) {
 	s.enqueue([]core.Effect{afterCommit{run: s.backUp}})
 }
 
-// awaitOrphans delays the wipes of volumes that containers of removed frameworks still use, and begins those that no longer
-// have to wait. It repeats itself while any waits.
+// awaitOrphans delays the wipes of volumes that containers of removed frameworks still use, and starts the wipes that no longer
+// have to wait. It runs again periodically until no wipe is waiting.
 func (s *volumes) awaitOrphans() {
 	used, waits := core.OrphanedVolumes(s.core, s.workDir), false
 	for _, v := range s.all {

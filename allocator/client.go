@@ -31,7 +31,7 @@ type client struct {
 	// refusals still carry the old generation, and are therefore ignored. No two clients ever have
 	// the same generation.
 	generation uint64
-	// expiryCount is the weight of the entries of this generation in Allocator.expiries. payer is the account that is charged for them.
+	// expiryCount is the total weight of this generation's entries in Allocator.expiries. payer is the account charged for them.
 	expiryCount int64
 	payer       string
 

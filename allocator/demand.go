@@ -77,7 +77,7 @@ func (a *Allocator) Launched(now time.Time, id ids.FrameworkID, role string, age
 // Wanted reports whether an unanswered offer keeps another framework waiting: one that could be
 // offered these resources, has not declined as much recently, and whose share is not larger than the
 // holder's. A framework that collects offers for a large job may thus keep its fair share of them.
-// A framework for which hasOffers returns true does not count as waiting. If the offer has expired, any share counts.
+// A framework for which hasOffers returns true does not count as waiting. If the offer has expired, shares are not compared.
 func (a *Allocator) Wanted(now time.Time, o Offer, expired bool, hasOffers func(ids.FrameworkID) bool) bool {
 	fw, ag := a.frameworks[o.Framework], a.agents[o.Agent]
 	if fw == nil || ag == nil || fw.clients[o.Role] == nil {

@@ -20,7 +20,7 @@ type refusal struct {
 	// force. Each repeat has its own entry in Allocator.expiries, and the client's refusal ends when
 	// the last of these entries expires.
 	repeats map[*client]int
-	// weight is what each of its entries in Allocator.expiries costs in Config.Filters: 1, plus 1 for each KiB of resources.
+	// weight is the charge to Config.Filters for each of the refusal's entries in Allocator.expiries: 1, plus 1 per KiB of resources.
 	// Size matters because a refusal can keep reservations in memory that the agent no longer has.
 	weight int64
 }
@@ -100,7 +100,7 @@ func (e *expiry) refund(filters *ledger.Pool) {
 // of the heap.
 func (a *Allocator) expire(now time.Time) {
 	a.earmarks.expire(now)
-	var changed map[*agent]bool // Each is swept once, because all its refusals can end at the same time.
+	var changed map[*agent]bool // Each agent's list is swept only once, because all of its refusals can end at the same time.
 	for e := a.expiries.Min(); e != nil && (!e.endsAt.After(now) || !e.inForce()); e = a.expiries.Min() {
 		e.refund(a.cfg.Filters)
 		switch e := a.expiries.Pop(); {
@@ -167,7 +167,7 @@ func (r *refusal) end(c *client) {
 	delete(r.repeats, c)
 	c.refusalCount--
 	r.agent.skipVersion = 0  // makes the next cycle reconsider the agent
-	if r.clients.IsEmpty() { // Stale entries of Allocator.expiries keep r in memory, and nobody pays for them.
+	if r.clients.IsEmpty() { // Free r's data: stale entries of Allocator.expiries keep r in memory, and no account pays for them.
 		r.resources, r.repeats = resources.Resources{}, nil
 	}
 }

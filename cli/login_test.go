@@ -128,7 +128,7 @@ func TestLoginAgainRefusesImpostors(t *testing.T) {
 	}
 }
 
-// TestPromptWithoutInput checks that a pipeline whose variable is unset or empty learns where the secret should come from.
+// TestPromptWithoutInput checks that the error for an empty secret names standard input. A script may have piped in an unset variable.
 func TestPromptWithoutInput(t *testing.T) {
 	for _, input := range []string{"", "\n"} {
 		flow := &loginFlow{stdin: bufio.NewReader(strings.NewReader(input))}

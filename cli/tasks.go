@@ -150,7 +150,7 @@ func findTask(ctx context.Context, op *operator, ref string, includeEnded bool) 
 }
 
 // awaitTask is like taskOf. A new leader knows a task's state only once its agent has reregistered, so awaitTask waits for
-// that as a command does for an election.
+// the agent, just as a command waits for an election.
 func awaitTask(ctx context.Context, op *operator, l *views.Lookup, ref string, includeEnded bool) (*knownTask, error) {
 	start := time.Now()
 	retry := liveness.NewRetry(backoff.Cluster)

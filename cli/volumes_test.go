@@ -63,8 +63,8 @@ func TestRecoverConfirmsItsPlan(t *testing.T) {
 	}
 }
 
-// TestRecoverWaitsForLeader checks that `mezzo recover` waits while only the leader counts a machine as connected, whatever the
-// words of its refusal are.
+// TestRecoverWaitsForLeader checks that `mezzo recover` waits while the leader still reports an unreachable machine as connected.
+// The command must not depend on the text of the leader's refusal.
 func TestRecoverWaitsForLeader(t *testing.T) {
 	c := newCluster(t)
 	c.set(master.Call_GET_STATE, strings.Replace(drainState(""), "10.0.0.1:5051", "127.0.0.1:1", 1))

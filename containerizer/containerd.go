@@ -378,8 +378,8 @@ func ignoreNotFound(err error) error {
 	return classify(err)
 }
 
-// usage reads the cgroup that the runtime has made for a container. It asks the shim unless that cgroup is of version 1, and in
-// its usual place.
+// usage reads the cgroup that the runtime has made for a container. It reads a v1 cgroup at the usual path directly,
+// and otherwise asks the shim.
 func (e *containerdEngine) usage(ctx context.Context, id ids.ContainerID) (isolator.Usage, error) {
 	if u, err := cgroups1.Usage(cgroups1.MountPoint, filepath.Join("/", e.cfg.Namespace, string(id))); err == nil {
 		return u, nil

@@ -50,7 +50,8 @@ func signalFirst(rec record, sig syscall.Signal) error {
 		return err
 	}
 	defer unix.Close(fd)
-	// The PID may have gone to another process since the shim reported it. From here on, fd refers to the same one.
+	// The PID may have been reused since the shim reported it, so check that the process is in the container.
+	// A later reuse is harmless, because fd always refers to the same process.
 	if _, err := freezer.Find(rec.id, rec.pid); err != nil {
 		return err
 	}

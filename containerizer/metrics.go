@@ -13,7 +13,7 @@ import (
 	"mezzo/isolator"
 )
 
-// decodeMetrics converts the cgroup statistics that a shim reports. They are the last resort of Containerizer.Usage.
+// decodeMetrics converts the cgroup statistics that a shim reports. Containerizer.Usage uses them only as a last resort.
 func decodeMetrics(m *types.Metric, at time.Time) (isolator.Usage, error) {
 	data, err := typeurl.UnmarshalAny(m.Data)
 	if err != nil {

@@ -29,12 +29,12 @@ import (
 )
 
 const (
-	heapLimit = 2 * bounds.MiB // of call_memory, unsent and memory
-	// maxHeap is call_memory twice, for the body and the decoded call, unsent four times, memory once, and 10 MiB for the rest.
+	heapLimit = 2 * bounds.MiB // the value of each of the limits call_memory, unsent and memory
+	// maxHeap is 2 * call_memory (the body and the decoded call) + 4 * unsent + memory + 10 MiB for the rest.
 	maxHeap = 7*heapLimit + 10*bounds.MiB
 )
 
-// hostile is a flood of web against a master with one agent.
+// hostile is a flood of calls from the account web against a master with one agent.
 type hostile struct {
 	*intaketest.Flood
 	t     *testing.T
@@ -56,7 +56,7 @@ func runHostile(t *testing.T, attack func(*hostile)) {
 		}
 	}()
 	ads := subscribe(t, h.m, codec.Protobuf, &v1.FrameworkInfo{}, "ads", "a")
-	ads.offer() // it keeps the offer, so that web's streams get none
+	ads.offer() // ads keeps the offer, so that web's streams get no offers
 	h.Flood = intaketest.NewFlood(t, h.m)
 	attack(h)
 	h.message(ads.id, 512*bounds.KiB)
@@ -74,7 +74,7 @@ func encode(m proto.Message) []byte {
 	return body
 }
 
-// subscribe subscribes a framework of web that reads the given number of bytes. It returns its ID, and the header for its calls.
+// subscribe subscribes a framework of web that reads the given number of bytes. It returns the framework's ID and call header.
 func (h *hostile) subscribe(reads int) (*v1.FrameworkID, http.Header, *intaketest.Reader) {
 	c := h.Send("/api/v1/scheduler", asWeb(), encode(&scheduler.Call{
 		Type:      scheduler.Call_SUBSCRIBE.Enum(),

@@ -11,12 +11,13 @@ import (
 // admit returns the framework of a launch. It returns nil while the agent is removing a task or framework with the same ID, and
 // then reports the tasks as dropped. Otherwise the master would count them as staging for good, and no kill could end them.
 //
-// The agent does not store these updates, so it sends them once. If they get lost, the next Hello lacks the tasks.
+// The agent does not store these updates, so it sends them once. If they get lost, the master learns from
+// the next Hello that the tasks are gone.
 func admit(c *Core, info *v1.FrameworkInfo, executor *v1.ExecutorInfo, tasks ...*v1.TaskInfo) *framework {
 	f := c.ensureFramework(info) // nil if another principal's framework has the ID
 	usable := f != nil && !f.removed
 	earlier := func(t *v1.TaskInfo) *taskEntry { return f.find(ids.TaskID(t.GetTaskId().GetValue())) }
-	isForgotten := func(t *v1.TaskInfo) bool { return earlier(t) != nil && earlier(t).stream.Closed() } // by the master
+	isForgotten := func(t *v1.TaskInfo) bool { return earlier(t) != nil && earlier(t).stream.Closed() } // the master has forgotten it
 	if usable && !slices.ContainsFunc(tasks, isForgotten) {
 		return f
 	}

@@ -9,7 +9,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// TestGroupOfRemovedFramework checks that the master hears of each task and of the executor of a group that the agent drops.
+// TestGroupOfRemovedFramework checks that the agent reports the end of each task and of the executor when it drops a group.
 func TestGroupOfRemovedFramework(t *testing.T) {
 	c := newCostCore()
 	info := func(id ids.TaskID) *v1.TaskInfo {

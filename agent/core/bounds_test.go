@@ -116,7 +116,7 @@ func TestHelloFits(t *testing.T) {
 	}
 }
 
-// TestHelloOfOneAccountFits checks that a master can accept the Hello, whatever one account has within its limits.
+// TestHelloOfOneAccountFits checks that the Hello stays small enough for a master, even if one account uses its limits in full.
 func TestHelloOfOneAccountFits(t *testing.T) {
 	text := strings.Repeat("x", 250*bounds.KiB)
 	labelOf := func(bytes int) *v1.Labels { return &v1.Labels{Labels: []*v1.Label{{Key: new(text[:bytes])}}} }

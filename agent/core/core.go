@@ -214,7 +214,7 @@ func (c *Core) Hello() *link.Hello {
 		}
 	}
 	for _, e := range c.live {
-		if e.stream.Closed() || e.framework.removed { // No update would ever let the master complete it.
+		if e.stream.Closed() || e.framework.removed { // The master would never get an update that completes this task.
 			continue
 		}
 		h.Tasks = append(h.Tasks, e.proto())

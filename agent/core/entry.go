@@ -133,7 +133,7 @@ func addLive(c *Core, e *taskEntry) {
 	f.tasks = append(f.tasks, e)
 	c.live = append(c.live, e)
 	c.containers[e.container.id] = e
-	chargeStatuses(c.statusSpace, e) // a recovered task has some
+	chargeStatuses(c.statusSpace, e) // a recovered task already has statuses
 	e.touch(c)
 }
 

@@ -355,7 +355,7 @@ func (c *Core) maybeRetireExecutor(x *executor) {
 	x.forgotten = true
 	c.markUnsaved(x)
 	c.sendExited(x.framework, x.info.GetExecutorId(), x.exitStatus)
-	// Its ended tasks still point to it, but need only its ID. Drop the rest, which no limit counts any more.
+	// Ended tasks still point to the executor, but need only its ID. Drop the rest, because no limit counts that memory any more.
 	x.info = &v1.ExecutorInfo{ExecutorId: x.info.GetExecutorId()}
 	x.plan, x.earlySubscription, x.container.networks = nil, nil, nil
 	c.completeIfIdle(x.framework)

@@ -40,7 +40,7 @@ func (c *Core) handleExecutorSubscribed(ev ExecutorSubscribed) {
 		return
 	}
 	if x.life.State == task.ExecutorStarting || x.life.State == task.ExecutorAborting {
-		// It is handled again once the container was launched. The executor has no task yet, so its lists mean nothing.
+		// Handle the subscription again after the launch. Drop its tasks and updates: the executor has not received a task yet.
 		x.earlySubscription = &ExecutorSubscribed{Container: ev.Container}
 		return
 	}

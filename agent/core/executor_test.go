@@ -171,8 +171,8 @@ func TestRemovedFrameworkFits(t *testing.T) {
 	}
 }
 
-// TestEndingExecutorFits is TestRemovedFrameworkFits for an executor that the master shuts down, as it does for a task that
-// it can't count.
+// TestEndingExecutorFits is TestRemovedFrameworkFits for an executor that the master shuts down. The master does that when
+// it can't count one of the executor's tasks.
 func TestEndingExecutorFits(t *testing.T) {
 	c, _ := startCustomExecutor(t, resources.MustParse("cpus:2").Proto())
 	m := &link.ShutdownExecutor{FrameworkId: ids.FrameworkID("f").Proto(), ExecutorId: c.Hello().GetExecutors()[0].GetExecutorId()}

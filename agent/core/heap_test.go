@@ -87,7 +87,7 @@ func failExecutors(t *testing.T, c *Core, frameworkName, executorData int) {
 	}
 }
 
-// TestHeapOfOneAccount lets an account take all that it can of limits of 1 MiB, and measures the memory that stays.
+// TestHeapOfOneAccount lowers the limits to 1 MiB, lets one account fill them, and measures the memory that the core keeps.
 func TestHeapOfOneAccount(t *testing.T) {
 	defer func(completed int, each int64) { maxCompletedBytes, statusLimit.Each = completed, each }(maxCompletedBytes, statusLimit.Each)
 	maxCompletedBytes, statusLimit.Each = bounds.MiB, bounds.MiB

@@ -65,7 +65,8 @@ func SaveConverted(all []*v1.Resource) Save {
 }
 
 // userOf names a task or an executor that uses a volume, which therefore must not be destroyed. It returns "" if there is
-// none. Those of removed frameworks don't count: the master has forgotten them, and disconnects an agent that refuses an operation.
+// none. Tasks and executors of removed frameworks don't count: the master has forgotten them, and would disconnect
+// the agent for refusing the operation.
 func (c *Core) userOf(volume resources.Resource) string {
 	for _, e := range c.live {
 		if !e.framework.removed && !e.hasTerminalStatus() && resourcesOf(e.info.GetResources()).HasVolume(volume) {

@@ -413,7 +413,7 @@ func (c *Core) Fits(total resources.Resources) error {
 			continue
 		}
 		for _, x := range f.executors {
-			if r, err := resources.FromProto(x.info.GetResources()); err == nil && !r.IsEmpty() && x.acceptsTasks() { // invalid ones were refused
+			if r, err := resources.FromProto(x.info.GetResources()); err == nil && !r.IsEmpty() && x.acceptsTasks() { // validated on arrival
 				r = plain(r)
 				used = used.Add(r)
 				fmt.Fprintf(&details, "\n  executor %s of framework %s: %s", x.id(), f.id(), r)

@@ -54,7 +54,7 @@ func (s *Server) resolvePath(snap *Snapshot, p string) (files.Place, error) {
 	// newest run, and a task's sandbox is preferred to its group's.
 	var found *files.Place
 	for run := range snap.runs() {
-		if !strings.Contains(clean, string(run.Executor)) { // each of its names has this ID, and building them is costly
+		if !strings.Contains(clean, string(run.Executor)) { // every path of a run contains this ID, and paths are costly to build
 			continue
 		}
 		root := run.Path(s.WorkDir)

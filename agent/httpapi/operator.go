@@ -72,7 +72,7 @@ func (s *Server) operator(w http.ResponseWriter, r *http.Request) {
 		s.fail(w, r, err)
 		return
 	}
-	body.Body = nil // the account pays for one copy of the call
+	body.Body = nil // free the raw body: the account is charged for only one copy of the call
 	if !s.authorizeCall(w, r, call) {
 		return
 	}

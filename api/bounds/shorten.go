@@ -157,8 +157,8 @@ func StatusBytes(s *v1.TaskStatus) int {
 	return size + elementBytes*max(0, Elements(s, size)-usualElements)
 }
 
-// OnlyNewest returns a short form of the last status in a history that is not empty. An executor can add statuses without
-// asking for room, so a daemon keeps no more than this for an account that has none.
+// OnlyNewest returns a short form of the last status in a history that is not empty. A daemon keeps only this for an account
+// that has no room left, because an executor can add statuses without asking for room.
 func OnlyNewest(list []*v1.TaskStatus) []*v1.TaskStatus {
 	const maxBytes = 2 * KiB
 	s := list[len(list)-1]

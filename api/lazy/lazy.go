@@ -1,4 +1,4 @@
-// Package lazy delays the work of a package's variable until its first use. Every command would otherwise pay for it
+// Package lazy computes a package-level variable at its first use. Every command would otherwise pay for that work
 // before main runs. The result does not depend on the time of that use, so pure code may import this package.
 package lazy
 

@@ -2,7 +2,7 @@ package resources
 
 import "google.golang.org/protobuf/proto"
 
-// Footprint estimates the bytes of memory that r takes once nothing else shares its reservations and lists.
+// Footprint estimates the bytes of memory that r takes, assuming that r shares no reservations or lists with other values.
 func (r Resources) Footprint() (bytes int) {
 	const itemBytes, reservationBytes, pairBytes = 64, 128, 32
 	for i := range r.items {

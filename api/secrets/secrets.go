@@ -34,7 +34,7 @@ const (
 	MaxValueBytes = 64 << 10
 	// MaxLaunchBytes bounds the values of one task with its executor, or of one task group.
 	MaxLaunchBytes = 1 << 20
-	// maxKeyBytes bounds the keys of these values, which travel with them and may be longer.
+	// maxKeyBytes bounds the total size of one launch's keys. The keys are sent with the values, and may be longer than them.
 	maxKeyBytes = 4 << 20
 	// maxNameBytes is the length of the longest name.
 	maxNameBytes = 128

@@ -107,7 +107,7 @@ func (v *variables) substitute(text string, lookup template.Mapping) (string, er
 		return value, ok
 	})
 	if empty {
-		_, _ = template.Substitute(markDefaults(text), watchBare(lookup, func(name string, isSet bool) { // it fails only as above
+		_, _ = template.Substitute(markDefaults(text), watchBare(lookup, func(name string, isSet bool) { // same errors as above
 			v.missing[name] = true
 			v.unset[name] = v.unset[name] || !isSet
 		}))
@@ -120,18 +120,18 @@ func (v *variables) substitute(text string, lookup template.Mapping) (string, er
 	return result, err
 }
 
-// compose-go does not tell a lookup whether that use of the variable has a default. So a second pass reads a text in which those
-// uses have other names.
+// compose-go does not tell a lookup whether that use of the variable has a default. So a second pass reads a copy of the text
+// in which each use with a default has defaultMark before the variable's name.
 const defaultMark = "_mezzo_default_"
 
 var useWithDefault = regexp.MustCompile(`\$\{(\w+[:+?-])`)
 
-// markDefaults renames the uses that say what happens if their variable has no value, as ${NAME:-default} and ${NAME:?error} do.
+// markDefaults puts defaultMark before the name in each use that handles a missing value, such as ${NAME:-default} or ${NAME:?error}.
 func markDefaults(text string) string {
 	return useWithDefault.ReplaceAllString(text, "$${"+defaultMark+"${1}")
 }
 
-// watchBare returns lookup for a result of markDefaults. It calls missing for each use that has neither a value nor a default.
+// watchBare wraps lookup for a text from markDefaults. The wrapper calls missing for each use that has neither a value nor a default.
 func watchBare(lookup func(string) (string, bool), missing func(name string, isSet bool)) func(string) (string, bool) {
 	return func(name string) (string, bool) {
 		name, hasDefault := strings.CutPrefix(name, defaultMark)

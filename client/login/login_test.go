@@ -244,7 +244,7 @@ func TestNoHome(t *testing.T) {
 	resp.Body.Close()
 }
 
-// TestRequiredNamesSudo checks that a user who has named no cluster, and so asks this machine's master, learns that sudo helps.
+// TestRequiredNamesSudo checks that the login error suggests sudo only if the user has named no cluster.
 func TestRequiredNamesSudo(t *testing.T) {
 	for _, masters := range [][]string{nil, {"h1:5050"}} {
 		transport := &login.Transport{Store: login.Store{Path: filepath.Join(t.TempDir(), "logins.json")}}

@@ -42,7 +42,8 @@ func (f *failures) note(name string, began time.Time, err error) {
 	f.showUnknown(name, errs.Text(err))
 }
 
-// showUnknown gives the phase Unknown to a pod whose job may run. report would remove a deleted pod whose kill is not saved yet.
+// showUnknown sets the phase Unknown on a pod whose job may be running. It does not call runner.report, which would remove a
+// deleted pod whose kill is not saved yet.
 func (r *runner) showUnknown(name, why string) {
 	// The change fails only at the end of the term.
 	_, _ = r.change(object.Key{Kind: object.Pod, Name: name}, func(old *history.Revision) (*history.Revision, error) {
@@ -57,15 +58,15 @@ func (r *runner) showUnknown(name, why string) {
 
 const lagReason = "the team's scheduler is busy, or rests; see `mezzo limits ls`"
 
-// watchScheduler shows running pods as Unknown while the team's scheduler lags by unknownAfter, until r.ctx ends. The goroutine of
-// run can't notice that: such a scheduler sends no events, and may answer no request.
+// watchScheduler shows running pods as Unknown while the team's scheduler lags by unknownAfter or more. It returns when r.ctx ends.
+// The goroutine of run can't notice the lag: a lagging scheduler sends no events, and may answer no request.
 func (r *runner) watchScheduler() {
 	for r.term.deps.Lag != nil && pause.For(r.ctx, unknownAfter/5) == nil {
 		lags := r.term.deps.Lag(r.team) >= unknownAfter
 		lagged := r.lags.Swap(lags)
 		switch {
 		case lags && !lagged:
-			// The runner need not rest after these changes: each undoes a change after which it has rested.
+			// The runner need not rest after these changes: each one undoes an earlier change, for which the runner has already rested.
 			pods, _ := r.list(object.Pod, object.Selector{})
 			for _, pod := range pods {
 				if pod.Object.Status.Phase == object.Running {

@@ -182,7 +182,7 @@ func TestMemoryOfWatches(t *testing.T) {
 	}
 }
 
-// TestFirstObjectsOfWatchesCount checks that a watch pays for its list of the objects that it has not sent yet.
+// TestFirstObjectsOfWatchesCount checks that a watch counts as extra streams until it has sent its initial objects.
 func TestFirstObjectsOfWatchesCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := openShop(t, nil)

@@ -78,7 +78,7 @@ func (q *request) answerList(all []*history.Revision, last uint64) {
 // bookmarkInterval is how often an idle watch checks its caller's permission, and sends its position if the client wants that.
 const bookmarkInterval = 10 * time.Second
 
-// objectsPerStream is how many first objects of a watch count as one more stream, until all are sent.
+// objectsPerStream is how many initial objects of a watch count as one extra stream. The charge ends once all of them are sent.
 const objectsPerStream = 1024
 
 // watch streams the changes of the selected objects. It has only a position in the history, so a slow client takes no memory,

@@ -31,7 +31,7 @@ type runner struct {
 	wake chan struct{}    // has a value if there are marks
 	// killed has the grace period of the latest kill of each job that has not ended. It belongs to the goroutine of run.
 	killed map[string]int64
-	lags   atomic.Bool // the team's scheduler may report jobs as running that have ended; see watchScheduler
+	lags   atomic.Bool // the team's scheduler lags, so it may report ended jobs as running; see watchScheduler
 
 	marks   sync.Mutex        // protects the fields below
 	due     map[string]bool   // the names of the marked pods

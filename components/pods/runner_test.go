@@ -157,8 +157,8 @@ func TestUnreadableJobIsUnknown(t *testing.T) {
 	})
 }
 
-// TestLaggingSchedulerIsUnknown checks, on a fake clock, that a pod does not stay Running while its team's scheduler is in a long
-// step, and so answers nothing, or rests, and so answers with old states.
+// TestLaggingSchedulerIsUnknown checks, on a fake clock, that a pod does not stay Running while its team's scheduler lags.
+// A scheduler in a long step does not answer at all. A resting scheduler answers with old states.
 func TestLaggingSchedulerIsUnknown(t *testing.T) {
 	for _, rests := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {

@@ -42,7 +42,7 @@ type Deps struct {
 	Prefix   string // begins the names of all variables; only masters may have access to them
 	// Authority returns the cluster's root certificates in PEM. It is nil without certificates.
 	Authority func() (string, error)
-	// Lag returns for how long the scheduler of a team has read no news of its tasks. It may be nil.
+	// Lag returns how long a team's scheduler has gone without checking for task updates. The field may be nil.
 	Lag func(team string) time.Duration
 }
 

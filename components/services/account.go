@@ -81,8 +81,8 @@ func isStale(t *tenant) bool {
 	return !t.behind.IsZero() && time.Since(t.behind) > tolerance && hasUnread(t)
 }
 
-// Lag returns for how long the scheduler of a team has read no news of its tasks, because it is in a step, rests or has failed.
-// It never waits for that scheduler.
+// Lag returns how long a team's scheduler has gone without checking for task updates, because it is in a step, rests or has failed.
+// Lag never waits for that scheduler.
 func (s *Scheduler) Lag(team string) time.Duration {
 	current := s.current.Load()
 	if current == nil {

@@ -74,7 +74,7 @@ func TestLatestEvents(t *testing.T) {
 	}
 }
 
-// TestEventsOfService checks that a service has the events of its project, except those about volumes that it does not mount.
+// TestEventsOfService checks that a service lists its project's events, except those about volumes that the service does not mount.
 func TestEventsOfService(t *testing.T) {
 	serve, one := newServer(t)
 	for i, users := range [][]string{nil, {"db", "web"}, {"db"}, {}} {

@@ -60,7 +60,8 @@ func TestStoredEventsAreBounded(t *testing.T) {
 	want(4000, map[string]bool{"quiet:0": false, "busy:100": true, "p17:199": true})
 }
 
-// TestDescribeAdjustment checks that only a retry is recorded as one. A file that catches up with `mezzo scale` changes nothing.
+// TestDescribeAdjustment checks that only a retry is recorded as "tried again". A submitted file that merely matches an earlier
+// `mezzo scale` is also an adjustment, but is not a retry.
 func TestDescribeAdjustment(t *testing.T) {
 	for verb, want := range map[api.Verb]string{api.Retry: "tried again", "": "submitted as version 2"} {
 		if got := describeChange(verb, api.Change{Action: api.Adjust, Version: 2}); got != want {

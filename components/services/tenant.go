@@ -46,7 +46,7 @@ type tenant struct {
 	waiting atomic.Pointer[[]api.WaitingTask] // the result of the last listWaiting
 	listing atomic.Bool                       // askWaiting runs
 	overdue atomic.Int32                      // the rehearsals that still run although their requests have given up
-	deaf    atomic.Pointer[time.Time]         // since when the loop has not waited for the news of tasks; nil while it does
+	deaf    atomic.Pointer[time.Time]         // when the loop stopped listening for task updates; nil while it listens
 
 	memory // belongs to the loop's goroutine
 }

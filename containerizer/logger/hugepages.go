@@ -9,7 +9,7 @@ import (
 const hugePagesFile = "/sys/kernel/mm/transparent_hugepage/enabled"
 
 // avoidHugePages starts this program again without huge pages, if the kernel gives them to all processes, as Debian's
-// does. Go's runtime has touched some before this code runs, and a logger would keep 4 MB instead of 1 MB. After any
+// does. Go's runtime already uses huge pages when this code runs, so a logger would keep 4 MB instead of 1 MB. After any
 // failure, the logger continues as it is.
 func avoidHugePages() {
 	const (

@@ -19,7 +19,8 @@ const (
 )
 
 // timesFile writes the marks of one stream. It drops a mark that it can't write. The output would then get the time of the previous
-// mark, so the last mark that fits into a block has no time. The real one follows it, and replaces it.
+// mark, so the last mark that fits into a disk block is written without a time. If the disk has room, a second mark for
+// the same offset follows with the real time, and overrides the first.
 type timesFile struct {
 	out  *rotatingFile // nil until there is output
 	file *os.File      // the output file of the last mark

@@ -11,8 +11,8 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// TestTimesOnFullDisk writes lines that still fit into the last block of their file, until their marks don't. No line may then
-// get the time of an earlier one.
+// TestTimesOnFullDisk writes lines on a full disk. The lines still fit into the last block of their file, but the marks run
+// out of room. No line may then get the time of an earlier line.
 func TestTimesOnFullDisk(t *testing.T) {
 	disk := testenv.SmallDisk(t, 16)
 	for name, maxBytes := range map[string]int64{"one file of marks": 0, "rotated marks": 16 << 10} {

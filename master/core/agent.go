@@ -92,9 +92,9 @@ type agent struct {
 	// contested is when another address first claimed the agent's ID. Each message from the agent
 	// resets it to zero.
 	contested time.Time
-	// unconfirmed is the UUID of the newest operation, until the agent answers it. An agent answers in order.
+	// unconfirmed is the UUID of the newest operation, or empty once the agent has answered it. Agents answer operations in order.
 	unconfirmed string
-	farewells   farewells // the removed frameworks of which messages may still arrive
+	farewells   farewells // the removed frameworks about which the agent may still send messages
 
 	// offers are its outstanding offers.
 	offers offer.Agent

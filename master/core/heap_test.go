@@ -26,7 +26,7 @@ func liveHeap() int64 {
 	return int64(m.HeapAlloc)
 }
 
-// emptyLabels returns labels that take 20 times their encoded size.
+// emptyLabels returns labels whose memory is 20 times their encoded size.
 func emptyLabels(n int) *v1.Labels {
 	l := &v1.Labels{}
 	for range n {
@@ -35,7 +35,7 @@ func emptyLabels(n int) *v1.Labels {
 	return l
 }
 
-// longReservation returns a reservation of the principal "greedy" that has 60 KiB.
+// longReservation returns a reservation with a 60 KiB label, for the principal "greedy".
 func longReservation(t *testing.T, n int) []*v1.Resource {
 	list := labeled(t, "greedy", n, 1)
 	list[0].Reservations[0].Labels.Labels[0].Value = new(strings.Repeat("x", 60*bounds.KiB))
@@ -132,12 +132,12 @@ func addStatuses(t *testing.T, h *hoard, labels int) {
 	}
 }
 
-// TestHeapOfOneAccount lets an account take all that it can of limits of about 1 MiB, and measures the memory that stays.
+// TestHeapOfOneAccount lets one account exhaust limits of about 1 MiB, and measures the memory that the core retains.
 func TestHeapOfOneAccount(t *testing.T) {
 	for name, attack := range map[string]func(*testing.T, *hoard){
 		"filters": func(t *testing.T, h *hoard) { declineChanging(t, h, func() {}) },
 		"revived filters": func(t *testing.T, h *hoard) {
-			h.enter("modest") // its filter ends first, so the queue keeps the later ones
+			h.enter("modest") // modest's filter expires first, so the later filters stay in the expiry queue
 			h.answer("modest", 1e6)
 			h.send("modest", scheduler.Call_SUPPRESS, &scheduler.Call{})
 			declineChanging(t, h, func() {
@@ -184,7 +184,7 @@ func TestHeapOfOneAccount(t *testing.T) {
 			})
 		},
 		"requests": func(t *testing.T, h *hoard) {
-			h.start() // Without agents, the allocator accepts any request. It also does so once its checks have cost too much.
+			h.start() // The allocator accepts any request if it has no agents, as here, or if its checks have cost too much.
 			sendUntilRefused(h, scheduler.Call_REQUEST, func(string) *scheduler.Call {
 				call := &scheduler.Call_Request{}
 				for range 1000 {

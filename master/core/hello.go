@@ -195,7 +195,7 @@ func (c *Core) reregister(a *agent, conn ConnID, h *hello) bool {
 func (c *Core) attach(a *agent, conn ConnID, h *hello) bool {
 	diff := c.workload.DiffReport(a.ID, h.report, func(id ids.FrameworkID) bool { return h.ended[id] })
 	err := c.addToAllocator(a, h.Agent, h.total, diff)
-	if err != nil && diff.DropOverlaps(&a.work) { // A refusal would last, because nobody can kill the tasks of a refused agent.
+	if err != nil && diff.DropOverlaps(&a.work) { // Refusing the agent would be permanent: nobody could then kill its tasks.
 		c.trace(Warn, "several tasks of an agent have the same port", "agent_id", string(a.ID), "err", errs.Text(err))
 		err = c.addToAllocator(a, h.Agent, h.total, diff)
 	}

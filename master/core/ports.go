@@ -7,8 +7,8 @@ import (
 	"mezzo/master/workload"
 )
 
-// portShare returns what the caller's account uses or has reserved of a's ports, without offers. It returns nil if no limit
-// applies.
+// portShare returns the ports of agent a that the caller's account uses or has reserved. Offered ports do not count.
+// It returns nil if no limit applies.
 func (acc *acceptance) portShare(c *Core, a *agent) *allocator.PortShare {
 	share := allocator.PortShareOf(c.alloc, a.ID, acc.framework.ID)
 	if share == nil {
@@ -35,8 +35,8 @@ func (acc *acceptance) checkPorts(c *Core, res resources.Resources) error {
 	return acc.ports.Check(res)
 }
 
-// isLarge reports whether a task's resources include a quarter of a's CPUs. Such a task may have any ports of its offer,
-// because some frameworks give a task their whole offer. Its role's share pays for that.
+// isLarge reports whether a task's resources include at least a quarter of agent a's CPUs. Such a task may use all offered ports,
+// because some frameworks give a task their whole offer. The price is that those CPUs count toward the role's share.
 func isLarge(task resources.Resources, a *agent) bool {
 	cpus := task.NonRevocable().Total("cpus")
 	return cpus > 0 && 4*cpus >= a.Total.NonRevocable().Total("cpus")

@@ -27,7 +27,7 @@ func (c *Core) removeFramework(f *framework.Member) {
 		concerned[a.ID] = true
 	}
 	for _, o := range c.operations.Of(f.ID) {
-		concerned[o.Agent] = true // or it would keep the operation
+		concerned[o.Agent] = true // without a ShutdownFramework, the agent would keep the operation
 		c.removeOperation(o)
 	}
 	for _, id := range sorted.Keys(concerned) {

@@ -172,7 +172,7 @@ func BenchmarkReservations(b *testing.B) {
 }
 
 // TestLostUnreserve checks that an agent can return with reservations whose UNRESERVE it never got, however many ended
-// reservations the master remembers at that moment. Otherwise a tenant with a quota could have the agent refused for good.
+// reservations the master remembers at that moment. Otherwise a tenant with a quota could make the master refuse the agent forever.
 func TestLostUnreserve(t *testing.T) {
 	for ended := range 80 {
 		w := newWorld(t, closedCluster)

@@ -97,7 +97,7 @@ func resize(c *Core, acc *acceptance, op *v1.Offer_Operation) {
 	c.trace(Info, "task resized", "task_id", string(t.ID), "framework_id", string(f.ID), "agent_id", string(a.ID), "resources", res.String())
 }
 
-// checkResizedLength bounds what resizes add to the description of a task, because no account pays for that.
+// checkResizedLength limits how much resizes can lengthen a task's description, because no account is charged for those bytes.
 func checkResizedLength(res resources.Resources) error {
 	const limit = 4 * bounds.KiB
 	if proto.Size(&v1.Task{Resources: res.Named("cpus").Add(res.Named("mem")).Proto()}) > limit {

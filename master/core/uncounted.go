@@ -11,17 +11,17 @@ import (
 	"mezzo/master/workload"
 )
 
-// This file keeps an agent from running tasks that the master does not count. Their resources would go to others too.
-// That can happen when a framework reuses its own ID, or that of a task.
+// This file keeps an agent from running tasks that the master does not count. The master would offer their resources again.
+// Such tasks can arise when a framework reuses a framework ID or a task ID.
 
 // farewells lists the removed frameworks about which an agent may still send messages on its current connection. If a new
 // framework with the same ID launched a task there, the end of an old task could count for the new one.
 type farewells struct {
-	pings, pongs int                     // how many were sent and received
-	until        map[ids.FrameworkID]int // the value of pongs after which no such message can follow
+	pings, pongs int                     // the number of pings sent to the agent, and of pongs received
+	until        map[ids.FrameworkID]int // when pongs reaches this value, all messages about the framework have arrived
 }
 
-// pong notes the answer to a ping.
+// pong counts the agent's answer to a ping, and forgets the frameworks whose messages have all arrived.
 func (f *farewells) pong() {
 	f.pongs++
 	maps.DeleteFunc(f.until, func(_ ids.FrameworkID, n int) bool { return n <= f.pongs })
@@ -38,20 +38,20 @@ func (f *farewells) check(id ids.FrameworkID) error {
 // shutDownFramework tells an agent that a framework was removed.
 func shutDownFramework(c *Core, a *agent, id ids.FrameworkID) {
 	if !a.Connected {
-		return // its next Hello shows what is left
+		return // when the agent reconnects, attach shuts down the removed frameworks that the agent reports
 	}
 	c.sendAgent(a, shutdownFrameworkMessage(id))
 	if a.farewells.until == nil {
 		a.farewells.until = map[ids.FrameworkID]int{}
 	}
-	a.farewells.until[id] = a.farewells.pings + 2 // the first pong can overtake updates that wait for the agent's disk
+	a.farewells.until[id] = a.farewells.pings + 2 // two pongs, because the first can overtake updates that wait for the agent's disk
 }
 
 // duplicateGrace is the grace period of a task that stopDuplicate kills.
 const duplicateGrace = 5 * time.Second
 
 // stopDuplicate kills a task that agent a reports, although its framework has another task with that ID elsewhere. A custom executor
-// could ignore the kill, so it ends too.
+// could ignore the kill, so stopDuplicate stops that executor too.
 func stopDuplicate(c *Core, a *agent, t *workload.Task) {
 	const message = "Killed because its framework has a task with the same ID on another agent"
 	grace := &v1.KillPolicy{GracePeriod: &v1.DurationInfo{Nanoseconds: proto.Int64(duplicateGrace.Nanoseconds())}}

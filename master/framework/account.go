@@ -46,7 +46,7 @@ func (t *Tracker) charge(f *Member, c cost) {
 	f.cost = c
 }
 
-// CheckRequests returns an error unless the account has room for f to replace its requests with some that take that many bytes.
+// CheckRequests returns an error if f's account lacks the memory to replace f's requests with new ones of the given size.
 //
 // Errors: errs.Exhausted.
 func (t *Tracker) CheckRequests(f *Member, bytes int64) error {

@@ -65,7 +65,7 @@ type Member struct {
 	Inherited bool
 
 	cost         cost  // what its account pays for it; only the Tracker changes it
-	requestBytes int64 // likewise for its last REQUEST
+	requestBytes int64 // the memory charged for the framework's last REQUEST; only the Tracker changes it
 }
 
 // New returns a framework that has just registered. It is not connected yet.

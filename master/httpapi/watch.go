@@ -53,7 +53,7 @@ func (h *operatorAPI) watch(w http.ResponseWriter, r *http.Request, out codec.Co
 		return
 	}
 	defer release()
-	// The first event is as large as /state, so it takes a turn, like a read. A watcher that waits for it must hold no view.
+	// The first event is as large as /state, so the request waits for a turn, like a read. It must hold no view while it waits.
 	if err := intake.TakeTurn(r.Context()); err != nil {
 		fail(w, err)
 		return

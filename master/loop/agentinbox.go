@@ -49,7 +49,7 @@ func laneOf(ev core.Event) string {
 	return strconv.FormatUint(uint64(conn), 10)
 }
 
-// hasLargeData reports whether an event has so much data of an executor that its connection must send no more meanwhile.
+// hasLargeData reports whether an event carries so much executor data that its connection must wait until the loop takes the event.
 func hasLargeData(ev core.Event) bool {
 	const largeBytes = 256 << 10
 	m, _ := ev.(core.AgentMessage)

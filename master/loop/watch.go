@@ -40,7 +40,7 @@ func NewWatcherQueues(unsent *ledger.Shared) *outbox.Group[*WatcherEvent] {
 type WatcherEvent struct {
 	Change         core.Effect // what the event reports; nil for a heartbeat
 	size           int         // the event's size in protobuf, in bytes
-	footprint      int64       // its memory, in bytes
+	footprint      int64       // the event's estimated memory, in bytes
 	json, protobuf func() ([]byte, error)
 }
 

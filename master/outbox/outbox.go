@@ -31,14 +31,14 @@ const (
 	batchBytes = 256 << 10
 )
 
-// The limits above leave each stream 1 MiB, and an empty queue any message, but an account has thousands of streams. So the
-// memory of an account's queues, with the batches that are being sent, has a hard limit too.
+// The limits above allow each stream 1 MiB, and let an empty queue accept any message. But an account can have thousands of streams.
+// So the memory of an account's queues, including the batches that are being sent, has a hard limit too.
 const (
 	// memoryFactor is the ratio of that limit to the limit of Group.Unsent.
 	memoryFactor = 4
-	// messageBytes is about what a small message takes beyond its size.
+	// messageBytes estimates the memory that a small message needs in addition to its encoded size.
 	messageBytes = 512
-	// freeMemoryBytes is the memory that each queue gets, whatever its account has.
+	// freeMemoryBytes is the memory that each queue may use even if its account has reached the limit.
 	freeMemoryBytes = 16 << 10
 )
 
@@ -70,14 +70,14 @@ type Queue[M any] struct {
 	closed  bool
 	reason  error // why the queue was closed; may be nil
 	memory  int64 // the queue's part of Group.memory
-	taken   int64 // the part of memory that is for messages between Take and Sent
+	taken   int64 // the part of Queue.memory for messages that Take has returned and Sent has not yet refunded
 }
 
 // entry is a queued message. Its size is cached because it is expensive to compute.
 type entry[M any] struct {
 	message M
 	size    int
-	memory  int64  // its part of Queue.memory
+	memory  int64  // the message's part of Queue.memory
 	account string // pays for it; empty: no account does
 }
 
@@ -156,7 +156,8 @@ func (q *Queue[M]) refundLocked(n int64) {
 	}
 }
 
-// Sent refunds the batches from Take. The reader of a queue with an account must call it once it no longer has them.
+// Sent refunds the memory of the batches that Take has returned. If the queue has an account, the reader must call Sent
+// after releasing those batches.
 func (q *Queue[M]) Sent() {
 	q.mu.Lock()
 	defer q.mu.Unlock()

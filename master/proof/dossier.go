@@ -15,8 +15,8 @@ import (
 // list is twice as long as necessary, plus slack entries.
 const slack = 32
 
-// maxUnconfirmed is the length up to which a dossier loses no entry while its agent is behind. It is about the length that
-// the 512 reservations of all tenants can cause anyway.
+// maxUnconfirmed is the number of entries up to which a dossier is not pruned while its agent has unconfirmed operations.
+// The 512 reservations of all tenants can make a dossier about that long anyway.
 const maxUnconfirmed = 1100
 
 // reservation names the resources of one kind that are reserved for one role.
@@ -77,9 +77,9 @@ func WithReserved(proofs [][]byte, total resources.Resources, earlier ...*pb.Dos
 	return merged(proofs, amounts, before)
 }
 
-// AfterOperation returns the dossier l for an agent whose total an operation changes from before to after. The operation may
-// never reach the agent, so the result allows both. confirmed means that the agent has applied all earlier operations.
-// Otherwise it may still have any reservation in l.
+// AfterOperation returns dossier l, updated for an operation that changes the agent's total from before to after.
+// The operation may never reach the agent, so the result allows both totals. confirmed means that the agent has applied
+// all earlier operations. Otherwise the agent may still have any reservation in l.
 func AfterOperation(l *pb.Dossier, before, after resources.Resources, confirmed bool) *pb.Dossier {
 	if n := len(l.GetReserved()); confirmed && n > slack || n > maxUnconfirmed {
 		l = WithReserved(l.GetProofs(), before, l)

@@ -42,13 +42,13 @@ func loadOf(info proto.Message, size int) load {
 // statusMemory estimates the memory of a task's statuses.
 func statusMemory(list []*v1.TaskStatus) (bytes int64) {
 	for _, s := range list {
-		bytes += max(ledger.Footprint(s, proto.Size(s)), int64(bounds.StatusBytes(s))) // Footprint misses the elements of a short one
+		bytes += max(ledger.Footprint(s, proto.Size(s)), int64(bounds.StatusBytes(s))) // Footprint omits a short status's elements
 	}
 	return bytes
 }
 
-// fitStatuses shortens the statuses of a task that is not stored yet, unless its account has room for growth more bytes.
-// It reports whether it did.
+// fitStatuses shortens the statuses of a task if the task's account has no room for growth more bytes.
+// The task must not be stored yet. fitStatuses reports whether it shortened them.
 func (t *Tracker) fitStatuses(task *Task, growth int64) bool {
 	if len(task.Statuses) == 0 || growth <= t.memoryPool.Room(t.frameworks[task.Framework].account) {
 		return false

@@ -162,8 +162,9 @@ func (t *Tracker) DiffReport(id ids.AgentID, r *Report, isCompleted func(ids.Fra
 	return diff
 }
 
-// DropOverlaps removes from the tasks and executors of d the ports, and other values of ranges and sets, that an earlier one
-// has too. The tasks and executors that agent a already has count as earlier. It reports whether it removed any.
+// DropOverlaps removes duplicate ports, and other values of ranges and sets, from the tasks and executors of d. The first user
+// keeps a value: agent a's known tasks and executors come first, then d's executors, then d's tasks from last to first.
+// DropOverlaps reports whether it removed any value.
 func (d ReportDiff) DropOverlaps(a *Agent) (dropped bool) {
 	valuesOf := func(r resources.Resources) resources.Resources {
 		return r.Filter(func(i resources.Resource) bool { return len(i.Ranges())+len(i.Set()) > 0 }).Unallocated()
@@ -182,7 +183,7 @@ func (d ReportDiff) DropOverlaps(a *Agent) (dropped bool) {
 	for _, x := range d.Executors {
 		drop(&x.Resources)
 	}
-	for _, t := range slices.Backward(d.Tasks) { // the newest has probably got the port from an offer
+	for _, t := range slices.Backward(d.Tasks) { // the newest task keeps the port, which it probably got from an offer
 		if t.Live() {
 			drop(&t.Resources)
 		}

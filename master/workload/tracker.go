@@ -264,7 +264,7 @@ func (t *Task) key() taskKey { return taskKey{t.Framework, t.ID} }
 // Add adds a task that its framework launched or its agent reported. An unreachable task with the same id is removed.
 func (t *Tracker) Add(task *Task) {
 	f, a := t.frameworks[task.Framework], t.agents[task.Agent]
-	if t.fitStatuses(task, task.infoMemory) { // a reported description has them too
+	if t.fitStatuses(task, task.infoMemory) { // if an agent reported the task, task.Info has the statuses too
 		task.Info.Statuses = nil
 		task.infoMemory = ledger.Footprint(task.Info, proto.Size(task.Info))
 	}

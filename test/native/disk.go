@@ -7,7 +7,7 @@ import (
 	"mezzo/internal/diskspace"
 )
 
-// ownDiskBytes is more than any disk that a test makes for itself has, as with testenv.SmallDisk.
+// ownDiskBytes is larger than any disk that a test creates for itself, for example with testenv.SmallDisk.
 const ownDiskBytes = 8 << 30
 
 // diskEnv returns the variables for `mezzo args…` that make a test independent of how full this machine's disk is. By default, an
@@ -24,7 +24,7 @@ func diskEnv(args []string) []string {
 		}
 	}
 	space, err := diskspace.Of(dir)
-	for err != nil && dir != filepath.Dir(dir) { // the agent has yet to create it
+	for err != nil && dir != filepath.Dir(dir) { // the agent has not created dir yet
 		dir = filepath.Dir(dir)
 		space, err = diskspace.Of(dir)
 	}

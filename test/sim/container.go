@@ -109,7 +109,7 @@ func (l launcher) pull() {
 			l.fail(errors.New("no such command"), new(127))
 			return
 		}
-		if l.task.service == reuserName { // it uses the host's network
+		if l.task.service == reuserName { // the reuser's tasks use the host's network
 			l.start()
 			return
 		}

@@ -68,7 +68,7 @@ type model struct {
 	quotas   map[string]allocator.Quota  // by role
 }
 
-// model returns the current model, or nil unless the cluster is calm: all agents are active and in touch with a leader.
+// model returns the current model, or nil if the cluster is not calm. Calm means that all agents are active and in touch with a leader.
 func (c *contest) model() *model {
 	w := c.w
 	if w.user.draining != nil || slices.ContainsFunc(w.machines, func(m *machine) bool { return !w.checks.inTouch(m, time.Second) }) {

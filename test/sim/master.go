@@ -27,7 +27,7 @@ type term struct {
 	tenant   *tenant    // that of mainTeam
 	tenants  []*tenant  // those of all teams
 	rival    *rival     // nil unless it has subscribed
-	reuser   *reuser    // likewise
+	reuser   *reuser    // nil unless the reuser has subscribed
 	wake     alarm      // when the core wants the next Tick
 
 	stores, saved int      // how many Store effects there were, and how many are committed

@@ -26,7 +26,7 @@ type reuser struct {
 	term    *term
 	chance  random
 	stream  mastercore.StreamID
-	streams int // how many it has opened
+	streams int // the number of streams that the reuser has opened
 }
 
 // hasReuser reports whether a step starts the reuser. Only then do the agents have ports.
@@ -77,7 +77,7 @@ func (r *reuser) act() {
 	case r.term.w.healed:
 	case n < 12:
 		r.call(reuserName, &wire.Call{Type: wire.Call_KILL.Enum(), Kill: &wire.Call_Kill{TaskId: r.taskID()}})
-	case n == 12: // Further frameworks make the master forget the ID.
+	case n == 12: // Remove the reuser, then enough other frameworks that the master forgets the reuser's ID.
 		r.call(reuserName, &wire.Call{Type: wire.Call_TEARDOWN.Enum()})
 		for range master.Default().MaxCompletedFrameworks {
 			id := fmt.Sprint(reuserName, r.chance.Uint32())
@@ -162,7 +162,8 @@ func reusedTask(m *machine, id ids.TaskID) *launched {
 	return &launched{id: string(id), service: reuserName, info: &v1.TaskInfo{Labels: &v1.Labels{Labels: []*v1.Label{label}}}}
 }
 
-// whyMiscounted returns how the leader's view differs from the reuser's real tasks, or from the agents' reservations, or "".
+// whyMiscounted describes how the leader's view differs from the reuser's real tasks or the agents' reservations.
+// It returns "" if they agree.
 func (w *world) whyMiscounted(t *term) string {
 	if !w.reusing {
 		return ""

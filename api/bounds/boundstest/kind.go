@@ -13,7 +13,7 @@ type Kind struct {
 
 	root          protoreflect.Message
 	number        protoreflect.EnumNumber
-	longest, most *MessageCase // of the fields in its arguments; nil if there is none
+	longest, most *MessageCase // the longest string and the longest list in the call's arguments; nil if there is none
 }
 
 // Kinds returns each value of the field "type" of a call.

@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// Flood sends complete calls to a server, as clients that stop reading, and measures what the process keeps meanwhile. Its
-// test must not be parallel.
+// Flood sends complete calls to a server from clients that stop reading, and measures the memory and goroutines that stay in use.
+// A test that uses a Flood must not run in parallel.
 type Flood struct {
 	t       *testing.T
 	h       http.Handler
@@ -23,7 +23,7 @@ type Flood struct {
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 	open    atomic.Int64  // the requests that have not ended
-	wait    time.Duration // how long Send waits; short once a request has waited in vain
+	wait    time.Duration // how long Send waits; shortened after the first timeout
 
 	heap       int64 // at the start
 	goroutines int   // at the start
@@ -52,7 +52,7 @@ func (f *Flood) Send(path string, header http.Header, body []byte, reads int) *R
 	settled, settle := context.WithTimeout(f.ctx, f.wait)
 	defer settle()
 	c := &Reader{header: http.Header{}, room: reads, gone: f.ctx.Done(), settle: settle}
-	r := httptest.NewRequestWithContext(f.ctx, http.MethodPost, path, io.MultiReader(bytes.NewReader(body))) // drops body at its end
+	r := httptest.NewRequestWithContext(f.ctx, http.MethodPost, path, io.MultiReader(bytes.NewReader(body))) // releases body once read
 	r.Header = header.Clone()
 	r.Header.Set("Content-Type", "application/x-protobuf")
 	r.Header.Set("Accept", "application/x-protobuf")
@@ -73,7 +73,7 @@ func (f *Flood) Send(path string, header http.Header, body []byte, reads int) *R
 const Trials = 8
 
 // Repeat sends a call up to n times, for clients that read nothing. To save time, it stops when a few requests have ended, or
-// when the first Trials have kept less than half of their bytes.
+// when Trials calls have grown the heap by less than half of their total size.
 func (f *Flood) Repeat(n int, path string, header http.Header, body []byte) {
 	open := f.Open()
 	var before int64

@@ -35,8 +35,8 @@ func ProjectOf(c *Core, volume string) string {
 // maxEventServices limits api.Event.Services.
 const maxEventServices = 16
 
-// AboutVolumes returns e with the services that mount some volumes, so that the events of other services leave it out.
-// Without volumes, it returns e.
+// AboutVolumes returns e with Services set to the services that mount the given volumes, so that other services don't list the event.
+// It returns e unchanged if no volumes are given, or if more than maxEventServices services mount them.
 func AboutVolumes(c *Core, e api.Event, volumes ...string) api.Event {
 	found := map[string]bool{}
 	for _, name := range volumes {

@@ -332,7 +332,7 @@ func unsettleUsers(c *Core, volume string) {
 	}
 }
 
-// reportTransfer publishes an event about some volumes, in the project of the first.
+// reportTransfer publishes an event about the given volumes, in the first volume's project.
 func reportTransfer(c *Core, message string, volumes ...string) {
 	project := api.ProjectOfVolume(volumes[0])
 	if v := c.volumes[volumes[0]]; v != nil {

@@ -249,7 +249,7 @@ func (c *Catalog) Put(owner string, d digest.Digest, b Blob, tag string) (change
 	return changes, nil
 }
 
-// isListed reports whether a manifest lists a blob.
+// isListed reports whether any manifest on the shelf lists the blob d.
 func (s *shelf) isListed(d digest.Digest) bool {
 	for _, b := range s.blobs {
 		if slices.Contains(b.Refs, d) {

@@ -228,8 +228,8 @@ func TestRecordsHaveATotal(t *testing.T) {
 	}
 }
 
-// TestLayersStayLayers checks both orders in which a blob could become a layer and a manifest. A chain of 10,000 such
-// manifests would make each listing take the square of that.
+// TestLayersStayLayers checks that a blob can't be both a layer and a manifest, whichever it is first. Otherwise a tenant could
+// chain 10,000 manifests, and each listing would take quadratic time.
 func TestLayersStayLayers(t *testing.T) {
 	c := New(limits)
 	put := func(name string, refs ...digest.Digest) error {

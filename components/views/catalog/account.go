@@ -19,7 +19,7 @@ type account struct {
 	sum     sum
 	history series.Series[load] // empty if too many other accounts have one
 
-	// seen is whether the Sight with the mark seenBy may see the account. It saves a decision for each task of a list.
+	// seen caches whether one Sight may see the account, and seenBy is that Sight's mark. This saves an access check per listed task.
 	seenBy *byte
 	seen   bool
 }

@@ -142,7 +142,8 @@ func (c *Catalog) record() {
 	recordCapacity(c)
 }
 
-// recordCapacity adds to the histories of the unreserved resources, and of each role's reserved ones. Top-level roles own the latter.
+// recordCapacity adds a sample to the history of the unreserved resources, and to the history of each role's reserved resources.
+// A role's history counts against the share of its top-level role.
 func recordCapacity(c *Catalog) {
 	histories, shared := c.past.capacity, newTable(maxReservedRoles, maxReservedRoles)
 	ownerOf := func(role string) string {

@@ -17,7 +17,7 @@ type Sight struct {
 	caller  access.Caller
 	all     bool
 	decided map[access.Need]bool
-	mark    *byte // stands for this Sight in the catalog, which must not keep decided alive; nil only if all is set
+	mark    *byte // identifies this Sight in the catalog without keeping the map decided in memory; nil only if all is set
 }
 
 // NewSight returns the sight of c.

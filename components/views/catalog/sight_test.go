@@ -10,7 +10,8 @@ import (
 	api "mezzo/api/views"
 )
 
-// TestCatalogKeepsNoSight checks that a request's decisions end with it. A tenant could otherwise leave megabytes in each account.
+// TestCatalogKeepsNoSight checks that a request's cached access decisions are freed when the request ends. A tenant could otherwise
+// leave megabytes in each account.
 func TestCatalogKeepsNoSight(t *testing.T) {
 	c := newCluster(1)
 	c.launch("ann", "web", "a", 0)

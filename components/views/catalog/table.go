@@ -2,8 +2,8 @@ package catalog
 
 import "mezzo/components/views/series"
 
-// table shares a limited number of histories among their owners. In a full table, a new history replaces one of the largest
-// owner, so each owner can get an equal share. A table serves one round of samples.
+// table shares a limited number of histories among their owners. In a full table, a new history evicts one from the owner
+// that has the most, so each owner can get an equal share. A table serves one round of samples.
 type table struct {
 	room, each int                               // how many more histories fit, and how many one owner may have
 	owned      map[string][]*series.Series[load] // the histories that have samples, by owner
@@ -14,7 +14,7 @@ func newTable(total, each int) *table {
 	return &table{room: total, each: each, owned: map[string][]*series.Series[load]{}}
 }
 
-// count adds a history that has samples. Call it for all of those before admit.
+// count adds a history that has samples. Count all such histories before calling admit.
 func (t *table) count(owner string, history *series.Series[load]) {
 	t.room--
 	t.owned[owner] = append(t.owned[owner], history)
@@ -31,9 +31,9 @@ func (t *table) admit(owner string, history *series.Series[load]) bool {
 	return true
 }
 
-// evictAbove empties a history of the owner with the most, and reports false unless that owner has more than n.
+// evictAbove empties one history of the owner that has the most, if that owner has more than n. It reports whether it did.
 func (t *table) evictAbove(n int) bool {
-	if t.most <= n { // spares most refusals the search
+	if t.most <= n { // most refusals need no search
 		return false
 	}
 	var largest string

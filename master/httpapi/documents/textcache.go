@@ -34,8 +34,8 @@ const (
 	// minTexts is the number of entries that the cache may hold however small the cluster is. It is low because
 	// each stale entry keeps its task in memory, which takes about 10 KB.
 	minTexts = 32
-	// sweepBytes is the value of textCache.added at which the cache removes its stale entries. Their number does not bound their
-	// memory, because a tenant can replace large tasks beside many small ones.
+	// sweepBytes is the value of textCache.added at which the cache removes its stale entries. Limiting the number of entries
+	// does not limit their memory, because a tenant can replace large tasks beside many small ones.
 	sweepBytes = 64 << 20
 	// textTTL is how long entries are kept after the last document in their format was written.
 	textTTL = 5 * time.Minute
@@ -71,7 +71,7 @@ func (c *textCache) write(total int, body func(*Writer)) (Text, int, error) {
 	return w.text, w.size, nil
 }
 
-// sweepIfDue removes the tasks and executors that the whole cluster s does not have, once enough have been added.
+// sweepIfDue evicts the tasks and executors that are not in s, once c.added reaches sweepBytes. s must cover the whole cluster.
 func (c *textCache) sweepIfDue(s *core.Snapshot) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

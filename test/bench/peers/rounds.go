@@ -42,7 +42,7 @@ func (s settings) compare(ctx context.Context) (err error) {
 			}
 			guest.Progress(fmt.Sprintf("round %d: %s", round, subject.name))
 			samples, failure := s.runObserver(ctx, subject.name)
-			if failure != nil { // the fault may be older than its discovery, so no sample of the round counts
+			if failure != nil { // the fault may have begun before it was noticed, so no sample of the round counts
 				samples = []sample{{Row: failedRow}}
 				err = errors.Join(err, fmt.Errorf("%s, round %d: %w", subject.name, round, failure))
 			}
