@@ -17,12 +17,13 @@ import (
 
 // These tests check the promises of docs/design/075-gathering.md, with the programs of gangyard_test.go.
 
-func randomYard(t *rapid.T) (y *yard, total int) {
-	cpus := rapid.SliceOfN(rapid.IntRange(2, 5), 1, 3).Draw(t, "cpus")
+// randomAgents returns the CPUs of each agent, and their sum.
+func randomAgents(t *rapid.T) (cpus []int, total int) {
+	cpus = rapid.SliceOfN(rapid.IntRange(2, 5), 1, 3).Draw(t, "cpus")
 	for _, n := range cpus {
 		total += n
 	}
-	return newYard(t, cpus...), total
+	return cpus, total
 }
 
 func seconds(t *rapid.T, least, most int) time.Duration {
@@ -53,7 +54,8 @@ func (y *yard) verdict(c *crew, limit int) scheduler.Event_Gangs_Status_State {
 func TestGangsAgainstModel(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
-		y, total := randomYard(t)
+		cpus, total := randomAgents(t)
+		y := newYard(t, cpus...)
 		services := y.join(&tenant{name: "services", wants: rapid.IntRange(0, total/2).Draw(t, "services")})
 		y.until(time.Minute, func() bool { return services.launched == services.wants })
 		y.join(&tenant{name: "stream", small: seconds(t, 5, 20), wants: rapid.SampledFrom([]int{total, 0}).Draw(t, "stream")})
@@ -230,47 +232,86 @@ func TestHostileGangsWasteAQuarter(t *testing.T) {
 	}
 }
 
-// TestLendingWithGangs lets gangs and tasks borrow a guarantee. The owner must get it back in time, for tasks or for a gang.
+// lendingCase has gangs and tasks that borrow a guarantee, until its owner wants all of it. The amounts are CPUs.
+type lendingCase struct {
+	cpus       []int         // of each agent
+	owned, own int           // the guarantees of the owner and of the borrower
+	tasks      int           // of a role without a guarantee
+	tasksRun   time.Duration // 0: they are endless
+	gangs      []int         // of the borrower
+	asGang     bool          // the owner requests one gang, instead of launching tasks
+}
+
+// check plays the case. The owner must get its guarantee back in time, and the borrower must get its own.
+// What the borrower gathers for one gang is not available to its other gangs.
+func (l lendingCase) check(t tester) (y *yard, borrower *tenant) {
+	y = newYard(t, l.cpus...)
+	y.command("quota", fmt.Sprintf("owner guarantee=%s lend=8s", sized(l.owned)))
+	if l.own > 0 {
+		y.command("quota", fmt.Sprintf("borrower guarantee=%s lend=8s", sized(l.own)))
+	}
+	y.join(&tenant{name: "tasks", small: l.tasksRun, wants: l.tasks})
+	y.second()
+	borrower = y.join(&tenant{name: "borrower"})
+	for _, count := range l.gangs {
+		y.request(borrower, &crew{count: count, size: 1, runs: time.Hour})
+	}
+	y.until(20*time.Second, func() bool { return false })
+
+	owner := y.join(&tenant{name: "owner", small: time.Hour})
+	if l.asGang {
+		y.request(owner, &crew{count: l.owned, size: 1, runs: time.Hour})
+	} else {
+		owner.wants = l.owned
+	}
+	runs := func() bool { return y.sum(func(c *chore) bool { return c.tenant == owner && c.started }) == l.owned }
+	// The yard ends a killed task at the next full second, and loan offers are made once a second.
+	if !y.until(8*time.Second+3*time.Second, runs) {
+		t.Fatalf("the owner does not run its %d CPUs", l.owned)
+	}
+	held := y.mostGathered(borrower)
+	kept := y.sum(func(c *chore) bool { return c.tenant == borrower })
+	for _, c := range borrower.crews {
+		if !c.preempted.IsZero() && !c.finished {
+			t.Fatalf("a gang was preempted in part: %+v", c)
+		}
+		if (!c.offered || !c.preempted.IsZero()) && kept+held+c.count <= l.own {
+			t.Fatalf("a gang does not run, although it fits into the guarantee beside %d CPUs: %+v", kept+held, c)
+		}
+	}
+	return y, borrower
+}
+
+// TestLendingWithGangs plays random cases.
 func TestLendingWithGangs(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
-		y, total := randomYard(t)
-		owned := rapid.IntRange(1, total).Draw(t, "owned")
-		own := rapid.IntRange(0, total-owned).Draw(t, "borrower's guarantee")
-		y.command("quota", fmt.Sprintf("owner guarantee=%s lend=8s", sized(owned)))
-		if own > 0 {
-			y.command("quota", fmt.Sprintf("borrower guarantee=%s lend=8s", sized(own)))
-		}
-		y.join(&tenant{name: "tasks", small: seconds(t, 0, 1) * 3600, wants: rapid.IntRange(0, total).Draw(t, "tasks")})
-		y.second()
-		borrower := y.join(&tenant{name: "borrower"})
-		for range rapid.IntRange(1, 3).Draw(t, "gangs") {
-			y.request(borrower, &crew{count: rapid.IntRange(1, total).Draw(t, "count"), size: 1, runs: time.Hour})
-		}
-		y.until(20*time.Second, func() bool { return false })
-
-		owner := y.join(&tenant{name: "owner", small: time.Hour})
-		if rapid.Bool().Draw(t, "as a gang") {
-			y.request(owner, &crew{count: owned, size: 1, runs: time.Hour})
-		} else {
-			owner.wants = owned
-		}
-		runs := func() bool { return y.sum(func(c *chore) bool { return c.tenant == owner && c.started }) == owned }
-		// The yard ends a killed task at the next full second, and loan offers are made once a second.
-		if !y.until(8*time.Second+3*time.Second, runs) {
-			t.Fatalf("the owner does not run its %d CPUs", owned)
-		}
-		y.second()
-		kept := y.sum(func(c *chore) bool { return c.tenant == borrower })
-		for _, c := range borrower.crews {
-			if !c.preempted.IsZero() && !c.finished {
-				t.Fatalf("a gang was preempted in part: %+v", c)
-			}
-			if (!c.offered || !c.preempted.IsZero()) && kept+y.gathered(borrower)+c.count <= own {
-				t.Fatalf("a gang does not run, although it fits into the guarantee beside %d CPUs: %+v", kept, c)
-			}
-		}
+		var l lendingCase
+		var total int
+		l.cpus, total = randomAgents(t)
+		l.owned = rapid.IntRange(1, total).Draw(t, "owned")
+		l.own = rapid.IntRange(0, total-l.owned).Draw(t, "borrower's guarantee")
+		l.tasksRun = seconds(t, 0, 1) * 3600
+		l.tasks = rapid.IntRange(0, total).Draw(t, "tasks")
+		l.gangs = rapid.SliceOfN(rapid.IntRange(1, total), 1, 3).Draw(t, "gangs")
+		l.asGang = rapid.Bool().Draw(t, "as a gang")
+		l.check(t)
 	})
+}
+
+// TestHoldUsesUpTheGuarantee has a first gang that needs the whole cluster, and a second that fits into the guarantee.
+// The second waits for the turn of the first, but no longer.
+func TestHoldUsesUpTheGuarantee(t *testing.T) {
+	t.Parallel()
+	l := lendingCase{cpus: []int{5, 5}, owned: 1, own: 4, tasks: 1, tasksRun: time.Hour, gangs: []int{10, 4, 8}, asGang: true}
+	y, borrower := l.check(t)
+	first, second := borrower.crews[0], borrower.crews[1]
+	if held := y.mostGathered(borrower); held != 8 || first.state != scheduler.Event_Gangs_Status_GATHERING || second.offered {
+		t.Fatalf("the role holds %d CPUs, want the 8 free ones for its first gang: %+v, %+v", held, first, second)
+	}
+	if !y.until(5*time.Minute, func() bool { return second.running == second.count }) {
+		t.Errorf("the second gang still waits after the turn of the first: %+v", second)
+	}
 }
 
 // gangs is an action of TestRandomHistories, which has failures of all kinds. It requests gangs, and lets a cycle run.

@@ -167,13 +167,16 @@ func (y *yard) request(t *tenant, more ...*crew) {
 }
 
 // second lets a second pass.
-func (y *yard) second() {
+func (y *yard) second() { y.pass(time.Second) }
+
+// pass ends the tasks that are due, and then lets the time d pass.
+func (y *yard) pass(d time.Duration) {
 	for _, c := range slices.Clone(y.chores) {
 		if !c.ends.IsZero() && !c.ends.After(y.now) {
 			y.end(c)
 		}
 	}
-	for end := y.now.Add(time.Second); ; {
+	for end := y.now.Add(d); ; {
 		for len(y.effects) > 0 {
 			e := y.effects[0]
 			y.effects = y.effects[1:]
@@ -361,4 +364,14 @@ func (y *yard) gathered(t *tenant) int {
 		}
 	}
 	return int(consumed.Get("cpus")/1000) - y.sum(func(c *chore) bool { return c.tenant == t })
+}
+
+// mostGathered lets a second pass, and returns the peak of gathered in it. A single look can miss a hold: a gap offer
+// borrows the held resources, and only the cycle after its answer takes them again.
+func (y *yard) mostGathered(t *tenant) (cpus int) {
+	for range 10 {
+		y.pass(time.Second / 10)
+		cpus = max(cpus, y.gathered(t))
+	}
+	return cpus
 }
