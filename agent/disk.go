@@ -55,7 +55,7 @@ func newDiskWatch(l *loop, d Deps, log *slog.Logger) *diskWatch {
 	cfg := diskguard.Config{
 		Log: log, WorkDir: l.cfg.WorkDir, Interval: l.cfg.ContainerDiskWatchInterval, Enforce: l.cfg.EnforceContainerDiskQuota,
 		Share: l.cfg.Guard.Login.Write, MaxSetAside: l.cfg.MaxDiskSetAside, Projects: d.Projects, FindLayer: d.Containers.LayerDir,
-		Stored: w.blobs.Use,
+		MaxHoldback: l.cfg.DiskHoldback, Stored: w.blobs.Use,
 		Exceeded: func(id ids.ContainerID, use diskguard.Use) {
 			w.queue(core.Evict{Container: id, End: diskLimitEnd(use)})
 		},

@@ -38,6 +38,7 @@ type Config struct {
 	Enforce     bool          // false: only measure
 	Share       bool          // stop a tenant before it fills the disk; works only if callers must log in
 	MaxSetAside int64         // see space.Policy
+	MaxHoldback int64         // see space.Policy; used only with Share, and without Projects
 	Projects    Projects      // nil if the disk has no project quotas
 
 	// FindLayer returns the directory with a container's changes to the files of its image, or "".
@@ -98,6 +99,8 @@ type Status struct {
 	ReleasedBytes int64
 
 	lend      space.Use                     // see space.Decision
+	holdback  int64                         // likewise
+	barred    map[string]bool               // likewise
 	held      map[string]space.Use          // likewise
 	spent     map[string]bool               // likewise
 	stoppedAt map[ids.ContainerID]time.Time // see entry; far in the future while the container is stopped
@@ -179,6 +182,9 @@ func New(cfg Config) *Guard {
 	var st unix.Statfs_t
 	if unix.Statfs(cfg.WorkDir, &st) == nil {
 		g.fileSystem = st.Type
+	}
+	if cfg.Share && cfg.Projects == nil && !g.inMemory() {
+		g.policy.MaxHoldback = cfg.MaxHoldback
 	}
 	g.overcommitted = IsOvercommitted(cfg.WorkDir)
 	g.targets.Store(new([]Target))
@@ -299,7 +305,9 @@ func (g *Guard) step(ctx context.Context) time.Duration {
 	}
 	g.room = room
 	if g.cfg.Enforce {
-		g.decision = g.policy.Step(now, space.Disk{Space: disk, SetAside: g.setAside.bytes, Idle: g.idle.byTenant()}, g.containers())
+		d := space.Disk{Space: disk, SetAside: g.setAside.bytes}
+		d.Idle, d.IdleAt = g.idle.byTenant()
+		g.decision = g.policy.Step(now, d, g.containers())
 		g.addLayerDisk(now)
 	}
 	g.followLend() // before a container is thawed, which would otherwise find its quota used up
@@ -308,7 +316,10 @@ func (g *Guard) step(ctx context.Context) time.Duration {
 		g.cfg.Evict(e.Container, e.use())
 	}
 	g.startMeasurements(ctx, now, room)
-	g.resizeFile(disk)
+	if !maps.Equal(g.decision.Barred, before.Barred) {
+		g.publish(room) // before space is released, which a new launch of a barred tenant could take
+	}
+	g.resizeFile(disk, g.decision.Short || g.decision.Holdback < before.Holdback)
 	sharesChanged := !maps.Equal(g.decision.Spent, before.Spent) || !maps.Equal(g.decision.Held, before.Held)
 	if g.changed || g.layers.short || g.decision.Short || before.Short || sharesChanged {
 		g.noteMissing()
@@ -316,14 +327,15 @@ func (g *Guard) step(ctx context.Context) time.Duration {
 		g.publish(room)
 	}
 	g.changed = false
-	return min(g.cfg.Interval, g.pace(now))
+	return min(g.cfg.Interval, g.pace(now, disk))
 }
 
 // pace returns the time between two readings of the free space. The time is short enough to catch the fastest writes to the
-// page cache. If a container has a reservation and the free space has fallen recently, the time is at most a quarter of a
-// second, because fallocate can fill any disk at once. An idle agent wakes up less often.
-func (g *Guard) pace(now time.Time) time.Duration {
-	const fastest, bytesPerMilli, quietAfter = 50 * time.Millisecond, 4 << 20, 5 * time.Second
+// page cache, and the fastest creation of files. If a container has a reservation and the free space has fallen recently, the
+// time is at most a quarter of a second, because fallocate can fill any disk at once. An idle agent wakes up less often.
+func (g *Guard) pace(now time.Time, disk diskspace.Space) time.Duration {
+	const fastest, quietAfter = 50 * time.Millisecond, 5 * time.Second
+	const bytesPerMilli, filesPerMilli = 4 << 20, 200
 	slowest := time.Second
 	switch {
 	case len(g.entries) == 0 || !g.cfg.Enforce:
@@ -331,7 +343,10 @@ func (g *Guard) pace(now time.Time) time.Duration {
 	case now.Sub(g.shrankAt) < quietAfter && slices.ContainsFunc(g.entries, func(e *entry) bool { return e.ReservedBytes > 0 }):
 		slowest /= 4
 	}
-	shared := g.decision.Shared
+	if disk.Inodes > 0 && disk.FreeInodes/filesPerMilli < uint64(slowest.Milliseconds()) {
+		slowest = max(fastest, time.Duration(disk.FreeInodes/filesPerMilli)*time.Millisecond)
+	}
+	shared := g.decision.Shared - g.decision.Holdback
 	if g.layerDir != "" {
 		shared = min(shared, g.layers.shared)
 	}
@@ -394,18 +409,19 @@ func (g *Guard) addLayerDisk(now time.Time) {
 // maxGrowth limits how much the file grows in one step, because the Guard does nothing else meanwhile.
 const maxGrowth = 8 << 30
 
-// resizeFile gives the file the size that the policy has decided. It skips changes that are too small to matter.
-func (g *Guard) resizeFile(disk diskspace.Space) {
+// resizeFile gives the file the size that the policy has decided. It skips changes that are too small to matter. needed says
+// that containers wait for the space that the file gives up.
+func (g *Guard) resizeFile(disk diskspace.Space, needed bool) {
 	change := min(g.decision.SetAside-g.setAside.bytes, maxGrowth)
 	if g.inMemory() || max(change, -change) <= int64(min(1<<20, disk.Bytes/1000)) {
 		return
 	}
-	if change < 0 && g.decision.Short {
+	if change < 0 && needed {
 		g.awaitStopped()
 	}
 	before := g.setAside.bytes
 	err := g.setAside.resize(before + change)
-	if err == nil && change < 0 && g.decision.Short {
+	if err == nil && change < 0 && needed {
 		err = g.setAside.file.Sync() // ext4 counts the blocks as used until its journal is committed
 	}
 	g.changed = g.changed || g.setAside.bytes != before
@@ -483,12 +499,13 @@ func (g *Guard) publish(room int64) {
 	s := &Status{
 		Containers: make(map[ids.ContainerID]Use, len(g.entries)), stoppedAt: make(map[ids.ContainerID]time.Time),
 		SetAsideBytes: g.setAside.bytes, MissingBytes: g.decision.Missing, lend: g.lend, held: g.decision.Held, spent: g.decision.Spent,
+		holdback: g.decision.Holdback, barred: g.decision.Barred,
 	}
 	if g.setAside.lastErr != "" || g.inMemory() {
 		s.MissingBytes += max(0, g.decision.Owed-g.setAside.bytes)
 	}
 	if g.decision.Short {
-		s.ReleasedBytes = max(0, room-g.setAside.bytes-g.decision.Shared)
+		s.ReleasedBytes = max(0, room-g.setAside.bytes-(g.decision.Shared-g.decision.Holdback))
 	}
 	for _, e := range g.entries {
 		if !e.last.began.IsZero() {

@@ -31,11 +31,18 @@ func (g *Guard) tenantOf(principal string) string {
 	return principal
 }
 
-const shareFix = "remove volumes or tasks, or give the task a disk size"
+const (
+	shareFix  = "remove volumes or tasks, or give the task a disk size"
+	barredFix = "stop the tasks that took the space, and remove their volumes"
+)
 
 func spentMessage(principal string, held space.Use) string {
 	return fmt.Sprintf("%.300s uses %s in %d files on this agent without a reservation, and must leave the rest of the disk to others",
 		teams.Describe(principal), readable.Bytes(float64(held.Bytes)), held.Files)
+}
+
+func barredMessage(principal string, held space.Use) string {
+	return spentMessage(principal, held) + ", but has taken nearly all free space again"
 }
 
 // outside tracks the disk space that tenants use outside their running containers.
@@ -51,6 +58,9 @@ type idleVolumes struct {
 	known map[string]*idleVolume // by directory; never contains a directory that is in inUse
 
 	stored map[string]space.Use // the latest result of Config.Stored
+
+	measuredAt time.Time // when the newest complete round of measurements began
+	usedAt     time.Time // when a container or a launch last stopped using a volume
 }
 
 // idleVolume holds the size of a volume, as measured after its last use.
@@ -64,11 +74,17 @@ type idleVolume struct {
 func (v *idleVolumes) setInUse(targets []Target) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	before := v.inUse
 	v.inUse = make(map[string]bool)
 	for _, t := range targets {
 		for _, dir := range t.Volumes {
 			v.inUse[dir] = true
 			delete(v.known, dir)
+		}
+	}
+	for dir := range before {
+		if !v.inUse[dir] {
+			v.usedAt = time.Now()
 		}
 	}
 }
@@ -79,18 +95,23 @@ func (v *idleVolumes) forget(dirs []string) {
 	defer v.mu.Unlock()
 	for _, dir := range dirs {
 		delete(v.known, dir)
+		v.usedAt = time.Now()
 	}
 }
 
-func (v *idleVolumes) byTenant() map[string]space.Use {
+// byTenant returns the values of Idle and IdleAt for a space.Disk.
+func (v *idleVolumes) byTenant() (sums map[string]space.Use, at time.Time) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	sums := make(map[string]space.Use)
+	sums = make(map[string]space.Use)
 	maps.Copy(sums, v.stored)
 	for _, volume := range v.known {
 		sums[volume.principal] = sums[volume.principal].Plus(volume.use)
 	}
-	return sums
+	if v.measuredAt.After(v.usedAt) {
+		at = v.measuredAt
+	}
+	return sums, at
 }
 
 // update forgets the volumes that no longer exist, and returns those that must be measured, by directory.
@@ -140,6 +161,9 @@ func (g *Guard) watchIdleVolumes(ctx context.Context) {
 			volume.use = use
 			g.idle.mu.Unlock()
 		}
+		g.idle.mu.Lock()
+		g.idle.measuredAt = began
+		g.idle.mu.Unlock()
 		cost = time.Since(began)
 	}
 }
@@ -158,7 +182,10 @@ func (g *Guard) MinFree(principal string) float64 {
 	if g.tenantOf(principal) != "" {
 		held = new(status.held[principal])
 	}
-	return float64(space.MinFree(space.Disk{Space: disk}, held)+status.ReleasedBytes) / float64(disk.Bytes)
+	disk.FreeBytes += uint64(status.holdback)
+	d := space.Disk{Space: disk}
+	least := max(space.MinFree(d, held)-status.holdback, space.MinFree(d, nil)) // the holdback is a part of what stays free
+	return float64(least+status.ReleasedBytes) / float64(disk.Bytes)
 }
 
 // Launch is a container that is being created. The agent downloads its URIs and fills its volumes before it becomes a Target.
@@ -198,9 +225,13 @@ func (all *launches) set(l *Launch, use space.Use) (sum space.Use) {
 // Admit returns the context for a launch, which is canceled if the launch is about to fill the disk, or to exceed its
 // tenant's share. Its cause is then an errs.Exhausted. The caller must call done when the launch is over.
 //
-// Errors: errs.Exhausted if the launch has no reservation, and its tenant has used up its share.
+// Errors: errs.Exhausted if the launch has no reservation, and its tenant has used up its share, or if its tenant is barred.
 func (g *Guard) Admit(ctx context.Context, l Launch) (_ context.Context, done func(), err error) {
-	if s := g.Status(); s.spent[l.Principal] && l.ReservedBytes == 0 && !l.Nested {
+	switch s := g.Status(); {
+	case l.Nested: // its parent is a target, and is frozen together with it
+	case s.barred[l.Principal]:
+		return nil, nil, fmt.Errorf("%s: %s: %w", barredMessage(l.Principal, s.held[l.Principal]), barredFix, errs.Exhausted)
+	case s.spent[l.Principal] && l.ReservedBytes == 0:
 		return nil, nil, fmt.Errorf("%s: %s: %w", spentMessage(l.Principal, s.held[l.Principal]), shareFix, errs.Exhausted)
 	}
 	if !g.cfg.Enforce {
@@ -243,6 +274,7 @@ func (g *Guard) watchLaunch(ctx context.Context, l *Launch) error {
 		}
 		disk, err := diskspace.Of(g.cfg.WorkDir)
 		disk.FreeBytes -= min(disk.FreeBytes, uint64(status.ReleasedBytes))
+		disk.FreeBytes += uint64(status.holdback)
 		grows := beyond != space.Use{} && (use.Bytes > before.Bytes || use.Files > before.Files)
 		if err == nil && grows && space.MustStopLaunch(space.Disk{Space: disk}, written, held) {
 			return fmt.Errorf("the task's URIs and new volumes take %s in %d files, and the agent's disk has only %s left for all tenants: "+

@@ -139,7 +139,7 @@ var metrics = []metric{
 	},
 	{
 		"slave/disk_set_aside_bytes",
-		"disk space that the agent has preallocated for the daemons and for the unused part of reservations",
+		"disk space that the agent has preallocated for the daemons, the holdback and the unused part of reservations",
 		func(r *reading) float64 { return float64(r.snap.Disk.SetAsideBytes) },
 	},
 	{

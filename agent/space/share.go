@@ -5,6 +5,8 @@ package space
 // too much, so the rule applies only to the last shareBelow units, which are 4 GiB.
 
 import (
+	"time"
+
 	"mezzo/api/ledger"
 	"mezzo/internal/diskspace"
 )
@@ -46,6 +48,18 @@ func (p *Policy) judgeShares(all []*account, idle map[string]Use, shared, unit U
 	return held
 }
 
+// pauseNewlySpent pauses the borrowers of each tenant that has just used up its share, and reports whether there are any. One of
+// them may be creating files so fast that it would take the last inodes during its measurement. MaxPause does not apply, because
+// the tenant's own files decide how long that takes.
+func (p *Policy) pauseNewlySpent(now time.Time, all []*account, wasSpent map[string]bool) (found bool) {
+	for _, a := range all {
+		if p.spent[a.Tenant] && !wasSpent[a.Tenant] && a.borrows() {
+			a.pausedAt, found = now, true
+		}
+	}
+	return found
+}
+
 // freezeBeyondShare freezes the borrowers of tenants that have used up their share. Those of one tenant may together grow by
 // another unit, so one that only writes its log keeps running.
 func (p *Policy) freezeBeyondShare(all []*account, unit Use) {
@@ -68,7 +82,8 @@ func (p *Policy) needsShareMeasurement(room, shared, unit Use) bool {
 }
 
 // MustStopLaunch reports whether the launches of a tenant must stop writing to a disk. written is what they have written beyond
-// their reservations. held is the tenant's other use, or nil if no share limits it. A small launch never has to stop.
+// their reservations. held is the tenant's other use, or nil if no share limits it. d must count the holdback as free. A small
+// launch never has to stop.
 func MustStopLaunch(d Disk, written Use, held *Use) bool {
 	unit := unitOf(d)
 	stop := func(written, held, free, unit int64, hasShare bool) bool {
@@ -88,7 +103,7 @@ func IsNearlyShort(s diskspace.Space) bool {
 	return int64(s.FreeBytes) < shortUntil*unit.Bytes || int64(s.FreeInodes) < shortUntil*unit.Files
 }
 
-// MinFree returns the bytes that a tenant's snapshot or restore must leave free. held is as for MustStopLaunch. The work stops
+// MinFree returns the bytes that a tenant's snapshot or restore must leave free. d and held are as for MustStopLaunch. The work stops
 // before the disk is short, and well before the tenant has used up its share, so it never gets a task frozen.
 func MinFree(d Disk, held *Use) int64 {
 	unit := unitOf(d).Bytes

@@ -1,8 +1,8 @@
 // Package space decides how the tasks of an agent share its disk. Package diskguard measures and acts.
 //
 // A container's reservation is its disk resource. The agent sets the unused part of all reservations aside in a
-// preallocated file, together with a little room for the daemons. The rest of the free space is shared. A
-// borrower is a container that has no reservation, or uses more than that.
+// preallocated file, together with a little room for the daemons. The rest of the free space is shared, and the file may hold
+// a part of that too (see holdback.go). A borrower is a container that has no reservation, or uses more than that.
 //
 // All thresholds are multiples of a unit: 128 MiB, or 2 % of a small disk (see diskspace.Space.Minimum).
 //
@@ -53,6 +53,8 @@ type Disk struct {
 	SetAside int64 // the bytes in the preallocated file, which Space counts as used
 	// Idle has the size of each tenant's volumes that no running container uses.
 	Idle map[string]Use
+	// IdleAt is when the measurement of Idle began. It is zero if a volume has been used since then.
+	IdleAt time.Time
 }
 
 func unitOf(d Disk) Use {
@@ -98,8 +100,11 @@ type Decision struct {
 	MeasureAfter time.Time
 	Evict        ids.ContainerID // the container to kill; usually empty
 
-	Held  map[string]Use  // what each tenant uses beyond its reservations
-	Spent map[string]bool // the tenants that have used up their share
+	Held   map[string]Use  // what each tenant uses beyond its reservations
+	Spent  map[string]bool // the tenants that have used up their share
+	Barred map[string]bool // the tenants that may launch nothing (see holdback.go)
+
+	Holdback int64 // the bytes of Shared that are also in SetAside
 
 	Short   bool  // too little is left to share
 	Shared  int64 // the bytes that are free and belong to no reservation
@@ -114,9 +119,11 @@ type Decision struct {
 // Policy holds what the decisions of one agent depend on. The zero value is ready to use.
 type Policy struct {
 	MaxSetAside int64 // the most bytes to set aside for reservations; 0: no limit
+	MaxHoldback int64 // the most bytes of the shared space to hold back; 0: none
 
-	accounts               map[ids.ContainerID]*account
-	spent                  map[string]bool // see Decision; replaced, never changed
+	holdback               holdback                     // see holdback.go
+	accounts               map[ids.ContainerID]*account // of the running containers
+	spent                  map[string]bool              // see Decision; replaced, never changed
 	shortBytes, shortFiles bool
 	pausedAt               time.Time // when the file last had to shrink for lack of free space
 	pausedBefore           time.Time // the value of pausedAt before that, if it belongs to the same shortage
@@ -130,6 +137,8 @@ type account struct {
 	Container       // as of the latest step, except for Frozen, which is the policy's decision
 	pledge    int64 // the use in bytes up to which room is set aside; at most Reserved
 	base      Use   // its use before the disk became short; growth is counted from here
+
+	pausedAt time.Time // it is paused until a measurement that begins after this time has ended
 }
 
 func (a *account) measured() bool { return !a.MeasuredAt.IsZero() }
@@ -156,13 +165,19 @@ func (p *Policy) Step(now time.Time, d Disk, containers []Container) Decision {
 
 	wasShort := p.short()
 	p.judgeShortage(all, shared, unit)
-	if !p.short() {
+	wasSpent := p.spent
+	held := p.judgeShares(all, d.Idle, shared, unit)
+	drained := p.judgeDrain(now, d, all, held, shared.Bytes, unit.Bytes)
+	if p.pauseNewlySpent(now, all, wasSpent) || drained {
+		p.measureAfter, p.mark = now, room
+	}
+	if !p.short() && !p.holdback.isDrained() {
 		p.pausedAt, p.pausedBefore = time.Time{}, time.Time{}
 	}
-	held := p.judgeShares(all, d.Idle, shared, unit)
 	for _, a := range all {
 		a.rebase(p.short() || p.spent[a.Tenant])
 	}
+	barred := p.holdback.freezeBarred(all)
 	if p.short() {
 		p.freezeFastest(all, shared, unit)
 		if !wasShort || p.hasShrunk(room, p.allowance(all, shared, unit)) {
@@ -176,16 +191,19 @@ func (p *Policy) Step(now time.Time, d Disk, containers []Container) Decision {
 	}
 	p.mark = Use{max(p.mark.Bytes, room.Bytes), max(p.mark.Files, room.Files)}
 
-	setAside := min(owed, max(0, room.Bytes-releaseUpTo*unit.Bytes))
+	p.holdback.resize(d, p.MaxHoldback, shared.Bytes, unit.Bytes)
+	wanted := owed + p.holdback.bytes
+	setAside := min(wanted, max(0, room.Bytes-releaseUpTo*unit.Bytes))
 	switch {
-	case setAside < min(owed, d.SetAside) && int64(d.FreeBytes) < releaseBelow*unit.Bytes:
+	case setAside < min(wanted, d.SetAside) && int64(d.FreeBytes) < releaseBelow*unit.Bytes:
 		p.pausedBefore, p.pausedAt = p.pausedAt, now
 		p.measureAfter, p.mark = now, room
 	case setAside < d.SetAside:
-		setAside = min(owed, d.SetAside)
+		setAside = min(wanted, d.SetAside)
 	}
 	return Decision{
 		States: p.states(now, all), SetAside: setAside, MeasureAfter: p.measureAfter, Held: held, Spent: p.spent,
+		Barred: barred, Holdback: max(0, setAside-owed),
 		Evict: p.victim(now, all, room.Bytes, owed-forDaemons, unit.Bytes),
 		Short: p.short(), Shared: max(0, shared.Bytes), Owed: owed - forDaemons, Missing: missing,
 		Needed: max(0, shortUntil*unit.Bytes-shared.Bytes),
@@ -282,7 +300,7 @@ func (p *Policy) states(now time.Time, all []*account) map[ids.ContainerID]State
 		suspect := a.borrows() && a.MeasuredAt.Before(p.pausedAt) || a.MeasuredAt.Before(p.pausedBefore)
 		state := Frozen
 		if !a.Frozen {
-			if !suspect || now.Sub(p.pausedAt) >= MaxPause {
+			if !(suspect && now.Sub(p.pausedAt) < MaxPause) && !a.MeasuredAt.Before(a.pausedAt) {
 				continue
 			}
 			state = Paused

@@ -62,7 +62,7 @@ func (w *world) step() {
 	}
 	space := diskspace.Space{Bytes: 100 * gib, FreeBytes: uint64(max(0, w.free)), Inodes: 6e6, FreeInodes: uint64(w.freeInodes)}
 	held := w.SetAside
-	w.Decision = w.Step(w.now, Disk{space, held, w.idle}, all)
+	w.Decision = w.Step(w.now, Disk{space, held, w.idle, w.now}, all)
 	w.free += held - w.SetAside
 }
 
@@ -244,6 +244,7 @@ func TestTenantLeavesRoom(t *testing.T) {
 			w.write(quiet, 4096)
 			w.settle()
 		}
+		w.settle() // ends the pause of the tenant's borrowers
 		w.expect(t, hog, Frozen)
 		w.expect(t, quiet, Running)
 		if w.Short || w.free < 3*gib || w.free > 4*gib || !w.Spent["greedy"] {

@@ -192,6 +192,10 @@ func commonAgentFlags(s *flags.Set, c *agent.Config) {
 			"disk size that fill the disk. If false, the agent only measures.")
 	s.Bytes(&c.MaxDiskSetAside, "max_disk_set_aside",
 		"The most disk space that the agent preallocates for what its tasks have reserved and don't use yet. 0 means no limit.")
+	s.Bytes(&c.DiskHoldback, "disk_holdback",
+		"Free space that the agent preallocates, and releases to other tenants if one takes the rest. "+
+			"It applies in a cluster with logins, on a disk without project quotas, and is at most an eighth of the disk. "+
+			"Below 1GB, the agent holds nothing back.")
 	s.Duration(&c.ExecutorRegistrationTimeout, "executor_registration_timeout",
 		"How long an executor may take to subscribe after its container started.")
 	s.Duration(&c.ExecutorReregistrationTimeout, "executor_reregistration_timeout",

@@ -23,7 +23,7 @@ func SmallDisk(t testing.TB, megabytes int) string {
 		_ = os.RemoveAll(parent)
 	})
 	cmd := exec.Command("sh", "-ec",
-		fmt.Sprintf("chmod 711 .; mkdir disk; mkfs.ext4 -qm0 -b4096 -N4000 image %dM; mount -o loop image disk", megabytes))
+		fmt.Sprintf("chmod 711 .; mkdir disk; mkfs.ext4 -qm0 -b4096 -N4000 -Elazy_journal_init image %dM; mount -o loop image disk", megabytes))
 	cmd.Dir = parent
 	if out, err := cmd.CombinedOutput(); err != nil {
 		Skip(t, fmt.Sprintf("can't mount a loop device: %v: %s", err, out))

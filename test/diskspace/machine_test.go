@@ -26,13 +26,14 @@ type machine struct {
 
 func newMachine(t *testing.T) *machine { return newMachineOn(t, testenv.SmallDisk(t, 512)) }
 
-func newMachineOn(t *testing.T, disk string) *machine {
+func newMachineOn(t *testing.T, disk string, flags ...string) *machine {
 	unified, _ := filepath.Glob("/sys/fs/cgroup/unified/cgroup.controllers") // on a hybrid host
 	if _, err := os.Stat("/sys/fs/cgroup/cgroup.controllers"); err != nil && unified == nil {
 		testenv.Skip(t, "needs the freezer of cgroups v2")
 	}
-	c := native.Start(t, "--no-insecure", "--work_dir="+disk+"/w", "--resources=cpus:8;mem:8192;disk:400", "--usage_interval=500ms",
-		"--container_disk_watch_interval=1hrs", "--disk_watch_interval=1hrs") // nothing may wait for these
+	flags = append(flags, "--no-insecure", "--work_dir="+disk+"/w", "--resources=cpus:8;mem:8192;disk:400", "--usage_interval=500ms")
+	flags = append(flags, "--container_disk_watch_interval=1hrs", "--disk_watch_interval=1hrs") // nothing may wait for these
+	c := native.Start(t, flags...)
 	return &machine{Cluster: c, t: t, disk: disk}
 }
 

@@ -187,3 +187,51 @@ func TestTenantLeavesRoom(t *testing.T) {
 	m.await("must leave the rest of the disk to others", "run", "--image="+m.Image, "--", "true")
 	m.mezzo("run", "--disk=10", "--image="+m.Image, "-v", "other:/data", "--", "true")
 }
+
+// TestOneCallLeavesRoom lets a team take all free space with single calls. Another team must still get a task that can write to a new
+// volume, without an admin's help. The disk's image is sparse, and stays so.
+func TestOneCallLeavesRoom(t *testing.T) {
+	t.Parallel()
+	m := newMachineOn(t, testenv.SmallDisk(t, 40<<10), "--disk_holdback=4GB")
+	m.mezzo("team", "add", "other")
+	otherWorks := func(volume string) {
+		t.Helper()
+		m.until("another team's task has written to a new volume", func() bool {
+			_, err := m.try("run", "--team=other", "--image="+m.Image, "-v", volume+":/data", "--",
+				"sh", "-c", "head -c 4000000 /dev/zero >/data/file")
+			return err == nil
+		})
+	}
+	takeAll := func(path string) string { // leaves 20 MB, so that the master on the same disk can go on
+		return "fallocate -l $(($(stat -f -c '%a*%S' /data) - 20000000)) " + path
+	}
+	m.start("db", "sleep 1000", "--disk=100")
+	m.start("idle", "sleep 1000")
+	m.startHog("hog", "for i in $(seq 1000); do "+takeAll("/data/$i")+"; sleep 1; done", "-v", "junk:/data")
+	m.await("must leave the rest of the disk to others", "describe", "hog")
+	otherWorks("first")
+
+	// A task with a size may still start. Its volume stays when it is killed for its limit.
+	for n := 0; ; n++ {
+		otherWorks("first")
+		out, _ := m.try("run", "--disk=1", "--image="+m.Image, "-v", "more:/data", "--", "sh", "-c", takeAll(fmt.Sprint("/data/", n)))
+		if strings.Contains(out, "has taken nearly all free space again") {
+			break
+		}
+		if n == 3 {
+			t.Fatalf("the team may still launch: %s", out)
+		}
+		m.until("the agent has released space", func() bool {
+			var st unix.Statfs_t
+			return unix.Statfs(m.disk, &st) == nil && int64(st.Bavail)*st.Bsize > 1<<30
+		})
+	}
+	otherWorks("second")
+	m.await("has taken nearly all free space again", "describe", "idle")
+	m.sh("db", "head -c 4000000 /dev/zero >/table")
+
+	m.mezzo("kill", "hog")
+	m.until("the volume is removed", func() bool { _, err := m.try("volumes", "rm", "junk"); return err == nil })
+	m.await("thawed", "exec", "idle", "echo", "thawed")
+	m.await("admitted", "run", "--image="+m.Image, "--", "echo", "admitted")
+}
