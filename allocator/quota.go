@@ -132,7 +132,7 @@ func (a *Allocator) quotaAllows(ag *agent, c *client, guaranteedOnly bool) bool 
 		return true
 	}
 	exceedsAllowance := func(q resources.Quantity) bool {
-		return allowance.Left(a.ledger.Names.Of(q.Name), 0) < q.Amount // depth 0: unreserved resources
+		return allowance.Left(a.ledger.Names.Find(q.Name), 0) < q.Amount // depth 0: unreserved resources
 	}
 	return slices.ContainsFunc(minima, func(minimum resources.Quantities) bool {
 		return !slices.ContainsFunc(minimum, exceedsAllowance)

@@ -146,7 +146,7 @@ func (r *round) judge(w *waiter) (fits bool) {
 	var allowance quota.Allowance
 	allowance.Measure(r.lasting, r.lasting.Pin(w.Role), r.room, false /* guaranteedOnly */)
 	for _, q := range w.Times(w.Count) {
-		if left := allowance.Left(r.lasting.Names.Of(q.Name), 0 /* depth */); left < q.Amount {
+		if left := allowance.Left(r.lasting.Names.Find(q.Name), 0 /* depth */); left < q.Amount {
 			w.SetStatus(gang.Forbidden, "it needs %v %s, but quotas leave role %q only %v beside services and reservations; "+
 				"see `mezzo quota ls`", q.Amount, q.Name, w.Role, max(left, 0))
 			r.EndTurn(r.now, w)

@@ -116,6 +116,34 @@ func TestCostlyAccountStarvesNobody(t *testing.T) {
 	t.Error("the other account got no offer, although half of the cluster is free")
 }
 
+// TestMinimaLeaveNoNames has minima that name resources which no agent has. The ledger never forgets a name, and each test of
+// a quota goes through all its names.
+func TestMinimaLeaveNoNames(t *testing.T) {
+	a := withAgents(t, 1, func(int) string { return "cpus:4;mem:1024" })
+	if err := a.SetQuotas(map[string]Quota{"f": {Limit: quantities("cpus:2")}}, false); err != nil {
+		t.Fatal(err)
+	}
+	before := len(a.ledger.Names)
+	f := Framework{ID: "f", Account: "hostile", MinAllocatableResources: map[string]resources.Alternatives{}}
+	for i := range 100 {
+		role := fmt.Sprint("f/", i)
+		f.Roles = append(f.Roles, role)
+		for j := range 16 {
+			f.MinAllocatableResources[role] = append(f.MinAllocatableResources[role], quantities(fmt.Sprintf("unknown%d_%d:1", i, j)))
+		}
+	}
+	if err := a.AddFramework(f); err != nil {
+		t.Fatal(err)
+	}
+	if offers := a.Allocate(time.Unix(0, 0), nil); len(offers) > 0 {
+		t.Errorf("the framework got %d offers below its minima", len(offers))
+	}
+	a.ledger.UnderLimits(a.roles["f/0"].account, "unknown")
+	if len(a.ledger.Names) != before {
+		t.Errorf("the ledger has %d names, want %d", len(a.ledger.Names), before)
+	}
+}
+
 // TestExplanationWritesMinimaOnce has minima of 400 KB.
 func TestExplanationWritesMinimaOnce(t *testing.T) {
 	a := withAgents(t, 50, plainResources)

@@ -10,13 +10,22 @@ import (
 // instead of looking up names.
 type Names []string
 
-// Of returns the dimension of name, assigning the next one if name is new.
+// Of returns the dimension of name, assigning the next one if name is new. A name stays for good, and slows down each
+// later call. So use Find for a name that a tenant has chosen.
 func (n *Names) Of(name string) int {
-	if i := slices.Index(*n, name); i >= 0 {
-		return i
+	d := n.Find(name)
+	if d == len(*n) {
+		*n = append(*n, name)
 	}
-	*n = append(*n, name)
-	return len(*n) - 1
+	return d
+}
+
+// Find returns the dimension of name. For an unknown name, it returns the next dimension, in which all Amounts are 0.
+func (n *Names) Find(name string) int {
+	if d := slices.Index(*n, name); d >= 0 {
+		return d
+	}
+	return len(*n)
 }
 
 // Amounts is a mutable vector of scalars, indexed by the dimensions of a Names. Dimensions beyond

@@ -247,8 +247,8 @@ func (r ReachedLimit) String() string {
 func (l *Ledger) FindReached(acc *Account, q resources.Quantities) (found ReachedLimit, ok bool) {
 	for node := acc; node.parent != nil; node = node.parent {
 		for _, v := range q {
-			d := slices.Index(l.Names, v.Name)
-			if d < 0 || d >= len(node.limit) || node.limit[d] == noLimit || node.consumed.At(d) < node.limit[d] {
+			d := l.Names.Find(v.Name)
+			if d >= len(node.limit) || node.limit[d] == noLimit || node.consumed.At(d) < node.limit[d] {
 				continue
 			}
 			r := ReachedLimit{Role: node.path, Name: v.Name, Consumed: node.consumed.At(d), Limit: node.limit[d]}

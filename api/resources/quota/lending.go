@@ -70,7 +70,7 @@ func (acc *Account) claimableLent(d int) (x resources.Scalar) {
 // UnderLimits returns how much more of a resource the limits of a role and its ancestors allow. The result
 // is negative if a limit is exceeded.
 func (l *Ledger) UnderLimits(acc *Account, name string) resources.Scalar {
-	x, d := resources.Unlimited, l.Names.Of(name)
+	x, d := resources.Unlimited, l.Names.Find(name)
 	for node := acc; node != nil; node = node.parent {
 		if d < len(node.limit) && node.limit[d] != noLimit {
 			x = min(x, node.limit[d]-node.consumed.At(d))
