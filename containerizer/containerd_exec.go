@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -39,6 +40,7 @@ type containerdProcess struct {
 	lifeline  *os.File      // closing it ends the process and its descendants; nil if the container has no init
 	pid       uint32        // ID of the process, or of its init, on the host; 0 until it runs
 	started   chan struct{} // closed once the process runs
+	writes    atomic.Int32  // the writes to the caller's streams that are in progress
 	mu        sync.Mutex    // guards the field below; held throughout p.remove
 	removed   bool
 	removedCh chan struct{} // closed when removed is set
@@ -158,6 +160,7 @@ func (p *containerdProcess) open(s Streams, terminal bool) (err error) {
 	if errOut == nil || terminal {
 		errOut = io.Discard
 	}
+	out, errOut = countedWriter{out, &p.writes}, countedWriter{errOut, &p.writes}
 	opts := []cio.Opt{cio.WithStreams(&closingReader{in, p.closeInput}, out, errOut), cio.WithFIFODir(p.dir)}
 	if terminal {
 		opts = append(opts, cio.WithTerminal)
@@ -167,6 +170,18 @@ func (p *containerdProcess) open(s Streams, terminal bool) (err error) {
 		return fmt.Errorf("open pipes: %w", err)
 	}
 	return nil
+}
+
+// countedWriter counts the writes that are in progress.
+type countedWriter struct {
+	to     io.Writer
+	writes *atomic.Int32
+}
+
+func (w countedWriter) Write(b []byte) (int, error) {
+	w.writes.Add(1)
+	defer w.writes.Add(-1)
+	return w.to.Write(b)
 }
 
 // noInput is a reader that is always at EOF.
@@ -232,19 +247,26 @@ func (p *containerdProcess) wait(ctx context.Context) (exit, error) {
 		x = exit{code: int(r.ExitStatus), at: r.ExitedAt.AsTime()}
 	}
 	// Wait for the remaining output, with a timeout because another process may still hold the pipes
-	// open.
+	// open. The time spent waiting for the caller, such as a pager, does not count.
 	done := make(chan struct{})
 	go func() {
 		p.io.Wait()
 		close(done)
 	}()
-	select {
-	case <-done:
-	case <-time.After(drainTimeout):
-		p.io.Cancel()
-	case <-ctx.Done():
-		return exit{}, ctx.Err()
+	const step = drainTimeout / 20
+	for idle := time.Duration(0); idle < drainTimeout; {
+		select {
+		case <-done:
+			return x, nil
+		case <-time.After(step):
+			if p.writes.Load() == 0 {
+				idle += step
+			}
+		case <-ctx.Done():
+			return exit{}, ctx.Err()
+		}
 	}
+	p.io.Cancel()
 	return x, nil
 }
 

@@ -38,6 +38,7 @@ func TestExec(t *testing.T) {
 	e.testCommands(t)
 	t.Run("no such command", e.testNoSuchCommand)
 	t.Run("terminal", e.testTerminal)
+	t.Run("slow reader", e.testSlowReader)
 	t.Run("signal and close", e.testSignalAndClose)
 	t.Run("many", e.testMany)
 	t.Run("OOM score", e.testOOMScore)
@@ -139,6 +140,33 @@ func (b execTestbed) testTerminal(t *testing.T) {
 		t.Errorf("code %d, %v, output %q; want code 4 and the new size", code, err, out.String())
 	}
 	keys.Close() // or x.Close would wait for its read of the input
+	if err := x.Close(b.ctx); err != nil {
+		t.Error(err)
+	}
+}
+
+// pager is a writer whose first Write takes longer than containerizer.DrainTimeout.
+type pager struct {
+	testenv.Output
+	first sync.Once
+}
+
+func (p *pager) Write(data []byte) (int, error) {
+	p.first.Do(func() { <-time.After(2 * containerizer.DrainTimeout) })
+	return p.Output.Write(data)
+}
+
+// testSlowReader checks that Wait returns only after a slow reader has got all output of a process that has exited.
+func (b execTestbed) testSlowReader(t *testing.T) {
+	const size = 60_000 // It fits into the pipes, so the process exits at once.
+	var out pager
+	x, err := b.Exec(b.ctx, b.id, shellExec(fmt.Sprint("head -c ", size, " /dev/zero")), containerizer.Streams{Stdout: &out})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if code, _, err := x.Wait(b.ctx); code != 0 || err != nil || len(out.String()) != size {
+		t.Errorf("code %d, %v, %d bytes of output; want code 0 and %d bytes", code, err, len(out.String()), size)
+	}
 	if err := x.Close(b.ctx); err != nil {
 		t.Error(err)
 	}

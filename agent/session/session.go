@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"sync"
 	"syscall"
@@ -77,6 +78,8 @@ type Session struct {
 	stdin *io.PipeWriter
 	first *Reader       // the reader of the caller that launched it
 	done  chan struct{} // closed once code and unknown are set
+
+	writes sync.WaitGroup // the writes of output in progress; none begins once readers is nil
 
 	mu      sync.Mutex           // guards the fields below
 	readers map[*Reader]struct{} // nil once the process has ended
@@ -265,9 +268,10 @@ type outputWriter struct {
 func (w outputWriter) Write(p []byte) (int, error) {
 	chunk := Chunk{Stream: w.stream, Data: append([]byte(nil), p...)}
 	w.s.mu.Lock()
-	readers := make([]*Reader, 0, len(w.s.readers))
-	for r := range w.s.readers {
-		readers = append(readers, r)
+	readers := slices.Collect(maps.Keys(w.s.readers))
+	if len(readers) > 0 {
+		w.s.writes.Add(1)
+		defer w.s.writes.Done()
 	}
 	w.s.mu.Unlock()
 	for _, r := range readers {
@@ -306,17 +310,19 @@ func (r *Reader) Close() {
 	})
 }
 
-// end records the exit code, closes the readers' channels and wakes callers of Wait. Closing the
-// channels is safe because Process.Wait returns only after all output has been delivered.
+// end records the exit code, wakes callers of Wait and closes the readers' channels. A write can outlast Process.Wait, and
+// would panic on a closed channel, so end waits for it.
 func (s *Session) end(code int, unknown bool) {
 	s.mu.Lock()
-	defer s.mu.Unlock()
 	s.code, s.unknown = code, unknown
-	for r := range s.readers {
-		close(r.chunks)
-	}
+	readers := s.readers
 	s.readers = nil
 	close(s.done)
+	s.mu.Unlock()
+	s.writes.Wait()
+	for r := range readers {
+		close(r.chunks)
+	}
 }
 
 // Input writes to the process's standard input. Empty data closes it.

@@ -127,6 +127,28 @@ func TestSession(t *testing.T) {
 	}
 }
 
+// TestEndDuringWrite ends a process while its output waits for a reader. The reader must still get that output.
+func TestEndDuringWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, r, err := New(runFake).Launch(t.Context(), "", "s1", "c1", containerizer.ExecSpec{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := s.Input([]byte("late\n")); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		if err := s.Signal(t.Context(), syscall.SIGKILL); err != nil {
+			t.Fatal(err)
+		}
+		<-s.Done()
+		synctest.Wait()
+		if out, _ := readAll(r); out != "late\n" {
+			t.Errorf("the reader got %q, want the last line", out)
+		}
+	})
+}
+
 // TestFailedLaunch checks that Launch returns the Runner's error, and that the session can't be
 // found afterwards.
 func TestFailedLaunch(t *testing.T) {
