@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/netip"
 	"strings"
+	"time"
 
 	"mezzo/access/authority"
 	"mezzo/api/errs"
@@ -36,6 +37,8 @@ type Options struct {
 	Set     []string // further flags, as "agent.NAME=VALUE" or "master.NAME=VALUE"; an empty value removes the flag
 	NoAgent bool     // set up only a master
 	NoStart bool     // only write the files
+	// ConnectWait is how long Join goes on while it can connect to none of the masters; 0: until its context ends.
+	ConnectWait time.Duration
 }
 
 // Result is what Init or Join has done, also if it failed.

@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -57,33 +58,61 @@ func (r *run) await(ctx context.Context, poll func() (missing string, err error)
 	}
 }
 
-// reachMasters waits until a master of the token's cluster answers at one of the addresses.
+// reachMasters waits until a master of the token's cluster answers at one of the addresses. If it can connect to none, the
+// addresses are probably wrong, and it waits only for r.ConnectWait.
 //
 // Errors: errs.Invalid if all addresses belong to other clusters; errs.Unavailable.
 func (r *run) reachMasters(ctx context.Context) error {
 	transport := liveness.Transport(authority.Joining(*r.token))
 	defer transport.CloseIdleConnections()
+	fmt.Fprintf(r.Progress, "connecting to %s\n", strings.Join(r.masters, ", "))
+	lastContact := time.Now()
 	return r.await(ctx, func() (missing string, _ error) {
-		foreign := 0
-		for _, addr := range r.masters {
+		var failures sync.Map // by address
+		_, err := liveness.First(ctx, r.masters, func(ctx context.Context, addr string) (any, error) {
 			err := getJSON(ctx, client.Daemon{Addr: addr, TLS: true}, transport, discovery.Path, &discovery.Cluster{})
-			if err == nil {
-				return "", nil
-			}
+			failures.Store(addr, err)
+			return nil, err
+		})
+		if err == nil {
+			return "", nil
+		}
+		now := time.Now()
+		foreign := 0
+		var reasons []string
+		for _, addr := range r.masters {
+			failure, _ := failures.Load(addr)
+			err, _ := failure.(error) // First has asked all addresses, and each has failed
+			op, ok := errors.AsType[*net.OpError](err)
 			if errors.Is(err, authority.ErrOtherCluster) {
 				foreign++
+			} else if !ok || op.Op != "dial" { // a master may be starting there
+				lastContact = now
 			}
-			if op, ok := errors.AsType[*net.OpError](err); ok {
-				err = op.Err // without the local port, which differs each time
-			}
-			missing = cmp.Or(missing, fmt.Sprintf("no master answers at %s (%v)", strings.Join(r.masters, ", "), err))
+			reasons = append(reasons, fmt.Sprintf("%s (%s)", addr, reasonOf(err)))
 		}
-		if foreign == len(r.masters) {
+		missing = "no master answers at " + strings.Join(reasons, ", ")
+		switch {
+		case foreign == len(r.masters):
 			return "", fmt.Errorf("the token is not for the cluster at %s, or is from before its authority was replaced: "+
 				"`sudo mezzo token` on a master prints the right command: %w", strings.Join(r.masters, ", "), errs.Invalid)
+		case r.ConnectWait > 0 && now.Sub(lastContact) >= r.ConnectWait:
+			return missing, fmt.Errorf("%s. `sudo mezzo token` on a master prints the right address. If yours is right, check that the "+
+				"master runs, and that no firewall blocks its port. To wait longer, set --timeout: %w", missing, errs.Unavailable)
 		}
 		return missing, nil
 	})
+}
+
+// reasonOf returns why a request has failed. It omits the local port, which differs each time.
+func reasonOf(err error) string {
+	if errors.As(err, new(*net.DNSError)) {
+		return "the name does not resolve"
+	}
+	if op, ok := errors.AsType[*net.OpError](err); ok {
+		err = op.Err
+	}
+	return err.Error()
 }
 
 const maxAnswerBytes = 1 << 20

@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -19,6 +20,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/routes"
 	"mezzo/internal/flags"
+	"mezzo/internal/testenv"
 )
 
 // runningUnits is a systemd whose daemons never fail.
@@ -127,5 +129,49 @@ func TestMachineWithoutWireGuardDoesNotWait(t *testing.T) {
 	}
 	if err := check(); !errors.Is(err, errs.Unsupported) || !strings.Contains(err.Error(), "modprobe wireguard") {
 		t.Errorf("got %v, want the fix", err)
+	}
+}
+
+// TestWrongAddressDoesNotWait checks that Join gives up on addresses to which it can't connect, but not on a master that is starting.
+func TestWrongAddressDoesNotWait(t *testing.T) {
+	master, err := enroll.Bootstrap(enroll.Config{Dir: t.TempDir(), Names: []string{"m"}, Log: slog.New(slog.DiscardHandler)}, time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	a, _, err := master.Authority()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var requests atomic.Int32
+	starting := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if requests.Add(1)%4 != 0 {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+		_, _ = io.WriteString(w, "{}")
+	}))
+	starting.TLS = authority.Server(master.Identity)
+	starting.StartTLS()
+	defer starting.Close()
+	reach := func(masters ...string) (progress string, err error) {
+		ctx, cancel := context.WithTimeout(t.Context(), testenv.Timeout)
+		defer cancel()
+		var out strings.Builder
+		r := &run{Machine: &Machine{Progress: &out}, masters: masters, token: new(a.Token(authority.Agent, time.Now().Add(time.Hour)))}
+		r.ConnectWait = time.Nanosecond
+		err = r.reachMasters(ctx)
+		return out.String(), err
+	}
+	const refusing, unnamed = "127.0.0.1:1", "no..name:5050" // Go asks no name server about a malformed name
+	if _, err := reach(refusing, starting.Listener.Addr().String()); err != nil {
+		t.Errorf("a master that is starting: %v", err)
+	}
+	progress, err := reach(refusing, unnamed)
+	if !errors.Is(err, errs.Unavailable) || !strings.HasPrefix(progress, "connecting to "+refusing) {
+		t.Fatalf("got %v after %q", err, progress)
+	}
+	for _, want := range []string{refusing + " (connect: connection refused)", unnamed + " (the name does not resolve)", "mezzo token"} {
+		if !strings.Contains(err.Error(), want) {
+			t.Errorf("the error lacks %q: %v", want, err)
+		}
 	}
 }

@@ -65,6 +65,9 @@ func initCommand(p process) *cobra.Command {
 	return c
 }
 
+// connectWait is setup.Options.ConnectWait without --timeout. It outlasts the restart of a master.
+const connectWait = 30 * time.Second
+
 // joinCommand returns `mezzo join`.
 func joinCommand(p process) *cobra.Command {
 	var o setupOptions
@@ -73,6 +76,7 @@ func joinCommand(p process) *cobra.Command {
 		Use: "join MASTER[,MASTER…]", Short: "Add this machine to a cluster",
 		Long: "Get a certificate from the masters, and configure and start an agent on this machine. With the token for\n" +
 			"masters, start a master too. `sudo mezzo token [agent|master]` on a master prints the whole command.\n\n" +
+			"Without --timeout, the command gives up after 30 seconds if it can connect to no master.\n\n" +
 			"All users of this machine can see --token while the command runs. To hide the token, use --token-file\n" +
 			"or the variable MEZZO_TOKEN.\n\n" + repeatHelp,
 		Example: "  sudo mezzo join h1:5050 --token mezzo-agent-…\n  sudo mezzo join h1,h2,h3 --token-file /root/token\n" +
@@ -102,6 +106,9 @@ func joinCommand(p process) *cobra.Command {
 		t, err := readToken(p, token, tokenFile)
 		if err != nil {
 			return err
+		}
+		if !c.Flags().Changed("timeout") {
+			o.ConnectWait = connectWait
 		}
 		result, err := o.run(c.Context(), p, func(ctx context.Context, m *setup.Machine) (setup.Result, error) {
 			return m.Join(ctx, masters, t, o.Options)
