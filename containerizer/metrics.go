@@ -21,6 +21,9 @@ func decodeMetrics(m *types.Metric, at time.Time) (isolator.Usage, error) {
 	}
 	switch s := data.(type) {
 	case *stats.Metrics:
+		if s.GetMemory() == nil { // the usage is unknown, not 0 bytes
+			return isolator.Usage{}, fmt.Errorf("the container has no memory cgroup: %w", errs.NotFound)
+		}
 		return usageV1(s, at), nil
 	case *v2stats.Metrics:
 		return usageV2(s, at), nil

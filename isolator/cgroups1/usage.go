@@ -25,36 +25,31 @@ const MountPoint = "/sys/fs/cgroup"
 // tick is the unit of cpuacct.stat.
 const tick = time.Second / 100
 
-// Usage reads the counters of the cgroup with this absolute path in the hierarchies below mountPoint. The counters of a
-// missing file are 0, because kernels differ in their controllers.
+// Usage reads the counters of the cgroup with this absolute path in the hierarchies below mountPoint. The totals of memory and
+// CPU time must exist. The counters of any other missing file are 0, because kernels differ in their controllers.
 //
 // Errors: fs.ErrNotExist if there is no such cgroup, as on a host with cgroups v2.
 func Usage(mountPoint, path string) (isolator.Usage, error) {
 	r := reader{mountPoint: mountPoint, path: path}
 	u := isolator.Usage{At: time.Now()}
 	var user, system, throttled, inactive uint64
-	u.MemCurrentBytes = r.number("memory", "memory.usage_in_bytes")
 	u.MemPeakBytes = r.number("memory", "memory.max_usage_in_bytes")
 	u.MemKernelBytes = r.number("memory", "memory.kmem.usage_in_bytes")
 	r.table("memory", "memory.stat", map[string]*uint64{
 		"total_rss": &u.MemAnonBytes, "total_cache": &u.MemFileBytes, "total_inactive_file": &inactive,
 	})
-	u.MemWorkingSetBytes = u.MemCurrentBytes - min(inactive, u.MemCurrentBytes)
 	u.Pids = r.number("pids", "pids.current")
 	u.PidsLimit = r.number("pids", "pids.max")
 	r.table("cpu", "cpu.stat", map[string]*uint64{"nr_periods": &u.Periods, "nr_throttled": &u.ThrottledPeriods, "throttled_time": &throttled})
 	r.table("cpuacct", "cpuacct.stat", map[string]*uint64{"user": &user, "system": &system})
 	u.CPUUser, u.CPUSystem, u.Throttled = time.Duration(user)*tick, time.Duration(system)*tick, time.Duration(throttled)
-	// This file comes last, and must exist. So a cgroup that was removed meanwhile yields an error, and not zeros.
-	total := r.read("cpuacct", "cpuacct.usage")
-	if total == nil && r.err == nil {
-		r.err = fs.ErrNotExist
+	// These files come last. So a cgroup that was removed meanwhile yields an error, and not zeros.
+	u.MemCurrentBytes = r.required("memory", "memory.usage_in_bytes")
+	u.MemWorkingSetBytes = u.MemCurrentBytes - min(inactive, u.MemCurrentBytes)
+	u.CPU = time.Duration(r.required("cpuacct", "cpuacct.usage"))
+	if r.err != nil {
+		return isolator.Usage{}, fmt.Errorf("read the usage of cgroup %s: %w", path, r.err)
 	}
-	nanos, err := kfile.Uint(total)
-	if err = cmp.Or(r.err, err); err != nil {
-		return isolator.Usage{}, fmt.Errorf("read the usage of cgroup %s: %w", path, err)
-	}
-	u.CPU = time.Duration(nanos)
 	return u, nil
 }
 
@@ -90,6 +85,18 @@ func (r *reader) number(controller, name string) uint64 {
 		return 0
 	}
 	n, _, err := kfile.Limit(data)
+	r.err = cmp.Or(r.err, err)
+	return n
+}
+
+// required returns the number in a file that must exist.
+func (r *reader) required(controller, name string) uint64 {
+	data := r.read(controller, name)
+	if data == nil {
+		r.err = cmp.Or(r.err, fs.ErrNotExist)
+		return 0
+	}
+	n, err := kfile.Uint(data)
 	r.err = cmp.Or(r.err, err)
 	return n
 }

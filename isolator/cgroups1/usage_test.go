@@ -43,4 +43,10 @@ func TestUsage(t *testing.T) {
 	if _, err := Usage(root, "/gone"); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("a missing cgroup: got %v, want %v", err, fs.ErrNotExist)
 	}
+	if err := os.RemoveAll(filepath.Join(root, "memory")); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Usage(root, "/c"); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("a missing memory cgroup: got %v, want %v", err, fs.ErrNotExist)
+	}
 }
