@@ -3,7 +3,9 @@ package pods
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
+	"runtime/debug"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -51,6 +53,15 @@ func newNamespace(t *term, team string) *namespace {
 }
 
 func (n *namespace) principal() string { return teams.Principal(n.team) }
+
+// contain turns a panic of its caller into the error *err. Call it with defer. One team's input must not end the master, and
+// then each master that takes over.
+func (n *namespace) contain(err *error) {
+	if p := recover(); p != nil {
+		n.term.deps.Log.Error("internal error", "team", n.team, "err", p, "stack", string(debug.Stack()))
+		*err = fmt.Errorf("internal error: %v", p)
+	}
+}
 
 // close ends the watches and the runner, and makes all later changes fail.
 func (n *namespace) close() {
@@ -126,11 +137,7 @@ func (n *namespace) change(k object.Key, decide func(old *history.Revision) (*hi
 	if err := n.save(step); err != nil {
 		return nil, err
 	}
-	n.mu.Lock()
-	n.history.Apply(step)
-	close(n.changed)
-	n.changed = make(chan struct{})
-	n.mu.Unlock()
+	n.apply(step)
 	n.charge()
 	if next == nil {
 		return old, nil
@@ -138,6 +145,15 @@ func (n *namespace) change(k object.Key, decide func(old *history.Revision) (*hi
 	n.startRunner()
 	n.runner.Load().notice(next)
 	return next, nil
+}
+
+// apply adds a saved step to the history, and wakes the watches.
+func (n *namespace) apply(step history.Step) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.history.Apply(step)
+	close(n.changed)
+	n.changed = make(chan struct{})
 }
 
 // save commits a step. It does not depend on a request, so it fails only when the term ends.

@@ -54,8 +54,21 @@ func (n *namespace) startRunner() {
 	defer n.term.mu.Unlock()
 	n.runner.Store(r)
 	if n.ctx.Err() == nil {
-		n.term.running.Go(r.run)
-		n.term.running.Go(r.watchScheduler)
+		n.term.running.Go(func() { r.keepRunning(r.ctx, r.run) })
+		n.term.running.Go(func() { r.keepRunning(r.ctx, r.watchScheduler) })
+	}
+}
+
+// keepRunning calls loop with ctx. After a panic it waits, marks everything, and calls loop again.
+func (r *runner) keepRunning(ctx context.Context, loop func(context.Context)) {
+	call := func() (err error) {
+		defer r.contain(&err)
+		loop(ctx)
+		return nil
+	}
+	retry := liveness.NewRetry(retryBackoff)
+	for call() != nil && pause.For(ctx, retry.Next()) == nil {
+		r.mark(func() { r.all, r.orphans = true, true })
 	}
 }
 
@@ -91,10 +104,15 @@ func (r *runner) notice(rev *history.Revision) {
 // retryBackoff spaces the attempts for pods whose jobs could not be reached.
 var retryBackoff = backoff.Policy{Min: backoff.Cluster.Min, Max: 10 * time.Second}
 
-func (r *runner) run() {
-	ctx, retry, failed := r.ctx, liveness.NewRetry(retryBackoff), failures{runner: r, since: map[string]time.Time{}}
+func (r *runner) run(ctx context.Context) {
+	retry, failed := liveness.NewRetry(retryBackoff), failures{runner: r, since: map[string]time.Time{}}
 	var again <-chan time.Time // nil unless some pods have failed
 	var stopFollowing context.CancelFunc
+	defer func() {
+		if stopFollowing != nil { // after a panic, the next call of run follows the jobs itself
+			stopFollowing()
+		}
+	}()
 	expiry := time.NewTicker(history.MaxAge / 3)
 	defer expiry.Stop()
 	for {
@@ -157,13 +175,15 @@ func (r *runner) takeDue() (names []string) {
 	return names
 }
 
-func (r *runner) deleteOrphans() {
+func (r *runner) findOrphans() []object.Key {
 	r.mu.RLock()
-	start := time.Now()
-	orphans := r.history.Orphans()
-	r.spend(start)
-	r.mu.RUnlock()
-	for _, k := range orphans {
+	defer r.mu.RUnlock()
+	defer r.spend(time.Now())
+	return r.history.Orphans()
+}
+
+func (r *runner) deleteOrphans() {
+	for _, k := range r.findOrphans() {
 		if r.rest(r.ctx) != nil { // the term is over
 			return
 		}
@@ -188,7 +208,7 @@ func (r *runner) followWhileBusy(stop context.CancelFunc) context.CancelFunc {
 	switch {
 	case busy && stop == nil:
 		ctx, cancel := context.WithCancel(r.ctx)
-		r.term.running.Go(func() { r.follow(ctx) })
+		r.term.running.Go(func() { r.keepRunning(ctx, r.follow) })
 		return cancel
 	case !busy && stop != nil:
 		stop()
@@ -218,7 +238,8 @@ func (r *runner) follow(ctx context.Context) {
 const maxClockSkew = 5 * time.Minute
 
 // settle takes the next step for a pod. After an error it must be called again.
-func (r *runner) settle(name string) error {
+func (r *runner) settle(name string) (err error) {
+	defer r.contain(&err) // the team's other pods go on
 	pod := r.get(object.Key{Kind: object.Pod, Name: name})
 	switch {
 	case pod == nil || pod.Object.Status.Ended():

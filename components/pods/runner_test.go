@@ -203,3 +203,48 @@ func TestLaggingSchedulerIsUnknown(t *testing.T) {
 		})
 	}
 }
+
+// TestPanicsAreContained checks, on a fake clock, that a bug ends neither the master nor the work on the team's other pods.
+func TestPanicsAreContained(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		job := object.Encode(api.OneOff{State: "running", Started: time.Now()})
+		n := openShop(t, func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == api.OneOffWatchPath {
+				<-r.Context().Done()
+				return
+			}
+			answer(w, http.StatusOK, job)
+		})
+		n.term.deps.Ensemble, n.term.store = noLog{}, noLog{}
+		n.term.deps.Lag = func(string) time.Duration { panic("a bug") }
+		add := func(name string, containers ...object.Container) object.Key {
+			pod := &object.Object{Kind: object.Pod, Metadata: object.Meta{Name: name, UID: strings.Repeat(name, 36)}}
+			pod.Spec.Containers = containers
+			n.put(&history.Revision{Object: pod, Launch: history.Launch{Attempted: time.Now(), Submitted: true}})
+			return pod.Key()
+		}
+		runs := func(k object.Key) {
+			t.Helper()
+			<-time.After(time.Minute)
+			synctest.Wait()
+			if got := n.get(k).Object.Status.Phase; got != object.Running {
+				t.Errorf("pod %s is %q", k.Name, got)
+			}
+		}
+		add("a") // translate.Status panics on a pod without a container
+		first := add("b", object.Container{Name: "c"})
+		n.startRunner()
+		runs(first)
+		later, r := add("c", object.Container{Name: "c"}), n.runner.Load()
+		r.mark(func() { r.all = true })
+		runs(later)
+	})
+}
+
+// TestPanicOfLoadIsContained checks that a saved revision can't end each master that takes over.
+func TestPanicOfLoadIsContained(t *testing.T) {
+	n := openShop(t, nil)
+	if err := n.load([]state.Variable{state.New(n.prefix + "2").Mutate([]byte(`{"object": null}`))}); err == nil {
+		t.Error("a revision without an object was loaded")
+	}
+}

@@ -60,6 +60,7 @@ func startTerm(ctx context.Context, s *Server, store state.Store, leader *v1.Mas
 
 // load builds the history from the variables of the namespace.
 func (n *namespace) load(variables []state.Variable) (err error) {
+	defer n.contain(&err)
 	var floor uint64
 	var revisions []*history.Revision
 	for _, v := range variables {
