@@ -243,5 +243,8 @@ func taskState(t *views.Task) string {
 	if t.Used != nil && t.Used.Frozen && !t.HasEnded() {
 		return stateWord(t.State) + " (frozen)"
 	}
+	if t.HealthStarting {
+		return stateWord(t.State) + " (starting)"
+	}
 	return stateWord(t.State) + healthSuffix(&v1.TaskStatus{Healthy: t.Healthy})
 }

@@ -162,7 +162,7 @@ func (w *taskWatch) print(tasks []views.Task) error {
 	// The first task of a framework or of a second team adds a column, and so a new heading.
 	if w.widths == nil || frameworks != w.frameworks || teams != w.teams {
 		w.frameworks, w.teams = frameworks, teams
-		out.widths = []int{len(time.TimeOnly), 24, len("RUNNING (healthy)"), 4, 7, 12, 20}
+		out.widths = []int{len(time.TimeOnly), 24, len("RUNNING (starting)"), 4, 7, 12, 20}
 		row("TIME", "TASK", "STATE", "CPUS", "MEM", "AGENT", "TEAM", "FRAMEWORK", "MESSAGE")
 	}
 	for _, t := range tasks {

@@ -3,6 +3,7 @@ package probe
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -28,6 +29,8 @@ type Probes struct {
 	check   *Check              // nil if it has no general check
 	healthy *bool               // last reported health; nil if none has been reported
 	status  *v1.CheckStatusInfo // latest result of the general check
+	// starting is set while statuses get the label labels.HealthStarting.
+	starting bool
 }
 
 // ForTask returns the checks of a task. Call Start or Resume once the task is running.
@@ -54,9 +57,11 @@ func (p *Probes) SpareFirstStart() {
 }
 
 // SetPatience applies the labels labels.StartPatience and labels.KeepUnhealthy of a task, which must have a health check.
+// If the task belongs to a service or job, its statuses also begin with labels.HealthStarting.
 func (p *Probes) SetPatience(l *v1.Labels) {
 	p.health.patience, _ = time.ParseDuration(labels.Value(l, labels.StartPatience)) // 0 after an error
 	p.health.keep = labels.Value(l, labels.KeepUnhealthy) == "true"
+	p.starting = labels.Value(l, labels.Project) != "" || labels.Value(l, labels.OneOff) != ""
 }
 
 // BeginUnhealthy makes the task's statuses say that it is unhealthy until its health check passes. That shows a
@@ -67,6 +72,7 @@ func (p *Probes) BeginUnhealthy() { p.healthy = proto.Bool(false) }
 // be called before Resume.
 func (p *Probes) Restore(newest *v1.TaskStatus) {
 	p.healthy = newest.Healthy
+	p.starting = p.starting && (newest.Healthy == nil || labels.IsStarting(newest))
 	if newest.GetCheckStatus() != nil {
 		p.status = newest.GetCheckStatus()
 	}
@@ -78,6 +84,11 @@ func (p *Probes) Describe(s *v1.TaskStatus) {
 	s.Healthy = p.healthy
 	if s.GetState() != v1.TaskState_TASK_STARTING {
 		s.CheckStatus = p.status
+	}
+	live := []v1.TaskState{v1.TaskState_TASK_STARTING, v1.TaskState_TASK_RUNNING, v1.TaskState_TASK_KILLING}
+	if p.starting && slices.Contains(live, s.GetState()) {
+		label := &v1.Label{Key: new(labels.HealthStarting), Value: new("true")}
+		s.Labels = &v1.Labels{Labels: append(slices.Clip(s.GetLabels().GetLabels()), label)}
 	}
 }
 
@@ -150,6 +161,7 @@ func (p *Probes) Result(now time.Time, kind Kind, number uint64, o Outcome) *Upd
 			return nil
 		}
 		p.healthy = proto.Bool(v.Healthy)
+		p.starting = p.starting && !v.Healthy && p.health.failures < p.health.cfg.MaxFailures
 		update := &Update{Reason: v1.TaskStatus_REASON_TASK_HEALTH_CHECK_STATUS_UPDATED, Message: o.Why, Kill: v.Kill}
 		if v.Kill {
 			update.Message = fmt.Sprintf("Killed because its health check failed %d times in a row: %s", p.health.Failures(), o.Why)

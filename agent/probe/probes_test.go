@@ -142,3 +142,50 @@ func TestPatience(t *testing.T) {
 		}
 	}
 }
+
+// TestStarting checks how long statuses say that a task is starting. Docker shows that until the check passes or uses up its retries.
+func TestStarting(t *testing.T) {
+	for _, c := range []struct {
+		label   string
+		results string // as in TestPatience
+		want    string // after each result: s if the task is starting
+	}{
+		{labels.Project, "----+", "ss..."},
+		{labels.OneOff, "-+--", "s..."},
+		{labels.Project, "r-r+r-", "sss..."},
+		{labels.Project, "---r-", "ss..."},
+		{"of a Mesos framework", "--+", "..."},
+	} {
+		create := func() Probes {
+			p := ForTask(&v1.TaskInfo{HealthCheck: &v1.HealthCheck{
+				DelaySeconds: new(0.0), IntervalSeconds: new(1.0), GracePeriodSeconds: new(0.0), ConsecutiveFailures: new(uint32(3)),
+			}})
+			p.SetPatience(&v1.Labels{Labels: []*v1.Label{{Key: &c.label, Value: new("x")}}})
+			return p
+		}
+		p, got := create(), ""
+		p.Start(epoch)
+		newest := func() *v1.TaskStatus {
+			s := &v1.TaskStatus{State: v1.TaskState_TASK_RUNNING.Enum()}
+			p.Describe(s)
+			return s
+		}
+		for i, result := range c.results {
+			now := epoch.Add(time.Duration(i) * time.Second)
+			if result == 'r' {
+				s := newest()
+				p = create()
+				p.Restore(s)
+				p.Resume(now)
+			}
+			p.Due(now, func(k Kind, a Attempt) { p.Result(now, k, a.Number, Outcome{Done: true, OK: result == '+'}) })
+			got += map[bool]string{true: "s", false: "."}[labels.IsStarting(newest())]
+			if s := newest(); result == '-' && (s.Healthy == nil || s.GetHealthy()) {
+				t.Errorf("%s, %s: got {%v} after a failure, want healthy: false", c.label, c.results, s)
+			}
+		}
+		if got != c.want {
+			t.Errorf("%s, %s: got %s, want %s", c.label, c.results, got, c.want)
+		}
+	}
+}

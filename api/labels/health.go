@@ -1,6 +1,10 @@
 package labels
 
-import "time"
+import (
+	"time"
+
+	v1 "mezzo/api/mesos/v1"
+)
 
 // StartPatience is a label of a task with a health check. Its value is a duration such as "10m". For that time after the
 // task's start, the agent reports failed checks but does not kill the task for them, unless the check has passed before.
@@ -12,3 +16,18 @@ const Forever = 100 * 365 * 24 * time.Hour
 // KeepUnhealthy is a label of a task with a health check. Its value is "true". The agent reports failed checks, but never
 // kills the task for them.
 const KeepUnhealthy = "mezzo.keep_unhealthy"
+
+// HealthStarting is a label of a status of a service's or job's task. Its value is "true". The task's health check has neither
+// passed nor used up its retries. The status may still say that the task is not healthy, as in Mesos.
+const HealthStarting = "mezzo.health_starting"
+
+// IsStarting reports whether a status, which may be nil, has the label HealthStarting.
+func IsStarting(s *v1.TaskStatus) bool { return Value(s.GetLabels(), HealthStarting) != "" }
+
+// ShownHealth returns the health in a status as people see it, or nil while the task is starting. s may be nil.
+func ShownHealth(s *v1.TaskStatus) *bool {
+	if s == nil || IsStarting(s) {
+		return nil
+	}
+	return s.Healthy
+}

@@ -29,8 +29,10 @@ type Task struct {
 	ID    string    `json:"id"` // unique only within its framework, and only among tasks that have not ended
 	Name  string    `json:"name"`
 	State TaskState `json:"state"`
-	// Healthy is the result of its health check. It is not set without one, or after the task has ended.
+	// Healthy is the result of its health check. It is not set without one, with HealthStarting, or after the task has ended.
 	Healthy *bool `json:"healthy,omitempty"`
+	// HealthStarting is set if it runs for a service or job, and its health check has neither passed nor used up its retries.
+	HealthStarting bool `json:"health_starting,omitempty"`
 	// Reason is that of its last status, in lower case and without "REASON_", such as "container_limitation_memory".
 	Reason string `json:"reason,omitempty"`
 	// Message explains why it ended, or what it waits for.

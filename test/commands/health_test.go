@@ -54,4 +54,19 @@ func testHealth(t *testing.T, c *native.Cluster) {
 			}
 		})
 	}
+	t.Run("starting", func(t *testing.T) { // as in Docker, until the check has passed or has used up its retries
+		proc := start(t, c, "run", "--name=slow", "--image="+c.Image, "--health-cmd=test -e up || { echo not-yet; false; }",
+			"--health-interval=200ms", "--health-grace=0", "--health-failures=100000", "--", "sh", "-c", "until test -e end; do sleep 0.1; done")
+		testenv.Until(t, "a check has failed", func() bool { return strings.Contains(run(t, c, "describe", "slow").stdout, "not-yet") })
+		if r := run(t, c, "ps"); !strings.Contains(r.stdout, "RUNNING (starting)") {
+			t.Errorf("ps:\n%s", r.stdout)
+		}
+		if all := run(t, c, "describe", "slow").stdout + proc.stderr.String(); strings.Contains(all, "unhealthy") {
+			t.Errorf("the task is called unhealthy:\n%s", all)
+		}
+		run(t, c, "exec", "slow", "--", "touch", "up")
+		testenv.Until(t, "the task is healthy", func() bool { return strings.Contains(run(t, c, "ps").stdout, "RUNNING (healthy)") })
+		run(t, c, "exec", "slow", "--", "touch", "end")
+		wait(t, proc)
+	})
 }

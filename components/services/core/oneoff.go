@@ -279,7 +279,7 @@ func (o oneOff) show(t *task, status *v1.TaskStatus) {
 // describe copies a status to what clients see.
 func (o oneOff) describe(t *task, status *v1.TaskStatus) {
 	shown := &o.OneOff.Shown
-	shown.State, shown.Started, shown.Healthy = stateName(t.State), t.Running, status.Healthy
+	shown.State, shown.Started, shown.Healthy = stateName(t.State), t.Running, labels.ShownHealth(status)
 	shown.Address = t.Address
 	notePull(o, status)
 	shown.Reason, shown.Message = "", readable.Cut(status.GetMessage(), maxOneOffMessageBytes)

@@ -73,7 +73,8 @@ func (t *task) describe(now time.Time, src *workload.Task) {
 	t.setState()
 	t.bad = t.isEnded && src.State != v1.TaskState_TASK_FINISHED && src.State != v1.TaskState_TASK_KILLED
 	t.memoryKilled = t.isEnded && latest.GetReason() == v1.TaskStatus_REASON_CONTAINER_LIMITATION_MEMORY
-	t.unhealthy = t.live && latest != nil && latest.Healthy != nil && !latest.GetHealthy()
+	healthy := labels.ShownHealth(latest)
+	t.unhealthy = t.live && healthy != nil && !*healthy
 	t.allocated = amountsOf(src.Resources)
 	t.id, t.name = strings.ToLower(string(src.ID)), strings.ToLower(t.shownName())
 	project, _, ok := strings.Cut(t.shownName(), "/")
@@ -185,7 +186,8 @@ func (t *task) show() api.Task {
 			out.ExitCode = &code
 		}
 		if t.live {
-			out.Healthy = latest.Healthy
+			out.Healthy = labels.ShownHealth(latest)
+			out.HealthStarting = out.State == api.TaskRunning && labels.IsStarting(latest)
 		}
 	}
 	if t.isUnconfirmed() {

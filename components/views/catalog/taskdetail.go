@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"mezzo/api/history"
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/readable"
 	api "mezzo/api/views"
@@ -113,7 +114,7 @@ func eventOf(s *v1.TaskStatus) api.Event {
 		e.Bad = state != v1.TaskState_TASK_FINISHED && state != v1.TaskState_TASK_KILLED
 	case s.Healthy != nil && s.GetHealthy():
 		e.What += " (healthy)"
-	case s.Healthy != nil:
+	case labels.ShownHealth(s) != nil:
 		e.What += " (unhealthy)"
 		e.Bad = true
 	}

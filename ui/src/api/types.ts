@@ -604,8 +604,10 @@ export interface Task {
   id: string;
   name: string;
   state: TaskState;
-  /** Healthy is the result of its health check. It is not set without one, or after the task has ended. */
+  /** Healthy is the result of its health check. It is not set without one, with HealthStarting, or after the task has ended. */
   healthy?: boolean;
+  /** HealthStarting is set if it runs for a service or job, and its health check has neither passed nor used up its retries. */
+  health_starting?: boolean;
   /** Reason is that of its last status, in lower case and without "REASON_", such as "container_limitation_memory". */
   reason?: string;
   /** Message explains why it ended, or what it waits for. */

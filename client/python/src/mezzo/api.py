@@ -2181,6 +2181,7 @@ class ViewsTask(TypedDict):
     framework: str
     framework_name: str
     guessed: NotRequired[bool]
+    health_starting: NotRequired[bool]
     healthy: NotRequired[bool]
     host: NotRequired[str]
     id: str
@@ -2221,6 +2222,7 @@ class ViewsTaskDetail(TypedDict):
     framework: str
     framework_name: str
     guessed: NotRequired[bool]
+    health_starting: NotRequired[bool]
     healthy: NotRequired[bool]
     host: NotRequired[str]
     id: str
