@@ -287,6 +287,7 @@ func (c *Core) connectAgent(a *agent, conn ConnID, h *hello) {
 	c.roster.Bind(a.ID, h.machine) // From now on, no other machine can reregister this agent.
 	c.roster.Locate(a.ID, h.ip, h.GetGeneration())
 	c.roster.SetDossier(a.ID, h.dossier)
+	a.unconfirmed = "" // the Hello shows which operations the agent has applied
 	c.connections[conn] = a
 	beat := c.presence.Connect(a.ID, h.GetBeats())
 	c.timers.Stop(a.timer)

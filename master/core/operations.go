@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -58,7 +59,7 @@ func (c *Core) convert(acc *acceptance, op *v1.Offer_Operation) {
 		err = checkUnanswered(c, acc, conversion.To.Len())
 	}
 	if err == nil {
-		err = c.operations.Check(f.ID, op)
+		err = cmp.Or(c.operations.Check(f.ID, op), checkDossier(c, a))
 	}
 	if err == nil {
 		err = c.reclaimer.checkReserve(acc, conversion.From)
@@ -104,7 +105,7 @@ func (c *Core) operateByOperator(ev Operate) error {
 	if err := operation.CheckVolumes(ev.Operation, a.Total, conversion, a.work.UserOf); err != nil {
 		return err
 	}
-	if err := operation.CheckSize(ev.Operation, a.Total, conversion); err != nil {
+	if err := cmp.Or(operation.CheckSize(ev.Operation, a.Total, conversion), checkDossier(c, a)); err != nil {
 		return fmt.Errorf("agent %s: %w", a.ID, err)
 	}
 	c.rescindDestroyed(a, ev.Operation, conversion)
@@ -120,6 +121,16 @@ func (c *Core) operateByOperator(ev Operate) error {
 	c.startOperation("", a, ev.Operation, conversion)
 	c.cycle.Request(c.now, a.ID)
 	return nil
+}
+
+// checkDossier returns an error if the agent's dossier is full and can't be pruned yet. Pruning could drop a reservation whose
+// UNRESERVE gets lost, and the master would then refuse the agent. The error applies to all operations of all accounts, so
+// that no tenant can keep the agent from catching up.
+func checkDossier(c *Core, a *agent) error {
+	if a.unconfirmed == "" || !proof.IsFull(c.roster.Get(a.ID).Dossier, a.Total) {
+		return nil
+	}
+	return fmt.Errorf("the agent has yet to confirm earlier operations; try again in a few seconds: %w", errs.Exhausted)
 }
 
 // rescindDestroyed rescinds all offers of the volumes that a DESTROY removes. A shared volume can be in

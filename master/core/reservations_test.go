@@ -9,8 +9,10 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
+	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/master/core"
 )
 
 // labeled returns n different reservations of a principal for its own role, whose labels count from first.
@@ -175,16 +177,7 @@ func BenchmarkReservations(b *testing.B) {
 // reservations the master remembers at that moment. Otherwise a tenant with a quota could make the master refuse the agent forever.
 func TestLostUnreserve(t *testing.T) {
 	for ended := range 80 {
-		w := newWorld(t, closedCluster)
-		run := func(line, input string) string {
-			cmd, args, err := datadriven.ParseLine(line)
-			if err != nil {
-				t.Fatal(err)
-			}
-			w.out = &strings.Builder{}
-			commands[cmd](w, &datadriven.TestData{Cmd: cmd, CmdArgs: args, Input: input})
-			return w.out.String()
-		}
+		run := closedScript(t)
 		confirmed := func(operation string) {
 			run("operate a1", operation)
 			run("operated a1 - - OPERATION_FINISHED -", "")
@@ -202,5 +195,61 @@ func TestLostUnreserve(t *testing.T) {
 		if got := run("hello a1 id=a1 machine=m1", "resources cpus:3 cpus(r,p):1 mem(r,p):1"); !strings.Contains(got, "Welcome") {
 			t.Errorf("after %d ended reservations: %s", ended, got)
 		}
+	}
+}
+
+// closedScript returns a function that runs a command of the histories in a new closed cluster, and returns its output.
+func closedScript(t *testing.T) func(line, input string) string {
+	w := newWorld(t, closedCluster)
+	return func(line, input string) string {
+		cmd, args, err := datadriven.ParseLine(line)
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.out = &strings.Builder{}
+		commands[cmd](w, &datadriven.TestData{Cmd: cmd, CmdArgs: args, Input: input})
+		return w.out.String()
+	}
+}
+
+// TestFloodOfOperations lets one tenant make and end reservations for many roles, while the agent confirms nothing.
+// The agent must still be able to return with a reservation whose UNRESERVE it never got.
+func TestFloodOfOperations(t *testing.T) {
+	const kinds = 50
+	var all []string
+	for i := range kinds {
+		all = append(all, fmt.Sprintf("k%d:1", i))
+	}
+	free := "cpus:4;mem:4096;" + strings.Join(all, ";")
+	hello := func(id *v1.AgentID, conn core.ConnID, total string) core.AgentHello {
+		info := &v1.AgentInfo{Id: id, Hostname: new("h"), Resources: mustResources(t, total)}
+		return core.AgentHello{Conn: conn, Machine: "m", Hello: &link.Hello{Agent: info, Address: "h:5051"}}
+	}
+	h := newHoardWith(t, closedCluster, 0, nil)
+	h.do(hello(nil, 1, free+";disk(p,p):1"))
+	h.limit("p", "cpus:10")
+	unreserveOf := func(list []*v1.Resource) *v1.Offer_Operation {
+		return &v1.Offer_Operation{
+			Type: v1.Offer_Operation_UNRESERVE.Enum(), Id: &v1.OperationID{Value: new("o")},
+			Unreserve: &v1.Offer_Operation_Unreserve{Resources: list},
+		}
+	}
+	cycle := func(role string, first ...*v1.Offer_Operation) string {
+		list := mustResources(t, strings.ReplaceAll(strings.Join(all, ";"), ":", "("+role+",p):"))
+		name := fmt.Sprint("p#", len(h.ids))
+		h.join(name, []string{role}, nil)
+		h.seconds(1)
+		return h.finish(name, append(first, reserveOf(list...), unreserveOf(list))...)
+	}
+	refusal := cycle("p", unreserveOf(mustResources(t, "disk(p,p):1")))
+	for i := 0; i < 30 && refusal == ""; i++ {
+		refusal = cycle(fmt.Sprint("p/", i))
+	}
+	if !strings.Contains(refusal, "has yet to confirm") {
+		t.Errorf("got the refusal %q", refusal)
+	}
+	h.do(hello(&v1.AgentID{Value: new("M-S0")}, 2, free+";disk(p,p):1"))
+	if got := cycle("p/last"); got != "" || !strings.Contains(fmt.Sprint(h.core.Snapshot().Sort().Agents[0].Total), "disk(") {
+		t.Errorf("the agent has not returned with its reservation; an operation gives %q", got)
 	}
 }

@@ -15,7 +15,7 @@ import (
 // list is twice as long as necessary, plus slack entries.
 const slack = 32
 
-// maxUnconfirmed is the number of entries up to which a dossier is not pruned while its agent has unconfirmed operations.
+// maxUnconfirmed is the number of entries beyond which a dossier must be pruned before the next operation.
 // The 512 reservations of all tenants can make a dossier about that long anyway.
 const maxUnconfirmed = 1100
 
@@ -71,17 +71,26 @@ func CheckReserved(total resources.Resources, dossiers []*pb.Dossier, hasQuota f
 // It also allows those of the earlier dossiers, unless these have become too many.
 func WithReserved(proofs [][]byte, total resources.Resources, earlier ...*pb.Dossier) *pb.Dossier {
 	amounts, before := reserved(total), ceilings(earlier)
-	if len(before) > 2*len(amounts)+slack {
+	if isTooLong(len(before), len(amounts)) {
 		before = nil
 	}
 	return merged(proofs, amounts, before)
+}
+
+func isTooLong(entries, needed int) bool { return entries > 2*needed+slack }
+
+// IsFull reports whether dossier l, which may be nil, must be pruned before the next operation on an agent with this total.
+// AfterOperation prunes it only if the agent has confirmed all earlier operations.
+func IsFull(l *pb.Dossier, total resources.Resources) bool {
+	n := len(l.GetReserved())
+	return n > maxUnconfirmed && isTooLong(n, len(reserved(total)))
 }
 
 // AfterOperation returns dossier l, updated for an operation that changes the agent's total from before to after.
 // The operation may never reach the agent, so the result allows both totals. confirmed means that the agent has applied
 // all earlier operations. Otherwise the agent may still have any reservation in l.
 func AfterOperation(l *pb.Dossier, before, after resources.Resources, confirmed bool) *pb.Dossier {
-	if n := len(l.GetReserved()); confirmed && n > slack || n > maxUnconfirmed {
+	if confirmed && len(l.GetReserved()) > slack {
 		l = WithReserved(l.GetProofs(), before, l)
 	}
 	return merged(l.GetProofs(), reserved(after), ceilings([]*pb.Dossier{l}))
