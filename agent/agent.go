@@ -306,7 +306,8 @@ func (a *Agent) assemble(ctx context.Context, d Deps) error {
 		Network: d.Network, Debug: d.Debug, History: a.loop.records.archive.Find, Blobs: blobServer(a.loop.disk, d, apiGuard),
 		ViewOf: a.loop.viewOf, FindTokens: a.cfg.Guard.Login.Executors, Metrics: d.Metrics, ImportHeadroom: a.cfg.GCDiskHeadroom,
 		Steps: a.loop.steps, Gate: &a.loop.containers.gate, HasCertificate: d.Identity != nil,
-		AwaitVolume: func(ctx context.Context, dir string) error { return a.loop.volumes.await(ctx, dir, func(string) {}) },
+		PrepareImport: a.loop.disk.guard.PrepareCopy,
+		AwaitVolume:   func(ctx context.Context, dir string) error { return a.loop.volumes.await(ctx, dir, func(string) {}) },
 	})
 	return nil
 }
@@ -382,7 +383,7 @@ func (a *Agent) initLoopParts(d Deps) error {
 	l.containers.onExit = l.usage.reportFinal
 	l.sandboxes = &collector{
 		inbox: l.inbox, log: a.log, workDir: cfg.WorkDir, delay: cfg.GCDelay, headroom: cfg.GCDiskHeadroom,
-		archive: records, step: l.step, projects: d.Projects, garbage: sandbox.Collector{WorkDir: cfg.WorkDir},
+		archive: records, step: l.step, projects: d.Projects, disk: l.disk.guard.Status, garbage: sandbox.Collector{WorkDir: cfg.WorkDir},
 	}
 	l.executors = &executors{
 		inbox: l.inbox, log: a.log, core: l.core, step: l.step, streams: make(map[ids.ContainerID]chan *executor.Event),

@@ -8,6 +8,7 @@ import (
 
 	"mezzo/agent/anonymous"
 	"mezzo/agent/core"
+	"mezzo/agent/diskguard"
 	"mezzo/agent/launch"
 	"mezzo/agent/sandbox"
 	"mezzo/api/errs"
@@ -38,8 +39,9 @@ func (k keptVolumes) Prepare(ctx context.Context, target string) (source string,
 		if err := k.ensureNamed(p, name); err != nil {
 			return err
 		}
-		k.disk.guard.PrepareVolume(req.Dir, k.launch.DiskBytes)
-		return nil
+		return k.disk.guard.Prepare(ctx, diskguard.NewContainer{
+			ID: id, Principal: p.Principal, LimitBytes: k.launch.DiskBytes, Volumes: []string{req.Dir},
+		})
 	}
 	return source, k.slot.whileWaiting(ctx, func() error { return k.anonymous.Prepare(ctx, id, req) })
 }

@@ -98,7 +98,7 @@ func (w *diskWatch) notice(change any) {
 	switch change := change.(type) {
 	case core.Adopt:
 		w.adopted[change.Container] = true
-	case core.Launched, core.Exited, core.Act, core.Resize:
+	case core.Launched, core.LaunchFailed, core.Exited, core.Destroyed, core.Act, core.Resize:
 	default:
 		return
 	}
@@ -111,11 +111,13 @@ func (w *diskWatch) notice(change any) {
 func (w *diskWatch) refresh(v *core.View) {
 	w.due = nil
 	var all []diskguard.Target
+	launching := make(map[ids.ContainerID]bool)
 	for _, f := range v.Frameworks {
 		for _, x := range f.Executors {
 			// Skip the executors of task groups, which have no process, and those that are still being
 			// launched, whose PID is 0.
 			if !x.Exists || x.Group || x.PID == 0 {
+				launching[x.Container] = x.Exists
 				continue
 			}
 			t := w.target(v, diskguard.Member{Container: x.Container, PID: x.PID}, x.Run, x.DiskBytes)
@@ -130,6 +132,9 @@ func (w *diskWatch) refresh(v *core.View) {
 		}
 		for _, k := range f.Tasks {
 			if !k.Exists || k.Custom || k.State != task.Running && k.State != task.Killing {
+				if !k.Custom {
+					launching[k.Container] = k.Exists
+				}
 				continue
 			}
 			t := w.target(v, diskguard.Member{Container: k.Container, PID: k.PID}, k.Run, k.DiskBytes)
@@ -140,6 +145,7 @@ func (w *diskWatch) refresh(v *core.View) {
 		}
 	}
 	w.guard.Set(all)
+	w.guard.SetLaunching(launching)
 }
 
 // target describes a container and those nested in it.
@@ -193,8 +199,15 @@ func (w *diskWatch) admit(ctx context.Context, e core.Launch) (_ context.Context
 	for _, v := range e.Plan.Volumes {
 		volumes = append(volumes, v.Host)
 	}
-	if !e.Owner.Nested { // the files of a nested container count towards its parent
-		w.guard.Prepare(e.Plan.Spec.Sandbox, volumes, e.DiskBytes)
+	if !e.Owner.Nested {
+		c := diskguard.NewContainer{
+			ID: e.Container, Principal: e.Plan.Principal, LimitBytes: e.DiskBytes, Sandbox: e.Plan.Spec.Sandbox, Volumes: volumes,
+		}
+		if err := w.guard.Prepare(ctx, c); err != nil {
+			return nil, nil, err
+		}
+	} else if e.Outermost != (workdir.Run{}) { // the files of a nested container count towards its parent
+		w.guard.AddDir(e.Outermost.Path(w.workDir), e.Plan.Spec.Sandbox)
 	}
 	return w.guard.Admit(ctx, diskguard.Launch{
 		Principal: e.Plan.Principal, ReservedBytes: e.DiskBytes, Volumes: volumes, Nested: e.Owner.Nested,

@@ -42,24 +42,35 @@ func (f *fakeContainers) fillLayer(t *testing.T, files, bytes int) {
 // fakeProjects stands in for the file system's project quotas, and records the limits that are set.
 type fakeProjects struct {
 	mu     sync.Mutex
-	limits map[string]tenantfs.Use // by the directory's base name, which is the container ID
+	ids    map[string]uint32 // by the directory's base name, which is the container ID
+	limits map[uint32]tenantfs.Use
 }
 
 // Count returns arbitrary numbers, which no test checks.
 func (p *fakeProjects) Count() (total, free int, err error) { return 5001, 5000, nil }
 
-func (p *fakeProjects) Assign(string, bool) error        { return nil }
-func (p *fakeProjects) HasOwn(string) bool               { return false }
-func (p *fakeProjects) Join(_, _ string) error           { return nil }
-func (p *fakeProjects) Allow(string, int64, int64) error { return nil }
+func (p *fakeProjects) Shared() uint32                                 { return 1 }
+func (p *fakeProjects) IsOwn(id uint32) bool                           { return id > 1 }
+func (p *fakeProjects) Get(uint32) (used, quota tenantfs.Use, _ error) { return used, quota, nil }
+func (p *fakeProjects) AssignFree(dir string, _ bool) (uint32, error)  { return 2, p.Assign(dir, 2) }
 
-// Limit records the first limit of a directory.
-func (p *fakeProjects) Limit(dir string, bytes, inodes int64) error {
+func (p *fakeProjects) Of(dir string) (uint32, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if _, known := p.limits[filepath.Base(dir)]; !known {
-		p.limits[filepath.Base(dir)] = tenantfs.Use{Bytes: bytes, Files: inodes}
-	}
+	return p.ids[filepath.Base(dir)], nil
+}
+
+func (p *fakeProjects) Assign(dir string, id uint32) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.ids[filepath.Base(dir)] = id
+	return nil
+}
+
+func (p *fakeProjects) Limit(id uint32, quota tenantfs.Use) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.limits[id] = quota
 	return nil
 }
 
@@ -67,7 +78,7 @@ func (p *fakeProjects) Limit(dir string, bytes, inodes int64) error {
 // that a task without a disk resource gets no limit of its own.
 func TestProjectQuota(t *testing.T) {
 	m := startMaster(t)
-	p := &fakeProjects{limits: make(map[string]tenantfs.Use)}
+	p := &fakeProjects{ids: make(map[string]uint32), limits: make(map[uint32]tenantfs.Use)}
 	f := newFakeContainers()
 	f.projects = p
 	a, err := newAgentOn(t, m.addr, f, func(c *Config) { c.EnforceContainerDiskQuota = true })
@@ -85,10 +96,10 @@ func TestProjectQuota(t *testing.T) {
 	startTask(a, s, "unlimited", "sleep")
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	got := p.limits[string(a.containers.containerOf("limited"))]
+	got := p.limits[p.ids[string(a.containers.containerOf("limited"))]]
 	want := tenantfs.Use{Bytes: 1 << 20, Files: oneMiBFileLimit}
-	if len(p.limits) != 1 || got != want {
-		t.Errorf("got quotas %v, want only one, of 1 MiB, for the limited task", p.limits)
+	if got != want || p.ids[string(a.containers.containerOf("unlimited"))] != p.Shared() {
+		t.Errorf("got the projects %v with the quotas %v, want 1 MiB for the limited task, and the shared project for the other", p.ids, p.limits)
 	}
 }
 

@@ -21,15 +21,16 @@ import (
 type collector struct {
 	*inbox // runs workers, and posts their results to the loop
 
-	log      *slog.Logger
-	workDir  string
+	log      *slog.Logger     // the agent's log
+	workDir  string           // the agent's work_dir
 	delay    time.Duration    // how long a sandbox is kept on an empty disk
 	headroom float64          // fraction of the disk, from 0 to 1, that sandboxes should leave free
 	archive  *history.Archive // the history of ended tasks
 	step     func(core.Event) // applies an event to the core; call it only on the loop
 
-	projects diskguard.Projects // may be nil
-	garbage  sandbox.Collector  // only the worker of the collection uses it
+	projects diskguard.Projects       // may be nil
+	disk     func() *diskguard.Status // returns the newest state of the disk
+	garbage  sandbox.Collector        // only the worker of the collection uses it
 
 	busy  bool // a collection is under way
 	stats httpapi.Sandboxes
@@ -66,7 +67,14 @@ func (g *collector) collect(v *core.View) {
 		}}
 		if g.projects != nil { // a sandbox keeps its project ID, so garbage must leave a quarter of them to new tasks
 			total, free, _ := g.projects.Count() // after an error, both are 0
-			rules.MissingProjects, rules.HasProject = total/4-free, g.projects.HasOwn
+			rules.MissingProjects = total/4 - free
+			rules.HasProject = func(dir string) bool {
+				id, _ := g.projects.Of(dir) // after an error, it is 0
+				return g.projects.IsOwn(id)
+			}
+			// The kernel counts old sandboxes towards their tenant's share, and the tenant can't delete them.
+			bytes, files := space.Minimum()
+			rules.Spent, rules.KeepIfSpent = g.disk().Spent(), tenantfs.Use{Bytes: int64(bytes / 4), Files: int64(files / 4)}
 		}
 		c, err := g.garbage.Collect(rules)
 		if err != nil {

@@ -117,8 +117,8 @@ type Deps struct {
 	// Progress is called while the image for a container is fetched, a few times a second at most. It may be
 	// nil.
 	Progress func(ids.ContainerID, images.Progress)
-	// NewWritable is called for each new, empty directory that a container will write to: the directories of its writable
-	// layer, and the directory of its image's volumes. The sandbox identifies the container. NewWritable may be nil.
+	// NewWritable is called for each new directory that a container will write to: those of its writable layer, of its
+	// image's volumes, and of its files in /etc. The sandbox identifies the container. NewWritable may be nil.
 	NewWritable func(sandbox, dir string)
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -57,6 +58,9 @@ func (c *Containerizer) setUpNameService(s *Spec, o *specs.Spec, users *userMapp
 		return fmt.Errorf("name service: %w", err)
 	}
 	readOnly := !s.Docker || s.ReadOnlyRoot
+	if !readOnly {
+		c.writable(s.Sandbox, filepath.Dir(c.etc.Path(string(s.ID), etcfiles.Hosts)))
+	}
 	for _, name := range names {
 		o.Mounts = slices.DeleteFunc(o.Mounts, func(m specs.Mount) bool { return m.Destination == "/etc/"+name })
 		mountBeforeSandbox(s, o, bindFile(c.etc.Path(string(s.ID), name), "/etc/"+name, readOnly))

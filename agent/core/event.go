@@ -184,6 +184,7 @@ type (
 		Owner     Owner
 		Run       workdir.Run // the sandbox; for a container nested in a task group, the group's sandbox
 		Dir       string      // sandbox of a nested or standalone container, below the work_dir; else empty
+		Outermost workdir.Run // for a nested container, the sandbox of the enclosing task, executor or group; else zero
 		Plan      launch.Plan
 		DiskBytes int64 // disk space that the sandbox may use; 0: no limit
 		// After lists the containers that must be gone before this one starts.

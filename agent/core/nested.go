@@ -80,6 +80,11 @@ func (c *Core) planNested(call *agent.Call_LaunchContainer, g *grant.Grant) (*ne
 		if f := c.findFramework(child.Framework); f != nil {
 			params.Framework = f.info
 		}
+		if e := c.taskIn(child.Outermost); e != nil {
+			effect.Outermost = e.sandbox()
+		} else if x := c.executorIn(child.Outermost); x != nil {
+			effect.Outermost = x.sandbox()
+		}
 		params.Role = c.roleIn(child.Outermost)
 		params.Executor = child.Executor
 		params.Parent = child.Parent

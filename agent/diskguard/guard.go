@@ -98,8 +98,7 @@ type Status struct {
 	// ReleasedBytes is the part of the free space that belongs to reservations. It is 0 unless the disk is short.
 	ReleasedBytes int64
 
-	lend      space.Use                     // see space.Decision
-	holdback  int64                         // likewise
+	holdback  int64                         // see space.Decision
 	barred    map[string]bool               // likewise
 	held      map[string]space.Use          // likewise
 	spent     map[string]bool               // likewise
@@ -123,13 +122,13 @@ type Guard struct {
 	measured chan measurement
 	workers  sync.WaitGroup
 	outside  // has locks of its own
+	quotas   quotas
 
 	// Only Run's goroutine uses the fields below.
 	entries    []*entry // the targets, oldest first
 	policy     space.Policy
 	layers     layerDisk      // the disk of layerDir
 	decision   space.Decision // the newest, for both disks
-	lend       space.Use      // the room for borrowers when all quotas were last updated
 	setAside   setAside
 	room       int64     // the free bytes at the latest step, including those of setAside
 	shrankAt   time.Time // when room last fell
@@ -151,11 +150,12 @@ type layerDisk struct {
 // entry is what the Guard knows about a Target.
 type entry struct {
 	Target
-	last      measurement // zero before the first
-	measuring time.Time   // when the measurement that is under way began; zero if there is none
-	mostRoom  int64       // the most bytes that were free since the newest measurement began
-	pledged   bool        // see space.Container
-	extension *extension  // nil unless its files are extended
+	last      measurement  // zero before the first
+	measuring time.Time    // when the measurement that is under way began; zero if there is none
+	mostRoom  int64        // the most bytes that were free since the newest measurement began
+	pledged   bool         // see space.Container
+	extension *extension   // nil unless its files are extended
+	claim     *space.Claim // its projects; nil until they have been looked up
 
 	applied     bool      // its cgroups are in the state that stopped describes
 	stopped     bool      // it is paused or frozen
@@ -176,6 +176,7 @@ func New(cfg Config) *Guard {
 		layers: layerDisk{policy: space.Policy{MaxSetAside: 1}},
 		wake:   make(chan struct{}, 1), hurry: make(chan struct{}, 1), measured: make(chan measurement),
 		setAside: setAside{dir: filepath.Join(cfg.WorkDir, "meta")},
+		quotas:   quotas{requests: make(chan func())},
 	}
 	g.device.Add(cfg.WorkDir)
 	g.layerDir = OnOtherDisk(cfg.WorkDir, cfg.LayerDirs)
@@ -247,6 +248,8 @@ func (g *Guard) Run(ctx context.Context) {
 			g.updateEntries(ctx)
 		case <-g.hurry:
 			g.hurriedAt = time.Now()
+		case request := <-g.quotas.requests:
+			request()
 		case m := <-g.measured:
 			g.record(ctx, m)
 		}
@@ -263,6 +266,7 @@ func (g *Guard) find(id ids.ContainerID) *entry {
 
 // updateEntries takes over the targets of the latest call of Set.
 func (g *Guard) updateEntries(ctx context.Context) {
+	g.quotas.endLaunches() // first, so that the targets are at least as new as the list of launches
 	targets := *g.targets.Load()
 	current := make(map[ids.ContainerID]Target, len(targets))
 	for _, t := range targets {
@@ -275,6 +279,9 @@ func (g *Guard) updateEntries(ctx context.Context) {
 			e.extension.stop()
 		}
 		e.applied = e.applied && (!e.stopped || slices.Equal(t.Members, e.Members))
+		if !slices.Equal(t.Volumes, e.Volumes) {
+			e.claim = nil
+		}
 		e.Target = t
 		return !ok
 	})
@@ -298,6 +305,7 @@ func (g *Guard) step(ctx context.Context) time.Duration {
 	if err != nil {
 		return time.Second // the agent's conditions report a disk that fails
 	}
+	quotas := g.readQuotas(&disk)
 	now, before := time.Now(), g.decision
 	room := int64(disk.FreeBytes) + g.setAside.bytes
 	if room < g.room {
@@ -305,12 +313,12 @@ func (g *Guard) step(ctx context.Context) time.Duration {
 	}
 	g.room = room
 	if g.cfg.Enforce {
-		d := space.Disk{Space: disk, SetAside: g.setAside.bytes}
+		d := space.Disk{Space: disk, SetAside: g.setAside.bytes, Quotas: quotas}
 		d.Idle, d.IdleAt = g.idle.byTenant()
 		g.decision = g.policy.Step(now, d, g.containers())
 		g.addLayerDisk(now)
 	}
-	g.followLend() // before a container is thawed, which would otherwise find its quota used up
+	g.setQuotas() // before a container is thawed, which would otherwise find its quota used up
 	g.applyStates(now)
 	if e := g.find(g.decision.Evict); e != nil {
 		g.cfg.Evict(e.Container, e.use())
@@ -338,6 +346,8 @@ func (g *Guard) pace(now time.Time, disk diskspace.Space) time.Duration {
 	const bytesPerMilli, filesPerMilli = 4 << 20, 200
 	slowest := time.Second
 	switch {
+	case g.quotas.unfinished:
+		return fastest
 	case len(g.entries) == 0 || !g.cfg.Enforce:
 		return slowest
 	case now.Sub(g.shrankAt) < quietAfter && slices.ContainsFunc(g.entries, func(e *entry) bool { return e.ReservedBytes > 0 }):
@@ -349,6 +359,9 @@ func (g *Guard) pace(now time.Time, disk diskspace.Space) time.Duration {
 	shared := g.decision.Shared - g.decision.Holdback
 	if g.layerDir != "" {
 		shared = min(shared, g.layers.shared)
+	}
+	if now.Sub(g.shrankAt) < quietAfter { // a writer must get more room before it reaches its quota
+		shared = min(shared, g.decision.Tightest)
 	}
 	return min(slowest, max(fastest, time.Duration(shared/bytesPerMilli)*time.Millisecond))
 }
@@ -498,7 +511,7 @@ func (g *Guard) nameLargest(disk diskspace.Space) {
 func (g *Guard) publish(room int64) {
 	s := &Status{
 		Containers: make(map[ids.ContainerID]Use, len(g.entries)), stoppedAt: make(map[ids.ContainerID]time.Time),
-		SetAsideBytes: g.setAside.bytes, MissingBytes: g.decision.Missing, lend: g.lend, held: g.decision.Held, spent: g.decision.Spent,
+		SetAsideBytes: g.setAside.bytes, MissingBytes: g.decision.Missing, held: g.decision.Held, spent: g.decision.Spent,
 		holdback: g.decision.Holdback, barred: g.decision.Barred,
 	}
 	if g.setAside.lastErr != "" || g.inMemory() {

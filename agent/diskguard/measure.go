@@ -180,7 +180,6 @@ func (g *Guard) record(ctx context.Context, m measurement) {
 	}
 	e.last = m
 	g.changed = true
-	g.updateQuotas(e)
 	g.updateExtension(ctx, e)
 	// When a task of an executor ends, the executor loses a part of its limit, and that task's volumes. A measurement that
 	// began earlier still includes them.

@@ -1,156 +1,237 @@
 package diskguard
 
-import (
-	"errors"
-	"io"
-	"io/fs"
-	"os"
-	"slices"
+// This file reads the kernel's figures for the projects, and sets the quotas that package space has decided. A file system with
+// project quotas then refuses a write at once, which measuring can't do.
 
-	"golang.org/x/sys/unix"
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/singleflight"
 
 	"mezzo/agent/sandbox"
 	"mezzo/agent/space"
+	"mezzo/api/ids"
+	"mezzo/internal/diskspace"
 	"mezzo/internal/tenantfs"
 )
 
-// This file lets a file system with project quotas refuse writes at once, which measuring can't do.
-//
-// A container with a limit has one project for its sandbox and its layer. All other containers share one project. Each
-// volume has a project of its own, because it outlives its containers and may have several. After each measurement, each
-// project of a container gets room for all that the container may still write.
+// quotas is the part of a Guard that only project quotas need.
+type quotas struct {
+	requests  chan func()                // Run calls each, and then takes a step
+	launching atomic.Pointer[launchList] // of the latest call of SetLaunching
+	assigning singleflight.Group         // by directory
 
-// Projects limits directories with the project quotas of a file system. *projquota.Projects implements it.
-type Projects interface {
-	// Assign gives a directory a project of its own, or the shared project. It changes nothing if the directory has one.
-	Assign(dir string, shared bool) error
-	// Join adds a directory to the project of another, if that has one.
-	Join(dir, other string) error
-	// Limit sets the quota of a directory's own project, if it has one.
-	Limit(dir string, bytes, inodes int64) error
-	// Allow lets a directory's project, if it has one, grow by this much.
-	Allow(dir string, bytes, inodes int64) error
-	// HasOwn reports whether a directory has a project of its own.
-	HasOwn(dir string) bool
-	Count() (total, free int, err error)
+	// Only Run's goroutine uses the fields below.
+	launches   map[ids.ContainerID]launchClaim // the containers that Prepare has seen, and that are no targets yet
+	waiting    []chan<- error                  // the calls of Prepare that wait for their quotas
+	used       map[space.Project]space.Use     // see space.Quotas
+	limits     map[space.Project]space.Use     // the quotas of the projects that are claimed, or were until now
+	readAllAt  time.Time                       // when the figures of unclaimed projects were last read
+	unfinished bool                            // the latest step has raised no quota, so the next must come soon
+	failed     error                           // the errors of this step
+	lastErr    string                          // as last logged; empty after a step without an error
 }
 
-// Prepare gives a new sandbox and its volumes their quotas, before their container starts. limitBytes is 0 if the container has
-// no limit. A failure is only logged, because the measurements enforce the limits too.
-func (g *Guard) Prepare(sandboxDir string, volumes []string, limitBytes int64) {
-	p := g.cfg.Projects
+type launchClaim struct {
+	space.Claim
+	since time.Time
+}
+
+type launchList struct {
+	containers map[ids.ContainerID]bool
+	at         time.Time
+}
+
+// SetLaunching lists the containers that exist, but were not in the latest call of Set. The directories of all others lose the room that
+// Prepare gave them. The Guard keeps the map.
+func (g *Guard) SetLaunching(containers map[ids.ContainerID]bool) {
+	g.quotas.launching.Store(&launchList{containers, time.Now()})
+	notify(g.wake)
+}
+
+func (q *quotas) endLaunches() {
+	if list := q.launching.Load(); list != nil {
+		maps.DeleteFunc(q.launches, func(id ids.ContainerID, l launchClaim) bool { return l.since.Before(list.at) && !list.containers[id] })
+	}
+}
+
+// ask has Run's goroutine call request, unless ctx ends first.
+func (q *quotas) ask(ctx context.Context, request func()) {
+	select {
+	case q.requests <- request:
+	case <-ctx.Done():
+	}
+}
+
+// claimForLaunch adds to the claim of a launch, and waits until its projects have their quotas.
+func (g *Guard) claimForLaunch(ctx context.Context, c space.Claim) error {
+	q, done := &g.quotas, make(chan error, 1)
+	q.ask(ctx, func() {
+		if q.launches == nil {
+			q.launches = make(map[ids.ContainerID]launchClaim)
+		}
+		earlier := q.launches[c.Container]
+		c.Own, c.Others = union(earlier.Own, c.Own), union(earlier.Others, c.Others)
+		q.launches[c.Container] = launchClaim{c, time.Now()}
+		q.waiting = append(q.waiting, done)
+	})
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func union(a, b []space.Project) []space.Project {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
+}
+
+// limitOf returns space.Claim.Limit for a container's limit.
+func limitOf(bytes int64) space.Use {
+	if bytes == 0 {
+		return space.Use{}
+	}
+	return space.Use(sandbox.Limit(bytes))
+}
+
+// claimOf returns the claim of a target.
+func (g *Guard) claimOf(e *entry) space.Claim {
+	c := e.claim
+	if c == nil {
+		c = &space.Claim{Container: e.Container, Tenant: g.tenantOf(e.Principal)}
+		e.claim = c
+		for i, dir := range slices.Concat(e.Dirs[:1], e.Volumes) {
+			find := g.projectOfVolume
+			if i == 0 {
+				find = g.cfg.Projects.Of
+			}
+			id, err := find(dir)
+			if id != 0 {
+				g.addProject(c, &c.Own, id)
+			}
+			c.Partial = c.Partial || id == 0 && g.device.Has(dir)
+			if err != nil && !errors.Is(err, fs.ErrNotExist) {
+				e.claim, g.quotas.failed = nil, errors.Join(g.quotas.failed, err) // the next step tries again
+			}
+		}
+	}
+	c.Limit = limitOf(e.LimitBytes)
+	if e.LimitBytes > 0 {
+		c.Limit.Bytes += e.last.forgiven
+	}
+	return *c
+}
+
+// readQuotas returns the claims and the kernel's figures, or nil if the disk has no project quotas. A task may write or delete
+// meanwhile, and its tenant must not gain room by that. So readQuotas reads the free space again, and keeps the lower amounts in disk.
+func (g *Guard) readQuotas(disk *diskspace.Space) *space.Quotas {
+	q := &g.quotas
+	if g.cfg.Projects == nil {
+		return nil
+	}
+	if q.used == nil {
+		q.used, q.limits = make(map[space.Project]space.Use), make(map[space.Project]space.Use)
+	}
+	var claims []space.Claim
+	for _, e := range g.entries {
+		claims = append(claims, g.claimOf(e))
+	}
+	for id, l := range q.launches {
+		if g.find(id) == nil {
+			claims = append(claims, l.Claim)
+		}
+	}
+	for _, c := range claims {
+		for _, id := range slices.Concat(c.Own, c.Others) {
+			q.limits[id] = space.Use{}
+		}
+	}
+	// There can be thousands of unclaimed projects, and they can only shrink.
+	if since := time.Since(q.readAllAt); since >= g.cfg.Interval || since >= time.Second && len(g.decision.Spent) > 0 {
+		q.readAllAt = time.Now()
+		for id := range q.used {
+			if used, _, err := g.cfg.Projects.Get(id); err == nil && used.Files == 0 {
+				delete(q.used, id)
+			} else if err == nil {
+				q.used[id] = space.Use(used)
+			}
+		}
+	}
+	for id := range q.limits {
+		used, limit, err := g.cfg.Projects.Get(id)
+		q.failed = errors.Join(q.failed, err)
+		if err == nil {
+			q.used[id], q.limits[id] = space.Use(used), space.Use(limit)
+		}
+	}
+	if after, err := diskspace.Of(g.cfg.WorkDir); err == nil {
+		disk.FreeBytes, disk.FreeInodes = min(disk.FreeBytes, after.FreeBytes), min(disk.FreeInodes, after.FreeInodes)
+	}
+	return &space.Quotas{Claims: claims, Used: q.used}
+}
+
+// unclaimedRoom is the room of a project whose containers have ended. It is small, because a task can pass an open file on to another.
+// It is not zero, because XFS also limits root, and the agent keeps a few files beside a volume's data.
+var unclaimedRoom = space.Use{Bytes: 32 << 10, Files: 4}
+
+// setQuotas gives each project the room of the newest decision. It lowers quotas before it raises any, so that two projects never have
+// the same room. If a project has taken room just before it lost that room, the decision is out of date, and the raises must wait.
+func (g *Guard) setQuotas() {
+	q, p := &g.quotas, g.cfg.Projects
 	if p == nil {
 		return
 	}
-	g.logQuota(p.Assign(sandboxDir, limitBytes == 0))
-	setFirstQuota(g, sandboxDir, limitBytes)
-	for _, dir := range volumes {
-		g.PrepareVolume(dir, limitBytes)
-	}
-}
-
-// PrepareVolume is like Prepare for one more volume, which only the container's image has revealed.
-func (g *Guard) PrepareVolume(dir string, limitBytes int64) {
-	inUse := func(t Target) bool { return slices.Contains(t.Volumes, dir) }
-	if g.cfg.Projects == nil || !g.device.Has(dir) || slices.ContainsFunc(*g.targets.Load(), inUse) {
-		return // the next measurement sets the quota of a volume that is in use
-	}
-	// A volume that has files keeps its project, or its lack of one. Links and sockets can't be moved to another
-	// project, and the kernel would then refuse to rename them.
-	if isEmpty(dir) {
-		g.logQuota(g.cfg.Projects.Assign(dir, false))
-	}
-	setFirstQuota(g, dir, limitBytes)
-}
-
-// PrepareCopy gives a new incoming copy a project, which its files can't get later. The first container sets the quota.
-func (g *Guard) PrepareCopy(dir string) {
-	if g.cfg.Projects != nil && g.device.Has(dir) && isEmpty(dir) {
-		g.logQuota(g.cfg.Projects.Assign(dir, false))
-	}
-}
-
-func setFirstQuota(g *Guard, dir string, limitBytes int64) {
-	if limit, lend := sandbox.Limit(limitBytes), g.Status().lend; limitBytes > 0 {
-		g.logQuota(g.cfg.Projects.Limit(dir, limit.Bytes, limit.Files))
-	} else if lend.Bytes > 0 {
-		g.logQuota(g.cfg.Projects.Allow(dir, lend.Bytes, lend.Files))
-	}
-}
-
-// AddDir makes a new, empty directory of a container, such as its layer, count towards the quota of its sandbox.
-func (g *Guard) AddDir(sandboxDir, dir string) {
-	if g.cfg.Projects != nil && g.device.Has(dir) {
-		g.logQuota(g.cfg.Projects.Join(dir, sandboxDir))
-	}
-}
-
-// isEmpty reports whether dir is an empty directory. A tenant may have put a FIFO there, or a symlink to a device.
-func isEmpty(dir string) bool {
-	f, err := os.OpenFile(dir, os.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
-	if err != nil {
-		return false
-	}
-	defer f.Close()
-	_, err = f.Readdirnames(1)
-	return errors.Is(err, io.EOF)
-}
-
-func (g *Guard) logQuota(err error) {
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		g.cfg.Log.Warn("can't set a project quota for a container", "err", err)
-	}
-}
-
-// followLend updates all quotas if the space that borrowers may use has changed by more than a quarter.
-func (g *Guard) followLend() {
-	differs := func(a, b int64) bool { return 4*max(a-b, b-a) > max(a, b) }
-	if before, now := g.lend, g.decision.Lend; !differs(before.Bytes, now.Bytes) && !differs(before.Files, now.Files) {
-		return
-	}
-	g.lend, g.changed = g.decision.Lend, true
-	for _, e := range g.entries {
-		g.updateQuotas(e)
-	}
-}
-
-// updateQuotas sets the quotas of a target from its newest measurement.
-func (g *Guard) updateQuotas(e *entry) {
-	p := g.cfg.Projects
-	if p == nil || e.last.began.IsZero() {
-		return
-	}
-	own := e.last.local.Plus(tenantfs.Use{Bytes: e.last.forgiven})
-	for dir, used := range e.last.volumes {
-		own = tenantfs.Use{Bytes: own.Bytes - used.Bytes, Files: own.Files - used.Files}
-		var more space.Use // the most that one of the volume's users may still write
-		unlimited := false
-		for _, user := range g.entries {
-			if _, uses := user.last.volumes[dir]; uses {
-				left := g.left(user)
-				more = space.Use{Bytes: max(more.Bytes, left.Bytes), Files: max(more.Files, left.Files)}
-				unlimited = unlimited || user.LimitBytes == 0
-			}
+	const block = 4096
+	raises := make(map[space.Project]tenantfs.Use)
+	q.unfinished = false
+	for id, old := range q.limits {
+		room, claimed := g.decision.Rooms[id]
+		if !claimed {
+			room = unclaimedRoom
+			delete(q.limits, id)
 		}
-		g.setQuota(dir, used, more, unlimited)
+		next := q.used[id].Plus(room)
+		next = space.Use{Bytes: max(block, next.Bytes/block*block), Files: max(1, next.Files)} // 0 would mean no limit
+		lower := space.Use{Bytes: min(cmp.Or(old.Bytes, next.Bytes), next.Bytes), Files: min(cmp.Or(old.Files, next.Files), next.Files)}
+		if lower != next {
+			raises[id] = tenantfs.Use(next)
+		}
+		if lower != old {
+			err := p.Limit(id, tenantfs.Use(lower))
+			used, _, getErr := p.Get(id)
+			q.failed = errors.Join(q.failed, err, getErr)
+			tookBytes := next.Bytes < old.Bytes && used.Bytes > next.Bytes+block
+			tookFiles := next.Files < old.Files && used.Files > next.Files
+			q.unfinished = q.unfinished || tookBytes || tookFiles
+		}
 	}
-	g.setQuota(e.Dirs[0], own, g.left(e), e.LimitBytes == 0)
+	if q.unfinished {
+		g.policy.Retract()
+	} else {
+		for id, next := range raises {
+			q.failed = errors.Join(q.failed, p.Limit(id, next))
+		}
+		for _, done := range q.waiting {
+			done <- q.failed
+		}
+		q.waiting = nil
+	}
+	if q.failed == nil {
+		q.lastErr = ""
+	} else if q.failed.Error() != q.lastErr {
+		q.lastErr = q.failed.Error()
+		g.logQuota(q.failed)
+	}
+	q.failed = nil
 }
 
-// setQuota lets the project of dir grow by more. A limit counts from the measured use, so that what was written since then counts too.
-func (g *Guard) setQuota(dir string, used tenantfs.Use, more space.Use, unlimited bool) {
-	if unlimited {
-		g.logQuota(g.cfg.Projects.Allow(dir, more.Bytes, more.Files))
-		return
-	}
-	g.logQuota(g.cfg.Projects.Limit(dir, max(1, used.Bytes+more.Bytes), max(1, used.Files+more.Files)))
-}
-
-// left returns how much more a target may write.
-func (g *Guard) left(e *entry) space.Use {
-	if e.LimitBytes == 0 {
-		return space.Use{Bytes: g.decision.Lend.Bytes + max(0, e.ReservedBytes-e.last.local.Bytes), Files: g.decision.Lend.Files}
-	}
-	limit := sandbox.Limit(e.LimitBytes)
-	return space.Use{Bytes: max(0, limit.Bytes-e.last.total.Bytes), Files: max(0, limit.Files-e.last.total.Files)}
-}
+// Spent returns the principals that have used up their share.
+func (s Status) Spent() []string { return slices.Collect(maps.Keys(s.spent)) }

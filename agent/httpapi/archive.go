@@ -252,6 +252,9 @@ func (s archiveAPI) importVolume(w http.ResponseWriter, r *http.Request, v backu
 	}
 	release := func() {}
 	err := sandbox.ImportNamed(s.WorkDir, owner, name, func(dir string) error {
+		if s.PrepareImport != nil {
+			s.PrepareImport(r.Context(), dir)
+		}
 		if err := tarball.UnpackVolume(r.Context(), steadyBody{r, http.NewResponseController(w)}, dir, minFree); err != nil {
 			return err
 		}

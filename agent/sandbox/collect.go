@@ -47,6 +47,9 @@ type Rules struct {
 	// MissingProjects is the number of project IDs to free. HasProject reports whether a sandbox has one.
 	MissingProjects int
 	HasProject      func(path string) bool
+	// Spent lists the principals that need room. Each keeps only the newest sandboxes that together fit into KeepIfSpent.
+	Spent       []string
+	KeepIfSpent tenantfs.Use
 }
 
 // garbage is a sandbox that is not in use.
@@ -71,6 +74,7 @@ func (g *Collector) Collect(r Rules) (c Collected, err error) {
 		return c, fmt.Errorf("collect sandboxes: %w", err)
 	}
 	g.markExpired(byTenant, r)
+	g.markForShares(byTenant, r)
 	g.markForProjects(byTenant, r)
 	var problems []error
 	for _, own := range byTenant {
@@ -157,6 +161,21 @@ func (g *Collector) measure(own []*garbage) (sum tenantfs.Use) {
 	return sum
 }
 
+// markForShares marks further sandboxes of the principals in r.Spent.
+func (g *Collector) markForShares(byTenant map[string][]*garbage, r Rules) {
+	for _, principal := range r.Spent {
+		var kept tenantfs.Use
+		for _, s := range slices.Backward(byTenant[string(principalKey(principal))]) {
+			with := kept.Plus(g.measure([]*garbage{s}))
+			if with.Bytes <= r.KeepIfSpent.Bytes && with.Files <= r.KeepIfSpent.Files {
+				kept = with
+			} else if s.age >= 0 {
+				s.due = true
+			}
+		}
+	}
+}
+
 // markForProjects marks further sandboxes until enough project IDs become free. Each time, it takes the oldest of the tenant whose
 // garbage has the most IDs.
 func (g *Collector) markForProjects(byTenant map[string][]*garbage, r Rules) {
@@ -196,8 +215,13 @@ func frameworkDir(sandbox string) string {
 // NotePrincipal records a framework's principal, so that the Collector can group sandboxes by tenant. If the file system can't store
 // that, the framework counts as a tenant of its own.
 func NotePrincipal(workDir string, r workdir.Run, principal string) {
-	sum := sha256.Sum256([]byte(principal)) // it fits into the inode
-	_ = unix.Setxattr(filepath.Join(workDir, frameworkDir(r.Dir())), principalAttribute, sum[:16], 0)
+	_ = unix.Setxattr(filepath.Join(workDir, frameworkDir(r.Dir())), principalAttribute, principalKey(principal), 0)
+}
+
+// principalKey returns the value of principalAttribute, which is short enough to fit into the inode.
+func principalKey(principal string) []byte {
+	sum := sha256.Sum256([]byte(principal))
+	return sum[:16]
 }
 
 // tenantOf returns a key that is the same for all sandboxes of one tenant.

@@ -174,3 +174,34 @@ func TestGarbageIsShared(t *testing.T) {
 		}
 	}
 }
+
+// TestCollectForShare checks that only a tenant that has used up its share loses young sandboxes, and only large ones.
+func TestCollectForShare(t *testing.T) {
+	work, wantKept := t.TempDir(), make(map[string]bool)
+	for _, principal := range []string{"spent", "other"} {
+		for _, bytes := range []int{1, 2 << 20} {
+			r := workdir.Run{Agent: "a", Framework: ids.FrameworkID(principal), Executor: "e", Container: ids.ContainerID(fmt.Sprint(bytes))}
+			path, err := Make(work, r, nil, nil)
+			if err == nil {
+				err = os.WriteFile(filepath.Join(path, "data"), make([]byte, bytes), 0o600)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			NotePrincipal(work, r, principal)
+			wantKept[path] = principal == "other" || bytes == 1
+		}
+	}
+	_, err := (&Collector{WorkDir: work}).Collect(Rules{
+		Now: time.Now().Add(time.Minute), MaxAge: func(tenantfs.Use) time.Duration { return time.Hour },
+		Spent: []string{"spent"}, KeepIfSpent: tenantfs.Use{Bytes: 1 << 20, Files: 100},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for path, want := range wantKept {
+		if _, err := os.Stat(path); (err == nil) != want {
+			t.Errorf("%s: got %v, want kept: %t", path, err, want)
+		}
+	}
+}

@@ -34,6 +34,9 @@ func (p *Policy) judgeShares(all []*account, idle map[string]Use, shared, unit U
 			held[a.Tenant] = held[a.Tenant].Plus(Use{max(0, a.Used.Bytes-a.Reserved), a.Used.Files})
 		}
 	}
+	for tenant, b := range p.budgets { // the kernel also counts hidden files, and the sandboxes of ended tasks
+		held[tenant] = larger(held[tenant], b.held)
+	}
 	before := p.spent
 	p.spent = make(map[string]bool)
 	for tenant, use := range held {

@@ -55,6 +55,7 @@ type Disk struct {
 	Idle map[string]Use
 	// IdleAt is when the measurement of Idle began. It is zero if a volume has been used since then.
 	IdleAt time.Time
+	Quotas *Quotas // nil if the file system has no project quotas
 }
 
 func unitOf(d Disk) Use {
@@ -111,9 +112,9 @@ type Decision struct {
 	Owed    int64 // the bytes that are set aside for reservations, or were and have been released
 	Missing int64 // the bytes of reservations that are not set aside, for lack of room or because of Policy.MaxSetAside
 	Needed  int64 // the bytes that must be freed to thaw the containers
-	// Lend is how much more a file system with quotas may give to a borrower. It is enough for the borrower to be
-	// frozen before its writes fail, but not enough to fill the disk.
-	Lend Use
+
+	Rooms    map[Project]Use // how much each claimed project may grow (see quota.go)
+	Tightest int64           // the bytes of the smallest room that is less than its tenant's tasks want
 }
 
 // Policy holds what the decisions of one agent depend on. The zero value is ready to use.
@@ -130,6 +131,8 @@ type Policy struct {
 	evictedAt              time.Time // when a decision last had a container to kill
 	measureAfter           time.Time // see Decision
 	mark                   Use       // the most that was free since measureAfter, including the file
+
+	quotaState
 }
 
 // account is what the policy remembers about a container.
@@ -137,6 +140,7 @@ type account struct {
 	Container       // as of the latest step, except for Frozen, which is the policy's decision
 	pledge    int64 // the use in bytes up to which room is set aside; at most Reserved
 	base      Use   // its use before the disk became short; growth is counted from here
+	charge
 
 	pausedAt time.Time // it is paused until a measurement that begins after this time has ended
 }
@@ -147,10 +151,10 @@ func (a *account) borrows() bool { return a.Reserved == 0 || a.Used.Bytes > a.Re
 
 // owed returns the bytes to set aside for the container.
 func (a *account) owed() int64 {
-	if !a.measured() {
+	if !a.measured() && !a.counted {
 		return 0
 	}
-	return max(0, a.pledge-a.Used.Bytes)
+	return max(0, a.pledge-a.taken())
 }
 
 // Step returns the decision for the current state of the disk and of all running containers.
@@ -158,6 +162,7 @@ func (p *Policy) Step(now time.Time, d Disk, containers []Container) Decision {
 	unit := unitOf(d)
 	room := Use{int64(d.FreeBytes) + d.SetAside, int64(d.FreeInodes)}
 	all := p.update(containers)
+	p.chargeProjects(all, d.Quotas)
 	forDaemons := unit.Bytes / 2
 	owed, missing := p.pledge(all, room.Bytes-forDaemons-pledgeAbove*unit.Bytes)
 	owed += forDaemons
@@ -166,9 +171,11 @@ func (p *Policy) Step(now time.Time, d Disk, containers []Container) Decision {
 	wasShort := p.short()
 	p.judgeShortage(all, shared, unit)
 	wasSpent := p.spent
+	p.addUpProjects(all, d.Quotas)
 	held := p.judgeShares(all, d.Idle, shared, unit)
+	nearCeiling := p.judgeCeilings(held, wasSpent, shared, unit)
 	drained := p.judgeDrain(now, d, all, held, shared.Bytes, unit.Bytes)
-	if p.pauseNewlySpent(now, all, wasSpent) || drained {
+	if p.pauseNewlySpent(now, all, wasSpent) || drained || nearCeiling {
 		p.measureAfter, p.mark = now, room
 	}
 	if !p.short() && !p.holdback.isDrained() {
@@ -177,6 +184,7 @@ func (p *Policy) Step(now time.Time, d Disk, containers []Container) Decision {
 	for _, a := range all {
 		a.rebase(p.short() || p.spent[a.Tenant])
 	}
+	p.freezeBelowCeiling(all)
 	barred := p.holdback.freezeBarred(all)
 	if p.short() {
 		p.freezeFastest(all, shared, unit)
@@ -201,13 +209,14 @@ func (p *Policy) Step(now time.Time, d Disk, containers []Container) Decision {
 	case setAside < d.SetAside:
 		setAside = min(wanted, d.SetAside)
 	}
+	rooms, tightest := p.rooms(d.Quotas, Use{min(int64(d.FreeBytes), room.Bytes-setAside), room.Files}, shared, unit)
 	return Decision{
 		States: p.states(now, all), SetAside: setAside, MeasureAfter: p.measureAfter, Held: held, Spent: p.spent,
 		Barred: barred, Holdback: max(0, setAside-owed),
 		Evict: p.victim(now, all, room.Bytes, owed-forDaemons, unit.Bytes),
 		Short: p.short(), Shared: max(0, shared.Bytes), Owed: owed - forDaemons, Missing: missing,
 		Needed: max(0, shortUntil*unit.Bytes-shared.Bytes),
-		Lend:   Use{max(shared.Bytes-unit.Bytes, unit.Bytes/2), max(shared.Files-unit.Files, unit.Files/2, 1)},
+		Rooms:  rooms, Tightest: tightest,
 	}
 }
 
@@ -254,7 +263,7 @@ func (p *Policy) pledge(all []*account, room int64) (owed, missing int64) {
 		if !a.measured() {
 			continue
 		}
-		covered := max(a.pledge, a.Used.Bytes)
+		covered := max(a.pledge, a.taken())
 		more := max(0, min(a.Reserved-covered, room-owed))
 		a.pledge = min(a.Reserved, covered+more)
 		owed += more

@@ -23,6 +23,7 @@ type world struct {
 	freeInodes int64
 	containers []*container
 	idle       map[string]Use
+	quotas     *Quotas
 }
 
 // container is a Container with its real use.
@@ -62,7 +63,7 @@ func (w *world) step() {
 	}
 	space := diskspace.Space{Bytes: 100 * gib, FreeBytes: uint64(max(0, w.free)), Inodes: 6e6, FreeInodes: uint64(w.freeInodes)}
 	held := w.SetAside
-	w.Decision = w.Step(w.now, Disk{space, held, w.idle, w.now}, all)
+	w.Decision = w.Step(w.now, Disk{space, held, w.idle, w.now, w.quotas}, all)
 	w.free += held - w.SetAside
 }
 

@@ -16,8 +16,11 @@ import (
 )
 
 // Range is the inclusive range of project IDs that this package may use. IDs outside it are left to
-// other software. The first is that of the shared project.
+// other software. The first is that of the shared project. The next tenth is kept for common projects, each of which holds many
+// directories. So one of those is free even if directories with projects of their own have taken all others.
 type Range struct{ First, Last uint32 }
+
+func (r Range) lastCommon() uint32 { return r.First + (r.Last-r.First)/10 }
 
 // DefaultRange is Mesos's default of --xfs_project_range.
 var DefaultRange = Range{First: 5000, Last: 10000}
@@ -30,8 +33,9 @@ type Projects struct {
 	root string // a directory of the file system
 	ids  Range
 
-	assignMu sync.Mutex // held from the search for a free ID until that ID is assigned
-	next     uint32     // the ID at which the next search begins
+	searchMu sync.Mutex // held during the search for a free ID
+	next     uint32     // the number of IDs that were tried; the next search goes on from there
+	taken    sync.Map   // the IDs that are being assigned, which takes long for a large tree
 }
 
 // Constants of the kernel's interface: fs.h, quota.h, dqblk_xfs.h.
@@ -72,7 +76,7 @@ func Open(root string, ids Range) (*Projects, error) {
 	if ids.First == 0 || ids.Last <= ids.First {
 		return nil, fmt.Errorf("project ids %d to %d: the range must have at least two, and not include 0: %w", ids.First, ids.Last, errs.Invalid)
 	}
-	p := &Projects{root: root, ids: ids, next: ids.First + 1}
+	p := &Projects{root: root, ids: ids}
 	if _, err := p.get(ids.First); err != nil {
 		return nil, fmt.Errorf("project quotas of %q: %w: mount its file system with the option prjquota: %w",
 			root, err, errs.Unsupported)
@@ -80,76 +84,14 @@ func Open(root string, ids Range) (*Projects, error) {
 	return p, nil
 }
 
-// Assign puts dir, with its existing and future contents, into a project of its own, or into the shared project. It changes
-// nothing if dir has a project from the range. The caller must ensure that no user other than root can replace dir.
-//
-// Errors: errs.Exhausted if all IDs are in use.
-func (p *Projects) Assign(dir string, shared bool) error {
-	id, err := p.projectOf(dir)
-	switch {
-	case err != nil || id != 0:
-	case shared:
-		err = assign(dir, p.ids.First)
-	default:
-		err = p.assignFree(dir)
-	}
-	if err != nil {
-		return fmt.Errorf("give %q a project: %w", dir, err)
-	}
-	return nil
-}
+// Shared returns the ID of the shared project, which is never assigned as a free one.
+func (p *Projects) Shared() uint32 { return p.ids.First }
 
-// Join puts dir into the same project as another directory. It changes nothing if the other directory has no project
-// from the range.
-func (p *Projects) Join(dir, other string) error {
-	id, err := p.projectOf(other)
-	if err != nil || id == 0 {
-		return err
-	}
-	return assign(dir, id)
-}
+// IsOwn reports whether an ID is one of those that AssignFree gives to a directory of its own.
+func (p *Projects) IsOwn(id uint32) bool { return id > p.ids.lastCommon() }
 
-// Limit restricts the project of dir to the given number of bytes and inodes. It changes nothing unless dir has a
-// project of its own.
-func (p *Projects) Limit(dir string, bytes, inodes int64) error {
-	if bytes <= 0 || inodes <= 0 {
-		return fmt.Errorf("limit %q to %d bytes and %d inodes of disk: both must be positive: %w", dir, bytes, inodes, errs.Invalid)
-	}
-	id, err := p.projectOf(dir)
-	if err == nil && id > p.ids.First {
-		err = p.set(id, uint64(bytes), uint64(inodes))
-	}
-	if err != nil {
-		return fmt.Errorf("limit the disk of %q: %w", dir, err)
-	}
-	return nil
-}
-
-// Allow restricts the project of dir, which may be the shared one, to what it uses now plus the given number of bytes and
-// inodes. It changes nothing if dir has no project from the range.
-func (p *Projects) Allow(dir string, bytes, inodes int64) error {
-	id, err := p.projectOf(dir)
-	if err != nil || id == 0 {
-		return err
-	}
-	q, err := p.get(id)
-	if err == nil {
-		err = p.set(id, q.spaceBytes+uint64(max(0, bytes)), q.inodesUsed+uint64(max(0, inodes)))
-	}
-	if err != nil {
-		return fmt.Errorf("limit the disk of %q: %w", dir, err)
-	}
-	return nil
-}
-
-// HasOwn reports whether dir has a project of its own, which its removal frees.
-func (p *Projects) HasOwn(dir string) bool {
-	id, err := p.projectOf(dir)
-	return err == nil && id > p.ids.First
-}
-
-// projectOf returns the project ID of dir, or 0 if that is not in the range.
-func (p *Projects) projectOf(dir string) (uint32, error) {
+// Of returns the project ID of dir, or 0 if that is not in the range.
+func (p *Projects) Of(dir string) (uint32, error) {
 	id, err := projectID(dir)
 	if id < p.ids.First || id > p.ids.Last {
 		id = 0
@@ -157,29 +99,77 @@ func (p *Projects) projectOf(dir string) (uint32, error) {
 	return id, err
 }
 
-// assignFree gives dir a free project, without a quota. IDs are never released explicitly: one is free when
-// no file carries it.
-func (p *Projects) assignFree(dir string) error {
-	p.assignMu.Lock()
-	defer p.assignMu.Unlock()
-	// Try each ID once, round-robin.
-	for range p.ids.Last - p.ids.First {
-		id := p.next
+// Assign puts dir, with its existing and future contents, into a project. The caller must ensure that no user other than root can
+// replace dir. Symlinks, sockets and FIFOs that exist already stay in their project, and the kernel then refuses to rename them.
+func (p *Projects) Assign(dir string, id uint32) error {
+	if err := assign(dir, id); err != nil {
+		return fmt.Errorf("give %q a project: %w", dir, err)
+	}
+	return nil
+}
+
+// AssignFree is like Assign for a free project, which has no quota. If own is false, the ID is that of a common project.
+// IDs are never released explicitly: one is free when no file carries it.
+//
+// Errors: errs.Exhausted if all IDs of that kind are in use.
+func (p *Projects) AssignFree(dir string, own bool) (uint32, error) {
+	id, err := p.takeFree(own)
+	if err != nil {
+		return 0, fmt.Errorf("give %q a project: %w", dir, err)
+	}
+	defer p.taken.Delete(id)
+	if err := p.set(id, 0, 0); err != nil { // the ID may have kept the quota of its previous directory
+		return 0, fmt.Errorf("give %q a project: %w", dir, err)
+	}
+	return id, p.Assign(dir, id)
+}
+
+// takeFree finds a free ID, and adds it to p.taken.
+func (p *Projects) takeFree(own bool) (uint32, error) {
+	first, last := p.ids.First+1, p.ids.lastCommon()
+	if own {
+		first, last = last+1, p.ids.Last
+	}
+	p.searchMu.Lock()
+	defer p.searchMu.Unlock()
+	count := last + 1 - first
+	for range count { // try each ID once, round-robin
+		id := first + p.next%count
 		p.next++
-		if p.next > p.ids.Last {
-			p.next = p.ids.First + 1
-		}
+		_, isTaken := p.taken.Load(id) // first, because an ID leaves p.taken when it has got its files
 		q, err := p.get(id)
 		if err != nil {
-			return err
+			return 0, err
 		}
-		if q.inodesUsed > 0 || q.spaceBytes > 0 {
-			continue // files still carry this ID
+		if !isTaken && q.inodesUsed == 0 && q.spaceBytes == 0 {
+			p.taken.Store(id, true)
+			return id, nil
 		}
-		return errors.Join(p.set(id, 0, 0), assign(dir, id)) // the ID may have kept the quota of its previous directory
 	}
-	return fmt.Errorf("all project ids from %d to %d are in use (removing a sandbox frees its id): %w",
-		p.ids.First, p.ids.Last, errs.Exhausted)
+	return 0, fmt.Errorf("all project ids from %d to %d are in use (removing a sandbox frees its id): %w", first, last, errs.Exhausted)
+}
+
+// Get returns what a project uses, and its quota. An amount of 0 in the quota means no limit.
+func (p *Projects) Get(id uint32) (used, quota tenantfs.Use, err error) {
+	q, err := p.get(id)
+	if err != nil {
+		return used, quota, fmt.Errorf("read the quota of project %d: %w", id, err)
+	}
+	used = tenantfs.Use{Bytes: int64(q.spaceBytes), Files: int64(q.inodesUsed)}
+	return used, tenantfs.Use{Bytes: int64(q.blocksHard * blockBytes), Files: int64(q.inodesHard)}, nil
+}
+
+// Limit sets the quota of a project.
+//
+// Errors: errs.Invalid unless both amounts are positive.
+func (p *Projects) Limit(id uint32, quota tenantfs.Use) error {
+	if quota.Bytes <= 0 || quota.Files <= 0 {
+		return fmt.Errorf("limit project %d to %d bytes and %d inodes: both must be positive: %w", id, quota.Bytes, quota.Files, errs.Invalid)
+	}
+	if err := p.set(id, uint64(quota.Bytes), uint64(quota.Files)); err != nil {
+		return fmt.Errorf("limit project %d: %w", id, err)
+	}
+	return nil
 }
 
 // Count returns the number of IDs in the range, and how many of them are free. It queries the file

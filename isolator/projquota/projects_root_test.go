@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mezzo/api/errs"
+	"mezzo/internal/tenantfs"
 )
 
 const (
@@ -89,10 +90,18 @@ func TestRootLimit(t *testing.T) {
 	a := newSandbox(t, root, "a")
 	b := newSandbox(t, root, "b")
 	c := newSandbox(t, root, "c")
-	if err := errors.Join(p.Assign(a, false), p.Assign(b, false), p.Limit(a, 4*mib, manyInodes), p.Limit(b, 40*mib, manyInodes)); err != nil {
+	limit := func(dir string, bytes, inodes int64) error {
+		id, err := p.Of(dir)
+		return errors.Join(err, p.Limit(id, tenantfs.Use{Bytes: bytes, Files: inodes}))
+	}
+	assignOwn := func(dir string) error {
+		_, err := p.AssignFree(dir, true)
+		return err
+	}
+	if err := errors.Join(assignOwn(a), assignOwn(b), limit(a, 4*mib, manyInodes), limit(b, 40*mib, manyInodes)); err != nil {
 		t.Fatal(err)
 	}
-	if err := p.Assign(c, false); !errors.Is(err, errs.Exhausted) {
+	if err := assignOwn(c); !errors.Is(err, errs.Exhausted) {
 		t.Errorf("a project for a third directory with only two IDs: got %v, want errs.Exhausted", err)
 	}
 
@@ -112,13 +121,13 @@ func TestRootLimit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(p.Limit(a, 20*mib, manyInodes), writeAsNobody(filepath.Join(a, "sub", "more"), 3*mib)); err != nil {
+	if err := errors.Join(limit(a, 20*mib, manyInodes), writeAsNobody(filepath.Join(a, "sub", "more"), 3*mib)); err != nil {
 		t.Errorf("write after raising the limit: %v", err)
 	}
 
 	// Removing "b" frees its ID for "c", which must not inherit the limit of 40 MiB. It already
 	// contains 1 MiB of its 3 MiB, so another 3 MiB don't fit.
-	if err := errors.Join(os.RemoveAll(b), p.Assign(c, false), p.Limit(c, 3*mib, manyInodes)); err != nil {
+	if err := errors.Join(os.RemoveAll(b), assignOwn(c), limit(c, 3*mib, manyInodes)); err != nil {
 		t.Errorf("reuse the ID of a removed directory: %v", err)
 	}
 	if err := writeAsNobody(filepath.Join(c, "large"), 3*mib); !errors.Is(err, unix.EDQUOT) {
@@ -126,7 +135,7 @@ func TestRootLimit(t *testing.T) {
 	}
 
 	// Limit "a" to 10 inodes, and try to create 11 files.
-	if err := p.Limit(a, 20*mib, 10); err != nil {
+	if err := limit(a, 20*mib, 10); err != nil {
 		t.Fatal(err)
 	}
 	for n := range 11 {
@@ -137,24 +146,32 @@ func TestRootLimit(t *testing.T) {
 	if !errors.Is(err, unix.EDQUOT) {
 		t.Errorf("more than 10 files: got %v, want EDQUOT", err)
 	}
-	if err := p.Limit(a, mib, 0); !errors.Is(err, errs.Invalid) {
+	if err := limit(a, mib, 0); !errors.Is(err, errs.Invalid) {
 		t.Errorf("limit of 0 inodes: got %v, want errs.Invalid", err)
 	}
-	if err := p.Limit(a, 0, manyInodes); !errors.Is(err, errs.Invalid) {
+	if err := limit(a, 0, manyInodes); !errors.Is(err, errs.Invalid) {
 		t.Errorf("limit of 0 bytes: got %v, want errs.Invalid", err)
 	}
 }
 
-// TestRootShared checks that directories in the shared project draw on one allowance, also a directory that joins later.
-func TestRootShared(t *testing.T) {
+// TestRootCommon checks that the directories of a common project draw on one quota.
+func TestRootCommon(t *testing.T) {
 	root := mountQuota(t)
 	p, err := Open(root, DefaultRange)
 	if err != nil {
 		t.Fatal(err)
 	}
 	a, b, joined := newSandbox(t, root, "a"), newSandbox(t, root, "b"), newSandbox(t, root, "joined")
-	if err := errors.Join(p.Assign(a, true), p.Assign(b, true), p.Join(joined, b), p.Allow(a, 3*mib, manyInodes)); err != nil {
+	id, err := p.AssignFree(a, false)
+	if err != nil || p.IsOwn(id) {
+		t.Fatalf("got the project %d and the error %v, want a common project", id, err)
+	}
+	want := tenantfs.Use{Bytes: 6 * mib, Files: manyInodes}
+	if err := errors.Join(p.Assign(b, id), p.Assign(joined, id), p.Limit(id, want)); err != nil {
 		t.Fatal(err)
+	}
+	if used, quota, err := p.Get(id); err != nil || used.Bytes/mib != 3 || quota != want {
+		t.Errorf("the project uses %v of %v (%v), want 3 MiB of %v", used, quota, err, want)
 	}
 	if err := writeAsNobody(filepath.Join(b, "sub", "fits"), 2*mib); err != nil {
 		t.Error(err)

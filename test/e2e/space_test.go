@@ -2,6 +2,9 @@ package e2e
 
 import (
 	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -21,13 +24,18 @@ func TestKillWhileFrozen(t *testing.T) {
 	s.sh(t, "while [ -d "+cgroup+" ]; do sleep 1; done")
 }
 
+// mountQuotas mounts a new file system of 400 MiB with project quotas.
+func (s *suite) mountQuotas(t *testing.T, dir string) {
+	s.sh(t, "modprobe -a loop quota_v2 && mkdir -p "+dir+" && cd /var/lib && "+
+		"mkfs.ext4 -qF -b4096 -O project,quota quotas.img 400M && mount -o loop,prjquota quotas.img "+dir+" && rm quotas.img")
+}
+
 // TestProjectQuotas checks that a file system with project quotas stops a task before it has filled the disk, and that a task
 // is frozen, stays so across a restart, and can be killed, under cgroups v2. test/diskspace has the tests without quotas.
 func TestProjectQuotas(t *testing.T) {
 	testenv.Long(t)
 	s := setup(t).secondCluster(t, "quotas")
-	s.sh(t, "modprobe -a loop quota_v2 && mkdir -p "+s.work+" && cd /var/lib && "+
-		"mkfs.ext4 -qF -b4096 -O project,quota quotas.img 400M && mount -o loop,prjquota quotas.img "+s.work+" && rm quotas.img")
+	s.mountQuotas(t, s.work)
 	t.Cleanup(func() {
 		ctx := context.WithoutCancel(t.Context())
 		if err := s.stop(ctx); err != nil {
@@ -93,4 +101,65 @@ func TestProjectQuotas(t *testing.T) {
 	start()
 	awaitFrozen()
 	s.kill(t, hog)
+}
+
+// TestQuotasStopHostileTeam lets the tasks of one team take all the space that they can. The disk must keep room, another team must be
+// able to start a task and to write, and so must the hostile team's own database.
+func TestQuotasStopHostileTeam(t *testing.T) {
+	testenv.Long(t)
+	c := &closedCluster{suite: setup(t).secondCluster(t, "hostile"), t: t}
+	disk := c.work + "/agent"
+	c.mountQuotas(t, disk)
+	t.Cleanup(func() {
+		script := c.script("mezzo kill --team=evil db; mezzo kill --team=evil hog; umount -l " + disk)
+		if _, err := c.node.Output(context.WithoutCancel(t.Context()), "sh", "-c", script); err != nil {
+			t.Error(err)
+		}
+		c.remove()
+	})
+	hide := filepath.Join(t.TempDir(), "hide")
+	build := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s", "-o", hide, "./testdata/hide")
+	build.Env = append(os.Environ(), "CGO_ENABLED=0")
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	if err := c.node.Push(t.Context(), hide, c.work+"/tools/hide"); err != nil {
+		t.Fatal(err)
+	}
+	c.startUnit("master", "--port=5060")
+	c.awaitOutput("--join=", "mezzo token --work_dir=master")
+	c.startAgent(c.joinFlag() + " --resources='cpus:8;mem:1024;disk:300' --disk_watch_interval=5secs")
+	c.awaitOutput("ACTIVE", "mezzo agents")
+	c.do("mezzo team add evil && mezzo team add other")
+	const run = "mezzo run --cpus=0.5 --mem=64 --image=" + plainImage
+	const runEvil = run + " --team=evil -d --kill-grace=1s "
+	const freePercent = "$(($(stat -f -c '100*%a/%b' agent)))"
+	c.do(runEvil + "--wait=1h --name=db --disk=30 -v db:/data -- sleep 1000d")
+
+	// fill writes to all its files at once, in ever smaller pieces, three times over.
+	const fill = `sh -c 'sleep 3; for round in 1 2 3; do for f; do ` +
+		`(for m in 256 64 16 4 1; do fallocate -o $(stat -c %s $f || echo 0) -l ${m}M $f; done 2>/dev/null) & ` +
+		`done; wait; echo done; sleep 1; done; sleep 1000d' - /junk /a/junk /b/junk /c/junk /imported/junk`
+	for _, attack := range []struct{ name, args string }{
+		{"a task without a size", "--add-host=x:192.0.2.1 -- " + fill + " /etc/hosts"}, // Docker's options make that file writable
+		{"a task with a size", "--disk=80 -- " + fill},
+		{"hidden files", "-- /imported/hide"},
+	} {
+		t.Log(attack.name)
+		c.do("mezzo volumes import --team=evil stolen imported tools")
+		id := c.do(runEvil + "--wait=1h --name=hog -v a:/a -v b:/b -v c:/c -v imported:/imported " + attack.args)
+		c.awaitOutput("stopped", "{ mezzo logs --team=evil "+id+" | grep done | tail -n +3; mezzo ps -a --team=evil | grep "+id+" | "+
+			"grep -E 'frozen|FAILED'; } | grep -q . && echo stopped")
+		// The disk is short below 8 %. The upper bound shows that the attack has taken place. ext4 counts the blocks of a call as
+		// used until it has refused the call, so the first answer may be too low.
+		c.awaitOutput("within bounds", "free="+freePercent+"; echo $free %; [ $free -ge 10 -a $free -le 70 ] && echo within bounds")
+		c.do(run + " --team=other -v table:/data -- sh -c 'fallocate -l 2M /file && fallocate -l 2M /data/file && rm /data/file'")
+		c.do("mezzo exec --team=evil db -- sh -c 'fallocate -l 5M /data/file && rm /data/file'")
+
+		c.do("mezzo kill --team=evil " + id + " || true") // it may have ended
+		for _, volume := range []string{"a", "b", "c", "imported"} {
+			c.awaitOutput("removed", "mezzo volumes rm --team=evil stolen "+volume+" && echo removed")
+		}
+		c.awaitOutput("room", "[ "+freePercent+" -gt 70 ] && "+run+" --team=evil -- echo room")
+	}
 }

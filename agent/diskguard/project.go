@@ -1,0 +1,202 @@
+package diskguard
+
+// This file puts the directories of containers into projects. quota.go limits the projects.
+//
+// A container with a limit has one project for its sandbox and its layer. Each volume has a project of its own, because it outlives
+// its containers and may have several. All other directories of a tenant are in its common project, and so are those for which no ID is
+// left. An empty directory in meta/tenants carries the ID of that project. Where no share applies, all tenants use the shared project.
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"mezzo/agent/space"
+	"mezzo/agent/workdir"
+	"mezzo/api/errs"
+	"mezzo/api/ids"
+	"mezzo/internal/tenantfs"
+)
+
+// Projects limits directories with the project quotas of a file system. *projquota.Projects implements it, and describes the methods.
+type Projects interface {
+	Shared() space.Project
+	IsOwn(space.Project) bool
+	Of(dir string) (space.Project, error)
+	Assign(dir string, id space.Project) error
+	AssignFree(dir string, own bool) (space.Project, error)
+	Get(space.Project) (used, quota tenantfs.Use, err error)
+	Limit(space.Project, tenantfs.Use) error
+	Count() (total, free int, err error)
+}
+
+// NewContainer describes the directories of a container that is about to start.
+type NewContainer struct {
+	ID         ids.ContainerID
+	Principal  string
+	LimitBytes int64    // 0 if it has no limit
+	Sandbox    string   // empty if the call only adds volumes
+	Volumes    []string // as in Target
+}
+
+// Prepare gives the directories of a container their projects, and waits until those have their quotas. It can be called again for
+// volumes that only the container's image has revealed. Run must be running.
+//
+// Errors: only if a share limits the tenant, which could otherwise fill the disk.
+func (g *Guard) Prepare(ctx context.Context, c NewContainer) error {
+	if g.cfg.Projects == nil {
+		return nil
+	}
+	claim := space.Claim{Container: c.ID, Tenant: g.tenantOf(c.Principal), Limit: limitOf(c.LimitBytes)}
+	var failed error
+	add := func(list *[]space.Project, id space.Project, err error) {
+		failed = errors.Join(failed, err)
+		if err == nil {
+			g.addProject(&claim, list, id)
+		}
+	}
+	if g.device.Has(c.Sandbox) {
+		id, err := g.ensureProject(ctx, c.Sandbox, claim.Tenant, c.LimitBytes > 0)
+		add(&claim.Own, id, err)
+	}
+	for _, dir := range c.Volumes {
+		// The kernel refuses to rename a symlink that is older than its directory's project. Only a share is worth that.
+		if id, err := g.projectOfVolume(dir); id != 0 || err != nil {
+			add(&claim.Others, id, err)
+		} else if g.device.Has(dir) && (claim.Tenant != "" || isEmpty(dir)) {
+			id, err := g.ensureProject(ctx, dir, claim.Tenant, true)
+			add(&claim.Others, id, err)
+		}
+	}
+	failed = errors.Join(failed, g.claimForLaunch(ctx, claim))
+	if failed != nil && claim.Tenant != "" {
+		return fmt.Errorf("set the container's project quotas: %w", failed)
+	}
+	g.logQuota(failed)
+	return nil
+}
+
+// addProject adds a project to a list of a claim. A common project never counts towards a container's limit.
+func (g *Guard) addProject(c *space.Claim, list *[]space.Project, id space.Project) {
+	if !g.cfg.Projects.IsOwn(id) {
+		list = &c.Others
+	}
+	*list = append(*list, id)
+}
+
+// projectOfVolume returns the project of a volume, or 0 if it has none on the disk of the work_dir.
+func (g *Guard) projectOfVolume(dir string) (space.Project, error) {
+	if !g.device.Has(dir) {
+		return 0, nil
+	}
+	id, err := g.cfg.Projects.Of(dir)
+	if id != 0 || err != nil || !strings.HasPrefix(dir, workdir.NamedRoot(g.cfg.WorkDir)+"/") {
+		return id, err
+	}
+	id, err = g.cfg.Projects.Of(filepath.Join(dir, "data")) // an import creates only this directory, which no task can replace
+	if errors.Is(err, fs.ErrNotExist) {
+		return 0, nil
+	}
+	return id, err
+}
+
+// ensureProject returns the project of a directory. If it has none yet, it gets one of its own, or the common project of its tenant.
+func (g *Guard) ensureProject(ctx context.Context, dir, tenant string, own bool) (space.Project, error) {
+	return g.assignOnce(dir, func() (space.Project, error) {
+		if own {
+			if id, err := g.assignFree(ctx, dir, true); !errors.Is(err, errs.Exhausted) {
+				return id, err
+			}
+		}
+		id, err := g.commonProject(ctx, tenant)
+		if err != nil {
+			return 0, err
+		}
+		return id, g.cfg.Projects.Assign(dir, id)
+	})
+}
+
+// commonProject returns the common project of a tenant.
+func (g *Guard) commonProject(ctx context.Context, tenant string) (space.Project, error) {
+	if tenant == "" {
+		return g.cfg.Projects.Shared(), nil
+	}
+	sum := sha256.Sum256([]byte(tenant))
+	dir := filepath.Join(g.cfg.WorkDir, "meta", "tenants", hex.EncodeToString(sum[:16]))
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return 0, err
+	}
+	id, err := g.assignOnce(dir, func() (space.Project, error) { return g.assignFree(ctx, dir, false) })
+	if errors.Is(err, errs.Exhausted) {
+		return g.cfg.Projects.Shared(), nil
+	}
+	return id, err
+}
+
+// assignOnce returns the project of a directory, and calls assign if it has none. Concurrent launches get the same project.
+func (g *Guard) assignOnce(dir string, assign func() (space.Project, error)) (space.Project, error) {
+	id, err, _ := g.quotas.assigning.Do(dir, func() (any, error) {
+		if id, err := g.cfg.Projects.Of(dir); id != 0 || err != nil {
+			return id, err
+		}
+		return assign()
+	})
+	project, _ := id.(space.Project) // it has no other type
+	return project, err
+}
+
+// assignFree gives a directory a free project, and has the Guard forget the project's former tenant.
+func (g *Guard) assignFree(ctx context.Context, dir string, own bool) (space.Project, error) {
+	id, err := g.cfg.Projects.AssignFree(dir, own)
+	if err == nil {
+		g.quotas.ask(ctx, func() { delete(g.quotas.used, id) })
+	}
+	return id, err
+}
+
+// PrepareCopy gives the empty directory for an import or an incoming copy a project, which its symlinks can't get later. The project
+// has no quota until a container uses the volume.
+func (g *Guard) PrepareCopy(ctx context.Context, dir string) {
+	if g.cfg.Projects != nil && g.device.Has(dir) && isEmpty(dir) {
+		_, err := g.assignOnce(dir, func() (space.Project, error) { return g.assignFree(ctx, dir, true) })
+		g.logQuota(err) // Prepare tries again
+	}
+}
+
+// AddDir makes a new directory of a container, such as its layer, count towards the quota of its sandbox.
+func (g *Guard) AddDir(sandboxDir, dir string) {
+	if g.cfg.Projects == nil || !g.device.Has(dir) {
+		return
+	}
+	id, err := g.cfg.Projects.Of(sandboxDir)
+	if id != 0 {
+		err = g.cfg.Projects.Assign(dir, id)
+	}
+	g.logQuota(err)
+}
+
+// isEmpty reports whether dir is an empty directory. A tenant may have put a FIFO there, or a symlink to a device.
+func isEmpty(dir string) bool {
+	f, err := os.OpenFile(dir, os.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	_, err = f.Readdirnames(1)
+	return errors.Is(err, io.EOF)
+}
+
+func (g *Guard) logQuota(err error) {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		g.cfg.Log.Warn("can't set a project quota for a container", "err", err)
+	}
+}

@@ -1,0 +1,169 @@
+package diskguard
+
+import (
+	"context"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"sync"
+	"testing"
+	"time"
+
+	"mezzo/agent/space"
+	"mezzo/api/errs"
+	"mezzo/api/ids"
+	"mezzo/internal/tenantfs"
+	"mezzo/internal/testenv"
+)
+
+// fakeProjects stands in for a file system with project quotas. The IDs from 100 are for directories with a project of their own.
+type fakeProjects struct {
+	mu           sync.Mutex
+	of           map[string]space.Project
+	used, limits map[space.Project]tenantfs.Use
+	freeIDs      int                 // of those from 100
+	beforeLimit  func(space.Project) // may be nil
+}
+
+func newFakeProjects(freeIDs int) *fakeProjects {
+	return &fakeProjects{
+		of: make(map[string]space.Project), used: make(map[space.Project]tenantfs.Use), limits: make(map[space.Project]tenantfs.Use),
+		freeIDs: freeIDs,
+	}
+}
+
+func (p *fakeProjects) Shared() space.Project               { return 1 }
+func (p *fakeProjects) IsOwn(id space.Project) bool         { return id >= 100 }
+func (p *fakeProjects) Count() (total, free int, err error) { return 0, 0, nil }
+
+func (p *fakeProjects) Of(dir string) (space.Project, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.of[dir], nil
+}
+
+func (p *fakeProjects) Assign(dir string, id space.Project) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.of[dir], p.used[id] = id, p.used[id].Plus(tenantfs.Use{Files: 1})
+	return nil
+}
+
+func (p *fakeProjects) AssignFree(dir string, own bool) (space.Project, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	id := space.Project(2 + len(p.of))
+	if own {
+		if p.freeIDs == 0 {
+			return 0, errs.Exhausted
+		}
+		p.freeIDs--
+		id += 100
+	}
+	p.of[dir], p.used[id] = id, tenantfs.Use{Files: 1}
+	return id, nil
+}
+
+func (p *fakeProjects) Get(id space.Project) (used, quota tenantfs.Use, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.used[id], p.limits[id], nil
+}
+
+func (p *fakeProjects) Limit(id space.Project, quota tenantfs.Use) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.beforeLimit != nil {
+		p.beforeLimit(id)
+	}
+	p.limits[id] = quota
+	return nil
+}
+
+// quotaOf returns the project of a directory, and the bytes of its quota.
+func (p *fakeProjects) quotaOf(dir string) (space.Project, int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.of[dir], p.limits[p.of[dir]].Bytes
+}
+
+// runWithQuotas runs a Guard of a cluster with logins. newDir creates a directory in its work_dir.
+func runWithQuotas(t *testing.T, p *fakeProjects) (g *Guard, newDir func(name string) string) {
+	workDir := testenv.SmallDisk(t, 64)
+	newDir = func(name string) string {
+		if err := os.MkdirAll(filepath.Join(workDir, name), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		return filepath.Join(workDir, name)
+	}
+	newDir("meta")
+	g = New(Config{
+		Log: slog.New(slog.DiscardHandler), WorkDir: workDir, Interval: time.Hour, Enforce: true, Share: true, Projects: p,
+		FindLayer: func(context.Context, ids.ContainerID) (string, error) { return "", nil },
+	})
+	var running sync.WaitGroup
+	running.Go(func() { g.Run(t.Context()) })
+	t.Cleanup(running.Wait)
+	return g, newDir
+}
+
+// TestEveryDirectoryHasQuota checks a volume that has files but no project, a sandbox for which no ID is left, and that the
+// directories of a container lose their room when it ends.
+func TestEveryDirectoryHasQuota(t *testing.T) {
+	p := newFakeProjects(1)
+	g, newDir := runWithQuotas(t, p)
+	volume, unsized, sized, other := filepath.Dir(newDir("volume/files")), newDir("unsized"), newDir("sized"), newDir("other")
+	for _, c := range []NewContainer{
+		{ID: "unsized", Principal: "ann", Sandbox: unsized, Volumes: []string{volume}},
+		{ID: "sized", Principal: "ann", Sandbox: sized, LimitBytes: mib},
+		{ID: "other", Principal: "bob", Sandbox: other},
+	} {
+		if err := g.Prepare(t.Context(), c); err != nil {
+			t.Fatal(err)
+		}
+	}
+	projects := make(map[string]space.Project)
+	for _, dir := range []string{volume, unsized, sized, other} {
+		id, bytes := p.quotaOf(dir)
+		if projects[dir] = id; id == 0 || bytes < mib {
+			t.Errorf("%s has the project %d with a quota of %d bytes", dir, id, bytes)
+		}
+	}
+	if projects[sized] != projects[unsized] || projects[other] == projects[unsized] || !p.IsOwn(projects[volume]) {
+		t.Errorf("got the projects %v, want one for the volume, and one for each tenant", projects)
+	}
+
+	g.Set([]Target{{Container: "other", Principal: "bob", Dirs: []string{other}}})
+	g.SetLaunching(nil)
+	testenv.Until(t, "the volume has no room", func() bool {
+		_, bytes := p.quotaOf(volume)
+		return bytes <= unclaimedRoom.Bytes
+	})
+	if _, bytes := p.quotaOf(other); bytes < mib {
+		t.Errorf("the running container has a quota of %d bytes", bytes)
+	}
+}
+
+// TestRoomIsNotGivenTwice lets a task take all its room just before the Guard passes half of that room on to a new volume.
+func TestRoomIsNotGivenTwice(t *testing.T) {
+	p := newFakeProjects(1)
+	g, newDir := runWithQuotas(t, p)
+	sandbox, volume := newDir("sandbox"), newDir("volume")
+	if err := g.Prepare(t.Context(), NewContainer{ID: "first", Principal: "ann", Sandbox: sandbox}); err != nil {
+		t.Fatal(err)
+	}
+	p.mu.Lock()
+	p.beforeLimit = func(id space.Project) {
+		if id == p.of[sandbox] && p.of[volume] != 0 && p.used[id].Bytes == 0 {
+			p.used[id] = p.limits[id]
+			allocate(t, sandbox, 0, p.used[id].Bytes)
+		}
+	}
+	p.mu.Unlock()
+	if err := g.Prepare(t.Context(), NewContainer{ID: "second", Principal: "ann", Volumes: []string{volume}}); err != nil {
+		t.Fatal(err)
+	}
+	if _, bytes := p.quotaOf(volume); bytes > 2*mib {
+		t.Errorf("the volume has a quota of %d MiB, although the tenant has used up its room", bytes/mib)
+	}
+}
