@@ -107,15 +107,14 @@ func (w *diskWatch) notice(change any) {
 	}
 }
 
-// refresh gives the guard the containers of running custom executors, and of running tasks that have no custom executor.
+// refresh gives the guard the running custom executors, the running tasks that have no custom executor, and the task groups.
 func (w *diskWatch) refresh(v *core.View) {
 	w.due = nil
 	var all []diskguard.Target
 	launching := make(map[ids.ContainerID]bool)
 	for _, f := range v.Frameworks {
 		for _, x := range f.Executors {
-			// Skip the executors of task groups, which have no process, and those that are still being
-			// launched, whose PID is 0.
+			// Task groups come last, and executors that are still being launched have the PID 0.
 			if !x.Exists || x.Group || x.PID == 0 {
 				launching[x.Container] = x.Exists
 				continue
@@ -130,6 +129,7 @@ func (w *diskWatch) refresh(v *core.View) {
 			t.Stopping = x.State != task.ExecutorRunning && x.State != task.ExecutorRegistering
 			all = append(all, t)
 		}
+		firstTask := len(all)
 		for _, k := range f.Tasks {
 			if !k.Exists || k.Custom || k.State != task.Running && k.State != task.Killing {
 				if !k.Custom {
@@ -141,11 +141,38 @@ func (w *diskWatch) refresh(v *core.View) {
 			t.Volumes = namedVolumeDirs(workdir.NamedVolumesDir(w.workDir, workdir.OwnerOf(f.Info, k.Info.GetResources())), k.Anonymous)
 			w.addResources(&t, f.Info, k.Info.GetContainer(), k.Info.GetResources())
 			t.Frozen, t.Stopping = k.Frozen, k.State == task.Killing
+			t.Group = k.Parent
 			all = append(all, t)
 		}
+		all = append(all, w.groupTargets(v, f, all[firstTask:])...)
+	}
+	for _, n := range v.Nested {
+		launching[n.Container] = n.PID == 0 && !n.Ended
 	}
 	w.guard.Set(all)
 	w.guard.SetLaunching(launching)
+}
+
+// groupTargets describes the task groups of a framework in which a container has started. tasks are its running tasks.
+func (w *diskWatch) groupTargets(v *core.View, f core.Framework, tasks []diskguard.Target) (groups []diskguard.Target) {
+	for _, x := range f.Executors {
+		if !x.Group {
+			continue
+		}
+		t := w.target(v, diskguard.Member{Container: x.Container}, x.Run, 0)
+		t.IsGroup, t.Members = true, t.Members[1:]
+		w.addResources(&t, f.Info, nil, x.Info.GetResources())
+		started := slices.ContainsFunc(t.Members, func(m diskguard.Member) bool { return m.PID != 0 })
+		for _, k := range tasks {
+			if k.Group == x.Container {
+				started, t.Adopted, t.Stopping = true, t.Adopted || k.Adopted, t.Stopping || k.Stopping
+			}
+		}
+		if started {
+			groups = append(groups, t)
+		}
+	}
+	return groups
 }
 
 // target describes a container and those nested in it.
@@ -199,14 +226,21 @@ func (w *diskWatch) admit(ctx context.Context, e core.Launch) (_ context.Context
 	for _, v := range e.Plan.Volumes {
 		volumes = append(volumes, v.Host)
 	}
+	c := diskguard.NewContainer{ID: e.Container, Principal: e.Plan.Principal, LimitBytes: e.DiskBytes, Volumes: volumes}
 	if !e.Owner.Nested {
-		c := diskguard.NewContainer{
-			ID: e.Container, Principal: e.Plan.Principal, LimitBytes: e.DiskBytes, Sandbox: e.Plan.Spec.Sandbox, Volumes: volumes,
-		}
+		c.Sandbox = e.Plan.Spec.Sandbox
+	}
+	if e.Run.Task != "" || e.Owner.Nested && e.Run != (workdir.Run{}) { // see core.Launch
+		group := e.Run
+		group.Task = ""
+		c.GroupSandbox, c.SharedDirs = group.Path(w.workDir), e.Plan.ParentDirs
+	}
+	if c.Sandbox != "" || c.GroupSandbox != "" {
 		if err := w.guard.Prepare(ctx, c); err != nil {
 			return nil, nil, err
 		}
-	} else if e.Outermost != (workdir.Run{}) { // the files of a nested container count towards its parent
+	}
+	if e.Outermost != (workdir.Run{}) { // the files of a nested container count towards its parent
 		w.guard.AddDir(e.Outermost.Path(w.workDir), e.Plan.Spec.Sandbox)
 	}
 	return w.guard.Admit(ctx, diskguard.Launch{

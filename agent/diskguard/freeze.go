@@ -14,7 +14,7 @@ import (
 // applyStates freezes and thaws the containers as the policy has decided, and reports the changes.
 func (g *Guard) applyStates(now time.Time) {
 	for _, e := range g.entries {
-		state := g.decision.States[e.Container]
+		state := max(g.decision.States[e.Container], g.decision.States[e.Group])
 		e.unfreezable = e.unfreezable && state != space.Running
 		if stop := state != space.Running && !e.unfreezable; !e.applied || stop != e.stopped {
 			g.setStopped(e, stop, now)
@@ -32,7 +32,7 @@ func (g *Guard) applyStates(now time.Time) {
 		}
 		g.cfg.Log.Warn("froze a container that was filling the disk", "container_id", e.Container, "sandbox", e.Dirs[0],
 			"bytes", e.last.local.Bytes, "files", e.last.local.Files)
-		g.cfg.SetFrozen(e.Container, true, frozenMessage(e, g.decision))
+		g.cfg.SetFrozen(e.Container, true, g.whyFrozen(e))
 	}
 }
 

@@ -53,13 +53,16 @@ type Config struct {
 	SetFrozen func(id ids.ContainerID, frozen bool, why string)
 }
 
-// Target is a running task or custom executor. The Guard measures and freezes it together with its nested containers.
+// Target is a running task, custom executor or task group. The Guard measures and freezes it together with its nested containers.
 type Target struct {
-	Container ids.ContainerID
-	Principal string   // of its framework
-	Members   []Member // the container itself, and those nested in it
-	Dirs      []string // its sandbox (first), and the other directories that disappear with it
-	Volumes   []string // the directories of its named and persistent volumes
+	Container ids.ContainerID // the outermost container, or the ID of the group
+	Principal string          // of its framework
+	Members   []Member        // the container itself, and those nested in it
+	Dirs      []string        // its sandbox (first), and the other directories that disappear with it
+	Volumes   []string        // the directories of its named and persistent volumes
+
+	IsGroup bool            // see group.go; Members then has only nested containers
+	Group   ids.ContainerID // the task group of a task, or empty
 
 	ReservedBytes int64 // its disk resource on the disk of the work_dir
 	LimitBytes    int64 // 0 if there is no limit
@@ -384,6 +387,9 @@ func (g *Guard) containers() []space.Container {
 			MeasuredAt: e.last.began, Used: space.Use(e.last.local), Inherited: space.Use(inherited),
 			Disposable: e.last.local.Bytes - volumes.Bytes,
 		}
+		if e.IsGroup {
+			all[i].Disposable = 0
+		}
 	}
 	return all
 }
@@ -521,7 +527,7 @@ func (g *Guard) publish(room int64) {
 		s.ReleasedBytes = max(0, room-g.setAside.bytes-(g.decision.Shared-g.decision.Holdback))
 	}
 	for _, e := range g.entries {
-		if !e.last.began.IsZero() {
+		if !e.last.began.IsZero() && !e.IsGroup {
 			s.Containers[e.Container] = e.use()
 		}
 		if e.reported {

@@ -41,7 +41,9 @@ func (g *Guard) measure(ctx context.Context, t Target, began time.Time) measurem
 	}
 	deleted := openfiles.Deleted(t.processes(), t.Dirs[0]) // first, or a file that is deleted meanwhile would count twice
 	var spare int64
-	for _, dir := range t.Dirs {
+	dirs, err := t.measuredDirs()
+	add(tenantfs.Use{}, false, err)
+	for _, dir := range dirs {
 		use, beyond, err := tenantfs.SizeAndSpare(dir)
 		add(use, true, err)
 		spare += beyond

@@ -44,8 +44,11 @@ type NewContainer struct {
 	ID         ids.ContainerID
 	Principal  string
 	LimitBytes int64    // 0 if it has no limit
-	Sandbox    string   // empty if the call only adds volumes
+	Sandbox    string   // empty if it is nested, or if the call only adds volumes
 	Volumes    []string // as in Target
+
+	GroupSandbox string   // the sandbox of its task group; empty if it is not directly in one
+	SharedDirs   []string // the names of the directories in GroupSandbox that it mounts
 }
 
 // Prepare gives the directories of a container their projects, and waits until those have their quotas. It can be called again for
@@ -64,8 +67,14 @@ func (g *Guard) Prepare(ctx context.Context, c NewContainer) error {
 			g.addProject(&claim, list, id)
 		}
 	}
+	var inherited space.Project // a task's sandbox is inside that of its group
+	if g.device.Has(c.GroupSandbox) {
+		id, err := g.ensureGroupProject(ctx, c, claim.Tenant)
+		add(&claim.Others, id, err)
+		inherited = id
+	}
 	if g.device.Has(c.Sandbox) {
-		id, err := g.ensureProject(ctx, c.Sandbox, claim.Tenant, c.LimitBytes > 0)
+		id, err := g.ensureProject(ctx, c.Sandbox, inherited, claim.Tenant, c.LimitBytes > 0)
 		add(&claim.Own, id, err)
 	}
 	for _, dir := range c.Volumes {
@@ -73,7 +82,7 @@ func (g *Guard) Prepare(ctx context.Context, c NewContainer) error {
 		if id, err := g.projectOfVolume(dir); id != 0 || err != nil {
 			add(&claim.Others, id, err)
 		} else if g.device.Has(dir) && (claim.Tenant != "" || isEmpty(dir)) {
-			id, err := g.ensureProject(ctx, dir, claim.Tenant, true)
+			id, err := g.ensureProject(ctx, dir, 0, claim.Tenant, true)
 			add(&claim.Others, id, err)
 		}
 	}
@@ -109,9 +118,10 @@ func (g *Guard) projectOfVolume(dir string) (space.Project, error) {
 	return id, err
 }
 
-// ensureProject returns the project of a directory. If it has none yet, it gets one of its own, or the common project of its tenant.
-func (g *Guard) ensureProject(ctx context.Context, dir, tenant string, own bool) (space.Project, error) {
-	return g.assignOnce(dir, func() (space.Project, error) {
+// ensureProject returns the project of a directory. If it has none yet, or only the inherited one, it gets one of its own, or the
+// common project of its tenant.
+func (g *Guard) ensureProject(ctx context.Context, dir string, inherited space.Project, tenant string, own bool) (space.Project, error) {
+	return g.assignOnce(dir, inherited, func() (space.Project, error) {
 		if own {
 			if id, err := g.assignFree(ctx, dir, true); !errors.Is(err, errs.Exhausted) {
 				return id, err
@@ -135,17 +145,18 @@ func (g *Guard) commonProject(ctx context.Context, tenant string) (space.Project
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return 0, err
 	}
-	id, err := g.assignOnce(dir, func() (space.Project, error) { return g.assignFree(ctx, dir, false) })
+	id, err := g.assignOnce(dir, 0, func() (space.Project, error) { return g.assignFree(ctx, dir, false) })
 	if errors.Is(err, errs.Exhausted) {
 		return g.cfg.Projects.Shared(), nil
 	}
 	return id, err
 }
 
-// assignOnce returns the project of a directory, and calls assign if it has none. Concurrent launches get the same project.
-func (g *Guard) assignOnce(dir string, assign func() (space.Project, error)) (space.Project, error) {
+// assignOnce returns the project of a directory, and calls assign if it has none, or only the inherited one. Concurrent launches
+// get the same project.
+func (g *Guard) assignOnce(dir string, inherited space.Project, assign func() (space.Project, error)) (space.Project, error) {
 	id, err, _ := g.quotas.assigning.Do(dir, func() (any, error) {
-		if id, err := g.cfg.Projects.Of(dir); id != 0 || err != nil {
+		if id, err := g.cfg.Projects.Of(dir); id != 0 && id != inherited || err != nil {
 			return id, err
 		}
 		return assign()
@@ -167,7 +178,7 @@ func (g *Guard) assignFree(ctx context.Context, dir string, own bool) (space.Pro
 // has no quota until a container uses the volume.
 func (g *Guard) PrepareCopy(ctx context.Context, dir string) {
 	if g.cfg.Projects != nil && g.device.Has(dir) && isEmpty(dir) {
-		_, err := g.assignOnce(dir, func() (space.Project, error) { return g.assignFree(ctx, dir, true) })
+		_, err := g.assignOnce(dir, 0, func() (space.Project, error) { return g.assignFree(ctx, dir, true) })
 		g.logQuota(err) // Prepare tries again
 	}
 }

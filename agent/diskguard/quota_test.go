@@ -2,6 +2,7 @@ package diskguard
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -165,5 +166,24 @@ func TestRoomIsNotGivenTwice(t *testing.T) {
 	}
 	if _, bytes := p.quotaOf(volume); bytes > 2*mib {
 		t.Errorf("the volume has a quota of %d MiB, although the tenant has used up its room", bytes/mib)
+	}
+}
+
+// TestProjectsOfGroup checks that a task's sandbox does not stay in the project that it has inherited from the sandbox of its group.
+func TestProjectsOfGroup(t *testing.T) {
+	p := newFakeProjects(3)
+	g, newDir := runWithQuotas(t, p)
+	group, shared := newDir("group"), newDir("group/shared")
+	for _, id := range []ids.ContainerID{"first", "second"} {
+		sandbox := newDir("group/tasks/" + string(id))
+		inherited, _ := p.quotaOf(group)
+		c := NewContainer{ID: id, Principal: "ann", LimitBytes: mib, Sandbox: sandbox, GroupSandbox: group, SharedDirs: []string{"shared"}}
+		if err := errors.Join(p.Assign(sandbox, inherited), g.Prepare(t.Context(), c)); err != nil {
+			t.Fatal(err)
+		}
+		ofShared, room := p.quotaOf(shared)
+		if own, bytes := p.quotaOf(sandbox); own == ofShared || bytes != mib || room == 0 {
+			t.Errorf("task %s has project %d with %d bytes, and its group has project %d with %d", id, own, bytes, ofShared, room)
+		}
 	}
 }

@@ -162,4 +162,13 @@ func TestQuotasStopHostileTeam(t *testing.T) {
 		}
 		c.awaitOutput("room", "[ "+freePercent+" -gt 70 ] && "+run+" --team=evil -- echo room")
 	}
+
+	t.Log("the shared directory of a task group")
+	pod := `{"tasks": [{"name": "member", "command": {"value": "fallocate -l 1G /shared/junk 2>&1"}, "container": {"type": "MESOS",
+		"mesos": {"image": {"type": "DOCKER", "docker": {"name": "` + plainImage + `"}}}, "volumes": [{"container_path": "/shared",
+		"mode": "RW", "source": {"type": "SANDBOX_PATH", "sandbox_path": {"type": "PARENT", "path": "data"}}}]}}]}`
+	out := c.do("echo '" + pod + "' >pod.json; mezzo run --team=evil --group=pod.json 2>&1 || true")
+	if !strings.Contains(out, "quota exceeded") {
+		t.Errorf("no quota has stopped the task group: %s", out)
+	}
 }

@@ -1,0 +1,56 @@
+package diskguard
+
+// The tasks of a task group share directories in the group's sandbox, and the volumes of its executor. The Guard can't tell which task
+// writes there. So the group is a Target of its own, with those files and with the containers that are nested directly in it. Its
+// reservation is its executor's disk resource. It has no limit, because Mesos lets those files use the sizes of the tasks too. The Guard
+// never kills it, and freezes its tasks together with it.
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+
+	"mezzo/agent/space"
+	"mezzo/agent/workdir"
+)
+
+// measuredDirs returns the directories of a target that are not volumes. Those of a group leave out the sandboxes of its tasks.
+func (t Target) measuredDirs() ([]string, error) {
+	if !t.IsGroup {
+		return t.Dirs, nil
+	}
+	children, err := os.ReadDir(t.Dirs[0]) // no container can write to this directory itself
+	var dirs []string
+	for _, child := range children {
+		if child.Name() != workdir.Tasks {
+			dirs = append(dirs, filepath.Join(t.Dirs[0], child.Name()))
+		}
+	}
+	return append(dirs, t.Dirs[1:]...), err
+}
+
+// whyFrozen returns the message for the status of a frozen task.
+func (g *Guard) whyFrozen(e *entry) string {
+	group := g.find(e.Group)
+	if group == nil || g.decision.States[e.Container] == space.Frozen {
+		return frozenMessage(e, g.decision)
+	}
+	cause := *group
+	cause.forShare = e.forShare
+	return frozenMessage(&cause, g.decision) + ". These are the files that its task group shares, and the size of the group's executor"
+}
+
+// ensureGroupProject returns the project of a group's sandbox, and puts the directories that the container shares into it.
+func (g *Guard) ensureGroupProject(ctx context.Context, c NewContainer, tenant string) (space.Project, error) {
+	id, err := g.ensureProject(ctx, c.GroupSandbox, 0, tenant, tenant != "")
+	if err != nil {
+		return 0, err
+	}
+	for _, name := range c.SharedDirs { // this launch may have created one while another gave the group its project
+		dir := filepath.Join(c.GroupSandbox, name)
+		_, assignErr := g.assignOnce(dir, 0, func() (space.Project, error) { return id, g.cfg.Projects.Assign(dir, id) })
+		err = errors.Join(err, assignErr)
+	}
+	return id, err
+}
