@@ -30,6 +30,7 @@ type removal struct {
 
 	voters  []string  // the addresses of all masters that have a vote before the removal
 	silent  []string  // the voters that don't answer
+	standby bool      // a standby master on another machine answers, and can take a free vote
 	revoked bool      // a certificate of the machine was revoked earlier
 	seen    time.Time // when one of the certificates to revoke was last used; zero if the leader has not seen that
 	// awaited lists the machine's agents that are not unreachable yet, including any without an address that may be on it.
@@ -47,6 +48,7 @@ type members struct {
 type logReplica struct {
 	Addr, Role string
 	Voters     []string // as this replica knows them
+	Learners   []string // the standby masters; only the leader knows them
 }
 
 // answers reports whether the leader has reached the master at an address.
@@ -102,6 +104,9 @@ func (m *members) find(ref string, keepMaster bool) *removal {
 	}
 	if i := slices.IndexFunc(m.replicas, func(x logReplica) bool { return x.Role == "leads" }); i >= 0 {
 		r.voters = m.replicas[i].Voters
+		r.standby = slices.ContainsFunc(m.replicas[i].Learners, func(address string) bool {
+			return m.answers(address) && !isHere(hostOf(address))
+		})
 	}
 	for _, address := range r.voters {
 		addMaster(address)
@@ -216,9 +221,11 @@ func (r *removal) print(w io.Writer, now time.Time) {
 // printNextSteps prints advice for the admin after the removal.
 func (r *removal) printNextSteps(w io.Writer) {
 	n, silent := r.remainingVoters()
-	if len(r.Masters) > 0 && n%2 == 0 {
-		fmt.Fprintf(w, "%d masters remain, and %d of them must run. Unless a standby master waits for the vote, join another:\n"+
-			"`sudo mezzo token master` prints the command.\n", n, n/2+1)
+	switch isVoteFree := len(r.Masters) > 0 && n%2 == 0; {
+	case isVoteFree && r.standby:
+		fmt.Fprintln(w, "A standby master now gets the free vote. Check that with `mezzo replog status`.")
+	case isVoteFree:
+		fmt.Fprintf(w, "%d masters remain, and %d of them must run. Join another: `sudo mezzo token master` prints the command.\n", n, n/2+1)
 	}
 	for _, address := range silent {
 		fmt.Fprintf(w, "The master at %s does not answer either. If it is lost too, run `mezzo agents rm %[1]s`.\n", oneLine(address))

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -74,6 +75,30 @@ func TestDoubtsAboutAMachine(t *testing.T) {
 		r := all.find(row.ref, false /* keepMaster */)
 		if got := fmt.Sprint(len(r.Masters), len(r.Agents), len(r.awaited), r.hasReported(now)); got != row.want {
 			t.Errorf("%s: got %s, want %s", name, got, row.want)
+		}
+	}
+}
+
+// TestAdviceAfterRemovingAVoter checks that the admin is asked to join a master only if no standby master can take the vote.
+func TestAdviceAfterRemovingAVoter(t *testing.T) {
+	const join, check = "`sudo mezzo token master`", "A standby master now gets the free vote"
+	for _, c := range []struct {
+		name, learner, role, want string
+	}{
+		{"a standby", "h4:5050", "learns", check},
+		{"a standby that is down", "h4:5050", "unreachable", join},
+		{"a standby on the removed machine", "h2:5052", "learns", join},
+		{"no standby", "", "", join},
+	} {
+		all := members{replicas: []logReplica{
+			{Addr: "h1:5050", Role: "leads", Voters: []string{"h1:5050", "h2:5050", "h3:5050"}, Learners: strings.Fields(c.learner)},
+			{Addr: "h3:5050", Role: "follows"},
+			{Addr: c.learner, Role: c.role},
+		}}
+		var out strings.Builder
+		all.find("h2", false /* keepMaster */).printNextSteps(&out)
+		if got := out.String(); !strings.Contains(got, c.want) || strings.Contains(got, join) && strings.Contains(got, check) {
+			t.Errorf("%s: the advice is %q, want only %q", c.name, got, c.want)
 		}
 	}
 }

@@ -291,7 +291,7 @@ func joinedText(r setup.Result) string {
 		return "This machine is an agent of the cluster. `sudo mezzo agents` on a master lists it.\n"
 	case !slices.Contains(r.Voters, r.Master):
 		return fmt.Sprintf("This machine is a standby master: it has a copy of the log, but no vote yet. The voters are %s.\n"+
-			"It gets a vote when one more master joins, or when `mezzo replog rm` removes one.\n", voters)
+			"It gets a vote when one more master joins, or when `mezzo agents rm` removes the machine of a voter.\n", voters)
 	case len(r.Voters) < 3:
 		return fmt.Sprintf("This machine is a master of the cluster. The voters are %s. It takes three to survive the loss of one.\n", voters)
 	}
