@@ -186,7 +186,7 @@ func (p *proposal) proposeService(next *spec.Service, data []byte, replaced bool
 		change.Action, change.Version = api.StartTasks, s.Current
 	case s.hasFailed():
 		change.Version = s.Current
-		change.Notes = []string{"tries again"}
+		change.Notes = []string{"tries again, because the last rollout or run has failed"}
 	case replicas != s.Replicas:
 		change.Version = s.Current
 	default:
