@@ -129,7 +129,7 @@ func printAgentState(d Deps, op *operator, o *options, a *views.Agent) error {
 	if o.json() {
 		return op.printAny(a)
 	}
-	_, err := fmt.Fprintf(d.Stdout, "%s\t%s\n", a.ID, agentState(a))
+	_, err := fmt.Fprintf(d.Stdout, "%s\t%s\t%s\n", a.ID, oneLine(a.Host), agentState(a))
 	return err
 }
 

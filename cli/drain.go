@@ -117,7 +117,7 @@ func (r drainer) drain(ctx context.Context, o *options, targets []string, plan *
 				problems[i] = fmt.Errorf("drain agent %s: %w", id, err)
 				return
 			}
-			results[i], problems[i] = awaitDrained(ctx, r.op, id, r.detach)
+			results[i], problems[i] = awaitDrained(ctx, r.op, id, plan, r.detach)
 		})
 	}
 	following, stop := context.WithCancel(ctx)
@@ -147,7 +147,7 @@ func (r drainer) drain(ctx context.Context, o *options, targets []string, plan *
 
 // awaitDrained polls the master until the agent is drained, and returns the agent. With detach, it polls only once.
 // It prints what it waits for: a task, the agent, or a framework that does not acknowledge status updates.
-func awaitDrained(ctx context.Context, op *operator, id string, detach bool) (*views.Agent, error) {
+func awaitDrained(ctx context.Context, op *operator, id string, plan *services.DrainPlan, detach bool) (*views.Agent, error) {
 	previous, printed := "", "" // the blockers at the previous poll, and those last printed
 	notice := remindAfter(slowEnd, op.progress)
 	for wait := followInterval; ; wait = min(2*wait, maxPollInterval) {
@@ -170,6 +170,9 @@ func awaitDrained(ctx context.Context, op *operator, id string, detach bool) (*v
 			return nil, fmt.Errorf("agent %s: was reactivated, which ended the drain", id)
 		case detach || a.Drain == views.AgentDrained:
 			return a, nil
+		case len(tasks.Items) > 0 && isMoving(&tasks.Items[0], a, plan):
+			notice.remind("waiting for task %s to move; it runs on %s until its replacement or the copy of its volumes is ready",
+				oneLine(tasks.Items[0].ID), oneLine(a.Host))
 		case len(tasks.Items) > 0:
 			notice.remind("%s", taskWaitsFor(&tasks.Items[0], a))
 		case drainBlockers(a) == "":
@@ -187,6 +190,12 @@ func awaitDrained(ctx context.Context, op *operator, id string, detach bool) (*v
 			return nil, err
 		}
 	}
+}
+
+// isMoving reports whether a task on the draining agent a waits only for the move that the plan has for it.
+func isMoving(t *views.Task, a *views.Agent, plan *services.DrainPlan) bool {
+	moves := func(p services.DrainedTask) bool { return p.Task == t.ID && p.Outcome.Returns() }
+	return t.State == views.TaskRunning && isConnected(a) && len(a.Conditions) == 0 && slices.ContainsFunc(plan.Tasks, moves)
 }
 
 // drainBlockers returns a message that names the frameworks that still have to acknowledge terminal

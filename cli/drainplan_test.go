@@ -43,7 +43,7 @@ The snapshots of volume shop_files of team ann stay on host1. No restore can use
 		{"no JSON", "--yes"},
 	} {
 		c.drainPlan = tc.plan
-		if r := c.run("drain", "host1", tc.flag); r.err != nil || r.stdout != "m-S0\tDRAINED\n" {
+		if r := c.run("drain", "host1", tc.flag); r.err != nil || r.stdout != "m-S0\thost1\tDRAINED\n" {
 			t.Errorf("%s with the plan %s: %v\n%s", tc.flag, tc.plan, r.err, r.stdout)
 		}
 		c.wantCalls(drained)

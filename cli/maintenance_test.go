@@ -199,7 +199,7 @@ func TestDrain(t *testing.T) {
 	c := maintenanceCluster(t)
 
 	// The agent is drained at the first poll. Naming it twice sends only one call.
-	wantOutput(t, c.run("drain", "host1", "m-S0"), "m-S0\tDRAINED\n")
+	wantOutput(t, c.run("drain", "host1", "m-S0"), "m-S0\thost1\tDRAINED\n")
 	c.wantCalls(`type: DRAIN_AGENT drain_agent { agent_id { value: "m-S0" } }`)
 	if r := c.run("drain", "host1", "-o", "json"); !strings.Contains(r.stdout, `"state": "drained"`) {
 		t.Errorf("unexpected result with -o json: %v\n%s", r.err, r.stdout)
@@ -208,7 +208,7 @@ func TestDrain(t *testing.T) {
 
 	// --detach returns while the agent is still draining.
 	c.set(master.Call_GET_STATE, drainState("DRAINING"))
-	wantOutput(t, c.run("drain", "host1", "--detach", "--grace=1500ms"), "m-S0\tDRAINING\n")
+	wantOutput(t, c.run("drain", "host1", "--detach", "--grace=1500ms"), "m-S0\thost1\tDRAINING\n")
 	c.wantCalls(`type: DRAIN_AGENT drain_agent { agent_id { value: "m-S0" } max_grace_period { seconds: 1 nanos: 500000000 } }`)
 
 	// The agent disappears from the state.
@@ -290,7 +290,7 @@ func TestDrainWaits(t *testing.T) {
 		<-printed
 		c.set(master.Call_GET_STATE, drainState("DRAINED"))
 	}()
-	wantOutput(t, executeWith(t, cli.Deps{Stderr: stderr}, "drain", "host1", "--master="+c.addr()), "m-S0\tDRAINED\n")
+	wantOutput(t, executeWith(t, cli.Deps{Stderr: stderr}, "drain", "host1", "--master="+c.addr()), "m-S0\thost1\tDRAINED\n")
 }
 
 // TestDrainWaitsForServices checks that no command suggests to tear down the scheduler of a team's services.

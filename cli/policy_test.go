@@ -178,10 +178,10 @@ eng   2.5
 // master does not apply them, so the printed states are those in agentList.
 func TestDeactivateAndReactivateAgents(t *testing.T) {
 	c := policyCluster(t)
-	wantOutput(t, c.run("agents", "deactivate", "host2", "m-S0"), "m-S1\tDEACTIVATED\nm-S0\tACTIVE\n")
+	wantOutput(t, c.run("agents", "deactivate", "host2", "m-S0"), "m-S1\thost2\tDEACTIVATED\nm-S0\thost1\tACTIVE\n")
 	c.wantCalls(`type: DEACTIVATE_AGENT deactivate_agent { agent_id { value: "m-S1" } }`,
 		`type: DEACTIVATE_AGENT deactivate_agent { agent_id { value: "m-S0" } }`)
-	wantOutput(t, c.run("agents", "reactivate", "host1"), "m-S0\tACTIVE\n")
+	wantOutput(t, c.run("agents", "reactivate", "host1"), "m-S0\thost1\tACTIVE\n")
 	c.wantCalls(`type: REACTIVATE_AGENT reactivate_agent { agent_id { value: "m-S0" } }`)
 	if r := c.run("agents", "reactivate", "host1", "-o", "json"); !strings.Contains(r.stdout, `"host": "host1"`) {
 		t.Errorf("unexpected result with -o json: %v\n%s", r.err, r.stdout)

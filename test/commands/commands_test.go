@@ -379,10 +379,10 @@ func testDetached(t *testing.T, c *native.Cluster) {
 	}
 	agents := strings.Fields(run(t, c, "agents").stdout)
 	agent := agents[len(agents)-1] // the last column is the agent ID
-	if r := run(t, c, "drain", agent); r.code != 0 || r.stdout != agent+"\tDRAINED\n" {
+	if r := run(t, c, "drain", agent); r.code != 0 || !isAgentState(r.stdout, agent, "DRAINED") {
 		t.Errorf("drain: %+v", r)
 	}
-	if r := run(t, c, "agents", "reactivate", agent); r.code != 0 || r.stdout != agent+"\tACTIVE\n" {
+	if r := run(t, c, "agents", "reactivate", agent); r.code != 0 || !isAgentState(r.stdout, agent, "ACTIVE") {
 		t.Errorf("reactivate: %+v", r)
 	}
 

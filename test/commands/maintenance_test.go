@@ -161,7 +161,7 @@ func TestMaintenance(t *testing.T) {
 
 	// Drain the agent and reactivate it, then drain it permanently, which only the API can.
 	task = spare.startTask(t, "drained")
-	if got := mustRun(t, c, "drain", "spare", "--grace=1s"); got != id+"\tDRAINED\n" {
+	if got := mustRun(t, c, "drain", "spare", "--grace=1s"); got != id+"\tspare\tDRAINED\n" {
 		t.Errorf("drain printed %q", got)
 	}
 	if r := wait(t, task); r.code != exitSIGKILL && r.code != exitSIGTERM {
@@ -170,7 +170,7 @@ func TestMaintenance(t *testing.T) {
 	if row := rowOf(mustRun(t, c, "agents"), "spare"); !strings.Contains(row, " DRAINED 0/2 ") { // 0 of 2 CPUs allocated
 		t.Errorf("agents: %s", row)
 	}
-	if got := mustRun(t, c, "agents", "reactivate", "spare"); got != id+"\tACTIVE\n" {
+	if got := mustRun(t, c, "agents", "reactivate", "spare"); got != id+"\tspare\tACTIVE\n" {
 		t.Errorf("reactivate printed %q", got)
 	}
 	spare.checkRunsTask(t)
@@ -189,4 +189,10 @@ func soleAgent(t *testing.T, c *native.Cluster) string {
 	t.Helper()
 	f := strings.Fields(mustRun(t, c, "agents"))
 	return f[len(f)-1] // the ID is the last column
+}
+
+// isAgentState reports whether out is one line with this ID, a host name and this state.
+func isAgentState(out, id, state string) bool {
+	fields := strings.Fields(out)
+	return len(fields) == 3 && fields[0] == id && fields[2] == state
 }

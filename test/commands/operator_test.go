@@ -259,7 +259,7 @@ func testShares(t *testing.T, c *native.Cluster, agents []string) {
 	}); i < 0 || strings.Count(list, "DEACTIVATED") != 1 {
 		t.Errorf("want only agent %s to be DEACTIVATED:\n%s", agentID, list)
 	}
-	if got := mustRun(t, c, "agents", "reactivate", agentID); got != agentID+"\tACTIVE\n" {
+	if got := mustRun(t, c, "agents", "reactivate", agentID); !isAgentState(got, agentID, "ACTIVE") {
 		t.Errorf("reactivate printed %q", got)
 	}
 	testenv.Until(t, "the agent is offered to left again", func() bool { return slices.Contains(left.agents(), agentID) })
