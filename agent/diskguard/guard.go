@@ -363,8 +363,11 @@ func (g *Guard) pace(now time.Time, disk diskspace.Space) time.Duration {
 	if g.layerDir != "" {
 		shared = min(shared, g.layers.shared)
 	}
-	if now.Sub(g.shrankAt) < quietAfter { // a writer must get more room before it reaches its quota
-		shared = min(shared, g.decision.Tightest)
+	// A writer must get more room before it reaches its quota. An idle agent expects a quarter of the fastest speed.
+	if room := min(shared, g.decision.Tightest); now.Sub(g.shrankAt) < quietAfter {
+		shared = room
+	} else {
+		shared = min(shared, 4*room)
 	}
 	return min(slowest, max(fastest, time.Duration(shared/bytesPerMilli)*time.Millisecond))
 }

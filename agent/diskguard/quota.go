@@ -30,11 +30,11 @@ type quotas struct {
 
 	// Only Run's goroutine uses the fields below.
 	launches   map[ids.ContainerID]launchClaim // the containers that Prepare has seen, and that are no targets yet
-	waiting    []chan<- error                  // the calls of Prepare that wait for their quotas
+	waiting    []waiter                        // the calls of Prepare that wait for their quotas
 	used       map[space.Project]space.Use     // see space.Quotas
 	limits     map[space.Project]space.Use     // the quotas of the projects that are claimed, or were until now
 	readAllAt  time.Time                       // when the figures of unclaimed projects were last read
-	unfinished bool                            // the latest step has raised no quota, so the next must come soon
+	unfinished bool                            // the latest step has put off some raises, so the next must come soon
 	failed     error                           // the errors of this step
 	lastErr    string                          // as last logged; empty after a step without an error
 }
@@ -42,6 +42,12 @@ type quotas struct {
 type launchClaim struct {
 	space.Claim
 	since time.Time
+}
+
+// waiter is a call of Prepare.
+type waiter struct {
+	tenant string
+	done   chan<- error
 }
 
 type launchList struct {
@@ -80,7 +86,7 @@ func (g *Guard) claimForLaunch(ctx context.Context, c space.Claim) error {
 		earlier := q.launches[c.Container]
 		c.Own, c.Others = union(earlier.Own, c.Own), union(earlier.Others, c.Others)
 		q.launches[c.Container] = launchClaim{c, time.Now()}
-		q.waiting = append(q.waiting, done)
+		q.waiting = append(q.waiting, waiter{c.Tenant, done})
 	})
 	select {
 	case err := <-done:
@@ -183,7 +189,8 @@ func (g *Guard) readQuotas(disk *diskspace.Space) *space.Quotas {
 var unclaimedRoom = space.Use{Bytes: 32 << 10, Files: 4}
 
 // setQuotas gives each project the room of the newest decision. It lowers quotas before it raises any, so that two projects never have
-// the same room. If a project has taken room just before it lost that room, the decision is out of date, and the raises must wait.
+// the same room. If a project has taken room just before it lost that room, the decision is out of date, and the raises of its
+// tenant must wait. A hostile task can bring that about in every step, so other tenants must not wait.
 func (g *Guard) setQuotas() {
 	q, p := &g.quotas, g.cfg.Projects
 	if p == nil {
@@ -191,7 +198,7 @@ func (g *Guard) setQuotas() {
 	}
 	const block = 4096
 	raises := make(map[space.Project]tenantfs.Use)
-	q.unfinished = false
+	outdated := make(map[string]bool) // by tenant
 	for id, old := range q.limits {
 		room, claimed := g.decision.Rooms[id]
 		if !claimed {
@@ -210,20 +217,27 @@ func (g *Guard) setQuotas() {
 			q.failed = errors.Join(q.failed, err, getErr)
 			tookBytes := next.Bytes < old.Bytes && used.Bytes > next.Bytes+block
 			tookFiles := next.Files < old.Files && used.Files > next.Files
-			q.unfinished = q.unfinished || tookBytes || tookFiles
+			if tookBytes || tookFiles {
+				for _, tenant := range g.policy.TenantsOf(id) {
+					outdated[tenant] = true
+				}
+			}
 		}
 	}
-	if q.unfinished {
+	if q.unfinished = len(outdated) > 0; q.unfinished {
 		g.policy.Retract()
-	} else {
-		for id, next := range raises {
+	}
+	for id, next := range raises {
+		if !slices.ContainsFunc(g.policy.TenantsOf(id), func(tenant string) bool { return outdated[tenant] }) {
 			q.failed = errors.Join(q.failed, p.Limit(id, next))
 		}
-		for _, done := range q.waiting {
-			done <- q.failed
-		}
-		q.waiting = nil
 	}
+	q.waiting = slices.DeleteFunc(q.waiting, func(w waiter) bool {
+		if !outdated[w.tenant] {
+			w.done <- q.failed
+		}
+		return !outdated[w.tenant]
+	})
 	if q.failed == nil {
 		q.lastErr = ""
 	} else if q.failed.Error() != q.lastErr {

@@ -13,6 +13,7 @@ import (
 	"mezzo/agent/space"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
+	"mezzo/internal/diskspace"
 	"mezzo/internal/tenantfs"
 	"mezzo/internal/testenv"
 )
@@ -24,6 +25,7 @@ type fakeProjects struct {
 	used, limits map[space.Project]tenantfs.Use
 	freeIDs      int                 // of those from 100
 	beforeLimit  func(space.Project) // may be nil
+	afterGet     func(space.Project) // may be nil
 }
 
 func newFakeProjects(freeIDs int) *fakeProjects {
@@ -68,6 +70,9 @@ func (p *fakeProjects) AssignFree(dir string, own bool) (space.Project, error) {
 func (p *fakeProjects) Get(id space.Project) (used, quota tenantfs.Use, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.afterGet != nil {
+		defer p.afterGet(id)
+	}
 	return p.used[id], p.limits[id], nil
 }
 
@@ -166,6 +171,58 @@ func TestRoomIsNotGivenTwice(t *testing.T) {
 	}
 	if _, bytes := p.quotaOf(volume); bytes > 2*mib {
 		t.Errorf("the volume has a quota of %d MiB, although the tenant has used up its room", bytes/mib)
+	}
+}
+
+// TestRacingTenantDelaysNoOther lets a task take the room of its volume just before each step lowers that room. The task's sandbox grows
+// slowly, so each step does. Another tenant must get its quota meanwhile.
+func TestRacingTenantDelaysNoOther(t *testing.T) {
+	p := newFakeProjects(3)
+	g, newDir := runWithQuotas(t, p)
+	sandbox, volume, other := newDir("sandbox"), newDir("volume"), newDir("other")
+	const size, growth = 8 * mib, 32 << 10
+	c := NewContainer{ID: "racer", Principal: "eve", LimitBytes: size, Sandbox: sandbox, Volumes: []string{volume}}
+	if err := g.Prepare(t.Context(), c); err != nil {
+		t.Fatal(err)
+	}
+	g.Set([]Target{{Container: c.ID, Principal: c.Principal, LimitBytes: size, Dirs: []string{sandbox}, Volumes: c.Volumes}})
+	testenv.Until(t, "the task is measured", func() bool { return len(g.Status().Containers) == 1 })
+	p.mu.Lock()
+	races := func() bool { return p.of[other] != 0 && p.used[p.of[sandbox]].Bytes < size-growth }
+	p.beforeLimit = func(id space.Project) {
+		if id == p.of[volume] && races() {
+			p.used[id] = tenantfs.Use{Bytes: p.limits[id].Bytes, Files: 1}
+		}
+	}
+	p.afterGet = func(id space.Project) {
+		if id == p.of[volume] {
+			p.used[id] = tenantfs.Use{Files: 1}
+		} else if id == p.of[sandbox] && races() {
+			p.used[id] = p.used[id].Plus(tenantfs.Use{Bytes: growth})
+		}
+	}
+	p.mu.Unlock()
+	if err := g.Prepare(t.Context(), NewContainer{ID: "other", Principal: "bob", LimitBytes: mib, Sandbox: other}); err != nil {
+		t.Fatal(err)
+	}
+	if _, bytes := p.quotaOf(other); bytes != mib {
+		t.Errorf("the other tenant has a quota of %d bytes", bytes)
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !races() {
+		t.Error("the other tenant's launch has waited until the race was over")
+	}
+}
+
+// TestSmallRoomShortensPoll checks that an idle agent notices a database that wakes up, before that has used up its project's room.
+func TestSmallRoomShortensPoll(t *testing.T) {
+	g := &Guard{cfg: Config{Enforce: true}, entries: []*entry{{}}}
+	for room, want := range map[int64]time.Duration{100 * mib: 100 * time.Millisecond, 1024 * mib: time.Second} {
+		g.decision = space.Decision{Shared: 4096 * mib, Tightest: room}
+		if got := g.pace(time.Now(), diskspace.Space{}); got != want {
+			t.Errorf("with a room of %d MiB, the next step comes after %v, want %v", room/mib, got, want)
+		}
 	}
 }
 

@@ -59,8 +59,8 @@ type owner struct {
 // charge is what the kernel has counted against the reservation of a container.
 type charge struct {
 	counted      bool      // charged is complete, and replaces the measurement
-	paid         []Project // the projects that have this container as their payer
-	charged      Use       // their use
+	paid         []Project // the projects that have this container as their payer, and the common ones to which it writes
+	charged      Use       // the use of the former, and its part of the latter
 	formerPledge int64     // the pledge before the latest step
 }
 
@@ -100,6 +100,7 @@ func (p *Policy) chargeProjects(all []*account, q *Quotas) {
 	for _, a := range all {
 		a.charge = charge{formerPledge: a.pledge}
 	}
+	covered := make(map[Project]int64) // the bytes of each common project that have used up pledges
 	for _, c := range q.Claims {
 		if c.Tenant == "" {
 			continue
@@ -122,7 +123,22 @@ func (p *Policy) chargeProjects(all []*account, q *Quotas) {
 				a.paid, a.charged = append(a.paid, id), a.charged.Plus(q.Used[id])
 			}
 		}
+		// Another tenant can take all IDs. The container's files are then in the common project, where the kernel can't tell them from
+		// others. So the files of that project use up the pledges of its writers, one after the other.
+		for _, id := range c.Others {
+			part := min(q.Used[id].Bytes-covered[id], max(0, a.pledge-a.charged.Bytes))
+			covered[id] += part
+			a.paid, a.charged.Bytes = append(a.paid, id), a.charged.Bytes+part
+		}
 	}
+}
+
+// TenantsOf returns the tenants for which the files of a project count, or none if no share applies. The caller must not change the result.
+func (p *Policy) TenantsOf(id Project) []string {
+	if o := p.owners[id]; o != nil {
+		return o.tenants
+	}
+	return nil
 }
 
 // addUpProjects updates what each tenant has, by the kernel's figures.
@@ -270,7 +286,7 @@ func (p *Policy) rooms(q *Quotas, free, shared, unit Use) (rooms map[Project]Use
 				d.add(slices.Concat(c.Own, c.Others), left)
 				if a := p.accounts[c.Container]; a != nil && i == 0 {
 					for _, id := range a.paid {
-						d.pledged[id] = min(left, a.owed()) / int64(len(a.paid))
+						d.pledged[id] += min(left, a.owed()) / int64(len(a.paid))
 					}
 				}
 			}

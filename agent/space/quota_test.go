@@ -166,6 +166,25 @@ func TestDatabaseBesideOwnHog(t *testing.T) {
 	}
 }
 
+// TestReservationWithoutFreeID checks that tasks can use their whole sizes after another tenant has taken all project IDs, and then all
+// the space that it can. Their files are then in their tenant's common project.
+func TestReservationWithoutFreeID(t *testing.T) {
+	k := newKernel(50 * gib)
+	k.start(k.launch("team", 10*gib, false))
+	k.start(k.launch("team", 6*gib, false))
+	k.start(k.launch("evil", 0, false))
+	for written := int64(0); written < 16*gib; written += 64 * mib {
+		k.take(k.common["evil"], Use{Bytes: unbounded})
+		k.apply()
+		if got := k.take(k.common["team"], Use{Bytes: 64 * mib}); got.Bytes < 64*mib {
+			t.Fatalf("after %d MiB, the team can write only %d MiB", written/mib, got.Bytes/mib)
+		}
+	}
+	if k.apply(); k.Owed > 0 || k.Spent["team"] {
+		t.Errorf("the team's files don't count towards its reservations: %+v", k.Decision)
+	}
+}
+
 // TestSteadyWriterIsFrozen checks that no write of a task without a size is refused: on a large disk, on one of which reservations leave
 // little, and after a program of the host has taken the shared space.
 func TestSteadyWriterIsFrozen(t *testing.T) {
