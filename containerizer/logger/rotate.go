@@ -26,7 +26,8 @@ type rotatingFile struct {
 
 	times *timesFile // gets the time of each write; may be nil
 
-	unchecked int // bytes written since emptyIfDeleted last looked at the file
+	unchecked int  // bytes written since the last check of the file and of the room
+	noRoom    bool // the latest check has found no room
 
 	exchange func(dir int, a, b string) error // swaps two names; tests replace it
 }
@@ -58,6 +59,9 @@ func (r *rotatingFile) setBusy(busy bool) {
 
 // Write writes p to the file, rotating first if p would not fit. An empty file is never rotated.
 func (r *rotatingFile) Write(p []byte) (int, error) {
+	if r.noRoom = r.noRoom && !r.hasRoom(); r.noRoom {
+		return 0, syscall.ENOSPC
+	}
 	if r.maxBytes > 0 && r.size > 0 && r.size+int64(len(p)) > r.maxBytes {
 		r.rotate()
 	}
@@ -66,20 +70,26 @@ func (r *rotatingFile) Write(p []byte) (int, error) {
 	}
 	n, err := r.f.Write(p)
 	r.size += int64(max(n, 0))
-	r.emptyIfDeleted(len(p))
+	if r.unchecked += len(p); r.unchecked >= checkEveryBytes {
+		r.emptyIfDeleted()
+		r.unchecked, r.noRoom = 0, !r.hasRoom()
+	}
 	return n, err
 }
 
-// checkEveryBytes is how much output a deleted file can hold.
+// checkEveryBytes is how much output a deleted file can hold, and how much can exceed a quota.
 const checkEveryBytes = 1 << 20
+
+// hasRoom reports whether the task itself could write to its sandbox. ext4 lets root exceed a project quota, so a task could otherwise
+// fill the disk with output, and hide the rotated files. For a directory with a quota, statfs(2) returns what is left of that quota.
+func (r *rotatingFile) hasRoom() bool {
+	var st syscall.Statfs_t
+	return syscall.Fstatfs(r.dir, &st) != nil || st.Blocks == 0 || st.Bavail > 0
+}
 
 // emptyIfDeleted frees the blocks of a file that the task has deleted. The agent measures neither such a file nor the
 // logger's descriptors, so the task could otherwise fill the disk with its output.
-func (r *rotatingFile) emptyIfDeleted(written int) {
-	if r.unchecked += written; r.unchecked < checkEveryBytes {
-		return
-	}
-	r.unchecked = 0
+func (r *rotatingFile) emptyIfDeleted() {
 	var st syscall.Stat_t
 	if syscall.Fstat(int(r.f.Fd()), &st) == nil && st.Nlink == 0 {
 		syscall.Ftruncate(int(r.f.Fd()), 0) // if that fails, the next check tries again

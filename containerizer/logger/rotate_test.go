@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"mezzo/api/outputtimes"
+	"mezzo/internal/testenv"
 )
 
 // TestArgument checks that parseArgument reverses Argument, and treats an argument without a valid
@@ -194,5 +195,33 @@ func TestDeletedOutput(t *testing.T) {
 	}
 	if size := sizeAfterFlood(); size > 1<<20 {
 		t.Errorf("the deleted file has %d bytes", size)
+	}
+}
+
+// TestNoRoomOfRoot checks that the logger stops where the task's own writes would fail, and goes on when there is room again. The blocks
+// that ext4 keeps for root stand in for a project quota, which ext4 also lets root exceed.
+func TestNoRoomOfRoot(t *testing.T) {
+	dir := testenv.SmallDisk(t, 64, "-m50")
+	sandbox, err := os.Open(dir)
+	if err = errors.Join(err, os.WriteFile(filepath.Join(dir, Stdout), nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	defer sandbox.Close()
+	r, err := openRotating(int(sandbox.Fd()), dir, Stdout, 0, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.f.Close()
+	for err == nil {
+		_, err = r.Write(make([]byte, bufferBytes))
+	}
+	if r.size > 32<<20 {
+		t.Errorf("the logger has written %d MiB, although half of the disk is kept for root", r.size>>20)
+	}
+	if err := r.f.Truncate(0); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := r.Write([]byte("more")); err != nil {
+		t.Errorf("with room: %v", err)
 	}
 }

@@ -5,11 +5,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
-// SmallDisk mounts a new ext4 file system of this size until the test ends, and returns its directory.
-func SmallDisk(t testing.TB, megabytes int) string {
+// SmallDisk mounts a new ext4 file system of this size until the test ends, and returns its directory. options are for mkfs.ext4.
+func SmallDisk(t testing.TB, megabytes int, options ...string) string {
 	t.Helper()
 	NeedRoot(t, "mounts a file system")
 	NeedProgram(t, "mkfs.ext4", "mount")
@@ -23,7 +24,8 @@ func SmallDisk(t testing.TB, megabytes int) string {
 		_ = os.RemoveAll(parent)
 	})
 	cmd := exec.Command("sh", "-ec",
-		fmt.Sprintf("chmod 711 .; mkdir disk; mkfs.ext4 -qm0 -b4096 -N4000 -Elazy_journal_init image %dM; mount -o loop image disk", megabytes))
+		fmt.Sprintf("chmod 711 .; mkdir disk; mkfs.ext4 -qm0 -b4096 -N4000 -Elazy_journal_init %s image %dM; mount -o loop image disk",
+			strings.Join(options, " "), megabytes))
 	cmd.Dir = parent
 	if out, err := cmd.CombinedOutput(); err != nil {
 		Skip(t, fmt.Sprintf("can't mount a loop device: %v: %s", err, out))
