@@ -44,6 +44,10 @@ func (g *Guard) updateExtension(ctx context.Context, e *entry) {
 	if !g.cfg.Enforce || !overwritesInPlace || e.extension == nil && e.ReservedBytes == 0 {
 		return
 	}
+	// ext4 lets the agent exceed a project quota. A task that hides its extended files would get new blocks after each measurement.
+	if g.cfg.Projects != nil && g.tenantOf(e.Principal) != "" {
+		return
+	}
 	x, isNew := e.extension, e.extension == nil
 	if isNew {
 		x = &extension{}

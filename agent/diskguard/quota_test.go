@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"mezzo/agent/space"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
@@ -222,6 +224,18 @@ func TestSmallRoomShortensPoll(t *testing.T) {
 		g.decision = space.Decision{Shared: 4096 * mib, Tightest: room}
 		if got := g.pace(time.Now(), diskspace.Space{}); got != want {
 			t.Errorf("with a room of %d MiB, the next step comes after %v, want %v", room/mib, got, want)
+		}
+	}
+}
+
+// TestNoExtensionBeyondQuota checks that the agent preallocates nothing for a tenant whose boundary is a project quota.
+func TestNoExtensionBeyondQuota(t *testing.T) {
+	for _, cfg := range []Config{{Share: true}, {Projects: newFakeProjects(0)}, {Share: true, Projects: newFakeProjects(0)}} {
+		cfg.Enforce = true
+		g, e := &Guard{cfg: cfg, fileSystem: unix.EXT4_SUPER_MAGIC}, &entry{Target: Target{Principal: "ann", ReservedBytes: mib}}
+		g.updateExtension(t.Context(), e)
+		if got, want := e.extension != nil, !cfg.Share || cfg.Projects == nil; got != want {
+			t.Errorf("with logins %v and quotas %v, the agent extends files: %v", cfg.Share, cfg.Projects != nil, got)
 		}
 	}
 }
