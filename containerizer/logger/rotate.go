@@ -80,11 +80,12 @@ func (r *rotatingFile) Write(p []byte) (int, error) {
 // checkEveryBytes is how much output a deleted file can hold, and how much can exceed a quota.
 const checkEveryBytes = 1 << 20
 
-// hasRoom reports whether the task itself could write to its sandbox. ext4 lets root exceed a project quota, so a task could otherwise
+// hasRoom reports whether the sandbox is below its project quota. ext4 lets root exceed a quota, so a task could otherwise
 // fill the disk with output, and hide the rotated files. For a directory with a quota, statfs(2) returns what is left of that quota.
+// Without a quota, Bfree includes the blocks that ext4 keeps for root, so a neighbour that fills the disk causes no loss of output.
 func (r *rotatingFile) hasRoom() bool {
 	var st syscall.Statfs_t
-	return syscall.Fstatfs(r.dir, &st) != nil || st.Blocks == 0 || st.Bavail > 0
+	return syscall.Fstatfs(r.dir, &st) != nil || st.Blocks == 0 || st.Bfree > 0
 }
 
 // emptyIfDeleted frees the blocks of a file that the task has deleted. The agent measures neither such a file nor the

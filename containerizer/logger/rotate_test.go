@@ -198,27 +198,53 @@ func TestDeletedOutput(t *testing.T) {
 	}
 }
 
-// TestNoRoomOfRoot checks that the logger stops where the task's own writes would fail, and goes on when there is room again. The blocks
-// that ext4 keeps for root stand in for a project quota, which ext4 also lets root exceed.
-func TestNoRoomOfRoot(t *testing.T) {
+// openOnSmallDisk opens an output file on a disk of 64 MiB, of which ext4 keeps half for root.
+func openOnSmallDisk(t *testing.T) *rotatingFile {
 	dir := testenv.SmallDisk(t, 64, "-m50")
 	sandbox, err := os.Open(dir)
 	if err = errors.Join(err, os.WriteFile(filepath.Join(dir, Stdout), nil, 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	defer sandbox.Close()
+	t.Cleanup(func() { sandbox.Close() })
 	r, err := openRotating(int(sandbox.Fd()), dir, Stdout, 0, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer r.f.Close()
-	for err == nil {
+	t.Cleanup(func() { r.f.Close() })
+	return r
+}
+
+// TestOutputOnFullDisk checks that the logger loses no output while only the blocks that ext4 keeps for root are left.
+func TestOutputOnFullDisk(t *testing.T) {
+	r := openOnSmallDisk(t)
+	for r.size < 36<<20 {
+		if _, err := r.Write(make([]byte, bufferBytes)); err != nil {
+			t.Fatalf("after %d MiB: %v", r.size>>20, err)
+		}
+	}
+}
+
+// TestOutputStopsAtQuota checks that the logger stops at the quota of the sandbox, and goes on when there is room again. A full tmpfs
+// stands in for the sandbox, because statfs(2) reports the same for it as for a project that has used up its quota.
+func TestOutputStopsAtQuota(t *testing.T) {
+	r, dir := openOnSmallDisk(t), t.TempDir()
+	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "nr_blocks=1"); err != nil {
+		t.Fatal(err)
+	}
+	defer syscall.Unmount(dir, syscall.MNT_DETACH)
+	filler, err := os.Create(filepath.Join(dir, "filler"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer filler.Close()
+	r.dir = int(filler.Fd())
+	for _, err = filler.WriteString("full"); err == nil; {
 		_, err = r.Write(make([]byte, bufferBytes))
 	}
-	if r.size > 32<<20 {
-		t.Errorf("the logger has written %d MiB, although half of the disk is kept for root", r.size>>20)
+	if r.size != checkEveryBytes {
+		t.Errorf("the logger has written %d bytes: %v", r.size, err)
 	}
-	if err := r.f.Truncate(0); err != nil {
+	if err := filler.Truncate(0); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := r.Write([]byte("more")); err != nil {
