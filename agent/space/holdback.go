@@ -30,9 +30,10 @@ type holdback struct {
 
 // drainer is what the policy remembers about a tenant after the disk was drained.
 type drainer struct {
-	held, shared int64 // its use beyond its reservations, and the shared space, in bytes
-	spent        bool  // it had used up its share
-	barred       bool
+	held   int64 // the most bytes that it has used beyond its reservations, until the next drain begins
+	shared int64 // the shared space, in bytes
+	spent  bool  // it had used up its share
+	barred bool
 }
 
 func (h *holdback) isDrained() bool { return !h.drainedAt.IsZero() }
@@ -49,8 +50,13 @@ func (p *Policy) judgeDrain(now time.Time, d Disk, all []*account, held map[stri
 	if !h.isDrained() {
 		if h.bytes > 0 && int64(d.FreeBytes) < drainedBelow*unit {
 			h.drainedAt = now
+			return true
 		}
-		return h.isDrained()
+		for tenant, before := range h.drainers { // growth between two drains causes neither of them
+			before.held = max(before.held, held[tenant].Bytes)
+			h.drainers[tenant] = before
+		}
+		return false
 	}
 	isStale := func(a *account) bool { return a.MeasuredAt.Before(h.drainedAt) }
 	if (d.IdleAt.Before(h.drainedAt) || slices.ContainsFunc(all, isStale)) && now.Sub(h.drainedAt) < MaxPause {

@@ -136,3 +136,26 @@ func TestFilesDuringMeasurement(t *testing.T) {
 		t.Errorf("only %d inodes are free", w.freeInodes)
 	}
 }
+
+// TestSteadyNeighbourIsNotBarred has a large tenant that grows slowly between the drains of another.
+func TestSteadyNeighbourIsNotBarred(t *testing.T) {
+	for _, size := range []int64{6 * gib, 7 * gib, 8 * gib} {
+		w := newWorldWithHoldback(50 * gib)
+		w.idle = make(map[string]Use)
+		steady, quiet := w.addFor("large", 0), w.addFor("large", 0)
+		w.write(steady, size)
+		steady.MeasuredAt, steady.Used = w.now, steady.real
+		for !w.Barred["greedy"] && !w.Short {
+			w.idle["greedy"], w.free = Use{Bytes: w.idle["greedy"].Bytes + w.free}, 0
+			w.settle()
+			w.settle()
+			for range 10 {
+				w.write(steady, 64*mib)
+				w.settle()
+			}
+		}
+		if w.Barred["large"] || !w.Barred["greedy"] || w.States[quiet.ID] != Running {
+			t.Errorf("with a neighbour of %d GiB, %v are barred, and the states are %v", size/gib, w.Barred, w.States)
+		}
+	}
+}
