@@ -138,7 +138,7 @@ func (h stepHost) MinFree(principal string) float64 {
 }
 
 // PrepareCopy implements steps.Host.
-func (h stepHost) PrepareCopy(dir string) { h.l.disk.guard.PrepareCopy(h.l.ctx, dir) }
+func (h stepHost) PrepareCopy(dir string) { h.l.disk.guard.PrepareCopy(dir) }
 
 // Changed implements steps.Host.
 func (h stepHost) Changed(dir string) { h.l.disk.guard.Remeasure(dir) }

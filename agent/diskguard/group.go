@@ -6,7 +6,6 @@ package diskguard
 // never kills it, and freezes its tasks together with it.
 
 import (
-	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -42,8 +41,8 @@ func (g *Guard) whyFrozen(e *entry) string {
 }
 
 // ensureGroupProject returns the project of a group's sandbox, and puts the directories that the container shares into it.
-func (g *Guard) ensureGroupProject(ctx context.Context, c NewContainer, tenant string) (space.Project, error) {
-	id, err := g.ensureProject(ctx, c.GroupSandbox, 0, tenant, tenant != "")
+func (g *Guard) ensureGroupProject(c NewContainer, tenant string) (space.Project, error) {
+	id, err := g.ensureProject(c.GroupSandbox, 0, tenant, tenant != "")
 	if err != nil {
 		return 0, err
 	}

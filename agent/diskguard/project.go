@@ -69,12 +69,12 @@ func (g *Guard) Prepare(ctx context.Context, c NewContainer) error {
 	}
 	var inherited space.Project // a task's sandbox is inside that of its group
 	if g.device.Has(c.GroupSandbox) {
-		id, err := g.ensureGroupProject(ctx, c, claim.Tenant)
+		id, err := g.ensureGroupProject(c, claim.Tenant)
 		add(&claim.Others, id, err)
 		inherited = id
 	}
 	if g.device.Has(c.Sandbox) {
-		id, err := g.ensureProject(ctx, c.Sandbox, inherited, claim.Tenant, c.LimitBytes > 0)
+		id, err := g.ensureProject(c.Sandbox, inherited, claim.Tenant, c.LimitBytes > 0)
 		add(&claim.Own, id, err)
 	}
 	for _, dir := range c.Volumes {
@@ -82,7 +82,7 @@ func (g *Guard) Prepare(ctx context.Context, c NewContainer) error {
 		if id, err := g.projectOfVolume(dir); id != 0 || err != nil {
 			add(&claim.Others, id, err)
 		} else if g.device.Has(dir) && (claim.Tenant != "" || isEmpty(dir)) {
-			id, err := g.ensureProject(ctx, dir, 0, claim.Tenant, true)
+			id, err := g.ensureProject(dir, 0, claim.Tenant, true)
 			add(&claim.Others, id, err)
 		}
 	}
@@ -120,14 +120,14 @@ func (g *Guard) projectOfVolume(dir string) (space.Project, error) {
 
 // ensureProject returns the project of a directory. If it has none yet, or only the inherited one, it gets one of its own, or the
 // common project of its tenant.
-func (g *Guard) ensureProject(ctx context.Context, dir string, inherited space.Project, tenant string, own bool) (space.Project, error) {
+func (g *Guard) ensureProject(dir string, inherited space.Project, tenant string, own bool) (space.Project, error) {
 	return g.assignOnce(dir, inherited, func() (space.Project, error) {
 		if own {
-			if id, err := g.assignFree(ctx, dir, true); !errors.Is(err, errs.Exhausted) {
+			if id, err := g.assignFree(dir, true); !errors.Is(err, errs.Exhausted) {
 				return id, err
 			}
 		}
-		id, err := g.commonProject(ctx, tenant)
+		id, err := g.commonProject(tenant)
 		if err != nil {
 			return 0, err
 		}
@@ -136,7 +136,7 @@ func (g *Guard) ensureProject(ctx context.Context, dir string, inherited space.P
 }
 
 // commonProject returns the common project of a tenant.
-func (g *Guard) commonProject(ctx context.Context, tenant string) (space.Project, error) {
+func (g *Guard) commonProject(tenant string) (space.Project, error) {
 	if tenant == "" {
 		return g.cfg.Projects.Shared(), nil
 	}
@@ -145,7 +145,7 @@ func (g *Guard) commonProject(ctx context.Context, tenant string) (space.Project
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return 0, err
 	}
-	id, err := g.assignOnce(dir, 0, func() (space.Project, error) { return g.assignFree(ctx, dir, false) })
+	id, err := g.assignOnce(dir, 0, func() (space.Project, error) { return g.assignFree(dir, false) })
 	if errors.Is(err, errs.Exhausted) {
 		return g.cfg.Projects.Shared(), nil
 	}
@@ -166,19 +166,19 @@ func (g *Guard) assignOnce(dir string, inherited space.Project, assign func() (s
 }
 
 // assignFree gives a directory a free project, and has the Guard forget the project's former tenant.
-func (g *Guard) assignFree(ctx context.Context, dir string, own bool) (space.Project, error) {
+func (g *Guard) assignFree(dir string, own bool) (space.Project, error) {
 	id, err := g.cfg.Projects.AssignFree(dir, own)
-	if err == nil {
-		g.quotas.ask(ctx, func() { delete(g.quotas.used, id) })
+	if id != 0 { // after an error, some files may have it
+		g.quotas.reused.Store(id, true)
 	}
 	return id, err
 }
 
 // PrepareCopy gives the empty directory for an import or an incoming copy a project, which its symlinks can't get later. The project
 // has no quota until a container uses the volume.
-func (g *Guard) PrepareCopy(ctx context.Context, dir string) {
+func (g *Guard) PrepareCopy(dir string) {
 	if g.cfg.Projects != nil && g.device.Has(dir) && isEmpty(dir) {
-		_, err := g.assignOnce(dir, 0, func() (space.Project, error) { return g.assignFree(ctx, dir, true) })
+		_, err := g.assignOnce(dir, 0, func() (space.Project, error) { return g.assignFree(dir, true) })
 		g.logQuota(err) // Prepare tries again
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"maps"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -27,6 +28,7 @@ type quotas struct {
 	requests  chan func()                // Run calls each, and then takes a step
 	launching atomic.Pointer[launchList] // of the latest call of SetLaunching
 	assigning singleflight.Group         // by directory
+	reused    sync.Map                   // its keys are the projects that assignFree has given out since the latest step
 
 	// Only Run's goroutine uses the fields below.
 	launches   map[ids.ContainerID]launchClaim // the containers that Prepare has seen, and that are no targets yet
@@ -145,6 +147,11 @@ func (g *Guard) readQuotas(disk *diskspace.Space) *space.Quotas {
 	}
 	if q.used == nil {
 		q.used, q.limits = make(map[space.Project]space.Use), make(map[space.Project]space.Use)
+	}
+	for id := range q.reused.Range {
+		q.reused.Delete(id)
+		project, _ := id.(space.Project) // it has no other type
+		g.policy.Forget(project)
 	}
 	var claims []space.Claim
 	for _, e := range g.entries {

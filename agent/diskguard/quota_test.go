@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -255,6 +257,43 @@ func TestProjectsOfGroup(t *testing.T) {
 		ofShared, room := p.quotaOf(shared)
 		if own, bytes := p.quotaOf(sandbox); own == ofShared || bytes != mib || room == 0 {
 			t.Errorf("task %s has project %d with %d bytes, and its group has project %d with %d", id, own, bytes, ofShared, room)
+		}
+	}
+}
+
+// TestReusedProjectLeavesFormerTenant cancels launches while their volumes get the projects of another tenant's removed sandboxes.
+func TestReusedProjectLeavesFormerTenant(t *testing.T) {
+	const count = 20
+	p := newFakeProjects(2 * count)
+	g, newDir := runWithQuotas(t, p)
+	canceled, cancel := context.WithCancel(t.Context())
+	cancel()
+	prepare := func(c NewContainer) {
+		if err := g.Prepare(t.Context(), c); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for i := range count {
+		name := strconv.Itoa(i)
+		sandbox, volume := newDir("sandbox"+name), newDir("volume"+name)
+		prepare(NewContainer{ID: "former", Principal: "ann", LimitBytes: mib, Sandbox: sandbox})
+		g.SetLaunching(nil)
+		testenv.Until(t, "the sandbox has no room", func() bool {
+			_, bytes := p.quotaOf(sandbox)
+			return bytes <= unclaimedRoom.Bytes
+		})
+		p.mu.Lock()
+		id := p.of[sandbox]
+		delete(p.of, sandbox) // the fake gives this ID to the next directory
+		p.mu.Unlock()
+
+		c := NewContainer{ID: "next", Principal: "eve", Volumes: []string{volume}}
+		_ = g.Prepare(canceled, c) // it may fail
+		prepare(c)
+		tenants := make(chan []string)
+		g.quotas.ask(t.Context(), func() { tenants <- slices.Clone(g.policy.TenantsOf(id)) })
+		if got := <-tenants; !slices.Equal(got, []string{"eve"}) {
+			t.Fatalf("the files of the volume count for %v", got)
 		}
 	}
 }

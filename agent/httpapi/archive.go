@@ -253,7 +253,7 @@ func (s archiveAPI) importVolume(w http.ResponseWriter, r *http.Request, v backu
 	release := func() {}
 	err := sandbox.ImportNamed(s.WorkDir, owner, name, func(dir string) error {
 		if s.PrepareImport != nil {
-			s.PrepareImport(r.Context(), dir)
+			s.PrepareImport(dir)
 		}
 		if err := tarball.UnpackVolume(r.Context(), steadyBody{r, http.NewResponseController(w)}, dir, minFree); err != nil {
 			return err

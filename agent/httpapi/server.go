@@ -63,7 +63,7 @@ type Config struct {
 	// ImportHeadroom is the fraction of the disk that the import of a volume must leave free.
 	ImportHeadroom float64
 	// PrepareImport is called for the empty directory that an import is about to fill. It may be nil.
-	PrepareImport func(ctx context.Context, dir string)
+	PrepareImport func(dir string)
 	// Steps performs the masters' steps on volumes, and Gate keeps imports and removals apart from them. Both may be nil.
 	Steps *steps.Runner
 	Gate  *copies.Gate

@@ -141,6 +141,9 @@ func (p *Policy) TenantsOf(id Project) []string {
 	return nil
 }
 
+// Forget drops the tenants and the payer of a project, because a new directory has got its ID.
+func (p *Policy) Forget(id Project) { delete(p.owners, id) }
+
 // addUpProjects updates what each tenant has, by the kernel's figures.
 func (p *Policy) addUpProjects(all []*account, q *Quotas) {
 	if q == nil {
