@@ -67,7 +67,7 @@ func (g *collector) collect(v *core.View) {
 		}}
 		if g.projects != nil { // a sandbox keeps its project ID, so garbage must leave a quarter of them to new tasks
 			total, free, _ := g.projects.Count() // after an error, both are 0
-			rules.MissingProjects = total/4 - free
+			rules.MissingProjects, rules.KeepWithProject = total/4-free, total/10
 			rules.HasProject = func(dir string) bool {
 				id, _ := g.projects.Of(dir) // after an error, it is 0
 				return g.projects.IsOwn(id)

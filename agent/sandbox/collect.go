@@ -47,6 +47,9 @@ type Rules struct {
 	// MissingProjects is the number of project IDs to free. HasProject reports whether a sandbox has one.
 	MissingProjects int
 	HasProject      func(path string) bool
+	// KeepWithProject is the number of sandboxes with an ID that stay even if IDs are missing. A tenant can take all IDs with volumes,
+	// or with the tasks of its task groups, and other tenants must not lose all their sandboxes for that.
+	KeepWithProject int
 	// Spent lists the principals that need room. Each keeps only the newest sandboxes that together fit into KeepIfSpent.
 	Spent       []string
 	KeepIfSpent tenantfs.Use
@@ -184,18 +187,17 @@ func (g *Collector) markForProjects(byTenant map[string][]*garbage, r Rules) {
 		return
 	}
 	var holders [][]*garbage
+	removable := -r.KeepWithProject
 	for _, own := range byTenant {
 		own = slices.DeleteFunc(slices.Clone(own), func(s *garbage) bool { return s.age < 0 || !r.HasProject(filepath.Join(g.WorkDir, s.dir)) })
 		for ; len(own) > 0 && own[0].due; own = own[1:] {
 			missing--
 		}
 		holders = append(holders, own)
+		removable += len(own)
 	}
-	for ; missing > 0 && len(holders) > 0; missing-- {
+	for missing = min(missing, removable); missing > 0; missing-- {
 		slices.SortFunc(holders, func(a, b []*garbage) int { return cmp.Compare(len(b), len(a)) })
-		if len(holders[0]) == 0 {
-			return
-		}
 		holders[0][0].due = true
 		holders[0] = holders[0][1:]
 	}

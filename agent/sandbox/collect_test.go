@@ -175,6 +175,32 @@ func TestGarbageIsShared(t *testing.T) {
 	}
 }
 
+// TestProjectsInUseLeaveGarbage lets a running task group of one principal hold all other project IDs. Another principal must keep its
+// newest sandboxes, although IDs are still missing.
+func TestProjectsInUseLeaveGarbage(t *testing.T) {
+	work := t.TempDir()
+	create := func(framework ids.FrameworkID, n int) string {
+		path, err := Make(work, workdir.Run{Agent: "a", Framework: framework, Executor: "e", Container: ids.ContainerID(fmt.Sprint(n))}, nil, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	for n := range 5 {
+		create("modest", n)
+	}
+	r := Rules{
+		InUse: map[string]bool{create("greedy", 0): true}, Now: time.Now().Add(time.Minute),
+		MaxAge:          func(tenantfs.Use) time.Duration { return time.Hour },
+		MissingProjects: 750, KeepWithProject: 3, HasProject: func(string) bool { return true },
+	}
+	for range 2 {
+		if c, err := (&Collector{WorkDir: work}).Collect(r); err != nil || c.Pending != 3 {
+			t.Fatalf("got %+v and %v, want 3 sandboxes left", c, err)
+		}
+	}
+}
+
 // TestCollectForShare checks that only a tenant that has used up its share loses young sandboxes, and only large ones.
 func TestCollectForShare(t *testing.T) {
 	work, wantKept := t.TempDir(), make(map[string]bool)
