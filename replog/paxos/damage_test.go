@@ -70,9 +70,9 @@ func (s *sim) damage(n *node) {
 }
 
 // survives reports whether every quorum keeps an undamaged disk if victim's is damaged or lost. It
-// checks the quorums of extra, and of all memberships that are in use.
+// checks the quorums of extra, and of all memberships that are in use or proposed.
 func (s *sim) survives(victim *node, extra Membership) bool {
-	views := []Membership{s.members(), extra}
+	views := append(s.proposedMembers(), s.members(), extra)
 	for _, n := range s.nodes {
 		if !s.replaced(n) {
 			views = append(views, n.disk.state.Members)
@@ -87,6 +87,36 @@ func (s *sim) survives(victim *node, extra Membership) bool {
 		}
 		return damaged >= m.Quorum()
 	})
+}
+
+// proposedMembers returns the memberships that a later leader may still choose. A learner that one of them adds counts as a voter,
+// even if it has lost its disk by then.
+func (s *sim) proposedMembers() (all []Membership) {
+	var entries []Entry
+	for _, n := range s.nodes {
+		if s.replaced(n) {
+			continue
+		}
+		entries = slices.AppendSeq(entries, maps.Values(n.disk.entries))
+		for _, r := range n.disk.pending {
+			entries = append(entries, r.Entries...)
+		}
+	}
+	for _, f := range s.flights {
+		entries = append(entries, f.m.Entries...)
+	}
+	newest := s.members().Since
+	for _, e := range entries {
+		if e.Kind != Members || e.Position <= newest {
+			continue
+		}
+		m, err := ParseMembership(e.Data)
+		if err != nil {
+			s.failf("entry %d: %v", e.Position, err)
+		}
+		all = append(all, m)
+	}
+	return all
 }
 
 // cutPower crashes all replicas at once and starts them again. If all of them are voters, some return in
