@@ -32,6 +32,7 @@ type holdback struct {
 type drainer struct {
 	held   int64 // the most bytes that it has used beyond its reservations, until the next drain begins
 	shared int64 // the shared space, in bytes
+	room   int64 // the fewest bytes that have been free since then, including the file
 	spent  bool  // it had used up its share
 	barred bool
 }
@@ -40,10 +41,12 @@ func (h *holdback) isDrained() bool { return !h.drainedAt.IsZero() }
 
 // judgeDrain begins or ends the wait for measurements after the disk was drained. It reports whether the wait has just begun.
 func (p *Policy) judgeDrain(now time.Time, d Disk, all []*account, held map[string]Use, shared, unit int64) bool {
-	h := &p.holdback
+	h, room := &p.holdback, int64(d.FreeBytes)+d.SetAside
 	for tenant, before := range h.drainers {
 		// A tenant's volume counts for nothing between the end of its container and its next measurement. So only real room counts.
-		if !p.spent[tenant] && shared > before.shared+drainedBelow*unit {
+		// If a reservation is waiting for room, it gets the space that a barred tenant frees, and the shared space does not grow.
+		madeRoom := before.barred && !d.IdleAt.IsZero() && room > before.room+drainedBelow*unit
+		if !p.spent[tenant] && (madeRoom || shared > before.shared+drainedBelow*unit) {
 			delete(h.drainers, tenant)
 		}
 	}
@@ -53,7 +56,7 @@ func (p *Policy) judgeDrain(now time.Time, d Disk, all []*account, held map[stri
 			return true
 		}
 		for tenant, before := range h.drainers { // growth between two drains causes neither of them
-			before.held = max(before.held, held[tenant].Bytes)
+			before.held, before.room = max(before.held, held[tenant].Bytes), min(before.room, room)
 			h.drainers[tenant] = before
 		}
 		return false
@@ -72,7 +75,7 @@ func (p *Policy) judgeDrain(now time.Time, d Disk, all []*account, held map[stri
 		again := known && use.Bytes > before.held+drainedBelow*unit
 		barred := before.barred || again && p.spent[tenant] && (before.spent || isLastRelease)
 		if use.Bytes > drainedBelow*unit {
-			h.drainers[tenant] = drainer{held: use.Bytes, shared: shared, spent: p.spent[tenant], barred: barred}
+			h.drainers[tenant] = drainer{held: use.Bytes, shared: shared, room: room, spent: p.spent[tenant], barred: barred}
 		}
 	}
 	return false

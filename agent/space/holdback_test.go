@@ -159,3 +159,33 @@ func TestSteadyNeighbourIsNotBarred(t *testing.T) {
 		}
 	}
 }
+
+// TestBarEndsBesideWaitingReservation checks that a tenant may launch again after it has removed its volume, even if another
+// tenant's reservation gets all that space.
+func TestBarEndsBesideWaitingReservation(t *testing.T) {
+	for _, piece := range []int64{100 * gib, 64 * mib} {
+		w := newWorldWithHoldback(50 * gib)
+		db := w.addFor("other", 30*gib)
+		w.idle = make(map[string]Use)
+		for !w.Barred["careless"] && !w.Short {
+			w.idle["careless"], w.free = Use{Bytes: w.idle["careless"].Bytes + w.free}, 0
+			w.settle()
+			w.settle()
+		}
+		w.addFor("other", 40*gib)
+		for db.real.Bytes < 25*gib && w.write(db, 64*mib) > 0 {
+			db.MeasuredAt, db.Used = w.now, db.real
+			w.settle()
+		}
+		if !w.Barred["careless"] {
+			t.Fatalf("the tenant may launch, although it still has its volume: %+v", w.Decision)
+		}
+		for left := w.idle["careless"].Bytes; left > 0; left -= piece {
+			w.idle["careless"], w.free = Use{Bytes: max(0, left-piece)}, w.free+min(left, piece)
+			w.settle()
+		}
+		if w.Barred["careless"] {
+			t.Errorf("the tenant is barred, although it has removed its volume: %+v", w.Decision)
+		}
+	}
+}
