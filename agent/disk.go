@@ -114,7 +114,7 @@ func (w *diskWatch) refresh(v *core.View) {
 	launching := make(map[ids.ContainerID]bool)
 	for _, f := range v.Frameworks {
 		for _, x := range f.Executors {
-			// Task groups come last, and executors that are still being launched have the PID 0.
+			// Skip task groups, which groupTargets adds below, and executors that are still being launched, whose PID is 0.
 			if !x.Exists || x.Group || x.PID == 0 {
 				launching[x.Container] = x.Exists
 				continue
@@ -153,7 +153,7 @@ func (w *diskWatch) refresh(v *core.View) {
 	w.guard.SetLaunching(launching)
 }
 
-// groupTargets describes the task groups of a framework in which a container has started. tasks are its running tasks.
+// groupTargets describes each task group of f in which a container has started. tasks are the running tasks of f.
 func (w *diskWatch) groupTargets(v *core.View, f core.Framework, tasks []diskguard.Target) (groups []diskguard.Target) {
 	for _, x := range f.Executors {
 		if !x.Group {

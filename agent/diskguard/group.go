@@ -3,7 +3,7 @@ package diskguard
 // The tasks of a task group share directories in the group's sandbox, and the volumes of its executor. The Guard can't tell which task
 // writes there. So the group is a Target of its own, with those files and with the containers that are nested directly in it. Its
 // reservation is its executor's disk resource. It has no limit, because Mesos lets those files use the sizes of the tasks too. The Guard
-// never kills it, and freezes its tasks together with it.
+// never kills a group. When it freezes a group, it also freezes the group's tasks.
 
 import (
 	"errors"
@@ -14,7 +14,7 @@ import (
 	"mezzo/agent/workdir"
 )
 
-// measuredDirs returns the directories of a target that are not volumes. Those of a group leave out the sandboxes of its tasks.
+// measuredDirs returns the directories of a target that are not volumes. For a group, it omits the sandboxes of the tasks.
 func (t Target) measuredDirs() ([]string, error) {
 	if !t.IsGroup {
 		return t.Dirs, nil
@@ -46,7 +46,7 @@ func (g *Guard) ensureGroupProject(c NewContainer, tenant string) (space.Project
 	if err != nil {
 		return 0, err
 	}
-	for _, name := range c.SharedDirs { // this launch may have created one while another gave the group its project
+	for _, name := range c.SharedDirs { // this launch may have created the directory while another launch gave the group its project
 		dir := filepath.Join(c.GroupSandbox, name)
 		_, assignErr := g.assignOnce(dir, 0, func() (space.Project, error) { return id, g.cfg.Projects.Assign(dir, id) })
 		err = errors.Join(err, assignErr)

@@ -431,8 +431,8 @@ func (g *Guard) addLayerDisk(now time.Time) {
 // maxGrowth limits how much the file grows in one step, because the Guard does nothing else meanwhile.
 const maxGrowth = 8 << 30
 
-// resizeFile gives the file the size that the policy has decided. It skips changes that are too small to matter. needed says
-// that containers wait for the space that the file gives up.
+// resizeFile gives the file the size that the policy has decided. It skips changes that are too small to matter. needed is true
+// if containers are waiting for the space that the file releases.
 func (g *Guard) resizeFile(disk diskspace.Space, needed bool) {
 	change := min(g.decision.SetAside-g.setAside.bytes, maxGrowth)
 	if g.inMemory() || max(change, -change) <= int64(min(1<<20, disk.Bytes/1000)) {

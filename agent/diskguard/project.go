@@ -54,7 +54,7 @@ type NewContainer struct {
 // Prepare gives the directories of a container their projects, and waits until those have their quotas. It can be called again for
 // volumes that only the container's image has revealed. Run must be running.
 //
-// Errors: only if a share limits the tenant, which could otherwise fill the disk.
+// Errors: only if a share limits the tenant, because that tenant could fill the disk without quotas. Otherwise Prepare logs the failure.
 func (g *Guard) Prepare(ctx context.Context, c NewContainer) error {
 	if g.cfg.Projects == nil {
 		return nil
@@ -78,7 +78,8 @@ func (g *Guard) Prepare(ctx context.Context, c NewContainer) error {
 		add(&claim.Own, id, err)
 	}
 	for _, dir := range c.Volumes {
-		// The kernel refuses to rename a symlink that is older than its directory's project. Only a share is worth that.
+		// The kernel refuses to rename a symlink that is older than its directory's project. So a volume that already has files
+		// gets a project only if a share limits its tenant.
 		if id, err := g.projectOfVolume(dir); id != 0 || err != nil {
 			add(&claim.Others, id, err)
 		} else if g.device.Has(dir) && (claim.Tenant != "" || isEmpty(dir)) {
@@ -118,8 +119,8 @@ func (g *Guard) projectOfVolume(dir string) (space.Project, error) {
 	return id, err
 }
 
-// ensureProject returns the project of a directory. If it has none yet, or only the inherited one, it gets one of its own, or the
-// common project of its tenant.
+// ensureProject returns the project of a directory. A directory that has none yet, or only the inherited one, gets a project of its
+// own if own is set and an ID is free. Otherwise it gets the common project of its tenant.
 func (g *Guard) ensureProject(dir string, inherited space.Project, tenant string, own bool) (space.Project, error) {
 	return g.assignOnce(dir, inherited, func() (space.Project, error) {
 		if own {
@@ -174,8 +175,8 @@ func (g *Guard) assignFree(dir string, own bool) (space.Project, error) {
 	return id, err
 }
 
-// PrepareCopy gives the empty directory for an import or an incoming copy a project, which its symlinks can't get later. The project
-// has no quota until a container uses the volume.
+// PrepareCopy assigns a project to the empty directory of an import or an incoming copy, because symlinks can't change their project
+// later. The project has no quota until a container uses the volume.
 func (g *Guard) PrepareCopy(dir string) {
 	if g.cfg.Projects != nil && g.device.Has(dir) && isEmpty(dir) {
 		_, err := g.assignOnce(dir, 0, func() (space.Project, error) { return g.assignFree(dir, true) })

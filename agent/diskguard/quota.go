@@ -31,7 +31,7 @@ type quotas struct {
 	reused    sync.Map                   // its keys are the projects that assignFree has given out since the latest step
 
 	// Only Run's goroutine uses the fields below.
-	launches   map[ids.ContainerID]launchClaim // the containers that Prepare has seen, and that are no targets yet
+	launches   map[ids.ContainerID]launchClaim // the containers that Prepare has seen, and that are not targets yet
 	waiting    []waiter                        // the calls of Prepare that wait for their quotas
 	used       map[space.Project]space.Use     // see space.Quotas
 	limits     map[space.Project]space.Use     // the quotas of the projects that are claimed, or were until now
@@ -57,8 +57,8 @@ type launchList struct {
 	at         time.Time
 }
 
-// SetLaunching lists the containers that exist, but were not in the latest call of Set. The directories of all others lose the room that
-// Prepare gave them. The Guard keeps the map.
+// SetLaunching lists the containers that exist, but were not in the latest call of Set. A container that is in neither list loses the
+// room that Prepare gave it. The Guard keeps the map.
 func (g *Guard) SetLaunching(containers map[ids.ContainerID]bool) {
 	g.quotas.launching.Store(&launchList{containers, time.Now()})
 	notify(g.wake)
@@ -139,7 +139,7 @@ func (g *Guard) claimOf(e *entry) space.Claim {
 }
 
 // readQuotas returns the claims and the kernel's figures, or nil if the disk has no project quotas. A task may write or delete
-// meanwhile, and its tenant must not gain room by that. So readQuotas reads the free space again, and keeps the lower amounts in disk.
+// meanwhile, and its tenant must not gain room by that. So readQuotas reads the free space again, and stores the lower amounts in *disk.
 func (g *Guard) readQuotas(disk *diskspace.Space) *space.Quotas {
 	q := &g.quotas
 	if g.cfg.Projects == nil {
@@ -195,9 +195,9 @@ func (g *Guard) readQuotas(disk *diskspace.Space) *space.Quotas {
 // It is not zero, because XFS also limits root, and the agent keeps a few files beside a volume's data.
 var unclaimedRoom = space.Use{Bytes: 32 << 10, Files: 4}
 
-// setQuotas gives each project the room of the newest decision. It lowers quotas before it raises any, so that two projects never have
-// the same room. If a project has taken room just before it lost that room, the decision is out of date, and the raises of its
-// tenant must wait. A hostile task can bring that about in every step, so other tenants must not wait.
+// setQuotas gives each project the room of the newest decision. It lowers quotas before it raises any, so that the same free space is never
+// given to two projects. If a project has grown beyond its new quota just before that quota was set, the decision is out of date, and
+// the raises of its tenant must wait. A hostile task can cause that in every step, so the raises of other tenants must not wait.
 func (g *Guard) setQuotas() {
 	q, p := &g.quotas, g.cfg.Projects
 	if p == nil {

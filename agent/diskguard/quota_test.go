@@ -219,7 +219,7 @@ func TestRacingTenantDelaysNoOther(t *testing.T) {
 	}
 }
 
-// TestSmallRoomShortensPoll checks that an idle agent notices a database that wakes up, before that has used up its project's room.
+// TestSmallRoomShortensPoll checks that an idle agent notices a database that wakes up, before its project's room is used up.
 func TestSmallRoomShortensPoll(t *testing.T) {
 	g := &Guard{cfg: Config{Enforce: true}, entries: []*entry{{}}}
 	for room, want := range map[int64]time.Duration{100 * mib: 100 * time.Millisecond, 1024 * mib: time.Second} {

@@ -57,7 +57,7 @@ func (p *Probes) SpareFirstStart() {
 }
 
 // SetPatience applies the labels labels.StartPatience and labels.KeepUnhealthy of a task, which must have a health check.
-// If the task belongs to a service or job, its statuses also begin with labels.HealthStarting.
+// If the task belongs to a service or job, its first statuses also get the label labels.HealthStarting.
 func (p *Probes) SetPatience(l *v1.Labels) {
 	p.health.patience, _ = time.ParseDuration(labels.Value(l, labels.StartPatience)) // 0 after an error
 	p.health.keep = labels.Value(l, labels.KeepUnhealthy) == "true"

@@ -50,7 +50,7 @@ type Rules struct {
 	// KeepWithProject is the number of sandboxes with an ID that stay even if IDs are missing. A tenant can take all IDs with volumes,
 	// or with the tasks of its task groups, and other tenants must not lose all their sandboxes for that.
 	KeepWithProject int
-	// Spent lists the principals that need room. Each keeps only the newest sandboxes that together fit into KeepIfSpent.
+	// Spent lists the principals that have used up their share. Each keeps only the newest sandboxes that together fit into KeepIfSpent.
 	Spent       []string
 	KeepIfSpent tenantfs.Use
 }

@@ -311,7 +311,7 @@ func (r *Reader) Close() {
 }
 
 // end records the exit code, wakes callers of Wait and closes the readers' channels. A write can outlast Process.Wait, and
-// would panic on a closed channel, so end waits for it.
+// would panic on a closed channel, so end first waits for the writes in progress.
 func (s *Session) end(code int, unknown bool) {
 	s.mu.Lock()
 	s.code, s.unknown = code, unknown

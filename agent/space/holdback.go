@@ -15,9 +15,9 @@ import (
 
 // The thresholds of the holdback, in units.
 const (
-	minHoldback  = 8  // a smaller one could not end a shortage
-	keptFree     = 11 // after a release
-	releaseAt    = 9  // more than the 1 GiB that must be free to create a volume
+	minHoldback  = 8  // a smaller holdback could not end a shortage
+	keptFree     = 11 // the shared space that is really free after a release
+	releaseAt    = 9  // a release begins below this, which is more than the 1 GiB that must be free to create a volume
 	drainedBelow = 4
 )
 
@@ -55,7 +55,7 @@ func (p *Policy) judgeDrain(now time.Time, d Disk, all []*account, held map[stri
 			h.drainedAt = now
 			return true
 		}
-		for tenant, before := range h.drainers { // growth between two drains causes neither of them
+		for tenant, before := range h.drainers { // what a tenant adds between two drains does not count towards the second
 			before.held, before.room = max(before.held, held[tenant].Bytes), min(before.room, room)
 			h.drainers[tenant] = before
 		}

@@ -60,7 +60,7 @@ type owner struct {
 type charge struct {
 	counted      bool      // charged is complete, and replaces the measurement
 	paid         []Project // the projects that have this container as their payer, and the common ones to which it writes
-	charged      Use       // the use of the former, and its part of the latter
+	charged      Use       // the use of the projects that it pays for, plus its part of the common ones
 	formerPledge int64     // the pledge before the latest step
 }
 
@@ -179,7 +179,7 @@ var dimensions = [2]func(*Use) *int64{func(u *Use) *int64 { return &u.Bytes }, f
 
 // setCeiling updates the spare room of a tenant, in one dimension.
 //
-// A tenant must leave 6.5 units of shared space, so that the disk is not short, and the others have room above that. A tenant that has
+// A tenant must leave 6.5 units of shared space, so that the disk is not short and other tenants can still write. A tenant that has
 // little on the disk may go further, halfway to a short disk. Tasks without a size must also leave three quarters of the space at which
 // the tenant has used up its share. So the policy freezes a steady writer long before the kernel refuses it.
 //
@@ -230,7 +230,7 @@ func (p *Policy) freezeBelowCeiling(all []*account) {
 	}
 }
 
-// Retract takes back the pledges of the latest step. The agent calls it if a project has taken room that the step had given away.
+// Retract undoes the latest step's changes to the pledges. The agent calls it if a project has used room that the step gave to others.
 func (p *Policy) Retract() {
 	for _, a := range p.accounts {
 		a.pledge = a.formerPledge
@@ -252,7 +252,7 @@ func (c Claim) left(used map[Project]Use) Use {
 	return larger(left, Use{})
 }
 
-// rooms returns the results Decision.Rooms and Decision.Tightest. free is what is free once the file has its new size.
+// rooms returns Decision.Rooms and Decision.Tightest. free is the free space after the preallocated file has been resized.
 func (p *Policy) rooms(q *Quotas, free, shared, unit Use) (rooms map[Project]Use, tightest int64) {
 	if q == nil {
 		return nil, unbounded

@@ -51,9 +51,9 @@ func (p *Policy) judgeShares(all []*account, idle map[string]Use, shared, unit U
 	return held
 }
 
-// pauseNewlySpent pauses the borrowers of each tenant that has just used up its share, and reports whether there are any. One of
-// them may be creating files so fast that it would take the last inodes during its measurement. MaxPause does not apply, because
-// the tenant's own files decide how long that takes.
+// pauseNewlySpent pauses the borrowers of each tenant that has just used up its share, and reports whether it paused any. A
+// borrower may be creating files so fast that it would take the last inodes during its measurement. MaxPause does not apply, because
+// the tenant's own files decide how long the measurement takes.
 func (p *Policy) pauseNewlySpent(now time.Time, all []*account, wasSpent map[string]bool) (found bool) {
 	for _, a := range all {
 		if p.spent[a.Tenant] && !wasSpent[a.Tenant] && a.borrows() {

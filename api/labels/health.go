@@ -17,8 +17,8 @@ const Forever = 100 * 365 * 24 * time.Hour
 // kills the task for them.
 const KeepUnhealthy = "mezzo.keep_unhealthy"
 
-// HealthStarting is a label of a status of a service's or job's task. Its value is "true". The task's health check has neither
-// passed nor used up its retries. The status may still say that the task is not healthy, as in Mesos.
+// HealthStarting is a status label for the tasks of services and jobs. Its value is "true". It means that the task's health check has
+// neither passed nor used up its retries. The status may still say that the task is not healthy, as in Mesos.
 const HealthStarting = "mezzo.health_starting"
 
 // IsStarting reports whether a status, which may be nil, has the label HealthStarting.

@@ -37,7 +37,7 @@ type Options struct {
 	Set     []string // further flags, as "agent.NAME=VALUE" or "master.NAME=VALUE"; an empty value removes the flag
 	NoAgent bool     // set up only a master
 	NoStart bool     // only write the files
-	// ConnectWait is how long Join goes on while it can connect to none of the masters; 0: until its context ends.
+	// ConnectWait is how long Join keeps trying while it can't connect to any master; 0: until its context ends.
 	ConnectWait time.Duration
 }
 

@@ -65,7 +65,7 @@ func initCommand(p process) *cobra.Command {
 	return c
 }
 
-// connectWait is setup.Options.ConnectWait without --timeout. It outlasts the restart of a master.
+// connectWait is the value of setup.Options.ConnectWait if --timeout is not set. It outlasts the restart of a master.
 const connectWait = 30 * time.Second
 
 // joinCommand returns `mezzo join`.

@@ -59,7 +59,7 @@ func (n *namespace) startRunner() {
 	}
 }
 
-// keepRunning calls loop with ctx. After a panic it waits, marks everything, and calls loop again.
+// keepRunning calls loop with ctx. After a panic it waits, marks all pods and orphans for a new check, and calls loop again.
 func (r *runner) keepRunning(ctx context.Context, loop func(context.Context)) {
 	call := func() (err error) {
 		defer r.contain(&err)

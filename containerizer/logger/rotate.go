@@ -77,7 +77,7 @@ func (r *rotatingFile) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// checkEveryBytes is how much output a deleted file can hold, and how much can exceed a quota.
+// checkEveryBytes is the output between two checks. It bounds what a deleted file can hold, and how far the logger can exceed a quota.
 const checkEveryBytes = 1 << 20
 
 // hasRoom reports whether the sandbox is below its project quota. ext4 lets root exceed a quota, so a task could otherwise

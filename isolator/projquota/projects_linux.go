@@ -17,7 +17,7 @@ import (
 
 // Range is the inclusive range of project IDs that this package may use. IDs outside it are left to
 // other software. The first is that of the shared project. The next tenth is kept for common projects, each of which holds many
-// directories. So one of those is free even if directories with projects of their own have taken all others.
+// directories. So a common project is still available when directories with projects of their own have taken all other IDs.
 type Range struct{ First, Last uint32 }
 
 func (r Range) lastCommon() uint32 { return r.First + (r.Last-r.First)/10 }
@@ -87,7 +87,7 @@ func Open(root string, ids Range) (*Projects, error) {
 // Shared returns the ID of the shared project, which is never assigned as a free one.
 func (p *Projects) Shared() uint32 { return p.ids.First }
 
-// IsOwn reports whether an ID is one of those that AssignFree gives to a directory of its own.
+// IsOwn reports whether an ID is in the part of the range that AssignFree uses if own is true.
 func (p *Projects) IsOwn(id uint32) bool { return id > p.ids.lastCommon() }
 
 // Of returns the project ID of dir, or 0 if that is not in the range.
