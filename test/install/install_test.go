@@ -250,7 +250,7 @@ func (s *site) restart(t *testing.T) {
 				"systemctl kill --signal=KILL mezzo-agent; systemctl restart mezzo-agent",
 			} {
 				s.sh(t, n, restart)
-				s.awaitAgents(t) // if an agent stays away for 75 s, its tasks are replaced
+				s.awaitAgents(t) // if an agent stays away for too long, its tasks are replaced
 			}
 			before := strings.Fields(s.sh(t, n, daemons))
 			s.sh(t, n, "dpkg -i mezzo_*.deb") // runs the scripts of an upgrade

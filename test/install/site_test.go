@@ -161,8 +161,8 @@ func (s *site) prepare(t *testing.T) {
 		write(t, n, "/usr/local/bin/sudo", "#!/bin/sh\nexec \"$@\"\n")
 		write(t, n, "/etc/containerd/certs.d/docker.io/hosts.toml", mirror)
 		write(t, n, "/etc/mezzo/agent.conf.d/10-mirror.conf", "registry_hosts_dir=/etc/containerd/certs.d\n")
-		if s.Factor > 1 { // emulated masters can't keep up with the default
-			write(t, n, "/etc/mezzo/master.conf.d/10-slow.conf", "log_lease=6secs\n")
+		if s.Factor > 1 { // emulated masters can't keep up with the default lease, and a killed agent needs 10 s to return
+			write(t, n, "/etc/mezzo/master.conf.d/10-slow.conf", "log_lease=6secs\nagent_lost_timeout=60secs\n")
 		}
 		write(t, n, "/etc/systemd/system/network.service", fmt.Sprintf(`[Unit]
 Before=network.target network-online.target
