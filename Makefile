@@ -174,9 +174,9 @@ test-long: deps build ## run what `make test-all` leaves out: Spark, 200 contain
 	@test/deps.sh long
 	client/libmesos/build.sh $(LIBMESOS)
 	containerd2=$$(test/containerd2.sh); \
-	( set +e; $(GOTEST) -run '$(call long,$(NATIVE_TESTS))' $$(git grep -l 'testenv\.Long(t)' -- $(NATIVE_TESTS) | sed 's|^|./|; s|/[^/]*$$||' | sort -u); \
+	( set +e; $(GOTEST) -timeout 3h -run '$(call long,$(NATIVE_TESTS))' $$(git grep -l 'testenv\.Long(t)' -- $(NATIVE_TESTS) | sed 's|^|./|; s|/[^/]*$$||' | sort -u); \
 	  MEZZO_TEST_CONTAINERD=$$containerd2 $(GOTEST) ./containerizer/... ./images/... ) | $(REPORT)
-	$(MAKE) e2e NODES=2 RUN='$(call long,test/e2e)'
+	$(MAKE) e2e NODES=2 TIMEOUT=3h RUN='$(call long,test/e2e)'
 
 .PHONY: conformance
 conformance: build ## run the same Compose files under real Docker Compose and mezzo, and compare what they see; VM=no leaves out the limits
