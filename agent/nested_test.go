@@ -315,9 +315,9 @@ func TestNestedEndsWithItsParent(t *testing.T) {
 	}
 	launching := make(chan int, 1)
 	go func() { launching <- a.launchContainer("pull", task, "pulling") }()
-	testenv.Until(t, "the start of the third launch", func() bool {
-		count, _ := ask(t.Context(), a.loop.inbox, func() int { return len(a.loop.core.View().Nested) })
-		return count == 3 // "child", "legacy" and "pulling"
+	testenv.Until(t, "the WAIT and the third launch are pending", func() bool {
+		pending, _ := ask(t.Context(), a.loop.inbox, func() bool { return len(a.loop.calls.waiting) == 2 })
+		return pending
 	})
 
 	// Kill the parent. The WAIT succeeds, and the pending launch fails.

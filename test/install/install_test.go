@@ -217,7 +217,8 @@ func (s *site) reboot(t *testing.T) {
 // keepsTasks runs change, and checks that the tasks, their shims and the agents' containerds are the same processes afterwards.
 func (s *site) keepsTasks(t *testing.T, change func()) {
 	t.Helper()
-	const processes = `pgrep -f '^(httpd |\S*containerd-shim|\S*containerd --config /var/lib/mezzo)'`
+	// An agent without containers stops its containerd when it stops.
+	const processes = `if pgrep -f '^(httpd |\S*containerd-shim)'; then pgrep -f '^\S*containerd --config /var/lib/mezzo'; fi`
 	starts := s.starts(t)
 	s.awaitServices(t, func(now string) bool { return now == starts })
 	before := s.everywhere(t, processes)
