@@ -309,7 +309,7 @@ func (p *Policy) states(now time.Time, all []*account) map[ids.ContainerID]State
 		suspect := a.borrows() && a.MeasuredAt.Before(p.pausedAt) || a.MeasuredAt.Before(p.pausedBefore)
 		state := Frozen
 		if !a.Frozen {
-			if !(suspect && now.Sub(p.pausedAt) < MaxPause) && !a.MeasuredAt.Before(a.pausedAt) {
+			if paused := suspect && now.Sub(p.pausedAt) < MaxPause || a.MeasuredAt.Before(a.pausedAt); !paused {
 				continue
 			}
 			state = Paused
