@@ -1,12 +1,13 @@
 package space
 
-// A tenant's share is judged from measurements, and one call of fallocate takes all free space between two of them. So the file
-// also contains the holdback: the last part of the shared space. The policy releases the holdback step by step as the disk fills,
-// and keeps about keptFree units really free.
+// The policy judges a tenant's share from measurements, but one call of fallocate can take all free space between two measurements. So
+// the preallocated file also contains the last part of the shared space: the holdback. The policy releases the holdback step by step as
+// the disk fills, and keeps about keptFree units really free.
 //
-// If that free space disappears at once, the disk is drained. The policy then releases nothing more until all containers and unused
-// volumes have been measured, so the container that took the space is frozen first. If a tenant has used up its share and drains the
-// disk again, for example with a service that restarts, the tenant is barred: all its borrowers are frozen, and it launches nothing.
+// If that free space disappears at once, the disk is drained. The policy then releases nothing more until the agent has measured all
+// containers and unused volumes, or MaxPause has passed. So the container that took the space is frozen before it can take more. If a
+// tenant has used up its share and drains the disk again, for example with a service that restarts, the tenant is barred: all its
+// borrowers are frozen, and it launches nothing.
 
 import (
 	"slices"
@@ -17,7 +18,7 @@ import (
 const (
 	minHoldback  = 8  // a smaller holdback could not end a shortage
 	keptFree     = 11 // the shared space that is really free after a release
-	releaseAt    = 9  // a release begins below this, which is more than the 1 GiB that must be free to create a volume
+	releaseAt    = 9  // a release begins if less is really free; this stays above the 1 GiB that a new volume requires
 	drainedBelow = 4
 )
 
@@ -31,8 +32,8 @@ type holdback struct {
 // drainer is what the policy remembers about a tenant after the disk was drained.
 type drainer struct {
 	held   int64 // the most bytes that it has used beyond its reservations, until the next drain begins
-	shared int64 // the shared space, in bytes
-	room   int64 // the fewest bytes that have been free since then, including the file
+	shared int64 // the shared space after the drain, in bytes
+	room   int64 // the fewest bytes that have been free since the drain, counting the preallocated file as free
 	spent  bool  // it had used up its share
 	barred bool
 }
@@ -43,8 +44,11 @@ func (h *holdback) isDrained() bool { return !h.drainedAt.IsZero() }
 func (p *Policy) judgeDrain(now time.Time, d Disk, all []*account, held map[string]Use, shared, unit int64) bool {
 	h, room := &p.holdback, int64(d.FreeBytes)+d.SetAside
 	for tenant, before := range h.drainers {
-		// A tenant's volume counts for nothing between the end of its container and its next measurement. So only real room counts.
-		// If a reservation is waiting for room, it gets the space that a barred tenant frees, and the shared space does not grow.
+		// Forget a tenant that is within its share again, once the disk has gained space. The tenant's measured use is no proof of that:
+		// a volume is not counted between the end of its container and its next measurement.
+		//
+		// For a barred tenant, more free space is enough, even if the shared space has not grown. A reservation that was waiting for
+		// room may have got all that the tenant has freed.
 		madeRoom := before.barred && !d.IdleAt.IsZero() && room > before.room+drainedBelow*unit
 		if !p.spent[tenant] && (madeRoom || shared > before.shared+drainedBelow*unit) {
 			delete(h.drainers, tenant)

@@ -3,14 +3,20 @@ package space
 // A task can hide files from a measurement, and one call of fallocate is faster than any poll. So only the kernel can stop a
 // hostile tenant, with project quotas. This file decides how much each project may grow: its room.
 //
-// A tenant has several projects, and its tasks can fill all of them at once. So the rooms of a tenant's projects add up to no more than
-// its unused pledges plus its spare room, which is what it may take from the shared space. Each step starts from the kernel's figures,
-// and a byte that a tenant has written lowers that sum by a byte. So the tenant gains nothing by writing piece by piece.
+// A tenant has several projects, and its tasks can fill all of them at once. So the policy limits the sum of their rooms to the tenant's
+// unused pledges plus its spare room. A pledge is the part of a reservation for which the agent has set space aside. The spare room is
+// what the tenant may take from the shared space. Each step starts from the kernel's figures, so each byte that the tenant has written
+// lowers the limit by a byte. The tenant therefore gains nothing by writing piece by piece.
 //
-// For example, a team has a database with 3 GiB left of its size, and 8 GiB of spare room. Its tasks without a size get half of the
-// spare room first. The sandbox and the volume of the database get 1.5 GiB each from the pledge, and another 1.5 GiB each from the
-// spare room, so either can take all that is left. The last GiB goes to the tasks without a size. When those have used up the spare room,
-// the database still has its pledge. Each step divides the rest of the pledge again, so the volume can get all of it.
+// For example, a tenant has 8 GiB of spare room, and a database with 3 GiB left of its size. The policy gives out room in this order:
+//
+//  1. The tenant's tasks without a size get half of the spare room, 4 GiB.
+//  2. The sandbox and the volume of the database get 1.5 GiB each from the pledge.
+//  3. Both get another 1.5 GiB from the spare room, so that either can take the whole 3 GiB.
+//  4. The tasks without a size get the last GiB.
+//
+// When the tasks without a size have used up the spare room, the database still has its pledge. Each step divides the rest of the pledge
+// again, so over several steps the volume can get all of it.
 
 import (
 	"cmp"
@@ -51,8 +57,8 @@ type quotaState struct {
 // owner names the tenants and the container for which the files of a project count.
 type owner struct {
 	tenants []string // all that have had a claim; more than one only if they share a volume
-	// payer is the container whose pledge the files use up, or empty. If the files used up several pledges, their removal would
-	// raise the space to set aside by more than it frees.
+	// payer is the container whose pledge the files use up, or empty. A project has at most one payer. Otherwise, deleting a file would
+	// restore several pledges, and the agent would have to set aside more space than the deletion has freed.
 	payer ids.ContainerID
 }
 
@@ -71,7 +77,7 @@ type budget struct {
 	ceiling Use // the total up to which its tasks without a size can write
 	spare   Use // ceiling minus total; may be negative
 	sized   Use // like spare, for its tasks with a size; always larger
-	mark    Use // the highest spare since the policy last asked for measurements because of this tenant
+	mark    Use // the highest value of spare since this tenant last made the policy ask for measurements
 }
 
 // taken returns the bytes that have used up the container's pledge.
@@ -123,8 +129,9 @@ func (p *Policy) chargeProjects(all []*account, q *Quotas) {
 				a.paid, a.charged = append(a.paid, id), a.charged.Plus(q.Used[id])
 			}
 		}
-		// Another tenant can take all IDs. The container's files are then in the common project, where the kernel can't tell them from
-		// others. So the files of that project use up the pledges of its writers, one after the other.
+		// If another tenant has taken all project IDs, the container has no project of its own. Its files are then in its tenant's
+		// common project, where the kernel can't tell them from those of other containers. So the policy charges that project's use to
+		// the containers that write to it, one after the other, each up to its pledge.
 		for _, id := range c.Others {
 			part := min(q.Used[id].Bytes-covered[id], max(0, a.pledge-a.charged.Bytes))
 			covered[id] += part
@@ -183,8 +190,8 @@ var dimensions = [2]func(*Use) *int64{func(u *Use) *int64 { return &u.Bytes }, f
 // little on the disk may go further, halfway to a short disk. Tasks without a size must also leave three quarters of the space at which
 // the tenant has used up its share. So the policy freezes a steady writer long before the kernel refuses it.
 //
-// If others take the shared space, the tenant keeps the last unit of the room that it had. Tasks with a size get another quarter
-// of a unit, so that a hog of the same tenant can't keep them from starting.
+// If other tenants take the shared space, this tenant keeps up to one unit of the room that it had. Its tasks with a size get another
+// quarter of a unit, so that they can start even after its tasks without a size have used up the spare room.
 func (b *budget) setCeiling(of func(*Use) *int64, held, shared, unit int64) {
 	total, aboveShort := *of(&b.total), shared-shortBelow*unit-unit/4
 	beforeShort := max(aboveShort-9*unit/4, (aboveShort-total)/2)
@@ -219,7 +226,8 @@ func (p *Policy) judgeCeilings(held map[string]Use, wasSpent map[string]bool, sh
 	return measure
 }
 
-// freezeBelowCeiling freezes the borrowers of a tenant that has used up its share, once they have grown by more than it has left.
+// freezeBelowCeiling freezes the borrowers of each tenant that has used up its share, once they have grown by more than the tenant's
+// spare room.
 func (p *Policy) freezeBelowCeiling(all []*account) {
 	for tenant := range p.spent {
 		if b := p.budgets[tenant]; b != nil {
@@ -230,7 +238,8 @@ func (p *Policy) freezeBelowCeiling(all []*account) {
 	}
 }
 
-// Retract undoes the latest step's changes to the pledges. The agent calls it if a project has used room that the step gave to others.
+// Retract undoes the latest step's changes to the pledges. The agent calls it if the step's figures were outdated, because a project has
+// meanwhile used room that the step gave to other projects.
 func (p *Policy) Retract() {
 	for _, a := range p.accounts {
 		a.pledge = a.formerPledge
@@ -280,7 +289,8 @@ func (p *Policy) rooms(q *Quotas, free, shared, unit Use) (rooms map[Project]Use
 	for tenant, claims := range byTenant {
 		b := cmp.Or(p.budgets[tenant], &budget{}) // it has none if its claims have no project
 		for i, of := range dimensions {
-			// A write within a pledge takes free space too, until the next step shrinks the file. It must not fill the disk meanwhile.
+			// Even a write within a pledge takes free space, because the preallocated file shrinks only at the next step. So d.most
+			// limits the sum of the rooms, to keep such writes from filling the disk before then.
 			free, unit := *of(&free), *of(&unit)
 			d := division{spare: *of(&b.spare), sized: *of(&b.sized), most: max(free-3*unit, releaseUpTo*unit)}
 			d.open, d.pledged, d.left = make(amounts), make(amounts), make(amounts)

@@ -114,7 +114,7 @@ type Decision struct {
 	Needed  int64 // the bytes that must be freed to thaw the containers
 
 	Rooms    map[Project]Use // how much each claimed project may grow (see quota.go)
-	Tightest int64           // the bytes of the smallest room that is less than its tenant's tasks want
+	Tightest int64           // the smallest room, in bytes, among the tenants' projects that got less than they want
 }
 
 // Policy holds what the decisions of one agent depend on. The zero value is ready to use.

@@ -26,7 +26,7 @@ type rotatingFile struct {
 
 	times *timesFile // gets the time of each write; may be nil
 
-	unchecked int  // bytes written since the last check of the file and of the room
+	unchecked int  // bytes written since the last periodic check (see checkEveryBytes)
 	noRoom    bool // the latest check has found no room
 
 	exchange func(dir int, a, b string) error // swaps two names; tests replace it
@@ -77,12 +77,17 @@ func (r *rotatingFile) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// checkEveryBytes is the output between two checks. It bounds what a deleted file can hold, and how far the logger can exceed a quota.
+// checkEveryBytes is how much output Write accepts before it calls emptyIfDeleted and hasRoom again. So it bounds what a deleted file
+// can hold, and how far one file can exceed a quota.
 const checkEveryBytes = 1 << 20
 
-// hasRoom reports whether the sandbox is below its project quota. ext4 lets root exceed a quota, so a task could otherwise
-// fill the disk with output, and hide the rotated files. For a directory with a quota, statfs(2) returns what is left of that quota.
-// Without a quota, Bfree includes the blocks that ext4 keeps for root, so a neighbour that fills the disk causes no loss of output.
+// hasRoom reports whether the logger may write more to the sandbox. It returns true if the free space is unknown.
+//
+// The logger runs as root, and ext4 lets root exceed a project quota. So the logger must check the quota itself. Otherwise a task could
+// fill the disk with output, and hide the rotated files from the agent's measurement.
+//
+// If the sandbox has a quota, statfs(2) returns what is left of that quota. If it has none, Bfree covers the whole disk, including the
+// blocks that ext4 keeps for root. So the logger can still write after another task has taken all other blocks.
 func (r *rotatingFile) hasRoom() bool {
 	var st syscall.Statfs_t
 	return syscall.Fstatfs(r.dir, &st) != nil || st.Blocks == 0 || st.Bfree > 0

@@ -18,9 +18,9 @@ const (
 	wholeBytes = 3 * blockBytes
 )
 
-// timesFile writes the marks of one stream. It drops a mark that it can't write. The output would then get the time of the previous
-// mark, so the last mark that fits into a disk block is written without a time. If the disk has room, a second mark for
-// the same offset follows with the real time, and overrides the first.
+// timesFile writes the marks of one stream. It drops a mark that it can't write, as on a full disk. A reader would then give all later
+// output the time of the last mark that was written. To prevent that, the last mark that fits into a disk block has no time. If the disk
+// has room, a second mark for the same offset follows with the real time, and overrides the first.
 type timesFile struct {
 	out  *rotatingFile // nil until there is output
 	file *os.File      // the output file of the last mark

@@ -43,7 +43,7 @@ func Usage(mountPoint, path string) (isolator.Usage, error) {
 	r.table("cpu", "cpu.stat", map[string]*uint64{"nr_periods": &u.Periods, "nr_throttled": &u.ThrottledPeriods, "throttled_time": &throttled})
 	r.table("cpuacct", "cpuacct.stat", map[string]*uint64{"user": &user, "system": &system})
 	u.CPUUser, u.CPUSystem, u.Throttled = time.Duration(user)*tick, time.Duration(system)*tick, time.Duration(throttled)
-	// These files come last. So a cgroup that was removed meanwhile yields an error, and not zeros.
+	// Read the required files last, so that a cgroup that was removed meanwhile yields an error, and not zeros.
 	u.MemCurrentBytes = r.required("memory", "memory.usage_in_bytes")
 	u.MemWorkingSetBytes = u.MemCurrentBytes - min(inactive, u.MemCurrentBytes)
 	u.CPU = time.Duration(r.required("cpuacct", "cpuacct.usage"))

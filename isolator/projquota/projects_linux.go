@@ -87,7 +87,7 @@ func Open(root string, ids Range) (*Projects, error) {
 // Shared returns the ID of the shared project, which is never assigned as a free one.
 func (p *Projects) Shared() uint32 { return p.ids.First }
 
-// IsOwn reports whether an ID is in the part of the range that AssignFree uses if own is true.
+// IsOwn reports whether id is above the IDs of the shared and common projects. AssignFree picks such an ID if own is true.
 func (p *Projects) IsOwn(id uint32) bool { return id > p.ids.lastCommon() }
 
 // Of returns the project ID of dir, or 0 if that is not in the range.
@@ -108,8 +108,8 @@ func (p *Projects) Assign(dir string, id uint32) error {
 	return nil
 }
 
-// AssignFree is like Assign for a free project, which has no quota. If own is false, the ID is that of a common project.
-// IDs are never released explicitly: one is free when no file carries it.
+// AssignFree is like Assign, but picks a free project ID, clears its quota and returns it. If own is false, it picks from the IDs kept
+// for common projects (see Range). IDs are never released explicitly: one is free when no file carries it.
 //
 // Errors: errs.Exhausted if all IDs of that kind are in use.
 func (p *Projects) AssignFree(dir string, own bool) (uint32, error) {
@@ -136,7 +136,7 @@ func (p *Projects) takeFree(own bool) (uint32, error) {
 	for range count { // try each ID once, round-robin
 		id := first + p.next%count
 		p.next++
-		_, isTaken := p.taken.Load(id) // first, because an ID leaves p.taken when it has got its files
+		_, isTaken := p.taken.Load(id) // before p.get, or an assignment could end between the two and its ID look free
 		q, err := p.get(id)
 		if err != nil {
 			return 0, err
