@@ -72,7 +72,8 @@ func (g *collector) collect(v *core.View) {
 				id, _ := g.projects.Of(dir) // after an error, it is 0
 				return g.projects.IsOwn(id)
 			}
-			// The kernel counts old sandboxes towards their tenant's share, and the tenant can't delete them.
+			// The kernel counts old sandboxes towards their tenant's share, and the tenant can't delete them. So if a tenant has used
+			// up its share, the collector keeps only a small amount of them.
 			bytes, files := space.Minimum()
 			rules.Spent, rules.KeepIfSpent = g.disk().Spent(), tenantfs.Use{Bytes: int64(bytes / 4), Files: int64(files / 4)}
 		}

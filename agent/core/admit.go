@@ -8,8 +8,9 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// admit returns the framework of a launch. It returns nil while the agent is removing a task or framework with the same ID, and
-// then reports the tasks as dropped. Otherwise the master would count them as staging for good, and no kill could end them.
+// admit returns the framework of a launch, or nil if it drops the launch. It drops the launch if the framework's ID belongs to a
+// removed framework or to another principal, or if an ended task still has one of the task IDs. If the agent is connected, admit
+// reports the tasks as dropped or lost. Otherwise the master would count them as staging for ever, and no kill could end them.
 //
 // The agent does not store these updates, so it sends them once. If they get lost, the master learns from
 // the next Hello that the tasks are gone.

@@ -199,8 +199,8 @@ func (c *Core) NextWake() (time.Time, bool) {
 	return next.at, next.found
 }
 
-// Hello returns the first message on a stream to a master, which lists what the master must count on this
-// agent. If the message would be too large for the master, it is shortened.
+// Hello returns the first message on a stream to a master. The message lists what the master must count on this agent, and is
+// shortened if it would be too large for the master.
 func (c *Core) Hello() *link.Hello {
 	h := &link.Hello{Agent: c.agent, Version: c.cfg.Version, Address: c.cfg.Address, Capabilities: capabilities()}
 	for _, f := range c.frameworks {

@@ -44,7 +44,8 @@ func (g *Guard) updateExtension(ctx context.Context, e *entry) {
 	if !g.cfg.Enforce || !overwritesInPlace || e.extension == nil && e.ReservedBytes == 0 {
 		return
 	}
-	// ext4 lets the agent exceed a project quota. A task that hides its extended files would get new blocks after each measurement.
+	// Don't extend files that a project quota must limit. ext4 lets the agent exceed that quota, so a task could hide its extended
+	// files from each measurement, and the agent would keep giving it new blocks.
 	if g.cfg.Projects != nil && g.tenantOf(e.Principal) != "" {
 		return
 	}

@@ -1,9 +1,11 @@
 package diskguard
 
-// The tasks of a task group share directories in the group's sandbox, and the volumes of its executor. The Guard can't tell which task
-// writes there. So the group is a Target of its own, with those files and with the containers that are nested directly in it. Its
-// reservation is its executor's disk resource. It has no limit, because Mesos lets those files use the sizes of the tasks too. The Guard
-// never kills a group. When it freezes a group, it also freezes the group's tasks.
+// The tasks of a task group share directories in the group's sandbox, and the volumes of the group's executor. The Guard can't tell
+// which task writes there. So the group is a Target of its own, which covers those files and the containers nested directly in the
+// group.
+//
+// The group's reservation is its executor's disk resource. The group has no limit, because Mesos lets the shared files use the tasks'
+// disk resources too. The Guard never kills a group. When it freezes a group, it also freezes the group's tasks.
 
 import (
 	"errors"

@@ -2,9 +2,12 @@ package diskguard
 
 // This file puts the directories of containers into projects. quota.go limits the projects.
 //
-// A container with a limit has one project for its sandbox and its layer. Each volume has a project of its own, because it outlives
-// its containers and may have several. All other directories of a tenant are in its common project, and so are those for which no ID is
-// left. An empty directory in meta/tenants carries the ID of that project. Where no share applies, all tenants use the shared project.
+// A container with a limit has one project for its sandbox and its layer. Each volume has a project of its own, because a volume
+// outlives its containers, and several containers may use it.
+//
+// All other directories of a tenant are in the tenant's common project. A sandbox or volume goes there too if no project ID is free.
+// An empty directory in meta/tenants records the ID of the common project. Tenants that no share limits all use one shared project as
+// their common project.
 
 import (
 	"context"
@@ -54,7 +57,8 @@ type NewContainer struct {
 // Prepare gives the directories of a container their projects, and waits until those have their quotas. It can be called again for
 // volumes that only the container's image has revealed. Run must be running.
 //
-// Errors: only if a share limits the tenant, because that tenant could fill the disk without quotas. Otherwise Prepare logs the failure.
+// Errors: Prepare returns an error only if a share limits the tenant, because that tenant could fill the disk without quotas. For
+// other tenants, it logs the failure and returns nil.
 func (g *Guard) Prepare(ctx context.Context, c NewContainer) error {
 	if g.cfg.Projects == nil {
 		return nil

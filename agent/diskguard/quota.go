@@ -57,8 +57,8 @@ type launchList struct {
 	at         time.Time
 }
 
-// SetLaunching lists the containers that exist, but were not in the latest call of Set. A container that is in neither list loses the
-// room that Prepare gave it. The Guard keeps the map.
+// SetLaunching gives the Guard the containers that exist, but were not in the latest call of Set. A container that neither call names
+// loses the room that Prepare gave it. The Guard keeps the map, so the caller must not change it.
 func (g *Guard) SetLaunching(containers map[ids.ContainerID]bool) {
 	g.quotas.launching.Store(&launchList{containers, time.Now()})
 	notify(g.wake)
@@ -138,8 +138,9 @@ func (g *Guard) claimOf(e *entry) space.Claim {
 	return *c
 }
 
-// readQuotas returns the claims and the kernel's figures, or nil if the disk has no project quotas. A task may write or delete
-// meanwhile, and its tenant must not gain room by that. So readQuotas reads the free space again, and stores the lower amounts in *disk.
+// readQuotas returns the claims and the kernel's figures, or nil if the disk has no project quotas. A task may write or delete files
+// while readQuotas runs, which must not give its tenant extra room. So readQuotas reads the free bytes and inodes again at the end,
+// and leaves the lower of the two readings in *disk.
 func (g *Guard) readQuotas(disk *diskspace.Space) *space.Quotas {
 	q := &g.quotas
 	if g.cfg.Projects == nil {
@@ -191,13 +192,17 @@ func (g *Guard) readQuotas(disk *diskspace.Space) *space.Quotas {
 	return &space.Quotas{Claims: claims, Used: q.used}
 }
 
-// unclaimedRoom is the room of a project whose containers have ended. It is small, because a task can pass an open file on to another.
-// It is not zero, because XFS also limits root, and the agent keeps a few files beside a volume's data.
+// unclaimedRoom is the room of a project whose containers have ended. It is small, because a task can pass an open file to another
+// task, which could keep writing to the project. It is not zero, because the agent writes a few files beside a volume's data, and XFS
+// enforces quotas for root too.
 var unclaimedRoom = space.Use{Bytes: 32 << 10, Files: 4}
 
-// setQuotas gives each project the room of the newest decision. It lowers quotas before it raises any, so that the same free space is never
-// given to two projects. If a project has grown beyond its new quota just before that quota was set, the decision is out of date, and
-// the raises of its tenant must wait. A hostile task can cause that in every step, so the raises of other tenants must not wait.
+// setQuotas gives each project the room of the newest decision. It lowers quotas before it raises any, so that the same free space is
+// never given to two projects.
+//
+// A project can grow beyond its lower quota just before setQuotas sets that quota. The project has then used space that the decision
+// gives to others, so setQuotas postpones its tenant's raises to the next step. Other tenants still get their raises, because a
+// hostile task could cause this race in every step.
 func (g *Guard) setQuotas() {
 	q, p := &g.quotas, g.cfg.Projects
 	if p == nil {

@@ -178,8 +178,8 @@ func TestRoomIsNotGivenTwice(t *testing.T) {
 	}
 }
 
-// TestRacingTenantDelaysNoOther lets a task take the room of its volume just before each step lowers that room. The task's sandbox grows
-// slowly, so each step does. Another tenant must get its quota meanwhile.
+// TestRacingTenantDelaysNoOther lets a task fill its volume's room just before the Guard lowers that room. The Guard lowers it in
+// every step, because the task's sandbox grows slowly. Another tenant must get its quota meanwhile.
 func TestRacingTenantDelaysNoOther(t *testing.T) {
 	p := newFakeProjects(3)
 	g, newDir := runWithQuotas(t, p)

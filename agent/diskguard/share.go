@@ -225,7 +225,8 @@ func (all *launches) set(l *Launch, use space.Use) (sum space.Use) {
 // Admit returns the context for a launch, which is canceled if the launch is about to fill the disk, or to exceed its
 // tenant's share. Its cause is then an errs.Exhausted. The caller must call done when the launch is over.
 //
-// Errors: errs.Exhausted if the launch has no reservation, and its tenant has used up its share, or if its tenant is barred.
+// Errors: errs.Exhausted if the tenant is barred, or if the tenant has used up its share and the launch has no reservation. Admit
+// never refuses a nested container.
 func (g *Guard) Admit(ctx context.Context, l Launch) (_ context.Context, done func(), err error) {
 	switch s := g.Status(); {
 	case l.Nested: // its parent is a target, and is frozen together with it
