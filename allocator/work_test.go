@@ -116,8 +116,8 @@ func TestCostlyAccountStarvesNobody(t *testing.T) {
 	t.Error("the other account got no offer, although half of the cluster is free")
 }
 
-// TestMinimaLeaveNoNames has minima that name resources which no agent has. The ledger never forgets a name, and each test of
-// a quota goes through all its names.
+// TestMinimaLeaveNoNames checks that a framework's minima add no unknown resource names to the ledger. The ledger never forgets
+// a name, and each quota check goes through all names.
 func TestMinimaLeaveNoNames(t *testing.T) {
 	a := withAgents(t, 1, func(int) string { return "cpus:4;mem:1024" })
 	if err := a.SetQuotas(map[string]Quota{"f": {Limit: quantities("cpus:2")}}, false); err != nil {

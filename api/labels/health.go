@@ -24,7 +24,7 @@ const HealthStarting = "mezzo.health_starting"
 // IsStarting reports whether a status, which may be nil, has the label HealthStarting.
 func IsStarting(s *v1.TaskStatus) bool { return Value(s.GetLabels(), HealthStarting) != "" }
 
-// ShownHealth returns the health in a status as people see it, or nil while the task is starting. s may be nil.
+// ShownHealth returns the health to show to users: s.Healthy, or nil if s is nil or has the label HealthStarting.
 func ShownHealth(s *v1.TaskStatus) *bool {
 	if s == nil || IsStarting(s) {
 		return nil

@@ -10,8 +10,8 @@ import (
 // instead of looking up names.
 type Names []string
 
-// Of returns the dimension of name, assigning the next one if name is new. A name is never removed, and slows down each
-// later call. So use Find for a name that a tenant has chosen.
+// Of returns the dimension of name, assigning the next one if name is new. Names are never removed, and each one slows down
+// later lookups. So use Find for a name that a tenant has chosen.
 func (n *Names) Of(name string) int {
 	d := n.Find(name)
 	if d == len(*n) {

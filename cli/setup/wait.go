@@ -58,8 +58,8 @@ func (r *run) await(ctx context.Context, poll func() (missing string, err error)
 	}
 }
 
-// reachMasters waits until a master of the token's cluster answers at one of the addresses. If it can connect to none, the
-// addresses are probably wrong, and it waits only for r.ConnectWait.
+// reachMasters waits until a master of the token's cluster answers at one of the addresses. If no address accepts a connection,
+// the addresses are probably wrong, so reachMasters gives up after r.ConnectWait, if that is set.
 //
 // Errors: errs.Invalid if all addresses belong to other clusters; errs.Unavailable.
 func (r *run) reachMasters(ctx context.Context) error {
@@ -82,7 +82,7 @@ func (r *run) reachMasters(ctx context.Context) error {
 		var reasons []string
 		for _, addr := range r.masters {
 			failure, _ := failures.Load(addr)
-			err, _ := failure.(error) // First has asked all addresses, and each has failed
+			err, _ := failure.(error) // liveness.First has asked all addresses, and each has failed
 			op, ok := errors.AsType[*net.OpError](err)
 			if errors.Is(err, authority.ErrOtherCluster) {
 				foreign++
@@ -104,7 +104,7 @@ func (r *run) reachMasters(ctx context.Context) error {
 	})
 }
 
-// reasonOf returns why a request has failed. It omits the local port, which differs each time.
+// reasonOf returns why a request has failed. It omits the local port, which differs with each attempt.
 func reasonOf(err error) string {
 	if errors.As(err, new(*net.DNSError)) {
 		return "the name does not resolve"

@@ -62,8 +62,8 @@ const lagReason = "the team's scheduler is busy, or rests; see `mezzo limits ls`
 // watchScheduler shows running pods as Unknown while the team's scheduler lags by unknownAfter or more. It returns when ctx ends.
 // The goroutine of run can't notice the lag: a lagging scheduler sends no events, and may answer no request.
 //
-// A pending pod stays Pending. Airflow assumes that a pod in any other phase has started. Spark replaces each Unknown pod, and would do so
-// again with each replacement, which adds to the lag.
+// A pending pod stays Pending. Airflow assumes that a pod in any other phase has started. Spark replaces each Unknown pod.
+// If pending replacements became Unknown too, Spark would keep creating pods, which would add to the lag.
 func (r *runner) watchScheduler(ctx context.Context) {
 	for r.term.deps.Lag != nil && pause.For(ctx, unknownAfter/5) == nil {
 		lags := r.term.deps.Lag(r.team) >= unknownAfter

@@ -54,8 +54,8 @@ func newNamespace(t *term, team string) *namespace {
 
 func (n *namespace) principal() string { return teams.Principal(n.team) }
 
-// contain turns a panic of its caller into the error *err. Call it with defer. One team's input must not crash the master,
-// or the masters that take over after it.
+// contain recovers from a panic, logs it, and stores it in *err. Call contain with defer. One team's input must not crash
+// the leader, and then each master that takes over.
 func (n *namespace) contain(err *error) {
 	if p := recover(); p != nil {
 		n.term.deps.Log.Error("internal error", "team", n.team, "err", p, "stack", string(debug.Stack()))

@@ -204,7 +204,7 @@ func TestLaggingSchedulerIsUnknown(t *testing.T) {
 	}
 }
 
-// TestPanicsAreContained checks, on a fake clock, that a bug ends neither the master nor the work on the team's other pods.
+// TestPanicsAreContained checks, on a fake clock, that a panic neither crashes the master nor stops work on the team's other pods.
 func TestPanicsAreContained(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		job := object.Encode(api.OneOff{State: "running", Started: time.Now()})
@@ -241,7 +241,7 @@ func TestPanicsAreContained(t *testing.T) {
 	})
 }
 
-// TestPanicOfLoadIsContained checks that a saved revision can't end each master that takes over.
+// TestPanicOfLoadIsContained checks that a malformed saved revision can't crash each master that takes over.
 func TestPanicOfLoadIsContained(t *testing.T) {
 	n := openShop(t, nil)
 	if err := n.load([]state.Variable{state.New(n.prefix + "2").Mutate([]byte(`{"object": null}`))}); err == nil {

@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// SmallDisk mounts a new ext4 file system of this size until the test ends, and returns its directory. options are for mkfs.ext4.
+// SmallDisk mounts a new ext4 file system of this size until the test ends, and returns its directory.
+// It passes options to mkfs.ext4.
 func SmallDisk(t testing.TB, megabytes int, options ...string) string {
 	t.Helper()
 	NeedRoot(t, "mounts a file system")

@@ -232,7 +232,7 @@ func TestHostileGangsWasteAQuarter(t *testing.T) {
 	}
 }
 
-// lendingCase has gangs and tasks that borrow a guarantee, until its owner wants all of it. The amounts are CPUs.
+// lendingCase is a scenario in which gangs and tasks borrow a guarantee until the owner wants it all back. The amounts are CPUs.
 type lendingCase struct {
 	cpus       []int         // of each agent
 	owned, own int           // the guarantees of the owner and of the borrower
@@ -242,7 +242,7 @@ type lendingCase struct {
 	asGang     bool          // the owner requests one gang, instead of launching tasks
 }
 
-// check plays the case. The owner must get its guarantee back in time, and the borrower must get its own.
+// check runs the scenario. The owner must get its guarantee back in time, and the borrower must get the borrower's guarantee.
 // What the borrower gathers for one gang is not available to its other gangs.
 func (l lendingCase) check(t tester) (y *yard, borrower *tenant) {
 	y = newYard(t, l.cpus...)
@@ -300,7 +300,7 @@ func TestLendingWithGangs(t *testing.T) {
 }
 
 // TestHoldUsesUpTheGuarantee has a first gang that needs the whole cluster, and a second that fits into the guarantee.
-// The second waits for the turn of the first, but no longer.
+// The second gang must wait only until the first gang's turn ends.
 func TestHoldUsesUpTheGuarantee(t *testing.T) {
 	t.Parallel()
 	l := lendingCase{cpus: []int{5, 5}, owned: 1, own: 4, tasks: 1, tasksRun: time.Hour, gangs: []int{10, 4, 8}, asGang: true}

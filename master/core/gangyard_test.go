@@ -366,8 +366,8 @@ func (y *yard) gathered(t *tenant) int {
 	return int(consumed.Get("cpus")/1000) - y.sum(func(c *chore) bool { return c.tenant == t })
 }
 
-// mostGathered lets a second pass, and returns the peak of gathered in it. A single look can miss a hold: a gap offer
-// borrows the held resources, and only the cycle after its answer takes them again.
+// mostGathered lets a second pass, and returns the highest y.gathered(t) in that second. A single sample can miss a hold:
+// a gap offer borrows the held resources, and the gang gets them back only in the cycle after the offer is answered.
 func (y *yard) mostGathered(t *tenant) (cpus int) {
 	for range 10 {
 		y.pass(time.Second / 10)

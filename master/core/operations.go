@@ -123,9 +123,9 @@ func (c *Core) operateByOperator(ev Operate) error {
 	return nil
 }
 
-// checkDossier returns an error if the agent's dossier is full and can't be pruned yet. Pruning could drop a reservation that
-// the agent still has because its UNRESERVE got lost. The master would then refuse the agent. The error applies to all operations of
-// all accounts, so that no tenant can keep the agent from catching up.
+// checkDossier returns an error if the agent's dossier is full and can't be pruned yet. If an UNRESERVE got lost, pruning
+// would drop a reservation that the agent still has, and the master would refuse the agent when it reregisters.
+// The error applies to every account's operations, so that no tenant can keep the agent from catching up.
 func checkDossier(c *Core, a *agent) error {
 	if a.unconfirmed == "" || !proof.IsFull(c.roster.Get(a.ID).Dossier, a.Total) {
 		return nil

@@ -198,7 +198,7 @@ func TestLostUnreserve(t *testing.T) {
 	}
 }
 
-// closedScript returns a function that runs a command of the histories in a new closed cluster, and returns its output.
+// closedScript creates a closed cluster. The returned function runs one datadriven command in it, and returns the output.
 func closedScript(t *testing.T) func(line, input string) string {
 	w := newWorld(t, closedCluster)
 	return func(line, input string) string {

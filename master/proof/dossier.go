@@ -15,7 +15,7 @@ import (
 // list is twice as long as necessary, plus slack entries.
 const slack = 32
 
-// maxUnconfirmed is the number of entries beyond which a dossier must be pruned before the next operation.
+// maxUnconfirmed is the number of entries beyond which a dossier can be full; see IsFull.
 // The 512 reservations of all tenants can make a dossier about that long anyway.
 const maxUnconfirmed = 1100
 
@@ -80,7 +80,7 @@ func WithReserved(proofs [][]byte, total resources.Resources, earlier ...*pb.Dos
 func isTooLong(entries, needed int) bool { return entries > 2*needed+slack }
 
 // IsFull reports whether dossier l, which may be nil, must be pruned before the next operation on an agent with this total.
-// AfterOperation prunes it only if the agent has confirmed all earlier operations.
+// AfterOperation prunes a dossier only if the agent has confirmed all earlier operations.
 func IsFull(l *pb.Dossier, total resources.Resources) bool {
 	n := len(l.GetReserved())
 	return n > maxUnconfirmed && isTooLong(n, len(reserved(total)))

@@ -89,8 +89,8 @@ func (s *sim) survives(victim *node, extra Membership) bool {
 	})
 }
 
-// proposedMembers returns the memberships that a later leader may still choose. A learner that one of them adds counts as a voter,
-// even if it has lost its disk by then.
+// proposedMembers returns the memberships that a later leader may still choose. If such a membership promotes a learner,
+// that learner counts as a voter, even if it has lost its disk by then.
 func (s *sim) proposedMembers() (all []Membership) {
 	var entries []Entry
 	for _, n := range s.nodes {

@@ -9,7 +9,7 @@ import (
 )
 
 // TestGroupIsFrozen lets a task with a size write to a directory that its task group shares. The files must count for the tenant, and
-// the agent must freeze the writer, but not kill it for exceeding its size.
+// the agent must freeze the writer, but must not kill the writer for exceeding its size.
 func TestGroupIsFrozen(t *testing.T) {
 	t.Parallel()
 	m := newMachine(t)

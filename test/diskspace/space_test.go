@@ -188,8 +188,8 @@ func TestTenantLeavesRoom(t *testing.T) {
 	m.mezzo("run", "--disk=10", "--image="+m.Image, "-v", "other:/data", "--", "true")
 }
 
-// TestOneCallLeavesRoom lets a team take all free space with single calls. Another team must still get a task that can write to a new
-// volume, without an admin's help. The disk's image is sparse, and stays so.
+// TestOneCallLeavesRoom lets a team take all free space with one fallocate at a time. Another team must still be able to start
+// a task that writes to a new volume, without an admin's help. The disk's image is sparse, and stays so.
 func TestOneCallLeavesRoom(t *testing.T) {
 	t.Parallel()
 	m := newMachineOn(t, testenv.SmallDisk(t, 40<<10), "--disk_holdback=4GB")
@@ -211,7 +211,7 @@ func TestOneCallLeavesRoom(t *testing.T) {
 	m.await("must leave the rest of the disk to others", "describe", "hog")
 	otherWorks("first")
 
-	// A task with a size may still start. Its volume stays when it is killed for its limit.
+	// A task with a size may still start. The volume stays when the agent kills the task for exceeding that size.
 	for n := 0; ; n++ {
 		otherWorks("first")
 		out, _ := m.try("run", "--disk=1", "--image="+m.Image, "-v", "more:/data", "--", "sh", "-c", takeAll(fmt.Sprint("/data/", n)))

@@ -103,8 +103,8 @@ func TestProjectQuotas(t *testing.T) {
 	s.kill(t, hog)
 }
 
-// TestQuotasStopHostileTeam lets the tasks of one team take all the space that they can. The disk must keep room, another team must be
-// able to start a task and to write, and so must the hostile team's own database.
+// TestQuotasStopHostileTeam lets the tasks of one team take all the space that they can. The disk must not fill up. Another team
+// must be able to start a task that writes, and the hostile team's own database must be able to write too.
 func TestQuotasStopHostileTeam(t *testing.T) {
 	testenv.Long(t)
 	c := &closedCluster{suite: setup(t).secondCluster(t, "hostile"), t: t}
@@ -150,8 +150,8 @@ func TestQuotasStopHostileTeam(t *testing.T) {
 		id := c.do(runEvil + "--wait=1h --name=hog -v a:/a -v b:/b -v c:/c -v imported:/imported " + attack.args)
 		c.awaitOutput("stopped", "{ mezzo logs --team=evil "+id+" | grep done | tail -n +3; mezzo ps -a --team=evil | grep "+id+" | "+
 			"grep -E 'frozen|FAILED'; } | grep -q . && echo stopped")
-		// The disk is short below 8 %. The upper bound shows that the attack has taken place. ext4 counts the blocks of a call as
-		// used until it has refused the call, so the first answer may be too low.
+		// The disk is short below 8 %. The upper bound shows that the attack has taken place. ext4 counts the blocks of
+		// a fallocate as used until it refuses that call, so the first reading of the free space may be too low.
 		c.awaitOutput("within bounds", "free="+freePercent+"; echo $free %; [ $free -ge 10 -a $free -le 70 ] && echo within bounds")
 		c.do(run + " --team=other -v table:/data -- sh -c 'fallocate -l 2M /file && fallocate -l 2M /data/file && rm /data/file'")
 		c.do("mezzo exec --team=evil db -- sh -c 'fallocate -l 5M /data/file && rm /data/file'")

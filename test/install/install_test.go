@@ -217,7 +217,7 @@ func (s *site) reboot(t *testing.T) {
 // keepsTasks runs change, and checks that the tasks, their shims and the agents' containerds are the same processes afterwards.
 func (s *site) keepsTasks(t *testing.T, change func()) {
 	t.Helper()
-	// An agent without containers stops its containerd when it stops.
+	// List containerd only on machines with containers: an agent without any stops its containerd on shutdown.
 	const processes = `if pgrep -f '^(httpd |\S*containerd-shim)'; then pgrep -f '^\S*containerd --config /var/lib/mezzo'; fi`
 	starts := s.starts(t)
 	s.awaitServices(t, func(now string) bool { return now == starts })

@@ -7,7 +7,7 @@ import (
 	"mezzo/internal/diskspace"
 )
 
-// ownDiskBytes is larger than any disk that a test creates for itself, for example with testenv.SmallDisk.
+// ownDiskBytes is the size below which diskEnv assumes that a test has created the disk, for example with testenv.SmallDisk.
 const ownDiskBytes = 8 << 30
 
 // diskEnv returns the variables for `mezzo args…` that make a test independent of how full this machine's disk is. By default, an

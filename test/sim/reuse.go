@@ -34,7 +34,7 @@ func (s Story) hasReuser() bool {
 	return slices.ContainsFunc(s.Steps, func(step Step) bool { return step[0] == "reuse-ids" })
 }
 
-// startReuser starts the reuser. It acts until the faults end, and afterwards only acknowledges updates.
+// startReuser starts the reuser, which acts until the faults end, and afterwards only acknowledges updates.
 func startReuser(w *world, _ arguments) {
 	w.reusing = true
 	if t := w.leader(); t != nil {
