@@ -463,7 +463,7 @@ func (a *Agent) Progress(id ids.ContainerID, p images.Progress) {
 }
 
 // AddWritable makes a new directory of the container with this sandbox count towards the container's project quota.
-func (a *Agent) AddWritable(sandbox, dir string) { a.loop.disk.guard.AddDir(sandbox, dir) }
+func (a *Agent) AddWritable(sandbox, dir string) error { return a.loop.disk.guard.AddDir(sandbox, dir) }
 
 // Run serves until ctx ends, and then returns nil. It returns an error if the agent can't go on, or
 // if the master removed it. First it takes over the tasks of an earlier process on the same

@@ -241,7 +241,9 @@ func (w *diskWatch) admit(ctx context.Context, e core.Launch) (_ context.Context
 		}
 	}
 	if e.Outermost != (workdir.Run{}) { // the files of a nested container count towards its parent
-		w.guard.AddDir(e.Outermost.Path(w.workDir), e.Plan.Spec.Sandbox)
+		if err := w.guard.AddDir(e.Outermost.Path(w.workDir), e.Plan.Spec.Sandbox); err != nil {
+			return nil, nil, err
+		}
 	}
 	return w.guard.Admit(ctx, diskguard.Launch{
 		Principal: e.Plan.Principal, ReservedBytes: e.DiskBytes, Volumes: volumes, Nested: e.Owner.Nested,

@@ -118,8 +118,9 @@ type Deps struct {
 	// nil.
 	Progress func(ids.ContainerID, images.Progress)
 	// NewWritable is called for each new directory that a container will write to: those of its writable layer, of its
-	// image's volumes, and of its files in /etc. The sandbox identifies the container. NewWritable may be nil.
-	NewWritable func(sandbox, dir string)
+	// image's volumes, and of its files in /etc. The sandbox identifies the container. An error fails the launch.
+	// NewWritable may be nil.
+	NewWritable func(sandbox, dir string) error
 }
 
 // Containerizer runs containers. See the package comment for the order of calls.
@@ -141,7 +142,7 @@ type Containerizer struct {
 	seeding   *lanes.Lanes    // lets one launch at a time fill a volume, by its path
 	log       *slog.Logger
 	progress  func(ids.ContainerID, images.Progress) // never nil
-	writable  func(sandbox, dir string)              // Deps.NewWritable; never nil
+	writable  func(sandbox, dir string) error        // Deps.NewWritable; never nil
 	locks     lockTable                              // per-container locks
 	execs     execs                                  // counts the processes that Exec is running in each container
 	shares    sharemount.Opener
@@ -190,7 +191,7 @@ func newContainerizer(cfg Config, d Deps, e engine) *Containerizer {
 	c.networks.store = tasknet.New(cfg.networksDir(), d.Networks, c.log)
 	c.bundles = bundleStore{bundles.New(filepath.Join(cfg.StateDir, bundlesDir), d.Uploads), c.seeding}
 	if c.writable == nil {
-		c.writable = func(string, string) {}
+		c.writable = func(string, string) error { return nil }
 	}
 	if c.progress == nil {
 		c.progress = func(ids.ContainerID, images.Progress) {}

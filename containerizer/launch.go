@@ -185,7 +185,9 @@ func (c *Containerizer) launchOn(ctx context.Context, s *Spec, base *launchBase)
 		return Launched{}, err
 	}
 	if len(s.Mounts) > ownMounts {
-		c.writable(s.Sandbox, c.cfg.imageVolumesDir(s.ID))
+		if err := c.writable(s.Sandbox, c.cfg.imageVolumesDir(s.ID)); err != nil {
+			return Launched{}, err
+		}
 	}
 	if s, err = withKeptVolumes(ctx, s); err != nil {
 		return Launched{}, err
@@ -307,7 +309,9 @@ func (c *Containerizer) prepareBase(ctx context.Context, s *Spec) (*launchBase, 
 		return nil, err
 	}
 	for _, dir := range layerDirs(root) {
-		c.writable(s.Sandbox, dir)
+		if err := c.writable(s.Sandbox, dir); err != nil {
+			return nil, err
+		}
 	}
 	found, err := c.surveys.get(ctx, img.ChainID, root)
 	if err != nil {

@@ -59,7 +59,9 @@ func (c *Containerizer) setUpNameService(s *Spec, o *specs.Spec, users *userMapp
 	}
 	readOnly := !s.Docker || s.ReadOnlyRoot
 	if !readOnly {
-		c.writable(s.Sandbox, filepath.Dir(c.etc.Path(string(s.ID), etcfiles.Hosts)))
+		if err := c.writable(s.Sandbox, filepath.Dir(c.etc.Path(string(s.ID), etcfiles.Hosts))); err != nil {
+			return err
+		}
 	}
 	for _, name := range names {
 		o.Mounts = slices.DeleteFunc(o.Mounts, func(m specs.Mount) bool { return m.Destination == "/etc/"+name })

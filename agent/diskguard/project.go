@@ -189,15 +189,23 @@ func (g *Guard) PrepareCopy(dir string) {
 }
 
 // AddDir makes a new directory of a container, such as its layer, count towards the quota of its sandbox.
-func (g *Guard) AddDir(sandboxDir, dir string) {
+//
+// Errors: AddDir returns an error only if shares limit the tenants. Otherwise it logs the failure and returns nil.
+func (g *Guard) AddDir(sandboxDir, dir string) error {
 	if g.cfg.Projects == nil || !g.device.Has(dir) {
-		return
+		return nil
 	}
 	id, err := g.cfg.Projects.Of(sandboxDir)
 	if id != 0 {
-		err = g.cfg.Projects.Assign(dir, id)
+		if current, _ := g.cfg.Projects.Of(dir); current != id { // after an error, current is 0
+			err = g.cfg.Projects.Assign(dir, id)
+		}
+	}
+	if err != nil && g.cfg.Share {
+		return fmt.Errorf("put %q under the container's project quota: %w", dir, err)
 	}
 	g.logQuota(err)
+	return nil
 }
 
 // isEmpty reports whether dir is an empty directory. A tenant may have put a FIFO there, or a symlink to a device.

@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -37,7 +38,7 @@ type quotas struct {
 	limits     map[space.Project]space.Use     // the quotas of the projects that are claimed, or were until now
 	readAllAt  time.Time                       // when the figures of unclaimed projects were last read
 	unfinished bool                            // the latest step has put off some raises, so the next must come soon
-	failed     error                           // the errors of this step
+	failures   []failure                       // of this step
 	lastErr    string                          // as last logged; empty after a step without an error
 }
 
@@ -50,6 +51,45 @@ type launchClaim struct {
 type waiter struct {
 	tenant string
 	done   chan<- error
+}
+
+// failure is an error of a step. It fails the waiting launches of the tenants that it concerns, and no others.
+type failure struct {
+	project space.Project // 0 if a directory's project is unknown
+	tenant  string        // set only if project is 0
+	err     error
+}
+
+// addFailure records the result of a call for a project, unless it is nil.
+func (q *quotas) addFailure(id space.Project, err error) {
+	if err != nil {
+		q.failures = append(q.failures, failure{project: id, err: err})
+	}
+}
+
+// errorOf returns the errors of this step that concern a tenant.
+func (q *quotas) errorOf(tenant string, tenantsOf func(space.Project) []string) (err error) {
+	for _, f := range q.failures {
+		if f.project == 0 && f.tenant == tenant || slices.Contains(tenantsOf(f.project), tenant) {
+			err = errors.Join(err, f.err)
+		}
+	}
+	return err
+}
+
+// logFailures logs the errors of this step, unless they are those of the previous step, and clears them.
+func (g *Guard) logFailures() {
+	q := &g.quotas
+	var texts []string
+	for _, f := range q.failures {
+		texts = append(texts, f.err.Error())
+	}
+	slices.Sort(texts)
+	all := strings.Join(texts, "; ")
+	if all != "" && all != q.lastErr {
+		g.logQuota(errors.New(all))
+	}
+	q.lastErr, q.failures = all, nil
 }
 
 type launchList struct {
@@ -127,7 +167,8 @@ func (g *Guard) claimOf(e *entry) space.Claim {
 			}
 			c.Partial = c.Partial || id == 0 && g.device.Has(dir)
 			if err != nil && !errors.Is(err, fs.ErrNotExist) {
-				e.claim, g.quotas.failed = nil, errors.Join(g.quotas.failed, err) // the next step tries again
+				e.claim = nil // the next step tries again
+				g.quotas.failures = append(g.quotas.failures, failure{tenant: c.Tenant, err: err})
 			}
 		}
 	}
@@ -153,6 +194,7 @@ func (g *Guard) readQuotas(disk *diskspace.Space) *space.Quotas {
 		q.reused.Delete(id)
 		project, _ := id.(space.Project) // it has no other type
 		g.policy.Forget(project)
+		delete(q.limits, project)
 	}
 	var claims []space.Claim
 	for _, e := range g.entries {
@@ -181,7 +223,7 @@ func (g *Guard) readQuotas(disk *diskspace.Space) *space.Quotas {
 	}
 	for id := range q.limits {
 		used, limit, err := g.cfg.Projects.Get(id)
-		q.failed = errors.Join(q.failed, err)
+		q.addFailure(id, err)
 		if err == nil {
 			q.used[id], q.limits[id] = space.Use(used), space.Use(limit)
 		}
@@ -215,7 +257,6 @@ func (g *Guard) setQuotas() {
 		room, claimed := g.decision.Rooms[id]
 		if !claimed {
 			room = unclaimedRoom
-			delete(q.limits, id)
 		}
 		next := q.used[id].Plus(room)
 		next = space.Use{Bytes: max(block, next.Bytes/block*block), Files: max(1, next.Files)} // 0 would mean no limit
@@ -223,10 +264,11 @@ func (g *Guard) setQuotas() {
 		if lower != next {
 			raises[id] = tenantfs.Use(next)
 		}
+		var err error
 		if lower != old {
-			err := p.Limit(id, tenantfs.Use(lower))
+			err = p.Limit(id, tenantfs.Use(lower))
 			used, _, getErr := p.Get(id)
-			q.failed = errors.Join(q.failed, err, getErr)
+			q.addFailure(id, errors.Join(err, getErr))
 			tookBytes := next.Bytes < old.Bytes && used.Bytes > next.Bytes+block
 			tookFiles := next.Files < old.Files && used.Files > next.Files
 			if tookBytes || tookFiles {
@@ -235,28 +277,25 @@ func (g *Guard) setQuotas() {
 				}
 			}
 		}
+		if !claimed && err == nil { // after an error, the next step tries again
+			delete(q.limits, id)
+		}
 	}
 	if q.unfinished = len(outdated) > 0; q.unfinished {
 		g.policy.Retract()
 	}
 	for id, next := range raises {
 		if !slices.ContainsFunc(g.policy.TenantsOf(id), func(tenant string) bool { return outdated[tenant] }) {
-			q.failed = errors.Join(q.failed, p.Limit(id, next))
+			q.addFailure(id, p.Limit(id, next))
 		}
 	}
 	q.waiting = slices.DeleteFunc(q.waiting, func(w waiter) bool {
 		if !outdated[w.tenant] {
-			w.done <- q.failed
+			w.done <- q.errorOf(w.tenant, g.policy.TenantsOf)
 		}
 		return !outdated[w.tenant]
 	})
-	if q.failed == nil {
-		q.lastErr = ""
-	} else if q.failed.Error() != q.lastErr {
-		q.lastErr = q.failed.Error()
-		g.logQuota(q.failed)
-	}
-	q.failed = nil
+	g.logFailures()
 }
 
 // Spent returns the principals that have used up their share.

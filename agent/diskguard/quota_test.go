@@ -30,6 +30,7 @@ type fakeProjects struct {
 	freeIDs      int                 // of those from 100
 	beforeLimit  func(space.Project) // may be nil
 	afterGet     func(space.Project) // may be nil
+	broken       space.Project       // Assign and Limit fail for it
 }
 
 func newFakeProjects(freeIDs int) *fakeProjects {
@@ -52,6 +53,9 @@ func (p *fakeProjects) Of(dir string) (space.Project, error) {
 func (p *fakeProjects) Assign(dir string, id space.Project) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if id != 0 && id == p.broken {
+		return unix.EIO
+	}
 	p.of[dir], p.used[id] = id, p.used[id].Plus(tenantfs.Use{Files: 1})
 	return nil
 }
@@ -86,6 +90,9 @@ func (p *fakeProjects) Limit(id space.Project, quota tenantfs.Use) error {
 	if p.beforeLimit != nil {
 		p.beforeLimit(id)
 	}
+	if id != 0 && id == p.broken {
+		return unix.EIO
+	}
 	p.limits[id] = quota
 	return nil
 }
@@ -95,6 +102,13 @@ func (p *fakeProjects) quotaOf(dir string) (space.Project, int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.of[dir], p.limits[p.of[dir]].Bytes
+}
+
+// setBroken makes the project of a directory fail, and repairs the one that has failed until now.
+func (p *fakeProjects) setBroken(dir string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.broken = p.of[dir]
 }
 
 // runWithQuotas runs a Guard of a cluster with logins. newDir creates a directory in its work_dir.
@@ -295,5 +309,54 @@ func TestReusedProjectLeavesFormerTenant(t *testing.T) {
 		if got := <-tenants; !slices.Equal(got, []string{"eve"}) {
 			t.Fatalf("the files of the volume count for %v", got)
 		}
+	}
+}
+
+// TestFailingProject lets the kernel refuse all changes to the project of a container that has ended.
+func TestFailingProject(t *testing.T) {
+	p := newFakeProjects(4)
+	g, newDir := runWithQuotas(t, p)
+	prepare := func(id ids.ContainerID, principal string) error {
+		return g.Prepare(t.Context(), NewContainer{ID: id, Principal: principal, LimitBytes: mib, Sandbox: newDir(string(id))})
+	}
+	if err := prepare("ended", "ann"); err != nil {
+		t.Fatal(err)
+	}
+	ended := newDir("ended")
+	p.setBroken(ended)
+	g.SetLaunching(nil)
+	if err := prepare("other", "bob"); err != nil {
+		t.Errorf("the launch of another tenant fails: %v", err)
+	}
+	if err := prepare("next", "ann"); !errors.Is(err, unix.EIO) {
+		t.Errorf("the tenant gets new room although it has kept the old: %v", err)
+	}
+
+	p.setBroken("")
+	if err := prepare("next", "ann"); err != nil {
+		t.Fatal(err)
+	}
+	if _, bytes := p.quotaOf(ended); bytes > unclaimedRoom.Bytes {
+		t.Errorf("the container that has ended still has a quota of %d bytes", bytes)
+	}
+}
+
+func TestLayerGetsNoWayAroundQuota(t *testing.T) {
+	p := newFakeProjects(1)
+	g, newDir := runWithQuotas(t, p)
+	sandbox, layer := newDir("sandbox"), newDir("layer")
+	if err := g.Prepare(t.Context(), NewContainer{ID: "task", Principal: "ann", LimitBytes: mib, Sandbox: sandbox}); err != nil {
+		t.Fatal(err)
+	}
+	p.setBroken(sandbox)
+	if err := g.AddDir(sandbox, layer); !errors.Is(err, unix.EIO) {
+		t.Errorf("got %v, although the layer has no project", err)
+	}
+	p.setBroken("")
+	if err := g.AddDir(sandbox, layer); err != nil {
+		t.Fatal(err)
+	}
+	if _, bytes := p.quotaOf(layer); bytes != mib {
+		t.Errorf("the layer has a quota of %d bytes", bytes)
 	}
 }

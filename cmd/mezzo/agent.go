@@ -304,7 +304,7 @@ func (m *machine) newAgent(ctx context.Context, cfg agent.Config, d agentDeps) (
 	// because they are only called when the agent launches a container.
 	var a *agent.Agent
 	progress := func(id ids.ContainerID, p images.Progress) { a.Progress(id, p) }
-	writable := func(sandbox, dir string) { a.AddWritable(sandbox, dir) }
+	writable := func(sandbox, dir string) error { return a.AddWritable(sandbox, dir) }
 	cluster, plugins, err := m.newNetworks(cfg)
 	if err != nil {
 		return nil, err

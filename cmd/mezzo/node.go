@@ -217,7 +217,7 @@ func (m *machine) protect(ctx context.Context, offeredBytes int64) error {
 // newContainerizer returns the containerizer of the agent with that work_dir. limits may be nil.
 func (m *machine) newContainerizer(
 	workDir string, limits *cgroups2.Isolator, networks tasknet.Links, catalog devices.Catalog, uploads *images.Masters,
-	progress func(ids.ContainerID, images.Progress), writable func(sandbox, dir string),
+	progress func(ids.ContainerID, images.Progress), writable func(sandbox, dir string) error,
 ) (*containerizer.Containerizer, error) {
 	// Cleanup runs in reverse, so devices are released only after cgroups2 has seen the last process end.
 	isolators := []isolator.Isolator{newDeviceIsolator(workDir, catalog), security.New(m.cfg.seccomp)}
