@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"mezzo/api/mesos/v1/master"
+	"mezzo/cli"
 )
 
 // TestDrainPlan checks that `mezzo drain` shows the plan, and that a script needs --yes only for an outage.
@@ -83,6 +84,33 @@ func TestDrainAwaitsHiddenVolumes(t *testing.T) {
 			}
 			if tc.plan == plan && !strings.Contains(r.stderr, "Volumes that you may not see: 3, of which 2 will move.") {
 				t.Errorf("the plan lacks the volumes:\n%s", r.stderr)
+			}
+		})
+	}
+}
+
+// TestDrainSaysWhyTaskStillRuns checks that a replica which waits for its replacement is not reported as one that does not end.
+func TestDrainSaysWhyTaskStillRuns(t *testing.T) {
+	for outcome, want := range map[string]string{
+		"moves": "waiting for task web-1 to move; it runs on host1 until",
+		"ends":  "waiting for task web-1 on host1 to end",
+	} {
+		t.Run(outcome, func(t *testing.T) {
+			t.Parallel()
+			c := maintenanceCluster(t)
+			c.drainPlan = `{"tasks": [{"task": "web-1", "name": "web", "host": "host1", "outcome": "` + outcome + `"}]}`
+			c.set(master.Call_GET_STATE, drainState("DRAINING"))
+			stderr := writerFunc(func(p []byte) (int, error) {
+				if line := string(p); strings.Contains(line, "waiting for task") {
+					if !strings.Contains(line, want) {
+						t.Errorf("got %q, want %q", line, want)
+					}
+					c.set(master.Call_GET_STATE, drainState("DRAINED"))
+				}
+				return len(p), nil
+			})
+			if r := executeWith(t, cli.Deps{Stderr: stderr}, "drain", "host1", "--yes", "--master="+c.addr()); r.err != nil {
+				t.Error(r.err)
 			}
 		})
 	}
