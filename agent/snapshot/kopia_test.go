@@ -9,7 +9,10 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/kopia/kopia/repo/blob"
 	"github.com/kopia/kopia/repo/blob/filesystem"
+	"github.com/kopia/kopia/repo/content"
+	"github.com/kopia/kopia/repo/content/indexblob"
 	"golang.org/x/sys/unix"
 
 	"mezzo/internal/testenv"
@@ -38,6 +41,22 @@ func buildKopia(f *fixture) string {
 		testenv.Skip(f, "can't build kopia: "+string(out))
 	}
 	return filepath.Join(cmd.Dir, "kopia")
+}
+
+// TestOwnBlobsAreNotKopias checks that kopia takes none of mezzo's blobs for one of its own. Its maintenance would fail on such a blob,
+// or delete it.
+func TestOwnBlobsAreNotKopias(t *testing.T) {
+	prefixes := []blob.ID{
+		indexblob.V0IndexBlobPrefix, indexblob.V0CompactionLogBlobPrefix, indexblob.V0CleanupBlobPrefix, content.BlobIDPrefixSession,
+		"x", "_log_", "kopia.", // epochs, logs and settings
+	}
+	for _, prefix := range append(prefixes, content.PackBlobIDPrefixes...) {
+		for _, own := range []string{labelPrefix, string(writerBlob)} {
+			if strings.HasPrefix(own, string(prefix)) {
+				t.Errorf("%q begins with kopia's prefix %q", own, prefix)
+			}
+		}
+	}
 }
 
 // TestProgramKopia restores a snapshot without mezzo, from a pruned repository.

@@ -12,8 +12,9 @@ import (
 	"mezzo/agent/snapshot/storage"
 )
 
-// labelPrefix begins the name of a label, which continues with SNAPSHOT-CHUNK. kopia ignores such blobs.
-const labelPrefix = "label-"
+// labelPrefix begins the name of a label, which continues with SNAPSHOT-CHUNK. kopia tells its blobs apart by their first letter, and
+// uses "l" itself.
+const labelPrefix = "volume-label-"
 
 // label is an empty blob whose name maps a snapshot's ID to the chunk with its manifest. The ID is otherwise stored only in the
 // manifest, so Prune needs labels to identify unreadable snapshots and to notice those whose index is missing.
