@@ -140,6 +140,9 @@ func (h stepHost) MinFree(principal string) float64 {
 // PrepareCopy implements steps.Host.
 func (h stepHost) PrepareCopy(dir string) { h.l.disk.guard.PrepareCopy(dir) }
 
+// SweepMoves implements steps.Host.
+func (h stepHost) SweepMoves(now time.Time) error { return h.l.disk.blobs.Sweep(now) }
+
 // Changed implements steps.Host.
 func (h stepHost) Changed(dir string) { h.l.disk.guard.Remeasure(dir) }
 

@@ -7,7 +7,7 @@
 //	volumes/TEAM/VOLUME/ID.f      a blob
 //	partial/                      blobs that are being written, and repositories that are being deleted
 //
-// Nothing here depends on the agent's ID, and only a request deletes a blob. See docs/design/069-repository.md.
+// Nothing here depends on the agent's ID, and only a request deletes a snapshot or a backup. See docs/design/069-repository.md.
 package blobstore
 
 import (
@@ -16,10 +16,13 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"mezzo/agent/space"
 	"mezzo/api/errs"
@@ -297,6 +300,30 @@ func (s *Store) Erase(n repository.Name) error {
 		return err
 	}
 	return errors.Join(atomicfile.SyncDir(filepath.Dir(s.dir(n))), tenantfs.RemoveAll(trash))
+}
+
+// keepMove is how long the repository of a move stays after its last change. A step reads it for at most a day.
+const keepMove = 48 * time.Hour
+
+// Sweep erases the repositories that moves have abandoned. The scheduler erases that of each move, but a source that was silent
+// meanwhile can write it again. Such a repository never has the only copy of a volume.
+func (s *Store) Sweep(now time.Time) error {
+	if err := s.load(); err != nil {
+		return err
+	}
+	s.mu.Lock()
+	all := slices.Collect(maps.Keys(s.sizes))
+	s.mu.Unlock()
+	var problems []error
+	for _, n := range all {
+		if n.Kind != repository.Moves {
+			continue
+		}
+		if info, err := os.Lstat(s.dir(n)); err == nil && now.Sub(info.ModTime()) > keepMove {
+			problems = append(problems, s.Erase(n))
+		}
+	}
+	return errors.Join(problems...)
 }
 
 // eraseInPlace deletes a repository blob by blob, so a crash can leave some blobs. That is safe because the caller of Erase has

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+	"time"
 
 	"mezzo/agent/space"
 	"mezzo/api/errs"
@@ -106,5 +107,32 @@ func TestBadRequestsWriteNothing(t *testing.T) {
 		if files, _ := os.ReadDir(dir); w.Code/100 != 4 || len(files) > 0 {
 			t.Fatalf("%s: status %d, and the files %v", target, w.Code, files)
 		}
+	}
+}
+
+func TestSweepErasesOnlyAbandonedMoves(t *testing.T) {
+	c := Config{Dir: filepath.Join(t.TempDir(), "repositories")}
+	move, masters := repository.Name{Kind: repository.Moves, Team: db.Team, Volume: db.Volume}, repository.Name{Kind: repository.Masters}
+	for _, n := range []repository.Name{db, move, masters} {
+		if err := New(c).Put(n, "p1", strings.NewReader("data")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s := New(c)
+	for _, tc := range []struct {
+		after     time.Duration
+		moveBlobs int
+	}{{25 * time.Hour, 1}, {keepMove + time.Hour, 0}} {
+		if err := s.Sweep(time.Now().Add(tc.after)); err != nil {
+			t.Fatal(err)
+		}
+		for n, want := range map[repository.Name]int{db: 1, masters: 1, move: tc.moveBlobs} {
+			if all, _ := s.List(n, ""); len(all) != want {
+				t.Errorf("after %v, %v has %d blobs, want %d", tc.after, n, len(all), want)
+			}
+		}
+	}
+	if got := s.Use()["team:eng/ml"]; got.Files != 1 {
+		t.Errorf("the team still uses %v", got)
 	}
 }

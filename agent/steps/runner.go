@@ -42,6 +42,8 @@ type Host interface {
 	PrepareCopy(dir string)
 	// Changed is called when the size of the copy in a directory has changed.
 	Changed(dir string)
+	// SweepMoves erases the repositories that moves to this agent have abandoned.
+	SweepMoves(now time.Time) error
 }
 
 // Exec runs a command in a task, as the task's user. It returns the exit code and the end of the output.
@@ -143,7 +145,7 @@ func (r *Runner) forget(now time.Time) {
 	}
 }
 
-// sweep cleans up the volumes that no step has.
+// sweep cleans up the volumes that no step has, and the repositories of abandoned moves.
 func (r *Runner) sweep() {
 	var idle []copies.Volume
 	for _, v := range copies.All(r.cfg.WorkDir) {
@@ -155,6 +157,9 @@ func (r *Runner) sweep() {
 	}
 	for _, v := range idle {
 		r.sweepVolume(v)
+	}
+	if err := r.cfg.Host.SweepMoves(time.Now()); err != nil {
+		r.cfg.Log.Warn("can't remove what a move has left", "err", err)
 	}
 }
 

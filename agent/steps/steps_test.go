@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -134,7 +135,15 @@ func TestInvalidOrders(t *testing.T) {
 }
 
 // busyHost has a task for each volume.
-type busyHost struct{ Host }
+type busyHost struct {
+	Host
+	sweeps *atomic.Int32
+}
+
+func (h busyHost) SweepMoves(time.Time) error {
+	h.sweeps.Add(1)
+	return nil
+}
 
 func (busyHost) Users(context.Context, workdir.Owner, []copies.Volume) ([]User, error) {
 	return []User{{Name: "task db"}}, nil
@@ -147,7 +156,8 @@ func TestStepsAreShared(t *testing.T) {
 		t.Fatal(err)
 	}
 	synctest.Test(t, func(t *testing.T) {
-		r := New(Config{WorkDir: dir, Log: slog.New(slog.DiscardHandler), Host: busyHost{}, Gate: &copies.Gate{}})
+		host := busyHost{sweeps: new(atomic.Int32)}
+		r := New(Config{WorkDir: dir, Log: slog.New(slog.DiscardHandler), Host: host, Gate: &copies.Gate{}})
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
 		go r.Run(ctx)
@@ -171,6 +181,9 @@ func TestStepsAreShared(t *testing.T) {
 		defer r.mu.Unlock()
 		if len(r.steps) != 0 {
 			t.Errorf("%d abandoned steps are left", len(r.steps))
+		}
+		if host.sweeps.Load() == 0 {
+			t.Error("the runner has not looked for abandoned moves")
 		}
 	})
 }

@@ -28,7 +28,8 @@ func TestMain(m *testing.M) {
 
 type roomyHost struct{ steps.Host }
 
-func (roomyHost) MinFree(string) float64 { return 0 }
+func (roomyHost) MinFree(string) float64     { return 0 }
+func (roomyHost) SweepMoves(time.Time) error { return nil }
 
 const stall = 5 * time.Second
 

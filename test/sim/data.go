@@ -28,12 +28,15 @@ type store struct {
 	// generation is that of each volume's copy, and seen is the highest that a step has named.
 	generation, seen map[string]int64
 	repositories     map[repository][]*snapshot
+	// late has the incoming copies (by volume) and the repositories that a step has created after the scheduler was done with it.
+	// The scheduler can't know of them. A real agent removes them after a day or two, which is longer than a story.
+	late map[any]bool
 }
 
 func newStore() store {
 	return store{
 		volumes: map[string]content{}, incoming: map[string]string{}, aside: map[string]content{},
-		generation: map[string]int64{}, seen: map[string]int64{}, repositories: map[repository][]*snapshot{},
+		generation: map[string]int64{}, seen: map[string]int64{}, repositories: map[repository][]*snapshot{}, late: map[any]bool{},
 	}
 }
 
@@ -43,10 +46,11 @@ type ledger struct {
 	writes    int
 	latest    map[string]int       // the last write to each volume
 	snapshots map[string]*snapshot // all that were ever taken, by ID
+	closed    map[string]bool      // the IDs of the steps that a scheduler has cancelled, or whose report it has got
 }
 
 func newLedger(w *world) *ledger {
-	l := &ledger{w: w, latest: map[string]int{}, snapshots: map[string]*snapshot{}}
+	l := &ledger{w: w, latest: map[string]int{}, snapshots: map[string]*snapshot{}, closed: map[string]bool{}}
 	w.outside.every(writeInterval, func() {
 		for _, c := range w.running() {
 			l.write(c)
@@ -100,10 +104,12 @@ func (w *world) whyTransferring(t *tenant) string {
 	}
 	for _, m := range w.machines {
 		for _, name := range sorted.Keys(m.disk.incoming) {
-			return m.name + " still has an incoming copy of " + name
+			if !m.disk.late[name] {
+				return m.name + " still has an incoming copy of " + name
+			}
 		}
 		for r := range m.disk.repositories {
-			if r.scratch {
+			if r.scratch && !m.disk.late[r] {
 				return m.name + " still has the repository of a move"
 			}
 		}

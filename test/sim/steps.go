@@ -27,6 +27,7 @@ func (k *asker) perform(e *core.Effects) {
 			m.agent.steps[id].cancelled = true
 		}
 		delete(k.wanted, id)
+		k.w.ledger.closed[id] = true
 	}
 	for _, work := range e.Work {
 		if k.wanted[work.ID] == nil {
@@ -57,6 +58,7 @@ func (k *asker) ask(work core.Work, heard time.Duration) {
 		return
 	}
 	delete(k.wanted, work.ID)
+	k.w.ledger.closed[work.ID] = true
 	k.post(func() { k.handle(core.Worked{ID: work.ID, Report: report}) })
 }
 
@@ -79,6 +81,7 @@ type snapshot struct {
 // step stands in for a step in an agent's process. It reads when it begins, and takes effect all at once when it ends.
 type step struct {
 	volumes.Step
+	id        string
 	agent     *agent
 	disk      *store
 	read      []content // by a Take
@@ -92,7 +95,7 @@ func orderStep(a *agent, work core.Work) *step {
 	if s := a.steps[work.ID]; s != nil {
 		return s
 	}
-	s := &step{Step: work.Step, agent: a, disk: &a.host.disk.store}
+	s := &step{Step: work.Step, id: work.ID, agent: a, disk: &a.host.disk.store}
 	a.steps[work.ID] = s
 	if s.Take != nil {
 		for _, r := range s.Take.Volumes {
@@ -140,6 +143,11 @@ func (s *step) open(r volumes.Repository) (map[repository][]*snapshot, repositor
 	return s.agent.w.machine(r.Store.Host).disk.repositories, repository{r.Volume, r.Store.Scratch}
 }
 
+// noteWrite updates store.late when the step writes to an incoming copy or a repository.
+func (s *step) noteWrite(d *store, key any, existed bool) {
+	d.late[key] = s.agent.w.ledger.closed[s.id] && (!existed || d.late[key])
+}
+
 func (s *step) find(r volumes.Repository, id string) volumes.Failure {
 	all, key := s.open(r)
 	i := slices.IndexFunc(all[key], func(one *snapshot) bool { return one.ID == id })
@@ -157,6 +165,7 @@ func (s *step) apply() (name string, f volumes.Failure) {
 		return "take " + string(s.Take.Consistency), s.take()
 	case s.Fetch != nil:
 		if f = s.find(s.Fetch.From, s.Fetch.Snapshot); f == "" {
+			s.noteWrite(s.disk, s.Fetch.Volume, s.disk.incoming[s.Fetch.Volume] != "")
 			s.disk.incoming[s.Fetch.Volume] = s.Fetch.Snapshot
 		}
 		return "fetch " + s.Fetch.Volume, f
@@ -206,6 +215,7 @@ func (s *step) take() volumes.Failure {
 		one.Snapshot = volumes.Snapshot{ID: fmt.Sprintf("%012x", len(w.ledger.snapshots)+1), Point: s.Take.Point, Time: w.now}
 		one.older = one.older || !r.Store.Scratch // only a restore or a recovery reads it
 		all, key := s.open(r)
+		s.noteWrite(&w.machine(r.Store.Host).disk.store, key, all[key] != nil)
 		all[key] = append(all[key], one)
 		w.ledger.snapshots[one.ID] = one
 		s.report.Snapshots = append(s.report.Snapshots, one.Snapshot)
