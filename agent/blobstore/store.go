@@ -7,7 +7,8 @@
 //	volumes/TEAM/VOLUME/ID.f      a blob
 //	partial/                      blobs that are being written, and repositories that are being deleted
 //
-// Nothing here depends on the agent's ID, and only a request deletes a snapshot or a backup. See docs/design/069-repository.md.
+// Nothing here depends on the agent's ID. Only a request deletes a blob, except that Sweep erases the repositories of abandoned moves.
+// See docs/design/069-repository.md.
 package blobstore
 
 import (
@@ -302,11 +303,12 @@ func (s *Store) Erase(n repository.Name) error {
 	return errors.Join(atomicfile.SyncDir(filepath.Dir(s.dir(n))), tenantfs.RemoveAll(trash))
 }
 
-// keepMove is how long the repository of a move stays after its last change. A step reads it for at most a day.
+// keepMove is how long the repository of a move stays after its last change. It is twice the lifetime of a step's ticket.
+// A move that needs the repository later fails, and the volume stays on its source.
 const keepMove = 48 * time.Hour
 
-// Sweep erases the repositories that moves have abandoned. The scheduler erases that of each move, but a source that was silent
-// meanwhile can write it again. Such a repository never has the only copy of a volume.
+// Sweep erases the repositories of abandoned moves. The scheduler erases a move's repository when the move ends, but a source agent
+// that was unreachable can create it again. Such a repository never holds the only copy of a volume.
 func (s *Store) Sweep(now time.Time) error {
 	if err := s.load(); err != nil {
 		return err
@@ -320,7 +322,7 @@ func (s *Store) Sweep(now time.Time) error {
 			continue
 		}
 		if info, err := os.Lstat(s.dir(n)); err == nil && now.Sub(info.ModTime()) > keepMove {
-			problems = append(problems, s.Erase(n))
+			problems = append(problems, s.Delete(n, repository.FormatBlob), s.Erase(n)) // see eraseInPlace
 		}
 	}
 	return errors.Join(problems...)

@@ -190,7 +190,8 @@ func (g *Guard) PrepareCopy(dir string) {
 
 // AddDir makes a new directory of a container, such as its layer, count towards the quota of its sandbox.
 //
-// Errors: AddDir returns an error only if shares limit the tenants. Otherwise it logs the failure and returns nil.
+// Errors: AddDir returns an error only if Config.Share is set, because a tenant could then fill the disk through dir. Otherwise it logs
+// the failure and returns nil.
 func (g *Guard) AddDir(sandboxDir, dir string) error {
 	if g.cfg.Projects == nil || !g.device.Has(dir) {
 		return nil

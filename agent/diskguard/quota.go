@@ -60,7 +60,7 @@ type failure struct {
 	err     error
 }
 
-// addFailure records the result of a call for a project, unless it is nil.
+// addFailure records err as a failure of the project. It ignores a nil error.
 func (q *quotas) addFailure(id space.Project, err error) {
 	if err != nil {
 		q.failures = append(q.failures, failure{project: id, err: err})
@@ -77,7 +77,7 @@ func (q *quotas) errorOf(tenant string, tenantsOf func(space.Project) []string) 
 	return err
 }
 
-// logFailures logs the errors of this step, unless they are those of the previous step, and clears them.
+// logFailures logs this step's errors if they differ from the previous step's, and then clears the list.
 func (g *Guard) logFailures() {
 	q := &g.quotas
 	var texts []string

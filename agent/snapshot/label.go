@@ -12,8 +12,7 @@ import (
 	"mezzo/agent/snapshot/storage"
 )
 
-// labelPrefix begins the name of a label, which continues with SNAPSHOT-CHUNK. kopia tells its blobs apart by their first letter, and
-// uses "l" itself.
+// labelPrefix begins a label's name, and SNAPSHOT-CHUNK follows. It must not begin with "l", because kopia treats such blobs as its own.
 const labelPrefix = "volume-label-"
 
 // label is an empty blob whose name maps a snapshot's ID to the chunk with its manifest. The ID is otherwise stored only in the

@@ -159,7 +159,7 @@ func (r *Runner) sweep() {
 		r.sweepVolume(v)
 	}
 	if err := r.cfg.Host.SweepMoves(time.Now()); err != nil {
-		r.cfg.Log.Warn("can't remove what a move has left", "err", err)
+		r.cfg.Log.Warn("can't erase the repository of an abandoned move", "err", err)
 	}
 }
 

@@ -28,8 +28,8 @@ type store struct {
 	// generation is that of each volume's copy, and seen is the highest that a step has named.
 	generation, seen map[string]int64
 	repositories     map[repository][]*snapshot
-	// late has the incoming copies (by volume) and the repositories that a step has created after the scheduler was done with it.
-	// The scheduler can't know of them. A real agent removes them after a day or two, which is longer than a story.
+	// late marks the incoming copies (by volume) and the repositories that a step created after the scheduler had cancelled it or
+	// received its report. A real agent removes them after one or two days, which is longer than a story.
 	late map[any]bool
 }
 
