@@ -177,8 +177,7 @@ func closeGaps(s slotSet) {
 	}
 	var next func() int
 	for _, sl := range s.slots {
-		minds := func(t *task) bool { return t.version.numbered || hasAnonymous(t) }
-		if sl.Retired || sl.Number <= s.Replicas || slices.ContainsFunc(sl.Tasks, minds) || len(sl.kept(s.current)) > 0 {
+		if sl.Retired || sl.Number <= s.Replicas || sl.mindsNumber() {
 			continue
 		}
 		if next == nil {
@@ -191,19 +190,64 @@ func closeGaps(s slotSet) {
 	}
 }
 
-// agentNumbers returns a function that yields the number for the new slot of a global service on an agent. An agent
-// gets the number of the volumes that it has, and no agent gets the number of another one's volumes.
-func agentNumbers(s slotSet) func(*node) int {
-	next := s.numbers()
-	used, had := map[int]bool{}, map[*node]int{}
-	for _, sl := range s.slots {
-		used[sl.Number] = used[sl.Number] || !sl.Retired
+// mindsNumber reports whether a task or an anonymous volume of the slot depends on its number.
+func (sl *slot) mindsNumber() bool {
+	minds := func(t *task) bool { return t.version.numbered || hasAnonymous(t) }
+	return slices.ContainsFunc(sl.Tasks, minds) || len(sl.kept(sl.service.current)) > 0
+}
+
+// matchNumbers gives the slots of a global service the numbers of their agents' volumes, when a version begins to have such volumes.
+// While an earlier version had none, an agent may have got another number, or its volume may have moved away.
+func matchNumbers(s slotSet) {
+	if len(s.current.own) == 0 || s.held() {
+		return
 	}
-	reserved := map[int]bool{}
+	nodes, open := s.core.cluster.nodes, map[*slot]bool{}
+	for _, sl := range s.slots {
+		if n := nodes[sl.Agent]; !sl.Retired && n != nil && n.state == active && !sl.mindsNumber() && sl.home(s.current) != n {
+			open[sl] = true
+		}
+	}
+	if len(open) == 0 {
+		return
+	}
+	numbers := newAgentNumbers(s, open)
+	var wrong []*slot
+	for _, sl := range s.slots {
+		if open[sl] && (numbers.reserved[sl.Number] || numbers.had[nodes[sl.Agent]] != 0) {
+			wrong = append(wrong, sl)
+		} else if open[sl] {
+			numbers.used[sl.Number] = true
+		}
+	}
+	if len(wrong) == 0 || s.postponed() { // All change at once, or two slots could have the same number.
+		return
+	}
+	for _, sl := range wrong {
+		sl.Number = numbers.next(nodes[sl.Agent])
+		sl.save()
+	}
+}
+
+// agentNumbers chooses the numbers of the slots of a global service. An agent gets the number of the volumes that it has, and no
+// agent gets the number of another one's volumes.
+type agentNumbers struct {
+	used     map[int]bool  // by slots
+	reserved map[int]bool  // by volumes that are on an agent
+	had      map[*node]int // the lowest unused number of each agent's volumes
+	last     int           // the highest number that next has considered for an agent without volumes
+}
+
+// newAgentNumbers treats the numbers of the open slots as unused. open may be nil.
+func newAgentNumbers(s slotSet, open map[*slot]bool) *agentNumbers {
+	a := &agentNumbers{used: map[int]bool{}, reserved: map[int]bool{}, had: map[*node]int{}}
+	for _, sl := range s.slots {
+		a.used[sl.Number] = a.used[sl.Number] || !sl.Retired && !open[sl]
+	}
 	reserve := func(number int, vol *volume) {
-		reserved[number] = true
-		if n := s.core.cluster.home(vol); n != nil && !used[number] && (had[n] == 0 || number < had[n]) {
-			had[n] = number
+		a.reserved[number] = true
+		if n := s.core.cluster.home(vol); n != nil && !a.used[number] && (a.had[n] == 0 || number < a.had[n]) {
+			a.had[n] = number
 		}
 	}
 	for _, own := range s.current.own {
@@ -214,16 +258,20 @@ func agentNumbers(s slotSet) func(*node) int {
 		}
 	}
 	eachAnonymous(s.core, s.Project, s.Name, reserve)
-	return func(n *node) int {
-		number := had[n]
-		if number == 0 || used[number] {
-			for number = next(); reserved[number]; {
-				number = next()
-			}
+	return a
+}
+
+// next returns the number for a slot on an agent.
+func (a *agentNumbers) next(n *node) int {
+	number := a.had[n]
+	if number == 0 || a.used[number] {
+		for a.last++; a.used[a.last] || a.reserved[a.last]; {
+			a.last++
 		}
-		used[number] = true
-		return number
+		number = a.last
 	}
+	a.used[number] = true
+	return number
 }
 
 // hasMembers reports whether the replicas of a service may be the members of a database.

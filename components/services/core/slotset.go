@@ -84,13 +84,14 @@ func (s slotSet) fitToAgents() {
 		}
 		return !alive && (n == nil || n.state != active)
 	})
-	var next func(*node) int
+	matchNumbers(s)
+	var numbers *agentNumbers
 	for _, n := range k.sorted() {
 		if !has[n.ID] && n.state == active && v.constraints.Unmet(&n.Agent) == "" {
-			if next == nil {
-				next = agentNumbers(s)
+			if numbers == nil {
+				numbers = newAgentNumbers(s, nil)
 			}
-			s.add(next(n)).Agent = n.ID
+			s.add(numbers.next(n)).Agent = n.ID
 		}
 	}
 }
