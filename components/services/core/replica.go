@@ -12,9 +12,9 @@ import (
 	"mezzo/api/services/spec"
 )
 
-// A replica keeps its number for as long as it has its slot. A volume whose name has spec.SlotPlaceholder is one
-// volume for each number: with three replicas, "data-{{.Task.Slot}}" stands for data-1, data-2 and data-3. A version
-// has the name with the placeholder. Slots and tasks have the real names, and each of those is an ordinary volume.
+// A replica keeps its number for as long as it has its slot, unless closeGaps or matchNumbers changes it. A volume whose name has
+// spec.SlotPlaceholder is one volume for each number: with three replicas, "data-{{.Task.Slot}}" stands for data-1, data-2 and data-3.
+// A version has the name with the placeholder. Slots and tasks have the real names, and each of those is an ordinary volume.
 //
 // Such replicas are usually the members of a database, which survives only while most of them run. So they wait longer
 // for an agent of their own, and an update stops none of them while another one is down.
@@ -177,7 +177,7 @@ func closeGaps(s slotSet) {
 	}
 	var next func() int
 	for _, sl := range s.slots {
-		if sl.Retired || sl.Number <= s.Replicas || sl.mindsNumber() {
+		if sl.Retired || sl.Number <= s.Replicas || sl.dependsOnNumber() {
 			continue
 		}
 		if next == nil {
@@ -190,37 +190,50 @@ func closeGaps(s slotSet) {
 	}
 }
 
-// mindsNumber reports whether a task or an anonymous volume of the slot depends on its number.
-func (sl *slot) mindsNumber() bool {
-	minds := func(t *task) bool { return t.version.numbered || hasAnonymous(t) }
-	return slices.ContainsFunc(sl.Tasks, minds) || len(sl.kept(sl.service.current)) > 0
+// dependsOnNumber reports whether a task or an anonymous volume of the slot depends on its number.
+func (sl *slot) dependsOnNumber() bool {
+	depends := func(t *task) bool { return t.version.numbered || hasAnonymous(t) }
+	return slices.ContainsFunc(sl.Tasks, depends) || len(sl.kept(sl.service.current)) > 0
 }
 
-// matchNumbers gives the slots of a global service the numbers of their agents' volumes, when a version begins to have such volumes.
-// While an earlier version had none, an agent may have got another number, or its volume may have moved away.
+// matchNumbers renumbers the slots of a global service during a rollout, so that each one mounts the volumes on its own agent.
+// Numbers and volumes can stop matching while a version has no volume for each replica: an agent can get a new slot, and a drain
+// can move a volume.
+//
+// It renumbers all wrong slots or none. Otherwise a slot could find its number taken, and start with an empty volume.
 func matchNumbers(s slotSet) {
-	if len(s.current.own) == 0 || s.held() {
+	if len(s.current.own) == 0 || s.held() || s.Rollout.held() || s.Rollout.Outcome != api.InProgress {
 		return
 	}
-	nodes, open := s.core.cluster.nodes, map[*slot]bool{}
+	nodes, apart := s.core.cluster.nodes, map[*slot]bool{} // the slots that have no volume on their agent
 	for _, sl := range s.slots {
-		if n := nodes[sl.Agent]; !sl.Retired && n != nil && n.state == active && !sl.mindsNumber() && sl.home(s.current) != n {
-			open[sl] = true
+		isBeside := func(name string) bool {
+			vol, n := s.core.volumes[name], nodes[sl.Agent]
+			return vol != nil && vol.Agent != "" && n != nil && vol.on(n)
+		}
+		if !sl.Retired && !slices.ContainsFunc(withKept(forSlot(s.current.own, sl.Number), sl.kept(s.current)), isBeside) {
+			apart[sl] = true
 		}
 	}
-	if len(open) == 0 {
+	if len(apart) == 0 {
 		return
 	}
-	numbers := newAgentNumbers(s, open)
+	numbers := newAgentNumbers(s, apart)
 	var wrong []*slot
 	for _, sl := range s.slots {
-		if open[sl] && (numbers.reserved[sl.Number] || numbers.had[nodes[sl.Agent]] != 0) {
-			wrong = append(wrong, sl)
-		} else if open[sl] {
+		n := nodes[sl.Agent]
+		starts := func(t *task) bool { return t.Running.IsZero() } // it may still report anonymous volumes
+		switch {
+		case !apart[sl]:
+		case !numbers.reserved[sl.Number] && numbers.had[n] == 0:
 			numbers.used[sl.Number] = true
+		case n == nil || n.state != active || sl.dependsOnNumber() || slices.ContainsFunc(sl.Tasks, starts):
+			return
+		default:
+			wrong = append(wrong, sl)
 		}
 	}
-	if len(wrong) == 0 || s.postponed() { // All change at once, or two slots could have the same number.
+	if len(wrong) == 0 || numbers.unsure || s.postponed() {
 		return
 	}
 	for _, sl := range wrong {
@@ -229,24 +242,30 @@ func matchNumbers(s slotSet) {
 	}
 }
 
-// agentNumbers chooses the numbers of the slots of a global service. An agent gets the number of the volumes that it has, and no
-// agent gets the number of another one's volumes.
+// agentNumbers chooses the numbers of the slots of a global service. An agent gets the lowest unused number of its volumes.
+// If there is none, it gets a number that no slot and no volume on an agent has.
 type agentNumbers struct {
-	used     map[int]bool  // by slots
-	reserved map[int]bool  // by volumes that are on an agent
+	used     map[int]bool  // the numbers that slots have, or that next has returned
+	reserved map[int]bool  // the numbers of the volumes that are on an agent
 	had      map[*node]int // the lowest unused number of each agent's volumes
 	last     int           // the highest number that next has considered for an agent without volumes
+	unsure   bool          // a volume with an unused number is in a transfer, or it is not known which copy counts
 }
 
-// newAgentNumbers treats the numbers of the open slots as unused. open may be nil.
-func newAgentNumbers(s slotSet, open map[*slot]bool) *agentNumbers {
+// newAgentNumbers collects the numbers of a service's slots and volumes. It treats the numbers of the slots in changeable, which may
+// be nil, as unused.
+func newAgentNumbers(s slotSet, changeable map[*slot]bool) *agentNumbers {
 	a := &agentNumbers{used: map[int]bool{}, reserved: map[int]bool{}, had: map[*node]int{}}
 	for _, sl := range s.slots {
-		a.used[sl.Number] = a.used[sl.Number] || !sl.Retired && !open[sl]
+		a.used[sl.Number] = a.used[sl.Number] || !sl.Retired && !changeable[sl]
 	}
 	reserve := func(number int, vol *volume) {
 		a.reserved[number] = true
-		if n := s.core.cluster.home(vol); n != nil && !a.used[number] && (a.had[n] == 0 || number < a.had[n]) {
+		if a.used[number] {
+			return
+		}
+		a.unsure = a.unsure || len(vol.Copies) > 0 || vol.Mixed != "" || s.core.cluster.transfers.book.Open(vol.Name) != nil
+		if n := s.core.cluster.home(vol); n != nil && (a.had[n] == 0 || number < a.had[n]) {
 			a.had[n] = number
 		}
 	}
@@ -261,7 +280,7 @@ func newAgentNumbers(s slotSet, open map[*slot]bool) *agentNumbers {
 	return a
 }
 
-// next returns the number for a slot on an agent.
+// next returns the number for a slot on an agent, and marks it as used.
 func (a *agentNumbers) next(n *node) int {
 	number := a.had[n]
 	if number == 0 || a.used[number] {
