@@ -89,7 +89,7 @@ func TestDrainAwaitsHiddenVolumes(t *testing.T) {
 	}
 }
 
-// TestDrainSaysWhyTaskStillRuns checks that a replica which waits for its replacement is not reported as one that does not end.
+// TestDrainSaysWhyTaskStillRuns checks that `mezzo drain` says whether it waits for a task to move or to end.
 func TestDrainSaysWhyTaskStillRuns(t *testing.T) {
 	for outcome, want := range map[string]string{
 		"moves": "waiting for task web-1 to move; it runs on host1 until",

@@ -363,8 +363,8 @@ func (g *Guard) pace(now time.Time, disk diskspace.Space) time.Duration {
 	if g.layerDir != "" {
 		shared = min(shared, g.layers.shared)
 	}
-	// Poll often enough to raise a quota before a writer reaches it. If the free space has not fallen recently, assume that the writer
-	// has a quarter of the fastest speed.
+	// Poll often enough to raise a quota before a writer reaches it. If the free space has not fallen recently, assume that a task
+	// writes at a quarter of the fastest speed.
 	if room := min(shared, g.decision.Tightest); now.Sub(g.shrankAt) < quietAfter {
 		shared = room
 	} else {

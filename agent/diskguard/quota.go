@@ -38,7 +38,7 @@ type quotas struct {
 	limits     map[space.Project]space.Use     // the quotas of the projects that are claimed, or were until now
 	readAllAt  time.Time                       // when the figures of unclaimed projects were last read
 	unfinished bool                            // the latest step has put off some raises, so the next must come soon
-	failures   []failure                       // of this step
+	failures   []failure                       // the errors of this step; logFailures clears them
 	lastErr    string                          // as last logged; empty after a step without an error
 }
 

@@ -104,7 +104,7 @@ func (p *fakeProjects) quotaOf(dir string) (space.Project, int64) {
 	return p.of[dir], p.limits[p.of[dir]].Bytes
 }
 
-// setBroken makes the project of a directory fail, and repairs the one that has failed until now.
+// setBroken makes Assign and Limit fail for the project of dir, and for no other project.
 func (p *fakeProjects) setBroken(dir string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

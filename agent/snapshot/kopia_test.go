@@ -43,8 +43,8 @@ func buildKopia(f *fixture) string {
 	return filepath.Join(cmd.Dir, "kopia")
 }
 
-// TestOwnBlobsAreNotKopias checks that kopia takes none of mezzo's blobs for one of its own. Its maintenance would fail on such a blob,
-// or delete it.
+// TestOwnBlobsAreNotKopias checks that no blob of mezzo has one of kopia's prefixes. kopia's maintenance would fail on such a blob, or
+// delete it.
 func TestOwnBlobsAreNotKopias(t *testing.T) {
 	prefixes := []blob.ID{
 		indexblob.V0IndexBlobPrefix, indexblob.V0CompactionLogBlobPrefix, indexblob.V0CleanupBlobPrefix, content.BlobIDPrefixSession,

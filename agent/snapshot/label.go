@@ -12,7 +12,8 @@ import (
 	"mezzo/agent/snapshot/storage"
 )
 
-// labelPrefix begins a label's name, and SNAPSHOT-CHUNK follows. It must not begin with "l", because kopia treats such blobs as its own.
+// labelPrefix is the start of a label's name, which continues with SNAPSHOT-CHUNK. The prefix must not begin with "l", because kopia
+// treats blobs with such names as its own.
 const labelPrefix = "volume-label-"
 
 // label is an empty blob whose name maps a snapshot's ID to the chunk with its manifest. The ID is otherwise stored only in the

@@ -18,7 +18,7 @@ import (
 const (
 	minHoldback  = 8  // a smaller holdback could not end a shortage
 	keptFree     = 11 // the shared space that is really free after a release
-	releaseAt    = 9  // a release begins if less is really free; this stays above the 1 GiB that a new volume requires
+	releaseAt    = 9  // a release begins when fewer units are really free; that is still more than the 1 GiB that a new volume requires
 	drainedBelow = 4
 )
 
@@ -44,8 +44,8 @@ func (h *holdback) isDrained() bool { return !h.drainedAt.IsZero() }
 func (p *Policy) judgeDrain(now time.Time, d Disk, all []*account, held map[string]Use, shared, unit int64) bool {
 	h, room := &p.holdback, int64(d.FreeBytes)+d.SetAside
 	for tenant, before := range h.drainers {
-		// Forget a tenant that is within its share again, once the disk has gained space. The tenant's measured use is no proof of that:
-		// a volume is not counted between the end of its container and its next measurement.
+		// Forget a tenant that is within its share again, once the disk has gained space. A drop in the tenant's measured use is not
+		// enough, because a volume is not counted between the end of its container and its next measurement.
 		//
 		// For a barred tenant, more free space is enough, even if the shared space has not grown. A reservation that was waiting for
 		// room may have got all that the tenant has freed.

@@ -42,7 +42,7 @@ type Host interface {
 	PrepareCopy(dir string)
 	// Changed is called when the size of the copy in a directory has changed.
 	Changed(dir string)
-	// SweepMoves erases the repositories that moves to this agent have abandoned.
+	// SweepMoves erases the repositories of abandoned moves to this agent.
 	SweepMoves(now time.Time) error
 }
 
@@ -145,7 +145,7 @@ func (r *Runner) forget(now time.Time) {
 	}
 }
 
-// sweep cleans up the volumes that no step has, and the repositories of abandoned moves.
+// sweep cleans up the volumes that no step is using, and the repositories of abandoned moves.
 func (r *Runner) sweep() {
 	var idle []copies.Volume
 	for _, v := range copies.All(r.cfg.WorkDir) {

@@ -86,8 +86,9 @@ const checkEveryBytes = 1 << 20
 // The logger runs as root, and ext4 lets root exceed a project quota. So the logger must check the quota itself. Otherwise a task could
 // fill the disk with output, and hide the rotated files from the agent's measurement.
 //
-// If the sandbox has a quota, statfs(2) returns what is left of that quota. If it has none, Bfree covers the whole disk, including the
-// blocks that ext4 keeps for root. So the logger can still write after another task has taken all other blocks.
+// statfs(2) reports the free blocks in Bfree. For a sandbox with a quota, Bfree is the unused part of the quota. For any other sandbox,
+// Bfree is the free space of the disk, and includes the blocks that ext4 reserves for root. So the logger can still write after a task
+// has filled the rest of the disk.
 func (r *rotatingFile) hasRoom() bool {
 	var st syscall.Statfs_t
 	return syscall.Fstatfs(r.dir, &st) != nil || st.Blocks == 0 || st.Bfree > 0

@@ -136,7 +136,7 @@ func (p *Projects) takeFree(own bool) (uint32, error) {
 	for range count { // try each ID once, round-robin
 		id := first + p.next%count
 		p.next++
-		_, isTaken := p.taken.Load(id) // before p.get, or an assignment could end between the two and its ID look free
+		_, isTaken := p.taken.Load(id) // check before p.get: otherwise an ID whose assignment ends between the two calls looks free
 		q, err := p.get(id)
 		if err != nil {
 			return 0, err

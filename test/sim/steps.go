@@ -143,7 +143,8 @@ func (s *step) open(r volumes.Repository) (map[repository][]*snapshot, repositor
 	return s.agent.w.machine(r.Store.Host).disk.repositories, repository{r.Volume, r.Store.Scratch}
 }
 
-// noteWrite updates store.late when the step writes to an incoming copy or a repository.
+// noteWrite records a write to the incoming copy or repository key. It marks key as late if the step is in ledger.closed, and key
+// is new or was already late. Any other write clears the mark.
 func (s *step) noteWrite(d *store, key any, existed bool) {
 	d.late[key] = s.agent.w.ledger.closed[s.id] && (!existed || d.late[key])
 }

@@ -197,15 +197,17 @@ func (sl *slot) dependsOnNumber() bool {
 }
 
 // matchNumbers renumbers the slots of a global service during a rollout, so that each one mounts the volumes on its own agent.
-// Numbers and volumes can stop matching while a version has no volume for each replica: an agent can get a new slot, and a drain
-// can move a volume.
+// Numbers and volumes can stop matching while the service runs a version without per-replica volumes: an agent can get a new slot,
+// and a drain can move a volume.
 //
-// It renumbers all wrong slots or none. Otherwise a slot could find its number taken, and start with an empty volume.
+// A slot is wrong if none of its volumes is on its agent, and either its number belongs to a volume elsewhere or its agent has a volume
+// with an unused number. matchNumbers renumbers all wrong slots or none. Otherwise a slot could find its number taken, and start with
+// an empty volume.
 func matchNumbers(s slotSet) {
 	if len(s.current.own) == 0 || s.held() || s.Rollout.held() || s.Rollout.Outcome != api.InProgress {
 		return
 	}
-	nodes, apart := s.core.cluster.nodes, map[*slot]bool{} // the slots that have no volume on their agent
+	nodes, apart := s.core.cluster.nodes, map[*slot]bool{} // apart: the slots with none of their own volumes on their agent
 	for _, sl := range s.slots {
 		isBeside := func(name string) bool {
 			vol, n := s.core.volumes[name], nodes[sl.Agent]
@@ -222,7 +224,7 @@ func matchNumbers(s slotSet) {
 	var wrong []*slot
 	for _, sl := range s.slots {
 		n := nodes[sl.Agent]
-		starts := func(t *task) bool { return t.Running.IsZero() } // it may still report anonymous volumes
+		starts := func(t *task) bool { return t.Running.IsZero() } // a starting task may still report anonymous volumes
 		switch {
 		case !apart[sl]:
 		case !numbers.reserved[sl.Number] && numbers.had[n] == 0:
