@@ -118,6 +118,7 @@ func (s status) explainSlots() string {
 	var unplaced, failing []*slot
 	var unready, lost, unknown, tooLarge *task
 	var pulling *pull
+	var misnumbered *slot
 	slots, complete := 0, 0
 	for _, sl := range s.slots {
 		if sl.Retired {
@@ -131,6 +132,8 @@ func (s status) explainSlots() string {
 		switch {
 		case sl.pull != nil && !sl.pull.done:
 			pulling = cmp.Or(pulling, sl.pull)
+		case sl.want.kind != nothing && sl.awaitsNumber(sl.want.version):
+			misnumbered = cmp.Or(misnumbered, sl)
 		case sl.want.kind != nothing:
 			unplaced = append(unplaced, sl)
 		case sl.failing(c.now):
@@ -156,6 +159,9 @@ func (s status) explainSlots() string {
 		return fmt.Sprintf("%s stopped for good; %s; `mezzo restart` starts it again", replicasText(len(failing)), s.lastFailure())
 	case len(failing) > 0:
 		return fmt.Sprintf("%s; next attempt in %s", s.lastFailure(), failing[0].NotBefore.Sub(c.now).Round(time.Second))
+	case misnumbered != nil:
+		return fmt.Sprintf("replica %d waits for the number %d, which the volume on its agent has; if that lasts although all agents answer, "+
+			"run `mezzo stop`, and then `mezzo up`", misnumbered.Number, misnumbered.awaitedNumber)
 	case len(unplaced) > 0:
 		verb, why := "placed", unplaced[0].whyUnplaced()
 		if unplaced[0].want.move {

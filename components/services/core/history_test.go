@@ -127,6 +127,9 @@ func parseService(text string) spec.Service {
 			"secret": func() {
 				s.Task.Env = append(s.Task.Env, spec.Variable{Name: "KEY", Secret: &spec.Secret{Value: []byte(value)}})
 			},
+			"numbered": func() {
+				s.Task.Env = append(s.Task.Env, spec.Variable{Name: "ID", Value: spec.SlotPlaceholder, Template: true})
+			},
 			"port": func() {
 				s.Task.Ports = append(s.Task.Ports, spec.Port{Published: n, Target: 80, Local: second == "local"})
 			},

@@ -378,6 +378,9 @@ func (sl *slot) obstacle(w want, n *node) string {
 		}
 	}
 	if w.kind != probe {
+		if sl.awaitsNumber(v) && w.kind != fetch {
+			return "has the volume of another number"
+		}
 		if t := sl.writer(v, n); t != nil {
 			return fmt.Sprintf("task %s may still write to its volume", t.ID)
 		}

@@ -196,15 +196,23 @@ func (sl *slot) dependsOnNumber() bool {
 	return slices.ContainsFunc(sl.Tasks, depends) || len(sl.kept(sl.service.current)) > 0
 }
 
-// matchNumbers renumbers the slots of a global service during a rollout, so that each one mounts the volumes on its own agent.
+// matchNumbers renumbers the slots of a global service, so that each one mounts the volumes on its own agent.
 // Numbers and volumes can stop matching while the service runs a version without per-replica volumes: an agent can get a new slot,
 // and a drain can move a volume.
 //
 // A slot is wrong if none of its volumes is on its agent, and either its number belongs to a volume elsewhere or its agent has a volume
 // with an unused number. matchNumbers renumbers all wrong slots or none. Otherwise a slot could find its number taken, and start with
-// an empty volume.
+// an empty volume. Until then, a slot whose agent has a volume for it starts no task. If there is no such slot, only a rollout
+// renumbers, because each wrong slot then gets an empty volume.
 func matchNumbers(s slotSet) {
-	if len(s.current.own) == 0 || s.held() || s.Rollout.held() || s.Rollout.Outcome != api.InProgress {
+	awaited := map[*slot]int{}
+	defer func() {
+		for _, sl := range s.slots {
+			s.core.stale = s.core.stale || sl.awaitedNumber != awaited[sl]
+			sl.awaitedNumber = awaited[sl]
+		}
+	}()
+	if len(s.current.own) == 0 {
 		return
 	}
 	nodes, apart := s.core.cluster.nodes, map[*slot]bool{} // apart: the slots with none of their own volumes on their agent
@@ -223,26 +231,37 @@ func matchNumbers(s slotSet) {
 	numbers := newAgentNumbers(s, apart)
 	var wrong []*slot
 	for _, sl := range s.slots {
-		n := nodes[sl.Agent]
-		starts := func(t *task) bool { return t.Running.IsZero() } // a starting task may still report anonymous volumes
+		had := numbers.had[nodes[sl.Agent]]
 		switch {
 		case !apart[sl]:
-		case !numbers.reserved[sl.Number] && numbers.had[n] == 0:
-			numbers.used[sl.Number] = true
-		case n == nil || n.state != active || sl.dependsOnNumber() || slices.ContainsFunc(sl.Tasks, starts):
-			return
-		default:
+		case had > 0:
+			wrong, awaited[sl] = append(wrong, sl), had
+		case numbers.reserved[sl.Number]:
 			wrong = append(wrong, sl)
+		default:
+			numbers.used[sl.Number] = true
 		}
 	}
-	if len(wrong) == 0 || numbers.unsure || s.postponed() {
+	wanted := len(awaited) > 0 || len(wrong) > 0 && s.Rollout.Outcome == api.InProgress
+	if !wanted || s.held() || s.Rollout.held() || numbers.unsure || slices.ContainsFunc(wrong, (*slot).keepsNumber) || s.postponed() {
 		return
 	}
 	for _, sl := range wrong {
 		sl.Number = numbers.next(nodes[sl.Agent])
 		sl.save()
 	}
+	clear(awaited)
 }
+
+// keepsNumber reports whether matchNumbers must not change the slot's number now.
+func (sl *slot) keepsNumber() bool {
+	n := sl.service.core.cluster.nodes[sl.Agent]
+	starts := func(t *task) bool { return t.Running.IsZero() } // a starting task may still report anonymous volumes
+	return n == nil || n.state != active || sl.dependsOnNumber() || slices.ContainsFunc(sl.Tasks, starts)
+}
+
+// awaitsNumber reports whether the slot must get the number of its agent's volumes before it starts a task of a version.
+func (sl *slot) awaitsNumber(v *version) bool { return sl.awaitedNumber > 0 && len(v.own) > 0 }
 
 // agentNumbers chooses the numbers of the slots of a global service. An agent gets the lowest unused number of its volumes.
 // If there is none, it gets a number that no slot and no volume on an agent has.

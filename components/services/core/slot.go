@@ -71,6 +71,8 @@ type slot struct {
 	since time.Time // since when it has wanted a task of that version
 	// searchedIn is the latest round of groupTurns in which it has had its turn. Rounds count from 1.
 	searchedIn int
+	// awaitedNumber is the number of the volumes on its agent, while matchNumbers can't give it that number. Otherwise it is 0.
+	awaitedNumber int
 }
 
 // wantKind is the reason why a slot needs an offer. Lower kinds are served first.

@@ -84,7 +84,6 @@ func (s slotSet) fitToAgents() {
 		}
 		return !alive && (n == nil || n.state != active)
 	})
-	matchNumbers(s)
 	var numbers *agentNumbers
 	for _, n := range k.sorted() {
 		if !has[n.ID] && n.state == active && v.constraints.Unmet(&n.Agent) == "" {
@@ -94,6 +93,7 @@ func (s slotSet) fitToAgents() {
 			s.add(numbers.next(n)).Agent = n.ID
 		}
 	}
+	matchNumbers(s)
 }
 
 // sweep deletes the retired slots whose tasks have ended. A lost task matters only if it is binding.
