@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
 	"mezzo/components/services/taskinfo"
@@ -95,6 +96,8 @@ type launched struct {
 
 	reportedTo *term         // the last leader that has got a message with its end; nil if none has
 	reported   time.Duration // when that leader first got one
+	finalTo    *term         // the last leader that has got its terminal update, which the scheduler acts on; nil if none has
+	final      time.Duration // when that leader first got it
 }
 
 func (t *launched) label(key string) string {
@@ -144,6 +147,15 @@ func (c *checks) heard(t *term, m *machine, hello bool) {
 func (c *checks) learned(t *term, id *v1.TaskID, state v1.TaskState) {
 	if task := c.tasks[id.GetValue()]; task != nil && task.reportedTo != t && t == c.w.log.leader && workload.IsTerminal(state) {
 		task.reportedTo, task.reported = t, c.w.log.led()
+	}
+}
+
+// updated notes a status update that a leader has got from an agent.
+func (c *checks) updated(t *term, u *link.StatusUpdate) {
+	id := u.GetStatus().GetTaskId()
+	c.learned(t, id, cmp.Or(u.GetLatest(), u.GetStatus()).GetState())
+	if task := c.tasks[id.GetValue()]; task != nil && task.finalTo != t && t == c.w.log.leader && workload.IsTerminal(u.GetStatus().GetState()) {
+		task.finalTo, task.final = t, c.w.log.led()
 	}
 }
 

@@ -124,7 +124,10 @@ func (g *gangs) checkBroken() {
 			continue
 		}
 		for _, peer := range g.attempts[c.task.label(labels.Gang)] {
-			if !peer.succeeded && peer.reportedTo == w.leader() && now-peer.reported > lingerTime {
+			// Only the terminal update tells the scheduler how a rank has ended. If the agent is cut off before it has sent that
+			// update, the rank counts like any other on a silent agent.
+			told := peer.finalTo == w.leader() && now-peer.final > lingerTime || w.checks.inTouch(peer.container.host, lingerTime)
+			if !peer.succeeded && peer.reportedTo == w.leader() && now-peer.reported > lingerTime && told {
 				w.fail(PartOfGang, "%s still runs, although %s failed %v ago", c.task.id, peer.id, (now - peer.reported).Round(time.Second))
 			}
 		}

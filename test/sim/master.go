@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -250,7 +249,7 @@ func (s *stream) read(m *link.FromAgent) {
 	if t := s.term; !t.dead {
 		t.w.checks.heard(t, s.peer.host, false /* hello */)
 		if u := m.GetStatusUpdate(); u != nil {
-			t.w.checks.learned(t, u.GetStatus().GetTaskId(), cmp.Or(u.GetLatest(), u.GetStatus()).GetState())
+			t.w.checks.updated(t, u)
 		}
 		t.step(core.AgentMessage{Conn: s.conn, Message: m}, nil)
 	}
