@@ -322,7 +322,10 @@ func (s *Store) Sweep(now time.Time) error {
 			continue
 		}
 		if info, err := os.Lstat(s.dir(n)); err == nil && now.Sub(info.ModTime()) > keepMove {
-			problems = append(problems, s.Delete(n, repository.FormatBlob), s.Erase(n)) // see eraseInPlace
+			if err = s.Delete(n, repository.FormatBlob); err == nil { // see eraseInPlace
+				err = s.Erase(n)
+			}
+			problems = append(problems, err)
 		}
 	}
 	return errors.Join(problems...)

@@ -15,6 +15,7 @@ import (
 	"github.com/kopia/kopia/repo/content/indexblob"
 	"golang.org/x/sys/unix"
 
+	"mezzo/api/repository"
 	"mezzo/internal/testenv"
 )
 
@@ -51,7 +52,7 @@ func TestOwnBlobsAreNotKopias(t *testing.T) {
 		"x", "_log_", "kopia.", // epochs, logs and settings
 	}
 	for _, prefix := range append(prefixes, content.PackBlobIDPrefixes...) {
-		for _, own := range []string{labelPrefix, string(writerBlob)} {
+		for _, own := range []string{repository.LabelPrefix, string(writerBlob)} {
 			if strings.HasPrefix(own, string(prefix)) {
 				t.Errorf("%q begins with kopia's prefix %q", own, prefix)
 			}

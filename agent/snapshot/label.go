@@ -10,11 +10,8 @@ import (
 	"github.com/kopia/kopia/repo/content"
 
 	"mezzo/agent/snapshot/storage"
+	"mezzo/api/repository"
 )
-
-// labelPrefix is the start of a label's name, which continues with SNAPSHOT-CHUNK. The prefix must not begin with "l", because kopia
-// treats blobs with such names as its own.
-const labelPrefix = "volume-label-"
 
 // label is an empty blob whose name maps a snapshot's ID to the chunk with its manifest. The ID is otherwise stored only in the
 // manifest, so Prune needs labels to identify unreadable snapshots and to notice those whose index is missing.
@@ -48,17 +45,17 @@ func (s *session) addMissingLabels(ctx context.Context, snapshots []stored, labe
 }
 
 func (s *session) writeLabel(ctx context.Context, snapshot string, chunk content.ID) error {
-	return s.guard.PutBlob(ctx, blob.ID(labelPrefix+snapshot+"-"+chunk.String()), storage.Bytes(""), blob.PutOptions{})
+	return s.guard.PutBlob(ctx, blob.ID(repository.LabelPrefix+snapshot+"-"+chunk.String()), storage.Bytes(""), blob.PutOptions{})
 }
 
 // labels returns all labels, and among them those of the snapshots that are neither readable nor deleted.
 func (s *session) labels(ctx context.Context, c catalog) (all, unreadable []label, err error) {
-	blobs, err := blob.ListAllBlobs(ctx, s.guard, labelPrefix)
+	blobs, err := blob.ListAllBlobs(ctx, s.guard, repository.LabelPrefix)
 	if err != nil {
 		return nil, nil, err
 	}
 	for _, m := range blobs {
-		snapshot, name, _ := strings.Cut(strings.TrimPrefix(string(m.BlobID), labelPrefix), "-")
+		snapshot, name, _ := strings.Cut(strings.TrimPrefix(string(m.BlobID), repository.LabelPrefix), "-")
 		chunk, err := content.ParseID(name)
 		if err != nil {
 			continue

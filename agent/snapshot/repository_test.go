@@ -18,6 +18,7 @@ import (
 	kopia "github.com/kopia/kopia/snapshot"
 
 	"mezzo/agent/snapshot/storage"
+	"mezzo/api/repository"
 	"mezzo/api/volumes"
 	"mezzo/internal/testenv"
 )
@@ -237,7 +238,7 @@ func TestPruneKeepsUnreadableSnapshots(t *testing.T) {
 // A kill -9 ends a Take right before its label. Later the snapshot's index is away during a Prune.
 func TestPruneLabelsSnapshots(t *testing.T) {
 	f, _, s, _, want := twoSnapshots(t)
-	delete(f.memory.data, f.memory.named(labelPrefix + s.ID)[0])
+	delete(f.memory.data, f.memory.named(repository.LabelPrefix + s.ID)[0])
 	f.check(Prune(t.Context(), f.repo, nil))
 	indexes := f.memory.named("n")
 	id := indexes[len(indexes)-1]

@@ -9,6 +9,10 @@ import (
 // FormatBlob is the ID of the blob with which kopia opens a repository.
 const FormatBlob = "kopia.repository"
 
+// LabelPrefix is the start of the ID of a snapshot's label, which continues with SNAPSHOT-CHUNK. The prefix must not begin with "l",
+// because kopia treats blobs with such IDs as its own.
+const LabelPrefix = "volume-label-"
+
 // Erased replaces the content of FormatBlob before any other blob of a repository is deleted. So one atomic write ends all
 // snapshots, and what a crash leaves can't pass for a repository. The next Erase or Take deletes the rest.
 const Erased = "mezzo has erased this repository\n"

@@ -163,7 +163,8 @@ func (b *bucket) remove(ctx context.Context, id string) error {
 }
 
 func (b *bucket) erase(ctx context.Context) error {
-	for _, prefix := range []string{"n", "volume-label-", "p", "q", ""} { // in parts, because all together may exceed maxObjects
+	// List the blobs in parts, because all together may exceed maxObjects.
+	for _, prefix := range []string{"n", repository.LabelPrefix, "p", "q", ""} {
 		all, err := b.list(ctx, prefix)
 		if err == nil {
 			err = repository.DeleteAll(all, func(id string) error { return b.remove(ctx, id) })
