@@ -86,8 +86,8 @@ type contact struct {
 
 // launched records what has really happened to a task that a leader has sent to an agent.
 type launched struct {
-	id, service string
-	info        *v1.TaskInfo
+	id, service string        // the task's ID, and the name of its service or job
+	info        *v1.TaskInfo  // as the leader has first sent it
 	container   *container    // nil until its program starts
 	began       time.Duration // when its program started, since the beginning of the story
 	ended       time.Duration // when the program ended
@@ -154,7 +154,8 @@ func (c *checks) learned(t *term, id *v1.TaskID, state v1.TaskState) {
 func (c *checks) updated(t *term, u *link.StatusUpdate) {
 	id := u.GetStatus().GetTaskId()
 	c.learned(t, id, cmp.Or(u.GetLatest(), u.GetStatus()).GetState())
-	if task := c.tasks[id.GetValue()]; task != nil && task.finalTo != t && t == c.w.log.leader && workload.IsTerminal(u.GetStatus().GetState()) {
+	task := c.tasks[id.GetValue()]
+	if task != nil && task.finalTo != t && t == c.w.log.leader && workload.IsTerminal(u.GetStatus().GetState()) {
 		task.finalTo, task.final = t, c.w.log.led()
 	}
 }

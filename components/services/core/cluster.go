@@ -199,7 +199,7 @@ func (c *Core) setAgents(list *master.Response_GetAgents) {
 	noteSilences(c, list)
 	c.keeper.Changed()
 	if !k.known {
-		k.known = true
+		k.known, c.stale = true, true
 		reviewSoon(c)
 		c.eachServiceAndOneOff((*service).unsettle)
 	}

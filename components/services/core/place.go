@@ -381,6 +381,9 @@ func (sl *slot) obstacle(w want, n *node) string {
 		if sl.awaitsNumber(v) && w.kind != fetch {
 			return "has the volume of another number"
 		}
+		if sl.Agent != "" && len(v.own) > 0 && !s.core.cluster.known { // matchNumbers has not run since the failover.
+			return "the list of agents has not arrived yet"
+		}
 		if t := sl.writer(v, n); t != nil {
 			return fmt.Sprintf("task %s may still write to its volume", t.ID)
 		}

@@ -3,6 +3,7 @@ package core
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -202,8 +203,8 @@ func (sl *slot) dependsOnNumber() bool {
 //
 // A slot is wrong if none of its volumes is on its agent, and either its number belongs to a volume elsewhere or its agent has a volume
 // with an unused number. matchNumbers renumbers all wrong slots or none. Otherwise a slot could find its number taken, and start with
-// an empty volume. Until then, a slot whose agent has a volume for it starts no task. If there is no such slot, only a rollout
-// renumbers, because each wrong slot then gets an empty volume.
+// an empty volume. A wrong slot whose agent has a per-replica volume waits, and starts no task until it has that volume's number.
+// Outside a rollout, matchNumbers renumbers only if a slot waits.
 func matchNumbers(s slotSet) {
 	awaited := map[*slot]int{}
 	defer func() {
@@ -231,16 +232,18 @@ func matchNumbers(s slotSet) {
 	numbers := newAgentNumbers(s, apart)
 	var wrong []*slot
 	for _, sl := range s.slots {
-		had := numbers.had[nodes[sl.Agent]]
-		switch {
+		switch n := nodes[sl.Agent]; {
 		case !apart[sl]:
-		case had > 0:
-			wrong, awaited[sl] = append(wrong, sl), had
-		case numbers.reserved[sl.Number]:
+		case numbers.named[n] > 0:
+			wrong, awaited[sl] = append(wrong, sl), numbers.named[n]
+		case numbers.reserved[sl.Number] || numbers.had[n] > 0:
 			wrong = append(wrong, sl)
 		default:
 			numbers.used[sl.Number] = true
 		}
+	}
+	if len(awaited) > 0 { // No slot mounts an awaited volume, so a change of that volume does not settle the service.
+		s.reached(s.core.now.Add(unplacedTime))
 	}
 	wanted := len(awaited) > 0 || len(wrong) > 0 && s.Rollout.Outcome == api.InProgress
 	if !wanted || s.held() || s.Rollout.held() || numbers.unsure || slices.ContainsFunc(wrong, (*slot).keepsNumber) || s.postponed() {
@@ -260,8 +263,11 @@ func (sl *slot) keepsNumber() bool {
 	return n == nil || n.state != active || sl.dependsOnNumber() || slices.ContainsFunc(sl.Tasks, starts)
 }
 
-// awaitsNumber reports whether the slot must get the number of its agent's volumes before it starts a task of a version.
-func (sl *slot) awaitsNumber(v *version) bool { return sl.awaitedNumber > 0 && len(v.own) > 0 }
+// awaitsNumber reports whether the slot must get its awaitedNumber before it starts a task of a version.
+func (sl *slot) awaitsNumber(v *version) bool {
+	own := sl.service.current.own
+	return sl.awaitedNumber > 0 && slices.ContainsFunc(v.own, func(name string) bool { return slices.Contains(own, name) })
+}
 
 // agentNumbers chooses the numbers of the slots of a global service. An agent gets the lowest unused number of its volumes.
 // If there is none, it gets a number that no slot and no volume on an agent has.
@@ -269,6 +275,7 @@ type agentNumbers struct {
 	used     map[int]bool  // the numbers that slots have, or that next has returned
 	reserved map[int]bool  // the numbers of the volumes that are on an agent
 	had      map[*node]int // the lowest unused number of each agent's volumes
+	named    map[*node]int // the same, without anonymous volumes
 	last     int           // the highest number that next has considered for an agent without volumes
 	unsure   bool          // a volume with an unused number is in a transfer, or it is not known which copy counts
 }
@@ -297,6 +304,7 @@ func newAgentNumbers(s slotSet, changeable map[*slot]bool) *agentNumbers {
 			}
 		}
 	}
+	a.named = maps.Clone(a.had)
 	eachAnonymous(s.core, s.Project, s.Name, reserve)
 	return a
 }
