@@ -256,8 +256,10 @@ func TestCostOfSecrets(t *testing.T) {
 	big := func(int) string { return "big" }
 	launch("repeated", 1, 100, big)
 	s.awaitTaskError("repeated1", "each use counts")
-	launch("keys", 1, 1500, func(i int) string { return fmt.Sprint(i) })
-	s.awaitTaskError("keys1", "different secrets and keys")
+	if !testing.Short() { // This call parses 64 MiB of JSON, which can take over a minute under the race detector on a busy machine.
+		launch("keys", 1, 1500, func(i int) string { return fmt.Sprint(i) })
+		s.awaitTaskError("keys1", "different secrets and keys")
+	}
 	launch("many", 200, 24, big) // they share one value, so the call reads little
 	s.awaitTaskError("many1", "one account on one agent")
 	if a.next().GetRunTask().GetTask().GetName() != "many200" {
