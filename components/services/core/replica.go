@@ -242,7 +242,7 @@ func matchNumbers(s slotSet) {
 			numbers.used[sl.Number] = true
 		}
 	}
-	if len(awaited) > 0 { // No slot mounts an awaited volume, so a change of that volume does not settle the service.
+	if len(awaited) > 0 { // Check again soon: a change of a volume settles only the services that mount it, and this one may not.
 		s.reached(s.core.now.Add(unplacedTime))
 	}
 	wanted := len(awaited) > 0 || len(wrong) > 0 && s.Rollout.Outcome == api.InProgress
@@ -275,7 +275,7 @@ type agentNumbers struct {
 	used     map[int]bool  // the numbers that slots have, or that next has returned
 	reserved map[int]bool  // the numbers of the volumes that are on an agent
 	had      map[*node]int // the lowest unused number of each agent's volumes
-	named    map[*node]int // the same, without anonymous volumes
+	named    map[*node]int // like had, but ignores anonymous volumes
 	last     int           // the highest number that next has considered for an agent without volumes
 	unsure   bool          // a volume with an unused number is in a transfer, or it is not known which copy counts
 }

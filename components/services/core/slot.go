@@ -71,7 +71,8 @@ type slot struct {
 	since time.Time // since when it has wanted a task of that version
 	// searchedIn is the latest round of groupTurns in which it has had its turn. Rounds count from 1.
 	searchedIn int
-	// awaitedNumber is the replica number in the name of a volume on its agent, while matchNumbers can't give it that number, or 0.
+	// awaitedNumber is the number that the slot needs in order to mount the volume on its agent. It is 0 unless the slot waits for
+	// matchNumbers to give it that number.
 	awaitedNumber int
 }
 
