@@ -39,6 +39,7 @@ func (u User) run(tb testing.TB, stdout, stderr io.Writer, args []string) error 
 	cmd := exec.CommandContext(ctx, Binary(tb), args...)
 	cmd.Env = append(os.Environ(), "MEZZO_MASTER="+u.Master, "HOME="+u.Home, "XDG_CONFIG_HOME="+u.Home)
 	if u.Unprivileged {
+		cmd.Path = SharedBinary(tb)
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobodyID, Gid: nobodyID}}
 	}
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(u.input), stdout, stderr

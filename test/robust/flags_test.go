@@ -120,7 +120,7 @@ func TestStartErrors(t *testing.T) {
 	})
 	t.Run("not root", func(t *testing.T) {
 		t.Parallel()
-		cmd := exec.CommandContext(t.Context(), worldExecutableBinary(t), agent("--work_dir=/tmp")...)
+		cmd := exec.CommandContext(t.Context(), native.SharedBinary(t), agent("--work_dir=/tmp")...)
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}} // nobody
 		out, _ := cmd.CombinedOutput()
 		checkStartFailure(t, cmd.ProcessState.ExitCode(), string(out), "root", "sudo")
@@ -181,22 +181,6 @@ func staleSocket(t *testing.T, dir string) string {
 	}
 	l.SetUnlinkOnClose(false)
 	l.Close()
-	return path
-}
-
-// worldExecutableBinary returns the path of a copy of the binary that every user can run.
-func worldExecutableBinary(t *testing.T) string {
-	t.Helper()
-	dir := native.ShortDir(t)
-	if err := os.Chmod(dir, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	path := filepath.Join(dir, "mezzo")
-	// Let a separate process make the copy. If this process had the file open for writing, a child
-	// of a parallel test could inherit it, and running the copy would fail with "text file busy".
-	if out, err := exec.Command("install", "-m", "755", native.Binary(t), path).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
 	return path
 }
 

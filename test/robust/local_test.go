@@ -26,34 +26,12 @@ func runAs(uid uint32, master, home string, args ...string) (string, error) {
 	return string(out), err
 }
 
-// sharedBinary returns a directory that all users can enter, with a copy of the binary under test.
-func sharedBinary(t *testing.T) (dir, bin string) {
-	t.Helper()
-	testenv.NeedRoot(t, "acts as several users")
-	dir, err := os.MkdirTemp("/var/tmp", "mezzo")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { os.RemoveAll(dir) })
-	bin = filepath.Join(dir, "mezzo")
-	text, err := os.ReadFile(native.Binary(t))
-	if err == nil {
-		err = os.WriteFile(bin, text, 0o755)
-	}
-	if err == nil {
-		err = os.Chmod(dir, 0o755)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return dir, bin
-}
-
 // TestLocalUsers checks that `mezzo local` serves root and the user who started it without a login,
 // and rejects other users of the machine. It sends requests as each user, with the CLI and with
 // plain HTTP.
 func TestLocalUsers(t *testing.T) {
-	_, bin := sharedBinary(t)
+	testenv.NeedRoot(t, "acts as several users")
+	bin := native.SharedBinary(t)
 	t.Setenv("SUDO_UID", itoa(ownerUID)) // makes `mezzo local` believe that ownerUID ran it with sudo
 	c := native.Start(t)
 	busybox, err := exec.LookPath("busybox")
@@ -91,7 +69,9 @@ func TestLocalUsers(t *testing.T) {
 // TestLocalToken checks that commands can log in with the token that `mezzo local` stores for the
 // user who started it. They need it when a proxy, container or VM hides the caller's UID.
 func TestLocalToken(t *testing.T) {
-	dir, bin := sharedBinary(t)
+	testenv.NeedRoot(t, "acts as several users")
+	bin := native.SharedBinary(t)
+	dir := filepath.Dir(bin)
 	// `mezzo local` writes the token to $XDG_CONFIG_HOME/mezzo/local/PORT.json.
 	config := t.TempDir()
 	t.Setenv("XDG_CONFIG_HOME", config)
