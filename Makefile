@@ -228,6 +228,8 @@ lint: lint-ui lint-go ## run gofmt, this project's own checks, lint-ui, and gola
 lint-go: $(GOLANGCI)
 	@out=$$(gofmt -l $$(git ls-files '*.go' | grep -v '\.pb\.go$$')); if [ -n "$$out" ]; then echo "gofmt would change:"; echo "$$out"; exit 1; fi
 	$(GOLANGCI) run
+# This benchmark is a module of its own, so a change of the main go.mod can break it unnoticed.
+	go vet -C test/bench/replog .
 
 lint-ui: $(UI_MODULES) ## check the types, the format and the lint rules of the web page
 	cd ui && npm run --silent lint
