@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/google/uuid"
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/protobuf/proto"
@@ -42,8 +43,13 @@ func (s *sender) Send(m *link.FromAgent) error {
 	return s.stream.Send(m)
 }
 
-// streamsPerConn is the number of streams per connection. HTTP/2 servers allow 250.
-const streamsPerConn = 200
+const (
+	// streamsPerConn is the number of agents that share a connection. The master allows no more (maxAgentStreams),
+	// and gRPC blocks a further stream without an error.
+	streamsPerConn = 16
+	// registrations is how many agents register at once. The master may refuse some if thousands come together.
+	registrations = 16
+)
 
 // attach registers n agents with the master at addr. They already have IDs and running tasks, like
 // agents that reregister after a master failover.
@@ -57,21 +63,19 @@ func attach(ctx context.Context, addr string, n int) (*fleet, error) {
 		}
 		f.conns = append(f.conns, c)
 	}
-	var workers sync.WaitGroup
-	errs := make(chan error, connections)
+	var workers errgroup.Group
+	workers.SetLimit(registrations)
 	for w, c := range f.conns {
-		workers.Go(func() {
+		workers.Go(func() error {
 			for i := w; i < n; i += connections {
 				if err := f.attachOne(ctx, c, i); err != nil {
-					errs <- fmt.Errorf("agent %d: %w", i, err)
-					return
+					return fmt.Errorf("agent %d: %w", i, err)
 				}
 			}
+			return nil
 		})
 	}
-	workers.Wait()
-	close(errs)
-	return f, <-errs
+	return f, workers.Wait()
 }
 
 // attachHello registers an extra agent over a new connection. h is its registration message. The
