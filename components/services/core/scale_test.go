@@ -2,9 +2,11 @@ package core
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/resources"
 	api "mezzo/api/services"
@@ -41,7 +43,9 @@ func newLarge(services int) *large {
 }
 
 // run flushes until the core is at rest, and passes the effects to each. All agents are offered after a REVIVE.
+// Each task reports the digest of its image, as on a real agent.
 func (l *large) run(each func(Effects)) {
+	image := &v1.Labels{Labels: []*v1.Label{{Key: new(labels.Image), Value: new("sha256:" + strings.Repeat("1", 64))}}}
 	for fx := (Effects{Wake: l.now}); !fx.Wake.IsZero() || fx.Revive || len(fx.Accept)+len(fx.Kill) > 0; each(fx) {
 		if fx.Revive {
 			l.Handle(l.now, Offers{l.offers})
@@ -51,7 +55,9 @@ func (l *large) run(each func(Effects)) {
 		fx = l.Flush(l.now)
 		for _, a := range fx.Accept {
 			for _, launch := range a.Launches {
-				l.Handle(l.now, Status{statusOf(launch.Task, a.Agent, v1.TaskState_TASK_RUNNING)})
+				running := statusOf(launch.Task, a.Agent, v1.TaskState_TASK_RUNNING)
+				running.Labels = image
+				l.Handle(l.now, Status{running})
 			}
 		}
 		for _, ref := range fx.Kill {

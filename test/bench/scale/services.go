@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/labels"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/routes"
@@ -31,6 +32,10 @@ type replicas struct {
 	launchedAt       atomic.Int64 // of the latest launch
 }
 
+// imageLabel reports the digest of a task's image, as a real agent does. Without it, the services would start one after
+// another, because each would wait to learn the digest from its first task.
+var imageLabel = &v1.Labels{Labels: []*v1.Label{{Key: new(labels.Image), Value: new("sha256:" + strings.Repeat("1", 64))}}}
+
 // handle handles a message of the master to agent a.
 func (r *replicas) handle(a *agent, s *stream, m *link.FromMaster) error {
 	switch m := m.GetMessage().(type) {
@@ -39,6 +44,7 @@ func (r *replicas) handle(a *agent, s *stream, m *link.FromMaster) error {
 		r.launched.Add(1)
 		framework, task := m.RunTask.GetFramework().GetId(), m.RunTask.GetTask().GetTaskId()
 		running := a.update(framework, task, v1.TaskState_TASK_RUNNING)
+		running.GetStatusUpdate().Status.Labels = imageLabel
 		start := func() error {
 			a.unacknowledged[task.GetValue()] = running
 			return s.send(running)
