@@ -72,5 +72,8 @@ func measureLaunches(ctx context.Context, o options, w *tabwriter.Writer) error 
 			toRun.quantile(0.5), toRun.quantile(0.99), toOffer.quantile(0.5), toOffer.quantile(0.99), master, generator, others,
 			cpuPerLaunch.Round(time.Microsecond), residentMB(lead.pid()))
 	}
+	// The profiles come after the rounds, so that they do not change the figures.
+	o.profileCPU("launch", o.window, lead)()
+	o.profileMemory("launch", lead)
 	return nil
 }
