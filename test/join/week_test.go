@@ -227,6 +227,7 @@ func (w *week) addColleague() {
 	}
 	shop := w.ann.in("shop")
 	shop.run("cp -r ../../h1/shop/. .")
+	shop.says("mv .env ..; trap 'mv ../.env .' EXIT; mezzo up", 1, "DB_PASSWORD") // she has forgotten the file
 	w.do(shop, "plan", "no changes")
 	database := w.processes("^postgres$")
 	shop.run("sed -i s/Hello/Welcome/ web.pl")
@@ -257,8 +258,9 @@ func (w *week) addPipeline() {
 	w.password = shop.run("cp ../../h1/shop/authority.crt .; . ./.env; printf %s $DB_PASSWORD")
 	w.runner = w.addMachine("runner")
 	w.job("", "plan", 0, "no changes")
-	w.job("unset DB_PASSWORD", "plan", 1, "${DB_PASSWORD}")
-	w.job("DB_PASSWORD=", "deploy", 1, "${DB_PASSWORD}")
+	const optional = "sed -i 's/:?}/}/' compose.yaml; " // so that only --strict can refuse
+	w.job(optional+"unset DB_PASSWORD", "plan", 1, "${DB_PASSWORD}")
+	w.job(optional+"DB_PASSWORD=", "deploy", 1, "${DB_PASSWORD}")
 	w.job("sed -i 's/snapshots: 1h/snapshots: 2h/' compose.yaml", "plan", 2, "snapshots of shop_data")
 	w.job("echo 'die \"a bug\";' >web.pl", "deploy", 1, "a bug")
 	w.visit(shop, plainVisit)
