@@ -137,3 +137,11 @@ func TestPromptWithoutInput(t *testing.T) {
 		}
 	}
 }
+
+// TestLoginWithoutName is a script's `mezzo login` after `mezzo logout`, which has forgotten the name.
+func TestLoginWithoutName(t *testing.T) {
+	flow := &loginFlow{stdin: bufio.NewReader(strings.NewReader(""))}
+	if err := flow.withSecret(t.Context(), &login.Login{}); err == nil || !strings.Contains(err.Error(), "`mezzo login USER`") {
+		t.Errorf("got %v, want an error that shows where the name goes", err)
+	}
+}

@@ -29,9 +29,11 @@ func (l *loginFlow) withSecret(ctx context.Context, stored *login.Login) (err er
 	case l.principal != "":
 		stored.Principal = l.principal
 	case stored.Principal != "" && l.d.Keyboard != nil: // a script without an argument sends the principal first
-		fmt.Fprintf(l.d.Stderr, "Principal: %s\n", stored.Principal)
+		fmt.Fprintf(l.d.Stderr, "User name: %s\n", stored.Principal)
 	default:
-		if stored.Principal, err = l.prompt("Principal: ", false /* secret */); err != nil {
+		if stored.Principal, err = l.prompt("User name: ", false /* secret */); errors.Is(err, errs.Invalid) {
+			return fmt.Errorf("the user name is missing: run `mezzo login USER`: %w", errs.Invalid)
+		} else if err != nil {
 			return err
 		}
 	}

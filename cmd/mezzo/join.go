@@ -249,18 +249,21 @@ func printFirstSteps(p process, r setup.Result) error {
 		fmt.Fprintf(p.stdout, "The cluster runs, and this machine is its master at %s.\n", r.Master)
 	}
 	fmt.Fprint(p.stdout, encryptionText(r.Encryption))
+	moreMasters := ""
+	if len(r.Voters) < 3 {
+		moreMasters = "A cluster needs three masters to survive the loss of one. This prints the command that adds one:\n" +
+			"  sudo mezzo token master\n"
+	}
 	_, err = fmt.Fprintf(p.stdout, `
 To add a machine that runs tasks, run there:
   %s
 The token expires after 24 hours. For a new one, run: sudo mezzo token
-To survive the loss of a master, add two more. This prints the command for them:
-  sudo mezzo token master
-Use the cluster on this machine, where root needs no login:
+%sUse the cluster on this machine, where root needs no login:
   sudo mezzo agents
 Let in a colleague, who then logs in on any machine with the secret that this prints:
   sudo mezzo user add ann
   mezzo login --master=%s ann
-`, line, masters)
+`, line, moreMasters, masters)
 	return err
 }
 

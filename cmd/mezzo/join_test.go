@@ -308,3 +308,26 @@ func TestInitNamesTheEncryption(t *testing.T) {
 		}
 	}
 }
+
+// TestInitAdvisesMastersUntilThereAreThree repeats `mezzo init` while the cluster grows.
+func TestInitAdvisesMastersUntilThereAreThree(t *testing.T) {
+	r, err := newTestMachine(t, "first").Init(t.Context(), setup.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for voters, want := range map[string]bool{"": true, "a": true, "a b": true, "a b c": false} {
+		var out strings.Builder
+		r.Voters = strings.Fields(voters)
+		if err := printFirstSteps(process{stdout: &out}, r); err != nil || strings.Contains(out.String(), "mezzo token master") != want {
+			t.Errorf("voters %q: got %v and:\n%s", voters, err, &out)
+		}
+	}
+}
+
+// TestTokenWithoutMaster is `mezzo token` on a laptop. The error must not advise its user to open the cluster.
+func TestTokenWithoutMaster(t *testing.T) {
+	_, err := joinToken(t.TempDir(), authority.Agent, time.Hour)
+	if text := fmt.Sprint(err); !strings.Contains(text, "on a master") || strings.Contains(text, "--insecure") {
+		t.Errorf("got %v", err)
+	}
+}

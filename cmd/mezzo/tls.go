@@ -297,8 +297,8 @@ func joinLine(kind, masters, token string) string {
 func joinToken(dir string, kind authority.Kind, ttl time.Duration) (string, error) {
 	m, err := enroll.Open(context.Background(), enroll.Config{Dir: identityDir(dir, authority.Master), Log: slog.New(slog.DiscardHandler)})
 	if errors.Is(err, errs.NotFound) || errors.Is(err, fs.ErrNotExist) {
-		return "", fmt.Errorf("%s has no authority: run this on a master, and name its --work-dir. "+
-			"A master that runs open may have none; agents then join with --insecure: %w", dir, errs.NotFound)
+		return "", fmt.Errorf("%s has no authority: run this with sudo on a master, and name its --work-dir if that differs. "+
+			"An open cluster needs no token: %w", dir, errs.NotFound)
 	}
 	if errors.Is(err, os.ErrPermission) {
 		return "", fmt.Errorf("only root can read the join tokens: use sudo: %w", errs.Invalid)
