@@ -161,7 +161,7 @@ func (s status) explainSlots() string {
 		return fmt.Sprintf("%s; next attempt in %s", s.lastFailure(), failing[0].NotBefore.Sub(c.now).Round(time.Second))
 	case misnumbered != nil:
 		return fmt.Sprintf("replica %d waits for the number %d, which the volume on its agent has; if that lasts although all agents answer, "+
-			"run `mezzo stop`, and then `mezzo up`", misnumbered.Number, misnumbered.awaitedNumber)
+			"run `mezzo stop %s`, and then `mezzo up`", misnumbered.Number, misnumbered.awaitedNumber, s.title())
 	case len(unplaced) > 0:
 		verb, why := "placed", unplaced[0].whyUnplaced()
 		if unplaced[0].want.move {
