@@ -209,7 +209,7 @@ soak: build ## run mixed load with random faults for DURATION (1h), and check th
 	MEZZO_TEST_REQUIRED=1 MEZZO_BIN=$(CURDIR)/bin/mezzo-soak go test ./test/soak -v -count=1 -timeout 0 -run TestSoak \
 		-duration $(or $(DURATION),1h) -rate $(or $(RATE),40) -seed $(or $(SEED),1) -samples $(CURDIR)/bin/soak.tsv | tee bin/soak.log
 
-upgrade: build ## upgrade a busy cluster from the latest release (from itself while there is none), one machine at a time, and roll it back
+upgrade: build ## upgrade a busy cluster from the latest release, one machine at a time, and roll it back
 	@test/deps.sh native
 	release=$$(test/last-release.sh) && \
 	MEZZO_TEST_REQUIRED=1 MEZZO_BIN=$(CURDIR)/bin/mezzo go test ./test/faults -v -count=1 -timeout 0 -run TestLastRelease -release "$$release"

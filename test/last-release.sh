@@ -1,17 +1,12 @@
 #!/bin/bash
-# Prints the path of a binary of the latest release that CHANGELOG.md names, or of bin/mezzo while there is none.
+# Prints the path of a binary of the latest release that CHANGELOG.md names.
 # The binary is cached, because the first build takes minutes.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 if ! read -r version commit < <(sed -n 's/^## \([0-9.]*\) (commit \([0-9a-f]\{40\}\))$/\1 \2/p' CHANGELOG.md); then
-	if [ "$(grep -c '^## ' CHANGELOG.md)" != 1 ] || ! grep -q '^## .* (not released yet)$' CHANGELOG.md; then
-		echo "CHANGELOG.md names no commit; a release needs the heading: ## VERSION (commit HASH), with all 40 digits" >&2
-		exit 1
-	fi
-	echo "there is no release yet, so the upgrade goes from this build to itself" >&2
-	echo "$PWD/bin/mezzo"
-	exit
+	echo "CHANGELOG.md names no commit; a release needs the heading: ## VERSION (commit HASH), with all 40 digits" >&2
+	exit 1
 fi
 if ! git cat-file -e "$commit^{commit}" 2>/dev/null; then
 	echo "this checkout lacks $commit, which is release $version; get the whole history with: git fetch --unshallow" >&2
