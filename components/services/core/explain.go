@@ -167,7 +167,7 @@ func (s status) explainSlots() string {
 		if unplaced[0].want.move {
 			verb = "moved"
 		}
-		if strings.HasSuffix(why, lookingForRoom) { // it can follow the place of a volume
+		if strings.HasSuffix(why, lookingForRoom) { // also "volume V is on HOST: looking for room"
 			return why + " for " + replicasText(len(unplaced))
 		}
 		return fmt.Sprintf("%s can't be %s: %s", replicasText(len(unplaced)), verb, why)
