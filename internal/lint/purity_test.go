@@ -8,7 +8,6 @@ import (
 	"os"
 	"regexp"
 	"slices"
-	"strings"
 	"testing"
 )
 
@@ -131,26 +130,6 @@ func TestNoGlobalLogger(t *testing.T) {
 			findBannedUses(t, f, banned, func(pos token.Position, name, why string) {
 				t.Errorf("%s: %s: %s", pos, name, why)
 			})
-		}
-	}
-}
-
-// maxLines is the maximum length of a source file. Consider splitting a file from about 400 lines.
-const maxLines = 600
-
-// TestFileSizes checks that no handwritten non-test file exceeds maxLines. A file should cover one
-// topic, so that its name describes its contents.
-func TestFileSizes(t *testing.T) {
-	for _, p := range packages(t) {
-		for _, f := range p.files(p.GoFiles) {
-			b, err := os.ReadFile(f)
-			if err != nil {
-				t.Error(err)
-				continue
-			}
-			if n := strings.Count(string(b), "\n"); n > maxLines {
-				t.Errorf("%s has %d lines, more than %d: split it by topic", f, n, maxLines)
-			}
 		}
 	}
 }

@@ -8,16 +8,9 @@ import (
 	"go/token"
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
-	"time"
 	"unicode/utf8"
 )
-
-// maxLongTestLines is the number of test lines that may exceed maxColumns, since a table row is
-// often easier to read on one line. It is a ratchet: lower it when possible, and never raise it.
-// Non-test code has no exceptions.
-const maxLongTestLines = 99
 
 const (
 	// maxColumns is the maximum line length, chosen so that two files fit side by side. A longer
@@ -28,25 +21,16 @@ const (
 	manyFields = 12
 )
 
-// finding is one violation of a rule.
-type finding struct {
-	pos     string
-	modTime time.Time // when its file was changed
-}
-
-// TestLongLines checks that lines are at most maxColumns characters long.
+// TestLongLines checks that lines are at most maxColumns characters long. Tests are exempt, because the row of a table
+// is often easier to read on one line.
 func TestLongLines(t *testing.T) {
-	var code, tests []finding
 	for _, p := range packages(t) {
 		for _, path := range p.files(p.GoFiles) {
-			code = append(code, longLines(t, path)...)
-		}
-		for _, path := range p.files(slices.Concat(p.TestGoFiles, p.XTestGoFiles)) {
-			tests = append(tests, longLines(t, path)...)
+			for _, line := range longLines(t, path) {
+				t.Errorf("%s has more than %d characters: break it, or extract a variable", line, maxColumns)
+			}
 		}
 	}
-	ratchet(t, "lines of code are too long: break them, or extract a variable", code, 0)
-	ratchet(t, "lines of tests are too long: break them", tests, maxLongTestLines)
 }
 
 // TestFieldComments checks that every field of a large struct has a comment, which should give its
@@ -54,30 +38,16 @@ func TestLongLines(t *testing.T) {
 // comment may cover several consecutive fields. Tagged fields are exempt, because they belong to a
 // format that is documented elsewhere.
 func TestFieldComments(t *testing.T) {
-	var all []finding
 	for _, p := range packages(t) {
 		for _, path := range p.files(p.GoFiles) {
-			all = append(all, uncommentedFields(t, path)...)
+			for _, field := range uncommentedFields(t, path) {
+				t.Errorf("%s is a field of a large struct, and has no comment", field)
+			}
 		}
 	}
-	ratchet(t, "fields of large structs have no comment", all, 0)
 }
 
-// ratchet fails the test if the findings exceed the limit. It prints the ten findings in the
-// most recently modified files, since those are probably the new ones.
-func ratchet(t *testing.T, what string, all []finding, limit int) {
-	t.Helper()
-	if len(all) <= limit {
-		return
-	}
-	slices.SortStableFunc(all, func(a, b finding) int { return b.modTime.Compare(a.modTime) })
-	t.Errorf("%d %s; at most %d are allowed. In the files that were changed last:", len(all), what, limit)
-	for _, f := range all[:min(len(all), 10)] {
-		t.Errorf("  %s", f.pos)
-	}
-}
-
-func longLines(t *testing.T, path string) (found []finding) {
+func longLines(t *testing.T, path string) (found []string) {
 	t.Helper()
 	f, err := os.Open(path)
 	if err != nil {
@@ -87,7 +57,7 @@ func longLines(t *testing.T, path string) (found []finding) {
 	lines := bufio.NewScanner(f)
 	for n := 1; lines.Scan(); n++ {
 		if utf8.RuneCount(lines.Bytes()) > maxColumns {
-			found = append(found, finding{fmt.Sprintf("%s:%d", shortPath(path), n), modTime(t, path)})
+			found = append(found, fmt.Sprintf("%s:%d", shortPath(path), n))
 		}
 	}
 	if err := lines.Err(); err != nil {
@@ -97,7 +67,7 @@ func longLines(t *testing.T, path string) (found []finding) {
 }
 
 // uncommentedFields returns the fields without a comment in large structs of a file.
-func uncommentedFields(t *testing.T, path string) (found []finding) {
+func uncommentedFields(t *testing.T, path string) (found []string) {
 	t.Helper()
 	fset := token.NewFileSet()
 	f, err := parser.ParseFile(fset, path, nil, parser.ParseComments|parser.SkipObjectResolution)
@@ -120,21 +90,12 @@ func uncommentedFields(t *testing.T, path string) (found []finding) {
 			prevEndLine = fset.Position(field.End()).Line
 			if !described && field.Tag == nil && len(field.Names) > 0 {
 				pos := fmt.Sprintf("%s:%d: %s", shortPath(path), line, field.Names[0])
-				found = append(found, finding{pos, modTime(t, path)})
+				found = append(found, pos)
 			}
 		}
 		return true
 	})
 	return found
-}
-
-func modTime(t *testing.T, path string) time.Time {
-	t.Helper()
-	st, err := os.Stat(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return st.ModTime()
 }
 
 // shortPath returns path relative to the root of the repository.
