@@ -16,7 +16,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/access/keeper"
 	"mezzo/access/token"
-	"mezzo/agent/blobstore"
+	"mezzo/agent/volume/blobstore"
 	"mezzo/api/errs"
 	"mezzo/api/link"
 	"mezzo/api/repository"

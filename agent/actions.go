@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"mezzo/agent/core"
-	"mezzo/agent/task"
+	"mezzo/agent/core/task"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/internal/pause"

@@ -26,7 +26,6 @@ import (
 	"mezzo/access/channel"
 	"mezzo/access/keeper"
 	"mezzo/access/site"
-	"mezzo/agent/anonymous"
 	"mezzo/agent/core"
 	"mezzo/agent/diskguard"
 	"mezzo/agent/fetch"
@@ -34,7 +33,8 @@ import (
 	"mezzo/agent/httpapi"
 	"mezzo/agent/masterlink"
 	"mezzo/agent/sandbox"
-	"mezzo/agent/steps"
+	"mezzo/agent/volume/anonymous"
+	"mezzo/agent/volume/operation"
 	"mezzo/api/bounds"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
@@ -371,7 +371,7 @@ func (a *Agent) initLoopParts(d Deps) error {
 		return err
 	}
 	l.containers.anonymous = anonymous.New(anonymous.Config{WorkDir: cfg.WorkDir, Log: a.log, Gone: l.containers.isGone})
-	l.steps = steps.New(steps.Config{WorkDir: cfg.WorkDir, Log: a.log, Host: stepHost{l}, Gate: &l.containers.gate, Cgroups: d.Workers})
+	l.steps = operation.New(operation.Config{WorkDir: cfg.WorkDir, Log: a.log, Host: stepHost{l}, Gate: &l.containers.gate, Cgroups: d.Workers})
 	l.routes = newRouter(l, d)
 	l.containers.announce = l.routes.announce
 	l.usage = &usageMeter{

@@ -6,11 +6,11 @@ import (
 	"path/filepath"
 	"slices"
 
-	"mezzo/agent/anonymous"
 	"mezzo/agent/core"
 	"mezzo/agent/diskguard"
 	"mezzo/agent/launch"
 	"mezzo/agent/sandbox"
+	"mezzo/agent/volume/anonymous"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/api/labels"

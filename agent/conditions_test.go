@@ -9,8 +9,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/agent/core"
+	"mezzo/agent/core/task"
 	"mezzo/agent/health"
-	"mezzo/agent/task"
 	"mezzo/api/condition"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"

@@ -3,7 +3,7 @@ package agent
 import (
 	"cmp"
 
-	"mezzo/agent/contention"
+	"mezzo/agent/qos/contention"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	"mezzo/api/usage"

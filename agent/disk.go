@@ -11,13 +11,13 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"mezzo/agent/blobstore"
 	"mezzo/agent/core"
+	"mezzo/agent/core/task"
 	"mezzo/agent/diskguard"
 	"mezzo/agent/launch"
 	"mezzo/agent/sandbox"
 	"mezzo/agent/space"
-	"mezzo/agent/task"
+	"mezzo/agent/volume/blobstore"
 	"mezzo/agent/workdir"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"

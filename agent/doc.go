@@ -21,7 +21,7 @@
 //	disk        passes containers to package diskguard, and its verdicts to the core
 //	sandboxes   garbage-collects old sandboxes
 //	volumes     creates, checks and wipes the directories of persistent volumes
-//	steps       snapshots, restores and moves named volumes; see package steps
+//	steps       snapshots, restores and moves named volumes; see package operation
 //	conditions  finds out whether the agent is sick, and reports that to the master
 //	records     writes the history of ended tasks
 //	calls       tracks operator API calls that wait for the core's answer

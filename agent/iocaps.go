@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"mezzo/agent/iocap"
+	"mezzo/agent/qos/iocap"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/api/readable"

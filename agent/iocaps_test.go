@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"testing"
 
-	"mezzo/agent/iocap"
+	"mezzo/agent/qos/iocap"
 	"mezzo/api/ids"
 	"mezzo/isolator/disks"
 )

@@ -13,9 +13,9 @@ import (
 
 	"mezzo/agent/checkpoint"
 	"mezzo/agent/core"
+	"mezzo/agent/core/nested"
 	"mezzo/agent/health"
-	"mezzo/agent/lease"
-	"mezzo/agent/nested"
+	"mezzo/agent/masterlink/lease"
 	pb "mezzo/api/checkpoint"
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"mezzo/agent/core"
-	"mezzo/agent/lease"
+	"mezzo/agent/masterlink/lease"
 	"mezzo/api/link"
 	"mezzo/containerizer/daemon"
 )

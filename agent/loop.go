@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"mezzo/agent/core"
-	"mezzo/agent/steps"
-	"mezzo/agent/task"
+	"mezzo/agent/core/task"
+	"mezzo/agent/volume/operation"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/internal/liveness"
@@ -31,19 +31,19 @@ type loop struct {
 	core    *core.Core   // makes all decisions
 	journal *journal     // saves records, and delays the effects that rely on them
 
-	master     *uplink       // messages to the master
-	containers *containers   // launches, watches and removes containers
-	routes     *router       // the cluster network
-	executors  *executors    // event streams of custom executors
-	checks     *checks       // runs health checks and other checks
-	usage      *usageMeter   // resource usage and oversubscription
-	disk       *diskWatch    // disk space of containers
-	sandboxes  *collector    // removal of old sandboxes
-	volumes    *volumes      // directories of persistent volumes
-	steps      *steps.Runner // snapshots, restores and moves of named volumes; it has locks of its own
-	conditions *conditions   // whether the agent is sick
-	records    *recorder     // records of ended tasks
-	calls      *calls        // calls of the operator API that wait for the core's answer
+	master     *uplink           // messages to the master
+	containers *containers       // launches, watches and removes containers
+	routes     *router           // the cluster network
+	executors  *executors        // event streams of custom executors
+	checks     *checks           // runs health checks and other checks
+	usage      *usageMeter       // resource usage and oversubscription
+	disk       *diskWatch        // disk space of containers
+	sandboxes  *collector        // removal of old sandboxes
+	volumes    *volumes          // directories of persistent volumes
+	steps      *operation.Runner // snapshots, restores and moves of named volumes; it has locks of its own
+	conditions *conditions       // whether the agent is sick
+	records    *recorder         // records of ended tasks
+	calls      *calls            // calls of the operator API that wait for the core's answer
 
 	address  string     // the advertised address, "ip:port"
 	recovery recovery   // state saved by the previous agent process

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"mezzo/agent/lease"
+	"mezzo/agent/masterlink/lease"
 	"mezzo/api/ledger"
 	"mezzo/api/link"
 )

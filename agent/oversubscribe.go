@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"mezzo/agent/core"
-	"mezzo/agent/revocable"
-	"mezzo/agent/task"
+	"mezzo/agent/core/task"
+	"mezzo/agent/qos/revocable"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"

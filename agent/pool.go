@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"mezzo/agent/core"
-	"mezzo/agent/eviction"
-	"mezzo/agent/steps"
-	"mezzo/agent/task"
+	"mezzo/agent/core/task"
+	"mezzo/agent/qos/eviction"
+	"mezzo/agent/volume/operation"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/readable"
@@ -31,7 +31,7 @@ type Protection struct {
 	Disks    []disks.Disk
 	IOCapper IOCapper
 	// Workers creates the cgroups, in Pool, of the processes that work on volumes.
-	Workers steps.Cgroups
+	Workers operation.Cgroups
 }
 
 // Pool is the cgroup that holds all containers of an agent. *cgroups2.Isolator implements it, and describes the methods.
@@ -54,7 +54,7 @@ type poolGuard struct {
 	pool       Pool
 	policy     *eviction.Policy
 	containers *containers
-	steps      *steps.Runner
+	steps      *operation.Runner
 	step       func(core.Event)
 
 	before     samples // the previous round

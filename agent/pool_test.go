@@ -3,7 +3,7 @@ package agent
 import (
 	"testing"
 
-	"mezzo/agent/eviction"
+	"mezzo/agent/qos/eviction"
 	"mezzo/api/ids"
 	"mezzo/isolator"
 )

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"mezzo/agent/core"
+	"mezzo/agent/core/task"
 	"mezzo/agent/history"
 	"mezzo/agent/launch"
-	"mezzo/agent/task"
 	"mezzo/api/errs"
 	pb "mezzo/api/history"
 	"mezzo/api/ids"

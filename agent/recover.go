@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"mezzo/agent/core"
-	"mezzo/agent/lease"
+	"mezzo/agent/masterlink/lease"
 	"mezzo/api/checkpoint"
 	"mezzo/api/errs"
 	"mezzo/api/ids"

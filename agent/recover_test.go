@@ -20,7 +20,7 @@ import (
 
 	"mezzo/agent/checkpoint"
 	"mezzo/agent/core"
-	"mezzo/agent/lease"
+	"mezzo/agent/masterlink/lease"
 	records "mezzo/api/checkpoint"
 	"mezzo/api/errs"
 	"mezzo/api/history"

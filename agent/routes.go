@@ -15,7 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/agent/core"
-	"mezzo/agent/task"
+	"mezzo/agent/core/task"
 	"mezzo/agent/traffic"
 	"mezzo/api/ids"
 	"mezzo/api/link"

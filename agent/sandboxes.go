@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"mezzo/agent/core"
+	"mezzo/agent/core/task"
 	"mezzo/agent/diskguard"
 	"mezzo/agent/history"
 	"mezzo/agent/httpapi"
 	"mezzo/agent/sandbox"
-	"mezzo/agent/task"
 	"mezzo/api/resources"
 	"mezzo/internal/diskspace"
 	"mezzo/internal/tenantfs"

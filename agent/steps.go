@@ -6,11 +6,11 @@ import (
 	"slices"
 	"time"
 
-	"mezzo/agent/copies"
 	"mezzo/agent/core"
+	"mezzo/agent/core/task"
 	"mezzo/agent/launch"
-	"mezzo/agent/steps"
-	"mezzo/agent/task"
+	"mezzo/agent/volume/copies"
+	"mezzo/agent/volume/operation"
 	"mezzo/agent/workdir"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
@@ -19,15 +19,15 @@ import (
 	"mezzo/isolator/freezer"
 )
 
-// stepHost implements steps.Host. Its methods are called from the steps' goroutines.
+// stepHost implements operation.Host. Its methods are called from the steps' goroutines.
 type stepHost struct{ l *loop }
 
 func (h stepHost) view(ctx context.Context) (*core.View, error) {
 	return ask(ctx, h.l.inbox, h.l.core.View)
 }
 
-// Users implements steps.Host.
-func (h stepHost) Users(ctx context.Context, o workdir.Owner, of []copies.Volume) ([]steps.User, error) {
+// Users implements operation.Host.
+func (h stepHost) Users(ctx context.Context, o workdir.Owner, of []copies.Volume) ([]operation.User, error) {
 	v, err := h.view(ctx)
 	if err != nil {
 		return nil, err
@@ -44,11 +44,11 @@ func (h stepHost) Users(ctx context.Context, o workdir.Owner, of []copies.Volume
 }
 
 // usersOf returns the users of an owner's volumes. holders are the containers that have one of them as an anonymous volume.
-func usersOf(v *core.View, o workdir.Owner, names []string, holders []ids.ContainerID) (users []steps.User) {
+func usersOf(v *core.View, o workdir.Owner, names []string, holders []ids.ContainerID) (users []operation.User) {
 	hasOne := func(mounted []string) bool {
 		return slices.ContainsFunc(mounted, func(name string) bool { return slices.Contains(names, name) })
 	}
-	add := func(u steps.User, c *v1.ContainerInfo, anonymous []string) {
+	add := func(u operation.User, c *v1.ContainerInfo, anonymous []string) {
 		id := u.Containers[0]
 		u.Writes = hasOne(launch.WritableVolumes(c)) || hasOne(anonymous) || slices.Contains(holders, id)
 		if !u.Writes && !hasOne(launch.NamedVolumes(c)) {
@@ -65,7 +65,7 @@ func usersOf(v *core.View, o workdir.Owner, names []string, holders []ids.Contai
 	for _, f := range v.Frameworks {
 		for _, t := range f.Tasks {
 			if !t.Custom && (t.Exists || t.State != task.Done) && workdir.OwnerOf(f.Info, t.Info.GetResources()) == o {
-				u := steps.User{
+				u := operation.User{
 					Name: "task " + t.Info.GetTaskId().GetValue(), Containers: []ids.ContainerID{t.Container},
 					Ended: t.State == task.Done, CPUMilli: t.Limits.CPURequestMilli,
 				}
@@ -74,7 +74,7 @@ func usersOf(v *core.View, o workdir.Owner, names []string, holders []ids.Contai
 		}
 		for _, x := range f.Executors {
 			if x.Exists && workdir.OwnerOf(f.Info, x.Info.GetResources()) == o {
-				u := steps.User{
+				u := operation.User{
 					Name: "executor " + x.Info.GetExecutorId().GetValue(), Containers: []ids.ContainerID{x.Container}, CPUMilli: x.Limits.CPURequestMilli,
 				}
 				for _, t := range f.Tasks {
@@ -87,12 +87,12 @@ func usersOf(v *core.View, o workdir.Owner, names []string, holders []ids.Contai
 		}
 	}
 	for _, id := range holders { // The Keeper may still remove such a volume as unused.
-		users = append(users, steps.User{Name: "container " + string(id), Containers: []ids.ContainerID{id}, Writes: true, Ended: true})
+		users = append(users, operation.User{Name: "container " + string(id), Containers: []ids.ContainerID{id}, Writes: true, Ended: true})
 	}
 	return users
 }
 
-// Cgroup implements steps.Host.
+// Cgroup implements operation.Host.
 func (h stepHost) Cgroup(ctx context.Context, id ids.ContainerID) (freezer.Cgroup, error) {
 	ctx, cancel := context.WithTimeout(ctx, signalTimeout)
 	defer cancel()
@@ -112,8 +112,8 @@ func (h stepHost) Cgroup(ctx context.Context, id ids.ContainerID) (freezer.Cgrou
 		"for its snapshot: %w", errs.Text(err), errs.Unsupported)
 }
 
-// Enter implements steps.Host.
-func (h stepHost) Enter(ctx context.Context, principal, id string) (steps.Exec, error) {
+// Enter implements operation.Host.
+func (h stepHost) Enter(ctx context.Context, principal, id string) (operation.Exec, error) {
 	v, err := h.view(ctx)
 	if err != nil {
 		return nil, err
@@ -132,18 +132,18 @@ func (h stepHost) Enter(ctx context.Context, principal, id string) (steps.Exec, 
 	return nil, fmt.Errorf("task %.200s: %w", id, errs.NotFound)
 }
 
-// MinFree implements steps.Host.
+// MinFree implements operation.Host.
 func (h stepHost) MinFree(principal string) float64 {
 	return max(h.l.containers.minFree, h.l.disk.guard.MinFree(principal))
 }
 
-// PrepareCopy implements steps.Host.
+// PrepareCopy implements operation.Host.
 func (h stepHost) PrepareCopy(dir string) { h.l.disk.guard.PrepareCopy(dir) }
 
-// SweepMoves implements steps.Host.
+// SweepMoves implements operation.Host.
 func (h stepHost) SweepMoves(now time.Time) error { return h.l.disk.blobs.Sweep(now) }
 
-// Changed implements steps.Host.
+// Changed implements operation.Host.
 func (h stepHost) Changed(dir string) { h.l.disk.guard.Remeasure(dir) }
 
 // passage records the keys of the Gate that one launch has entered. Only the launch's worker uses it.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"mezzo/agent/core"
-	"mezzo/agent/lease"
+	"mezzo/agent/masterlink/lease"
 	"mezzo/api/features"
 	"mezzo/api/ids"
 	"mezzo/api/link"

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"mezzo/agent/lease"
+	"mezzo/agent/masterlink/lease"
 	pb "mezzo/api/checkpoint"
 )
 

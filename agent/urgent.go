@@ -2,7 +2,7 @@ package agent
 
 import (
 	"mezzo/agent/core"
-	"mezzo/agent/task"
+	"mezzo/agent/core/task"
 	"mezzo/api/ids"
 	"mezzo/api/mesos/v1/executor"
 )

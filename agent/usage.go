@@ -8,11 +8,11 @@ import (
 	"os"
 	"time"
 
-	"mezzo/agent/contention"
 	"mezzo/agent/core"
 	"mezzo/agent/diskguard"
-	"mezzo/agent/meter"
-	"mezzo/agent/steps"
+	"mezzo/agent/qos/contention"
+	"mezzo/agent/qos/meter"
+	"mezzo/agent/volume/operation"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/api/link"
@@ -34,7 +34,7 @@ type usageMeter struct {
 	onFinalUsage func(ids.ContainerID, *usage.ContainerUsage) // receives a task's final usage
 	step         func(core.Event)                             // gives an event, such as an eviction, to the core
 	disk         func() *diskguard.Status                     // returns the newest measurements of disk space
-	steps        *steps.Runner                                // has the workers, which are sampled like task groups
+	steps        *operation.Runner                            // has the workers, which are sampled like task groups
 
 	busy    bool                                // samples are being taken
 	reports pace                                // decides when the next report to the master is due

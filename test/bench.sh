@@ -57,7 +57,7 @@ for name in ${*:-allocator parts replog launch api scale services sharing securi
 			-image "${IMAGE_MIB:-256}" ${NO_LIMITS:+-no_limits} ${KEEP:+-keep} ;;
 	volumes) test/deps.sh native long && MEZZO_TEST_LONG=1 MEZZO_TEST_REQUIRED=1 MEZZO_BIN=$PWD/bin/mezzo go test ./test/volumes -v -count=1 -timeout 0 \
 		-run "TestMeasure/${ONLY:-}" -measure "${SCALE:-68}" | tee bin/volumes.log | sed -n 's/.* FIGURE //p; /^ok\|FAIL/p' &&
-		bench 1x ./agent/snapshot ;;
+		bench 1x ./agent/volume/snapshot ;;
 	page) go build -o bin/scalebench ./test/bench/scale && bin/scalebench -agents "${AGENTS:-10000}" -only page -window 30s $([ -n "${STAY:-}" ] && echo -stay || echo -closed) ;;
 	*)
 		echo "bench: unknown benchmark $name; choose from allocator, parts, replog, launch, run, api, scale, services, queue, sharing, security, agent, network, isolation, peers, volumes, page" >&2

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"mezzo/agent/task"
+	"mezzo/agent/core/task"
 	"mezzo/internal/timers"
 )
 

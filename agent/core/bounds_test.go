@@ -9,8 +9,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"mezzo/agent/nested"
-	"mezzo/agent/operation"
+	"mezzo/agent/core/nested"
+	"mezzo/agent/core/operation"
 	"mezzo/api/bounds"
 	"mezzo/api/checkpoint"
 	"mezzo/api/errs"

@@ -1,7 +1,7 @@
 package core
 
 import (
-	"mezzo/agent/nested"
+	"mezzo/agent/core/nested"
 	"mezzo/api/grant"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"mezzo/agent/task"
+	"mezzo/agent/core/task"
 )
 
 // Check verifies the invariants listed in doc.go, and that the core's lists and maps agree with each

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"time"
 
+	"mezzo/agent/core/nested"
+	"mezzo/agent/core/task"
 	"mezzo/agent/launch"
-	"mezzo/agent/nested"
-	"mezzo/agent/task"
 	"mezzo/api/errs"
 	"mezzo/api/grant"
 	"mezzo/api/ids"

@@ -7,10 +7,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/access"
+	"mezzo/agent/core/nested"
+	"mezzo/agent/core/operation"
+	"mezzo/agent/core/task"
 	"mezzo/agent/launch"
-	"mezzo/agent/nested"
-	"mezzo/agent/operation"
-	"mezzo/agent/task"
 	"mezzo/api/bounds"
 	"mezzo/api/ids"
 	"mezzo/api/ledger"

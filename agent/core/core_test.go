@@ -10,8 +10,8 @@ import (
 	"github.com/cockroachdb/datadriven"
 	"google.golang.org/protobuf/proto"
 
-	"mezzo/agent/nested"
-	"mezzo/agent/task"
+	"mezzo/agent/core/nested"
+	"mezzo/agent/core/task"
 	"mezzo/api/ids"
 	"mezzo/api/labels"
 	"mezzo/api/link"

@@ -14,7 +14,7 @@
 //	   └─────▶ LaunchFailed
 //
 // The owner decides how to react to each event. Tasks and executors use the state machines in
-// mezzo/agent/task, and callers' containers are handled by mezzo/agent/nested.
+// mezzo/agent/core/task, and callers' containers are handled by mezzo/agent/core/nested.
 //
 // # Tasks
 //

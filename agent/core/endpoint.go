@@ -3,7 +3,7 @@ package core
 import (
 	"iter"
 
-	"mezzo/agent/task"
+	"mezzo/agent/core/task"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 )

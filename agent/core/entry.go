@@ -8,10 +8,10 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/agent/core/task"
+	"mezzo/agent/core/updates"
 	"mezzo/agent/launch"
 	"mezzo/agent/probe"
-	"mezzo/agent/task"
-	"mezzo/agent/updates"
 	"mezzo/agent/workdir"
 	"mezzo/api/bounds"
 	"mezzo/api/grant"

@@ -3,9 +3,9 @@ package core
 import (
 	"time"
 
+	"mezzo/agent/core/task"
 	"mezzo/agent/launch"
 	"mezzo/agent/probe"
-	"mezzo/agent/task"
 	"mezzo/agent/workdir"
 	"mezzo/api/grant"
 	"mezzo/api/ids"

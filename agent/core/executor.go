@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"mezzo/agent/core/nested"
+	"mezzo/agent/core/task"
 	"mezzo/agent/launch"
-	"mezzo/agent/nested"
-	"mezzo/agent/task"
 	"mezzo/api/errs"
 	"mezzo/api/grant"
 	"mezzo/api/ids"

@@ -7,8 +7,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"mezzo/agent/task"
-	"mezzo/agent/updates"
+	"mezzo/agent/core/task"
+	"mezzo/agent/core/updates"
 	"mezzo/api/bounds"
 	"mezzo/api/errs"
 	"mezzo/api/ids"

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"mezzo/agent/task"
+	"mezzo/agent/core/task"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"

@@ -5,7 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"mezzo/agent/task"
+	"mezzo/agent/core/task"
 	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 )

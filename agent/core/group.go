@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
+	"mezzo/agent/core/task"
 	"mezzo/agent/launch"
-	"mezzo/agent/task"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/api/link"

@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"slices"
 
-	"mezzo/agent/task"
+	"mezzo/agent/core/task"
 	"mezzo/api/ids"
 	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"

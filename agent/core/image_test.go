@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"mezzo/agent/core/task"
 	"mezzo/agent/probe"
-	"mezzo/agent/task"
 	"mezzo/api/ids"
 	"mezzo/api/labels"
 	"mezzo/api/link"

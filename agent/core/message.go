@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"mezzo/agent/core/task"
+	"mezzo/agent/core/updates"
 	"mezzo/agent/launch"
-	"mezzo/agent/task"
-	"mezzo/agent/updates"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/api/link"

@@ -8,9 +8,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/access"
+	"mezzo/agent/core/nested"
+	"mezzo/agent/core/task"
 	"mezzo/agent/launch"
-	"mezzo/agent/nested"
-	"mezzo/agent/task"
 	"mezzo/agent/workdir"
 	"mezzo/api/errs"
 	"mezzo/api/grant"

@@ -6,8 +6,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"mezzo/agent/nested"
-	"mezzo/agent/task"
+	"mezzo/agent/core/nested"
+	"mezzo/agent/core/task"
 	"mezzo/api/checkpoint"
 	"mezzo/api/errs"
 	"mezzo/api/ids"

@@ -5,7 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"mezzo/agent/operation"
+	"mezzo/agent/core/operation"
 	"mezzo/agent/workdir"
 	"mezzo/api/checkpoint"
 	"mezzo/api/errs"

@@ -1,9 +1,9 @@
 package core
 
 import (
+	"mezzo/agent/core/task"
 	"mezzo/agent/launch"
 	"mezzo/agent/probe"
-	"mezzo/agent/task"
 	v1 "mezzo/api/mesos/v1"
 )
 

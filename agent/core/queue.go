@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"strings"
 
-	"mezzo/agent/updates"
+	"mezzo/agent/core/updates"
 	"mezzo/api/bounds"
 	"mezzo/api/errs"
 	"mezzo/api/ids"

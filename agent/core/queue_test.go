@@ -8,7 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"mezzo/agent/updates"
+	"mezzo/agent/core/updates"
 	"mezzo/api/checkpoint"
 	"mezzo/api/ids"
 	"mezzo/api/link"

@@ -11,8 +11,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
 
-	"mezzo/agent/nested"
-	"mezzo/agent/task"
+	"mezzo/agent/core/nested"
+	"mezzo/agent/core/task"
 	"mezzo/api/checkpoint"
 	"mezzo/api/ids"
 	"mezzo/api/link"

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
+	"mezzo/agent/core/nested"
+	"mezzo/agent/core/task"
 	"mezzo/agent/launch"
-	"mezzo/agent/nested"
-	"mezzo/agent/task"
 	"mezzo/api/checkpoint"
 	"mezzo/api/errs"
 	"mezzo/api/ids"

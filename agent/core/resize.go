@@ -7,8 +7,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/agent/core/task"
 	"mezzo/agent/launch"
-	"mezzo/agent/task"
 	"mezzo/api/checkpoint"
 	"mezzo/api/errs"
 	"mezzo/api/labels"

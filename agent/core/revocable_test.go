@@ -3,7 +3,7 @@ package core
 import (
 	"testing"
 
-	"mezzo/agent/task"
+	"mezzo/agent/core/task"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/resources"
 	"mezzo/isolator"

@@ -3,8 +3,8 @@ package core
 import (
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/agent/core/task"
 	"mezzo/agent/launch"
-	"mezzo/agent/task"
 	"mezzo/api/ledger"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"

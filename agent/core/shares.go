@@ -5,7 +5,7 @@ package core
 import (
 	"cmp"
 
-	"mezzo/agent/nested"
+	"mezzo/agent/core/nested"
 	"mezzo/api/bounds"
 	"mezzo/api/ids"
 	"mezzo/api/ledger"

@@ -3,7 +3,7 @@ package core
 import (
 	"cmp"
 
-	"mezzo/agent/task"
+	"mezzo/agent/core/task"
 	"mezzo/agent/workdir"
 	"mezzo/api/grant"
 	"mezzo/api/ids"

@@ -16,8 +16,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mezzo/agent/copies"
 	"mezzo/agent/space"
+	"mezzo/agent/volume/copies"
 	"mezzo/agent/workdir"
 	"mezzo/api/errs"
 	"mezzo/api/ids"

@@ -12,9 +12,9 @@ import (
 	"sync"
 	"time"
 
-	"mezzo/agent/copies"
 	"mezzo/agent/sandbox"
 	"mezzo/agent/space"
+	"mezzo/agent/volume/copies"
 	"mezzo/api/errs"
 	"mezzo/api/readable"
 	"mezzo/api/teams"

@@ -15,9 +15,9 @@ import (
 
 	"mezzo/access"
 	"mezzo/access/guard"
+	"mezzo/agent/core/task"
 	"mezzo/agent/launch"
 	"mezzo/agent/sandbox"
-	"mezzo/agent/task"
 	"mezzo/agent/workdir"
 	"mezzo/api/backup"
 	"mezzo/api/errs"

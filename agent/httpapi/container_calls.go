@@ -11,8 +11,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/agent/core"
-	"mezzo/agent/nested"
-	"mezzo/agent/session"
+	"mezzo/agent/core/nested"
+	"mezzo/agent/httpapi/session"
 	"mezzo/api/codec"
 	"mezzo/api/errs"
 	"mezzo/api/grant"

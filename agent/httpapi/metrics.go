@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"mezzo/agent/core"
+	"mezzo/agent/core/task"
 	"mezzo/agent/health"
-	"mezzo/agent/task"
 	"mezzo/api/errs"
 	"mezzo/api/resources"
 	"mezzo/internal/flags"

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"mezzo/agent/core"
-	"mezzo/agent/task"
+	"mezzo/agent/core/task"
 	"mezzo/api/bounds"
 	"mezzo/api/codec"
 	"mezzo/api/errs"

@@ -3,7 +3,7 @@ package httpapi
 import (
 	"net/http"
 
-	"mezzo/agent/task"
+	"mezzo/agent/core/task"
 )
 
 // operationModel is the JSON form of a container launch or removal that is in progress.

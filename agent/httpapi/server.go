@@ -13,10 +13,10 @@ import (
 
 	"mezzo/access"
 	"mezzo/access/guard"
-	"mezzo/agent/copies"
 	"mezzo/agent/core"
-	"mezzo/agent/session"
-	"mezzo/agent/steps"
+	"mezzo/agent/httpapi/session"
+	"mezzo/agent/volume/copies"
+	"mezzo/agent/volume/operation"
 	"mezzo/api/backup"
 	"mezzo/api/condition"
 	"mezzo/api/history"
@@ -65,7 +65,7 @@ type Config struct {
 	// PrepareImport is called for the empty directory that an import is about to fill. It may be nil.
 	PrepareImport func(dir string)
 	// Steps performs the masters' steps on volumes, and Gate keeps imports and removals apart from them. Both may be nil.
-	Steps *steps.Runner
+	Steps *operation.Runner
 	Gate  *copies.Gate
 	// AwaitVolume waits until the agent has no work left on the volume in a directory. It fails if the volume's disk is missing.
 	AwaitVolume func(ctx context.Context, dir string) error

@@ -26,8 +26,8 @@ import (
 
 	"mezzo/access/guard"
 	"mezzo/agent/core"
+	"mezzo/agent/core/task"
 	"mezzo/agent/fetch"
-	"mezzo/agent/task"
 	"mezzo/api/codec"
 	"mezzo/api/errs"
 	"mezzo/api/ids"

@@ -12,9 +12,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/agent/core/task"
+	"mezzo/agent/httpapi/session"
 	"mezzo/agent/launch"
-	"mezzo/agent/session"
-	"mezzo/agent/task"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/api/intake"

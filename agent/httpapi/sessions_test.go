@@ -8,7 +8,7 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"mezzo/agent/session"
+	"mezzo/agent/httpapi/session"
 	"mezzo/api/codec"
 	"mezzo/api/errs"
 	"mezzo/api/ids"

@@ -10,7 +10,7 @@ import (
 	"mezzo/agent/diskguard"
 	"mezzo/agent/fetch"
 	"mezzo/agent/launch"
-	"mezzo/agent/meter"
+	"mezzo/agent/qos/meter"
 	"mezzo/agent/workdir"
 	"mezzo/api/condition"
 	"mezzo/api/ids"

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"mezzo/agent/core"
-	"mezzo/agent/task"
+	"mezzo/agent/core/task"
 	"mezzo/agent/workdir"
 	"mezzo/api/ids"
 	"mezzo/api/legacy"

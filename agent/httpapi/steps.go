@@ -13,7 +13,7 @@ import (
 	"mezzo/access"
 	"mezzo/access/authority"
 	"mezzo/access/channel"
-	"mezzo/agent/steps"
+	"mezzo/agent/volume/operation"
 	"mezzo/agent/workdir"
 	"mezzo/api/errs"
 	"mezzo/api/teams"
@@ -78,7 +78,7 @@ func (s stepAPI) put(w http.ResponseWriter, r *http.Request, id string) error {
 			return fmt.Errorf("wait %.40q: want a duration such as 20s: %w", text, errs.Invalid)
 		}
 	}
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, steps.MaxOrderBytes))
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, operation.MaxOrderBytes))
 	if err != nil {
 		return fmt.Errorf("read the order: %w: %w", err, errs.Invalid)
 	}

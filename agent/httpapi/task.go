@@ -10,7 +10,7 @@ import (
 	"mezzo/access"
 	"mezzo/access/guard"
 	"mezzo/agent/core"
-	"mezzo/agent/task"
+	"mezzo/agent/core/task"
 	"mezzo/agent/workdir"
 	"mezzo/api/errs"
 	"mezzo/api/history"

@@ -17,8 +17,8 @@ import (
 
 	"github.com/coder/websocket"
 
-	"mezzo/agent/task"
-	"mezzo/agent/tasklog"
+	"mezzo/agent/core/task"
+	"mezzo/agent/sandbox/tasklog"
 	"mezzo/api/errs"
 	"mezzo/api/history"
 	"mezzo/api/ids"

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"mezzo/agent/session"
+	"mezzo/agent/httpapi/session"
 	"mezzo/api/ids"
 	"mezzo/containerizer"
 )

@@ -9,9 +9,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/access"
+	"mezzo/agent/core/task"
 	"mezzo/agent/launch"
 	"mezzo/agent/sandbox"
-	"mezzo/agent/task"
 	"mezzo/agent/workdir"
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"

@@ -429,7 +429,7 @@ func (x *Task) GetGrant() *grant.Grant {
 // it or reports it.
 type Life struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	State uint32                 `protobuf:"varint,1,opt,name=state,proto3" json:"state,omitempty"` // as in package agent/task
+	State uint32                 `protobuf:"varint,1,opt,name=state,proto3" json:"state,omitempty"` // as in package agent/core/task
 	// The state, reason and message that the task gets when a kill in progress ends it.
 	EndState                int32            `protobuf:"varint,2,opt,name=end_state,json=endState,proto3" json:"end_state,omitempty"`          // a mesos.v1.TaskState
 	EndReason               *int32           `protobuf:"varint,3,opt,name=end_reason,json=endReason,proto3,oneof" json:"end_reason,omitempty"` // a mesos.v1.TaskStatus.Reason

@@ -8,7 +8,7 @@
 // When invoked as mesos-master, mesos-agent, mesos-slave or mesos-local, it runs that
 // daemon directly. The same binary also serves as each container's logger process: the init function
 // of package containerizer/logger then takes over before main runs. In containers it runs as package internal/tasktool.
-// An agent starts it as package agent/steps/worker for each snapshot or restore.
+// An agent starts it as package agent/volume/operation/worker for each snapshot or restore.
 //
 // This package only wires the others together: it turns flags into the Config of each
 // component, creates the real dependencies, and cancels contexts on signals. Daemons log to
@@ -24,8 +24,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/access/socket"
-	"mezzo/agent/steps"
-	"mezzo/agent/steps/worker"
+	"mezzo/agent/volume/operation"
+	"mezzo/agent/volume/operation/worker"
 	"mezzo/cli"
 	"mezzo/cmd/internal/program"
 	_ "mezzo/internal/startheap" // saves each command three garbage collections
@@ -61,7 +61,7 @@ func run(p process) int {
 		return newAgent(p, filepath.Base(p.args[0])).main(p.args[1:])
 	case tasktool.Name:
 		return tasktool.Main(p.args[1:], p.stdin, p.stdout, p.stderr)
-	case steps.WorkerName:
+	case operation.WorkerName:
 		return worker.Main(p.stdin, p.stdout)
 	case "mesos-local":
 		return newLocal(p, "mesos-local").main(p.args[1:])

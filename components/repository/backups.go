@@ -20,12 +20,12 @@ import (
 	"filippo.io/age"
 	"github.com/kopia/kopia/repo/blob"
 
-	"mezzo/agent/snapshot/storage"
 	backupapi "mezzo/api/backup"
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/repository"
 	"mezzo/api/volumes"
+	repoclient "mezzo/client/repository"
 	"mezzo/internal/liveness"
 	"mezzo/internal/pause"
 )
@@ -202,12 +202,12 @@ func isAt(a Agent, s volumes.Store) bool {
 	return a.Store.Agent == s.Agent || a.Store.Host == s.Host && a.Store.Port == s.Port
 }
 
-func (s *Server) openBackups(ctx context.Context, all *settings, at Agent) (*storage.Storage, error) {
+func (s *Server) openBackups(ctx context.Context, all *settings, at Agent) (*repoclient.Storage, error) {
 	a, err := s.reach(ctx, all, api.Name{Kind: api.Masters}, at.Store.S3, at.Addr)
 	if err != nil {
 		return nil, err
 	}
-	return storage.New(a)
+	return repoclient.New(a)
 }
 
 // backUpTo stores a backup on an agent, or in the bucket that at.Store names, and reads it back.
@@ -259,14 +259,14 @@ func (s *settings) failedIn(store volumes.Store) (count int) {
 }
 
 // discard tries to delete the file of a failed backup, and reports whether the file is gone.
-func discard(ctx context.Context, place *storage.Storage, name string) bool {
+func discard(ctx context.Context, place *repoclient.Storage, name string) bool {
 	ctx, cancel := context.WithTimeout(ctx, liveness.Suspect)
 	defer cancel()
 	return place.DeleteBlob(ctx, blob.ID(name)) == nil
 }
 
 // store writes an encrypted backup, checks it, and returns its size. The size is 0 after an error.
-func (s *Server) store(ctx context.Context, place *storage.Storage, name, key string) (int64, error) {
+func (s *Server) store(ctx context.Context, place *repoclient.Storage, name, key string) (int64, error) {
 	from, to := io.Pipe()
 	written, sum := make(chan error, 1), sha256.New()
 	go func() {
@@ -303,7 +303,7 @@ func (s *Server) encrypt(ctx context.Context, w io.Writer, key string) error {
 
 // check reads a stored backup as a restore would, and returns its size. sum is the SHA-256 of the file that was sent:
 // the key opens older backups too, so a store could return one of those.
-func check(ctx context.Context, place *storage.Storage, name, key string, sum []byte) (int64, error) {
+func check(ctx context.Context, place *repoclient.Storage, name, key string, sum []byte) (int64, error) {
 	identity, err := age.NewScryptIdentity(key)
 	if err != nil {
 		return 0, err

@@ -14,10 +14,10 @@ import (
 
 	"github.com/kopia/kopia/repo/blob"
 
-	"mezzo/agent/snapshot/storage"
 	"mezzo/api/errs"
 	"mezzo/api/lazy"
 	api "mezzo/api/repository"
+	repoclient "mezzo/client/repository"
 )
 
 // The bounds of the settings.
@@ -169,7 +169,7 @@ const tryTimeout = 20 * time.Second
 //
 // Errors: errs.Invalid, also if the server is away, because the operator should decide whether to try again.
 func tryBucket(ctx context.Context, b api.Setting) error {
-	place, err := storage.New(bucketAccess(b, "check"))
+	place, err := repoclient.New(bucketAccess(b, "check"))
 	if err != nil {
 		return err
 	}
@@ -177,7 +177,7 @@ func tryBucket(ctx context.Context, b api.Setting) error {
 	ctx, cancel := context.WithTimeout(ctx, tryTimeout)
 	defer cancel()
 	id := rand.Text()
-	if err = place.PutBlob(ctx, blob.ID(id), storage.Bytes(id), blob.PutOptions{}); err == nil {
+	if err = place.PutBlob(ctx, blob.ID(id), repoclient.Bytes(id), blob.PutOptions{}); err == nil {
 		err = cmp.Or(readsBack(ctx, place, id), place.DeleteBlob(ctx, blob.ID(id)))
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
@@ -190,7 +190,7 @@ func tryBucket(ctx context.Context, b api.Setting) error {
 }
 
 // readsBack checks that an object whose content is its ID can be listed and read.
-func readsBack(ctx context.Context, place *storage.Storage, id string) error {
+func readsBack(ctx context.Context, place *repoclient.Storage, id string) error {
 	listed, err := blob.ListAllBlobs(ctx, place, blob.ID(id))
 	if err != nil {
 		return err

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"mezzo/agent/core"
+	"mezzo/agent/core/task"
 	"mezzo/agent/probe"
-	"mezzo/agent/task"
 	"mezzo/agent/traffic"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"

@@ -10,7 +10,7 @@ import (
 // renewInterval is the time between the answer to a request for a renewal and the next request.
 const renewInterval = 4 * time.Second
 
-// lease is a model of a container's lease and its guard; see package agent/lease. Only a loss of power stops the guard.
+// lease is a model of a container's lease and its guard; see package agent/masterlink/lease. Only a loss of power stops the guard.
 type lease struct {
 	length   time.Duration // 0 if the container has no lease
 	deadline time.Duration // as an uptime of its machine

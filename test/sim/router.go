@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"mezzo/agent/core"
-	"mezzo/agent/task"
+	"mezzo/agent/core/task"
 	"mezzo/agent/traffic"
 	"mezzo/api/link"
 	"mezzo/api/routes"

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"mezzo/agent/standstill"
-	"mezzo/agent/steps"
+	"mezzo/agent/volume/operation"
+	"mezzo/agent/volume/quiesce"
 	"mezzo/api/volumes"
 	"mezzo/internal/testenv"
 	"mezzo/isolator/freezer"
@@ -38,7 +38,7 @@ func catch(t *testing.T, a *agent, c freezer.Cgroup, take volumes.Take) (s *step
 	t.Helper()
 	testenv.Until(t, "a worker is stopped during a pause", func() bool {
 		s = a.take(take, "a", "b")
-		for worker = 0; worker == 0; worker = a.child(steps.WorkerName) {
+		for worker = 0; worker == 0; worker = a.child(operation.WorkerName) {
 			if s.ask(t, "0s").Ended {
 				return false
 			}
@@ -152,7 +152,7 @@ func TestCrashes(t *testing.T) {
 	})
 	t.Run("the thawer is killed too", func(t *testing.T) {
 		catch(t, a, c, endless)
-		_ = syscall.Kill(a.child(standstill.ThawerName), syscall.SIGKILL)
+		_ = syscall.Kill(a.child(quiesce.ThawerName), syscall.SIGKILL)
 		a.Daemon.Kill()
 		restart(t)
 		a.awaitGrowth(t, "b")

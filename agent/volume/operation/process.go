@@ -1,0 +1,228 @@
+package operation
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"runtime"
+	"syscall"
+	"time"
+
+	"mezzo/api/volumes"
+)
+
+// WorkerName is the program name that makes this program a worker.
+const WorkerName = "mezzo-volume-worker"
+
+// Job is the first line that a worker reads from its stdin, as JSON. Each further line answers one Call. The worker exits when
+// its stdin ends.
+type Job struct {
+	Step    volumes.Step
+	Access  []volumes.Access
+	Places  []Place // for each volume of a Take, or for the incoming copy of a Fetch
+	MinFree float64 // the fraction of the disk that must stay free
+	// ScratchDir is set for a frozen snapshot. The worker then makes its Calls, and the agent limits the pause.
+	ScratchDir string
+}
+
+// Place has the directories of one copy of a volume.
+type Place struct {
+	Dir      string // its files
+	StateDir string // what the worker remembers for the next step
+}
+
+// Message is a line that a worker writes to its stdout, as JSON. The last one has a Report that has ended.
+type Message struct {
+	Call   Call `json:",omitempty"` // if it is set, the worker waits for an answer, and Report is empty
+	Report volumes.Report
+	// Moved is set if the worker has made progress since its last Report, also if that does not show in this one.
+	Moved bool `json:",omitempty"`
+}
+
+// Call asks the agent to do something to the volumes' writers. If that fails, the agent kills the worker.
+type Call string
+
+// The calls, in their order.
+const (
+	Prepare Call = "prepare" // run the Before hooks
+	Freeze  Call = "freeze"
+	Thaw    Call = "thaw"
+)
+
+const (
+	// Heartbeat is how often a worker sends a Message.
+	Heartbeat = time.Second
+	// maxSilence is how long the agent waits for one.
+	maxSilence = 2 * time.Minute
+	// maxMessageBytes is enough for a List of 30,000 snapshots.
+	maxMessageBytes = 8 << 20
+)
+
+// Tests shorten these.
+var (
+	// maxStall is how long a worker may go without progress. A single system call shows none, and a sync of all that a worker
+	// can keep in memory may take minutes.
+	maxStall = 10 * time.Minute
+	// maxExit is how long the agent waits for the exit of a worker that it has killed.
+	maxExit = 10 * time.Second
+)
+
+// workerEnv returns a worker's environment: its limits, and the agent's settings for reaching S3.
+func workerEnv() []string {
+	env := []string{"GOMAXPROCS=2", fmt.Sprint("GOMEMLIMIT=", workerLimits.MemLimitBytes/2)}
+	for _, name := range []string{
+		"SSL_CERT_FILE", "SSL_CERT_DIR", "HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY", "http_proxy", "https_proxy", "no_proxy",
+	} {
+		if value, ok := os.LookupEnv(name); ok {
+			env = append(env, name+"="+value)
+		}
+	}
+	return env
+}
+
+// runWorker fills in the rest of a Job, and has a worker perform it. f serves the worker's calls, and may be nil. When runWorker returns,
+// nothing is frozen, and the worker has exited or is listed in workers.stuck.
+func (w *work) runWorker(ctx context.Context, job Job, f *freeze) ([]volumes.Snapshot, error) {
+	job.Step, job.Access = w.step, w.access()
+	minFree, ended := w.r.floors.begin(w.owner.Principal, w.r.cfg.Host.MinFree(w.owner.Principal))
+	defer ended()
+	job.MinFree = minFree
+	group, err := w.newCgroup(ctx, "worker", workerLimits)
+	if err != nil {
+		return nil, err
+	}
+	removeGroup := group.remove
+	defer func() { removeGroup() }()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer w.r.workers.add(group.id, cancel)()
+
+	cmd := exec.CommandContext(ctx, "/proc/self/exe") // still this release after an upgrade has replaced the file
+	cmd.Args, cmd.Env, cmd.Dir = []string{WorkerName}, workerEnv(), "/"
+	stderr := &headBuffer{}
+	cmd.Stderr = stderr
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	stdin, inErr := cmd.StdinPipe()
+	stdout, outErr := cmd.StdoutPipe()
+	if err := errors.Join(inErr, outErr); err != nil {
+		return nil, err
+	}
+	runtime.LockOSThread() // Pdeathsig is sent when the thread exits
+	defer runtime.UnlockOSThread()
+	if err := cmd.Start(); err != nil && ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	} else if err != nil {
+		return nil, fmt.Errorf("start the worker: %w", err)
+	}
+	// A worker that waits for a disk can't die at once, and its tasks must not stay frozen meanwhile.
+	defer context.AfterFunc(ctx, func() { _, _ = stdin.Close(), stdout.Close() })()
+	silence := time.AfterFunc(maxSilence, func() { cancel(fmt.Errorf("the worker was silent for %v, and was killed; try again", maxSilence)) })
+	defer silence.Stop()
+	stall := time.AfterFunc(maxStall, func() {
+		cancel(fmt.Errorf("the worker has made no progress for %v, and was killed; check the agent's disk and the repository", maxStall))
+	})
+	defer stall.Stop()
+
+	var report volumes.Report
+	if err = group.add(cmd.Process.Pid); err == nil {
+		report, err = w.converse(job, stdin, stdout, silence, stall, func(call Call) error {
+			if f == nil {
+				return fmt.Errorf("the worker has made the unexpected call %.20q", call)
+			}
+			return f.serve(ctx, call, group)
+		})
+	}
+	w.r.meters.sample(w.owner.Principal, cmd.Process.Pid)
+	if f != nil {
+		_ = f.thaw() // if the worker has not asked for it, the step has failed already
+	}
+	if (err != nil || report.Failure != "") && ctx.Err() != nil { // a worker may report the end of its input before it is killed
+		err = context.Cause(ctx)
+	}
+	cancel(nil)
+	exited := make(chan struct{})
+	go func() {
+		defer close(exited)
+		_ = cmd.Wait() // the result came through stdout
+		w.r.meters.worked(w.owner.Principal, cmd.ProcessState)
+	}()
+	select {
+	case <-exited:
+	case <-time.After(maxExit):
+		w.log.Warn("a killed worker does not exit; it probably waits for a disk", "pid", cmd.Process.Pid)
+		removeGroup = func() {}
+		forget := w.r.workers.addStuck(w.ticket().keys)
+		go func() {
+			<-exited
+			forget()
+			group.remove()
+		}()
+		if err != nil && !errors.Is(err, errNoResult) {
+			return nil, err
+		}
+		if err != nil {
+			return nil, errStuck
+		}
+	}
+	switch {
+	case errors.Is(err, errNoResult):
+		w.log.Warn("a worker has crashed", "state", cmd.ProcessState, "output", w.publishable(string(stderr.head)))
+		return nil, fmt.Errorf("the agent's worker process ended without a result (%v), perhaps for lack of memory; try again", cmd.ProcessState)
+	case err != nil:
+		return nil, err
+	case report.Failure != "":
+		return nil, &failure{report.Failure, report.Error}
+	}
+	return report.Snapshots, nil
+}
+
+var errNoResult = errors.New("the worker has sent no result")
+
+// converse sends a worker its Job, and handles its messages until the last one.
+// Each message restarts the timer silence, and each sign of progress restarts stall.
+func (w *work) converse(
+	job Job, to io.Writer, from io.Reader, silence, stall *time.Timer, serve func(Call) error,
+) (volumes.Report, error) {
+	if json.NewEncoder(to).Encode(job) != nil {
+		return volumes.Report{}, errNoResult
+	}
+	lines := bufio.NewScanner(from)
+	lines.Buffer(nil, maxMessageBytes)
+	for lines.Scan() {
+		var m Message
+		if json.Unmarshal(lines.Bytes(), &m) != nil {
+			break
+		}
+		silence.Stop()
+		switch {
+		case m.Report.Ended:
+			return m.Report, nil
+		case m.Call == "":
+			w.progress(m.Report.Phase, m.Report.DoneBytes, m.Report.TotalBytes)
+		default:
+			stall.Stop() // hooks and pauses have limits of their own
+			if err := serve(m.Call); err != nil {
+				return volumes.Report{}, err
+			}
+			_, _ = io.WriteString(to, "\n") // if the worker has died, its stdout ends
+		}
+		silence.Reset(maxSilence)
+		if m.Moved || m.Call != "" {
+			stall.Reset(maxStall)
+		}
+	}
+	return volumes.Report{}, errNoResult
+}
+
+// headBuffer keeps the beginning of a worker's stderr, which has the cause of a crash.
+type headBuffer struct{ head []byte }
+
+func (b *headBuffer) Write(p []byte) (int, error) {
+	b.head = append(b.head, p[:min(len(p), 8*maxErrorBytes-len(b.head))]...)
+	return len(p), nil
+}

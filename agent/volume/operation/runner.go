@@ -1,0 +1,285 @@
+package operation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"mezzo/agent/volume/copies"
+	"mezzo/agent/workdir"
+	"mezzo/api/errs"
+	"mezzo/api/ids"
+	"mezzo/api/ledger"
+	"mezzo/api/teams"
+	"mezzo/api/volumes"
+	"mezzo/internal/pause"
+	"mezzo/isolator/freezer"
+)
+
+// Config configures a Runner.
+type Config struct {
+	WorkDir string
+	Log     *slog.Logger
+	Host    Host
+	Gate    *copies.Gate // launches, imports and removals pass it
+	Cgroups Cgroups      // nil if the agent limits no containers
+}
+
+// Host is the rest of the agent. Its methods are called concurrently.
+type Host interface {
+	// Users returns the tasks and executors that have one of an owner's volumes, or will have it when they have started.
+	Users(ctx context.Context, o workdir.Owner, of []copies.Volume) ([]User, error)
+	// Cgroup returns the cgroup with a container's processes. Errors: errs.NotFound if the container does not run.
+	Cgroup(ctx context.Context, id ids.ContainerID) (freezer.Cgroup, error)
+	// Enter returns the function that runs commands in a running task of a principal. Errors: errs.NotFound.
+	Enter(ctx context.Context, principal, task string) (Exec, error)
+	// MinFree returns the fraction of the disk that a principal's step must leave free.
+	MinFree(principal string) float64
+	// PrepareCopy is called before a worker writes to the incoming copy in a directory.
+	PrepareCopy(dir string)
+	// Changed is called when the size of the copy in a directory has changed.
+	Changed(dir string)
+	// SweepMoves erases the repositories of abandoned moves to this agent.
+	SweepMoves(now time.Time) error
+}
+
+// Exec runs a command in a task, as the task's user. It returns the exit code and the end of the output.
+type Exec func(ctx context.Context, argv []string, timeout time.Duration) (code int, output string, err error)
+
+// User is a task or an executor that has a volume.
+type User struct {
+	Name       string
+	Containers []ids.ContainerID // its own, and those inside it
+	Writes     bool              // one of its mounts is not read-only
+	Ended      bool              // its container is being removed
+	CPUMilli   int64             // its reservation
+}
+
+// stepLimit limits the waiting and running steps of each team.
+var stepLimit = ledger.Limit{
+	What: "unfinished snapshots, restores and moves on this agent", Each: 1024, Total: 4096, Fix: "wait for them",
+}
+
+const (
+	// maxEnded is the number of ended steps whose reports a Runner keeps.
+	maxEnded = 4096
+	// sweepInterval is how often a Runner looks for the files of abandoned steps.
+	sweepInterval = 10 * time.Minute
+)
+
+// Runner performs the steps of one agent. It is safe for concurrent use.
+type Runner struct {
+	cfg        Config          // as given to New
+	ctx        context.Context // of all steps; it ends with Run
+	stop       context.CancelFunc
+	running    sync.WaitGroup
+	queue      queue
+	unfinished *ledger.Shared
+	workers    workers
+	floors     floors
+	pauses     pauses
+	meters     meters
+
+	mu    sync.Mutex       // guards steps
+	steps map[string]*step // by ID
+}
+
+// step is one step, from its first Order until the Runner forgets it.
+type step struct {
+	team   string
+	cancel context.CancelCauseFunc
+	done   chan struct{} // closed when report is final
+
+	// Runner.mu guards the fields below.
+	askedAt time.Time
+	order   volumes.Order // the first one, with the newest Access; zero after the end
+	report  volumes.Report
+}
+
+// New returns a Runner, and completes the Installs that a crash has interrupted. No container may be launched before that.
+// The caller must call Run.
+func New(cfg Config) *Runner {
+	r := &Runner{cfg: cfg, steps: map[string]*step{}, unfinished: ledger.NewShared(stepLimit)}
+	r.ctx, r.stop = context.WithCancel(context.Background())
+	for _, v := range copies.All(cfg.WorkDir) {
+		if err := v.Recover(); err != nil {
+			cfg.Log.Error("can't complete the restore or the move of a volume", "path", v.Dir, "err", err)
+		}
+	}
+	return r
+}
+
+var errCanceled = errors.New("the step was canceled")
+
+// Run cleans up after crashed and abandoned steps until ctx ends. It then stops all steps.
+func (r *Runner) Run(ctx context.Context) {
+	r.running.Go(func() {
+		for r.sweep(); pause.For(r.ctx, sweepInterval) == nil; {
+			r.sweep()
+		}
+	})
+	for pause.For(ctx, volumes.AbandonAfter/10) == nil {
+		r.forget(time.Now())
+	}
+	r.mu.Lock()
+	r.stop()
+	r.mu.Unlock()
+	r.running.Wait()
+}
+
+// forget cancels and then forgets the steps that no master asks about.
+func (r *Runner) forget(now time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for id, s := range r.steps {
+		switch {
+		case now.Sub(s.askedAt) < volumes.AbandonAfter:
+		case s.report.Ended:
+			delete(r.steps, id)
+		default:
+			s.cancel(fmt.Errorf("no master has asked about the step for %v: %w", volumes.AbandonAfter, errCanceled))
+		}
+	}
+}
+
+// sweep cleans up the volumes that no step is using, and the repositories of abandoned moves.
+func (r *Runner) sweep() {
+	var idle []copies.Volume
+	for _, v := range copies.All(r.cfg.WorkDir) {
+		if hasPendingHooks(v) { // first, and side by side, because a database may wait for them
+			r.running.Go(func() { r.sweepVolume(v) })
+		} else {
+			idle = append(idle, v)
+		}
+	}
+	for _, v := range idle {
+		r.sweepVolume(v)
+	}
+	if err := r.cfg.Host.SweepMoves(time.Now()); err != nil {
+		r.cfg.Log.Warn("can't erase the repository of an abandoned move", "err", err)
+	}
+}
+
+func (r *Runner) sweepVolume(v copies.Volume) {
+	leave, ok := r.queue.try(v.Dir)
+	if !ok {
+		return
+	}
+	defer leave()
+	if r.ctx.Err() != nil {
+		return
+	}
+	r.runPendingHooks(v)
+	if err := v.Sweep(time.Now()); err != nil {
+		r.cfg.Log.Warn("can't remove what a snapshot or a restore has left", "path", v.Path(""), "err", err)
+	}
+}
+
+// Put begins a step unless it is known. It returns the step's Report when the step has ended, after the wait, or when ctx ends.
+//
+// Errors: errs.Invalid; errs.Conflict if the ID is that of another team's step; errs.Exhausted; errs.Unavailable.
+func (r *Runner) Put(ctx context.Context, id string, o volumes.Order, wait time.Duration) (volumes.Report, error) {
+	if err := checkOrder(id, o); err != nil {
+		return volumes.Report{}, err
+	}
+	s, err := r.find(id, o)
+	if err != nil {
+		return volumes.Report{}, err
+	}
+	select {
+	case <-s.done:
+	case <-time.After(wait):
+	case <-ctx.Done():
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.ctx.Err() != nil { // The step has not failed: it begins again after the restart.
+		return volumes.Report{}, errStopping
+	}
+	return s.report, nil
+}
+
+var errStopping = fmt.Errorf("the agent is stopping: %w", errs.Unavailable)
+
+// find returns the step with an ID, and begins it if it is new.
+func (r *Runner) find(id string, o volumes.Order) (*step, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.ctx.Err() != nil {
+		return nil, errStopping
+	}
+	if s := r.steps[id]; s != nil {
+		if s.team != o.Team {
+			return nil, fmt.Errorf("step %s belongs to another team: %w", id, errs.Conflict)
+		}
+		s.askedAt = time.Now()
+		if !s.report.Ended && sameRepositories(s.order.Step, o.Step) {
+			s.order.Access = o.Access
+		}
+		return s, nil
+	}
+	release, err := r.unfinished.Open(teams.Principal(o.Team))
+	if err != nil {
+		return nil, err
+	}
+	r.dropOldest()
+	ctx, cancel := context.WithCancelCause(r.ctx)
+	s := &step{team: o.Team, cancel: cancel, done: make(chan struct{}), askedAt: time.Now(), order: o}
+	s.report.Phase = "waiting for other steps"
+	r.steps[id] = s
+	r.running.Go(func() {
+		defer close(s.done)
+		defer release()
+		defer cancel(nil)
+		report := newWork(r, id, s, o).run(ctx)
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		s.report, s.order = report, volumes.Order{}
+	})
+	return s, nil
+}
+
+// dropOldest makes room for one more report. The caller holds r.mu.
+func (r *Runner) dropOldest() {
+	if len(r.steps) < maxEnded {
+		return
+	}
+	oldest, ended := "", 0
+	for id, s := range r.steps {
+		if !s.report.Ended {
+			continue
+		}
+		ended++
+		if oldest == "" || s.askedAt.Before(r.steps[oldest].askedAt) {
+			oldest = id
+		}
+	}
+	if ended >= maxEnded {
+		delete(r.steps, oldest)
+	}
+}
+
+// Delete cancels a step, waits until it has stopped, and forgets it. An unknown ID is no error.
+func (r *Runner) Delete(ctx context.Context, id string) error {
+	r.mu.Lock()
+	s := r.steps[id]
+	r.mu.Unlock()
+	if s == nil {
+		return nil
+	}
+	s.cancel(errCanceled)
+	select {
+	case <-s.done:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.steps[id] == s {
+		delete(r.steps, id)
+	}
+	return nil
+}

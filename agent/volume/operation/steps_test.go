@@ -1,0 +1,197 @@
+package operation
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"mezzo/agent/volume/copies"
+	"mezzo/agent/workdir"
+	"mezzo/api/errs"
+	"mezzo/api/volumes"
+)
+
+// TestWorkersAreShared lets teams ask for more workers than there are.
+func TestWorkersAreShared(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var q queue
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		began := make(chan string, 100)
+		leaves := map[string]chan func(){}
+		ask := func(c class, name, volume string) { // the team is the first letter of the name
+			left := make(chan func(), 1)
+			leaves[name] = left
+			go func() {
+				if leave, err := q.enter(ctx, ticket{team: name[:1], class: c, keys: []string{volume}}); err == nil {
+					began <- name
+					left <- leave
+				}
+			}()
+			synctest.Wait()
+		}
+		expect := func(want string) {
+			t.Helper()
+			synctest.Wait()
+			var got []string
+			for len(began) > 0 {
+				got = append(got, <-began)
+			}
+			if strings.Join(got, " ") != want {
+				t.Fatalf("%q began, want %q", got, want)
+			}
+		}
+		for _, name := range strings.Fields("a1 a2 a3 b1 b2 c1 d1") {
+			ask(routine, name, name)
+		}
+		expect("a1 a2 b1 c1")
+		ask(final, "a-last-pass", "other")
+		expect("a-last-pass")
+		ask(final, "b-same-volume", "b1")
+		expect("")
+		(<-leaves["c1"])()
+		expect("d1")
+		ask(routine, "d2", "d2")
+		ask(routine, "e1", "e1")
+		(<-leaves["d1"])()
+		expect("e1")
+
+		// No step ends from now on, as with hooks that sleep for an hour.
+		for _, team := range "fghijklmnopqrs" {
+			ask(routine, string(team), string(team))
+		}
+		expect("")
+		for _, want := range []int{4, 4, 4, 0} {
+			<-time.After(longStep) // on the clock of synctest
+			synctest.Wait()
+			if len(began) != want {
+				t.Fatalf("%d steps began beside the long ones, want %d", len(began), want)
+			}
+			for len(began) > 0 {
+				<-began
+			}
+		}
+	})
+}
+
+// TestWorkersShareOneFloor lets the Host's floor sink, as it does while a team's first worker fills the disk.
+func TestWorkersShareOneFloor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var f floors
+		begin := func(principal string, own, want float64) (end func()) {
+			t.Helper()
+			got, end := f.begin(principal, own)
+			if got != want {
+				t.Errorf("%s must leave %v free, want %v", principal, got, want)
+			}
+			return end
+		}
+		end := begin("hog", 0.3, 0.3)
+		<-time.After(time.Hour) // on the clock of synctest
+		begin("hog", 0.1, 0.3)
+		begin("shop", 0.1, 0.1)
+		end()
+		begin("hog", 0.1, 0.3)
+		<-time.After(2 * measureTime)
+		begin("hog", 0.2, 0.2)
+	})
+}
+
+func TestInvalidOrders(t *testing.T) {
+	const key = `"access":[{}],`
+	for _, order := range []string{
+		`"step":{}`,
+		`"step":{"discard":{"volume":"a"},"retire":{"volume":"a","generation":1}}`,
+		`"step":{"discard":{"volume":"../../@other/@team:other/a"}}`,
+		`"step":{"discard":{"volume":"a@1"}}`,
+		`"step":{"discard":{"volume":"a"}},"team":""`,
+		`"step":{"retire":{"volume":"a"}}`,
+		`"step":{"install":{"volume":"a","generation":1}}`,
+		`"step":{"install":{"volume":"a","generation":2,"aside":"b@1"}}`,
+		`"step":{"install":{"volume":"a","generation":2,"aside":"a@import"}}`,
+		`"step":{"list":{"in":{"volume":"a"}}}`,
+		`"step":{"take":{"consistency":"frozen"}}`,
+		key + `"step":{"fetch":{"from":{"volume":"a"},"volume":"a"}}`,
+		key + `"step":{"take":{"volumes":[{"volume":"a"}]}}`,
+		key + `"step":{"take":{"volumes":[{"volume":"a"}],"consistency":"live","hooks":[{}]}}`,
+		`"access":[{},{}],"step":{"take":{"volumes":[{"volume":"a"},{"volume":"a"}],"consistency":"live"}}`,
+	} {
+		o := volumes.Order{Team: "shop"}
+		if err := json.Unmarshal([]byte("{"+order+"}"), &o); err != nil {
+			t.Fatal(err)
+		}
+		if err := checkOrder("id", o); !errors.Is(err, errs.Invalid) {
+			t.Errorf("%s: %v", order, err)
+		}
+	}
+}
+
+// busyHost has a task for each volume.
+type busyHost struct {
+	Host
+	sweeps *atomic.Int32
+}
+
+func (h busyHost) SweepMoves(time.Time) error {
+	h.sweeps.Add(1)
+	return nil
+}
+
+func (busyHost) Users(context.Context, workdir.Owner, []copies.Volume) ([]User, error) {
+	return []User{{Name: "task db"}}, nil
+}
+
+// TestStepsAreShared fills an agent with steps that never end, and then abandons them.
+func TestStepsAreShared(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.MkdirAll(copies.Of(dir, workdir.Owner{Role: "hog", Principal: "team:hog"}, "db").Data(), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		host := busyHost{sweeps: new(atomic.Int32)}
+		r := New(Config{WorkDir: dir, Log: slog.New(slog.DiscardHandler), Host: host, Gate: &copies.Gate{}})
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		go r.Run(ctx)
+		put := func(team string, n int64, wait time.Duration) (volumes.Report, error) {
+			retire := volumes.Step{Retire: &volumes.Retire{Volume: "db", Generation: 1}}
+			return r.Put(ctx, fmt.Sprint(team, n), volumes.Order{Team: team, Step: retire}, wait)
+		}
+		for n := range stepLimit.Each {
+			if _, err := put("hog", n, 0); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if _, err := put("hog", -1, 0); !errors.Is(err, errs.Exhausted) {
+			t.Errorf("one step too many: %v", err)
+		}
+		if report, err := put("shop", 0, time.Minute); err != nil || !report.Ended || report.Failure != "" {
+			t.Errorf("the step of another team: %+v, %v", report, err)
+		}
+		<-time.After(volumes.AbandonAfter + 2*time.Minute) // on the clock of synctest
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if len(r.steps) != 0 {
+			t.Errorf("%d abandoned steps are left", len(r.steps))
+		}
+		if host.sweeps.Load() == 0 {
+			t.Error("the runner has not looked for abandoned moves")
+		}
+	})
+}
+
+func TestErrorsHaveNoKeys(t *testing.T) {
+	a := volumes.Access{Password: "password", S3: &volumes.S3Access{SecretKey: "s3-secret"}, Peer: &volumes.PeerAccess{Ticket: "the-ticket"}}
+	w := &work{r: &Runner{}, s: &step{order: volumes.Order{Access: []volumes.Access{a}}}}
+	if got := w.publishable("password s3-secret the-ticket"); got != "(secret) (secret) (secret)" {
+		t.Error(got)
+	}
+}
