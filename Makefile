@@ -263,6 +263,12 @@ sim: ## simulate 10,000 histories of the replicated log, and FAULTS (1000000) fa
 	go test ./replog/paxos -run TestSim -timeout 0 -seeds $(or $(SEEDS),10000) -first $(or $(FIRST),1)
 	go test ./test/sim -v -count=1 -run TestRandomStories -timeout 0 $(if $(SEEDS),-seeds $(SEEDS),-faults $(or $(FAULTS),1000000)) -first $(or $(FIRST),1)
 
+.PHONY: mutate
+mutate: ## list the small changes of PKG that no test notices; TESTS, RUN, SKIP, FILES, OPS, N, SEED, RETRY, OUT, JOBS
+	@go build -o bin/mutate ./test/mutate
+	@bin/mutate -pkg '$(PKG)' -tests '$(TESTS)' -run '$(value RUN)' -skip '$(value SKIP)' -files '$(FILES)' -ops '$(OPS)' -retry '$(RETRY)' \
+		-out '$(or $(OUT),bin/mutants$(if $(RETRY),-retry).tsv)' $(if $(N),-n $(N)) $(if $(SEED),-seed $(SEED)) $(if $(JOBS),-jobs $(JOBS))
+
 fuzz: ## run each fuzz test for FUZZTIME (20s)
 	@test/fuzz.sh $(FUZZTIME)
 
