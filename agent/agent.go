@@ -27,11 +27,11 @@ import (
 	"mezzo/access/keeper"
 	"mezzo/access/site"
 	"mezzo/agent/core"
-	"mezzo/agent/diskguard"
 	"mezzo/agent/fetch"
 	"mezzo/agent/health"
 	"mezzo/agent/httpapi"
 	"mezzo/agent/masterlink"
+	"mezzo/agent/qos/disk"
 	"mezzo/agent/sandbox"
 	"mezzo/agent/volume/anonymous"
 	"mezzo/agent/volume/operation"
@@ -91,18 +91,18 @@ type Containers interface {
 
 // Deps holds the external dependencies of an agent.
 type Deps struct {
-	Log        *slog.Logger       // the agent's log
-	LogLevel   *loglevel.Level    // changes the level of Log; nil if it can't be changed
-	LogFile    string             // the file that Log writes to, served by the API; empty if there is none
-	Containers Containers         // runs the containers
-	Images     Images             // nil if there are none to prune
-	Containerd health.Containerd  // nil if there is none to watch
-	Projects   diskguard.Projects // nil if project quotas are off on the file system of the work_dir
-	Network    Network            // gets the changes of the cluster network; may be nil
-	Detector   election.Detector  // finds the leading master
-	Flags      map[string]string  // as shown by /flags
-	Version    *v1.VersionInfo    // this program's build; its version is "x.y.z"
-	Debug      http.Handler       // serves /debug to administrators; may be nil
+	Log        *slog.Logger      // the agent's log
+	LogLevel   *loglevel.Level   // changes the level of Log; nil if it can't be changed
+	LogFile    string            // the file that Log writes to, served by the API; empty if there is none
+	Containers Containers        // runs the containers
+	Images     Images            // nil if there are none to prune
+	Containerd health.Containerd // nil if there is none to watch
+	Projects   disk.Projects     // nil if project quotas are off on the file system of the work_dir
+	Network    Network           // gets the changes of the cluster network; may be nil
+	Detector   election.Detector // finds the leading master
+	Flags      map[string]string // as shown by /flags
+	Version    *v1.VersionInfo   // this program's build; its version is "x.y.z"
+	Debug      http.Handler      // serves /debug to administrators; may be nil
 
 	Protection // of tasks from their neighbours
 
@@ -306,7 +306,7 @@ func (a *Agent) assemble(ctx context.Context, d Deps) error {
 		Network: d.Network, Debug: d.Debug, History: a.loop.records.archive.Find, Blobs: blobServer(a.loop.disk, d, apiGuard),
 		ViewOf: a.loop.viewOf, FindTokens: a.cfg.Guard.Login.Executors, Metrics: d.Metrics, ImportHeadroom: a.cfg.GCDiskHeadroom,
 		Steps: a.loop.steps, Gate: &a.loop.containers.gate, HasCertificate: d.Identity != nil,
-		PrepareImport: a.loop.disk.guard.PrepareCopy,
+		PrepareImport: a.loop.disk.manager.PrepareCopy,
 		AwaitVolume:   func(ctx context.Context, dir string) error { return a.loop.volumes.await(ctx, dir, func(string) {}) },
 	})
 	return nil
@@ -359,7 +359,7 @@ func (a *Agent) initLoopParts(d Deps) error {
 	l.volumes = &volumes{inbox: l.inbox, log: a.log, workDir: cfg.WorkDir, enqueue: l.enqueue, core: l.core, all: make(map[string]*volume)}
 	l.conditions = &conditions{
 		inbox: l.inbox, log: a.log, master: l.master, saveErr: func() error { return l.journal.failure }, reclaim: l.reclaimDisk,
-		disk: l.disk.guard.Status,
+		disk: l.disk.manager.Status,
 	}
 	l.containers = &containers{
 		inbox: l.inbox, daemon: d.Containers, log: a.log, workDir: cfg.WorkDir, minFree: volumeHeadroom(cfg),
@@ -377,13 +377,13 @@ func (a *Agent) initLoopParts(d Deps) error {
 	l.usage = &usageMeter{
 		inbox: l.inbox, log: a.log, interval: cfg.UsageInterval, daemon: d.Containers, containers: l.containers, master: l.master,
 		onFinalUsage: l.records.setFinalUsage, step: l.step, groups: make(map[ids.ContainerID]*isolator.Usage), oversub: newOversubscription(cfg),
-		disk: l.disk.guard.Status, steps: l.steps,
+		disk: l.disk.manager.Status, steps: l.steps,
 	}
 	// This can only be set now, because l.containers and l.usage refer to each other.
 	l.containers.onExit = l.usage.reportFinal
 	l.sandboxes = &collector{
 		inbox: l.inbox, log: a.log, workDir: cfg.WorkDir, delay: cfg.GCDelay, headroom: cfg.GCDiskHeadroom,
-		archive: records, step: l.step, projects: d.Projects, disk: l.disk.guard.Status, garbage: sandbox.Collector{WorkDir: cfg.WorkDir},
+		archive: records, step: l.step, projects: d.Projects, disk: l.disk.manager.Status, garbage: sandbox.Collector{WorkDir: cfg.WorkDir},
 	}
 	l.executors = &executors{
 		inbox: l.inbox, log: a.log, core: l.core, step: l.step, streams: make(map[ids.ContainerID]chan *executor.Event),
@@ -393,7 +393,7 @@ func (a *Agent) initLoopParts(d Deps) error {
 		inbox: l.inbox, log: a.log, daemon: d.Containers, containerd: d.Containerd, step: l.step, slots: lanes.New(maxConcurrentProbes),
 		clusterRange: d.ClusterRange,
 		stoppedSince: func(id ids.ContainerID, t time.Time) bool {
-			return l.disk.guard.StoppedSince(id, t) || l.steps.PausedSince(id, t)
+			return l.disk.manager.StoppedSince(id, t) || l.steps.PausedSince(id, t)
 		},
 	}
 	return nil
@@ -463,7 +463,9 @@ func (a *Agent) Progress(id ids.ContainerID, p images.Progress) {
 }
 
 // AddWritable makes a new directory of the container with this sandbox count towards the container's project quota.
-func (a *Agent) AddWritable(sandbox, dir string) error { return a.loop.disk.guard.AddDir(sandbox, dir) }
+func (a *Agent) AddWritable(sandbox, dir string) error {
+	return a.loop.disk.manager.AddDir(sandbox, dir)
+}
 
 // Run serves until ctx ends, and then returns nil. It returns an error if the agent can't go on, or
 // if the master removed it. First it takes over the tasks of an earlier process on the same
@@ -480,7 +482,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	// Finish deleting the volumes that an earlier process removed. They must be listed now, before
 	// the loop and the API can change volumes.
 	a.loop.sandboxes.emptyTrash(a.loop.core.View())
-	a.loop.workers.Go(func() { a.loop.disk.guard.Run(a.loop.ctx) })
+	a.loop.workers.Go(func() { a.loop.disk.manager.Run(a.loop.ctx) })
 	a.loop.workers.Go(func() { a.loop.containers.anonymous.Run(a.loop.ctx) })
 	a.loop.workers.Go(func() { a.loop.steps.Run(a.loop.ctx) })
 	a.loop.conditions.watch(a.vitals)

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"mezzo/agent/core"
-	"mezzo/agent/diskguard"
 	"mezzo/agent/launch"
+	"mezzo/agent/qos/disk"
 	"mezzo/agent/sandbox"
 	"mezzo/agent/volume/anonymous"
 	"mezzo/api/errs"
@@ -39,7 +39,7 @@ func (k keptVolumes) Prepare(ctx context.Context, target string) (source string,
 		if err := k.ensureNamed(p, name); err != nil {
 			return err
 		}
-		return k.disk.guard.Prepare(ctx, diskguard.NewContainer{
+		return k.disk.manager.Prepare(ctx, disk.NewContainer{
 			ID: id, Principal: p.Principal, LimitBytes: k.launch.DiskBytes, Volumes: []string{req.Dir},
 		})
 	}

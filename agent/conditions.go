@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mezzo/agent/diskguard"
 	"mezzo/agent/health"
 	"mezzo/agent/httpapi"
+	"mezzo/agent/qos/disk"
 	"mezzo/api/condition"
 	"mezzo/api/link"
 	"mezzo/internal/pause"
@@ -39,7 +39,7 @@ type conditions struct {
 	log     *slog.Logger
 	master  *uplink
 	saveErr func() error // returns why the latest commit failed, or nil
-	disk    func() *diskguard.Status
+	disk    func() *disk.Status
 	reclaim func() // starts to enforce disk limits and to remove old sandboxes
 
 	tracker     health.Tracker

@@ -47,7 +47,7 @@ func TestKillWithoutSaving(t *testing.T) {
 	s.expect(v1.TaskState_TASK_RUNNING)
 	process := a.containers.process(a.containers.containerOf("t1"))
 	disk := a.loop.journal.disk
-	a.onLoop(func() { a.loop.journal.disk = &fullDisk{disk: disk, n: 1 << 30} })
+	a.onLoop(func() { a.loop.journal.disk = &fullDisk{recordStore: disk, n: 1 << 30} })
 	s.kill("t1", time.Millisecond)
 	testenv.Until(t, "the process has ended", process.ended)
 	s.expectConditions(health.DiskFull)

@@ -13,8 +13,8 @@ import (
 	"github.com/containerd/errdefs"
 
 	"mezzo/agent/core"
-	"mezzo/agent/diskguard"
 	"mezzo/agent/launch"
+	"mezzo/agent/qos/disk"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
@@ -58,7 +58,7 @@ func TestStalledLaunchesAreBounded(t *testing.T) {
 	work := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		var open atomic.Int64
-		s := &containers{workDir: work, disk: &diskWatch{guard: diskguard.New(diskguard.Config{})}, slots: lanes.New(1), open: lanes.New(3)}
+		s := &containers{workDir: work, disk: &diskWatch{manager: disk.New(disk.Config{})}, slots: lanes.New(1), open: lanes.New(3)}
 		s.reach = func(_, _ string) reach.Rules { return reach.Rules{} }
 		s.daemon = launcher{launch: func(ctx context.Context, spec containerizer.Spec) error {
 			open.Add(1)

@@ -13,10 +13,10 @@ import (
 
 	"mezzo/agent/core"
 	"mezzo/agent/core/task"
-	"mezzo/agent/diskguard"
 	"mezzo/agent/launch"
+	"mezzo/agent/qos/disk"
+	"mezzo/agent/qos/disk/space"
 	"mezzo/agent/sandbox"
-	"mezzo/agent/space"
 	"mezzo/agent/volume/blobstore"
 	"mezzo/agent/workdir"
 	"mezzo/api/ids"
@@ -26,40 +26,40 @@ import (
 	"mezzo/containerizer"
 )
 
-// diskRefreshDelay lets one refresh of the guard's targets cover many changes of containers.
+// diskRefreshDelay lets one refresh of the manager's targets cover many changes of containers.
 const diskRefreshDelay = 100 * time.Millisecond
 
-// diskWatch is the part of the loop that connects the core with the guard of the disk. It gives the guard the running
-// containers, and passes the guard's verdicts to the core.
+// diskWatch is the part of the loop that connects the core with the manager of the disk. It gives the manager the running
+// containers, and passes the manager's verdicts to the core.
 type diskWatch struct {
 	*inbox
-	guard   *diskguard.Guard
-	blobs   *blobstore.Store // the snapshots of other agents, which the guard counts
+	manager *disk.Manager
+	blobs   *blobstore.Store // the snapshots of other agents, which the manager counts
 	workDir string
 	step    func(core.Event) // applies an event to the agent's core
 
-	due     <-chan time.Time         // fires when the guard's targets must be refreshed; nil while they are up to date
+	due     <-chan time.Time         // fires when the manager's targets must be refreshed; nil while they are up to date
 	adopted map[ids.ContainerID]bool // the containers that an earlier agent process launched
 
 	mu       sync.Mutex
-	verdicts []core.Event // from the guard, in order, until the loop takes them
+	verdicts []core.Event // from the manager, in order, until the loop takes them
 }
 
 func newDiskWatch(l *loop, d Deps, log *slog.Logger) *diskWatch {
 	w := &diskWatch{inbox: l.inbox, workDir: l.cfg.WorkDir, step: l.step, adopted: make(map[ids.ContainerID]bool)}
 	blobs := blobstore.Config{Dir: workdir.Repositories(l.cfg.WorkDir), Headroom: l.cfg.GCDiskHeadroom}
 	if l.cfg.Guard.Login.Write {
-		blobs.Held = func(principal string) space.Use { return w.guard.Status().Held(principal) }
+		blobs.Held = func(principal string) space.Use { return w.manager.Status().Held(principal) }
 	}
 	w.blobs = blobstore.New(blobs)
-	cfg := diskguard.Config{
+	cfg := disk.Config{
 		Log: log, WorkDir: l.cfg.WorkDir, Interval: l.cfg.ContainerDiskWatchInterval, Enforce: l.cfg.EnforceContainerDiskQuota,
-		Share: l.cfg.Guard.Login.Write, MaxSetAside: l.cfg.MaxDiskSetAside, Projects: d.Projects, FindLayer: d.Containers.LayerDir,
+		Share: l.cfg.Guard.Login.Write, MaxReserveFile: l.cfg.MaxDiskSetAside, Projects: d.Projects, FindLayer: d.Containers.LayerDir,
 		MaxHoldback: l.cfg.DiskHoldback, Stored: w.blobs.Use,
-		Exceeded: func(id ids.ContainerID, use diskguard.Use) {
+		Exceeded: func(id ids.ContainerID, use disk.Use) {
 			w.queue(core.Evict{Container: id, End: diskLimitEnd(use)})
 		},
-		Evict: func(id ids.ContainerID, use diskguard.Use) {
+		Evict: func(id ids.ContainerID, use disk.Use) {
 			w.queue(core.Evict{Container: id, End: diskFullEnd(use)})
 		},
 		SetFrozen: func(id ids.ContainerID, frozen bool, why string) {
@@ -69,7 +69,7 @@ func newDiskWatch(l *loop, d Deps, log *slog.Logger) *diskWatch {
 	if d.Containerd != nil {
 		cfg.LayerDirs = d.Containerd.Dirs()
 	}
-	w.guard = diskguard.New(cfg)
+	w.manager = disk.New(cfg)
 	return w
 }
 
@@ -93,7 +93,7 @@ func (w *diskWatch) deliver() {
 	}
 }
 
-// notice schedules a refresh if an event or an effect of the core may change the guard's targets.
+// notice schedules a refresh if an event or an effect of the core may change the manager's targets.
 func (w *diskWatch) notice(change any) {
 	switch change := change.(type) {
 	case core.Adopt:
@@ -107,10 +107,10 @@ func (w *diskWatch) notice(change any) {
 	}
 }
 
-// refresh gives the guard the running custom executors, the running tasks that have no custom executor, and the task groups.
+// refresh gives the manager the running custom executors, the running tasks that have no custom executor, and the task groups.
 func (w *diskWatch) refresh(v *core.View) {
 	w.due = nil
-	var all []diskguard.Target
+	var all []disk.Target
 	launching := make(map[ids.ContainerID]bool)
 	for _, f := range v.Frameworks {
 		for _, x := range f.Executors {
@@ -119,7 +119,7 @@ func (w *diskWatch) refresh(v *core.View) {
 				launching[x.Container] = x.Exists
 				continue
 			}
-			t := w.target(v, diskguard.Member{Container: x.Container, PID: x.PID}, x.Run, x.DiskBytes)
+			t := w.target(v, disk.Member{Container: x.Container, PID: x.PID}, x.Run, x.DiskBytes)
 			w.addResources(&t, f.Info, x.Info.GetContainer(), x.Info.GetResources())
 			for _, own := range f.Tasks {
 				if own.Parent == x.Container && own.State != task.Done {
@@ -137,7 +137,7 @@ func (w *diskWatch) refresh(v *core.View) {
 				}
 				continue
 			}
-			t := w.target(v, diskguard.Member{Container: k.Container, PID: k.PID}, k.Run, k.DiskBytes)
+			t := w.target(v, disk.Member{Container: k.Container, PID: k.PID}, k.Run, k.DiskBytes)
 			t.Volumes = namedVolumeDirs(workdir.NamedVolumesDir(w.workDir, workdir.OwnerOf(f.Info, k.Info.GetResources())), k.Anonymous)
 			w.addResources(&t, f.Info, k.Info.GetContainer(), k.Info.GetResources())
 			t.Frozen, t.Stopping = k.Frozen, k.State == task.Killing
@@ -149,20 +149,20 @@ func (w *diskWatch) refresh(v *core.View) {
 	for _, n := range v.Nested {
 		launching[n.Container] = n.PID == 0 && !n.Ended
 	}
-	w.guard.Set(all)
-	w.guard.SetLaunching(launching)
+	w.manager.Set(all)
+	w.manager.SetLaunching(launching)
 }
 
 // groupTargets describes each task group of f in which a container has started. tasks are the running tasks of f.
-func (w *diskWatch) groupTargets(v *core.View, f core.Framework, tasks []diskguard.Target) (groups []diskguard.Target) {
+func (w *diskWatch) groupTargets(v *core.View, f core.Framework, tasks []disk.Target) (groups []disk.Target) {
 	for _, x := range f.Executors {
 		if !x.Group {
 			continue
 		}
-		t := w.target(v, diskguard.Member{Container: x.Container}, x.Run, 0)
+		t := w.target(v, disk.Member{Container: x.Container}, x.Run, 0)
 		t.IsGroup, t.Members = true, t.Members[1:]
 		w.addResources(&t, f.Info, nil, x.Info.GetResources())
-		started := slices.ContainsFunc(t.Members, func(m diskguard.Member) bool { return m.PID != 0 })
+		started := slices.ContainsFunc(t.Members, func(m disk.Member) bool { return m.PID != 0 })
 		for _, k := range tasks {
 			if k.Group == x.Container {
 				started, t.Adopted, t.Stopping = true, t.Adopted || k.Adopted, t.Stopping || k.Stopping
@@ -176,15 +176,15 @@ func (w *diskWatch) groupTargets(v *core.View, f core.Framework, tasks []diskgua
 }
 
 // target describes a container and those nested in it.
-func (w *diskWatch) target(v *core.View, m diskguard.Member, r workdir.Run, limitBytes int64) diskguard.Target {
-	t := diskguard.Target{
-		Container: m.Container, Members: []diskguard.Member{m}, Dirs: []string{r.Path(w.workDir)},
+func (w *diskWatch) target(v *core.View, m disk.Member, r workdir.Run, limitBytes int64) disk.Target {
+	t := disk.Target{
+		Container: m.Container, Members: []disk.Member{m}, Dirs: []string{r.Path(w.workDir)},
 		LimitBytes: limitBytes, Adopted: w.adopted[m.Container],
 	}
 	for _, n := range v.Nested {
 		if n.Outermost == m.Container {
 			t.Dirs = append(t.Dirs, filepath.Join(w.workDir, n.Dir))
-			t.Members = append(t.Members, diskguard.Member{Container: n.Container, PID: n.PID})
+			t.Members = append(t.Members, disk.Member{Container: n.Container, PID: n.PID})
 		}
 	}
 	for _, m := range t.Members {
@@ -194,7 +194,7 @@ func (w *diskWatch) target(v *core.View, m diskguard.Member, r workdir.Run, limi
 }
 
 // addResources adds the volumes and the reservation of a task or an executor to t.
-func (w *diskWatch) addResources(t *diskguard.Target, f *v1.FrameworkInfo, c *v1.ContainerInfo, allocated []*v1.Resource) {
+func (w *diskWatch) addResources(t *disk.Target, f *v1.FrameworkInfo, c *v1.ContainerInfo, allocated []*v1.Resource) {
 	t.Principal = f.GetPrincipal()
 	ownerDir := workdir.NamedVolumesDir(w.workDir, workdir.OwnerOf(f, allocated))
 	t.Volumes = append(t.Volumes, namedVolumeDirs(ownerDir, launch.NamedVolumes(c))...)
@@ -219,14 +219,14 @@ func namedVolumeDirs(ownerDir string, names []string) (dirs []string) {
 	return dirs
 }
 
-// admit asks the guard whether a launch may begin, and sets its project quotas if the disk has them. It is called from a worker.
-// The results are those of diskguard.Guard.Admit.
+// admit asks the manager whether a launch may begin, and sets its project quotas if the disk has them. It is called from a worker.
+// The results are those of disk.Manager.Admit.
 func (w *diskWatch) admit(ctx context.Context, e core.Launch) (_ context.Context, done func(), err error) {
 	volumes := namedVolumeDirs(e.Plan.NamedDir, e.Plan.NamedVolumes)
 	for _, v := range e.Plan.Volumes {
 		volumes = append(volumes, v.Host)
 	}
-	c := diskguard.NewContainer{ID: e.Container, Principal: e.Plan.Principal, LimitBytes: e.DiskBytes, Volumes: volumes}
+	c := disk.NewContainer{ID: e.Container, Principal: e.Plan.Principal, LimitBytes: e.DiskBytes, Volumes: volumes}
 	if !e.Owner.Nested {
 		c.Sandbox = e.Plan.Spec.Sandbox
 	}
@@ -236,23 +236,23 @@ func (w *diskWatch) admit(ctx context.Context, e core.Launch) (_ context.Context
 		c.GroupSandbox, c.SharedDirs = group.Path(w.workDir), e.Plan.ParentDirs
 	}
 	if c.Sandbox != "" || c.GroupSandbox != "" {
-		if err := w.guard.Prepare(ctx, c); err != nil {
+		if err := w.manager.Prepare(ctx, c); err != nil {
 			return nil, nil, err
 		}
 	}
 	if e.Outermost != (workdir.Run{}) { // the files of a nested container count towards its parent
-		if err := w.guard.AddDir(e.Outermost.Path(w.workDir), e.Plan.Spec.Sandbox); err != nil {
+		if err := w.manager.AddDir(e.Outermost.Path(w.workDir), e.Plan.Spec.Sandbox); err != nil {
 			return nil, nil, err
 		}
 	}
-	return w.guard.Admit(ctx, diskguard.Launch{
+	return w.manager.Admit(ctx, disk.Launch{
 		Principal: e.Plan.Principal, ReservedBytes: e.DiskBytes, Volumes: volumes, Nested: e.Owner.Nested,
 		Dirs: append(containerizer.WritableDirs(workdir.ContainerizerDir(w.workDir), e.Container), e.Plan.Spec.Sandbox),
 	})
 }
 
 // diskUsage returns the disk space of a container for its usage report, or nil if it has not been measured.
-func diskUsage(s *diskguard.Status, id ids.ContainerID) *usage.Disk {
+func diskUsage(s *disk.Status, id ids.ContainerID) *usage.Disk {
 	use, ok := s.Containers[id]
 	if !ok {
 		return nil
@@ -271,7 +271,7 @@ func diskUsage(s *diskguard.Status, id ids.ContainerID) *usage.Disk {
 // limit.
 //
 // Source: mesos isolators/posix/disk.cpp.
-func diskLimitEnd(d diskguard.Use) task.End {
+func diskLimitEnd(d disk.Use) task.End {
 	const parts = "the sandbox, volumes, changes to the image's files and deleted files that are still open"
 	end := task.End{State: v1.TaskState_TASK_FAILED, Reason: v1.TaskStatus_REASON_CONTAINER_LIMITATION_DISK.Enum()}
 	if limit := sandbox.Limit(d.LimitBytes); d.Used.Bytes > limit.Bytes {
@@ -285,7 +285,7 @@ func diskLimitEnd(d diskguard.Use) task.End {
 }
 
 // diskFullEnd returns the terminal state, reason and message for a frozen task whose space is needed for reservations.
-func diskFullEnd(d diskguard.Use) task.End {
+func diskFullEnd(d disk.Use) task.End {
 	return task.End{
 		State: v1.TaskState_TASK_FAILED, Reason: v1.TaskStatus_REASON_CONTAINER_LIMITATION_DISK.Enum(),
 		Message: fmt.Sprintf("Killed because the agent's disk is full, and other tasks have reserved the space: "+

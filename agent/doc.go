@@ -18,7 +18,7 @@
 //	executors   manages the event streams of custom executors
 //	checks      runs tasks' health checks and other checks
 //	usage       samples resource usage, reports it to the master, and drives oversubscription
-//	disk        passes containers to package diskguard, and its verdicts to the core
+//	disk        passes containers to package disk, and its verdicts to the core
 //	sandboxes   garbage-collects old sandboxes
 //	volumes     creates, checks and wipes the directories of persistent volumes
 //	steps       snapshots, restores and moves named volumes; see package operation

@@ -19,8 +19,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
-	"mezzo/agent/diskguard"
 	"mezzo/agent/launch"
+	"mezzo/agent/qos/disk"
 	"mezzo/api/errs"
 	"mezzo/api/features"
 	"mezzo/api/grant"
@@ -52,7 +52,7 @@ type fakeContainers struct {
 
 	signalled       map[ids.ContainerID]int                 // number of signals that each container received
 	execExitCode    int                                     // exit code of processes started by Exec
-	projects        diskguard.Projects                      // the agent's project quotas; may be nil
+	projects        disk.Projects                           // the agent's project quotas; may be nil
 	failingExecs    int                                     // this many calls of Exec fail, as on a full disk
 	destroyFailures int                                     // number of upcoming Destroy calls that fail
 	sample          func(containerizer.Spec) isolator.Usage // computes the result of Usage; if nil, the usage is constant

@@ -27,7 +27,7 @@ import (
 // that it would not remember after a crash. The loop passes every effect to add and then calls
 // commit, which writes all pending changes in one transaction.
 type journal struct {
-	disk    disk
+	disk    recordStore
 	log     *slog.Logger
 	changes map[string][]byte // records to be written, by key; nil to remove one
 	waiting []core.Effect     // effects that wait until changes are written, in order
@@ -38,8 +38,8 @@ type journal struct {
 	fromNewerRelease bool       // the file needs a newer release, so this agent only kills its tasks
 }
 
-// disk stores the journal's records. checkpoint.Store implements it.
-type disk interface {
+// recordStore stores the journal's records. checkpoint.Store implements it.
+type recordStore interface {
 	Commit([]checkpoint.Change) error
 	Close() error
 }

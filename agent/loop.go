@@ -159,7 +159,7 @@ func (l *loop) flush() {
 
 // reclaimDisk enforces disk limits and removes old sandboxes now, instead of at their next interval.
 func (l *loop) reclaimDisk() {
-	l.disk.guard.Hurry()
+	l.disk.manager.Hurry()
 	l.sandboxes.collect(l.core.View())
 }
 

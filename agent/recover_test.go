@@ -301,7 +301,7 @@ func TestFullDiskDelaysLaunch(t *testing.T) {
 	s.expect(v1.TaskState_TASK_STARTING)
 	s.expect(v1.TaskState_TASK_RUNNING)
 	disk := a.loop.journal.disk
-	failCommits := func(n int) { a.onLoop(func() { a.loop.journal.disk = &fullDisk{disk: disk, n: n} }) }
+	failCommits := func(n int) { a.onLoop(func() { a.loop.journal.disk = &fullDisk{recordStore: disk, n: n} }) }
 	failCommits(1 << 30) // in effect, all of them
 	s.run("t2", "sleep")
 	testenv.Until(t, "a failed commit", func() bool {
@@ -319,7 +319,7 @@ func TestFullDiskDelaysLaunch(t *testing.T) {
 
 // fullDisk fails the next n commits with ENOSPC.
 type fullDisk struct {
-	disk
+	recordStore
 	n int
 }
 
@@ -328,7 +328,7 @@ func (d *fullDisk) Commit(c []checkpoint.Change) error {
 	if d.n >= 0 {
 		return syscall.ENOSPC
 	}
-	return d.disk.Commit(c)
+	return d.recordStore.Commit(c)
 }
 
 // onLoop runs f on the loop's goroutine and waits for it.

@@ -8,9 +8,9 @@ import (
 
 	"mezzo/agent/core"
 	"mezzo/agent/core/task"
-	"mezzo/agent/diskguard"
 	"mezzo/agent/history"
 	"mezzo/agent/httpapi"
+	"mezzo/agent/qos/disk"
 	"mezzo/agent/sandbox"
 	"mezzo/api/resources"
 	"mezzo/internal/diskspace"
@@ -28,9 +28,9 @@ type collector struct {
 	archive  *history.Archive // the history of ended tasks
 	step     func(core.Event) // applies an event to the core; call it only on the loop
 
-	projects diskguard.Projects       // may be nil
-	disk     func() *diskguard.Status // returns the newest state of the disk
-	garbage  sandbox.Collector        // only the worker of the collection uses it
+	projects disk.Projects       // may be nil
+	disk     func() *disk.Status // returns the newest state of the disk
+	garbage  sandbox.Collector   // only the worker of the collection uses it
 
 	busy  bool // a collection is under way
 	stats httpapi.Sandboxes
@@ -75,7 +75,7 @@ func (g *collector) collect(v *core.View) {
 			// The kernel counts old sandboxes towards their tenant's share, and the tenant can't delete them. So if a tenant has used
 			// up its share, the collector keeps only a small amount of them.
 			bytes, files := space.Minimum()
-			rules.Spent, rules.KeepIfSpent = g.disk().Spent(), tenantfs.Use{Bytes: int64(bytes / 4), Files: int64(files / 4)}
+			rules.Spent, rules.KeepIfSpent = g.disk().OverShare(), tenantfs.Use{Bytes: int64(bytes / 4), Files: int64(files / 4)}
 		}
 		c, err := g.garbage.Collect(rules)
 		if err != nil {

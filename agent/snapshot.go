@@ -18,7 +18,7 @@ func (l *loop) viewOf(ctx context.Context, id ids.ContainerID) (*core.View, erro
 func (l *loop) snapshot(ctx context.Context) (*httpapi.Snapshot, error) {
 	return ask(ctx, l.inbox, func() *httpapi.Snapshot {
 		s := &httpapi.Snapshot{
-			View: l.core.View(), Usage: l.usage.newest(), Disk: *l.disk.guard.Status(), Sandboxes: l.sandboxes.stats,
+			View: l.core.View(), Usage: l.usage.newest(), Disk: *l.disk.manager.Status(), Sandboxes: l.sandboxes.stats,
 			Revocable: l.usage.oversub.sent.resources(), Throttled: l.usage.oversub.throttled(),
 			RecoveryErrors: l.recovery.errors, RecoveryTook: l.recovery.took, Conditions: l.conditions.current(),
 			Unwiped: l.volumes.unwiped(),

@@ -134,17 +134,17 @@ func (h stepHost) Enter(ctx context.Context, principal, id string) (operation.Ex
 
 // MinFree implements operation.Host.
 func (h stepHost) MinFree(principal string) float64 {
-	return max(h.l.containers.minFree, h.l.disk.guard.MinFree(principal))
+	return max(h.l.containers.minFree, h.l.disk.manager.MinFree(principal))
 }
 
 // PrepareCopy implements operation.Host.
-func (h stepHost) PrepareCopy(dir string) { h.l.disk.guard.PrepareCopy(dir) }
+func (h stepHost) PrepareCopy(dir string) { h.l.disk.manager.PrepareCopy(dir) }
 
 // SweepMoves implements operation.Host.
 func (h stepHost) SweepMoves(now time.Time) error { return h.l.disk.blobs.Sweep(now) }
 
 // Changed implements operation.Host.
-func (h stepHost) Changed(dir string) { h.l.disk.guard.Remeasure(dir) }
+func (h stepHost) Changed(dir string) { h.l.disk.manager.Remeasure(dir) }
 
 // passage records the keys of the Gate that one launch has entered. Only the launch's worker uses it.
 type passage struct {

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"mezzo/agent/core"
-	"mezzo/agent/diskguard"
 	"mezzo/agent/qos/contention"
+	"mezzo/agent/qos/disk"
 	"mezzo/agent/qos/meter"
 	"mezzo/agent/volume/operation"
 	"mezzo/api/errs"
@@ -33,7 +33,7 @@ type usageMeter struct {
 	master       *uplink                                      // receives the reports
 	onFinalUsage func(ids.ContainerID, *usage.ContainerUsage) // receives a task's final usage
 	step         func(core.Event)                             // gives an event, such as an eviction, to the core
-	disk         func() *diskguard.Status                     // returns the newest measurements of disk space
+	disk         func() *disk.Status                          // returns the newest measurements of disk space
 	steps        *operation.Runner                            // has the workers, which are sampled like task groups
 
 	busy    bool                                // samples are being taken

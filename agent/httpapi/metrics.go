@@ -140,7 +140,7 @@ var metrics = []metric{
 	{
 		"slave/disk_set_aside_bytes",
 		"disk space that the agent has preallocated for the daemons, the holdback and the unused part of reservations",
-		func(r *reading) float64 { return float64(r.snap.Disk.SetAsideBytes) },
+		func(r *reading) float64 { return float64(r.snap.Disk.ReserveFileBytes) },
 	},
 	{
 		"slave/disk_not_set_aside_bytes",

@@ -7,9 +7,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/agent/core"
-	"mezzo/agent/diskguard"
 	"mezzo/agent/fetch"
 	"mezzo/agent/launch"
+	"mezzo/agent/qos/disk"
 	"mezzo/agent/qos/meter"
 	"mezzo/agent/workdir"
 	"mezzo/api/condition"
@@ -23,7 +23,7 @@ import (
 type Snapshot struct {
 	*core.View
 	Usage     map[ids.ContainerID]*isolator.Usage // newest samples, also of task groups
-	Disk      diskguard.Status                    // newest measurements
+	Disk      disk.Status                         // newest measurements
 	Sandboxes Sandboxes                           // counters of the removal of old sandboxes
 	Fetches   fetch.Stats                         // counters of the fetcher and its cache
 

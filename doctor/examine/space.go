@@ -3,7 +3,7 @@ package examine
 import (
 	"golang.org/x/sys/unix"
 
-	"mezzo/agent/diskguard"
+	"mezzo/agent/qos/disk"
 	"mezzo/doctor"
 	"mezzo/isolator/projquota"
 )
@@ -18,7 +18,7 @@ var weakFileSystems = map[int64]string{
 func examineSpace(s Settings, storage []string) doctor.Space {
 	dir := existing(s.WorkDir)
 	facts := doctor.Space{
-		Unenforced: s.NoDiskLimits, Overcommitted: diskguard.IsOvercommitted(s.WorkDir), LayersAt: diskguard.OnOtherDisk(dir, storage),
+		Unenforced: s.NoDiskLimits, Overcommitted: disk.IsOvercommitted(s.WorkDir), LayersAt: disk.OnOtherDisk(dir, storage),
 	}
 	_, err := projquota.Open(dir, projquota.DefaultRange)
 	facts.Quotas = err == nil

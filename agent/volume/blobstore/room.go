@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"mezzo/agent/space"
+	"mezzo/agent/qos/disk/space"
 	"mezzo/api/errs"
 	"mezzo/api/readable"
 	"mezzo/api/repository"

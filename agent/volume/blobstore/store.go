@@ -25,7 +25,7 @@ import (
 	"sync"
 	"time"
 
-	"mezzo/agent/space"
+	"mezzo/agent/qos/disk/space"
 	"mezzo/api/errs"
 	"mezzo/api/repository"
 	"mezzo/api/teams"

@@ -12,7 +12,7 @@ import (
 	"testing/iotest"
 	"time"
 
-	"mezzo/agent/space"
+	"mezzo/agent/qos/disk/space"
 	"mezzo/api/errs"
 	"mezzo/api/repository"
 	"mezzo/internal/diskspace"

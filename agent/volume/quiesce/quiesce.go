@@ -2,7 +2,7 @@
 //
 // The kernel's freezer has no timer. So before the agent freezes anything, it starts a second process, the thawer. That
 // process thaws the containers as soon as the agent has died, or shortly after the limit if the agent hangs. If the thawer
-// dies too, the agent's next start thaws them (see package diskguard).
+// dies too, the agent's next start thaws them (see package disk).
 //
 // Neither process thaws a container that is also frozen for another reason; see package freezer.
 package quiesce

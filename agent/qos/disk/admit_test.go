@@ -1,4 +1,4 @@
-package diskguard
+package disk
 
 import (
 	"os"

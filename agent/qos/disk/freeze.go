@@ -1,4 +1,4 @@
-package diskguard
+package disk
 
 import (
 	"errors"
@@ -7,32 +7,32 @@ import (
 	"syscall"
 	"time"
 
-	"mezzo/agent/space"
+	"mezzo/agent/qos/disk/space"
 	"mezzo/api/readable"
 )
 
 // applyStates freezes and thaws the containers as the policy has decided, and reports the changes.
-func (g *Guard) applyStates(now time.Time) {
-	for _, e := range g.entries {
-		state := max(g.decision.States[e.Container], g.decision.States[e.Group])
+func (m *Manager) applyStates(now time.Time) {
+	for _, e := range m.entries {
+		state := max(m.decision.States[e.Container], m.decision.States[e.Group])
 		e.unfreezable = e.unfreezable && state != space.Running
 		if stop := state != space.Running && !e.unfreezable; !e.applied || stop != e.stopped {
-			g.setStopped(e, stop, now)
+			m.setStopped(e, stop, now)
 		}
 		frozen := state == space.Frozen && e.stopped
-		forShare := frozen && !g.decision.Short && (g.decision.Spent[e.Principal] || g.decision.Barred[e.Principal])
+		forShare := frozen && !m.decision.Short && (m.decision.OverShare[e.Principal] || m.decision.Barred[e.Principal])
 		if frozen == e.reported && forShare == e.forShare || !e.applied {
 			continue
 		}
-		e.reported, e.forShare, g.changed = frozen, forShare, true
+		e.reported, e.forShare, m.changed = frozen, forShare, true
 		if !frozen {
-			g.cfg.Log.Info("thawed a container", "container_id", e.Container)
-			g.cfg.SetFrozen(e.Container, false, "No longer frozen")
+			m.cfg.Log.Info("thawed a container", "container_id", e.Container)
+			m.cfg.SetFrozen(e.Container, false, "No longer frozen")
 			continue
 		}
-		g.cfg.Log.Warn("froze a container that was filling the disk", "container_id", e.Container, "sandbox", e.Dirs[0],
+		m.cfg.Log.Warn("froze a container that was filling the disk", "container_id", e.Container, "sandbox", e.Dirs[0],
 			"bytes", e.last.local.Bytes, "files", e.last.local.Files)
-		g.cfg.SetFrozen(e.Container, true, g.whyFrozen(e))
+		m.cfg.SetFrozen(e.Container, true, m.whyFrozen(e))
 	}
 }
 
@@ -44,7 +44,7 @@ func frozenMessage(e *entry, d space.Decision) string {
 	}
 	if e.forShare {
 		return fmt.Sprintf("Frozen because %s. This task grew most: it uses %s in %d files, and has reserved %s. It continues by itself "+
-			"when the disk has more room: %s", spentMessage(e.Principal, d.Held[e.Principal]), readable.Bytes(float64(e.last.total.Bytes)),
+			"when the disk has more room: %s", overShareMessage(e.Principal, d.Held[e.Principal]), readable.Bytes(float64(e.last.total.Bytes)),
 			e.last.total.Files, readable.Bytes(float64(e.ReservedBytes)), shareFix)
 	}
 	room := "more inodes are"
@@ -60,7 +60,7 @@ func frozenMessage(e *entry, d space.Decision) string {
 
 // setStopped freezes or thaws the cgroups of a target. A target that the kernel can't freeze counts as running. After any other
 // failure, the next step tries again.
-func (g *Guard) setStopped(e *entry, stop bool, now time.Time) {
+func (m *Manager) setStopped(e *entry, stop bool, now time.Time) {
 	done := false
 	cgroups, failed := e.cgroups()
 	for _, c := range cgroups {
@@ -70,11 +70,11 @@ func (g *Guard) setStopped(e *entry, stop bool, now time.Time) {
 		case !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.EROFS) && !errors.Is(err, fs.ErrPermission):
 			failed = err
 		case stop:
-			g.cfg.Log.Warn("can't freeze a container; that needs cgroups v2", "container_id", e.Container, "err", err)
+			m.cfg.Log.Warn("can't freeze a container; that needs cgroups v2", "container_id", e.Container, "err", err)
 		}
 	}
 	if failed != nil {
-		g.cfg.Log.Warn("can't freeze or thaw a container; retrying", "container_id", e.Container, "freeze", stop, "err", failed)
+		m.cfg.Log.Warn("can't freeze or thaw a container; retrying", "container_id", e.Container, "freeze", stop, "err", failed)
 		e.applied, e.stopped = false, e.stopped || stop && done
 		return
 	}
@@ -82,14 +82,14 @@ func (g *Guard) setStopped(e *entry, stop bool, now time.Time) {
 		e.stoppedAt = now
 	}
 	e.applied, e.stopped, e.unfreezable = true, stop && done, stop && !done
-	g.changed = true
+	m.changed = true
 }
 
 // awaitStopped waits until the processes of the stopped containers have finished their system calls, which could take the
 // space that is about to be released. It gives up soon, because the owners of that space are waiting too.
-func (g *Guard) awaitStopped() {
+func (m *Manager) awaitStopped() {
 	deadline := time.Now().Add(200 * time.Millisecond)
-	for _, e := range g.entries {
+	for _, e := range m.entries {
 		if !e.stopped {
 			continue
 		}
@@ -103,10 +103,10 @@ func (g *Guard) awaitStopped() {
 }
 
 // endPauses thaws the containers that wait for a measurement.
-func (g *Guard) endPauses() {
-	for _, e := range g.entries {
+func (m *Manager) endPauses() {
+	for _, e := range m.entries {
 		if e.stopped && !e.reported {
-			g.setStopped(e, false, time.Now())
+			m.setStopped(e, false, time.Now())
 		}
 	}
 }

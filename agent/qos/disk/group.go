@@ -1,18 +1,18 @@
-package diskguard
+package disk
 
-// The tasks of a task group share directories in the group's sandbox, and the volumes of the group's executor. The Guard can't tell
+// The tasks of a task group share directories in the group's sandbox, and the volumes of the group's executor. The Manager can't tell
 // which task writes there. So the group is a Target of its own, which covers those files and the containers nested directly in the
 // group.
 //
 // The group's reservation is its executor's disk resource. The group has no limit, because Mesos lets the shared files use the tasks'
-// disk resources too. The Guard never kills a group. When it freezes a group, it also freezes the group's tasks.
+// disk resources too. The Manager never kills a group. When it freezes a group, it also freezes the group's tasks.
 
 import (
 	"errors"
 	"os"
 	"path/filepath"
 
-	"mezzo/agent/space"
+	"mezzo/agent/qos/disk/space"
 	"mezzo/agent/workdir"
 )
 
@@ -32,25 +32,25 @@ func (t Target) measuredDirs() ([]string, error) {
 }
 
 // whyFrozen returns the message for the status of a frozen task.
-func (g *Guard) whyFrozen(e *entry) string {
-	group := g.find(e.Group)
-	if group == nil || g.decision.States[e.Container] == space.Frozen {
-		return frozenMessage(e, g.decision)
+func (m *Manager) whyFrozen(e *entry) string {
+	group := m.find(e.Group)
+	if group == nil || m.decision.States[e.Container] == space.Frozen {
+		return frozenMessage(e, m.decision)
 	}
 	cause := *group
 	cause.forShare = e.forShare
-	return frozenMessage(&cause, g.decision) + ". These are the files that its task group shares, and the size of the group's executor"
+	return frozenMessage(&cause, m.decision) + ". These are the files that its task group shares, and the size of the group's executor"
 }
 
 // ensureGroupProject returns the project of a group's sandbox, and puts the directories that the container shares into it.
-func (g *Guard) ensureGroupProject(c NewContainer, tenant string) (space.Project, error) {
-	id, err := g.ensureProject(c.GroupSandbox, 0, tenant, tenant != "")
+func (m *Manager) ensureGroupProject(c NewContainer, tenant string) (space.Project, error) {
+	id, err := m.ensureProject(c.GroupSandbox, 0, tenant, tenant != "")
 	if err != nil {
 		return 0, err
 	}
 	for _, name := range c.SharedDirs { // this launch may have created the directory while another launch gave the group its project
 		dir := filepath.Join(c.GroupSandbox, name)
-		_, assignErr := g.assignOnce(dir, 0, func() (space.Project, error) { return id, g.cfg.Projects.Assign(dir, id) })
+		_, assignErr := m.assignOnce(dir, 0, func() (space.Project, error) { return id, m.cfg.Projects.Assign(dir, id) })
 		err = errors.Join(err, assignErr)
 	}
 	return id, err

@@ -1,4 +1,4 @@
-package diskguard
+package disk
 
 import (
 	"context"
@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mezzo/agent/space"
+	"mezzo/agent/qos/disk/space"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/internal/diskspace"
@@ -111,8 +111,8 @@ func (p *fakeProjects) setBroken(dir string) {
 	p.broken = p.of[dir]
 }
 
-// runWithQuotas runs a Guard of a cluster with logins. newDir creates a directory in its work_dir.
-func runWithQuotas(t *testing.T, p *fakeProjects) (g *Guard, newDir func(name string) string) {
+// runWithQuotas runs a Manager of a cluster with logins. newDir creates a directory in its work_dir.
+func runWithQuotas(t *testing.T, p *fakeProjects) (m *Manager, newDir func(name string) string) {
 	workDir := testenv.SmallDisk(t, 64)
 	newDir = func(name string) string {
 		if err := os.MkdirAll(filepath.Join(workDir, name), 0o700); err != nil {
@@ -121,28 +121,28 @@ func runWithQuotas(t *testing.T, p *fakeProjects) (g *Guard, newDir func(name st
 		return filepath.Join(workDir, name)
 	}
 	newDir("meta")
-	g = New(Config{
+	m = New(Config{
 		Log: slog.New(slog.DiscardHandler), WorkDir: workDir, Interval: time.Hour, Enforce: true, Share: true, Projects: p,
 		FindLayer: func(context.Context, ids.ContainerID) (string, error) { return "", nil },
 	})
 	var running sync.WaitGroup
-	running.Go(func() { g.Run(t.Context()) })
+	running.Go(func() { m.Run(t.Context()) })
 	t.Cleanup(running.Wait)
-	return g, newDir
+	return m, newDir
 }
 
 // TestEveryDirectoryHasQuota checks a volume that has files but no project, a sandbox for which no ID is left, and that the
 // directories of a container lose their room when it ends.
 func TestEveryDirectoryHasQuota(t *testing.T) {
 	p := newFakeProjects(1)
-	g, newDir := runWithQuotas(t, p)
+	m, newDir := runWithQuotas(t, p)
 	volume, unsized, sized, other := filepath.Dir(newDir("volume/files")), newDir("unsized"), newDir("sized"), newDir("other")
 	for _, c := range []NewContainer{
 		{ID: "unsized", Principal: "ann", Sandbox: unsized, Volumes: []string{volume}},
 		{ID: "sized", Principal: "ann", Sandbox: sized, LimitBytes: mib},
 		{ID: "other", Principal: "bob", Sandbox: other},
 	} {
-		if err := g.Prepare(t.Context(), c); err != nil {
+		if err := m.Prepare(t.Context(), c); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -157,8 +157,8 @@ func TestEveryDirectoryHasQuota(t *testing.T) {
 		t.Errorf("got the projects %v, want one for the volume, and one for each tenant", projects)
 	}
 
-	g.Set([]Target{{Container: "other", Principal: "bob", Dirs: []string{other}}})
-	g.SetLaunching(nil)
+	m.Set([]Target{{Container: "other", Principal: "bob", Dirs: []string{other}}})
+	m.SetLaunching(nil)
 	testenv.Until(t, "the volume has no room", func() bool {
 		_, bytes := p.quotaOf(volume)
 		return bytes <= unclaimedRoom.Bytes
@@ -168,12 +168,12 @@ func TestEveryDirectoryHasQuota(t *testing.T) {
 	}
 }
 
-// TestRoomIsNotGivenTwice lets a task take all its room just before the Guard passes half of that room on to a new volume.
+// TestRoomIsNotGivenTwice lets a task take all its room just before the Manager passes half of that room on to a new volume.
 func TestRoomIsNotGivenTwice(t *testing.T) {
 	p := newFakeProjects(1)
-	g, newDir := runWithQuotas(t, p)
+	m, newDir := runWithQuotas(t, p)
 	sandbox, volume := newDir("sandbox"), newDir("volume")
-	if err := g.Prepare(t.Context(), NewContainer{ID: "first", Principal: "ann", Sandbox: sandbox}); err != nil {
+	if err := m.Prepare(t.Context(), NewContainer{ID: "first", Principal: "ann", Sandbox: sandbox}); err != nil {
 		t.Fatal(err)
 	}
 	p.mu.Lock()
@@ -184,7 +184,7 @@ func TestRoomIsNotGivenTwice(t *testing.T) {
 		}
 	}
 	p.mu.Unlock()
-	if err := g.Prepare(t.Context(), NewContainer{ID: "second", Principal: "ann", Volumes: []string{volume}}); err != nil {
+	if err := m.Prepare(t.Context(), NewContainer{ID: "second", Principal: "ann", Volumes: []string{volume}}); err != nil {
 		t.Fatal(err)
 	}
 	if _, bytes := p.quotaOf(volume); bytes > 2*mib {
@@ -192,19 +192,19 @@ func TestRoomIsNotGivenTwice(t *testing.T) {
 	}
 }
 
-// TestRacingTenantDelaysNoOther lets a task fill its volume's room just before the Guard lowers that room. The Guard lowers it in
+// TestRacingTenantDelaysNoOther lets a task fill its volume's room just before the Manager lowers that room. The Manager lowers it in
 // every step, because the task's sandbox grows slowly. Another tenant must get its quota meanwhile.
 func TestRacingTenantDelaysNoOther(t *testing.T) {
 	p := newFakeProjects(3)
-	g, newDir := runWithQuotas(t, p)
+	m, newDir := runWithQuotas(t, p)
 	sandbox, volume, other := newDir("sandbox"), newDir("volume"), newDir("other")
 	const size, growth = 8 * mib, 32 << 10
 	c := NewContainer{ID: "racer", Principal: "eve", LimitBytes: size, Sandbox: sandbox, Volumes: []string{volume}}
-	if err := g.Prepare(t.Context(), c); err != nil {
+	if err := m.Prepare(t.Context(), c); err != nil {
 		t.Fatal(err)
 	}
-	g.Set([]Target{{Container: c.ID, Principal: c.Principal, LimitBytes: size, Dirs: []string{sandbox}, Volumes: c.Volumes}})
-	testenv.Until(t, "the task is measured", func() bool { return len(g.Status().Containers) == 1 })
+	m.Set([]Target{{Container: c.ID, Principal: c.Principal, LimitBytes: size, Dirs: []string{sandbox}, Volumes: c.Volumes}})
+	testenv.Until(t, "the task is measured", func() bool { return len(m.Status().Containers) == 1 })
 	p.mu.Lock()
 	races := func() bool { return p.of[other] != 0 && p.used[p.of[sandbox]].Bytes < size-growth }
 	p.beforeLimit = func(id space.Project) {
@@ -220,7 +220,7 @@ func TestRacingTenantDelaysNoOther(t *testing.T) {
 		}
 	}
 	p.mu.Unlock()
-	if err := g.Prepare(t.Context(), NewContainer{ID: "other", Principal: "bob", LimitBytes: mib, Sandbox: other}); err != nil {
+	if err := m.Prepare(t.Context(), NewContainer{ID: "other", Principal: "bob", LimitBytes: mib, Sandbox: other}); err != nil {
 		t.Fatal(err)
 	}
 	if _, bytes := p.quotaOf(other); bytes != mib {
@@ -235,10 +235,10 @@ func TestRacingTenantDelaysNoOther(t *testing.T) {
 
 // TestSmallRoomShortensPoll checks that an idle agent notices a database that wakes up, before its project's room is used up.
 func TestSmallRoomShortensPoll(t *testing.T) {
-	g := &Guard{cfg: Config{Enforce: true}, entries: []*entry{{}}}
+	m := &Manager{cfg: Config{Enforce: true}, entries: []*entry{{}}}
 	for room, want := range map[int64]time.Duration{100 * mib: 100 * time.Millisecond, 1024 * mib: time.Second} {
-		g.decision = space.Decision{Shared: 4096 * mib, Tightest: room}
-		if got := g.pace(time.Now(), diskspace.Space{}); got != want {
+		m.decision = space.Decision{Shared: 4096 * mib, Tightest: room}
+		if got := m.pace(time.Now(), diskspace.Space{}); got != want {
 			t.Errorf("with a room of %d MiB, the next step comes after %v, want %v", room/mib, got, want)
 		}
 	}
@@ -248,8 +248,8 @@ func TestSmallRoomShortensPoll(t *testing.T) {
 func TestNoExtensionBeyondQuota(t *testing.T) {
 	for _, cfg := range []Config{{Share: true}, {Projects: newFakeProjects(0)}, {Share: true, Projects: newFakeProjects(0)}} {
 		cfg.Enforce = true
-		g, e := &Guard{cfg: cfg, fileSystem: unix.EXT4_SUPER_MAGIC}, &entry{Target: Target{Principal: "ann", ReservedBytes: mib}}
-		g.updateExtension(t.Context(), e)
+		m, e := &Manager{cfg: cfg, fileSystem: unix.EXT4_SUPER_MAGIC}, &entry{Target: Target{Principal: "ann", ReservedBytes: mib}}
+		m.updateExtension(t.Context(), e)
 		if got, want := e.extension != nil, !cfg.Share || cfg.Projects == nil; got != want {
 			t.Errorf("with logins %v and quotas %v, the agent extends files: %v", cfg.Share, cfg.Projects != nil, got)
 		}
@@ -259,13 +259,13 @@ func TestNoExtensionBeyondQuota(t *testing.T) {
 // TestProjectsOfGroup checks that a task's sandbox does not stay in the project that it has inherited from the sandbox of its group.
 func TestProjectsOfGroup(t *testing.T) {
 	p := newFakeProjects(3)
-	g, newDir := runWithQuotas(t, p)
+	m, newDir := runWithQuotas(t, p)
 	group, shared := newDir("group"), newDir("group/shared")
 	for _, id := range []ids.ContainerID{"first", "second"} {
 		sandbox := newDir("group/tasks/" + string(id))
 		inherited, _ := p.quotaOf(group)
 		c := NewContainer{ID: id, Principal: "ann", LimitBytes: mib, Sandbox: sandbox, GroupSandbox: group, SharedDirs: []string{"shared"}}
-		if err := errors.Join(p.Assign(sandbox, inherited), g.Prepare(t.Context(), c)); err != nil {
+		if err := errors.Join(p.Assign(sandbox, inherited), m.Prepare(t.Context(), c)); err != nil {
 			t.Fatal(err)
 		}
 		ofShared, room := p.quotaOf(shared)
@@ -279,11 +279,11 @@ func TestProjectsOfGroup(t *testing.T) {
 func TestReusedProjectLeavesFormerTenant(t *testing.T) {
 	const count = 20
 	p := newFakeProjects(2 * count)
-	g, newDir := runWithQuotas(t, p)
+	m, newDir := runWithQuotas(t, p)
 	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
 	prepare := func(c NewContainer) {
-		if err := g.Prepare(t.Context(), c); err != nil {
+		if err := m.Prepare(t.Context(), c); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -291,7 +291,7 @@ func TestReusedProjectLeavesFormerTenant(t *testing.T) {
 		name := strconv.Itoa(i)
 		sandbox, volume := newDir("sandbox"+name), newDir("volume"+name)
 		prepare(NewContainer{ID: "former", Principal: "ann", LimitBytes: mib, Sandbox: sandbox})
-		g.SetLaunching(nil)
+		m.SetLaunching(nil)
 		testenv.Until(t, "the sandbox has no room", func() bool {
 			_, bytes := p.quotaOf(sandbox)
 			return bytes <= unclaimedRoom.Bytes
@@ -302,10 +302,10 @@ func TestReusedProjectLeavesFormerTenant(t *testing.T) {
 		p.mu.Unlock()
 
 		c := NewContainer{ID: "next", Principal: "eve", Volumes: []string{volume}}
-		_ = g.Prepare(canceled, c) // it may fail
+		_ = m.Prepare(canceled, c) // it may fail
 		prepare(c)
 		tenants := make(chan []string)
-		g.quotas.ask(t.Context(), func() { tenants <- slices.Clone(g.policy.TenantsOf(id)) })
+		m.quotas.ask(t.Context(), func() { tenants <- slices.Clone(m.policy.TenantsOf(id)) })
 		if got := <-tenants; !slices.Equal(got, []string{"eve"}) {
 			t.Fatalf("the files of the volume count for %v", got)
 		}
@@ -315,16 +315,16 @@ func TestReusedProjectLeavesFormerTenant(t *testing.T) {
 // TestFailingProject lets the kernel refuse all changes to the project of a container that has ended.
 func TestFailingProject(t *testing.T) {
 	p := newFakeProjects(4)
-	g, newDir := runWithQuotas(t, p)
+	m, newDir := runWithQuotas(t, p)
 	prepare := func(id ids.ContainerID, principal string) error {
-		return g.Prepare(t.Context(), NewContainer{ID: id, Principal: principal, LimitBytes: mib, Sandbox: newDir(string(id))})
+		return m.Prepare(t.Context(), NewContainer{ID: id, Principal: principal, LimitBytes: mib, Sandbox: newDir(string(id))})
 	}
 	if err := prepare("ended", "ann"); err != nil {
 		t.Fatal(err)
 	}
 	ended := newDir("ended")
 	p.setBroken(ended)
-	g.SetLaunching(nil)
+	m.SetLaunching(nil)
 	if err := prepare("other", "bob"); err != nil {
 		t.Errorf("the launch of another tenant fails: %v", err)
 	}
@@ -343,17 +343,17 @@ func TestFailingProject(t *testing.T) {
 
 func TestLayerGetsNoWayAroundQuota(t *testing.T) {
 	p := newFakeProjects(1)
-	g, newDir := runWithQuotas(t, p)
+	m, newDir := runWithQuotas(t, p)
 	sandbox, layer := newDir("sandbox"), newDir("layer")
-	if err := g.Prepare(t.Context(), NewContainer{ID: "task", Principal: "ann", LimitBytes: mib, Sandbox: sandbox}); err != nil {
+	if err := m.Prepare(t.Context(), NewContainer{ID: "task", Principal: "ann", LimitBytes: mib, Sandbox: sandbox}); err != nil {
 		t.Fatal(err)
 	}
 	p.setBroken(sandbox)
-	if err := g.AddDir(sandbox, layer); !errors.Is(err, unix.EIO) {
+	if err := m.AddDir(sandbox, layer); !errors.Is(err, unix.EIO) {
 		t.Errorf("got %v, although the layer has no project", err)
 	}
 	p.setBroken("")
-	if err := g.AddDir(sandbox, layer); err != nil {
+	if err := m.AddDir(sandbox, layer); err != nil {
 		t.Fatal(err)
 	}
 	if _, bytes := p.quotaOf(layer); bytes != mib {

@@ -31,18 +31,18 @@ type holdback struct {
 
 // drainer is what the policy remembers about a tenant after the disk was drained.
 type drainer struct {
-	held   int64 // the most bytes that it has used beyond its reservations, until the next drain begins
-	shared int64 // the shared space after the drain, in bytes
-	room   int64 // the fewest bytes that have been free since the drain, counting the preallocated file as free
-	spent  bool  // it had used up its share
-	barred bool
+	held      int64 // the most bytes that it has used beyond its reservations, until the next drain begins
+	shared    int64 // the shared space after the drain, in bytes
+	room      int64 // the fewest bytes that have been free since the drain, counting the preallocated file as free
+	overShare bool  // it had used up its share
+	barred    bool
 }
 
 func (h *holdback) isDrained() bool { return !h.drainedAt.IsZero() }
 
 // judgeDrain begins or ends the wait for measurements after the disk was drained. It reports whether the wait has just begun.
 func (p *Policy) judgeDrain(now time.Time, d Disk, all []*account, held map[string]Use, shared, unit int64) bool {
-	h, room := &p.holdback, int64(d.FreeBytes)+d.SetAside
+	h, room := &p.holdback, int64(d.FreeBytes)+d.ReserveFile
 	for tenant, before := range h.drainers {
 		// Forget a tenant that is within its share again, once the disk has gained space. A drop in the tenant's measured use is not
 		// enough, because a volume is not counted between the end of its container and its next measurement.
@@ -50,7 +50,7 @@ func (p *Policy) judgeDrain(now time.Time, d Disk, all []*account, held map[stri
 		// For a barred tenant, more free space is enough, even if the shared space has not grown. A reservation that was waiting for
 		// room may have got all that the tenant has freed.
 		madeRoom := before.barred && !d.IdleAt.IsZero() && room > before.room+drainedBelow*unit
-		if !p.spent[tenant] && (madeRoom || shared > before.shared+drainedBelow*unit) {
+		if !p.overShare[tenant] && (madeRoom || shared > before.shared+drainedBelow*unit) {
 			delete(h.drainers, tenant)
 		}
 	}
@@ -77,9 +77,9 @@ func (p *Policy) judgeDrain(now time.Time, d Disk, all []*account, held map[stri
 	for tenant, use := range held {
 		before, known := h.drainers[tenant]
 		again := known && use.Bytes > before.held+drainedBelow*unit
-		barred := before.barred || again && p.spent[tenant] && (before.spent || isLastRelease)
+		barred := before.barred || again && p.overShare[tenant] && (before.overShare || isLastRelease)
 		if use.Bytes > drainedBelow*unit {
-			h.drainers[tenant] = drainer{held: use.Bytes, shared: shared, room: room, spent: p.spent[tenant], barred: barred}
+			h.drainers[tenant] = drainer{held: use.Bytes, shared: shared, room: room, overShare: p.overShare[tenant], barred: barred}
 		}
 	}
 	return false

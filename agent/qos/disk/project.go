@@ -1,4 +1,4 @@
-package diskguard
+package disk
 
 // This file puts the directories of containers into projects. quota.go limits the projects.
 //
@@ -23,7 +23,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mezzo/agent/space"
+	"mezzo/agent/qos/disk/space"
 	"mezzo/agent/workdir"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
@@ -59,64 +59,64 @@ type NewContainer struct {
 //
 // Errors: Prepare returns an error only if a share limits the tenant, because that tenant could fill the disk without quotas. For
 // other tenants, it logs the failure and returns nil.
-func (g *Guard) Prepare(ctx context.Context, c NewContainer) error {
-	if g.cfg.Projects == nil {
+func (m *Manager) Prepare(ctx context.Context, c NewContainer) error {
+	if m.cfg.Projects == nil {
 		return nil
 	}
-	claim := space.Claim{Container: c.ID, Tenant: g.tenantOf(c.Principal), Limit: limitOf(c.LimitBytes)}
+	claim := space.Claim{Container: c.ID, Tenant: m.tenantOf(c.Principal), Limit: limitOf(c.LimitBytes)}
 	var failed error
 	add := func(list *[]space.Project, id space.Project, err error) {
 		failed = errors.Join(failed, err)
 		if err == nil {
-			g.addProject(&claim, list, id)
+			m.addProject(&claim, list, id)
 		}
 	}
 	var inherited space.Project // a task's sandbox is inside that of its group
-	if g.device.Has(c.GroupSandbox) {
-		id, err := g.ensureGroupProject(c, claim.Tenant)
+	if m.device.Has(c.GroupSandbox) {
+		id, err := m.ensureGroupProject(c, claim.Tenant)
 		add(&claim.Others, id, err)
 		inherited = id
 	}
-	if g.device.Has(c.Sandbox) {
-		id, err := g.ensureProject(c.Sandbox, inherited, claim.Tenant, c.LimitBytes > 0)
+	if m.device.Has(c.Sandbox) {
+		id, err := m.ensureProject(c.Sandbox, inherited, claim.Tenant, c.LimitBytes > 0)
 		add(&claim.Own, id, err)
 	}
 	for _, dir := range c.Volumes {
 		// The kernel refuses to rename a symlink that is older than its directory's project. So a volume that already has files
 		// gets a project only if a share limits its tenant.
-		if id, err := g.projectOfVolume(dir); id != 0 || err != nil {
+		if id, err := m.projectOfVolume(dir); id != 0 || err != nil {
 			add(&claim.Others, id, err)
-		} else if g.device.Has(dir) && (claim.Tenant != "" || isEmpty(dir)) {
-			id, err := g.ensureProject(dir, 0, claim.Tenant, true)
+		} else if m.device.Has(dir) && (claim.Tenant != "" || isEmpty(dir)) {
+			id, err := m.ensureProject(dir, 0, claim.Tenant, true)
 			add(&claim.Others, id, err)
 		}
 	}
-	failed = errors.Join(failed, g.claimForLaunch(ctx, claim))
+	failed = errors.Join(failed, m.claimForLaunch(ctx, claim))
 	if failed != nil && claim.Tenant != "" {
 		return fmt.Errorf("set the container's project quotas: %w", failed)
 	}
-	g.logQuota(failed)
+	m.logQuota(failed)
 	return nil
 }
 
 // addProject adds a project to a list of a claim. A common project never counts towards a container's limit.
-func (g *Guard) addProject(c *space.Claim, list *[]space.Project, id space.Project) {
-	if !g.cfg.Projects.IsOwn(id) {
+func (m *Manager) addProject(c *space.Claim, list *[]space.Project, id space.Project) {
+	if !m.cfg.Projects.IsOwn(id) {
 		list = &c.Others
 	}
 	*list = append(*list, id)
 }
 
 // projectOfVolume returns the project of a volume, or 0 if it has none on the disk of the work_dir.
-func (g *Guard) projectOfVolume(dir string) (space.Project, error) {
-	if !g.device.Has(dir) {
+func (m *Manager) projectOfVolume(dir string) (space.Project, error) {
+	if !m.device.Has(dir) {
 		return 0, nil
 	}
-	id, err := g.cfg.Projects.Of(dir)
-	if id != 0 || err != nil || !strings.HasPrefix(dir, workdir.NamedRoot(g.cfg.WorkDir)+"/") {
+	id, err := m.cfg.Projects.Of(dir)
+	if id != 0 || err != nil || !strings.HasPrefix(dir, workdir.NamedRoot(m.cfg.WorkDir)+"/") {
 		return id, err
 	}
-	id, err = g.cfg.Projects.Of(filepath.Join(dir, "data")) // an import creates only this directory, which no task can replace
+	id, err = m.cfg.Projects.Of(filepath.Join(dir, "data")) // an import creates only this directory, which no task can replace
 	if errors.Is(err, fs.ErrNotExist) {
 		return 0, nil
 	}
@@ -125,43 +125,43 @@ func (g *Guard) projectOfVolume(dir string) (space.Project, error) {
 
 // ensureProject returns the project of a directory. A directory that has none yet, or only the inherited one, gets a project of its
 // own if own is set and an ID is free. Otherwise it gets the common project of its tenant.
-func (g *Guard) ensureProject(dir string, inherited space.Project, tenant string, own bool) (space.Project, error) {
-	return g.assignOnce(dir, inherited, func() (space.Project, error) {
+func (m *Manager) ensureProject(dir string, inherited space.Project, tenant string, own bool) (space.Project, error) {
+	return m.assignOnce(dir, inherited, func() (space.Project, error) {
 		if own {
-			if id, err := g.assignFree(dir, true); !errors.Is(err, errs.Exhausted) {
+			if id, err := m.assignFree(dir, true); !errors.Is(err, errs.Exhausted) {
 				return id, err
 			}
 		}
-		id, err := g.commonProject(tenant)
+		id, err := m.commonProject(tenant)
 		if err != nil {
 			return 0, err
 		}
-		return id, g.cfg.Projects.Assign(dir, id)
+		return id, m.cfg.Projects.Assign(dir, id)
 	})
 }
 
 // commonProject returns the common project of a tenant.
-func (g *Guard) commonProject(tenant string) (space.Project, error) {
+func (m *Manager) commonProject(tenant string) (space.Project, error) {
 	if tenant == "" {
-		return g.cfg.Projects.Shared(), nil
+		return m.cfg.Projects.Shared(), nil
 	}
 	sum := sha256.Sum256([]byte(tenant))
-	dir := filepath.Join(g.cfg.WorkDir, "meta", "tenants", hex.EncodeToString(sum[:16]))
+	dir := filepath.Join(m.cfg.WorkDir, "meta", "tenants", hex.EncodeToString(sum[:16]))
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return 0, err
 	}
-	id, err := g.assignOnce(dir, 0, func() (space.Project, error) { return g.assignFree(dir, false) })
+	id, err := m.assignOnce(dir, 0, func() (space.Project, error) { return m.assignFree(dir, false) })
 	if errors.Is(err, errs.Exhausted) {
-		return g.cfg.Projects.Shared(), nil
+		return m.cfg.Projects.Shared(), nil
 	}
 	return id, err
 }
 
 // assignOnce returns the project of a directory, and calls assign if it has none, or only the inherited one. Concurrent launches
 // get the same project.
-func (g *Guard) assignOnce(dir string, inherited space.Project, assign func() (space.Project, error)) (space.Project, error) {
-	id, err, _ := g.quotas.assigning.Do(dir, func() (any, error) {
-		if id, err := g.cfg.Projects.Of(dir); id != 0 && id != inherited || err != nil {
+func (m *Manager) assignOnce(dir string, inherited space.Project, assign func() (space.Project, error)) (space.Project, error) {
+	id, err, _ := m.quotas.assigning.Do(dir, func() (any, error) {
+		if id, err := m.cfg.Projects.Of(dir); id != 0 && id != inherited || err != nil {
 			return id, err
 		}
 		return assign()
@@ -170,21 +170,21 @@ func (g *Guard) assignOnce(dir string, inherited space.Project, assign func() (s
 	return project, err
 }
 
-// assignFree gives a directory a free project, and has the Guard forget the project's former tenant.
-func (g *Guard) assignFree(dir string, own bool) (space.Project, error) {
-	id, err := g.cfg.Projects.AssignFree(dir, own)
+// assignFree gives a directory a free project, and has the Manager forget the project's former tenant.
+func (m *Manager) assignFree(dir string, own bool) (space.Project, error) {
+	id, err := m.cfg.Projects.AssignFree(dir, own)
 	if id != 0 { // after an error, some files may have it
-		g.quotas.reused.Store(id, true)
+		m.quotas.reused.Store(id, true)
 	}
 	return id, err
 }
 
 // PrepareCopy assigns a project to the empty directory of an import or an incoming copy, because symlinks can't change their project
 // later. The project has no quota until a container uses the volume.
-func (g *Guard) PrepareCopy(dir string) {
-	if g.cfg.Projects != nil && g.device.Has(dir) && isEmpty(dir) {
-		_, err := g.assignOnce(dir, 0, func() (space.Project, error) { return g.assignFree(dir, true) })
-		g.logQuota(err) // Prepare tries again
+func (m *Manager) PrepareCopy(dir string) {
+	if m.cfg.Projects != nil && m.device.Has(dir) && isEmpty(dir) {
+		_, err := m.assignOnce(dir, 0, func() (space.Project, error) { return m.assignFree(dir, true) })
+		m.logQuota(err) // Prepare tries again
 	}
 }
 
@@ -192,20 +192,20 @@ func (g *Guard) PrepareCopy(dir string) {
 //
 // Errors: AddDir returns an error only if Config.Share is set, because a tenant could then fill the disk through dir. Otherwise it logs
 // the failure and returns nil.
-func (g *Guard) AddDir(sandboxDir, dir string) error {
-	if g.cfg.Projects == nil || !g.device.Has(dir) {
+func (m *Manager) AddDir(sandboxDir, dir string) error {
+	if m.cfg.Projects == nil || !m.device.Has(dir) {
 		return nil
 	}
-	id, err := g.cfg.Projects.Of(sandboxDir)
+	id, err := m.cfg.Projects.Of(sandboxDir)
 	if id != 0 {
-		if current, _ := g.cfg.Projects.Of(dir); current != id { // after an error, current is 0
-			err = g.cfg.Projects.Assign(dir, id)
+		if current, _ := m.cfg.Projects.Of(dir); current != id { // after an error, current is 0
+			err = m.cfg.Projects.Assign(dir, id)
 		}
 	}
-	if err != nil && g.cfg.Share {
+	if err != nil && m.cfg.Share {
 		return fmt.Errorf("put %q under the container's project quota: %w", dir, err)
 	}
-	g.logQuota(err)
+	m.logQuota(err)
 	return nil
 }
 
@@ -220,8 +220,8 @@ func isEmpty(dir string) bool {
 	return errors.Is(err, io.EOF)
 }
 
-func (g *Guard) logQuota(err error) {
+func (m *Manager) logQuota(err error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		g.cfg.Log.Warn("can't set a project quota for a container", "err", err)
+		m.cfg.Log.Warn("can't set a project quota for a container", "err", err)
 	}
 }

@@ -1,4 +1,4 @@
-package diskguard
+package disk
 
 import (
 	"context"
@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mezzo/agent/space"
+	"mezzo/agent/qos/disk/space"
 	"mezzo/agent/volume/copies"
 	"mezzo/agent/workdir"
 	"mezzo/api/errs"
@@ -27,23 +27,23 @@ import (
 
 const mib = 1 << 20
 
-// start runs a Guard for one target, whose sandbox is workDir/sandbox. exceeded is set when it exceeds its limit.
-func start(t *testing.T, workDir string, target Target, layerErr error) (g *Guard, exceeded *atomic.Bool) {
+// start runs a Manager for one target, whose sandbox is workDir/sandbox. exceeded is set when it exceeds its limit.
+func start(t *testing.T, workDir string, target Target, layerErr error) (m *Manager, exceeded *atomic.Bool) {
 	exceeded = new(atomic.Bool)
 	if err := os.MkdirAll(filepath.Join(workDir, "meta"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	g = New(Config{
+	m = New(Config{
 		Log: slog.New(slog.DiscardHandler), WorkDir: workDir, Interval: 10 * time.Millisecond, Enforce: true,
 		FindLayer: func(context.Context, ids.ContainerID) (string, error) { return "", layerErr },
 		Exceeded:  func(ids.ContainerID, Use) { exceeded.Store(true) },
 	})
 	target.Container, target.Members, target.Dirs = "c", []Member{{Container: "c"}}, []string{filepath.Join(workDir, "sandbox")}
-	g.Set([]Target{target})
+	m.Set([]Target{target})
 	var running sync.WaitGroup
-	running.Go(func() { g.Run(t.Context()) })
+	running.Go(func() { m.Run(t.Context()) })
 	t.Cleanup(running.Wait)
-	return g, exceeded
+	return m, exceeded
 }
 
 // allocate gives the file "data" in the sandbox blocks for its first bytes. mode is that of fallocate(2).
@@ -74,10 +74,10 @@ func TestSpareBlocks(t *testing.T) {
 	dir := testenv.SmallDisk(t, 64)
 	allocate(t, dir, 0, 16*mib-64<<10)
 	allocate(t, dir, unix.FALLOC_FL_KEEP_SIZE, 17*mib-64<<10)
-	g, exceeded := start(t, dir, Target{LimitBytes: 16 * mib, ReservedBytes: 16 * mib}, nil)
-	testenv.Until(t, "the task is measured", func() bool { return g.Status().Containers["c"].Used.Bytes > 0 })
+	m, exceeded := start(t, dir, Target{LimitBytes: 16 * mib, ReservedBytes: 16 * mib}, nil)
+	testenv.Until(t, "the task is measured", func() bool { return m.Status().Containers["c"].Used.Bytes > 0 })
 	if exceeded.Load() {
-		t.Fatalf("a task within its limit is killed: %+v", g.Status().Containers)
+		t.Fatalf("a task within its limit is killed: %+v", m.Status().Containers)
 	}
 	allocate(t, dir, unix.FALLOC_FL_KEEP_SIZE, 18*mib)
 	testenv.Until(t, "the task exceeds its limit", exceeded.Load)
@@ -86,13 +86,13 @@ func TestSpareBlocks(t *testing.T) {
 // TestOvercommitted checks that the agent takes a reservation from the free space as far as it fits, and gives it back.
 func TestOvercommitted(t *testing.T) {
 	dir := testenv.SmallDisk(t, 64)
-	g, _ := start(t, dir, Target{ReservedBytes: 100 * mib}, nil)
+	m, _ := start(t, dir, Target{ReservedBytes: 100 * mib}, nil)
 	free := func() uint64 {
 		s, _ := diskspace.Of(dir)
 		return s.FreeBytes
 	}
 	testenv.Until(t, "most of the disk is set aside", func() bool { return IsOvercommitted(dir) && free() < 12*mib })
-	g.Set(nil)
+	m.Set(nil)
 	testenv.Until(t, "the disk is free", func() bool { return !IsOvercommitted(dir) && free() > 40*mib })
 }
 
@@ -101,7 +101,7 @@ func TestLimitFallsDuringMeasurement(t *testing.T) {
 	dir, volumeDir := t.TempDir(), t.TempDir()
 	allocate(t, volumeDir, 0, 2*mib)
 	exceeded := false
-	g := New(Config{
+	m := New(Config{
 		Log: slog.New(slog.DiscardHandler), WorkDir: dir, Enforce: true,
 		FindLayer: func(context.Context, ids.ContainerID) (string, error) { return "", nil },
 		Exceeded:  func(ids.ContainerID, Use) { exceeded = true },
@@ -109,54 +109,54 @@ func TestLimitFallsDuringMeasurement(t *testing.T) {
 	alone := Target{Container: "c", Dirs: []string{filepath.Join(dir, "sandbox")}, LimitBytes: mib}
 	withTask := alone
 	withTask.Volumes, withTask.LimitBytes = []string{volumeDir}, 4*mib
-	m := g.measure(t.Context(), withTask, time.Now())
-	g.Set([]Target{alone})
-	g.updateEntries(t.Context())
-	if g.record(t.Context(), m); exceeded {
+	found := m.measure(t.Context(), withTask, time.Now())
+	m.Set([]Target{alone})
+	m.updateEntries(t.Context())
+	if m.record(t.Context(), found); exceeded {
 		t.Fatal("the executor is killed for a volume that it no longer has")
 	}
 	allocate(t, dir, 0, 2*mib)
-	if g.record(t.Context(), g.measure(t.Context(), alone, time.Now())); !exceeded {
+	if m.record(t.Context(), m.measure(t.Context(), alone, time.Now())); !exceeded {
 		t.Error("the new limit is not enforced")
 	}
 }
 
-// TestThawIsRetried checks that a container still counts as frozen if the Guard could not even look up its cgroup.
+// TestThawIsRetried checks that a container still counts as frozen if the Manager could not even look up its cgroup.
 func TestThawIsRetried(t *testing.T) {
 	frozen := true
-	g := New(Config{
+	m := New(Config{
 		Log: slog.New(slog.DiscardHandler), WorkDir: t.TempDir(), SetFrozen: func(_ ids.ContainerID, is bool, _ string) { frozen = is },
 	})
 	target := Target{Container: "c", Members: []Member{{Container: "c", PID: uint32(os.Getpid())}}}
-	g.entries = []*entry{{Target: target, applied: true, stopped: true, reported: true}}
+	m.entries = []*entry{{Target: target, applied: true, stopped: true, reported: true}}
 	var files syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files); err != nil {
 		t.Fatal(err)
 	}
 	failed := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Max: files.Max})
-	g.applyStates(time.Now())
+	m.applyStates(time.Now())
 	if err := errors.Join(failed, syscall.Setrlimit(syscall.RLIMIT_NOFILE, &files)); err != nil {
 		t.Fatal(err)
 	}
-	if !frozen || !g.entries[0].stopped {
-		t.Fatal("the container counts as thawed, although the Guard could open no file")
+	if !frozen || !m.entries[0].stopped {
+		t.Fatal("the container counts as thawed, although the Manager could open no file")
 	}
-	if g.applyStates(time.Now()); frozen || g.entries[0].stopped {
-		t.Error("the Guard did not try again")
+	if m.applyStates(time.Now()); frozen || m.entries[0].stopped {
+		t.Error("the Manager did not try again")
 	}
 }
 
 // TestReasonChanges lets one call of fallocate first exceed the tenant's share, and then fill the disk.
 func TestReasonChanges(t *testing.T) {
 	var reasons []string
-	g := New(Config{
+	m := New(Config{
 		Log: slog.New(slog.DiscardHandler), WorkDir: t.TempDir(),
 		SetFrozen: func(_ ids.ContainerID, _ bool, why string) { reasons = append(reasons, why) },
 	})
-	g.entries = []*entry{{Target: Target{Container: "c", Principal: "ann", Dirs: []string{"sandbox"}}, applied: true, stopped: true}}
-	g.decision = space.Decision{States: map[ids.ContainerID]space.State{"c": space.Frozen}, Spent: map[string]bool{"ann": true}}
-	for _, g.decision.Short = range []bool{false, false, true, true} {
-		g.applyStates(time.Now())
+	m.entries = []*entry{{Target: Target{Container: "c", Principal: "ann", Dirs: []string{"sandbox"}}, applied: true, stopped: true}}
+	m.decision = space.Decision{States: map[ids.ContainerID]space.State{"c": space.Frozen}, OverShare: map[string]bool{"ann": true}}
+	for _, m.decision.Short = range []bool{false, false, true, true} {
+		m.applyStates(time.Now())
 	}
 	if len(reasons) != 2 || !strings.Contains(reasons[1], "the agent's disk is nearly full") {
 		t.Errorf("the framework got these reasons: %q", reasons)
@@ -168,9 +168,9 @@ func TestLaunchIsStopped(t *testing.T) {
 	for _, share := range []bool{false, true} {
 		dir := testenv.SmallDisk(t, 64)
 		synctest.Test(t, func(t *testing.T) {
-			g := New(Config{WorkDir: dir, Enforce: true, Share: share})
+			m := New(Config{WorkDir: dir, Enforce: true, Share: share})
 			admit := func(principal, sandbox string) context.Context {
-				ctx, done, err := g.Admit(t.Context(), Launch{Principal: principal, Dirs: []string{sandbox}})
+				ctx, done, err := m.Admit(t.Context(), Launch{Principal: principal, Dirs: []string{sandbox}})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -196,14 +196,14 @@ func TestLaunchIsStopped(t *testing.T) {
 // TestMeasurementsAreShared checks that the containers of one principal can't take all turns of the measurer.
 func TestMeasurementsAreShared(t *testing.T) {
 	dir := t.TempDir()
-	g := New(Config{WorkDir: dir})
+	m := New(Config{WorkDir: dir})
 	for range 10 * maxUrgent {
-		g.entries = append(g.entries, &entry{Target: Target{Principal: "greedy", Dirs: []string{dir}}})
+		m.entries = append(m.entries, &entry{Target: Target{Principal: "greedy", Dirs: []string{dir}}})
 	}
 	modest := &entry{Target: Target{Principal: "modest", Dirs: []string{dir}}}
-	g.entries = append(g.entries, modest)
-	t.Cleanup(g.workers.Wait)
-	if g.startMeasurements(t.Context(), time.Now(), 0); modest.measuring.IsZero() {
+	m.entries = append(m.entries, modest)
+	t.Cleanup(m.workers.Wait)
+	if m.startMeasurements(t.Context(), time.Now(), 0); modest.measuring.IsZero() {
 		t.Error("the container of the second principal is not measured")
 	}
 }
@@ -214,15 +214,15 @@ func TestStoredSnapshotsCount(t *testing.T) {
 	if err := os.Mkdir(filepath.Join(dir, "meta"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	g := New(Config{
+	m := New(Config{
 		Log: slog.New(slog.DiscardHandler), WorkDir: dir, Interval: 10 * time.Millisecond, Enforce: true, Share: true,
 		Stored: func() map[string]space.Use { return map[string]space.Use{"team:shop": {Bytes: 7 * mib}} },
 	})
-	g.Set(nil)
+	m.Set(nil)
 	var running sync.WaitGroup
-	running.Go(func() { g.Run(t.Context()) })
+	running.Go(func() { m.Run(t.Context()) })
 	t.Cleanup(running.Wait)
-	testenv.Until(t, "the team holds its snapshots", func() bool { return g.Status().Held("team:shop").Bytes == 7*mib })
+	testenv.Until(t, "the team holds its snapshots", func() bool { return m.Status().Held("team:shop").Bytes == 7*mib })
 }
 
 // TestFilesOfStepsCount checks that all that steps keep is part of a team's share. A few sparse files make a huge listing.
@@ -237,10 +237,10 @@ func TestFilesOfStepsCount(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	g := New(Config{Log: slog.New(slog.DiscardHandler), WorkDir: dir, Interval: 10 * time.Millisecond, Enforce: true, Share: true})
-	g.Set(nil)
+	m := New(Config{Log: slog.New(slog.DiscardHandler), WorkDir: dir, Interval: 10 * time.Millisecond, Enforce: true, Share: true})
+	m.Set(nil)
 	var running sync.WaitGroup
-	running.Go(func() { g.Run(t.Context()) })
+	running.Go(func() { m.Run(t.Context()) })
 	t.Cleanup(running.Wait)
-	testenv.Until(t, "the team holds the copy and both listings", func() bool { return g.Status().Held("team:shop").Bytes/mib == 3 })
+	testenv.Until(t, "the team holds the copy and both listings", func() bool { return m.Status().Held("team:shop").Bytes/mib == 3 })
 }

@@ -1,11 +1,11 @@
-// Package diskguard measures the disk space of an agent's containers, and keeps them from taking each other's. It carries out
+// Package disk measures the disk space of an agent's containers, and keeps them from taking each other's. It carries out
 // the decisions of package space: it sets reservations aside, and freezes and thaws containers.
 //
-// A Guard has a goroutine of its own, so that it acts while the agent's loop waits for the full disk.
+// A Manager has a goroutine of its own, so that it acts while the agent's loop waits for the full disk.
 //
-// The Guard saves no list of frozen containers. After a restart, a container stays frozen only if its saved status is marked
-// as frozen and the disk is still short. The Guard thaws all others.
-package diskguard
+// The Manager saves no list of frozen containers. After a restart, a container stays frozen only if its saved status is marked
+// as frozen and the disk is still short. The Manager thaws all others.
+package disk
 
 import (
 	"cmp"
@@ -21,25 +21,25 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mezzo/agent/openfiles"
+	"mezzo/agent/qos/disk/openfiles"
+	"mezzo/agent/qos/disk/space"
 	"mezzo/agent/sandbox"
-	"mezzo/agent/space"
 	"mezzo/api/ids"
 	"mezzo/internal/diskspace"
 	"mezzo/internal/tenantfs"
 )
 
-// Config configures a Guard. The Guard calls Exceeded, Evict and SetFrozen on its own goroutine, so they must not block.
+// Config configures a Manager. The Manager calls Exceeded, Evict and SetFrozen on its own goroutine, so they must not block.
 type Config struct {
-	Log         *slog.Logger  // the agent's log
-	WorkDir     string        // the agent's work_dir
-	LayerDirs   []string      // where containerd stores the containers' layers
-	Interval    time.Duration // time between two measurements of a container while the disk has room
-	Enforce     bool          // false: only measure
-	Share       bool          // stop a tenant before it fills the disk; works only if callers must log in
-	MaxSetAside int64         // see space.Policy
-	MaxHoldback int64         // see space.Policy; used only with Share, and without Projects
-	Projects    Projects      // nil if the disk has no project quotas
+	Log            *slog.Logger  // the agent's log
+	WorkDir        string        // the agent's work_dir
+	LayerDirs      []string      // where containerd stores the containers' layers
+	Interval       time.Duration // time between two measurements of a container while the disk has room
+	Enforce        bool          // false: only measure
+	Share          bool          // stop a tenant before it fills the disk; works only if callers must log in
+	MaxReserveFile int64         // see space.Policy
+	MaxHoldback    int64         // see space.Policy; used only with Share, and without Projects
+	Projects       Projects      // nil if the disk has no project quotas
 
 	// FindLayer returns the directory with a container's changes to the files of its image, or "".
 	FindLayer func(context.Context, ids.ContainerID) (string, error)
@@ -53,7 +53,7 @@ type Config struct {
 	SetFrozen func(id ids.ContainerID, frozen bool, why string)
 }
 
-// Target is a running task, custom executor or task group. The Guard measures and freezes it together with its nested containers.
+// Target is a running task, custom executor or task group. The Manager measures and freezes it together with its nested containers.
 type Target struct {
 	Container ids.ContainerID // the outermost container, or the ID of the group
 	Principal string          // of its framework
@@ -91,28 +91,28 @@ func (u Use) ExceedsLimit() bool {
 	return u.LimitBytes > 0 && (u.Used.Bytes > limit.Bytes || u.Used.Files > limit.Files)
 }
 
-// Status is a snapshot of a Guard. It is replaced, never changed.
+// Status is a snapshot of a Manager. It is replaced, never changed.
 type Status struct {
-	Containers    map[ids.ContainerID]Use // those that have been measured
-	Frozen        int                     // the number of frozen containers
-	Filling       bool                    // containers are frozen because a disk is nearly full, and not only for their tenant's share
-	SetAsideBytes int64                   // the space that the Guard holds
-	MissingBytes  int64                   // the part of the reservations that it does not hold
+	Containers       map[ids.ContainerID]Use // those that have been measured
+	Frozen           int                     // the number of frozen containers
+	Filling          bool                    // containers are frozen because a disk is nearly full, and not only for their tenant's share
+	ReserveFileBytes int64                   // the space that the Manager holds
+	MissingBytes     int64                   // the part of the reservations that it does not hold
 	// ReleasedBytes is the part of the free space that belongs to reservations. It is 0 unless the disk is short.
 	ReleasedBytes int64
 
 	holdback  int64                         // see space.Decision
 	barred    map[string]bool               // likewise
 	held      map[string]space.Use          // likewise
-	spent     map[string]bool               // likewise
+	overShare map[string]bool               // likewise
 	stoppedAt map[ids.ContainerID]time.Time // see entry; far in the future while the container is stopped
 }
 
 // Held returns what a principal uses of the disk without a reservation.
 func (s Status) Held(principal string) space.Use { return s.held[principal] }
 
-// Guard guards the disk of one agent. Its methods are safe for concurrent use.
-type Guard struct {
+// Manager guards the disk of one agent. Its methods are safe for concurrent use.
+type Manager struct {
 	cfg        Config            // never changes
 	device     openfiles.Devices // the disk of the work_dir
 	fileSystem int64             // its type, as in statfs(2)
@@ -128,16 +128,16 @@ type Guard struct {
 	quotas   quotas
 
 	// Only Run's goroutine uses the fields below.
-	entries    []*entry // the targets, oldest first
-	policy     space.Policy
-	layers     layerDisk      // the disk of layerDir
-	decision   space.Decision // the newest, for both disks
-	setAside   setAside
-	room       int64     // the free bytes at the latest step, including those of setAside
-	shrankAt   time.Time // when room last fell
-	hurriedAt  time.Time // of the latest call of Hurry
-	changed    bool      // the entries have changed since the status was published
-	hasTargets bool      // Set has been called
+	entries     []*entry // the targets, oldest first
+	policy      space.Policy
+	layers      layerDisk      // the disk of layerDir
+	decision    space.Decision // the newest, for both disks
+	reserveFile reserveFile
+	room        int64     // the free bytes at the latest step, including those of reserveFile
+	shrankAt    time.Time // when room last fell
+	hurriedAt   time.Time // of the latest call of Hurry
+	changed     bool      // the entries have changed since the status was published
+	hasTargets  bool      // Set has been called
 	// overcommitted is true while the marker file exists (see noteMissing).
 	overcommitted bool
 	named         ids.ContainerID // the container that nameLargest logged last
@@ -150,7 +150,7 @@ type layerDisk struct {
 	short  bool
 }
 
-// entry is what the Guard knows about a Target.
+// entry is what the Manager knows about a Target.
 type entry struct {
 	Target
 	last      measurement  // zero before the first
@@ -172,28 +172,28 @@ func (e *entry) use() Use {
 	return Use{Used: e.last.total, LimitBytes: e.LimitBytes, Frozen: e.reported}
 }
 
-// New returns a Guard, which does nothing until Run is called.
-func New(cfg Config) *Guard {
-	g := &Guard{
-		cfg: cfg, device: make(openfiles.Devices), policy: space.Policy{MaxSetAside: cfg.MaxSetAside},
-		layers: layerDisk{policy: space.Policy{MaxSetAside: 1}},
+// New returns a Manager, which does nothing until Run is called.
+func New(cfg Config) *Manager {
+	m := &Manager{
+		cfg: cfg, device: make(openfiles.Devices), policy: space.Policy{MaxReserveFile: cfg.MaxReserveFile},
+		layers: layerDisk{policy: space.Policy{MaxReserveFile: 1}},
 		wake:   make(chan struct{}, 1), hurry: make(chan struct{}, 1), measured: make(chan measurement),
-		setAside: setAside{dir: filepath.Join(cfg.WorkDir, "meta")},
-		quotas:   quotas{requests: make(chan func())},
+		reserveFile: reserveFile{dir: filepath.Join(cfg.WorkDir, "meta")},
+		quotas:      quotas{requests: make(chan func())},
 	}
-	g.device.Add(cfg.WorkDir)
-	g.layerDir = OnOtherDisk(cfg.WorkDir, cfg.LayerDirs)
+	m.device.Add(cfg.WorkDir)
+	m.layerDir = OnOtherDisk(cfg.WorkDir, cfg.LayerDirs)
 	var st unix.Statfs_t
 	if unix.Statfs(cfg.WorkDir, &st) == nil {
-		g.fileSystem = st.Type
+		m.fileSystem = st.Type
 	}
-	if cfg.Share && cfg.Projects == nil && !g.inMemory() {
-		g.policy.MaxHoldback = cfg.MaxHoldback
+	if cfg.Share && cfg.Projects == nil && !m.inMemory() {
+		m.policy.MaxHoldback = cfg.MaxHoldback
 	}
-	g.overcommitted = IsOvercommitted(cfg.WorkDir)
-	g.targets.Store(new([]Target))
-	g.status.Store(&Status{})
-	return g
+	m.overcommitted = IsOvercommitted(cfg.WorkDir)
+	m.targets.Store(new([]Target))
+	m.status.Store(&Status{})
+	return m
 }
 
 // OnOtherDisk returns one of dirs that is not on the disk of workDir, or "" if there is none.
@@ -208,14 +208,14 @@ func OnOtherDisk(workDir string, dirs []string) string {
 	return ""
 }
 
-// Set replaces the containers to guard. The Guard keeps the slice.
-func (g *Guard) Set(targets []Target) {
-	g.targets.Store(&targets)
-	notify(g.wake)
+// Set replaces the containers to guard. The Manager keeps the slice.
+func (m *Manager) Set(targets []Target) {
+	m.targets.Store(&targets)
+	notify(m.wake)
 }
 
-// Hurry makes the Guard measure all containers now, instead of at their next interval.
-func (g *Guard) Hurry() { notify(g.hurry) }
+// Hurry makes the Manager measure all containers now, instead of at their next interval.
+func (m *Manager) Hurry() { notify(m.hurry) }
 
 func notify(c chan struct{}) {
 	select {
@@ -225,20 +225,20 @@ func notify(c chan struct{}) {
 }
 
 // Status returns the newest measurements.
-func (g *Guard) Status() *Status { return g.status.Load() }
+func (m *Manager) Status() *Status { return m.status.Load() }
 
 // StoppedSince reports whether a container is paused or frozen, or has been since t.
-func (g *Guard) StoppedSince(id ids.ContainerID, t time.Time) bool {
-	return g.Status().stoppedAt[id].After(t)
+func (m *Manager) StoppedSince(id ids.ContainerID, t time.Time) bool {
+	return m.Status().stoppedAt[id].After(t)
 }
 
 // Run guards the disk until ctx ends. Frozen containers then stay frozen, and paused ones are thawed.
-func (g *Guard) Run(ctx context.Context) {
-	defer g.setAside.close()
-	defer g.workers.Wait()
-	defer g.endPauses()
-	if g.cfg.Share && g.cfg.Enforce {
-		g.workers.Go(func() { g.watchIdleVolumes(ctx) })
+func (m *Manager) Run(ctx context.Context) {
+	defer m.reserveFile.close()
+	defer m.workers.Wait()
+	defer m.endPauses()
+	if m.cfg.Share && m.cfg.Enforce {
+		m.workers.Go(func() { m.watchIdleVolumes(ctx) })
 	}
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -247,35 +247,35 @@ func (g *Guard) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-timer.C:
-		case <-g.wake:
-			g.updateEntries(ctx)
-		case <-g.hurry:
-			g.hurriedAt = time.Now()
-		case request := <-g.quotas.requests:
+		case <-m.wake:
+			m.updateEntries(ctx)
+		case <-m.hurry:
+			m.hurriedAt = time.Now()
+		case request := <-m.quotas.requests:
 			request()
-		case m := <-g.measured:
-			g.record(ctx, m)
+		case found := <-m.measured:
+			m.record(ctx, found)
 		}
-		timer.Reset(g.step(ctx))
+		timer.Reset(m.step(ctx))
 	}
 }
 
-func (g *Guard) find(id ids.ContainerID) *entry {
-	if i := slices.IndexFunc(g.entries, func(e *entry) bool { return e.Container == id }); i >= 0 {
-		return g.entries[i]
+func (m *Manager) find(id ids.ContainerID) *entry {
+	if i := slices.IndexFunc(m.entries, func(e *entry) bool { return e.Container == id }); i >= 0 {
+		return m.entries[i]
 	}
 	return nil
 }
 
 // updateEntries takes over the targets of the latest call of Set.
-func (g *Guard) updateEntries(ctx context.Context) {
-	g.quotas.endLaunches() // first, so that the targets are at least as new as the list of launches
-	targets := *g.targets.Load()
+func (m *Manager) updateEntries(ctx context.Context) {
+	m.quotas.endLaunches() // first, so that the targets are at least as new as the list of launches
+	targets := *m.targets.Load()
 	current := make(map[ids.ContainerID]Target, len(targets))
 	for _, t := range targets {
 		current[t.Container] = t
 	}
-	g.entries = slices.DeleteFunc(g.entries, func(e *entry) bool {
+	m.entries = slices.DeleteFunc(m.entries, func(e *entry) bool {
 		t, ok := current[e.Container]
 		delete(current, e.Container)
 		if !ok && e.extension != nil {
@@ -290,82 +290,82 @@ func (g *Guard) updateEntries(ctx context.Context) {
 	})
 	for _, t := range targets {
 		if _, isNew := current[t.Container]; isNew {
-			g.entries = append(g.entries, &entry{Target: t, applied: !t.Adopted, reported: t.Frozen, pledged: t.Adopted && !g.overcommitted})
+			m.entries = append(m.entries, &entry{Target: t, applied: !t.Adopted, reported: t.Frozen, pledged: t.Adopted && !m.overcommitted})
 		}
 	}
-	for _, e := range g.entries {
+	for _, e := range m.entries {
 		if e.extension == nil {
-			g.updateExtension(ctx, e)
+			m.updateExtension(ctx, e)
 		}
 	}
-	g.idle.setInUse(targets)
-	g.hasTargets, g.changed = true, true
+	m.idle.setInUse(targets)
+	m.hasTargets, m.changed = true, true
 }
 
 // step reads the free space, and carries out the policy's decision. It returns the time until the next step.
-func (g *Guard) step(ctx context.Context) time.Duration {
-	disk, err := diskspace.Of(g.cfg.WorkDir)
+func (m *Manager) step(ctx context.Context) time.Duration {
+	disk, err := diskspace.Of(m.cfg.WorkDir)
 	if err != nil {
 		return time.Second // the agent's conditions report a disk that fails
 	}
-	quotas := g.readQuotas(&disk)
-	now, before := time.Now(), g.decision
-	room := int64(disk.FreeBytes) + g.setAside.bytes
-	if room < g.room {
-		g.shrankAt = now
+	quotas := m.readQuotas(&disk)
+	now, before := time.Now(), m.decision
+	room := int64(disk.FreeBytes) + m.reserveFile.bytes
+	if room < m.room {
+		m.shrankAt = now
 	}
-	g.room = room
-	if g.cfg.Enforce {
-		d := space.Disk{Space: disk, SetAside: g.setAside.bytes, Quotas: quotas}
-		d.Idle, d.IdleAt = g.idle.byTenant()
-		g.decision = g.policy.Step(now, d, g.containers())
-		g.addLayerDisk(now)
+	m.room = room
+	if m.cfg.Enforce {
+		d := space.Disk{Space: disk, ReserveFile: m.reserveFile.bytes, Quotas: quotas}
+		d.Idle, d.IdleAt = m.idle.byTenant()
+		m.decision = m.policy.Step(now, d, m.containers())
+		m.addLayerDisk(now)
 	}
-	g.setQuotas() // before a container is thawed, which would otherwise find its quota used up
-	g.applyStates(now)
-	if e := g.find(g.decision.Evict); e != nil {
-		g.cfg.Evict(e.Container, e.use())
+	m.setQuotas() // before a container is thawed, which would otherwise find its quota used up
+	m.applyStates(now)
+	if e := m.find(m.decision.Evict); e != nil {
+		m.cfg.Evict(e.Container, e.use())
 	}
-	g.startMeasurements(ctx, now, room)
-	if !maps.Equal(g.decision.Barred, before.Barred) {
-		g.publish(room) // before space is released, which a new launch of a barred tenant could take
+	m.startMeasurements(ctx, now, room)
+	if !maps.Equal(m.decision.Barred, before.Barred) {
+		m.publish(room) // before space is released, which a new launch of a barred tenant could take
 	}
-	g.resizeFile(disk, g.decision.Short || g.decision.Holdback < before.Holdback)
-	sharesChanged := !maps.Equal(g.decision.Spent, before.Spent) || !maps.Equal(g.decision.Held, before.Held)
-	if g.changed || g.layers.short || g.decision.Short || before.Short || sharesChanged {
-		g.noteMissing()
-		g.nameLargest(disk)
-		g.publish(room)
+	m.resizeFile(disk, m.decision.Short || m.decision.Holdback < before.Holdback)
+	sharesChanged := !maps.Equal(m.decision.OverShare, before.OverShare) || !maps.Equal(m.decision.Held, before.Held)
+	if m.changed || m.layers.short || m.decision.Short || before.Short || sharesChanged {
+		m.noteMissing()
+		m.nameLargest(disk)
+		m.publish(room)
 	}
-	g.changed = false
-	return min(g.cfg.Interval, g.pace(now, disk))
+	m.changed = false
+	return min(m.cfg.Interval, m.pace(now, disk))
 }
 
 // pace returns the time between two readings of the free space. The time is short enough to catch the fastest writes to the
 // page cache, and the fastest creation of files. If a container has a reservation and the free space has fallen recently, the
 // time is at most a quarter of a second, because fallocate can fill any disk at once. An idle agent wakes up less often.
-func (g *Guard) pace(now time.Time, disk diskspace.Space) time.Duration {
+func (m *Manager) pace(now time.Time, disk diskspace.Space) time.Duration {
 	const fastest, quietAfter = 50 * time.Millisecond, 5 * time.Second
 	const bytesPerMilli, filesPerMilli = 4 << 20, 200
 	slowest := time.Second
 	switch {
-	case g.quotas.unfinished:
+	case m.quotas.unfinished:
 		return fastest
-	case len(g.entries) == 0 || !g.cfg.Enforce:
+	case len(m.entries) == 0 || !m.cfg.Enforce:
 		return slowest
-	case now.Sub(g.shrankAt) < quietAfter && slices.ContainsFunc(g.entries, func(e *entry) bool { return e.ReservedBytes > 0 }):
+	case now.Sub(m.shrankAt) < quietAfter && slices.ContainsFunc(m.entries, func(e *entry) bool { return e.ReservedBytes > 0 }):
 		slowest /= 4
 	}
 	if disk.Inodes > 0 && disk.FreeInodes/filesPerMilli < uint64(slowest.Milliseconds()) {
 		slowest = max(fastest, time.Duration(disk.FreeInodes/filesPerMilli)*time.Millisecond)
 	}
-	shared := g.decision.Shared - g.decision.Holdback
-	if g.layerDir != "" {
-		shared = min(shared, g.layers.shared)
+	shared := m.decision.Shared - m.decision.Holdback
+	if m.layerDir != "" {
+		shared = min(shared, m.layers.shared)
 	}
 	// Poll often enough to raise a quota before a writer reaches it. If the free space has not fallen recently, assume that a task
 	// writes at a quarter of the fastest speed.
-	if room := min(shared, g.decision.Tightest); now.Sub(g.shrankAt) < quietAfter {
+	if room := min(shared, m.decision.Tightest); now.Sub(m.shrankAt) < quietAfter {
 		shared = room
 	} else {
 		shared = min(shared, 4*room)
@@ -374,9 +374,9 @@ func (g *Guard) pace(now time.Time, disk diskspace.Space) time.Duration {
 }
 
 // containers describes the entries to the policy.
-func (g *Guard) containers() []space.Container {
-	all := make([]space.Container, len(g.entries))
-	for i, e := range g.entries {
+func (m *Manager) containers() []space.Container {
+	all := make([]space.Container, len(m.entries))
+	for i, e := range m.entries {
 		var volumes tenantfs.Use
 		for _, use := range e.last.volumes {
 			volumes = volumes.Plus(use)
@@ -386,7 +386,7 @@ func (g *Guard) containers() []space.Container {
 			inherited = e.last.local
 		}
 		all[i] = space.Container{
-			ID: e.Container, Tenant: g.tenantOf(e.Principal), Reserved: e.ReservedBytes, Pledged: e.pledged, Frozen: e.Frozen,
+			ID: e.Container, Tenant: m.tenantOf(e.Principal), Reserved: e.ReservedBytes, Pledged: e.pledged, Frozen: e.Frozen,
 			Stopping:   e.Stopping && !e.use().ExceedsLimit(), // such a container gets SIGKILL, for which it need not run
 			MeasuredAt: e.last.began, Used: space.Use(e.last.local), Inherited: space.Use(inherited),
 			Disposable: e.last.local.Bytes - volumes.Bytes,
@@ -399,16 +399,16 @@ func (g *Guard) containers() []space.Container {
 }
 
 // addLayerDisk adds to the decision the containers that fill the disk of the layers, if that is another disk.
-func (g *Guard) addLayerDisk(now time.Time) {
-	if g.layerDir == "" {
+func (m *Manager) addLayerDisk(now time.Time) {
+	if m.layerDir == "" {
 		return
 	}
-	disk, err := diskspace.Of(g.layerDir)
+	disk, err := diskspace.Of(m.layerDir)
 	if err != nil {
 		return
 	}
-	all := g.containers()
-	for i, e := range g.entries {
+	all := m.containers()
+	for i, e := range m.entries {
 		c := &all[i]
 		c.Tenant = ""
 		c.Used, c.Inherited, c.Disposable = space.Use(e.last.layers), space.Use{}, 0
@@ -416,7 +416,7 @@ func (g *Guard) addLayerDisk(now time.Time) {
 			c.Inherited = c.Used
 		}
 	}
-	layers, d := g.layers.policy.Step(now, space.Disk{Space: disk}, all), &g.decision
+	layers, d := m.layers.policy.Step(now, space.Disk{Space: disk}, all), &m.decision
 	if len(layers.States) > 0 {
 		for id, state := range d.States {
 			layers.States[id] = max(state, layers.States[id])
@@ -426,39 +426,39 @@ func (g *Guard) addLayerDisk(now time.Time) {
 	if layers.MeasureAfter.After(d.MeasureAfter) {
 		d.MeasureAfter = layers.MeasureAfter
 	}
-	g.layers.shared, g.layers.short = layers.Shared, layers.Short
+	m.layers.shared, m.layers.short = layers.Shared, layers.Short
 }
 
-// maxGrowth limits how much the file grows in one step, because the Guard does nothing else meanwhile.
+// maxGrowth limits how much the file grows in one step, because the Manager does nothing else meanwhile.
 const maxGrowth = 8 << 30
 
 // resizeFile gives the file the size that the policy has decided. It skips changes that are too small to matter. needed is true
 // if containers are waiting for the space that the file releases.
-func (g *Guard) resizeFile(disk diskspace.Space, needed bool) {
-	change := min(g.decision.SetAside-g.setAside.bytes, maxGrowth)
-	if g.inMemory() || max(change, -change) <= int64(min(1<<20, disk.Bytes/1000)) {
+func (m *Manager) resizeFile(disk diskspace.Space, needed bool) {
+	change := min(m.decision.ReserveFile-m.reserveFile.bytes, maxGrowth)
+	if m.inMemory() || max(change, -change) <= int64(min(1<<20, disk.Bytes/1000)) {
 		return
 	}
 	if change < 0 && needed {
-		g.awaitStopped()
+		m.awaitStopped()
 	}
-	before := g.setAside.bytes
-	err := g.setAside.resize(before + change)
+	before := m.reserveFile.bytes
+	err := m.reserveFile.resize(before + change)
 	if err == nil && change < 0 && needed {
-		err = g.setAside.file.Sync() // ext4 counts the blocks as used until its journal is committed
+		err = m.reserveFile.file.Sync() // ext4 counts the blocks as used until its journal is committed
 	}
-	g.changed = g.changed || g.setAside.bytes != before
+	m.changed = m.changed || m.reserveFile.bytes != before
 	if err == nil {
-		g.setAside.lastErr = ""
-	} else if err.Error() != g.setAside.lastErr {
-		g.setAside.lastErr = err.Error()
-		g.cfg.Log.Warn("can't set disk space aside for reservations", "err", err)
+		m.reserveFile.lastErr = ""
+	} else if err.Error() != m.reserveFile.lastErr {
+		m.reserveFile.lastErr = err.Error()
+		m.cfg.Log.Warn("can't set disk space aside for reservations", "err", err)
 	}
 }
 
 // inMemory reports whether the work_dir is in memory, where the file would take memory from the tasks.
-func (g *Guard) inMemory() bool {
-	return g.fileSystem == unix.TMPFS_MAGIC || g.fileSystem == unix.RAMFS_MAGIC
+func (m *Manager) inMemory() bool {
+	return m.fileSystem == unix.TMPFS_MAGIC || m.fileSystem == unix.RAMFS_MAGIC
 }
 
 // markerPath returns the path of the file that exists while some reservations are not fully set aside.
@@ -472,30 +472,30 @@ func IsOvercommitted(workDir string) bool {
 
 // noteMissing creates or removes the marker file. If the next agent process finds no marker, it sets all reservations aside
 // at once, even if that leaves the borrowers nothing.
-func (g *Guard) noteMissing() {
-	missing := g.decision.Missing > 0
-	unknown := !g.hasTargets || slices.ContainsFunc(g.entries, func(e *entry) bool { return e.last.began.IsZero() })
-	if missing == g.overcommitted || !missing && unknown {
+func (m *Manager) noteMissing() {
+	missing := m.decision.Missing > 0
+	unknown := !m.hasTargets || slices.ContainsFunc(m.entries, func(e *entry) bool { return e.last.began.IsZero() })
+	if missing == m.overcommitted || !missing && unknown {
 		return
 	}
-	g.overcommitted = missing
+	m.overcommitted = missing
 	if !missing {
-		_ = os.Remove(markerPath(g.cfg.WorkDir)) // if it stays, the next process is only more careful
+		_ = os.Remove(markerPath(m.cfg.WorkDir)) // if it stays, the next process is only more careful
 		return
 	}
-	g.cfg.Log.Warn("a part of the tasks' disk reservations is not set aside: free some space, or raise --max_disk_set_aside",
-		"missing_bytes", g.decision.Missing)
-	_ = os.WriteFile(markerPath(g.cfg.WorkDir), nil, 0o600) // fails only on a disk that is short anyway
+	m.cfg.Log.Warn("a part of the tasks' disk reservations is not set aside: free some space, or raise --max_disk_set_aside",
+		"missing_bytes", m.decision.Missing)
+	_ = os.WriteFile(markerPath(m.cfg.WorkDir), nil, 0o600) // fails only on a disk that is short anyway
 }
 
 // nameLargest logs which borrower uses the most of a disk that is short. The agent's condition does not say that,
 // because all tenants can read it.
-func (g *Guard) nameLargest(disk diskspace.Space) {
-	if !g.decision.Short {
-		g.named = ""
+func (m *Manager) nameLargest(disk diskspace.Space) {
+	if !m.decision.Short {
+		m.named = ""
 		return
 	}
-	borrowers := slices.DeleteFunc(slices.Clone(g.entries), func(e *entry) bool { return e.last.local.Bytes <= e.ReservedBytes })
+	borrowers := slices.DeleteFunc(slices.Clone(m.entries), func(e *entry) bool { return e.last.local.Bytes <= e.ReservedBytes })
 	if len(borrowers) == 0 {
 		return
 	}
@@ -506,31 +506,31 @@ func (g *Guard) nameLargest(disk diskspace.Space) {
 		}
 		return float64(use.Bytes)
 	}
-	if slices.ContainsFunc(g.entries, func(e *entry) bool { return e.last.began.Before(g.decision.MeasureAfter) }) {
+	if slices.ContainsFunc(m.entries, func(e *entry) bool { return e.last.began.Before(m.decision.MeasureAfter) }) {
 		return // the measurements are older than the shortage
 	}
 	e := slices.MaxFunc(borrowers, func(a, b *entry) int { return cmp.Compare(share(a), share(b)) })
-	if e.Container != g.named {
-		g.named = e.Container
-		g.cfg.Log.Warn("the disk is nearly full; this is the largest running container beyond its reservation",
+	if e.Container != m.named {
+		m.named = e.Container
+		m.cfg.Log.Warn("the disk is nearly full; this is the largest running container beyond its reservation",
 			"container_id", e.Container, "sandbox", e.Dirs[0], "bytes", e.last.local.Bytes, "files", e.last.local.Files)
 	}
 }
 
 // publish replaces the status. room is the free space, including the file.
-func (g *Guard) publish(room int64) {
+func (m *Manager) publish(room int64) {
 	s := &Status{
-		Containers: make(map[ids.ContainerID]Use, len(g.entries)), stoppedAt: make(map[ids.ContainerID]time.Time),
-		SetAsideBytes: g.setAside.bytes, MissingBytes: g.decision.Missing, held: g.decision.Held, spent: g.decision.Spent,
-		holdback: g.decision.Holdback, barred: g.decision.Barred,
+		Containers: make(map[ids.ContainerID]Use, len(m.entries)), stoppedAt: make(map[ids.ContainerID]time.Time),
+		ReserveFileBytes: m.reserveFile.bytes, MissingBytes: m.decision.Missing, held: m.decision.Held, overShare: m.decision.OverShare,
+		holdback: m.decision.Holdback, barred: m.decision.Barred,
 	}
-	if g.setAside.lastErr != "" || g.inMemory() {
-		s.MissingBytes += max(0, g.decision.Owed-g.setAside.bytes)
+	if m.reserveFile.lastErr != "" || m.inMemory() {
+		s.MissingBytes += max(0, m.decision.Owed-m.reserveFile.bytes)
 	}
-	if g.decision.Short {
-		s.ReleasedBytes = max(0, room-g.setAside.bytes-(g.decision.Shared-g.decision.Holdback))
+	if m.decision.Short {
+		s.ReleasedBytes = max(0, room-m.reserveFile.bytes-(m.decision.Shared-m.decision.Holdback))
 	}
-	for _, e := range g.entries {
+	for _, e := range m.entries {
 		if !e.last.began.IsZero() && !e.IsGroup {
 			s.Containers[e.Container] = e.use()
 		}
@@ -543,6 +543,6 @@ func (g *Guard) publish(room int64) {
 			s.stoppedAt[e.Container] = e.stoppedAt
 		}
 	}
-	s.Filling = s.Frozen > 0 && (g.decision.Short || g.layers.short)
-	g.status.Store(s)
+	s.Filling = s.Frozen > 0 && (m.decision.Short || m.layers.short)
+	m.status.Store(s)
 }

@@ -202,19 +202,19 @@ func (b *budget) setCeiling(of func(*Use) *int64, held, shared, unit int64) {
 }
 
 // judgeCeilings updates the spare room of all tenants. A tenant that has nearly reached its ceiling has used up its share, even if the
-// rule of share.go would allow more. That happens if reservations leave little to share. wasSpent is p.spent of the previous step.
+// rule of share.go would allow more. That happens if reservations leave little to share. wasOverShare is p.overShare of the previous step.
 // judgeCeilings reports whether the containers must be measured, so that a writer can be frozen in time.
-func (p *Policy) judgeCeilings(held map[string]Use, wasSpent map[string]bool, shared, unit Use) (measure bool) {
+func (p *Policy) judgeCeilings(held map[string]Use, wasOverShare map[string]bool, shared, unit Use) (measure bool) {
 	for tenant, b := range p.budgets {
 		for _, of := range dimensions {
 			held, unit := *of(new(held[tenant])), *of(&unit)
 			b.setCeiling(of, held, *of(&shared), unit)
 			spare, low := *of(&b.spare), 3*unit/4
-			if wasSpent[tenant] {
+			if wasOverShare[tenant] {
 				low = unit
 			}
 			if spare < low && spare <= held {
-				p.spent[tenant] = true
+				p.overShare[tenant] = true
 			}
 			if mark := of(&b.mark); spare > *mark {
 				*mark = spare
@@ -229,7 +229,7 @@ func (p *Policy) judgeCeilings(held map[string]Use, wasSpent map[string]bool, sh
 // freezeBelowCeiling freezes the borrowers of each tenant that has used up its share, once they have grown by more than the tenant's
 // spare room.
 func (p *Policy) freezeBelowCeiling(all []*account) {
-	for tenant := range p.spent {
+	for tenant := range p.overShare {
 		if b := p.budgets[tenant]; b != nil {
 			own := slices.DeleteFunc(slices.Clone(all), func(a *account) bool { return a.Tenant != tenant })
 			freezeAbove(own, max(b.spare.Bytes, minAllowanceBytes), (*account).grownBytes)

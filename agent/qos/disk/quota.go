@@ -1,4 +1,4 @@
-package diskguard
+package disk
 
 // This file reads the kernel's figures for the projects, and sets the quotas that package space has decided. A file system with
 // project quotas then refuses a write at once, which measuring can't do.
@@ -17,14 +17,14 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
+	"mezzo/agent/qos/disk/space"
 	"mezzo/agent/sandbox"
-	"mezzo/agent/space"
 	"mezzo/api/ids"
 	"mezzo/internal/diskspace"
 	"mezzo/internal/tenantfs"
 )
 
-// quotas is the part of a Guard that only project quotas need.
+// quotas is the part of a Manager that only project quotas need.
 type quotas struct {
 	requests  chan func()                // Run calls each, and then takes a step
 	launching atomic.Pointer[launchList] // of the latest call of SetLaunching
@@ -78,8 +78,8 @@ func (q *quotas) errorOf(tenant string, tenantsOf func(space.Project) []string) 
 }
 
 // logFailures logs this step's errors if they differ from the previous step's, and then clears the list.
-func (g *Guard) logFailures() {
-	q := &g.quotas
+func (m *Manager) logFailures() {
+	q := &m.quotas
 	var texts []string
 	for _, f := range q.failures {
 		texts = append(texts, f.err.Error())
@@ -87,7 +87,7 @@ func (g *Guard) logFailures() {
 	slices.Sort(texts)
 	all := strings.Join(texts, "; ")
 	if all != "" && all != q.lastErr {
-		g.logQuota(errors.New(all))
+		m.logQuota(errors.New(all))
 	}
 	q.lastErr, q.failures = all, nil
 }
@@ -97,11 +97,11 @@ type launchList struct {
 	at         time.Time
 }
 
-// SetLaunching gives the Guard the containers that exist, but were not in the latest call of Set. A container that neither call names
-// loses the room that Prepare gave it. The Guard keeps the map, so the caller must not change it.
-func (g *Guard) SetLaunching(containers map[ids.ContainerID]bool) {
-	g.quotas.launching.Store(&launchList{containers, time.Now()})
-	notify(g.wake)
+// SetLaunching gives the Manager the containers that exist, but were not in the latest call of Set. A container that neither call names
+// loses the room that Prepare gave it. The Manager keeps the map, so the caller must not change it.
+func (m *Manager) SetLaunching(containers map[ids.ContainerID]bool) {
+	m.quotas.launching.Store(&launchList{containers, time.Now()})
+	notify(m.wake)
 }
 
 func (q *quotas) endLaunches() {
@@ -119,8 +119,8 @@ func (q *quotas) ask(ctx context.Context, request func()) {
 }
 
 // claimForLaunch adds to the claim of a launch, and waits until its projects have their quotas.
-func (g *Guard) claimForLaunch(ctx context.Context, c space.Claim) error {
-	q, done := &g.quotas, make(chan error, 1)
+func (m *Manager) claimForLaunch(ctx context.Context, c space.Claim) error {
+	q, done := &m.quotas, make(chan error, 1)
 	q.ask(ctx, func() {
 		if q.launches == nil {
 			q.launches = make(map[ids.ContainerID]launchClaim)
@@ -151,24 +151,24 @@ func limitOf(bytes int64) space.Use {
 }
 
 // claimOf returns the claim of a target.
-func (g *Guard) claimOf(e *entry) space.Claim {
+func (m *Manager) claimOf(e *entry) space.Claim {
 	c := e.claim
 	if c == nil {
-		c = &space.Claim{Container: e.Container, Tenant: g.tenantOf(e.Principal)}
+		c = &space.Claim{Container: e.Container, Tenant: m.tenantOf(e.Principal)}
 		e.claim = c
 		for i, dir := range slices.Concat(e.Dirs[:1], e.Volumes) {
-			find := g.projectOfVolume
+			find := m.projectOfVolume
 			if i == 0 {
-				find = g.cfg.Projects.Of
+				find = m.cfg.Projects.Of
 			}
 			id, err := find(dir)
 			if id != 0 {
-				g.addProject(c, &c.Own, id)
+				m.addProject(c, &c.Own, id)
 			}
-			c.Partial = c.Partial || id == 0 && g.device.Has(dir)
+			c.Partial = c.Partial || id == 0 && m.device.Has(dir)
 			if err != nil && !errors.Is(err, fs.ErrNotExist) {
 				e.claim = nil // the next step tries again
-				g.quotas.failures = append(g.quotas.failures, failure{tenant: c.Tenant, err: err})
+				m.quotas.failures = append(m.quotas.failures, failure{tenant: c.Tenant, err: err})
 			}
 		}
 	}
@@ -182,9 +182,9 @@ func (g *Guard) claimOf(e *entry) space.Claim {
 // readQuotas returns the claims and the kernel's figures, or nil if the disk has no project quotas. A task may write or delete files
 // while readQuotas runs, which must not give its tenant extra room. So readQuotas reads the free bytes and inodes again at the end,
 // and leaves the lower of the two readings in *disk.
-func (g *Guard) readQuotas(disk *diskspace.Space) *space.Quotas {
-	q := &g.quotas
-	if g.cfg.Projects == nil {
+func (m *Manager) readQuotas(disk *diskspace.Space) *space.Quotas {
+	q := &m.quotas
+	if m.cfg.Projects == nil {
 		return nil
 	}
 	if q.used == nil {
@@ -193,15 +193,15 @@ func (g *Guard) readQuotas(disk *diskspace.Space) *space.Quotas {
 	for id := range q.reused.Range {
 		q.reused.Delete(id)
 		project, _ := id.(space.Project) // it has no other type
-		g.policy.Forget(project)
+		m.policy.Forget(project)
 		delete(q.limits, project)
 	}
 	var claims []space.Claim
-	for _, e := range g.entries {
-		claims = append(claims, g.claimOf(e))
+	for _, e := range m.entries {
+		claims = append(claims, m.claimOf(e))
 	}
 	for id, l := range q.launches {
-		if g.find(id) == nil {
+		if m.find(id) == nil {
 			claims = append(claims, l.Claim)
 		}
 	}
@@ -211,10 +211,10 @@ func (g *Guard) readQuotas(disk *diskspace.Space) *space.Quotas {
 		}
 	}
 	// There can be thousands of unclaimed projects, and they can only shrink.
-	if since := time.Since(q.readAllAt); since >= g.cfg.Interval || since >= time.Second && len(g.decision.Spent) > 0 {
+	if since := time.Since(q.readAllAt); since >= m.cfg.Interval || since >= time.Second && len(m.decision.OverShare) > 0 {
 		q.readAllAt = time.Now()
 		for id := range q.used {
-			if used, _, err := g.cfg.Projects.Get(id); err == nil && used.Files == 0 {
+			if used, _, err := m.cfg.Projects.Get(id); err == nil && used.Files == 0 {
 				delete(q.used, id)
 			} else if err == nil {
 				q.used[id] = space.Use(used)
@@ -222,13 +222,13 @@ func (g *Guard) readQuotas(disk *diskspace.Space) *space.Quotas {
 		}
 	}
 	for id := range q.limits {
-		used, limit, err := g.cfg.Projects.Get(id)
+		used, limit, err := m.cfg.Projects.Get(id)
 		q.addFailure(id, err)
 		if err == nil {
 			q.used[id], q.limits[id] = space.Use(used), space.Use(limit)
 		}
 	}
-	if after, err := diskspace.Of(g.cfg.WorkDir); err == nil {
+	if after, err := diskspace.Of(m.cfg.WorkDir); err == nil {
 		disk.FreeBytes, disk.FreeInodes = min(disk.FreeBytes, after.FreeBytes), min(disk.FreeInodes, after.FreeInodes)
 	}
 	return &space.Quotas{Claims: claims, Used: q.used}
@@ -245,8 +245,8 @@ var unclaimedRoom = space.Use{Bytes: 32 << 10, Files: 4}
 // A project can grow beyond its lower quota just before setQuotas sets that quota. The project has then used space that the decision
 // gives to others, so setQuotas postpones its tenant's raises to the next step. Other tenants still get their raises, because a
 // hostile task could cause this race in every step.
-func (g *Guard) setQuotas() {
-	q, p := &g.quotas, g.cfg.Projects
+func (m *Manager) setQuotas() {
+	q, p := &m.quotas, m.cfg.Projects
 	if p == nil {
 		return
 	}
@@ -254,7 +254,7 @@ func (g *Guard) setQuotas() {
 	raises := make(map[space.Project]tenantfs.Use)
 	outdated := make(map[string]bool) // by tenant
 	for id, old := range q.limits {
-		room, claimed := g.decision.Rooms[id]
+		room, claimed := m.decision.Rooms[id]
 		if !claimed {
 			room = unclaimedRoom
 		}
@@ -272,7 +272,7 @@ func (g *Guard) setQuotas() {
 			tookBytes := next.Bytes < old.Bytes && used.Bytes > next.Bytes+block
 			tookFiles := next.Files < old.Files && used.Files > next.Files
 			if tookBytes || tookFiles {
-				for _, tenant := range g.policy.TenantsOf(id) {
+				for _, tenant := range m.policy.TenantsOf(id) {
 					outdated[tenant] = true
 				}
 			}
@@ -282,21 +282,21 @@ func (g *Guard) setQuotas() {
 		}
 	}
 	if q.unfinished = len(outdated) > 0; q.unfinished {
-		g.policy.Retract()
+		m.policy.Retract()
 	}
 	for id, next := range raises {
-		if !slices.ContainsFunc(g.policy.TenantsOf(id), func(tenant string) bool { return outdated[tenant] }) {
+		if !slices.ContainsFunc(m.policy.TenantsOf(id), func(tenant string) bool { return outdated[tenant] }) {
 			q.addFailure(id, p.Limit(id, next))
 		}
 	}
 	q.waiting = slices.DeleteFunc(q.waiting, func(w waiter) bool {
 		if !outdated[w.tenant] {
-			w.done <- q.errorOf(w.tenant, g.policy.TenantsOf)
+			w.done <- q.errorOf(w.tenant, m.policy.TenantsOf)
 		}
 		return !outdated[w.tenant]
 	})
-	g.logFailures()
+	m.logFailures()
 }
 
-// Spent returns the principals that have used up their share.
-func (s Status) Spent() []string { return slices.Collect(maps.Keys(s.spent)) }
+// OverShare returns the principals that have used up their share.
+func (s Status) OverShare() []string { return slices.Collect(maps.Keys(s.overShare)) }

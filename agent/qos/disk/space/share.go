@@ -37,26 +37,26 @@ func (p *Policy) judgeShares(all []*account, idle map[string]Use, shared, unit U
 	for tenant, b := range p.budgets { // the kernel also counts hidden files, and the sandboxes of ended tasks
 		held[tenant] = larger(held[tenant], b.held)
 	}
-	before := p.spent
-	p.spent = make(map[string]bool)
+	before := p.overShare
+	p.overShare = make(map[string]bool)
 	for tenant, use := range held {
 		free := shared
 		if before[tenant] {
 			free = Use{free.Bytes / 4 * 3, free.Files / 4 * 3}
 		}
 		if exceedsShare(use.Bytes, free.Bytes, unit.Bytes) || exceedsShare(use.Files, free.Files, unit.Files) {
-			p.spent[tenant] = true
+			p.overShare[tenant] = true
 		}
 	}
 	return held
 }
 
-// pauseNewlySpent pauses the borrowers of each tenant that has just used up its share, and reports whether it paused any. A
+// pauseNewlyOverShare pauses the borrowers of each tenant that has just used up its share, and reports whether it paused any. A
 // borrower may be creating files so fast that it would take the last inodes during its measurement. MaxPause does not apply, because
 // the tenant's own files decide how long the measurement takes.
-func (p *Policy) pauseNewlySpent(now time.Time, all []*account, wasSpent map[string]bool) (found bool) {
+func (p *Policy) pauseNewlyOverShare(now time.Time, all []*account, wasOverShare map[string]bool) (found bool) {
 	for _, a := range all {
-		if p.spent[a.Tenant] && !wasSpent[a.Tenant] && a.borrows() {
+		if p.overShare[a.Tenant] && !wasOverShare[a.Tenant] && a.borrows() {
 			a.pausedAt, found = now, true
 		}
 	}
@@ -68,7 +68,7 @@ func (p *Policy) pauseNewlySpent(now time.Time, all []*account, wasSpent map[str
 func (p *Policy) freezeBeyondShare(all []*account, unit Use) {
 	byTenant := make(map[string][]*account)
 	for _, a := range all {
-		if p.spent[a.Tenant] {
+		if p.overShare[a.Tenant] {
 			byTenant[a.Tenant] = append(byTenant[a.Tenant], a)
 		}
 	}

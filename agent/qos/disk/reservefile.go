@@ -1,4 +1,4 @@
-package diskguard
+package disk
 
 import (
 	"errors"
@@ -8,11 +8,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// setAside is the preallocated file that holds the unused part of the reservations.
+// reserveFile is the preallocated file that holds the unused part of the reservations.
 //
 // The file has no name, so it disappears with the agent's process. That is intended: an agent that is down can't
 // give the space to its owners.
-type setAside struct {
+type reserveFile struct {
 	dir   string   // the directory in which the file is created
 	file  *os.File // nil until it is first needed
 	bytes int64    // the space that it holds
@@ -21,7 +21,7 @@ type setAside struct {
 }
 
 // resize makes the file hold the given bytes. After an error, s.bytes says how much it got.
-func (s *setAside) resize(bytes int64) error {
+func (s *reserveFile) resize(bytes int64) error {
 	if s.file == nil {
 		path := filepath.Join(s.dir, "set-aside")
 		f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC|unix.O_NOFOLLOW, 0o600)
@@ -47,7 +47,7 @@ func (s *setAside) resize(bytes int64) error {
 	return err
 }
 
-func (s *setAside) close() {
+func (s *reserveFile) close() {
 	if s.file != nil {
 		_ = s.file.Close() // it has no content
 	}

@@ -1,4 +1,4 @@
-package diskguard
+package disk
 
 // This file measures what a tenant has on the disk outside its running containers: its volumes that are not in use, its snapshots,
 // and the files of its launches. Package space has the rule.
@@ -12,8 +12,8 @@ import (
 	"sync"
 	"time"
 
+	"mezzo/agent/qos/disk/space"
 	"mezzo/agent/sandbox"
-	"mezzo/agent/space"
 	"mezzo/agent/volume/copies"
 	"mezzo/api/errs"
 	"mezzo/api/readable"
@@ -24,8 +24,8 @@ import (
 )
 
 // tenantOf returns the name under which a principal's use of the disk is limited, or "" if no share limits it.
-func (g *Guard) tenantOf(principal string) string {
-	if !g.cfg.Share {
+func (m *Manager) tenantOf(principal string) string {
+	if !m.cfg.Share {
 		return ""
 	}
 	return principal
@@ -36,13 +36,13 @@ const (
 	barredFix = "stop the tasks that took the space, and remove their volumes"
 )
 
-func spentMessage(principal string, held space.Use) string {
+func overShareMessage(principal string, held space.Use) string {
 	return fmt.Sprintf("%.300s uses %s in %d files on this agent without a reservation, and must leave the rest of the disk to others",
 		teams.Describe(principal), readable.Bytes(float64(held.Bytes)), held.Files)
 }
 
 func barredMessage(principal string, held space.Use) string {
-	return spentMessage(principal, held) + ", but has taken nearly all free space again"
+	return overShareMessage(principal, held) + ", but has taken nearly all free space again"
 }
 
 // outside tracks the disk space that tenants use outside their running containers.
@@ -134,52 +134,52 @@ func (v *idleVolumes) update(existing map[string]*idleVolume) map[string]*idleVo
 
 // watchIdleVolumes measures each named volume, and what steps keep for it, once after each use, until ctx ends. It takes at most
 // a tenth of a CPU.
-func (g *Guard) watchIdleVolumes(ctx context.Context) {
-	for cost := time.Duration(0); pause.For(ctx, max(min(g.cfg.Interval, 2*time.Second), 10*cost)) == nil; {
+func (m *Manager) watchIdleVolumes(ctx context.Context) {
+	for cost := time.Duration(0); pause.For(ctx, max(min(m.cfg.Interval, 2*time.Second), 10*cost)) == nil; {
 		began := time.Now()
-		if g.cfg.Stored != nil {
-			stored := g.cfg.Stored()
-			g.idle.mu.Lock()
-			g.idle.stored = stored
-			g.idle.mu.Unlock()
+		if m.cfg.Stored != nil {
+			stored := m.cfg.Stored()
+			m.idle.mu.Lock()
+			m.idle.stored = stored
+			m.idle.mu.Unlock()
 		}
-		named, _ := sandbox.ListNamed(g.cfg.WorkDir) // the next round tries again
-		all := copies.ListKept(g.cfg.WorkDir)
+		named, _ := sandbox.ListNamed(m.cfg.WorkDir) // the next round tries again
+		all := copies.ListKept(m.cfg.WorkDir)
 		for _, n := range named {
 			all = append(all, copies.Kept{Principal: n.Principal, Dir: filepath.Dir(n.Path), Changing: n.Path})
 		}
 		existing := make(map[string]*idleVolume)
 		for _, k := range all {
-			if data, err := os.Lstat(k.Changing); err == nil && k.Principal != "" && g.device.Has(k.Changing) {
+			if data, err := os.Lstat(k.Changing); err == nil && k.Principal != "" && m.device.Has(k.Changing) {
 				existing[k.Dir] = &idleVolume{principal: k.Principal, data: data}
 			}
 		}
-		for dir, volume := range g.idle.update(existing) {
+		for dir, volume := range m.idle.update(existing) {
 			var use space.Use
 			_ = tenantfs.Measure(ctx, dir, (*tenantfs.Use)(&use)) // a part is better than nothing
-			g.idle.mu.Lock()
+			m.idle.mu.Lock()
 			volume.use = use
-			g.idle.mu.Unlock()
+			m.idle.mu.Unlock()
 		}
-		g.idle.mu.Lock()
-		g.idle.measuredAt = began
-		g.idle.mu.Unlock()
+		m.idle.mu.Lock()
+		m.idle.measuredAt = began
+		m.idle.mu.Unlock()
 		cost = time.Since(began)
 	}
 }
 
-// Remeasure makes the Guard measure the unused volume or the incoming copy in a directory again.
-func (g *Guard) Remeasure(dir string) { g.idle.forget([]string{dir}) }
+// Remeasure makes the Manager measure the unused volume or the incoming copy in a directory again.
+func (m *Manager) Remeasure(dir string) { m.idle.forget([]string{dir}) }
 
 // MinFree returns the fraction of the disk that a snapshot or a restore of a principal must leave free.
-func (g *Guard) MinFree(principal string) float64 {
-	disk, err := diskspace.Of(g.cfg.WorkDir)
-	if err != nil || disk.Bytes == 0 || !g.cfg.Enforce {
+func (m *Manager) MinFree(principal string) float64 {
+	disk, err := diskspace.Of(m.cfg.WorkDir)
+	if err != nil || disk.Bytes == 0 || !m.cfg.Enforce {
 		return 0
 	}
-	status := g.Status()
+	status := m.Status()
 	var held *space.Use
-	if g.tenantOf(principal) != "" {
+	if m.tenantOf(principal) != "" {
 		held = new(status.held[principal])
 	}
 	disk.FreeBytes += uint64(status.holdback)
@@ -227,36 +227,36 @@ func (all *launches) set(l *Launch, use space.Use) (sum space.Use) {
 //
 // Errors: errs.Exhausted if the tenant is barred, or if the tenant has used up its share and the launch has no reservation. Admit
 // never refuses a nested container.
-func (g *Guard) Admit(ctx context.Context, l Launch) (_ context.Context, done func(), err error) {
-	switch s := g.Status(); {
+func (m *Manager) Admit(ctx context.Context, l Launch) (_ context.Context, done func(), err error) {
+	switch s := m.Status(); {
 	case l.Nested: // its parent is a target, and is frozen together with it
 	case s.barred[l.Principal]:
 		return nil, nil, fmt.Errorf("%s: %s: %w", barredMessage(l.Principal, s.held[l.Principal]), barredFix, errs.Exhausted)
-	case s.spent[l.Principal] && l.ReservedBytes == 0:
-		return nil, nil, fmt.Errorf("%s: %s: %w", spentMessage(l.Principal, s.held[l.Principal]), shareFix, errs.Exhausted)
+	case s.overShare[l.Principal] && l.ReservedBytes == 0:
+		return nil, nil, fmt.Errorf("%s: %s: %w", overShareMessage(l.Principal, s.held[l.Principal]), shareFix, errs.Exhausted)
 	}
-	if !g.cfg.Enforce {
+	if !m.cfg.Enforce {
 		return ctx, func() {}, nil
 	}
 	for _, dir := range l.Volumes {
-		if g.device.Has(dir) && (isEmpty(dir) || isEmpty(filepath.Join(dir, "data"))) { // the agent fills only empty volumes
+		if m.device.Has(dir) && (isEmpty(dir) || isEmpty(filepath.Join(dir, "data"))) { // the agent fills only empty volumes
 			l.Dirs = append(l.Dirs, dir)
 		}
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	var watcher sync.WaitGroup
-	watcher.Go(func() { cancel(g.watchLaunch(ctx, &l)) })
+	watcher.Go(func() { cancel(m.watchLaunch(ctx, &l)) })
 	return ctx, func() {
 		cancel(nil)
 		watcher.Wait()
-		g.idle.forget(l.Volumes) // a short task may never become a target
+		m.idle.forget(l.Volumes) // a short task may never become a target
 	}, nil
 }
 
 // watchLaunch measures a launch until ctx ends, or returns the reason why it must stop.
-func (g *Guard) watchLaunch(ctx context.Context, l *Launch) error {
+func (m *Manager) watchLaunch(ctx context.Context, l *Launch) error {
 	const fastest = 200 * time.Millisecond
-	defer g.launches.set(l, space.Use{})
+	defer m.launches.set(l, space.Use{})
 	var before tenantfs.Use
 	for cost := time.Duration(0); pause.For(ctx, max(fastest, 10*cost)) == nil; {
 		began := time.Now()
@@ -268,12 +268,12 @@ func (g *Guard) watchLaunch(ctx context.Context, l *Launch) error {
 		if l.ReservedBytes > 0 {
 			beyond.Files = max(0, use.Files-sandbox.Limit(l.ReservedBytes).Files)
 		}
-		written, status := g.launches.set(l, beyond), g.Status()
+		written, status := m.launches.set(l, beyond), m.Status()
 		var held *space.Use
-		if g.tenantOf(l.Principal) != "" {
+		if m.tenantOf(l.Principal) != "" {
 			held = new(status.held[l.Principal])
 		}
-		disk, err := diskspace.Of(g.cfg.WorkDir)
+		disk, err := diskspace.Of(m.cfg.WorkDir)
 		disk.FreeBytes -= min(disk.FreeBytes, uint64(status.ReleasedBytes))
 		disk.FreeBytes += uint64(status.holdback)
 		grows := beyond != space.Use{} && (use.Bytes > before.Bytes || use.Files > before.Files)

@@ -1,4 +1,4 @@
-// Package space decides how the tasks of an agent share its disk. Package diskguard measures and acts.
+// Package space decides how the tasks of an agent share its disk. Package disk measures and acts.
 //
 // A container's reservation is its disk resource. The agent sets the unused part of all reservations aside in a
 // preallocated file, together with a little room for the daemons. The rest of the free space is shared, and the file may hold
@@ -50,7 +50,7 @@ const MaxPause = 10 * time.Second
 // Disk is the state of the file system.
 type Disk struct {
 	diskspace.Space
-	SetAside int64 // the bytes in the preallocated file, which Space counts as used
+	ReserveFile int64 // the bytes in the preallocated file, which Space counts as used
 	// Idle has the size of each tenant's volumes that no running container uses.
 	Idle map[string]Use
 	// IdleAt is when the measurement of Idle began. It is zero if a volume has been used since then.
@@ -95,22 +95,22 @@ const (
 
 // Decision is the state that the agent must establish. It must freeze containers before it shrinks the file.
 type Decision struct {
-	States   map[ids.ContainerID]State // has no entry for a running container
-	SetAside int64                     // the size that the file should have, in bytes
+	States      map[ids.ContainerID]State // has no entry for a running container
+	ReserveFile int64                     // the size that the file should have, in bytes
 	// MeasureAfter asks for a new measurement of each container whose newest one began before this time.
 	MeasureAfter time.Time
 	Evict        ids.ContainerID // the container to kill; usually empty
 
-	Held   map[string]Use  // what each tenant uses beyond its reservations
-	Spent  map[string]bool // the tenants that have used up their share
-	Barred map[string]bool // the tenants that may launch nothing (see holdback.go)
+	Held      map[string]Use  // what each tenant uses beyond its reservations
+	OverShare map[string]bool // the tenants that have used up their share
+	Barred    map[string]bool // the tenants that may launch nothing (see holdback.go)
 
-	Holdback int64 // the bytes of Shared that are also in SetAside
+	Holdback int64 // the bytes of Shared that are also in ReserveFile
 
 	Short   bool  // too little is left to share
 	Shared  int64 // the bytes that are free and belong to no reservation
 	Owed    int64 // the bytes that are set aside for reservations, or were and have been released
-	Missing int64 // the bytes of reservations that are not set aside, for lack of room or because of Policy.MaxSetAside
+	Missing int64 // the bytes of reservations that are not set aside, for lack of room or because of Policy.MaxReserveFile
 	Needed  int64 // the bytes that must be freed to thaw the containers
 
 	Rooms    map[Project]Use // how much each claimed project may grow (see quota.go)
@@ -119,12 +119,12 @@ type Decision struct {
 
 // Policy holds what the decisions of one agent depend on. The zero value is ready to use.
 type Policy struct {
-	MaxSetAside int64 // the most bytes to set aside for reservations; 0: no limit
-	MaxHoldback int64 // the most bytes of the shared space to hold back; 0: none
+	MaxReserveFile int64 // the most bytes to set aside for reservations; 0: no limit
+	MaxHoldback    int64 // the most bytes of the shared space to hold back; 0: none
 
 	holdback               holdback                     // see holdback.go
 	accounts               map[ids.ContainerID]*account // of the running containers
-	spent                  map[string]bool              // see Decision; replaced, never changed
+	overShare              map[string]bool              // see Decision; replaced, never changed
 	shortBytes, shortFiles bool
 	pausedAt               time.Time // when the file last had to shrink for lack of free space
 	pausedBefore           time.Time // the value of pausedAt before that, if it belongs to the same shortage
@@ -160,7 +160,7 @@ func (a *account) owed() int64 {
 // Step returns the decision for the current state of the disk and of all running containers.
 func (p *Policy) Step(now time.Time, d Disk, containers []Container) Decision {
 	unit := unitOf(d)
-	room := Use{int64(d.FreeBytes) + d.SetAside, int64(d.FreeInodes)}
+	room := Use{int64(d.FreeBytes) + d.ReserveFile, int64(d.FreeInodes)}
 	all := p.update(containers)
 	p.chargeProjects(all, d.Quotas)
 	forDaemons := unit.Bytes / 2
@@ -170,19 +170,19 @@ func (p *Policy) Step(now time.Time, d Disk, containers []Container) Decision {
 
 	wasShort := p.short()
 	p.judgeShortage(all, shared, unit)
-	wasSpent := p.spent
+	wasOverShare := p.overShare
 	p.addUpProjects(all, d.Quotas)
 	held := p.judgeShares(all, d.Idle, shared, unit)
-	nearCeiling := p.judgeCeilings(held, wasSpent, shared, unit)
+	nearCeiling := p.judgeCeilings(held, wasOverShare, shared, unit)
 	drained := p.judgeDrain(now, d, all, held, shared.Bytes, unit.Bytes)
-	if p.pauseNewlySpent(now, all, wasSpent) || drained || nearCeiling {
+	if p.pauseNewlyOverShare(now, all, wasOverShare) || drained || nearCeiling {
 		p.measureAfter, p.mark = now, room
 	}
 	if !p.short() && !p.holdback.isDrained() {
 		p.pausedAt, p.pausedBefore = time.Time{}, time.Time{}
 	}
 	for _, a := range all {
-		a.rebase(p.short() || p.spent[a.Tenant])
+		a.rebase(p.short() || p.overShare[a.Tenant])
 	}
 	p.freezeBelowCeiling(all)
 	barred := p.holdback.freezeBarred(all)
@@ -203,15 +203,15 @@ func (p *Policy) Step(now time.Time, d Disk, containers []Container) Decision {
 	wanted := owed + p.holdback.bytes
 	setAside := min(wanted, max(0, room.Bytes-releaseUpTo*unit.Bytes))
 	switch {
-	case setAside < min(wanted, d.SetAside) && int64(d.FreeBytes) < releaseBelow*unit.Bytes:
+	case setAside < min(wanted, d.ReserveFile) && int64(d.FreeBytes) < releaseBelow*unit.Bytes:
 		p.pausedBefore, p.pausedAt = p.pausedAt, now
 		p.measureAfter, p.mark = now, room
-	case setAside < d.SetAside:
-		setAside = min(wanted, d.SetAside)
+	case setAside < d.ReserveFile:
+		setAside = min(wanted, d.ReserveFile)
 	}
 	rooms, tightest := p.rooms(d.Quotas, Use{min(int64(d.FreeBytes), room.Bytes-setAside), room.Files}, shared, unit)
 	return Decision{
-		States: p.states(now, all), SetAside: setAside, MeasureAfter: p.measureAfter, Held: held, Spent: p.spent,
+		States: p.states(now, all), ReserveFile: setAside, MeasureAfter: p.measureAfter, Held: held, OverShare: p.overShare,
 		Barred: barred, Holdback: max(0, setAside-owed),
 		Evict: p.victim(now, all, room.Bytes, owed-forDaemons, unit.Bytes),
 		Short: p.short(), Shared: max(0, shared.Bytes), Owed: owed - forDaemons, Missing: missing,
@@ -253,8 +253,8 @@ func (p *Policy) update(containers []Container) []*account {
 // never lowers a pledge, so a new reservation takes nothing from an older one. It returns the bytes to set aside, and the
 // bytes that don't fit.
 func (p *Policy) pledge(all []*account, room int64) (owed, missing int64) {
-	if p.MaxSetAside > 0 {
-		room = min(room, p.MaxSetAside)
+	if p.MaxReserveFile > 0 {
+		room = min(room, p.MaxReserveFile)
 	}
 	for _, a := range all {
 		owed += a.owed()
@@ -269,8 +269,8 @@ func (p *Policy) pledge(all []*account, room int64) (owed, missing int64) {
 		owed += more
 		missing += a.Reserved - a.pledge
 	}
-	if p.MaxSetAside > 0 {
-		owed = min(owed, p.MaxSetAside)
+	if p.MaxReserveFile > 0 {
+		owed = min(owed, p.MaxReserveFile)
 	}
 	return owed, missing
 }

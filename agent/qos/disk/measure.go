@@ -1,4 +1,4 @@
-package diskguard
+package disk
 
 import (
 	"context"
@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"mezzo/agent/openfiles"
+	"mezzo/agent/qos/disk/openfiles"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/internal/tenantfs"
@@ -28,15 +28,15 @@ type measurement struct {
 }
 
 // measure adds up what a target uses. It runs in a worker.
-func (g *Guard) measure(ctx context.Context, t Target, began time.Time) measurement {
-	m := measurement{container: t.Container, began: began, limitBytes: t.LimitBytes, volumes: make(map[string]tenantfs.Use)}
+func (m *Manager) measure(ctx context.Context, t Target, began time.Time) measurement {
+	found := measurement{container: t.Container, began: began, limitBytes: t.LimitBytes, volumes: make(map[string]tenantfs.Use)}
 	add := func(use tenantfs.Use, local bool, err error) {
-		m.total = m.total.Plus(use)
+		found.total = found.total.Plus(use)
 		if local {
-			m.local = m.local.Plus(use)
+			found.local = found.local.Plus(use)
 		}
 		if !errors.Is(err, errs.NotFound) {
-			m.err = errors.Join(m.err, err)
+			found.err = errors.Join(found.err, err)
 		}
 	}
 	deleted := openfiles.Deleted(t.processes(), t.Dirs[0]) // first, or a file that is deleted meanwhile would count twice
@@ -51,41 +51,41 @@ func (g *Guard) measure(ctx context.Context, t Target, began time.Time) measurem
 	roots, elsewhere := make(openfiles.Devices), make(openfiles.Devices)
 	for _, dir := range t.Volumes {
 		use, beyond, err := tenantfs.SizeAndSpare(dir)
-		local := g.device.Has(dir)
+		local := m.device.Has(dir)
 		add(use, local, err)
 		if local {
-			m.volumes[dir] = use
+			found.volumes[dir] = use
 			spare += beyond
 		} else {
 			elsewhere.Add(dir)
 		}
 	}
-	m.forgiven = min(spare, maxSpare(t.ReservedBytes))
-	add(tenantfs.Use{Bytes: -m.forgiven}, true, nil)
+	found.forgiven = min(spare, maxSpare(t.ReservedBytes))
+	add(tenantfs.Use{Bytes: -found.forgiven}, true, nil)
 
 	for _, member := range t.Members {
-		use, err := g.measureLayer(ctx, member.Container)
-		m.layers = m.layers.Plus(use)
+		use, err := m.measureLayer(ctx, member.Container)
+		found.layers = found.layers.Plus(use)
 		add(tenantfs.Use{}, false, err)
 		roots.Add(fmt.Sprintf("/proc/%d/root", member.PID)) // an overlay has a device of its own
 	}
 	for device, use := range deleted {
 		switch {
-		case g.device[device]:
+		case m.device[device]:
 			add(use, true, nil)
 		case roots[device]:
-			m.layers = m.layers.Plus(use)
+			found.layers = found.layers.Plus(use)
 		case elsewhere[device]:
 			add(use, false, nil)
 		}
 	}
-	add(m.layers, g.layerDir == "", nil)
-	m.ended = time.Now()
-	return m
+	add(found.layers, m.layerDir == "", nil)
+	found.ended = time.Now()
+	return found
 }
 
-func (g *Guard) measureLayer(ctx context.Context, id ids.ContainerID) (tenantfs.Use, error) {
-	dir, err := g.cfg.FindLayer(ctx, id)
+func (m *Manager) measureLayer(ctx context.Context, id ids.ContainerID) (tenantfs.Use, error) {
+	dir, err := m.cfg.FindLayer(ctx, id)
 	if dir == "" {
 		return tenantfs.Use{}, err
 	}
@@ -94,8 +94,8 @@ func (g *Guard) measureLayer(ctx context.Context, id ids.ContainerID) (tenantfs.
 
 // cgroups returns the cgroups of the target's containers that still run. After an error, the list is incomplete.
 func (t Target) cgroups() (all []freezer.Cgroup, failed error) {
-	for _, m := range t.Members {
-		if c, err := freezer.Find(m.Container, m.PID); err == nil {
+	for _, member := range t.Members {
+		if c, err := freezer.Find(member.Container, member.PID); err == nil {
 			all = append(all, c)
 		} else if !errors.Is(err, errs.NotFound) {
 			failed = err
@@ -121,29 +121,29 @@ const (
 )
 
 // startMeasurements starts a worker for each target that is due.
-func (g *Guard) startMeasurements(ctx context.Context, now time.Time, room int64) {
+func (m *Manager) startMeasurements(ctx context.Context, now time.Time, room int64) {
 	busy := make(map[string]int) // by principal
-	for _, e := range g.entries {
+	for _, e := range m.entries {
 		if now.Sub(e.measuring) < slotTime {
 			busy[e.Principal]++
 		}
 	}
-	for _, e := range g.entries {
+	for _, e := range m.entries {
 		e.mostRoom = max(e.mostRoom, room)
-		urgent := e.last.began.Before(g.decision.MeasureAfter) || e.last.began.IsZero()
+		urgent := e.last.began.Before(m.decision.MeasureAfter) || e.last.began.IsZero()
 		slots := maxRoutine
 		if urgent {
 			slots = maxUrgent
 		}
-		if !e.measuring.IsZero() || busy[e.Principal] >= slots || !g.isDue(e, now, room) {
+		if !e.measuring.IsZero() || busy[e.Principal] >= slots || !m.isDue(e, now, room) {
 			continue
 		}
 		e.measuring, e.mostRoom = now, room
 		busy[e.Principal]++
 		target := e.Target
-		g.workers.Go(func() {
+		m.workers.Go(func() {
 			select {
-			case g.measured <- g.measure(ctx, target, now):
+			case m.measured <- m.measure(ctx, target, now):
 			case <-ctx.Done():
 			}
 		})
@@ -151,14 +151,14 @@ func (g *Guard) startMeasurements(ctx context.Context, now time.Time, room int64
 }
 
 // isDue reports whether a target must be measured now. The pause between two measurements grows with their cost.
-func (g *Guard) isDue(e *entry, now time.Time, room int64) bool {
+func (m *Manager) isDue(e *entry, now time.Time, room int64) bool {
 	cost, idle := e.last.ended.Sub(e.last.began), now.Sub(e.last.ended)
 	switch {
-	case e.last.began.IsZero() || idle >= max(g.cfg.Interval, 10*cost):
+	case e.last.began.IsZero() || idle >= max(m.cfg.Interval, 10*cost):
 		return true
-	case e.last.began.Before(g.decision.MeasureAfter):
+	case e.last.began.Before(m.decision.MeasureAfter):
 		return e.stopped || idle >= cost
-	case e.last.began.Before(g.hurriedAt):
+	case e.last.began.Before(m.hurriedAt):
 		return idle >= cost
 	}
 	mayExceed := e.LimitBytes > 0 && e.mostRoom-room > e.LimitBytes-e.last.total.Bytes // if it took all that the disk has lost
@@ -166,27 +166,27 @@ func (g *Guard) isDue(e *entry, now time.Time, room int64) bool {
 }
 
 // record stores a measurement, and has the agent end a container that exceeds its limit.
-func (g *Guard) record(ctx context.Context, m measurement) {
-	e := g.find(m.container)
+func (m *Manager) record(ctx context.Context, found measurement) {
+	e := m.find(found.container)
 	if e == nil {
 		return
 	}
 	e.measuring = time.Time{}
-	if m.err != nil {
-		g.cfg.Log.Warn("can't measure all of a container's disk space", "container_id", m.container, "err", m.err)
-		if m.total.Bytes < e.last.total.Bytes { // a partial result can only show growth
-			began, ended := m.began, m.ended
-			m = e.last
-			m.began, m.ended = began, ended
+	if found.err != nil {
+		m.cfg.Log.Warn("can't measure all of a container's disk space", "container_id", found.container, "err", found.err)
+		if found.total.Bytes < e.last.total.Bytes { // a partial result can only show growth
+			began, ended := found.began, found.ended
+			found = e.last
+			found.began, found.ended = began, ended
 		}
 	}
-	e.last = m
-	g.changed = true
-	g.updateExtension(ctx, e)
+	e.last = found
+	m.changed = true
+	m.updateExtension(ctx, e)
 	// When a task of an executor ends, the executor loses a part of its limit, and that task's volumes. A measurement that
 	// began earlier still includes them.
-	earlier := Use{Used: m.total, LimitBytes: m.limitBytes}
-	if use := e.use(); g.cfg.Enforce && use.ExceedsLimit() && earlier.ExceedsLimit() {
-		g.cfg.Exceeded(e.Container, use)
+	earlier := Use{Used: found.total, LimitBytes: found.limitBytes}
+	if use := e.use(); m.cfg.Enforce && use.ExceedsLimit() && earlier.ExceedsLimit() {
+		m.cfg.Exceeded(e.Container, use)
 	}
 }

@@ -1,4 +1,4 @@
-package diskguard
+package disk
 
 import (
 	"context"
@@ -7,12 +7,12 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mezzo/agent/openfiles"
+	"mezzo/agent/qos/disk/openfiles"
 	"mezzo/internal/pause"
 )
 
 // This file preallocates blocks for the growing files of containers that have a reservation. A neighbour can fill any disk
-// with one call of fallocate, and the owners of reservations must be able to write until the Guard has made room.
+// with one call of fallocate, and the owners of reservations must be able to write until the Manager has made room.
 
 // The time between two inspections of a container's open files.
 const (
@@ -28,7 +28,7 @@ const (
 // over its limit.
 func maxSpare(reservedBytes int64) int64 { return reservedBytes / 16 }
 
-// extension is what the goroutine that extends a container's files shares with the Guard.
+// extension is what the goroutine that extends a container's files shares with the Manager.
 type extension struct {
 	stop   context.CancelFunc
 	target atomic.Pointer[Target]
@@ -39,14 +39,14 @@ type extension struct {
 //
 // Each target has a goroutine of its own, and Run does not wait for it. A hostile task can make that goroutine hang, by
 // replacing a file with a socket that lingers when it is closed.
-func (g *Guard) updateExtension(ctx context.Context, e *entry) {
-	overwritesInPlace := g.fileSystem == unix.EXT4_SUPER_MAGIC || g.fileSystem == unix.XFS_SUPER_MAGIC
-	if !g.cfg.Enforce || !overwritesInPlace || e.extension == nil && e.ReservedBytes == 0 {
+func (m *Manager) updateExtension(ctx context.Context, e *entry) {
+	overwritesInPlace := m.fileSystem == unix.EXT4_SUPER_MAGIC || m.fileSystem == unix.XFS_SUPER_MAGIC
+	if !m.cfg.Enforce || !overwritesInPlace || e.extension == nil && e.ReservedBytes == 0 {
 		return
 	}
 	// Don't extend files that a project quota must limit. ext4 lets the agent exceed that quota, so a task could hide its extended
 	// files from each measurement, and the agent would keep giving it new blocks.
-	if g.cfg.Projects != nil && g.tenantOf(e.Principal) != "" {
+	if m.cfg.Projects != nil && m.tenantOf(e.Principal) != "" {
 		return
 	}
 	x, isNew := e.extension, e.extension == nil
@@ -58,7 +58,7 @@ func (g *Guard) updateExtension(ctx context.Context, e *entry) {
 	x.budget.Store(min(maxSpare(e.ReservedBytes)-e.last.forgiven, e.ReservedBytes-e.last.local.Bytes))
 	if isNew {
 		ctx, x.stop = context.WithCancel(ctx)
-		go x.run(ctx, g.device)
+		go x.run(ctx, m.device)
 	}
 }
 

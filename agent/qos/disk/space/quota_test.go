@@ -127,7 +127,7 @@ func TestHostileTenant(t *testing.T) {
 		}
 		other := k.launch("other", 0, true)
 		k.start(other)
-		if got := k.take(other.Others[0], everything); got.Bytes < unit/2 || got.Files < 1000 || k.Spent["other"] {
+		if got := k.take(other.Others[0], everything); got.Bytes < unit/2 || got.Files < 1000 || k.OverShare["other"] {
 			t.Fatalf("seed %d: the other tenant can write only %+v: %+v", seed, got, k.Decision)
 		}
 		if k.apply(); k.Short {
@@ -151,7 +151,7 @@ func TestDatabaseBesideOwnHog(t *testing.T) {
 		k.take(hog.Others[0], everything)
 		k.apply()
 	}
-	if !k.Spent["team"] || k.Shared < 3*gib {
+	if !k.OverShare["team"] || k.Shared < 3*gib {
 		t.Errorf("the hidden files of the hog don't count: %+v", k.Decision)
 	}
 	for written := int64(0); written < 4*gib; written += 16 * mib {
@@ -180,7 +180,7 @@ func TestReservationWithoutFreeID(t *testing.T) {
 			t.Fatalf("after %d MiB, the team can write only %d MiB", written/mib, got.Bytes/mib)
 		}
 	}
-	if k.apply(); k.Owed > 0 || k.Spent["team"] {
+	if k.apply(); k.Owed > 0 || k.OverShare["team"] {
 		t.Errorf("the team's files don't count towards its reservations: %+v", k.Decision)
 	}
 }

@@ -62,9 +62,9 @@ func (w *world) step() {
 		all = append(all, c.Container)
 	}
 	space := diskspace.Space{Bytes: 100 * gib, FreeBytes: uint64(max(0, w.free)), Inodes: 6e6, FreeInodes: uint64(w.freeInodes)}
-	held := w.SetAside
+	held := w.ReserveFile
 	w.Decision = w.Step(w.now, Disk{space, held, w.idle, w.now, w.quotas}, all)
-	w.free += held - w.SetAside
+	w.free += held - w.ReserveFile
 }
 
 // settle takes a step, measures the containers as far as the policy asks for it, and takes another.
@@ -155,8 +155,8 @@ func TestSlowMeasurement(t *testing.T) {
 		w.write(hog, 100*gib)
 		w.settle()
 	}
-	if w.SetAside < 4*gib-4*unit {
-		t.Errorf("only %d MiB are still set aside", w.SetAside/mib)
+	if w.ReserveFile < 4*gib-4*unit {
+		t.Errorf("only %d MiB are still set aside", w.ReserveFile/mib)
 	}
 	w.now = w.now.Add(MaxPause)
 	w.step()
@@ -183,7 +183,7 @@ func TestNewReservationTakesNothing(t *testing.T) {
 	}
 	w.free += 2 * gib
 	w.settle()
-	if w.Missing != 0 || w.SetAside != 6*gib+unit/2 {
+	if w.Missing != 0 || w.ReserveFile != 6*gib+unit/2 {
 		t.Errorf("with more room: %+v", w.Decision)
 	}
 }
@@ -248,7 +248,7 @@ func TestTenantLeavesRoom(t *testing.T) {
 		w.settle() // ends the pause of the tenant's borrowers
 		w.expect(t, hog, Frozen)
 		w.expect(t, quiet, Running)
-		if w.Short || w.free < 3*gib || w.free > 4*gib || !w.Spent["greedy"] {
+		if w.Short || w.free < 3*gib || w.free > 4*gib || !w.OverShare["greedy"] {
 			t.Fatalf("%d MiB are left, want almost 4 GiB: %+v", w.free/mib, w.Decision)
 		}
 		for range 32 {
