@@ -165,7 +165,7 @@ func (r *router) sync() []core.Effect {
 
 func (r *router) syncEndpoints(now time.Time) {
 	var endpoints []traffic.Endpoint
-	for e := range core.Endpoints(r.core) {
+	for e := range r.core.Endpoints() {
 		if address := r.addressOf(e.Container); address.IsValid() {
 			o := view.Owner{Framework: string(e.Framework), ID: e.ID, Executor: e.Executor}
 			endpoints = append(endpoints, traffic.Endpoint{

@@ -101,7 +101,7 @@ func (s *volumes) update(e core.Volumes) {
 // awaitOrphans delays the wipes of volumes that containers of removed frameworks still use, and starts the wipes that no longer
 // have to wait. It runs again periodically until no wipe is waiting.
 func (s *volumes) awaitOrphans() {
-	used, waits := core.OrphanedVolumes(s.core, s.workDir), false
+	used, waits := s.core.OrphanedVolumes(s.workDir), false
 	for _, v := range s.all {
 		was := v.inUse
 		v.inUse = v.wipe && used[v.path]

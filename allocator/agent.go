@@ -191,9 +191,9 @@ func (a *Allocator) SetHold(id ids.AgentID, why Hold, on bool) error {
 	}
 	a.countFree(ag, 1)
 	if why == HoldLost {
-		countAllocated(a, ag, -1)
+		a.countAllocated(ag, -1)
 		ag.lost = on
-		countAllocated(a, ag, 1)
+		a.countAllocated(ag, 1)
 	}
 	ag.skipVersion = 0
 	return nil
@@ -292,7 +292,7 @@ func (a *Allocator) Overallocated(id ids.AgentID) resources.Resources {
 }
 
 // AllocationOf returns what a framework uses or is offered on an agent.
-func AllocationOf(a *Allocator, id ids.AgentID, f ids.FrameworkID) resources.Resources {
+func (a *Allocator) AllocationOf(id ids.AgentID, f ids.FrameworkID) resources.Resources {
 	if ag := a.agents[id]; ag != nil {
 		return ag.allocations[f]
 	}

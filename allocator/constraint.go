@@ -79,7 +79,7 @@ func (a *Allocator) constraintAllows(ag *agent, c *client) bool {
 
 // surelyAllows is constraintAllows with a work limit, for calls between two cycles. Once those calls have spent maxWork, it
 // returns false for a costly constraint whose result is not cached.
-func surelyAllows(a *Allocator, ag *agent, c *client) bool {
+func (a *Allocator) surelyAllows(ag *agent, c *client) bool {
 	if con := c.constraint; con != nil && !ag.tested.Has(con.index) && con.Work() > cheapWork {
 		if a.workSinceCycle += con.Work(); a.workSinceCycle > maxWork {
 			return false

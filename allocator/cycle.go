@@ -44,7 +44,7 @@ type cycle struct {
 	// search is the state of the current search for a client.
 	search search
 	// work counts what the allocator does; see work.go. budget limits it in a pass. workSinceCycle is for
-	// surelyAllows, and loanWork for Loans.
+	// surelyAllows, and loanWork for loan offers.
 	work, workSinceCycle, loanWork int
 	budget                         budget
 }
@@ -102,13 +102,13 @@ func (a *Allocator) pass(list []*agent, guaranteedOnly bool) {
 	}
 	a.resetSkipped()
 	for _, c := range a.dropped {
-		pause(a, c, false)
+		a.pause(c, false)
 	}
 	a.dropped = a.dropped[:0]
 }
 
 // pause hides an active client from the sorters, or shows it again.
-func pause(a *Allocator, c *client, on bool) {
+func (a *Allocator) pause(c *client, on bool) {
 	if c.paused != on {
 		c.paused = on
 		a.setActiveInSorters(c, !on)
@@ -116,10 +116,10 @@ func pause(a *Allocator, c *client, on bool) {
 }
 
 // drop excludes a client from searches until the pass ends.
-func drop(a *Allocator, c *client) {
+func (a *Allocator) drop(c *client) {
 	a.remaining.Remove(c.index)
 	a.unskipped.Remove(c.index)
-	pause(a, c, true)
+	a.pause(c, true)
 	a.dropped = append(a.dropped, c)
 }
 
@@ -127,7 +127,7 @@ func drop(a *Allocator, c *client) {
 func (a *Allocator) skip(c *client) {
 	a.unskipped.Remove(c.index)
 	if !a.resumed {
-		pause(a, c, true)
+		a.pause(c, true)
 		a.skipped = append(a.skipped, c)
 	}
 }
@@ -135,7 +135,7 @@ func (a *Allocator) skip(c *client) {
 // resetSkipped lets searches find all remaining clients again.
 func (a *Allocator) resetSkipped() {
 	for _, c := range a.skipped {
-		pause(a, c, !a.remaining.Has(c.index))
+		a.pause(c, !a.remaining.Has(c.index))
 		a.resumed = true
 	}
 	a.skipped = a.skipped[:0]
@@ -184,5 +184,5 @@ func (a *Allocator) partsOf(ag *agent, guaranteedOnly bool) int {
 	if guaranteedOnly || a.parts <= 1 || ag.maxParts <= 1 || ag.earmark != nil {
 		return 1
 	}
-	return max(1, countAllowed(a, ag, a.candidatesFor(ag), min(a.parts, ag.maxParts, maxPartsOfAgent)))
+	return max(1, a.countAllowed(ag, a.candidatesFor(ag), min(a.parts, ag.maxParts, maxPartsOfAgent)))
 }

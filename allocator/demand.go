@@ -100,7 +100,7 @@ func (a *Allocator) Wanted(now time.Time, o Offer, expired bool, hasOffers func(
 // mayUse reports whether an offer of part, which is of agent ag, might lead to a launch by client c.
 func (a *Allocator) mayUse(now time.Time, ag *agent, c *client, part resources.Resources) bool {
 	q := chargeable(part)
-	if len(q) == 0 || c.hasDeclined(now, q) || !a.minimaOf(c).MetBy(q) || !surelyAllows(a, ag, c) {
+	if len(q) == 0 || c.hasDeclined(now, q) || !a.minimaOf(c).MetBy(q) || !a.surelyAllows(ag, c) {
 		return false
 	}
 	if a.cfg.isScrap(ag, part) && !a.takesScraps(ag, c) {

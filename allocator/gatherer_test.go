@@ -122,7 +122,7 @@ func TestOffersForGangsCount(t *testing.T) {
 func TestLoansWaitForAnswers(t *testing.T) {
 	a, g := withGatherer(t, 1, Framework{ID: "f", Account: "owner", Roles: []string{"owner"}})
 	now, unanswered, amount := time.Unix(0, 0), MaxUnanswered+1, quantities("cpus:2;mem:512")
-	LimitUnanswered(a, func(string) int { return unanswered })
+	a.LimitUnanswered(func(string) int { return unanswered })
 	g.Set(now, "f", gangs(1, 1, "owner", "cpus:1;mem:32"))
 	g.Allocate(now, nil)
 	for _, want := range []bool{false, true} {
@@ -130,7 +130,7 @@ func TestLoansWaitForAnswers(t *testing.T) {
 		if got := g.OfferLoan(now, owner, []reclaim.Agent{{ID: "0", Total: amount}}); len(got) > 0 != want {
 			t.Errorf("with unanswered offers of the size %d, the gang gets %v", unanswered, got)
 		}
-		if got, ok := LoansOf(a).Offer(now, "owner", "0", amount); ok != want {
+		if got, ok := a.OfferLoan(now, "owner", "0", amount); ok != want {
 			t.Errorf("with unanswered offers of the size %d, the framework gets %v", unanswered, got)
 		}
 		unanswered = 0

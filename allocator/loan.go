@@ -12,27 +12,23 @@ import (
 // DefaultReclaimAfter is the value of Quota.ReclaimAfter if an operator sets none.
 const DefaultReclaimAfter = 30 * time.Second
 
-// Loans is the allocator's part in lending guarantees. Package reclaim makes the decisions, and cycles
-// know nothing of them.
-type Loans struct{ a *Allocator }
-
-// LoansOf returns the Loans of an allocator.
-func LoansOf(a *Allocator) Loans { return Loans{a} }
+// This file has the allocator's part in lending guarantees. Package reclaim makes the decisions, and cycles know
+// nothing of them.
 
 // Keep sets how much is kept free for a role that has a guarantee, including what it consumes. It reports
 // whether that changed anything.
-func (l Loans) Keep(role string, amount resources.Quantities) bool {
-	changed := l.a.ledger.Keep(role, amount)
+func (a *Allocator) Keep(role string, amount resources.Quantities) bool {
+	changed := a.ledger.Keep(role, amount)
 	if changed {
-		l.a.eligibilityVersion++
+		a.eligibilityVersion++
 	}
 	return changed
 }
 
-// Wanted returns the roles in which a framework wants offers, and the roles above them.
-func (l Loans) Wanted() map[string]bool {
+// WantedRoles returns the roles in which a framework wants offers, and the roles above them.
+func (a *Allocator) WantedRoles() map[string]bool {
 	wanted := map[string]bool{}
-	for path, r := range l.a.roles {
+	for path, r := range a.roles {
 		for ; r.activeCount > 0 && path != "" && !wanted[path]; path = resources.Parent(path) {
 			wanted[path] = true
 		}
@@ -41,20 +37,20 @@ func (l Loans) Wanted() map[string]bool {
 }
 
 // IsOffered reports whether an agent is known and not on hold.
-func (l Loans) IsOffered(id ids.AgentID) bool {
-	return l.a.agents[id] != nil && len(l.a.agents[id].holds) == 0
+func (a *Allocator) IsOffered(id ids.AgentID) bool {
+	return a.agents[id] != nil && len(a.agents[id].holds) == 0
 }
 
-// Excluded returns a function that reports whether constraints or capabilities keep a known agent from some
-// framework that wants offers in the role owner or below it. It is valid until frameworks change.
+// BeginLoanRound starts a round of loan offers. It returns a function that reports whether constraints or capabilities exclude
+// a known agent for some framework that wants offers in the role owner or below it. It is valid until frameworks change.
 //
-// It starts a round for owner. Once the round has cost maxClusterWork, all agents count as excluded, and Offer makes no offer.
-func (l Loans) Excluded(owner string) func(ids.AgentID) bool {
-	l.a.loanWork = 0
+// Once the round has cost maxClusterWork, all agents count as excluded, and OfferLoan makes no offer.
+func (a *Allocator) BeginLoanRound(owner string) func(ids.AgentID) bool {
+	a.loanWork = 0
 	var missing Caps
 	var constraints []*constraint
 	listed := map[*constraint]bool{nil: true}
-	for _, c := range l.a.clients.All() {
+	for _, c := range a.clients.All() {
 		if c != nil && c.active && resources.Within(c.role.path, owner) {
 			missing |= ^c.framework.Caps & (CapGPU | CapRegion)
 			if !listed[c.constraint] {
@@ -63,10 +59,10 @@ func (l Loans) Excluded(owner string) func(ids.AgentID) bool {
 		}
 	}
 	return func(id ids.AgentID) bool {
-		ag := l.a.agents[id]
-		defer l.count(l.a.work)
+		ag := a.agents[id]
+		defer a.countLoanWork(a.work)
 		for _, con := range constraints {
-			if l.a.loanWork > maxClusterWork || !l.a.meets(ag, con) {
+			if a.loanWork > maxClusterWork || !a.meets(ag, con) {
 				return true
 			}
 		}
@@ -74,19 +70,19 @@ func (l Loans) Excluded(owner string) func(ids.AgentID) bool {
 	}
 }
 
-// count charges the current round for the work done since Allocator.work had the value before.
-func (l Loans) count(before int) { l.a.loanWork += l.a.work - before }
+// countLoanWork charges the current round for the work done since Allocator.work had the value before.
+func (a *Allocator) countLoanWork(before int) { a.loanWork += a.work - before }
 
-// Offer makes a loan offer to the first eligible client in the role owner or below it. The offer has the
+// OfferLoan makes a loan offer to the first eligible client in the role owner or below it. The offer has the
 // given unreserved amount, whether that is free or not, and the agent's other free resources, such as
 // ports. The agent may therefore be Overallocated afterwards. Limits, minima, constraints, refusals and
-// MaxUnanswered apply as in a cycle. Offer returns false if no client is eligible.
-func (l Loans) Offer(now time.Time, owner string, id ids.AgentID, amount resources.Quantities) (Offer, bool) {
-	a, ag := l.a, l.a.agents[id]
+// MaxUnanswered apply as in a cycle. It returns false if no client is eligible.
+func (a *Allocator) OfferLoan(now time.Time, owner string, id ids.AgentID, amount resources.Quantities) (Offer, bool) {
+	ag := a.agents[id]
 	if a.loanWork > maxClusterWork {
 		return Offer{}, false
 	}
-	defer l.count(a.work)
+	defer a.countLoanWork(a.work)
 	a.expire(now)
 	var chosen *client
 	var part resources.Resources
@@ -96,7 +92,7 @@ search:
 			continue
 		}
 		for c := range r.order.Order() {
-			if part = l.partFor(ag, c, amount); !part.IsEmpty() {
+			if part = a.loanPartFor(ag, c, amount); !part.IsEmpty() {
 				chosen = c
 				break search
 			}
@@ -112,15 +108,14 @@ search:
 	return o, true
 }
 
-// partFor returns the resources of a loan offer to c, or nothing if c is not eligible.
-func (l Loans) partFor(ag *agent, c *client, amount resources.Quantities) resources.Resources {
-	a := l.a
+// loanPartFor returns the resources of a loan offer to c, or nothing if c is not eligible.
+func (a *Allocator) loanPartFor(ag *agent, c *client, amount resources.Quantities) resources.Resources {
 	a.work += partWork + ag.free.Len()*clientWork + len(c.minima) + min(c.refusalCount, 1)*len(ag.refusals)
 	others := ag.free.Filter(func(item resources.Resource) bool {
 		// Reserved scalars other than volumes are left to cycles, which apply limits to them.
 		return !reclaim.Lendable(item) && (item.Kind() != resources.KindScalar || item.PersistenceID() != "") && !item.Shared()
 	})
-	others = portShareOf(a, ag, c.framework).trim(others, false /* highest */)
+	others = a.portShareOf(ag, c.framework).trim(others, false /* highest */)
 	amount = slices.Clone(amount)
 	for i := range amount {
 		amount[i].Amount = min(amount[i].Amount, a.ledger.UnderLimits(c.role.account, amount[i].Name))

@@ -15,7 +15,7 @@ type Offer struct {
 	Role      string
 	Resources resources.Resources // allocated to Role
 	Requests  int                 // how many of the framework's pending requests (REQUEST call) the offer satisfies
-	Owner     string              // for a loan offer, the role whose guarantee it stands for; see Loans.Offer
+	Owner     string              // for a loan offer, the role whose guarantee it stands for; see Allocator.OfferLoan
 	Gang      string              // the ID of the gang that the offer is for, or ""
 	Gap       time.Duration       // for an offer of resources that a gang holds, the longest time limit of its tasks; else 0
 }

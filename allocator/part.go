@@ -57,7 +57,7 @@ func (a *Allocator) partFor(ag *agent, c *client, parts int, guaranteedOnly bool
 			part = a.limitTo(part, parts, allowance)
 		}
 		if a.accepts(v, c, part, trimmed) {
-			if part = withinPortShare(a, v, c, part); !part.IsEmpty() {
+			if part = a.withinPortShare(v, c, part); !part.IsEmpty() {
 				return part
 			}
 		}

@@ -49,11 +49,11 @@ func HasPorts(res resources.Resources) bool {
 
 // PortShareOf returns the share of a known framework's account on a known agent, including all outstanding offers. It returns
 // nil if no limit applies.
-func PortShareOf(a *Allocator, id ids.AgentID, f ids.FrameworkID) *PortShare {
-	return portShareOf(a, a.agents[id], a.frameworks[f])
+func (a *Allocator) PortShareOf(id ids.AgentID, f ids.FrameworkID) *PortShare {
+	return a.portShareOf(a.agents[id], a.frameworks[f])
 }
 
-func portShareOf(a *Allocator, ag *agent, fw *framework) *PortShare {
+func (a *Allocator) portShareOf(ag *agent, fw *framework) *PortShare {
 	if !a.cfg.SharePorts || fw.Account == "" {
 		return nil
 	}
@@ -180,14 +180,14 @@ func firmCPUs(res resources.Resources) resources.Scalar { return res.NonRevocabl
 
 // withinPortShare trims the ports in part to the share of c's account. The result is empty if c has refused the trimmed part.
 // A client that has refused the lowest ports gets the highest ones, because it may need a certain port.
-func withinPortShare(a *Allocator, v *view, c *client, part resources.Resources) resources.Resources {
+func (a *Allocator) withinPortShare(v *view, c *client, part resources.Resources) resources.Resources {
 	if !a.cfg.SharePorts || !HasPorts(part) {
 		return part
 	}
 	if cpus := firmCPUs(part); cpus > 0 && cpus >= firmCPUs(v.agent.free) {
 		return part
 	}
-	share := portShareOf(a, v.agent, c.framework)
+	share := a.portShareOf(v.agent, c.framework)
 	for _, highest := range []bool{false, true} {
 		a.work += partWork + part.Len()*clientWork + min(c.refusalCount, 1)*len(v.agent.refusals)
 		if fair := share.trim(part, highest); fair.Equal(part) || a.accepts(v, c, fair, true /* trimmed */) {
@@ -199,12 +199,12 @@ func withinPortShare(a *Allocator, v *view, c *client, part resources.Resources)
 
 // HoardsPorts reports whether an outstanding offer gives its account more than three quarters of an agent's ports, although
 // the agent has free CPUs by now.
-func HoardsPorts(a *Allocator, o Offer) bool {
+func (a *Allocator) HoardsPorts(o Offer) bool {
 	ag, fw := a.agents[o.Agent], a.frameworks[o.Framework]
 	if ag == nil || fw == nil || !HasPorts(o.Resources) || firmCPUs(ag.free) == 0 {
 		return false
 	}
-	s := portShareOf(a, ag, fw)
+	s := a.portShareOf(ag, fw)
 	for item := range o.Resources.All() {
 		if s != nil && isPort(item) {
 			if c := s.of(item); c.held > c.total-c.total/4 {

@@ -55,7 +55,7 @@ func (a *Allocator) consume(ag *agent, role string, res resources.Resources, sig
 }
 
 // countAllocated calls consume for all allocations on an agent.
-func countAllocated(a *Allocator, ag *agent, sign resources.Scalar) {
+func (a *Allocator) countAllocated(ag *agent, sign resources.Scalar) {
 	for _, f := range a.FrameworksOn(ag.ID) {
 		for role, part := range ag.allocations[f].Allocations() {
 			a.consume(ag, role, part, sign)

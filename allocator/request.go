@@ -156,11 +156,11 @@ func (a *Allocator) requestedPart(ag *agent, c *client, available resources.Reso
 // That client is offered only the requested amount if other clients wait for the agent, and
 // otherwise everything it may use.
 func (a *Allocator) preferRequester(ag *agent, c *client, part resources.Resources) (*client, resources.Resources) {
-	requester, requested, all := findRequester(a, ag, c)
+	requester, requested, all := a.findRequester(ag, c)
 	switch {
 	case requester == nil:
 		return c, part
-	case countAllowed(a, ag, a.candidates, 2) > 1:
+	case a.countAllowed(ag, a.candidates, 2) > 1:
 		return requester, requested
 	}
 	return requester, all
@@ -168,7 +168,7 @@ func (a *Allocator) preferRequester(ag *agent, c *client, part resources.Resourc
 
 // findRequester returns the client that qualifies for preferRequester, or nil. It also returns what the client has
 // requested, and all that it may get. The caller has set a.candidates to the clients that may be eligible for ag.
-func findRequester(a *Allocator, ag *agent, c *client) (_ *client, requested, all resources.Resources) {
+func (a *Allocator) findRequester(ag *agent, c *client) (_ *client, requested, all resources.Resources) {
 	limit := a.work + a.budget.ties
 	defer func() { a.budget.ties = limit - a.work }()
 	for r := range a.roleOrder.Order() {

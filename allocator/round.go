@@ -115,7 +115,7 @@ func (r *round) measureFree() {
 func (g *Gatherer) allows(w *waiter, ag *agent) bool {
 	g.a.work += partWork
 	return (len(w.Agents) == 0 || w.Agents[ag.ID]) && ag.relevantCaps&^w.Client.framework.Caps&(CapGPU|CapRegion) == 0 &&
-		surelyAllows(g.a, ag, w.Client)
+		g.a.surelyAllows(ag, w.Client)
 }
 
 // count returns how many ranks of w fit once tasks have ended, and how many fit now. example is an agent with room for a rank.
@@ -221,7 +221,7 @@ func (g *Gatherer) offer(w *waiter, agents []*agent, ranks []int, owner string) 
 	for i, ag := range agents {
 		if ranks[i] > 0 {
 			ports := ag.free.Unreserved().NonRevocable().Filter(func(item resources.Resource) bool { return item.Kind() != resources.KindScalar })
-			ports = portShareOf(g.a, ag, w.Client.framework).trim(ports, false /* highest */)
+			ports = g.a.portShareOf(ag, w.Client.framework).trim(ports, false /* highest */)
 			o := g.give(ag, w.Client, w.Times(ranks[i]).Resources().Add(ports))
 			g.a.work += offerSize(ag, o.Framework) * sizeWork
 			o.Gang, o.Owner = w.ID, owner

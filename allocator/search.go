@@ -46,7 +46,7 @@ func (a *Allocator) selectClient(ag *agent, parts int, guaranteedOnly bool) (*cl
 		a.skip(c)
 	}
 	for _, c := range a.search.done {
-		drop(a, c)
+		a.drop(c)
 	}
 	if a.frameworksWithRequests > 0 && !guaranteedOnly && a.search.client != nil {
 		return a.preferRequester(ag, a.search.client, a.search.part)
@@ -78,14 +78,14 @@ func (a *Allocator) visit(c *client) bool {
 
 // countAllowed counts the clients whose constraint, if any, allows the agent, up to the limit most. It drops clients whose
 // account is over budget.
-func countAllowed(a *Allocator, ag *agent, clients bitset.Set, most int) (n int) {
+func (a *Allocator) countAllowed(ag *agent, clients bitset.Set, most int) (n int) {
 	if len(a.constraints.byKey) == 0 {
 		return min(clients.Len(), most)
 	}
 	for index := range clients.Common(clients) {
 		c, before := a.clients.All()[index], a.work
 		if !a.budget.admits(c) {
-			drop(a, c)
+			a.drop(c)
 			continue
 		}
 		if a.constraintAllows(ag, c) {

@@ -53,12 +53,12 @@ func offerSize(ag *agent, f ids.FrameworkID) int {
 func (f *framework) account() string { return cmp.Or(f.Account, " "+string(f.ID)) }
 
 // SizeOf returns the present size of an offer of a known agent to a known framework, and the account that pays for it.
-func SizeOf(a *Allocator, o Offer) (account string, size int) {
+func (a *Allocator) SizeOf(o Offer) (account string, size int) {
 	return a.frameworks[o.Framework].account(), offerSize(a.agents[o.Agent], o.Framework)
 }
 
 // LimitUnanswered makes a enforce MaxUnanswered. sum returns the sum of SizeOf for the unanswered offers of an account.
-func LimitUnanswered(a *Allocator, sum func(account string) int) { a.budget.unanswered = sum }
+func (a *Allocator) LimitUnanswered(sum func(account string) int) { a.budget.unanswered = sum }
 
 // budget divides the work of one pass among the accounts.
 type budget struct {

@@ -182,7 +182,7 @@ func (s *Store) Ensure(ctx context.Context, name string, p Policy, who Requester
 	}
 	ctx = withReach(s.context(ctx), who.Reach)
 	s.uses.beginEnsure(ctx, ref.name)
-	useTag(ctx, s, name, ref)
+	s.useTag(ctx, name, ref)
 	img, err := s.withRoom(ctx, func() (Image, error) {
 		return s.ensure(s.guard.withPayer(ctx, who.Principal), ref, p, who, report)
 	})
@@ -213,7 +213,7 @@ func (s *Store) ensure(ctx context.Context, ref Ref, p Policy, who Requester, re
 	}
 	job := pullJob{ref: ref, creds: who.Credentials, once: earlier.Ref != ""}
 	id := fmt.Sprintf("%s %t %s", ref.name, job.once, job.creds) // callers with different credentials must not share a fetch
-	keepEarlier := watchTag(ctx, s, ref)
+	keepEarlier := s.watchTag(ctx, ref)
 	img, err := s.flights.do(ctx, s.guard.flightID(ctx, id), report, func(ctx context.Context, report func(Progress)) (Image, error) {
 		return s.pull(ctx, job, report)
 	})

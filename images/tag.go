@@ -14,28 +14,28 @@ import (
 
 // useTag makes an image that this machine has under a tag known by its digest too, if name is "NAME[:TAG]@DIGEST" and
 // the digests agree. ref is the parsed name.
-func useTag(ctx context.Context, s *Store, name string, ref Ref) {
+func (s *Store) useTag(ctx context.Context, name string, ref Ref) {
 	before, digest, hasDigest := strings.Cut(name, "@")
 	if !hasDigest || ref.isUpload() || ref.archive != "" {
 		return
 	}
 	tag, err := ParseRef(before)
-	if _, known := findRecord(ctx, s, ref); known || err != nil {
+	if _, known := s.findRecord(ctx, ref); known || err != nil {
 		return
 	}
-	if rec, known := findRecord(ctx, s, tag); known && rec.Target.Digest.String() == digest {
-		nameByDigest(ctx, s, tag, rec)
+	if rec, known := s.findRecord(ctx, tag); known && rec.Target.Digest.String() == digest {
+		s.nameByDigest(ctx, tag, rec)
 	}
 }
 
 // findRecord returns containerd's record of an image, and whether it could be read.
-func findRecord(ctx context.Context, s *Store, ref Ref) (ctdimages.Image, bool) {
+func (s *Store) findRecord(ctx context.Context, ref Ref) (ctdimages.Image, bool) {
 	rec, err := s.client.ImageService().Get(ctx, ref.name)
 	return rec, err == nil
 }
 
 // nameByDigest copies the record of a tag. The copy has the same repository and labels, and so the same readers.
-func nameByDigest(ctx context.Context, s *Store, tag Ref, rec ctdimages.Image) {
+func (s *Store) nameByDigest(ctx context.Context, tag Ref, rec ctdimages.Image) {
 	rec.Name = tag.repository() + "@" + rec.Target.Digest.String()
 	if _, err := s.client.ImageService().Create(ctx, rec); err != nil && !errdefs.IsAlreadyExists(err) {
 		s.log.Warn("can't name an image by its digest; a launch that needs it will ask the registry", "image", rec.Name, "err", err)
@@ -44,11 +44,11 @@ func nameByDigest(ctx context.Context, s *Store, tag Ref, rec ctdimages.Image) {
 
 // watchTag is called before a tag is pulled again. The caller passes the new image to the result, which
 // names the tag's earlier image by its digest if the tag has moved.
-func watchTag(ctx context.Context, s *Store, tag Ref) func(Image) {
-	rec, known := findRecord(ctx, s, tag)
+func (s *Store) watchTag(ctx context.Context, tag Ref) func(Image) {
+	rec, known := s.findRecord(ctx, tag)
 	return func(now Image) {
 		if known && now.Digest != rec.Target.Digest {
-			nameByDigest(ctx, s, tag, rec)
+			s.nameByDigest(ctx, tag, rec)
 		}
 	}
 }

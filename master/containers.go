@@ -43,7 +43,7 @@ func (m *Master) Containers(visit func(principal string, c *v1.ContainerInfo)) e
 // Errors: errs.Unavailable unless this master leads.
 func (m *Master) Tasks(wanted func(*v1.FrameworkInfo) bool, visit func(*v1.Task)) error {
 	var found []*v1.Task
-	err := m.loop().Inspect(loop.OwnAccount, func(c *core.Core) { found = core.LiveTasks(c, wanted) })
+	err := m.loop().Inspect(loop.OwnAccount, func(c *core.Core) { found = c.LiveTasks(wanted) })
 	for _, t := range found {
 		visit(t)
 	}

@@ -92,7 +92,7 @@ func (n *Network) connect(e Endpoint) (*Attachment, error) {
 	if err := n.start(); err != nil {
 		return nil, fmt.Errorf("%s: %w", request.Unavailable, err)
 	}
-	if err := checkAddresses(n, e.Tenant); err != nil {
+	if err := n.checkAddresses(e.Tenant); err != nil {
 		return nil, err
 	}
 	address, err := n.kernel.addresses.take()
@@ -172,7 +172,7 @@ func (n *Network) Recover(live []Attachment) error {
 	}
 	n.names.endRecovery()
 	if !n.closed {
-		n.upkeep.run(func(ctx context.Context) { keepReadingFirewall(ctx, n) })
+		n.upkeep.run(func(ctx context.Context) { n.keepReadingFirewall(ctx) })
 	}
 	if n.plan != nil {
 		n.planEndpoints()

@@ -33,7 +33,7 @@ func (p *problems) setClosed(closed []*routes.PortRange) {
 
 // keepReadingFirewall reads the machine's firewall every minute, and when there is a new reason. It also runs while the agent
 // has no subnet, so that the user of the first published port gets a warning too.
-func keepReadingFirewall(ctx context.Context, n *Network) {
+func (n *Network) keepReadingFirewall(ctx context.Context) {
 	for {
 		closed, err := datapath.ClosedPorts(ctx)
 		if ctx.Err() != nil {

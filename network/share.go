@@ -13,7 +13,7 @@ import (
 // checkAddresses returns an error unless the account of a tenant may have another address of the subnet. The caller holds n.mu.
 //
 // Errors: errs.Exhausted.
-func checkAddresses(n *Network, tenant string) error {
+func (n *Network) checkAddresses(tenant string) error {
 	limit := ledger.Limit{
 		What: "addresses of this agent's subnet", Each: ledger.Unlimited, Total: int64(n.kernel.addresses.pool.Size()), OpenToAnonymous: true,
 		Fix: "run the task on another agent, or in a group, which shares one address",
@@ -32,7 +32,7 @@ func checkAddresses(n *Network, tenant string) error {
 
 // keepSharing stops the new flows of the accounts that have used up their part of the table of flows; see package wiring.
 // It reads the flows only while the table is half full, and during at most half of the time.
-func keepSharing(ctx context.Context, n *Network) {
+func (n *Network) keepSharing(ctx context.Context) {
 	var full map[wiring.Share]bool
 	for pause := n.cfg.Period / 5; rest(ctx, pause); {
 		began, before := time.Now(), full
@@ -41,7 +41,7 @@ func keepSharing(ctx context.Context, n *Network) {
 		full = nil
 		var census *wiring.Census
 		if size > 0 && flows > size/2 {
-			census = takeCensus(n)
+			census = n.takeCensus()
 		}
 		if census != nil {
 			full = census.Full(size)
@@ -53,14 +53,14 @@ func keepSharing(ctx context.Context, n *Network) {
 			}
 		}
 		if sweep := census != nil && census.Orphans > wiring.SmallShare(size); sweep || len(full)+len(before) > 0 {
-			setFull(n, full, sweep)
+			n.setFull(full, sweep)
 		}
 		pause = max(n.cfg.Period/5, time.Since(began))
 	}
 }
 
 // takeCensus counts all flows of the machine. It returns nil if the network is not started, or if that fails.
-func takeCensus(n *Network) (census *wiring.Census) {
+func (n *Network) takeCensus() (census *wiring.Census) {
 	n.mu.Lock()
 	if n.kernel != nil {
 		census = n.plan.NewCensus()
@@ -82,7 +82,7 @@ func takeCensus(n *Network) (census *wiring.Census) {
 
 // setFull tells the kernel which shares are used up. With sweep, it also deletes the flows of tasks that have ended, which
 // would otherwise stay for days, and count against no account.
-func setFull(n *Network, full map[wiring.Share]bool, sweep bool) {
+func (n *Network) setFull(full map[wiring.Share]bool, sweep bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.kernel == nil {

@@ -126,11 +126,11 @@ func (n *Network) checkConnections() (v wiring.Verdicts, flows int, err error) {
 }
 
 // keepRenewing keeps the kernel from forgetting the flows of quiet connections.
-func keepRenewing(ctx context.Context, n *Network) {
+func (n *Network) keepRenewing(ctx context.Context) {
 	var last time.Time
 	flows := 0
 	for rest(ctx, n.round()) { // an administrator may shorten the timeouts
-		place, started := startedPlace(n)
+		place, started := n.startedPlace()
 		if !started {
 			continue
 		}
@@ -150,7 +150,7 @@ func keepRenewing(ctx context.Context, n *Network) {
 	}
 }
 
-func startedPlace(n *Network) (place wiring.Layout, started bool) {
+func (n *Network) startedPlace() (place wiring.Layout, started bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return layout(n.place), n.kernel != nil

@@ -42,7 +42,7 @@ func (u *upkeep) start(n *Network) {
 		return
 	}
 	u.started = true
-	u.run(func(ctx context.Context) { keepSharing(ctx, n) }, func(ctx context.Context) { keepRenewing(ctx, n) },
+	u.run(func(ctx context.Context) { n.keepSharing(ctx) }, func(ctx context.Context) { n.keepRenewing(ctx) },
 		n.keepRepaired, n.keepFlowsRight, n.keepProbing, n.keepReaching, n.keepResetting, n.keepGreeting)
 }
 

@@ -121,7 +121,7 @@ func (lp *loop) run(ctx context.Context) {
 			return
 		}
 		leeway := leewayFor(runtime.NumGoroutine())
-		paxos.SetLeeway(lp.core, uint32(leeway/lp.log.cfg.Tick))
+		lp.core.SetLeeway(uint32(leeway / lp.log.cfg.Tick))
 		// Yield to the callers whose appends were just acknowledged. Their next appends can then
 		// join this batch. But not in a busy process: the heartbeats would wait for all other goroutines.
 		if lp.acknowledged && leeway == 0 {
@@ -243,7 +243,7 @@ func (lp *loop) peerAt(ctx context.Context, addr string) *peer {
 	p := lp.peers[addr]
 	if p == nil && len(lp.peers) < maxPeers {
 		p = &peer{addr: addr, tick: lp.log.cfg.Tick, queue: make(chan paxos.Message, queueLength)}
-		p.onBroken = func() { _ = lp.log.do(ctx, func(lp *loop) { paxos.Disconnected(lp.core, addr) }) }
+		p.onBroken = func() { _ = lp.log.do(ctx, func(lp *loop) { lp.core.Disconnected(addr) }) }
 		lp.peers[addr] = p
 		lp.senders.Go(func() { p.run(ctx, lp.log.deps) })
 	}

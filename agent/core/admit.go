@@ -14,7 +14,7 @@ import (
 //
 // The agent does not store these updates, so it sends them once. If they get lost, the master learns from
 // the next Hello that the tasks are gone.
-func admit(c *Core, info *v1.FrameworkInfo, executor *v1.ExecutorInfo, tasks ...*v1.TaskInfo) *framework {
+func (c *Core) admit(info *v1.FrameworkInfo, executor *v1.ExecutorInfo, tasks ...*v1.TaskInfo) *framework {
 	f := c.ensureFramework(info) // nil if another principal's framework has the ID
 	usable := f != nil && !f.removed
 	earlier := func(t *v1.TaskInfo) *taskEntry { return f.find(ids.TaskID(t.GetTaskId().GetValue())) }

@@ -1,7 +1,7 @@
 package core
 
 // An agent can have tens of thousands of tasks, and most events concern one. So a step looks only at the tasks and executors
-// that it has touched: those that it changes, and those whose timer fires. At its end, settle sets their next timers.
+// that it has touched: those that it changes, and those whose timer fires. At its end, reschedule sets their next timers.
 //
 // markUnsaved touches its object. Code that changes a deadline without that must call touch; Check finds omissions.
 
@@ -13,13 +13,6 @@ import (
 	"mezzo/agent/core/task"
 	"mezzo/internal/timers"
 )
-
-// agenda has the timers of a Core. Both lists are empty between steps, except after Recover.
-type agenda struct {
-	timers           timers.Queue
-	touchedTasks     []*taskEntry
-	touchedExecutors []*executor
-}
 
 // alarm is the place of a task or an executor in Core.timers.
 type alarm struct {
@@ -46,37 +39,37 @@ func (x *executor) touch(c *Core) {
 // touch does nothing, because a framework has no timer.
 func (*framework) touch(*Core) {}
 
-func touchAll(c *Core, tasks []*taskEntry) {
+func (c *Core) touchAll(tasks []*taskEntry) {
 	for _, e := range tasks {
 		e.touch(c)
 	}
 }
 
 // liveTouched returns the live tasks that are touched, in order of arrival.
-func liveTouched(c *Core) []*taskEntry {
+func (c *Core) liveTouched() []*taskEntry {
 	live := slices.DeleteFunc(slices.Clone(c.touchedTasks), func(e *taskEntry) bool { return c.taskIn(e.container.id) != e })
 	slices.SortFunc(live, func(a, b *taskEntry) int { return cmp.Compare(a.arrived, b.arrived) })
 	return live
 }
 
-// settle sets the timers of all that is touched, and counts the tasks' unacknowledged updates.
-func settle(c *Core) {
+// reschedule sets the timers of all that is touched, and counts the tasks' unacknowledged updates.
+func (c *Core) reschedule() {
 	for _, e := range c.touchedTasks {
 		at, ok := e.nextWake(c)
-		setAlarm(c, &e.alarm, at, ok, e)
+		c.setAlarm(&e.alarm, at, ok, e)
 		e.framework.pendingCount += e.stream.Pending() - e.pendingCount
 		e.framework.pendingBytes += e.stream.Bytes() - e.pendingBytes
 		e.pendingCount, e.pendingBytes = e.stream.Pending(), e.stream.Bytes()
 	}
 	for _, x := range c.touchedExecutors {
 		at, ok := x.nextWake(c)
-		setAlarm(c, &x.alarm, at, ok, x)
+		c.setAlarm(&x.alarm, at, ok, x)
 	}
 	c.touchedTasks, c.touchedExecutors = nil, nil
 }
 
 // setAlarm makes a touch its owner at a time if isDue is set, and otherwise never.
-func setAlarm(c *Core, a *alarm, at time.Time, isDue bool, owner checkpointable) {
+func (c *Core) setAlarm(a *alarm, at time.Time, isDue bool, owner checkpointable) {
 	c.timers.Stop(a.timer)
 	*a = alarm{}
 	if isDue {

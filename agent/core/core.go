@@ -16,6 +16,7 @@ import (
 	"mezzo/api/ledger"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/internal/timers"
 	"mezzo/internal/trace"
 )
 
@@ -76,7 +77,10 @@ type Core struct {
 	lastArrived int64            // the newest number given to a task or an executor; see nextArrival
 	unsaved     []checkpointable // objects whose records on disk are out of date, each once; empty between steps
 
-	agenda // the tasks and executors that a step must look at
+	// These say which tasks and executors a step must look at; see agenda.go. Both lists are empty between steps, except after Recover.
+	timers           timers.Queue
+	touchedTasks     []*taskEntry
+	touchedExecutors []*executor
 
 	now     time.Time // time of the current Step
 	effects []Effect  // effects of the current Step, in order
@@ -112,7 +116,7 @@ func (c *Core) Step(now time.Time, ev Event) []Effect {
 		c.attach(ev.Welcome)
 	case Detached:
 		c.attached = false
-		touchAll(c, c.live)
+		c.touchAll(c.live)
 	case AddressChanged:
 		c.cfg.Address, c.cfg.IP = ev.Address, ev.IP
 	case ExecutorSubscribed:
@@ -138,7 +142,7 @@ func (c *Core) Step(now time.Time, ev Event) []Effect {
 			o.launchFailed(c, ev)
 		}
 	case Exited:
-		noteLastVolumes(c, ev)
+		c.noteLastVolumes(ev)
 		if o := c.ownerOf(ev.Container, "exited"); o != nil {
 			o.exited(c, ev.Exit)
 		}
@@ -168,17 +172,17 @@ func (c *Core) Step(now time.Time, ev Event) []Effect {
 			e.resized(c, ev)
 		}
 	case VolumesChecked:
-		volumesChecked(c, ev)
+		c.volumesChecked(ev)
 	case PortsChecked:
-		portsChecked(c, ev)
+		c.portsChecked(ev)
 	case Frozen:
-		setFrozen(c, ev)
+		c.setFrozen(ev)
 	case Tick: // timers are checked below, after every event
 	}
 	c.fireTimers()
 	c.sendDueUpdates()
 	c.maybeExit()
-	settle(c)
+	c.reschedule()
 	effects := append(c.saveEffects(), c.effects...)
 	c.effects = nil
 	return effects
@@ -368,12 +372,12 @@ func (c *Core) maybeExit() {
 func (c *Core) fireTimers() {
 	c.timers.Fire(c.now)
 	c.fireExecutorTimers()
-	for _, e := range liveTouched(c) {
+	for _, e := range c.liveTouched() {
 		for ev, ok := e.life.Due(c.now); ok; ev, ok = e.life.Due(c.now) {
 			c.stepTask(e, ev)
 		}
 		c.fireProbes(e)
-		checkPorts(c, e)
+		c.checkPorts(e)
 		e.followSize(c)
 	}
 }
@@ -385,7 +389,7 @@ func (c *Core) sendDueUpdates() {
 	if !c.attached {
 		return
 	}
-	for _, e := range liveTouched(c) {
+	for _, e := range c.liveTouched() {
 		if e.framework.removed {
 			continue
 		}

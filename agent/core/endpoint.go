@@ -18,7 +18,7 @@ type Endpoint struct {
 }
 
 // Endpoints returns the endpoints of c.
-func Endpoints(c *Core) iter.Seq[Endpoint] {
+func (c *Core) Endpoints() iter.Seq[Endpoint] {
 	return func(yield func(Endpoint) bool) {
 		for _, e := range c.live {
 			in := &e.container

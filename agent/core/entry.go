@@ -33,12 +33,13 @@ type taskEntry struct {
 	proof     []byte       // shows masters that one of them launched the task; nil if the launch had none
 	arrived   int64        // arrival number, unique among all tasks and executors
 
-	life      *task.Task    // the task's state machine
-	container container     // never launched if a custom executor runs the task
-	size                    // its limits
-	plan      *launch.Plan  // the container's plan; set from the task's arrival until the launch
-	grace     time.Duration // time from SIGTERM to SIGKILL
-	probes    probe.Probes  // its health check and general check, with their newest results
+	life      *task.Task      // the task's state machine
+	container container       // never launched if a custom executor runs the task
+	limits    isolator.Limits // the CPU and memory that the task is guaranteed and may use
+	resizing  *resizing       // nil unless the task was resized
+	plan      *launch.Plan    // the container's plan; set from the task's arrival until the launch
+	grace     time.Duration   // time from SIGTERM to SIGKILL
+	probes    probe.Probes    // its health check and general check, with their newest results
 	// imageCheck is the health check that the task got from its image at the launch; nil if it got none.
 	imageCheck *v1.HealthCheck
 
@@ -47,7 +48,10 @@ type taskEntry struct {
 	cachedProto *v1.Task         // cached result of the proto method; nil until it is needed, and after each change
 
 	alarm alarm // fires when something is due
-	tally       // counts its updates
+
+	updateCount                int          // the updates that were queued in this process
+	pendingCount, pendingBytes int          // its part of the framework's sums
+	statusCharge               statusCharge // see chargeStatuses
 
 	executor    *executor // the executor that runs the task or its task group; nil for a command task
 	groupNumber int64     // shared by the tasks of one task group; 0 if it is in no group
@@ -59,14 +63,6 @@ type taskEntry struct {
 	bytes       int       // its size, which counts against the memory budget for completed tasks
 
 	saveState
-}
-
-// tally counts the updates of a task.
-type tally struct {
-	updateCount                int // the updates that were queued in this process
-	pendingCount, pendingBytes int // its part of the framework's sums
-
-	statusCharge statusCharge
 }
 
 // saveState is what the checkpoint and the shell have of a task.
@@ -119,12 +115,12 @@ func (c *Core) addTask(
 	e.grace = graceOf(e.info)
 	e.setUpProbes()
 	e.life = task.New(c.taskConfig(f, e.info, e.limits))
-	addLive(c, e)
+	c.addLive(e)
 	return e, cmp.Or(tooMany, planErr)
 }
 
 // addLive adds a task to all lists of live tasks.
-func addLive(c *Core, e *taskEntry) {
+func (c *Core) addLive(e *taskEntry) {
 	f := e.framework
 	if f.tasksByID == nil {
 		f.tasksByID = map[string]*taskEntry{}

@@ -49,7 +49,7 @@ func (c *Core) handleExecutorSubscribed(ev ExecutorSubscribed) {
 		ExecutorInfo: x.info, FrameworkInfo: x.framework.info, AgentInfo: c.agent, ContainerId: x.container.id.Proto(),
 	}}})
 	c.stepExecutor(x, task.ExecutorSubscribed, 0 /* grace, unused */)
-	repeatUpdates(c, x, ev.Updates)
+	c.repeatUpdates(x, ev.Updates)
 	received := map[string]bool{}
 	for _, t := range ev.Tasks {
 		received[t.GetTaskId().GetValue()] = true
@@ -72,7 +72,7 @@ func (c *Core) handleExecutorSubscribed(ev ExecutorSubscribed) {
 
 // repeatUpdates applies the updates in a subscription. There may be 100,000, so none of them may go through all tasks, or
 // write a warning of its own.
-func repeatUpdates(c *Core, x *executor, all []*v1.TaskStatus) {
+func (c *Core) repeatUpdates(x *executor, all []*v1.TaskStatus) {
 	if len(all) == 0 {
 		return
 	}
@@ -89,7 +89,7 @@ func repeatUpdates(c *Core, x *executor, all []*v1.TaskStatus) {
 		s = bounds.ShortenStatus(s) // the executor may repeat an update that was refused as too large
 		e := sent[s.GetTaskId().GetValue()]
 		if err := x.checkUpdate(e, p, s); err == nil {
-			applyUpdate(c, x, e, p, s)
+			c.applyUpdate(x, e, p, s)
 		} else if !warned {
 			warned = true
 			c.trace(Warn, "ignored an executor's update", x.attrs(Attr{"task_id", s.GetTaskId().GetValue()}, Attr{"err", err.Error()})...)
@@ -168,11 +168,11 @@ func (x *executor) findSentTask(id *v1.TaskID) *taskEntry {
 // the executor once it is saved. Duplicates are acknowledged and dropped. As in Mesos, so are
 // updates after the terminal one, because executors may report a terminal state twice.
 func (c *Core) handleExecutorUpdate(x *executor, s *v1.TaskStatus) {
-	applyUpdate(c, x, x.findSentTask(s.GetTaskId()), pendingOf(x.framework, c.frameworks), s)
+	c.applyUpdate(x, x.findSentTask(s.GetTaskId()), pendingOf(x.framework, c.frameworks), s)
 }
 
 // applyUpdate is handleExecutorUpdate for the task e. It adds the update to p.
-func applyUpdate(c *Core, x *executor, e *taskEntry, p *pending, s *v1.TaskStatus) {
+func (c *Core) applyUpdate(x *executor, e *taskEntry, p *pending, s *v1.TaskStatus) {
 	id, err := updates.ParseUUID(s.GetUuid())
 	if e == nil || err != nil {
 		return // CheckUpdate has already rejected such updates

@@ -112,8 +112,8 @@ func TestMessageToExecutor(t *testing.T) {
 // TestExecutorWithRevocableTask checks that lent CPUs raise the limit of a regular executor, but not its share of busy CPUs.
 func TestExecutorWithRevocableTask(t *testing.T) {
 	x := &executor{limits: isolator.Limits{CPURequestMilli: 100, CPULimitMilli: 100}, tasks: []*taskEntry{
-		{size: size{limits: isolator.Limits{CPURequestMilli: 8000, CPULimitMilli: 8000, Revocable: true}}},
-		{size: size{limits: isolator.Limits{CPURequestMilli: 200, CPULimitMilli: 200}}},
+		{limits: isolator.Limits{CPURequestMilli: 8000, CPULimitMilli: 8000, Revocable: true}},
+		{limits: isolator.Limits{CPURequestMilli: 200, CPULimitMilli: 200}},
 	}}
 	if got, want := x.totalLimits(), (isolator.Limits{CPURequestMilli: 300, CPULimitMilli: 8300}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)

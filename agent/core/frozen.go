@@ -12,7 +12,7 @@ import (
 
 // setFrozen informs the framework that a running task was frozen or thawed, or that the reason has changed. It skips the
 // tasks of a custom executor, because that executor sends their statuses itself.
-func setFrozen(c *Core, ev Frozen) {
+func (c *Core) setFrozen(ev Frozen) {
 	e := c.taskIn(ev.Container)
 	if e == nil || e.life.State() != task.Running || ev.Frozen && ev.Why == e.container.frozenWhy ||
 		!ev.Frozen && e.container.frozenWhy == "" {

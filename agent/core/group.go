@@ -22,7 +22,7 @@ func (c *Core) runGroup(m *link.RunTaskGroup) {
 		c.trace(Warn, "ignored a task group without framework, executor or tasks")
 		return
 	}
-	f := admit(c, m.Framework, m.Executor, m.GetGroup().GetTasks()...)
+	f := c.admit(m.Framework, m.Executor, m.GetGroup().GetTasks()...)
 	if f == nil {
 		return
 	}

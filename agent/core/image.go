@@ -33,27 +33,27 @@ type VolumesChecked struct {
 func (VolumesChecked) isEvent() {}
 
 // volumesChecked sends a status update if a running task has begun to write to a volume.
-func volumesChecked(c *Core, ev VolumesChecked) {
+func (c *Core) volumesChecked(ev VolumesChecked) {
 	e := c.taskIn(ev.Container)
 	if e == nil || e.life.State() != task.Running || slices.Equal(ev.Volumes, e.container.image.volumes) {
 		return
 	}
 	e.container.image.volumes = ev.Volumes
-	spareIfWritten(e)
+	e.spareIfWritten()
 	e.stream.Supersede(v1.TaskState_TASK_RUNNING)
 	c.stepTask(e, task.StatusChanged{})
 }
 
 // spareIfWritten gives a task any time to pass its first health check if an anonymous volume has data. The task may be
 // initializing a database there, and its successor would find half of it.
-func spareIfWritten(e *taskEntry) {
+func (e *taskEntry) spareIfWritten() {
 	if slices.ContainsFunc(e.container.image.volumes, func(v labels.Volume) bool { return v.Written }) {
 		e.probes.SpareFirstStart()
 	}
 }
 
 // noteLastVolumes records the state of a task's volumes for its last status.
-func noteLastVolumes(c *Core, ev Exited) {
+func (c *Core) noteLastVolumes(ev Exited) {
 	if e := c.taskIn(ev.Container); e != nil && len(ev.Volumes) > 0 {
 		e.container.image.volumes = ev.Volumes
 		e.container.image.final = true

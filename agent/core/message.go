@@ -29,7 +29,7 @@ func (c *Core) handleMessage(m *link.FromMaster) {
 	case *link.FromMaster_KillTask:
 		c.killTask(m.KillTask)
 	case *link.FromMaster_ResizeTask:
-		resizeTask(c, m.ResizeTask)
+		c.resizeTask(m.ResizeTask)
 	case *link.FromMaster_Acknowledge:
 		c.acknowledge(m.Acknowledge)
 	case *link.FromMaster_ResendUpdates:
@@ -62,7 +62,7 @@ func (c *Core) runTask(m *link.RunTask) {
 		c.trace(Warn, "ignored a RunTask message without a framework or task")
 		return
 	}
-	f := admit(c, m.Framework, m.Task.GetExecutor(), m.Task)
+	f := c.admit(m.Framework, m.Task.GetExecutor(), m.Task)
 	if f == nil {
 		return
 	}
@@ -183,7 +183,7 @@ func (c *Core) shutdownFramework(id ids.FrameworkID) {
 	}
 	c.trace(Info, "framework shut down", Attr{"framework_id", string(id)})
 	f.removed = true
-	touchAll(c, f.tasks)
+	c.touchAll(f.tasks)
 	c.markUnsaved(f)
 	for _, x := range slices.Clone(f.executors) {
 		c.endExecutor(x, min(x.grace(c.cfg), c.cfg.ShutdownGrace), task.End{

@@ -85,7 +85,7 @@ func (c *Core) userOf(volume resources.Resource) string {
 
 // OrphanedVolumes returns the directories of the persistent volumes that tasks or executors of removed frameworks still use.
 // Such a volume can be destroyed, but the shell must not yet delete its data or give its disk to another volume.
-func OrphanedVolumes(c *Core, workDir string) map[string]bool {
+func (c *Core) OrphanedVolumes(workDir string) map[string]bool {
 	dirs := map[string]bool{}
 	add := func(list []*v1.Resource) {
 		for _, r := range list {

@@ -64,7 +64,7 @@ func (w *portWatch) schedule(now time.Time) {
 }
 
 // checkPorts emits CheckPorts for a running task if that is due.
-func checkPorts(c *Core, e *taskEntry) {
+func (c *Core) checkPorts(e *taskEntry) {
 	switch w := &e.container.ports; {
 	case len(w.ports) == 0 || e.life.State() != task.Running:
 	case w.wait == 0:
@@ -76,7 +76,7 @@ func checkPorts(c *Core, e *taskEntry) {
 }
 
 // portsChecked sends a status update if the result of the check has changed.
-func portsChecked(c *Core, ev PortsChecked) {
+func (c *Core) portsChecked(ev PortsChecked) {
 	e := c.taskIn(ev.Container)
 	if e == nil || e.life.State() != task.Running {
 		return

@@ -22,7 +22,7 @@ func (e *taskEntry) setUpProbes() {
 	if e.checks().GetHealthCheck() != nil {
 		e.probes.SetStartInterval(launch.HealthStartInterval(e.info))
 		e.probes.SetPatience(e.info.GetLabels())
-		spareIfWritten(e)
+		e.spareIfWritten()
 	}
 	if e.imageCheck != nil {
 		e.probes.BeginUnhealthy()

@@ -90,7 +90,7 @@ func recoverQueues(all map[string]*v1.TaskStatus) (queues map[string][]updateRec
 }
 
 // removeQueues deletes the UpdateRecords of tasks that could not be recovered.
-func removeQueues(c *Core, queues map[string][]updateRecord) {
+func (c *Core) removeQueues(queues map[string][]updateRecord) {
 	for _, container := range slices.Sorted(maps.Keys(queues)) {
 		for _, r := range queues[container] {
 			c.emit(Save{Key: r.key(ids.ContainerID(container))})

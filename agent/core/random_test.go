@@ -576,7 +576,7 @@ func (w *world) launched(t failer, c ids.ContainerID) {
 	w.step(t, Launched{Container: c, PID: 1})
 }
 
-// settle completes every launch, exit, removal and acknowledgement, until the core has no live tasks
+// reschedule completes every launch, exit, removal and acknowledgement, until the core has no live tasks
 // or containers.
 func (w *world) settle(t failer) {
 	w.attach(t)

@@ -100,7 +100,7 @@ func (c *Core) Recover(now time.Time, r Recovered) (effects []Effect, problems [
 		tasks = append(tasks, e)
 		foundTasks[e] = saved.Found
 	}
-	removeQueues(c, queues)
+	c.removeQueues(queues)
 	c.restoreCompleted(tasks)
 	// Recover nested containers after the tasks and executors that may contain them, but before those resume:
 	// a task or executor that can't resume destroys the containers nested in it.
@@ -136,8 +136,8 @@ func (c *Core) Recover(now time.Time, r Recovered) (effects []Effect, problems [
 			c.maybeRetireExecutor(x)
 		}
 	}
-	settle(c)
-	touchAll(c, c.live)                          // the first step starts their checks
+	c.reschedule()
+	c.touchAll(c.live)                           // the first step starts their checks
 	out := append(c.saveEffects(), c.effects...) // the state is saved before anything acts on it
 	c.effects, c.rebooted = nil, false
 	return out, problems
@@ -291,7 +291,7 @@ func (c *Core) recoverTask(saved RecoveredTask, queue []updateRecord) (*taskEntr
 		e.probes.Restore(e.statuses[n-1])
 		e.restoreFrozen(e.statuses[n-1])
 		e.container.image.restore(e.statuses[n-1])
-		spareIfWritten(e)
+		e.spareIfWritten()
 		e.container.ports.missing = labels.Value(e.statuses[n-1].GetLabels(), labels.NotListening)
 	}
 	if (e.life.State() == task.Done) != e.hasTerminalStatus() {
@@ -307,7 +307,7 @@ func (c *Core) recoverTask(saved RecoveredTask, queue []updateRecord) (*taskEntr
 		}
 		x.tasks = append(x.tasks, e)
 	}
-	addLive(c, e)
+	c.addLive(e)
 	return e, nil
 }
 

@@ -33,12 +33,6 @@ const (
 	shrinkRetry = time.Minute
 )
 
-// size is the part of a taskEntry that a resize changes.
-type size struct {
-	limits   isolator.Limits // the CPU and memory that the task is guaranteed and may use
-	resizing *resizing       // nil unless the task was resized
-}
-
 // resizing is the state of a task that has been resized.
 type resizing struct {
 	wanted isolator.Limits // what follows from the task's description
@@ -55,7 +49,7 @@ type resizing struct {
 }
 
 // resizeTask handles the master's ResizeTask message.
-func resizeTask(c *Core, m *link.ResizeTask) {
+func (c *Core) resizeTask(m *link.ResizeTask) {
 	e := c.findTask(m.GetFrameworkId(), m.GetTaskId())
 	if e == nil {
 		return // It has ended, and the master learns that too.

@@ -54,7 +54,7 @@ func endpointAt(path string) *endpoint {
 	case "lookup":
 		return &endpoint{parameters: "ref state archive", answer: (*call).lookUp}
 	case "executors":
-		return list("for_team", fromCatalog(catalog.Executors))
+		return list("for_team", fromCatalog((*catalog.Catalog).Executors))
 	case "agents":
 		return list("ref prefix", fromCatalog((*catalog.Catalog).Agents))
 	case "frameworks":
@@ -111,7 +111,7 @@ func withOutside[V any](method func(*catalog.Catalog, *catalog.Sight, *catalog.Q
 func (c *call) me() (any, error) {
 	policy := c.sight.Policy()
 	own, _ := policy.Team(c.caller, "") // it may have none
-	hasFrameworks, err := read(c, func(all *catalog.Catalog) (bool, error) { return catalog.HasFrameworks(all, c.sight), nil })
+	hasFrameworks, err := read(c, func(all *catalog.Catalog) (bool, error) { return all.HasFrameworks(c.sight), nil })
 	return api.Caller{
 		Principal: c.caller.Owner(), Level: string(c.caller.Level), SeesAll: c.sight.SeesAll(),
 		Teams: slices.DeleteFunc(policy.AllTeams(), func(team string) bool { return !policy.KnowsTeam(c.caller, team) }), Team: own,
@@ -157,7 +157,7 @@ func (c *call) tasks() (any, error) {
 		if c.archive {
 			return all.ArchivedTasks(c.sight, &c.query, h.GetRecords())
 		}
-		return catalog.TasksWithRecords(all, c.sight, &c.query, h.GetRecords())
+		return all.TasksWithRecords(c.sight, &c.query, h.GetRecords())
 	})
 	list.Incomplete = strings.TrimSpace(list.Incomplete + " " + incomplete(h))
 	return list, err
@@ -165,7 +165,7 @@ func (c *call) tasks() (any, error) {
 
 func (c *call) lookUp() (any, error) {
 	if !c.archive || c.query.Ref == "" {
-		return infallible(catalog.LookUp)(c)
+		return infallible((*catalog.Catalog).LookUp)(c)
 	}
 	framework, id, isFull := api.SplitFullID(c.query.Ref)
 	if !isFull {
@@ -176,7 +176,7 @@ func (c *call) lookUp() (any, error) {
 		return nil, err
 	}
 	found, err := read(c, func(all *catalog.Catalog) (api.Lookup, error) {
-		return catalog.LookUpArchived(all, c.sight, &c.query, h.GetRecords()), nil
+		return all.LookUpArchived(c.sight, &c.query, h.GetRecords()), nil
 	})
 	found.Incomplete = unheard(h)
 	return found, err

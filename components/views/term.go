@@ -171,7 +171,7 @@ func (t *term) nextTick() <-chan struct{} {
 func (t *term) isRegistered(agent string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return catalog.IsRegistered(t.catalog, agent)
+	return t.catalog.IsRegistered(agent)
 }
 
 // perAgent returns d for each agent of the cluster.

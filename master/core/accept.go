@@ -76,10 +76,10 @@ func (c *Core) accept(f *framework.Member, ev SchedulerCall) {
 	}
 	if needsNoOffer(call) {
 		acc := &acceptance{framework: f}
-		releaseTogether(c, func() {
+		c.releaseTogether(func() {
 			for _, op := range call.GetOperations() {
 				if c.filterForbidden(f, op, ev.Forbidden) {
-					resize(c, acc, op)
+					c.resize(acc, op)
 				}
 			}
 		})
@@ -98,7 +98,7 @@ func (c *Core) accept(f *framework.Member, ev SchedulerCall) {
 	refusal := offer.RefusalTime(call.GetFilters())
 	for _, o := range offers {
 		f.Counts.OffersAccepted++
-		logOffer(c, "offer accepted", o, refusal)
+		c.logOffer("offer accepted", o, refusal)
 		c.offers.Remove(o)
 		acc.remaining.Add(o.Resources)
 		acc.owner = max(acc.owner, o.Owner)
@@ -106,10 +106,10 @@ func (c *Core) accept(f *framework.Member, ev SchedulerCall) {
 	}
 	offered := acc.remaining.Resources()
 	acc.volumes.Total = acc.agent.Total
-	acc.crowded = checkItems(allocator.AllocationOf(c.alloc, acc.agent.ID, f.ID))
-	acc.evasion = checkQuota(c, ev, acc.role)
+	acc.crowded = checkItems(c.alloc.AllocationOf(acc.agent.ID, f.ID))
+	acc.evasion = c.checkQuota(ev, acc.role)
 	forbidden := forbidGrowth(ev.Forbidden, call, acc.evasion)
-	releaseTogether(c, func() {
+	c.releaseTogether(func() {
 		for _, op := range call.GetOperations() {
 			// filterForbidden tells f what failed authorization, and removes such tasks from a LAUNCH.
 			if allowed := c.filterForbidden(f, op, forbidden); allowed {
@@ -117,7 +117,7 @@ func (c *Core) accept(f *framework.Member, ev SchedulerCall) {
 			}
 		}
 	})
-	allocateShared(c, acc)
+	c.allocateShared(acc)
 	// The unused resources count as declined, and are withheld from f for as long as its filters ask.
 	remaining := acc.remaining.Resources()
 	unused := remaining.Equal(offered)
@@ -137,7 +137,7 @@ func (c *Core) accept(f *framework.Member, ev SchedulerCall) {
 }
 
 // allocateShared passes acc.shared on to the allocator.
-func allocateShared(c *Core, acc *acceptance) {
+func (c *Core) allocateShared(acc *acceptance) {
 	if shared := acc.shared.Resources(); !shared.IsEmpty() {
 		must(c.alloc.AllocateShared(acc.agent.ID, acc.framework.ID, shared))
 		acc.shared = resources.Tally{}
@@ -166,7 +166,7 @@ func (c *Core) refuseAccept(f *framework.Member, call *scheduler.Call_Accept, wh
 				State: v1.TaskState_TASK_DROPPED, Reason: v1.TaskStatus_REASON_INVALID_OFFERS, Message: "task launched with invalid offers: " + why,
 			})
 		} else if isResize(op) {
-			refuseResize(c, f, op, "invalid offers: "+why)
+			c.refuseResize(f, op, "invalid offers: "+why)
 		} else {
 			c.refuseOperation(f, op, "operation attempted with invalid offers: "+why)
 		}
@@ -194,7 +194,7 @@ func tasksOf(op *v1.Offer_Operation) []*v1.TaskInfo {
 func (c *Core) operate(acc *acceptance, op *v1.Offer_Operation) {
 	switch {
 	case isResize(op):
-		resize(c, acc, op)
+		c.resize(acc, op)
 	case !isLaunch(op) && acc.gap > 0:
 		c.refuseOperation(acc.framework, op, "a gap offer is only for launches")
 	case !isLaunch(op):

@@ -137,7 +137,7 @@ func TestAccountsShare(t *testing.T) {
 			w.step(core.StreamClosed{Stream: core.StreamID(fmt.Sprint("s", stream+1))})
 		}
 		w.pass(time.Second)
-		if uses := core.Accounts(w.core).Uses(); len(uses) > 0 && row.granted != "ApplyOperation" {
+		if uses := w.core.Accounts().Uses(); len(uses) > 0 && row.granted != "ApplyOperation" {
 			t.Errorf("%q: the frameworks have ended, but their accounts have %+v", row.refused, uses)
 		}
 	}

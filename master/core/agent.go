@@ -166,7 +166,7 @@ func (c *Core) agentMessage(ev AgentMessage) {
 	case *link.FromAgent_Conditions:
 		c.setConditions(a, m.Conditions.GetConditions())
 	case *link.FromAgent_Routes:
-		reportRoutes(c, a, m.Routes)
+		c.reportRoutes(a, m.Routes)
 	default:
 		c.trace(Warn, "agent message ignored", "agent_id", string(a.ID))
 	}

@@ -98,7 +98,7 @@ func asideRole(what, role, fix string) []Aside {
 }
 
 // logAsides tells the admin of records that the master has just loaded or got from an agent.
-func logAsides(c *Core, all []Aside) {
+func (c *Core) logAsides(all []Aside) {
 	for _, a := range all {
 		c.trace(Warn, "stored record set aside", "record", a.What, "reason", a.Why)
 	}

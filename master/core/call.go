@@ -17,7 +17,7 @@ import (
 func (c *Core) schedulerCall(ev SchedulerCall) error {
 	call := ev.Call
 	if call.GetType() == scheduler.Call_SUBSCRIBE {
-		if err := checkFirstRoles(c, ev); err != nil {
+		if err := c.checkFirstRoles(ev); err != nil {
 			c.failStream(ev.Stream, errs.Text(err))
 			return nil
 		}
@@ -48,7 +48,7 @@ func (c *Core) schedulerCall(ev SchedulerCall) error {
 		c.emit(CloseFramework{f.Stream})
 		c.removeFramework(f)
 	case scheduler.Call_ACCEPT:
-		refuseOversized(c, f, ev.oversized)
+		c.refuseOversized(f, ev.oversized)
 		c.accept(f, ev)
 	case scheduler.Call_DECLINE:
 		c.decline(f, call.GetDecline())
@@ -79,7 +79,7 @@ func (c *Core) schedulerCall(ev SchedulerCall) error {
 		decline := call.GetDeclineInverseOffers()
 		c.answerInverseOffers(f, allocator.InverseOfferStatus_DECLINE, decline.GetInverseOfferIds(), decline.GetFilters())
 	case scheduler.Call_UPDATE_FRAMEWORK:
-		if err := checkNewRoles(c, ev, call.GetUpdateFramework().GetFrameworkInfo(), f.Roles()); err != nil {
+		if err := c.checkNewRoles(ev, call.GetUpdateFramework().GetFrameworkInfo(), f.Roles()); err != nil {
 			return err
 		}
 		return c.updateFramework(f, ev.describe(call.GetUpdateFramework()))

@@ -14,6 +14,7 @@ import (
 	"mezzo/master/offer"
 	"mezzo/master/operation"
 	"mezzo/master/policy"
+	"mezzo/master/presence"
 	"mezzo/master/proof"
 	"mezzo/master/registry"
 	"mezzo/master/roster"
@@ -42,6 +43,7 @@ type Core struct {
 	workload   *workload.Tracker          // the tasks and executors of all frameworks and agents
 	signer     *proof.Signer              // proves launches, and checks the agents' reports; nil in an open cluster
 	routes     *routing.Table             // the cluster network
+	presence   *presence.Tracker          // which agents are silent, suspect or lost
 	reclaimer  *reclaimer                 // lends idle guarantees, and takes them back
 	gatherer   *gatherer                  // makes all-or-nothing offers for gangs
 	saved      *registry.Saved            // the current contents of the registry
@@ -53,51 +55,37 @@ type Core struct {
 	addresses   map[string]map[ids.AgentID]bool
 	// whitelist has the hosts whose agents are offered; nil means all hosts.
 	whitelist roster.Whitelist
-	// postponed is work that the current Step has yet to do.
-	postponed
 
-	// timers holds scheduled work, such as the next ping of each agent. A Tick fires them.
-	timers timerQueue
-
-	// newID assigns the IDs of frameworks, agents and offers.
-	newID idGenerator
-	// start records when this master became the leader, and what it found in the registry.
-	start termStart
-	// silence is what the core knows of agents that don't answer.
-	silence
-
-	// counters are for the metrics.
-	counters
-
-	now    time.Time // the time of the current Step
-	output           // the effects of the current Step so far
-}
-
-// counters start at zero in each term.
-type counters struct {
-	counts Counts
-	// taskEnds counts the tasks that ended, by state, source and reason.
-	taskEnds map[TaskEnd]uint64
-}
-
-// postponed is work that a Step collects, so that it does it once for many tasks.
-type postponed struct {
 	// maybeDrained are agents that lost their last task or operation in this Step. At its end,
 	// finishDrains checks whether that completed a drain.
 	maybeDrained []ids.AgentID
 	// unreleased has the resources of ended tasks and executors that the allocator still counts. It is nil outside releaseTogether.
 	unreleased map[holder][]resources.Resources
-}
 
-// timerQueue is a queue of timers that a backlog can postpone.
-type timerQueue struct {
-	timers.Queue
+	// timers holds scheduled work, such as the next ping of each agent. A Tick fires them.
+	timers timers.Queue
 	// postponedUntil is the earliest time at which the timers and the allocator need another Tick, after one with a backlog.
 	postponedUntil time.Time
+
+	// newID assigns the IDs of frameworks, agents and offers.
+	newID idGenerator
+	// start records when this master became the leader, and what it found in the registry.
+	start termStart
+
+	judged   bool  // an AgentsJudged effect is due
+	removals pacer // rate-limits the removal of unresponsive agents
+
+	// counts are for the metrics. Like taskEnds, they start at zero in each term.
+	counts Counts
+	// taskEnds counts the tasks that ended, by state, source and reason.
+	taskEnds map[TaskEnd]uint64
+
+	now    time.Time // the time of the current Step
+	output           // the effects of the current Step so far
 }
 
 // Accounts returns what each account holds of the core's limits. Only the core's goroutine may use the result.
-func Accounts(c *Core) *ledger.Pools { return c.frameworks.Accounts() }
+func (c *Core) Accounts() *ledger.Pools { return c.frameworks.Accounts() }
 
 // New returns a core that takes over from earlier masters. stored is the registry as they left it.
 func New(now time.Time, cfg Config, stored *registry.State) (*Core, error) {
@@ -127,9 +115,9 @@ func New(now time.Time, cfg Config, stored *registry.State) (*Core, error) {
 		agents:      map[ids.AgentID]*agent{},
 		connections: map[ConnID]*agent{},
 		addresses:   map[string]map[ids.AgentID]bool{},
-		counters:    counters{taskEnds: map[TaskEnd]uint64{}},
+		taskEnds:    map[TaskEnd]uint64{},
 		newID:       idGenerator{master: cfg.Master.GetId()},
-		silence:     silence{removals: pacer{gap: cfg.AgentRemovalGap}},
+		removals:    pacer{gap: cfg.AgentRemovalGap},
 		now:         now,
 	}
 	c.frameworks = framework.NewTracker(framework.Config{
@@ -143,9 +131,9 @@ func New(now time.Time, cfg Config, stored *registry.State) (*Core, error) {
 	c.operations = operation.NewTracker(cfg.Master.GetId(), accounts, func(id ids.FrameworkID) string {
 		return c.FrameworkInfo(id).GetPrincipal()
 	})
-	c.offers = offer.NewTracker(&c.timers.Queue, cfg.OfferTimeout, func(o *offer.Offer) { rescindExpired(c, o) })
-	c.offers.Review(cfg.ContendedOfferTimeout, func(o *offer.Offer) { rescindIfWanted(c, o) })
-	allocator.LimitUnanswered(c.alloc, c.offers.SizeOf)
+	c.offers = offer.NewTracker(&c.timers, cfg.OfferTimeout, c.rescindExpired)
+	c.offers.Review(cfg.ContendedOfferTimeout, c.rescindIfWanted)
+	c.alloc.LimitUnanswered(c.offers.SizeOf)
 	c.reclaimer = newReclaimer(c)
 	c.gatherer = newGatherer(c)
 	c.timers.After(c.now, cfg.AllocationInterval, c.offerPeriodically)
@@ -168,7 +156,7 @@ func New(now time.Time, cfg Config, stored *registry.State) (*Core, error) {
 func (c *Core) Step(now time.Time, ev Event) []Effect {
 	c.now = now
 	ev.apply(c)
-	followPresence(c)
+	c.followPresence()
 	c.finishDrains()
 	c.reclaimer.finishStep()
 	unsaved := c.saved.Update(c.changes()) // the records that differ from those in the registry
@@ -186,8 +174,8 @@ func (c *Core) NextWake() time.Time {
 			next = at
 		}
 	}
-	if next.Before(c.timers.postponedUntil) {
-		next = c.timers.postponedUntil
+	if next.Before(c.postponedUntil) {
+		next = c.postponedUntil
 	}
 	if at, ok := c.routes.NextWake(); ok && at.Before(next) {
 		next = at
@@ -208,12 +196,12 @@ const backlogPoll = 100 * time.Millisecond
 func (c *Core) tick(backlog time.Duration) {
 	caughtUp := c.now.Add(-backlog)
 	if backlog > 0 {
-		c.timers.postponedUntil = c.now.Add(min(backlog, backlogPoll))
+		c.postponedUntil = c.now.Add(min(backlog, backlogPoll))
 	}
 	c.timers.Fire(caughtUp)
-	tickPresence(c, backlog)
+	c.tickPresence(backlog)
 	c.routes.SetBacklog(backlog)
-	sendRoutes(c)
+	c.sendRoutes()
 	if c.cycle.IsRequested() && !c.waitsForAgents() && !c.cycle.Earliest(len(c.agents)).After(caughtUp) {
 		c.makeOffers()
 	}

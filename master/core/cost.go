@@ -73,8 +73,8 @@ func checkItems(allocation resources.Resources) error {
 
 // checkUnanswered returns an error if an operation that adds resources to an agent would make the unanswered offers of the
 // caller's account too costly to release. The account could otherwise collect cheap offers first.
-func checkUnanswered(c *Core, acc *acceptance, added int) error {
-	account, _ := allocator.SizeOf(c.alloc, allocator.Offer{Framework: acc.framework.ID, Agent: acc.agent.ID})
+func (c *Core) checkUnanswered(acc *acceptance, added int) error {
+	account, _ := c.alloc.SizeOf(allocator.Offer{Framework: acc.framework.ID, Agent: acc.agent.ID})
 	growth := 0
 	for o := range acc.agent.offers.All() {
 		if o.Account == account {
@@ -94,7 +94,7 @@ type holder struct {
 }
 
 // releaseUsed returns resources that a task or an executor has used to the allocator, and asks it to offer them again.
-func releaseUsed(c *Core, f ids.FrameworkID, a ids.AgentID, r resources.Resources) {
+func (c *Core) releaseUsed(f ids.FrameworkID, a ids.AgentID, r resources.Resources) {
 	if c.unreleased != nil {
 		c.unreleased[holder{f, a}] = append(c.unreleased[holder{f, a}], r)
 	} else {
@@ -105,7 +105,7 @@ func releaseUsed(c *Core, f ids.FrameworkID, a ids.AgentID, r resources.Resource
 
 // releaseTogether runs end, and then releases what it has passed to releaseUsed, once for each framework and agent. end must not
 // call releaseTogether, or remove an agent or a framework from the allocator.
-func releaseTogether(c *Core, end func()) {
+func (c *Core) releaseTogether(end func()) {
 	parts := map[holder][]resources.Resources{}
 	c.unreleased = parts
 	end()

@@ -15,30 +15,30 @@ import (
 // services must not count such a task as ready. It gets a notice: TASK_RUNNING with REASON_EXECUTOR_TERMINATED.
 
 // announceIfOutdated sends the notice if a status reports an ended task as running. The notice must precede that status.
-func announceIfOutdated(c *Core, f *framework.Member, s *v1.TaskStatus) {
+func (c *Core) announceIfOutdated(f *framework.Member, s *v1.TaskStatus) {
 	if s.GetState() != v1.TaskState_TASK_RUNNING {
 		return
 	}
 	if t := f.Work.Task(ids.TaskID(s.GetTaskId().GetValue())); t != nil && t.Ended() {
-		announceEnd(c, t)
+		c.announceEnd(t)
 	}
 }
 
 // announceReportedEnds sends the notice for each task that has run and ended, according to an agent's Hello.
-func announceReportedEnds(c *Core, a *agent, r *workload.Report) {
+func (c *Core) announceReportedEnds(a *agent, r *workload.Report) {
 	isRunning := func(s *v1.TaskStatus) bool { return s.GetState() == v1.TaskState_TASK_RUNNING }
 	for _, reported := range r.Tasks() {
 		if !reported.Ended() || !slices.ContainsFunc(reported.Statuses, isRunning) {
 			continue
 		}
 		if t := a.work.Task(reported.Framework, reported.ID); t != nil {
-			announceEnd(c, t)
+			c.announceEnd(t)
 		}
 	}
 }
 
 // announceEnd sends the notice if t belongs to a project. Other frameworks get only what Mesos sends.
-func announceEnd(c *Core, t *workload.Task) {
+func (c *Core) announceEnd(t *workload.Task) {
 	if labels.Value(t.Info.GetLabels(), labels.Project) == "" {
 		return
 	}

@@ -18,7 +18,7 @@ func (c *Core) removeExecutor(x *workload.Executor) {
 	c.workload.RemoveExecutor(x)
 	c.routes.EndExecutor(c.now, x.Agent, x.Framework, x.ID)
 	if !x.Resources.IsEmpty() {
-		releaseUsed(c, x.Framework, x.Agent, x.Resources)
+		c.releaseUsed(x.Framework, x.Agent, x.Resources)
 	}
 }
 

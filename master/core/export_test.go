@@ -32,7 +32,7 @@ func CheckHolds(c *Core) error {
 		want := reclaim.Amount(a.work.Used()).Add(reclaim.Amount(a.offers.Resources)).Add(c.gatherer.HoldOn(id).Held)
 		got := want[:0:0]
 		for _, f := range c.alloc.FrameworksOn(id) {
-			got = got.Add(reclaim.Amount(allocator.AllocationOf(c.alloc, id, f)))
+			got = got.Add(reclaim.Amount(c.alloc.AllocationOf(id, f)))
 		}
 		if !slices.Equal(got, want) {
 			return fmt.Errorf("agent %s has %v allocated, want %v", id, got, want)

@@ -49,7 +49,7 @@ func (c *Core) filterForbidden(f *framework.Member, op *v1.Offer_Operation, forb
 }
 
 // checkQuota returns an error if the caller of ev would evade a quota by using a role.
-func checkQuota(c *Core, ev SchedulerCall, role string) error {
+func (c *Core) checkQuota(ev SchedulerCall, role string) error {
 	if ev.CheckQuota == nil || !c.policy.HasQuotas() {
 		return nil
 	}
@@ -58,19 +58,19 @@ func checkQuota(c *Core, ev SchedulerCall, role string) error {
 
 // checkFirstRoles is checkQuota for the roles of a new framework. A framework that has an ID may subscribe in any case,
 // because it would otherwise lose its tasks, and a limit never ends a task. Its launches are refused instead.
-func checkFirstRoles(c *Core, ev SchedulerCall) error {
+func (c *Core) checkFirstRoles(ev SchedulerCall) error {
 	info := ev.Call.GetSubscribe().GetFrameworkInfo()
 	if info.GetId().GetValue() != "" {
 		return nil
 	}
-	return checkNewRoles(c, ev, info, nil)
+	return c.checkNewRoles(ev, info, nil)
 }
 
 // checkNewRoles is checkQuota for the roles in info that the framework does not have yet.
-func checkNewRoles(c *Core, ev SchedulerCall, info *v1.FrameworkInfo, has []string) error {
+func (c *Core) checkNewRoles(ev SchedulerCall, info *v1.FrameworkInfo, has []string) error {
 	old := setOf(has)
 	for _, role := range (&framework.Framework{Info: info}).Roles() {
-		if err := checkQuota(c, ev, role); err != nil && !old[role] {
+		if err := c.checkQuota(ev, role); err != nil && !old[role] {
 			return err
 		}
 	}

@@ -152,7 +152,7 @@ func (g *gatherer) clearWay() {
 		for _, f := range g.fillers[id] {
 			if g.Due() && !f.killed && !c.now.Before(f.safeTo) && isCurrent(c.agents[id], f.task) && inTheWay(f.task.Resources) {
 				f.killed = true
-				preemptTask(c, f.task, fillerGrace, "Preempted because it ran in a gap, and the gang needs the resources now")
+				c.preemptTask(f.task, fillerGrace, "Preempted because it ran in a gap, and the gang needs the resources now")
 			}
 		}
 	}

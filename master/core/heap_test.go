@@ -165,7 +165,7 @@ func TestHeapOfOneAccount(t *testing.T) {
 				hello.Tasks = append(hello.Tasks, task)
 			}
 			h.do(core.AgentHello{Conn: 2, Hello: hello})
-			if held := core.Accounts(h.core).Of(ledger.Tasks).Held("greedy"); held != 20 {
+			if held := h.core.Accounts().Of(ledger.Tasks).Held("greedy"); held != 20 {
 				t.Fatalf("the account has %d tasks", held)
 			}
 		},

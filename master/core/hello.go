@@ -16,7 +16,6 @@ import (
 	"mezzo/internal/sorted"
 	"mezzo/master/maintenance"
 	"mezzo/master/roster"
-	"mezzo/master/routing"
 	"mezzo/master/workload"
 )
 
@@ -49,7 +48,7 @@ func (c *Core) agentHello(ev AgentHello) {
 		err = c.checkReport(h, before)
 	}
 	if err == nil && id == "" {
-		err = routing.CheckNewAgent(c.routes, h.GetTunnel())
+		err = c.routes.CheckNewAgent(h.GetTunnel())
 	}
 	if err != nil {
 		c.refuseAgent(ev.Conn, ev.Hello, err)
@@ -75,7 +74,7 @@ func (c *Core) agentHello(ev AgentHello) {
 		return
 	}
 	c.counts[AgentReregistrations]++
-	connectRoutes(c, c.agents[id], h)
+	c.connectRoutes(c.agents[id], h)
 	if before.State == roster.Unreachable {
 		c.judged = true
 		// The tasks that the agent reported have been added back. Its other tasks no longer exist.
@@ -131,7 +130,7 @@ func (c *Core) register(conn ConnID, h *hello) {
 	}
 	if c.addAgent(conn, h, id) {
 		c.counts[AgentRegistrations]++
-		connectRoutes(c, c.agents[id], h)
+		c.connectRoutes(c.agents[id], h)
 		c.roster.ForgetAway(h.Agent, h.machine)
 	}
 }
@@ -171,7 +170,7 @@ func (c *Core) reregister(a *agent, conn ConnID, h *hello) bool {
 		return false
 	}
 	a.Reregistered = c.now
-	releaseTogether(c, func() {
+	c.releaseTogether(func() {
 		for _, t := range a.work.Tasks() {
 			switch kill, killed := a.work.Killed(t); {
 			case !h.report.HasTask(t):
@@ -231,16 +230,16 @@ func (c *Core) attach(a *agent, conn ConnID, h *hello) bool {
 			c.send(f, updateEvent(f.Work.StateOf(c.now, t, v1.TaskStatus_REASON_AGENT_REREGISTERED, "the agent came back with the task")))
 		}
 	}
-	announceReportedEnds(c, a, h.report)
+	c.announceReportedEnds(a, h.report)
 	for _, t := range diff.Elsewhere {
 		other := c.frameworks.Get(t.Framework).Work.Task(t.ID).Agent
 		c.trace(Warn, "task reported by two agents", "task_id", string(t.ID), "agent_id", string(a.ID), "other_agent_id", string(other))
 		if t.Live() {
-			stopDuplicate(c, a, t)
+			c.stopDuplicate(a, t)
 		}
 	}
 	for _, id := range diff.Completed { // removed frameworks that still run on the agent
-		shutDownFramework(c, a, id)
+		c.shutDownFramework(a, id)
 	}
 	c.sendOperationStatuses(c.operations.RemoveUnreported(a.ID, h.GetOperations()))
 	for _, m := range h.GetOperations() {
@@ -272,7 +271,7 @@ func (c *Core) connectAgent(a *agent, conn ConnID, h *hello) {
 	a.Release = h.GetFeatures().GetRelease()
 	a.url = agentURL(&a.Agent)
 	a.Capabilities, a.Total = h.GetCapabilities(), h.total
-	logAsides(c, asideReservations(a.ID, a.Total))
+	c.logAsides(asideReservations(a.ID, a.Total))
 	a.conn = conn
 	a.Connected = true
 	a.missedPings, a.farewells = 0, farewells{}

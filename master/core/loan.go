@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"mezzo/allocator"
 	"mezzo/allocator/reclaim"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
@@ -19,7 +18,7 @@ const hoardedAfter = time.Second
 
 // wanting returns the owners that could use more of their guarantee, and have a gang or a framework that wants offers.
 func (r *reclaimer) wanting(t *tally) (list []*reclaim.Owner) {
-	wanted, withGangs := allocator.LoansOf(r.c.alloc).Wanted(), r.c.gatherer.Roles()
+	wanted, withGangs := r.c.alloc.WantedRoles(), r.c.gatherer.Roles()
 	for _, role := range sorted.Keys(r.owners) {
 		if !wanted[role] && !withGangs[role] {
 			continue
@@ -41,7 +40,7 @@ func (r *reclaimer) claimed(t *tally, role string) resources.Quantities {
 
 // offerLoans rescinds the loan offers that borrowed tasks no longer back, and makes new ones.
 func (r *reclaimer) offerLoans(s *census, t *tally, wanting []*reclaim.Owner) {
-	c, loans := r.c, allocator.LoansOf(r.c.alloc)
+	c := r.c
 	if r.rescindLoans(s, t) {
 		return // the allocator runs first
 	}
@@ -53,9 +52,9 @@ func (r *reclaimer) offerLoans(s *census, t *tally, wanting []*reclaim.Owner) {
 		o.Lack = o.Guarantee.Minus(r.claimed(t, o.Role)) // a role below may just have got offers
 		o.Offered = map[ids.AgentID]time.Time{}
 		agents := make([]reclaim.Agent, 0, len(s.agents))
-		excluded := loans.Excluded(o.Role)
+		excluded := c.alloc.BeginLoanRound(o.Role)
 		for _, id := range s.agents {
-			if !loans.IsOffered(id) {
+			if !c.alloc.IsOffered(id) {
 				continue
 			}
 			a := r.viewFor(o.Role, s, c.agents[id])
@@ -70,7 +69,7 @@ func (r *reclaimer) offerLoans(s *census, t *tally, wanting []*reclaim.Owner) {
 		made := c.gatherer.OfferLoan(c.now, o, agents)
 		if len(made) > 0 {
 			c.counts[LoanOffers] += uint64(len(made))
-			sendOffers(c, made)
+			c.sendOffers(made)
 			*t = *r.tally()
 			continue
 		}
@@ -78,7 +77,7 @@ func (r *reclaimer) offerLoans(s *census, t *tally, wanting []*reclaim.Owner) {
 			if c.now.Sub(o.Offered[id]) < c.cfg.AllocationInterval { // the framework may have declined without a refusal
 				return nil
 			}
-			loan, ok := loans.Offer(c.now, o.Role, id, amount)
+			loan, ok := c.alloc.OfferLoan(c.now, o.Role, id, amount)
 			if ok {
 				made = append(made, loan)
 				o.Offered[id] = c.now
@@ -89,7 +88,7 @@ func (r *reclaimer) offerLoans(s *census, t *tally, wanting []*reclaim.Owner) {
 		})
 		state.offered = o.Offered
 		c.counts[LoanOffers] += uint64(len(made))
-		sendOffers(c, made)
+		c.sendOffers(made)
 	}
 }
 

@@ -32,14 +32,14 @@ func (c *Core) makeOffers() {
 	agents := c.cycle.Start(c.now) // the agents for which a run was requested; nil means all
 	c.counts[AllocationRuns]++
 	offers, statuses := c.gatherer.Allocate(c.now, agents)
-	sendOffers(c, offers)
+	c.sendOffers(offers)
 	c.gatherer.report(statuses)
 	c.gatherer.clearWay()
 	c.makeInverseOffers(agents)
 }
 
 // sendOffers records and sends what the allocator has decided to offer.
-func sendOffers(c *Core, list []allocator.Offer) {
+func (c *Core) sendOffers(list []allocator.Offer) {
 	var order []*framework.Member // the keys of events, in a deterministic order
 	events := map[*framework.Member]*scheduler.Event_Offers{}
 	executors := map[holder][]*v1.ExecutorID{} // the offers of one framework and agent share a list
@@ -59,9 +59,9 @@ func sendOffers(c *Core, list []allocator.Offer) {
 			Info:      a.Info, URL: a.url, Unavailability: a.Unavailability, Owner: allocated.Owner,
 			Gang: allocated.Gang, Gap: allocated.Gap,
 		}
-		o.Account, o.Size = allocator.SizeOf(c.alloc, allocated)
+		o.Account, o.Size = c.alloc.SizeOf(allocated)
 		c.offers.Add(c.now, o, &f.Offers, &a.offers)
-		logOffer(c, "offer made", o, 0)
+		c.logOffer("offer made", o, 0)
 		if o.Gang != "" {
 			c.timers.After(c.now, gang.AnswerTime, func() {
 				if f.Offers.Get(o.ID) == o {
@@ -114,31 +114,31 @@ func (c *Core) returnOffer(o *offer.Offer, refusal time.Duration) {
 }
 
 // rescind withdraws an outstanding offer and notifies its framework.
-func (c *Core) rescind(o *offer.Offer) { rescindFor(c, o, 0) }
+func (c *Core) rescind(o *offer.Offer) { c.rescindFor(o, 0) }
 
 // rescindIfWanted rescinds an offer that has not been answered for ContendedOfferTimeout, if another
 // framework waits for its resources. The holder does not get them again for twice that time, because its
 // share would usually put it first. A gang's offers are exempt: they expire after gang.AnswerTime.
 // It also rescinds an offer that keeps the ports from an agent's free CPUs.
-func rescindIfWanted(c *Core, o *offer.Offer) {
-	if isWanted(c, o, false /* expired */) {
-		rescindFor(c, o, 2*c.cfg.ContendedOfferTimeout)
-	} else if allocator.HoardsPorts(c.alloc, allocationOf(o)) {
+func (c *Core) rescindIfWanted(o *offer.Offer) {
+	if c.isWanted(o, false /* expired */) {
+		c.rescindFor(o, 2*c.cfg.ContendedOfferTimeout)
+	} else if c.alloc.HoardsPorts(allocationOf(o)) {
 		c.rescind(o)
 	}
 }
 
 // rescindExpired rescinds an offer after OfferTimeout. If another framework waits, the holder does not get the resources back
 // at once. Otherwise a framework that never answers would keep them from every framework with a larger share.
-func rescindExpired(c *Core, o *offer.Offer) {
+func (c *Core) rescindExpired(o *offer.Offer) {
 	refusal := min(2*c.cfg.ContendedOfferTimeout, c.cfg.OfferTimeout)
-	if refusal > 0 && !isWanted(c, o, true /* expired */) {
+	if refusal > 0 && !c.isWanted(o, true /* expired */) {
 		refusal = 0
 	}
-	rescindFor(c, o, refusal)
+	c.rescindFor(o, refusal)
 }
 
-func isWanted(c *Core, o *offer.Offer, expired bool) bool {
+func (c *Core) isWanted(o *offer.Offer, expired bool) bool {
 	hasOffers := func(id ids.FrameworkID) bool { return c.frameworks.Get(id).Offers.Len() > 0 }
 	return o.Gang == "" && c.alloc.Wanted(c.now, allocationOf(o), expired, hasOffers)
 }
@@ -148,10 +148,10 @@ func allocationOf(o *offer.Offer) allocator.Offer {
 }
 
 // rescindFor rescinds an offer, and withholds its resources from its framework for the given time.
-func rescindFor(c *Core, o *offer.Offer, refusal time.Duration) {
+func (c *Core) rescindFor(o *offer.Offer, refusal time.Duration) {
 	f := c.frameworks.Get(o.Framework)
 	f.Counts.OffersRescinded++
-	logOffer(c, "offer rescinded", o, refusal)
+	c.logOffer("offer rescinded", o, refusal)
 	c.returnOffer(o, refusal)
 	c.cycle.Request(c.now, o.Agent) // without a refusal, returnOffer requests no run
 	c.send(f, rescindEvent(o.ID))
@@ -173,7 +173,7 @@ func (c *Core) decline(f *framework.Member, call *scheduler.Call_Decline) {
 		if o := f.Offers.Get(ids.OfferID(id.GetValue())); o != nil {
 			f.Counts.OffersDeclined++
 			refusal := offer.RefusalTime(call.GetFilters())
-			logOffer(c, "offer declined", o, refusal)
+			c.logOffer("offer declined", o, refusal)
 			c.offers.Remove(o)
 			must(c.alloc.Release(c.now, allocator.Release{
 				Framework: f.ID, Agent: o.Agent, Resources: o.Resources, Refuse: refusal, Declined: true, Gap: o.Gap > 0,
@@ -186,7 +186,7 @@ func (c *Core) decline(f *framework.Member, call *scheduler.Call_Decline) {
 }
 
 // logOffer logs what happened to an offer, if LogOffers is set.
-func logOffer(c *Core, what string, o *offer.Offer, refusal time.Duration) {
+func (c *Core) logOffer(what string, o *offer.Offer, refusal time.Duration) {
 	if c.cfg.LogOffers {
 		c.trace(Info, what, "offer_id", string(o.ID), "framework_id", string(o.Framework), "agent_id", string(o.Agent),
 			"resources", o.Resources.Quantities().String(), "age", c.now.Sub(o.CreatedAt).String(), "refusal", refusal.String())

@@ -28,7 +28,7 @@ func (c *Core) convert(acc *acceptance, op *v1.Offer_Operation) {
 		c.refuseOperation(f, op, errs.Text(err))
 		return
 	}
-	allocateShared(c, acc)
+	c.allocateShared(acc)
 	conversion, err := operation.ParseFor(operation.Caller{
 		Role:         acc.role,
 		Principal:    f.Info.GetPrincipal(),
@@ -56,10 +56,10 @@ func (c *Core) convert(acc *acceptance, op *v1.Offer_Operation) {
 		err = acc.checkPorts(c, conversion.From)
 	}
 	if err == nil {
-		err = checkUnanswered(c, acc, conversion.To.Len())
+		err = c.checkUnanswered(acc, conversion.To.Len())
 	}
 	if err == nil {
-		err = cmp.Or(c.operations.Check(f.ID, op), checkDossier(c, a))
+		err = cmp.Or(c.operations.Check(f.ID, op), c.checkDossier(a))
 	}
 	if err == nil {
 		err = c.reclaimer.checkReserve(acc, conversion.From)
@@ -105,7 +105,7 @@ func (c *Core) operateByOperator(ev Operate) error {
 	if err := operation.CheckVolumes(ev.Operation, a.Total, conversion, a.work.UserOf); err != nil {
 		return err
 	}
-	if err := cmp.Or(operation.CheckSize(ev.Operation, a.Total, conversion), checkDossier(c, a)); err != nil {
+	if err := cmp.Or(operation.CheckSize(ev.Operation, a.Total, conversion), c.checkDossier(a)); err != nil {
 		return fmt.Errorf("agent %s: %w", a.ID, err)
 	}
 	c.rescindDestroyed(a, ev.Operation, conversion)
@@ -126,7 +126,7 @@ func (c *Core) operateByOperator(ev Operate) error {
 // checkDossier returns an error if the agent's dossier is full and can't be pruned yet. If an UNRESERVE got lost, pruning
 // would drop a reservation that the agent still has, and the master would refuse the agent when it reregisters.
 // The error applies to every account's operations, so that no tenant can keep the agent from catching up.
-func checkDossier(c *Core, a *agent) error {
+func (c *Core) checkDossier(a *agent) error {
 	if a.unconfirmed == "" || !proof.IsFull(c.roster.Get(a.ID).Dossier, a.Total) {
 		return nil
 	}

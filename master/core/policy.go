@@ -86,7 +86,7 @@ func (c *Core) restorePolicy() error {
 	quotas := map[string]allocator.Quota{}
 	for _, q := range c.policy.Quotas() {
 		quotas[q.Role] = q.Quota
-		logAsides(c, asideQuota(q.Role))
+		c.logAsides(asideQuota(q.Role))
 	}
 	if len(quotas) > 0 {
 		// No agent has registered yet, so any guarantee exceeds the cluster's capacity.
@@ -96,7 +96,7 @@ func (c *Core) restorePolicy() error {
 	}
 	c.reclaimer.configure(true /* newLeader */)
 	weights := c.policy.Weights()
-	logAsides(c, asideWeights(weights))
+	c.logAsides(asideWeights(weights))
 	for _, role := range sorted.Keys(weights) {
 		if err := c.alloc.SetWeight(role, uint32(weights[role])); err != nil {
 			return err

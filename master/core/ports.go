@@ -10,7 +10,7 @@ import (
 // portShare returns the ports of agent a that the caller's account uses or has reserved. Offered ports do not count.
 // It returns nil if no limit applies.
 func (acc *acceptance) portShare(c *Core, a *agent) *allocator.PortShare {
-	share := allocator.PortShareOf(c.alloc, a.ID, acc.framework.ID)
+	share := c.alloc.PortShareOf(a.ID, acc.framework.ID)
 	if share == nil {
 		return nil
 	}

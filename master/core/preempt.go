@@ -206,7 +206,7 @@ func (r *reclaimer) strike(u *unit, v *victim) {
 		o.Use(c.now, o.Kept(c.now).Add(v.charge.Minus(r.amountOn(a.ID)))) // the owner keeps what its launches leave over
 	}
 	for _, t := range u.tasks {
-		preemptTask(c, t, grace, message, "role", v.role, "for_role", v.owner)
+		c.preemptTask(t, grace, message, "role", v.role, "for_role", v.owner)
 	}
 	if u.executor != nil && u.executor.Info.GetType() != v1.ExecutorInfo_DEFAULT { // the default executor ends with its tasks
 		c.sendAgent(a, preemptExecutorMessage(u.key.framework, u.executor.ID, grace, message))
@@ -214,7 +214,7 @@ func (r *reclaimer) strike(u *unit, v *victim) {
 }
 
 // preemptTask kills a task, which gets at most the time grace to exit. pairs are further keys and values for the log.
-func preemptTask(c *Core, t *workload.Task, grace time.Duration, message string, pairs ...string) {
+func (c *Core) preemptTask(t *workload.Task, grace time.Duration, message string, pairs ...string) {
 	limit := &v1.DrainConfig{MaxGracePeriod: &v1.DurationInfo{Nanoseconds: proto.Int64(grace.Nanoseconds())}}
 	earlier, _ := c.agents[t.Agent].work.Killed(t)
 	c.killTask(t, workload.Kill{

@@ -159,7 +159,7 @@ func outlineOf(op *v1.Offer_Operation) *v1.Offer_Operation {
 func cutName(s string) *string { return new(readable.Cut(s, bounds.Name.Bytes)) }
 
 // refuseOversized reports the parts that Prepare has taken out of a call of f.
-func refuseOversized(c *Core, f *framework.Member, parts []oversized) {
+func (c *Core) refuseOversized(f *framework.Member, parts []oversized) {
 	for _, p := range parts {
 		switch op := p.operation; {
 		case op.GetType() == v1.Offer_Operation_LAUNCH_GROUP:
@@ -167,7 +167,7 @@ func refuseOversized(c *Core, f *framework.Member, parts []oversized) {
 		case op == nil || isLaunch(op):
 			c.refuseTasks(f, p.tasks, taskError(v1.TaskStatus_REASON_TASK_INVALID, p.why))
 		case isResize(op):
-			refuseResize(c, f, op, p.why)
+			c.refuseResize(f, op, p.why)
 		default:
 			c.refuseOperation(f, op, p.why)
 		}

@@ -12,13 +12,6 @@ import (
 
 // This file connects the core with package presence, which judges silent agents.
 
-// silence is the part of a Core that deals with silent agents.
-type silence struct {
-	presence *presence.Tracker
-	judged   bool  // an AgentsJudged effect is due
-	removals pacer // rate-limits the removal of unresponsive agents
-}
-
 // SuspectAgent is a registered or recovered agent that has been silent for some seconds.
 type SuspectAgent struct {
 	ID    ids.AgentID
@@ -27,7 +20,7 @@ type SuspectAgent struct {
 }
 
 // restorePresence begins to await the agents that the roster has recovered.
-func restorePresence(c *Core) *presence.Tracker {
+func (c *Core) restorePresence() *presence.Tracker {
 	t := presence.New(c.now, presence.Config{LostAfter: c.cfg.AgentLostTimeout, IsAdmitted: c.roster.IsAdmitted})
 	for _, id := range c.roster.Recovered() {
 		t.Await(id, c.roster.Get(id).Judgement)
@@ -36,9 +29,9 @@ func restorePresence(c *Core) *presence.Tracker {
 }
 
 // tickPresence looks for silent agents. It announces changes only after such a search, so that readers handle a thousand changes at once.
-func tickPresence(c *Core, backlog time.Duration) {
+func (c *Core) tickPresence(backlog time.Duration) {
 	due := c.presence.Tick(c.now, backlog)
-	followPresence(c)
+	c.followPresence()
 	if due && c.judged {
 		c.judged = false
 		c.emit(AgentsJudged{})
@@ -46,7 +39,7 @@ func tickPresence(c *Core, backlog time.Duration) {
 }
 
 // followPresence passes the new judgements on to the registry, the allocator and the cluster network.
-func followPresence(c *Core) {
+func (c *Core) followPresence() {
 	for _, ch := range c.presence.TakeChanges() {
 		before := c.roster.Get(ch.Agent)
 		c.roster.Judge(ch.Agent, ch.Judgement)
@@ -61,13 +54,13 @@ func followPresence(c *Core) {
 		}
 		c.routes.SetSuspect(c.now, ch.Agent, ch.Verdict != presence.Present)
 		if a := c.agents[ch.Agent]; a != nil {
-			setVerdict(c, a, ch.Verdict)
+			c.setVerdict(a, ch.Verdict)
 		}
-		traceVerdict(c, ch, before)
+		c.traceVerdict(ch, before)
 	}
 }
 
-func setVerdict(c *Core, a *agent, v presence.Verdict) {
+func (c *Core) setVerdict(a *agent, v presence.Verdict) {
 	a.Suspect = v != presence.Present
 	must(c.alloc.SetHold(a.ID, allocator.HoldSuspect, v == presence.Suspect))
 	must(c.alloc.SetHold(a.ID, allocator.HoldLost, v == presence.Lost))
@@ -84,7 +77,7 @@ func setVerdict(c *Core, a *agent, v presence.Verdict) {
 	}
 }
 
-func traceVerdict(c *Core, ch presence.Change, a roster.Agent) {
+func (c *Core) traceVerdict(ch presence.Change, a roster.Agent) {
 	level, message := Warn, "agent is suspect"
 	switch ch.Verdict {
 	case presence.Present:
@@ -97,7 +90,7 @@ func traceVerdict(c *Core, ch presence.Change, a roster.Agent) {
 }
 
 // suspects returns the suspect agents.
-func suspects(c *Core) (all []SuspectAgent) {
+func (c *Core) suspects() (all []SuspectAgent) {
 	for _, id := range c.roster.Suspects() {
 		a := c.roster.Get(id)
 		all = append(all, SuspectAgent{id, a.Judgement.Verdict == presence.Lost, cmp.Or(a.SilentSince, c.start.at)})
@@ -106,7 +99,7 @@ func suspects(c *Core) (all []SuspectAgent) {
 }
 
 // unreachableAgents returns the unreachable agents, each with its field SilentSince.
-func unreachableAgents(c *Core) []roster.Agent {
+func (c *Core) unreachableAgents() []roster.Agent {
 	all := c.roster.Unreachable()
 	for i := range all {
 		all[i].SilentSince = cmp.Or(all[i].SilentSince, c.start.at)

@@ -3,7 +3,6 @@ package core
 import (
 	"time"
 
-	"mezzo/allocator"
 	"mezzo/allocator/reclaim"
 	"mezzo/api/ids"
 	"mezzo/api/resources"
@@ -76,7 +75,7 @@ func (r *reclaimer) configure(newLeader bool) {
 	r.owners = map[string]*owner{}
 	for _, q := range quotas {
 		if shortest == 0 || len(q.Guarantee) == 0 {
-			allocator.LoansOf(r.c.alloc).Keep(q.Role, q.Guarantee)
+			r.c.alloc.Keep(q.Role, q.Guarantee)
 			continue
 		}
 		o := before[q.Role]
@@ -160,7 +159,7 @@ func (r *reclaimer) keep(t *tally) {
 			o.Use(r.c.now, t.used(role))
 			kept = reclaim.Least(o.Kept(r.c.now), o.Guarantee)
 		}
-		if allocator.LoansOf(r.c.alloc).Keep(role, kept.Add(reclaim.Only(doomed[role], o.Guarantee))) {
+		if r.c.alloc.Keep(role, kept.Add(reclaim.Only(doomed[role], o.Guarantee))) {
 			r.c.cycle.RequestAll(r.c.now)
 		}
 	}

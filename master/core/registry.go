@@ -38,15 +38,15 @@ type termStart struct {
 // tasks, is rebuilt as agents reregister and frameworks subscribe.
 func (c *Core) restore(s *registry.State) error {
 	c.roster.Restore(s.Agents)
-	c.presence = restorePresence(c)
-	c.routes = restoreRoutes(c, s)
+	c.presence = c.restorePresence()
+	c.routes = c.restoreRoutes(s)
 	if !framework.AllProven(s.Frameworks) { // agents may have tasks from a master that was open
 		c.roster.DropDossiers()
 	}
 	c.start = termStart{at: c.now, lastReturn: c.now, recovered: c.roster.CountRecovered(), restored: s.Restored, holdsOffers: true}
 	c.start.incomplete = s.Restored || len(s.Agents)+len(s.Frameworks) == 0
 	if c.start.recovered > 0 {
-		awaitAgents(c)
+		c.awaitAgents()
 		c.trace(Info, "agents recovered", "count", fmt.Sprint(c.start.recovered))
 	}
 	frameworks, forgotten, err := c.frameworks.Restore(c.now, s.Frameworks, c.workload.AddFramework)
@@ -74,13 +74,13 @@ const restoredAgentTimeout = 10 * time.Minute
 
 // awaitAgents makes the recovered agents unreachable if they don't reregister in time. Unless the configuration fixes that
 // time, it follows from the other agents: the agent timeout counts from the last one that has returned.
-func awaitAgents(c *Core) {
+func (c *Core) awaitAgents() {
 	deadline := c.start.lastReturn.Add(c.cfg.agentTimeout())
 	if c.cfg.AgentReregisterTimeout > 0 || c.start.restored {
 		deadline = c.start.at.Add(cmp.Or(c.cfg.AgentReregisterTimeout, restoredAgentTimeout))
 	}
 	if deadline.After(c.now) {
-		c.timers.After(c.now, deadline.Sub(c.now), func() { awaitAgents(c) })
+		c.timers.After(c.now, deadline.Sub(c.now), func() { c.awaitAgents() })
 	} else {
 		c.removeMissing()
 	}

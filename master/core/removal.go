@@ -31,9 +31,9 @@ func (c *Core) removeFramework(f *framework.Member) {
 		c.removeOperation(o)
 	}
 	for _, id := range sorted.Keys(concerned) {
-		shutDownFramework(c, c.agents[id], f.ID)
+		c.shutDownFramework(c.agents[id], f.ID)
 	}
-	releaseTogether(c, func() {
+	c.releaseTogether(func() {
 		for _, a := range agents {
 			for _, x := range a.work.ExecutorsOf(f.ID) {
 				c.removeExecutor(x)
@@ -112,7 +112,7 @@ func (c *Core) removeAgent(a *agent, why string, state v1.TaskState) {
 	c.timers.Stop(a.timer)
 	c.routes.Remove(c.now, a.ID)
 	why = "agent " + a.Info.GetHostname() + " " + why
-	releaseTogether(c, func() {
+	c.releaseTogether(func() {
 		for _, t := range a.work.Tasks() {
 			if state == v1.TaskState_TASK_UNREACHABLE {
 				c.taskChanged(c.workload.MarkUnreachable(c.now, t, why))

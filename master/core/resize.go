@@ -38,16 +38,16 @@ func needsNoOffer(call *scheduler.Call_Accept) bool {
 }
 
 // resize performs one RESIZE_TASK. acc has no agent if the call names no offer.
-func resize(c *Core, acc *acceptance, op *v1.Offer_Operation) {
+func (c *Core) resize(acc *acceptance, op *v1.Offer_Operation) {
 	f, limits := acc.framework, op.GetResizeTask().GetLimits()
 	t := f.Work.Task(resizedID(op))
 	if t == nil {
-		refuseResize(c, f, op, "")
+		c.refuseResize(f, op, "")
 		return
 	}
 	a := c.agents[t.Agent]
 	if err := acc.spend(0, acc.remaining.Resources, func() resources.Resources { return t.Resources }); err != nil {
-		refuseResize(c, f, op, errs.Text(err))
+		c.refuseResize(f, op, errs.Text(err))
 		return
 	}
 	gained, freed, err := operation.Resize(op, t.Resources, acc.remaining.Resources())
@@ -75,7 +75,7 @@ func resize(c *Core, acc *acceptance, op *v1.Offer_Operation) {
 		err = c.reclaimer.checkPermanent(acc, reclaim.Amount(gained), nil)
 	}
 	if err != nil {
-		refuseResize(c, f, op, errs.Text(err))
+		c.refuseResize(f, op, errs.Text(err))
 		return
 	}
 	if acc.resized == nil {
@@ -92,7 +92,7 @@ func resize(c *Core, acc *acceptance, op *v1.Offer_Operation) {
 		Proofs: c.prove(a, []*workload.Task{t}, nil),
 	}}})
 	if !freed.IsEmpty() {
-		releaseUsed(c, f.ID, a.ID, freed)
+		c.releaseUsed(f.ID, a.ID, freed)
 	}
 	c.trace(Info, "task resized", "task_id", string(t.ID), "framework_id", string(f.ID), "agent_id", string(a.ID), "resources", res.String())
 }
@@ -133,7 +133,7 @@ func (acc *acceptance) checkResizable(a *agent, t *workload.Task, fillers []*fil
 }
 
 // refuseResize tells f that a task keeps its size. For an unknown task it answers as reconciliation does.
-func refuseResize(c *Core, f *framework.Member, op *v1.Offer_Operation, why string) {
+func (c *Core) refuseResize(f *framework.Member, op *v1.Offer_Operation, why string) {
 	if t := f.Work.Task(resizedID(op)); t != nil {
 		c.send(f, updateEvent(f.Work.StateOf(c.now, t, v1.TaskStatus_REASON_CONTAINER_UPDATE_FAILED, "resize refused: "+why)))
 	} else if resizedID(op) != "" {

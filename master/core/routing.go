@@ -14,10 +14,10 @@ import (
 // This file connects the core with package routing, which has the state of the cluster network.
 
 // restoreRoutes returns the cluster network as earlier masters left it.
-func restoreRoutes(c *Core, stored *registry.State) *routing.Table {
+func (c *Core) restoreRoutes(stored *registry.State) *routing.Table {
 	t := routing.New(c.now, routing.Config{
 		Range: c.cfg.NetworkRange, Avoid: c.cfg.MasterNetworks, MasterPort: uint16(c.cfg.Master.GetPort()), Restored: stored.Restored,
-		Accounts:   Accounts(c),
+		Accounts:   c.Accounts(),
 		Encryption: c.cfg.NetworkEncryption,
 		State: func(id ids.AgentID) roster.State {
 			a := c.roster.Get(id)
@@ -31,20 +31,20 @@ func restoreRoutes(c *Core, stored *registry.State) *routing.Table {
 		c.trace(Warn, "--network_range is ignored while tasks are in the cluster network: end them, and restart the masters",
 			"range", t.Range().String())
 	}
-	if stored.Network.Plan.GetEncryption() == routes.Encryption_ON && routing.Encryption(t) != routes.Encryption_ON {
+	if stored.Network.Plan.GetEncryption() == routes.Encryption_ON && t.Encryption() != routes.Encryption_ON {
 		c.trace(Warn, "--network_encryption=off: traffic between tasks is clear text from now on")
 	}
 	return t
 }
 
 // connectRoutes passes an agent's Hello on, once the master has reconciled the agent's tasks.
-func connectRoutes(c *Core, a *agent, h *hello) {
+func (c *Core) connectRoutes(a *agent, h *hello) {
 	described := routing.Agent{
 		ID: a.ID, Info: a.Info, IP: a.IP, Port: uint16(a.url.GetAddress().GetPort()),
 		Resume: h.GetRoutes(), Tunnel: h.GetTunnel(), Networks: h.GetMachineNetworks(), IsLive: a.runs,
 	}
 	if c.signer == nil || c.start.incomplete { // proofs don't cover the networks and ports of a task
-		described.Describe = func(o *routes.Owner) (routing.Launch, bool) { return describeLaunch(c, a, o) }
+		described.Describe = func(o *routes.Owner) (routing.Launch, bool) { return c.describeLaunch(a, o) }
 	}
 	c.routes.Connect(c.now, described)
 }
@@ -60,7 +60,7 @@ func (a *agent) runs(o *routes.Owner) bool {
 }
 
 // describeLaunch returns a task or an executor that runs on a as a launch.
-func describeLaunch(c *Core, a *agent, o *routes.Owner) (l routing.Launch, found bool) {
+func (c *Core) describeLaunch(a *agent, o *routes.Owner) (l routing.Launch, found bool) {
 	if !a.runs(o) {
 		return l, false
 	}
@@ -93,17 +93,17 @@ func (acc *acceptance) checkRoutes(l *launch) (err error) {
 	return err
 }
 
-func reportRoutes(c *Core, a *agent, r *routes.Report) {
+func (c *Core) reportRoutes(a *agent, r *routes.Report) {
 	if refused := c.routes.Report(c.now, a.ID, r); refused > 0 {
 		c.trace(Warn, "an agent reports addresses that are not its own", "agent_id", string(a.ID), "count", strconv.Itoa(refused))
 	}
 }
 
-func sendRoutes(c *Core) {
+func (c *Core) sendRoutes() {
 	for _, m := range c.routes.Tick(c.now) {
 		c.sendAgent(c.agents[m.Agent], &link.FromMaster{Message: &link.FromMaster_Routes{Routes: m.Update}})
 	}
 }
 
 // Network returns the records of c's cluster network.
-func Network(c *Core) routing.Contents { return c.routes.Contents() }
+func (c *Core) Network() routing.Contents { return c.routes.Contents() }

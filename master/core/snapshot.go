@@ -72,8 +72,8 @@ func (c *Core) Snapshot() *Unsorted {
 	u := &Unsorted{snapshot: Snapshot{
 		Frameworks:  make([]FrameworkView, 0, c.frameworks.Len()),
 		Agents:      make([]Agent, 0, len(c.agents)),
-		Unreachable: unreachableAgents(c),
-		Suspects:    suspects(c),
+		Unreachable: c.unreachableAgents(),
+		Suspects:    c.suspects(),
 		Operations:  c.operations.All(),
 		Quotas:      c.quotaViews(),
 		Lending:     len(c.reclaimer.owners) > 0,

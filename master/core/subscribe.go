@@ -111,7 +111,7 @@ func (c *Core) registerFramework(d framework.Description) (*framework.Member, er
 func (c *Core) recoverFramework(f *framework.Member) {
 	must(c.alloc.AddFramework(f.ForAllocator(c.cfg.ShareByUser)))
 	must(c.alloc.SetConnected(f.ID, false))
-	logAsides(c, asideFramework(&f.Framework))
+	c.logAsides(asideFramework(&f.Framework))
 	if f.SetAside == "" && !c.start.restored { // it may have got a longer timeout since the backup, or not know the new masters yet
 		c.awaitFramework(f, c.cfg.agentTimeout())
 	}
@@ -216,7 +216,7 @@ func (c *Core) updateFramework(f *framework.Member, d framework.Description) err
 }
 
 // LiveTasks returns the tasks that may be running in the wanted frameworks, with only their names, users, labels and containers.
-func LiveTasks(c *Core, wanted func(*v1.FrameworkInfo) bool) (all []*v1.Task) {
+func (c *Core) LiveTasks(wanted func(*v1.FrameworkInfo) bool) (all []*v1.Task) {
 	for _, f := range c.frameworks.Sorted() {
 		if !wanted(f.Info) {
 			continue

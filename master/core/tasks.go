@@ -29,7 +29,7 @@ func (c *Core) taskChanged(ch workload.Change) {
 		c.notify(TaskUpdated{ch.After, f.Info})
 	}
 	if ch.Frees() {
-		releaseUsed(c, f.ID, a.ID, ch.After.Resources)
+		c.releaseUsed(f.ID, a.ID, ch.After.Resources)
 		c.countEnd(f, ch.Status)
 		c.routes.EndTask(c.now, a.ID, f.ID, ch.After.ID)
 	}
@@ -106,7 +106,7 @@ func (c *Core) statusUpdate(a *agent, u *link.StatusUpdate) {
 	}
 	if t != nil {
 		c.taskChanged(c.workload.Update(t, status, newest))
-		announceIfOutdated(c, f, status)
+		c.announceIfOutdated(f, status)
 	} else if f.Work.Task(ids.TaskID(status.GetTaskId().GetValue())) != nil {
 		c.counts[InvalidStatusUpdates]++ // The task runs on another agent. This update could make the framework start it twice.
 		return
@@ -158,7 +158,7 @@ func (c *Core) acknowledge(f *framework.Member, call *scheduler.Call_Acknowledge
 // reconcile performs RECONCILE: it sends the states of the tasks that the call names, or of all.
 func (c *Core) reconcile(f *framework.Member, tasks []*scheduler.Call_Reconcile_Task) {
 	for _, s := range f.Work.Reconcile(c.now, tasks, c.agentFinder(f)) {
-		announceIfOutdated(c, f, s)
+		c.announceIfOutdated(f, s)
 		c.send(f, updateEvent(s))
 	}
 }

@@ -36,7 +36,7 @@ func (f *farewells) check(id ids.FrameworkID) error {
 }
 
 // shutDownFramework tells an agent that a framework was removed.
-func shutDownFramework(c *Core, a *agent, id ids.FrameworkID) {
+func (c *Core) shutDownFramework(a *agent, id ids.FrameworkID) {
 	if !a.Connected {
 		return // when the agent reconnects, attach shuts down the removed frameworks that the agent reports
 	}
@@ -52,7 +52,7 @@ const duplicateGrace = 5 * time.Second
 
 // stopDuplicate kills a task that agent a reports, although its framework has another task with that ID elsewhere. A custom executor
 // could ignore the kill, so stopDuplicate stops that executor too.
-func stopDuplicate(c *Core, a *agent, t *workload.Task) {
+func (c *Core) stopDuplicate(a *agent, t *workload.Task) {
 	const message = "Killed because its framework has a task with the same ID on another agent"
 	grace := &v1.KillPolicy{GracePeriod: &v1.DurationInfo{Nanoseconds: proto.Int64(duplicateGrace.Nanoseconds())}}
 	c.sendAgent(a, killMessage(t, workload.Kill{Policy: grace, Message: message}))

@@ -118,7 +118,7 @@ func (h *callReader) accountOf(r *http.Request) string {
 func (h *endpoints) limits(w http.ResponseWriter, r *http.Request) {
 	own := guard.Account(r.Context())
 	var ofCore []ledger.Use
-	if err := h.loop().Inspect(own, func(c *core.Core) { ofCore = core.Accounts(c).Uses() }); err != nil {
+	if err := h.loop().Inspect(own, func(c *core.Core) { ofCore = c.Accounts().Uses() }); err != nil {
 		fail(w, err)
 		return
 	}

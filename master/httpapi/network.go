@@ -19,14 +19,14 @@ import (
 
 // clusterRange returns the range of the cluster network, or the zero value if the loop can't tell it.
 func (s *stateReader) clusterRange(ctx context.Context) (p netip.Prefix) {
-	_ = s.loop().Inspect(guard.Account(ctx), func(c *core.Core) { p = core.Network(c).Range() })
+	_ = s.loop().Inspect(guard.Account(ctx), func(c *core.Core) { p = c.Network().Range() })
 	return p
 }
 
 // network serves /network: the subnets, and the services, addresses and ports of the tasks that the caller may see.
 func (h *endpoints) network(w http.ResponseWriter, r *http.Request) {
 	var contents routing.Contents
-	if err := h.reader.loop().Inspect(guard.Account(r.Context()), func(c *core.Core) { contents = core.Network(c) }); err != nil {
+	if err := h.reader.loop().Inspect(guard.Account(r.Context()), func(c *core.Core) { contents = c.Network() }); err != nil {
 		fail(w, err)
 		return
 	}

@@ -56,7 +56,7 @@ func Load(cfg Config, t Term, log *slog.Logger) (*Loop, error) {
 	}
 	l := newLoop(c, log, cfg.MaxWatchers, cfg.Ledger)
 	l.watchers.eventOf = cfg.EventOf
-	l.vault = vault.New(saved.Secrets, core.Accounts(c))
+	l.vault = vault.New(saved.Secrets, c.Accounts())
 	l.gate = gate.New[output](t, cfg.StoreTimeout, l.commits.Add)
 	l.status = Status{Info: cfg.Core.Master, Elected: now}
 	l.loadTime = now.Sub(start)

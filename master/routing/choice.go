@@ -52,7 +52,7 @@ func (t *Table) chooseFor(a Agent) {
 // moveTo changes the range of a table that has handed out no address.
 func (t *Table) moveTo(r netip.Prefix) {
 	if r != t.Range() {
-		t.plan = newPlan(r, Encryption(t))
+		t.plan = newPlan(r, t.Encryption())
 		t.services.plan = t.plan
 	}
 }

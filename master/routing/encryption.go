@@ -15,7 +15,7 @@ import (
 // This file decides whether the cluster encrypts, and passes on the agents' keys. See docs/design/060-encrypted-network.md.
 
 // Encryption returns how packets travel between agents.
-func Encryption(t *Table) routes.Encryption { return t.plan.record.GetEncryption() }
+func (t *Table) Encryption() routes.Encryption { return t.plan.record.GetEncryption() }
 
 // keyring has the agents' public keys.
 type keyring struct {
@@ -27,17 +27,17 @@ type keyring struct {
 
 // decideFor revises the cluster's encryption for an agent that has connected, unless the operator has set it. The first
 // agent of a new cluster decides. If the records are lost or old, an agent that encrypts already takes precedence.
-func decideFor(t *Table, now time.Time, a Agent) {
+func (t *Table) decideFor(now time.Time, a Agent) {
 	hasKey := routes.KeyOf(a.Tunnel.GetKey()).IsValid()
 	switch {
 	case t.cfg.Encryption != routes.Encryption_UNDECIDED:
-	case a.Resume.GetEncrypted() && mayHaveLostSetting(t, now):
-		setEncryption(t, now, routes.Encryption_ON)
-	case Encryption(t) != routes.Encryption_UNDECIDED, t.hasPlan, a.Tunnel == nil, a.Resume.GetSubnet() != nil:
+	case a.Resume.GetEncrypted() && t.mayHaveLostSetting(now):
+		t.setEncryption(now, routes.Encryption_ON)
+	case t.Encryption() != routes.Encryption_UNDECIDED, t.hasPlan, a.Tunnel == nil, a.Resume.GetSubnet() != nil:
 	case hasKey:
-		setEncryption(t, now, routes.Encryption_ON)
+		t.setEncryption(now, routes.Encryption_ON)
 	default:
-		setEncryption(t, now, routes.Encryption_UNAVAILABLE)
+		t.setEncryption(now, routes.Encryption_UNAVAILABLE)
 		t.keys.tentativeUntil = now.Add(tentativeTime)
 	}
 }
@@ -48,32 +48,32 @@ const tentativeTime = 2 * time.Minute
 
 // mayHaveLostSetting reports whether the cluster may encrypt although the registry does not say so. Otherwise no agent is believed,
 // because it could cut off all machines without WireGuard.
-func mayHaveLostSetting(t *Table, now time.Time) bool {
-	return t.cfg.Restored || !t.hadPlan && Encryption(t) == routes.Encryption_UNDECIDED || now.Before(t.keys.tentativeUntil)
+func (t *Table) mayHaveLostSetting(now time.Time) bool {
+	return t.cfg.Restored || !t.hadPlan && t.Encryption() == routes.Encryption_UNDECIDED || now.Before(t.keys.tentativeUntil)
 }
 
 // setEncryption stores a change, and passes it on to the connected agents. The others get it when they connect.
-func setEncryption(t *Table, now time.Time, e routes.Encryption) {
+func (t *Table) setEncryption(now time.Time, e routes.Encryption) {
 	t.keys.needed = e == routes.Encryption_ON
-	if e == Encryption(t) {
+	if e == t.Encryption() {
 		return
 	}
 	t.plan.record = proto.CloneOf(t.plan.record)
 	t.plan.record.Encryption = e
-	t.save(registry.Plan(storedPlan(t)))
+	t.save(registry.Plan(t.storedPlan()))
 	for _, index := range sorted.Keys(t.leased) {
 		if n := t.leased[index]; n.connected {
 			t.changeLease(n, func(l *routes.Lease) { l.Peer.Key = t.keys.keyFor(n).Bytes() })
 			t.restamp(now, n)
-			greet(t, n)
+			t.greet(n)
 		}
 	}
 }
 
 // storedPlan returns the registry's record of the plan. It has no range while that may still change.
-func storedPlan(t *Table) *routes.Plan {
+func (t *Table) storedPlan() *routes.Plan {
 	if !t.hasPlan {
-		return &routes.Plan{Encryption: Encryption(t)}
+		return &routes.Plan{Encryption: t.Encryption()}
 	}
 	return t.plan.record
 }
@@ -111,7 +111,7 @@ func (k *keyring) whyKeyless(n *node) string {
 // CheckNewAgent returns an error if an agent that has no ID yet may not join. tunnel is from its Hello.
 //
 // Errors: errs.Unsupported.
-func CheckNewAgent(t *Table, tunnel *routes.Tunnel) error {
+func (t *Table) CheckNewAgent(tunnel *routes.Tunnel) error {
 	if t.keys.needed && tunnel != nil && !routes.KeyOf(tunnel.GetKey()).IsValid() {
 		return fmt.Errorf("%s: %s. To allow clear text instead, restart all masters with --network_encryption=off: %w",
 			routes.NoWireGuard, routes.InstallWireGuard, errs.Unsupported)

@@ -71,10 +71,10 @@ func TestFirstAgentDecidesOnEncryption(t *testing.T) {
 		w.cfg.Encryption = routes.Encryption_UNDECIDED
 		w.failOver()
 		w.addMachine(row.next)
-		if got := routing.Encryption(w.table); got != row.want {
+		if got := w.table.Encryption(); got != row.want {
 			t.Errorf("%+v: got %v", row, got)
 		}
-		err := routing.CheckNewAgent(w.table, &routes.Tunnel{})
+		err := w.table.CheckNewAgent(&routes.Tunnel{})
 		refused := errors.Is(err, errs.Unsupported) && strings.Contains(err.Error(), "modprobe wireguard")
 		if refused != (row.want == routes.Encryption_ON) {
 			t.Errorf("%+v: a new agent without WireGuard gets %v", row, err)
@@ -116,7 +116,7 @@ func TestSwitchOfEncryption(t *testing.T) {
 	t.Log("no agent can switch the cluster")
 	w.failOver()
 	w.table.Connect(w.now, routing.Agent{ID: "liar", IP: "192.0.2.9", Resume: &routes.Resume{Encrypted: true}})
-	if got := routing.Encryption(w.table); got != routes.Encryption_UNAVAILABLE {
+	if got := w.table.Encryption(); got != routes.Encryption_UNAVAILABLE {
 		t.Errorf("got %v", got)
 	}
 
@@ -150,7 +150,7 @@ func TestAgentCantForceEncryption(t *testing.T) {
 		w.addMachine(0)
 		before(w)
 		w.table.Connect(w.now, routing.Agent{ID: "liar", IP: "192.0.2.9", Resume: &routes.Resume{Encrypted: true}})
-		if got := routing.Encryption(w.table); got != routes.Encryption_UNAVAILABLE {
+		if got := w.table.Encryption(); got != routes.Encryption_UNAVAILABLE {
 			t.Errorf("%s: got %v", name, got)
 		}
 	}

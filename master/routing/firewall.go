@@ -18,7 +18,7 @@ func boundClosed(reported []*routes.PortRange) (kept []routes.ClosedPorts) {
 }
 
 // firewallsOf returns the ports that the firewalls of connected agents close, by host name.
-func firewallsOf(t *Table) map[string][]routes.ClosedPorts {
+func (t *Table) firewallsOf() map[string][]routes.ClosedPorts {
 	byHost := map[string][]routes.ClosedPorts{}
 	for _, n := range t.nodes {
 		if n.connected && len(n.closed) > 0 {

@@ -45,11 +45,11 @@ type Claim struct {
 // Errors: errs.Invalid; errs.Unsupported if the agent can't provide the network; errs.Conflict if a port is
 // taken; errs.Exhausted if there is no subnet or service address left.
 func (t *Table) Check(now time.Time, l Launch) (Claim, error) {
-	return fillClaim(t, now, l, Claim{node: t.nodes[l.Agent]})
+	return t.fillClaim(now, l, Claim{node: t.nodes[l.Agent]})
 }
 
 // fillClaim adds the records of a launch to c.
-func fillClaim(t *Table, now time.Time, l Launch, c Claim) (Claim, error) {
+func (t *Table) fillClaim(now time.Time, l Launch, c Claim) (Claim, error) {
 	ports := portCheck{table: t, node: c.node, running: c.running, executor: l.Executor.GetResources()}
 	for _, task := range l.Tasks {
 		r, err := request.OfTask(task, l.Executor)

@@ -36,7 +36,7 @@ func (t *Table) Contents() Contents {
 		}
 	}
 	c.outsiders = t.outsiders()
-	c.firewalls = firewallsOf(t)
+	c.firewalls = t.firewallsOf()
 	for _, s := range t.services.byName {
 		c.services = append(c.services, s.record)
 	}

@@ -81,7 +81,7 @@ func (t *Table) Connect(now time.Time, a Agent) {
 	n.info, n.port = a.Info, a.Port
 	n.host, _ = netip.ParseAddr(a.IP)
 	n.key = routes.KeyOf(a.Tunnel.GetKey())
-	decideFor(t, now, a)
+	t.decideFor(now, a)
 	n.connected, n.returned = true, true
 	n.problems, n.closed = nil, nil
 	t.ports.reserved = nil
@@ -256,10 +256,10 @@ func (t *Table) release(n *node) {
 // openStream starts to send Updates to a connected agent that has these versions of topics.
 func (t *Table) openStream(n *node, versions []*routes.Version) {
 	t.feed.Connect(n.subscriber, versions)
-	greet(t, n)
+	t.greet(n)
 }
 
-func greet(t *Table, n *node) {
+func (t *Table) greet(n *node) {
 	t.feed.Greet(n.subscriber, &routes.Update{Plan: t.plan.record, Self: n.lease.GetPeer()})
 }
 

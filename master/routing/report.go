@@ -114,7 +114,7 @@ func (t *Table) adopt(now time.Time, a Agent, o *routes.Owner, addresses map[ser
 	if !found {
 		return
 	}
-	c, err := fillClaim(t, now, l, Claim{node: t.nodes[l.Agent], running: true})
+	c, err := t.fillClaim(now, l, Claim{node: t.nodes[l.Agent], running: true})
 	if err != nil {
 		return
 	}

@@ -83,7 +83,7 @@ func New(now time.Time, cfg Config, stored registry.Network) *Table {
 	t.plan, t.hasPlan = newPlan(r, stored.Plan.GetEncryption()), t.hadPlan
 	t.services = newServices(t.plan, t.feed, t.save, cfg.Accounts)
 	t.restore(now, stored)
-	setEncryption(t, now, cmp.Or(cfg.Encryption, Encryption(t)))
+	t.setEncryption(now, cmp.Or(cfg.Encryption, t.Encryption()))
 	if !cfg.Range.IsValid() && !t.hasPlan && len(t.leased)+len(t.services.byName) == 0 {
 		t.choice = candidates()
 		t.avoid(cfg.Avoid)

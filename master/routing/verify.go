@@ -47,8 +47,8 @@ func (t *Table) Verify(isLive func(ids.AgentID, *routes.Owner) bool) error {
 
 // Records returns all records that the registry should have. It is meant for tests only.
 func (t *Table) Records() (all []registry.Change) {
-	if t.hasPlan || Encryption(t) != routes.Encryption_UNDECIDED {
-		all = append(all, registry.Plan(storedPlan(t)))
+	if t.hasPlan || t.Encryption() != routes.Encryption_UNDECIDED {
+		all = append(all, registry.Plan(t.storedPlan()))
 	}
 	for _, n := range t.leased {
 		all = append(all, registry.Lease(n.id, n.lease))

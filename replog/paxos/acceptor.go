@@ -83,7 +83,7 @@ func (c *Core) handleAccept(m Message) {
 	c.patience.graceUsed = false
 	c.leaseEnd, c.deferredPreVote = c.now+c.cfg.LeaseTicks, candidacy{}
 	c.patience.withLeader = c.patience.ticks(c.now, m.Leeway)
-	c.electionAt = patienceEnd(c) + c.electionDelay()
+	c.electionAt = c.patienceEnd() + c.electionDelay()
 	reply := Message{Type: Accepted, Ballot: m.Ballot, Stamp: m.Stamp}
 	reply.Doubt = c.doubt.askForEnd(m)
 	if len(m.Entries) == 0 { // a heartbeat

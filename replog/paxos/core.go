@@ -226,7 +226,7 @@ func (c *Core) Tick(now uint64) {
 		c.bootstrap()
 	}
 	c.sayHello()
-	if c.deferredPreVote.addr != "" && c.now >= patienceEnd(c) {
+	if c.deferredPreVote.addr != "" && c.now >= c.patienceEnd() {
 		c.send(c.deferredPreVote.addr, Message{Type: PreVoteOK, Ballot: c.deferredPreVote.ballot, Doubt: c.doubt.nonce})
 		c.deferredPreVote = candidacy{}
 	}

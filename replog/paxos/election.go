@@ -68,7 +68,7 @@ type candidacy struct {
 // expire, Tick therefore grants the PreVote when the wait ends. Without this, the candidate would lose its
 // turn (see electionDelay).
 func (c *Core) handlePreVote(m Message) {
-	if c.mayPromise(m) && (c.now >= patienceEnd(c) || m.From == c.leader || m.From == c.cfg.ID) {
+	if c.mayPromise(m) && (c.now >= c.patienceEnd() || m.From == c.leader || m.From == c.cfg.ID) {
 		c.send(m.Addr, Message{Type: PreVoteOK, Ballot: m.Ballot, Doubt: c.doubt.nonce})
 		return
 	}

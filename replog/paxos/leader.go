@@ -112,9 +112,9 @@ func (c *Core) handleAccepted(m Message) {
 		return
 	}
 	v := c.voters[i]
-	renewed := renewedAt(c)
+	renewed := c.renewedAt()
 	v.ackedTick, v.chosen = max(v.ackedTick, min(m.Stamp, c.now)), max(v.chosen, m.Chosen)
-	if renewed > 0 && renewedAt(c) > renewed {
+	if renewed > 0 && c.renewedAt() > renewed {
 		c.patience.noteRenewal(c.now, c.now-renewed, c.cfg.LeaseTicks)
 	}
 	c.confirm()
@@ -133,10 +133,10 @@ func (c *Core) handleAccepted(m Message) {
 
 // confirm marks the term as confirmed once a quorum has answered one of its Accepts. None of those
 // voters had promised a higher ballot when it answered, so no later leader had been elected yet.
-func (c *Core) confirm() { c.confirmed = c.confirmed || renewedAt(c) >= c.since }
+func (c *Core) confirm() { c.confirmed = c.confirmed || c.renewedAt() >= c.since }
 
 // renewedAt returns when leader c sent the newest message that a quorum has answered; 0 if there is none.
-func renewedAt(c *Core) uint64 {
+func (c *Core) renewedAt() uint64 {
 	return c.quorumTick(func(v *voter) uint64 { return v.ackedTick })
 }
 
@@ -175,7 +175,7 @@ func (c *Core) LeaseEnd() uint64 {
 	if c.alone() {
 		return c.now + c.cfg.LeaseTicks - skewTicks
 	}
-	if s := renewedAt(c); s > 0 {
+	if s := c.renewedAt(); s > 0 {
 		return s + c.cfg.LeaseTicks - skewTicks
 	}
 	return 0

@@ -54,14 +54,14 @@ func (p *patience) ticks(now uint64, leeway uint32) uint64 {
 }
 
 // patienceEnd returns the tick at which a follower stops waiting for its leader.
-func patienceEnd(c *Core) uint64 { return c.leaseEnd + c.patience.withLeader }
+func (c *Core) patienceEnd() uint64 { return c.leaseEnd + c.patience.withLeader }
 
 // SetLeeway sets for how many ticks the process of replica c may stall because of its load.
-func SetLeeway(c *Core, ticks uint32) { c.patience.leeway = ticks }
+func (c *Core) SetLeeway(ticks uint32) { c.patience.leeway = ticks }
 
 // Disconnected records that the replica at addr has closed or refused a connection. If that is the leader, replica c waits
 // only for the end of the lease.
-func Disconnected(c *Core, addr string) {
+func (c *Core) Disconnected(addr string) {
 	if addr == c.leaderAddr && c.role == follower && c.patience.withLeader > 0 {
 		c.patience.withLeader = 0
 		c.electionAt = min(c.electionAt, max(c.leaseEnd, c.now)+c.electionDelay())

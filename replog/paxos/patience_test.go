@@ -63,7 +63,7 @@ func TestPatienceEnds(t *testing.T) {
 // newLeewayLeader returns three contenders, of which a leads and has announced that it may stall for 100 ticks.
 func newLeewayLeader(t *testing.T) *script {
 	s := newContenders(t)
-	SetLeeway(s.nodes[0].core, 100)
+	s.nodes[0].core.SetLeeway(100)
 	s.live(4, s.nodes)
 	return s
 }
@@ -81,7 +81,7 @@ func TestLeewayCoversFirstStall(t *testing.T) {
 // connection.
 func TestOneImpatientFollowerElectsNobody(t *testing.T) {
 	s := newLeewayLeader(t)
-	Disconnected(s.nodes[1].core, "a")
+	s.nodes[1].core.Disconnected("a")
 	if !stallLeader(s, 90) {
 		t.Error("the leader lost its term")
 	}
@@ -92,7 +92,7 @@ func TestDisconnectEndsPatience(t *testing.T) {
 	s := newLeewayLeader(t)
 	s.nodes[0].core = nil
 	for _, n := range s.nodes[1:] {
-		Disconnected(n.core, "a")
+		n.core.Disconnected("a")
 	}
 	s.live(DefaultLeaseTicks-heartbeatTicks-1, s.nodes[1:])
 	if s.nodes[1].term != 0 {
@@ -109,7 +109,7 @@ func TestLateDisconnectKeepsTheTurn(t *testing.T) {
 	s := newLeewayLeader(t)
 	s.nodes[0].core = nil
 	for _, n := range []*node{s.nodes[2], s.nodes[1]} {
-		Disconnected(n.core, "a")
+		n.core.Disconnected("a")
 		s.live(3*DefaultLeaseTicks, s.nodes[1:])
 	}
 	if s.nodes[1].term == 0 {

@@ -513,8 +513,8 @@ func (s *sim) disturb() {
 		}
 	case 16: // the load changes, and a connection breaks
 		if n.core != nil {
-			SetLeeway(n.core, s.rng.Uint32N(40))
-			Disconnected(n.core, s.nodes[s.rng.IntN(len(s.nodes))].addr)
+			n.core.SetLeeway(s.rng.Uint32N(40))
+			n.core.Disconnected(s.nodes[s.rng.IntN(len(s.nodes))].addr)
 		}
 	}
 }

@@ -69,7 +69,7 @@ func (r *router) sync() []core.Effect {
 
 func (r *router) syncEndpoints() {
 	var endpoints []traffic.Endpoint
-	for e := range core.Endpoints(r.agent.core) {
+	for e := range r.agent.core.Endpoints() {
 		if c := r.agent.host.container(e.Container); c != nil && c.address.IsValid() {
 			o := view.Owner{Framework: string(e.Framework), ID: e.ID}
 			endpoints = append(endpoints, traffic.Endpoint{

@@ -239,7 +239,7 @@ func (a *agent) applySamples(now time.Time, report workload.Samples, index map[s
 func (a *agent) names() (id, name string) { return string(a.src.ID), a.host }
 
 // IsRegistered reports whether the agent with that ID is registered.
-func IsRegistered(c *Catalog, id string) bool {
+func (c *Catalog) IsRegistered(id string) bool {
 	a := c.agentByID[ids.AgentID(id)]
 	return a != nil && a.state != api.AgentReconnecting && a.state != api.AgentUnreachable
 }

@@ -19,11 +19,11 @@ func TestBuiltInScheduler(t *testing.T) {
 		t.Helper()
 		equal(t, "external frameworks", must(c.Frameworks(admin(), &Query{External: true})).Total, want)
 		equal(t, "frameworks in the overview", c.Overview(admin(), nil).Frameworks["connected"], want)
-		equal(t, "has frameworks", HasFrameworks(c.Catalog, admin()), want > 0)
+		equal(t, "has frameworks", c.Catalog.HasFrameworks(admin()), want > 0)
 	}
 	check(0)
 	c.launch("spark", "stage", "1", 0)
 	c.pass(0)
 	check(1)
-	equal(t, "a tenant sees frameworks", HasFrameworks(c.Catalog, tenant("ann")), false)
+	equal(t, "a tenant sees frameworks", c.Catalog.HasFrameworks(tenant("ann")), false)
 }

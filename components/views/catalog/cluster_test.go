@@ -160,8 +160,8 @@ func (c *cluster) answers(t *testing.T, s *Sight, task, principal string) map[st
 		add("agents by " + key)(c.Agents(s, &Query{Sort: key, Limit: 1}))
 	}
 	add("frameworks")(c.Frameworks(s, q))
-	add("executors")(Executors(c.Catalog, s, q))
-	add("lookup")(LookUp(c.Catalog, s, &Query{Ref: task}), nil)
+	add("executors")(c.Catalog.Executors(s, q))
+	add("lookup")(c.Catalog.LookUp(s, &Query{Ref: task}), nil)
 	add("roles")(c.Roles(s, q))
 	add("volumes")(c.Volumes(s, q, nil))
 	add("task")(c.Task(s, &Query{ID: task}, nil))

@@ -23,7 +23,7 @@ var executorOrder = order[*executor]{
 // Executors returns a page of the custom executors.
 //
 // Errors: errs.Invalid.
-func Executors(c *Catalog, s *Sight, q *Query) (api.List[api.Executor], error) {
+func (c *Catalog) Executors(s *Sight, q *Query) (api.List[api.Executor], error) {
 	var rows []*executor
 	for _, f := range c.frameworks {
 		rows = append(rows, f.executors...)

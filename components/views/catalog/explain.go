@@ -40,7 +40,7 @@ func (c *Catalog) Explain(s *Sight, q *Query, e *master.Response_Explain) (api.E
 		advise(&out, shortage.QuotaLimit)
 	}
 	for _, standing := range e.GetStandings()[:min(len(e.GetStandings()), maxLabels)] {
-		out.Standings = append(out.Standings, showStanding(c, standing, waits.quota))
+		out.Standings = append(out.Standings, c.showStanding(standing, waits.quota))
 		for _, r := range standing.GetReasons() {
 			advise(&out, shortage.Cause(r.GetWhy(), r.GetDetail(), waits.quota))
 		}
@@ -75,7 +75,7 @@ func advise(e *api.Explanation, cause string) {
 }
 
 // agentRef returns the link to an agent, or nil if id is nil.
-func agentRef(c *Catalog, id *v1.AgentID) *api.Ref {
+func (c *Catalog) agentRef(id *v1.AgentID) *api.Ref {
 	if id == nil {
 		return nil
 	}
@@ -85,7 +85,7 @@ func agentRef(c *Catalog, id *v1.AgentID) *api.Ref {
 	return &api.Ref{Kind: api.KindAgent, ID: id.GetValue(), Name: id.GetValue()}
 }
 
-func showStanding(c *Catalog, s *master.Response_Explain_Standing, overQuota bool) api.Standing {
+func (c *Catalog) showStanding(s *master.Response_Explain_Standing, overQuota bool) api.Standing {
 	out := api.Standing{
 		Role: s.GetRole(), Reasons: []api.Reason{}, Requests: []api.Request{},
 		Summary: shortage.Standing(s.GetRole(), s.GetDominant(), s.GetUsed(), s.GetTotal(), s.GetBefore()),
@@ -93,7 +93,7 @@ func showStanding(c *Catalog, s *master.Response_Explain_Standing, overQuota boo
 	for _, r := range s.GetReasons() {
 		shown := api.Reason{
 			Why: r.GetWhy(), Detail: r.GetDetail(), Agents: int(r.GetAgents()),
-			Example: agentRef(c, r.GetExample()), Until: timeOfInfo(r.GetUntil()),
+			Example: c.agentRef(r.GetExample()), Until: timeOfInfo(r.GetUntil()),
 			Advice: shortage.Advice(shortage.Cause(r.GetWhy(), r.GetDetail(), overQuota)),
 		}
 		if slices.ContainsFunc(out.Reasons, func(earlier api.Reason) bool { return earlier.Advice == shown.Advice }) {
@@ -103,7 +103,7 @@ func showStanding(c *Catalog, s *master.Response_Explain_Standing, overQuota boo
 	}
 	for _, r := range s.GetRequests()[:min(len(s.GetRequests()), maxLabels)] {
 		wanted, _ := resources.FromProto(r.GetResources()) // the master has checked them
-		out.Requests = append(out.Requests, api.Request{Amounts: rounded(amountsOf(wanted)), Agent: agentRef(c, r.GetAgentId())})
+		out.Requests = append(out.Requests, api.Request{Amounts: rounded(amountsOf(wanted)), Agent: c.agentRef(r.GetAgentId())})
 	}
 	return out
 }

@@ -37,7 +37,7 @@ func (f *framework) matches(q *Query) bool {
 func (f *framework) isBuiltIn() bool { return services.IsFramework(string(f.key.id), f.name) }
 
 // HasFrameworks reports whether s sees a framework that is not built in.
-func HasFrameworks(c *Catalog, s *Sight) bool {
+func (c *Catalog) HasFrameworks(s *Sight) bool {
 	s.Work += len(c.frameworks)
 	return slices.ContainsFunc(c.frameworks, func(f *framework) bool { return !f.isBuiltIn() && s.seesFramework(f) })
 }

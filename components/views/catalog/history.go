@@ -23,7 +23,7 @@ func (c *Catalog) History(s *Sight, q *Query) (h api.History, err error) {
 	case q.Agent != "":
 		h, err = c.agentHistory(s, q.Agent)
 	case q.Project != "":
-		h = serviceHistory(c, s, q)
+		h = c.serviceHistory(s, q)
 	case q.Service != "" || q.Team != "":
 		err = fmt.Errorf("team and service need the parameter project: %w", errs.Invalid)
 	case q.Role != "" && !s.seesRole(q.Role):
@@ -107,7 +107,7 @@ type axis struct {
 	total []load // the capacity that the caller may see, at each time
 }
 
-func newAxis(c *Catalog, s *Sight) (x axis) {
+func (c *Catalog) newAxis(s *Sight) (x axis) {
 	for unix, p := range c.past.cluster.All() {
 		x.times, x.total = append(x.times, unix), append(x.total, p.total)
 	}
@@ -143,7 +143,7 @@ func (x *axis) add(s *Sight, sums []load, history *series.Series[load], current 
 
 // sumHistory returns the history of a role, or of the cluster if role is empty.
 func (c *Catalog) sumHistory(s *Sight, role string) api.History {
-	x := newAxis(c, s)
+	x := c.newAxis(s)
 	sums := make([]load, 0, len(x.times))
 	if s.all && role == "" { // this also counts the accounts that have no history
 		for _, p := range c.past.cluster.All() {
@@ -176,7 +176,7 @@ const defaultShares = 8
 
 // Shares returns the history of the shares of the roles that have had the most.
 func (c *Catalog) Shares(s *Sight, q *Query) api.Shares {
-	x := newAxis(c, s)
+	x := c.newAxis(s)
 	sums := map[string][]load{}
 	for _, a := range c.accounts {
 		if a.history.Len() > 0 && a.role != "" && s.seesAccount(a) && s.seesRole(a.role) {

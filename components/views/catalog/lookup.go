@@ -24,21 +24,21 @@ import (
 const maxMatches = 8
 
 // LookUp returns the task that q.Ref means, among those that the master knows.
-func LookUp(c *Catalog, s *Sight, q *Query) api.Lookup {
+func (c *Catalog) LookUp(s *Sight, q *Query) api.Lookup {
 	scope := &Query{}
 	if framework, _, ok := api.SplitFullID(q.Ref); ok {
 		scope.Framework = framework
 	}
-	return lookUp(c, s, q, c.visibleTasks(s, scope), func(*task) *history.Record { return nil })
+	return c.lookUp(s, q, c.visibleTasks(s, scope), func(*task) *history.Record { return nil })
 }
 
 // LookUpArchived is like LookUp, for the tasks in records, which must be those that s may see.
-func LookUpArchived(c *Catalog, s *Sight, q *Query, records []*history.Record) api.Lookup {
-	rows := tasksOfRecords(c, s, records)
-	return lookUp(c, s, q, slices.Values(rows), func(t *task) *history.Record { return records[slices.Index(rows, t)] })
+func (c *Catalog) LookUpArchived(s *Sight, q *Query, records []*history.Record) api.Lookup {
+	rows := c.tasksOfRecords(s, records)
+	return c.lookUp(s, q, slices.Values(rows), func(t *task) *history.Record { return records[slices.Index(rows, t)] })
 }
 
-func lookUp(c *Catalog, s *Sight, q *Query, rows iter.Seq[*task], recordOf func(*task) *history.Record) api.Lookup {
+func (c *Catalog) lookUp(s *Sight, q *Query, rows iter.Seq[*task], recordOf func(*task) *history.Record) api.Lookup {
 	out := api.Lookup{Matches: []api.Task{}, Reconnecting: c.agentStates[string(api.AgentReconnecting)]}
 	wantsActive, reasons := slices.Contains(q.States, groupActive), newReasons(c, s)
 	all, best := matchTasks(q.Ref, rows)

@@ -23,16 +23,16 @@ func TestLookUpHidesOtherTenants(t *testing.T) {
 	c.launch("eve", "web", "web-2", 0)
 	c.launch("eve", "secret", "secret-1", 0)
 	c.pass(time.Second)
-	if l := LookUp(c.Catalog, tenant("ann"), &Query{Ref: "web"}); l.Task == nil || l.Task.ID != "web-1" || !l.Own || l.Rival != nil {
+	if l := c.Catalog.LookUp(tenant("ann"), &Query{Ref: "web"}); l.Task == nil || l.Task.ID != "web-1" || !l.Own || l.Rival != nil {
 		t.Errorf("ann's own task: %+v", l)
 	}
 	for _, ref := range []string{"secret", "secre", "sercet", "task/eve/secret-1"} {
-		if l := LookUp(c.Catalog, tenant("ann"), &Query{Ref: ref}); l.Task != nil || l.Total != 0 || l.Guess != "" {
+		if l := c.Catalog.LookUp(tenant("ann"), &Query{Ref: ref}); l.Task != nil || l.Total != 0 || l.Guess != "" {
 			t.Errorf("%s for ann: %+v", ref, l)
 		}
 	}
-	equal(t, "the guess for an admin", LookUp(c.Catalog, admin(), &Query{Ref: "sercet"}).Guess, "secret")
-	equal(t, "the name is contested for an admin", LookUp(c.Catalog, admin(), &Query{Ref: "web"}).Contested, true)
+	equal(t, "the guess for an admin", c.Catalog.LookUp(admin(), &Query{Ref: "sercet"}).Guess, "secret")
+	equal(t, "the name is contested for an admin", c.Catalog.LookUp(admin(), &Query{Ref: "web"}).Contested, true)
 }
 
 // TestLookUpIsBounded checks that a tenant can't make the answer large with many tasks of one name, and can't push its
@@ -45,6 +45,6 @@ func TestLookUpIsBounded(t *testing.T) {
 	c.pass(time.Second)
 	c.launch("ann", "web", "late", 0)
 	c.pass(time.Second)
-	l := LookUp(c.Catalog, admin(), &Query{Ref: "web"})
+	l := c.Catalog.LookUp(admin(), &Query{Ref: "web"})
 	equal(t, "matches, total, contested", []any{len(l.Matches), l.Total, l.Contested}, []any{maxMatches, 3*maxMatches + 1, true})
 }

@@ -138,13 +138,13 @@ func (c *Catalog) record() {
 	}
 	p.cluster.Add(c.now, c.point())
 	c.recordAccounts()
-	recordServices(c)
-	recordCapacity(c)
+	c.recordServices()
+	c.recordCapacity()
 }
 
 // recordCapacity adds a sample to the history of the unreserved resources, and to the history of each role's reserved resources.
 // A role's history counts against the share of its top-level role.
-func recordCapacity(c *Catalog) {
+func (c *Catalog) recordCapacity() {
 	histories, shared := c.past.capacity, newTable(maxReservedRoles, maxReservedRoles)
 	ownerOf := func(role string) string {
 		top, _, _ := strings.Cut(role, "/")

@@ -80,7 +80,7 @@ func (c *Catalog) roles(s *Sight) []*role {
 		}
 	}
 	if c.lending {
-		addBorrowed(c, s, all)
+		c.addBorrowed(s, all)
 	}
 	delete(all, "")
 	total := loadOfAmounts(c.total(s))
@@ -96,7 +96,7 @@ func (c *Catalog) roles(s *Sight) []*role {
 
 // addBorrowed sets what the roles without a guarantee borrow. While any role lends, that is all that they use, except
 // for reserved and revocable resources.
-func addBorrowed(c *Catalog, s *Sight, roles map[string]*role) {
+func (c *Catalog) addBorrowed(s *Sight, roles map[string]*role) {
 	guaranteed := core.GuaranteedRoles(maps.Values(c.quotas))
 	count := func(a *account, used resources.Resources) {
 		if r := roles[a.role]; r != nil && s.seesAccount(a) && !guaranteed.Covers(a.role) {

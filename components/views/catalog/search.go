@@ -63,8 +63,8 @@ func (c *Catalog) Search(s *Sight, q *Query, o Outside) api.Search {
 	if len(q.Words) == 0 {
 		return out
 	}
-	all := slices.Concat(searchServices(s, q, o.Services), searchAgents(c, s, q), searchRoles(c, s, q), searchTasks(c, s, q),
-		searchFrameworks(c, s, q), searchVolumes(c, s, q, o.Volumes), searchMasters(s, q, o.Masters))
+	all := slices.Concat(searchServices(s, q, o.Services), c.searchAgents(s, q), c.searchRoles(s, q), c.searchTasks(s, q),
+		c.searchFrameworks(s, q), c.searchVolumes(s, q, o.Volumes), searchMasters(s, q, o.Masters))
 	slices.SortStableFunc(all, func(a, b ranked) int { return cmp.Compare(a.rank, b.rank) })
 	for _, r := range all {
 		out.Hits = append(out.Hits, r.Hit)
@@ -83,7 +83,7 @@ func searchServices(s *Sight, q *Query, all []Service) []ranked {
 	return f.hits(func(x *Service) api.Hit { return api.Hit{Ref: x.Ref, State: x.State, Detail: x.Team} })
 }
 
-func searchAgents(c *Catalog, s *Sight, q *Query) []ranked {
+func (c *Catalog) searchAgents(s *Sight, q *Query) []ranked {
 	f := newFinder(q, agentOrder(s).identify)
 	for _, a := range c.agents {
 		if a.matches(q) {
@@ -94,7 +94,7 @@ func searchAgents(c *Catalog, s *Sight, q *Query) []ranked {
 	return f.hits(func(a *agent) api.Hit { return api.Hit{Ref: a.ref(), State: string(a.state), Detail: a.src.Address} })
 }
 
-func searchRoles(c *Catalog, s *Sight, q *Query) []ranked {
+func (c *Catalog) searchRoles(s *Sight, q *Query) []ranked {
 	f := newFinder(q, func(r *role) identity { return identity{ID: r.name} })
 	for _, r := range c.roles(s) {
 		if name := strings.ToLower(r.name); q.matches(name) {
@@ -106,7 +106,7 @@ func searchRoles(c *Catalog, s *Sight, q *Query) []ranked {
 	})
 }
 
-func searchTasks(c *Catalog, s *Sight, q *Query) []ranked {
+func (c *Catalog) searchTasks(s *Sight, q *Query) []ranked {
 	f := newFinder(q, taskOrder.identify)
 	for t := range c.visibleTasks(s, &Query{}) {
 		if q.matches(t.name, t.id) {
@@ -118,7 +118,7 @@ func searchTasks(c *Catalog, s *Sight, q *Query) []ranked {
 	})
 }
 
-func searchFrameworks(c *Catalog, s *Sight, q *Query) []ranked {
+func (c *Catalog) searchFrameworks(s *Sight, q *Query) []ranked {
 	f := newFinder(q, frameworkOrder(s).identify)
 	for _, x := range c.frameworks {
 		if s.seesFramework(x) && !x.isBuiltIn() && x.matches(q) {
@@ -130,7 +130,7 @@ func searchFrameworks(c *Catalog, s *Sight, q *Query) []ranked {
 	})
 }
 
-func searchVolumes(c *Catalog, s *Sight, q *Query, ofProjects []api.Volume) []ranked {
+func (c *Catalog) searchVolumes(s *Sight, q *Query, ofProjects []api.Volume) []ranked {
 	f := newFinder(q, volumeOrder.identify)
 	for _, v := range c.volumes(s, ofProjects) {
 		if name := strings.ToLower(v.Name); q.matches(name) {

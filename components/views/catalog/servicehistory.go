@@ -27,7 +27,7 @@ func serviceLoad(t *task) load {
 }
 
 // recordServices adds a sample to the history of each service that has live tasks. The samples outlast those tasks.
-func recordServices(c *Catalog) {
+func (c *Catalog) recordServices() {
 	histories := c.past.services
 	maps.DeleteFunc(histories, func(_ serviceAccount, s *series.Series[load]) bool { return s.Due(c.now, series.Span) })
 	sums := map[serviceAccount]load{}
@@ -60,8 +60,8 @@ func recordServices(c *Catalog) {
 
 // serviceHistory returns the sums over the services that q selects, from their first sample on. If one of them has no history,
 // it returns only the present.
-func serviceHistory(c *Catalog, s *Sight, q *Query) (h api.History) {
-	x := newAxis(c, s)
+func (c *Catalog) serviceHistory(s *Sight, q *Query) (h api.History) {
+	x := c.newAxis(s)
 	sums, last := make([]load, len(x.times)), len(x.times)-1
 	complete := true
 	for key, history := range c.past.services {

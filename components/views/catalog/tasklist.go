@@ -105,17 +105,17 @@ func (t *task) passes(q *Query) bool {
 //
 // Errors: errs.Invalid.
 func (c *Catalog) Tasks(s *Sight, q *Query) (api.List[api.Task], error) {
-	return TasksWithRecords(c, s, q, nil)
+	return c.TasksWithRecords(s, q, nil)
 }
 
 // TasksWithRecords is like Tasks, and adds the tasks in records that the master has forgotten. s may see all records.
-func TasksWithRecords(c *Catalog, s *Sight, q *Query, records []*history.Record) (api.List[api.Task], error) {
+func (c *Catalog) TasksWithRecords(s *Sight, q *Query, records []*history.Record) (api.List[api.Task], error) {
 	type taskKey struct {
 		framework ids.FrameworkID
 		id        ids.TaskID
 	}
 	forgotten := make(map[taskKey]*task, len(records))
-	for _, t := range slices.Backward(tasksOfRecords(c, s, records)) { // the newest record of a task comes first, and wins
+	for _, t := range slices.Backward(c.tasksOfRecords(s, records)) { // the newest record of a task comes first, and wins
 		forgotten[taskKey{t.framework.key.id, t.src.ID}] = t
 	}
 	list, err := c.listTasks(s, q, func(yield func(*task) bool) {
@@ -129,12 +129,12 @@ func TasksWithRecords(c *Catalog, s *Sight, q *Query, records []*history.Record)
 		}
 		maps.Values(forgotten)(yield)
 	})
-	list.Incomplete = missingTasks(c)
+	list.Incomplete = c.missingTasks()
 	return list, err
 }
 
 // missingTasks returns why the master may not know all tasks, or "". It learns them from their agents.
-func missingTasks(c *Catalog) string {
+func (c *Catalog) missingTasks() string {
 	if n := c.agentStates[string(api.AgentReconnecting)]; n > 0 {
 		return shortage.NotReregistered(n) + ", and may have more tasks."
 	}
@@ -152,11 +152,11 @@ func missingTasks(c *Catalog) string {
 //
 // Errors: errs.Invalid.
 func (c *Catalog) ArchivedTasks(s *Sight, q *Query, records []*history.Record) (api.List[api.Task], error) {
-	return c.listTasks(s, q, slices.Values(tasksOfRecords(c, s, records)))
+	return c.listTasks(s, q, slices.Values(c.tasksOfRecords(s, records)))
 }
 
 // tasksOfRecords returns a row for each record, in their order.
-func tasksOfRecords(c *Catalog, s *Sight, records []*history.Record) []*task {
+func (c *Catalog) tasksOfRecords(s *Sight, records []*history.Record) []*task {
 	rows := make([]*task, len(records))
 	for i, r := range records {
 		rows[i] = taskOfRecord(r, c.now)
