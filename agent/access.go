@@ -14,7 +14,7 @@ import (
 
 	"mezzo/access"
 	"mezzo/access/guard"
-	"mezzo/access/keeper"
+	"mezzo/access/store"
 	"mezzo/access/token"
 	"mezzo/agent/volume/blobstore"
 	"mezzo/api/errs"
@@ -64,7 +64,7 @@ func blobServer(disk *diskWatch, d Deps, g *guard.Guard) http.Handler {
 }
 
 // mirrorDialer returns a dialer whose streams keep m up to date. It returns dial itself if m is nil.
-func mirrorDialer(dial dialer, m *keeper.Mirror, log *slog.Logger) dialer {
+func mirrorDialer(dial dialer, m *store.Mirror, log *slog.Logger) dialer {
 	if m == nil {
 		return dial
 	}
@@ -78,7 +78,7 @@ func mirrorDialer(dial dialer, m *keeper.Mirror, log *slog.Logger) dialer {
 // that a busy agent ends a removed login as promptly as an idle one.
 type mirroredStream struct {
 	stream
-	mirror *keeper.Mirror
+	mirror *store.Mirror
 	master string // the address at the other end
 	log    *slog.Logger
 }

@@ -24,8 +24,8 @@ import (
 
 	"mezzo/access/authority"
 	"mezzo/access/channel"
-	"mezzo/access/keeper"
 	"mezzo/access/site"
+	"mezzo/access/store"
 	"mezzo/agent/core"
 	"mezzo/agent/fetch"
 	"mezzo/agent/health"
@@ -124,7 +124,7 @@ type Deps struct {
 	// agent rejects such tokens.
 	TokenKeys func() []ed25519.PublicKey
 	// Mirror holds the masters' logins and rules. If it is nil, only the files in Config.Guard apply.
-	Mirror *keeper.Mirror
+	Mirror *store.Mirror
 	// Metrics returns further series for /metrics. It may be nil.
 	Metrics func(context.Context) []prom.Series
 	// ListenLocal opens the unix socket on which this machine's administrators use the API without a

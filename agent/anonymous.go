@@ -17,7 +17,7 @@ import (
 	"mezzo/api/services/spec"
 )
 
-// keptVolumes implements containerizer.VolumeKeeper for one launch of a replica.
+// keptVolumes implements containerizer.VolumeManager for one launch of a replica.
 type keptVolumes struct {
 	*containers
 	launch core.Launch
@@ -25,7 +25,7 @@ type keptVolumes struct {
 	passed *passage
 }
 
-// Prepare implements containerizer.VolumeKeeper.
+// Prepare implements containerizer.VolumeManager.
 func (k keptVolumes) Prepare(ctx context.Context, target string) (source string, err error) {
 	p, id := &k.launch.Plan, k.launch.Container
 	name := spec.AnonymousName(p.AnonymousPrefix, target)
@@ -46,7 +46,7 @@ func (k keptVolumes) Prepare(ctx context.Context, target string) (source string,
 	return source, k.slot.whileWaiting(ctx, func() error { return k.anonymous.Prepare(ctx, id, req) })
 }
 
-// Starting implements containerizer.VolumeKeeper.
+// Starting implements containerizer.VolumeManager.
 func (k keptVolumes) Starting(ctx context.Context) error {
 	return k.anonymous.Starting(ctx, k.launch.Container)
 }

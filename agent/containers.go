@@ -190,7 +190,7 @@ func (s *containers) start(ctx context.Context, e core.Launch) (containerizer.La
 		}
 	}
 	if p.AnonymousPrefix != "" {
-		p.Spec.Keeper = keptVolumes{s, e, slot, passed}
+		p.Spec.VolumeManager = keptVolumes{s, e, slot, passed}
 	}
 	ctx, done, err := s.disk.admit(ctx, e)
 	if err != nil {

@@ -29,9 +29,9 @@ type answers struct {
 	declined   resources.Quantities
 	declinedAt time.Time
 	// waitingSince is when the client first declined an offer after its last launch; zero if it has not.
-	waitingSince time.Time
-	launchedAt   time.Time // when the client last launched tasks
-	noGapsUntil  time.Time // the end of its refusal of gap offers. A launch and a REVIVE clear it.
+	waitingSince    time.Time
+	launchedAt      time.Time // when the client last launched tasks
+	noBackfillUntil time.Time // the end of its refusal of backfill offers. A launch and a REVIVE clear it.
 }
 
 // hasDeclined reports whether the client has recently declined an offer of at least q.

@@ -28,8 +28,8 @@ const (
 	// maxDoublings is how often Config.EarmarkFor is doubled for a client whose earmarks expire, because
 	// the tasks in its way run longer.
 	maxDoublings = 5
-	// restFactor times the duration of an earmark is how long its client has to wait for the next one.
-	restFactor = 3
+	// cooldownFactor times the duration of an earmark is how long its client has to wait for the next one.
+	cooldownFactor = 3
 	// agentsPerEarmark is the number of agents for which the cluster may have one earmark.
 	agentsPerEarmark = 4
 )
@@ -63,8 +63,8 @@ type earmarks struct {
 
 // backoff limits the earmarks of one client. A launch resets it.
 type backoff struct {
-	restUntil time.Time // the client gets no earmark before this time
-	doublings int       // how many of its earmarks have expired, at most maxDoublings
+	cooldownEnd time.Time // the client gets no earmark before this time
+	doublings   int       // how many of its earmarks have expired, at most maxDoublings
 }
 
 // withholds reports whether an earmark keeps the agent's unreserved resources from client c.
@@ -90,12 +90,12 @@ func (m *earmarks) addForOvertaken(now time.Time, launcher *client, filled *agen
 	for c := range m.a.sampleClients() {
 		// A client with a minimum of its own waits without ever declining.
 		waits := c.hasDeclined(now, nil) || c.minima != nil
-		if !waits || c == launcher || now.Before(c.restUntil) || c.compare(launcher, m.a.roleOrder) > 0 || m.has(c.framework) {
+		if !waits || c == launcher || now.Before(c.cooldownEnd) || c.compare(launcher, m.a.roleOrder) > 0 || m.has(c.framework) {
 			continue
 		}
 		e := m.best(now, c, overtaker{launcher.framework.ID, launcher.framework.Groups, launcher.role.path}, filled)
 		if e == nil {
-			c.restUntil = now.Add(m.a.cfg.MinRefuse) // not to search again at each launch
+			c.cooldownEnd = now.Add(m.a.cfg.MinRefuse) // not to search again at each launch
 			return
 		}
 		c.earmark, e.agent.earmark = e, e
@@ -174,15 +174,15 @@ func (m *earmarks) expire(now time.Time) {
 	}
 }
 
-// end removes an earmark, and makes its client rest.
+// end removes an earmark, and starts its client's cooldown.
 func (m *earmarks) end(at time.Time, e *earmark) {
-	e.client.restUntil = at.Add(restFactor * at.Sub(e.since))
+	e.client.cooldownEnd = at.Add(cooldownFactor * at.Sub(e.since))
 	e.client.earmark, e.agent.earmark = nil, nil
 	e.agent.skipVersion = 0 // makes the next cycle reconsider the agent
 	m.list = slices.DeleteFunc(m.list, func(o *earmark) bool { return o == e })
 }
 
-// cancel removes e, which may be nil, when its client or agent goes away. The client rests as if
+// cancel removes e, which may be nil, when its client or agent goes away. The client cools down as if
 // the earmark had run its full time, so that it gains nothing by suppressing and reviving.
 func (m *earmarks) cancel(e *earmark) {
 	if e != nil {

@@ -87,7 +87,7 @@ func (c *crowd) answer(t *rapid.T, o Offer) {
 
 // TestLargeTaskDoesNotStarve checks that a task of 4 CPUs starts within a bounded time, although a stream of
 // small tasks keeps the cluster full. Earmarks of 10, 20, 40 s and so on are each followed by three times as much
-// rest, so one outlasts the small tasks after at most 8 times their duration.
+// cooldown, so one outlasts the small tasks after at most 8 times their duration.
 func TestLargeTaskDoesNotStarve(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		if c := newCrowd(t, 10*time.Second); !c.run(t, 10*c.duration, 4000) {

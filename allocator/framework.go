@@ -163,7 +163,7 @@ func (a *Allocator) Suppress(id ids.FrameworkID, roles []string, on bool) error 
 	for _, c := range clients {
 		c.suppressed = on
 		if !on {
-			c.declined, c.noGapsUntil = nil, time.Time{}
+			c.declined, c.noBackfillUntil = nil, time.Time{}
 		}
 		a.updateActive(c)
 	}

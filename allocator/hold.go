@@ -27,7 +27,7 @@ type Holding struct {
 }
 
 // Holds yields the plan of the gang that has the turn, by agent.
-func (g *Gatherer) Holds() iter.Seq2[ids.AgentID, *Holding] {
+func (g *GangScheduler) Holds() iter.Seq2[ids.AgentID, *Holding] {
 	return func(yield func(ids.AgentID, *Holding) bool) {
 		for _, h := range g.plan.list {
 			if g.a.agents[h.agent.ID] == h.agent && !yield(h.agent.ID, h) { // a removed agent holds nothing
@@ -38,7 +38,7 @@ func (g *Gatherer) Holds() iter.Seq2[ids.AgentID, *Holding] {
 }
 
 // HoldOn returns the part of the plan on one agent, which may be zero.
-func (g *Gatherer) HoldOn(id ids.AgentID) Holding {
+func (g *GangScheduler) HoldOn(id ids.AgentID) Holding {
 	if h := g.plan.byAgent[g.a.agents[id]]; h != nil {
 		return *h
 	}
@@ -46,7 +46,7 @@ func (g *Gatherer) HoldOn(id ids.AgentID) Holding {
 }
 
 // take adds the free resources that the plan needs to the holds, as far as quotas allow.
-func (g *Gatherer) take() {
+func (g *GangScheduler) take() {
 	for _, h := range g.Holds() {
 		c, part := g.plan.framework.clients[h.Role], reclaim.Least(h.Need.Minus(h.Held), reclaim.Amount(h.agent.free))
 		if c != nil && len(part) > 0 {
@@ -58,7 +58,7 @@ func (g *Gatherer) take() {
 }
 
 // give allocates resources of an agent to a client, and returns them as an offer.
-func (g *Gatherer) give(ag *agent, c *client, res resources.Resources) Offer {
+func (g *GangScheduler) give(ag *agent, c *client, res resources.Resources) Offer {
 	o := Offer{Framework: c.framework.ID, Agent: ag.ID, Role: c.role.path, Resources: res.Allocated(c.role.path)}
 	g.a.allocate(ag, o.Framework, ag.allocations[o.Framework], o.Resources)
 	g.a.updateFree(ag)
@@ -66,7 +66,7 @@ func (g *Gatherer) give(ag *agent, c *client, res resources.Resources) Offer {
 }
 
 // free frees the holds, and returns their share of the cluster. If the turn ends, it also drops the plan.
-func (g *Gatherer) free(turnEnds bool) float64 {
+func (g *GangScheduler) free(turnEnds bool) float64 {
 	var sum resources.Quantities
 	for _, h := range g.Holds() {
 		f, held := g.plan.framework.ID, h.Held.Resources().Allocated(h.Role)
@@ -81,20 +81,20 @@ func (g *Gatherer) free(turnEnds bool) float64 {
 }
 
 // shareOf returns the dominant share of the cluster that an amount has.
-func (g *Gatherer) shareOf(amount resources.Quantities) (share float64) {
+func (g *GangScheduler) shareOf(amount resources.Quantities) (share float64) {
 	for _, q := range amount {
 		share = max(share, q.Amount.Float()/max(q.Amount, g.a.nonRevocable.Get(q.Name)).Float())
 	}
 	return share
 }
 
-// offerGaps runs a cycle over the holds, for the clients with CapGap.
-func (g *Gatherer) offerGaps(now time.Time) []Offer {
+// offerBackfill runs a cycle over the holds, for the clients with CapBackfill.
+func (g *GangScheduler) offerBackfill(now time.Time) []Offer {
 	a := g.a
-	var fillers bitset.Set
+	var backfillTasks bitset.Set
 	for index := range a.activeClients.Common(a.activeClients) {
-		if c := a.clients.All()[index]; c.framework.Caps&CapGap != 0 && !now.Before(c.noGapsUntil) {
-			fillers.Add(int32(index))
+		if c := a.clients.All()[index]; c.framework.Caps&CapBackfill != 0 && !now.Before(c.noBackfillUntil) {
+			backfillTasks.Add(int32(index))
 		}
 	}
 	var agents []ids.AgentID
@@ -103,18 +103,18 @@ func (g *Gatherer) offerGaps(now time.Time) []Offer {
 			agents = append(agents, id)
 		}
 	}
-	if len(agents) == 0 || fillers.IsEmpty() || g.Due() {
+	if len(agents) == 0 || backfillTasks.IsEmpty() || g.Due() {
 		return nil
 	}
 	g.Yield(now)
-	a.activeClients, fillers = fillers, a.activeClients
+	a.activeClients, backfillTasks = backfillTasks, a.activeClients
 	offers := a.Allocate(now, agents)
-	a.activeClients = fillers
+	a.activeClients = backfillTasks
 	for _, id := range agents {
 		a.agents[id].skipVersion = 0 // the cycle has not considered all clients
 	}
 	for i := range offers {
-		offers[i].Gap = gang.MaxGap
+		offers[i].Backfill = gang.MaxBackfill
 	}
 	g.take()
 	return offers

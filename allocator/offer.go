@@ -17,7 +17,7 @@ type Offer struct {
 	Requests  int                 // how many of the framework's pending requests (REQUEST call) the offer satisfies
 	Owner     string              // for a loan offer, the role whose guarantee it stands for; see Allocator.OfferLoan
 	Gang      string              // the ID of the gang that the offer is for, or ""
-	Gap       time.Duration       // for an offer of resources that a gang holds, the longest time limit of its tasks; else 0
+	Backfill  time.Duration       // for an offer of resources that a gang holds, the longest time limit of its tasks; else 0
 }
 
 // offer allocates part, a subset of ag.free, to client c and adds it to the cycle's offers. A client

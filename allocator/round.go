@@ -15,9 +15,9 @@ import (
 // The pause after a round is about ten times what the round has cost.
 const pausePerAgent, pausePerWork = 50 * time.Microsecond, 20 * time.Nanosecond
 
-// round is the state of one round. See gatherer.go for its steps.
+// round is the state of one round. See gangscheduler.go for its steps.
 type round struct {
-	*Gatherer
+	*GangScheduler
 	now time.Time
 	// agents lists the agents that are not on hold. sites[i] describes agents[i].
 	agents []*agent
@@ -28,13 +28,13 @@ type round struct {
 }
 
 // round runs a round, with a cycle over all agents.
-func (g *Gatherer) round(now time.Time) (offers []Offer) {
+func (g *GangScheduler) round(now time.Time) (offers []Offer) {
 	g.Yield(now)
 	g.Expire(now)
-	r := &round{Gatherer: g, now: now}
+	r := &round{GangScheduler: g, now: now}
 	before := g.a.work
 	g.Sort(now, g.clientOf, func(c, d *client) int { return c.compare(d, g.a.roleOrder) })
-	r.survey()
+	r.measureSites()
 	g.a.budget.begin(len(r.agents))
 	var fitting []*waiter
 	for _, w := range g.Order() {
@@ -58,7 +58,7 @@ func (g *Gatherer) round(now time.Time) (offers []Offer) {
 	}
 	work += g.a.work - before
 	g.nextRound = now.Add((time.Duration(len(r.agents))*pausePerAgent + time.Duration(work)*pausePerWork).Truncate(time.Millisecond))
-	return append(offers, g.offerGaps(now)...)
+	return append(offers, g.offerBackfill(now)...)
 }
 
 // charged returns step(w), and charges its work to the account of w.
@@ -68,15 +68,15 @@ func (r *round) charged(w *waiter, step func(*waiter) []Offer) []Offer {
 }
 
 // clientOf returns the client of w, or nil if its framework has left the role.
-func (g *Gatherer) clientOf(w *waiter) *client {
+func (g *GangScheduler) clientOf(w *waiter) *client {
 	if c := g.a.frameworks[w.Framework].clients[w.Role]; c != nil && c.subscribed {
 		return c
 	}
 	return nil
 }
 
-// survey fills in the sites and the ledger.
-func (r *round) survey() {
+// measureSites fills in the sites and the ledger.
+func (r *round) measureSites() {
 	r.lasting = r.a.ledger.Unused()
 	consume := func(role string, q resources.Quantities) {
 		for _, v := range q {
@@ -84,7 +84,7 @@ func (r *round) survey() {
 		}
 	}
 	for _, ag := range r.a.agentList {
-		endless, gaps := r.tasksOn(ag.ID)
+		endless, backfill := r.tasksOn(ag.ID)
 		r.a.work += (ag.Total.Len() + ag.allocated.Len()) * clientWork
 		for item := range ag.Total.Add(endless.Unreserved()).All() {
 			if role := cmp.Or(item.ReservedTo(), item.AllocatedTo()); role != "" && underQuota(&item) && !ag.lost {
@@ -94,7 +94,7 @@ func (r *round) survey() {
 		if len(ag.holds) == 0 {
 			total, free := reclaim.Amount(ag.Total), reclaim.Amount(ag.free)
 			site := gang.Site{Room: total.Minus(reclaim.Amount(endless)), Free: free, Planned: r.HoldOn(ag.ID).ranks}
-			site.Soon = total.Add(gaps).Minus(reclaim.Amount(ag.allocated))
+			site.Soon = total.Add(backfill).Minus(reclaim.Amount(ag.allocated))
 			r.agents, r.sites = append(r.agents, ag), append(r.sites, site)
 			for _, v := range site.Room {
 				r.room.Add(r.lasting.Names.Of(v.Name), v.Amount)
@@ -112,7 +112,7 @@ func (r *round) measureFree() {
 }
 
 // allows reports whether gang w may use an agent.
-func (g *Gatherer) allows(w *waiter, ag *agent) bool {
+func (g *GangScheduler) allows(w *waiter, ag *agent) bool {
 	g.a.work += partWork
 	return (len(w.Agents) == 0 || w.Agents[ag.ID]) && ag.relevantCaps&^w.Client.framework.Caps&(CapGPU|CapRegion) == 0 &&
 		g.a.surelyAllows(ag, w.Client)
@@ -192,7 +192,7 @@ func (r *round) gather(w *waiter) []Offer {
 }
 
 // restrict returns a copy of the agents' sites, without room on those that w may not use.
-func (g *Gatherer) restrict(w *waiter, agents []*agent, sites []gang.Site) []gang.Site {
+func (g *GangScheduler) restrict(w *waiter, agents []*agent, sites []gang.Site) []gang.Site {
 	sites = slices.Clone(sites)
 	for i, ag := range agents {
 		if !g.allows(w, ag) {
@@ -217,7 +217,7 @@ func (r *round) offerIfFree(w *waiter) []Offer {
 }
 
 // offer returns the offers for w: on each agent its ranks, and its share of the free ports.
-func (g *Gatherer) offer(w *waiter, agents []*agent, ranks []int, owner string) (offers []Offer) {
+func (g *GangScheduler) offer(w *waiter, agents []*agent, ranks []int, owner string) (offers []Offer) {
 	for i, ag := range agents {
 		if ranks[i] > 0 {
 			ports := ag.free.Unreserved().NonRevocable().Filter(func(item resources.Resource) bool { return item.Kind() != resources.KindScalar })
@@ -233,8 +233,8 @@ func (g *Gatherer) offer(w *waiter, agents []*agent, ranks []int, owner string) 
 }
 
 // OfferLoan returns loan offers for the first gang of an owner that fits into what the owner lacks.
-// It tries only a few gangs, because each costs a search through all agents. A rest does not delay the owner's guarantee.
-func (g *Gatherer) OfferLoan(now time.Time, o *reclaim.Owner, views []reclaim.Agent) []Offer {
+// It tries only a few gangs, because each costs a search through all agents. A cooldown does not delay the owner's guarantee.
+func (g *GangScheduler) OfferLoan(now time.Time, o *reclaim.Owner, views []reclaim.Agent) []Offer {
 	const maxTries = 4
 	tries := 0
 	for _, w := range g.Order() {

@@ -17,7 +17,7 @@ const (
 	CapRefined                    // RESERVATION_REFINEMENT: reservations within reservations
 	CapGPU                        // GPU_RESOURCES: agents with GPUs
 	CapRegion                     // REGION_AWARE: agents in other regions than the master
-	CapGap                        // GAP_OFFERS: resources that a gang has gathered
+	CapBackfill                   // GAP_OFFERS: resources that a gang has gathered
 )
 
 // Set adds bit to the set if on is true.

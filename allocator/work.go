@@ -49,7 +49,7 @@ func offerSize(ag *agent, f ids.FrameworkID) int {
 	return minOfferSize + ag.Total.Len() + ag.allocations[f].Len()
 }
 
-// account returns the key of a framework for limits and rests.
+// account returns the key of a framework for limits and cooldowns.
 func (f *framework) account() string { return cmp.Or(f.Account, " "+string(f.ID)) }
 
 // SizeOf returns the present size of an offer of a known agent to a known framework, and the account that pays for it.

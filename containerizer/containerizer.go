@@ -136,7 +136,7 @@ type Containerizer struct {
 	hostIDs   *hostids.Table  // IDs of containers' users on the host; nil: no user namespaces
 	etc       *etcfiles.Store // the containers' own files in /etc
 	networks                  // the containers' network namespaces
-	surveys   *surveys        // what is known about the files of images
+	scanCache *scanCache      // what is known about the files of images
 	uploads   *images.Masters // Deps.Uploads
 	bundles   bundleStore     // the unpacked bundles that containers mount
 	seeding   *lanes.Lanes    // lets one launch at a time fill a volume, by its path
@@ -185,7 +185,7 @@ func newContainerizer(cfg Config, d Deps, e engine) *Containerizer {
 	c := &Containerizer{
 		cfg: cfg, engine: e, isolators: d.Isolators, marks: cfg.marks(), hidden: append([]string{cfg.StateDir}, cfg.Hidden...),
 		log: d.Log.With("component", "containerizer"), progress: d.Progress,
-		etc: etcfiles.New(filepath.Join(cfg.StateDir, etcDir), "/etc"), surveys: newSurveys(), seeding: lanes.New(1),
+		etc: etcfiles.New(filepath.Join(cfg.StateDir, etcDir), "/etc"), scanCache: newScanCache(), seeding: lanes.New(1),
 		uploads: d.Uploads, writable: d.NewWritable,
 	}
 	c.networks.store = tasknet.New(cfg.networksDir(), d.Networks, c.log)

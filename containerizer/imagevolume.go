@@ -17,20 +17,21 @@ import (
 )
 
 // Each VOLUME of an image becomes a copy of the image's directory, which is writable also if the root is
-// not, and is removed with the container unless the Spec has a Keeper. A VOLUME at or below one of the task's own mounts is left out.
+// not, and is removed with the container unless the Spec has a VolumeManager. A VOLUME at or below one of the task's own mounts
+// is left out.
 // Docker mounts it over that part of the task's volume, and the data written there is lost.
 
-// VolumeKeeper keeps the anonymous volumes of a container beyond its end. A launch that is retried calls it again.
-type VolumeKeeper interface {
+// VolumeManager keeps the anonymous volumes of a container beyond its end. A launch that is retried calls it again.
+type VolumeManager interface {
 	// Prepare returns the source for the volume at a mount point. The launch creates the source if it is missing.
 	Prepare(ctx context.Context, target string) (source string, err error)
 	// Starting is called when the volumes have their first files and mount points, before the command starts.
 	Starting(ctx context.Context) error
 }
 
-// withKeptVolumes returns a copy of s in which its Keeper has chosen the sources of the anonymous volumes.
+// withKeptVolumes returns a copy of s in which its VolumeManager has chosen the sources of the anonymous volumes.
 func withKeptVolumes(ctx context.Context, s *Spec) (_ *Spec, err error) {
-	if s.Keeper == nil {
+	if s.VolumeManager == nil {
 		return s, nil
 	}
 	kept := *s
@@ -38,7 +39,7 @@ func withKeptVolumes(ctx context.Context, s *Spec) (_ *Spec, err error) {
 	for i := range kept.Mounts {
 		if m := &kept.Mounts[i]; m.Anonymous {
 			m.CreateSource = true
-			if m.Source, err = s.Keeper.Prepare(ctx, m.Target); err != nil {
+			if m.Source, err = s.VolumeManager.Prepare(ctx, m.Target); err != nil {
 				return nil, err
 			}
 		}

@@ -288,7 +288,7 @@ type launchBase struct {
 	img      images.Image         // empty without an image
 	config   *ocispec.ImageConfig // never nil
 	root     rootfs
-	found    survey
+	found    imageScan
 	acct     account
 	user     string             // the name of acct, as in Launched
 	accounts speccheck.Accounts // empty if the grant does not depend on them
@@ -313,7 +313,7 @@ func (c *Containerizer) prepareBase(ctx context.Context, s *Spec) (*launchBase, 
 			return nil, err
 		}
 	}
-	found, err := c.surveys.get(ctx, img.ChainID, root)
+	found, err := c.scanCache.get(ctx, img.ChainID, root)
 	if err != nil {
 		return nil, err
 	}
@@ -419,8 +419,8 @@ func (c *Containerizer) createAndStart(ctx context.Context, ctr createRequest, s
 			return 0, err
 		}
 	}
-	if s.Keeper != nil {
-		if err := s.Keeper.Starting(ctx); err != nil {
+	if s.VolumeManager != nil {
+		if err := s.VolumeManager.Starting(ctx); err != nil {
 			return 0, err
 		}
 	}

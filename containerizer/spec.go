@@ -97,9 +97,9 @@ type Spec struct {
 	// BeforeStart, if not nil, is called when the container's first process exists, and before it runs the command.
 	BeforeStart func(ctx context.Context, pid uint32) error `json:"-"`
 
-	// Keeper, if not nil, has the data of the image's VOLUMEs and of the mounts with Anonymous. Otherwise that is removed
+	// VolumeManager, if not nil, has the data of the image's VOLUMEs and of the mounts with Anonymous. Otherwise that is removed
 	// with the container.
-	Keeper VolumeKeeper `json:"-"`
+	VolumeManager VolumeManager `json:"-"`
 
 	// StopSignal is sent to the main process in place of SIGTERM. 0: the image's, or SIGTERM.
 	StopSignal int
@@ -139,7 +139,7 @@ type Mount struct {
 	// the container's user. CopyFromImage also fills an existing source if that is empty.
 	CreateSource  bool
 	CopyFromImage bool
-	// Anonymous lets Spec.Keeper choose the source, if there is one.
+	// Anonymous lets Spec.VolumeManager choose the source, if there is one.
 	Anonymous bool
 
 	// Share, if not nil, is the NFS export or shared path to mount. Source is empty.

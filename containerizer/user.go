@@ -17,7 +17,7 @@ type account struct {
 	home string
 }
 
-// The bounds of an account, which the spec of each container and the cache of surveys keep.
+// The bounds of an account, which the spec of each container and the cache of scans keep.
 const (
 	maxGroups    = 1024
 	maxHomeBytes = 4 << 10

@@ -43,17 +43,17 @@ type proof struct {
 	store     *Store
 	ref       Ref
 	anonymous bool // anyone could make this pull
-	witness   *witness
-	fetcher   remotes.Fetcher // downloads from the repository, in view of the witness
+	verifier  *digestVerifier
+	fetcher   remotes.Fetcher // downloads from the repository, in view of the verifier
 }
 
 // prove checks that the registry behind r has all of the image that r has resolved and pulled.
-func (s *Store) prove(ctx context.Context, job pullJob, r *witnessedResolver) error {
+func (s *Store) prove(ctx context.Context, job pullJob, r *verifyingResolver) error {
 	fetcher, err := r.Fetcher(ctx, job.ref.name)
 	if err != nil {
 		return err
 	}
-	p := &proof{store: s, ref: job.ref, anonymous: !job.private(), witness: r.witness, fetcher: fetcher}
+	p := &proof{store: s, ref: job.ref, anonymous: !job.private(), verifier: r.verifier, fetcher: fetcher}
 	manifest, err := ctdimages.Manifest(ctx, p, r.target, s.platform) // as Store.read selects it
 	if err != nil {
 		return err
@@ -102,7 +102,7 @@ func (p *proof) checkBlob(ctx context.Context, desc ocispec.Descriptor) (content
 		return info, err
 	}
 	label := sourceLabel(p.ref)
-	if _, delivered := p.witness.received(desc.Digest); !delivered {
+	if _, delivered := p.verifier.received(desc.Digest); !delivered {
 		if info.Labels[label] != "" {
 			return info, nil
 		}
@@ -116,11 +116,11 @@ func (p *proof) checkBlob(ctx context.Context, desc ocispec.Descriptor) (content
 	return info, p.store.markBlob(ctx, info, label)
 }
 
-// download lets the witness see the rest of a stored blob, which has this many bytes.
+// download lets the verifier see the rest of a stored blob, which has this many bytes.
 func (p *proof) download(ctx context.Context, desc ocispec.Descriptor, size int64) error {
 	desc.Size = size
-	p.witness.note(desc, 0, desc.Data) // a manifest may contain a small blob
-	offset, complete := p.witness.received(desc.Digest)
+	p.verifier.note(desc, 0, desc.Data) // a manifest may contain a small blob
+	offset, complete := p.verifier.received(desc.Digest)
 	if complete {
 		return nil
 	}
@@ -137,7 +137,7 @@ func (p *proof) download(ctx context.Context, desc ocispec.Descriptor, size int6
 	if _, err := io.Copy(io.Discard, io.LimitReader(body, size)); err != nil {
 		return err
 	}
-	if _, complete := p.witness.received(desc.Digest); !complete {
+	if _, complete := p.verifier.received(desc.Digest); !complete {
 		return fmt.Errorf("the received data does not match its digest %s: %w", desc.Digest, errs.Corrupt)
 	}
 	return nil

@@ -27,11 +27,11 @@ const (
 
 // pullJob is one pull of an image.
 type pullJob struct {
-	ref     Ref
-	creds   Credentials
-	masters docker.RegistryHosts // where an uploaded image is; nil for others
-	once    bool                 // don't retry if a server fails, because the caller has a copy to fall back on
-	witness *witness             // sees the downloads of all attempts; set by pull
+	ref      Ref
+	creds    Credentials
+	masters  docker.RegistryHosts // where an uploaded image is; nil for others
+	once     bool                 // don't retry if a server fails, because the caller has a copy to fall back on
+	verifier *digestVerifier      // sees the downloads of all attempts; set by pull
 }
 
 // private reports whether other tenants might be unable to pull the image.
@@ -41,7 +41,7 @@ func (j pullJob) private() bool { return len(j.creds) > 0 || j.ref.isUpload() }
 // digest, pull retries once.
 func (s *Store) pull(ctx context.Context, job pullJob, report func(Progress)) (img Image, err error) {
 	ref := job.ref
-	job.witness = &witness{}
+	job.verifier = &digestVerifier{}
 	s.log.Info("image pull started", "image", ref.name)
 	// The lease protects the downloads from containerd's garbage collector until the image refers to
 	// them. So each attempt continues where the last one ended.
@@ -145,7 +145,7 @@ func (s *Store) pullOnce(
 
 	metadata, forget := s.limitMetadata()
 	defer forget()
-	resolver := &witnessedResolver{ResolverWithOptions: requests.resolver(hosts), witness: job.witness}
+	resolver := &verifyingResolver{ResolverWithOptions: requests.resolver(hosts), verifier: job.verifier}
 	pulled, err := s.client.Pull(ctx, job.ref.name,
 		containerd.WithResolver(resolver),
 		containerd.WithPlatformMatcher(s.platform),

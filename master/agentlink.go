@@ -83,7 +83,7 @@ func (s *agentLink) read(
 		return err
 	}
 	ctx := stream.Context()
-	feed.start(ctx, s.m.deps.Keeper, hello)
+	feed.start(ctx, s.m.deps.AccessStore, hello)
 	err = l.Attach(core.AgentHello{Conn: conn, IP: peerIP(ctx), Machine: machineOf(ctx).ID, Hello: hello}, out)
 	for err == nil {
 		var m *link.FromAgent

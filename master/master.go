@@ -20,8 +20,8 @@ import (
 	"mezzo/access/channel"
 	"mezzo/access/enroll"
 	"mezzo/access/guard"
-	"mezzo/access/keeper"
 	"mezzo/access/openid"
+	"mezzo/access/store"
 	"mezzo/api/bounds"
 	"mezzo/api/ledger"
 	"mezzo/api/link"
@@ -40,17 +40,17 @@ import (
 
 // Deps holds the dependencies that the calling program provides to a master. Only Log is required.
 type Deps struct {
-	Log       *slog.Logger          // the master's log
-	LogLevel  *loglevel.Level       // the level of Log; nil: clients can't change it
-	LogFile   string                // the file of Log, which clients may read; empty: none
-	Audit     *slog.Logger          // gets a line for each change and each denied request; nil: use Log
-	Contender Contender             // decides when this master leads; nil: the master always leads, and saves nothing
-	Replica   replica.ReplicaServer // this master's replica of the log; nil: none
-	State     StateServer           // serves variables in the log to other programs; nil: none
-	Channel   channel.Config        // which connections the port accepts; zero: all, without TLS
-	Registrar *enroll.Registrar     // lets machines join the cluster; nil: they need no certificate
-	Keeper    *keeper.Keeper        // holds the cluster's logins and rules; nil: only the files in Config.Guard apply
-	OpenID    *openid.Provider      // checks the ID tokens of single sign-on; nil: there is none
+	Log         *slog.Logger          // the master's log
+	LogLevel    *loglevel.Level       // the level of Log; nil: clients can't change it
+	LogFile     string                // the file of Log, which clients may read; empty: none
+	Audit       *slog.Logger          // gets a line for each change and each denied request; nil: use Log
+	Contender   Contender             // decides when this master leads; nil: the master always leads, and saves nothing
+	Replica     replica.ReplicaServer // this master's replica of the log; nil: none
+	State       StateServer           // serves variables in the log to other programs; nil: none
+	Channel     channel.Config        // which connections the port accepts; zero: all, without TLS
+	Registrar   *enroll.Registrar     // lets machines join the cluster; nil: they need no certificate
+	AccessStore *store.Store          // holds the cluster's logins and rules; nil: only the files in Config.Guard apply
+	OpenID      *openid.Provider      // checks the ID tokens of single sign-on; nil: there is none
 	// AllowUncertifiedMachines admits agents and masters without a certificate, even if Channel enables TLS.
 	AllowUncertifiedMachines bool
 	// SealKey is the key that encrypts task secrets in the replicated log. All masters must use the
@@ -119,9 +119,9 @@ func New(cfg Config, d Deps) (*Master, error) {
 		d.Audit = d.Log.With("component", "audit")
 	}
 	guardCfg, guardDeps := cfg.guardConfig(), guard.Deps{Log: d.Log, Audit: d.Audit, Token: httpapi.TokenVerifier(d.Registrar)}
-	if d.Keeper != nil {
+	if d.AccessStore != nil {
 		guardCfg.FilesImported = true
-		guardDeps.Cluster = d.Keeper
+		guardDeps.Cluster = d.AccessStore
 	}
 	httpGuard, err := guard.New(guardCfg, guardDeps)
 	if err != nil {
@@ -142,7 +142,7 @@ func New(cfg Config, d Deps) (*Master, error) {
 		firstTerm:      make(chan struct{}),
 		stuckTimeout:   stuckTimeout,
 		guard:          httpGuard,
-		ledger:         ledger.New(cfg.accountLimits(d.Keeper != nil)),
+		ledger:         ledger.New(cfg.accountLimits(d.AccessStore != nil)),
 		separateAudit:  separateAudit,
 	}
 	m.advertised = m.advertisedAddr.String()
@@ -192,8 +192,8 @@ func (m *Master) newAPI(current func() httpapi.Loop) (*httpapi.Server, error) {
 		Cluster: c.Cluster, Warning: c.Warning, Roles: c.Roles, Rates: c.RateLimits,
 	}, httpapi.Deps{
 		Loop: current, Election: m.contender, Guard: m.guard, Ledger: m.ledger, Log: m.log, LogLevel: d.LogLevel, LogFile: d.LogFile,
-		Keeper: d.Keeper, Registrar: d.Registrar, OpenID: d.OpenID, SealKey: d.SealKey, Flags: d.Flags, Version: d.Version, Routes: d.Routes,
-		Page: d.Page, Identity: d.Identity, Standbys: d.Channel.Standbys.Count, Metrics: d.Metrics,
+		AccessStore: d.AccessStore, Registrar: d.Registrar, OpenID: d.OpenID, SealKey: d.SealKey, Flags: d.Flags, Version: d.Version,
+		Routes: d.Routes, Page: d.Page, Identity: d.Identity, Standbys: d.Channel.Standbys.Count, Metrics: d.Metrics,
 	})
 }
 

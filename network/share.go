@@ -39,45 +39,45 @@ func (n *Network) keepSharing(ctx context.Context) {
 		flows, size := datapath.FlowTable()
 		size = cmp.Or(n.cfg.MaxFlows, size)
 		full = nil
-		var census *wiring.Census
+		var counts *wiring.FlowCounts
 		if size > 0 && flows > size/2 {
-			census = n.takeCensus()
+			counts = n.countFlows()
 		}
-		if census != nil {
-			full = census.Full(size)
+		if counts != nil {
+			full = counts.Full(size)
 		}
 		for share := range full {
 			if !before[share] {
 				n.log.Warn("an account has used up its tracked connections, and gets no new ones; net.netfilter.nf_conntrack_max sets the total",
-					"account", share.Account, "through_published_ports", share.Visitors, "connections", census.Flows[share], "total", size)
+					"account", share.Account, "through_published_ports", share.Visitors, "connections", counts.Flows[share], "total", size)
 			}
 		}
-		if sweep := census != nil && census.Orphans > wiring.SmallShare(size); sweep || len(full)+len(before) > 0 {
+		if sweep := counts != nil && counts.Orphans > wiring.SmallShare(size); sweep || len(full)+len(before) > 0 {
 			n.setFull(full, sweep)
 		}
 		pause = max(n.cfg.Period/5, time.Since(began))
 	}
 }
 
-// takeCensus counts all flows of the machine. It returns nil if the network is not started, or if that fails.
-func (n *Network) takeCensus() (census *wiring.Census) {
+// countFlows counts all flows of the machine. It returns nil if the network is not started, or if that fails.
+func (n *Network) countFlows() (counts *wiring.FlowCounts) {
 	n.mu.Lock()
 	if n.kernel != nil {
-		census = n.plan.NewCensus()
+		counts = n.plan.NewFlowCounts()
 	}
 	n.mu.Unlock()
-	if census == nil {
+	if counts == nil {
 		return nil
 	}
 	err := datapath.DeleteFlows(func(f wiring.Flow) bool {
-		census.Add(f)
+		counts.Add(f)
 		return false
 	})
 	if err != nil {
 		n.log.Debug("counting the tracked connections failed", "err", err)
 		return nil
 	}
-	return census
+	return counts
 }
 
 // setFull tells the kernel which shares are used up. With sweep, it also deletes the flows of tasks that have ended, which
@@ -91,6 +91,6 @@ func (n *Network) setFull(full map[wiring.Share]bool, sweep bool) {
 	n.plan.SetFull(full)
 	_ = n.commit() // an error is one of the problems
 	if sweep {
-		_ = n.kernel.addresses.sweep() // the next census tries again
+		_ = n.kernel.addresses.sweep() // the next count tries again
 	}
 }

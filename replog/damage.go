@@ -19,9 +19,9 @@ const (
 )
 
 const (
-	// witnessInterval is the time between two syncs of the WAL's witness. After a power failure, damage
+	// markInterval is the time between two syncs of the WAL's durable mark. After a power failure, damage
 	// to the writes of this last period can't be told from a torn write.
-	witnessInterval = time.Second
+	markInterval = time.Second
 	// tornShown is how long Status shows tornProblem.
 	tornShown = 10 * time.Minute
 )

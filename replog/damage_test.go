@@ -154,20 +154,20 @@ func TestLostFileRefused(t *testing.T) {
 	}
 }
 
-// TestTornWriteIsNoDoubt checks that a replica warns of a bad write beyond its witness, and leads without
-// reporting a loss. The witness is behind, as after a power failure.
+// TestTornWriteIsNoDoubt checks that a replica warns of a bad write beyond its durable mark, and leads without
+// reporting a loss. The durable mark is behind, as after a power failure.
 func TestTornWriteIsNoDoubt(t *testing.T) {
 	t.Parallel()
 	e := newEnsemble(t, 1, Config{SegmentBytes: 1 << 20})
-	witness, segment := filepath.Join(e.nodes[0].dir, "witness"), filepath.Join(e.nodes[0].dir, "0000000000000001.seg")
+	durableMark, segment := filepath.Join(e.nodes[0].dir, "witness"), filepath.Join(e.nodes[0].dir, "0000000000000001.seg")
 	_, term := e.elect()
-	old, witnessErr := os.ReadFile(witness)
+	old, markErr := os.ReadFile(durableMark)
 	appendAll(t, term, "a")
 	appendAll(t, term, "half-written")
 	e.stop(0)
 	data, segmentErr := os.ReadFile(segment)
 	clear(data[strings.Index(string(data), "-written"):])
-	if err := errors.Join(witnessErr, segmentErr, os.WriteFile(witness, old, 0o600), os.WriteFile(segment, data, 0o600)); err != nil {
+	if err := errors.Join(markErr, segmentErr, os.WriteFile(durableMark, old, 0o600), os.WriteFile(segment, data, 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	e.start(0)

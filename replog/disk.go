@@ -52,7 +52,7 @@ func parseState(b []byte) (paxos.State, error) {
 }
 
 // StateOf returns the replica's state from the result of scanning its WAL, or the zero State if
-// none was saved yet. Doubt is not part of the state record: the WAL's witness keeps it, along with a
+// none was saved yet. Doubt is not part of the state record: the WAL's durable mark keeps it, along with a
 // second copy of the promise.
 func StateOf(r *wal.Report) (paxos.State, error) {
 	record, ok := r.State[kindState]

@@ -89,8 +89,8 @@ func (lp *loop) run(ctx context.Context) {
 	defer cancel()
 	ticker := time.NewTicker(lp.log.cfg.Tick)
 	defer ticker.Stop()
-	witness := time.NewTicker(witnessInterval)
-	defer witness.Stop()
+	durableMark := time.NewTicker(markInterval)
+	defer durableMark.Stop()
 	// Connect to the peers now: during an election, a new connection would wait behind those of all agents.
 	for _, m := range lp.core.State().Members.Members {
 		if m.Addr != lp.log.cfg.Addr && m.Addr != paxos.UnknownAddr {
@@ -114,8 +114,8 @@ func (lp *loop) run(ctx context.Context) {
 			lp.handleSaved()
 		case <-ticker.C:
 			lp.retry() // resumes saving after the disk was full
-		case <-witness.C:
-			_ = lp.log.wal.SyncWitness() // the WAL reports a failure by Deps.Fatal
+		case <-durableMark.C:
+			_ = lp.log.wal.SyncDurableMark() // the WAL reports a failure by Deps.Fatal
 		case <-ctx.Done():
 			lp.shutdown(sendCtx)
 			return

@@ -1,5 +1,5 @@
 // Package directory defines the cluster's logins, teams and rules as one versioned State, and the changes
-// that commands and the masters' files make to it. It is pure; package keeper stores the State in
+// that commands and the masters' files make to it. It is pure; package store saves the State in
 // the replicated log and spreads it.
 //
 // Every principal has a generation: the version of the State in which its login last changed. A token

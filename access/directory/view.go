@@ -16,18 +16,18 @@ const Permanent = math.MaxUint64
 // View is what a server needs of a State to check tokens, certificates and rules. It has no hashes.
 // It is immutable.
 type View struct {
-	Version   uint64              `json:"version"`
-	Accounts  map[string]Standing `json:"accounts,omitempty"`
-	Orders    []access.Order      `json:"orders,omitempty"`
-	Teams     []string            `json:"teams,omitempty"` // as in State
-	FileRules string              `json:"file_rules,omitempty"`
-	Ended     map[string]int64    `json:"ended_sessions,omitempty"`
+	Version   uint64                   `json:"version"`
+	Accounts  map[string]PublicAccount `json:"accounts,omitempty"`
+	Orders    []access.Order           `json:"orders,omitempty"`
+	Teams     []string                 `json:"teams,omitempty"` // as in State
+	FileRules string                   `json:"file_rules,omitempty"`
+	Ended     map[string]int64         `json:"ended_sessions,omitempty"`
 
 	orders, file *access.Rules // Orders and FileRules, parsed; file is nil if there is none
 }
 
-// Standing is the public part of an Account.
-type Standing struct {
+// PublicAccount is the public part of an Account.
+type PublicAccount struct {
 	Generation  uint64       `json:"generation,omitempty"`
 	Level       access.Level `json:"access,omitempty"`
 	Certificate bool         `json:"certificate,omitempty"`
@@ -39,14 +39,14 @@ type Standing struct {
 //
 // Errors: errs.Invalid if this release can't read the rules.
 func (s *State) View() (*View, error) {
-	v := &View{Version: s.Version, Accounts: make(map[string]Standing, len(s.Accounts)), Orders: s.Orders, FileRules: s.fileRules()}
+	v := &View{Version: s.Version, Accounts: make(map[string]PublicAccount, len(s.Accounts)), Orders: s.Orders, FileRules: s.fileRules()}
 	v.Ended, v.Teams = s.Ended, s.Teams
 	for name, a := range s.Accounts {
-		standing := Standing{Generation: a.Generation, Locked: a.Locked, Teams: a.Teams}
+		account := PublicAccount{Generation: a.Generation, Locked: a.Locked, Teams: a.Teams}
 		if a.Login != nil {
-			standing.Level, standing.Certificate = a.Login.Level, a.Login.Certificate
+			account.Level, account.Certificate = a.Login.Level, a.Login.Certificate
 		}
-		v.Accounts[name] = standing
+		v.Accounts[name] = account
 	}
 	return v, v.parseRules()
 }

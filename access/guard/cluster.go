@@ -9,7 +9,7 @@ import (
 	"mezzo/access/password"
 )
 
-// Cluster provides the logins and rules that all machines of a cluster share. Package keeper implements it.
+// Cluster provides the logins and rules that all machines of a cluster share. Package store implements it.
 type Cluster interface {
 	// View returns the current logins and rules. It is never nil.
 	View() *directory.View

@@ -33,7 +33,7 @@ type Shape struct {
 // Site describes the resources that a gang could use on one agent.
 type Site struct {
 	Room    resources.Quantities // the amount that is free once only endless tasks remain
-	Soon    resources.Quantities // the amount that is free, or taken only by gap offers and their tasks
+	Soon    resources.Quantities // the amount that is free, or taken only by backfill offers and their tasks
 	Free    resources.Quantities
 	Planned int // its ranks in the previous plan
 }

@@ -55,7 +55,7 @@ type Waiter[C comparable] struct {
 	Client    C    // as of the last Sort; zero if the framework had left the role
 	Done      bool // it was offered or withdrawn
 
-	account     string        // its framework's key for limits and rests
+	account     string        // its framework's key for limits and cooldowns
 	since       time.Time     // when it was requested, or its framework's last turn ended
 	patience    time.Duration // the length of its next turn
 	behindUntil time.Time     // until then all other gangs go first, because its last turn expired
@@ -76,13 +76,13 @@ type Queue[C comparable] struct {
 	lists map[ids.FrameworkID][]*Waiter[C] // in the order of preference; no list is empty
 	order []*Waiter[C]                     // as of the last Sort, the most entitled first
 	turn  *turn[C]                         // nil if no gang gathers
-	// rests has the time before which an account gets no turn. Expire removes an entry once it is firstTurn in the past.
-	rests map[string]time.Time
+	// cooldowns has the time before which an account gets no turn. Expire removes an entry once it is firstTurn in the past.
+	cooldowns map[string]time.Time
 }
 
 // NewQueue returns an empty queue. See Queue.free for the function.
 func NewQueue[C comparable](free func(turnEnds bool) float64) *Queue[C] {
-	return &Queue[C]{free: free, lists: map[ids.FrameworkID][]*Waiter[C]{}, rests: map[string]time.Time{}}
+	return &Queue[C]{free: free, lists: map[ids.FrameworkID][]*Waiter[C]{}, cooldowns: map[string]time.Time{}}
 }
 
 // IsEmpty reports whether no framework lists a gang.

@@ -12,14 +12,14 @@ import (
 // Holds are idle, and a gang may wait for a task that never ends, or never use its offers. So turns are limited:
 //
 //   - A turn expires after firstTurn. The gang's next one is twice as long, so that some turn eventually outlasts the tasks in its way.
-//   - After any turn the account rests: restFactor times as long as the turn has kept the whole cluster idle. Half of the
+//   - After any turn the account cools down: cooldownFactor times as long as the turn has kept the whole cluster idle. Half of the
 //     cluster for two minutes costs three minutes. One account thus wastes at most a quarter of the cluster.
 //   - A gang whose turn has expired goes behind all others, for as long as that turn lasted.
 const (
-	firstTurn  = 5 * time.Minute
-	restFactor = 3
-	// MaxGap is the longest time limit of a task in a gap. A turn does not expire while it waits only for such tasks.
-	MaxGap = 5 * time.Minute
+	firstTurn      = 5 * time.Minute
+	cooldownFactor = 3
+	// MaxBackfill is the longest time limit of a backfill task. A turn does not expire while it waits only for such tasks.
+	MaxBackfill = 5 * time.Minute
 	// AnswerTime is how long a framework has to answer the offers for a gang, or an offer that a gang waits for. A
 	// gang's offers count as idle for that long, even if the framework accepts them at once.
 	AnswerTime = 10 * time.Second
@@ -32,17 +32,17 @@ type turn[C comparable] struct {
 	// idle is the time for which the holds have kept the whole cluster idle, up to the time measured.
 	idle     time.Duration
 	measured time.Time
-	// due is set if only the offers and tasks in its gaps are in the gang's way.
+	// due is set if only the backfill offers and tasks are in the gang's way.
 	due bool
 }
 
 // HasTurn reports whether w gathers.
 func (q *Queue[C]) HasTurn(w *Waiter[C]) bool { return q.turn != nil && q.turn.gang == w }
 
-// Due reports whether a gang waits only for the offers and tasks in its gaps. No new gap offers are made then.
+// Due reports whether a gang waits only for the backfill offers and tasks. No new backfill offers are made then.
 func (q *Queue[C]) Due() bool { return q.turn != nil && q.turn.due }
 
-// SetReady records for how many ranks the gang with the turn has room, once its gaps are empty.
+// SetReady records for how many ranks the gang with the turn has room, once the backfill has ended.
 func (q *Queue[C]) SetReady(ranks int) {
 	w := q.turn.gang
 	q.turn.due = ranks == w.Count
@@ -62,11 +62,11 @@ func (q *Queue[C]) charge(now time.Time, share float64) {
 	q.turn.measured = now
 }
 
-// EndTurn ends the turn of w, if w has it, and makes its account rest.
+// EndTurn ends the turn of w, if w has it, and starts its account's cooldown.
 func (q *Queue[C]) EndTurn(now time.Time, w *Waiter[C]) {
 	if q.HasTurn(w) {
 		q.charge(now, q.free(true /* turnEnds */))
-		q.rests[w.account] = now.Add(restFactor * q.turn.idle)
+		q.cooldowns[w.account] = now.Add(cooldownFactor * q.turn.idle)
 		q.turn = nil
 		for _, sibling := range q.lists[w.Framework] {
 			sibling.since = now
@@ -80,13 +80,13 @@ func (q *Queue[C]) Complete(now time.Time, share float64) {
 	q.EndTurn(now, q.turn.gang)
 }
 
-// Expire ends the turn and the rests whose time is over.
+// Expire ends the turn and the cooldowns whose time is over.
 func (q *Queue[C]) Expire(now time.Time) {
-	if t := q.turn; t != nil && !now.Before(t.until) && (!t.due || now.Sub(t.until) > 2*MaxGap) {
+	if t := q.turn; t != nil && !now.Before(t.until) && (!t.due || now.Sub(t.until) > 2*MaxBackfill) {
 		t.gang.behindUntil, t.gang.patience = now.Add(t.gang.patience), 2*t.gang.patience
 		q.EndTurn(now, t.gang)
 	}
-	maps.DeleteFunc(q.rests, func(_ string, until time.Time) bool { return now.Sub(until) > firstTurn })
+	maps.DeleteFunc(q.cooldowns, func(_ string, until time.Time) bool { return now.Sub(until) > firstTurn })
 }
 
 // Claim gives the turn to w, which fits, or sets the status that says why not. isOutranked reports whether a framework with a smaller
@@ -94,7 +94,7 @@ func (q *Queue[C]) Expire(now time.Time) {
 func (q *Queue[C]) Claim(now time.Time, w *Waiter[C], isOutranked func() bool) {
 	switch t := q.turn; {
 	case q.HasTurn(w):
-	case now.Before(q.rests[w.account]):
+	case now.Before(q.cooldowns[w.account]):
 		w.SetStatus(Queued, "its account has just had a turn to gather resources")
 	case t != nil && (!t.gang.isBehind(now) || w.isBehind(now)):
 		w.SetStatus(Queued, "another gang has the turn to gather resources")
@@ -143,13 +143,13 @@ func (q *Queue[C]) Sort(now time.Time, clientOf func(*Waiter[C]) C, compare func
 		if class(v) != ordinary || class(w) != ordinary {
 			return cmp.Or(class(v)-class(w), since[v.Client].Compare(since[w.Client]))
 		}
-		return cmp.Or(compare(v.Client, w.Client), q.rests[v.account].Compare(q.rests[w.account]))
+		return cmp.Or(compare(v.Client, w.Client), q.cooldowns[v.account].Compare(q.cooldowns[w.account]))
 	})
 }
 
 // isOverdue reports whether a gang, and its account, have waited so long for a turn that shares no longer matter.
 func (q *Queue[C]) isOverdue(now time.Time, w *Waiter[C]) bool {
-	return now.Sub(w.since) >= firstTurn && now.Sub(q.rests[w.account]) >= firstTurn
+	return now.Sub(w.since) >= firstTurn && now.Sub(q.cooldowns[w.account]) >= firstTurn
 }
 
 func (w *Waiter[C]) isBehind(now time.Time) bool { return now.Before(w.behindUntil) }

@@ -167,11 +167,11 @@ func (l *local) run(ctx context.Context, log *slog.Logger) error {
 	deps.Routes = append(deps.Routes, logRoutes(ens, identity.dial, &deps)...)
 	deps.Metrics = masterMetrics(deps.Identity, l.secure.site, ens)
 	deps.Routes = append(deps.Routes, l.service.debugRoute(l.master.WorkDir), descriptionRoute())
-	stopKeeper, err := startKeeper(ctx, &l.master, identity.machine, ens, &deps)
+	stopAccessStore, err := startAccessStore(ctx, &l.master, identity.machine, ens, &deps)
 	if err != nil {
 		return errors.Join(err, ens.Close())
 	}
-	defer stopKeeper()
+	defer stopAccessStore()
 	stopUploads, err := l.uploads.start(ctx, l.master.WorkDir, identity.machine, ens, &deps)
 	if err != nil {
 		return errors.Join(err, ens.Close())

@@ -93,11 +93,11 @@ func (d *masterDaemon) run(ctx context.Context, log *slog.Logger) (err error) {
 	deps.Contender = ens
 	deps.Replica = ens.Server(deps.Registrar)
 	deps.State = ens.Variables(access)
-	stopKeeper, err := startKeeper(ctx, &d.cfg, identity.machine, ens, &deps)
+	stopAccessStore, err := startAccessStore(ctx, &d.cfg, identity.machine, ens, &deps)
 	if err != nil {
 		return errors.Join(err, ens.Close())
 	}
-	defer stopKeeper()
+	defer stopAccessStore()
 	stopUploads, err := d.uploads.start(ctx, d.cfg.WorkDir, identity.machine, ens, &deps)
 	if err != nil {
 		return errors.Join(err, ens.Close())

@@ -20,7 +20,7 @@ import (
 //
 //   - A drain would kill the tasks of an agent that has been reactivated. The agent only stays deactivated.
 //   - A maintenance would shut down a machine that is up again, or move its replicas.
-//   - A dossier would refuse an agent for its newer reservations. Without one, the agent's first report is believed.
+//   - An attestation would refuse an agent for its newer reservations. Without one, the agent's first report is believed.
 //
 // Errors: errs.Corrupt; errs.Unsupported if a newer release wrote the registry.
 func amend(c *api.Contents, sealed []byte, now time.Time) (all []state.Variable, record api.Restore, err error) {

@@ -70,7 +70,7 @@ func (r *runner) watchScheduler(ctx context.Context) {
 		lagged := r.lags.Swap(lags)
 		switch {
 		case lags && !lagged:
-			// The runner need not rest after these changes: each one undoes an earlier change, for which the runner has already rested.
+			// The runner need not wait after these changes: each one undoes an earlier change, for which the runner has already waited.
 			pods, _ := r.list(object.Pod, object.Selector{})
 			for _, pod := range pods {
 				if pod.Object.Status.Phase == object.Running {

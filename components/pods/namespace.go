@@ -99,8 +99,8 @@ func (n *namespace) delay() time.Duration {
 	return max(n.term.writes.Delay(now, n.principal()), n.term.workTime.Delay(now, n.principal()))
 }
 
-// rest waits until the team may make its next change.
-func (n *namespace) rest(ctx context.Context) error {
+// throttle waits until the team may make its next change.
+func (n *namespace) throttle(ctx context.Context) error {
 	if delay := n.delay(); delay > 0 {
 		return pause.For(ctx, delay)
 	}

@@ -117,7 +117,7 @@ func (r *runner) run(ctx context.Context) {
 	defer expiry.Stop()
 	for {
 		for _, name := range r.takeDue() {
-			if r.rest(ctx) != nil || ctx.Err() != nil {
+			if r.throttle(ctx) != nil || ctx.Err() != nil {
 				break
 			}
 			began := time.Now()
@@ -184,7 +184,7 @@ func (r *runner) findOrphans() []object.Key {
 
 func (r *runner) deleteOrphans() {
 	for _, k := range r.findOrphans() {
-		if r.rest(r.ctx) != nil { // the term is over
+		if r.throttle(r.ctx) != nil { // the term is over
 			return
 		}
 		_, err := r.change(k, func(old *history.Revision) (*history.Revision, error) {

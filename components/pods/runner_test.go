@@ -158,9 +158,9 @@ func TestUnreadableJobIsUnknown(t *testing.T) {
 }
 
 // TestLaggingSchedulerIsUnknown checks, on a fake clock, that a pod does not stay Running while its team's scheduler lags.
-// A scheduler in a long step does not answer at all. A resting scheduler answers with old states.
+// A scheduler in a long step does not answer at all. A throttled scheduler answers with old states.
 func TestLaggingSchedulerIsUnknown(t *testing.T) {
-	for _, rests := range []bool{false, true} {
+	for _, throttled := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			const lagging = time.Minute + time.Second
 			began := time.Now()
@@ -170,7 +170,7 @@ func TestLaggingSchedulerIsUnknown(t *testing.T) {
 					<-r.Context().Done()
 					return
 				}
-				if !rests {
+				if !throttled {
 					<-time.After(lagging - time.Since(began))
 				}
 				answer(w, http.StatusOK, job)
@@ -192,7 +192,7 @@ func TestLaggingSchedulerIsUnknown(t *testing.T) {
 				<-time.After(d)
 				synctest.Wait()
 				if got := n.get(pod.Key()).Object.Status.Phase; got != want {
-					t.Errorf("rests is %v: after %v the pod is %s, want %s", rests, time.Since(began), got, want)
+					t.Errorf("throttled is %v: after %v the pod is %s, want %s", throttled, time.Since(began), got, want)
 				}
 			}
 			after(5*time.Second, object.Running)

@@ -33,7 +33,7 @@ func (q *request) inLane(serve func() error) error {
 		return err
 	}
 	defer leave()
-	if err := q.rest(ctx); err != nil {
+	if err := q.throttle(ctx); err != nil {
 		return err
 	}
 	return serve()
@@ -66,13 +66,13 @@ func (q *request) resume() error {
 	return cmp.Or(q.driver.check(), q.term.authorize(q.caller, access.ManageServices, q.team))
 }
 
-// restBetweenChanges is namespace.rest for a request that has a turn.
-func (q *request) restBetweenChanges() error {
+// throttleBetweenChanges is namespace.throttle for a request that has a turn.
+func (q *request) throttleBetweenChanges() error {
 	if q.delay() == 0 {
 		return nil
 	}
 	intake.EndTurn(q.r.Context())
-	if err := q.rest(q.r.Context()); err != nil {
+	if err := q.throttle(q.r.Context()); err != nil {
 		return err
 	}
 	return q.resume()
@@ -276,7 +276,7 @@ func (q *request) deleteAll(options deleteOptions) error {
 	}
 	all, last := q.list(q.key.Kind, s)
 	for _, one := range all {
-		if err := q.restBetweenChanges(); err != nil {
+		if err := q.throttleBetweenChanges(); err != nil {
 			return err
 		}
 		_, err := q.apply(one.Object.Key(), func(old *history.Revision) (*history.Revision, error) {

@@ -18,11 +18,11 @@ import (
 )
 
 const (
-	// restingRound is the longest time between two rounds of Maintain.
-	restingRound = 5 * time.Minute
+	// idleRound is the longest time between two rounds of Maintain.
+	idleRound = 5 * time.Minute
 	// roundGap is the least time between two rounds, so that one round covers many changes.
 	roundGap = time.Second
-	// Maintain reads every blob once in scrubAge and after each start, but at most about scrubBytes per restingRound.
+	// Maintain reads every blob once in scrubAge and after each start, but at most about scrubBytes per idleRound.
 	scrubAge   = 7 * 24 * time.Hour
 	scrubBytes = 1 << 30
 	// maxFailedCopies is how many blobs in a row may fail before a round stops copying.
@@ -45,8 +45,8 @@ func (s *Store) Maintain(ctx context.Context) {
 		}
 	})
 	retry := liveness.NewRetry(backoff.Policy{Min: time.Second, Max: 30 * time.Second})
-	resting := time.NewTicker(restingRound)
-	defer resting.Stop()
+	idle := time.NewTicker(idleRound)
+	defer idle.Stop()
 	for {
 		var again <-chan time.Time
 		if err := s.round(ctx); err != nil {
@@ -62,7 +62,7 @@ func (s *Store) Maintain(ctx context.Context) {
 			return
 		case <-s.nudge:
 		case <-again:
-		case <-resting.C:
+		case <-idle.C:
 			s.scrub(ctx)
 		}
 	}

@@ -37,7 +37,7 @@ func (a *answer) tagged(request string) *answer {
 	return a
 }
 
-// An answer is reused for so long for each unit of catalog.Sight.Work, and for each of its bytes. That is about a
+// An answer is reused for so long for each unit of catalog.Visibility.Work, and for each of its bytes. That is about a
 // thousand times what they cost.
 const (
 	reusePerWork = 40 * time.Microsecond
@@ -51,10 +51,10 @@ const (
 type call struct {
 	*term
 	*request
-	ctx    context.Context
-	caller access.Caller
-	policy *access.Policy
-	sight  *catalog.Sight
+	ctx        context.Context
+	caller     access.Caller
+	policy     *access.Policy
+	visibility *catalog.Visibility
 }
 
 // personal returns the key of a result that only this caller may get.
@@ -86,21 +86,21 @@ func read[V any](c *call, f func(*catalog.Catalog) (V, error)) (v V, err error) 
 // answer returns the answer to r, as the rules are now.
 func (t *term) answer(ctx context.Context, caller access.Caller, r *request) *answer {
 	policy := t.master.Guard().Policy()
-	c := &call{term: t, request: r, ctx: ctx, caller: caller, policy: policy, sight: catalog.NewSight(policy, caller)}
+	c := &call{term: t, request: r, ctx: ctx, caller: caller, policy: policy, visibility: catalog.NewVisibility(policy, caller)}
 	if r.current {
 		return c.compute().tagged(r.text)
 	}
 	key := c.personal(r.text)
 	t.mu.Lock()
 	version := t.version
-	if e := r.endpoint; e != nil && e.shared != nil && !r.archive && e.shared(t.catalog, c.sight) {
+	if e := r.endpoint; e != nil && e.shared != nil && !r.archive && e.shared(t.catalog, c.visibility) {
 		key = memoKey{request: r.text}
 	}
 	t.mu.Unlock()
 	a, err := t.answers.get(ctx, key, version, func() result[*answer] {
 		a := c.compute().tagged(r.text)
 		out := result[*answer]{value: a, bytes: len(a.body)}
-		out.reuse = min(time.Duration(c.sight.Work)*reusePerWork+time.Duration(len(a.body))*reusePerByte, maxReuse)
+		out.reuse = min(time.Duration(c.visibility.Work)*reusePerWork+time.Duration(len(a.body))*reusePerByte, maxReuse)
 		if out.reuse < minReuse {
 			out.reuse = 0
 		}

@@ -16,15 +16,15 @@ type endpoint struct {
 	parameters string // their names, separated by spaces
 	needsID    bool
 	// shared reports whether a caller gets the answer that hides nothing. It is nil if answers have permissions.
-	shared func(*catalog.Catalog, *catalog.Sight) bool
+	shared func(*catalog.Catalog, *catalog.Visibility) bool
 	answer func(*call) (any, error)
 }
 
 const listParameters = "q state sort limit cursor "
 
-func ifSeesAll(_ *catalog.Catalog, s *catalog.Sight) bool { return s.SeesAll() }
+func ifSeesAll(_ *catalog.Catalog, vis *catalog.Visibility) bool { return vis.SeesAll() }
 
-func ifSeesAllFiles(_ *catalog.Catalog, s *catalog.Sight) bool { return s.SeesAllFiles() }
+func ifSeesAllFiles(_ *catalog.Catalog, vis *catalog.Visibility) bool { return vis.SeesAllFiles() }
 
 // endpointAt returns the endpoint for a path below api.Path, or nil.
 func endpointAt(path string) *endpoint {
@@ -40,13 +40,13 @@ func endpointAt(path string) *endpoint {
 	case "overview":
 		return &endpoint{shared: ifSeesAll, answer: (*call).overview}
 	case "attention":
-		return &endpoint{parameters: "limit", shared: ifSeesAllFiles, answer: withOutside((*catalog.Catalog).Attention)}
+		return &endpoint{parameters: "limit", shared: ifSeesAllFiles, answer: withExternalState((*catalog.Catalog).Attention)}
 	case "search":
-		return &endpoint{parameters: "q limit", shared: ifSeesAll, answer: withOutside((*catalog.Catalog).Search)}
+		return &endpoint{parameters: "q limit", shared: ifSeesAll, answer: withExternalState((*catalog.Catalog).Search)}
 	case "map":
 		return &endpoint{shared: (*catalog.Catalog).SeesAllAgents, answer: infallible((*catalog.Catalog).Map)}
 	case "map/layout":
-		return &endpoint{shared: func(*catalog.Catalog, *catalog.Sight) bool { return true }, answer: (*call).mapLayout}
+		return &endpoint{shared: func(*catalog.Catalog, *catalog.Visibility) bool { return true }, answer: (*call).mapLayout}
 	case "tasks":
 		e := list("agent framework role principal team for_team project service name prefix since archive records_since", (*call).tasks)
 		e.shared = ifSeesAllFiles
@@ -87,43 +87,45 @@ func endpointAt(path string) *endpoint {
 	return nil
 }
 
-// fromCatalog, infallible and withOutside turn a method of the catalog into endpoint.answer.
+// fromCatalog, infallible and withExternalState turn a method of the catalog into endpoint.answer.
 
-func fromCatalog[V any](method func(*catalog.Catalog, *catalog.Sight, *catalog.Query) (V, error)) func(*call) (any, error) {
+func fromCatalog[V any](method func(*catalog.Catalog, *catalog.Visibility, *catalog.Query) (V, error)) func(*call) (any, error) {
 	return func(c *call) (any, error) {
-		return read(c, func(all *catalog.Catalog) (V, error) { return method(all, c.sight, &c.query) })
+		return read(c, func(all *catalog.Catalog) (V, error) { return method(all, c.visibility, &c.query) })
 	}
 }
 
-func infallible[V any](method func(*catalog.Catalog, *catalog.Sight, *catalog.Query) V) func(*call) (any, error) {
-	return fromCatalog(func(all *catalog.Catalog, s *catalog.Sight, q *catalog.Query) (V, error) {
-		return method(all, s, q), nil
+func infallible[V any](method func(*catalog.Catalog, *catalog.Visibility, *catalog.Query) V) func(*call) (any, error) {
+	return fromCatalog(func(all *catalog.Catalog, vis *catalog.Visibility, q *catalog.Query) (V, error) {
+		return method(all, vis, q), nil
 	})
 }
 
-func withOutside[V any](method func(*catalog.Catalog, *catalog.Sight, *catalog.Query, catalog.Outside) V) func(*call) (any, error) {
+func withExternalState[V any](
+	method func(*catalog.Catalog, *catalog.Visibility, *catalog.Query, catalog.ExternalState) V,
+) func(*call) (any, error) {
 	return func(c *call) (any, error) {
-		o := c.readOutside()
-		return read(c, func(all *catalog.Catalog) (V, error) { return method(all, c.sight, &c.query, o), nil })
+		o := c.readExternalState()
+		return read(c, func(all *catalog.Catalog) (V, error) { return method(all, c.visibility, &c.query, o), nil })
 	}
 }
 
 func (c *call) me() (any, error) {
-	policy := c.sight.Policy()
+	policy := c.visibility.Policy()
 	own, _ := policy.Team(c.caller, "") // it may have none
-	hasFrameworks, err := read(c, func(all *catalog.Catalog) (bool, error) { return all.HasFrameworks(c.sight), nil })
+	hasFrameworks, err := read(c, func(all *catalog.Catalog) (bool, error) { return all.HasFrameworks(c.visibility), nil })
 	return api.Caller{
-		Principal: c.caller.Owner(), Level: string(c.caller.Level), SeesAll: c.sight.SeesAll(),
+		Principal: c.caller.Owner(), Level: string(c.caller.Level), SeesAll: c.visibility.SeesAll(),
 		Teams: slices.DeleteFunc(policy.AllTeams(), func(team string) bool { return !policy.KnowsTeam(c.caller, team) }), Team: own,
-		May:     c.sight.May(cmp.Or(c.query.Team, own), c.query.Role, c.host),
+		May:     c.visibility.May(cmp.Or(c.query.Team, own), c.query.Role, c.host),
 		Cluster: c.cfg.Cluster, Leader: c.master.Advertised(), Version: c.cfg.Version, Warning: c.cfg.Warning,
 		HasFrameworks: hasFrameworks,
 	}, err
 }
 
 func (c *call) overview() (any, error) {
-	all := c.outside.services.get(c, briefly, (*term).fetchServices)
-	return read(c, func(x *catalog.Catalog) (api.Overview, error) { return x.Overview(c.sight, all), nil })
+	all := c.external.services.get(c, briefly, (*term).fetchServices)
+	return read(c, func(x *catalog.Catalog) (api.Overview, error) { return x.Overview(c.visibility, all), nil })
 }
 
 func (c *call) mapLayout() (any, error) {
@@ -131,9 +133,9 @@ func (c *call) mapLayout() (any, error) {
 }
 
 func (c *call) volumes() (any, error) {
-	ofProjects := c.outside.volumes.get(c, patiently, (*term).fetchVolumes)
+	ofProjects := c.external.volumes.get(c, patiently, (*term).fetchVolumes)
 	list, err := read(c, func(all *catalog.Catalog) (api.List[api.Volume], error) {
-		return all.Volumes(c.sight, &c.query, ofProjects)
+		return all.Volumes(c.visibility, &c.query, ofProjects)
 	})
 	if ofProjects == nil {
 		list.Incomplete = "The services do not answer, so the volumes of projects are missing."
@@ -142,7 +144,7 @@ func (c *call) volumes() (any, error) {
 }
 
 func (c *call) masters() (any, error) {
-	return catalog.Masters(c.sight, &c.query, c.outside.masters.get(c, patiently, (*term).fetchMasters))
+	return catalog.Masters(c.visibility, &c.query, c.external.masters.get(c, patiently, (*term).fetchMasters))
 }
 
 func (c *call) tasks() (any, error) {
@@ -155,9 +157,9 @@ func (c *call) tasks() (any, error) {
 	}
 	list, err := read(c, func(all *catalog.Catalog) (api.List[api.Task], error) {
 		if c.archive {
-			return all.ArchivedTasks(c.sight, &c.query, h.GetRecords())
+			return all.ArchivedTasks(c.visibility, &c.query, h.GetRecords())
 		}
-		return all.TasksWithRecords(c.sight, &c.query, h.GetRecords())
+		return all.TasksWithRecords(c.visibility, &c.query, h.GetRecords())
 	})
 	list.Incomplete = strings.TrimSpace(list.Incomplete + " " + incomplete(h))
 	return list, err
@@ -176,7 +178,7 @@ func (c *call) lookUp() (any, error) {
 		return nil, err
 	}
 	found, err := read(c, func(all *catalog.Catalog) (api.Lookup, error) {
-		return all.LookUpArchived(c.sight, &c.query, h.GetRecords()), nil
+		return all.LookUpArchived(c.visibility, &c.query, h.GetRecords()), nil
 	})
 	found.Incomplete = unheard(h)
 	return found, err
@@ -184,7 +186,7 @@ func (c *call) lookUp() (any, error) {
 
 // task adds the agent's record to a task that has ended, and looks for the record of one that the master does not know.
 func (c *call) task() (any, error) {
-	d, err := read(c, func(all *catalog.Catalog) (api.TaskDetail, error) { return all.Task(c.sight, &c.query, nil) })
+	d, err := read(c, func(all *catalog.Catalog) (api.TaskDetail, error) { return all.Task(c.visibility, &c.query, nil) })
 	unknown := errors.Is(err, errs.NotFound)
 	if !unknown && (err != nil || d.Ended.IsZero() || d.Agent == "") {
 		return d, err
@@ -197,7 +199,7 @@ func (c *call) task() (any, error) {
 	record := recordOf(h, c.query.ID, d.Container)
 	switch {
 	case record != nil:
-		return read(c, func(all *catalog.Catalog) (api.TaskDetail, error) { return all.Task(c.sight, &c.query, record) })
+		return read(c, func(all *catalog.Catalog) (api.TaskDetail, error) { return all.Task(c.visibility, &c.query, record) })
 	case unknown:
 		return nil, cmp.Or(recordErr, err)
 	case recordErr != nil:
@@ -210,7 +212,7 @@ func (c *call) task() (any, error) {
 
 func (c *call) explain() (any, error) {
 	// This hides a framework in the same way as one that does not exist.
-	f, err := read(c, func(all *catalog.Catalog) (api.FrameworkDetail, error) { return all.Framework(c.sight, &c.query) })
+	f, err := read(c, func(all *catalog.Catalog) (api.FrameworkDetail, error) { return all.Framework(c.visibility, &c.query) })
 	if err != nil {
 		return nil, err
 	}
@@ -218,5 +220,5 @@ func (c *call) explain() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return read(c, func(all *catalog.Catalog) (api.Explanation, error) { return all.Explain(c.sight, &c.query, e) })
+	return read(c, func(all *catalog.Catalog) (api.Explanation, error) { return all.Explain(c.visibility, &c.query, e) })
 }

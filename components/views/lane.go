@@ -7,26 +7,26 @@ import (
 	"mezzo/internal/lanes"
 )
 
-// How long a lane rests, as a multiple of the time that its last call took.
+// How long a lane cools down, as a multiple of the time that its last call took.
 const (
-	// explainRest keeps the pages' calls of EXPLAIN below a twentieth of the time of the master's loop.
-	explainRest = 20
-	// askingAllRest is small, because that call bypasses the loop, and mostly waits for agents.
-	askingAllRest = 1
-	// maxRest keeps pages working after a call that has mostly waited, such as for a stalled disk.
-	maxRest = 20 * time.Second
+	// explainCooldown keeps the pages' calls of EXPLAIN below a twentieth of the time of the master's loop.
+	explainCooldown = 20
+	// askingAllCooldown is small, because that call bypasses the loop, and mostly waits for agents.
+	askingAllCooldown = 1
+	// maxCooldown keeps pages working after a call that has mostly waited, such as for a stalled disk.
+	maxCooldown = 20 * time.Second
 )
 
-// lane paces calls of the operator API whose cost grows with the cluster. It makes one at a time, and rests after each.
+// lane paces calls of the operator API whose cost grows with the cluster. It makes one at a time, and cools down after each.
 // Accounts take turns, so the many pages of one don't delay the others much.
 type lane struct {
-	rest  int           // see explainRest
-	busy  chan struct{} // has a value during a call, and the rest after it
-	turns *lanes.Lanes
+	cooldown int           // see explainCooldown
+	busy     chan struct{} // has a value during a call, and the rest after it
+	turns    *lanes.Lanes
 }
 
-func newLane(rest int) *lane {
-	return &lane{rest: rest, busy: make(chan struct{}, 1), turns: lanes.New(1)}
+func newLane(cooldown int) *lane {
+	return &lane{cooldown: cooldown, busy: make(chan struct{}, 1), turns: lanes.New(1)}
 }
 
 // operate is c.operate, as soon as the lane is free.
@@ -39,7 +39,9 @@ func (l *lane) operate(c *call, request *master.Call) (resp *master.Response, er
 			return
 		}
 		start := time.Now()
-		defer func() { time.AfterFunc(min(time.Duration(l.rest)*time.Since(start), maxRest), func() { <-l.busy }) }()
+		defer func() {
+			time.AfterFunc(min(time.Duration(l.cooldown)*time.Since(start), maxCooldown), func() { <-l.busy })
+		}()
 		resp, err = c.operate(request)
 	}); turnErr != nil {
 		return nil, turnErr

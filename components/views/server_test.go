@@ -352,7 +352,7 @@ func TestUnreadAnswersAreBounded(t *testing.T) {
 // requests together can't make the master take more snapshots than the size of the cluster allows.
 func TestCurrent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const agents = 5000 // the index lags by 100 ms, and rests for 15 ms
+		const agents = 5000 // the index lags by 100 ms, and cools down for 15 ms
 		s, m, _ := lead(t, agents)
 		has := func(request string) bool { return strings.Contains(get(s, request).Body.String(), `"id":"n5000"`) }
 		for _, request := range []string{"agents?ref=n5000", "agents?ref=n5000&current=true"} {
@@ -378,7 +378,7 @@ func TestCurrent(t *testing.T) {
 			})
 		}
 		hostile.Wait()
-		if n, most := m.snapshots.Load()-before, int64(period/(agents*restPerRow))+2; n > most {
+		if n, most := m.snapshots.Load()-before, int64(period/(agents*cooldownPerRow))+2; n > most {
 			t.Errorf("%d snapshots, want at most %d", n, most)
 		}
 	})

@@ -19,8 +19,8 @@ const (
 	agePerRow = 20 * time.Microsecond
 	// A request with ?current=true waits for the next update, which begins this long after the last one has ended. So such
 	// requests keep the catalog busy for about a tenth of the time, however many there are.
-	minRest    = 2 * time.Millisecond
-	restPerRow = 3 * time.Microsecond
+	minCooldown    = 2 * time.Millisecond
+	cooldownPerRow = 3 * time.Microsecond
 	// While a watch is open, the catalog is updated at that pace too, but not more often than this.
 	minWatchedInterval = time.Second
 	// Otherwise it is updated for the history alone.
@@ -46,12 +46,12 @@ type term struct {
 	updating chan struct{}
 
 	// mu protects the catalog, which even a read may change, and the fields below it.
-	mu      sync.Mutex
-	catalog *catalog.Catalog
-	updated time.Time     // the catalog has all changes that were made before this time; zero before the first update
-	rested  time.Time     // when the next update may begin
-	version uint64        // counts these updates
-	ticked  chan struct{} // closed and replaced after each round of run
+	mu          sync.Mutex
+	catalog     *catalog.Catalog
+	updated     time.Time     // the catalog has all changes that were made before this time; zero before the first update
+	cooldownEnd time.Time     // when the next update may begin
+	version     uint64        // counts these updates
+	ticked      chan struct{} // closed and replaced after each round of run
 
 	answers      memo[*answer]                     // by request, and by caller unless they are shared
 	records      memo[*master.Response_GetHistory] // the archive, by caller and filter
@@ -59,7 +59,7 @@ type term struct {
 	explanations memo[*master.Response_Explain]
 	explaining   *lane // for EXPLAIN, which the master's loop answers by looking at each agent
 	askingAll    *lane // for a GET_HISTORY that is sent to each agent
-	outside      outside
+	external     external
 }
 
 func newTerm(ctx context.Context, s *Server) *term {
@@ -67,7 +67,7 @@ func newTerm(ctx context.Context, s *Server) *term {
 	return &term{
 		Server: s, ctx: ctx, began: now, catalog: catalog.New(now, s.cfg.Roles),
 		woken: make(chan struct{}, 1), updating: make(chan struct{}, 1), ticked: make(chan struct{}),
-		explaining: newLane(explainRest), askingAll: newLane(askingAllRest),
+		explaining: newLane(explainCooldown), askingAll: newLane(askingAllCooldown),
 		computing: lanes.New(maxComputing),
 		turns:     lanes.New(1), watches: s.master.Ledger().Shared(ledger.Watches), unsent: s.master.Ledger().Shared(ledger.Unsent),
 	}
@@ -127,12 +127,12 @@ func (t *term) catchUp(ctx context.Context, until time.Time) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	behind, rested := t.isBehind(until)
+	behind, cooldownEnd := t.isBehind(until)
 	if !behind {
 		return nil
 	}
-	if rest := time.Until(rested); rest > 0 {
-		if err := pause.For(ctx, rest); err != nil {
+	if cooldown := time.Until(cooldownEnd); cooldown > 0 {
+		if err := pause.For(ctx, cooldown); err != nil {
 			return ctx.Err()
 		}
 	}
@@ -148,16 +148,16 @@ func (t *term) catchUp(ctx context.Context, until time.Time) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.catalog.Update(now, s, waiting)
-	t.updated, t.rested = now, time.Now().Add(max(minRest, time.Duration(t.catalog.Size())*restPerRow))
+	t.updated, t.cooldownEnd = now, time.Now().Add(max(minCooldown, time.Duration(t.catalog.Size())*cooldownPerRow))
 	t.version++
 	return nil
 }
 
-// isBehind reports whether the catalog may lack a change that was made until a time. It also returns t.rested.
-func (t *term) isBehind(until time.Time) (behind bool, rested time.Time) {
+// isBehind reports whether the catalog may lack a change that was made until a time. It also returns t.cooldownEnd.
+func (t *term) isBehind(until time.Time) (behind bool, cooldownEnd time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return !t.updated.After(until), t.rested
+	return !t.updated.After(until), t.cooldownEnd
 }
 
 // nextTick returns a channel that is closed when answers may have changed.

@@ -52,7 +52,7 @@ type acceptance struct {
 	grants    map[string]*grant.Grant // see SchedulerCall.Grants
 	secrets   map[*v1.TaskInfo]int    // see SchedulerCall.SecretBytes
 	owner     string                  // the offer.Offer.Owner of a loan offer among the accepted ones, or ""
-	gap       time.Duration           // the offer.Offer.Gap of a gap offer among the accepted ones, or 0
+	backfill  time.Duration           // the offer.Offer.Backfill of a backfill offer among the accepted ones, or 0
 	tally     *tally                  // the other offers; nil until the reclaimer needs it
 	// executors describes each of the framework's executors on the agent, together with its
 	// live tasks; nil until the reclaimer needs it.
@@ -102,7 +102,7 @@ func (c *Core) accept(f *framework.Member, ev SchedulerCall) {
 		c.offers.Remove(o)
 		acc.remaining.Add(o.Resources)
 		acc.owner = max(acc.owner, o.Owner)
-		acc.gap = max(acc.gap, o.Gap)
+		acc.backfill = max(acc.backfill, o.Backfill)
 	}
 	offered := acc.remaining.Resources()
 	acc.volumes.Total = acc.agent.Total
@@ -123,7 +123,7 @@ func (c *Core) accept(f *framework.Member, ev SchedulerCall) {
 	unused := remaining.Equal(offered)
 	if !remaining.IsEmpty() {
 		must(c.alloc.Release(c.now, allocator.Release{
-			Framework: f.ID, Agent: acc.agent.ID, Resources: remaining, Refuse: refusal, Declined: unused, Gap: acc.gap > 0,
+			Framework: f.ID, Agent: acc.agent.ID, Resources: remaining, Refuse: refusal, Declined: unused, Backfill: acc.backfill > 0,
 		}))
 	}
 	if !unused {
@@ -195,7 +195,7 @@ func (c *Core) operate(acc *acceptance, op *v1.Offer_Operation) {
 	switch {
 	case isResize(op):
 		c.resize(acc, op)
-	case !isLaunch(op) && acc.gap > 0:
+	case !isLaunch(op) && acc.backfill > 0:
 		c.refuseOperation(acc.framework, op, "a gap offer is only for launches")
 	case !isLaunch(op):
 		c.convert(acc, op)

@@ -56,7 +56,7 @@ func (r *reclaimer) tally() *tally {
 			}
 		}
 	}
-	for _, h := range r.c.gatherer.Holds() {
+	for _, h := range r.c.gangs.Holds() {
 		t.offered.add(h.Role, h.Held)
 	}
 	return t

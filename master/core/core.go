@@ -45,7 +45,7 @@ type Core struct {
 	routes     *routing.Table             // the cluster network
 	presence   *presence.Tracker          // which agents are silent, suspect or lost
 	reclaimer  *reclaimer                 // lends idle guarantees, and takes them back
-	gatherer   *gatherer                  // makes all-or-nothing offers for gangs
+	gangs      *gangTracker               // makes all-or-nothing offers for gangs
 	saved      *registry.Saved            // the current contents of the registry
 
 	// agents contains the registered agents, connected or not. connections indexes the connected
@@ -135,7 +135,7 @@ func New(now time.Time, cfg Config, stored *registry.State) (*Core, error) {
 	c.offers.Review(cfg.ContendedOfferTimeout, c.rescindIfWanted)
 	c.alloc.LimitUnanswered(c.offers.SizeOf)
 	c.reclaimer = newReclaimer(c)
-	c.gatherer = newGatherer(c)
+	c.gangs = newGangTracker(c)
 	c.timers.After(c.now, cfg.AllocationInterval, c.offerPeriodically)
 	c.timers.After(c.now, cfg.RegistryGCInterval, c.collectGarbage)
 	c.timers.After(c.now, orphanTimeout, c.acknowledgeOrphans) // orphans are operations whose framework is still unknown by then

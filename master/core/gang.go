@@ -18,17 +18,17 @@ import (
 	"mezzo/master/workload"
 )
 
-// gatherer connects allocator.Gatherer, which decides about gangs, to offers and tasks. Its state is not saved: frameworks
+// gangTracker connects allocator.GangScheduler, which decides about gangs, to offers and tasks. Its state is not saved: frameworks
 // request their gangs again from a new leader.
-type gatherer struct {
-	*allocator.Gatherer
+type gangTracker struct {
+	*allocator.GangScheduler
 	c *Core
-	// fillers are the tasks that were launched on gap offers. A task stays a filler for later turns and gangs, until it ends.
-	fillers map[ids.AgentID][]*filler
+	// backfillTasks were launched on backfill offers. A task stays here for later turns and gangs, until it ends.
+	backfillTasks map[ids.AgentID][]*backfillTask
 }
 
-// filler is a task in a gap.
-type filler struct {
+// backfillTask runs on resources that a gang holds.
+type backfillTask struct {
 	task   *workload.Task // as it was launched; its Info identifies it, because only a resize replaces that
 	safeTo time.Time      // the end of its time limit; zero if it may be preempted
 	killed bool
@@ -38,15 +38,15 @@ const (
 	maxRanks = 10_000
 	// maxAgentIDBytes bounds the memory that a gang's list of agent IDs takes. The IDs that masters generate are shorter.
 	maxAgentIDBytes = 100
-	// fillerGrace limits the time that a filler gets to exit.
-	fillerGrace = 10 * time.Second
+	// backfillGrace limits the time that a backfill task gets to exit.
+	backfillGrace = 10 * time.Second
 	// maxGangsExplained leaves room in an Explanation for the reasons that concern agents.
 	maxGangsExplained = 10
 )
 
-func newGatherer(c *Core) *gatherer {
-	g := &gatherer{c: c, fillers: map[ids.AgentID][]*filler{}}
-	g.Gatherer = allocator.NewGatherer(c.alloc, g.tasksOn)
+func newGangTracker(c *Core) *gangTracker {
+	g := &gangTracker{c: c, backfillTasks: map[ids.AgentID][]*backfillTask{}}
+	g.GangScheduler = allocator.NewGangScheduler(c.alloc, g.tasksOn)
 	return g
 }
 
@@ -77,34 +77,35 @@ func parseGangs(list []*scheduler.Call_Request_Gang) (out []gang.Request, _ erro
 	return out, nil
 }
 
-// tasksOn returns the resources of an agent's endless tasks, and those of its gap offers and fillers.
-func (g *gatherer) tasksOn(id ids.AgentID) (endless resources.Resources, gaps resources.Quantities) {
+// tasksOn returns the resources of an agent's endless tasks, and those of its backfill offers and backfill tasks.
+func (g *gangTracker) tasksOn(id ids.AgentID) (endless resources.Resources, backfill resources.Quantities) {
 	a := g.c.agents[id]
 	for o := range a.offers.All() {
-		if o.Gap > 0 {
-			gaps = gaps.Add(reclaim.Amount(o.Resources))
+		if o.Backfill > 0 {
+			backfill = backfill.Add(reclaim.Amount(o.Resources))
 		}
 	}
-	for _, f := range g.fillers[id] {
+	for _, f := range g.backfillTasks[id] {
 		if isCurrent(a, f.task) {
-			gaps = gaps.Add(reclaim.Amount(f.task.Resources))
+			backfill = backfill.Add(reclaim.Amount(f.task.Resources))
 		}
 	}
-	return a.work.Endless(), gaps
+	return a.work.Endless(), backfill
 }
 
-// forgetEnded removes the fillers that have ended, or whose agent is no longer registered.
-func (g *gatherer) forgetEnded() {
-	for id, list := range g.fillers {
+// forgetEnded removes the backfill tasks that have ended, or whose agent is no longer registered.
+func (g *gangTracker) forgetEnded() {
+	for id, list := range g.backfillTasks {
 		a := g.c.agents[id]
-		if g.fillers[id] = slices.DeleteFunc(list, func(f *filler) bool { return a == nil || !isCurrent(a, f.task) }); len(g.fillers[id]) == 0 {
-			delete(g.fillers, id)
+		g.backfillTasks[id] = slices.DeleteFunc(list, func(f *backfillTask) bool { return a == nil || !isCurrent(a, f.task) })
+		if len(g.backfillTasks[id]) == 0 {
+			delete(g.backfillTasks, id)
 		}
 	}
 }
 
 // report sends each framework the statuses of its gangs.
-func (g *gatherer) report(statuses []gang.Status) {
+func (g *gangTracker) report(statuses []gang.Status) {
 	events := map[ids.FrameworkID]*scheduler.Event_Gangs{}
 	for _, s := range statuses {
 		if events[s.Framework] == nil {
@@ -119,7 +120,7 @@ func (g *gatherer) report(statuses []gang.Status) {
 }
 
 // explain puts the gangs of e's framework and role, and the agents on which a gang gathers, before the other reasons of e.
-func (g *gatherer) explain(e *allocator.Explanation, onlyAgent ids.AgentID) {
+func (g *gangTracker) explain(e *allocator.Explanation, onlyAgent ids.AgentID) {
 	var reasons []allocator.Reason
 	statuses := g.Statuses(e.Framework, e.Role)
 	for _, s := range statuses[:min(len(statuses), maxGangsExplained)] {
@@ -137,54 +138,54 @@ func (g *gatherer) explain(e *allocator.Explanation, onlyAgent ids.AgentID) {
 	e.Reasons = append(reasons, e.Reasons...)
 }
 
-// clearWay rescinds the offers and kills the fillers whose resources the gathering gang needs, once their time is over.
-func (g *gatherer) clearWay() {
+// clearWay rescinds the offers and kills the backfill tasks whose resources the gathering gang needs, once their time is over.
+func (g *gangTracker) clearWay() {
 	c := g.c
 	for id, h := range g.Holds() {
 		inTheWay := func(res resources.Resources) bool {
 			return len(reclaim.Only(reclaim.Amount(res), h.Need.Minus(h.Held))) > 0
 		}
 		for _, o := range c.agents[id].offers.Sorted() {
-			if o.Owner == "" && (o.Gap > 0 && g.Due() || c.now.Sub(o.CreatedAt) >= gang.AnswerTime) && inTheWay(o.Resources) {
+			if o.Owner == "" && (o.Backfill > 0 && g.Due() || c.now.Sub(o.CreatedAt) >= gang.AnswerTime) && inTheWay(o.Resources) {
 				c.rescind(o)
 			}
 		}
-		for _, f := range g.fillers[id] {
+		for _, f := range g.backfillTasks[id] {
 			if g.Due() && !f.killed && !c.now.Before(f.safeTo) && isCurrent(c.agents[id], f.task) && inTheWay(f.task.Resources) {
 				f.killed = true
-				c.preemptTask(f.task, fillerGrace, "Preempted because it ran in a gap, and the gang needs the resources now")
+				c.preemptTask(f.task, backfillGrace, "Preempted because it ran in a gap, and the gang needs the resources now")
 			}
 		}
 	}
 }
 
-// checkGap returns an error if the call has a gap offer, and l might delay the gang for longer than the offer allows.
-func (acc *acceptance) checkGap(l *launch) error {
+// checkBackfill returns an error if the call has a backfill offer, and l might delay the gang for longer than the offer allows.
+func (acc *acceptance) checkBackfill(l *launch) error {
 	info := l.infos[0]
 	switch limit := time.Duration(info.GetMaxCompletionTime().GetNanoseconds()); {
-	case acc.gap == 0:
+	case acc.backfill == 0:
 	case l.executor != nil || !l.need.Volumes().IsEmpty() || labels.IsTrue(info.GetLabels(), labels.Endless):
 		return invalid("a gap offer is only for command tasks without persistent volumes and without the label %s", labels.Endless)
-	case (limit == 0 || limit > acc.gap) && !labels.IsTrue(info.GetLabels(), labels.Preemptible):
-		return invalid("a task on a gap offer needs a max_completion_time of at most %v, or the label %s", acc.gap, labels.Preemptible)
+	case (limit == 0 || limit > acc.backfill) && !labels.IsTrue(info.GetLabels(), labels.Preemptible):
+		return invalid("a task on a gap offer needs a max_completion_time of at most %v, or the label %s", acc.backfill, labels.Preemptible)
 	}
 	return nil
 }
 
-// addFiller records a task that has passed checkGap.
-func (g *gatherer) addFiller(t *workload.Task, info *v1.TaskInfo) {
-	f := &filler{task: t}
+// addBackfill records a task that has passed checkBackfill.
+func (g *gangTracker) addBackfill(t *workload.Task, info *v1.TaskInfo) {
+	f := &backfillTask{task: t}
 	if !labels.IsTrue(info.GetLabels(), labels.Preemptible) {
 		f.safeTo = g.c.now.Add(time.Duration(info.GetMaxCompletionTime().GetNanoseconds()))
 	}
-	g.fillers[t.Agent] = append(g.fillers[t.Agent], f)
+	g.backfillTasks[t.Agent] = append(g.backfillTasks[t.Agent], f)
 }
 
-// adopt records a task that its agent has reported, if the task is a preemptible filler. Agents don't report time limits, so
-// the other fillers become ordinary tasks, which end within minutes.
-func (g *gatherer) adopt(t *workload.Task) {
+// adopt records a task that its agent has reported, if the task is a preemptible backfill task. Agents don't report time limits, so
+// the other backfill tasks become ordinary tasks, which end within minutes.
+func (g *gangTracker) adopt(t *workload.Task) {
 	if labels.IsTrue(t.Info.GetLabels(), labels.Preemptible) && !labels.IsTrue(t.Info.GetLabels(), labels.Endless) &&
 		executorOf(g.c.agents[t.Agent], t) == nil && t.Resources.Volumes().IsEmpty() {
-		g.fillers[t.Agent] = append(g.fillers[t.Agent], &filler{task: t})
+		g.backfillTasks[t.Agent] = append(g.backfillTasks[t.Agent], &backfillTask{task: t})
 	}
 }

@@ -77,7 +77,7 @@ func TestGangsAgainstModel(t *testing.T) {
 		}
 		waits := func(c *crew) bool { return verdicts[c] == 0 && !c.finished }
 		y.second()
-		// A gang waits at most 5 minutes for frameworks with smaller shares, and then for tasks and rests.
+		// A gang waits at most 5 minutes for frameworks with smaller shares, and then for tasks and cooldowns.
 		finished := y.until(time.Duration(len(verdicts))*7*time.Minute, func() bool {
 			holders, done := 0, true
 			for user, limit := range limits {
@@ -101,8 +101,8 @@ func TestGangsAgainstModel(t *testing.T) {
 	})
 }
 
-// TestGapsDelayAGangByABoundedTime has a gang that needs the whole cluster, and waits for one task.
-func TestGapsDelayAGangByABoundedTime(t *testing.T) {
+// TestBackfillDelaysAGangByABoundedTime has a gang that needs the whole cluster, and waits for one task.
+func TestBackfillDelaysAGangByABoundedTime(t *testing.T) {
 	t.Parallel()
 	for _, row := range []struct {
 		option      string
@@ -110,7 +110,7 @@ func TestGapsDelayAGangByABoundedTime(t *testing.T) {
 	}{
 		{"time=40s", 40 * time.Second, 40 * time.Second},
 		{"time=40s", time.Hour, 40 * time.Second}, // its agent fails to end it
-		{"time=5m", gang.MaxGap, gang.MaxGap},
+		{"time=5m", gang.MaxBackfill, gang.MaxBackfill},
 		{"label=" + labels.Preemptible + "=true", time.Hour, 0},
 	} {
 		for _, blocked := range []time.Duration{50 * time.Second, 290 * time.Second} {
@@ -122,8 +122,8 @@ func TestGapsDelayAGangByABoundedTime(t *testing.T) {
 			y.request(y.join(&tenant{name: "user"}), c)
 			y.until(3*time.Second, func() bool { return false })
 			y.join(&tenant{name: "stream", small: time.Hour, wants: 8})
-			y.join(&tenant{name: "filler", gap: row.runs, fillerOption: row.option})
-			if !y.until(20*time.Second, func() bool { return y.sum(func(c *chore) bool { return c.isInGap }) == 7 }) {
+			y.join(&tenant{name: "filler", gap: row.runs, backfillOption: row.option})
+			if !y.until(20*time.Second, func() bool { return y.sum(func(c *chore) bool { return c.isBackfill }) == 7 }) {
 				t.Errorf("%+v: the gaps are not filled", row)
 			}
 			if !y.until(time.Hour, func() bool { return c.offered }) || c.started.Sub(free) > row.delay+3*time.Second {
@@ -133,8 +133,8 @@ func TestGapsDelayAGangByABoundedTime(t *testing.T) {
 	}
 }
 
-// TestFillersOutliveTheirTurn has a pause between two gangs, in which no gang gathers.
-func TestFillersOutliveTheirTurn(t *testing.T) {
+// TestBackfillOutlivesItsTurn has a pause between two gangs, in which no gang gathers.
+func TestBackfillOutlivesItsTurn(t *testing.T) {
 	t.Parallel()
 	y := newYard(t, 4)
 	blocker := y.join(&tenant{name: "blocker", small: time.Hour, wants: 1})
@@ -143,8 +143,8 @@ func TestFillersOutliveTheirTurn(t *testing.T) {
 	user, first, second := y.join(&tenant{name: "user"}), &crew{count: 4, size: 1}, &crew{count: 4, size: 1}
 	y.request(user, first)
 	y.until(3*time.Second, func() bool { return false })
-	y.join(&tenant{name: "filler", gap: 10 * time.Hour, fillerOption: "label=" + labels.Preemptible + "=true"})
-	if !y.until(20*time.Second, func() bool { return y.sum(func(c *chore) bool { return c.isInGap }) == 3 }) {
+	y.join(&tenant{name: "filler", gap: 10 * time.Hour, backfillOption: "label=" + labels.Preemptible + "=true"})
+	if !y.until(20*time.Second, func() bool { return y.sum(func(c *chore) bool { return c.isBackfill }) == 3 }) {
 		t.Fatal("the gaps are not filled")
 	}
 	first.offered = true // so the next request withdraws it
@@ -384,7 +384,7 @@ func TestSmallestShareGathersFirst(t *testing.T) {
 	}
 }
 
-// TestStuckGangLetsOthersGo has a gang that waits for a task without an end. It holds nothing, so its account never rests.
+// TestStuckGangLetsOthersGo has a gang that waits for a task without an end. It holds nothing, so its account never cools down.
 func TestStuckGangLetsOthersGo(t *testing.T) {
 	t.Parallel()
 	y := newYard(t, 2, 2)

@@ -76,12 +76,12 @@ type tenant struct {
 	name  string
 	crews []*crew
 	// For each CPU of an ordinary offer it launches a task that runs for small, up to wants tasks at a time. For gap
-	// offers it uses gap in the same way, and fillerOption.
-	small, gap   time.Duration
-	wants        int
-	fillerOption string
-	spurns       bool // it never answers the offers for its gangs
-	launched     int  // tasks, without ranks
+	// offers it uses gap in the same way, and backfillOption.
+	small, gap     time.Duration
+	wants          int
+	backfillOption string
+	spurns         bool // it never answers the offers for its gangs
+	launched       int  // tasks, without ranks
 }
 
 // crew is a gang. Its ranks run for the time runs, once all of them have started.
@@ -99,14 +99,14 @@ type crew struct {
 
 // chore is a task.
 type chore struct {
-	id, agent        string
-	tenant           *tenant
-	crew             *crew
-	cpus             int
-	runs             time.Duration
-	ends             time.Time // zero if that is not known yet
-	started, killed  bool
-	endless, isInGap bool
+	id, agent           string
+	tenant              *tenant
+	crew                *crew
+	cpus                int
+	runs                time.Duration
+	ends                time.Time // zero if that is not known yet
+	started, killed     bool
+	endless, isBackfill bool
 }
 
 func newYard(t tester, cpus ...int) *yard {
@@ -259,11 +259,11 @@ func (y *yard) answer(t *tenant, offers []*v1.Offer) {
 				continue
 			}
 		case o.Gap != nil && t.gap > 0:
-			like.runs, like.isInGap, options = t.gap, true, []string{t.fillerOption}
+			like.runs, like.isBackfill, options = t.gap, true, []string{t.backfillOption}
 		case o.Gap != nil:
 			n = 0
 		default:
-			n = min(n, t.wants-y.sum(func(c *chore) bool { return c.tenant == t && c.crew == nil && !c.isInGap }))
+			n = min(n, t.wants-y.sum(func(c *chore) bool { return c.tenant == t && c.crew == nil && !c.isBackfill }))
 		}
 		y.launch(o, max(n, 0), like, options)
 	}

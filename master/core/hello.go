@@ -224,7 +224,7 @@ func (c *Core) attach(a *agent, conn ConnID, h *hello) bool {
 	for _, t := range diff.Tasks {
 		f := c.findOrRecover(h.frameworks[t.Framework])
 		c.workload.Add(t)
-		c.gatherer.adopt(t)
+		c.gangs.adopt(t)
 		c.notify(TaskAdded{t, f.Info})
 		if t.Live() { // For an ended task, the agent itself sends the terminal update.
 			c.send(f, updateEvent(f.Work.StateOf(c.now, t, v1.TaskStatus_REASON_AGENT_REREGISTERED, "the agent came back with the task")))
@@ -271,7 +271,7 @@ func (c *Core) connectAgent(a *agent, conn ConnID, h *hello) {
 	a.Release = h.GetFeatures().GetRelease()
 	a.url = agentURL(&a.Agent)
 	a.Capabilities, a.Total = h.GetCapabilities(), h.total
-	c.logAsides(asideReservations(a.ID, a.Total))
+	c.logQuarantined(quarantinedReservations(a.ID, a.Total))
 	a.conn = conn
 	a.Connected = true
 	a.missedPings, a.farewells = 0, farewells{}
@@ -285,7 +285,7 @@ func (c *Core) connectAgent(a *agent, conn ConnID, h *hello) {
 	a.Registered = c.roster.Register(c.now, a.ID, info)
 	c.roster.Bind(a.ID, h.machine) // From now on, no other machine can reregister this agent.
 	c.roster.Locate(a.ID, h.ip, h.GetGeneration())
-	c.roster.SetDossier(a.ID, h.dossier)
+	c.roster.SetAttestation(a.ID, h.attestation)
 	a.unconfirmed = "" // the Hello shows which operations the agent has applied
 	c.connections[conn] = a
 	beat := c.presence.Connect(a.ID, h.GetBeats())

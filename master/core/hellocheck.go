@@ -35,8 +35,8 @@ type hello struct {
 
 	// checkReport sets these.
 
-	ended   map[ids.FrameworkID]bool // the reported frameworks that were removed
-	dossier *pb.Dossier              // the agent's new dossier; nil in an open cluster
+	ended       map[ids.FrameworkID]bool // the reported frameworks that were removed
+	attestation *pb.Dossier              // the agent's new attestation; nil in an open cluster
 }
 
 // agentID returns the agent's id; it is empty for an agent that registers for the first time.

@@ -95,8 +95,8 @@ func (c *Core) launch(acc *acceptance, l *launch, message *link.FromMaster) {
 		}
 		tasks[i] = t
 		c.workload.Add(t)
-		if acc.gap > 0 {
-			c.gatherer.addFiller(t, info)
+		if acc.backfill > 0 {
+			c.gangs.addBackfill(t, info)
 		}
 		c.notify(TaskAdded{t, f.Info})
 		c.trace(Info, "task launched", "task_id", string(t.ID), "framework_id", string(f.ID),
@@ -188,7 +188,7 @@ func (acc *acceptance) checkLaunch(c *Core, l *launch) error {
 	if err := acc.creators.Check(l.need, &acc.volumes); err != nil {
 		return err
 	}
-	if err := cmp.Or(acc.crowded, acc.checkGap(l), acc.reclaimer.checkDeferrable(acc), acc.reclaimer.checkPinned(acc, l)); err != nil {
+	if err := cmp.Or(acc.crowded, acc.checkBackfill(l), acc.reclaimer.checkDeferrable(acc), acc.reclaimer.checkPinned(acc, l)); err != nil {
 		return err
 	}
 	if err := acc.checkLaunchPorts(c, l); err != nil {

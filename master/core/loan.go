@@ -18,7 +18,7 @@ const hoardedAfter = time.Second
 
 // wanting returns the owners that could use more of their guarantee, and have a gang or a framework that wants offers.
 func (r *reclaimer) wanting(t *tally) (list []*reclaim.Owner) {
-	wanted, withGangs := r.c.alloc.WantedRoles(), r.c.gatherer.Roles()
+	wanted, withGangs := r.c.alloc.WantedRoles(), r.c.gangs.Roles()
 	for _, role := range sorted.Keys(r.owners) {
 		if !wanted[role] && !withGangs[role] {
 			continue
@@ -66,7 +66,7 @@ func (r *reclaimer) offerLoans(s *census, t *tally, wanting []*reclaim.Owner) {
 			}
 		}
 		o.Spare = o.Spare.Add(c.alloc.Quotas().Unsatisfied(o.Role)).Minus(c.alloc.Quotas().Unsatisfied(""))
-		made := c.gatherer.OfferLoan(c.now, o, agents)
+		made := c.gangs.OfferLoan(c.now, o, agents)
 		if len(made) > 0 {
 			c.counts[LoanOffers] += uint64(len(made))
 			c.sendOffers(made)
@@ -123,7 +123,7 @@ func (r *reclaimer) viewFor(owner string, s *census, a *agent) reclaim.Agent {
 			view.Hoarded = view.Hoarded.Add(amount)
 		}
 	}
-	switch h := r.c.gatherer.HoldOn(a.ID); { // A gang's hold is like an offer that was never answered.
+	switch h := r.c.gangs.HoldOn(a.ID); { // A gang's hold is like an offer that was never answered.
 	case len(h.Held) == 0:
 	case r.offerYields(&offer.Offer{Role: h.Role, Resources: h.Held.Resources()}, owner):
 		view.Hoarded = view.Hoarded.Add(h.Held)
@@ -156,7 +156,7 @@ func (r *reclaimer) excess(a *agent) resources.Resources {
 	if excess.IsEmpty() {
 		return excess
 	}
-	return excess.Minus(r.promised(a).Add(r.c.gatherer.HoldOn(a.ID).Held).Resources())
+	return excess.Minus(r.promised(a).Add(r.c.gangs.HoldOn(a.ID).Held).Resources())
 }
 
 // promised returns the amount that loan offers and deferred launches have on an agent.

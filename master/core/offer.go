@@ -21,7 +21,7 @@ import (
 // offerPeriodically requests an allocator run over all agents every AllocationInterval. This picks
 // up resources whose refusal (the filter that a framework sets when it declines) has expired.
 func (c *Core) offerPeriodically() {
-	c.gatherer.forgetEnded()
+	c.gangs.forgetEnded()
 	c.cycle.RequestAll(c.now)
 	c.cycle.SkipPause() // A periodic run does not wait for the usual pause between two runs.
 	c.timers.After(c.now, c.cfg.AllocationInterval, c.offerPeriodically)
@@ -31,10 +31,10 @@ func (c *Core) offerPeriodically() {
 func (c *Core) makeOffers() {
 	agents := c.cycle.Start(c.now) // the agents for which a run was requested; nil means all
 	c.counts[AllocationRuns]++
-	offers, statuses := c.gatherer.Allocate(c.now, agents)
+	offers, statuses := c.gangs.Allocate(c.now, agents)
 	c.sendOffers(offers)
-	c.gatherer.report(statuses)
-	c.gatherer.clearWay()
+	c.gangs.report(statuses)
+	c.gangs.clearWay()
 	c.makeInverseOffers(agents)
 }
 
@@ -57,7 +57,7 @@ func (c *Core) sendOffers(list []allocator.Offer) {
 			ID: c.newID.offer(), Framework: f.ID, Agent: a.ID, Role: allocated.Role, Resources: allocated.Resources,
 			Executors: executors[h],
 			Info:      a.Info, URL: a.url, Unavailability: a.Unavailability, Owner: allocated.Owner,
-			Gang: allocated.Gang, Gap: allocated.Gap,
+			Gang: allocated.Gang, Backfill: allocated.Backfill,
 		}
 		o.Account, o.Size = c.alloc.SizeOf(allocated)
 		c.offers.Add(c.now, o, &f.Offers, &a.offers)
@@ -176,7 +176,7 @@ func (c *Core) decline(f *framework.Member, call *scheduler.Call_Decline) {
 			c.logOffer("offer declined", o, refusal)
 			c.offers.Remove(o)
 			must(c.alloc.Release(c.now, allocator.Release{
-				Framework: f.ID, Agent: o.Agent, Resources: o.Resources, Refuse: refusal, Declined: true, Gap: o.Gap > 0,
+				Framework: f.ID, Agent: o.Agent, Resources: o.Resources, Refuse: refusal, Declined: true, Backfill: o.Backfill > 0,
 			}))
 			if refusal != 0 { // as in returnOffer
 				c.cycle.Request(c.now, o.Agent)

@@ -59,7 +59,7 @@ func (c *Core) convert(acc *acceptance, op *v1.Offer_Operation) {
 		err = c.checkUnanswered(acc, conversion.To.Len())
 	}
 	if err == nil {
-		err = cmp.Or(c.operations.Check(f.ID, op), c.checkDossier(a))
+		err = cmp.Or(c.operations.Check(f.ID, op), c.checkAttestation(a))
 	}
 	if err == nil {
 		err = c.reclaimer.checkReserve(acc, conversion.From)
@@ -105,11 +105,11 @@ func (c *Core) operateByOperator(ev Operate) error {
 	if err := operation.CheckVolumes(ev.Operation, a.Total, conversion, a.work.UserOf); err != nil {
 		return err
 	}
-	if err := cmp.Or(operation.CheckSize(ev.Operation, a.Total, conversion), c.checkDossier(a)); err != nil {
+	if err := cmp.Or(operation.CheckSize(ev.Operation, a.Total, conversion), c.checkAttestation(a)); err != nil {
 		return fmt.Errorf("agent %s: %w", a.ID, err)
 	}
 	c.rescindDestroyed(a, ev.Operation, conversion)
-	c.gatherer.Yield(c.now)
+	c.gangs.Yield(c.now)
 	err = c.alloc.Convert(a.ID, "", conversion) // Without a framework, it converts free resources.
 	for o := a.offers.NewestWith(conversion.From); err != nil && o != nil; o = a.offers.NewestWith(conversion.From) {
 		c.rescind(o)
@@ -123,11 +123,11 @@ func (c *Core) operateByOperator(ev Operate) error {
 	return nil
 }
 
-// checkDossier returns an error if the agent's dossier is full and can't be pruned yet. If an UNRESERVE got lost, pruning
+// checkAttestation returns an error if the agent's attestation is full and can't be pruned yet. If an UNRESERVE got lost, pruning
 // would drop a reservation that the agent still has, and the master would refuse the agent when it reregisters.
 // The error applies to every account's operations, so that no tenant can keep the agent from catching up.
-func (c *Core) checkDossier(a *agent) error {
-	if a.unconfirmed == "" || !proof.IsFull(c.roster.Get(a.ID).Dossier, a.Total) {
+func (c *Core) checkAttestation(a *agent) error {
+	if a.unconfirmed == "" || !proof.IsFull(c.roster.Get(a.ID).Attestation, a.Total) {
 		return nil
 	}
 	return fmt.Errorf("the agent has yet to confirm earlier operations; try again in a few seconds: %w", errs.Exhausted)
@@ -154,8 +154,8 @@ func (c *Core) startOperation(f ids.FrameworkID, a *agent, op *v1.Offer_Operatio
 	total, err := conversion.Apply(a.Total)
 	must(err)
 	c.offers.Grow(&a.offers, max(0, total.Len()-a.Total.Len()))
-	if l := c.roster.Get(a.ID).Dossier; l != nil {
-		c.roster.SetDossier(a.ID, proof.AfterOperation(l, a.Total, total, a.unconfirmed == ""))
+	if l := c.roster.Get(a.ID).Attestation; l != nil {
+		c.roster.SetAttestation(a.ID, proof.AfterOperation(l, a.Total, total, a.unconfirmed == ""))
 	}
 	a.Total = total // a.Info keeps what the agent had when it registered.
 	o := c.operations.Start(f, a.ID, op)

@@ -54,7 +54,7 @@ func (c *Core) setQuotas(ev SetQuotas) error {
 	if err := c.policy.CheckQuotaRoles(ev.Quotas, ev.Before); err != nil {
 		return err
 	}
-	c.gatherer.Yield(c.now)
+	c.gangs.Yield(c.now)
 	if err := c.alloc.SetQuotas(maps.Clone(ev.Quotas), ev.Force); err != nil {
 		return err
 	}
@@ -86,7 +86,7 @@ func (c *Core) restorePolicy() error {
 	quotas := map[string]allocator.Quota{}
 	for _, q := range c.policy.Quotas() {
 		quotas[q.Role] = q.Quota
-		c.logAsides(asideQuota(q.Role))
+		c.logQuarantined(quarantinedQuota(q.Role))
 	}
 	if len(quotas) > 0 {
 		// No agent has registered yet, so any guarantee exceeds the cluster's capacity.
@@ -96,7 +96,7 @@ func (c *Core) restorePolicy() error {
 	}
 	c.reclaimer.configure(true /* newLeader */)
 	weights := c.policy.Weights()
-	c.logAsides(asideWeights(weights))
+	c.logQuarantined(quarantinedWeights(weights))
 	for _, role := range sorted.Keys(weights) {
 		if err := c.alloc.SetWeight(role, uint32(weights[role])); err != nil {
 			return err

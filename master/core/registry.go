@@ -41,7 +41,7 @@ func (c *Core) restore(s *registry.State) error {
 	c.presence = c.restorePresence()
 	c.routes = c.restoreRoutes(s)
 	if !framework.AllProven(s.Frameworks) { // agents may have tasks from a master that was open
-		c.roster.DropDossiers()
+		c.roster.DropAttestations()
 	}
 	c.start = termStart{at: c.now, lastReturn: c.now, recovered: c.roster.CountRecovered(), restored: s.Restored, holdsOffers: true}
 	c.start.incomplete = s.Restored || len(s.Agents)+len(s.Frameworks) == 0

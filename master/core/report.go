@@ -42,14 +42,14 @@ func (c *Core) prove(a *agent, tasks []*workload.Task, x *workload.Executor) *li
 	return proofs
 }
 
-// checkReport decides what the master believes of a Hello, and changes only h. It sets h.ended and h.dossier, and
+// checkReport decides what the master believes of a Hello, and changes only h. It sets h.ended and h.attestation, and
 // removes the executors and ended tasks that no master has launched. For a live task of that kind it returns an
 // error: the master can neither account for the task nor be certain that it may be killed.
 //
 // Errors: errs.Conflict; errs.Exhausted.
 func (c *Core) checkReport(h *hello, before roster.Agent) error {
 	// The agent was last registered by a master that gave no proofs.
-	trusting := before.State != roster.Unknown && before.Dossier == nil
+	trusting := before.State != roster.Unknown && before.Attestation == nil
 	h.ended = map[ids.FrameworkID]bool{}
 	principals := map[ids.FrameworkID]string{}
 	mayBeLost := map[ids.FrameworkID]bool{} // frameworks that count as ended unless they have a proven task
@@ -77,7 +77,7 @@ func (c *Core) checkReport(h *hello, before roster.Agent) error {
 	if a := c.agents[h.agentID()]; a != nil {
 		work = &a.work
 	}
-	review := c.signer.Review(h.GetProofs(), before.Dossier, trusting)
+	review := c.signer.Review(h.GetProofs(), before.Attestation, trusting)
 	for _, t := range h.report.Tasks() {
 		if mayBeLost[t.Framework] && review.IsProven(taskLaunch(h.agentID(), principals[t.Framework], t)) {
 			delete(h.ended, t.Framework)
@@ -92,18 +92,18 @@ func (c *Core) checkReport(h *hello, before roster.Agent) error {
 	if err != nil {
 		return err
 	}
-	// Reservations outlive an agent's ID, so all dossiers of the machine count. Its first report is believed.
-	var dossiers []*pb.Dossier
+	// Reservations outlive an agent's ID, so all attestations of the machine count. Its first report is believed.
+	var attestations []*pb.Dossier
 	for _, id := range c.roster.OfMachine(h.machine) {
-		if l := c.roster.Get(id).Dossier; l != nil {
-			dossiers = append(dossiers, l)
+		if l := c.roster.Get(id).Attestation; l != nil {
+			attestations = append(attestations, l)
 		}
 	}
-	h.dossier = proof.WithReserved(proofs, h.total, dossiers...)
-	if trusting || len(dossiers) == 0 {
+	h.attestation = proof.WithReserved(proofs, h.total, attestations...)
+	if trusting || len(attestations) == 0 {
 		return nil
 	}
-	return proof.CheckReserved(h.total, dossiers, c.policy.HasQuota)
+	return proof.CheckReserved(h.total, attestations, c.policy.HasQuota)
 }
 
 // dropUnproven removes what the review does not accept from h.report, and returns one of the live tasks

@@ -29,7 +29,7 @@ func (c *Core) request(f *framework.Member, p prepared) error {
 	}
 	err := p.requestsErr
 	if err == nil {
-		err = c.gatherer.Validate(f.ID, p.gangs)
+		err = c.gangs.Validate(f.ID, p.gangs)
 	}
 	if err == nil {
 		err = c.alloc.SetRequests(f.ID, p.requests)
@@ -47,7 +47,7 @@ func (c *Core) request(f *framework.Member, p prepared) error {
 		}
 	}
 	c.frameworks.ChargeRequests(f, bytes)
-	c.gatherer.Set(c.now, f.ID, p.gangs)
+	c.gangs.Set(c.now, f.ID, p.gangs)
 	c.cycle.RequestAll(c.now) // schedules an allocation cycle over all agents
 	return nil
 }

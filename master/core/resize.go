@@ -53,7 +53,7 @@ func (c *Core) resize(acc *acceptance, op *v1.Offer_Operation) {
 	gained, freed, err := operation.Resize(op, t.Resources, acc.remaining.Resources())
 	res := t.Resources.MustSub(freed).Add(gained)
 	if err == nil {
-		err = acc.checkResizable(a, t, c.gatherer.fillers[a.ID])
+		err = acc.checkResizable(a, t, c.gangs.backfillTasks[a.ID])
 	}
 	if err == nil {
 		err = validation.Limits(limits, res)
@@ -112,7 +112,7 @@ func executorOf(a *agent, t *workload.Task) *workload.Executor {
 }
 
 // checkResizable returns an error if the call may not resize t, which is on agent a.
-func (acc *acceptance) checkResizable(a *agent, t *workload.Task, fillers []*filler) error {
+func (acc *acceptance) checkResizable(a *agent, t *workload.Task, backfillTasks []*backfillTask) error {
 	_, killed := a.work.Killed(t)
 	x := executorOf(a, t)
 	switch {
@@ -124,7 +124,7 @@ func (acc *acceptance) checkResizable(a *agent, t *workload.Task, fillers []*fil
 		return invalid("its agent is not connected")
 	case acc.agent != nil && (acc.agent != a || acc.role != t.Role()):
 		return invalid("the task is on agent %q in role %q, but the offers are for agent %q and role %q", a.ID, t.Role(), acc.agent.ID, acc.role)
-	case acc.gap > 0 || slices.ContainsFunc(fillers, func(f *filler) bool { return f.task.Info == t.Info }):
+	case acc.backfill > 0 || slices.ContainsFunc(backfillTasks, func(f *backfillTask) bool { return f.task.Info == t.Info }):
 		return invalid("gap offers and their tasks are not for resizing")
 	case acc.resized[t.ID]:
 		return invalid("this call has resized the task already")

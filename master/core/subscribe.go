@@ -107,12 +107,12 @@ func (c *Core) registerFramework(d framework.Description) (*framework.Member, er
 
 // recoverFramework adds f to the allocator as disconnected. f has not subscribed to this master, and
 // is known only from the registry or from an agent. It is removed unless it subscribes within its
-// failover timeout or the agent timeout, whichever ends later. A framework that is set aside stays; see aside.go.
+// failover timeout or the agent timeout, whichever ends later. A framework that is quarantined stays; see quarantine.go.
 func (c *Core) recoverFramework(f *framework.Member) {
 	must(c.alloc.AddFramework(f.ForAllocator(c.cfg.ShareByUser)))
 	must(c.alloc.SetConnected(f.ID, false))
-	c.logAsides(asideFramework(&f.Framework))
-	if f.SetAside == "" && !c.start.restored { // it may have got a longer timeout since the backup, or not know the new masters yet
+	c.logQuarantined(quarantinedFramework(&f.Framework))
+	if f.Quarantine == "" && !c.start.restored { // it may have got a longer timeout since the backup, or not know the new masters yet
 		c.awaitFramework(f, c.cfg.agentTimeout())
 	}
 }
@@ -155,7 +155,7 @@ func (c *Core) disconnect(f *framework.Member, errorMessage string) {
 		return
 	}
 	must(c.alloc.SetConnected(f.ID, false))
-	c.gatherer.Set(c.now, f.ID, nil)
+	c.gangs.Set(c.now, f.ID, nil)
 	if errorMessage != "" {
 		c.failStream(f.Stream, errorMessage)
 	}

@@ -4,32 +4,32 @@ import (
 	"context"
 	"fmt"
 
-	"mezzo/access/keeper"
+	"mezzo/access/store"
 	"mezzo/api/errs"
 	"mezzo/master/registry"
 	"mezzo/replog/state"
 )
 
-// Logins returns the variable of the log in which keeper.Keeper stores the logins and rules.
-func (e *Ensemble) Logins() keeper.Log { return keeperLog{e} }
+// Logins returns the variable of the log in which store.Store stores the logins and rules.
+func (e *Ensemble) Logins() store.Log { return accessLog{e} }
 
-// keeperLog adapts an Ensemble to keeper.Log.
-type keeperLog struct{ ensemble *Ensemble }
+// accessLog adapts an Ensemble to store.Log.
+type accessLog struct{ ensemble *Ensemble }
 
-// Get implements keeper.Log.
-func (l keeperLog) Get() (sealed []byte, version uint64) {
+// Get implements store.Log.
+func (l accessLog) Get() (sealed []byte, version uint64) {
 	v := l.ensemble.state.Get(registry.AccessName)
 	return v.Value(), v.Version()
 }
 
-// Wait implements keeper.Log.
-func (l keeperLog) Wait(ctx context.Context, version uint64) error {
+// Wait implements store.Log.
+func (l accessLog) Wait(ctx context.Context, version uint64) error {
 	_, err := l.ensemble.state.Next(ctx, registry.AccessName, version)
 	return err
 }
 
-// Store implements keeper.Log.
-func (l keeperLog) Store(ctx context.Context, version uint64, sealed []byte) error {
+// Store implements store.Log.
+func (l accessLog) Store(ctx context.Context, version uint64, sealed []byte) error {
 	t := l.ensemble.variables.Load()
 	if t == nil {
 		return fmt.Errorf("this master does not lead: %w", errs.Unavailable)
@@ -44,5 +44,5 @@ func (l keeperLog) Store(ctx context.Context, version uint64, sealed []byte) err
 	return nil
 }
 
-// Leader implements keeper.Log.
-func (l keeperLog) Leader() (addr string, isSelf bool) { return l.ensemble.Machines().Leader() }
+// Leader implements store.Log.
+func (l accessLog) Leader() (addr string, isSelf bool) { return l.ensemble.Machines().Leader() }

@@ -19,11 +19,11 @@ var allocatorCaps = map[v1.FrameworkInfo_Capability_Type]allocator.Caps{
 	v1.FrameworkInfo_Capability_RESERVATION_REFINEMENT: allocator.CapRefined,
 	v1.FrameworkInfo_Capability_GPU_RESOURCES:          allocator.CapGPU,
 	v1.FrameworkInfo_Capability_REGION_AWARE:           allocator.CapRegion,
-	v1.FrameworkInfo_Capability_GAP_OFFERS:             allocator.CapGap,
+	v1.FrameworkInfo_Capability_GAP_OFFERS:             allocator.CapBackfill,
 }
 
 // ForAllocator converts the framework to the allocator's type. Its offer filters must be valid.
-// With byUser, it competes together with the other frameworks of its user. A framework that is set aside has no roles.
+// With byUser, it competes together with the other frameworks of its user. A framework that is quarantined has no roles.
 func (f *Member) ForAllocator(byUser bool) allocator.Framework {
 	out := allocator.Framework{
 		ID:                      f.ID,
@@ -36,7 +36,7 @@ func (f *Member) ForAllocator(byUser bool) allocator.Framework {
 	if byUser {
 		out.Groups = f.groups()
 	}
-	if f.SetAside != "" {
+	if f.Quarantine != "" {
 		out.Roles = nil
 		return out
 	}

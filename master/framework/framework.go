@@ -27,8 +27,8 @@ type Framework struct {
 	Reregistered time.Time // equal to Registered if it subscribed only once
 	Unregistered time.Time // zero until it is removed
 	Counts       Counts
-	// SetAside says which bound a recovered framework exceeds. It is empty if there is none, or once the framework has subscribed.
-	SetAside string
+	// Quarantine says which bound a recovered framework exceeds. It is empty if there is none, or once the framework has subscribed.
+	Quarantine string
 }
 
 // Counts holds the per-framework counters that are exported as metrics.

@@ -151,12 +151,12 @@ func (t *Tracker) Add(f *Member) {
 
 // Recover adds a framework that the registry or an agent reported. The framework counts as
 // disconnected from the given time until it subscribes again. Subscribing clears its Recovered flag,
-// while Inherited stays set. A framework that exceeds a bound is set aside.
+// while Inherited stays set. A framework that exceeds a bound is quarantined.
 func (t *Tracker) Recover(f *Member, since time.Time) {
 	f.Recovered = true
 	f.Inherited = true
 	if err := bounds.CheckFields(f.Info); err != nil {
-		f.SetAside = errs.Text(err)
+		f.Quarantine = errs.Text(err)
 	}
 	f.Disconnected = since
 	t.Add(f)
@@ -181,7 +181,7 @@ func (t *Tracker) Describe(f *Member, d Description) {
 	info := proto.CloneOf(d.Info)
 	info.User, info.Checkpoint = f.Info.User, f.Info.Checkpoint
 	f.Info = info
-	f.SetAside = ""
+	f.Quarantine = ""
 	f.Constraints, f.compiled = d.Constraints, d.Compiled
 	f.Suppressed = distinct(d.Suppressed)
 	f.Work.Describe(info)

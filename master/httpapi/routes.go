@@ -140,8 +140,8 @@ func (s *Server) route(w http.ResponseWriter, r *http.Request) {
 	if httpserve.IsOwnPath(path) {
 		httpserve.MarkOwn(w)
 	}
-	if s.deps.Keeper != nil && needsNewestLogins(r, path) {
-		s.deps.Keeper.CatchUp(r.Context())
+	if s.deps.AccessStore != nil && needsNewestLogins(r, path) {
+		s.deps.AccessStore.CatchUp(r.Context())
 	}
 	if mounted, _, _ := httpserve.Find(s.mounted, path); mounted.Front != nil {
 		if r = mounted.Front(w, r); r == nil {

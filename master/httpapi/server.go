@@ -11,9 +11,9 @@ import (
 	"mezzo/access/authority"
 	"mezzo/access/enroll"
 	"mezzo/access/guard"
-	"mezzo/access/keeper"
 	"mezzo/access/openid"
 	"mezzo/access/session"
+	"mezzo/access/store"
 	"mezzo/api/errs"
 	"mezzo/api/intake"
 	"mezzo/api/ledger"
@@ -40,21 +40,21 @@ type Config struct {
 
 // Deps holds what the master provides to its API. Loop, Guard, Ledger and Log are required.
 type Deps struct {
-	Loop      func() Loop        // returns the loop of the current term, or a follower's placeholder
-	Election  Election           // nil: this master always leads
-	Guard     *guard.Guard       // decides who may do what
-	Ledger    *ledger.Ledger     // the accounts that pay for requests
-	Log       *slog.Logger       // the master's log
-	LogLevel  *loglevel.Level    // the level of Log; nil: clients can't change it
-	LogFile   string             // the file of Log, which clients may read; empty: none
-	Registrar *enroll.Registrar  // lets machines join the cluster; nil: they need no certificate
-	Keeper    *keeper.Keeper     // holds the cluster's logins and rules; nil: the guard has only its files
-	OpenID    *openid.Provider   // checks the ID tokens of single sign-on; nil: there is none
-	SealKey   *authority.SealKey // encrypts task secrets; nil: they cannot be stored
-	Flags     map[string]string  // the values that /flags shows
-	Version   *v1.VersionInfo    // describes the program
-	Standbys  func() int         // counts the agents' standby connections; may be nil
-	Page      http.Handler       // serves the files of the web page; nil: there is none
+	Loop        func() Loop        // returns the loop of the current term, or a follower's placeholder
+	Election    Election           // nil: this master always leads
+	Guard       *guard.Guard       // decides who may do what
+	Ledger      *ledger.Ledger     // the accounts that pay for requests
+	Log         *slog.Logger       // the master's log
+	LogLevel    *loglevel.Level    // the level of Log; nil: clients can't change it
+	LogFile     string             // the file of Log, which clients may read; empty: none
+	Registrar   *enroll.Registrar  // lets machines join the cluster; nil: they need no certificate
+	AccessStore *store.Store       // holds the cluster's logins and rules; nil: the guard has only its files
+	OpenID      *openid.Provider   // checks the ID tokens of single sign-on; nil: there is none
+	SealKey     *authority.SealKey // encrypts task secrets; nil: they cannot be stored
+	Flags       map[string]string  // the values that /flags shows
+	Version     *v1.VersionInfo    // describes the program
+	Standbys    func() int         // counts the agents' standby connections; may be nil
+	Page        http.Handler       // serves the files of the web page; nil: there is none
 	// Identity returns this master's certificate, with which it verifies other machines; nil: it has none.
 	Identity func() *authority.Identity
 	Routes   []Route // further paths to serve
@@ -92,7 +92,7 @@ type Server struct {
 	operator  *operatorAPI   // /api/v1
 	endpoints *endpoints     // /state and the like
 	logins    *logins        // /login
-	accounts  *keeper.API    // /users and /acls
+	accounts  *store.API     // /users and /acls
 	sessions  *sessions      // /session
 	toAgents  *agentRelay    // /relay
 	toLeader  *relay.Leader  // a follower's requests from browsers
@@ -114,7 +114,7 @@ func New(cfg Config, d Deps) (*Server, error) {
 	calls := &callReader{log: d.Log, limiter: s.limiter, intake: intake.New(maxInFlightCallBytes)}
 	secrets := &secretStore{loop: d.Loop, guard: d.Guard, key: d.SealKey}
 	s.logins = &logins{guard: d.Guard, registrar: d.Registrar, openID: d.OpenID}
-	s.accounts = keeper.NewAPI(d.Keeper, d.Guard, reader.clusterRange)
+	s.accounts = store.NewAPI(d.AccessStore, d.Guard, reader.clusterRange)
 	s.sessions = &sessions{
 		cfg: &s.cfg, version: d.Version.GetVersion(), guard: d.Guard, logins: s.logins, accounts: s.accounts, tickets: session.NewTickets(),
 	}

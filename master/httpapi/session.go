@@ -13,8 +13,8 @@ import (
 
 	"mezzo/access"
 	"mezzo/access/guard"
-	"mezzo/access/keeper"
 	"mezzo/access/session"
+	"mezzo/access/store"
 	"mezzo/access/token"
 	"mezzo/api/bounds"
 	"mezzo/api/errs"
@@ -29,7 +29,7 @@ type sessions struct {
 	version  string       // the master's
 	guard    *guard.Guard // decides who may do what
 	logins   *logins      // signs tokens, and has the provider of single sign-on
-	accounts *keeper.API  // ends sessions
+	accounts *store.API   // ends sessions
 	tickets  *session.Tickets
 }
 

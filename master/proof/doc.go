@@ -7,10 +7,10 @@
 // and looks for it there.
 //
 // Some honest agents can't return a proof: they got the task while the cluster was open.
-// The masters then keep the proof themselves, in the agent's dossier in the registry.
-// An agent that they knew before it had a dossier is believed once, and that report becomes its dossier.
+// The masters then keep the proof themselves, in the agent's attestation in the registry.
+// An agent that they knew before it had an attestation is believed once, and that report becomes its attestation.
 //
-// The dossier also limits the reservations that an agent may report. See docs/design/021-machines.md.
+// The attestation also limits the reservations that an agent may report. See docs/design/021-machines.md.
 //
 //mezzo:pure package
 package proof

@@ -7,22 +7,22 @@ import (
 	pb "mezzo/api/registry"
 )
 
-// maxProofs limits the proofs in a dossier, which must fit into one entry of the replicated log.
+// maxProofs limits the proofs in an attestation, which must fit into one entry of the replicated log.
 const maxProofs = 50_000
 
-// Review checks the tasks and executors in one Hello, and collects the proofs for the agent's new dossier.
+// Review checks the tasks and executors in one Hello, and collects the proofs for the agent's new attestation.
 type Review struct {
 	signer    *Signer
 	presented map[Proof]bool // the proofs in the Hello
-	recorded  map[Proof]bool // the proofs in the dossier
+	recorded  map[Proof]bool // the proofs in the attestation
 	trusting  bool           // all reports are believed
 	kept      [][]byte       // the proofs of accepted reports that the agent did not present
 }
 
-// Review begins to check a Hello that has the given proofs. dossier may be nil. If trusting is set,
+// Review begins to check a Hello that has the given proofs. attestation may be nil. If trusting is set,
 // all reports are believed.
-func (s *Signer) Review(presented [][]byte, dossier *pb.Dossier, trusting bool) *Review {
-	return &Review{signer: s, presented: setOf(presented), recorded: setOf(dossier.GetProofs()), trusting: trusting}
+func (s *Signer) Review(presented [][]byte, attestation *pb.Dossier, trusting bool) *Review {
+	return &Review{signer: s, presented: setOf(presented), recorded: setOf(attestation.GetProofs()), trusting: trusting}
 }
 
 func setOf(proofs [][]byte) map[Proof]bool {
@@ -48,13 +48,13 @@ func (r *Review) Accepts(l Launch, known bool) bool {
 	return accepted
 }
 
-// IsProven reports whether the Hello or the dossier has the proof of l. Unlike Accepts, it changes nothing.
+// IsProven reports whether the Hello or the attestation has the proof of l. Unlike Accepts, it changes nothing.
 func (r *Review) IsProven(l Launch) bool {
 	_, presented, recorded := r.find(l)
 	return presented || recorded
 }
 
-// find returns the proof of l, and whether the Hello or else the dossier has it.
+// find returns the proof of l, and whether the Hello or else the attestation has it.
 //
 // A framework may get its principal after a launch, when its cluster is closed. So a proof without
 // the principal counts too.
@@ -71,7 +71,7 @@ func (r *Review) find(l Launch) (p Proof, presented, recorded bool) {
 	return p, r.presented[anonymous], r.recorded[p] || r.recorded[anonymous]
 }
 
-// Proofs returns the proofs that the agent's dossier needs from now on.
+// Proofs returns the proofs that the agent's attestation needs from now on.
 //
 // Errors: errs.Exhausted.
 func (r *Review) Proofs() ([][]byte, error) {

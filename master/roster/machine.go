@@ -85,30 +85,30 @@ func (r *Roster) CheckName(machine string, info *v1.AgentInfo, isOwnHost func(ip
 	return err
 }
 
-// SetDossier replaces the dossier of an agent that is in the roster.
+// SetAttestation replaces the attestation of an agent that is in the roster.
 //
 // The machine's latest former agent gets the same reservations. An operator may remove the present agent, and the
-// masters then judge the machine's next one by the dossiers that are left.
-func (r *Roster) SetDossier(id ids.AgentID, l *pb.Dossier) {
+// masters then judge the machine's next one by the attestations that are left.
+func (r *Roster) SetAttestation(id ids.AgentID, l *pb.Dossier) {
 	a := r.change(id)
-	a.Dossier = l
+	a.Attestation = l
 	var former ids.AgentID
 	for _, otherID := range r.machines.byID[a.Machine] {
 		other := r.agents[otherID]
-		if (other.State == Unreachable || other.State == Away) && other.Dossier != nil && other.Since.After(r.Get(former).Since) {
+		if (other.State == Unreachable || other.State == Away) && other.Attestation != nil && other.Since.After(r.Get(former).Since) {
 			former = otherID
 		}
 	}
 	if l != nil && former != "" {
-		r.change(former).Dossier = &pb.Dossier{Proofs: r.agents[former].Dossier.GetProofs(), Reserved: l.GetReserved()}
+		r.change(former).Attestation = &pb.Dossier{Proofs: r.agents[former].Attestation.GetProofs(), Reserved: l.GetReserved()}
 	}
 }
 
-// DropDossiers removes the dossiers of all agents.
-func (r *Roster) DropDossiers() {
+// DropAttestations removes the attestations of all agents.
+func (r *Roster) DropAttestations() {
 	for id, a := range r.agents {
-		if a.Dossier != nil {
-			r.SetDossier(id, nil)
+		if a.Attestation != nil {
+			r.SetAttestation(id, nil)
 		}
 	}
 }

@@ -50,7 +50,7 @@ func (r *Roster) records(agents map[ids.AgentID]bool) []registry.Change {
 		}
 		record := &pb.Agent{
 			State: storedStates[a.State], Since: a.Since.UnixNano(), Info: a.Info, Deactivated: a.Deactivated, Machine: a.Machine,
-			Ip: a.IP, Generation: a.Generation, Dossier: a.Dossier, FormerHostname: a.FormerHostname,
+			Ip: a.IP, Generation: a.Generation, Dossier: a.Attestation, FormerHostname: a.FormerHostname,
 			Suspect: a.Judgement.Verdict != presence.Present, Lost: a.Judgement.Verdict == presence.Lost, Restarting: a.Judgement.Restarting,
 		}
 		if a.Drain != nil {
@@ -72,7 +72,7 @@ func (r *Roster) Restore(records map[ids.AgentID]*pb.Agent) {
 		id := ids.AgentID(record.GetId())
 		a := &Agent{
 			Since: time.Unix(0, record.GetSince()), Info: record.GetInfo(), Machine: record.GetMachine(),
-			IP: record.GetIp(), Generation: record.GetGeneration(), Dossier: record.GetDossier(), FormerHostname: record.GetFormerHostname(),
+			IP: record.GetIp(), Generation: record.GetGeneration(), Attestation: record.GetDossier(), FormerHostname: record.GetFormerHostname(),
 			Deactivated: record.GetDeactivated(), Drain: record.GetDrain(),
 			Judgement: presence.Judgement{Restarting: record.GetRestarting()},
 		}

@@ -40,9 +40,9 @@ type Agent struct {
 	Machine string
 	// FormerHostname is the host name of an agent that is gone, by which operators can revoke its machine.
 	FormerHostname string
-	// Dossier is what the agent may report (see package proof). It is nil until a master of a closed cluster
+	// Attestation is what the agent may report (see package proof). It is nil until a master of a closed cluster
 	// has registered the agent. It is replaced, never changed.
-	Dossier *pb.Dossier
+	Attestation *pb.Dossier
 	// IP is the address with which the agent last registered; empty if unknown.
 	IP string
 	// Generation is the highest link.Hello.Generation with which the agent has registered.

@@ -71,8 +71,8 @@ type Share struct {
 	Visitors bool // the flows that arrive through the account's published ports, instead of its own
 }
 
-// Census counts the tracked flows of the machine. It shares no memory with its Plan.
-type Census struct {
+// FlowCounts counts the tracked flows of the machine. It shares no memory with its Plan.
+type FlowCounts struct {
 	Flows   map[Share]int
 	Orphans int // flows of local addresses that no task has
 
@@ -81,9 +81,9 @@ type Census struct {
 	all      int
 }
 
-// NewCensus returns a census of no flows.
-func (p *Plan) NewCensus() *Census {
-	c := &Census{Flows: map[Share]int{}, layout: p.layout, accounts: make(map[netip.Addr]string, len(p.tasks))}
+// NewFlowCounts returns empty counts.
+func (p *Plan) NewFlowCounts() *FlowCounts {
+	c := &FlowCounts{Flows: map[Share]int{}, layout: p.layout, accounts: make(map[netip.Addr]string, len(p.tasks))}
 	for a, class := range p.tasks {
 		c.accounts[a] = Account(class.Tenant)
 	}
@@ -91,7 +91,7 @@ func (p *Plan) NewCensus() *Census {
 }
 
 // Add counts a flow. One between two tasks belongs to the local task. The flows of the machine itself belong to no share.
-func (c *Census) Add(f Flow) {
+func (c *FlowCounts) Add(f Flow) {
 	c.all++
 	subnet := c.layout.Subnet
 	isLocal := func(a netip.Addr) bool {
@@ -114,8 +114,8 @@ func (c *Census) Add(f Flow) {
 func SmallShare(size int) int { return size / 256 }
 
 // Full returns the shares that may get no new flow in a table of this size. An eighth of it stays free, for the flows that
-// come before the next census.
-func (c *Census) Full(size int) map[Share]bool {
+// come before the next count.
+func (c *FlowCounts) Full(size int) map[Share]bool {
 	full, total := map[Share]bool{}, int64(size-size/8)
 	for share, held := range c.Flows {
 		if held > SmallShare(size) && ledger.Room(int64(held), total-int64(c.all), total) == 0 {

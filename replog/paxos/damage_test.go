@@ -120,7 +120,7 @@ func (s *sim) proposedMembers() (all []Membership) {
 }
 
 // cutPower crashes all replicas at once and starts them again. If all of them are voters, some return in
-// doubt although they lost nothing, as after a torn write in a log without a witness.
+// doubt although they lost nothing, as after a torn write in a log without a durable mark.
 func (s *sim) cutPower() {
 	s.trace("%.1f all lose power", s.now)
 	allVote := true

@@ -26,7 +26,7 @@ type disk struct {
 	entries map[uint64]Entry
 	pending []Ready
 	earlier []disk // state and entries before each of the last writes, oldest first; see damage
-	ballot  Ballot // the highest ballot ever saved; it survives damage, as in the witness of package wal
+	ballot  Ballot // the highest ballot ever saved; it survives damage, as in the durable mark of package wal
 	lostEnd uint64 // position after the last chosen entry that damage took
 }
 

@@ -15,15 +15,15 @@ import (
 
 // batch is one call, such as Append or Truncate, on its way to the writer.
 type batch struct {
-	records       []record
-	bytes         int64  // the space that the records take in a segment
-	sync          bool   // sync the file before calling done
-	truncateBelow uint64 // the position given to Truncate; 0 for an Append
-	syncWitness   bool   // sync the witness too
-	clearLost     bool   // set by ClearLost
-	chain         *Chain // the chain of an Append; nil for other calls
-	done          func(error)
-	err           error // set by the writer if the batch could not be written, e.g. on a full disk
+	records         []record
+	bytes           int64  // the space that the records take in a segment
+	sync            bool   // sync the file before calling done
+	truncateBelow   uint64 // the position given to Truncate; 0 for an Append
+	syncDurableMark bool   // sync the durable mark too
+	clearLost       bool   // set by ClearLost
+	chain           *Chain // the chain of an Append; nil for other calls
+	done            func(error)
+	err             error // set by the writer if the batch could not be written, e.g. on a full disk
 }
 
 // Append queues records to be written together, after everything that was appended before. The
@@ -98,16 +98,16 @@ func (w *WAL) Truncate(below uint64, done func(error)) error {
 	return w.enqueue(&batch{truncateBelow: below, done: done})
 }
 
-// SyncWitness makes the witness durable in the background, if it has changed. Call it regularly: after
+// SyncDurableMark syncs the durable mark in the background, if it has changed. Call it regularly: after
 // a power failure, Open is only sure to notice the loss of records that were synced before such a call.
-func (w *WAL) SyncWitness() error {
-	return w.enqueue(&batch{syncWitness: true, done: func(error) {}})
+func (w *WAL) SyncDurableMark() error {
+	return w.enqueue(&batch{syncDurableMark: true, done: func(error) {}})
 }
 
 // ClearLost clears Report.Lost in the background, once all earlier appends are durable. The caller
 // must have replaced the lost records, or given them up.
 func (w *WAL) ClearLost() error {
-	return w.enqueue(&batch{sync: true, syncWitness: true, clearLost: true, done: func(error) {}})
+	return w.enqueue(&batch{sync: true, syncDurableMark: true, clearLost: true, done: func(error) {}})
 }
 
 // enqueue hands a batch to the writer, and blocks while the queue is full. An empty queue takes a

@@ -38,11 +38,11 @@
 // says up to which offset the segment was durable when the record was written: if a later, readable
 // record shows that the bad offset was durable, it has been corrupted since.
 //
-// Damage to the end of the log leaves no such record. So a second file, the witness, also says how
+// Damage to the end of the log leaves no such record. So a second file, the durable mark, also says how
 // far the log was durable. If the last segment ends before that, Open keeps what is readable and sets
-// Report.Lost. The witness is exact after a crash of the process. After a power failure it may be as
-// old as the last SyncWitness, and damage to later records passes for a torn write. Lost is also set
-// if the witness is unreadable, or if there is a torn write and no witness.
+// Report.Lost. The durable mark is exact after a crash of the process. After a power failure it may be as
+// old as the last SyncDurableMark, and damage to later records passes for a torn write. Lost is also set
+// if the durable mark is unreadable, or if there is a torn write and no durable mark.
 //
 // # Files
 //
@@ -51,7 +51,7 @@
 //	0000000000000007.seg         sealed: another segment follows
 //	0000000000000008.seg         the last one, to which records are appended
 //	0000000000000005.seg.spare   truncated, to be used again as segment 9
-//	witness                      how far the log was durable, and its highest ballot
+//	witness                      the durable mark: how far the log was durable, and its highest ballot
 //	lock                         held by the process that writes
 //
 // A segment whose positions were all truncated or overwritten becomes a spare, beginning with the

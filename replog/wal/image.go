@@ -38,7 +38,7 @@ type image struct {
 	begin       uint64           // lowest position that is not truncated
 	firstNeeded uint64           // sequence number of the oldest segment that is not obsolete
 	state       map[uint8]Record // the newest state record of each kind
-	witness     witness          // records how far the log was durable
+	durableMark durableMark      // records how far the log was durable
 	ballot      uint64           // see Report.Ballot
 	lost        bool             // see Report.Lost
 }
@@ -91,8 +91,8 @@ func (m *image) close() error {
 		s.retired.Store(true)
 		all = append(all, s.file.Close())
 	}
-	if m.witness.file != nil {
-		all = append(all, m.witness.file.Close())
+	if m.durableMark.file != nil {
+		all = append(all, m.durableMark.file.Close())
 	}
 	return errors.Join(all...)
 }
@@ -104,8 +104,8 @@ func (m *image) load(dir FS, writable bool, visit func(Item)) (files map[string]
 		return nil, err
 	}
 	m.state = map[uint8]Record{}
-	if _, ok := files[witnessName]; ok {
-		if err := m.witness.load(dir, writable); err != nil {
+	if _, ok := files[durableMarkName]; ok {
+		if err := m.durableMark.load(dir, writable); err != nil {
 			return nil, err
 		}
 	}

@@ -93,7 +93,7 @@ func TestZeroAheadFails(t *testing.T) {
 	w, _, err := wal.Open(smallConfig(), wal.Deps{FS: disk, Fatal: func(err error) { fatal = err }})
 	must(t, err)
 	// The first append below does not sync, so the sync that fails is that of the zeros written
-	// after it. Its ballot is 0, because a new ballot would sync the witness.
+	// after it. Its ballot is 0, because a new ballot would sync the durable mark.
 	failOnce(disk, waltest.Datasync, syscall.ENOSPC)
 	must(t, appendWait(w, false, entry(1, 0, nil)))
 	if err := appendWait(w, true); !errors.Is(err, syscall.ENOSPC) {

@@ -168,12 +168,12 @@ func (w *WAL) recover() (*Report, error) {
 		if err := w.roll(0); err != nil { // creates the first segment
 			return nil, err
 		}
-		w.resetWitness()
+		w.resetDurableMark()
 		return r, w.failure
 	}
 	// The previous process may have died before the names of files or the last seal were durable.
 	w.do(w.fs.SyncDir)
-	w.resetWitness()
+	w.resetDurableMark()
 	// Only the last two segments can need repair: a new segment is created before its predecessor is
 	// sealed, and the crash may have come in between.
 	for _, s := range w.segments[max(0, n-2):] {
@@ -182,7 +182,7 @@ func (w *WAL) recover() (*Report, error) {
 			w.writeInternal(kindSeal)
 		}
 	}
-	w.updateWitness(true)
+	w.updateDurableMark(true)
 	// Finish a truncation that a crash interrupted: drop the segments before the first needed one.
 	w.retire(int(w.firstNeeded - w.segments[0].Sequence))
 	return r, w.failure

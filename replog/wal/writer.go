@@ -28,7 +28,7 @@ func (w *WAL) run() {
 		w.zeroAhead() // prepares the file so that later syncs are faster
 	}
 	w.sync()
-	w.updateWitness(true)
+	w.updateDurableMark(true)
 	if w.tail.fits(recordHeaderBytes, reservedBytes) {
 		w.writeInternal(kindBegin) // this final record shows the next Open that everything before it is durable
 	}
@@ -40,7 +40,7 @@ func (w *WAL) run() {
 // chain, which depend on it. Other chains are not affected.
 func (w *WAL) commit(group []*batch) {
 	write, truncateBelow := w.flush, uint64(0)
-	syncWitness := false
+	syncDurableMark := false
 	for _, b := range group {
 		if len(b.records) > 0 {
 			if b.chain.err == nil {
@@ -52,11 +52,11 @@ func (w *WAL) commit(group []*batch) {
 			write = w.sync
 		}
 		truncateBelow = max(truncateBelow, b.truncateBelow)
-		syncWitness = syncWitness || b.syncWitness
+		syncDurableMark = syncDurableMark || b.syncDurableMark
 		w.lost = w.lost && !b.clearLost
 	}
 	write()
-	w.updateWitness(syncWitness)
+	w.updateDurableMark(syncDurableMark)
 	if w.failure != nil {
 		return
 	}

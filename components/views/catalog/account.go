@@ -19,7 +19,7 @@ type account struct {
 	sum     sum
 	history series.Series[load] // empty if too many other accounts have one
 
-	// seen caches whether one Sight may see the account, and seenBy is that Sight's mark. This saves an access check per listed task.
+	// seen caches whether one Visibility may see the account, and seenBy is its mark. This saves an access check per listed task.
 	seenBy *byte
 	seen   bool
 }

@@ -194,9 +194,9 @@ func (a *agent) split(src *core.Agent) {
 }
 
 // amounts returns the agent's resources, without those that are reserved for hidden roles.
-func (a *agent) amounts(s *Sight) (total, allocated api.Amounts) {
+func (a *agent) amounts(vis *Visibility) (total, allocated api.Amounts) {
 	for i := range a.parts {
-		if p := &a.parts[i]; s.seesReserved(p.Role) {
+		if p := &a.parts[i]; vis.seesReserved(p.Role) {
 			add(&total, p.Total)
 			add(&allocated, p.Allocated)
 		}

@@ -14,11 +14,11 @@ import (
 	api "mezzo/api/views"
 )
 
-// agentOrder sorts by what s may see. Usage and allocation count as shares of the agent's total.
-func agentOrder(s *Sight) order[*agent] {
+// agentOrder sorts by what vis may see. Usage and allocation count as shares of the agent's total.
+func agentOrder(vis *Visibility) order[*agent] {
 	share := func(of func(a *agent, total, allocated api.Amounts) float64) func(*agent) key {
 		return func(a *agent) key {
-			total, allocated := a.amounts(s)
+			total, allocated := a.amounts(vis)
 			return number(of(a, total, allocated))
 		}
 	}
@@ -28,7 +28,7 @@ func agentOrder(s *Sight) order[*agent] {
 			"host":          func(a *agent) key { return text(a.text) },
 			"state":         func(a *agent) key { return text(a.state) },
 			"since":         func(a *agent) key { return number(secondsOf(a.src.Registered)) },
-			"tasks":         func(a *agent) key { return number(a.liveTasks(s)) },
+			"tasks":         func(a *agent) key { return number(a.liveTasks(vis)) },
 			"pressure":      func(a *agent) key { return number(max(a.used.cpuPressure, a.used.memPressure, a.used.ioPressure)) },
 			"cpu":           share(func(a *agent, total, _ api.Amounts) float64 { return ratio(float64(a.used.cpus), total.CPUs) }),
 			"mem":           share(func(a *agent, total, _ api.Amounts) float64 { return ratio(float64(a.used.memBytes), total.MemBytes) }),
@@ -46,13 +46,13 @@ func ratio(part, whole float64) float64 {
 	return part / whole
 }
 
-func (a *agent) liveTasks(s *Sight) (n int) {
+func (a *agent) liveTasks(vis *Visibility) (n int) {
 	for _, t := range a.tasks {
-		if t.live && s.seesAccount(t.account) {
+		if t.live && vis.seesAccount(t.account) {
 			n++
 		}
 	}
-	s.Work += len(a.tasks)
+	vis.Work += len(a.tasks)
 	return n
 }
 
@@ -63,22 +63,23 @@ func (a *agent) matches(q *Query) bool {
 // Agents returns a page of agents.
 //
 // Errors: errs.Invalid.
-func (c *Catalog) Agents(s *Sight, q *Query) (api.List[api.Agent], error) {
+func (c *Catalog) Agents(vis *Visibility, q *Query) (api.List[api.Agent], error) {
 	rows, guessed := selectByRef(q, c.agents)
-	list, err := listOf(s, q, agentOrder(s), rows, agentStates,
-		func(a *agent) (api.AgentState, bool) { return a.state, a.matches(q) && hasPrefix(q, a) }, func(a *agent) api.Agent { return a.show(s) })
+	list, err := listOf(vis, q, agentOrder(vis), rows, agentStates,
+		func(a *agent) (api.AgentState, bool) { return a.state, a.matches(q) && hasPrefix(q, a) },
+		func(a *agent) api.Agent { return a.show(vis) })
 	list.Guess = guessed
 	return list, err
 }
 
-func (a *agent) show(s *Sight) api.Agent {
-	total, allocated := a.amounts(s)
+func (a *agent) show(vis *Visibility) api.Agent {
+	total, allocated := a.amounts(vis)
 	out := api.Agent{
 		ID: string(a.src.ID), Host: a.host, Address: a.src.Address, State: a.state, Deactivated: a.src.Deactivated,
 		Since: shown(a.src.Registered), Version: readable.Cut(strings.TrimPrefix(a.src.Release, "mezzo "), maxName),
 		Zone:  readable.Cut(a.src.Info.GetDomain().GetFaultDomain().GetZone().GetName(), maxName),
-		Total: rounded(total), Allocated: rounded(allocated), Used: a.used.show(), Tasks: a.liveTasks(s),
-		Offered: rounded(amountsOf(a.src.Offered.Filter(func(r resources.Resource) bool { return s.seesReserved(r.ReservedTo()) }))),
+		Total: rounded(total), Allocated: rounded(allocated), Used: a.used.show(), Tasks: a.liveTasks(vis),
+		Offered: rounded(amountsOf(a.src.Offered.Filter(func(r resources.Resource) bool { return vis.seesReserved(r.ReservedTo()) }))),
 	}
 	if ip, err := netip.ParseAddr(a.src.IP); err == nil && a.state == api.AgentUnreachable {
 		out.LastAddress = netip.AddrPortFrom(ip, uint16(a.src.Info.GetPort())).String()
@@ -86,7 +87,7 @@ func (a *agent) show(s *Sight) api.Agent {
 	if a.src.Drain.GetState() == v1.DrainState_DRAINED {
 		out.Drain = api.AgentDrained
 	} else if a.src.Drain != nil {
-		out.Drain, out.Unacknowledged = api.AgentDraining, a.unacknowledged(s)
+		out.Drain, out.Unacknowledged = api.AgentDraining, a.unacknowledged(vis)
 	}
 	for _, c := range a.src.Conditions {
 		out.Conditions = append(out.Conditions, api.Condition{Type: c.GetType(), Message: c.GetMessage(), Since: timeOfInfo(c.GetSince())})
@@ -95,9 +96,9 @@ func (a *agent) show(s *Sight) api.Agent {
 }
 
 // unacknowledged returns api.Agent.Unacknowledged.
-func (a *agent) unacknowledged(s *Sight) (frameworks []api.Ref) {
+func (a *agent) unacknowledged(vis *Visibility) (frameworks []api.Ref) {
 	for _, t := range a.tasks {
-		if t.unacknowledged && s.seesAccount(t.account) && len(frameworks) < maxOthers && !slices.Contains(frameworks, t.framework.ref()) {
+		if t.unacknowledged && vis.seesAccount(t.account) && len(frameworks) < maxOthers && !slices.Contains(frameworks, t.framework.ref()) {
 			frameworks = append(frameworks, t.framework.ref())
 		}
 	}
@@ -110,14 +111,14 @@ const maxExecutors = 50
 // Agent returns the details of agent q.ID.
 //
 // Errors: errs.NotFound.
-func (c *Catalog) Agent(s *Sight, q *Query) (api.AgentDetail, error) {
+func (c *Catalog) Agent(vis *Visibility, q *Query) (api.AgentDetail, error) {
 	a := c.agentByID[ids.AgentID(q.ID)]
 	if a == nil {
 		return api.AgentDetail{}, notFound(api.KindAgent, q.ID)
 	}
 	d := api.AgentDetail{
-		Agent: a.show(s), Region: readable.Cut(a.src.Info.GetDomain().GetFaultDomain().GetRegion().GetName(), maxName),
-		Maintenance: timeOfInfo(a.src.Unavailability.GetStart()), May: s.mayWithHost(a.src.Info.GetHostname()),
+		Agent: a.show(vis), Region: readable.Cut(a.src.Info.GetDomain().GetFaultDomain().GetRegion().GetName(), maxName),
+		Maintenance: timeOfInfo(a.src.Unavailability.GetStart()), May: vis.mayWithHost(a.src.Info.GetHostname()),
 		Attributes: []api.Label{}, Reservations: []api.Reservation{}, Executors: []api.Executor{},
 	}
 	attributes := a.src.Info.GetAttributes()
@@ -125,24 +126,24 @@ func (c *Catalog) Agent(s *Sight, q *Query) (api.AgentDetail, error) {
 		d.Attributes = append(d.Attributes, api.Label{Key: readable.Cut(x.GetName(), maxName), Value: readable.Cut(valueOf(x), maxMessage)})
 	}
 	for _, p := range a.parts[1:] {
-		if s.seesRole(p.Role) {
+		if vis.seesRole(p.Role) {
 			d.Reservations = append(d.Reservations, api.Reservation{Role: p.Role, Total: rounded(p.Total), Allocated: rounded(p.Allocated)})
 		}
 	}
 	executors := slices.SortedStableFunc(slices.Values(a.executors), func(x, y *executor) int { return cmp.Compare(y.used.cpus, x.used.cpus) })
 	for _, x := range executors {
-		if x.isListed(s) && len(d.Executors) < maxExecutors {
-			d.Executors = append(d.Executors, x.show(s, a))
+		if x.isListed(vis) && len(d.Executors) < maxExecutors {
+			d.Executors = append(d.Executors, x.show(vis, a))
 		}
 	}
 	if a.isSlow() {
-		d.Slow = new(a.slowness(s))
+		d.Slow = new(a.slowness(vis))
 	}
 	registered := api.Event{Time: a.src.Registered, What: "registered"}
 	if a.state == api.AgentUnreachable {
 		registered.What, registered.Bad = "marked unreachable", true
 	}
-	d.Events = timeline(s, a.journal, a.tasks, registered,
+	d.Events = timeline(vis, a.journal, a.tasks, registered,
 		api.Event{Time: a.src.Reregistered, What: "reregistered"}, api.Event{Time: a.src.DrainStarted, What: "drain started"})
 	return d, nil
 }

@@ -41,16 +41,16 @@ func (all findings) add(kind api.ProblemKind, weight float64, id string, describ
 	all[kind] = append(all[kind], finding{weight, id, describe})
 }
 
-// Attention returns the problems that s may see.
-func (c *Catalog) Attention(s *Sight, q *Query, o Outside) api.Attention {
+// Attention returns the problems that vis may see.
+func (c *Catalog) Attention(vis *Visibility, q *Query, o ExternalState) api.Attention {
 	all := findings{}
-	all.addMasters(masters(s, o.Masters))
-	all.addAgents(c, s)
-	all.addAsides(c, s)
-	groups := all.addTasks(c, s, indexServices(o.Services))
-	all.addServices(s, o.Services, groups)
-	all.addVolumes(s, o.Volumes)
-	all.addWaiting(c, s, o.Services)
+	all.addMasters(masters(vis, o.Masters))
+	all.addAgents(c, vis)
+	all.addQuarantined(c, vis)
+	groups := all.addTasks(c, vis, indexServices(o.Services))
+	all.addServices(vis, o.Services, groups)
+	all.addVolumes(vis, o.Volumes)
+	all.addWaiting(c, vis, o.Services)
 	out := api.Attention{Problems: []api.Problem{}, Kinds: map[string]int{}}
 	for _, kind := range problemKinds {
 		list := all[kind]
@@ -63,7 +63,7 @@ func (c *Catalog) Attention(s *Sight, q *Query, o Outside) api.Attention {
 		if len(list) > 0 {
 			out.Kinds[string(kind)] = len(list)
 		}
-		s.Work += parseWork * len(list)
+		vis.Work += parseWork * len(list)
 	}
 	return out
 }
@@ -83,12 +83,12 @@ func (all findings) addMasters(list []api.Master) {
 	}
 }
 
-// addAsides adds the masters' records that are set aside, for callers that see everything.
-func (all findings) addAsides(c *Catalog, s *Sight) {
-	if !s.SeesAll() {
+// addQuarantined adds the masters' quarantined records, for callers that see everything.
+func (all findings) addQuarantined(c *Catalog, vis *Visibility) {
+	if !vis.SeesAll() {
 		return
 	}
-	for _, a := range c.asides {
+	for _, a := range c.quarantined {
 		target := api.Ref{Kind: api.KindRole, ID: a.Role, Name: a.Role}
 		if a.Framework != "" {
 			target = api.Ref{Kind: api.KindFramework, ID: string(a.Framework), Name: string(a.Framework)}
@@ -107,7 +107,7 @@ var serviceProblems = map[string]string{
 }
 
 // addServices leaves out a degraded or failing service if addTasks has reported its crash loop, because that entry leads to the log.
-func (all findings) addServices(s *Sight, list []Service, groups map[groupKey]group) {
+func (all findings) addServices(vis *Visibility, list []Service, groups map[groupKey]group) {
 	for i := range list {
 		x := &list[i]
 		title := serviceProblems[x.State]
@@ -115,7 +115,7 @@ func (all findings) addServices(s *Sight, list []Service, groups map[groupKey]gr
 			title = "does not listen on a published port"
 		}
 		aside := strings.HasPrefix(x.Message, servicesapi.SetAside)
-		if title == "" && !aside || !s.seesServicesOf(x.Team) {
+		if title == "" && !aside || !vis.seesServicesOf(x.Team) {
 			continue
 		}
 		if aside {
@@ -140,10 +140,10 @@ func (all findings) addServices(s *Sight, list []Service, groups map[groupKey]gr
 			return api.Problem{Title: x.Name + " " + title, Detail: x.Message, Critical: x.State == "failed" || x.State == "failing", Target: x.Ref}
 		})
 	}
-	s.Work += len(list)
+	vis.Work += len(list)
 }
 
-func (all findings) addAgents(c *Catalog, s *Sight) {
+func (all findings) addAgents(c *Catalog, vis *Visibility) {
 	for _, a := range c.troubledAgents {
 		id, since := string(a.src.ID), shown(a.src.Registered)
 		switch a.state {
@@ -180,7 +180,7 @@ func (all findings) addAgents(c *Catalog, s *Sight) {
 		}
 		if a.isSlow() {
 			pressure := max(a.used.cpuPressure, a.used.memPressure, a.used.ioPressure)
-			all.add(api.SlowAgent, float64(pressure), id, func() api.Problem { return a.slowness(s) })
+			all.add(api.SlowAgent, float64(pressure), id, func() api.Problem { return a.slowness(vis) })
 		}
 	}
 }
@@ -206,10 +206,10 @@ type groupKey struct {
 }
 
 // addTasks adds the problems of tasks that are not solved, and returns their groups.
-func (all findings) addTasks(c *Catalog, s *Sight, services serviceIndex) map[groupKey]group {
+func (all findings) addTasks(c *Catalog, vis *Visibility, services serviceIndex) map[groupKey]group {
 	groups := map[groupKey]group{}
 	for _, t := range c.troubled {
-		if !s.seesAccount(t.account) {
+		if !vis.seesAccount(t.account) {
 			continue
 		}
 		solved, well := services.judge(t)
@@ -226,7 +226,7 @@ func (all findings) addTasks(c *Catalog, s *Sight, services serviceIndex) map[gr
 				g.top, g.weight = t, weight
 			}
 			groups[key] = g
-			s.Work++
+			vis.Work++
 		}
 		join(t.bad && taskStates[t.state] == api.TaskFailed && c.now.Sub(timeOf(t.ended)) < loopWindow, api.CrashLoop, t.ended)
 		join(t.bad && !t.memoryKilled && !well, api.FailedTask, t.ended)
@@ -236,7 +236,7 @@ func (all findings) addTasks(c *Catalog, s *Sight, services serviceIndex) map[gr
 		join(t.unhealthy, api.UnhealthyTask, t.started)
 		join(t.live && !t.isUnconfirmed() && t.used.throttled >= throttledShare, api.ThrottledTask, float64(t.used.throttled))
 	}
-	s.Work += len(c.troubled) / parseWork
+	vis.Work += len(c.troubled) / parseWork
 	for key, g := range groups {
 		loop := key
 		loop.kind = api.CrashLoop
@@ -244,14 +244,14 @@ func (all findings) addTasks(c *Catalog, s *Sight, services serviceIndex) map[gr
 		if key.kind == api.CrashLoop && !loops || key.kind == api.FailedTask && loops {
 			continue
 		}
-		all.add(key.kind, g.weight, string(g.top.framework.key.id)+g.top.id, func() api.Problem { return g.describe(s, key.kind) })
+		all.add(key.kind, g.weight, string(g.top.framework.key.id)+g.top.id, func() api.Problem { return g.describe(vis, key.kind) })
 	}
 	return groups
 }
 
-func (g group) describe(s *Sight, kind api.ProblemKind) api.Problem {
+func (g group) describe(vis *Visibility, kind api.ProblemKind) api.Problem {
 	t := g.top.show()
-	p := api.Problem{Detail: t.Message, Since: t.Ended, Count: g.count, Target: g.top.link(s)}
+	p := api.Problem{Detail: t.Message, Since: t.Ended, Count: g.count, Target: g.top.link(vis)}
 	switch kind {
 	case api.CrashLoop:
 		p.Title, p.Critical = fmt.Sprintf("%s has failed %d times in ten minutes", t.Name, g.count), true
@@ -262,7 +262,7 @@ func (g group) describe(s *Sight, kind api.ProblemKind) api.Problem {
 			p.Detail, p.Since = "The task still runs.", timeOf(g.weight)
 		}
 	case api.StalledTask:
-		stall := g.top.stall(s)
+		stall := g.top.stall(vis)
 		p.Title, p.Detail, p.Cause = t.Name+" is slowed by a neighbour", stall.Message, stall.Cause
 	case api.UnhealthyTask:
 		p.Title = t.Name + " is unhealthy"
@@ -280,15 +280,15 @@ func (g group) describe(s *Sight, kind api.ProblemKind) api.Problem {
 }
 
 // addWaiting adds the one-off jobs that wait, and the frameworks whose requests can't be met. services speak for their frameworks.
-func (all findings) addWaiting(c *Catalog, s *Sight, services []Service) {
-	reasons := newReasons(c, s)
+func (all findings) addWaiting(c *Catalog, vis *Visibility, services []Service) {
+	reasons := newReasons(c, vis)
 	for _, f := range c.frameworks {
 		d, waits := f.wish()
-		if !waits || !s.seesFramework(f) {
+		if !waits || !vis.seesFramework(f) {
 			continue
 		}
 		id := string(f.key.id)
-		if t, n := f.waitingOneOffs(s); t != nil {
+		if t, n := f.waitingOneOffs(vis); t != nil {
 			since := timeOf(t.started)
 			all.add(api.WaitingWork, secondsOf(since), id, func() api.Problem {
 				return api.Problem{Title: t.shownName() + " waits", Detail: reasons.of(*t.demand).why, Since: since, Count: n, Target: t.ref()}
@@ -301,5 +301,5 @@ func (all findings) addWaiting(c *Catalog, s *Sight, services []Service) {
 			}
 		}
 	}
-	s.Work += len(c.frameworks)
+	vis.Work += len(c.frameworks)
 }

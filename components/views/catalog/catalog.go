@@ -39,8 +39,8 @@ type Catalog struct {
 	lending    bool                            // some role lends its guarantee
 	namedRoles []string                        // the master's --roles
 
-	asides []core.Aside // the stored records that exceed a bound
-	past   past         // the history of the cluster
+	quarantined []core.Quarantined // the stored records that exceed a bound
+	past        past               // the history of the cluster
 }
 
 // New returns an empty catalog. roles is the master's --roles.
@@ -64,7 +64,7 @@ func (c *Catalog) Update(now time.Time, s *core.Snapshot, waiting []services.Wai
 	c.updateAgents(s)
 	c.updateFrameworks(s, waiting)
 	c.updateRoles(s)
-	c.asides = s.Asides()
+	c.quarantined = s.Quarantined()
 	samples := map[sampleKey]*measured{}
 	for i := range s.Agents {
 		c.agents[i].applySamples(now, s.Agents[i].Sampled, samples)
@@ -110,14 +110,14 @@ func (c *Catalog) accountOf(f *framework, user, role string, executor bool) *acc
 }
 
 // Overview returns the counts and sums of the cluster. services are those of all tenants.
-func (c *Catalog) Overview(s *Sight, services []Service) api.Overview {
+func (c *Catalog) Overview(vis *Visibility, services []Service) api.Overview {
 	o := api.Overview{
 		Agents: maps.Clone(c.agentStates), Tasks: map[string]int{}, Frameworks: map[string]int{}, Services: map[string]int{},
-		Total: rounded(c.total(s)),
+		Total: rounded(c.total(vis)),
 	}
 	var all sum
 	for _, a := range c.accounts {
-		if s.seesAccount(a) {
+		if vis.seesAccount(a) {
 			all.add(&a.sum)
 		}
 	}
@@ -128,23 +128,23 @@ func (c *Catalog) Overview(s *Sight, services []Service) api.Overview {
 	}
 	o.Allocated, o.Used = rounded(all.allocated), all.usage()
 	for _, f := range c.frameworks {
-		if s.seesFramework(f) && !f.isBuiltIn() {
+		if vis.seesFramework(f) && !f.isBuiltIn() {
 			o.Frameworks[string(f.state)]++
 		}
 	}
 	for i := range services {
-		if s.seesServicesOf(services[i].Team) {
+		if vis.seesServicesOf(services[i].Team) {
 			o.Services[services[i].State]++
 		}
 	}
-	s.Work += len(c.accounts) + len(c.frameworks) + len(services)
+	vis.Work += len(c.accounts) + len(c.frameworks) + len(services)
 	return o
 }
 
 // total returns the resources of all agents, without those that are reserved for hidden roles.
-func (c *Catalog) total(s *Sight) (total api.Amounts) {
+func (c *Catalog) total(vis *Visibility) (total api.Amounts) {
 	for role, amounts := range c.capacity {
-		if s.seesReserved(role) {
+		if vis.seesReserved(role) {
 			add(&total, amounts)
 		}
 	}

@@ -105,8 +105,8 @@ func TestFilters(t *testing.T) {
 	}
 	equal(t, "services", c.ServiceUsage(admin(), &Query{}).Items[0].Service, "db")
 	var hits []string
-	outside := Outside{Services: []Service{{Ref: api.Ref{ID: "webapp", Name: "p/webapp"}}}}
-	for _, h := range c.Search(admin(), &Query{Words: []string{"web"}}, outside).Hits {
+	external := ExternalState{Services: []Service{{Ref: api.Ref{ID: "webapp", Name: "p/webapp"}}}}
+	for _, h := range c.Search(admin(), &Query{Words: []string{"web"}}, external).Hits {
 		hits = append(hits, h.ID)
 	}
 	equal(t, "hits", hits, "[a webapp d]")
@@ -158,10 +158,10 @@ func TestRulesForUsers(t *testing.T) {
 	c.launch("ann", "secret", "b", 0).Info.User = new("root")
 	c.pass(time.Second)
 	rules := must(access.ParseRules([]byte(`{"view_tasks": [{"principals": {"type": "NONE"}, "users": {"values": ["root"]}}]}`)))
-	s := NewSight(access.NewPolicy(rules), access.Caller{Principal: "vi", Level: access.Viewer})
-	equal(t, "tasks", must(c.Tasks(s, &Query{})).Total, 1)
-	equal(t, "the framework's CPUs", must(c.Framework(s, &Query{ID: "ann"})).Allocated.CPUs, 1)
-	equal(t, "the history", must(c.History(s, &Query{})).CPUAllocated, "[1]")
+	vis := NewVisibility(access.NewPolicy(rules), access.Caller{Principal: "vi", Level: access.Viewer})
+	equal(t, "tasks", must(c.Tasks(vis, &Query{})).Total, 1)
+	equal(t, "the framework's CPUs", must(c.Framework(vis, &Query{ID: "ann"})).Allocated.CPUs, 1)
+	equal(t, "the history", must(c.History(vis, &Query{})).CPUAllocated, "[1]")
 }
 
 // TestTakenOverID checks that a tenant gets none of the tasks of a completed framework whose ID it takes.
@@ -223,9 +223,9 @@ func TestHistoryIsBounded(t *testing.T) {
 	equal(t, "the cluster's", must(c.History(admin(), &Query{})).CPUAllocated, "[1035 1035]")
 }
 
-func (c *cluster) problems(s *Sight) string {
+func (c *cluster) problems(vis *Visibility) string {
 	var lines []string
-	for _, p := range c.Attention(s, &Query{}, Outside{}).Problems {
+	for _, p := range c.Attention(vis, &Query{}, ExternalState{}).Problems {
 		lines = append(lines, strings.TrimSpace(fmt.Sprintf("%s %s x%d: %s. %s", p.Kind, p.Target.ID, p.Count, p.Title, p.Detail)))
 	}
 	return "\n" + strings.Join(lines, "\n")

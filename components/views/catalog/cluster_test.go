@@ -112,12 +112,12 @@ func (c *cluster) report(agent int, pressure float64, samples ...*usage.Containe
 	c.state.Agents[agent].Usage = &usage.NodeUsage{Cpu: &usage.CPU{RateCpus: &cpus, Pressure: &usage.Pressure{SomeAvg10: &pressure}}}
 }
 
-func admin() *Sight {
-	return NewSight(access.NewPolicy(nil), access.Caller{Principal: "root", Level: access.Admin})
+func admin() *Visibility {
+	return NewVisibility(access.NewPolicy(nil), access.Caller{Principal: "root", Level: access.Admin})
 }
 
-func tenant(name string) *Sight {
-	return NewSight(access.NewPolicy(nil), access.Caller{Principal: name, Level: access.Framework})
+func tenant(name string) *Visibility {
+	return NewVisibility(access.NewPolicy(nil), access.Caller{Principal: name, Level: access.Framework})
 }
 
 func must[V any](v V, err error) V {
@@ -135,7 +135,7 @@ func equal(t *testing.T, what string, got, want any) {
 }
 
 // answers returns all kinds of answers as JSON, by request. It names the given task, framework and role.
-func (c *cluster) answers(t *testing.T, s *Sight, task, principal string) map[string]string {
+func (c *cluster) answers(t *testing.T, vis *Visibility, task, principal string) map[string]string {
 	t.Helper()
 	all, q := map[string]string{}, &Query{}
 	add := func(name string) func(any, error) {
@@ -147,29 +147,29 @@ func (c *cluster) answers(t *testing.T, s *Sight, task, principal string) map[st
 			all[name] = fmt.Sprint(string(text), err)
 		}
 	}
-	add("overview")(c.Overview(s, nil), nil)
-	add("attention")(c.Attention(s, q, Outside{}), nil)
-	add("search")(c.Search(s, &Query{Words: []string{"n"}}, Outside{}), nil)
-	add("shares")(c.Shares(s, q), nil)
-	add("services")(c.ServiceUsage(s, q), nil)
-	add("map")(c.Map(s, q), nil)
+	add("overview")(c.Overview(vis, nil), nil)
+	add("attention")(c.Attention(vis, q, ExternalState{}), nil)
+	add("search")(c.Search(vis, &Query{Words: []string{"n"}}, ExternalState{}), nil)
+	add("shares")(c.Shares(vis, q), nil)
+	add("services")(c.ServiceUsage(vis, q), nil)
+	add("map")(c.Map(vis, q), nil)
 	for key := range taskOrder.keys {
-		add("tasks by " + key)(c.Tasks(s, &Query{Sort: key, Limit: 1}))
+		add("tasks by " + key)(c.Tasks(vis, &Query{Sort: key, Limit: 1}))
 	}
-	for key := range agentOrder(s).keys {
-		add("agents by " + key)(c.Agents(s, &Query{Sort: key, Limit: 1}))
+	for key := range agentOrder(vis).keys {
+		add("agents by " + key)(c.Agents(vis, &Query{Sort: key, Limit: 1}))
 	}
-	add("frameworks")(c.Frameworks(s, q))
-	add("executors")(c.Catalog.Executors(s, q))
-	add("lookup")(c.Catalog.LookUp(s, &Query{Ref: task}), nil)
-	add("roles")(c.Roles(s, q))
-	add("volumes")(c.Volumes(s, q, nil))
-	add("task")(c.Task(s, &Query{ID: task}, nil))
-	add("agent")(c.Agent(s, &Query{ID: "n0"}))
-	add("framework")(c.Framework(s, &Query{ID: principal}))
-	add("role")(c.Role(s, &Query{ID: principal}))
-	add("history")(c.History(s, q))
-	add("history of the role")(c.History(s, &Query{Role: principal}))
-	add("history of the task")(c.History(s, &Query{Task: task}))
+	add("frameworks")(c.Frameworks(vis, q))
+	add("executors")(c.Catalog.Executors(vis, q))
+	add("lookup")(c.Catalog.LookUp(vis, &Query{Ref: task}), nil)
+	add("roles")(c.Roles(vis, q))
+	add("volumes")(c.Volumes(vis, q, nil))
+	add("task")(c.Task(vis, &Query{ID: task}, nil))
+	add("agent")(c.Agent(vis, &Query{ID: "n0"}))
+	add("framework")(c.Framework(vis, &Query{ID: principal}))
+	add("role")(c.Role(vis, &Query{ID: principal}))
+	add("history")(c.History(vis, q))
+	add("history of the role")(c.History(vis, &Query{Role: principal}))
+	add("history of the task")(c.History(vis, &Query{Task: task}))
 	return all
 }

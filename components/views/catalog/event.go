@@ -19,7 +19,7 @@ func (j *journal) add(now time.Time, what, message string, bad bool) {
 
 // timeline returns the events of an agent or framework, the newest first: its journal, those of milestones that
 // have a time, and the latest ends of its tasks.
-func timeline(s *Sight, j journal, tasks []*task, milestones ...api.Event) []api.Event {
+func timeline(vis *Visibility, j journal, tasks []*task, milestones ...api.Event) []api.Event {
 	events := append([]api.Event{}, j...)
 	for _, e := range milestones {
 		if e.Time = shown(e.Time); !e.Time.IsZero() {
@@ -28,20 +28,20 @@ func timeline(s *Sight, j journal, tasks []*task, milestones ...api.Event) []api
 	}
 	p, _ := newPager(taskOrder, &Query{Sort: "-ended", Limit: maxEvents}) // the query is valid
 	for _, t := range tasks {
-		if t.isEnded && s.seesAccount(t.account) {
+		if t.isEnded && vis.seesAccount(t.account) {
 			p.add(t)
 		}
 	}
-	s.Work += len(tasks)
-	events = append(events, finish(p, nil, s.endOf).Items...)
+	vis.Work += len(tasks)
+	events = append(events, finish(p, nil, vis.endOf).Items...)
 	slices.SortStableFunc(events, func(a, b api.Event) int { return b.Time.Compare(a.Time) })
 	return events
 }
 
-func (s *Sight) endOf(t *task) api.Event {
+func (vis *Visibility) endOf(t *task) api.Event {
 	latest := t.src.Latest()
 	return api.Event{
-		Time: timeOf(t.ended), What: "task " + string(taskStates[t.state]), Bad: t.bad, About: new(t.link(s)),
+		Time: timeOf(t.ended), What: "task " + string(taskStates[t.state]), Bad: t.bad, About: new(t.link(vis)),
 		Reason: reasonOf(latest), Message: readable.Cut(latest.GetMessage(), maxMessage),
 	}
 }

@@ -15,12 +15,12 @@ import (
 	api "mezzo/api/views"
 )
 
-// Explain puts the master's answer to EXPLAIN for framework q.ID into words. e must be the answer for the caller of s.
+// Explain puts the master's answer to EXPLAIN for framework q.ID into words. e must be the answer for the caller of vis.
 // It is nil for a completed framework.
 //
 // Errors: errs.NotFound.
-func (c *Catalog) Explain(s *Sight, q *Query, e *master.Response_Explain) (api.Explanation, error) {
-	f, err := c.findFramework(s, q.ID)
+func (c *Catalog) Explain(vis *Visibility, q *Query, e *master.Response_Explain) (api.Explanation, error) {
+	f, err := c.findFramework(vis, q.ID)
 	if err != nil {
 		return api.Explanation{}, err
 	}
@@ -30,7 +30,7 @@ func (c *Catalog) Explain(s *Sight, q *Query, e *master.Response_Explain) (api.E
 	}
 	var waits reason
 	if d, ok := f.wish(); ok {
-		waits = newReasons(c, s).of(d)
+		waits = newReasons(c, vis).of(d)
 		if !waits.certain {
 			waits.why = cmp.Or(out.Obstacle, waits.why)
 		}

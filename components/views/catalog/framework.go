@@ -200,23 +200,23 @@ func (c *Catalog) updateExecutors(f *framework, all []*workload.Executor) {
 	}
 }
 
-// visibleSum returns the sum over the tasks and executors of f that s may see.
-func (f *framework) visibleSum(s *Sight) sum {
-	if s.all {
+// visibleSum returns the sum over the tasks and executors of f that vis may see.
+func (f *framework) visibleSum(vis *Visibility) sum {
+	if vis.all {
 		return f.sum
 	}
 	var all sum
 	for _, t := range f.tasks {
-		if s.seesAccount(t.account) {
+		if vis.seesAccount(t.account) {
 			all.addTask(t)
 		}
 	}
 	for _, x := range f.executors {
-		if s.seesAccount(x.account) {
+		if vis.seesAccount(x.account) {
 			all.addExecutor(x)
 		}
 	}
-	s.Work += len(f.tasks) + len(f.executors)
+	vis.Work += len(f.tasks) + len(f.executors)
 	return all
 }
 

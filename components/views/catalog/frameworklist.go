@@ -10,18 +10,18 @@ import (
 	api "mezzo/api/views"
 )
 
-func frameworkOrder(s *Sight) order[*framework] {
+func frameworkOrder(vis *Visibility) order[*framework] {
 	return order[*framework]{
 		usual: "-started",
 		keys: map[string]func(*framework) key{
 			"started":       func(f *framework) key { return number(secondsOf(f.src.Registered)) },
 			"name":          func(f *framework) key { return text(f.text) },
 			"state":         func(f *framework) key { return text(f.state) },
-			"tasks":         func(f *framework) key { return number(f.visibleSum(s).live) },
-			"cpu":           func(f *framework) key { return number(f.visibleSum(s).cpus) },
-			"mem":           func(f *framework) key { return number(f.visibleSum(s).memBytes) },
-			"cpu_allocated": func(f *framework) key { return number(f.visibleSum(s).allocated.CPUs) },
-			"mem_allocated": func(f *framework) key { return number(f.visibleSum(s).allocated.MemBytes) },
+			"tasks":         func(f *framework) key { return number(f.visibleSum(vis).live) },
+			"cpu":           func(f *framework) key { return number(f.visibleSum(vis).cpus) },
+			"mem":           func(f *framework) key { return number(f.visibleSum(vis).memBytes) },
+			"cpu_allocated": func(f *framework) key { return number(f.visibleSum(vis).allocated.CPUs) },
+			"mem_allocated": func(f *framework) key { return number(f.visibleSum(vis).allocated.MemBytes) },
 		},
 		identify: func(f *framework) identity { return identity{ID: string(f.key.id), Time: secondsOf(f.src.Registered)} },
 	}
@@ -36,26 +36,26 @@ func (f *framework) matches(q *Query) bool {
 
 func (f *framework) isBuiltIn() bool { return services.IsFramework(string(f.key.id), f.name) }
 
-// HasFrameworks reports whether s sees a framework that is not built in.
-func (c *Catalog) HasFrameworks(s *Sight) bool {
-	s.Work += len(c.frameworks)
-	return slices.ContainsFunc(c.frameworks, func(f *framework) bool { return !f.isBuiltIn() && s.seesFramework(f) })
+// HasFrameworks reports whether vis sees a framework that is not built in.
+func (c *Catalog) HasFrameworks(vis *Visibility) bool {
+	vis.Work += len(c.frameworks)
+	return slices.ContainsFunc(c.frameworks, func(f *framework) bool { return !f.isBuiltIn() && vis.seesFramework(f) })
 }
 
 // Frameworks returns a page of frameworks.
 //
 // Errors: errs.Invalid.
-func (c *Catalog) Frameworks(s *Sight, q *Query) (api.List[api.Framework], error) {
-	rows, guessed := selectByRef(q, slices.DeleteFunc(slices.Clone(c.frameworks), func(f *framework) bool { return !s.seesFramework(f) }))
-	list, err := listOf(s, q, frameworkOrder(s), rows, frameworkStates, func(f *framework) (api.FrameworkState, bool) {
+func (c *Catalog) Frameworks(vis *Visibility, q *Query) (api.List[api.Framework], error) {
+	rows, guessed := selectByRef(q, slices.DeleteFunc(slices.Clone(c.frameworks), func(f *framework) bool { return !vis.seesFramework(f) }))
+	list, err := listOf(vis, q, frameworkOrder(vis), rows, frameworkStates, func(f *framework) (api.FrameworkState, bool) {
 		return f.state, hasPrefix(q, f) && f.matches(q) && (q.Role == "" || slices.Contains(f.src.Roles(), q.Role))
-	}, func(f *framework) api.Framework { return f.show(s) })
+	}, func(f *framework) api.Framework { return f.show(vis) })
 	list.Guess = guessed
 	return list, err
 }
 
-func (f *framework) show(s *Sight) api.Framework {
-	all, roles := f.visibleSum(s), f.src.Roles()
+func (f *framework) show(vis *Visibility) api.Framework {
+	all, roles := f.visibleSum(vis), f.src.Roles()
 	var offered api.Amounts
 	for _, part := range f.offered {
 		add(&offered, part)
@@ -68,12 +68,12 @@ func (f *framework) show(s *Sight) api.Framework {
 	}
 }
 
-// findFramework returns the newest framework with that ID that s may see.
+// findFramework returns the newest framework with that ID that vis may see.
 //
 // Errors: errs.NotFound.
-func (c *Catalog) findFramework(s *Sight, id string) (*framework, error) {
+func (c *Catalog) findFramework(vis *Visibility, id string) (*framework, error) {
 	for _, f := range c.frameworks {
-		if string(f.key.id) == id && s.seesFramework(f) {
+		if string(f.key.id) == id && vis.seesFramework(f) {
 			return f, nil
 		}
 	}
@@ -83,22 +83,22 @@ func (c *Catalog) findFramework(s *Sight, id string) (*framework, error) {
 // Framework returns the details of framework q.ID.
 //
 // Errors: errs.NotFound.
-func (c *Catalog) Framework(s *Sight, q *Query) (api.FrameworkDetail, error) {
-	f, err := c.findFramework(s, q.ID)
+func (c *Catalog) Framework(vis *Visibility, q *Query) (api.FrameworkDetail, error) {
+	f, err := c.findFramework(vis, q.ID)
 	if err != nil {
 		return api.FrameworkDetail{}, err
 	}
 	info, may := f.src.Info, permissions{}
-	may.addIf(api.MayTeardown, f.state != api.FrameworkCompleted && s.mayTeardown(f))
+	may.addIf(api.MayTeardown, f.state != api.FrameworkCompleted && vis.mayTeardown(f))
 	again := api.Event{What: "subscribed again"}
 	if f.src.Reregistered.After(f.src.Registered) {
 		again.Time = f.src.Reregistered
 	}
 	d := api.FrameworkDetail{
-		Framework: f.show(s), Host: readable.Cut(info.GetHostname(), maxName),
+		Framework: f.show(vis), Host: readable.Cut(info.GetHostname(), maxName),
 		FailoverSeconds: thousandths(within(info.GetFailoverTimeout(), 1e12)),
 		Capabilities:    []string{}, Labels: showLabels(info.GetLabels()), May: may,
-		Events: timeline(s, f.journal, f.tasks, again,
+		Events: timeline(vis, f.journal, f.tasks, again,
 			api.Event{Time: f.src.Registered, What: "registered"}, api.Event{Time: f.src.Unregistered, What: "removed"}),
 	}
 	// A link with another scheme, such as javascript:, would run a tenant's code in the page.

@@ -16,29 +16,29 @@ import (
 // of the cluster.
 //
 // Errors: errs.Invalid; errs.NotFound.
-func (c *Catalog) History(s *Sight, q *Query) (h api.History, err error) {
+func (c *Catalog) History(vis *Visibility, q *Query) (h api.History, err error) {
 	switch {
 	case q.Task != "":
-		h, err = c.taskHistory(s, q)
+		h, err = c.taskHistory(vis, q)
 	case q.Agent != "":
-		h, err = c.agentHistory(s, q.Agent)
+		h, err = c.agentHistory(vis, q.Agent)
 	case q.Project != "":
-		h = c.serviceHistory(s, q)
+		h = c.serviceHistory(vis, q)
 	case q.Service != "" || q.Team != "":
 		err = fmt.Errorf("team and service need the parameter project: %w", errs.Invalid)
-	case q.Role != "" && !s.seesRole(q.Role):
+	case q.Role != "" && !vis.seesRole(q.Role):
 		err = notFound(api.KindRole, q.Role)
 	default:
-		h = c.sumHistory(s, q.Role)
+		h = c.sumHistory(vis, q.Role)
 	}
 	if h.Times == nil {
 		h.Times = []int64{}
 	}
-	s.Work += historyWork * len(h.Times)
+	vis.Work += historyWork * len(h.Times)
 	return h, err
 }
 
-// historyWork is the Sight.Work of one time of a history. Pages then get a full hour only as often as it has a new sample.
+// historyWork is the Visibility.Work of one time of a history. Pages then get a full hour only as often as it has a new sample.
 const historyWork = 300
 
 func addPoint(h *api.History, unix int64, p taskPoint) {
@@ -60,8 +60,8 @@ func addLoad(h *api.History, l load) {
 // isNewer reports whether unix is later than all times.
 func isNewer(unix int64, times []int64) bool { return len(times) == 0 || unix > times[len(times)-1] }
 
-func (c *Catalog) taskHistory(s *Sight, q *Query) (h api.History, err error) {
-	t := c.findTask(s, q.Task, q)
+func (c *Catalog) taskHistory(vis *Visibility, q *Query) (h api.History, err error) {
+	t := c.findTask(vis, q.Task, q)
 	if t == nil {
 		return h, notFound(api.KindTask, q.Task)
 	}
@@ -78,7 +78,7 @@ func (c *Catalog) taskHistory(s *Sight, q *Query) (h api.History, err error) {
 	return h, nil
 }
 
-func (c *Catalog) agentHistory(s *Sight, id string) (h api.History, err error) {
+func (c *Catalog) agentHistory(vis *Visibility, id string) (h api.History, err error) {
 	a := c.agentByID[ids.AgentID(id)]
 	if a == nil {
 		return h, notFound(api.KindAgent, id)
@@ -95,7 +95,8 @@ func (c *Catalog) agentHistory(s *Sight, id string) (h api.History, err error) {
 		add(c.now.Unix(), a.point())
 	}
 	h.Throttled = nil
-	if !s.all && len(a.reservedFor) == maxReservedFor || slices.ContainsFunc(a.reservedFor, func(r string) bool { return !s.seesRole(r) }) {
+	isHidden := func(role string) bool { return !vis.seesRole(role) }
+	if !vis.all && len(a.reservedFor) == maxReservedFor || slices.ContainsFunc(a.reservedFor, isHidden) {
 		h.CPUAllocated, h.MemAllocated = nil, nil
 	}
 	return h, nil
@@ -107,27 +108,27 @@ type axis struct {
 	total []load // the capacity that the caller may see, at each time
 }
 
-func (c *Catalog) newAxis(s *Sight) (x axis) {
+func (c *Catalog) newAxis(vis *Visibility) (x axis) {
 	for unix, p := range c.past.cluster.All() {
 		x.times, x.total = append(x.times, unix), append(x.total, p.total)
 	}
 	if isNewer(c.now.Unix(), x.times) {
 		x.times, x.total = append(x.times, c.now.Unix()), append(x.total, load{})
 	}
-	if !s.all {
+	if !vis.all {
 		clear(x.total)
 		for role, history := range c.past.capacity {
-			if s.seesReserved(role) {
-				x.add(s, x.total, history, load{})
+			if vis.seesReserved(role) {
+				x.add(vis, x.total, history, load{})
 			}
 		}
 	}
-	x.total[len(x.total)-1] = loadOfAmounts(c.total(s))
+	x.total[len(x.total)-1] = loadOfAmounts(c.total(vis))
 	return x
 }
 
 // add adds the samples of a history to sums, which has an element for each time. The last element gets current instead.
-func (x *axis) add(s *Sight, sums []load, history *series.Series[load], current load) {
+func (x *axis) add(vis *Visibility, sums []load, history *series.Series[load], current load) {
 	i, last := 0, len(x.times)-1
 	for unix, l := range history.All() {
 		for i < last && x.times[i] < unix {
@@ -138,14 +139,14 @@ func (x *axis) add(s *Sight, sums []load, history *series.Series[load], current 
 		}
 	}
 	sums[last].add(current)
-	s.Work += 1 + history.Len()/parseWork
+	vis.Work += 1 + history.Len()/parseWork
 }
 
 // sumHistory returns the history of a role, or of the cluster if role is empty.
-func (c *Catalog) sumHistory(s *Sight, role string) api.History {
-	x := c.newAxis(s)
+func (c *Catalog) sumHistory(vis *Visibility, role string) api.History {
+	x := c.newAxis(vis)
 	sums := make([]load, 0, len(x.times))
-	if s.all && role == "" { // this also counts the accounts that have no history
+	if vis.all && role == "" { // this also counts the accounts that have no history
 		for _, p := range c.past.cluster.All() {
 			sums = append(sums, p.load)
 		}
@@ -153,8 +154,8 @@ func (c *Catalog) sumHistory(s *Sight, role string) api.History {
 	} else {
 		sums = sums[:len(x.times)]
 		for _, a := range c.accounts {
-			if selects(role, a.role) && s.seesAccount(a) {
-				x.add(s, sums, &a.history, a.sum.load())
+			if selects(role, a.role) && vis.seesAccount(a) {
+				x.add(vis, sums, &a.history, a.sum.load())
 			}
 		}
 	}
@@ -175,15 +176,15 @@ func (c *Catalog) sumHistory(s *Sight, role string) api.History {
 const defaultShares = 8
 
 // Shares returns the history of the shares of the roles that have had the most.
-func (c *Catalog) Shares(s *Sight, q *Query) api.Shares {
-	x := c.newAxis(s)
+func (c *Catalog) Shares(vis *Visibility, q *Query) api.Shares {
+	x := c.newAxis(vis)
 	sums := map[string][]load{}
 	for _, a := range c.accounts {
-		if a.history.Len() > 0 && a.role != "" && s.seesAccount(a) && s.seesRole(a.role) {
+		if a.history.Len() > 0 && a.role != "" && vis.seesAccount(a) && vis.seesRole(a.role) {
 			if sums[a.role] == nil {
 				sums[a.role] = make([]load, len(x.times))
 			}
-			x.add(s, sums[a.role], &a.history, a.sum.load())
+			x.add(vis, sums[a.role], &a.history, a.sum.load())
 		}
 	}
 	out, area := api.Shares{Times: x.times, Roles: []api.RoleShares{}}, map[string]float64{}
@@ -200,6 +201,6 @@ func (c *Catalog) Shares(s *Sight, q *Query) api.Shares {
 		return cmp.Or(cmp.Compare(area[b.Role], area[a.Role]), cmp.Compare(a.Role, b.Role))
 	})
 	out.Roles = out.Roles[:min(len(out.Roles), cmp.Or(q.Limit, defaultShares))]
-	s.Work += historyWork * len(x.times)
+	vis.Work += historyWork * len(x.times)
 	return out
 }

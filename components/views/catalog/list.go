@@ -189,7 +189,7 @@ func finish[R, T any](p *pager[R], states map[string]int, show func(R) T) api.Li
 //
 // Errors: errs.Invalid.
 func listOf[R, T any, S ~string](
-	s *Sight, q *Query, o order[R], rows []R, valid []S, stateOf func(R) (S, bool), show func(R) T,
+	vis *Visibility, q *Query, o order[R], rows []R, valid []S, stateOf func(R) (S, bool), show func(R) T,
 ) (api.List[T], error) {
 	p, err := newPager(o, q)
 	if err = cmp.Or(err, checkStates(q, valid)); err != nil {
@@ -205,7 +205,7 @@ func listOf[R, T any, S ~string](
 			p.add(row)
 		}
 	}
-	s.Work += len(rows)
+	vis.Work += len(rows)
 	return finish(p, states, show), nil
 }
 

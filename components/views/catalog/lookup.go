@@ -24,23 +24,23 @@ import (
 const maxMatches = 8
 
 // LookUp returns the task that q.Ref means, among those that the master knows.
-func (c *Catalog) LookUp(s *Sight, q *Query) api.Lookup {
+func (c *Catalog) LookUp(vis *Visibility, q *Query) api.Lookup {
 	scope := &Query{}
 	if framework, _, ok := api.SplitFullID(q.Ref); ok {
 		scope.Framework = framework
 	}
-	return c.lookUp(s, q, c.visibleTasks(s, scope), func(*task) *history.Record { return nil })
+	return c.lookUp(vis, q, c.visibleTasks(vis, scope), func(*task) *history.Record { return nil })
 }
 
-// LookUpArchived is like LookUp, for the tasks in records, which must be those that s may see.
-func (c *Catalog) LookUpArchived(s *Sight, q *Query, records []*history.Record) api.Lookup {
-	rows := c.tasksOfRecords(s, records)
-	return c.lookUp(s, q, slices.Values(rows), func(t *task) *history.Record { return records[slices.Index(rows, t)] })
+// LookUpArchived is like LookUp, for the tasks in records, which must be those that vis may see.
+func (c *Catalog) LookUpArchived(vis *Visibility, q *Query, records []*history.Record) api.Lookup {
+	rows := c.tasksOfRecords(vis, records)
+	return c.lookUp(vis, q, slices.Values(rows), func(t *task) *history.Record { return records[slices.Index(rows, t)] })
 }
 
-func (c *Catalog) lookUp(s *Sight, q *Query, rows iter.Seq[*task], recordOf func(*task) *history.Record) api.Lookup {
+func (c *Catalog) lookUp(vis *Visibility, q *Query, rows iter.Seq[*task], recordOf func(*task) *history.Record) api.Lookup {
 	out := api.Lookup{Matches: []api.Task{}, Reconnecting: c.agentStates[string(api.AgentReconnecting)]}
-	wantsActive, reasons := slices.Contains(q.States, groupActive), newReasons(c, s)
+	wantsActive, reasons := slices.Contains(q.States, groupActive), newReasons(c, vis)
 	all, best := matchTasks(q.Ref, rows)
 	if len(all) == 0 {
 		out.Guess = guess(q.Ref, func(yield func(*task) bool) {
@@ -55,7 +55,7 @@ func (c *Catalog) lookUp(s *Sight, q *Query, rows iter.Seq[*task], recordOf func
 	meant := prefer(q.Ref, best, wantsActive)
 	if _, _, isFull := api.SplitFullID(q.Ref); !isFull {
 		addNamesakes(&out, reasons, q.Ref, all)
-		out.Contested = (len(meant) > 1 || !s.owns(meant[0])) &&
+		out.Contested = (len(meant) > 1 || !vis.owns(meant[0])) &&
 			slices.ContainsFunc(all, func(t *task) bool { return t.account.principal != all[0].account.principal })
 	}
 	if out.Contested {
@@ -70,9 +70,9 @@ func (c *Catalog) lookUp(s *Sight, q *Query, rows iter.Seq[*task], recordOf func
 		return out
 	}
 	t := meant[0]
-	out.Task, out.Own, out.Total = new(reasons.showDetails(t, recordOf(t))), s.owns(t), len(best)
+	out.Task, out.Own, out.Total = new(reasons.showDetails(t, recordOf(t))), vis.owns(t), len(best)
 	if a := c.agentByID[t.src.Agent]; a != nil {
-		out.Agent = new(a.show(s))
+		out.Agent = new(a.show(vis))
 	}
 	return out
 }
@@ -152,7 +152,7 @@ func addNamesakes(out *api.Lookup, r *reasons, ref string, matches []*task) {
 	for _, t := range matches {
 		switch {
 		case t.state == waiting || string(t.src.ID) != ref && (t.shownName() != ref || t.isEnded || t.label(slotLabel) != ""):
-		case r.s.owns(t):
+		case r.vis.owns(t):
 			out.OwnNamesake = true
 		case !t.isEnded && out.Rival == nil:
 			out.Rival = new(r.show(t))

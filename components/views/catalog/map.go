@@ -41,10 +41,10 @@ func (c *Catalog) MapLayout() api.MapLayout {
 	return l
 }
 
-// SeesAllAgents reports whether s sees all resources of all agents. All such callers get the same Map.
-func (c *Catalog) SeesAllAgents(s *Sight) bool {
+// SeesAllAgents reports whether vis sees all resources of all agents. All such callers get the same Map.
+func (c *Catalog) SeesAllAgents(vis *Visibility) bool {
 	for role := range c.capacity {
-		if !s.seesReserved(role) {
+		if !vis.seesReserved(role) {
 			return false
 		}
 	}
@@ -57,7 +57,7 @@ var mapLetters = map[api.AgentState]byte{
 }
 
 // Map returns the state and the load of all agents.
-func (c *Catalog) Map(s *Sight, _ *Query) api.Map {
+func (c *Catalog) Map(vis *Visibility, _ *Query) api.Map {
 	n := len(c.agents)
 	m := api.Map{
 		Layout: c.Layout(), CPUAllocated: make([]int, n), CPUUsed: make([]int, n), MemAllocated: make([]int, n), MemUsed: make([]int, n),
@@ -69,7 +69,7 @@ func (c *Catalog) Map(s *Sight, _ *Query) api.Map {
 		if a.state == api.AgentActive && a.isSlow() {
 			letters[i] = 'p'
 		}
-		total, allocated := a.amounts(s)
+		total, allocated := a.amounts(vis)
 		m.CPUAllocated[i], m.MemAllocated[i] = percent(allocated.CPUs, total.CPUs), percent(allocated.MemBytes, total.MemBytes)
 		m.CPUUsed[i], m.MemUsed[i] = -1, -1
 		if a.used.known {
@@ -77,6 +77,6 @@ func (c *Catalog) Map(s *Sight, _ *Query) api.Map {
 		}
 	}
 	m.States = string(letters)
-	s.Work += parseWork * n
+	vis.Work += parseWork * n
 	return m
 }

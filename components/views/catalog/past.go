@@ -63,7 +63,7 @@ type agentPoint struct {
 }
 
 func (a *agent) point() agentPoint {
-	_, allocated := a.amounts(&Sight{all: true})
+	_, allocated := a.amounts(&Visibility{all: true})
 	return agentPoint{a.used.point(), float32(allocated.CPUs), float32(allocated.MemBytes)}
 }
 
@@ -168,7 +168,7 @@ func (c *Catalog) point() clusterPoint {
 	for _, a := range c.accounts {
 		all.add(&a.sum)
 	}
-	return clusterPoint{all.load(), loadOfAmounts(c.total(&Sight{all: true}))}
+	return clusterPoint{all.load(), loadOfAmounts(c.total(&Visibility{all: true}))}
 }
 
 func (c *Catalog) recordAccounts() {

@@ -45,14 +45,14 @@ type role struct {
 	borrowed   resources.Quantities // only for a role without a guarantee; see addBorrowed
 }
 
-// roles returns the roles that s may see, in no particular order: those that the master's /roles lists.
-func (c *Catalog) roles(s *Sight) []*role {
+// roles returns the roles that vis may see, in no particular order: those that the master's /roles lists.
+func (c *Catalog) roles(vis *Visibility) []*role {
 	all := map[string]*role{}
 	get := func(name string) *role {
 		if all[name] == nil {
 			all[name] = &role{name: name}
 		}
-		s.Work++
+		vis.Work++
 		return all[name]
 	}
 	for _, name := range slices.Concat([]string{resources.DefaultRole}, c.namedRoles,
@@ -60,12 +60,12 @@ func (c *Catalog) roles(s *Sight) []*role {
 		get(name)
 	}
 	for name := range c.quotas {
-		if s.seesQuota(name) {
+		if vis.seesQuota(name) {
 			get(name)
 		}
 	}
 	for _, f := range c.frameworks {
-		if f.state != api.FrameworkCompleted && s.seesFramework(f) {
+		if f.state != api.FrameworkCompleted && vis.seesFramework(f) {
 			for _, name := range f.src.Roles() {
 				get(name).frameworks++
 			}
@@ -75,18 +75,18 @@ func (c *Catalog) roles(s *Sight) []*role {
 		}
 	}
 	for _, a := range c.accounts {
-		if (a.sum.live > 0 || a.executor && a.sum.rows > 0) && s.seesAccount(a) {
+		if (a.sum.live > 0 || a.executor && a.sum.rows > 0) && vis.seesAccount(a) {
 			get(a.role).sum.add(&a.sum)
 		}
 	}
 	if c.lending {
-		c.addBorrowed(s, all)
+		c.addBorrowed(vis, all)
 	}
 	delete(all, "")
-	total := loadOfAmounts(c.total(s))
+	total := loadOfAmounts(c.total(vis))
 	var out []*role
 	for _, r := range all {
-		if s.seesRole(r.name) {
+		if vis.seesRole(r.name) {
 			r.share = shareOf(r.sum.load(), total)
 			out = append(out, r)
 		}
@@ -96,12 +96,12 @@ func (c *Catalog) roles(s *Sight) []*role {
 
 // addBorrowed sets what the roles without a guarantee borrow. While any role lends, that is all that they use, except
 // for reserved and revocable resources.
-func (c *Catalog) addBorrowed(s *Sight, roles map[string]*role) {
+func (c *Catalog) addBorrowed(vis *Visibility, roles map[string]*role) {
 	guaranteed := core.GuaranteedRoles(maps.Values(c.quotas))
 	count := func(a *account, used resources.Resources) {
-		if r := roles[a.role]; r != nil && s.seesAccount(a) && !guaranteed.Covers(a.role) {
+		if r := roles[a.role]; r != nil && vis.seesAccount(a) && !guaranteed.Covers(a.role) {
 			r.borrowed = r.borrowed.Add(used.Unreserved().NonRevocable().Quantities())
-			s.Work += parseWork
+			vis.Work += parseWork
 		}
 	}
 	for _, f := range c.frameworks {
@@ -130,7 +130,7 @@ func (c *Catalog) weightOf(role string) float64 {
 // Roles returns a page of roles.
 //
 // Errors: errs.Invalid.
-func (c *Catalog) Roles(s *Sight, q *Query) (api.List[api.Role], error) {
+func (c *Catalog) Roles(vis *Visibility, q *Query) (api.List[api.Role], error) {
 	o := order[*role]{
 		usual: "name",
 		keys: map[string]func(*role) key{
@@ -145,32 +145,32 @@ func (c *Catalog) Roles(s *Sight, q *Query) (api.List[api.Role], error) {
 		},
 		identify: func(r *role) identity { return identity{ID: r.name} },
 	}
-	return listOf(s, q, o, c.roles(s), nil, func(r *role) (string, bool) { return "", q.matches(strings.ToLower(r.name)) },
-		func(r *role) api.Role { return c.showRole(s, r) })
+	return listOf(vis, q, o, c.roles(vis), nil, func(r *role) (string, bool) { return "", q.matches(strings.ToLower(r.name)) },
+		func(r *role) api.Role { return c.showRole(vis, r) })
 }
 
 // Role returns the details of role q.ID.
 //
 // Errors: errs.NotFound.
-func (c *Catalog) Role(s *Sight, q *Query) (api.RoleDetail, error) {
-	if resources.ValidateRole(q.ID) != nil || !s.seesRole(q.ID) {
+func (c *Catalog) Role(vis *Visibility, q *Query) (api.RoleDetail, error) {
+	if resources.ValidateRole(q.ID) != nil || !vis.seesRole(q.ID) {
 		return api.RoleDetail{}, notFound(api.KindRole, q.ID)
 	}
 	found := &role{name: q.ID} // a role exists without being declared
-	for _, r := range c.roles(s) {
+	for _, r := range c.roles(vis) {
 		if r.name == q.ID {
 			found = r
 		}
 	}
-	return api.RoleDetail{Role: c.showRole(s, found), May: s.mayWithRole(q.ID)}, nil
+	return api.RoleDetail{Role: c.showRole(vis, found), May: vis.mayWithRole(q.ID)}, nil
 }
 
-func (c *Catalog) showRole(s *Sight, r *role) api.Role {
+func (c *Catalog) showRole(vis *Visibility, r *role) api.Role {
 	out := api.Role{
 		Name: r.name, Weight: c.weightOf(r.name), Frameworks: r.frameworks, Tasks: r.sum.live, Share: r.share,
 		Allocated: rounded(r.sum.allocated), Used: r.sum.usage(), Reserved: rounded(c.capacity[r.name]), Offered: rounded(r.offered),
 	}
-	if !s.seesQuota(r.name) { // the rest includes what other tenants use
+	if !vis.seesQuota(r.name) { // the rest includes what other tenants use
 		return out
 	}
 	if d, ok := c.dominant[r.name]; ok {

@@ -58,13 +58,13 @@ func (f *finder[R]) hits(show func(R) api.Hit) (all []ranked) {
 }
 
 // Search returns the objects of all kinds that match q.Words.
-func (c *Catalog) Search(s *Sight, q *Query, o Outside) api.Search {
+func (c *Catalog) Search(vis *Visibility, q *Query, o ExternalState) api.Search {
 	out := api.Search{Hits: []api.Hit{}}
 	if len(q.Words) == 0 {
 		return out
 	}
-	all := slices.Concat(searchServices(s, q, o.Services), c.searchAgents(s, q), c.searchRoles(s, q), c.searchTasks(s, q),
-		c.searchFrameworks(s, q), c.searchVolumes(s, q, o.Volumes), searchMasters(s, q, o.Masters))
+	all := slices.Concat(searchServices(vis, q, o.Services), c.searchAgents(vis, q), c.searchRoles(vis, q), c.searchTasks(vis, q),
+		c.searchFrameworks(vis, q), c.searchVolumes(vis, q, o.Volumes), searchMasters(vis, q, o.Masters))
 	slices.SortStableFunc(all, func(a, b ranked) int { return cmp.Compare(a.rank, b.rank) })
 	for _, r := range all {
 		out.Hits = append(out.Hits, r.Hit)
@@ -72,31 +72,31 @@ func (c *Catalog) Search(s *Sight, q *Query, o Outside) api.Search {
 	return out
 }
 
-func searchServices(s *Sight, q *Query, all []Service) []ranked {
+func searchServices(vis *Visibility, q *Query, all []Service) []ranked {
 	f := newFinder(q, func(x *Service) identity { return identity{ID: x.Name, Scope: x.Team} })
 	for i := range all {
-		if x := &all[i]; q.matches(strings.ToLower(x.Name)) && s.seesServicesOf(x.Team) {
+		if x := &all[i]; q.matches(strings.ToLower(x.Name)) && vis.seesServicesOf(x.Team) {
 			f.add(x, strings.ToLower(x.ID), true)
 		}
 	}
-	s.Work += len(all)
+	vis.Work += len(all)
 	return f.hits(func(x *Service) api.Hit { return api.Hit{Ref: x.Ref, State: x.State, Detail: x.Team} })
 }
 
-func (c *Catalog) searchAgents(s *Sight, q *Query) []ranked {
-	f := newFinder(q, agentOrder(s).identify)
+func (c *Catalog) searchAgents(vis *Visibility, q *Query) []ranked {
+	f := newFinder(q, agentOrder(vis).identify)
 	for _, a := range c.agents {
 		if a.matches(q) {
 			f.add(a, a.text, a.state != api.AgentUnreachable)
 		}
 	}
-	s.Work += len(c.agents)
+	vis.Work += len(c.agents)
 	return f.hits(func(a *agent) api.Hit { return api.Hit{Ref: a.ref(), State: string(a.state), Detail: a.src.Address} })
 }
 
-func (c *Catalog) searchRoles(s *Sight, q *Query) []ranked {
+func (c *Catalog) searchRoles(vis *Visibility, q *Query) []ranked {
 	f := newFinder(q, func(r *role) identity { return identity{ID: r.name} })
-	for _, r := range c.roles(s) {
+	for _, r := range c.roles(vis) {
 		if name := strings.ToLower(r.name); q.matches(name) {
 			f.add(r, name, true)
 		}
@@ -106,9 +106,9 @@ func (c *Catalog) searchRoles(s *Sight, q *Query) []ranked {
 	})
 }
 
-func (c *Catalog) searchTasks(s *Sight, q *Query) []ranked {
+func (c *Catalog) searchTasks(vis *Visibility, q *Query) []ranked {
 	f := newFinder(q, taskOrder.identify)
-	for t := range c.visibleTasks(s, &Query{}) {
+	for t := range c.visibleTasks(vis, &Query{}) {
 		if q.matches(t.name, t.id) {
 			f.add(t, t.name, !t.isEnded)
 		}
@@ -118,10 +118,10 @@ func (c *Catalog) searchTasks(s *Sight, q *Query) []ranked {
 	})
 }
 
-func (c *Catalog) searchFrameworks(s *Sight, q *Query) []ranked {
-	f := newFinder(q, frameworkOrder(s).identify)
+func (c *Catalog) searchFrameworks(vis *Visibility, q *Query) []ranked {
+	f := newFinder(q, frameworkOrder(vis).identify)
 	for _, x := range c.frameworks {
-		if s.seesFramework(x) && !x.isBuiltIn() && x.matches(q) {
+		if vis.seesFramework(x) && !x.isBuiltIn() && x.matches(q) {
 			f.add(x, x.text, x.state != api.FrameworkCompleted)
 		}
 	}
@@ -130,9 +130,9 @@ func (c *Catalog) searchFrameworks(s *Sight, q *Query) []ranked {
 	})
 }
 
-func (c *Catalog) searchVolumes(s *Sight, q *Query, ofProjects []api.Volume) []ranked {
+func (c *Catalog) searchVolumes(vis *Visibility, q *Query, ofProjects []api.Volume) []ranked {
 	f := newFinder(q, volumeOrder.identify)
-	for _, v := range c.volumes(s, ofProjects) {
+	for _, v := range c.volumes(vis, ofProjects) {
 		if name := strings.ToLower(v.Name); q.matches(name) {
 			f.add(v, name, true)
 		}
@@ -142,9 +142,9 @@ func (c *Catalog) searchVolumes(s *Sight, q *Query, ofProjects []api.Volume) []r
 	})
 }
 
-func searchMasters(s *Sight, q *Query, all []api.Master) []ranked {
+func searchMasters(vis *Visibility, q *Query, all []api.Master) []ranked {
 	f := newFinder(q, func(m api.Master) identity { return identity{ID: m.Address} })
-	for _, m := range masters(s, all) {
+	for _, m := range masters(vis, all) {
 		if address := strings.ToLower(m.Address); q.matches(address) {
 			f.add(m, address, true)
 		}

@@ -60,19 +60,19 @@ func (c *Catalog) recordServices() {
 
 // serviceHistory returns the sums over the services that q selects, from their first sample on. If one of them has no history,
 // it returns only the present.
-func (c *Catalog) serviceHistory(s *Sight, q *Query) (h api.History) {
-	x := c.newAxis(s)
+func (c *Catalog) serviceHistory(vis *Visibility, q *Query) (h api.History) {
+	x := c.newAxis(vis)
 	sums, last := make([]load, len(x.times)), len(x.times)-1
 	complete := true
 	for key, history := range c.past.services {
 		if key.project == q.Project && selects(q.Service, key.service) && q.selectsTeam(teams.Of(key.account.principal)) &&
-			s.seesAccount(key.account) {
-			x.add(s, sums, history, load{})
+			vis.seesAccount(key.account) {
+			x.add(vis, sums, history, load{})
 			complete = complete && history.Len() > 0
 		}
 	}
-	s.Work += len(c.past.services) / parseWork
-	for t := range c.visibleTasks(s, q) {
+	vis.Work += len(c.past.services) / parseWork
+	for t := range c.visibleTasks(vis, q) {
 		if t.live && t.passes(q) {
 			sums[last].add(serviceLoad(t))
 		}

@@ -30,11 +30,11 @@ type suspect struct {
 	used      *measured
 }
 
-// topSuspect returns the container that s may see with the highest score above 0, or nil.
-func (a *agent) topSuspect(s *Sight, score func(allocated api.Amounts, used *measured) float64) (top *suspect) {
+// topSuspect returns the container that vis may see with the highest score above 0, or nil.
+func (a *agent) topSuspect(vis *Visibility, score func(allocated api.Amounts, used *measured) float64) (top *suspect) {
 	best := 0.0
 	for _, t := range a.tasks {
-		if n := score(t.allocated, &t.used); t.live && n > best && s.seesAccount(t.account) {
+		if n := score(t.allocated, &t.used); t.live && n > best && vis.seesAccount(t.account) {
 			best, top = n, &suspect{t.ref(), t.allocated, &t.used}
 		}
 	}
@@ -42,15 +42,15 @@ func (a *agent) topSuspect(s *Sight, score func(allocated api.Amounts, used *mea
 		allocated := x.allocated
 		for _, t := range a.tasks {
 			if x.used.known && t.live && t.framework == x.framework && t.src.Info.GetExecutorId().GetValue() == string(x.src.ID) &&
-				s.seesAccount(t.account) {
+				vis.seesAccount(t.account) {
 				add(&allocated, t.allocated)
 			}
 		}
-		if n := score(allocated, &x.used); n > best && s.seesAccount(x.account) {
+		if n := score(allocated, &x.used); n > best && vis.seesAccount(x.account) {
 			best, top = n, &suspect{x.framework.ref(), allocated, &x.used}
 		}
 	}
-	s.Work += len(a.tasks) * (1 + len(a.executors))
+	vis.Work += len(a.tasks) * (1 + len(a.executors))
 	return top
 }
 
@@ -84,7 +84,7 @@ func (a *agent) usedByOthers() (cpus, memBytes float32) {
 }
 
 // slowness describes why a slow agent is slow.
-func (a *agent) slowness(s *Sight) api.Problem {
+func (a *agent) slowness(vis *Visibility) api.Problem {
 	var top *suspect
 	var resource, blame, outside string
 	var pressure float32
@@ -95,7 +95,7 @@ func (a *agent) slowness(s *Sight) api.Problem {
 		if memBytes > a.used.memBytes/2 {
 			outside = readable.Bytes(float64(memBytes))
 		}
-		top = a.topSuspect(s, func(has api.Amounts, m *measured) float64 {
+		top = a.topSuspect(vis, func(has api.Amounts, m *measured) float64 {
 			return excess(float64(m.memBytes), has.MemBytes, a.used.memBytes)
 		})
 		if top != nil {
@@ -106,13 +106,13 @@ func (a *agent) slowness(s *Sight) api.Problem {
 		if cpus > a.used.cpus/2 {
 			outside = readable.CPUs(float64(cpus)) + " CPUs"
 		}
-		top = a.topSuspect(s, func(has api.Amounts, m *measured) float64 { return excess(float64(m.cpus), has.CPUs, a.used.cpus) })
+		top = a.topSuspect(vis, func(has api.Amounts, m *measured) float64 { return excess(float64(m.cpus), has.CPUs, a.used.cpus) })
 		if top != nil {
 			blame = fmt.Sprintf("uses %s CPUs, and has %s allocated", readable.CPUs(float64(top.used.cpus)), readable.CPUs(top.allocated.CPUs))
 		}
 	default:
 		resource, pressure = "disks", a.used.ioPressure
-		top = a.topSuspect(s, func(_ api.Amounts, m *measured) float64 { return float64(m.ioPressure - pressure/2) })
+		top = a.topSuspect(vis, func(_ api.Amounts, m *measured) float64 { return float64(m.ioPressure - pressure/2) })
 		if top != nil {
 			blame = "waits for them most, " + readable.Percent(float64(top.used.ioPressure)) + " of its time"
 		}
@@ -125,9 +125,9 @@ func (a *agent) slowness(s *Sight) api.Problem {
 	case top != nil:
 		p.Cause = &top.ref
 		p.Detail += top.ref.Name + " " + blame + "."
-	case s.all && outside != "":
+	case vis.all && outside != "":
 		p.Detail += "Programs that are not tasks use " + outside + ": run `top` on the machine."
-	case s.all:
+	case vis.all:
 		p.Detail += "No task stands out."
 	default:
 		p.Detail += "No task that you may see stands out."

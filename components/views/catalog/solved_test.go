@@ -53,24 +53,24 @@ func TestSolvedProblems(t *testing.T) {
 			c.end(task, failed, row.reason, "exit 1")
 		}
 		c.pass(time.Second + row.later)
-		outside := Outside{Services: []Service{}}
+		external := ExternalState{Services: []Service{}}
 		if x := row.service; x != nil {
 			x.Ref = api.Ref{Name: "shop/web", Team: id}
 			if row.changed {
 				x.Changed = c.clock
 			}
-			outside.Services = []Service{*x}
+			external.Services = []Service{*x}
 		}
-		show := func(o Outside) string {
+		show := func(o ExternalState) string {
 			var lines []string
 			for _, p := range c.Attention(admin(), &Query{}, o).Problems {
 				lines = append(lines, string(p.Kind)+map[bool]string{true: "! ", false: " "}[p.Critical]+p.Title)
 			}
 			return strings.Join(lines, "\n")
 		}
-		equal(t, name, show(outside), row.want)
+		equal(t, name, show(external), row.want)
 		if row.service == nil {
-			equal(t, "while the services are not known", show(Outside{}), loop)
+			equal(t, "while the services are not known", show(ExternalState{}), loop)
 		}
 	}
 }

@@ -42,7 +42,7 @@ func (m *measured) waits() (resource, words string, share float32) {
 
 // stall describes how a neighbour or an I/O cap slows the task down, or returns nil. It names the neighbour only to a caller
 // that may see it.
-func (t *task) stall(s *Sight) *api.Stall {
+func (t *task) stall(vis *Visibility) *api.Stall {
 	if t.live && t.used.ioCapBytes > 0 && (!t.isStalled() || t.used.stalled == contendedOf(usage.Contention_IO)) {
 		return &api.Stall{Resource: "io", Message: "Its agent holds it to " + readable.Bytes(float64(t.used.ioCapBytes)) +
 			"/s on a disk, because it took more than its share while others waited. Reserve more CPUs to raise its share."}
@@ -52,7 +52,7 @@ func (t *task) stall(s *Sight) *api.Stall {
 	}
 	resource, words, share := t.used.waits()
 	out, name := &api.Stall{Resource: resource}, "another task on its agent"
-	if cause := t.agent.topSuspect(s, func(_ api.Amounts, m *measured) float64 { return float64(m.causes & t.used.stalled) }); cause != nil {
+	if cause := t.agent.topSuspect(vis, func(_ api.Amounts, m *measured) float64 { return float64(m.causes & t.used.stalled) }); cause != nil {
 		out.Cause, name = &cause.ref, cause.ref.Name
 	}
 	out.Message = "It waits for " + words + " " + readable.Percent(float64(share)) + " of the time, because of " + name + "."

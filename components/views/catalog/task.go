@@ -153,10 +153,10 @@ func (t *task) ref() api.Ref {
 	}
 }
 
-// link is like ref, and also says whether s may read the task's log.
-func (t *task) link(s *Sight) api.Ref {
+// link is like ref, and also says whether vis may read the task's log.
+func (t *task) link(vis *Visibility) api.Ref {
 	r := t.ref()
-	r.MayReadFiles = s.mayReadFiles(t)
+	r.MayReadFiles = vis.mayReadFiles(t)
 	return r
 }
 

@@ -22,9 +22,9 @@ const (
 )
 
 // findTask returns the task with that ID that has not ended, or else the newest, or nil.
-func (c *Catalog) findTask(s *Sight, id string, q *Query) (found *task) {
+func (c *Catalog) findTask(vis *Visibility, id string, q *Query) (found *task) {
 	lower := strings.ToLower(id)
-	for t := range c.visibleTasks(s, q) {
+	for t := range c.visibleTasks(vis, q) {
 		if t.id != lower || string(t.src.ID) != id || !t.passes(q) {
 			continue
 		}
@@ -35,18 +35,18 @@ func (c *Catalog) findTask(s *Sight, id string, q *Query) (found *task) {
 	return found
 }
 
-// Task returns the details of task q.ID. record may be nil; otherwise it is an agent's record with that ID, which s may see.
+// Task returns the details of task q.ID. record may be nil; otherwise it is an agent's record with that ID, which vis may see.
 //
 // Errors: errs.NotFound.
-func (c *Catalog) Task(s *Sight, q *Query, record *history.Record) (api.TaskDetail, error) {
-	t := c.findTask(s, q.ID, q)
+func (c *Catalog) Task(vis *Visibility, q *Query, record *history.Record) (api.TaskDetail, error) {
+	t := c.findTask(vis, q.ID, q)
 	if t == nil && record != nil {
 		t = taskOfRecord(record, c.now)
 	}
 	if t == nil {
 		return api.TaskDetail{}, notFound(api.KindTask, q.ID)
 	}
-	reasons := newReasons(c, s)
+	reasons := newReasons(c, vis)
 	d := reasons.showDetails(t, record)
 	// A framework with one task may have earlier attempts in other frameworks.
 	others := &Query{Principal: t.account.principal, Limit: maxOthers}
@@ -54,7 +54,7 @@ func (c *Catalog) Task(s *Sight, q *Query, record *history.Record) (api.TaskDeta
 		others.Framework = string(t.framework.key.id)
 	}
 	p, _ := newPager(taskOrder, others) // the query is valid
-	for o := range c.visibleTasks(s, others) {
+	for o := range c.visibleTasks(vis, others) {
 		if o != t && o.name == t.name && o.account.principal == t.account.principal {
 			p.add(o)
 		}
@@ -69,7 +69,7 @@ func (r *reasons) showDetails(t *task, record *history.Record) api.TaskDetail {
 	d := api.TaskDetail{
 		Task: r.show(t), User: cmp.Or(t.account.user, t.account.frameworkUser), Executor: info.GetExecutorId().GetValue(),
 		Image:  cmp.Or(info.GetContainer().GetDocker().GetImage(), info.GetContainer().GetMesos().GetImage().GetDocker().GetName()),
-		Labels: showLabels(info.GetLabels()), Events: []api.Event{}, Others: []api.Task{}, May: r.s.mayWithTask(t),
+		Labels: showLabels(info.GetLabels()), Events: []api.Event{}, Others: []api.Task{}, May: r.vis.mayWithTask(t),
 	}
 	if d.Project != "" {
 		d.Version, _ = strconv.Atoi(t.label("mezzo.version")) // 0 without the label

@@ -59,13 +59,13 @@ func (t *task) whileLive(used float32) key {
 	return number(used)
 }
 
-// visibleTasks yields the tasks that s may see. It skips most of those that q's filters reject.
-func (c *Catalog) visibleTasks(s *Sight, q *Query) iter.Seq[*task] {
+// visibleTasks yields the tasks that vis may see. It skips most of those that q's filters reject.
+func (c *Catalog) visibleTasks(vis *Visibility, q *Query) iter.Seq[*task] {
 	return func(yield func(*task) bool) {
 		visit := func(tasks []*task) bool {
-			s.Work += len(tasks)
+			vis.Work += len(tasks)
 			for _, t := range tasks {
-				if s.seesAccount(t.account) && !yield(t) {
+				if vis.seesAccount(t.account) && !yield(t) {
 					return false
 				}
 			}
@@ -76,7 +76,7 @@ func (c *Catalog) visibleTasks(s *Sight, q *Query) iter.Seq[*task] {
 			return
 		}
 		for _, f := range c.frameworks {
-			if selects(q.Framework, string(f.key.id)) && selects(q.Principal, f.key.principal) && s.seesFramework(f) && !visit(f.tasks) {
+			if selects(q.Framework, string(f.key.id)) && selects(q.Principal, f.key.principal) && vis.seesFramework(f) && !visit(f.tasks) {
 				return
 			}
 		}
@@ -104,22 +104,22 @@ func (t *task) passes(q *Query) bool {
 // Tasks returns a page of the tasks that the master knows.
 //
 // Errors: errs.Invalid.
-func (c *Catalog) Tasks(s *Sight, q *Query) (api.List[api.Task], error) {
-	return c.TasksWithRecords(s, q, nil)
+func (c *Catalog) Tasks(vis *Visibility, q *Query) (api.List[api.Task], error) {
+	return c.TasksWithRecords(vis, q, nil)
 }
 
-// TasksWithRecords is like Tasks, and adds the tasks in records that the master has forgotten. s may see all records.
-func (c *Catalog) TasksWithRecords(s *Sight, q *Query, records []*history.Record) (api.List[api.Task], error) {
+// TasksWithRecords is like Tasks, and adds the tasks in records that the master has forgotten. vis may see all records.
+func (c *Catalog) TasksWithRecords(vis *Visibility, q *Query, records []*history.Record) (api.List[api.Task], error) {
 	type taskKey struct {
 		framework ids.FrameworkID
 		id        ids.TaskID
 	}
 	forgotten := make(map[taskKey]*task, len(records))
-	for _, t := range slices.Backward(c.tasksOfRecords(s, records)) { // the newest record of a task comes first, and wins
+	for _, t := range slices.Backward(c.tasksOfRecords(vis, records)) { // the newest record of a task comes first, and wins
 		forgotten[taskKey{t.framework.key.id, t.src.ID}] = t
 	}
-	list, err := c.listTasks(s, q, func(yield func(*task) bool) {
-		for t := range c.visibleTasks(s, q) {
+	list, err := c.listTasks(vis, q, func(yield func(*task) bool) {
+		for t := range c.visibleTasks(vis, q) {
 			if len(forgotten) > 0 {
 				delete(forgotten, taskKey{t.framework.key.id, t.src.ID})
 			}
@@ -148,27 +148,27 @@ func (c *Catalog) missingTasks() string {
 	return fmt.Sprintf("This leader has never heard from %d unreachable agents", len(c.unheard)) + rest
 }
 
-// ArchivedTasks returns a page of the tasks in records, which must be those that s may see.
+// ArchivedTasks returns a page of the tasks in records, which must be those that vis may see.
 //
 // Errors: errs.Invalid.
-func (c *Catalog) ArchivedTasks(s *Sight, q *Query, records []*history.Record) (api.List[api.Task], error) {
-	return c.listTasks(s, q, slices.Values(c.tasksOfRecords(s, records)))
+func (c *Catalog) ArchivedTasks(vis *Visibility, q *Query, records []*history.Record) (api.List[api.Task], error) {
+	return c.listTasks(vis, q, slices.Values(c.tasksOfRecords(vis, records)))
 }
 
 // tasksOfRecords returns a row for each record, in their order.
-func (c *Catalog) tasksOfRecords(s *Sight, records []*history.Record) []*task {
+func (c *Catalog) tasksOfRecords(vis *Visibility, records []*history.Record) []*task {
 	rows := make([]*task, len(records))
 	for i, r := range records {
 		rows[i] = taskOfRecord(r, c.now)
 	}
-	s.Work += parseWork * len(rows)
+	vis.Work += parseWork * len(rows)
 	return rows
 }
 
-// parseWork is the Sight.Work of converting or encoding a row, which costs more than visiting it.
+// parseWork is the Visibility.Work of converting or encoding a row, which costs more than visiting it.
 const parseWork = 10
 
-func (c *Catalog) listTasks(s *Sight, q *Query, rows iter.Seq[*task]) (api.List[api.Task], error) {
+func (c *Catalog) listTasks(vis *Visibility, q *Query, rows iter.Seq[*task]) (api.List[api.Task], error) {
 	p, err := newPager(taskOrder, q)
 	if err = cmp.Or(err, checkStates(q, taskFilters)); err != nil {
 		return api.List[api.Task]{}, err
@@ -196,7 +196,7 @@ func (c *Catalog) listTasks(s *Sight, q *Query, rows iter.Seq[*task]) (api.List[
 			states[string(taskFilters[i])] = n
 		}
 	}
-	return finish(p, states, newReasons(c, s).show), nil
+	return finish(p, states, newReasons(c, vis).show), nil
 }
 
 // taskOfRecord returns a row for an agent's record. The row is not part of the catalog.

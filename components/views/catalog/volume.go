@@ -18,11 +18,11 @@ type volume struct {
 	resource resources.Resource
 }
 
-// volumes returns the volumes that s may see. The persistent ones lack UsedBy.
-func (c *Catalog) volumes(s *Sight, ofProjects []api.Volume) (all []*volume) {
+// volumes returns the volumes that vis may see. The persistent ones lack UsedBy.
+func (c *Catalog) volumes(vis *Visibility, ofProjects []api.Volume) (all []*volume) {
 	for _, a := range c.agents {
 		for r := range a.volumes.All() {
-			if !s.seesReserved(r.ReservedTo()) {
+			if !vis.seesReserved(r.ReservedTo()) {
 				continue
 			}
 			v := &volume{agent: a, resource: r, Volume: api.Volume{
@@ -38,14 +38,14 @@ func (c *Catalog) volumes(s *Sight, ofProjects []api.Volume) (all []*volume) {
 		}
 	}
 	for _, v := range ofProjects {
-		if s.seesServicesOf(v.Team) {
+		if vis.seesServicesOf(v.Team) {
 			if a := c.agentByID[ids.AgentID(v.Agent)]; a != nil {
 				v.Host = a.host
 			}
 			all = append(all, &volume{Volume: v})
 		}
 	}
-	s.Work += len(c.agents) + parseWork*len(all)
+	vis.Work += len(c.agents) + parseWork*len(all)
 	return all
 }
 
@@ -78,9 +78,9 @@ func (v *volume) matches(q *Query) bool {
 // Volumes returns a page of the persistent volumes and those of projects.
 //
 // Errors: errs.Invalid.
-func (c *Catalog) Volumes(s *Sight, q *Query, ofProjects []api.Volume) (api.List[api.Volume], error) {
+func (c *Catalog) Volumes(vis *Visibility, q *Query, ofProjects []api.Volume) (api.List[api.Volume], error) {
 	states := []api.VolumeState{api.VolumeInUse, api.VolumeUnused, api.VolumeLost}
-	return listOf(s, q, volumeOrder, c.volumes(s, ofProjects), states, func(v *volume) (api.VolumeState, bool) {
+	return listOf(vis, q, volumeOrder, c.volumes(vis, ofProjects), states, func(v *volume) (api.VolumeState, bool) {
 		return v.State, selects(q.ID, v.ID) && selects(q.Agent, v.Agent) && selects(q.Role, v.Role) &&
 			selects(q.Project, v.Project) && q.selectsTeam(v.Team) && v.matches(q)
 	}, func(v *volume) api.Volume {
@@ -88,7 +88,7 @@ func (c *Catalog) Volumes(s *Sight, q *Query, ofProjects []api.Volume) (api.List
 			v.UsedBy = []api.Ref{}
 			v.Resource, _ = mesosjson.Marshal(v.resource.Proto()) // the resource is valid
 			for _, t := range v.agent.tasks {
-				if t.live && s.seesAccount(t.account) && v.isIn(t.src.Resources) && len(v.UsedBy) < maxLabels {
+				if t.live && vis.seesAccount(t.account) && v.isIn(t.src.Resources) && len(v.UsedBy) < maxLabels {
 					v.UsedBy = append(v.UsedBy, t.ref())
 				}
 			}
@@ -99,10 +99,10 @@ func (c *Catalog) Volumes(s *Sight, q *Query, ofProjects []api.Volume) (api.List
 
 // addVolumes adds the volumes whose snapshots fail, and the old copies with newer data. It leaves out volumes that get no
 // snapshots at all, because the list of volumes and `mezzo doctor` show them.
-func (all findings) addVolumes(s *Sight, list []api.Volume) {
+func (all findings) addVolumes(vis *Visibility, list []api.Volume) {
 	for i := range list {
 		v := &list[i]
-		if !s.seesServicesOf(v.Team) {
+		if !vis.seesServicesOf(v.Team) {
 			continue
 		}
 		target := api.Ref{Kind: api.KindVolume, ID: v.ID, Name: v.Name, Team: v.Team}
@@ -123,5 +123,5 @@ func (all findings) addVolumes(s *Sight, list []api.Volume) {
 			})
 		}
 	}
-	s.Work += len(list)
+	vis.Work += len(list)
 }

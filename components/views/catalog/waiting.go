@@ -107,7 +107,7 @@ func (t *task) describeSilent(a *agent) {
 // reasons explains to one caller why tasks wait, in the words of `mezzo ps`.
 type reasons struct {
 	c     *Catalog
-	s     *Sight
+	vis   *Visibility
 	known map[string]reason // by demand
 }
 
@@ -120,13 +120,13 @@ type reason struct {
 // maxReasonWork limits the agents that one answer visits to explain demands.
 const maxReasonWork = 100_000
 
-func newReasons(c *Catalog, s *Sight) *reasons { return &reasons{c, s, map[string]reason{}} }
+func newReasons(c *Catalog, vis *Visibility) *reasons { return &reasons{c, vis, map[string]reason{}} }
 
 // show converts t, and explains what it waits for.
 func (r *reasons) show(t *task) api.Task {
 	out := t.show()
-	out.MayReadFiles = r.s.mayReadFiles(t)
-	out.Stall = t.stall(r.s)
+	out.MayReadFiles = r.vis.mayReadFiles(t)
+	out.Stall = t.stall(r.vis)
 	if t.state == waiting {
 		why := r.of(*t.demand)
 		out.Message, out.Guessed = why.why, !why.certain
@@ -155,16 +155,16 @@ func (r *reasons) explain(d demand) reason {
 		return reason{why: why, certain: true, quota: true}
 	}
 	if a := r.c.agentByID[ids.AgentID(d.agent)]; a != nil {
-		why, certain := shortage.OfAgents(d.Want, []candidate{{a, r.s, &d}})
+		why, certain := shortage.OfAgents(d.Want, []candidate{{a, r.vis, &d}})
 		return reason{why: "counting only " + a.host + ", which has its volumes, " + why, certain: certain}
 	}
 	agents := make([]candidate, 0, len(r.c.agents))
 	for _, a := range r.c.agents {
 		if a.state != api.AgentReconnecting && a.state != api.AgentUnreachable {
-			agents = append(agents, candidate{a, r.s, &d})
+			agents = append(agents, candidate{a, r.vis, &d})
 		}
 	}
-	r.s.Work += len(d.Want) * len(agents)
+	r.vis.Work += len(d.Want) * len(agents)
 	why, certain := shortage.OfAgents(d.Want, agents)
 	if d.Revocable && len(agents) > 0 { // It could also take lent memory and regular CPUs.
 		why, certain = "counting only lent CPUs, "+why, false
@@ -183,7 +183,7 @@ const nothingLent = "no agent lends CPUs or memory: no reservation is idle, or t
 
 // isAnythingLent reports whether an agent has revocable resources.
 func (r *reasons) isAnythingLent() bool {
-	r.s.Work += len(r.c.agents)
+	r.vis.Work += len(r.c.agents)
 	for _, a := range r.c.agents {
 		if !a.src.Total.Revocable().IsEmpty() {
 			return true
@@ -194,7 +194,7 @@ func (r *reasons) isAnythingLent() bool {
 
 func (r *reasons) limitOf(role, name string) (limit, used float64, limited bool) {
 	q, ok := r.c.quotas[role]
-	if !ok || !r.s.seesQuota(role) {
+	if !ok || !r.vis.seesQuota(role) {
 		return 0, 0, false
 	}
 	most, limited := q.LimitOf(name)
@@ -203,9 +203,9 @@ func (r *reasons) limitOf(role, name string) (limit, used float64, limited bool)
 
 // candidate implements shortage.Agent.
 type candidate struct {
-	a *agent
-	s *Sight
-	d *demand
+	a   *agent
+	vis *Visibility
+	d   *demand
 }
 
 func (c candidate) Host() string       { return c.a.host }
@@ -216,7 +216,7 @@ func (c candidate) Amount(name string) (total, free float64) {
 	usable := func(all resources.Resources) (sum resources.Scalar) {
 		for r := range all.All() {
 			if r.Name() == name && r.Revocable() == (c.d.Revocable && name == "cpus") && r.PersistenceID() == "" &&
-				r.AllocatableTo(c.d.Role) && c.s.seesReserved(r.ReservedTo()) {
+				r.AllocatableTo(c.d.Role) && c.vis.seesReserved(r.ReservedTo()) {
 				sum = sum.Add(r.Scalar())
 			}
 		}
@@ -242,10 +242,10 @@ func (f *framework) wish() (d demand, ok bool) {
 	return d, false
 }
 
-// waitingOneOffs returns the first one-off job of f that waits, and their number, if s may see them.
-func (f *framework) waitingOneOffs(s *Sight) (first *task, n int) {
+// waitingOneOffs returns the first one-off job of f that waits, and their number, if vis may see them.
+func (f *framework) waitingOneOffs(vis *Visibility) (first *task, n int) {
 	for _, t := range f.waiting {
-		if !t.inService && s.seesAccount(t.account) {
+		if !t.inService && vis.seesAccount(t.account) {
 			first = cmp.Or(first, t)
 			n++
 		}

@@ -38,9 +38,9 @@ func TestTasksOfAgentLostWithLeader(t *testing.T) {
 		c.state.Agents = c.state.Agents[:len(c.state.Agents)-1]
 		c.state.Unreachable = append(c.state.Unreachable, roster.Agent{Info: a.Info, Since: c.clock})
 	}
-	list := func(s *Sight) string {
+	list := func(vis *Visibility) string {
 		c.pass(time.Second)
-		l := must(c.Tasks(s, &Query{States: []string{"active"}, Limit: 10}))
+		l := must(c.Tasks(vis, &Query{States: []string{"active"}, Limit: 10}))
 		text := l.Incomplete
 		for _, task := range l.Items {
 			text += fmt.Sprintf("|%s %s on %s, slot %d", task.Name, task.State, task.Host, task.Slot)

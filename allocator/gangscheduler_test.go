@@ -16,14 +16,14 @@ import (
 
 // The promises of gangs are tested in master/core, together with tasks and lending. These tests are about their cost.
 
-func withGatherer(t *testing.T, agents int, frameworks ...Framework) (*Allocator, *Gatherer) {
+func withGangScheduler(t *testing.T, agents int, frameworks ...Framework) (*Allocator, *GangScheduler) {
 	a := withAgents(t, agents, func(int) string { return "cpus:4;mem:1024" })
 	for _, f := range frameworks {
 		if err := a.AddFramework(f); err != nil {
 			t.Fatal(err)
 		}
 	}
-	return a, NewGatherer(a, func(ids.AgentID) (resources.Resources, resources.Quantities) { return resources.Resources{}, nil })
+	return a, NewGangScheduler(a, func(ids.AgentID) (resources.Resources, resources.Quantities) { return resources.Resources{}, nil })
 }
 
 // quiet returns a framework that wants offers only for its gangs.
@@ -38,9 +38,9 @@ func gangs(n, ranks int, role, rank string) (list []gang.Request) {
 	return list
 }
 
-// TestNoGangsCostNothing compares a cycle through the Gatherer with a direct one.
+// TestNoGangsCostNothing compares a cycle through the GangScheduler with a direct one.
 func TestNoGangsCostNothing(t *testing.T) {
-	a, g := withGatherer(t, 100, Framework{ID: "f", Roles: []string{"f"}, Caps: CapGap})
+	a, g := withGangScheduler(t, 100, Framework{ID: "f", Roles: []string{"f"}, Caps: CapBackfill})
 	now := time.Unix(0, 0)
 	g.Set(now, "f", gangs(1, 1000, "f", "cpus:1"))
 	g.Allocate(now, nil)
@@ -69,7 +69,7 @@ func (c costly) Work() int          { return 1_000_000 }
 // TestCostlyGangsStarveNobody has an account with as many gangs as it may have, and a costly constraint. None of them fits.
 func TestCostlyGangsStarveNobody(t *testing.T) {
 	const agents = 2000
-	a, g := withGatherer(t, agents, quiet("z", "honest"))
+	a, g := withGangScheduler(t, agents, quiet("z", "honest"))
 	now, calls := time.Unix(0, 0), 0
 	for i := range 11 {
 		f, list := quiet(fmt.Sprint(i), "hostile"), gangs(100, 10_000, "hostile", "cpus:1")
@@ -104,7 +104,7 @@ func TestOffersForGangsCount(t *testing.T) {
 	const agents, reservations = 5, 1500
 	total, _ := reservedToRoles(reservations, "")
 	a, now := withAgents(t, agents, func(int) string { return total }), time.Unix(0, 0)
-	g := NewGatherer(a, func(ids.AgentID) (resources.Resources, resources.Quantities) { return resources.Resources{}, nil })
+	g := NewGangScheduler(a, func(ids.AgentID) (resources.Resources, resources.Quantities) { return resources.Resources{}, nil })
 	for i := range gang.MaxPerAccount {
 		f, list := quiet(fmt.Sprint(i), "hostile"), gangs(1, agents, "hostile", "mem:0.001")
 		list[0].MaxPerAgent = 1
@@ -120,7 +120,7 @@ func TestOffersForGangsCount(t *testing.T) {
 
 // TestLoansWaitForAnswers has an owner whose account has too many unanswered offers, and then answers them.
 func TestLoansWaitForAnswers(t *testing.T) {
-	a, g := withGatherer(t, 1, Framework{ID: "f", Account: "owner", Roles: []string{"owner"}})
+	a, g := withGangScheduler(t, 1, Framework{ID: "f", Account: "owner", Roles: []string{"owner"}})
 	now, unanswered, amount := time.Unix(0, 0), MaxUnanswered+1, quantities("cpus:2;mem:512")
 	a.LimitUnanswered(func(string) int { return unanswered })
 	g.Set(now, "f", gangs(1, 1, "owner", "cpus:1;mem:32"))

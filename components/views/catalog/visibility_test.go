@@ -10,9 +10,9 @@ import (
 	api "mezzo/api/views"
 )
 
-// TestCatalogKeepsNoSight checks that a request's cached access decisions are freed when the request ends. A tenant could otherwise
+// TestCatalogKeepsNoVisibility checks that a request's cached access decisions are freed when the request ends. A tenant could otherwise
 // leave megabytes in each account.
-func TestCatalogKeepsNoSight(t *testing.T) {
+func TestCatalogKeepsNoVisibility(t *testing.T) {
 	c := newCluster(1)
 	c.launch("ann", "web", "a", 0)
 	c.pass(time.Second)
@@ -35,7 +35,7 @@ func TestThrottledTaskOfSilentAgent(t *testing.T) {
 	c.pass(time.Second)
 	c.state.Agents[0].Suspect = true
 	c.pass(time.Second)
-	problems := c.Attention(admin(), &Query{}, Outside{}).Problems
+	problems := c.Attention(admin(), &Query{}, ExternalState{}).Problems
 	if !slices.ContainsFunc(problems, func(p api.Problem) bool { return p.Kind == api.AgentAway }) {
 		t.Errorf("the silent agent is not among %+v", problems)
 	}

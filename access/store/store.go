@@ -1,4 +1,4 @@
-package keeper
+package store
 
 import (
 	"context"
@@ -39,7 +39,7 @@ type Log interface {
 	Leader() (addr string, isSelf bool)
 }
 
-// Config describes the Keeper of a master.
+// Config describes the Store of a master.
 type Config struct {
 	Dir     string            // where the copy is saved; readable only by the user that mezzo runs as
 	ID      string            // the machine ID of this master
@@ -56,9 +56,9 @@ const (
 	sealName  = "access"        // keeps other sealed texts from passing as the State
 )
 
-// Keeper holds the logins and rules on a master. It implements guard.Cluster, and is safe for
+// Store holds the logins and rules on a master. It implements guard.Cluster, and is safe for
 // concurrent use.
-type Keeper struct {
+type Store struct {
 	*feed
 	cfg     Config                      // never changed after Open
 	log     Log                         // where the State is stored
@@ -94,34 +94,34 @@ type snapshot struct {
 // Open reads this master's copy of the State and its files. Run keeps them up to date.
 //
 // Errors: errs.Invalid if a file is not valid.
-func Open(cfg Config, l Log) (*Keeper, error) {
-	k := &Keeper{
+func Open(cfg Config, l Log) (*Store, error) {
+	st := &Store{
 		feed: newFeed(), cfg: cfg, log: l, client: newClient(cfg.TLS), stored: make(chan struct{}),
 		checker: password.NewChecker[struct{}](max(1, runtime.GOMAXPROCS(0)/4)), lastAsked: make(chan time.Time, 1),
 	}
-	k.lastAsked <- time.Time{}
-	k.setStored = sync.OnceFunc(func() { close(k.stored) })
-	k.latest.Store(&snapshot{state: &directory.State{}, replaced: make(chan struct{})})
+	st.lastAsked <- time.Time{}
+	st.setStored = sync.OnceFunc(func() { close(st.stored) })
+	st.latest.Store(&snapshot{state: &directory.State{}, replaced: make(chan struct{})})
 	var err error
-	if k.files, err = openFiles(cfg); err != nil {
+	if st.files, err = openFiles(cfg); err != nil {
 		return nil, err
 	}
 	sealed, err := os.ReadFile(filepath.Join(cfg.Dir, stateFile))
 	if err == nil {
-		err = k.adopt(sealed)
-		k.unsaved = false
+		err = st.adopt(sealed)
+		st.unsaved = false
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		cfg.Log.Warn("this master's copy of the logins and rules is unusable; it waits for the log's", "err", err)
 	}
-	k.preview()
-	if k.files.areIn(k.state()) {
-		k.setReady()
+	st.preview()
+	if st.files.areIn(st.state()) {
+		st.setReady()
 	}
-	return k, nil
+	return st, nil
 }
 
-func (k *Keeper) state() *directory.State { return k.latest.Load().state }
+func (st *Store) state() *directory.State { return st.latest.Load().state }
 
 // Intervals of Run.
 const (
@@ -130,32 +130,32 @@ const (
 )
 
 // Run follows the log and this master's files until ctx ends.
-func (k *Keeper) Run(ctx context.Context) {
+func (st *Store) Run(ctx context.Context) {
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
 	watcher.Go(func() {
-		for k.log.Wait(ctx, k.Refresh()) == nil {
+		for st.log.Wait(ctx, st.Refresh()) == nil {
 		}
 	})
-	if k.state().Version != 0 { // if no leader imports the edited files soon, the copy is better than nothing
-		defer time.AfterFunc(awaitTimeout/2, k.setReady).Stop()
+	if st.state().Version != 0 { // if no leader imports the edited files soon, the copy is better than nothing
+		defer time.AfterFunc(awaitTimeout/2, st.setReady).Stop()
 	}
 	lastErr := ""
 	for lookedAt := time.Now(); ; {
 		if time.Since(lookedAt) >= fileInterval {
 			lookedAt = time.Now()
-			if k.files.reload() {
-				k.preview()
+			if st.files.reload() {
+				st.preview()
 			}
 		}
-		err := errors.Join(k.syncFiles(ctx), k.save())
+		err := errors.Join(st.syncFiles(ctx), st.save())
 		if err != nil && err.Error() != lastErr && ctx.Err() == nil {
-			k.cfg.Log.Warn("the logins and rules can't be stored yet; retrying", "err", err)
+			st.cfg.Log.Warn("the logins and rules can't be stored yet; retrying", "err", err)
 		}
 		lastErr = fmt.Sprint(err)
 		wait := fileInterval
 		select {
-		case <-k.ready:
+		case <-st.ready:
 		default:
 			if err == nil {
 				wait = startInterval
@@ -168,35 +168,35 @@ func (k *Keeper) Run(ctx context.Context) {
 }
 
 // Refresh adopts the State in this master's replica of the log, and returns the version of its variable.
-func (k *Keeper) Refresh() (logVersion uint64) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	sealed, version := k.log.Get()
-	if version == k.logVersion || version == 0 {
+func (st *Store) Refresh() (logVersion uint64) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	sealed, version := st.log.Get()
+	if version == st.logVersion || version == 0 {
 		return version
 	}
-	k.logVersion = version
-	k.inLog = unreadable
-	s, err := k.unseal(sealed)
+	st.logVersion = version
+	st.inLog = unreadable
+	s, err := st.unseal(sealed)
 	if err == nil {
-		err = k.adoptLocked(s, sealed)
+		err = st.adoptLocked(s, sealed)
 	}
 	if err != nil {
-		k.cfg.Log.Error("can't use the logins and rules in the log; the previous ones still apply", "err", err)
+		st.cfg.Log.Error("can't use the logins and rules in the log; the previous ones still apply", "err", err)
 		return version
 	}
-	k.inLog = s.Version
-	if err := k.saveLocked(); err != nil {
-		k.cfg.Log.Debug("can't save the logins and rules; retrying", "err", err)
+	st.inLog = s.Version
+	if err := st.saveLocked(); err != nil {
+		st.cfg.Log.Debug("can't save the logins and rules; retrying", "err", err)
 	}
 	return version
 }
 
-// unreadable is Keeper.inLog if this master can't read the log's State. It then must not overwrite it.
+// unreadable is Store.inLog if this master can't read the log's State. It then must not overwrite it.
 const unreadable = directory.Permanent
 
-func (k *Keeper) unseal(sealed []byte) (*directory.State, error) {
-	text, err := k.cfg.SealKey.Open(sealName, sealed)
+func (st *Store) unseal(sealed []byte) (*directory.State, error) {
+	text, err := st.cfg.SealKey.Open(sealName, sealed)
 	if err != nil {
 		return nil, err
 	}
@@ -204,86 +204,86 @@ func (k *Keeper) unseal(sealed []byte) (*directory.State, error) {
 }
 
 // adopt is like adoptLocked for a State that is still sealed.
-func (k *Keeper) adopt(sealed []byte) error {
-	s, err := k.unseal(sealed)
+func (st *Store) adopt(sealed []byte) error {
+	s, err := st.unseal(sealed)
 	if err != nil {
 		return err
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.adoptLocked(s, sealed)
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	return st.adoptLocked(s, sealed)
 }
 
 // adoptLocked puts a stored State in force. It ignores an older one, because a replica sees those while
 // it catches up.
-func (k *Keeper) adoptLocked(s *directory.State, sealed []byte) error {
-	if s.Version <= k.state().Version {
+func (st *Store) adoptLocked(s *directory.State, sealed []byte) error {
+	if s.Version <= st.state().Version {
 		return nil
 	}
 	v, err := s.View()
 	if err != nil {
 		return err
 	}
-	k.publish(v)
-	close(k.latest.Swap(&snapshot{state: s, sealed: sealed, view: v.Encode(), replaced: make(chan struct{})}).replaced)
-	k.unsaved = true
-	k.setStored()
+	st.publish(v)
+	close(st.latest.Swap(&snapshot{state: s, sealed: sealed, view: v.Encode(), replaced: make(chan struct{})}).replaced)
+	st.unsaved = true
+	st.setStored()
 	return nil
 }
 
 // preview puts this master's own files in force, unless the cluster has stored a State.
-func (k *Keeper) preview() {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.state().Version != 0 {
+func (st *Store) preview() {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	if st.state().Version != 0 {
 		return
 	}
-	s := &directory.State{Accounts: map[string]directory.Account{}, FileRules: new(k.files.rules)}
-	for name, l := range k.files.logins(func(c access.Credential) string { return password.Fast(c.Secret) }) {
+	s := &directory.State{Accounts: map[string]directory.Account{}, FileRules: new(st.files.rules)}
+	for name, l := range st.files.logins(func(c access.Credential) string { return password.Fast(c.Secret) }) {
 		s.Accounts[name] = directory.Account{Login: &l, Imported: &l, Teams: s.FirstTeams(l.Level)}
 	}
 	v, _ := s.View() // the rules were valid when they were read
-	k.publish(v)
-	close(k.latest.Swap(&snapshot{state: s, replaced: make(chan struct{})}).replaced)
+	st.publish(v)
+	close(st.latest.Swap(&snapshot{state: s, replaced: make(chan struct{})}).replaced)
 }
 
-func (k *Keeper) save() error {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.saveLocked()
+func (st *Store) save() error {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	return st.saveLocked()
 }
 
-func (k *Keeper) saveLocked() error {
-	if !k.unsaved {
+func (st *Store) saveLocked() error {
+	if !st.unsaved {
 		return nil
 	}
-	if err := atomicfile.Write(filepath.Join(k.cfg.Dir, stateFile), k.latest.Load().sealed, 0o600); err != nil {
+	if err := atomicfile.Write(filepath.Join(st.cfg.Dir, stateFile), st.latest.Load().sealed, 0o600); err != nil {
 		return fmt.Errorf("save a copy: %w", err)
 	}
-	k.unsaved = false
+	st.unsaved = false
 	return nil
 }
 
 // change applies a change on the leader, once the leader has imported its own files.
 //
 // Errors: those of c; errs.Unavailable.
-func (k *Keeper) change(ctx context.Context, c directory.Change) error {
-	if !await(ctx, k.stored) {
+func (st *Store) change(ctx context.Context, c directory.Change) error {
+	if !await(ctx, st.stored) {
 		return fmt.Errorf("the leader is still importing its files; try again: %w", errs.Unavailable)
 	}
-	return k.store(ctx, c)
+	return st.commit(ctx, c)
 }
 
-// store applies a change, writes the result to the log, and puts it in force. It also writes an
+// commit applies a change, writes the result to the log, and puts it in force. It also writes an
 // unchanged State if the log lacks it, as after `mezzo replog initialize`.
-func (k *Keeper) store(ctx context.Context, c directory.Change) error {
-	k.changeMu.Lock()
-	defer k.changeMu.Unlock()
-	if _, leads := k.log.Leader(); !leads {
+func (st *Store) commit(ctx context.Context, c directory.Change) error {
+	st.changeMu.Lock()
+	defer st.changeMu.Unlock()
+	if _, leads := st.log.Leader(); !leads {
 		return fmt.Errorf("this master does not lead: %w", errs.Unavailable)
 	}
-	logVersion := k.Refresh()
-	s, inLog := k.state(), k.versionInLog()
+	logVersion := st.Refresh()
+	s, inLog := st.state(), st.versionInLog()
 	switch {
 	case inLog == unreadable:
 		return fmt.Errorf("this master can't read the logins and rules in the log; its own log says why: %w", errs.Corrupt)
@@ -297,61 +297,61 @@ func (k *Keeper) store(ctx context.Context, c directory.Change) error {
 	if _, err := next.View(); err != nil {
 		return err
 	}
-	sealed, err := k.cfg.SealKey.Seal(sealName, next.Encode())
+	sealed, err := st.cfg.SealKey.Seal(sealName, next.Encode())
 	if err != nil {
 		return err
 	}
-	if err := k.log.Store(ctx, logVersion, sealed); err != nil {
+	if err := st.log.Store(ctx, logVersion, sealed); err != nil {
 		return err
 	}
-	k.Refresh()
-	return k.adopt(sealed) // in case the replica has not applied the entry yet
+	st.Refresh()
+	return st.adopt(sealed) // in case the replica has not applied the entry yet
 }
 
-func (k *Keeper) versionInLog() uint64 {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.inLog
+func (st *Store) versionInLog() uint64 {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	return st.inLog
 }
 
 // syncFiles merges this master's files into the State if they have changed. A follower sends them to
 // the leader. Logins may begin once the files are merged, or it is certain that no State exists.
-func (k *Keeper) syncFiles(ctx context.Context) error {
-	s := k.state()
-	if k.files.areIn(s) {
-		k.setReady()
-		if s.Version <= k.versionInLog() {
+func (st *Store) syncFiles(ctx context.Context) error {
+	s := st.state()
+	if st.files.areIn(s) {
+		st.setReady()
+		if s.Version <= st.versionInLog() {
 			return nil
 		}
 	}
-	leader, leads := k.log.Leader()
+	leader, leads := st.log.Leader()
 	switch {
 	case leads:
-		if k.Refresh() == 0 && s.Version == 0 {
-			k.setReady()
+		if st.Refresh() == 0 && s.Version == 0 {
+			st.setReady()
 		}
-		if err := k.importFiles(ctx, k.cfg.ID, k.files.report(), k.store); err != nil {
+		if err := st.importFiles(ctx, st.cfg.ID, st.files.report(), st.commit); err != nil {
 			return err
 		}
-	case leader == "" || k.files.areIn(s):
+	case leader == "" || st.files.areIn(s):
 		return nil
 	default:
 		var answer filesAnswer
-		err := post(ctx, k.client, leader, "/access/files", k.files.report(), &answer)
+		err := post(ctx, st.client, leader, "/access/files", st.files.report(), &answer)
 		if err == nil {
-			err = k.adopt(answer.Sealed)
+			err = st.adopt(answer.Sealed)
 		}
 		if err != nil {
 			return err
 		}
-		k.logIgnored(k.cfg.ID, answer.Ignored)
+		st.logIgnored(st.cfg.ID, answer.Ignored)
 	}
-	k.setReady()
+	st.setReady()
 	return nil
 }
 
-// importFiles merges the files of a master with apply, which is k.store or k.change, and writes the audit lines.
-func (k *Keeper) importFiles(
+// importFiles merges the files of a master with apply, which is st.commit or st.change, and writes the audit lines.
+func (st *Store) importFiles(
 	ctx context.Context, master string, r *filesReport, apply func(context.Context, directory.Change) error,
 ) error {
 	err := apply(ctx, directory.Import(master, r.Files, r.Rules, &r.notes))
@@ -359,28 +359,28 @@ func (k *Keeper) importFiles(
 		return err
 	}
 	for _, what := range r.notes.Changed {
-		k.cfg.Audit.Info("changed", "caller", "the files of master "+master, "what", what)
+		st.cfg.Audit.Info("changed", "caller", "the files of master "+master, "what", what)
 	}
-	k.logIgnored(master, r.notes.Ignored)
+	st.logIgnored(master, r.notes.Ignored)
 	return nil
 }
 
-func (k *Keeper) logIgnored(master string, notes []string) {
+func (st *Store) logIgnored(master string, notes []string) {
 	for _, why := range notes {
-		k.cfg.Log.Warn("a part of --credentials or --acls is ignored", "master", master, "why", why)
+		st.cfg.Log.Warn("a part of --credentials or --acls is ignored", "master", master, "why", why)
 	}
 }
 
 // ForAgents returns the encoded View with its version, and a channel that is closed when there is a
 // newer one. view is nil while the cluster has stored no State. The caller must not change it.
-func (k *Keeper) ForAgents() (view []byte, version uint64, replaced <-chan struct{}) {
-	s := k.latest.Load()
+func (st *Store) ForAgents() (view []byte, version uint64, replaced <-chan struct{}) {
+	s := st.latest.Load()
 	return s.view, s.state.Version, s.replaced
 }
 
 // Generated implements guard.Cluster. In a stored State, only generated secrets have fast hashes.
-func (k *Keeper) Generated(principal, secret string) (c access.Caller, right bool) {
-	s := k.state()
+func (st *Store) Generated(principal, secret string) (c access.Caller, right bool) {
+	s := st.state()
 	a := s.Accounts[principal]
 	if s.Version == 0 || a.Login == nil || !password.MatchesFast(a.Login.Hash, secret) {
 		return access.Caller{}, false
@@ -389,8 +389,8 @@ func (k *Keeper) Generated(principal, secret string) (c access.Caller, right boo
 }
 
 // Password implements guard.Cluster.
-func (k *Keeper) Password(ctx context.Context, q password.Question) (c access.Caller, right bool, err error) {
-	account := k.state().Accounts[q.Principal]
+func (st *Store) Password(ctx context.Context, q password.Question) (c access.Caller, right bool, err error) {
+	account := st.state().Accounts[q.Principal]
 	var l directory.Login // an unknown principal has no hash, so no secret matches
 	if account.Login != nil {
 		l = *account.Login
@@ -398,7 +398,7 @@ func (k *Keeper) Password(ctx context.Context, q password.Question) (c access.Ca
 	right = password.MatchesFast(l.Hash, q.Secret)
 	if !right {
 		q.Stamp = l.Hash
-		_, right, err = k.checker.Check(ctx, q, func() (struct{}, bool, error) {
+		_, right, err = st.checker.Check(ctx, q, func() (struct{}, bool, error) {
 			return struct{}{}, password.MatchesSlow(l.Hash, q.Secret), nil
 		})
 	}

@@ -16,39 +16,41 @@ import (
 	"mezzo/internal/lanes"
 )
 
-// survey is what a launch must know about the files of an image. Ownership: shared, read only.
-type survey struct {
+// imageScan is what a launch must know about the files of an image. Ownership: shared, read only.
+type imageScan struct {
 	imagescan.Findings         // HighIDs also has those of /etc/passwd and /etc/group, and is not sorted
 	superuser          account // root, with the home and the groups that the image gives it
 	plainEtc           bool    // /etc is a directory of root with the mode 755
 }
 
-// The capacity of surveys. When it is full, all entries are dropped.
+// The capacity of a scanCache. When it is full, all entries are dropped.
 const (
-	maxSurveys   = 256
-	maxSurveyIDs = 1 << 20 // the HighIDs of all entries
+	maxScans   = 256
+	maxScanIDs = 1 << 20 // the HighIDs of all entries
 )
 
-// surveys caches the survey of each image, because making one visits all of the image's files.
-type surveys struct {
-	turns *lanes.Lanes // lets one launch at a time survey an image, by chain ID
+// scanCache caches the scan of each image, because making one visits all of the image's files.
+type scanCache struct {
+	turns *lanes.Lanes // lets one launch at a time scan an image, by chain ID
 
 	mu        sync.Mutex
-	byChainID map[string]survey
+	byChainID map[string]imageScan
 	highIDs   int // of all entries
 }
 
-func newSurveys() *surveys { return &surveys{turns: lanes.New(1), byChainID: make(map[string]survey)} }
+func newScanCache() *scanCache {
+	return &scanCache{turns: lanes.New(1), byChainID: make(map[string]imageScan)}
+}
 
-// get returns the survey of the image with this chain ID. root is an unchanged snapshot of the image.
-func (c *surveys) get(ctx context.Context, chainID string, root rootfs) (survey, error) {
+// get returns the scan of the image with this chain ID. root is an unchanged snapshot of the image.
+func (c *scanCache) get(ctx context.Context, chainID string, root rootfs) (imageScan, error) {
 	image, hasImage := root.(snapshot)
 	if !hasImage {
-		return survey{superuser: superuser}, nil
+		return imageScan{superuser: superuser}, nil
 	}
 	release, err := c.turns.Enter(ctx, chainID)
 	if err != nil {
-		return survey{}, err
+		return imageScan{}, err
 	}
 	defer release()
 	c.mu.Lock()
@@ -57,12 +59,12 @@ func (c *surveys) get(ctx context.Context, chainID string, root rootfs) (survey,
 	if known {
 		return s, nil
 	}
-	if s, err = image.survey(ctx); err != nil {
-		return survey{}, fmt.Errorf("examine the image's files: %w", err)
+	if s, err = image.scan(ctx); err != nil {
+		return imageScan{}, fmt.Errorf("examine the image's files: %w", err)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.byChainID) >= maxSurveys || c.highIDs >= maxSurveyIDs {
+	if len(c.byChainID) >= maxScans || c.highIDs >= maxScanIDs {
 		clear(c.byChainID)
 		c.highIDs = 0
 	}
@@ -71,9 +73,9 @@ func (c *surveys) get(ctx context.Context, chainID string, root rootfs) (survey,
 	return s, nil
 }
 
-// survey examines the image. It ignores missing or malformed account files, because root can run without them.
-func (s snapshot) survey(ctx context.Context) (survey, error) {
-	found := survey{superuser: superuser}
+// scan examines the image. It ignores missing or malformed account files, because root can run without them.
+func (s snapshot) scan(ctx context.Context) (imageScan, error) {
+	found := imageScan{superuser: superuser}
 	err := s.examine(func(dir string) (err error) {
 		if found.Findings, err = imagescan.Scan(ctx, dir); err != nil {
 			return err

@@ -11,12 +11,12 @@ import (
 	"mezzo/api/resources"
 )
 
-// Dossiers are replaced, never changed. An entry that is no longer needed stays in a dossier until the
+// Dossiers are replaced, never changed. An entry that is no longer needed stays in an attestation until the
 // list is twice as long as necessary, plus slack entries.
 const slack = 32
 
-// maxUnconfirmed is the number of entries beyond which a dossier can be full; see IsFull.
-// The 512 reservations of all tenants can make a dossier about that long anyway.
+// maxUnconfirmed is the number of entries beyond which an attestation can be full; see IsFull.
+// The 512 reservations of all tenants can make an attestation about that long anyway.
 const maxUnconfirmed = 1100
 
 // reservation names the resources of one kind that are reserved for one role.
@@ -33,10 +33,10 @@ func reserved(total resources.Resources) map[reservation]resources.Scalar {
 	return sums
 }
 
-// ceilings returns the highest amount of each reservation in the dossiers.
-func ceilings(dossiers []*pb.Dossier) map[reservation]resources.Scalar {
+// ceilings returns the highest amount of each reservation in the attestations.
+func ceilings(attestations []*pb.Dossier) map[reservation]resources.Scalar {
 	highest := map[reservation]resources.Scalar{}
-	for _, l := range dossiers {
+	for _, l := range attestations {
 		for _, r := range l.GetReserved() {
 			k := reservation{string(r.GetRole()), string(r.GetName())}
 			highest[k] = max(highest[k], resources.Scalar(r.GetMilli()))
@@ -52,11 +52,11 @@ func sortedKeys(amounts map[reservation]resources.Scalar) []reservation {
 }
 
 // CheckReserved returns an error if an agent's total reserves more for a role with a quota than the
-// dossiers of its machine allow. A reservation counts against the quota even while it is idle.
+// attestations of its machine allow. A reservation counts against the quota even while it is idle.
 //
 // Errors: errs.Conflict.
-func CheckReserved(total resources.Resources, dossiers []*pb.Dossier, hasQuota func(role string) bool) error {
-	claimed, allowed := reserved(total), ceilings(dossiers)
+func CheckReserved(total resources.Resources, attestations []*pb.Dossier, hasQuota func(role string) bool) error {
+	claimed, allowed := reserved(total), ceilings(attestations)
 	for _, k := range sortedKeys(claimed) {
 		if claimed[k] > allowed[k] && hasQuota(k.role) {
 			return fmt.Errorf("it reports %v %s as reserved for role %s, which has a quota, but the masters know of only %v; "+
@@ -67,8 +67,8 @@ func CheckReserved(total resources.Resources, dossiers []*pb.Dossier, hasQuota f
 	return nil
 }
 
-// WithReserved returns a dossier with the given proofs that allows the reservations in total, which the agent is known to have.
-// It also allows those of the earlier dossiers, unless these have become too many.
+// WithReserved returns an attestation with the given proofs that allows the reservations in total, which the agent is known to have.
+// It also allows those of the earlier attestations, unless these have become too many.
 func WithReserved(proofs [][]byte, total resources.Resources, earlier ...*pb.Dossier) *pb.Dossier {
 	amounts, before := reserved(total), ceilings(earlier)
 	if isTooLong(len(before), len(amounts)) {
@@ -79,14 +79,14 @@ func WithReserved(proofs [][]byte, total resources.Resources, earlier ...*pb.Dos
 
 func isTooLong(entries, needed int) bool { return entries > 2*needed+slack }
 
-// IsFull reports whether dossier l, which may be nil, must be pruned before the next operation on an agent with this total.
-// AfterOperation prunes a dossier only if the agent has confirmed all earlier operations.
+// IsFull reports whether attestation l, which may be nil, must be pruned before the next operation on an agent with this total.
+// AfterOperation prunes an attestation only if the agent has confirmed all earlier operations.
 func IsFull(l *pb.Dossier, total resources.Resources) bool {
 	n := len(l.GetReserved())
 	return n > maxUnconfirmed && isTooLong(n, len(reserved(total)))
 }
 
-// AfterOperation returns dossier l, updated for an operation that changes the agent's total from before to after.
+// AfterOperation returns attestation l, updated for an operation that changes the agent's total from before to after.
 // The operation may never reach the agent, so the result allows both totals. confirmed means that the agent has applied
 // all earlier operations. Otherwise the agent may still have any reservation in l.
 func AfterOperation(l *pb.Dossier, before, after resources.Resources, confirmed bool) *pb.Dossier {
@@ -96,7 +96,7 @@ func AfterOperation(l *pb.Dossier, before, after resources.Resources, confirmed 
 	return merged(l.GetProofs(), reserved(after), ceilings([]*pb.Dossier{l}))
 }
 
-// merged returns a dossier with the higher amount of each reservation. It changes amounts.
+// merged returns an attestation with the higher amount of each reservation. It changes amounts.
 func merged(proofs [][]byte, amounts, others map[reservation]resources.Scalar) *pb.Dossier {
 	for k, amount := range others {
 		amounts[k] = max(amounts[k], amount)

@@ -15,9 +15,9 @@ import (
 	"mezzo/master/registry"
 )
 
-// TestRecordsAreSetAside starts a leader from a registry, and with an agent, that have a role with 100,000 parts. Without the
+// TestRecordsAreQuarantined starts a leader from a registry, and with an agent, that have a role with 100,000 parts. Without the
 // bound on the levels of a role, that takes more than 10 GB.
-func TestRecordsAreSetAside(t *testing.T) {
+func TestRecordsAreQuarantined(t *testing.T) {
 	w := newWorld(t, core.Config{})
 	deep := "b" + strings.Repeat("/x", 100_000)
 	info := &v1.FrameworkInfo{Id: &v1.FrameworkID{Value: new("f")}, User: new("u"), Name: new("n"), Role: &deep}
@@ -39,11 +39,11 @@ func TestRecordsAreSetAside(t *testing.T) {
 			Name: new("t"), TaskId: taskID("t"), FrameworkId: info.Id, AgentId: agent, State: v1.TaskState_TASK_RUNNING.Enum(), Resources: used,
 		}},
 	}})
-	check := func(when string, asides int) {
+	check := func(when string, quarantined int) {
 		t.Helper()
 		s := w.core.Snapshot().Sort()
-		if len(s.Frameworks) != 1 || len(s.Frameworks[0].Tasks)+len(s.Frameworks[0].Unreachable) != 1 || len(s.Asides()) != asides {
-			t.Fatalf("%s: %d frameworks, and %v set aside; want one with its task, and %d", when, len(s.Frameworks), s.Asides(), asides)
+		if len(s.Frameworks) != 1 || len(s.Frameworks[0].Tasks)+len(s.Frameworks[0].Unreachable) != 1 || len(s.Quarantined()) != quarantined {
+			t.Fatalf("%s: %d frameworks, and %v quarantined; want one with its task, and %d", when, len(s.Frameworks), s.Quarantined(), quarantined)
 		}
 		if len(s.Shares) > 20 {
 			t.Errorf("%s: the allocator has %d roles", when, len(s.Shares))

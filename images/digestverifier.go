@@ -11,10 +11,10 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
-// witness hashes the bytes that a registry sends during one pull, over all its attempts. containerd can't
+// digestVerifier hashes the bytes that a registry sends during one pull, over all its attempts. containerd can't
 // tell what the registry really has: it skips blobs that are already stored, and resumes downloads that
 // other pulls began. The zero value is ready to use.
-type witness struct {
+type digestVerifier struct {
 	mu    sync.Mutex
 	blobs map[digest.Digest]*delivery
 }
@@ -28,16 +28,16 @@ type delivery struct {
 
 // note records that p arrived at this offset of a blob. It ignores bytes that it has seen, and bytes
 // after a gap.
-func (w *witness) note(desc ocispec.Descriptor, offset int64, p []byte) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	d := w.blobs[desc.Digest]
+func (v *digestVerifier) note(desc ocispec.Descriptor, offset int64, p []byte) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	d := v.blobs[desc.Digest]
 	if d == nil {
-		if w.blobs == nil {
-			w.blobs = make(map[digest.Digest]*delivery)
+		if v.blobs == nil {
+			v.blobs = make(map[digest.Digest]*delivery)
 		}
 		d = &delivery{hash: desc.Digest.Algorithm().Hash()}
-		w.blobs[desc.Digest] = d
+		v.blobs[desc.Digest] = d
 	}
 	seen := d.size - offset
 	if d.complete || seen < 0 || seen >= int64(len(p)) {
@@ -50,33 +50,33 @@ func (w *witness) note(desc ocispec.Descriptor, offset int64, p []byte) {
 	}
 	d.complete = digest.NewDigest(desc.Digest.Algorithm(), d.hash) == desc.Digest
 	if !d.complete { // the next download starts over
-		delete(w.blobs, desc.Digest)
+		delete(v.blobs, desc.Digest)
 	}
 }
 
 // received returns how many bytes from the start of a blob have arrived, and whether they are the blob.
-func (w *witness) received(blob digest.Digest) (size int64, complete bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if d := w.blobs[blob]; d != nil {
+func (v *digestVerifier) received(blob digest.Digest) (size int64, complete bool) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if d := v.blobs[blob]; d != nil {
 		return d.size, d.complete
 	}
 	return 0, false
 }
 
-// witnessedResolver shows all downloads to a witness, and remembers what the reference resolved to.
-type witnessedResolver struct {
+// verifyingResolver shows all downloads to a verifier, and remembers what the reference resolved to.
+type verifyingResolver struct {
 	remotes.ResolverWithOptions
-	witness *witness
-	target  ocispec.Descriptor // the result of Resolve
+	verifier *digestVerifier
+	target   ocispec.Descriptor // the result of Resolve
 }
 
-func (r *witnessedResolver) Resolve(ctx context.Context, ref string) (name string, _ ocispec.Descriptor, err error) {
+func (r *verifyingResolver) Resolve(ctx context.Context, ref string) (name string, _ ocispec.Descriptor, err error) {
 	name, r.target, err = r.ResolverWithOptions.Resolve(ctx, ref)
 	return name, r.target, err
 }
 
-func (r *witnessedResolver) Fetcher(ctx context.Context, ref string) (remotes.Fetcher, error) {
+func (r *verifyingResolver) Fetcher(ctx context.Context, ref string) (remotes.Fetcher, error) {
 	base, err := r.ResolverWithOptions.Fetcher(ctx, ref)
 	return remotes.FetcherFunc(func(ctx context.Context, desc ocispec.Descriptor) (io.ReadCloser, error) {
 		if err := desc.Digest.Validate(); err != nil {
@@ -86,7 +86,7 @@ func (r *witnessedResolver) Fetcher(ctx context.Context, ref string) (remotes.Fe
 		if err != nil {
 			return nil, err
 		}
-		b := &witnessedBody{ReadCloser: body, witness: r.witness, desc: desc}
+		b := &verifyingBody{ReadCloser: body, verifier: r.verifier, desc: desc}
 		if seeker, ok := body.(io.Seeker); ok {
 			return seekableBody{b, seeker}, nil
 		}
@@ -94,24 +94,24 @@ func (r *witnessedResolver) Fetcher(ctx context.Context, ref string) (remotes.Fe
 	}), err
 }
 
-// witnessedBody is the download of one blob.
-type witnessedBody struct {
+// verifyingBody is the download of one blob.
+type verifyingBody struct {
 	io.ReadCloser
-	witness *witness
-	desc    ocispec.Descriptor
-	offset  int64 // of the next Read
+	verifier *digestVerifier
+	desc     ocispec.Descriptor
+	offset   int64 // of the next Read
 }
 
-func (b *witnessedBody) Read(p []byte) (int, error) {
+func (b *verifyingBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
-	b.witness.note(b.desc, b.offset, p[:n])
+	b.verifier.note(b.desc, b.offset, p[:n])
 	b.offset += int64(n)
 	return n, err
 }
 
 // seekableBody lets containerd's client resume a download.
 type seekableBody struct {
-	*witnessedBody
+	*verifyingBody
 	seeker io.Seeker
 }
 

@@ -11,8 +11,8 @@ import (
 	api "mezzo/api/views"
 )
 
-// Outside has what the master's snapshots lack, for all tenants. The catalog filters it for each caller.
-type Outside struct {
+// ExternalState has what the master's snapshots lack, for all tenants. The catalog filters it for each caller.
+type ExternalState struct {
 	Services []Service    // nil if they are not known
 	Volumes  []api.Volume // those of projects
 	Masters  []api.Master
@@ -32,10 +32,10 @@ type Service struct {
 }
 
 // ServiceUsage returns the sums over the live tasks of each service and job.
-func (c *Catalog) ServiceUsage(s *Sight, q *Query) api.List[api.ServiceUsage] {
+func (c *Catalog) ServiceUsage(vis *Visibility, q *Query) api.List[api.ServiceUsage] {
 	type names struct{ team, project, service string }
 	sums := map[names]*sum{}
-	for t := range c.visibleTasks(s, q) {
+	for t := range c.visibleTasks(vis, q) {
 		if t.inService && t.live && t.passes(q) {
 			key := names{team: teams.Of(t.account.principal)}
 			key.project, key.service = t.service()
@@ -43,7 +43,7 @@ func (c *Catalog) ServiceUsage(s *Sight, q *Query) api.List[api.ServiceUsage] {
 				sums[key] = &sum{}
 			}
 			sums[key].addTask(t)
-			s.Work++
+			vis.Work++
 		}
 	}
 	list := api.List[api.ServiceUsage]{Items: []api.ServiceUsage{}, Total: len(sums), States: map[string]int{}}
@@ -55,13 +55,13 @@ func (c *Catalog) ServiceUsage(s *Sight, q *Query) api.List[api.ServiceUsage] {
 	slices.SortFunc(list.Items, func(a, b api.ServiceUsage) int {
 		return cmp.Or(cmp.Compare(a.Team, b.Team), cmp.Compare(a.Project, b.Project), cmp.Compare(a.Service, b.Service))
 	})
-	s.Work += parseWork * len(sums)
+	vis.Work += parseWork * len(sums)
 	return list
 }
 
-// masters returns what s may see of all masters.
-func masters(s *Sight, all []api.Master) []api.Master {
-	if s.all || s.allows(access.ViewFlags, "", "") {
+// masters returns what vis may see of all masters.
+func masters(vis *Visibility, all []api.Master) []api.Master {
+	if vis.all || vis.allows(access.ViewFlags, "", "") {
 		return all
 	}
 	out := make([]api.Master, len(all))
@@ -77,14 +77,14 @@ func masters(s *Sight, all []api.Master) []api.Master {
 // Masters returns a page of masters.
 //
 // Errors: errs.Invalid.
-func Masters(s *Sight, q *Query, all []api.Master) (api.List[api.Master], error) {
+func Masters(vis *Visibility, q *Query, all []api.Master) (api.List[api.Master], error) {
 	o := order[api.Master]{
 		usual:    "address",
 		keys:     map[string]func(api.Master) key{"address": func(m api.Master) key { return text(m.Address) }},
 		identify: func(m api.Master) identity { return identity{ID: m.Address} },
 	}
 	states := []string{"leader", "follows", "learns", "empty", "unreachable", "unknown"}
-	return listOf(s, q, o, masters(s, all), states,
+	return listOf(vis, q, o, masters(vis, all), states,
 		func(m api.Master) (string, bool) {
 			return cmp.Or(m.State, "unknown"), q.matches(strings.ToLower(m.Address), m.State)
 		},

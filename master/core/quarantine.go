@@ -15,7 +15,7 @@ import (
 	"mezzo/master/policy"
 )
 
-// A release with wider bounds may have stored a record that this one would refuse. The master loads it, sets it aside, and
+// A release with wider bounds may have stored a record that this one would refuse. The master loads it, quarantines it, and
 // reports it until an admin removes it. Nothing that exists changes, and nothing new can use the record:
 //
 //   - A framework keeps its tasks. It gets no offers, and its failover timeout does not run. It can subscribe again with a
@@ -23,8 +23,8 @@ import (
 //   - The quota, the weight and the reservations of a role stay as they are, with their volumes. No framework can subscribe in the
 //     role. It costs as little as a valid one, because resources.Parent skips its further levels.
 
-// Aside is a record that exceeds a bound.
-type Aside struct {
+// Quarantined is a record that exceeds a bound.
+type Quarantined struct {
 	Framework ids.FrameworkID // set if the record is a framework
 	Agent     ids.AgentID     // set if it is a reservation on this agent
 	Role      string          // for the record of a role: its parent, which is within the bound
@@ -32,48 +32,48 @@ type Aside struct {
 	Why       string          // the bound, and the command that removes the record
 }
 
-// Asides returns the records in s that are set aside.
-func (s *Snapshot) Asides() (all []Aside) {
+// Quarantined returns the records in s that are quarantined.
+func (s *Snapshot) Quarantined() (all []Quarantined) {
 	for i := range s.Frameworks {
-		all = append(all, asideFramework(&s.Frameworks[i].Framework)...)
+		all = append(all, quarantinedFramework(&s.Frameworks[i].Framework)...)
 	}
 	for _, q := range s.Quotas {
-		all = append(all, asideQuota(q.Role)...)
+		all = append(all, quarantinedQuota(q.Role)...)
 	}
-	all = append(all, asideWeights(s.Weights)...)
+	all = append(all, quarantinedWeights(s.Weights)...)
 	for i := range s.Agents {
-		all = append(all, asideReservations(s.Agents[i].ID, s.Agents[i].Total)...)
+		all = append(all, quarantinedReservations(s.Agents[i].ID, s.Agents[i].Total)...)
 	}
 	return all
 }
 
-func asideFramework(f *framework.Framework) []Aside {
-	if f.SetAside == "" {
+func quarantinedFramework(f *framework.Framework) []Quarantined {
+	if f.Quarantine == "" {
 		return nil
 	}
-	return []Aside{{Framework: f.ID, What: "framework " + string(f.ID), Why: fmt.Sprintf(
+	return []Quarantined{{Framework: f.ID, What: "framework " + string(f.ID), Why: fmt.Sprintf(
 		"%s. Its tasks go on, and it can subscribe again within the bounds. `mezzo frameworks teardown %s` removes it with its tasks",
-		f.SetAside, f.ID)}}
+		f.Quarantine, f.ID)}}
 }
 
-func asideQuota(role string) []Aside {
-	return asideRole("the quota", role, "`mezzo quota rm ROLE` removes it; `mezzo quota ls -o json` prints the whole name")
+func quarantinedQuota(role string) []Quarantined {
+	return quarantinedRole("the quota", role, "`mezzo quota rm ROLE` removes it; `mezzo quota ls -o json` prints the whole name")
 }
 
-func asideWeights(weights map[string]policy.Weight) (all []Aside) {
+func quarantinedWeights(weights map[string]policy.Weight) (all []Quarantined) {
 	const fix = "`mezzo weights set ROLE=1` removes it; `mezzo weights ls -o json` prints the whole name"
 	for _, role := range sorted.Keys(weights) {
-		all = append(all, asideRole("the weight", role, fix)...)
+		all = append(all, quarantinedRole("the weight", role, fix)...)
 	}
 	return all
 }
 
-func asideReservations(id ids.AgentID, total resources.Resources) (all []Aside) {
+func quarantinedReservations(id ids.AgentID, total resources.Resources) (all []Quarantined) {
 	var previous string
 	for r := range total.All() {
 		if role := r.ReservedTo(); role != previous {
 			previous = role
-			all = append(all, asideRole("a reservation", role, "Its volumes keep their data. `mezzo volumes rm` removes those, and "+
+			all = append(all, quarantinedRole("a reservation", role, "Its volumes keep their data. `mezzo volumes rm` removes those, and "+
 				"a POST to /unreserve the reservation; a static one is in the agent's --resources")...)
 		}
 	}
@@ -81,24 +81,24 @@ func asideReservations(id ids.AgentID, total resources.Resources) (all []Aside) 
 		all[i].Agent = id
 		all[i].What += " on agent " + string(id)
 	}
-	slices.SortFunc(all, func(a, b Aside) int { return strings.Compare(a.What, b.What) })
+	slices.SortFunc(all, func(a, b Quarantined) int { return strings.Compare(a.What, b.What) })
 	return slices.Compact(all)
 }
 
-// asideRole returns the Aside for a record of a role, or nothing if the role is within its bound.
-func asideRole(what, role, fix string) []Aside {
+// quarantinedRole returns the entry for a record of a role, or nothing if the role is within its bound.
+func quarantinedRole(what, role, fix string) []Quarantined {
 	err := bounds.Role.Check(role)
 	if err == nil {
 		return nil
 	}
-	return []Aside{{
+	return []Quarantined{{
 		Role: resources.Parent(role), What: what + " of role " + readable.Cut(role, 60),
 		Why: "the role " + errs.Text(err) + ". No framework can use it. " + fix,
 	}}
 }
 
-// logAsides tells the admin of records that the master has just loaded or got from an agent.
-func (c *Core) logAsides(all []Aside) {
+// logQuarantined tells the admin of records that the master has just loaded or got from an agent.
+func (c *Core) logQuarantined(all []Quarantined) {
 	for _, a := range all {
 		c.trace(Warn, "stored record set aside", "record", a.What, "reason", a.Why)
 	}

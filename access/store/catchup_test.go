@@ -1,4 +1,4 @@
-package keeper
+package store
 
 import (
 	"encoding/json"
@@ -20,14 +20,14 @@ type roundTripper func(*http.Request) (*http.Response, error)
 
 func (f roundTripper) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
 
-// follower returns a Keeper whose replica learns nothing, and whose calls to the leader go to a function.
-func follower(t *testing.T, leader roundTripper) *Keeper {
-	k, err := Open(Config{Dir: t.TempDir(), Log: quiet, Audit: quiet}, &fakeLog{leader: "leader"})
+// follower returns a Store whose replica learns nothing, and whose calls to the leader go to a function.
+func follower(t *testing.T, leader roundTripper) *Store {
+	st, err := Open(Config{Dir: t.TempDir(), Log: quiet, Audit: quiet}, &fakeLog{leader: "leader"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	k.client = &http.Client{Transport: leader}
-	return k
+	st.client = &http.Client{Transport: leader}
+	return st
 }
 
 func answerWith(a stateAnswer) (*http.Response, error) {
@@ -39,7 +39,7 @@ func answerWith(a stateAnswer) (*http.Response, error) {
 func TestCatchUp(t *testing.T) {
 	leader, _ := start(t, t.TempDir(), &fakeLog{leader: "self"})
 	testenv.Until(t, "the file is imported", func() bool { return leader.state().Version != 0 })
-	k := follower(t, func(*http.Request) (*http.Response, error) {
+	st := follower(t, func(*http.Request) (*http.Response, error) {
 		return answerWith(stateAnswer{leader.latest.Load().sealed})
 	})
 	secret, hash := password.Generate()
@@ -56,9 +56,9 @@ func TestCatchUp(t *testing.T) {
 		if err := leader.change(t.Context(), step.change); err != nil {
 			t.Fatal(err)
 		}
-		k.CatchUp(t.Context())
-		k.setReady()
-		if status := enter(newGuard(t, k, ""), "bob", secret); status != step.want {
+		st.CatchUp(t.Context())
+		st.setReady()
+		if status := enter(newGuard(t, st, ""), "bob", secret); status != step.want {
 			t.Errorf("after %s, the follower answers %d, want %d", step.what, status, step.want)
 		}
 	}
@@ -69,7 +69,7 @@ func TestCatchUp(t *testing.T) {
 func TestCatchUpOfManyCallers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var questions, answered atomic.Int64 // answered is the time of the last answered question
-		k := follower(t, func(*http.Request) (*http.Response, error) {
+		st := follower(t, func(*http.Request) (*http.Response, error) {
 			asked := time.Now()
 			questions.Add(1)
 			skipTime(7 * time.Millisecond)
@@ -80,7 +80,7 @@ func TestCatchUpOfManyCallers(t *testing.T) {
 		for range 1000 { // for one second
 			callers.Go(func() {
 				called := time.Now()
-				if k.CatchUp(t.Context()); answered.Load() < called.UnixNano() {
+				if st.CatchUp(t.Context()); answered.Load() < called.UnixNano() {
 					t.Errorf("the call at %s returned before its answer", called)
 				}
 			})
@@ -95,7 +95,7 @@ func TestCatchUpOfManyCallers(t *testing.T) {
 
 func TestCatchUpWithSilentLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k := follower(t, func(r *http.Request) (*http.Response, error) {
+		st := follower(t, func(r *http.Request) (*http.Response, error) {
 			<-r.Context().Done()
 			return nil, r.Context().Err()
 		})
@@ -103,7 +103,7 @@ func TestCatchUpWithSilentLeader(t *testing.T) {
 		for range 100 {
 			callers.Go(func() {
 				called := time.Now()
-				if k.CatchUp(t.Context()); time.Since(called) > catchUpTimeout { // the clock is fake
+				if st.CatchUp(t.Context()); time.Since(called) > catchUpTimeout { // the clock is fake
 					t.Errorf("a login waits for %s", time.Since(called))
 				}
 			})

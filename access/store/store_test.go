@@ -1,4 +1,4 @@
-package keeper
+package store
 
 import (
 	"context"
@@ -69,26 +69,26 @@ func (l *fakeLog) Store(_ context.Context, version uint64, sealed []byte) error 
 
 func (l *fakeLog) Leader() (string, bool) { return l.leader, l.leader == "self" }
 
-// start runs a Keeper whose credentials file has the login "ann secret", until the test ends or stop is called.
-func start(t *testing.T, dir string, l Log) (k *Keeper, stop func()) {
+// start runs a Store whose credentials file has the login "ann secret", until the test ends or stop is called.
+func start(t *testing.T, dir string, l Log) (st *Store, stop func()) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "credentials")
 	if err := os.WriteFile(path, []byte("ann secret"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	k, err := Open(Config{Dir: dir, ID: "m1", Credentials: path, TLS: &tls.Config{InsecureSkipVerify: true}, Log: quiet, Audit: quiet}, l)
+	st, err := Open(Config{Dir: dir, ID: "m1", Credentials: path, TLS: &tls.Config{InsecureSkipVerify: true}, Log: quiet, Audit: quiet}, l)
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
-	running.Go(func() { k.Run(ctx) })
+	running.Go(func() { st.Run(ctx) })
 	stop = func() {
 		cancel()
 		running.Wait()
 	}
 	t.Cleanup(stop)
-	return k, stop
+	return st, stop
 }
 
 // newGuard returns the guard of a closed server. It accepts every bearer token as one for the principal of
@@ -119,13 +119,13 @@ func enter(g *guard.Guard, principal, secret string) int {
 // its own file may be old and the token may have ended.
 func TestNewMachinesFailClosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k, _ := start(t, t.TempDir(), &fakeLog{})
+		st, _ := start(t, t.TempDir(), &fakeLog{})
 		damaged := t.TempDir()
 		if err := os.WriteFile(filepath.Join(damaged, viewFile), []byte("{"), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		for name, c := range map[string]guard.Cluster{
-			"master": k, "agent": OpenMirror(MirrorConfig{Dir: t.TempDir()}), "damaged agent": OpenMirror(MirrorConfig{Dir: damaged, Log: quiet}),
+			"master": st, "agent": OpenMirror(MirrorConfig{Dir: t.TempDir()}), "damaged agent": OpenMirror(MirrorConfig{Dir: damaged, Log: quiet}),
 		} {
 			for _, secret := range []string{"", "secret"} {
 				if status := enter(newGuard(t, c, ""), "ann", secret); status != http.StatusServiceUnavailable {
@@ -139,36 +139,36 @@ func TestNewMachinesFailClosed(t *testing.T) {
 // TestStoredState checks what a leader stores, and that its copy survives a log that is empty or behind.
 func TestStoredState(t *testing.T) {
 	dir, log := t.TempDir(), &fakeLog{leader: "self"}
-	k, stop := start(t, dir, log)
-	testenv.Until(t, "the file is imported", func() bool { return k.state().Version != 0 })
-	view, _, _ := k.ForAgents()
-	if hash := k.state().Accounts["ann"].Login.Hash; !password.MatchesSlow(hash, "secret") || strings.Contains(string(view), hash) {
+	st, stop := start(t, dir, log)
+	testenv.Until(t, "the file is imported", func() bool { return st.state().Version != 0 })
+	view, _, _ := st.ForAgents()
+	if hash := st.state().Accounts["ann"].Login.Hash; !password.MatchesSlow(hash, "secret") || strings.Contains(string(view), hash) {
 		t.Errorf("the hash is %s, and agents get %s", hash, view)
 	}
 	before, _ := log.Get()
-	if err := k.change(t.Context(), directory.Remove("ann")); err != nil {
+	if err := st.change(t.Context(), directory.Remove("ann")); err != nil {
 		t.Fatal(err)
 	}
 	stop()
 	for name, log := range map[string]*fakeLog{"empty": {leader: "self"}, "behind": {leader: "self", sealed: before, version: 1}} {
-		k, stop := start(t, dir, log)
-		testenv.Until(t, "the log has the copy", func() bool { return k.versionInLog() == k.state().Version })
-		if status := enter(newGuard(t, k, ""), "ann", "secret"); status != http.StatusUnauthorized {
+		st, stop := start(t, dir, log)
+		testenv.Until(t, "the log has the copy", func() bool { return st.versionInLog() == st.state().Version })
+		if status := enter(newGuard(t, st, ""), "ann", "secret"); status != http.StatusUnauthorized {
 			t.Errorf("the log is %s: the removed login gets %d", name, status)
 		}
 		stop()
 	}
-	k, _ = start(t, dir, &fakeLog{leader: "self", sealed: []byte("sealed with another key"), version: 1})
-	if err := k.change(t.Context(), directory.SetLocked("ann", true)); !errors.Is(err, errs.Corrupt) {
+	st, _ = start(t, dir, &fakeLog{leader: "self", sealed: []byte("sealed with another key"), version: 1})
+	if err := st.change(t.Context(), directory.SetLocked("ann", true)); !errors.Is(err, errs.Corrupt) {
 		t.Errorf("the master overwrites what it can't read: %v", err)
 	}
 }
 
 // TestGuessesOfAgents checks that a stolen agent gets few guesses, which lock out nobody at the master.
 func TestGuessesOfAgents(t *testing.T) {
-	k, _ := start(t, t.TempDir(), &fakeLog{leader: "self"})
-	testenv.Until(t, "the file is imported", func() bool { return k.state().Version != 0 })
-	g, r := newGuard(t, k, ""), httptest.NewRequest(http.MethodPost, "/", nil)
+	st, _ := start(t, t.TempDir(), &fakeLog{leader: "self"})
+	testenv.Until(t, "the file is imported", func() bool { return st.state().Version != 0 })
+	g, r := newGuard(t, st, ""), httptest.NewRequest(http.MethodPost, "/", nil)
 	guesses := 0
 	for ; guesses < 100; guesses++ {
 		q := password.Question{Principal: "ann", Secret: fmt.Sprint(guesses), From: netip.AddrFrom4([4]byte{10, 0, 0, byte(guesses)})}
@@ -186,10 +186,10 @@ func TestGuessesOfAgents(t *testing.T) {
 
 // TestGuessesAtAgents checks that a stranger gets no more guesses by trying many agents, and that users can still log in there.
 func TestGuessesAtAgents(t *testing.T) {
-	k, _ := start(t, t.TempDir(), &fakeLog{leader: "self"})
-	testenv.Until(t, "the file is imported", func() bool { return k.state().Version != 0 })
-	api := NewAPI(k, newGuard(t, k, ""), nil)
-	view, _, _ := k.ForAgents()
+	st, _ := start(t, t.TempDir(), &fakeLog{leader: "self"})
+	testenv.Until(t, "the file is imported", func() bool { return st.state().Version != 0 })
+	api := NewAPI(st, newGuard(t, st, ""), nil)
+	view, _, _ := st.ForAgents()
 	newAgent := func(n int) *guard.Guard {
 		master := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			r.RemoteAddr = fmt.Sprintf("10.0.0.%d:1", n)
@@ -262,15 +262,15 @@ func TestHalfWrittenFile(t *testing.T) {
 // that secret, does not undo the reset.
 func TestChangeOfEndedLogin(t *testing.T) {
 	log := &fakeLog{leader: "self"}
-	k, _ := start(t, t.TempDir(), log)
-	testenv.Until(t, "the file is imported", func() bool { return k.state().Version != 0 })
-	g := newGuard(t, k, "")
+	st, _ := start(t, t.TempDir(), log)
+	testenv.Until(t, "the file is imported", func() bool { return st.state().Version != 0 })
+	g := newGuard(t, st, "")
 	var thief sync.WaitGroup
 	log.storing.Store(new(func() {
 		thief.Go(func() {
 			r := httptest.NewRequest(http.MethodPost, "/password", strings.NewReader(`{"name": "ann", "old_secret": "secret"}`))
 			r.SetBasicAuth("ann", "secret")
-			g.Serve(httptest.NewRecorder(), r, access.Path{}, NewAPI(k, g, nil).ChangePassword)
+			g.Serve(httptest.NewRecorder(), r, access.Path{}, NewAPI(st, g, nil).ChangePassword)
 		})
 		testenv.Until(t, "the thief's change waits for the log", func() bool {
 			stacks := make([]byte, 1<<20)
@@ -278,7 +278,7 @@ func TestChangeOfEndedLogin(t *testing.T) {
 		})
 	}))
 	secret, hash := password.Generate()
-	if err := k.change(t.Context(), directory.SetSecret("ann", hash)); err != nil {
+	if err := st.change(t.Context(), directory.SetSecret("ann", hash)); err != nil {
 		t.Fatal(err)
 	}
 	thief.Wait()
@@ -292,22 +292,22 @@ func TestChangeOfEndedLogin(t *testing.T) {
 func TestGuessesLockOutNoGeneratedSecret(t *testing.T) {
 	preview, _ := start(t, t.TempDir(), &fakeLog{})
 	preview.setReady() // as a first leader does, before it has stored its file
-	k, _ := start(t, t.TempDir(), &fakeLog{leader: "self"})
-	testenv.Until(t, "the file is imported", func() bool { return k.state().Version != 0 })
+	st, _ := start(t, t.TempDir(), &fakeLog{leader: "self"})
+	testenv.Until(t, "the file is imported", func() bool { return st.state().Version != 0 })
 	generated, hash := password.Generate()
-	if err := k.change(t.Context(), directory.Add("spark", directory.Login{Hash: hash, Level: access.Framework})); err != nil {
+	if err := st.change(t.Context(), directory.Add("spark", directory.Login{Hash: hash, Level: access.Framework})); err != nil {
 		t.Fatal(err)
 	}
 	for _, row := range []struct {
-		keeper            *Keeper
+		store             *Store
 		principal, secret string
 		want              int
 	}{
-		{k, "spark", generated, http.StatusOK},
-		{k, "ann", "secret", http.StatusTooManyRequests},
+		{st, "spark", generated, http.StatusOK},
+		{st, "ann", "secret", http.StatusTooManyRequests},
 		{preview, "ann", "secret", http.StatusTooManyRequests},
 	} {
-		g, guess := newGuard(t, row.keeper, ""), 0
+		g, guess := newGuard(t, row.store, ""), 0
 		testenv.Until(t, "guesses are throttled", func() bool {
 			guess++
 			return enter(g, row.principal, fmt.Sprint(guess)) == http.StatusTooManyRequests

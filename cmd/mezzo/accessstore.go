@@ -10,22 +10,22 @@ import (
 	"mezzo/access/authority"
 	"mezzo/access/enroll"
 	"mezzo/access/guard"
-	"mezzo/access/keeper"
+	"mezzo/access/store"
 	"mezzo/agent"
 	"mezzo/client/election"
 	"mezzo/master"
 	"mezzo/master/ensemble"
 )
 
-// startKeeper sets d.Keeper, which holds the cluster's logins and rules, and runs it until stop is
+// startAccessStore sets d.AccessStore, which holds the cluster's logins and rules, and runs it until stop is
 // called. It does nothing if the master has no certificate (m is nil).
-func startKeeper(
+func startAccessStore(
 	ctx context.Context, c *master.Config, m *enroll.Machine, ens *ensemble.Ensemble, d *master.Deps,
 ) (stop func(), err error) {
 	if m == nil {
 		return func() {}, nil
 	}
-	d.Keeper, err = keeper.Open(keeper.Config{
+	d.AccessStore, err = store.Open(store.Config{
 		Dir: identityDir(c.WorkDir, authority.Master), ID: m.Identity().Machine.ID, SealKey: *d.SealKey,
 		TLS: authority.Client(m.Identity, authority.Master), Rules: c.Guard.Rules,
 		Credentials: c.Guard.Credentials,
@@ -36,7 +36,7 @@ func startKeeper(
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
-	running.Go(func() { d.Keeper.Run(ctx) })
+	running.Go(func() { d.AccessStore.Run(ctx) })
 	return func() {
 		cancel()
 		running.Wait()
@@ -49,11 +49,11 @@ func followsMasters(g guard.Config) bool { return g.Login != guard.Logins{} }
 
 // openMirror returns an agent's copy of the logins and rules, and saves its changes until ctx ends. It
 // returns nil if the agent does not apply them.
-func openMirror(ctx context.Context, c agent.Config, m *enroll.Machine, masters election.Detector, log *slog.Logger) *keeper.Mirror {
+func openMirror(ctx context.Context, c agent.Config, m *enroll.Machine, masters election.Detector, log *slog.Logger) *store.Mirror {
 	if !followsMasters(c.Guard) {
 		return nil
 	}
-	mirror := keeper.OpenMirror(keeper.MirrorConfig{
+	mirror := store.OpenMirror(store.MirrorConfig{
 		Dir: identityDir(c.WorkDir, authority.Agent), TLS: authority.Client(m.Identity, authority.Master),
 		Masters: election.Listed(masters), Log: log.With("component", "access"),
 	})

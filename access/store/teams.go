@@ -1,4 +1,4 @@
-package keeper
+package store
 
 import (
 	"context"
@@ -27,8 +27,8 @@ func (a *API) ListTeams(w http.ResponseWriter, r *http.Request) {
 	list := accounts.Teams{Teams: []accounts.Team{}}
 	for _, name := range policy.AllTeams() {
 		team := accounts.Team{Name: name}
-		if a.keeper != nil && (manages || c.Owner() != "" && policy.IsMember(c, name)) {
-			team.Members = a.keeper.state().Members(name)
+		if a.store != nil && (manages || c.Owner() != "" && policy.IsMember(c, name)) {
+			team.Members = a.store.state().Members(name)
 		}
 		if manages || policy.KnowsTeam(c, name) {
 			list.Teams = append(list.Teams, team)
@@ -40,7 +40,7 @@ func (a *API) ListTeams(w http.ResponseWriter, r *http.Request) {
 // ChangeTeam serves POST /teams.
 func (a *API) ChangeTeam(w http.ResponseWriter, r *http.Request) {
 	var c accounts.TeamChange
-	if !a.hasKeeper(w) || !a.guard.Allow(w, r, manageAccess) || !decodeCall(w, r, &c) {
+	if !a.hasStore(w) || !a.guard.Allow(w, r, manageAccess) || !decodeCall(w, r, &c) {
 		return
 	}
 	members := slices.Compact(slices.Sorted(slices.Values(c.Members)))
@@ -61,7 +61,7 @@ func (a *API) ChangeTeam(w http.ResponseWriter, r *http.Request) {
 		change = directory.Leave(c.Name, members...)
 	case accounts.Remove:
 		change = directory.RemoveTeam(c.Name)
-		if c.Name != teams.Default && a.keeper.state().HasTeam(c.Name) { // otherwise the change says what is wrong
+		if c.Name != teams.Default && a.store.state().HasTeam(c.Name) { // otherwise the change says what is wrong
 			err = a.guard.Release(r.Context(), guard.Caller(r.Context()), c.Name)
 		}
 	default:
@@ -70,7 +70,7 @@ func (a *API) ChangeTeam(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		err = a.change(r, change, what)
 	}
-	respond(w, accounts.Team{Name: c.Name, Members: a.keeper.state().Members(c.Name)}, err)
+	respond(w, accounts.Team{Name: c.Name, Members: a.store.state().Members(c.Name)}, err)
 }
 
 // firstTeams returns the teams that a new login joins. named is nil if the request leaves that to the cluster.

@@ -1,4 +1,4 @@
-package keeper
+package store
 
 import (
 	"cmp"
@@ -18,10 +18,10 @@ import (
 
 // ListRules serves GET /acls.
 func (a *API) ListRules(w http.ResponseWriter, _ *http.Request) {
-	if !a.hasKeeper(w) {
+	if !a.hasStore(w) {
 		return
 	}
-	v, list := a.keeper.View(), accounts.Rules{Rules: []accounts.Rule{}, Permissive: true}
+	v, list := a.store.View(), accounts.Rules{Rules: []accounts.Rule{}, Permissive: true}
 	for _, r := range access.RulesOf(v.Orders).List() {
 		list.Rules = append(list.Rules, accounts.Rule{Action: string(r.Action), Allow: r.Allow, Principals: r.Principals, Objects: r.Objects})
 	}
@@ -42,7 +42,7 @@ const maxObjects = 100
 // ChangeRules serves POST /acls.
 func (a *API) ChangeRules(w http.ResponseWriter, r *http.Request) {
 	var c accounts.RuleChange
-	if !a.hasKeeper(w) || !decodeCall(w, r, &c) {
+	if !a.hasStore(w) || !decodeCall(w, r, &c) {
 		return
 	}
 	if len(c.Objects) > maxObjects || slices.Contains(c.Objects, "") { // an unset shell variable must not mean all objects
@@ -71,7 +71,7 @@ func (a *API) ChangeRules(w http.ResponseWriter, r *http.Request) {
 			break
 		}
 		if err = a.change(r, directory.PutOrders(orders), what); err == nil {
-			answer.Warnings = warnings(a.keeper.state(), orders)
+			answer.Warnings = warnings(a.store.state(), orders)
 		}
 	case accounts.Remove:
 		err = a.change(r, directory.RemoveOrders(orders), what)
@@ -105,7 +105,7 @@ func (a *API) Test(w http.ResponseWriter, r *http.Request) {
 	subject := guard.Caller(r.Context())
 	var err error
 	if subject.Principal == "" || q.Principal != subject.Principal || q.Access != "" {
-		if !a.hasKeeper(w) || !a.guard.Allow(w, r, manageAccess) {
+		if !a.hasStore(w) || !a.guard.Allow(w, r, manageAccess) {
 			return
 		}
 		subject, err = a.subject(q)
@@ -114,7 +114,7 @@ func (a *API) Test(w http.ResponseWriter, r *http.Request) {
 		respond(w, nil, err)
 		return
 	}
-	if a.keeper != nil && a.keeper.View().Accounts[q.Principal].Locked {
+	if a.store != nil && a.store.View().Accounts[q.Principal].Locked {
 		respond(w, accounts.Answer{Reason: q.Principal + " may do nothing: it is locked out"}, nil)
 		return
 	}
@@ -129,7 +129,7 @@ func (a *API) Test(w http.ResponseWriter, r *http.Request) {
 // subject returns the caller that a question is about.
 func (a *API) subject(q accounts.Question) (c access.Caller, err error) {
 	c.Principal = q.Principal
-	switch l := a.keeper.state().Accounts[q.Principal].Login; {
+	switch l := a.store.state().Accounts[q.Principal].Login; {
 	case teams.Of(q.Principal) != "" && q.Action == string(access.ReachAddresses): // a team has no level
 	case q.Access != "":
 		c.Level, err = access.ParseLevel(q.Access)

@@ -1,4 +1,4 @@
-package keeper
+package store
 
 import (
 	"context"
@@ -147,8 +147,8 @@ func (m *Mirror) Password(ctx context.Context, q password.Question) (c access.Ca
 	if v.Version == 0 || len(q.Principal)+len(q.Secret) > maxQuestionBytes {
 		return access.Caller{}, false, nil
 	}
-	standing, known := v.Accounts[q.Principal]
-	q.Stamp = fmt.Sprint(standing.Generation, known)
+	account, known := v.Accounts[q.Principal]
+	q.Stamp = fmt.Sprint(account.Generation, known)
 	return m.checker.Check(ctx, q, func() (access.Caller, bool, error) {
 		question := passwordQuestion{Principal: q.Principal, Secret: []byte(q.Secret), From: q.From, Version: v.Version}
 		a, err := liveness.First(ctx, m.masters(), func(ctx context.Context, master string) (a passwordAnswer, err error) {

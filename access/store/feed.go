@@ -1,4 +1,4 @@
-package keeper
+package store
 
 import (
 	"context"
@@ -16,7 +16,7 @@ import (
 const awaitTimeout = 10 * time.Second
 
 // feed publishes the current View of a machine to its guard, and ends the requests whose login has
-// ended. Keeper and Mirror embed it, for all methods of guard.Cluster except Password and Generated.
+// ended. Store and Mirror embed it, for all methods of guard.Cluster except Password and Generated.
 type feed struct {
 	current  atomic.Pointer[directory.View] // never nil
 	ready    chan struct{}                  // closed once logins may rely on current

@@ -1,4 +1,4 @@
-package keeper
+package store
 
 import (
 	"context"
@@ -29,8 +29,8 @@ type stateAnswer struct {
 // of a change a moment later than the client that made it. Concurrent callers share one question to the leader.
 //
 // If no leader answers in time, the follower keeps its State, because logins must work without a leader.
-func (k *Keeper) CatchUp(ctx context.Context) {
-	leader, leads := k.log.Leader()
+func (st *Store) CatchUp(ctx context.Context) {
+	leader, leads := st.log.Leader()
 	if leads || leader == "" {
 		return
 	}
@@ -39,33 +39,33 @@ func (k *Keeper) CatchUp(ctx context.Context) {
 	defer cancel()
 	var asked time.Time
 	select {
-	case asked = <-k.lastAsked:
+	case asked = <-st.lastAsked:
 	case <-ctx.Done():
 		return
 	}
-	defer func() { k.lastAsked <- asked }()
+	defer func() { st.lastAsked <- asked }()
 	if asked.After(called) || pause.For(ctx, time.Until(asked.Add(catchUpInterval))) != nil {
 		return
 	}
 	asked = time.Now()
 	var answer stateAnswer
-	err := post(ctx, k.client, leader, "/access/state", stateQuestion{k.state().Version}, &answer)
+	err := post(ctx, st.client, leader, "/access/state", stateQuestion{st.state().Version}, &answer)
 	if err == nil && len(answer.Sealed) > 0 {
-		err = k.adopt(answer.Sealed)
+		err = st.adopt(answer.Sealed)
 	}
 	if err != nil {
-		k.cfg.Log.Debug("can't ask the leader for newer logins", "err", err)
+		st.cfg.Log.Debug("can't ask the leader for newer logins", "err", err)
 	}
 }
 
 // SendState serves POST /access/state on the leader.
 func (a *API) SendState(w http.ResponseWriter, r *http.Request) {
 	var q stateQuestion
-	if a.peer(w, r, authority.Master) == "" || !a.hasKeeper(w) || !decode(w, r, maxClientBytes, &q) {
+	if a.peer(w, r, authority.Master) == "" || !a.hasStore(w) || !decode(w, r, maxClientBytes, &q) {
 		return
 	}
 	var answer stateAnswer
-	if s := a.keeper.latest.Load(); s.state.Version > q.Version {
+	if s := a.store.latest.Load(); s.state.Version > q.Version {
 		answer.Sealed = s.sealed
 	}
 	respond(w, answer, nil)

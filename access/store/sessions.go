@@ -1,4 +1,4 @@
-package keeper
+package store
 
 import (
 	"fmt"
@@ -16,7 +16,7 @@ import (
 // Errors: errs.Exhausted; errs.Unavailable.
 func (a *API) EndSession(r *http.Request, expires time.Time) error {
 	c := guard.Caller(r.Context())
-	if c.Session == "" || a.keeper == nil {
+	if c.Session == "" || a.store == nil {
 		return nil
 	}
 	if !a.mayChangeNow("sessions of "+c.Principal, maxLogouts) {

@@ -1,4 +1,4 @@
-package keeper
+package store
 
 import (
 	"context"
@@ -27,8 +27,8 @@ import (
 // API serves a master's paths for logins and rules: those of package accounts, and those for other
 // machines. The guard must have checked each request against access.MasterPaths.
 type API struct {
-	keeper *Keeper // nil if the master runs without certificates
-	guard  *guard.Guard
+	store *Store // nil if the master runs without certificates
+	guard *guard.Guard
 	// clusterRange returns the range of the cluster network, or the zero value if it is unknown.
 	clusterRange func(context.Context) netip.Prefix
 
@@ -38,9 +38,9 @@ type API struct {
 
 // NewAPI returns the API of a master. k is nil if the master runs without certificates; only WhoAmI
 // and Test work then.
-func NewAPI(k *Keeper, g *guard.Guard, clusterRange func(context.Context) netip.Prefix) *API {
+func NewAPI(st *Store, g *guard.Guard, clusterRange func(context.Context) netip.Prefix) *API {
 	const principals = 10_000
-	return &API{keeper: k, guard: g, clusterRange: clusterRange, changes: recent.NewMap[string, *rate.Limiter](principals)}
+	return &API{store: st, guard: g, clusterRange: clusterRange, changes: recent.NewMap[string, *rate.Limiter](principals)}
 }
 
 // respond writes err, or else answer as JSON.
@@ -78,13 +78,13 @@ func decodeCall(w http.ResponseWriter, r *http.Request, into any) bool {
 	return err == nil
 }
 
-// hasKeeper reports whether the master has a Keeper. If not, it writes the response.
-func (a *API) hasKeeper(w http.ResponseWriter) bool {
-	if a.keeper == nil {
+// hasStore reports whether the master has a Store. If not, it writes the response.
+func (a *API) hasStore(w http.ResponseWriter) bool {
+	if a.store == nil {
 		httpserve.Refuse(w, http.StatusBadRequest, "this master runs without certificates, and has only its files --credentials "+
 			"and --acls: edit those, or close the cluster as docs/operation/closing.md says")
 	}
-	return a.keeper != nil
+	return a.store != nil
 }
 
 var manageAccess = access.Need{Action: access.ManageAccess}
@@ -124,21 +124,21 @@ func (a *API) peer(w http.ResponseWriter, r *http.Request, kind authority.Kind) 
 func (a *API) ImportFiles(w http.ResponseWriter, r *http.Request) {
 	var report filesReport
 	master := a.peer(w, r, authority.Master)
-	if master == "" || !a.hasKeeper(w) || !decode(w, r, maxPeerBytes, &report) {
+	if master == "" || !a.hasStore(w) || !decode(w, r, maxPeerBytes, &report) {
 		return
 	}
-	err := a.keeper.importFiles(r.Context(), master, &report, a.keeper.change)
-	respond(w, filesAnswer{Sealed: a.keeper.latest.Load().sealed, Ignored: report.notes.Ignored}, err)
+	err := a.store.importFiles(r.Context(), master, &report, a.store.change)
+	respond(w, filesAnswer{Sealed: a.store.latest.Load().sealed, Ignored: report.notes.Ignored}, err)
 }
 
 // CheckPassword serves POST /access/password on any master.
 func (a *API) CheckPassword(w http.ResponseWriter, r *http.Request) {
 	var q passwordQuestion
 	agent := a.peer(w, r, authority.Agent)
-	if agent == "" || !a.hasKeeper(w) || !decode(w, r, maxClientBytes, &q) {
+	if agent == "" || !a.hasStore(w) || !decode(w, r, maxClientBytes, &q) {
 		return
 	}
-	if a.keeper.state().Version < q.Version {
+	if a.store.state().Version < q.Version {
 		respond(w, nil, fmt.Errorf("this master's logins are older than the agent's: %w", errs.Unavailable))
 		return
 	}

@@ -56,11 +56,11 @@ func TestLostTail(t *testing.T) {
 		d.FlipBit(firstSegment, 8*at)
 		wantLost("kill and flipped bit", at, d)
 	}
-	// A new ballot is in the durable witness at once, other records after SyncWitness.
+	// A new ballot is in the synced mark at once, other records after SyncDurableMark.
 	for seed := range uint64(50) {
 		wantLost("power failure and zeros", ends[0], zeroFrom(disk.Crash(newRand(seed)), firstSegment, ends[0]))
 	}
-	must(t, w.SyncWitness())
+	must(t, w.SyncDurableMark())
 	must(t, appendWait(w, false))
 	for seed := range uint64(50) {
 		wantLost("power failure and zeros", ends[1], zeroFrom(disk.Crash(newRand(seed)), firstSegment, ends[1]))
@@ -69,12 +69,12 @@ func TestLostTail(t *testing.T) {
 
 // TestLossIsRemembered cuts the power at each step of the Open that finds a loss, and after further appends.
 func TestLossIsRemembered(t *testing.T) {
-	for _, hasWitness := range []bool{true, false} {
+	for _, hasMark := range []bool{true, false} {
 		disk, w, ends := threeAppends(t)
-		must(t, w.SyncWitness())
+		must(t, w.SyncDurableMark())
 		must(t, appendWait(w, false))
 		disk = zeroFrom(disk.Clone(), firstSegment, ends[2]-8)
-		if !hasWitness {
+		if !hasMark {
 			must(t, disk.Remove("witness"))
 			must(t, disk.SyncDir())
 		}
@@ -92,7 +92,7 @@ func TestLossIsRemembered(t *testing.T) {
 			}
 			for seed := range uint64(10) {
 				if !verify(t, d.Crash(newRand(seed))).Lost {
-					t.Fatalf("witness %v: a crash at operation %d hid the loss", hasWitness, k)
+					t.Fatalf("durable mark %v: a crash at operation %d hid the loss", hasMark, k)
 				}
 			}
 		}
@@ -110,19 +110,19 @@ func TestLossIsRemembered(t *testing.T) {
 	}
 }
 
-func TestDamagedWitness(t *testing.T) {
+func TestDamagedDurableMark(t *testing.T) {
 	disk, _, _ := threeAppends(t)
 	if !verify(t, zeroFrom(disk.Clone(), "witness", 0)).Lost {
-		t.Error("a log with an unreadable witness counts as complete")
+		t.Error("a log with an unreadable durable mark counts as complete")
 	}
 	d := disk.Clone()
 	must(t, d.Remove("witness"))
 	if _, r := open(t, d, smallConfig()); r.Lost || r.Positions != 3 {
-		t.Errorf("intact log without a witness: got %+v", r)
+		t.Errorf("intact log without a durable mark: got %+v", r)
 	}
 }
 
-// TestAppendSyncsOnce checks that the witness costs no sync while the ballot stays the same.
+// TestAppendSyncsOnce checks that the durable mark costs no sync while the ballot stays the same.
 func TestAppendSyncsOnce(t *testing.T) {
 	disk, w, _ := threeAppends(t)
 	syncs := 0

@@ -16,8 +16,8 @@ import (
 	"mezzo/components/views/catalog"
 )
 
-// outside has what snapshots lack. It is read from the master's API for all callers together, and only on demand.
-type outside struct {
+// external has what snapshots lack. It is read from the master's API for all callers together, and only on demand.
+type external struct {
 	services source[[]catalog.Service]
 	volumes  source[[]api.Volume]
 	masters  source[[]api.Master]
@@ -31,20 +31,20 @@ const (
 
 // A source is valid for this time, and then for so long for each byte that it took to read.
 const (
-	minSourceReuse     = time.Second
-	sourceReusePerByte = 5 * time.Microsecond
-	sourceRestPerByte  = sourceReusePerByte / 10 // like restPerRow
-	maxSourceAge       = 5 * time.Minute         // no request gets an older value
+	minSourceReuse        = time.Second
+	sourceReusePerByte    = 5 * time.Microsecond
+	sourceCooldownPerByte = sourceReusePerByte / 10 // like cooldownPerRow
+	maxSourceAge          = 5 * time.Minute         // no request gets an older value
 )
 
 // source is a value that one goroutine at a time fetches in the background. The zero value has none yet.
 type source[V any] struct {
-	mu       sync.Mutex
-	value    V
-	fetched  time.Time     // when the fetch of value, or the running one, began
-	expires  time.Time     // of value
-	rested   time.Time     // when a request with ?current=true may begin the next fetch
-	fetching chan struct{} // closed when the running fetch ends; nil if there is none
+	mu          sync.Mutex
+	value       V
+	fetched     time.Time     // when the fetch of value, or the running one, began
+	expires     time.Time     // of value
+	cooldownEnd time.Time     // when a request with ?current=true may begin the next fetch
+	fetching    chan struct{} // closed when the running fetch ends; nil if there is none
 }
 
 // get returns the value. fetch returns a new one, and the bytes that it has read.
@@ -84,12 +84,12 @@ func (s *source[V]) catchUp(c *call, fetch func(*term) (V, int)) {
 			s.mu.Unlock()
 			return
 		}
-		if s.fetching == nil && !time.Now().Before(s.rested) {
+		if s.fetching == nil && !time.Now().Before(s.cooldownEnd) {
 			s.start(c.term, fetch)
 		}
 		fetching, wake := s.fetching, until
 		if fetching == nil {
-			wake = s.rested
+			wake = s.cooldownEnd
 		}
 		s.mu.Unlock()
 		select {
@@ -113,16 +113,16 @@ func (s *source[V]) start(t *term, fetch func(*term) (V, int)) {
 		defer s.mu.Unlock()
 		s.value, s.fetching = v, nil
 		s.expires = time.Now().Add(minSourceReuse + time.Duration(bytes)*sourceReusePerByte)
-		s.rested = time.Now().Add(minRest + time.Duration(bytes)*sourceRestPerByte)
+		s.cooldownEnd = time.Now().Add(minCooldown + time.Duration(bytes)*sourceCooldownPerByte)
 		close(done)
 	}()
 }
 
-func (c *call) readOutside() catalog.Outside {
-	return catalog.Outside{
-		Services: c.outside.services.get(c, briefly, (*term).fetchServices),
-		Volumes:  c.outside.volumes.get(c, briefly, (*term).fetchVolumes),
-		Masters:  c.outside.masters.get(c, briefly, (*term).fetchMasters),
+func (c *call) readExternalState() catalog.ExternalState {
+	return catalog.ExternalState{
+		Services: c.external.services.get(c, briefly, (*term).fetchServices),
+		Volumes:  c.external.volumes.get(c, briefly, (*term).fetchVolumes),
+		Masters:  c.external.masters.get(c, briefly, (*term).fetchMasters),
 	}
 }
 

@@ -1,7 +1,7 @@
 package wal
 
 // The segments alone can't show that their end is missing: a log whose last records were zeroed looks
-// like a shorter log. So a second file, the witness, records how far the log was durable. It is
+// like a shorter log. So a second file, the durable mark, records how far the log was durable. It is
 // written after the segment's sync and before the caller gets the result, but usually not synced.
 // It may therefore be behind the log after a power failure, and is ahead only if the disk lost data.
 //
@@ -17,11 +17,11 @@ import (
 )
 
 const (
-	witnessName = "witness"
-	copyBytes   = 512 // room for each of the two copies
+	durableMarkName = "witness"
+	copyBytes       = 512 // room for each of the two copies
 )
 
-// mark is one copy in the witness file, in the order of the format.
+// mark is one copy in the durable mark file, in the order of the format.
 type mark struct {
 	Sum      uint32 // checksum of the fields below
 	Serial   uint64 // grows with each write; the valid copy with the higher one counts. 0: there is none
@@ -38,8 +38,8 @@ func (m mark) encode() []byte {
 	return b
 }
 
-// witness is the file that records how far the log was durable.
-type witness struct {
+// durableMark is the file that records how far the log was durable.
+type durableMark struct {
 	mark           // the newest copy
 	file     File  // nil while there is none: in a new log, or if it was deleted
 	offset   int64 // offset of the copy that the next write replaces
@@ -47,15 +47,15 @@ type witness struct {
 }
 
 // load opens the file and reads its newest valid copy, if it has one.
-func (t *witness) load(dir FS, writable bool) error {
-	file, err := dir.Open(witnessName, writable)
+func (t *durableMark) load(dir FS, writable bool) error {
+	file, err := dir.Open(durableMarkName, writable)
 	if err != nil {
 		return err
 	}
 	t.file = file
 	data := make([]byte, 2*copyBytes)
 	if _, err := file.ReadAt(data, 0); err != nil && !errors.Is(err, io.EOF) {
-		return fmt.Errorf("read %q: %w", witnessName, err)
+		return fmt.Errorf("read %q: %w", durableMarkName, err)
 	}
 	for _, offset := range []int64{0, copyBytes} {
 		var m mark
@@ -68,12 +68,12 @@ func (t *witness) load(dir FS, writable bool) error {
 	return nil
 }
 
-// checkEnd compares the end of the log with the witness, and sets m.lost if durable records may be
+// checkEnd compares the end of the log with the durable mark, and sets m.lost if durable records may be
 // missing. It fails if a whole segment is missing.
 func (m *image) checkEnd() error {
-	t := &m.witness
+	t := &m.durableMark
 	if len(m.segments) == 0 {
-		if t.file != nil { // the witness is created after the first segment
+		if t.file != nil { // the durable mark is created after the first segment
 			return missingSegmentError(max(1, t.Sequence))
 		}
 		return nil
@@ -82,7 +82,7 @@ func (m *image) checkEnd() error {
 	switch {
 	case t.file == nil: // nothing shows that an unreadable record was never acknowledged
 		m.lost = last.Torn > 0
-	case t.Serial == 0 || t.Salt != last.Salt: // the witness is damaged, or that of another log
+	case t.Serial == 0 || t.Salt != last.Salt: // the durable mark is damaged, or that of another log
 		m.lost = true
 	case t.Sequence > last.Sequence:
 		return missingSegmentError(last.Sequence + 1)
@@ -93,20 +93,20 @@ func (m *image) checkEnd() error {
 	return nil
 }
 
-// resetWitness durably records what Open found, and creates the file if there is none. It must run
+// resetDurableMark durably records what Open found, and creates the file if there is none. It must run
 // before the repair of the last segment, which erases the signs of a loss.
-func (w *WAL) resetWitness() {
-	t, last := &w.witness, w.segments[len(w.segments)-1]
+func (w *WAL) resetDurableMark() {
+	t, last := &w.durableMark, w.segments[len(w.segments)-1]
 	if t.file != nil {
 		w.do(t.file.Datasync) // the previous process may not have synced the copy that stays
 		if w.lost {
 			w.writeMark(w.markAt(last, last.Base))
-			w.syncWitness()
+			w.syncDurableMark()
 		}
 		return
 	}
 	// The file gets its name once it is valid. Open removes what a crash leaves, like an unusable spare.
-	const name = witnessName + spareSuffix
+	const name = durableMarkName + spareSuffix
 	t.mark = w.markAt(last, last.Base)
 	t.Serial = 1
 	one := slices.Concat(t.encode(), zeros[:copyBytes])[:copyBytes]
@@ -116,41 +116,41 @@ func (w *WAL) resetWitness() {
 	})
 	w.do(func() error { return w.write(t.file, slices.Concat(one, one), 0) })
 	w.do(func() error { return t.file.Datasync() })
-	w.do(func() error { return w.fs.Rename(name, witnessName) })
+	w.do(func() error { return w.fs.Rename(name, durableMarkName) })
 	w.do(w.fs.SyncDir)
 }
 
 // markAt returns the newest copy, changed to show that s is durable up to the offset end.
 func (w *WAL) markAt(s *segment, end int64) mark {
-	m := w.witness.mark
+	m := w.durableMark.mark
 	return mark{Sum: m.Sum, Serial: m.Serial, Salt: s.Salt, Sequence: s.Sequence, End: end, Ballot: w.ballot, Lost: w.lost}
 }
 
-// updateWitness records how far the log is durable. It syncs only if sync is set or there is a new
+// updateDurableMark records how far the log is durable. It syncs only if sync is set or there is a new
 // ballot, which takes an election.
-func (w *WAL) updateWitness(sync bool) {
+func (w *WAL) updateDurableMark(sync bool) {
 	m := w.markAt(w.tail.segment, w.tail.synced)
-	sync = sync || m.Ballot > w.witness.Ballot
-	if m != w.witness.mark {
+	sync = sync || m.Ballot > w.durableMark.Ballot
+	if m != w.durableMark.mark {
 		w.writeMark(m)
 	}
-	if sync && w.witness.unsynced {
-		w.syncWitness()
+	if sync && w.durableMark.unsynced {
+		w.syncDurableMark()
 	}
 }
 
 // writeMark makes m the newest copy, without a sync.
 func (w *WAL) writeMark(m mark) {
-	t := &w.witness
+	t := &w.durableMark
 	t.mark = m
 	t.Serial++
 	t.unsynced = true
 	w.do(func() error { return w.write(t.file, t.encode(), t.offset) })
 }
 
-// syncWitness makes the newest copy durable, and directs further writes to the other one.
-func (w *WAL) syncWitness() {
-	t := &w.witness
+// syncDurableMark makes the newest copy durable, and directs further writes to the other one.
+func (w *WAL) syncDurableMark() {
+	t := &w.durableMark
 	w.do(func() error { return t.file.Datasync() })
 	t.offset = copyBytes - t.offset
 	w.writeMark(t.mark) // so that damage to one copy of an idle log loses nothing

@@ -1,4 +1,4 @@
-package keeper
+package store
 
 import (
 	"cmp"
@@ -21,10 +21,10 @@ import (
 
 // ListUsers serves GET /users.
 func (a *API) ListUsers(w http.ResponseWriter, _ *http.Request) {
-	if !a.hasKeeper(w) {
+	if !a.hasStore(w) {
 		return
 	}
-	s, list := a.keeper.state(), accounts.Users{Users: []accounts.User{}}
+	s, list := a.store.state(), accounts.Users{Users: []accounts.User{}}
 	for _, name := range slices.Sorted(maps.Keys(s.Accounts)) {
 		account := s.Accounts[name]
 		u := accounts.User{Name: name, Locked: account.Locked, Teams: account.Teams}
@@ -46,7 +46,7 @@ func (a *API) ListUsers(w http.ResponseWriter, _ *http.Request) {
 // ChangeUser serves POST /users.
 func (a *API) ChangeUser(w http.ResponseWriter, r *http.Request) {
 	var c accounts.UserChange
-	if !a.hasKeeper(w) || !decodeCall(w, r, &c) {
+	if !a.hasStore(w) || !decodeCall(w, r, &c) {
 		return
 	}
 	var (
@@ -62,7 +62,7 @@ func (a *API) ChangeUser(w http.ResponseWriter, r *http.Request) {
 			answer.Secret, l.Hash, err = a.hash(r.Context(), c.Secret)
 		}
 		var teamsErr error
-		answer.Teams, teamsErr = firstTeams(a.keeper.state(), l.Level, c.Teams)
+		answer.Teams, teamsErr = firstTeams(a.store.state(), l.Level, c.Teams)
 		err = cmp.Or(err, teamsErr)
 		change = directory.Add(c.Name, l)
 		what += " --access " + string(l.Level)
@@ -103,7 +103,7 @@ func (a *API) change(r *http.Request, c directory.Change, what string) error {
 	// The change may end the caller's own login, and with it the request's context.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), awaitTimeout)
 	defer cancel()
-	if err := a.keeper.change(ctx, ifCurrent); err != nil {
+	if err := a.store.change(ctx, ifCurrent); err != nil {
 		return err
 	}
 	a.guard.AuditChange(r, what)
@@ -119,7 +119,7 @@ func (a *API) hash(ctx context.Context, chosen string) (generated, hash string, 
 	if len(chosen) > password.MaxBytes {
 		return "", "", fmt.Errorf("the secret has more than %d bytes: %w", password.MaxBytes, errs.Invalid)
 	}
-	done, err := a.keeper.checker.Turn(ctx)
+	done, err := a.store.checker.Turn(ctx)
 	if err != nil {
 		return "", "", err
 	}
@@ -131,7 +131,7 @@ func (a *API) hash(ctx context.Context, chosen string) (generated, hash string, 
 // stolen token must not become a login that lasts.
 func (a *API) ChangePassword(w http.ResponseWriter, r *http.Request) {
 	var c accounts.PasswordChange
-	if !a.hasKeeper(w) || !decodeCall(w, r, &c) {
+	if !a.hasStore(w) || !decodeCall(w, r, &c) {
 		return
 	}
 	caller := guard.Caller(r.Context())

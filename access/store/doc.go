@@ -1,9 +1,9 @@
-// Package keeper stores the cluster's logins and rules (package directory), and spreads them to all
+// Package store holds the cluster's logins and rules (package directory), and spreads them to all
 // machines.
 //
-//	mezzo user, mezzo acl ─▶ API ─▶ Keeper of the leader ─▶ replicated log ─▶ Keepers of the followers
-//	--credentials, --acls ─────────▶     │
-//	                                     └─ the View, on each agent's link ─▶ Mirror of the agent
+//	mezzo user, mezzo acl ─▶ API ─▶ Store of the leader ─▶ replicated log ─▶ Stores of the followers
+//	--credentials, --acls ─────────▶    │
+//	                                    └─ the View, on each agent's link ─▶ Mirror of the agent
 //
 // Each machine saves a copy in its identity directory, so that it enforces the same rules after a restart
 // without a leader. A machine without a copy accepts no login until it has one.
@@ -14,4 +14,4 @@
 //	POST /access/state      a follower asks the leader for a newer State, before it lets a client log in
 //	POST /access/password   an agent asks any master whether a secret is right
 //	POST /access/change     an agent asks the leader whether a caller may change a team's volume
-package keeper
+package store
