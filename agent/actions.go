@@ -11,6 +11,7 @@ import (
 
 	"mezzo/agent/core"
 	"mezzo/agent/core/task"
+	"mezzo/agent/inbox"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/internal/pause"
@@ -45,8 +46,8 @@ func (s *containers) act(e core.Act) {
 // signal sends a signal in a worker, and retries while containerd is unavailable. The outcome is not
 // reported to the core, which either sees the container exit or requests another signal.
 func (s *containers) signal(id ids.ContainerID, sig syscall.Signal) {
-	s.workers.Go(func() {
-		ctx, cancel := context.WithTimeout(s.ctx, signalTimeout)
+	s.Go(func() {
+		ctx, cancel := context.WithTimeout(s.Context(), signalTimeout)
 		defer cancel()
 		for {
 			err := s.daemon.Signal(ctx, id, sig)
@@ -64,14 +65,14 @@ func (s *containers) signal(id ids.ContainerID, sig syscall.Signal) {
 // signalAndAnswer sends the signal that an API caller requested, and then calls the function answer
 // with the outcome, on the loop's goroutine.
 func (s *containers) signalAndAnswer(e core.Signal, answer func(core.Answer)) {
-	s.workers.Go(func() {
-		ctx, cancel := context.WithTimeout(s.ctx, signalTimeout)
+	s.Go(func() {
+		ctx, cancel := context.WithTimeout(s.Context(), signalTimeout)
 		defer cancel()
 		err := s.daemon.Signal(ctx, e.Container, syscall.Signal(e.Signal))
 		if errors.Is(err, errs.NotFound) {
 			err = nil // the container has ended meanwhile
 		}
-		s.postResult(func() { answer(core.Answer{Call: e.Call, Err: err}) })
+		s.PostResult(func() { answer(core.Answer{Call: e.Call, Err: err}) })
 	})
 }
 
@@ -83,9 +84,9 @@ func (s *containers) resize(e core.Resize) {
 			return
 		}
 		c.resizeWaits = true
-		s.workers.Go(func() {
+		s.Go(func() {
 			err := s.writeLimits(e.Container, c)
-			s.postResult(func() { s.step(core.Resized{Container: e.Container, Limits: e.Limits, Err: err}) })
+			s.PostResult(func() { s.step(core.Resized{Container: e.Container, Limits: e.Limits, Err: err}) })
 		})
 	}
 }
@@ -102,7 +103,7 @@ func (c *container) targetLimits() isolator.Limits {
 
 // applyLimits updates a container's limits in a worker.
 func (s *containers) applyLimits(id ids.ContainerID, c *container) {
-	s.workers.Go(func() { _ = s.writeLimits(id, c) }) // it logs the error
+	s.Go(func() { _ = s.writeLimits(id, c) }) // it logs the error
 }
 
 // writeLimits updates a container's limits, and must be called from a worker. Workers for the same container may run in
@@ -111,14 +112,14 @@ func (s *containers) applyLimits(id ids.ContainerID, c *container) {
 func (s *containers) writeLimits(id ids.ContainerID, c *container) error {
 	c.resizing.Lock()
 	defer c.resizing.Unlock()
-	limits, err := ask(s.ctx, s.inbox, func() isolator.Limits { // the loop's goroutine owns c
+	limits, err := inbox.Ask(s.Context(), s.Inbox, func() isolator.Limits { // the loop's goroutine owns c
 		c.resizeWaits = false
 		return c.targetLimits()
 	})
 	if err != nil {
 		return err // the agent is shutting down
 	}
-	ctx, cancel := context.WithTimeout(s.ctx, signalTimeout)
+	ctx, cancel := context.WithTimeout(s.Context(), signalTimeout)
 	defer cancel()
 	err = s.daemon.Update(ctx, id, limits)
 	if err != nil && !errors.Is(err, errs.NotFound) {
@@ -130,9 +131,9 @@ func (s *containers) writeLimits(id ids.ContainerID, c *container) error {
 // destroy removes a container in a worker and reports the outcome to the core. After a failure, the
 // worker keeps retrying in the background.
 func (s *containers) destroy(id ids.ContainerID) {
-	s.workers.Go(func() {
-		err := s.remove(s.ctx, id)
-		s.postResult(func() {
+	s.Go(func() {
+		err := s.remove(s.Context(), id)
+		s.PostResult(func() {
 			delete(s.all, id)
 			s.leases.End(id)
 			s.step(core.Destroyed{Container: id, Err: err})
@@ -146,8 +147,8 @@ func (s *containers) destroy(id ids.ContainerID) {
 // cleanUpFailedLaunch removes anything that a failed launch left behind, which only happens if
 // containerd became unavailable during the launch. It blocks, so it must be called from a worker.
 func (s *containers) cleanUpFailedLaunch(id ids.ContainerID) {
-	if s.remove(s.ctx, id) != nil {
-		s.workers.Go(func() { s.retryRemoval(id) })
+	if s.remove(s.Context(), id) != nil {
+		s.Go(func() { s.retryRemoval(id) })
 	}
 }
 
@@ -174,8 +175,8 @@ func (s *containers) remove(ctx context.Context, id ids.ContainerID) (err error)
 // retryRemoval keeps trying to destroy a container, with exponential backoff. It blocks until the
 // container is gone or the agent shuts down.
 func (s *containers) retryRemoval(id ids.ContainerID) {
-	for wait := retryPause; pause.For(s.ctx, wait) == nil; wait = min(2*wait, maxRemoveBackoff) {
-		if err := s.remove(s.ctx, id); err != nil {
+	for wait := retryPause; pause.For(s.Context(), wait) == nil; wait = min(2*wait, maxRemoveBackoff) {
+		if err := s.remove(s.Context(), id); err != nil {
 			s.log.Warn("can't remove a container; retrying", "container_id", id, "err", err)
 			continue
 		}
@@ -193,7 +194,7 @@ func (s *containers) removeOrphans(ctx context.Context, orphans []ids.ContainerI
 		g.Go(func() error {
 			if err := s.remove(ctx, id); err != nil {
 				s.log.Warn("can't destroy a container without a task", "container_id", id, "err", err)
-				s.workers.Go(func() { s.retryRemoval(id) })
+				s.Go(func() { s.retryRemoval(id) })
 				return ctx.Err() // nil unless startup was canceled
 			}
 			s.log.Info("destroyed a container without a task", "container_id", id)

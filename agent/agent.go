@@ -30,6 +30,7 @@ import (
 	"mezzo/agent/fetch"
 	"mezzo/agent/health"
 	"mezzo/agent/httpapi"
+	"mezzo/agent/inbox"
 	"mezzo/agent/masterlink"
 	"mezzo/agent/qos/disk"
 	"mezzo/agent/sandbox"
@@ -259,7 +260,7 @@ func (a *Agent) assemble(ctx context.Context, d Deps) error {
 	coreConfig := a.coreConfig(info, d.Version.GetVersion(), endpoint, ip)
 	coreConfig.Token = key.MustSign
 	a.loop = &loop{
-		inbox: newInbox(), cfg: a.cfg, log: a.log, home: a.home,
+		Inbox: inbox.New(httpapi.AccountOf), cfg: a.cfg, log: a.log, home: a.home,
 		address: endpoint,
 		master:  &uplink{}, calls: &calls{waiting: make(map[core.CallID]chan<- core.Answer)},
 	}
@@ -352,17 +353,17 @@ func (a *Agent) initLoopParts(d Deps) error {
 		return err
 	}
 	l.records = &recorder{
-		inbox: l.inbox, log: a.log, workDir: cfg.WorkDir, hostname: cfg.Hostname, master: l.master, archive: records,
+		Inbox: l.Inbox, log: a.log, workDir: cfg.WorkDir, hostname: cfg.Hostname, master: l.master, archive: records,
 		finalUsage: make(map[ids.ContainerID]*usage.ContainerUsage), writing: make(map[ids.ContainerID]chan struct{}),
 	}
 	l.disk = newDiskWatch(l, d, a.log)
-	l.volumes = &volumes{inbox: l.inbox, log: a.log, workDir: cfg.WorkDir, enqueue: l.enqueue, core: l.core, all: make(map[string]*volume)}
+	l.volumes = &volumes{Inbox: l.Inbox, log: a.log, workDir: cfg.WorkDir, enqueue: l.enqueue, core: l.core, all: make(map[string]*volume)}
 	l.conditions = &conditions{
-		inbox: l.inbox, log: a.log, master: l.master, saveErr: func() error { return l.journal.failure }, reclaim: l.reclaimDisk,
+		Inbox: l.Inbox, log: a.log, master: l.master, saveErr: func() error { return l.journal.failure }, reclaim: l.reclaimDisk,
 		disk: l.disk.manager.Status,
 	}
 	l.containers = &containers{
-		inbox: l.inbox, daemon: d.Containers, log: a.log, workDir: cfg.WorkDir, minFree: volumeHeadroom(cfg),
+		Inbox: l.Inbox, daemon: d.Containers, log: a.log, workDir: cfg.WorkDir, minFree: volumeHeadroom(cfg),
 		fetcher: fetcher, disk: l.disk, volumes: l.volumes, step: l.step, refusal: l.conditions.tracker.Refusal,
 		slots: lanes.New(maxLaunches), open: lanes.New(maxOpenLaunches), all: make(map[ids.ContainerID]*container),
 		inside: newInsideListener(a.waiting), clusterRange: d.ClusterRange,
@@ -375,22 +376,22 @@ func (a *Agent) initLoopParts(d Deps) error {
 	l.routes = newRouter(l, d)
 	l.containers.announce = l.routes.announce
 	l.usage = &usageMeter{
-		inbox: l.inbox, log: a.log, interval: cfg.UsageInterval, daemon: d.Containers, containers: l.containers, master: l.master,
+		Inbox: l.Inbox, log: a.log, interval: cfg.UsageInterval, daemon: d.Containers, containers: l.containers, master: l.master,
 		onFinalUsage: l.records.setFinalUsage, step: l.step, groups: make(map[ids.ContainerID]*isolator.Usage), oversub: newOversubscription(cfg),
 		disk: l.disk.manager.Status, steps: l.steps,
 	}
 	// This can only be set now, because l.containers and l.usage refer to each other.
 	l.containers.onExit = l.usage.reportFinal
 	l.sandboxes = &collector{
-		inbox: l.inbox, log: a.log, workDir: cfg.WorkDir, delay: cfg.GCDelay, headroom: cfg.GCDiskHeadroom,
+		Inbox: l.Inbox, log: a.log, workDir: cfg.WorkDir, delay: cfg.GCDelay, headroom: cfg.GCDiskHeadroom,
 		archive: records, step: l.step, projects: d.Projects, disk: l.disk.manager.Status, garbage: sandbox.Collector{WorkDir: cfg.WorkDir},
 	}
 	l.executors = &executors{
-		inbox: l.inbox, log: a.log, core: l.core, step: l.step, streams: make(map[ids.ContainerID]chan *executor.Event),
+		Inbox: l.Inbox, log: a.log, core: l.core, step: l.step, streams: make(map[ids.ContainerID]chan *executor.Event),
 		unread: newUnread(),
 	}
 	l.checks = &checks{
-		inbox: l.inbox, log: a.log, daemon: d.Containers, containerd: d.Containerd, step: l.step, slots: lanes.New(maxConcurrentProbes),
+		Inbox: l.Inbox, log: a.log, daemon: d.Containers, containerd: d.Containerd, step: l.step, slots: lanes.New(maxConcurrentProbes),
 		clusterRange: d.ClusterRange,
 		stoppedSince: func(id ids.ContainerID, t time.Time) bool {
 			return l.disk.manager.StoppedSince(id, t) || l.steps.PausedSince(id, t)
@@ -473,7 +474,7 @@ func (a *Agent) AddWritable(sandbox, dir string) error {
 func (a *Agent) Run(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(err, a.close()) }()
 	if err := a.loop.recover(ctx); err != nil {
-		a.loop.inbox.close()
+		a.loop.Inbox.Close()
 		if a.local != nil {
 			err = errors.Join(err, a.local.Close())
 		}
@@ -482,14 +483,14 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	// Finish deleting the volumes that an earlier process removed. They must be listed now, before
 	// the loop and the API can change volumes.
 	a.loop.sandboxes.emptyTrash(a.loop.core.View())
-	a.loop.workers.Go(func() { a.loop.disk.manager.Run(a.loop.ctx) })
-	a.loop.workers.Go(func() { a.loop.containers.anonymous.Run(a.loop.ctx) })
-	a.loop.workers.Go(func() { a.loop.steps.Run(a.loop.ctx) })
+	a.loop.Go(func() { a.loop.disk.manager.Run(a.loop.Context()) })
+	a.loop.Go(func() { a.loop.containers.anonymous.Run(a.loop.Context()) })
+	a.loop.Go(func() { a.loop.steps.Run(a.loop.Context()) })
 	a.loop.conditions.watch(a.vitals)
 	a.loop.usage.pool.watch(a.loop.usage.sample)
 	if a.images != nil {
 		interval := cmp.Or(a.cfg.ImageWatchInterval, a.cfg.DiskWatchInterval)
-		a.loop.workers.Go(func() { collectImages(a.loop.ctx, a.images, interval, a.log) })
+		a.loop.Go(func() { collectImages(a.loop.Context(), a.images, interval, a.log) })
 	}
 	a.log.Info("agent started", "address", a.Addr(), "work_dir", a.cfg.WorkDir)
 	// The loop always stops first, either because ctx is done or because the linker or the server
@@ -529,7 +530,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 // Ping waits until Run has recovered the tasks, and the agent's loop answers. A sick agent answers too, unless its loop is stuck.
 //
 // Errors: errs.Unavailable if the agent has stopped; ctx.Err().
-func (a *Agent) Ping(ctx context.Context) error { return a.loop.ping(ctx) }
+func (a *Agent) Ping(ctx context.Context) error { return a.loop.Ping(ctx) }
 
 // slowClientTimeout is how long a client may take to send a request, and to read each part of the answer.
 const slowClientTimeout = liveness.CallTimeout

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"mezzo/agent/core"
+	"mezzo/agent/inbox"
 	"mezzo/agent/launch"
 	"mezzo/agent/qos/disk"
 	"mezzo/agent/sandbox"
@@ -63,14 +64,14 @@ func (s *containers) ensureNamed(p *launch.Plan, name string) error {
 
 // watchVolumes reports to the core when a running container first writes to an anonymous volume. It is called from a worker.
 func (s *containers) watchVolumes(id ids.ContainerID) {
-	s.anonymous.Watch(s.ctx, id, func(all []labels.Volume) {
-		s.postResult(func() { s.step(core.VolumesChecked{Container: id, Volumes: all}) })
+	s.anonymous.Watch(s.Context(), id, func(all []labels.Volume) {
+		s.PostResult(func() { s.step(core.VolumesChecked{Container: id, Volumes: all}) })
 	})
 }
 
 // isGone implements anonymous.Config.Gone. It is called from a worker.
 func (s *containers) isGone(ctx context.Context, id ids.ContainerID) bool {
-	if tracked, err := ask(ctx, s.inbox, func() bool { return s.all[id] != nil }); tracked || err != nil {
+	if tracked, err := inbox.Ask(ctx, s.Inbox, func() bool { return s.all[id] != nil }); tracked || err != nil {
 		return false
 	}
 	_, err := s.daemon.User(ctx, id)

@@ -6,12 +6,14 @@ import (
 	"testing/synctest"
 
 	"mezzo/agent/core"
+	"mezzo/agent/httpapi"
+	"mezzo/agent/inbox"
 )
 
 // TestCallerLeavesDuringItsStep checks that the core learns of a caller that hangs up while the loop passes its call on.
 func TestCallerLeavesDuringItsStep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		i := &inbox{jobs: make(chan func(), inboxSize), done: make(chan struct{}), ctx: t.Context()}
+		i := inbox.New(httpapi.AccountOf)
 		c := &calls{waiting: map[core.CallID]chan<- core.Answer{}}
 		ctx, hangUp := context.WithCancel(t.Context())
 		var last core.Event
@@ -22,7 +24,7 @@ func TestCallerLeavesDuringItsStep(t *testing.T) {
 		}
 		go func() { _, _ = c.send(ctx, i, step, func(core.CallID) core.Event { return nil }) }()
 		synctest.Wait()
-		i.drain()
+		i.Drain()
 		if last != (core.HungUp{Call: 1}) || len(c.waiting) > 0 {
 			t.Errorf("the core's last event is %v, and %d calls still wait", last, len(c.waiting))
 		}

@@ -10,6 +10,7 @@ import (
 
 	"mezzo/agent/health"
 	"mezzo/agent/httpapi"
+	"mezzo/agent/inbox"
 	"mezzo/agent/qos/disk"
 	"mezzo/api/condition"
 	"mezzo/api/link"
@@ -35,7 +36,7 @@ type Images interface {
 // conditions is the part of the loop that finds out whether the agent is sick, reports that to the
 // master, and frees disk space.
 type conditions struct {
-	*inbox
+	*inbox.Inbox
 	log     *slog.Logger
 	master  *uplink
 	saveErr func() error // returns why the latest commit failed, or nil
@@ -64,10 +65,10 @@ func (c *conditions) watch(v *health.Reader) {
 		return r
 	}
 	c.observe(read())
-	c.workers.Go(func() {
-		for pause.For(c.ctx, readingInterval) == nil {
+	c.Go(func() {
+		for pause.For(c.Context(), readingInterval) == nil {
 			r := read()
-			c.postResult(func() { c.observe(r) })
+			c.PostResult(func() { c.observe(r) })
 		}
 	})
 }

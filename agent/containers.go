@@ -13,6 +13,7 @@ import (
 	"mezzo/agent/core"
 	"mezzo/agent/core/task"
 	"mezzo/agent/fetch"
+	"mezzo/agent/inbox"
 	"mezzo/agent/masterlink/lease"
 	"mezzo/agent/sandbox"
 	"mezzo/agent/volume/anonymous"
@@ -47,7 +48,7 @@ const (
 // Every call to the containerizer (daemon) runs in a worker, which posts the outcome to the inbox.
 // Only the loop's goroutine may access s.all or call step and onExit.
 type containers struct {
-	*inbox
+	*inbox.Inbox
 	daemon  Containers   // the containerizer
 	log     *slog.Logger // the agent's logger
 	workDir string       // contains the sandboxes and volumes
@@ -90,15 +91,15 @@ type container struct {
 
 // launch starts a container in a worker, and reports Launched or LaunchFailed to the core.
 func (s *containers) launch(e core.Launch) {
-	ctx, abort := context.WithCancel(s.ctx)
+	ctx, abort := context.WithCancel(s.Context())
 	c := &container{Owner: e.Owner, abort: abort}
 	s.all[e.Container] = c
 	if err := cmp.Or(s.refusal(), s.leases.begin(&e)); err != nil {
 		abort()
-		s.workers.Go(func() { s.postResult(func() { s.launchFailed(e.Container, err) }) })
+		s.Go(func() { s.PostResult(func() { s.launchFailed(e.Container, err) }) })
 		return
 	}
-	s.workers.Go(func() {
+	s.Go(func() {
 		defer abort()
 		launched, err := s.start(ctx, e)
 		// Clean up a nested container before reporting the failure, because the API caller may then
@@ -107,7 +108,7 @@ func (s *containers) launch(e core.Launch) {
 			s.cleanUpFailedLaunch(e.Container)
 		}
 		volumes := s.anonymous.Volumes(e.Container)
-		s.postResult(func() {
+		s.PostResult(func() {
 			if err != nil {
 				s.launchFailed(e.Container, err)
 				return
@@ -121,8 +122,8 @@ func (s *containers) launch(e core.Launch) {
 		})
 		if err != nil && !e.Owner.Nested {
 			s.cleanUpFailedLaunch(e.Container)
-			if e.Plan.AnonymousPrefix != "" && s.isGone(s.ctx, e.Container) { // Otherwise the Keeper does that later.
-				s.anonymous.Finish(s.ctx, e.Container)
+			if e.Plan.AnonymousPrefix != "" && s.isGone(s.Context(), e.Container) { // Otherwise the Keeper does that later.
+				s.anonymous.Finish(s.Context(), e.Container)
 			}
 		}
 	})
@@ -225,7 +226,7 @@ const orphanProgress = "Waiting until a task of a removed framework has stopped 
 func (s *containers) awaitGone(ctx context.Context, e core.Launch) error {
 	for _, id := range e.After {
 		for {
-			exists, err := ask(ctx, s.inbox, func() bool { return s.all[id] != nil })
+			exists, err := inbox.Ask(ctx, s.Inbox, func() bool { return s.all[id] != nil })
 			if err != nil {
 				return err
 			}
@@ -297,7 +298,7 @@ func (s *containers) launchWithRetry(ctx context.Context, spec containerizer.Spe
 // reportProgress passes a progress message about a launch to the core. The message is dropped if the
 // inbox is full.
 func (s *containers) reportProgress(id ids.ContainerID, what string) {
-	s.tryPost(func() { s.step(core.Progressed{Container: id, What: what}) })
+	s.TryPost(func() { s.step(core.Progressed{Container: id, What: what}) })
 }
 
 // adopt starts to track a container that the previous agent process launched.
@@ -317,17 +318,17 @@ func (s *containers) adopt(e core.Adopt) {
 
 // watchExit starts a worker that waits for a container to exit and then reports Exited to the core.
 func (s *containers) watchExit(id ids.ContainerID) {
-	s.workers.Go(func() { s.watchVolumes(id) })
-	s.workers.Go(func() {
+	s.Go(func() { s.watchVolumes(id) })
+	s.Go(func() {
 		t, err := s.waitWithRetry(id)
 		if err != nil {
 			return // the agent is shutting down
 		}
-		volumes := s.anonymous.Finish(s.ctx, id)
-		if volumes == nil && s.ctx.Err() != nil {
+		volumes := s.anonymous.Finish(s.Context(), id)
+		if volumes == nil && s.Context().Err() != nil {
 			return // the next process looks at them
 		}
-		s.postResult(func() {
+		s.PostResult(func() {
 			if c := s.all[id]; c != nil {
 				c.running = false
 				if !c.Nested { // the usage of nested and standalone containers is not reported
@@ -346,17 +347,17 @@ func (s *containers) watchExit(id ids.ContainerID) {
 // It returns an error only if the agent is shutting down.
 func (s *containers) waitWithRetry(id ids.ContainerID) (containerizer.Termination, error) {
 	for {
-		t, err := s.daemon.Wait(s.ctx, id)
+		t, err := s.daemon.Wait(s.Context(), id)
 		switch {
 		case err == nil:
 			return t, nil
-		case s.ctx.Err() != nil:
-			return t, s.ctx.Err()
+		case s.Context().Err() != nil:
+			return t, s.Context().Err()
 		case errors.Is(err, errs.NotFound):
 			return containerizer.Termination{Unknown: true}, nil
 		}
 		s.log.Warn("can't wait for a container; retrying", "container_id", id, "err", err)
-		if err := pause.For(s.ctx, retryPause); err != nil {
+		if err := pause.For(s.Context(), retryPause); err != nil {
 			return t, err
 		}
 	}

@@ -13,6 +13,8 @@ import (
 	"github.com/containerd/errdefs"
 
 	"mezzo/agent/core"
+	"mezzo/agent/httpapi"
+	"mezzo/agent/inbox"
 	"mezzo/agent/launch"
 	"mezzo/agent/qos/disk"
 	"mezzo/api/ids"
@@ -79,7 +81,7 @@ func TestStalledLaunchesAreBounded(t *testing.T) {
 func TestRestartDuringLongPull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		restarted := false
-		s := &containers{inbox: &inbox{}, log: slog.New(slog.DiscardHandler)}
+		s := &containers{Inbox: inbox.New(httpapi.AccountOf), log: slog.New(slog.DiscardHandler)}
 		s.daemon = launcher{launch: func(ctx context.Context, _ containerizer.Spec) error {
 			if restarted {
 				return nil

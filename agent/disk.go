@@ -13,6 +13,7 @@ import (
 
 	"mezzo/agent/core"
 	"mezzo/agent/core/task"
+	"mezzo/agent/inbox"
 	"mezzo/agent/launch"
 	"mezzo/agent/qos/disk"
 	"mezzo/agent/qos/disk/space"
@@ -32,7 +33,7 @@ const diskRefreshDelay = 100 * time.Millisecond
 // diskWatch is the part of the loop that connects the core with the manager of the disk. It gives the manager the running
 // containers, and passes the manager's verdicts to the core.
 type diskWatch struct {
-	*inbox
+	*inbox.Inbox
 	manager *disk.Manager
 	blobs   *blobstore.Store // the snapshots of other agents, which the manager counts
 	workDir string
@@ -46,7 +47,7 @@ type diskWatch struct {
 }
 
 func newDiskWatch(l *loop, d Deps, log *slog.Logger) *diskWatch {
-	w := &diskWatch{inbox: l.inbox, workDir: l.cfg.WorkDir, step: l.step, adopted: make(map[ids.ContainerID]bool)}
+	w := &diskWatch{Inbox: l.Inbox, workDir: l.cfg.WorkDir, step: l.step, adopted: make(map[ids.ContainerID]bool)}
 	blobs := blobstore.Config{Dir: workdir.Repositories(l.cfg.WorkDir), Headroom: l.cfg.GCDiskHeadroom}
 	if l.cfg.Guard.Login.Write {
 		blobs.Held = func(principal string) space.Use { return w.manager.Status().Held(principal) }
@@ -79,7 +80,7 @@ func (w *diskWatch) queue(ev core.Event) {
 	defer w.mu.Unlock()
 	w.verdicts = append(w.verdicts, ev)
 	if len(w.verdicts) == 1 {
-		w.workers.Go(func() { w.postResult(w.deliver) })
+		w.Go(func() { w.PostResult(w.deliver) })
 	}
 }
 

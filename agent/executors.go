@@ -9,6 +9,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/agent/core"
 	"mezzo/agent/httpapi"
+	"mezzo/agent/inbox"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
@@ -22,12 +23,12 @@ const executorQueue = 1024
 // their calls to the core. HTTP handlers call the exported methods from any goroutine, and those
 // hand the work to the loop.
 type executors struct {
-	*inbox  // the loop's job queue
-	log     *slog.Logger
-	core    *core.Core
-	step    func(core.Event)                         // applies an event to the core; call it only on the loop
-	streams map[ids.ContainerID]chan *executor.Event // one per subscribed executor; closed by hangUp
-	unread  *unread
+	*inbox.Inbox // the loop's job queue
+	log          *slog.Logger
+	core         *core.Core
+	step         func(core.Event)                         // applies an event to the core; call it only on the loop
+	streams      map[ids.ContainerID]chan *executor.Event // one per subscribed executor; closed by hangUp
+	unread       *unread
 }
 
 // find returns the container of the executor that makes a call.
@@ -57,7 +58,7 @@ func (x *executors) Process(ctx context.Context, c *executor.Call) (uint32, erro
 		pid uint32
 		err error
 	}
-	found, loopErr := ask(ctx, x.inbox, func() result {
+	found, loopErr := inbox.Ask(ctx, x.Inbox, func() result {
 		id, _, err := x.find(ctx, c)
 		for _, f := range x.core.ViewOf(id).Frameworks {
 			for _, e := range f.Executors {
@@ -76,7 +77,7 @@ func (x *executors) Subscribe(ctx context.Context, c *executor.Call) (<-chan *ex
 	stream := make(chan *executor.Event, executorQueue)
 	// ask runs the function as a job on the loop, and err is its result. loopErr means that ctx was
 	// canceled or the loop has stopped.
-	err, loopErr := ask(ctx, x.inbox, func() error {
+	err, loopErr := inbox.Ask(ctx, x.Inbox, func() error {
 		id, _, err := x.find(ctx, c)
 		if err != nil {
 			return err
@@ -116,7 +117,7 @@ func (x *executors) hangUp(id ids.ContainerID) {
 }
 
 // Unsubscribe ends a stream whose connection has ended.
-func (x *executors) Unsubscribe(s <-chan *executor.Event) { x.postResult(func() { x.discard(s) }) }
+func (x *executors) Unsubscribe(s <-chan *executor.Event) { x.PostResult(func() { x.discard(s) }) }
 
 // discard ends a stream if it is still open, and drops its unread events.
 func (x *executors) discard(s <-chan *executor.Event) {
@@ -154,7 +155,7 @@ func (x *executors) Message(ctx context.Context, c *executor.Call) error {
 // withSubscribed runs do on the loop's goroutine with the container ID of the calling executor. It
 // returns an error instead if the executor is unknown or not subscribed.
 func (x *executors) withSubscribed(ctx context.Context, c *executor.Call, do func(ids.ContainerID) error) error {
-	err, loopErr := ask(ctx, x.inbox, func() error {
+	err, loopErr := inbox.Ask(ctx, x.Inbox, func() error {
 		id, subscribed, err := x.find(ctx, c)
 		if err == nil && !subscribed {
 			err = httpapi.ErrNotSubscribed

@@ -11,6 +11,8 @@ import (
 
 	"mezzo/agent/core"
 	"mezzo/agent/fetch"
+	"mezzo/agent/httpapi"
+	"mezzo/agent/inbox"
 	"mezzo/api/ids"
 	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
@@ -30,10 +32,10 @@ func TestCanceledSubscribe(t *testing.T) {
 			NewID: func() [16]byte { n++; return [16]byte{n} },
 		})
 		x := &executors{
-			inbox: newInbox(), core: c, step: func(ev core.Event) { c.Step(time.Now(), ev) },
+			Inbox: inbox.New(httpapi.AccountOf), core: c, step: func(ev core.Event) { c.Step(time.Now(), ev) },
 			streams: map[ids.ContainerID]chan *executor.Event{}, unread: newUnread(),
 		}
-		defer x.close()
+		defer x.Close()
 
 		// Register the agent, and launch a task whose command is moved to the custom executor "e".
 		m := runMessage("t", "sleep")
@@ -55,7 +57,7 @@ func TestCanceledSubscribe(t *testing.T) {
 		if _, err := x.Subscribe(ctx, call); !errors.Is(err, context.DeadlineExceeded) {
 			t.Fatalf("Subscribe = %v, want a timeout", err)
 		}
-		x.drain()
+		x.Drain()
 		if len(x.streams) > 0 {
 			t.Error("the executor has a stream that nothing reads")
 		}

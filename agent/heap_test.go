@@ -253,14 +253,12 @@ func TestHeapOfStreams(t *testing.T) {
 			})
 			resume := make(chan struct{})
 			defer close(resume)
-			h.loop.postResult(func() { <-resume })
+			h.loop.PostResult(func() { <-resume })
 			for i := range 4 {
 				calls := intaketest.NewFlood(h.t, h.server)
 				calls.Send("/api/v1/executor", h.token, subscription("web", "e", runningStatuses(1, 12*bounds.MiB)), 0)
 				testenv.Until(h.t, "the call's job", func() bool {
-					h.loop.turns.mu.Lock()
-					defer h.loop.turns.mu.Unlock()
-					return h.loop.turns.queue.Len() > i
+					return h.loop.WaitingTurns() > i
 				})
 				calls.HangUp()
 			}

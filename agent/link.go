@@ -17,6 +17,7 @@ import (
 
 	"mezzo/access/authority"
 	"mezzo/access/channel"
+	"mezzo/agent/inbox"
 	"mezzo/agent/masterlink"
 	"mezzo/api/features"
 	"mezzo/api/link"
@@ -103,7 +104,7 @@ func (l *linker) run(ctx context.Context) error {
 		addr = nextAddr
 		end := l.attach(ctx, addr)
 		switch {
-		case ctx.Err() != nil, errors.Is(end.fatal, errStopped): // the agent is shutting down
+		case ctx.Err() != nil, errors.Is(end.fatal, inbox.ErrStopped): // the agent is shutting down
 			return nil
 		case end.fatal != nil:
 			return end.fatal

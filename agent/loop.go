@@ -10,6 +10,7 @@ import (
 
 	"mezzo/agent/core"
 	"mezzo/agent/core/task"
+	"mezzo/agent/inbox"
 	"mezzo/agent/volume/operation"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
@@ -23,7 +24,7 @@ const exitTimeout = time.Minute
 // changes through the journal, and only then performs the core's other effects. Each kind of effect
 // is delegated to one of the parts below, whose state may only be changed on the loop's goroutine.
 type loop struct {
-	*inbox // jobs that other goroutines post for the loop to run
+	*inbox.Inbox // jobs that other goroutines post for the loop to run
 
 	cfg     Config       // the agent's configuration
 	log     *slog.Logger // the agent's log
@@ -56,7 +57,7 @@ type loop struct {
 // run handles events until ctx is done or the core tells the agent to exit. With DestroyOnExit, a
 // done ctx first kills all tasks, and run returns once they have exited.
 func (l *loop) run(ctx context.Context) error {
-	defer l.inbox.close()
+	defer l.Inbox.Close()
 	wake := time.NewTimer(0)
 	defer wake.Stop()
 	sample := time.NewTicker(l.cfg.UsageInterval)
@@ -68,7 +69,7 @@ func (l *loop) run(ctx context.Context) error {
 	l.resume() // queue the effects of the recovery
 	// Flush before every wait. It is flush that sets l.exit, when it performs a core.Exit.
 	for l.flush(); l.exit == nil; l.flush() {
-		jobs, turns := l.jobs, l.turns.ready
+		jobs, turns := l.Jobs(), l.Turns()
 		if l.journal.full() {
 			jobs, turns = nil, nil // too many effects wait for a failing disk; take no jobs until a commit succeeds
 		}
@@ -78,12 +79,12 @@ func (l *loop) run(ctx context.Context) error {
 		case job := <-jobs:
 			l.pulse.Beat()
 			job()
-			l.drain() // run more queued jobs, so that they share one commit
+			l.Drain() // run more queued jobs, so that they share one commit
 		case <-turns:
 			l.pulse.Beat()
-			l.drain() // a caller must see all that was posted before its request
-			l.turns.run()
-		case <-l.pings:
+			l.Drain() // a caller must see all that was posted before its request
+			l.RunTurns()
+		case <-l.Pings():
 		case <-l.journal.retry(): // flush retries the commit
 		case <-wake.C:
 			l.step(core.Tick{})
@@ -237,6 +238,6 @@ func (l *loop) dispatch(e core.Effect) {
 	case core.Exit:
 		l.exit = &e
 	case core.Trace:
-		e.Log(l.ctx, l.log)
+		e.Log(l.Context(), l.log)
 	}
 }

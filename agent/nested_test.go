@@ -21,6 +21,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/agent/core/nested"
+	"mezzo/agent/inbox"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
@@ -316,7 +317,7 @@ func TestNestedEndsWithItsParent(t *testing.T) {
 	launching := make(chan int, 1)
 	go func() { launching <- a.launchContainer("pull", task, "pulling") }()
 	testenv.Until(t, "the WAIT and the third launch are pending", func() bool {
-		pending, _ := ask(t.Context(), a.loop.inbox, func() bool { return len(a.loop.calls.waiting) == 2 })
+		pending, _ := inbox.Ask(t.Context(), a.loop.Inbox, func() bool { return len(a.loop.calls.waiting) == 2 })
 		return pending
 	})
 

@@ -16,7 +16,7 @@ func TestPing(t *testing.T) {
 	t.Parallel()
 	a := startAgent(t, "127.0.0.1:1", nil)
 	stuck, release := make(chan struct{}), make(chan struct{})
-	if err := a.loop.post(t.Context(), func() { close(stuck); <-release }); err != nil {
+	if err := a.loop.Post(t.Context(), func() { close(stuck); <-release }); err != nil {
 		t.Fatal(err)
 	}
 	<-stuck

@@ -10,6 +10,7 @@ import (
 
 	"mezzo/agent/core"
 	"mezzo/agent/core/task"
+	"mezzo/agent/inbox"
 	"mezzo/agent/qos/eviction"
 	"mezzo/agent/volume/operation"
 	"mezzo/api/ids"
@@ -49,7 +50,7 @@ const reclaimTimeout = 2 * time.Second
 // poolGuard is the part of the loop that protects reservations of memory from borrowers. It gets the samples of the
 // usageMeter, and package eviction makes the decisions. A nil poolGuard does nothing.
 type poolGuard struct {
-	*inbox
+	*inbox.Inbox
 	log        *slog.Logger
 	pool       Pool
 	policy     *eviction.Policy
@@ -96,7 +97,7 @@ func newPoolGuard(ctx context.Context, l *loop, d Deps, offered []*v1.Resource) 
 		l.log.Warn("can't protect the memory of tasks and daemons from other programs", "err", err)
 	}
 	return &poolGuard{
-		inbox: l.inbox, log: l.log, pool: d.Pool, policy: eviction.NewPolicy(caps), containers: l.containers, steps: l.steps, step: l.step,
+		Inbox: l.Inbox, log: l.log, pool: d.Pool, policy: eviction.NewPolicy(caps), containers: l.containers, steps: l.steps, step: l.step,
 	}, nil
 }
 
@@ -105,8 +106,8 @@ func (g *poolGuard) watch(sample func()) {
 	if g == nil {
 		return
 	}
-	g.workers.Go(func() {
-		if err := node.WatchMemoryStalls(g.ctx, func() { g.tryPost(sample) }); err != nil {
+	g.Go(func() {
+		if err := node.WatchMemoryStalls(g.Context(), func() { g.TryPost(sample) }); err != nil {
 			g.log.Warn("the kernel doesn't report stalls, so the agent evicts only when memory is nearly gone; boot with psi=1", "err", err)
 		}
 	})
@@ -241,13 +242,13 @@ func (g *poolGuard) reclaim(decisions []eviction.Decision) {
 		return
 	}
 	g.reclaiming = true
-	g.workers.Go(func() {
-		ctx, cancel := context.WithTimeout(g.ctx, reclaimTimeout)
+	g.Go(func() {
+		ctx, cancel := context.WithTimeout(g.Context(), reclaimTimeout)
 		defer cancel()
 		for _, d := range decisions {
 			err := g.pool.Reclaim(ctx, ids.ContainerID(d.ID), d.ReclaimBytes)
 			g.log.Debug("reclaimed page cache", "container_id", d.ID, "bytes", d.ReclaimBytes, "err", err)
 		}
-		g.postResult(func() { g.reclaiming = false })
+		g.PostResult(func() { g.reclaiming = false })
 	})
 }

@@ -11,6 +11,7 @@ import (
 
 	"mezzo/agent/core"
 	"mezzo/agent/health"
+	"mezzo/agent/inbox"
 	"mezzo/agent/launch"
 	"mezzo/agent/probe"
 	"mezzo/agent/traffic/listeners"
@@ -38,7 +39,7 @@ const (
 // checks is the part of the loop that runs tasks' health checks and other checks. The core decides
 // when an attempt is due and what its outcome means.
 type checks struct {
-	*inbox
+	*inbox.Inbox
 	containerd health.Containerd // may be nil
 	log        *slog.Logger
 	daemon     Containers       // runs the commands of checks inside containers
@@ -52,12 +53,12 @@ type checks struct {
 
 // attempt runs a check once, in a worker goroutine, and has the loop pass the outcome to the core.
 func (c *checks) attempt(e core.Probe) {
-	c.workers.Go(func() {
+	c.Go(func() {
 		o := c.probe(e)
 		for runsCommand(e) && c.awaitContainerd() {
 			o = c.probe(e)
 		}
-		c.postResult(func() {
+		c.PostResult(func() {
 			c.step(core.Probed{Container: e.Container, Kind: e.Kind, Number: e.Attempt.Number, Outcome: o})
 		})
 	})
@@ -65,7 +66,7 @@ func (c *checks) attempt(e core.Probe) {
 
 // checkPorts reads the sockets of a container in a worker goroutine, and has the loop pass the result to the core.
 func (c *checks) checkPorts(e core.CheckPorts) {
-	c.workers.Go(func() {
+	c.Go(func() {
 		result := core.PortsChecked{Container: e.Container, Unknown: true}
 		if ns := c.daemon.Network(e.Container); ns != nil {
 			sockets, err := listeners.Read(ns.Path(), slices.ContainsFunc(e.Ports, func(p request.Port) bool { return p.UDP }))
@@ -74,7 +75,7 @@ func (c *checks) checkPorts(e core.CheckPorts) {
 				c.log.Debug("can't read the sockets of a container", "container_id", e.Container, "err", err)
 			}
 		}
-		c.postResult(func() { c.step(result) })
+		c.PostResult(func() { c.step(result) })
 	})
 }
 
@@ -88,7 +89,7 @@ func runsCommand(e core.Probe) bool {
 // awaitContainerd waits while containerd does not answer, and reports whether it had to. The caller
 // then repeats its check, so that a healthy task is not killed for containerd's fault.
 func (c *checks) awaitContainerd() (waited bool) {
-	for c.containerd != nil && c.containerd.Silence() > 0 && pause.For(c.ctx, retryPause) == nil {
+	for c.containerd != nil && c.containerd.Silence() > 0 && pause.For(c.Context(), retryPause) == nil {
 		waited = true
 	}
 	return waited
@@ -97,7 +98,7 @@ func (c *checks) awaitContainerd() (waited bool) {
 // probe waits for a free slot and runs the check. The wait does not count against the timeout. A frozen container
 // is not checked, and a failure does not count if the container was frozen meanwhile.
 func (c *checks) probe(e core.Probe) probe.Outcome {
-	release, err := c.slots.Enter(c.ctx, e.Principal)
+	release, err := c.slots.Enter(c.Context(), e.Principal)
 	if err != nil {
 		return probe.Outcome{Skipped: true}
 	}
@@ -107,7 +108,7 @@ func (c *checks) probe(e core.Probe) probe.Outcome {
 		return probe.Outcome{Skipped: true}
 	}
 	o := c.runOnce(e)
-	if o.Skipped && c.ctx.Err() == nil {
+	if o.Skipped && c.Context().Err() == nil {
 		c.log.Warn("can't start a check; that does not count against the task", "container_id", e.Container, "err", o.Why)
 	}
 	o.Skipped = o.Skipped || !o.OK && c.stoppedSince(e.Container, began)
@@ -119,7 +120,7 @@ func (c *checks) runOnce(e core.Probe) probe.Outcome {
 	if timeout <= 0 || timeout > maxProbeTimeout {
 		timeout = maxProbeTimeout
 	}
-	ctx := c.ctx
+	ctx := c.Context()
 	if !runsCommand(e) { // the time of a command counts from its start
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, timeout)

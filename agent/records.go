@@ -10,6 +10,7 @@ import (
 	"mezzo/agent/core"
 	"mezzo/agent/core/task"
 	"mezzo/agent/history"
+	"mezzo/agent/inbox"
 	"mezzo/agent/launch"
 	"mezzo/api/errs"
 	pb "mezzo/api/history"
@@ -24,7 +25,7 @@ import (
 // record with the task's statuses, final usage and last output to the archive, where the record
 // outlives the task's checkpoint. It also answers the master's history queries.
 type recorder struct {
-	*inbox
+	*inbox.Inbox
 	log      *slog.Logger
 	workDir  string
 	hostname string
@@ -69,19 +70,19 @@ func (r *recorder) record(e core.Ended) {
 	delete(r.finalUsage, id)
 	written := make(chan struct{})
 	r.writing[id] = written
-	r.workers.Go(func() {
+	r.Go(func() {
 		ended.Stdout = lastOutput(sandbox, "stdout")
 		ended.Stderr = lastOutput(sandbox, "stderr")
 		err := r.archive.Add(history.Record(ended))
 		// The archive keeps a record that it failed to write, so a retry only needs to flush.
-		for try := 1; err != nil && try < recordTries && pause.For(r.ctx, retryPause) == nil; try++ {
+		for try := 1; err != nil && try < recordTries && pause.For(r.Context(), retryPause) == nil; try++ {
 			err = r.archive.Flush()
 		}
 		if err != nil {
 			r.log.Error("can't save the record of an ended task", "task_id", e.Task.Info.GetTaskId().GetValue(), "err", err)
 		}
 		close(written)
-		r.postResult(func() { delete(r.writing, id) })
+		r.PostResult(func() { delete(r.writing, id) })
 	})
 }
 
@@ -184,13 +185,13 @@ func (r *recorder) answer(q *link.HistoryQuery) {
 		return
 	}
 	r.queries++
-	r.workers.Go(func() {
+	r.Go(func() {
 		var err error
 		if answer.Records, answer.More, err = r.archive.Find(q.GetQuery()); err != nil {
 			r.log.Error("can't read the history of ended tasks", "err", err)
 			answer.Error = errs.Text(err)
 		}
-		r.postResult(func() {
+		r.PostResult(func() {
 			r.queries--
 			send()
 		})

@@ -20,6 +20,7 @@ import (
 
 	"mezzo/agent/checkpoint"
 	"mezzo/agent/core"
+	"mezzo/agent/inbox"
 	"mezzo/agent/masterlink/lease"
 	records "mezzo/api/checkpoint"
 	"mezzo/api/errs"
@@ -334,7 +335,7 @@ func (d *fullDisk) Commit(c []checkpoint.Change) error {
 // onLoop runs f on the loop's goroutine and waits for it.
 func (r *testAgent) onLoop(f func()) {
 	r.t.Helper()
-	if _, err := ask(r.t.Context(), r.loop.inbox, func() bool { f(); return true }); err != nil {
+	if _, err := inbox.Ask(r.t.Context(), r.loop.Inbox, func() bool { f(); return true }); err != nil {
 		r.t.Fatal(err)
 	}
 }

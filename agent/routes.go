@@ -16,6 +16,7 @@ import (
 
 	"mezzo/agent/core"
 	"mezzo/agent/core/task"
+	"mezzo/agent/inbox"
 	"mezzo/agent/traffic"
 	"mezzo/api/ids"
 	"mezzo/api/link"
@@ -59,7 +60,7 @@ const (
 // master, passes the master's updates on to the Network, and delays the signals of tasks that get traffic. Until the
 // master has given the agent a subnet, it reports only problems and closed ports.
 type router struct {
-	*inbox
+	*inbox.Inbox
 	log       *slog.Logger                     // the agent's log
 	core      *core.Core                       // knows the endpoints
 	master    *uplink                          // messages to the master
@@ -96,7 +97,7 @@ type waiter struct {
 
 func newRouter(l *loop, d Deps) *router {
 	r := &router{
-		inbox: l.inbox, log: l.log, core: l.core, master: l.master, network: d.Network, view: view.New(),
+		Inbox: l.Inbox, log: l.log, core: l.core, master: l.master, network: d.Network, view: view.New(),
 		path: filepath.Join(l.cfg.WorkDir, "meta", "routes"),
 		addressOf: func(id ids.ContainerID) netip.Addr {
 			if ns := d.Containers.Network(id); ns != nil && ns.Cluster != nil {
@@ -108,7 +109,7 @@ func newRouter(l *loop, d Deps) *router {
 	if r.network != nil {
 		r.network.WatchProblems(func() {
 			r.problemsChanged.Store(true)
-			r.tryPost(func() {}) // a full inbox wakes the loop anyway
+			r.TryPost(func() {}) // a full inbox wakes the loop anyway
 		})
 	}
 	return r
@@ -218,7 +219,7 @@ func (r *router) resetTimer() {
 	}
 	switch {
 	case ok && r.timer == nil:
-		r.timer = time.AfterFunc(time.Until(at), func() { r.tryPost(func() {}) }) // a full inbox wakes the loop anyway
+		r.timer = time.AfterFunc(time.Until(at), func() { r.TryPost(func() {}) }) // a full inbox wakes the loop anyway
 	case ok:
 		r.timer.Reset(time.Until(at))
 	case r.timer != nil:
@@ -249,13 +250,13 @@ func (r *router) startWorker(now time.Time) {
 	}
 	u.busy, u.changed = true, false
 	u.received = 0
-	r.workers.Go(func() {
+	r.Go(func() {
 		if switched {
 			r.dropSaved()
 		}
 		r.save(saved)
 		err := r.apply(change)
-		r.postResult(func() {
+		r.PostResult(func() {
 			u.busy = false
 			r.applied(time.Now(), err)
 			if received != 0 && stream == r.master.stream { // also after an error: other agents must not wait for this one
@@ -407,7 +408,7 @@ func (r *router) wakeLaunches() {
 // Errors: errs.Conflict if this machine can't forward a published port.
 func (r *router) announce(ctx context.Context, ports []request.Port) error {
 	confirmed := make(chan struct{})
-	_, err := ask(ctx, r.inbox, func() bool {
+	_, err := inbox.Ask(ctx, r.Inbox, func() bool {
 		r.syncEndpoints(time.Now())
 		r.waiters = append(r.waiters, waiter{r.tracker.Number(), confirmed})
 		r.wakeLaunches()

@@ -11,6 +11,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/agent/httpapi"
+	"mezzo/agent/inbox"
 	"mezzo/api/routes"
 	"mezzo/network/view"
 )
@@ -18,7 +20,7 @@ import (
 // TestSwitchReplacesTheSavedView checks that no view with clear text is left for the next process, although the next save is
 // not due yet.
 func TestSwitchReplacesTheSavedView(t *testing.T) {
-	r := &router{inbox: newInbox(), log: slog.New(slog.DiscardHandler), master: &uplink{}, view: view.New()}
+	r := &router{Inbox: inbox.New(httpapi.AccountOf), log: slog.New(slog.DiscardHandler), master: &uplink{}, view: view.New()}
 	r.path = filepath.Join(t.TempDir(), "routes")
 	addresses := routes.NewPrefix(netip.MustParsePrefix("10.64.0.0/10"))
 	for _, e := range []routes.Encryption{routes.Encryption_UNAVAILABLE, routes.Encryption_ON} {
@@ -27,7 +29,7 @@ func TestSwitchReplacesTheSavedView(t *testing.T) {
 		}
 		r.updates.busy, r.updates.changed, r.updates.unsaved = false, true, true
 		r.startWorker(time.Now())
-		r.workers.Wait()
+		<-r.Jobs() // the result of the worker
 		r.updates.nextSave = time.Now().Add(time.Hour)
 	}
 	data, err := os.ReadFile(r.path)

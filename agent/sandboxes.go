@@ -10,6 +10,7 @@ import (
 	"mezzo/agent/core/task"
 	"mezzo/agent/history"
 	"mezzo/agent/httpapi"
+	"mezzo/agent/inbox"
 	"mezzo/agent/qos/disk"
 	"mezzo/agent/sandbox"
 	"mezzo/api/resources"
@@ -19,7 +20,7 @@ import (
 
 // collector is the part of the loop that garbage-collects old sandboxes.
 type collector struct {
-	*inbox // runs workers, and posts their results to the loop
+	*inbox.Inbox // runs workers, and posts their results to the loop
 
 	log      *slog.Logger     // the agent's log
 	workDir  string           // the agent's work_dir
@@ -49,7 +50,7 @@ func (g *collector) collect(v *core.View) {
 	// A sandbox that is created from now on is not in inUse, and must not seem old even if maxAge is 0.
 	// The second allows for the coarse clock of file systems.
 	listed := time.Now().Add(-time.Second)
-	g.workers.Go(func() {
+	g.Go(func() {
 		space, err := diskspace.Of(g.workDir)
 		if err != nil {
 			g.log.Warn("can't measure the free disk space", "err", err)
@@ -84,7 +85,7 @@ func (g *collector) collect(v *core.View) {
 		if c.Removed > 0 {
 			g.log.Info("sandboxes removed", "count", c.Removed, "max_age", maxAge, "disk_usage", fmt.Sprintf("%.0f%%", 100*usage))
 		}
-		g.postResult(func() {
+		g.PostResult(func() {
 			g.busy = false
 			g.stats.Removed += c.Removed
 			g.stats.Failed += c.Failed
@@ -132,9 +133,9 @@ func volumeHeadroom(cfg Config) float64 {
 // remove deletes a container's sandbox at an API caller's request, and reports the outcome to the
 // core.
 func (g *collector) remove(e core.RemoveSandbox) {
-	g.workers.Go(func() {
+	g.Go(func() {
 		err := sandbox.Remove(g.workDir, e.Dir)
-		g.postResult(func() { g.step(core.SandboxRemoved{Container: e.Container, Err: err}) })
+		g.PostResult(func() { g.step(core.SandboxRemoved{Container: e.Container, Err: err}) })
 	})
 }
 
@@ -147,7 +148,7 @@ func (g *collector) emptyTrash(v *core.View) {
 		return
 	}
 	trash := sandbox.ListTrash(g.workDir, total)
-	g.workers.Go(func() {
+	g.Go(func() {
 		for _, dir := range trash {
 			if err := tenantfs.RemoveAll(dir); err != nil {
 				g.log.Warn("can't delete all files of a removed volume", "err", err)

@@ -11,6 +11,7 @@ import (
 
 	"mezzo/agent/core"
 	"mezzo/agent/httpapi"
+	"mezzo/agent/inbox"
 	"mezzo/api/bounds"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
@@ -22,11 +23,11 @@ import (
 // TestLoopServesAccountsInTurn gives the loop 200 slow jobs of one account, and then a job of another.
 func TestLoopServesAccountsInTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		i := newInbox()
-		defer i.close()
+		i := inbox.New(httpapi.AccountOf)
+		defer i.Close()
 		slow, before := 0, -1
 		post := func(ctx context.Context, account string, job func()) {
-			if err := i.post(httpapi.WithAccount(ctx, account), job); err != nil {
+			if err := i.Post(httpapi.WithAccount(ctx, account), job); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -38,8 +39,8 @@ func TestLoopServesAccountsInTurn(t *testing.T) {
 		}
 		post(t.Context(), "modest", func() { before = slow })
 		for slow < 200 {
-			<-i.turns.ready
-			i.turns.run()
+			<-i.Turns()
+			i.RunTurns()
 		}
 		if before < 0 || before > 1 {
 			t.Errorf("the second account waited for %d jobs of the first, want at most 1", before)
@@ -93,12 +94,12 @@ func TestLaunchesAreShared(t *testing.T) {
 // TestChecksAreShared lets the checks of one principal hang after they have got their slots.
 func TestChecksAreShared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &checks{inbox: newInbox(), slots: lanes.New(maxConcurrentProbes)}
-		defer c.close()
+		c := &checks{Inbox: inbox.New(httpapi.AccountOf), slots: lanes.New(maxConcurrentProbes)}
+		defer c.Close()
 		var began atomic.Int64
 		c.stoppedSince = func(ids.ContainerID, time.Time) bool {
 			began.Add(1)
-			<-c.ctx.Done()
+			<-c.Context().Done()
 			return true
 		}
 		for _, principal := range append(slices.Repeat([]string{"greedy"}, 2*maxConcurrentProbes), "modest") {

@@ -5,18 +5,19 @@ import (
 
 	"mezzo/agent/core"
 	"mezzo/agent/httpapi"
+	"mezzo/agent/inbox"
 	"mezzo/api/ids"
 )
 
 // viewOf is like snapshot, but copies only the task or executor of one container.
 func (l *loop) viewOf(ctx context.Context, id ids.ContainerID) (*core.View, error) {
-	return ask(ctx, l.inbox, func() *core.View { return l.core.ViewOf(id) })
+	return inbox.Ask(ctx, l.Inbox, func() *core.View { return l.core.ViewOf(id) })
 }
 
 // snapshot returns an immutable copy of the agent's state for the HTTP API. Handlers call it from
 // their own goroutines, and the copy is taken on the loop's.
 func (l *loop) snapshot(ctx context.Context) (*httpapi.Snapshot, error) {
-	return ask(ctx, l.inbox, func() *httpapi.Snapshot {
+	return inbox.Ask(ctx, l.Inbox, func() *httpapi.Snapshot {
 		s := &httpapi.Snapshot{
 			View: l.core.View(), Usage: l.usage.newest(), Disk: *l.disk.manager.Status(), Sandboxes: l.sandboxes.stats,
 			Revocable: l.usage.oversub.sent.resources(), Throttled: l.usage.oversub.throttled(),

@@ -8,6 +8,7 @@ import (
 
 	"mezzo/agent/core"
 	"mezzo/agent/core/task"
+	"mezzo/agent/inbox"
 	"mezzo/agent/launch"
 	"mezzo/agent/volume/copies"
 	"mezzo/agent/volume/operation"
@@ -23,7 +24,7 @@ import (
 type stepHost struct{ l *loop }
 
 func (h stepHost) view(ctx context.Context) (*core.View, error) {
-	return ask(ctx, h.l.inbox, h.l.core.View)
+	return inbox.Ask(ctx, h.l.Inbox, h.l.core.View)
 }
 
 // Users implements operation.Host.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"mezzo/agent/core"
+	"mezzo/agent/inbox"
 	"mezzo/agent/masterlink/lease"
 	"mezzo/api/features"
 	"mezzo/api/ids"
@@ -52,10 +53,10 @@ func (u *uplink) announceRestart() {
 // hello returns the first message for a new connection, with which the agent registers or
 // reregisters.
 func (l *loop) hello(ctx context.Context) (*link.Hello, error) {
-	if err := l.post(ctx, l.followAddress); err != nil {
+	if err := l.Post(ctx, l.followAddress); err != nil {
 		return nil, err
 	}
-	h, err := ask(ctx, l.inbox, func() *link.Hello {
+	h, err := inbox.Ask(ctx, l.Inbox, func() *link.Hello {
 		h := l.conditions.addTo(l.core.Hello())
 		h.Routes = l.routes.resume()
 		return h
@@ -82,7 +83,7 @@ func (l *loop) attached(ctx context.Context, w *link.Welcome, stream *outbox) er
 	if err := l.home.registered(id, l.log); err != nil {
 		return err
 	}
-	return l.post(ctx, func() {
+	return l.Post(ctx, func() {
 		l.master.stream = stream
 		go l.containers.leases.renewOn(stream, l.isAlive) // ends with the stream
 		l.conditions.attached()
@@ -99,7 +100,7 @@ func (l *loop) received(ctx context.Context, m *link.FromMaster) error {
 		l.containers.leases.renewed(r)
 		return nil
 	}
-	return l.post(ctx, func() {
+	return l.Post(ctx, func() {
 		if q := m.GetHistoryQuery(); q != nil {
 			l.records.answer(q)
 			return
@@ -116,7 +117,7 @@ func (l *loop) received(ctx context.Context, m *link.FromMaster) error {
 }
 
 func (l *loop) detached(ctx context.Context) error {
-	return l.post(ctx, func() {
+	return l.Post(ctx, func() {
 		l.master.stream = nil
 		l.routes.detached()
 		l.step(core.Detached{})
@@ -128,7 +129,7 @@ const stuckAfter = 5 * time.Second
 
 func (l *loop) isAlive() bool {
 	select {
-	case l.pings <- struct{}{}:
+	case l.Pings() <- struct{}{}:
 		return true
 	default:
 		idle := l.lastIdle.Load()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mezzo/agent/core"
+	"mezzo/agent/inbox"
 	"mezzo/agent/qos/contention"
 	"mezzo/agent/qos/disk"
 	"mezzo/agent/qos/meter"
@@ -25,7 +26,7 @@ import (
 // and the machine, and reports it to the master. The same samples drive oversubscription (see
 // oversubscribe.go).
 type usageMeter struct {
-	*inbox
+	*inbox.Inbox
 	log          *slog.Logger                                 // the agent's log
 	interval     time.Duration                                // time between two samples
 	daemon       Containers                                   // takes the samples of containers
@@ -75,9 +76,9 @@ func (m *usageMeter) sample() {
 			running = append(running, c.Group)
 		}
 	}
-	m.workers.Go(func() {
+	m.Go(func() {
 		s := m.read(running)
-		m.postResult(func() {
+		m.PostResult(func() {
 			m.busy = false
 			m.handleSamples(s)
 		})
@@ -87,7 +88,7 @@ func (m *usageMeter) sample() {
 // read reads the kernel's counters. It leaves out containers that can't be sampled: they have
 // ended meanwhile, or are not isolated.
 func (m *usageMeter) read(running []ids.ContainerID) samples {
-	ctx, cancel := context.WithTimeout(m.ctx, sampleTimeout)
+	ctx, cancel := context.WithTimeout(m.Context(), sampleTimeout)
 	defer cancel()
 	s := samples{containers: make(map[ids.ContainerID]isolator.Usage, len(running))}
 	for _, id := range running {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mezzo/agent/core"
+	"mezzo/agent/inbox"
 	"mezzo/agent/sandbox"
 	"mezzo/agent/workdir"
 	"mezzo/api/checkpoint"
@@ -27,7 +28,7 @@ import (
 // Launches wait for step 3. Otherwise a task could read a destroyed volume's data, or a repeated wipe
 // could delete what the task wrote.
 type volumes struct {
-	*inbox
+	*inbox.Inbox
 	log     *slog.Logger
 	workDir string
 	enqueue func(effects []core.Effect) // adds effects to the journal
@@ -117,9 +118,9 @@ func (s *volumes) awaitOrphans() {
 		return
 	}
 	s.polling = true
-	s.workers.Go(func() {
-		if pause.For(s.ctx, retryPause/2) == nil {
-			s.postResult(func() {
+	s.Go(func() {
+		if pause.For(s.Context(), retryPause/2) == nil {
+			s.PostResult(func() {
 				s.polling = false
 				s.awaitOrphans()
 			})
@@ -233,9 +234,9 @@ func (s *volumes) advance(v *volume) {
 	case v.wipe && v.wholeDisk():
 		root := v.root
 		v.begin()
-		s.workers.Go(func() {
-			err := sandbox.WipeDisk(s.ctx, v.path, root)
-			s.postResult(func() {
+		s.Go(func() {
+			err := sandbox.WipeDisk(s.Context(), v.path, root)
+			s.PostResult(func() {
 				v.end()
 				v.wipe = err != nil
 				s.finish(v, err)
@@ -266,7 +267,7 @@ func (s *volumes) finish(v *volume, err error) {
 func (s *volumes) remove(v *volume) error {
 	deleteData, err := sandbox.RemoveVolume(v.path, v.create /* replace */, time.Now())
 	if err == nil {
-		s.workers.Go(func() {
+		s.Go(func() {
 			if err := deleteData(); err != nil {
 				s.log.Warn("can't remove all files of a persistent volume", "err", err)
 			}
@@ -299,7 +300,7 @@ func (s *volumes) make(v *volume) (err error) {
 // calls progress if that takes long. Call it from a worker, before the volume is mounted.
 func (s *volumes) await(ctx context.Context, path string, progress func(string)) error {
 	for first := true; ; first = false {
-		v, err := ask(ctx, s.inbox, func() volume {
+		v, err := inbox.Ask(ctx, s.Inbox, func() volume {
 			v := s.all[path]
 			if v == nil {
 				return volume{}
