@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/api/services"
+	"mezzo/api/services/spec"
 	"mezzo/cli/compose"
 )
 
@@ -23,7 +24,7 @@ func downCommand(d Deps) *cobra.Command {
 that of the Compose file.
 
 Volumes stay, and the next ` + "`mezzo up`" + ` finds their data. Only --volumes deletes them.
-As under Docker Compose, it keeps the data of a directory such as ./data.`,
+As under Docker Compose, it keeps external volumes, and the data of a directory such as ./data.`,
 		Example: `  mezzo down
   mezzo down shop/worker
   mezzo down shop --volumes      # also deletes its volumes`,
@@ -63,7 +64,7 @@ As under Docker Compose, it keeps the data of a directory such as ./data.`,
 		if err := down(ctx, d, op, *scope, wait, o.json()); err != nil && (!volumes || !errors.Is(err, errUnknown)) {
 			return err
 		}
-		return downVolumes(ctx, op, *scope, volumes)
+		return downVolumes(ctx, op, *scope, load, volumes)
 	})
 }
 
@@ -87,19 +88,37 @@ func down(ctx context.Context, d Deps, op *operator, scope services.Scope, wait 
 	return wait.finish(ctx, d, op, plan, asJSON)
 }
 
-// downVolumes deletes the volumes that a project has created if remove is set, except those that stand for directories.
+// ownsVolume reports whether it is certain that a volume is a project's own. file is the project's Compose file, or empty.
+// It may have changed since the last `mezzo up`, and it decides for a volume whose owner the masters have not recorded.
+func ownsVolume(project string, file *compose.Result, v services.Volume) bool {
+	if v.Project != project || v.External || slices.Contains(file.ExternalVolumes, v.Name) {
+		return false
+	}
+	_, anonymousReplica := spec.AnonymousOwner(v.Name)
+	return v.Owned || anonymousReplica > 0 || slices.ContainsFunc(file.Project.Volumes, func(declared spec.Volume) bool {
+		return declared.Name == v.Name || spec.SlotOf(declared.Name, v.Name) > 0
+	})
+}
+
+// downVolumes deletes the volumes that a project owns if remove is set, except those that stand for directories.
 // It names the volumes that stay, and that no service uses.
-func downVolumes(ctx context.Context, op *operator, scope services.Scope, remove bool) error {
+func downVolumes(ctx context.Context, op *operator, scope services.Scope, load compose.Options, remove bool) error {
 	scope.Service = ""
 	list, err := op.services().Volumes(ctx, scope)
 	if err != nil {
 		return err
 	}
+	file := &compose.Result{}
+	if remove { // The command needs no file.
+		if local, err := compose.Load(ctx, load); err == nil && local.Project.Name == scope.Project {
+			file = local
+		}
+	}
 	var kept []string
 	for _, v := range list.Volumes {
 		switch {
 		case len(v.UsedBy) > 0 && !remove:
-		case !remove || v.External || v.Project != scope.Project || len(v.UsedBy) > 0 || compose.IsDirectoryVolume(v.Project, v.Name):
+		case !remove, len(v.UsedBy) > 0, !ownsVolume(scope.Project, file, v), compose.IsDirectoryVolume(v.Project, v.Name):
 			kept = append(kept, v.Name)
 		default:
 			if removeErr := removeProjectVolume(ctx, op, v, false /* force */); removeErr != nil {

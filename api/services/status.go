@@ -201,8 +201,10 @@ type Volume struct {
 	Pinned    bool      `json:"pinned,omitempty"`
 	Transfer  *Transfer `json:"transfer,omitempty"`   // the active one, with at most 20 entries of each list of texts
 	OldCopies []OldCopy `json:"old_copies,omitempty"` // the oldest first
-	// External means that the project has not created the volume. `mezzo down --volumes` keeps it.
+	// External means that the project has declared the volume external. `mezzo down --volumes` keeps it.
 	External bool `json:"external,omitempty"`
+	// Owned means that the project has created the volume or declared it as its own. Release 0.1.0 did not record that.
+	Owned bool `json:"owned,omitempty"`
 
 	Protection Protection `json:"protection,omitzero"`
 }

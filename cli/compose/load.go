@@ -192,6 +192,12 @@ func (t *translator) load(ctx context.Context, o Options, files []types.ConfigFi
 			return err
 		}
 	}
+	for _, v := range t.project.Volumes {
+		if v.External {
+			t.result.ExternalVolumes = append(t.result.ExternalVolumes, v.Name)
+		}
+	}
+	slices.Sort(t.result.ExternalVolumes)
 	t.translate()
 	t.reportKeys(model)
 	if t.result.Count(Refused) > 0 {

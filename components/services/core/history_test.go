@@ -24,8 +24,10 @@ import (
 //
 //	agents HOST… [zone=Z] [cpus=4] [mem=8192]
 //	up [prune] [nodeps] [keep=SERVICE] [if=REVISION] [project=NAME] SERVICE KEY=VALUE… [, SERVICE KEY=VALUE…]   see parseService
+//	up external=VOLUME SERVICE…                      the file declares that volume external
 //	notes SERVICE…                                   like up, but prints only the notes of the plan
 //	scale SERVICE N | restart, retry, rebalance, rollback, run, stop, start, down [SERVICE] | remove_volume NAME [force]
+//	owners | forget_owners                           shows who owns each volume; makes their records those of 0.1.0
 //	pass DURATION | quietly DURATION                 quietly also forgets what has happened so far
 //	failover [OUTAGE [unheard]] [returned=HOST]      unheard: the new core decides once before a status arrives
 //	clock DURATION | blocked [REASON…] | quota NAME=LIMIT | trickle | teardown
@@ -220,6 +222,10 @@ func (w *world) play(line []string) {
 			args = slices.DeleteFunc(args, func(a string) bool { return a == "nodeps" })
 			sub.Only = []string{parseService(strings.Split(strings.Join(args, " "), ",")[0]).Name}
 		}
+		if name, ok := options["external"]; ok {
+			sub.Project.Volumes = []spec.Volume{{Name: name, External: true}}
+			args = slices.DeleteFunc(args, func(a string) bool { return a == "external="+name })
+		}
 		if revision, ok := options["if"]; ok {
 			sub.IfRevision = new(must(strconv.ParseUint(revision, 10, 64)))
 		}
@@ -255,6 +261,15 @@ func (w *world) play(line []string) {
 			delete(w.created, first)
 		}
 		w.printPlan(plan, err)
+	case "owners":
+		for _, v := range w.core.Volumes("") {
+			w.print("volume: %s of %s, owned %t, external %t", v.Name, v.Project, v.Owned, v.External)
+		}
+	case "forget_owners":
+		for key, record := range w.records {
+			w.records[key] = []byte(strings.NewReplacer(`,"owned":true`, "", `,"external":true`, "").Replace(string(record)))
+		}
+		w.failover(0)
 	case "snap":
 		w.playSnapshots(words, options)
 	case "pass":

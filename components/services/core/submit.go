@@ -24,6 +24,7 @@ func (c *Core) Submit(now time.Time, sub api.Submission, by Author) (api.Plan, e
 	c.now, c.author = now, by
 	plan, err := c.proposeSubmission(sub).apply()
 	if err == nil {
+		recordOwnership(c, &sub.Project)
 		addOrigin(c, sub.Project.Name, sub.Origin)
 		c.keeper.Retry(sub.Project.Name)
 	}
@@ -333,7 +334,7 @@ func (p *proposal) proposeVolumes(project *spec.Project) {
 			p.steps = append(p.steps, func() {
 				added := c.volume(v.Name, project.Name)
 				added.Exists = true
-				added.External = true
+				added.External, added.Owned = true, false
 			})
 		} else if known := c.volumes[v.Name]; !v.External && known != nil && known.Exists && !known.Touched && known.Project == project.Name {
 			p.steps = append(p.steps, func() { // It is no longer external, and was never found.

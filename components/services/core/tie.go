@@ -68,7 +68,9 @@ func tasksOf(v *volume) (lost []*task, other *task) {
 func tie(c *Core, name string, at volumes.Place) *volume {
 	isNew := c.volumes[name] == nil
 	v := c.volume(name, api.ProjectOfVolume(name))
-	v.Unclaimed = v.Unclaimed || isNew
+	if isNew {
+		v.Unclaimed, v.Owned = true, false
+	}
 	if v.Agent != at.Agent {
 		e := api.Event{Kind: api.VolumeEvent, Scope: api.Scope{Project: v.Project}, Message: fmt.Sprintf("%s is on %s", v.title(), at.Host)}
 		c.report(AboutVolumes(c, e, name))

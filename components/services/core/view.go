@@ -236,7 +236,7 @@ func (c *Core) Volumes(project string) (all []api.Volume) {
 			}
 		}
 		out.Project = v.Project
-		out.External = v.External
+		out.External, out.Owned = v.External, v.Owned
 		out.Protection = c.keeper.Protection(name)
 		showTransfer(c, v, &out)
 		if v.Agent != "" {

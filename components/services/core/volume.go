@@ -18,8 +18,11 @@ type volume struct {
 	Created time.Time `json:"created,omitzero"`
 	location
 	Exists bool `json:"exists,omitempty"` // a task was seen running with it, or it is external
-	// External is set if no project has created it.
+	// External is set if Project has declared it external. It stays set once the volume may have data.
 	External bool `json:"external,omitempty"`
+	// Owned is set if Project has created it or declared it as its own, and External is not set. A record of 0.1.0 may
+	// have neither, also for an external volume, until its project is submitted again.
+	Owned bool `json:"owned,omitempty"`
 	// Former is where a stand-in was before a constraint moved it. It is nil once a task has worked on the new agent.
 	Former *location `json:"former,omitempty"`
 	// Copies has the hosts on which a restore has found the volume, if it can't tell which is current. No task starts then.
@@ -64,6 +67,7 @@ func (c *Core) volume(name, project string) *volume {
 	if c.volumes[name] == nil {
 		c.volumes[name] = newVolume(name, project)
 		c.volumes[name].Created = c.now
+		c.volumes[name].Owned = project != ""
 		c.images.anonymous.add(name)
 		c.saveVolume(c.volumes[name])
 	}
@@ -152,6 +156,24 @@ func (s *service) claimVolumes() {
 			v.services[s] = true
 		}
 		s.volumes = append(s.volumes, v)
+	}
+}
+
+// recordOwnership stores which of its volumes a project that was just submitted owns, and which are external.
+func recordOwnership(c *Core, project *spec.Project) {
+	declaredExternal := map[string]bool{}
+	for _, v := range project.Volumes {
+		declaredExternal[v.Name] = v.External
+	}
+	for i := range project.Services {
+		for _, v := range c.service(project.Name, project.Services[i].Name).volumes {
+			external := declaredExternal[v.Name] || v.External && v.Touched
+			changed := v.External != external || v.Owned == external
+			if v.Project == project.Name && changed {
+				v.External, v.Owned = external, !external
+				c.saveVolume(v)
+			}
+		}
 	}
 }
 

@@ -641,8 +641,11 @@ func (w *world) up(sub api.Submission) (api.Plan, error) {
 			volumes[name] = true
 		}
 	}
+	declared := sub.Project.Volumes
 	for _, name := range sorted.Keys(volumes) {
-		sub.Project.Volumes = append(sub.Project.Volumes, spec.Volume{Name: name})
+		if !slices.Contains(declared, spec.Volume{Name: name, External: true}) {
+			sub.Project.Volumes = append(sub.Project.Volumes, spec.Volume{Name: name})
+		}
 	}
 	w.vault.addLines(&sub.Project)
 	resolveImages(&sub.Project)

@@ -1229,6 +1229,7 @@ class ServicesVolume(TypedDict):
     name: str
     old_copies: NotRequired[list[ServicesOldCopy]]
     one_offs: NotRequired[list[str]]
+    owned: NotRequired[bool]
     pinned: NotRequired[bool]
     project: NotRequired[str]
     protection: NotRequired[ServicesProtection]
