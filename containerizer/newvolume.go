@@ -10,9 +10,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mezzo/api/ids"
 	"mezzo/containerizer/imagescan"
 	"mezzo/containerizer/seed"
+	"mezzo/internal/atomicfile"
 	"mezzo/internal/tenantfs"
 )
 
@@ -30,7 +30,7 @@ func makeVolumes(ctx context.Context, s *Spec, root rootfs, acct account) error 
 		if !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("volume %q: %w", m.Source, err)
 		}
-		if err := makeVolume(ctx, s.ID, m, root, acct); err != nil {
+		if err := makeVolume(ctx, s, m, root, acct); err != nil {
 			return fmt.Errorf("make volume %q: %w", m.Source, err)
 		}
 	}
@@ -39,15 +39,16 @@ func makeVolumes(ctx context.Context, s *Spec, root rootfs, acct account) error 
 
 // makeVolume creates the source directory of m. If m.CopyFromImage is set and the image has a
 // directory at m.Target, the source is a copy of that directory. Otherwise it is empty and owned by
-// the container's user.
-func makeVolume(ctx context.Context, id ids.ContainerID, m Mount, root rootfs, acct account) error {
-	tmp := m.Source + "." + string(id)
+// the container's user. A volume that outlives the container is on disk when makeVolume returns.
+func makeVolume(ctx context.Context, s *Spec, m Mount, root rootfs, acct account) error {
+	tmp := m.Source + "." + string(s.ID)
+	durable := !m.Anonymous || s.Keeper != nil
 	if err := tenantfs.RemoveAll(tmp); err != nil { // an earlier attempt may have left it
 		return err
 	}
 	copied, err := false, error(nil)
 	if image, ok := root.(snapshot); ok && m.CopyFromImage { // only a container with an image has a snapshot
-		copied, err = image.copyOut(ctx, m.Target, tmp)
+		copied, err = image.copyOut(ctx, m.Target, tmp, durable)
 	}
 	if err == nil && !copied {
 		if err = os.Mkdir(tmp, 0o755); err == nil {
@@ -60,12 +61,15 @@ func makeVolume(ctx context.Context, id ids.ContainerID, m Mount, root rootfs, a
 	if errors.Is(err, unix.EEXIST) { // another container created it first
 		err = nil
 	}
+	if err == nil && durable {
+		err = atomicfile.SyncDir(filepath.Dir(m.Source))
+	}
 	return errors.Join(err, tenantfs.RemoveAll(tmp))
 }
 
 // copyOut copies a directory of the image, with owners and modes, to a new one on the host.
 // copied is false if the image has no such directory.
-func (s snapshot) copyOut(ctx context.Context, from, to string) (copied bool, err error) {
+func (s snapshot) copyOut(ctx context.Context, from, to string, durable bool) (copied bool, err error) {
 	parent, err := os.OpenRoot(filepath.Dir(to))
 	if err != nil {
 		return false, err
@@ -73,6 +77,9 @@ func (s snapshot) copyOut(ctx context.Context, from, to string) (copied bool, er
 	defer parent.Close()
 	err = s.withDir(from, func(path string) error {
 		copied = true
+		if durable {
+			return seed.Copy(ctx, path, parent, filepath.Base(to))
+		}
 		return tenantfs.Copy(ctx, path, parent, filepath.Base(to))
 	})
 	return copied, err

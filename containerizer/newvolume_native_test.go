@@ -2,11 +2,13 @@ package containerizer_test
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"sync"
 	"testing"
 
 	"mezzo/containerizer"
+	"mezzo/internal/testenv"
 )
 
 // newTestbed (native_test.go) provides a Containerizer with a real containerd. Its spec method returns
@@ -63,5 +65,21 @@ func TestNewVolume(t *testing.T) {
 	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) != 4 {
 		t.Errorf("got %v, %v; want four volumes and no temporary directories", left, err)
+	}
+}
+
+// TestNewVolumeSurvivesPowerLoss checks that the image's files are on disk, although the task syncs nothing.
+func TestNewVolumeSurvivesPowerLoss(t *testing.T) {
+	b, disk := newTestbed(t), testenv.SmallDisk(t, 16)
+	defer b.wantNothingLeft(t)
+	s := b.spec(t, "cat /etc/passwd")
+	s.Mounts = []containerizer.Mount{{Source: filepath.Join(disk, "volume"), Target: "/etc", CreateSource: true, CopyFromImage: true}}
+	_, want, _ := b.run(t, s)
+
+	// A copy of the loop device's file has only what the file system has written out.
+	afterLoss := exec.Command("unshare", "-m", "sh", "-ec", "cp image copy; mkdir after; mount -o loop copy after; cat after/volume/passwd")
+	afterLoss.Dir = filepath.Dir(disk)
+	if got, err := afterLoss.CombinedOutput(); err != nil || want == "" || string(got) != want {
+		t.Errorf("after a power loss: %q, %v; want %q", got, err, want)
 	}
 }
