@@ -42,7 +42,7 @@ func makeVolumes(ctx context.Context, s *Spec, root rootfs, acct account) error 
 // the container's user. A volume that outlives the container is on disk when makeVolume returns.
 func makeVolume(ctx context.Context, s *Spec, m Mount, root rootfs, acct account) error {
 	tmp := m.Source + "." + string(s.ID)
-	durable := !m.Anonymous || s.Keeper != nil
+	durable := !m.Anonymous || s.VolumeManager != nil
 	if err := tenantfs.RemoveAll(tmp); err != nil { // an earlier attempt may have left it
 		return err
 	}
