@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"cmp"
 	"context"
 	"crypto/ed25519"
 	cryptorand "crypto/rand"
@@ -13,9 +12,7 @@ import (
 	"net/http"
 	"net/netip"
 	"os"
-	"path/filepath"
 	"strconv"
-	"syscall"
 	"time"
 
 	"github.com/google/uuid"
@@ -33,23 +30,17 @@ import (
 	"mezzo/agent/inbox"
 	"mezzo/agent/masterlink"
 	"mezzo/agent/qos/disk"
-	"mezzo/agent/sandbox"
-	"mezzo/agent/volume/anonymous"
-	"mezzo/agent/volume/operation"
+	"mezzo/agent/runner"
 	"mezzo/api/bounds"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/api/mesos/v1/executor"
 	"mezzo/api/network/reach"
 	"mezzo/api/resources"
-	"mezzo/api/usage"
 	"mezzo/client/election"
 	"mezzo/containerizer"
-	"mezzo/containerizer/tasknet"
 	"mezzo/images"
 	"mezzo/internal/deadline"
-	"mezzo/internal/lanes"
 	"mezzo/internal/liveness"
 	"mezzo/internal/loglevel"
 	"mezzo/internal/prom"
@@ -61,20 +52,10 @@ import (
 // Containers is the agent's interface to the container runtime. *containerizer.Containerizer
 // implements it.
 type Containers interface {
-	// Launch creates and starts a container. If ctx is canceled first, it leaves nothing behind.
-	Launch(ctx context.Context, s containerizer.Spec) (containerizer.Launched, error)
-	Wait(ctx context.Context, id ids.ContainerID) (containerizer.Termination, error)
-	Signal(ctx context.Context, id ids.ContainerID, sig syscall.Signal) error
-	// Update changes the limits of a container.
-	Update(ctx context.Context, id ids.ContainerID, l isolator.Limits) error
-	Destroy(ctx context.Context, id ids.ContainerID) error
+	runner.Runtime
 	Usage(ctx context.Context, id ids.ContainerID) (isolator.Usage, error)
-	// User returns the user that a container was launched as.
-	User(ctx context.Context, id ids.ContainerID) (string, error)
 	// PID returns the ID of a running container's first process.
 	PID(ctx context.Context, id ids.ContainerID) (uint32, error)
-	// Network returns the network namespace of a container, or nil if it has joined none. It does no I/O.
-	Network(id ids.ContainerID) *tasknet.Namespace
 	// SweepNetworks releases the addresses that CNI plugins hold for removed containers, until ctx ends.
 	SweepNetworks(ctx context.Context)
 	// LayerDir returns the directory with a container's changes to the files of its image, or "".
@@ -85,9 +66,6 @@ type Containers interface {
 	Terminal(ctx context.Context, id ids.ContainerID) (containerizer.Terminal, error)
 	// FollowNameService keeps the containers' /etc/resolv.conf and /etc/hosts up to date until ctx ends.
 	FollowNameService(ctx context.Context)
-	// Recover is called at startup. It takes over the known containers that were started, and
-	// returns all other existing containers as orphans, for the caller to destroy.
-	Recover(ctx context.Context, known []ids.ContainerID) (taken, orphans []ids.ContainerID, err error)
 }
 
 // Deps holds the external dependencies of an agent.
@@ -261,8 +239,8 @@ func (a *Agent) assemble(ctx context.Context, d Deps) error {
 	coreConfig.Token = key.MustSign
 	a.loop = &loop{
 		Inbox: inbox.New(httpapi.AccountOf), cfg: a.cfg, log: a.log, home: a.home,
-		address: endpoint,
-		master:  &uplink{}, calls: &calls{waiting: make(map[core.CallID]chan<- core.Answer)},
+		address: endpoint, daemon: d.Containers, inside: newInsideListener(a.waiting),
+		master: &uplink{}, calls: &calls{waiting: make(map[core.CallID]chan<- core.Answer)},
 	}
 	isNew := info.Id == nil // no agent ID is saved in the work_dir
 	if a.loop.journal, a.loop.recovery, err = openJournal(a.cfg, a.home.release, isNew, a.log); err != nil {
@@ -278,16 +256,14 @@ func (a *Agent) assemble(ctx context.Context, d Deps) error {
 	}
 	coreConfig.ExecutorEndpoint = a.home.executorEndpoint
 	a.loop.core = core.New(coreConfig)
-	if err := a.initLoopParts(d); err != nil {
+	if err := a.loop.openParts(d, rules); err != nil {
 		return err
 	}
-	a.loop.containers.reach = rules
-	if a.loop.usage.pool, err = newPoolGuard(ctx, a.loop, d, info.GetResources()); err != nil {
+	if a.loop.usage, err = newUsageMeter(ctx, a.loop, d, info.GetResources()); err != nil {
 		return err
 	}
-	a.loop.usage.io = newIOGuard(a.log, d)
 	d.User = nil // a caller in another network namespace is never one of this machine's users
-	a.inside = a.withTLS(a.loop.containers.inside, d)
+	a.inside = a.withTLS(a.loop.inside, d)
 	a.vitals = &health.Reader{WorkDir: a.cfg.WorkDir, Containerd: d.Containerd}
 	a.images = d.Images
 	credentials := masterCredentials(d.Identity)
@@ -306,9 +282,8 @@ func (a *Agent) assemble(ctx context.Context, d Deps) error {
 		WorkDir: a.cfg.WorkDir, Endpoint: endpoint, Flags: d.Flags, Version: d.Version, Images: d.Images, Projects: d.Projects,
 		Network: d.Network, Debug: d.Debug, History: a.loop.records.archive.Find, Blobs: blobServer(a.loop.disk, d, apiGuard),
 		ViewOf: a.loop.viewOf, FindTokens: a.cfg.Guard.Login.Executors, Metrics: d.Metrics, ImportHeadroom: a.cfg.GCDiskHeadroom,
-		Steps: a.loop.steps, Gate: &a.loop.containers.gate, HasCertificate: d.Identity != nil,
+		Steps: a.loop.steps, Volumes: a.loop.volumes, HasCertificate: d.Identity != nil,
 		PrepareImport: a.loop.disk.manager.PrepareCopy,
-		AwaitVolume:   func(ctx context.Context, dir string) error { return a.loop.volumes.await(ctx, dir, func(string) {}) },
 	})
 	return nil
 }
@@ -331,73 +306,6 @@ func (a *Agent) coreConfig(info *v1.AgentInfo, version, endpoint, ip string) cor
 		MaxCompletedFrameworks:        a.cfg.MaxCompletedFrameworks,
 		MaxCompletedTasksPerFramework: a.cfg.MaxCompletedTasksPerFramework,
 	}
-}
-
-// initLoopParts creates the components that perform the core's effects. The package comment lists
-// them.
-func (a *Agent) initLoopParts(d Deps) error {
-	l, cfg := a.loop, a.cfg
-	if d.ClusterRange == nil {
-		d.ClusterRange = func() netip.Prefix { return netip.Prefix{} }
-	}
-	cfg.Fetch.Log = d.Log.With("component", "fetcher")
-	if cfg.Fetch.CacheDir == "" {
-		cfg.Fetch.CacheDir = filepath.Join(cfg.WorkDir, "fetch")
-	}
-	fetcher, err := fetch.New(cfg.Fetch)
-	if err != nil {
-		return err
-	}
-	records, err := openArchive(cfg, a.log)
-	if err != nil {
-		return err
-	}
-	l.records = &recorder{
-		Inbox: l.Inbox, log: a.log, workDir: cfg.WorkDir, hostname: cfg.Hostname, master: l.master, archive: records,
-		finalUsage: make(map[ids.ContainerID]*usage.ContainerUsage), writing: make(map[ids.ContainerID]chan struct{}),
-	}
-	l.disk = newDiskWatch(l, d, a.log)
-	l.volumes = &volumes{Inbox: l.Inbox, log: a.log, workDir: cfg.WorkDir, enqueue: l.enqueue, core: l.core, all: make(map[string]*volume)}
-	l.conditions = &conditions{
-		Inbox: l.Inbox, log: a.log, master: l.master, saveErr: func() error { return l.journal.failure }, reclaim: l.reclaimDisk,
-		disk: l.disk.manager.Status,
-	}
-	l.containers = &containers{
-		Inbox: l.Inbox, daemon: d.Containers, log: a.log, workDir: cfg.WorkDir, minFree: volumeHeadroom(cfg),
-		fetcher: fetcher, disk: l.disk, volumes: l.volumes, step: l.step, refusal: l.conditions.tracker.Refusal,
-		slots: lanes.New(maxLaunches), open: lanes.New(maxOpenLaunches), all: make(map[ids.ContainerID]*container),
-		inside: newInsideListener(a.waiting), clusterRange: d.ClusterRange,
-	}
-	if l.containers.leases, err = openLeases(cfg.WorkDir); err != nil {
-		return err
-	}
-	l.containers.anonymous = anonymous.New(anonymous.Config{WorkDir: cfg.WorkDir, Log: a.log, Gone: l.containers.isGone})
-	l.steps = operation.New(operation.Config{WorkDir: cfg.WorkDir, Log: a.log, Host: stepHost{l}, Gate: &l.containers.gate, Cgroups: d.Workers})
-	l.routes = newRouter(l, d)
-	l.containers.announce = l.routes.announce
-	l.usage = &usageMeter{
-		Inbox: l.Inbox, log: a.log, interval: cfg.UsageInterval, daemon: d.Containers, containers: l.containers, master: l.master,
-		onFinalUsage: l.records.setFinalUsage, step: l.step, groups: make(map[ids.ContainerID]*isolator.Usage), oversub: newOversubscription(cfg),
-		disk: l.disk.manager.Status, steps: l.steps,
-	}
-	// This can only be set now, because l.containers and l.usage refer to each other.
-	l.containers.onExit = l.usage.reportFinal
-	l.sandboxes = &collector{
-		Inbox: l.Inbox, log: a.log, workDir: cfg.WorkDir, delay: cfg.GCDelay, headroom: cfg.GCDiskHeadroom,
-		archive: records, step: l.step, projects: d.Projects, disk: l.disk.manager.Status, garbage: sandbox.Collector{WorkDir: cfg.WorkDir},
-	}
-	l.executors = &executors{
-		Inbox: l.Inbox, log: a.log, core: l.core, step: l.step, streams: make(map[ids.ContainerID]chan *executor.Event),
-		unread: newUnread(),
-	}
-	l.checks = &checks{
-		Inbox: l.Inbox, log: a.log, daemon: d.Containers, containerd: d.Containerd, step: l.step, slots: lanes.New(maxConcurrentProbes),
-		clusterRange: d.ClusterRange,
-		stoppedSince: func(id ids.ContainerID, t time.Time) bool {
-			return l.disk.manager.StoppedSince(id, t) || l.steps.PausedSince(id, t)
-		},
-	}
-	return nil
 }
 
 // maxWaitingConns is how many connections may be open without an admitted request.
@@ -460,7 +368,7 @@ func (a *Agent) Addr() string { return a.listener.Addr().String() }
 // Progress reports the progress of pulling a container's image. It may be called frequently, because
 // only a few of the reports are forwarded to the framework.
 func (a *Agent) Progress(id ids.ContainerID, p images.Progress) {
-	a.loop.containers.reportProgress(id, p.String())
+	a.loop.runner.ReportProgress(id, p.String())
 }
 
 // AddWritable makes a new directory of the container with this sandbox count towards the container's project quota.
@@ -480,18 +388,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 		}
 		return errors.Join(err, a.listener.Close())
 	}
-	// Finish deleting the volumes that an earlier process removed. They must be listed now, before
-	// the loop and the API can change volumes.
-	a.loop.sandboxes.emptyTrash(a.loop.core.View())
-	a.loop.Go(func() { a.loop.disk.manager.Run(a.loop.Context()) })
-	a.loop.Go(func() { a.loop.containers.anonymous.Run(a.loop.Context()) })
-	a.loop.Go(func() { a.loop.steps.Run(a.loop.Context()) })
-	a.loop.conditions.watch(a.vitals)
-	a.loop.usage.pool.watch(a.loop.usage.sample)
-	if a.images != nil {
-		interval := cmp.Or(a.cfg.ImageWatchInterval, a.cfg.DiskWatchInterval)
-		a.loop.Go(func() { collectImages(a.loop.Context(), a.images, interval, a.log) })
-	}
+	a.loop.startWorkers(a.vitals, a.images)
 	a.log.Info("agent started", "address", a.Addr(), "work_dir", a.cfg.WorkDir)
 	// The loop always stops first, either because ctx is done or because the linker or the server
 	// failed. Those two keep running until then, since the loop may need them to shut down its
@@ -514,11 +411,11 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 		return a.serve(serving)
 	})
 	g.Go(func() error {
-		a.loop.containers.daemon.FollowNameService(serving)
+		a.loop.daemon.FollowNameService(serving)
 		return nil
 	})
 	g.Go(func() error {
-		a.loop.containers.daemon.SweepNetworks(serving)
+		a.loop.daemon.SweepNetworks(serving)
 		return nil
 	})
 	err = g.Wait()

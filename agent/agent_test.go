@@ -25,6 +25,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/agent/runner"
 	"mezzo/api/bounds"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
@@ -283,14 +284,14 @@ func TestKillWithoutContainerd(t *testing.T) {
 func TestDestroyIsRetried(t *testing.T) {
 	m := startMaster(t)
 	// Fail all of the agent's immediate attempts, so that only the background retry succeeds.
-	a := startAgent(t, m.addr, nil, func(f *fakeContainers) { f.destroyFailures = destroyTries })
+	a := startAgent(t, m.addr, nil, func(f *fakeContainers) { f.destroyFailures = runner.DestroyTries })
 	s := m.accept() // the agent connects although it failed to destroy the orphan
 	s.welcome("a1")
 	testenv.Until(t, "the orphan's removal", func() bool { return a.containers.isDestroyed("orphan") })
 
 	// The same happens to the container of a task.
 	a.containers.mu.Lock()
-	a.containers.destroyFailures = destroyTries
+	a.containers.destroyFailures = runner.DestroyTries
 	a.containers.mu.Unlock()
 	s.run("t1", "exit 0")
 	s.expect(v1.TaskState_TASK_STARTING)

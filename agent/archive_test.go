@@ -12,7 +12,7 @@ import (
 	"sync"
 	"testing"
 
-	"mezzo/agent/sandbox"
+	"mezzo/agent/volume"
 	"mezzo/agent/workdir"
 	"mezzo/api/backup"
 	v1 "mezzo/api/mesos/v1"
@@ -56,7 +56,7 @@ func (d *database) replaceVolume(principal string) {
 func (d *database) createFor(principal string) {
 	d.volume[0].Disk.Persistence.Principal = &principal
 	d.convert(d.disk, d.volume)
-	d.must(d.agent.loop.volumes.await(d.t.Context(), d.dir, func(string) {}))
+	d.must(d.agent.loop.volumes.Persistent.Await(d.t.Context(), d.dir, func(string) {}))
 }
 
 // TestExportEndsWithItsVolume checks that an export of a destroyed volume never passes for a complete one, and that it
@@ -101,10 +101,10 @@ func TestImportWaitsForItsOwner(t *testing.T) {
 	archive := d.export(func() {}).Body.Bytes()
 	wantEqual(t, "status while the volume exists", d.importAs(archive).Code, http.StatusConflict)
 	d.convert(d.volume, d.disk)
-	d.must(d.agent.loop.volumes.await(t.Context(), d.dir, func(string) {}))
+	d.must(d.agent.loop.volumes.Persistent.Await(t.Context(), d.dir, func(string) {}))
 	wantEqual(t, "status", d.importAs(archive).Code, http.StatusOK)
 
-	listed, err := sandbox.ListNamed(d.workDir)
+	listed, err := volume.ListNamed(d.workDir)
 	d.must(err)
 	if len(listed) != 1 || listed[0].Name != "db@import" || listed[0].Owner != (workdir.Owner{Role: "r"}) {
 		t.Errorf("`mezzo volumes` would show %v", listed)
@@ -117,6 +117,6 @@ func TestImportWaitsForItsOwner(t *testing.T) {
 	d.replaceVolume("")
 	d.launch("t", v1.TaskState_TASK_RUNNING)
 	wantEqual(t, "the owner gets the data", d.hasRows(), true)
-	listed, _ = sandbox.ListNamed(d.workDir)
+	listed, _ = volume.ListNamed(d.workDir)
 	wantEqual(t, "imports that are left", len(listed), 0)
 }

@@ -49,6 +49,13 @@ type conditions struct {
 	forHandlers atomic.Pointer[[]*condition.Condition] // a copy, so that /health need not wait for the loop
 }
 
+func newConditions(l *loop) *conditions {
+	return &conditions{
+		Inbox: l.Inbox, log: l.log, master: l.master, saveErr: func() error { return l.journal.failure }, reclaim: l.reclaimDisk,
+		disk: l.disk.manager.Status,
+	}
+}
+
 // watch takes a reading, so that the first Hello has its result, and starts a worker that takes the
 // later ones.
 func (c *conditions) watch(v *health.Reader) {

@@ -1,30 +1,15 @@
 package agent
 
 import (
-	"context"
 	"fmt"
-	"log/slog"
 	"math"
-	"sync/atomic"
 	"testing"
-	"testing/synctest"
-	"time"
 
-	"github.com/containerd/errdefs"
-
-	"mezzo/agent/core"
-	"mezzo/agent/httpapi"
-	"mezzo/agent/inbox"
-	"mezzo/agent/launch"
-	"mezzo/agent/qos/disk"
+	"mezzo/agent/runner"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/api/network/reach"
-	"mezzo/containerizer"
 	"mezzo/internal/diskspace"
-	"mezzo/internal/lanes"
-	"mezzo/internal/pause"
 	"mezzo/internal/testenv"
 )
 
@@ -34,7 +19,7 @@ func TestStalledPullsDontBlockLaunches(t *testing.T) {
 	startAgent(t, m.addr, nil)
 	s := m.accept()
 	s.welcome("a1")
-	for i := range maxLaunches {
+	for i := range runner.MaxLaunches {
 		s.run(ids.TaskID(fmt.Sprint("stalled", i)), "pull")
 		s.nextUpdate() // without an acknowledgement, the task sends no new ones
 	}
@@ -43,56 +28,6 @@ func TestStalledPullsDontBlockLaunches(t *testing.T) {
 		u := s.nextUpdate()
 		s.ack(u)
 		return u.GetStatus().GetState() == v1.TaskState_TASK_RUNNING
-	})
-}
-
-// launcher is a containerizer that can only launch.
-type launcher struct {
-	Containers
-	launch func(context.Context, containerizer.Spec) error
-}
-
-func (l launcher) Launch(ctx context.Context, s containerizer.Spec) (containerizer.Launched, error) {
-	return containerizer.Launched{}, l.launch(ctx, s)
-}
-
-func TestStalledLaunchesAreBounded(t *testing.T) {
-	work := t.TempDir()
-	synctest.Test(t, func(t *testing.T) {
-		var open atomic.Int64
-		s := &containers{workDir: work, disk: &diskWatch{manager: disk.New(disk.Config{})}, slots: lanes.New(1), open: lanes.New(3)}
-		s.reach = func(_, _ string) reach.Rules { return reach.Rules{} }
-		s.daemon = launcher{launch: func(ctx context.Context, spec containerizer.Spec) error {
-			open.Add(1)
-			return spec.WhileWaiting(ctx, func() error { <-ctx.Done(); return ctx.Err() })
-		}}
-		for _, id := range []ids.ContainerID{"a", "b", "c", "d", "e"} {
-			e := core.Launch{Container: id, Dir: "containers/" + string(id), Plan: launch.Plan{Spec: containerizer.Spec{ID: id}}}
-			go func() { _, _ = s.start(t.Context(), e) }()
-		}
-		<-time.After(time.Minute)
-		if n := open.Load(); n != 3 {
-			t.Errorf("%d launches are under way, want 3", n)
-		}
-	})
-}
-
-// TestRestartDuringLongPull checks that a launch survives a restart of containerd, however long it has run.
-func TestRestartDuringLongPull(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		restarted := false
-		s := &containers{Inbox: inbox.New(httpapi.AccountOf), log: slog.New(slog.DiscardHandler)}
-		s.daemon = launcher{launch: func(ctx context.Context, _ containerizer.Spec) error {
-			if restarted {
-				return nil
-			}
-			restarted = true
-			_ = pause.For(ctx, time.Hour)
-			return errdefs.ErrUnavailable
-		}}
-		if _, err := s.launchWithRetry(t.Context(), containerizer.Spec{}); err != nil {
-			t.Error(err)
-		}
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"mezzo/agent/qos/contention"
+	"mezzo/agent/runner"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	"mezzo/api/usage"
@@ -32,10 +33,10 @@ func addContention(report *link.Usage, f *contention.Finder, pairs []samplePair,
 }
 
 // addIOCaps adds to report the caps that slow its containers, or their task groups.
-func addIOCaps(report *link.Usage, caps map[ids.ContainerID]int64, c *containers) {
+func addIOCaps(report *link.Usage, caps map[ids.ContainerID]int64, all map[ids.ContainerID]*runner.Container) {
 	for _, u := range report.Containers {
 		id := ids.ContainerID(u.GetContainerId().GetValue())
-		if bytes, ok := caps[cmp.Or(c.all[id].Group, id)]; ok {
+		if bytes, ok := caps[cmp.Or(all[id].Group, id)]; ok {
 			u.Contention = &usage.Contention{Causes: u.GetContention().GetCauses(), IoCapBytes: new(uint64(bytes))}
 		}
 	}

@@ -220,9 +220,9 @@ func namedVolumeDirs(ownerDir string, names []string) (dirs []string) {
 	return dirs
 }
 
-// admit asks the manager whether a launch may begin, and sets its project quotas if the disk has them. It is called from a worker.
+// Admit implements runner.Disk. It asks the manager whether a launch may begin, and sets its project quotas if the disk has them.
 // The results are those of disk.Manager.Admit.
-func (w *diskWatch) admit(ctx context.Context, e core.Launch) (_ context.Context, done func(), err error) {
+func (w *diskWatch) Admit(ctx context.Context, e core.Launch) (_ context.Context, done func(), err error) {
 	volumes := namedVolumeDirs(e.Plan.NamedDir, e.Plan.NamedVolumes)
 	for _, v := range e.Plan.Volumes {
 		volumes = append(volumes, v.Host)
@@ -249,6 +249,13 @@ func (w *diskWatch) admit(ctx context.Context, e core.Launch) (_ context.Context
 	return w.manager.Admit(ctx, disk.Launch{
 		Principal: e.Plan.Principal, ReservedBytes: e.DiskBytes, Volumes: volumes, Nested: e.Owner.Nested,
 		Dirs: append(containerizer.WritableDirs(workdir.ContainerizerDir(w.workDir), e.Container), e.Plan.Spec.Sandbox),
+	})
+}
+
+// AddVolume implements runner.Disk.
+func (w *diskWatch) AddVolume(ctx context.Context, e core.Launch, dir string) error {
+	return w.manager.Prepare(ctx, disk.NewContainer{
+		ID: e.Container, Principal: e.Plan.Principal, LimitBytes: e.DiskBytes, Volumes: []string{dir},
 	})
 }
 

@@ -31,6 +31,12 @@ type executors struct {
 	unread       *unread
 }
 
+func newExecutors(l *loop) *executors {
+	return &executors{
+		Inbox: l.Inbox, log: l.log, core: l.core, step: l.step, streams: make(map[ids.ContainerID]chan *executor.Event), unread: newUnread(),
+	}
+}
+
 // find returns the container of the executor that makes a call.
 //
 // Errors: errs.Invalid if there is no such executor.

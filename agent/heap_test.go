@@ -110,8 +110,8 @@ func (h *hostile) startExecutor(principal string, x ids.ExecutorID, command stri
 	testenv.Until(h.t, "the executor", func() (ok bool) {
 		h.onLoop(func() {
 			id, _, _ = h.loop.core.ExecutorContainer(ids.FrameworkID(principal), x)
-			c := h.loop.containers.all[id]
-			ok = c != nil && (c.running || command == "pull")
+			c := h.loop.runner.Containers()[id]
+			ok = c != nil && (c.Running || command == "pull")
 		})
 		return ok
 	})

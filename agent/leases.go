@@ -1,13 +1,11 @@
 package agent
 
 import (
-	"context"
 	"crypto/sha256"
 	"fmt"
 	"path/filepath"
 	"time"
 
-	"mezzo/agent/core"
 	"mezzo/agent/masterlink/lease"
 	"mezzo/api/link"
 	"mezzo/containerizer/daemon"
@@ -29,16 +27,6 @@ type leases struct {
 func openLeases(workDir string) (*leases, error) {
 	t, err := lease.Open(filepath.Join(daemon.RunDir, "leases", fmt.Sprintf("%.6x", sha256.Sum256([]byte(workDir)))))
 	return &leases{t, make(chan struct{}, 1)}, err
-}
-
-// begin begins the lease of a launch that has one, and lets the launch start its guard.
-func (l *leases) begin(e *core.Launch) error {
-	if e.Lease == 0 {
-		return nil
-	}
-	id := e.Container
-	e.Plan.Spec.BeforeStart = func(ctx context.Context, pid uint32) error { return l.Guard(ctx, id, int(pid)) }
-	return l.Begin(id, e.LeaseFrom, e.Lease)
 }
 
 // renewOn asks for renewals on a stream, one at a time, until the stream ends. An agent whose loop is stuck asks for none.

@@ -10,12 +10,19 @@ import (
 
 	"mezzo/agent/core"
 	"mezzo/agent/core/task"
+	"mezzo/agent/fetch"
 	"mezzo/agent/inbox"
+	"mezzo/agent/runner"
+	"mezzo/agent/volume"
 	"mezzo/agent/volume/operation"
+	"mezzo/api/checkpoint"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/internal/liveness"
 )
+
+// retryPause is the delay before a retry after a transient failure.
+const retryPause = time.Second
 
 // exitTimeout is how long an agent with DestroyOnExit waits for its containers to exit at shutdown.
 const exitTimeout = time.Minute
@@ -32,15 +39,20 @@ type loop struct {
 	core    *core.Core   // makes all decisions
 	journal *journal     // saves records, and delays the effects that rely on them
 
+	daemon  Containers      // the container runtime
+	fetcher *fetch.Fetcher  // downloads the URIs of tasks
+	inside  *insideListener // has a socket for each custom executor with a network of its own
+
 	master     *uplink           // messages to the master
-	containers *containers       // launches, watches and removes containers
+	runner     *runner.Runner    // launches, watches and removes containers
+	leases     *leases           // renews the leases of tasks
 	routes     *router           // the cluster network
 	executors  *executors        // event streams of custom executors
 	checks     *checks           // runs health checks and other checks
 	usage      *usageMeter       // resource usage and oversubscription
 	disk       *diskWatch        // disk space of containers
 	sandboxes  *collector        // removal of old sandboxes
-	volumes    *volumes          // directories of persistent volumes
+	volumes    *volume.Store     // all volumes
 	steps      *operation.Runner // snapshots, restores and moves of named volumes; it has locks of its own
 	conditions *conditions       // whether the agent is sick
 	records    *recorder         // records of ended tasks
@@ -97,7 +109,7 @@ func (l *loop) run(ctx context.Context) error {
 		case <-collect.C:
 			l.pulse.Beat()
 			l.sandboxes.collect(l.core.View())
-			l.volumes.retry()
+			l.volumes.Persistent.Retry()
 			l.disk.refresh(l.core.View())
 		case <-stop:
 			if !l.cfg.DestroyOnExit {
@@ -125,7 +137,7 @@ func (l *loop) finishExit() error {
 		return errors.Join(removed, l.home.forget())
 	}
 	if l.journal.fromNewerRelease || l.home.fromNewerRelease { // a newer release's files, opened with --recover=cleanup
-		if err := saveBackup(l.cfg.WorkDir, l.volumes.converted); err != nil {
+		if err := l.volumes.Persistent.SaveBackup(); err != nil {
 			return err
 		}
 		l.log.Info("all tasks have terminated; renaming the newer release's checkpoint, so that the next start registers a new agent")
@@ -184,12 +196,27 @@ func (l *loop) step(ev core.Event) {
 func (l *loop) enqueue(effects []core.Effect) {
 	for _, e := range effects {
 		if v, ok := e.(core.Volumes); ok {
-			l.volumes.update(v) // adds records to the same commit as the operation
+			l.volumes.Persistent.Update(v.Converted, v.Created, v.Destroyed) // adds records to the same commit as the operation
 		} else if l.journal.add(e) {
 			l.perform(e)
 		}
 	}
 }
+
+// SaveVolume implements volume.Journal.
+func (l *loop) SaveVolume(id string, record *checkpoint.Volume) {
+	save := core.Save{Key: core.Key{Kind: core.VolumeRecord, ID: id}}
+	if record != nil {
+		save.Record = record
+	}
+	l.enqueue([]core.Effect{save})
+}
+
+// AfterCommit implements volume.Journal.
+func (l *loop) AfterCommit(run func()) { l.enqueue([]core.Effect{afterCommit{run: run}}) }
+
+// OrphanedVolumes implements volume.Journal.
+func (l *loop) OrphanedVolumes() map[string]bool { return l.core.OrphanedVolumes(l.cfg.WorkDir) }
 
 // perform dispatches an effect, unless it is a signal that must wait until its task gets no more traffic.
 func (l *loop) perform(e core.Effect) {
@@ -209,18 +236,18 @@ func (l *loop) dispatch(e core.Effect) {
 			l.master.send(e.Message)
 		}
 	case core.Launch:
-		l.containers.launch(e)
+		l.runner.Launch(e)
 	case core.Adopt:
-		l.containers.adopt(e)
+		l.runner.Adopt(e)
 	case core.Act:
 		if e.Do == task.Destroy {
 			l.executors.hangUp(e.Container)
 		}
-		l.containers.act(e)
+		l.runner.Act(e)
 	case core.Resize:
-		l.containers.resize(e)
+		l.runner.Resize(e)
 	case core.Signal:
-		l.containers.signalAndAnswer(e, l.calls.answer)
+		l.runner.SignalAndAnswer(e, l.calls.answer)
 	case core.Answer:
 		l.calls.answer(e)
 	case core.RemoveSandbox:

@@ -12,11 +12,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 
-	"mezzo/agent/sandbox"
 	"mezzo/agent/workdir"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
@@ -226,18 +224,10 @@ func TestInterruptedVolumeRemoval(t *testing.T) {
 		s.expectOperation(v1.OperationState_OPERATION_FINISHED)
 	})
 
-	// Remove a persistent and a named volume, but skip the second step, which deletes their data.
+	// The agent has renamed a persistent and a named volume, but has not deleted their data.
 	roleDir := filepath.Join(work, "volumes", "roles", "r")
-	owner := workdir.Owner{Role: "r"}
-	volume := filepath.Join(roleDir, "v")
-	if err := errors.Join(os.Mkdir(volume, 0o700),
-		sandbox.EnsureNamed(work, workdir.NamedVolumesDir(work, owner), "db", 0 /* minFree */)); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := sandbox.RemoveVolume(volume, false /* replace */, time.Now()); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := sandbox.RemoveNamed(work, owner, "db"); err != nil {
+	if err := errors.Join(os.MkdirAll(roleDir+"/.gone-volume-1700000000000000001/table", 0o700),
+		os.MkdirAll(workdir.NamedRoot(work)+"/.gone-123/data", 0o700)); err != nil {
 		t.Fatal(err)
 	}
 

@@ -9,6 +9,7 @@ import (
 	"mezzo/agent/core"
 	"mezzo/agent/core/task"
 	"mezzo/agent/qos/revocable"
+	"mezzo/agent/runner"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
@@ -53,7 +54,7 @@ func (o oversubscription) throttled() int {
 // samplePair is a container with its newest sample and the one before.
 type samplePair struct {
 	id            ids.ContainerID
-	c             *container
+	c             *runner.Container
 	before, after isolator.Usage
 }
 
@@ -153,37 +154,28 @@ func (m *usageMeter) enforceQoS(pairs []samplePair) {
 			now = p.after.At
 		}
 		tasks = append(tasks, revocable.Task{
-			ID: string(p.id), Name: p.c.name(p.id), Revocable: p.c.Limits.Revocable,
+			ID: string(p.id), Name: p.c.Name(p.id), Revocable: p.c.Limits.Revocable,
 			AllocatedMilli: p.c.Limits.CPURequestMilli, UsedMilli: usedMilli(p.before, p.after),
 			CPUWaits: p.cpuWaits(),
 		})
 	}
 	for _, d := range m.oversub.controller.Add(now, tasks) {
 		id := ids.ContainerID(d.ID)
-		c := m.containers.all[id]
+		c := m.runner.Containers()[id]
 		if c == nil {
 			continue
 		}
 		if d.Evict {
-			m.log.Info("revocable task evicted", "container_id", id, "task", c.name(id), "why", d.Why)
+			m.log.Info("revocable task evicted", "container_id", id, "task", c.Name(id), "why", d.Why)
 			m.step(core.Evict{Container: id, End: preempted(d.Why)})
 			continue
 		}
-		m.log.Info("revocable task throttled", "container_id", id, "task", c.name(id), "limit_milli", d.LimitMilli, "why", d.Why)
-		c.throttleMilli = d.LimitMilli // 0 lifts the throttling
-		m.containers.applyLimits(id, c)
+		m.log.Info("revocable task throttled", "container_id", id, "task", c.Name(id), "limit_milli", d.LimitMilli, "why", d.Why)
+		m.runner.Throttle(id, d.LimitMilli)
 	}
 }
 
 // preempted returns the end of a revocable task that the agent evicts.
 func preempted(why string) task.End {
 	return task.End{Reason: v1.TaskStatus_REASON_CONTAINER_PREEMPTED.Enum(), Message: "Preempted because it uses revocable resources: " + why}
-}
-
-// name returns a name for logs and messages: the task ID if there is one, or else the container ID.
-func (c *container) name(id ids.ContainerID) string {
-	if c.Task != "" {
-		return string(c.Task)
-	}
-	return string(id)
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mezzo/agent/core"
+	"mezzo/agent/runner"
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
@@ -96,8 +97,8 @@ func TestEstimate(t *testing.T) {
 	}
 	m := &usageMeter{log: slog.New(slog.DiscardHandler), oversub: newOversubscription(cfg), master: &uplink{stream: connect()}}
 	now := time.Unix(1000, 0)
-	regular := &container{Owner: core.Owner{Limits: isolator.Limits{CPURequestMilli: 3000}}}
-	revocable := &container{Owner: core.Owner{Limits: isolator.Limits{CPURequestMilli: 500, Revocable: true}}}
+	regular := &runner.Container{Owner: core.Owner{Limits: isolator.Limits{CPURequestMilli: 3000}}}
+	revocable := &runner.Container{Owner: core.Owner{Limits: isolator.Limits{CPURequestMilli: 500, Revocable: true}}}
 	var nodeUsed, regularUsed time.Duration // cumulative CPU time of the machine and of the regular task
 	// simulate feeds one sample per second. The regular task uses regularCPUs of its 3 CPUs, and the
 	// revocable task uses 0.5.
@@ -178,10 +179,10 @@ func TestEstimateMemory(t *testing.T) {
 		_, fail := context.WithCancelCause(t.Context())
 		m := &usageMeter{log: slog.New(slog.DiscardHandler), oversub: newOversubscription(cfg), master: &uplink{stream: newOutbox(nil, fail)}}
 		pairs := []samplePair{{
-			id: "borrower", c: &container{Owner: core.Owner{Limits: isolator.Limits{Revocable: true}}},
+			id: "borrower", c: &runner.Container{Owner: core.Owner{Limits: isolator.Limits{Revocable: true}}},
 			after: isolator.Usage{MemAnonBytes: tc.borrower * mib, MemCurrentBytes: tc.borrower * mib},
 		}, {
-			id: "lender", c: &container{Owner: core.Owner{Limits: isolator.Limits{MemRequestBytes: 4000 * mib}}},
+			id: "lender", c: &runner.Container{Owner: core.Owner{Limits: isolator.Limits{MemRequestBytes: 4000 * mib}}},
 			after: isolator.Usage{MemAnonBytes: tc.heap * mib, MemWorkingSetBytes: tc.heap * mib, MemCurrentBytes: (tc.heap + tc.cache) * mib},
 		}}
 		for elapsed := time.Duration(0); elapsed <= cfg.SlackWindow; elapsed += time.Second {

@@ -12,6 +12,7 @@ import (
 	"mezzo/agent/core/task"
 	"mezzo/agent/inbox"
 	"mezzo/agent/qos/eviction"
+	"mezzo/agent/runner"
 	"mezzo/agent/volume/operation"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
@@ -54,7 +55,8 @@ type poolGuard struct {
 	log        *slog.Logger
 	pool       Pool
 	policy     *eviction.Policy
-	containers *containers
+	containers map[ids.ContainerID]*runner.Container // those of the runner
+	signal     func(ids.ContainerID, syscall.Signal)
 	steps      *operation.Runner
 	step       func(core.Event)
 
@@ -97,7 +99,8 @@ func newPoolGuard(ctx context.Context, l *loop, d Deps, offered []*v1.Resource) 
 		l.log.Warn("can't protect the memory of tasks and daemons from other programs", "err", err)
 	}
 	return &poolGuard{
-		Inbox: l.Inbox, log: l.log, pool: d.Pool, policy: eviction.NewPolicy(caps), containers: l.containers, steps: l.steps, step: l.step,
+		Inbox: l.Inbox, log: l.log, pool: d.Pool, policy: eviction.NewPolicy(caps),
+		containers: l.runner.Containers(), signal: l.runner.Signal, steps: l.steps, step: l.step,
 	}, nil
 }
 
@@ -140,10 +143,10 @@ func (g *poolGuard) add(s samples) {
 	}
 	// The policy treats a task group as one task.
 	members := make(map[ids.ContainerID][]ids.ContainerID, len(s.pool.reservations))
-	for id, c := range g.containers.all {
-		if c.running && c.Group != "" {
+	for id, c := range g.containers {
+		if c.Running && c.Group != "" {
 			members[c.Group] = append(members[c.Group], id)
-		} else if c.running {
+		} else if c.Running {
 			members[id] = append(members[id], id)
 		}
 	}
@@ -192,7 +195,7 @@ func (g *poolGuard) describe(s samples, members map[ids.ContainerID][]ids.Contai
 			t.Stalls = memStalls(g.before.containers[id], u)
 		}
 		for _, member := range members[id] {
-			if c := g.containers.all[member]; c == nil { // a step's worker, which can be repeated
+			if c := g.containers[member]; c == nil { // a step's worker, which can be repeated
 				t.Class = eviction.Revocable
 			} else if c.Service {
 				t.Class = eviction.Service
@@ -224,15 +227,15 @@ func (g *poolGuard) evict(containers []ids.ContainerID, revocable bool, why stri
 		end = preempted(why)
 	}
 	for _, id := range containers {
-		if g.containers.all[id] == nil {
+		if g.containers[id] == nil {
 			g.steps.Evict(id)
 			continue
 		}
-		g.log.Warn("task evicted", "container_id", id, "task", g.containers.all[id].name(id), "why", why)
+		g.log.Warn("task evicted", "container_id", id, "task", g.containers[id].Name(id), "why", why)
 		g.step(core.Evict{Container: id, End: end})
 		// The core's own signal waits for a write to the disk, which is slow on a machine that thrashes. The core also sends
 		// none to a task in its grace period, or to a standalone container.
-		g.containers.signal(id, syscall.SIGKILL)
+		g.signal(id, syscall.SIGKILL)
 	}
 }
 

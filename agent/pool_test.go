@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"mezzo/agent/qos/eviction"
+	"mezzo/agent/runner"
 	"mezzo/api/ids"
 	"mezzo/isolator"
 )
@@ -19,7 +20,7 @@ func TestExitDuringSample(t *testing.T) {
 		containers: map[ids.ContainerID]isolator.Usage{"hog": using(900), "web": using(100)},
 		pool:       &poolSample{used: using(1000), reservations: map[ids.ContainerID]isolator.Limits{"hog": small, "web": small}},
 	}
-	g := &poolGuard{containers: &containers{all: map[ids.ContainerID]*container{"hog": {}, "web": {running: true}}}}
+	g := &poolGuard{containers: map[ids.ContainerID]*runner.Container{"hog": {}, "web": {Running: true}}}
 	sample := g.describe(s, map[ids.ContainerID][]ids.ContainerID{"web": {"web"}})
 	if got := eviction.NewPolicy(eviction.Caps{MemBytes: 1000 * mib, Pids: 1000}).Add(sample); len(got) != 0 {
 		t.Errorf("got %v, want no eviction", got)
@@ -37,7 +38,7 @@ func TestWorkerIsEvictedFirst(t *testing.T) {
 		containers: map[ids.ContainerID]isolator.Usage{"db": using(800), "worker": using(200)},
 		pool:       &poolSample{used: using(1000), reservations: map[ids.ContainerID]isolator.Limits{"db": small, "worker": small}},
 	}
-	g := &poolGuard{containers: &containers{all: map[ids.ContainerID]*container{"db": {running: true}}}}
+	g := &poolGuard{containers: map[ids.ContainerID]*runner.Container{"db": {Running: true}}}
 	sample := g.describe(s, map[ids.ContainerID][]ids.ContainerID{"db": {"db"}, "worker": {"worker"}})
 	if got := eviction.NewPolicy(eviction.Caps{MemBytes: 1000 * mib, Pids: 1000}).Add(sample); len(got) != 1 || got[0].ID != "worker" {
 		t.Errorf("got %v, want the worker's eviction", got)

@@ -51,6 +51,16 @@ type checks struct {
 	stoppedSince func(ids.ContainerID, time.Time) bool
 }
 
+func newChecks(l *loop, d Deps) *checks {
+	return &checks{
+		Inbox: l.Inbox, log: l.log, daemon: d.Containers, containerd: d.Containerd, step: l.step, slots: lanes.New(maxConcurrentProbes),
+		clusterRange: d.ClusterRange,
+		stoppedSince: func(id ids.ContainerID, t time.Time) bool {
+			return l.disk.manager.StoppedSince(id, t) || l.steps.PausedSince(id, t)
+		},
+	}
+}
+
 // attempt runs a check once, in a worker goroutine, and has the loop pass the outcome to the core.
 func (c *checks) attempt(e core.Probe) {
 	c.Go(func() {

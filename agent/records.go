@@ -37,6 +37,17 @@ type recorder struct {
 	queries    int                                       // number of queries being answered
 }
 
+func openRecorder(l *loop) (*recorder, error) {
+	archive, err := openArchive(l.cfg, l.log)
+	if err != nil {
+		return nil, err
+	}
+	return &recorder{
+		Inbox: l.Inbox, log: l.log, workDir: l.cfg.WorkDir, hostname: l.cfg.Hostname, master: l.master, archive: archive,
+		finalUsage: make(map[ids.ContainerID]*usage.ContainerUsage), writing: make(map[ids.ContainerID]chan struct{}),
+	}, nil
+}
+
 const (
 	// recordTries is the maximum number of attempts to write a record, retryPause apart.
 	recordTries = 60

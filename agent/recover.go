@@ -7,18 +7,13 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
-	"slices"
 	"time"
 
 	"mezzo/agent/core"
 	"mezzo/agent/masterlink/lease"
 	"mezzo/api/checkpoint"
-	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/api/resources"
-	"mezzo/internal/liveness"
-	"mezzo/internal/liveness/backoff"
-	"mezzo/internal/pause"
 )
 
 // recovery holds the state that the previous agent process saved in this work_dir, and statistics
@@ -49,13 +44,12 @@ func (l *loop) recover(ctx context.Context) error {
 	l.routes.restore()
 	// Adopt the expected containers that still exist. All other containers are orphans.
 	expected := expectedContainers(r)
-	l.containers.leases.EndIf(func(id ids.ContainerID) bool { return !slices.Contains(expected, id) })
-	adopted, orphans, err := l.recoverContainers(ctx, expected)
+	adopted, orphans, err := l.runner.Recover(ctx, expected)
 	if err != nil {
 		return fmt.Errorf("recover containers: %w", err)
 	}
-	markFound(r, adopted, l.containers.daemon)
-	recoverUsers(ctx, l.containers.daemon, r, l.log)
+	markFound(r, adopted, l.daemon)
+	recoverUsers(ctx, l.daemon, r, l.log)
 	// Correct the saved deadlines, in case the wall clock was changed while the agent was down.
 	now, uptime := time.Now(), lease.Uptime()
 	for i := range r.Tasks {
@@ -78,7 +72,7 @@ func (l *loop) recover(ctx context.Context) error {
 	if err := l.checkCapacity(); err != nil {
 		return err
 	}
-	if err := l.containers.removeOrphans(ctx, orphans); err != nil {
+	if err := l.runner.RemoveOrphans(ctx, orphans); err != nil {
 		return err
 	}
 	if len(r.Tasks)+len(orphans) > 0 {
@@ -88,38 +82,23 @@ func (l *loop) recover(ctx context.Context) error {
 	return nil
 }
 
-// recoverContainers calls Containers.Recover, and tries again while containerd is down. The agent restarts a private
-// containerd meanwhile.
-func (l *loop) recoverContainers(ctx context.Context, known []ids.ContainerID) (adopted, orphans []ids.ContainerID, err error) {
-	for retry := liveness.NewRetry(backoff.Cluster); ; {
-		adopted, orphans, err = l.containers.daemon.Recover(ctx, known)
-		if !errors.Is(err, errs.Unavailable) {
-			return adopted, orphans, err
-		}
-		l.log.Warn("containerd does not answer; the agent starts when it does", "err", err)
-		if pause.For(ctx, retry.Next()) != nil {
-			return nil, nil, err
-		}
-	}
-}
-
 // recoverReservations restores reservations and volumes from the checkpoint, or else from their backup.
 func (l *loop) recoverReservations() error {
 	list := l.recovery.converted.GetResources()
 	if l.recovery.converted == nil {
 		var err error
-		if list, err = loadBackup(l.cfg.WorkDir); err != nil {
+		if list, err = l.volumes.Persistent.LoadBackup(); err != nil {
 			return err
 		}
 		if len(list) > 0 {
-			l.log.Warn("the checkpoint has no reservations and volumes; using their backup", "path", backupPath(l.cfg.WorkDir))
+			l.log.Warn("the checkpoint has no reservations and volumes; using their backup", "path", l.volumes.Persistent.BackupPath())
 			l.enqueue([]core.Effect{core.SaveConverted(list)})
 		}
 	}
 	if err := l.core.RestoreReservations(list); err != nil {
 		return err
 	}
-	return l.volumes.recover(l.core.View().Agent.GetResources(), l.recovery.volumes)
+	return l.volumes.Persistent.Recover(l.core.View().Agent.GetResources(), l.recovery.volumes)
 }
 
 // RunningContainers returns the IDs of the containers that may still run for the agent of workDir, which must be stopped.
@@ -249,7 +228,7 @@ func (l *loop) checkCapacity() error {
 func (l *loop) resume() {
 	l.enqueue(l.recovery.effects)
 	l.recovery.effects = nil
-	l.volumes.awaitOrphans()
+	l.volumes.Persistent.AwaitOrphans()
 	l.records.recordMissed(l.core.View())
 	if l.cfg.Recover == RecoverCleanup {
 		l.step(core.Stop{Why: "The agent was started with --recover=cleanup"})

@@ -13,7 +13,6 @@ import (
 	"mezzo/agent/inbox"
 	"mezzo/agent/qos/disk"
 	"mezzo/agent/sandbox"
-	"mezzo/api/resources"
 	"mezzo/internal/diskspace"
 	"mezzo/internal/tenantfs"
 )
@@ -35,6 +34,13 @@ type collector struct {
 
 	busy  bool // a collection is under way
 	stats httpapi.Sandboxes
+}
+
+func newCollector(l *loop, d Deps) *collector {
+	return &collector{
+		Inbox: l.Inbox, log: l.log, workDir: l.cfg.WorkDir, delay: l.cfg.GCDelay, headroom: l.cfg.GCDiskHeadroom, archive: l.records.archive,
+		step: l.step, projects: d.Projects, disk: l.disk.manager.Status, garbage: sandbox.Collector{WorkDir: l.cfg.WorkDir},
+	}
 }
 
 // collect starts a worker that removes unused sandboxes older than maxSandboxAge, and expires old
@@ -136,23 +142,5 @@ func (g *collector) remove(e core.RemoveSandbox) {
 	g.Go(func() {
 		err := sandbox.Remove(g.workDir, e.Dir)
 		g.PostResult(func() { g.step(core.SandboxRemoved{Container: e.Container, Err: err}) })
-	})
-}
-
-// emptyTrash starts a worker that deletes the data of volumes that an earlier agent process removed, but
-// did not finish deleting.
-func (g *collector) emptyTrash(v *core.View) {
-	total, err := resources.FromProto(v.Agent.GetResources())
-	if err != nil {
-		g.log.Warn("can't look for the files of removed volumes", "err", err)
-		return
-	}
-	trash := sandbox.ListTrash(g.workDir, total)
-	g.Go(func() {
-		for _, dir := range trash {
-			if err := tenantfs.RemoveAll(dir); err != nil {
-				g.log.Warn("can't delete all files of a removed volume", "err", err)
-			}
-		}
 	})
 }

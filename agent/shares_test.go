@@ -12,6 +12,7 @@ import (
 	"mezzo/agent/core"
 	"mezzo/agent/httpapi"
 	"mezzo/agent/inbox"
+	"mezzo/agent/runner"
 	"mezzo/api/bounds"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
@@ -77,7 +78,7 @@ func TestLaunchesAreShared(t *testing.T) {
 	startAgent(t, m.addr, nil)
 	s := m.accept()
 	s.welcome("a1")
-	for i := range maxOpenLaunches + 1 {
+	for i := range runner.MaxOpenLaunches + 1 {
 		s.run(ids.TaskID(fmt.Sprint("stalled", i)), "pull")
 		s.nextUpdate() // without an acknowledgement, the task sends no new ones
 	}

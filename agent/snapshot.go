@@ -18,15 +18,12 @@ func (l *loop) viewOf(ctx context.Context, id ids.ContainerID) (*core.View, erro
 // their own goroutines, and the copy is taken on the loop's.
 func (l *loop) snapshot(ctx context.Context) (*httpapi.Snapshot, error) {
 	return inbox.Ask(ctx, l.Inbox, func() *httpapi.Snapshot {
-		s := &httpapi.Snapshot{
+		return &httpapi.Snapshot{
 			View: l.core.View(), Usage: l.usage.newest(), Disk: *l.disk.manager.Status(), Sandboxes: l.sandboxes.stats,
 			Revocable: l.usage.oversub.sent.resources(), Throttled: l.usage.oversub.throttled(),
 			RecoveryErrors: l.recovery.errors, RecoveryTook: l.recovery.took, Conditions: l.conditions.current(),
-			Unwiped: l.volumes.unwiped(),
+			Unwiped: l.volumes.Persistent.Unwiped(),
+			Fetches: l.fetcher.Stats(),
 		}
-		if l.containers.fetcher != nil {
-			s.Fetches = l.containers.fetcher.Stats()
-		}
-		return s
 	})
 }

@@ -10,7 +10,7 @@ import (
 	"mezzo/agent/core/task"
 	"mezzo/agent/inbox"
 	"mezzo/agent/launch"
-	"mezzo/agent/volume/copies"
+	"mezzo/agent/volume"
 	"mezzo/agent/volume/operation"
 	"mezzo/agent/workdir"
 	"mezzo/api/errs"
@@ -28,16 +28,16 @@ func (h stepHost) view(ctx context.Context) (*core.View, error) {
 }
 
 // Users implements operation.Host.
-func (h stepHost) Users(ctx context.Context, o workdir.Owner, of []copies.Volume) ([]operation.User, error) {
+func (h stepHost) Users(ctx context.Context, o workdir.Owner, of []volume.Named) ([]operation.User, error) {
 	v, err := h.view(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var names []string
 	var holders []ids.ContainerID
-	for _, volume := range of {
-		names = append(names, volume.Name())
-		if id, held := h.l.containers.anonymous.Holder(volume.Dir); held {
+	for _, named := range of {
+		names = append(names, named.Name())
+		if id, held := h.l.volumes.Anonymous.Holder(named.Dir); held {
 			holders = append(holders, id)
 		}
 	}
@@ -87,7 +87,7 @@ func usersOf(v *core.View, o workdir.Owner, names []string, holders []ids.Contai
 			}
 		}
 	}
-	for _, id := range holders { // The Keeper may still remove such a volume as unused.
+	for _, id := range holders { // The store may still remove such a volume as unused.
 		users = append(users, operation.User{Name: "container " + string(id), Containers: []ids.ContainerID{id}, Writes: true, Ended: true})
 	}
 	return users
@@ -95,9 +95,9 @@ func usersOf(v *core.View, o workdir.Owner, names []string, holders []ids.Contai
 
 // Cgroup implements operation.Host.
 func (h stepHost) Cgroup(ctx context.Context, id ids.ContainerID) (freezer.Cgroup, error) {
-	ctx, cancel := context.WithTimeout(ctx, signalTimeout)
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	pid, err := h.l.containers.daemon.PID(ctx, id)
+	pid, err := h.l.daemon.PID(ctx, id)
 	if err != nil {
 		return "", err
 	}
@@ -105,7 +105,7 @@ func (h stepHost) Cgroup(ctx context.Context, id ids.ContainerID) (freezer.Cgrou
 	if err == nil {
 		return c, nil
 	}
-	if _, again := h.l.containers.daemon.PID(ctx, id); again != nil {
+	if _, again := h.l.daemon.PID(ctx, id); again != nil {
 		return "", again
 	}
 	// A container that runs must never count as ended.
@@ -135,7 +135,7 @@ func (h stepHost) Enter(ctx context.Context, principal, id string) (operation.Ex
 
 // MinFree implements operation.Host.
 func (h stepHost) MinFree(principal string) float64 {
-	return max(h.l.containers.minFree, h.l.disk.manager.MinFree(principal))
+	return max(volumeHeadroom(h.l.cfg), h.l.disk.manager.MinFree(principal))
 }
 
 // PrepareCopy implements operation.Host.
@@ -146,36 +146,3 @@ func (h stepHost) SweepMoves(now time.Time) error { return h.l.disk.blobs.Sweep(
 
 // Changed implements operation.Host.
 func (h stepHost) Changed(dir string) { h.l.disk.manager.Remeasure(dir) }
-
-// passage records the keys of the Gate that one launch has entered. Only the launch's worker uses it.
-type passage struct {
-	gate   *copies.Gate
-	leaves []func()
-}
-
-// enter waits while a step has one of the keys.
-func (p *passage) enter(ctx context.Context, keys ...string) error {
-	if len(keys) == 0 {
-		return nil
-	}
-	leave, err := p.gate.Enter(ctx, keys...)
-	if err == nil {
-		p.leaves = append(p.leaves, leave)
-	}
-	return err
-}
-
-func (p *passage) leave() {
-	for _, leave := range p.leaves {
-		leave()
-	}
-}
-
-// gateKeys returns what a launch must enter, apart from its anonymous volumes.
-func gateKeys(e core.Launch) []string {
-	keys := namedVolumeDirs(e.Plan.NamedDir, e.Plan.NamedVolumes)
-	if e.Owner.Nested {
-		keys = append(keys, copies.NestedKey(e.Plan.Principal))
-	}
-	return keys
-}

@@ -85,7 +85,7 @@ func (l *loop) attached(ctx context.Context, w *link.Welcome, stream *outbox) er
 	}
 	return l.Post(ctx, func() {
 		l.master.stream = stream
-		go l.containers.leases.renewOn(stream, l.isAlive) // ends with the stream
+		go l.leases.renewOn(stream, l.isAlive) // ends with the stream
 		l.conditions.attached()
 		l.routes.attached()
 		l.usage.reports = pace{every: millis(w.GetUsageIntervalMillis())}
@@ -97,7 +97,7 @@ func (l *loop) attached(ctx context.Context, w *link.Welcome, stream *outbox) er
 // network, which have parts of their own. A Ping also carries the interval at which the master currently wants usage reports.
 func (l *loop) received(ctx context.Context, m *link.FromMaster) error {
 	if r := m.GetRenewed(); r != nil {
-		l.containers.leases.renewed(r)
+		l.leases.renewed(r)
 		return nil
 	}
 	return l.Post(ctx, func() {

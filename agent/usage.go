@@ -13,10 +13,12 @@ import (
 	"mezzo/agent/qos/contention"
 	"mezzo/agent/qos/disk"
 	"mezzo/agent/qos/meter"
+	"mezzo/agent/runner"
 	"mezzo/agent/volume/operation"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/api/link"
+	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/usage"
 	"mezzo/isolator"
 	"mezzo/isolator/node"
@@ -30,7 +32,7 @@ type usageMeter struct {
 	log          *slog.Logger                                 // the agent's log
 	interval     time.Duration                                // time between two samples
 	daemon       Containers                                   // takes the samples of containers
-	containers   *containers                                  // the containers to sample
+	runner       *runner.Runner                               // has the containers to sample
 	master       *uplink                                      // receives the reports
 	onFinalUsage func(ids.ContainerID, *usage.ContainerUsage) // receives a task's final usage
 	step         func(core.Event)                             // gives an event, such as an eviction, to the core
@@ -45,6 +47,19 @@ type usageMeter struct {
 	pool    *poolGuard                          // protects reservations of memory; nil without cgroups
 	io      *ioGuard                            // protects the shares of disks; nil without --io_control=auto
 	stalls  contention.Finder                   // finds the containers that wait because of a neighbour
+}
+
+// newUsageMeter returns the meter of an agent that offers these resources, with the guards that act on its samples.
+func newUsageMeter(ctx context.Context, l *loop, d Deps, offered []*v1.Resource) (*usageMeter, error) {
+	pool, err := newPoolGuard(ctx, l, d, offered)
+	if err != nil {
+		return nil, err
+	}
+	return &usageMeter{
+		Inbox: l.Inbox, log: l.log, interval: l.cfg.UsageInterval, daemon: d.Containers, runner: l.runner, master: l.master,
+		onFinalUsage: l.records.setFinalUsage, step: l.step, disk: l.disk.manager.Status, steps: l.steps,
+		groups: make(map[ids.ContainerID]*isolator.Usage), oversub: newOversubscription(l.cfg), pool: pool, io: newIOGuard(l.log, d),
+	}, nil
 }
 
 // sampleTimeout limits one round of sampling. No new round starts while one is running.
@@ -66,8 +81,8 @@ func (m *usageMeter) sample() {
 	}
 	m.busy = true
 	running, groups := m.steps.Workers(), make(map[ids.ContainerID]bool)
-	for id, c := range m.containers.all {
-		if !c.running {
+	for id, c := range m.runner.Containers() {
+		if !c.Running {
 			continue
 		}
 		running = append(running, id)
@@ -124,23 +139,23 @@ func (m *usageMeter) handleSamples(s samples) {
 	}
 	clear(m.groups)
 	for id, u := range s.containers {
-		switch c := m.containers.all[id]; {
-		case c == nil: // task groups are not in containers.all
+		switch c := m.runner.Containers()[id]; {
+		case c == nil: // task groups are no containers
 			m.groups[id] = &u
 		case c.Nested: // not reported separately: its usage counts towards its parent
-			c.lastSample = &u
-		case c.running:
-			if c.lastSample != nil {
-				pairs = append(pairs, samplePair{id: id, c: c, before: *c.lastSample, after: u})
+			c.LastSample = &u
+		case c.Running:
+			if c.LastSample != nil {
+				pairs = append(pairs, samplePair{id: id, c: c, before: *c.LastSample, after: u})
 			}
 			if due {
-				report.Containers = append(report.Containers, c.report(id, u))
+				report.Containers = append(report.Containers, usageReport(id, c, u))
 			}
-			c.lastSample = &u
+			c.LastSample = &u
 		}
 	}
 	addContention(report, &m.stalls, pairs, nodeBefore, s.node)
-	addIOCaps(report, s.ioCaps, m.containers)
+	addIOCaps(report, s.ioCaps, m.runner.Containers())
 	if due {
 		m.send(report)
 	}
@@ -149,22 +164,22 @@ func (m *usageMeter) handleSamples(s samples) {
 
 // reportFinal reports a container's total usage. u is the sample taken at the container's exit, or
 // zero if none was taken.
-func (m *usageMeter) reportFinal(id ids.ContainerID, c *container, u isolator.Usage) {
+func (m *usageMeter) reportFinal(id ids.ContainerID, c *runner.Container, u isolator.Usage) {
 	if u.At.IsZero() {
 		return
 	}
-	last := c.report(id, u)
-	c.lastSample = &u
+	last := usageReport(id, c, u)
+	c.LastSample = &u
 	if c.Executor == "" { // the container is a task's, and only tasks get a history record
 		m.onFinalUsage(id, last)
 	}
 	m.send(&link.Usage{Containers: []*usage.ContainerUsage{last}})
 }
 
-// report builds the container's usage report from a new sample. Rates are relative to c.lastSample,
+// usageReport builds a container's usage report from a new sample. Rates are relative to c.LastSample,
 // so the caller must update that field only afterwards.
-func (c *container) report(id ids.ContainerID, u isolator.Usage) *usage.ContainerUsage {
-	r := meter.Container(c.lastSample, u, c.Limits)
+func usageReport(id ids.ContainerID, c *runner.Container, u isolator.Usage) *usage.ContainerUsage {
+	r := meter.Container(c.LastSample, u, c.Limits)
 	r.FrameworkId = c.Framework.Proto()
 	r.TaskId = c.Task.Proto()
 	r.ContainerId = id.Proto()
@@ -177,9 +192,9 @@ func (c *container) report(id ids.ContainerID, u isolator.Usage) *usage.Containe
 // newest returns the newest samples of all containers and task groups.
 func (m *usageMeter) newest() map[ids.ContainerID]*isolator.Usage {
 	all := maps.Clone(m.groups)
-	for id, c := range m.containers.all {
-		if c.lastSample != nil {
-			all[id] = c.lastSample
+	for id, c := range m.runner.Containers() {
+		if c.LastSample != nil {
+			all[id] = c.LastSample
 		}
 	}
 	return all

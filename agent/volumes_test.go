@@ -16,6 +16,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/agent/volume"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/api/link"
@@ -206,18 +207,30 @@ func TestInterruptedWipe(t *testing.T) {
 	wantEqual(t, "the new volume has its own data", d.hasRows(), true)
 }
 
+// leaveOrphan removes the framework f1, whose task "old" keeps running with the volume.
+func (d *database) leaveOrphan() {
+	d.launch("old", v1.TaskState_TASK_RUNNING)
+	d.containers.mu.Lock()
+	d.containers.signalFailures = math.MaxInt // the task outlives its grace period
+	d.containers.mu.Unlock()
+	d.send(&link.FromMaster{Message: &link.FromMaster_ShutdownFramework{ShutdownFramework: &link.ShutdownFramework{
+		FrameworkId: ids.FrameworkID("f1").Proto(),
+	}}})
+}
+
 // TestFilesDuringWipe checks that the owner of a task that waits for a wipe can't read the old data.
 func TestFilesDuringWipe(t *testing.T) {
 	d := newDatabase(t, t.TempDir())
-	d.agent.onLoop(func() { d.agent.loop.volumes.all[d.dir].begin() }) // keeps the wipe from starting
+	d.leaveOrphan() // keeps the wipe from starting
 	d.convert(d.volume, d.disk)
 	d.convert(d.disk, d.volume)
 	m := runMessage("t", "sleep")
+	m.GetRunTask().Framework.Id = ids.FrameworkID("f2").Proto()
 	m.GetRunTask().Task.Resources = append(m.GetRunTask().Task.Resources, d.volume...)
 	d.send(m)
 	d.expect(v1.TaskState_TASK_STARTING)
 	mountPoint := d.volume[0].GetDisk().GetVolume().GetContainerPath()
-	_, status := d.agent.get("/files/download?path=/frameworks/f1/executors/t/runs/latest/" + mountPoint + "/rows")
+	_, status := d.agent.get("/files/download?path=/frameworks/f2/executors/t/runs/latest/" + mountPoint + "/rows")
 	wantEqual(t, "status", status, http.StatusNotFound)
 }
 
@@ -285,13 +298,7 @@ func TestDestroyAfterTeardown(t *testing.T) {
 	for name, root := range map[string]string{"directory": "", "disk": t.TempDir()} {
 		t.Run(name, func(t *testing.T) {
 			d := newDatabase(t, root)
-			d.launch("old", v1.TaskState_TASK_RUNNING)
-			d.containers.mu.Lock()
-			d.containers.signalFailures = math.MaxInt // the task outlives its grace period
-			d.containers.mu.Unlock()
-			d.send(&link.FromMaster{Message: &link.FromMaster_ShutdownFramework{ShutdownFramework: &link.ShutdownFramework{
-				FrameworkId: ids.FrameworkID("f1").Proto(),
-			}}})
+			d.leaveOrphan()
 			d.convert(d.volume, d.disk)
 			d.convert(d.disk, d.volume)
 			d.stop()
@@ -300,14 +307,14 @@ func TestDestroyAfterTeardown(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			progress := ""
-			_ = d.agent.loop.volumes.await(ctx, d.dir, func(what string) { // as a launch does
+			_ = d.agent.loop.volumes.Persistent.Await(ctx, d.dir, func(what string) { // as a launch does
 				progress = what
 				cancel()
 			})
-			wantEqual(t, "why a launch waits", progress, orphanProgress)
+			wantEqual(t, "why a launch waits", progress, volume.OrphanProgress)
 			wantEqual(t, "the old task has its data", d.hasRows(), true)
 			d.containers.process(d.containers.containerOf("old")).end(0)
-			d.must(d.agent.loop.volumes.await(t.Context(), d.dir, func(string) {}))
+			d.must(d.agent.loop.volumes.Persistent.Await(t.Context(), d.dir, func(string) {}))
 			wantEqual(t, "the new volume has the old data", d.hasRows(), false)
 		})
 	}

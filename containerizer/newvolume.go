@@ -12,7 +12,6 @@ import (
 
 	"mezzo/containerizer/imagescan"
 	"mezzo/containerizer/seed"
-	"mezzo/internal/atomicfile"
 	"mezzo/internal/tenantfs"
 )
 
@@ -30,46 +29,50 @@ func makeVolumes(ctx context.Context, s *Spec, root rootfs, acct account) error 
 		if !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("volume %q: %w", m.Source, err)
 		}
-		if err := makeVolume(ctx, s, m, root, acct); err != nil {
+		create := s.CreateVolume
+		if temporary := m.Anonymous && s.VolumeManager == nil; temporary || create == nil {
+			create = s.createTemporary
+		}
+		if err := create(m.Source, func(dir string) error { return fillVolume(ctx, dir, m, root, acct) }); err != nil {
 			return fmt.Errorf("make volume %q: %w", m.Source, err)
 		}
 	}
 	return nil
 }
 
-// makeVolume creates the source directory of m. If m.CopyFromImage is set and the image has a
-// directory at m.Target, the source is a copy of that directory. Otherwise it is empty and owned by
-// the container's user. A volume that outlives the container is on disk when makeVolume returns.
-func makeVolume(ctx context.Context, s *Spec, m Mount, root rootfs, acct account) error {
-	tmp := m.Source + "." + string(s.ID)
-	durable := !m.Anonymous || s.VolumeManager != nil
+// fillVolume creates dir with the first files of m. If m.CopyFromImage is set and the image has a directory at m.Target, dir is
+// a copy of that directory. Otherwise it is empty and owned by the container's user.
+func fillVolume(ctx context.Context, dir string, m Mount, root rootfs, acct account) error {
+	if image, ok := root.(snapshot); ok && m.CopyFromImage { // only a container with an image has a snapshot
+		if copied, err := image.copyOut(ctx, m.Target, dir); copied || err != nil {
+			return err
+		}
+	}
+	if err := os.Mkdir(dir, 0o755); err != nil {
+		return err
+	}
+	return os.Lchown(dir, int(acct.UID), int(acct.GID))
+}
+
+// createTemporary is like Spec.CreateVolume for a volume that ends with its container, and so needs no sync.
+func (s *Spec) createTemporary(source string, fill func(dir string) error) error {
+	tmp := source + "." + string(s.ID)
 	if err := tenantfs.RemoveAll(tmp); err != nil { // an earlier attempt may have left it
 		return err
 	}
-	copied, err := false, error(nil)
-	if image, ok := root.(snapshot); ok && m.CopyFromImage { // only a container with an image has a snapshot
-		copied, err = image.copyOut(ctx, m.Target, tmp, durable)
-	}
-	if err == nil && !copied {
-		if err = os.Mkdir(tmp, 0o755); err == nil {
-			err = os.Lchown(tmp, int(acct.UID), int(acct.GID))
-		}
-	}
+	err := fill(tmp)
 	if err == nil {
-		err = unix.Renameat2(unix.AT_FDCWD, tmp, unix.AT_FDCWD, m.Source, unix.RENAME_NOREPLACE)
+		err = unix.Renameat2(unix.AT_FDCWD, tmp, unix.AT_FDCWD, source, unix.RENAME_NOREPLACE)
 	}
 	if errors.Is(err, unix.EEXIST) { // another container created it first
 		err = nil
-	}
-	if err == nil && durable {
-		err = atomicfile.SyncDir(filepath.Dir(m.Source))
 	}
 	return errors.Join(err, tenantfs.RemoveAll(tmp))
 }
 
 // copyOut copies a directory of the image, with owners and modes, to a new one on the host.
 // copied is false if the image has no such directory.
-func (s snapshot) copyOut(ctx context.Context, from, to string, durable bool) (copied bool, err error) {
+func (s snapshot) copyOut(ctx context.Context, from, to string) (copied bool, err error) {
 	parent, err := os.OpenRoot(filepath.Dir(to))
 	if err != nil {
 		return false, err
@@ -77,9 +80,6 @@ func (s snapshot) copyOut(ctx context.Context, from, to string, durable bool) (c
 	defer parent.Close()
 	err = s.withDir(from, func(path string) error {
 		copied = true
-		if durable {
-			return seed.Copy(ctx, path, parent, filepath.Base(to))
-		}
 		return tenantfs.Copy(ctx, path, parent, filepath.Base(to))
 	})
 	return copied, err

@@ -7,6 +7,9 @@ import (
 	"sync"
 	"testing"
 
+	"mezzo/agent/launch"
+	"mezzo/agent/volume"
+	"mezzo/agent/workdir"
 	"mezzo/containerizer"
 	"mezzo/internal/testenv"
 )
@@ -73,11 +76,18 @@ func TestNewVolumeSurvivesPowerLoss(t *testing.T) {
 	b, disk := newTestbed(t), testenv.SmallDisk(t, 16)
 	defer b.wantNothingLeft(t)
 	s := b.spec(t, "cat /etc/passwd")
-	s.Mounts = []containerizer.Mount{{Source: filepath.Join(disk, "volume"), Target: "/etc", CreateSource: true, CopyFromImage: true}}
+	plan := &launch.Plan{NamedDir: workdir.NamedVolumesDir(disk, workdir.Owner{}), NamedVolumes: []string{"v"}}
+	attached, err := volume.Open(volume.Config{WorkDir: disk}).Attach(t.Context(), volume.Request{Plan: plan})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer attached.Close()
+	s.CreateVolume = attached.Create
+	s.Mounts = []containerizer.Mount{{Source: launch.NamedPath(plan.NamedDir, "v"), Target: "/etc", CreateSource: true, CopyFromImage: true}}
 	_, want, _ := b.run(t, s)
 
 	// A copy of the loop device's file has only what the file system has written out.
-	afterLoss := exec.Command("unshare", "-m", "sh", "-ec", "cp image copy; mkdir after; mount -o loop copy after; cat after/volume/passwd")
+	afterLoss := exec.Command("unshare", "-m", "sh", "-ec", "cp image copy; mkdir after; mount -o loop copy after; cat after/volumes/named/@/@/v/data/passwd")
 	afterLoss.Dir = filepath.Dir(disk)
 	if got, err := afterLoss.CombinedOutput(); err != nil || want == "" || string(got) != want {
 		t.Errorf("after a power loss: %q, %v; want %q", got, err, want)

@@ -16,8 +16,7 @@ import (
 	"mezzo/access"
 	"mezzo/access/guard"
 	"mezzo/agent/core/task"
-	"mezzo/agent/launch"
-	"mezzo/agent/sandbox"
+	"mezzo/agent/volume"
 	"mezzo/agent/workdir"
 	"mezzo/api/backup"
 	"mezzo/api/errs"
@@ -89,12 +88,12 @@ func describeVolume(v backup.Volume) string {
 func (s archiveAPI) findVolume(snap *Snapshot, v backup.Volume) (dir string, users []string, err error) {
 	if !v.Persistent {
 		owner := workdir.Owner{Role: v.Role, Principal: v.Principal}
-		dir = launch.NamedPath(workdir.NamedVolumesDir(s.WorkDir, owner), v.Name)
+		dir = s.Volumes.Named(owner, v.Name).Data()
 		users = snap.namedInUse()[namedVolume{owner, v.Name}]
 	} else if r, ok := persistentIn(snap.Agent.GetResources(), v); ok && r.Disk().GetPersistence().GetPrincipal() == v.Principal {
 		dir, users = workdir.Volume(s.WorkDir, r), persistentUsers(snap, v)
 	}
-	if dir == "" || snap.Unwiped[dir] || sandbox.CheckVolume(dir) != nil {
+	if dir == "" || snap.Unwiped[dir] || volume.CheckExists(dir) != nil {
 		return "", nil, fmt.Errorf("this agent has no data of %s; `mezzo volumes` lists the volumes: %w", describeVolume(v), errs.NotFound)
 	}
 	return dir, users, nil
@@ -130,7 +129,7 @@ func persistentUsers(snap *Snapshot, v backup.Volume) (users []string) {
 
 // exportable returns the directory of a volume that may be exported now.
 //
-// Errors: errs.NotFound; errs.Conflict if the volume is in use; those of AwaitVolume.
+// Errors: errs.NotFound; errs.Conflict if the volume is in use; those of volume.Persistent.Await.
 func (s archiveAPI) exportable(ctx context.Context, v backup.Volume) (dir string, err error) {
 	snap, err := s.Snapshot(ctx)
 	if err != nil {
@@ -144,7 +143,7 @@ func (s archiveAPI) exportable(ctx context.Context, v backup.Volume) (dir string
 		return "", fmt.Errorf("volume %q is used by %s, and the copy of a running database is usually broken: stop it, or add --live: %w",
 			v.Name, strings.Join(users, ", "), errs.Conflict)
 	}
-	return dir, s.AwaitVolume(ctx, dir)
+	return dir, s.Volumes.Persistent.Await(ctx, dir, func(string) {})
 }
 
 // stillExportable is like exportable, and also checks that the volume is still the directory that root has open.
@@ -244,27 +243,18 @@ func (s archiveAPI) importVolume(w http.ResponseWriter, r *http.Request, v backu
 	}
 	minFree := s.ImportHeadroom
 	if level := guard.Caller(r.Context()).Level; level == access.Member || level == access.Framework { // an admin may need all of the disk
-		others, err := sandbox.RoomForOthers(r.Context(), s.WorkDir, v.Principal)
+		others, err := volume.RoomForOthers(r.Context(), s.WorkDir, v.Principal)
 		if err != nil {
 			return err
 		}
 		minFree = max(minFree, others)
 	}
-	release := func() {}
-	err := sandbox.ImportNamed(s.WorkDir, owner, name, func(dir string) error {
+	err := s.Volumes.Import(r.Context(), owner, name, func(dir string) error {
 		if s.PrepareImport != nil {
 			s.PrepareImport(dir)
 		}
-		if err := tarball.UnpackVolume(r.Context(), steadyBody{r, http.NewResponseController(w)}, dir, minFree); err != nil {
-			return err
-		}
-		held, err := s.holdVolume(r.Context(), owner, name) // only now, so that a slow upload delays no step
-		if err == nil {
-			release = held
-		}
-		return err
+		return tarball.UnpackVolume(r.Context(), steadyBody{r, http.NewResponseController(w)}, dir, minFree)
 	})
-	release()
 	if err == nil {
 		s.Guard.AuditChange(r, "imported "+describeVolume(v))
 	}
@@ -281,7 +271,7 @@ func (s archiveAPI) checkNewPersistent(ctx context.Context, v backup.Volume) err
 		return fmt.Errorf("the agent has volume %q, which an import never replaces; remove it first, with `mezzo volumes rm`: %w",
 			v.Name, errs.Exists)
 	}
-	return sandbox.CheckAdoptable(s.WorkDir, v.Role, v.Name)
+	return s.Volumes.CheckAdoptable(v.Role, v.Name)
 }
 
 // steadyBody reads the body of a request for as long as bytes keep coming.

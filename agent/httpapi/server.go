@@ -15,7 +15,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/agent/core"
 	"mezzo/agent/httpapi/session"
-	"mezzo/agent/volume/copies"
+	"mezzo/agent/volume"
 	"mezzo/agent/volume/operation"
 	"mezzo/api/backup"
 	"mezzo/api/condition"
@@ -64,11 +64,8 @@ type Config struct {
 	ImportHeadroom float64
 	// PrepareImport is called for the empty directory that an import is about to fill. It may be nil.
 	PrepareImport func(dir string)
-	// Steps performs the masters' steps on volumes, and Gate keeps imports and removals apart from them. Both may be nil.
-	Steps *operation.Runner
-	Gate  *copies.Gate
-	// AwaitVolume waits until the agent has no work left on the volume in a directory. It fails if the volume's disk is missing.
-	AwaitVolume func(ctx context.Context, dir string) error
+	Volumes       *volume.Store     // the agent's volumes
+	Steps         *operation.Runner // performs the masters' operations on volumes; may be nil
 
 	Log      *slog.Logger      // the agent's log
 	LogLevel *loglevel.Level   // nil if it can't be changed

@@ -28,6 +28,7 @@ import (
 	"mezzo/agent/core"
 	"mezzo/agent/core/task"
 	"mezzo/agent/fetch"
+	"mezzo/agent/volume"
 	"mezzo/api/codec"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
@@ -122,7 +123,7 @@ func newTestServer(t testing.TB) *Server {
 		Guard:    openGuard,
 		Snapshot: func(context.Context) (*Snapshot, error) { return snap, nil }, Processes: noProcesses{},
 		ViewOf:  func(context.Context, ids.ContainerID) (*core.View, error) { return snap.View, nil },
-		WorkDir: "/work", Endpoint: "10.0.0.1:5051",
+		Volumes: volume.Open(volume.Config{WorkDir: t.TempDir()}), WorkDir: "/work", Endpoint: "10.0.0.1:5051",
 		Flags: map[string]string{"work_dir": "/work"}, Version: &v1.VersionInfo{Version: proto.String("1.2.3")},
 	})
 	s.start = now

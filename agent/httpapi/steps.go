@@ -1,12 +1,10 @@
 package httpapi
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -14,7 +12,6 @@ import (
 	"mezzo/access/authority"
 	"mezzo/access/channel"
 	"mezzo/agent/volume/operation"
-	"mezzo/agent/workdir"
 	"mezzo/api/errs"
 	"mezzo/api/teams"
 	"mezzo/api/volumes"
@@ -94,12 +91,4 @@ func (s stepAPI) put(w http.ResponseWriter, r *http.Request, id string) error {
 		return err
 	}
 	return httpserve.JSON(w, r, report)
-}
-
-// holdVolume keeps steps from replacing a named volume, or reading it as one point in time, until the caller calls release.
-func (c *Config) holdVolume(ctx context.Context, o workdir.Owner, name string) (release func(), err error) {
-	if c.Gate == nil {
-		return func() {}, nil
-	}
-	return c.Gate.Enter(ctx, filepath.Join(workdir.NamedVolumesDir(c.WorkDir, o), name))
 }

@@ -11,7 +11,7 @@ import (
 	"mezzo/access"
 	"mezzo/agent/core/task"
 	"mezzo/agent/launch"
-	"mezzo/agent/sandbox"
+	"mezzo/agent/volume"
 	"mezzo/agent/workdir"
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
@@ -55,7 +55,7 @@ func (s *Snapshot) namedInUse() map[namedVolume][]string {
 
 // getVolumes answers GET_VOLUMES with the named volumes that the caller may see, and their sizes.
 func (s *Server) getVolumes(snap *Snapshot) (*agent.Response_GetVolumes, error) {
-	all, err := sandbox.ListNamed(s.WorkDir)
+	all, err := volume.ListNamed(s.WorkDir)
 	if err != nil {
 		return nil, err
 	}
@@ -78,25 +78,16 @@ func (s *Server) getVolumes(snap *Snapshot) (*agent.Response_GetVolumes, error) 
 // removeVolume removes a named volume, unless a task or an executor uses it.
 func (s *Server) removeVolume(ctx context.Context, c *agent.Call_RemoveVolume) error {
 	owner := workdir.Owner{Role: c.GetRole(), Principal: c.GetPrincipal()}
-	release, err := s.holdVolume(ctx, owner, c.GetName())
-	if err != nil {
-		return err
-	}
-	defer release()
-	snap, err := s.Snapshot(ctx)
-	if err != nil {
-		return err
-	}
-	if used := snap.namedInUse()[namedVolume{owner, c.GetName()}]; len(used) > 0 {
-		return fmt.Errorf("volume %q is used by %s: %w", c.GetName(), strings.Join(used, ", "), errs.Conflict)
-	}
-	deleteFiles, err := sandbox.RemoveNamed(s.WorkDir, owner, c.GetName())
-	if err != nil {
-		return err
-	}
-	release()
-	s.Log.Info("volume removed", "volume", c.GetName(), "role", owner.Role, "principal", owner.Principal)
-	return deleteFiles()
+	return s.Volumes.Remove(ctx, owner, c.GetName(), func() error {
+		snap, err := s.Snapshot(ctx)
+		if err != nil {
+			return err
+		}
+		if used := snap.namedInUse()[namedVolume{owner, c.GetName()}]; len(used) > 0 {
+			return fmt.Errorf("volume %q is used by %s: %w", c.GetName(), strings.Join(used, ", "), errs.Conflict)
+		}
+		return nil
+	})
 }
 
 // allowVolumeChange reports whether the caller of r has the powers of the team's services that mount a volume. If not, it

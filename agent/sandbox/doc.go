@@ -1,5 +1,5 @@
-// Package sandbox creates, measures and removes sandboxes (the working directories of containers)
-// and the directories of volumes. Package workdir computes their paths.
+// Package sandbox creates, measures and removes sandboxes (the working directories of containers).
+// Package workdir computes their paths.
 //
 // # Invariants
 //

@@ -117,21 +117,3 @@ func TestLinkOfEarlierTask(t *testing.T) {
 		t.Errorf("the agent followed the link: %v, %v", st.Mode(), err)
 	}
 }
-
-// TestSharedVolumeMode checks that only a new shared volume is opened to all users.
-func TestSharedVolumeMode(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "volumes", "roles", "r", "v")
-	if _, err := MakeVolume(path); err != nil {
-		t.Fatal(err)
-	}
-	for _, want := range []fs.FileMode{0o777, 0o770} {
-		prepareErr := PrepareVolume(path, true)
-		st, err := os.Stat(path)
-		if err := errors.Join(prepareErr, err, os.Chmod(path, 0o770)); err != nil { // the task changes the mode
-			t.Fatal(err)
-		}
-		if got := st.Mode().Perm(); got != want {
-			t.Errorf("mode %v, want %v", got, want)
-		}
-	}
-}

@@ -20,7 +20,7 @@ const (
 	runMode = 0o755
 	// dirMode is the mode of intermediate directories, which other users may traverse but not list.
 	dirMode = 0o711
-	// rootOnlyMode is the mode of the parent directories of sandboxes and volumes. It keeps the
+	// rootOnlyMode is the mode of the parent directories of sandboxes. It keeps the
 	// host's users out, because root in a container could leave a setuid file in its sandbox and
 	// make the sandbox world-readable. Containers don't need to traverse these directories, because
 	// the runtime mounts their sandboxes and volumes for them.
@@ -135,8 +135,8 @@ func mkdirExact(root *os.Root, dir string, mode fs.FileMode) error {
 	return root.Chmod(dir, mode)
 }
 
-// shareIfPristine makes a directory world-writable, unless a task has already changed it.
-func shareIfPristine(dir string) error {
+// ShareIfPristine makes a directory world-writable, unless a task has already changed it.
+func ShareIfPristine(dir string) error {
 	if isNew, err := pristine.Is(dir); err != nil || !isNew {
 		return err
 	}
@@ -155,7 +155,7 @@ func makeShared(root *os.Root, r workdir.Run, sharedDirs []string) error {
 		if err := mkdirExact(root, dir, pristine.Mode); err != nil {
 			return err
 		}
-		if err := shareIfPristine(filepath.Join(root.Name(), dir)); err != nil {
+		if err := ShareIfPristine(filepath.Join(root.Name(), dir)); err != nil {
 			return err
 		}
 	}

@@ -113,27 +113,18 @@ func stage(ctx context.Context, volume *os.Root, from string) error {
 	if entries, err := os.ReadDir(from); err != nil || len(entries) == 0 {
 		return err
 	}
-	if err := Copy(ctx, from, volume, copying); err != nil {
+	if err := tenantfs.Copy(ctx, from, volume, copying); err != nil {
 		return errors.Join(err, tenantfs.RemoveAllIn(volume, copying))
 	}
-	return volume.Rename(copying, copied)
-}
-
-// Copy is like tenantfs.Copy, and returns when the copy's files are on disk. Without that, a power loss can leave
-// them empty, although a later rename has survived.
-func Copy(ctx context.Context, from string, to *os.Root, name string) error {
-	if err := tenantfs.Copy(ctx, from, to, name); err != nil {
-		return err
-	}
-	dir, err := to.OpenFile(name, os.O_RDONLY|unix.O_DIRECTORY, 0)
+	dir, err := volume.Open(".")
 	if err != nil {
 		return err
 	}
 	defer dir.Close()
-	if _, err := dir.Readdirnames(1); errors.Is(err, io.EOF) {
-		return dir.Sync() // Most images bring an empty directory, and syncfs also waits for the writes of all other tasks.
+	if err := unix.Syncfs(int(dir.Fd())); err != nil {
+		return os.NewSyscallError("syncfs", err)
 	}
-	return os.NewSyscallError("syncfs", unix.Syncfs(int(dir.Fd())))
+	return volume.Rename(copying, copied)
 }
 
 // moveUp moves the staged files, if any, to the top of the volume.

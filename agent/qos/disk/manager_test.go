@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mezzo/agent/qos/disk/space"
-	"mezzo/agent/volume/copies"
+	"mezzo/agent/volume"
 	"mezzo/agent/workdir"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
@@ -228,11 +228,11 @@ func TestStoredSnapshotsCount(t *testing.T) {
 // TestFilesOfStepsCount checks that all that steps keep is part of a team's share. A few sparse files make a huge listing.
 func TestFilesOfStepsCount(t *testing.T) {
 	dir := t.TempDir()
-	v := copies.Of(dir, workdir.Owner{Role: "shop", Principal: "team:shop"}, "db")
+	v := volume.Open(volume.Config{WorkDir: dir}).Named(workdir.Owner{Role: "shop", Principal: "team:shop"}, "db")
 	if err := os.Mkdir(filepath.Join(dir, "meta"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{copies.Incoming + "/data", copies.Taken, copies.Fetched} {
+	for _, name := range []string{volume.Incoming + "/data", volume.Taken, volume.Fetched} {
 		if err := errors.Join(os.MkdirAll(v.Path(name), 0o700), os.WriteFile(v.Path(name+"/x"), make([]byte, mib), 0o600)); err != nil {
 			t.Fatal(err)
 		}

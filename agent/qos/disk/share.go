@@ -14,7 +14,7 @@ import (
 
 	"mezzo/agent/qos/disk/space"
 	"mezzo/agent/sandbox"
-	"mezzo/agent/volume/copies"
+	"mezzo/agent/volume"
 	"mezzo/api/errs"
 	"mezzo/api/readable"
 	"mezzo/api/teams"
@@ -143,10 +143,10 @@ func (m *Manager) watchIdleVolumes(ctx context.Context) {
 			m.idle.stored = stored
 			m.idle.mu.Unlock()
 		}
-		named, _ := sandbox.ListNamed(m.cfg.WorkDir) // the next round tries again
-		all := copies.ListKept(m.cfg.WorkDir)
+		named, _ := volume.ListNamed(m.cfg.WorkDir) // the next round tries again
+		all := volume.ListKept(m.cfg.WorkDir)
 		for _, n := range named {
-			all = append(all, copies.Kept{Principal: n.Principal, Dir: filepath.Dir(n.Path), Changing: n.Path})
+			all = append(all, volume.Kept{Principal: n.Principal, Dir: filepath.Dir(n.Path), Changing: n.Path})
 		}
 		existing := make(map[string]*idleVolume)
 		for _, k := range all {

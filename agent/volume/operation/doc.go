@@ -1,6 +1,6 @@
 // Package operation performs the steps of package api/volumes on an agent.
 //
-//	master ── Order ─▶ Runner ── queue ─▶ step ─┬─ Install, Retire, Discard ─▶ package copies
+//	master ── Order ─▶ Runner ── queue ─▶ step ─┬─ Install, Retire, Discard ─▶ package volume
 //	       ◀─ Report ──                         └─ all others ── Job ─▶ worker process (package worker)
 //	                        hooks, package quiesce ◀── Message ──┘
 //

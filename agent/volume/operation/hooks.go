@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"mezzo/agent/volume/copies"
+	"mezzo/agent/volume"
 	"mezzo/api/errs"
 	"mezzo/api/volumes"
 	"mezzo/internal/atomicfile"
@@ -90,7 +90,7 @@ func (h *hooks) wait() error {
 }
 
 // runAfter runs After hooks, the last one first, and returns the first error. No cancellation of their step ends them.
-func (r *Runner) runAfter(v copies.Volume, all []begunHook) (err error) {
+func (r *Runner) runAfter(v volume.Named, all []begunHook) (err error) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(r.ctx))
 	defer cancel()
 	defer context.AfterFunc(r.ctx, func() {
@@ -128,13 +128,13 @@ func runHook(ctx context.Context, exec Exec, h volumes.Hook, when string, argv [
 	return nil
 }
 
-func hasPendingHooks(v copies.Volume) bool {
+func hasPendingHooks(v volume.Named) bool {
 	_, err := os.Lstat(v.Path(pendingFile))
 	return err == nil
 }
 
 // runPendingHooks runs the After hooks that an earlier agent process has left. The caller has the volume.
-func (r *Runner) runPendingHooks(v copies.Volume) {
+func (r *Runner) runPendingHooks(v volume.Named) {
 	text, err := os.ReadFile(v.Path(pendingFile))
 	if err != nil {
 		return

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"mezzo/agent/volume/copies"
+	"mezzo/agent/volume"
 	"mezzo/agent/workdir"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
@@ -21,17 +21,16 @@ import (
 
 // Config configures a Runner.
 type Config struct {
-	WorkDir string
 	Log     *slog.Logger
 	Host    Host
-	Gate    *copies.Gate // launches, imports and removals pass it
-	Cgroups Cgroups      // nil if the agent limits no containers
+	Volumes *volume.Store
+	Cgroups Cgroups // nil if the agent limits no containers
 }
 
 // Host is the rest of the agent. Its methods are called concurrently.
 type Host interface {
 	// Users returns the tasks and executors that have one of an owner's volumes, or will have it when they have started.
-	Users(ctx context.Context, o workdir.Owner, of []copies.Volume) ([]User, error)
+	Users(ctx context.Context, o workdir.Owner, of []volume.Named) ([]User, error)
 	// Cgroup returns the cgroup with a container's processes. Errors: errs.NotFound if the container does not run.
 	Cgroup(ctx context.Context, id ids.ContainerID) (freezer.Cgroup, error)
 	// Enter returns the function that runs commands in a running task of a principal. Errors: errs.NotFound.
@@ -99,16 +98,10 @@ type step struct {
 	report  volumes.Report
 }
 
-// New returns a Runner, and completes the Installs that a crash has interrupted. No container may be launched before that.
-// The caller must call Run.
+// New returns a Runner. The caller must call Run.
 func New(cfg Config) *Runner {
 	r := &Runner{cfg: cfg, steps: map[string]*step{}, unfinished: ledger.NewShared(stepLimit)}
 	r.ctx, r.stop = context.WithCancel(context.Background())
-	for _, v := range copies.All(cfg.WorkDir) {
-		if err := v.Recover(); err != nil {
-			cfg.Log.Error("can't complete the restore or the move of a volume", "path", v.Dir, "err", err)
-		}
-	}
 	return r
 }
 
@@ -147,8 +140,8 @@ func (r *Runner) forget(now time.Time) {
 
 // sweep cleans up the volumes that no step is using, and the repositories of abandoned moves.
 func (r *Runner) sweep() {
-	var idle []copies.Volume
-	for _, v := range copies.All(r.cfg.WorkDir) {
+	var idle []volume.Named
+	for _, v := range r.cfg.Volumes.WithOperationFiles() {
 		if hasPendingHooks(v) { // first, and side by side, because a database may wait for them
 			r.running.Go(func() { r.sweepVolume(v) })
 		} else {
@@ -163,7 +156,7 @@ func (r *Runner) sweep() {
 	}
 }
 
-func (r *Runner) sweepVolume(v copies.Volume) {
+func (r *Runner) sweepVolume(v volume.Named) {
 	leave, ok := r.queue.try(v.Dir)
 	if !ok {
 		return

@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mezzo/agent/volume/copies"
+	"mezzo/agent/volume"
 	"mezzo/agent/workdir"
 	"mezzo/api/errs"
 	"mezzo/api/volumes"
@@ -145,19 +145,19 @@ func (h busyHost) SweepMoves(time.Time) error {
 	return nil
 }
 
-func (busyHost) Users(context.Context, workdir.Owner, []copies.Volume) ([]User, error) {
+func (busyHost) Users(context.Context, workdir.Owner, []volume.Named) ([]User, error) {
 	return []User{{Name: "task db"}}, nil
 }
 
 // TestStepsAreShared fills an agent with steps that never end, and then abandons them.
 func TestStepsAreShared(t *testing.T) {
 	dir := t.TempDir()
-	if err := os.MkdirAll(copies.Of(dir, workdir.Owner{Role: "hog", Principal: "team:hog"}, "db").Data(), 0o700); err != nil {
+	if err := os.MkdirAll(volume.Open(volume.Config{WorkDir: dir}).Named(workdir.Owner{Role: "hog", Principal: "team:hog"}, "db").Data(), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	synctest.Test(t, func(t *testing.T) {
 		host := busyHost{sweeps: new(atomic.Int32)}
-		r := New(Config{WorkDir: dir, Log: slog.New(slog.DiscardHandler), Host: host, Gate: &copies.Gate{}})
+		r := New(Config{Log: slog.New(slog.DiscardHandler), Host: host, Volumes: volume.Open(volume.Config{WorkDir: dir})})
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
 		go r.Run(ctx)

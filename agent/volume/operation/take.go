@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"mezzo/agent/volume/copies"
+	"mezzo/agent/volume"
 	"mezzo/agent/volume/quiesce"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
@@ -60,7 +60,7 @@ func (w *work) read(ctx context.Context, f *freeze) (snapshots []volumes.Snapsho
 		if err != nil {
 			return nil, err
 		}
-		stateDir, err := v.MakeDir(copies.Taken)
+		stateDir, err := v.MakeDir(volume.Taken)
 		if err != nil {
 			return nil, err
 		}
@@ -71,10 +71,10 @@ func (w *work) read(ctx context.Context, f *freeze) (snapshots []volumes.Snapsho
 		return w.runWorker(ctx, job, nil)
 	}
 	f.dirs = dirs
-	if err := tenantfs.RemoveAll(w.volumes[0].Path(copies.Scratch)); err != nil { // of a crashed step
+	if err := tenantfs.RemoveAll(w.volumes[0].Path(volume.Scratch)); err != nil { // of a crashed step
 		return nil, err
 	}
-	if job.ScratchDir, err = w.volumes[0].MakeDir(copies.Scratch); err != nil {
+	if job.ScratchDir, err = w.volumes[0].MakeDir(volume.Scratch); err != nil {
 		return nil, err
 	}
 	snapshots, err = w.runWorker(ctx, job, f)
@@ -124,7 +124,7 @@ func (f *freeze) serve(ctx context.Context, call Call, worker *cgroup) error {
 }
 
 func (f *freeze) freeze(ctx context.Context, worker *cgroup) error {
-	open, err := f.closeGate(ctx, nil, copies.NestedKey(f.owner.Principal))
+	open, err := f.closeGate(ctx, nil, volume.NestedKey(f.owner.Principal))
 	if err != nil {
 		return err
 	}

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"mezzo/agent/volume/copies"
+	"mezzo/agent/volume"
 	"mezzo/agent/workdir"
 	"mezzo/api/errs"
 	"mezzo/api/readable"
@@ -36,7 +36,7 @@ type work struct {
 	step    volumes.Step
 	log     *slog.Logger
 	owner   workdir.Owner
-	volumes []copies.Volume // those of localVolumes
+	volumes []volume.Named // those of localVolumes
 }
 
 func newWork(r *Runner, id string, s *step, o volumes.Order) *work {
@@ -46,7 +46,7 @@ func newWork(r *Runner, id string, s *step, o volumes.Order) *work {
 		log: r.cfg.Log.With("step", id, "kind", kindOf(o.Step), "team", o.Team, "volumes", strings.Join(names, ",")),
 	}
 	for _, name := range names {
-		w.volumes = append(w.volumes, copies.Of(r.cfg.WorkDir, w.owner, name))
+		w.volumes = append(w.volumes, r.cfg.Volumes.Named(w.owner, name))
 	}
 	return w
 }
@@ -68,7 +68,7 @@ func failureOf(err error) volumes.Failure {
 	switch {
 	case known:
 		return f.kind
-	case errors.Is(err, copies.ErrOutdated):
+	case errors.Is(err, volume.ErrOutdated):
 		return volumes.Outdated
 	case errors.Is(err, errs.NotFound):
 		return volumes.Missing
@@ -192,9 +192,9 @@ func (w *work) perform(ctx context.Context) (report volumes.Report, err error) {
 
 func (w *work) fetch(ctx context.Context) (snapshots []volumes.Snapshot, err error) {
 	v := w.volumes[0]
-	defer w.r.cfg.Host.Changed(v.Path(copies.Incoming))
+	defer w.r.cfg.Host.Changed(v.Path(volume.Incoming))
 	err = v.Fill(w.step.Fetch.Snapshot, func(dir, stateDir string) error {
-		w.r.cfg.Host.PrepareCopy(v.Path(copies.Incoming))
+		w.r.cfg.Host.PrepareCopy(v.Path(volume.Incoming))
 		snapshots, err = w.runWorker(ctx, Job{Places: []Place{{Dir: dir, StateDir: stateDir}}}, nil)
 		return err
 	})
@@ -204,12 +204,12 @@ func (w *work) fetch(ctx context.Context) (snapshots []volumes.Snapshot, err err
 	return snapshots, err
 }
 
-// closeGate waits for the launches, imports and removals in progress, and holds back further ones. See copies.Gate.Close.
+// closeGate waits for the launches, imports and removals in progress, and holds back further ones. See volume.Store.Lock.
 func (w *work) closeGate(ctx context.Context, yield func(), more ...string) (open func(), err error) {
 	late := fail(volumes.InUse, "a task is still starting with the volume; try again when it runs")
 	ctx, cancel := context.WithTimeoutCause(ctx, launchPatience, late)
 	defer cancel()
-	return w.r.cfg.Gate.Close(ctx, yield, append(w.dirs(), more...)...)
+	return w.r.cfg.Volumes.Lock(ctx, yield, append(w.dirs(), more...)...)
 }
 
 func (w *work) users(ctx context.Context) ([]User, error) {
@@ -244,7 +244,7 @@ func (w *work) claim(ctx context.Context, yield func(), more ...string) (open fu
 	}
 }
 
-func (w *work) install(ctx context.Context, v copies.Volume, in volumes.Install) (*volumes.Aside, error) {
+func (w *work) install(ctx context.Context, v volume.Named, in volumes.Install) (*volumes.Aside, error) {
 	done, err := v.Installed(in.Generation) // if so, the volume's new task may run already
 	if err != nil {
 		return nil, err
@@ -263,7 +263,7 @@ func (w *work) install(ctx context.Context, v copies.Volume, in volumes.Install)
 	return v.Aside(ctx, in.Generation)
 }
 
-func (w *work) retire(ctx context.Context, v copies.Volume, generation int64) (*volumes.Aside, error) {
+func (w *work) retire(ctx context.Context, v volume.Named, generation int64) (*volumes.Aside, error) {
 	for {
 		open, err := w.claimToRetire(ctx, v, generation)
 		if err == nil {
@@ -284,7 +284,7 @@ func (w *work) retire(ctx context.Context, v copies.Volume, generation int64) (*
 }
 
 // claimToRetire closes the gate. The containers of a copy that stays don't matter.
-func (w *work) claimToRetire(ctx context.Context, v copies.Volume, generation int64) (open func(), err error) {
+func (w *work) claimToRetire(ctx context.Context, v volume.Named, generation int64) (open func(), err error) {
 	if open, err = w.closeGate(ctx, nil); err != nil {
 		return nil, err
 	}

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"mezzo/agent/volume/copies"
+	"mezzo/agent/volume"
 	"mezzo/agent/volume/operation"
 	"mezzo/agent/volume/operation/worker"
 	"mezzo/api/repository"
@@ -39,7 +39,7 @@ func lister(t *testing.T, serve http.HandlerFunc) func() volumes.Report {
 	server := httptest.NewServer(serve)
 	t.Cleanup(server.Close)
 	t.Cleanup(server.CloseClientConnections)
-	r := operation.New(operation.Config{WorkDir: t.TempDir(), Log: slog.New(slog.DiscardHandler), Host: roomyHost{}, Gate: &copies.Gate{}})
+	r := operation.New(operation.Config{Log: slog.New(slog.DiscardHandler), Host: roomyHost{}, Volumes: volume.Open(volume.Config{WorkDir: t.TempDir()})})
 	go r.Run(t.Context())
 	o := volumes.Order{
 		Team: "shop", Step: volumes.Step{List: &volumes.List{In: volumes.Repository{Volume: "db"}}},

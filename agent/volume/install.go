@@ -1,4 +1,4 @@
-package copies
+package volume
 
 import (
 	"context"
@@ -10,12 +10,18 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mezzo/agent/sandbox"
 	"mezzo/api/errs"
 	"mezzo/api/volumes"
 	"mezzo/internal/atomicfile"
 	"mezzo/internal/tenantfs"
 )
+
+// An Install of generation 7 takes two renames, so that the former copy is never in a place that the agent cleans up:
+//
+//  1. incoming becomes NAME@7.
+//  2. NAME@7 and NAME are exchanged.
+//
+// After a crash between the two, NAME@7 has generation 7, which a former copy never has. Open then does the second rename.
 
 // ErrOutdated is the error of an Install whose generation is too low.
 var ErrOutdated = errors.New("a later move or restore has replaced this one")
@@ -26,7 +32,7 @@ type seen struct {
 	Retired    int64 `json:"retired,omitempty"` // the highest of all Retires that have ended
 }
 
-func (v Volume) load() (current state, s seen, err error) {
+func (v Named) load() (current state, s seen, err error) {
 	current, err = stateOf(v.Dir)
 	if err == nil {
 		err = read(v.Path(seenFile), &s)
@@ -35,19 +41,19 @@ func (v Volume) load() (current state, s seen, err error) {
 	return current, s, err
 }
 
-func (v Volume) save(s seen) error {
+func (v Named) save(s seen) error {
 	if _, err := v.MakeDir(""); err != nil {
 		return err
 	}
 	return write(v.Path(seenFile), s)
 }
 
-func (v Volume) asideDir(generation int64) string {
+func (v Named) asideDir(generation int64) string {
 	return filepath.Join(filepath.Dir(v.Dir), volumes.AsideName(v.Name(), generation))
 }
 
-// FormerKeys returns the Gate's keys for the former copies that an Install renames.
-func (v Volume) FormerKeys(in volumes.Install) []string {
+// FormerKeys returns the keys of Store.Lock for the former copies that an Install renames.
+func (v Named) FormerKeys(in volumes.Install) []string {
 	_, source, _ := volumes.ParseAside(in.Aside) // 0 without one, which names no copy
 	return []string{v.asideDir(source), v.asideDir(in.Generation)}
 }
@@ -55,7 +61,7 @@ func (v Volume) FormerKeys(in volumes.Install) []string {
 // Installed reports whether the Install of this generation has been done.
 //
 // Errors: ErrOutdated.
-func (v Volume) Installed(generation int64) (bool, error) {
+func (v Named) Installed(generation int64) (bool, error) {
 	current, s, err := v.load()
 	switch {
 	case err != nil:
@@ -71,7 +77,7 @@ func (v Volume) Installed(generation int64) (bool, error) {
 // Install makes the incoming copy, or one that was set aside, the volume. It sets an existing copy aside.
 //
 // Errors: ErrOutdated; errs.NotFound; errs.Exhausted if the owner has too many volumes.
-func (v Volume) Install(in volumes.Install) error {
+func (v Named) Install(in volumes.Install) error {
 	if done, err := v.Installed(in.Generation); done || err != nil {
 		return err
 	}
@@ -102,14 +108,14 @@ func (v Volume) Install(in volumes.Install) error {
 		return err
 	}
 	if err := v.exchange(aside); err != nil {
-		// Recover must not finish this later, when a task may have the volume.
+		// recover must not finish this later, when a task may have the volume.
 		return errors.Join(err, v.rename(aside, source))
 	}
 	return atomicfile.SyncDir(filepath.Dir(v.Dir))
 }
 
 // sourceOf returns the directory of the copy to install.
-func (v Volume) sourceOf(in volumes.Install) (string, error) {
+func (v Named) sourceOf(in volumes.Install) (string, error) {
 	if in.Aside == "" {
 		s, err := stateOf(v.Path(Incoming))
 		if err == nil && s.Snapshot != in.Snapshot {
@@ -129,7 +135,7 @@ func (v Volume) sourceOf(in volumes.Install) (string, error) {
 }
 
 // rename moves the directory of a copy to a place without data.
-func (v Volume) rename(from, to string) error {
+func (v Named) rename(from, to string) error {
 	switch s, err := stateOf(to); {
 	case err != nil:
 		return err
@@ -137,28 +143,28 @@ func (v Volume) rename(from, to string) error {
 		return fmt.Errorf("%s is in the way; remove it with `mezzo volumes rm`: %w", filepath.Base(to), errs.Exists)
 	}
 	if ownerDir := filepath.Dir(v.Dir); filepath.Dir(to) == ownerDir {
-		if err := sandbox.DeleteNamed(v.workDir, to); err != nil { // what a failed launch has left
+		if err := v.store.deleteNamed(to); err != nil { // what a failed launch has left
 			return err
 		}
 		// A volume that only changes its name must not fail at the limit of volumes.
 		if filepath.Dir(from) != ownerDir {
-			if err := sandbox.EnsureNamed(v.workDir, ownerDir, filepath.Base(to), 0 /* the data is on the disk already */); err != nil {
+			if err := v.store.reserveNamed(ownerDir, filepath.Base(to), 0 /* the data is on the disk already */); err != nil {
 				return err
 			}
 		}
 	}
-	if err := unix.Rename(from, to); err != nil { // unlike os.Rename, it replaces an empty directory
-		return &os.LinkError{Op: "rename", Old: from, New: to, Err: err}
+	if err := publish(v.store.cfg.WorkDir, from, to, replaceEmpty); err != nil {
+		return err
 	}
-	return errors.Join(sandbox.SyncUpTo(v.workDir, filepath.Dir(to)), atomicfile.SyncDir(filepath.Dir(from)))
+	return atomicfile.SyncDir(filepath.Dir(from))
 }
 
-func (v Volume) exchange(other string) error {
+func (v Named) exchange(other string) error {
 	return os.NewSyscallError("exchange the copies", unix.Renameat2(unix.AT_FDCWD, other, unix.AT_FDCWD, v.Dir, unix.RENAME_EXCHANGE))
 }
 
 // finishExchange completes the Install of a generation if a crash has interrupted it between its two renames.
-func (v Volume) finishExchange(generation int64) (done bool, err error) {
+func (v Named) finishExchange(generation int64) (done bool, err error) {
 	aside := v.asideDir(generation)
 	waiting, err := stateOf(aside)
 	if err != nil || waiting.Generation != generation {
@@ -177,8 +183,8 @@ func (v Volume) finishExchange(generation int64) (done bool, err error) {
 	return true, atomicfile.SyncDir(filepath.Dir(v.Dir))
 }
 
-// Recover completes an Install that a crash has interrupted. The agent calls it at its start, before any launch.
-func (v Volume) Recover() error {
+// recover completes an Install that a crash has interrupted. Open calls it, before any launch.
+func (v Named) recover() error {
 	_, s, err := v.load()
 	if err == nil && s.Generation > 0 {
 		_, err = v.finishExchange(s.Generation)
@@ -187,14 +193,14 @@ func (v Volume) Recover() error {
 }
 
 // MustRetire reports whether Retire would set a copy aside.
-func (v Volume) MustRetire(generation int64) (bool, error) {
+func (v Named) MustRetire(generation int64) (bool, error) {
 	current, s, err := v.load()
 	// After an earlier Retire, a copy without a generation is a new volume with the same name.
 	return current.exists && current.Generation < generation && s.Retired < generation, err
 }
 
 // Retire sets the volume's copy aside if its generation is lower than this one, and refuses lower ones from now on.
-func (v Volume) Retire(generation int64) error {
+func (v Named) Retire(generation int64) error {
 	must, err := v.MustRetire(generation)
 	if err != nil {
 		return err
@@ -215,7 +221,7 @@ func (v Volume) Retire(generation int64) error {
 }
 
 // Aside describes the copy that the step of a generation has set aside. It returns nil if there is none.
-func (v Volume) Aside(ctx context.Context, generation int64) (*volumes.Aside, error) {
+func (v Named) Aside(ctx context.Context, generation int64) (*volumes.Aside, error) {
 	dir := v.asideDir(generation)
 	if s, err := stateOf(dir); err != nil || !s.exists {
 		return nil, err

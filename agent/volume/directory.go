@@ -1,4 +1,4 @@
-package sandbox
+package volume
 
 import (
 	"errors"
@@ -6,33 +6,34 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"time"
 
+	"mezzo/agent/sandbox"
 	"mezzo/agent/workdir"
 	"mezzo/internal/atomicfile"
-	"mezzo/internal/pristine"
 	"mezzo/internal/tenantfs"
 )
 
-// MakeVolume creates the directory of a new persistent volume. If the directory exists, the volume was
+const (
+	// dirMode lets other users traverse a directory, but not list it.
+	dirMode = 0o711
+	// rootOnlyMode keeps the host's users away from volumes, in which root in a container could leave a setuid file.
+	rootOnlyMode = 0o700
+)
+
+// makePersistent creates the directory of a new persistent volume. If the directory exists, the volume was
 // forgotten without being destroyed. As in Mesos, it then keeps its data.
-func MakeVolume(path string) (foundData bool, err error) {
+func makePersistent(path string) (foundData bool, err error) {
 	if err := ensureRoleDir(filepath.Dir(path)); err != nil {
 		return false, fmt.Errorf("make volume %q: %w", path, err)
 	}
-	err = os.Mkdir(path, pristine.Mode)
-	if err == nil {
-		err = os.Chmod(path, pristine.Mode) // Mkdir applies the umask
+	root := filepath.Join(path, "../../../..") // the role's directory, "roles" and "volumes" may be new too
+	if _, err = os.Lstat(path); err == nil {
+		err = syncUpTo(root, filepath.Dir(path)) // an earlier attempt may have ended just before that
+	} else { // Only the loop creates these, and the file system of a PATH disk may not support keepExisting.
+		err = create(root, trashBeside(path), path, replaceEmpty, makePristine)
 	}
-	if err != nil && !errors.Is(err, fs.ErrExist) {
+	if err != nil {
 		return false, fmt.Errorf("make volume %q: %w", path, err)
-	}
-	dir := path
-	for range 4 { // the role's directory, "roles" and "volumes" may be new too
-		dir = filepath.Dir(dir)
-		if err := atomicfile.SyncDir(dir); err != nil {
-			return false, fmt.Errorf("make volume %q: %w", path, err)
-		}
 	}
 	return hasData(path)
 }
@@ -40,24 +41,24 @@ func MakeVolume(path string) (foundData bool, err error) {
 // missingAdvice ends errors about a volume whose data is not where it was.
 const missingAdvice = "mount its disk or restore its data; to begin with an empty volume, destroy it and create it again"
 
-// CheckVolume returns an error unless the directory of a persistent volume exists.
-func CheckVolume(path string) error {
+// CheckExists returns an error unless the directory of a volume exists.
+func CheckExists(path string) error {
 	if err := checkDir(path); err != nil {
 		return fmt.Errorf("%w; %s", err, missingAdvice)
 	}
 	return nil
 }
 
-// PrepareVolume readies a persistent volume for a launch. A shared volume is made world-writable before its
+// preparePersistent readies a persistent volume for a launch. A shared volume is made world-writable before its
 // first use. A missing directory is an error, because a database would take an empty one for its first start.
-func PrepareVolume(path string, shared bool) error {
-	if err := CheckVolume(path); err != nil {
+func preparePersistent(path string, shared bool) error {
+	if err := CheckExists(path); err != nil {
 		return err
 	}
 	if err := ensureRoleDir(filepath.Dir(path)); err != nil || !shared {
 		return err
 	}
-	if err := shareIfPristine(path); err != nil {
+	if err := sandbox.ShareIfPristine(path); err != nil {
 		return fmt.Errorf("share volume: %w", err)
 	}
 	return nil
@@ -91,15 +92,14 @@ func checkDir(path string) error {
 	return nil
 }
 
-// RemoveVolume removes a persistent volume in two steps. It renames the directory, which frees the
+// removePersistent removes a persistent volume in two steps. It renames the directory, which frees the
 // path immediately, and returns a function that the caller must run to delete the data, which can be
 // slow.
 //
 // If even the role's directory is missing, the disk may not be mounted, and the data could return. That
 // is an error, unless replace is set because a new volume is waiting for the path.
-func RemoveVolume(path string, replace bool, now time.Time) (deleteData func() error, err error) {
-	// The name leaves out the ID, which may already be as long as a file name can be.
-	trash := filepath.Join(filepath.Dir(path), fmt.Sprintf("%svolume-%d", trashPrefix, now.UnixNano()))
+func removePersistent(path string, replace bool) (deleteData func() error, err error) {
+	trash := trashBeside(path)
 	if err := os.Rename(path, trash); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("remove volume %q: %w", path, err)
 	}

@@ -1,4 +1,4 @@
-package sandbox
+package volume
 
 import (
 	"context"
@@ -14,15 +14,15 @@ import (
 	"mezzo/api/backup"
 	"mezzo/api/errs"
 	"mezzo/internal/diskspace"
-	"mezzo/internal/pristine"
 	"mezzo/internal/tenantfs"
 )
 
-// ImportNamed creates a named volume with the files that fill writes into a directory, and syncs. The name must be valid.
-// The directory is hidden until it is complete; after a crash, ListTrash finds it.
+// Import creates a named volume with the files that fill writes into a directory. The name must be valid.
+// The directory is hidden until it is complete; after a crash, listTrash finds it.
 //
-// Errors: errs.Exists if the volume has data; those of fill and of EnsureNamed.
-func ImportNamed(workDir string, o workdir.Owner, name string, fill func(dir string) error) error {
+// Errors: errs.Exists if the volume has data; those of fill and of reserveNamed.
+func (s *Store) Import(ctx context.Context, o workdir.Owner, name string, fill func(dir string) error) error {
+	workDir := s.cfg.WorkDir
 	exists := fmt.Errorf("the agent has volume %q of role %.200q and principal %.200q, which an import never replaces; "+
 		"remove it first, with `mezzo volumes rm`: %w", name, o.Role, o.Principal, errs.Exists)
 	ownerDir := workdir.NamedVolumesDir(workDir, o)
@@ -30,7 +30,7 @@ func ImportNamed(workDir string, o workdir.Owner, name string, fill func(dir str
 	if _, err := os.Lstat(path); err == nil {
 		return exists
 	}
-	if err := MakeNamedRoot(workDir); err != nil {
+	if err := makeNamedRoot(workDir); err != nil {
 		return err
 	}
 	staging, err := os.MkdirTemp(workdir.NamedRoot(workDir), trashPrefix)
@@ -39,21 +39,24 @@ func ImportNamed(workDir string, o workdir.Owner, name string, fill func(dir str
 	}
 	defer tenantfs.RemoveAll(staging)
 	data := filepath.Join(staging, "data")
-	if err := errors.Join(os.Mkdir(data, pristine.Mode), os.Chmod(data, pristine.Mode)); err != nil {
+	if err := makePristine(data); err != nil {
 		return err
 	}
-	if err := fill(data); err != nil {
+	if err := stage(data, fill); err != nil {
 		return err
 	}
-	if err := EnsureNamed(workDir, ownerDir, name, 0 /* fill has checked the space */); err != nil {
+	leave, err := s.gate.Enter(ctx, filepath.Dir(path)) // only now, so that a slow upload delays no operation
+	if err != nil {
 		return err
 	}
-	if err := unix.Renameat2(unix.AT_FDCWD, data, unix.AT_FDCWD, path, unix.RENAME_NOREPLACE); errors.Is(err, unix.EEXIST) {
-		return exists
-	} else if err != nil {
-		return os.NewSyscallError("rename", err)
+	defer leave()
+	if err := s.reserveNamed(ownerDir, name, 0 /* fill has checked the space */); err != nil {
+		return err
 	}
-	return SyncUpTo(workDir, filepath.Dir(path))
+	if err := publish(workDir, data, path, keepExisting); !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return exists
 }
 
 // RoomForOthers returns the fraction of the disk that a principal's import must leave free. By the rule of package ledger, that is a
@@ -82,9 +85,9 @@ func RoomForOthers(ctx context.Context, workDir, principal string) (float64, err
 // The data for a persistent volume is imported as the named volume backup.ImportName, and the CREATE takes it over. So it
 // has an owner, and can be listed and removed, even if the CREATE never comes.
 
-// AdoptImport moves the data that an owner has imported to its new persistent volume on the default disk. It reports false
-// if there is no such data, or if the volume's directory exists. The caller must then call MakeVolume, which syncs.
-func AdoptImport(workDir string, o workdir.Owner, id string) (adopted bool, err error) {
+// adoptImport moves the data that an owner has imported to its new persistent volume on the default disk. It reports false
+// if there is no such data, or if the volume's directory exists.
+func adoptImport(workDir string, o workdir.Owner, id string) (adopted bool, err error) {
 	named := filepath.Join(workdir.NamedVolumesDir(workDir, o), backup.ImportName(id))
 	if _, err := os.Lstat(named); errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENAMETOOLONG) {
 		return false, nil
@@ -93,7 +96,7 @@ func AdoptImport(workDir string, o workdir.Owner, id string) (adopted bool, err 
 	if err := ensureRoleDir(filepath.Dir(path)); err != nil {
 		return false, fmt.Errorf("make volume %q: %w", path, err)
 	}
-	err = unix.Renameat2(unix.AT_FDCWD, filepath.Join(named, "data"), unix.AT_FDCWD, path, unix.RENAME_NOREPLACE)
+	err = publish(workDir, dataOf(named), path, keepExisting)
 	if err != nil && !errors.Is(err, unix.EEXIST) && !errors.Is(err, unix.ENOENT) {
 		return false, fmt.Errorf("move the imported data to volume %q: %w", path, err)
 	}
@@ -101,10 +104,11 @@ func AdoptImport(workDir string, o workdir.Owner, id string) (adopted bool, err 
 	return err == nil, nil
 }
 
-// CheckAdoptable returns an error if AdoptImport could not move imported data to a persistent volume.
+// CheckAdoptable returns an error if adoptImport could not move imported data to a persistent volume.
 //
 // Errors: errs.Invalid; errs.Exists; errs.Unsupported.
-func CheckAdoptable(workDir, role, id string) error {
+func (s *Store) CheckAdoptable(role, id string) error {
+	workDir := s.cfg.WorkDir
 	if len(backup.ImportName(id)) > unix.NAME_MAX {
 		return fmt.Errorf("the name %.60q is too long for an import: %w", id, errs.Invalid)
 	}

@@ -1,4 +1,4 @@
-package copies
+package volume
 
 import (
 	"encoding/json"
@@ -10,48 +10,48 @@ import (
 	"strings"
 	"time"
 
-	"mezzo/agent/sandbox"
 	"mezzo/agent/workdir"
 	"mezzo/api/errs"
 	"mezzo/internal/atomicfile"
 	"mezzo/internal/tenantfs"
 )
 
-// Volume has the paths of the copies of one named volume. The copies need not exist.
-type Volume struct {
-	workDir string
-	Dir     string // has the directory "data"; it is also the volume's key for the Gate
+// Named has the paths of the copies of one named volume. The copies need not exist. A change has reached the disk when its
+// method returns. The caller runs one method at a time for each volume, and holds Store.Lock during Install and Retire.
+type Named struct {
+	store *Store
+	Dir   string // has the directory "data"; it is also the volume's key for Store.Lock
 }
 
-// Of returns a volume of an owner. The name must be valid.
-func Of(workDir string, o workdir.Owner, name string) Volume {
-	return Volume{workDir, filepath.Join(workdir.NamedVolumesDir(workDir, o), name)}
+// Named returns a named volume of an owner. The name must be valid.
+func (s *Store) Named(o workdir.Owner, name string) Named {
+	return Named{s, filepath.Join(workdir.NamedVolumesDir(s.cfg.WorkDir, o), name)}
 }
 
 // stepsDir is in workdir.NamedRoot, so that a rename or a reflink can reach the volumes.
 const stepsDir = "steps"
 
-// All returns the volumes for which steps have left files.
-func All(workDir string) (all []Volume) {
-	root := workdir.NamedRoot(workDir)
+// WithOperationFiles returns the volumes for which steps have left files.
+func (s *Store) WithOperationFiles() (all []Named) {
+	root := workdir.NamedRoot(s.cfg.WorkDir)
 	found, _ := fs.Glob(os.DirFS(filepath.Join(root, stepsDir)), "@*/@*/*") // only a malformed pattern is an error
 	for _, dir := range found {
-		all = append(all, Volume{workDir, filepath.Join(root, dir)})
+		all = append(all, Named{s, filepath.Join(root, dir)})
 	}
 	return all
 }
 
 // Name returns the volume's name.
-func (v Volume) Name() string { return filepath.Base(v.Dir) }
+func (v Named) Name() string { return filepath.Base(v.Dir) }
 
 // Data returns the directory with the volume's files.
-func (v Volume) Data() string { return dataOf(v.Dir) }
+func (v Named) Data() string { return dataOf(v.Dir) }
 
 func dataOf(copyDir string) string { return filepath.Join(copyDir, "data") }
 
 // Path returns the path of a file in the directory that only steps use.
-func (v Volume) Path(name string) string {
-	root := workdir.NamedRoot(v.workDir)
+func (v Named) Path(name string) string {
+	root := workdir.NamedRoot(v.store.cfg.WorkDir)
 	return filepath.Join(root, stepsDir, strings.TrimPrefix(v.Dir, root), name)
 }
 
@@ -65,24 +65,24 @@ const (
 )
 
 // MakeDir creates a directory of Path, unless it exists, and returns its path.
-func (v Volume) MakeDir(name string) (string, error) {
+func (v Named) MakeDir(name string) (string, error) {
 	dir := v.Path(name)
 	if _, err := os.Lstat(dir); err == nil {
 		return dir, nil
 	}
-	if err := sandbox.MakeNamedRoot(v.workDir); err != nil {
+	if err := makeNamedRoot(v.store.cfg.WorkDir); err != nil {
 		return "", err
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return "", err
 	}
-	return dir, sandbox.SyncUpTo(v.workDir, filepath.Dir(dir))
+	return dir, syncUpTo(v.store.cfg.WorkDir, filepath.Dir(dir))
 }
 
 // Stat describes the directory with the volume's files.
 //
 // Errors: errs.NotFound.
-func (v Volume) Stat() (fs.FileInfo, error) {
+func (v Named) Stat() (fs.FileInfo, error) {
 	info, err := os.Lstat(v.Data())
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("this agent has no data of volume %q; restore it, or start a service that uses it: %w", v.Name(), errs.NotFound)
@@ -141,13 +141,13 @@ func ignoreMissing(err error) error {
 }
 
 // HasIncoming reports whether the volume has a complete incoming copy.
-func (v Volume) HasIncoming() bool {
+func (v Named) HasIncoming() bool {
 	s, _ := stateOf(v.Path(Incoming)) // an unreadable copy is not complete
 	return s.Snapshot != ""
 }
 
 // markIncomplete makes sure that no Install accepts the incoming copy.
-func (v Volume) markIncomplete() error {
+func (v Named) markIncomplete() error {
 	if err := os.Remove(filepath.Join(v.Path(Incoming), labelFile)); err != nil {
 		return ignoreMissing(err)
 	}
@@ -156,7 +156,7 @@ func (v Volume) markIncomplete() error {
 
 // Fill calls fetch to make the incoming copy equal to a snapshot. fetch creates or changes dir, and syncs it. It may keep
 // files in stateDir, which stay as long as dir does. The copy is complete only if fetch succeeds.
-func (v Volume) Fill(snapshot string, fetch func(dir, stateDir string) error) error {
+func (v Named) Fill(snapshot string, fetch func(dir, stateDir string) error) error {
 	incoming, err := v.MakeDir(Incoming)
 	if err != nil {
 		return err
@@ -181,7 +181,7 @@ func (v Volume) Fill(snapshot string, fetch func(dir, stateDir string) error) er
 }
 
 // Discard removes the incoming copy, if there is one.
-func (v Volume) Discard() error {
+func (v Named) Discard() error {
 	if err := v.markIncomplete(); err != nil {
 		return err
 	}
@@ -198,7 +198,7 @@ const (
 )
 
 // Sweep removes what crashed and abandoned steps have left.
-func (v Volume) Sweep(now time.Time) error {
+func (v Named) Sweep(now time.Time) error {
 	isOlder := func(name string, age time.Duration) bool {
 		info, err := os.Lstat(v.Path(name))
 		return errors.Is(err, fs.ErrNotExist) || err == nil && now.Sub(info.ModTime()) > age
@@ -226,7 +226,7 @@ type Kept struct {
 
 // ListKept returns the incoming copies of all volumes, whether they are complete or not, and what their steps remember.
 func ListKept(workDir string) (all []Kept) {
-	for _, v := range All(workDir) {
+	for _, v := range (&Store{cfg: Config{WorkDir: workDir}}).WithOperationFiles() {
 		ownerDir := filepath.Dir(v.Dir)
 		principal := workdir.NamedOwner(filepath.Base(filepath.Dir(ownerDir)), filepath.Base(ownerDir)).Principal
 		all = append(all, Kept{principal, v.Path(Incoming), dataOf(v.Path(Incoming))},

@@ -1,8 +1,10 @@
-package sandbox
+package volume
 
 import (
 	"errors"
 	"fmt"
+	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,12 +14,17 @@ import (
 	"mezzo/api/errs"
 )
 
+func openStore(workDir string) *Store {
+	return Open(Config{WorkDir: workDir, Log: slog.New(slog.DiscardHandler)})
+}
+
 // TestNamed checks named volumes, as in docker's `--volume name:/path`, whose data is in
 // volumes/named/@<role>/@<principal>/<name>/data. Each owner must get a separate directory, even if
 // its role or principal contains slashes or "..", or is very long. The test also checks listing,
 // removal, and the limit on disk space.
 func TestNamed(t *testing.T) {
 	dir := t.TempDir()
+	s := openStore(dir)
 	owners := []workdir.Owner{
 		{Role: "*", Principal: ""},
 		{Role: "*", Principal: "me"},
@@ -36,18 +43,18 @@ func TestNamed(t *testing.T) {
 			t.Errorf("owner %q has the directory %q, which is not two levels below volumes/named", o, ownerDir)
 		}
 		seen[ownerDir] = true
-		if err := CheckNamed(ownerDir, "db"); !errors.Is(err, errs.NotFound) {
-			t.Errorf("CheckNamed before the volume exists: got %v, want not found", err)
+		if err := checkNamed(ownerDir, "db"); !errors.Is(err, errs.NotFound) {
+			t.Errorf("checkNamed before the volume exists: got %v, want not found", err)
 		}
-		for range 2 { // EnsureNamed is idempotent
-			if err := EnsureNamed(dir, ownerDir, "db", 0 /* minFree */); err != nil {
+		for range 2 { // reserveNamed is idempotent
+			if err := s.reserveNamed(ownerDir, "db", 0 /* minFree */); err != nil {
 				t.Fatal(err)
 			}
 		}
 		if err := os.WriteFile(filepath.Join(ownerDir, "db", "data"), []byte("x"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if err := CheckNamed(ownerDir, "db"); err != nil {
+		if err := checkNamed(ownerDir, "db"); err != nil {
 			t.Error(err)
 		}
 	}
@@ -67,29 +74,25 @@ func TestNamed(t *testing.T) {
 		}
 	}
 
-	// Removal rejects unsafe and unknown names. It moves a volume to a ".gone-*" directory, which the
-	// returned function deletes.
+	// Removal rejects unsafe and unknown names. It moves a volume to a ".gone-*" directory, and deletes that.
+	unused := func() error { return nil }
 	for _, name := range []string{"", ".", "..", "../db", "../@me/db", "none"} {
-		if _, err := RemoveNamed(dir, owners[0], name); !errors.Is(err, errs.NotFound) {
+		if err := s.Remove(t.Context(), owners[0], name, unused); !errors.Is(err, errs.NotFound) {
 			t.Errorf("remove %q: got %v, want errs.NotFound", name, err)
 		}
 	}
-	deleteData, err := RemoveNamed(dir, owners[0], "db")
-	if err != nil {
+	if err := s.Remove(t.Context(), owners[0], "db", unused); err != nil {
 		t.Fatal(err)
 	}
-	if all, err := ListNamed(dir); err != nil || len(all) != len(owners)-1 { // unlisted even before the data is deleted
+	if all, err := ListNamed(dir); err != nil || len(all) != len(owners)-1 {
 		t.Errorf("%d volumes are left, %v", len(all), err)
-	}
-	if err := deleteData(); err != nil {
-		t.Error(err)
 	}
 	if left, err := filepath.Glob(filepath.Join(dir, "volumes", "named", ".gone*")); err != nil || len(left) > 0 {
 		t.Errorf("data remains after deletion: %q, %v", left, err)
 	}
 
 	// Requiring 101% of the disk to be free simulates a full disk.
-	if err := EnsureNamed(dir, workdir.NamedVolumesDir(dir, owners[0]), "more", 1.01); !errors.Is(err, errs.Exhausted) ||
+	if err := s.reserveNamed(workdir.NamedVolumesDir(dir, owners[0]), "more", 1.01); !errors.Is(err, errs.Exhausted) ||
 		!strings.Contains(err.Error(), "mezzo volumes") {
 		t.Errorf("on a full disk: got %v, want errs.Exhausted with a hint", err)
 	}
@@ -100,13 +103,14 @@ func TestNamedVolumesAreShared(t *testing.T) {
 	defer func(total int64) { namedLimit.Total = total }(namedLimit.Total)
 	namedLimit.Total = 40
 	dir := t.TempDir()
+	s := openStore(dir)
 	for _, row := range []struct {
 		principal string
 		want      int
 	}{{"greedy", 30}, {"second", 5}} {
 		for i := 0; ; i++ {
 			owner := workdir.Owner{Role: fmt.Sprint("r", i%3), Principal: row.principal}
-			err := EnsureNamed(dir, workdir.NamedVolumesDir(dir, owner), fmt.Sprint(i), 0)
+			err := s.reserveNamed(workdir.NamedVolumesDir(dir, owner), fmt.Sprint(i), 0)
 			if err == nil {
 				continue
 			}
@@ -114,6 +118,24 @@ func TestNamedVolumesAreShared(t *testing.T) {
 				t.Errorf("%s got %d volumes, want %d: %v", row.principal, i, row.want, err)
 			}
 			break
+		}
+	}
+}
+
+// TestSharedVolumeMode checks that only a new shared volume is opened to all users.
+func TestSharedVolumeMode(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "volumes", "roles", "r", "v")
+	if _, err := makePersistent(path); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []fs.FileMode{0o777, 0o770} {
+		prepareErr := preparePersistent(path, true)
+		st, err := os.Stat(path)
+		if err := errors.Join(prepareErr, err, os.Chmod(path, 0o770)); err != nil { // the task changes the mode
+			t.Fatal(err)
+		}
+		if got := st.Mode().Perm(); got != want {
+			t.Errorf("mode %v, want %v", got, want)
 		}
 	}
 }

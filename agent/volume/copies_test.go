@@ -1,4 +1,4 @@
-package copies
+package volume
 
 import (
 	"context"
@@ -9,7 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mezzo/agent/sandbox"
 	"mezzo/agent/workdir"
 	"mezzo/api/errs"
 	"mezzo/api/volumes"
@@ -27,23 +26,23 @@ func put(dir, text string) error {
 }
 
 // newVolume returns a volume whose file says "old", with an incoming copy of the snapshot "new".
-func newVolume(t *testing.T) Volume {
+func newVolume(t *testing.T) Named {
 	t.Helper()
-	v := Of(t.TempDir(), workdir.Owner{Role: "eng/ml", Principal: "team:eng/ml"}, "db")
+	v := openStore(t.TempDir()).Named(workdir.Owner{Role: "eng/ml", Principal: "team:eng/ml"}, "db")
 	must(t, put(v.Data(), "old"))
 	fill(t, v, "new")
 	return v
 }
 
-func fill(t *testing.T, v Volume, snapshot string) {
+func fill(t *testing.T, v Named, snapshot string) {
 	t.Helper()
 	must(t, v.Fill(snapshot, func(dir, _ string) error { return put(dir, snapshot) }))
 }
 
 // expect checks the copies that the agent lists, such as "db=new db@5=old".
-func expect(t *testing.T, v Volume, want string) {
+func expect(t *testing.T, v Named, want string) {
 	t.Helper()
-	all, err := sandbox.ListNamed(v.workDir)
+	all, err := ListNamed(v.store.cfg.WorkDir)
 	must(t, err)
 	got := ""
 	for _, n := range all {
@@ -79,7 +78,7 @@ func TestGenerations(t *testing.T) {
 	refused(volumes.Install{Snapshot: "late", Generation: 7}, ErrOutdated)
 
 	// A repeated Retire leaves a new volume of the same name alone, also after the user has removed the former copy.
-	must(t, sandbox.DeleteNamed(v.workDir, v.asideDir(8)))
+	must(t, v.store.deleteNamed(v.asideDir(8)))
 	must(t, put(v.Data(), "another"))
 	must(t, v.Retire(8))
 	expect(t, v, "db=another db@6=new")
@@ -107,8 +106,8 @@ func TestInterruptedInstall(t *testing.T) {
 		}[:done] {
 			must(t, change())
 		}
-		for _, found := range All(v.workDir) {
-			must(t, errors.Join(found.Recover(), found.Sweep(time.Now())))
+		for _, found := range v.store.WithOperationFiles() {
+			must(t, errors.Join(found.recover(), found.Sweep(time.Now())))
 		}
 		expect(t, v, []string{"db=old", "db=old", "db=old db@5=", "db=new db@5=old", "db=new db@5=old"}[done-1])
 		must(t, errors.Join(v.Install(volumes.Install{Snapshot: "new", Generation: 5}), v.Discard()))
@@ -127,7 +126,7 @@ func TestSweep(t *testing.T) {
 		t.Error("Sweep must remove an abandoned incoming copy, and keep the generation")
 	}
 	must(t, v.Sweep(time.Now().AddDate(1, 0, 0)))
-	if left := All(v.workDir); len(left) != 0 {
+	if left := v.store.WithOperationFiles(); len(left) != 0 {
 		t.Errorf("left: %v", left)
 	}
 	expect(t, v, "db@3=old")
@@ -135,7 +134,7 @@ func TestSweep(t *testing.T) {
 
 func TestGate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var g Gate
+		var g gate
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		begin := func(f func() (func(), error)) chan func() {

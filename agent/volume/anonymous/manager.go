@@ -1,7 +1,7 @@
 // Package anonymous keeps the anonymous volumes of a service's replica, with the VOLUMEs of its image, from one task to the next.
 //
 // Each is a named volume (see spec.AnonymousName). Many images declare a VOLUME that their program never uses, and such a
-// volume must not tie its replica to this agent. So a Keeper takes a fingerprint of each new volume just before the command
+// volume must not tie its replica to this agent. So a Manager takes a fingerprint of each new volume just before the command
 // starts, and compares the volume with it while the task runs and after its end:
 //
 //	unchanged   the volume is removed with the task, so the next task gets a new copy of its own image's files
@@ -9,7 +9,7 @@
 //
 // # Invariants
 //
-//  1. A Keeper removes a volume only if it has a record that the volume is new or unchanged. Without one, a volume has data.
+//  1. A Manager removes a volume only if it has a record that the volume is new or unchanged. Without one, a volume has data.
 //  2. The record of a container is on disk before its command starts, and stays until Finish.
 //  3. Only one container has a volume at a time. The next one waits in Prepare.
 package anonymous
@@ -29,7 +29,6 @@ import (
 	"sync"
 	"time"
 
-	"mezzo/agent/sandbox"
 	"mezzo/agent/workdir"
 	"mezzo/api/ids"
 	"mezzo/api/labels"
@@ -51,16 +50,18 @@ const (
 	maxTargetBytes = 100
 )
 
-// Config configures a Keeper.
+// Config configures a Manager.
 type Config struct {
 	WorkDir string
 	Log     *slog.Logger
 	// Gone reports whether a container is known to exist no longer, and not to be launched either.
 	Gone func(context.Context, ids.ContainerID) bool
+	// Delete removes the volume in a directory with its data, if it exists.
+	Delete func(dir string) error
 }
 
-// Keeper tracks the anonymous volumes of an agent's containers. Its methods may be called concurrently.
-type Keeper struct {
+// Manager tracks the anonymous volumes of an agent's containers. Its methods may be called concurrently.
+type Manager struct {
 	cfg Config
 
 	mu      sync.Mutex
@@ -86,45 +87,45 @@ type volume struct {
 
 func (v *volume) written() bool { return !v.New && v.Unchanged == nil }
 
-// New returns a Keeper with the records of the agent's earlier process. It ignores unreadable ones, so their volumes stay.
-func New(cfg Config) *Keeper {
-	k := &Keeper{cfg: cfg, records: map[ids.ContainerID]*record{}, holders: map[string]ids.ContainerID{}}
-	files, _ := os.ReadDir(k.path(recordsDir)) // it is missing until the first volume
+// New returns a Manager with the records of the agent's earlier process. It ignores unreadable ones, so their volumes stay.
+func New(cfg Config) *Manager {
+	m := &Manager{cfg: cfg, records: map[ids.ContainerID]*record{}, holders: map[string]ids.ContainerID{}}
+	files, _ := os.ReadDir(m.path(recordsDir)) // it is missing until the first volume
 	for _, f := range files {
 		name, isRecord := strings.CutSuffix(f.Name(), ".json")
 		if !isRecord {
 			continue
 		}
 		r, id := &record{}, ids.ContainerID(name)
-		data, err := os.ReadFile(k.file(id))
+		data, err := os.ReadFile(m.file(id))
 		if err = errors.Join(err, json.Unmarshal(data, r)); err != nil {
 			cfg.Log.Warn("can't read the record of a container's anonymous volumes; they stay", "container_id", id, "err", err)
 			continue
 		}
-		k.records[id] = r
+		m.records[id] = r
 		for _, v := range r.Volumes {
-			k.holders[v.Dir] = id
+			m.holders[v.Dir] = id
 		}
 	}
-	return k
+	return m
 }
 
 // recordsDir is the directory of the records, in workdir.NamedRoot.
 const recordsDir = "anonymous"
 
-func (k *Keeper) path(parts ...string) string {
-	return filepath.Join(workdir.NamedRoot(k.cfg.WorkDir), filepath.Join(parts...))
+func (m *Manager) path(parts ...string) string {
+	return filepath.Join(workdir.NamedRoot(m.cfg.WorkDir), filepath.Join(parts...))
 }
 
-func (k *Keeper) file(id ids.ContainerID) string { return k.path(recordsDir, string(id)+".json") }
+func (m *Manager) file(id ids.ContainerID) string { return m.path(recordsDir, string(id)+".json") }
 
-func (k *Keeper) save(id ids.ContainerID, r *record) error {
+func (m *Manager) save(id ids.ContainerID, r *record) error {
 	data, err := json.Marshal(r)
 	if err == nil {
-		err = os.MkdirAll(k.path(recordsDir), 0o700)
+		err = os.MkdirAll(m.path(recordsDir), 0o700)
 	}
 	if err == nil {
-		err = atomicfile.Write(k.file(id), data, 0o600)
+		err = atomicfile.Write(m.file(id), data, 0o600)
 	}
 	if err != nil {
 		return fmt.Errorf("record the anonymous volumes: %w", err)
@@ -133,10 +134,10 @@ func (k *Keeper) save(id ids.ContainerID, r *record) error {
 }
 
 // lock returns the locked record of a container, or nil if it has none.
-func (k *Keeper) lock(id ids.ContainerID) *record {
-	k.mu.Lock()
-	r := k.records[id]
-	k.mu.Unlock()
+func (m *Manager) lock(id ids.ContainerID) *record {
+	m.mu.Lock()
+	r := m.records[id]
+	m.mu.Unlock()
 	if r == nil {
 		return nil
 	}
@@ -161,12 +162,12 @@ type Request struct {
 
 // Prepare gives a volume to a container whose command has not started. It may be repeated. Whatever its result, the caller
 // must call Finish later.
-func (k *Keeper) Prepare(ctx context.Context, id ids.ContainerID, req Request) error {
-	dir, err := filepath.Rel(k.path(), req.Dir)
+func (m *Manager) Prepare(ctx context.Context, id ids.ContainerID, req Request) error {
+	dir, err := filepath.Rel(m.path(), req.Dir)
 	if err != nil {
 		return err
 	}
-	r, err := k.acquire(ctx, id, dir, req.Waiting)
+	r, err := m.acquire(ctx, id, dir, req.Waiting)
 	if err != nil {
 		return err
 	}
@@ -176,27 +177,27 @@ func (k *Keeper) Prepare(ctx context.Context, id ids.ContainerID, req Request) e
 		return err
 	}
 	if !slices.ContainsFunc(r.Volumes, func(v *volume) bool { return v.Dir == dir }) {
-		_, err := os.Lstat(k.path(dir, "data"))
+		_, err := os.Lstat(m.path(dir, "data"))
 		r.Volumes = append(r.Volumes, &volume{Dir: dir, Target: req.Target, New: errors.Is(err, fs.ErrNotExist), Keep: req.Keep})
 	}
-	return k.save(id, r)
+	return m.save(id, r)
 }
 
 // acquire makes a container the holder of a volume, and returns its record.
-func (k *Keeper) acquire(ctx context.Context, id ids.ContainerID, dir string, waiting func()) (*record, error) {
+func (m *Manager) acquire(ctx context.Context, id ids.ContainerID, dir string, waiting func()) (*record, error) {
 	for {
-		k.mu.Lock()
-		holder, held := k.holders[dir]
+		m.mu.Lock()
+		holder, held := m.holders[dir]
 		if !held || holder == id {
-			defer k.mu.Unlock()
-			if k.records[id] == nil {
-				k.records[id] = &record{}
+			defer m.mu.Unlock()
+			if m.records[id] == nil {
+				m.records[id] = &record{}
 			}
-			k.holders[dir] = id
-			return k.records[id], nil
+			m.holders[dir] = id
+			return m.records[id], nil
 		}
-		k.mu.Unlock()
-		if k.cfg.Gone(ctx, holder) && k.Finish(ctx, holder) != nil {
+		m.mu.Unlock()
+		if m.cfg.Gone(ctx, holder) && m.Finish(ctx, holder) != nil {
 			continue
 		}
 		waiting()
@@ -206,19 +207,19 @@ func (k *Keeper) acquire(ctx context.Context, id ids.ContainerID, dir string, wa
 	}
 }
 
-// Holder returns the container that has the volume in a directory. Until Finish, the Keeper may remove that volume.
-func (k *Keeper) Holder(volumeDir string) (id ids.ContainerID, held bool) {
-	dir, _ := filepath.Rel(k.path(), volumeDir) // after an error, no volume matches
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	id, held = k.holders[dir]
+// Holder returns the container that has the volume in a directory. Until Finish, the Manager may remove that volume.
+func (m *Manager) Holder(volumeDir string) (id ids.ContainerID, held bool) {
+	dir, _ := filepath.Rel(m.path(), volumeDir) // after an error, no volume matches
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	id, held = m.holders[dir]
 	return id, held
 }
 
 // Starting takes the fingerprints of a container's new volumes. Call it when they have their first files and mount points,
 // just before the command starts.
-func (k *Keeper) Starting(ctx context.Context, id ids.ContainerID) error {
-	r := k.lock(id)
+func (m *Manager) Starting(ctx context.Context, id ids.ContainerID) error {
+	r := m.lock(id)
 	if r == nil {
 		return nil
 	}
@@ -228,18 +229,18 @@ func (k *Keeper) Starting(ctx context.Context, id ids.ContainerID) error {
 			v.New = false
 			continue
 		}
-		f, err := fingerprintOf(ctx, k.path(v.Dir, "data"), unlimited)
+		f, err := fingerprintOf(ctx, m.path(v.Dir, "data"), unlimited)
 		if err != nil {
 			return fmt.Errorf("read the volume at %q: %w", v.Target, err)
 		}
 		v.New, v.Unchanged = false, &f
 	}
-	return k.save(id, r)
+	return m.save(id, r)
 }
 
 // Volumes returns what is known of a container's volumes, or nil if it has none.
-func (k *Keeper) Volumes(id ids.ContainerID) []labels.Volume {
-	r := k.lock(id)
+func (m *Manager) Volumes(id ids.ContainerID) []labels.Volume {
+	r := m.lock(id)
 	if r == nil {
 		return nil
 	}
@@ -258,13 +259,13 @@ func (r *record) describe() []labels.Volume {
 
 // check compares the volumes with their fingerprints. A volume that can't be read counts as written. After an error, which is
 // that of ctx, the check is incomplete. The caller holds r.mu.
-func (k *Keeper) check(ctx context.Context, id ids.ContainerID, r *record) error {
+func (m *Manager) check(ctx context.Context, id ids.ContainerID, r *record) error {
 	changed := false
 	for _, v := range r.Volumes {
 		if v.Unchanged == nil {
 			continue
 		}
-		now, err := fingerprintOf(ctx, k.path(v.Dir, "data"), v.Unchanged.Entries)
+		now, err := fingerprintOf(ctx, m.path(v.Dir, "data"), v.Unchanged.Entries)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -276,23 +277,23 @@ func (k *Keeper) check(ctx context.Context, id ids.ContainerID, r *record) error
 	if !changed {
 		return nil
 	}
-	if err := k.save(id, r); err != nil { // The fingerprint on disk still shows the difference.
-		k.cfg.Log.Warn("can't record that an anonymous volume has data", "container_id", id, "err", err)
+	if err := m.save(id, r); err != nil { // The fingerprint on disk still shows the difference.
+		m.cfg.Log.Warn("can't record that an anonymous volume has data", "container_id", id, "err", err)
 	}
 	return nil
 }
 
 // Watch calls report with the volumes of a running container, and again when one of them has been written to. It returns when
 // all of them have, after Finish, or when ctx ends.
-func (k *Keeper) Watch(ctx context.Context, id ids.ContainerID, report func([]labels.Volume)) {
+func (m *Manager) Watch(ctx context.Context, id ids.ContainerID, report func([]labels.Volume)) {
 	var reported []labels.Volume
 	for {
-		r := k.lock(id)
+		r := m.lock(id)
 		if r == nil {
 			return
 		}
 		began := time.Now()
-		err := k.check(ctx, id, r)
+		err := m.check(ctx, id, r)
 		all, took := r.describe(), time.Since(began)
 		r.mu.Unlock()
 		if err == nil && !slices.Equal(all, reported) {
@@ -308,46 +309,54 @@ func (k *Keeper) Watch(ctx context.Context, id ids.ContainerID, report func([]la
 
 // Finish looks at the volumes of a container that no longer runs for the last time, and removes those without data. It returns
 // all of them. The result is nil if the container has no record, or if ctx has ended; the record then stays.
-func (k *Keeper) Finish(ctx context.Context, id ids.ContainerID) []labels.Volume {
-	r := k.lock(id)
+func (m *Manager) Finish(ctx context.Context, id ids.ContainerID) []labels.Volume {
+	r := m.lock(id)
 	if r == nil {
 		return nil
 	}
 	defer r.mu.Unlock()
-	if k.check(ctx, id, r) != nil {
+	if m.check(ctx, id, r) != nil {
 		return nil
 	}
 	var problems []error
 	for _, v := range r.Volumes {
 		if !v.written() {
-			problems = append(problems, sandbox.DeleteNamed(k.cfg.WorkDir, k.path(v.Dir)))
+			problems = append(problems, m.cfg.Delete(m.path(v.Dir)))
 		}
 	}
 	// A record that a power loss brings back could remove the volume of a later container.
-	if err := os.Remove(k.file(id)); !errors.Is(err, fs.ErrNotExist) {
-		problems = append(problems, err, atomicfile.SyncDir(k.path(recordsDir)))
+	if err := os.Remove(m.file(id)); !errors.Is(err, fs.ErrNotExist) {
+		problems = append(problems, err, atomicfile.SyncDir(m.path(recordsDir)))
 	}
 	if err := errors.Join(problems...); err != nil {
-		k.cfg.Log.Warn("can't remove the unused anonymous volumes of a container", "container_id", id, "err", err)
+		m.cfg.Log.Warn("can't remove the unused anonymous volumes of a container", "container_id", id, "err", err)
 	}
 	r.finished = true
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	delete(k.records, id)
-	maps.DeleteFunc(k.holders, func(_ string, holder ids.ContainerID) bool { return holder == id })
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	delete(m.records, id)
+	maps.DeleteFunc(m.holders, func(_ string, holder ids.ContainerID) bool { return holder == id })
 	return r.describe()
 }
 
+// FinishIfGone calls Finish if the container is known to be gone. Otherwise Run does that later.
+func (m *Manager) FinishIfGone(ctx context.Context, id ids.ContainerID) {
+	m.mu.Lock()
+	hasRecord := m.records[id] != nil
+	m.mu.Unlock()
+	if hasRecord && m.cfg.Gone(ctx, id) {
+		m.Finish(ctx, id)
+	}
+}
+
 // Run finishes the containers that have gone without a call of Finish, as in a reboot, until ctx ends.
-func (k *Keeper) Run(ctx context.Context) {
+func (m *Manager) Run(ctx context.Context) {
 	for wait := checkInterval; pause.For(ctx, wait) == nil; wait = min(2*wait, sweepInterval) {
-		k.mu.Lock()
-		all := slices.Collect(maps.Keys(k.records))
-		k.mu.Unlock()
+		m.mu.Lock()
+		all := slices.Collect(maps.Keys(m.records))
+		m.mu.Unlock()
 		for _, id := range all {
-			if k.cfg.Gone(ctx, id) {
-				k.Finish(ctx, id)
-			}
+			m.FinishIfGone(ctx, id)
 		}
 	}
 }

@@ -1,20 +1,19 @@
-package sandbox
+package volume
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 
 	"golang.org/x/sys/unix"
 
 	"mezzo/agent/workdir"
 	"mezzo/api/errs"
 	"mezzo/api/ledger"
-	"mezzo/internal/atomicfile"
 	"mezzo/internal/tenantfs"
 )
 
@@ -32,9 +31,6 @@ var namedLimit = ledger.Limit{
 
 const namedFix = "remove some that are not needed, with `mezzo volumes rm`"
 
-// namedMu is held from the count of the volumes until a new one exists, and while their owners' directories are removed.
-var namedMu sync.Mutex
-
 // checkNamedShare returns an error unless the principal of ownerDir may have another volume. It counts those of all its roles.
 func checkNamedShare(root, ownerDir string) error {
 	all, err := fs.Glob(os.DirFS(root), namedPattern)
@@ -50,8 +46,8 @@ func checkNamedShare(root, ownerDir string) error {
 	return namedLimit.Check(workdir.NamedOwner("@", filepath.Base(ownerDir)).Principal, held, int64(len(all)), 1)
 }
 
-// MakeNamedRoot creates workdir.NamedRoot, unless it exists.
-func MakeNamedRoot(workDir string) error {
+// makeNamedRoot creates workdir.NamedRoot, unless it exists.
+func makeNamedRoot(workDir string) error {
 	root := workdir.NamedRoot(workDir)
 	if err := os.MkdirAll(filepath.Dir(root), dirMode); err != nil {
 		return err
@@ -62,30 +58,22 @@ func MakeNamedRoot(workDir string) error {
 	return nil
 }
 
-// SyncUpTo makes the entries of dir durable, and those of the directories above it up to workDir, which may all be new.
-func SyncUpTo(workDir, dir string) (err error) {
-	for ; len(dir) >= len(filepath.Clean(workDir)) && dir != "/" && err == nil; dir = filepath.Dir(dir) {
-		err = atomicfile.SyncDir(dir)
-	}
-	return err
-}
-
-// EnsureNamed creates the directory of a named volume, unless it exists. ownerDir is its parent,
+// reserveNamed creates the directory for the data of a named volume, unless it exists. ownerDir is its parent,
 // <NamedRoot>/@<role>/@<principal>. minFree is the fraction of the disk, from 0 to 1, that must be
 // free to create a volume.
 //
 // Errors: errs.Exhausted if the disk is too full or the principal has used up its share of the volumes.
-func EnsureNamed(workDir, ownerDir, name string, minFree float64) error {
+func (s *Store) reserveNamed(ownerDir, name string, minFree float64) error {
 	volumeDir := filepath.Join(ownerDir, name)
 	if _, err := os.Lstat(volumeDir); err == nil {
 		return nil
 	}
-	root := workdir.NamedRoot(workDir)
-	if err := MakeNamedRoot(workDir); err != nil {
+	root := workdir.NamedRoot(s.cfg.WorkDir)
+	if err := makeNamedRoot(s.cfg.WorkDir); err != nil {
 		return fmt.Errorf("make volume %q: %w", name, err)
 	}
-	namedMu.Lock()
-	defer namedMu.Unlock()
+	s.namedMu.Lock()
+	defer s.namedMu.Unlock()
 	if err := checkNamedShare(root, ownerDir); err != nil {
 		return fmt.Errorf("make volume %q: %w", name, err)
 	}
@@ -102,18 +90,22 @@ func EnsureNamed(workDir, ownerDir, name string, minFree float64) error {
 	return nil
 }
 
-// CheckNamed returns errs.NotFound unless a named volume exists. ownerDir is as for EnsureNamed.
-func CheckNamed(ownerDir, name string) error {
+// checkNamed returns errs.NotFound unless a named volume exists. ownerDir is as for reserveNamed.
+func checkNamed(ownerDir, name string) error {
 	_, err := os.Lstat(filepath.Join(ownerDir, name, "data"))
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("volume %q is missing on this agent, and the task must not start with an empty one; "+
-			"restore it, or remove it with `mezzo volumes rm`: %w", name, errs.NotFound)
+		return errMissing(name)
 	}
 	return err
 }
 
-// NamedVolume is an existing named volume.
-type NamedVolume struct {
+func errMissing(name string) error {
+	return fmt.Errorf("volume %q is missing on this agent, and the task must not start with an empty one; "+
+		"restore it, or remove it with `mezzo volumes rm`: %w", name, errs.NotFound)
+}
+
+// Listed is an existing named volume.
+type Listed struct {
 	workdir.Owner
 	Name string
 	Path string // directory of its data
@@ -121,11 +113,11 @@ type NamedVolume struct {
 
 // ListNamed returns all named volumes. Very long roles and principals are shortened (see
 // workdir.NamedOwner).
-func ListNamed(workDir string) (all []NamedVolume, err error) {
+func ListNamed(workDir string) (all []Listed, err error) {
 	volumeDirs, err := fs.Glob(os.DirFS(workdir.NamedRoot(workDir)), namedPattern)
 	for _, volumeDir := range volumeDirs {
 		parts := strings.Split(volumeDir, "/") // @role, @principal, name
-		all = append(all, NamedVolume{
+		all = append(all, Listed{
 			Owner: workdir.NamedOwner(parts[0], parts[1]),
 			Name:  parts[2],
 			Path:  filepath.Join(workdir.NamedRoot(workDir), volumeDir, "data"),
@@ -134,26 +126,38 @@ func ListNamed(workDir string) (all []NamedVolume, err error) {
 	return all, err
 }
 
-// RemoveNamed removes a named volume in two steps. It renames the directory, so that the volume
-// disappears immediately, and returns a function that the caller must run to delete the data, which
-// can be slow.
+// Remove removes a named volume with its data, unless checkUnused returns an error. The volume disappears at once, but
+// the deletion of its files can be slow.
 //
-// Errors: errs.NotFound.
-func RemoveNamed(workDir string, o workdir.Owner, name string) (deleteData func() error, err error) {
+// Errors: errs.NotFound; that of checkUnused.
+func (s *Store) Remove(ctx context.Context, o workdir.Owner, name string, checkUnused func() error) error {
 	// Reject names such as ".." or "a/b", which would lead to another directory. No volume has one.
 	if name == "" || name != filepath.Base(name) || strings.HasPrefix(name, ".") {
-		return nil, fmt.Errorf("volume %q: %w", name, errs.NotFound)
+		return fmt.Errorf("volume %q: %w", name, errs.NotFound)
 	}
-	deleteData, err = trashNamed(workDir, filepath.Join(workdir.NamedVolumesDir(workDir, o), name))
+	dir := s.Named(o, name).Dir
+	leave, err := s.gate.Enter(ctx, dir)
+	if err != nil {
+		return err
+	}
+	defer leave()
+	if err := checkUnused(); err != nil {
+		return err
+	}
+	deleteData, err := s.trashNamed(dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		err = fmt.Errorf("volume %q of role %q and principal %q: %w", name, o.Role, o.Principal, errs.NotFound)
+		return fmt.Errorf("volume %q of role %q and principal %q: %w", name, o.Role, o.Principal, errs.NotFound)
+	} else if err != nil {
+		return err
 	}
-	return deleteData, err
+	leave()
+	s.cfg.Log.Info("volume removed", "volume", name, "role", o.Role, "principal", o.Principal)
+	return deleteData()
 }
 
-// DeleteNamed removes the named volume in a directory with its data, if it exists.
-func DeleteNamed(workDir, volumeDir string) error {
-	deleteData, err := trashNamed(workDir, volumeDir)
+// deleteNamed removes the named volume in a directory with its data, if it exists.
+func (s *Store) deleteNamed(volumeDir string) error {
+	deleteData, err := s.trashNamed(volumeDir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	} else if err != nil {
@@ -162,18 +166,23 @@ func DeleteNamed(workDir, volumeDir string) error {
 	return deleteData()
 }
 
-// trashNamed does the first step of RemoveNamed.
-func trashNamed(workDir, volumeDir string) (deleteData func() error, err error) {
-	trash, err := os.MkdirTemp(workdir.NamedRoot(workDir), trashPrefix) // not matched by namedPattern
+// trashNamed renames the directory of a volume, and returns the function that deletes it.
+func (s *Store) trashNamed(volumeDir string) (deleteData func() error, err error) {
+	trash, err := os.MkdirTemp(workdir.NamedRoot(s.cfg.WorkDir), trashPrefix) // not matched by namedPattern
 	if err == nil {
 		err = os.Rename(volumeDir, filepath.Join(trash, "data"))
 	}
 	if err != nil {
 		return nil, errors.Join(err, tenantfs.RemoveAll(trash))
 	}
-	namedMu.Lock()
-	defer namedMu.Unlock()
-	_ = os.Remove(filepath.Dir(volumeDir)) // both fail unless they are empty
-	_ = os.Remove(filepath.Dir(filepath.Dir(volumeDir)))
+	s.pruneOwner(filepath.Dir(volumeDir))
 	return func() error { return tenantfs.RemoveAll(trash) }, nil
+}
+
+// pruneOwner removes the directories of a principal and its role, if they are empty.
+func (s *Store) pruneOwner(ownerDir string) {
+	s.namedMu.Lock()
+	defer s.namedMu.Unlock()
+	_ = os.Remove(ownerDir)
+	_ = os.Remove(filepath.Dir(ownerDir))
 }

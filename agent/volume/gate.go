@@ -1,4 +1,4 @@
-package copies
+package volume
 
 import (
 	"context"
@@ -6,9 +6,9 @@ import (
 	"sync"
 )
 
-// Gate keeps launches, imports and removals apart from the steps that need a volume for themselves. Any number of
-// launches, imports and removals may enter at once. A key is a Volume.Dir, or comes from NestedKey. The zero value is open.
-type Gate struct {
+// gate keeps launches, imports and removals apart from the steps that need a volume for themselves. Any number of
+// launches, imports and removals may enter at once. A key is a Named.Dir, or comes from NestedKey. The zero value is open.
+type gate struct {
 	mu      sync.Mutex
 	entered map[string]int
 	closed  map[string]func() // the values are the yield functions that Close was given
@@ -19,7 +19,7 @@ type Gate struct {
 func NestedKey(principal string) string { return "nested:" + principal }
 
 // Enter waits until none of the keys is closed, and keeps them open until the caller calls leave.
-func (g *Gate) Enter(ctx context.Context, keys ...string) (leave func(), err error) {
+func (g *gate) Enter(ctx context.Context, keys ...string) (leave func(), err error) {
 	count := func(n int) {
 		for _, key := range keys {
 			g.entered[key] += n
@@ -44,8 +44,8 @@ func (g *Gate) Enter(ctx context.Context, keys ...string) (leave func(), err err
 }
 
 // Close waits until all keys are free, and closes them until the caller calls open. Enter still succeeds while Close waits, so
-// a slow launch delays no other launch. The Gate calls yield when a caller of Enter has to wait; yield must not block, and may be nil.
-func (g *Gate) Close(ctx context.Context, yield func(), keys ...string) (open func(), err error) {
+// a slow launch delays no other launch. The gate calls yield when a caller of Enter has to wait; yield must not block, and may be nil.
+func (g *gate) Close(ctx context.Context, yield func(), keys ...string) (open func(), err error) {
 	if yield == nil {
 		yield = func() {}
 	}
@@ -64,8 +64,16 @@ func (g *Gate) Close(ctx context.Context, yield func(), keys ...string) (open fu
 	})
 }
 
+// TryClose is like Close, but does not wait.
+func (g *gate) TryClose(key string) (open func(), ok bool) {
+	ended, end := context.WithCancel(context.Background())
+	end()
+	open, err := g.Close(ended, nil, key) // await tries once before it looks at the context
+	return open, err == nil
+}
+
 // await calls try until it succeeds, and returns an idempotent function that calls undo. Both run under g.mu.
-func (g *Gate) await(ctx context.Context, try func() bool, undo func()) (func(), error) {
+func (g *gate) await(ctx context.Context, try func() bool, undo func()) (func(), error) {
 	for {
 		g.mu.Lock()
 		if g.entered == nil {

@@ -14,9 +14,9 @@ import (
 	"mezzo/api/labels"
 )
 
-// machine has a Keeper and one volume.
+// machine has a Manager and one volume.
 type machine struct {
-	*Keeper
+	*Manager
 	t    *testing.T
 	data string                   // the volume's files
 	gone map[ids.ContainerID]bool // containers that have ended unseen
@@ -24,9 +24,9 @@ type machine struct {
 
 func newMachine(t *testing.T) *machine {
 	m := &machine{t: t, gone: map[ids.ContainerID]bool{}}
-	cfg := Config{WorkDir: t.TempDir(), Log: slog.New(slog.DiscardHandler)}
+	cfg := Config{WorkDir: t.TempDir(), Log: slog.New(slog.DiscardHandler), Delete: os.RemoveAll}
 	cfg.Gone = func(_ context.Context, id ids.ContainerID) bool { return m.gone[id] }
-	m.Keeper = New(cfg)
+	m.Manager = New(cfg)
 	m.data = filepath.Join(workdir.NamedRoot(cfg.WorkDir), "@role/@team/db/data")
 	return m
 }
@@ -76,7 +76,7 @@ func TestOnlyVolumesWithDataStay(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			m := newMachine(t)
 			m.start("first", "one")
-			m.Keeper = New(m.cfg) // the agent restarts
+			m.Manager = New(m.cfg) // the agent restarts
 			m.must(c.run(m.data))
 			want := labels.Volume{Name: "db", Target: "/db", Written: c.written}
 			if got := m.Finish(t.Context(), "first"); len(got) != 1 || got[0] != want {
@@ -104,13 +104,13 @@ func TestNextContainerWaits(t *testing.T) {
 	}
 
 	// After a reboot, the next container gets its own image's files, unless the volume has data.
-	m.Keeper, m.gone["first"] = New(m.cfg), true
+	m.Manager, m.gone["first"] = New(m.cfg), true
 	m.start("third", "three")
 	if m.seed() != "three" {
 		t.Errorf("got the seed %q, want three", m.seed())
 	}
 	m.must(os.WriteFile(m.data+"/seed", []byte("data"), 0o644))
-	m.Keeper, m.gone["third"] = New(m.cfg), true
+	m.Manager, m.gone["third"] = New(m.cfg), true
 	m.start("fourth", "four")
 	if got := m.Volumes("fourth"); m.seed() != "data" || !got[0].Written {
 		t.Errorf("got %q and %v, want the data", m.seed(), got)

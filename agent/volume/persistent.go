@@ -1,4 +1,4 @@
-package agent
+package volume
 
 import (
 	"context"
@@ -6,9 +6,7 @@ import (
 	"log/slog"
 	"time"
 
-	"mezzo/agent/core"
 	"mezzo/agent/inbox"
-	"mezzo/agent/sandbox"
 	"mezzo/agent/workdir"
 	"mezzo/api/checkpoint"
 	"mezzo/api/errs"
@@ -18,7 +16,23 @@ import (
 	"mezzo/internal/pause"
 )
 
-// volumes is the part of the loop that manages the directories of persistent volumes. Each CREATE and
+// Journal connects the persistent volumes with the agent's saved state. Its methods are called on the loop's goroutine.
+type Journal interface {
+	// SaveVolume adds a record to the next commit. A nil record deletes the one with this ID.
+	SaveVolume(id string, record *checkpoint.Volume)
+	// AfterCommit calls run once all earlier records are on disk.
+	AfterCommit(run func())
+	// OrphanedVolumes returns the paths of the volumes that containers of removed frameworks still use.
+	OrphanedVolumes() map[string]bool
+}
+
+// OrphanProgress is the progress of a launch that waits for such a container.
+const OrphanProgress = "Waiting until a task of a removed framework has stopped using the volume"
+
+// orphanInterval is how often a wipe looks whether it still has to wait for one.
+const orphanInterval = 500 * time.Millisecond
+
+// Persistent is the part of the loop that manages the directories of persistent volumes. Each CREATE and
 // DESTROY takes three steps, and the agent may be killed between any two:
 //
 //  1. The work is saved, in the same commit as the operation.
@@ -27,20 +41,22 @@ import (
 //
 // Launches wait for step 3. Otherwise a task could read a destroyed volume's data, or a repeated wipe
 // could delete what the task wrote.
-type volumes struct {
-	*inbox.Inbox
+//
+// Only the loop's goroutine may call its methods, except Await.
+type Persistent struct {
+	inbox   *inbox.Inbox
 	log     *slog.Logger
 	workDir string
-	enqueue func(effects []core.Effect) // adds effects to the journal
-	core    *core.Core
+	journal Journal
 
-	converted resources.Resources // all reservations and volumes
-	all       map[string]*volume  // by path: volumes with unfinished work, and those that are MOUNT disks
-	polling   bool                // a worker is going to call awaitOrphans
+	atStart   resources.Resources   // all resources of the agent, as Recover got them
+	converted resources.Resources   // all reservations and volumes
+	all       map[string]*directory // by path: volumes with unfinished work, and those that are MOUNT disks
+	polling   bool                  // a worker is going to call AwaitOrphans
 }
 
-// volume is the state of a volume's directory. The first four fields are those of checkpoint.Volume.
-type volume struct {
+// directory is the state of a volume's directory. The first four fields are those of checkpoint.Volume.
+type directory struct {
 	resource     resources.Resource
 	wipe, create bool
 	root         inode.Info
@@ -52,18 +68,18 @@ type volume struct {
 	problem error         // why the last attempt at the work failed; nil if it succeeded
 }
 
-func (v *volume) wholeDisk() bool {
+func (v *directory) wholeDisk() bool {
 	return v.resource.Disk().GetSource().GetType() == v1.Resource_DiskInfo_Source_MOUNT
 }
 
-func (v *volume) begin() {
+func (v *directory) begin() {
 	if v.busy == 0 {
 		v.idle = make(chan struct{})
 	}
 	v.busy++
 }
 
-func (v *volume) end() {
+func (v *directory) end() {
 	v.busy--
 	if v.busy == 0 {
 		close(v.idle)
@@ -71,38 +87,39 @@ func (v *volume) end() {
 }
 
 // track returns the entry for r's directory, and adds one if necessary.
-func (s *volumes) track(r resources.Resource) *volume {
+func (s *Persistent) track(r resources.Resource) *directory {
 	path := workdir.Volume(s.workDir, r)
 	if s.all[path] == nil {
-		s.all[path] = &volume{path: path}
+		s.all[path] = &directory{path: path}
 	}
 	s.all[path].resource = r
 	return s.all[path]
 }
 
-// update records the work that an operation causes. The work starts after the next commit.
-func (s *volumes) update(e core.Volumes) {
-	s.converted = e.Converted
-	for r := range e.Destroyed.All() {
+// Update records the work that an offer operation causes. The work starts after the next commit. converted has all reservations
+// and volumes.
+func (s *Persistent) Update(converted, created, destroyed resources.Resources) {
+	s.converted = converted
+	for r := range destroyed.All() {
 		v := s.track(r)
 		v.wipe, v.create = true, false
 		s.save(v)
 	}
-	for r := range e.Created.All() {
+	for r := range created.All() {
 		v := s.track(r)
 		v.create = true
 		s.save(v)
 	}
-	if !e.Destroyed.IsEmpty() {
-		s.awaitOrphans()
+	if !destroyed.IsEmpty() {
+		s.AwaitOrphans()
 	}
-	s.enqueue([]core.Effect{afterCommit{run: s.backUp}})
+	s.journal.AfterCommit(s.backUp)
 }
 
-// awaitOrphans delays the wipes of volumes that containers of removed frameworks still use, and starts the wipes that no longer
+// AwaitOrphans delays the wipes of volumes that containers of removed frameworks still use, and starts the wipes that no longer
 // have to wait. It runs again periodically until no wipe is waiting.
-func (s *volumes) awaitOrphans() {
-	used, waits := s.core.OrphanedVolumes(s.workDir), false
+func (s *Persistent) AwaitOrphans() {
+	used, waits := s.journal.OrphanedVolumes(), false
 	for _, v := range s.all {
 		was := v.inUse
 		v.inUse = v.wipe && used[v.path]
@@ -118,23 +135,24 @@ func (s *volumes) awaitOrphans() {
 		return
 	}
 	s.polling = true
-	s.Go(func() {
-		if pause.For(s.Context(), retryPause/2) == nil {
-			s.PostResult(func() {
+	s.inbox.Go(func() {
+		if pause.For(s.inbox.Context(), orphanInterval) == nil {
+			s.inbox.PostResult(func() {
 				s.polling = false
-				s.awaitOrphans()
+				s.AwaitOrphans()
 			})
 		}
 	})
 }
 
-// recover restores the saved records, and logs the volumes whose data is missing. resourceList is all of
+// Recover restores the saved records, and logs the volumes whose data is missing. resourceList is all of
 // the agent's resources. Unfinished work resumes after the next commit.
-func (s *volumes) recover(resourceList []*v1.Resource, records []*checkpoint.Volume) error {
+func (s *Persistent) Recover(resourceList []*v1.Resource, records []*checkpoint.Volume) error {
 	total, err := resources.FromProto(resourceList)
 	if err != nil {
 		return fmt.Errorf("recover volumes: %w", err)
 	}
+	s.atStart = total
 	s.converted = total.Converted()
 	offered := map[string]bool{} // the roots of the agent's MOUNT disks
 	for r := range total.All() {
@@ -167,24 +185,24 @@ func (s *volumes) recover(resourceList []*v1.Resource, records []*checkpoint.Vol
 	for _, v := range s.all {
 		s.save(v)
 	}
-	s.enqueue([]core.Effect{afterCommit{run: s.backUp}})
+	s.journal.AfterCommit(s.backUp)
 	return nil
 }
 
 // check returns an error if the volume's data is missing. It updates v.root if the data is on another disk now.
-func (v *volume) check() error {
+func (v *directory) check() error {
 	if !v.wholeDisk() {
-		return sandbox.CheckVolume(v.path)
+		return CheckExists(v.path)
 	}
-	root, err := sandbox.CheckDisk(v.path, v.root)
+	root, err := checkDisk(v.path, v.root)
 	if err == nil {
 		v.root = root
 	}
 	return err
 }
 
-// unwiped returns the paths that still have the data of a destroyed volume.
-func (s *volumes) unwiped() map[string]bool {
+// Unwiped returns the paths that still have the data of a destroyed volume.
+func (s *Persistent) Unwiped() map[string]bool {
 	paths := map[string]bool{}
 	for path, v := range s.all {
 		if v.wipe {
@@ -194,49 +212,50 @@ func (s *volumes) unwiped() map[string]bool {
 	return paths
 }
 
-func (s *volumes) backUp() {
-	if err := saveBackup(s.workDir, s.converted); err != nil {
+func (s *Persistent) backUp() {
+	if err := s.SaveBackup(); err != nil {
 		s.log.Warn("can't update the backup of reservations and volumes; retrying", "err", err)
 	}
 }
 
 // save writes v's records, and then continues with its work.
-func (s *volumes) save(v *volume) {
+func (s *Persistent) save(v *directory) {
 	id := workdir.Volume("", v.resource) // stays the same if the work_dir moves
-	record := core.Save{Key: core.Key{Kind: core.VolumeRecord, ID: id}}
+	var record *checkpoint.Volume
 	if v.wipe || v.create || v.wholeDisk() && s.converted.HasVolume(v.resource) {
-		record.Record = &checkpoint.Volume{
+		record = &checkpoint.Volume{
 			Resource: v.resource.Proto(), Wipe: v.wipe, Create: v.create, RootId: v.root.ID, RootIsMountPoint: v.root.MountPoint,
 		}
 	}
 	v.begin()
-	s.enqueue([]core.Effect{record, afterCommit{run: func() {
+	s.journal.SaveVolume(id, record)
+	s.journal.AfterCommit(func() {
 		v.end()
-		if record.Record == nil && v.busy == 0 {
+		if record == nil && v.busy == 0 {
 			delete(s.all, v.path)
 		}
 		s.advance(v)
-	}}})
+	})
 }
 
-// retry repeats the work that has failed, for example because a disk was not mounted.
-func (s *volumes) retry() {
+// Retry repeats the work that has failed, for example because a disk was not mounted.
+func (s *Persistent) Retry() {
 	for _, v := range s.all {
 		s.advance(v)
 	}
-	s.enqueue([]core.Effect{afterCommit{run: s.backUp}})
+	s.journal.AfterCommit(s.backUp)
 }
 
 // advance does the next piece of v's work, if there is any and v is not busy.
-func (s *volumes) advance(v *volume) {
+func (s *Persistent) advance(v *directory) {
 	switch {
 	case v.busy > 0:
 	case v.wipe && v.wholeDisk():
 		root := v.root
 		v.begin()
-		s.Go(func() {
-			err := sandbox.WipeDisk(s.Context(), v.path, root)
-			s.PostResult(func() {
+		s.inbox.Go(func() {
+			err := wipeDisk(s.inbox.Context(), v.path, root)
+			s.inbox.PostResult(func() {
 				v.end()
 				v.wipe = err != nil
 				s.finish(v, err)
@@ -254,7 +273,7 @@ func (s *volumes) advance(v *volume) {
 }
 
 // finish records the outcome of a piece of work.
-func (s *volumes) finish(v *volume, err error) {
+func (s *Persistent) finish(v *directory, err error) {
 	if err == nil {
 		s.save(v)
 	} else if v.problem == nil {
@@ -264,10 +283,10 @@ func (s *volumes) finish(v *volume, err error) {
 }
 
 // remove renames a destroyed volume's directory, and leaves the slow deletion to a worker.
-func (s *volumes) remove(v *volume) error {
-	deleteData, err := sandbox.RemoveVolume(v.path, v.create /* replace */, time.Now())
+func (s *Persistent) remove(v *directory) error {
+	deleteData, err := removePersistent(v.path, v.create /* replace */)
 	if err == nil {
-		s.Go(func() {
+		s.inbox.Go(func() {
 			if err := deleteData(); err != nil {
 				s.log.Warn("can't remove all files of a persistent volume", "err", err)
 			}
@@ -277,7 +296,7 @@ func (s *volumes) remove(v *volume) error {
 }
 
 // make creates a new volume's directory, with the data that its owner has imported for it, or notes which disk the volume is.
-func (s *volumes) make(v *volume) (err error) {
+func (s *Persistent) make(v *directory) (err error) {
 	if v.wholeDisk() {
 		v.root, err = inode.Stat(v.path)
 		return err
@@ -285,25 +304,25 @@ func (s *volumes) make(v *volume) (err error) {
 	imported := false
 	if v.resource.Disk().GetSource() == nil {
 		owner := workdir.Owner{Role: v.resource.ReservedTo(), Principal: v.resource.Disk().GetPersistence().GetPrincipal()}
-		if imported, err = sandbox.AdoptImport(s.workDir, owner, v.resource.PersistenceID()); err != nil {
+		if imported, err = adoptImport(s.workDir, owner, v.resource.PersistenceID()); err != nil {
 			return err
 		}
 	}
-	hasData, err := sandbox.MakeVolume(v.path)
+	hasData, err := makePersistent(v.path)
 	if hasData && !imported {
 		s.log.Warn("a new volume has the data of one with the same role and ID that was never destroyed", "path", v.path)
 	}
 	return err
 }
 
-// await blocks until no work is left on the volume at path, and checks that a MOUNT disk is there. It
+// Await blocks until no work is left on the volume at path, and checks that a MOUNT disk is there. It
 // calls progress if that takes long. Call it from a worker, before the volume is mounted.
-func (s *volumes) await(ctx context.Context, path string, progress func(string)) error {
+func (s *Persistent) Await(ctx context.Context, path string, progress func(string)) error {
 	for first := true; ; first = false {
-		v, err := inbox.Ask(ctx, s.Inbox, func() volume {
+		v, err := inbox.Ask(ctx, s.inbox, func() directory {
 			v := s.all[path]
 			if v == nil {
-				return volume{}
+				return directory{}
 			}
 			if first {
 				s.advance(v) // the cause of an earlier failure may be gone
@@ -318,7 +337,7 @@ func (s *volumes) await(ctx context.Context, path string, progress func(string))
 		case v.busy == 0:
 			return v.check()
 		case v.inUse:
-			progress(orphanProgress)
+			progress(OrphanProgress)
 		case v.wipe && v.wholeDisk():
 			progress("Waiting until the disk is wiped")
 		}

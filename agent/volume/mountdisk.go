@@ -1,4 +1,4 @@
-package sandbox
+package volume
 
 import (
 	"context"
@@ -19,9 +19,9 @@ import (
 // disk is not mounted, so the functions compare it with known, the disk's root when it was last seen.
 // known is zero if the agent has no record of that.
 
-// CheckDisk returns the root of the disk at path, or an error if the volume's data is missing. Another
+// checkDisk returns the root of the disk at path, or an error if the volume's data is missing. Another
 // disk is accepted if it has data, as after a restore from a backup.
-func CheckDisk(path string, known inode.Info) (inode.Info, error) {
+func checkDisk(path string, known inode.Info) (inode.Info, error) {
 	root, filled, err := inspectDisk(path, known)
 	neverSeen := known.ID == "" && root.MountPoint
 	if err == nil && root.ID != known.ID && !filled && !neverSeen {
@@ -33,8 +33,8 @@ func CheckDisk(path string, known inode.Info) (inode.Info, error) {
 	return root, nil
 }
 
-// WipeDisk deletes all files on the disk at path. It refuses to delete those of another disk.
-func WipeDisk(ctx context.Context, path string, known inode.Info) error {
+// wipeDisk deletes all files on the disk at path. It refuses to delete those of another disk.
+func wipeDisk(ctx context.Context, path string, known inode.Info) error {
 	root, filled, err := inspectDisk(path, known)
 	if err != nil {
 		return fmt.Errorf("wipe a destroyed volume: %w", err)

@@ -1,0 +1,70 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"net/netip"
+	"path/filepath"
+
+	"mezzo/agent/fetch"
+	"mezzo/agent/health"
+	"mezzo/agent/runner"
+	"mezzo/agent/volume"
+	"mezzo/agent/volume/operation"
+	"mezzo/api/ids"
+	"mezzo/api/network/reach"
+	"mezzo/isolator"
+)
+
+// openParts creates the parts that perform the core's effects.
+func (l *loop) openParts(d Deps, rules func(role, principal string) reach.Rules) (err error) {
+	if d.ClusterRange == nil {
+		d.ClusterRange = func() netip.Prefix { return netip.Prefix{} }
+	}
+	fetching := l.cfg.Fetch
+	fetching.Log = d.Log.With("component", "fetcher")
+	fetching.CacheDir = cmp.Or(fetching.CacheDir, filepath.Join(l.cfg.WorkDir, "fetch"))
+	if l.fetcher, err = fetch.New(fetching); err != nil {
+		return err
+	}
+	if l.records, err = openRecorder(l); err != nil {
+		return err
+	}
+	if l.leases, err = openLeases(l.cfg.WorkDir); err != nil {
+		return err
+	}
+	l.volumes = volume.Open(volume.Config{
+		WorkDir: l.cfg.WorkDir, Log: l.log, Inbox: l.Inbox, Journal: l, MinFree: volumeHeadroom(l.cfg),
+		Gone: func(ctx context.Context, id ids.ContainerID) bool { return l.runner.Gone(ctx, id) },
+	})
+	l.disk = newDiskWatch(l, d, l.log)
+	l.steps = operation.New(operation.Config{Log: l.log, Host: stepHost{l}, Volumes: l.volumes, Cgroups: d.Workers})
+	l.conditions = newConditions(l)
+	l.routes = newRouter(l, d)
+	l.sandboxes = newCollector(l, d)
+	l.executors = newExecutors(l)
+	l.checks = newChecks(l, d)
+	l.runner = runner.New(runner.Config{
+		Inbox: l.Inbox, Log: l.log, WorkDir: l.cfg.WorkDir, Runtime: d.Containers, Step: l.step, Refusal: l.conditions.tracker.Refusal,
+		OnExit: func(id ids.ContainerID, c *runner.Container, u isolator.Usage) { l.usage.reportFinal(id, c, u) },
+		Leases: l.leases.Table, Volumes: l.volumes, Disk: l.disk, Fetcher: l.fetcher,
+		Network: runner.Network{
+			Reach: rules, ClusterRange: d.ClusterRange, Announce: l.routes.announce, Serve: l.inside.open, StopServing: l.inside.close,
+		},
+	})
+	return nil
+}
+
+// startWorkers starts the background work of the parts. Call it after recover, and before run. images may be nil.
+func (l *loop) startWorkers(vitals *health.Reader, images Images) {
+	l.volumes.Start()
+	l.Go(func() { l.disk.manager.Run(l.Context()) })
+	l.Go(func() { l.steps.Run(l.Context()) })
+	l.conditions.watch(vitals)
+	l.usage.pool.watch(l.usage.sample)
+	if images != nil {
+		l.Go(func() {
+			collectImages(l.Context(), images, cmp.Or(l.cfg.ImageWatchInterval, l.cfg.DiskWatchInterval), l.log)
+		})
+	}
+}

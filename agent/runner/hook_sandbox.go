@@ -1,0 +1,27 @@
+package runner
+
+import (
+	"slices"
+
+	"mezzo/agent/sandbox"
+	"mezzo/agent/workdir"
+)
+
+// sandboxHook creates a container's sandbox. It has no undo: the user reads the logs there, until sandbox.Collector removes them.
+type sandboxHook struct{ workDir string }
+
+func (h sandboxHook) prepare(l *launch) error {
+	p := &l.Plan
+	dirs := p.Dirs
+	if len(p.URIs) > 0 { // A volume's source may turn out to be a fetched file, so the fetchHook creates its directory.
+		dirs = slices.DeleteFunc(slices.Clone(dirs), func(d string) bool { return d != workdir.Tmp })
+	}
+	if l.Dir != "" { // a nested or standalone container
+		return sandbox.MakeAt(h.workDir, l.Dir, dirs, l.Run, p.ParentDirs)
+	}
+	if _, err := sandbox.Make(h.workDir, l.Run, dirs, p.ParentDirs); err != nil {
+		return err
+	}
+	sandbox.NotePrincipal(h.workDir, l.Run, p.Principal)
+	return nil
+}

@@ -1,0 +1,101 @@
+package runner
+
+import (
+	"context"
+
+	"mezzo/agent/core"
+	"mezzo/agent/volume"
+	"mezzo/agent/volume/anonymous"
+	"mezzo/api/ids"
+	"mezzo/api/labels"
+	"mezzo/internal/pause"
+)
+
+// predecessorHook waits until the earlier users of a launch's volumes are gone, and the data of destroyed volumes with them.
+type predecessorHook struct {
+	persistent *volume.Persistent
+	exists     func(context.Context, ids.ContainerID) (bool, error)
+}
+
+func (h predecessorHook) prepare(l *launch) error {
+	for _, id := range l.After {
+		if err := h.awaitGone(l, id); err != nil {
+			return err
+		}
+	}
+	for _, v := range l.Plan.Volumes {
+		if err := h.persistent.Await(l.ctx, v.Host, l.progress); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (h predecessorHook) awaitGone(l *launch, id ids.ContainerID) error {
+	for {
+		if exists, err := h.exists(l.ctx, id); err != nil || !exists {
+			return err
+		}
+		l.progress(volume.OrphanProgress)
+		if err := pause.For(l.ctx, retryPause/4); err != nil {
+			return err
+		}
+	}
+}
+
+// volumeHook attaches a container's volumes, and reports which of its anonymous volumes have data.
+type volumeHook struct {
+	store  *volume.Store
+	disk   Disk
+	report func(core.Event)
+}
+
+func (h volumeHook) prepare(l *launch) error {
+	attached, err := h.store.Attach(l.ctx, volume.Request{
+		Container: l.Container, Plan: &l.Plan, Nested: l.Owner.Nested, Waiting: l.progress,
+		Added: func(ctx context.Context, dir string) error { return h.disk.AddVolume(ctx, l.Launch, dir) },
+	})
+	if err != nil {
+		return err
+	}
+	l.atEnd(func() {
+		attached.Close()
+		l.launched.Volumes = h.store.Anonymous.Volumes(l.Container)
+	})
+	l.Plan.Spec.CreateVolume = attached.Create
+	if l.Plan.AnonymousPrefix != "" {
+		l.Plan.Spec.VolumeManager = anonymousVolumes{l, attached, h.store.Anonymous}
+	}
+	return nil
+}
+
+func (h volumeHook) watch(ctx context.Context, id ids.ContainerID) {
+	h.store.Anonymous.Watch(ctx, id, func(all []labels.Volume) { h.report(core.VolumesChecked{Container: id, Volumes: all}) })
+}
+
+func (h volumeHook) exited(ctx context.Context, e *core.Exited) {
+	e.Volumes = h.store.Anonymous.Finish(ctx, e.Container)
+}
+
+func (h volumeHook) undo(ctx context.Context, id ids.ContainerID) {
+	h.store.Anonymous.FinishIfGone(ctx, id)
+}
+
+// anonymousVolumes implements containerizer.VolumeManager for one launch of a replica.
+type anonymousVolumes struct {
+	launch   *launch
+	attached *volume.Attachment
+	manager  *anonymous.Manager
+}
+
+func (v anonymousVolumes) Prepare(ctx context.Context, target string) (source string, err error) {
+	err = v.launch.slot.whileWaiting(ctx, func() (err error) {
+		source, err = v.attached.AddAnonymous(ctx, target)
+		return err
+	})
+	return source, err
+}
+
+func (v anonymousVolumes) Starting(ctx context.Context) error {
+	return v.manager.Starting(ctx, v.launch.Container)
+}

@@ -1,0 +1,213 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"mezzo/agent/core"
+	"mezzo/agent/core/task"
+	"mezzo/agent/fetch"
+	"mezzo/agent/inbox"
+	"mezzo/agent/masterlink/lease"
+	"mezzo/agent/volume"
+	"mezzo/api/errs"
+	"mezzo/api/ids"
+	"mezzo/containerizer"
+	"mezzo/containerizer/tasknet"
+	"mezzo/internal/liveness"
+	"mezzo/internal/liveness/backoff"
+	"mezzo/internal/pause"
+	"mezzo/isolator"
+)
+
+// retryPause is the delay before a retry after a transient failure, such as a restart of containerd.
+const retryPause = time.Second
+
+// Runtime runs containers. *containerizer.Containerizer implements it.
+type Runtime interface {
+	// Launch creates and starts a container. If ctx is canceled first, it leaves nothing behind.
+	Launch(ctx context.Context, s containerizer.Spec) (containerizer.Launched, error)
+	Wait(ctx context.Context, id ids.ContainerID) (containerizer.Termination, error)
+	Signal(ctx context.Context, id ids.ContainerID, sig syscall.Signal) error
+	// Update changes the limits of a container.
+	Update(ctx context.Context, id ids.ContainerID, l isolator.Limits) error
+	Destroy(ctx context.Context, id ids.ContainerID) error
+	// User returns the user that a container was launched as.
+	User(ctx context.Context, id ids.ContainerID) (string, error)
+	// Network returns the network namespace of a container, or nil if it has joined none. It does no I/O.
+	Network(id ids.ContainerID) *tasknet.Namespace
+	// Recover is called at startup. It takes over the known containers that were started, and
+	// returns all other existing containers as orphans, for the caller to destroy.
+	Recover(ctx context.Context, known []ids.ContainerID) (taken, orphans []ids.ContainerID, err error)
+}
+
+// Config has what a Runner and its hooks need.
+type Config struct {
+	Inbox   *inbox.Inbox // of the agent's loop
+	Log     *slog.Logger
+	WorkDir string
+	Runtime Runtime
+
+	// The Runner calls these on the loop's goroutine.
+	Step    func(core.Event)                                  // passes an event to the core
+	Refusal func() error                                      // returns why a sick agent launches nothing, or nil
+	OnExit  func(ids.ContainerID, *Container, isolator.Usage) // receives the final usage of a task or an executor
+
+	// Only the hooks use these.
+	Leases  *lease.Table
+	Volumes *volume.Store
+	Disk    Disk
+	Fetcher *fetch.Fetcher
+	Network Network
+}
+
+// Runner launches, watches and removes the containers of an agent. Only the loop's goroutine may call its methods, unless their
+// comments say otherwise.
+type Runner struct {
+	cfg   Config
+	loop  *inbox.Inbox
+	ctx   context.Context // ends when the agent stops
+	hooks []hook
+	all   map[ids.ContainerID]*Container // from Launch or Adopt until LaunchFailed or Destroyed
+}
+
+// Container is one container, from the decision to launch it until it is destroyed.
+type Container struct {
+	core.Owner      // also has the container's Limits; Nested is set for standalone containers too
+	Running    bool // from Launched until Exited
+	// LastSample belongs to the agent's usage meter. It is nil before the first sample, and is replaced, never changed.
+	LastSample *isolator.Usage
+
+	abort         context.CancelFunc // cancels the launch
+	resizing      sync.Mutex         // held by the worker that changes the limits
+	resizeWaits   bool               // a worker has started, but has not read the limits yet
+	throttleMilli int64              // see Throttle
+}
+
+// Name returns a name for logs and messages: the task ID if there is one, or else the container ID.
+func (c *Container) Name(id ids.ContainerID) string {
+	if c.Task != "" {
+		return string(c.Task)
+	}
+	return string(id)
+}
+
+// New returns a Runner without containers.
+func New(cfg Config) *Runner {
+	r := &Runner{cfg: cfg, loop: cfg.Inbox, ctx: cfg.Inbox.Context(), all: map[ids.ContainerID]*Container{}}
+	r.hooks = r.newHooks()
+	return r
+}
+
+// Containers returns the Runner's own map of its containers. The caller must not change it.
+func (r *Runner) Containers() map[ids.ContainerID]*Container { return r.all }
+
+// tracks reports whether a container is among r.all. It is called from a worker.
+func (r *Runner) tracks(ctx context.Context, id ids.ContainerID) (bool, error) {
+	return inbox.Ask(ctx, r.loop, func() bool { return r.all[id] != nil })
+}
+
+// Gone reports whether a container is known to exist no longer, and not to be launched either. Call it from a worker.
+func (r *Runner) Gone(ctx context.Context, id ids.ContainerID) bool {
+	if tracked, err := r.tracks(ctx, id); tracked || err != nil {
+		return false
+	}
+	_, err := r.cfg.Runtime.User(ctx, id)
+	return errors.Is(err, errs.NotFound)
+}
+
+// report passes an event from a worker to the core.
+func (r *Runner) report(ev core.Event) { r.loop.PostResult(func() { r.cfg.Step(ev) }) }
+
+// ReportProgress passes a progress message about a launch to the core. The message is dropped if the
+// inbox is full. Any goroutine may call it.
+func (r *Runner) ReportProgress(id ids.ContainerID, what string) {
+	r.loop.TryPost(func() { r.cfg.Step(core.Progressed{Container: id, What: what}) })
+}
+
+// Recover returns those of the known containers that exist, and all others as orphans. Call it before the loop runs. It tries again
+// while containerd is down, and the agent restarts a private containerd meanwhile.
+func (r *Runner) Recover(ctx context.Context, known []ids.ContainerID) (adopted, orphans []ids.ContainerID, err error) {
+	for _, h := range only[recoverHook](r.hooks) {
+		h.recover(known)
+	}
+	for retry := liveness.NewRetry(backoff.Cluster); ; {
+		adopted, orphans, err = r.cfg.Runtime.Recover(ctx, known)
+		if !errors.Is(err, errs.Unavailable) {
+			return adopted, orphans, err
+		}
+		r.cfg.Log.Warn("containerd does not answer; the agent starts when it does", "err", err)
+		if pause.For(ctx, retry.Next()) != nil {
+			return nil, nil, err
+		}
+	}
+}
+
+// Adopt starts to track a container that the previous agent process launched.
+func (r *Runner) Adopt(e core.Adopt) {
+	c := &Container{Owner: e.Owner, abort: func() {}, Running: true}
+	r.all[e.Container] = c
+	for _, h := range only[adoptHook](r.hooks) {
+		h.adopt(e)
+	}
+	if c.Limits.Revocable && !c.Nested { // the previous agent process may have throttled it
+		r.Throttle(e.Container, 0)
+	}
+	r.watch(e.Container)
+}
+
+// watch starts the workers that follow a running container, and report Exited to the core.
+func (r *Runner) watch(id ids.ContainerID) {
+	for _, h := range only[watchHook](r.hooks) {
+		r.loop.Go(func() { h.watch(r.ctx, id) })
+	}
+	r.loop.Go(func() {
+		t, err := r.waitWithRetry(id)
+		if err != nil {
+			return // the agent is shutting down
+		}
+		exited := core.Exited{Container: id, Exit: task.Exited{
+			Code: t.Code, Unknown: t.Unknown, Unstarted: t.Unstarted, Limitation: t.Limitation, Hint: t.Hint,
+		}}
+		for _, h := range slices.Backward(only[exitHook](r.hooks)) {
+			h.exited(r.ctx, &exited)
+		}
+		if r.ctx.Err() != nil {
+			return // A hook may have been interrupted, so the next process reports the exit.
+		}
+		r.loop.PostResult(func() {
+			if c := r.all[id]; c != nil {
+				c.Running = false
+				if !c.Nested { // the usage of nested and standalone containers is not reported
+					r.cfg.OnExit(id, c, t.Usage)
+				}
+			}
+			r.cfg.Step(exited)
+		})
+	})
+}
+
+// waitWithRetry blocks until a container exits, and retries if containerd restarts in the meantime.
+// It returns an error only if the agent is shutting down.
+func (r *Runner) waitWithRetry(id ids.ContainerID) (containerizer.Termination, error) {
+	for {
+		t, err := r.cfg.Runtime.Wait(r.ctx, id)
+		switch {
+		case err == nil:
+			return t, nil
+		case r.ctx.Err() != nil:
+			return t, r.ctx.Err()
+		case errors.Is(err, errs.NotFound):
+			return containerizer.Termination{Unknown: true}, nil
+		}
+		r.cfg.Log.Warn("can't wait for a container; retrying", "container_id", id, "err", err)
+		if err := pause.For(r.ctx, retryPause); err != nil {
+			return t, err
+		}
+	}
+}

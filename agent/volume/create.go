@@ -1,0 +1,90 @@
+package volume
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+
+	"mezzo/internal/atomicfile"
+	"mezzo/internal/pristine"
+	"mezzo/internal/tenantfs"
+)
+
+// Each new volume takes the same two steps, wherever its files come from:
+//
+//	stage     fill a directory that no task can see, and write it to disk
+//	publish   give it the volume's name with one rename, and write that to disk
+//
+// So a crash or a loss of power leaves the whole volume, or none. A restore stages over many calls; see Named.Fill.
+
+// stage calls fill, and returns when dir and its files are on disk.
+func stage(dir string, fill func(dir string) error) error {
+	if err := fill(dir); err != nil {
+		return err
+	}
+	f, err := os.OpenFile(dir, os.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	if _, err := f.Readdirnames(1); errors.Is(err, io.EOF) {
+		return f.Sync() // Most volumes begin empty, and syncfs also waits for the writes of all other tasks.
+	}
+	return os.NewSyscallError("syncfs", unix.Syncfs(int(f.Fd())))
+}
+
+// onConflict selects what publish does if the name is taken. Its values are flags of renameat2(2).
+type onConflict uint
+
+const (
+	keepExisting onConflict = unix.RENAME_NOREPLACE // a task may have mounted even an empty directory
+	replaceEmpty onConflict = 0
+)
+
+// publish renames a staged directory to path. It returns when that name is on disk, with all directories up to root.
+//
+// Errors: fs.ErrExist if path is taken; it is on disk then, too.
+func publish(root, staged, path string, rule onConflict) error {
+	err := unix.Renameat2(unix.AT_FDCWD, staged, unix.AT_FDCWD, path, uint(rule))
+	if err == nil || errors.Is(err, fs.ErrExist) {
+		if err := syncUpTo(root, filepath.Dir(path)); err != nil {
+			return err
+		}
+	}
+	if err != nil {
+		return &os.LinkError{Op: "rename", Old: staged, New: path, Err: err}
+	}
+	return nil
+}
+
+// create stages and publishes a volume, and leaves nothing at staging. It is no error if another caller was faster.
+func create(root, staging, path string, rule onConflict, fill func(dir string) error) (err error) {
+	defer func() { err = errors.Join(err, tenantfs.RemoveAll(staging)) }()
+	if err := stage(staging, fill); err != nil {
+		return err
+	}
+	if err := publish(root, staging, path, rule); !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return nil
+}
+
+// makePristine creates an empty directory, whose first task becomes its owner.
+func makePristine(dir string) error {
+	if err := os.Mkdir(dir, pristine.Mode); err != nil {
+		return err
+	}
+	return os.Chmod(dir, pristine.Mode) // Mkdir applies the umask
+}
+
+// syncUpTo makes the entries of dir durable, and those of the directories above it up to root, which may all be new.
+func syncUpTo(root, dir string) (err error) {
+	for ; len(dir) >= len(filepath.Clean(root)) && dir != filepath.Dir(dir) && err == nil; dir = filepath.Dir(dir) {
+		err = atomicfile.SyncDir(dir)
+	}
+	return err
+}
