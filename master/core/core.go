@@ -10,6 +10,7 @@ import (
 	"mezzo/api/resources"
 	"mezzo/internal/timers"
 	"mezzo/master/framework"
+	"mezzo/master/lending"
 	"mezzo/master/maintenance"
 	"mezzo/master/offer"
 	"mezzo/master/operation"
@@ -44,13 +45,13 @@ type Core struct {
 	signer     *proof.Signer              // proves launches, and checks the agents' reports; nil in an open cluster
 	routes     *routing.Table             // the cluster network
 	presence   *presence.Tracker          // which agents are silent, suspect or lost
-	reclaimer  *reclaimer                 // lends idle guarantees, and takes them back
+	reclaimer  *lending.Reclaimer         // lends idle guarantees, and takes them back
 	gangs      *gangTracker               // makes all-or-nothing offers for gangs
 	saved      *registry.Saved            // the current contents of the registry
 
 	// agents contains the registered agents, connected or not. connections indexes the connected
 	// agents by connection, and addresses indexes all agents by the address of their HTTP API.
-	agents      map[ids.AgentID]*agent
+	agents      agentTable
 	connections map[ConnID]*agent
 	addresses   map[string]map[ids.AgentID]bool
 	// whitelist has the hosts whose agents are offered; nil means all hosts.
@@ -112,7 +113,7 @@ func New(now time.Time, cfg Config, stored *registry.State) (*Core, error) {
 		}),
 		signer:      proof.NewSigner(cfg.ProofKey),
 		saved:       registry.NewSaved(stored, cfg.Release),
-		agents:      map[ids.AgentID]*agent{},
+		agents:      agentTable{},
 		connections: map[ConnID]*agent{},
 		addresses:   map[string]map[ids.AgentID]bool{},
 		taskEnds:    map[TaskEnd]uint64{},
@@ -134,8 +135,11 @@ func New(now time.Time, cfg Config, stored *registry.State) (*Core, error) {
 	c.offers = offer.NewTracker(&c.timers, cfg.OfferTimeout, c.rescindExpired)
 	c.offers.Review(cfg.ContendedOfferTimeout, c.rescindIfWanted)
 	c.alloc.LimitUnanswered(c.offers.SizeOf)
-	c.reclaimer = newReclaimer(c)
 	c.gangs = newGangTracker(c)
+	c.reclaimer = lending.New(lending.Deps{
+		Agents: c.agents, Frameworks: c.frameworks, Policy: c.policy, Allocator: c.alloc, Gangs: c.gangs.GangScheduler,
+		Cycle: c.cycle, Timers: &c.timers, OfferInterval: cfg.AllocationInterval,
+	})
 	c.timers.After(c.now, cfg.AllocationInterval, c.offerPeriodically)
 	c.timers.After(c.now, cfg.RegistryGCInterval, c.collectGarbage)
 	c.timers.After(c.now, orphanTimeout, c.acknowledgeOrphans) // orphans are operations whose framework is still unknown by then
@@ -158,7 +162,7 @@ func (c *Core) Step(now time.Time, ev Event) []Effect {
 	ev.apply(c)
 	c.followPresence()
 	c.finishDrains()
-	c.reclaimer.finishStep()
+	c.startDeferred()
 	unsaved := c.saved.Update(c.changes()) // the records that differ from those in the registry
 	return c.flush(unsaved)
 }
@@ -205,5 +209,5 @@ func (c *Core) tick(backlog time.Duration) {
 	if c.cycle.IsRequested() && !c.waitsForAgents() && !c.cycle.Earliest(len(c.agents)).After(caughtUp) {
 		c.makeOffers()
 	}
-	c.reclaimer.tick()
+	c.reclaim()
 }

@@ -30,7 +30,7 @@ func (c *Core) executorExited(a *agent, m *link.ExecutorExited) {
 	if x == nil {
 		return // its framework was removed
 	}
-	c.reclaimer.endLaunchesInto(a, x.Framework, x.ID, workload.Outcome{
+	c.endLaunchesInto(a, x.Framework, x.ID, workload.Outcome{
 		State: v1.TaskState_TASK_DROPPED, Reason: v1.TaskStatus_REASON_EXECUTOR_TERMINATED,
 		Message: "the executor exited while the task waited for borrowed resources; launch again",
 	})
@@ -86,7 +86,7 @@ func (c *Core) shutdownExecutor(f *framework.Member, call *scheduler.Call_Shutdo
 		c.dropCall(Debug, f, "shutdown of an unknown executor dropped", "executor_id", call.GetExecutorId().GetValue())
 		return
 	}
-	c.reclaimer.endLaunchesInto(a, f.ID, ids.ExecutorID(call.GetExecutorId().GetValue()), killedBeforeLaunch("The executor was shut down"))
+	c.endLaunchesInto(a, f.ID, ids.ExecutorID(call.GetExecutorId().GetValue()), killedBeforeLaunch("The executor was shut down"))
 	c.sendAgent(a, &link.FromMaster{Message: &link.FromMaster_ShutdownExecutor{ShutdownExecutor: &link.ShutdownExecutor{
 		FrameworkId: f.ID.Proto(), ExecutorId: call.GetExecutorId(),
 	}}})

@@ -73,7 +73,7 @@ func (c *Core) explain(ev Explain) (*Explanation, error) {
 		s := &standings[i]
 		nothingLeft = nothingLeft || slices.ContainsFunc(s.Reasons, func(r allocator.Reason) bool { return r.Why == allocator.WhyNothingLeft })
 		c.gangs.explain(s, ev.Agent)
-		c.reclaimer.explain(s, ev.Agent)
+		c.reclaimer.Explain(c.now, s, ev.Agent)
 		s.Reasons = s.Reasons[:min(len(s.Reasons), maxReasons)]
 	}
 	if nothingLeft {

@@ -86,7 +86,7 @@ func (g *gangTracker) tasksOn(id ids.AgentID) (endless resources.Resources, back
 		}
 	}
 	for _, f := range g.backfillTasks[id] {
-		if isCurrent(a, f.task) {
+		if a.work.IsLive(f.task) {
 			backfill = backfill.Add(reclaim.Amount(f.task.Resources))
 		}
 	}
@@ -97,7 +97,7 @@ func (g *gangTracker) tasksOn(id ids.AgentID) (endless resources.Resources, back
 func (g *gangTracker) forgetEnded() {
 	for id, list := range g.backfillTasks {
 		a := g.c.agents[id]
-		g.backfillTasks[id] = slices.DeleteFunc(list, func(f *backfillTask) bool { return a == nil || !isCurrent(a, f.task) })
+		g.backfillTasks[id] = slices.DeleteFunc(list, func(f *backfillTask) bool { return a == nil || !a.work.IsLive(f.task) })
 		if len(g.backfillTasks[id]) == 0 {
 			delete(g.backfillTasks, id)
 		}
@@ -151,7 +151,7 @@ func (g *gangTracker) clearWay() {
 			}
 		}
 		for _, f := range g.backfillTasks[id] {
-			if g.Due() && !f.killed && !c.now.Before(f.safeTo) && isCurrent(c.agents[id], f.task) && inTheWay(f.task.Resources) {
+			if g.Due() && !f.killed && !c.now.Before(f.safeTo) && c.agents[id].work.IsLive(f.task) && inTheWay(f.task.Resources) {
 				f.killed = true
 				c.preemptTask(f.task, backfillGrace, "Preempted because it ran in a gap, and the gang needs the resources now")
 			}

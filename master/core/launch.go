@@ -112,7 +112,7 @@ func (c *Core) launch(acc *acceptance, l *launch, message *link.FromMaster) {
 	if l.runsIn != nil {
 		acc.executors.change(l.runsIn.ID, l.need, resources.Resources{})
 	}
-	c.reclaimer.send(acc, l, tasks, message)
+	c.sendLaunch(acc, l, tasks, message)
 	acc.remaining.MustSub(l.need.NonShared())
 	acc.shared.Add(l.need.Shared())
 	acc.ports.Use(l.need)
@@ -188,7 +188,7 @@ func (acc *acceptance) checkLaunch(c *Core, l *launch) error {
 	if err := acc.creators.Check(l.need, &acc.volumes); err != nil {
 		return err
 	}
-	if err := cmp.Or(acc.crowded, acc.checkBackfill(l), acc.reclaimer.checkDeferrable(acc), acc.reclaimer.checkPinned(acc, l)); err != nil {
+	if err := cmp.Or(acc.crowded, acc.checkBackfill(l), c.checkDeferrable(acc), c.checkPinned(acc, l)); err != nil {
 		return err
 	}
 	if err := acc.checkLaunchPorts(c, l); err != nil {

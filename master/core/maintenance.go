@@ -209,7 +209,7 @@ func (c *Core) answerInverseOffers(
 	for _, id := range list {
 		o := c.inverse.Answer(c.now, f.ID, ids.OfferID(id.GetValue()), answer, refusal)
 		if o == nil {
-			o = c.reclaimer.answer(f.ID, ids.OfferID(id.GetValue()))
+			o = c.reclaimer.Answer(f.ID, ids.OfferID(id.GetValue()))
 		}
 		if o == nil {
 			c.counts[DroppedMessages]++

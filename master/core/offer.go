@@ -96,7 +96,7 @@ func (c *Core) LastCycle() (number uint64, delay time.Duration) {
 // allocator withholds them from that framework.
 func (c *Core) release(f ids.FrameworkID, a ids.AgentID, r resources.Resources, refusal time.Duration) {
 	must(c.alloc.Release(c.now, allocator.Release{Framework: f, Agent: a, Resources: r, Refuse: refusal}))
-	c.reclaimer.released(a)
+	c.reclaimer.Released(a)
 }
 
 // returnOffer removes an unused offer and releases its resources. refusal is how long they are

@@ -6,6 +6,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/link"
 	"mezzo/api/resources"
+	"mezzo/master/offer"
 )
 
 // updateRevocable handles an Oversubscribed message, which replaces an agent's revocable resources
@@ -34,8 +35,13 @@ func (c *Core) updateRevocable(a *agent, m *link.Oversubscribed) {
 	// excess returns the used and offered resources in excess of the new total. NewestWith
 	// finds an offer that contains some of them, so the loop also ends if only tasks and executors
 	// use the excess.
-	for o := a.offers.NewestWith(c.reclaimer.excess(a)); o != nil; o = a.offers.NewestWith(c.reclaimer.excess(a)) {
+	for o := c.excessOffer(a); o != nil; o = c.excessOffer(a) {
 		c.rescind(o)
 	}
 	c.cycle.Request(c.now, a.ID) // schedules an allocation cycle for this agent
+}
+
+// excessOffer returns the newest offer with resources that an agent has allocated beyond its total, or nil.
+func (c *Core) excessOffer(a *agent) *offer.Offer {
+	return a.offers.NewestWith(c.reclaimer.Excess(a.forLending()))
 }

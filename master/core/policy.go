@@ -31,7 +31,9 @@ func (c *Core) quotaViews() []QuotaView {
 	for i, q := range quotas {
 		out[i] = QuotaView{RoleQuota: q, Consumed: c.alloc.Quotas().Consumed(q.Role)}
 	}
-	c.reclaimer.describe(out)
+	for i, b := range c.reclaimer.Balances(quotas) {
+		out[i].Lent, out[i].Borrowed, out[i].Reclaiming = b.Lent, b.Borrowed, b.Reclaiming
+	}
 	return out
 }
 
@@ -59,7 +61,7 @@ func (c *Core) setQuotas(ev SetQuotas) error {
 		return err
 	}
 	c.policy.SetQuotas(ev.Quotas)
-	c.reclaimer.configure(false /* newLeader */)
+	c.configureLending(false /* newLeader */)
 	for _, role := range sorted.Keys(ev.Quotas) {
 		q := ev.Quotas[role]
 		c.trace(Info, "quota set", "role", role, "guarantee", q.Guarantee.String(), "limit", q.Limit.String())
@@ -94,7 +96,7 @@ func (c *Core) restorePolicy() error {
 			return err
 		}
 	}
-	c.reclaimer.configure(true /* newLeader */)
+	c.configureLending(true /* newLeader */)
 	weights := c.policy.Weights()
 	c.logQuarantined(quarantinedWeights(weights))
 	for _, role := range sorted.Keys(weights) {

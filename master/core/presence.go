@@ -69,7 +69,7 @@ func (c *Core) setVerdict(a *agent, v presence.Verdict) {
 	}
 	if !a.Suspect {
 		c.cycle.Request(c.now, a.ID)
-		c.reclaimer.released(a.ID)
+		c.reclaimer.Released(a.ID)
 		return
 	}
 	for _, o := range a.offers.Sorted() {

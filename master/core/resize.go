@@ -68,11 +68,11 @@ func (c *Core) resize(acc *acceptance, op *v1.Offer_Operation) {
 		err = acc.evasion
 	}
 	if err == nil && !gained.IsEmpty() {
-		err = c.reclaimer.checkUnborrowed(acc, reclaim.Amount(gained))
+		err = c.checkUnborrowed(acc, reclaim.Amount(gained))
 	}
 	// A volume protects its task from preemption, and may protect the task's whole group.
 	if err == nil && (!res.Volumes().IsEmpty() || executorOf(a, t) != nil) {
-		err = c.reclaimer.checkPermanent(acc, reclaim.Amount(gained), nil)
+		err = c.checkPermanent(acc, reclaim.Amount(gained), nil)
 	}
 	if err != nil {
 		c.refuseResize(f, op, errs.Text(err))

@@ -76,7 +76,7 @@ func (c *Core) Snapshot() *Unsorted {
 		Suspects:    c.suspects(),
 		Operations:  c.operations.All(),
 		Quotas:      c.quotaViews(),
-		Lending:     len(c.reclaimer.owners) > 0,
+		Lending:     c.reclaimer.Lends(),
 		Consumed:    c.alloc.Quotas().AllConsumed(),
 		Weights:     c.policy.Weights(),
 		Schedule:    c.schedule.Windows(),
@@ -94,7 +94,7 @@ func (c *Core) Snapshot() *Unsorted {
 		s.Frameworks = append(s.Frameworks, v)
 		u.tasks = append(u.tasks, f.Work.Copy()) // copy-on-write, so it takes constant time
 	}
-	for _, o := range c.reclaimer.inverseOffers() {
+	for _, o := range c.inverseOffers() {
 		f := &s.Frameworks[indexOf[o.Framework]]
 		f.Inverse = append(f.Inverse, o)
 	}
@@ -119,7 +119,7 @@ func (c *Core) Snapshot() *Unsorted {
 func (c *Core) viewOf(f *framework.Member) FrameworkView {
 	v := viewWithTasks(f)
 	v.Requests = c.alloc.Requests(f.ID)
-	for _, o := range c.reclaimer.inverseOffers() {
+	for _, o := range c.inverseOffers() {
 		if o.Framework == f.ID {
 			v.Inverse = append(v.Inverse, o)
 		}

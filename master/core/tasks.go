@@ -211,7 +211,7 @@ func (c *Core) killByOperator(ev KillTask) error {
 // while the task is live.
 func (c *Core) killTask(t *workload.Task, k workload.Kill) {
 	a := c.agents[t.Agent]
-	if c.reclaimer.kill(a, t, k) {
+	if c.killDeferred(a, t, k) {
 		return
 	}
 	a.work.Kill(t, k)

@@ -198,6 +198,12 @@ func (a *Agent) count(t *Task, change func(*resources.Tally, resources.Resources
 // Task returns one task, or nil if the agent does not have it.
 func (a *Agent) Task(f ids.FrameworkID, id ids.TaskID) *Task { return a.tasks[taskKey{f, id}] }
 
+// IsLive reports whether t is still live on the agent. Another task with the same ID does not count.
+func (a *Agent) IsLive(t *Task) bool {
+	current := a.Task(t.Framework, t.ID)
+	return current != nil && current.Info == t.Info && current.Live()
+}
+
 // Tasks returns the agent's tasks, sorted by framework and id.
 func (a *Agent) Tasks() []*Task { return slices.SortedFunc(maps.Values(a.tasks), CompareTasks) }
 
