@@ -53,18 +53,23 @@ type cycle struct {
 // the resulting offers. Offered resources stay allocated until Release. Unknown agents are ignored,
 // because they may have been removed since the caller built its list.
 func (a *Allocator) Allocate(now time.Time, agents []ids.AgentID) []Offer {
+	return a.runCycle(now, agents, a.activeClients)
+}
+
+// runCycle is Allocate for some of the active clients.
+func (a *Allocator) runCycle(now time.Time, agents []ids.AgentID, clients bitset.Set) []Offer {
 	a.expire(now)
 	a.offers = make([]Offer, 0, len(a.offers)) // expect as many offers as in the last cycle
 	a.parts, a.workSinceCycle = 1, 0
 	if !a.cfg.WholeAgents && a.splittableAgents > 0 {
 		// Active clients per agent, rounded up. Only agents with enough free resources for a part count.
-		a.parts = (a.activeClients.Len() + a.splittableAgents - 1) / a.splittableAgents
+		a.parts = (clients.Len() + a.splittableAgents - 1) / a.splittableAgents
 	}
 	list := a.shuffleAgents(agents)
 	if !a.ledger.AllSatisfied() {
-		a.pass(list, true) // satisfy guarantees first
+		a.pass(list, clients, true) // satisfy guarantees first
 	}
-	a.pass(list, false) // offer the rest by fair share
+	a.pass(list, clients, false) // offer the rest by fair share
 	for _, ag := range list {
 		ag.offerIndexes = ag.offerIndexes[:0]
 	}
@@ -91,10 +96,10 @@ func (a *Allocator) shuffleAgents(agents []ids.AgentID) []*agent {
 	return out
 }
 
-// pass offers each agent in list once, within a budget. If guaranteedOnly is set, it serves only roles with
+// pass offers each agent in list once to the clients, within a budget. If guaranteedOnly is set, it serves only roles with
 // unsatisfied guarantees, and caps each guaranteed resource at the unsatisfied amount.
-func (a *Allocator) pass(list []*agent, guaranteedOnly bool) {
-	a.remaining, a.resumed = append(a.remaining[:0], a.activeClients...), false
+func (a *Allocator) pass(list []*agent, clients bitset.Set, guaranteedOnly bool) {
+	a.remaining, a.resumed = append(a.remaining[:0], clients...), false
 	a.resetSkipped()
 	a.budget.begin(len(list))
 	for _, ag := range list {

@@ -91,10 +91,10 @@ func (g *GangScheduler) shareOf(amount resources.Quantities) (share float64) {
 // offerBackfill runs a cycle over the holds, for the clients with CapBackfill.
 func (g *GangScheduler) offerBackfill(now time.Time) []Offer {
 	a := g.a
-	var backfillTasks bitset.Set
+	var candidates bitset.Set
 	for index := range a.activeClients.Common(a.activeClients) {
 		if c := a.clients.All()[index]; c.framework.Caps&CapBackfill != 0 && !now.Before(c.noBackfillUntil) {
-			backfillTasks.Add(int32(index))
+			candidates.Add(int32(index))
 		}
 	}
 	var agents []ids.AgentID
@@ -103,13 +103,11 @@ func (g *GangScheduler) offerBackfill(now time.Time) []Offer {
 			agents = append(agents, id)
 		}
 	}
-	if len(agents) == 0 || backfillTasks.IsEmpty() || g.Due() {
+	if len(agents) == 0 || candidates.IsEmpty() || g.Due() {
 		return nil
 	}
 	g.Yield(now)
-	a.activeClients, backfillTasks = backfillTasks, a.activeClients
-	offers := a.Allocate(now, agents)
-	a.activeClients = backfillTasks
+	offers := a.runCycle(now, agents, candidates)
 	for _, id := range agents {
 		a.agents[id].skipVersion = 0 // the cycle has not considered all clients
 	}
