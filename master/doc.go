@@ -5,7 +5,7 @@
 //	      └─▶ agent link ─────┘
 //
 // A period of leadership is called a term (see term.go and master/ensemble). Each term has its own
-// loop and core. A program extends the master through Deps.Routes and Deps.Components.
+// loop and core. A program extends the master through Deps.Routes, Deps.Components and Deps.Gateway.
 //
 // Every goroutine started by Run has ended when Run returns.
 package master

@@ -23,6 +23,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	masterapi "mezzo/api/mesos/v1/master"
 	"mezzo/api/resources"
+	"mezzo/components/gateway"
 	"mezzo/internal/testenv"
 	"mezzo/master"
 )
@@ -52,6 +53,7 @@ func newMaster(t testing.TB, configure func(*master.Config), depOptions ...func(
 		LogFile: logFile(t),
 		Flags:   map[string]string{"ip": "127.0.0.1", "port": "0"},
 		Version: &v1.VersionInfo{Version: proto.String("1.2.3"), GitSha: proto.String("abc")},
+		Gateway: gateway.New(gateway.Config{Cluster: cfg.Cluster, Warning: cfg.Warning, Version: "1.2.3"}),
 	}
 	for _, set := range depOptions {
 		set(&deps)

@@ -20,7 +20,6 @@ import (
 	"mezzo/access/channel"
 	"mezzo/access/enroll"
 	"mezzo/access/guard"
-	"mezzo/access/openid"
 	"mezzo/access/store"
 	"mezzo/api/bounds"
 	"mezzo/api/ledger"
@@ -50,14 +49,11 @@ type Deps struct {
 	Channel     channel.Config        // which connections the port accepts; zero: all, without TLS
 	Registrar   *enroll.Registrar     // lets machines join the cluster; nil: they need no certificate
 	AccessStore *store.Store          // holds the cluster's logins and rules; nil: only the files in Config.Guard apply
-	OpenID      *openid.Provider      // checks the ID tokens of single sign-on; nil: there is none
 	// AllowUncertifiedMachines admits agents and masters without a certificate, even if Channel enables TLS.
 	AllowUncertifiedMachines bool
 	// SealKey is the key that encrypts task secrets in the replicated log. All masters must use the
 	// same key. If it is nil, secrets cannot be stored.
 	SealKey *authority.SealKey
-	// Identity returns this master's certificate, with which it verifies the machines that it relays to; nil: it has none.
-	Identity func() *authority.Identity
 	// ListenLocal opens the unix socket for administrators of this machine. It receives the address of the
 	// master's TCP listener. If it is nil, there is no such socket.
 	ListenLocal func(net.Addr) (net.Listener, error)
@@ -67,6 +63,8 @@ type Deps struct {
 	Page       http.Handler    // serves the files of the web page; nil: there is none
 	Routes     []httpapi.Route // further paths of the HTTP API
 	Components []Component     // run during each term in which this master leads
+	// Gateway creates what serves logins, sessions, the relay and GET_HISTORY; nil: the master has none of them.
+	Gateway func(httpapi.GatewayDeps) httpapi.Gateway
 	// Metrics returns further series for /metrics. It may be nil.
 	Metrics func(context.Context) []prom.Series
 }
@@ -118,7 +116,7 @@ func New(cfg Config, d Deps) (*Master, error) {
 	if !separateAudit {
 		d.Audit = d.Log.With("component", "audit")
 	}
-	guardCfg, guardDeps := cfg.guardConfig(), guard.Deps{Log: d.Log, Audit: d.Audit, Token: httpapi.TokenVerifier(d.Registrar)}
+	guardCfg, guardDeps := cfg.guardConfig(), guard.Deps{Log: d.Log, Audit: d.Audit, Token: tokenVerifier(d.Registrar)}
 	if d.AccessStore != nil {
 		guardCfg.FilesImported = true
 		guardDeps.Cluster = d.AccessStore
@@ -189,11 +187,11 @@ func (m *Master) newAPI(current func() httpapi.Loop) (*httpapi.Server, error) {
 	c, d := &m.cfg, &m.deps
 	return httpapi.New(httpapi.Config{
 		Advertised: m.advertised, Started: m.started, SeparateAudit: m.separateAudit,
-		Cluster: c.Cluster, Warning: c.Warning, Roles: c.Roles, Rates: c.RateLimits,
+		Cluster: c.Cluster, Roles: c.Roles, Rates: c.RateLimits,
 	}, httpapi.Deps{
 		Loop: current, Election: m.contender, Guard: m.guard, Ledger: m.ledger, Log: m.log, LogLevel: d.LogLevel, LogFile: d.LogFile,
-		AccessStore: d.AccessStore, Registrar: d.Registrar, OpenID: d.OpenID, SealKey: d.SealKey, Flags: d.Flags, Version: d.Version,
-		Routes: d.Routes, Page: d.Page, Identity: d.Identity, Standbys: d.Channel.Standbys.Count, Metrics: d.Metrics,
+		AccessStore: d.AccessStore, Registrar: d.Registrar, SealKey: d.SealKey, Flags: d.Flags, Version: d.Version,
+		Routes: d.Routes, Page: d.Page, Gateway: d.Gateway, Standbys: d.Channel.Standbys.Count, Metrics: d.Metrics,
 	})
 }
 

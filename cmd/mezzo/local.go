@@ -165,13 +165,14 @@ func (l *local) run(ctx context.Context, log *slog.Logger) error {
 	}
 	deps.Contender, deps.Replica = ens, ens.Server(deps.Registrar)
 	deps.Routes = append(deps.Routes, logRoutes(ens, identity.dial, &deps)...)
-	deps.Metrics = masterMetrics(deps.Identity, l.secure.site, ens)
+	deps.Metrics = masterMetrics(identity.certificate(), l.secure.site, ens)
 	deps.Routes = append(deps.Routes, l.service.debugRoute(l.master.WorkDir), descriptionRoute())
 	stopAccessStore, err := startAccessStore(ctx, &l.master, identity.machine, ens, &deps)
 	if err != nil {
 		return errors.Join(err, ens.Close())
 	}
 	defer stopAccessStore()
+	addGateway(&l.master, identity, nil, &deps)
 	stopUploads, err := l.uploads.start(ctx, l.master.WorkDir, identity.machine, ens, &deps)
 	if err != nil {
 		return errors.Join(err, ens.Close())

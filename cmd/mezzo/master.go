@@ -79,6 +79,10 @@ func (d *masterDaemon) run(ctx context.Context, log *slog.Logger) (err error) {
 	if err != nil {
 		return err
 	}
+	sso, err := openid.New(d.sso)
+	if err != nil {
+		return err
+	}
 	identity, err := d.setUpIdentity(ctx, &deps)
 	if err != nil {
 		return err
@@ -98,6 +102,7 @@ func (d *masterDaemon) run(ctx context.Context, log *slog.Logger) (err error) {
 		return errors.Join(err, ens.Close())
 	}
 	defer stopAccessStore()
+	addGateway(&d.cfg, identity, sso, &deps)
 	stopUploads, err := d.uploads.start(ctx, d.cfg.WorkDir, identity.machine, ens, &deps)
 	if err != nil {
 		return errors.Join(err, ens.Close())
@@ -110,7 +115,7 @@ func (d *masterDaemon) run(ctx context.Context, log *slog.Logger) (err error) {
 		go ens.Admit(ctx, deps.Registrar)
 	}
 	deps.Routes = append(deps.Routes, logRoutes(ens, identity.dial, &deps)...)
-	deps.Metrics = masterMetrics(deps.Identity, d.secure.site, ens)
+	deps.Metrics = masterMetrics(identity.certificate(), d.secure.site, ens)
 	deps.Routes = append(deps.Routes, d.service.debugRoute(d.cfg.WorkDir), descriptionRoute())
 	d.services.start(d.cfg.Roles, &d.uploads, identity.machine, ens, &deps)
 	return errors.Join(d.serve(ctx, deps, ens, identity.bootstrapped), ens.Close())
@@ -137,14 +142,12 @@ func (d *masterDaemon) newDeps(log *slog.Logger) (master.Deps, error) {
 		return master.Deps{}, err
 	}
 	s := d.service
-	deps := master.Deps{
+	return master.Deps{
 		Log: log, Audit: auditLog, LogLevel: s.logLevel, LogFile: s.logFile(), Flags: s.flags.Values(), Version: versionInfo(),
 		ListenLocal:              adminListener(-1), // -1: only root and the daemon's user
 		AllowUncertifiedMachines: d.open.insecure,
 		Page:                     serve.New(ui.Files()),
-	}
-	deps.OpenID, err = openid.New(d.sso)
-	return deps, err
+	}, nil
 }
 
 // setUpIdentity loads or obtains this master's certificate, and adds the dependencies that need it

@@ -145,6 +145,14 @@ type masterIdentity struct {
 	bootstrapped bool              // this master has just created the cluster's authority
 }
 
+// certificate returns the source of the master's current certificate, or nil without TLS.
+func (i masterIdentity) certificate() func() *authority.Identity {
+	if i.machine == nil {
+		return nil
+	}
+	return i.machine.Identity
+}
+
 // setUpMaster loads a master's identity, joining the cluster first if necessary. If the master has
 // neither an identity nor a way to join, it creates a new authority. A second authority would split
 // the cluster, so with several masters, call checkMayCreateAuthority first.
@@ -196,7 +204,6 @@ func (s *secureConfig) setUpMaster(
 	d.Channel = channel.Secure(m.Identity, s.site, s.plain)
 	d.Channel.Standbys = channel.NewStandbys(m.Identity)
 	d.SealKey = &sealKey
-	d.Identity = m.Identity
 	d.Registrar = enroll.NewRegistrar(enroll.RegistrarConfig{
 		Authority: a, SealKey: sealKey, Machine: m, SiteJoins: s.site.Joins(authority.Master),
 		Reserved: func() []string { return reserved }, Own: cfg.Names, Log: d.Log,

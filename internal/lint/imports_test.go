@@ -61,6 +61,8 @@ var importRules = []importRule{
 	{"components/views", []string{"access", "access/guard", "client", "components/inprocess",
 		"master/core", "master/policy", "master/workload"},
 		"the read API sees the master's snapshots and its public API, and changes nothing"},
+	{"components/gateway", []string{"access/...", "master/core", "master/httpapi"},
+		"the gateway has only what the master's API hands to it"},
 	{"components/uploads", []string{"access/...", "replog/state"},
 		"the store of uploads runs beside the master, and knows neither it nor containerd"},
 	{"components/backup", []string{"access/...", "components/uploads", "master/registry", "replog/..."},

@@ -16,34 +16,31 @@ import (
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mesos/v1/scheduler"
 	"mezzo/api/teams"
-	"mezzo/api/web"
 	"mezzo/internal/httpserve"
 	"mezzo/master/core"
 )
 
-// withGuard wraps each handler in the guard (package access/guard), which authenticates the caller
+// withGuard wraps a route's handler in the guard (package access/guard), which authenticates the caller
 // and checks that it may use the path. Checks that depend on the content of a call come later, in
 // the may… methods below.
 //
 // A path without an entry in access.MasterPaths is always rejected, so every new path needs one.
-func (s *Server) withGuard(handlers map[string]http.HandlerFunc) map[string]http.HandlerFunc {
-	out := make(map[string]http.HandlerFunc, len(handlers))
-	for path, next := range handlers {
-		rule, known := access.MasterPaths[path]
-		bodyBytes := int64(maxLegacyBodyBytes)
-		if path == "/api/v1" || path == "/api/v1/scheduler" || path == web.RelayPath {
-			bodyBytes = intake.StreamBytes
-		}
-		charged := s.limiter.charge(Route{Path: path, Access: rule, Bounded: boundedPaths[path], Handler: next}, bodyBytes)
-		out[path] = func(w http.ResponseWriter, r *http.Request) {
-			if !known {
-				httpserve.Refuse(w, http.StatusForbidden, "access to %s is denied: the path has no entry in access.MasterPaths", path)
-				return
-			}
-			s.deps.Guard.Serve(w, r, rule, charged)
-		}
+// streams is as in GatewayPath.
+func (s *Server) withGuard(route Route, streams bool) http.HandlerFunc {
+	rule, known := access.MasterPaths[route.Path]
+	route.Access = rule
+	bodyBytes := int64(maxLegacyBodyBytes)
+	if streams {
+		bodyBytes = intake.StreamBytes
 	}
-	return out
+	charged := s.limiter.charge(route, bodyBytes)
+	return func(w http.ResponseWriter, r *http.Request) {
+		if !known {
+			httpserve.Refuse(w, http.StatusForbidden, "access to %s is denied: the path has no entry in access.MasterPaths", route.Path)
+			return
+		}
+		s.deps.Guard.Serve(w, r, rule, charged)
+	}
 }
 
 // mayCall reports whether the caller of r is authorized to make a call of the operator API. If not,
@@ -62,7 +59,7 @@ func (h *operatorAPI) mayCall(w http.ResponseWriter, r *http.Request, call *mast
 	lookup := &clusterLookup{loop: h.loop(), account: guard.Account(r.Context())}
 	needs, known := access.MasterCall(call, lookup) // the permissions that the call requires
 	if lookup.err != nil {
-		fail(w, lookup.err)
+		Fail(w, lookup.err)
 		return false
 	}
 	if !known {
@@ -71,7 +68,7 @@ func (h *operatorAPI) mayCall(w http.ResponseWriter, r *http.Request, call *mast
 	// Reject reservations and volumes that name another principal as their creator.
 	if err := access.CheckClaims(guard.Caller(r.Context()).Principal, access.OperationOf(call)); err != nil {
 		h.guard.AuditRefusal(r, errs.Text(err))
-		fail(w, err)
+		Fail(w, err)
 		return false
 	}
 	return h.guard.Allow(w, r, needs...)

@@ -32,12 +32,12 @@ func (h *operatorAPI) changeAuthority(
 	change func(context.Context, *enroll.Registrar, *master.Call) (*master.Response, string, error),
 ) {
 	if h.deps.Registrar == nil {
-		fail(w, errNoAuthority)
+		Fail(w, errNoAuthority)
 		return
 	}
 	response, auditText, err := change(r.Context(), h.deps.Registrar, call)
 	if err != nil {
-		fail(w, err)
+		Fail(w, err)
 		return
 	}
 	h.guard.AuditChange(r, call.GetType().String()+" "+auditText)
@@ -47,7 +47,7 @@ func (h *operatorAPI) changeAuthority(
 	}
 	body, err := out.Marshal(response)
 	if err != nil {
-		fail(w, err)
+		Fail(w, err)
 		return
 	}
 	httpserve.Respond(w, r, out.ContentType(), body)

@@ -30,8 +30,8 @@ const (
 	maxInFlightCallBytes = 512 << 20
 )
 
-// fail writes an error response for err, with the HTTP status of err's class.
-func fail(w http.ResponseWriter, err error) {
+// Fail writes an error response for err, with the HTTP status of err's class.
+func Fail(w http.ResponseWriter, err error) {
 	if isOwnLimit(err) {
 		w.Header().Set("Retry-After", "1")
 		httpserve.Refuse(w, http.StatusTooManyRequests, "%s", errs.Text(err))
@@ -94,7 +94,7 @@ func (h *callReader) decode(
 	}
 	if err != nil {
 		c.Done()
-		fail(w, err)
+		Fail(w, err)
 		return nil
 	}
 	return c
@@ -120,7 +120,7 @@ func failRead(w http.ResponseWriter, err error) {
 	case errors.As(err, &tooLong):
 		httpserve.Refuse(w, http.StatusRequestEntityTooLarge, "call has more than %d bytes", tooLong.Limit)
 	case errors.Is(err, errs.Exhausted):
-		fail(w, err)
+		Fail(w, err)
 	default:
 		httpserve.Refuse(w, http.StatusBadRequest, "read call: %v", err)
 	}

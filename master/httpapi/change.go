@@ -67,7 +67,7 @@ func (h *operatorAPI) change(w http.ResponseWriter, r *http.Request, call *maste
 	case errors.Is(err, errs.Conflict): // operators get 409; fail() would send 403, as Mesos does to schedulers
 		httpserve.Refuse(w, http.StatusConflict, "%s", errs.Text(err))
 	case err != nil:
-		fail(w, err)
+		Fail(w, err)
 	default:
 		h.guard.AuditChange(r, call.GetType().String())
 		h.loop().DropView() // so that the caller's next read sees the change

@@ -13,7 +13,7 @@ func (h *endpoints) cluster(w http.ResponseWriter, r *http.Request) {
 	if h.deps.Registrar != nil {
 		h.deps.Registrar.Authority().Describe(&c)
 	}
-	respondJSON(w, r, c)
+	RespondJSON(w, r, c)
 }
 
 // masters returns the addresses of all masters, this one first.

@@ -1,5 +1,5 @@
-// Package httpapi serves a master's HTTP API: the v1 APIs for frameworks and operators, the legacy
-// endpoints that predate them (such as /state), and logins. Begin with routes.go.
+// Package httpapi serves a master's HTTP API: the v1 APIs for frameworks and operators, and the legacy
+// endpoints that predate them (such as /state). Begin with routes.go. Logins and sessions are in a [Gateway].
 //
 // Handlers decode and authorize a request, and reach the cluster's state only through [Loop]. They
 // encode responses and events on their own goroutines.

@@ -143,7 +143,7 @@ func (h *stateReader) respondLegacy(w http.ResponseWriter, r *http.Request, name
 	d, err := h.document(r.Context(), legacyFormat, name, write)
 	switch {
 	case err != nil:
-		fail(w, err)
+		Fail(w, err)
 	case r.URL.Query().Get("jsonp") != "":
 		httpserve.JSONText(w, r, d.Bytes())
 	default:
@@ -155,7 +155,7 @@ func (h *stateReader) respondLegacy(w http.ResponseWriter, r *http.Request, name
 func (h *stateReader) respondShared(w http.ResponseWriter, r *http.Request, call master.Call_Type, out codec.Codec) {
 	d, err := h.document(r.Context(), v1Formats[out], call.String(), sharedAnswers[call])
 	if err != nil {
-		fail(w, err)
+		Fail(w, err)
 		return
 	}
 	sendDocument(w, r, out.ContentType(), d)

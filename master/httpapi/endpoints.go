@@ -23,7 +23,7 @@ type endpoints struct {
 // health serves GET /health. It answers 503 while the loop is stuck.
 func (h *endpoints) health(w http.ResponseWriter, _ *http.Request) {
 	if err := h.loop().CheckPulse(liveness.StuckAfter); err != nil {
-		fail(w, err)
+		Fail(w, err)
 	}
 }
 
@@ -53,12 +53,12 @@ func (h *endpoints) versionModel() versionModel {
 
 // version serves GET /version.
 func (h *endpoints) version(w http.ResponseWriter, r *http.Request) {
-	respondJSON(w, r, h.versionModel())
+	RespondJSON(w, r, h.versionModel())
 }
 
 // flags serves GET /flags.
 func (h *endpoints) flags(w http.ResponseWriter, r *http.Request) {
-	respondJSON(w, r, map[string]any{"flags": h.flagMap()})
+	RespondJSON(w, r, map[string]any{"flags": h.flagMap()})
 }
 
 // flagMap returns a copy of the master's flags. It is never nil, so it encodes as a JSON object.
@@ -72,12 +72,12 @@ func (h *endpoints) flagMap() map[string]string {
 func (h *endpoints) usage(w http.ResponseWriter, r *http.Request) {
 	s, err := h.reader.read(r.Context())
 	if err != nil {
-		fail(w, err)
+		Fail(w, err)
 		return
 	}
 	body, err := mesosjson.Marshal(clusterUsage(s))
 	if err != nil {
-		fail(w, err)
+		Fail(w, err)
 		return
 	}
 	httpserve.Respond(w, r, "application/json", body)

@@ -45,7 +45,7 @@ func (h *logFiles) fileHandler(answer func(http.ResponseWriter, *http.Request, f
 			err = answer(w, r, p)
 		}
 		if err != nil {
-			fail(w, err)
+			Fail(w, err)
 		}
 	}
 }
@@ -54,7 +54,7 @@ func (h *logFiles) fileHandler(answer func(http.ResponseWriter, *http.Request, f
 func serveBrowse(w http.ResponseWriter, r *http.Request, p files.Place) error {
 	list, err := files.Browse(p)
 	if err == nil {
-		respondJSON(w, r, list)
+		RespondJSON(w, r, list)
 	}
 	return err
 }
@@ -63,7 +63,7 @@ func serveBrowse(w http.ResponseWriter, r *http.Request, p files.Place) error {
 func readFile(w http.ResponseWriter, r *http.Request, p files.Place) error {
 	part, err := files.ReadPart(p, r.URL.Query())
 	if err == nil {
-		respondJSON(w, r, part)
+		RespondJSON(w, r, part)
 	}
 	return err
 }
@@ -74,7 +74,7 @@ func (h *logFiles) debugFiles(w http.ResponseWriter, r *http.Request) {
 	if h.logFile != "" {
 		all[logPath] = h.logFile
 	}
-	respondJSON(w, r, all)
+	RespondJSON(w, r, all)
 }
 
 // listFiles answers the LIST_FILES call.

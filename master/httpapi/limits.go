@@ -37,7 +37,7 @@ type limiter struct {
 
 const (
 	// laneWidth is how many large calls one account may decode at a time, and how many calls of GET_HISTORY it may make. It is
-	// below maxHistoryCalls, so that one account can't take all of those.
+	// below the gateway's maxHistoryCalls, so that one account can't take all of those.
 	laneWidth = 2
 	// One account builds up to maxTurns answers at a time, and maxTurnsOfRoute for the reads, or the changes, of one path.
 	maxTurns, maxTurnsOfRoute = 6, 2
@@ -48,7 +48,7 @@ func newLimiter(l *ledger.Ledger, rates *v1.RateLimits) *limiter {
 		ledger: l, requests: l.Shared(ledger.Requests), streams: l.Shared(ledger.Streams),
 		callMemory: l.Shared(ledger.CallMemory), unsent: l.Shared(ledger.Unsent),
 		historyCalls: lanes.New(laneWidth), decoders: lanes.New(laneWidth), tracker: limits.New(rates),
-		answers: &intake.Gate{Unsent: l.Shared(ledger.Unsent), Fail: fail, ByCaller: lanes.New(maxTurns), ByRoute: lanes.New(maxTurnsOfRoute)},
+		answers: &intake.Gate{Unsent: l.Shared(ledger.Unsent), Fail: Fail, ByCaller: lanes.New(maxTurns), ByRoute: lanes.New(maxTurnsOfRoute)},
 		public:  ledger.NewShared(ledger.Limit{What: "requests without a login", Each: 4096, Total: 16_384, Fix: "wait for their answers"}),
 	}
 }
@@ -68,7 +68,7 @@ func (l *limiter) charge(route Route, bodyBytes int64) http.HandlerFunc {
 		if channel.From(r.Context()).Machine.Kind == "" || pool != l.public { // the cluster's own machines are no strangers
 			weight := deadline.Weight(r)
 			if err := pool.Take(account, weight); err != nil {
-				fail(w, err)
+				Fail(w, err)
 				return
 			}
 			defer pool.Add(account, -weight)
@@ -119,12 +119,12 @@ func (h *endpoints) limits(w http.ResponseWriter, r *http.Request) {
 	own := guard.Account(r.Context())
 	var ofCore []ledger.Use
 	if err := h.loop().Inspect(own, func(c *core.Core) { ofCore = c.Accounts().Uses() }); err != nil {
-		fail(w, err)
+		Fail(w, err)
 		return
 	}
 	policy, caller := h.guard.Policy(), guard.Caller(r.Context())
 	all := policy.AllowsAllObjects(caller, access.ViewFrameworks)
-	respondJSON(w, r, h.deps.Ledger.Report(time.Now(), ofCore, func(account string) bool {
+	RespondJSON(w, r, h.deps.Ledger.Report(time.Now(), ofCore, func(account string) bool {
 		return account != loop.OwnAccount && (all || account == own || policy.Owns(caller, account))
 	}))
 }
@@ -162,7 +162,7 @@ func (h *callReader) throttle(w http.ResponseWriter, r *http.Request) bool {
 	l.mu.Unlock()
 	if err != nil {
 		h.log.Debug("call refused", "principal", principal, "err", err)
-		fail(w, limitError{err})
+		Fail(w, limitError{err})
 		return false
 	}
 	if wait == 0 {
@@ -182,7 +182,7 @@ func (h *callReader) throttle(w http.ResponseWriter, r *http.Request) bool {
 	case <-timer.C:
 		return true
 	case <-r.Context().Done(): // the client is gone, or the master stops
-		fail(w, loop.ErrStopped)
+		Fail(w, loop.ErrStopped)
 		return false
 	}
 }

@@ -14,9 +14,9 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/intake"
 	"mezzo/api/ledger"
+	"mezzo/components/gateway/relay"
 	"mezzo/internal/httpserve"
 	"mezzo/internal/testenv"
-	"mezzo/master/httpapi/relay"
 )
 
 // gated serves routes as a master does. Its callers may leave 1 MiB unread.

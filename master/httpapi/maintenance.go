@@ -62,10 +62,10 @@ func showMaintenance(s *core.Snapshot) *maintenance.ClusterStatus {
 func (h *endpoints) getSchedule(w http.ResponseWriter, r *http.Request) {
 	s, err := readAll(r.Context(), h.loop())
 	if err != nil {
-		fail(w, err)
+		Fail(w, err)
 		return
 	}
-	respondJSON(w, r, legacy.Message(s.Schedule))
+	RespondJSON(w, r, legacy.Message(s.Schedule))
 }
 
 // postSchedule serves POST /maintenance/schedule, whose body is a Schedule as JSON.
@@ -86,10 +86,10 @@ func (h *endpoints) postSchedule(w http.ResponseWriter, r *http.Request) {
 func (h *endpoints) maintenanceStatus(w http.ResponseWriter, r *http.Request) {
 	s, err := h.reader.read(r.Context())
 	if err != nil {
-		fail(w, err)
+		Fail(w, err)
 		return
 	}
-	respondJSON(w, r, legacy.Message(showMaintenance(s)))
+	RespondJSON(w, r, legacy.Message(showMaintenance(s)))
 }
 
 // machineDown serves POST /machine/down, whose body is a list of MachineID as JSON.
@@ -126,7 +126,7 @@ func readMachines(w http.ResponseWriter, r *http.Request) ([]*v1.MachineID, bool
 	for i, text := range list {
 		machines[i] = &v1.MachineID{}
 		if err := mesosjson.Unmarshal(text, machines[i]); err != nil {
-			fail(w, err)
+			Fail(w, err)
 			return nil, false
 		}
 	}

@@ -38,16 +38,16 @@ type meters struct {
 func (h *meters) metricsSnapshot(w http.ResponseWriter, r *http.Request) {
 	if text := r.URL.Query().Get("timeout"); text != "" {
 		if _, err := flags.ParseDuration(text); err != nil {
-			fail(w, fmt.Errorf("timeout %q: %w", text, err))
+			Fail(w, fmt.Errorf("timeout %q: %w", text, err))
 			return
 		}
 	}
 	s, err := h.snapshot(r.Context())
 	if err != nil {
-		fail(w, err)
+		Fail(w, err)
 		return
 	}
-	respondJSON(w, r, metrics.Read(h.sources(r.Context(), s)))
+	RespondJSON(w, r, metrics.Read(h.sources(r.Context(), s)))
 }
 
 // snapshot returns the state for metrics. It is empty if this master is a follower.
@@ -62,7 +62,7 @@ func (h *meters) snapshot(ctx context.Context) (*core.Snapshot, error) {
 func (h *meters) prometheus(w http.ResponseWriter, r *http.Request) {
 	s, err := h.snapshot(r.Context())
 	if err != nil {
-		fail(w, err)
+		Fail(w, err)
 		return
 	}
 	series := metrics.Series(h.sources(r.Context(), s))
@@ -116,5 +116,5 @@ func (h *meters) systemStats(w http.ResponseWriter, r *http.Request) {
 		}
 		out[name] = v
 	}
-	respondJSON(w, r, out)
+	RespondJSON(w, r, out)
 }

@@ -27,7 +27,7 @@ func (s *stateReader) clusterRange(ctx context.Context) (p netip.Prefix) {
 func (h *endpoints) network(w http.ResponseWriter, r *http.Request) {
 	var contents routing.Contents
 	if err := h.reader.loop().Inspect(guard.Account(r.Context()), func(c *core.Core) { contents = c.Network() }); err != nil {
-		fail(w, err)
+		Fail(w, err)
 		return
 	}
 	policy, caller := h.reader.guard.Policy(), guard.Caller(r.Context())
@@ -41,7 +41,7 @@ func (h *endpoints) network(w http.ResponseWriter, r *http.Request) {
 		All: func(principal string) bool { return all || policy.Owns(caller, principal) },
 	}))
 	if err != nil {
-		fail(w, err)
+		Fail(w, err)
 		return
 	}
 	httpserve.Respond(w, r, "application/json", body)

@@ -42,7 +42,7 @@ type operatorAPI struct {
 	calls      *callReader                       // decodes calls, within the limits of their principals
 	secrets    *secretStore                      // the secrets of tasks
 	files      *logFiles                         // the files API
-	history    *historyReader                    // the tasks that ended
+	gateway    Gateway                           // answers GET_HISTORY; may be nil
 	toWatchers *outbox.Group[*loop.WatcherEvent] // bounds the queues to all watchers together
 }
 
@@ -68,7 +68,7 @@ func (h *operatorAPI) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if err := bounds.CheckFields(call); err != nil {
-		fail(w, err)
+		Fail(w, err)
 		return
 	}
 	if !h.secrets.setDefaultOwner(w, r, call) || !h.mayCall(w, r, call) {
@@ -84,7 +84,7 @@ func (h *operatorAPI) serve(w http.ResponseWriter, r *http.Request) {
 	}
 	if call.GetType() == master.Call_SET_LOGGING_LEVEL {
 		if err := h.setLoggingLevel(call.GetSetLoggingLevel()); err != nil {
-			fail(w, err)
+			Fail(w, err)
 			return
 		}
 		h.guard.AuditChange(r, call.GetType().String())
@@ -96,7 +96,7 @@ func (h *operatorAPI) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if err := intake.TakeTurn(r.Context()); err != nil {
-		fail(w, err)
+		Fail(w, err)
 		return
 	}
 	h.read(w, r, call, responseCodec)
@@ -110,12 +110,12 @@ func (h *operatorAPI) read(w http.ResponseWriter, r *http.Request, call *master.
 	}
 	response, err := h.answer(r.Context(), call)
 	if err != nil {
-		fail(w, err)
+		Fail(w, err)
 		return
 	}
 	body, err := responseCodec.Marshal(response)
 	if err != nil {
-		fail(w, err)
+		Fail(w, err)
 		return
 	}
 	httpserve.Respond(w, r, responseCodec.ContentType(), body)
@@ -182,13 +182,16 @@ func (h *operatorAPI) answer(ctx context.Context, call *master.Call) (*master.Re
 
 // askAgents answers GET_HISTORY. It waits for the agents without a turn, so that a silent one delays no other read.
 func (h *operatorAPI) askAgents(ctx context.Context, call *master.Call_GetHistory) (*master.Response, error) {
+	if h.gateway == nil {
+		return nil, fmt.Errorf("this master has no gateway, which collects the history: %w", errs.Unsupported)
+	}
 	intake.EndTurn(ctx)
 	leave, err := h.calls.limiter.enter(ctx, h.calls.limiter.historyCalls)
 	if err != nil {
 		return nil, err
 	}
 	defer leave()
-	response, err := h.history.getHistory(ctx, call)
+	response, err := h.gateway.History(ctx, call)
 	if err != nil {
 		return nil, err
 	}

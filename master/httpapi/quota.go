@@ -150,12 +150,12 @@ func showAmounts(q resources.Quantities) map[string]*v1.Value_Scalar {
 func (h *endpoints) getQuota(w http.ResponseWriter, r *http.Request) {
 	s, err := h.reader.read(r.Context())
 	if err != nil {
-		fail(w, err)
+		Fail(w, err)
 		return
 	}
 	body, err := mesosjson.Marshal(showQuota(s))
 	if err != nil {
-		fail(w, err)
+		Fail(w, err)
 		return
 	}
 	httpserve.Respond(w, r, "application/json", body)
@@ -169,7 +169,7 @@ func (h *endpoints) postQuota(w http.ResponseWriter, r *http.Request) {
 	}
 	q := &quota.QuotaRequest{}
 	if err := mesosjson.Unmarshal(body, q); err != nil {
-		fail(w, err)
+		Fail(w, err)
 		return
 	}
 	h.operator.change(w, r, &master.Call{Type: master.Call_SET_QUOTA.Enum(), SetQuota: &master.Call_SetQuota{QuotaRequest: q}}, nil)

@@ -6,9 +6,9 @@ import (
 	"mezzo/internal/httpserve"
 )
 
-// respondJSON writes v as a JSON or JSONP response.
-func respondJSON(w http.ResponseWriter, r *http.Request, v any) {
+// RespondJSON writes v as a JSON or JSONP response.
+func RespondJSON(w http.ResponseWriter, r *http.Request, v any) {
 	if err := httpserve.JSON(w, r, v); err != nil {
-		fail(w, err)
+		Fail(w, err)
 	}
 }

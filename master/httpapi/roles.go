@@ -175,7 +175,7 @@ func modelQuantities(q resources.Quantities) map[string]float64 {
 func (h *endpoints) roles(w http.ResponseWriter, r *http.Request) {
 	s, err := h.reader.read(r.Context())
 	if err != nil {
-		fail(w, err)
+		Fail(w, err)
 		return
 	}
 	list, hidden := []roleModel{}, h.reader.hiddenRoleFunc(r.Context())
@@ -184,5 +184,5 @@ func (h *endpoints) roles(w http.ResponseWriter, r *http.Request) {
 			list = append(list, modelRole(t))
 		}
 	}
-	respondJSON(w, r, map[string]any{"roles": list})
+	RespondJSON(w, r, map[string]any{"roles": list})
 }

@@ -8,13 +8,10 @@ import (
 	"strings"
 
 	"mezzo/access/enroll"
-	"mezzo/access/guard"
 	"mezzo/api/intake"
 	"mezzo/api/ledger"
-	"mezzo/api/web"
 	"mezzo/internal/httpserve"
 	"mezzo/internal/tenantfs/files"
-	"mezzo/master/httpapi/relay"
 )
 
 // routes returns the handlers of the API, by path. All paths are also served below /master, and
@@ -42,59 +39,52 @@ func (s *Server) routes() map[string]http.HandlerFunc {
 		"/frameworks":       e.frameworks,
 		"/tasks":            e.tasks,
 		"/roles":            e.roles,
-		"/quota": methods(map[string]http.HandlerFunc{
+		"/quota": Methods(map[string]http.HandlerFunc{
 			"GET": e.getQuota, "POST": e.postQuota, "DELETE": e.deleteQuota,
 		}),
-		"/weights":  methods(map[string]http.HandlerFunc{"GET": e.getWeights, "PUT": e.putWeights}),
+		"/weights":  Methods(map[string]http.HandlerFunc{"GET": e.getWeights, "PUT": e.putWeights}),
 		"/usage":    e.usage,
 		"/network":  e.network,
-		ledger.Path: methods(map[string]http.HandlerFunc{"GET": e.limits}),
+		ledger.Path: Methods(map[string]http.HandlerFunc{"GET": e.limits}),
 
 		"/files/browse":   s.files.fileHandler(serveBrowse),
 		"/files/read":     s.files.fileHandler(readFile),
 		"/files/download": streamed(s.files.fileHandler(files.Download)),
 		"/files/debug":    s.files.debugFiles,
 
-		"/maintenance/schedule": methods(map[string]http.HandlerFunc{"GET": e.getSchedule, "POST": e.postSchedule}),
-		"/maintenance/status":   methods(map[string]http.HandlerFunc{"GET": e.maintenanceStatus}),
-		"/machine/down":         methods(map[string]http.HandlerFunc{"POST": e.machineDown}),
-		"/machine/up":           methods(map[string]http.HandlerFunc{"POST": e.machineUp}),
+		"/maintenance/schedule": Methods(map[string]http.HandlerFunc{"GET": e.getSchedule, "POST": e.postSchedule}),
+		"/maintenance/status":   Methods(map[string]http.HandlerFunc{"GET": e.maintenanceStatus}),
+		"/machine/down":         Methods(map[string]http.HandlerFunc{"POST": e.machineDown}),
+		"/machine/up":           Methods(map[string]http.HandlerFunc{"POST": e.machineUp}),
 
-		"/teardown":        methods(map[string]http.HandlerFunc{"POST": e.postTeardown}),
-		"/reserve":         methods(map[string]http.HandlerFunc{"POST": e.postOperation("resources", reserveCall)}),
-		"/unreserve":       methods(map[string]http.HandlerFunc{"POST": e.postOperation("resources", unreserveCall)}),
-		"/create-volumes":  methods(map[string]http.HandlerFunc{"POST": e.postOperation("volumes", createVolumesCall)}),
-		"/destroy-volumes": methods(map[string]http.HandlerFunc{"POST": e.postOperation("volumes", destroyVolumesCall)}),
+		"/teardown":        Methods(map[string]http.HandlerFunc{"POST": e.postTeardown}),
+		"/reserve":         Methods(map[string]http.HandlerFunc{"POST": e.postOperation("resources", reserveCall)}),
+		"/unreserve":       Methods(map[string]http.HandlerFunc{"POST": e.postOperation("resources", unreserveCall)}),
+		"/create-volumes":  Methods(map[string]http.HandlerFunc{"POST": e.postOperation("volumes", createVolumesCall)}),
+		"/destroy-volumes": Methods(map[string]http.HandlerFunc{"POST": e.postOperation("volumes", destroyVolumesCall)}),
 
 		"/logging/toggle": s.deps.Guard.LogLevel(s.deps.LogLevel),
 
 		"/whoami":          accounts.WhoAmI,
-		"/users":           methods(map[string]http.HandlerFunc{"GET": accounts.ListUsers, "POST": accounts.ChangeUser}),
-		"/teams":           methods(map[string]http.HandlerFunc{"GET": accounts.ListTeams, "POST": accounts.ChangeTeam}),
-		"/password":        methods(map[string]http.HandlerFunc{"POST": accounts.ChangePassword}),
-		"/acls":            methods(map[string]http.HandlerFunc{"GET": accounts.ListRules, "POST": accounts.ChangeRules}),
-		"/acls/test":       methods(map[string]http.HandlerFunc{"POST": accounts.Test}),
-		"/access/files":    methods(map[string]http.HandlerFunc{"POST": accounts.ImportFiles}),
-		"/access/state":    methods(map[string]http.HandlerFunc{"POST": accounts.SendState}),
-		"/access/password": methods(map[string]http.HandlerFunc{"POST": accounts.CheckPassword}),
-		"/access/change":   methods(map[string]http.HandlerFunc{"POST": accounts.CheckChange}),
+		"/users":           Methods(map[string]http.HandlerFunc{"GET": accounts.ListUsers, "POST": accounts.ChangeUser}),
+		"/teams":           Methods(map[string]http.HandlerFunc{"GET": accounts.ListTeams, "POST": accounts.ChangeTeam}),
+		"/password":        Methods(map[string]http.HandlerFunc{"POST": accounts.ChangePassword}),
+		"/acls":            Methods(map[string]http.HandlerFunc{"GET": accounts.ListRules, "POST": accounts.ChangeRules}),
+		"/acls/test":       Methods(map[string]http.HandlerFunc{"POST": accounts.Test}),
+		"/access/files":    Methods(map[string]http.HandlerFunc{"POST": accounts.ImportFiles}),
+		"/access/state":    Methods(map[string]http.HandlerFunc{"POST": accounts.SendState}),
+		"/access/password": Methods(map[string]http.HandlerFunc{"POST": accounts.CheckPassword}),
+		"/access/change":   Methods(map[string]http.HandlerFunc{"POST": accounts.CheckChange}),
 
 		"":              s.page, // only for browsers
 		"/assets":       s.page,
 		"/licenses.txt": s.page,
-		web.SessionPath: methods(map[string]http.HandlerFunc{"GET": s.sessions.describe, "POST": s.sessions.begin, "DELETE": s.sessions.end}),
-		web.SignOnPath:  methods(map[string]http.HandlerFunc{"POST": s.sessions.signOn}),
-		web.TicketPath:  methods(map[string]http.HandlerFunc{"POST": s.sessions.ticket}),
-		web.RelayPath:   s.toAgents.serve,
 
-		"/redirect":    s.redirect,
-		"/cluster":     e.cluster,
-		"/login":       s.logins.login,
-		"/login/oidc":  s.logins.loginOpenID,
-		"/login/agent": s.logins.loginAtAgent,
-		"/join":        s.registrarHandler((*enroll.Registrar).Join),
-		"/renew":       s.registrarHandler((*enroll.Registrar).Renew),
-		"/trust":       s.registrarHandler((*enroll.Registrar).Report),
+		"/redirect": s.redirect,
+		"/cluster":  e.cluster,
+		"/join":     s.registrarHandler((*enroll.Registrar).Join),
+		"/renew":    s.registrarHandler((*enroll.Registrar).Renew),
+		"/trust":    s.registrarHandler((*enroll.Registrar).Report),
 	}
 }
 
@@ -102,23 +92,12 @@ func (s *Server) routes() map[string]http.HandlerFunc {
 var boundedPaths = map[string]bool{
 	// Their answers are short, or files of the program. A stranger's slow request must not delay others from its address.
 	"/health": true, "/version": true, "/help": true, "/redirect": true, "/cluster": true,
-	"": true, "/assets": true, "/licenses.txt": true, web.SessionPath: true, web.SignOnPath: true,
-	"/login": true, "/login/oidc": true, "/login/agent": true, "/join": true, "/renew": true, "/trust": true,
+	"": true, "/assets": true, "/licenses.txt": true,
+	"/join": true, "/renew": true, "/trust": true,
 	// They answer only the cluster's own machines.
 	"/access/files": true, "/access/state": true, "/access/password": true, "/access/change": true,
 	// Only the reads of operators have an answer, and they take a turn once they are decoded. Package outbox bounds the streams.
 	"/api/v1": true, "/api/v1/scheduler": true,
-	// The limit relays bounds its buffers.
-	web.RelayPath: true,
-}
-
-// needsNewestLogins reports whether a client logs in with r. A login that the leader has just added or changed must
-// then work on every master. Root on a master's machine gets a token for each command, and must not wait for a silent leader.
-func needsNewestLogins(r *http.Request, path string) bool {
-	if path == "/login" && guard.User(r) != "" && r.Header.Get("Authorization") == "" {
-		return false
-	}
-	return r.Method == http.MethodPost && (path == "/login" || path == "/login/oidc" || path == web.SessionPath)
 }
 
 // route routes a request to its handler. A follower redirects most requests to the leader
@@ -140,16 +119,16 @@ func (s *Server) route(w http.ResponseWriter, r *http.Request) {
 	if httpserve.IsOwnPath(path) {
 		httpserve.MarkOwn(w)
 	}
-	if s.deps.AccessStore != nil && needsNewestLogins(r, path) {
-		s.deps.AccessStore.CatchUp(r.Context())
-	}
 	if mounted, _, _ := httpserve.Find(s.mounted, path); mounted.Front != nil {
 		if r = mounted.Front(w, r); r == nil {
 			return
 		}
 	}
-	r, done := openSession(r, path)
-	defer done()
+	if s.gateway != nil {
+		var done func()
+		r, done = s.gateway.Open(r, path)
+		defer done()
+	}
 	if !s.redirectIfFollower(w, r) {
 		handler(w, r)
 	}
@@ -172,9 +151,9 @@ func streamed(next http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-// methods returns a handler that dispatches on the HTTP method, and responds with 405 to methods
+// Methods returns a handler that dispatches on the HTTP method, and responds with 405 to methods
 // that are not in byMethod. HEAD is served like GET.
-func methods(byMethod map[string]http.HandlerFunc) http.HandlerFunc {
+func Methods(byMethod map[string]http.HandlerFunc) http.HandlerFunc {
 	allowed := slices.Sorted(maps.Keys(byMethod))
 	if h := byMethod[http.MethodGet]; h != nil {
 		byMethod[http.MethodHead] = h
@@ -235,22 +214,24 @@ var followerPaths = map[string]bool{
 	"/health": true, "/flags": true, "/version": true, "/help": true, "/redirect": true, "/cluster": true,
 	"/metrics": true, "/metrics/snapshot": true, "/system/stats": true, "/logging/toggle": true,
 	"/files/browse": true, "/files/read": true, "/files/download": true, "/files/debug": true,
-	"/login": true, "/login/oidc": true, "/login/agent": true, "/whoami": true, "/access/password": true,
+	"/whoami": true, "/access/password": true,
 	"/join": true, "/renew": true, // without a leader too: the machine that needs a certificate may be needed for a quorum
-	"/licenses.txt": true, web.SignOnPath: true, web.TicketPath: true,
+	"/licenses.txt": true,
 }
 
 // followersServe reports whether a follower serves a request itself.
 func (s *Server) followersServe(method, path string) bool {
 	mounted, _, _ := httpserve.Find(s.mounted, path)
 	// A handler also serves the paths below its own. A login there must not reach the leader with this master's address.
+	if p, _, _ := httpserve.Find(s.gatewayPaths, path); p.OnFollowers != nil {
+		return p.OnFollowers(method)
+	}
 	own, _, _ := httpserve.Find(followerPaths, path)
-	ofSession := strings.HasPrefix(path+"/", web.SessionPath+"/") && method != http.MethodDelete
-	return path == "" || own || mounted.OnFollowers || ofSession || strings.HasPrefix(path, "/assets/")
+	return path == "" || own || mounted.OnFollowers || strings.HasPrefix(path, "/assets/")
 }
 
 // redirectIfFollower handles a request that only the leader can serve when this master is a
-// follower. It redirects to the leader with 307, forwards the request if a browser sent it, or responds
+// follower. It redirects to the leader with 307, lets the gateway forward the request, or responds
 // with 503 if no leader is known. It reports whether it wrote a response.
 func (s *Server) redirectIfFollower(w http.ResponseWriter, r *http.Request) bool {
 	if s.deps.Loop().Status().Leads() || s.followersServe(r.Method, httpserve.Normalize(r.URL.Path, "/master")) {
@@ -265,8 +246,7 @@ func (s *Server) redirectIfFollower(w http.ResponseWriter, r *http.Request) bool
 		return true
 	}
 	mounted, _, _ := httpserve.Find(s.mounted, httpserve.Normalize(r.URL.Path, "/master"))
-	if mounted.Forwarded && !relay.IsForwarded(r) || wantsForwarding(r) {
-		s.forward(w, r, leader)
+	if s.gateway != nil && s.gateway.Forward(w, r, leader, mounted.Forwarded) {
 		return true
 	}
 	w.Header().Set("Location", "//"+leader+r.URL.RequestURI())

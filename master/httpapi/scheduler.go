@@ -51,7 +51,7 @@ func (h *schedulerAPI) serve(w http.ResponseWriter, r *http.Request) {
 	}
 	defer inFlight.Done()
 	if err := validation.Call(call); err != nil {
-		fail(w, err)
+		Fail(w, err)
 		return
 	}
 	event := core.SchedulerCall{Call: call}
@@ -74,7 +74,7 @@ func (h *schedulerAPI) serve(w http.ResponseWriter, r *http.Request) {
 	if !subscribed {
 		// Without a subscription, the call cannot be authorized. Pass it to the core only to get the
 		// precise error: the core rejects every call that is marked Unchecked.
-		fail(w, h.loop().Call(guard.Account(r.Context()), core.SchedulerCall{Stream: stream, Call: call, Unchecked: true}, nil))
+		Fail(w, h.loop().Call(guard.Account(r.Context()), core.SchedulerCall{Stream: stream, Call: call, Unchecked: true}, nil))
 		return
 	}
 	// forbidden holds the denied tasks and operations of an ACCEPT; the core applies the others.
@@ -100,7 +100,7 @@ func (h *schedulerAPI) serve(w http.ResponseWriter, r *http.Request) {
 		err = h.loop().Call(h.calls.limiter.ledger.Account(f.principal), event, values)
 	}
 	if err != nil {
-		fail(w, err)
+		Fail(w, err)
 		return
 	}
 	h.audit(r, auditText, event.Forbidden)
@@ -119,7 +119,7 @@ func (h *schedulerAPI) compile(w http.ResponseWriter, r *http.Request, event *co
 	}
 	leave, err := h.calls.limiter.enter(r.Context(), h.calls.limiter.decoders)
 	if err != nil {
-		fail(w, err)
+		Fail(w, err)
 		return false
 	}
 	err = event.Compile()
@@ -134,7 +134,7 @@ func (h *schedulerAPI) compile(w http.ResponseWriter, r *http.Request, event *co
 // clients repeat it after a 400.
 func (h *schedulerAPI) refuse(w http.ResponseWriter, r *http.Request, call *scheduler.Call, err error) {
 	if call.GetType() != scheduler.Call_SUBSCRIBE {
-		fail(w, err)
+		Fail(w, err)
 		return
 	}
 	if out, ok := negotiate(w, r); ok {
@@ -164,7 +164,7 @@ func (h *schedulerAPI) subscribe(w http.ResponseWriter, r *http.Request, event c
 	account := h.calls.limiter.ledger.Account(info.GetPrincipal())
 	release, err := h.calls.limiter.streams.Open(account)
 	if err != nil {
-		fail(w, err)
+		Fail(w, err)
 		return
 	}
 	defer release()
@@ -175,7 +175,7 @@ func (h *schedulerAPI) subscribe(w http.ResponseWriter, r *http.Request, event c
 	event.CheckQuota = h.quotaCheck(r)
 	reply, unsubscribe, err := h.loop().Subscribe(account, event, events)
 	if err != nil {
-		fail(w, err)
+		Fail(w, err)
 		return
 	}
 	// Take the user from the core's reply, not from info: a framework that resubscribes keeps its

@@ -300,7 +300,7 @@ func (h *secretStore) changeSecret(w http.ResponseWriter, r *http.Request, call 
 		})
 	}
 	if err != nil {
-		fail(w, err)
+		Fail(w, err)
 		return
 	}
 	h.guard.AuditChange(r, fmt.Sprintf("%s %s", call.GetType(), id))

@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"context"
-	"crypto/tls"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -11,8 +10,6 @@ import (
 	"mezzo/access/authority"
 	"mezzo/access/enroll"
 	"mezzo/access/guard"
-	"mezzo/access/openid"
-	"mezzo/access/session"
 	"mezzo/access/store"
 	"mezzo/api/errs"
 	"mezzo/api/intake"
@@ -23,7 +20,6 @@ import (
 	"mezzo/internal/loglevel"
 	"mezzo/internal/prom"
 	"mezzo/master/httpapi/documents"
-	"mezzo/master/httpapi/relay"
 	"mezzo/master/loop"
 )
 
@@ -32,7 +28,6 @@ type Config struct {
 	Advertised    string         // the address by which others reach this master, "ip:port"
 	Started       time.Time      // when this master was created
 	Cluster       string         // human-readable name of the cluster
-	Warning       string         // shown on the web page; empty: none
 	Roles         []string       // the roles that frameworks may use; empty: all
 	Rates         *v1.RateLimits // how many calls frameworks may send; nil: any number
 	SeparateAudit bool           // audit lines go to a logger of their own, not to the master's log
@@ -49,25 +44,16 @@ type Deps struct {
 	LogFile     string             // the file of Log, which clients may read; empty: none
 	Registrar   *enroll.Registrar  // lets machines join the cluster; nil: they need no certificate
 	AccessStore *store.Store       // holds the cluster's logins and rules; nil: the guard has only its files
-	OpenID      *openid.Provider   // checks the ID tokens of single sign-on; nil: there is none
 	SealKey     *authority.SealKey // encrypts task secrets; nil: they cannot be stored
 	Flags       map[string]string  // the values that /flags shows
 	Version     *v1.VersionInfo    // describes the program
 	Standbys    func() int         // counts the agents' standby connections; may be nil
 	Page        http.Handler       // serves the files of the web page; nil: there is none
-	// Identity returns this master's certificate, with which it verifies other machines; nil: it has none.
-	Identity func() *authority.Identity
-	Routes   []Route // further paths to serve
+	// Gateway creates the gateway; nil: there is none.
+	Gateway func(GatewayDeps) Gateway
+	Routes  []Route // further paths to serve
 	// Metrics returns further series for /metrics. It may be nil.
 	Metrics func(context.Context) []prom.Series
-}
-
-// tlsTo returns the configuration that verifies machines of a kind; nil if the master has no certificate.
-func (d *Deps) tlsTo(kind authority.Kind) *tls.Config {
-	if d.Identity == nil {
-		return nil
-	}
-	return authority.Client(d.Identity, kind)
 }
 
 // Election is the part of master.Contender that the API needs for redirects and metrics.
@@ -87,18 +73,16 @@ type Server struct {
 	limiter  *limiter                    // charges requests to their accounts
 	// mounted has Deps.Routes, by path.
 	mounted map[string]Route
+	// gateway is nil without Deps.Gateway. gatewayPaths has its paths.
+	gateway      Gateway
+	gatewayPaths map[string]GatewayPath
 
-	scheduler *schedulerAPI  // /api/v1/scheduler
-	operator  *operatorAPI   // /api/v1
-	endpoints *endpoints     // /state and the like
-	logins    *logins        // /login
-	accounts  *store.API     // /users and /acls
-	sessions  *sessions      // /session
-	toAgents  *agentRelay    // /relay
-	toLeader  *relay.Leader  // a follower's requests from browsers
-	files     *logFiles      // /files
-	meters    *meters        // /metrics
-	history   *historyReader // GET_HISTORY
+	scheduler *schedulerAPI // /api/v1/scheduler
+	operator  *operatorAPI  // /api/v1
+	endpoints *endpoints    // /state and the like
+	accounts  *store.API    // /users and /acls
+	files     *logFiles     // /files
+	meters    *meters       // /metrics
 }
 
 // slowClientTimeout is the time in which a request must arrive, and in which a client must read
@@ -113,31 +97,29 @@ func New(cfg Config, d Deps) (*Server, error) {
 	reader := &stateReader{loop: d.Loop, guard: d.Guard, documents: documents.NewCache()}
 	calls := &callReader{log: d.Log, limiter: s.limiter, intake: intake.New(maxInFlightCallBytes)}
 	secrets := &secretStore{loop: d.Loop, guard: d.Guard, key: d.SealKey}
-	s.logins = &logins{guard: d.Guard, registrar: d.Registrar, openID: d.OpenID}
 	s.accounts = store.NewAPI(d.AccessStore, d.Guard, reader.clusterRange)
-	s.sessions = &sessions{
-		cfg: &s.cfg, version: d.Version.GetVersion(), guard: d.Guard, logins: s.logins, accounts: s.accounts, tickets: session.NewTickets(),
+	s.handlers = map[string]http.HandlerFunc{}
+	if d.Gateway != nil {
+		s.attachGateway(reader)
 	}
-	s.toAgents = &agentRelay{
-		loop: d.Loop, guard: d.Guard, logins: s.logins, agents: relay.NewAgents(d.tlsTo(authority.Agent), d.Ledger.Shared(ledger.Relays)),
-	}
-	s.toLeader = relay.NewLeader(d.tlsTo(authority.Master), func() string { return d.Election.Leader() })
 	s.files = &logFiles{logFile: d.LogFile}
 	s.meters = &meters{
 		cfg: &s.cfg, loop: d.Loop, reader: reader, limiter: calls.limiter, election: d.Election, standbys: d.Standbys, more: d.Metrics,
 	}
-	s.history = &historyReader{loop: d.Loop, reader: reader, queries: newHistoryQueries()}
 	s.scheduler = &schedulerAPI{
 		cfg: &s.cfg, loop: d.Loop, guard: d.Guard, log: d.Log, calls: calls, secrets: secrets,
 		toFrameworks: loop.NewFrameworkQueues(s.limiter.unsent),
 	}
 	s.operator = &operatorAPI{
 		cfg: &s.cfg, deps: &s.deps, loop: d.Loop, guard: d.Guard, log: d.Log, reader: reader, calls: calls, secrets: secrets,
-		meters: s.meters, files: s.files, history: s.history, toWatchers: loop.NewWatcherQueues(s.limiter.unsent),
+		meters: s.meters, files: s.files, gateway: s.gateway, toWatchers: loop.NewWatcherQueues(s.limiter.unsent),
 	}
 	s.endpoints = &endpoints{cfg: &s.cfg, deps: &s.deps, loop: d.Loop, guard: d.Guard, reader: reader, operator: s.operator}
 
-	s.handlers = s.withGuard(s.routes())
+	for path, handler := range s.routes() {
+		streams := path == "/api/v1" || path == "/api/v1/scheduler"
+		s.handlers[path] = s.withGuard(Route{Path: path, Bounded: boundedPaths[path], Handler: handler}, streams)
+	}
 	for _, r := range d.Routes {
 		if err := s.mount(r); err != nil {
 			return nil, fmt.Errorf("route %q: %w: %w", r.Path, err, errs.Invalid)

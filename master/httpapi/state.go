@@ -149,7 +149,7 @@ func (h *endpoints) frameworks(w http.ResponseWriter, r *http.Request) {
 func (h *endpoints) tasks(w http.ResponseWriter, r *http.Request) {
 	s, err := h.reader.read(r.Context())
 	if err != nil {
-		fail(w, err)
+		Fail(w, err)
 		return
 	}
 	query := r.URL.Query()
@@ -159,7 +159,7 @@ func (h *endpoints) tasks(w http.ResponseWriter, r *http.Request) {
 	} else {
 		slices.SortStableFunc(found, func(a, b *workload.Task) int { return compareByStart(b, a) })
 	}
-	respondJSON(w, r, map[string]any{"tasks": modelTasks(paginate(found, query))})
+	RespondJSON(w, r, map[string]any{"tasks": modelTasks(paginate(found, query))})
 }
 
 // paginate returns the part of list that a query's limit and offset select.

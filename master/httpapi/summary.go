@@ -79,10 +79,10 @@ type summaryModel struct {
 func (h *endpoints) stateSummary(w http.ResponseWriter, r *http.Request) {
 	s, err := h.reader.read(r.Context())
 	if err != nil {
-		fail(w, err)
+		Fail(w, err)
 		return
 	}
-	respondJSON(w, r, summarize(s, h.loop().Status().Info.GetHostname(), h.cfg.Cluster))
+	RespondJSON(w, r, summarize(s, h.loop().Status().Info.GetHostname(), h.cfg.Cluster))
 }
 
 // summarize counts the tasks in s per agent and per framework, including unreachable and completed

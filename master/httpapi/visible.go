@@ -177,15 +177,15 @@ func viewNeed(a access.Action, f *v1.FrameworkInfo, user string) access.Need {
 	return access.Need{Action: a, Object: access.Object{Value: cmp.Or(user, f.GetUser()), Owner: f.GetPrincipal()}}
 }
 
-// recordFilter removes the history records that a caller may not see, and strips the output from those
+// RecordFilter removes the history records that a caller may not see, and strips the output from those
 // whose sandbox it may not read. It modifies its argument, and is safe for concurrent use.
-type recordFilter func([]*history.Record) []*history.Record
+type RecordFilter func([]*history.Record) []*history.Record
 
-// newRecordFilter returns the recordFilter for the caller of ctx. Access to a record depends on the
+// newRecordFilter returns the RecordFilter for the caller of ctx. Access to a record depends on the
 // principal and user of the framework that ran the task. These are taken from the record, because
 // another tenant may have taken over the framework ID since. Only if the record has no principal is
 // the framework looked up by ID in s.
-func (h *stateReader) newRecordFilter(ctx context.Context, s *core.Snapshot) recordFilter {
+func (h *stateReader) newRecordFilter(ctx context.Context, s *core.Snapshot) RecordFilter {
 	policy, caller := h.guard.Policy(), guard.Caller(ctx)
 	if seesAll(policy, caller) && policy.AllowsAllObjects(caller, access.AccessSandboxes) {
 		return func(records []*history.Record) []*history.Record { return records }

@@ -49,20 +49,20 @@ func (h *operatorAPI) watch(w http.ResponseWriter, r *http.Request, out codec.Co
 	caller, account := guard.Caller(r.Context()), guard.Account(r.Context())
 	release, err := h.calls.limiter.streams.Open(account)
 	if err != nil {
-		fail(w, err)
+		Fail(w, err)
 		return
 	}
 	defer release()
 	// The first event is as large as /state, so the request waits for a turn, like a read. It must hold no view while it waits.
 	if err := intake.TakeTurn(r.Context()); err != nil {
-		fail(w, err)
+		Fail(w, err)
 		return
 	}
 	events := &loop.WatcherQueue{Queue: h.toWatchers.NewQueueOf(account), Account: account}
 	defer events.Abort(nil)
 	v, unwatch, err := h.loop().Watch(events)
 	if err != nil {
-		fail(w, err)
+		Fail(w, err)
 		return
 	}
 	defer unwatch()

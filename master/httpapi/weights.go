@@ -68,7 +68,7 @@ func showWeights(s *core.Snapshot) []*v1.WeightInfo {
 func (h *endpoints) getWeights(w http.ResponseWriter, r *http.Request) {
 	s, err := h.reader.read(r.Context())
 	if err != nil {
-		fail(w, err)
+		Fail(w, err)
 		return
 	}
 	list, hidden := []json.RawMessage{}, h.reader.hiddenRoleFunc(r.Context())
@@ -77,7 +77,7 @@ func (h *endpoints) getWeights(w http.ResponseWriter, r *http.Request) {
 			list = append(list, legacy.Message(info))
 		}
 	}
-	respondJSON(w, r, list)
+	RespondJSON(w, r, list)
 }
 
 // putWeights serves PUT /weights, whose body is a JSON list of WeightInfo. The request is authorized,
@@ -96,7 +96,7 @@ func (h *endpoints) putWeights(w http.ResponseWriter, r *http.Request) {
 	for i, text := range list {
 		infos[i] = &v1.WeightInfo{}
 		if err := mesosjson.Unmarshal(text, infos[i]); err != nil {
-			fail(w, err)
+			Fail(w, err)
 			return
 		}
 	}

@@ -1,4 +1,4 @@
-package httpapi
+package gateway
 
 import (
 	"net/http"
@@ -9,16 +9,17 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/ids"
 	"mezzo/api/web"
+	"mezzo/components/gateway/relay"
 	"mezzo/internal/httpserve"
 	"mezzo/master/core"
-	"mezzo/master/httpapi/relay"
+	"mezzo/master/httpapi"
 )
 
 // agentRelay serves web.RelayPath: the API of an agent, for callers that can't reach it.
 type agentRelay struct {
-	loop   func() Loop  // returns the current loop
-	guard  *guard.Guard // decides who may do what
-	logins *logins      // signs tokens
+	loop   func() httpapi.LoopReader // returns the current loop
+	guard  *guard.Guard              // decides who may do what
+	logins *logins                   // signs tokens
 	agents *relay.Agents
 }
 
@@ -58,7 +59,7 @@ func (h *agentRelay) serve(w http.ResponseWriter, r *http.Request) {
 	var agent core.AgentLocation
 	account := guard.Account(r.Context())
 	if err := h.loop().Inspect(account, func(c *core.Core) { agent = c.LocateAgent(ids.AgentID(id)) }); err != nil {
-		fail(w, err)
+		httpapi.Fail(w, err)
 		return
 	}
 	switch {
@@ -86,7 +87,7 @@ func (h *agentRelay) serve(w http.ResponseWriter, r *http.Request) {
 		t.Token, err = h.logins.sign(c, authority.Audience(t.Machine), agentTokenExpiry(r))
 	}
 	if err != nil {
-		fail(w, err)
+		httpapi.Fail(w, err)
 		return
 	}
 	h.agents.Serve(w, r, t)

@@ -1,4 +1,4 @@
-package httpapi
+package gateway
 
 import (
 	"cmp"
@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/access/guard"
 	"mezzo/api/errs"
 	"mezzo/api/history"
 	"mezzo/api/ids"
@@ -21,6 +22,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/master/core"
+	"mezzo/master/httpapi"
 )
 
 // Agents keep the history of the tasks that ended on them. Masters have no copy, so a
@@ -89,14 +91,15 @@ func (q *historyQueries) deliver(a *link.HistoryAnswer) {
 
 // historyReader collects the history of tasks from the agents.
 type historyReader struct {
-	loop    func() Loop     // returns the current loop
-	reader  *stateReader    // reads what a caller may see
-	queries *historyQueries // the queries that agents have not answered yet
+	loop    func() httpapi.LoopReader // returns the current loop
+	queries *historyQueries           // the queries that agents have not answered yet
+	// visible returns the filter for what a caller may see.
+	visible func(context.Context, *core.Snapshot) httpapi.RecordFilter
 }
 
-// getHistory answers the GET_HISTORY call. It queries the agents in parallel and merges the newest
+// History answers the GET_HISTORY call. It queries the agents in parallel and merges the newest
 // records that the authenticated caller in ctx may see.
-func (h *historyReader) getHistory(ctx context.Context, call *master.Call_GetHistory) (*master.Response, error) {
+func (h *historyReader) History(ctx context.Context, call *master.Call_GetHistory) (*master.Response, error) {
 	query := call.GetQuery()
 	if query == nil {
 		query = &history.Query{}
@@ -113,13 +116,14 @@ func (h *historyReader) getHistory(ctx context.Context, call *master.Call_GetHis
 		return nil, fmt.Errorf("%d other GET_HISTORY calls are under way: %w", maxHistoryCalls, errs.Exhausted)
 	}
 	l := h.loop()
-	s, err := readAll(ctx, l)
+	view, err := l.View(guard.Account(ctx))
 	if err != nil {
 		return nil, err
 	}
+	s := view.Snapshot()
 	targets, unheard := selectHistoryAgents(s, call.GetAgentIds())
 	out := historyCollector{limit: query.EffectiveLimit()}
-	keepVisible := h.reader.newRecordFilter(ctx, s)
+	keepVisible := h.visible(ctx, s)
 	var g errgroup.Group
 	g.SetLimit(historyFanOut)
 	for _, a := range targets {
@@ -140,6 +144,9 @@ func (h *historyReader) getHistory(ctx context.Context, call *master.Call_GetHis
 	}
 	return &master.Response{Type: master.Response_GET_HISTORY.Enum(), GetHistory: out.answer()}, nil
 }
+
+// DeliverHistory implements httpapi.Gateway.
+func (h *historyReader) DeliverHistory(a *link.HistoryAnswer) { h.queries.deliver(a) }
 
 // checkHistory returns an error if a query is too large to be sent to every agent.
 func checkHistory(call *master.Call_GetHistory, q *history.Query) error {
@@ -208,7 +215,7 @@ func selectHistoryAgents(s *core.Snapshot, requestedIDs []*v1.AgentID) (targets,
 // without knowing the ACLs. If hidden records used up the limit, visibleHistory therefore asks once more
 // with history.MaxLimit. The answer may then have more records than query allows.
 func (h *historyReader) visibleHistory(
-	ctx context.Context, l Loop, agent ids.AgentID, query *history.Query, keepVisible recordFilter,
+	ctx context.Context, l httpapi.LoopReader, agent ids.AgentID, query *history.Query, keepVisible httpapi.RecordFilter,
 ) (*link.HistoryAnswer, error) {
 	answer, err := h.askAgent(ctx, l, agent, query)
 	if err != nil {
@@ -229,7 +236,9 @@ func (h *historyReader) visibleHistory(
 }
 
 // askAgent sends query to one agent, and waits for the answer.
-func (h *historyReader) askAgent(ctx context.Context, l Loop, agent ids.AgentID, query *history.Query) (*link.HistoryAnswer, error) {
+func (h *historyReader) askAgent(
+	ctx context.Context, l httpapi.LoopReader, agent ids.AgentID, query *history.Query,
+) (*link.HistoryAnswer, error) {
 	number, answer, end := h.queries.begin()
 	defer end()
 	if err := l.QueryAgent(agent, &link.HistoryQuery{Number: number, Query: query}); err != nil {
@@ -326,16 +335,7 @@ func (g *historyCollector) answer() *master.Response_GetHistory {
 		return strings.Compare(a.GetAgentId().GetValue(), b.GetAgentId().GetValue())
 	})
 	return &master.Response_GetHistory{
-		Records: g.records, More: &g.more, UnheardCount: protoCount(len(g.unheard)), Unheard: g.unheard[:min(len(g.unheard), maxUnheard)],
+		Records: g.records, More: &g.more,
+		UnheardCount: proto.Uint32(uint32(len(g.unheard))), Unheard: g.unheard[:min(len(g.unheard), maxUnheard)],
 	}
-}
-
-// DeliverHistoryAnswer reports whether an agent's message is the answer to a history query, and if
-// so passes it to the waiting call. Such messages bypass the core.
-func (s *Server) DeliverHistoryAnswer(from *link.FromAgent) bool {
-	a := from.GetHistoryAnswer()
-	if a != nil {
-		s.history.queries.deliver(a)
-	}
-	return a != nil
 }

@@ -1,4 +1,4 @@
-package httpapi
+package gateway
 
 import (
 	"context"
@@ -13,26 +13,13 @@ import (
 	"mezzo/access/token"
 	"mezzo/api/accounts"
 	"mezzo/api/errs"
+	"mezzo/api/web"
 	"mezzo/internal/httpserve"
+	"mezzo/master/httpapi"
 )
 
 // tokenLifetime is how long a login token is valid.
 const tokenLifetime = 12 * time.Hour
-
-// TokenVerifier returns the function with which the guard verifies tokens that the masters issued.
-// It returns nil if the cluster has no certificate authority, and therefore no tokens.
-func TokenVerifier(r *enroll.Registrar) func(string) (access.Caller, error) {
-	if r == nil {
-		return nil
-	}
-	return func(text string) (access.Caller, error) {
-		trust, err := r.Authority().Trust()
-		if err != nil {
-			return access.Caller{}, err
-		}
-		return token.Check(trust.TokenKeys, text, nil, time.Now()) // nil rejects tokens issued for a single agent
-	}
-}
 
 // logins serves the paths that issue tokens.
 type logins struct {
@@ -93,7 +80,7 @@ func (h *logins) loginAtAgent(w http.ResponseWriter, r *http.Request) {
 	default:
 		audiences, err := h.registrar.Audiences(r.Context(), host, r.URL.Query().Get("port"))
 		if err != nil {
-			fail(w, err)
+			httpapi.Fail(w, err)
 			return
 		}
 		h.issueToken(w, r, caller, host, agentTokenExpiry(r), audiences...)
@@ -121,7 +108,7 @@ func (h *logins) loginOpenID(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if r.Method != http.MethodPost {
-		respondJSON(w, r, h.openID.Client())
+		httpapi.RespondJSON(w, r, h.openID.Client())
 		return
 	}
 	r.Body = http.MaxBytesReader(w, r.Body, maxLoginBytes)
@@ -135,7 +122,7 @@ func (h *logins) loginOpenID(w http.ResponseWriter, r *http.Request) {
 	}
 	switch {
 	case errors.Is(err, errs.Unavailable):
-		fail(w, err)
+		httpapi.Fail(w, err)
 	case err != nil:
 		h.guard.Unauthorized(w, r, err)
 	default:
@@ -172,15 +159,24 @@ func (h *logins) issueToken(
 	}
 	text, err := h.sign(caller, agent, expires, machines...)
 	if err != nil {
-		fail(w, err)
+		httpapi.Fail(w, err)
 		return
 	}
 	trust, err := h.registrar.Authority().Trust()
 	if err != nil {
-		fail(w, err)
+		httpapi.Fail(w, err)
 		return
 	}
-	respondJSON(w, r, accounts.Token{
+	httpapi.RespondJSON(w, r, accounts.Token{
 		Principal: caller.Principal, Access: string(caller.Level), Token: text, Expires: expires.Unix(), Authority: trust.Roots,
 	})
+}
+
+// needsNewestLogins reports whether a client logs in with r. A login that the leader has just added or changed must
+// then work on every master. Root on a master's machine gets a token for each command, and must not wait for a silent leader.
+func needsNewestLogins(r *http.Request, path string) bool {
+	if path == "/login" && guard.User(r) != "" && r.Header.Get("Authorization") == "" {
+		return false
+	}
+	return r.Method == http.MethodPost && (path == "/login" || path == "/login/oidc" || path == web.SessionPath)
 }

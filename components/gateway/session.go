@@ -1,4 +1,4 @@
-package httpapi
+package gateway
 
 import (
 	"cmp"
@@ -20,13 +20,13 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/web"
 	"mezzo/internal/httpserve"
+	"mezzo/master/httpapi"
 )
 
 // sessions serves the paths with which browsers log in and out. A session holds a token with an ID of its own. In a
 // cluster without certificates there are no tokens, so it holds the principal and its secret.
 type sessions struct {
 	cfg      *Config      // the settings
-	version  string       // the master's
 	guard    *guard.Guard // decides who may do what
 	logins   *logins      // signs tokens, and has the provider of single sign-on
 	accounts *store.API   // ends sessions
@@ -63,7 +63,7 @@ func (h *sessions) describe(w http.ResponseWriter, r *http.Request) {
 	if authorization != "" {
 		c, err := h.callerOf(r, authorization)
 		if errors.Is(err, errs.Unavailable) {
-			fail(w, err)
+			httpapi.Fail(w, err)
 			return
 		}
 		if err == nil {
@@ -91,13 +91,13 @@ func (h *sessions) respond(w http.ResponseWriter, r *http.Request, c access.Call
 		LoginRequired: c.Owner() == "" && h.guard.Requires(access.Read),
 		Principal:     c.Owner(), Access: string(c.Level), Session: authorization != "", Key: key,
 		Password: h.guard.HasPasswords(), SSO: h.logins.openID != nil && h.logins.registrar != nil,
-		Cluster: h.cfg.Cluster, Warning: h.cfg.Warning, Version: h.version,
+		Cluster: h.cfg.Cluster, Warning: h.cfg.Warning, Version: h.cfg.Version,
 	}
 	if expires := expiryOf(authorization); !expires.IsZero() {
 		s.Expires = expires.Unix()
 	}
 	w.Header().Set("Cache-Control", "no-store")
-	respondJSON(w, r, s)
+	httpapi.RespondJSON(w, r, s)
 }
 
 // expiryOf returns when an Authorization value expires, or the zero time unless it has a token. It verifies nothing.
@@ -182,7 +182,7 @@ func (h *sessions) exchange(c access.Caller, presented string) (string, error) {
 // end serves DELETE /session, on the leader.
 func (h *sessions) end(w http.ResponseWriter, r *http.Request) {
 	if err := h.accounts.EndSession(r, expiryOf(r.Header.Get("Authorization"))); err != nil {
-		fail(w, err)
+		httpapi.Fail(w, err)
 		return
 	}
 	w.WriteHeader(http.StatusNoContent)
@@ -200,10 +200,10 @@ func (h *sessions) signOn(w http.ResponseWriter, r *http.Request) {
 	}
 	s, err := h.logins.openID.BeginSignOn(r.Context(), l.RedirectURI)
 	if err != nil {
-		fail(w, err)
+		httpapi.Fail(w, err)
 		return
 	}
-	respondJSON(w, r, s)
+	httpapi.RespondJSON(w, r, s)
 }
 
 // ticket serves POST /session/ticket.
@@ -216,7 +216,7 @@ func (h *sessions) ticket(w http.ResponseWriter, r *http.Request) {
 			authorization, err = h.exchange(c, r.Header.Get("Authorization"))
 		}
 		if err != nil {
-			fail(w, err)
+			httpapi.Fail(w, err)
 			return
 		}
 		if len(authorization) <= session.MaxBytes {
@@ -224,5 +224,5 @@ func (h *sessions) ticket(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	w.Header().Set("Cache-Control", "no-store")
-	respondJSON(w, r, t)
+	httpapi.RespondJSON(w, r, t)
 }
