@@ -6,8 +6,8 @@ import (
 	v1 "mezzo/api/mesos/v1"
 )
 
-// release is mezzo's own version number.
-const release = "0.1.0"
+// release is mezzo's own version number. Between releases it is that of the next one.
+const release = "0.2.0"
 
 // mesosRelease is the version of Mesos whose API mezzo implements. The API returns it as the
 // version, because schedulers and tools read that field to learn which calls they can use, and some
