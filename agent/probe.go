@@ -80,7 +80,8 @@ func (c *checks) checkPorts(e core.CheckPorts) {
 		result := core.PortsChecked{Container: e.Container, Unknown: true}
 		if ns := c.daemon.Network(e.Container); ns != nil {
 			sockets, err := listeners.Read(ns.Path(), slices.ContainsFunc(e.Ports, func(p request.Port) bool { return p.UDP }))
-			result.Missing, result.Unknown = listeners.Missing(e.Ports, sockets), err != nil
+			result.Missing, result.Reason = listeners.Missing(e.Ports, sockets)
+			result.Unknown = err != nil
 			if err != nil {
 				c.log.Debug("can't read the sockets of a container", "container_id", e.Container, "err", err)
 			}

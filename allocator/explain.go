@@ -51,6 +51,7 @@ type Reason struct {
 	Agents  int         // the number of agents to which the reason applies
 	Example ids.AgentID // the lowest ID among these agents
 	Until   time.Time   // when the first refusal ends; only for WhyRefused
+	AtLimit bool        // a quota limit keeps a resource out of the offers; only for WhyRefused
 }
 
 // maxRolesBefore caps the length of Explanation.Before.
@@ -137,6 +138,7 @@ func (a *Allocator) explain(c *client, agents []ids.AgentID) Explanation {
 		r.Why, r.Detail = a.reason(a.agents[id], c)
 		if r.Why == WhyRefused {
 			r.Until = refusalEnds[a.agents[id]]
+			_, r.AtLimit = a.ledger.FindReached(c.role.account, a.view(a.agents[id], path, c.framework.Caps).amount)
 		}
 		key := Reason{Why: r.Why, Detail: r.Detail}
 		i, known := positions[key]

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"net/http"
 	"path"
 	"strconv"
 	"strings"
@@ -18,6 +17,7 @@ import (
 	"mezzo/api/execenv"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
+	"mezzo/api/reasons"
 	"mezzo/api/views"
 	"mezzo/client"
 )
@@ -223,15 +223,14 @@ const (
 )
 
 // launchFailureCode maps the agent's error for a command that could not be started to a shell's exit
-// code, 126 or 127. It returns 0 for any other error and for nil. The strings that it matches must
-// stay in sync with containerizer/errors.go.
+// code, 126 or 127. It returns 0 for any other error and for nil.
 func launchFailureCode(err error) int {
 	var status *client.Error
 	switch {
 	case !errors.As(err, &status):
-	case status.Status == http.StatusNotFound && strings.Contains(status.Message, "is not in the container"):
+	case status.Reason == reasons.CommandNotFound:
 		return codeNotFound
-	case status.Status == http.StatusBadRequest && strings.Contains(status.Message, "cannot be run"):
+	case status.Reason == reasons.CommandNotExecutable:
 		return codeNotExecutable
 	}
 	return 0

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"mezzo/api/reasons/oldpeer"
 	"mezzo/api/routes"
 	"mezzo/api/services"
 	"mezzo/api/services/spec"
@@ -37,7 +39,7 @@ func warnOfFirewalls(ctx context.Context, op *operator, w io.Writer, plan *servi
 func portsOf(team, project string, s *spec.Service, published []routes.ListedPort) (ports []routes.ListedPort) {
 	holder := fmt.Sprintf("service %q", project+"/"+s.Name)
 	for _, p := range published {
-		if p.Team == team && strings.EqualFold(p.Holder, holder) {
+		if p.Team == team && strings.EqualFold(cmp.Or(p.Service, oldpeer.PortService(p.Holder)), project+"/"+s.Name) {
 			ports = append(ports, p)
 		}
 	}

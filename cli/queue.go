@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"mezzo/api/reasons"
 	"mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/client"
@@ -99,7 +100,7 @@ const maxExplainedJobs = 10
 // quota, or a size that no agent has.
 func explainRoom(ctx context.Context, op *operator, jobs []services.OneOff) {
 	for i, left := 0, maxExplainedJobs; i < len(jobs) && left > 0; i++ {
-		if job := &jobs[i]; job.WaitsFor == services.WaitsForRoom {
+		if job := &jobs[i]; job.WaitReason == reasons.NoRoom {
 			why, err := whyWaiting(ctx, op, job.ID)
 			if err != nil {
 				return // The master may not answer, and each further request would wait as long.

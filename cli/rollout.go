@@ -6,13 +6,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"mezzo/api/reasons"
 	"mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/api/views"
@@ -50,7 +50,7 @@ func (w *waitFlags) finish(ctx context.Context, d Deps, op *operator, plan *serv
 		}{plan, r.project}))
 	case r.project != nil && len(r.project.Services) > 0:
 		for i, s := range r.project.Services {
-			if failure := oneLine(retrySuffix.ReplaceAllString(s.Message, "")); strings.Contains(r.shown[s.Name], failure) {
+			if failure := oneLine(cmp.Or(s.Detail, s.Message)); strings.Contains(r.shown[s.Name], failure) {
 				r.project.Services[i].Message = "" // it is on the screen already
 			}
 		}
@@ -105,7 +105,7 @@ func (r *rollout) await(ctx context.Context, timeout time.Duration) error {
 		case ctx.Err() != nil || !isTransient(err) || time.Since(r.changed) > spec.DefaultDeadline.D():
 			return fmt.Errorf("the change is saved, but its progress is unknown: %w", err)
 		default:
-			r.show("", oneLine(err.Error())+"; still waiting")
+			r.show("", oneLine(err.Error())+"; still waiting", false /* failure */)
 		}
 		if timeout > 0 && time.Since(r.began) > timeout {
 			return fmt.Errorf("not done after %v; the cluster goes on. `mezzo services %s` shows the state", timeout, r.plan.Project)
@@ -132,7 +132,7 @@ func (r *rollout) judge(ctx context.Context) (done bool, err error) {
 			v = judgeUnchanged(s, idle, time.Since(r.began))
 		}
 		if !unchanged || v != succeeded || r.shown[c.Service] != "" {
-			r.show(c.Service, text)
+			r.show(c.Service, text, s != nil && s.Reason == reasons.Retrying)
 		}
 		switch {
 		case v == failed && unchanged:
@@ -173,14 +173,18 @@ func (r *rollout) service(name string) *services.Service {
 	return nil
 }
 
-// retrySuffix matches the end of a message about a failed task. It changes every second.
-var retrySuffix = regexp.MustCompile(`; (next attempt in \S+|the next one is starting|the next one runs, .*)$`)
+// steadyMessage returns the message of a service without the state of its next attempt, which changes every second.
+func steadyMessage(s *services.Service) string {
+	if s.Reason == reasons.Retrying {
+		return oneLine(s.Detail) + "; trying again"
+	}
+	return oneLine(s.Message)
+}
 
 // show prints the progress line of a service, unless it is the same as before. It prints each failure only once.
 // A line that it has seen before is no progress, so the wait for a service that keeps crashing ends.
-func (r *rollout) show(service, text string) {
-	failure := retrySuffix.MatchString(text)
-	line := strings.TrimPrefix(service+": "+retrySuffix.ReplaceAllString(text, "; trying again"), ": ")
+func (r *rollout) show(service, text string, failure bool) {
+	line := strings.TrimPrefix(service+": "+text, ": ")
 	if r.shown[service] == line || failure && r.seen[line] {
 		return
 	}
@@ -205,7 +209,7 @@ func (r *rollout) judgeMoves(s *services.Service, v verdict, text string) (verdi
 	}
 	switch {
 	case moving > 0:
-		return pending, strings.TrimSuffix("moving "+counted(moving, "replica")+": "+oneLine(s.Message), ": ")
+		return pending, strings.TrimSuffix("moving "+counted(moving, "replica")+": "+steadyMessage(s), ": ")
 	case stayed > 0 && v == succeeded:
 		return failed, counted(stayed, "replica") + " could not move in time"
 	}
@@ -230,7 +234,7 @@ func judgeChange(c services.Change, s *services.Service) (verdict, string) {
 		text += fmt.Sprintf(", %d updated", s.UpToDate)
 	}
 	if s.Message != "" {
-		text += ": " + oneLine(s.Message)
+		text += ": " + steadyMessage(s)
 	}
 	if c.Action == services.StopTasks {
 		return judgeStop(s, text)
@@ -246,7 +250,7 @@ func judgeChange(c services.Change, s *services.Service) (verdict, string) {
 	case ours && s.Rollout.Outcome == services.RolledBack:
 		return failed, fmt.Sprintf("version %d failed, and was rolled back: %s", s.Rollout.Version, oneLine(s.Rollout.Message))
 	case ours && s.Rollout.Outcome == services.GaveUp:
-		return failed, fmt.Sprintf("version %d failed: %s", s.Rollout.Version, oneLine(cmp.Or(s.Rollout.Message, s.Message)))
+		return failed, fmt.Sprintf("version %d failed: %s", s.Rollout.Version, oneLine(cmp.Or(s.Rollout.Message, steadyMessage(s))))
 	case ours && s.Rollout.Version > c.Version:
 		return failed, fmt.Sprintf("another request has replaced version %d with %d", c.Version, s.Rollout.Version)
 	case s.State == services.Failed || s.State == services.Failing && s.Ready < s.Desired:

@@ -265,8 +265,9 @@ func (r *jobRun) show(job *services.OneOff) {
 	if reflect.DeepEqual(old, job) { // the first state of a new watch
 		return
 	}
-	for _, note := range job.Notes[min(len(old.Notes), len(job.Notes)):] {
-		if r.isAboutReadOnlyVolume(note) {
+	for i := len(old.Notes); i < len(job.Notes); i++ {
+		note := job.Notes[i]
+		if i < len(job.NewVolumes) && r.onlyReads(job.NewVolumes[i]) {
 			r.warn("%s", oneLine(note))
 		} else {
 			r.progress("%s", oneLine(note))
@@ -294,11 +295,11 @@ func (r *jobRun) show(job *services.OneOff) {
 	}
 }
 
-// isAboutReadOnlyVolume reports whether a note announces a new volume that the job only reads. Such a note matters even with
+// onlyReads reports whether the job mounts a volume read-only. The note that such a volume is new matters even with
 // --quiet: the name is probably mistyped, and a backup of the volume would be empty.
-func (r *jobRun) isAboutReadOnlyVolume(note string) bool {
+func (r *jobRun) onlyReads(volume string) bool {
 	return slices.ContainsFunc(r.sub.Job.Task.Mounts, func(m spec.Mount) bool {
-		return m.Kind == spec.VolumeMount && m.ReadOnly && strings.HasPrefix(note, "volume "+m.Source+" is new")
+		return m.Kind == spec.VolumeMount && m.ReadOnly && m.Source == volume
 	})
 }
 

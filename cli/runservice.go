@@ -315,7 +315,7 @@ func awaitDependencies(ctx context.Context, c *console, plan *services.Plan, all
 				return err
 			}
 		}
-		if line = retrySuffix.ReplaceAllString(line, ""); line != shown {
+		if line != shown {
 			c.progress("%s", line)
 			shown, changed = line, time.Now()
 		} else if time.Since(changed) > spec.DefaultDeadline.D() {
@@ -465,5 +465,8 @@ func (r *serviceRun) mergeNetworks(job *spec.OneOff, t *spec.Task) {
 
 // lacksShell reports whether a job has started nothing, because its image has no shell that could pass on the input.
 func lacksShell(job *services.OneOff) bool {
-	return job != nil && job.Reason == "container_launch_failed" && strings.Contains(job.Message, `command "sh" is not in`)
+	if job == nil || job.ExitCode == nil {
+		return false
+	}
+	return job.Reason == "container_launch_failed" && *job.ExitCode == codeNotFound
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"mezzo/api/reasons"
 	"mezzo/api/services"
 	"mezzo/cli/compose"
 )
@@ -184,10 +185,9 @@ func TestProgressPrintsEachFailureOnce(t *testing.T) {
 	r := newRollout(Deps{}, op, nil)
 	for round := range 2 {
 		r.changed = time.Time{}
-		for _, text := range []string{
-			"running", "exit 1; next attempt in 2s", "exit 1; next attempt in 1s", "exit 1; the next one is starting",
-		} {
-			r.show("web", text)
+		r.show("web", "running", false /* failure */)
+		for _, message := range []string{"exit 1; again in 2s", "exit 1; again in 1s"} {
+			r.show("web", steadyMessage(&services.Service{Message: message, Reason: reasons.Retrying, Detail: "exit 1"}), true /* failure */)
 		}
 		if progressed := !r.changed.IsZero(); progressed != (round == 0) {
 			t.Errorf("round %d: got progress %t", round, progressed)

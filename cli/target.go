@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"mezzo/api/reasons"
 	"mezzo/client"
 	"mezzo/client/election"
 	"mezzo/client/login"
@@ -123,8 +124,7 @@ func (o *operator) adviseLogin(err error) error {
 		return e
 	}
 	// Without a login, a command doesn't know the cluster's authority, and therefore uses plain HTTP.
-	needsTLS := status == http.StatusForbidden && strings.HasPrefix(message, "this port needs TLS")
-	if status == http.StatusUnauthorized || needsTLS {
+	if status == http.StatusUnauthorized || client.ReasonOf(err) == reasons.TLSRequired {
 		return o.logins.Required(oneLine(message))
 	}
 	return err

@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"os"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -19,6 +18,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/reasons"
 	"mezzo/api/services"
 	"mezzo/api/teams"
 	"mezzo/api/views"
@@ -59,7 +59,7 @@ func archivePath(v backup.Volume) string { return backup.VolumePath + "?" + v.Qu
 // adviseArchive explains the answer of a server that lacks backup.VolumePath. Other errors may have the names of a tenant's
 // files, so it removes control characters.
 func adviseArchive(err error) error {
-	if s, ok := errors.AsType[*client.Error](err); ok && s.Status == http.StatusNotFound && strings.HasPrefix(s.Message, "no page") {
+	if client.ReasonOf(err) == reasons.UnknownPath {
 		return errors.New("this needs a direct connection to the agent, and an agent of this release")
 	}
 	if text := err.Error(); text != oneLine(text) {

@@ -75,7 +75,7 @@ func volumesTable(d Deps, volumes []views.Volume) error {
 			kind = "project " + v.Project
 		} else if v.Resource != nil {
 			kind, amount = kindPersistent, size(v.SizeBytes)+" reserved"
-		} else if strings.HasPrefix(v.ID, v.Agent+"/") { // see dockerVolume
+		} else if v.Unmanaged {
 			kind = kindDocker
 		}
 		var users []string
@@ -194,7 +194,7 @@ func dockerVolume(a *views.Agent, v *agent.Response_GetVolumes_Volume) views.Vol
 	row := views.Volume{
 		ID: strings.Join([]string{a.ID, v.GetPrincipal(), v.GetRole(), v.GetName()}, "/"), Name: v.GetName(), State: views.VolumeUnused,
 		Role: v.GetRole(), Principal: v.GetPrincipal(), Agent: a.ID, Host: a.Host, UsedBy: []views.Ref{},
-		Team: teams.Of(v.GetPrincipal()), Protection: views.VolumeUnprotected,
+		Team: teams.Of(v.GetPrincipal()), Protection: views.VolumeUnprotected, Unmanaged: true,
 	}
 	if v.SizeBytes != nil {
 		row.UsedBytes = new(float64(v.GetSizeBytes()))

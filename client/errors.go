@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 
+	"mezzo/api/reasons"
 	"mezzo/client/leader"
 	"mezzo/internal/httpcall"
 	"mezzo/internal/liveness"
@@ -18,6 +19,14 @@ type Error = httpcall.Error
 
 // StatusOf returns the HTTP status with which a request was refused, or 0 if err has another cause.
 func StatusOf(err error) int { return httpcall.StatusOf(err) }
+
+// ReasonOf returns the reason code with which a request was refused, or "".
+func ReasonOf(err error) reasons.Code {
+	if e, ok := errors.AsType[*Error](err); ok {
+		return e.Reason
+	}
+	return ""
+}
 
 // NoLeaderError means that no leader has answered a request in time. A later attempt may succeed.
 type NoLeaderError struct {

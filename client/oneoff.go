@@ -53,6 +53,7 @@ func (s *Services) WatchOneOff(ctx context.Context, team, id string, attach bool
 		if u.Job == nil {
 			return nil
 		}
+		addReasons(u.Job)
 		if err := handle(u.Job); err != nil || u.Job.Ended.IsZero() {
 			return err
 		}
@@ -75,6 +76,7 @@ func (s *Services) WatchOneOffs(ctx context.Context, team, prefix string, begun 
 	return readLines(ctx, s.c, r, 3*services.HeartbeatInterval, func(u services.OneOffUpdate) error {
 		begun()
 		if u.Job != nil {
+			addReasons(u.Job)
 			handle(u.Job)
 		}
 		return nil

@@ -8,6 +8,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"mezzo/api/errs"
+	"mezzo/api/reasons"
 )
 
 // This file matches on error messages. That is forbidden elsewhere (see package api/errs),
@@ -69,22 +70,21 @@ func (e *CommandError) Error() string { return e.text + ": " + e.class.Error() }
 
 func (e *CommandError) Unwrap() error { return e.class }
 
-// commandError returns a CommandError. launchFailureCode in package cli matches the messages of the
-// three functions below, so change both together.
+// commandError returns a CommandError. The commands of 0.1.0 read the messages of the three functions below.
 func commandError(program string, code int, class error, why string) error {
 	return &CommandError{Code: code, text: fmt.Sprintf("command %q %s", program, why), class: class}
 }
 
 func commandNotInPath(program string) error {
-	return commandError(program, 127, errs.NotFound, "is not in the container's PATH")
+	return reasons.With(reasons.CommandNotFound, commandError(program, 127, errs.NotFound, "is not in the container's PATH"))
 }
 
 func commandMissing(program string) error {
-	return commandError(program, 127, errs.NotFound, "is not in the container")
+	return reasons.With(reasons.CommandNotFound, commandError(program, 127, errs.NotFound, "is not in the container"))
 }
 
 func commandNotExecutable(program string) error {
-	return commandError(program, 126, errs.Invalid, "exists but cannot be run: permission denied")
+	return reasons.With(reasons.CommandNotExecutable, commandError(program, 126, errs.Invalid, "exists but cannot be run: permission denied"))
 }
 
 // explainExec is explainRuntime for a further process, whose working directory the runtime does not create.

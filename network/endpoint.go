@@ -90,7 +90,7 @@ func (n *Network) connect(e Endpoint) (*Attachment, error) {
 		return nil, fmt.Errorf("endpoint %s: %w", e.ID, errs.Exists)
 	}
 	if err := n.start(); err != nil {
-		return nil, fmt.Errorf("%s: %w", request.Unavailable, err)
+		return nil, request.UnavailableError(err)
 	}
 	if err := n.checkAddresses(e.Tenant); err != nil {
 		return nil, err

@@ -9,13 +9,15 @@ import (
 	"net/url"
 	"time"
 
+	"mezzo/api/reasons"
 	"mezzo/internal/httpserve"
 )
 
 var errPlain = errors.New("a client without TLS was refused")
 
-// plainRefused is the answer to clients that must use TLS and did not. mezzo's commands recognize its first four words.
-const plainRefused = "HTTP/1.1 403 Forbidden\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\n" +
+// plainRefused is the answer to clients that must use TLS and did not. The commands of 0.1.0 recognize its first four words.
+const plainRefused = "HTTP/1.1 403 Forbidden\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n" +
+	reasons.Header + ": " + string(reasons.TLSRequired) + "\r\n\r\n" +
 	"this port needs TLS: use https:// (with mezzo's commands, run `mezzo login`), or let this network in with --allow_plaintext\n"
 
 // Limits on how long and how much refusePlain reads, both for the request and for what follows it.

@@ -12,6 +12,7 @@ import (
 	"mezzo/api/grant"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/reasons"
 )
 
 // container is the container of a task, an executor or a task group. Package nested tracks the containers
@@ -168,7 +169,9 @@ func (e *taskEntry) launchFailed(c *Core, ev LaunchFailed) {
 	if isPullOnly(e.info) {
 		e.container.image.digest = ev.ImageDigest
 	}
-	c.stepTask(e, task.LaunchFailed{Why: ev.why(), ExitCode: ev.ExitCode, Forbidden: errors.Is(ev.Err, errs.Forbidden), Late: ev.Late})
+	c.stepTask(e, task.LaunchFailed{
+		Why: ev.why(), Code: reasons.Of(ev.Err), ExitCode: ev.ExitCode, Forbidden: errors.Is(ev.Err, errs.Forbidden), Late: ev.Late,
+	})
 	e.container.exists = false
 	c.markUnsaved(e)
 	c.maybeRetire(e) // move it to the completed tasks, unless an update awaits its acknowledgement

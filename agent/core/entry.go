@@ -322,6 +322,7 @@ func (c *Core) buildStatus(e *taskEntry, u task.Update) *v1.TaskStatus {
 	if u.ExitCode != nil {
 		s.Labels = labels.WithExitCode(*u.ExitCode)
 	}
+	labels.AddReason(s, u.Code)
 	e.probes.Describe(s)
 	e.describeFrozen(s)
 	e.container.ports.describe(s)

@@ -9,6 +9,7 @@ import (
 	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/network/request"
+	"mezzo/api/reasons"
 )
 
 // The first check of a task's ports comes before a rollout ends, so that `mezzo up` can show its result. Each further
@@ -30,8 +31,9 @@ type CheckPorts struct {
 // PortsChecked is the event with the result of CheckPorts.
 type PortsChecked struct {
 	Container ids.ContainerID
-	Missing   string // the value for labels.NotListening; empty if the container listens on all ports
-	Unknown   bool   // the check has failed, and Missing has no meaning
+	Missing   string       // the value for labels.NotListening; empty if the container listens on all ports
+	Reason    reasons.Code // the code for Missing
+	Unknown   bool         // the check has failed, and Missing has no meaning
 }
 
 func (CheckPorts) isEffect()  {}
@@ -43,6 +45,7 @@ type portWatch struct {
 	wait    time.Duration // before the next check; 0 until the task runs
 	due     time.Time     // of the next check; zero while one is under way
 	missing string        // the last result, as in PortsChecked
+	reason  reasons.Code  // the code for missing
 }
 
 // newPortWatch watches only the tasks of the built-in scheduler's services. Other frameworks don't expect these updates.
@@ -86,7 +89,7 @@ func (c *Core) portsChecked(ev PortsChecked) {
 	if ev.Unknown || ev.Missing == e.container.ports.missing {
 		return
 	}
-	e.container.ports.missing = ev.Missing
+	e.container.ports.missing, e.container.ports.reason = ev.Missing, ev.Reason
 	e.stream.Supersede(v1.TaskState_TASK_RUNNING)
 	c.stepTask(e, task.StatusChanged{})
 }
@@ -98,6 +101,7 @@ func (w *portWatch) describe(s *v1.TaskStatus) {
 	}
 	label := &v1.Label{Key: new(labels.NotListening), Value: new(w.missing)}
 	s.Labels = &v1.Labels{Labels: append(slices.Clip(s.GetLabels().GetLabels()), label)}
+	labels.AddReason(s, w.reason)
 	if s.GetMessage() == "" {
 		s.Message = label.Value
 	}

@@ -23,6 +23,7 @@ import (
 	"mezzo/api/ids"
 	"mezzo/api/intake"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/reasons"
 	"mezzo/api/refusal"
 	"mezzo/api/repository"
 	"mezzo/api/volumes"
@@ -197,6 +198,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		h, found = s.handlers[""], true
 	}
 	if !found {
+		httpserve.SetReason(w, reasons.UnknownPath)
 		httpserve.Refuse(w, http.StatusNotFound, "no page at %s; see /help for the API", r.URL.Path)
 		return
 	}
@@ -217,6 +219,7 @@ func fail(w http.ResponseWriter, r *http.Request, err error, log *slog.Logger) {
 	if httpserve.IsOwn(w) {
 		httpserve.Fail(w, err)
 	} else {
+		httpserve.SetReason(w, reasons.Of(err))
 		http.Error(w, err.Error(), status)
 	}
 }

@@ -77,9 +77,8 @@ const OneOff = "mezzo.one_off"
 
 // ServiceOf returns the project and the service or job of a task with this name and these labels, or empty strings.
 func ServiceOf(name string, l *v1.Labels) (project, service string) {
-	project, service, ok := strings.Cut(name, "/")
-	for _, label := range l.GetLabels() {
-		if ok && project != "" && label.GetKey() == Project && label.GetValue() == project {
+	if project = Value(l, Project); project != "" {
+		if service, ok := strings.CutPrefix(name, project+"/"); ok {
 			return project, service
 		}
 	}

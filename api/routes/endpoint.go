@@ -35,10 +35,15 @@ func ListNetworks(list []*Membership) []ListedNetwork {
 	return networks
 }
 
+// ServiceTitle returns the name by which people know e's service, or "" if it has none.
+func (e *Endpoint) ServiceTitle() string {
+	return ServiceTitle(e.Principal(), e.GetService(), ListNetworks(e.GetNetworks()))
+}
+
 // Holder names the holder of e's published ports in messages: its service, or else the task.
 func (e *Endpoint) Holder() string {
 	if e.GetService() != "" {
-		return fmt.Sprintf("service %q", ServiceTitle(e.Principal(), e.GetService(), ListNetworks(e.GetNetworks())))
+		return fmt.Sprintf("service %q", e.ServiceTitle())
 	}
 	return fmt.Sprintf("task %q", e.GetOwner().GetId())
 }

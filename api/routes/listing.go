@@ -102,6 +102,7 @@ type ListedPort struct {
 	AgentID  string `json:"agent_id,omitempty"` // empty if all agents have the port
 	Hostname string `json:"hostname,omitempty"`
 	Target   uint16 `json:"target"`
-	Holder   string `json:"holder"` // as in `service "web"`
-	Ready    int    `json:"ready"`  // the number of its backends that are not suspect
+	Holder   string `json:"holder"`            // as in `service "web"`
+	Service  string `json:"service,omitempty"` // the name of the holder, if that is a service
+	Ready    int    `json:"ready"`             // the number of its backends that are not suspect
 }

@@ -16,7 +16,20 @@ type Event struct {
 	Message string `json:"message,omitempty"` // a sentence for people
 	// Services has the project's services that mount the volumes of an event about volumes. It is not set if they are many.
 	Services []string `json:"services,omitzero"`
+	// Severity is not set in a heartbeat or a gap.
+	Severity Severity `json:"severity,omitempty"`
 }
+
+// Severity says whether an Event is good or bad news.
+type Severity string
+
+// The severities.
+const (
+	SeverityInfo    Severity = "info"
+	SeveritySuccess Severity = "success" // something has succeeded, or is healthy
+	SeverityWarning Severity = "warning" // something is lost or degraded
+	SeverityError   Severity = "error"   // something has failed
+)
 
 // Events is the answer to GET /services/events?last=N.
 type Events struct {

@@ -3,6 +3,7 @@ package services
 import (
 	"time"
 
+	"mezzo/api/reasons"
 	"mezzo/api/services/spec"
 )
 
@@ -62,6 +63,8 @@ type OneOff struct {
 	ExitCode *int   `json:"exit_code,omitempty"` // as a shell reports it; nil unless the command is known to have ended
 	// Notes are things that the user may not expect, such as a new volume. The list only grows.
 	Notes []string `json:"notes,omitempty"`
+	// NewVolumes names the new volumes that the first Notes announce, in the same order.
+	NewVolumes []string `json:"new_volumes,omitempty"`
 
 	Priority int `json:"priority,omitempty"`
 	// Retried is how often it has started again. TaskOf gives the ID of its task.
@@ -74,6 +77,8 @@ type OneOff struct {
 	// describe its first waiting element, unless the agent of another one does not answer. Only a Queue has them.
 	Place    int    `json:"place,omitempty"`
 	WaitsFor string `json:"waits_for,omitempty"`
+	// WaitReason is the code for WaitsFor, if it has one.
+	WaitReason reasons.Code `json:"wait_reason,omitempty"`
 
 	FrameworkID string `json:"framework_id,omitempty"`
 	AgentID     string `json:"agent_id,omitempty"` // empty while it waits

@@ -3,6 +3,7 @@ package services
 import (
 	"time"
 
+	"mezzo/api/reasons"
 	"mezzo/api/services/spec"
 )
 
@@ -56,6 +57,10 @@ type Service struct {
 	State   State  `json:"state"`
 	// Message explains the state, such as why a task can't be placed, by reason and number of agents.
 	Message string `json:"message,omitempty"`
+	// Reason is the code for Message, if it has one. Detail is then the cause alone: how the last task has failed for
+	// "retrying", and the exceeded bound for "set_aside".
+	Reason reasons.Code `json:"reason,omitempty"`
+	Detail string       `json:"detail,omitempty"`
 
 	Desired  int `json:"desired"`    // replicas that should run
 	Running  int `json:"running"`    // tasks that run, in any version

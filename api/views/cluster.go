@@ -1,6 +1,10 @@
 package views
 
-import "time"
+import (
+	"time"
+
+	"mezzo/api/reasons"
+)
 
 // Overview is the answer to GET /views/overview.
 type Overview struct {
@@ -91,14 +95,15 @@ const SetAside = "Set aside: "
 
 // Problem is something that needs attention.
 type Problem struct {
-	Kind     ProblemKind `json:"kind"`
-	Critical bool        `json:"critical"`
-	Title    string      `json:"title"`            // such as "web was killed for memory"
-	Detail   string      `json:"detail,omitempty"` // why
-	Since    time.Time   `json:"since,omitzero"`   // when it began, or last happened
-	Count    int         `json:"count"`            // how many tasks of this name have it; 1 for other objects
-	Target   Ref         `json:"target"`           // the object whose page explains it; of several tasks, the newest
-	Cause    *Ref        `json:"cause,omitempty"`  // the task or framework that slows an agent or a task
+	Kind     ProblemKind  `json:"kind"`
+	Reason   reasons.Code `json:"reason,omitempty"` // refines Kind; usually empty
+	Critical bool         `json:"critical"`
+	Title    string       `json:"title"`            // such as "web was killed for memory"
+	Detail   string       `json:"detail,omitempty"` // why
+	Since    time.Time    `json:"since,omitzero"`   // when it began, or last happened
+	Count    int          `json:"count"`            // how many tasks of this name have it; 1 for other objects
+	Target   Ref          `json:"target"`           // the object whose page explains it; of several tasks, the newest
+	Cause    *Ref         `json:"cause,omitempty"`  // the task or framework that slows an agent or a task
 }
 
 // Attention is the answer to GET /views/attention.

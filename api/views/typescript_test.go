@@ -90,7 +90,7 @@ func tsType(e ast.Expr) string {
 	case *ast.MapType:
 		return "Record<string, " + tsType(x.Value) + ">"
 	case *ast.SelectorExpr:
-		return map[string]string{"Time": "string", "RawMessage": "unknown"}[x.Sel.Name]
+		return map[string]string{"Time": "string", "Code": "string", "RawMessage": "unknown"}[x.Sel.Name]
 	}
 	switch name := e.(*ast.Ident).Name; name {
 	case "int", "int64", "uint64", "float64":

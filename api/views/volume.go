@@ -32,6 +32,8 @@ type Volume struct {
 	UsedBy    []Ref       `json:"used_by"`              // tasks or services
 	// Resource is a persistent volume in the JSON of the v1 API, as DESTROY_VOLUMES needs it.
 	Resource json.RawMessage `json:"resource,omitempty"`
+	// Unmanaged marks a named volume that only its agent knows. `mezzo volumes` adds those to the list.
+	Unmanaged bool `json:"unmanaged,omitempty"`
 
 	Protection VolumeProtection `json:"protection"`
 	// Advice explains each Protection but VolumeProtected, and names the fix.

@@ -2,7 +2,6 @@ package compose
 
 import (
 	"slices"
-	"strings"
 
 	"mezzo/api/services/spec"
 )
@@ -108,7 +107,7 @@ var differences = []difference{
 		advice: "`mezzo up --check` names each; see [security.md](../operation/security.md)",
 		applies: func(s *service) bool {
 			return slices.ContainsFunc(s.result.Notes, func(n Note) bool {
-				return n.Service == s.out.Name && n.Outcome != Differs && strings.Contains(n.Message, "use_host")
+				return n.Service == s.out.Name && n.needsHost
 			})
 		},
 	},

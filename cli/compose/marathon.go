@@ -289,7 +289,7 @@ func (a *app) volumes() {
 			m.Kind = spec.HostMount
 			m.Source = path.Clean(v.HostPath)
 			t.Mounts = append(t.Mounts, m)
-			a.adapt(key, "%s needs use_host: %s, and keeps the app on its first agent", m.Source, grant.Paths)
+			a.addNeed(Adapted, key, "%s needs use_host: %s, and keeps the app on its first agent", m.Source, grant.Paths)
 		default:
 			m.Kind = spec.AnonymousMount
 			t.Mounts = append(t.Mounts, m)

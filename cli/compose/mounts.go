@@ -274,8 +274,8 @@ func (s *service) mountHost(m spec.Mount, source string) {
 	case strings.HasPrefix(s.deploy.Mode, "global"):
 		s.needs("volumes", m.Source, grant.Paths)
 	default:
-		s.adapt("volumes", "%s is a path of the agent: unless the agents share it, it needs use_host: %s, and keeps the service there. "+
-			"A named volume needs no permission", m.Source, grant.Paths)
+		s.addNeed(Adapted, "volumes", "%s is a path of the agent: unless the agents share it, it needs use_host: %s, "+
+			"and keeps the service there. A named volume needs no permission", m.Source, grant.Paths)
 	}
 	s.task.Mounts = append(s.task.Mounts, m)
 }

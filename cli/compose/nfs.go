@@ -51,6 +51,6 @@ func (s *service) mountNFS(m spec.Mount, key string, opts map[string]string, sub
 		s.translator.refuse(key+".driver_opts", "%s", errs.Text(err))
 		return
 	}
-	s.translator.adapt(key+".driver_opts", "agents mount the export for each task; it needs use_host: %s", m.Source)
+	s.translator.addNeed(Adapted, key+".driver_opts", "agents mount the export for each task; it needs use_host: %s", m.Source)
 	s.task.Mounts = append(s.task.Mounts, m)
 }

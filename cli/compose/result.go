@@ -59,6 +59,8 @@ type Note struct {
 	// Message says how the key is adapted, or how to fix it. For an honoured key it is empty, or names a
 	// permission that the key needs.
 	Message string `json:"message,omitempty"`
+
+	needsHost bool // the key needs the permission use_host
 }
 
 // Count returns the number of notes with the outcome.
@@ -111,7 +113,13 @@ func (r reporter) refuse(key, format string, args ...any) {
 
 // needs notes that an honoured key needs a feature of the host (see package grant).
 func (r reporter) needs(key, what, feature string) {
-	r.add(Honoured, key, fmt.Sprintf("%s needs the permission use_host: %s", what, feature))
+	r.addNeed(Honoured, key, "%s needs the permission use_host: %s", what, feature)
+}
+
+// addNeed adds a note about a key that needs the permission use_host.
+func (r reporter) addNeed(o Outcome, key, format string, args ...any) {
+	note := Note{Outcome: o, Service: r.service, Key: key, Message: fmt.Sprintf(format, args...), needsHost: true}
+	r.result.Notes = append(r.result.Notes, note)
 }
 
 // validate sets the defaults of the project, and refuses what the server would refuse.

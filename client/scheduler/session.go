@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"strings"
 	"sync/atomic"
 	"time"
 
 	wire "mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/reasons"
 	"mezzo/client/leader"
 	"mezzo/client/mesoshttp"
 	"mezzo/internal/liveness"
@@ -197,8 +197,4 @@ func (s *session) call(ctx context.Context, master *mesoshttp.Server, name strin
 
 // isAboutStream reports whether a call was refused because the master has lost the subscription, for
 // example when it was elected again. The status alone doesn't tell that from a missing permission.
-// The texts are those of master/core; Mesos uses the first one too.
-func isAboutStream(e *RefusedError) bool {
-	return e.Status == http.StatusForbidden &&
-		(strings.HasSuffix(e.Message, "is not subscribed") || strings.HasSuffix(e.Message, "has closed its stream"))
-}
+func isAboutStream(e *RefusedError) bool { return e.Reason == reasons.NotSubscribed }

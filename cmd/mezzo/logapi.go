@@ -11,7 +11,6 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 	"sync/atomic"
 
 	"google.golang.org/grpc"
@@ -19,6 +18,7 @@ import (
 	"mezzo/access"
 	"mezzo/access/guard"
 	"mezzo/api/errs"
+	"mezzo/api/reasons"
 	"mezzo/cli"
 	"mezzo/client"
 	"mezzo/client/login"
@@ -103,7 +103,7 @@ func (l loginLog) ask(ctx context.Context, method, addr, path string) ([]byte, e
 		return body, nil
 	case !refused || e.Status == http.StatusNotFound || e.Status == http.StatusServiceUnavailable:
 		return nil, fmt.Errorf("%w: %w", err, errNotServed)
-	case e.Status == http.StatusUnauthorized || strings.HasPrefix(e.Message, "this port needs TLS"):
+	case e.Status == http.StatusUnauthorized || e.Reason == reasons.TLSRequired:
 		return nil, l.deps.Logins.Required(e.Message)
 	case e.Status == http.StatusForbidden:
 		return nil, fmt.Errorf("%s; log in as an admin, or run this as root on a master's machine", e.Message)

@@ -8,6 +8,7 @@ import (
 	"mezzo/access/authority"
 	"mezzo/access/guard"
 	"mezzo/api/ids"
+	"mezzo/api/reasons"
 	"mezzo/api/web"
 	"mezzo/components/gateway/relay"
 	"mezzo/internal/httpserve"
@@ -53,6 +54,7 @@ func (h *agentRelay) serve(w http.ResponseWriter, r *http.Request) {
 		actions, known = []access.Action{access.Diagnose}, true
 	}
 	if !known {
+		httpserve.SetReason(w, reasons.UnknownPath)
 		httpserve.Refuse(w, http.StatusNotFound, "no page at %.200s; docs/reference/web-api.md lists the paths that masters relay", r.URL.Path)
 		return
 	}

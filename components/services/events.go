@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"mezzo/api/reasons/oldpeer"
 	api "mezzo/api/services"
 )
 
@@ -43,6 +44,9 @@ func (l *eventLog) id(number uint64) string { return l.epoch + strconv.FormatUin
 // ofTeam returns an event of a core as clients get it.
 func ofTeam(team string, e api.Event) api.Event {
 	e.Team = team
+	if e.Severity == "" {
+		e.Severity = api.Severity(oldpeer.Severity(e.Message))
+	}
 	if len(e.Message) > maxMessageBytes {
 		e.Message = fmt.Sprintf("%.*s…", maxMessageBytes, e.Message)
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"mezzo/access"
+	"mezzo/api/reasons/oldpeer"
 	api "mezzo/api/services"
 	"mezzo/components/services/core"
 	"mezzo/internal/sorted"
@@ -168,6 +169,9 @@ func (t *term) earlierEvents(scope api.Scope, wanted func(api.Event) bool) (all 
 		}
 		if (e.Epoch != t.events.epoch || !e.Time.After(forgotten)) && wanted(e.Event) {
 			e.ID = strings.TrimPrefix(v.Name(), t.deps.Prefix)
+			if e.Severity == "" {
+				e.Severity = api.Severity(oldpeer.Severity(e.Message))
+			}
 			all = append(all, e.Event)
 		}
 	}

@@ -1,6 +1,7 @@
 package services
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"mezzo/api/intake"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/reasons/oldpeer"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/api/teams"
@@ -217,6 +219,7 @@ func serveQueue(t *term, _ http.ResponseWriter, r *http.Request) (any, error) {
 		answer = one.core.OneOffs().Queue(time.Now(), array)
 		for i := range answer.Jobs {
 			answer.Jobs[i].Team, answer.Jobs[i].FrameworkID = one.team, one.header.Framework
+			answer.Jobs[i].WaitReason = cmp.Or(answer.Jobs[i].WaitReason, oldpeer.Wait(answer.Jobs[i].WaitsFor))
 		}
 		return nil
 	})

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strings"
 
 	"mezzo/access"
 	"mezzo/api/errs"
@@ -59,7 +58,7 @@ func reservedPort(p spec.Port, reserved []routes.ReservedPorts) error {
 // portConflict returns an errs.Conflict if p is among the held ports. It names the holder only if c may see that.
 func (t reviewer) portConflict(c access.Caller, p spec.Port, held []routes.ListedPort) error {
 	for _, h := range held {
-		ownService := h.Team == t.team && h.Role == t.team && strings.HasPrefix(h.Holder, "service ")
+		ownService := h.Team == t.team && h.Role == t.team && h.Service != ""
 		if int(h.Port) != p.Published || (h.Protocol == "udp") != p.UDP || ownService || p.Local && h.AgentID != "" {
 			continue
 		}

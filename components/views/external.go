@@ -11,6 +11,7 @@ import (
 	"mezzo/access"
 	"mezzo/api/discovery"
 	"mezzo/api/readable"
+	"mezzo/api/reasons/oldpeer"
 	"mezzo/api/services"
 	api "mezzo/api/views"
 	"mezzo/components/views/catalog"
@@ -163,9 +164,13 @@ func (t *term) fetchServices() (all []catalog.Service, bytes int) {
 			if strings.Contains(s.Mode, "job") {
 				ref.Kind = api.KindJob
 			}
+			if s.Reason == "" {
+				s.Reason, s.Detail = oldpeer.Service(s.Message)
+			}
 			message := readable.Cut(cmp.Or(s.Message, p.Blocked), maxMessageBytes)
 			all = append(all, catalog.Service{
 				Ref: ref, Framework: p.FrameworkID, State: string(s.State), Message: message, Restarts: s.Restarts,
+				Reason: s.Reason, Detail: readable.Cut(s.Detail, maxMessageBytes),
 				NotListening: s.NotListening > 0, Changed: cmp.Or(s.Rollout, &services.Rollout{}).Started,
 				Well: s.State == services.Healthy || s.State == services.Completed || s.LastOutcome == services.Succeeded,
 			})

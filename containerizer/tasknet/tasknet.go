@@ -121,7 +121,7 @@ func (s *Store) create(ctx context.Context, spec Spec, users hostids.Mapping) (*
 	case !r.Connected():
 		return nil, fmt.Errorf("the network of container %s is gone: %w", spec.Owner, errs.Conflict)
 	case len(r.Networks) > 0 && s.links.Cluster == nil, len(r.CNI) > 0 && s.links.Plugins == nil:
-		return nil, fmt.Errorf(request.Unavailable+", and runs tasks only on the host's network: %w", errs.Unsupported)
+		return nil, request.UnavailableError(fmt.Errorf("it runs tasks only on the host's network: %w", errs.Unsupported))
 	}
 	ns := &Namespace{Owner: spec.Owner, Dir: s.path(spec.Owner), Users: users, Hostname: spec.Hostname}
 	if err := pin(ns); err != nil {

@@ -2,6 +2,7 @@ package examine
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -17,6 +18,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"mezzo/api/reasons"
+	"mezzo/api/reasons/oldpeer"
 	"mezzo/doctor"
 	"mezzo/internal/liveness"
 )
@@ -85,6 +88,7 @@ func connect(ctx context.Context, addr string) (net.Conn, error) {
 type answer struct {
 	connected bool
 	text      string // the beginning of the body
+	reason    reasons.Code
 	offset    *doctor.Offset
 }
 
@@ -118,6 +122,7 @@ func ask(ctx context.Context, addr, path string, secure *tls.Config) (a answer, 
 	}
 	body, _ := io.ReadAll(resp.Body) // its beginning is enough
 	a.text = string(body)
+	a.reason = cmp.Or(reasons.Code(resp.Header.Get(reasons.Header)), oldpeer.Refusal(resp.StatusCode, a.text))
 	return a, nil
 }
 
@@ -149,7 +154,7 @@ func listenerAt(ctx context.Context, addr string, role doctor.Role) doctor.Liste
 		return doctor.NoListener
 	case errors.Is(err, errSilent):
 		return doctor.Frozen
-	case strings.Contains(a.text, "mezzo "+string(role)), strings.HasPrefix(a.text, "this port needs TLS"):
+	case strings.Contains(a.text, "mezzo "+string(role)), a.reason == reasons.TLSRequired:
 		return doctor.Ours
 	}
 	return doctor.Other

@@ -21,6 +21,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/reasons"
+	"mezzo/api/reasons/oldpeer"
 	"mezzo/api/repository"
 	"mezzo/api/routes"
 	"mezzo/api/views"
@@ -310,7 +312,9 @@ func (s *survey) findAsides(ctx context.Context) {
 	if err != nil {
 		s.skip("the stored records: %v", err)
 	}
-	s.facts.SetAside = slices.DeleteFunc(a.Problems, func(p views.Problem) bool { return !strings.HasPrefix(p.Title, views.SetAside) })
+	s.facts.SetAside = slices.DeleteFunc(a.Problems, func(p views.Problem) bool {
+		return cmp.Or(p.Reason, oldpeer.Problem(p.Title)) != reasons.SetAside
+	})
 }
 
 // listVolumes asks the leader for the volumes of projects and runs.

@@ -62,7 +62,7 @@ func (t *Target) send(ctx context.Context, path string, request any, maxBytes in
 	daemon := client.Daemon{Addr: cmp.Or(t.via, t.Addr), HTTP: httpcall.Direct(t.HTTP.Transport)} // the question is about this daemon
 	body, header, err := daemon.Read(ctx, client.Request{Path: path, JSON: request, MaxBytes: maxBytes})
 	if e, ok := errors.AsType[*client.Error](err); ok {
-		return nil, e.Header, &client.Error{Status: e.Status, Message: fmt.Sprintf("%.300s", e.Message)}
+		return nil, e.Header, &client.Error{Status: e.Status, Reason: e.Reason, Message: fmt.Sprintf("%.300s", e.Message)}
 	}
 	return body, header, err
 }

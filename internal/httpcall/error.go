@@ -1,6 +1,7 @@
 package httpcall
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -8,14 +9,17 @@ import (
 	"net/http"
 	"strings"
 
+	"mezzo/api/reasons"
+	"mezzo/api/reasons/oldpeer"
 	"mezzo/api/refusal"
 )
 
 // Error is an answer with a status other than 2xx. It wraps the class of package errs for that status, so
 // errors.Is(err, errs.NotFound) works.
 type Error struct {
-	Status  int    // the HTTP status
-	Message string // the server's explanation; it may be empty
+	Status  int          // the HTTP status
+	Message string       // the server's explanation; it may be empty
+	Reason  reasons.Code // empty for most refusals
 	// Problems are the reasons that mezzo's own API gives, of which Message then has one on each line. They are nil
 	// for an answer in plain text, as in Mesos's API.
 	Problems []refusal.Problem
@@ -80,5 +84,6 @@ func refused(resp *http.Response) *Error {
 	} else {
 		e.Message = strings.TrimSpace(string(body[:min(len(body), maxMessageBytes)]))
 	}
+	e.Reason = cmp.Or(reasons.Code(resp.Header.Get(reasons.Header)), oldpeer.Refusal(e.Status, e.Message))
 	return e
 }

@@ -8,6 +8,7 @@ import (
 	"net/http"
 
 	"mezzo/api/errs"
+	"mezzo/api/reasons"
 	"mezzo/api/refusal"
 )
 
@@ -45,8 +46,16 @@ func RefuseWith(w http.ResponseWriter, status int, r refusal.Refusal) {
 	_ = encoder.Encode(r) // the caller is gone
 }
 
-// Fail refuses a request with the text of err, and the status of its class.
+// SetReason adds a reason code, unless it is empty, to the refusal that the caller writes next.
+func SetReason(w http.ResponseWriter, code reasons.Code) {
+	if code != "" {
+		w.Header().Set(reasons.Header, string(code))
+	}
+}
+
+// Fail refuses a request with the text and the reason code of err, and the status of its class.
 func Fail(w http.ResponseWriter, err error) {
+	SetReason(w, reasons.Of(err))
 	Refuse(w, Status(refusal.Own, err), "%s", errs.Text(err))
 }
 

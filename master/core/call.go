@@ -7,6 +7,7 @@ import (
 	"mezzo/api/ids"
 	"mezzo/api/mesos/v1/allocator"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/reasons"
 	"mezzo/master/framework"
 )
 
@@ -32,13 +33,13 @@ func (c *Core) schedulerCall(ev SchedulerCall) error {
 	f.Counts.Calls++
 	switch {
 	case !f.Connected:
-		return fmt.Errorf("framework %s is not subscribed: %w", id, errs.Conflict)
+		return reasons.With(reasons.NotSubscribed, fmt.Errorf("framework %s is not subscribed: %w", id, errs.Conflict))
 	case ev.Stream == "":
 		return invalid("header Mesos-Stream-Id is missing")
 	case ev.Stream != f.Stream:
 		return invalid("header Mesos-Stream-Id is %q, but framework %s has subscribed with another stream", ev.Stream, id)
 	case ev.Unchecked: // The shell could not authorize the call: the stream has closed, but StreamClosed has not arrived yet.
-		return fmt.Errorf("framework %s has closed its stream: %w", id, errs.Conflict)
+		return reasons.With(reasons.NotSubscribed, fmt.Errorf("framework %s has closed its stream: %w", id, errs.Conflict))
 	}
 	if counter, ok := callCounters[call.GetType()]; ok {
 		c.counts[counter]++

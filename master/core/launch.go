@@ -11,6 +11,7 @@ import (
 	"mezzo/api/labels"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/reasons"
 	"mezzo/api/resources"
 	"mezzo/master/routing"
 	"mezzo/master/validation"
@@ -49,7 +50,9 @@ func (c *Core) launchTask(acc *acceptance, info *v1.TaskInfo) {
 	validation.InferHealthCheck(info) // Old frameworks omit the health check's type.
 	l := &launch{infos: []*v1.TaskInfo{info}, executor: info.Executor}
 	if err := acc.checkLaunch(c, l); err != nil {
-		c.refuseTasks(acc.framework, l.infos, taskError(v1.TaskStatus_REASON_TASK_INVALID, errs.Text(err)))
+		refusal := taskError(v1.TaskStatus_REASON_TASK_INVALID, errs.Text(err))
+		refusal.Code = reasons.Of(err)
+		c.refuseTasks(acc.framework, l.infos, refusal)
 		return
 	}
 	if l.runsIn != nil {
@@ -70,7 +73,9 @@ func (c *Core) launchGroup(acc *acceptance, op *v1.Offer_Operation_LaunchGroup) 
 		err = acc.checkLaunch(c, l)
 	}
 	if err != nil {
-		c.refuseTasks(acc.framework, l.infos, taskError(v1.TaskStatus_REASON_TASK_GROUP_INVALID, "task group: "+errs.Text(err)))
+		refusal := taskError(v1.TaskStatus_REASON_TASK_GROUP_INVALID, "task group: "+errs.Text(err))
+		refusal.Code = reasons.Of(err)
+		c.refuseTasks(acc.framework, l.infos, refusal)
 		return
 	}
 	c.launch(acc, l, &link.FromMaster{Message: &link.FromMaster_RunTaskGroup{RunTaskGroup: &link.RunTaskGroup{

@@ -16,6 +16,7 @@ import (
 	"mezzo/api/codec"
 	"mezzo/api/errs"
 	"mezzo/api/intake"
+	"mezzo/api/reasons"
 	"mezzo/api/refusal"
 	"mezzo/internal/httpserve"
 )
@@ -37,6 +38,7 @@ func Fail(w http.ResponseWriter, err error) {
 		httpserve.Refuse(w, http.StatusTooManyRequests, "%s", errs.Text(err))
 		return
 	}
+	httpserve.SetReason(w, reasons.Of(err))
 	dialect := refusal.MesosMaster
 	if httpserve.IsOwn(w) {
 		dialect = refusal.Own

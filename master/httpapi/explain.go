@@ -120,6 +120,9 @@ func showStanding(s *allocator.Explanation) *master.Response_Explain_Standing {
 			Example: r.Example.Proto(),
 			Until:   core.TimeInfo(r.Until),
 		})
+		if r.AtLimit {
+			out.Reasons[i].AtLimit = &r.AtLimit
+		}
 		if r.Example == "" {
 			out.Reasons[i].Example = nil
 		}

@@ -157,7 +157,7 @@ func (c Contents) listPorts(live []*routes.Endpoint) []routes.ListedPort {
 		for _, p := range e.GetPublished() {
 			port := routes.ListedPort{
 				ListedTenant: listTenant(e.GetTenant()), Port: uint16(p.GetPort()), Protocol: portOf(p).protocol(),
-				Target: uint16(p.GetTarget()), Holder: e.Holder(),
+				Target: uint16(p.GetTarget()), Holder: e.Holder(), Service: e.ServiceTitle(),
 			}
 			if ip, ok := netip.AddrFromSlice(p.GetIp()); ok {
 				port.IP = ip.String()

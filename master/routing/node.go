@@ -138,11 +138,11 @@ func (c Config) isOutdated(n *node) bool { return c.Restored && !n.returned }
 // whyUnfit returns an error if n can't be in the cluster network.
 func (k *keyring) whyUnfit(n *node) error {
 	if !n.host.Is4() {
-		return fmt.Errorf(request.Unavailable+": it needs IPv4 between agents, but agent %s has the address %v: "+
-			"start it with an IPv4 address in --ip or --advertise_ip: %w", n.info.GetHostname(), n.host, errs.Unsupported)
+		return request.UnavailableError(fmt.Errorf("it needs IPv4 between agents, but agent %s has the address %v: "+
+			"start it with an IPv4 address in --ip or --advertise_ip: %w", n.info.GetHostname(), n.host, errs.Unsupported))
 	}
 	if why := k.whyKeyless(n); why != "" {
-		return fmt.Errorf(request.Unavailable+": on agent %s, %s: %w", n.info.GetHostname(), why, errs.Unsupported)
+		return request.UnavailableError(fmt.Errorf("on agent %s, %s: %w", n.info.GetHostname(), why, errs.Unsupported))
 	}
 	return nil
 }

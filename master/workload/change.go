@@ -8,6 +8,7 @@ import (
 
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/reasons"
 	"mezzo/api/resources"
 	"mezzo/internal/sorted"
 )
@@ -46,6 +47,7 @@ type Outcome struct {
 	State   v1.TaskState
 	Reason  v1.TaskStatus_Reason
 	Message string
+	Code    reasons.Code // refines Reason; usually empty
 }
 
 // Update applies a status update to a task on a registered agent. Tasks are immutable, so it
@@ -87,13 +89,15 @@ func (t *Tracker) EndMissing(now time.Time, task *Task) Change {
 	}
 	// A framework may launch a dropped task again, which would undo an operator's kill.
 	if _, killed := t.agents[task.Agent].Killed(task); killed && task.State == v1.TaskState_TASK_STAGING {
-		return t.End(now, task, Outcome{v1.TaskState_TASK_KILLED, v1.TaskStatus_REASON_TASK_KILLED_DURING_LAUNCH, MissingTaskMessage})
+		return t.End(now, task, Outcome{
+			State: v1.TaskState_TASK_KILLED, Reason: v1.TaskStatus_REASON_TASK_KILLED_DURING_LAUNCH, Message: MissingTaskMessage,
+		})
 	}
 	state := v1.TaskState_TASK_GONE
 	if task.State == v1.TaskState_TASK_STAGING { // As far as the master knows, the task never started.
 		state = v1.TaskState_TASK_DROPPED
 	}
-	return t.End(now, task, Outcome{state, v1.TaskStatus_REASON_AGENT_REREGISTERED, MissingTaskMessage})
+	return t.End(now, task, Outcome{State: state, Reason: v1.TaskStatus_REASON_AGENT_REREGISTERED, Message: MissingTaskMessage})
 }
 
 // MissingTaskMessage is the message for tasks that an agent no longer has when it reregisters.
@@ -112,7 +116,7 @@ func (t *Tracker) Complete(task *Task) {
 func (t *Tracker) MarkUnreachable(now time.Time, task *Task, why string) Change {
 	f := t.frameworks[task.Framework]
 	// statusOf substitutes TASK_LOST if the framework is not PARTITION_AWARE.
-	status := f.statusOf(now, task, Outcome{v1.TaskState_TASK_UNREACHABLE, v1.TaskStatus_REASON_AGENT_REMOVED, why})
+	status := f.statusOf(now, task, Outcome{State: v1.TaskState_TASK_UNREACHABLE, Reason: v1.TaskStatus_REASON_AGENT_REMOVED, Message: why})
 	status.UnreachableTime = &v1.TimeInfo{Nanoseconds: proto.Int64(now.UnixNano())}
 	c := t.Update(task, status, status)
 	c.Send = true
@@ -133,7 +137,7 @@ func (t *Tracker) EndUnreachable(now time.Time, agent ids.AgentID, state v1.Task
 			if task.Agent != agent {
 				continue
 			}
-			status := f.statusOf(now, task, Outcome{state, f.ReasonFor(state, v1.TaskStatus_REASON_AGENT_REREGISTERED), why})
+			status := f.statusOf(now, task, Outcome{State: state, Reason: f.ReasonFor(state, v1.TaskStatus_REASON_AGENT_REREGISTERED), Message: why})
 			after := task.withStatus(status, status.GetState())
 			t.memory.removeUnreachable(f, task.ID)
 			t.memory.addCompleted(f, after)
@@ -149,7 +153,9 @@ func (t *Tracker) EndUnreachable(now time.Time, agent ids.AgentID, state v1.Task
 // killAll completes all tasks of a framework that is being removed. Live and unreachable tasks get a
 // TASK_KILLED status first.
 func (t *Tracker) killAll(now time.Time, f *Framework) (changes []Change) {
-	killed := Outcome{v1.TaskState_TASK_KILLED, v1.TaskStatus_REASON_FRAMEWORK_REMOVED, "framework " + string(f.id) + " removed"}
+	killed := Outcome{
+		State: v1.TaskState_TASK_KILLED, Reason: v1.TaskStatus_REASON_FRAMEWORK_REMOVED, Message: "framework " + string(f.id) + " removed",
+	}
 	for _, task := range f.tasks.Values() {
 		c := Change{Before: task, After: task}
 		if task.Live() {

@@ -57,7 +57,7 @@ func (f *Framework) reconcileKnown(now time.Time, t *Task) *v1.TaskStatus {
 // A terminal status also carries the exit code and the message of the agent's update, because a framework
 // may act on this status and never read that update.
 func (f *Framework) StateOf(now time.Time, t *Task, reason v1.TaskStatus_Reason, message string) *v1.TaskStatus {
-	s := f.statusOf(now, t, Outcome{t.sentState(), reason, message})
+	s := f.statusOf(now, t, Outcome{State: t.sentState(), Reason: reason, Message: message})
 	last := t.Latest()
 	if last == nil {
 		return s

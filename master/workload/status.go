@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/ids"
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 )
 
@@ -24,6 +25,7 @@ func (f *Framework) NewStatus(now time.Time, id ids.TaskID, agentID ids.AgentID,
 	if agentID != "" {
 		s.AgentId = agentID.Proto()
 	}
+	labels.AddReason(s, o.Code)
 	return s
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/reasons"
 	"mezzo/isolator"
 )
 
@@ -68,6 +69,7 @@ type (
 	LaunchFailed struct {
 		Why       string
 		ExitCode  *int
+		Code      reasons.Code
 		Forbidden bool // the container would have exceeded its grant
 		Late      bool // the task's lease has run out
 	}
@@ -149,6 +151,7 @@ type (
 	Update struct {
 		State      v1.TaskState
 		Reason     *v1.TaskStatus_Reason
+		Code       reasons.Code // refines Reason; usually empty
 		Message    string
 		Source     v1.TaskStatus_Source
 		Limitation []*v1.Resource // resources whose limit ended the task

@@ -82,6 +82,7 @@ func (t *Task) failLaunch(_ time.Time, ev Event) []Effect {
 		Reason:   reason.Enum(),
 		Message:  fmt.Sprintf("Launch of %s failed: %s", t.cfg.Description, failed.Why),
 		Source:   byAgent,
+		Code:     failed.Code,
 		ExitCode: failed.ExitCode,
 	}}
 }

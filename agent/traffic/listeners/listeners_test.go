@@ -11,6 +11,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/network/request"
+	"mezzo/api/reasons/oldpeer"
 )
 
 func TestMissing(t *testing.T) {
@@ -28,8 +29,8 @@ func TestMissing(t *testing.T) {
 			addr, udp := strings.CutPrefix(text, "u")
 			sockets = append(sockets, Socket{netip.MustParseAddrPort(addr), udp})
 		}
-		if got := Missing(ports, sockets); got != want {
-			t.Errorf("with %q: got %q, want %q", open, got, want)
+		if got, code := Missing(ports, sockets); got != want || code != oldpeer.ClosedPort(want) {
+			t.Errorf("with %q: got %q with the code %q, want %q", open, got, code, want)
 		}
 	}
 }

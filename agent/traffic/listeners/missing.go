@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"mezzo/api/network/request"
+	"mezzo/api/reasons"
 )
 
 // maxNamed limits how many ports each part of Missing's text names.
@@ -14,7 +15,7 @@ const maxNamed = 4
 
 // Missing describes the targets of ports that no socket serves, such as "nothing listens on port 80, only on 8000". It
 // returns "" if all are served. A socket at a loopback address serves no published port.
-func Missing(ports []request.Port, sockets []Socket) string {
+func Missing(ports []request.Port, sockets []Socket) (string, reasons.Code) {
 	var closed, local, others []string
 	for _, p := range ports {
 		name := strconv.Itoa(int(p.Target))
@@ -38,13 +39,13 @@ func Missing(ports []request.Port, sockets []Socket) string {
 	}
 	switch {
 	case len(local) > 0:
-		return "port " + join(local) + " is open only at a loopback address; make the program listen at 0.0.0.0"
+		return "port " + join(local) + " is open only at a loopback address; make the program listen at 0.0.0.0", reasons.ListensElsewhere
 	case len(closed) > 0 && len(others) > 0:
-		return "nothing listens on port " + join(closed) + ", only on " + join(others)
+		return "nothing listens on port " + join(closed) + ", only on " + join(others), reasons.ListensElsewhere
 	case len(closed) > 0:
-		return "nothing listens on port " + join(closed)
+		return "nothing listens on port " + join(closed), reasons.NotListening
 	}
-	return ""
+	return "", ""
 }
 
 // join returns the first few names in a fixed order, so that the text changes only if the ports do.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"slices"
 	"sync"
@@ -119,11 +120,11 @@ func runHook(ctx context.Context, exec Exec, h volumes.Hook, when string, argv [
 	case errors.Is(err, context.DeadlineExceeded):
 		return fail(volumes.HookFailed, what+"was killed after %v; raise its timeout", when, h.Task, timeout)
 	case err != nil:
-		return fail(volumes.HookFailed, what+"could not start: %s", when, h.Task, errs.Text(err))
+		return fmt.Errorf("%w: %s", fail(volumes.HookFailed, what+"could not start", when, h.Task), errs.Text(err))
 	case code != 0 && output == "":
 		return fail(volumes.HookFailed, what+"exited with status %d", when, h.Task, code)
 	case code != 0:
-		return fail(volumes.HookFailed, what+"exited with status %d: %s", when, h.Task, code, output)
+		return fmt.Errorf("%w: %s", fail(volumes.HookFailed, what+"exited with status %d", when, h.Task, code), output)
 	}
 	return nil
 }

@@ -91,8 +91,8 @@ func (w *work) run(ctx context.Context) volumes.Report {
 	if err != nil {
 		report = volumes.Report{Failure: failureOf(err), Error: w.publishable(errs.Text(err))}
 		logged := report.Error
-		if report.Failure == volumes.HookFailed {
-			logged, _, _ = strings.Cut(logged, ": ") // the rest is the task's output
+		if f, ok := errors.AsType[*failure](err); ok && f.kind == volumes.HookFailed {
+			logged = f.text // without the task's output, which the error wraps around f
 		}
 		w.log.Warn("a step on a volume has failed", "failure", report.Failure, "err", logged)
 	} else {

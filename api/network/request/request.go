@@ -27,6 +27,7 @@ import (
 
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/reasons"
 )
 
 // Default is the name of a tenant's default network. Its other networks are Default + "/" + NAME.
@@ -34,6 +35,11 @@ const Default = "mezzo"
 
 // Unavailable is part of the message of a task that has not started because its agent can't be in the cluster network at all.
 const Unavailable = "the agent has no cluster network"
+
+// UnavailableError returns the error for such a task, with the code reasons.NoClusterNetwork.
+func UnavailableError(cause error) error {
+	return reasons.With(reasons.NoClusterNetwork, fmt.Errorf("%s: %w", Unavailable, cause))
+}
 
 // The labels with which a task asks. All but LabelService can be repeated.
 const (

@@ -13,9 +13,9 @@ const QuotaLimit = "quota limit"
 
 // Cause returns the kind of reason that lies behind a reason in the answer to EXPLAIN. A quota limit makes offers
 // smaller, and the framework then declines them again and again. The cause is the limit in that case. overQuota
-// is whether the framework's waiting tasks exceed a limit.
-func Cause(why, detail string, overQuota bool) string {
-	if overQuota && (why == "refused" || why == "eligible") || why == "refused" && strings.Contains(detail, "has reached its limit") {
+// is whether the framework's waiting tasks exceed a limit, and atLimit is the field of the answer.
+func Cause(why string, atLimit, overQuota bool) string {
+	if overQuota && (why == "refused" || why == "eligible") || atLimit {
 		return QuotaLimit
 	}
 	return why

@@ -13,6 +13,7 @@ import (
 
 	"mezzo/access/authority"
 	"mezzo/api/ledger"
+	"mezzo/api/reasons"
 	"mezzo/api/web"
 	"mezzo/internal/httpserve"
 	"mezzo/internal/recent"
@@ -131,7 +132,7 @@ func streamInput(w http.ResponseWriter, r *http.Request) (interrupt func()) {
 // responseHeaders are passed from the agent.
 var responseHeaders = []string{
 	"Content-Length", "Content-Range", "Accept-Ranges", "Message-Content-Type", "Mezzo-File", "Retry-After", "Allow",
-	"Upgrade", "Sec-Websocket-Accept",
+	"Upgrade", "Sec-Websocket-Accept", reasons.Header,
 }
 
 // dataTypes are the types of content that a browser neither renders as a page nor runs.

@@ -226,7 +226,7 @@ func (b *book) markDamaged(e *entry, why string) {
 	if before == api.Damaged {
 		return
 	}
-	b.keeper.report(b.name, "snapshot %s of %s in %s is damaged: %s", short(e.ID), b.name, where(r.Store), e.Error)
+	b.keeper.report(api.SeverityError, b.name, "snapshot %s of %s in %s is damaged: %s", short(e.ID), b.name, where(r.Store), e.Error)
 	if before == api.Good {
 		for _, other := range b.in(r) {
 			if other.State == api.Good {

@@ -210,8 +210,8 @@ func (k *Keeper) Forget() {
 }
 
 // report publishes an event about a volume.
-func (k *Keeper) report(volume, format string, args ...any) {
-	e := api.Event{Kind: api.SnapshotEvent, Message: fmt.Sprintf(format, args...)}
+func (k *Keeper) report(severity api.Severity, volume, format string, args ...any) {
+	e := api.Event{Kind: api.SnapshotEvent, Severity: severity, Message: fmt.Sprintf(format, args...)}
 	if v := k.look().volumes[volume]; v != nil {
 		e.Project = v.Project
 	}

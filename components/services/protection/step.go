@@ -129,7 +129,7 @@ func (b *book) endTake(r *repository, st *step, s volumes.Snapshot) {
 	b.addEntry(e)
 	b.Trouble, b.Soon = trouble{}, false
 	r.Trouble.Retry = time.Time{}
-	b.keeper.report(b.name, "snapshot %s of %s is in %s; the writers paused for %s", short(s.ID), b.name, where(r.Store),
+	b.keeper.report(api.SeverityInfo, b.name, "snapshot %s of %s is in %s; the writers paused for %s", short(s.ID), b.name, where(r.Store),
 		s.Pause.Round(time.Millisecond))
 }
 
@@ -139,7 +139,7 @@ func (b *book) failTake(failure volumes.Failure, text string) {
 		most = v.policy.Every.D()
 	}
 	if text != b.Trouble.Error {
-		b.keeper.report(b.name, "the snapshot of %s has failed: %s", b.name, text)
+		b.keeper.report(api.SeverityError, b.name, "the snapshot of %s has failed: %s", b.name, text)
 	}
 	b.Trouble.add(b.now(), failure, text, most)
 	const tries = 3 // for a store that the master reaches, but the volume's agent does not
@@ -208,7 +208,7 @@ func (b *book) failUpkeep(r *repository, step volumes.Step, report volumes.Repor
 	}
 	text := fmt.Sprintf("can't %s the snapshots of %s in %s: %s", doing, b.name, where(r.Store), report.Error)
 	if readable.Cut(text, maxErrorBytes) != r.Trouble.Error {
-		b.keeper.report(b.name, "%s", text)
+		b.keeper.report(api.SeverityError, b.name, "%s", text)
 	}
 	r.Trouble.add(b.now(), report.Failure, text, lastRetry)
 	for _, q := range b.open(verb) {
@@ -281,10 +281,11 @@ func (b *book) reconcile(r *repository, found []volumes.Snapshot) {
 	}
 	r.Listed, r.Owed = true, false
 	if added > 0 {
-		k.report(b.name, "the catalogue gains %s of %s from %s", snapshotsText(added), b.name, where(r.Store))
+		k.report(api.SeverityInfo, b.name, "the catalogue gains %s of %s from %s", snapshotsText(added), b.name, where(r.Store))
 	}
 	if lost > 0 {
-		k.report(b.name, "the catalogue loses %s of %s, which %s no longer has", snapshotsText(lost), b.name, where(r.Store))
+		k.report(api.SeverityWarning, b.name,
+			"the catalogue loses %s of %s, which %s no longer has", snapshotsText(lost), b.name, where(r.Store))
 	}
 }
 

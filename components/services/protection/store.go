@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	api "mezzo/api/services"
 	"mezzo/api/volumes"
 )
 
@@ -96,7 +97,7 @@ func (s *survey) chooseStore(b *book, v *volume) (store volumes.Store, ok bool) 
 	}
 	if key := keyOf(store); key != b.Current {
 		if b.Current != "" {
-			s.keeper.report(b.name, "the snapshots of %s go to %s from now on", b.name, where(store))
+			s.keeper.report(api.SeverityInfo, b.name, "the snapshots of %s go to %s from now on", b.name, where(store))
 		}
 		b.Current = key
 		b.Trouble.Retry = time.Time{}

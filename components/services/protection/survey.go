@@ -201,7 +201,7 @@ func (s *survey) review(b *book) {
 		}
 		late := !s.waitUntil(b.overdueAt(v))
 		if late && !b.late {
-			s.keeper.report(b.name, "the snapshot of %s is overdue", b.name)
+			s.keeper.report(api.SeverityWarning, b.name, "the snapshot of %s is overdue", b.name)
 		}
 		b.late = late
 	}

@@ -9,8 +9,8 @@ import (
 
 	"mezzo/api/condition"
 	"mezzo/api/readable"
+	"mezzo/api/reasons"
 	"mezzo/api/resources/shortage"
-	servicesapi "mezzo/api/services"
 	"mezzo/api/teams"
 	api "mezzo/api/views"
 )
@@ -96,7 +96,7 @@ func (all findings) addQuarantined(c *Catalog, vis *Visibility) {
 			target = api.Ref{Kind: api.KindAgent, ID: string(a.Agent), Name: string(a.Agent)}
 		}
 		all.add(api.MasterProblem, -1, a.What, func() api.Problem {
-			return api.Problem{Title: api.SetAside + a.What, Detail: a.Why, Target: target}
+			return api.Problem{Title: api.SetAside + a.What, Reason: reasons.SetAside, Detail: a.Why, Target: target}
 		})
 	}
 }
@@ -114,14 +114,13 @@ func (all findings) addServices(vis *Visibility, list []Service, groups map[grou
 		if title == "" && x.NotListening && x.State == "healthy" {
 			title = "does not listen on a published port"
 		}
-		aside := strings.HasPrefix(x.Message, servicesapi.SetAside)
+		aside := x.Reason == reasons.SetAside
 		if title == "" && !aside || !vis.seesServicesOf(x.Team) {
 			continue
 		}
 		if aside {
 			all.add(api.ServiceProblem, 1, x.Name+"\x00"+x.Team, func() api.Problem {
-				detail := strings.TrimPrefix(x.Message, servicesapi.SetAside)
-				return api.Problem{Title: api.SetAside + x.Name + " of team " + x.Team, Detail: detail, Target: x.Ref}
+				return api.Problem{Title: api.SetAside + x.Name + " of team " + x.Team, Reason: reasons.SetAside, Detail: x.Detail, Target: x.Ref}
 			})
 			continue
 		}
@@ -281,7 +280,7 @@ func (g group) describe(vis *Visibility, kind api.ProblemKind) api.Problem {
 
 // addWaiting adds the one-off jobs that wait, and the frameworks whose requests can't be met. services speak for their frameworks.
 func (all findings) addWaiting(c *Catalog, vis *Visibility, services []Service) {
-	reasons := newReasons(c, vis)
+	explainer := newExplainer(c, vis)
 	for _, f := range c.frameworks {
 		d, waits := f.wish()
 		if !waits || !vis.seesFramework(f) {
@@ -291,10 +290,10 @@ func (all findings) addWaiting(c *Catalog, vis *Visibility, services []Service) 
 		if t, n := f.waitingOneOffs(vis); t != nil {
 			since := timeOf(t.started)
 			all.add(api.WaitingWork, secondsOf(since), id, func() api.Problem {
-				return api.Problem{Title: t.shownName() + " waits", Detail: reasons.of(*t.demand).why, Since: since, Count: n, Target: t.ref()}
+				return api.Problem{Title: t.shownName() + " waits", Detail: explainer.of(*t.demand).why, Since: since, Count: n, Target: t.ref()}
 			})
 		} else if len(f.waiting) == 0 && !slices.ContainsFunc(services, func(x Service) bool { return x.Framework == id }) {
-			if r := reasons.of(d); r.certain {
+			if r := explainer.of(d); r.certain {
 				all.add(api.WaitingWork, 0, id, func() api.Problem {
 					return api.Problem{Title: f.name + " waits for " + shortage.AllRounded(d.Want), Detail: r.why, Target: f.ref()}
 				})

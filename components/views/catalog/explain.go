@@ -30,7 +30,7 @@ func (c *Catalog) Explain(vis *Visibility, q *Query, e *master.Response_Explain)
 	}
 	var waits reason
 	if d, ok := f.wish(); ok {
-		waits = newReasons(c, vis).of(d)
+		waits = newExplainer(c, vis).of(d)
 		if !waits.certain {
 			waits.why = cmp.Or(out.Obstacle, waits.why)
 		}
@@ -42,7 +42,7 @@ func (c *Catalog) Explain(vis *Visibility, q *Query, e *master.Response_Explain)
 	for _, standing := range e.GetStandings()[:min(len(e.GetStandings()), maxLabels)] {
 		out.Standings = append(out.Standings, c.showStanding(standing, waits.quota))
 		for _, r := range standing.GetReasons() {
-			advise(&out, shortage.Cause(r.GetWhy(), r.GetDetail(), waits.quota))
+			advise(&out, shortage.Cause(r.GetWhy(), r.GetAtLimit(), waits.quota))
 		}
 	}
 	for _, h := range e.GetHolders() {
@@ -94,7 +94,7 @@ func (c *Catalog) showStanding(s *master.Response_Explain_Standing, overQuota bo
 		shown := api.Reason{
 			Why: r.GetWhy(), Detail: r.GetDetail(), Agents: int(r.GetAgents()),
 			Example: c.agentRef(r.GetExample()), Until: timeOfInfo(r.GetUntil()),
-			Advice: shortage.Advice(shortage.Cause(r.GetWhy(), r.GetDetail(), overQuota)),
+			Advice: shortage.Advice(shortage.Cause(r.GetWhy(), r.GetAtLimit(), overQuota)),
 		}
 		if slices.ContainsFunc(out.Reasons, func(earlier api.Reason) bool { return earlier.Advice == shown.Advice }) {
 			shown.Advice = ""

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mezzo/access"
+	"mezzo/api/reasons"
 	"mezzo/api/teams"
 	api "mezzo/api/views"
 )
@@ -24,6 +25,8 @@ type Service struct {
 	Framework string // the ID of the framework that runs its tasks
 	State     string // as in the API for services
 	Message   string
+	Reason    reasons.Code
+	Detail    string
 
 	Restarts     int       // as in that API
 	NotListening bool      // a ready task does not listen on a published port

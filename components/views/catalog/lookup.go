@@ -40,7 +40,7 @@ func (c *Catalog) LookUpArchived(vis *Visibility, q *Query, records []*history.R
 
 func (c *Catalog) lookUp(vis *Visibility, q *Query, rows iter.Seq[*task], recordOf func(*task) *history.Record) api.Lookup {
 	out := api.Lookup{Matches: []api.Task{}, Reconnecting: c.agentStates[string(api.AgentReconnecting)]}
-	wantsActive, reasons := slices.Contains(q.States, groupActive), newReasons(c, vis)
+	wantsActive, explainer := slices.Contains(q.States, groupActive), newExplainer(c, vis)
 	all, best := matchTasks(q.Ref, rows)
 	if len(all) == 0 {
 		out.Guess = guess(q.Ref, func(yield func(*task) bool) {
@@ -54,7 +54,7 @@ func (c *Catalog) lookUp(vis *Visibility, q *Query, rows iter.Seq[*task], record
 	}
 	meant := prefer(q.Ref, best, wantsActive)
 	if _, _, isFull := api.SplitFullID(q.Ref); !isFull {
-		addNamesakes(&out, reasons, q.Ref, all)
+		addNamesakes(&out, explainer, q.Ref, all)
 		out.Contested = (len(meant) > 1 || !vis.owns(meant[0])) &&
 			slices.ContainsFunc(all, func(t *task) bool { return t.account.principal != all[0].account.principal })
 	}
@@ -66,11 +66,11 @@ func (c *Catalog) lookUp(vis *Visibility, q *Query, rows iter.Seq[*task], record
 		for _, t := range meant {
 			p.add(t)
 		}
-		out.Matches, out.Total = finish(p, nil, reasons.show).Items, len(meant)
+		out.Matches, out.Total = finish(p, nil, explainer.show).Items, len(meant)
 		return out
 	}
 	t := meant[0]
-	out.Task, out.Own, out.Total = new(reasons.showDetails(t, recordOf(t))), vis.owns(t), len(best)
+	out.Task, out.Own, out.Total = new(explainer.showDetails(t, recordOf(t))), vis.owns(t), len(best)
 	if a := c.agentByID[t.src.Agent]; a != nil {
 		out.Agent = new(a.show(vis))
 	}
@@ -148,7 +148,7 @@ func prefer(ref string, tasks []*task, wantsActive bool) []*task {
 }
 
 // addNamesakes sets out.OwnNamesake and out.Rival. matches are the tasks that ref matches.
-func addNamesakes(out *api.Lookup, r *reasons, ref string, matches []*task) {
+func addNamesakes(out *api.Lookup, r *explainer, ref string, matches []*task) {
 	for _, t := range matches {
 		switch {
 		case t.state == waiting || string(t.src.ID) != ref && (t.shownName() != ref || t.isEnded || t.label(slotLabel) != ""):

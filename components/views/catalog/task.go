@@ -77,8 +77,8 @@ func (t *task) describe(now time.Time, src *workload.Task) {
 	t.unhealthy = t.live && healthy != nil && !*healthy
 	t.allocated = amountsOf(src.Resources)
 	t.id, t.name = strings.ToLower(string(src.ID)), strings.ToLower(t.shownName())
-	project, _, ok := strings.Cut(t.shownName(), "/")
-	t.inService = ok && project != "" && project == t.label("mezzo.project")
+	project, _ := labels.ServiceOf(t.shownName(), src.Info.GetLabels())
+	t.inService = project != ""
 	t.used.take(now, src.Usage)
 	// The master keeps only the last of several statuses with one state, so a later time is no news.
 	if len(src.Statuses) > 0 {

@@ -46,8 +46,8 @@ func (c *Catalog) Task(vis *Visibility, q *Query, record *history.Record) (api.T
 	if t == nil {
 		return api.TaskDetail{}, notFound(api.KindTask, q.ID)
 	}
-	reasons := newReasons(c, vis)
-	d := reasons.showDetails(t, record)
+	explainer := newExplainer(c, vis)
+	d := explainer.showDetails(t, record)
 	// A framework with one task may have earlier attempts in other frameworks.
 	others := &Query{Principal: t.account.principal, Limit: maxOthers}
 	if len(t.framework.tasks) > 1 {
@@ -59,12 +59,12 @@ func (c *Catalog) Task(vis *Visibility, q *Query, record *history.Record) (api.T
 			p.add(o)
 		}
 	}
-	d.Others = finish(p, nil, reasons.show).Items
+	d.Others = finish(p, nil, explainer.show).Items
 	return d, nil
 }
 
 // showDetails converts t, without its Others. record is its agent's record, or nil.
-func (r *reasons) showDetails(t *task, record *history.Record) api.TaskDetail {
+func (r *explainer) showDetails(t *task, record *history.Record) api.TaskDetail {
 	info := t.src.Info
 	d := api.TaskDetail{
 		Task: r.show(t), User: cmp.Or(t.account.user, t.account.frameworkUser), Executor: info.GetExecutorId().GetValue(),

@@ -196,7 +196,7 @@ func (c *Catalog) listTasks(vis *Visibility, q *Query, rows iter.Seq[*task]) (ap
 			states[string(taskFilters[i])] = n
 		}
 	}
-	return finish(p, states, newReasons(c, vis).show), nil
+	return finish(p, states, newExplainer(c, vis).show), nil
 }
 
 // taskOfRecord returns a row for an agent's record. The row is not part of the catalog.

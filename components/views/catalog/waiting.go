@@ -104,8 +104,8 @@ func (t *task) describeSilent(a *agent) {
 	t.agent = a
 }
 
-// reasons explains to one caller why tasks wait, in the words of `mezzo ps`.
-type reasons struct {
+// explainer explains to one caller why tasks wait, in the words of `mezzo ps`.
+type explainer struct {
 	c     *Catalog
 	vis   *Visibility
 	known map[string]reason // by demand
@@ -120,10 +120,10 @@ type reason struct {
 // maxReasonWork limits the agents that one answer visits to explain demands.
 const maxReasonWork = 100_000
 
-func newReasons(c *Catalog, vis *Visibility) *reasons { return &reasons{c, vis, map[string]reason{}} }
+func newExplainer(c *Catalog, vis *Visibility) *explainer { return &explainer{c, vis, map[string]reason{}} }
 
 // show converts t, and explains what it waits for.
-func (r *reasons) show(t *task) api.Task {
+func (r *explainer) show(t *task) api.Task {
 	out := t.show()
 	out.MayReadFiles = r.vis.mayReadFiles(t)
 	out.Stall = t.stall(r.vis)
@@ -134,7 +134,7 @@ func (r *reasons) show(t *task) api.Task {
 	return out
 }
 
-func (r *reasons) of(d demand) reason {
+func (r *explainer) of(d demand) reason {
 	if d.why != "" {
 		return reason{why: readable.Cut(d.why, maxMessage), certain: true}
 	}
@@ -147,7 +147,7 @@ func (r *reasons) of(d demand) reason {
 	return found
 }
 
-func (r *reasons) explain(d demand) reason {
+func (r *explainer) explain(d demand) reason {
 	if d.Revocable && len(r.c.agents) > 0 && r.c.agentStates[string(api.AgentReconnecting)] == 0 && !r.isAnythingLent() {
 		return reason{why: nothingLent, certain: true}
 	}
@@ -182,7 +182,7 @@ func (r *reasons) explain(d demand) reason {
 const nothingLent = "no agent lends CPUs or memory: no reservation is idle, or the agents run without --resource_estimator=slack"
 
 // isAnythingLent reports whether an agent has revocable resources.
-func (r *reasons) isAnythingLent() bool {
+func (r *explainer) isAnythingLent() bool {
 	r.vis.Work += len(r.c.agents)
 	for _, a := range r.c.agents {
 		if !a.src.Total.Revocable().IsEmpty() {
@@ -192,7 +192,7 @@ func (r *reasons) isAnythingLent() bool {
 	return false
 }
 
-func (r *reasons) limitOf(role, name string) (limit, used float64, limited bool) {
+func (r *explainer) limitOf(role, name string) (limit, used float64, limited bool) {
 	q, ok := r.c.quotas[role]
 	if !ok || !r.vis.seesQuota(role) {
 		return 0, 0, false

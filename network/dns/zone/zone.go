@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 
+	"mezzo/api/network/request"
 	"mezzo/network/view"
 	"mezzo/network/wiring"
 )
@@ -176,7 +177,7 @@ func (z *Zone) short(c Client, name string) []record {
 	found := z.choose(c, bare)
 	for _, network := range c.Networks {
 		inner, ok := strings.CutSuffix(bare, "."+networkLabel(network))
-		if ok && len(found) == 0 && (qualified || strings.Contains(network, "/")) {
+		if ok && len(found) == 0 && (qualified || network != request.Default) {
 			found = z.choose(Client{Tenant: c.Tenant, Networks: []string{network}, Address: c.Address, Project: c.Project}, inner)
 		}
 	}

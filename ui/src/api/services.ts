@@ -133,6 +133,7 @@ export interface ServiceEvent {
   user?: string;
   task?: string;
   message?: string;
+  severity?: string;
 }
 
 export interface Command {
@@ -224,6 +225,7 @@ export interface OneOff {
   gang?: boolean;
   place?: number;
   waits_for?: string;
+  wait_reason?: string;
   framework_id?: string;
   agent_id?: string;
   host?: string;

@@ -213,6 +213,8 @@ export type ProblemKind =
 /** Problem is something that needs attention. */
 export interface Problem {
   kind: ProblemKind;
+  /** refines Kind; usually empty */
+  reason?: string;
   critical: boolean;
   /** such as "web was killed for memory" */
   title: string;
@@ -757,6 +759,8 @@ export interface Volume {
   used_by: Ref[];
   /** Resource is a persistent volume in the JSON of the v1 API, as DESTROY_VOLUMES needs it. */
   resource?: unknown;
+  /** Unmanaged marks a named volume that only its agent knows. `mezzo volumes` adds those to the list. */
+  unmanaged?: boolean;
   protection: VolumeProtection;
   /** Advice explains each Protection but VolumeProtected, and names the fix. */
   advice?: string;

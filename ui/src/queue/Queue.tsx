@@ -102,7 +102,7 @@ function TeamQueue({ team, array, waiting, brief }: { team: string; array?: stri
 
 /** JobStatus does not show an array as good if an element has failed, or if the agent of one is silent. */
 function JobStatus({ job }: { job: OneOff }) {
-  const troubled = job.state === "running" && (job.array?.failed?.length || job.waits_for?.startsWith("agent "));
+  const troubled = job.state === "running" && (job.array?.failed?.length || job.wait_reason === "agent_silent");
   return <Status state={job.state} tone={troubled ? "warn" : undefined} />;
 }
 

@@ -27,9 +27,6 @@ export function Events({ subject: { scope, project, service } }: { subject: Subj
   );
 }
 
-/** toneOf guesses from the words of an event, which has no field for its outcome. */
-function toneOf({ kind, message = "" }: ServiceEvent): Tone {
-  if (/\b(failed|is failing)\b/.test(message)) return "bad";
-  if (kind === "blocked" || /\b(lost|rolled back|degraded)\b/.test(message)) return "warn";
-  return /\b(succeeded|is healthy)\b/.test(message) ? "ok" : "idle";
-}
+const tones: Record<string, Tone> = { error: "bad", warning: "warn", success: "ok" };
+
+const toneOf = ({ kind, severity = "" }: ServiceEvent): Tone => (kind === "blocked" ? "warn" : (tones[severity] ?? "idle"));

@@ -18,7 +18,8 @@ export function Rollout({ subject: { project, service, spec } }: { subject: Subj
   if (!isRolling(service)) return null;
   const live = (service.tasks ?? []).filter((task) => !hasEnded(task.state));
   const replaces = live.some((task) => task.version !== version);
-  const verb = state === "rolling_back" ? "Rolling back to" : replaces || state === "updating" ? "Updating to" : "Starting";
+  const updating = state !== "rolling_back" && (replaces || state === "updating");
+  const verb = state === "rolling_back" ? "Rolling back to" : updating ? "Updating to" : "Starting";
   const kindOf = (task: Replica) => (task.version !== version ? "old" : task.ready ? "ready" : "starting");
   const policy = spec?.update;
   return (
@@ -50,8 +51,7 @@ export function Rollout({ subject: { project, service, spec } }: { subject: Subj
       </ul>
       <p class="muted">
         {!service.failing && toneOf(state) === "busy" && service.message && `${capital(service.message)}. `}
-        {verb === "Updating to" &&
-          `The update replaces tasks ${policyText(policy)}. If they fail, it ${onFailure[policy?.on_failure ?? "rollback"]}.`}
+        {updating && `The update replaces tasks ${policyText(policy)}. If they fail, it ${onFailure[policy?.on_failure ?? "rollback"]}.`}
       </p>
     </section>
   );

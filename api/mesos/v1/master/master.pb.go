@@ -4874,7 +4874,9 @@ type Response_Explain_Reason struct {
 	// The first of these agents, ordered by ID.
 	Example *v1.AgentID `protobuf:"bytes,4,opt,name=example" json:"example,omitempty"`
 	// When the reason expires, if that is known.
-	Until         *v1.TimeInfo `protobuf:"bytes,5,opt,name=until" json:"until,omitempty"`
+	Until *v1.TimeInfo `protobuf:"bytes,5,opt,name=until" json:"until,omitempty"`
+	// Set with "refused" if a quota limit keeps a resource out of the offers.
+	AtLimit       *bool `protobuf:"varint,6,opt,name=at_limit,json=atLimit" json:"at_limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4942,6 +4944,13 @@ func (x *Response_Explain_Reason) GetUntil() *v1.TimeInfo {
 		return x.Until
 	}
 	return nil
+}
+
+func (x *Response_Explain_Reason) GetAtLimit() bool {
+	if x != nil && x.AtLimit != nil {
+		return *x.AtLimit
+	}
+	return false
 }
 
 // Standing is the framework's situation in one of its roles.
@@ -5844,7 +5853,7 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\rGET_AUTHORITY\x10\xf2\a\x12\x15\n" +
 	"\x10ROTATE_AUTHORITY\x10\xf3\a\x12\x13\n" +
 	"\x0eREVOKE_MACHINE\x10\xf4\a\x12\x16\n" +
-	"\x11ROTATE_JOIN_TOKEN\x10\xf5\a\"\xdbI\n" +
+	"\x11ROTATE_JOIN_TOKEN\x10\xf5\a\"\xf6I\n" +
 	"\bResponse\x122\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x1e.mesos.v1.master.Response.TypeR\x04type\x12B\n" +
 	"\n" +
@@ -6026,7 +6035,7 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\rRevokeMachine\x12H\n" +
 	"\amachine\x18\x01 \x02(\v2..mesos.v1.master.Response.GetAuthority.MachineR\amachine\x1a'\n" +
 	"\x0fRotateJoinToken\x12\x14\n" +
-	"\x05token\x18\x01 \x02(\tR\x05token\x1a\xb2\a\n" +
+	"\x05token\x18\x01 \x02(\tR\x05token\x1a\xcd\a\n" +
 	"\aExplain\x12H\n" +
 	"\tstandings\x18\x01 \x03(\v2*.mesos.v1.master.Response.Explain.StandingR\tstandings\x128\n" +
 	"\fframework_id\x18\x02 \x02(\v2\x15.mesos.v1.FrameworkIDR\vframeworkId\x12\x12\n" +
@@ -6034,13 +6043,14 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\voffers_held\x18\x04 \x02(\rR\n" +
 	"offersHeld\x125\n" +
 	"\foldest_offer\x18\x05 \x01(\v2\x12.mesos.v1.TimeInfoR\voldestOffer\x12B\n" +
-	"\aholders\x18\x06 \x03(\v2(.mesos.v1.master.Response.Explain.HolderR\aholders\x1a\xa1\x01\n" +
+	"\aholders\x18\x06 \x03(\v2(.mesos.v1.master.Response.Explain.HolderR\aholders\x1a\xbc\x01\n" +
 	"\x06Reason\x12\x10\n" +
 	"\x03why\x18\x01 \x02(\tR\x03why\x12\x16\n" +
 	"\x06detail\x18\x02 \x01(\tR\x06detail\x12\x16\n" +
 	"\x06agents\x18\x03 \x02(\rR\x06agents\x12+\n" +
 	"\aexample\x18\x04 \x01(\v2\x11.mesos.v1.AgentIDR\aexample\x12(\n" +
-	"\x05until\x18\x05 \x01(\v2\x12.mesos.v1.TimeInfoR\x05until\x1a\xef\x01\n" +
+	"\x05until\x18\x05 \x01(\v2\x12.mesos.v1.TimeInfoR\x05until\x12\x19\n" +
+	"\bat_limit\x18\x06 \x01(\bR\aatLimit\x1a\xef\x01\n" +
 	"\bStanding\x12\x12\n" +
 	"\x04role\x18\x01 \x02(\tR\x04role\x12\x12\n" +
 	"\x04used\x18\x02 \x01(\x01R\x04used\x12\x14\n" +

@@ -391,6 +391,9 @@ class OpenidClient(TypedDict):
     scopes: NotRequired[list[str] | None]
 
 
+ReasonsCode: TypeAlias = 'Literal["tls_required", "unknown_path", "not_subscribed", "command_not_found", "command_not_executable", "no_cluster_network", "not_listening", "listens_elsewhere", "retrying", "set_aside", "no_room", "agent_silent"]'
+
+
 class Refusal(TypedDict):
     """Refusal is the body of each answer of mezzo's own API that has a status of 400 or more."""
 
@@ -570,6 +573,7 @@ class RoutesListedPort(TypedDict):
     protocol: Literal["tcp", "udp"]
     ready: int
     role: str
+    service: NotRequired[str]
     target: int
     team: NotRequired[str]
 
@@ -771,6 +775,7 @@ class ServicesEvent(TypedDict):
     project: NotRequired[str]
     service: NotRequired[str]
     services: NotRequired[list[str]]
+    severity: NotRequired[ServicesSeverity]
     task: NotRequired[str]
     team: NotRequired[str]
     time: str
@@ -818,6 +823,7 @@ class ServicesOneOff(TypedDict):
     image_digest: NotRequired[str]
     message: NotRequired[str]
     name: str
+    new_volumes: NotRequired[list[str]]
     notes: NotRequired[list[str]]
     place: NotRequired[int]
     priority: NotRequired[int]
@@ -829,6 +835,7 @@ class ServicesOneOff(TypedDict):
     submitted: str
     team: NotRequired[str]
     user: NotRequired[str]
+    wait_reason: NotRequired[ReasonsCode]
     waits_for: NotRequired[str]
 
 
@@ -980,6 +987,7 @@ class ServicesService(TypedDict):
 
     anonymous_volumes: NotRequired[list[ServicesAnonymousVolume]]
     desired: int
+    detail: NotRequired[str]
     digest: NotRequired[str]
     failing: NotRequired[int]
     image: str
@@ -991,6 +999,7 @@ class ServicesService(TypedDict):
     not_listening: NotRequired[int]
     ports: NotRequired[list[str]]
     ready: int
+    reason: NotRequired[ReasonsCode]
     recommended: NotRequired[ServicesSize]
     restarts: NotRequired[int]
     rollout: NotRequired[ServicesRollout]
@@ -1000,6 +1009,9 @@ class ServicesService(TypedDict):
     tasks: NotRequired[list[ServicesTask]]
     up_to_date: int
     version: int
+
+
+ServicesSeverity: TypeAlias = 'Literal["info", "success", "warning", "error"]'
 
 
 class ServicesSize(TypedDict):
@@ -2002,6 +2014,7 @@ class ViewsProblem(TypedDict):
     critical: bool
     detail: NotRequired[str]
     kind: ViewsProblemKind
+    reason: NotRequired[ReasonsCode]
     since: NotRequired[str]
     target: ViewsRef
     title: str
@@ -2343,6 +2356,7 @@ class ViewsVolume(TypedDict):
     state: ViewsVolumeState
     store: NotRequired[str]
     team: NotRequired[str]
+    unmanaged: NotRequired[bool]
     used_by: list[ViewsRef]
     used_bytes: NotRequired[float]
     waived: NotRequired[bool]

@@ -1,0 +1,51 @@
+// Package reasons defines reason codes. A code travels beside a message: the message is for people and may change, and
+// programs decide by the code. A reader ignores a code that it does not know. See docs/design/084-reason-codes.md.
+//
+//mezzo:pure package
+package reasons
+
+import "errors"
+
+// Code is a reason code. Most messages need none.
+type Code string
+
+// Header is the HTTP header with the Code of a refusal.
+const Header = "Mezzo-Reason"
+
+// The reason codes.
+const (
+	TLSRequired   Code = "tls_required"   // the port refuses plain HTTP
+	UnknownPath   Code = "unknown_path"   // the agent does not serve the path, or masters don't relay it
+	NotSubscribed Code = "not_subscribed" // the master has lost the framework's subscription
+
+	CommandNotFound      Code = "command_not_found"      // the container lacks the program
+	CommandNotExecutable Code = "command_not_executable" // the container has the program, but can't run it
+	NoClusterNetwork     Code = "no_cluster_network"     // the agent can't be in the cluster network at all
+
+	NotListening     Code = "not_listening"     // a published port is closed, and the program may still be starting
+	ListensElsewhere Code = "listens_elsewhere" // a published port is closed, and the program has opened another port or address
+
+	Retrying Code = "retrying"  // a task has failed, and the next one waits, starts, or has yet to stay up
+	SetAside Code = "set_aside" // a stored record exceeds a bound of this release
+
+	NoRoom      Code = "no_room"      // a job lacks only an offer that is large enough
+	AgentSilent Code = "agent_silent" // the agent of a job's task does not answer
+)
+
+// With returns an error with the text and the class of err, for which Of returns code.
+func With(code Code, err error) error { return &coded{err, code} }
+
+// Of returns the code that With has attached to err or to an error that it wraps, or "".
+func Of(err error) Code {
+	if e, ok := errors.AsType[*coded](err); ok {
+		return e.code
+	}
+	return ""
+}
+
+type coded struct {
+	error
+	code Code
+}
+
+func (e *coded) Unwrap() error { return e.error }
