@@ -208,11 +208,6 @@ func (o *operator) agent(ctx context.Context, id string) (*views.Agent, error) {
 	}
 }
 
-// isConnected reports whether an agent has a link to the leader, and answers on it.
-func isConnected(a *views.Agent) bool {
-	return a.IsRegistered() && a.State != views.AgentDisconnected && a.State != views.AgentSuspect
-}
-
 // agentState returns the STATE column: what an operator decided, and what is wrong with the agent.
 func agentState(a *views.Agent) string {
 	var states []string
@@ -224,7 +219,7 @@ func agentState(a *views.Agent) string {
 	for _, c := range a.Conditions {
 		states = append(states, c.Type)
 	}
-	if len(states) == 0 || !isConnected(a) {
+	if len(states) == 0 || !a.IsConnected() {
 		states = append(states, stateWord(a.State))
 	}
 	return strings.Join(states, ",")

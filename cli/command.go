@@ -118,6 +118,11 @@ func (o *options) formats() []string {
 	return []string{"table", "json"}
 }
 
+// addForceFlag adds --force to a command that removes a secret or an image.
+func addForceFlag(cmd *cobra.Command) *bool {
+	return cmd.Flags().Bool("force", false, "remove it although a service needs it to start new tasks")
+}
+
 // Messages for missing arguments. argCount prefixes them with "missing ", which gives "missing TASK: …".
 const (
 	missingTask      = "TASK: `mezzo ps` lists them"

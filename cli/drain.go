@@ -195,7 +195,7 @@ func awaitDrained(ctx context.Context, op *operator, id string, plan *services.D
 // isMoving reports whether task t only waits to be moved off the draining agent a, as the plan intends.
 func isMoving(t *views.Task, a *views.Agent, plan *services.DrainPlan) bool {
 	moves := func(p services.DrainedTask) bool { return p.Task == t.ID && p.Outcome.Returns() }
-	return t.State == views.TaskRunning && isConnected(a) && len(a.Conditions) == 0 && slices.ContainsFunc(plan.Tasks, moves)
+	return t.State == views.TaskRunning && a.IsConnected() && len(a.Conditions) == 0 && slices.ContainsFunc(plan.Tasks, moves)
 }
 
 // drainBlockers returns a message that names the frameworks that still have to acknowledge terminal

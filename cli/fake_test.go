@@ -21,6 +21,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/testing/protocmp"
 
+	"mezzo/access/guard"
 	"mezzo/api/codec"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
@@ -47,6 +48,7 @@ const (
 type cluster struct {
 	t      *testing.T
 	server *httptest.Server
+	guard  *guard.Guard // allows everything
 
 	mu            sync.Mutex
 	answers       map[master.Call_Type]string // canned JSON responses to operator calls

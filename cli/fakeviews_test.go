@@ -68,6 +68,7 @@ func (c *cluster) serveViews(mux *http.ServeMux) {
 	if err != nil {
 		c.t.Fatal(err)
 	}
+	c.guard = g
 	server := views.New(views.Config{Waiting: func(context.Context) []services.WaitingTask {
 		return *cmp.Or(c.waiting.Load(), new([]services.WaitingTask))
 	}}, log)

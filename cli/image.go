@@ -253,12 +253,7 @@ The command refuses to remove a tag that a service of your team names, unless yo
 			if err != nil {
 				return err
 			}
-			if !*force && c.Owner == nil {
-				if err := checkTagsUnused(ctx, op, c, img); err != nil {
-					return fmt.Errorf("remove %s: %w", img, err)
-				}
-			}
-			removed, err := c.Remove(ctx, img)
+			removed, err := c.Remove(ctx, img, *force)
 			switch {
 			case errors.Is(err, errs.NotFound):
 				return fmt.Errorf("remove %s: there is no such upload; `mezzo image ls` lists them", img)

@@ -1,13 +1,11 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"math"
 	"net/url"
-	"strconv"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
@@ -51,26 +49,12 @@ func inParallel(n int, f func(i int)) {
 }
 
 // everything is the limit with which readList reads all pages.
-const everything = 0
+const everything = client.Everything
 
 // readList returns the first limit items of a list of /views.
 func readList[T any](ctx context.Context, op *operator, name string, query url.Values, limit int) (*views.List[T], error) {
-	limit = cmp.Or(limit, math.MaxInt)
-	next := url.Values{"limit": {strconv.Itoa(min(limit, views.MaxLimit))}}
-	maps.Copy(next, query)
-	list, err := view[views.List[T]](ctx, op, name, next)
-	for err == nil && list.Next != "" && len(list.Items) < limit {
-		next.Set("limit", strconv.Itoa(min(limit-len(list.Items), views.MaxLimit)))
-		next.Set("cursor", list.Next)
-		var page *views.List[T]
-		if page, err = client.View[views.List[T]](ctx, op.client, name, next); err == nil { // the first page was current
-			list.Items, list.Next = append(list.Items, page.Items...), page.Next
-		}
-	}
-	if err != nil {
-		return nil, suspectServer(err)
-	}
-	return list, nil
+	list, err := client.List[T](ctx, op.client, name, query, limit)
+	return list, suspectServer(err)
 }
 
 // listFlags are the flags of a command that prints a list of /views.

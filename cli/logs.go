@@ -193,7 +193,7 @@ func (l *logPrinter) tasksSince(ctx context.Context, t *views.Task, begin time.T
 	if err != nil {
 		return nil, err
 	}
-	query := url.Values{"name": {t.Name}, "principal": {t.Principal}, "state": {launchedStates}, "sort": {"started"}}
+	query := url.Values{"name": {t.Name}, "principal": {t.Principal}, "state": {views.LaunchedStates}, "sort": {"started"}}
 	active, err := readList[views.Task](ctx, l.op, "tasks", query, everything)
 	if err != nil {
 		return nil, err

@@ -29,16 +29,16 @@ type machine struct {
 	answers        []*allocator.InverseOfferStatus // the frameworks' responses to inverse offers
 }
 
-// machines is a snapshot of the maintenance schedule and of the agents that the user has named. The `mezzo
+// machineIndex is a snapshot of the maintenance schedule and of the agents that the user has named. The `mezzo
 // maintenance` commands use it to resolve their MACHINE arguments.
-type machines struct {
+type machineIndex struct {
 	windows   []*maintenance.Window
 	scheduled []machine                           // in the order of the windows
 	agents    map[string]*views.List[views.Agent] // by ref
 }
 
-// loadMachines returns the schedule, and what machines.find needs for refs.
-func loadMachines(ctx context.Context, op *operator, refs ...string) (*machines, error) {
+// loadMachines returns the schedule, and what machineIndex.find needs for refs.
+func loadMachines(ctx context.Context, op *operator, refs ...string) (*machineIndex, error) {
 	schedule, err := op.get(ctx, master.Call_GET_MAINTENANCE_SCHEDULE)
 	if err != nil {
 		return nil, err
@@ -47,7 +47,7 @@ func loadMachines(ctx context.Context, op *operator, refs ...string) (*machines,
 	if err != nil {
 		return nil, err
 	}
-	m := &machines{windows: schedule.GetGetMaintenanceSchedule().GetSchedule().GetWindows(), agents: map[string]*views.List[views.Agent]{}}
+	m := &machineIndex{windows: schedule.GetGetMaintenanceSchedule().GetSchedule().GetWindows(), agents: map[string]*views.List[views.Agent]{}}
 	for _, ref := range refs {
 		if m.agents[ref], err = matchRef[views.Agent](ctx, op, "agents", ref, registeredStates); err != nil { // it may be an agent's ID
 			return nil, err
@@ -134,7 +134,7 @@ func matchesMachine(ref string, id *v1.MachineID) bool {
 // find returns the machine that ref identifies: one in the schedule, or else one on which an agent
 // runs. For a scheduled machine it returns the pointer that is in m.scheduled, which
 // findScheduled relies on.
-func (m *machines) find(ref string) (*v1.MachineID, error) {
+func (m *machineIndex) find(ref string) (*v1.MachineID, error) {
 	var found []*v1.MachineID
 	// add appends a machine to found, without duplicates. It prefers the ID that the schedule uses.
 	add := func(id *v1.MachineID) {
@@ -169,7 +169,7 @@ func (m *machines) find(ref string) (*v1.MachineID, error) {
 var errNoMachine = errors.New("no agent runs on it, and it is not scheduled")
 
 // unknownError returns the error for a ref that identifies no machine. hint advises the user what to do.
-func (m *machines) unknownError(ref, hint string) error {
+func (m *machineIndex) unknownError(ref, hint string) error {
 	var known []string
 	for _, x := range m.scheduled {
 		known = append(known, x.id.GetHostname(), x.id.GetIp())
@@ -182,7 +182,7 @@ func (m *machines) unknownError(ref, hint string) error {
 }
 
 // findScheduled returns the scheduled machines that refs identify, each once.
-func (m *machines) findScheduled(refs []string) ([]*machine, error) {
+func (m *machineIndex) findScheduled(refs []string) ([]*machine, error) {
 	var out []*machine
 	for _, ref := range refs {
 		id, err := m.find(ref)

@@ -1,104 +1,22 @@
 package cli
 
 import (
-	"fmt"
 	"strings"
 	"testing"
-	"time"
 
-	v1 "mezzo/api/mesos/v1"
-	"mezzo/api/mesos/v1/master"
-	"mezzo/api/views"
+	"mezzo/api/machines"
 )
-
-// TestFindMachine checks which agents, masters and certificates belong to the machine with a name.
-func TestFindMachine(t *testing.T) {
-	certificate := func(id, kind, name string, revoked bool) *master.Response_GetAuthority_Machine {
-		return &master.Response_GetAuthority_Machine{Id: &id, Kind: &kind, Name: &name, Revoked: &revoked}
-	}
-	all := members{
-		agents: []views.Agent{
-			{ID: "x-S1", Host: "h1", Address: "10.0.0.1:5051"},
-			{ID: "x-S2", Host: "h2", LastAddress: "10.0.0.2:5051"},
-			{ID: "x-S20", Host: "h20", LastAddress: "10.0.0.20:5051"},
-			{ID: "x-S3", Host: "H3", LastAddress: "10.0.0.3:5051"},
-			{ID: "x-S4", Host: "old", LastAddress: "10.0.0.1:5051"}, // h1 has its address now
-		},
-		replicas: []logReplica{{Addr: "10.0.0.1:5050", Role: "leads", Voters: []string{"10.0.0.1:5050", "10.0.0.2:5050", "h3:5050"}}},
-		certificates: []*master.Response_GetAuthority_Machine{
-			certificate("m2", "master", "10.0.0.2:5050", false), certificate("standby", "master", "10.0.0.9:5050", false),
-			certificate("a1", "agent", "h1", false), certificate("a2", "agent", "h2", false), certificate("a3", "agent", "H3", true),
-			certificate("a4", "agent", "old", false), certificate("left", "agent", "h5", false), certificate("nameless", "", "", false),
-		},
-	}
-	const h2 = "[x-S2] [10.0.0.2:5050] [a2]"
-	for ref, want := range map[string]string{
-		"h2": h2, "10.0.0.2": h2, "10.0.0.2:5050": h2, "x-S2": h2,
-		"h3": "[x-S3] [h3:5050] []", "old": "[x-S4] [] [a4]", "h1": "[x-S1] [10.0.0.1:5050] [a1]",
-		"10.0.0.9": "[] [10.0.0.9:5050] []", "h5": "[] [] [left]", "h": "[] [] []", "x-S": "[] [] []", "": "[] [] []",
-	} {
-		r := all.find(ref, false /* keepMaster */)
-		var ids []string
-		for _, a := range r.Agents {
-			ids = append(ids, a.ID)
-		}
-		if got := fmt.Sprint(ids, r.Masters, r.Certificates); got != want {
-			t.Errorf("%q: got %s, want %s", ref, got, want)
-		}
-	}
-	if r := all.find("h2", true /* keepMaster */); len(r.Masters) > 0 || len(r.Agents) != 1 {
-		t.Errorf("with --keep-master: got %+v, want only the agent", r)
-	}
-}
-
-// TestDoubtsAboutAMachine checks the cases in which a silent machine is not known to be dead, or its address not to be its own.
-func TestDoubtsAboutAMachine(t *testing.T) {
-	now := time.Unix(1e9, 0)
-	lastSeen := &v1.TimeInfo{Nanoseconds: new(now.Add(-20 * time.Second).UnixNano())}
-	unreachable := func(host string, d time.Duration) views.Agent {
-		return views.Agent{ID: host, Host: host, LastAddress: "10.0.0.2:5051", State: views.AgentUnreachable, Since: now.Add(-d)}
-	}
-	for name, row := range map[string]struct {
-		ref    string
-		agents []views.Agent
-		want   string // the numbers of masters, agents and awaited agents, and whether it has reported
-	}{
-		"a master that restarts":         {"10.0.0.2", nil, "1 0 0 true"},
-		"an agent without an address":    {"10.0.0.2", []views.Agent{{Host: "h2", State: views.AgentReconnecting}}, "1 0 1 false"},
-		"a report before the loss":       {"h2", []views.Agent{unreachable("h2", time.Second)}, "1 1 0 false"},
-		"a report after the loss":        {"h2", []views.Agent{unreachable("h2", time.Hour)}, "1 1 0 true"},
-		"another machine has its IP now": {"h2", []views.Agent{unreachable("h2", time.Hour), unreachable("h5", 0)}, "0 1 0 false"},
-	} {
-		all := members{agents: row.agents, certificates: []*master.Response_GetAuthority_Machine{
-			{Id: new("m2"), Kind: new("master"), Name: new("10.0.0.2:5050"), LastSeen: lastSeen},
-		}}
-		r := all.find(row.ref, false /* keepMaster */)
-		if got := fmt.Sprint(len(r.Masters), len(r.Agents), len(r.awaited), r.hasReported(now)); got != row.want {
-			t.Errorf("%s: got %s, want %s", name, got, row.want)
-		}
-	}
-}
 
 // TestAdviceAfterRemovingAVoter checks that the admin is asked to join a master only if no standby master can take the vote.
 func TestAdviceAfterRemovingAVoter(t *testing.T) {
 	const join, check = "`sudo mezzo token master`", "A standby master now gets the free vote"
-	for _, c := range []struct {
-		name, learner, role, want string
-	}{
-		{"a standby", "h4:5050", "learns", check},
-		{"a standby that is down", "h4:5050", "unreachable", join},
-		{"a standby on the removed machine", "h2:5052", "learns", join},
-		{"no standby", "", "", join},
-	} {
-		all := members{replicas: []logReplica{
-			{Addr: "h1:5050", Role: "leads", Voters: []string{"h1:5050", "h2:5050", "h3:5050"}, Learners: strings.Fields(c.learner)},
-			{Addr: "h3:5050", Role: "follows"},
-			{Addr: c.learner, Role: c.role},
-		}}
+	for _, standby := range []bool{false, true} {
 		var out strings.Builder
-		all.find("h2", false /* keepMaster */).printNextSteps(&out)
-		if got := out.String(); !strings.Contains(got, c.want) || strings.Contains(got, join) && strings.Contains(got, check) {
-			t.Errorf("%s: the advice is %q, want only %q", c.name, got, c.want)
+		printNextSteps(&out, &machines.Plan{
+			Removal: machines.Removal{Masters: []string{"h2:5050"}}, Voters: []string{"h1:5050", "h2:5050", "h3:5050"}, Standby: standby,
+		})
+		if got := out.String(); strings.Contains(got, check) != standby || strings.Contains(got, join) == standby {
+			t.Errorf("with a standby master: %v; the advice is %q", standby, got)
 		}
 	}
 }

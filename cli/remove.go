@@ -1,24 +1,17 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/url"
+	"io"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	v1 "mezzo/api/mesos/v1"
-	"mezzo/api/mesos/v1/master"
-	"mezzo/api/services"
-	"mezzo/api/views"
+	"mezzo/api/machines"
 	"mezzo/client"
-	"mezzo/internal/liveness"
 	"mezzo/internal/pause"
 )
 
@@ -44,21 +37,22 @@ func removeMachineCommand(d Deps) *cobra.Command {
 	keepMaster := cmd.Flags().Bool("keep-master", false, "remove only the agent, because the machine stays a master")
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, o *options, args []string) error {
 		m := remover{d: d, op: op, ref: args[0], keepMaster: *keepMaster}
-		r, err := m.prepare(ctx)
+		p, err := m.prepare(ctx)
 		if err != nil {
 			return explainNoQuorum(err)
 		}
-		if !r.isEmpty() {
+		r := &p.Removal
+		if !r.IsEmpty() {
 			shown := d.Stdout
 			if o.json() {
 				shown = d.Stderr
 			}
-			r.print(shown, d.Now())
+			printRemoval(shown, p, d.Now())
 			if !*yes {
-				err = m.confirm(ctx, r)
+				err = m.confirm(ctx, p)
 			}
 			if err == nil {
-				err = m.remove(ctx, r)
+				_, err = op.client.RemoveMachine(ctx, m.ref, m.keepMaster, p.Tag)
 			}
 		}
 		r.Removed = err == nil
@@ -67,13 +61,13 @@ func removeMachineCommand(d Deps) *cobra.Command {
 		}
 		if r.Removed {
 			fmt.Fprintf(d.Stdout, "%s is removed.\n", oneLine(r.Machine))
-			r.printNextSteps(d.Stdout)
+			printNextSteps(d.Stdout, p)
 		}
 		return err
 	})
 }
 
-// remover removes one machine.
+// remover gets the approval for the removal of one machine. The leader has the rules.
 type remover struct {
 	d          Deps
 	op         *operator
@@ -89,31 +83,34 @@ func explainNoQuorum(err error) error {
 	return err
 }
 
-// prepare returns the removal of the machine once its agents are unreachable. The result is empty if the machine is already removed.
-func (m *remover) prepare(ctx context.Context) (*removal, error) {
-	me, err := view[views.Caller](ctx, m.op, "me", nil)
-	if err != nil {
-		return nil, err
-	}
-	if me.Level != "" && me.Level != "admin" {
-		return nil, fmt.Errorf("only an admin may remove a machine, and %s has the access level %s", me.Principal, me.Level)
-	}
+// prepare returns the leader's plan once the machine's agents are unreachable.
+func (m *remover) prepare(ctx context.Context) (*machines.Plan, error) {
 	notice := remindAfter(0, m.op.progress)
 	for {
-		var r *removal
+		var p *machines.Plan
 		err := untilLossIsNoticed(ctx, m.op, m.ref, func() (unnoticed bool, err error) {
-			r, err = m.inspect(ctx)
-			_, unnoticed = errors.AsType[hearsayError](err)
-			return unnoticed, err
+			p, err = m.op.client.PlanMachineRemoval(ctx, m.ref, m.keepMaster)
+			if err != nil {
+				return false, err
+			}
+			reached := client.ProbeDaemons(ctx, p.Daemons) // the machine may only be cut off from the masters
+			err = p.CheckDead()
+			return err != nil && !reached, err
 		})
 		if err != nil {
 			return nil, err
 		}
-		if len(r.awaited) == 0 {
-			return r, m.addLosses(ctx, r)
+		if p.Refusal != "" {
+			return nil, errors.New(oneLine(p.Refusal))
+		}
+		if len(p.Awaited) == 0 {
+			for _, warning := range p.Warnings {
+				m.op.progress("%s", oneLine(warning))
+			}
+			return p, nil
 		}
 		notice.remind("%s is %s; waiting until it returns, or until the leader marks it unreachable",
-			oneLine(r.awaited[0].Host), r.awaited[0].State)
+			oneLine(p.Awaited[0].Host), p.Awaited[0].State)
 		if err := pause.For(ctx, maxPollInterval); err != nil {
 			return nil, err
 		}
@@ -137,180 +134,78 @@ func untilLossIsNoticed(ctx context.Context, op *operator, machine string, try f
 	}
 }
 
-// hearsayError refuses to remove a machine that the leader still reports as alive, although this command can't reach it.
-type hearsayError struct{ error }
-
-// inspect returns the agents, masters and certificates that the cluster still lists for the machine. It fails if the
-// machine answers, or if the other masters would have no quorum.
-func (m *remover) inspect(ctx context.Context) (*removal, error) {
-	all, err := m.readMembers(ctx)
-	if err != nil {
-		return nil, err
-	}
-	r := all.find(m.ref, m.keepMaster)
-	if r.isEmpty() && !r.revoked {
-		return nil, fmt.Errorf("machine %q: no such machine; `mezzo agents` and `mezzo replog status` list them", m.ref)
-	}
-	if err := m.checkSilent(ctx, r, all); err != nil {
-		return nil, err
-	}
-	if n, silent := r.remainingVoters(); n < len(r.voters) && n-len(silent) <= n/2 {
-		return nil, fmt.Errorf("without %s there would be no quorum, because only %d of the other %d voters answer; start them first",
-			m.ref, n-len(silent), n)
-	}
-	return r, nil
-}
-
-func (m *remover) readMembers(ctx context.Context) (*members, error) {
-	authority, err := m.op.get(ctx, master.Call_GET_AUTHORITY)
-	if err != nil && client.StatusOf(err) != http.StatusBadRequest { // an open cluster has no authority
-		return nil, err
-	}
-	var replicas []logReplica
-	if err := m.op.client.Do(ctx, client.Request{Path: "/log/status"}, &replicas); err != nil {
-		return nil, err
-	}
-	if !slices.ContainsFunc(replicas, func(x logReplica) bool { return x.Role == "leads" }) {
-		return nil, errors.New("no master leads the replicated log, and a removal needs a quorum; check `mezzo replog status`, and try again")
-	}
-	agents, err := readList[views.Agent](ctx, m.op, "agents", nil, everything)
-	if err != nil {
-		return nil, err
-	}
-	return &members{agents.Items, replicas, authority.GetGetAuthority().GetMachines()}, nil
-}
-
-// checkSilent returns an error if a daemon of the machine answers the leader or this command. The command's own check catches
-// a machine that is only cut off from the masters.
-func (m *remover) checkSilent(ctx context.Context, r *removal, all *members) error {
-	const retire = "To retire a machine, drain it, stop its daemons, and repeat this command"
-	var addresses []string // of the agents, and then of the masters
-	var alive []bool
-	for _, a := range r.Agents {
-		addresses = append(addresses, cmp.Or(a.Address, a.LastAddress))
-		alive = append(alive, isConnected(&a))
-	}
-	for _, address := range r.Masters {
-		addresses = append(addresses, address)
-		alive = append(alive, all.answers(address))
-	}
-	reached := make([]bool, len(addresses))
-	inParallel(len(addresses), func(i int) {
-		reached[i] = answers(ctx, addresses[i])
-		alive[i] = alive[i] || reached[i]
-	})
-	var err error
-	switch i := slices.Index(alive, true); {
-	case i >= len(r.Agents):
-		err = fmt.Errorf("%s is not dead: its master answers at %s. %s%s", m.ref, addresses[i], retire,
-			orEmpty(len(r.Agents) > 0, ". To remove only its agent, add --keep-master"))
-	case i >= 0:
-		err = fmt.Errorf("%s is not dead: its agent answers at %s. %s", m.ref, addresses[i], retire)
-	case r.hasReported(m.d.Now()):
-		return fmt.Errorf("%s may be alive: it used its certificate %s; try again in a minute", m.ref, ago(m.d.Now(), r.seen))
-	}
-	if err != nil && !slices.Contains(reached, true) {
-		return hearsayError{err}
-	}
-	return err
-}
-
-// answers reports whether a server at an address responds to a request, even with a refusal. It sends no login.
-func answers(ctx context.Context, address string) bool {
-	if address == "" {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(ctx, liveness.Suspect)
-	defer cancel()
-	anonymous := &http.Client{Transport: liveness.Transport(nil)}
-	defer anonymous.CloseIdleConnections()
-	_, _, err := client.Daemon{Addr: address, HTTP: anonymous}.Read(ctx, client.Request{Path: "/health", MaxBytes: 4096})
-	return err == nil || client.StatusOf(err) != 0
-}
-
-// addLosses sets the volumes, the tasks and the snapshots of r. A volume may name an earlier ID of its agent, so its host counts too.
-func (m *remover) addLosses(ctx context.Context, r *removal) error {
-	volumes, err := readList[views.Volume](ctx, m.op, "volumes", url.Values{"state": {string(views.VolumeLost)}}, everything)
-	if err != nil {
-		return err
-	}
-	warnIncomplete(m.op.progress, volumes.Incomplete)
-	for _, v := range volumes.Items {
-		hasIt := func(a views.Agent) bool { return a.ID == v.Agent || a.Host == v.Host }
-		if slices.ContainsFunc(r.Agents, hasIt) || strings.EqualFold(v.Host, m.ref) {
-			r.Volumes = append(r.Volumes, v)
-		}
-	}
-	for _, a := range r.Agents {
-		tasks, err := activeTasks(ctx, m.op, "agent", a.ID, everything)
-		if err != nil {
-			return err
-		}
-		r.Tasks = append(r.Tasks, tasks.Items...)
-	}
-	status, err := m.op.services().Status(ctx, services.Scope{Team: services.AllTeams})
-	if warnIfIncomplete(m.op, err) != nil {
-		return err
-	}
-	for _, p := range status.Projects {
-		r.addTasksOf(&p)
-	}
-	return m.addSnapshots(ctx, r)
-}
-
-func (m *remover) addSnapshots(ctx context.Context, r *removal) error {
-	all, err := m.op.services().Volumes(ctx, services.Scope{Team: services.AllTeams})
-	if warnIfIncomplete(m.op, err) != nil {
-		return err
-	}
-	for _, v := range all.Volumes {
-		last := v.Protection.Last
-		storesIt := func(a views.Agent) bool { return a.ID == last.Store.Agent || a.Host == last.Store.Host }
-		if last != nil && slices.ContainsFunc(r.Agents, storesIt) {
-			r.Snapshots = append(r.Snapshots, v)
-		}
-	}
-	return nil
-}
-
 // confirm asks the user, and then checks that the machine has not returned meanwhile.
-func (m *remover) confirm(ctx context.Context, shown *removal) error {
+func (m *remover) confirm(ctx context.Context, p *machines.Plan) error {
 	if m.d.Keyboard == nil {
 		return fmt.Errorf("nothing has changed; to remove %s, add --yes", m.ref)
 	}
 	if err := askYes(ctx, m.d, "Remove "+m.ref+"?"); err != nil {
 		return err
 	}
-	current, err := m.inspect(ctx)
-	if err == nil && !current.equal(shown) {
-		return fmt.Errorf("the state of %s has changed meanwhile, so nothing was removed; repeat the command", m.ref)
-	}
-	return err
+	client.ProbeDaemons(ctx, p.Daemons)
+	return p.CheckDead()
 }
 
-// remove makes the changes. It removes the vote first, because the masters refuse that if it would cost them their quorum. It
-// removes the agent last, because a repeated command needs the agent's address to find the other parts.
-func (m *remover) remove(ctx context.Context, r *removal) error {
-	failed := func(step string, err error) error {
-		return fmt.Errorf("%s: %w; repeat the command to finish the removal", step, err)
-	}
+// maxTasksShown limits the tasks that printRemoval names.
+const maxTasksShown = 20
+
+// printRemoval shows what the removal would do.
+func printRemoval(w io.Writer, p *machines.Plan, now time.Time) {
+	r := &p.Removal
+	var parts, losses [][2]string
 	for _, address := range r.Masters {
-		request := client.Request{Method: http.MethodPost, Path: "/log/members", Query: url.Values{"remove": {address}}}
-		if _, err := m.op.client.Read(ctx, request); err != nil {
-			return failed("remove the master at "+address, err)
-		}
-	}
-	for _, id := range r.Certificates {
-		call := &master.Call{Type: master.Call_REVOKE_MACHINE.Enum(), RevokeMachine: &master.Call_RevokeMachine{Machine: &id}}
-		if _, err := m.op.call(ctx, call); err != nil {
-			return failed("revoke the certificate "+id, err)
-		}
+		parts = append(parts, [2]string{"master", oneLine(address) + orEmpty(slices.Contains(p.Voters, address), ", with its vote")})
 	}
 	for _, a := range r.Agents {
-		gone := &master.Call_MarkAgentGone{AgentId: &v1.AgentID{Value: &a.ID}}
-		if _, err := m.op.call(ctx, &master.Call{Type: master.Call_MARK_AGENT_GONE.Enum(), MarkAgentGone: gone}); err != nil {
-			return failed("remove the agent "+a.ID, err)
-		}
+		parts = append(parts, [2]string{"agent", fmt.Sprintf("%s (%s), unreachable for %s", oneLine(a.Host), a.ID, age(now, a.Since))})
 	}
-	return nil
+	for _, id := range r.Certificates {
+		parts = append(parts, [2]string{"certificate", oneLine(id)})
+	}
+	fmt.Fprintf(w, "This removes %s for good:\n%s", oneLine(r.Machine), indented(parts))
+	for _, v := range r.Volumes {
+		var users []string
+		for _, user := range v.UsedBy {
+			users = append(users, user.Name)
+		}
+		text := v.Name + " of team " + v.Team + orEmpty(len(users) > 0, ", used by "+abridged(users, 5))
+		losses = append(losses, [2]string{"volume", oneLine(text)})
+	}
+	for _, v := range r.Snapshots {
+		losses = append(losses, [2]string{"snapshots", oneLine("of volume " + v.Name + " of team " + v.Team)})
+	}
+	for _, t := range r.Tasks[:min(len(r.Tasks), maxTasksShown)] {
+		losses = append(losses, [2]string{"task", oneLine(fmt.Sprintf("%s (%s) of %s", t.Name, t.ID, tenantText(t.Principal, t.Role)))})
+	}
+	if more := len(r.Tasks) - maxTasksShown; more > 0 {
+		losses = append(losses, [2]string{"", fmt.Sprintf("and %d more; -o json shows all", more)})
+	}
+	if len(losses) > 0 {
+		fmt.Fprintf(w, "Lost with it:\n%s", indented(losses))
+	} else if len(r.Agents) > 0 {
+		fmt.Fprintln(w, "The masters know of no volume and no task on it.")
+	}
+}
+
+// printNextSteps prints advice for the admin after the removal.
+func printNextSteps(w io.Writer, p *machines.Plan) {
+	r := &p.Removal
+	n, silent := p.RemainingVoters()
+	switch isVoteFree := len(r.Masters) > 0 && n%2 == 0; {
+	case isVoteFree && p.Standby:
+		fmt.Fprintln(w, "A standby master now gets the free vote. Check that with `mezzo replog status`.")
+	case isVoteFree:
+		fmt.Fprintf(w, "%d masters remain, and %d of them must run. Join another: `sudo mezzo token master` prints the command.\n", n, n/2+1)
+	}
+	for _, address := range silent {
+		fmt.Fprintf(w, "The master at %s does not answer either. If it is lost too, run `mezzo agents rm %[1]s`.\n", oneLine(address))
+	}
+	if len(r.Volumes) > 0 {
+		fmt.Fprintf(w, "Services wait for the lost volumes, and don't start empty. `mezzo recover %s` restores their last snapshots.\n"+
+			"For a volume without a snapshot, run `mezzo down PROJECT/SERVICE`, then `mezzo volumes import AGENT VOLUME FILE --force`\n"+
+			"or `mezzo volumes rm VOLUME --force`, and then `mezzo up`.\n", oneLine(r.Volumes[0].Host))
+	}
+	if len(r.Snapshots) > 0 {
+		fmt.Fprintln(w, "Some volumes have lost snapshots. Check with `mezzo volumes snapshots` that they get new ones.")
+	}
 }

@@ -1,6 +1,7 @@
 package cli_test
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"net/http"
@@ -10,9 +11,14 @@ import (
 	"testing"
 	"time"
 
+	"mezzo/access"
+	"mezzo/access/guard"
+	"mezzo/api/discovery"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/services"
 	"mezzo/cli"
+	"mezzo/client"
+	"mezzo/components/machines"
 )
 
 // deadMachine is a fake cluster in which the machine 127.0.0.9 has died with a master and an agent. Nothing listens on port 1.
@@ -54,6 +60,14 @@ func newDeadMachine(t *testing.T) *deadMachine {
 		_, _ = io.WriteString(w, `{"volumes": [{"team": "eng", "name": "plain"},
 		  {"team": "eng", "name": "shop_data", "protection": {"last": {"store": {"agent": "m-S1", "host": "127.0.0.9"}}}},
 		  {"team": "eng", "name": "shop_media", "protection": {"last": {"store": {"agent": "m-S0", "host": "alive"}}}}]}`)
+	})
+	mux.HandleFunc("GET "+discovery.Path, func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprintf(w, `{"api_revision": %d}`, discovery.APIRevision)
+	})
+	remover := &machines.Server{Master: viewedMaster{mux, c.cluster, c.guard}, Now: func() time.Time { return time.Unix(now, 0) }}
+	mux.HandleFunc("/machines/removal", func(w http.ResponseWriter, r *http.Request) {
+		ann := access.Caller{Principal: "ann", Level: cmp.Or(access.Level(r.Header.Get("Level")), access.Admin)}
+		c.guard.Serve(w, r.WithContext(guard.ActingAs(r.Context(), ann)), access.Path{Area: access.Write}, remover.ServeHTTP)
 	})
 	server := httptest.NewServer(mux)
 	t.Cleanup(server.Close)
@@ -115,4 +129,57 @@ nothing has changed; to remove 127.0.0.9, add --yes`, "")
 	c.setCertificate(true)
 	c.expect(cli.Deps{}, "127.0.0.9 --yes", "127.0.0.9 is removed.\nSome volumes have lost snapshots.", "127.0.0.9:1")
 	c.wantCalls(markGone)
+}
+
+// TestLeaderRefusesRemoval checks that the rules hold for a client that never asks for a plan.
+func TestLeaderRefusesRemoval(t *testing.T) {
+	c := newDeadMachine(t)
+	expect := func(level, query string, status int, want string) {
+		t.Helper()
+		r := client.Request{Method: http.MethodPost, Path: "/machines/removal?machine=" + query, Header: http.Header{"Level": {level}}}
+		err := client.Daemon{Addr: c.addr, HTTP: c.server.Client()}.Do(t.Context(), r, nil)
+		if client.StatusOf(err) != status || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %d with %q", query, err, status, want)
+		}
+	}
+	expect("operator", "127.0.0.9", http.StatusForbidden, "only an admin may")
+	expect("admin", "alive", http.StatusConflict, "its agent answers")
+	expect("admin", "m2", http.StatusConflict, "its master answers")
+	expect("admin", "", http.StatusBadRequest, "want a machine")
+	expect("admin", "h9", http.StatusNotFound, "no such machine")
+	expect("admin", "127.0.0.9&if_tag=earlier", http.StatusConflict, "has changed meanwhile")
+	expect("admin", "127.0.0.9&keep-master=true", http.StatusBadRequest, "unknown parameter")
+	expect("admin", "127.0.0.9&keep_master=yes", http.StatusBadRequest, "true or false")
+	c.voters = `"m1:1", "silent:1", "127.0.0.9:1"`
+	expect("admin", "127.0.0.9", http.StatusConflict, "no quorum")
+	c.voters = `"m1:1", "m2:1", "` + c.addr + `"` // the log does not hear this master, but its port answers
+	c.set(master.Call_GET_AGENTS, `{"type":"GET_AGENTS","get_agents":{"recovered_agents":[{"hostname":"h7","id":{"value":"m-S7"}}]}}`)
+	expect("admin", c.addr, http.StatusConflict, "its master answers")
+	expect("admin", "h7", http.StatusConflict, "until the leader marks it unreachable")
+	c.wantCalls()
+	if len(c.removed) > 0 {
+		t.Errorf("the masters %q were removed", c.removed)
+	}
+}
+
+// TestRemovalsAtAnEarlierLeader checks that a master of release 0.1.0, which protects nothing, only gets forced removals.
+func TestRemovalsAtAnEarlierLeader(t *testing.T) {
+	c := newCluster(t)
+	mux := c.server.Config.Handler.(*http.ServeMux)
+	mux.HandleFunc("GET "+discovery.Path, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{"leads": true}`) })
+	mux.HandleFunc("DELETE /v2/", func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Query().Get("force") != "true" {
+			t.Errorf("the master got %s", r.URL)
+		}
+		_, _ = io.WriteString(w, `{}`)
+	})
+	c.wantErrors([][2]string{
+		{"secret|rm|key", "upgrade the masters first, or add --force"},
+		{"image|rm|web", "upgrade the masters first, or add --force"},
+		{"agents|rm|h2|--yes", "can't remove a machine itself"},
+	})
+	c.wantCalls()
+	wantOutput(t, c.run("image", "rm", "--force", "web"), "")
+	wantOutput(t, c.run("secret", "rm", "--force", "key"), "")
+	c.wantCalls(`type: REMOVE_SECRET remove_secret { name: "key" force: true }`)
 }

@@ -82,7 +82,7 @@ If two operators change the schedule at the same moment, one of the changes can 
 
 // resolveForSchedule returns the machines that refs identify, without duplicates. A machine that the
 // master does not know is an error unless force is set.
-func (m *machines) resolveForSchedule(refs []string, force bool) ([]*v1.MachineID, error) {
+func (m *machineIndex) resolveForSchedule(refs []string, force bool) ([]*v1.MachineID, error) {
 	var out []*v1.MachineID
 	for _, ref := range refs {
 		id, err := m.find(ref)

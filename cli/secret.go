@@ -145,13 +145,8 @@ func secretRemoveCommand(d Deps) *cobra.Command {
 	}
 	owner, force := addLoginFlag(cmd), addForceFlag(cmd)
 	return operatorCommand(d, cmd, func(ctx context.Context, op *operator, _ *options, args []string) error {
-		if !*force && owner() == nil {
-			if err := checkSecretUnused(ctx, op, args[0]); err != nil {
-				return fmt.Errorf("remove secret %s: %w", args[0], err)
-			}
-		}
 		_, err := op.call(ctx, &master.Call{Type: master.Call_REMOVE_SECRET.Enum(), RemoveSecret: &master.Call_RemoveSecret{
-			Principal: owner(), Name: &args[0],
+			Principal: owner(), Name: &args[0], Force: force,
 		}})
 		if err != nil {
 			return fmt.Errorf("remove secret %s: %w", args[0], err)

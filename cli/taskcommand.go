@@ -36,7 +36,7 @@ func (x *describer) whatRuns(ctx context.Context, t *knownTask) string {
 // task's ID and command. executorOf returns nil if the agent is away, and warns if it does not answer.
 func (x *describer) executorOf(ctx context.Context, t *knownTask) *v1.ExecutorInfo {
 	a := t.agent
-	if t.HasEnded() || a == nil || a.Address == "" || !isConnected(a) || a.State == views.AgentSick {
+	if t.HasEnded() || a == nil || a.Address == "" || !a.IsConnected() || a.State == views.AgentSick {
 		return nil
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, commandTimeout, fmt.Errorf("%w within %v", liveness.ErrSilent, commandTimeout))

@@ -25,9 +25,6 @@ import (
 // fullIDHelp is a line for the help of the commands that take a task.
 const fullIDHelp = "If a name or ID matches several tasks, the error lists full IDs that tell them apart."
 
-// launchedStates selects the tasks that neither wait nor have ended.
-const launchedStates = "staging,starting,running,killing,unreachable,unknown"
-
 // knownTask is a task with its agent.
 type knownTask struct {
 	views.TaskDetail
@@ -43,7 +40,7 @@ func (t *knownTask) waitsFor() string { return taskWaitsFor(&t.Task, t.agent) }
 // taskWaitsFor says what must happen before t can end. a is its agent, or nil.
 func taskWaitsFor(t *views.Task, a *views.Agent) string {
 	switch id, host := oneLine(t.ID), oneLine(cmp.Or(t.Host, t.Agent)); {
-	case a == nil || !isConnected(a):
+	case a == nil || !a.IsConnected():
 		return fmt.Sprintf("waiting for agent %s, which has task %s, to connect to the master", host, id)
 	case len(a.Conditions) > 0:
 		var messages []string
@@ -179,7 +176,7 @@ func mayStillReport(n int) string {
 
 // activeTasks returns the oldest launched tasks, which have not ended, of the "agent" or "framework" with that ID.
 func activeTasks(ctx context.Context, op *operator, kind, id string, limit int) (*views.List[views.Task], error) {
-	return readList[views.Task](ctx, op, "tasks", url.Values{kind: {id}, "state": {launchedStates}, "sort": {"started"}}, limit)
+	return readList[views.Task](ctx, op, "tasks", url.Values{kind: {id}, "state": {views.LaunchedStates}, "sort": {"started"}}, limit)
 }
 
 // maxPollInterval caps the backoff of commands that poll for the end of a task or a drain.

@@ -90,7 +90,7 @@ func loadUsage(ctx context.Context, op *operator, rows listFlags, team listedTea
 	u := &clusterUsage{}
 	tasks := team.query()
 	tasks.Set("sort", "-cpu")
-	tasks.Set("state", launchedStates+orEmpty(all, ",ended"))
+	tasks.Set("state", views.LaunchedStates+orEmpty(all, ",ended"))
 	var group errgroup.Group // so that the requests share one update of the leader's index
 	group.Go(func() (err error) {
 		u.Agents, err = readRows[views.Agent](ctx, op, rows, "agents", url.Values{"state": {registeredStates}})

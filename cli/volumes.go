@@ -133,7 +133,7 @@ func askAgentsForVolumes(
 	}
 	answers, problems := make([]*agent.Response, len(agents)), make([]error, len(agents))
 	inParallel(len(agents), func(i int) {
-		if !isConnected(&agents[i]) {
+		if !agents[i].IsConnected() {
 			problems[i] = errors.New("it does not answer the leader")
 			return
 		}

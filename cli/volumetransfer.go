@@ -153,7 +153,7 @@ HOST is a host name, or the whole ID of an agent.`,
 				return false, err
 			}
 			a, findErr := findAgent(ctx, op, args[0])
-			return findErr == nil && !answers(ctx, a.Address), err
+			return findErr == nil && !client.Answers(ctx, a.Address), err
 		})
 		if err != nil {
 			return err

@@ -1,9 +1,13 @@
 package client
 
 import (
+	"cmp"
 	"context"
+	"maps"
+	"math"
 	"net/http"
 	"net/url"
+	"strconv"
 
 	"mezzo/api/refusal"
 	"mezzo/api/views"
@@ -13,6 +17,30 @@ import (
 // the path below /views, and query may be nil. docs/reference/views-api.md lists the names, their parameters and their types.
 func View[T any](ctx context.Context, c *Client, name string, query url.Values) (*T, error) {
 	return fetch[T](ctx, c, Request{Path: views.Path + "/" + name, Query: query})
+}
+
+// Everything is the limit with which List reads all pages.
+const Everything = 0
+
+// List returns the first limit items of a list of the read API, with all changes that were made before the call.
+func List[T any](ctx context.Context, c *Client, name string, query url.Values, limit int) (*views.List[T], error) {
+	limit = cmp.Or(limit, math.MaxInt)
+	next := url.Values{"current": {"true"}, "limit": {strconv.Itoa(min(limit, views.MaxLimit))}}
+	maps.Copy(next, query)
+	list, err := View[views.List[T]](ctx, c, name, next)
+	next.Del("current") // the first page was current
+	for err == nil && list.Next != "" && len(list.Items) < limit {
+		next.Set("limit", strconv.Itoa(min(limit-len(list.Items), views.MaxLimit)))
+		next.Set("cursor", list.Next)
+		var page *views.List[T]
+		if page, err = View[views.List[T]](ctx, c, name, next); err == nil {
+			list.Items, list.Next = append(list.Items, page.Items...), page.Next
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return list, nil
 }
 
 // maxUpdateBytes limits one line of a watch.

@@ -51,6 +51,11 @@ type Holdings interface {
 	Inputs
 	// CheckContainer is like CheckChange for the volumes that a container of a member's own framework writes to.
 	CheckContainer(ctx context.Context, c access.Caller, team string, container *v1.ContainerInfo) error
+	// CheckUnused returns an error if a service of the team needs one of these secrets or tags of the team to start new tasks.
+	// The error names the services only if c may see them.
+	//
+	// Errors: errs.Exists, which has the status 409 in every dialect; errs.Unavailable.
+	CheckUnused(ctx context.Context, c access.Caller, team string, kind access.InputKind, names ...string) error
 	// Release prepares the removal of a team by c.
 	//
 	// Errors: errs.Conflict if the team owns something; errs.Unavailable.
@@ -95,6 +100,14 @@ func (g *Guard) CheckContainer(ctx context.Context, c access.Caller, team string
 		return nil
 	}
 	return g.holdings.CheckContainer(ctx, c, team, container)
+}
+
+// CheckUnused implements Holdings. It applies to admins too. The caller must have checked that c may remove the inputs.
+func (g *Guard) CheckUnused(ctx context.Context, c access.Caller, team string, kind access.InputKind, names ...string) error {
+	if g.holdings == nil || team == "" { // a framework's login has no services
+		return nil
+	}
+	return g.holdings.CheckUnused(ctx, c, team, kind, names...)
 }
 
 // OnRelease adds a function that removes a team's other data after Holdings.Release succeeds. Call it before the master runs.

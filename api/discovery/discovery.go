@@ -26,11 +26,22 @@ const (
 // LeaderName leads a task in a mezzo network to the leading master. The certificate of every master has this name.
 const LeaderName = "leader.mesos"
 
+// The revisions of mezzo's own API. A client checks the revision before a request that an earlier master would misunderstand.
+// Release 0.1.0 has revision 0.
+const (
+	// RemovalRules is the revision from which a master protects secrets and images that are in use, and removes machines.
+	RemovalRules = 1
+	// APIRevision is the revision of this release.
+	APIRevision = RemovalRules
+)
+
 // Cluster is what one master knows about its cluster.
 type Cluster struct {
 	Name    string   `json:"name,omitempty"` // the masters' --cluster
 	Masters []string `json:"masters"`        // "host:port" of the voting masters, the one that answers first
 	Leads   bool     `json:"leads"`          // the master that answers is the leader, so its answer is current
+	// APIRevision is the revision of mezzo's own API that the answering master serves. Release 0.1.0 leaves it out.
+	APIRevision int `json:"api_revision,omitempty"`
 	// Authority has the root certificates in PEM: two during a rotation, none in a cluster without TLS.
 	Authority string `json:"authority,omitempty"`
 	// Successors records the latest rotations of the authority, the oldest first.

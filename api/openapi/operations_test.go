@@ -115,6 +115,10 @@ var operations = map[string][]operation{
 		{"get_limits", "GET /limits", "List what accounts use of the limits of the masters", "", "", "ledger.Report", 0},
 		{"get_replicas", "GET /log/status", "List the replicas of the masters' log", "", "", "[]main.replicaStatus", 0},
 		{"change_voters", "POST /log/members", "Add or remove one voter of the masters' log", "add remove", "", "", 0},
+		{"plan_machine_removal", "GET /machines/removal", "Find out what the removal of a dead machine would remove and lose",
+			"machine! keep_master", "", "machines.Plan", 0},
+		{"remove_machine", "POST /machines/removal", "Remove a dead machine, with its master and its certificates",
+			"machine! keep_master if_tag", "", "machines.Plan", 0},
 		{"take_backup", "POST /backup", "Download a backup", "", "", "application/x-tar", 0},
 		{"get_restore", "GET /backup/status", "Find out whether the cluster is paused after a restore", "", "", "backup.Status", 0},
 		{"resume", "POST /backup/resume", "End the pause after a restore", "force dry_run", "", "backup.Status", 0},
@@ -125,7 +129,8 @@ var operations = map[string][]operation{
 	},
 	"uploads": {
 		{"list_uploads", "GET /v2/_uploads", "List uploaded images and bundles", "", "", "uploads.List", oci},
-		{"remove_upload", "DELETE /v2/{repository}/manifests/{reference}", "Remove an upload", "", "", "uploads.Removed", oci | accepted},
+		{"remove_upload", "DELETE /v2/{repository}/manifests/{reference}", "Remove an upload, unless a service needs its tag", "upload.force", "",
+			"uploads.Removed", oci | accepted},
 	},
 	"agents": {
 		{"get_log", "GET /task/log", "Read or follow a task's output", ofTask + "stream tail log.cursor follow times download", "",
@@ -208,6 +213,11 @@ var parameters = map[string]parameter{
 	"dry_run":    {"bool", "only review the cluster"},
 	"repository": {"string", "the name of the image or bundle"},
 	"reference":  {"string", "a tag, or a digest to remove all its tags"},
+
+	"upload.force": {"bool", "remove it although a service needs it; a master without an api_revision in /cluster always does"},
+	"machine":      {"string", "a host name, an IP address, the address of a master, or the whole ID of an agent"},
+	"keep_master":  {"bool", "remove only the agent, because the machine stays a master"},
+	"if_tag":       {"string", "answer with 409 unless the plan still has this tag"},
 
 	"stream":           {"stdout | stderr", "the default is both"},
 	"tail":             {"string", "how many bytes of each stream's earlier output to send, or all; the default is 65536"},

@@ -43,6 +43,11 @@ type Agent struct {
 	Unacknowledged []Ref `json:"unacknowledged,omitempty"`
 }
 
+// IsConnected reports whether an agent has a link to the leader, and answers on it.
+func (a *Agent) IsConnected() bool {
+	return a.IsRegistered() && a.State != AgentDisconnected && a.State != AgentSuspect
+}
+
 // IsRegistered reports whether the leader knows the agent's address and tasks.
 func (a *Agent) IsRegistered() bool {
 	return a.State != AgentReconnecting && a.State != AgentUnreachable

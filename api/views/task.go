@@ -130,3 +130,6 @@ type Event struct {
 	Bad     bool      `json:"bad,omitempty"`   // it is a failure
 	About   *Ref      `json:"about,omitempty"` // the task, in the events of an agent or framework
 }
+
+// LaunchedStates selects the tasks that neither wait nor have ended.
+const LaunchedStates = "staging,starting,running,killing,unreachable,unknown"

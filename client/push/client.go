@@ -13,12 +13,15 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"net/textproto"
+	"net/url"
 	"time"
 
 	"github.com/opencontainers/go-digest"
 
+	"mezzo/api/discovery"
 	"mezzo/api/errs"
 	"mezzo/api/uploads"
+	"mezzo/client/internal/revision"
 	"mezzo/internal/httpcall"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
@@ -148,27 +151,44 @@ func (w *watchedReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// call sends a request without a body, and decodes the answer.
-func (c *Client) call(ctx context.Context, method, path string, result any) error {
-	return c.atLeader(ctx, func(l leader) error {
-		a, err := l.send(ctx, httpcall.Request{Method: method, Path: path})
-		if err != nil {
-			return err
-		}
-		return json.Unmarshal(a.body, result)
-	})
+// decode sends a request, and decodes the JSON of its answer.
+func (l leader) decode(ctx context.Context, r httpcall.Request, result any) error {
+	a, err := l.send(ctx, r)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(a.body, result)
 }
 
 // List returns the uploads that the caller may see.
 func (c *Client) List(ctx context.Context) (list uploads.List, err error) {
-	err = c.call(ctx, http.MethodGet, uploads.ListPath, &list)
+	err = c.atLeader(ctx, func(l leader) error { return l.decode(ctx, httpcall.Request{Path: uploads.ListPath}, &list) })
 	return list, err
 }
 
 // Remove removes a tag, or all tags of a digest. The content goes with it, unless something else refers to it.
-func (c *Client) Remove(ctx context.Context, img uploads.Image) (removed uploads.Removed, err error) {
-	err = c.call(ctx, http.MethodDelete, manifestPath(img.Name, img.Reference()), &removed)
+// Without force, it fails if a service needs one of the tags, or if the leader is too old to check that.
+func (c *Client) Remove(ctx context.Context, img uploads.Image, force bool) (removed uploads.Removed, err error) {
+	err = c.atLeader(ctx, func(l leader) error {
+		r := httpcall.Request{Method: http.MethodDelete, Path: manifestPath(img.Name, img.Reference())}
+		if force {
+			r.Query = url.Values{"force": {"true"}}
+		} else if err := l.requireRemovalRules(ctx); err != nil {
+			return err
+		}
+		return l.decode(ctx, r, &removed)
+	})
 	return removed, err
+}
+
+func (l leader) requireRemovalRules(ctx context.Context) error {
+	ctx, cancel := httpcall.WithTimeout(ctx)
+	defer cancel()
+	err := revision.Require(ctx, l.HTTP, l.addr, discovery.RemovalRules, revision.Unprotected)
+	if err == nil || errors.Is(err, errs.Unsupported) {
+		return err
+	}
+	return l.explain(ctx, err)
 }
 
 // Resolve returns the digest that the tag of an uploaded image stands for.

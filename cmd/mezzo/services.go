@@ -8,6 +8,7 @@ import (
 	"mezzo/access/enroll"
 	api "mezzo/api/services"
 	"mezzo/components/backup"
+	"mezzo/components/machines"
 	"mezzo/components/pods"
 	"mezzo/components/services"
 	"mezzo/internal/flags"
@@ -21,6 +22,7 @@ type servicesFeature struct {
 	cfg       services.Config
 	scheduler *services.Scheduler // set by start; it must be attached to the master before that runs
 	pods      *pods.Server        // likewise
+	machines  *machines.Server    // likewise
 }
 
 // add sets the defaults of f and registers its flags.
@@ -32,7 +34,7 @@ func (f *servicesFeature) add(s *flags.Set) {
 		"Time without the masters after which a service with failover stops, from 10s to 1h. A failover waits a little longer.")
 }
 
-// start creates the scheduler, and adds its routes and its component to d, with those for backups, repositories and pods.
+// start creates the scheduler, and adds its routes and its component to d, with those for backups, repositories, pods and machines.
 // u must have been started. m is nil if the master has no certificate.
 func (f *servicesFeature) start(roles []string, u *uploadsFeature, m *enroll.Machine, ens *ensemble.Ensemble, d *master.Deps) {
 	f.cfg.Roles = roles
@@ -55,10 +57,12 @@ func (f *servicesFeature) start(roles []string, u *uploadsFeature, m *enroll.Mac
 	}
 	d.Components = append(d.Components, master.Component{Name: "services", Run: s.Run})
 	f.pods = addPods(ens, s, d)
+	f.machines = addMachines(d)
 }
 
 // attach connects the components to their master, which must not be running yet.
 func (f *servicesFeature) attach(m *master.Master) {
 	f.scheduler.Attach(m)
 	f.pods.Attach(m)
+	f.machines.Master = m
 }

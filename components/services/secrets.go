@@ -132,7 +132,8 @@ func (t secretStore) remove(ctx context.Context, name string) error {
 	if r, _ := t.stored(name); r.Plain && !t.term.deps.HasVault { // a move that has failed may have left a copy
 		return nil
 	}
-	remove := &master.Call_RemoveSecret{Principal: new(t.principal()), Name: &name}
+	// Without Force, the master would ask this tenant, which is waiting for the answer.
+	remove := &master.Call_RemoveSecret{Principal: new(t.principal()), Name: &name, Force: new(true)}
 	_, err := t.term.call(ctx, t.self(), &master.Call{Type: master.Call_REMOVE_SECRET.Enum(), RemoveSecret: remove})
 	return err
 }

@@ -175,7 +175,7 @@ func TestSweep(t *testing.T) {
 	}
 
 	// The blob is removed, and uploaded again just after the leader has answered.
-	must(c.client.Remove(t.Context(), tag))
+	must(c.client.Remove(t.Context(), tag, true /* force */))
 	check(t, follower.disk.sweep([]digest.Digest{d}, func(candidates []digest.Digest) ([]digest.Digest, error) {
 		unused := must(follower.askUnused(t.Context(), candidates))
 		if len(unused) != 1 {
@@ -187,7 +187,7 @@ func TestSweep(t *testing.T) {
 		t.Fatal("the follower has deleted a blob that it has just acknowledged")
 	}
 
-	must(c.client.Remove(t.Context(), tag))
+	must(c.client.Remove(t.Context(), tag, true /* force */))
 	c.resign()
 	if _ = follower.round(t.Context()); !follower.disk.has(d) {
 		t.Fatal("the follower has deleted a blob without a leader")

@@ -315,6 +315,11 @@ func (c *userCall) remove() error {
 		return err
 	}
 	defer leave()
+	if force, _ := strconv.ParseBool(c.r.URL.Query().Get("force")); !force {
+		if err := c.checkUnused(); err != nil {
+			return err
+		}
+	}
 	removed, err := c.term.untag(c.r.Context(), c.owner, c.image)
 	if err != nil {
 		return err
@@ -322,4 +327,21 @@ func (c *userCall) remove() error {
 	c.store.deps.Guard().AuditChange(c.r, fmt.Sprintf("REMOVE_UPLOAD %s of %q", c.image, c.owner))
 	respondJSON(c.w, http.StatusAccepted, removed)
 	return nil
+}
+
+// checkUnused returns an error if a service needs one of the tags that the request would remove.
+func (c *userCall) checkUnused() error {
+	var tags []string
+	err := c.term.with(func(all *catalog.Catalog) error {
+		_, changes, err := all.Untag(c.owner, c.image)
+		for _, change := range changes {
+			tags = append(tags, change.TagName)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	// The catalog must be unlocked, because the team's scheduler may be waiting for it.
+	return c.store.deps.Guard().CheckUnused(c.r.Context(), guard.Caller(c.r.Context()), teams.Of(c.owner), access.TagInput, tags...)
 }

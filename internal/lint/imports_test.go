@@ -63,6 +63,8 @@ var importRules = []importRule{
 		"the read API sees the master's snapshots and its public API, and changes nothing"},
 	{"components/gateway", []string{"access/...", "master/core", "master/httpapi"},
 		"the gateway has only what the master's API hands to it"},
+	{"components/machines", []string{"access", "access/guard", "client", "components/inprocess"},
+		"a machine is removed through the public API alone, with the caller's permissions"},
 	{"components/uploads", []string{"access/...", "replog/state"},
 		"the store of uploads runs beside the master, and knows neither it nor containerd"},
 	{"components/backup", []string{"access/...", "components/uploads", "master/registry", "replog/..."},

@@ -9,7 +9,7 @@ import (
 // cluster serves discovery.Path, with which clients keep their list of masters and their copy of the
 // authority's certificate up to date. Followers answer too, so that people can log in during an election.
 func (h *endpoints) cluster(w http.ResponseWriter, r *http.Request) {
-	c := discovery.Cluster{Name: h.cfg.Cluster, Masters: h.masters(), Leads: h.loop().Status().Leads()}
+	c := discovery.Cluster{Name: h.cfg.Cluster, Masters: h.masters(), Leads: h.loop().Status().Leads(), APIRevision: discovery.APIRevision}
 	if h.deps.Registrar != nil {
 		h.deps.Registrar.Authority().Describe(&c)
 	}

@@ -290,6 +290,12 @@ func (h *secretStore) changeSecret(w http.ResponseWriter, r *http.Request, call 
 	if !h.guard.AllowChange(w, r, access.Input{Team: teams.Of(id.Principal), Kind: access.SecretInput, Name: id.Name}) {
 		return
 	}
+	if err == nil && call.GetType() == master.Call_REMOVE_SECRET && !call.GetRemoveSecret().GetForce() {
+		err = h.guard.CheckUnused(r.Context(), guard.Caller(r.Context()), teams.Of(id.Principal), access.SecretInput, id.Name)
+		if errors.Is(err, errs.Unavailable) {
+			w.Header().Set("Retry-After", "1") // nothing has changed
+		}
+	}
 	if err == nil {
 		err = h.loop().WithVault(guard.Account(r.Context()), func(v *vault.Vault) ([]registry.Change, error) {
 			c, err := change(v)

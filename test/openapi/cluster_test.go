@@ -28,6 +28,7 @@ var betweenMachines = []string{"/repositories", "/volumes/steps", "/join", "/ren
 // onlyRefused are the operations whose success needs more than one process on the loopback interface.
 var onlyRefused = map[string]string{
 	"cancel_transfer": "a move needs a second agent; test/volumes cancels one",
+	"remove_machine":  "it needs a dead machine; test/services removes one",
 	"change_voters":   "it needs a second master", "try_tunnel": "it opens the tunnel's port", "try_tunnel_at_agent": "it does too",
 }
 
@@ -41,6 +42,8 @@ func TestAnswers(t *testing.T) {
 	c.useOneOffs(cluster)
 	c.useViews(task)
 	c.useAgent(task)
+	c.succeed("GET /machines/removal?machine=" + task.Agent)
+	c.expect(http.StatusConflict, "POST /machines/removal?machine="+task.Agent, "")
 	c.useAccounts()
 	c.useSignOn()
 	c.useCluster(cluster)
@@ -221,6 +224,7 @@ func (c *checker) useAccounts() {
 	c.succeed("GET /whoami", "GET /users", "GET /acls", "POST /login", "GET /session", "POST /session/ticket")
 	vi := []string{"Authorization", "Basic " + base64.StdEncoding.EncodeToString([]byte("vi:"+secret))}
 	c.expect(http.StatusForbidden, "GET /users", "", vi...)
+	c.expect(http.StatusForbidden, "GET /machines/removal?machine=none", "", vi...)
 	c.expect(http.StatusOK, "POST /login/agent?host=127.0.0.1", "", vi...)
 	c.expect(http.StatusBadRequest, "POST /login/agent", "", vi...)
 	c.expect(http.StatusOK, "POST /session", fmt.Sprintf(`{"principal": "vi", "secret": %q}`, secret))

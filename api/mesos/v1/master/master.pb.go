@@ -1202,8 +1202,10 @@ func (x *Call_PutSecret) GetValue() []byte {
 type Call_RemoveSecret struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// As in PutSecret.
-	Principal     *string `protobuf:"bytes,1,opt,name=principal" json:"principal,omitempty"`
-	Name          *string `protobuf:"bytes,2,req,name=name" json:"name,omitempty"`
+	Principal *string `protobuf:"bytes,1,opt,name=principal" json:"principal,omitempty"`
+	Name      *string `protobuf:"bytes,2,req,name=name" json:"name,omitempty"`
+	// Remove it although a service of its team needs it to start new tasks.
+	Force         *bool `protobuf:"varint,3,opt,name=force" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1250,6 +1252,13 @@ func (x *Call_RemoveSecret) GetName() string {
 		return *x.Name
 	}
 	return ""
+}
+
+func (x *Call_RemoveSecret) GetForce() bool {
+	if x != nil && x.Force != nil {
+		return *x.Force
+	}
+	return false
 }
 
 // GetMetrics asks for the current values of all metrics.
@@ -5666,7 +5675,7 @@ var File_mesos_v1_master_master_proto protoreflect.FileDescriptor
 
 const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\n" +
-	"\x1cmesos/v1/master/master.proto\x12\x0fmesos.v1.master\x1a\x19condition/condition.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x15history/history.proto\x1a\x16mesos/v1/command.proto\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a&mesos/v1/maintenance/maintenance.proto\x1a\x13mesos/v1/node.proto\x1a\x14mesos/v1/offer.proto\x1a\x1amesos/v1/quota/quota.proto\x1a\x17mesos/v1/resource.proto\x1a\"mesos/v1/scheduler/scheduler.proto\x1a\x13mesos/v1/task.proto\x1a\x14mesos/v1/value.proto\x1a\x11usage/usage.proto\"\xb6/\n" +
+	"\x1cmesos/v1/master/master.proto\x12\x0fmesos.v1.master\x1a\x19condition/condition.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x15history/history.proto\x1a\x16mesos/v1/command.proto\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a&mesos/v1/maintenance/maintenance.proto\x1a\x13mesos/v1/node.proto\x1a\x14mesos/v1/offer.proto\x1a\x1amesos/v1/quota/quota.proto\x1a\x17mesos/v1/resource.proto\x1a\"mesos/v1/scheduler/scheduler.proto\x1a\x13mesos/v1/task.proto\x1a\x14mesos/v1/value.proto\x1a\x11usage/usage.proto\"\xcc/\n" +
 	"\x04Call\x12.\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x1a.mesos.v1.master.Call.TypeR\x04type\x12A\n" +
 	"\vget_metrics\x18\x02 \x01(\v2 .mesos.v1.master.Call.GetMetricsR\n" +
@@ -5709,10 +5718,11 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\tPutSecret\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x12\n" +
 	"\x04name\x18\x02 \x02(\tR\x04name\x12\x14\n" +
-	"\x05value\x18\x03 \x02(\fR\x05value\x1a@\n" +
+	"\x05value\x18\x03 \x02(\fR\x05value\x1aV\n" +
 	"\fRemoveSecret\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x12\n" +
-	"\x04name\x18\x02 \x02(\tR\x04name\x1a>\n" +
+	"\x04name\x18\x02 \x02(\tR\x04name\x12\x14\n" +
+	"\x05force\x18\x03 \x01(\bR\x05force\x1a>\n" +
 	"\n" +
 	"GetMetrics\x120\n" +
 	"\atimeout\x18\x01 \x01(\v2\x16.mesos.v1.DurationInfoR\atimeout\x1a[\n" +

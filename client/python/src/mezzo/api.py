@@ -181,6 +181,7 @@ class BackupStatus(TypedDict):
 class DiscoveryCluster(TypedDict):
     """Cluster is what one master knows about its cluster."""
 
+    api_revision: NotRequired[int]
     authority: NotRequired[str]
     leads: bool
     masters: NotRequired[list[str] | None]
@@ -381,6 +382,41 @@ class LedgerUse(TypedDict):
     unit: Literal["count", "bytes", "nanoseconds"]
     used: int
     used_by_all: int
+
+
+class MachinesDaemon(TypedDict):
+    """Daemon is an agent or a master of the machine."""
+
+    address: str
+    alive: bool
+    is_master: bool
+
+
+class MachinesPlan(TypedDict):
+    """Plan is a Removal with what prevents it, and with its consequences for the quorum."""
+
+    awaited: NotRequired[list[ViewsAgent]]
+    daemons: NotRequired[list[MachinesDaemon]]
+    refusal: NotRequired[str]
+    removal: MachinesRemoval
+    silent: NotRequired[list[str]]
+    standby: bool
+    tag: str
+    voters: NotRequired[list[str]]
+    warnings: NotRequired[list[str]]
+
+
+class MachinesRemoval(TypedDict):
+    """Removal lists what is removed of one machine, and what is lost with it."""
+
+    agents: NotRequired[list[ViewsAgent] | None]
+    certificates: NotRequired[list[str] | None]
+    machine: str
+    masters: NotRequired[list[str] | None]
+    removed: bool
+    snapshots: NotRequired[list[ServicesVolume] | None]
+    tasks: NotRequired[list[ViewsTask] | None]
+    volumes: NotRequired[list[ViewsVolume] | None]
 
 
 class OpenidClient(TypedDict):
@@ -2564,6 +2600,16 @@ class Operations:
         request = Request("GET", "/login/oidc")
         return cast('OpenidClient', self.transport.json(request))
 
+    def plan_machine_removal(self, machine: str, *, keep_master: bool | None = None) -> MachinesPlan:
+        """Find out what the removal of a dead machine would remove and lose."""
+        request = Request("GET", "/machines/removal", query={"machine": machine, "keep_master": keep_master})
+        return cast('MachinesPlan', self.transport.json(request))
+
+    def remove_machine(self, machine: str, *, keep_master: bool | None = None, if_tag: str | None = None) -> MachinesPlan:
+        """Remove a dead machine, with its master and its certificates."""
+        request = Request("POST", "/machines/removal", query={"machine": machine, "keep_master": keep_master, "if_tag": if_tag})
+        return cast('MachinesPlan', self.transport.json(request))
+
     def get_network(self) -> RoutesListing:
         """List the subnets, addresses and ports of the cluster network."""
         request = Request("GET", "/network")
@@ -2789,9 +2835,9 @@ class Operations:
         request = Request("GET", "/v2/_uploads")
         return cast('UploadsList', self.transport.json(request))
 
-    def remove_upload(self, repository: str, reference: str) -> UploadsRemoved:
-        """Remove an upload."""
-        request = Request("DELETE", "/v2/{repository}/manifests/{reference}", parts={"repository": repository, "reference": reference})
+    def remove_upload(self, repository: str, reference: str, *, force: bool | None = None) -> UploadsRemoved:
+        """Remove an upload, unless a service needs its tag."""
+        request = Request("DELETE", "/v2/{repository}/manifests/{reference}", parts={"repository": repository, "reference": reference}, query={"force": force})
         return cast('UploadsRemoved', self.transport.json(request))
 
     def view_agent(self, id: str, *, current: bool | None = None) -> ViewsAgentDetail:

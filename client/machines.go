@@ -1,0 +1,76 @@
+package client
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"strconv"
+	"sync/atomic"
+
+	"golang.org/x/sync/errgroup"
+
+	"mezzo/api/discovery"
+	"mezzo/api/machines"
+	"mezzo/client/internal/revision"
+	"mezzo/internal/httpcall"
+	"mezzo/internal/liveness"
+)
+
+// PlanMachineRemoval returns what RemoveMachine would do, or what prevents it. machine is a host name, an IP address, the address
+// of a master, or the whole ID of an agent. With keepMaster, only the machine's agent counts. Only admins may call it.
+func (c *Client) PlanMachineRemoval(ctx context.Context, machine string, keepMaster bool) (*machines.Plan, error) {
+	return c.machineRemoval(ctx, http.MethodGet, url.Values{"machine": {machine}, "keep_master": {strconv.FormatBool(keepMaster)}})
+}
+
+// RemoveMachine removes a dead machine for good. Unless tag is empty, it fails if the plan no longer has that tag. After an
+// interruption, a call with the new plan's tag finishes the removal.
+func (c *Client) RemoveMachine(ctx context.Context, machine string, keepMaster bool, tag string) (*machines.Plan, error) {
+	query := url.Values{"machine": {machine}, "keep_master": {strconv.FormatBool(keepMaster)}, "if_tag": {tag}}
+	return c.machineRemoval(ctx, http.MethodPost, query)
+}
+
+func (c *Client) machineRemoval(ctx context.Context, method string, query url.Values) (plan *machines.Plan, err error) {
+	const consequence = "can't remove a machine itself; upgrade the masters first, or run `mezzo agents rm` on the leader's machine"
+	r := Request{Method: method, Path: machines.RemovalPath, Query: query}
+	err = c.WithLeader(ctx, r.MayRepeat(), func(ctx context.Context, addr string) error {
+		if err := revision.Require(ctx, c.http, addr, discovery.RemovalRules, consequence); err != nil {
+			return err
+		}
+		plan = &machines.Plan{}
+		return c.daemon(addr).Do(ctx, r, plan) // a redirect is harmless, because an earlier master lacks the path
+	})
+	return plan, err
+}
+
+// ProbeDaemons sets Alive for each daemon that answers this process, and reports whether one does.
+func ProbeDaemons(ctx context.Context, daemons []machines.Daemon) bool {
+	const maxProbes = 32
+	var reached atomic.Bool
+	var group errgroup.Group
+	group.SetLimit(maxProbes)
+	for i := range daemons {
+		group.Go(func() error {
+			if Answers(ctx, daemons[i].Address) {
+				daemons[i].Alive = true
+				reached.Store(true)
+			}
+			return nil
+		})
+	}
+	_ = group.Wait() // always nil
+	return reached.Load()
+}
+
+// Answers reports whether a server at an address responds to a request, even with a refusal. It sends no login, and follows
+// no redirect.
+func Answers(ctx context.Context, address string) bool {
+	if address == "" {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, liveness.Suspect)
+	defer cancel()
+	anonymous := httpcall.Direct(liveness.Transport(nil))
+	defer anonymous.CloseIdleConnections()
+	_, _, err := Daemon{Addr: address, HTTP: anonymous}.Read(ctx, Request{Path: "/health", MaxBytes: 4096})
+	return err == nil || StatusOf(err) != 0
+}

@@ -1,0 +1,63 @@
+package services
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"mezzo/access"
+	"mezzo/api/errs"
+	"mezzo/api/secrets"
+	"mezzo/api/services/spec"
+	"mezzo/api/teams"
+	"mezzo/api/uploads"
+)
+
+// CheckUnused implements guard.Holdings. After such a removal, a service would look healthy until a replica has to be replaced.
+// Only the owner's services count, so no other team can block a removal, or appear in the error.
+func (s *Scheduler) CheckUnused(ctx context.Context, c access.Caller, team string, kind access.InputKind, names ...string) error {
+	t := s.current.Load()
+	if t == nil || t.unreadable != nil {
+		return errNotLeading
+	}
+	isRemoved := func(name string) bool { return slices.Contains(names, name) }
+	var users []string
+	err := t.each(ctx, func(other string) bool { return other == team }, func(one *tenant) error {
+		for _, p := range one.core.Projects(time.Now(), "", "") {
+			for _, service := range p.Services {
+				current := one.core.Spec(p.Name, service.Name)
+				if current != nil && slices.ContainsFunc(neededInputs(&current.Task, team, kind), isRemoved) {
+					users = append(users, p.Name+"/"+service.Name)
+				}
+			}
+		}
+		return nil
+	})
+	if err != nil || len(users) == 0 {
+		return err
+	}
+	if !s.guard.Policy().Allows(c, access.OnTeam(access.ViewServices, team)) {
+		users = []string{"services that you may not see"}
+	}
+	return fmt.Errorf("%.500s could start no new tasks without it; change or remove each of these services first, or add --force: %w",
+		strings.Join(users, ", "), errs.Exists)
+}
+
+// neededInputs returns the names of the team's secrets, or of its tags, that a task needs. An image with a digest needs no tag.
+func neededInputs(t *spec.Task, team string, kind access.InputKind) (names []string) {
+	if kind == access.SecretInput {
+		for _, ref := range t.Secrets() {
+			if owner, name := secrets.Split(ref, teams.Principal(team)); teams.Of(owner) == team {
+				names = append(names, name)
+			}
+		}
+	}
+	if kind == access.TagInput && uploads.IsImage(t.Image.Name) && t.Image.Digest == "" {
+		if image, err := uploads.ParseImage(t.Image.Name); err == nil && image.Digest == "" {
+			names = append(names, image.Name+":"+image.Tag)
+		}
+	}
+	return names
+}
