@@ -91,7 +91,7 @@
 //	earmark.go     keeping an agent for a client with large tasks
 //	quota.go       quota accounting and allowances
 //	loan.go        offers of resources that borrowers still use
-//	gangscheduler.go    all-or-nothing offers for gangs, with round.go and hold.go
+//	gangs.go       all-or-nothing offers for gangs, with round.go and hold.go
 //	explain.go     why a framework is offered nothing
 //	check.go       verification of the invariants
 //

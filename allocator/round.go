@@ -15,7 +15,7 @@ import (
 // The pause after a round is about ten times what the round has cost.
 const pausePerAgent, pausePerWork = 50 * time.Microsecond, 20 * time.Nanosecond
 
-// round is the state of one round. See gangscheduler.go for its steps.
+// round is the state of one round. See gangs.go for its steps.
 type round struct {
 	*GangScheduler
 	now time.Time

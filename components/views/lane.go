@@ -21,7 +21,7 @@ const (
 // Accounts take turns, so the many pages of one don't delay the others much.
 type lane struct {
 	cooldown int           // see explainCooldown
-	busy     chan struct{} // has a value during a call, and the rest after it
+	busy     chan struct{} // has a value during a call, and the cooldown after it
 	turns    *lanes.Lanes
 }
 

@@ -36,7 +36,7 @@ const (
 // not part of the core's state: package enroll writes it, and followers read it too.
 const AuthorityName = Prefix + "authority"
 
-// AccessName is the name of the variable that holds the logins and rules, which package keeper encrypts
+// AccessName is the name of the variable that holds the logins and rules, which access/store encrypts
 // and writes. Its value is no protobuf message, so Decode does not know it, and the core never loads it.
 const AccessName = Prefix + "access"
 
