@@ -77,6 +77,8 @@ type Deps struct {
 	Images     Images            // nil if there are none to prune
 	Containerd health.Containerd // nil if there is none to watch
 	Projects   disk.Projects     // nil if project quotas are off on the file system of the work_dir
+	ImageUse   disk.Cache        // adds up a principal's images; may be nil
+	BundleUse  disk.Cache        // likewise, for its uploaded files
 	Network    Network           // gets the changes of the cluster network; may be nil
 	Detector   election.Detector // finds the leading master
 	Flags      map[string]string // as shown by /flags
@@ -281,9 +283,8 @@ func (a *Agent) assemble(ctx context.Context, d Deps) error {
 		Pulse:   &a.loop.pulse,
 		WorkDir: a.cfg.WorkDir, Endpoint: endpoint, Flags: d.Flags, Version: d.Version, Images: d.Images, Projects: d.Projects,
 		Network: d.Network, Debug: d.Debug, History: a.loop.records.archive.Find, Blobs: blobServer(a.loop.disk, d, apiGuard),
-		ViewOf: a.loop.viewOf, FindTokens: a.cfg.Guard.Login.Executors, Metrics: d.Metrics, ImportHeadroom: a.cfg.GCDiskHeadroom,
-		Steps: a.loop.steps, Volumes: a.loop.volumes, HasCertificate: d.Identity != nil,
-		PrepareImport: a.loop.disk.manager.PrepareCopy,
+		ViewOf: a.loop.viewOf, FindTokens: a.cfg.Guard.Login.Executors, Metrics: d.Metrics,
+		Steps: a.loop.steps, Volumes: a.loop.volumes, HasCertificate: d.Identity != nil, Disk: a.loop.disk.manager,
 	})
 	return nil
 }
@@ -371,10 +372,8 @@ func (a *Agent) Progress(id ids.ContainerID, p images.Progress) {
 	a.loop.runner.ReportProgress(id, p.String())
 }
 
-// AddWritable makes a new directory of the container with this sandbox count towards the container's project quota.
-func (a *Agent) AddWritable(sandbox, dir string) error {
-	return a.loop.disk.manager.AddDir(sandbox, dir)
-}
+// Disk returns the manager of the agent's disk, which the containerizer and the image store must ask before they write.
+func (a *Agent) Disk() *disk.Manager { return a.loop.disk.manager }
 
 // Run serves until ctx ends, and then returns nil. It returns an error if the agent can't go on, or
 // if the master removed it. First it takes over the tasks of an earlier process on the same

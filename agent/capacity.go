@@ -1,10 +1,15 @@
 package agent
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"slices"
-	"syscall"
 
+	"mezzo/agent/qos/disk"
+	"mezzo/agent/workdir"
 	"mezzo/api/errs"
 	"mezzo/api/resources"
 )
@@ -70,11 +75,9 @@ func minusSystemReserve(total, system uint64) uint64 {
 	return total - system
 }
 
-// diskBytes returns the size of the file system that dir is on.
-func diskBytes(dir string) (uint64, error) {
-	var st syscall.Statfs_t
-	if err := syscall.Statfs(dir, &st); err != nil {
-		return 0, fmt.Errorf("get the file system size of %q: %w", dir, err)
-	}
-	return st.Blocks * uint64(st.Bsize), nil
+// diskBytes returns how much of its disk an agent has for tasks. Call it before the checkpoint is opened.
+func diskBytes(workDir string) (uint64, error) {
+	_, err := os.Lstat(journalPath(workDir))
+	volumes, _ := os.ReadDir(filepath.Dir(workdir.NamedRoot(workDir))) // they outlive the checkpoint
+	return disk.Capacity(workDir, errors.Is(err, fs.ErrNotExist) && len(volumes) == 0)
 }

@@ -63,8 +63,8 @@ func (c *conditions) watch(v *health.Reader) {
 		r := v.Read()
 		guarded := c.disk()
 		r.FrozenTasks = guarded.Filling
-		if len(r.Disks) > 0 && r.Disks[0].Dir == v.WorkDir { // space that belongs to reservations is no room for new tasks
-			r.Disks[0].FreeBytes -= min(r.Disks[0].FreeBytes, uint64(guarded.ReleasedBytes))
+		if guarded.Short && len(r.Disks) > 0 && r.Disks[0].Dir == v.WorkDir { // reserved space is no room for new tasks
+			r.Disks[0].FreeBytes -= min(r.Disks[0].FreeBytes, uint64(guarded.PromisedBytes))
 		}
 		if r.WriteErr == nil && isRoomy(r) {
 			_ = health.FillBallast(v.WorkDir) // the next reading shows a fault of the disk, or tries again

@@ -52,8 +52,7 @@ type Config struct {
 
 	ContainerDiskWatchInterval time.Duration // time between two measurements of containers' disk usage
 	EnforceContainerDiskQuota  bool          // set disk resources aside, and kill tasks that exceed theirs
-	MaxDiskSetAside            int64         // the most bytes to set aside for disk resources; 0: no limit
-	DiskHoldback               int64         // the most bytes of free space to hold back from tasks; see package space
+	MaxDiskSetAside            int64         // see space.Policy.MaxReserveFile
 
 	// An executor must subscribe within ExecutorRegistrationTimeout of its container's start, and
 	// resubscribe within ExecutorReregistrationTimeout of a restart of the agent.
@@ -101,13 +100,12 @@ const DefaultPort = 5051
 // Default returns the configuration of an agent without flags.
 func Default() Config {
 	c := Config{Port: DefaultPort, Strict: true, EnforceContainerDiskQuota: true, GCDiskHeadroom: 0.1, SlackMargin: 0.1}
-	c.DiskHoldback = 4 << 30
 	c.SetDefaults()
 	return c
 }
 
 // SetDefaults sets the fields that are zero to their defaults, except those whose zero has a
-// meaning: Port, DiskHoldback, booleans and fractions.
+// meaning: Port, booleans and fractions.
 //
 // Source: mesos slave/constants.hpp for the durations and numbers.
 func (c *Config) SetDefaults() {
@@ -168,7 +166,6 @@ func (c *Config) Validate() error {
 	check(c.SlackMargin >= 0 && c.SlackMargin <= 1, "slack_margin %v must be between 0 and 1", c.SlackMargin)
 	check(c.ContainerDiskWatchInterval > 0, "container_disk_watch_interval %v must be positive", c.ContainerDiskWatchInterval)
 	check(c.MaxDiskSetAside >= 0, "max_disk_set_aside %d bytes must not be negative", c.MaxDiskSetAside)
-	check(c.DiskHoldback >= 0, "disk_holdback %d bytes must not be negative", c.DiskHoldback)
 	check(c.ExecutorRegistrationTimeout > 0, "executor_registration_timeout %v must be positive", c.ExecutorRegistrationTimeout)
 	check(c.ExecutorReregistrationTimeout > 0, "executor_reregistration_timeout %v must be positive", c.ExecutorReregistrationTimeout)
 	check(c.LibmesosPath == "" || filepath.IsAbs(c.LibmesosPath) && filepath.Clean(c.LibmesosPath) == c.LibmesosPath,

@@ -9,7 +9,6 @@ import (
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/internal/diskspace"
 	"mezzo/internal/testenv"
 )
 
@@ -29,15 +28,6 @@ func TestStalledPullsDontBlockLaunches(t *testing.T) {
 		s.ack(u)
 		return u.GetStatus().GetState() == v1.TaskState_TASK_RUNNING
 	})
-}
-
-// TestVolumeHeadroom checks that a named volume never needs more than 1 GiB to be free.
-func TestVolumeHeadroom(t *testing.T) {
-	work := t.TempDir()
-	space, err := diskspace.Of(work)
-	if needed := volumeHeadroom(Config{WorkDir: work, GCDiskHeadroom: 1}) * float64(space.Bytes); err != nil || needed > 1<<30+1 {
-		t.Errorf("%.0f bytes must be free (%v)", needed, err)
-	}
 }
 
 // TestLaunchWaitsForRemovedFramework checks that a task does not share a named volume with one of a removed framework,

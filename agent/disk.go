@@ -48,15 +48,12 @@ type diskWatch struct {
 
 func newDiskWatch(l *loop, d Deps, log *slog.Logger) *diskWatch {
 	w := &diskWatch{Inbox: l.Inbox, workDir: l.cfg.WorkDir, step: l.step, adopted: make(map[ids.ContainerID]bool)}
-	blobs := blobstore.Config{Dir: workdir.Repositories(l.cfg.WorkDir), Headroom: l.cfg.GCDiskHeadroom}
-	if l.cfg.Guard.Login.Write {
-		blobs.Held = func(principal string) space.Use { return w.manager.Status().Held(principal) }
-	}
-	w.blobs = blobstore.New(blobs)
+	check := func(r disk.Request) error { return w.manager.Check(context.Background(), r) }
+	w.blobs = blobstore.New(blobstore.Config{Dir: workdir.Repositories(l.cfg.WorkDir), Check: check})
 	cfg := disk.Config{
 		Log: log, WorkDir: l.cfg.WorkDir, Interval: l.cfg.ContainerDiskWatchInterval, Enforce: l.cfg.EnforceContainerDiskQuota,
 		Share: l.cfg.Guard.Login.Write, MaxReserveFile: l.cfg.MaxDiskSetAside, Projects: d.Projects, FindLayer: d.Containers.LayerDir,
-		MaxHoldback: l.cfg.DiskHoldback, Stored: w.blobs.Use,
+		Headroom: l.cfg.GCDiskHeadroom, Images: d.ImageUse, Bundles: d.BundleUse, Stored: w.blobs.Use,
 		Exceeded: func(id ids.ContainerID, use disk.Use) {
 			w.queue(core.Evict{Container: id, End: diskLimitEnd(use)})
 		},
@@ -221,7 +218,7 @@ func namedVolumeDirs(ownerDir string, names []string) (dirs []string) {
 }
 
 // Admit implements runner.Disk. It asks the manager whether a launch may begin, and sets its project quotas if the disk has them.
-// The results are those of disk.Manager.Admit.
+// The results are the Context and Release of a disk.Grant.
 func (w *diskWatch) Admit(ctx context.Context, e core.Launch) (_ context.Context, done func(), err error) {
 	volumes := namedVolumeDirs(e.Plan.NamedDir, e.Plan.NamedVolumes)
 	for _, v := range e.Plan.Volumes {
@@ -246,10 +243,16 @@ func (w *diskWatch) Admit(ctx context.Context, e core.Launch) (_ context.Context
 			return nil, nil, err
 		}
 	}
-	return w.manager.Admit(ctx, disk.Launch{
-		Principal: e.Plan.Principal, ReservedBytes: e.DiskBytes, Volumes: volumes, Nested: e.Owner.Nested,
+	grant, err := w.manager.Admit(ctx, disk.Request{Principal: e.Plan.Principal, Purpose: space.ForLaunch, Launch: disk.Launch{
+		ReservedBytes: e.DiskBytes, Volumes: volumes, Nested: e.Owner.Nested,
 		Dirs: append(containerizer.WritableDirs(workdir.ContainerizerDir(w.workDir), e.Container), e.Plan.Spec.Sandbox),
-	})
+	}})
+	return grant.Context, grant.Release, err
+}
+
+// admitVolume returns an errs.Exhausted if the disk has no room for a new named volume.
+func (w *diskWatch) admitVolume() error {
+	return w.manager.Check(context.Background(), disk.Request{Purpose: space.ForVolume, Dir: workdir.NamedRoot(w.workDir)})
 }
 
 // AddVolume implements runner.Disk.

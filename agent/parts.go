@@ -34,7 +34,7 @@ func (l *loop) openParts(d Deps, rules func(role, principal string) reach.Rules)
 		return err
 	}
 	l.volumes = volume.Open(volume.Config{
-		WorkDir: l.cfg.WorkDir, Log: l.log, Inbox: l.Inbox, Journal: l, MinFree: volumeHeadroom(l.cfg),
+		WorkDir: l.cfg.WorkDir, Log: l.log, Inbox: l.Inbox, Journal: l, Admit: func() error { return l.disk.admitVolume() },
 		Gone: func(ctx context.Context, id ids.ContainerID) bool { return l.runner.Gone(ctx, id) },
 	})
 	l.disk = newDiskWatch(l, d, l.log)

@@ -13,7 +13,6 @@ import (
 	"mezzo/agent/inbox"
 	"mezzo/agent/qos/disk"
 	"mezzo/agent/sandbox"
-	"mezzo/internal/diskspace"
 	"mezzo/internal/tenantfs"
 )
 
@@ -28,9 +27,9 @@ type collector struct {
 	archive  *history.Archive // the history of ended tasks
 	step     func(core.Event) // applies an event to the core; call it only on the loop
 
-	projects disk.Projects       // may be nil
-	disk     func() *disk.Status // returns the newest state of the disk
-	garbage  sandbox.Collector   // only the worker of the collection uses it
+	projects disk.Projects     // may be nil
+	disk     *disk.Manager     // knows what is free
+	garbage  sandbox.Collector // only the worker of the collection uses it
 
 	busy  bool // a collection is under way
 	stats httpapi.Sandboxes
@@ -39,7 +38,7 @@ type collector struct {
 func newCollector(l *loop, d Deps) *collector {
 	return &collector{
 		Inbox: l.Inbox, log: l.log, workDir: l.cfg.WorkDir, delay: l.cfg.GCDelay, headroom: l.cfg.GCDiskHeadroom, archive: l.records.archive,
-		step: l.step, projects: d.Projects, disk: l.disk.manager.Status, garbage: sandbox.Collector{WorkDir: l.cfg.WorkDir},
+		step: l.step, projects: d.Projects, disk: l.disk.manager, garbage: sandbox.Collector{WorkDir: l.cfg.WorkDir},
 	}
 }
 
@@ -57,7 +56,7 @@ func (g *collector) collect(v *core.View) {
 	// The second allows for the coarse clock of file systems.
 	listed := time.Now().Add(-time.Second)
 	g.Go(func() {
-		space, err := diskspace.Of(g.workDir)
+		space, err := g.disk.Unreserved(g.workDir)
 		if err != nil {
 			g.log.Warn("can't measure the free disk space", "err", err)
 		}
@@ -82,7 +81,7 @@ func (g *collector) collect(v *core.View) {
 			// The kernel counts old sandboxes towards their tenant's share, and the tenant can't delete them. So if a tenant has used
 			// up its share, the collector keeps only a small amount of them.
 			bytes, files := space.Minimum()
-			rules.Spent, rules.KeepIfSpent = g.disk().OverShare(), tenantfs.Use{Bytes: int64(bytes / 4), Files: int64(files / 4)}
+			rules.Spent, rules.KeepIfSpent = g.disk.Status().OverShare(), tenantfs.Use{Bytes: int64(bytes / 4), Files: int64(files / 4)}
 		}
 		c, err := g.garbage.Collect(rules)
 		if err != nil {
@@ -127,13 +126,6 @@ func sandboxesInUse(v *core.View, workDir string) map[string]bool {
 // it is 4 days on a half-full disk and zero on a disk that is 90% full.
 func maxSandboxAge(delay time.Duration, headroom, usage float64) time.Duration {
 	return time.Duration(float64(delay) * max(0, 1-headroom-usage))
-}
-
-// volumeHeadroom returns the fraction of the disk that must be free to create a named volume. It is
-// at most 1 GiB, so that launches don't fail on a large disk that still has plenty of room.
-func volumeHeadroom(cfg Config) float64 {
-	space, _ := diskspace.Of(cfg.WorkDir) // without a size, the fraction applies
-	return min(cfg.GCDiskHeadroom, (1<<30)/float64(max(1, space.Bytes)))
 }
 
 // remove deletes a container's sandbox at an API caller's request, and reports the outcome to the

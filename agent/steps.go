@@ -10,6 +10,8 @@ import (
 	"mezzo/agent/core/task"
 	"mezzo/agent/inbox"
 	"mezzo/agent/launch"
+	"mezzo/agent/qos/disk"
+	"mezzo/agent/qos/disk/space"
 	"mezzo/agent/volume"
 	"mezzo/agent/volume/operation"
 	"mezzo/agent/workdir"
@@ -133,9 +135,9 @@ func (h stepHost) Enter(ctx context.Context, principal, id string) (operation.Ex
 	return nil, fmt.Errorf("task %.200s: %w", id, errs.NotFound)
 }
 
-// MinFree implements operation.Host.
-func (h stepHost) MinFree(principal string) float64 {
-	return max(volumeHeadroom(h.l.cfg), h.l.disk.manager.MinFree(principal))
+// AdmitCopy implements operation.Host.
+func (h stepHost) AdmitCopy(ctx context.Context, principal string) (disk.Grant, error) {
+	return h.l.disk.manager.Admit(ctx, disk.Request{Principal: principal, Purpose: space.ForCopy, Dir: workdir.NamedRoot(h.l.cfg.WorkDir)})
 }
 
 // PrepareCopy implements operation.Host.

@@ -91,3 +91,8 @@ func (b bundleStore) seedOne(ctx context.Context, owner string, m Mount, acct ac
 		return seed.Fill(ctx, volume, from)
 	})
 }
+
+// BundleUse adds up the uploaded files of a principal on this agent.
+func (c *Containerizer) BundleUse(ctx context.Context, principal string) (tenantfs.Use, error) {
+	return c.bundles.DiskUse(ctx, principal)
+}

@@ -121,6 +121,8 @@ type Deps struct {
 	// image's volumes, and of its files in /etc. The sandbox identifies the container. An error fails the launch.
 	// NewWritable may be nil.
 	NewWritable func(sandbox, dir string) error
+	// AdmitBundle decides whether the disk has room for uploaded files. It may be nil.
+	AdmitBundle bundles.Admit
 }
 
 // Containerizer runs containers. See the package comment for the order of calls.
@@ -189,7 +191,7 @@ func newContainerizer(cfg Config, d Deps, e engine) *Containerizer {
 		uploads: d.Uploads, writable: d.NewWritable,
 	}
 	c.networks.store = tasknet.New(cfg.networksDir(), d.Networks, c.log)
-	c.bundles = bundleStore{bundles.New(filepath.Join(cfg.StateDir, bundlesDir), d.Uploads), c.seeding}
+	c.bundles = bundleStore{bundles.New(filepath.Join(cfg.StateDir, bundlesDir), d.Uploads, d.AdmitBundle), c.seeding}
 	if c.writable == nil {
 		c.writable = func(string, string) error { return nil }
 	}

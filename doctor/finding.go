@@ -124,8 +124,8 @@ var kinds = map[string]struct{ consequence, fix string }{
 		"When a task fills the disk, writes within a neighbour's reservation can fail.",
 		"Put the work_dir on ext4 or XFS, best with project quotas (docs/operation/isolation.md)."},
 	"disk.overcommitted": {
-		"Tasks without a disk size can take space that other tasks have reserved.",
-		"Delete files, offer less disk with --resources, or raise --max_disk_set_aside."},
+		"The newest tasks with a disk size can be frozen before they have used it.",
+		"Delete files, or offer less disk with --resources."},
 	"disk.split": {
 		"A reservation covers a task's sandbox and volumes, but not what it writes to its image's files.",
 		"Keep data in volumes, or put containerd's directory on the disk of the work_dir, as --containerd=private does."},

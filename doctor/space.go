@@ -7,15 +7,15 @@ func (j *judge) space(name string, s Space) {
 		return
 	}
 	if s.Quotas {
-		j.saw("disk", "project quotas")
+		j.saw("disk", "project quotas, which also stop hostile tasks")
 	} else {
-		j.saw("disk", "limits by measuring")
+		j.saw("disk", "no project quotas, so limits stop only accidents")
 	}
 	if s.Weak != "" {
 		j.add(Warning, "disk.unreliable", name, "", "the work_dir is on %s, where preallocated space promises nothing", s.Weak)
 	}
 	if s.Overcommitted {
-		j.add(Warning, "disk.overcommitted", name, "", "the agent has not set all disk reservations of its tasks aside")
+		j.add(Warning, "disk.overcommitted", name, "", "the disk has too little room for the reservations of the agent's tasks")
 	}
 	if s.LayersAt != "" {
 		j.add(Warning, "disk.split", name, "", "%s is not on the disk of the work_dir", s.LayersAt)

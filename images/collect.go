@@ -191,7 +191,7 @@ func savedUse(rec ctdimages.Image) time.Time {
 // disks measures the disks of the images. It leaves out those that can't be measured.
 func (s *Store) disks() (all []diskspace.Space) {
 	for _, dir := range s.dirs {
-		if d, err := diskspace.Of(dir); err == nil {
+		if d, err := s.guard.shares.unreserved(dir); err == nil {
 			all = append(all, d)
 		}
 	}

@@ -11,7 +11,6 @@ package images
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -51,9 +50,7 @@ type guard struct {
 func newGuard(cfg Config, d Deps) (*guard, *containerd.Client, error) {
 	c := d.Client
 	g := &guard{limits: cfg.Unpack, unpacking: lanes.New(cfg.MaxPulls), largeMetadata: lanes.New(1), describing: lanes.New(1)}
-	g.shares = &diskShares{
-		dirs: d.Dirs, blobs: c.ContentStore(), snapshots: c.SnapshotService(cfg.Snapshotter), pending: map[string]tarball.Cost{},
-	}
+	g.shares = &diskShares{blobs: c.ContentStore(), snapshots: c.SnapshotService(cfg.Snapshotter)}
 	conn, ok := c.Conn().(*grpc.ClientConn)
 	if !ok {
 		return nil, nil, errors.New("images: containerd's client has no gRPC connection")
@@ -72,8 +69,6 @@ type payer struct {
 	principal string
 	key       string // stands for the principal in containerd; empty if the principal is
 
-	layerSizes sync.Map // caches the tarball.Cost of snapshots, by name
-
 	mu   sync.Mutex
 	left tarball.Limits // what further layers of the image may cost; each field is positive
 }
@@ -84,7 +79,7 @@ type payerKey struct{}
 func (g *guard) withPayer(ctx context.Context, principal string) context.Context {
 	p := &payer{principal: principal, left: g.limits}
 	if principal != "" {
-		p.key = fmt.Sprintf("%x", sha256.Sum256([]byte(principal)))
+		p.key = keyOf(principal)
 	}
 	return context.WithValue(ctx, payerKey{}, p)
 }

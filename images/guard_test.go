@@ -17,6 +17,7 @@ import (
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 
+	"mezzo/agent/qos/disk"
 	"mezzo/api/errs"
 	"mezzo/containerizer/daemon/daemontest"
 	"mezzo/images"
@@ -109,6 +110,7 @@ func TestTenantsShareTheDisk(t *testing.T) {
 	s := newSmallStore(t)
 	ensure := func(principal string, n int) error {
 		s.restart(images.Config{})
+		s.SetDisk(disk.New(disk.Config{WorkDir: s.disk, LayerDirs: s.daemon.Dirs(), Share: true, Images: s.DiskUse}))
 		name := fmt.Sprint(principal, n)
 		img := buildImage(t, imagetest.Options{Files: map[string]string{name: strings.Repeat("\x00", 3<<20)}, Padding: 1 << 20})
 		_, err := s.Ensure(t.Context(), s.registry.Push(t, name+":1", img), images.IfAbsent, images.Requester{Principal: principal}, nil)
@@ -119,7 +121,7 @@ func TestTenantsShareTheDisk(t *testing.T) {
 		pulled++
 		err = ensure("greedy", pulled)
 	}
-	if !errors.Is(err, errs.Exhausted) || !strings.Contains(err.Error(), "the images of greedy") || pulled < 5 {
+	if !errors.Is(err, errs.Exhausted) || !strings.Contains(err.Error(), "greedy uses") || pulled < 5 {
 		t.Errorf("after %d images: %v", pulled, err)
 	}
 	s.must(ensure("ann", 0))

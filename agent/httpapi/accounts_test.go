@@ -20,12 +20,14 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/access"
 	"mezzo/access/guard"
 	"mezzo/agent/core"
+	"mezzo/agent/qos/disk"
 	"mezzo/api/backup"
 	"mezzo/api/ids"
 	"mezzo/api/intake/intaketest"
@@ -166,7 +168,13 @@ func TestFollowersLeaveInotify(t *testing.T) {
 // TestImportsAreShared lets one login import volumes of 4 MiB until it is refused. Another must still import one.
 func TestImportsAreShared(t *testing.T) {
 	s, _ := newClosedServer(t)
-	s.WorkDir, s.ImportHeadroom = testenv.SmallDisk(t, 128), 0.1
+	s.WorkDir = testenv.SmallDisk(t, 128)
+	s.Disk = disk.New(disk.Config{
+		Log: slog.New(slog.DiscardHandler), WorkDir: s.WorkDir, Interval: time.Second, Enforce: true, Share: true, Headroom: 0.1,
+	})
+	var running sync.WaitGroup
+	running.Go(func() { s.Disk.Run(t.Context()) })
+	t.Cleanup(running.Wait)
 	var archive bytes.Buffer
 	compressed := gzip.NewWriter(&archive)
 	files := tar.NewWriter(compressed)

@@ -16,6 +16,8 @@ import (
 	"mezzo/access"
 	"mezzo/access/guard"
 	"mezzo/agent/core/task"
+	"mezzo/agent/qos/disk"
+	"mezzo/agent/qos/disk/space"
 	"mezzo/agent/volume"
 	"mezzo/agent/workdir"
 	"mezzo/api/backup"
@@ -241,19 +243,18 @@ func (s archiveAPI) importVolume(w http.ResponseWriter, r *http.Request, v backu
 		}
 		name = backup.ImportName(v.Name)
 	}
-	minFree := s.ImportHeadroom
+	request := disk.Request{Purpose: space.ForImport, Dir: workdir.NamedRoot(s.WorkDir)}
 	if level := guard.Caller(r.Context()).Level; level == access.Member || level == access.Framework { // an admin may need all of the disk
-		others, err := volume.RoomForOthers(r.Context(), s.WorkDir, v.Principal)
-		if err != nil {
-			return err
-		}
-		minFree = max(minFree, others)
+		request.Principal = v.Principal
 	}
-	err := s.Volumes.Import(r.Context(), owner, name, func(dir string) error {
-		if s.PrepareImport != nil {
-			s.PrepareImport(dir)
-		}
-		return tarball.UnpackVolume(r.Context(), steadyBody{r, http.NewResponseController(w)}, dir, minFree)
+	grant, err := s.Disk.Admit(r.Context(), request)
+	if err != nil {
+		return err
+	}
+	defer grant.Release()
+	err = s.Volumes.Import(r.Context(), owner, name, func(dir string) error {
+		s.Disk.PrepareCopy(dir)
+		return tarball.UnpackVolume(r.Context(), steadyBody{r, http.NewResponseController(w)}, dir, tarball.Cost(grant.MinFree))
 	})
 	if err == nil {
 		s.Guard.AuditChange(r, "imported "+describeVolume(v))

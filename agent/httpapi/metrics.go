@@ -139,12 +139,12 @@ var metrics = []metric{
 	},
 	{
 		"slave/disk_set_aside_bytes",
-		"disk space that the agent has preallocated for the daemons, the holdback and the unused part of reservations",
+		"disk space that the agent has preallocated for the daemons and for tasks with a disk size, in case the disk gets full",
 		func(r *reading) float64 { return float64(r.snap.Disk.ReserveFileBytes) },
 	},
 	{
 		"slave/disk_not_set_aside_bytes",
-		"part of the tasks' disk reservations that the agent could not set aside",
+		"part of the tasks' disk reservations for which the disk has no room",
 		func(r *reading) float64 { return float64(r.snap.Disk.MissingBytes) },
 	},
 	{

@@ -15,6 +15,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/agent/core"
 	"mezzo/agent/httpapi/session"
+	"mezzo/agent/qos/disk"
 	"mezzo/agent/volume"
 	"mezzo/agent/volume/operation"
 	"mezzo/api/backup"
@@ -61,12 +62,9 @@ type Config struct {
 	FindTokens bool
 	// Metrics returns further series for /metrics. It may be nil.
 	Metrics func(context.Context) []prom.Series
-	// ImportHeadroom is the fraction of the disk that the import of a volume must leave free.
-	ImportHeadroom float64
-	// PrepareImport is called for the empty directory that an import is about to fill. It may be nil.
-	PrepareImport func(dir string)
-	Volumes       *volume.Store     // the agent's volumes
-	Steps         *operation.Runner // performs the masters' operations on volumes; may be nil
+	Disk    *disk.Manager     // admits the imports of volumes
+	Volumes *volume.Store     // the agent's volumes
+	Steps   *operation.Runner // performs the masters' operations on volumes; may be nil
 
 	Log      *slog.Logger      // the agent's log
 	LogLevel *loglevel.Level   // nil if it can't be changed

@@ -91,7 +91,7 @@ func (a *Attachment) reserve(name string) error {
 		return checkNamed(p.NamedDir, name)
 	}
 	a.named = append(a.named, filepath.Join(p.NamedDir, name))
-	return a.store.reserveNamed(p.NamedDir, name, a.store.cfg.MinFree)
+	return a.store.reserveNamed(p.NamedDir, name, a.store.cfg.Admit)
 }
 
 // AddAnonymous attaches the anonymous volume for a mount point, and returns the path of its data, which may be missing. Only the image

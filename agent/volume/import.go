@@ -13,7 +13,6 @@ import (
 	"mezzo/agent/workdir"
 	"mezzo/api/backup"
 	"mezzo/api/errs"
-	"mezzo/internal/diskspace"
 	"mezzo/internal/tenantfs"
 )
 
@@ -50,36 +49,13 @@ func (s *Store) Import(ctx context.Context, o workdir.Owner, name string, fill f
 		return err
 	}
 	defer leave()
-	if err := s.reserveNamed(ownerDir, name, 0 /* fill has checked the space */); err != nil {
+	if err := s.reserveNamed(ownerDir, name, nil /* fill has checked the space */); err != nil {
 		return err
 	}
 	if err := publish(workDir, data, path, keepExisting); !errors.Is(err, fs.ErrExist) {
 		return err
 	}
 	return exists
-}
-
-// RoomForOthers returns the fraction of the disk that a principal's import must leave free. By the rule of package ledger, that is a
-// quarter of the sum of the free space and the principal's named volumes. So many small imports get no more space than one large one.
-func RoomForOthers(ctx context.Context, workDir, principal string) (float64, error) {
-	all, err := ListNamed(workDir)
-	space, spaceErr := diskspace.Of(workDir)
-	if err != nil || spaceErr != nil {
-		return 0, errors.Join(err, spaceErr)
-	}
-	var held tenantfs.Use
-	own := filepath.Base(workdir.NamedVolumesDir(workDir, workdir.Owner{Principal: principal}))
-	for _, v := range all {
-		if filepath.Base(filepath.Dir(filepath.Dir(v.Path))) != own {
-			continue
-		}
-		if err := tenantfs.Measure(ctx, v.Path, &held); err != nil {
-			return 0, err
-		}
-	}
-	space.FreeBytes += uint64(held.Bytes)
-	space.FreeInodes += uint64(held.Files)
-	return space.Free() / 4, nil
 }
 
 // The data for a persistent volume is imported as the named volume backup.ImportName, and the CREATE takes it over. So it

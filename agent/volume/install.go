@@ -148,7 +148,7 @@ func (v Named) rename(from, to string) error {
 		}
 		// A volume that only changes its name must not fail at the limit of volumes.
 		if filepath.Dir(from) != ownerDir {
-			if err := v.store.reserveNamed(ownerDir, filepath.Base(to), 0 /* the data is on the disk already */); err != nil {
+			if err := v.store.reserveNamed(ownerDir, filepath.Base(to), nil /* the data is on the disk already */); err != nil {
 				return err
 			}
 		}

@@ -9,8 +9,6 @@ import (
 	"path/filepath"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"mezzo/agent/workdir"
 	"mezzo/api/errs"
 	"mezzo/api/ledger"
@@ -59,11 +57,10 @@ func makeNamedRoot(workDir string) error {
 }
 
 // reserveNamed creates the directory for the data of a named volume, unless it exists. ownerDir is its parent,
-// <NamedRoot>/@<role>/@<principal>. minFree is the fraction of the disk, from 0 to 1, that must be
-// free to create a volume.
+// <NamedRoot>/@<role>/@<principal>. admit is like Config.Admit.
 //
 // Errors: errs.Exhausted if the disk is too full or the principal has used up its share of the volumes.
-func (s *Store) reserveNamed(ownerDir, name string, minFree float64) error {
+func (s *Store) reserveNamed(ownerDir, name string, admit func() error) error {
 	volumeDir := filepath.Join(ownerDir, name)
 	if _, err := os.Lstat(volumeDir); err == nil {
 		return nil
@@ -77,12 +74,10 @@ func (s *Store) reserveNamed(ownerDir, name string, minFree float64) error {
 	if err := checkNamedShare(root, ownerDir); err != nil {
 		return fmt.Errorf("make volume %q: %w", name, err)
 	}
-	var st unix.Statfs_t
-	if err := unix.Statfs(root, &st); err != nil {
-		return fmt.Errorf("make volume %q: %w", name, err)
-	}
-	if float64(st.Bavail) < minFree*float64(st.Blocks) {
-		return fmt.Errorf("make volume %q: less than %.0f%% of the agent's disk is free; %s: %w", name, 100*minFree, namedFix, errs.Exhausted)
+	if admit != nil {
+		if err := admit(); err != nil {
+			return fmt.Errorf("make volume %q: %s; %s: %w", name, errs.Text(err), namedFix, errs.Exhausted)
+		}
 	}
 	if err := os.MkdirAll(volumeDir, 0o700); err != nil {
 		return fmt.Errorf("make volume %q: %w", name, err)

@@ -47,7 +47,7 @@ func TestNamed(t *testing.T) {
 			t.Errorf("checkNamed before the volume exists: got %v, want not found", err)
 		}
 		for range 2 { // reserveNamed is idempotent
-			if err := s.reserveNamed(ownerDir, "db", 0 /* minFree */); err != nil {
+			if err := s.reserveNamed(ownerDir, "db", nil); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -92,7 +92,8 @@ func TestNamed(t *testing.T) {
 	}
 
 	// Requiring 101% of the disk to be free simulates a full disk.
-	if err := s.reserveNamed(workdir.NamedVolumesDir(dir, owners[0]), "more", 1.01); !errors.Is(err, errs.Exhausted) ||
+	full := func() error { return errs.Exhausted }
+	if err := s.reserveNamed(workdir.NamedVolumesDir(dir, owners[0]), "more", full); !errors.Is(err, errs.Exhausted) ||
 		!strings.Contains(err.Error(), "mezzo volumes") {
 		t.Errorf("on a full disk: got %v, want errs.Exhausted with a hint", err)
 	}
@@ -110,7 +111,7 @@ func TestNamedVolumesAreShared(t *testing.T) {
 	}{{"greedy", 30}, {"second", 5}} {
 		for i := 0; ; i++ {
 			owner := workdir.Owner{Role: fmt.Sprint("r", i%3), Principal: row.principal}
-			err := s.reserveNamed(workdir.NamedVolumesDir(dir, owner), fmt.Sprint(i), 0)
+			err := s.reserveNamed(workdir.NamedVolumesDir(dir, owner), fmt.Sprint(i), nil)
 			if err == nil {
 				continue
 			}

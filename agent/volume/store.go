@@ -15,8 +15,8 @@ import (
 type Config struct {
 	WorkDir string
 	Log     *slog.Logger
-	// MinFree is the fraction of the disk, from 0 to 1, that must be free when a launch creates a named volume.
-	MinFree float64
+	// Admit returns an error if the disk has no room for a launch to create a named volume. It may be nil.
+	Admit func() error
 	// Gone reports whether a container is known to exist no longer, and not to be launched either.
 	Gone func(context.Context, ids.ContainerID) bool
 

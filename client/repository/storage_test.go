@@ -21,6 +21,7 @@ import (
 	kopias3 "github.com/kopia/kopia/repo/blob/s3"
 
 	"mezzo/access/authority"
+	"mezzo/agent/qos/disk"
 	"mezzo/agent/volume/blobstore"
 	api "mezzo/api/repository"
 	"mezzo/api/volumes"
@@ -57,7 +58,9 @@ func ids(t *testing.T, s blob.Storage, prefix blob.ID) []blob.ID {
 
 func agentHandler(dir string, headroom float64) http.Handler {
 	allow := func(http.ResponseWriter, *http.Request, api.Name) bool { return true }
-	return blobstore.NewServer(blobstore.New(blobstore.Config{Dir: dir, Headroom: headroom}), allow)
+	manager := disk.New(disk.Config{WorkDir: dir, Headroom: headroom})
+	check := func(r disk.Request) error { return manager.Check(context.Background(), r) }
+	return blobstore.NewServer(blobstore.New(blobstore.Config{Dir: dir, Check: check}), allow)
 }
 
 func serve(t *testing.T, h http.Handler) func(name string) volumes.Access {

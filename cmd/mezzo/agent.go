@@ -21,6 +21,7 @@ import (
 	"mezzo/agent"
 	"mezzo/agent/fetch"
 	"mezzo/agent/health"
+	"mezzo/agent/qos/disk"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/client/election"
@@ -188,14 +189,12 @@ func commonAgentFlags(s *flags.Set, c *agent.Config) {
 	s.Duration(&c.ContainerDiskWatchInterval, "container_disk_watch_interval",
 		"Time between two measurements of the disk space that containers use.")
 	s.Bool(&c.EnforceContainerDiskQuota, "enforce_container_disk_quota",
-		"Set the disk space of tasks aside, kill tasks that use more than they asked for, and freeze tasks without a "+
+		"Keep the disk space of tasks free, kill tasks that use more than they asked for, and freeze tasks without a "+
 			"disk size that fill the disk. If false, the agent only measures.")
 	s.Bytes(&c.MaxDiskSetAside, "max_disk_set_aside",
-		"The most disk space that the agent preallocates for what its tasks have reserved and don't use yet. 0 means no limit.")
-	s.Bytes(&c.DiskHoldback, "disk_holdback",
-		"Free space that the agent preallocates, and releases to other tenants if one takes the rest. "+
-			"It applies in a cluster with logins, on a disk without project quotas, and is at most an eighth of the disk. "+
-			"Below 1GB, the agent holds nothing back.")
+		"The most disk space that the agent preallocates, so that tasks with a disk size can write on a full disk. "+
+			"0 means 512MB, which is also the maximum.")
+	s.Bytes(new(int64), "disk_holdback", "Ignored, so that the settings of release 0.1.0 stay valid.")
 	s.Duration(&c.ExecutorRegistrationTimeout, "executor_registration_timeout",
 		"How long an executor may take to subscribe after its container started.")
 	s.Duration(&c.ExecutorReregistrationTimeout, "executor_reregistration_timeout",
@@ -304,7 +303,7 @@ func (m *machine) newAgent(ctx context.Context, cfg agent.Config, d agentDeps) (
 	// because they are only called when the agent launches a container.
 	var a *agent.Agent
 	progress := func(id ids.ContainerID, p images.Progress) { a.Progress(id, p) }
-	writable := func(sandbox, dir string) error { return a.AddWritable(sandbox, dir) }
+	manager := func() *disk.Manager { return a.Disk() }
 	cluster, plugins, err := m.newNetworks(cfg)
 	if err != nil {
 		return nil, err
@@ -319,7 +318,7 @@ func (m *machine) newAgent(ctx context.Context, cfg agent.Config, d agentDeps) (
 	if err != nil {
 		return nil, err
 	}
-	containers, err := m.newContainerizer(cfg.WorkDir, limits, networks, catalog, uploadSource(d), progress, writable)
+	containers, err := m.newContainerizer(cfg.WorkDir, limits, networks, catalog, uploadSource(d), progress, manager)
 	if err != nil {
 		return nil, err
 	}
@@ -327,6 +326,7 @@ func (m *machine) newAgent(ctx context.Context, cfg agent.Config, d agentDeps) (
 		Log: m.log, LogLevel: d.logLevel, LogFile: d.logFile, Containers: containers, Images: m.images, Containerd: m.daemon,
 		Detector: d.detector, Flags: d.flags, Version: versionInfo(), ListenLocal: adminListener(d.adminUID),
 		Network: cluster, SetMasters: cluster.SetMasters, ClusterRange: cluster.Range, Restrict: cluster.Restrict, Debug: d.debug,
+		ImageUse: m.images.DiskUse, BundleUse: containers.BundleUse,
 	}
 	if limits != nil {
 		deps.Pool, deps.Protect = limits, m.protect
@@ -354,5 +354,9 @@ func (m *machine) newAgent(ctx context.Context, cfg agent.Config, d agentDeps) (
 		}
 	}
 	a, err = agent.New(ctx, cfg, deps)
-	return a, err
+	if err != nil {
+		return nil, err
+	}
+	m.images.SetDisk(a.Disk()) // of the agents of `mezzo local`, the last one decides
+	return a, nil
 }

@@ -86,8 +86,6 @@ func newLocal(p process, name string) *service {
 	l.secure.plain = channel.Loopback // clients on this machine may connect without TLS
 	l.open.add(s.flags, name)
 	l.master.IP = "127.0.0.1"
-	l.agent.MaxDiskSetAside = 1 << 30   // the machine's owner needs the disk too
-	l.agent.DiskHoldback = 0            // likewise
 	l.master.FilterGPUResources = false // on a machine with a GPU, other tasks would find no agent
 	s.flags.String(&l.master.IP, "ip", "IP address that the master and the agents listen on.")
 	s.flags.Int(&l.master.Port, "port",

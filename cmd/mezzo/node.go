@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"mezzo/agent"
+	"mezzo/agent/qos/disk"
+	"mezzo/agent/qos/disk/space"
 	"mezzo/agent/workdir"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
@@ -23,6 +25,7 @@ import (
 	"mezzo/images"
 	"mezzo/internal/diskspace"
 	"mezzo/internal/flags"
+	"mezzo/internal/tenantfs"
 	"mezzo/isolator"
 	"mezzo/isolator/cgroups2"
 	"mezzo/isolator/devices"
@@ -217,7 +220,7 @@ func (m *machine) protect(ctx context.Context, offeredBytes int64) error {
 // newContainerizer returns the containerizer of the agent with that work_dir. limits may be nil.
 func (m *machine) newContainerizer(
 	workDir string, limits *cgroups2.Isolator, networks tasknet.Links, catalog devices.Catalog, uploads *images.Masters,
-	progress func(ids.ContainerID, images.Progress), writable func(sandbox, dir string) error,
+	progress func(ids.ContainerID, images.Progress), manager func() *disk.Manager,
 ) (*containerizer.Containerizer, error) {
 	// Cleanup runs in reverse, so devices are released only after cgroups2 has seen the last process end.
 	isolators := []isolator.Isolator{newDeviceIsolator(workDir, catalog), security.New(m.cfg.seccomp)}
@@ -233,7 +236,10 @@ func (m *machine) newContainerizer(
 		Hidden: []string{workdir.NamedRoot(workDir)}, Sandboxes: workdir.Sandboxes(workDir), Runtime: m.runtime,
 	}, containerizer.Deps{
 		Daemon: m.daemon, Images: m.images, Isolators: set, Networks: networks, Uploads: uploads, Log: m.log, Progress: progress,
-		NewWritable: writable,
+		NewWritable: func(sandbox, dir string) error { return manager().AddDir(sandbox, dir) },
+		AdmitBundle: func(ctx context.Context, owner string, written tenantfs.Use) error {
+			return manager().Check(ctx, disk.Request{Principal: owner, Purpose: space.ForBundle, Written: space.Use(written)})
+		},
 	})
 }
 

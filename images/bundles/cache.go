@@ -33,9 +33,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mezzo/api/errs"
-	"mezzo/api/ledger"
 	"mezzo/api/readable"
-	"mezzo/api/teams"
 	"mezzo/internal/bundle"
 	"mezzo/internal/diskspace"
 	"mezzo/internal/lanes"
@@ -48,6 +46,9 @@ type Source interface {
 	ReadBundle(ctx context.Context, owner string, d digest.Digest, read func(io.Reader) error) error
 }
 
+// Admit returns an errs.Exhausted unless an owner may keep a tree that it has just unpacked.
+type Admit func(ctx context.Context, owner string, written tenantfs.Use) error
+
 // Cache holds the bundles of one agent. It touches no file before its first bundle, and is safe for concurrent use.
 //
 // Errors of Pin and Copy: those of the Source and of bundle.Unpack; errs.Exhausted if the disk is full, or the owner has used up its
@@ -55,6 +56,7 @@ type Source interface {
 type Cache struct {
 	dir       string
 	source    Source
+	admit     Admit
 	fetching  *lanes.Lanes // lets one caller at a time fetch a tree, by its key
 	unpacking *lanes.Lanes // limits the downloads of each owner, whose space is checked only afterwards
 	cleanTmp  sync.Once    // removes what an earlier process left in DIR/tmp
@@ -64,9 +66,9 @@ type Cache struct {
 // maxUnpacking is the number of bundles that one owner can fetch at a time.
 const maxUnpacking = 3
 
-// New returns a Cache in a directory that only root can enter.
-func New(dir string, source Source) *Cache {
-	return &Cache{dir: dir, source: source, fetching: lanes.New(1), unpacking: lanes.New(maxUnpacking)}
+// New returns a Cache in a directory that only root can enter. admit may be nil.
+func New(dir string, source Source, admit Admit) *Cache {
+	return &Cache{dir: dir, source: source, admit: admit, fetching: lanes.New(1), unpacking: lanes.New(maxUnpacking)}
 }
 
 // Pin returns the directory with the files of an owner's bundle, which every user can read. It stays until
@@ -89,7 +91,7 @@ func (c *Cache) Pin(ctx context.Context, container, owner string, d digest.Diges
 		if err := seal(files); err != nil {
 			return err
 		}
-		if err := c.checkShare(owner, costOf(filepath.Dir(files))); err != nil {
+		if err := c.checkRoom(ctx, owner, costOf(filepath.Dir(files))); err != nil {
 			return err
 		}
 		return os.Rename(filepath.Dir(files), tree)
@@ -109,33 +111,31 @@ func costOf(tree string) tarball.Cost {
 	return tarball.Cost{Bytes: read("size"), Files: read("count")}
 }
 
-// checkShare returns an errs.Exhausted unless an owner may keep a tree that it has just unpacked. Images follow the same rule.
-func (c *Cache) checkShare(owner string, added tarball.Cost) error {
-	if owner == "" {
+func (c *Cache) checkRoom(ctx context.Context, owner string, written tarball.Cost) error {
+	if c.admit == nil {
 		return nil
 	}
-	trees, err := os.ReadDir(filepath.Join(c.dir, "trees"))
-	space, spaceErr := diskspace.Of(c.dir)
-	if err != nil || spaceErr != nil {
-		return errors.Join(err, spaceErr)
+	err := c.admit(ctx, owner, tenantfs.Use(written))
+	if errors.Is(err, errs.Exhausted) {
+		return fmt.Errorf("the uploaded files take %s, but %s: free some disk space, or use another agent: %w",
+			readable.Bytes(float64(written.Bytes)), errs.Text(err), errs.Exhausted)
 	}
-	var held tarball.Cost
+	return err
+}
+
+// DiskUse adds up the trees of an owner.
+func (c *Cache) DiskUse(_ context.Context, owner string) (sum tenantfs.Use, err error) {
+	trees, err := os.ReadDir(filepath.Join(c.dir, "trees"))
+	if errors.Is(err, fs.ErrNotExist) {
+		return sum, nil
+	}
 	prefix := keyPrefix(owner)
 	for _, tree := range trees {
 		if strings.HasPrefix(tree.Name(), prefix) {
-			held = held.Plus(costOf(filepath.Join(c.dir, "trees", tree.Name())))
+			sum = sum.Plus(tenantfs.Use(costOf(filepath.Join(c.dir, "trees", tree.Name()))))
 		}
 	}
-	free := tarball.Cost{Bytes: int64(space.FreeBytes), Files: int64(space.FreeInodes)}
-	if space.Inodes == 0 { // the file system has no limit
-		free.Files = ledger.Unlimited
-	}
-	if added.FitsShare(held, free.Plus(added)) {
-		return nil
-	}
-	return fmt.Errorf("the uploaded files of %.300s take %s in %d files on this agent, but a tenant must leave a quarter of its room to "+
-		"others: end tasks that mount large ones, or use another agent: %w",
-		teams.Describe(owner), readable.Bytes(float64(held.Bytes)), held.Files, errs.Exhausted)
+	return sum, err
 }
 
 func (c *Cache) addPin(container, key string) error {

@@ -12,8 +12,11 @@ import (
 
 	"github.com/opencontainers/go-digest"
 
+	"mezzo/agent/qos/disk"
+	"mezzo/agent/qos/disk/space"
 	"mezzo/api/errs"
 	"mezzo/internal/bundle"
+	"mezzo/internal/tenantfs"
 	"mezzo/internal/testenv"
 )
 
@@ -35,7 +38,7 @@ func (m *masters) ReadBundle(_ context.Context, owner string, d digest.Digest, r
 
 func TestCache(t *testing.T) {
 	dir, source, d := t.TempDir(), &masters{failure: errs.Corrupt}, digest.FromString("a")
-	c := New(dir, source)
+	c := New(dir, source, nil)
 	pin := func(container, owner string, want error) string {
 		t.Helper()
 		files, err := c.Pin(t.Context(), container, owner, d)
@@ -67,7 +70,7 @@ func TestCache(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(files, "../size"), []byte("1000000000"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c = New(dir, source)
+	c = New(dir, source, nil)
 	release("c4", true, files)
 	release("c2", true, files)
 	release("c3", false, files)
@@ -87,7 +90,12 @@ func (megabytes) ReadBundle(_ context.Context, _ string, _ digest.Digest, read f
 
 // TestOwnersShareTheDisk lets one owner pin bundles until it is refused.
 func TestOwnersShareTheDisk(t *testing.T) {
-	c := New(testenv.SmallDisk(t, 64), megabytes{})
+	dir := testenv.SmallDisk(t, 64)
+	var manager *disk.Manager
+	c := New(dir, megabytes{}, func(ctx context.Context, owner string, written tenantfs.Use) error {
+		return manager.Check(ctx, disk.Request{Principal: owner, Purpose: space.ForBundle, Written: space.Use(written)})
+	})
+	manager = disk.New(disk.Config{WorkDir: dir, Share: true, Bundles: c.DiskUse})
 	pinAll := func(owner string) (n int) {
 		for ; ; n++ {
 			if _, err := c.Pin(t.Context(), owner, owner, digest.FromString(strconv.Itoa(n))); errors.Is(err, errs.Exhausted) {

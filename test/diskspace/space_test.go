@@ -1,6 +1,7 @@
 package diskspace
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -12,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"mezzo/api/views"
 	"mezzo/internal/testenv"
 )
 
@@ -34,7 +36,8 @@ func emptyForGood(t *testing.T, path string) {
 	}
 }
 
-// TestBorrowerIsFrozen checks that a task without a disk size can't take a neighbour's reservation, or the room of the daemons.
+// TestBorrowerIsFrozen lets a task without a disk size take the whole disk at once, for its volume. A database and the daemons
+// must go on, with the space of the reserve file.
 func TestBorrowerIsFrozen(t *testing.T) {
 	t.Parallel()
 	m := newMachine(t)
@@ -51,8 +54,8 @@ func TestBorrowerIsFrozen(t *testing.T) {
 		t.Errorf("exec in the frozen task: %v: %s", err, out)
 	}
 
-	// The database gets its space. It waits for each piece, because a loaded machine may delay the agent for seconds.
-	m.sh("db", `for i in $(seq 20); do
+	// The database waits for each piece, because a loaded machine may delay the agent for seconds.
+	m.sh("db", `for i in $(seq 5); do
 		until [ $(stat -f -c %a /data) -gt 1500 ]; do sleep 0.1; done
 		head -c 4000000 /dev/zero >/data/table$i || exit
 	done`)
@@ -188,50 +191,57 @@ func TestTenantLeavesRoom(t *testing.T) {
 	m.mezzo("run", "--disk=10", "--image="+m.Image, "-v", "other:/data", "--", "true")
 }
 
-// TestOneCallLeavesRoom lets a team take all free space with one fallocate at a time. Another team must still be able to start
-// a task that writes to a new volume, without an admin's help. The disk's image is sparse, and stays so.
-func TestOneCallLeavesRoom(t *testing.T) {
+// TestSizeNeverHarms lets a task alone on an empty disk of 40 GiB use its size of 30 GiB. The disk's image is sparse, and stays so.
+func TestSizeNeverHarms(t *testing.T) {
 	t.Parallel()
-	m := newMachineOn(t, testenv.SmallDisk(t, 40<<10), "--disk_holdback=4GB")
-	m.mezzo("team", "add", "other")
-	otherWorks := func(volume string) {
-		t.Helper()
-		m.until("another team's task has written to a new volume", func() bool {
-			_, err := m.try("run", "--team=other", "--image="+m.Image, "-v", volume+":/data", "--",
-				"sh", "-c", "head -c 4000000 /dev/zero >/data/file")
-			return err == nil
-		})
+	m := newMachineOn(t, testenv.SmallDisk(t, 40<<10), "--resources=cpus:8;mem:8192", "--disk_holdback=4GB" /* is ignored */)
+	m.start("db", "sleep 1000", "--disk=30GiB", "-v", "tables:/data")
+	m.until("the agent has measured the task", func() bool { return m.usage("db").DiskBytes > 0 })
+	if free, _ := strconv.Atoi(m.sh("db", "echo $(($(stat -f -c '100*%a/%b' /data)))")); free < 95 {
+		t.Errorf("df shows %d %% as free", free)
 	}
-	takeAll := func(path string) string { // leaves 20 MB, so that the master on the same disk can go on
-		return "fallocate -l $(($(stat -f -c '%a*%S' /data) - 20000000)) " + path
-	}
-	m.start("db", "sleep 1000", "--disk=100")
-	m.start("idle", "sleep 1000")
-	m.startHog("hog", "for i in $(seq 1000); do "+takeAll("/data/$i")+"; sleep 1; done", "-v", "junk:/data")
-	m.await("must leave the rest of the disk to others", "describe", "hog")
-	otherWorks("first")
+	m.sh("db", "fallocate -l 29G /data/table")
+	m.until("the agent has measured most of the file", func() bool { return m.usage("db").DiskBytes >= 24<<30 })
+	m.mezzo("run", "--image="+m.Image, "--", "fallocate", "-l", "2G", "/file")
+}
 
-	// A task with a size may still start. The volume stays when the agent kills the task for exceeding that size.
-	for n := 0; ; n++ {
-		otherWorks("first")
-		out, _ := m.try("run", "--disk=1", "--image="+m.Image, "-v", "more:/data", "--", "sh", "-c", takeAll(fmt.Sprint("/data/", n)))
-		if strings.Contains(out, "has taken nearly all free space again") {
-			break
-		}
-		if n == 3 {
-			t.Fatalf("the team may still launch: %s", out)
-		}
-		m.until("the agent has released space", func() bool {
-			var st unix.Statfs_t
-			return unix.Statfs(m.disk, &st) == nil && int64(st.Bavail)*st.Bsize > 1<<30
-		})
-	}
-	otherWorks("second")
-	m.await("has taken nearly all free space again", "describe", "idle")
-	m.sh("db", "head -c 4000000 /dev/zero >/table")
+// TestSteadyHog lets a task without a size write to its volume without end. A database must commit all the time, and then get its size.
+func TestSteadyHog(t *testing.T) {
+	t.Parallel()
+	m := newMachine(t)
+	m.startDatabase()
+	m.startHog("hog", "while :; do head -c 2000000 /dev/zero >>/data/junk; sleep 0.1; done", "-v", "junk:/data")
+	m.await("RUNNING (frozen)", "ps")
+	m.sh("db", `for i in $(seq 20); do
+		until [ $(stat -f -c %a /data) -gt 1500 ]; do sleep 0.1; done
+		head -c 4000000 /dev/zero >/data/table$i || exit
+	done`)
+	m.checkDatabase()
+}
 
-	m.mezzo("kill", "hog")
-	m.until("the volume is removed", func() bool { _, err := m.try("volumes", "rm", "junk"); return err == nil })
-	m.await("thawed", "exec", "idle", "echo", "thawed")
-	m.await("admitted", "run", "--image="+m.Image, "--", "echo", "admitted")
+// TestOneCallIsUndone lets a task take the whole disk at once, for a file that ends with it. The agent must kill it, so that a
+// neighbour gets its size.
+func TestOneCallIsUndone(t *testing.T) {
+	t.Parallel()
+	m := newMachine(t)
+	m.start("db", "sleep 1000", "--disk=250")
+	m.until("the agent has measured the task", func() bool { return m.usage("db").DiskBytes > 0 })
+	m.startHog("hog", fill("/junk"))
+	m.await("other tasks have reserved the space", "describe", "hog")
+	m.await("fits", "exec", "db", "sh", "-c", "fallocate -l 240M /table && echo fits")
+}
+
+// TestOffersOnlyFreeSpace starts a new agent on a disk of 40 GiB, of which another program has 25. The system keeps 5 more.
+func TestOffersOnlyFreeSpace(t *testing.T) {
+	t.Parallel()
+	disk := testenv.SmallDisk(t, 40<<10)
+	if out, err := exec.Command("fallocate", "-l", "25G", disk+"/foreign").CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	m := newMachineOn(t, disk, "--resources=cpus:8;mem:8192")
+	var agents views.List[views.Agent]
+	out := m.mezzo("agents", "-o", "json")
+	if json.Unmarshal([]byte(out), &agents) != nil || len(agents.Items) != 1 || int64(agents.Items[0].Total.DiskBytes)>>30 != 9 {
+		t.Errorf("want an agent with nearly 10 GiB, got %s", out)
+	}
 }

@@ -11,8 +11,8 @@ import (
 const ownDiskBytes = 8 << 30
 
 // diskEnv returns the variables for `mezzo args…` that make a test independent of how full this machine's disk is. By default, an
-// agent refuses imports and snapshots, and removes sandboxes and images, if less than a tenth or so is free. It also holds back
-// 4 GiB, which many agents on one disk can't afford. An agent on a test's own disk keeps those defaults, and flags override the variables.
+// agent refuses imports and snapshots, and removes sandboxes and images, if less than a tenth or so is free.
+// An agent on a test's own disk keeps those defaults, and flags override the variables.
 func diskEnv(args []string) []string {
 	if len(args) == 0 || args[0] != "agent" && args[0] != "local" {
 		return nil
@@ -32,7 +32,8 @@ func diskEnv(args []string) []string {
 		return nil
 	}
 	return []string{
-		"MEZZO_GC_DISK_HEADROOM=0", "MEZZO_DISK_HOLDBACK=0B",
+		"MEZZO_GC_DISK_HEADROOM=0",
+		"MEZZO_DISK_HOLDBACK=0B",                               // for the agents of release 0.1.0, which would each take 4 GiB
 		`MEZZO_IMAGE_GC_CONFIG={"image_disk_headroom":0.0001}`, // 0 would turn the collection off
 	}
 }

@@ -1,11 +1,21 @@
 package disk
 
 import (
+	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"golang.org/x/sys/unix"
+
+	"mezzo/agent/qos/disk/space"
+	"mezzo/api/errs"
+	"mezzo/internal/diskspace"
+	"mezzo/internal/tenantfs"
+	"mezzo/internal/testenv"
 )
 
 // TestAdmitOpensNoFileOfTenant checks a persistent volume in which a task has left something named "data". To open a FIFO would
@@ -33,12 +43,117 @@ func TestAdmitOpensNoFileOfTenant(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	_, done, err := New(Config{WorkDir: dir, Enforce: true}).Admit(t.Context(), Launch{Volumes: []string{volume}})
+	grant, err := New(Config{WorkDir: dir, Enforce: true}).Admit(t.Context(), Request{Launch: Launch{Volumes: []string{volume}}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	done()
+	grant.Release()
 	if n, _ := unix.Read(events, make([]byte, 4096)); n > 0 {
 		t.Error("the agent has opened the target of a tenant's symlink")
 	}
+}
+
+func pull(principal string, bytes int64) Request {
+	return Request{Principal: principal, Purpose: space.ForImage, Need: space.Use{Bytes: bytes}}
+}
+
+// TestReservationsAreNotAdmitted checks that the agent's own work stays out of a reservation, although df shows that as free.
+func TestReservationsAreNotAdmitted(t *testing.T) {
+	dir := testenv.SmallDisk(t, 64)
+	m, _ := start(t, dir, Target{ReservedBytes: 36 * mib}, nil)
+	testenv.Until(t, "the reservation is pledged", func() bool { return m.Status().PromisedBytes > 0 })
+	if disk, _ := diskspace.Of(dir); disk.FreeBytes < 45*mib {
+		t.Errorf("df shows only %d MiB", disk.FreeBytes/mib)
+	}
+	if grant, err := m.Admit(t.Context(), Request{Purpose: space.ForCopy}); err != nil || grant.MinFree.Bytes < 36*mib {
+		t.Errorf("a copy must leave %+v (%v)", grant.MinFree, err)
+	}
+	first, err := m.Admit(t.Context(), pull("", 15*mib))
+	if second := m.Check(t.Context(), pull("", 15*mib)); err != nil || !errors.Is(second, errs.Exhausted) {
+		t.Fatalf("only one of two pulls fits, but they got %v and %v", err, second)
+	}
+	first.Release()
+	if err := m.Check(t.Context(), pull("", 15*mib)); err != nil {
+		t.Errorf("after the first pull: %v", err)
+	}
+
+	sized, err := m.Admit(t.Context(), Request{Purpose: space.ForLaunch, Launch: Launch{ReservedBytes: 30 * mib, Dirs: []string{dir + "/uri"}}})
+	if err := errors.Join(err, os.WriteFile(dir+"/uri", make([]byte, 28*mib), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	defer sized.Release()
+	testenv.Until(t, "a launch whose size does not fit is stopped", func() bool { return sized.Context.Err() != nil })
+}
+
+// TestOneSum checks that each kind of a tenant's files counts for each kind of work.
+func TestOneSum(t *testing.T) {
+	dir := testenv.SmallDisk(t, 64)
+	allocate(t, dir, 0, 44*mib)
+	held := map[string]space.Use{"greedy": {Bytes: 100 * mib}}
+	cache := func(_ context.Context, principal string) (tenantfs.Use, error) {
+		return tenantfs.Use(held[principal]), nil
+	}
+	for kind, add := range map[string]func(*Manager){
+		"tasks and volumes": func(m *Manager) { m.status.Store(&Status{held: held}) },
+		"images":            func(m *Manager) { m.cfg.Images = cache },
+		"uploaded files":    func(m *Manager) { m.cfg.Bundles = cache },
+	} {
+		m := New(Config{WorkDir: dir, Share: true})
+		add(m)
+		disk, _ := diskspace.Of(dir)
+		for _, purpose := range []space.Purpose{space.ForImage, space.ForBundle, space.ForImport, space.ForCopy, space.ForSnapshot} {
+			for _, principal := range []string{"greedy", "modest"} {
+				grant, err := m.Admit(t.Context(), Request{Principal: principal, Purpose: purpose})
+				if mayWrite := err == nil && grant.MinFree.Bytes < int64(disk.FreeBytes); mayWrite != (principal == "modest") {
+					t.Errorf("%s, purpose %d: %s must leave %+v (%v)", kind, purpose, principal, grant.MinFree, err)
+				}
+			}
+		}
+	}
+}
+
+// TestRefusedSpaceIsNeverReserved checks that a blob which exceeds its tenant's share takes nothing from others while it is being
+// checked. A manifest can declare any size, and a tenant can repeat its pulls without a pause.
+func TestRefusedSpaceIsNeverReserved(t *testing.T) {
+	m := New(Config{WorkDir: t.TempDir(), Share: true})
+	other := errors.New("the images were not added up")
+	m.cfg.Images = func(ctx context.Context, principal string) (tenantfs.Use, error) {
+		if principal == "greedy" {
+			other = m.Check(ctx, pull("ann", 1000))
+		}
+		return tenantfs.Use{}, nil
+	}
+	if err := m.Check(t.Context(), pull("greedy", 1<<55)); !errors.Is(err, errs.Exhausted) || other != nil || len(m.work.needs) > 0 {
+		t.Errorf("got %v and %v, and %d grants are left", err, other, len(m.work.needs))
+	}
+}
+
+// TestCopiesShareOneFloor lets a team's first copy fill the disk with files that the Manager does not see.
+func TestCopiesShareOneFloor(t *testing.T) {
+	dir := testenv.SmallDisk(t, 64)
+	synctest.Test(t, func(t *testing.T) {
+		m := New(Config{WorkDir: dir, Share: true})
+		admit := func(principal string) Grant {
+			grant, err := m.Admit(t.Context(), Request{Principal: principal, Purpose: space.ForCopy})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return grant
+		}
+		first := admit("hog")
+		expect := func(principal string, same bool) {
+			t.Helper()
+			if got := admit(principal).MinFree; (got == first.MinFree) != same {
+				t.Errorf("%s must leave %+v, and the first copy %+v", principal, got, first.MinFree)
+			}
+		}
+		allocate(t, dir, 0, 20*mib)
+		<-time.After(time.Hour) // on the clock of synctest
+		expect("hog", true)
+		expect("shop", false)
+		first.Release()
+		expect("hog", true)
+		<-time.After(2 * floorCooldown)
+		expect("hog", false)
+	})
 }

@@ -20,7 +20,7 @@ func (m *Manager) applyStates(now time.Time) {
 			m.setStopped(e, stop, now)
 		}
 		frozen := state == space.Frozen && e.stopped
-		forShare := frozen && !m.decision.Short && (m.decision.OverShare[e.Principal] || m.decision.Barred[e.Principal])
+		forShare := frozen && !m.decision.Short && m.decision.OverShare[e.Principal]
 		if frozen == e.reported && forShare == e.forShare || !e.applied {
 			continue
 		}
@@ -38,10 +38,6 @@ func (m *Manager) applyStates(now time.Time) {
 
 // frozenMessage says why a task is frozen, and how to release it.
 func frozenMessage(e *entry, d space.Decision) string {
-	if e.forShare && d.Barred[e.Principal] {
-		return fmt.Sprintf("Frozen because %s. This task continues by itself when the disk has more room: %s",
-			barredMessage(e.Principal, d.Held[e.Principal]), barredFix)
-	}
 	if e.forShare {
 		return fmt.Sprintf("Frozen because %s. This task grew most: it uses %s in %d files, and has reserved %s. It continues by itself "+
 			"when the disk has more room: %s", overShareMessage(e.Principal, d.Held[e.Principal]), readable.Bytes(float64(e.last.total.Bytes)),

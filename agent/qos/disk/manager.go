@@ -1,5 +1,11 @@
-// Package disk measures the disk space of an agent's containers, and keeps them from taking each other's. It carries out
-// the decisions of package space: it sets reservations aside, and freezes and thaws containers.
+// Package disk owns the space of an agent's disk. Its Manager carries out the decisions of package space, for two kinds of writers:
+//
+//   - Containers write by themselves. The Manager measures them (measure.go), freezes those that would take what others have
+//     reserved (freeze.go), and sets their project quotas if the file system has them (project.go, quota.go).
+//   - The agent writes for its tenants: images, URIs, volumes and snapshots. All that work asks Manager.Admit first (admit.go).
+//
+// Without project quotas, this protects against accidents. With them, it also protects against hostile tenants. See
+// docs/design/081-disk-manager.md.
 //
 // A Manager has a goroutine of its own, so that it acts while the agent's loop waits for the full disk.
 //
@@ -31,15 +37,16 @@ import (
 
 // Config configures a Manager. The Manager calls Exceeded, Evict and SetFrozen on its own goroutine, so they must not block.
 type Config struct {
-	Log            *slog.Logger  // the agent's log
-	WorkDir        string        // the agent's work_dir
-	LayerDirs      []string      // where containerd stores the containers' layers
-	Interval       time.Duration // time between two measurements of a container while the disk has room
-	Enforce        bool          // false: only measure
-	Share          bool          // stop a tenant before it fills the disk; works only if callers must log in
-	MaxReserveFile int64         // see space.Policy
-	MaxHoldback    int64         // see space.Policy; used only with Share, and without Projects
-	Projects       Projects      // nil if the disk has no project quotas
+	Log             *slog.Logger  // the agent's log
+	WorkDir         string        // the agent's work_dir
+	LayerDirs       []string      // where containerd stores the containers' layers
+	Interval        time.Duration // time between two measurements of a container while the disk has room
+	Enforce         bool          // false: only measure
+	Share           bool          // stop a tenant before it fills the disk; works only if callers must log in
+	MaxReserveFile  int64         // see space.Policy
+	Headroom        float64       // the agent's --gc_disk_headroom
+	Images, Bundles Cache         // either may be nil
+	Projects        Projects      // nil if the disk has no project quotas
 
 	// FindLayer returns the directory with a container's changes to the files of its image, or "".
 	FindLayer func(context.Context, ids.ContainerID) (string, error)
@@ -96,22 +103,17 @@ type Status struct {
 	Containers       map[ids.ContainerID]Use // those that have been measured
 	Frozen           int                     // the number of frozen containers
 	Filling          bool                    // containers are frozen because a disk is nearly full, and not only for their tenant's share
-	ReserveFileBytes int64                   // the space that the Manager holds
-	MissingBytes     int64                   // the part of the reservations that it does not hold
-	// ReleasedBytes is the part of the free space that belongs to reservations. It is 0 unless the disk is short.
-	ReleasedBytes int64
+	ReserveFileBytes int64                   // the size of the reserve file
+	MissingBytes     int64                   // the part of the reservations for which the disk has no room
+	PromisedBytes    int64                   // the part of the free space that belongs to reservations
+	Short            bool                    // too little is left to share
 
-	holdback  int64                         // see space.Decision
-	barred    map[string]bool               // likewise
-	held      map[string]space.Use          // likewise
+	held      map[string]space.Use          // see space.Decision
 	overShare map[string]bool               // likewise
 	stoppedAt map[ids.ContainerID]time.Time // see entry; far in the future while the container is stopped
 }
 
-// Held returns what a principal uses of the disk without a reservation.
-func (s Status) Held(principal string) space.Use { return s.held[principal] }
-
-// Manager guards the disk of one agent. Its methods are safe for concurrent use.
+// Manager owns the disk of one agent. Its methods are safe for concurrent use.
 type Manager struct {
 	cfg        Config            // never changes
 	device     openfiles.Devices // the disk of the work_dir
@@ -124,7 +126,8 @@ type Manager struct {
 	hurry    chan struct{}
 	measured chan measurement
 	workers  sync.WaitGroup
-	outside  // has locks of its own
+	idle     idleVolumes
+	work     admitted
 	quotas   quotas
 
 	// Only Run's goroutine uses the fields below.
@@ -143,7 +146,7 @@ type Manager struct {
 	named         ids.ContainerID // the container that nameLargest logged last
 }
 
-// layerDisk is the state of the disk of the layers, if that is not the disk of the work_dir. Nothing is set aside there.
+// layerDisk is the state of the disk of the layers, if that is not the disk of the work_dir. Nothing is owed there.
 type layerDisk struct {
 	policy space.Policy
 	shared int64 // see space.Decision
@@ -176,7 +179,7 @@ func (e *entry) use() Use {
 func New(cfg Config) *Manager {
 	m := &Manager{
 		cfg: cfg, device: make(openfiles.Devices), policy: space.Policy{MaxReserveFile: cfg.MaxReserveFile},
-		layers: layerDisk{policy: space.Policy{MaxReserveFile: 1}},
+		layers: layerDisk{policy: space.Policy{NothingOwed: true}},
 		wake:   make(chan struct{}, 1), hurry: make(chan struct{}, 1), measured: make(chan measurement),
 		reserveFile: reserveFile{dir: filepath.Join(cfg.WorkDir, "meta")},
 		quotas:      quotas{requests: make(chan func())},
@@ -186,9 +189,6 @@ func New(cfg Config) *Manager {
 	var st unix.Statfs_t
 	if unix.Statfs(cfg.WorkDir, &st) == nil {
 		m.fileSystem = st.Type
-	}
-	if cfg.Share && cfg.Projects == nil && !m.inMemory() {
-		m.policy.MaxHoldback = cfg.MaxHoldback
 	}
 	m.overcommitted = IsOvercommitted(cfg.WorkDir)
 	m.targets.Store(new([]Target))
@@ -234,6 +234,7 @@ func (m *Manager) StoppedSince(id ids.ContainerID, t time.Time) bool {
 
 // Run guards the disk until ctx ends. Frozen containers then stay frozen, and paused ones are thawed.
 func (m *Manager) Run(ctx context.Context) {
+	m.reserveFile.removeLeftover()
 	defer m.reserveFile.close()
 	defer m.workers.Wait()
 	defer m.endPauses()
@@ -316,8 +317,7 @@ func (m *Manager) step(ctx context.Context) time.Duration {
 	}
 	m.room = room
 	if m.cfg.Enforce {
-		d := space.Disk{Space: disk, ReserveFile: m.reserveFile.bytes, Quotas: quotas}
-		d.Idle, d.IdleAt = m.idle.byTenant()
+		d := space.Disk{Space: disk, ReserveFile: m.reserveFile.bytes, Quotas: quotas, Idle: m.idle.byTenant()}
 		m.decision = m.policy.Step(now, d, m.containers())
 		m.addLayerDisk(now)
 	}
@@ -327,18 +327,22 @@ func (m *Manager) step(ctx context.Context) time.Duration {
 		m.cfg.Evict(e.Container, e.use())
 	}
 	m.startMeasurements(ctx, now, room)
-	if !maps.Equal(m.decision.Barred, before.Barred) {
-		m.publish(room) // before space is released, which a new launch of a barred tenant could take
-	}
-	m.resizeFile(disk, m.decision.Short || m.decision.Holdback < before.Holdback)
-	sharesChanged := !maps.Equal(m.decision.OverShare, before.OverShare) || !maps.Equal(m.decision.Held, before.Held)
-	if m.changed || m.layers.short || m.decision.Short || before.Short || sharesChanged {
+	m.resizeFile(disk, m.decision.Short)
+	if m.changed || m.layers.short || changesStatus(before, m.decision) {
 		m.noteMissing()
 		m.nameLargest(disk)
-		m.publish(room)
+		m.publish()
 	}
 	m.changed = false
 	return min(m.cfg.Interval, m.pace(now, disk))
+}
+
+// changesStatus reports whether a new decision needs a new Status.
+func changesStatus(before, after space.Decision) bool {
+	sameShares := maps.Equal(before.OverShare, after.OverShare) && maps.Equal(before.Held, after.Held)
+	samePledges := before.Promised == after.Promised && before.Missing == after.Missing
+	isShort := before.Short || after.Short
+	return isShort || !sameShares || !samePledges
 }
 
 // pace returns the time between two readings of the free space. The time is short enough to catch the fastest writes to the
@@ -359,7 +363,7 @@ func (m *Manager) pace(now time.Time, disk diskspace.Space) time.Duration {
 	if disk.Inodes > 0 && disk.FreeInodes/filesPerMilli < uint64(slowest.Milliseconds()) {
 		slowest = max(fastest, time.Duration(disk.FreeInodes/filesPerMilli)*time.Millisecond)
 	}
-	shared := m.decision.Shared - m.decision.Holdback
+	shared := m.decision.Shared
 	if m.layerDir != "" {
 		shared = min(shared, m.layers.shared)
 	}
@@ -429,13 +433,10 @@ func (m *Manager) addLayerDisk(now time.Time) {
 	m.layers.shared, m.layers.short = layers.Shared, layers.Short
 }
 
-// maxGrowth limits how much the file grows in one step, because the Manager does nothing else meanwhile.
-const maxGrowth = 8 << 30
-
 // resizeFile gives the file the size that the policy has decided. It skips changes that are too small to matter. needed is true
 // if containers are waiting for the space that the file releases.
 func (m *Manager) resizeFile(disk diskspace.Space, needed bool) {
-	change := min(m.decision.ReserveFile-m.reserveFile.bytes, maxGrowth)
+	change := m.decision.ReserveFile - m.reserveFile.bytes
 	if m.inMemory() || max(change, -change) <= int64(min(1<<20, disk.Bytes/1000)) {
 		return
 	}
@@ -452,7 +453,7 @@ func (m *Manager) resizeFile(disk diskspace.Space, needed bool) {
 		m.reserveFile.lastErr = ""
 	} else if err.Error() != m.reserveFile.lastErr {
 		m.reserveFile.lastErr = err.Error()
-		m.cfg.Log.Warn("can't set disk space aside for reservations", "err", err)
+		m.cfg.Log.Warn("can't resize the reserve file, which lets tasks with a disk size write after a neighbour has filled the disk", "err", err)
 	}
 }
 
@@ -461,16 +462,16 @@ func (m *Manager) inMemory() bool {
 	return m.fileSystem == unix.TMPFS_MAGIC || m.fileSystem == unix.RAMFS_MAGIC
 }
 
-// markerPath returns the path of the file that exists while some reservations are not fully set aside.
+// markerPath returns the path of the file that exists while some reservations are not fully pledged.
 func markerPath(workDir string) string { return filepath.Join(workDir, "meta", "disk-overcommitted") }
 
-// IsOvercommitted reports whether the agent with this work_dir has not set all reservations aside, for lack of room.
+// IsOvercommitted reports whether the agent with this work_dir has too little room for the reservations of its tasks.
 func IsOvercommitted(workDir string) bool {
 	_, err := os.Stat(markerPath(workDir))
 	return err == nil
 }
 
-// noteMissing creates or removes the marker file. If the next agent process finds no marker, it sets all reservations aside
+// noteMissing creates or removes the marker file. If the next agent process finds no marker, it pledges all reservations
 // at once, even if that leaves the borrowers nothing.
 func (m *Manager) noteMissing() {
 	missing := m.decision.Missing > 0
@@ -483,7 +484,7 @@ func (m *Manager) noteMissing() {
 		_ = os.Remove(markerPath(m.cfg.WorkDir)) // if it stays, the next process is only more careful
 		return
 	}
-	m.cfg.Log.Warn("a part of the tasks' disk reservations is not set aside: free some space, or raise --max_disk_set_aside",
+	m.cfg.Log.Warn("the disk has no room for a part of the tasks' reservations: delete files, or offer less disk with --resources",
 		"missing_bytes", m.decision.Missing)
 	_ = os.WriteFile(markerPath(m.cfg.WorkDir), nil, 0o600) // fails only on a disk that is short anyway
 }
@@ -517,18 +518,12 @@ func (m *Manager) nameLargest(disk diskspace.Space) {
 	}
 }
 
-// publish replaces the status. room is the free space, including the file.
-func (m *Manager) publish(room int64) {
+// publish replaces the status.
+func (m *Manager) publish() {
 	s := &Status{
 		Containers: make(map[ids.ContainerID]Use, len(m.entries)), stoppedAt: make(map[ids.ContainerID]time.Time),
 		ReserveFileBytes: m.reserveFile.bytes, MissingBytes: m.decision.Missing, held: m.decision.Held, overShare: m.decision.OverShare,
-		holdback: m.decision.Holdback, barred: m.decision.Barred,
-	}
-	if m.reserveFile.lastErr != "" || m.inMemory() {
-		s.MissingBytes += max(0, m.decision.Owed-m.reserveFile.bytes)
-	}
-	if m.decision.Short {
-		s.ReleasedBytes = max(0, room-m.reserveFile.bytes-(m.decision.Shared-m.decision.Holdback))
+		PromisedBytes: max(0, m.decision.Promised-m.reserveFile.bytes), Short: m.decision.Short && !m.decision.Unconfirmed,
 	}
 	for _, e := range m.entries {
 		if !e.last.began.IsZero() && !e.IsGroup {
@@ -543,6 +538,6 @@ func (m *Manager) publish(room int64) {
 			s.stoppedAt[e.Container] = e.stoppedAt
 		}
 	}
-	s.Filling = s.Frozen > 0 && (m.decision.Short || m.layers.short)
+	s.Filling = s.Frozen > 0 && (s.Short || m.layers.short)
 	m.status.Store(s)
 }

@@ -83,15 +83,15 @@ func TestSpareBlocks(t *testing.T) {
 	testenv.Until(t, "the task exceeds its limit", exceeded.Load)
 }
 
-// TestOvercommitted checks that the agent takes a reservation from the free space as far as it fits, and gives it back.
+// TestOvercommitted checks that the agent pledges a reservation as far as it fits, and ends the pledge with its task.
 func TestOvercommitted(t *testing.T) {
 	dir := testenv.SmallDisk(t, 64)
 	m, _ := start(t, dir, Target{ReservedBytes: 100 * mib}, nil)
 	free := func() uint64 {
-		s, _ := diskspace.Of(dir)
+		s, _ := m.Unreserved(dir)
 		return s.FreeBytes
 	}
-	testenv.Until(t, "most of the disk is set aside", func() bool { return IsOvercommitted(dir) && free() < 12*mib })
+	testenv.Until(t, "most of the disk is pledged", func() bool { return IsOvercommitted(dir) && free() < 12*mib })
 	m.Set(nil)
 	testenv.Until(t, "the disk is free", func() bool { return !IsOvercommitted(dir) && free() > 40*mib })
 }
@@ -170,12 +170,12 @@ func TestLaunchIsStopped(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			m := New(Config{WorkDir: dir, Enforce: true, Share: share})
 			admit := func(principal, sandbox string) context.Context {
-				ctx, done, err := m.Admit(t.Context(), Launch{Principal: principal, Dirs: []string{sandbox}})
+				grant, err := m.Admit(t.Context(), Request{Principal: principal, Purpose: space.ForLaunch, Launch: Launch{Dirs: []string{sandbox}}})
 				if err != nil {
 					t.Fatal(err)
 				}
-				t.Cleanup(done)
-				return ctx
+				t.Cleanup(grant.Release)
+				return grant.Context
 			}
 			greedy, modest := admit("greedy", dir+"/sandbox"), admit("modest", dir+"/small")
 			for n := int64(1); greedy.Err() == nil; n++ {
@@ -222,7 +222,7 @@ func TestStoredSnapshotsCount(t *testing.T) {
 	var running sync.WaitGroup
 	running.Go(func() { m.Run(t.Context()) })
 	t.Cleanup(running.Wait)
-	testenv.Until(t, "the team holds its snapshots", func() bool { return m.Status().Held("team:shop").Bytes == 7*mib })
+	testenv.Until(t, "the team holds its snapshots", func() bool { return m.Status().held["team:shop"].Bytes == 7*mib })
 }
 
 // TestFilesOfStepsCount checks that all that steps keep is part of a team's share. A few sparse files make a huge listing.
@@ -242,5 +242,20 @@ func TestFilesOfStepsCount(t *testing.T) {
 	var running sync.WaitGroup
 	running.Go(func() { m.Run(t.Context()) })
 	t.Cleanup(running.Wait)
-	testenv.Until(t, "the team holds the copy and both listings", func() bool { return m.Status().Held("team:shop").Bytes/mib == 3 })
+	testenv.Until(t, "the team holds the copy and both listings", func() bool { return m.Status().held["team:shop"].Bytes/mib == 3 })
+}
+
+// TestLeftoversOfEarlierRelease starts on the files that an agent of release 0.1.0 can leave: its preallocated file, and the marker
+// for reservations beyond --max_disk_set_aside.
+func TestLeftoversOfEarlierRelease(t *testing.T) {
+	dir := t.TempDir()
+	if err := errors.Join(os.Mkdir(dir+"/meta", 0o700),
+		os.WriteFile(dir+"/meta/set-aside", nil, 0o600), os.WriteFile(dir+"/meta/disk-overcommitted", nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	start(t, dir, Target{ReservedBytes: mib, Adopted: true}, nil)
+	testenv.Until(t, "the files are gone", func() bool {
+		left, err := os.ReadDir(dir + "/meta")
+		return err == nil && len(left) == 0
+	})
 }

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// reserveFile is the preallocated file that holds the unused part of the reservations.
+// reserveFile is the preallocated file that holds a little of the reservations, for the moment when the disk is full.
 //
 // The file has no name, so it disappears with the agent's process. That is intended: an agent that is down can't
 // give the space to its owners.
@@ -20,10 +20,16 @@ type reserveFile struct {
 	lastErr string // why it could not be resized, as last logged; empty after a success
 }
 
+// path returns the name that the file has for a moment. Release 0.1.0 used the same.
+func (s *reserveFile) path() string { return filepath.Join(s.dir, "set-aside") }
+
+// removeLeftover removes the file of a process that has died in that moment.
+func (s *reserveFile) removeLeftover() { _ = os.Remove(s.path()) } // usually there is none
+
 // resize makes the file hold the given bytes. After an error, s.bytes says how much it got.
 func (s *reserveFile) resize(bytes int64) error {
 	if s.file == nil {
-		path := filepath.Join(s.dir, "set-aside")
+		path := s.path()
 		f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC|unix.O_NOFOLLOW, 0o600)
 		if err != nil {
 			return err

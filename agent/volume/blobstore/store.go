@@ -25,6 +25,7 @@ import (
 	"sync"
 	"time"
 
+	"mezzo/agent/qos/disk"
 	"mezzo/agent/qos/disk/space"
 	"mezzo/api/errs"
 	"mezzo/api/repository"
@@ -43,16 +44,14 @@ const (
 
 // Config has what a Store needs.
 type Config struct {
-	Dir      string  // its parent must exist
-	Headroom float64 // the fraction of the disk that must stay free
-	// Held returns all that a principal uses of the disk without a reservation. If it is nil, teams have no shares.
-	Held func(principal string) space.Use
+	Dir string // its parent must exist
+	// Check is disk.Manager.Check. If it is nil, only a full disk refuses a blob.
+	Check func(disk.Request) error
 }
 
 // Store holds repositories in a directory. It is safe for concurrent use.
 type Store struct {
-	cfg     Config
-	measure func() (diskspace.Space, error) // tests replace it
+	cfg Config
 
 	mu sync.Mutex // is held while a name appears or disappears, but not while a blob is written or synced
 	// sizes has the sum of the blobs of each repository that exists. It is nil until load has succeeded.
@@ -61,7 +60,7 @@ type Store struct {
 
 // New returns a Store. It touches the disk only when it is used.
 func New(c Config) *Store {
-	return &Store{cfg: c, measure: func() (diskspace.Space, error) { return diskspace.Of(c.Dir) }}
+	return &Store{cfg: c}
 }
 
 func (s *Store) dir(n repository.Name) string { return filepath.Join(s.cfg.Dir, n.String()) }

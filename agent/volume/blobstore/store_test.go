@@ -12,10 +12,10 @@ import (
 	"testing/iotest"
 	"time"
 
+	"mezzo/agent/qos/disk"
 	"mezzo/agent/qos/disk/space"
 	"mezzo/api/errs"
 	"mezzo/api/repository"
-	"mezzo/internal/diskspace"
 )
 
 var db = repository.Name{Kind: repository.Volumes, Team: "eng/ml", Volume: "db"}
@@ -60,31 +60,20 @@ func TestUseSurvivesARestart(t *testing.T) {
 	}
 }
 
+// TestRoom checks that only indexes get the lower floor that lets a full repository shrink, and that a refusal ends a blob.
 func TestRoom(t *testing.T) {
-	const gib = 1 << 30
-	for _, c := range []struct {
-		why        string
-		free, held int64 // of 100 GiB, of which 10 are headroom
-		id         string
-		fits       bool
-	}{
-		{"plenty", 50, 0, "p1", true},
-		{"headroom", 9, 0, "p1", false},
-		{"a deletion can still write its index", 9, 90, "xn0_1", true},
-		{"but not without end", 4, 0, "xn0_1", false},
-		{"within the share", 30, 59, "p1", true},
-		{"beyond the share", 30, 61, "p1", false},
-		{"names of files beyond the share", 30, 61, "q1", false},
-		{"names of files in the headroom", 9, 0, "q1", false},
-	} {
-		s := New(Config{Dir: filepath.Join(t.TempDir(), "r"), Headroom: 0.1, Held: func(principal string) space.Use {
-			return map[string]space.Use{"team:eng/ml": {Bytes: c.held * gib}}[principal]
+	for id, want := range map[string]space.Purpose{"p1": space.ForSnapshot, "q1": space.ForSnapshot, "xn0_1": space.ForIndex} {
+		s := New(Config{Dir: filepath.Join(t.TempDir(), "r"), Check: func(r disk.Request) error {
+			if r.Purpose != want || r.Principal != "team:eng/ml" {
+				t.Errorf("%s: the store asks for %+v", id, r)
+			}
+			if r.Written.Bytes > 0 {
+				return errs.Exhausted
+			}
+			return nil
 		}})
-		s.measure = func() (diskspace.Space, error) {
-			return diskspace.Space{Bytes: 100 * gib, FreeBytes: uint64(c.free * gib)}, nil
-		}
-		if err := s.Put(db, c.id, strings.NewReader("x")); c.fits && err != nil || !c.fits && !errors.Is(err, errs.Exhausted) {
-			t.Errorf("%s: %v", c.why, err)
+		if err := s.Put(db, id, strings.NewReader(strings.Repeat("x", 2<<20))); !errors.Is(err, errs.Exhausted) {
+			t.Errorf("%s: %v", id, err)
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"mezzo/api/volumes"
+	"mezzo/internal/tenantfs"
 )
 
 // WorkerName is the program name that makes this program a worker.
@@ -24,8 +25,8 @@ const WorkerName = "mezzo-volume-worker"
 type Job struct {
 	Step    volumes.Step
 	Access  []volumes.Access
-	Places  []Place // for each volume of a Take, or for the incoming copy of a Fetch
-	MinFree float64 // the fraction of the disk that must stay free
+	Places  []Place      // for each volume of a Take, or for the incoming copy of a Fetch
+	MinFree tenantfs.Use // what must stay free on the disk
 	// ScratchDir is set for a frozen snapshot. The worker then makes its Calls, and the agent limits the pause.
 	ScratchDir string
 }
@@ -89,9 +90,12 @@ func workerEnv() []string {
 // nothing is frozen, and the worker has exited or is listed in workers.stuck.
 func (w *work) runWorker(ctx context.Context, job Job, f *freeze) ([]volumes.Snapshot, error) {
 	job.Step, job.Access = w.step, w.access()
-	minFree, ended := w.r.floors.begin(w.owner.Principal, w.r.cfg.Host.MinFree(w.owner.Principal))
-	defer ended()
-	job.MinFree = minFree
+	grant, err := w.r.cfg.Host.AdmitCopy(ctx, w.owner.Principal)
+	if err != nil {
+		return nil, err
+	}
+	defer grant.Release()
+	job.MinFree = grant.MinFree
 	group, err := w.newCgroup(ctx, "worker", workerLimits)
 	if err != nil {
 		return nil, err

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"mezzo/agent/qos/disk"
 	"mezzo/agent/volume"
 	"mezzo/agent/workdir"
 	"mezzo/api/errs"
@@ -35,8 +36,8 @@ type Host interface {
 	Cgroup(ctx context.Context, id ids.ContainerID) (freezer.Cgroup, error)
 	// Enter returns the function that runs commands in a running task of a principal. Errors: errs.NotFound.
 	Enter(ctx context.Context, principal, task string) (Exec, error)
-	// MinFree returns the fraction of the disk that a principal's step must leave free.
-	MinFree(principal string) float64
+	// AdmitCopy returns how far a worker of a principal may fill the disk.
+	AdmitCopy(ctx context.Context, principal string) (disk.Grant, error)
 	// PrepareCopy is called before a worker writes to the incoming copy in a directory.
 	PrepareCopy(dir string)
 	// Changed is called when the size of the copy in a directory has changed.
@@ -78,7 +79,6 @@ type Runner struct {
 	queue      queue
 	unfinished *ledger.Shared
 	workers    workers
-	floors     floors
 	pauses     pauses
 	meters     meters
 

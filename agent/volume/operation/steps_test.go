@@ -82,29 +82,6 @@ func TestWorkersAreShared(t *testing.T) {
 	})
 }
 
-// TestWorkersShareOneFloor lets the Host's floor sink, as it does while a team's first worker fills the disk.
-func TestWorkersShareOneFloor(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var f floors
-		begin := func(principal string, own, want float64) (end func()) {
-			t.Helper()
-			got, end := f.begin(principal, own)
-			if got != want {
-				t.Errorf("%s must leave %v free, want %v", principal, got, want)
-			}
-			return end
-		}
-		end := begin("hog", 0.3, 0.3)
-		<-time.After(time.Hour) // on the clock of synctest
-		begin("hog", 0.1, 0.3)
-		begin("shop", 0.1, 0.1)
-		end()
-		begin("hog", 0.1, 0.3)
-		<-time.After(2 * measureTime)
-		begin("hog", 0.2, 0.2)
-	})
-}
-
 func TestInvalidOrders(t *testing.T) {
 	const key = `"access":[{}],`
 	for _, order := range []string{

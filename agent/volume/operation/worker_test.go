@@ -1,6 +1,7 @@
 package operation_test
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -11,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"mezzo/agent/qos/disk"
 	"mezzo/agent/volume"
 	"mezzo/agent/volume/operation"
 	"mezzo/agent/volume/operation/worker"
@@ -28,7 +30,10 @@ func TestMain(m *testing.M) {
 
 type roomyHost struct{ operation.Host }
 
-func (roomyHost) MinFree(string) float64     { return 0 }
+func (roomyHost) AdmitCopy(context.Context, string) (disk.Grant, error) {
+	return disk.Grant{Release: func() {}}, nil
+}
+
 func (roomyHost) SweepMoves(time.Time) error { return nil }
 
 const stall = 5 * time.Second

@@ -21,8 +21,8 @@ import (
 type FetchOptions struct {
 	// StateDir keeps a listing of the directory between calls. Only root may enter it.
 	StateDir string
-	// MinFree is the fraction of the disk and of its inodes that must stay free.
-	MinFree  float64
+	// MinFree is what must stay free on the disk.
+	MinFree  tenantfs.Use
 	Progress Progress
 }
 

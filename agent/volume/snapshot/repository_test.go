@@ -20,6 +20,7 @@ import (
 	"mezzo/api/repository"
 	"mezzo/api/volumes"
 	repoclient "mezzo/client/repository"
+	"mezzo/internal/tenantfs"
 	"mezzo/internal/testenv"
 )
 
@@ -82,7 +83,7 @@ func TestFailures(t *testing.T) {
 	f.wantFailure(f.verify(s.ID), volumes.Missing)
 
 	f.use(good)
-	_, err := Fetch(t.Context(), f.repo, s.ID, t.TempDir(), FetchOptions{StateDir: t.TempDir(), MinFree: 0.9999})
+	_, err := Fetch(t.Context(), f.repo, s.ID, t.TempDir(), FetchOptions{StateDir: t.TempDir(), MinFree: tenantfs.Use{Bytes: 1 << 60}})
 	f.wantFailure(err, volumes.Full)
 	f.dir += "-missing"
 	_, err = f.tryTake(whileStopped)

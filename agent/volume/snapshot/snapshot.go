@@ -9,8 +9,10 @@ import (
 
 	"github.com/kopia/kopia/repo/blob"
 
+	"mezzo/api/readable"
 	"mezzo/api/volumes"
 	"mezzo/internal/diskspace"
+	"mezzo/internal/tenantfs"
 )
 
 // Repository has the storage and the passwords of a kopia repository. No call closes the Storage.
@@ -93,10 +95,10 @@ func (m *meter) add(bytes int64) {
 	}
 }
 
-// room keeps a fraction of a disk and of its inodes free.
+// room keeps some bytes and inodes of a disk free.
 type room struct {
 	dir     string
-	minFree float64
+	minFree tenantfs.Use
 
 	mu     sync.Mutex
 	credit int64 // the bytes that may be written before the next look at the disk
@@ -115,9 +117,10 @@ func (r *room) reserve(bytes int64) error {
 	if err != nil {
 		return err
 	}
-	spare := int64(space.FreeBytes) - int64(r.minFree*float64(space.Bytes)) - bytes
-	if space.Bytes > 0 && spare < 0 || space.Free() < r.minFree {
-		return fail(volumes.Full, "less than %.0f%% of the agent's disk would stay free: make room on it", 100*r.minFree)
+	spare := int64(space.FreeBytes) - r.minFree.Bytes - bytes
+	if space.Bytes > 0 && spare < 0 || space.FreeInodes < uint64(r.minFree.Files) {
+		return fail(volumes.Full, "less than %s or %d inodes of the agent's disk would stay free: make room on it",
+			readable.Bytes(float64(r.minFree.Bytes)), r.minFree.Files)
 	}
 	r.credit = min(max(spare, 0), checkBytes)
 	return nil

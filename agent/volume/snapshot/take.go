@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mezzo/api/volumes"
+	"mezzo/internal/tenantfs"
 )
 
 // Source is a directory, and the repository for its snapshots.
@@ -26,8 +27,8 @@ type TakeOptions struct {
 	Point string
 	// ReadBack compares each upload with what the repository then has.
 	ReadBack bool
-	// MinFree is the fraction of the disks of StateDir and ScratchDir that must stay free.
-	MinFree  float64
+	// MinFree is what must stay free on the disks of StateDir and ScratchDir.
+	MinFree  tenantfs.Use
 	Progress Progress
 
 	// Freeze stops all writers. Take calls it at most once, for Frozen, and always calls thaw afterwards. If thaw fails, the

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mezzo/api/volumes"
+	"mezzo/internal/tenantfs"
 )
 
 func TestMmap(t *testing.T) { testMmap(newFixture(t)) }
@@ -210,7 +211,7 @@ func TestFailedFreeze(t *testing.T) {
 		options TakeOptions
 		thaw    error
 	}{
-		{volumes.Full, TakeOptions{MinFree: 0.9999}, nil},
+		{volumes.Full, TakeOptions{MinFree: tenantfs.Use{Bytes: 1 << 60}}, nil},
 		{volumes.Other, TakeOptions{}, errors.New("the tasks were thawed early")},
 	} {
 		thaws := 0
@@ -238,7 +239,7 @@ func TestNearlyFullDisk(t *testing.T) {
 	f := newFixture(t)
 	f.write("file", noise(1, 100_000))
 	o := f.frozen(nil, nil)
-	o.MinFree = 0.9999
+	o.MinFree = tenantfs.Use{Bytes: 1 << 60}
 	f.wantCopy(f.take(o), f.look(f.dir))
 }
 

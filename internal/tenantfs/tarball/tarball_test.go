@@ -163,7 +163,9 @@ func TestHostileArchives(t *testing.T) {
 		} else if want != nil {
 			want = errs.Invalid
 		}
-		err := attack(t, func(dir string) error { return UnpackVolume(t.Context(), compress(t, archiveOf(t, entries)), dir, 0) })
+		err := attack(t, func(dir string) error {
+			return UnpackVolume(t.Context(), compress(t, archiveOf(t, entries)), dir, Cost{})
+		})
 		if !errors.Is(err, want) {
 			t.Errorf("%s, as a volume: %v, want %v", entries, err, want)
 		}

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mezzo/api/errs"
+	"mezzo/api/readable"
 	"mezzo/internal/diskspace"
 )
 
@@ -45,10 +46,10 @@ const maxVolumeHoles = 1 << 40
 var volumeLimits = Limits{Entries: 1 << 30, Time: 24 * time.Hour}
 
 // UnpackVolume fills dir from a .tar.gz, and syncs it. dir must be an empty directory that no task can reach. UnpackVolume
-// leaves the fraction minFree of the disk and of its inodes free. After an error, the caller removes dir.
+// leaves minFree free on the disk. After an error, the caller removes dir.
 //
 // Errors: errs.Invalid if the archive is damaged or has a forbidden entry; errs.Exhausted; those of r and of the file system.
-func UnpackVolume(ctx context.Context, r io.Reader, dir string, minFree float64) error {
+func UnpackVolume(ctx context.Context, r io.Reader, dir string, minFree Cost) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return err
@@ -91,10 +92,10 @@ func isDamage(err error) bool {
 	return errors.As(err, new(flate.CorruptInputError)) || slices.ContainsFunc(causes, func(c error) bool { return errors.Is(err, c) })
 }
 
-// headroom keeps a fraction of a disk free.
+// headroom keeps some bytes and inodes of a disk free.
 type headroom struct {
 	dir     string
-	minFree float64
+	minFree Cost
 	credit  int // the bytes that may be written before the next look at the disk
 }
 
@@ -109,9 +110,9 @@ func (h *headroom) reserve(bytes int) error {
 	}
 	h.credit = checkBytes
 	space, err := diskspace.Of(h.dir)
-	if err == nil && space.Free() < h.minFree {
-		return fmt.Errorf("the volume would leave less than %.0f%% of the agent's disk free: choose another agent: %w",
-			100*h.minFree, errs.Exhausted)
+	if err == nil && (space.FreeBytes < uint64(h.minFree.Bytes) || space.FreeInodes < uint64(h.minFree.Files)) {
+		return fmt.Errorf("the volume would leave less than %s or %d inodes of the agent's disk free: choose another agent: %w",
+			readable.Bytes(float64(h.minFree.Bytes)), h.minFree.Files, errs.Exhausted)
 	}
 	return err
 }

@@ -23,7 +23,7 @@ func (p *Policy) allowance(all []*account, shared, unit Use) Use {
 	return Use{max(shared.Bytes, lent, minAllowanceBytes), max(shared.Files, minAllowanceFiles)}
 }
 
-// hasShrunk reports whether so much has been written since the last request for measurements that new ones are needed.
+// hasShrunk is hasLostTrack for a disk that is short.
 func (p *Policy) hasShrunk(room, allowance Use) bool {
 	return p.shortBytes && p.mark.Bytes-room.Bytes > allowance.Bytes/4 || p.shortFiles && p.mark.Files-room.Files > allowance.Files/4
 }
@@ -39,7 +39,7 @@ func (p *Policy) freezeFastest(all []*account, shared, unit Use) {
 	}
 }
 
-func (a *account) grownBytes() int64 { return a.Used.Bytes - max(a.base.Bytes, a.Reserved) }
+func (a *account) grownBytes() int64 { return a.Used.Bytes - max(a.base.Bytes, a.covered()) }
 func (a *account) grownFiles() int64 { return a.Used.Files - a.base.Files }
 
 func freezeAbove(all []*account, allowance int64, growth func(*account) int64) {

@@ -4,7 +4,7 @@ package space
 // hostile tenant, with project quotas. This file decides how much each project may grow: its room.
 //
 // A tenant has several projects, and its tasks can fill all of them at once. So the policy limits the sum of their rooms to the tenant's
-// unused pledges plus its spare room. A pledge is the part of a reservation for which the agent has set space aside. The spare room is
+// unused pledges plus its spare room. A pledge is the part of a reservation for which the agent keeps space free. The spare room is
 // what the tenant may take from the shared space. Each step starts from the kernel's figures, so each byte that the tenant has written
 // lowers the limit by a byte. The tenant therefore gains nothing by writing piece by piece.
 //
@@ -58,7 +58,7 @@ type quotaState struct {
 type owner struct {
 	tenants []string // all that have had a claim; more than one only if they share a volume
 	// payer is the container whose pledge the files use up, or empty. A project has at most one payer. Otherwise, deleting a file would
-	// restore several pledges, and the agent would have to set aside more space than the deletion has freed.
+	// restore several pledges, and the agent would owe more space than the deletion has freed.
 	payer ids.ContainerID
 }
 
@@ -172,14 +172,10 @@ func (p *Policy) addUpProjects(all []*account, q *Quotas) {
 	for _, a := range all {
 		if b := p.budgets[a.Tenant]; b != nil {
 			b.total.Bytes += a.owed()
-			b.held = b.held.minus(Use{min(a.charged.Bytes, a.Reserved), a.charged.Files})
+			b.held = b.held.Minus(Use{min(a.charged.Bytes, a.Reserved), a.charged.Files})
 		}
 	}
 }
-
-func (u Use) minus(v Use) Use { return Use{u.Bytes - v.Bytes, u.Files - v.Files} }
-
-func larger(u, v Use) Use { return Use{max(u.Bytes, v.Bytes), max(u.Files, v.Files)} }
 
 // dimensions select the two amounts of a Use, to which the same rules apply.
 var dimensions = [2]func(*Use) *int64{func(u *Use) *int64 { return &u.Bytes }, func(u *Use) *int64 { return &u.Files }}
@@ -195,7 +191,7 @@ var dimensions = [2]func(*Use) *int64{func(u *Use) *int64 { return &u.Bytes }, f
 func (b *budget) setCeiling(of func(*Use) *int64, held, shared, unit int64) {
 	total, aboveShort := *of(&b.total), shared-shortBelow*unit-unit/4
 	beforeShort := max(aboveShort-9*unit/4, (aboveShort-total)/2)
-	beforeShare := shared - min(shareBelow*unit, (held+shared)/4)/4*3
+	beforeShare := shared - shareFloor(held, shared, unit)/4*3
 	*of(&b.ceiling) = max(total+min(beforeShort, beforeShare), min(*of(&b.ceiling), total+unit))
 	*of(&b.spare) = *of(&b.ceiling) - total
 	*of(&b.sized) = max(*of(&b.spare), beforeShort) + unit/4
@@ -256,12 +252,12 @@ func (c Claim) left(used map[Project]Use) Use {
 	}
 	left := c.Limit
 	for _, id := range c.Own {
-		left = left.minus(used[id])
+		left = left.Minus(used[id])
 	}
-	return larger(left, Use{})
+	return left.Max(Use{})
 }
 
-// rooms returns Decision.Rooms and Decision.Tightest. free is the free space after the preallocated file has been resized.
+// rooms returns Decision.Rooms and Decision.Tightest. free is the free space after the reserve file has been resized.
 func (p *Policy) rooms(q *Quotas, free, shared, unit Use) (rooms map[Project]Use, tightest int64) {
 	if q == nil {
 		return nil, unbounded
@@ -283,16 +279,24 @@ func (p *Policy) rooms(q *Quotas, free, shared, unit Use) (rooms map[Project]Use
 			}
 		}
 		for _, id := range slices.Concat(c.Own, c.Others) {
-			rooms[id] = larger(rooms[id], room)
+			rooms[id] = rooms[id].Max(room)
 		}
+	}
+	var total Use
+	for tenant := range byTenant {
+		total = total.Plus(cmp.Or(p.budgets[tenant], &budget{}).total)
 	}
 	for tenant, claims := range byTenant {
 		b := cmp.Or(p.budgets[tenant], &budget{}) // it has none if its claims have no project
 		for i, of := range dimensions {
-			// Even a write within a pledge takes free space, because the preallocated file shrinks only at the next step. So d.most
-			// limits the sum of the rooms, to keep such writes from filling the disk before then.
+			// A part of the pledges is in the reserve file, which shrinks only at the next step. So d.most limits the sum of the rooms,
+			// to keep writes within a pledge from filling the disk before then.
 			free, unit := *of(&free), *of(&unit)
-			d := division{spare: *of(&b.spare), sized: *of(&b.sized), most: max(free-3*unit, releaseUpTo*unit)}
+			// All tenants can write at once, so each gets only a part of its spare room in one step. Half is divided equally, and
+			// half by what they have on the disk, so that df in a large volume doesn't show it as nearly full.
+			part := (1/float64(len(byTenant)) + float64(*of(&b.total)+1)/float64(*of(&total)+int64(len(byTenant)))) / 2
+			partOf := func(spare int64) int64 { return min(spare, max(pauseStep*unit, int64(part*float64(spare)))) }
+			d := division{spare: partOf(*of(&b.spare)), sized: partOf(*of(&b.sized)), most: max(free-3*unit, pauseStep*unit)}
 			d.open, d.pledged, d.left = make(amounts), make(amounts), make(amounts)
 			for _, c := range claims {
 				left := *of(new(c.left(q.Used)))

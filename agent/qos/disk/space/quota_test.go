@@ -71,7 +71,7 @@ func (k *kernel) apply() {
 
 // take writes to a project as much as the kernel allows, up to most. It returns how much that was.
 func (k *kernel) take(id Project, most Use) Use {
-	got := larger(k.limits[id].minus(k.quotas.Used[id]), Use{})
+	got := k.limits[id].Minus(k.quotas.Used[id]).Max(Use{})
 	got = Use{min(got.Bytes, most.Bytes, k.free), min(got.Files, most.Files, k.freeInodes)}
 	k.change(id, got)
 	return got
@@ -107,7 +107,7 @@ func TestHostileTenant(t *testing.T) {
 				k.end(claims[r.IntN(len(claims))].Container)
 			case r.IntN(3) == 0:
 				id := 1 + r.Uint32N(k.last)
-				k.change(id, Use{}.minus(k.quotas.Used[id]))
+				k.change(id, Use{}.Minus(k.quotas.Used[id]))
 			case r.IntN(2) == 0:
 				k.take(1+r.Uint32N(k.last), everything)
 			default:
@@ -115,7 +115,7 @@ func TestHostileTenant(t *testing.T) {
 					k.take(id+1, everything)
 				}
 			}
-			if k.free < releaseUpTo*unit {
+			if k.free < pauseStep*unit {
 				t.Fatalf("seed %d, action %d: only %d MiB are free", seed, n, k.free/mib)
 			}
 			if r.IntN(3) > 0 {
@@ -214,6 +214,39 @@ func TestOpenCluster(t *testing.T) {
 	} {
 		if got := k.Rooms[id].Bytes; got != want {
 			t.Errorf("project %d has room for %d MiB, want %d", id, got/mib, want/mib)
+		}
+	}
+}
+
+// TestTenantsAtOnce lets three tenants take all their room in the same moment, again and again. A reservation must survive that.
+func TestTenantsAtOnce(t *testing.T) {
+	k := newKernel(50 * gib)
+	k.start(k.launch("team", 20*gib, true))
+	hostile := []string{"a", "b", "c"}
+	for _, tenant := range hostile {
+		k.start(k.launch(tenant, 0, true))
+	}
+	for range 100 {
+		for _, tenant := range hostile {
+			k.take(k.common[tenant], Use{Bytes: unbounded})
+		}
+		if k.apply(); k.free+k.ReserveFile < 20*gib {
+			t.Fatalf("only %d MiB are left", (k.free+k.ReserveFile)/mib)
+		}
+	}
+}
+
+// TestSizeCostsNoRoom checks that a size does not lower the quota of a volume below what it would be without one.
+func TestSizeCostsNoRoom(t *testing.T) {
+	room := func(size int64) int64 {
+		k := newKernel(38 * gib)
+		volume := k.newProject()
+		k.start(k.launch("team", size, true, volume))
+		return k.Rooms[volume].Bytes
+	}
+	for _, size := range []int64{gib, 10 * gib, 30 * gib, 100 * gib} {
+		if with, without := room(size), room(0); with < min(size, without) {
+			t.Errorf("the volume has room for %d MiB with a size of %d GiB, and for %d MiB without", with/mib, size/gib, without/mib)
 		}
 	}
 }

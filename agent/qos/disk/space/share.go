@@ -6,9 +6,6 @@ package space
 
 import (
 	"time"
-
-	"mezzo/api/ledger"
-	"mezzo/internal/diskspace"
 )
 
 const shareBelow = 32
@@ -16,10 +13,17 @@ const shareBelow = 32
 // Plus returns the sum of u and v.
 func (u Use) Plus(v Use) Use { return Use{u.Bytes + v.Bytes, u.Files + v.Files} }
 
-// exceedsShare reports whether a tenant that holds an amount must not take more of what is free.
-func exceedsShare(held, free, unit int64) bool {
-	free = max(0, free)
-	return free < shareBelow*unit && held > shortBelow*unit && ledger.Room(held, free, held+free) == 0
+// Minus returns the difference of u and v.
+func (u Use) Minus(v Use) Use { return Use{u.Bytes - v.Bytes, u.Files - v.Files} }
+
+// shareFloor returns how much of the shared space a tenant that holds an amount must leave to others. The tenant's own writes
+// don't change the result, so many small writes get no more than one large one.
+func shareFloor(held, shared, unit int64) int64 { return min(shareBelow*unit, (held+shared)/4) }
+
+// exceedsShare reports whether the containers of a tenant that holds an amount must not take more of the shared space.
+func exceedsShare(held, shared, unit int64) bool {
+	shared = max(0, shared)
+	return held > shortBelow*unit && shared < shareFloor(held, shared, unit)
 }
 
 // judgeShares finds the tenants that have used up their share, and returns what each holds. Such a tenant needs a third more free
@@ -35,7 +39,7 @@ func (p *Policy) judgeShares(all []*account, idle map[string]Use, shared, unit U
 		}
 	}
 	for tenant, b := range p.budgets { // the kernel also counts hidden files, and the sandboxes of ended tasks
-		held[tenant] = larger(held[tenant], b.held)
+		held[tenant] = held[tenant].Max(b.held)
 	}
 	before := p.overShare
 	p.overShare = make(map[string]bool)
@@ -82,36 +86,4 @@ func (p *Policy) freezeBeyondShare(all []*account, unit Use) {
 func (p *Policy) needsShareMeasurement(room, shared, unit Use) bool {
 	return shared.Bytes < shareBelow*unit.Bytes && p.mark.Bytes-room.Bytes > unit.Bytes ||
 		shared.Files < shareBelow*unit.Files && p.mark.Files-room.Files > unit.Files
-}
-
-// MustStopLaunch reports whether the launches of a tenant must stop writing to a disk. written is what they have written beyond
-// their reservations. held is the tenant's other use, or nil if no share limits it. d must count the holdback as free. A small
-// launch never has to stop.
-func MustStopLaunch(d Disk, written Use, held *Use) bool {
-	unit := unitOf(d)
-	stop := func(written, held, free, unit int64, hasShare bool) bool {
-		return written > unit/8 && (free < shortUntil*unit || hasShare && exceedsShare(held+written, free, unit))
-	}
-	var other Use
-	if held != nil {
-		other = *held
-	}
-	return stop(written.Bytes, other.Bytes, int64(d.FreeBytes), unit.Bytes, held != nil) ||
-		stop(written.Files, other.Files, int64(d.FreeInodes), unit.Files, held != nil)
-}
-
-// IsNearlyShort reports whether a disk has so little room that work which can wait must not write to it.
-func IsNearlyShort(s diskspace.Space) bool {
-	unit := unitOf(Disk{Space: s})
-	return int64(s.FreeBytes) < shortUntil*unit.Bytes || int64(s.FreeInodes) < shortUntil*unit.Files
-}
-
-// MinFree returns the bytes that a tenant's snapshot or restore must leave free. d and held are as for MustStopLaunch. The work stops
-// before the disk is short, and well before the tenant has used up its share, so it never gets a task frozen.
-func MinFree(d Disk, held *Use) int64 {
-	unit := unitOf(d).Bytes
-	if held == nil {
-		return shortUntil * unit
-	}
-	return max(shortUntil*unit, min((shareBelow+1)*unit, (held.Bytes+int64(d.FreeBytes))/3))
 }

@@ -1,33 +1,29 @@
 // Package space decides how the tasks of an agent share its disk. Package disk measures and acts.
 //
-// A container's reservation is its disk resource. The agent sets the unused part of all reservations aside in a
-// preallocated file, together with a little room for the daemons. The rest of the free space is shared, and the file may hold
-// a part of that too (see holdback.go). A borrower is a container that has no reservation, or uses more than that.
+// A container's reservation is its disk resource. The policy pledges as much of it as the disk has room for. The unused part of
+// all pledges is owed. That space stays free, so that its owners see it and can allocate it, and the policy stops all others
+// before they reach it. The rest of the free space is shared. A borrower is a container that has no pledge, or has outgrown it.
 //
 // All thresholds are multiples of a unit: 128 MiB, or 2 % of a small disk (see diskspace.Space.Minimum).
 //
 //	shared space    what happens
-//	below 32 units  a tenant that uses three times the shared space is frozen if it grows (see share.go)
-//	above 8 units   new reservations are set aside
+//	below 32 units  a tenant that uses three times the shared space is frozen if it grows (share.go)
+//	above 8 units   new reservations are pledged
 //	below 4 units   the disk is short until 6 units are free again, and then all containers are thawed
-//	while short     if the borrowers have grown by more than is left, the one that grew most is frozen
+//	while short     if the borrowers have grown by more than is left, the one that grew most is frozen (growth.go)
+//	below 1 unit    all borrowers are paused, each until a measurement shows that it did not fill the disk
 //
-// When less than 1 unit is really free, the agent shrinks the file until 2 units are free, so that containers with
-// reservations can write. Borrowers could take that space too, so the agent first pauses them all. Each stays paused until a
-// new measurement shows that it did not fill the disk.
+// For example, a database uses 1 GiB of its 5 GiB, and a neighbour writes without end. The neighbour is frozen when a little more
+// than 4 GiB are left, and the database notices nothing.
 //
-// For example, a database uses 1 GiB of its 5 GiB. A neighbour takes all other space with one call of fallocate. The
-// agent pauses the borrowers, and gives up 256 MiB of the 4 GiB that it has set aside. The measurements show that the
-// neighbour has grown, so it stays frozen. The database gets the rest of its 4 GiB piece by piece, as it writes.
-//
-// Freezing frees no space. So if the file is empty and the disk is full while a reservation is not used up, the agent kills
-// the frozen container whose end frees most. That happens if a borrower has also taken the blocks that ext4 keeps for
-// root, because all space that the agent releases goes to those first.
+// One call of fallocate is faster than these rules. With project quotas the kernel refuses it (quota.go). Without them it can take
+// space that is owed, and overdraft.go limits the damage. floor.go has the rule for what the agent itself writes for a tenant.
 //
 //mezzo:pure package
 package space
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -37,11 +33,12 @@ import (
 
 // The thresholds of the package comment, in units.
 const (
-	releaseBelow = 1
-	releaseUpTo  = 2
-	shortBelow   = 4
-	shortUntil   = 6
-	pledgeAbove  = 8
+	pauseBelow  = 1
+	pauseStep   = 2
+	maxReserve  = 4 // the most that the reserve file holds of what is owed
+	shortBelow  = 4
+	shortUntil  = 6
+	pledgeAbove = 8
 )
 
 // MaxPause limits how long a borrower is paused for a measurement.
@@ -50,11 +47,9 @@ const MaxPause = 10 * time.Second
 // Disk is the state of the file system.
 type Disk struct {
 	diskspace.Space
-	ReserveFile int64 // the bytes in the preallocated file, which Space counts as used
+	ReserveFile int64 // the bytes in the reserve file, which Space counts as used
 	// Idle has the size of each tenant's volumes that no running container uses.
-	Idle map[string]Use
-	// IdleAt is when the measurement of Idle began. It is zero if a volume has been used since then.
-	IdleAt time.Time
+	Idle   map[string]Use
 	Quotas *Quotas // nil if the file system has no project quotas
 }
 
@@ -74,7 +69,7 @@ type Container struct {
 	Stopping bool   // it was asked to end, and can do that only while it is thawed
 
 	// These describe a container when the policy first sees it.
-	Pledged bool // an earlier agent process had set its whole reservation aside
+	Pledged bool // an earlier agent process had pledged its whole reservation
 	Frozen  bool // its newest status says that it is frozen
 
 	MeasuredAt time.Time // when its newest measurement began; zero before the first
@@ -103,15 +98,14 @@ type Decision struct {
 
 	Held      map[string]Use  // what each tenant uses beyond its reservations
 	OverShare map[string]bool // the tenants that have used up their share
-	Barred    map[string]bool // the tenants that may launch nothing (see holdback.go)
 
-	Holdback int64 // the bytes of Shared that are also in ReserveFile
-
-	Short   bool  // too little is left to share
-	Shared  int64 // the bytes that are free and belong to no reservation
-	Owed    int64 // the bytes that are set aside for reservations, or were and have been released
-	Missing int64 // the bytes of reservations that are not set aside, for lack of room or because of Policy.MaxReserveFile
-	Needed  int64 // the bytes that must be freed to thaw the containers
+	Short       bool  // too little is left to share
+	Unconfirmed bool  // Short may only mean that containers have used their pledges since their last measurements
+	Shared      int64 // the bytes that are free and belong to no reservation
+	Owed        int64 // the unused bytes of all pledges
+	Promised    int64 // Owed, plus a little room for the daemons
+	Missing     int64 // the bytes of reservations that are not pledged, for lack of room
+	Needed      int64 // the bytes that must be freed to thaw the containers
 
 	Rooms    map[Project]Use // how much each claimed project may grow (see quota.go)
 	Tightest int64           // the smallest room, in bytes, among the tenants' projects that got less than they want
@@ -119,37 +113,45 @@ type Decision struct {
 
 // Policy holds what the decisions of one agent depend on. The zero value is ready to use.
 type Policy struct {
-	MaxReserveFile int64 // the most bytes to set aside for reservations; 0: no limit
-	MaxHoldback    int64 // the most bytes of the shared space to hold back; 0: none
+	MaxReserveFile int64 // the most bytes of what is owed to keep in the reserve file; 0: no further limit
+	NothingOwed    bool  // the reservations are for another disk, and only tell borrowers from other containers
 
-	holdback               holdback                     // see holdback.go
 	accounts               map[ids.ContainerID]*account // of the running containers
 	overShare              map[string]bool              // see Decision; replaced, never changed
 	shortBytes, shortFiles bool
-	pausedAt               time.Time // when the file last had to shrink for lack of free space
-	pausedBefore           time.Time // the value of pausedAt before that, if it belongs to the same shortage
-	evictedAt              time.Time // when a decision last had a container to kill
+	shortAt                time.Time // when the latest shortage began
 	measureAfter           time.Time // see Decision
 	mark                   Use       // the most that was free since measureAfter, including the file
 
+	overdraft
 	quotaState
 }
 
 // account is what the policy remembers about a container.
 type account struct {
 	Container       // as of the latest step, except for Frozen, which is the policy's decision
-	pledge    int64 // the use in bytes up to which room is set aside; at most Reserved
+	pledge    int64 // the use in bytes up to which room is kept free; at most Reserved
 	base      Use   // its use before the disk became short; growth is counted from here
 	charge
 
+	reported bool      // the latest decision had it as Frozen, and not only as Paused
 	pausedAt time.Time // it is paused until a measurement that begins after this time has ended
 }
 
 func (a *account) measured() bool { return !a.MeasuredAt.IsZero() }
 
-func (a *account) borrows() bool { return a.Reserved == 0 || a.Used.Bytes > a.Reserved }
+// covered returns the bytes that the container may use without borrowing. A reservation that the disk has no room for covers
+// nothing once its pledge is used up, because the container would then take what is owed to others.
+func (a *account) covered() int64 {
+	if a.measured() && a.pledge < a.Reserved && a.owed() == 0 {
+		return 0
+	}
+	return a.Reserved
+}
 
-// owed returns the bytes to set aside for the container.
+func (a *account) borrows() bool { return a.covered() == 0 || a.Used.Bytes > a.Reserved }
+
+// owed returns the bytes to keep free for the container.
 func (a *account) owed() int64 {
 	if !a.measured() && !a.counted {
 		return 0
@@ -165,59 +167,69 @@ func (p *Policy) Step(now time.Time, d Disk, containers []Container) Decision {
 	p.chargeProjects(all, d.Quotas)
 	forDaemons := unit.Bytes / 2
 	owed, missing := p.pledge(all, room.Bytes-forDaemons-pledgeAbove*unit.Bytes)
-	owed += forDaemons
-	shared := Use{room.Bytes - owed, room.Files}
+	promised := owed + forDaemons
+	shared := Use{room.Bytes - promised, room.Files}
 
-	wasShort := p.short()
+	wasShort, wasOverShare := p.short(), p.overShare
 	p.judgeShortage(all, shared, unit)
-	wasOverShare := p.overShare
+	becameShort := p.short() && !wasShort
+	if becameShort {
+		p.shortAt = now
+	}
+	unconfirmed := p.shortBytes && now.Sub(p.shortAt) < MaxPause && !isOwedKnown(all, p.shortAt)
 	p.addUpProjects(all, d.Quotas)
 	held := p.judgeShares(all, d.Idle, shared, unit)
 	nearCeiling := p.judgeCeilings(held, wasOverShare, shared, unit)
-	drained := p.judgeDrain(now, d, all, held, shared.Bytes, unit.Bytes)
-	if p.pauseNewlyOverShare(now, all, wasOverShare) || drained || nearCeiling {
+	pausedTenant := p.pauseNewlyOverShare(now, all, wasOverShare)
+	pausedAll := p.moveWatermark(now, room.Bytes, promised, unit.Bytes)
+	p.freeze(all, shared, unit)
+	suspectsLoss := p.judgeLoss(now, all, room.Bytes, owed)
+	if cmp.Or(becameShort, nearCeiling, pausedTenant, pausedAll, suspectsLoss, p.hasLostTrack(all, room, shared, unit)) {
 		p.measureAfter, p.mark = now, room
 	}
-	if !p.short() && !p.holdback.isDrained() {
-		p.pausedAt, p.pausedBefore = time.Time{}, time.Time{}
+	p.mark = p.mark.Max(room)
+
+	file := min(p.watermark, forDaemons+min(maxReserve*unit.Bytes, cmp.Or(p.MaxReserveFile, unbounded)))
+	rooms, tightest := p.rooms(d.Quotas, Use{min(int64(d.FreeBytes), room.Bytes-file), room.Files}, shared, unit)
+	return Decision{
+		States: p.states(now, all, unconfirmed), ReserveFile: file, MeasureAfter: p.measureAfter, Held: held, OverShare: p.overShare,
+		Evict: p.victim(now, all, room.Bytes, owed, unit.Bytes),
+		Short: p.short(), Unconfirmed: unconfirmed, Shared: max(0, shared.Bytes), Owed: owed, Promised: promised, Missing: missing,
+		Needed: max(0, shortUntil*unit.Bytes-shared.Bytes),
+		Rooms:  rooms, Tightest: tightest,
 	}
+}
+
+// freeze updates which containers are frozen.
+func (p *Policy) freeze(all []*account, shared, unit Use) {
 	for _, a := range all {
 		a.rebase(p.short() || p.overShare[a.Tenant])
 	}
 	p.freezeBelowCeiling(all)
-	barred := p.holdback.freezeBarred(all)
 	if p.short() {
 		p.freezeFastest(all, shared, unit)
-		if !wasShort || p.hasShrunk(room, p.allowance(all, shared, unit)) {
-			p.measureAfter, p.mark = now, room
-		}
-	} else if slices.ContainsFunc(all, func(a *account) bool { return a.Tenant != "" }) {
+	} else {
 		p.freezeBeyondShare(all, unit)
-		if p.needsShareMeasurement(room, shared, unit) {
-			p.measureAfter, p.mark = now, room
-		}
 	}
-	p.mark = Use{max(p.mark.Bytes, room.Bytes), max(p.mark.Files, room.Files)}
+}
 
-	p.holdback.resize(d, p.MaxHoldback, shared.Bytes, unit.Bytes)
-	wanted := owed + p.holdback.bytes
-	setAside := min(wanted, max(0, room.Bytes-releaseUpTo*unit.Bytes))
-	switch {
-	case setAside < min(wanted, d.ReserveFile) && int64(d.FreeBytes) < releaseBelow*unit.Bytes:
-		p.pausedBefore, p.pausedAt = p.pausedAt, now
-		p.measureAfter, p.mark = now, room
-	case setAside < d.ReserveFile:
-		setAside = min(wanted, d.ReserveFile)
+// hasLostTrack reports whether so much has been written since the last request for measurements that new ones are needed.
+func (p *Policy) hasLostTrack(all []*account, room, shared, unit Use) bool {
+	if p.short() {
+		return p.hasShrunk(room, p.allowance(all, shared, unit))
 	}
-	rooms, tightest := p.rooms(d.Quotas, Use{min(int64(d.FreeBytes), room.Bytes-setAside), room.Files}, shared, unit)
-	return Decision{
-		States: p.states(now, all), ReserveFile: setAside, MeasureAfter: p.measureAfter, Held: held, OverShare: p.overShare,
-		Barred: barred, Holdback: max(0, setAside-owed),
-		Evict: p.victim(now, all, room.Bytes, owed-forDaemons, unit.Bytes),
-		Short: p.short(), Shared: max(0, shared.Bytes), Owed: owed - forDaemons, Missing: missing,
-		Needed: max(0, shortUntil*unit.Bytes-shared.Bytes),
-		Rooms:  rooms, Tightest: tightest,
+	// What a container writes into its pledge seems to come from the shared space, until it is measured.
+	if p.mark.Bytes-room.Bytes > shared.Bytes/2 && slices.ContainsFunc(all, (*account).isOwedByMeasurement) {
+		return true
 	}
+	return p.needsShareMeasurement(room, shared, unit) && slices.ContainsFunc(all, func(a *account) bool { return a.Tenant != "" })
+}
+
+func (a *account) isOwedByMeasurement() bool { return !a.counted && a.owed() > 0 }
+
+// isOwedKnown reports whether the figures of what is owed are all from time t or later.
+func isOwedKnown(all []*account, t time.Time) bool {
+	return !slices.ContainsFunc(all, func(a *account) bool { return a.isOwedByMeasurement() && a.MeasuredAt.Before(t) })
 }
 
 func (p *Policy) short() bool { return p.shortBytes || p.shortFiles }
@@ -229,7 +241,7 @@ func (p *Policy) update(containers []Container) []*account {
 	for i, c := range containers {
 		a := p.accounts[c.ID]
 		if a == nil {
-			a = &account{Container: Container{Frozen: c.Frozen}}
+			a = &account{Container: Container{Frozen: c.Frozen}, reported: c.Frozen}
 			p.shortBytes = p.shortBytes || c.Frozen
 			if c.Pledged {
 				a.pledge = c.Reserved
@@ -249,12 +261,15 @@ func (p *Policy) update(containers []Container) []*account {
 	return all
 }
 
-// pledge raises each container's pledge towards its reservation, as long as the total to set aside fits into room bytes. It
-// never lowers a pledge, so a new reservation takes nothing from an older one. It returns the bytes to set aside, and the
+// pledge raises each container's pledge towards its reservation, as long as all that is owed fits into room bytes. It
+// never lowers a pledge, so a new reservation takes nothing from an older one. It returns the bytes that are owed, and the
 // bytes that don't fit.
 func (p *Policy) pledge(all []*account, room int64) (owed, missing int64) {
-	if p.MaxReserveFile > 0 {
-		room = min(room, p.MaxReserveFile)
+	if p.NothingOwed {
+		for _, a := range all {
+			a.pledge = a.Reserved
+		}
+		return 0, 0
 	}
 	for _, a := range all {
 		owed += a.owed()
@@ -268,9 +283,6 @@ func (p *Policy) pledge(all []*account, room int64) (owed, missing int64) {
 		a.pledge = min(a.Reserved, covered+more)
 		owed += more
 		missing += a.Reserved - a.pledge
-	}
-	if p.MaxReserveFile > 0 {
-		owed = min(owed, p.MaxReserveFile)
 	}
 	return owed, missing
 }
@@ -299,43 +311,17 @@ func (a *account) rebase(short bool) {
 	}
 }
 
-// states returns the containers that must not run.
-//
-// A container that was within its reservation at its last measurement may have filled the disk since. The policy lets it run
-// the first time the file shrinks, but pauses it if the file must shrink again before the container's next measurement.
-func (p *Policy) states(now time.Time, all []*account) map[ids.ContainerID]State {
-	var states map[ids.ContainerID]State
+// states returns the containers that must not run. While a shortage is unconfirmed, it reports no further container as frozen.
+func (p *Policy) states(now time.Time, all []*account, unconfirmed bool) map[ids.ContainerID]State {
+	states := make(map[ids.ContainerID]State)
 	for _, a := range all {
-		suspect := a.borrows() && a.MeasuredAt.Before(p.pausedAt) || a.MeasuredAt.Before(p.pausedBefore)
-		state := Frozen
-		if !a.Frozen {
-			if paused := suspect && now.Sub(p.pausedAt) < MaxPause || a.MeasuredAt.Before(a.pausedAt); !paused {
-				continue
-			}
-			state = Paused
+		a.reported = a.Frozen && (a.reported || !unconfirmed)
+		switch {
+		case a.reported:
+			states[a.ID] = Frozen
+		case a.Frozen, p.isSuspect(now, a), a.MeasuredAt.Before(a.pausedAt):
+			states[a.ID] = Paused
 		}
-		if states == nil {
-			states = make(map[ids.ContainerID]State)
-		}
-		states[a.ID] = state
 	}
 	return states
-}
-
-// evictionPause gives the agent time to delete the files of one killed container before it kills another.
-const evictionPause = 30 * time.Second
-
-// victim returns the frozen container to kill, if the reservations are still owed more than the room that is left.
-func (p *Policy) victim(now time.Time, all []*account, room, owed, unit int64) (id ids.ContainerID) {
-	if room >= min(owed, unit/8) || now.Sub(p.evictedAt) < evictionPause {
-		return ""
-	}
-	most := unit // freeing less is not worth a kill
-	for _, a := range all {
-		if a.Frozen && a.Disposable >= most {
-			id, most = a.ID, a.Disposable
-			p.evictedAt = now
-		}
-	}
-	return id
 }

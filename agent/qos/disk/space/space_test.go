@@ -24,13 +24,15 @@ type world struct {
 	containers []*container
 	idle       map[string]Use
 	quotas     *Quotas
+	killed     []ids.ContainerID
 }
 
 // container is a Container with its real use.
 type container struct {
 	Container
-	real Use
-	slow bool // its measurements never end
+	real     Use
+	slow     bool // its measurements never end
+	inVolume bool // its files outlive it
 }
 
 func newWorld(free int64) *world {
@@ -63,8 +65,11 @@ func (w *world) step() {
 	}
 	space := diskspace.Space{Bytes: 100 * gib, FreeBytes: uint64(max(0, w.free)), Inodes: 6e6, FreeInodes: uint64(w.freeInodes)}
 	held := w.ReserveFile
-	w.Decision = w.Step(w.now, Disk{space, held, w.idle, w.now, w.quotas}, all)
+	w.Decision = w.Step(w.now, Disk{space, held, w.idle, w.quotas}, all)
 	w.free += held - w.ReserveFile
+	if w.Evict != "" {
+		w.killed = append(w.killed, w.Evict)
+	}
 }
 
 // settle takes a step, measures the containers as far as the policy asks for it, and takes another.
@@ -73,6 +78,9 @@ func (w *world) settle() {
 	for _, c := range w.containers {
 		if c.MeasuredAt.IsZero() || !c.slow && c.MeasuredAt.Before(w.MeasureAfter) {
 			c.MeasuredAt, c.Used, c.Disposable = w.now, c.real, c.real.Bytes
+			if c.inVolume {
+				c.Disposable = 0
+			}
 		}
 	}
 	w.step()
@@ -85,16 +93,95 @@ func (w *world) expect(t *testing.T, c *container, want State) {
 	}
 }
 
+// TestSizeNeverHarms lets a lone container allocate all that is pledged in one call, beside a borrower that has grown a little. Until
+// it is measured, that looks like a disk which is short.
+func TestSizeNeverHarms(t *testing.T) {
+	for _, size := range []int64{gib, 30 * gib, 36 * gib, 100 * gib} {
+		w := newWorld(38 * gib)
+		bystander, db := w.add("bystander", 0), w.add("db", size)
+		if w.free < 37*gib {
+			t.Errorf("with a size of %d GiB, df shows only %d MiB", size/gib, w.free/mib)
+		}
+		w.write(bystander, 2*unit)
+		db.slow = true
+		if want := min(size, 36*gib); w.write(db, want) != want {
+			t.Errorf("of %d GiB, the container can allocate %d MiB", size/gib, db.real.Bytes/mib)
+		}
+		for range 10 {
+			if w.settle(); w.Short && !w.Unconfirmed || w.States[bystander.ID] == Frozen || len(w.killed) > 0 {
+				t.Fatalf("the use of a reservation counts as a shortage: %+v", w.Decision)
+			}
+		}
+		db.slow = false
+		if w.settle(); w.Short || len(w.States) > 0 {
+			t.Errorf("after the measurement: %+v", w.Decision)
+		}
+	}
+}
+
+// TestOwnWritesAreNoLoss checks that a frozen container is not killed when a neighbour uses most of its reservation at once.
+func TestOwnWritesAreNoLoss(t *testing.T) {
+	w := newWorld(50 * gib)
+	db, hog := w.add("db", 10*gib), w.add("hog", 0)
+	for w.write(hog, 64*mib) > 0 {
+		w.settle()
+	}
+	w.write(db, 8*gib)
+	for i := range 10 {
+		db.slow = i < 5
+		if w.settle(); len(w.killed) > 0 {
+			t.Fatalf("%q is killed", w.killed)
+		}
+	}
+}
+
+// TestOneCall lets a borrower take the whole disk at once. If its files go with it, it is killed. If they are in a volume, the
+// database gets the reserve file.
+func TestOneCall(t *testing.T) {
+	for _, inVolume := range []bool{false, true} {
+		w := newWorld(50 * gib)
+		db, idle, hog := w.add("db", 4*gib), w.add("idle", 0), w.add("hog", 0)
+		hog.inVolume = inVolume
+		w.write(hog, 100*gib)
+		w.step()
+		w.expect(t, hog, Paused)
+		w.expect(t, idle, Paused)
+		w.expect(t, db, Running)
+		w.settle()
+		w.expect(t, hog, Frozen)
+		w.expect(t, idle, Running)
+		if (len(w.killed) == 0) != inVolume {
+			t.Errorf("in a volume: %t; killed: %q", inVolume, w.killed)
+		}
+		for w.write(db, 32*mib) > 0 {
+			w.settle()
+		}
+		if db.real.Bytes < maxReserve*unit {
+			t.Errorf("the database got only %d MiB", db.real.Bytes/mib)
+		}
+	}
+}
+
+// TestUnpledgedSizeBorrows checks that a container whose size did not fit can't take an older reservation.
+func TestUnpledgedSizeBorrows(t *testing.T) {
+	w := newWorld(10 * gib)
+	w.add("old", 6*gib)
+	late := w.add("late", 8*gib)
+	for late.real.Bytes < 8*gib && w.write(late, 32*mib) > 0 {
+		w.settle()
+	}
+	if w.expect(t, late, Frozen); w.free+w.ReserveFile < 6*gib {
+		t.Errorf("only %d MiB are left", (w.free+w.ReserveFile)/mib)
+	}
+}
+
 // TestReservationSurvivesHog follows the example of the package comment.
 func TestReservationSurvivesHog(t *testing.T) {
 	w := newWorld(50 * gib)
 	db, idle, hog := w.add("db", 4*gib), w.add("idle", 0), w.add("hog", 0)
-	w.write(hog, 100*gib)
-	w.step()
-	w.expect(t, hog, Paused)
-	w.expect(t, idle, Paused)
-	w.expect(t, db, Running)
-	w.settle()
+	for w.write(hog, 64*mib) > 0 {
+		w.settle()
+	}
 	w.expect(t, hog, Frozen)
 	w.expect(t, idle, Running)
 	for db.real.Bytes < 4*gib {
@@ -103,10 +190,12 @@ func TestReservationSurvivesHog(t *testing.T) {
 		}
 		w.write(hog, gib)
 		w.settle()
-		if w.Evict != "" {
-			t.Fatalf("%s is killed needlessly", w.Evict)
+		if len(w.killed) > 0 {
+			t.Fatalf("%q is killed needlessly", w.killed)
 		}
 	}
+	db.MeasuredAt, db.Used = w.now, db.real
+	w.step()
 	w.free += w.Needed - 1
 	w.settle()
 	w.expect(t, hog, Frozen)
@@ -151,12 +240,11 @@ func TestSlowMeasurement(t *testing.T) {
 	w.add("db", 4*gib)
 	hog := w.add("hog", 100*mib)
 	hog.slow = true
-	for range 50 {
-		w.write(hog, 100*gib)
+	for w.write(hog, 64*mib) > 0 {
 		w.settle()
 	}
-	if w.ReserveFile < 4*gib-4*unit {
-		t.Errorf("only %d MiB are still set aside", w.ReserveFile/mib)
+	if left := w.free + w.ReserveFile; left < 4*gib-unit {
+		t.Errorf("only %d MiB are left", left/mib)
 	}
 	w.now = w.now.Add(MaxPause)
 	w.step()
@@ -183,7 +271,7 @@ func TestNewReservationTakesNothing(t *testing.T) {
 	}
 	w.free += 2 * gib
 	w.settle()
-	if w.Missing != 0 || w.ReserveFile != 6*gib+unit/2 {
+	if w.Missing != 0 || w.Owed != 6*gib {
 		t.Errorf("with more room: %+v", w.Decision)
 	}
 }
@@ -196,15 +284,11 @@ func TestEviction(t *testing.T) {
 	w.write(hog, 100*gib)
 	w.settle()
 	w.free -= 5 * gib // it has taken the blocks of root too
-	var killed []ids.ContainerID
 	for range 50 {
 		w.step()
-		if w.Evict != "" {
-			killed = append(killed, w.Evict)
-		}
 	}
-	if len(killed) != 1 || killed[0] != "hog" {
-		t.Errorf("killed %q, want the hog once", killed)
+	if len(w.killed) != 1 || w.killed[0] != "hog" {
+		t.Errorf("killed %q, want the hog once", w.killed)
 	}
 }
 
@@ -263,13 +347,18 @@ func TestTenantLeavesRoom(t *testing.T) {
 	}
 }
 
-// TestMinFree lets a step write as much as it may. That must neither make the disk short nor use up the tenant's share.
-func TestMinFree(t *testing.T) {
-	for _, held := range []int64{0, 2 * gib, 50 * gib} {
-		d := Disk{Space: diskspace.Space{Bytes: 100 * gib, FreeBytes: 6 * gib}}
-		unit, free := unitOf(d).Bytes, MinFree(d, &Use{Bytes: held})
-		if free >= 6*gib || free < shortUntil*unit || exceedsShare(held+6*gib-free, free, unit) {
-			t.Errorf("a tenant with %d bytes must leave %d", held, free)
+// TestFloors checks the table in docs/operation/isolation.md, on a disk of 100 GiB with a headroom of 1 GiB.
+func TestFloors(t *testing.T) {
+	// The floors in MiB: without a share, for a tenant with nothing beside 6 GiB of shared space, and for one with 50 GiB.
+	for purpose, want := range map[Purpose][3]int64{
+		ForLaunch: {768, 1536, 4096}, ForSizedLaunch: {}, ForImage: {0, 1536, 2048}, ForBundle: {0, 1536, 2048},
+		ForVolume: {768, 768, 768}, ForImport: {1024, 2048, 4224}, ForCopy: {768, 2048, 4224},
+		ForSnapshot: {1024, 2048, 4224}, ForIndex: {512, 512, 512},
+	} {
+		for i, held := range []*Use{nil, {}, {Bytes: 50 * gib}} {
+			if got := purpose.Floor(diskspace.Space{Bytes: 100 * gib}, 0.01, Use{Bytes: 6 * gib}, held); got != (Use{Bytes: want[i] * mib}) {
+				t.Errorf("purpose %d, held %v: the floor is %+v, want %d MiB", purpose, held, got, want[i])
+			}
 		}
 	}
 }

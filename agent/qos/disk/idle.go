@@ -1,0 +1,121 @@
+package disk
+
+// This file measures what a tenant has on the disk outside its running containers: its volumes that are not in use, and its snapshots.
+
+import (
+	"context"
+	"maps"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"mezzo/agent/qos/disk/space"
+	"mezzo/agent/volume"
+	"mezzo/internal/pause"
+	"mezzo/internal/tenantfs"
+)
+
+// idleVolumes has the sizes of the named volumes that no target uses. The zero value is empty. It is safe for concurrent use.
+type idleVolumes struct {
+	mu    sync.Mutex
+	inUse map[string]bool        // by directory; replaced, never changed
+	known map[string]*idleVolume // by directory; never contains a directory that is in inUse
+
+	stored map[string]space.Use // the latest result of Config.Stored
+}
+
+// idleVolume holds the size of a volume, as measured after its last use.
+type idleVolume struct {
+	principal string
+	data      os.FileInfo // describes its directory "data"; an import replaces that directory
+	use       space.Use   // zero while it is being measured
+}
+
+// setInUse forgets the sizes of the targets' volumes, which can change.
+func (v *idleVolumes) setInUse(targets []Target) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.inUse = make(map[string]bool)
+	for _, t := range targets {
+		for _, dir := range t.Volumes {
+			v.inUse[dir] = true
+			delete(v.known, dir)
+		}
+	}
+}
+
+// forget drops the sizes of these volumes, so that they are measured again.
+func (v *idleVolumes) forget(dirs []string) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for _, dir := range dirs {
+		delete(v.known, dir)
+	}
+}
+
+// byTenant returns space.Disk.Idle.
+func (v *idleVolumes) byTenant() map[string]space.Use {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	sums := make(map[string]space.Use)
+	maps.Copy(sums, v.stored)
+	for _, volume := range v.known {
+		sums[volume.principal] = sums[volume.principal].Plus(volume.use)
+	}
+	return sums
+}
+
+// update forgets the volumes that no longer exist, and returns those that must be measured, by directory.
+func (v *idleVolumes) update(existing map[string]*idleVolume) map[string]*idleVolume {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	known, due := make(map[string]*idleVolume), make(map[string]*idleVolume)
+	for dir, volume := range existing {
+		switch old := v.known[dir]; {
+		case v.inUse[dir]:
+		case old != nil && os.SameFile(old.data, volume.data) && old.data.ModTime().Equal(volume.data.ModTime()):
+			known[dir] = old
+		default:
+			known[dir], due[dir] = volume, volume
+		}
+	}
+	v.known = known
+	return due
+}
+
+// watchIdleVolumes measures each named volume, and what steps keep for it, once after each use, until ctx ends. It takes at most
+// a tenth of a CPU.
+func (m *Manager) watchIdleVolumes(ctx context.Context) {
+	for cost := time.Duration(0); pause.For(ctx, max(min(m.cfg.Interval, 2*time.Second), 10*cost)) == nil; {
+		began := time.Now()
+		if m.cfg.Stored != nil {
+			stored := m.cfg.Stored()
+			m.idle.mu.Lock()
+			m.idle.stored = stored
+			m.idle.mu.Unlock()
+		}
+		named, _ := volume.ListNamed(m.cfg.WorkDir) // the next round tries again
+		all := volume.ListKept(m.cfg.WorkDir)
+		for _, n := range named {
+			all = append(all, volume.Kept{Principal: n.Principal, Dir: filepath.Dir(n.Path), Changing: n.Path})
+		}
+		existing := make(map[string]*idleVolume)
+		for _, k := range all {
+			if data, err := os.Lstat(k.Changing); err == nil && k.Principal != "" && m.device.Has(k.Changing) {
+				existing[k.Dir] = &idleVolume{principal: k.Principal, data: data}
+			}
+		}
+		for dir, volume := range m.idle.update(existing) {
+			var use space.Use
+			_ = tenantfs.Measure(ctx, dir, (*tenantfs.Use)(&use)) // a part is better than nothing
+			m.idle.mu.Lock()
+			volume.use = use
+			m.idle.mu.Unlock()
+		}
+		cost = time.Since(began)
+	}
+}
+
+// Remeasure makes the Manager measure the unused volume or the incoming copy in a directory again.
+func (m *Manager) Remeasure(dir string) { m.idle.forget([]string{dir}) }
