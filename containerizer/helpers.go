@@ -3,10 +3,8 @@ package containerizer
 import (
 	"context"
 	"fmt"
-	"os"
-	"path/filepath"
-	"strconv"
 
+	"mezzo/internal/reexec"
 	"mezzo/isolator"
 )
 
@@ -29,7 +27,7 @@ func prepareCharge(ctx context.Context, isolators *isolator.Set, s *Spec) (func(
 		return nil, err
 	}
 	return func(pid int) error {
-		if err := os.WriteFile(filepath.Join(cgroup, "cgroup.procs"), []byte(strconv.Itoa(pid)), 0); err != nil {
+		if err := reexec.MoveToCgroup(cgroup, pid); err != nil {
 			return fmt.Errorf("move a process to the container's cgroup: %w", err)
 		}
 		return nil

@@ -2,6 +2,7 @@ package fetch
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/gob"
 	"errors"
@@ -9,8 +10,6 @@ import (
 	"io"
 	"net/netip"
 	"os"
-	"os/exec"
-	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -23,6 +22,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/network/reach"
 	"mezzo/internal/liveness/backoff"
+	"mezzo/internal/reexec"
 	"mezzo/internal/tenantfs"
 )
 
@@ -101,41 +101,25 @@ func (f *Fetcher) run(ctx context.Context, j Job, u uri, a action, conn stepIO) 
 		}
 	}
 	stderr := &tailBuffer{max: maxKeptOutput}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, "/proc/self/exe") // still this release after an upgrade has replaced the file
-	cmd.Args = []string{workerName}
-	cmd.Env = workerEnv(j, u, a)
-	cmd.Stderr = stderr
-	cmd.ExtraFiles = []*os.File{conn.sandbox, conn.source}
-	cmd.SysProcAttr = jail.Attr(s.Jail.View)
-	stdin, inErr := cmd.StdinPipe()
-	stdout, outErr := cmd.StdoutPipe()
-	if err := errors.Join(inErr, outErr); err != nil {
+	if err := ctx.Err(); err != nil {
 		return err
 	}
-	cmd.Cancel = stdin.Close
-	cmd.WaitDelay = workerGrace
-	runtime.LockOSThread() // see jail.Attr
-	defer runtime.UnlockOSThread()
-	if err := cmd.Start(); err != nil {
+	p, err := workerHelper.Start(reexec.Options{
+		Env: workerEnv(j, u, a), Stderr: stderr, Files: []*os.File{conn.sandbox, conn.source},
+		Namespaces: jail.Namespaces(s.Jail.View), Place: j.Charge,
+	})
+	if err != nil {
 		return fmt.Errorf("start the fetcher's process: %w", err)
 	}
-	if j.Charge != nil {
-		err = j.Charge(cmd.Process.Pid)
+	defer context.AfterFunc(ctx, func() { p.Stop(workerGrace) })()
+	err = errNoResult
+	if gob.NewEncoder(p.Stdin).Encode(s) == nil {
+		err = f.receive(p.Stdout, u, conn)
 	}
-	switch {
-	case err != nil:
-	case gob.NewEncoder(stdin).Encode(s) != nil:
-		err = errNoResult
-	default:
-		err = f.receive(stdout, u, conn)
-	}
-	cancel()
-	stdout.Close() // a worker that is still sending must not block
-	_ = cmd.Wait() // the result came through stdout
+	p.Release() // a worker that is still sending must not block
+	state := p.Stop(workerGrace)
 	if errors.Is(err, errNoResult) {
-		return crashError(cmd.ProcessState, stderr.buf)
+		return cmp.Or(ctx.Err(), crashError(state, stderr.buf))
 	}
 	return err
 }
@@ -189,7 +173,7 @@ func (f *Fetcher) newStep(j Job, u uri, a action) (step, error) {
 // workerEnv returns the environment variables that a worker needs. The rest of the agent's environment is
 // withheld, because it may contain secrets that the task's user could then read.
 func workerEnv(j Job, u uri, a action) []string {
-	env := []string{"GOMAXPROCS=2", "GODEBUG=netdns=go," + os.Getenv("GODEBUG"), "GOTRACEBACK=none"}
+	env := []string{"GODEBUG=netdns=go," + os.Getenv("GODEBUG"), "GOTRACEBACK=none"}
 	if options := os.Getenv("GORACE"); options != "" { // for tests with the race detector
 		env = append(env, "GORACE="+options)
 	}

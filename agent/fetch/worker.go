@@ -14,11 +14,11 @@ import (
 	"mezzo/agent/fetch/jail"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/internal/pause"
+	"mezzo/internal/reexec"
 	"mezzo/internal/tenantfs/tarball"
 )
 
-// workerName is the program name that makes this program a worker.
-const workerName = "mezzo-fetcher"
+var workerHelper = reexec.Helper{Name: "mezzo-fetcher", Lifetime: reexec.Attached, Procs: 2}
 
 // The descriptors of stepIO's files in a worker.
 const (
@@ -28,7 +28,7 @@ const (
 
 // init turns this process into a worker if a Fetcher started it as one; it then does not return.
 func init() {
-	if len(os.Args) == 1 && os.Args[0] == workerName {
+	if workerHelper.IsThisProcess() {
 		w := &worker{out: &messageWriter{to: os.Stdout}, meter: newMeter()}
 		_ = w.out.send(resultMessage, encodeResult(w.run())) // the agent notices a missing result
 		os.Exit(0)

@@ -61,7 +61,7 @@ func run(p process) int {
 		return newAgent(p, filepath.Base(p.args[0])).main(p.args[1:])
 	case tasktool.Name:
 		return tasktool.Main(p.args[1:], p.stdin, p.stdout, p.stderr)
-	case operation.WorkerName:
+	case operation.Worker.Name:
 		return worker.Main(p.stdin, p.stdout)
 	case "mesos-local":
 		return newLocal(p, "mesos-local").main(p.args[1:])

@@ -22,6 +22,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/internal/pause"
+	"mezzo/internal/reexec"
 )
 
 // paths holds the file locations of a private containerd, one that mezzo starts itself. The package
@@ -206,7 +207,10 @@ func start(binary string, p paths) (*process, error) {
 	}
 	defer logFile.Close()
 
-	args := append(systemdScopePrefix(), path, "--config", p.config)
+	// containerd and its shims must outlive the agent's unit. The loggers of containers ignore SIGTERM, and the short timeout keeps
+	// them from holding up a shutdown of the machine. The kernel never reclaims MemoryMin, whatever the tasks do.
+	scope := reexec.Scope("containerd", "TasksMax=infinity", "TimeoutStopSec=10s", "MemoryMin=128M")
+	args := append(scope, path, "--config", p.config)
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Stdout, cmd.Stderr, cmd.Dir = logFile, logFile, "/"
 	// containerd looks up its shim in PATH. Search containerd's own directory first, since the
@@ -224,23 +228,6 @@ func start(binary string, p paths) (*process, error) {
 		_ = cmd.Wait() // how it ended is in cmd.ProcessState
 	}()
 	return proc, nil
-}
-
-// systemdScopePrefix returns the command prefix that runs containerd in its own systemd scope, or
-// nil if the machine does not run systemd. When systemd stops the agent's service, it kills all
-// processes in the service's cgroup, so containerd and its shims must be outside it. systemd-run
-// execs containerd, so the PID stays the same.
-func systemdScopePrefix() []string {
-	if _, err := os.Stat("/run/systemd/system"); err != nil {
-		return nil
-	}
-	return []string{
-		"systemd-run", "--scope", "--quiet", "--collect", "--slice=mezzo.slice", "--description=mezzo's containerd",
-		// The processes that log the containers' output ignore SIGTERM. The short stop timeout keeps
-		// them from holding up a shutdown of the machine.
-		"-p", "TasksMax=infinity", "-p", "TimeoutStopSec=10s",
-		"-p", "MemoryMin=128M", "--", // the kernel never reclaims this much, whatever the tasks do
-	}
 }
 
 // kill kills a containerd that never answered. p may be nil.

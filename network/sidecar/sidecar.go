@@ -1,5 +1,5 @@
-// Package sidecar starts and confines the processes that do a part of an agent's work while the agent is down. Each is this
-// program again: an init function takes over before main runs.
+// Package sidecar starts and confines the processes that do a part of an agent's work while the agent is down. Each is a helper
+// of package reexec, without privileges, and with a socket to the agent.
 package sidecar
 
 import (
@@ -8,13 +8,13 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"os/exec"
 	"runtime/debug"
-	"slices"
 	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"mezzo/internal/reexec"
 )
 
 // Kind describes one kind of process.
@@ -24,8 +24,6 @@ type Kind struct {
 }
 
 const (
-	// variable is in the environment of each such process.
-	variable = "MEZZO_SIDECAR=1"
 	// nobody is the user and the group of each such process.
 	nobody = 65534
 	// ready is what a process first writes to its link, unless it writes an error.
@@ -39,8 +37,10 @@ const (
 const LinkFD = 3
 
 // IsThisProcess reports whether an agent has started this process as one of kind k.
-func (k Kind) IsThisProcess() bool {
-	return len(os.Args) == 2 && os.Args[1] == k.Command && slices.Contains(os.Environ(), variable)
+func (k Kind) IsThisProcess() bool { return k.helper().IsThisProcess() }
+
+func (k Kind) helper() reexec.Helper {
+	return reexec.Helper{Name: k.Command, Description: k.Description, Lifetime: reexec.Scoped, Procs: 1}
 }
 
 // Begin gives up all privileges, calls prepare, and sends the result to the agent. It exits after an error.
@@ -71,49 +71,31 @@ func confine() error {
 // Start starts a process, and returns the link to it once it has called Begin. Before each attempt it calls files, and it
 // closes their result, in which files may be nil.
 func (k Kind) Start(ctx context.Context, log *slog.Logger, files func() ([]*os.File, error)) (link *os.File, err error) {
-	for _, argv := range k.commandLines() {
-		if err != nil {
-			log.Warn("systemd has not started a process; it will end when systemd stops the agent", "process", k.Description, "err", err)
-		}
-		if link, err = start(ctx, argv, files); err == nil || ctx.Err() != nil {
-			break
-		}
+	link, err = k.start(ctx, reexec.Options{}, files)
+	if err != nil && ctx.Err() == nil && reexec.Scope(k.Description) != nil {
+		log.Warn("systemd has not started a process; it will end when systemd stops the agent", "process", k.Description, "err", err)
+		return k.start(ctx, reexec.Options{NoScope: true}, files)
 	}
 	return link, err
 }
 
-// commandLines returns the ways to start a process, the best first. systemd kills all processes in the agent's cgroup
-// when the agent stops, so this one needs a scope of its own. systemd-run becomes the command, and keeps its descriptors.
-func (k Kind) commandLines() (lines [][]string) {
-	if _, err := os.Stat("/run/systemd/system"); err == nil {
-		lines = append(lines, []string{
-			"systemd-run", "--scope", "--quiet", "--collect", "--slice=mezzo.slice", "--description=mezzo's " + k.Description,
-			"--", fmt.Sprintf("/proc/%d/exe", os.Getpid()), k.Command,
-		})
-	}
-	return append(lines, []string{"/proc/self/exe", k.Command})
-}
-
-func start(ctx context.Context, argv []string, files func() ([]*os.File, error)) (link *os.File, err error) {
+func (k Kind) start(ctx context.Context, o reexec.Options, files func() ([]*os.File, error)) (link *os.File, err error) {
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
 		return nil, os.NewSyscallError("socketpair", err)
 	}
 	link = os.NewFile(uintptr(pair[0]), "link to a sidecar")
 	more, err := files()
-	cmd := exec.Command(argv[0], argv[1:]...)
-	cmd.Dir = "/"
-	cmd.Env = []string{variable, "GOMAXPROCS=1"}
-	cmd.ExtraFiles = append([]*os.File{os.NewFile(uintptr(pair[1]), "link to the agent")}, more...)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	o.Files = append([]*os.File{os.NewFile(uintptr(pair[1]), "link to the agent")}, more...)
+	var p *reexec.Process
 	if err == nil {
-		err = cmd.Start()
+		p, err = k.helper().Start(o)
 	}
-	for _, file := range cmd.ExtraFiles {
+	for _, file := range o.Files {
 		_ = file.Close() // it may be nil
 	}
 	if err == nil {
-		go func() { _ = cmd.Wait() }() // the link shows its end
+		p.Release() // the link shows its end
 		err = awaitReady(ctx, link)
 	}
 	if err != nil {

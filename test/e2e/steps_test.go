@@ -84,7 +84,7 @@ func TestWorkerIsCharged(t *testing.T) {
 	id += "-crashed"
 	testenv.Until(t, "the hook runs again", hookRuns)
 	s.restartHard(t)
-	if left := s.sh(t, "ls "+pool+" | grep -e ^worker- -e ^thawer- || true"); left != "" {
+	if left := s.sh(t, "ls "+pool+" | grep -e ^worker- -e ^watchdog- || true"); left != "" {
 		t.Errorf("cgroups are left: %s", left)
 	}
 	if log := s.log(t.Context()); strings.Contains(log, "can't change the weight of a worker") {

@@ -38,7 +38,7 @@ func catch(t *testing.T, a *agent, c freezer.Cgroup, take volumes.Take) (s *step
 	t.Helper()
 	testenv.Until(t, "a worker is stopped during a pause", func() bool {
 		s = a.take(take, "a", "b")
-		for worker = 0; worker == 0; worker = a.child(operation.WorkerName) {
+		for worker = 0; worker == 0; worker = a.child(operation.Worker.Name) {
 			if s.ask(t, "0s").Ended {
 				return false
 			}
@@ -150,9 +150,9 @@ func TestCrashes(t *testing.T) {
 		})
 		s.ends(t, "")
 	})
-	t.Run("the thawer is killed too", func(t *testing.T) {
+	t.Run("the watchdog is killed too", func(t *testing.T) {
 		catch(t, a, c, endless)
-		_ = syscall.Kill(a.child(quiesce.ThawerName), syscall.SIGKILL)
+		_ = syscall.Kill(a.child(quiesce.Watchdog.Name), syscall.SIGKILL)
 		a.Daemon.Kill()
 		restart(t)
 		a.awaitGrowth(t, "b")

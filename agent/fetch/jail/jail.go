@@ -31,25 +31,21 @@ type Spec struct {
 // maxCPUSeconds limits the CPU time of each confined process.
 const maxCPUSeconds = 3600
 
-// Attr returns the attributes with which to start a child that will have view v. The child is the first
-// process of a new PID namespace, so everything that it starts dies with it.
-//
-// After Enter, the child dies when the thread that started it exits. The caller must therefore lock its
-// thread until the child has ended.
-func Attr(v View) *syscall.SysProcAttr {
-	attr := &syscall.SysProcAttr{Setpgid: true} // Ctrl-C in the agent's terminal is for the agent
+// Namespaces returns the flags of clone(2) for a child that will have view v. The child is the first process of a new
+// PID namespace, so everything that it starts dies with it. After Enter, it dies with its parent.
+func Namespaces(v View) uintptr {
 	if !hasSysAdmin() {
-		return attr
+		return 0
 	}
-	attr.Cloneflags = unix.CLONE_NEWPID | unix.CLONE_NEWIPC
+	flags := uintptr(unix.CLONE_NEWPID | unix.CLONE_NEWIPC)
 	switch v {
 	case Directory:
-		attr.Cloneflags |= unix.CLONE_NEWNET
+		flags |= unix.CLONE_NEWNET
 	case Host:
-		attr.Cloneflags |= unix.CLONE_NEWNS
+		flags |= unix.CLONE_NEWNS
 	case Network:
 	}
-	return attr
+	return flags
 }
 
 // Open opens a directory for a child's Enter. The child can't leave that directory through "..".
@@ -77,7 +73,7 @@ func Open(path string, users *os.File) (*os.File, error) {
 	return tree, nil
 }
 
-// Enter confines this process, which must have been started with Attr. dir comes from Open, and becomes
+// Enter confines this process, which must have been started with Namespaces. dir comes from Open, and becomes
 // the working directory. It may be nil, except with the view Directory.
 //
 // In a program that was built with cgo, Go can't change the capabilities of other threads. Enter

@@ -10,6 +10,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"mezzo/internal/reexec"
 )
 
 // The guard kills all processes of its container at the deadline. Two features of the kernel cover the guard's own failure:
@@ -20,26 +22,26 @@ import (
 //
 // The container can't see or signal the guard, which is outside its PID namespace.
 
+// guardHelper is the guard's process. Its arguments are the lease's file, the container's first process, and its cgroup or "".
+var guardHelper = reexec.Helper{Name: "mezzo-lease", Lifetime: reexec.Detached, Procs: 2}
+
 const (
-	// guardName is the program name that makes this program a guard. Its arguments are the lease's file, the container's
-	// first process, and its cgroup or "".
-	guardName = "mezzo-lease"
 	// ready is the guard's output when it enforces the lease. Any other line is an error.
 	ready = "ready\n"
 	// lookInterval is how often the guard reads the deadline, and overtime is how long the timer waits beyond that deadline.
 	lookInterval = time.Second
 	overtime     = time.Second
-	// The guard uses at most 1/cpuDivisor of a CPU, plus cpuBurst after an idle period. It skips sleeps shorter than minRest,
+	// The guard uses at most 1/cpuDivisor of a CPU, plus cpuBurst after an idle period. It skips sleeps shorter than minSleep,
 	// because waking up costs CPU time too.
 	cpuDivisor = 50
 	cpuBurst   = 10 * time.Millisecond
-	minRest    = 20 * time.Millisecond
+	minSleep   = 20 * time.Millisecond
 )
 
 // init turns this process into a guard if it was started as one; it then does not return. Go runs init on a locked thread,
 // as ptrace requires.
 func init() {
-	if len(os.Args) != 4 || os.Args[0] != guardName {
+	if !guardHelper.IsThisProcess() || len(os.Args) != 4 {
 		return
 	}
 	// A signal that is meant for the agent, as from `pkill mezzo`, must not end the container.
@@ -62,12 +64,12 @@ type guard struct {
 	timer  int32  // kills the guard
 
 	// Only trace uses these.
-	used      time.Duration // the guard's CPU time at the last rest
+	used      time.Duration // the guard's CPU time at the last call of throttle
 	paidUntil time.Duration // the uptime at which the guard's share covers used
 }
 
 func (g *guard) prepare(path, pid string) error {
-	_ = os.WriteFile("/proc/self/comm", []byte(guardName), 0) // only for ps
+	_ = os.WriteFile("/proc/self/comm", []byte(guardHelper.Name), 0) // only for ps
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return err
@@ -159,14 +161,14 @@ func (g *guard) trace() {
 			os.Exit(0)
 		default:
 			g.resume()
-			g.rest()
+			g.throttle()
 		}
 	}
 }
 
-// rest sleeps until the guard is within its share of the CPU. Each signal for the first process costs the guard some time,
+// throttle sleeps until the guard is within its share of the CPU. Each signal for the first process costs the guard some time,
 // which no cgroup of the task pays. So a flood of signals slows only that process, which waits for each delivery.
-func (g *guard) rest() {
+func (g *guard) throttle() {
 	var t unix.Timespec
 	if unix.ClockGettime(unix.CLOCK_PROCESS_CPUTIME_ID, &t) != nil {
 		return
@@ -174,7 +176,7 @@ func (g *guard) rest() {
 	now, used := Uptime(), time.Duration(t.Nano())
 	g.paidUntil = max(g.paidUntil, now-cpuBurst*cpuDivisor) + min(used-g.used, cpuBurst)*cpuDivisor
 	g.used = used
-	if debt := g.paidUntil - now; debt > minRest {
+	if debt := g.paidUntil - now; debt > minSleep {
 		pause := unix.NsecToTimespec(int64(debt))
 		_ = unix.Nanosleep(&pause, nil) // after an interruption, the next call sleeps longer
 	}

@@ -169,7 +169,7 @@ func (t *Table) Explain(id ids.ContainerID) string {
 	case r == nil || r.state.Load() == unguarded || r.state.Load() == exited:
 		return ""
 	case r.state.Load() == guarded && r.left() > 0:
-		return "Killed because the process " + guardName + ", which enforces its lease, was killed"
+		return "Killed because the process " + guardHelper.Name + ", which enforces its lease, was killed"
 	default:
 		return fmt.Sprintf("Killed because its lease ran out: the agent had no contact with the leading master for %v",
 			time.Duration(r.length.Load()))

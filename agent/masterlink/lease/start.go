@@ -6,13 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 
 	"mezzo/api/ids"
+	"mezzo/internal/reexec"
 )
 
 const cgroupRoot = "/sys/fs/cgroup"
@@ -44,33 +43,24 @@ func startGuard(ctx context.Context, path string, id ids.ContainerID, pid int) e
 	if !strings.Contains(own, string(id)) { // it shares a cgroup with other processes
 		own = ""
 	}
-	answers, w, err := os.Pipe()
+	p, err := guardHelper.Start(reexec.Options{Args: []string{path, strconv.Itoa(pid), own}, Place: func(guard int) error {
+		// The container's shim is in a cgroup that stays when systemd stops the agent.
+		if home := cgroupOf(shim); home != cgroupOf(guard) {
+			return reexec.MoveToCgroup(home, guard)
+		}
+		return nil
+	}})
 	if err != nil {
 		return err
 	}
-	defer answers.Close()
-	cmd := &exec.Cmd{
-		Path: "/proc/self/exe", Args: []string{guardName, path, strconv.Itoa(pid), own}, Env: []string{"GOMAXPROCS=2"}, Dir: "/",
-		Stdout: w, SysProcAttr: &syscall.SysProcAttr{Setsid: true},
-	}
-	err = cmd.Start()
-	w.Close() // the guard has its own copy
-	if err != nil {
-		return err
-	}
-	go func() { _ = cmd.Wait() }() // ends with the container
-	stop := context.AfterFunc(ctx, func() { answers.Close() })
-	defer stop()
-	answer, err := bufio.NewReader(answers).ReadString('\n')
+	defer p.Release() // it ends with the container
+	defer context.AfterFunc(ctx, p.Release)()
+	answer, err := bufio.NewReader(p.Stdout).ReadString('\n')
 	if err == nil && answer != ready {
 		err = errors.New(strings.TrimSpace(answer))
 	}
-	// systemd kills all processes in the agent's cgroup when the agent stops. The container's shim is in a cgroup that stays.
-	if home := cgroupOf(shim); err == nil && home != cgroupOf(cmd.Process.Pid) {
-		err = os.WriteFile(filepath.Join(home, "cgroup.procs"), []byte(strconv.Itoa(cmd.Process.Pid)), 0)
-	}
 	if err != nil {
-		_ = cmd.Process.Kill() // it may have exited
+		p.Kill()
 	}
 	return err
 }

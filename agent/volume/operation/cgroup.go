@@ -7,16 +7,14 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"mezzo/api/ids"
 	"mezzo/api/volumes"
+	"mezzo/internal/reexec"
 	"mezzo/isolator"
 )
 
@@ -31,8 +29,8 @@ type Cgroups interface {
 var (
 	// A worker is a borrower: it has the weight of a small task, and none of its memory is protected.
 	workerLimits = isolator.Limits{CPURequestMilli: 100, CPULimitMilli: isolator.Unlimited, MemLimitBytes: 512 << 20, PidsLimit: 256}
-	// A thawer sleeps, but must run at once when it wakes up.
-	thawerLimits = isolator.Limits{
+	// A watchdog sleeps, but must run at once when it wakes up.
+	watchdogLimits = isolator.Limits{
 		CPURequestMilli: 1000, CPULimitMilli: isolator.Unlimited, MemRequestBytes: 32 << 20, MemLimitBytes: 128 << 20, PidsLimit: 64,
 	}
 )
@@ -67,7 +65,7 @@ func (c *cgroup) add(pid int) error {
 	}
 	dir, err := c.of.HelperCgroup(c.id)
 	if err == nil {
-		err = os.WriteFile(filepath.Join(dir, "cgroup.procs"), []byte(strconv.Itoa(pid)), 0)
+		err = reexec.MoveToCgroup(dir, pid)
 	}
 	if err != nil {
 		return fail(volumes.Other, "move a process to its cgroup: %s", err)

@@ -8,17 +8,15 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
-	"runtime"
-	"syscall"
 	"time"
 
 	"mezzo/api/volumes"
+	"mezzo/internal/reexec"
 	"mezzo/internal/tenantfs"
 )
 
-// WorkerName is the program name that makes this program a worker.
-const WorkerName = "mezzo-volume-worker"
+// Worker is the process that runs package worker.
+var Worker = reexec.Helper{Name: "mezzo-volume-worker", Lifetime: reexec.Attached, Procs: 2}
 
 // Job is the first line that a worker reads from its stdin, as JSON. Each further line answers one Call. The worker exits when
 // its stdin ends.
@@ -75,7 +73,7 @@ var (
 
 // workerEnv returns a worker's environment: its limits, and the agent's settings for reaching S3.
 func workerEnv() []string {
-	env := []string{"GOMAXPROCS=2", fmt.Sprint("GOMEMLIMIT=", workerLimits.MemLimitBytes/2)}
+	env := []string{fmt.Sprint("GOMEMLIMIT=", workerLimits.MemLimitBytes/2)}
 	for _, name := range []string{
 		"SSL_CERT_FILE", "SSL_CERT_DIR", "HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY", "http_proxy", "https_proxy", "no_proxy",
 	} {
@@ -106,25 +104,18 @@ func (w *work) runWorker(ctx context.Context, job Job, f *freeze) ([]volumes.Sna
 	defer cancel(nil)
 	defer w.r.workers.add(group.id, cancel)()
 
-	cmd := exec.CommandContext(ctx, "/proc/self/exe") // still this release after an upgrade has replaced the file
-	cmd.Args, cmd.Env, cmd.Dir = []string{WorkerName}, workerEnv(), "/"
 	stderr := &headBuffer{}
-	cmd.Stderr = stderr
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
-	stdin, inErr := cmd.StdinPipe()
-	stdout, outErr := cmd.StdoutPipe()
-	if err := errors.Join(inErr, outErr); err != nil {
-		return nil, err
-	}
-	runtime.LockOSThread() // Pdeathsig is sent when the thread exits
-	defer runtime.UnlockOSThread()
-	if err := cmd.Start(); err != nil && ctx.Err() != nil {
+	process, err := Worker.Start(reexec.Options{Env: workerEnv(), Stderr: stderr, Place: group.add})
+	if err != nil && ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	} else if err != nil {
 		return nil, fmt.Errorf("start the worker: %w", err)
 	}
 	// A worker that waits for a disk can't die at once, and its tasks must not stay frozen meanwhile.
-	defer context.AfterFunc(ctx, func() { _, _ = stdin.Close(), stdout.Close() })()
+	context.AfterFunc(ctx, func() {
+		process.Kill()
+		process.Release()
+	})
 	silence := time.AfterFunc(maxSilence, func() { cancel(fmt.Errorf("the worker was silent for %v, and was killed; try again", maxSilence)) })
 	defer silence.Stop()
 	stall := time.AfterFunc(maxStall, func() {
@@ -132,16 +123,13 @@ func (w *work) runWorker(ctx context.Context, job Job, f *freeze) ([]volumes.Sna
 	})
 	defer stall.Stop()
 
-	var report volumes.Report
-	if err = group.add(cmd.Process.Pid); err == nil {
-		report, err = w.converse(job, stdin, stdout, silence, stall, func(call Call) error {
-			if f == nil {
-				return fmt.Errorf("the worker has made the unexpected call %.20q", call)
-			}
-			return f.serve(ctx, call, group)
-		})
-	}
-	w.r.meters.sample(w.owner.Principal, cmd.Process.Pid)
+	report, err := w.converse(job, process.Stdin, process.Stdout, silence, stall, func(call Call) error {
+		if f == nil {
+			return fmt.Errorf("the worker has made the unexpected call %.20q", call)
+		}
+		return f.serve(ctx, call, group)
+	})
+	w.r.meters.sample(w.owner.Principal, process.PID())
 	if f != nil {
 		_ = f.thaw() // if the worker has not asked for it, the step has failed already
 	}
@@ -152,13 +140,12 @@ func (w *work) runWorker(ctx context.Context, job Job, f *freeze) ([]volumes.Sna
 	exited := make(chan struct{})
 	go func() {
 		defer close(exited)
-		_ = cmd.Wait() // the result came through stdout
-		w.r.meters.worked(w.owner.Principal, cmd.ProcessState)
+		w.r.meters.worked(w.owner.Principal, process.Wait())
 	}()
 	select {
 	case <-exited:
 	case <-time.After(maxExit):
-		w.log.Warn("a killed worker does not exit; it probably waits for a disk", "pid", cmd.Process.Pid)
+		w.log.Warn("a killed worker does not exit; it probably waits for a disk", "pid", process.PID())
 		removeGroup = func() {}
 		forget := w.r.workers.addStuck(w.ticket().keys)
 		go func() {
@@ -175,8 +162,8 @@ func (w *work) runWorker(ctx context.Context, job Job, f *freeze) ([]volumes.Sna
 	}
 	switch {
 	case errors.Is(err, errNoResult):
-		w.log.Warn("a worker has crashed", "state", cmd.ProcessState, "output", w.publishable(string(stderr.head)))
-		return nil, fmt.Errorf("the agent's worker process ended without a result (%v), perhaps for lack of memory; try again", cmd.ProcessState)
+		w.log.Warn("a worker has crashed", "state", process.Wait(), "output", w.publishable(string(stderr.head)))
+		return nil, fmt.Errorf("the agent's worker process ended without a result (%v), perhaps for lack of memory; try again", process.Wait())
 	case err != nil:
 		return nil, err
 	case report.Failure != "":

@@ -97,9 +97,9 @@ type freeze struct {
 	dirs   []fs.FileInfo           // the volumes as the worker has found them
 	hooks  hooks
 
-	still *quiesce.Standstill // nil unless writers are frozen
-	undo  []func()            // what thaw must do afterwards, in reverse
-	took  time.Duration       // how long the writers were frozen
+	pause *quiesce.Pause // nil unless writers are frozen
+	undo  []func()       // what thaw must do afterwards, in reverse
+	took  time.Duration  // how long the writers were frozen
 }
 
 func (f *freeze) limit() time.Duration {
@@ -160,15 +160,15 @@ func (f *freeze) freeze(ctx context.Context, worker *cgroup) error {
 		f.undo = append(f.undo, func() { late.Stop() })
 		return nil
 	}
-	thawer, err := f.newCgroup(ctx, "thawer", thawerLimits)
+	watchdog, err := f.newCgroup(ctx, "watchdog", watchdogLimits)
 	if err != nil {
 		return err
 	}
-	cfg.Place = thawer.add
+	cfg.Place = watchdog.add
 	// The worker gets the weight that the frozen tasks can't use, which keeps their pause short on a busy machine.
 	worker.addWeight(ctx, idleCPU)
-	f.undo = append(f.undo, thawer.remove, func() { worker.addWeight(ctx, 0) }, f.r.pauses.begin(frozen))
-	f.still, err = quiesce.Begin(ctx, cfg)
+	f.undo = append(f.undo, watchdog.remove, func() { worker.addWeight(ctx, 0) }, f.r.pauses.begin(frozen))
+	f.pause, err = quiesce.Begin(ctx, cfg)
 	if errors.Is(err, quiesce.ErrTooLong) {
 		f.r.meters.paused(f.owner.Principal, cfg.Limit, true)
 		return f.tooLong()
@@ -178,9 +178,9 @@ func (f *freeze) freeze(ctx context.Context, worker *cgroup) error {
 
 // thaw lets the writers and the launches go on, and begins the After hooks. It may be called at any time, and repeatedly.
 func (f *freeze) thaw() (err error) {
-	if f.still != nil {
-		f.took, err = f.still.End()
-		f.still = nil
+	if f.pause != nil {
+		f.took, err = f.pause.End()
+		f.pause = nil
 		tooLong := errors.Is(err, quiesce.ErrTooLong)
 		f.r.meters.paused(f.owner.Principal, f.took, tooLong)
 		if tooLong {

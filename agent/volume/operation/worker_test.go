@@ -22,7 +22,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	if os.Args[0] == operation.WorkerName {
+	if operation.Worker.IsThisProcess() {
 		os.Exit(worker.Main(os.Stdin, os.Stdout))
 	}
 	os.Exit(m.Run())
@@ -71,7 +71,7 @@ func holdWorker() *os.File {
 	for _, dir := range all {
 		name, _ := os.ReadFile(dir + "/cmdline")
 		status, _ := os.ReadFile(dir + "/status")
-		if strings.HasPrefix(string(name), operation.WorkerName) && strings.Contains(string(status), fmt.Sprintf("PPid:\t%d\n", os.Getpid())) {
+		if strings.HasPrefix(string(name), operation.Worker.Name) && strings.Contains(string(status), fmt.Sprintf("PPid:\t%d\n", os.Getpid())) {
 			f, _ := os.OpenFile(dir+"/fd/2", os.O_WRONLY, 0)
 			return f
 		}

@@ -1,7 +1,7 @@
 // Package quiesce freezes containers for a bounded time, whatever happens to the agent meanwhile.
 //
-// The kernel's freezer has no timer. So before the agent freezes anything, it starts a second process, the thawer. That
-// process thaws the containers as soon as the agent has died, or shortly after the limit if the agent hangs. If the thawer
+// The kernel's freezer has no timer. So before the agent freezes anything, it starts a second process, the watchdog. That
+// process thaws the containers as soon as the agent has died, or shortly after the limit if the agent hangs. If the watchdog
 // dies too, the agent's next start thaws them (see package disk).
 //
 // Neither process thaws a container that is also frozen for another reason; see package freezer.
@@ -18,27 +18,28 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/internal/pause"
+	"mezzo/internal/reexec"
 	"mezzo/isolator/freezer"
 )
 
 // ErrTooLong means that the containers were thawed at the limit.
 var ErrTooLong = errors.New("the pause has reached its limit")
 
-// Config describes a Standstill. No other Standstill may have one of its cgroups.
+// Config describes a Pause. No other Pause may have one of its cgroups.
 type Config struct {
 	Cgroups []freezer.Cgroup
 	Limit   time.Duration
-	// Place moves the thawer to a cgroup in which it outlives the agent. It may be nil.
+	// Place moves the watchdog to a cgroup in which it outlives the agent. It may be nil.
 	Place func(pid int) error
 	// Expired is called after the containers were thawed at the limit.
 	Expired func()
 }
 
-// Standstill is one pause of some containers.
-type Standstill struct {
-	limit  time.Duration
-	thawer *thawer
-	timer  *time.Timer
+// Pause is one pause of some containers.
+type Pause struct {
+	limit    time.Duration
+	watchdog *reexec.Process
+	timer    *time.Timer
 
 	mu     sync.Mutex
 	began  time.Time
@@ -51,18 +52,18 @@ type Standstill struct {
 // Begin freezes the containers, and returns when all their processes have stopped. The caller must then call End.
 //
 // Errors: ErrTooLong; errs.Unsupported if the machine has no freezer. Nothing is frozen after an error.
-func Begin(ctx context.Context, cfg Config) (*Standstill, error) {
+func Begin(ctx context.Context, cfg Config) (*Pause, error) {
 	for _, c := range cfg.Cgroups {
 		if !c.CanFreeze() && len(c.Processes()) > 0 {
 			return nil, fmt.Errorf("this agent can't freeze tasks, which needs cgroups v2; "+
 				"stop the service for its snapshot, or boot the machine with cgroups v2: %w", errs.Unsupported)
 		}
 	}
-	t, err := startThawer(ctx, cfg)
+	t, err := startWatchdog(ctx, cfg)
 	if err != nil {
 		return nil, fmt.Errorf("start the process that thaws tasks after a crash: %w", err)
 	}
-	s := &Standstill{limit: cfg.Limit, thawer: t}
+	s := &Pause{limit: cfg.Limit, watchdog: t}
 	err = s.freeze(cfg)
 	for err == nil && !s.stopped() {
 		err = pause.For(ctx, time.Millisecond)
@@ -74,7 +75,7 @@ func Begin(ctx context.Context, cfg Config) (*Standstill, error) {
 	return s, nil
 }
 
-func (s *Standstill) freeze(cfg Config) error {
+func (s *Pause) freeze(cfg Config) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.began = time.Now()
@@ -94,11 +95,11 @@ func (s *Standstill) freeze(cfg Config) error {
 }
 
 // stopped reports whether there is nothing left to wait for.
-func (s *Standstill) stopped() bool {
+func (s *Pause) stopped() bool {
 	return s.hasEnded() || !slices.ContainsFunc(s.paused, func(c freezer.Cgroup) bool { return !c.Stopped() })
 }
 
-func (s *Standstill) hasEnded() bool {
+func (s *Pause) hasEnded() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.ended
@@ -108,7 +109,7 @@ func (s *Standstill) hasEnded() bool {
 // return the same.
 //
 // Errors: ErrTooLong; errs.Conflict if a container was killed or thawed.
-func (s *Standstill) End() (time.Duration, error) {
+func (s *Pause) End() (time.Duration, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.ended {
@@ -119,7 +120,10 @@ func (s *Standstill) End() (time.Duration, error) {
 	intact := !slices.ContainsFunc(s.paused, func(c freezer.Cgroup) bool { return !c.Frozen() })
 	thawed := resumeAll(s.paused)
 	s.took = time.Since(s.began)
-	s.thawer.stop(thawed)
+	if thawed { // otherwise the watchdog tries that itself
+		s.watchdog.Kill()
+	}
+	s.watchdog.Stop(startTimeout)
 	switch {
 	case s.took >= s.limit:
 		s.err = ErrTooLong

@@ -34,7 +34,7 @@ func newCgroup(t *testing.T) freezer.Cgroup {
 // TestOtherFreezes checks that neither a pause nor the guard of the disk ends the other's freeze.
 func TestOtherFreezes(t *testing.T) {
 	full, other := newCgroup(t), newCgroup(t)
-	begin := func() *Standstill {
+	begin := func() *Pause {
 		s, err := Begin(t.Context(), Config{Cgroups: []freezer.Cgroup{full, other}, Limit: time.Hour})
 		if err != nil {
 			t.Fatal(err)
@@ -50,9 +50,9 @@ func TestOtherFreezes(t *testing.T) {
 	}
 
 	s = begin()
-	s.thawer.stop(false) // it sees the same as after the agent's death
+	s.watchdog.Stop(startTimeout) // it sees the same as after the agent's death
 	if !full.Frozen() || other.Frozen() {
-		t.Fatalf("after the thawer, frozen: %t and %t", full.Frozen(), other.Frozen())
+		t.Fatalf("after the watchdog, frozen: %t and %t", full.Frozen(), other.Frozen())
 	}
 	if _, err := s.End(); !errors.Is(err, errs.Conflict) {
 		t.Errorf("a pause in which a container has run: %v", err)
