@@ -249,7 +249,7 @@ RACE := -race -gcflags='all=-dwarf=false -l'
 # Without atexit_sleep_ms=0, each process sleeps for a second before it exits, and the fetcher's tests start many.
 # The tests of agent/volume/snapshot are about 15 times slower under the race detector, so only three of them run, which take, fetch and prune.
 race: ## run the short tests of packages with goroutines or locks under the race detector (needs gcc)
-	GORACE=atexit_sleep_ms=0 CGO_ENABLED=1 go test $(RACE) -vet=off -short -timeout 20m $$(echo $(CONCURRENT) | tr ' ' '\n' | grep -vx ./agent/volume/snapshot)
+	GORACE=atexit_sleep_ms=0 CGO_ENABLED=1 go test $(RACE) -vet=off -short -timeout 20m $$(echo $(CONCURRENT) | tr ' ' '\n' | grep -v ^./agent/volume/snapshot)
 	CGO_ENABLED=1 go test $(RACE) -vet=off -run '^Test(ReadBack|PruneFreesRoom|PruneDuringFetch)$$' ./agent/volume/snapshot
 race-packages:
 	CGO_ENABLED=1 go list $(RACE) -export -test -deps $(CONCURRENT) >/dev/null

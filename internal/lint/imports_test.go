@@ -154,6 +154,18 @@ func TestLoopHasNoTransport(t *testing.T) {
 	}
 }
 
+// TestKopiaIsConfined checks that only one package knows more of kopia than its interface for storage.
+func TestKopiaIsConfined(t *testing.T) {
+	const kopia, home = "github.com/kopia/kopia/", "agent/volume/snapshot/kopiarepo"
+	for _, p := range packages(t) {
+		for _, imp := range p.Imports {
+			if strings.HasPrefix(imp, kopia) && imp != kopia+"repo/blob" && p.relPath() != home {
+				t.Errorf("%s imports %s: move that code to %s", p.relPath(), imp, home)
+			}
+		}
+	}
+}
+
 // TestPackageNames checks that no package has a catch-all name such as util.
 func TestPackageNames(t *testing.T) {
 	banned := []string{"util", "utils", "common", "helper", "helpers", "types", "misc", "base"}

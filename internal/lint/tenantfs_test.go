@@ -42,7 +42,7 @@ var ownFiles = []struct {
 		"only tests use them"},
 	{"remove walk unpack", []string{"cli", "client", "internal/bundle/pack.go"}, "they run as the user, on the user's own files"},
 	{"remove unpack", []string{"api/backup", "components/backup"}, "an admin restores the masters' own files"},
-	{"unpack", []string{"agent/volume/snapshot/manifest.go"}, "kopia's manifests, in memory and with a limit"},
+	{"unpack", []string{"agent/volume/snapshot/kopiarepo/manifest.go"}, "kopia's manifests, in memory and with a limit"},
 	{"remove", []string{"components/uploads/disk.go", "network/cni/record.go"}, "flat directories that the daemon has written"},
 	{"pull", []string{"images/guard.go", "images/image.go", "images/pull.go"}, "they use the client that checks each layer"},
 	{"mount", []string{"components/services/taskinfo/volume.go"}, "a method that describes a volume"},

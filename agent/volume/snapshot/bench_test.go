@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"mezzo/agent/volume/snapshot/kopiarepo"
 	"mezzo/api/volumes"
 	"mezzo/internal/testenv"
 )
@@ -124,7 +125,7 @@ func TestMillionFiles(t *testing.T) {
 	measure("the second Take", func() { second = f.take(f.frozen(nil, nil)) })
 	measure("the first Fetch", func() { f.check(f.tryFetch(first.ID)) })
 	measure("the second Fetch", func() { f.check(f.tryFetch(second.ID)) })
-	measure("Prune", func() { f.check(Prune(t.Context(), f.repo, []string{first.ID})) })
+	measure("Prune", func() { f.check(kopiarepo.Prune(t.Context(), f.repo, []string{first.ID})) })
 	measure("Verify", func() { f.check(f.verify(second.ID)) })
 	t.Logf("the pause took %v, and %d bytes were sent", second.Pause, second.SentBytes)
 	if last, err := os.ReadFile(f.copy + "/dir-4999/file-999999"); first.Files != files || string(last) != "999999" {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/kopia/kopia/repo/blob"
 
+	"mezzo/agent/volume/snapshot/kopiarepo"
 	"mezzo/api/volumes"
 	repoclient "mezzo/client/repository"
 	"mezzo/test/s3"
@@ -49,13 +50,13 @@ func TestInterruptedErase(t *testing.T) {
 		if repoclient.Erase(t.Context(), failing) == nil {
 			return
 		}
-		if all, err := List(t.Context(), f.repo); err != nil || len(all) > 0 {
+		if all, err := kopiarepo.List(t.Context(), f.repo); err != nil || len(all) > 0 {
 			t.Fatalf("after %d changes, List reports %v, %v", n, all, err)
 		}
 		f.wantFailure(f.verify(s.ID), volumes.Missing)
 		if n == 2 {
 			f.wantCopy(f.take(whileStopped), want)
-			f.check(Prune(t.Context(), f.repo, nil))
+			f.check(kopiarepo.Prune(t.Context(), f.repo, nil))
 		}
 		f.check(repoclient.Erase(t.Context(), direct))
 		if left, err := blob.ListAllBlobs(t.Context(), bucket, ""); err != nil || len(left) > 0 {

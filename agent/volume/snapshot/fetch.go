@@ -6,13 +6,13 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"maps"
 	"os"
 	"time"
 
-	"github.com/kopia/kopia/repo/blob"
 	"golang.org/x/sys/unix"
 
+	"mezzo/agent/volume/snapshot/kopiarepo"
+	"mezzo/agent/volume/snapshot/pipeline"
 	"mezzo/api/volumes"
 	"mezzo/internal/tenantfs"
 )
@@ -23,52 +23,37 @@ type FetchOptions struct {
 	StateDir string
 	// MinFree is what must stay free on the disk.
 	MinFree  tenantfs.Use
-	Progress Progress
+	Progress pipeline.Progress
 }
 
 // Fetch makes dir equal to a snapshot, and syncs it. It creates dir if necessary, and gives it the owner and mode of the
 // source. dir may have any content, and Fetch writes only what differs. No task may be able to reach dir meanwhile.
-func Fetch(ctx context.Context, r Repository, id, dir string, o FetchOptions) (volumes.Snapshot, error) {
-	m := &meter{report: o.Progress}
-	m.begin("opening the repository", 0)
-	s, err := openToRead(ctx, r)
-	if err != nil {
-		return volumes.Snapshot{}, err
-	}
-	defer s.close(ctx)
-	found, err := s.find(ctx, id)
-	if err != nil {
-		return volumes.Snapshot{}, err
-	}
-	f := fetching{from: reader{session: s}, meter: m, room: &room{dir: dir, minFree: o.MinFree}, taken: map[uint64]bool{}}
-	err = f.run(ctx, found, &room{dir: o.StateDir, minFree: o.MinFree})
-	if isDamage(err) {
-		damaged := maps.Clone(s.damaged)
-		err = errors.Join(err, s.markDamage(ctx, func(pack blob.ID) bool { return damaged[pack] }))
-	}
-	if err != nil {
-		return volumes.Snapshot{}, err
-	}
-	return found.Snapshot, nil
+func Fetch(ctx context.Context, r kopiarepo.Repository, id, dir string, o FetchOptions) (volumes.Snapshot, error) {
+	m := &pipeline.Meter{Report: o.Progress}
+	m.Begin("opening the repository", 0)
+	return kopiarepo.Read(ctx, r, id, func(from *kopiarepo.Opened) error {
+		f := fetching{from: from, meter: m, room: &room{dir: dir, minFree: o.MinFree}, taken: map[uint64]bool{}}
+		return f.run(ctx, &room{dir: o.StateDir, minFree: o.MinFree})
+	})
 }
 
 // fetching is the state of a Fetch.
 type fetching struct {
-	from    reader
-	meter   *meter
+	from    *kopiarepo.Opened
+	meter   *pipeline.Meter
 	room    *room // of the directory
 	top     *tenantfs.Dir
 	earlier *cursor         // in the listing of the last complete Fetch
 	taken   map[uint64]bool // the inodes with several names that already belong to a file of the snapshot
 }
 
-func (f *fetching) run(ctx context.Context, snapshot stored, state *room) error {
-	path, err := statePath(state.dir, f.from.session)
+func (f *fetching) run(ctx context.Context, state *room) error {
+	path, err := statePath(state.dir, f.from.Hash)
 	if err != nil {
 		return err
 	}
-	f.meter.begin("reading the directories", 0)
-	wanted, err := f.list(ctx, snapshot, state)
+	f.meter.Begin("reading the directories", 0)
+	wanted, err := f.list(ctx, state)
 	defer wanted.close()
 	if err != nil {
 		return err
@@ -81,49 +66,49 @@ func (f *fetching) run(ctx context.Context, snapshot stored, state *room) error 
 	}
 	defer f.top.Close()
 
-	f.meter.begin("downloading", snapshot.Bytes)
+	f.meter.Begin("downloading", f.from.Snapshot.Bytes)
 	earlier := loadListing(path)
 	defer earlier.close()
 	f.earlier = earlier.read()
-	err = runPipeline(ctx, func(p *pipeline) error {
-		return follow(f.top, wanted, true, func(dir *tenantfs.Dir, r *record) error { return cmp.Or(p.err(), f.entry(p, dir, r)) })
+	err = pipeline.Run(ctx, func(p *pipeline.Pipeline) error {
+		return follow(f.top, wanted, true, func(dir *tenantfs.Dir, r *kopiarepo.Record) error { return cmp.Or(p.Err(), f.entry(p, dir, r)) })
 	})
 	if err != nil {
 		return err
 	}
 
 	// The metadata comes last, because writes change it.
-	f.meter.begin("syncing", 0)
+	f.meter.Begin("syncing", 0)
 	result, err := newListing(state)
 	if err != nil {
 		return err
 	}
 	defer result.close()
-	err = follow(f.top, wanted, false, func(dir *tenantfs.Dir, r *record) error {
+	err = follow(f.top, wanted, false, func(dir *tenantfs.Dir, r *kopiarepo.Record) error {
 		if r.SameAs != "" || ctx.Err() != nil {
 			return ctx.Err()
 		}
-		st, err := dir.SetMetadata(r.name(), r.Metadata)
+		st, err := dir.SetMetadata(r.Name(), r.Metadata)
 		if err != nil || r.Type() != unix.S_IFREG {
 			return err
 		}
-		return result.add(&record{Path: r.Path, Size: r.Size, Sparse: r.Sparse, Object: r.Object, Stamp: stampOf(&st)})
+		return result.add(&kopiarepo.Record{Path: r.Path, Size: r.Size, Sparse: r.Sparse, Object: r.Object, Stamp: kopiarepo.StampOf(&st)})
 	})
 	const tick = 20 * time.Millisecond // after that, a change gives a file another ctime
-	settled := time.After(tick)
+	ticked := time.After(tick)
 	if err := cmp.Or(err, result.end()); err != nil {
 		return err
 	}
 	if err := f.top.SyncAll(); err != nil {
 		return err
 	}
-	<-settled
+	<-ticked
 	result.save(path)
 	return nil
 }
 
 // list reads and checks the snapshot's tree, before any file changes.
-func (f *fetching) list(ctx context.Context, snapshot stored, state *room) (*listing, error) {
+func (f *fetching) list(ctx context.Context, state *room) (*listing, error) {
 	l, err := newListing(state)
 	if err != nil {
 		return nil, err
@@ -135,7 +120,7 @@ func (f *fetching) list(ctx context.Context, snapshot stored, state *room) (*lis
 	defer paths.Close()
 	first := map[uint64]int64{} // the offset in paths, times PathMax, plus the length
 	end := int64(0)
-	err = f.from.readTree(ctx, snapshot.root.ObjectID, func(r *record) error {
+	err = f.from.Walk(ctx, func(r *kopiarepo.Record) error {
 		if at, ok := first[r.Link]; ok {
 			path := make([]byte, at%unix.PathMax)
 			if _, err := paths.ReadAt(path, at/unix.PathMax); err != nil {
@@ -156,7 +141,7 @@ func (f *fetching) list(ctx context.Context, snapshot stored, state *room) (*lis
 
 // follow calls visit with each record of a listing, and with the directory that has it. If the record is that of a
 // directory, visit must make sure that it exists. With tidy, follow removes all that the listing lacks.
-func follow(top *tenantfs.Dir, l *listing, tidy bool, visit func(*tenantfs.Dir, *record) error) error {
+func follow(top *tenantfs.Dir, l *listing, tidy bool, visit func(*tenantfs.Dir, *kopiarepo.Record) error) error {
 	type level struct {
 		dir       *tenantfs.Dir
 		names     []string // those that were there, and that the listing has not reached yet
@@ -189,13 +174,13 @@ func follow(top *tenantfs.Dir, l *listing, tidy bool, visit func(*tenantfs.Dir, 
 		}
 		return nil
 	}
-	err := l.each(func(r *record) (err error) {
+	err := l.each(func(r *kopiarepo.Record) (err error) {
 		parent := level{dir: top}
 		if r.Path != "" {
-			if err := leaveTo(r.depth()); err != nil {
+			if err := leaveTo(r.Depth()); err != nil {
 				return err
 			}
-			if err := removeBefore(r.name()); err != nil {
+			if err := removeBefore(r.Name()); err != nil {
 				return err
 			}
 			parent = open[len(open)-1]
@@ -204,7 +189,7 @@ func follow(top *tenantfs.Dir, l *listing, tidy bool, visit func(*tenantfs.Dir, 
 			return err
 		}
 		var next level
-		if next.dir, err = parent.dir.Sub(r.name()); err != nil {
+		if next.dir, err = parent.dir.Sub(r.Name()); err != nil {
 			return err
 		}
 		if tidy {
@@ -221,10 +206,10 @@ func follow(top *tenantfs.Dir, l *listing, tidy bool, visit func(*tenantfs.Dir, 
 }
 
 // entry gives a name the right type, and begins to give it the right content.
-func (f *fetching) entry(p *pipeline, dir *tenantfs.Dir, r *record) error {
-	name := r.name()
+func (f *fetching) entry(p *pipeline.Pipeline, dir *tenantfs.Dir, r *kopiarepo.Record) error {
+	name := r.Name()
 	if r.SameAs != "" {
-		f.meter.add(r.Size)
+		f.meter.Add(r.Size)
 		return dir.Link(name, f.top, r.SameAs)
 	}
 	st, err := dir.Stat(name)
@@ -259,12 +244,12 @@ func (f *fetching) entry(p *pipeline, dir *tenantfs.Dir, r *record) error {
 }
 
 // reusable reports whether Fetch can update an existing file in place to match r. If so, no other record may reuse the file.
-func (f *fetching) reusable(dir *tenantfs.Dir, r *record, st *unix.Stat_t) bool {
+func (f *fetching) reusable(dir *tenantfs.Dir, r *kopiarepo.Record, st *unix.Stat_t) bool {
 	if st.Mode&unix.S_IFMT != r.Type() {
 		return false
 	}
 	if r.Type() == unix.S_IFLNK {
-		if target, err := dir.Readlink(r.name()); err != nil || target != r.Target {
+		if target, err := dir.Readlink(r.Name()); err != nil || target != r.Target {
 			return false
 		}
 	}
@@ -277,54 +262,54 @@ func (f *fetching) reusable(dir *tenantfs.Dir, r *record, st *unix.Stat_t) bool 
 }
 
 // file begins to write the chunks that differ. st describes the existing file, if there is one.
-func (f *fetching) file(p *pipeline, dir *tenantfs.Dir, r *record, st *unix.Stat_t) error {
+func (f *fetching) file(p *pipeline.Pipeline, dir *tenantfs.Dir, r *kopiarepo.Record, st *unix.Stat_t) error {
 	known := f.earlier.find(r.Path)
-	trusted := st != nil && known.describes(st) && known.Sparse == r.Sparse
+	trusted := st != nil && known.Describes(st) && known.Sparse == r.Sparse
 	if trusted && known.Object == r.Object {
-		f.meter.add(r.Size)
+		f.meter.Add(r.Size)
 		return nil
 	}
-	pieces, err := f.from.contentOf(p.ctx, r)
+	pieces, err := f.from.ContentOf(p.Ctx, r)
 	if err != nil {
 		return err
 	}
 	if trusted {
-		old, _ := f.from.contentOf(p.ctx, known) // if a Prune has deleted its index, the file is read instead
+		old, _ := f.from.ContentOf(p.Ctx, known) // if a Prune has deleted its index, the file is read instead
 		markPresent(pieces, old)
 	}
 	t := target{fetching: f, sparse: r.Sparse}
 	allocated := int64(0)
 	if st == nil {
-		t.file, err = dir.Create(r.name())
+		t.file, err = dir.Create(r.Name())
 	} else {
-		t.file, err = dir.Open(r.name(), os.O_RDWR)
+		t.file, err = dir.Open(r.Name(), os.O_RDWR)
 		t.oldSize, allocated = st.Size, st.Blocks*512
 	}
 	if err != nil {
 		return err
 	}
-	j := new(job)
-	p.check(t.resize(r.Size, allocated))
-	for offset := int64(0); len(pieces) > 0 && p.err() == nil; {
+	j := new(pipeline.Job)
+	p.Check(t.resize(r.Size, allocated))
+	for offset := int64(0); len(pieces) > 0 && p.Err() == nil; {
 		start, n := offset, 0
-		for ; n < len(pieces) && offset-start < taskBytes; n++ {
-			offset += int64(pieces[n].length)
+		for ; n < len(pieces) && offset-start < pipeline.TaskBytes; n++ {
+			offset += int64(pieces[n].Length)
 		}
 		some := pieces[:n]
 		pieces = pieces[n:]
-		p.run(j, func(s *scratch) error { return t.write(p.ctx, s, some, start) })
+		p.Run(j, func(s *pipeline.Scratch) error { return t.write(p.Ctx, s, some, start) })
 	}
-	return p.end(j, t.file.Close)
+	return p.End(j, t.file.Close)
 }
 
 // present is the key of a piece that its file already has.
-var present key
+var present kopiarepo.Key
 
 // markPresent finds the pieces that are the same in the file's old content.
-func markPresent(pieces, old []piece) {
-	for i := 0; i < min(len(pieces), len(old)) && pieces[i].length == old[i].length; i++ {
+func markPresent(pieces, old []kopiarepo.Piece) {
+	for i := 0; i < min(len(pieces), len(old)) && pieces[i].Length == old[i].Length; i++ {
 		if pieces[i] == old[i] {
-			pieces[i].key = present
+			pieces[i].Key = present
 		}
 	}
 }
@@ -354,7 +339,7 @@ func (t *target) resize(size, allocated int64) error {
 }
 
 // write makes the pieces from an offset on equal to those of the snapshot.
-func (t *target) write(ctx context.Context, s *scratch, pieces []piece, start int64) error {
+func (t *target) write(ctx context.Context, s *pipeline.Scratch, pieces []kopiarepo.Piece, start int64) error {
 	offset, wrote := start, false
 	for _, p := range pieces {
 		if err := ctx.Err(); err != nil {
@@ -365,25 +350,25 @@ func (t *target) write(ctx context.Context, s *scratch, pieces []piece, start in
 			return err
 		}
 		wrote = wrote || changed
-		offset += int64(p.length)
+		offset += int64(p.Length)
 	}
-	if wrote && offset-start >= taskBytes {
+	if wrote && offset-start >= pipeline.TaskBytes {
 		t.file.BeginFlush(start, offset-start)
 	}
-	t.meter.add(offset - start)
+	t.meter.Add(offset - start)
 	return nil
 }
 
-func (t *target) writePiece(ctx context.Context, s *scratch, p piece, offset int64) (changed bool, err error) {
-	if p.key == present {
+func (t *target) writePiece(ctx context.Context, s *pipeline.Scratch, p kopiarepo.Piece, offset int64) (changed bool, err error) {
+	if p.Key == present {
 		return false, nil
 	}
-	length := int(p.length)
+	length := int(p.Length)
 	empty := offset >= t.oldSize || t.sparse && t.file.NextData(offset) >= offset+int64(length)
 	zero := false
 	if t.sparse || length%(64<<10) == 0 { // otherwise the hash is not worth its time
-		k, _ := t.from.zeros(length)
-		zero = k == p.key
+		k, _ := t.from.Zeros(length)
+		zero = k == p.Key
 	}
 	switch {
 	case zero && empty:
@@ -391,12 +376,12 @@ func (t *target) writePiece(ctx context.Context, s *scratch, p piece, offset int
 	case zero && t.sparse:
 		return true, t.file.Punch(offset, length)
 	case !empty:
-		have := s.of(length)
-		if err := t.file.Fill(have, offset); err != nil || t.from.hash(dataChunk, have) == p.key {
+		have := s.Of(length)
+		if err := t.file.Fill(have, offset); err != nil || t.from.Hash(have) == p.Key {
 			return false, err
 		}
 	}
-	data, err := t.from.piece(ctx, p)
+	data, err := t.from.Piece(ctx, p)
 	if err != nil {
 		return false, err
 	}
@@ -415,7 +400,7 @@ func (t *target) writePiece(ctx context.Context, s *scratch, p piece, offset int
 func (t *target) putAroundHoles(data []byte, offset int64) error {
 	const block = 4096
 	isZero := func(at int) bool {
-		return bytes.Equal(data[at:min(at+block, len(data))], zeroBytes()[:min(block, len(data)-at)])
+		return bytes.Equal(data[at:min(at+block, len(data))], kopiarepo.ZeroBytes()[:min(block, len(data)-at)])
 	}
 	for start := 0; start < len(data); start += block {
 		end := start

@@ -22,6 +22,7 @@ import (
 	"github.com/kopia/kopia/repo/blob"
 	"golang.org/x/sys/unix"
 
+	"mezzo/agent/volume/snapshot/kopiarepo"
 	"mezzo/api/volumes"
 	"mezzo/internal/testenv"
 )
@@ -161,7 +162,7 @@ type fixture struct {
 	testing.TB
 	base, dir, copy string
 	memory          memory
-	repo            Repository
+	repo            kopiarepo.Repository
 	points          int
 }
 
@@ -174,7 +175,9 @@ func newFixtureIn(t testing.TB, base string) *fixture {
 	return f
 }
 
-func (f *fixture) use(m memory) { f.memory, f.repo = m, Repository{Storage: m, Password: "the key"} }
+func (f *fixture) use(m memory) {
+	f.memory, f.repo = m, kopiarepo.Repository{Storage: m, Password: "the key"}
+}
 
 func (f *fixture) check(all ...error) {
 	f.Helper()
@@ -187,7 +190,7 @@ func (f *fixture) check(all ...error) {
 
 func (f *fixture) wantFailure(err error, want volumes.Failure) {
 	f.Helper()
-	if got := FailureOf(err); got != want {
+	if got := kopiarepo.FailureOf(err); got != want {
 		f.Fatalf("got the failure %q, want %q: %v", got, want, err)
 	}
 }
@@ -273,13 +276,13 @@ func (f *fixture) wantCopy(s volumes.Snapshot, want tree) {
 }
 
 func (f *fixture) verify(id string) error {
-	_, err := Verify(f.Context(), f.repo, id, nil)
+	_, err := kopiarepo.Verify(f.Context(), f.repo, id, nil)
 	return err
 }
 
 func (f *fixture) listed() (ids []string) {
 	f.Helper()
-	all, err := List(f.Context(), f.repo)
+	all, err := kopiarepo.List(f.Context(), f.repo)
 	f.check(err)
 	for _, s := range all {
 		ids = append(ids, s.ID)

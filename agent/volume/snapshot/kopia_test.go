@@ -9,13 +9,10 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/kopia/kopia/repo/blob"
 	"github.com/kopia/kopia/repo/blob/filesystem"
-	"github.com/kopia/kopia/repo/content"
-	"github.com/kopia/kopia/repo/content/indexblob"
 	"golang.org/x/sys/unix"
 
-	"mezzo/api/repository"
+	"mezzo/agent/volume/snapshot/kopiarepo"
 	"mezzo/internal/testenv"
 )
 
@@ -28,44 +25,36 @@ func (f *fixture) useDisk(parent string) string {
 	return dir
 }
 
-// buildKopia builds the program kopia, in the version of our library.
-func buildKopia(f *fixture) string {
+// stockKopia returns the unchanged program kopia, in the version of our library. Neither Debian nor conda-forge has it, so the test
+// builds it once, into the user's cache. The build begins with our own go.mod, so that it finds most of its packages compiled.
+func stockKopia(f *fixture) string {
 	if built := os.Getenv("MEZZO_KOPIA"); built != "" {
 		return built
 	}
-	version, err := exec.Command("go", "list", "-m", "-f", "{{.Version}}", "github.com/kopia/kopia").Output()
+	cache, err := os.UserCacheDir()
 	f.check(err)
-	const script = `go mod init build; go get github.com/kopia/kopia@$0; go build -mod=mod -tags nohtmlui github.com/kopia/kopia`
-	cmd := exec.Command("sh", "-ec", script, strings.TrimSpace(string(version)))
-	cmd.Dir = f.TempDir()
-	if out, err := cmd.CombinedOutput(); err != nil {
-		testenv.Skip(f, "can't build kopia: "+string(out))
-	}
-	return filepath.Join(cmd.Dir, "kopia")
-}
-
-// TestOwnBlobsAreNotKopias checks that no blob of mezzo has one of kopia's prefixes. kopia's maintenance would fail on such a blob, or
-// delete it.
-func TestOwnBlobsAreNotKopias(t *testing.T) {
-	prefixes := []blob.ID{
-		indexblob.V0IndexBlobPrefix, indexblob.V0CompactionLogBlobPrefix, indexblob.V0CleanupBlobPrefix, content.BlobIDPrefixSession,
-		"x", "_log_", "kopia.", // epochs, logs and settings
-	}
-	for _, prefix := range append(prefixes, content.PackBlobIDPrefixes...) {
-		for _, own := range []string{repository.LabelPrefix, string(writerBlob)} {
-			if strings.HasPrefix(own, string(prefix)) {
-				t.Errorf("%q begins with kopia's prefix %q", own, prefix)
-			}
-		}
-	}
+	// The tags leave out the web page and some kinds of storage.
+	const script = `program=$0/kopia-$(go list -m -f '{{.Version}}' github.com/kopia/kopia)
+		if ! test -x "$program"; then
+			mod=$(go env GOMOD)
+			cp "$mod" "${mod%.mod}.sum" "$1"
+			go build -mod=mod -modfile="$1/go.mod" -tags nohtmlui,no_extra_providers,disable_grpc_modules -ldflags=-s \
+				-o "$program.$$" github.com/kopia/kopia
+			mv "$program.$$" "$program"
+		fi
+		printf %s "$program"`
+	cmd := exec.Command("sh", "-ec", script, filepath.Join(cache, "mezzo", "test"), f.TempDir())
+	cmd.Stderr = f.Output()
+	program, err := cmd.Output()
+	f.check(err)
+	return string(program)
 }
 
 // TestProgramKopia restores a snapshot without mezzo, from a pruned repository.
 func TestProgramKopia(t *testing.T) {
-	testenv.Long(t)
 	testenv.NeedRoot(t, "changes owners")
 	f := newFixture(t)
-	program, repository := buildKopia(f), f.useDisk(f.base)
+	program, repository := stockKopia(f), f.useDisk(f.base)
 	kopia := func(args ...string) string {
 		t.Helper()
 		cmd := exec.Command(program, args...)
@@ -87,7 +76,7 @@ func TestProgramKopia(t *testing.T) {
 		f.write(filepath.Join("many", strings.Repeat("x", 50)+string(rune(0x4e00+i))), []byte{byte(i)})
 	}
 	s := f.take(f.frozen(nil, nil))
-	f.check(Prune(t.Context(), f.repo, []string{old.ID}))
+	f.check(kopiarepo.Prune(t.Context(), f.repo, []string{old.ID}))
 
 	kopia("repository", "connect", "filesystem", "--path", repository)
 	if out := kopia("snapshot", "list", "--all", "--manifest-id"); !strings.Contains(out, s.ID) || strings.Contains(out, old.ID) {
@@ -110,7 +99,7 @@ func TestProgramKopia(t *testing.T) {
 	}
 	want := tree{}
 	for path, s := range f.look(f.dir) {
-		want[escape(path)] = s
+		want[kopiarepo.Escape(path)] = s
 	}
 	if diff := cmp.Diff(common(want), common(f.look(f.copy+"/data"))); diff != "" {
 		t.Errorf("kopia's copy differs (-want +got):\n%s", diff)
@@ -127,7 +116,7 @@ func TestProgramKopia(t *testing.T) {
 	kopia("maintenance", "set", "--owner=me")
 	kopia("maintenance", "run", "--full", "--safety=none")
 	f.wantCopy(s, f.look(f.dir))
-	f.check(Prune(t.Context(), f.repo, []string{s.ID}))
+	f.check(kopiarepo.Prune(t.Context(), f.repo, []string{s.ID}))
 	kopia("cache", "clear")
 	if out := kopia("snapshot", "list", "--all"); !strings.Contains(out, "many") || strings.Contains(out, "mezzo@mezzo") {
 		t.Errorf("kopia lists:\n%s", out)

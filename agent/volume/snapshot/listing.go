@@ -10,98 +10,11 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
-	"mezzo/internal/tenantfs"
+	"mezzo/agent/volume/snapshot/kopiarepo"
 )
-
-// record describes a directory, a regular file, a symlink or a named pipe. Sockets and devices have no record, because
-// they have no use without their process or their machine.
-type record struct {
-	Path string // below the top, whose path is empty
-	tenantfs.Metadata
-	Size   int64  // of a regular file
-	Target string // of a symlink
-	Link   uint64 // the same for all hard links to one file; 0 if there is only one
-	Sparse bool   // whether a file has holes
-
-	// Stamp is the file's stamp when it had this content. It is zero if a later write might leave the stamp unchanged.
-	Stamp stamp
-
-	// In a Take, a regular file has one of these, unless a later pass must read it.
-	Hashes []byte // of its chunks, one after the other
-	Clone  string // the name of its clone in the scratch directory
-
-	// These are set for a regular file that comes from a repository.
-	Object string // the ID of its content
-	SameAs string // the path of an earlier hard link to it
-}
-
-// stamp changes with each write to a file. Unlike the time of modification, no task can set it.
-type stamp struct {
-	Device, Inode uint64
-	Changed       int64 // ctime, in nanoseconds
-}
-
-// stampOf returns the zero stamp if the file system seems to keep only whole seconds.
-func stampOf(st *unix.Stat_t) stamp {
-	if st.Ctim.Nsec == 0 {
-		return stamp{}
-	}
-	return stamp{st.Dev, st.Ino, st.Ctim.Nano()}
-}
-
-// describes reports whether a file provably has the content that r records.
-func (r *record) describes(st *unix.Stat_t) bool {
-	return r != nil && r.Stamp != stamp{} && r.Stamp == stampOf(st) && r.Size == st.Size
-}
-
-// name returns the last element of r's path, or "." for the top.
-func (r *record) name() string { return cmp.Or(r.Path[strings.LastIndexByte(r.Path, '/')+1:], ".") }
-
-// depth returns the number of directories above r.
-func (r *record) depth() int {
-	if r.Path == "" {
-		return 0
-	}
-	return 1 + strings.Count(r.Path, "/")
-}
-
-// chunks returns the number of a file's chunks. An empty file has one.
-func (r *record) chunks() int { return int(max(1, (r.Size+chunkBytes(r.Size)-1)/chunkBytes(r.Size))) }
-
-// piece returns a chunk of a file whose Hashes are set.
-func (r *record) piece(i int) piece {
-	size := chunkBytes(r.Size)
-	p := piece{length: int32(min(size, r.Size-int64(i)*size))}
-	copy(p.key[1:], r.Hashes[i*hashBytes:])
-	return p
-}
-
-func join(dir, name string) string {
-	if dir == "" {
-		return name
-	}
-	return dir + "/" + name
-}
-
-// comparePaths gives the order of a listing: names are sorted, and each directory is followed by its content.
-func comparePaths(a, b string) int {
-	for i := range min(len(a), len(b)) {
-		switch {
-		case a[i] == b[i]:
-		case a[i] == '/':
-			return -1
-		case b[i] == '/':
-			return 1
-		default:
-			return cmp.Compare(a[i], b[i])
-		}
-	}
-	return cmp.Compare(len(a), len(b))
-}
 
 // listing is a file of records. It has no name until it is saved, so a crash leaves nothing behind.
 type listing struct {
@@ -143,7 +56,7 @@ func (l *listing) Write(data []byte) (int, error) {
 	return l.file.Write(data)
 }
 
-func (l *listing) add(r *record) error { return l.encoder.Encode(r) }
+func (l *listing) add(r *kopiarepo.Record) error { return l.encoder.Encode(r) }
 
 // end must follow the last add.
 func (l *listing) end() error { return l.buffer.Flush() }
@@ -156,8 +69,8 @@ func (l *listing) close() {
 
 // cursor reads a listing.
 type cursor struct {
-	decoder *gob.Decoder // nil at the end
-	ahead   *record      // read by find, and not passed yet
+	decoder *gob.Decoder      // nil at the end
+	ahead   *kopiarepo.Record // read by find, and not passed yet
 }
 
 // read returns a cursor at the first record. A nil listing is empty.
@@ -169,9 +82,9 @@ func (l *listing) read() *cursor {
 }
 
 // each calls visit for each record.
-func (l *listing) each(visit func(*record) error) error {
+func (l *listing) each(visit func(*kopiarepo.Record) error) error {
 	for c := l.read(); ; {
-		r := new(record)
+		r := new(kopiarepo.Record)
 		if err := c.decoder.Decode(r); errors.Is(err, io.EOF) {
 			return nil
 		} else if err != nil {
@@ -184,9 +97,9 @@ func (l *listing) each(visit func(*record) error) error {
 }
 
 // find returns the record for a path, or nil. Paths must come in order. An unreadable listing only costs time.
-func (c *cursor) find(path string) *record {
-	for c.decoder != nil && (c.ahead == nil || comparePaths(c.ahead.Path, path) < 0) {
-		c.ahead = new(record)
+func (c *cursor) find(path string) *kopiarepo.Record {
+	for c.decoder != nil && (c.ahead == nil || kopiarepo.ComparePaths(c.ahead.Path, path) < 0) {
+		c.ahead = new(kopiarepo.Record)
 		if c.decoder.Decode(c.ahead) != nil {
 			c.decoder, c.ahead = nil, nil
 		}
@@ -197,17 +110,17 @@ func (c *cursor) find(path string) *record {
 	return c.ahead
 }
 
-// statePrefix begins the name of each saved listing. Change it with the type record.
+// statePrefix begins the name of each saved listing. Change it with the type kopiarepo.Record.
 const statePrefix = "listing1-"
 
 // statePath returns where the listing for a repository is saved. Hashes differ between repositories. A listing is valid
 // only until the machine stops, because a power loss can keep a write and lose its ctime.
-func statePath(dir string, s *session) (string, error) {
+func statePath(dir string, hash func([]byte) kopiarepo.Key) (string, error) {
 	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
 		return "", err
 	}
-	return filepath.Join(dir, statePrefix+s.hash(dataChunk, boot).id().String()), os.MkdirAll(dir, 0o700)
+	return filepath.Join(dir, statePrefix+hash(boot).String()), os.MkdirAll(dir, 0o700)
 }
 
 // loadListing returns nil if there is no such listing.

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"mezzo/agent/volume/snapshot/kopiarepo"
 	"mezzo/api/volumes"
 	"mezzo/internal/testenv"
 )
@@ -136,7 +137,7 @@ func playHistory(f *fixture, seed uint64, rounds int) {
 		}
 		switch id := ids[r.IntN(len(ids))]; r.IntN(4) {
 		case 0:
-			f.check(Prune(f.Context(), f.repo, []string{id}))
+			f.check(kopiarepo.Prune(f.Context(), f.repo, []string{id}))
 			delete(kept, id)
 		case 1:
 			change(r, f.copy, 20)

@@ -12,6 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"mezzo/agent/volume/snapshot/kopiarepo"
+	"mezzo/agent/volume/snapshot/pipeline"
 	"mezzo/api/volumes"
 	"mezzo/internal/tenantfs"
 )
@@ -47,22 +49,22 @@ const (
 // pass reads a volume, and writes its listing.
 type pass struct {
 	*volume
-	*pipeline
+	*pipeline.Pipeline
 	kind    passKind
 	earlier *cursor
 	out     *listing
 
-	tracksWrites bool               // condition 3 above
-	device       uint64             // of the top
-	nameBytes    int                // the memory for the names of the open directories
-	linked       map[uint64]*record // the large files with several hard links, so that each is read once
+	tracksWrites bool                         // condition 3 above
+	device       uint64                       // of the top
+	nameBytes    int                          // the memory for the names of the open directories
+	linked       map[uint64]*kopiarepo.Record // the large files with several hard links, so that each is read once
 }
 
 // scan replaces v's listing by a newer one.
 func (v *volume) scan(ctx context.Context, kind passKind) error {
 	top, err := tenantfs.OpenDir(v.Dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		return fail(volumes.Missing, "the volume does not exist on this agent")
+		return kopiarepo.Fail(volumes.Missing, "the volume does not exist on this agent")
 	}
 	if err != nil {
 		return err
@@ -84,8 +86,8 @@ func (v *volume) relist(ctx context.Context, kind passKind, feed func(*pass) err
 	if err != nil {
 		return err
 	}
-	err = runPipeline(ctx, func(pipe *pipeline) error {
-		return feed(&pass{volume: v, pipeline: pipe, kind: kind, out: out, linked: map[uint64]*record{}})
+	err = pipeline.Run(ctx, func(pipe *pipeline.Pipeline) error {
+		return feed(&pass{volume: v, Pipeline: pipe, kind: kind, out: out, linked: map[uint64]*kopiarepo.Record{}})
 	})
 	if err == nil {
 		err = out.end()
@@ -102,9 +104,12 @@ func (v *volume) relist(ctx context.Context, kind passKind, feed func(*pass) err
 func (p *pass) live() bool { return p.kind == uploading || p.kind == spooling }
 
 // emit adds a record that needs no more work.
-func (p *pass) emit(r *record) error { return p.end(new(job), func() error { return p.out.add(r) }) }
+func (p *pass) emit(r *kopiarepo.Record) error {
+	return p.End(new(pipeline.Job), func() error { return p.out.add(r) })
+}
 
-var errChanged = fail(volumes.InUse, "a file has changed while no task could write: stop the other processes that write to the volume")
+var errChanged = kopiarepo.Fail(volumes.InUse,
+	"a file has changed while no task could write: stop the other processes that write to the volume")
 
 // tolerate returns nil for another mount, and for the errors that a running task causes by removing or replacing a file.
 func (p *pass) tolerate(err error) error {
@@ -122,10 +127,10 @@ func (p *pass) tolerate(err error) error {
 	return err
 }
 
-func (p *pass) describe(path string, st *unix.Stat_t) *record {
+func (p *pass) describe(path string, st *unix.Stat_t) *kopiarepo.Record {
 	const limit = math.MaxInt64/int64(time.Second) - 1 // kopia keeps nanoseconds
 	modified := min(max(st.Mtim.Sec, -limit), limit)*int64(time.Second) + st.Mtim.Nsec
-	r := &record{Path: path, Metadata: tenantfs.Metadata{Mode: st.Mode, UID: st.Uid, GID: st.Gid, Modified: modified}}
+	r := &kopiarepo.Record{Path: path, Metadata: tenantfs.Metadata{Mode: st.Mode, UID: st.Uid, GID: st.Gid, Modified: modified}}
 	if r.Type() != unix.S_IFREG {
 		return r
 	}
@@ -155,7 +160,7 @@ func (p *pass) directory(dir *tenantfs.Dir, path string) error {
 		return err
 	}
 	for _, name := range names {
-		if err := p.entry(dir, name, join(path, name)); err != nil {
+		if err := p.entry(dir, name, kopiarepo.Join(path, name)); err != nil {
 			return err
 		}
 	}
@@ -163,7 +168,7 @@ func (p *pass) directory(dir *tenantfs.Dir, path string) error {
 }
 
 func (p *pass) entry(dir *tenantfs.Dir, name, path string) error {
-	if err := p.err(); err != nil {
+	if err := p.Err(); err != nil {
 		return err
 	}
 	if len(path) >= unix.PathMax {
@@ -183,7 +188,7 @@ func (p *pass) entry(dir *tenantfs.Dir, name, path string) error {
 		defer sub.Close()
 		return p.directory(sub, path)
 	case unix.S_IFREG:
-		if known := p.earlier.find(path); known.describes(&st) && p.stillStored(known) {
+		if known := p.earlier.find(path); known.Describes(&st) && p.stillStored(known) {
 			r.Stamp, r.Hashes, r.Attributes = known.Stamp, known.Hashes, known.Attributes
 			return p.emit(r)
 		}
@@ -203,15 +208,15 @@ func (p *pass) entry(dir *tenantfs.Dir, name, path string) error {
 
 // stillStored reports whether the repository has all chunks of a record. Since an earlier Take, a Prune may have deleted
 // some, or a Verify may have found them damaged.
-func (p *pass) stillStored(r *record) bool {
-	if len(r.Hashes) != r.chunks()*hashBytes {
+func (p *pass) stillStored(r *kopiarepo.Record) bool {
+	if len(r.Hashes) != r.Chunks()*kopiarepo.HashBytes {
 		return false
 	}
 	if !p.listing.saved {
 		return true
 	}
-	for i := range r.chunks() {
-		if !p.to.has(r.piece(i).key) {
+	for i := range r.Chunks() {
+		if !p.to.Has(r.Piece(i).Key) {
 			return false
 		}
 	}
@@ -233,8 +238,8 @@ func (p *pass) file(dir *tenantfs.Dir, name, path string) error {
 	if err == nil {
 		r.Attributes, err = dir.Attributes(name)
 	}
-	if err == nil && r.Size > maxFileBytes {
-		err = fmt.Errorf("a file in the volume is longer than %d TiB: shorten it", maxFileBytes>>40)
+	if err == nil && r.Size > kopiarepo.MaxFileBytes {
+		err = fmt.Errorf("a file in the volume is longer than %d TiB: shorten it", kopiarepo.MaxFileBytes>>40)
 	}
 	if err != nil {
 		_ = f.Close() // it was only read
@@ -242,11 +247,11 @@ func (p *pass) file(dir *tenantfs.Dir, name, path string) error {
 	}
 	age := now.Sub(time.Unix(st.Ctim.Unix()))
 	if p.tracksWrites && age > quietTime {
-		r.Stamp = stampOf(&st)
+		r.Stamp = kopiarepo.StampOf(&st)
 	}
-	j := new(job)
-	p.check(p.capture(j, r, f, age))
-	return p.end(j, func() error {
+	j := new(pipeline.Job)
+	p.Check(p.capture(j, r, f, age))
+	return p.End(j, func() error {
 		defer f.Close()
 		if after, err := f.Stat(); !p.live() && (err != nil || after.Ctim != st.Ctim || after.Size != st.Size) {
 			return errChanged
@@ -256,7 +261,7 @@ func (p *pass) file(dir *tenantfs.Dir, name, path string) error {
 }
 
 // capture begins the cheapest work that preserves a file's content. It clears r.Stamp unless it flushes the file.
-func (p *pass) capture(j *job, r *record, f *tenantfs.File, age time.Duration) error {
+func (p *pass) capture(j *pipeline.Job, r *kopiarepo.Record, f *tenantfs.File, age time.Duration) error {
 	large := r.Size >= minCloneBytes
 	if first := p.linked[r.Link]; first != nil && first.Size == r.Size {
 		// The first link's tasks may still fill Hashes, and its job finishes before this one.
@@ -273,19 +278,19 @@ func (p *pass) capture(j *job, r *record, f *tenantfs.File, age time.Duration) e
 			return err
 		}
 		r.Clone = name
-		cloning := new(job) // it finishes before j
-		p.run(cloning, func(*scratch) error { return clone.Clone(f, 0) })
-		return p.end(cloning, clone.Close)
+		cloning := new(pipeline.Job) // it finishes before j
+		p.Run(cloning, func(*pipeline.Scratch) error { return clone.Clone(f, 0) })
+		return p.End(cloning, clone.Close)
 	case large && p.live() && p.scratch != nil && age < busyTime && p.scratch.canClone(f):
 		// A clone must flush the file first, so the less is dirty at the freeze, the shorter is the pause.
-		r.Stamp = stamp{}
-		p.run(j, func(*scratch) error { return f.Flush() })
+		r.Stamp = kopiarepo.Stamp{}
+		p.Run(j, func(*pipeline.Scratch) error { return f.Flush() })
 		return nil
 	case p.kind == frozen:
-		r.Stamp = stamp{}
+		r.Stamp = kopiarepo.Stamp{}
 	}
 	flush := func() error { return nil }
-	if r.Stamp != (stamp{}) {
+	if r.Stamp != (kopiarepo.Stamp{}) {
 		flush = sync.OnceValue(f.Flush)
 	}
 	p.read(j, r, f, flush)
@@ -293,38 +298,38 @@ func (p *pass) capture(j *job, r *record, f *tenantfs.File, age time.Duration) e
 }
 
 // read begins the tasks that fill r.Hashes, and keep the new chunks. Each task calls before first.
-func (p *pass) read(j *job, r *record, f *tenantfs.File, before func() error) {
-	size := chunkBytes(r.Size)
-	perTask := int(taskBytes / size)
-	r.Hashes = make([]byte, r.chunks()*hashBytes)
-	for first := 0; first < r.chunks() && p.err() == nil; first += perTask {
-		p.run(j, func(s *scratch) error {
+func (p *pass) read(j *pipeline.Job, r *kopiarepo.Record, f *tenantfs.File, before func() error) {
+	size := kopiarepo.ChunkBytes(r.Size)
+	perTask := int(pipeline.TaskBytes / size)
+	r.Hashes = make([]byte, r.Chunks()*kopiarepo.HashBytes)
+	for first := 0; first < r.Chunks() && p.Err() == nil; first += perTask {
+		p.Run(j, func(s *pipeline.Scratch) error {
 			if err := before(); err != nil {
 				return err
 			}
 			nextData := int64(-1)
-			for i := first; i < min(first+perTask, r.chunks()) && p.err() == nil; i++ {
+			for i := first; i < min(first+perTask, r.Chunks()) && p.Err() == nil; i++ {
 				offset := int64(i) * size
 				length := min(size, r.Size-offset)
 				if i == first || r.Sparse && nextData < offset {
 					nextData = f.NextData(offset) // on ext4 and btrfs, this also waits for a write in progress
 				}
-				var k key
+				var k kopiarepo.Key
 				var data []byte
 				if nextData >= offset+length {
-					k, data = p.to.zeros(int(length))
+					k, data = p.to.Zeros(int(length))
 				} else {
-					data = s.of(int(length))
+					data = s.Of(int(length))
 					if err := f.Fill(data, offset); err != nil {
 						return err
 					}
-					k = p.to.hash(dataChunk, data)
+					k = p.to.Hash(data)
 				}
-				copy(r.Hashes[i*hashBytes:], k[1:])
+				copy(r.Hashes[i*kopiarepo.HashBytes:], k.Sum())
 				if err := p.keep(k, data); err != nil {
 					return err
 				}
-				p.meter.add(length)
+				p.meter.Add(length)
 			}
 			return nil
 		})
@@ -332,27 +337,27 @@ func (p *pass) read(j *job, r *record, f *tenantfs.File, before func() error) {
 }
 
 // keep makes sure that the repository or the spool has a chunk.
-func (p *pass) keep(k key, data []byte) error {
-	if p.to.has(k) {
+func (p *pass) keep(k kopiarepo.Key, data []byte) error {
+	if p.to.Has(k) {
 		return nil
 	}
 	if p.kind == frozen || p.kind == spooling {
 		err := p.scratch.keep(k, data, p.kind == spooling)
-		if p.kind == frozen || FailureOf(err) != volumes.Full {
+		if p.kind == frozen || kopiarepo.FailureOf(err) != volumes.Full {
 			return err
 		}
 	}
-	return p.to.put(p.ctx, k, data)
+	return p.to.Put(p.Ctx, k, data)
 }
 
 // upload sends what the frozen pass has left in the scratch directory.
 func (v *volume) upload(ctx context.Context) error {
 	return v.relist(ctx, stopped, func(p *pass) error {
-		return v.listing.each(func(r *record) error {
-			j := new(job)
+		return v.listing.each(func(r *kopiarepo.Record) error {
+			j := new(pipeline.Job)
 			if r.Clone == "" {
 				p.unspool(j, r)
-				return p.end(j, func() error { return p.out.add(r) })
+				return p.End(j, func() error { return p.out.add(r) })
 			}
 			name := r.Clone
 			r.Clone = ""
@@ -368,22 +373,22 @@ func (v *volume) upload(ctx context.Context) error {
 				return err
 			}
 			p.read(j, r, clone, func() error { return nil })
-			return p.end(j, func() error { return errors.Join(clone.Close(), p.out.add(r)) })
+			return p.End(j, func() error { return errors.Join(clone.Close(), p.out.add(r)) })
 		})
 	})
 }
 
 // unspool begins the tasks that upload a file's chunks from the spool.
-func (p *pass) unspool(j *job, r *record) {
-	for i := range len(r.Hashes) / hashBytes {
-		if chunk := r.piece(i); !p.to.has(chunk.key) {
-			p.run(j, func(s *scratch) error {
-				data := s.of(int(chunk.length))
-				if err := p.scratch.read(chunk.key, data); err != nil {
+func (p *pass) unspool(j *pipeline.Job, r *kopiarepo.Record) {
+	for i := range len(r.Hashes) / kopiarepo.HashBytes {
+		if chunk := r.Piece(i); !p.to.Has(chunk.Key) {
+			p.Run(j, func(s *pipeline.Scratch) error {
+				data := s.Of(int(chunk.Length))
+				if err := p.scratch.read(chunk.Key, data); err != nil {
 					return err
 				}
-				p.meter.add(int64(len(data)))
-				return p.to.put(p.ctx, chunk.key, data)
+				p.meter.Add(int64(len(data)))
+				return p.to.Put(p.Ctx, chunk.Key, data)
 			})
 		}
 	}

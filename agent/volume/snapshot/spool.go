@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"sync"
 
+	"mezzo/agent/volume/snapshot/kopiarepo"
 	"mezzo/api/volumes"
 	"mezzo/internal/tenantfs"
 )
@@ -18,8 +19,8 @@ type scratchDir struct {
 	clones int      // how many were made
 
 	mu     sync.Mutex
-	size   int64         // of spool
-	chunks map[key]int64 // offsets in spool. Keys of different repositories don't collide.
+	size   int64                   // of spool
+	chunks map[kopiarepo.Key]int64 // offsets in spool. Keys of different repositories don't collide.
 }
 
 // Before the freeze, a pass uploads what exceeds earlySpoolBytes. maxSpooled limits the entries of scratchDir.chunks.
@@ -43,7 +44,7 @@ func openScratch(o TakeOptions) (*scratchDir, error) {
 	if err := dir.Mkdir("clones"); err != nil {
 		return nil, err
 	}
-	s := &scratchDir{room: &room{dir: o.ScratchDir, minFree: o.MinFree}, chunks: map[key]int64{}}
+	s := &scratchDir{room: &room{dir: o.ScratchDir, minFree: o.MinFree}, chunks: map[kopiarepo.Key]int64{}}
 	if s.spool, err = tempFile(o.ScratchDir); err != nil {
 		return nil, err
 	}
@@ -63,7 +64,7 @@ func (s *scratchDir) close() {
 // keep adds a chunk to the spool. Before the freeze, it leaves half of the entries for later.
 //
 // Errors: volumes.Full.
-func (s *scratchDir) keep(k key, data []byte, early bool) error {
+func (s *scratchDir) keep(k kopiarepo.Key, data []byte, early bool) error {
 	offset, err := s.place(k, int64(len(data)), early)
 	if err != nil || offset < 0 {
 		return err
@@ -77,7 +78,7 @@ func (s *scratchDir) keep(k key, data []byte, early bool) error {
 }
 
 // place returns the offset for a chunk, or -1 if the spool has it.
-func (s *scratchDir) place(k key, length int64, early bool) (int64, error) {
+func (s *scratchDir) place(k kopiarepo.Key, length int64, early bool) (int64, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, ok := s.chunks[k]; ok {
@@ -88,7 +89,7 @@ func (s *scratchDir) place(k key, length int64, early bool) (int64, error) {
 		count *= 2
 	}
 	if count >= maxSpooled || early && s.size > earlySpoolBytes {
-		return 0, fail(volumes.Full, "over %d MiB of the volume changed while the snapshot began, and there is no room to keep more: "+
+		return 0, kopiarepo.Fail(volumes.Full, "over %d MiB of the volume changed while the snapshot began, and there is no room to keep more: "+
 			"try again when the service writes less", s.size>>20)
 	}
 	if err := s.room.reserve(length); err != nil {
@@ -100,10 +101,10 @@ func (s *scratchDir) place(k key, length int64, early bool) (int64, error) {
 }
 
 // read fills buf with a chunk. No pass may add chunks meanwhile.
-func (s *scratchDir) read(k key, buf []byte) error {
+func (s *scratchDir) read(k kopiarepo.Key, buf []byte) error {
 	offset, ok := s.chunks[k]
 	if !ok {
-		return fail(volumes.Other, "the chunk %s is neither in the repository nor in the spool", k.id())
+		return kopiarepo.Fail(volumes.Other, "the chunk %s is neither in the repository nor in the spool", k)
 	}
 	_, err := s.spool.ReadAt(buf, offset)
 	return err

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"mezzo/agent/volume/snapshot/kopiarepo"
+	"mezzo/agent/volume/snapshot/pipeline"
 	"mezzo/api/volumes"
 	"mezzo/internal/tenantfs"
 )
@@ -13,7 +15,7 @@ import (
 // Source is a directory, and the repository for its snapshots.
 type Source struct {
 	Dir        string
-	Repository Repository
+	Repository kopiarepo.Repository
 	// StateDir keeps a listing of Dir between calls. Only root may enter it. It takes about 150 bytes for each file, and
 	// 256 KiB for each GiB, twice.
 	StateDir string
@@ -29,7 +31,7 @@ type TakeOptions struct {
 	ReadBack bool
 	// MinFree is what must stay free on the disks of StateDir and ScratchDir.
 	MinFree  tenantfs.Use
-	Progress Progress
+	Progress pipeline.Progress
 
 	// Freeze stops all writers. Take calls it at most once, for Frozen, and always calls thaw afterwards. If thaw fails, the
 	// writers may have run, and Take fails. Without Freeze, Frozen is the same as Stopped. The caller limits the pause.
@@ -47,12 +49,12 @@ const listingCredit = 64 << 20
 // volume is the state of a Take for one Source.
 type volume struct {
 	Source
-	to        *uploader
+	to        *kopiarepo.Uploader
 	statePath string
 	room      *room       // of StateDir
 	listing   *listing    // of the last pass; may be nil before the first
 	scratch   *scratchDir // nil unless the writers will be frozen
-	meter     *meter
+	meter     *pipeline.Meter
 }
 
 // Take makes a snapshot of each source, and creates the repositories that don't exist. The snapshots are one point in
@@ -61,8 +63,8 @@ func Take(ctx context.Context, sources []Source, o TakeOptions) ([]volumes.Snaps
 	if o.Consistency != volumes.Frozen && o.Consistency != volumes.Live && o.Consistency != volumes.Stopped {
 		return nil, fmt.Errorf("the consistency %q is unknown", o.Consistency)
 	}
-	t := taking{TakeOptions: o, meter: &meter{report: o.Progress}}
-	t.meter.begin("opening the repository", 0)
+	t := taking{TakeOptions: o, meter: &pipeline.Meter{Report: o.Progress}}
+	t.meter.Begin("opening the repository", 0)
 	defer t.close(ctx)
 	if err := t.open(ctx, sources); err != nil {
 		return nil, err
@@ -70,7 +72,7 @@ func Take(ctx context.Context, sources []Source, o TakeOptions) ([]volumes.Snaps
 	if err := t.read(ctx); err != nil {
 		return nil, err
 	}
-	t.meter.begin("saving the snapshot", 0)
+	t.meter.Begin("saving the snapshot", 0)
 	var all []volumes.Snapshot
 	for _, v := range t.volumes {
 		s, err := t.commit(ctx, v)
@@ -85,7 +87,7 @@ func Take(ctx context.Context, sources []Source, o TakeOptions) ([]volumes.Snaps
 // taking is the state of a Take.
 type taking struct {
 	TakeOptions
-	meter   *meter
+	meter   *pipeline.Meter
 	scratch *scratchDir // nil unless the writers will be frozen
 	volumes []*volume
 	time    time.Time // the point in time that the snapshots show
@@ -101,11 +103,11 @@ func (t *taking) open(ctx context.Context, sources []Source) (err error) {
 	for _, source := range sources {
 		v := &volume{Source: source, scratch: t.scratch, meter: t.meter}
 		v.room = &room{dir: source.StateDir, minFree: t.MinFree, credit: listingCredit}
-		if v.to, err = newUploader(ctx, source.Repository, t.ReadBack); err != nil {
+		if v.to, err = kopiarepo.NewUploader(ctx, source.Repository, t.ReadBack); err != nil {
 			return err
 		}
 		t.volumes = append(t.volumes, v)
-		if v.statePath, err = statePath(source.StateDir, v.to.session); err != nil {
+		if v.statePath, err = statePath(source.StateDir, v.to.Hash); err != nil {
 			return err
 		}
 		v.listing = loadListing(v.statePath)
@@ -116,7 +118,7 @@ func (t *taking) open(ctx context.Context, sources []Source) (err error) {
 func (t *taking) close(ctx context.Context) {
 	for _, v := range t.volumes {
 		v.listing.close()
-		v.to.close(ctx)
+		v.to.Close(ctx)
 	}
 	if t.scratch != nil {
 		t.scratch.close()
@@ -143,7 +145,7 @@ func (t *taking) prepare(ctx context.Context) error {
 
 // read gives each volume its final listing, and uploads all chunks of it.
 func (t *taking) read(ctx context.Context) error {
-	t.meter.begin("uploading", 0)
+	t.meter.Begin("uploading", 0)
 	if t.scratch == nil {
 		if err := t.prepare(ctx); err != nil {
 			return err
@@ -162,7 +164,7 @@ func (t *taking) read(ctx context.Context) error {
 	if err := t.freeze(ctx); err != nil {
 		return err
 	}
-	t.meter.begin("uploading the rest", 0)
+	t.meter.Begin("uploading the rest", 0)
 	for _, v := range t.volumes {
 		if err := v.upload(ctx); err != nil {
 			return err
@@ -184,15 +186,15 @@ func (t *taking) approach(ctx context.Context) error {
 	}
 	for _, v := range t.volumes {
 		// A full or unreachable repository shows before the pause. If the pause fails, the next Take has a head start.
-		if err := v.to.contents.Flush(ctx); err != nil {
-			return plain(err)
+		if err := v.to.Flush(ctx); err != nil {
+			return err
 		}
 		v.listing.save(v.statePath)
 	}
 	if err := t.prepare(ctx); err != nil {
 		return err
 	}
-	t.meter.begin("preparing the pause", 0)
+	t.meter.Begin("preparing the pause", 0)
 	for range maxPasses {
 		before := took
 		if took, err = t.scan(ctx, spooling); err != nil || took < short || took > before*3/4 {
@@ -204,7 +206,7 @@ func (t *taking) approach(ctx context.Context) error {
 
 // freeze runs the frozen pass.
 func (t *taking) freeze(ctx context.Context) error {
-	t.meter.begin("frozen", 0)
+	t.meter.Begin("frozen", 0)
 	start := time.Now()
 	thaw, err := t.Freeze(ctx)
 	if err != nil {
@@ -219,12 +221,8 @@ func (t *taking) freeze(ctx context.Context) error {
 
 // commit writes a volume's directories and its manifest.
 func (t *taking) commit(ctx context.Context, v *volume) (volumes.Snapshot, error) {
-	root, totals, err := v.to.putTree(ctx, v.listing)
-	if err != nil {
-		return volumes.Snapshot{}, err
-	}
-	totals.Point, totals.Time, totals.Pause = t.Point, t.time.UTC().Round(0), t.pause
-	s, err := v.to.putManifest(ctx, root, totals, t.Consistency == volumes.Live)
+	about := volumes.Snapshot{Point: t.Point, Time: t.time.UTC().Round(0), Pause: t.pause}
+	s, err := v.to.Commit(ctx, v.listing.each, about, t.Consistency == volumes.Live)
 	if err == nil {
 		v.listing.save(v.statePath)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/kopia/kopia/repo/blob"
 	"golang.org/x/sys/unix"
 
+	"mezzo/agent/volume/snapshot/kopiarepo"
 	"mezzo/api/volumes"
 	"mezzo/internal/tenantfs"
 )
@@ -198,7 +199,7 @@ func TestOnePointInTime(t *testing.T) {
 		all[0].Time != all[1].Time || all[1].Point != "now" || all[1].Pause <= 0 {
 		t.Errorf("got %v and %+v", events, all)
 	}
-	if listed, err := List(t.Context(), b.repo); err != nil || !slices.Equal(listed, all[1:]) {
+	if listed, err := kopiarepo.List(t.Context(), b.repo); err != nil || !slices.Equal(listed, all[1:]) {
 		t.Errorf("listed %+v, %v; want %+v", listed, err, all[1])
 	}
 }
@@ -339,7 +340,7 @@ func TestLiveAndRepeatedSnapshots(t *testing.T) {
 			t.Errorf("after Take %d, the repository lists %v", i, got)
 		}
 	}
-	f.check(Prune(t.Context(), f.repo, []string{last.ID}))
+	f.check(kopiarepo.Prune(t.Context(), f.repo, []string{last.ID}))
 	if size := f.memory.size(); size > 10_000 {
 		t.Errorf("the repository still has %d bytes", size)
 	}

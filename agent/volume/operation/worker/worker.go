@@ -15,6 +15,7 @@ import (
 
 	"mezzo/agent/volume/operation"
 	"mezzo/agent/volume/snapshot"
+	"mezzo/agent/volume/snapshot/kopiarepo"
 	"mezzo/api/errs"
 	"mezzo/api/volumes"
 	repoclient "mezzo/client/repository"
@@ -49,7 +50,7 @@ func Main(stdin io.Reader, stdout io.Writer) int {
 	}()
 	result := volumes.Report{Ended: true}
 	if result.Snapshots, err = w.perform(ctx); err != nil {
-		result = volumes.Report{Ended: true, Failure: snapshot.FailureOf(err), Error: errs.Text(err)}
+		result = volumes.Report{Ended: true, Failure: kopiarepo.FailureOf(err), Error: errs.Text(err)}
 	}
 	w.mu.Lock()
 	w.report = result
@@ -108,13 +109,13 @@ func (w *worker) perform(ctx context.Context) ([]volumes.Snapshot, error) {
 	if s.Erase != nil {
 		return nil, repoclient.Erase(ctx, w.Access[0])
 	}
-	var repositories []snapshot.Repository
+	var repositories []kopiarepo.Repository
 	for _, a := range w.Access {
 		blobs, err := repoclient.New(a) // the end of the process closes it
 		if err != nil {
 			return nil, err
 		}
-		repositories = append(repositories, snapshot.Repository{Storage: blobs, Password: a.Password, FormerPasswords: a.FormerPasswords})
+		repositories = append(repositories, kopiarepo.Repository{Storage: blobs, Password: a.Password, FormerPasswords: a.FormerPasswords})
 	}
 	one := func(s volumes.Snapshot, err error) ([]volumes.Snapshot, error) { return []volumes.Snapshot{s}, err }
 	switch r := repositories[0]; {
@@ -124,16 +125,16 @@ func (w *worker) perform(ctx context.Context) ([]volumes.Snapshot, error) {
 		options := snapshot.FetchOptions{StateDir: w.Places[0].StateDir, MinFree: w.MinFree, Progress: w.progress}
 		return one(snapshot.Fetch(ctx, r, s.Fetch.Snapshot, w.Places[0].Dir, options))
 	case s.Verify != nil:
-		return one(snapshot.Verify(ctx, r, s.Verify.Snapshot, w.progress))
+		return one(kopiarepo.Verify(ctx, r, s.Verify.Snapshot, w.progress))
 	case s.Prune != nil:
 		w.progress("removing old snapshots", 0, 0)
-		return nil, snapshot.Prune(ctx, r, s.Prune.Delete)
+		return nil, kopiarepo.Prune(ctx, r, s.Prune.Delete)
 	default:
-		return snapshot.List(ctx, r)
+		return kopiarepo.List(ctx, r)
 	}
 }
 
-func (w *worker) take(ctx context.Context, t *volumes.Take, repositories []snapshot.Repository) ([]volumes.Snapshot, error) {
+func (w *worker) take(ctx context.Context, t *volumes.Take, repositories []kopiarepo.Repository) ([]volumes.Snapshot, error) {
 	var sources []snapshot.Source
 	for i, p := range w.Places {
 		sources = append(sources, snapshot.Source{Dir: p.Dir, StateDir: p.StateDir, Repository: repositories[i]})

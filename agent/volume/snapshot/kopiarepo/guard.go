@@ -1,4 +1,4 @@
-package snapshot
+package kopiarepo
 
 import (
 	"bytes"
@@ -138,7 +138,7 @@ func (g *guard) compare(ctx context.Context, id blob.ID, data blob.Bytes) error 
 		return err
 	}
 	_ = g.Storage.DeleteBlob(ctx, id) // the damage is the more useful error
-	return storageError{fail(volumes.Damaged, "the repository has lost or changed the blob %s right after its upload: check its storage", id)}
+	return storageError{Fail(volumes.Damaged, "the repository has lost or changed the blob %s right after its upload: check its storage", id)}
 }
 
 func (g *guard) DeleteBlob(ctx context.Context, id blob.ID) error {

@@ -1,4 +1,4 @@
-package snapshot
+package kopiarepo
 
 import (
 	"bytes"
@@ -32,8 +32,22 @@ const (
 	pauseTag = "tag:mezzo-pause"
 )
 
+// Records calls visit for each file of a snapshot, in the order of ComparePaths.
+type Records func(visit func(*Record) error) error
+
+// Commit makes a snapshot of files whose chunks were put. s has its Point, Time and Pause, and the result has the rest too.
+// live says that tasks wrote meanwhile.
+func (u *Uploader) Commit(ctx context.Context, files Records, s volumes.Snapshot, live bool) (volumes.Snapshot, error) {
+	root, totals, err := u.putTree(ctx, files)
+	if err != nil {
+		return volumes.Snapshot{}, err
+	}
+	s.Bytes, s.Files = totals.Bytes, totals.Files
+	return u.putManifest(ctx, root, s, live)
+}
+
 // putManifest makes a tree a snapshot. The manifest gets a pack and an index of its own, after all else is stored.
-func (u *uploader) putManifest(ctx context.Context, root *kopia.DirEntry, s volumes.Snapshot, live bool) (volumes.Snapshot, error) {
+func (u *Uploader) putManifest(ctx context.Context, root *kopia.DirEntry, s volumes.Snapshot, live bool) (volumes.Snapshot, error) {
 	if err := u.contents.Flush(ctx); err != nil {
 		return s, plain(err)
 	}
@@ -184,9 +198,9 @@ func (s *session) find(ctx context.Context, id string) (stored, error) {
 	case i >= 0:
 		return c.snapshots[i], nil
 	case len(c.unreadable) > 0:
-		return stored{}, fail(volumes.Damaged, "the manifest of the snapshot %.64s is missing or damaged: use another snapshot", id)
+		return stored{}, Fail(volumes.Damaged, "the manifest of the snapshot %.64s is missing or damaged: use another snapshot", id)
 	}
-	return stored{}, fail(volumes.Missing, "the repository has no snapshot %.64s", id)
+	return stored{}, Fail(volumes.Missing, "the repository has no snapshot %.64s", id)
 }
 
 // List returns the snapshots that can be restored, the newest first, and then those that are Unreadable. It leaves out those
@@ -199,7 +213,7 @@ func List(ctx context.Context, r Repository) ([]volumes.Snapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer s.close(ctx)
+	defer s.Close(ctx)
 	c, err := s.catalog(ctx)
 	if err != nil {
 		return nil, err
@@ -217,7 +231,7 @@ func List(ctx context.Context, r Repository) ([]volumes.Snapshot, error) {
 		}
 	}
 	if len(all) == 0 && len(c.unreadable)+len(unreadable) > 0 {
-		return nil, fail(volumes.Damaged, "no snapshot of the repository can be read: put its missing files back, or remove the snapshots")
+		return nil, Fail(volumes.Damaged, "no snapshot of the repository can be read: put its missing files back, or remove the snapshots")
 	}
 	for _, l := range unreadable {
 		all = append(all, volumes.Snapshot{ID: l.snapshot, Time: l.Timestamp.UTC(), Unreadable: true})

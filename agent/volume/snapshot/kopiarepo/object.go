@@ -1,4 +1,4 @@
-package snapshot
+package kopiarepo
 
 import (
 	"context"
@@ -19,9 +19,9 @@ import (
 // maxPieces limits the chunks of one object.
 const maxPieces = 1 << 20
 
-// chunkBytes returns the size of a file's chunks. Databases change single pages in place, so small chunks at fixed
+// ChunkBytes returns the size of a file's chunks. Databases change single pages in place, so small chunks at fixed
 // offsets send the least. Larger chunks keep the index of a huge file within maxPieces.
-func chunkBytes(fileBytes int64) int64 {
+func ChunkBytes(fileBytes int64) int64 {
 	switch {
 	case fileBytes <= 4<<30:
 		return 64 << 10
@@ -31,20 +31,21 @@ func chunkBytes(fileBytes int64) int64 {
 	return 4 << 20
 }
 
-const maxFileBytes = maxPieces * (4 << 20)
+// MaxFileBytes limits the size of a file.
+const MaxFileBytes = maxPieces * (4 << 20)
 
-// piece is a chunk at its place in an object.
-type piece struct {
-	key    key
-	length int32
+// Piece is a chunk at its place in an object.
+type Piece struct {
+	Key    Key
+	Length int32
 }
 
 // putIndex returns the ID of the object that consists of some pieces.
-func (u *uploader) putIndex(ctx context.Context, pieces []piece) (object.ID, error) {
+func (u *Uploader) putIndex(ctx context.Context, pieces []Piece) (object.ID, error) {
 	if len(pieces) == 1 {
-		return object.DirectObjectID(pieces[0].key.id()), nil
+		return object.DirectObjectID(pieces[0].Key.id()), nil
 	}
-	w := textWriter{to: u, kind: pieces[0].key[0]}
+	w := textWriter{to: u, kind: pieces[0].Key[0]}
 	if w.kind == dataChunk {
 		w.kind = indexChunk
 	}
@@ -52,13 +53,13 @@ func (u *uploader) putIndex(ctx context.Context, pieces []piece) (object.ID, err
 	start := int64(0)
 	for i, p := range pieces {
 		line = strconv.AppendInt(append(line, `{"s":`...), start, 10)
-		line = strconv.AppendInt(append(line, `,"l":`...), int64(p.length), 10)
-		line = append(p.key.id().Append(append(line, `,"o":"`...)), `"}`...)
+		line = strconv.AppendInt(append(line, `,"l":`...), int64(p.Length), 10)
+		line = append(p.Key.id().Append(append(line, `,"o":"`...)), `"}`...)
 		if err := w.add(ctx, line, i%1024 == 1023); err != nil {
 			return object.EmptyID, err
 		}
 		line = append(line[:0], ',')
-		start += int64(p.length)
+		start += int64(p.Length)
 	}
 	id, err := w.end(ctx, []byte("]}\n"))
 	if err != nil {
@@ -70,10 +71,10 @@ func (u *uploader) putIndex(ctx context.Context, pieces []piece) (object.ID, err
 // textWriter writes an object that is a list. It cuts chunks between the list's elements, so that a change of one
 // element leaves the other chunks as they are.
 type textWriter struct {
-	to      *uploader
+	to      *Uploader
 	kind    byte
 	pending []byte
-	pieces  []piece
+	pieces  []Piece
 	size    int64 // of pieces
 }
 
@@ -91,10 +92,10 @@ func (w *textWriter) add(ctx context.Context, text []byte, cut bool) error {
 func (w *textWriter) cut(ctx context.Context) error {
 	data := w.pending
 	k := w.to.hash(w.kind, data)
-	w.pieces = append(w.pieces, piece{k, int32(len(data))})
+	w.pieces = append(w.pieces, Piece{k, int32(len(data))})
 	w.size += int64(len(data))
 	w.pending = data[:0]
-	return w.to.put(ctx, k, data)
+	return w.to.Put(ctx, k, data)
 }
 
 // end adds the last text, and returns the object's ID.
@@ -115,7 +116,7 @@ type reader struct {
 }
 
 // pieces returns the chunks of an object. The length of a single chunk is not known, and is -1.
-func (r reader) pieces(ctx context.Context, id object.ID) ([]piece, error) {
+func (r reader) pieces(ctx context.Context, id object.ID) ([]Piece, error) {
 	const maxLevels = 4
 	direct := id
 	for range maxLevels {
@@ -129,13 +130,13 @@ func (r reader) pieces(ctx context.Context, id object.ID) ([]piece, error) {
 	}
 	index, ok := id.IndexObjectID()
 	if !ok {
-		return []piece{{k, -1}}, nil
+		return []Piece{{k, -1}}, nil
 	}
 	list, err := r.openList(ctx, index)
 	if err != nil {
 		return nil, err
 	}
-	var pieces []piece
+	var pieces []Piece
 	for end := int64(0); ; {
 		var e object.IndirectObjectEntry
 		if more, err := list.next(&e); !more {
@@ -148,31 +149,31 @@ func (r reader) pieces(ctx context.Context, id object.ID) ([]piece, error) {
 		if err != nil {
 			return nil, err
 		}
-		pieces = append(pieces, piece{k, int32(e.Length)})
+		pieces = append(pieces, Piece{k, int32(e.Length)})
 		end += e.Length
 	}
 }
 
-func directKey(id object.ID) (key, error) {
+func directKey(id object.ID) (Key, error) {
 	chunk, compressed, ok := id.ContentID()
-	if !ok || compressed || len(chunk.Hash()) != hashBytes {
-		return key{}, malformed("the object %q has an unknown form", id)
+	if !ok || compressed || len(chunk.Hash()) != HashBytes {
+		return Key{}, malformed("the object %q has an unknown form", id)
 	}
 	return keyOf(chunk), nil
 }
 
 // filePieces is like pieces for a file, whose size is known.
-func (r reader) filePieces(ctx context.Context, id object.ID, size int64) ([]piece, error) {
+func (r reader) filePieces(ctx context.Context, id object.ID, size int64) ([]Piece, error) {
 	pieces, err := r.pieces(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	if len(pieces) == 1 && pieces[0].length < 0 {
-		pieces[0].length = int32(min(size, maxChunkBytes))
+	if len(pieces) == 1 && pieces[0].Length < 0 {
+		pieces[0].Length = int32(min(size, maxChunkBytes))
 	}
 	sum := int64(0)
 	for _, p := range pieces {
-		sum += int64(p.length)
+		sum += int64(p.Length)
 	}
 	if sum != size {
 		return nil, malformed("a file of %d bytes has chunks of %d bytes", size, sum)
@@ -180,16 +181,16 @@ func (r reader) filePieces(ctx context.Context, id object.ID, size int64) ([]pie
 	return pieces, nil
 }
 
-// piece returns the bytes of a piece.
-func (r reader) piece(ctx context.Context, p piece) ([]byte, error) {
+// Piece returns the bytes of a piece.
+func (r reader) Piece(ctx context.Context, p Piece) ([]byte, error) {
 	if r.used != nil {
-		if err := r.used(p.key.id()); err != nil {
+		if err := r.used(p.Key.id()); err != nil {
 			return nil, err
 		}
 	}
-	data, err := r.get(ctx, p.key.id())
-	if err == nil && p.length >= 0 && len(data) != int(p.length) {
-		return nil, malformed("a chunk has %d bytes, and not %d", len(data), p.length)
+	data, err := r.get(ctx, p.Key.id())
+	if err == nil && p.Length >= 0 && len(data) != int(p.Length) {
+		return nil, malformed("a chunk has %d bytes, and not %d", len(data), p.Length)
 	}
 	return data, err
 }
@@ -201,7 +202,7 @@ const maxElementBytes = 2 << 20
 type values struct {
 	ctx     context.Context
 	from    reader
-	pieces  []piece // those that are not read yet
+	pieces  []Piece // those that are not read yet
 	data    []byte  // the rest of the current piece
 	allowed int     // how many more bytes the current value may have
 	failed  error   // of the repository, as opposed to the decoder
@@ -243,7 +244,7 @@ func (v *values) Read(buf []byte) (int, error) {
 		if len(v.pieces) == 0 {
 			return 0, io.EOF
 		}
-		v.data, v.failed = v.from.piece(v.ctx, v.pieces[0])
+		v.data, v.failed = v.from.Piece(v.ctx, v.pieces[0])
 		v.pieces = v.pieces[1:]
 	}
 	if v.allowed <= 0 {

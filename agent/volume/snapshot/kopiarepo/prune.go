@@ -1,4 +1,4 @@
-package snapshot
+package kopiarepo
 
 import (
 	"bytes"
@@ -16,6 +16,7 @@ import (
 	"github.com/kopia/kopia/repo/object"
 	kopia "github.com/kopia/kopia/snapshot"
 
+	"mezzo/agent/volume/snapshot/pipeline"
 	"mezzo/api/volumes"
 )
 
@@ -55,7 +56,7 @@ func prune(ctx context.Context, r Repository, ids []string, full bool) error {
 	if err != nil {
 		return err
 	}
-	defer s.close(ctx)
+	defer s.Close(ctx)
 	p := pruning{session: s}
 	if err := p.begin(ctx, full); err != nil {
 		return err
@@ -94,10 +95,10 @@ func prune(ctx context.Context, r Repository, ids []string, full bool) error {
 		}
 	}
 	if len(spared) > 0 {
-		return fail(volumes.Damaged, "no room was freed, because the snapshot %.64s can't be read: put its files back, or remove it", spared[0])
+		return Fail(volumes.Damaged, "no room was freed, because the snapshot %.64s can't be read: put its files back, or remove it", spared[0])
 	}
 	if slices.ContainsFunc(c.unreadable, func(id content.ID) bool { return !slices.Contains(lost, id) }) {
-		return fail(volumes.Damaged, "no room was freed, because a manifest can't be read: put its files back, or use a new repository")
+		return Fail(volumes.Damaged, "no room was freed, because a manifest can't be read: put its files back, or use a new repository")
 	}
 	if err := p.markNeeded(ctx, kept); err != nil {
 		return err
@@ -196,10 +197,10 @@ type marker struct {
 	seen    []bool // for each of pruning.all: whether it is the top chunk of a directory or an index that was visited
 }
 
-func (m *marker) need(k key) error {
+func (m *marker) need(k Key) error {
 	i, ok := m.pruning.all.find(k)
 	if !ok { // its pack may still exist, and must not be deleted
-		return fail(volumes.Damaged, "the index lacks the chunk %s", k.id())
+		return Fail(volumes.Damaged, "the index lacks the chunk %s", k.id())
 	}
 	m.pruning.needed[i] = true
 	return nil
@@ -230,7 +231,7 @@ func (m *marker) entry(ctx context.Context, e *kopia.DirEntry, depth int) error 
 	if e.Type != kopia.EntryTypeDirectory {
 		pieces, err := m.reader.pieces(ctx, e.ObjectID)
 		for _, one := range pieces {
-			err = cmp.Or(err, m.need(one.key))
+			err = cmp.Or(err, m.need(one.Key))
 		}
 		return err
 	}
@@ -354,9 +355,9 @@ func (p *pruning) deletePacks(ctx context.Context) error {
 			delete(p.guard.packs, id)
 		}
 	}
-	return runPipeline(ctx, func(pipe *pipeline) error {
+	return pipeline.Run(ctx, func(pipe *pipeline.Pipeline) error {
 		for _, id := range doomed {
-			pipe.run(new(job), func(*scratch) error { return p.guard.DeleteBlob(pipe.ctx, id) })
+			pipe.Run(new(pipeline.Job), func(*pipeline.Scratch) error { return p.guard.DeleteBlob(pipe.Ctx, id) })
 		}
 		return nil
 	})

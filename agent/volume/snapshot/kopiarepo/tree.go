@@ -1,4 +1,4 @@
-package snapshot
+package kopiarepo
 
 import (
 	"cmp"
@@ -46,9 +46,9 @@ type pipe struct {
 
 const escapeMark = string(utf8.RuneError)
 
-// escape returns a name that JSON can carry. Each byte that is not UTF-8 becomes escapeMark and two hex digits, and so do
+// Escape returns a name that JSON can carry. Each byte that is not UTF-8 becomes escapeMark and two hex digits, and so do
 // the bytes of an escapeMark.
-func escape(name string) string {
+func Escape(name string) string {
 	if !strings.ContainsRune(name, utf8.RuneError) {
 		return name
 	}
@@ -88,25 +88,25 @@ var specialBits = [...]struct {
 	mode iofs.FileMode
 }{{unix.S_ISUID, iofs.ModeSetuid}, {unix.S_ISGID, iofs.ModeSetgid}, {unix.S_ISVTX, iofs.ModeSticky}}
 
-func entryOf(r *record, kind kopia.EntryType) *kopia.DirEntry {
+func entryOf(r *Record, kind kopia.EntryType) *kopia.DirEntry {
 	mode := iofs.FileMode(r.Mode).Perm()
 	for _, bit := range specialBits {
 		if r.Mode&bit.unix != 0 {
 			mode |= bit.mode
 		}
 	}
-	return &kopia.DirEntry{Name: escape(r.name()), Type: kind, Permissions: kopia.Permissions(mode), FileSize: r.Size,
+	return &kopia.DirEntry{Name: Escape(r.Name()), Type: kind, Permissions: kopia.Permissions(mode), FileSize: r.Size,
 		ModTime: fs.UTCTimestamp(r.Modified), UserID: r.UID, GroupID: r.GID}
 }
 
-func recordOf(path string, e *kopia.DirEntry, kind uint32) *record {
+func recordOf(path string, e *kopia.DirEntry, kind uint32) *Record {
 	mode := kind | uint32(iofs.FileMode(e.Permissions).Perm())
 	for _, bit := range specialBits {
 		if iofs.FileMode(e.Permissions)&bit.mode != 0 {
 			mode |= bit.unix
 		}
 	}
-	return &record{Path: path, Metadata: tenantfs.Metadata{Mode: mode, UID: e.UserID, GID: e.GroupID, Modified: int64(e.ModTime)}}
+	return &Record{Path: path, Metadata: tenantfs.Metadata{Mode: mode, UID: e.UserID, GID: e.GroupID, Modified: int64(e.ModTime)}}
 }
 
 // dirWriter writes one directory in kopia's format.
@@ -117,7 +117,7 @@ type dirWriter struct {
 	comma   string // what comes before the next entry
 }
 
-func (u *uploader) newDir(entry *kopia.DirEntry) *dirWriter {
+func (u *Uploader) newDir(entry *kopia.DirEntry) *dirWriter {
 	// The program kopia restores MaxModTime as the time of the directory itself.
 	return &dirWriter{entry: entry, summary: fs.DirectorySummary{TotalDirCount: 1, MaxModTime: entry.ModTime},
 		text: textWriter{to: u, kind: dirChunk, pending: []byte(`{"stream":"kopia:directory","entries":[`)}}
@@ -159,7 +159,7 @@ func (d *dirWriter) end(ctx context.Context) (*kopia.DirEntry, error) {
 
 // putTree writes the directories and the extras for a listing whose chunks are uploaded. It returns the snapshot's root,
 // and its Bytes and Files.
-func (u *uploader) putTree(ctx context.Context, l *listing) (root *kopia.DirEntry, totals volumes.Snapshot, err error) {
+func (u *Uploader) putTree(ctx context.Context, each Records) (root *kopia.DirEntry, totals volumes.Snapshot, err error) {
 	extras := textWriter{to: u, kind: dataChunk}
 	top := u.newDir(&kopia.DirEntry{Type: kopia.EntryTypeDirectory, Permissions: 0o700, ModTime: rootTime})
 	open := []*dirWriter{top} // from the root to the current directory
@@ -175,8 +175,8 @@ func (u *uploader) putTree(ctx context.Context, l *listing) (root *kopia.DirEntr
 		}
 		return nil
 	}
-	err = l.each(func(r *record) error {
-		if err := cmp.Or(ctx.Err(), leaveTo(r.depth()), addExtra(ctx, &extras, r)); err != nil {
+	err = each(func(r *Record) error {
+		if err := cmp.Or(ctx.Err(), leaveTo(r.Depth()), addExtra(ctx, &extras, r)); err != nil {
 			return err
 		}
 		switch r.Type() {
@@ -215,20 +215,20 @@ func (u *uploader) putTree(ctx context.Context, l *listing) (root *kopia.DirEntr
 }
 
 // putFile returns the entry for a regular file or a symlink.
-func (u *uploader) putFile(ctx context.Context, r *record) (e *kopia.DirEntry, err error) {
+func (u *Uploader) putFile(ctx context.Context, r *Record) (e *kopia.DirEntry, err error) {
 	if r.Type() == unix.S_IFLNK {
 		e = entryOf(r, kopia.EntryTypeSymlink)
 		k := u.hash(dataChunk, []byte(r.Target))
 		e.FileSize, e.ObjectID = int64(len(r.Target)), object.DirectObjectID(k.id())
-		return e, u.put(ctx, k, []byte(r.Target))
+		return e, u.Put(ctx, k, []byte(r.Target))
 	}
-	if len(r.Hashes) != r.chunks()*hashBytes {
+	if len(r.Hashes) != r.Chunks()*HashBytes {
 		return nil, fmt.Errorf("the file %.200q was not read", r.Path)
 	}
-	pieces := make([]piece, r.chunks())
+	pieces := make([]Piece, r.Chunks())
 	for i := range pieces {
-		pieces[i] = r.piece(i)
-		if !u.has(pieces[i].key) {
+		pieces[i] = r.Piece(i)
+		if !u.Has(pieces[i].Key) {
 			return nil, fmt.Errorf("a chunk of the file %.200q was not uploaded", r.Path)
 		}
 	}
@@ -237,7 +237,7 @@ func (u *uploader) putFile(ctx context.Context, r *record) (e *kopia.DirEntry, e
 	return e, err
 }
 
-func addExtra(ctx context.Context, extras *textWriter, r *record) error {
+func addExtra(ctx context.Context, extras *textWriter, r *Record) error {
 	x := extra{Link: r.Link, Sparse: r.Sparse}
 	if r.Type() == unix.S_IFIFO {
 		x.Pipe = &pipe{Mode: r.Mode & 0o7777, UID: r.UID, GID: r.GID, Modified: r.Modified}
@@ -245,9 +245,9 @@ func addExtra(ctx context.Context, extras *textWriter, r *record) error {
 	if x.Link == 0 && !x.Sparse && x.Pipe == nil && len(r.Attributes) == 0 {
 		return nil
 	}
-	x.Path, x.Attributes = escape(r.Path), map[string][]byte{}
+	x.Path, x.Attributes = Escape(r.Path), map[string][]byte{}
 	for _, a := range r.Attributes {
-		x.Attributes[escape(a.Name)] = a.Value
+		x.Attributes[Escape(a.Name)] = a.Value
 	}
 	line, err := json.Marshal(x)
 	if err != nil {
@@ -260,14 +260,14 @@ func addExtra(ctx context.Context, extras *textWriter, r *record) error {
 // came before it, has valid names, and comes once.
 type treeReader struct {
 	reader
-	visit  func(*record) error
+	visit  func(*Record) error
 	extras *values
 	ahead  *extra // the next line of extras; nil at the end
 	last   string // the path of the latest record
 }
 
 // readTree calls visit for each file of a snapshot, in the order of a listing.
-func (r reader) readTree(ctx context.Context, root object.ID, visit func(*record) error) error {
+func (r reader) readTree(ctx context.Context, root object.ID, visit func(*Record) error) error {
 	list, err := r.openList(ctx, root)
 	if err != nil {
 		return err
@@ -309,8 +309,8 @@ func (t *treeReader) nextExtra() error {
 }
 
 // pass adds the extras to a record, and passes it on.
-func (t *treeReader) pass(r *record) error {
-	if r.Path != "" && comparePaths(t.last, r.Path) >= 0 || len(r.Path) >= unix.PathMax {
+func (t *treeReader) pass(r *Record) error {
+	if r.Path != "" && ComparePaths(t.last, r.Path) >= 0 || len(r.Path) >= unix.PathMax {
 		return malformed("the path %.200q is too long, or out of order", r.Path)
 	}
 	t.last = r.Path
@@ -337,12 +337,12 @@ func (t *treeReader) pass(r *record) error {
 // pipes passes on the pipes in a directory that come before a name, or all of them if it is empty.
 func (t *treeReader) pipes(dir, before string) error {
 	for x := t.ahead; x != nil && x.Pipe != nil; x = t.ahead {
-		name, inside := strings.CutPrefix(x.Path, join(dir, ""))
+		name, inside := strings.CutPrefix(x.Path, Join(dir, ""))
 		if !inside || !tenantfs.IsName(name) || before != "" && name >= before {
 			return nil
 		}
 		m := tenantfs.Metadata{Mode: unix.S_IFIFO | x.Pipe.Mode&0o7777, UID: x.Pipe.UID, GID: x.Pipe.GID, Modified: x.Pipe.Modified}
-		if err := t.pass(&record{Path: x.Path, Metadata: m}); err != nil {
+		if err := t.pass(&Record{Path: x.Path, Metadata: m}); err != nil {
 			return err
 		}
 	}
@@ -371,7 +371,7 @@ func (t *treeReader) directory(ctx context.Context, path string, own *kopia.DirE
 		if err := t.pipes(path, name); err != nil {
 			return err
 		}
-		if err := t.entry(ctx, join(path, name), &e); err != nil {
+		if err := t.entry(ctx, Join(path, name), &e); err != nil {
 			return err
 		}
 	}
@@ -381,7 +381,7 @@ func (t *treeReader) entry(ctx context.Context, path string, e *kopia.DirEntry) 
 	switch {
 	case e.Type == kopia.EntryTypeDirectory:
 		return t.directory(ctx, path, e)
-	case e.Type == kopia.EntryTypeFile && e.FileSize >= 0 && e.FileSize <= maxFileBytes:
+	case e.Type == kopia.EntryTypeFile && e.FileSize >= 0 && e.FileSize <= MaxFileBytes:
 		r := recordOf(path, e, unix.S_IFREG)
 		r.Size, r.Object = e.FileSize, e.ObjectID.String()
 		return t.pass(r)
@@ -390,7 +390,7 @@ func (t *treeReader) entry(ctx context.Context, path string, e *kopia.DirEntry) 
 		if err != nil {
 			return err
 		}
-		target, err := t.piece(ctx, piece{k, int32(e.FileSize)})
+		target, err := t.Piece(ctx, Piece{k, int32(e.FileSize)})
 		if err != nil {
 			return err
 		}
@@ -401,8 +401,8 @@ func (t *treeReader) entry(ctx context.Context, path string, e *kopia.DirEntry) 
 	return malformed("%.200q has the type %.8q and %d bytes", path, e.Type, e.FileSize)
 }
 
-// contentOf returns the chunks of a regular file that readTree has passed on.
-func (r reader) contentOf(ctx context.Context, file *record) ([]piece, error) {
+// ContentOf returns the chunks of a regular file that readTree has passed on.
+func (r reader) ContentOf(ctx context.Context, file *Record) ([]Piece, error) {
 	id, err := object.ParseID(file.Object)
 	if err != nil {
 		return nil, malformed("%w", err)

@@ -1,4 +1,4 @@
-package snapshot
+package kopiarepo
 
 import (
 	"context"
@@ -18,7 +18,7 @@ func repairIndex(ctx context.Context, r Repository) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	defer s.close(ctx)
+	defer s.Close(ctx)
 	all, err := blob.ListAllBlobs(ctx, r.Storage, indexblob.V0IndexBlobPrefix)
 	if err != nil {
 		return false, err

@@ -1,4 +1,4 @@
-package snapshot
+package kopiarepo
 
 import (
 	"bytes"
@@ -64,7 +64,7 @@ func open(ctx context.Context, r Repository) (*session, error) {
 		if lost, err = s.lacksIndex(ctx); err == nil && !lost {
 			return s, nil
 		}
-		s.close(ctx)
+		s.Close(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -113,7 +113,7 @@ func openWith(ctx context.Context, r Repository, g *guard) (*session, error) {
 		contents.DisableIndexRefresh()
 		return &session{guard: g, repo: direct, contents: contents, hashFunc: contents.ContentFormat().HashFunc()}, nil
 	}
-	return nil, fail(volumes.WrongKey, "the key does not open the repository: import the key with which it was made")
+	return nil, Fail(volumes.WrongKey, "the key does not open the repository: import the key with which it was made")
 }
 
 // classify returns the storage's own error if that has caused err. Any other failed read means damage.
@@ -125,7 +125,7 @@ func classify(ctx context.Context, err error, advice string) error {
 	case errors.As(err, &cause):
 		return cause
 	}
-	return fail(volumes.Damaged, "%s (%w)", advice, err)
+	return Fail(volumes.Damaged, "%s (%w)", advice, err)
 }
 
 // plain removes kopia's words around an error of the storage.
@@ -136,7 +136,7 @@ func plain(err error) error {
 	return err
 }
 
-var errErased = fail(volumes.Missing, "the repository was erased")
+var errErased = Fail(volumes.Missing, "the repository was erased")
 
 // checkExists fails with volumes.Missing if the repository was never made, with errErased if an Erase was interrupted, and with
 // volumes.Damaged if the repository has lost its first blob.
@@ -155,10 +155,10 @@ func checkExists(ctx context.Context, g *guard) error {
 			return err
 		}
 		if len(packs) > 0 {
-			return fail(volumes.Damaged, "the repository has lost its blob %s: put it back, or use a new repository", format.KopiaRepositoryBlobID)
+			return Fail(volumes.Damaged, "the repository has lost its blob %s: put it back, or use a new repository", format.KopiaRepositoryBlobID)
 		}
 	}
-	return fail(volumes.Missing, "the repository does not exist")
+	return Fail(volumes.Missing, "the repository does not exist")
 }
 
 // finishErase deletes what an interrupted Erase has left. A new repository has other keys, and must find none of that.
@@ -201,13 +201,14 @@ func openToRead(ctx context.Context, r Repository) (*session, error) {
 		return nil, err
 	}
 	if err := s.listPacks(ctx); err != nil {
-		s.close(ctx)
+		s.Close(ctx)
 		return nil, err
 	}
 	return s, nil
 }
 
-func (s *session) close(ctx context.Context) { _ = s.repo.Close(ctx) /* it only frees memory */ }
+// Close closes the repository, but not its storage.
+func (s *session) Close(ctx context.Context) { _ = s.repo.Close(ctx) /* it only frees memory */ }
 
 // refresh loads the index again.
 func (s *session) refresh(ctx context.Context) error {
@@ -237,11 +238,11 @@ func (s *session) each(ctx context.Context, visit func(content.Info) error) erro
 	return plain(s.contents.IterateContents(ctx, content.IterateOptions{IncludeDeleted: true}, visit))
 }
 
-// hashBytes is the length of a chunk's hash.
-const hashBytes = 16
+// HashBytes is the length of a chunk's hash.
+const HashBytes = 16
 
-// key names a chunk: kopia's prefix for its kind, or 0, and then its hash.
-type key [1 + hashBytes]byte
+// Key names a chunk: kopia's prefix for its kind, or 0, and then its hash.
+type Key [1 + HashBytes]byte
 
 // The kinds of chunks.
 const (
@@ -250,40 +251,49 @@ const (
 	indexChunk byte = 'x' // lists the chunks of a file
 )
 
-func keyOf(id content.ID) (k key) {
+func keyOf(id content.ID) (k Key) {
 	copy(k[:1], id.Prefix())
 	copy(k[1:], id.Hash())
 	return k
 }
 
-func (k key) prefix() content.IDPrefix {
+func (k Key) prefix() content.IDPrefix {
 	if k[0] == dataChunk {
 		return ""
 	}
 	return content.IDPrefix(k[:1])
 }
 
-func (k key) id() content.ID {
+func (k Key) id() content.ID {
 	id, _ := content.IDFromHash(k.prefix(), k[1:]) // it accepts what keyOf and hash return
 	return id
 }
 
-func (s *session) hash(kind byte, data []byte) key {
+// Sum returns the chunk's hash.
+func (k Key) Sum() []byte { return k[1:] }
+
+func (k Key) String() string { return k.id().String() }
+
+// Hash returns the key that a chunk of a file has in this repository.
+func (s *session) Hash(data []byte) Key { return s.hash(dataChunk, data) }
+
+func (s *session) hash(kind byte, data []byte) Key {
 	var sum [hashing.MaxHashSize]byte
-	k := key{kind}
+	k := Key{kind}
 	in := noBytes
 	in.Slices = [][]byte{data}
 	copy(k[1:], s.hashFunc(sum[:0], in))
 	return k
 }
 
-var zeroBytes = sync.OnceValue(func() []byte { return make([]byte, maxChunkBytes) }) // its pages are never written
+// ZeroBytes returns as many zeros as the longest chunk has. The caller must not change them.
+var ZeroBytes = sync.OnceValue(func() []byte { return make([]byte, maxChunkBytes) }) // its pages are never written
 
-// zeros returns a chunk of zeros, which the caller must not change.
-func (s *session) zeros(length int) (key, []byte) {
-	data := zeroBytes()[:length]
+// Zeros returns a chunk of zeros, which the caller must not change.
+func (s *session) Zeros(length int) (Key, []byte) {
+	data := ZeroBytes()[:length]
 	if k, ok := s.zeroKeys.Load(length); ok {
-		return k.(key), data
+		return k.(Key), data
 	}
 	k := s.hash(dataChunk, data)
 	if length%(64<<10) == 0 {
@@ -293,10 +303,10 @@ func (s *session) zeros(length int) (key, []byte) {
 }
 
 // keys is a sorted set.
-type keys []key
+type keys []Key
 
-func (ks keys) find(k key) (int, bool) {
-	return slices.BinarySearchFunc(ks, k, func(a, b key) int { return bytes.Compare(a[:], b[:]) })
+func (ks keys) find(k Key) (int, bool) {
+	return slices.BinarySearchFunc(ks, k, func(a, b Key) int { return bytes.Compare(a[:], b[:]) })
 }
 
 // keysWhere returns the keys of some entries of the index.
@@ -307,7 +317,7 @@ func (s *session) keysWhere(ctx context.Context, wanted func(content.Info) bool)
 		}
 		return nil
 	})
-	slices.SortFunc(ks, func(a, b key) int { return bytes.Compare(a[:], b[:]) })
+	slices.SortFunc(ks, func(a, b Key) int { return bytes.Compare(a[:], b[:]) })
 	return ks, err
 }
 
@@ -353,17 +363,17 @@ func (s *session) get(ctx context.Context, id content.ID) ([]byte, error) {
 // flushEvery limits the new entries of the index that wait in memory, where each takes some hundred bytes.
 const flushEvery = 50_000
 
-// uploader adds chunks to a repository.
-type uploader struct {
+// Uploader adds chunks to a repository.
+type Uploader struct {
 	*session
 	sound keys // the chunks that the repository had at the start, without those that are known to be missing or damaged
 
 	mu    sync.RWMutex
-	added map[key]struct{}
+	added map[Key]struct{}
 }
 
-// newUploader opens a repository as its writer, and creates it if necessary.
-func newUploader(ctx context.Context, r Repository, readBack bool) (_ *uploader, err error) {
+// NewUploader opens a repository as its writer, and creates it if necessary.
+func NewUploader(ctx context.Context, r Repository, readBack bool) (_ *Uploader, err error) {
 	s, err := open(ctx, r)
 	if errors.Is(err, errErased) {
 		if err := finishErase(ctx, r); err != nil {
@@ -381,7 +391,7 @@ func newUploader(ctx context.Context, r Repository, readBack bool) (_ *uploader,
 	}
 	defer func() {
 		if err != nil {
-			s.close(ctx)
+			s.Close(ctx)
 		}
 	}()
 	s.guard.readBack = readBack
@@ -397,11 +407,11 @@ func newUploader(ctx context.Context, r Repository, readBack bool) (_ *uploader,
 	sound, err := s.keysWhere(ctx, func(info content.Info) bool {
 		return !info.Deleted && int64(info.PackOffset)+int64(info.PackedLength) <= s.guard.packs[info.PackBlobID]
 	})
-	return &uploader{session: s, sound: sound, added: map[key]struct{}{}}, err
+	return &Uploader{session: s, sound: sound, added: map[Key]struct{}{}}, err
 }
 
-// has reports whether the repository has a sound copy of a chunk, or will have it after a flush.
-func (u *uploader) has(k key) bool {
+// Has reports whether the repository has a sound copy of a chunk, or will have it after a flush.
+func (u *Uploader) Has(k Key) bool {
 	if _, ok := u.sound.find(k); ok {
 		return true
 	}
@@ -411,8 +421,8 @@ func (u *uploader) has(k key) bool {
 	return ok
 }
 
-// put uploads a chunk, unless the repository has it. After an error, the uploader is useless.
-func (u *uploader) put(ctx context.Context, k key, data []byte) error {
+// Put uploads a chunk, unless the repository has it. After an error, the uploader is useless.
+func (u *Uploader) Put(ctx context.Context, k Key, data []byte) error {
 	if _, ok := u.sound.find(k); ok {
 		return nil
 	}
@@ -437,7 +447,10 @@ func (u *uploader) put(ctx context.Context, k key, data []byte) error {
 	case id != k.id():
 		return errors.New("a chunk has changed on the agent's disk or in its memory: check the machine")
 	case flush:
-		return plain(u.contents.Flush(ctx))
+		return u.Flush(ctx)
 	}
 	return nil
 }
+
+// Flush stores all chunks that were put.
+func (u *Uploader) Flush(ctx context.Context) error { return plain(u.contents.Flush(ctx)) }

@@ -1,4 +1,4 @@
-package snapshot
+package kopiarepo
 
 import (
 	"cmp"
@@ -13,25 +13,26 @@ import (
 	"github.com/kopia/kopia/repo/manifest"
 	"golang.org/x/sys/unix"
 
+	"mezzo/agent/volume/snapshot/pipeline"
 	"mezzo/api/volumes"
 )
 
 // Verify reads a whole snapshot, and checks it. If it finds damage, it checks the whole repository, and marks each
 // damaged chunk. The next Take uploads those again, which also heals the earlier snapshots that have them.
-func Verify(ctx context.Context, r Repository, id string, progress Progress) (volumes.Snapshot, error) {
+func Verify(ctx context.Context, r Repository, id string, progress pipeline.Progress) (volumes.Snapshot, error) {
 	s, err := openToRead(ctx, r)
 	if err != nil {
 		return volumes.Snapshot{}, err
 	}
-	defer s.close(ctx)
-	m := &meter{report: progress}
+	defer s.Close(ctx)
+	m := &pipeline.Meter{Report: progress}
 	found, err := s.find(ctx, id)
 	if err == nil {
-		m.begin("verifying", found.Bytes)
+		m.Begin("verifying", found.Bytes)
 		err = s.verify(ctx, found, m)
 	}
 	if isDamage(err) {
-		m.begin("looking for more damage", 0)
+		m.Begin("looking for more damage", 0)
 		err = errors.Join(err, s.markDamage(ctx, func(blob.ID) bool { return true }))
 	}
 	if err != nil {
@@ -40,45 +41,45 @@ func Verify(ctx context.Context, r Repository, id string, progress Progress) (vo
 	return found.Snapshot, nil
 }
 
-func (s *session) verify(ctx context.Context, snapshot stored, m *meter) error {
+func (s *session) verify(ctx context.Context, snapshot stored, m *pipeline.Meter) error {
 	all, err := s.keysWhere(ctx, func(content.Info) bool { return true })
 	if err != nil {
 		return err
 	}
 	checked := make([]bool, len(all))
 	r := reader{session: s}
-	return runPipeline(ctx, func(p *pipeline) error {
-		return r.readTree(p.ctx, snapshot.root.ObjectID, func(file *record) error {
+	return pipeline.Run(ctx, func(p *pipeline.Pipeline) error {
+		return r.readTree(p.Ctx, snapshot.root.ObjectID, func(file *Record) error {
 			if file.Type() != unix.S_IFREG {
 				return nil
 			}
-			pieces, err := r.contentOf(p.ctx, file)
+			pieces, err := r.ContentOf(p.Ctx, file)
 			if err != nil {
 				return err
 			}
-			pieces = slices.DeleteFunc(pieces, func(one piece) bool {
-				i, ok := all.find(one.key)
+			pieces = slices.DeleteFunc(pieces, func(one Piece) bool {
+				i, ok := all.find(one.Key)
 				repeated := ok && checked[i]
 				if repeated {
-					m.add(int64(one.length))
+					m.Add(int64(one.Length))
 				} else if ok {
 					checked[i] = true
 				}
 				return repeated
 			})
-			j := new(job)
+			j := new(pipeline.Job)
 			for some := range slices.Chunk(pieces, 64) {
-				p.run(j, func(*scratch) error {
+				p.Run(j, func(*pipeline.Scratch) error {
 					for _, one := range some {
-						if _, err := r.piece(p.ctx, one); err != nil {
+						if _, err := r.Piece(p.Ctx, one); err != nil {
 							return err
 						}
-						m.add(int64(one.length))
+						m.Add(int64(one.Length))
 					}
 					return nil
 				})
 			}
-			return p.err()
+			return p.Err()
 		})
 	})
 }
@@ -99,7 +100,7 @@ func (s *session) chunksIn(ctx context.Context, wanted func(content.Info) bool) 
 }
 
 type placed struct {
-	key    key
+	key    Key
 	offset uint32 // in its pack
 }
 
@@ -113,13 +114,13 @@ func (s *session) markDamage(ctx context.Context, inPack func(blob.ID) bool) err
 		return exists && !info.Deleted && info.ContentID.Prefix() != manifest.ContentPrefix && inPack(info.PackBlobID)
 	})
 	var mu sync.Mutex
-	var damaged []key
+	var damaged []Key
 	if err == nil {
-		err = runPipeline(ctx, func(p *pipeline) error {
+		err = pipeline.Run(ctx, func(p *pipeline.Pipeline) error {
 			for _, chunks := range packs {
-				p.run(new(job), func(*scratch) error {
+				p.Run(new(pipeline.Job), func(*pipeline.Scratch) error {
 					for _, c := range chunks {
-						if _, err := s.get(p.ctx, c.key.id()); isDamage(err) {
+						if _, err := s.get(p.Ctx, c.key.id()); isDamage(err) {
 							mu.Lock()
 							damaged = append(damaged, c.key)
 							mu.Unlock()
@@ -140,7 +141,7 @@ func (s *session) markDamage(ctx context.Context, inPack func(blob.ID) bool) err
 }
 
 // markDeleted marks chunks as deleted in the index.
-func (s *session) markDeleted(ctx context.Context, chunks []key) error {
+func (s *session) markDeleted(ctx context.Context, chunks []Key) error {
 	for some := range slices.Chunk(chunks, flushEvery) {
 		for _, k := range some {
 			if err := s.contents.DeleteContent(ctx, k.id()); err != nil && !errors.Is(err, content.ErrContentNotFound) {

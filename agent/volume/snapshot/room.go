@@ -1,0 +1,42 @@
+package snapshot
+
+import (
+	"sync"
+
+	"mezzo/agent/volume/snapshot/kopiarepo"
+	"mezzo/api/readable"
+	"mezzo/api/volumes"
+	"mezzo/internal/diskspace"
+	"mezzo/internal/tenantfs"
+)
+
+// room keeps some bytes and inodes of a disk free.
+type room struct {
+	dir     string
+	minFree tenantfs.Use
+
+	mu     sync.Mutex
+	credit int64 // the bytes that may be written before the next look at the disk
+}
+
+// reserve fails with volumes.Full unless the disk has room for more bytes.
+func (r *room) reserve(bytes int64) error {
+	const checkBytes = 4 << 20
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if bytes <= r.credit {
+		r.credit -= bytes
+		return nil
+	}
+	space, err := diskspace.Of(r.dir)
+	if err != nil {
+		return err
+	}
+	spare := int64(space.FreeBytes) - r.minFree.Bytes - bytes
+	if space.Bytes > 0 && spare < 0 || space.FreeInodes < uint64(r.minFree.Files) {
+		return kopiarepo.Fail(volumes.Full, "less than %s or %d inodes of the agent's disk would stay free: make room on it",
+			readable.Bytes(float64(r.minFree.Bytes)), r.minFree.Files)
+	}
+	r.credit = min(max(spare, 0), checkBytes)
+	return nil
+}
