@@ -113,8 +113,8 @@ func TestCleanupOfNewerFiles(t *testing.T) {
 	if n := prev.containers.count(); n > 0 {
 		t.Errorf("%d containers are left", n)
 	}
-	if aside, err := filepath.Glob(journalPath(prev.workDir) + ".newer-*"); err != nil || len(aside) != 1 {
-		t.Errorf("renamed checkpoints: %v, %v", aside, err)
+	if quarantined, err := filepath.Glob(journalPath(prev.workDir) + ".newer-*"); err != nil || len(quarantined) != 1 {
+		t.Errorf("renamed checkpoints: %v, %v", quarantined, err)
 	}
 	m := startMaster(t)
 	startAgentOn(t, m.addr, prev.containers, prev.config)

@@ -43,20 +43,20 @@ type loop struct {
 	fetcher *fetch.Fetcher  // downloads the URIs of tasks
 	inside  *insideListener // has a socket for each custom executor with a network of its own
 
-	master     *uplink           // messages to the master
-	runner     *runner.Runner    // launches, watches and removes containers
-	leases     *leases           // renews the leases of tasks
-	routes     *router           // the cluster network
-	executors  *executors        // event streams of custom executors
-	checks     *checks           // runs health checks and other checks
-	usage      *usageMeter       // resource usage and oversubscription
-	disk       *diskWatch        // disk space of containers
-	sandboxes  *collector        // removal of old sandboxes
-	volumes    *volume.Store     // all volumes
-	steps      *operation.Runner // snapshots, restores and moves of named volumes; it has locks of its own
-	conditions *conditions       // whether the agent is sick
-	records    *recorder         // records of ended tasks
-	calls      *calls            // calls of the operator API that wait for the core's answer
+	master     *uplink            // messages to the master
+	runner     *runner.Runner     // launches, watches and removes containers
+	leases     *leases            // renews the leases of tasks
+	routes     *router            // the cluster network
+	executors  *executors         // event streams of custom executors
+	checks     *checks            // runs health checks and other checks
+	usage      *usageMeter        // resource usage and oversubscription
+	disk       *diskWatch         // disk space of containers
+	sandboxes  *collector         // removal of old sandboxes
+	volumes    *volume.Store      // all volumes
+	volumeOps  *operation.Manager // snapshots, restores and moves of named volumes; it has locks of its own
+	conditions *conditions        // whether the agent is sick
+	records    *recorder          // records of ended tasks
+	calls      *calls             // calls of the operator API that wait for the core's answer
 
 	address  string     // the advertised address, "ip:port"
 	recovery recovery   // state saved by the previous agent process

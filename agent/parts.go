@@ -38,7 +38,7 @@ func (l *loop) openParts(d Deps, rules func(role, principal string) reach.Rules)
 		Gone: func(ctx context.Context, id ids.ContainerID) bool { return l.runner.Gone(ctx, id) },
 	})
 	l.disk = newDiskWatch(l, d, l.log)
-	l.steps = operation.New(operation.Config{Log: l.log, Host: stepHost{l}, Volumes: l.volumes, Cgroups: d.Workers})
+	l.volumeOps = operation.New(operation.Config{Log: l.log, Host: operationHost{l}, Volumes: l.volumes, Cgroups: d.Workers})
 	l.conditions = newConditions(l)
 	l.routes = newRouter(l, d)
 	l.sandboxes = newCollector(l, d)
@@ -59,7 +59,7 @@ func (l *loop) openParts(d Deps, rules func(role, principal string) reach.Rules)
 func (l *loop) startWorkers(vitals *health.Reader, images Images) {
 	l.volumes.Start()
 	l.Go(func() { l.disk.manager.Run(l.Context()) })
-	l.Go(func() { l.steps.Run(l.Context()) })
+	l.Go(func() { l.volumeOps.Run(l.Context()) })
 	l.conditions.watch(vitals)
 	l.usage.pool.watch(l.usage.sample)
 	if images != nil {

@@ -57,7 +57,7 @@ type poolGuard struct {
 	policy     *eviction.Policy
 	containers map[ids.ContainerID]*runner.Container // those of the runner
 	signal     func(ids.ContainerID, syscall.Signal)
-	steps      *operation.Runner
+	volumeOps  *operation.Manager
 	step       func(core.Event)
 
 	before     samples // the previous round
@@ -100,7 +100,7 @@ func newPoolGuard(ctx context.Context, l *loop, d Deps, offered []*v1.Resource) 
 	}
 	return &poolGuard{
 		Inbox: l.Inbox, log: l.log, pool: d.Pool, policy: eviction.NewPolicy(caps),
-		containers: l.runner.Containers(), signal: l.runner.Signal, steps: l.steps, step: l.step,
+		containers: l.runner.Containers(), signal: l.runner.Signal, volumeOps: l.volumeOps, step: l.step,
 	}, nil
 }
 
@@ -150,7 +150,7 @@ func (g *poolGuard) add(s samples) {
 			members[id] = append(members[id], id)
 		}
 	}
-	for _, id := range g.steps.Workers() {
+	for _, id := range g.volumeOps.Workers() {
 		members[id] = []ids.ContainerID{id}
 	}
 	var reclaims []eviction.Decision
@@ -195,7 +195,7 @@ func (g *poolGuard) describe(s samples, members map[ids.ContainerID][]ids.Contai
 			t.Stalls = memStalls(g.before.containers[id], u)
 		}
 		for _, member := range members[id] {
-			if c := g.containers[member]; c == nil { // a step's worker, which can be repeated
+			if c := g.containers[member]; c == nil { // the worker of a volume operation, which can be repeated
 				t.Class = eviction.Revocable
 			} else if c.Service {
 				t.Class = eviction.Service
@@ -228,7 +228,7 @@ func (g *poolGuard) evict(containers []ids.ContainerID, revocable bool, why stri
 	}
 	for _, id := range containers {
 		if g.containers[id] == nil {
-			g.steps.Evict(id)
+			g.volumeOps.Evict(id)
 			continue
 		}
 		g.log.Warn("task evicted", "container_id", id, "task", g.containers[id].Name(id), "why", why)

@@ -56,7 +56,7 @@ func newChecks(l *loop, d Deps) *checks {
 		Inbox: l.Inbox, log: l.log, daemon: d.Containers, containerd: d.Containerd, step: l.step, slots: lanes.New(maxConcurrentProbes),
 		clusterRange: d.ClusterRange,
 		stoppedSince: func(id ids.ContainerID, t time.Time) bool {
-			return l.disk.manager.StoppedSince(id, t) || l.steps.PausedSince(id, t)
+			return l.disk.manager.StoppedSince(id, t) || l.volumeOps.PausedSince(id, t)
 		},
 	}
 }

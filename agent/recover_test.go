@@ -286,8 +286,8 @@ func TestDamagedCheckpoint(t *testing.T) {
 		t.Errorf("unexpected tasks after the restart: %v", states)
 	}
 	testenv.Until(t, "the containers' removal", func() bool { return prev.containers.count() == 0 })
-	if aside, err := filepath.Glob(journalPath(prev.workDir) + ".corrupt-*"); err != nil || len(aside) != 1 {
-		t.Errorf("renamed checkpoints: %v, %v", aside, err)
+	if quarantined, err := filepath.Glob(journalPath(prev.workDir) + ".corrupt-*"); err != nil || len(quarantined) != 1 {
+		t.Errorf("renamed checkpoints: %v, %v", quarantined, err)
 	}
 }
 

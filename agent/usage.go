@@ -37,7 +37,7 @@ type usageMeter struct {
 	onFinalUsage func(ids.ContainerID, *usage.ContainerUsage) // receives a task's final usage
 	step         func(core.Event)                             // gives an event, such as an eviction, to the core
 	disk         func() *disk.Status                          // returns the newest measurements of disk space
-	steps        *operation.Runner                            // has the workers, which are sampled like task groups
+	volumeOps    *operation.Manager                           // has the workers, which are sampled like task groups
 
 	busy    bool                                // samples are being taken
 	reports pace                                // decides when the next report to the master is due
@@ -57,7 +57,7 @@ func newUsageMeter(ctx context.Context, l *loop, d Deps, offered []*v1.Resource)
 	}
 	return &usageMeter{
 		Inbox: l.Inbox, log: l.log, interval: l.cfg.UsageInterval, daemon: d.Containers, runner: l.runner, master: l.master,
-		onFinalUsage: l.records.setFinalUsage, step: l.step, disk: l.disk.manager.Status, steps: l.steps,
+		onFinalUsage: l.records.setFinalUsage, step: l.step, disk: l.disk.manager.Status, volumeOps: l.volumeOps,
 		groups: make(map[ids.ContainerID]*isolator.Usage), oversub: newOversubscription(l.cfg), pool: pool, io: newIOGuard(l.log, d),
 	}, nil
 }
@@ -80,7 +80,7 @@ func (m *usageMeter) sample() {
 		return
 	}
 	m.busy = true
-	running, groups := m.steps.Workers(), make(map[ids.ContainerID]bool)
+	running, groups := m.volumeOps.Workers(), make(map[ids.ContainerID]bool)
 	for id, c := range m.runner.Containers() {
 		if !c.Running {
 			continue

@@ -47,7 +47,7 @@ func OpenArchive(path string, limits Limits, log *slog.Logger) (*Archive, error)
 	err := a.load(path)
 	if errors.Is(err, errs.Corrupt) {
 		corruptPath := fmt.Sprintf("%s.corrupt-%d", path, time.Now().Unix())
-		log.Error("the history of ended tasks is damaged; starting a new one", "err", err, "aside", corruptPath)
+		log.Error("the history of ended tasks is damaged; starting a new one", "err", err, "quarantined", corruptPath)
 		if err = os.Rename(path, corruptPath); err == nil {
 			a.index = New(limits)
 			err = a.load(path)

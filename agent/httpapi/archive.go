@@ -32,10 +32,8 @@ import (
 	"mezzo/internal/tenantfs/tarball"
 )
 
-// archiveAPI serves backup.VolumePath, which exports and imports volumes.
-type archiveAPI struct{ *Server }
-
-func (s archiveAPI) serve(w http.ResponseWriter, r *http.Request) {
+// volumeArchive serves backup.VolumePath, which exports and imports volumes.
+func (s *Server) volumeArchive(w http.ResponseWriter, r *http.Request) {
 	v := backup.ParseVolume(r.URL.Query())
 	imports := r.Method == http.MethodPut
 	if !s.Guard.Allow(w, r, access.VolumeArchive(v.Role, v.Principal)...) || imports && !s.allowVolumeChange(w, r, v.Principal, v.Name) {
@@ -87,13 +85,13 @@ func describeVolume(v backup.Volume) string {
 // findVolume returns the directory of a volume, and the tasks and executors that use it.
 //
 // Errors: errs.NotFound.
-func (s archiveAPI) findVolume(snap *Snapshot, v backup.Volume) (dir string, users []string, err error) {
+func (s *Server) findVolume(snap *Snapshot, v backup.Volume) (dir string, users []string, err error) {
 	if !v.Persistent {
 		owner := workdir.Owner{Role: v.Role, Principal: v.Principal}
 		dir = s.Volumes.Named(owner, v.Name).Data()
 		users = snap.namedInUse()[namedVolume{owner, v.Name}]
 	} else if r, ok := persistentIn(snap.Agent.GetResources(), v); ok && r.Disk().GetPersistence().GetPrincipal() == v.Principal {
-		dir, users = workdir.Volume(s.WorkDir, r), persistentUsers(snap, v)
+		dir, users = workdir.Volume(s.WorkDir, r), snap.persistentUsers(v)
 	}
 	if dir == "" || snap.Unwiped[dir] || volume.CheckExists(dir) != nil {
 		return "", nil, fmt.Errorf("this agent has no data of %s; `mezzo volumes` lists the volumes: %w", describeVolume(v), errs.NotFound)
@@ -112,8 +110,8 @@ func persistentIn(list []*v1.Resource, v backup.Volume) (resources.Resource, boo
 	return resources.Resource{}, false
 }
 
-func persistentUsers(snap *Snapshot, v backup.Volume) (users []string) {
-	for _, f := range snap.allFrameworks() {
+func (s *Snapshot) persistentUsers(v backup.Volume) (users []string) {
+	for _, f := range s.allFrameworks() {
 		for _, t := range f.Tasks {
 			if _, ok := persistentIn(t.Info.GetResources(), v); ok && t.State != task.Done {
 				users = append(users, t.Info.GetTaskId().GetValue())
@@ -132,7 +130,7 @@ func persistentUsers(snap *Snapshot, v backup.Volume) (users []string) {
 // exportable returns the directory of a volume that may be exported now.
 //
 // Errors: errs.NotFound; errs.Conflict if the volume is in use; those of volume.Persistent.Await.
-func (s archiveAPI) exportable(ctx context.Context, v backup.Volume) (dir string, err error) {
+func (s *Server) exportable(ctx context.Context, v backup.Volume) (dir string, err error) {
 	snap, err := s.Snapshot(ctx)
 	if err != nil {
 		return "", err
@@ -149,7 +147,7 @@ func (s archiveAPI) exportable(ctx context.Context, v backup.Volume) (dir string
 }
 
 // stillExportable is like exportable, and also checks that the volume is still the directory that root has open.
-func (s archiveAPI) stillExportable(ctx context.Context, v backup.Volume, root *os.Root) error {
+func (s *Server) stillExportable(ctx context.Context, v backup.Volume, root *os.Root) error {
 	dir, err := s.exportable(ctx, v)
 	if err != nil && !errors.Is(err, errs.NotFound) {
 		return err
@@ -163,7 +161,7 @@ func (s archiveAPI) stillExportable(ctx context.Context, v backup.Volume, root *
 }
 
 // exportVolume answers with the archive of a volume. It returns an error only before the answer begins.
-func (s archiveAPI) exportVolume(w http.ResponseWriter, r *http.Request, v backup.Volume) error {
+func (s *Server) exportVolume(w http.ResponseWriter, r *http.Request, v backup.Volume) error {
 	dir, err := s.exportable(r.Context(), v)
 	if err != nil {
 		return err
@@ -235,7 +233,7 @@ func (c *checkedWriter) flush() error {
 }
 
 // importVolume creates a volume from the archive in a request.
-func (s archiveAPI) importVolume(w http.ResponseWriter, r *http.Request, v backup.Volume) error {
+func (s *Server) importVolume(w http.ResponseWriter, r *http.Request, v backup.Volume) error {
 	owner, name := workdir.Owner{Role: v.Role, Principal: v.Principal}, v.Name
 	if v.Persistent {
 		if err := s.checkNewPersistent(r.Context(), v); err != nil {
@@ -263,7 +261,7 @@ func (s archiveAPI) importVolume(w http.ResponseWriter, r *http.Request, v backu
 }
 
 // checkNewPersistent returns an error unless a CREATE of the persistent volume v could take over imported data.
-func (s archiveAPI) checkNewPersistent(ctx context.Context, v backup.Volume) error {
+func (s *Server) checkNewPersistent(ctx context.Context, v backup.Volume) error {
 	snap, err := s.Snapshot(ctx)
 	if err != nil {
 		return err

@@ -87,7 +87,7 @@ func (s *Server) resolvePath(snap *Snapshot, p string) (files.Place, error) {
 	if found == nil {
 		return files.Place{}, fmt.Errorf("no sandbox on this agent contains %q: %w", p, errs.NotFound)
 	}
-	if mounted := throughVolumes(snap, s.WorkDir, *found); !snap.Unwiped[mounted.Root] {
+	if mounted := snap.throughVolumes(s.WorkDir, *found); !snap.Unwiped[mounted.Root] {
 		return mounted, nil
 	}
 	return *found, nil

@@ -14,8 +14,8 @@ import (
 // on the host their mount points are empty. It follows persistent volumes, and the directories that a task
 // mounts from its group's sandbox, but never secrets or host paths. It does so only while the container
 // exists, because afterwards the volume may belong to another framework.
-func throughVolumes(snap *Snapshot, workDir string, p files.Place) files.Place {
-	for _, t := range snap.containers() {
+func (s *Snapshot) throughVolumes(workDir string, p files.Place) files.Place {
+	for _, t := range s.containers() {
 		if t.Custom || t.Run.Path(workDir) != p.Root {
 			continue
 		}
@@ -25,7 +25,7 @@ func throughVolumes(snap *Snapshot, workDir string, p files.Place) files.Place {
 		for _, v := range t.Info.GetContainer().GetVolumes() {
 			source := v.GetSource().GetSandboxPath()
 			isShared := v.GetSource().GetType() == v1.Volume_Source_SANDBOX_PATH && source.GetType() == v1.Volume_Source_SandboxPath_PARENT
-			if rel, ok := below(v.GetContainerPath(), p.Rel); ok && isShared && t.Run.Task != "" && !snap.closedGroups[t.Parent] {
+			if rel, ok := below(v.GetContainerPath(), p.Rel); ok && isShared && t.Run.Task != "" && !s.closedGroups[t.Parent] {
 				group := t.Run
 				group.Task = ""
 				p.Root, p.Rel = group.Path(workDir), path.Join(source.GetPath(), rel)
@@ -33,7 +33,7 @@ func throughVolumes(snap *Snapshot, workDir string, p files.Place) files.Place {
 			}
 		}
 	}
-	for _, f := range snap.Frameworks {
+	for _, f := range s.Frameworks {
 		for _, x := range f.Executors {
 			if x.Run.Path(workDir) == p.Root {
 				p, _ = inPersistentVolume(workDir, x.Info.GetResources(), p)

@@ -268,20 +268,20 @@ var readHandlers = map[agent.Call_Type]readHandler{
 	},
 	agent.Call_GET_STATE: func(_ *Server, snap *Snapshot, _ *agent.Call) (*agent.Response, error) {
 		return &agent.Response{Type: agent.Response_GET_STATE.Enum(), GetState: &agent.Response_GetState{
-			GetTasks: getTasks(snap), GetExecutors: getExecutors(snap), GetFrameworks: getFrameworks(snap),
+			GetTasks: snap.getTasks(), GetExecutors: snap.getExecutors(), GetFrameworks: snap.getFrameworks(),
 		}}, nil
 	},
 	agent.Call_GET_CONTAINERS: func(_ *Server, snap *Snapshot, c *agent.Call) (*agent.Response, error) {
-		return &agent.Response{Type: agent.Response_GET_CONTAINERS.Enum(), GetContainers: getContainers(snap, c.GetGetContainers())}, nil
+		return &agent.Response{Type: agent.Response_GET_CONTAINERS.Enum(), GetContainers: snap.getContainers(c.GetGetContainers())}, nil
 	},
 	agent.Call_GET_FRAMEWORKS: func(_ *Server, snap *Snapshot, _ *agent.Call) (*agent.Response, error) {
-		return &agent.Response{Type: agent.Response_GET_FRAMEWORKS.Enum(), GetFrameworks: getFrameworks(snap)}, nil
+		return &agent.Response{Type: agent.Response_GET_FRAMEWORKS.Enum(), GetFrameworks: snap.getFrameworks()}, nil
 	},
 	agent.Call_GET_EXECUTORS: func(_ *Server, snap *Snapshot, _ *agent.Call) (*agent.Response, error) {
-		return &agent.Response{Type: agent.Response_GET_EXECUTORS.Enum(), GetExecutors: getExecutors(snap)}, nil
+		return &agent.Response{Type: agent.Response_GET_EXECUTORS.Enum(), GetExecutors: snap.getExecutors()}, nil
 	},
 	agent.Call_GET_TASKS: func(_ *Server, snap *Snapshot, _ *agent.Call) (*agent.Response, error) {
-		return &agent.Response{Type: agent.Response_GET_TASKS.Enum(), GetTasks: getTasks(snap)}, nil
+		return &agent.Response{Type: agent.Response_GET_TASKS.Enum(), GetTasks: snap.getTasks()}, nil
 	},
 	agent.Call_GET_AGENT: func(_ *Server, snap *Snapshot, _ *agent.Call) (*agent.Response, error) {
 		return &agent.Response{Type: agent.Response_GET_AGENT.Enum(),
@@ -304,9 +304,9 @@ var readHandlers = map[agent.Call_Type]readHandler{
 
 // getTasks answers GET_TASKS. A task that has ended is "terminated" until its updates are
 // acknowledged and its container is removed, and "completed" after that.
-func getTasks(snap *Snapshot) *agent.Response_GetTasks {
+func (s *Snapshot) getTasks() *agent.Response_GetTasks {
 	g := &agent.Response_GetTasks{}
-	for _, f := range snap.allFrameworks() {
+	for _, f := range s.allFrameworks() {
 		for _, t := range f.Tasks {
 			if t.State == task.Done {
 				g.TerminatedTasks = append(g.TerminatedTasks, t.Task)
@@ -335,9 +335,9 @@ func executorInfo(f core.Framework, t core.Task) *v1.ExecutorInfo {
 	}
 }
 
-func getExecutors(snap *Snapshot) *agent.Response_GetExecutors {
+func (s *Snapshot) getExecutors() *agent.Response_GetExecutors {
 	g := &agent.Response_GetExecutors{}
-	for _, f := range snap.allFrameworks() {
+	for _, f := range s.allFrameworks() {
 		for _, x := range f.Executors {
 			g.Executors = append(g.Executors, &agent.Response_GetExecutors_Executor{ExecutorInfo: x.Info})
 		}
@@ -356,24 +356,24 @@ func getExecutors(snap *Snapshot) *agent.Response_GetExecutors {
 	return g
 }
 
-func getFrameworks(snap *Snapshot) *agent.Response_GetFrameworks {
+func (s *Snapshot) getFrameworks() *agent.Response_GetFrameworks {
 	show := func(list []core.Framework) (out []*agent.Response_GetFrameworks_Framework) {
 		for _, f := range list {
 			out = append(out, &agent.Response_GetFrameworks_Framework{FrameworkInfo: f.Info})
 		}
 		return out
 	}
-	return &agent.Response_GetFrameworks{Frameworks: show(snap.Frameworks), CompletedFrameworks: show(snap.Completed)}
+	return &agent.Response_GetFrameworks{Frameworks: show(s.Frameworks), CompletedFrameworks: show(s.Completed)}
 }
 
-func getContainers(snap *Snapshot, call *agent.Call_GetContainers) *agent.Response_GetContainers {
+func (s *Snapshot) getContainers(call *agent.Call_GetContainers) *agent.Response_GetContainers {
 	g := &agent.Response_GetContainers{}
-	for c := range snap.list() {
+	for c := range s.list() {
 		if !c.shown(call.GetShowNested(), call.GetShowStandalone()) {
 			continue
 		}
 		entry := &agent.Response_GetContainers_Container{
-			ContainerId: c.proto(), ContainerStatus: c.status, ResourceStatistics: snap.statistics(c.id, c.limits),
+			ContainerId: c.proto(), ContainerStatus: c.status, ResourceStatistics: s.statistics(c.id, c.limits),
 		}
 		if c.framework != "" { // standalone containers have no framework
 			entry.FrameworkId = c.framework.Proto()

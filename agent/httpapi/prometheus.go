@@ -57,10 +57,10 @@ func (s *Server) prometheus(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	visible := s.filterFor(r.Context(), snap)
-	series := taskSeries(visible, time.Now().Add(-minAge))
-	if s.Steps != nil {
+	series := visible.taskSeries(time.Now().Add(-minAge))
+	if s.VolumeOps != nil {
 		isHidden := func(one prom.Series) bool { return visible.hidesVolumesOf != nil && visible.hidesVolumesOf(one.Owner) }
-		series = append(series, slices.DeleteFunc(s.Steps.Metrics(), isHidden)...)
+		series = append(series, slices.DeleteFunc(s.VolumeOps.Metrics(), isHidden)...)
 	}
 	for name, value := range s.metricValues(snap) {
 		kind, help := describeMetric(name)
@@ -77,14 +77,14 @@ func (s *Server) prometheus(w http.ResponseWriter, r *http.Request) error {
 
 // taskSeries returns the usage of the tasks that started before a time. A custom executor counts as one task, because its
 // tasks share its container.
-func taskSeries(snap *Snapshot, startedBefore time.Time) (series []prom.Series) {
-	for _, f := range snap.Frameworks {
+func (s *Snapshot) taskSeries(startedBefore time.Time) (series []prom.Series) {
+	for _, f := range s.Frameworks {
 		add := func(id ids.ContainerID, limits isolator.Limits, l prom.Labels) {
-			if snap.hidden[id] {
+			if s.hidden[id] {
 				return
 			}
 			l["principal"], l["framework"], l["framework_id"] = f.Info.GetPrincipal(), f.Info.GetName(), f.Info.GetId().GetValue()
-			series = append(series, containerSeries(snap, id, limits, l)...)
+			series = append(series, s.containerSeries(id, limits, l)...)
 		}
 		hasOldTask := map[ids.ContainerID]bool{} // by the container of an executor
 		for _, t := range f.Tasks {
@@ -108,7 +108,7 @@ func taskSeries(snap *Snapshot, startedBefore time.Time) (series []prom.Series) 
 }
 
 // containerSeries returns the series of one container. It leaves out what is not measured, and limits that are not set.
-func containerSeries(snap *Snapshot, id ids.ContainerID, limits isolator.Limits, l prom.Labels) (series []prom.Series) {
+func (s *Snapshot) containerSeries(id ids.ContainerID, limits isolator.Limits, l prom.Labels) (series []prom.Series) {
 	add := func(name, help string, value float64) {
 		kind := prom.Gauge
 		if strings.HasSuffix(name, "_total") {
@@ -124,7 +124,7 @@ func containerSeries(snap *Snapshot, id ids.ContainerID, limits isolator.Limits,
 	if limits.MemLimitBytes > 0 {
 		add("memory_limit_bytes", "memory above which the task is killed", float64(limits.MemLimitBytes))
 	}
-	if d, measured := snap.Disk.Containers[id]; measured {
+	if d, measured := s.Disk.Containers[id]; measured {
 		add("disk_used_bytes", "disk space that the task uses", float64(d.Used.Bytes))
 		if d.LimitBytes > 0 {
 			add("disk_limit_bytes", "disk space that the task may use", float64(d.LimitBytes))
@@ -135,7 +135,7 @@ func containerSeries(snap *Snapshot, id ids.ContainerID, limits isolator.Limits,
 		}
 		add("frozen", "1 while the task is frozen because it was filling the disk", frozen)
 	}
-	u := snap.Usage[id]
+	u := s.Usage[id]
 	if u == nil {
 		return series
 	}

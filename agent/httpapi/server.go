@@ -61,10 +61,10 @@ type Config struct {
 	// FindTokens makes the server look for the token of an executor that sends none.
 	FindTokens bool
 	// Metrics returns further series for /metrics. It may be nil.
-	Metrics func(context.Context) []prom.Series
-	Disk    *disk.Manager     // admits the imports of volumes
-	Volumes *volume.Store     // the agent's volumes
-	Steps   *operation.Runner // performs the masters' operations on volumes; may be nil
+	Metrics   func(context.Context) []prom.Series
+	Disk      *disk.Manager      // admits the imports of volumes
+	Volumes   *volume.Store      // the agent's volumes
+	VolumeOps *operation.Manager // performs the masters' operations on volumes; may be nil
 
 	Log      *slog.Logger      // the agent's log
 	LogLevel *loglevel.Level   // nil if it can't be changed
@@ -140,7 +140,6 @@ var views = map[string]view{
 // routes returns the handlers of all paths. Endpoints that only read accept every method, as in
 // Mesos: some clients POST to them.
 func (s *Server) routes() map[string]http.HandlerFunc {
-	tasks := taskAPI{s}
 	read := func(f func(http.ResponseWriter, *http.Request) error) http.HandlerFunc {
 		return s.handler(func(w http.ResponseWriter, r *http.Request) error {
 			return s.accounts.inTurn(w, r, func() error { return f(w, r) })
@@ -151,13 +150,13 @@ func (s *Server) routes() map[string]http.HandlerFunc {
 		"/api/v1":          s.operator,
 		"/api/v1/executor": s.executorAPI,
 		"/files/download":  s.handler(s.download),
-		web.LogPath:        s.handler(tasks.taskLog),
-		web.FilesPath:      read(tasks.taskFiles),
-		web.FilePath:       s.handler(tasks.taskFile),
-		web.TerminalPath:   tasks.taskTerminal,
+		web.LogPath:        s.handler(s.taskLog),
+		web.FilesPath:      read(s.taskFiles),
+		web.FilePath:       s.handler(s.taskFile),
+		web.TerminalPath:   s.taskTerminal,
 		"/debug":           s.debug,
-		backup.VolumePath:  archiveAPI{s}.serve,
-		volumes.StepsPath:  stepAPI{s}.serve,
+		backup.VolumePath:  s.volumeArchive,
+		volumes.StepsPath:  s.volumeOperation,
 		"/health":          s.health,
 		"/help":            s.help,
 		"/logging/toggle":  s.Guard.LogLevel(s.LogLevel),

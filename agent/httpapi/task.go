@@ -21,8 +21,7 @@ import (
 	"mezzo/internal/tenantfs/files"
 )
 
-// taskAPI serves the paths below /task, which name a task instead of a directory or a container.
-type taskAPI struct{ *Server }
+// This file serves the paths below /task, which name a task instead of a directory or a container.
 
 // namedTask is the task that a request below /task names with the parameters framework and task. A task that its caller
 // may not see does not exist for it.
@@ -36,7 +35,7 @@ type namedTask struct {
 // findTask returns the newest run of the task that r names.
 //
 // Errors: errs.Invalid; errs.NotFound.
-func (s taskAPI) findTask(r *http.Request) (*namedTask, error) {
+func (s *Server) findTask(r *http.Request) (*namedTask, error) {
 	framework, id := r.URL.Query().Get("framework"), r.URL.Query().Get("task")
 	if framework == "" || id == "" {
 		return nil, fmt.Errorf("expecting ?framework=FRAMEWORK_ID&task=TASK_ID: %w", errs.Invalid)
@@ -72,7 +71,7 @@ func containerOf(f core.Framework, t core.Task) *v1.ContainerID {
 }
 
 // findRecord returns a task from the history of ended tasks, or nil.
-func (s taskAPI) findRecord(r *http.Request, snap *Snapshot, framework, id string) (*namedTask, error) {
+func (s *Server) findRecord(r *http.Request, snap *Snapshot, framework, id string) (*namedTask, error) {
 	if s.History == nil {
 		return nil, nil
 	}
@@ -96,10 +95,10 @@ func (s taskAPI) findRecord(r *http.Request, snap *Snapshot, framework, id strin
 	return nil, err
 }
 
-// place returns where a file of the task's sandbox is. No name leads out of the sandbox.
+// placeInTask returns where a file of the task's sandbox is. No name leads out of the sandbox.
 //
 // Errors: errs.Forbidden; errs.NotFound.
-func (s taskAPI) place(r *http.Request, t *namedTask, name string) (files.Place, error) {
+func (s *Server) placeInTask(r *http.Request, t *namedTask, name string) (files.Place, error) {
 	if t.dir == "" {
 		err := fmt.Errorf("%s may not read the output and files of this task: %w", guard.Caller(r.Context()), errs.Forbidden)
 		s.Guard.AuditRefusal(r, errs.Text(err))
@@ -119,19 +118,19 @@ func (s taskAPI) place(r *http.Request, t *namedTask, name string) (files.Place,
 }
 
 // requestedFile returns the place that the parameter path names in the sandbox of r's task.
-func (s taskAPI) requestedFile(r *http.Request) (files.Place, error) {
+func (s *Server) requestedFile(r *http.Request) (files.Place, error) {
 	t, err := s.findTask(r)
 	if err != nil {
 		return files.Place{}, err
 	}
-	return s.place(r, t, r.URL.Query().Get("path"))
+	return s.placeInTask(r, t, r.URL.Query().Get("path"))
 }
 
 // maxListedFiles is the number of entries that web.FilesPath returns at most.
 const maxListedFiles = 5000
 
 // taskFiles serves web.FilesPath.
-func (s taskAPI) taskFiles(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) taskFiles(w http.ResponseWriter, r *http.Request) error {
 	p, err := s.requestedFile(r)
 	if err != nil {
 		return err
@@ -152,7 +151,7 @@ func (s taskAPI) taskFiles(w http.ResponseWriter, r *http.Request) error {
 }
 
 // taskFile serves web.FilePath.
-func (s taskAPI) taskFile(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) taskFile(w http.ResponseWriter, r *http.Request) error {
 	p, err := s.requestedFile(r)
 	if err != nil {
 		return err

@@ -47,7 +47,7 @@ type taskLog struct {
 // openLog opens the output of r's task. The caller must close the result.
 //
 // Errors: errs.Invalid; errs.Forbidden; errs.NotFound.
-func (s taskAPI) openLog(r *http.Request, tailBytes int64) (*taskLog, error) {
+func (s *Server) openLog(r *http.Request, tailBytes int64) (*taskLog, error) {
 	q := r.URL.Query()
 	l := &taskLog{streams: []string{logger.Stdout, logger.Stderr}, times: isSet(q, "times")}
 	if name := q.Get("stream"); slices.Contains(l.streams, name) {
@@ -68,7 +68,7 @@ func (s taskAPI) openLog(r *http.Request, tailBytes int64) (*taskLog, error) {
 			l.task.snap = nil
 		}
 	}()
-	top, err := s.place(r, l.task, "")
+	top, err := s.placeInTask(r, l.task, "")
 	if errors.Is(err, errs.Forbidden) {
 		return nil, err
 	}
@@ -96,7 +96,7 @@ func (s taskAPI) openLog(r *http.Request, tailBytes int64) (*taskLog, error) {
 }
 
 // useRecord makes l show the last output in the history, because the sandbox was removed.
-func (s taskAPI) useRecord(r *http.Request, l *taskLog) (err error) {
+func (s *Server) useRecord(r *http.Request, l *taskLog) (err error) {
 	if l.task.record == nil {
 		l.task, err = s.findRecord(r, l.task.snap, r.URL.Query().Get("framework"), r.URL.Query().Get("task"))
 	}
@@ -141,7 +141,7 @@ func (l *taskLog) drain(ended bool, send func(any) error) error {
 				more = true
 				event := web.LogEvent{Stream: l.streams[i], Text: string(chunk), Skipped: skipped, Cursor: l.cursor()}
 				if l.times {
-					event.Times = tasklog.Times(r, chunk)
+					event.Times = r.Times(chunk)
 				}
 				err = send(event)
 			}
@@ -154,7 +154,7 @@ func (l *taskLog) drain(ended bool, send func(any) error) error {
 }
 
 // sendLog sends the events of l, except for a failure, which it returns.
-func (s taskAPI) sendLog(ctx context.Context, l *taskLog, q url.Values, send func(any) error) error {
+func (s *Server) sendLog(ctx context.Context, l *taskLog, q url.Values, send func(any) error) error {
 	if l.readers == nil {
 		for _, stream := range l.streams {
 			if last := l.lastOutput(stream); len(last.GetTail()) > 0 && q.Get("cursor") == "" {
@@ -189,7 +189,7 @@ func (s taskAPI) sendLog(ctx context.Context, l *taskLog, q url.Values, send fun
 }
 
 // hasEnded reports whether the task or executor in a container has ended.
-func (s taskAPI) hasEnded(ctx context.Context, id ids.ContainerID) (bool, error) {
+func (s *Server) hasEnded(ctx context.Context, id ids.ContainerID) (bool, error) {
 	view, err := s.ViewOf(ctx, id)
 	if err != nil {
 		return false, err
@@ -205,7 +205,7 @@ func (s taskAPI) hasEnded(ctx context.Context, id ids.ContainerID) (bool, error)
 func isSet(q url.Values, name string) bool { return q.Get(name) == "1" || q.Get(name) == "true" }
 
 // openTail is like openLog, with the parameter tail.
-func (s taskAPI) openTail(r *http.Request) (*taskLog, error) {
+func (s *Server) openTail(r *http.Request) (*taskLog, error) {
 	switch tail := r.URL.Query().Get("tail"); tail {
 	case "":
 		return s.openLog(r, defaultTailBytes)
@@ -221,7 +221,7 @@ func (s taskAPI) openTail(r *http.Request) (*taskLog, error) {
 }
 
 // taskLog serves web.LogPath.
-func (s taskAPI) taskLog(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) taskLog(w http.ResponseWriter, r *http.Request) error {
 	done, err := s.accounts.logs.Open(accountIn(r.Context()))
 	if err != nil {
 		return err
@@ -250,7 +250,7 @@ func (s taskAPI) taskLog(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-func (s taskAPI) logOnSocket(w http.ResponseWriter, r *http.Request) {
+func (s *Server) logOnSocket(w http.ResponseWriter, r *http.Request) {
 	client := acceptSocket(w, r, s.accounts.unsent)
 	if client == nil {
 		return
@@ -268,7 +268,7 @@ func (s taskAPI) logOnSocket(w http.ResponseWriter, r *http.Request) {
 }
 
 // downloadLog sends the bytes of one stream as an attachment.
-func (s taskAPI) downloadLog(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) downloadLog(w http.ResponseWriter, r *http.Request) error {
 	q := r.URL.Query()
 	if q.Get("stream") == "" {
 		return fmt.Errorf("a download needs stream=stdout or stream=stderr: %w", errs.Invalid)

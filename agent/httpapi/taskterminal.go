@@ -34,7 +34,7 @@ const (
 
 // taskTerminal serves web.TerminalPath: a session with a terminal, on a WebSocket. It needs the same permissions as the
 // calls LAUNCH_NESTED_CONTAINER_SESSION and ATTACH_CONTAINER_INPUT.
-func (s taskAPI) taskTerminal(w http.ResponseWriter, r *http.Request) {
+func (s *Server) taskTerminal(w http.ResponseWriter, r *http.Request) {
 	client := acceptSocket(w, r, s.accounts.unsent)
 	if client == nil {
 		return
@@ -74,7 +74,7 @@ func (s taskAPI) taskTerminal(w http.ResponseWriter, r *http.Request) {
 }
 
 // launchTerminal starts the process that r asks for. If it can't, the session is nil.
-func (s taskAPI) launchTerminal(r *http.Request) (*session.Session, *session.Reader, web.Failure) {
+func (s *Server) launchTerminal(r *http.Request) (*session.Session, *session.Reader, web.Failure) {
 	t, err := s.findTask(r)
 	if err == nil && t.container == nil {
 		err = fmt.Errorf("the task has ended: %w", errs.Conflict)

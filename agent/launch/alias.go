@@ -67,7 +67,7 @@ type aliases struct {
 
 // resolveAliases replaces the aliases among the mounts of p, in whatever order they were declared. It adds
 // the sources that remain in the sandbox to p.Dirs.
-func resolveAliases(p *Plan) error {
+func (p *Plan) resolveAliases() error {
 	a := aliases{plan: p, resolved: make(map[int][]containerizer.Mount)}
 	var declared, repeated []containerizer.Mount
 	for i := range p.Spec.Mounts {
@@ -80,7 +80,7 @@ func resolveAliases(p *Plan) error {
 	}
 	p.Spec.Mounts = declared
 	for _, m := range repeated {
-		if !hasMountAt(p, m.Target) {
+		if !p.hasMountAt(m.Target) {
 			p.Spec.Mounts = append(p.Spec.Mounts, m)
 		}
 	}
@@ -135,7 +135,7 @@ func (a *aliases) resolve(i int) ([]containerizer.Mount, error) {
 var errTooManyAliases = invalid("container.volumes: the volumes with a source in a sandbox need more than %d mounts", maxAliasMounts)
 
 // hasMountAt reports whether p mounts something at target.
-func hasMountAt(p *Plan, target string) bool {
+func (p *Plan) hasMountAt(target string) bool {
 	return slices.ContainsFunc(p.Spec.Mounts, func(m containerizer.Mount) bool { return m.Target == target })
 }
 

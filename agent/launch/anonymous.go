@@ -13,7 +13,7 @@ import (
 
 // keepVolumes applies the label labels.KeepVolumes. Only the scheduler of services may use it: the masters check which of
 // a team's volumes another framework mounts, and don't look for them there.
-func keepVolumes(p *Plan, t Task) error {
+func (p *Plan) keepVolumes(t Task) error {
 	prefix := labels.Value(t.Info.GetLabels(), labels.KeepVolumes)
 	if prefix == "" {
 		return nil

@@ -19,7 +19,7 @@ type seed struct{ target, bundle string }
 func isBundle(v *v1.Volume) bool { return uploads.IsBundle(v.GetImage().GetDocker().GetName()) }
 
 // addBundle adds a volume for which isBundle is true to the plan.
-func addBundle(p *Plan, v *v1.Volume) error {
+func (p *Plan) addBundle(v *v1.Volume) error {
 	b, err := uploads.ParseBundle(v.GetImage().GetDocker().GetName())
 	if err != nil {
 		return err
@@ -36,7 +36,7 @@ func addBundle(p *Plan, v *v1.Volume) error {
 		return invalid("image is set together with host_path or source")
 	case v.GetMode() == v1.Volume_RW:
 		p.seeds = append(p.seeds, seed{target, b.String()})
-	case hasMountAt(p, target):
+	case p.hasMountAt(target):
 		return invalid("duplicate mount point")
 	default:
 		p.Spec.Mounts = append(p.Spec.Mounts, containerizer.Mount{Bundle: b.Digest, Subpath: b.Path, Target: target, ReadOnly: true})
@@ -45,7 +45,7 @@ func addBundle(p *Plan, v *v1.Volume) error {
 }
 
 // applySeeds gives each seed to all mounts of its volume. The aliases must be resolved.
-func applySeeds(p *Plan) error {
+func (p *Plan) applySeeds() error {
 	mounts := p.Spec.Mounts
 	for _, s := range p.seeds {
 		i := slices.IndexFunc(mounts, func(m containerizer.Mount) bool { return m.Target == s.target })

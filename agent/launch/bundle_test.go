@@ -45,9 +45,9 @@ func TestBundles(t *testing.T) {
 		{many, "at most 64 bundles"},
 	} {
 		p := &Plan{Spec: containerizer.Spec{Image: "x"}, NamedDir: "/named"}
-		err := addVolumes(p, c.volumes)
+		err := p.addVolumes(c.volumes)
 		if err == nil {
-			err = applySeeds(p)
+			err = p.applySeeds()
 		}
 		var got strings.Builder
 		for _, m := range p.Spec.Mounts {

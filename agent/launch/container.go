@@ -20,7 +20,7 @@ func checkHostname(name string) error {
 // applyContainer validates a ContainerInfo and applies it to the plan: image, host name, terminal,
 // capabilities, seccomp, rlimits and volumes. If c is nil, the command runs on the host's file
 // system.
-func applyContainer(p *Plan, c *v1.ContainerInfo) error {
+func (p *Plan) applyContainer(c *v1.ContainerInfo) error {
 	if c == nil {
 		return nil
 	}
@@ -36,7 +36,7 @@ func applyContainer(p *Plan, c *v1.ContainerInfo) error {
 			return invalid("container.docker.image is missing")
 		}
 		var err error
-		if p.docker, optionVolumes, err = applyDocker(p, c); err != nil {
+		if p.docker, optionVolumes, err = p.applyDocker(c); err != nil {
 			return err
 		}
 	default:
@@ -77,7 +77,7 @@ func applyContainer(p *Plan, c *v1.ContainerInfo) error {
 	if p.docker != nil { // a DOCKER container can also request capabilities with --cap-add
 		p.Spec.Capabilities = append(requested, p.docker.AddedCapabilities...)
 	}
-	if err := applySeccomp(p, c.GetLinuxInfo().GetSeccomp()); err != nil {
+	if err := p.applySeccomp(c.GetLinuxInfo().GetSeccomp()); err != nil {
 		return err
 	}
 	limits, err := parseRlimits(c.GetRlimitInfo(), p.permit)
@@ -90,7 +90,7 @@ func applyContainer(p *Plan, c *v1.ContainerInfo) error {
 	if mib := c.GetLinuxInfo().GetShmSize(); mib > 0 {
 		p.Spec.ShmBytes = int64(mib) << 20
 	}
-	return addVolumes(p, append(volumesOf(c, p.Volumes), optionVolumes...))
+	return p.addVolumes(append(volumesOf(c, p.Volumes), optionVolumes...))
 }
 
 // HasImage reports whether a container has a root file system of its own.
@@ -140,7 +140,7 @@ func checkUnsupported(c *v1.ContainerInfo) error {
 
 // applySeccomp selects the seccomp profile. A task can only name a profile, which the agent's
 // operator must have installed, or ask to run unconfined.
-func applySeccomp(p *Plan, s *v1.SeccompInfo) error {
+func (p *Plan) applySeccomp(s *v1.SeccompInfo) error {
 	const field = "container.linux_info.seccomp"
 	switch {
 	case s.GetUnconfined() && s.ProfileName != nil:

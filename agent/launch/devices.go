@@ -35,7 +35,7 @@ func (p Permit) devicesIn(list []*v1.Resource) (counts map[string]int, err error
 }
 
 // addDevices asks for the devices in the resources of t, and in those of its group's executor.
-func addDevices(p *Plan, t Task) (err error) {
+func (p *Plan) addDevices(t Task) (err error) {
 	if p.Spec.DeviceCounts, err = t.Permit.devicesIn(t.Info.GetResources()); err != nil {
 		return err
 	}

@@ -22,7 +22,7 @@ import (
 //
 // It returns the parsed options, which applyDockerCommand needs later, and the volumes that they
 // define.
-func applyDocker(p *Plan, c *v1.ContainerInfo) (*dockerrun.Options, []*v1.Volume, error) {
+func (p *Plan) applyDocker(c *v1.ContainerInfo) (*dockerrun.Options, []*v1.Volume, error) {
 	d := c.GetDocker()
 	params := make([]dockerrun.Parameter, 0, len(d.GetParameters()))
 	for _, parameter := range d.GetParameters() {
@@ -200,7 +200,7 @@ const (
 
 // namedVolumeMount completes m for a named volume, which is a directory that the agent manages and
 // that outlives the task. It also adds the volume to p.NamedVolumes.
-func namedVolumeMount(p *Plan, m containerizer.Mount, v *v1.Volume_Source_DockerVolume) (_ containerizer.Mount, err error) {
+func (p *Plan) namedVolumeMount(m containerizer.Mount, v *v1.Volume_Source_DockerVolume) (_ containerizer.Mount, err error) {
 	if d := v.GetDriver(); d != "" && d != "local" {
 		return m, unsupported("source.docker_volume.driver %.40q is not supported, only local", d)
 	}

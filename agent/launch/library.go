@@ -21,7 +21,7 @@ var libraryVariables = []string{"MESOS_NATIVE_JAVA_LIBRARY", "MESOS_NATIVE_LIBRA
 // use libmesos, or if one of its volumes covers that path.
 //
 // Source: mesos slave/containerizer/containerizer.cpp, executorEnvironment.
-func provideLibmesos(p *Plan, t Task) {
+func (p *Plan) provideLibmesos(t Task) {
 	if t.LibmesosPath == "" {
 		return
 	}

@@ -17,7 +17,7 @@ import (
 const InsideEndpoint = "127.0.0.1:5051"
 
 // applyNetwork plans the network of a container: its own, its group's, or the host's.
-func applyNetwork(p *Plan, t Task) (err error) {
+func (p *Plan) applyNetwork(t Task) (err error) {
 	if p.network, err = request.OfTask(t.Info, t.GroupInfo); err != nil || !p.network.Connected() {
 		return err
 	}

@@ -19,7 +19,7 @@ func (v Volume) mountAt(target string) containerizer.Mount {
 
 // addPersistentVolumes adds the persistent volumes of t to the mounts, and those of its group that have an
 // absolute path.
-func addPersistentVolumes(p *Plan, t Task) error {
+func (p *Plan) addPersistentVolumes(t Task) error {
 	for i, v := range slices.Concat(t.Volumes, t.GroupVolumes) {
 		if i >= len(t.Volumes) && !path.IsAbs(v.Container) {
 			continue // see groupMounts
@@ -28,7 +28,7 @@ func addPersistentVolumes(p *Plan, t Task) error {
 		if err != nil {
 			return fmt.Errorf("persistent volume at %q: %w", v.Container, err)
 		}
-		if hasMountAt(p, mountPoint) {
+		if p.hasMountAt(mountPoint) {
 			return invalid("persistent volume at %q: duplicate mount point", v.Container)
 		}
 		p.Spec.Mounts = append(p.Spec.Mounts, v.mountAt(mountPoint))

@@ -159,31 +159,31 @@ func buildPlan(t Task, limits isolator.Limits) (Plan, error) {
 	p.SecretsLost = t.Secrets == nil && len(secrets.All(t.Info)) > 0
 	p.Volumes = slices.Concat(t.Volumes, t.GroupVolumes)
 	p.groupMounts = groupMounts(t)
-	if err := applyNetwork(&p, t); err != nil {
+	if err := p.applyNetwork(t); err != nil {
 		return Plan{}, err
 	}
-	if err := applyContainer(&p, t.Info.GetContainer()); err != nil {
+	if err := p.applyContainer(t.Info.GetContainer()); err != nil {
 		return Plan{}, err
 	}
-	if err := applyFileAccess(&p, t.Info.GetLabels()); err != nil {
+	if err := p.applyFileAccess(t.Info.GetLabels()); err != nil {
 		return Plan{}, err
 	}
-	if err := keepVolumes(&p, t); err != nil {
+	if err := p.keepVolumes(t); err != nil {
 		return Plan{}, err
 	}
-	if err := addPersistentVolumes(&p, t); err != nil {
+	if err := p.addPersistentVolumes(t); err != nil {
 		return Plan{}, err
 	}
-	if err := resolveAliases(&p); err != nil {
+	if err := p.resolveAliases(); err != nil {
 		return Plan{}, err
 	}
-	if err := applySeeds(&p); err != nil {
+	if err := p.applySeeds(); err != nil {
 		return Plan{}, err
 	}
-	if err := addDevices(&p, t); err != nil {
+	if err := p.addDevices(t); err != nil {
 		return Plan{}, err
 	}
-	addPrivateTmp(&p)
+	p.addPrivateTmp()
 	if err := applyCommand(&p.Spec, t); err != nil {
 		return Plan{}, err
 	}
@@ -195,8 +195,8 @@ func buildPlan(t Task, limits isolator.Limits) (Plan, error) {
 	if err := checkLimitsGranted(t.Grant, p.Spec.Limits, limits); err != nil {
 		return Plan{}, err
 	}
-	provideLibmesos(&p, t)
-	p.Spec.Tenant = tenantOf(&p, t.Framework, roleOf(t))
+	p.provideLibmesos(t)
+	p.Spec.Tenant = p.tenantOf(t.Framework, roleOf(t))
 	p.URIs = t.Info.GetCommand().GetUris()
 	return p, nil
 }

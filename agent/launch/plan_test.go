@@ -173,7 +173,7 @@ func FuzzVolume(f *testing.F) {
 		if withImage {
 			p.Spec.Image = "i"
 		}
-		m, err := volumeMount(&p, &v1.Volume{ContainerPath: &containerPath, HostPath: &hostPath, Mode: v1.Volume_RW.Enum()})
+		m, err := p.volumeMount(&v1.Volume{ContainerPath: &containerPath, HostPath: &hostPath, Mode: v1.Volume_RW.Enum()})
 		if err != nil {
 			if !errors.Is(err, errs.Invalid) {
 				t.Fatalf("got %v, want errs.Invalid", err)

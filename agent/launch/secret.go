@@ -40,7 +40,7 @@ func variableValue(v *v1.Environment_Variable, values secrets.Values) (string, e
 }
 
 // applyFileAccess gives the secret files of a plan the owners and modes that the task's labels name.
-func applyFileAccess(p *Plan, l *v1.Labels) error {
+func (p *Plan) applyFileAccess(l *v1.Labels) error {
 	for _, label := range l.GetLabels() {
 		if label.GetKey() != labels.File {
 			continue

@@ -10,7 +10,7 @@ import (
 // tenantOf returns the name of a container's tenant. If the container has an image, the tenant
 // selects the range of host user IDs for its user namespace. Containers with the same principal and
 // role belong to one tenant. The name is empty if root in the container must be root on the host.
-func tenantOf(p *Plan, f *v1.FrameworkInfo, role string) string {
+func (p *Plan) tenantOf(f *v1.FrameworkInfo, role string) string {
 	s := &p.Spec
 	asked := p.docker != nil && p.docker.HostUsers
 	if asked || s.Privileged || len(s.Devices) > 0 || speccheck.NeedHostUsers(s.Capabilities, p.network.Connected()) {

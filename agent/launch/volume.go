@@ -15,19 +15,19 @@ import (
 )
 
 // addVolumes adds a mount to the plan for each volume of a ContainerInfo.
-func addVolumes(p *Plan, vs []*v1.Volume) error {
+func (p *Plan) addVolumes(vs []*v1.Volume) error {
 	for i, v := range vs {
 		if isBundle(v) {
-			if err := addBundle(p, v); err != nil {
+			if err := p.addBundle(v); err != nil {
 				return fmt.Errorf("container.volumes[%d] at %q: %w", i, v.GetContainerPath(), err)
 			}
 			continue
 		}
-		m, err := volumeMount(p, v)
+		m, err := p.volumeMount(v)
 		if err != nil {
 			return fmt.Errorf("container.volumes[%d] at %q: %w", i, v.GetContainerPath(), err)
 		}
-		if hasMountAt(p, m.Target) {
+		if p.hasMountAt(m.Target) {
 			return invalid("container.volumes[%d]: duplicate mount point %q", i, v.GetContainerPath())
 		}
 		p.Spec.Mounts = append(p.Spec.Mounts, m)
@@ -37,7 +37,7 @@ func addVolumes(p *Plan, vs []*v1.Volume) error {
 
 // volumeMount validates a volume and returns its mount. For a named volume or a directory in
 // the group's sandbox, it records in p what must be created.
-func volumeMount(p *Plan, v *v1.Volume) (m containerizer.Mount, err error) {
+func (p *Plan) volumeMount(v *v1.Volume) (m containerizer.Mount, err error) {
 	s := &p.Spec
 	m.ReadOnly = v.GetMode() == v1.Volume_RO
 	if m.Target, err = volumeTarget(s, v.GetContainerPath()); err != nil {
@@ -80,7 +80,7 @@ func volumeMount(p *Plan, v *v1.Volume) (m containerizer.Mount, err error) {
 		return m, err
 	}
 	if src := v.GetSource(); src.GetType() == v1.Volume_Source_DOCKER_VOLUME && v.HostPath == nil {
-		m, err = namedVolumeMount(p, m, src.GetDockerVolume())
+		m, err = p.namedVolumeMount(m, src.GetDockerVolume())
 		return m, err
 	}
 	host, inSandbox, err := volumeSource(v)
@@ -102,9 +102,9 @@ func volumeMount(p *Plan, v *v1.Volume) (m containerizer.Mount, err error) {
 // volume at /tmp. Many programs name their temporary files after their process ID. Each container
 // numbers its processes separately, so those names would collide in the host's /tmp. See
 // docs/design/012-private-tmp.md.
-func addPrivateTmp(p *Plan) {
+func (p *Plan) addPrivateTmp() {
 	const tmp = "/tmp"
-	if p.Spec.Image != "" || hasMountAt(p, tmp) {
+	if p.Spec.Image != "" || p.hasMountAt(tmp) {
 		return
 	}
 	// It is the first mount, because others may be below it.

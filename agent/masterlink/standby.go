@@ -32,7 +32,7 @@ type StandbyPool struct {
 	random   func() float64   // returns a number in [0, 1)
 	wanted   []string         // the addresses of the masters that don't lead
 	interval time.Duration    // the shortest time between two rounds of keep
-	stream   <-chan struct{}  // closed when the agent's stream ends, and its keeper with it
+	stream   <-chan struct{}  // closed when the agent's stream ends, and the goroutine that keeps its connections too
 	conns    map[string]*conn // by the address in wanted
 }
 
@@ -119,7 +119,7 @@ func (p *StandbyPool) open(ctx context.Context, addr string) (reached bool, err 
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if old := p.conns[addr]; old != nil { // the keeper of an earlier stream has just opened it
+	if old := p.conns[addr]; old != nil { // the goroutine of an earlier stream has just opened it
 		_ = old.tcp.Close()
 	}
 	p.conns[addr] = c

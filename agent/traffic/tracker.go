@@ -29,8 +29,8 @@ const (
 	Patience = 5 * time.Second
 	// Drain is the time between the last new connection to a task and its first signal.
 	Drain = time.Second
-	// rest is the shortest time for which a task stays withdrawn. Each report costs the masters a write.
-	rest = time.Second
+	// cooldown is the shortest time for which a task stays withdrawn. Each report costs the masters a write.
+	cooldown = time.Second
 )
 
 // Endpoint is the state of a task or an executor that has an address.
@@ -49,9 +49,9 @@ type entry struct {
 	withdrawal uint64
 	// servesUntil is when it has had its last connection, if it is not ready.
 	servesUntil time.Time
-	// restsUntil is when it may be ready again, and resting is true if it waits only for that.
-	restsUntil time.Time
-	resting    bool
+	// cooldownEnd is when it may be ready again, and coolingDown is true if it waits only for that.
+	cooldownEnd time.Time
+	coolingDown bool
 }
 
 // Tracker has the agent's endpoints, and the signals of type T that wait for them. The zero value is ready to use.
@@ -81,10 +81,10 @@ func (t *Tracker[T]) Sync(now time.Time, endpoints []Endpoint) *routes.Report {
 			t.entries[current.Owner] = e
 		}
 		if e.Ready && !current.Ready {
-			e.restsUntil = now.Add(rest)
+			e.cooldownEnd = now.Add(cooldown)
 		}
-		e.resting = current.Ready && now.Before(e.restsUntil)
-		current.Ready = current.Ready && !e.resting
+		e.coolingDown = current.Ready && now.Before(e.cooldownEnd)
+		current.Ready = current.Ready && !e.coolingDown
 		if e.Local != current.Local {
 			changed = append(changed, local(current))
 		}
@@ -162,8 +162,8 @@ func (t *Tracker[T]) Confirm(now time.Time, number uint64) {
 // NextWake returns when Sync or Release has work to do, or false if they have none.
 func (t *Tracker[T]) NextWake() (at time.Time, ok bool) {
 	for _, e := range t.entries {
-		if e.resting && (!ok || e.restsUntil.Before(at)) {
-			at, ok = e.restsUntil, true
+		if e.coolingDown && (!ok || e.cooldownEnd.Before(at)) {
+			at, ok = e.cooldownEnd, true
 		}
 	}
 	for _, h := range t.held {

@@ -28,13 +28,13 @@ func (s *Store) Named(o workdir.Owner, name string) Named {
 	return Named{s, filepath.Join(workdir.NamedVolumesDir(s.cfg.WorkDir, o), name)}
 }
 
-// stepsDir is in workdir.NamedRoot, so that a rename or a reflink can reach the volumes.
-const stepsDir = "steps"
+// operationsDir is in workdir.NamedRoot, so that a rename or a reflink can reach the volumes.
+const operationsDir = "steps"
 
-// WithOperationFiles returns the volumes for which steps have left files.
+// WithOperationFiles returns the volumes for which operations have left files.
 func (s *Store) WithOperationFiles() (all []Named) {
 	root := workdir.NamedRoot(s.cfg.WorkDir)
-	found, _ := fs.Glob(os.DirFS(filepath.Join(root, stepsDir)), "@*/@*/*") // only a malformed pattern is an error
+	found, _ := fs.Glob(os.DirFS(filepath.Join(root, operationsDir)), "@*/@*/*") // only a malformed pattern is an error
 	for _, dir := range found {
 		all = append(all, Named{s, filepath.Join(root, dir)})
 	}
@@ -49,10 +49,10 @@ func (v Named) Data() string { return dataOf(v.Dir) }
 
 func dataOf(copyDir string) string { return filepath.Join(copyDir, "data") }
 
-// Path returns the path of a file in the directory that only steps use.
+// Path returns the path of a file in the directory that only operations use.
 func (v Named) Path(name string) string {
 	root := workdir.NamedRoot(v.store.cfg.WorkDir)
-	return filepath.Join(root, stepsDir, strings.TrimPrefix(v.Dir, root), name)
+	return filepath.Join(root, operationsDir, strings.TrimPrefix(v.Dir, root), name)
 }
 
 // The names for Path.
@@ -191,13 +191,13 @@ func (v Named) Discard() error {
 	return tenantfs.RemoveAll(v.Path(Incoming))
 }
 
-// How long Sweep keeps what no step has touched.
+// How long Sweep keeps what no operation has touched.
 const (
 	KeepIncoming = 24 * time.Hour
-	keepSeen     = 30 * 24 * time.Hour // no step of a former leader is that late
+	keepSeen     = 30 * 24 * time.Hour // no operation of a former leader is that late
 )
 
-// Sweep removes what crashed and abandoned steps have left.
+// Sweep removes what crashed and abandoned operations have left.
 func (v Named) Sweep(now time.Time) error {
 	isOlder := func(name string, age time.Duration) bool {
 		info, err := os.Lstat(v.Path(name))
@@ -217,16 +217,17 @@ func (v Named) Sweep(now time.Time) error {
 	return errors.Join(problems...)
 }
 
-// Kept is a directory that steps keep for a volume. Its owner decides how large it is.
+// Kept is a directory that operations keep for a volume. Its owner decides how large it is.
 type Kept struct {
 	Principal string
 	Dir       string
-	Changing  string // a directory that may be missing, and whose time of modification changes when a step has replaced the content
+	Changing  string // a directory that may be missing, and whose time of modification changes when an operation has replaced the content
 }
 
-// ListKept returns the incoming copies of all volumes, whether they are complete or not, and what their steps remember.
+// ListKept returns the incoming copies of all volumes, whether they are complete or not, and what their operations remember.
 func ListKept(workDir string) (all []Kept) {
-	for _, v := range (&Store{cfg: Config{WorkDir: workDir}}).WithOperationFiles() {
+	paths := &Store{cfg: Config{WorkDir: workDir}} // reading needs none of its locks
+	for _, v := range paths.WithOperationFiles() {
 		ownerDir := filepath.Dir(v.Dir)
 		principal := workdir.NamedOwner(filepath.Base(filepath.Dir(ownerDir)), filepath.Base(ownerDir)).Principal
 		all = append(all, Kept{principal, v.Path(Incoming), dataOf(v.Path(Incoming))},

@@ -78,7 +78,7 @@ func TestGenerations(t *testing.T) {
 	refused(volumes.Install{Snapshot: "late", Generation: 7}, ErrOutdated)
 
 	// A repeated Retire leaves a new volume of the same name alone, also after the user has removed the former copy.
-	must(t, v.store.deleteNamed(v.asideDir(8)))
+	must(t, v.store.deleteNamed(v.retainedDir(8)))
 	must(t, put(v.Data(), "another"))
 	must(t, v.Retire(8))
 	expect(t, v, "db=another db@6=new")
@@ -92,17 +92,17 @@ func TestGenerations(t *testing.T) {
 }
 
 // TestInterruptedInstall builds the state after each change of an Install. The restarted agent must have a whole copy as the
-// volume, and the repeated step must end as usual.
+// volume, and the repeated operation must end as usual.
 func TestInterruptedInstall(t *testing.T) {
 	for done := 1; done <= 5; done++ {
 		v := newVolume(t)
-		aside := v.asideDir(5)
+		retained := v.retainedDir(5)
 		for _, change := range []func() error{
 			func() error { return v.save(seen{Generation: 5}) },
 			func() error { return write(filepath.Join(v.Path(Incoming), labelFile), label{"new", 5}) },
-			func() error { return os.Mkdir(aside, 0o700) },
-			func() error { return v.rename(v.Path(Incoming), aside) },
-			func() error { return v.exchange(aside) },
+			func() error { return os.Mkdir(retained, 0o700) },
+			func() error { return v.rename(v.Path(Incoming), retained) },
+			func() error { return v.exchange(retained) },
 		}[:done] {
 			must(t, change())
 		}
@@ -154,7 +154,7 @@ func TestGate(t *testing.T) {
 		if len(step) != 0 {
 			t.Fatal("a step has the volume during a launch")
 		}
-		(<-enter("b"))() // a waiting step delays no launch
+		(<-enter("b"))() // a waiting operation delays no launch
 		(<-slow)()
 		open := <-step
 		late := enter("b")

@@ -6,7 +6,7 @@ import (
 	"sync"
 )
 
-// gate keeps launches, imports and removals apart from the steps that need a volume for themselves. Any number of
+// gate keeps launches, imports and removals apart from the operations that need a volume for themselves. Any number of
 // launches, imports and removals may enter at once. A key is a Named.Dir, or comes from NestedKey. The zero value is open.
 type gate struct {
 	mu      sync.Mutex

@@ -48,14 +48,14 @@ func (v Named) save(s seen) error {
 	return write(v.Path(seenFile), s)
 }
 
-func (v Named) asideDir(generation int64) string {
+func (v Named) retainedDir(generation int64) string {
 	return filepath.Join(filepath.Dir(v.Dir), volumes.AsideName(v.Name(), generation))
 }
 
 // FormerKeys returns the keys of Store.Lock for the former copies that an Install renames.
 func (v Named) FormerKeys(in volumes.Install) []string {
 	_, source, _ := volumes.ParseAside(in.Aside) // 0 without one, which names no copy
-	return []string{v.asideDir(source), v.asideDir(in.Generation)}
+	return []string{v.retainedDir(source), v.retainedDir(in.Generation)}
 }
 
 // Installed reports whether the Install of this generation has been done.
@@ -74,7 +74,7 @@ func (v Named) Installed(generation int64) (bool, error) {
 	return true, atomicfile.SyncDir(filepath.Dir(v.Dir)) // the earlier attempt may have ended just before that
 }
 
-// Install makes the incoming copy, or one that was set aside, the volume. It sets an existing copy aside.
+// Install makes the incoming copy, or one that was retained, the volume. It retains an existing copy.
 //
 // Errors: ErrOutdated; errs.NotFound; errs.Exhausted if the owner has too many volumes.
 func (v Named) Install(in volumes.Install) error {
@@ -103,13 +103,13 @@ func (v Named) Install(in volumes.Install) error {
 	if !current.exists {
 		return v.rename(source, v.Dir)
 	}
-	aside := v.asideDir(in.Generation)
-	if err := v.rename(source, aside); err != nil {
+	retained := v.retainedDir(in.Generation)
+	if err := v.rename(source, retained); err != nil {
 		return err
 	}
-	if err := v.exchange(aside); err != nil {
+	if err := v.exchange(retained); err != nil {
 		// recover must not finish this later, when a task may have the volume.
-		return errors.Join(err, v.rename(aside, source))
+		return errors.Join(err, v.rename(retained, source))
 	}
 	return atomicfile.SyncDir(filepath.Dir(v.Dir))
 }
@@ -127,11 +127,11 @@ func (v Named) sourceOf(in volumes.Install) (string, error) {
 	if generation >= in.Generation {
 		return "", fmt.Errorf("%s was set aside after this step was decided: %w", in.Aside, ErrOutdated)
 	}
-	s, err := stateOf(v.asideDir(generation))
+	s, err := stateOf(v.retainedDir(generation))
 	if err == nil && !s.exists {
 		err = fmt.Errorf("this agent has no copy %s; `mezzo volumes` lists the copies: %w", in.Aside, errs.NotFound)
 	}
-	return v.asideDir(generation), err
+	return v.retainedDir(generation), err
 }
 
 // rename moves the directory of a copy to a place without data.
@@ -165,8 +165,8 @@ func (v Named) exchange(other string) error {
 
 // finishExchange completes the Install of a generation if a crash has interrupted it between its two renames.
 func (v Named) finishExchange(generation int64) (done bool, err error) {
-	aside := v.asideDir(generation)
-	waiting, err := stateOf(aside)
+	retained := v.retainedDir(generation)
+	waiting, err := stateOf(retained)
 	if err != nil || waiting.Generation != generation {
 		return false, err
 	}
@@ -175,9 +175,9 @@ func (v Named) finishExchange(generation int64) (done bool, err error) {
 	case err != nil || current.Generation >= generation:
 		return false, err
 	case !current.exists:
-		return true, v.rename(aside, v.Dir)
+		return true, v.rename(retained, v.Dir)
 	}
-	if err := v.exchange(aside); err != nil {
+	if err := v.exchange(retained); err != nil {
 		return false, err
 	}
 	return true, atomicfile.SyncDir(filepath.Dir(v.Dir))
@@ -192,21 +192,21 @@ func (v Named) recover() error {
 	return err
 }
 
-// MustRetire reports whether Retire would set a copy aside.
+// MustRetire reports whether Retire would rename the volume.
 func (v Named) MustRetire(generation int64) (bool, error) {
 	current, s, err := v.load()
 	// After an earlier Retire, a copy without a generation is a new volume with the same name.
 	return current.exists && current.Generation < generation && s.Retired < generation, err
 }
 
-// Retire sets the volume's copy aside if its generation is lower than this one, and refuses lower ones from now on.
+// Retire turns the volume into a retained copy if its generation is lower than this one, and refuses lower ones from now on.
 func (v Named) Retire(generation int64) error {
 	must, err := v.MustRetire(generation)
 	if err != nil {
 		return err
 	}
 	if must {
-		if err := v.rename(v.Dir, v.asideDir(generation)); err != nil {
+		if err := v.rename(v.Dir, v.retainedDir(generation)); err != nil {
 			return err
 		}
 		_ = tenantfs.RemoveAll(v.Path(Taken)) // Sweep tries again
@@ -220,9 +220,9 @@ func (v Named) Retire(generation int64) error {
 	return v.save(seen{Generation: max(s.Generation, generation), Retired: max(s.Retired, generation)})
 }
 
-// Aside describes the copy that the step of a generation has set aside. It returns nil if there is none.
-func (v Named) Aside(ctx context.Context, generation int64) (*volumes.Aside, error) {
-	dir := v.asideDir(generation)
+// RetainedCopy describes the copy that the operation of a generation has retained. It returns nil if there is none.
+func (v Named) RetainedCopy(ctx context.Context, generation int64) (*volumes.Aside, error) {
+	dir := v.retainedDir(generation)
 	if s, err := stateOf(dir); err != nil || !s.exists {
 		return nil, err
 	}
@@ -230,13 +230,13 @@ func (v Named) Aside(ctx context.Context, generation int64) (*volumes.Aside, err
 	if err := tenantfs.Measure(ctx, dataOf(dir), &use); err != nil {
 		return nil, err
 	}
-	aside := &volumes.Aside{Name: filepath.Base(dir), Bytes: use.Bytes}
+	retained := &volumes.Aside{Name: filepath.Base(dir), Bytes: use.Bytes}
 	err := tenantfs.Walk(ctx, dataOf(dir), func(e *tenantfs.Entry) error {
 		// A task can set any time of modification, also one that JSON can't encode. It can't set this one.
-		if changed := time.Unix(e.Stat.Ctim.Unix()).UTC(); changed.After(aside.Written) {
-			aside.Written = changed
+		if changed := time.Unix(e.Stat.Ctim.Unix()).UTC(); changed.After(retained.Written) {
+			retained.Written = changed
 		}
 		return nil
 	})
-	return aside, err
+	return retained, err
 }

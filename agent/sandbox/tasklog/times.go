@@ -21,9 +21,9 @@ const (
 
 // Times returns the times of the lines in chunk, which must be the last result of r.Next. A line's time is unknown if its mark has
 // no time, can't be read, or is not among the newest ones.
-func Times(r *Reader, chunk []byte) (times []web.LogTime) {
+func (r *Reader) Times(chunk []byte) (times []web.LogTime) {
 	offset := r.offset - int64(len(chunk))
-	marks := marksOf(r, offset)
+	marks := r.marksOf(offset)
 	var number int
 	var millis, previous int64
 	for line := range bytes.Lines(chunk) {
@@ -45,7 +45,7 @@ func Times(r *Reader, chunk []byte) (times []web.LogTime) {
 
 // marksOf returns the marks of r's current file, from the one that covers offset on. It searches backwards, because older marks
 // with the same inode may be those of a deleted file.
-func marksOf(r *Reader, offset int64) []outputtimes.Mark {
+func (r *Reader) marksOf(offset int64) []outputtimes.Mark {
 	number, _, _ := strings.Cut(r.queue[0].id, "-")
 	inode, _ := strconv.ParseUint(number, 16, 64) // without an inode, no mark matches
 	all := &Reader{place: r.place}

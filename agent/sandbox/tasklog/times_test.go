@@ -44,7 +44,7 @@ func (l logger) times(tailBytes int64, marks ...string) (all [][]web.LogTime) {
 		if len(chunk) == 0 {
 			return all
 		}
-		all = append(all, Times(r, chunk))
+		all = append(all, r.Times(chunk))
 	}
 }
 

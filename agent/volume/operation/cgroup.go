@@ -35,7 +35,7 @@ var (
 	}
 )
 
-// cgroup holds one process of a step. It lies beside the containers, and not in one of them: the kernel would kill
+// cgroup holds one process of an operation. It lies beside the containers, and not in one of them: the kernel would kill
 // that container when the process needs much memory. After a crash, the agent removes it as an orphan.
 // Without Cgroups, its methods do nothing.
 type cgroup struct {
@@ -45,7 +45,7 @@ type cgroup struct {
 	limits isolator.Limits
 }
 
-// newCgroup creates a cgroup whose name has the step's team. The caller must remove it.
+// newCgroup creates a cgroup whose name has the operation's team. The caller must remove it.
 func (w *work) newCgroup(ctx context.Context, kind string, l isolator.Limits) (*cgroup, error) {
 	name := fmt.Sprintf("%s-%.100s-%s", kind, strings.ReplaceAll(w.s.team, "/", "_"), strings.ToLower(rand.Text()[:12]))
 	c := &cgroup{of: w.r.cfg.Cgroups, log: w.log, id: ids.ContainerID(name), limits: l}
@@ -101,7 +101,7 @@ type workers struct {
 	mu   sync.Mutex
 	kill map[ids.ContainerID]context.CancelCauseFunc
 	// stuck has the keys (see ticket) of the workers that were killed, but have not exited. The last system call of such a
-	// worker may still change a volume, so no step with one of these keys may begin.
+	// worker may still change a volume, so no operation with one of these keys may begin.
 	stuck map[string]bool
 }
 
@@ -146,7 +146,7 @@ func (all *workers) add(id ids.ContainerID, kill context.CancelCauseFunc) (remov
 }
 
 // Workers returns the cgroups of the running workers. The agent samples them as it samples containers. r may be nil.
-func (r *Runner) Workers() []ids.ContainerID {
+func (r *Manager) Workers() []ids.ContainerID {
 	if r == nil || r.cfg.Cgroups == nil {
 		return nil
 	}
@@ -155,8 +155,8 @@ func (r *Runner) Workers() []ids.ContainerID {
 	return slices.Collect(maps.Keys(r.workers.kill))
 }
 
-// Evict ends the step of a worker, because tasks need its memory.
-func (r *Runner) Evict(id ids.ContainerID) {
+// Evict ends the operation of a worker, because tasks need its memory.
+func (r *Manager) Evict(id ids.ContainerID) {
 	r.workers.mu.Lock()
 	defer r.workers.mu.Unlock()
 	if kill := r.workers.kill[id]; kill != nil {

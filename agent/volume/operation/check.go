@@ -31,7 +31,7 @@ func invalid(format string, args ...any) error {
 	return fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), errs.Invalid)
 }
 
-// kindOf returns the name of a step's kind, or "" unless it has exactly one.
+// kindOf returns the name of an operation's kind, or "" unless it has exactly one.
 func kindOf(s volumes.Step) (kind string) {
 	for name, isSet := range map[string]bool{
 		"take": s.Take != nil, "fetch": s.Fetch != nil, "install": s.Install != nil, "retire": s.Retire != nil, "discard": s.Discard != nil,
@@ -46,7 +46,7 @@ func kindOf(s volumes.Step) (kind string) {
 	return kind
 }
 
-// localVolumes returns the names of the volumes whose copies on this agent a step uses.
+// localVolumes returns the names of the volumes whose copies on this agent an operation uses.
 func localVolumes(s volumes.Step) (names []string) {
 	switch {
 	case s.Take != nil:

@@ -18,7 +18,7 @@ import (
 	"mezzo/internal/pause"
 )
 
-// pendingFile is in the directory of a step's first volume while its After hooks are due. A Before hook may have locked
+// pendingFile is in the directory of an operation's first volume while its After hooks are due. A Before hook may have locked
 // a database, so the After hooks must run even if the agent is killed.
 const pendingFile = "after.json"
 
@@ -47,7 +47,7 @@ type begunHook struct {
 
 func (h *hooks) before(ctx context.Context) error {
 	due := pending{Principal: h.owner.Principal}
-	for _, hook := range h.step.Take.Hooks {
+	for _, hook := range h.spec.Take.Hooks {
 		exec, err := h.r.cfg.Host.Enter(ctx, h.owner.Principal, hook.Task)
 		if errors.Is(err, errs.NotFound) {
 			return fail(volumes.HookFailed, "task %.200s does not run on this agent, so its hook can't; try again when it runs", hook.Task)
@@ -90,8 +90,8 @@ func (h *hooks) wait() error {
 	return h.err
 }
 
-// runAfter runs After hooks, the last one first, and returns the first error. No cancellation of their step ends them.
-func (r *Runner) runAfter(v volume.Named, all []begunHook) (err error) {
+// runAfter runs After hooks, the last one first, and returns the first error. No cancellation of their operation ends them.
+func (r *Manager) runAfter(v volume.Named, all []begunHook) (err error) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(r.ctx))
 	defer cancel()
 	defer context.AfterFunc(r.ctx, func() {
@@ -135,7 +135,7 @@ func hasPendingHooks(v volume.Named) bool {
 }
 
 // runPendingHooks runs the After hooks that an earlier agent process has left. The caller has the volume.
-func (r *Runner) runPendingHooks(v volume.Named) {
+func (r *Manager) runPendingHooks(v volume.Named) {
 	text, err := os.ReadFile(v.Path(pendingFile))
 	if err != nil {
 		return

@@ -10,7 +10,7 @@ import (
 	"mezzo/internal/prom"
 )
 
-// meters counts the steps of each principal since the agent's start. The zero value is empty.
+// meters counts the operations of each principal since the agent's start. The zero value is empty.
 type meters struct {
 	mu  sync.Mutex
 	all map[string]*meter
@@ -80,8 +80,8 @@ func (m *meters) sample(principal string, pid int) {
 	}
 }
 
-// Metrics returns the series of each principal that has had a step.
-func (r *Runner) Metrics() (series []prom.Series) {
+// Metrics returns the series of each principal that has had an operation.
+func (r *Manager) Metrics() (series []prom.Series) {
 	r.meters.mu.Lock()
 	defer r.meters.mu.Unlock()
 	for principal, m := range r.meters.all {

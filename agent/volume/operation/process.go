@@ -32,7 +32,7 @@ type Job struct {
 // Place has the directories of one copy of a volume.
 type Place struct {
 	Dir      string // its files
-	StateDir string // what the worker remembers for the next step
+	StateDir string // what the worker remembers for the next operation
 }
 
 // Message is a line that a worker writes to its stdout, as JSON. The last one has a Report that has ended.
@@ -87,7 +87,7 @@ func workerEnv() []string {
 // runWorker fills in the rest of a Job, and has a worker perform it. f serves the worker's calls, and may be nil. When runWorker returns,
 // nothing is frozen, and the worker has exited or is listed in workers.stuck.
 func (w *work) runWorker(ctx context.Context, job Job, f *freeze) ([]volumes.Snapshot, error) {
-	job.Step, job.Access = w.step, w.access()
+	job.Step, job.Access = w.spec, w.access()
 	grant, err := w.r.cfg.Host.AdmitCopy(ctx, w.owner.Principal)
 	if err != nil {
 		return nil, err
@@ -131,7 +131,7 @@ func (w *work) runWorker(ctx context.Context, job Job, f *freeze) ([]volumes.Sna
 	})
 	w.r.meters.sample(w.owner.Principal, process.PID())
 	if f != nil {
-		_ = f.thaw() // if the worker has not asked for it, the step has failed already
+		_ = f.thaw() // if the worker has not asked for it, the operation has failed already
 	}
 	if (err != nil || report.Failure != "") && ctx.Err() != nil { // a worker may report the end of its input before it is killed
 		err = context.Cause(ctx)

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// class groups the steps that compete for the same workers. So no step waits for a worker behind a less urgent one.
+// class groups the operations that compete for the same workers. So no operation waits for a worker behind a less urgent one.
 type class int
 
 const (
@@ -20,33 +20,33 @@ const (
 
 // Each class has maxWorkers. A team gets a second one only if two more stay free, and never a third.
 //
-// A tenant decides how long its step takes, with a slow hook or a huge file. So a step that has run for longStep no longer keeps
-// another team from its first worker, until the class has mostWorkers.
+// A tenant decides how long its operation takes, with a slow hook or a huge file. So an operation that has run for longOperation
+// no longer keeps another team from its first worker, until the class has mostWorkers.
 const (
-	maxWorkers  = 4
-	mostWorkers = 16
-	longStep    = 30 * time.Second
+	maxWorkers    = 4
+	mostWorkers   = 16
+	longOperation = 30 * time.Second
 )
 
-// ticket is a step's place in the queue.
+// ticket is an operation's place in the queue.
 type ticket struct {
 	team     string
 	class    class
 	keys     []string // of its volumes and repositories
 	admitted chan struct{}
-	aging    *time.Timer // sets long; nil unless the step has a worker
-	long     bool        // the step has run for longStep
+	aging    *time.Timer // sets long; nil unless the operation has a worker
+	long     bool        // the operation has run for longOperation
 }
 
-// queue decides when steps begin. The zero value is empty.
+// queue decides when operations begin. The zero value is empty.
 type queue struct {
 	mu      sync.Mutex
 	waiting []*ticket // oldest first
 	busy    map[string]bool
-	workers [classes][]*ticket // the running steps
+	workers [classes][]*ticket // the running operations
 }
 
-// enter waits until no other step has one of t's keys, and a worker is free for it. The caller must call leave after the step.
+// enter waits until no other operation has one of t's keys, and a worker is free for it. The caller must call leave after the operation.
 func (q *queue) enter(ctx context.Context, t ticket) (leave func(), err error) {
 	t.admitted = make(chan struct{})
 	q.mu.Lock()
@@ -89,7 +89,7 @@ func (q *queue) leave(t *ticket) {
 		t.aging.Stop()
 		q.workers[t.class] = slices.Delete(q.workers[t.class], i, i+1)
 	}
-	// The team's further steps go behind those of the others, so that teams take turns.
+	// The team's further operations go behind those of the others, so that teams take turns.
 	var others, own []*ticket
 	for _, w := range q.waiting {
 		if w.team == t.team {
@@ -102,7 +102,7 @@ func (q *queue) leave(t *ticket) {
 	q.admit()
 }
 
-// admit begins the waiting steps that fit.
+// admit begins the waiting operations that fit.
 func (q *queue) admit() {
 	q.waiting = slices.DeleteFunc(q.waiting, func(t *ticket) bool {
 		if !q.fits(t) {
@@ -141,7 +141,7 @@ func (q *queue) begin(t *ticket) {
 		return
 	}
 	q.workers[t.class] = append(q.workers[t.class], t)
-	t.aging = time.AfterFunc(longStep, func() {
+	t.aging = time.AfterFunc(longOperation, func() {
 		q.mu.Lock()
 		defer q.mu.Unlock()
 		t.long = true

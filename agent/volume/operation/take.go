@@ -21,7 +21,7 @@ import (
 var errDisturbed = fail(volumes.InUse, "a task has started with the volume, or the volume was imported or removed, during its snapshot")
 
 func (w *work) take(ctx context.Context) ([]volumes.Snapshot, error) {
-	switch t := w.step.Take; {
+	switch t := w.spec.Take; {
 	case t.Consistency == volumes.Live:
 		return w.read(ctx, nil)
 	case t.Consistency == volumes.Stopped:
@@ -71,7 +71,7 @@ func (w *work) read(ctx context.Context, f *freeze) (snapshots []volumes.Snapsho
 		return w.runWorker(ctx, job, nil)
 	}
 	f.dirs = dirs
-	if err := tenantfs.RemoveAll(w.volumes[0].Path(volume.Scratch)); err != nil { // of a crashed step
+	if err := tenantfs.RemoveAll(w.volumes[0].Path(volume.Scratch)); err != nil { // of a crashed operation
 		return nil, err
 	}
 	if job.ScratchDir, err = w.volumes[0].MakeDir(volume.Scratch); err != nil {
@@ -103,7 +103,7 @@ type freeze struct {
 }
 
 func (f *freeze) limit() time.Duration {
-	return within(f.step.Take.MaxPause, defaultPause, longestPause)
+	return within(f.spec.Take.MaxPause, defaultPause, longestPause)
 }
 
 func (f *freeze) tooLong() error {
@@ -221,7 +221,7 @@ func (p *pauses) begin(containers []ids.ContainerID) (end func()) {
 }
 
 // PausedSince reports whether a container is frozen for a snapshot, or has been since t.
-func (r *Runner) PausedSince(id ids.ContainerID, t time.Time) bool {
+func (r *Manager) PausedSince(id ids.ContainerID, t time.Time) bool {
 	r.pauses.mu.Lock()
 	defer r.pauses.mu.Unlock()
 	return r.pauses.until[id].After(t)

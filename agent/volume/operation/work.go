@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// launchPatience is how long a step waits for a task that is starting with its volume.
+	// launchPatience is how long an operation waits for a task that is starting with its volume.
 	launchPatience = 2 * time.Minute
 	// removalPatience is how long it waits for the container of a task that has ended.
 	removalPatience = 30 * time.Second
@@ -29,20 +29,20 @@ const (
 	maxErrorBytes = 1000
 )
 
-// work is one run of a step. Only the step's goroutine uses it.
+// work is one run of an operation. Only the operation's goroutine uses it.
 type work struct {
-	r       *Runner
-	s       *step
-	step    volumes.Step
+	r       *Manager
+	s       *operation
+	spec    volumes.Step
 	log     *slog.Logger
 	owner   workdir.Owner
 	volumes []volume.Named // those of localVolumes
 }
 
-func newWork(r *Runner, id string, s *step, o volumes.Order) *work {
+func newWork(r *Manager, id string, s *operation, o volumes.Order) *work {
 	names := localVolumes(o.Step)
 	w := &work{
-		r: r, s: s, step: o.Step, owner: workdir.Owner{Role: o.Team, Principal: teams.Principal(o.Team)},
+		r: r, s: s, spec: o.Step, owner: workdir.Owner{Role: o.Team, Principal: teams.Principal(o.Team)},
 		log: r.cfg.Log.With("step", id, "kind", kindOf(o.Step), "team", o.Team, "volumes", strings.Join(names, ",")),
 	}
 	for _, name := range names {
@@ -78,7 +78,7 @@ func failureOf(err error) volumes.Failure {
 	return volumes.Other
 }
 
-// run performs the step, and returns its last Report.
+// run performs the operation, and returns its last Report.
 func (w *work) run(ctx context.Context) volumes.Report {
 	began := time.Now()
 	w.log.Info("a step on a volume has begun")
@@ -109,7 +109,7 @@ func (w *work) access() []volumes.Access {
 	return w.s.order.Access
 }
 
-// publishable returns a short text without the step's secrets, which a library or a server may have quoted.
+// publishable returns a short text without the operation's secrets, which a library or a server may have quoted.
 func (w *work) publishable(text string) string {
 	for _, a := range w.access() {
 		secrets := append([]string{a.Password}, a.FormerPasswords...)
@@ -134,7 +134,7 @@ func (w *work) progress(phase string, done, total int64) {
 	w.s.report = volumes.Report{Phase: readable.Cut(phase, 100), DoneBytes: done, TotalBytes: total}
 }
 
-// dirs returns the keys of the step's volumes.
+// dirs returns the keys of the operation's volumes.
 func (w *work) dirs() (dirs []string) {
 	for _, v := range w.volumes {
 		dirs = append(dirs, v.Dir)
@@ -143,7 +143,7 @@ func (w *work) dirs() (dirs []string) {
 }
 
 func (w *work) ticket() ticket {
-	t, s := ticket{team: w.s.team, keys: w.dirs()}, w.step
+	t, s := ticket{team: w.s.team, keys: w.dirs()}, w.spec
 	for _, r := range s.Repositories() {
 		t.keys = append(t.keys, fmt.Sprintf("%s %s %q %q %d %t", t.team, r.Volume, r.Store.S3, r.Store.Host, r.Store.Port, r.Store.Scratch))
 	}
@@ -173,7 +173,7 @@ func (w *work) perform(ctx context.Context) (report volumes.Report, err error) {
 	for _, v := range w.volumes {
 		w.r.runPendingHooks(v)
 	}
-	switch s := w.step; {
+	switch s := w.spec; {
 	case s.Take != nil:
 		report.Snapshots, err = w.take(ctx)
 	case s.Fetch != nil:
@@ -193,7 +193,7 @@ func (w *work) perform(ctx context.Context) (report volumes.Report, err error) {
 func (w *work) fetch(ctx context.Context) (snapshots []volumes.Snapshot, err error) {
 	v := w.volumes[0]
 	defer w.r.cfg.Host.Changed(v.Path(volume.Incoming))
-	err = v.Fill(w.step.Fetch.Snapshot, func(dir, stateDir string) error {
+	err = v.Fill(w.spec.Fetch.Snapshot, func(dir, stateDir string) error {
 		w.r.cfg.Host.PrepareCopy(v.Path(volume.Incoming))
 		snapshots, err = w.runWorker(ctx, Job{Places: []Place{{Dir: dir, StateDir: stateDir}}}, nil)
 		return err
@@ -216,12 +216,12 @@ func (w *work) users(ctx context.Context) ([]User, error) {
 	return w.r.cfg.Host.Users(ctx, w.owner, w.volumes)
 }
 
-// claim closes the gate once no container has the step's volumes.
+// claim closes the gate once no container has the operation's volumes.
 //
 // Errors: the failure InUse.
 func (w *work) claim(ctx context.Context, yield func(), more ...string) (open func(), err error) {
 	for deadline := time.Now().Add(removalPatience); ; {
-		// Check before closing the gate, so that a running service isn't held back, and the step doesn't wait for a launch.
+		// Check before closing the gate, so that a running service isn't held back, and the operation doesn't wait for a launch.
 		users, err := w.users(ctx)
 		if err == nil && len(users) == 0 {
 			if open, err = w.closeGate(ctx, yield, more...); err != nil {
@@ -260,7 +260,7 @@ func (w *work) install(ctx context.Context, v volume.Named, in volumes.Install) 
 			return nil, err
 		}
 	}
-	return v.Aside(ctx, in.Generation)
+	return v.RetainedCopy(ctx, in.Generation)
 }
 
 func (w *work) retire(ctx context.Context, v volume.Named, generation int64) (*volumes.Aside, error) {
@@ -272,7 +272,7 @@ func (w *work) retire(ctx context.Context, v volume.Named, generation int64) (*v
 		}
 		switch {
 		case err == nil:
-			return v.Aside(ctx, generation)
+			return v.RetainedCopy(ctx, generation)
 		case failureOf(err) != volumes.InUse:
 			return nil, err
 		}

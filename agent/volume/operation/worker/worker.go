@@ -1,4 +1,4 @@
-// Package worker is the process that performs one step of package operation on a repository. It is the only code of an agent that
+// Package worker is the process that performs one operation of package operation on a repository. It is the only code of an agent that
 // runs kopia. It never touches containers: it asks the agent to freeze and thaw them.
 package worker
 

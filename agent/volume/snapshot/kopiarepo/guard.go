@@ -68,7 +68,7 @@ func (g *guard) GetMetadata(ctx context.Context, id blob.ID) (blob.Metadata, err
 	return m, fromStorage(err)
 }
 
-// claim makes this session the repository's writer. Steps run one after the other, so any other writer is a leftover,
+// claim makes this session the repository's writer. Operations run one after the other, so any other writer is a leftover,
 // perhaps on a machine that was given up. It will fail before its next change of the index, and before its next deletion.
 func (g *guard) claim(ctx context.Context) error {
 	token := rand.Text()

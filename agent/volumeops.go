@@ -22,15 +22,18 @@ import (
 	"mezzo/isolator/freezer"
 )
 
-// stepHost implements operation.Host. Its methods are called from the steps' goroutines.
-type stepHost struct{ l *loop }
+// pidTimeout limits the wait for containerd when an operation looks for a container's process.
+const pidTimeout = 10 * time.Second
 
-func (h stepHost) view(ctx context.Context) (*core.View, error) {
+// operationHost implements operation.Host. Its methods are called from the operations' goroutines.
+type operationHost struct{ l *loop }
+
+func (h operationHost) view(ctx context.Context) (*core.View, error) {
 	return inbox.Ask(ctx, h.l.Inbox, h.l.core.View)
 }
 
 // Users implements operation.Host.
-func (h stepHost) Users(ctx context.Context, o workdir.Owner, of []volume.Named) ([]operation.User, error) {
+func (h operationHost) Users(ctx context.Context, o workdir.Owner, of []volume.Named) ([]operation.User, error) {
 	v, err := h.view(ctx)
 	if err != nil {
 		return nil, err
@@ -96,8 +99,8 @@ func usersOf(v *core.View, o workdir.Owner, names []string, holders []ids.Contai
 }
 
 // Cgroup implements operation.Host.
-func (h stepHost) Cgroup(ctx context.Context, id ids.ContainerID) (freezer.Cgroup, error) {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+func (h operationHost) Cgroup(ctx context.Context, id ids.ContainerID) (freezer.Cgroup, error) {
+	ctx, cancel := context.WithTimeout(ctx, pidTimeout)
 	defer cancel()
 	pid, err := h.l.daemon.PID(ctx, id)
 	if err != nil {
@@ -116,7 +119,7 @@ func (h stepHost) Cgroup(ctx context.Context, id ids.ContainerID) (freezer.Cgrou
 }
 
 // Enter implements operation.Host.
-func (h stepHost) Enter(ctx context.Context, principal, id string) (operation.Exec, error) {
+func (h operationHost) Enter(ctx context.Context, principal, id string) (operation.Exec, error) {
 	v, err := h.view(ctx)
 	if err != nil {
 		return nil, err
@@ -136,15 +139,15 @@ func (h stepHost) Enter(ctx context.Context, principal, id string) (operation.Ex
 }
 
 // AdmitCopy implements operation.Host.
-func (h stepHost) AdmitCopy(ctx context.Context, principal string) (disk.Grant, error) {
+func (h operationHost) AdmitCopy(ctx context.Context, principal string) (disk.Grant, error) {
 	return h.l.disk.manager.Admit(ctx, disk.Request{Principal: principal, Purpose: space.ForCopy, Dir: workdir.NamedRoot(h.l.cfg.WorkDir)})
 }
 
 // PrepareCopy implements operation.Host.
-func (h stepHost) PrepareCopy(dir string) { h.l.disk.manager.PrepareCopy(dir) }
+func (h operationHost) PrepareCopy(dir string) { h.l.disk.manager.PrepareCopy(dir) }
 
 // SweepMoves implements operation.Host.
-func (h stepHost) SweepMoves(now time.Time) error { return h.l.disk.blobs.Sweep(now) }
+func (h operationHost) SweepMoves(now time.Time) error { return h.l.disk.blobs.Sweep(now) }
 
 // Changed implements operation.Host.
-func (h stepHost) Changed(dir string) { h.l.disk.manager.Remeasure(dir) }
+func (h operationHost) Changed(dir string) { h.l.disk.manager.Remeasure(dir) }

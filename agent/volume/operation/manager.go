@@ -20,7 +20,7 @@ import (
 	"mezzo/isolator/freezer"
 )
 
-// Config configures a Runner.
+// Config configures a Manager.
 type Config struct {
 	Log     *slog.Logger
 	Host    Host
@@ -58,22 +58,22 @@ type User struct {
 	CPUMilli   int64             // its reservation
 }
 
-// stepLimit limits the waiting and running steps of each team.
-var stepLimit = ledger.Limit{
+// operationLimit limits the waiting and running operations of each team.
+var operationLimit = ledger.Limit{
 	What: "unfinished snapshots, restores and moves on this agent", Each: 1024, Total: 4096, Fix: "wait for them",
 }
 
 const (
-	// maxEnded is the number of ended steps whose reports a Runner keeps.
+	// maxEnded is the number of ended operations whose reports a Manager keeps.
 	maxEnded = 4096
-	// sweepInterval is how often a Runner looks for the files of abandoned steps.
+	// sweepInterval is how often a Manager looks for the files of abandoned operations.
 	sweepInterval = 10 * time.Minute
 )
 
-// Runner performs the steps of one agent. It is safe for concurrent use.
-type Runner struct {
+// Manager performs the operations of one agent. It is safe for concurrent use.
+type Manager struct {
 	cfg        Config          // as given to New
-	ctx        context.Context // of all steps; it ends with Run
+	ctx        context.Context // of all operations; it ends with Run
 	stop       context.CancelFunc
 	running    sync.WaitGroup
 	queue      queue
@@ -82,33 +82,33 @@ type Runner struct {
 	pauses     pauses
 	meters     meters
 
-	mu    sync.Mutex       // guards steps
-	steps map[string]*step // by ID
+	mu         sync.Mutex            // guards operations
+	operations map[string]*operation // by ID
 }
 
-// step is one step, from its first Order until the Runner forgets it.
-type step struct {
+// operation is one operation, from its first Order until the Manager forgets it.
+type operation struct {
 	team   string
 	cancel context.CancelCauseFunc
 	done   chan struct{} // closed when report is final
 
-	// Runner.mu guards the fields below.
+	// Manager.mu guards the fields below.
 	askedAt time.Time
 	order   volumes.Order // the first one, with the newest Access; zero after the end
 	report  volumes.Report
 }
 
-// New returns a Runner. The caller must call Run.
-func New(cfg Config) *Runner {
-	r := &Runner{cfg: cfg, steps: map[string]*step{}, unfinished: ledger.NewShared(stepLimit)}
+// New returns a Manager. The caller must call Run.
+func New(cfg Config) *Manager {
+	r := &Manager{cfg: cfg, operations: map[string]*operation{}, unfinished: ledger.NewShared(operationLimit)}
 	r.ctx, r.stop = context.WithCancel(context.Background())
 	return r
 }
 
 var errCanceled = errors.New("the step was canceled")
 
-// Run cleans up after crashed and abandoned steps until ctx ends. It then stops all steps.
-func (r *Runner) Run(ctx context.Context) {
+// Run cleans up after crashed and abandoned operations until ctx ends. It then stops all operations.
+func (r *Manager) Run(ctx context.Context) {
 	r.running.Go(func() {
 		for r.sweep(); pause.For(r.ctx, sweepInterval) == nil; {
 			r.sweep()
@@ -123,23 +123,23 @@ func (r *Runner) Run(ctx context.Context) {
 	r.running.Wait()
 }
 
-// forget cancels and then forgets the steps that no master asks about.
-func (r *Runner) forget(now time.Time) {
+// forget cancels and then forgets the operations that no master asks about.
+func (r *Manager) forget(now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for id, s := range r.steps {
+	for id, s := range r.operations {
 		switch {
 		case now.Sub(s.askedAt) < volumes.AbandonAfter:
 		case s.report.Ended:
-			delete(r.steps, id)
+			delete(r.operations, id)
 		default:
 			s.cancel(fmt.Errorf("no master has asked about the step for %v: %w", volumes.AbandonAfter, errCanceled))
 		}
 	}
 }
 
-// sweep cleans up the volumes that no step is using, and the repositories of abandoned moves.
-func (r *Runner) sweep() {
+// sweep cleans up the volumes that no operation is using, and the repositories of abandoned moves.
+func (r *Manager) sweep() {
 	var idle []volume.Named
 	for _, v := range r.cfg.Volumes.WithOperationFiles() {
 		if hasPendingHooks(v) { // first, and side by side, because a database may wait for them
@@ -156,7 +156,7 @@ func (r *Runner) sweep() {
 	}
 }
 
-func (r *Runner) sweepVolume(v volume.Named) {
+func (r *Manager) sweepVolume(v volume.Named) {
 	leave, ok := r.queue.try(v.Dir)
 	if !ok {
 		return
@@ -171,10 +171,11 @@ func (r *Runner) sweepVolume(v volume.Named) {
 	}
 }
 
-// Put begins a step unless it is known. It returns the step's Report when the step has ended, after the wait, or when ctx ends.
+// Put begins an operation unless it is known. It returns the operation's Report when the operation has ended, after the wait, or
+// when ctx ends.
 //
-// Errors: errs.Invalid; errs.Conflict if the ID is that of another team's step; errs.Exhausted; errs.Unavailable.
-func (r *Runner) Put(ctx context.Context, id string, o volumes.Order, wait time.Duration) (volumes.Report, error) {
+// Errors: errs.Invalid; errs.Conflict if the ID is that of another team's operation; errs.Exhausted; errs.Unavailable.
+func (r *Manager) Put(ctx context.Context, id string, o volumes.Order, wait time.Duration) (volumes.Report, error) {
 	if err := checkOrder(id, o); err != nil {
 		return volumes.Report{}, err
 	}
@@ -189,7 +190,7 @@ func (r *Runner) Put(ctx context.Context, id string, o volumes.Order, wait time.
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.ctx.Err() != nil { // The step has not failed: it begins again after the restart.
+	if r.ctx.Err() != nil { // The operation has not failed: it begins again after the restart.
 		return volumes.Report{}, errStopping
 	}
 	return s.report, nil
@@ -197,14 +198,14 @@ func (r *Runner) Put(ctx context.Context, id string, o volumes.Order, wait time.
 
 var errStopping = fmt.Errorf("the agent is stopping: %w", errs.Unavailable)
 
-// find returns the step with an ID, and begins it if it is new.
-func (r *Runner) find(id string, o volumes.Order) (*step, error) {
+// find returns the operation with an ID, and begins it if it is new.
+func (r *Manager) find(id string, o volumes.Order) (*operation, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.ctx.Err() != nil {
 		return nil, errStopping
 	}
-	if s := r.steps[id]; s != nil {
+	if s := r.operations[id]; s != nil {
 		if s.team != o.Team {
 			return nil, fmt.Errorf("step %s belongs to another team: %w", id, errs.Conflict)
 		}
@@ -220,9 +221,9 @@ func (r *Runner) find(id string, o volumes.Order) (*step, error) {
 	}
 	r.dropOldest()
 	ctx, cancel := context.WithCancelCause(r.ctx)
-	s := &step{team: o.Team, cancel: cancel, done: make(chan struct{}), askedAt: time.Now(), order: o}
+	s := &operation{team: o.Team, cancel: cancel, done: make(chan struct{}), askedAt: time.Now(), order: o}
 	s.report.Phase = "waiting for other steps"
-	r.steps[id] = s
+	r.operations[id] = s
 	r.running.Go(func() {
 		defer close(s.done)
 		defer release()
@@ -236,29 +237,29 @@ func (r *Runner) find(id string, o volumes.Order) (*step, error) {
 }
 
 // dropOldest makes room for one more report. The caller holds r.mu.
-func (r *Runner) dropOldest() {
-	if len(r.steps) < maxEnded {
+func (r *Manager) dropOldest() {
+	if len(r.operations) < maxEnded {
 		return
 	}
 	oldest, ended := "", 0
-	for id, s := range r.steps {
+	for id, s := range r.operations {
 		if !s.report.Ended {
 			continue
 		}
 		ended++
-		if oldest == "" || s.askedAt.Before(r.steps[oldest].askedAt) {
+		if oldest == "" || s.askedAt.Before(r.operations[oldest].askedAt) {
 			oldest = id
 		}
 	}
 	if ended >= maxEnded {
-		delete(r.steps, oldest)
+		delete(r.operations, oldest)
 	}
 }
 
-// Delete cancels a step, waits until it has stopped, and forgets it. An unknown ID is no error.
-func (r *Runner) Delete(ctx context.Context, id string) error {
+// Delete cancels an operation, waits until it has stopped, and forgets it. An unknown ID is no error.
+func (r *Manager) Delete(ctx context.Context, id string) error {
 	r.mu.Lock()
-	s := r.steps[id]
+	s := r.operations[id]
 	r.mu.Unlock()
 	if s == nil {
 		return nil
@@ -271,8 +272,8 @@ func (r *Runner) Delete(ctx context.Context, id string) error {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.steps[id] == s {
-		delete(r.steps, id)
+	if r.operations[id] == s {
+		delete(r.operations, id)
 	}
 	return nil
 }

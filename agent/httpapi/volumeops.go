@@ -18,20 +18,17 @@ import (
 	"mezzo/internal/httpserve"
 )
 
-// maxStepWait limits how long a PUT waits for its step.
-const maxStepWait = 25 * time.Second
-
-// stepAPI serves volumes.StepsPath.
-type stepAPI struct{ *Server }
+// maxOperationWait limits how long a PUT waits for its operation.
+const maxOperationWait = 25 * time.Second
 
 // fromMaster reports whether the connection of r has a master's certificate. A master's relay never shows that certificate.
 func fromMaster(r *http.Request) bool {
 	return channel.From(r.Context()).Machine.Kind == authority.Master
 }
 
-// allow reports whether the caller of r may order or cancel a step. If not, it writes the error response. An agent without
+// allowOperation reports whether the caller of r may order or cancel an operation. If not, it writes the error response. An agent without
 // a certificate can't recognize a master, and requires an admin instead. In an open cluster, each caller is an admin.
-func (s stepAPI) allow(w http.ResponseWriter, r *http.Request) bool {
+func (s *Server) allowOperation(w http.ResponseWriter, r *http.Request) bool {
 	switch {
 	case fromMaster(r):
 		return true
@@ -42,20 +39,21 @@ func (s stepAPI) allow(w http.ResponseWriter, r *http.Request) bool {
 	return s.Guard.LoggedIn(w, r, access.Write) && s.Guard.Allow(w, r, access.Need{Action: access.Diagnose})
 }
 
-func (s stepAPI) serve(w http.ResponseWriter, r *http.Request) {
-	if !s.allow(w, r) {
+// volumeOperation serves volumes.StepsPath.
+func (s *Server) volumeOperation(w http.ResponseWriter, r *http.Request) {
+	if !s.allowOperation(w, r) {
 		return
 	}
 	_, id, _ := strings.Cut(r.URL.Path, volumes.StepsPath+"/")
 	var err error
 	switch {
-	case s.Steps == nil:
-		err = fmt.Errorf("this agent performs no steps: %w", errs.Unsupported)
+	case s.VolumeOps == nil:
+		err = fmt.Errorf("this agent performs no volumeOps: %w", errs.Unsupported)
 	case r.Method == http.MethodPut:
-		err = s.put(w, r, id)
+		err = s.putOperation(w, r, id)
 	case r.Method == http.MethodDelete:
 		_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // its expiry would cancel the request
-		if err = s.Steps.Delete(r.Context(), id); err == nil {
+		if err = s.VolumeOps.Delete(r.Context(), id); err == nil {
 			w.WriteHeader(http.StatusNoContent)
 		}
 	default:
@@ -67,7 +65,7 @@ func (s stepAPI) serve(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (s stepAPI) put(w http.ResponseWriter, r *http.Request, id string) error {
+func (s *Server) putOperation(w http.ResponseWriter, r *http.Request, id string) error {
 	var wait time.Duration
 	if text := r.URL.Query().Get("wait"); text != "" {
 		var err error
@@ -86,7 +84,7 @@ func (s stepAPI) put(w http.ResponseWriter, r *http.Request, id string) error {
 	if !fromMaster(r) && !s.Guard.Allow(w, r, access.VolumeArchive(order.Team, teams.Principal(order.Team))...) {
 		return nil
 	}
-	report, err := s.Steps.Put(r.Context(), id, order, min(wait, maxStepWait))
+	report, err := s.VolumeOps.Put(r.Context(), id, order, min(wait, maxOperationWait))
 	if err != nil {
 		return err
 	}

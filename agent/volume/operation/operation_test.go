@@ -64,13 +64,13 @@ func TestWorkersAreShared(t *testing.T) {
 		(<-leaves["d1"])()
 		expect("e1")
 
-		// No step ends from now on, as with hooks that sleep for an hour.
+		// No operation ends from now on, as with hooks that sleep for an hour.
 		for _, team := range "fghijklmnopqrs" {
 			ask(routine, string(team), string(team))
 		}
 		expect("")
 		for _, want := range []int{4, 4, 4, 0} {
-			<-time.After(longStep) // on the clock of synctest
+			<-time.After(longOperation) // on the clock of synctest
 			synctest.Wait()
 			if len(began) != want {
 				t.Fatalf("%d steps began beside the long ones, want %d", len(began), want)
@@ -126,7 +126,7 @@ func (busyHost) Users(context.Context, workdir.Owner, []volume.Named) ([]User, e
 	return []User{{Name: "task db"}}, nil
 }
 
-// TestStepsAreShared fills an agent with steps that never end, and then abandons them.
+// TestStepsAreShared fills an agent with operations that never end, and then abandons them.
 func TestStepsAreShared(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.MkdirAll(volume.Open(volume.Config{WorkDir: dir}).Named(workdir.Owner{Role: "hog", Principal: "team:hog"}, "db").Data(), 0o700); err != nil {
@@ -142,7 +142,7 @@ func TestStepsAreShared(t *testing.T) {
 			retire := volumes.Step{Retire: &volumes.Retire{Volume: "db", Generation: 1}}
 			return r.Put(ctx, fmt.Sprint(team, n), volumes.Order{Team: team, Step: retire}, wait)
 		}
-		for n := range stepLimit.Each {
+		for n := range operationLimit.Each {
 			if _, err := put("hog", n, 0); err != nil {
 				t.Fatal(err)
 			}
@@ -156,8 +156,8 @@ func TestStepsAreShared(t *testing.T) {
 		<-time.After(volumes.AbandonAfter + 2*time.Minute) // on the clock of synctest
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		if len(r.steps) != 0 {
-			t.Errorf("%d abandoned steps are left", len(r.steps))
+		if len(r.operations) != 0 {
+			t.Errorf("%d abandoned steps are left", len(r.operations))
 		}
 		if host.sweeps.Load() == 0 {
 			t.Error("the runner has not looked for abandoned moves")
@@ -167,7 +167,7 @@ func TestStepsAreShared(t *testing.T) {
 
 func TestErrorsHaveNoKeys(t *testing.T) {
 	a := volumes.Access{Password: "password", S3: &volumes.S3Access{SecretKey: "s3-secret"}, Peer: &volumes.PeerAccess{Ticket: "the-ticket"}}
-	w := &work{r: &Runner{}, s: &step{order: volumes.Order{Access: []volumes.Access{a}}}}
+	w := &work{r: &Manager{}, s: &operation{order: volumes.Order{Access: []volumes.Access{a}}}}
 	if got := w.publishable("password s3-secret the-ticket"); got != "(secret) (secret) (secret)" {
 		t.Error(got)
 	}
