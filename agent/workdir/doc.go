@@ -1,5 +1,5 @@
 // Package workdir computes the paths of everything in an agent's work_dir. That needs no I/O;
-// package sandbox creates and removes the directories. A Place tells a work_dir from a copy of it.
+// packages sandbox and volume create and remove the directories. A Place tells a work_dir from a copy of it.
 //
 //	slaves/<agent>/frameworks/<framework>/executors/<executor>/runs/<container>    sandbox of an executor or command task
 //	                                                          └─ runs/latest       symlink to the newest run
