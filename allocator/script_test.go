@@ -446,6 +446,9 @@ func (s *script) explain(_ *testing.T, d *datadriven.TestData) string {
 			e.Framework, e.Role, e.Share.Used, e.Share.Total, e.Before, e.Requests)
 		for _, r := range e.Reasons {
 			fmt.Fprintf(&b, "  %d (%s): %s: %s", r.Agents, r.Example, r.Why, r.Detail)
+			if r.AtLimit {
+				b.WriteString(", at a limit")
+			}
 			if !r.Until.IsZero() {
 				fmt.Fprintf(&b, ", until %v", r.Until.Sub(time.Unix(0, 0)))
 			}

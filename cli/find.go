@@ -88,7 +88,7 @@ func unknownRefError[T any](kind, ref, listCmd string, pool []T, names func(T) (
 // noSuchError is like unknownRefError, with the suggestion, which may be empty.
 func noSuchError(kind, ref, listCmd, guess string) error {
 	if guess != "" {
-		return &unknownError{fmt.Sprintf("%s %q: no such %s; %s%s lists all", kind, ref, kind, didYouMean(guess), listCmd)}
+		return &guessError{&unknownError{fmt.Sprintf("%s %q: no such %s; %s%s lists all", kind, ref, kind, didYouMean(guess), listCmd)}, guess}
 	}
 	return &unknownError{fmt.Sprintf("%s %q: no such %s; %s lists them", kind, ref, kind, listCmd)}
 }

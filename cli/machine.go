@@ -176,7 +176,7 @@ func (m *machineIndex) unknownError(ref, hint string) error {
 	}
 	known = append(known, m.agents[ref].Guess)
 	if guess := spell.Closest(ref, known); guess != "" {
-		return fmt.Errorf("machine %q: %w; did you mean %s? %s", ref, errNoMachine, guess, hint)
+		return &guessError{fmt.Errorf("machine %q: %w; %s%s", ref, errNoMachine, didYouMean(guess), hint), guess}
 	}
 	return fmt.Errorf("machine %q: %w; %s", ref, errNoMachine, hint)
 }

@@ -52,7 +52,7 @@ func pullCommand(d Deps) *cobra.Command {
 			err = file.Select(args, true /* withDependencies */)
 		}
 		if err != nil && len(args) > 0 { // as in `docker pull busybox`
-			return fmt.Errorf("%s\n`mezzo pull` takes services, not images: %s", errs.Text(err), imageHint)
+			return &rewordedError{errs.Text(err) + "\n`mezzo pull` takes services, not images: " + imageHint, err}
 		} else if err != nil {
 			return err
 		}
@@ -219,6 +219,8 @@ func (p puller) await(ctx context.Context, id, service string) (digest string, e
 }
 
 // pullFailure returns why a job that has ended has no digest, or nil if it has one.
+//
+//mezzo:readstext only to shorten it for display
 func pullFailure(job *services.OneOff) error {
 	if job.ImageDigest != "" {
 		return nil

@@ -262,7 +262,7 @@ func noQuotaError(name string, quotas []*roleQuota) error {
 		names = append(names, q.Role)
 	}
 	if guess := spell.Closest(name, names); guess != "" {
-		return fmt.Errorf("role %q: has no quota; did you mean %s? `mezzo quota ls` lists all", name, guess)
+		return &guessError{fmt.Errorf("role %q: has no quota; %s`mezzo quota ls` lists all", name, didYouMean(guess)), guess}
 	}
 	return fmt.Errorf("role %q: has no quota; `mezzo quota ls` lists all roles with a quota", name)
 }

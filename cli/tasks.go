@@ -97,6 +97,7 @@ func awaitTaskOrService(ctx context.Context, op *operator, l *views.Lookup, ref 
 		}
 		err = &unknownError{fmt.Sprintf("%q: no such service or task; %s`mezzo services` and `mezzo ps%s` list them",
 			ref, didYouMean(l.Guess), orEmpty(includeEnded, " -a"))}
+		err = &guessError{err, l.Guess}
 	}
 	return t, err
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"mezzo/api/errs"
+	"mezzo/api/reasons"
 	"mezzo/api/services"
 	"mezzo/api/teams"
 	"mezzo/api/views"
@@ -146,6 +147,35 @@ func TestWatch(t *testing.T) {
 		cancel()
 		if updates != 1 || !check(err) {
 			t.Errorf("%s: %d updates, and the error %v", request, updates, err)
+		}
+	}
+}
+
+// TestReasonCodes checks that a caller gets the code that a master has sent, or that of the sentence of a master of 0.1.0.
+func TestReasonCodes(t *testing.T) {
+	c := New(Config{Masters: Addresses{leaderWith(t, func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case "/new":
+			httpserve.Fail(w, reasons.With(reasons.CommandNotFound, fmt.Errorf("no pager: %w", errs.NotFound)))
+		case "/old":
+			http.Error(w, "no page at /old", http.StatusNotFound)
+		default:
+			fmt.Fprint(w, `{"projects": [{"services": [
+			  {"message": "exit 1; next attempt in 2s"}, {"message": "other words", "reason": "retrying", "detail": "exit 1"}]}]}`)
+		}
+	})}})
+	for path, want := range map[string]reasons.Code{"/new": reasons.CommandNotFound, "/old": reasons.UnknownPath} {
+		if got := ReasonOf(c.Do(t.Context(), Request{Path: path}, nil)); got != want {
+			t.Errorf("%s: got %q, want %q", path, got, want)
+		}
+	}
+	status, err := c.Services().Status(t.Context(), services.Scope{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, s := range status.Projects[0].Services {
+		if s.Reason != reasons.Retrying || s.Detail != "exit 1" {
+			t.Errorf("%q has the reason %q and the detail %q", s.Message, s.Reason, s.Detail)
 		}
 	}
 }

@@ -1,3 +1,4 @@
+//mezzo:readstext of containerd, runc and crun
 package containerizer
 
 import (

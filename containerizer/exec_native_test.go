@@ -15,6 +15,8 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/grant"
 	"mezzo/api/ids"
+	"mezzo/api/reasons"
+	"mezzo/api/reasons/oldpeer"
 	"mezzo/containerizer"
 	"mezzo/internal/testenv"
 )
@@ -117,6 +119,9 @@ func (b execTestbed) testNoSuchCommand(t *testing.T) {
 	_, err := b.Exec(b.ctx, b.id, containerizer.ExecSpec{Value: "nonesuch", Grant: grant.Everything()}, containerizer.Streams{})
 	if command := (*containerizer.CommandError)(nil); !errors.As(err, &command) || command.Code != 127 {
 		t.Errorf("got %v; want a CommandError with code 127 (command not found)", err)
+	}
+	if code := reasons.Of(err); code != reasons.CommandNotFound || oldpeer.Refusal(404, err.Error()) != code {
+		t.Errorf("%v has the reason code %q; want command_not_found, in words that 0.1.0 knows", err, code)
 	}
 }
 

@@ -241,6 +241,7 @@ func (j *judge) agents(c *Cluster) {
 	j.saw("agent", "%d of %d connected", connected, total)
 }
 
+//mezzo:readstext of Go's TLS
 func (j *judge) replicas(c *Cluster) {
 	// A master that the others refuse sees no leader, although the cluster may have one.
 	refuses := func(r Replica) bool { return strings.Contains(r.Problem, "remote error: tls: bad certificate") }

@@ -1,3 +1,4 @@
+//mezzo:readstext of containerd
 package images
 
 // This file matches on error strings. Elsewhere that is forbidden (see package api/errs), but containerd's

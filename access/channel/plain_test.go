@@ -13,7 +13,7 @@ func TestAnswerPlain(t *testing.T) {
 		"GET /%0d%0aSet-Cookie:x HTTP/1.1\r\n" + browser + "\r\n":                     "\r\nLocation: https://h1:5050/%0d%0aSet-Cookie:x\r\n",
 		"GET / HTTP/1.1\r\n" + browser + "Authorization: Basic YTpi\r\n\r\n":          "403 Forbidden",
 		"POST / HTTP/1.1\r\n" + browser + "\r\n":                                      "403 Forbidden",
-		"GET /state HTTP/1.1\r\nHost: h1:5050\r\nAccept: */*\r\n\r\n":                 "403 Forbidden",
+		"GET /state HTTP/1.1\r\nHost: h1:5050\r\nAccept: */*\r\n\r\n":                 "\r\nMezzo-Reason: tls_required\r\n\r\nthis port needs TLS",
 		"GET /" + strings.Repeat("x", 1<<20) + " HTTP/1.1\r\n" + browser + "\r\n\r\n": "403 Forbidden",
 		"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n":                                            "403 Forbidden",
 	} {

@@ -11,6 +11,7 @@ import (
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/network/request"
+	"mezzo/api/reasons"
 )
 
 // TestPortChecks checks which tasks have their ports checked, and that only a new result causes a status update.
@@ -46,12 +47,16 @@ func TestPortChecks(t *testing.T) {
 			}
 			before := e.statuses[len(e.statuses)-1]
 			result.Container = e.container.id
+			result.Reason = reasons.ListensElsewhere
 			c.Step(now, result)
 			after := e.statuses[len(e.statuses)-1]
 			if after != before {
 				updates++
 			}
 			text := labels.Value(after.GetLabels(), labels.NotListening)
+			if code := labels.ReasonOf(after); (code == reasons.ListensElsewhere) != (text != "") {
+				t.Errorf("%q has the reason code %q", text, code)
+			}
 			got = append(got, fmt.Sprintf("%v: %q in update %d", now.Sub(epoch).Round(time.Microsecond), text, updates))
 		}
 		if !slices.Equal(got, want) {

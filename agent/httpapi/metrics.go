@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"runtime"
+	"slices"
 	"syscall"
 	"time"
 
@@ -18,7 +19,7 @@ import (
 // metric defines one entry of /metrics/snapshot and /metrics. Names follow Mesos.
 type metric struct {
 	name, help string
-	value      func(*reading) float64
+	value      func(*reading) float64 // nil if it is always 0
 }
 
 // reading is the data that metrics are computed from.
@@ -69,7 +70,7 @@ var metrics = []metric{
 	{"slave/executors_running", "running tasks", inState(task.Running)},
 	{"slave/executors_terminating", "tasks that are being killed", inState(task.Killing)},
 	{"slave/executors_terminated", "tasks that ended", counter(func(c core.Counters) int { return c.Finished + c.Failed + c.Killed })},
-	{"slave/executors_preempted", "always 0", alwaysZero},
+	{"slave/executors_preempted", "always 0", nil},
 	{
 		"slave/executor_directory_max_allowed_age_secs",
 		"how long the sandboxes of ended tasks are kept, with the disk as full as it is now",
@@ -93,8 +94,8 @@ var metrics = []metric{
 		"acknowledgements that match no status update",
 		counter(func(c core.Counters) int { return c.InvalidUpdates }),
 	},
-	{"slave/valid_framework_messages", "always 0", alwaysZero},
-	{"slave/invalid_framework_messages", "always 0", alwaysZero},
+	{"slave/valid_framework_messages", "always 0", nil},
+	{"slave/invalid_framework_messages", "always 0", nil},
 
 	{"slave/container_launch_errors", "containers that failed to start", counter(func(c core.Counters) int { return c.LaunchErrors })},
 	{
@@ -172,7 +173,7 @@ var metrics = []metric{
 		"containers of which something could not be removed, such as the root file system",
 		counter(func(c core.Counters) int { return c.DestroyErrors }),
 	},
-	{"containerizer/mesos/provisioner/bind/remove_rootfs_errors", "always 0: root file systems are never bind mounts", alwaysZero},
+	{"containerizer/mesos/provisioner/bind/remove_rootfs_errors", "always 0: root file systems are never bind mounts", nil},
 	{
 		"slave/recovery_errors",
 		"records of the earlier agent process that could not be read",
@@ -195,7 +196,10 @@ var metrics = []metric{
 	},
 }
 
-func alwaysZero(*reading) float64 { return 0 }
+// isOnlyForMesos reports whether a metric is always 0, so that Prometheus does not need it.
+func isOnlyForMesos(name string) bool {
+	return slices.ContainsFunc(metrics, func(m metric) bool { return m.name == name && m.value == nil })
+}
 
 func boolToFloat(b bool) float64 {
 	if b {
@@ -268,7 +272,10 @@ func (s *Server) metricValues(snap *Snapshot) map[string]float64 {
 	}
 	values := make(map[string]float64)
 	for _, m := range metrics {
-		values[m.name] = m.value(r)
+		values[m.name] = 0
+		if m.value != nil {
+			values[m.name] = m.value(r)
+		}
 	}
 	resourceMetrics(r, values)
 	return values

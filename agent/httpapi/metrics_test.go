@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"net/http/httptest"
 	"strings"
 	"testing"
 )
@@ -17,5 +18,13 @@ func TestMetricsDescribed(t *testing.T) {
 		if _, ok := served[name]; !ok {
 			t.Errorf("the counter %s is not served", name)
 		}
+	}
+}
+
+func TestPrometheusGetsNoConstantZeros(t *testing.T) {
+	w := httptest.NewRecorder()
+	newTestServer(t).ServeHTTP(w, httptest.NewRequest("GET", "http://localhost/metrics", nil))
+	if body := w.Body.String(); !strings.Contains(body, "mezzo_agent_registered") || strings.Contains(body, "always 0") {
+		t.Errorf("got\n%s", body)
 	}
 }

@@ -64,7 +64,7 @@ func (s *Server) prometheus(w http.ResponseWriter, r *http.Request) error {
 	}
 	for name, value := range s.metricValues(snap) {
 		kind, help := describeMetric(name)
-		if converted, ok := prom.FromMesos(name, kind, help, value); ok {
+		if converted, ok := prom.FromMesos(name, kind, help, value); ok && !isOnlyForMesos(name) {
 			series = append(series, converted)
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/mesos/v1/executor"
+	"mezzo/api/reasons"
 	"mezzo/internal/randproto"
 )
 
@@ -109,5 +110,17 @@ func TestAnonymousExecutorCall(t *testing.T) {
 	defer resp.Body.Close()
 	if n := executors.lookups.Load(); resp.StatusCode != http.StatusUnauthorized || n != 1 {
 		t.Errorf("got %s after %d lookups, want 401 after 1", resp.Status, n)
+	}
+}
+
+func TestRefusalsHaveReasonCodes(t *testing.T) {
+	s, r := newTestServer(t), httptest.NewRequest(http.MethodGet, "http://localhost/nonesuch", nil)
+	unknown, failed := httptest.NewRecorder(), httptest.NewRecorder()
+	s.ServeHTTP(unknown, r)
+	fail(failed, r, reasons.With(reasons.CommandNotFound, errs.NotFound), s.Log)
+	for want, w := range map[string]*httptest.ResponseRecorder{"unknown_path": unknown, "command_not_found": failed} {
+		if got := w.Header().Get(reasons.Header); got != want {
+			t.Errorf("got the code %q, want %q", got, want)
+		}
 	}
 }

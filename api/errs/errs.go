@@ -5,7 +5,7 @@
 //
 //	fmt.Errorf("task %q: %w", id, errs.NotFound)
 //
-// HTTP handlers map the class to a status code. No code depends on the text of an error, unless
+// HTTP handlers map the class to a status code. Package reasons has finer codes. No code depends on the text of an error, unless
 // containerd, runc, Go's TLS or Mesos's protocol reports a cause as text only. The files
 // containerizer/errors.go and images/errors.go read most of these texts, and add the class.
 package errs

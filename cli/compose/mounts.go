@@ -219,6 +219,8 @@ func (s *service) mountDirectory(m spec.Mount, name, root string) {
 }
 
 // whyNotUploaded returns the text of an error of package bundle without its advice, which is for configuration.
+//
+//mezzo:readstext only to shorten it for display
 func whyNotUploaded(err error) string {
 	why, _, _ := strings.Cut(errs.Text(err), ": put these files")
 	return why

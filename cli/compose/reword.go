@@ -1,3 +1,4 @@
+//mezzo:readstext of compose-go and its YAML parser
 package compose
 
 import (

@@ -29,6 +29,8 @@ func (r *run) encryption(ctx context.Context) string {
 
 // watchForRefusal returns a function that fails once the leader has refused the agent for its lack of WireGuard. The agent
 // itself retries for ever, and only its log has the reason. Lines that are already in the log are ignored: they may be outdated.
+//
+//mezzo:readstext of the agent's log, by a constant that the leader shares
 func (r *run) watchForRefusal(ctx context.Context) func() error {
 	if r.HasWireGuard() {
 		return func() error { return nil }

@@ -155,6 +155,8 @@ func (r *run) awaitDaemon(ctx context.Context, d *daemon, poll func() (missing s
 }
 
 // checkNotRevoked returns an error if the masters that Join was given refuse the daemon's certificate.
+//
+//mezzo:readstext of Go's TLS
 func (r *run) checkNotRevoked(ctx context.Context, d *daemon) error {
 	ctx, cancel := context.WithTimeout(ctx, liveness.Suspect)
 	defer cancel()

@@ -134,6 +134,8 @@ func (t *Transport) Masters() []string { return t.target.Addresses(t.login()) }
 
 // Required returns the error for a request that a master has refused for lack of a valid login. why is the
 // master's explanation.
+//
+//mezzo:readstext only to shorten it for display
 func (t *Transport) Required(why string) *RequiredError {
 	if l := t.login(); l != nil {
 		why, _, _ = strings.Cut(why, "; log in again") // the error names the exact command

@@ -134,6 +134,8 @@ func (l onlineLog) dial(addr string) (api.ReplicaClient, func() error, error) {
 
 // replicaError converts a gRPC error from the replica at addr into a readable error that wraps one
 // of the classes in package errs.
+//
+//mezzo:readstext of gRPC
 func replicaError(addr string, err error) error {
 	s := status.Convert(err)
 	code := s.Code()

@@ -166,6 +166,8 @@ func (t *tenant) disconnected(f *framework) {
 }
 
 // subscriptionEnded handles the result of scheduler.Client.Run.
+//
+//mezzo:readstext that Mesos's protocol fixes
 func (t *tenant) subscriptionEnded(f *framework, err error) {
 	t.disconnected(f)
 	refused := errors.As(err, new(*scheduler.RefusedError)) || errors.As(err, new(*scheduler.FrameworkError))

@@ -12,6 +12,8 @@ import (
 //
 // If containerd dies while it creates a snapshot, the next snapshot gets the same directory, and fails
 // because that exists. This failure removes the directory. containerd reports the cause only as text.
+//
+//mezzo:readstext of containerd
 func retrySnapshots(
 	ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption,
 ) error {

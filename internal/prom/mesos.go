@@ -6,15 +6,15 @@ import (
 	"strings"
 )
 
-// FromMesos converts a metric of /metrics/snapshot to a series. It returns false for one that exists only for
-// Mesos's tools, whose help begins with "always 0". docs/operation/monitoring.md has the rules for names.
+// FromMesos converts a metric of /metrics/snapshot to a series. It returns false for a name without words.
+// docs/operation/monitoring.md has the rules for names.
 //
 //	master/frameworks/web/F1/calls → mezzo_master_framework_calls_total{framework="web",framework_id="F1"}
 //	slave/mem_used, in MiB         → mezzo_agent_mem_allocated_bytes
 func FromMesos(name, kind, help string, value float64) (Series, bool) {
 	path, labels := splitLabels(name)
 	words := strings.FieldsFunc(path, func(r rune) bool { return (r < 'a' || r > 'z') && (r < '0' || r > '9') })
-	if len(words) == 0 || strings.HasPrefix(help, "always 0") {
+	if len(words) == 0 {
 		return Series{}, false
 	}
 	last := len(words) - 1

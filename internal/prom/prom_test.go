@@ -47,9 +47,6 @@ func TestFromMesos(t *testing.T) {
 			t.Errorf("%s becomes %+v, want %s", name, s, want)
 		}
 	}
-	if _, ok := FromMesos("slave/executors_preempted", Gauge, "always 0", 0); ok {
-		t.Error("a metric that is always 0 is served")
-	}
 }
 
 // TestBounds lets one tenant cause very many series with long and equal labels.

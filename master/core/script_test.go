@@ -15,9 +15,11 @@ import (
 
 	"mezzo/allocator"
 	"mezzo/api/errs"
+	"mezzo/api/labels"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/reasons"
 	"mezzo/api/resources"
 	"mezzo/master/core"
 	"mezzo/master/registry"
@@ -247,6 +249,9 @@ func (w *world) print(e core.Effect) {
 		if e.Err != nil {
 			fmt.Fprintf(w.out, "refused: %v\n", e.Err)
 		}
+		if code := reasons.Of(e.Err); code != "" {
+			fmt.Fprintf(w.out, "reason code: %s\n", code)
+		}
 	case core.AgentsJudged:
 		w.judged = true
 	case core.Trace:
@@ -328,6 +333,9 @@ func eventText(ev *scheduler.Event) string {
 		}
 		if s.Reason != nil {
 			text += fmt.Sprintf(", %v", s.GetReason())
+		}
+		if code := labels.Value(s.GetLabels(), labels.Reason); code != "" {
+			text += " (" + code + ")"
 		}
 		if s.Message != nil {
 			text += fmt.Sprintf(": %q", s.GetMessage())

@@ -60,6 +60,8 @@ const runPrefix = "mezzo run "
 // groups returns the groups in which the framework competes. The outer one is its user: its principal or,
 // if it has none, its Unix user. Within that, all such commands form one group, so that a hundred
 // commands don't crowd out the same user's Spark job.
+//
+//mezzo:readstext of a framework's name, which is no message
 func (f *Framework) groups() []string {
 	user := "principal " + f.Info.GetPrincipal()
 	if f.Info.GetPrincipal() == "" {

@@ -93,7 +93,9 @@ func alwaysZero() []Metric {
 		}},
 	} {
 		for _, name := range group.names {
-			list = append(list, gauge(name, "always 0: "+group.why, func(*tally) float64 { return 0 }))
+			list = append(list, Metric{
+				Name: name, Kind: "gauge", Help: "always 0: " + group.why, value: func(*tally) float64 { return 0 }, onlyForMesos: true,
+			})
 		}
 	}
 	return list

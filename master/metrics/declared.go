@@ -15,6 +15,8 @@ type Metric struct {
 	Kind  string // counter or gauge
 	Help  string
 	value func(*tally) float64
+
+	onlyForMesos bool // it is always 0, so Prometheus does not get it
 }
 
 // tally is the input from which metric values are computed. It extends Sources with totals, so that
@@ -149,8 +151,8 @@ func declare() []Metric {
 		{State: v1.TaskState_TASK_LOST, Source: v1.TaskStatus_SOURCE_MASTER, Reason: v1.TaskStatus_REASON_AGENT_REMOVED},
 		{State: v1.TaskState_TASK_LOST, Source: v1.TaskStatus_SOURCE_AGENT, Reason: v1.TaskStatus_REASON_EXECUTOR_TERMINATED},
 	} {
-		list = append(list, Metric{taskEndMetricName(end), "counter", "tasks that ended with this state, source and reason",
-			func(t *tally) float64 { return float64(t.Snapshot.TaskEnds[end]) }})
+		list = append(list, Metric{Name: taskEndMetricName(end), Kind: "counter", Help: "tasks that ended with this state, source and reason",
+			value: func(t *tally) float64 { return float64(t.Snapshot.TaskEnds[end]) }})
 	}
 	list = append(list, gauge("master/operator_event_stream_subscribers", "subscribers to the operator event stream",
 		func(t *tally) float64 { return float64(t.Watchers) }))
@@ -191,11 +193,11 @@ func stateMetricName(s v1.TaskState) string {
 }
 
 func gauge(name, help string, value func(*tally) float64) Metric {
-	return Metric{name, "gauge", help, value}
+	return Metric{Name: name, Kind: "gauge", Help: help, value: value}
 }
 
 func counter(name, help string, c core.Counter) Metric {
-	return Metric{name, "counter", help, func(t *tally) float64 { return float64(t.Snapshot.Counts[c]) }}
+	return Metric{Name: name, Kind: "counter", Help: help, value: func(t *tally) float64 { return float64(t.Snapshot.Counts[c]) }}
 }
 
 // resourceMetrics returns the cluster-wide gauges for one resource, such as "cpus".

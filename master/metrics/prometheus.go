@@ -57,7 +57,7 @@ func Series(from Sources) []prom.Series {
 	series := serviceSeries(shown)
 	for name, value := range Read(from) {
 		m := described[prom.Pattern(name)]
-		if s, ok := prom.FromMesos(name, m.Kind, m.Help, value); ok {
+		if s, ok := prom.FromMesos(name, m.Kind, m.Help, value); ok && !m.onlyForMesos {
 			topRole, _, _ := strings.Cut(s.Labels["role"], "/") // a tenant can make any number of roles below its own
 			s.Owner = cmp.Or(principals[s.Labels["framework_id"]], s.Labels["principal"], topRole)
 			series = append(series, s)

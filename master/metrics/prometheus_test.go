@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"strings"
 	"testing"
 
 	"mezzo/allocator"
@@ -28,6 +29,14 @@ func TestOwners(t *testing.T) {
 	for label, owner := range want {
 		if got[label] != owner {
 			t.Errorf("the series of %s belongs to %q, want %q", label, got[label], owner)
+		}
+	}
+}
+
+func TestPrometheusGetsNoConstantZeros(t *testing.T) {
+	for _, s := range Series(Sources{Snapshot: &core.Snapshot{}, Cycles: &Timing{}, Delays: &Timing{}, Commits: &Timing{}}) {
+		if strings.HasPrefix(s.Help, "always 0") {
+			t.Errorf("%s is served", s.Name)
 		}
 	}
 }

@@ -62,7 +62,10 @@ func millis(d time.Duration) float64 { return d.Seconds() * 1000 }
 func timingMetrics(name, help string, get func(*tally) *timings) []Metric {
 	list := []Metric{
 		gauge(name, help+": latest sample, in milliseconds", func(t *tally) float64 { return millis(get(t).last) }),
-		{name + "/count", "counter", help + ": number of samples", func(t *tally) float64 { return float64(get(t).total) }},
+		{
+			Name: name + "/count", Kind: "counter", Help: help + ": number of samples",
+			value: func(t *tally) float64 { return float64(get(t).total) },
+		},
 	}
 	// The percentiles share one help text, because Prometheus exports them as one metric with a label.
 	percentileHelp := help + ": minimum, maximum or percentile of the last 1000 samples, in milliseconds"

@@ -4,6 +4,7 @@
 // A 0.1.0 peer reads the same phrases, so today's messages must keep them for as long as this package exists.
 //
 //mezzo:pure package
+//mezzo:readstext of release 0.1.0
 package oldpeer
 
 import (

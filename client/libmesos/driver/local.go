@@ -54,6 +54,8 @@ type localCluster struct {
 }
 
 // startLocal starts `mezzo local` and waits until it prints its master's address.
+//
+//mezzo:readstext of `mezzo local`, whose greeting is its interface
 func startLocal(ctx context.Context) (*localCluster, error) {
 	program, err := exec.LookPath("mezzo")
 	if err != nil {
