@@ -13,7 +13,6 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
 	"mezzo/api/teams"
-	"mezzo/components/services/core"
 	"mezzo/internal/pause"
 )
 
@@ -102,7 +101,7 @@ func (s *Scheduler) Lag(team string) time.Duration {
 func projectsOf(t *tenant, scope api.Scope) []api.Project {
 	all := t.core.Projects(time.Now(), scope.Project, scope.Service)
 	for i := range all {
-		all[i].Team, all[i].FrameworkID, all[i].Blocked = t.team, t.header.Framework, t.blocked
+		all[i].Team, all[i].FrameworkID, all[i].Blocked = t.team, t.header.Framework, t.blocked.Reason
 	}
 	if isStale(t) {
 		for _, p := range all {
@@ -150,7 +149,7 @@ func (t *tenant) checkSpace() error {
 // isFull reports whether the team's account pays for twice the memory that it may have. The history of jobs, autoscaling and
 // anonymous volumes grow without a request that checkSpace could refuse, so the core must then start nothing.
 func isFull(t *tenant) bool {
-	if t.blocked == core.FullReason && time.Since(t.measured) >= measureInterval { // A blocked core may have no further Flush.
+	if t.blocked.Full && time.Since(t.measured) >= measureInterval { // A blocked core may have no further Flush.
 		t.measure()
 	}
 	held, ceiling := t.term.budget.memory.Held(t.principal())

@@ -10,6 +10,7 @@ import (
 	"mezzo/api/ledger"
 	api "mezzo/api/services"
 	"mezzo/components/services/core"
+	"mezzo/components/services/core/state"
 	"mezzo/components/services/steps"
 )
 
@@ -21,7 +22,7 @@ func tenantsWith(limits ledger.Settings) (greedy, modest *tenant) {
 		one := newTenant(&term{Scheduler: s}, team)
 		one.records = &records{}
 		one.steps = steps.New(context.Background(), steps.Config{})
-		one.core, _ = core.New(core.Config{}, nil)
+		one.core, _ = core.New(state.Config{}, nil)
 		return one
 	}
 	return add("greedy"), add("modest")
@@ -108,12 +109,12 @@ func TestFullTeamIsBlocked(t *testing.T) {
 	one, _ := tenantsWith(ledger.Settings{"service_memory": 1000})
 	for _, c := range []struct {
 		bytes int
-		want  string
-	}{{1900, ""}, {2100, core.FullReason}, {1900, ""}} {
+		want  bool
+	}{{1900, false}, {2100, true}, {1900, false}} {
 		one.records.bytes = c.bytes
 		one.measure()
-		if one.recheck(); one.blocked != c.want {
-			t.Errorf("with %d bytes, the team is blocked because %q", c.bytes, one.blocked)
+		if one.recheck(); one.blocked.Full != c.want || (one.blocked.Reason != "") != c.want {
+			t.Errorf("with %d bytes, the team is blocked because %q", c.bytes, one.blocked.Reason)
 		}
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"mezzo/api/intake"
 	"mezzo/api/refusal"
 	api "mezzo/api/services"
-	"mezzo/components/services/core"
+	"mezzo/components/services/core/placement"
 	"mezzo/internal/httpserve"
 )
 
@@ -218,7 +218,7 @@ func (t *term) serveSubmission(w http.ResponseWriter, r *http.Request, dryRun bo
 		return err
 	})
 	if err == nil && dryRun {
-		plan.Warnings = append(plan.Warnings, core.Misfits(&s.Project, t.observer.agents(r.Context()))...)
+		plan.Warnings = append(plan.Warnings, placement.Unschedulable(&s.Project, t.observer.agents(r.Context()))...)
 	}
 	if err == nil && !dryRun {
 		t.audit(r, "submit", plan)

@@ -18,7 +18,7 @@ import (
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/api/uploads"
-	"mezzo/components/services/core"
+	"mezzo/components/services/core/proposal"
 	"mezzo/components/services/export"
 	"mezzo/components/services/powers"
 	"mezzo/components/services/taskinfo"
@@ -85,7 +85,7 @@ func (t *tenant) submit(ctx context.Context, c access.Caller, s *api.Submission,
 	}
 	values := s.Project.Seal(t.header.Salt)
 	var plan api.Plan
-	var rewrites []core.Rewrite
+	var rewrites []proposal.Rewrite
 	var err error
 	if len(invalid) == 0 {
 		plan, err = t.core.Plan(*s)
@@ -201,7 +201,7 @@ func (t reviewer) review(
 		for _, secret := range secrets.All(info) {
 			found.add(s.Name, t.reviewSecret(ctx, c, secret.GetReference(), values, &vault))
 		}
-		written := powers.WrittenBy(info, core.VolumeExists(t.core))
+		written := powers.WrittenBy(info, t.core.VolumeExists)
 		if len(written) > 0 && !c.IsTeam() && !policy.HasAllPowers(c) {
 			review, err := powersReview()
 			for i := 0; err == nil && i < len(written); i++ {

@@ -18,7 +18,8 @@ import (
 	"mezzo/api/mesos/v1/master"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
-	"mezzo/components/services/core"
+	"mezzo/components/services/core/event"
+	"mezzo/components/services/core/state"
 )
 
 // masterWithAgents answers each request with a list of agents.
@@ -43,7 +44,7 @@ func (m masterWithAgents) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 // TestVolumesOfFirstGlobalService checks that the limit of volumes also applies to a tenant that has not seen the agents yet.
 func TestVolumesOfFirstGlobalService(t *testing.T) {
 	const volumes = 100
-	for agents, want := range map[int]error{core.MaxVolumes / volumes: nil, core.MaxVolumes/volumes + 1: errs.Exhausted} {
+	for agents, want := range map[int]error{state.MaxVolumes / volumes: nil, state.MaxVolumes/volumes + 1: errs.Exhausted} {
 		one, _ := tenantsWith(nil)
 		quiet := slog.New(slog.DiscardHandler)
 		var err error
@@ -76,15 +77,15 @@ func TestRequestsOfFullTeam(t *testing.T) {
 	s := spec.Service{Name: "s", Job: &spec.Job{Schedule: "@daily"}, Task: spec.Task{Image: spec.Image{Name: "x"}}}
 	sub := &api.Submission{Project: spec.Project{Name: "p", Services: []spec.Service{s}}}
 	sub.Project.SetDefaults()
-	if _, err := one.core.Submit(time.Now(), *sub, core.Author{}); err != nil {
+	if _, err := one.core.Submit(time.Now(), *sub, state.Author{}); err != nil {
 		t.Fatal(err)
 	}
-	one.core.Handle(time.Now(), core.Subscribed{})
+	one.core.Handle(time.Now(), event.Subscribed{})
 	one.core.Flush(time.Now())
 
 	sub.Origin = &api.Origin{Host: "h", Dir: "/new"}
-	if _, err := one.submit(t.Context(), admin, sub, nil, false /* dryRun */); err != nil || core.Origins(one.core, "p") != nil {
-		t.Errorf("an unchanged project: got %v, and the origins %v", err, core.Origins(one.core, "p"))
+	if _, err := one.submit(t.Context(), admin, sub, nil, false /* dryRun */); err != nil || one.core.Origins("p") != nil {
+		t.Errorf("an unchanged project: got %v, and the origins %v", err, one.core.Origins("p"))
 	}
 	run := api.Command{Scope: api.Scope{Project: "p", Service: "s"}, Verb: api.RunNow}
 	if _, err := one.command(t.Context(), admin, run); !errors.Is(err, errs.Exhausted) {

@@ -22,6 +22,7 @@ import (
 	api "mezzo/api/services"
 	"mezzo/api/views"
 	"mezzo/components/services/core"
+	"mezzo/components/services/core/dryrun"
 )
 
 // maxRehearsal limits the time for which one team can keep an operator waiting for a plan.
@@ -67,7 +68,7 @@ func serveDrainProgress(of *term, _ http.ResponseWriter, r *http.Request) (any, 
 	defer done()
 	c := guard.Caller(r.Context())
 	parts, unknown, err := gather(r.Context(), of, anyTeam, func(one *tenant) (p api.DrainProgress) {
-		p.HiddenVolumes, p.Leaving, p.Moving = core.CountVolumesOn(one.core, drain.Agents)
+		p.HiddenVolumes, p.Leaving, p.Moving = one.core.CountVolumesOn(drain.Agents)
 		return p
 	})
 	progress := api.DrainProgress{Unknown: t.hide(c, unknown)}
@@ -96,7 +97,7 @@ func (t drainPlanner) hide(c access.Caller, teams []string) api.Unknown {
 // rehearsal copies a tenant, and drainOf reads all agents even for a caller without the permission.
 //
 // Errors: those of drainOf.
-func (t drainPlanner) beginDrainRequest(r *http.Request) (d core.Drain, done func(), err error) {
+func (t drainPlanner) beginDrainRequest(r *http.Request) (d dryrun.Drain, done func(), err error) {
 	intake.EndTurn(r.Context()) // a plan takes long
 	if done, err = t.bodies.Enter(r.Context(), guard.Account(r.Context())); err != nil {
 		return d, nil, fmt.Errorf("%w: %w", err, errs.Unavailable)
@@ -111,9 +112,9 @@ func (t drainPlanner) beginDrainRequest(r *http.Request) (d core.Drain, done fun
 // drainOf returns the drain that a request names, with the present state of the agents.
 //
 // Errors: errs.Invalid; errs.Forbidden; errs.Unavailable.
-func (t drainPlanner) drainOf(r *http.Request) (d core.Drain, err error) {
+func (t drainPlanner) drainOf(r *http.Request) (d dryrun.Drain, err error) {
 	q := r.URL.Query()
-	d = core.Drain{Agents: slices.Compact(slices.Sorted(slices.Values(q["agent"]))), Taken: map[string]resources.Quantities{}}
+	d = dryrun.Drain{Agents: slices.Compact(slices.Sorted(slices.Values(q["agent"]))), Taken: map[string]resources.Quantities{}}
 	if len(d.Agents) == 0 || len(d.Agents) > api.MaxDrainedAgents {
 		return d, fmt.Errorf("name from 1 to %d agents, each with ?agent=ID: %w", api.MaxDrainedAgents, errs.Invalid)
 	}
@@ -147,7 +148,7 @@ func (t drainPlanner) drainOf(r *http.Request) (d core.Drain, err error) {
 
 // drainedTeam holds one team's input to a drain plan.
 type drainedTeam struct {
-	scene   *core.Scene // nil if the team does not use the agents
+	scene   *core.Copy // nil if the team does not use the agents
 	stored  []api.DrainedVolume
 	volumes []api.Volume // those on the agents
 }
@@ -155,12 +156,12 @@ type drainedTeam struct {
 // addTeams adds the parts of all teams to a plan, and names the teams whose part is unknown.
 //
 // Errors: errs.Unavailable; that of ctx.
-func (t drainPlanner) addTeams(ctx context.Context, d core.Drain, plan *api.DrainPlan) error {
+func (t drainPlanner) addTeams(ctx context.Context, d dryrun.Drain, plan *api.DrainPlan) error {
 	parts, unknown, err := gather(ctx, t.term, anyTeam, func(one *tenant) drainedTeam {
-		team := drainedTeam{stored: core.StoredOn(one.core, d.Agents)}
-		if core.UsesAgents(one.core, d.Agents) {
+		team := drainedTeam{stored: one.core.StoredOn(d.Agents)}
+		if one.core.UsesAgents(d.Agents) {
 			team.volumes = slices.DeleteFunc(volumesOf(one, api.Scope{}), func(v api.Volume) bool { return !slices.Contains(d.Agents, v.AgentID) })
-			team.scene = new(core.SceneOf(one.core, one.records.below(one.records.core)))
+			team.scene = new(one.core.Copy(one.records.below(one.records.core)))
 		}
 		return team
 	})
@@ -169,8 +170,8 @@ func (t drainPlanner) addTeams(ctx context.Context, d core.Drain, plan *api.Drai
 		var share api.DrainPlan
 		if scene := p.value.scene; scene != nil {
 			var known bool
-			if share, known = t.rehearse(ctx, p.tenant, d, func(d core.Drain) (api.DrainPlan, error) {
-				return core.Rehearse(time.Now(), *scene, d)
+			if share, known = t.rehearse(ctx, p.tenant, d, func(d dryrun.Drain) (api.DrainPlan, error) {
+				return scene.DryRun(time.Now(), d)
 			}); !known {
 				unknown = append(unknown, p.tenant.team)
 			}
@@ -186,7 +187,7 @@ func (t drainPlanner) addTeams(ctx context.Context, d core.Drain, plan *api.Drai
 // rehearse returns the result of play, which is one team's part of the plan, and updates d.Taken. It returns false if play fails
 // or takes too long. play checks for a timeout only between steps, so the team gets no further rehearsal until play returns.
 func (t drainPlanner) rehearse(
-	ctx context.Context, of *tenant, d core.Drain, play func(core.Drain) (api.DrainPlan, error),
+	ctx context.Context, of *tenant, d dryrun.Drain, play func(dryrun.Drain) (api.DrainPlan, error),
 ) (_ api.DrainPlan, known bool) {
 	if of.overdue.Load() > 0 || ctx.Err() != nil {
 		return api.DrainPlan{}, false

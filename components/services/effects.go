@@ -13,7 +13,8 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/scheduler"
 	"mezzo/client/scheduler"
-	"mezzo/components/services/core"
+	"mezzo/components/services/core/effect"
+	"mezzo/components/services/core/event"
 	"mezzo/components/services/messages"
 )
 
@@ -22,9 +23,9 @@ const maxResizes = 1000
 
 // perform makes the calls that the core asks for, and acknowledges the updates whose results are saved. If a call fails,
 // it subscribes again: the core then asks the master what has happened.
-func (t *tenant) perform(ctx context.Context, e *core.Effects) {
+func (t *tenant) perform(ctx context.Context, e *effect.Effects) {
 	f := t.framework
-	unacked, later := core.HoldBack(t.core, t.unacked)
+	unacked, later := t.core.HoldBack(t.unacked)
 	t.unacked = later
 	if f == nil || !f.subscribed {
 		return // agents repeat their updates
@@ -46,7 +47,7 @@ func (t *tenant) perform(ctx context.Context, e *core.Effects) {
 }
 
 // callMaster makes the calls of perform, in steps. It begins no further call after one has failed.
-func (t *tenant) callMaster(ctx context.Context, calls *calls, e *core.Effects, unacked []*v1.TaskStatus) error {
+func (t *tenant) callMaster(ctx context.Context, calls *calls, e *effect.Effects, unacked []*v1.TaskStatus) error {
 	client, filter := t.framework.client, messages.Filter(false /* marked */)
 	step := func(wanted bool, call func() error) {
 		if wanted {
@@ -74,7 +75,7 @@ func (t *tenant) callMaster(ctx context.Context, calls *calls, e *core.Effects, 
 	for batch := range slices.Chunk(messages.Resizes(e.Resize), maxResizes) {
 		calls.start(func() error { return client.Accept(ctx, nil, batch, nil) })
 	}
-	refused := make([][]core.Refused, len(e.Accept))
+	refused := make([][]event.Refused, len(e.Accept))
 	for i, a := range e.Accept {
 		var infos []*v1.TaskInfo
 		infos, refused[i] = messages.Tasks(a, t.secrets().forTask)
@@ -106,7 +107,7 @@ func (t *tenant) callMaster(ctx context.Context, calls *calls, e *core.Effects, 
 		t.handle(r)
 	}
 	if refusal != "" {
-		t.handle(core.GangsRefused{Reason: refusal})
+		t.handle(event.GangsRefused{Reason: refusal})
 	}
 	return calls.err()
 }
@@ -122,7 +123,7 @@ func unlessRefused(err error, reason *string) error {
 }
 
 // accept launches and resizes tasks with the offers of one agent. It adds new tasks to refused if they certainly reach no agent.
-func accept(ctx context.Context, client *scheduler.Client, a core.Accept, tasks []*v1.TaskInfo, refused *[]core.Refused) error {
+func accept(ctx context.Context, client *scheduler.Client, a effect.Accept, tasks []*v1.TaskInfo, refused *[]event.Refused) error {
 	if operations := messages.Operations(a, tasks); len(operations) > 0 {
 		err := client.Accept(ctx, offers(a.Offers), operations, messages.Filter(a.Marked))
 		refusal, ok := errors.AsType[*scheduler.RefusedError](err)
@@ -130,7 +131,7 @@ func accept(ctx context.Context, client *scheduler.Client, a core.Accept, tasks 
 			return err
 		}
 		for _, task := range tasks {
-			*refused = append(*refused, core.Refused{Task: task.GetTaskId().GetValue(), Reason: refusal.Message})
+			*refused = append(*refused, event.Refused{Task: task.GetTaskId().GetValue(), Reason: refusal.Message})
 		}
 	}
 	return client.Decline(ctx, messages.Filter(a.Marked), offers(a.Offers)...)

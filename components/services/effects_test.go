@@ -21,7 +21,7 @@ import (
 	"mezzo/client/election"
 	"mezzo/client/scheduler"
 	"mezzo/components/inprocess"
-	"mezzo/components/services/core"
+	"mezzo/components/services/core/effect"
 )
 
 const commitTime = 10 * time.Millisecond
@@ -91,12 +91,12 @@ func performAt(t *testing.T, m *slowMaster) func(n int) (took time.Duration, ok 
 		<-subscribed
 		one.framework.subscribed = true
 		m.answered = map[wire.Call_Type]int{}
-		var e core.Effects
+		var e effect.Effects
 		service := &spec.Service{Name: "web", Task: spec.Task{Image: spec.Image{Name: "web"}}}
 		for i := range n {
 			id := fmt.Sprint(i)
-			e.Kill = append(e.Kill, core.TaskRef{Task: "old" + id})
-			e.Accept = append(e.Accept, core.Accept{Offers: []string{id}, Agent: id, Launches: []core.Launch{{Task: id, Spec: service}}})
+			e.Kill = append(e.Kill, effect.TaskRef{Task: "old" + id})
+			e.Accept = append(e.Accept, effect.Accept{Offers: []string{id}, Agent: id, Launches: []effect.Launch{{Task: id, Spec: service}}})
 			one.unacked = append(one.unacked, &v1.TaskStatus{TaskId: &v1.TaskID{Value: &id}, AgentId: agentID(id), Uuid: []byte(id)})
 		}
 		began := time.Now()

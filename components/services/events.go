@@ -1,6 +1,7 @@
 package services
 
 import (
+	"cmp"
 	"crypto/rand"
 	"fmt"
 	"maps"
@@ -10,7 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"mezzo/api/reasons/oldpeer"
 	api "mezzo/api/services"
 )
 
@@ -44,9 +44,7 @@ func (l *eventLog) id(number uint64) string { return l.epoch + strconv.FormatUin
 // ofTeam returns an event of a core as clients get it.
 func ofTeam(team string, e api.Event) api.Event {
 	e.Team = team
-	if e.Severity == "" {
-		e.Severity = api.Severity(oldpeer.Severity(e.Message))
-	}
+	e.Severity = cmp.Or(e.Severity, api.SeverityInfo)
 	if len(e.Message) > maxMessageBytes {
 		e.Message = fmt.Sprintf("%.*s…", maxMessageBytes, e.Message)
 	}

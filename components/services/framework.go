@@ -16,7 +16,7 @@ import (
 	"mezzo/client/election"
 	"mezzo/client/scheduler"
 	"mezzo/components/inprocess"
-	"mezzo/components/services/core"
+	"mezzo/components/services/core/event"
 	"mezzo/components/services/messages"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
@@ -119,25 +119,25 @@ func (f *framework) post(ctx context.Context, apply func()) error {
 
 // handler returns the callbacks that pass the master's events to the core. They run on the framework's goroutine.
 func (t *tenant) handler(f *framework) scheduler.Handler {
-	pass := func(ctx context.Context, e core.Event) error { return f.post(ctx, func() { t.handle(e) }) }
+	pass := func(ctx context.Context, e event.Event) error { return f.post(ctx, func() { t.handle(e) }) }
 	return scheduler.Handler{
 		Subscribed: func(ctx context.Context, _ *wire.Event_Subscribed) error {
 			return f.post(ctx, func() {
 				f.subscribed = true
 				f.failures, f.refusal = 0, ""
-				t.handle(core.Subscribed{})
+				t.handle(event.Subscribed{})
 			})
 		},
 		Disconnected: func(ctx context.Context, _ error) error { return f.post(ctx, func() { t.disconnected(f) }) },
-		Offers:       func(ctx context.Context, offers []*v1.Offer) error { return pass(ctx, core.Offers{Offers: offers}) },
-		Rescind:      func(ctx context.Context, id *v1.OfferID) error { return pass(ctx, core.Rescind{Offer: id.GetValue()}) },
+		Offers:       func(ctx context.Context, offers []*v1.Offer) error { return pass(ctx, event.Offers{Offers: offers}) },
+		Rescind:      func(ctx context.Context, id *v1.OfferID) error { return pass(ctx, event.Rescind{Offer: id.GetValue()}) },
 		InverseOffers: func(ctx context.Context, offers []*v1.InverseOffer) error {
-			return pass(ctx, core.InverseOffers{Offers: offers})
+			return pass(ctx, event.InverseOffers{Offers: offers})
 		},
 		Gangs: func(ctx context.Context, statuses []*wire.Event_Gangs_Status) error {
 			return f.post(ctx, func() {
 				for _, s := range statuses {
-					t.handle(core.GangStatus{ID: s.GetId(), Message: s.GetMessage()})
+					t.handle(event.GangStatus{ID: s.GetId(), Message: s.GetMessage()})
 				}
 			})
 		},
@@ -146,7 +146,7 @@ func (t *tenant) handler(f *framework) scheduler.Handler {
 				t.term.observer.hurry()
 			}
 			return f.post(ctx, func() {
-				t.handle(core.Status{Status: s})
+				t.handle(event.Status{Status: s})
 				t.unacked = append(t.unacked, s)
 			})
 		},
@@ -161,7 +161,7 @@ func (t *tenant) handler(f *framework) scheduler.Handler {
 func (t *tenant) disconnected(f *framework) {
 	if f.subscribed {
 		f.subscribed = false
-		t.handle(core.Disconnected{})
+		t.handle(event.Disconnected{})
 	}
 }
 

@@ -19,6 +19,8 @@ import (
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/components/services/core"
+	"mezzo/components/services/core/dryrun"
+	"mezzo/components/services/core/state"
 )
 
 // addTenant adds a team with one project. It answers each request after some time, until the test ends.
@@ -26,10 +28,10 @@ func addTenant(t *testing.T, to *term, team string, takes time.Duration) *tenant
 	t.Helper()
 	one := newTenant(to, team)
 	one.records = &records{}
-	one.core, _ = core.New(core.Config{}, nil)
+	one.core, _ = core.New(state.Config{}, nil)
 	p := spec.Project{Name: team + "-project", Services: []spec.Service{{Name: "s", Task: spec.Task{Image: spec.Image{Name: "x"}}}}}
 	p.SetDefaults()
-	if _, err := one.core.Submit(time.Now(), api.Submission{Project: p}, core.Author{}); err != nil {
+	if _, err := one.core.Submit(time.Now(), api.Submission{Project: p}, state.Author{}); err != nil {
 		t.Fatal(err)
 	}
 	to.tenants[team] = one
@@ -144,9 +146,9 @@ func TestCostlyTenantSparesTheReader(t *testing.T) {
 func TestEndlessRehearsal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, one := newServer(t)
-		d, plays := core.Drain{Taken: map[string]resources.Quantities{}}, 0
+		d, plays := dryrun.Drain{Taken: map[string]resources.Quantities{}}, 0
 		rehearse := func(takes time.Duration) bool {
-			_, known := drainPlanner{one.term}.rehearse(t.Context(), one, d, func(d core.Drain) (api.DrainPlan, error) {
+			_, known := drainPlanner{one.term}.rehearse(t.Context(), one, d, func(d dryrun.Drain) (api.DrainPlan, error) {
 				plays++
 				d.Taken[takes.String()] = nil
 				<-time.After(takes)

@@ -14,7 +14,7 @@ import (
 	"mezzo/access"
 	"mezzo/api/reasons/oldpeer"
 	api "mezzo/api/services"
-	"mezzo/components/services/core"
+	"mezzo/components/services/core/effect"
 	"mezzo/internal/sorted"
 )
 
@@ -48,7 +48,7 @@ func (t *tenant) record(c access.Caller, project, service string, version uint64
 func recordVolumes(t *tenant, c access.Caller, project, message string, volumes ...string) {
 	t.record(c, project, "", 0, message)
 	last := &t.recorded[len(t.recorded)-1]
-	*last = core.AboutVolumes(t.core, *last, volumes...)
+	*last = t.core.AboutVolumes(*last, volumes...)
 }
 
 // recordOneOff is like record for a one-off job. These events count as those of one project, so that many runs can't push
@@ -120,7 +120,7 @@ func isStored(e api.Event) bool {
 }
 
 // eventRecords returns the changes of the log that store those of events that it keeps, and drop older ones.
-func (t *tenant) eventRecords(events []api.Event) (changes []core.Record) {
+func (t *tenant) eventRecords(events []api.Event) (changes []effect.Record) {
 	events = slices.DeleteFunc(slices.Clone(events), func(e api.Event) bool { return !isStored(e) })
 	if len(events) == 0 {
 		return nil
@@ -145,9 +145,9 @@ func (t *tenant) eventRecords(events []api.Event) (changes []core.Record) {
 		}
 		switch e, isNew := added[key]; {
 		case counts[group] > maxEventsOfKind || total > maxEventsOfTeam:
-			changes = append(changes, core.Record{Key: t.records.event + key})
+			changes = append(changes, effect.Record{Key: t.records.event + key})
 		case isNew:
-			changes = append(changes, core.Record{Key: t.records.event + key, Value: encode(storedEvent{t.term.events.epoch, ofTeam(t.team, e)})})
+			changes = append(changes, effect.Record{Key: t.records.event + key, Value: encode(storedEvent{t.term.events.epoch, ofTeam(t.team, e)})})
 		}
 	}
 	return changes

@@ -17,7 +17,7 @@ import (
 	api "mezzo/api/services"
 	"mezzo/api/teams"
 	"mezzo/api/uploads"
-	"mezzo/components/services/core"
+	"mezzo/components/services/core/effect"
 	"mezzo/components/services/powers"
 )
 
@@ -37,7 +37,7 @@ func (s *Scheduler) CheckContainer(ctx context.Context, c access.Caller, team st
 		return nil
 	}
 	return s.check(ctx, team, func(one *tenant) error {
-		return one.powers().checkInputs(c, access.VolumeInput, powers.Written(container, core.VolumeExists(one.core))...)
+		return one.powers().checkInputs(c, access.VolumeInput, powers.Written(container, one.core.VolumeExists)...)
 	})
 }
 
@@ -103,7 +103,7 @@ func (s *Scheduler) Release(ctx context.Context, c access.Caller, team string) e
 		for _, v := range one.core.Volumes("") {
 			owned = append(owned, "volume "+v.Name)
 		}
-		keeper := core.Snapshots(one.core, time.Now())
+		keeper := one.core.Snapshots(time.Now())
 		for _, name := range keeper.Owned() { // A later team of that name would get the same key.
 			owned = append(owned, "snapshots of "+name+" (`mezzo volumes snapshots rm --all` deletes them)")
 		}
@@ -116,9 +116,9 @@ func (s *Scheduler) Release(ctx context.Context, c access.Caller, team string) e
 		keeper.Forget()
 		one.core.OneOffs().ForgetResults()
 		one.dirty = true
-		var events []core.Record
+		var events []effect.Record
 		for key := range one.records.below(one.records.event) {
-			events = append(events, core.Record{Key: one.records.event + key})
+			events = append(events, effect.Record{Key: one.records.event + key})
 		}
 		t.events.forget(team)
 		return one.records.commit(ctx, events)

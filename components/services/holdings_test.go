@@ -16,6 +16,8 @@ import (
 	"mezzo/api/services/spec"
 	"mezzo/api/volumes"
 	"mezzo/components/services/core"
+	"mezzo/components/services/core/proposal"
+	"mezzo/components/services/core/state"
 )
 
 // idleMaster is a master without tasks.
@@ -33,7 +35,7 @@ func TestReaderCannotFillVolume(t *testing.T) {
 		t.Fatal(err)
 	}
 	one := &tenant{term: &term{Scheduler: &Scheduler{master: idleMaster{}, guard: g}}, team: "shop"}
-	if one.core, err = core.New(core.Config{}, nil); err != nil {
+	if one.core, err = core.New(state.Config{}, nil); err != nil {
 		t.Fatal(err)
 	}
 	service := func(name string, mounts ...spec.Mount) spec.Service {
@@ -44,7 +46,7 @@ func TestReaderCannotFillVolume(t *testing.T) {
 		service("runner", jobs, spec.Mount{Kind: spec.HostMount, Source: "/var", Target: "/var"}),
 	}}
 	p.SetDefaults()
-	if _, err := one.core.Submit(time.Now(), api.Submission{Project: p}, core.Author{Name: "root", Grant: grant.Everything()}); err != nil {
+	if _, err := one.core.Submit(time.Now(), api.Submission{Project: p}, state.Author{Name: "root", Grant: grant.Everything()}); err != nil {
 		t.Fatal(err)
 	}
 	review := func(m spec.Mount) error {
@@ -57,7 +59,7 @@ func TestReaderCannotFillVolume(t *testing.T) {
 		t.Errorf("reading the volume before it exists: got %v, want a refusal", err)
 	}
 	use := api.Command{Scope: api.Scope{Project: "p"}, Volume: "p_jobs"}
-	if _, err := core.UseVolume(one.core, time.Now(), use, volumes.Place{Agent: "a"}); err != nil {
+	if _, err := one.core.UseVolume(time.Now(), use, volumes.Place{Agent: "a"}); err != nil {
 		t.Fatal(err)
 	}
 	if err := review(jobs); err != nil {
@@ -75,20 +77,20 @@ func TestCostOfSharedVolumesInAReview(t *testing.T) {
 	cost := func(services int) float64 {
 		_, one := newServer(t)
 		one.term.master = idleMaster{}
-		one.core, _ = core.New(core.Config{}, nil)
+		one.core, _ = core.New(state.Config{}, nil)
 		p := spec.Project{Name: "p", Services: make([]spec.Service, services)}
 		var all []*spec.Service
-		var rewrites []core.Rewrite
+		var rewrites []proposal.Rewrite
 		for i := range p.Services {
 			s := &p.Services[i]
 			s.Name, s.Task = fmt.Sprint("s", i), spec.Task{Image: spec.Image{Name: "x"}, NetworkMode: spec.NoNetwork}
 			for v := range 8 {
 				s.Task.Mounts = append(s.Task.Mounts, spec.Mount{Kind: spec.VolumeMount, Source: fmt.Sprint("v", v), Target: fmt.Sprint("/", v)})
 			}
-			all, rewrites = append(all, s), append(rewrites, core.Rewrite{Service: s.Name})
+			all, rewrites = append(all, s), append(rewrites, proposal.Rewrite{Service: s.Name})
 		}
 		p.SetDefaults()
-		if _, err := one.core.Submit(time.Now(), api.Submission{Project: p}, core.Author{}); err != nil {
+		if _, err := one.core.Submit(time.Now(), api.Submission{Project: p}, state.Author{}); err != nil {
 			t.Fatal(err)
 		}
 		return testing.AllocsPerRun(1, func() {

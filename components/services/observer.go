@@ -13,7 +13,7 @@ import (
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/resources"
 	"mezzo/api/usage"
-	"mezzo/components/services/core"
+	"mezzo/components/services/core/event"
 	"mezzo/internal/pause"
 )
 
@@ -99,7 +99,7 @@ func (o *observer) run(ctx context.Context) {
 		began := time.Now()
 		err := o.readAgents(ctx, &now)
 		took := time.Since(began)
-		if began.Sub(measured) >= core.UsageInterval {
+		if began.Sub(measured) >= event.UsageInterval {
 			measured = began
 			err = errors.Join(err, o.measure(ctx, &now))
 		}
@@ -171,8 +171,8 @@ func (o *observer) measure(ctx context.Context, into *observation) error {
 }
 
 // quota returns, for each resource, the limit of a role or its ancestors that leaves the least room.
-func (m *measurement) quota(role string) core.Quota {
-	q := core.Quota{Limit: map[string]resources.Scalar{}, Consumed: map[string]resources.Scalar{}}
+func (m *measurement) quota(role string) event.Quota {
+	q := event.Quota{Limit: map[string]resources.Scalar{}, Consumed: map[string]resources.Scalar{}}
 	for ; role != ""; role = resources.Parent(role) {
 		for name, amount := range m.quotas[role].Limit {
 			limit, limitErr := resources.ScalarOf(amount)
@@ -193,14 +193,14 @@ func (t *tenant) observe() {
 		return
 	}
 	if now.agents != t.seen.agents && now.agents != nil {
-		t.handle(core.Agents{Agents: now.agents})
+		t.handle(event.Agents{Agents: now.agents})
 	}
 	if now.asked != t.seen.asked && len(now.agents.GetSuspectAgents())+len(now.agents.GetUnreachableAgents()) > 0 {
-		t.handle(core.StillSilent{Asked: now.asked})
+		t.handle(event.StillSilent{Asked: now.asked})
 	}
 	if now.usage != t.seen.usage && now.usage != nil {
 		t.handle(now.usage.quota(t.team))
-		t.handle(core.Usage{Tasks: now.usage.tasks[t.header.Framework]})
+		t.handle(event.Usage{Tasks: now.usage.tasks[t.header.Framework]})
 	}
 	t.seen = *now
 }
@@ -208,7 +208,7 @@ func (t *tenant) observe() {
 // observeAgents passes agents to the core that were read after the observer's last round, and asks for the next round.
 func (t *tenant) observeAgents(agents *master.Response_GetAgents) {
 	if agents != nil && !proto.Equal(agents, t.seen.agents) {
-		t.handle(core.Agents{Agents: agents})
+		t.handle(event.Agents{Agents: agents})
 		t.seen.agents = agents
 		t.term.observer.hurry()
 	}

@@ -1,7 +1,6 @@
 package services
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -17,11 +16,11 @@ import (
 	"mezzo/api/intake"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
-	"mezzo/api/reasons/oldpeer"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/api/teams"
-	"mezzo/components/services/core"
+	"mezzo/components/services/core/effect"
+	"mezzo/components/services/core/event"
 )
 
 func (t *term) serveOneOffSubmission(w http.ResponseWriter, r *http.Request) (any, error) {
@@ -216,10 +215,9 @@ func serveQueue(t *term, _ http.ResponseWriter, r *http.Request) (any, error) {
 		if _, known := one.oneOff(array); array != "" && !known {
 			return unknownJob(one, array)
 		}
-		answer = one.core.OneOffs().Queue(time.Now(), array)
+		answer = one.core.OneOffs().List(time.Now(), array)
 		for i := range answer.Jobs {
 			answer.Jobs[i].Team, answer.Jobs[i].FrameworkID = one.team, one.header.Framework
-			answer.Jobs[i].WaitReason = cmp.Or(answer.Jobs[i].WaitReason, oldpeer.Wait(answer.Jobs[i].WaitsFor))
 		}
 		return nil
 	})
@@ -345,7 +343,7 @@ func (t watchList) set(id string, list []*watcher) {
 			clients++
 		}
 	}
-	t.handle(core.Attendance{Job: id, Clients: clients})
+	t.handle(event.Attendance{Job: id, Clients: clients})
 }
 
 // notify sends saved states of jobs to their watchers.
@@ -380,14 +378,14 @@ func (t watchList) drop() {
 
 // verify asks the agent of a task for its record in the background, and then informs the core. Without an answer it does
 // nothing, and the core asks again.
-func (t *tenant) verify(ctx context.Context, ref core.TaskRef) {
+func (t *tenant) verify(ctx context.Context, ref effect.TaskRef) {
 	f, query := t.framework, &history.Query{Task: &ref.Task, FrameworkId: t.frameworkInfo().GetId()}
 	t.term.running.Go(func() {
 		call := &master.Call_GetHistory{Query: query, AgentIds: []*v1.AgentID{agentID(ref.Agent)}}
 		resp, err := t.term.call(ctx, t.self(), &master.Call{Type: master.Call_GET_HISTORY.Enum(), GetHistory: call})
 		if h := resp.GetGetHistory(); err == nil && h.GetUnheardCount() == 0 {
 			select {
-			case f.inbox <- func() { t.handle(core.Verified{Task: ref.Task, Unseen: len(h.GetRecords()) == 0}) }:
+			case f.inbox <- func() { t.handle(event.Verified{Task: ref.Task, Unseen: len(h.GetRecords()) == 0}) }:
 			case <-f.done:
 			}
 		}

@@ -11,7 +11,9 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/services/spec"
 	"mezzo/api/teams"
-	"mezzo/components/services/core"
+	"mezzo/components/services/core/event"
+	"mezzo/components/services/core/proposal"
+	"mezzo/components/services/core/state"
 	"mezzo/components/services/powers"
 	"mezzo/components/services/taskinfo"
 )
@@ -26,8 +28,8 @@ func (t *tenant) self() access.Caller { return access.Caller{Principal: t.princi
 func userName(c access.Caller) string { return cmp.Or(c.Owner(), "anonymous") }
 
 // author returns c with its current permissions.
-func (t *tenant) author(c access.Caller) core.Author {
-	return core.Author{Name: userName(c), Grant: t.term.guard.Policy().Grant(c)}
+func (t *tenant) author(c access.Caller) state.Author {
+	return state.Author{Name: userName(c), Grant: t.term.guard.Policy().Grant(c)}
 }
 
 // require returns an errs.Forbidden with the reason and the fix if c lacks a permission.
@@ -49,19 +51,20 @@ func (t reviewer) requireSomeUser(c access.Caller) error {
 
 // recheck informs the core if the tenant can no longer launch tasks, or can again.
 func (t *tenant) recheck() {
-	var reason string
+	var block event.Blocked
 	switch {
 	case isFull(t): // first, because it also stops the schedules of jobs
-		reason = core.FullReason
+		block.Full = true
+		block.Reason = "the team uses twice its service_memory; remove services or jobs with `mezzo down`, and see `mezzo limits ls`"
 	case t.header.TornDown:
-		reason = "an operator has stopped all services of the team; `mezzo up` starts them again"
+		block.Reason = "an operator has stopped all services of the team; `mezzo up` starts them again"
 	case t.framework != nil:
-		reason = t.framework.refusal
+		block.Reason = t.framework.refusal
 	}
-	if reason != t.blocked {
-		t.log.Info("the permission to launch tasks has changed", "blocked", reason)
-		t.blocked = reason
-		t.handle(core.Blocked{Reason: reason})
+	if block != t.blocked {
+		t.log.Info("the permission to launch tasks has changed", "blocked", block.Reason)
+		t.blocked = block
+		t.handle(block)
 	}
 }
 
@@ -83,7 +86,7 @@ type powerGuard struct{ *tenant }
 func (t *tenant) powers() powerGuard { return powerGuard{t} }
 
 // holder describes a version.
-func (t powerGuard) holder(v core.Granted) powers.Holder {
+func (t powerGuard) holder(v state.Granted) powers.Holder {
 	h, known := t.holders[v.Spec]
 	if !known {
 		info, _ := sampleTask(v.Project, v.Spec) // review reports the problems
@@ -106,7 +109,7 @@ func (t powerGuard) index(others ...powers.Holder) *powers.Index {
 
 // reviewRewrites adds a problem for each service that c may not replace or remove. A removal needs the service's powers too,
 // because it ends the protection of its secrets, tags and volumes.
-func (t powerGuard) reviewRewrites(c access.Caller, project string, rewrites []core.Rewrite, found *problems) {
+func (t powerGuard) reviewRewrites(c access.Caller, project string, rewrites []proposal.Rewrite, found *problems) {
 	policy := t.term.guard.Policy()
 	if len(rewrites) == 0 || policy.HasAllPowers(c) {
 		return

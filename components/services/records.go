@@ -9,7 +9,8 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/features"
-	"mezzo/components/services/core"
+	"mezzo/components/services/core/effect"
+	corestate "mezzo/components/services/core/state"
 	"mezzo/replog/state"
 )
 
@@ -89,7 +90,7 @@ func chargeOf(v state.Variable) int {
 	if v.Version() == 0 {
 		return 0
 	}
-	return core.RecordBytes(v.Name(), v.Value())
+	return corestate.RecordBytes(v.Name(), v.Value())
 }
 
 // exists reports whether the log has the tenant.
@@ -122,7 +123,7 @@ var errNotSaved = errors.New("the change was not saved")
 // commit applies changes, whose keys are whole names, as one transaction.
 //
 // Errors: errNotSaved, with errs.Exhausted if the transaction is too large, and otherwise with errs.Unavailable.
-func (r *records) commit(ctx context.Context, changes []core.Record) error {
+func (r *records) commit(ctx context.Context, changes []effect.Record) error {
 	var txn state.Txn
 	for _, c := range changes {
 		r.uncharged += int64(len(c.Key) + len(c.Value))

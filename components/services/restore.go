@@ -21,8 +21,10 @@ import (
 	api "mezzo/api/services"
 	"mezzo/api/teams"
 	"mezzo/api/volumes"
-	"mezzo/components/services/core"
-	"mezzo/components/services/sizing"
+	"mezzo/components/services/core/adoption"
+	"mezzo/components/services/core/event"
+	"mezzo/components/services/core/resize"
+	"mezzo/components/services/core/sizing"
 	"mezzo/components/services/taskinfo"
 	"mezzo/internal/pause"
 	"mezzo/internal/sorted"
@@ -84,7 +86,7 @@ func (t *term) visit(ctx context.Context, names []string, f func(*tenant)) (fail
 }
 
 // foundTasks returns the live tasks of services, by team and framework ID.
-func foundTasks(state *master.Response_GetState) map[string]map[string][]core.Found {
+func foundTasks(state *master.Response_GetState) map[string]map[string][]adoption.Found {
 	owners, hosts := map[string]string{}, map[string]string{}
 	for _, f := range state.GetGetFrameworks().GetFrameworks() {
 		info := f.GetFrameworkInfo()
@@ -96,7 +98,7 @@ func foundTasks(state *master.Response_GetState) map[string]map[string][]core.Fo
 		hosts[a.GetAgentInfo().GetId().GetValue()] = a.GetAgentInfo().GetHostname()
 	}
 	live := []v1.TaskState{v1.TaskState_TASK_STAGING, v1.TaskState_TASK_STARTING, v1.TaskState_TASK_RUNNING, v1.TaskState_TASK_KILLING}
-	all := map[string]map[string][]core.Found{}
+	all := map[string]map[string][]adoption.Found{}
 	for _, task := range state.GetGetTasks().GetTasks() {
 		framework, agentID := task.GetFrameworkId().GetValue(), task.GetAgentId().GetValue()
 		owner, isService := owners[framework]
@@ -108,9 +110,9 @@ func foundTasks(state *master.Response_GetState) map[string]map[string][]core.Fo
 			continue
 		}
 		if all[owner] == nil {
-			all[owner] = map[string][]core.Found{}
+			all[owner] = map[string][]adoption.Found{}
 		}
-		all[owner][framework] = append(all[owner][framework], core.Found{
+		all[owner][framework] = append(all[owner][framework], adoption.Found{
 			Task: task.GetTaskId().GetValue(), Agent: agentID, Host: hosts[agentID], Project: d.Project, Version: d.Version, Slot: d.Slot,
 			Run: d.Run, Hash: d.Hash, Stopping: task.GetState() == v1.TaskState_TASK_KILLING, Size: sizeOf(task), Spec: d.Service,
 			Volumes: d.Volumes,
@@ -133,7 +135,7 @@ func sizeOf(t *v1.Task) sizing.Size {
 			lentMem = r.Revocable != nil
 		}
 	}
-	size := core.SizeOf(reported)
+	size := resize.SizeOf(reported)
 	if lentMem && lentCPUs {
 		size.Lent = sizing.LentBoth
 	} else if lentMem {
@@ -144,14 +146,14 @@ func sizeOf(t *v1.Task) sizing.Size {
 
 // adoptInto adopts the tasks of the tenant's frameworks, which are keyed by ID, and returns the remaining work. A tenant
 // gets a new framework whenever it has had no services, so the backup may name an earlier one, or none.
-func adoptInto(t *tenant, frameworks map[string][]core.Found) (obstacles []string) {
+func adoptInto(t *tenant, frameworks map[string][]adoption.Found) (obstacles []string) {
 	ids := sorted.Keys(frameworks)
 	if len(frameworks[t.header.Framework]) == 0 {
 		t.log.Info("the tenant continues with a framework that the backup lacks", "framework_id", ids[0])
 		t.stopFramework()
 		t.header.Framework = ids[0]
 		t.header.TornDown = false
-		t.handle(core.Disconnected{})
+		t.handle(event.Disconnected{})
 	}
 	for _, id := range ids {
 		if id != t.header.Framework {
@@ -159,7 +161,7 @@ func adoptInto(t *tenant, frameworks map[string][]core.Found) (obstacles []strin
 				t.team, t.header.Framework, id))
 		}
 	}
-	if n := core.Adopt(t.core, time.Now(), frameworks[t.header.Framework]); n > 0 {
+	if n := t.core.Adopt(time.Now(), frameworks[t.header.Framework]); n > 0 {
 		obstacles = append(obstacles, fmt.Sprintf("%d tasks of team %s are not adopted yet", n, t.team))
 	}
 	t.dirty = true
@@ -196,7 +198,7 @@ func (s *Scheduler) Review(ctx context.Context, c access.Caller, final func(obst
 	review := func(saves bool) (failures []string, err error) {
 		r.Findings = nil
 		return t.visit(ctx, sorted.Keys(places), func(one *tenant) {
-			for _, f := range core.Review(one.core, time.Now(), core.Inventory{Asked: asked, Volumes: places[one.team]}, saves) {
+			for _, f := range one.core.Review(time.Now(), adoption.Inventory{Asked: asked, Volumes: places[one.team]}, saves) {
 				f.Team = one.team
 				r.Findings = append(r.Findings, f)
 			}
@@ -215,7 +217,7 @@ func (s *Scheduler) Review(ctx context.Context, c access.Caller, final func(obst
 		more = false
 		var others []string
 		others, err = t.visit(ctx, sorted.Keys(places), func(one *tenant) {
-			more = core.EndJobsOfBackup(one.core) || more
+			more = one.core.OneOffs().EndJobsOfBackup() || more
 			one.dirty = true
 		})
 		unsaved = append(unsaved, others...)

@@ -17,7 +17,7 @@ import (
 	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/uploads"
-	"mezzo/components/services/core"
+	corestate "mezzo/components/services/core/state"
 	"mezzo/components/services/steps"
 	"mezzo/components/services/taskinfo"
 	"mezzo/internal/lanes"
@@ -36,7 +36,7 @@ type Config struct {
 
 // Default returns the default settings.
 func Default() Config {
-	return Config{MemoryCeilingBytes: 4 << 30, Lease: core.DefaultLease}
+	return Config{MemoryCeilingBytes: 4 << 30, Lease: corestate.DefaultLease}
 }
 
 // Validate returns an errs.Invalid if a setting is out of range.

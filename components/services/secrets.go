@@ -11,7 +11,7 @@ import (
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/secrets"
 	"mezzo/api/services/spec"
-	"mezzo/components/services/core"
+	"mezzo/components/services/core/effect"
 	"mezzo/components/services/taskinfo"
 	"mezzo/internal/sorted"
 )
@@ -67,7 +67,7 @@ func (t secretStore) vaultNames(ctx context.Context) (map[string]bool, error) {
 //
 // Errors: errNotSaved; those of PUT_SECRET.
 func (t secretStore) store(ctx context.Context, values map[string][]byte) error {
-	var added, moved []core.Record
+	var added, moved []effect.Record
 	for name, value := range values {
 		r := secretRecord{}
 		if !t.term.deps.HasVault {
@@ -75,9 +75,9 @@ func (t secretStore) store(ctx context.Context, values map[string][]byte) error 
 		}
 		switch old, ok := t.stored(name); {
 		case old.Plain && !r.Plain:
-			moved = append(moved, core.Record{Key: t.records.secret + name, Value: encode(r)})
+			moved = append(moved, effect.Record{Key: t.records.secret + name, Value: encode(r)})
 		case !ok || old.Plain != r.Plain:
-			added = append(added, core.Record{Key: t.records.secret + name, Value: encode(r)})
+			added = append(added, effect.Record{Key: t.records.secret + name, Value: encode(r)})
 		}
 	}
 	t.sweepIsDue = true
@@ -118,10 +118,10 @@ func (t secretStore) sweep(ctx context.Context) error {
 			delete(unused, name)
 		}
 	}
-	var removed []core.Record
+	var removed []effect.Record
 	for _, name := range sorted.Keys(unused) {
 		if err := t.remove(ctx, name); err == nil || errors.Is(err, errs.NotFound) {
-			removed = append(removed, core.Record{Key: t.records.secret + name})
+			removed = append(removed, effect.Record{Key: t.records.secret + name})
 		}
 	}
 	t.sweepIsDue = len(removed) < len(unused)

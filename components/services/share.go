@@ -7,7 +7,6 @@ import (
 
 	"mezzo/api/services/spec"
 	"mezzo/api/shares"
-	"mezzo/components/services/core"
 )
 
 // useSharedPaths lets the services of a submitted project mount the agents' shared paths as shares.
@@ -34,7 +33,7 @@ func useSharedPaths(ctx context.Context, t *tenant, project string, services []s
 	slices.Sort(lists)
 	declared := strings.Join(slices.Compact(lists), ",")
 	for i := range services {
-		core.UseSharedPaths(t.core, project, &services[i], declared)
+		t.core.UseSharedPaths(project, &services[i], declared)
 	}
 	return nil
 }

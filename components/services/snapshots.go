@@ -12,7 +12,6 @@ import (
 	"mezzo/api/errs"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
-	"mezzo/components/services/core"
 	"mezzo/components/services/powers"
 	"mezzo/components/services/taskinfo"
 )
@@ -32,7 +31,7 @@ func serveSnapshots(t *term, _ http.ResponseWriter, r *http.Request) (any, error
 	}
 	answer := api.Catalogue{Volumes: []api.VolumeSnapshots{}}
 	found, _, err := view(t, r, func(one *tenant, _ api.Scope) []api.Catalogue {
-		return []api.Catalogue{core.Snapshots(one.core, time.Now()).Catalogue(names...)}
+		return []api.Catalogue{one.core.Snapshots(time.Now()).Catalogue(names...)}
 	})
 	if len(found) > 0 {
 		answer = found[0]
@@ -71,7 +70,7 @@ func serveSnapshotCommand(t *term, w http.ResponseWriter, r *http.Request) (any,
 	var what string
 	err = t.with(r.Context(), scope.Team, func(one *tenant) (err error) {
 		one.observeAgents(current.agents)
-		keeper := core.Snapshots(one.core, time.Now())
+		keeper := one.core.Snapshots(time.Now())
 		if err := allowSnapshotCommand(one, c, command, keeper.Concerned(command)); err != nil {
 			return err
 		}
@@ -94,7 +93,7 @@ func serveSnapshotCommand(t *term, w http.ResponseWriter, r *http.Request) (any,
 // projectOfVolumes returns the project that all the volumes belong to, or "".
 func projectOfVolumes(t *tenant, names []string) (project string) {
 	for i, name := range names {
-		if next := core.ProjectOf(t.core, name); i == 0 {
+		if next := t.core.ProjectOf(name); i == 0 {
 			project = next
 		} else if next != project {
 			return ""
@@ -107,7 +106,7 @@ func projectOfVolumes(t *tenant, names []string) (project string) {
 //
 // Errors: errs.Forbidden; errs.Exhausted; errs.Unavailable.
 func allowSnapshotCommand(t *tenant, c access.Caller, command api.SnapshotCommand, concerned []string) error {
-	shortened := func() []string { return core.Snapshots(t.core, time.Now()).ShortenedByCommand(command) }
+	shortened := func() []string { return t.core.Snapshots(time.Now()).ShortenedByCommand(command) }
 	var err error
 	switch command.Verb {
 	case api.RemoveSnapshots:
@@ -167,7 +166,7 @@ func reviewPolicies(t *tenant, c access.Caller, project *spec.Project, plan api.
 	for _, d := range plan.Snapshots {
 		names = append(names, spec.ForSlot(d.Field, powers.AnySlot))
 	}
-	shortened := func() []string { return core.Snapshots(t.core, time.Now()).ShortenedByFile(project) }
+	shortened := func() []string { return t.core.Snapshots(time.Now()).ShortenedByFile(project) }
 	return cmp.Or(allowSnapshots(t, c, names), allowRetention(t, c, shortened))
 }
 

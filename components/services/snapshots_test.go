@@ -14,6 +14,7 @@ import (
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/components/services/core"
+	"mezzo/components/services/core/state"
 )
 
 // TestLowerRetentionNeedsPermission checks each way to change the policy of a volume that has scheduled snapshots.
@@ -72,17 +73,17 @@ func TestLowerRetentionNeedsPermission(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			_, shop := newServer(t)
 			shop.term.master, shop.term.guard, shop.records = idleMaster{}, g, &records{}
-			shop.core, err = core.New(core.Config{}, map[string][]byte{
+			shop.core, err = core.New(state.Config{}, map[string][]byte{
 				"protect/book/v":        []byte(`{"keep": "30", "every": "24h", "repositories": [{"store": {"s3": "s3://b"}}]}`),
 				"protect/snapshot/v/s1": []byte(`{"id": "s1", "store": "s3://b", "state": "good"}`),
 			})
 			if err != nil {
 				t.Fatal(err)
 			}
-			if _, err := shop.core.Submit(time.Now(), *file(c.line, nil), core.Author{Name: "root", Grant: grant.Everything()}); err != nil {
+			if _, err := shop.core.Submit(time.Now(), *file(c.line, nil), state.Author{Name: "root", Grant: grant.Everything()}); err != nil {
 				t.Fatal(err)
 			}
-			keeper := core.Snapshots(shop.core, time.Now())
+			keeper := shop.core.Snapshots(time.Now())
 			for _, command := range c.before {
 				if _, err := keeper.Command(command); err != nil {
 					t.Fatal(err)

@@ -23,6 +23,9 @@ import (
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/components/services/core"
+	"mezzo/components/services/core/effect"
+	"mezzo/components/services/core/event"
+	"mezzo/components/services/core/state"
 	"mezzo/components/services/powers"
 	"mezzo/components/services/steps"
 	"mezzo/internal/liveness"
@@ -63,7 +66,7 @@ type memory struct {
 	dirty      bool             // the core or the header has changed since the last settle
 	wake       time.Time        // when the core wants the next Flush; zero: never
 	unacked    []*v1.TaskStatus // what the core has handled since the last settle
-	blocked    string           // the reason of the core's last Blocked event
+	blocked    event.Blocked    // the last that the core has got
 	seen       observation      // what the core has got from the observer
 	sweepIsDue bool             // some of the tenant's secrets may be unused
 	charged    int64            // the bytes of memory that the team's account pays for
@@ -228,14 +231,14 @@ func (t *tenant) load() (err error) {
 	}
 	seed := fnv.New64a()
 	seed.Write([]byte(rand.Text()))
-	cfg := core.Config{
+	cfg := state.Config{
 		Seed: seed.Sum64(), Role: t.team, CeilingMB: t.term.cfg.MemoryCeilingBytes >> 20, Lease: t.term.cfg.Lease, Restored: t.term.restored,
 	}
 	t.core, err = core.New(cfg, t.records.below(t.records.core))
 	if err != nil {
 		return err
 	}
-	for _, aside := range core.Asides(t.core) {
+	for _, aside := range t.core.Quarantined() {
 		t.log.Warn("stored record set aside", "record", "service "+aside[0], "reason", aside[1])
 	}
 	t.dirty = t.records.exists()
@@ -301,7 +304,7 @@ func (t *tenant) await(ctx context.Context) (*request, error) {
 }
 
 // handle passes an event to the core.
-func (t *tenant) handle(e core.Event) {
+func (t *tenant) handle(e event.Event) {
 	start := time.Now()
 	t.core.Handle(start, e)
 	t.term.budget.spend(t.principal(), start)
@@ -326,9 +329,9 @@ func (t *tenant) settle(ctx context.Context) error {
 		if t.header.Framework == "" && !t.core.Empty() {
 			t.header.Framework = api.FrameworkPrefix + uuid.NewString()
 		}
-		changes := make([]core.Record, len(effects.Save))
+		changes := make([]effect.Record, len(effects.Save))
 		for i, r := range effects.Save {
-			changes[i] = core.Record{Key: t.records.core + r.Key, Value: r.Value}
+			changes[i] = effect.Record{Key: t.records.core + r.Key, Value: r.Value}
 		}
 		events := causesFirst(t.recorded, effects.Events)
 		t.recorded = nil
@@ -349,7 +352,7 @@ func (t *tenant) settle(ctx context.Context) error {
 // commit saves changes, together with the header if that has changed. A new tenant is saved only with other changes.
 //
 // Errors: errNotSaved.
-func (t *tenant) commit(ctx context.Context, changes []core.Record) error {
+func (t *tenant) commit(ctx context.Context, changes []effect.Record) error {
 	if len(changes) == 0 && !t.records.exists() {
 		return nil
 	}
@@ -357,7 +360,7 @@ func (t *tenant) commit(ctx context.Context, changes []core.Record) error {
 		t.header.Features = features.Services.Using(t.term.deps.Release)
 	}
 	if text := encode(&t.header); !bytes.Equal(text, t.records.saved[t.records.header].Value()) {
-		changes = append(changes, core.Record{Key: t.records.header, Value: text})
+		changes = append(changes, effect.Record{Key: t.records.header, Value: text})
 	}
 	return t.records.commit(ctx, changes)
 }
@@ -372,7 +375,7 @@ func (t *tenant) retire(ctx context.Context) error {
 	}
 	t.stopFramework()
 	t.header.Framework = ""
-	t.handle(core.Disconnected{})
+	t.handle(event.Disconnected{})
 	return nil
 }
 
@@ -384,10 +387,10 @@ func (t *tenant) dissolve(ctx context.Context) error {
 	if err := t.secrets().sweep(ctx); err != nil {
 		return err
 	}
-	var all []core.Record
+	var all []effect.Record
 	for name := range t.records.saved {
 		if !strings.HasPrefix(name, t.records.event) {
-			all = append(all, core.Record{Key: name})
+			all = append(all, effect.Record{Key: name})
 		}
 	}
 	return t.records.commit(ctx, all)

@@ -13,7 +13,6 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/errs"
 	api "mezzo/api/services"
-	"mezzo/components/services/core"
 	"mezzo/components/services/taskinfo"
 )
 
@@ -23,7 +22,7 @@ type transferAPI struct{ *term }
 func serveTransfers(t *term, _ http.ResponseWriter, r *http.Request) (any, error) {
 	id := r.URL.Query().Get("id")
 	transfers, missing, err := view(t, r, func(one *tenant, scope api.Scope) (all []api.Transfer) {
-		for _, found := range core.Transfers(one.core, scope.Project) {
+		for _, found := range one.core.Transfers(scope.Project) {
 			if found.Team = one.team; id == "" || id == found.ID {
 				all = append(all, found)
 			}
@@ -131,7 +130,7 @@ func (x transferAPI) start(r *http.Request, team string, req api.TransferRequest
 				return err
 			}
 		}
-		result, err = core.StartTransfers(one.core, time.Now(), req, userName(c), volumeChecker(one, c))
+		result, err = one.core.StartTransfers(time.Now(), req, userName(c), volumeChecker(one, c))
 		if err != nil || req.DryRun {
 			return err
 		}
@@ -163,7 +162,7 @@ func recordTransfer(one *tenant, c access.Caller, t api.Transfer, message string
 	for _, v := range t.Volumes {
 		names = append(names, v.Name)
 	}
-	recordVolumes(one, c, core.ProjectOf(one.core, names[0]), message, names...)
+	recordVolumes(one, c, one.core.ProjectOf(names[0]), message, names...)
 }
 
 // describeTransfer returns a text such as "move of volume shop_data from n1 to n2".
@@ -194,7 +193,7 @@ func serveTransferCancel(t *term, w http.ResponseWriter, r *http.Request) (any, 
 	}
 	var ended api.Transfer
 	err = t.with(r.Context(), scope.Team, func(one *tenant) (err error) {
-		ended, err = core.CancelTransfer(one.core, time.Now(), req.ID, userName(c), volumeChecker(one, c))
+		ended, err = one.core.CancelTransfer(time.Now(), req.ID, userName(c), volumeChecker(one, c))
 		if err == nil {
 			recordTransfer(one, c, ended, "cancelled the "+describeTransfer(ended))
 		}
@@ -218,7 +217,7 @@ func (x transferAPI) pin(ctx context.Context, c access.Caller, command api.Comma
 			plan, err = one.core.PlanCommand(command)
 		} else if plan, err = one.core.Command(time.Now(), command, one.author(c)); err == nil {
 			verb := strings.TrimSuffix(string(command.Verb), "_volume")
-			recordVolumes(one, c, core.ProjectOf(one.core, command.Volume), "volume "+command.Volume+" "+verb+"ned", command.Volume)
+			recordVolumes(one, c, one.core.ProjectOf(command.Volume), "volume "+command.Volume+" "+verb+"ned", command.Volume)
 		}
 		plan.Team = one.team
 		return err
@@ -239,7 +238,7 @@ func (x transferAPI) removeOldCopy(ctx context.Context, c access.Caller, command
 			return err
 		}
 		var found bool
-		if old, agent, found = core.FindOldCopy(one.core, command.Volume, command.Agent); !found {
+		if old, agent, found = one.core.FindOldCopy(command.Volume, command.Agent); !found {
 			return fmt.Errorf("there is no old copy %.150q, or it is on another agent; `mezzo volumes transfers` lists them: %w",
 				command.Volume, errs.NotFound)
 		}
@@ -259,8 +258,8 @@ func (x transferAPI) removeOldCopy(ctx context.Context, c access.Caller, command
 		return plan, fmt.Errorf("agent %s: %w", old.Host, err)
 	}
 	return plan, x.with(ctx, command.Team, func(one *tenant) error {
-		core.ForgetOldCopy(one.core, time.Now(), old)
-		recordVolumes(one, c, core.ProjectOf(one.core, volume), fmt.Sprintf("old copy %s on %s removed", old.Name, old.Host), volume)
+		one.core.ForgetOldCopy(time.Now(), old)
+		recordVolumes(one, c, one.core.ProjectOf(volume), fmt.Sprintf("old copy %s on %s removed", old.Name, old.Host), volume)
 		return nil
 	})
 }

@@ -15,7 +15,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/intake"
 	api "mezzo/api/services"
-	"mezzo/components/services/core"
+	"mezzo/components/services/core/admission"
 )
 
 // scopeOf returns the Scope of a GET, with its team.
@@ -115,7 +115,7 @@ func compareVersions(versions []api.Version, against string) error {
 			base = i + 1
 		}
 		if base < len(versions) {
-			versions[i].Differences = core.Differences(&versions[base].Spec, &versions[i].Spec)
+			versions[i].Differences = admission.Differences(&versions[base].Spec, &versions[i].Spec)
 		}
 	}
 	return nil
@@ -137,7 +137,7 @@ func runsOf(t *tenant, scope api.Scope) []api.Run {
 
 // volumesOf returns the volumes of the projects in a scope, without their sizes.
 func volumesOf(t *tenant, scope api.Scope) []api.Volume {
-	core.Snapshots(t.core, time.Now()) // so that the ages of snapshots are current
+	t.core.Snapshots(time.Now()) // so that the ages of snapshots are current
 	all := t.core.Volumes(scope.Project)
 	for i := range all {
 		all[i].Team = t.team
@@ -147,7 +147,7 @@ func volumesOf(t *tenant, scope api.Scope) []api.Volume {
 
 func (t *term) serveVolumes(_ http.ResponseWriter, r *http.Request) (any, error) {
 	parts, missing, err := view(t, r, func(one *tenant, scope api.Scope) []api.Volumes {
-		return []api.Volumes{{Volumes: volumesOf(one, scope), Origins: core.Origins(one.core, scope.Project)}}
+		return []api.Volumes{{Volumes: volumesOf(one, scope), Origins: one.core.Origins(scope.Project)}}
 	})
 	answer := api.Volumes{Volumes: []api.Volume{}, Unknown: missing}
 	for _, p := range parts {

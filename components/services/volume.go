@@ -24,7 +24,6 @@ import (
 	"mezzo/api/volumes"
 	"mezzo/client"
 	"mezzo/components/inprocess"
-	"mezzo/components/services/core"
 	"mezzo/components/services/taskinfo"
 )
 
@@ -110,7 +109,7 @@ func (t *term) useVolume(ctx context.Context, c access.Caller, command api.Comma
 		if err := cmp.Or(one.checkSpace(), one.checkVolume(c, command.Volume)); err != nil {
 			return err
 		}
-		if plan, err = core.UseVolume(one.core, time.Now(), command, placeOf(a)); err != nil {
+		if plan, err = one.core.UseVolume(time.Now(), command, placeOf(a)); err != nil {
 			return err
 		}
 		if !command.DryRun {

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	api "mezzo/api/services"
-	"mezzo/components/services/core"
 	"mezzo/internal/pause"
 )
 
@@ -64,7 +63,7 @@ func askWaiting(ctx context.Context, t *tenant, answered chan struct{}) {
 
 // listWaiting sets t.waiting.
 func (t *tenant) listWaiting() {
-	list := append(t.core.Waiting(time.Now()), core.SilentTasks(t.core)...)
+	list := append(t.core.Waiting(time.Now()), t.core.SilentTasks()...)
 	for i := range list {
 		list[i].Team, list[i].Framework = t.team, t.header.Framework
 	}

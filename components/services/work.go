@@ -9,7 +9,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/volumes"
-	"mezzo/components/services/core"
+	"mezzo/components/services/core/event"
 	"mezzo/components/services/steps"
 	"mezzo/internal/httpcall"
 	"mezzo/internal/liveness"
@@ -32,7 +32,7 @@ func observeBucket(t *tenant) {
 	}
 	if bucket := t.term.deps.Repositories.Bucket(); bucket != t.bucket {
 		t.bucket = bucket
-		t.handle(core.Bucket{S3: bucket})
+		t.handle(event.Bucket{S3: bucket})
 	}
 }
 

@@ -11,7 +11,6 @@ import (
 	"mezzo/access"
 	"mezzo/api/discovery"
 	"mezzo/api/readable"
-	"mezzo/api/reasons/oldpeer"
 	"mezzo/api/services"
 	api "mezzo/api/views"
 	"mezzo/components/views/catalog"
@@ -163,9 +162,6 @@ func (t *term) fetchServices() (all []catalog.Service, bytes int) {
 			ref := api.Ref{Kind: api.KindService, ID: s.Name, Name: p.Name + "/" + s.Name, Team: p.Team, Project: p.Name}
 			if strings.Contains(s.Mode, "job") {
 				ref.Kind = api.KindJob
-			}
-			if s.Reason == "" {
-				s.Reason, s.Detail = oldpeer.Service(s.Message)
 			}
 			message := readable.Cut(cmp.Or(s.Message, p.Blocked), maxMessageBytes)
 			all = append(all, catalog.Service{

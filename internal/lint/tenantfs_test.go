@@ -27,7 +27,7 @@ var fileRules = []struct {
 	{"unpack", "package tarball, with a Budget", regexp.MustCompile(
 		`(^archive/(tar|zip)|compress/\w+|/xz|/lzma)\.(New|Open)Reader\w*$|/pkg/archive\.Apply$|\.DecompressStream$`)},
 	{"pull", "images.Store, whose client checks each layer", regexp.MustCompile(
-		`/v2/client\.(WithPullUnpack|NewImage\w*)$|/core/(unpack|transfer)[./]|/pkg/rootfs\.|^\.(Pull|DiffService|TransferService)\(\)$`)},
+		`/v2/client\.(WithPullUnpack|NewImage\w*)$|/v2/core/(unpack|transfer)[./]|/pkg/rootfs\.|^\.(Pull|DiffService|TransferService)\(\)$`)},
 	{"run", "package tenantfs", regexp.MustCompile(`^run (.*/)?(rm|cp|du|find|chown|chmod|mount|tar|unzip|gzip|xz|zstd)$`)},
 	{"hide", "a named import", regexp.MustCompile(`^dot import$`)},
 }

@@ -14,11 +14,11 @@ type clock struct {
 	elapsed time.Duration
 	now     time.Time // epoch plus elapsed
 	queued  uint64    // how many events there have been
-	events  minheap.Heap[event]
+	events  minheap.Heap[pendingEvent]
 }
 
-// event is a function that runs at a time. Events of the same time run in the order in which they were queued.
-type event struct {
+// pendingEvent is a function that runs at a time. Events of the same time run in the order in which they were queued.
+type pendingEvent struct {
 	at     time.Duration
 	number uint64
 	owner  *process // nil if no fault can hold it up
@@ -26,7 +26,7 @@ type event struct {
 }
 
 func newClock() *clock {
-	return &clock{now: epoch, events: minheap.New(func(a, b *event) bool { return a.at < b.at || a.at == b.at && a.number < b.number })}
+	return &clock{now: epoch, events: minheap.New(func(a, b *pendingEvent) bool { return a.at < b.at || a.at == b.at && a.number < b.number })}
 }
 
 // after calls run when d has passed, whatever happens to the machines.
@@ -34,7 +34,7 @@ func (c *clock) after(d time.Duration, run func()) { c.queue(nil, d, run) }
 
 func (c *clock) queue(owner *process, d time.Duration, run func()) {
 	c.queued++
-	c.events.Push(event{c.elapsed + max(d, 0), c.queued, owner, run})
+	c.events.Push(pendingEvent{c.elapsed + max(d, 0), c.queued, owner, run})
 }
 
 // advance runs the next event, unless that comes after the time limit. It then moves to the limit, and returns false.
@@ -67,7 +67,7 @@ type process struct {
 // freezer holds the events of a frozen process, and of its parts.
 type freezer struct {
 	frozen  bool
-	backlog []event
+	backlog []pendingEvent
 }
 
 func newProcess(c *clock) *process { return &process{freezer: &freezer{}, clock: c} }

@@ -180,7 +180,7 @@ func (c *contest) review() {
 func (c *contest) reasons() map[string]string {
 	all := map[string]string{}
 	for _, t := range c.w.leader().tenants {
-		for _, job := range t.core.OneOffs().Queue(c.w.now, "").Jobs {
+		for _, job := range t.core.OneOffs().List(c.w.now, "").Jobs {
 			all[job.ID] = job.WaitsFor
 		}
 	}

@@ -90,7 +90,7 @@ func (l *ledger) checkCopies() {
 
 // whyTransferring returns why the volumes are not at rest, or "".
 func (w *world) whyTransferring(t *tenant) string {
-	for _, one := range core.Transfers(t.core, "") {
+	for _, one := range t.core.Transfers("") {
 		if one.Phase.Active() {
 			return "the " + string(one.Kind) + " of " + one.Volumes[0].Name + " is " + string(one.Phase) + ": " + one.Message
 		}
@@ -137,7 +137,7 @@ func startTransfer(kind api.TransferKind) func(*world, arguments) {
 			req.Agent = a.hosts(1)[0].name
 		}
 		w.user.try(a.step.String(), func(c *core.Core) error {
-			_, err := core.StartTransfers(c, w.now, req, author.Name, anyVolume)
+			_, err := c.StartTransfers(w.now, req, author.Name, anyVolume)
 			return err
 		})
 	}
@@ -145,7 +145,7 @@ func startTransfer(kind api.TransferKind) func(*world, arguments) {
 
 func cancelTransfer(w *world, a arguments) {
 	w.user.try(a.step.String(), func(c *core.Core) error {
-		_, err := core.CancelTransfer(c, w.now, a.word(0), author.Name, anyVolume)
+		_, err := c.CancelTransfer(w.now, a.word(0), author.Name, anyVolume)
 		return err
 	})
 }
@@ -153,7 +153,7 @@ func cancelTransfer(w *world, a arguments) {
 func takeSnapshot(w *world, a arguments) {
 	cmd := api.SnapshotCommand{Verb: api.TakeSnapshot, ID: fmt.Sprint(w.chance.Uint64()), Volumes: []string{a.word(0)}}
 	w.user.try(a.step.String(), func(c *core.Core) error {
-		_, err := core.Snapshots(c, w.now).Command(cmd)
+		_, err := c.Snapshots(w.now).Command(cmd)
 		return err
 	})
 }
@@ -173,7 +173,7 @@ func recoverMachine(w *world, a arguments) {
 		w.after(after, func() {
 			w.user.try("recover "+m.name, func(c *core.Core) error {
 				req := api.TransferRequest{Kind: api.Recover, Agent: m.name, Off: m.faults.off > 0}
-				_, err := core.StartTransfers(c, w.now, req, author.Name, anyVolume)
+				_, err := c.StartTransfers(w.now, req, author.Name, anyVolume)
 				return err
 			})
 		})

@@ -9,7 +9,8 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/scheduler"
 	"mezzo/client/scheduler/followup"
-	"mezzo/components/services/core"
+	"mezzo/components/services/core/effect"
+	"mezzo/components/services/core/event"
 	"mezzo/components/services/messages"
 	"mezzo/components/services/taskinfo"
 	"mezzo/internal/sorted"
@@ -74,25 +75,25 @@ func (f *framework) deliver(stream mastercore.StreamID, ev *wire.Event) {
 	if stream != f.stream {
 		return
 	}
-	post := func(e core.Event) {
+	post := func(e event.Event) {
 		t.post(func() {
 			if stream != f.stream {
 				return
 			}
 			t.handle(e)
 			f.subscribed = true
-			if s, ok := e.(core.Status); ok {
+			if s, ok := e.(event.Status); ok {
 				t.unacked = append(t.unacked, s.Status)
 			}
 		})
 	}
 	switch ev.GetType() {
 	case wire.Event_SUBSCRIBED:
-		post(core.Subscribed{})
+		post(event.Subscribed{})
 	case wire.Event_OFFERS:
-		post(core.Offers{Offers: ev.GetOffers().GetOffers()})
+		post(event.Offers{Offers: ev.GetOffers().GetOffers()})
 	case wire.Event_RESCIND:
-		post(core.Rescind{Offer: ev.GetRescind().GetOfferId().GetValue()})
+		post(event.Rescind{Offer: ev.GetRescind().GetOfferId().GetValue()})
 	case wire.Event_UPDATE:
 		s := ev.GetUpdate().GetStatus()
 		t.w.logf("status: %s %v %v %s", s.GetTaskId().GetValue(), s.GetState(), s.Reason, s.GetMessage())
@@ -100,12 +101,12 @@ func (f *framework) deliver(stream mastercore.StreamID, ev *wire.Event) {
 		if s.GetState() == v1.TaskState_TASK_UNREACHABLE || s.GetReason() == v1.TaskStatus_REASON_AGENT_DRAINING {
 			t.hurry()
 		}
-		post(core.Status{Status: s})
+		post(event.Status{Status: s})
 	case wire.Event_INVERSE_OFFERS, wire.Event_RESCIND_INVERSE_OFFER: // They announce a preemption, which no answer changes.
 	case wire.Event_GANGS:
 		for _, s := range ev.GetGangs().GetStatuses() {
 			t.w.logf("gang: %s %v: %s", s.GetId(), s.GetState(), s.GetMessage())
-			post(core.GangStatus{ID: s.GetId(), Message: s.GetMessage()})
+			post(event.GangStatus{ID: s.GetId(), Message: s.GetMessage()})
 		}
 	case wire.Event_FAILURE:
 		t.hurry()
@@ -115,7 +116,7 @@ func (f *framework) deliver(stream mastercore.StreamID, ev *wire.Event) {
 }
 
 // perform makes the calls for the core's effects, acknowledges updates, and then calls done.
-func (f *framework) perform(e *core.Effects, unacked []*v1.TaskStatus, done func()) {
+func (f *framework) perform(e *effect.Effects, unacked []*v1.TaskStatus, done func()) {
 	if !f.subscribed {
 		done()
 		return
@@ -145,8 +146,8 @@ func (f *framework) perform(e *core.Effects, unacked []*v1.TaskStatus, done func
 	next()
 }
 
-// callsFor returns the calls in the order that core.Effects prescribes.
-func (f *framework) callsFor(e *core.Effects) (calls []*wire.Call) {
+// callsFor returns the calls in the order that effect.Effects prescribes.
+func (f *framework) callsFor(e *effect.Effects) (calls []*wire.Call) {
 	add := func(wanted bool, kind wire.Call_Type, call *wire.Call) {
 		if wanted {
 			call.Type = &kind
@@ -189,12 +190,12 @@ func offerIDs(values []string) (all []*v1.OfferID) {
 }
 
 // verify looks for a task in the history of its agent, as GET_HISTORY does. A disconnected agent gives no answer.
-func (f *framework) verify(ref core.TaskRef) {
+func (f *framework) verify(ref effect.TaskRef) {
 	t := f.tenant
 	for _, conn := range sorted.Keys(t.streams) {
 		if s := t.streams[conn]; s.agentID == ref.Agent {
 			s.send(func() {
-				answer := core.Verified{Task: ref.Task, Unseen: !s.peer.host.disk.history[ref.Task]}
+				answer := event.Verified{Task: ref.Task, Unseen: !s.peer.host.disk.history[ref.Task]}
 				s.peer.send(func() { t.post(func() { t.handle(answer) }) })
 			})
 		}

@@ -12,6 +12,7 @@ import (
 	"mezzo/api/resources"
 	api "mezzo/api/services"
 	"mezzo/components/services/core"
+	"mezzo/components/services/core/effect"
 	"mezzo/internal/sorted"
 )
 
@@ -70,7 +71,7 @@ func runGang(w *world, a arguments) {
 }
 
 // checkLaunches checks that one step of the services launches all ranks of a gang, or none.
-func (g *gangs) checkLaunches(e *core.Effects) {
+func (g *gangs) checkLaunches(e *effect.Effects) {
 	missing := map[string]int{}
 	for _, a := range e.Accept {
 		for _, l := range a.Launches {

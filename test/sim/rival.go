@@ -13,7 +13,7 @@ import (
 	"mezzo/api/resources"
 	"mezzo/api/services/spec"
 	"mezzo/client/scheduler"
-	"mezzo/components/services/core"
+	"mezzo/components/services/core/effect"
 	"mezzo/components/services/messages"
 	"mezzo/components/services/taskinfo"
 	mastercore "mezzo/master/core"
@@ -70,7 +70,7 @@ func (r *rival) deliver(ev *wire.Event) {
 		r.call(&wire.Call{Type: wire.Call_SUPPRESS.Enum()})
 	}
 	for _, o := range ev.GetOffers().GetOffers() {
-		a := core.Accept{Agent: o.GetAgentId().GetValue(), Host: o.GetHostname(), Launches: r.fill(o)}
+		a := effect.Accept{Agent: o.GetAgentId().GetValue(), Host: o.GetHostname(), Launches: r.fill(o)}
 		tasks, _ := messages.Tasks(a, taskinfo.Reference) // the specs are valid
 		r.call(&wire.Call{Type: wire.Call_ACCEPT.Enum(), Accept: &wire.Call_Accept{
 			OfferIds: []*v1.OfferID{o.GetId()}, Operations: messages.Operations(a, tasks), Filters: &v1.Filters{RefuseSeconds: new(1.0)},
@@ -79,7 +79,7 @@ func (r *rival) deliver(ev *wire.Event) {
 }
 
 // fill returns as many tasks as fit into an offer. One of 4 CPUs takes 5 to 30 s, and larger ones take longer.
-func (r *rival) fill(o *v1.Offer) (all []core.Launch) {
+func (r *rival) fill(o *v1.Offer) (all []effect.Launch) {
 	w, g := r.term.w, &r.term.w.contest.greed
 	var wants []map[string]float64
 	var taken [][]*v1.Resource
@@ -98,7 +98,7 @@ func (r *rival) fill(o *v1.Offer) (all []core.Launch) {
 			Image: spec.Image{Name: rivalName}, Labels: map[string]string{labelTakes: takes.String()},
 		}}
 		s, _ := job.AsService(func(string) bool { return false }) // it is valid
-		all = append(all, core.Launch{Task: fmt.Sprint(rivalName, g.launched), Spec: s, OneOff: true, Resources: res})
+		all = append(all, effect.Launch{Task: fmt.Sprint(rivalName, g.launched), Spec: s, OneOff: true, Resources: res})
 	}
 	return all
 }

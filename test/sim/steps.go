@@ -6,7 +6,8 @@ import (
 	"time"
 
 	"mezzo/api/volumes"
-	"mezzo/components/services/core"
+	"mezzo/components/services/core/effect"
+	"mezzo/components/services/core/event"
 )
 
 const (
@@ -21,7 +22,7 @@ type asker struct {
 	wanted map[string]*machine // by ID
 }
 
-func (k *asker) perform(e *core.Effects) {
+func (k *asker) perform(e *effect.Effects) {
 	for _, id := range e.Cancel {
 		if m := k.wanted[id]; m != nil && k.reaches(m) && m.agent.steps[id] != nil && !m.chance.oneIn(3) { // it may come too late
 			m.agent.steps[id].cancelled = true
@@ -29,7 +30,7 @@ func (k *asker) perform(e *core.Effects) {
 		delete(k.wanted, id)
 		k.w.ledger.closed[id] = true
 	}
-	for _, work := range e.Work {
+	for _, work := range e.Operations {
 		if k.wanted[work.ID] == nil {
 			k.wanted[work.ID] = k.w.machine(work.Agent.Host)
 			k.ask(work, k.w.elapsed)
@@ -42,7 +43,7 @@ func (k *asker) reaches(m *machine) bool {
 }
 
 // ask repeats a request until the step has ended. heard is when its agent last answered.
-func (k *asker) ask(work core.Work, heard time.Duration) {
+func (k *asker) ask(work effect.Operation, heard time.Duration) {
 	m := k.wanted[work.ID]
 	if m == nil {
 		return
@@ -59,7 +60,7 @@ func (k *asker) ask(work core.Work, heard time.Duration) {
 	}
 	delete(k.wanted, work.ID)
 	k.w.ledger.closed[work.ID] = true
-	k.post(func() { k.handle(core.Worked{ID: work.ID, Report: report}) })
+	k.post(func() { k.handle(event.OperationResult{ID: work.ID, Report: report}) })
 }
 
 func failure(f volumes.Failure) volumes.Report {
@@ -91,7 +92,7 @@ type step struct {
 }
 
 // orderStep begins a step, unless the agent knows it.
-func orderStep(a *agent, work core.Work) *step {
+func orderStep(a *agent, work effect.Operation) *step {
 	if s := a.steps[work.ID]; s != nil {
 		return s
 	}

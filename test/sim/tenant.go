@@ -10,6 +10,8 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
 	"mezzo/components/services/core"
+	"mezzo/components/services/core/event"
+	"mezzo/components/services/core/state"
 )
 
 const (
@@ -59,7 +61,7 @@ func startTenant(leader *term, team string) *tenant {
 	t.framework = framework{tenant: t, id: w.log.frameworks[team]}
 	t.asker = asker{tenant: t, wanted: map[string]*machine{}}
 	var err error
-	t.core, err = core.New(core.Config{Seed: leader.chance.Uint64()}, maps.Clone(w.log.services[team]))
+	t.core, err = core.New(state.Config{Seed: leader.chance.Uint64()}, maps.Clone(w.log.services[team]))
 	w.must(err)
 	w.user.checkSaved(team, t.core)
 	t.wake = alarm{owner: t.process, ring: func() { t.post(func() { t.dirty = true }) }}
@@ -86,10 +88,10 @@ func (t *tenant) observe() {
 		t.post(func() {
 			if !t.informed || !bytes.Equal(answer, t.seen) {
 				t.informed, t.seen = true, answer
-				t.handle(core.Agents{Agents: transfer(t.w, agents)})
+				t.handle(event.Agents{Agents: transfer(t.w, agents)})
 			}
 			if len(agents.GetSuspectAgents())+len(agents.GetUnreachableAgents()) > 0 {
-				t.handle(core.StillSilent{Asked: asked})
+				t.handle(event.StillSilent{Asked: asked})
 			}
 		})
 	})
@@ -116,7 +118,7 @@ func (t *tenant) post(apply func()) {
 	}
 }
 
-func (t *tenant) handle(e core.Event) {
+func (t *tenant) handle(e event.Event) {
 	t.core.Handle(t.w.now, e)
 	t.dirty = true
 }
@@ -150,7 +152,7 @@ func (t *tenant) followCore() bool {
 	switch empty := t.core.Empty(); {
 	case empty && f.id != "":
 		f.tearDown(func() {
-			t.handle(core.Disconnected{})
+			t.handle(event.Disconnected{})
 			t.work()
 		})
 		return true
@@ -169,7 +171,7 @@ func (t *tenant) settle() {
 		f.id = fmt.Sprintf("%s%08x", api.FrameworkPrefix, t.chance.Uint32())
 	}
 	id := f.id
-	unacked, later := core.HoldBack(t.core, t.unacked)
+	unacked, later := t.core.HoldBack(t.unacked)
 	t.unacked = later
 	perform := func() {
 		t.wake.set(effects.Wake)

@@ -11,6 +11,7 @@ import (
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/components/services/core"
+	"mezzo/components/services/core/state"
 	"mezzo/internal/sorted"
 )
 
@@ -50,7 +51,7 @@ type request struct {
 	attempts     int
 }
 
-var author = core.Author{Name: "ann", Grant: grant.Everything()}
+var author = state.Author{Name: "ann", Grant: grant.Everything()}
 
 func newUser(w *world) *user {
 	u := &user{w: w, file: map[string]*spec.Service{}, teams: map[string]string{}, crashed: map[string]bool{}, services: map[string]*promise{}}

@@ -120,3 +120,9 @@ func Severity(message string) string {
 	}
 	return "info"
 }
+
+// KilledByUser reports whether the stored reason for killing a one-off job is a user's command.
+func KilledByUser(why string) bool { return why == "it was killed before it started" }
+
+// IsHostPaths reports whether the scheduler's record of a volume stands for the paths of the host that a service mounts.
+func IsHostPaths(volume string) bool { return strings.Contains(volume, "/") }

@@ -10,6 +10,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
+	"mezzo/components/services/core/state"
 )
 
 // anonymousName returns the name of the VOLUME /store of a replica, such as "db.1", in the image "vol".
@@ -41,7 +42,7 @@ func (w *world) mountAnonymous(p *process) bool {
 
 func (p *process) describeVolume(s *v1.TaskStatus) {
 	if p.mounted {
-		text := string(encode([]labels.Volume{{Name: anonymousName(p.replica()), Target: "/store", Written: p.written}}))
+		text := string(state.Encode([]labels.Volume{{Name: anonymousName(p.replica()), Target: "/store", Written: p.written}}))
 		s.Labels = &v1.Labels{Labels: append(s.GetLabels().GetLabels(), &v1.Label{Key: new(labels.Volumes), Value: &text})}
 	}
 }

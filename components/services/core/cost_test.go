@@ -10,6 +10,7 @@ import (
 	"mezzo/api/bounds"
 	"mezzo/api/bounds/boundstest"
 	api "mezzo/api/services"
+	"mezzo/components/services/core/state"
 )
 
 var costSamples = boundstest.Samples{
@@ -37,7 +38,7 @@ func TestCostOfRequests(t *testing.T) {
 		for _, tc := range boundstest.Values(root) {
 			t.Run(tc.Name, func(t *testing.T) {
 				boundstest.Check(t, func(scale boundstest.Scale) boundstest.Cost {
-					c, _ := New(Config{}, nil)
+					c, _ := New(state.Config{}, nil)
 					defer runtime.KeepAlive(c)
 					request := tc.Build(scale, costSamples)
 					_, input := boundstest.EncodeJSON(request)
@@ -63,12 +64,12 @@ func applyRequest(c *Core, now time.Time, request any) (err error) {
 	case *api.Submission:
 		r.Project.SetDefaults()
 		if err = r.Project.Validate().Err(); err == nil {
-			_, err = c.Submit(now, *r, Author{})
+			_, err = c.Submit(now, *r, state.Author{})
 		}
 	case *api.OneOffSubmission:
 		_, err = c.OneOffs().Plan(r)
 	case *api.Command:
-		_, err = c.Command(now, *r, Author{})
+		_, err = c.Command(now, *r, state.Author{})
 	}
 	return err
 }

@@ -14,6 +14,9 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/resources"
 	api "mezzo/api/services"
+	"mezzo/components/services/core/dryrun"
+	"mezzo/components/services/core/relocation"
+	"mezzo/components/services/core/volume"
 )
 
 func (w *world) idsOf(hosts []string) (ids []string) {
@@ -24,8 +27,8 @@ func (w *world) idsOf(hosts []string) (ids []string) {
 }
 
 func (w *world) drainPlan(hosts []string, grace *time.Duration) api.DrainPlan {
-	d := Drain{Agents: w.idsOf(hosts), Cluster: w.agentList(), Grace: grace, Taken: map[string]resources.Quantities{}}
-	return must(Rehearse(w.now, SceneOf(w.core, maps.Clone(w.records)), d))
+	d := dryrun.Drain{Agents: w.idsOf(hosts), Cluster: w.agentList(), Grace: grace, Taken: map[string]resources.Quantities{}}
+	return must(w.core.Copy(maps.Clone(w.records)).DryRun(w.now, d))
 }
 
 func (w *world) showDrainPlan(hosts []string, grace string) {
@@ -41,7 +44,7 @@ func (w *world) showDrainPlan(hosts []string, grace string) {
 	for _, v := range plan.Volumes {
 		w.print("%s", strings.TrimSuffix(fmt.Sprintf("drain: volume %s on %s goes to %s: %s", v.Name, v.Host, cmp.Or(v.To, "-"), v.Detail), ": "))
 	}
-	for _, v := range StoredOn(w.core, w.idsOf(hosts)) {
+	for _, v := range w.core.StoredOn(w.idsOf(hosts)) {
 		w.print("drain: volume %s has snapshots on %s", v.Name, v.Host)
 	}
 	w.print("drain: %d outages", plan.Outages)
@@ -120,7 +123,7 @@ func planAndDrain(t *testing.T, r *rand.Rand) api.DrainPlan {
 	for _, v := range plan.Volumes {
 		name := strings.TrimRight(v.Name, "123")
 		planned[fmt.Sprintf("volume %s moves=%t", name, v.To != "")]++
-		happened[fmt.Sprintf("volume %s moves=%t", name, w.core.volumes[v.Name].Host != v.Host)]++
+		happened[fmt.Sprintf("volume %s moves=%t", name, w.core.store.Volumes[v.Name].Host != v.Host)]++
 	}
 	for _, row := range plan.Tasks {
 		if fewest := w.fewest[row.Service]; row.Service == "members" || row.Service == "apart" {
@@ -140,7 +143,7 @@ func TestCostOfDrainPlan(t *testing.T) {
 	w.play(strings.Fields("agents a b c d e f g h"))
 	cost := func(volumes int) float64 {
 		for i := range volumes {
-			tie(w.core, fmt.Sprint("v", i), w.core.cluster.nodes["id-a"].place())
+			volume.Bind(w.core.store, fmt.Sprint("v", i), w.core.store.Cluster.Nodes["id-a"].Place())
 		}
 		w.wake = w.now
 		w.pass(time.Second)
@@ -150,12 +153,12 @@ func TestCostOfDrainPlan(t *testing.T) {
 			}
 		}) / float64(volumes)
 	}
-	if few, many := cost(maxAutomatic), cost(4*maxAutomatic); many > 3*few {
+	if few, many := cost(relocation.MaxAutomatic), cost(4*relocation.MaxAutomatic); many > 3*few {
 		t.Errorf("each of few volumes takes %.0f allocations, and each of many %.0f", few, many)
 	}
-	d := Drain{Agents: []string{"id-a"}, Cluster: w.agentList(), Taken: map[string]resources.Quantities{}}
+	d := dryrun.Drain{Agents: []string{"id-a"}, Cluster: w.agentList(), Taken: map[string]resources.Quantities{}}
 	d.Abort = func() error { return errs.Exhausted }
-	if _, err := Rehearse(w.now, SceneOf(w.core, w.records), d); !errors.Is(err, errs.Exhausted) {
-		t.Errorf("an aborted rehearsal returns %v", err)
+	if _, err := w.core.Copy(w.records).DryRun(w.now, d); !errors.Is(err, errs.Exhausted) {
+		t.Errorf("an aborted dry run returns %v", err)
 	}
 }

@@ -3,12 +3,16 @@ package core
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
+	"mezzo/components/services/core/effect"
+	"mezzo/components/services/core/event"
+	"mezzo/components/services/core/state"
 )
 
 // TestEachGroupGetsItsTurn checks that services which share volumes start, although the search for an earlier group takes all
@@ -18,17 +22,17 @@ func TestEachGroupGetsItsTurn(t *testing.T) {
 	l.offers = l.offers[:1]
 	sub := submission("p", append(numbered(300, "cpus=1"+manyVolumes()), "y volume=pair image=other", "z volume=pair")...)
 	sub.Project.SetDefaults()
-	must(l.Submit(l.now, sub, Author{}))
-	for l.Flush(l.now); len(l.wanting) < len(sub.Project.Services); l.Flush(l.now) {
+	must(l.Submit(l.now, sub, state.Author{}))
+	for l.Flush(l.now); len(l.store.Wanting) < len(sub.Project.Services); l.Flush(l.now) {
 		l.now = l.now.Add(time.Millisecond)
 	}
 	var started []string
-	for revives, fx := 0, (Effects{Revive: true}); fx.Revive; revives++ {
+	for revives, fx := 0, (effect.Effects{Revive: true}); fx.Revive; revives++ {
 		if revives > 30 {
 			t.Fatal("the core does not come to rest")
 		}
 		l.now = l.now.Add(time.Second)
-		l.Handle(l.now, Offers{slices.Clone(l.offers)})
+		l.Handle(l.now, event.Offers{Offers: slices.Clone(l.offers)})
 		fx = l.Flush(l.now)
 		for _, a := range fx.Accept {
 			for _, launch := range a.Launches {
@@ -45,16 +49,16 @@ func TestEachGroupGetsItsTurn(t *testing.T) {
 func (l *large) submitChoosy(id, suffix string, terms api.Terms) {
 	sub := &api.OneOffSubmission{ID: id, Terms: terms, Job: spec.OneOff{Name: id, Task: parseService("a cpus=1").Task}}
 	sub.Job.Placement.Constraints = []spec.Constraint{{Field: spec.FieldHostname, Operator: spec.Like, Value: "(.*){10}" + suffix}}
-	l.OneOffs().Submit(l.now, sub, must(l.OneOffs().Plan(sub)), Author{}, nil)
+	l.OneOffs().Submit(l.now, sub, must(l.OneOffs().Plan(sub)), state.Author{}, nil)
 }
 
 // TestEffortOfGangs checks that one Flush does not go through all agents for each gang, or for each job before a gang, and that
 // later calls catch up. Meanwhile no gang may lose its request, and with it what the allocator has gathered.
 func TestEffortOfGangs(t *testing.T) {
 	l := newLarge(1)
-	l.Handle(l.now, Offers{l.offers})
+	l.Handle(l.now, event.Offers{Offers: l.offers})
 	l.Flush(l.now)
-	var requests []GangRequest
+	var requests []effect.GangRequest
 	least := 0 // how many requests each Flush must leave
 	// flush reports whether the core wants another Flush at once.
 	flush := func() bool {
@@ -63,8 +67,8 @@ func TestEffortOfGangs(t *testing.T) {
 		if fx.RequestGangs {
 			requests = fx.Gangs
 		}
-		if l.cluster.effort > 2*maxEffort || len(requests) < least {
-			t.Errorf("a Flush takes %d steps, and leaves %d requests", l.cluster.effort, len(requests))
+		if l.store.Budget > 2*state.MaxSteps || len(requests) < least {
+			t.Errorf("a Flush takes %d steps, and leaves %d requests", l.store.Budget, len(requests))
 		}
 		return !fx.Wake.IsZero() && fx.Wake.Sub(l.now) <= time.Millisecond
 	}
@@ -87,11 +91,11 @@ func TestEffortOfGangs(t *testing.T) {
 
 	least = gangs
 	hasFewerAgents := func(n int) bool {
-		return slices.ContainsFunc(requests, func(r GangRequest) bool { return len(r.Agents) < n })
+		return slices.ContainsFunc(requests, func(r effect.GangRequest) bool { return len(r.Agents) < n })
 	}
 	for i := range round + 1 {
 		id := fmt.Sprint("b", i, "-999")
-		l.Handle(l.now, Offers{[]*v1.Offer{{Id: &v1.OfferID{Value: &id}, AgentId: &v1.AgentID{Value: &id}, Hostname: &id}}})
+		l.Handle(l.now, event.Offers{Offers: []*v1.Offer{{Id: &v1.OfferID{Value: &id}, AgentId: &v1.AgentID{Value: &id}, Hostname: &id}}})
 		flush()
 	}
 	if hasFewerAgents(2) {
@@ -108,8 +112,10 @@ func TestEffortOfGangs(t *testing.T) {
 	l.submitChoosy("urgent", "999", api.Terms{Priority: 1})
 	catchUp()
 	least = 0
-	l.now = l.now.Add(unplacedTime)
-	if flushes := catchUp(); flushes < 2 || len(requests) > 0 || l.line.gangs.ahead != "urgent" {
-		t.Errorf("after %d flushes, there are %d requests, and the gangs wait for %q", flushes, len(requests), l.line.gangs.ahead)
+	l.now = l.now.Add(state.UnplacedTime)
+	flushes := catchUp()
+	queued := l.OneOffs().List(l.now, "").Jobs
+	if why := queued[len(queued)-1].WaitsFor; flushes < 2 || len(requests) > 0 || !strings.Contains(why, "after urgent") {
+		t.Errorf("after %d flushes, there are %d requests, and the gangs wait for %q", flushes, len(requests), why)
 	}
 }

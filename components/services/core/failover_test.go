@@ -9,6 +9,7 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
+	"mezzo/components/services/core/event"
 )
 
 // TestFailoverNeedsRecentSnapshot loses a machine whose hourly snapshots have failed for some time.
@@ -34,13 +35,13 @@ func TestFailoverNeedsRecentSnapshot(t *testing.T) {
 				for _, a := range list.GetSuspectAgents() {
 					a.SilentSince = &v1.TimeInfo{Nanoseconds: new(int64(1))}
 				}
-				w.core.Handle(w.now, Agents{list})
+				w.core.Handle(w.now, event.Agents{Agents: list})
 				w.pass(time.Minute)
-				w.core.Handle(w.now, StillSilent{w.now})
+				w.core.Handle(w.now, event.StillSilent{Asked: w.now})
 				w.wake = w.now
 			}
 			do("pass 1m; " + c.after + "; pass 15m")
-			if moved := w.core.volumes["x"].Host != "a"; moved != c.automatic {
+			if moved := w.core.store.Volumes["x"].Host != "a"; moved != c.automatic {
 				w.fatalf("the volume is recovered: %t, want %t; the status is %q", moved, c.automatic, w.statusOfDB().Message)
 			}
 			if c.automatic {
@@ -50,7 +51,7 @@ func TestFailoverNeedsRecentSnapshot(t *testing.T) {
 				w.fatalf("the status is %q", got)
 			}
 			do("recover a; pass 5m")
-			if w.core.volumes["x"].Host == "a" {
+			if w.core.store.Volumes["x"].Host == "a" {
 				w.fatalf("the command has not recovered the volume")
 			}
 		})
@@ -66,14 +67,14 @@ func TestTasksThatOnlyTheCoreKnows(t *testing.T) {
 	w.agents[0].lost = true
 	w.failover(time.Second)
 	w.pass(time.Minute)
-	all := SilentTasks(w.core)
+	all := w.core.SilentTasks()
 	if len(all) != 1 || all[0].ID != w.tasks[0].Task || all[0].Name != "p/db" || all[0].Agent != "id-a" || !all[0].Launched {
 		t.Errorf("got %+v", all)
 	}
 	w.agents[0].lost = false
 	w.listAgents()
 	w.pass(time.Minute)
-	if all := SilentTasks(w.core); len(all) > 0 || w.core.MayWait() {
+	if all := w.core.SilentTasks(); len(all) > 0 || w.core.MayWait() {
 		t.Errorf("after the agent's return, got %+v", all)
 	}
 }
@@ -87,7 +88,7 @@ func TestEventsNameUsersOfVolumes(t *testing.T) {
 		if len(w.events) == 0 || slices.ContainsFunc(w.events, other) {
 			w.fatalf("the events are %+v", w.events)
 		}
-		if e := AboutVolumes(w.core, api.Event{}, "unused"); e.Services == nil {
+		if e := w.core.AboutVolumes(api.Event{}, "unused"); e.Services == nil {
 			t.Error("the event of an unused volume is for all services")
 		}
 	}

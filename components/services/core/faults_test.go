@@ -5,6 +5,8 @@ import (
 	"time"
 
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/components/services/core/effect"
+	"mezzo/components/services/core/state"
 )
 
 func (w *world) drain(m *machine) {
@@ -29,18 +31,18 @@ func (w *world) drain(m *machine) {
 
 // setLost cuts an agent off, or lets it return. Its tasks keep running.
 func (w *world) setLost(m *machine, lost bool) {
-	if !lost && m.verdict != present {
+	if !lost && m.verdict != state.Present {
 		w.answer(m)
 	}
-	m.lost, m.awaited, m.verdict, m.kills = lost, false, present, nil
+	m.lost, m.awaited, m.verdict, m.kills = lost, false, state.Present, nil
 	w.stopOrphans(m)
 	for _, p := range w.on(m) {
-		w.reconcile(TaskRef{p.Task, m.id})
+		w.reconcile(effect.TaskRef{Task: p.Task, Agent: m.id})
 	}
 	if lost {
 		for _, u := range slices.Clone(w.updates) {
 			if u.agent == m {
-				w.reconcile(TaskRef{u.status.GetTaskId().GetValue(), m.id})
+				w.reconcile(effect.TaskRef{Task: u.status.GetTaskId().GetValue(), Agent: m.id})
 			}
 		}
 	}
@@ -54,7 +56,7 @@ func (w *world) answer(m *machine) {
 			w.kill(p, "kill  ", 0)
 		}
 	}
-	m.lost, m.verdict, m.kills = false, present, nil
+	m.lost, m.verdict, m.kills = false, state.Present, nil
 	w.stopOrphans(m)
 	w.listAgents()
 }
@@ -65,7 +67,7 @@ func (w *world) renew(m *machine) {
 		w.end(p, v1.TaskState_TASK_GONE_BY_OPERATOR, 0, "its agent is gone")
 	}
 	m.id += "'"
-	m.lost, m.draining, m.down, m.verdict, m.kills = false, false, time.Time{}, present, nil
+	m.lost, m.draining, m.down, m.verdict, m.kills = false, false, time.Time{}, state.Present, nil
 	w.listAgents()
 }
 

@@ -13,6 +13,10 @@ import (
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/api/volumes"
+	"mezzo/components/services/core/dryrun"
+	"mezzo/components/services/core/effect"
+	"mezzo/components/services/core/event"
+	"mezzo/components/services/core/state"
 	"mezzo/internal/sorted"
 )
 
@@ -38,23 +42,23 @@ func (h *hoarder) pass(d time.Duration) {
 	offers := true
 	for end := h.now.Add(d); ; {
 		if m := h.agents[0]; offers && !h.suppressed {
-			h.core.Handle(h.now, Offers{[]*v1.Offer{h.offer(m, m.total)}})
+			h.core.Handle(h.now, event.Offers{Offers: []*v1.Offer{h.offer(m, m.total)}})
 		}
 		fx := h.core.Flush(h.now)
 		h.suppressed, offers = fx.Suppress || h.suppressed && !fx.Revive, fx.Revive
 		h.perform(fx)
 		switch {
-		case fx.Revive || len(fx.Accept)+len(fx.Kill)+len(fx.Work) > 0:
+		case fx.Revive || len(fx.Accept)+len(fx.Kill)+len(fx.Operations) > 0:
 		case fx.Wake.IsZero() || fx.Wake.After(end):
 			h.now = end
 			return
 		default:
-			h.now = latest(fx.Wake, h.now.Add(time.Millisecond))
+			h.now = state.Latest(fx.Wake, h.now.Add(time.Millisecond))
 		}
 	}
 }
 
-func (h *hoarder) perform(fx Effects) {
+func (h *hoarder) perform(fx effect.Effects) {
 	for _, r := range fx.Save {
 		if h.records[r.Key] = r.Value; r.Value == nil {
 			delete(h.records, r.Key)
@@ -63,7 +67,7 @@ func (h *hoarder) perform(fx Effects) {
 	report := func(task string, state v1.TaskState) {
 		s := statusOf(task, h.agents[0].id, state)
 		s.Message = new(strings.Repeat("m", 10_000))
-		h.core.Handle(h.now, Status{s})
+		h.core.Handle(h.now, event.Status{Status: s})
 	}
 	for _, a := range fx.Accept {
 		for _, l := range a.Launches {
@@ -78,8 +82,8 @@ func (h *hoarder) perform(fx Effects) {
 	for _, ref := range fx.Kill {
 		report(ref.Task, v1.TaskState_TASK_KILLED)
 	}
-	for _, w := range fx.Work {
-		h.core.Handle(h.now, (&stage{now: h.now}).success(w))
+	for _, w := range fx.Operations {
+		h.core.Handle(h.now, dryrun.Success(h.now, w))
 	}
 }
 
@@ -106,7 +110,7 @@ func (h *hoarder) submit(edit func(*spec.Service), services ...string) {
 // order gives a command for the project of this round, or for its service s0. The core may refuse.
 func (h *hoarder) order(verb api.Verb, service string, replicas int) {
 	scope := api.Scope{Project: h.project(), Service: service}
-	_, _ = h.core.Command(h.now, api.Command{Scope: scope, Verb: verb, Replicas: &replicas}, Author{})
+	_, _ = h.core.Command(h.now, api.Command{Scope: scope, Verb: verb, Replicas: &replicas}, state.Author{})
 }
 
 // job submits a one-off job with the options of submitOneOff.
@@ -156,7 +160,7 @@ var growths = map[string]func(h *hoarder){
 	},
 	"tied volumes": func(h *hoarder) {
 		for i := range 100 {
-			_, _ = UseVolume(h.core, h.now, api.Command{Volume: fmt.Sprint("t", h.round, "-", i)}, volumes.Place{Agent: "id-a", Host: "a"})
+			_, _ = h.core.UseVolume(h.now, api.Command{Volume: fmt.Sprint("t", h.round, "-", i)}, volumes.Place{Agent: "id-a", Host: "a"})
 		}
 	},
 }
@@ -166,7 +170,7 @@ var sequels = map[string]func(h *hoarder){
 	"nothing": func(*hoarder) {},
 	"time":    func(h *hoarder) { h.pass(3 * time.Minute) },
 	"shrink": func(h *hoarder) {
-		if s := h.core.service(h.project(), "s0"); s != nil && s.current.spec.Job != nil {
+		if s := h.core.store.Service(h.project(), "s0"); s != nil && s.Current.Spec.Job != nil {
 			h.submit(nil, "s0 cron=@yearly history=1")
 			h.order(api.Stop, "", 0)
 		} else {
@@ -186,23 +190,23 @@ var sequels = map[string]func(h *hoarder){
 	"rebalance":  func(h *hoarder) { h.order(api.Rebalance, "", 0) },
 	"run":        func(h *hoarder) { h.order(api.RunNow, "s0", 0) },
 	"remove volumes": func(h *hoarder) {
-		for _, name := range sorted.Keys(h.core.volumes) {
-			if v := h.core.volumes[name]; len(v.users) == 0 {
-				_, _ = h.core.Command(h.now, api.Command{Scope: api.Scope{Project: v.Project}, Verb: api.RemoveVolume, Volume: name}, Author{})
+		for _, name := range sorted.Keys(h.core.store.Volumes) {
+			if v := h.core.store.Volumes[name]; len(v.Users) == 0 {
+				_, _ = h.core.Command(h.now, api.Command{Scope: api.Scope{Project: v.Project}, Verb: api.RemoveVolume, Volume: name}, state.Author{})
 			}
 		}
 	},
 	"moves": func(h *hoarder) {
 		anyone, name := func(string) error { return nil }, fmt.Sprintf("volume%d-0-", h.round)
-		_, _ = StartTransfers(h.core, h.now, api.TransferRequest{Kind: api.Move, Volume: name}, "ann", anyone)
-		_, _ = CancelTransfer(h.core, h.now, name, "ann", anyone)
+		_, _ = h.core.StartTransfers(h.now, api.TransferRequest{Kind: api.Move, Volume: name}, "ann", anyone)
+		_, _ = h.core.CancelTransfer(h.now, name, "ann", anyone)
 	},
 }
 
 // charge returns what the shell would charge to service_memory, and the part of that for the records.
 func (h *hoarder) charge() (all, records int64) {
 	for key, value := range h.records {
-		records += int64(RecordBytes(key, value))
+		records += int64(state.RecordBytes(key, value))
 	}
 	return records + h.core.Footprint(), records
 }
@@ -260,16 +264,16 @@ func TestFullTeamStopsGrowing(t *testing.T) {
 	h := newHoarder(t)
 	h.submit(nil, "s0 cron=@every_1m image=crash history=100 replicas=20 retries=19", "s1 cron=@every_1m on=none history=100 overlap=replace")
 	h.pass(5 * time.Minute)
-	h.core.Handle(h.now, Blocked{FullReason})
+	h.core.Handle(h.now, event.Blocked{Reason: "full", Full: true})
 	h.pass(time.Minute)
 	before, _ := h.charge()
 	h.pass(time.Hour)
 	if after, _ := h.charge(); after > before {
 		t.Errorf("the team has grown from %d to %d KiB", before>>10, after>>10)
 	}
-	runs := h.core.service("p0", "s0").Job.LastRun
-	h.core.Handle(h.now, Blocked{})
-	if h.pass(time.Minute); h.core.service("p0", "s0").Job.LastRun == runs {
+	runs := h.core.store.Service("p0", "s0").Job.LastRun
+	h.core.Handle(h.now, event.Blocked{})
+	if h.pass(time.Minute); h.core.store.Service("p0", "s0").Job.LastRun == runs {
 		t.Error("the job does not run again when there is room")
 	}
 }

@@ -9,6 +9,8 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/resources"
+	"mezzo/components/services/core/effect"
+	"mezzo/components/services/core/event"
 )
 
 // worldGap is the length of each gap in a world.
@@ -16,14 +18,14 @@ const worldGap = 5 * time.Minute
 
 // gangDesk is a naive model of the allocator's part in gangs. It serves the first request that fits into the empty agents.
 type gangDesk struct {
-	requests []GangRequest
+	requests []effect.GangRequest
 	answered map[string]bool
 	rescinds bool // the last offer of the next gang is rescinded
 }
 
 // nextGang returns the gang that gathers, or nil, and its offers if all of them are free.
-func (w *world) nextGang() (*GangRequest, map[*machine]resources.Quantities) {
-	fit := func(r *GangRequest, room func(*machine) resources.Quantities) map[*machine]resources.Quantities {
+func (w *world) nextGang() (*effect.GangRequest, map[*machine]resources.Quantities) {
+	fit := func(r *effect.GangRequest, room func(*machine) resources.Quantities) map[*machine]resources.Quantities {
 		taken, left := map[*machine]resources.Quantities{}, r.Count
 		for _, m := range w.agents {
 			usable := !m.lost && !m.draining && (len(r.Agents) == 0 || slices.Contains(r.Agents, m.id))
@@ -61,11 +63,11 @@ func (w *world) offerGang() bool {
 			offers = append(offers, o)
 		}
 	}
-	w.core.Handle(w.now, Offers{offers})
+	w.core.Handle(w.now, event.Offers{Offers: offers})
 	if last := offers[len(offers)-1].GetId().GetValue(); w.desk.rescinds {
 		w.desk.rescinds = false
 		w.logf("an offer for %s is rescinded", r.ID)
-		w.core.Handle(w.now, Rescind{last})
+		w.core.Handle(w.now, event.Rescind{Offer: last})
 		delete(byOffer, last)
 	}
 	w.flush(byOffer, nil)
@@ -88,10 +90,10 @@ func (w *world) playGang(verb string, args []string) {
 	case "rescind":
 		w.desk.rescinds = true
 	case "status":
-		w.core.Handle(w.now, GangStatus{w.desk.requests[0].ID, strings.Join(args, " ")})
+		w.core.Handle(w.now, event.GangStatus{w.desk.requests[0].ID, strings.Join(args, " ")})
 	case "refuse":
 		w.desk.requests = nil
-		w.core.Handle(w.now, GangsRefused{"too many gangs"})
+		w.core.Handle(w.now, event.GangsRefused{Reason: "too many gangs"})
 	case "requests":
 		w.print("requests: %s", fmt.Sprint(w.desk.requests))
 	case "ranks":

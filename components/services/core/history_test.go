@@ -16,6 +16,8 @@ import (
 	"mezzo/api/resources"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
+	"mezzo/components/services/core/event"
+	"mezzo/components/services/core/state"
 	"mezzo/internal/sorted"
 )
 
@@ -40,6 +42,7 @@ import (
 //	lose_resize                                      the next one does not reach its agent
 //	lend HOST cpus=N mem=N                           the agent has these revocable resources too
 //	evict SERVICE                                    the agent of its first task takes them back
+//	share HOST [PATH]                                sets the agent's --shared_paths
 //	freeze, thaw SERVICE
 //	not_listening SERVICE [TEXT…] | progress TEXT…   the agent's notes on the first task of a service, and on all that start
 //	load SERVICE MILLICPUS MIB DURATION
@@ -292,10 +295,10 @@ func (w *world) play(line []string) {
 		w.now = w.now.Add(duration(first))
 		w.wake = w.now
 	case "blocked":
-		w.core.Handle(w.now, Blocked{strings.Join(words, " ")})
+		w.core.Handle(w.now, event.Blocked{Reason: strings.Join(words, " ")})
 		w.wake = w.now
 	case "quota":
-		w.core.Handle(w.now, Quota{Limit: map[string]resources.Scalar{"mem": must(resources.ParseScalar(options["mem"]))}})
+		w.core.Handle(w.now, event.Quota{Limit: map[string]resources.Scalar{"mem": must(resources.ParseScalar(options["mem"]))}})
 	case "teardown":
 		w.tearDown()
 	case "lose_resize":
@@ -303,11 +306,14 @@ func (w *world) play(line []string) {
 	case "lend":
 		m := w.machine(first)
 		for name, amount := range options {
-			m.total = m.total.Add(resources.Quantities{{Name: revocablePrefix + name, Amount: must(resources.ParseScalar(amount))}})
+			m.total = m.total.Add(resources.Quantities{{Name: state.RevocablePrefix + name, Amount: must(resources.ParseScalar(amount))}})
 		}
 		w.listAgents()
 	case "evict":
 		w.end(w.ready(first)[0], v1.TaskState_TASK_GONE, v1.TaskStatus_REASON_CONTAINER_PREEMPTED, "evicted")
+	case "share":
+		w.machine(first).shared = strings.Join(words[1:], "")
+		w.listAgents()
 	case "trickle":
 		w.trickle = true
 	case "crash":
@@ -354,7 +360,7 @@ func (w *world) changeAgent(verb string, m *machine, args []string) {
 	case "lose", "return":
 		w.setLost(m, verb == "lose")
 	case "suspect":
-		m.lost, m.verdict = true, suspect+verdict(len(args))
+		m.lost, m.verdict = true, state.Suspect+state.Verdict(len(args))
 		w.listAgents()
 	case "answer":
 		w.answer(m)
@@ -376,15 +382,15 @@ func (w *world) changeAgent(verb string, m *machine, args []string) {
 		m.foreign = nil
 	case "maintenance":
 		m.down = w.now.Add(duration(args[0]))
-		w.core.Handle(w.now, InverseOffers{[]*v1.InverseOffer{{AgentId: &v1.AgentID{Value: new(m.id)}, Unavailability: m.unavailability()}}})
-		w.logf("the inverse offer is accepted: %t", len(w.core.effects.AcceptInverse) == 1)
+		w.core.Handle(w.now, event.InverseOffers{Offers: []*v1.InverseOffer{{AgentId: &v1.AgentID{Value: new(m.id)}, Unavailability: m.unavailability()}}})
+		w.logf("the inverse offer is accepted: %t", len(w.core.store.Effects.AcceptInverse) == 1)
 		w.wake = w.now
 	case "preempt": // only the announcement
-		w.core.Handle(w.now, InverseOffers{[]*v1.InverseOffer{{
+		w.core.Handle(w.now, event.InverseOffers{Offers: []*v1.InverseOffer{{
 			AgentId: &v1.AgentID{Value: new(m.id)}, Resources: []*v1.Resource{{Name: new("cpus")}},
 			Unavailability: &v1.Unavailability{Start: &v1.TimeInfo{Nanoseconds: new(w.now.Add(duration(args[0])).UnixNano())}},
 		}}})
-		w.logf("the inverse offer is accepted: %t", len(w.core.effects.AcceptInverse) == 1)
+		w.logf("the inverse offer is accepted: %t", len(w.core.store.Effects.AcceptInverse) == 1)
 		w.wake = w.now
 	}
 }

@@ -10,6 +10,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
+	"mezzo/components/services/core/state"
 )
 
 // registry models the image "tag". Its content is the name of another image of the world, such as "ok:2" or "crash".
@@ -77,7 +78,7 @@ func (w *world) playImage(verb string, words []string) {
 		sub := &api.OneOffSubmission{ID: fmt.Sprint("pull-", len(w.ran)), Pull: &api.Pull{Project: "p"}, Job: spec.OneOff{
 			Name: "pull", Task: spec.Task{Image: spec.Image{Name: "tag", AlwaysPull: true}, NetworkMode: spec.NoNetwork},
 		}}
-		w.core.OneOffs().Submit(w.now, sub, must(w.core.OneOffs().Plan(sub)), Author{}, nil)
+		w.core.OneOffs().Submit(w.now, sub, must(w.core.OneOffs().Plan(sub)), state.Author{}, nil)
 		w.wake = w.now
 	case "images":
 		var all []string

@@ -10,6 +10,8 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
+	"mezzo/components/services/core/event"
+	"mezzo/components/services/core/state"
 )
 
 // leaseWorld has the agents a and b, and a writer of an NFS export on a, whose agent is silent.
@@ -27,7 +29,7 @@ func newLeaseWorld(t *testing.T, failover bool, more ...spec.Mount) leaseWorld {
 	must(w.up(api.Submission{Project: spec.Project{Services: []spec.Service{s}}}))
 	w.pass(time.Minute)
 	w.addAgent("b", "", 4, 8192)
-	w.machine("a").lost, w.machine("a").verdict = true, missing
+	w.machine("a").lost, w.machine("a").verdict = true, state.Missing
 	return leaseWorld{w, w.tasks[0].Task}
 }
 
@@ -35,15 +37,15 @@ func newLeaseWorld(t *testing.T, failover bool, more ...spec.Mount) leaseWorld {
 func (w leaseWorld) observe(mark int64, age time.Duration) {
 	list := w.agentList()
 	list.SuspectAgents[0].SilentSince = &v1.TimeInfo{Nanoseconds: &mark}
-	w.core.Handle(w.now, Agents{list})
-	w.core.Handle(w.now, StillSilent{w.now.Add(-age)})
+	w.core.Handle(w.now, event.Agents{Agents: list})
+	w.core.Handle(w.now, event.StillSilent{Asked: w.now.Add(-age)})
 	w.wake = w.now
 	w.pass(0)
 }
 
 func (w leaseWorld) givenUp() bool {
-	t := w.core.tasks[w.first]
-	return t == nil || t.fenced()
+	t := w.core.store.Tasks[w.first]
+	return t == nil || t.IsFenced()
 }
 
 func TestLeaseEnd(t *testing.T) {
@@ -85,13 +87,13 @@ func TestFencedWriterOfVolumeStays(t *testing.T) {
 	w.observe(1, 0)
 	w.failover(0)
 	w.pass(time.Minute)
-	if task := w.core.tasks[w.first]; task == nil || !task.fenced() || len(w.tasks) != 1 {
+	if task := w.core.store.Tasks[w.first]; task == nil || !task.IsFenced() || len(w.tasks) != 1 {
 		t.Fatalf("the writer is %+v, and %d tasks exist; want only that one, fenced", task, len(w.tasks))
 	}
 	w.end(w.tasks[0], v1.TaskState_TASK_FAILED, v1.TaskStatus_REASON_AGENT_DISCONNECTED, "its lease ran out")
 	w.answer(w.machine("a"))
 	w.pass(10 * time.Second)
-	if len(w.tasks) != 1 || w.tasks[0].agent.host != "a" || w.core.service("p", "db").slots[0].Failures != 0 {
+	if len(w.tasks) != 1 || w.tasks[0].agent.host != "a" || w.core.store.Service("p", "db").Slots[0].Failures != 0 {
 		t.Errorf("want a new task on a, and no failure:\n%q", w.log)
 	}
 }
@@ -100,11 +102,11 @@ func TestShareHasOneWriter(t *testing.T) {
 	w := newLeaseWorld(t, false /* failover */)
 	w.observe(1, 0)
 	if _, err := w.core.Command(w.now, api.Command{Scope: api.Scope{Project: "p", Service: "db"}, Verb: api.Scale, Replicas: new(2)},
-		Author{}); !errors.Is(err, errs.Conflict) {
+		state.Author{}); !errors.Is(err, errs.Conflict) {
 		t.Errorf("scaling to two writers: %v", err)
 	}
 	renamed := parseService("renamed")
-	renamed.Task.Mounts = w.core.service("p", "db").current.spec.Task.Mounts
+	renamed.Task.Mounts = w.core.store.Service("p", "db").Current.Spec.Task.Mounts
 	must(w.up(api.Submission{Project: spec.Project{Services: []spec.Service{renamed}}, Prune: true}))
 	w.pass(5 * time.Minute)
 	if len(w.tasks) != 1 {

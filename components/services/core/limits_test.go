@@ -10,6 +10,9 @@ import (
 	"mezzo/api/errs"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
+	"mezzo/components/services/core/event"
+	"mezzo/components/services/core/rollout"
+	"mezzo/components/services/core/state"
 )
 
 func submission(project string, services ...string) api.Submission {
@@ -47,7 +50,7 @@ func TestReplicasAreLimited(t *testing.T) {
 		},
 		"an update that will roll back": func(w *world) error {
 			must(w.up(submission("p", "s replicas=100000")))
-			w.core.service("p", "s").markStable()
+			rollout.Succeed(w.core.store.Service("p", "s"))
 			must(w.up(submission("p", "s replicas=1 image=crash")))
 			_, err := w.up(submission("q", "s replicas=99999"))
 			return err
@@ -78,22 +81,22 @@ func TestRecordsFitIntoTheLog(t *testing.T) {
 		must(w.up(submission("p", "s job replicas=6000 timeout=1m")))
 		flush(w)
 		w.now = w.now.Add(time.Minute)
-		if slots, _ := flush(w); slots > maxChangedSlots || len(w.core.service("p", "s").slots) > 0 {
-			t.Errorf("one Flush saves %d slots, and %d remain", slots, len(w.core.service("p", "s").slots))
+		if slots, _ := flush(w); slots > state.MaxChangedSlots || len(w.core.store.Service("p", "s").Slots) > 0 {
+			t.Errorf("one Flush saves %d slots, and %d remain", slots, len(w.core.store.Service("p", "s").Slots))
 		}
 	})
 	t.Run("large versions that become stable together", func(t *testing.T) {
 		w := newWorld(t, time.Unix(1e9, 0))
-		w.core.Handle(w.now, Disconnected{})
+		w.core.Handle(w.now, event.Disconnected{})
 		for i := range 19 {
 			sub := submission(fmt.Sprint("p", i), "s replicas=0")
 			sub.Project.Services[0].Labels = map[string]string{"a": strings.Repeat("a", 500<<10)}
 			must(w.up(sub))
 			flush(w)
 		}
-		w.core.Handle(w.now, Subscribed{})
-		if _, bytes := flush(w); bytes > 9<<20 || w.core.service("p9", "s").Stable == 0 {
-			t.Errorf("one Flush saves %d bytes; the last service has the stable version %d", bytes, w.core.service("p9", "s").Stable)
+		w.core.Handle(w.now, event.Subscribed{})
+		if _, bytes := flush(w); bytes > 9<<20 || w.core.store.Service("p9", "s").StableNumber == 0 {
+			t.Errorf("one Flush saves %d bytes; the last service has the stable version %d", bytes, w.core.store.Service("p9", "s").StableNumber)
 		}
 	})
 }
@@ -102,7 +105,7 @@ func TestRecordsFitIntoTheLog(t *testing.T) {
 func TestVolumeIsRemovedInItsProject(t *testing.T) {
 	w := newWorld(t, time.Unix(1e9, 0))
 	must(w.up(submission("q", "s volume=data")))
-	must(w.core.Command(w.now, api.Command{Scope: api.Scope{Project: "q"}, Verb: api.Down}, Author{}))
+	must(w.core.Command(w.now, api.Command{Scope: api.Scope{Project: "q"}, Verb: api.Down}, state.Author{}))
 	if _, err := w.command(api.Command{Verb: api.RemoveVolume, Volume: "data"}); !errors.Is(err, errs.NotFound) {
 		t.Errorf("got %v, want a refusal", err)
 	}

@@ -9,6 +9,10 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
+	"mezzo/components/services/core/adoption"
+	"mezzo/components/services/core/effect"
+	"mezzo/components/services/core/event"
+	"mezzo/components/services/core/state"
 	"mezzo/internal/testenv"
 )
 
@@ -19,7 +23,7 @@ func (l *large) submitArray(id string, bytes int, terms api.Terms) error {
 	sub.Job.Task.Env = []spec.Variable{{Name: "DATA", Value: strings.Repeat("x", bytes)}}
 	next, err := l.OneOffs().Plan(sub)
 	if err == nil {
-		l.OneOffs().Submit(l.now, sub, next, Author{Name: "ann"}, nil)
+		l.OneOffs().Submit(l.now, sub, next, state.Author{Name: "ann"}, nil)
 	}
 	return err
 }
@@ -29,7 +33,7 @@ func (l *large) submitArray(id string, bytes int, terms api.Terms) error {
 func TestLargestArrays(t *testing.T) {
 	l := newLarge(1)
 	l.offers = nil
-	fits := func(fx Effects) {
+	fits := func(fx effect.Effects) {
 		bytes := 0
 		for _, r := range fx.Save {
 			bytes += len(r.Key) + len(r.Value)
@@ -51,7 +55,7 @@ func TestLargestArrays(t *testing.T) {
 	}
 	l.OneOffs().Kill(l.now, "first", nil)
 	dropped := 0
-	l.run(func(fx Effects) {
+	l.run(func(fx effect.Effects) {
 		fits(fx)
 		for _, job := range fx.OneOffs {
 			if strings.Contains(job.Message, "needs first to succeed") {
@@ -59,7 +63,7 @@ func TestLargestArrays(t *testing.T) {
 			}
 		}
 	})
-	if left := len(l.line.jobs) + len(l.line.arrays) + len(l.line.waiters); dropped != 12*api.MaxArray || left > 0 {
+	if left := len(l.OneOffs().List(l.now, "").Jobs); dropped != 12*api.MaxArray || left > 0 {
 		t.Errorf("%d jobs were dropped for their prerequisite, and the queue still has %d entries", dropped, left)
 	}
 }
@@ -69,7 +73,7 @@ func BenchmarkQueue(b *testing.B) {
 	l := newLarge(1)
 	l.offers = l.offers[:1]
 	for n := 0; b.Loop(); {
-		for len(l.line.jobs) < 10_000 {
+		for len(l.store.OneOffs.Services) < 10_000 {
 			n++
 			if err := l.submitArray(fmt.Sprint("a", n), 0, api.Terms{}); err != nil {
 				b.Fatal(err)
@@ -77,9 +81,9 @@ func BenchmarkQueue(b *testing.B) {
 			l.Flush(l.now)
 		}
 		l.now = l.now.Add(time.Millisecond)
-		l.Handle(l.now, Offers{l.offers})
+		l.Handle(l.now, event.Offers{Offers: l.offers})
 		a := l.Flush(l.now).Accept[0]
-		l.Handle(l.now, Status{statusOf(a.Launches[0].Task, a.Agent, v1.TaskState_TASK_FINISHED)})
+		l.Handle(l.now, event.Status{Status: statusOf(a.Launches[0].Task, a.Agent, v1.TaskState_TASK_FINISHED)})
 	}
 }
 
@@ -92,7 +96,7 @@ func TestWaitingJobsAreCheap(t *testing.T) {
 	for i := range jobs { // They are no array, so each is examined by itself.
 		sub.ID = fmt.Sprint("a", i)
 		next, _ := sub.Job.AsService(nil)
-		l.OneOffs().Submit(l.now, sub, next, Author{}, nil)
+		l.OneOffs().Submit(l.now, sub, next, state.Author{}, nil)
 	}
 	l.Flush(l.now)
 	if bytes := testenv.AllocatedBy(func() { l.Waiting(l.now) }); bytes > jobs*4000 {
@@ -104,7 +108,7 @@ func TestWaitingJobsAreCheap(t *testing.T) {
 func TestResumeWithManyJobs(t *testing.T) {
 	l, records := newLarge(1), map[string][]byte{}
 	plain := &api.OneOffSubmission{ID: "plain", Job: spec.OneOff{Name: "a", Task: parseService("a").Task}}
-	l.OneOffs().Submit(l.now, plain, must(l.OneOffs().Plan(plain)), Author{}, nil)
+	l.OneOffs().Submit(l.now, plain, must(l.OneOffs().Plan(plain)), state.Author{}, nil)
 	for i := range 11 {
 		if err := l.submitArray(fmt.Sprint("z", i), 0, api.Terms{}); err != nil {
 			t.Fatal(err)
@@ -113,42 +117,17 @@ func TestResumeWithManyJobs(t *testing.T) {
 	for _, r := range l.Flush(l.now).Save {
 		records[r.Key] = r.Value
 	}
-	c := must(New(Config{Restored: l.now.Add(time.Second)}, records))
-	c.Handle(l.now, Subscribed{})
-	Review(c, l.now, Inventory{}, true /* final */)
+	c := must(New(state.Config{Restored: l.now.Add(time.Second)}, records))
+	c.Handle(l.now, event.Subscribed{})
+	c.Review(l.now, adoption.Inventory{}, true /* final */)
 	for more := true; more; {
-		more = EndJobsOfBackup(c)
-		if n := len(c.Flush(l.now).Save); n > maxChangedSlots+10 {
+		more = c.OneOffs().EndJobsOfBackup()
+		if n := len(c.Flush(l.now).Save); n > state.MaxChangedSlots+10 {
 			t.Errorf("one flush saves %d records", n)
 		}
 	}
 	c.Flush(l.now)
-	if job, _ := c.OneOffs().Get("plain"); job.State != "unknown" || len(c.line.jobs) > 0 {
-		t.Errorf("the first job is %q, and %d jobs still wait", job.State, len(c.line.jobs))
-	}
-}
-
-// TestKnowsAllSince checks that the core never vouches for a time from which it has forgotten a job.
-func TestKnowsAllSince(t *testing.T) {
-	start := time.Unix(1e9, 0)
-	c := must(New(Config{}, nil))
-	c.Handle(start, Subscribed{})
-	jobs := c.OneOffs()
-	for i := range maxResults + 1 {
-		now := start.Add(time.Duration(i) * time.Millisecond)
-		if i < maxResults && !jobs.KnowsAllSince(now, start) {
-			t.Fatalf("the core has doubts after %d jobs", i)
-		}
-		jobs.addResult(&result{Shown: api.OneOff{ID: fmt.Sprint(i), Ended: now}})
-		c.Flush(now)
-	}
-	if !jobs.KnowsAllSince(start.Add(time.Minute), start.Add(time.Second)) {
-		t.Error("the core has doubts about a time from which it has all jobs")
-	}
-	for _, later := range []time.Duration{time.Minute, api.OneOffRetention + time.Second} {
-		c.Flush(start.Add(later))
-		if _, known := jobs.Get("0"); known || jobs.KnowsAllSince(start.Add(later), start) {
-			t.Errorf("after %v the core knows the first job (%v), or vouches for its time", later, known)
-		}
+	if job, _ := c.OneOffs().Get("plain"); job.State != "unknown" || len(c.store.OneOffs.Services) > 0 {
+		t.Errorf("the first job is %q, and %d jobs still wait", job.State, len(c.store.OneOffs.Services))
 	}
 }

@@ -15,6 +15,12 @@ import (
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/api/volumes"
+	"mezzo/components/services/core/effect"
+	"mezzo/components/services/core/event"
+	"mezzo/components/services/core/rollout"
+	"mezzo/components/services/core/state"
+	"mezzo/components/services/core/transfer"
+	"mezzo/components/services/core/volume"
 )
 
 // allocated returns how many bytes f allocates.
@@ -29,35 +35,35 @@ func allocated(f func()) uint64 {
 // TestForgottenVersionsAreFreed checks that nothing keeps a version in memory once Footprint has stopped counting it. A team
 // could otherwise repeat that until the leader has no memory left.
 func TestForgottenVersionsAreFreed(t *testing.T) {
-	for name, forget := range map[string]func(w *world) *version{
-		"a removed job that had a schedule": func(w *world) *version {
+	for name, forget := range map[string]func(w *world) *state.Version{
+		"a removed job that had a schedule": func(w *world) *state.Version {
 			must(w.up(submission("p", "s cron=@yearly")))
 			w.pass(time.Second)
-			v := w.core.service("p", "s").current
+			v := w.core.store.Service("p", "s").Current
 			must(w.command(api.Command{Verb: api.Down}))
 			return v
 		},
-		"a killed job that would have expired": func(w *world) *version {
+		"a killed job that would have expired": func(w *world) *state.Version {
 			sub := &api.OneOffSubmission{ID: "j", Job: spec.OneOff{Name: "j", Task: parseService("j cpus=99").Task}}
 			sub.Terms.Expire = spec.Duration(time.Hour)
-			w.core.OneOffs().Submit(w.now, sub, must(w.core.OneOffs().Plan(sub)), Author{}, nil)
+			w.core.OneOffs().Submit(w.now, sub, must(w.core.OneOffs().Plan(sub)), state.Author{}, nil)
 			w.wake = w.now
 			w.pass(time.Second)
-			v := w.core.service("", "j").current
+			v := w.core.store.Service("", "j").Current
 			w.core.OneOffs().Kill(w.now, "j", nil)
 			w.wake = w.now
 			return v
 		},
-		"the version of a slot's last task": func(w *world) *version {
+		"the version of a slot's last task": func(w *world) *state.Version {
 			must(w.up(submission("p", "s image=exit restart=none")))
 			w.pass(time.Minute)
-			v := w.core.service("p", "s").current
-			for i := range keptVersions + 1 {
+			v := w.core.store.Service("p", "s").Current
+			for i := range state.KeptVersions + 1 {
 				must(w.up(submission("p", fmt.Sprint("s cpus=", 99+i))))
 				w.pass(time.Second)
-				w.core.service("p", "s").markStable()
+				rollout.Succeed(w.core.store.Service("p", "s"))
 			}
-			if s := w.core.service("p", "s"); s.version(v.Number) != nil || s.slots[0].Last.Version != v.Number {
+			if s := w.core.store.Service("p", "s"); s.Version(v.Number) != nil || s.Slots[0].Last.VersionNumber != v.Number {
 				t.Fatal("the service still has the version, or its slot has had another task")
 			}
 			return v
@@ -83,9 +89,9 @@ func TestLaunchesOfOneFlush(t *testing.T) {
 	l := newLarge(1)
 	s := &l.sub.Project.Services[0]
 	s.Replicas, s.Task.Env[0].Value = replicas, strings.Repeat("x", specBytes)
-	must(l.Submit(l.now, l.sub, Author{}))
+	must(l.Submit(l.now, l.sub, state.Author{}))
 	all, most := 0, 0
-	l.run(func(fx Effects) {
+	l.run(func(fx effect.Effects) {
 		n := 0
 		for _, a := range fx.Accept {
 			n += len(a.Launches)
@@ -109,8 +115,8 @@ func TestLaunchKeepsOnlyItsNames(t *testing.T) {
 		sub.Project.Services[i].Task.Networks = []spec.Network{shared}
 	}
 	must(w.up(sub))
-	s := w.core.service("p", "s0")
-	if names := s.project.namesFor(&s.current.spec.Task); len(names) != request.MaxProjectNames || cap(names) > 2*len(names) {
+	s := w.core.store.Service("p", "s0")
+	if names := s.Parent.NamesFor(&s.Current.Spec.Task); len(names) != request.MaxProjectNames || cap(names) > 2*len(names) {
 		t.Errorf("a launch has %d names, and keeps %d", len(names), cap(names))
 	}
 }
@@ -129,9 +135,9 @@ func TestMemoryOfAGroup(t *testing.T) {
 	w.addAgent("a", "", 1000, 1<<20)
 	must(w.up(submission("p", "s replicas=60"+manyVolumes())))
 	w.pass(time.Minute)
-	var g *group
-	if bytes := allocated(func() { g = groupOf(w.core, "v0") }); bytes > 2<<20 || len(g.tasks) != 60 || len(g.volumes) != 128 {
-		t.Errorf("a group of %d tasks and %d volumes takes %d MiB", len(g.tasks), len(g.volumes), bytes>>20)
+	var inUse bool
+	if bytes := allocated(func() { inUse = w.searchGroup("v0") }); bytes > 2<<20 || !inUse {
+		t.Errorf("a group of 60 tasks and 128 volumes takes %d MiB; found: %t", bytes>>20, inUse)
 	}
 }
 
@@ -142,12 +148,12 @@ func TestCostOfSharedVolumes(t *testing.T) {
 	l.offers = l.offers[:1]
 	sub := submission("p", append(numbered(500, "cpus=1"+manyVolumes()), "z volume=own")...)
 	sub.Project.SetDefaults()
-	must(l.Submit(l.now, sub, Author{}))
-	for l.Flush(l.now); len(l.wanting) < len(sub.Project.Services); l.Flush(l.now) {
+	must(l.Submit(l.now, sub, state.Author{}))
+	for l.Flush(l.now); len(l.store.Wanting) < len(sub.Project.Services); l.Flush(l.now) {
 		l.now = l.now.Add(time.Millisecond)
 	}
-	var fx Effects
-	l.Handle(l.now, Offers{[]*v1.Offer{l.offers[0]}})
+	var fx effect.Effects
+	l.Handle(l.now, event.Offers{Offers: []*v1.Offer{l.offers[0]}})
 	for _, call := range []struct {
 		name string
 		f    func()
@@ -191,7 +197,7 @@ func TestFootprintCoversUsesOfVolumes(t *testing.T) {
 		sub := submission(fmt.Sprint("p", i), "j cron=@yearly volume=v"+spec.SlotPlaceholder)
 		sub.Project.Services[0].Job.Completions = spec.MaxVolumes
 		sub.Project.Services[0].Task.Mounts[0].ReadOnly = true
-		must(w.core.Submit(w.now, sub, Author{}))
+		must(w.core.Submit(w.now, sub, state.Author{}))
 		w.core.Flush(w.now)
 	}
 	add(0)
@@ -220,15 +226,15 @@ func TestEndedTransfersAreSmall(t *testing.T) {
 		task := &sub.Project.Services[i].Task
 		task.Mounts[0].ReadOnly, task.Size.CPUMilli, task.Size.MemMB = true, 1, 1
 	}
-	must(w.core.Submit(w.now, sub, Author{}))
+	must(w.core.Submit(w.now, sub, state.Author{}))
 	w.core.Flush(w.now)
 	anyone := func(string) error { return nil }
-	started := must(StartTransfers(w.core, w.now, api.TransferRequest{Kind: api.Move, Volume: "x"}, "ann", anyone))
-	if size := len(encode(w.core.Volumes("")[0].Transfer)); size > 8<<10 {
+	started := must(w.core.StartTransfers(w.now, api.TransferRequest{Kind: api.Move, Volume: "x"}, "ann", anyone))
+	if size := len(state.Encode(w.core.Volumes("")[0].Transfer)); size > 8<<10 {
 		t.Errorf("the move takes %d KiB in the status of a volume", size>>10)
 	}
-	must(CancelTransfer(w.core, w.now, "x", "ann", anyone))
-	if n, size := len(started.Transfers[0].Services), len(encode(w.core.cluster.transfers.book.All()[0])); n < 500 || size > 8<<10 {
+	must(w.core.CancelTransfer(w.now, "x", "ann", anyone))
+	if n, size := len(started.Transfers[0].Services), len(state.Encode(w.core.volumes.Transfers.All()[0])); n < 500 || size > 8<<10 {
 		t.Errorf("the cancelled move of %d services takes %d KiB", n, size>>10)
 	}
 }
@@ -296,13 +302,13 @@ func TestVolumesOfReplicasAreLimited(t *testing.T) {
 				t.Errorf("got %v, want %v", err, c.want)
 			}
 			listed := 0
-			for _, names := range (keeperView{w.core}).Facts().Together {
+			for _, names := range volume.SnapshotFacts(w.core.store).Together {
 				listed += len(names)
 			}
-			if len(w.core.volumes) > MaxVolumes || listed > MaxVolumes {
-				t.Errorf("the core has %d volumes, and lists %d for snapshots", len(w.core.volumes), listed)
+			if len(w.core.store.Volumes) > state.MaxVolumes || listed > state.MaxVolumes {
+				t.Errorf("the core has %d volumes, and lists %d for snapshots", len(w.core.store.Volumes), listed)
 			}
-			if bytes := allocated(func() { groupOf(w.core, "b") }); bytes > 2<<20 {
+			if bytes := allocated(func() { w.searchGroup("b") }); bytes > 2<<20 {
 				t.Errorf("the search for a group allocates %d KiB", bytes>>10)
 			}
 		})
@@ -313,13 +319,13 @@ func TestVolumesOfReplicasAreLimited(t *testing.T) {
 func TestTiedVolumesAreLimited(t *testing.T) {
 	w := newWorld(t, time.Unix(1e9, 0))
 	use := func(i int) error {
-		_, err := UseVolume(w.core, w.now, api.Command{Volume: fmt.Sprint("v", i)}, volumes.Place{Agent: "a", Host: "a"})
+		_, err := w.core.UseVolume(w.now, api.Command{Volume: fmt.Sprint("v", i)}, volumes.Place{Agent: "a", Host: "a"})
 		return err
 	}
-	for i := range MaxVolumes {
+	for i := range state.MaxVolumes {
 		must(0, use(i))
 	}
-	if known, added := use(0), use(MaxVolumes); known != nil || !errors.Is(added, errs.Exhausted) {
+	if known, added := use(0), use(state.MaxVolumes); known != nil || !errors.Is(added, errs.Exhausted) {
 		t.Errorf("got %v for a known volume, and %v for a new one", known, added)
 	}
 }
@@ -355,13 +361,18 @@ func TestFootprintCoversSlots(t *testing.T) {
 // TestSlotsOfEndedRunsAreDeleted checks that a job whose runs fill each Flush does not pile up their slots.
 func TestSlotsOfEndedRunsAreDeleted(t *testing.T) {
 	w := newWorld(t, time.Unix(1e9, 0))
-	const replicas = 3 * maxChangedSlots
+	const replicas = 3 * state.MaxChangedSlots
 	must(w.up(submission("p", fmt.Sprint("s cron=*_*_*_*_* overlap=replace replicas=", replicas))))
 	for range 20 {
 		w.core.Flush(w.now)
 		w.now = w.now.Add(time.Minute)
 	}
-	if n := len(w.core.service("p", "s").slots); n > replicas {
+	if n := len(w.core.store.Service("p", "s").Slots); n > replicas {
 		t.Errorf("a job with %d replicas has %d slots", replicas, n)
 	}
+}
+
+// searchGroup makes the core search for the group of a volume, and reports whether that has tasks.
+func (w *world) searchGroup(name string) bool {
+	return w.core.mover.Runs(&transfer.Transfer{Items: []transfer.Item{{TransferVolume: api.TransferVolume{Name: name}}}})
 }

@@ -7,13 +7,14 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/resources"
+	"mezzo/components/services/core/placement"
 )
 
 func TestMisfits(t *testing.T) {
 	agents := &master.Response_GetAgents{}
 	project := submission("p", "automatic", "fits mem=8192", "huge mem=65536", "neither cpus=8 mem=8192",
 		"nowhere on=c", "pinned on=b mem=2048", "spread replicas=3 max=1", "stopped replicas=0 mem=65536", "two replicas=2 max=1").Project
-	if got := Misfits(&project, agents); got != nil {
+	if got := placement.Unschedulable(&project, agents); got != nil {
 		t.Errorf("a cluster without agents gives %q", got)
 	}
 	for i, total := range []string{"cpus:2;mem:8192", "cpus:8;mem:1024"} {
@@ -28,7 +29,7 @@ func TestMisfits(t *testing.T) {
 		"pinned is larger than every agent that meets its constraints, and will wait: it reserves 2GiB mem, and the largest agent has 1GiB mem",
 		"spread has 3 replicas, but the agents may run only 2, at most 1 on each; the others will wait",
 	}
-	if got := Misfits(&project, agents); !slices.Equal(got, want) {
+	if got := placement.Unschedulable(&project, agents); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -46,7 +46,7 @@ func TestNoTaskOnMixedData(t *testing.T) {
 			if s := w.statusOfDB(); !strings.Contains(s.Message, c.advice) {
 				w.fatalf("the status is %q, and lacks %s", s.Message, c.advice)
 			}
-			if last, _ := w.core.keeper.Newest("y"); name == "a schedule" && w.now.Sub(last.Time) < 3*time.Hour {
+			if last, _ := w.core.volumes.Snapshots.Newest("y"); name == "a schedule" && w.now.Sub(last.Time) < 3*time.Hour {
 				w.fatalf("the mixed data has got a snapshot")
 			}
 			do("stuck; " + c.wayOut + "; pass 1m")

@@ -11,6 +11,8 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
+	"mezzo/components/services/core/event"
+	"mezzo/components/services/core/state"
 )
 
 // playOneOff performs a line of a script that begins with "job":
@@ -32,14 +34,14 @@ func (w *world) playOneOff(verb string, args []string) {
 	case "kill":
 		w.print("known: %t", w.core.OneOffs().Kill(w.now, args[0], nil))
 	case "clients":
-		w.core.Handle(w.now, Attendance{Job: args[0], Clients: int(args[1][0] - '0')})
+		w.core.Handle(w.now, event.Attendance{Job: args[0], Clients: int(args[1][0] - '0')})
 	case "lose_launch":
 		w.losesLaunch = true
 	case "forget":
 		w.tasks = slices.DeleteFunc(w.tasks, func(p *process) bool { return p.Task == args[0] })
 		w.updates = slices.DeleteFunc(w.updates, func(u update) bool { return u.status.GetTaskId().GetValue() == args[0] })
 	case "reregistered":
-		w.core.Handle(w.now, Status{&v1.TaskStatus{
+		w.core.Handle(w.now, event.Status{Status: &v1.TaskStatus{
 			TaskId: &v1.TaskID{Value: &args[0]}, State: v1.TaskState_TASK_RUNNING.Enum(), Source: v1.TaskStatus_SOURCE_MASTER.Enum(),
 			Reason: v1.TaskStatus_REASON_AGENT_REREGISTERED.Enum(), Message: new("the agent came back with the task"),
 		}})
@@ -50,7 +52,7 @@ func (w *world) playOneOff(verb string, args []string) {
 			w.print("waiting: %s %v, agent %s: %s", t.ID, t.Want, cmp.Or(t.Agent, "any"), cmp.Or(t.Why, "for room"))
 		}
 	case "queue":
-		for _, job := range w.core.OneOffs().Queue(w.now, append(args, "")[0]).Jobs {
+		for _, job := range w.core.OneOffs().List(w.now, append(args, "")[0]).Jobs {
 			line := fmt.Sprintf("queue: %s %s", job.ID, job.State)
 			if job.Gang {
 				line += fmt.Sprintf(", gang after %d restarts (%s)", job.Retried, job.Message)
@@ -115,7 +117,7 @@ func (w *world) submitOneOff(id string, args []string) {
 		w.print("refused: %v", err)
 		return
 	}
-	w.core.OneOffs().Submit(w.now, sub, next, Author{Name: "ann"}, nil)
+	w.core.OneOffs().Submit(w.now, sub, next, state.Author{Name: "ann"}, nil)
 }
 
 func parseTerms(options map[string]string) api.Terms {

@@ -29,7 +29,7 @@ func TestOrigins(t *testing.T) {
 		w.pass(time.Minute)
 		w.failover(0)
 		got := ""
-		for _, o := range Origins(w.core, "p") {
+		for _, o := range w.core.Origins("p") {
 			got += o.Dir
 		}
 		if got != step.want {

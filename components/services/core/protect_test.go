@@ -12,11 +12,13 @@ import (
 	"testing"
 	"time"
 
-	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/api/volumes"
-	"mezzo/components/services/protection"
+	"mezzo/components/services/core/effect"
+	"mezzo/components/services/core/event"
+	"mezzo/components/services/core/snapshots"
+	"mezzo/components/services/core/state"
 	"mezzo/internal/sorted"
 )
 
@@ -27,7 +29,7 @@ type vault struct {
 	stored  map[string][]volumes.Snapshot   // by "STORE/VOLUME", the newest first
 	damaged map[string]bool                 // by the snapshot's ID
 	fails   map[string]volumes.Failure      // by the name of a store
-	running map[string]Work                 // by ID
+	running map[string]effect.Operation     // by ID
 	ended   map[string]volumes.Report       // by ID
 	taken   int
 	// deleting, unless nil, is called before a snapshot leaves its repository.
@@ -53,7 +55,7 @@ func (v *vault) addLines(p *spec.Project) {
 }
 
 // performSnapshots takes all steps out of fx, and performs them, if the history is about snapshots.
-func (w *world) performSnapshots(fx *Effects) {
+func (w *world) performSnapshots(fx *effect.Effects) {
 	v := w.vault
 	if v == nil {
 		return
@@ -61,7 +63,7 @@ func (w *world) performSnapshots(fx *Effects) {
 	for _, id := range fx.Cancel {
 		delete(v.running, id)
 	}
-	for _, work := range fx.Work {
+	for _, work := range fx.Operations {
 		if !w.restored.IsZero() {
 			w.fatalf("a step begins during the pause")
 		}
@@ -88,17 +90,17 @@ func (w *world) performSnapshots(fx *Effects) {
 			}
 		})
 	}
-	fx.Work, fx.Cancel = nil, nil
+	fx.Operations, fx.Cancel = nil, nil
 }
 
 func (w *world) report(id string, report volumes.Report) {
 	if w.core != nil {
-		w.core.Handle(w.now, Worked{id, report})
+		w.core.Handle(w.now, event.OperationResult{id, report})
 		w.wake = w.now
 	}
 }
 
-func (w *world) endSnapshotStep(work Work) volumes.Report {
+func (w *world) endSnapshotStep(work effect.Operation) volumes.Report {
 	v, step := w.vault, work.Step
 	failed := func(f volumes.Failure) volumes.Report {
 		return volumes.Report{Ended: true, Failure: f, Error: "(" + string(f) + ")"}
@@ -174,13 +176,13 @@ func policyFrom(options map[string]string) *spec.SnapshotPolicy {
 //	state | list VOLUME | stored
 func (w *world) playSnapshots(words []string, options map[string]string) {
 	v, verb, args := w.vault, words[0], words[1:]
-	keeper := Snapshots(w.core, w.now)
+	keeper := w.core.Snapshots(w.now)
 	w.wake = w.now
 	switch verb {
 	case "on":
 		w.vault = &vault{
 			file: map[string]*spec.SnapshotPolicy{}, stored: map[string][]volumes.Snapshot{}, damaged: map[string]bool{},
-			fails: map[string]volumes.Failure{}, running: map[string]Work{}, ended: map[string]volumes.Report{},
+			fails: map[string]volumes.Failure{}, running: map[string]effect.Operation{}, ended: map[string]volumes.Report{},
 		}
 	case "file":
 		if v.file[args[0]] = policyFrom(options); len(options) == 0 {
@@ -188,7 +190,7 @@ func (w *world) playSnapshots(words []string, options map[string]string) {
 		}
 	case "bucket":
 		v.bucket = strings.Join(args, "")
-		w.core.Handle(w.now, Bucket{v.bucket})
+		w.core.Handle(w.now, event.Bucket{S3: v.bucket})
 	case "fail":
 		v.fails[args[0]] = volumes.Failure(strings.Join(args[1:], ""))
 	case "damage":
@@ -242,7 +244,7 @@ func (w *world) showSnapshots(verb string, names []string) {
 		}
 		return
 	}
-	for _, v := range Snapshots(w.core, w.now).Catalogue(names...).Volumes {
+	for _, v := range w.core.Snapshots(w.now).Catalogue(names...).Volumes {
 		p := v.Protection
 		line := fmt.Sprintf("state: %s %s, %d snapshots", v.Name, p.State, p.Count)
 		if p.Policy != nil {
@@ -343,7 +345,7 @@ func (w *world) checkCatalogue() {
 		w.pass(time.Second)
 	}
 	var listed, stored []string
-	for _, v := range Snapshots(w.core, w.now).Catalogue().Volumes {
+	for _, v := range w.core.Snapshots(w.now).Catalogue().Volumes {
 		scheduled := 0
 		for _, s := range v.Snapshots {
 			listed = append(listed, s.Where+"/"+v.Name+" "+s.ID)
@@ -369,31 +371,6 @@ func (w *world) checkCatalogue() {
 	}
 }
 
-func TestRoomFor(t *testing.T) {
-	resource := func(name string, amount float64, role string) *v1.Resource {
-		r := &v1.Resource{Name: &name, Scalar: &v1.Value_Scalar{Value: &amount}}
-		if role != "" {
-			r.Reservations = []*v1.Resource_ReservationInfo{{Role: &role}}
-		}
-		return r
-	}
-	for name, c := range map[string]struct {
-		total  []*v1.Resource
-		diskMB int64
-		closed bool
-	}{
-		"unreserved":           {[]*v1.Resource{resource("cpus", 4, ""), resource("disk", 100, "")}, 100, false},
-		"partly another's":     {[]*v1.Resource{resource("cpus", 4, ""), resource("disk", 70, "bank"), resource("disk", 30, "")}, 30, false},
-		"the team's own":       {[]*v1.Resource{resource("cpus", 4, "shop"), resource("disk", 100, "shop")}, 100, false},
-		"another team's agent": {[]*v1.Resource{resource("cpus", 4, "bank"), resource("disk", 100, "")}, 100, true},
-		"another team's disk":  {[]*v1.Resource{resource("cpus", 4, ""), resource("disk", 100, "bank")}, 0, true},
-	} {
-		if diskMB, closed := roomFor("shop", c.total); diskMB != c.diskMB || closed != c.closed {
-			t.Errorf("%s: got %d MB, closed %t; want %d, %t", name, diskMB, closed, c.diskMB, c.closed)
-		}
-	}
-}
-
 // TestManySnapshots checks that a large catalogue keeps within the size of a commit, also when retention deletes most of it.
 func TestManySnapshots(t *testing.T) {
 	const count, each = 120, 50
@@ -413,7 +390,7 @@ func TestManySnapshots(t *testing.T) {
 	before := len(w.records)
 	w.play(strings.Fields("snap protect all every=24h keep=1"))
 	fx := w.core.Flush(w.now)
-	if len(fx.Save) > maxChangedSlots+each || before < count*each {
+	if len(fx.Save) > state.MaxChangedSlots+each || before < count*each {
 		t.Errorf("one commit has %d of %d records", len(fx.Save), before)
 	}
 	w.performSnapshots(&fx)
@@ -443,7 +420,7 @@ func TestInheritedPolicyKeepsSnapshots(t *testing.T) {
 	w, play := snapshotWorld(t)
 	play("agents a b", "up db volume=x volume=y", "quietly 1m", "snap protect x every=1h keep=5", "quietly 6h",
 		"snap reset x", "snap protect y every=1h keep=1", "quietly 10m")
-	if got := Snapshots(w.core, w.now).Protection("x"); got.Count != 5 || got.Source != api.FromTask {
+	if got := w.core.Snapshots(w.now).Protection("x"); got.Count != 5 || got.Source != api.FromTask {
 		t.Errorf("x has %d snapshots, by %s; want 5, by its task", got.Count, got.Source)
 	}
 }
@@ -462,7 +439,7 @@ func TestScanReturnsToSilentAgents(t *testing.T) {
 			play("restore", "quietly 1m")
 			play(lines...)
 			play("quietly 2h")
-			if _, err := Snapshots(w.core, w.now).Find("x", "later"); err != nil {
+			if _, err := w.core.Snapshots(w.now).Find("x", "later"); err != nil {
 				t.Error(err)
 			}
 			play("quietly 800h")
@@ -478,7 +455,7 @@ func TestFullCatalogueErasesNothing(t *testing.T) {
 	w, play := snapshotWorld(t)
 	play("agents a b c", "up db volume=x", "quietly 1m")
 	manual := func(id string) volumes.Snapshot { return volumes.Snapshot{ID: id, Point: "manual-" + id, Time: w.now} }
-	for i := range protection.MaxSnapshots {
+	for i := range snapshots.MaxSnapshots {
 		w.vault.stored["a/x"] = append(w.vault.stored["a/x"], manual(fmt.Sprint("a", i)))
 	}
 	w.vault.stored["c/x"] = []volumes.Snapshot{manual("listed"), manual("damaged"), manual("good")}
@@ -494,7 +471,7 @@ func TestReasonsForRisk(t *testing.T) {
 	w, play := snapshotWorld(t)
 	expect := func(want string) {
 		t.Helper()
-		if p := Snapshots(w.core, w.now).Protection("x"); p.State != api.AtRisk || !strings.Contains(p.Message, want) {
+		if p := w.core.Snapshots(w.now).Protection("x"); p.State != api.AtRisk || !strings.Contains(p.Message, want) {
 			t.Errorf("got %s: %s; want %q", p.State, p.Message, want)
 		}
 	}
@@ -503,8 +480,8 @@ func TestReasonsForRisk(t *testing.T) {
 	play("snap fail s3://b full", "snap bucket s3://b", "quietly 1m")
 	expect("(full)")
 	play("snap fail s3://b", "quietly 20m")
-	w.core.volumes["x"].Exists = false
-	w.core.keeper.Changed()
+	w.core.store.Volumes["x"].Exists = false
+	w.core.volumes.Snapshots.Changed()
 	play("quietly 3h")
 	expect("old: no agent is known to have its data")
 }

@@ -14,6 +14,7 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
+	"mezzo/components/services/core/state"
 )
 
 var (
@@ -73,8 +74,8 @@ func playRandom(t *testing.T, r *rand.Rand) {
 	w.trickle = r.IntN(2) == 0
 	w.crash = func() bool { return r.IntN(40) == 0 }
 	lost := false
-	w.onStop = func(t *task) {
-		if t.slot.service.Name == "web" && !t.Ready.IsZero() && !slices.ContainsFunc(t.slot.Tasks, (*task).serving) {
+	w.onStop = func(t *state.Task) {
+		if t.Service().Name == "web" && !t.Ready.IsZero() && !slices.ContainsFunc(t.Slot.Tasks, (*state.Task).Serving) {
 			w.fatalf("the core stops %s, the only ready task of its replica", t.ID)
 		}
 	}
@@ -94,10 +95,10 @@ func playRandom(t *testing.T, r *rand.Rand) {
 		case n == 9 && !m.lost:
 			lost = true
 			do("lose " + m.host)
-		case (n == 21 || n == 22) && (!m.lost || m.verdict == suspect):
+		case (n == 21 || n == 22) && (!m.lost || m.verdict == state.Suspect):
 			lost = true
 			do("suspect " + m.host + pick(r, " lost", " lost", ""))
-		case n >= 21 && m.verdict != present:
+		case n >= 21 && m.verdict != state.Present:
 			do(pick(r, "answer ", "answer ", "lose ") + m.host)
 		case n <= 10 && m.lost:
 			do("return " + m.host)
@@ -182,7 +183,7 @@ func playRandom(t *testing.T, r *rand.Rand) {
 // isInDoubt reports whether no task has made a volume, but the core can't know that: one of its tasks vanished, and
 // its agent has a new ID now. The core then refuses to start with an empty volume.
 func isInDoubt(w *world, name string) bool {
-	v := w.core.volumes[name]
+	v := w.core.store.Volumes[name]
 	return w.created[name] == 0 && v != nil && v.Touched && !slices.ContainsFunc(w.agents, func(m *machine) bool { return m.id == v.Agent })
 }
 

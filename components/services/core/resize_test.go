@@ -10,10 +10,12 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/resources"
 	api "mezzo/api/services"
+	"mezzo/components/services/core/effect"
+	"mezzo/components/services/core/state"
 )
 
 // resize performs RESIZE_TASK as the master and the agent do. offered is the agent of the call's offers, or nil.
-func (w *world) resize(r Resize, offered *machine) {
+func (w *world) resize(r effect.Resize, offered *machine) {
 	i := slices.IndexFunc(w.tasks, func(p *process) bool { return p.Task == r.Task && !p.orphan })
 	if i < 0 || w.tasks[i].agent.lost {
 		return
@@ -21,7 +23,7 @@ func (w *world) resize(r Resize, offered *machine) {
 	p := w.tasks[i]
 	needs := slices.Clone(p.needs)
 	for i, q := range needs {
-		amounts := map[string]float64{"cpus": r.Size.CPUs, revocableCPUs: r.Size.CPUs, "mem": r.Size.MemMB, revocableMem: r.Size.MemMB}
+		amounts := map[string]float64{"cpus": r.Size.CPUs, state.RevocableCPUs: r.Size.CPUs, "mem": r.Size.MemMB, state.RevocableMem: r.Size.MemMB}
 		needs[i].Amount = cmp.Or(resources.Scalar(math.Round(1000*amounts[q.Name])), q.Amount)
 	}
 	gain := needs.Minus(p.needs)
@@ -74,17 +76,17 @@ func sizeLabel(s api.Size) *v1.Labels {
 // checkSizes checks that each task has the size that the core has recorded, and the one that its service names.
 func checkSizes(w *world) {
 	for _, p := range w.tasks {
-		t := w.core.tasks[p.Task]
-		if !slices.Equal(t.needs, p.needs) || float64(t.Size.MemLimitMB) != p.Size.MemLimitMB || !t.hasSizeOf(t.slot.service.current) {
+		t := w.core.store.Tasks[p.Task]
+		if !slices.Equal(t.Needs, p.needs) || float64(t.Size.MemLimitMB) != p.Size.MemLimitMB || !t.HasSizeOf(t.Service().Current) {
 			w.fatalf("%s has %v and the size %+v, but the core has %+v", p.name(), p.needs, p.Size, t.Size)
 		}
 	}
 }
 
-// resourcesOf converts amounts to resources, of which those with revocablePrefix are revocable.
+// resourcesOf converts amounts to resources, of which those with RevocablePrefix are revocable.
 func resourcesOf(amounts resources.Quantities) (all []*v1.Resource) {
 	for _, q := range amounts {
 		all = append(all, &v1.Resource{Name: &q.Name, Type: v1.Value_SCALAR.Enum(), Scalar: &v1.Value_Scalar{Value: new(q.Amount.Float())}})
 	}
-	return restoreRevocable(all)
+	return state.RestoreRevocable(all)
 }

@@ -8,7 +8,8 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
 	"mezzo/api/volumes"
-	"mezzo/components/services/sizing"
+	"mezzo/components/services/core/adoption"
+	"mezzo/components/services/core/sizing"
 	"mezzo/components/services/taskinfo"
 	"mezzo/internal/sorted"
 )
@@ -26,14 +27,14 @@ func (w *world) playRestore(verb string, args []string) {
 		w.adoptTasks()
 	case "resume":
 		w.adoptTasks()
-		inventory := Inventory{Asked: map[string]bool{}, Volumes: map[string][]volumes.Place{}}
+		inventory := adoption.Inventory{Asked: map[string]bool{}, Volumes: map[string][]volumes.Place{}}
 		for _, m := range slices.DeleteFunc(slices.Clone(w.agents), func(m *machine) bool { return m.lost }) {
 			inventory.Asked[m.id] = true
 			for _, name := range sorted.Keys(m.volumes) {
 				inventory.Volumes[name] = append(inventory.Volumes[name], volumes.Place{Agent: m.id, Host: m.host})
 			}
 		}
-		for _, f := range Review(w.core, w.now, inventory, true) {
+		for _, f := range w.core.Review(w.now, inventory, true) {
 			w.print("review: %s: %s", f.Name, f.Message)
 		}
 		w.flush(nil, nil)
@@ -44,14 +45,14 @@ func (w *world) playRestore(verb string, args []string) {
 		w.machine(args[1]).volumes[args[0]] = true
 	case "use":
 		m := w.machine(args[1])
-		w.printPlan(UseVolume(w.core, w.now, api.Command{Volume: args[0], Force: len(args) > 2}, volumes.Place{Agent: m.id, Host: m.host}))
+		w.printPlan(w.core.UseVolume(w.now, api.Command{Volume: args[0], Force: len(args) > 2}, volumes.Place{Agent: m.id, Host: m.host}))
 		w.wake = w.now
 	}
 }
 
 // adoptTasks shows the core the tasks of the connected agents, by way of their real TaskInfos.
 func (w *world) adoptTasks() {
-	var all []Found
+	var all []adoption.Found
 	for _, p := range w.tasks {
 		if p.agent.lost || p.Pull {
 			continue
@@ -67,13 +68,13 @@ func (w *world) adoptTasks() {
 		if !ok {
 			w.fatalf("%s is not recognized", p.name())
 		}
-		all = append(all, Found{
+		all = append(all, adoption.Found{
 			Task: p.Task, Agent: p.agent.id, Host: p.agent.host, Project: d.Project, Version: d.Version, Slot: d.Slot, Run: d.Run, Hash: d.Hash,
 			Stopping: p.killed, Spec: d.Service, Volumes: d.Volumes,
 			Size: sizing.Size{CPUMilli: int64(p.needs.Get("cpus")), MemMB: int64(p.Size.MemMB), MemLimitMB: int64(p.Size.MemLimitMB)},
 		})
 	}
-	if n := Adopt(w.core, w.now, all); n > 0 {
+	if n := w.core.Adopt(w.now, all); n > 0 {
 		w.fatalf("%d tasks are not adopted", n)
 	}
 	w.wake = w.now

@@ -11,6 +11,9 @@ import (
 	"mezzo/api/resources"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
+	"mezzo/components/services/core/effect"
+	"mezzo/components/services/core/event"
+	"mezzo/components/services/core/state"
 )
 
 // large is a core with 1000 agents in three zones, and a project of 10,000 replicas that it has not placed yet.
@@ -22,7 +25,7 @@ type large struct {
 }
 
 func newLarge(services int) *large {
-	l := &large{Core: must(New(Config{}, nil)), now: time.Unix(1e9, 0), sub: api.Submission{Project: spec.Project{Name: "p"}}}
+	l := &large{Core: must(New(state.Config{}, nil)), now: time.Unix(1e9, 0), sub: api.Submission{Project: spec.Project{Name: "p"}}}
 	for i := range services {
 		s := parseService(fmt.Sprintf("s%d replicas=%d", i, 10_000/services))
 		for k := range 10 {
@@ -38,17 +41,17 @@ func newLarge(services int) *large {
 			Resources: resources.MustParse("cpus:8;mem:8192;disk:1000;ports:[31000-32000]").Proto(),
 		})
 	}
-	l.Handle(l.now, Subscribed{})
+	l.Handle(l.now, event.Subscribed{})
 	return l
 }
 
 // run flushes until the core is at rest, and passes the effects to each. All agents are offered after a REVIVE.
 // Each task reports the digest of its image, as on a real agent.
-func (l *large) run(each func(Effects)) {
+func (l *large) run(each func(effect.Effects)) {
 	image := &v1.Labels{Labels: []*v1.Label{{Key: new(labels.Image), Value: new("sha256:" + strings.Repeat("1", 64))}}}
-	for fx := (Effects{Wake: l.now}); !fx.Wake.IsZero() || fx.Revive || len(fx.Accept)+len(fx.Kill) > 0; each(fx) {
+	for fx := (effect.Effects{Wake: l.now}); !fx.Wake.IsZero() || fx.Revive || len(fx.Accept)+len(fx.Kill) > 0; each(fx) {
 		if fx.Revive {
-			l.Handle(l.now, Offers{l.offers})
+			l.Handle(l.now, event.Offers{Offers: l.offers})
 		} else if len(fx.Accept)+len(fx.Kill) == 0 {
 			l.now = fx.Wake
 		}
@@ -57,11 +60,11 @@ func (l *large) run(each func(Effects)) {
 			for _, launch := range a.Launches {
 				running := statusOf(launch.Task, a.Agent, v1.TaskState_TASK_RUNNING)
 				running.Labels = image
-				l.Handle(l.now, Status{running})
+				l.Handle(l.now, event.Status{Status: running})
 			}
 		}
 		for _, ref := range fx.Kill {
-			l.Handle(l.now, Status{statusOf(ref.Task, ref.Agent, v1.TaskState_TASK_KILLED)})
+			l.Handle(l.now, event.Status{Status: statusOf(ref.Task, ref.Agent, v1.TaskState_TASK_KILLED)})
 		}
 	}
 }
@@ -71,7 +74,7 @@ func (l *large) run(each func(Effects)) {
 func TestLargeService(t *testing.T) {
 	l := newLarge(1)
 	onAgent, kills := map[string]int{}, 0
-	count := func(fx Effects) {
+	count := func(fx effect.Effects) {
 		bytes := 0
 		for _, r := range fx.Save {
 			bytes += len(r.Key) + len(r.Value)
@@ -84,7 +87,7 @@ func TestLargeService(t *testing.T) {
 		}
 		kills += len(fx.Kill)
 	}
-	must(l.Submit(l.now, l.sub, Author{}))
+	must(l.Submit(l.now, l.sub, state.Author{}))
 	l.run(count)
 	for _, o := range l.offers {
 		if n := onAgent[o.GetHostname()]; n < 9 || n > 11 {
@@ -94,7 +97,7 @@ func TestLargeService(t *testing.T) {
 	if s := l.Projects(l.now, "", "")[0].Services[0]; s.State != api.Healthy || s.Ready != 10_000 {
 		t.Errorf("the service is %s with %d ready tasks", s.State, s.Ready)
 	}
-	must(l.Command(l.now, api.Command{Scope: api.Scope{Project: "p"}, Verb: api.Down}, Author{}))
+	must(l.Command(l.now, api.Command{Scope: api.Scope{Project: "p"}, Verb: api.Down}, state.Author{}))
 	l.run(count)
 	if kills != 10_000 || !l.Empty() {
 		t.Errorf("down has killed %d tasks; the core is empty: %t", kills, l.Empty())
@@ -107,8 +110,8 @@ func BenchmarkPlace(b *testing.B) {
 		b.Run(fmt.Sprint("services=", services), func(b *testing.B) {
 			for b.Loop() {
 				l := newLarge(services)
-				must(l.Submit(l.now, l.sub, Author{}))
-				l.run(func(Effects) {})
+				must(l.Submit(l.now, l.sub, state.Author{}))
+				l.run(func(effect.Effects) {})
 			}
 			b.ReportMetric(10_000*float64(b.N)/b.Elapsed().Seconds(), "placements/s")
 		})
@@ -118,8 +121,8 @@ func BenchmarkPlace(b *testing.B) {
 // BenchmarkPlan measures a plan that changes one of 500 services.
 func BenchmarkPlan(b *testing.B) {
 	l := newLarge(500)
-	must(l.Submit(l.now, l.sub, Author{}))
-	l.run(func(Effects) {})
+	must(l.Submit(l.now, l.sub, state.Author{}))
+	l.run(func(effect.Effects) {})
 	l.sub.Project.Services[250].Task.Image.Name = "ok:2"
 	for b.Loop() {
 		must(l.Plan(l.sub))

@@ -15,6 +15,9 @@ import (
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/api/volumes"
+	"mezzo/components/services/core/effect"
+	"mezzo/components/services/core/event"
+	"mezzo/components/services/core/state"
 )
 
 // disks models the data of volumes, and the agents' steps on them. The data of a copy is the number of its writes. A step
@@ -40,7 +43,7 @@ func newDisks() disks {
 }
 
 func (p *process) mounts() []string {
-	names := forSlot(p.Spec.Task.Volumes(), p.Slot)
+	names := state.ForSlot(p.Spec.Task.Volumes(), p.Slot)
 	if p.written {
 		names = append(slices.Clip(names), anonymousName(p.replica()))
 	}
@@ -85,12 +88,12 @@ func kindOf(s volumes.Step) (kind, volume string) {
 }
 
 // performSteps plays the shell and the agents for the steps of one Flush.
-func (w *world) performSteps(fx *Effects) {
+func (w *world) performSteps(fx *effect.Effects) {
 	d := &w.disks
 	for _, id := range fx.Cancel {
 		delete(d.asked, id)
 	}
-	for _, work := range fx.Work {
+	for _, work := range fx.Operations {
 		asker, m := w.core, w.machine(work.Agent.Host)
 		kind, volume := kindOf(work.Step)
 		takes := time.Second
@@ -120,7 +123,7 @@ func (w *world) performSteps(fx *Effects) {
 				w.logf("%s", strings.TrimSuffix(fmt.Sprintf("%s %s on %s: %s", kind, volume, m.host, report.Failure), ": "))
 			}
 			if w.core == asker && d.asked[work.ID] {
-				w.core.Handle(w.now, Worked{work.ID, report})
+				w.core.Handle(w.now, event.OperationResult{work.ID, report})
 				w.wake = w.now
 			}
 		})
@@ -209,26 +212,26 @@ func (w *world) playTransfer(verb string, words []string, options map[string]str
 	}
 	switch verb {
 	case "unprotect":
-		_, err = Snapshots(w.core, w.now).Command(api.SnapshotCommand{Verb: api.Unprotect, Volumes: words})
+		_, err = w.core.Snapshots(w.now).Command(api.SnapshotCommand{Verb: api.Unprotect, Volumes: words})
 	case "snapshots":
-		all := Snapshots(w.core, w.now).Snapshots(words[0])
+		all := w.core.Snapshots(w.now).Snapshots(words[0])
 		own := slices.DeleteFunc(slices.Clone(all), func(s api.Snapshot) bool { return s.Former })
 		w.print("%d snapshots, and %d of an earlier volume", len(own), len(all)-len(own))
 	case "snapshot_ages":
-		for _, t := range w.core.cluster.transfers.book.Active() {
+		for _, t := range w.core.volumes.Transfers.Active() {
 			for _, item := range t.Items {
 				w.print("%s gets a snapshot that is %s old", item.Name, w.now.Sub(item.Time).Round(time.Minute))
 			}
 		}
 	case "cancel":
-		_, err = CancelTransfer(w.core, w.now, words[0], "ann", anyone)
+		_, err = w.core.CancelTransfer(w.now, words[0], "ann", anyone)
 	case "pin", "unpin":
 		_, err = w.command(api.Command{Verb: api.Verb(verb + "_volume"), Volume: words[0]})
 	case "snapshot":
-		_, err = Snapshots(w.core, w.now).Command(api.SnapshotCommand{Verb: api.TakeSnapshot, ID: newStepID(w.core), Volumes: words})
+		_, err = w.core.Snapshots(w.now).Command(api.SnapshotCommand{Verb: api.TakeSnapshot, ID: w.core.store.NewOperationID(), Volumes: words})
 	case "protect":
 		policy := &spec.SnapshotPolicy{Failover: has("failover")}
-		_, err = Snapshots(w.core, w.now).Command(api.SnapshotCommand{Verb: api.Protect, Volumes: words[:1], Policy: policy})
+		_, err = w.core.Snapshots(w.now).Command(api.SnapshotCommand{Verb: api.Protect, Volumes: words[:1], Policy: policy})
 		w.disks.mayLose = true
 	case "fail":
 		w.disks.failures[words[0]] = volumes.Failure(words[1])
@@ -271,7 +274,7 @@ func (w *world) playTransfer(verb string, words []string, options map[string]str
 			clear(w.created)
 		}
 		var out api.Transfers
-		out, err = StartTransfers(w.core, w.now, req, "ann", anyone)
+		out, err = w.core.StartTransfers(w.now, req, "ann", anyone)
 		for _, t := range out.Transfers {
 			line := fmt.Sprintf("plan: %s %d volumes to %s, stops %v", t.Kind, len(t.Volumes), cmp.Or(t.To, "nowhere"), t.Stops)
 			w.print("%s", strings.TrimSuffix(strings.Join(append(append([]string{line}, t.Warnings...), t.Message), "; "), "; "))
@@ -338,7 +341,7 @@ func playWithFault(t *testing.T, script, fault string, point int) (home string, 
 	if w.machine("a").lost {
 		do("return a, pass 10m")
 	}
-	for _, one := range Transfers(w.core, "") {
+	for _, one := range w.core.Transfers("") {
 		if one.Phase.Active() {
 			w.fatalf("a transfer is still %s: %s", one.Phase, one.Message)
 		}
@@ -370,11 +373,11 @@ func TestTransfersNeedAllVolumes(t *testing.T) {
 		{api.TransferRequest{Kind: api.Move, Volume: "x"}, "y"}, {api.TransferRequest{Kind: api.Restore, Volume: "x", Replace: true}, "y"},
 		{copied, "x"}, {copied, "z"},
 	} {
-		_, err := StartTransfers(w.core, w.now, c.request, "ann", func(name string) error {
+		_, err := w.core.StartTransfers(w.now, c.request, "ann", func(name string) error {
 			return map[string]error{c.forbidden: errs.Forbidden}[name]
 		})
-		if !errors.Is(err, errs.Forbidden) || len(Transfers(w.core, "")) > 0 {
-			t.Errorf("%+v without the right to %s: got %v, and the transfers %v", c.request, c.forbidden, err, Transfers(w.core, ""))
+		if !errors.Is(err, errs.Forbidden) || len(w.core.Transfers("")) > 0 {
+			t.Errorf("%+v without the right to %s: got %v, and the transfers %v", c.request, c.forbidden, err, w.core.Transfers(""))
 		}
 	}
 }
@@ -385,9 +388,9 @@ func TestTransfersRespectReservations(t *testing.T) {
 	for _, line := range []string{"agents a", "up db volume=x", "pass 1m", "snapshot x", "pass 1m", "agents b", "occupy b", "pass 1m"} {
 		w.play(strings.Fields(line))
 	}
-	w.core.cluster.nodes["id-b"].closed = true
+	w.core.store.Cluster.Nodes["id-b"].Closed = true
 	start := func(req api.TransferRequest) error {
-		_, err := StartTransfers(w.core, w.now, req, "ann", func(string) error { return nil })
+		_, err := w.core.StartTransfers(w.now, req, "ann", func(string) error { return nil })
 		w.wake = w.now
 		return err
 	}
@@ -395,12 +398,12 @@ func TestTransfersRespectReservations(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "reserved for other roles") {
 		t.Errorf("a copy without a service: %v", err)
 	}
-	w.core.Handle(w.now, Quota{Limit: map[string]resources.Scalar{"cpus": 1}, Consumed: map[string]resources.Scalar{"cpus": 1}})
+	w.core.Handle(w.now, event.Quota{Limit: map[string]resources.Scalar{"cpus": 1}, Consumed: map[string]resources.Scalar{"cpus": 1}})
 	if err := start(api.TransferRequest{Kind: api.Move, Volume: "x", Agent: "b"}); err != nil {
 		t.Fatal(err)
 	}
 	w.pass(time.Minute)
-	if host := w.core.volumes["x"].Host; host != "a" {
+	if host := w.core.store.Volumes["x"].Host; host != "a" {
 		t.Errorf("a team at its quota has moved the volume to %s", host)
 	}
 }
@@ -425,18 +428,18 @@ func TestConfirmedData(t *testing.T) {
 			start := func(dryRun bool, confirmed ...string) (string, error) {
 				req := c.request
 				req.Off, req.DryRun, req.Confirmed = true, dryRun, confirmed
-				out, err := StartTransfers(w.core, w.now, req, "ann", func(string) error { return nil })
+				out, err := w.core.StartTransfers(w.now, req, "ann", func(string) error { return nil })
 				if err != nil {
 					return "", err
 				}
-				return out.Transfers[0].Volumes[0].Confirmation(w.core.cfg.Role), nil
+				return out.Transfers[0].Volumes[0].Confirmation(w.core.store.Config.Role), nil
 			}
 			shown := must(start(true))
 			do(c.between)
-			if got, err := start(false, shown); !errors.Is(err, errs.Conflict) || len(w.core.cluster.transfers.book.Active()) > 0 {
+			if got, err := start(false, shown); !errors.Is(err, errs.Conflict) || len(w.core.volumes.Transfers.Active()) > 0 {
 				t.Fatalf("the plan has shown %s, and the request gets %s: %v", shown, got, err)
 			}
-			if _, err := start(false, must(start(true))); err != nil || len(w.core.cluster.transfers.book.Active()) != 1 {
+			if _, err := start(false, must(start(true))); err != nil || len(w.core.volumes.Transfers.Active()) != 1 {
 				t.Errorf("with the new plan: %v", err)
 			}
 		})
@@ -451,7 +454,7 @@ func TestCountVolumesOn(t *testing.T) {
 		{"pass 0s", "2 1 0"}, {"passes 1m; drain a; pass 10s", "2 1 1"}, {"pass 10m", "1 0 0"},
 	} {
 		do(step.script)
-		if got := fmt.Sprint(CountVolumesOn(w.core, []string{"id-a"})); got != step.want {
+		if got := fmt.Sprint(w.core.CountVolumesOn([]string{"id-a"})); got != step.want {
 			t.Errorf("after %q, all, leaving and moving are %s, want %s", step.script, got, step.want)
 		}
 	}

@@ -18,8 +18,12 @@ import (
 	"mezzo/api/resources"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
+	"mezzo/api/shares"
 	"mezzo/api/usage"
-	"mezzo/components/services/placement"
+	"mezzo/components/services/core/constraint"
+	"mezzo/components/services/core/effect"
+	"mezzo/components/services/core/event"
+	"mezzo/components/services/core/state"
 	"mezzo/internal/sorted"
 	"mezzo/internal/timers"
 )
@@ -60,11 +64,11 @@ type world struct {
 	trickle    bool // offers arrive one at a time, and before status updates
 	// crash, unless nil, is asked twice in each Flush that saves whether the leader dies: before and after the records are saved.
 	crash    func() bool
-	events   []api.Event    // those about snapshots and transfers
-	onStop   func(*task)    // called when the core has decided to stop a task
-	fewest   map[string]int // ready tasks of each service, since the last report
-	created  map[string]int // how often each volume was made
-	finished map[string]int // successful tasks, by job and run
+	events   []api.Event       // those about snapshots and transfers
+	onStop   func(*state.Task) // called when the core has decided to stop a task
+	fewest   map[string]int    // ready tasks of each service, since the last report
+	created  map[string]int    // how often each volume was made
+	finished map[string]int    // successful tasks, by job and run
 
 	ran         map[string]bool // the one-off jobs that have reached an agent
 	losesLaunch bool            // the next launch of one does not
@@ -89,17 +93,18 @@ type machine struct {
 	total, foreign resources.Quantities // foreign is used by other frameworks
 	lost, draining bool
 	noNetwork      bool
-	verdict        verdict    // if not present, it is lost, but the master still lists it and its tasks
-	kills          []*process // wait for its return
-	awaited        bool       // it is lost, but the master still waits for it, and answers nothing about its tasks
-	down           time.Time  // the start of its maintenance
+	shared         string        // its --shared_paths
+	verdict        state.Verdict // if not present, it is lost, but the master still lists it and its tasks
+	kills          []*process    // wait for its return
+	awaited        bool          // it is lost, but the master still waits for it, and answers nothing about its tasks
+	down           time.Time     // the start of its maintenance
 	volumes        map[string]bool
 	refused        resources.Quantities
 	refusedUntil   time.Time
 }
 
 type process struct {
-	Launch
+	effect.Launch
 	agent           *machine
 	needs           resources.Quantities
 	state           v1.TaskState
@@ -109,9 +114,9 @@ type process struct {
 	mounted         bool   // it has started with a VOLUME that it keeps
 	digest          string // of the image "tag", once its agent has that
 	usedMB          uint64
-	waiting         *Resize // the agent repeats it once the task uses less
-	orphan          bool    // its framework was torn down, so the master does not know it
-	mayRepeat       bool    // its service has allowed a second copy since its launch, so the core may have forgotten it
+	waiting         *effect.Resize // the agent repeats it once the task uses less
+	orphan          bool           // its framework was torn down, so the master does not know it
+	mayRepeat       bool           // its service has allowed a second copy since its launch, so the core may have forgotten it
 }
 
 func (p *process) ready() bool { return p.state == v1.TaskState_TASK_RUNNING && p.healthy && !p.killed }
@@ -158,16 +163,16 @@ func (w *world) failover(outage time.Duration) {
 	w.pass(outage)
 	w.terms++
 	var err error
-	if w.core, err = New(Config{Seed: w.terms, Restored: w.restored}, maps.Clone(w.records)); err != nil {
+	if w.core, err = New(state.Config{Seed: w.terms, Restored: w.restored}, maps.Clone(w.records)); err != nil {
 		w.fatalf("%v", err)
 	}
 	w.updates = slices.DeleteFunc(w.updates, func(u update) bool { return u.agent == nil })
 	w.suppressed, w.desk = false, gangDesk{answered: map[string]bool{}}
 	if w.vault != nil {
-		w.core.Handle(w.now, Bucket{w.vault.bucket})
+		w.core.Handle(w.now, event.Bucket{S3: w.vault.bucket})
 	}
 	w.listAgents()
-	w.core.Handle(w.now, Subscribed{})
+	w.core.Handle(w.now, event.Subscribed{})
 	w.wake = w.now
 }
 
@@ -185,11 +190,14 @@ func (w *world) addAgent(host, zone string, cpus, mem int) {
 	w.listAgents()
 }
 
-func (m *machine) attributes() []*v1.Attribute {
-	if m.zone == "" {
-		return nil
+func (m *machine) attributes() (all []*v1.Attribute) {
+	if m.zone != "" {
+		all = append(all, &v1.Attribute{Name: new("zone"), Text: &v1.Value_Text{Value: &m.zone}})
 	}
-	return []*v1.Attribute{{Name: proto.String("zone"), Text: &v1.Value_Text{Value: &m.zone}}}
+	if m.shared != "" {
+		all = append(all, &v1.Attribute{Name: new(shares.Attribute), Text: &v1.Value_Text{Value: &m.shared}})
+	}
+	return all
 }
 
 func (m *machine) unavailability() *v1.Unavailability {
@@ -200,7 +208,7 @@ func (m *machine) unavailability() *v1.Unavailability {
 }
 
 func (w *world) listAgents() {
-	w.core.Handle(w.now, Agents{w.agentList()})
+	w.core.Handle(w.now, event.Agents{Agents: w.agentList()})
 	w.wake = w.now
 }
 
@@ -208,8 +216,8 @@ func (w *world) agentList() *master.Response_GetAgents {
 	list := &master.Response_GetAgents{}
 	for _, m := range w.agents {
 		id := &v1.AgentID{Value: proto.String(m.id)}
-		if m.verdict != present {
-			list.SuspectAgents = append(list.SuspectAgents, &master.Response_GetAgents_SuspectAgent{AgentId: id, Lost: new(m.verdict == missing)})
+		if m.verdict != state.Present {
+			list.SuspectAgents = append(list.SuspectAgents, &master.Response_GetAgents_SuspectAgent{AgentId: id, Lost: new(m.verdict == state.Missing)})
 		} else if m.awaited {
 			list.RecoveredAgents = append(list.RecoveredAgents, &v1.AgentInfo{Id: id, Hostname: &m.host})
 			continue
@@ -276,17 +284,17 @@ func (w *world) end(p *process, state v1.TaskState, reason v1.TaskStatus_Reason,
 	}
 }
 
-func (w *world) launch(l Launch, m *machine) {
-	p := &process{Launch: l, agent: m, needs: plain(l.Resources), state: v1.TaskState_TASK_STAGING}
+func (w *world) launch(l effect.Launch, m *machine) {
+	p := &process{Launch: l, agent: m, needs: state.Plain(l.Resources), state: v1.TaskState_TASK_STAGING}
 	if l.Spec.Task.Size.Revocable {
 		w.logf("launch %s with %v", p.name(), p.needs)
 	} else {
 		w.logf("launch %s", p.name())
 	}
-	if !w.free(m).Contains(p.needs) || (p.needs.Get("mem")+p.needs.Get(revocableMem)).Float() != l.Size.MemMB {
+	if !w.free(m).Contains(p.needs) || (p.needs.Get("mem")+p.needs.Get(state.RevocableMem)).Float() != l.Size.MemMB {
 		w.fatalf("%s takes %v, but %v is free and its size is %v", p.name(), p.needs, w.free(m), l.Size)
 	}
-	if unmet := placement.Of(&l.Spec.Placement).Unmet(&placement.Agent{Host: m.host, Zone: m.zone}); unmet != "" {
+	if unmet := constraint.Of(&l.Spec.Placement).Unmet(&constraint.Agent{Host: m.host, Zone: m.zone}); unmet != "" {
 		w.fatalf("%s fails the constraint %s", p.name(), unmet)
 	}
 	if l.OneOff && !w.launchOneOff(p) {
@@ -297,10 +305,10 @@ func (w *world) launch(l Launch, m *machine) {
 		if other.Spec.Name != l.Spec.Name || other.Pull || l.Pull {
 			continue
 		}
-		if other.agent == m && w.core.tasks[other.Task] != nil && !other.orphan { // A lost task that was given up is killed when it returns.
+		if other.agent == m && w.core.store.Tasks[other.Task] != nil && !other.orphan { // A lost task that was given up is killed when it returns.
 			beside++
 		}
-		forgotten := other.mayRepeat && w.core.tasks[other.Task] == nil
+		forgotten := other.mayRepeat && w.core.store.Tasks[other.Task] == nil
 		if other.Slot == l.Slot && l.Spec.IsAtMostOnce() && other.Spec.IsAtMostOnce() && other.agent.lost && !other.orphan && !forgotten {
 			w.fatalf("%s is a second copy of %s", p.name(), other.name())
 		}
@@ -336,7 +344,7 @@ func (w *world) start(p *process) {
 		w.after(takes, func() { w.end(p, v1.TaskState_TASK_FINISHED, 0, pulled) })
 		return
 	}
-	for _, name := range forSlot(p.Spec.Task.Volumes(), p.Slot) {
+	for _, name := range state.ForSlot(p.Spec.Task.Volumes(), p.Slot) {
 		if !p.agent.volumes[name] && slices.Contains(p.Existing, name) {
 			w.end(p, v1.TaskState_TASK_FAILED, v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED, "the volume is missing")
 			return
@@ -400,13 +408,13 @@ func (w *world) on(m *machine) []*process {
 	return slices.DeleteFunc(slices.Clone(w.tasks), func(p *process) bool { return p.agent != m })
 }
 
-func (w *world) reconcile(ref TaskRef) {
+func (w *world) reconcile(ref effect.TaskRef) {
 	if slices.ContainsFunc(w.agents, func(m *machine) bool { return m.id == ref.Agent && m.awaited }) {
 		return
 	}
 	s := statusOf(ref.Task, ref.Agent, v1.TaskState_TASK_GONE)
 	s.Reason = v1.TaskStatus_REASON_RECONCILIATION.Enum()
-	if slices.ContainsFunc(w.agents, func(m *machine) bool { return m.id == ref.Agent && m.lost && m.verdict == present }) {
+	if slices.ContainsFunc(w.agents, func(m *machine) bool { return m.id == ref.Agent && m.lost && m.verdict == state.Present }) {
 		s.State = v1.TaskState_TASK_UNREACHABLE.Enum()
 	} else if slices.ContainsFunc(w.updates, func(u update) bool { return u.agent != nil && u.status.GetTaskId().GetValue() == ref.Task }) {
 		return // The agent's own update follows.
@@ -458,7 +466,7 @@ func (w *world) step() bool {
 		return false
 	}
 	for _, u := range arrived {
-		w.core.Handle(w.now, Status{u.status})
+		w.core.Handle(w.now, event.Status{Status: u.status})
 	}
 	byOffer := map[string]*machine{}
 	for _, m := range offered {
@@ -467,7 +475,7 @@ func (w *world) step() bool {
 			o.Gap = &v1.DurationInfo{Nanoseconds: new(int64(worldGap))}
 		}
 		byOffer[o.GetId().GetValue()] = m
-		w.core.Handle(w.now, Offers{[]*v1.Offer{o}})
+		w.core.Handle(w.now, event.Offers{Offers: []*v1.Offer{o}})
 	}
 	w.flush(byOffer, arrived)
 	return true
@@ -490,7 +498,7 @@ func (w *world) flush(offers map[string]*machine, arrived []update) {
 		if ev.Kind == api.SnapshotEvent || ev.Kind == api.TransferEvent {
 			w.events = append(w.events, ev)
 		}
-		if t := w.core.tasks[ev.Task]; t != nil && w.onStop != nil && strings.Contains(ev.Message, " stops: ") {
+		if t := w.core.store.Tasks[ev.Task]; t != nil && w.onStop != nil && strings.Contains(ev.Message, " stops: ") {
 			w.onStop(t)
 		}
 	}
@@ -523,7 +531,7 @@ func (w *world) flush(offers map[string]*machine, arrived []update) {
 	for _, ref := range fx.Kill {
 		if i := slices.IndexFunc(w.tasks, func(p *process) bool { return p.Task == ref.Task }); i >= 0 && !w.tasks[i].agent.lost {
 			w.kill(w.tasks[i], "kill  ", 0)
-		} else if i >= 0 && w.tasks[i].agent.verdict != present {
+		} else if i >= 0 && w.tasks[i].agent.verdict != state.Present {
 			w.tasks[i].agent.kills = append(w.tasks[i].agent.kills, w.tasks[i])
 		}
 	}
@@ -532,13 +540,13 @@ func (w *world) flush(offers map[string]*machine, arrived []update) {
 		w.reconcile(ref)
 	}
 	for _, p := range w.tasks {
-		if fx.ReconcileAll && (!p.agent.lost || p.agent.verdict != present) && !p.orphan {
-			w.reconcile(TaskRef{p.Task, p.agent.id})
+		if fx.ReconcileAll && (!p.agent.lost || p.agent.verdict != state.Present) && !p.orphan {
+			w.reconcile(effect.TaskRef{Task: p.Task, Agent: p.agent.id})
 		}
 	}
 	w.performSteps(&fx)
 	for _, ref := range fx.Verify {
-		w.core.Handle(w.now, Verified{Task: ref.Task, Unseen: !w.ran[ref.Task]})
+		w.core.Handle(w.now, event.Verified{Task: ref.Task, Unseen: !w.ran[ref.Task]})
 		w.wake = w.now
 	}
 	for _, r := range fx.Resize {
@@ -551,7 +559,7 @@ func (w *world) flush(offers map[string]*machine, arrived []update) {
 	for _, a := range fx.Accept {
 		answered = append(answered, a.Offers...)
 		for _, l := range a.Launches {
-			if !l.Pull && !slices.ContainsFunc(fx.Save, func(r Record) bool { return strings.Contains(string(r.Value), l.Task) }) {
+			if !l.Pull && !slices.ContainsFunc(fx.Save, func(r effect.Record) bool { return strings.Contains(string(r.Value), l.Task) }) {
 				w.fatalf("task %s is launched, but not saved", l.Task)
 			}
 			w.launch(l, offers[a.Offers[0]])
@@ -565,10 +573,10 @@ func (w *world) flush(offers map[string]*machine, arrived []update) {
 		w.fatalf("the core has answered the offers %v of %v", answered, sorted.Keys(offers))
 	}
 	for _, m := range offers {
-		m.refused, m.refusedUntil = w.free(m), w.now.Add(RefuseFor)
+		m.refused, m.refusedUntil = w.free(m), w.now.Add(effect.RefuseFor)
 	}
 	for _, id := range fx.DeclineMarked {
-		offers[id].refusedUntil = w.now.Add(RefuseMarkedFor)
+		offers[id].refusedUntil = w.now.Add(effect.RefuseMarkedFor)
 	}
 	w.suppressed = fx.Suppress || w.suppressed && !fx.Revive
 	for _, m := range w.agents {
@@ -616,7 +624,7 @@ func (w *world) ready(service string) []*process {
 
 // measure sends samples for a time. Each task of the service uses memMB.
 func (w *world) measure(service string, cpuMilli float64, memMB uint64, d time.Duration) {
-	for range d / UsageInterval {
+	for range d / event.UsageInterval {
 		var samples []*usage.TaskUsage
 		ready := w.ready(service)
 		for _, p := range ready {
@@ -626,9 +634,9 @@ func (w *world) measure(service string, cpuMilli float64, memMB uint64, d time.D
 				Memory: &usage.Memory{WorkingSetBytes: proto.Uint64(memMB << 20)},
 			}})
 		}
-		w.core.Handle(w.now, Usage{samples})
+		w.core.Handle(w.now, event.Usage{Tasks: samples})
 		w.wake = w.now
-		w.pass(UsageInterval)
+		w.pass(event.UsageInterval)
 	}
 }
 
@@ -656,13 +664,18 @@ func (w *world) up(sub api.Submission) (api.Plan, error) {
 	if len(sub.Only) > 0 { // as the shell does
 		sub.Project.Services = []spec.Service{*sub.Project.Service(sub.Only[0])}
 	}
+	for i := range sub.Project.Services {
+		for _, m := range w.agents {
+			w.core.UseSharedPaths(sub.Project.Name, &sub.Project.Services[i], m.shared)
+		}
+	}
 	sub.Project.Seal([]byte("key"))
 	w.wake = w.now
-	return w.core.Submit(w.now, sub, Author{})
+	return w.core.Submit(w.now, sub, state.Author{})
 }
 
 func (w *world) command(cmd api.Command) (api.Plan, error) {
 	cmd.Project = "p"
 	w.wake = w.now
-	return w.core.Command(w.now, cmd, Author{})
+	return w.core.Command(w.now, cmd, state.Author{})
 }

@@ -21,7 +21,8 @@ import (
 	"mezzo/api/services/spec"
 	"mezzo/api/teams"
 	"mezzo/client/scheduler"
-	"mezzo/components/services/core"
+	"mezzo/components/services/core/effect"
+	"mezzo/components/services/core/event"
 	"mezzo/components/services/taskinfo"
 )
 
@@ -47,7 +48,7 @@ func Framework(id, team string) *v1.FrameworkInfo {
 }
 
 // Tasks returns the tasks for one agent, and the launches that can't be built. secret is as in taskinfo.Launch.
-func Tasks(a core.Accept, secret func(spec.Secret) *v1.Secret) (tasks []*v1.TaskInfo, refused []core.Refused) {
+func Tasks(a effect.Accept, secret func(spec.Secret) *v1.Secret) (tasks []*v1.TaskInfo, refused []event.Refused) {
 	for _, l := range a.Launches {
 		launch := taskinfo.Launch{
 			Task: l.Task, Agent: a.Agent, Host: a.Host, Project: l.Project, Service: l.Spec, Version: l.Version, Slot: l.Slot, Run: l.Run,
@@ -82,7 +83,7 @@ func Tasks(a core.Accept, secret func(spec.Secret) *v1.Secret) (tasks []*v1.Task
 			build = taskinfo.BuildPull
 		}
 		if info, err := build(launch); err != nil {
-			refused = append(refused, core.Refused{Task: l.Task, Reason: errs.Text(err)})
+			refused = append(refused, event.Refused{Task: l.Task, Reason: errs.Text(err)})
 		} else {
 			tasks = append(tasks, info)
 		}
@@ -91,13 +92,13 @@ func Tasks(a core.Accept, secret func(spec.Secret) *v1.Secret) (tasks []*v1.Task
 }
 
 // isEndless reports whether a task is a server. A one-off job counts as one if it publishes a port and has no time limit.
-func isEndless(l *core.Launch) bool {
+func isEndless(l *effect.Launch) bool {
 	t := &l.Spec.Task
 	return !l.Pull && (l.Spec.Job == nil || l.OneOff && len(t.Ports) > 0 && t.TimeLimit == 0 && l.Member == nil && !l.Preemptible)
 }
 
 // Resizes returns the operations that resize tasks.
-func Resizes(resizes []core.Resize) (all []*v1.Offer_Operation) {
+func Resizes(resizes []effect.Resize) (all []*v1.Offer_Operation) {
 	for _, r := range resizes {
 		limits := map[string]float64{"cpus": cmp.Or(r.Size.CPULimit, math.Inf(1)), "mem": cmp.Or(r.Size.MemLimitMB, math.Inf(1))}
 		all = append(all, scheduler.Resize(ids.TaskID(r.Task).Proto(), map[string]float64{"cpus": r.Size.CPUs, "mem": r.Size.MemMB}, limits))
@@ -106,7 +107,7 @@ func Resizes(resizes []core.Resize) (all []*v1.Offer_Operation) {
 }
 
 // Operations returns the operations of an ACCEPT, given the result of Tasks. Without any, decline the offers instead.
-func Operations(a core.Accept, tasks []*v1.TaskInfo) []*v1.Offer_Operation {
+func Operations(a effect.Accept, tasks []*v1.TaskInfo) []*v1.Offer_Operation {
 	operations := Resizes(a.Resizes) // after the launches, which name the resources that they take
 	if len(tasks) > 0 {
 		launch := &v1.Offer_Operation{Type: v1.Offer_Operation_LAUNCH.Enum(), Launch: &v1.Offer_Operation_Launch{TaskInfos: tasks}}
@@ -115,16 +116,16 @@ func Operations(a core.Accept, tasks []*v1.TaskInfo) []*v1.Offer_Operation {
 	return operations
 }
 
-// Filter returns the filter for an answer to an offer. marked is as in core.Accept.
+// Filter returns the filter for an answer to an offer. marked is as in effect.Accept.
 func Filter(marked bool) *v1.Filters {
 	if marked {
-		return &v1.Filters{RefuseSeconds: proto.Float64(core.RefuseMarkedFor.Seconds())}
+		return &v1.Filters{RefuseSeconds: proto.Float64(effect.RefuseMarkedFor.Seconds())}
 	}
-	return &v1.Filters{RefuseSeconds: proto.Float64(core.RefuseFor.Seconds())}
+	return &v1.Filters{RefuseSeconds: proto.Float64(effect.RefuseFor.Seconds())}
 }
 
 // Gangs returns the gangs of a team's REQUEST.
-func Gangs(team string, requests []core.GangRequest) (all []*wire.Call_Request_Gang) {
+func Gangs(team string, requests []effect.GangRequest) (all []*wire.Call_Request_Gang) {
 	for _, r := range requests {
 		g := &wire.Call_Request_Gang{Id: new(r.ID), Role: &team, Count: new(uint32(r.Count)), MaxPerAgent: new(uint32(r.PerAgent))}
 		for _, q := range r.Needs {

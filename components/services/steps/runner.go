@@ -16,7 +16,8 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/volumes"
-	"mezzo/components/services/core"
+	"mezzo/components/services/core/effect"
+	"mezzo/components/services/core/event"
 	"mezzo/internal/httpcall"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
@@ -59,7 +60,7 @@ type Runner struct {
 
 // step is one Work, with the goroutine that follows it.
 type step struct {
-	core.Work
+	effect.Operation
 	release context.CancelFunc // makes the goroutine delete the step on the agent, and end
 }
 
@@ -88,29 +89,29 @@ func (r *Runner) Close() {
 func (r *Runner) Reports() <-chan Report { return r.reports }
 
 // Take returns the core's event for a Report, unless the core has canceled the step meanwhile.
-func (r *Runner) Take(news Report) (_ core.Worked, ok bool) {
+func (r *Runner) Take(news Report) (_ event.OperationResult, ok bool) {
 	if r.current[news.step.ID] != news.step {
-		return core.Worked{}, false
+		return event.OperationResult{}, false
 	}
 	if news.report.Ended {
 		delete(r.current, news.step.ID)
 		r.ended = append(r.ended, news.step)
 	}
-	return core.Worked{ID: news.step.ID, Report: news.report}, true
+	return event.OperationResult{ID: news.step.ID, Report: news.report}, true
 }
 
 // Perform begins and cancels steps. Call it after each commit: agents keep a report until its result is saved.
-func (r *Runner) Perform(e *core.Effects) {
+func (r *Runner) Perform(e *effect.Effects) {
 	for _, s := range r.ended {
 		s.release()
 	}
 	r.ended = nil
-	for _, w := range e.Work {
+	for _, w := range e.Operations {
 		if r.current[w.ID] != nil {
 			continue
 		}
 		ctx, release := context.WithCancel(r.ctx)
-		s := &step{Work: w, release: release}
+		s := &step{Operation: w, release: release}
 		r.current[w.ID] = s
 		r.running.Go(func() { r.follow(ctx, s) })
 	}
@@ -127,7 +128,7 @@ func (r *Runner) follow(ctx context.Context, s *step) {
 	var last volumes.Report
 	retry, heard := liveness.NewRetry(backoff.Cluster), time.Now()
 	for !last.Ended && ctx.Err() == nil {
-		report, err := r.ask(ctx, s.Work)
+		report, err := r.ask(ctx, s.Operation)
 		switch {
 		case err == nil:
 			heard = time.Now()
@@ -152,7 +153,7 @@ func (r *Runner) follow(ctx context.Context, s *step) {
 	<-ctx.Done()
 	if r.ctx.Err() == nil {
 		// If this fails, the agent drops the step after volumes.AbandonAfter.
-		_ = r.call(r.ctx, s.Work, httpcall.Request{Method: http.MethodDelete}, nil)
+		_ = r.call(r.ctx, s.Operation, httpcall.Request{Method: http.MethodDelete}, nil)
 	}
 }
 
@@ -174,7 +175,7 @@ func isFinal(err error) bool {
 }
 
 // ask sends the order for a step, with fresh keys, and returns the agent's report.
-func (r *Runner) ask(ctx context.Context, w core.Work) (report volumes.Report, err error) {
+func (r *Runner) ask(ctx context.Context, w effect.Operation) (report volumes.Report, err error) {
 	order := volumes.Order{Team: r.cfg.Team, Step: w.Step}
 	for _, repository := range w.Step.Repositories() {
 		access, err := r.access(ctx, repository)
@@ -227,7 +228,7 @@ func (r *Runner) locateStore(ctx context.Context, store volumes.Store) (string, 
 }
 
 // call sends a request about a step to its agent.
-func (r *Runner) call(ctx context.Context, w core.Work, request httpcall.Request, answer any) error {
+func (r *Runner) call(ctx context.Context, w effect.Operation, request httpcall.Request, answer any) error {
 	ctx, cancel := httpcall.WithTimeout(ctx)
 	defer cancel()
 	addr, err := r.cfg.Locate(ctx, w.Agent)

@@ -13,7 +13,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/volumes"
-	"mezzo/components/services/core"
+	"mezzo/components/services/core/effect"
 	"mezzo/internal/testenv"
 )
 
@@ -74,7 +74,7 @@ func begin(t *testing.T, patience time.Duration, store string, answers ...*volum
 	r := New(t.Context(), Config{Team: "shop", Repositories: fakeRepositories{}, HTTP: server.Client(), Locate: locate, Patience: patience})
 	t.Cleanup(r.Close)
 	take := &volumes.Take{Volumes: []volumes.Repository{{Store: volumes.Store{Agent: store, Host: store}, Volume: "data"}}}
-	r.Perform(&core.Effects{Work: []core.Work{{ID: "1", Agent: volumes.Place{Agent: "a", Host: "a"}, Step: volumes.Step{Take: take}}}})
+	r.Perform(&effect.Effects{Operations: []effect.Operation{{ID: "1", Agent: volumes.Place{Agent: "a", Host: "a"}, Step: volumes.Step{Take: take}}}})
 	return r, agent
 }
 
@@ -103,14 +103,14 @@ func TestAgentKeepsReportUntilItIsSaved(t *testing.T) {
 	if agent.forgot() {
 		t.Fatal("the runner deleted the step on the agent before the commit")
 	}
-	r.Perform(&core.Effects{})
+	r.Perform(&effect.Effects{})
 	testenv.Until(t, "the agent forgets the step", agent.forgot)
 }
 
 func TestCancel(t *testing.T) {
 	r, agent := begin(t, time.Hour, "b", uploading)
 	news := <-r.Reports()
-	r.Perform(&core.Effects{Cancel: []string{"1"}})
+	r.Perform(&effect.Effects{Cancel: []string{"1"}})
 	if _, ok := r.Take(news); ok {
 		t.Error("the core got a report for a step that it has canceled")
 	}

@@ -20,7 +20,7 @@ import (
 	"mezzo/api/network/request"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
-	"mezzo/components/services/gang"
+	"mezzo/components/services/core/gang"
 	"mezzo/containerizer/dockerrun"
 	"mezzo/internal/sorted"
 )

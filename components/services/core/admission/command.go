@@ -1,0 +1,308 @@
+package admission
+
+import (
+	"slices"
+	"strconv"
+	"time"
+
+	"mezzo/api/errs"
+	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/components/services/core/jobs"
+	"mezzo/components/services/core/proposal"
+	"mezzo/components/services/core/replicas"
+	"mezzo/components/services/core/rollout"
+	"mezzo/components/services/core/state"
+	"mezzo/components/services/core/status"
+	"mezzo/components/services/core/volume"
+	"mezzo/components/services/core/workload"
+)
+
+// ProposeCommand returns what a command would do.
+func (pl *Planner) ProposeCommand(cmd api.Command) *proposal.Proposal {
+	p := proposal.New(pl.store, cmd.Project)
+	if !p.CheckRevision(cmd.IfRevision) {
+		return p
+	}
+	if cmd.Verb == api.RemoveVolume {
+		pl.volumes.ProposeRemove(p, cmd)
+		return p
+	}
+	if cmd.Verb == api.PinVolume || cmd.Verb == api.UnpinVolume {
+		pl.volumes.ProposePin(p, cmd.Volume, cmd.Verb == api.PinVolume)
+		return p
+	}
+	var all, selected []*state.Service
+	if project := pl.store.Projects[cmd.Project]; project != nil {
+		all = slices.DeleteFunc(project.Sorted(), func(s *state.Service) bool { return s.Removed })
+	}
+	for _, s := range all {
+		if cmd.Service == "" || cmd.Service == s.Name {
+			selected = append(selected, s)
+		}
+	}
+	frozen := slices.IndexFunc(selected, rollout.NeedsSubmission)
+	namesVersion := cmd.Verb == api.Rollback && cmd.Version != 0
+	needsOne := cmd.Verb == api.Scale || cmd.Verb == api.RunNow || namesVersion
+	switch {
+	case len(all) == 0:
+		p.Refuse(errs.NotFound, "", "there is no project %.70q; `mezzo services` lists them", cmd.Project)
+	case len(selected) == 0:
+		p.Refuse(errs.NotFound, "", "project %s has no service %.70q; `mezzo services` lists them", cmd.Project, cmd.Service)
+	case needsOne && cmd.Service == "":
+		p.Refuse(errs.Invalid, "", "name a service of project %s", cmd.Project)
+	case frozen >= 0 && cmd.Verb != api.Down && selected[frozen].IsQuarantined():
+		p.Refuse(errs.Conflict, selected[frozen].Name, "it is %s", selected[frozen].Frozen)
+	case frozen >= 0 && cmd.Verb != api.Down:
+		p.Refuse(errs.Conflict, selected[frozen].Name, "the masters were restored from a backup that is older than this service; "+
+			"run `mezzo up` with its current file first")
+	case cmd.Verb == api.Stop:
+		proposeStop(p, selected)
+	case cmd.Verb == api.Start:
+		proposeStart(p, all, selected)
+	case cmd.Verb == api.Scale:
+		proposeScale(p, selected[0], cmd.Replicas)
+	case cmd.Verb == api.RunNow:
+		pl.proposeRun(p, selected[0])
+	case cmd.Verb == api.Restart:
+		pl.proposeRestart(p, all, selected, cmd.Service != "")
+	case cmd.Verb == api.Rollback:
+		proposeRollback(p, selected, cmd.Version)
+	case cmd.Verb == api.Retry:
+		for _, s := range slices.DeleteFunc(selected, (*state.Service).Stopped) {
+			p.Add(api.Change{Service: s.Name, Action: api.Adjust, Version: s.CurrentNumber, Notes: []string{"tries again now"}}, func() {
+				if workload.HasFailed(s) {
+					rollout.Begin(s, s.Current, s.Current.Spec.Update)
+				}
+				workload.Retry(s)
+			})
+		}
+	case cmd.Verb == api.Rebalance:
+		for _, s := range slices.DeleteFunc(selected, (*state.Service).Stopped) {
+			pl.proposeRebalance(p, s)
+		}
+	case cmd.Verb == api.Down:
+		for _, s := range selected {
+			remove(p, s)
+		}
+	default:
+		p.Refuse(errs.Invalid, "", "the verb %.40q is unknown", cmd.Verb)
+	}
+	for _, change := range p.Plan.Changes {
+		if s := pl.store.Service(cmd.Project, change.Service); s.Stopped() && cmd.Verb != api.Stop && cmd.Verb != api.Down {
+			volume.CheckFirstServer(p, s.Current.Spec)
+		}
+	}
+	noteStarts(p)
+	return p
+}
+
+// proposeStop stops the selected services.
+func proposeStop(p *proposal.Proposal, selected []*state.Service) {
+	for _, s := range selected {
+		change := api.Change{Service: s.Name, Action: api.StopTasks, Version: s.CurrentNumber}
+		if s.Stopped() { // The client still waits until its tasks have ended.
+			p.Add(change, nil)
+			continue
+		}
+		p.Add(change, func() { workload.Stop(s) })
+	}
+}
+
+// proposeStart starts the selected services, and those of all that they depend on.
+func proposeStart(p *proposal.Proposal, all, selected []*state.Service) {
+	selected = slices.Clone(selected)
+	for i := 0; i < len(selected); i++ {
+		for _, other := range all {
+			if selected[i].DependsOn(other) && !slices.Contains(selected, other) {
+				selected = append(selected, other)
+			}
+		}
+	}
+	for _, s := range selected {
+		gaveUp := slices.ContainsFunc(s.Slots, (*state.Slot).GaveUp)
+		if !s.Stopped() && !gaveUp || s.Frozen != "" {
+			p.Add(api.Change{Service: s.Name, Action: api.Unchanged, Version: s.CurrentNumber}, nil)
+			continue
+		}
+		p.Add(api.Change{Service: s.Name, Action: api.StartTasks, Version: s.CurrentNumber}, func() { workload.Start(s) })
+	}
+}
+
+func proposeScale(p *proposal.Proposal, s *state.Service, replicas *int) {
+	most := max(state.MaxReplicas-s.Store.Claims()+s.Claim(), s.Replicas)
+	a := s.Current.Spec.Autoscale
+	shared := state.ForSlot(s.Current.Writes, 0)
+	addsWriter := replicas != nil && *replicas > max(s.Replicas, 1) && state.MostReplicas(s.Current.Spec, s.Current.Spec.Replicas) < 2
+	switch {
+	case s.Current.Spec.Global || s.Current.Spec.Job != nil:
+		p.Refuse(errs.Invalid, s.Name, "its mode is %s; only replicated services can be scaled", state.ModeOf(s.Current.Spec))
+	case replicas == nil || *replicas < 0 || *replicas > most:
+		p.Refuse(errs.Invalid, s.Name, "give a number of replicas from 0 to %d", most)
+	case a != nil && (*replicas < a.Min || *replicas > a.Max):
+		p.Refuse(errs.Invalid, s.Name, "its replicas follow their CPU usage, from %d to %d; change that range in the file", a.Min, a.Max)
+	case addsWriter && len(shared) > 0 && !volume.SharesOnPurpose(s, shared):
+		p.Refuse(errs.Conflict, s.Name, "all replicas would write to %s, which can destroy a database; if that is safe, set replicas in the file",
+			s.Store.Volumes[shared[0]].Title())
+	case addsWriter && state.SoleShare(s.Current.Spec) != "":
+		p.Refuse(errs.Conflict, s.Name, "all replicas would write to %s, which can destroy a database; if that is safe, set replicas in the file",
+			state.SoleShare(s.Current.Spec))
+	case *replicas == s.Replicas && !s.Stopped():
+		p.Add(api.Change{Service: s.Name, Action: api.Unchanged, Version: s.CurrentNumber}, nil)
+	default:
+		if *replicas > s.Replicas {
+			p.CheckNewVolumes(volume.NewOwnVolumes(p, s, s.Current.Spec, *replicas))
+		}
+		d := api.Difference{Field: "replicas", Old: strconv.Itoa(s.Replicas), New: strconv.Itoa(*replicas)}
+		p.Add(api.Change{Service: s.Name, Action: api.Adjust, Version: s.CurrentNumber, Differences: []api.Difference{d}}, func() {
+			s.Edit().Replicas = *replicas
+			// A rollout lets the client wait for the new replicas. One that is under way or paused must stay.
+			if r := &s.Rollout; s.Stopped() {
+				workload.Start(s)
+			} else if !r.InProgress() && !r.Held() {
+				rollout.BeginScaling(s)
+				rollout.Release(s)
+			}
+		})
+	}
+}
+
+func (pl *Planner) proposeRun(p *proposal.Proposal, s *state.Service) {
+	switch {
+	case s.Current.Spec.Job == nil:
+		p.Refuse(errs.Invalid, s.Name, "it is not a job; `mezzo restart` replaces its tasks")
+	case s.Stopped():
+		p.Refuse(errs.Conflict, s.Name, "it is stopped; `mezzo start %s` starts it", s.Title())
+	case !s.Rollout.Released():
+		p.Refuse(errs.Conflict, s.Name, "it can't run yet: it %s", pl.status.Explain(s))
+	case !jobs.MayOverlap(s):
+		p.Refuse(errs.Conflict, s.Name, "run %d is still active; wait for it, or kill its tasks", s.ActiveRuns()[0].Number)
+	default:
+		note := "starts run " + strconv.FormatUint(s.Job.LastRun+1, 10)
+		p.Add(api.Change{Service: s.Name, Action: api.Adjust, Version: s.CurrentNumber, Notes: []string{note}}, func() {
+			if s.Current.Schedule == nil {
+				rollout.Begin(s, s.Current, s.Current.Spec.Update)
+				rollout.Release(s)
+			}
+			jobs.StartRun(s, time.Time{})
+		})
+	}
+}
+
+// proposeRestart restarts the selected services, and those that follow them. A job, or another one-shot
+// command that has completed, runs again only if it was named.
+func (pl *Planner) proposeRestart(p *proposal.Proposal, all, selected []*state.Service, named bool) {
+	if named && selected[0].Current.Spec.Job != nil {
+		pl.proposeRun(p, selected[0])
+		return
+	}
+	replaced := map[string]bool{}
+	for _, s := range selected {
+		replaced[s.Name] = s.Current.Spec.Job == nil && (named || !hasCompleted(s))
+	}
+	var specs []spec.Service
+	for _, s := range all {
+		specs = append(specs, *s.Current.Spec)
+	}
+	restarted := followers(specs, replaced)
+	for _, s := range all {
+		mayFollow := s.Frozen == "" && !s.Stopped()
+		if follows := restarted[s.Name]; replaced[s.Name] || follows != "" && mayFollow {
+			change := api.Change{Service: s.Name, Action: api.Update, Version: s.LastVersion + 1, Notes: updateNotes(s.Current.Spec, follows)}
+			digest := digestAfterRestart(s.Current)
+			if s.Current.Spec.Task.Image.AlwaysPull && s.Current.Spec.Task.Image.HasTag() {
+				change.Notes = append(change.Notes, "asks the registry for the newest image")
+			}
+			p.Add(change, func() {
+				rollout.Begin(s, s.AddVersion(p.Author, s.Current.SpecJSON, digest, s.Current.Patterns, true), s.Current.Spec.Update)
+			})
+		} else if s.Stopped() && slices.Contains(selected, s) {
+			p.Add(api.Change{Service: s.Name, Action: api.StartTasks, Version: s.CurrentNumber}, func() { workload.Start(s) })
+		}
+	}
+	volume.DescribeAnonymous(p, specs)
+}
+
+// digestAfterRestart returns the digest of the version that restarts v. It is empty if the registry must be asked again.
+func digestAfterRestart(v *state.Version) string {
+	if v.Spec.Task.Image.AlwaysPull {
+		return ""
+	}
+	return v.Digest
+}
+
+// hasCompleted reports whether all replicas of a one-shot command have succeeded. The service may be stopped.
+func hasCompleted(s *state.Service) bool {
+	if s.Stopped() {
+		unfinished := func(sl *state.Slot) bool { return !sl.Retired && sl.Done != api.Succeeded }
+		return s.Current.Spec.OneShot() && s.HasActiveSlot() && !slices.ContainsFunc(s.Slots, unfinished)
+	}
+	return s.Current.Spec.OneShot() && status.Summarize(s) == api.Completed
+}
+
+// proposeRollback returns a service to an earlier version. For a whole project, it undoes the latest change.
+func proposeRollback(p *proposal.Proposal, selected []*state.Service, number uint64) {
+	var latest uint64
+	growth, newVolumes := 0, 0 // growth is the increase in the tenant's claims
+	for _, s := range selected {
+		latest = max(latest, s.Current.Revision)
+	}
+	for _, s := range selected {
+		v := s.Previous()
+		if number != 0 {
+			v = s.Version(number)
+		}
+		canReturn := v != nil && !v.IsPlaceholder() && state.ModeOf(v.Spec) == state.ModeOf(s.Current.Spec)
+		if s.Current.Revision != latest || !canReturn {
+			continue
+		}
+		change := api.Change{Service: s.Name, Action: api.Update, Version: v.Number, Differences: Differences(s.Current.Spec, v.Spec)}
+		if v.IsCurrent() {
+			change.Action = api.Adjust
+		} else if v.Family == s.Current.Family && v.Spec.Job == nil {
+			change.Action, change.Notes = api.Resize, []string{resizeNote}
+		}
+		if s.HasRun(v, true /* asked */) {
+			change.Notes = []string{"does not run again"}
+		}
+		if v.Excess != nil {
+			p.Refuse(errs.Invalid, s.Name, "version %d exceeds a bound: %s", v.Number, errs.Text(v.Excess))
+			continue
+		}
+		CheckService(p, v.Spec, s)
+		growth += s.ClaimWith(v.Spec, v.Spec.Replicas) - s.Claim()
+		newVolumes += volume.NewOwnVolumes(p, s, v.Spec, s.ReplicasWith(v))
+		earlier := &state.Granted{Project: s.Project, Spec: v.Spec, Grant: v.Grant()}
+		p.Rewrites = append(p.Rewrites, proposal.Rewrite{Service: s.Name, Earlier: earlier})
+		p.Add(change, func() {
+			v.Edit().RolledBack = s.Store.Now
+			v.Edit().RolledBackBy = p.Author.Name
+			rollout.Revert(s, v)
+			if v.Spec.Job != nil {
+				s.Edit().Job.Template = v.Template
+				rollout.Succeed(s)
+			}
+		})
+	}
+	p.CheckNewVolumes(newVolumes)
+	if growth > 0 {
+		p.CheckLimit("replicas", selected[0].Store.Claims()+growth, state.MaxReplicas)
+	}
+	if len(p.Plan.Changes) == 0 && number != 0 {
+		p.Refuse(errs.NotFound, selected[0].Name, "version %d is not kept; `mezzo describe` lists the versions", number)
+	} else if len(p.Plan.Changes) == 0 {
+		p.Refuse(errs.Conflict, "", "there is no earlier version that has worked")
+	}
+}
+
+func (pl *Planner) proposeRebalance(p *proposal.Proposal, s *state.Service) {
+	tasks, receivers := pl.placer.Unbalanced(s)
+	if len(tasks) == 0 {
+		p.Add(api.Change{Service: s.Name, Action: api.Unchanged, Version: s.CurrentNumber}, nil)
+		return
+	}
+	note := "moves " + state.ReplicasText(len(tasks))
+	p.Add(api.Change{Service: s.Name, Action: api.Adjust, Version: s.CurrentNumber, Notes: []string{note}}, func() {
+		replicas.Rebalance(s, tasks, receivers)
+	})
+}

@@ -1,0 +1,326 @@
+// Package admission checks what users ask of their projects, and turns it into a proposal: a submitted file, or a command such as
+// scale or rollback. Applying the proposal changes only the desired state. The controllers do the rest.
+//
+//mezzo:pure package
+package admission
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"mezzo/api/errs"
+	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/components/services/core/placement"
+	"mezzo/components/services/core/proposal"
+	"mezzo/components/services/core/rollout"
+	"mezzo/components/services/core/state"
+	"mezzo/components/services/core/status"
+	"mezzo/components/services/core/volume"
+	"mezzo/components/services/core/workload"
+)
+
+// Planner makes the proposals for one team.
+type Planner struct {
+	store   *state.Store
+	volumes *volume.Manager
+	placer  *placement.Placer
+	status  *status.Reporter
+}
+
+// New returns the Planner of a team.
+func New(store *state.Store, volumes *volume.Manager, placer *placement.Placer, reporter *status.Reporter) *Planner {
+	return &Planner{store, volumes, placer, reporter}
+}
+
+// Submit makes a project the desired state. The project must have passed SetDefaults, Validate and Seal. The core
+// keeps no part of it. Answer the user after the records of the next Flush are saved.
+//
+// Errors: *Refusal.
+func (pl *Planner) Submit(sub api.Submission, by state.Author) (api.Plan, error) {
+	plan, err := pl.ProposeSubmission(sub).ApplyAs(by)
+	if err == nil {
+		volume.RecordOwnership(pl.store, &sub.Project)
+		pl.store.AddOrigin(sub.Project.Name, sub.Origin)
+		pl.volumes.Snapshots.Retry(sub.Project.Name)
+	}
+	return plan, err
+}
+
+// ProposeSubmission returns what Submit would do.
+func (pl *Planner) ProposeSubmission(sub api.Submission) *proposal.Proposal {
+	name := sub.Project.Name
+	p := proposal.New(pl.store, name)
+	if !p.CheckRevision(sub.IfRevision) {
+		return p
+	}
+	if p.Submission = sub.ID; sub.ID != "" && !spec.IsID(sub.ID) {
+		p.Refuse(errs.Invalid, "", "id: %.130q can't be used; choose up to %d random letters, digits, ., - and _", sub.ID, spec.MaxIDBytes)
+		return p
+	}
+	named := map[string]bool{}
+	for i := range sub.Project.Services {
+		named[sub.Project.Services[i].Name] = true
+	}
+	kept := map[string]bool{}
+	for _, service := range sub.Keep {
+		kept[service] = true
+	}
+	var others []*state.Service // the tenant's services that the submission leaves as they are
+	pl.store.EachService(func(s *state.Service) {
+		switch {
+		case s.Removed || s.Project == name && named[s.Name]:
+		case kept[s.Name]:
+			others = append(others, s)
+		case s.Project == name && sub.Prune:
+			remove(p, s)
+		default:
+			others = append(others, s)
+			if s.Project == name {
+				p.Warn("%s is not in the file, and keeps running; `mezzo up --prune` removes it", s.Name)
+			}
+		}
+	})
+	specs := assignPorts(p, sub.Project.Services, others)
+	checkLimits(p, &sub.Project, others)
+	inFile := func(s *state.Service) bool { return s.Project == name && kept[s.Name] } // so the new service is not it, renamed
+	volume.CheckRenames(p, &sub.Project, slices.DeleteFunc(slices.Clone(others), inFile))
+	volume.ProposeExternal(p, &sub.Project)
+	pl.volumes.ProposePolicies(p, &sub.Project)
+
+	digests := TakeDigests(p, specs)
+	data := make([][]byte, len(specs))
+	replaced := map[string]bool{}
+	for i := range specs {
+		data[i] = state.Encode(&specs[i])
+		specs[i].Task.Image.Resolved = digests[i]
+		s := pl.store.Service(name, specs[i].Name)
+		if s.Exists() && (!bytes.Equal(s.Current.SpecJSON, data[i]) || s.Current.Digest != digests[i]) {
+			differs := s.Current.Hash != specs[i].Hash() || s.Current.Digest != digests[i]
+			replaced[s.Name] = differs && s.RunningPlaceholder(specs[i].Hash()) == nil && !s.Resizes(&specs[i])
+		}
+	}
+	restarted := followers(specs, replaced)
+	for i := range specs {
+		if s := pl.store.Service(name, specs[i].Name); !s.Exists() || s.Stopped() {
+			volume.CheckFirstServer(p, &specs[i])
+		}
+		volume.CheckFailover(p, &specs[i])
+		proposeService(p, &specs[i], data[i], replaced[specs[i].Name], restarted[specs[i].Name])
+	}
+	noteRunTwice(p, specs)
+	pl.volumes.NoteLeases(p, &sub.Project, specs)
+	noteStarts(p)
+	skipDependencies(p, sub.Only)
+	volume.DescribeAnonymous(p, specs)
+	return p
+}
+
+// followers returns the services that restart because they depend on a replaced one with Dependency.Restart, and the
+// name of that one.
+func followers(specs []spec.Service, replaced map[string]bool) map[string]string {
+	dependents := map[string][]string{}
+	var queue []string // the services that are replaced or restart
+	for i := range specs {
+		for _, d := range specs[i].DependsOn {
+			if d.Restart {
+				dependents[d.Service] = append(dependents[d.Service], specs[i].Name)
+			}
+		}
+		if replaced[specs[i].Name] {
+			queue = append(queue, specs[i].Name)
+		}
+	}
+	restarted := map[string]string{}
+	for ; len(queue) > 0; queue = queue[1:] {
+		for _, name := range dependents[queue[0]] {
+			if !replaced[name] && restarted[name] == "" {
+				restarted[name] = queue[0]
+				queue = append(queue, name)
+			}
+		}
+	}
+	return restarted
+}
+
+// proposeService plans the change of one service. replaced is set if its task differs in more than its size. follows
+// names the service whose update restarts it, if any.
+func proposeService(p *proposal.Proposal, next *spec.Service, data []byte, replaced bool, follows string) {
+	project := p.Plan.Project
+	s := p.Store.Service(project, next.Name)
+	change := api.Change{Service: next.Name, Version: 1}
+	if s != nil {
+		change.Version = s.LastVersion + 1
+	}
+	if s.Exists() && p.Submission != "" && p.Submission == s.Rollout.Submission {
+		p.Add(api.Change{Service: s.Name, Action: api.Adjust, Version: s.Rollout.Version, Notes: []string{"was submitted already"}}, nil)
+		return
+	}
+	same := s.Has(data) && s.Current.Digest == next.Task.Image.Resolved
+	if !same {
+		p.Rewrites = append(p.Rewrites, proposal.Rewrite{Service: next.Name})
+		CheckService(p, next, s)
+	}
+	if !s.Exists() {
+		change.Action = api.Create
+		p.Add(change, func() { create(p, project, next, data) })
+		return
+	}
+	if !same {
+		change.Differences = Differences(s.Current.Spec, next)
+	}
+	replicas := next.Replicas
+	if a := next.Autoscale; a != nil {
+		replicas = max(a.Min, min(s.Replicas, a.Max))
+	}
+	change.Differences = slices.DeleteFunc(change.Differences, func(d api.Difference) bool { return d.Field == "replicas" })
+	if replicas != s.Replicas {
+		d := api.Difference{Field: "replicas", Old: strconv.Itoa(s.Replicas), New: strconv.Itoa(replicas)}
+		change.Differences = append(change.Differences, d)
+	}
+	change.Action = api.Adjust
+	switch {
+	case replaced || follows != "":
+		change.Action = api.Update
+		change.Notes = updateNotes(next, follows)
+	case s.Current.Hash != next.Hash() && s.Resizes(next):
+		change.Action, change.Notes = api.Resize, []string{resizeNote}
+		if slices.ContainsFunc(s.LiveTasks(), func(t *state.Task) bool { return t.Version.Family != s.Current.Family }) {
+			change.Action, change.Notes = api.Update, updateNotes(next, "")
+		}
+	case rollout.NeedsSubmission(s):
+		if same {
+			change.Version = s.CurrentNumber
+		}
+		change.Notes = []string{"ends the wait after the restore"}
+		if s.IsQuarantined() {
+			change.Notes = []string{"is no longer set aside"}
+		}
+		if slices.ContainsFunc(s.LiveTasks(), func(t *state.Task) bool { return t.Version.Hash != next.Hash() }) {
+			change.Action = api.Update
+		}
+	case !same:
+	case s.Stopped():
+		change.Action, change.Version = api.StartTasks, s.CurrentNumber
+	case workload.HasFailed(s):
+		change.Version = s.CurrentNumber
+		change.Notes = []string{"tries again, because the last rollout or run has failed"}
+	case replicas != s.Replicas:
+		change.Version = s.CurrentNumber
+	default:
+		p.Add(api.Change{Service: s.Name, Action: api.Unchanged, Version: s.CurrentNumber}, nil)
+		return
+	}
+	p.Add(change, func() {
+		if same && workload.HasFailed(s) {
+			s.Current.WidenGrant(p.Author.Grant)
+		}
+		v := s.Current
+		if change.Version != s.CurrentNumber {
+			v = s.AddVersion(p.Author, data, next.Task.Image.Resolved, next.Placement.Patterns(), follows != "")
+		}
+		works := !workload.HasFailed(s) && s.Frozen == "" && !s.Stopped()
+		if v == s.Current && replicas != s.Replicas && works {
+			rollout.BeginScaling(s)
+		} else {
+			if len(v.Own) > 0 { // The rollout claims the volumes of all replicas, and an earlier scale may have added many.
+				s.Edit().Replicas = min(s.Replicas, replicas)
+			}
+			rollout.Begin(s, v, v.Spec.Update)
+		}
+		s.Edit().Replicas = replicas
+		s.Edit().Rollout.Submission = p.Submission
+		workload.Retry(s)
+	})
+}
+
+// resizeNote says in a plan how the tasks get a new size.
+const resizeNote = "its tasks keep running; one is replaced only if its agent has no room"
+
+func updateNotes(next *spec.Service, follows string) (notes []string) {
+	if follows != "" {
+		notes = append(notes, "restarts because "+follows+" does")
+	}
+	switch {
+	case next.Job != nil && next.Job.Schedule == "":
+		notes = append(notes, "runs again")
+	case next.Job != nil:
+	case next.Update.Order == spec.StopFirst && len(next.Task.Volumes()) > 0:
+		notes = append(notes, "stops first: it has a volume")
+	case next.Update.Order == spec.StopFirst:
+		notes = append(notes, "stops first")
+	}
+	return notes
+}
+
+// create adds a service, or revives one whose last tasks are still stopping.
+func create(p *proposal.Proposal, project string, next *spec.Service, data []byte) {
+	s := p.Store.Service(project, next.Name)
+	if s == nil {
+		s = p.Store.NewService(project, next.Name)
+	}
+	v := s.AddVersion(p.Author, data, next.Task.Image.Resolved, next.Placement.Patterns(), false)
+	s.StartOver()
+	rollout.Begin(s, v, v.Spec.Update)
+	s.Edit().Rollout.Submission = p.Submission
+}
+
+// remove adds the removal of a service.
+func remove(p *proposal.Proposal, s *state.Service) {
+	p.Rewrites = append(p.Rewrites, proposal.Rewrite{Service: s.Name})
+	p.Add(api.Change{Service: s.Name, Action: api.Remove}, func() { workload.Remove(s) })
+}
+
+// skipDependencies lets the rollouts of some services begin without a wait for their dependencies.
+func skipDependencies(p *proposal.Proposal, names []string) {
+	for _, c := range p.Plan.Changes {
+		s := p.Store.Service(p.Plan.Project, c.Service)
+		if !slices.Contains(names, c.Service) || c.Action == api.Unchanged && s.Rollout.Released() {
+			continue
+		}
+		p.Do(func() {
+			if s := p.Store.Service(p.Plan.Project, c.Service); !s.Rollout.Released() {
+				rollout.Release(s)
+			}
+		})
+	}
+}
+
+// noteStarts adds a note to each change that starts a stopped service, although the user has asked for something else.
+func noteStarts(p *proposal.Proposal) {
+	for i := range p.Plan.Changes {
+		c := &p.Plan.Changes[i]
+		if p.Store.Service(p.Plan.Project, c.Service).Stopped() && slices.Contains([]api.Action{api.Update, api.Resize, api.Adjust}, c.Action) {
+			c.Notes = append(c.Notes, "starts: it was stopped")
+		}
+	}
+}
+
+// noteRunTwice tells the user which of the services that a plan starts may run two copies of a task.
+func noteRunTwice(p *proposal.Proposal, specs []spec.Service) {
+	started := map[string]bool{}
+	for _, c := range p.Plan.Changes {
+		started[c.Service] = c.Action == api.Create || c.Action == api.Update
+	}
+	var names []string
+	for i := range specs {
+		s := &specs[i]
+		repeats := s.Job == nil || s.Job.Retries > 0 || s.Job.Schedule != ""
+		hasData := s.KeepsVolumes() && p.Store.HasAnonymous(p.Plan.Project, s.Name)
+		byDefault := s.AtMostOnce == nil && s.MayRunTwice() && !hasData
+		if started[s.Name] && repeats && byDefault {
+			names = append(names, s.Name)
+		}
+	}
+	const most = 5
+	if len(names) > most {
+		names = append(names[:most-1], fmt.Sprintf("%d more", len(names)-most+1))
+	}
+	if len(names) > 0 {
+		p.Plan.Notes = append(p.Plan.Notes,
+			"if a machine falls silent, "+strings.Join(names, ", ")+" may briefly run twice; x-mezzo.at_most_once forbids that")
+	}
+}

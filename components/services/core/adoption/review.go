@@ -1,0 +1,116 @@
+package adoption
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"mezzo/api/backup"
+	"mezzo/api/volumes"
+	"mezzo/components/services/core/batch"
+	"mezzo/components/services/core/rollout"
+	"mezzo/components/services/core/state"
+	"mezzo/components/services/core/volume"
+	"mezzo/internal/sorted"
+)
+
+// Inventory says where the tenant's named volumes are.
+type Inventory struct {
+	Asked   map[string]bool            // the IDs of the agents that have answered
+	Volumes map[string][]volumes.Place // by name
+}
+
+// Review compares the records with the tasks and the volumes, during the pause after a restore. The findings have no
+// team. If final is set, Review also prepares the end of the pause: it freezes the services whose records
+// are out of date, and binds the volumes to the agents that have them.
+func Review(store *state.Store, queue *batch.Queue, inventory Inventory, final bool) (all []backup.Finding) {
+	store.EachService(func(s *state.Service) {
+		if s.Removed {
+			return
+		}
+		frozen := rollout.WhyOutdated(s)
+		if message := cmp.Or(frozen, startsAgain(s)); message != "" {
+			all = append(all, backup.Finding{Name: s.Project + "/" + s.Name, Message: message})
+		}
+		if !final {
+			return
+		}
+		if frozen != "" {
+			s.Freeze(frozen)
+		}
+		if s.Job.Scheduled.Before(store.Config.Restored) { // The lost masters may have started the runs that were due.
+			s.Edit().Job.Scheduled = store.Config.Restored
+		}
+	})
+	all = append(all, queue.Review()...)
+	if final {
+		queue.EndJobsOfBackup()
+	}
+	names := slices.Concat(sorted.Keys(store.Volumes), sorted.Keys(inventory.Volumes))
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		if message := reviewVolume(store, name, inventory, final); message != "" {
+			all = append(all, backup.Finding{Name: "volume " + name, Message: message})
+		}
+	}
+	return all
+}
+
+// startsAgain describes the replicas that a service lacks. They may have failed, or a user may have removed them.
+func startsAgain(s *state.Service) string {
+	missing := s.Replicas - len(s.LiveTasks())
+	for _, sl := range s.Slots {
+		if !sl.Retired && sl.Done != "" {
+			missing--
+		}
+	}
+	replicated := s.Current.Spec.Job == nil && !s.Current.Spec.Global
+	if missing <= 0 || !replicated || s.Stopped() {
+		return ""
+	}
+	return fmt.Sprintf("it lacks %s of %d, which start after the pause; `mezzo scale` or `mezzo down` prevents that",
+		state.ReplicasText(missing), s.Replicas)
+}
+
+// reviewVolume describes how a volume differs from its record, which it corrects if final is set.
+func reviewVolume(store *state.Store, name string, inventory Inventory, final bool) (message string) {
+	v, places := store.Volumes[name], inventory.Volumes[name]
+	if v == nil {
+		v = &state.Volume{}
+	}
+	for t := range v.Tasks {
+		// The task shows which copy is in use. If its agent is silent, a recovery may have replaced it after the backup.
+		if t.InContact() && !t.IsOrphan() && t.Node.Registered() {
+			return ""
+		}
+	}
+	home := store.Cluster.Home(v)
+	knownAbsent := v.Agent == "" || home != nil && inventory.Asked[home.ID]
+	expected := v.Exists && !v.IsHostPaths() && v.Agent != ""
+	hasHome := home != nil && v.Agent != ""
+	var copies []string
+	switch {
+	case len(places) == 0 && knownAbsent && expected:
+		return "no agent has it; its services fail instead of starting empty, until `mezzo volumes rm` or `mezzo volumes import`"
+	case len(places) == 0:
+		return ""
+	case len(places) == 1 && hasHome && home.ID == places[0].Agent:
+		places[0].Port = v.Port
+	case len(places) == 1 && knownAbsent:
+		message = "it is on " + places[0].Host + ", and will be used there"
+	default:
+		for _, p := range places {
+			copies = append(copies, p.Host)
+		}
+		if !knownAbsent {
+			copies = append(copies, v.Host)
+		}
+		slices.Sort(copies)
+		message = volume.WhichCopy(name, copies)
+	}
+	if final {
+		v = volume.Bind(store, name, places[0])
+		v.Edit().Copies = copies
+	}
+	return message
+}

@@ -1,0 +1,242 @@
+package batch
+
+import (
+	"reflect"
+	"slices"
+	"strconv"
+	"time"
+
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/services/spec"
+	"mezzo/components/services/core/effect"
+	"mezzo/components/services/core/event"
+	"mezzo/components/services/core/placement"
+	"mezzo/components/services/core/sizing"
+	"mezzo/internal/sorted"
+)
+
+// The core holds no offer, so the allocator gathers the resources of a gang, and offers them at once. Meanwhile the allocator
+// lends the gathered resources, in gap offers, to jobs that will end in time. The core never pools either kind with ordinary offers.
+
+const (
+	// These are the bounds of one REQUEST.
+	maxGangRequests = 100
+	maxAgentsOfGang = 10_000
+	maxGangAgents   = 50_000 // in all gangs together
+	// requestPause is how long the core waits before it repeats a REQUEST that the master has refused.
+	requestPause = 10 * time.Second
+)
+
+// gangScheduler tracks the core's gang requests, and the gang and gap offers that the allocator has sent.
+type gangScheduler struct {
+	waiting   map[*job]sizing.Size // by rank 0: the gangs whose terms let them start, with the size of each rank
+	requested []effect.GangRequest // the list that the master has
+	asks      map[*job]*ask        // by rank 0: one for each of requested
+	made      int                  // how many asks there have been
+	ahead     string               // the ID of a job for which gangs of a lower priority wait, or empty
+	repeatAt  time.Time            // when to send requested again; zero unless the master has refused it
+	feasible  feasibilityCache     // knows which agents suit the gangs, and the jobs before them
+
+	// These fields are empty after each Flush.
+	answers map[string][]*v1.Offer // by the ID of an ask; a list is empty if its offers were rescinded
+	gaps    []*v1.Offer
+}
+
+// ask is the request for one gang. The master answers each ID only once.
+type ask struct {
+	effect.GangRequest
+	status string // the master's reason for the wait; empty until it has given one
+}
+
+// ResetGangs forgets the requests and offers of the previous subscription.
+func (q *Queue) ResetGangs() { q.gangs = gangScheduler{waiting: q.gangs.waiting, made: q.gangs.made} }
+
+// TakeMarked keeps the offers for gangs and gaps until the next Flush, and returns the others.
+func (q *Queue) TakeMarked(offers []*v1.Offer) (ordinary []*v1.Offer) {
+	g := &q.gangs
+	for _, o := range offers {
+		switch id := o.GetGangId(); {
+		case id != "" && g.answers == nil:
+			g.answers = map[string][]*v1.Offer{id: {o}}
+		case id != "":
+			g.answers[id] = append(g.answers[id], o)
+		case o.Gap != nil:
+			g.gaps = append(g.gaps, o)
+		default:
+			ordinary = append(ordinary, o)
+		}
+	}
+	return ordinary
+}
+
+// Rescind forgets the offer with an ID, if TakeMarked has kept it.
+func (q *Queue) Rescind(offer string) {
+	g := &q.gangs
+	is := func(o *v1.Offer) bool { return o.GetId().GetValue() == offer }
+	g.gaps = slices.DeleteFunc(g.gaps, is)
+	for id, offers := range g.answers {
+		g.answers[id] = slices.DeleteFunc(offers, is)
+	}
+}
+
+// find returns rank 0 of the gang whose ask has an ID, or nil.
+func (g *gangScheduler) find(id string) *job {
+	for s, a := range g.asks {
+		if a.ID == id {
+			return s
+		}
+	}
+	return nil
+}
+
+// NoteGangStatus records the master's reason why a gang waits.
+func (q *Queue) NoteGangStatus(ev event.GangStatus) {
+	if o := q.gangs.find(ev.ID); o != nil {
+		q.gangs.asks[o].status = ev.Message
+	}
+}
+
+// NoteGangsRefused records that the master has refused the last list of gangs.
+func (q *Queue) NoteGangsRefused(reason string) {
+	q.gangs.repeatAt = q.store.Now.Add(requestPause)
+	for _, a := range q.gangs.asks {
+		a.status = reason
+	}
+}
+
+// RequestGangs sets Effects.Gangs if the list of the gangs that may start has changed.
+func (q *Queue) RequestGangs() {
+	g := &q.gangs
+	if len(g.waiting)+len(g.requested)+len(g.feasible.latest) == 0 {
+		return
+	}
+	g.feasible.begin(&q.store.Budget)
+	var list []effect.GangRequest
+	asks, agents, repeat := map[*job]*ask{}, 0, false
+	unsearched := false // the agents of an earlier gang are not known yet, and no new request may overtake that gang
+	for _, s := range q.gangsInTurn() {
+		whole := s.array()
+		r := effect.GangRequest{Count: whole.Shown.Array.Count, Needs: s.Current.Needs(g.waiting[s]), PerAgent: whole.Gang.PerAgent}
+		if placement.Selective(s.Current) {
+			var known bool
+			r.Agents, known = g.feasible.agents(s, false /* volatile */, func() []string {
+				return q.placer.EligibleAgents(s.Current, maxAgentsOfGang)
+			})
+			unsearched = unsearched || !known
+			if agents += len(r.Agents); len(r.Agents) == 0 || agents > maxGangAgents {
+				continue
+			}
+		}
+		a := g.asks[s]
+		if a == nil && unsearched {
+			continue
+		}
+		repeat = !g.repeatAt.IsZero() && s.DueOrRequeue(g.repeatAt)
+		if a == nil {
+			g.made++
+			a = &ask{GangRequest: effect.GangRequest{ID: s.OneOff.Entry.Array + "#" + strconv.Itoa(g.made)}}
+		}
+		r.ID = a.ID
+		a.GangRequest, asks[s] = r, a
+		list = append(list, r)
+	}
+	g.asks = asks
+	g.feasible.end()
+	if repeat || !reflect.DeepEqual(list, g.requested) {
+		g.requested, g.repeatAt = list, time.Time{}
+		q.store.Effects.Gangs, q.store.Effects.RequestGangs = list, true
+	}
+}
+
+// gangsInTurn returns rank 0 of the first gangs that wait, in the order of the queue. It leaves out those behind a job of a
+// higher priority that finds no room, because they would gather that job's room.
+func (q *Queue) gangsInTurn() (first []*job) {
+	g := &q.gangs
+	g.ahead = ""
+	var higher []*job // the jobs before s that wait for room, and are not examined yet
+	for _, s := range q.jobs {
+		if _, waits := g.waiting[s]; waits {
+			for ; len(higher) > 0 && higher[0].OneOff.Shown.Priority > s.OneOff.Shown.Priority; higher = higher[1:] {
+				if q.lacksOnlyRoom(higher[0]) {
+					g.ahead = higher[0].Name
+					return first
+				}
+			}
+			first = append(first, s)
+		} else if len(higher) < maxGangRequests && q.store.Wanting[s.Service] {
+			higher = append(higher, s)
+		}
+		if len(first) == min(len(g.waiting), maxGangRequests) {
+			break
+		}
+	}
+	return first
+}
+
+// lacksOnlyRoom reports whether a job has waited for a while, although an agent suits it.
+func (q *Queue) lacksOnlyRoom(o *job) bool {
+	if o.array().Full() || !o.slot().Unplaced() {
+		return false
+	}
+	found, _ := q.gangs.feasible.agents(o, true /* volatile */, func() []string {
+		if n := q.placer.FirstAgent(o.slot()); n != nil {
+			return []string{n.ID}
+		}
+		return nil
+	})
+	return len(found) > 0
+}
+
+// waitsFor returns what the gang with a rank 0 waits for, or "" if it asks for no room.
+func (g *gangScheduler) waitsFor(first *job) string {
+	_, waits := g.waiting[first]
+	switch a, found := g.asks[first], g.feasible.latest[first]; {
+	case !waits:
+		return ""
+	case a != nil && a.status != "":
+		return "room for all ranks: " + a.status
+	case a != nil:
+		return "room for all ranks"
+	case found != nil && len(found.agents) == 0:
+		return "an agent that meets its constraints and has its shared paths"
+	case g.ahead != "":
+		return "room, after " + g.ahead + " with a higher priority"
+	}
+	return "room, after earlier gangs of its team"
+}
+
+// UseMarkedOffers launches gangs, backfills gaps, and declines the rest.
+func (q *Queue) UseMarkedOffers() {
+	g := &q.gangs
+	for _, id := range sorted.Keys(g.answers) {
+		q.store.AddOffers(g.answers[id])
+		if s := g.find(id); s != nil {
+			delete(g.asks, s)
+			if size, waits := g.waiting[s]; waits && !q.store.Journal.Full() {
+				q.ranksOf(s.array()).launch(size)
+			}
+		}
+		q.store.AnswerOffers(true /* marked */)
+	}
+	if len(g.gaps) > 0 {
+		q.backfill(g.gaps)
+	}
+	g.answers, g.gaps = nil, nil
+}
+
+// backfill gives gap offers to the jobs that end in time, or that may be preempted.
+func (q *Queue) backfill(offers []*v1.Offer) {
+	gap := offers[0].GetGap().GetNanoseconds()
+	for _, o := range offers {
+		gap = min(gap, o.GetGap().GetNanoseconds())
+	}
+	endsInTime := func(s *spec.Service) bool { return s.Task.TimeLimit > 0 && int64(s.Task.TimeLimit) <= gap }
+	q.store.AddOffers(offers)
+	q.place(func(o *job) bool { return o.OneOff.Entry.Preemptible || endsInTime(o.Current.Spec) })
+	for _, n := range q.store.Cluster.Offered {
+		for i := range n.Launches {
+			n.Launches[i].Preemptible = !endsInTime(n.Launches[i].Spec)
+		}
+	}
+	q.store.AnswerOffers(true /* marked */)
+}

@@ -1,0 +1,49 @@
+package core
+
+import (
+	"time"
+
+	api "mezzo/api/services"
+	"mezzo/components/services/core/dryrun"
+	"mezzo/components/services/core/event"
+	"mezzo/components/services/core/state"
+)
+
+// UsesAgents reports whether a drain of some agents concerns a task or a volume.
+func (c *Core) UsesAgents(agents []string) bool { return c.mover.UsesAgents(agents) }
+
+// CountVolumesOn counts the volumes whose data is on some drained agents, as in api.DrainProgress.
+func (c *Core) CountVolumesOn(agents []string) (all, leaving, moving int) {
+	return c.mover.CountVolumesOn(agents)
+}
+
+// StoredOn returns the volumes, also removed ones, that have snapshots on some agents.
+func (c *Core) StoredOn(agents []string) []api.DrainedVolume { return c.volumes.StoredOn(agents) }
+
+// Copy is the state of a Core at one time. It shares nothing that the Core changes, so any goroutine may use it.
+type Copy struct {
+	cfg     state.Config
+	records map[string][]byte
+	block   event.Blocked
+	quota   event.Quota
+}
+
+// Copy returns the state of c, given its records as for New.
+func (c *Core) Copy(records map[string][]byte) Copy {
+	return Copy{cfg: c.store.Config, records: records, block: c.store.Block, quota: c.store.Cluster.Quota}
+}
+
+// DryRun returns what a drain would do to the tasks and volumes.
+//
+// Errors: those of New and of d.Abort.
+func (from Copy) DryRun(now time.Time, d dryrun.Drain) (api.DrainPlan, error) {
+	from.cfg.Seed = ^from.cfg.Seed // The same seed would repeat the IDs of existing tasks.
+	c, err := New(from.cfg, from.records)
+	if err != nil {
+		return api.DrainPlan{}, err
+	}
+	return dryrun.Run(now, dryrun.Scheduler{
+		Handle: c.Handle, Flush: c.Flush, Store: c.store, Volumes: c.volumes, Placer: c.placer, Mover: c.mover, Status: c.status,
+		Block: from.block, Quota: from.quota,
+	}, d)
+}

@@ -1,0 +1,269 @@
+package dryrun
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"mezzo/api/readable"
+	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/components/services/core/batch"
+	"mezzo/components/services/core/placement"
+	"mezzo/components/services/core/state"
+	"mezzo/components/services/core/transfer"
+	"mezzo/components/services/core/volume"
+	"mezzo/internal/sorted"
+)
+
+// watched is a task on a drained agent, with what happened to its slot in the dry run.
+type watched struct {
+	*state.Task
+	volumes []*state.Volume // those that it mounts
+	gap     bool            // its slot has had no ready task at some time
+	lasted  time.Duration   // how long it has run on after the start of the drain
+	stuck   string          // why it had no replacement when the master killed it; empty if the core has stopped it
+}
+
+// observer watches a dry run.
+type observer struct {
+	*simulator
+	tasks   []*watched
+	volumes map[*state.Volume]*state.Node // those that were on a drained agent, with that agent
+	// before and fewest count the ready replicas of the services of tasks: at the start, and at the worst time.
+	before, fewest map[*state.Service]int
+}
+
+// Run returns what a drain would do to the tasks and volumes of a team. The result lacks the names of teams, and the
+// volumes whose snapshots are on the agents.
+//
+// Errors: that of d.Abort.
+func Run(now time.Time, from Scheduler, d Drain) (plan api.DrainPlan, err error) {
+	s := newSimulator(now, from, d)
+	a := newObserver(s)
+	s.begin()
+	limit := now.Add(aftermath)
+	for range maxTicks {
+		if d.Abort != nil {
+			if err := d.Abort(); err != nil {
+				return plan, err
+			}
+		}
+		for _, at := range s.kills {
+			limit = state.Latest(limit, at.Add(tick))
+		}
+		for _, w := range a.tasks {
+			if s.Store.Tasks[w.ID] != nil && !w.Stopping {
+				w.lasted = s.now.Sub(now)
+			}
+		}
+		s.step(limit, a.killing)
+		if len(s.kills) > 0 || a.copying() {
+			limit = s.now.Add(aftermath)
+		}
+		if final := a.look(); final || !s.now.Before(limit) {
+			break
+		}
+	}
+	s.Flush(s.now)
+	return a.plan(), nil
+}
+
+func newObserver(s *simulator) *observer {
+	a := &observer{simulator: s, volumes: map[*state.Volume]*state.Node{}, before: map[*state.Service]int{}, fewest: map[*state.Service]int{}}
+	store := s.Store
+	for _, id := range sorted.Keys(store.Tasks) {
+		t := store.Tasks[id]
+		if !slices.Contains(s.Agents, t.Agent) || t.Slot.Retired || t.Service().Removed {
+			continue
+		}
+		if newest := cmp.Or(t.Slot.Staying(), t); newest != t && slices.Contains(s.Agents, newest.Agent) {
+			continue
+		}
+		w := &watched{Task: t}
+		for _, name := range t.Volumes() {
+			w.volumes = append(w.volumes, store.Volumes[name])
+		}
+		a.tasks = append(a.tasks, w)
+		if service := t.Service(); service.OneOff == nil && t.Slot.Run == 0 && a.before[service] == 0 {
+			a.before[service] = readyReplicas(service)
+			a.fewest[service] = a.before[service]
+		}
+	}
+	for _, v := range store.Volumes {
+		if n := store.Cluster.Home(v); v.Agent != "" && n != nil && slices.Contains(s.Agents, n.ID) {
+			a.volumes[v] = n
+		}
+	}
+	return a
+}
+
+// readyReplicas counts the replicas of a service that have a ready task.
+func readyReplicas(s *state.Service) (n int) {
+	for _, sl := range s.Slots {
+		if !sl.Retired && sl.Available() {
+			n++
+		}
+	}
+	return n
+}
+
+// killing records why the master has to kill a task.
+func (a *observer) killing(t *state.Task) {
+	i := slices.IndexFunc(a.tasks, func(w *watched) bool { return w.Task == t })
+	tooShort := a.Grace != nil && *a.Grace/2 < placement.DrainNotice(t)
+	switch {
+	case i < 0 || placement.DrainNotice(t) == 0 || t.Stopping:
+	case tooShort && (!t.Slot.Wants() || a.Placer.Explain(t.Slot).Pending):
+		a.tasks[i].stuck = "the grace period is too short to replace it first"
+	case !t.Slot.Wants():
+		a.tasks[i].stuck = "its turn does not come in time, because other replicas are not ready"
+	default:
+		a.tasks[i].stuck = "no replacement can start while it runs: " + a.Placer.Explain(t.Slot).Text
+	}
+}
+
+// look records the state after a tick. It reports whether the outcomes are final.
+func (a *observer) look() (final bool) {
+	final = len(a.kills)+len(a.Volumes.Transfers.Active()) == 0 && !a.busy() && !a.Store.HasDirty()
+	for _, w := range a.tasks {
+		if !w.Slot.Available() {
+			w.gap = true
+			final = final && w.final()
+		}
+	}
+	for s, n := range a.fewest {
+		a.fewest[s] = min(n, readyReplicas(s))
+	}
+	return final
+}
+
+// copying reports whether an agent works on a transfer.
+func (a *observer) copying() bool {
+	return slices.ContainsFunc(a.Volumes.Transfers.Active(), func(t *transfer.Transfer) bool { return len(t.State.Steps) > 0 })
+}
+
+// final reports whether the task's slot starts no further task.
+func (w *watched) final() bool {
+	return w.Slot.Retired || w.Slot.Done != "" || w.Service().OneOff != nil
+}
+
+// plan describes the end of the dry run.
+func (a *observer) plan() (plan api.DrainPlan) {
+	outages := map[*state.Service]string{}
+	for s := range a.before {
+		if why := a.outage(s); why != "" {
+			outages[s] = why
+		}
+	}
+	plan.Outages = len(outages)
+	for _, w := range a.tasks {
+		s := w.Service()
+		row := api.DrainedTask{
+			Scope: s.Scope(), Task: w.ID, Name: fmt.Sprintf("%s.%d", s.Title(), w.Slot.Number), Slot: w.Slot.Number,
+			AgentID: w.Agent, Host: w.Host, Outage: outages[s] != "",
+		}
+		if s.OneOff != nil {
+			row.Scope, row.Name, row.Slot = api.Scope{}, cmp.Or(s.OneOff.Shown.Name, s.Name), 0
+		}
+		row.Outcome, row.Detail = a.outcome(w)
+		if next := w.Slot.Staying(); row.Outcome.Returns() && next != nil { // A one-off job may have to wait for room.
+			row.To = next.Host
+		}
+		if left := readyReplicas(s); row.Outcome == api.DrainDown && left > 0 && !row.Outage {
+			row.Detail += fmt.Sprintf("; %d of %s still serve", left, state.ReplicasText(s.Counts.Slots))
+		}
+		if w.lasted > aftermath && !w.Unknown() {
+			row.Detail += "; the drain waits " + spec.Duration(w.lasted.Round(time.Minute)).Short() + " before it stops the task"
+		}
+		row.Detail = readable.Cut(strings.Trim(row.Detail+"; "+outages[s], "; "), state.MaxLongMessageBytes)
+		plan.Tasks = append(plan.Tasks, row)
+	}
+	for _, name := range sorted.Keys(a.Store.Volumes) {
+		v := a.Store.Volumes[name]
+		if from := a.volumes[v]; from != nil && !v.IsHostPaths() {
+			row := api.DrainedVolume{Scope: api.Scope{Project: v.Project}, Name: name, AgentID: from.ID, Host: from.Host}
+			if !v.On(from) {
+				row.To = v.Host
+			} else if len(v.Users) == 0 { // Otherwise its tasks have the reason.
+				row.Detail = a.Mover.WhyVolumeStays(v)
+			}
+			plan.Volumes = append(plan.Volumes, row)
+		}
+	}
+	return plan
+}
+
+// outage returns why the drain takes a whole service down, or "" if it does not.
+func (a *observer) outage(s *state.Service) string {
+	const smallestQuorum = 3
+	before, fewest, members := a.before[s], a.fewest[s], s.Counts.Slots
+	shouldRun := !s.Removed && !s.Stopped()
+	hasQuorum := volume.HasMembers(s) && members >= smallestQuorum
+	switch {
+	case before > 0 && readyReplicas(s) == 0 && shouldRun:
+		return "no replica is left"
+	case hasQuorum && fewest < before && fewest <= members/2:
+		return fmt.Sprintf("the service may lose its quorum, with only %d of %s running", fewest, state.ReplicasText(members))
+	}
+	return ""
+}
+
+// outcome returns what the drain did to a task's slot, and why.
+func (a *observer) outcome(w *watched) (api.DrainOutcome, string) {
+	sl, s := w.Slot, w.Service()
+	next := sl.Staying()
+	var moved []string
+	for _, v := range w.volumes {
+		if from := a.volumes[v]; from != nil && !v.IsHostPaths() && !v.On(from) {
+			moved = append(moved, v.Title())
+		}
+	}
+	switch {
+	case s.OneOff != nil:
+		return batch.AfterDrain(s)
+	case next != nil && next.Node.State == state.Draining:
+		return api.DrainDown, "its agent does not answer, so the task can't be stopped"
+	case next != nil && len(moved) > 0:
+		return api.DrainMovesData, strings.Join(moved, ", ")
+	case next != nil && sl.Run != 0:
+		return api.DrainRestarts, "it begins again, and uses up one retry"
+	case next != nil && !w.gap:
+		return api.DrainMoves, ""
+	case next != nil && a.sick[sl]:
+		return api.DrainRestarts, "it is not healthy now"
+	case next != nil:
+		return api.DrainRestarts, cmp.Or(w.stuck, whyStopsFirst(w.Task))
+	case sl.Run != 0 && sl.Retired:
+		return api.DrainEnds, fmt.Sprintf("run %d of the job does not complete it", sl.Run)
+	case s.Current.Spec.Global:
+		return api.DrainLeaves, "each agent has its own replica"
+	case sl.Retired:
+		return api.DrainEnds, "it is no longer needed"
+	case sl.Done != "":
+		return api.DrainDown, "its restart policy starts no further task; `mezzo restart` does"
+	case sl.Wants():
+		return api.DrainDown, a.whyStays(sl)
+	}
+	return api.DrainDown, a.Status.Explain(s)
+}
+
+// whyStopsFirst returns why the core stops a task before it starts the replacement.
+func whyStopsFirst(t *state.Task) string {
+	if t.HasAnonymous() {
+		return "it stops first, because it may write to an anonymous volume"
+	}
+	return "its update order is stop-first"
+}
+
+// whyStays returns why no other agent takes a slot's task.
+func (a *observer) whyStays(sl *state.Slot) string {
+	if _, anchor := volume.Group(sl, sl.Want.Version, !a.Store.Budget.Spent()); anchor != nil {
+		if n := a.Store.Cluster.Home(anchor); n != nil && n.State == state.Draining {
+			return cmp.Or(a.Mover.WhyVolumeStays(anchor), anchor.Title()+" stays on "+n.Host)
+		}
+	}
+	return "no agent can take it: " + a.Placer.Explain(sl).Text
+}

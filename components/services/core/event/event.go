@@ -1,0 +1,115 @@
+// Package event has what the shell reports to the scheduler's core.
+//
+//mezzo:pure package
+package event
+
+import (
+	"time"
+
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mesos/v1/master"
+	"mezzo/api/resources"
+	"mezzo/api/usage"
+	"mezzo/api/volumes"
+)
+
+// Event is something that happened in the cluster. Requests of users are not events: see Core.Submit and Core.Command.
+type Event interface{ isEvent() }
+
+// Subscribed reports a new subscription of the framework, which must have the capability PARTITION_AWARE. The core
+// launches and kills nothing before the first one.
+type Subscribed struct{}
+
+// Disconnected reports the end of the subscription.
+type Disconnected struct{}
+
+// Offers has offers of the master. The next Flush accepts or declines all of them.
+type Offers struct{ Offers []*v1.Offer }
+
+// Rescind reports that an offer is no longer valid. It matters only between Offers and the next Flush.
+type Rescind struct{ Offer string }
+
+// GangStatus has the master's reason why the gang of a GangRequest waits.
+type GangStatus struct{ ID, Message string }
+
+// GangsRefused reports that the master has refused Effects.Gangs, as when other frameworks of the team request too many.
+type GangsRefused struct{ Reason string }
+
+// InverseOffers announces maintenance. The next Flush answers each.
+type InverseOffers struct{ Offers []*v1.InverseOffer }
+
+// Status is a status update. Acknowledge it after the records of the next Flush are saved.
+type Status struct{ Status *v1.TaskStatus }
+
+// Agents is the answer to GET_AGENTS. Send it at the start, and when agents come, go or change their state. The core
+// keeps no part of the message. Global services run only on agents that it has learned of, here or from an offer.
+type Agents struct{ Agents *master.Response_GetAgents }
+
+// StillSilent reports that the last Agents is the answer to a request that began at Asked. Send it after each request whose answer
+// has suspect or unreachable agents. Only then does the core find out that a lease has run out.
+type StillSilent struct{ Asked time.Time }
+
+// Usage has the latest samples of the framework's tasks, from GET_USAGE. Send it about every UsageInterval.
+type Usage struct{ Tasks []*usage.TaskUsage }
+
+// UsageInterval is how often the shell should send Usage.
+const UsageInterval = 15 * time.Second
+
+// Quota has the tightest limits of the framework's role and its ancestors. Resources that it lacks are unlimited.
+type Quota struct {
+	Limit    map[string]resources.Scalar // by resource name
+	Consumed map[string]resources.Scalar // what counts against each limit, the framework's own tasks included
+}
+
+// Blocked reports that the framework may launch no task, as after its teardown. The core then stops tasks only for
+// `down` and `scale`, and deadlines don't run out. An empty Reason ends that state.
+type Blocked struct {
+	Reason string
+	Full   bool // the team takes far more memory than it may, so its jobs start no runs either
+}
+
+// Refused reports that a Launch certainly did not reach an agent: the shell could not build its TaskInfo, or the
+// master refused the call. It counts as a failure of the task. The shell must still accept or decline the offers.
+type Refused struct{ Task, Reason string }
+
+// Attendance reports how many clients are attached to a one-off job now. A new Core assumes none.
+type Attendance struct {
+	Job     string
+	Clients int
+}
+
+// Verified answers Effects.Verify. Unseen is set if the task's agent has answered, and has no record of it.
+type Verified struct {
+	Task   string
+	Unseen bool
+}
+
+// OperationResult reports the progress of an effect.Operation, and at last its end. If the agent stays silent, the end has the failure
+// volumes.Unreachable, although the step may still run there.
+type OperationResult struct {
+	ID     string
+	Report volumes.Report
+}
+
+// Bucket reports where the operator wants new snapshots: "s3://BUCKET/PREFIX", or "" for other agents. A new Core
+// gets it before all other events.
+type Bucket struct{ S3 string }
+
+func (GangStatus) isEvent()      {}
+func (GangsRefused) isEvent()    {}
+func (Attendance) isEvent()      {}
+func (Verified) isEvent()        {}
+func (Subscribed) isEvent()      {}
+func (Disconnected) isEvent()    {}
+func (Offers) isEvent()          {}
+func (Rescind) isEvent()         {}
+func (InverseOffers) isEvent()   {}
+func (Status) isEvent()          {}
+func (Agents) isEvent()          {}
+func (StillSilent) isEvent()     {}
+func (Usage) isEvent()           {}
+func (Quota) isEvent()           {}
+func (Blocked) isEvent()         {}
+func (Refused) isEvent()         {}
+func (OperationResult) isEvent() {}
+func (Bucket) isEvent()          {}

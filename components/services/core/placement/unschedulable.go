@@ -1,0 +1,82 @@
+package placement
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"mezzo/api/mesos/v1/master"
+	"mezzo/api/resources"
+	"mezzo/api/services/spec"
+	"mezzo/components/services/core/constraint"
+	"mezzo/components/services/core/sizing"
+	"mezzo/components/services/core/state"
+)
+
+// Unschedulable returns a warning for each service of a project whose replicas would not all find an agent even in an empty cluster.
+// It is not a method of Placer, because the core of a team's first project has not seen the agents yet.
+func Unschedulable(project *spec.Project, agents *master.Response_GetAgents) (warnings []string) {
+	var nodes []*state.Node
+	for _, a := range agents.GetAgents() {
+		info := a.GetAgentInfo()
+		facts := constraint.NewAgent(info.GetId().GetValue(), info.GetHostname(), info.GetDomain(), info.GetAttributes())
+		nodes = append(nodes, &state.Node{Agent: facts, Total: state.Plain(a.GetTotalResources())})
+	}
+	for i := range project.Services {
+		s := &project.Services[i]
+		hasTasks := s.Replicas > 0 || s.Global || s.Job != nil
+		if len(nodes) == 0 || !hasTasks {
+			continue
+		}
+		if why := whyUnschedulable(s, nodes); why != "" {
+			warnings = append(warnings, s.Name+" "+why)
+		}
+	}
+	return warnings
+}
+
+// whyUnschedulable returns the end of the warning about a service, or "" if it needs none. nodes is not empty.
+func whyUnschedulable(s *spec.Service, nodes []*state.Node) string {
+	v := state.Draft(s)
+	needs := v.Needs(sizing.Size{CPUMilli: s.Task.Size.CPUMilli, MemMB: s.Task.Size.MemMB})
+	needs = slices.DeleteFunc(needs, func(q resources.Quantity) bool { return q.Amount == 0 }) // an automatic size shrinks to fit
+	var largest resources.Quantities
+	var unmet Reason
+	allowed, fitting := 0, 0
+	for _, n := range nodes {
+		if why := Ineligible(v, n); why.Rejects() {
+			unmet = cmp.Or(unmet, why)
+			continue
+		}
+		allowed++
+		largest = largest.Max(n.Total)
+		if n.Total.Contains(needs) {
+			fitting++
+		}
+	}
+	someReplicasFit := fitting > 0 && s.Job == nil
+	switch limit := s.Placement.MaxPerAgent; {
+	case allowed == 0 && unmet.Code != Constraint:
+		return fmt.Sprintf("fits no agent, and will wait: %s %s", nodes[0].Host, unmet.Text)
+	case allowed == 0:
+		return fmt.Sprintf("fits no agent, and will wait: none meets its constraints; %s fails %s", nodes[0].Host, unmet.Need)
+	case someReplicasFit && limit > 0 && s.Replicas > limit*fitting:
+		return fmt.Sprintf("has %d replicas, but the agents may run only %d, at most %d on each; the others will wait",
+			s.Replicas, limit*fitting, limit)
+	case someReplicasFit && s.Replicas > fitting && len(state.OwnVolumes(s)) > 0:
+		return fmt.Sprintf("has %d replicas with their own volumes, but fits only %d of the agents; those that share one stay there, "+
+			"and fail together. `max_replicas_per_node: 1` makes them wait for more agents", s.Replicas, fitting)
+	case fitting > 0:
+		return ""
+	}
+	which, why := "agent", "no agent has all that it reserves"
+	if allowed < len(nodes) {
+		which = "agent that meets its constraints"
+	}
+	if short := needs.Minus(largest); len(short) > 0 {
+		name := short[0].Name
+		why = "it reserves " + state.AmountText(name, needs.Get(name)) +
+			", and the largest agent has " + state.AmountText(name, largest.Get(name))
+	}
+	return fmt.Sprintf("is larger than every %s, and will wait: %s", which, why)
+}

@@ -1,0 +1,293 @@
+package relocation
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"mezzo/api/labels"
+	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/components/services/core/state"
+	"mezzo/components/services/core/transfer"
+	"mezzo/components/services/core/volume"
+	"mezzo/internal/liveness/backoff"
+	"mezzo/internal/sorted"
+	"mezzo/internal/timers"
+)
+
+// The core starts two kinds of transfers by itself:
+//
+//	the agent is drained, or its maintenance is near   its volumes move
+//	the agent is lost, and its volumes have opted in   they are recovered, once each writer's lease has ended
+//
+// A task with a volume asks the master for a long notice of a drain. So the core must stop the task if the volume can't move.
+
+const (
+	// reviewInterval is the least time between two reviews, unless an agent has changed.
+	reviewInterval = time.Second
+	// MaxAutomatic is the number of active transfers at which the core starts no more by itself.
+	MaxAutomatic = 50
+	// drainTries is how often a move may fail before the drain stops the services. The core keeps trying after that.
+	drainTries = 3
+	// idleLoss is how long an agent must be lost before the core recovers a volume that has no writer there.
+	idleLoss = time.Minute
+	// A failover accepts a snapshot that was at most failoverIntervals of its schedule old when the machine fell silent, so that
+	// one or two failed snapshots don't prevent it. Short schedules get leastFailoverAge, because an upload can take minutes.
+	failoverIntervals, leastFailoverAge = 3, 15 * time.Minute
+)
+
+var setbackBackoff = backoff.Policy{Min: 10 * time.Second, Max: 10 * time.Minute}
+
+// setback is what the core knows about a volume that should leave its agent. It is not stored.
+type setback struct {
+	since    time.Time       // when the core noticed that the volume should leave
+	why      string          // a sentence: why the volume is still there
+	failures int             // how many of its transfers have failed
+	retry    time.Time       // when the next transfer may begin
+	shunned  map[string]bool // the IDs of the targets of the failed transfers
+}
+
+// noteSetback records a failed transfer, and delays the next automatic transfer of its volumes.
+func (m *Mover) noteSetback(t *transfer.Transfer) {
+	for _, name := range t.Names() {
+		if s, ok := m.setbacks[name]; ok && t.Committed.IsZero() {
+			s.failures++
+			s.retry, s.why = m.store.Now.Add(setbackBackoff.Ceiling(s.failures)), t.Title()+" has failed: "+t.Message
+			s.shunned = maps.Clone(s.shunned)
+			if s.shunned == nil {
+				s.shunned = map[string]bool{}
+			}
+			s.shunned[t.To.Agent] = true
+			m.setbacks[name] = s
+			m.review = m.store.Now.Add(time.Millisecond)
+		}
+	}
+}
+
+// reviewVolumes starts the transfers that drains, maintenance and lost agents call for.
+func (m *Mover) reviewVolumes() {
+	if next := m.reviewed.Add(reviewInterval); m.watching && !m.reviewed.Equal(m.store.Now) { // Anything may have changed.
+		m.review = timers.Earliest(m.review, next)
+	}
+	if m.review.IsZero() || m.review.After(m.store.Now) {
+		return
+	}
+	m.review, m.reviewed = time.Time{}, m.store.Now
+	before := m.setbacks
+	m.setbacks = map[string]setback{}
+	var due []*state.Volume
+	for _, name := range sorted.Keys(m.store.Volumes) {
+		if v := m.store.Volumes[name]; m.shouldLeave(v) {
+			s, known := before[name]
+			if !known {
+				s.since = m.store.Now
+			}
+			m.setbacks[name] = s
+			due = append(due, v)
+		}
+	}
+	m.watching = len(due) > 0
+	seen := map[*state.Volume]bool{}
+	for _, v := range due {
+		if seen[v] || m.volumes.Transfers.Open(v.Name) != nil && m.setbacks[v.Name].failures < drainTries {
+			continue
+		}
+		g := m.groupOf(v.Name)
+		for _, member := range g.on(v.Place()) {
+			seen[member] = true
+		}
+		g.evacuate(v)
+	}
+}
+
+// shouldLeave reports whether the core should take a volume off its agent.
+func (m *Mover) shouldLeave(v *state.Volume) bool {
+	if !transferable(v) {
+		return false
+	}
+	if _, presence := m.Locate(v.Place()); presence != transfer.Connected {
+		return presence == transfer.Lost && m.volumes.FailsOver(v.Name)
+	}
+	n := m.store.Cluster.Home(v)
+	if lead := n.Down.Add(-state.MaintenanceLead); n.Scheduled(m.store.Now) && lead.After(m.store.Now) {
+		m.review = timers.Earliest(m.review, lead)
+	}
+	return n.Leaving(m.store.Now) && (n.State == state.Draining || len(v.Users) > 0) // A maintenance keeps the disk.
+}
+
+// evacuate starts the transfer of a volume that should leave its agent, or records why it can't.
+func (g *group) evacuate(v *state.Volume) {
+	s := g.setbacks[v.Name]
+	_, presence := g.Locate(v.Place())
+	if presence != transfer.Lost && s.failures < drainTries && len(g.volumes.Transfers.Active()) >= MaxAutomatic {
+		return // It must wait anyway, and a plan for each of a thousand volumes in each second would take seconds.
+	}
+	var t *transfer.Transfer
+	if presence == transfer.Lost {
+		t = g.planFailover(v, s.since)
+	} else {
+		t = g.planEviction(v)
+	}
+	why := s.why
+	switch {
+	case g.volumes.Transfers.Open(v.Name) != nil:
+	case t.Phase == api.Impossible && t.Kind == api.Move:
+		why = fmt.Sprintf("%s can't move: %s", v.Title(), t.Message)
+	case t.Phase == api.Impossible:
+		why = fmt.Sprintf("%s is not recovered yet: %s", v.Title(), t.Message)
+	case s.retry.After(g.store.Now):
+		g.review = timers.Earliest(g.review, s.retry)
+	case len(g.volumes.Transfers.Active()) < MaxAutomatic:
+		why = ""
+		g.volumes.Transfers.Start(g.store.Now, t)
+	}
+	for _, member := range g.on(v.Place()) {
+		if own, ok := g.setbacks[member.Name]; ok {
+			own.why = why
+			g.setbacks[member.Name] = own
+		}
+	}
+	if why != s.why && why != "" {
+		g.report("", why, v.Name)
+	}
+	impossible := t.Phase == api.Impossible && g.volumes.Transfers.Open(v.Name) == nil && !g.store.Cluster.Unsure()
+	if t.Kind == api.Move && (impossible || s.failures >= drainTries) {
+		g.stopDrained()
+	}
+}
+
+// stopDrained stops the tasks of a group that can't leave a draining agent in time.
+func (g *group) stopDrained() {
+	for _, t := range g.tasks {
+		// The master does not repeat its notice for a new subscription.
+		hasNotice := t.Drained || t.Launched.Before(g.store.Subscribed)
+		if t.Node.State == state.Draining && t.Version.Interruptible && hasNotice {
+			t.Stop("its agent is drained")
+		}
+	}
+}
+
+// planEviction plans the move of a volume's group off an agent that is drained.
+func (g *group) planEviction(v *state.Volume) *transfer.Transfer {
+	t := g.planMove(v, nil)
+	for _, member := range g.on(v.Place()) {
+		if member.Pinned {
+			t.Phase = api.Planned // This reason counts more than any other.
+			forbid(t, "a user has pinned it; `mezzo volumes unpin %s` allows the move", member.Name)
+		}
+	}
+	return t
+}
+
+// planFailover plans the recovery of a volume's group without an operator. lost is when the core learned of the loss.
+func (g *group) planFailover(v *state.Volume, lost time.Time) *transfer.Transfer {
+	t := g.planRecovery(v, false /* empty */)
+	manual := "; run `mezzo recover " + v.Host + "` once the machine is off"
+	for _, member := range g.on(v.Place()) {
+		if !g.volumes.FailsOver(member.Name) {
+			forbid(t, "volume %s must be beside it, and has no failover%s", member.Name, manual)
+		}
+		if len(member.Copies) > 0 {
+			forbid(t, "%s", volume.WhichCopy(member.Name, member.Copies))
+		}
+		if s, away := g.awayStore(member.Name, true /* lost */); away {
+			forbid(t, "the newest snapshot of %s is on %s, which is away too", member.Name, s.Where)
+		}
+	}
+	if _, together := g.onePoint(g.newestOf(t)); !together {
+		forbid(t, "the snapshots of its volumes are from different times%s", manual)
+	}
+	writers := slices.DeleteFunc(slices.Clone(g.tasks), func(task *state.Task) bool { return !task.Binding() })
+	for _, item := range t.Items {
+		if why := g.whyTooOld(item, silentSince(writers, lost)); why != "" {
+			forbid(t, "%s%s, if you accept the loss of the later writes", why, manual)
+		}
+	}
+	for _, task := range writers {
+		if task.Lease == 0 {
+			forbid(t, "task %s was started without a lease%s", task.ID, manual)
+		} else if !task.IsFenced() {
+			forbid(t, "the lease of task %s has not run out yet", task.ID)
+		}
+	}
+	needed := func(sl *state.Slot) bool {
+		return runs(sl) || sl.Service.Current.Spec.Job != nil && !sl.Service.Stopped()
+	}
+	switch {
+	case !slices.ContainsFunc(g.slots, needed):
+		forbid(t, "no service needs it now")
+	case g.store.Cluster.HasStray(v.Agent):
+		forbid(t, "an unknown task may still run on %s%s", v.Host, manual)
+	case len(writers) == 0 && g.store.Now.Sub(lost) < idleLoss:
+		forbid(t, "%s may be back in a moment", v.Host)
+		g.review = timers.Earliest(g.review, lost.Add(idleLoss))
+	}
+	return t
+}
+
+// silentSince returns since when the agent of some writers has been silent at least. lost is when this core learned of the
+// loss, which a new leader does again. The ends of the leases are stored.
+func silentSince(writers []*state.Task, lost time.Time) time.Time {
+	for _, t := range writers {
+		if t.IsFenced() {
+			lost = timers.Earliest(lost, t.Fenced.Add(-labels.LeaseWait(t.Lease)))
+		}
+	}
+	return lost
+}
+
+// whyTooOld returns why a failover would lose more writes of a volume than its schedule lets a user expect, or "".
+func (m *Mover) whyTooOld(item transfer.Item, silent time.Time) string {
+	p, _ := m.volumes.Snapshots.Policy(item.Name)
+	if p == nil || item.Snapshot == "" {
+		return ""
+	}
+	limit, age := max(failoverIntervals*p.Every.D(), leastFailoverAge), silent.Sub(m.volumes.Snapshots.TakenAt(item.Name, item.Snapshot))
+	if age <= limit {
+		return ""
+	}
+	return fmt.Sprintf("the snapshot of %s was %s old when its machine fell silent, and a failover accepts %s",
+		item.Name, spec.Duration(age.Truncate(time.Minute)).Short(), spec.Duration(limit).Short())
+}
+
+// newestOf returns the newest snapshot of each volume of a transfer that has one.
+func (m *Mover) newestOf(t *transfer.Transfer) (all []api.Snapshot) {
+	for _, name := range t.Names() {
+		if s, ok := m.volumes.Snapshots.Newest(name); ok {
+			all = append(all, s)
+		}
+	}
+	return all
+}
+
+// WhyVolumeStays returns why a volume has not left an agent that is drained or lost, or "".
+func (m *Mover) WhyVolumeStays(v *state.Volume) string { return m.setbacks[v.Name].why }
+
+// planEach returns the open transfer, or else a plan, for the group of each selected volume.
+func (m *Mover) planEach(selected func(*state.Volume) bool, plan func(*group, *state.Volume) *transfer.Transfer) []*transfer.Transfer {
+	var all []*transfer.Transfer
+	defer func() { m.planned = nil }()
+	seen := map[string]bool{}
+	for _, name := range sorted.Keys(m.store.Volumes) {
+		v := m.store.Volumes[name]
+		if seen[name] || !transferable(v) || !selected(v) {
+			continue
+		}
+		t := plan(m.groupOf(name), v)
+		if open := m.volumes.Transfers.Open(name); open != nil && open.Kind == t.Kind {
+			t = open
+		} else if t.Phase == api.Planned {
+			m.planned = append(m.planned, t)
+		}
+		for _, name := range t.Names() {
+			seen[name] = true
+		}
+		all = append(all, t)
+	}
+	return all
+}
+
+// transferable reports whether a volume is on an agent, and of a kind that can leave it.
+func transferable(v *state.Volume) bool { return v.Agent != "" && !v.IsHostPaths() }

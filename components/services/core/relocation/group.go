@@ -1,0 +1,345 @@
+package relocation
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"mezzo/api/resources"
+	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/api/volumes"
+	"mezzo/components/services/core/placement"
+	"mezzo/components/services/core/state"
+	"mezzo/components/services/core/transfer"
+	"mezzo/components/services/core/volume"
+	"mezzo/internal/sorted"
+)
+
+// maxGroupVolumes limits the volumes that one transfer brings to an agent.
+const maxGroupVolumes = 64
+
+// group has volumes that must share an agent because replicas mount several of them. It also has their replicas and tasks.
+type group struct {
+	*Mover
+	members []*state.Volume // those that are on an agent, sorted by name; some may be volumes of host paths
+	// slots has the replicas of services and jobs. One that does not exist now, as between a job's runs, gets a temporary slot.
+	slots []*state.Slot
+	tasks []*state.Task // also of one-off jobs and lost ones, sorted by ID
+}
+
+// groupOf returns the group of some volumes.
+func (m *Mover) groupOf(names ...string) *group {
+	g := &group{Mover: m}
+	var todo volume.NameQueue
+	todo.Add(names...)
+	slots, tasks := map[*state.Service][]*state.Slot{}, map[string]*state.Task{}
+	for name := range todo.All {
+		if sl := volume.SlotWithout(m.store, name); sl != nil {
+			g.slots = append(g.slots, sl)
+			todo.Add(sl.Volumes(sl.Service.Current)...)
+		}
+		v := m.store.Volumes[name]
+		if v == nil {
+			continue
+		}
+		if v.Agent != "" {
+			g.members = append(g.members, v)
+		}
+		for t := range v.Tasks {
+			if tasks[t.ID] == nil && t.Service().OneOff == nil {
+				todo.Add(slices.DeleteFunc(slices.Clone(t.Volumes()), func(name string) bool { return m.store.Volumes[name].IsHostPaths() })...)
+			}
+			tasks[t.ID] = t
+		}
+		if sl := m.absentOwner(v); sl != nil {
+			g.slots = append(g.slots, sl)
+			todo.Add(sl.Volumes(sl.Service.Current)...)
+		}
+		for s := range v.Users {
+			if slots[s] == nil && s.OneOff == nil {
+				slots[s] = s.ReplicaSlots()
+			}
+			for j, sl := range slots[s] {
+				if sl != nil && slices.Contains(sl.Volumes(s.Current), v.Name) {
+					slots[s][j] = nil
+					g.slots = append(g.slots, sl)
+					todo.Add(sl.Volumes(s.Current)...)
+					if stable := s.Stable(); stable != nil { // A rollback may need them at any moment.
+						todo.Add(volumesAfterRollback(sl, stable)...)
+					}
+				}
+			}
+		}
+	}
+	slices.SortFunc(g.members, func(a, b *state.Volume) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(g.slots, func(a, b *state.Slot) int {
+		return cmp.Or(state.CompareServices(a.Service, b.Service), cmp.Compare(a.Number, b.Number))
+	})
+	g.slots = slices.Compact(g.slots)
+	for _, id := range sorted.Keys(tasks) {
+		g.tasks = append(g.tasks, tasks[id])
+	}
+	return g
+}
+
+// volumesAfterRollback returns the named volumes of a slot with an earlier version. A job would have only that version's completions.
+func volumesAfterRollback(sl *state.Slot, v *state.Version) []string {
+	number := sl.Number
+	if v.Spec.Job != nil && number > v.Spec.MostNumbers() {
+		number = 0
+	}
+	return state.ForSlot(v.Spec.Task.Volumes(), number)
+}
+
+// absentOwner returns a temporary slot for the replica that has a volume for itself, if that replica does not exist now, as after
+// a scale down. Otherwise it returns nil.
+func (m *Mover) absentOwner(v *state.Volume) *state.Slot {
+	if len(v.Users) > 0 || m.store.Projects[v.Project] == nil {
+		return nil
+	}
+	stem, owner := spec.AnonymousOwner(v.Name)
+	for _, s := range m.store.Projects[v.Project].Sorted() {
+		number := s.Current.NumberIn(v.Name)
+		if s.Stem == stem {
+			number = owner
+		}
+		if number > 0 && !s.Removed {
+			return &state.Slot{Service: s, SlotRecord: state.SlotRecord{Number: number}}
+		}
+	}
+	return nil
+}
+
+// on returns the named volumes of the group that are at a place.
+func (g *group) on(p volumes.Place) []*state.Volume {
+	return slices.DeleteFunc(slices.Clone(g.members), func(v *state.Volume) bool {
+		return v.IsHostPaths() || !g.store.Cluster.Same(v.Place(), p)
+	})
+}
+
+// services returns the services and jobs of the group, sorted.
+func (g *group) services() (all []*state.Service) {
+	for _, sl := range g.slots {
+		all = append(all, sl.Service)
+	}
+	return slices.Compact(all)
+}
+
+// runs reports whether the slot has a task when all is well.
+func runs(sl *state.Slot) bool {
+	s := sl.Service
+	mayStart := !s.Halted() && s.Rollout.Released()
+	return sl.ID != 0 && sl.Done == "" && mayStart
+}
+
+// needs returns the resources that the group needs on its agent: those of its services, and of its largest job.
+func (g *group) needs() resources.Quantities {
+	var sum, job resources.Quantities
+	for _, sl := range g.slots {
+		s := sl.Service
+		switch v := s.Current; {
+		case v.Spec.Task.Size.Revocable || s.Stopped():
+		case v.Schedule != nil:
+			job = job.Max(v.Needs(s.Size(v)))
+		case runs(sl):
+			sum = sum.Add(v.Needs(s.Size(v)))
+		}
+	}
+	return sum.Add(job)
+}
+
+// describe sets the Services and Stops of a transfer, which users see.
+func (g *group) describe(t *transfer.Transfer) {
+	t.Services, t.Stops = nil, nil
+	for _, s := range g.services() {
+		t.Services = append(t.Services, s.Title())
+	}
+	for _, task := range g.tasks {
+		if title := task.Service().Title(); g.stops(t, task) && !task.Stopping && !slices.Contains(t.Stops, title) {
+			t.Stops = append(t.Stops, title)
+		}
+	}
+}
+
+// mounts reports whether a task mounts a volume of a transfer. A lost task does not count if its agent has a new ID now.
+// No task counts for a recovery.
+func (g *group) mounts(t *transfer.Transfer, task *state.Task) bool {
+	from, _ := g.Locate(t.From)
+	names := t.Names()
+	counts := t.Kind != api.Recover && (!task.Lost() || task.Agent == from.Agent)
+	return counts && slices.ContainsFunc(task.Volumes(), func(name string) bool { return slices.Contains(names, name) })
+}
+
+// stops reports whether a transfer stops a task.
+func (g *group) stops(t *transfer.Transfer, task *state.Task) bool {
+	return g.mounts(t, task) && task.Version.Interruptible
+}
+
+// whyHeld returns why the group's tasks can't be stopped and started now, or "".
+func (g *group) whyHeld() string {
+	if g.store.Paused() {
+		return state.PausedReason
+	}
+	for _, s := range g.services() {
+		if why := s.Blocked(); why != "" {
+			return s.Title() + " can't start a task: " + why
+		}
+	}
+	return ""
+}
+
+// whyBound returns why the group can't leave its agent, or "".
+func (g *group) whyBound() string {
+	for _, sl := range g.slots {
+		s := sl.Service
+		if s.Current.Spec.Global {
+			return s.Title() + " has one replica on each agent"
+		}
+		if s.Current.HostPaths != "" {
+			return s.Title() + " also mounts paths of the host, which can't move; use volumes instead"
+		}
+	}
+	return ""
+}
+
+// whyApart returns which volume of the group would not be on an agent after a transfer to it, or "".
+func (g *group) whyApart(n *state.Node, t *transfer.Transfer) string {
+	names := t.Names()
+	for _, v := range g.members {
+		if !slices.Contains(names, v.Name) && !v.IsHostPaths() && !v.On(n) {
+			return fmt.Sprintf("%s must be beside it, and is on %s", v.Title(), v.Host)
+		}
+	}
+	return ""
+}
+
+// whyNever is the part of whyNotOn that follows from the specs of the services, so that no wait can change it.
+func (g *group) whyNever(n *state.Node, t *transfer.Transfer) string {
+	for _, s := range g.services() {
+		if why := placement.Ineligible(s.Current, n); why.Rejects() {
+			return s.Name + " " + why.AboutService()
+		}
+	}
+	return cmp.Or(g.whyApart(n, t), g.whyBound())
+}
+
+// whyNotOn returns why an agent can't take the group, or "". It does not know what other frameworks use.
+func (g *group) whyNotOn(n *state.Node, t *transfer.Transfer, needs resources.Quantities) string {
+	if why := g.whyApart(n, t); why != "" {
+		return why
+	}
+	stays := g.store.Cluster.Find(t.From) == n
+	switch {
+	case n.Verdict != state.Present:
+		return "does not answer"
+	case stays && (t.Kind == api.Restore || t.Kind == api.Return):
+		return ""
+	case stays:
+		return "has it now"
+	case n.State != state.Active:
+		return string(n.State)
+	case n.Leaving(g.store.Now):
+		return "about to go down"
+	case n.Closed && len(needs) == 0: // Otherwise an offer must show that the team has room there.
+		return "reserved for other roles"
+	}
+	if why := g.whyBound(); why != "" {
+		return why
+	}
+	for _, sl := range g.slots {
+		if why := g.placer.Check(sl, state.Want{Kind: state.WantRoom, Version: sl.Service.Current, WithData: true}, n); why.Rejects() {
+			return sl.Service.Name + " " + why.AboutService()
+		}
+	}
+	if short := needs.Minus(n.Total.Minus(n.Used).Minus(g.promised(n, t))); len(short) > 0 {
+		return "too little free " + short[0].Name
+	}
+	return ""
+}
+
+// targets returns the agents that can take the group of a transfer, the best first, or else why none can.
+func (g *group) targets(t *transfer.Transfer) (all []*state.Node, why string) {
+	needs := g.needs()
+	if t.Fixed || t.Phase != api.Planned && t.Phase != api.Placing {
+		n := g.store.Cluster.Find(t.To)
+		if n == nil {
+			return nil, t.To.Host + " does not answer"
+		}
+		if why := g.whyNotOn(n, t, needs); why != "" {
+			return nil, fmt.Sprintf("%s can't take it: %s", n.Host, why)
+		}
+		return []*state.Node{n}, ""
+	}
+	tally := placement.Tally{}
+	g.spreader(t, needs).Pick(func(candidate *placement.Candidate) bool {
+		n := g.store.Cluster.Nodes[candidate.Agent.ID]
+		if why := g.whyNotOn(n, t, needs); why == "" {
+			all = append(all, n)
+		} else if !g.store.Cluster.Same(n.Place(), t.From) {
+			tally[why]++
+		}
+		return false
+	})
+	switch {
+	case len(all) > 0:
+		return all, ""
+	case len(tally) == 0:
+		return nil, "there is no other agent"
+	}
+	return nil, "no other agent can take it: " + tally.String()
+}
+
+// spreader orders the agents as for a new replica of the group's first service.
+func (g *group) spreader(t *transfer.Transfer, needs resources.Quantities) *placement.Spreader {
+	s := &state.Service{Current: state.Draft(&spec.Service{})}
+	if len(g.slots) > 0 {
+		s = g.slots[0].Service
+	}
+	candidates := g.placer.Candidates(s, needs)
+	store, _ := g.volumes.Snapshots.Newest(t.Items[0].Name)
+	for i, n := range g.store.Cluster.Sorted() {
+		one := &candidates[i]
+		one.Excluded = !n.Registered()
+		one.Rank[1], one.Rank[3] = 0, 0 // They depend on the offers of the moment, and the plan should come true.
+		if store.Store.Agent == n.ID {  // One machine would have both the volume and its snapshots.
+			one.Rank[1] = 1
+		}
+		if g.setbacks[t.Items[0].Name].shunned[n.ID] {
+			one.Rank[0] += 2
+		}
+		for _, other := range g.bound(n, t) {
+			one.Rank[2]++
+			if len(g.slots) > 0 && slices.Contains(other.Services, s.Title()) {
+				one.Replicas++
+			}
+		}
+	}
+	return placement.NewSpreader(s.Current.Spec.Placement.Spread, candidates)
+}
+
+// promised returns the resources that the transfers before t will need on an agent.
+func (m *Mover) promised(n *state.Node, t *transfer.Transfer) (sum resources.Quantities) {
+	for _, other := range m.bound(n, t) {
+		sum = sum.Add(m.groupOf(other.Names()...).needs())
+	}
+	return sum
+}
+
+// warn adds warnings about side effects to a planned transfer.
+func (g *group) warn(t *transfer.Transfer, to *state.Node) {
+	for _, s := range g.services() {
+		beside := func(sl *state.Slot) bool {
+			return !sl.Retired && !slices.Contains(g.slots, sl) && sl.Home(s.Current) == to
+		}
+		if volume.HasMembers(s) && !t.InPlace() && slices.ContainsFunc(s.Slots, beside) {
+			t.Warnings = append(t.Warnings, fmt.Sprintf("%s has another replica of %s, and one failure would stop both", to.Host, s.Title()))
+		}
+	}
+	for _, task := range g.tasks {
+		if g.mounts(t, task) && !task.Version.Interruptible && g.store.Cluster.Nodes[task.Agent].State != state.Draining {
+			t.Warnings = append(t.Warnings, fmt.Sprintf("it waits up to an hour for the end of task %s", task.ID))
+		}
+	}
+}

@@ -1,0 +1,218 @@
+package relocation
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	api "mezzo/api/services"
+	"mezzo/api/volumes"
+	"mezzo/components/services/core/state"
+	"mezzo/components/services/core/transfer"
+	"mezzo/components/services/core/volume"
+)
+
+// forbid marks a planned transfer as impossible. The first reason stays.
+func forbid(t *transfer.Transfer, format string, args ...any) {
+	if t.Phase != api.Impossible {
+		t.Phase, t.Message, t.To = api.Impossible, fmt.Sprintf(format, args...), volumes.Place{}
+	}
+}
+
+// itemOf returns a volume as part of a move, with the size from its last snapshot.
+func (m *Mover) itemOf(v *state.Volume) transfer.Item {
+	last, _ := m.volumes.Snapshots.Newest(v.Name)
+	return transfer.Item{TransferVolume: api.TransferVolume{Name: v.Name, Bytes: last.Bytes}, Doubtful: m.isDoubtful(v)}
+}
+
+// isDoubtful reports whether the agent may never have created a volume, so that a move may find it missing. It is false for
+// an agent with a new ID, which may have lost the volume with its disk.
+func (m *Mover) isDoubtful(v *state.Volume) bool {
+	n := m.store.Cluster.Home(v)
+	return !v.Exists && n != nil && n.ID == v.Agent
+}
+
+func restoreItem(name string, s api.Snapshot) transfer.Item {
+	item := transfer.Item{Store: s.Store, TransferVolume: api.TransferVolume{Name: name, Snapshot: s.ID, Time: s.Time, Bytes: s.Bytes}}
+	if s.Volume != name {
+		item.Source = s.Volume
+	}
+	return item
+}
+
+// complete checks a planned transfer, and chooses its target unless to is set.
+func (g *group) complete(t *transfer.Transfer, to *state.Node) *transfer.Transfer {
+	t.From, _ = g.Locate(t.From)
+	g.describe(t)
+	if to != nil {
+		t.To, t.Fixed = to.Place(), true
+	}
+	if why := g.whyHeld(); why != "" {
+		forbid(t, "%s", why)
+	}
+	if len(t.Items) > maxGroupVolumes {
+		forbid(t, "%d volumes must stay together, and the limit is %d", len(t.Items), maxGroupVolumes)
+	}
+	for _, name := range t.Names() {
+		if other := g.volumes.Transfers.Open(name); other != nil && t.Kind != api.Recover {
+			forbid(t, "%s is under way; wait for it, or run `mezzo volumes cancel %s`", other.Title(), name)
+		}
+	}
+	for _, task := range g.tasks {
+		if g.mounts(t, task) && task.Unknown() {
+			forbid(t, "task %s may still run on %s, which does not answer; if that machine is off, run `mezzo recover %[2]s`", task.ID, task.Host)
+		}
+	}
+	if why := g.whyBound(); why != "" && !t.InPlace() && t.From.Agent != "" {
+		forbid(t, "%s", why)
+	}
+	if t.Phase == api.Impossible {
+		return t
+	}
+	targets, why := g.targets(t)
+	if why != "" {
+		forbid(t, "%s", why)
+		return t
+	}
+	t.To = targets[0].Place()
+	g.warn(t, targets[0])
+	return t
+}
+
+// planMove plans the move of the group's volumes that are on the agent of v. to may be nil.
+func (g *group) planMove(v *state.Volume, to *state.Node) *transfer.Transfer {
+	t := &transfer.Transfer{Kind: api.Move, Phase: api.Planned, From: v.Place()}
+	for _, member := range g.on(v.Place()) {
+		t.Items = append(t.Items, g.itemOf(member))
+		if len(member.Copies) > 0 {
+			forbid(t, "%s", volume.WhichCopy(member.Name, member.Copies))
+		}
+		if !member.Touched {
+			forbid(t, "the first task with volume %s is still starting", member.Name)
+		}
+	}
+	if _, presence := g.Locate(t.From); presence != transfer.Connected {
+		forbid(t, "%s does not answer; if that machine is off, run `mezzo recover %[1]s`", v.Host)
+	}
+	return g.complete(t, to)
+}
+
+// planRecovery plans the restore of the group's volumes that are on the agent of v. With empty, a volume may lack a snapshot.
+func (g *group) planRecovery(v *state.Volume, empty bool) *transfer.Transfer {
+	t := &transfer.Transfer{Kind: api.Recover, Phase: api.Planned, From: v.Place()}
+	var found []api.Snapshot
+	var lacking []string
+	for _, member := range g.on(v.Place()) {
+		g.checkStore(t, member.Name)
+		if s, ok := g.volumes.Snapshots.Newest(member.Name); ok && !s.Former {
+			found = append(found, s)
+		} else {
+			lacking = append(lacking, member.Name)
+		}
+	}
+	found, together := g.onePoint(found)
+	for _, s := range found {
+		t.Items = append(t.Items, restoreItem(s.Volume, s))
+	}
+	for _, name := range lacking {
+		t.Items = append(t.Items, transfer.Item{TransferVolume: api.TransferVolume{Name: name}})
+	}
+	for _, item := range t.Items {
+		g.warnOfOldCopy(t, item)
+	}
+	if !together {
+		t.Warnings = append(t.Warnings, "the snapshots of its volumes are from different times")
+	}
+	none := "there is no snapshot of " + strings.Join(lacking, ", ")
+	if slices.ContainsFunc(lacking, func(name string) bool { return len(g.volumes.Snapshots.Snapshots(name)) > 0 }) {
+		none = "no snapshot of " + strings.Join(lacking, ", ") + " can be read now"
+	}
+	switch {
+	case t.Phase == api.Impossible:
+	case len(found) == 0 && len(g.slots) == 0:
+		forbid(t, "%s, and no service needs the data", none)
+	case len(lacking) > 0 && !empty:
+		forbid(t, "%s; `mezzo recover %s --empty` starts without that data", none, v.Host)
+	case len(lacking) > 0:
+		t.Warnings = append(t.Warnings, none+"; the services start without that data")
+	}
+	return g.complete(t, nil)
+}
+
+// warnOfOldCopy warns if another machine has an old copy of a volume that is newer than what a recovery gives it.
+func (m *Mover) warnOfOldCopy(t *transfer.Transfer, item transfer.Item) {
+	for _, old := range slices.Backward(m.store.Volumes[item.Name].OldCopies) {
+		if !old.Unused && old.Host != t.From.Host && old.Written.After(item.Time) {
+			t.Warnings = append(t.Warnings, fmt.Sprintf("%s has an old copy with writes up to %s, which no snapshot has; "+
+				"after the recovery, `mezzo volumes return %s` gets it", old.Host, old.Written.UTC().Format(time.RFC3339), old.Name))
+			return
+		}
+	}
+}
+
+// awayStore returns the newest snapshot of a volume if its store can't be reached, so that a transfer would get older data or none.
+// It ignores the snapshots on the volume's own machine if that is lost.
+func (m *Mover) awayStore(volume string, lost bool) (newest api.Snapshot, away bool) {
+	for _, s := range m.volumes.Snapshots.Snapshots(volume) {
+		usable := s.State != api.Damaged && s.State != api.Deleting && !s.Former
+		if usable && (!s.SameMachine || !lost) {
+			return s, s.Unreachable
+		}
+	}
+	return newest, false
+}
+
+// checkStore warns if a transfer can't use the newest snapshot of a volume. It forbids the transfer if a short wait may help.
+func (m *Mover) checkStore(t *transfer.Transfer, volume string) {
+	if m.volumes.Snapshots.Scans(volume) {
+		forbid(t, "the masters still look for newer snapshots of %s; try again in a moment", volume)
+	}
+	s, away := m.awayStore(volume, t.Kind == api.Recover)
+	_, presence := m.Locate(volumes.Place{Agent: s.Store.Agent, Host: s.Store.Host, Port: s.Store.Port})
+	if away && presence == transfer.Silent {
+		forbid(t, "the newest snapshot of %s is on %s, which may be back in a moment", volume, s.Where)
+	} else if away {
+		t.Warnings = append(t.Warnings, fmt.Sprintf("the newest snapshot of %s is on %s, which can't be reached", volume, s.Where))
+	}
+}
+
+// onePoint takes the newest snapshot of each of some volumes. It returns their snapshots from the point in time of the oldest
+// one, if each volume has a snapshot from then. Otherwise it returns newest, and together is false.
+// A volume whose snapshots are turned off does not decide the point, because its last snapshot may have any age.
+func (m *Mover) onePoint(newest []api.Snapshot) (_ []api.Snapshot, together bool) {
+	isOff := func(s api.Snapshot) bool {
+		p, _ := m.volumes.Snapshots.Policy(s.Volume)
+		return p != nil && p.Off
+	}
+	members := slices.DeleteFunc(slices.Clone(newest), isOff)
+	if len(members) == 0 {
+		return newest, !slices.ContainsFunc(newest, func(s api.Snapshot) bool { return s.Point != newest[0].Point })
+	}
+	point := m.volumes.Snapshots.AtPoint(slices.MinFunc(members, func(a, b api.Snapshot) int { return a.Time.Compare(b.Time) }).Point)
+	all, together := slices.Clone(newest), true
+	for i, s := range newest {
+		switch j := slices.IndexFunc(point, func(o api.Snapshot) bool { return o.Volume == s.Volume && whyUnusable(o) == "" }); {
+		case j >= 0:
+			all[i] = point[j]
+		case isOff(s):
+			together = false
+		default:
+			return newest, false
+		}
+	}
+	return all, together
+}
+
+// whyUnusable returns why a snapshot can't be restored, or "".
+func whyUnusable(s api.Snapshot) string {
+	switch {
+	case s.State == api.Damaged:
+		return "is damaged"
+	case s.State == api.Deleting:
+		return "is being deleted"
+	case s.Unreachable:
+		return "is on " + s.Where + ", which does not answer"
+	}
+	return ""
+}

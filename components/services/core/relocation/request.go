@@ -1,0 +1,360 @@
+package relocation
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"mezzo/api/errs"
+	"mezzo/api/readable"
+	api "mezzo/api/services"
+	"mezzo/api/volumes"
+	"mezzo/components/services/core/lifecycle"
+	"mezzo/components/services/core/proposal"
+	"mezzo/components/services/core/state"
+	"mezzo/components/services/core/transfer"
+	"mezzo/components/services/core/volume"
+)
+
+// maxTransfers is the number of active transfers at which users can start no more moves and restores.
+const maxTransfers = 100
+
+// requester checks a request for transfers.
+type requester struct {
+	*Mover
+	*proposal.Proposal
+	api.TransferRequest
+}
+
+// Start starts the transfers of a request, or only plans them if that is a dry run. The results have no team.
+// allowed returns an error if the user must not read or write a volume.
+//
+// Errors: *Refusal; that of allowed.
+func (m *Mover) Start(now time.Time, req api.TransferRequest, user string, allowed func(volume string) error) (api.Transfers, error) {
+	m.store.SetNow(now)
+	tracker := m.volumes.Transfers
+	var out api.Transfers
+	for _, t := range tracker.All() {
+		if req.ID != "" && t.Request == req.ID && t.Kind != api.Recover {
+			return api.Transfers{Transfers: []api.Transfer{t.Show()}}, nil
+		}
+	}
+	r := requester{m, proposal.New(m.store, ""), req}
+	plan := r.planAll()
+	for _, t := range plan {
+		for _, item := range t.Items {
+			if err := cmp.Or(allowed(item.Name), allowed(cmp.Or(item.Source, item.Name))); err != nil {
+				return out, err
+			}
+		}
+		if t.Phase == api.Impossible && m.store.Cluster.Unsure() && now.Sub(m.store.Subscribed) < state.ReconcileTime {
+			return out, fmt.Errorf("the leading master still waits for some agents; try again: %w", errs.Unavailable)
+		}
+		if t.Phase == api.Impossible && req.Kind != api.Recover {
+			r.Refuse(errs.Conflict, "", "can't %s volume %s: %s", req.Kind, req.Volume, t.Message)
+		}
+	}
+	r.checkConfirmed(plan)
+	if _, err := r.Result(); err != nil {
+		return out, err
+	}
+	for _, t := range plan {
+		if t.Phase == api.Planned && !req.DryRun {
+			t.Request, t.User = req.ID, user
+			tracker.Start(now, t)
+		}
+		out.Transfers = append(out.Transfers, t.Show())
+	}
+	out.Notes = r.Plan.Notes
+	if req.DryRun {
+		return out, nil
+	}
+	_, err := r.Apply()
+	return out, err
+}
+
+// checkConfirmed refuses a request that would give a volume other data than the user has confirmed.
+func (r requester) checkConfirmed(plan []*transfer.Transfer) {
+	if r.Confirmed == nil {
+		return
+	}
+	confirmed := slices.Sorted(slices.Values(r.Confirmed))
+	for _, t := range plan {
+		for _, item := range t.Items {
+			if _, ok := slices.BinarySearch(confirmed, item.Confirmation(r.store.Config.Role)); !ok && t.Phase == api.Planned {
+				r.Refuse(errs.Conflict, "", "volume %s would get other data than the plan has shown; run the command again to see the new plan",
+					item.Name)
+				return
+			}
+		}
+	}
+}
+
+func (r requester) planAll() []*transfer.Transfer {
+	var to *state.Node
+	switch {
+	case !r.store.Cluster.Known:
+		r.Refuse(errs.Unavailable, "", "the leading master does not know the agents yet; try again")
+	case r.Kind == api.Recover:
+		return r.planRecover()
+	case len(r.volumes.Transfers.Active()) >= maxTransfers:
+		r.Refuse(errs.Exhausted, "", "the team has %d transfers under way; wait for some of them", maxTransfers)
+	case r.Agent != "":
+		to = r.target()
+	}
+	v := r.store.Volumes[r.Volume]
+	var t *transfer.Transfer
+	switch {
+	case r.Refused():
+	case r.Kind == api.Restore:
+		t = r.planRestore(to)
+	case r.Kind != api.Move && r.Kind != api.Return:
+		r.Refuse(errs.Invalid, "", "the kind %.40q is unknown", r.Kind)
+	case v == nil || v.IsHostPaths():
+		r.Refuse(errs.NotFound, "", "there is no volume %.130q in this team; `mezzo volumes` lists them, and --team names another", r.Volume)
+	case v.Agent == "":
+		r.Refuse(errs.Conflict, "", "volume %s is on no agent yet", v.Name)
+	case r.Kind == api.Return:
+		t = r.planReturn(v, to)
+	case to != nil && v.On(to):
+		r.Refuse(errs.Conflict, "", "volume %s is on %s already", v.Name, to.Host)
+	default:
+		t = r.groupOf(v.Name).planMove(v, to)
+	}
+	if t == nil {
+		return nil
+	}
+	return []*transfer.Transfer{t}
+}
+
+// target returns the registered agent that the request names, or nil.
+func (r requester) target() *state.Node {
+	found := slices.DeleteFunc(slices.Clone(r.store.Cluster.Sorted()), func(n *state.Node) bool {
+		return !n.Registered() || n.ID != r.Agent && n.Host != r.Agent
+	})
+	switch len(found) {
+	case 0:
+		r.Refuse(errs.NotFound, "", "agent %.100q is not registered; `mezzo agents` lists them", r.Agent)
+	case 1:
+		return found[0]
+	default:
+		r.Refuse(errs.Invalid, "", "%d agents are on %s; give the ID of one", len(found), r.Agent)
+	}
+	return nil
+}
+
+func (r requester) planRestore(to *state.Node) *transfer.Transfer {
+	s, ok := r.volumes.Snapshots.Newest(r.Volume)
+	if r.Snapshot != "" {
+		var err error
+		if s, err = r.volumes.Snapshots.Find(r.Volume, r.Snapshot); err != nil {
+			r.Refuse(errs.NotFound, "", "%s", errs.Text(err))
+			return nil
+		}
+	} else if !ok {
+		r.Refuse(errs.NotFound, "", "volume %.130q has no snapshot that can be restored; `mezzo volumes snapshots` lists them", r.Volume)
+		return nil
+	}
+	t := &transfer.Transfer{Kind: api.Restore, Phase: api.Planned, Items: []transfer.Item{restoreItem(cmp.Or(r.As, r.Volume), s)}}
+	if why := whyUnusable(s); why != "" {
+		forbid(t, "snapshot %s %s", s.ID, why)
+	}
+	if r.Snapshot == "" {
+		r.checkStore(t, r.Volume)
+		isFormer := func(o api.Snapshot) bool { return o.Former && whyUnusable(o) == "" }
+		if all := r.volumes.Snapshots.Snapshots(r.Volume); !s.Former && slices.ContainsFunc(all, isFormer) {
+			t.Warnings = append(t.Warnings, fmt.Sprintf("the snapshot is of the present volume; `--snapshot %.12s` gets the last one of an "+
+				"earlier volume with that name", all[slices.IndexFunc(all, isFormer)].ID))
+		}
+	}
+	for _, other := range r.volumes.Snapshots.AtPoint(s.Point) {
+		switch why := whyUnusable(other); {
+		case other.Volume == s.Volume:
+		case r.Alone || r.As != "":
+			r.Note("snapshot %s of volume %s is from the same moment, and is not restored", other.ID, other.Volume)
+		case why != "":
+			forbid(t, "the snapshot of volume %s from the same moment %s; --alone leaves it out", other.Volume, why)
+		default:
+			t.Items = append(t.Items, restoreItem(other.Volume, other))
+		}
+	}
+	if s.Former && r.store.Volumes[s.Volume] != nil {
+		t.Warnings = append(t.Warnings, "the snapshot is of an earlier volume with that name")
+	}
+	added := 0
+	for _, name := range t.Names() {
+		if sl := volume.SlotWithout(r.store, name); sl != nil && sl.HasReachableTask() {
+			forbid(t, "replica %d of %s runs with an empty volume %s, and may write to it at any moment; run `mezzo stop %[2]s` first",
+				sl.Number, sl.Service.Title(), name)
+		}
+		switch v := r.store.Volumes[name]; {
+		case v == nil:
+			added++
+		case v.Agent == "":
+		case !r.Replace:
+			forbid(t, "volume %s exists on %s; --replace sets that data aside, and --as NAME restores a copy", name, v.Host)
+		case t.From.Agent != "" && !r.store.Cluster.Same(t.From, v.Place()):
+			forbid(t, "volume %s is on %s now, apart from the others; --alone restores one volume", name, v.Host)
+		default:
+			t.From = v.Place()
+		}
+	}
+	r.Proposal.CheckNewVolumes(added)
+	if home := r.store.Cluster.Find(t.From); to == nil && home != nil && home.Verdict == state.Present {
+		to = home
+	}
+	return r.groupOf(t.Names()...).complete(t, to)
+}
+
+func (r requester) planReturn(v *state.Volume, to *state.Node) *transfer.Transfer {
+	var old *api.OldCopy
+	for i, o := range v.OldCopies {
+		meant := o.Name == r.Snapshot || r.Snapshot == "" && !o.Unused
+		if (to == nil || o.Host == to.Host) && meant {
+			old = &v.OldCopies[i]
+		}
+	}
+	if old == nil {
+		r.Refuse(errs.NotFound, "", "volume %s has no such old copy; `mezzo volumes transfers` lists those that are set aside", v.Name)
+		return nil
+	}
+	if to = r.oldCopyAgent(*old); to == nil {
+		r.Refuse(errs.Conflict, "", "the copy %s is on %s, which is away", old.Name, old.Host)
+		return nil
+	}
+	t := &transfer.Transfer{Kind: api.Return, Phase: api.Planned, From: v.Place()}
+	members := r.groupOf(v.Name).on(v.Place())
+	for _, member := range members {
+		for _, o := range member.OldCopies {
+			sameMoment := o.Transfer == old.Transfer && o.Host == old.Host
+			meant := member != v || o.Name == old.Name
+			if sameMoment && meant && !slices.Contains(t.Names(), member.Name) {
+				t.Items = append(t.Items, restoreItem(member.Name, api.Snapshot{
+					Volume: member.Name, Snapshot: volumes.Snapshot{ID: o.Name, Time: o.Written, Bytes: o.Bytes},
+				}))
+			}
+		}
+	}
+	warnOfPartialReturn(t, members)
+	t.Warnings = append(t.Warnings, "the old copy lacks all writes since it was replaced; the present data is set aside on "+v.Host)
+	return r.groupOf(t.Names()...).complete(t, to)
+}
+
+// oldCopyAgent returns the registered agent that has an old copy, or nil. Its ID may have changed.
+func (m *Mover) oldCopyAgent(old api.OldCopy) *state.Node {
+	if n := m.store.Cluster.Nodes[old.AgentID]; n != nil && n.Registered() {
+		return n
+	}
+	found := slices.DeleteFunc(slices.Clone(m.store.Cluster.Sorted()), func(n *state.Node) bool {
+		return !n.Registered() || n.Host != old.Host
+	})
+	if len(found) != 1 {
+		return nil
+	}
+	return found[0]
+}
+
+func (r requester) planRecover() []*transfer.Transfer {
+	named := func(p volumes.Place) bool { return r.Agent != "" && (p.Agent == r.Agent || p.Host == r.Agent) }
+	connected := false
+	silent := func(p volumes.Place) bool {
+		_, presence := r.Locate(p)
+		connected = connected || named(p) && presence == transfer.Connected
+		return named(p) && presence != transfer.Connected
+	}
+	plan := r.planEach(func(v *state.Volume) bool { return silent(v.Place()) },
+		func(g *group, v *state.Volume) *transfer.Transfer { return g.planRecovery(v, r.Empty) })
+	found := len(plan) > 0
+	for _, n := range r.store.Cluster.Sorted() {
+		if named(n.Place()) && n.State == state.Away && n.Verdict == state.Present {
+			r.Refuse(errs.Unavailable, "", "the leading master is new, and still waits for %s; try again", n.Host)
+		}
+		if silent(n.Place()) {
+			found = true
+			r.release(n)
+		}
+	}
+	switch {
+	case connected && !found:
+		r.Refuse(errs.Conflict, "", "%s is connected, so its services are not lost; `mezzo drain %[1]s` moves them. "+
+			"If it has only just stopped, try again in some seconds. "+
+			"If the machine has a new disk, use `mezzo volumes restore VOLUME --replace`", r.Agent)
+	case !r.Off && !r.DryRun:
+		r.Refuse(errs.Invalid, "", "confirm that %.100s is switched off: two writers can destroy a database", r.Agent)
+	}
+	return plan
+}
+
+// release gives up the at-most-once tasks of a lost machine that have no volume there, so that they start elsewhere.
+func (r requester) release(n *state.Node) {
+	var tasks []*state.Task
+	for t := range n.Tasks {
+		tasks = append(tasks, t)
+	}
+	slices.SortFunc(tasks, state.CompareTasks)
+	for _, t := range tasks {
+		s := t.Service()
+		switch stays := slices.ContainsFunc(t.Volumes(), func(name string) bool { return r.store.Volumes[name].On(n) }); {
+		case s.OneOff != nil || t.Version.Spec.Global:
+		case stays && !volume.MovesWithData(t) && t.Version.Interruptible:
+			r.Note("%s mounts paths of %s, and waits for it; a constraint can send it elsewhere", s.Title(), n.Host)
+		case !stays && t.Binding():
+			r.Note("%s needs no snapshot, and starts on another agent", s.Title())
+			r.Do(func() { lifecycle.WriteOff(t) })
+		}
+	}
+	r.Plan.Notes = slices.Compact(r.Plan.Notes)
+}
+
+// CancelTransfer ends the open transfer with an ID, or that of a volume. allowed is as for StartTransfers.
+//
+// Errors: errs.NotFound; errs.Conflict; that of allowed.
+func (m *Mover) CancelTransfer(now time.Time, id, user string, allowed func(volume string) error) (api.Transfer, error) {
+	m.store.SetNow(now)
+	tracker := m.volumes.Transfers
+	t := tracker.Of(id)
+	for _, other := range tracker.All() {
+		if other.ID == id {
+			t = other
+		}
+	}
+	if t == nil {
+		return api.Transfer{}, fmt.Errorf("%.130q is no transfer, and no volume that has one; `mezzo volumes transfers` lists them: %w",
+			id, errs.NotFound)
+	}
+	for _, name := range t.Names() {
+		if err := allowed(name); err != nil {
+			return api.Transfer{}, err
+		}
+	}
+	err := tracker.Cancel(now, t, readable.Cut(user, 100)+" has cancelled it")
+	return t.Show(), err
+}
+
+// FindOldCopy returns the old copy with a name. Unless on is empty, the agent with that ID must have it. agent is the ID of the
+// agent that has it now, or "" if that is away.
+func (m *Mover) FindOldCopy(name, on string) (old api.OldCopy, agent string, found bool) {
+	volume, _, _ := strings.Cut(name, "@")
+	if v := m.store.Volumes[volume]; v != nil {
+		for _, o := range v.OldCopies {
+			n := m.oldCopyAgent(o)
+			isThere := on == o.AgentID || n != nil && n.ID == on
+			if o.Name == name && (on == "" || isThere) {
+				old, found = o, true
+			}
+		}
+	}
+	if n := m.oldCopyAgent(old); n != nil && found {
+		agent = n.ID
+	}
+	return old, agent, found
+}
+
+// ForgetOldCopy removes the record of an old copy that its agent has deleted.
+func (m *Mover) ForgetOldCopy(now time.Time, old api.OldCopy) {
+	m.store.SetNow(now)
+	volume, _, _ := strings.Cut(old.Name, "@")
+	m.RetainCopy(volume, api.OldCopy{Host: old.Host}, old.Name)
+}

@@ -1,0 +1,182 @@
+// Package rollout moves the rollout of a service or a job through its phases, which state.Phase shows. A rollout only waits for
+// dependencies, and judges the result. The service's controller replaces the tasks.
+//
+//mezzo:pure package
+package rollout
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/components/services/core/state"
+)
+
+// Begin starts a rollout of a version. It also starts a stopped service.
+func Begin(s *state.Service, v *state.Version, policy spec.Update) { begin(s, v, policy, state.Deploy) }
+
+// BeginScaling starts a rollout that only changes the number of replicas.
+func BeginScaling(s *state.Service) { begin(s, s.Current, s.Current.Spec.Update, state.Scale) }
+
+// Revert starts a user's return to an earlier version. It waits for no dependency.
+func Revert(s *state.Service, v *state.Version) {
+	begin(s, v, s.Current.Spec.Rollback, state.Revert)
+	Release(s)
+}
+
+func begin(s *state.Service, v *state.Version, policy spec.Update, trigger state.Trigger) {
+	r, now := s.Edit(), s.Store.Now
+	if supersedesBackup(s, v) { // as in Service.Freeze
+		r.StableNumber = 0
+	}
+	r.Frozen, r.Quarantine = "", ""
+	phase := state.Waiting
+	if s.Halted() {
+		phase = state.Resuming
+	}
+	EndStop(s)
+	r.Rollout = state.Rollout{
+		Phase: phase, Trigger: trigger, ID: r.Rollout.ID + 1, Version: v.Number, Policy: policy,
+		Started: now, Progress: now, Replaces: replaces(s, v),
+	}
+	s.SetCurrent(v)
+	if trigger != state.Scale {
+		s.Report(api.RolloutEvent, "rollout of version %d begins", v.Number)
+	}
+}
+
+// replaces reports whether a rollout of v would take the place of a version that has worked.
+func replaces(s *state.Service, v *state.Version) bool {
+	stable := s.Stable()
+	if stable != nil && stable.Template != v.Template {
+		return true
+	}
+	return slices.ContainsFunc(s.AllTasks(), func(t *state.Task) bool {
+		return (stable != nil || t.Version.IsPlaceholder()) && t.Version.Template != v.Template
+	})
+}
+
+// EndStop lets a stopped service run again. A job does not make up for the runs that were due meanwhile.
+func EndStop(s *state.Service) {
+	if !s.StoppedAt.IsZero() {
+		s.Edit().Job.Scheduled = state.Latest(s.Job.Scheduled, s.Store.Now)
+	}
+	s.Edit().StoppedAt = time.Time{}
+}
+
+// AwaitDependencies releases the rollout once its dependencies are met. The rollout fails if one of them fails.
+func AwaitDependencies(s *state.Service) {
+	r := &s.Rollout
+	s.SetWaiting(!r.Released())
+	if r.Released() {
+		return
+	}
+	switch d, on, failed := s.Dependency(); {
+	case d == nil:
+		Release(s)
+	case !r.InProgress():
+	case failed:
+		failWait(s, fmt.Sprintf("it depends on %s, which has failed", d.Service))
+	case on.Working || s.Blocked() != "": // The other service has its own deadline.
+		s.RestartDeadline()
+	case s.DueOrRequeue(r.Deadline()):
+		failWait(s, fmt.Sprintf("it depends on %s, which was not %s within %s", d.Service, d.Until, r.Policy.Deadline))
+	}
+}
+
+// failWait ends a rollout that has changed no task yet.
+func failWait(s *state.Service, why string) {
+	if s.Rollout.Replaces && s.CanRollBack() && s.Current.Spec.Job == nil {
+		rollBack(s, why)
+	} else {
+		Fail(s, why)
+	}
+}
+
+// Release ends the rollout's wait for its dependencies.
+func Release(s *state.Service) {
+	s.SetWaiting(false)
+	r := &s.Edit().Rollout
+	r.Phase, r.Message = state.Progressing, ""
+	r.Progress, r.Failed, r.Ended = s.Store.Now, time.Time{}, time.Time{}
+}
+
+// TaskProven records that a task has proven itself.
+func TaskProven(s *state.Service, t *state.Task) {
+	if !t.Version.IsCurrent() {
+		return
+	}
+	if s.StableNumber == 0 { // From now on, a bad update has something to return to.
+		markStable(s)
+	}
+	if s.Rollout.InProgress() && t.Slot.FailedIn != s.Rollout.ID {
+		s.Edit().Rollout.Progress = s.Store.Now
+	}
+}
+
+func markStable(s *state.Service) {
+	if s.Current.IsPlaceholder() {
+		return
+	}
+	s.Edit().StableNumber = s.CurrentNumber
+	s.Current.Edit().Good = true
+}
+
+// Succeed makes the current version the stable one, and ends the rollout or its rollback.
+func Succeed(s *state.Service) {
+	markStable(s)
+	if s.Rollout.WentBack() {
+		finish(s, state.RolledBack, s.Rollout.Message)
+		return
+	}
+	s.Edit().Rollout.Failed = time.Time{}
+	finish(s, state.Succeeded, "")
+}
+
+// afterFailure has the phase in which a rollout ends if it fails, for each phase that is in progress.
+var afterFailure = map[state.Phase]state.Phase{
+	state.Waiting:     state.DependencyFailed,
+	state.Resuming:    state.ResumeFailed,
+	state.Progressing: state.Failed,
+	state.RollingBack: state.RollbackFailed,
+}
+
+// Fail ends a rollout that is in progress. The service keeps its current version.
+func Fail(s *state.Service, why string) { finish(s, afterFailure[s.Rollout.Phase], why) }
+
+// rollBack turns a failed rollout into a return to the stable version.
+func rollBack(s *state.Service, why string) {
+	r, now := &s.Edit().Rollout, s.Store.Now
+	s.ReportAs(api.SeverityError, api.RolloutEvent, "version %d failed, returning to version %d: %s", s.CurrentNumber, s.StableNumber, why)
+	r.ID++
+	r.Phase, r.Message = state.RollingBack, why
+	r.Policy = s.Current.Spec.Rollback
+	if r.Trigger == state.Revert { // No user has asked for this return.
+		r.Trigger = state.Deploy
+	}
+	r.Failed, r.Progress, r.NextTurn = now, now, time.Time{}
+	s.SetCurrent(s.Stable())
+}
+
+func finish(s *state.Service, phase state.Phase, message string) {
+	r, n := &s.Edit().Rollout, &s.Counts
+	r.Phase, r.Message, r.Ended = phase, message, s.Store.Now
+	s.TrimVersions()
+	switch {
+	case phase == state.RolledBack && n.Slots > 0 && n.Completed == n.Slots:
+		s.Report(api.RolloutEvent, "version %d is back; it has completed, and does not run again", s.CurrentNumber)
+	case phase == state.RolledBack:
+		s.Report(api.RolloutEvent, "version %d runs again", s.CurrentNumber)
+	case phase == state.Succeeded && r.Trigger == state.Scale:
+		s.ReportAs(api.SeveritySuccess, api.RolloutEvent, "scaling to %s has succeeded", state.ReplicasText(s.Replicas))
+	case phase == state.Succeeded:
+		s.ReportAs(api.SeveritySuccess, api.RolloutEvent, "rollout of version %d has succeeded", r.Version)
+	case r.Trigger == state.Scale:
+		s.ReportAs(api.SeverityError, api.RolloutEvent, "scaling to %s has failed: %s", state.ReplicasText(s.Replicas), message)
+	default:
+		r.Failed = s.Store.Now
+		s.ReportAs(api.SeverityError, api.RolloutEvent, "rollout of version %d has failed: %s", r.Version, message)
+	}
+}

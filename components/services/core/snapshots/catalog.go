@@ -1,0 +1,252 @@
+package snapshots
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"mezzo/api/readable"
+	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/api/volumes"
+	"mezzo/internal/liveness/backoff"
+)
+
+// The bounds of the catalog. A full one refuses new snapshots, and deletes none.
+const (
+	MaxManual     = 30     // snapshots of one volume that a user has asked for
+	MaxSnapshots  = 250    // of one volume; more than spec.MaxKept and MaxManual together, for those of former volumes
+	MaxCatalogue  = 50_000 // snapshots of one team
+	MaxCatalogs      = 10_000 // volumes of one team that have a policy or snapshots, removed ones included
+	maxErrorBytes = 500
+)
+
+// catalog is what the catalog knows of one volume's name.
+type catalog struct {
+	Policy  *spec.SnapshotPolicy `json:"policy,omitempty"` // from a command
+	Keep    string               `json:"keep,omitempty"`   // what retention has last applied
+	Every   spec.Duration        `json:"every,omitempty"`  // the interval that went with Keep
+	Created time.Time            `json:"created,omitzero"` // of the volume that the entries without Former belong to
+	Since   time.Time            `json:"since,omitzero"`   // since when the volume has had both data and a schedule
+	Checked time.Time            `json:"checked,omitzero"` // when its last routine verification began
+	Soon    bool                 `json:"soon,omitempty"`   // a snapshot is due ahead of the schedule
+	Scan    bool                 `json:"scan,omitempty"`   // any store may have snapshots that the catalog lacks
+	Trouble trouble              `json:"trouble,omitzero"` // of taking snapshots
+
+	// Searches is set while the catalog takes part in the search after a restore. It has added the first Asked of search.Stores.
+	Searches bool `json:"searches,omitempty"`
+	Asked    int  `json:"asked,omitempty"`
+
+	// Repositories has all repositories that may exist. Current is the key of the store for new snapshots, which may have none yet.
+	Repositories []*repository `json:"repositories,omitempty"`
+	Current      string        `json:"current,omitempty"`
+	// Avoid has the time until which new snapshots should not go to a store, by its key.
+	Avoid    map[string]time.Time `json:"avoid,omitempty"`
+	Requests []*request           `json:"requests,omitempty"` // the oldest first
+
+	controller  *Controller  // has it in catalogs
+	name    string   // of the volume
+	entries []*entry // the newest first
+	step    *step    // nil unless one runs
+
+	retained string    // the Keep that retention has applied since the entries last changed
+	missed   time.Time // since when the agent of Current does not answer
+	tookLast bool      // its last step was a Take, so upkeep comes next
+	late     bool      // an event has reported that it is overdue
+}
+
+// repository is the repository of a catalog in one store.
+type repository struct {
+	Store volumes.Store `json:"store"`
+	// Listed is set while no List is needed. The catalog then has an entry for each of its snapshots, unless Partial is set.
+	Listed bool `json:"listed,omitempty"`
+	// Partial is set if the last List has found snapshots for which the catalog had no room.
+	Partial bool `json:"partial,omitempty"`
+	// Owed is set from the search after a restore until a List has succeeded. No outage makes the catalog forget the repository then.
+	Owed bool `json:"owed,omitempty"`
+	// Sought is set from a scan until the next List has ended, with any result.
+	Sought bool `json:"sought,omitempty"`
+	// Damages counts how often damage was found since a new snapshot was last verified. A new snapshot can share damaged data
+	// with an old one, and its read-back covers only what it has added.
+	Damages int     `json:"damages,omitempty"`
+	Trouble trouble `json:"trouble,omitzero"` // of its upkeep
+
+	doubted bool // a Prune has met damage, and no List has shown yet that the Prune still deleted its snapshots
+}
+
+// entry is one snapshot.
+type entry struct {
+	volumes.Snapshot
+	Store    string            `json:"store"`          // the key
+	Taken    time.Time         `json:"taken"`          // when its step began, by the leader's clock; it orders the entries
+	Dated    time.Time         `json:"dated,omitzero"` // what Taken was before the clock was set back; retention goes by it
+	State    api.SnapshotState `json:"state"`
+	Verified time.Time         `json:"verified,omitzero"` // when a Verify last ended, with success or damage
+	Error    string            `json:"error,omitempty"`
+	Manual   bool              `json:"manual,omitempty"`
+	Former   bool              `json:"former,omitempty"`
+	Check    bool              `json:"check,omitempty"` // a Verify is due
+}
+
+// usable reports whether a restore may try the snapshot. A restore checks all that it reads.
+func (e *entry) usable() bool { return e.State == api.Good || e.State == api.Unverified }
+
+// trouble describes the failures since the last success.
+type trouble struct {
+	Failure volumes.Failure `json:"failure,omitempty"`
+	Error   string          `json:"error,omitempty"`
+	Time    time.Time       `json:"time,omitzero"`
+	Count   int             `json:"count,omitempty"`
+	Retry   time.Time       `json:"retry,omitzero"` // no step is tried before
+}
+
+// The wait after a failure doubles from firstRetry to lastRetry.
+const (
+	firstRetry = 15 * time.Second
+	lastRetry  = time.Hour
+)
+
+// add records a failure. The next try is at most `most` later.
+func (t *trouble) add(now time.Time, failure volumes.Failure, text string, most time.Duration) {
+	t.Count++
+	t.Failure, t.Error, t.Time = failure, readable.Cut(text, maxErrorBytes), now
+	t.Retry = now.Add(backoff.Policy{Min: firstRetry, Max: min(most, lastRetry)}.Ceiling(t.Count))
+}
+
+// waits reports whether the next try must wait. After the clock was set back, it need not.
+func (t *trouble) waits(now time.Time) bool { return now.Before(t.Retry) && !now.Before(t.Time) }
+
+// catalog returns the catalog of a volume, and adds it if there is none.
+func (k *Controller) catalog(name string) *catalog {
+	if k.catalogs[name] == nil {
+		b := &catalog{controller: k, name: name}
+		if v := k.look().volumes[name]; v != nil {
+			b.Created = v.Created
+		}
+		k.catalogs[name] = b
+		b.save()
+	}
+	return k.catalogs[name]
+}
+
+func (b *catalog) now() time.Time { return b.controller.cluster.Now() }
+
+func (b *catalog) save() { b.controller.cluster.Save(Prefix+"book/"+b.name, b) }
+
+// drop removes a catalog that has no entries.
+func (b *catalog) drop() {
+	if b.step != nil {
+		b.controller.cancel(b.step)
+	}
+	delete(b.controller.catalogs, b.name)
+	b.controller.cluster.Save(Prefix+"book/"+b.name, nil)
+}
+
+func (b *catalog) sort() {
+	slices.SortFunc(b.entries, func(x, y *entry) int { return cmp.Or(y.Taken.Compare(x.Taken), cmp.Compare(x.ID, y.ID)) })
+}
+
+// first returns the newest entry that matches, or nil.
+func (b *catalog) first(match func(*entry) bool) *entry {
+	if i := slices.IndexFunc(b.entries, match); i >= 0 {
+		return b.entries[i]
+	}
+	return nil
+}
+
+// all returns the entries that match, the newest first.
+func (b *catalog) all(match func(*entry) bool) (found []*entry) {
+	for _, e := range b.entries {
+		if match(e) {
+			found = append(found, e)
+		}
+	}
+	return found
+}
+
+func (b *catalog) entry(id string) *entry { return b.first(func(e *entry) bool { return e.ID == id }) }
+
+// in returns the entries of a repository.
+func (b *catalog) in(r *repository) []*entry {
+	key := keyOf(r.Store)
+	return b.all(func(e *entry) bool { return e.Store == key })
+}
+
+func (b *catalog) saveEntry(e *entry) {
+	b.retained = ""
+	b.controller.cluster.Save(Prefix+"snapshot/"+b.name+"/"+e.ID, e)
+}
+
+func (b *catalog) addEntry(e *entry) {
+	b.entries = append(b.entries, e)
+	b.controller.entries++
+	b.sort()
+	b.saveEntry(e)
+}
+
+func (b *catalog) dropEntry(e *entry) {
+	b.entries = slices.DeleteFunc(b.entries, func(other *entry) bool { return other == e })
+	b.controller.entries--
+	b.controller.cluster.Save(Prefix+"snapshot/"+b.name+"/"+e.ID, nil)
+}
+
+// repository returns the repository in the store with a key, or nil.
+func (b *catalog) repository(key string) *repository {
+	if i := slices.IndexFunc(b.Repositories, func(r *repository) bool { return keyOf(r.Store) == key }); i >= 0 {
+		return b.Repositories[i]
+	}
+	return nil
+}
+
+// addRepository adds the repository in a store, unless the catalog has it.
+func (b *catalog) addRepository(store volumes.Store) {
+	if b.repository(keyOf(store)) == nil {
+		b.Repositories = append(b.Repositories, &repository{Store: store})
+		b.save()
+	}
+}
+
+// dropRepository forgets a repository with its entries.
+func (b *catalog) dropRepository(r *repository) {
+	for _, e := range b.in(r) {
+		b.dropEntry(e)
+	}
+	b.Repositories = slices.DeleteFunc(b.Repositories, func(other *repository) bool { return other == r })
+	b.save()
+}
+
+// markDamaged records damage, and marks the other snapshots of the repository as unverified, because they share data.
+func (b *catalog) markDamaged(e *entry, why string) {
+	if e.State == api.Deleting {
+		return
+	}
+	now, r, before := b.now(), b.repository(e.Store), e.State
+	e.State, e.Error, e.Verified, e.Check = api.Damaged, readable.Cut(why, maxErrorBytes), now, false
+	b.saveEntry(e)
+	if before == api.Damaged {
+		return
+	}
+	b.controller.report(api.SeverityError, b.name, "snapshot %s of %s in %s is damaged: %s", short(e.ID), b.name, where(r.Store), e.Error)
+	if before == api.Good {
+		for _, other := range b.in(r) {
+			if other.State == api.Good {
+				other.State = api.Unverified
+				b.saveEntry(other)
+			}
+		}
+	}
+	isReplacement := e.Taken.After(b.damagedSince(e))
+	if before == api.Good || b.in(r)[0] == e && (r.Damages == 0 || isReplacement) {
+		r.Damages++
+		b.avoid(e.Store)
+		b.Soon = b.Soon || e.Store == b.Current
+		if r.Damages > 1 && e.Store == b.Current {
+			b.Trouble.Count = r.Damages - 1
+			b.Trouble.add(now, volumes.Damaged, e.Error, lastRetry)
+		}
+	}
+	b.save()
+}
+
+// short returns the beginning of a snapshot's ID, as people see it.
+func short(id string) string { return id[:min(len(id), 12)] }

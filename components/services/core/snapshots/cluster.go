@@ -1,0 +1,55 @@
+package snapshots
+
+import (
+	"time"
+
+	api "mezzo/api/services"
+	"mezzo/api/volumes"
+)
+
+// Cluster is what a Controller needs of the core.
+type Cluster interface {
+	Now() time.Time
+	Facts() Facts
+	// HasService reports whether a service exists. An empty service stands for any of the project.
+	HasService(project, service string) bool
+	// Hooks returns the hooks of the running tasks that write to some of the volumes.
+	Hooks(names []string) []volumes.Hook
+	NewStepID() string
+
+	// Save stores the JSON that value has at the next commit. nil deletes the record. Each key begins with Prefix.
+	Save(key string, value any)
+	// Full reports whether further changes should wait for the next commit.
+	Full() bool
+	// Start begins a step after the next commit, and Cancel ends one.
+	Start(id string, on volumes.Place, step volumes.Step)
+	Cancel(id string)
+	Report(e api.Event, volume string)
+}
+
+// Facts describes the team's volumes and the agents.
+type Facts struct {
+	Volumes []Volume // sorted by name
+	Agents  []Agent  // the registered ones, sorted by ID
+	// Together has the names of the volumes of each task, and of each replica that has no task now.
+	Together [][]string
+}
+
+// Volume is a named volume of the team.
+type Volume struct {
+	Name, Project string
+	Created       time.Time     // differs for each volume that has had this name
+	Home          volumes.Place // its agent; empty until it is placed
+	HasData       bool          // its agent has it, no restore has failed halfway, and no other agent has a copy that may be newer
+	Starting      bool          // a writer that has a hook is not ready yet, but may soon be
+}
+
+// Agent is a registered agent.
+type Agent struct {
+	volumes.Place
+	Zone      string
+	Answers   bool  // the master does not suspect it
+	Open      bool  // not all of it is reserved for others
+	Accepts   bool  // it is active, and no drain or maintenance is near
+	DiskBytes int64 // that are not reserved for others
+}

@@ -1,0 +1,291 @@
+package snapshots
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"mezzo/api/errs"
+	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+)
+
+// Concerned returns the names of the volumes whose data, tasks or snapshots a command can affect.
+func (k *Controller) Concerned(cmd api.SnapshotCommand) (names []string) {
+	s := k.look()
+	if cmd.All && len(cmd.Volumes) == 0 {
+		return s.names
+	}
+	seen := map[string]bool{}
+	for _, name := range cmd.Volumes {
+		if v := s.volumes[name]; v != nil && !seen[name] {
+			for _, mate := range v.group {
+				seen[mate.Name] = true
+				names = append(names, mate.Name)
+			}
+		} else if v == nil {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// Command checks a command, and applies it. It returns what was done, as a phrase that " by USER" can follow. That is empty
+// for a repetition. The caller has checked the syntax of the volumes' names.
+//
+// Errors: errs.Invalid; errs.NotFound; errs.Conflict; errs.Exhausted. Nothing has changed then.
+func (k *Controller) Command(cmd api.SnapshotCommand) (done string, err error) {
+	k.seen = nil
+	switch {
+	case cmd.Policy != nil && cmd.Verb != api.Protect:
+		return "", fmt.Errorf("only the verb %s takes a policy: %w", api.Protect, errs.Invalid)
+	case cmd.ID != "" && !spec.IsID(cmd.ID):
+		return "", fmt.Errorf("id: %.130q can't be used; choose up to %d random letters, digits, ., - and _: %w",
+			cmd.ID, spec.MaxIDBytes, errs.Invalid)
+	}
+	switch cmd.Verb {
+	case api.Protect, api.Unprotect, api.ResetPolicy:
+		done, err = k.setPolicy(cmd)
+	case api.TakeSnapshot, api.VerifySnapshots, api.RemoveSnapshots, api.ScanSnapshots:
+		done, err = k.ask(cmd)
+	default:
+		err = fmt.Errorf("the verb %.40q is unknown; docs/guides/snapshots.md lists the verbs: %w", cmd.Verb, errs.Invalid)
+	}
+	if done != "" {
+		k.hurry()
+	}
+	return done, err
+}
+
+func noVolume(name string) error {
+	return fmt.Errorf("there is no volume %.130q in this team; `mezzo volumes` lists them, and --team names another: %w", name, errs.NotFound)
+}
+
+// policyOf returns the policy that a command sets, or nil if the command resets one.
+func policyOf(cmd api.SnapshotCommand) *spec.SnapshotPolicy {
+	if cmd.Verb == api.ResetPolicy {
+		return nil
+	}
+	p := new(*cmp.Or(cmd.Policy, &spec.SnapshotPolicy{Off: cmd.Verb == api.Unprotect}))
+	p.SetDefaults()
+	return p
+}
+
+// policyAfter returns the catalog's Policy after a command that names its volume.
+func (b *catalog) policyAfter(cmd api.SnapshotCommand) *spec.SnapshotPolicy {
+	p := policyOf(cmd)
+	if p != nil && !p.Off && (cmd.Policy == nil || cmd.Policy.Keep == "") { // A default must not delete what an earlier policy has kept.
+		p.Keep = cmp.Or(b.Keep, p.Keep)
+	}
+	return p
+}
+
+// ShortenedByCommand returns the volumes that would lose snapshots sooner after a command that changes policies.
+func (k *Controller) ShortenedByCommand(cmd api.SnapshotCommand) []string {
+	if policyOf(cmd).Check() != nil { // Command refuses it.
+		return nil
+	}
+	return k.shortened(func(b *catalog) *spec.SnapshotPolicy {
+		own, fallback := b.Policy, k.fallback
+		if cmd.All {
+			fallback = policyOf(cmd)
+		} else if slices.Contains(cmd.Volumes, b.name) {
+			own = b.policyAfter(cmd)
+		}
+		next, _ := winner(own, k.rules.match(b.name), fallback)
+		return next
+	})
+}
+
+func (k *Controller) setPolicy(cmd api.SnapshotCommand) (done string, err error) {
+	p, result := policyOf(cmd), "reset"
+	if p != nil {
+		result = "set to " + p.Describe()
+	}
+	if err := p.Check(); err != nil {
+		return "", fmt.Errorf("%w: %w", err, errs.Invalid)
+	}
+	if cmd.All == (len(cmd.Volumes) > 0) {
+		return "", fmt.Errorf("name some volumes, or ask for all: %w", errs.Invalid)
+	}
+	if cmd.All {
+		if p != nil && p.Off {
+			p = nil
+		}
+		k.setDefault(p)
+		k.Retry("")
+		return "the team's default for snapshots " + result, nil
+	}
+	s := k.look()
+	for _, name := range cmd.Volumes {
+		if k.catalogs[name] == nil && s.volumes[name] == nil {
+			return "", noVolume(name)
+		}
+		if k.catalogs[name] == nil && len(k.catalogs)+len(cmd.Volumes) > MaxCatalogs {
+			return "", errTooManyCatalogs
+		}
+	}
+	for _, name := range cmd.Volumes {
+		b := k.catalog(name)
+		b.Policy = b.policyAfter(cmd)
+		b.Trouble.Retry = time.Time{} // A longer pause may be what it needed.
+		b.save()
+	}
+	return fmt.Sprintf("snapshots of %.300s %s", strings.Join(cmd.Volumes, ", "), result), nil
+}
+
+var errTooManyCatalogs = fmt.Errorf("at most %d volumes of a team can have snapshots; remove those of old volumes with "+
+	"`mezzo volumes snapshots rm`: %w", MaxCatalogs, errs.Exhausted)
+
+// ask handles the verbs that add a request.
+func (k *Controller) ask(cmd api.SnapshotCommand) (done string, err error) {
+	if len(cmd.Volumes) != 1 {
+		return "", fmt.Errorf("name exactly one volume: %w", errs.Invalid)
+	}
+	name := cmd.Volumes[0]
+	b := k.catalogs[name]
+	switch {
+	case b != nil && slices.ContainsFunc(b.Requests, func(q *request) bool { return q.ID == cmd.ID }):
+		return "", nil
+	case k.paused:
+		return "", fmt.Errorf("%s: %w", pausedText, errs.Conflict)
+	case b == nil && len(k.catalogs) >= MaxCatalogs:
+		return "", errTooManyCatalogs
+	case b != nil && len(b.open("")) >= maxRequests:
+		return "", fmt.Errorf("%d commands for %s are under way; wait for them: %w", maxRequests, name, errs.Conflict)
+	}
+	switch cmd.Verb {
+	case api.TakeSnapshot:
+		done, err = "snapshot of "+name+" requested", k.checkTake(name)
+	case api.ScanSnapshots:
+		done, err = "scan for snapshots of "+name+" requested", k.beginScan(name, cmd.Host)
+	case api.VerifySnapshots:
+		done, err = "verification of snapshots of "+name+" requested", k.beginVerify(name, cmd)
+	default:
+		done, err = k.beginRemove(name, cmd)
+	}
+	if err != nil {
+		return "", err
+	}
+	k.catalog(name).addRequest(cmp.Or(cmd.ID, k.cluster.NewStepID()), cmd.Verb)
+	return done, nil
+}
+
+func (k *Controller) checkTake(name string) error {
+	v := k.look().volumes[name]
+	if v == nil {
+		return noVolume(name)
+	}
+	if why := cmp.Or(k.whyNotNow(name), k.whyNoTake(v.group, true /* manual */, 0)); why != "" {
+		return fmt.Errorf("can't take a snapshot of %s: %s: %w", name, why, errs.Conflict)
+	}
+	return nil
+}
+
+func (k *Controller) beginScan(name, host string) error {
+	fits := func(a Agent) bool { return a.Answers && (host == "" || a.Host == host) }
+	if !slices.ContainsFunc(k.look().agents, fits) {
+		return fmt.Errorf("no agent %.100sanswers; `mezzo agents` lists them: %w", strings.TrimLeft(host+" ", " "), errs.Conflict)
+	}
+	k.catalog(name).scan(host)
+	return nil
+}
+
+// selected returns the entries that a command names, or all of them.
+func (k *Controller) selected(name string, cmd api.SnapshotCommand) (all []*entry, err error) {
+	b := k.catalogs[name]
+	if b == nil || len(b.entries) == 0 {
+		return nil, noSnapshots(name)
+	}
+	if cmd.All && len(cmd.Snapshots) > 0 {
+		return nil, fmt.Errorf("name some snapshots, or ask for all, but not both: %w", errs.Invalid)
+	}
+	if len(cmd.Snapshots) == 0 {
+		return slices.Clone(b.entries), nil
+	}
+	for _, id := range cmd.Snapshots {
+		e, err := b.find(id)
+		if err != nil {
+			return nil, err
+		}
+		if !slices.Contains(all, e) {
+			all = append(all, e)
+		}
+	}
+	return all, nil
+}
+
+func noSnapshots(name string) error {
+	return fmt.Errorf("the catalogue has no snapshot of %.130q; `mezzo volumes snapshots` lists the volumes that have some, "+
+		"and `mezzo volumes snapshots scan` finds others: %w", name, errs.NotFound)
+}
+
+// find returns the entry whose ID begins with a text.
+func (b *catalog) find(id string) (*entry, error) {
+	if e := b.entry(id); e != nil {
+		return e, nil
+	}
+	found := b.all(func(e *entry) bool { return id != "" && strings.HasPrefix(e.ID, id) })
+	switch len(found) {
+	case 0:
+		return nil, fmt.Errorf("%s has no snapshot %.70q; `mezzo volumes snapshots %[1]s` lists them: %[3]w", b.name, id, errs.NotFound)
+	case 1:
+		return found[0], nil
+	}
+	return nil, fmt.Errorf("%d snapshots of %s begin with %.70q; give more of the ID: %w", len(found), b.name, id, errs.Invalid)
+}
+
+func (k *Controller) beginVerify(name string, cmd api.SnapshotCommand) error {
+	entries, err := k.selected(name, cmd)
+	if err != nil {
+		return err
+	}
+	b := k.catalogs[name]
+	if entries = slices.DeleteFunc(entries, func(e *entry) bool { return !wanted(e) }); len(entries) == 0 {
+		return fmt.Errorf("these snapshots of %s are being deleted: %w", name, errs.Conflict)
+	}
+	if !cmd.All && len(cmd.Snapshots) == 0 {
+		entries = entries[:1]
+	}
+	for _, e := range entries {
+		if store := b.repository(e.Store).Store; !k.reachable(store) && !cmd.All {
+			return fmt.Errorf("snapshot %s is in %s, which can't be reached: %w", short(e.ID), where(store), errs.Conflict)
+		}
+	}
+	for _, e := range entries {
+		e.Check = true
+		b.saveEntry(e)
+	}
+	return nil
+}
+
+func (k *Controller) beginRemove(name string, cmd api.SnapshotCommand) (done string, err error) {
+	if !cmd.All && len(cmd.Snapshots) == 0 {
+		return "", fmt.Errorf("name some snapshots, or ask for all: %w", errs.Invalid)
+	}
+	entries, err := k.selected(name, cmd)
+	if err != nil {
+		return "", err
+	}
+	b := k.catalogs[name]
+	if k.look().held[name] {
+		return "", fmt.Errorf("a move or a restore uses %s; wait until it has ended: %w", name, errs.Conflict)
+	}
+	for _, e := range entries {
+		if !b.reachable(e) && !cmd.Force {
+			return "", fmt.Errorf("snapshot %s is in %s, which can't be reached; add --force to forget it, and leave its data there: %w",
+				short(e.ID), where(b.repository(e.Store).Store), errs.Conflict)
+		}
+	}
+	for _, e := range entries {
+		if cmd.Force && (!b.reachable(e) || !wanted(e) && b.repository(e.Store).Trouble.Count > 0) {
+			b.dropEntry(e)
+			b.repository(e.Store).Listed = false // see invariant 3
+		} else {
+			b.markDeleting(e)
+		}
+	}
+	return fmt.Sprintf("%s of %s removed", snapshotsText(len(entries)), name), nil
+}

@@ -1,0 +1,146 @@
+package snapshots
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/internal/sorted"
+)
+
+// A damaged snapshot stays for a while, so that people see it.
+const (
+	keepDamagedFor = 7 * 24 * time.Hour
+	keptDamaged    = 5
+)
+
+// kept reports for each of some times, which are sorted from the newest, whether retention keeps that snapshot.
+//
+// "24h" keeps the last snapshot of each of the last 24 hours that have one, and so on, in UTC. Periods without a snapshot
+// don't count. So an outage of any length expires nothing, and each new snapshot pushes out at most one for each unit.
+func kept(keep spec.Keep, times []time.Time) []bool {
+	result := make([]bool, len(times))
+	for _, unit := range []struct {
+		count  int
+		period func(i int, t time.Time) int
+	}{
+		{max(keep.Last, 1), func(i int, _ time.Time) int { return i }},
+		{keep.Hours, func(_ int, t time.Time) int { return int(t.Unix() / 3600) }},
+		{keep.Days, func(_ int, t time.Time) int { return t.Year()*1000 + t.YearDay() }},
+		{keep.Weeks, func(_ int, t time.Time) int { year, week := t.ISOWeek(); return year*100 + week }},
+		{keep.Months, func(_ int, t time.Time) int { return t.Year()*100 + int(t.Month()) }},
+	} {
+		last, left := -1, unit.count
+		for i := 0; i < len(times) && left > 0; i++ {
+			if period := unit.period(i, times[i].UTC()); period != last {
+				result[i] = true
+				last = period
+				left--
+			}
+		}
+	}
+	return result
+}
+
+// retain marks the snapshots for deletion that a policy no longer wants.
+func (b *catalog) retain(p *spec.SnapshotPolicy) {
+	keep, err := spec.ParseKeep(p.Keep)
+	if b.retained == p.Keep && b.Every == p.Every || err != nil { // Only a later release could have stored such a text.
+		return
+	}
+	good := b.all(func(e *entry) bool { return scheduled(e) && e.State == api.Good })
+	times := make([]time.Time, len(good))
+	for i, e := range good {
+		times[i] = cmp.Or(e.Dated, e.Taken)
+	}
+	// Snapshots on the volume's own machine must not push out the last one elsewhere, even while its store is silent.
+	v := b.controller.look().volumes[b.name]
+	elsewhere := b.first(func(e *entry) bool {
+		return !e.Former && e.State == api.Good && !sameMachine(b.repository(e.Store).Store, v)
+	})
+	safe := b.first(func(e *entry) bool { return !e.Former && e.State == api.Good && b.safe(e) })
+	for i, stays := range kept(keep, times) {
+		if e := good[i]; !stays && e != elsewhere && e != safe && !e.Check {
+			b.markDeleting(e)
+		}
+	}
+	// Most files of a damaged snapshot may still be readable with kopia, so only a newer good one replaces it.
+	for i, e := range b.all(func(e *entry) bool { return scheduled(e) && e.State == api.Damaged }) {
+		replaced := safe != nil && safe.Taken.After(e.Taken)
+		if replaced && b.now().Sub(e.Verified) > keepDamagedFor || i >= keptDamaged && (replaced || e.Taken.After(b.damagedSince(e))) {
+			b.markDeleting(e)
+		}
+	}
+	b.retained = p.Keep
+	if b.Keep != p.Keep || b.Every != p.Every {
+		b.Keep, b.Every = p.Keep, p.Every
+		b.save()
+	}
+}
+
+// scheduled reports whether retention applies to a snapshot.
+func scheduled(e *entry) bool { return !e.Manual && !e.Former }
+
+// series is one number of a policy's Keep: count snapshots, which are spacing apart.
+type series struct {
+	count   int
+	spacing time.Duration
+}
+
+func (s series) span() time.Duration { return time.Duration(s.count) * s.spacing }
+
+// seriesOf returns one series for each unit. ok is false if keep can't be read.
+func seriesOf(keep string, every spec.Duration) (all []series, ok bool) {
+	const day = 24 * time.Hour
+	k, err := spec.ParseKeep(keep)
+	all = []series{{k.Last, 0}, {k.Hours, time.Hour}, {k.Days, day}, {k.Weeks, 7 * day}, {k.Months, 31 * day}}
+	for i := range all {
+		all[i].spacing = max(all[i].spacing, every.D())
+	}
+	return all, err == nil
+}
+
+// shortenedBy reports whether a schedule would delete snapshots sooner than the one that retention has last applied. A lower
+// number does that. So does a shorter interval: "30" covers a month with a snapshot each day, and half an hour with one each minute.
+func (b *catalog) shortenedBy(keep string, every spec.Duration) bool {
+	before, known := seriesOf(b.Keep, b.Every)
+	after, _ := seriesOf(keep, every)
+	for i, old := range before {
+		replaces := func(s series) bool { return s.spacing <= old.spacing && s.span() >= old.span() }
+		if after[i].count < old.count || after[i].span() < old.span() && !slices.ContainsFunc(after, replaces) {
+			return true
+		}
+	}
+	return !known
+}
+
+// shortened returns the volumes that would lose snapshots sooner if next returned their policies. The names are sorted.
+func (k *Controller) shortened(next func(*catalog) *spec.SnapshotPolicy) (names []string) {
+	for _, name := range sorted.Keys(k.catalogs) {
+		b := k.catalogs[name]
+		now, _ := k.Policy(name)
+		if p := next(b); p != nil && !p.Off && (now == nil || *now != *p) && b.shortenedBy(p.Keep, p.Every) &&
+			b.first(func(e *entry) bool { return scheduled(e) && wanted(e) }) != nil {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// damagedSince returns when the first damage in the repository of an entry was found.
+func (b *catalog) damagedSince(e *entry) time.Time {
+	since := e.Verified
+	for _, other := range b.entries {
+		if other.Store == e.Store && other.State == api.Damaged && other.Verified.Before(since) {
+			since = other.Verified
+		}
+	}
+	return since
+}
+
+func (b *catalog) markDeleting(e *entry) {
+	e.State, e.Check = api.Deleting, false
+	b.saveEntry(e)
+}

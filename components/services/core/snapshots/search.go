@@ -1,0 +1,88 @@
+package snapshots
+
+import (
+	"slices"
+	"time"
+
+	"mezzo/api/volumes"
+)
+
+// After a restore of the masters, any agent may have snapshots that the catalog lacks. The first scan asks only some of the
+// agents that answer at that moment. The search asks all the others, each one when it answers.
+
+const (
+	searchKey = Prefix + "search"
+	// searchFor is how long the search waits for further agents, and maxSearched limits the agents that it asks.
+	searchFor   = 30 * 24 * time.Hour
+	maxSearched = 5000
+)
+
+// search is the part of the search that all catalogs share.
+type search struct {
+	Until time.Time `json:"until,omitzero"` // zero until the pause is over
+	// Stores has each agent that has answered since the pause, without its ID. It only grows, because catalog.Asked is an index into it.
+	Stores []volumes.Store `json:"stores,omitempty"`
+}
+
+func (k *Controller) setSearch(x *search) {
+	if x != nil {
+		k.cluster.Save(searchKey, x)
+	} else if k.search != nil {
+		k.cluster.Save(searchKey, nil)
+	}
+	k.search = x
+}
+
+// extendSearch adds the agents that answer for the first time, or ends the search.
+func (s *syncPass) extendSearch() {
+	k, x := s.controller, s.controller.search
+	if x == nil {
+		return
+	}
+	if x.Until.IsZero() {
+		x.Until = s.now.Add(searchFor)
+		k.setSearch(x)
+	}
+	if !s.waitUntil(x.Until) {
+		k.setSearch(nil)
+		return
+	}
+	known := map[string]bool{}
+	for _, store := range x.Stores {
+		known[keyOf(store)] = true
+	}
+	for _, a := range s.agents {
+		if store := (volumes.Store{Host: a.Host, Port: a.Port}); a.Answers && a.Open && !known[keyOf(store)] && len(x.Stores) < maxSearched {
+			known[keyOf(store)] = true
+			x.Stores = append(x.Stores, store)
+			k.setSearch(x)
+		}
+	}
+}
+
+// continueSearch makes a catalog list its repository on the next agents of the search, up to maxScanned at a time.
+func (s *syncPass) continueSearch(b *catalog) {
+	x := s.controller.search
+	if !b.Searches {
+		return
+	}
+	if x == nil {
+		b.Searches, b.Asked = false, 0
+		for _, r := range b.Repositories {
+			r.Owed = false
+		}
+		b.save()
+		return
+	}
+	busy := func(r *repository) bool { return r.Owed && r.Trouble.Count == 0 && s.controller.reachable(r.Store) }
+	if b.Asked >= maxScanned && slices.ContainsFunc(b.Repositories, busy) {
+		return
+	}
+	for end := min(len(x.Stores), b.Asked+maxScanned); b.Asked < end; b.Asked++ {
+		b.addRepository(x.Stores[b.Asked])
+		r := b.repository(keyOf(x.Stores[b.Asked]))
+		// In a large cluster, recoveries must not wait until all agents were asked.
+		r.Listed, r.Owed, r.Sought = false, true, r.Sought || b.Asked < maxScanned
+		b.save()
+	}
+}

@@ -1,0 +1,172 @@
+package snapshots
+
+import (
+	"cmp"
+	"hash/fnv"
+	"slices"
+	"strconv"
+	"time"
+
+	api "mezzo/api/services"
+	"mezzo/api/volumes"
+)
+
+const (
+	// patience is how long a store may be silent before snapshots go elsewhere. An agent's restart or an election takes less.
+	patience = time.Minute
+	// avoidFor is how long a store that was full, damaged or out of reach is only a second choice.
+	avoidFor = 6 * time.Hour
+	// leastBytes is the least that a repository counts against the room of its agent, so that new ones spread.
+	leastBytes = 1 << 30
+)
+
+// keyOf identifies a store.
+func keyOf(s volumes.Store) string {
+	if s.S3 != "" {
+		return s.S3
+	}
+	return s.Host + ":" + strconv.Itoa(int(s.Port))
+}
+
+// where names a store for people.
+func where(s volumes.Store) string { return cmp.Or(s.S3, s.Host) }
+
+// reachable reports whether steps can try a store. The masters keep the credentials of earlier buckets.
+func (k *Controller) reachable(s volumes.Store) bool { return s.S3 != "" || k.look().answering(s) != nil }
+
+// sameMachine reports whether a store would be lost with a volume, which may be nil.
+func sameMachine(s volumes.Store, v *volume) bool {
+	return v != nil && s.S3 == "" && s.Host == v.Home.Host
+}
+
+// reachable reports whether a restore can get at a snapshot. An earlier bucket that fails may be gone, or forgotten.
+func (b *catalog) reachable(e *entry) bool {
+	r := b.repository(e.Store)
+	earlier := r.Store.S3 != "" && r.Store.S3 != b.controller.bucket
+	return b.controller.reachable(r.Store) && (!earlier || r.Trouble.Count == 0)
+}
+
+// safe reports whether a snapshot would survive the loss of its volume's machine.
+func (b *catalog) safe(e *entry) bool {
+	return b.reachable(e) && !sameMachine(b.repository(e.Store).Store, b.controller.look().volumes[b.name])
+}
+
+func (b *catalog) avoid(key string) {
+	if b.Avoid == nil {
+		b.Avoid = map[string]time.Time{}
+	}
+	b.Avoid[key] = b.now().Add(avoidFor)
+}
+
+// rank orders the agents as stores for a volume. The lowest is the best.
+type rank int
+
+const (
+	fit     rank = iota
+	avoided      // see avoidFor
+	leaving      // it is drained or deactivated
+	own          // it is the volume's agent, so its snapshots help only against mistakes
+	unfit
+)
+
+func (b *catalog) rank(a *Agent, v *volume) rank {
+	switch key := keyOf(a.Store()); {
+	case !a.Answers:
+		return unfit
+	case key == keyOf(v.Home.Store()):
+		return own
+	case a.Host == v.Home.Host || !a.Open:
+		return unfit
+	case !a.Accepts:
+		return leaving
+	case b.now().Before(b.Avoid[key]):
+		return avoided
+	}
+	return fit
+}
+
+// chooseStore returns the store for the next snapshot of a volume whose agent answers. It returns false while the
+// present one is silent, and may yet return.
+func (s *syncPass) chooseStore(b *catalog, v *volume) (store volumes.Store, ok bool) {
+	if s.controller.bucket != "" {
+		store = volumes.Store{S3: s.controller.bucket}
+	} else if a := s.chooseAgent(b, v); a != nil {
+		store = a.Store()
+	} else {
+		return store, false
+	}
+	if key := keyOf(store); key != b.Current {
+		if b.Current != "" {
+			s.controller.report(api.SeverityInfo, b.name, "the snapshots of %s go to %s from now on", b.name, where(store))
+		}
+		b.Current = key
+		b.Trouble.Retry = time.Time{}
+		b.save()
+		s.stored()[key] += leastBytes
+	}
+	return store, true
+}
+
+func (s *syncPass) chooseAgent(b *catalog, v *volume) *Agent {
+	current := s.byStore[b.Current]
+	if r := b.repository(b.Current); r != nil && r.Store.S3 == "" && !sameMachine(r.Store, v) && s.answering(r.Store) == nil {
+		b.missed = cmp.Or(b.missed, s.now)
+		if s.waitUntil(b.missed.Add(patience)) {
+			return nil
+		}
+	}
+	b.missed = time.Time{}
+	if current != nil && b.rank(current, v) == fit {
+		return current
+	}
+	home := s.answering(v.Home.Store())
+	// A later merit decides only between agents that are equal in all earlier ones.
+	merits := func(a *Agent) []int64 {
+		key := keyOf(a.Store())
+		hasMate := slices.ContainsFunc(v.group[:min(len(v.group), MaxGroup)], func(mate *volume) bool {
+			return s.controller.catalogs[mate.Name] != nil && s.controller.catalogs[mate.Name].Current == key
+		})
+		return []int64{
+			-int64(b.rank(a, v)), one(a == current), one(hasMate), one(a.Zone != home.Zone), one(b.repository(key) != nil),
+			a.DiskBytes - s.stored()[key], int64(hash(v.Name + " " + key)),
+		}
+	}
+	best, bestMerits := home, merits(home)
+	for i := range s.agents {
+		if a := &s.agents[i]; b.rank(a, v) < own {
+			if m := merits(a); slices.Compare(m, bestMerits) > 0 {
+				best, bestMerits = a, m
+			}
+		}
+	}
+	return best
+}
+
+// stored returns about how many bytes the team has in each store, by its key.
+func (s *syncPass) stored() map[string]int64 {
+	if s.bytes == nil {
+		s.bytes = map[string]int64{}
+		for _, b := range s.controller.catalogs {
+			bytes := int64(leastBytes)
+			if len(b.entries) > 0 {
+				bytes = max(bytes, b.entries[0].Bytes)
+			}
+			s.bytes[b.Current] += bytes
+		}
+	}
+	return s.bytes
+}
+
+func one(b bool) int64 {
+	if b {
+		return 1
+	}
+	return 0
+}
+
+func hash(text string) uint64 {
+	h := fnv.New64a()
+	h.Write([]byte(text))
+	sum := h.Sum64() * 0x9e3779b97f4a7c15 // FNV alone hardly spreads names that differ in their last letter
+	return sum ^ sum>>32
+}

@@ -1,0 +1,141 @@
+package state
+
+import (
+	"mezzo/api/pattern"
+	"mezzo/api/services/spec"
+)
+
+// MaxActiveRuns limits the runs of one job that overlap.
+const MaxActiveRuns = 20
+
+// The limits of one tenant.
+const (
+	MaxServices = 5000
+	MaxVolumes  = 5000
+	MaxReplicas = spec.MaxReplicas
+)
+
+// globalReplicas is the least that a global service counts against MaxReplicas. Agents can join later, and the core
+// of a new tenant does not know them yet.
+const globalReplicas = 1000
+
+// Estimates for Footprint, in bytes. TestFootprintCoversTheHeap checks them.
+const (
+	decodedFactor = 3    // for each byte of a spec's JSON
+	elementBytes  = 16   // for each comma in that JSON, because a list element takes more memory than its text
+	zoneBytes     = 4000 // for the time zone of a schedule
+	slotBytes     = 500
+	attemptBytes  = 400
+	volumeBytes   = 400
+	useBytes      = 400 // for each use of a volume, with its part of a list of volumes
+	mountBytes    = 32  // for each pair of a task and a volume
+)
+
+// RecordBytes estimates the memory that the shell and the log need for a record. A team pays that in addition to Footprint. It also
+// covers the core's decoded copy of the record, so a team uses at most about twice the memory that it is charged for.
+func RecordBytes(key string, value []byte) int {
+	const entries = 256
+	return entries + len(key) + len(value)
+}
+
+// VersionBytes estimates the memory of a version whose spec has that many bytes of JSON. Work counts as bytes too, so that the
+// limit on a tenant's memory also bounds the time to load it.
+func VersionBytes(specBytes int, p spec.Patterns) int64 {
+	return int64(decodedFactor*specBytes + pattern.SizeBytes*p.Cost.Size + p.Cost.Work)
+}
+
+// volumeUses returns the most pairs of a replica and a volume that the core lists for a service, with any of its kept versions. One
+// short mount can stand for a volume of each replica, so the size of a spec does not bound this.
+func (s *Service) volumeUses() (most int) {
+	for _, v := range s.Versions {
+		lists := 1
+		if len(v.Own) > 0 {
+			lists = max(s.Store.Cluster.MostNumbers(v.Spec), s.Replicas, 1)
+		}
+		most = max(most, lists*len(v.Volumes))
+	}
+	return most
+}
+
+// Footprint estimates the bytes of memory that RecordBytes does not cover. It includes the slots and the uses of volumes that the
+// kept versions may need.
+func (st *Store) Footprint() (bytes int64) {
+	for _, s := range st.OneOffs.Services {
+		bytes += slotBytes + s.Current.bytes + useBytes*int64(len(s.Current.Volumes))
+	}
+	for _, p := range st.Projects {
+		for _, s := range p.Services {
+			// A service that is removed, or waits for its start, keeps slots beyond its claim.
+			bytes += slotBytes*int64(max(s.Claim(), len(s.Slots))) + useBytes*int64(s.volumeUses())
+			for _, v := range s.Versions {
+				bytes += v.bytes
+			}
+			for _, r := range s.Runs {
+				bytes += attemptBytes * int64(len(r.Attempts))
+			}
+		}
+	}
+	for _, v := range st.Volumes {
+		bytes += volumeBytes + mountBytes*int64(len(v.Tasks))
+	}
+	return bytes
+}
+
+// MostReplicas returns how many replicas a spec can have without a further request, if it has some now.
+func MostReplicas(s *spec.Service, now int) int {
+	if s.Autoscale != nil {
+		return s.Autoscale.Max
+	}
+	return now
+}
+
+// MostNumbers returns the highest number that the replicas of a spec are expected to have.
+func (k *Cluster) MostNumbers(s *spec.Service) int {
+	if s.Global {
+		return len(k.Nodes)
+	}
+	return s.MostNumbers()
+}
+
+// MostSlots returns how many slots a spec can have at once, if it has that number of replicas now.
+func (k *Cluster) MostSlots(s *spec.Service, replicas int) int {
+	n := MostReplicas(s, replicas)
+	if s.Global {
+		n = max(len(k.Nodes), globalReplicas)
+	}
+	if s.Job != nil && s.Job.Overlap == spec.Allow {
+		n = max(n, 1) * MaxActiveRuns
+	}
+	return n
+}
+
+// Claim returns how many slots a service can have without a further request.
+func (s *Service) Claim() int {
+	if s.Removed {
+		return 0
+	}
+	return s.ClaimWith(s.Current.Spec, s.Replicas)
+}
+
+// ClaimWith returns the claim if next were the current version. Runs keep their slots through an update, and a failed
+// update returns to the replicas of the stable version.
+func (s *Service) ClaimWith(next *spec.Service, replicas int) int {
+	n := s.Store.Cluster.MostSlots(next, replicas)
+	if next.Job != nil {
+		return max(n, len(s.Slots))
+	}
+	if stable := s.Stable(); stable != nil && (stable.Spec.Replicas != next.Replicas || stable.Spec.Autoscale != nil) {
+		return max(n, s.Store.Cluster.MostSlots(stable.Spec, stable.Spec.Replicas))
+	}
+	return n
+}
+
+// Claims returns the sum of the claims of all services.
+func (st *Store) Claims() (n int) {
+	for _, p := range st.Projects {
+		for _, s := range p.Services {
+			n += s.Claim()
+		}
+	}
+	return n
+}

@@ -1,0 +1,113 @@
+package state
+
+import (
+	"encoding/json"
+
+	"google.golang.org/protobuf/proto"
+
+	"mezzo/api/services/spec"
+	"mezzo/components/services/core/effect"
+	"mezzo/components/services/core/queue"
+	"mezzo/internal/sorted"
+)
+
+// The state is stored in small records, so that a change of one task does not write its whole service:
+//
+//	project/PROJECT
+//	origin/PROJECT                  see Origins
+//	service/PROJECT/SERVICE
+//	version/PROJECT/SERVICE/NUMBER
+//	slot/PROJECT/SERVICE/ID         with its tasks; a slot that never had one is not stored
+//	run/PROJECT/SERVICE/NUMBER
+//	volume/NAME
+//	tag/PROJECT/HASH                the digest of an image
+//	result/ID                       of a one-off job; until its end it is a service whose PROJECT is empty
+//	array/ID                        see package queue
+//	abandoned/TASK                  the ID of its agent
+//	protect/…                       see package snapshots
+//	transfer/ID, chore/ID           see package transfer
+//	awaiting/agents                 see noteAwaited
+//
+// A record is the JSON of the exported fields of its type. Those may be added, but must never change their meaning.
+
+// MaxChangedSlots limits the slots that one Flush changes, so that its records fit into one entry of the log.
+const MaxChangedSlots = 5000
+
+// Journal collects the records that have changed.
+type Journal struct {
+	changed     map[string]any // by key; nil deletes the record. The values are encoded when they are taken.
+	bytes       int            // about their size; see sizeOf
+	launchBytes int            // about the size of the tasks that the shell launches after saving these records
+}
+
+// Put saves the JSON that value has at the next Flush. nil deletes the record. Other packages use it only for their own records.
+func (s *Journal) Put(key string, value any) {
+	if s.changed == nil {
+		s.changed = map[string]any{}
+	}
+	if _, ok := s.changed[key]; !ok {
+		s.bytes += sizeOf(value)
+	}
+	s.changed[key] = value
+}
+
+// Full reports whether further changes must wait for the next Flush, so that the records fit into one entry of the log, and
+// the launches into the leader's memory.
+func (s *Journal) Full() bool {
+	return s.bytes >= MaxChangedSlots*recordBytes || s.launchBytes >= maxLaunchBytes
+}
+
+// maxLaunchBytes limits the launches of one Flush. Replicas share their spec, but the shell makes a copy of it for each task.
+const maxLaunchBytes = 16 << 20
+
+// AddLaunch counts the launch of a task of a version.
+func (s *Journal) AddLaunch(v *Version, l *effect.Launch) {
+	s.launchBytes += len(v.SpecJSON)
+	for _, name := range l.ProjectNames {
+		s.launchBytes += len(name)
+	}
+}
+
+// recordBytes is about the most that a slot, a service or one attempt of a run takes in the log.
+const recordBytes = 1500
+
+// PrerequisiteBytes is the most that one prerequisite adds to the record of a one-off job.
+const PrerequisiteBytes = spec.MaxIDBytes + 30
+
+// sizeOf estimates the size of a record without encoding it.
+func sizeOf(value any) int {
+	switch v := value.(type) {
+	case *VersionRecord:
+		return recordBytes + len(v.SpecJSON) + 2*proto.Size(v.Grant())
+	case *RunRecord:
+		return recordBytes * (1 + len(v.Attempts))
+	case *ServiceRecord:
+		if v.OneOff != nil {
+			return recordBytes + PrerequisiteBytes*len(v.OneOff.Entry.After)
+		}
+	case *queue.Array:
+		return recordBytes + len("999,")*v.Shown.Array.Count
+	}
+	return recordBytes
+}
+
+func (s *Journal) take() (records []effect.Record) {
+	for _, key := range sorted.Keys(s.changed) {
+		r := effect.Record{Key: key}
+		if value := s.changed[key]; value != nil {
+			r.Value = Encode(value)
+		}
+		records = append(records, r)
+	}
+	*s = Journal{}
+	return records
+}
+
+// Encode returns the JSON of a type that has nothing that JSON can't encode.
+func Encode(v any) []byte {
+	data, err := json.Marshal(v)
+	if err != nil {
+		panic("services/core: encode a record: " + err.Error())
+	}
+	return data
+}

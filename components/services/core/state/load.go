@@ -1,0 +1,160 @@
+package state
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"mezzo/api/bounds"
+	"mezzo/api/errs"
+	api "mezzo/api/services"
+)
+
+// Load fills an empty store from its records. It ignores those of other packages.
+//
+// Errors: errs.Corrupt.
+func (st *Store) Load(records map[string][]byte) error {
+	st.Cluster.awaiting = records[awaitingKey] != nil
+	st.Cluster.wasAwaiting = st.Cluster.awaiting
+	// Each kind refers only to the kinds before it.
+	err := EachRecord(records, st.loadRecord, "abandoned", "tag", "origin", "project", "volume", "service", "version", "run", "slot")
+	if err != nil {
+		return err
+	}
+	st.EachServiceAndOneOff(func(s *Service) {
+		slices.SortFunc(s.Versions, func(a, b *Version) int { return cmp.Compare(a.Number, b.Number) })
+		slices.SortFunc(s.Runs, func(a, b *Run) int { return cmp.Compare(a.Number, b.Number) })
+		slices.SortFunc(s.Slots, func(a, b *Slot) int { return cmp.Compare(a.ID, b.ID) })
+		s.Current = s.Version(s.CurrentNumber)
+		if s.Current == nil {
+			err = fmt.Errorf("service %s of project %s lacks its version %d: %w", s.Name, s.Project, s.CurrentNumber, errs.Corrupt)
+			return
+		}
+		s.Controller = st.newController(s)
+		s.ClaimVolumes()
+		s.quarantine()
+	})
+	return err
+}
+
+// EachRecord calls load for the records whose key is KIND/NAME, in the order of kinds and then of names.
+//
+// Errors: errs.Corrupt, with the first error of load.
+func EachRecord(records map[string][]byte, load func(kind, name string, data []byte) error, kinds ...string) error {
+	keys := map[string][]string{}
+	for key := range records {
+		if kind, _, _ := strings.Cut(key, "/"); slices.Contains(kinds, kind) {
+			keys[kind] = append(keys[kind], key)
+		}
+	}
+	for _, kind := range kinds {
+		slices.Sort(keys[kind])
+		for _, key := range keys[kind] {
+			if err := load(kind, strings.TrimPrefix(key, kind+"/"), records[key]); err != nil {
+				return fmt.Errorf("record %s of services: %w: %w", key, err, errs.Corrupt)
+			}
+		}
+	}
+	return nil
+}
+
+func (st *Store) loadRecord(kind, name string, data []byte) error {
+	switch kind {
+	case "abandoned":
+		var agent string
+		err := json.Unmarshal(data, &agent)
+		st.Cluster.Abandoned[name] = agent
+		return err
+	case "tag":
+		t := &tag{}
+		err := json.Unmarshal(data, t)
+		st.tags[tagKey{t.Project, t.Name}] = t
+		return err
+	case "origin":
+		var origins []api.Origin
+		err := json.Unmarshal(data, &origins)
+		st.origins[name] = origins
+		return err
+	case "project":
+		return json.Unmarshal(data, st.EnsureProject(name))
+	case "volume":
+		r := &st.addVolume(VolumeRecord{Name: name}).VolumeRecord
+		err := json.Unmarshal(data, r)
+		r.upgrade()
+		return err
+	}
+	path := strings.Split(name, "/")
+	if len(path) < 2 {
+		return errs.Invalid
+	}
+	if kind == "service" {
+		r := &st.NewService(path[0], path[1]).ServiceRecord
+		err := json.Unmarshal(data, r)
+		r.upgrade()
+		return err
+	}
+	if s := st.Service(path[0], path[1]); s != nil {
+		return s.loadPart(kind, data)
+	}
+	return fmt.Errorf("its service: %w", errs.NotFound)
+}
+
+// loadPart adds a version, a run or a slot.
+func (s *Service) loadPart(kind string, data []byte) error {
+	switch kind {
+	case "version":
+		v := &Version{}
+		s.Versions = append(s.Versions, v)
+		return cmp.Or(json.Unmarshal(data, &v.VersionRecord), v.prepare(s))
+	case "run":
+		r := &Run{service: s}
+		s.Runs = append(s.Runs, r)
+		return json.Unmarshal(data, &r.RunRecord)
+	}
+	sl := &Slot{Service: s, stored: true}
+	if err := json.Unmarshal(data, &sl.SlotRecord); err != nil {
+		return err
+	}
+	sl.key = s.key("slot", sl.ID)
+	s.Slots = append(s.Slots, sl)
+	s.lastSlot = max(s.lastSlot, sl.ID)
+	for _, t := range sl.Tasks {
+		v := s.Version(t.VersionNumber)
+		if v == nil {
+			return fmt.Errorf("version %d: %w", t.VersionNumber, errs.NotFound)
+		}
+		t.upgrade()
+		t.attach(sl, v, s.Store.Cluster.EnsureNode(t.Agent, t.Host))
+	}
+	return nil
+}
+
+// quarantine freezes a loaded service if it would launch tasks of a version that exceeds a bound. A release with wider bounds has
+// stored that version. The service keeps its tasks and volumes until it is submitted again or removed.
+//
+// One-off jobs are skipped: they have no patterns, and the master itself refuses a task that exceeds a bound.
+func (s *Service) quarantine() {
+	if s.OneOff != nil {
+		return
+	}
+	for _, v := range s.Versions {
+		v.Excess = cmp.Or(bounds.CheckValue(v.Spec), v.Patterns.Err)
+	}
+	if stable := s.Stable(); stable != nil && stable.Excess != nil {
+		s.StableNumber = 0 // A failed update must not return to it.
+	}
+	excess := s.Current.Excess
+	for _, r := range s.Runs {
+		if v := s.Version(r.Version); r.Active() && v != nil {
+			excess = cmp.Or(excess, v.Excess)
+		}
+	}
+	if excess != nil && !s.Removed {
+		s.Quarantine = errs.Text(excess) +
+			". Its tasks stay, but none is replaced. Correct that and run `mezzo up`, or remove it with `mezzo down " + s.Title() + "`"
+		s.Frozen = api.SetAside + s.Quarantine
+		s.StableNumber = 0
+	}
+}

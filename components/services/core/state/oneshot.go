@@ -1,0 +1,52 @@
+package state
+
+import (
+	"maps"
+	"slices"
+
+	api "mezzo/api/services"
+)
+
+// No rollback repeats a command. A migration that has run would run again on the data that its failed successor has
+// changed. This holds for each task of a spec.Service.OneShot, and for any other task that has completed for good.
+//
+// The scheduler can't know whether `restart: "no"` describes a command or a server, so such a service has the slots of a
+// server, and `up` does not wait for its end. Each slot remembers how the versions have ended in it.
+
+// Remember records how the command of a replica's task has ended.
+func (t *Task) Remember(outcome api.Outcome) {
+	s := t.Service()
+	if t.Slot.Run != 0 || t.Slot.Retired || s.OneOff != nil {
+		return
+	}
+	r := t.Slot.Edit()
+	maps.DeleteFunc(r.Ran, func(command string, _ api.Outcome) bool {
+		return !slices.ContainsFunc(s.Versions, func(v *Version) bool { return v.command() == command })
+	})
+	if r.Ran == nil {
+		r.Ran = map[string]api.Outcome{}
+	}
+	r.Ran[t.Version.command()] = outcome
+}
+
+// EarlierEnd returns slot.Done for a slot that returns to a version. asked is set if a user has named this rollback: then a
+// task that an update has stopped starts again, because it is probably a server.
+func (sl *Slot) EarlierEnd(v *Version, asked bool) api.Outcome {
+	outcome := sl.Ran[v.command()]
+	runs := slices.ContainsFunc(sl.Tasks, func(t *Task) bool { return t.Version.command() == v.command() && !t.Stopping })
+	switch {
+	case runs || outcome == api.InProgress && asked:
+		return ""
+	case outcome == api.InProgress:
+		return api.GaveUp
+	}
+	return outcome
+}
+
+// HasRun reports whether a return to a version would start no task.
+func (s *Service) HasRun(v *Version, asked bool) bool {
+	if v.Spec.Job != nil {
+		return v.Schedule == nil
+	}
+	return s.HasActiveSlot() && !slices.ContainsFunc(s.Slots, func(sl *Slot) bool { return !sl.Retired && sl.EarlierEnd(v, asked) == "" })
+}

@@ -1,0 +1,137 @@
+package state
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"mezzo/api/readable"
+	"mezzo/api/resources"
+	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/components/services/core/sizing"
+)
+
+// Size returns the size of the service's next task of a version.
+func (s *Service) Size(v *Version) sizing.Size {
+	k := &s.Store.Cluster
+	most := func(name string) int64 {
+		amount := k.Largest.Get(name)
+		if limit, ok := k.Quota.Limit[name]; ok {
+			share := limit / resources.Scalar(max(s.Replicas, 1))
+			amount = min(share, cmp.Or(amount, share))
+		}
+		return int64(amount)
+	}
+	return s.Profile.Choose(v.Spec, sizing.Bounds{CeilingMB: s.Store.Config.CeilingMB, CPUMilli: most("cpus"), MemMB: most("mem") / 1000})
+}
+
+// LeastSize returns size, with its automatic parts lowered to what the slot's last task had.
+func (sl *Slot) LeastSize(v *Version, size sizing.Size) sizing.Size {
+	asked := &v.Spec.Task.Size
+	if asked.CPUMilli == 0 {
+		size.CPUMilli = min(size.CPUMilli, cmp.Or(sl.Reserved.CPUMilli, sizing.DefaultCPUMilli))
+	}
+	if asked.MemMB == 0 {
+		size.MemMB = min(size.MemMB, cmp.Or(sl.Reserved.MemMB, sizing.DefaultMemMB))
+	}
+	return size
+}
+
+// Needs returns the resources that a task of a version and size takes from an offer.
+func (v *Version) Needs(size sizing.Size) resources.Quantities {
+	q := resources.Quantities{{Name: "cpus", Amount: resources.Scalar(size.CPUMilli)}}
+	if v.Spec.Task.Size.Revocable && size.Lent != sizing.LentMem {
+		q[0].Name = RevocableCPUs
+	}
+	if disk := v.Spec.Task.Size.DiskMB; disk > 0 {
+		q = append(q, resources.Quantity{Name: "disk", Amount: resources.Scalar(1000 * disk)})
+	}
+	q = append(q, resources.Quantity{Name: "mem", Amount: resources.Scalar(1000 * size.MemMB)})
+	if size.Lent != sizing.LentCPUs {
+		q[len(q)-1].Name = RevocableMem
+	}
+	for name, n := range v.Spec.Task.Size.Scalars {
+		q = append(q, resources.Quantity{Name: name, Amount: resources.Scalar(1000 * n)})
+	}
+	slices.SortFunc(q, func(a, b resources.Quantity) int { return cmp.Compare(a.Name, b.Name) })
+	return q
+}
+
+// ShowSize returns a size as users see it. asked is that of the spec.
+func ShowSize(size sizing.Size, asked *spec.Size) api.Size {
+	return api.Size{
+		CPUs: float64(size.CPUMilli) / 1000, MemMB: float64(size.MemMB),
+		CPULimit: float64(size.CPULimitMilli) / 1000, MemLimitMB: float64(size.MemLimitMB),
+		Automatic: asked.CPUMilli == 0 || asked.MemMB == 0,
+	}
+}
+
+// AmountText returns a text such as "2 cpus" or "64GiB mem".
+func AmountText(name string, amount resources.Scalar) string {
+	if name == "mem" || name == "disk" {
+		return readable.MiB(float64(amount)/1000) + " " + name
+	}
+	return fmt.Sprintf("%v %s", amount, name)
+}
+
+// ObserveUsage adds a sample to the service's profile. It saves the profile only now and then, and needs no reconciliation.
+func (s *Service) ObserveUsage(cpuMilli, memMB float64) {
+	if s.Profile.Observe(s.Store.Now, cpuMilli, memMB) {
+		s.Store.Journal.Put(s.recordKey, &s.ServiceRecord)
+	}
+}
+
+// HasSizeOf reports whether the task has every amount that a version names.
+func (t *Task) HasSizeOf(v *Version) bool {
+	asked, wanted := &v.Spec.Task.Size, t.Size
+	wanted.CPUMilli, wanted.CPULimitMilli = cmp.Or(asked.CPUMilli, t.Size.CPUMilli), asked.CPULimitMilli
+	wanted.MemMB, wanted.MemLimitMB = cmp.Or(asked.MemMB, t.Size.MemMB), cmp.Or(asked.MemLimitMB, t.Size.MemLimitMB)
+	return wanted == t.Size
+}
+
+// SetSize records the size that the task has now.
+func (t *Task) SetSize(size sizing.Size) {
+	needs := t.Version.Needs(size)
+	t.Node.Used = t.Node.Used.Minus(t.Needs).Add(needs)
+	t.Needs = needs
+	t.Edit().Size = size
+	t.Slot.Reserved = size
+}
+
+// SetVersion moves a running task to a version that differs only in its size. The task must prove itself again.
+func (t *Task) SetVersion(v *Version) {
+	t.Version.Tasks--
+	v.Tasks++
+	r := t.Edit()
+	t.Version, r.VersionNumber = v, v.Number
+	r.Proven, r.Ready = false, t.Store().Now
+	t.Service().MarkDirty()
+}
+
+// Resize is the attempt to give a task a size.
+type Resize struct {
+	To       sizing.Size
+	Since    time.Time // when it began, or will go on after a refusal
+	Sent     time.Time // of the request that has no answer yet; zero if there is none
+	Refusals int
+	Failure  string // why the core has given up; empty if it has not
+	// TooLarge is set if only the lower memory limit is still missing. The agent sets that limit once the task uses less.
+	TooLarge bool
+}
+
+// DropResize forgets the task's resize, if it has one.
+func (t *Task) DropResize() {
+	t.Resize = nil
+	delete(t.Store().Cluster.Growing, t)
+}
+
+// IsTooLarge reports whether the task keeps a memory limit because it uses more than its new one.
+func (t *Task) IsTooLarge() bool { return t.Resize != nil && t.Resize.TooLarge }
+
+// WhyTooLarge describes a task for which IsTooLarge is true.
+func (t *Task) WhyTooLarge() string {
+	return fmt.Sprintf("uses more than %s, and keeps its old memory limit until it uses less; `mezzo restart` applies the new one now",
+		readable.MiB(float64(t.Resize.To.MemLimitMB)))
+}

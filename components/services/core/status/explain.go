@@ -1,0 +1,300 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"mezzo/api/reasons"
+	"mezzo/components/services/core/placement"
+	"mezzo/components/services/core/state"
+	"mezzo/components/services/core/volume"
+)
+
+// Transfers is what a Reporter needs to know of moves and restores.
+type Transfers interface {
+	// Explain returns what a transfer does to a service, or why its volume stays. halts is set if the transfer blocks its tasks.
+	Explain(s *state.Service) (text string, halts bool)
+}
+
+// Reporter describes the services of one team.
+type Reporter struct {
+	store   *state.Store
+	volumes *volume.Manager
+	placer  *placement.Placer
+	mover   Transfers
+}
+
+// New returns the Reporter of a team.
+func New(store *state.Store, volumes *volume.Manager, placer *placement.Placer, mover Transfers) *Reporter {
+	return &Reporter{store, volumes, placer, mover}
+}
+
+// Explain returns what keeps the service from its desired state, or "" if nothing does.
+func (rep *Reporter) Explain(s *state.Service) string { return rep.explain(s).Text }
+
+// Message is what a service's status says, with the fields Reason and Detail of api.Service.
+type Message struct {
+	Text   string
+	Reason reasons.Code
+	Detail string
+}
+
+func (rep *Reporter) explain(s *state.Service) Message {
+	transfer, halts := rep.mover.Explain(s)
+	if halts {
+		return Message{Text: transfer}
+	}
+	m := ExplainSlots(s, rep.placer)
+	if transfer != "" {
+		return Message{Text: join(m.Text, transfer)}
+	}
+	if !s.Removed {
+		m.Text = join(volume.WhyMembersWait(s), m.Text)
+	}
+	return m
+}
+
+// join connects two sentences, either of which may be empty.
+func join(a, b string) string {
+	if a == "" || b == "" {
+		return a + b
+	}
+	return a + "; " + b
+}
+
+// ExplainSlots is like Reporter.Explain, but says nothing about transfers.
+func ExplainSlots(s *state.Service, placer *placement.Placer) Message {
+	if s.IsQuarantined() {
+		return Message{s.Frozen, reasons.SetAside, s.Quarantine}
+	}
+	if text, halted := explainHalt(s); halted {
+		return Message{Text: text}
+	}
+	f := examine(s)
+	switch store := s.Store; {
+	case store.Blocked() != "" && f.incomplete():
+		return Message{Text: store.Blocked()}
+	case store.Subscribed.IsZero():
+		return Message{Text: "the leading master is getting ready to start the team's tasks"}
+	}
+	if m := cmp.Or(f.explainMissingTask(s, placer), f.explainUnreadyTask(s)); m.Text != "" {
+		return m
+	}
+	return f.explainRest(s, placer)
+}
+
+func say(format string, args ...any) Message { return Message{Text: fmt.Sprintf(format, args...)} }
+
+// retrying describes the last failure of a service, and how far its next task is.
+func retrying(s *state.Service, next string) Message {
+	return Message{LastFailure(s) + "; " + next, reasons.Retrying, LastFailure(s)}
+}
+
+// explainHalt reports whether something keeps the whole service from working toward its version, and describes that.
+func explainHalt(s *state.Service) (text string, halted bool) {
+	switch d, _, failed := s.Dependency(); {
+	case s.Removed && s.HasActiveSlot():
+		return "waits until the services that depend on it have stopped", true
+	case s.Removed:
+		return "its tasks are stopping", true
+	case s.Stopped():
+		_, message := describeStopped(s)
+		return cmp.Or(s.Frozen, message), true
+	case !s.Rollout.Released() && failed:
+		return fmt.Sprintf("waits for %s, which has failed", d.Service), true
+	case !s.Rollout.Released() && d != nil:
+		return fmt.Sprintf("waits until %s is %s", d.Service, d.Until), true
+	case s.Frozen != "":
+		return "the masters were restored from a backup: " + s.Frozen, true
+	}
+	return "", false
+}
+
+// findings has examples of what is wrong with the slots of a service that are not retired. Each may be nil.
+type findings struct {
+	slots, complete                  int
+	unplaced, failing                []*state.Slot
+	misnumbered                      *state.Slot
+	pulling                          *state.Pull
+	unready, lost, unknown, tooLarge *state.Task
+}
+
+func (f *findings) incomplete() bool { return f.complete < f.slots }
+
+func examine(s *state.Service) (f findings) {
+	for _, sl := range s.Slots {
+		if sl.Retired {
+			continue
+		}
+		f.slots++
+		t := sl.Staying()
+		if t != nil && t.IsTooLarge() {
+			f.tooLarge = t
+		}
+		switch {
+		case sl.Pull != nil && !sl.Pull.Done:
+			f.pulling = cmp.Or(f.pulling, sl.Pull)
+		case sl.Wants() && sl.AwaitsNumber(sl.Want.Version):
+			f.misnumbered = cmp.Or(f.misnumbered, sl)
+		case sl.Wants():
+			f.unplaced = append(f.unplaced, sl)
+		case failing(sl, s.Store.Now):
+			f.failing = append(f.failing, sl)
+		case t == nil && len(sl.Tasks) > 0 && sl.Tasks[0].Lost():
+			f.lost = sl.Tasks[0]
+		case t != nil && t.Unknown():
+			f.unknown = t
+		case t != nil && !t.Serving():
+			f.unready = cmp.Or(f.unready, t)
+		case t != nil && t.Version.IsCurrent(), sl.Done != "":
+			f.complete++
+		}
+	}
+	return f
+}
+
+// explainMissingTask returns why a slot does not launch the task that it needs. The result may be empty.
+func (f *findings) explainMissingTask(s *state.Service, placer *placement.Placer) Message {
+	switch {
+	case len(f.failing) > 0 && f.failing[0].Done != "":
+		return say("%s stopped for good; %s; `mezzo restart` starts it again", state.ReplicasText(len(f.failing)), LastFailure(s))
+	case len(f.failing) > 0:
+		return retrying(s, "next attempt in "+f.failing[0].NotBefore.Sub(s.Store.Now).Round(time.Second).String())
+	case f.misnumbered != nil:
+		return say("replica %d waits for the number %d, which the volume on its agent has; if that lasts although all agents answer, "+
+			"run `mezzo stop %s`, and then `mezzo up`", f.misnumbered.Number, f.misnumbered.AwaitedNumber, s.Title())
+	case len(f.unplaced) > 0:
+		return Message{Text: unplacedText(f.unplaced, placer.Explain(f.unplaced[0]))}
+	case f.pulling != nil:
+		return Message{Text: pullText(f.pulling)}
+	}
+	return Message{}
+}
+
+func unplacedText(slots []*state.Slot, why placement.Explanation) string {
+	replicas := state.ReplicasText(len(slots))
+	switch {
+	case why.Pending:
+		return why.Text + " for " + replicas
+	case slots[0].Want.Move:
+		return replicas + " can't be moved: " + why.Text
+	}
+	return replicas + " can't be placed: " + why.Text
+}
+
+// explainUnreadyTask returns why a task that is launched does not count as ready. The result may be empty.
+func (f *findings) explainUnreadyTask(s *state.Service) Message {
+	switch t := f.unready; {
+	case f.lost != nil && f.lost.IsFenced():
+		return say("task on %s has stopped, because its lease ran out; its agent can't be reached", f.lost.Host)
+	case f.lost != nil:
+		return say("task on %s may still run, but its agent can't be reached", f.lost.Host)
+	case f.unknown != nil && f.unknown.IsFenced():
+		return say("task on %s has stopped, because its lease ran out; its agent does not answer", f.unknown.Host)
+	case f.unknown != nil:
+		return say("the state of the task on %s is unknown, because its agent does not answer%s", f.unknown.Host, volume.DescribeLease(f.unknown))
+	case t == nil:
+		return Message{}
+	case t.IsOrphan():
+		return say("task on %s may still write, and gets its grace period to stop", t.Host)
+	case t.Frozen:
+		return say("task on %s is frozen, because it was filling the disk: make room, or set x-mezzo.disk", t.Host)
+	case t.Runs() && !t.Proven:
+		return Message{Text: checkText(t)}
+	case t.Runs():
+		return say("task on %s is not healthy", t.Host)
+	case t.Slot.Failures > 0 && t.Progress == "":
+		return retrying(s, "the next one is starting")
+	}
+	return Message{Text: startText(f.unready)}
+}
+
+// explainRest describes a service none of whose slots has a problem of its own. The result may be empty.
+func (f *findings) explainRest(s *state.Service, placer *placement.Placer) Message {
+	isJob := s.Current.Spec.Job != nil
+	needsAgents := s.Current.Spec.Global && (!isJob || len(s.ActiveRuns()) > 0)
+	switch scout := s.ScoutFor(s.Current); {
+	case scout != nil && f.incomplete():
+		return say("waits for its image, which %s gets first: %s", scout.Service().Name, startText(scout))
+	case !s.Rollout.IsPaused() && slices.ContainsFunc(s.Slots, onProbation):
+		return retrying(s, "the next one runs, and must stay up for a while")
+	case f.slots == 0 && needsAgents:
+		return Message{Text: "no agent can run it: " + placer.Explain(&state.Slot{Service: s, Want: s.Fill(s.Current)}).Text}
+	case f.incomplete() && s.Rollout.InProgress() && !isJob:
+		return say("version %d runs in %d of %s", s.CurrentNumber, f.complete, state.ReplicasText(f.slots))
+	case f.tooLarge != nil:
+		return Message{Text: "task on " + f.tooLarge.Host + " " + f.tooLarge.WhyTooLarge()}
+	case s.Rollout.IsPaused(): // The message of the rollout says more.
+		return Message{}
+	}
+	return Message{Text: closedPortText(s)}
+}
+
+// LastFailure describes the task that ended last.
+func LastFailure(s *state.Service) string {
+	var last *state.TaskRecord
+	for _, sl := range s.Slots {
+		failed := sl.Last != nil && sl.Failures > 0
+		if failed && (last == nil || sl.Last.Ended.After(last.Ended)) {
+			last = sl.Last
+		}
+	}
+	if last == nil {
+		return "a task has failed"
+	}
+	return "task on " + last.Host + " " + last.Summary()
+}
+
+// pullText says what a pull that is not done waits for.
+func pullText(u *state.Pull) string {
+	if u.Task == nil {
+		return "waits for room to pull the new image; the old task keeps running"
+	}
+	return strings.TrimSuffix(fmt.Sprintf("%s pulls the new image; the old task keeps running; %s", u.Task.Host, u.Task.Progress), "; ")
+}
+
+// checkText explains why a running task has not become ready.
+func checkText(t *state.Task) string {
+	text := "task on " + t.Host + " has not passed its health check yet"
+	if t.CheckFailure != "" {
+		text += " (" + t.CheckFailure + ")"
+	}
+	if t.CheckFailure != "" && t.Starting() && t.KeepsData() {
+		text += "; it keeps running, because it may be setting up its data"
+	}
+	return text
+}
+
+// startText describes a task that does not run yet, with the progress of its pull.
+func startText(t *state.Task) string {
+	if t.Progress == "" {
+		return "task on " + t.Host + " is starting"
+	}
+	return "task on " + t.Host + " is starting: " + t.Progress
+}
+
+// listenTime is how long a program may take to open its first port before that counts as a problem.
+const listenTime = time.Minute
+
+// hasClosedPort reports whether the task does not listen on a published port, and a slow start does not explain that.
+// A program that listens on another port or address has started already.
+func hasClosedPort(t *state.Task) bool {
+	return t.NotListening != "" && (t.PortReason == reasons.ListensElsewhere || t.Store().Now.Sub(t.Running) >= listenTime)
+}
+
+// closedPortText describes a ready task that does not listen on a published port. It is empty if there is none.
+func closedPortText(s *state.Service) (text string) {
+	for _, sl := range s.Slots {
+		if t := sl.Staying(); t != nil && t.Serving() && t.NotListening != "" {
+			text = fmt.Sprintf("task on %s refuses connections to a published port: %s", t.Host, t.NotListening)
+			if hasClosedPort(t) {
+				return text
+			}
+			text += "; it may still be starting"
+		}
+	}
+	return text
+}

@@ -1,0 +1,189 @@
+package volume
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"mezzo/api/labels"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/readable"
+	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/components/services/core/proposal"
+	"mezzo/components/services/core/state"
+)
+
+// A replica's anonymous volumes, with the VOLUMEs of its image, are named volumes whose names follow from its number (see
+// spec.AnonymousName). Only the agent knows which ones a task has, and reports them in the task's statuses:
+//
+//	unwritten   the core has no record, and the replica can move. But the task may write at any moment, so it stops before
+//	            its replacement starts. Its last status then says whether it has.
+//	written     the core adds an ordinary volume, which pins the replica. It outlives the replica, like any other.
+
+// DisposableKey is how a user declares the anonymous volumes of a service disposable.
+const DisposableKey = "x-mezzo.disposable_volumes"
+
+// SlotWithout returns the replica that would get an anonymous volume of which the core has no record, or nil.
+func SlotWithout(store *state.Store, name string) (found *state.Slot) {
+	stem, number := spec.AnonymousOwner(name)
+	if number == 0 || store.Volumes[name] != nil {
+		return nil
+	}
+	store.EachService(func(s *state.Service) {
+		if s.Stem != stem || s.Removed || !s.Current.Spec.KeepsVolumes() {
+			return
+		}
+		if i := slices.IndexFunc(s.Slots, func(sl *state.Slot) bool { return !sl.Retired && sl.Number == number }); i >= 0 {
+			found = s.Slots[i]
+		}
+	})
+	return found
+}
+
+// NoteAnonymous handles any status of a task, for what it reports about anonymous volumes.
+func NoteAnonymous(t *state.Task, status *v1.TaskStatus) {
+	reported := labels.VolumesOf(status.GetLabels())
+	if len(reported) > 0 || t.Kept != "" && state.RunsOnAgent(status) {
+		RecordAnonymous(t, reported, state.IsLive(status.GetState()))
+	}
+}
+
+// RecordAnonymous records the anonymous volumes of a task, which has ended unless live is set.
+func RecordAnonymous(t *state.Task, reported []labels.Volume, live bool) {
+	s := t.Service()
+	if !t.Version.Spec.KeepsVolumes() {
+		return
+	}
+	var kept []string
+	unwritten := false
+	for _, r := range reported {
+		switch stem, _ := spec.AnonymousOwner(r.Name); {
+		case stem != s.Stem || !validName.MatchString(r.Name):
+		case !r.Written:
+			unwritten = true
+		case pin(t, r):
+			kept = append(kept, r.Name)
+		default:
+			v := s.Store.Volumes[r.Name]
+			if !t.Stopping || !live {
+				s.Report(api.VolumeEvent, "%s has a second copy on %s, which is not used; the replica keeps the one on %s", v.Title(), t.Host, v.Host)
+			}
+			if live {
+				t.Stop("its replica has its data on " + v.Host)
+			}
+		}
+	}
+	t.SetKept(kept)
+	t.Update(func(r *state.TaskRecord) { r.Unwritten = unwritten })
+}
+
+// pin records that the task's agent has an anonymous volume with data. It returns false if the volume is on another agent already.
+func pin(t *state.Task, r labels.Volume) bool {
+	s := t.Service()
+	store := s.Store
+	v := store.EnsureVolume(r.Name, s.Project)
+	if v.Agent != "" && !v.On(t.Node) && !store.Paused() { // After a restore, the task is newer than the record.
+		return false
+	}
+	if v.Target != "" && v.Agent == t.Agent && v.Exists {
+		return true
+	}
+	isNew := v.Target == ""
+	record := v.Edit()
+	record.Target = cmp.Or(readable.Cut(r.Target, state.MaxMessageBytes), "?")
+	record.Location = state.Location{Agent: t.Agent, Host: t.Host, Port: cmp.Or(t.Node.Port, v.Port), Touched: true}
+	record.Exists = true
+	if t.Node.Leaving(store.Now) {
+		store.VolumeMayLeave.Notify()
+	}
+	if isNew {
+		s.Report(api.VolumeEvent, "replica %d has data in %s, so it stays on %s", t.Slot.Number, v.Target, v.Host)
+	}
+	// The core may have replaced the task while its agent was silent, or after a scale down and up.
+	for _, sl := range s.Slots {
+		for _, other := range sl.Tasks {
+			lacksData := other.Kept == "" && len(sl.Kept(other.Version)) > 0
+			if sl.Number == t.Slot.Number && other.Node != t.Node && lacksData {
+				other.Stop("its replica has its data on " + v.Host)
+			}
+		}
+	}
+	s.MarkDirty()
+	store.ReviveOffers()
+	return true
+}
+
+// Hides reports whether a mount of a spec takes the place of an anonymous volume.
+func Hides(s *spec.Service, v *state.Volume) bool {
+	own := func(m spec.Mount) bool { return m.Kind == spec.AnonymousMount && m.Target == v.Target }
+	covers := func(m spec.Mount) bool {
+		return m.Kind != spec.AnonymousMount && strings.HasPrefix(v.Target+"/", m.Target+"/")
+	}
+	return !slices.ContainsFunc(s.Task.Mounts, own) && slices.ContainsFunc(s.Task.Mounts, covers)
+}
+
+// DescribeAnonymous adds to the changes of a plan what anonymous volumes mean for them. specs has the new spec of each service.
+func DescribeAnonymous(p *proposal.Proposal, specs []spec.Service) {
+	byName := map[string]*spec.Service{}
+	for i := range specs {
+		byName[specs[i].Name] = &specs[i]
+	}
+	for i := range p.Plan.Changes {
+		change := &p.Plan.Changes[i]
+		s, next := p.Store.Service(p.Plan.Project, change.Service), byName[change.Service]
+		if next == nil || !next.KeepsVolumes() {
+			continue
+		}
+		var targets []string
+		p.Store.EachAnonymous(p.Plan.Project, next.Name, func(number int, v *state.Volume) {
+			if (next.Global || number <= next.MostNumbers()) && !Hides(next, v) {
+				targets = append(targets, cmp.Or(v.Target, v.Name))
+			}
+		})
+		slices.Sort(targets)
+		where := readable.Cut(strings.Join(slices.Compact(targets), ", "), state.MaxMessageBytes)
+		unwritten := func(t *state.Task) bool { return t.Unwritten }
+		if change.Action == api.Adjust && next.SnapshotHook != nil && slices.ContainsFunc(s.LiveTasks(), unwritten) {
+			p.Warn("%s has an anonymous volume without data, for which its snapshot_hook does not run; "+
+				"`mezzo restart %s` changes that", next.Name, s.Title())
+		}
+		switch {
+		case change.Action == api.Create && where != "":
+			change.Notes = append(change.Notes, "gets its earlier data in "+where+"; `mezzo down --volumes` deletes that")
+		case change.Action != api.Update || next.Update.Order == spec.StopFirst:
+		case where != "":
+			change.Notes = append(change.Notes, "stops first: it keeps its data in "+where)
+		case slices.ContainsFunc(s.LiveTasks(), (*state.Task).HasAnonymous):
+			change.Notes = append(change.Notes, "stops first: it may write to an anonymous volume; "+DisposableKey+" avoids that")
+		}
+	}
+}
+
+// ShowAnonymous returns api.Service.AnonymousVolumes, and a sentence about them.
+func ShowAnonymous(s *state.Service) (all []api.AnonymousVolume, text string) {
+	pinned := 0
+	for _, sl := range s.Slots {
+		if sl.Retired || len(sl.Kept(s.Current)) == 0 {
+			continue
+		}
+		pinned++
+		for _, name := range sl.Kept(s.Current) {
+			v := s.Store.Volumes[name]
+			all = append(all, api.AnonymousVolume{Name: name, Slot: sl.Number, Target: v.Target, Host: v.Host})
+		}
+	}
+	slices.SortStableFunc(all, func(a, b api.AnonymousVolume) int { return cmp.Compare(a.Slot, b.Slot) })
+	switch {
+	case pinned == 1 && all[0].Host != "":
+		text = fmt.Sprintf("%s.%d stays on %s: it has data in %s", s.Name, all[0].Slot, all[0].Host, cmp.Or(all[0].Target, all[0].Name))
+	case pinned > 1:
+		text = fmt.Sprintf("%s stay on their agents: they have data in %s", state.ReplicasText(pinned), cmp.Or(all[0].Target, all[0].Name))
+	}
+	return all, text
+}
+
+// validName matches the names that the core accepts from an agent.
+var validName = regexp.MustCompile(`^[\w.-]+$`)

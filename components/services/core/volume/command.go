@@ -1,0 +1,173 @@
+package volume
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"mezzo/api/errs"
+	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/api/volumes"
+	"mezzo/components/services/core/proposal"
+	"mezzo/components/services/core/state"
+)
+
+// ProposeExternal adds the external volumes that the core does not know. The agent will refuse to create them.
+func ProposeExternal(p *proposal.Proposal, project *spec.Project) {
+	store := p.Store
+	for _, v := range project.Volumes {
+		if v.External && store.Volumes[v.Name] == nil && len(project.Services) > 0 {
+			p.Warn("no project has made the external volume %s; name the agent that has it in a constraint", v.Name)
+			p.Do(func() {
+				added := store.EnsureVolume(v.Name, project.Name)
+				record := added.Edit()
+				record.Exists = true
+				record.External = true
+				record.Owned = false
+			})
+		} else if known := store.Volumes[v.Name]; !v.External && neverFound(known) && known.Project == project.Name {
+			p.Do(func() { // It is no longer external, and was never found.
+				known.Edit().Exists = false
+				known.Edit().External = false
+			})
+		}
+	}
+}
+
+// neverFound reports whether a volume was declared to exist, but no task has had it. v may be nil.
+func neverFound(v *state.Volume) bool { return v != nil && v.Exists && !v.Touched }
+
+// ProposeRemove forgets a volume that nothing needs. The shell deletes its data.
+func (m *Manager) ProposeRemove(p *proposal.Proposal, cmd api.Command) {
+	v := m.store.Volumes[cmd.Volume]
+	if v == nil {
+		p.Refuse(errs.NotFound, "", "there is no volume %.130q in this team; `mezzo volumes` lists them, and --team names another", cmd.Volume)
+		return
+	}
+	if v.Project != cmd.Project {
+		if v.Project == "" {
+			p.Refuse(errs.NotFound, "", "volume %s belongs to no project; name none, or use `mezzo volumes rm %[1]s`", v.Name)
+		} else {
+			p.Refuse(errs.NotFound, "", "volume %s belongs to project %s; name that project", v.Name, v.Project)
+		}
+		return
+	}
+	if m.isTransferred(p, v.Name) {
+		return
+	}
+	for _, old := range v.OldCopies {
+		p.Warn("%s keeps an old copy of %s; `mezzo volumes rm %[1]s %[3]s` deletes it", old.Host, v.Name, old.Name)
+	}
+	users := usedBy(v)
+	m.store.EachService(func(s *state.Service) { // A rollback may need the volume at any moment.
+		mayReturn := !s.Removed && !v.Users[s]
+		if stable := s.Stable(); stable != nil && mayReturn && slices.Contains(s.VolumesWith(stable), v.Name) {
+			users = append(users, s.Name)
+		}
+	})
+	lost, stopping := v.LostTasks()
+	away := len(lost) > 0 || v.Agent != "" && m.store.Cluster.Home(v) == nil
+	// A replica does not need its anonymous volume. So a user may delete one that no task mounts, as after the loss of its agent.
+	if stem, _ := spec.AnonymousOwner(v.Name); stopping == nil && len(users) == 1 && stem != "" {
+		users = slices.DeleteFunc(users, func(name string) bool { return spec.AnonymousStem(v.Project, name) == stem })
+	}
+	first := state.SortedServices(v.Users)
+	// One member of a database may start over without the others having to stop.
+	own := len(first) > 0 && len(first) == len(users) &&
+		!slices.ContainsFunc(first, func(s *state.Service) bool { return s.Current.NumberIn(v.Name) == 0 })
+	switch {
+	case len(first) > 0 && first[0].OneOff != nil:
+		p.Refuse(errs.Conflict, "", "volume %s is in use by task %s; wait for it, or run `mezzo kill %[2]s`", v.Name, first[0].Name)
+	case own && stopping != nil:
+		p.Refuse(errs.Conflict, "", "volume %s is used by a task of %s; scale it down, or drain %s first",
+			v.Name, stopping.Service().Name, v.Host)
+	case own && !cmd.Force:
+		p.Refuse(errs.Conflict, "", "volume %s is used by %s; with --force, that replica loses its data and starts with an empty volume",
+			v.Name, strings.Join(users, ", "))
+	case len(users) > 0 && !own:
+		p.Refuse(errs.Conflict, "", "volume %s is used by %s; run `mezzo down PROJECT/SERVICE` first", v.Name, strings.Join(users, ", "))
+	case stopping != nil:
+		p.Refuse(errs.Conflict, "", "a task that uses volume %s is still stopping; try again soon", v.Name)
+	case !cmd.Force && away:
+		p.Refuse(errs.Conflict, "", "volume %s is on %s, which is away; add --force to forget the volume", v.Name, v.Host)
+	default:
+		p.Do(func() {
+			for _, t := range lost {
+				t.Abandon()
+			}
+			m.store.ForgetVolume(v)
+			m.store.DropOrigins(v.Project)
+			e := api.Event{Kind: api.VolumeEvent, Scope: api.Scope{Project: v.Project}, Message: "volume " + v.Name + " is removed"}
+			m.store.Report(m.store.AboutVolumes(e, v.Name))
+			for _, s := range first {
+				startEmpty(s, v.Name)
+			}
+		})
+	}
+}
+
+// ProposePin sets whether a volume stays on its agent in a drain.
+func (m *Manager) ProposePin(p *proposal.Proposal, name string, pinned bool) {
+	v := m.store.Volumes[name]
+	if v == nil || v.IsHostPaths() {
+		p.Refuse(errs.NotFound, "", "there is no volume %.130q in this team; `mezzo volumes` lists them, and --team names another", name)
+		return
+	}
+	p.Do(func() {
+		v.Edit().Pinned = pinned
+		if t := m.Transfers.Open(name); pinned && t != nil && t.AutomaticMove() {
+			_ = m.Transfers.Cancel(m.store.Now, t, "volume "+name+" is pinned") // A move can always be cancelled.
+		}
+		m.store.VolumeMayLeave.Notify()
+	})
+}
+
+// Use performs the command api.UseVolume, or only checks it if that is a dry run. at is its agent.
+//
+// Errors: *Refusal.
+func (m *Manager) Use(now time.Time, cmd api.Command, at volumes.Place) (api.Plan, error) {
+	m.store.SetNow(now)
+	p := proposal.New(m.store, cmd.Project)
+	var lost []*state.Task
+	if v := m.store.Volumes[cmd.Volume]; !m.isTransferred(p, cmd.Volume) && v != nil {
+		var running *state.Task
+		lost, running = v.LostTasks()
+		switch {
+		case running != nil && running.Service().OneOff != nil:
+			p.Refuse(errs.Conflict, "", "task %s uses volume %s; wait for it, or run `mezzo kill %[1]s`", running.ID, v.Name)
+		case running != nil:
+			s := running.Service()
+			p.Refuse(errs.Conflict, "", "task %s uses volume %s; stop it first with `mezzo down %s/%s`", running.ID, v.Name, s.Project, s.Name)
+		case len(lost) > 0 && !cmd.Force:
+			p.Refuse(errs.Conflict, "", "a task on %s, which is away, may still write to volume %s; add --force to give up that copy",
+				lost[0].Host, v.Name)
+		case v.Agent != "" && v.Agent != at.Agent:
+			p.Warn("the copy of %s on %s is no longer used; `mezzo volumes rm` deletes it", v.Name, v.Host)
+		}
+	}
+	if !m.store.HasVolume(cmd.Volume) {
+		p.CheckNewVolumes(1)
+	}
+	if cmd.DryRun {
+		return p.Result()
+	}
+	p.Do(func() {
+		for _, t := range lost {
+			t.Abandon()
+		}
+		m.Transfers.Spare(cmd.Volume, at)
+		Bind(m.store, cmd.Volume, at).Edit().Mixed = ""
+		m.Snapshots.Soon(cmd.Volume) // Its snapshots have other data.
+	})
+	return p.Apply()
+}
+
+// isTransferred refuses a command for a volume that has an open transfer.
+func (m *Manager) isTransferred(p *proposal.Proposal, volume string) bool {
+	t := m.Transfers.Open(volume)
+	if t != nil {
+		p.Refuse(errs.Conflict, "", "%s is under way; wait for it, or run `mezzo volumes cancel %s`", t.Title(), volume)
+	}
+	return t != nil
+}

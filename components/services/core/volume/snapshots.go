@@ -1,0 +1,148 @@
+package volume
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"mezzo/api/errs"
+	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/api/volumes"
+	"mezzo/components/services/core/effect"
+	"mezzo/components/services/core/proposal"
+	"mezzo/components/services/core/snapshots"
+	"mezzo/components/services/core/state"
+	"mezzo/internal/sorted"
+)
+
+// startPatience is how long a scheduled snapshot waits for a new task that has a hook, which would fail before the task is ready.
+const startPatience = 2 * time.Minute
+
+// ProposePolicies adds the changes of the policies in a project's file.
+func (m *Manager) ProposePolicies(p *proposal.Proposal, project *spec.Project) {
+	plan := m.Snapshots.PlanFile(project)
+	p.Plan.Snapshots = plan.Differences
+	p.Plan.Warnings = append(p.Plan.Warnings, plan.Warnings...)
+	if plan.Rules > snapshots.MaxRules {
+		p.Refuse(errs.Exhausted, "", "the team's files would have %d policies for snapshots, and the limit is %d; "+
+			"use `mezzo volumes protect --all` instead", plan.Rules, snapshots.MaxRules)
+	}
+	if plan.Apply != nil {
+		p.Do(plan.Apply)
+	}
+}
+
+// StoredOn returns the volumes, also removed ones, that have snapshots on some agents. The result lacks the name of the team.
+func (m *Manager) StoredOn(agents []string) (all []api.DrainedVolume) {
+	for _, name := range m.Snapshots.Owned() {
+		snapshots := m.Snapshots.Snapshots(name)
+		for _, id := range agents {
+			n := m.store.Cluster.Nodes[id]
+			if n != nil && slices.ContainsFunc(snapshots, func(s api.Snapshot) bool {
+				return s.Store.Agent == id || s.Store.Host == n.Host && s.Store.Port == n.Port
+			}) {
+				scope := api.Scope{Project: m.store.ProjectOf(name)}
+				all = append(all, api.DrainedVolume{Scope: scope, Name: name, AgentID: id, Host: n.Host, Stored: true})
+			}
+		}
+	}
+	return all
+}
+
+// snapshotCluster implements snapshots.Cluster.
+type snapshotCluster struct{ store *state.Store }
+
+func (k snapshotCluster) Now() time.Time { return k.store.Now }
+
+func (k snapshotCluster) NewStepID() string { return k.store.NewOperationID() }
+
+func (k snapshotCluster) Save(key string, value any) { k.store.Journal.Put(key, value) }
+
+func (k snapshotCluster) Full() bool { return k.store.Journal.Full() }
+
+func (k snapshotCluster) Report(e api.Event, volume string) {
+	k.store.Report(k.store.AboutVolumes(e, volume))
+}
+
+func (k snapshotCluster) Start(id string, on volumes.Place, step volumes.Step) {
+	k.store.Effects.Operations = append(k.store.Effects.Operations, effect.Operation{ID: id, Agent: on, Step: step})
+}
+
+func (k snapshotCluster) Cancel(id string) {
+	k.store.Effects.Cancel = append(k.store.Effects.Cancel, id)
+}
+
+func (k snapshotCluster) HasService(project, name string) bool {
+	if name == "" {
+		return k.store.Projects[project] != nil
+	}
+	s := k.store.Service(project, name)
+	return s.Exists()
+}
+
+func (k snapshotCluster) Hooks(names []string) (all []volumes.Hook) {
+	seen := map[*state.Task]bool{}
+	for _, name := range names {
+		for t := range k.store.Volumes[name].Tasks {
+			writes := t.Runs() && !t.Frozen && slices.Contains(t.Writes(), name)
+			if h := t.Spec().SnapshotHook; h != nil && writes && !seen[t] {
+				seen[t] = true
+				all = append(all, volumes.Hook{Task: t.ID, Before: h.Before, After: h.After, Timeout: h.Timeout.D()})
+			}
+		}
+	}
+	slices.SortFunc(all, func(a, b volumes.Hook) int { return cmp.Compare(a.Task, b.Task) })
+	return all
+}
+
+func (k snapshotCluster) Facts() snapshots.Facts { return SnapshotFacts(k.store) }
+
+// SnapshotFacts describes the named volumes and the agents for package snapshots.
+func SnapshotFacts(store *state.Store) (f snapshots.Facts) {
+	for _, n := range store.Cluster.Sorted() {
+		if n.Registered() {
+			f.Agents = append(f.Agents, snapshots.Agent{
+				Place: n.Place(), Zone: n.Zone, Answers: n.Verdict == state.Present,
+				Open: !n.Closed, Accepts: n.State == state.Active && !n.Leaving(store.Now), DiskBytes: n.DiskMB << 20,
+			})
+		}
+	}
+	users, tasks := map[*state.Service]bool{}, map[*state.Task]bool{}
+	for _, name := range sorted.Keys(store.Volumes) {
+		v := store.Volumes[name]
+		if v.IsHostPaths() {
+			continue
+		}
+		inDoubt := len(v.Copies) > 0 || v.Mixed != ""
+		out := snapshots.Volume{
+			Name: name, Project: v.Project, Created: v.Created, Home: v.Place(),
+			HasData: v.Exists && v.Agent != "" && !inDoubt,
+		}
+		if n := store.Cluster.Nodes[v.Agent]; n != nil && n.Registered() {
+			out.Home.Host, out.Home.Port = n.Host, n.Port
+		}
+		for t := range v.Tasks {
+			starting := !t.Passed && store.Now.Sub(t.Launched) < startPatience
+			out.Starting = out.Starting || starting && t.Spec().SnapshotHook != nil
+			tasks[t] = true
+		}
+		for s := range v.Users {
+			users[s] = true
+		}
+		f.Volumes = append(f.Volumes, out)
+	}
+	for t := range tasks { // The order does not matter.
+		f.Together = append(f.Together, t.Volumes())
+	}
+	for s := range users {
+		f.Together = append(f.Together, state.ForSlot(s.Current.Volumes, 0))
+		if !s.HasOwnVolumes() {
+			continue
+		}
+		for _, sl := range s.ReplicaSlots() {
+			f.Together = append(f.Together, sl.Volumes(s.Current))
+		}
+	}
+	return f
+}
