@@ -280,8 +280,8 @@ func printBackupStatus(op *operator, o *options, s backup.Status) error {
 		return err
 	}
 	printRestore(op.out, s.Restore)
-	for _, obstacle := range s.Review.Obstacles {
-		fmt.Fprintf(op.out, "  - %s\n", oneLine(obstacle))
+	for _, reason := range s.Review.Obstacles {
+		fmt.Fprintf(op.out, "  - %s\n", oneLine(reason))
 	}
 	if len(s.Review.Findings) > 0 {
 		fmt.Fprintln(op.out)

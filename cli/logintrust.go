@@ -19,8 +19,8 @@ import (
 
 // This file decides which certificate authority (CA) `mezzo login` trusts, before it sends a secret.
 
-// sighting is what `mezzo login` has found out about the server at one address.
-type sighting struct {
+// probeResult is what `mezzo login` has found out about the server at one address.
+type probeResult struct {
 	addr  string
 	known *login.Login        // the stored login whose authority vouches for the server; nil if there is none
 	root  *x509.Certificate   // the root certificate of known that does so
@@ -66,7 +66,7 @@ func (l *loginFlow) trustCluster(ctx context.Context) (login.Login, error) {
 
 // draft returns the login to store, with its name and masters. A known cluster keeps its context. An unknown one
 // replaces the context that the user named, or that lists its address.
-func (l *loginFlow) draft(seen sighting) login.Login {
+func (l *loginFlow) draft(seen probeResult) login.Login {
 	var stored login.Login
 	switch {
 	case seen.known != nil:
@@ -95,13 +95,13 @@ func (l *loginFlow) keepsContext() bool {
 }
 
 // findMaster looks at the first master that answers, and moves it to the front of l.masters.
-func (l *loginFlow) findMaster(ctx context.Context) (sighting, error) {
+func (l *loginFlow) findMaster(ctx context.Context) (probeResult, error) {
 	contexts := *l.contexts
 	if l.keepsContext() {
 		contexts.Logins = []login.Login{*l.previous} // the secret is not meant for the user's other clusters
 	}
 	expectsKnown := l.previous != nil && l.previous.Authority != "" && len(l.masters) > 1
-	seen, err := liveness.First(ctx, l.masters, func(ctx context.Context, addr string) (s sighting, err error) {
+	seen, err := liveness.First(ctx, l.masters, func(ctx context.Context, addr string) (s probeResult, err error) {
 		s.addr = addr
 		s.known, s.root, err = contexts.Recognize(ctx, addr, l.d.Logins.VerifyMaster)
 		if err == nil && s.known == nil {

@@ -32,7 +32,7 @@ func addWaitFlags(cmd *cobra.Command) *waitFlags {
 	return w
 }
 
-// finish waits until the services of a submitted plan have settled, and prints their state. It fails unless
+// finish waits until the services of a submitted plan have converged, and prints their state. It fails unless
 // all changes have succeeded.
 func (w *waitFlags) finish(ctx context.Context, d Deps, op *operator, plan *services.Plan, asJSON bool) error {
 	r := newRollout(d, op, plan)

@@ -46,17 +46,17 @@ const maxExplained = 5
 
 // replaceGuesses replaces the messages of waiting tasks that are only guesses, if the allocator knows the cause.
 func replaceGuesses(ctx context.Context, op *operator, tasks []views.Task) {
-	obstacles := map[string]string{} // by framework
+	causes := map[string]string{} // by framework
 	for i := range tasks {
 		t := &tasks[i]
-		if _, asked := obstacles[t.Framework]; t.Guessed && !asked && len(obstacles) < maxExplained {
-			obstacles[t.Framework] = ""
+		if _, asked := causes[t.Framework]; t.Guessed && !asked && len(causes) < maxExplained {
+			causes[t.Framework] = ""
 			if e, err := view[views.Explanation](ctx, op, "explain", url.Values{"id": {t.Framework}}); err == nil {
-				obstacles[t.Framework] = e.Obstacle
+				causes[t.Framework] = e.Obstacle
 			}
 		}
-		if obstacle := obstacles[t.Framework]; t.Guessed {
-			t.Message, t.Guessed = cmp.Or(obstacle, t.Message), obstacle == ""
+		if cause := causes[t.Framework]; t.Guessed {
+			t.Message, t.Guessed = cmp.Or(cause, t.Message), cause == ""
 		}
 	}
 }

@@ -37,7 +37,7 @@ func (s *service) mounts() {
 		}
 		local, isLocal := s.localSource(v)
 		switch {
-		case templater{s}.hasTemplateInPath(v):
+		case s.hasTemplateInPath(v):
 			s.refuse("volumes", "templates in the paths of %.80s are not filled in; for a volume each, put %s into the name of a top-level volume",
 				v.Target, spec.SlotPlaceholder)
 		case !path.IsAbs(v.Target):
@@ -302,7 +302,7 @@ func (s *service) mountNamed(m spec.Mount, v types.ServiceVolumeConfig) {
 		s.translator.refuse(key+".driver", "agents have no volume plugins; remove it, or mount the storage on the agents and use its path")
 	case len(opts) == 0:
 		m.Kind = spec.VolumeMount
-		m.Source = templater{s}.volumeName(key, def)
+		m.Source = s.volumeName(key, def)
 		if m.Source == "" && def.Name != "" {
 			return
 		}

@@ -58,7 +58,7 @@ func (s *service) options() {
 	s.option("isolation", "isolation", in.Isolation)
 	s.option("dns_opt", "dns-option", in.DNSOpts...)
 	s.option("dns_search", "dns-search", in.DNSSearch...)
-	templater{s}.hostname()
+	s.hostname()
 	if in.Init != nil {
 		s.option("init", "init", strconv.FormatBool(*in.Init))
 	}

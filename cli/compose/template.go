@@ -65,11 +65,8 @@ func (templateTask) Name() (string, error)             { return "", errPerTask }
 func (templateTask) Slot() (string, error)             { return "", errPerTask }
 func (templatePlatform) Architecture() (string, error) { return "", errArchitecture }
 
-// templater translates the keys of a service that may have templates.
-type templater struct{ *service }
-
 // templateData returns what `docker stack deploy` would give the service's templates.
-func (s templater) templateData() (d templateData) {
+func (s *service) templateData() (d templateData) {
 	d.Service.Name = s.project.Name + "_" + s.out.Name
 	d.Service.ID = d.Service.Name
 	d.Service.Labels = map[string]string{"com.docker.stack.namespace": s.project.Name, "com.docker.stack.image": s.task.Image.Name}
@@ -106,7 +103,7 @@ func runTemplate(text string, data templateData) (result string, perTask bool, e
 
 // fill returns text with Swarm's templates filled in, and whether placeholders remain. what names the text in a
 // refusal, after which the result is empty.
-func (s templater) fill(key, what, text string) (result string, perTask bool) {
+func (s *service) fill(key, what, text string) (result string, perTask bool) {
 	if !hasSwarmTemplate(text) {
 		return text, false
 	}
@@ -124,7 +121,7 @@ func (s templater) fill(key, what, text string) (result string, perTask bool) {
 }
 
 // variable returns a variable of the environment. secret is set if its value comes from outside the Compose files.
-func (s templater) variable(name, value string, secret bool) spec.Variable {
+func (s *service) variable(name, value string, secret bool) spec.Variable {
 	value, perTask := s.fill("environment", name, value)
 	if secret && !perTask {
 		return spec.Variable{Name: name, Secret: &spec.Secret{Value: []byte(value)}}
@@ -148,7 +145,7 @@ func hasLogin(text string) bool {
 }
 
 // hostname translates hostname and domainname.
-func (s templater) hostname() {
+func (s *service) hostname() {
 	const key = "hostname"
 	name, perTask := s.fill(key, key, s.in.Hostname)
 	if !perTask {
@@ -163,7 +160,7 @@ func (s templater) hostname() {
 }
 
 // volumeName returns the name on the agents of a volume that the file defines under key. It is empty after a refusal.
-func (s templater) volumeName(key string, def types.VolumeConfig) string {
+func (s *service) volumeName(key string, def types.VolumeConfig) string {
 	name, _ := s.fill("volumes", key+".name", def.Name)
 	if strings.Contains(spec.ForSlot(name, 1), "{{") {
 		s.translator.refuse(key+".name",
@@ -177,7 +174,7 @@ func (s templater) volumeName(key string, def types.VolumeConfig) string {
 }
 
 // checkOtherTemplates reports the templates in keys in which they are not filled in.
-func (s templater) checkOtherTemplates() {
+func (s *service) checkOtherTemplates() {
 	in := &s.in
 	texts := map[string][]string{
 		"command": in.Command, "entrypoint": in.Entrypoint,
@@ -200,7 +197,7 @@ func (s templater) checkOtherTemplates() {
 }
 
 // hasTemplateInPath reports whether a mount has a template anywhere but in the name of its volume.
-func (s templater) hasTemplateInPath(v types.ServiceVolumeConfig) bool {
+func (s *service) hasTemplateInPath(v types.ServiceVolumeConfig) bool {
 	texts := []string{v.Source, v.Target}
 	if v.Volume != nil {
 		texts = append(texts, v.Volume.Subpath)

@@ -69,7 +69,7 @@ func (t *translator) translate() {
 		s.process()
 		s.environment()
 		s.labels()
-		templater{s}.checkOtherTemplates()
+		s.checkOtherTemplates()
 		s.options()
 		s.size()
 		s.health()

@@ -206,7 +206,7 @@ func (s *service) environment() {
 		}
 	}
 	add := func(name, value string, secret bool) {
-		s.task.Env = append(s.task.Env, templater{s}.variable(name, value, secret))
+		s.task.Env = append(s.task.Env, s.variable(name, value, secret))
 	}
 	for name, value := range fromFiles {
 		if _, replaced := explicit[name]; !replaced {
