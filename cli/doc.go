@@ -19,16 +19,24 @@
 //	127  the command does not exist
 //	130  the user interrupted it
 //
-// Most commands are built with operatorCommand and reach the leading master through the type
-// operator, a client of the operator API. `mezzo run` and `mezzo mpirun` submit a job and follow
-// it (jobRun). `mezzo run --group` subscribes as a framework (groupRun).
+// This package has the root command, with the help and the style of all commands. Each noun has a package:
 //
-// A "ref" is what the user typed to name an object: an ID, an ID prefix or a name (see matchRef).
-// A task also has a full ID (see tasks.go).
+//	project    up, down, stop, start, pull, services, jobs, scale, restart, rollback
+//	run        run, mpirun, queue
+//	task       ps, top, exec, attach, cp, port-forward, kill
+//	volume     volumes, recover
+//	machine    agents, drain, maintenance
+//	role       roles, quota, weights
+//	framework  frameworks, explain
+//	cluster    authority, backup, doctor, limits, network, profile, repository, ui
+//	auth       login, logout, context, user, team, whoami, acl, kubeconfig
+//
+// The packages describe, image, logs and secret each have the command of that name. What they share is below internal:
+// cmdutil builds a command and its client, resolve finds the object that a user means, and output formats it.
 //
 // The commands make these calls:
 //
-//	all that list or find   /views                master           (only in mezzo; see list.go)
+//	all that list or find   /views                master           (only in mezzo)
 //	kill                    KILL_TASK             master /api/v1   (only in mezzo)
 //	agents de-, reactivate  DEACTIVATE_AGENT, …   master /api/v1
 //	drain                   DRAIN_AGENT           master /api/v1

@@ -310,7 +310,7 @@ func executeWith(t *testing.T, d cli.Deps, args ...string) result {
 	}
 	d.Logins = &login.Transport{Base: &http.Transport{}, Now: d.Now}
 	d.HTTP = &http.Client{Transport: d.Logins}
-	root.AddCommand(slices.Concat(cli.TaskCommands(d), cli.ServiceCommands(d), cli.ClusterCommands(d))...)
+	root.AddCommand(cli.Commands(d)...)
 	root.SetArgs(args)
 	root.SetOut(&stdout)
 	root.SetErr(&stderr)

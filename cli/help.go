@@ -7,10 +7,9 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-)
 
-// helpAllFlag prints all commands or flags, where --help prints only the most important.
-const helpAllFlag = "help-all"
+	"mezzo/cli/internal/cmdutil"
+)
 
 // section is a heading of the help, with the names of its commands.
 type section struct{ title, commands string }
@@ -43,7 +42,7 @@ func addHelp(root *cobra.Command) {
 			}
 		}
 	}
-	all := root.Flags().Bool(helpAllFlag, false, "list all commands")
+	all := root.Flags().Bool(cmdutil.HelpAllFlag, false, "list all commands")
 	fullHelp := root.HelpFunc()
 	root.SetHelpFunc(func(c *cobra.Command, args []string) {
 		if c != root || *all {
@@ -56,27 +55,12 @@ func addHelp(root *cobra.Command) {
 	root.DisableFlagsInUseLine = true
 }
 
-// addMoreHelp gives c the flag --help-all, which prints its help with a further text, and with flags that --help leaves out.
-func addMoreHelp(c *cobra.Command, text string, flags ...string) {
-	hide := func(hidden bool) {
-		for _, name := range flags {
-			c.Flags().Lookup(name).Hidden = hidden
-		}
-	}
-	hide(true)
-	c.Flags().BoolFunc(helpAllFlag, "print this help with the details and flags that few need", func(string) error {
-		hide(false)
-		c.Long += "\n\n" + text
-		return c.Flags().Set("help", "true")
-	})
-}
-
 func printFirstScreen(w io.Writer, root *cobra.Command) {
 	fmt.Fprintln(w, "mezzo runs containers on a cluster. Try `sudo mezzo local`, then `mezzo up`.")
 	for _, s := range firstScreen {
 		fmt.Fprintf(w, "\n%s\n", s.title)
 		for name := range strings.FieldsSeq(s.commands) {
-			fmt.Fprintf(w, "  %-9s %s\n", name, subcommand(root, name).Short)
+			fmt.Fprintf(w, "  %-9s %s\n", name, cmdutil.Subcommand(root, name).Short)
 		}
 	}
 	fmt.Fprint(w, "\n`mezzo COMMAND --help` explains a command, with examples.\n"+

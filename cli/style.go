@@ -7,6 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"mezzo/cli/internal/cmdutil"
 )
 
 // This file gives all commands one style, so that a user can guess them:
@@ -46,20 +48,20 @@ func Root(root *cobra.Command) {
 	for _, c := range root.Commands() {
 		applyStyle(c)
 	}
-	root.Args = unknownCommand
-	root.SetFlagErrorFunc(FlagError)
+	root.Args = cmdutil.UnknownCommand
+	root.SetFlagErrorFunc(cmdutil.FlagError)
 	addHelp(root)
 }
 
 // makeNoun makes c list both alone and with `ls`, and adds its other number. It leaves c alone if c has no list.
 func makeNoun(c *cobra.Command) {
-	lister := subcommand(c, "ls")
+	lister := cmdutil.Subcommand(c, "ls")
 	if lister == nil {
 		name, isNoun := listers[c.Name()]
 		if !isNoun {
 			return
 		}
-		if lister = subcommand(c, name); lister == nil {
+		if lister = cmdutil.Subcommand(c, name); lister == nil {
 			lister = c
 		}
 		_, arguments, _ := strings.Cut(lister.Use, " ")
@@ -70,11 +72,11 @@ func makeNoun(c *cobra.Command) {
 		runLike(ls, lister)
 		c.AddCommand(ls)
 	}
-	if ls := subcommand(c, "ls"); ls.Example == "" {
+	if ls := cmdutil.Subcommand(c, "ls"); ls.Example == "" {
 		ls.Example = fmt.Sprintf("  mezzo %s ls\n  mezzo %[1]s ls -o json", c.Name())
 	}
 	if c.Flags().Lookup("output") == nil { // it would only print its help
-		c.Args = noArgs
+		c.Args = cmdutil.NoArgs
 		c.FParseErrWhitelist.UnknownFlags = false
 		runLike(c, lister)
 	}
@@ -82,7 +84,7 @@ func makeNoun(c *cobra.Command) {
 	if !isPlural {
 		other += "s"
 	}
-	if !slices.Contains(uncountable, c.Name()) && subcommand(c.Parent(), other) == nil { // `agent` is the daemon
+	if !slices.Contains(uncountable, c.Name()) && cmdutil.Subcommand(c.Parent(), other) == nil { // `agent` is the daemon
 		c.Aliases = append(c.Aliases, other)
 	}
 }
@@ -95,7 +97,7 @@ func runLike(c, model *cobra.Command) {
 
 // applyStyle adds the other names of c and its flags, and of all commands below it.
 func applyStyle(c *cobra.Command) {
-	names := aliases[commandName(c)]
+	names := aliases[cmdutil.CommandName(c)]
 	switch {
 	case c.Name() == "ls":
 		names = []string{"list"}
@@ -104,12 +106,12 @@ func applyStyle(c *cobra.Command) {
 	}
 	c.Aliases = append(c.Aliases, names...)
 	if !c.Runnable() {
-		commandGroup(c)
+		cmdutil.Group(c)
 	}
-	own, hasOneHelp := c.Flags().GetNormalizeFunc(), c.Flags().Lookup(helpAllFlag) == nil
+	own, hasOneHelp := c.Flags().GetNormalizeFunc(), c.Flags().Lookup(cmdutil.HelpAllFlag) == nil
 	c.Flags().SetNormalizeFunc(func(f *pflag.FlagSet, name string) pflag.NormalizedName {
 		name = strings.ReplaceAll(name, "_", "-")
-		if name == helpAllFlag && hasOneHelp {
+		if name == cmdutil.HelpAllFlag && hasOneHelp {
 			name = "help"
 		}
 		return own(f, name)
@@ -119,27 +121,12 @@ func applyStyle(c *cobra.Command) {
 	}
 }
 
-// subcommand returns the command directly below c that has this name or alias, or nil.
-func subcommand(c *cobra.Command, name string) *cobra.Command {
-	for _, sub := range c.Commands() {
-		if sub.Name() == name || sub.HasAlias(name) {
-			return sub
-		}
-	}
-	return nil
-}
-
-// commandName returns the name of c with those of its parents, such as "quota set".
-func commandName(c *cobra.Command) string {
-	return strings.TrimPrefix(c.CommandPath(), c.Root().Name()+" ")
-}
-
 // Redirect returns the command line that a user means who treats the daemon c as a noun, such as
 // {"agents", "ls"} for `mezzo agent ls`. It returns nil if args are meant for the daemon.
 func Redirect(c *cobra.Command, args []string) []string {
 	switch {
 	case len(args) == 0:
-	case c.Name() == "agent" && subcommand(subcommand(c.Root(), "agents"), args[0]) != nil:
+	case c.Name() == "agent" && cmdutil.Subcommand(cmdutil.Subcommand(c.Root(), "agents"), args[0]) != nil:
 		return slices.Concat([]string{"agents"}, args)
 	case c.Name() == "master" && slices.Contains([]string{"ls", "list", "status"}, args[0]):
 		return slices.Concat([]string{"replog", "status"}, args[1:])

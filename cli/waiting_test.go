@@ -1,7 +1,7 @@
 package cli_test
 
 // These tests cover tasks that `mezzo run` has not launched yet because no offer fits (see
-// waiting.go).
+// internal/resolve/waiting.go).
 
 import (
 	"errors"

@@ -12,6 +12,7 @@ import (
 
 	"mezzo/api/backup"
 	"mezzo/cli"
+	"mezzo/cli/cluster"
 	"mezzo/cmd/internal/program"
 )
 
@@ -27,7 +28,7 @@ func run(args []string, d cli.Deps) int {
 	return program.Run(args, d.Stderr, func(project cli.ProjectFlags) *cobra.Command {
 		d.Project = project
 		d = program.WithLogins(d, nil /* findSocket */)
-		further := []*cobra.Command{cli.BackupCommand(d, refuseRestore)}
+		further := []*cobra.Command{cluster.BackupCommand(d, refuseRestore)}
 		for _, name := range linuxOnly {
 			further = append(further, &cobra.Command{
 				Use: name, Short: "Only on Linux", DisableFlagParsing: true, Args: cobra.ArbitraryArgs,
@@ -38,7 +39,7 @@ func run(args []string, d cli.Deps) int {
 	})
 }
 
-func refuseRestore(context.Context, cli.RestoreOptions, func() (io.ReadCloser, error)) (backup.Restore, error) {
+func refuseRestore(context.Context, cluster.RestoreOptions, func() (io.ReadCloser, error)) (backup.Restore, error) {
 	return backup.Restore{}, needsLinux("backup restore")
 }
 

@@ -11,7 +11,7 @@ import (
 	"mezzo/access/guard"
 	api "mezzo/api/backup"
 	"mezzo/api/errs"
-	"mezzo/cli"
+	"mezzo/cli/cluster"
 	"mezzo/components/backup"
 	"mezzo/internal/liveness"
 	"mezzo/master"
@@ -39,8 +39,8 @@ func addBackup(u *uploadsFeature, f *servicesFeature, ens *ensemble.Ensemble, d 
 	return s
 }
 
-// restoreBackup implements cli.Restorer.
-func restoreBackup(ctx context.Context, o cli.RestoreOptions, open func() (io.ReadCloser, error)) (api.Restore, error) {
+// restoreBackup implements cluster.Restorer.
+func restoreBackup(ctx context.Context, o cluster.RestoreOptions, open func() (io.ReadCloser, error)) (api.Restore, error) {
 	target := backup.Target{
 		WorkDir: o.WorkDir, Identity: identityDir(o.WorkDir, authority.Master),
 		Log: filepath.Join(o.WorkDir, "log"), Uploads: filepath.Join(o.WorkDir, "uploads"),

@@ -17,6 +17,7 @@ import (
 	"mezzo/agent"
 	"mezzo/api/errs"
 	"mezzo/cli"
+	"mezzo/cli/project"
 	"mezzo/cli/setup"
 	"mezzo/client/election"
 	"mezzo/internal/flags"
@@ -127,7 +128,7 @@ func configCommand(p process, d cli.Deps) *cobra.Command {
 			"master.conf.d and agent.conf.d. docs/operation/configuration.md describes them.",
 		Example: "  mezzo config\n  mezzo config --services\n  sudo mezzo config check\n  sudo mezzo config show agent",
 	}
-	cli.PrintsComposeFile(d, c)
+	project.PrintsComposeFile(d, c)
 	c.AddCommand(configCheckCommand(p), configShowCommand(p))
 	return c
 }

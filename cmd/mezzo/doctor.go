@@ -13,6 +13,7 @@ import (
 	"mezzo/access/authority"
 	"mezzo/access/guard"
 	"mezzo/cli"
+	"mezzo/cli/cluster"
 	"mezzo/client/election"
 	"mezzo/containerizer/daemon"
 	"mezzo/containerizer/ociruntime"
@@ -62,7 +63,7 @@ func doctorSettings(f *flags.Set, k authority.Kind, workDir, machineDir string) 
 
 // doctorCommand returns `mezzo doctor`, which reads the configuration as the daemons do.
 func doctorCommand(p process, d cli.Deps) *cobra.Command {
-	return cli.DoctorCommand(d, func(role doctor.Role, args []string) cli.LocalDaemon {
+	return cluster.DoctorCommand(d, func(role doctor.Role, args []string) cluster.LocalDaemon {
 		k := authority.Kind(role)
 		f, configErr := loadDaemon(p, k, args...)
 		v := f.Values()
@@ -70,7 +71,7 @@ func doctorCommand(p process, d cli.Deps) *cobra.Command {
 		s := doctorSettings(f, k, workDir, workDir)
 		_, noState := os.Stat(filepath.Join(workDir, stateDirs[k]))
 		_, noIdentity := os.Stat(s.IdentityDir)
-		local := cli.LocalDaemon{SetUp: noState == nil || noIdentity == nil}
+		local := cluster.LocalDaemon{SetUp: noState == nil || noIdentity == nil}
 		if file := (&logFile{dir: v["log_dir"], external: v["external_log_file"]}).path("mezzo " + string(k)); file != "" {
 			local.LogFiles = append(local.LogFiles, file)
 		}

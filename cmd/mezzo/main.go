@@ -27,6 +27,7 @@ import (
 	"mezzo/agent/volume/operation"
 	"mezzo/agent/volume/operation/worker"
 	"mezzo/cli"
+	"mezzo/cli/cluster"
 	"mezzo/cmd/internal/program"
 	_ "mezzo/internal/startheap" // saves each command three garbage collections
 	"mezzo/internal/tasktool"
@@ -84,7 +85,7 @@ func rootCommand(p process) *cobra.Command {
 	}
 	d = program.WithLogins(d, socket.Find)
 	return program.Root(d, versionText(),
-		doctorCommand(p, d), cli.BackupCommand(d, restoreBackup), logCommand(p, d), stateCommand(p, d),
+		doctorCommand(p, d), cluster.BackupCommand(d, restoreBackup), logCommand(p, d), stateCommand(p, d),
 		tokenCommand(p, d), initCommand(p), joinCommand(p), configCommand(p, d),
 		newMaster(p, "mezzo master").command("master", "Run a master"),
 		newAgent(p, "mezzo agent").command("agent", "Run an agent"),

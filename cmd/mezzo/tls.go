@@ -26,6 +26,7 @@ import (
 	"mezzo/agent"
 	"mezzo/api/errs"
 	"mezzo/cli"
+	"mezzo/cli/cluster"
 	"mezzo/cli/setup"
 	"mezzo/client/election"
 	"mezzo/internal/flags"
@@ -247,7 +248,7 @@ func tokenCommand(p process, d cli.Deps) *cobra.Command {
 	c.Flags().BoolVarP(&quiet, "quiet", "q", false, "print only the token")
 	c.Flags().DurationVar(&ttl, "ttl", authority.TokenLife, "`time` until the token expires, at most a year")
 	_ = c.RegisterFlagCompletionFunc("ttl", cobra.NoFileCompletions)
-	c.AddCommand(cli.TokenRotateCommand(d, func(kind, masters, token string) string {
+	c.AddCommand(cluster.TokenRotateCommand(d, func(kind, masters, token string) string {
 		if wasSetUp(authority.Master) || wasSetUp(authority.Agent) {
 			return joinCommandLine(masters, token)
 		}

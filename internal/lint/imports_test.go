@@ -75,6 +75,7 @@ var importRules = []importRule{
 		"a bundle has no access to the state of masters and agents, which contains secrets"},
 	{"cli", []string{"client/...", "containerizer/dockerrun", "doctor", "doctor/bundle", "doctor/survey"},
 		"user commands use the public HTTP API alone"},
+	{"cli/internal/output", nil, "formatting makes no requests"},
 	{"cli/setup", []string{"access/authority", "access/enroll", "access/socket", "client/..."},
 		"a machine is set up through the daemons' files and ports alone"},
 	{"test/e2e", []string{"test/...", "client/...", "images/imagetest/..."}, "end-to-end tests see the product from outside"},
@@ -138,6 +139,26 @@ func TestImportRules(t *testing.T) {
 		for _, imp := range p.Imports {
 			if dir, inModule := strings.CutPrefix(imp, module+"/"); inModule && !allows(allowed, dir) {
 				t.Errorf("%s imports %s, but may import only %s: %s", p.relPath(), dir, strings.Join(allowed, " "), rule.reason)
+			}
+		}
+	}
+}
+
+// TestCommandPackages checks that the packages of the commands import each other only where one command performs another.
+func TestCommandPackages(t *testing.T) {
+	shared := []string{"cli/internal/...", "cli/builder", "cli/compose", "cli/engine", "cli/origin", "cli/tunnel"}
+	performs := map[string][]string{
+		"cli/project": {"cli/logs", "cli/task", "cli/volume"}, // up shows logs, stop kills tasks, and down removes volumes
+		"cli/run":     {"cli/project"},                        // `mezzo run SERVICE` starts the service's dependencies
+	}
+	for _, p := range packages(t) {
+		if !strings.HasPrefix(p.relPath(), "cli/") {
+			continue
+		}
+		allowed := slices.Concat(shared, performs[p.relPath()])
+		for _, imp := range p.Imports {
+			if dir := strings.TrimPrefix(imp, module+"/"); allows([]string{"cli/..."}, dir) && !allows(allowed, dir) {
+				t.Errorf("%s imports %s: move what they share below cli/internal", p.relPath(), dir)
 			}
 		}
 	}

@@ -13,12 +13,13 @@ import (
 	"mezzo/api/accounts"
 	"mezzo/api/errs"
 	"mezzo/cli"
+	"mezzo/cli/auth"
 )
 
 // aclCommand returns `mezzo acl`. Package cli has the subcommands that ask the cluster; this file adds
 // what needs no cluster.
 func aclCommand(d cli.Deps) *cobra.Command {
-	c := cli.ACLCommand(d, testFiles)
+	c := auth.ACLCommand(d, testFiles)
 	c.AddCommand(aclActions(d))
 	return c
 }

@@ -118,7 +118,7 @@ mezzo volumes, mezzo volume ls. Only agent and master are the daemons.`,
 	root.SetOut(d.Stdout)
 	root.SetErr(d.Stderr)
 	root.SetVersionTemplate("mezzo {{.Version}}\n")
-	root.AddCommand(slices.Concat(cli.ServiceCommands(d), cli.TaskCommands(d), cli.ClusterCommands(d), cli.LoginCommands(d), further)...)
+	root.AddCommand(slices.Concat(cli.Commands(d), further)...)
 	root.AddCommand(aclCommand(d), versionCommand(d, version))
 	cli.Root(root) // must follow all AddCommand calls
 	return root

@@ -1,0 +1,126 @@
+package auth
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"mezzo/api/discovery"
+	"mezzo/api/pods"
+	"mezzo/cli/internal/cmdutil"
+	"mezzo/client/login"
+)
+
+const kubeconfigLong = `Print a kubeconfig, with which Spark, Airflow and kubectl run pods as jobs of your team.
+
+The file has no secret: its clients run this command to get the token of your current login. With --token
+it has that token itself, for a machine without mezzo. The token expires with your login.
+
+The file names one master, which forwards to the leader. To outlast that master, give --server a name
+that leads to all of them. mezzo has only pods, config maps and headless services, so Helm and operators
+don't work; see docs/guides/pods.md.`
+
+const kubeconfigExample = `  mezzo kubeconfig > mezzo.kubeconfig
+  mezzo kubeconfig --team=shop --token --server=masters.example:5050`
+
+// kubeFields is a JSON object in a kubeconfig, which clients read as YAML.
+type kubeFields = map[string]any
+
+// KubeconfigCommand returns `mezzo kubeconfig`.
+func KubeconfigCommand(d cmdutil.Deps) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "kubeconfig", Short: "Print a kubeconfig for Spark, Airflow and kubectl", Long: kubeconfigLong, Example: kubeconfigExample,
+		Args: cmdutil.NoArgs,
+	}
+	server := cmd.Flags().String("server", "", "the `HOST:PORT` at which clients reach a master (default: the leader)")
+	embed := cmd.Flags().Bool("token", false, "put your token into the file")
+	credential := cmd.Flags().Bool("credential", false, "print only your token, in the form that the file's clients read")
+	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, _ *cmdutil.Options, _ []string) error {
+		team, err := op.Team(ctx)
+		if err != nil {
+			return err
+		}
+		l := op.Logins.InUse()
+		if *credential {
+			status := kubeFields{"token": l.Token, "expirationTimestamp": l.Expires.UTC()}
+			return op.PrintAny(kubeFields{"apiVersion": execVersion, "kind": "ExecCredential", "status": status})
+		}
+		if team == "" || strings.Contains(team, "/") {
+			return errors.New("a namespace is a team whose name has no slash; choose one with --team")
+		}
+		leader, err := leaderAddress(ctx, op, l)
+		if err != nil {
+			return err
+		}
+		user, err := kubeUser(l, team, *embed)
+		if err != nil {
+			return err
+		}
+		return op.PrintAny(kubeconfig(l, cmp.Or(*server, leader), team, user))
+	})
+}
+
+// leaderAddress returns the address at which the user reaches the leader. A trusted user on a master's machine may connect
+// through 127.0.0.1, so for that user leaderAddress returns the leader's advertised address instead.
+func leaderAddress(ctx context.Context, op *cmdutil.Operator, l login.Login) (string, error) {
+	if l.Name != "" || l.Token == "" {
+		return op.Client.Leader(ctx)
+	}
+	var cluster discovery.Cluster
+	if err := op.Exchange(ctx, discovery.Path, nil, &cluster); err != nil {
+		return "", err
+	}
+	if len(cluster.Masters) == 0 {
+		return op.Client.Leader(ctx)
+	}
+	return cluster.Masters[0], nil // the leader has answered, and each master lists itself first
+}
+
+const execVersion = "client.authentication.k8s.io/v1"
+
+// kubeUser returns how the clients of a kubeconfig log in.
+func kubeUser(l login.Login, team string, embed bool) (kubeFields, error) {
+	switch {
+	case l.Token == "" && l.Secret == "":
+		return kubeFields{}, nil
+	case l.Token == "" && !embed:
+		return nil, errors.New("this cluster has no tokens; add --token to put your password into the file")
+	case l.Token == "":
+		return kubeFields{"username": l.Principal, "password": l.Secret}, nil
+	case embed:
+		return kubeFields{"token": l.Token}, nil
+	}
+	program, err := os.Executable()
+	if err != nil {
+		return nil, fmt.Errorf("find this program: %w; use --token", err)
+	}
+	// Pin the cluster. Otherwise, after the user switches contexts, clients would send another cluster's token to this master.
+	target := kubeFields{"name": "MEZZO_CONTEXT", "value": l.Name}
+	other := kubeFields{"name": "MEZZO_MASTER", "value": ""}
+	if l.Name == "" {
+		other["value"] = strings.Join(l.Masters, ",")
+	}
+	return kubeFields{"exec": kubeFields{
+		"apiVersion": execVersion, "command": program, "args": []string{"kubeconfig", "--credential", "--team=" + team},
+		"env": []kubeFields{target, other}, "interactiveMode": "Never",
+	}}, nil
+}
+
+func kubeconfig(l login.Login, server, team string, user kubeFields) kubeFields {
+	cluster := kubeFields{"server": "http://" + cmdutil.WithoutSchemes(server) + pods.Path}
+	if l.Authority != "" {
+		cluster = kubeFields{"server": "https://" + cmdutil.WithoutSchemes(server) + pods.Path, "certificate-authority-data": []byte(l.Authority)}
+	}
+	const name = "mezzo"
+	return kubeFields{
+		"apiVersion": "v1", "kind": "Config", "current-context": name,
+		"clusters": []kubeFields{{"name": name, "cluster": cluster}},
+		"users":    []kubeFields{{"name": name, "user": user}},
+		"contexts": []kubeFields{{"name": name, "context": kubeFields{"cluster": name, "user": name, "namespace": team}}},
+	}
+}

@@ -1,0 +1,279 @@
+package auth
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"mezzo/api/accounts"
+	"mezzo/cli/internal/cmdutil"
+	"mezzo/cli/internal/output"
+)
+
+const (
+	missingLogin = "NAME: `mezzo user ls` lists them"
+	accessHelp   = "access `level`: viewer, member, framework, operator or admin"
+)
+
+// UserCommand returns `mezzo user`, whose subcommands manage the cluster's logins.
+func UserCommand(d cmdutil.Deps) *cobra.Command {
+	return cmdutil.Group(&cobra.Command{
+		Use: "user", Short: "Manage the logins of people and programs",
+		Long: `Manage the logins of people and programs. A change reaches all masters and agents within seconds.
+Changing or removing a login ends its tokens and its open streams.
+
+Only admins, and root on a master, may manage logins. Everybody may change their own secret.`,
+		Example: "  mezzo user add ann\n  mezzo user ls\n  mezzo user passwd ann\n  mezzo user rm ann",
+	}, userAddCommand(d), userListCommand(d), userPasswdCommand(d), userSetCommand(d),
+		userChangeCommand(d, accounts.Remove, "removed the login %s", &cobra.Command{
+			Use: "rm NAME", Short: "Remove a login, and end its tokens and streams",
+			Long: `Remove a login, and end its tokens and streams. It leaves its teams, whose services keep running.
+
+A program such as Spark is disconnected, and its tasks end after its failover timeout. The login's rules
+stay, and so do a program's own secrets and volumes. So the name stays reserved: only
+"mezzo user add --reuse" gives it, and all these, to a new login.`,
+			Example: "  mezzo user rm ann",
+		}),
+		userChangeCommand(d, accounts.Lock, "%s is locked out", &cobra.Command{
+			Use: "lock NAME", Short: "Lock out a user, even one that uses single sign-on", Example: "  mezzo user lock ann@example.org",
+		}),
+		userChangeCommand(d, accounts.Unlock, "%s may log in again", &cobra.Command{
+			Use: "unlock NAME", Short: "Let a locked user log in again", Example: "  mezzo user unlock ann@example.org",
+		}))
+}
+
+// report prints the result of a change. A generated secret is alone on stdout, for scripts.
+func report(d cmdutil.Deps, op *cmdutil.Operator, o *cmdutil.Options, answer accounts.Secret, done string) error {
+	switch {
+	case o.JSON():
+		return op.PrintAny(answer)
+	case answer.Secret == "":
+		_, err := fmt.Fprintln(d.Stdout, done)
+		return err
+	}
+	fmt.Fprintf(d.Stderr, "%s; the secret is shown only this once:\n", done)
+	_, err := fmt.Fprintln(d.Stdout, answer.Secret)
+	return err
+}
+
+// secretReader returns a function that reads one secret from the terminal, or one line from stdin.
+func secretReader(d cmdutil.Deps) func(prompt string) (string, error) {
+	stdin := bufio.NewReader(d.Stdin)
+	return func(label string) (string, error) { return cmdutil.Prompt(d, stdin, label, true /* secret */) }
+}
+
+// readNewSecret reads a secret that a person chose. On a terminal, where typos are invisible, it asks twice.
+func readNewSecret(d cmdutil.Deps, read func(prompt string) (string, error)) (string, error) {
+	secret, err := read("New secret: ")
+	if err == nil && secret == "" {
+		err = errors.New("the new secret is empty")
+	}
+	if err != nil || d.Keyboard == nil {
+		return secret, err
+	}
+	again, err := read("Repeat it: ")
+	if err == nil && again != secret {
+		err = errors.New("the two secrets differ")
+	}
+	return secret, err
+}
+
+const secretStdinHelp = "read the secret from the terminal or a line of stdin, instead of generating one"
+
+func userAddCommand(d cmdutil.Deps) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "add NAME", Short: "Add a login, and print its secret",
+		Long: `Add a login, and print its secret. The masters store only a hash, so no command shows it again.
+
+The access level decides what the login may do; "mezzo acl" allows or denies more:
+  viewer     see everything except the files of tasks, secrets and the masters' logs
+  member     deploy, run, read logs and manage secrets, in its teams only: for developers and pipelines
+  framework  for a scheduler such as Spark: run tasks of its own, and see only those
+  operator   everything except access to hosts, others' secrets, and managing logins and machines
+  admin      everything
+
+The login joins the cluster's only team. If there are several, name one with --team, or add --no-team.
+A scheduler's login joins none unless you name one.`,
+		Example: "  mezzo user add ann\n  SECRET=$(mezzo user add ci --team payments)\n  mezzo user add spark --access framework\n" +
+			"  mezzo user add prometheus --access viewer --secret-stdin < secret.txt",
+		Args: cmdutil.ArgCount("NAME", 1, 1),
+	}
+	change := accounts.UserChange{Do: accounts.Add}
+	cmd.Flags().StringVar(&change.Access, "access", "member", accessHelp)
+	cmd.Flags().BoolVar(&change.Certificate, "certificate", false,
+		"log in with a certificate of your own authority whose common name is NAME, instead of a secret")
+	chosen := cmd.Flags().Bool("secret-stdin", false, secretStdinHelp)
+	cmd.Flags().BoolVar(&change.Reuse, "reuse", false, "accept the name of a removed login; the new one gets its rules and what it owned")
+	noTeam := cmd.Flags().Bool("no-team", false, "join no team")
+	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) (err error) {
+		change.Name = args[0]
+		switch { // The admin's own team, from the context or the environment, must not choose that of others.
+		case *noTeam && o.Team != "":
+			return errors.New("--team can't be combined with --no-team")
+		case *noTeam:
+			change.Teams = []string{}
+		case o.Team != "":
+			change.Teams = []string{o.Team}
+		}
+		if *chosen {
+			if change.Secret, err = readNewSecret(d, secretReader(d)); err != nil {
+				return err
+			}
+		}
+		var answer accounts.Secret
+		if err := op.Exchange(ctx, "/users", change, &answer); err != nil {
+			return err
+		}
+		return report(d, op, o, answer, fmt.Sprintf("added the login %s with the access level %s, %s",
+			change.Name, change.Access, teamsText(answer.Teams)))
+	})
+}
+
+func userSetCommand(d cmdutil.Deps) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "set NAME --access LEVEL", Short: "Change the access level of a login",
+		Example: "  mezzo user set ann --access admin", Args: cmdutil.ArgCount(missingLogin, 1, 1),
+	}
+	level := cmd.Flags().String("access", "", accessHelp)
+	_ = cmd.MarkFlagRequired("access")
+	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
+		var answer accounts.Secret
+		if err := op.Exchange(ctx, "/users", accounts.UserChange{Do: accounts.Set, Name: args[0], Access: *level}, &answer); err != nil {
+			return err
+		}
+		return report(d, op, o, answer, fmt.Sprintf("%s has the access level %s", args[0], *level))
+	})
+}
+
+// userChangeCommand makes cmd send a change that takes only a name. done is its message, with %s for the name.
+func userChangeCommand(d cmdutil.Deps, do, done string, cmd *cobra.Command) *cobra.Command {
+	cmd.Args = cmdutil.ArgCount(missingLogin, 1, 1)
+	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
+		var answer accounts.Secret
+		if err := op.Exchange(ctx, "/users", accounts.UserChange{Do: do, Name: args[0]}, &answer); err != nil {
+			return err
+		}
+		return report(d, op, o, answer, fmt.Sprintf(done, args[0]))
+	})
+}
+
+func userPasswdCommand(d cmdutil.Deps) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "passwd [NAME]", Short: "Replace the secret of a login, by default your own",
+		Long: `Replace the secret of a login, by default your own, and print the new one. This ends the login's tokens
+and streams, so its frameworks are disconnected.
+
+Unless you are an admin, the command first asks for your current secret, or reads it from a line of stdin.`,
+		Example: "  mezzo user passwd --secret-stdin     # choose your own\n  mezzo user passwd spark              # generate one",
+		Args:    cmdutil.ArgCount("", 0, 1),
+	}
+	chosen := cmd.Flags().Bool("secret-stdin", false, secretStdinHelp)
+	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) (err error) {
+		var me accounts.Identity
+		if err := op.Exchange(ctx, "/whoami", nil, &me); err != nil {
+			return err
+		}
+		change, read := accounts.PasswordChange{Name: me.Principal}, secretReader(d)
+		if len(args) > 0 {
+			change.Name = args[0]
+		} else if me.Principal == "" || me.LocalUser != "" {
+			return fmt.Errorf("you have not logged in, so the command needs a %s", missingLogin)
+		}
+		if change.Name == me.Principal && !me.Manages {
+			change.OldSecret, err = read("Current secret: ")
+		}
+		if err == nil && *chosen {
+			change.Secret, err = readNewSecret(d, read)
+		}
+		var answer accounts.Secret
+		if err == nil {
+			err = op.Exchange(ctx, "/password", change, &answer)
+		}
+		if err != nil {
+			return err
+		}
+		done := "changed the secret of " + change.Name
+		if change.Name == me.Principal {
+			done = "changed your secret; log in again with `mezzo login " + change.Name + "`"
+		}
+		return report(d, op, o, answer, done)
+	})
+}
+
+func userListCommand(d cmdutil.Deps) *cobra.Command {
+	return cmdutil.OperatorCommand(d, &cobra.Command{
+		Use: "ls", Short: "List the logins, with their teams", Args: cmdutil.NoArgs,
+	}, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, _ []string) error {
+		var list accounts.Users
+		if err := op.Exchange(ctx, "/users", nil, &list); err != nil {
+			return err
+		}
+		if o.JSON() {
+			return op.PrintAny(list)
+		}
+		w := output.NewTable(d.Stdout, "NAME", "ACCESS", "TEAMS", "LOGS IN WITH", "FROM", "STATE")
+		for _, u := range list.Users {
+			var with []string
+			if u.Password {
+				with = append(with, "secret")
+			}
+			if u.Certificate {
+				with = append(with, "certificate")
+			}
+			state := "ACTIVE"
+			if u.Locked {
+				state = "LOCKED"
+			}
+			w.Row(u.Name, u.Access, output.Abridged(u.Teams, 5), strings.Join(with, ", "), u.Source, state)
+		}
+		return w.Flush()
+	})
+}
+
+// WhoamiCommand returns `mezzo whoami`.
+func WhoamiCommand(d cmdutil.Deps) *cobra.Command {
+	return cmdutil.OperatorCommand(d, &cobra.Command{
+		Use: "whoami", Short: "Show your login, access level and team", Example: "  mezzo whoami", Args: cmdutil.NoArgs,
+	}, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, _ []string) error {
+		var me accounts.Identity
+		if err := op.Exchange(ctx, "/whoami", nil, &me); err != nil {
+			return err
+		}
+		if o.JSON() {
+			return op.PrintAny(me)
+		}
+		line := output.OneLine(cmp.Or(me.Principal, me.LocalUser, "anonymous"))
+		if me.Access != "" {
+			line += ", with the access level " + output.OneLine(me.Access)
+		}
+		if me.LocalUser != "" {
+			line += " (a trusted user of the master's machine, who needs no login)"
+		}
+		line += ", " + teamsText(me.Teams)
+		if me.Team != "" && !slices.Equal(me.Teams, []string{me.Team}) {
+			line += "; commands are about the team " + output.OneLine(me.Team)
+		}
+		if me.NoTeam != "" {
+			defer op.Progress("%s", output.OneLine(me.NoTeam))
+		}
+		_, err := fmt.Fprintln(d.Stdout, line)
+		return err
+	})
+}
+
+// teamsText says which teams a login is in.
+func teamsText(names []string) string {
+	switch len(names) {
+	case 0:
+		return "in no team"
+	case 1:
+		return "in the team " + output.OneLine(names[0])
+	}
+	return "in the teams " + output.OneLine(output.Abridged(names, 10))
+}

@@ -1,0 +1,306 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"mezzo/api/backup"
+	"mezzo/api/discovery"
+	"mezzo/api/readable"
+	"mezzo/cli/internal/cmdutil"
+	"mezzo/cli/internal/lockedfile"
+	"mezzo/cli/internal/output"
+	"mezzo/client"
+	"mezzo/internal/pause"
+)
+
+// RestoreOptions are the flags of `mezzo backup restore`.
+type RestoreOptions struct {
+	WorkDir string
+	Force   bool // restore although a master of the backup answers
+}
+
+// Restorer writes the backup that open returns into the work_dir of a master. It may call open several times.
+type Restorer func(ctx context.Context, o RestoreOptions, open func() (io.ReadCloser, error)) (backup.Restore, error)
+
+const missingBackup = "FILE: the backup"
+
+// BackupCommand returns `mezzo backup`.
+func BackupCommand(d cmdutil.Deps, restore Restorer) *cobra.Command {
+	return cmdutil.Group(&cobra.Command{
+		Use:   "backup",
+		Short: "Back up the masters, or restore them",
+		Long: `Back up all that the masters hold, and restore it after they are all lost. Tasks keep running
+through both. A backup does not have the data of volumes: see mezzo volumes protect.
+mezzo repository backups takes backups on a schedule.`,
+		Example: `  mezzo backup create mezzo.backup
+  sudo mezzo backup restore mezzo.backup     # on a new master, before it starts
+  sudo mezzo backup resume                   # once it runs`,
+	}, backupCreateCommand(d), backupVerifyCommand(d), backupRestoreCommand(d, restore), backupStatusCommand(d), backupResumeCommand(d))
+}
+
+func backupCreateCommand(d cmdutil.Deps) *cobra.Command {
+	var lock lockedfile.Lock
+	cmd := &cobra.Command{
+		Use:   "create FILE",
+		Short: "Write a backup of the running masters",
+		Long: `Write a backup of the masters: agents, frameworks, quota, services, logins, secrets, uploads and the
+cluster's keys. Only admins may. The file appears when it is complete and checked. FILE may be -.
+
+Anyone who can read the backup controls the cluster, so encrypt it.`,
+		Example: "  mezzo backup create mezzo.backup --passphrase-file=passphrase\n  mezzo backup create mezzo.backup --recipient=age1…",
+		Args:    cmdutil.ArgCount(missingBackup, 1, 1),
+	}
+	lock.AddWriteFlags(cmd)
+	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
+		var contents *backup.Contents
+		err := lock.Write(d, args[0], func(w io.Writer) error {
+			return streamFromLeader(ctx, op, backup.Path, func(body io.Reader) (err error) {
+				contents, err = backup.Read(io.TeeReader(body, w), nil)
+				return err
+			})
+		})
+		if err != nil {
+			return fmt.Errorf("no backup was written: %w", err)
+		}
+		if !lock.Encrypts() && contents.Authority != "" {
+			op.Progress("the backup has the cluster's keys, and is not encrypted; --passphrase-file or --recipient encrypts it")
+		}
+		out := d.Stdout
+		if args[0] == "-" {
+			out = d.Stderr
+		}
+		return printManifest(out, o, contents.Manifest)
+	})
+}
+
+// streamFromLeader posts to a path of the leader, and passes the answer to use. It tries again only until an answer begins.
+func streamFromLeader(ctx context.Context, op *cmdutil.Operator, path string, use func(io.Reader) error) error {
+	return op.Client.Download(ctx, client.Request{Method: http.MethodPost, Path: path, Repeatable: true}, func(body io.Reader) error {
+		return use(op.Counting(body, "received"))
+	})
+}
+
+// printManifest describes a backup. It returns an error if uploads are missing.
+func printManifest(out io.Writer, o *cmdutil.Options, m backup.Manifest) (err error) {
+	if o.JSON() {
+		err = (&cmdutil.Operator{Out: out}).PrintAny(m)
+	} else {
+		w := output.NewTable(out, "TAKEN", "RELEASE", "MASTERS", "RECORDS", "UPLOADS", "AUTHORITY")
+		authority := discovery.FormatFingerprint(m.Authority)
+		w.Row(m.Taken.Format(time.RFC3339), m.Release, strings.Join(m.Masters, ","), fmt.Sprint(m.Variables),
+			readable.Bytes(float64(m.UploadBytes)), authority[:min(len(authority), 23)])
+		err = w.Flush()
+	}
+	if n := len(m.MissingUploads); err == nil && n > 0 {
+		return fmt.Errorf("the backup is usable, but lacks %d uploaded blobs that no master could supply, such as %s: see `mezzo image ls`",
+			n, m.MissingUploads[0])
+	}
+	return err
+}
+
+func backupVerifyCommand(d cmdutil.Deps) *cobra.Command {
+	var lock lockedfile.Lock
+	var o cmdutil.Options
+	cmd := &cobra.Command{
+		Use:     "verify FILE",
+		Short:   "Check a backup, and describe it",
+		Long:    "Read a whole backup and compare it with its checksums. This needs no cluster. FILE may be -.",
+		Example: "  mezzo backup verify mezzo.backup --passphrase-file=passphrase",
+		Args:    cmdutil.ArgCount(missingBackup, 1, 1),
+		RunE: func(_ *cobra.Command, args []string) error {
+			if err := o.Check(); err != nil {
+				return err
+			}
+			f, err := lock.Open(d, args[0])
+			if err != nil {
+				return err
+			}
+			defer f.Close()
+			contents, err := backup.Read(f, nil)
+			if err != nil {
+				return fmt.Errorf("%s: %w", args[0], err)
+			}
+			return printManifest(d.Stdout, &o, contents.Manifest)
+		},
+	}
+	lock.AddReadFlags(cmd)
+	o.AddOutputFlag(cmd)
+	return cmd
+}
+
+func backupRestoreCommand(d cmdutil.Deps, restore Restorer) *cobra.Command {
+	var lock lockedfile.Lock
+	var o cmdutil.Options
+	to := RestoreOptions{WorkDir: "/var/lib/mezzo/master"}
+	cmd := &cobra.Command{
+		Use:   "restore FILE",
+		Short: "Make this machine the only master, from a backup",
+		Long: `Write a backup into the empty work_dir of a master that is not running. Do this on one machine, and
+only if all masters are lost. A damaged backup is refused before anything is written.
+
+The restored master adopts the running agents and their tasks. Services launch nothing until you run
+mezzo backup resume. The lost masters can't return, and both join tokens are new.`,
+		Example: "  sudo mezzo backup restore mezzo.backup --passphrase-file=passphrase",
+		Args:    cmdutil.ArgCount(missingBackup, 1, 1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := o.Check(); err != nil {
+				return err
+			}
+			if args[0] == "-" {
+				return errors.New("a restore reads the backup twice: name a file")
+			}
+			return cmdutil.Interruptibly(cmd.Context(), d, func(ctx context.Context) error {
+				progress := func(format string, args ...any) { fmt.Fprintf(d.Stderr, "mezzo: "+format+"\n", args...) }
+				op := &cmdutil.Operator{Out: d.Stdout, Progress: progress}
+				done, err := restore(ctx, to, func() (io.ReadCloser, error) {
+					f, err := lock.Open(d, args[0])
+					return struct {
+						io.Reader
+						io.Closer
+					}{op.Counting(interruptible{ctx, f}, "read"), f}, err
+				})
+				switch {
+				case err != nil:
+					return fmt.Errorf("restore %s: %w", args[0], err)
+				case o.JSON():
+					return op.PrintAny(done)
+				}
+				printRestore(d.Stdout, &done)
+				_, err = fmt.Fprint(d.Stdout, afterRestore)
+				return err
+			})
+		},
+	}
+	cmd.Flags().StringVar(&to.WorkDir, "work-dir", to.WorkDir, "the master's `directory`")
+	cmd.Flags().BoolVar(&to.Force, "force", false, "restore although a master of the backup still answers")
+	lock.AddReadFlags(cmd)
+	o.AddOutputFlag(cmd)
+	return cmd
+}
+
+const afterRestore = `
+Next:
+  1. Start the master on this machine, at an address that the agents know.
+  2. Run ` + "`sudo mezzo backup status`" + ` to see what has changed since the backup.
+  3. Repeat your changes of logins, rules, secrets, quota and services. Then run ` + "`sudo mezzo backup resume`" + `.
+  4. Add further masters, each with an empty work_dir: ` + "`sudo mezzo token master`" + ` prints the command.
+`
+
+// interruptible is a reader that fails once its context has ended.
+type interruptible struct {
+	ctx    context.Context
+	source io.Reader
+}
+
+func (r interruptible) Read(p []byte) (int, error) {
+	if err := context.Cause(r.ctx); err != nil {
+		return 0, err
+	}
+	return r.source.Read(p)
+}
+
+func printRestore(w io.Writer, r *backup.Restore) {
+	fmt.Fprintf(w, "Restored from the backup of %s, which was %s old.\n", r.Taken.Format(time.RFC3339), readable.Age(r.Restored, r.Taken))
+	for _, note := range r.Notes {
+		fmt.Fprintf(w, "  - %s\n", output.OneLine(note))
+	}
+}
+
+func backupStatusCommand(d cmdutil.Deps) *cobra.Command {
+	return cmdutil.OperatorCommand(d, &cobra.Command{
+		Use:     "status",
+		Short:   "Show what has changed since the backup that was restored",
+		Long:    "Show whether the cluster is paused after a restore, and what mezzo backup resume would do. Only admins may.",
+		Example: "  mezzo backup status",
+		Args:    cmdutil.NoArgs,
+	}, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, _ []string) error {
+		status, err := askResume(ctx, op, "?dry_run=true")
+		if err != nil {
+			return err
+		}
+		return printBackupStatus(op, o, status)
+	})
+}
+
+func backupResumeCommand(d cmdutil.Deps) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "resume",
+		Short: "Let services launch tasks again after a restore",
+		Long: `End the pause after a restore, as soon as all agents in the backup have returned. Check that those which
+joined later are back too: once the pause is over, services stop the tasks that they have no record of.
+
+A service that runs another version than the backup's keeps its tasks, and waits for mezzo up.`,
+		Example: "  mezzo backup resume\n  mezzo backup resume --force     # some agents will not return",
+		Args:    cmdutil.NoArgs,
+	}
+	force := cmd.Flags().Bool("force", false, "go on without the agents that have not returned")
+	wait := cmd.Flags().Duration("wait", 2*time.Minute, "how long to wait for agents")
+	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, _ []string) error {
+		notice := cmdutil.Reminder{Print: op.Progress}
+		for start := time.Now(); ; {
+			status, err := askResume(ctx, op, fmt.Sprint("?force=", *force))
+			switch {
+			case err != nil:
+				return err
+			case !status.Paused:
+				return printBackupStatus(op, o, status)
+			case time.Since(start) >= *wait:
+				return errors.Join(printBackupStatus(op, o, status),
+					errors.New("the cluster is still paused: bring the agents back, or add --force to go on without them"))
+			}
+			notice.Remind("waiting: %s", output.OneLine(strings.Join(status.Review.Obstacles[:min(len(status.Review.Obstacles), 3)], "; ")))
+			if err := pause.For(ctx, time.Second); err != nil {
+				return err
+			}
+		}
+	})
+}
+
+func askResume(ctx context.Context, op *cmdutil.Operator, query string) (status backup.Status, err error) {
+	err = streamFromLeader(ctx, op, backup.ResumePath+query, func(body io.Reader) error {
+		return json.NewDecoder(io.LimitReader(body, 64<<20)).Decode(&status)
+	})
+	if status.Review == nil {
+		status.Review = &backup.Review{}
+	}
+	return status, err
+}
+
+func printBackupStatus(op *cmdutil.Operator, o *cmdutil.Options, s backup.Status) error {
+	if o.JSON() {
+		return op.PrintAny(s)
+	}
+	if s.Restore == nil {
+		_, err := fmt.Fprintln(op.Out, "The cluster is not paused after a restore.")
+		return err
+	}
+	printRestore(op.Out, s.Restore)
+	for _, reason := range s.Review.Obstacles {
+		fmt.Fprintf(op.Out, "  - %s\n", output.OneLine(reason))
+	}
+	if len(s.Review.Findings) > 0 {
+		fmt.Fprintln(op.Out)
+		w := output.NewTable(op.Out, "TEAM", "NAME", "SINCE THE BACKUP")
+		for _, f := range s.Review.Findings {
+			w.Row(f.Team, f.Name, f.Message)
+		}
+		if err := w.Flush(); err != nil {
+			return err
+		}
+	}
+	end := "\nThe pause is over. Check that no removed login has returned, and take a new backup.\n"
+	if s.Paused {
+		end = "\nThe cluster is paused: services launch no task until you run `mezzo backup resume`.\n"
+	}
+	_, err := fmt.Fprint(op.Out, end)
+	return err
+}

@@ -1,0 +1,133 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"runtime"
+	"strconv"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"mezzo/api/web"
+	"mezzo/cli/internal/cmdutil"
+	"mezzo/cli/tunnel"
+	"mezzo/client"
+	"mezzo/internal/liveness"
+)
+
+const uiLong = `Open the cluster's web page in your browser, logged in as you are here.
+
+The command brings the page to a port of this machine, and runs until you press Ctrl-C. Your
+browser thus needs no certificate of the cluster, and the page survives the loss of a master.
+If the only master runs on this machine, the command opens its page and ends.
+
+The address logs in one browser, within five minutes. Over ssh, the command also prints
+how to forward its port. BROWSER names the program that opens the address.`
+
+const uiExample = `  mezzo ui
+  mezzo ui --context=staging
+  mezzo ui --print --port=8080`
+
+// defaultUIPort is the port of the tunnel if it is free. A fixed one lets the browser remember the page's settings.
+const defaultUIPort = 5049
+
+// UICommand returns `mezzo ui`.
+func UICommand(d cmdutil.Deps) *cobra.Command {
+	var port uint16
+	var printOnly bool
+	cmd := &cobra.Command{Use: "ui", Short: "Open the cluster's web page, logged in", Long: uiLong, Example: uiExample, Args: cmdutil.NoArgs}
+	cmd.Flags().Uint16Var(&port, "port", 0,
+		fmt.Sprintf("`port` on this machine; 0 picks a free one (default: %d if it is free)", defaultUIPort))
+	cmd.Flags().BoolVar(&printOnly, "print", false, "only print the address, and start no browser")
+	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, _ []string) error {
+		master, ticket, err := requestTicket(ctx, op)
+		if err != nil {
+			return err
+		}
+		show := func(addr string) error {
+			page := "http://" + addr + "/"
+			if ticket != "" {
+				page += "?ticket=" + ticket
+			}
+			return showPage(d, op, page, addr, o.JSON(), printOnly)
+		}
+		portGiven := cmd.Flags().Changed("port")
+		if !portGiven && len(op.Logins.Masters()) == 1 && cmdutil.AllLoopback([]string{master}) {
+			return show(master)
+		}
+		l, err := listenForBrowser(ctx, port, portGiven)
+		if err != nil {
+			return err
+		}
+		defer l.Close()
+		if err := show(l.Addr().String()); err != nil {
+			return err
+		}
+		op.Progress("the page works until you press Ctrl-C")
+		return tunnel.Serve(ctx, l, tunnel.Cluster{Transport: op.Logins.Anonymous(), Leader: master, NextLeader: op.Client.NextLeader})
+	})
+}
+
+// requestTicket asks the leader for a ticket with the user's login. The ticket is empty if the user has not logged in.
+func requestTicket(ctx context.Context, op *cmdutil.Operator) (master, ticket string, err error) {
+	var answer web.Ticket
+	err = op.Client.WithLeader(ctx, true /* repeatable */, func(ctx context.Context, addr string) error {
+		master = addr
+		if err := op.Client.At(addr).Do(ctx, client.Request{Method: http.MethodPost, Path: web.TicketPath}, &answer); err != nil {
+			return fmt.Errorf("log in a browser at %s: %w", addr, err)
+		}
+		return nil
+	})
+	return master, answer.Ticket, err
+}
+
+func listenForBrowser(ctx context.Context, port uint16, given bool) (net.Listener, error) {
+	if !given {
+		if l, err := liveness.Listen(ctx, "127.0.0.1:"+strconv.Itoa(defaultUIPort)); err == nil {
+			return l, nil
+		}
+	}
+	l, err := liveness.Listen(ctx, "127.0.0.1:"+strconv.Itoa(int(port)))
+	if err != nil {
+		return nil, fmt.Errorf("%w: choose another --port", err)
+	}
+	return l, nil
+}
+
+// showPage prints the address of the page at addr, "host:port", and opens it in a browser if there is one.
+func showPage(d cmdutil.Deps, op *cmdutil.Operator, page, addr string, asJSON, printOnly bool) error {
+	if asJSON {
+		return op.PrintAny(map[string]string{"url": page})
+	}
+	fmt.Fprintln(d.Stdout, page)
+	browser := d.Env("BROWSER")
+	switch {
+	case browser != "":
+	case d.Env("SSH_CONNECTION") != "":
+		host, _ := os.Hostname()
+		_, port, _ := net.SplitHostPort(addr)
+		op.Progress("to open this on your own machine, first run there: ssh -N -L %s:%s %s", port, addr, cmp.Or(host, "HOST"))
+	case runtime.GOOS == "darwin":
+		browser = "open"
+	case d.Env("DISPLAY") != "" || d.Env("WAYLAND_DISPLAY") != "":
+		browser = "xdg-open"
+	}
+	if browser == "" || printOnly {
+		return nil
+	}
+	opener := exec.Command(browser, page)
+	opener.Env = d.Environ
+	opener.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // so that Ctrl-C does not end the browser
+	if err := opener.Start(); err != nil {
+		op.Progress("can't start a browser (%v): open the address yourself", err)
+		return nil
+	}
+	go func() { _ = opener.Wait() }() // a browser may run for days, and reports its own errors
+	return nil
+}

@@ -1,0 +1,2 @@
+// Package framework has `mezzo frameworks` and `explain`.
+package framework

@@ -1,0 +1,117 @@
+package cmdutil
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"mezzo/api/services"
+	"mezzo/cli/compose"
+	"mezzo/cli/internal/output"
+)
+
+// ReportCheck prints the outcome of a file's keys, and fails if one is refused. Unless full, it prints only those.
+func ReportCheck(d Deps, r *compose.Result, full, asJSON bool) error {
+	refused := r.Count(compose.Refused)
+	switch {
+	case asJSON:
+		for i := range r.Notes {
+			r.Notes[i].Message = MaskNote(r, r.Notes[i].Key, r.Notes[i].Message)
+		}
+		e := json.NewEncoder(d.Stdout)
+		e.SetIndent("", "  ")
+		e.SetEscapeHTML(false)
+		err := e.Encode(struct {
+			Project  string `json:"project"`
+			Admitted bool   `json:"admitted"`
+			*compose.Result
+		}{r.Project.Name, refused == 0, r})
+		if err != nil {
+			return err
+		}
+	case full:
+		for _, outcome := range []compose.Outcome{compose.Honoured, compose.Adapted, compose.Differs, compose.Refused} {
+			PrintNotes(d.Stdout, r, outcome)
+		}
+		if len(r.Inactive) > 0 {
+			fmt.Fprintf(d.Stdout, "Not in an active profile, and not checked: %s\n\n", output.OneLine(strings.Join(r.Inactive, ", ")))
+		}
+	default:
+		PrintNotes(d.Stderr, r, compose.Refused)
+	}
+	files := strings.Join(r.Files, ", ")
+	if refused > 0 {
+		return fmt.Errorf("%s: %s to fix; nothing has changed", files, output.Counted(refused, "problem"))
+	}
+	if asJSON {
+		return nil
+	}
+	count := output.Counted(len(r.Project.Services), "service")
+	_, err := fmt.Fprintf(d.Stdout, "%s: project %s, %s, nothing refused.\n", files, r.Project.Name, count)
+	return err
+}
+
+// PrintNotes prints the notes with one outcome under a heading, if there are any. A note that several services
+// share takes one line, and so do all keys of a service that need no explanation.
+func PrintNotes(w io.Writer, r *compose.Result, outcome compose.Outcome) {
+	type line struct {
+		services, keys []string
+		message        string
+	}
+	var lines []line
+	for _, n := range r.Notes {
+		if n.Outcome != outcome {
+			continue
+		}
+		i := slices.IndexFunc(lines, func(l line) bool {
+			return l.message == n.Message && (n.Message == "" && l.services[0] == n.Service || n.Message != "" && l.keys[0] == n.Key)
+		})
+		switch {
+		case i < 0:
+			lines = append(lines, line{[]string{n.Service}, []string{n.Key}, n.Message})
+		case n.Message == "":
+			lines[i].keys = append(lines[i].keys, n.Key)
+		default:
+			lines[i].services = append(lines[i].services, n.Service)
+		}
+	}
+	if len(lines) == 0 {
+		return
+	}
+	var rows [][2]string
+	for _, l := range lines {
+		who := strings.Join(l.services, ", ")
+		if len(l.services) > 1 && len(who) > 24 {
+			who = output.Counted(len(l.services), "service")
+		}
+		text := strings.TrimSuffix(strings.Join(l.keys, ", ")+": "+MaskNote(r, l.keys[0], l.message), ": ")
+		rows = append(rows, [2]string{output.OneLine(cmp.Or(who, "-")), output.OneLine(text)})
+	}
+	heading := strings.ToUpper(string(outcome[:1])) + string(outcome[1:])
+	if outcome == compose.Differs {
+		heading += " from Docker Compose (see docs/reference/compose.md)"
+	}
+	fmt.Fprintf(w, "%s:\n%s\n", heading, output.Indented(rows))
+}
+
+// PrintDifferences prints how the services that the plan creates differ from Docker Compose.
+func PrintDifferences(w io.Writer, file *compose.Result, plan *services.Plan) {
+	changed := *file
+	changed.Notes = slices.DeleteFunc(slices.Clone(file.Notes), func(n compose.Note) bool {
+		return !slices.ContainsFunc(plan.Changes, func(c services.Change) bool {
+			return c.Service == n.Service && c.Action == services.Create
+		})
+	})
+	PrintNotes(w, &changed, compose.Differs)
+}
+
+// MaskNote returns a text about a key of the file, or about a field of a service, without the file's passwords.
+func MaskNote(r *compose.Result, key, text string) string {
+	if first, _, _ := strings.Cut(key, "."); first == "image" || first == "volumes" || first == "mounts" {
+		return r.MaskNames(text)
+	}
+	return r.Mask(text)
+}

@@ -1,0 +1,77 @@
+package cmdutil
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/spf13/cobra"
+
+	"mezzo/api/accounts"
+	"mezzo/api/mesos/v1"
+	"mezzo/api/teams"
+	"mezzo/cli/internal/output"
+)
+
+// Identity returns the user as the masters see it.
+func (o *Operator) Identity(ctx context.Context) (me accounts.Identity, err error) {
+	err = o.Exchange(ctx, "/whoami", nil, &me)
+	return me, err
+}
+
+// Team returns the team that the command is about. It returns "" for a framework's login that names none.
+func (o *Operator) Team(ctx context.Context) (string, error) {
+	me, err := o.Identity(ctx)
+	if err == nil && me.NoTeam != "" {
+		err = errors.New(output.OneLine(me.NoTeam))
+	}
+	return me.Team, err
+}
+
+// Owner returns the principal that owns what the command creates: that of its team, or a framework's login.
+func (o *Operator) Owner(ctx context.Context) (string, error) {
+	me, err := o.Identity(ctx)
+	switch {
+	case err != nil:
+		return "", err
+	case me.NoTeam != "":
+		return "", errors.New(output.OneLine(me.NoTeam))
+	case me.Team != "":
+		return teams.Principal(me.Team), nil
+	}
+	return me.Principal, nil
+}
+
+// ActForTeam gives a framework the principal and the role of the command's team, and so its secrets, uploads, volumes,
+// networks and quota. A framework's login that names no team keeps its own.
+func (o *Operator) ActForTeam(ctx context.Context, info *v1.FrameworkInfo) error {
+	team, err := o.Team(ctx)
+	if team != "" {
+		info.Principal, info.Roles = new(teams.Principal(team)), []string{team}
+	}
+	return err
+}
+
+// AddLoginFlag adds --login to a command for secrets or uploads. The function returns its value, or nil if it is not set.
+func AddLoginFlag(cmd *cobra.Command) func() *string {
+	name := cmd.Flags().String("login", "", "use the things of the `login` of a program such as Spark, instead of a team's")
+	return func() *string {
+		if !cmd.Flags().Changed("login") {
+			return nil
+		}
+		return name
+	}
+}
+
+// ChosenTeam returns the team that the flag, the environment or the context names, or "".
+func (o *Operator) ChosenTeam() string { return cmp.Or(o.Flags.Team, o.Logins.Team()) }
+
+// TeamNames is the completer for teams.
+func TeamNames(ctx context.Context, op *Operator, _ string) (names []cobra.Completion, err error) {
+	var list accounts.Teams
+	err = op.Exchange(ctx, "/teams", nil, &list)
+	for _, t := range list.Teams {
+		names = append(names, t.Name)
+	}
+	return names, err
+}

@@ -1,0 +1,87 @@
+package output
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"mezzo/api/mesos/v1"
+	"mezzo/api/services"
+	"mezzo/api/views"
+)
+
+// AgentState returns the STATE column: what an operator decided, and what is wrong with the agent.
+func AgentState(a *views.Agent) string {
+	var states []string
+	if a.Drain != "" {
+		states = append(states, StateWord(a.Drain))
+	} else if a.Deactivated {
+		states = append(states, StateWord(views.AgentDeactivated))
+	}
+	for _, c := range a.Conditions {
+		states = append(states, c.Type)
+	}
+	if len(states) == 0 || !a.IsConnected() {
+		states = append(states, StateWord(a.State))
+	}
+	return strings.Join(states, ",")
+}
+
+// FrameworkState returns the STATE column of a framework.
+func FrameworkState(f *views.Framework) string {
+	words := map[views.FrameworkState]string{
+		views.FrameworkConnected: "ACTIVE", views.FrameworkReconnecting: "DISCONNECTED", views.FrameworkCompleted: "ENDED",
+	}
+	return cmp.Or(words[f.State], StateWord(f.State))
+}
+
+// TaskState returns, for example, "RUNNING (healthy)".
+func TaskState(t *views.Task) string {
+	if t.Used != nil && t.Used.Frozen && !t.HasEnded() {
+		return StateWord(t.State) + " (frozen)"
+	}
+	if t.HealthStarting {
+		return StateWord(t.State) + " (starting)"
+	}
+	return StateWord(t.State) + HealthSuffix(&v1.TaskStatus{Healthy: t.Healthy})
+}
+
+// HealthSuffix returns the suffix for a task's state, such as " (healthy)". s may be nil.
+func HealthSuffix(s *v1.TaskStatus) string {
+	switch {
+	case s == nil || s.Healthy == nil || IsTerminalState(s.GetState()):
+		return ""
+	case s.GetHealthy():
+		return " (healthy)"
+	}
+	return " (unhealthy)"
+}
+
+// StateText returns a state with spaces instead of underscores.
+func StateText[T ~string](state T) string { return strings.ReplaceAll(string(state), "_", " ") }
+
+// DrainBlockers returns a message that names the frameworks that still have to acknowledge terminal
+// status updates before the agent counts as drained. It returns "" if there are none, or if the
+// agent still has active tasks.
+func DrainBlockers(a *views.Agent) string {
+	if a.Tasks > 0 || len(a.Unacknowledged) == 0 {
+		return ""
+	}
+	// The built-in scheduler always runs, and delays an acknowledgement until the task's volumes have moved.
+	others := slices.DeleteFunc(slices.Clone(a.Unacknowledged), func(f views.Ref) bool { return services.IsFramework(f.ID, f.Name) })
+	if len(others) == 0 {
+		return "no tasks left; waiting for the scheduler of services, which may still move volumes"
+	}
+	if f := others[0]; len(others) == 1 {
+		return fmt.Sprintf("no tasks left; waiting for framework %s (%s) to acknowledge; start it, or end it with `mezzo frameworks teardown %s`",
+			f.ID, OneLine(f.Name), f.ID)
+	}
+	var ids []string
+	for _, f := range others {
+		ids = append(ids, f.ID)
+	}
+	slices.Sort(ids)
+	return fmt.Sprintf("no tasks left; waiting for frameworks %s to acknowledge; start them, or end them with `mezzo frameworks teardown`",
+		strings.Join(ids, ", "))
+}

@@ -1,0 +1,84 @@
+package resolve
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"mezzo/api/mesos/v1"
+	"mezzo/api/services"
+	"mezzo/cli/internal/cmdutil"
+	"mezzo/cli/internal/output"
+)
+
+// Replica is a task of a service.
+type Replica struct {
+	Label  string // such as "web.2"
+	FullID string
+	services.Task
+}
+
+// ReplicasOf returns the tasks that can have output.
+func (s Selection) ReplicasOf(service string, tasks []services.Task) (list []Replica) {
+	for _, t := range tasks {
+		if t.State == v1.TaskState_TASK_RUNNING.String() || t.State == v1.TaskState_TASK_KILLING.String() || t.WasReady || HasEnded(t) {
+			list = append(list, Replica{ReplicaName(service, t), s.FullID(t), t})
+		}
+	}
+	return list
+}
+
+// Replicas returns the running tasks of each selected service, or its ended ones if it has none or previous is set.
+func (s Selection) Replicas(previous bool) (list []Replica) {
+	for _, service := range s.All() {
+		found := s.ReplicasOf(service.Name, s.Tasks(service, previous))
+		if len(found) == 0 && !previous {
+			found = s.ReplicasOf(service.Name, s.Tasks(service, true /* ended */))
+		}
+		list = append(list, found...)
+	}
+	return list
+}
+
+// AddJobTasks adds to each job of p the ended tasks of its latest run that has any. A status has only the live ones.
+func AddJobTasks(ctx context.Context, op *cmdutil.Operator, p *services.Project) error {
+	if !slices.ContainsFunc(p.Services, func(s services.Service) bool { return output.IsJob(&s) }) {
+		return nil
+	}
+	scope := Selection{Project: p}.Scope()
+	if len(p.Services) == 1 { // the command may have fetched only this one
+		scope.Service = p.Services[0].Name
+	}
+	runs, err := op.Services().Runs(ctx, scope)
+	if err != nil {
+		return err
+	}
+	for i := range p.Services {
+		s := &p.Services[i]
+		at := slices.IndexFunc(runs.Runs, func(r services.Run) bool { return r.Service == s.Name && slices.ContainsFunc(r.Tasks, HasEnded) })
+		if at >= 0 {
+			ended := slices.DeleteFunc(runs.Runs[at].Tasks, func(t services.Task) bool { return !HasEnded(t) })
+			s.Tasks = append(slices.DeleteFunc(s.Tasks, HasEnded), ended...)
+		}
+	}
+	return nil
+}
+
+// RunningTask returns the full ID of one running task of the selected service, a ready one if possible.
+func (s Selection) RunningTask() (string, error) {
+	if s.Service == nil {
+		return "", fmt.Errorf("%s is a project; name one of its services: `mezzo services %s` lists them", s, s)
+	}
+	live := s.Tasks(*s.Service, false /* ended */)
+	list := s.ReplicasOf(s.Service.Name, live)
+	isStarting := func(t services.Task) bool {
+		return t.State == v1.TaskState_TASK_STAGING.String() || t.State == v1.TaskState_TASK_STARTING.String()
+	}
+	if len(list) == 0 && slices.ContainsFunc(live, isStarting) {
+		return "", fmt.Errorf("%s is still starting; try again when `mezzo describe %s` shows the replica as RUNNING", s, s)
+	}
+	if len(list) == 0 {
+		return "", fmt.Errorf("%s has no such running replica; `mezzo describe %s` shows its replicas", s, s)
+	}
+	return list[max(0, slices.IndexFunc(list, func(r Replica) bool { return r.Ready }))].FullID, nil
+}

@@ -1,0 +1,61 @@
+package resolve
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"mezzo/api/accounts"
+	"mezzo/cli/internal/cmdutil"
+	"mezzo/cli/internal/output"
+	"mezzo/client/sandbox"
+	"mezzo/internal/liveness"
+	"mezzo/internal/liveness/backoff"
+	"mezzo/internal/pause"
+)
+
+// FollowAgent makes s report it if new output can't be read for a while, and ask the master whether the
+// agent has a new address.
+func FollowAgent(s *sandbox.Sandbox, op *cmdutil.Operator, id string, print func(format string, args ...any)) {
+	notice := cmdutil.RemindAfter(cmdutil.ElectionTime, print)
+	retry := liveness.NewRetry(backoff.Cluster)
+	s.AfterPoll = func(ctx context.Context, err error) {
+		if err == nil || cmdutil.IsNotFound(err) {
+			notice = cmdutil.RemindAfter(cmdutil.ElectionTime, print)
+			retry.Reset()
+			return
+		}
+		notice.Remind("waiting for the task's output from the agent at %s: %v", s.Agent, err)
+		if !errors.Is(err, liveness.ErrSilent) { // silence has taken its time already
+			_ = pause.For(ctx, retry.Next())
+		}
+		ctx, cancel := context.WithTimeout(ctx, liveness.Suspect) // output must flow without a master too
+		defer cancel()
+		if a, err := RegisteredAgent(ctx, op.Silenced(), id); err == nil {
+			s.Agent = cmp.Or(a.Address, s.Agent)
+		}
+	}
+}
+
+// SandboxAdvice returns the advice that ends a sandbox.ErrDenied. team is the task's team, or empty if the task has none.
+func SandboxAdvice(me accounts.Identity, team string) string {
+	login := output.ShellWord(me.Principal)
+	var commands []string
+	switch {
+	case me.Principal == "":
+		return "; log in with `mezzo login`"
+	case team == "":
+		commands = append(commands, "mezzo acl allow "+login+" access_sandboxes")
+	case me.Access == "viewer":
+		commands = append(commands, "mezzo user set "+login+" --access member")
+	}
+	if team != "" && !slices.Contains(me.Teams, team) && me.Access != "operator" && me.Access != "admin" {
+		commands = append(commands, "mezzo team join "+output.ShellWord(team)+" "+login)
+	}
+	if len(commands) == 0 {
+		return "; a rule denies it, and `mezzo acl ls` lists the rules"
+	}
+	return "; to allow it, an admin runs: " + strings.Join(commands, " && ")
+}

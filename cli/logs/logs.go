@@ -1,0 +1,321 @@
+package logs
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"net/url"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"mezzo/api/views"
+	"mezzo/cli/internal/cmdutil"
+	"mezzo/cli/internal/output"
+	"mezzo/cli/internal/resolve"
+	"mezzo/client"
+	"mezzo/client/sandbox"
+)
+
+const logsLong = `Print the output of a task: its stdout to stdout and its stderr to stderr. With -o json,
+both go to stdout, as one object per line of output with the fields stream and line.
+
+You can read the output of an ended task until its agent needs the disk space. After
+that, the last 4 KiB of each stream remain for some days.
+
+TASK is an ID, the beginning of an ID, or a name. If several tasks have the name, this
+prints the running one, or else the newest. --previous and --since add only tasks of the
+same team.
+` + resolve.FullIDHelp + `
+
+For SERVICEs or a PROJECT, this prints the output of all replicas, each line with the name
+of its replica, such as web.2. With --follow it goes on with the tasks that replace them.
+With --timestamps each line has the time at which its agent got it, and the lines of all
+replicas and streams are merged by that time.
+Without an argument, the project is that of the Compose file in the current directory.`
+
+const logsExample = `  mezzo logs web
+  mezzo logs -f --tail 10 web
+  mezzo logs --previous web      # the task before this one, to see why it ended
+  mezzo logs -t web db           # merged by time
+  mezzo logs --since 2h web      # the last two hours, of all tasks with that name`
+
+// Command returns `mezzo logs`.
+func Command(d cmdutil.Deps) *cobra.Command {
+	l := logPrinter{d: d, tail: -1}
+	var follow, previous bool
+	var from string
+	cmd := &cobra.Command{
+		Use:     "logs [flags] TASK|SERVICE...|PROJECT",
+		Short:   "Print the output of a task or a service",
+		Long:    logsLong,
+		Example: logsExample,
+		Args: func(c *cobra.Command, args []string) error {
+			if len(args) == 0 && resolve.LocalProject(c.Context(), d) != "" {
+				return nil
+			}
+			return cmdutil.ArgCount(cmdutil.MissingTask, 1, math.MaxInt)(c, args)
+		},
+		ValidArgsFunction: cmdutil.CompleteArguments(d, 1, resolve.TaskIDs(true /* includeEnded */)),
+	}
+	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "wait until the task starts, and print new output until it ends")
+	cmd.Flags().IntVarP(&l.tail, "tail", "n", -1, "print only the last `lines` of each stream (default: all)")
+	cmd.Flags().BoolVarP(&previous, "previous", "p", false, "print the output of the task with the same name that ended before this one")
+	cmd.Flags().StringVar(&from, "since", "",
+		"print what all tasks with that name have written since a `time`, or in the last 90m, 24h or 7d")
+	cmd.Flags().BoolVarP(&l.timestamps, "timestamps", "t", false, "begin each line with its time, and merge the lines by it")
+	cmd.Flags().BoolVar(&l.noLabels, "no-log-prefix", false, "don't begin each line with the name of its replica")
+	cmdutil.AcceptFlags(cmd, "no-color")
+	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) (err error) {
+		if cmd.Flags().Changed("tail") && l.tail < 0 {
+			return fmt.Errorf("--tail %d: want a number of lines", l.tail)
+		}
+		if previous && (follow || from != "") {
+			return errors.New("--previous can't be combined with --follow or --since")
+		}
+		var begin time.Time
+		if from != "" {
+			if begin, err = resolve.ParseSince(from, d.Now()); err != nil {
+				return err
+			}
+		}
+		l.op, l.since = op, begin
+		if l.timestamps {
+			l.merged = &timeline{}
+		}
+		if len(args) == 0 {
+			args = []string{resolve.LocalProject(ctx, d) + "/"}
+		}
+		l.behind = &atomic.Int32{}
+		return l.merged.flushWhile(ctx, follow, func() bool { return l.behind.Load() > 0 }, func(ctx context.Context) error {
+			return l.printNamed(ctx, args, follow, previous, o.JSON())
+		})
+	})
+}
+
+// printNamed prints the output of the task, or of the services, that args name.
+func (l *logPrinter) printNamed(ctx context.Context, args []string, follow, previous, asJSON bool) (err error) {
+	d, op, begin := l.d, l.op, l.since
+	ref := args[0]
+	found, service, err := resolve.LookUpTaskOrService(ctx, d, op, ref, true /* includeEnded */)
+	if err != nil {
+		return err
+	}
+	if service != nil || len(args) > 1 {
+		all, err := l.selectServices(ctx, service, args)
+		if err != nil {
+			return err
+		}
+		return l.printServices(ctx, all, begin, follow, previous, asJSON)
+	}
+	t, err := resolve.AwaitTaskOrService(ctx, op, found, ref, true /* includeEnded */)
+	if waiting := (*resolve.WaitingError)(nil); follow && errors.As(err, &waiting) {
+		t, err = resolve.AwaitStart(ctx, op, waiting.Task.ID)
+	}
+	if errors.Is(err, resolve.ErrUnknown) {
+		t, err = resolve.FindArchived(ctx, op, ref, err)
+	}
+	if err != nil {
+		return err
+	}
+	l.stdout, l.stderr = d.Stdout, d.Stderr
+	if asJSON || l.timestamps {
+		stdout, stderr := output.JSONLines("stdout", d.Stdout, l.timestamps), output.JSONLines("stderr", d.Stdout, l.timestamps)
+		if !asJSON {
+			stdout, stderr = output.PlainLines(d.Stdout), output.PlainLines(d.Stderr)
+		}
+		stdout.Print, stderr.Print = l.merged.hold(stdout.Print), l.merged.hold(stderr.Print)
+		defer func() { err = errors.Join(err, stdout.Flush(), stderr.Flush()) }()
+		l.stdout, l.stderr = stdout, stderr
+	}
+	var shown []views.Task
+	switch {
+	case previous:
+		shown, err = l.previousTask(ctx, &t.Task)
+	case !begin.IsZero():
+		shown, err = l.tasksSince(ctx, &t.Task, begin)
+	default:
+		return l.print(ctx, t, follow)
+	}
+	for i := 0; err == nil && i < len(shown); i++ {
+		if len(shown) > 1 {
+			op.Progress("task %s, %s:", output.OneLine(shown[i].ID), output.StateWord(shown[i].State))
+		}
+		err = l.printRow(ctx, &shown[i], follow)
+	}
+	return err
+}
+
+// logPrinter implements `mezzo logs`. It reads the output of tasks from their agents.
+type logPrinter struct {
+	d              cmdutil.Deps
+	op             *cmdutil.Operator
+	tail           int // number of lines of each stream to print; negative: all
+	stdout, stderr io.Writer
+
+	timestamps, noLabels bool
+	since                time.Time     // earlier lines are left out; may be zero
+	merged               *timeline     // nil without timestamps
+	behind               *atomic.Int32 // counts the followers that have not read the earlier output yet; may be nil
+	caughtUp             func()        // if not nil, it is called when this printer has read the earlier output
+}
+
+// endedWithName returns a principal's tasks of the given name that have ended since the given time, the oldest first. Of more
+// than limit, it returns those that ended last.
+func (l *logPrinter) endedWithName(ctx context.Context, principal, name string, begin time.Time, limit int) ([]views.Task, error) {
+	all, err := resolve.EndedTasks(ctx, l.op, url.Values{"name": {name}, "principal": {principal}}, begin, limit)
+	slices.SortStableFunc(all, func(a, b views.Task) int { return a.Started.Compare(b.Started) })
+	return slices.DeleteFunc(all, func(t views.Task) bool { return t.Principal != principal }), err // the filter can't select ""
+}
+
+// previousTask returns the last task with t's name and principal that ended before t, as a list of one.
+func (l *logPrinter) previousTask(ctx context.Context, t *views.Task) ([]views.Task, error) {
+	for _, limit := range []int{cmdutil.TaskRows / 10, client.Everything} { // it is nearly always one of the newest
+		all, err := l.endedWithName(ctx, t.Principal, t.Name, time.Time{}, limit)
+		if err != nil {
+			return nil, err
+		}
+		complete := len(all) < limit && t.Principal != ""
+		// Drop t itself and, if t has ended, the tasks that started after it.
+		all = slices.DeleteFunc(all, func(o views.Task) bool { return o.ID == t.ID || t.HasEnded() && o.Started.After(t.Started) })
+		if len(all) > 0 {
+			return all[len(all)-1:], nil
+		}
+		if complete {
+			break
+		}
+	}
+	return nil, fmt.Errorf("task %s: no task with the name %s ended before it", t.ID, t.Name)
+}
+
+// tasksSince returns the tasks with t's name and principal that have run since the given time, the oldest first.
+func (l *logPrinter) tasksSince(ctx context.Context, t *views.Task, begin time.Time) ([]views.Task, error) {
+	all, err := l.endedWithName(ctx, t.Principal, t.Name, begin, client.Everything)
+	if err != nil {
+		return nil, err
+	}
+	query := url.Values{"name": {t.Name}, "principal": {t.Principal}, "state": {views.LaunchedStates}, "sort": {"started"}}
+	active, err := cmdutil.ReadList[views.Task](ctx, l.op, "tasks", query, client.Everything)
+	if err != nil {
+		return nil, err
+	}
+	all = append(all, slices.DeleteFunc(active.Items, func(o views.Task) bool { return o.Principal != t.Principal })...)
+	if len(all) == 0 {
+		return nil, fmt.Errorf("no task with the name %s has run since %s", t.Name, begin.Format(time.RFC3339))
+	}
+	return all, nil
+}
+
+// printRow is print for a task of a list.
+func (l *logPrinter) printRow(ctx context.Context, t *views.Task, follow bool) error {
+	a, err := resolve.AgentByID(ctx, l.op, t.Agent)
+	if err != nil {
+		return err
+	}
+	return l.print(ctx, &resolve.KnownTask{TaskDetail: views.TaskDetail{Task: *t}, AgentView: a}, follow)
+}
+
+// print prints a task's output from the first source that is available: the sandbox listed in the
+// agent's /state, the sandbox named in the task's history record, or the last output saved in that
+// record.
+func (l *logPrinter) print(ctx context.Context, t *resolve.KnownTask, follow bool) error {
+	if t.State == views.TaskError {
+		return fmt.Errorf("task %s has no output, because the cluster refused it: %s", t.ID, output.OneLine(t.Message))
+	}
+	// err records why the sandbox could not be read. It is returned if there is no record either.
+	err := fmt.Errorf("task %s: its agent %s is not registered", t.ID, t.Agent)
+	if t.IsOnRegisteredAgent() {
+		var s *sandbox.Sandbox
+		if s, err = sandbox.Find(ctx, l.op.AgentHTTP(t.AgentView), t.AgentView, t.Framework, t.ID); err == nil {
+			if err = l.read(ctx, s, t, follow); !cmdutil.IsNotFound(err) {
+				return err
+			}
+		}
+	}
+	if errors.Is(err, sandbox.ErrDenied) { // the output in a history record needs the same permission
+		if me, whoErr := l.op.Identity(ctx); whoErr == nil {
+			return fmt.Errorf("%w%s", err, output.OneLine(resolve.SandboxAdvice(me, t.Team)))
+		}
+		return err
+	}
+	// Only ended tasks have a history record.
+	if !t.HasEnded() || ctx.Err() != nil {
+		return err
+	}
+	t, recordErr := resolve.WithRecord(ctx, l.op, t)
+	if recordErr != nil || !t.Recorded {
+		return errors.Join(err, recordErr)
+	}
+	if t.IsOnRegisteredAgent() && t.Sandbox != "" {
+		s := &sandbox.Sandbox{HTTP: l.op.AgentHTTP(t.AgentView), Agent: t.AgentView.Address, Dir: t.Sandbox}
+		if err := l.read(ctx, s, t, false /* follow */); !cmdutil.IsNotFound(err) {
+			return err
+		}
+	}
+	if t.Reason == "container_launch_failed" && t.Stdout+t.Stderr == "" {
+		return fmt.Errorf("task %s has no output, because it never started: %s", t.ID, output.OneLine(t.Message))
+	}
+	l.op.Progress("the files of task %s were removed; this is its last output", t.ID)
+	if err := l.tailWriter(l.stdout).WriteAll([]byte(t.Stdout)); err != nil {
+		return err
+	}
+	return l.tailWriter(l.stderr).WriteAll([]byte(t.Stderr))
+}
+
+// read prints the files of a sandbox. With --follow it continues until the task ends.
+func (l *logPrinter) read(ctx context.Context, s *sandbox.Sandbox, t *resolve.KnownTask, follow bool) error {
+	stdout, stderr := l.tailWriter(l.stdout), l.tailWriter(l.stderr)
+	// Read the existing output. With --tail, the writers buffer it until release prints the last
+	// lines.
+	out := s.Output(stdout, stderr)
+	if l.timestamps || !l.since.IsZero() {
+		for _, stream := range out {
+			(&lineTimes{show: l.timestamps, since: l.since}).attach(stream)
+		}
+	}
+	if err := out.Drain(ctx); err != nil {
+		return err
+	}
+	if err := errors.Join(stdout.Release(), stderr.Release()); err != nil || !follow || t.HasEnded() {
+		return err
+	}
+	if l.caughtUp != nil {
+		l.caughtUp()
+	}
+	resolve.FollowAgent(s, l.op, t.Agent, l.op.Progress)
+	ended := make(chan struct{})
+	var awaitErr error // set before ended is closed
+	go func() {
+		defer close(ended)
+		_, awaitErr = resolve.AwaitEnd(ctx, l.op, t, func(*resolve.KnownTask) error { return nil }) // an error also stops following
+	}()
+	if err := out.Follow(ctx, ended); err != nil {
+		return err
+	}
+	<-ended
+	return awaitErr
+}
+
+// tailWriter wraps w in a writer that applies --tail.
+func (l *logPrinter) tailWriter(w io.Writer) *output.LastLines {
+	return &output.LastLines{Out: w, MaxLines: l.tail, PassThrough: l.tail < 0}
+}
+
+// PrintAll prints all output that some replicas have written so far.
+func PrintAll(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, replicas []resolve.Replica) error {
+	l := logPrinter{d: d, op: op, tail: -1}
+	return l.printReplicas(ctx, replicas, false /* asJSON */)
+}
+
+// LastOutput returns the last lines of both streams of a task.
+func LastOutput(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, fullID string, lines int) (string, error) {
+	var text bytes.Buffer
+	l := logPrinter{d: d, op: op, tail: lines, stdout: &text, stderr: &text}
+	err := l.printByID(ctx, fullID, false /* follow */)
+	return text.String(), err
+}

@@ -1,0 +1,131 @@
+package machine
+
+import (
+	"context"
+	"fmt"
+	"math"
+
+	"github.com/spf13/cobra"
+
+	"mezzo/api/mesos/v1"
+	"mezzo/api/mesos/v1/master"
+	"mezzo/api/readable"
+	"mezzo/api/views"
+	"mezzo/cli/internal/cmdutil"
+	"mezzo/cli/internal/output"
+	"mezzo/cli/internal/resolve"
+)
+
+// AgentsCommand returns `mezzo agents`, which lists the agents, and its subcommands deactivate,
+// reactivate and rm.
+func AgentsCommand(d cmdutil.Deps) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "agents",
+		Short: "List agents and their resources; keep new tasks away from some",
+		Long: `List agents with their state and resources. CPUS, MEM and DISK show what is taken,
+and the total.
+
+An agent is UNREACHABLE if it has not answered the master for some time (75 s by default).
+Its tasks may still run, and reappear when the agent returns. After another master became
+the leader, agents are RECONNECTING until they have reregistered.
+
+A sick agent shows what is wrong, such as DISK_FULL or CONTAINERD_DOWN. It gets no new tasks
+until the fault is over.`,
+		Example: `  mezzo agents
+  mezzo agents deactivate host1
+  mezzo agents rm host3`,
+		Args: cmdutil.NoArgs,
+	}
+	cmd.AddCommand(
+		activationCommand(d, "deactivate", "Keep new tasks away from agents; running tasks continue", func(id *v1.AgentID) *master.Call {
+			return &master.Call{Type: master.Call_DEACTIVATE_AGENT.Enum(), DeactivateAgent: &master.Call_DeactivateAgent{AgentId: id}}
+		}),
+		activationCommand(d, "reactivate", "Let agents take new tasks again", func(id *v1.AgentID) *master.Call {
+			return &master.Call{Type: master.Call_REACTIVATE_AGENT.Enum(), ReactivateAgent: &master.Call_ReactivateAgent{AgentId: id}}
+		}),
+		removeMachineCommand(d),
+	)
+	var rows cmdutil.ListFlags
+	rows.Add(cmd, views.MaxLimit)
+	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, _ []string) error {
+		list, err := cmdutil.ReadRows[views.Agent](ctx, op, rows, "agents", nil)
+		if err != nil {
+			return err
+		}
+		return cmdutil.PrintList(op, o, "agents", list, func(agents []views.Agent) error { return agentsTable(d, op, agents) })
+	})
+}
+
+// agentsTable prints agents. It then explains on stderr why agents are not offered, and what their drains wait for.
+func agentsTable(d cmdutil.Deps, op *cmdutil.Operator, agents []views.Agent) error {
+	w := output.NewTable(d.Stdout, "HOST", "ADDRESS", "STATE", "CPUS", "MEM", "DISK", "AGE", "AGENT")
+	for _, a := range agents {
+		switch {
+		case a.State == views.AgentUnreachable:
+			w.Row(a.Host, "", "UNREACHABLE for "+readable.Age(d.Now(), a.Since), "", "", "", "", a.ID)
+		case !a.IsRegistered():
+			w.Row(a.Host, "", output.AgentState(&a), "", "", "", "", a.ID)
+		default:
+			w.Row(a.Host, a.Address, output.AgentState(&a), readable.CPUs(a.Allocated.CPUs+a.Offered.CPUs)+"/"+readable.CPUs(a.Total.CPUs),
+				readable.Bytes(a.Allocated.MemBytes+a.Offered.MemBytes)+"/"+readable.Bytes(a.Total.MemBytes),
+				readable.Bytes(a.Allocated.DiskBytes+a.Offered.DiskBytes)+"/"+readable.Bytes(a.Total.DiskBytes), readable.Age(d.Now(), a.Since), a.ID)
+		}
+	}
+	if err := w.Flush(); err != nil {
+		return err
+	}
+	for _, a := range agents {
+		if a.State == views.AgentSuspect {
+			op.Progress("%s gets no new tasks: it does not answer, so the states of its tasks are unknown", output.OneLine(a.Host))
+		}
+		for _, c := range a.Conditions {
+			op.Progress("%s gets no new tasks: %s", output.OneLine(a.Host), output.OneLine(c.Message))
+		}
+		if why := output.DrainBlockers(&a); why != "" {
+			op.Progress("%s: %s", output.OneLine(a.Host), why)
+		}
+	}
+	return nil
+}
+
+// activationCommand returns the command `mezzo agents VERB`. For each agent that the user names, the
+// command sends the call built by newCall. It then prints the agents' new states.
+func activationCommand(d cmdutil.Deps, verb, short string, newCall func(*v1.AgentID) *master.Call) *cobra.Command {
+	return cmdutil.OperatorCommand(d, &cobra.Command{
+		Use:               verb + " AGENT...",
+		Short:             short,
+		Long:              short + ".\n\nAGENT is an ID, the beginning of an ID, or a host name.",
+		Example:           "  mezzo agents " + verb + " host1",
+		Args:              cmdutil.ArgCount(cmdutil.MissingAgent, 1, math.MaxInt),
+		ValidArgsFunction: cmdutil.CompleteArguments(d, math.MaxInt, resolve.AgentIDs),
+	}, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
+		targets, err := resolve.FindAgents(ctx, op, args)
+		if err != nil {
+			return err
+		}
+		for _, id := range targets {
+			if _, err := op.Call(ctx, newCall(&v1.AgentID{Value: &id})); err != nil {
+				return fmt.Errorf("%s agent %s: %w", verb, id, err)
+			}
+		}
+		for _, id := range targets {
+			a, err := resolve.FindAgent(ctx, op, id)
+			if err == nil {
+				err = printAgentState(d, op, o, a)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// printAgentState prints the outcome of a command that has changed an agent.
+func printAgentState(d cmdutil.Deps, op *cmdutil.Operator, o *cmdutil.Options, a *views.Agent) error {
+	if o.JSON() {
+		return op.PrintAny(a)
+	}
+	_, err := fmt.Fprintf(d.Stdout, "%s\t%s\t%s\n", a.ID, output.OneLine(a.Host), output.AgentState(a))
+	return err
+}

@@ -1,0 +1,2 @@
+// Package machine has `mezzo agents`, `drain` and `maintenance`.
+package machine

@@ -1,0 +1,201 @@
+package machine
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"mezzo/api/errs"
+	"mezzo/api/mesos/v1"
+	"mezzo/api/mesos/v1/master"
+	"mezzo/api/services"
+	"mezzo/api/views"
+	"mezzo/cli/internal/cmdutil"
+	"mezzo/cli/internal/output"
+	"mezzo/cli/internal/resolve"
+	"mezzo/internal/pause"
+)
+
+// DrainCommand returns `mezzo drain`, which shows the scheduler's plan, sends DRAIN_AGENT for each agent, and then polls the
+// master until the agents are drained and the replicas have moved.
+func DrainCommand(d cmdutil.Deps) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "drain AGENT...",
+		Short: "Empty agents: show what moves and what will be down, then move or end their tasks",
+		Long: `Empty agents before maintenance: stop offering them, move their services, end their other
+tasks, and wait until that is done. Each task has its own grace period, or 3s if it has none.
+
+The command first shows the scheduler's plan for each task, and asks you to confirm if a
+task will be down or end. Without a terminal, it needs --yes if a service would lose its last
+replica or its quorum. It fails if a service does not move as planned. With --grace, a task
+that has not moved after half of that time is stopped, even while its volume is being copied.
+
+The drain continues if you interrupt this command, and while an agent is unreachable.
+` + "`mezzo agents`" + ` shows the agent as DRAINING, then as DRAINED. To offer a drained agent
+again, use ` + "`mezzo agents reactivate`" + `. To retire its machine, switch it off, and run
+` + "`mezzo agents rm`" + `.
+
+AGENT is an ID, the beginning of an ID, or a host name.`,
+		Example: `  mezzo drain host1 --dry-run
+  mezzo drain host1 --grace=30s
+  mezzo drain host1 host2 --yes --detach`,
+		Args:              cmdutil.ArgCount(cmdutil.MissingAgent, 1, math.MaxInt),
+		ValidArgsFunction: cmdutil.CompleteArguments(d, math.MaxInt, resolve.AgentIDs),
+	}
+	grace := cmd.Flags().Duration("grace", 0, "longest time between SIGTERM and SIGKILL, even if a task has a longer grace period")
+	detach := cmd.Flags().BoolP("detach", "d", false, "return at once instead of waiting until the agents are empty")
+	dryRun := cmd.Flags().Bool("dry-run", false, "only show the plan")
+	yes := cmd.Flags().Bool("yes", false, "don't ask, even if a service will be down")
+	_ = cmd.RegisterFlagCompletionFunc("grace", cobra.NoFileCompletions)
+	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
+		if *grace < 0 {
+			return fmt.Errorf("--grace %v: can't be negative", *grace)
+		}
+		r := drainer{d: d, op: op, detach: *detach}
+		if cmd.Flags().Changed("grace") {
+			r.grace = grace
+		}
+		targets, err := resolve.FindAgents(ctx, op, args)
+		if err != nil {
+			return err
+		}
+		plan, err := op.Services().DrainPlan(ctx, targets, r.grace)
+		switch {
+		case err != nil && (*dryRun || ctx.Err() != nil || errors.Is(err, errs.Forbidden)):
+			return err
+		case err != nil && !*yes:
+			return fmt.Errorf("plan the drain: %w; to drain without a plan, add --yes", err)
+		case err != nil:
+			op.Progress("draining without a plan: %v", err)
+			plan, r.unplanned = &services.DrainPlan{}, true
+		case *dryRun && o.JSON():
+			return op.PrintAny(plan)
+		case *dryRun && len(plan.Tasks)+len(plan.Volumes)+len(plan.UnknownTeams)+plan.Hidden+plan.HiddenVolumes == 0:
+			op.Progress("the drain would stop no task, and move no volume")
+			return nil
+		case *dryRun:
+			return printDrainPlan(d.Stdout, plan)
+		}
+		if err = printDrainPlan(d.Stderr, plan); err == nil && !*yes {
+			err = confirmDrain(ctx, d, plan)
+		}
+		if err != nil {
+			return err
+		}
+		return r.drain(ctx, o, targets, plan)
+	})
+}
+
+// drainer drains agents.
+type drainer struct {
+	d      cmdutil.Deps
+	op     *cmdutil.Operator
+	grace  *time.Duration // nil: each task has its own
+	detach bool
+	// unplanned is set if the masters gave no plan.
+	unplanned bool
+}
+
+// drain drains all agents at the same time, so that no replica moves twice, and prints their states.
+func (r drainer) drain(ctx context.Context, o *cmdutil.Options, targets []string, plan *services.DrainPlan) error {
+	results := make([]*views.Agent, len(targets))
+	problems := make([]error, len(targets))
+	var agents, follower sync.WaitGroup
+	for i, id := range targets {
+		call := &master.Call_DrainAgent{AgentId: &v1.AgentID{Value: &id}}
+		if r.grace != nil {
+			call.MaxGracePeriod = durationpb.New(*r.grace)
+		}
+		agents.Go(func() {
+			if _, err := r.op.Call(ctx, &master.Call{Type: master.Call_DRAIN_AGENT.Enum(), DrainAgent: call}); err != nil {
+				problems[i] = fmt.Errorf("drain agent %s: %w", id, err)
+				return
+			}
+			results[i], problems[i] = awaitDrained(ctx, r.op, id, plan, r.detach)
+		})
+	}
+	following, stop := context.WithCancel(ctx)
+	defer stop()
+	drained := make(chan struct{})
+	var unmoved error
+	if !r.detach {
+		f := drainFollower{op: r.op, agents: targets, plan: plan, unplanned: r.unplanned, printed: map[string]string{}}
+		follower.Go(func() { unmoved = f.follow(following, drained) })
+	}
+	agents.Wait()
+	close(drained)
+	if cmp.Or(problems...) != nil {
+		stop()
+	}
+	follower.Wait()
+	if cmp.Or(problems...) != nil {
+		unmoved = nil
+	}
+	for i, a := range results {
+		if problems[i] == nil {
+			problems[i] = printAgentState(r.d, r.op, o, a)
+		}
+	}
+	return errors.Join(append(problems, unmoved)...)
+}
+
+// awaitDrained polls the master until the agent is drained, and returns the agent. With detach, it polls only once.
+// It prints what it waits for: a task, the agent, or a framework that does not acknowledge status updates.
+func awaitDrained(ctx context.Context, op *cmdutil.Operator, id string, plan *services.DrainPlan, detach bool) (*views.Agent, error) {
+	previous, printed := "", "" // the blockers at the previous poll, and those last printed
+	notice := cmdutil.RemindAfter(cmdutil.SlowEnd, op.Progress)
+	for wait := cmdutil.FollowInterval; ; wait = min(2*wait, cmdutil.MaxPollInterval) {
+		var a *views.Agent
+		var tasks *views.List[views.Task]
+		if err := op.Outlast(ctx, func() (err error) {
+			if tasks, err = resolve.ActiveTasks(ctx, op, "agent", id, 1); err == nil {
+				a, err = resolve.AgentByID(ctx, op, id)
+			}
+			return err
+		}); err != nil {
+			return nil, err
+		}
+		switch {
+		case a == nil || a.State == views.AgentUnreachable:
+			return nil, fmt.Errorf("agent %s: became unreachable; the drain continues when it returns", id)
+		case a.State == views.AgentReconnecting:
+			notice.Remind("waiting for agent %s to reregister with the new leader", output.OneLine(a.Host))
+		case a.Drain == "":
+			return nil, fmt.Errorf("agent %s: was reactivated, which ended the drain", id)
+		case detach || a.Drain == views.AgentDrained:
+			return a, nil
+		case len(tasks.Items) > 0 && isMoving(&tasks.Items[0], a, plan):
+			notice.Remind("waiting for task %s to move; it runs on %s until its replacement or the copy of its volumes is ready",
+				output.OneLine(tasks.Items[0].ID), output.OneLine(a.Host))
+		case len(tasks.Items) > 0:
+			notice.Remind("%s", resolve.TaskWaitsFor(&tasks.Items[0], a))
+		case output.DrainBlockers(a) == "":
+			notice.Remind("no tasks left; waiting until the operations on agent %s have ended and are acknowledged", output.OneLine(a.Host))
+		}
+		// A connected framework acknowledges at once, so print the blockers only if they are the same
+		// twice in a row.
+		blockers := output.DrainBlockers(a)
+		if blockers != "" && blockers == previous && blockers != printed {
+			op.Progress("%s: %s", output.OneLine(a.Host), blockers)
+			printed = blockers
+		}
+		previous = blockers
+		if err := pause.For(ctx, wait); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// isMoving reports whether task t only waits to be moved off the draining agent a, as the plan intends.
+func isMoving(t *views.Task, a *views.Agent, plan *services.DrainPlan) bool {
+	moves := func(p services.DrainedTask) bool { return p.Task == t.ID && p.Outcome.Returns() }
+	return t.State == views.TaskRunning && a.IsConnected() && len(a.Conditions) == 0 && slices.ContainsFunc(plan.Tasks, moves)
+}

@@ -1,0 +1,283 @@
+package machine
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"mezzo/api/errs"
+	"mezzo/api/readable"
+	"mezzo/api/services"
+	"mezzo/cli/internal/cmdutil"
+	"mezzo/cli/internal/output"
+)
+
+var drainOutcomes = map[services.DrainOutcome]string{
+	services.DrainDown: "WILL BE DOWN", services.DrainEnds: "ends", services.DrainMovesData: "moves with its data, briefly down",
+	services.DrainRestarts: "restarts, briefly down", services.DrainMoves: "moves without a gap", services.DrainLeaves: "stops here",
+}
+
+// printDrainPlan shows what a drain would do. It prints nothing for agents without tasks and volumes.
+func printDrainPlan(w io.Writer, plan *services.DrainPlan) error {
+	if len(plan.Tasks) > 0 {
+		tasks := output.NewTable(w, "TASK", "TEAM", "FROM", "TO", "OUTCOME", "DETAIL")
+		for _, t := range plan.Tasks {
+			tasks.Row(t.Name, t.Team, t.Host, t.To, cmp.Or(drainOutcomes[t.Outcome], string(t.Outcome)), t.Detail)
+		}
+		if err := tasks.Flush(); err != nil {
+			return err
+		}
+	}
+	if plan.Hidden > 0 {
+		fmt.Fprintf(w, "Tasks that you may not see: %d, of which %d will be down or end.\n", plan.Hidden, plan.HiddenDown)
+	}
+	for _, v := range plan.Volumes {
+		name := v.Name + " of team " + v.Team + output.OrEmpty(v.Bytes > 0, " ("+readable.Bytes(float64(v.Bytes))+")")
+		text := fmt.Sprintf("Volume %s stays on %s%s.", name, v.Host, output.OrEmpty(v.Detail != "", ": "+v.Detail))
+		if v.Stored {
+			text = fmt.Sprintf("The snapshots of volume %s stay on %s. No restore can use them while it is off.", name, v.Host)
+		} else if v.To != "" {
+			text = fmt.Sprintf("Volume %s moves from %s to %s.", name, v.Host, v.To)
+		}
+		fmt.Fprintln(w, output.OneLine(text))
+	}
+	if plan.HiddenVolumes > 0 {
+		fmt.Fprintf(w, "Volumes that you may not see: %d, of which %d will move.\n", plan.HiddenVolumes, plan.HiddenMoves)
+	}
+	if text := plan.Describe(); text != "" {
+		fmt.Fprintf(w, "This plan is incomplete: %s.\n", output.OneLine(text))
+	}
+	return nil
+}
+
+// confirmDrain returns an error unless the user accepts what a plan takes down. A script needs --yes only for the outage of
+// a whole service, or for a team whose state is unknown, because a drain is meant to end tasks.
+func confirmDrain(ctx context.Context, d cmdutil.Deps, plan *services.DrainPlan) error {
+	stops := func(t services.DrainedTask) bool {
+		return t.Outcome == services.DrainDown || t.Outcome == services.DrainEnds
+	}
+	var risks []string
+	if plan.Outages == 1 {
+		risks = append(risks, "1 service would be down or lose its quorum")
+	} else if plan.Outages > 1 {
+		risks = append(risks, fmt.Sprintf("%d services would be down or lose their quorum", plan.Outages))
+	}
+	if unknown := plan.Describe(); unknown != "" {
+		risks = append(risks, output.OneLine(unknown))
+	}
+	outages := strings.Join(risks, ", and ")
+	switch {
+	case outages != "" && d.Keyboard == nil:
+		return fmt.Errorf("%s, so nothing has changed; to drain all the same, add --yes", outages)
+	case outages != "":
+		return cmdutil.AskYes(ctx, d, outages+". Drain all the same?")
+	case d.Keyboard != nil && (plan.HiddenDown > 0 || slices.ContainsFunc(plan.Tasks, stops)):
+		return cmdutil.AskYes(ctx, d, "Some tasks will be down or end. Drain all the same?")
+	}
+	return nil
+}
+
+// drainFollower compares the services of a drain's plan with their state.
+type drainFollower struct {
+	op        *cmdutil.Operator
+	agents    []string // their IDs
+	plan      *services.DrainPlan
+	unplanned bool              // the masters gave no plan, so plan is empty
+	printed   map[string]string // the last line about each service or volume
+}
+
+// drainState is what remains to be done in a drain.
+type drainState struct {
+	moving  bool     // data is being copied, or a task is starting
+	missing []string // describes the replicas that should have returned, and the volumes that should have left
+	down    []string // describes the replicas that are down as planned
+}
+
+// look reads the state of the services, and prints what has changed.
+func (f *drainFollower) look(ctx context.Context) (state drainState, err error) {
+	projects := map[services.Scope][]services.Project{}
+	for _, t := range f.plan.Tasks {
+		if t.Service == "" || !t.Outcome.Returns() && t.Outcome != services.DrainDown {
+			continue
+		}
+		scope := services.Scope{Team: t.Team, Project: t.Project}
+		if _, known := projects[scope]; !known {
+			status, err := f.op.Services().Status(ctx, scope)
+			if err != nil {
+				return state, err
+			}
+			projects[scope] = status.Projects
+		}
+		for _, p := range projects[scope] {
+			if i := slices.IndexFunc(p.Services, func(s services.Service) bool { return s.Name == t.Service }); i >= 0 {
+				f.lookAtReplica(&t, &p.Services[i], &state)
+			}
+		}
+	}
+	return state, f.lookAtVolumes(ctx, &state)
+}
+
+// lookAtVolumes adds the volumes that the plan moves. One that no task uses may still move when its agent counts as drained.
+func (f *drainFollower) lookAtVolumes(ctx context.Context, state *drainState) error {
+	teams := map[string][]services.Volume{}
+	for _, planned := range f.plan.Volumes {
+		if planned.To == "" {
+			continue
+		}
+		if _, known := teams[planned.Team]; !known {
+			list, err := f.op.Services().Volumes(ctx, services.Scope{Team: planned.Team})
+			if err != nil {
+				return err
+			}
+			teams[planned.Team] = list.Volumes
+		}
+		i := slices.IndexFunc(teams[planned.Team], func(v services.Volume) bool { return v.Name == planned.Name })
+		if i < 0 {
+			continue
+		}
+		v, subject := &teams[planned.Team][i], planned.Team+" volume "+planned.Name
+		switch t := v.Transfer; {
+		case v.AgentID != planned.AgentID:
+			f.print(subject, "volume "+v.Name+" is on "+v.Host)
+		case t == nil:
+			state.missing = append(state.missing, "volume "+v.Name+" is still on "+v.Host+"; `mezzo volumes move "+v.Name+"` says why")
+		default:
+			state.moving = state.moving || t.Phase != services.Placing
+			text := "volume " + v.Name + ": " + cmp.Or(t.Message, string(t.Phase))
+			state.missing = append(state.missing, text)
+			if t.TotalBytes > 0 { // in steps of a tenth, so that a long copy prints few lines
+				text += fmt.Sprintf(" (%d%%)", min(10*t.DoneBytes/t.TotalBytes, 10)*10)
+			}
+			f.print(subject, text)
+		}
+	}
+	return nil
+}
+
+// lookAtOtherVolumes adds the volumes that the plan does not name: those that the user may not see, and those that it did not
+// expect to move.
+func (f *drainFollower) lookAtOtherVolumes(ctx context.Context, state *drainState) error {
+	progress, err := f.op.Services().DrainProgress(ctx, f.agents)
+	if f.unplanned && errors.Is(err, errs.NotFound) { // These masters have no scheduler for services.
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("find out whether all volumes have left: %w", err)
+	}
+	state.moving = state.moving || progress.Moving > 0
+	text := ""
+	switch late := progress.HiddenVolumes - (f.plan.HiddenVolumes - f.plan.HiddenMoves); {
+	case len(progress.UnknownTeams) > 0:
+		f.print("other volumes", progress.Describe())
+		state.missing = append(state.missing, progress.Describe())
+		return nil
+	case late > 0 && !f.unplanned:
+		text = fmt.Sprintf("volumes that you may not see, and that have not moved yet: %d", late)
+	case progress.Leaving > 0 && len(state.missing) == 0:
+		text = fmt.Sprintf("volumes that have not moved yet: %d", progress.Leaving)
+	default:
+		return nil
+	}
+	f.print("other volumes", text)
+	state.missing = append(state.missing, text+"; the members of their teams can see why with `mezzo volumes transfers`")
+	return nil
+}
+
+func (f *drainFollower) lookAtReplica(planned *services.DrainedTask, s *services.Service, state *drainState) {
+	isJob := strings.HasSuffix(s.Mode, "job")
+	if isJob && s.State != services.Waiting || !isJob && s.Desired == 0 {
+		return
+	}
+	for _, t := range s.Tasks {
+		if t.Slot != planned.Slot || t.AgentID == planned.AgentID || !t.Ended.IsZero() {
+			continue
+		}
+		if t.Ready {
+			f.print(planned.Team+" "+planned.Name, planned.Name+" is ready on "+t.Host)
+			return
+		}
+		state.moving = state.moving || t.State == "TASK_STAGING" || t.State == "TASK_STARTING"
+	}
+	if !isJob && s.Ready >= s.Desired && !slices.ContainsFunc(s.Tasks, func(t services.Task) bool { return t.ID == planned.Task }) {
+		return // The service was scaled down.
+	}
+	text := planned.Name + ": " + cmp.Or(s.Message, string(s.State))
+	if !planned.Outcome.Returns() {
+		state.down = append(state.down, text)
+		return
+	}
+	state.missing = append(state.missing, text)
+	if s.Message != "" && planned.Outcome != services.DrainMovesData { // Its volumes have their own lines.
+		f.print(planned.Team+" "+planned.Project+"/"+planned.Service, planned.Project+"/"+planned.Service+": "+s.Message)
+	}
+}
+
+// print prints a line of progress, unless it was the last one about its subject.
+func (f *drainFollower) print(subject, line string) {
+	if f.printed[subject] != line {
+		f.printed[subject] = line
+		f.op.Progress("%s", output.OneLine(line))
+	}
+}
+
+// drainPatience is how long `mezzo drain` waits for a replica after the agents are empty, while nothing moves or starts.
+const drainPatience = 2 * time.Minute
+
+// follow prints the progress of the moves until they have ended and drained is closed. It then reports what is still down.
+func (f *drainFollower) follow(ctx context.Context, drained <-chan struct{}) error {
+	var state drainState
+	for active := time.Now(); ; {
+		over := false
+		select {
+		case <-drained:
+			over = true
+		default:
+		}
+		err := f.op.Outlast(ctx, func() (err error) {
+			state, err = f.look(ctx)
+			if err == nil && over {
+				err = f.lookAtOtherVolumes(ctx, &state)
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		if !over || state.moving {
+			active = time.Now()
+		}
+		if over && !state.moving && (len(state.missing) == 0 || time.Since(active) > drainPatience) {
+			break
+		}
+		wake := drained
+		if over {
+			wake = nil
+		}
+		select {
+		case <-wake:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-time.After(cmdutil.MaxPollInterval):
+		}
+	}
+	for _, text := range state.down {
+		f.op.Progress("still down: %s", output.OneLine(text))
+	}
+	if len(state.missing) > 0 {
+		return fmt.Errorf("the tasks have ended, but not everything has moved as planned:\n  %s", oneLineEach(state.missing))
+	}
+	return nil
+}
+
+func oneLineEach(texts []string) string {
+	lines := make([]string, len(texts))
+	for i, text := range texts {
+		lines[i] = output.OneLine(text)
+	}
+	return strings.Join(lines, "\n  ")
+}

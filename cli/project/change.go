@@ -1,0 +1,172 @@
+package project
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"mezzo/api/services"
+	"mezzo/cli/internal/cmdutil"
+	"mezzo/cli/internal/resolve"
+)
+
+// changeCommand makes cmd send the commands that prepare returns, and wait for their results. prepare looks up
+// all arguments first, so that a typo in the last one changes nothing.
+func changeCommand(
+	d cmdutil.Deps, cmd *cobra.Command, prepare func(c *resolve.Catalog, args []string) ([]services.Command, error),
+) *cobra.Command {
+	wait := addWaitFlags(cmd)
+	cmd.Long += "\n\n" + resolve.ServiceNaming
+	cmd.ValidArgsFunction = cmdutil.CompleteArguments(d, math.MaxInt, resolve.ServiceNames)
+	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
+		return change(ctx, d, op, o, wait, args, prepare)
+	})
+}
+
+// change is the work of a changeCommand.
+func change(
+	ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, o *cmdutil.Options, wait *waitFlags, args []string,
+	prepare func(c *resolve.Catalog, args []string) ([]services.Command, error),
+) error {
+	c, err := resolve.LoadCatalog(ctx, d, op, services.Scope{})
+	if err != nil {
+		return err
+	}
+	commands, err := prepare(c, args)
+	if err != nil {
+		return err
+	}
+	if err := checkOriginOf(ctx, d, op, args, commands); err != nil {
+		return err
+	}
+	var plans []*services.Plan // one for each run of commands on the same project
+	for _, command := range commands {
+		plan, err := op.Services().Do(ctx, command)
+		if err != nil {
+			return explainRefusal(err)
+		}
+		if last := len(plans) - 1; last >= 0 && plans[last].Project == plan.Project && plans[last].Team == plan.Team {
+			isRepeated := func(c services.Change) bool { // a start includes the dependencies
+				return c.Action == services.Unchanged &&
+					slices.ContainsFunc(plans[last].Changes, func(earlier services.Change) bool { return earlier.Service == c.Service })
+			}
+			plans[last].Changes = append(plans[last].Changes, slices.DeleteFunc(plan.Changes, isRepeated)...)
+			plans[last].Warnings = append(plans[last].Warnings, plan.Warnings...)
+		} else {
+			plans = append(plans, plan)
+		}
+	}
+	for _, plan := range plans {
+		if !o.JSON() {
+			printPlan(d.Stdout, plan)
+		}
+		err = errors.Join(err, wait.finish(ctx, d, op, plan, o.JSON()))
+	}
+	return err
+}
+
+// forEach returns a prepare function of changeCommand that applies the verb to each named project or service.
+func forEach(verb services.Verb) func(*resolve.Catalog, []string) ([]services.Command, error) {
+	return func(c *resolve.Catalog, args []string) (commands []services.Command, err error) {
+		if len(args) == 0 {
+			args = []string{""} // the project in the current directory
+		}
+		for _, ref := range args {
+			s, err := c.FindWhole(ref)
+			if err != nil {
+				return nil, err
+			}
+			commands = append(commands, services.Command{Scope: s.Scope(), Verb: verb})
+		}
+		return commands, nil
+	}
+}
+
+// ScaleCommand returns `mezzo scale`.
+func ScaleCommand(d cmdutil.Deps) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "scale SERVICE=REPLICAS...",
+		Short: "Set the number of replicas of a service",
+		Long:  "Set the number of replicas of a service, and wait until they are healthy. The next `mezzo up`\nsets the file's number again.",
+		Example: `  mezzo scale web=5
+  mezzo scale shop/web=2 shop/worker=0`,
+		Args: cmdutil.ArgCount("SERVICE=REPLICAS: `mezzo services` lists the services", 1, math.MaxInt),
+	}
+	return changeCommand(d, cmd, func(c *resolve.Catalog, args []string) (commands []services.Command, err error) {
+		if len(args) == 2 && !strings.Contains(args[0]+args[1], "=") {
+			args = []string{args[0] + "=" + args[1]} // mezzo scale web 5
+		}
+		for _, arg := range args {
+			ref, number, _ := strings.Cut(arg, "=")
+			n, err := strconv.Atoi(number)
+			if err != nil || n < 0 || ref == "" {
+				return nil, fmt.Errorf("%q: want SERVICE=REPLICAS, such as web=3", arg)
+			}
+			s, err := c.FindService(ref)
+			if err != nil {
+				return nil, err
+			}
+			commands = append(commands, services.Command{Scope: s.Scope(), Verb: services.Scale, Replicas: &n})
+		}
+		return commands, nil
+	})
+}
+
+// RestartCommand returns `mezzo restart`.
+func RestartCommand(d cmdutil.Deps) *cobra.Command {
+	return changeCommand(d, &cobra.Command{
+		Use:   "restart [SERVICE|PROJECT]...",
+		Short: "Replace the tasks of a service, in turns",
+		Long: "Replace the tasks of a service in turns, as an update does. The new tasks get the current\nvalues of stored secrets. " +
+			"They run the same image, unless the file has `pull_policy: always`.",
+		Example: `  mezzo restart web
+  mezzo restart shop             # all services of the project
+  mezzo restart                  # all those of the Compose file in this directory`,
+	}, forEach(services.Restart))
+}
+
+func retryCommand(d cmdutil.Deps) *cobra.Command {
+	return changeCommand(d, &cobra.Command{
+		Use:     "retry [SERVICE|PROJECT]...",
+		Short:   "Start failed replicas now, despite their back-off",
+		Long:    "Start failed replicas now, despite their back-off. Healthy replicas keep running.",
+		Example: "  mezzo services retry web",
+	}, forEach(services.Retry))
+}
+
+func rebalanceCommand(d cmdutil.Deps) *cobra.Command {
+	return changeCommand(d, &cobra.Command{
+		Use:     "rebalance [SERVICE|PROJECT]...",
+		Short:   "Spread replicas evenly again, such as onto a new agent",
+		Long:    "Move replicas until they are spread evenly over the agents that may run them, and wait until\nthey have moved.",
+		Example: "  mezzo services rebalance web",
+	}, forEach(services.Rebalance))
+}
+
+// RollbackCommand returns `mezzo rollback`.
+func RollbackCommand(d cmdutil.Deps) *cobra.Command {
+	var version uint64
+	cmd := &cobra.Command{
+		Use:   "rollback SERVICE",
+		Short: "Return a service to an earlier version",
+		Long: `Return a service to an earlier version, with its image, variables and uploaded files. Data in
+volumes stays as it is. Ten versions are kept; ` + "`mezzo describe SERVICE` lists them.",
+		Example: `  mezzo rollback web
+  mezzo rollback web --to 3`,
+		Args: cmdutil.ArgCount(resolve.MissingService, 1, 1),
+	}
+	cmd.Flags().Uint64Var(&version, "to", 0, "the `version` to return to (default: the one before the current one)")
+	return changeCommand(d, cmd, func(c *resolve.Catalog, args []string) ([]services.Command, error) {
+		s, err := c.FindService(args[0])
+		if err != nil {
+			return nil, err
+		}
+		return []services.Command{{Scope: s.Scope(), Verb: services.Rollback, Version: version}}, nil
+	})
+}

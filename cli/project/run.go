@@ -1,0 +1,141 @@
+package project
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/cli/compose"
+	"mezzo/cli/internal/cmdutil"
+	"mezzo/client"
+	"mezzo/internal/pause"
+)
+
+// PrepareService returns one service of a file for `mezzo run`, with its image and its files uploaded. pull is the value of --pull.
+func PrepareService(
+	ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, file *compose.Result, name, pull string,
+) (*spec.Service, error) {
+	u := upper{d: d, op: op, file: file.Clone(), only: []string{name}, pull: pull}
+	if err := u.file.Select(u.only, false /* withDependencies */); err != nil {
+		return nil, err
+	}
+	if err := u.prepareRun(ctx); err != nil {
+		return nil, err
+	}
+	return u.file.Project.Service(name), nil
+}
+
+// StartDependencies submits the services that s depends on, and removes all others from file.
+func StartDependencies(
+	ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, file *compose.Result, s *spec.Service,
+) (*services.Plan, error) {
+	var names []string
+	for _, dependency := range s.DependsOn {
+		names = append(names, dependency.Service)
+	}
+	if err := file.Select(names, true /* withDependencies */); err != nil {
+		return nil, err
+	}
+	others := upper{d: d, op: op, file: file, terse: true, pull: PullPolicy}
+	return others.apply(ctx)
+}
+
+// prepareRun builds and uploads what the service u.only needs, and submits nothing.
+func (u *upper) prepareRun(ctx context.Context) error {
+	existing, err := u.op.Services().Volumes(ctx, services.Scope{})
+	if err != nil {
+		return err
+	}
+	mounted := u.file.Project.Service(u.only[0]).Task.Volumes()
+	for _, v := range u.file.Project.Volumes {
+		isKnown := slices.ContainsFunc(existing.Volumes, func(other services.Volume) bool { return other.Name == v.Name })
+		if v.External && !isKnown && slices.Contains(mounted, v.Name) {
+			return fmt.Errorf("the external volume %s does not exist; `mezzo volumes import` creates one", v.Name)
+		}
+	}
+	defer u.closeImages()
+	if err := u.checkVolumes(ctx); err != nil {
+		return err
+	}
+	if err := u.build(ctx); err != nil {
+		return err
+	}
+	if err := u.resolve(ctx); err != nil {
+		return err
+	}
+	return u.upload(ctx)
+}
+
+// AwaitDependencies waits until the services of a plan meet the conditions of a service that depends on them. Unlike `mezzo up`,
+// it waits for no more than that: a service may become healthy only after the migration that is about to run.
+func AwaitDependencies(
+	ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, plan *services.Plan, all []spec.Dependency,
+	progress func(format string, args ...any),
+) error {
+	r, shown, changed := newRollout(d, op, plan), "", time.Now()
+	for wait := 50 * time.Millisecond; ; wait = min(wait*5/4, time.Second) {
+		status, err := op.Services().Status(ctx, services.Scope{Team: plan.Team, Project: plan.Project})
+		if err != nil && !client.IsTransient(err) {
+			return err
+		}
+		line := "waiting for a master"
+		if err == nil {
+			r.project = nil
+			if len(status.Projects) > 0 {
+				r.project = &status.Projects[0]
+			}
+			if line, err = r.unmet(all); err != nil || line == "" {
+				return err
+			}
+		}
+		if line != shown {
+			progress("%s", line)
+			shown, changed = line, time.Now()
+		} else if time.Since(changed) > spec.DefaultDeadline.D() {
+			return fmt.Errorf("gave up after %v of %s", spec.DefaultDeadline, line)
+		}
+		if err := pause.For(ctx, wait); err != nil {
+			return err
+		}
+	}
+}
+
+// unmet describes the first dependency that is not met yet, or returns "". It fails if a required one has failed.
+func (r *rollout) unmet(all []spec.Dependency) (line string, err error) {
+	for _, d := range all {
+		s := r.service(d.Service)
+		if s != nil && meets(s, d.Until) {
+			continue
+		}
+		change := services.Change{Service: d.Service, Action: services.Unchanged}
+		if i := slices.IndexFunc(r.plan.Changes, func(c services.Change) bool { return c.Service == d.Service }); i >= 0 {
+			change = r.plan.Changes[i]
+		}
+		switch v, text := judgeChange(change, s); {
+		case v == failed && !d.Optional:
+			return "", fmt.Errorf("the task depends on %s: %s; --no-deps runs without it", d.Service, text)
+		case v != failed:
+			line = cmp.Or(line, fmt.Sprintf("waiting until %s is %s: it is %s", d.Service, d.Until, text))
+		}
+	}
+	return line, nil
+}
+
+// meets reports whether a service is as far as a dependency on it asks.
+func meets(s *services.Service, until spec.Until) bool {
+	rolling := s.Rollout != nil && s.Rollout.Outcome == services.InProgress
+	switch {
+	case s.State == services.Completed:
+		return true
+	case s.State == services.Updating || s.State == services.RollingBack || s.State == services.Stopping || until == spec.Completed:
+		return false
+	case until == spec.Started && s.Running > 0:
+		return true
+	}
+	// Until its rollout has ended, a task may count as ready only because the check of its image has not reported yet.
+	return s.State == services.Healthy || s.UpToDate > 0 && !rolling
+}

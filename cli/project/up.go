@@ -1,0 +1,331 @@
+package project
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"mezzo/api/errs"
+	"mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/api/uploads"
+	"mezzo/cli/builder"
+	"mezzo/cli/compose"
+	"mezzo/cli/internal/cmdutil"
+	"mezzo/cli/internal/output"
+	"mezzo/cli/origin"
+	"mezzo/client"
+	"mezzo/client/push"
+)
+
+const upLong = `Run the services of a Compose file on the cluster, and keep them running. Run it again after
+a change: it updates the services that differ, and rolls back an update that fails.
+
+It prints the plan, then the progress until the services that it has changed are healthy,
+and their addresses. The exit code is 0 if that worked, and each of the others has a ready
+replica. Ctrl-C only stops the waiting.
+
+Without -f it reads compose.yaml or docker-compose.yml, and their override file. It reads
+Marathon's JSON for an app too. Variables and files are resolved on this machine.
+
+With SERVICE it runs only these services and those that they depend on. The others stay as they are.`
+
+const upExample = `  mezzo up
+  mezzo up --check               # no cluster needed: what is honoured, adapted and refused
+  mezzo up web                   # only web, and what it depends on
+  mezzo up --pull                # with the newest image of each tag
+  mezzo up --no-deps web         # only web
+  mezzo up --plan                # what would change
+  mezzo up --strict --plan --exit-code   # for a pipeline: 0 no changes, 2 changes, 1 an error
+  mezzo up -f compose.yaml -f production.yaml --team web`
+
+// UpCommand returns `mezzo up`.
+func UpCommand(d cmdutil.Deps) *cobra.Command {
+	u := upper{d: d}
+	var load compose.Options
+	var check bool
+	cmd := &cobra.Command{
+		Use: "up [-f FILE] [SERVICE...]", Short: "Run the services of a Compose file, or update them", Long: upLong, Example: upExample,
+	}
+	f := cmd.Flags()
+	f.StringVar(&u.pull, "pull", PullPolicy, "`when` to ask the registry for newer images: always, missing, or as each pull_policy says")
+	f.Lookup("pull").NoOptDefVal = pullAlways
+	cmdutil.AddProjectFlags(f, &load)
+	noDeps := f.Bool("no-deps", false, "with SERVICE: leave the services that it depends on as they are, and don't wait for them")
+	f.BoolVar(&check, "check", false, "only check the file; this needs no cluster")
+	f.BoolVar(&u.planOnly, "plan", false, "only show what would change; this builds images, but uploads nothing")
+	f.BoolVar(&u.exitCode, "exit-code", false, "with --plan: exit with 2 if something would change")
+	f.BoolVar(&load.Strict, "strict", false, "fail if a variable without a default is not set, or is empty")
+	f.BoolVar(&u.prune, "prune", false, "remove the project's services that the file lacks; their volumes stay")
+	f.BoolVar(&u.noBuild, "no-build", false, "pull the image of services that have both image and build")
+	cmdutil.AcceptFlags(cmd, "build", "wait") // it does both by default
+	u.wait = addWaitFlags(cmd)
+	cmd.MarkFlagsMutuallyExclusive("check", "plan")
+	var o cmdutil.Options
+	o.AddFlags(cmd, d)
+	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
+		if err := o.Check(); err != nil {
+			return err
+		}
+		if u.exitCode && !u.planOnly {
+			return errors.New("--exit-code needs --plan")
+		}
+		if load, err = d.ComposeOptions(load); err != nil {
+			return err
+		}
+		load.Services = args
+		return cmdutil.Interruptibly(cmd.Context(), d, func(ctx context.Context) (err error) {
+			if u.file, err = compose.Load(ctx, load); err != nil {
+				return err
+			}
+			if args, err = u.takePullMode(args); err != nil {
+				return err
+			}
+			if *noDeps {
+				u.only = args
+			}
+			if len(args) > 0 && u.file.Count(compose.Refused) == 0 {
+				if err := u.file.Select(args, !*noDeps); err != nil {
+					return err
+				}
+			}
+			if check || u.file.Count(compose.Refused) > 0 {
+				return cmdutil.ReportCheck(d, u.file, check, o.JSON())
+			}
+			cmdutil.PrintNotes(d.Stderr, u.file, compose.Adapted)
+			if u.op, err = cmdutil.NewOperator(o.ClusterFlags, d); err != nil {
+				return err
+			}
+			u.json = o.JSON()
+			return u.run(ctx)
+		})
+	}
+	return cmd
+}
+
+// upper implements `mezzo up` for a file in which nothing is refused.
+type upper struct {
+	d                              cmdutil.Deps      // the plan goes to its Stdout
+	op                             *cmdutil.Operator // the client
+	wait                           *waitFlags        // nil unless run is called
+	planOnly, prune, noBuild, json bool              // the flags
+	exitCode                       bool              // the flag
+	pull                           string            // the value of --pull
+	only                           []string          // see services.Submission.Only
+	terse                          bool              // print no plan that changes nothing
+
+	file   *compose.Result // what to submit
+	origin services.Origin // of file; checkVolumes sets it
+	images []builtImage    // not uploaded yet
+}
+
+// builtImage is an image on this machine, with the name to upload it under.
+type builtImage struct {
+	*push.Image
+	name uploads.Image
+}
+
+// checkVolumes fails if a service would get an empty volume where the user has data.
+func (u *upper) checkVolumes(ctx context.Context) error {
+	volumes, err := u.op.Services().Volumes(ctx, services.Scope{Project: u.file.Project.Name})
+	if err != nil {
+		return err
+	}
+	u.origin = origin.Of(ctx, u.file.Place.Dir)
+	if err := checkOrigin(ctx, u.op, u.file, u.origin, volumes.Origins); err != nil {
+		return err
+	}
+	return cmp.Or(checkNesting(u.file.Project.Volumes, volumes.Volumes), checkImported(u.file, volumes.Volumes))
+}
+
+func (u *upper) closeImages() {
+	for _, img := range u.images {
+		_ = img.Close() // it only removes temporary files
+	}
+}
+
+// apply does all but wait for the services.
+func (u *upper) apply(ctx context.Context) (*services.Plan, error) {
+	// This comes before a long build, so that a missing login or team fails early.
+	if err := u.checkVolumes(ctx); err != nil {
+		return nil, err
+	}
+	defer u.closeImages()
+	if err := u.build(ctx); err != nil {
+		return nil, err
+	}
+	if err := u.resolve(ctx); err != nil {
+		return nil, err
+	}
+	return u.submit(ctx)
+}
+
+func (u *upper) run(ctx context.Context) error {
+	plan, err := u.apply(ctx)
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(plan.Snapshots, func(d services.Difference) bool { return d.Old == "" && d.New != "off" }) {
+		defer cmdutil.WarnAboutRepository(ctx, u.op.Client, u.d.Stderr)
+	}
+	defer warnOfFirewalls(ctx, u.op, u.d.Stderr, plan, &u.file.Project) // last, because agents check again for a new port
+	if !u.planOnly {
+		return u.wait.finish(ctx, u.d, u.op, plan, u.json)
+	}
+	if u.json {
+		if err := u.op.PrintAny(plan); err != nil {
+			return err
+		}
+	}
+	if u.exitCode && (!isIdle(plan) || len(plan.Snapshots) > 0) {
+		return &cmdutil.ExitError{Code: codeChanges}
+	}
+	return nil
+}
+
+// codeChanges is the exit code of `mezzo up --plan --exit-code` for a plan that changes something. Errors have the code 1.
+const codeChanges = 2
+
+// submit prints the plan and, unless u.planOnly, carries out exactly that plan. If another request changes the
+// project in between, it plans again.
+func (u *upper) submit(ctx context.Context) (*services.Plan, error) {
+	s := &services.Submission{Project: u.file.Project, Prune: u.prune}
+	s.Keep, s.Only = u.file.Inactive, u.only
+	s.Origin = &u.origin
+	const maxPlans = 5
+	for attempt := 1; ; attempt++ {
+		s.IfRevision = nil
+		plan, err := u.op.Services().Plan(ctx, s)
+		if err != nil {
+			return nil, explainRefusal(err)
+		}
+		annotatePlan(plan, u.file)
+		if attempt == 1 && !u.terse {
+			cmdutil.PrintDifferences(u.d.Stderr, u.file, plan)
+		}
+		if !u.json && (!u.terse || !isIdle(plan)) {
+			printPlan(u.d.Stdout, plan)
+		}
+		if u.planOnly {
+			return plan, nil
+		}
+		if err := u.upload(ctx); err != nil {
+			return nil, err
+		}
+		s.IfRevision = &plan.Revision
+		done, err := u.op.Services().Submit(ctx, s)
+		if e := (*client.Error)(nil); errors.As(err, &e) && e.Status == http.StatusConflict && attempt < maxPlans {
+			u.op.Progress("project %s has changed since the plan; planning again", plan.Project)
+			continue
+		}
+		if err != nil {
+			return nil, explainRefusal(err)
+		}
+		annotatePlan(done, u.file)
+		return done, nil
+	}
+}
+
+// checkNesting fails if the file now mounts a directory above or below one that has a volume already. On one
+// machine the service would find its data there. Here it would get a new, empty volume.
+func checkNesting(wanted []spec.Volume, existing []services.Volume) error {
+	for _, w := range wanted {
+		if w.Origin == "" || slices.ContainsFunc(existing, func(v services.Volume) bool { return v.Name == w.Name }) {
+			continue
+		}
+		for _, v := range existing {
+			if v.AgentID != "" && (strings.HasPrefix(v.Name, w.Name+".") || strings.HasPrefix(w.Name, v.Name+".")) {
+				return fmt.Errorf("%s would become a new, empty volume, but the volume %s has data of a directory above or below it. "+
+					"Mount the same directories as before, or delete that data with `mezzo volumes rm %s`", w.Origin, v.Name, v.Name)
+			}
+		}
+	}
+	return nil
+}
+
+// checkImported fails if the file mounts a directory that can't be uploaded, and its volume does not exist yet.
+func checkImported(file *compose.Result, existing []services.Volume) (err error) {
+	for _, w := range file.Unseeded {
+		if !slices.ContainsFunc(existing, func(v services.Volume) bool { return v.Name == w.Volume && v.AgentID != "" }) {
+			err = errors.Join(err, fmt.Errorf("%s can't be uploaded with the file: %s. Stop what writes to it, and copy it to an agent with "+
+				"`mezzo volumes import AGENT %s %[1]s`; `mezzo volumes adopt AGENT` copies all data of a project from Docker",
+				w.Origin, w.Why, w.Volume))
+		}
+	}
+	return err
+}
+
+// build builds the images of the file, and puts their digests into the project.
+func (u *upper) build(ctx context.Context) error {
+	for _, b := range u.file.Builds {
+		program, err := builder.Find(u.d.Env)
+		switch {
+		case b.Pullable && u.noBuild:
+			continue
+		case b.Pullable && errors.Is(err, errs.NotFound):
+			u.op.Progress("%s: found no docker, podman or buildah, so agents pull %s", b.Service, b.Image)
+			continue
+		case u.noBuild:
+			return fmt.Errorf("%s has no image to pull; add one, or leave out --no-build", b.Service)
+		case err != nil:
+			return fmt.Errorf("build %s: %w", b.Service, err)
+		}
+		u.op.Progress("%s: building with %s", b.Service, program.Path)
+		built, err := program.Run(ctx, b.Build, u.d.Stderr)
+		if err != nil {
+			return fmt.Errorf("build %s: %w", b.Service, err)
+		}
+		name := uploads.Image{Name: imageNamePart(u.file.Project.Name) + "/" + imageNamePart(b.Service)}
+		u.images = append(u.images, builtImage{built, name})
+		// Services without a build of their own may name the same image, which no registry has.
+		for i := range u.file.Project.Services {
+			s := &u.file.Project.Services[i]
+			builds := slices.ContainsFunc(u.file.Builds, func(other compose.Build) bool { return other.Service == s.Name })
+			if s.Name == b.Service || !builds && s.Task.Image.Name == b.Image {
+				s.Task.Image = spec.Image{Name: name.Name, Digest: built.Ref.Digest.String()}
+			}
+		}
+	}
+	return nil
+}
+
+// imageNamePart turns the name of a project or service into a valid part of an image's name.
+func imageNamePart(name string) string {
+	words := strings.FieldsFunc(strings.ToLower(name), func(r rune) bool { return strings.ContainsRune("-_.", r) })
+	return cmp.Or(strings.Join(words, "-"), "image")
+}
+
+// upload sends the files and images that the masters lack.
+func (u *upper) upload(ctx context.Context) error {
+	c := u.op.Uploads()
+	for _, a := range u.file.Bundles {
+		if err := c.Bundle(ctx, a); err != nil {
+			return fmt.Errorf("upload %s: %w", a.Source, err)
+		}
+	}
+	for _, img := range u.images {
+		if _, err := c.Image(ctx, img.Image, img.name); err != nil {
+			return fmt.Errorf("upload image %s: %w", img.name.Name, err)
+		}
+	}
+	return nil
+}
+
+// explainRefusal returns an error that lists the problems of a refused request, one on each line.
+func explainRefusal(err error) error {
+	var e *client.Error
+	if !errors.As(err, &e) || len(e.Problems) < 2 {
+		return err
+	}
+	lines := strings.Split(e.Message, "\n")
+	for i := range lines {
+		lines[i] = output.OneLine(lines[i])
+	}
+	return fmt.Errorf("nothing has changed, because of %d problems:\n  %s", len(e.Problems), strings.Join(lines, "\n  "))
+}

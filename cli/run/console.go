@@ -1,0 +1,149 @@
+package run
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+
+	"mezzo/api/mesos/v1"
+	"mezzo/api/views"
+	"mezzo/cli/internal/cmdutil"
+	"mezzo/cli/internal/output"
+	"mezzo/cli/internal/resolve"
+	"mezzo/client"
+	"mezzo/client/sandbox"
+	"mezzo/internal/liveness"
+	"mezzo/internal/liveness/backoff"
+	"mezzo/internal/pause"
+)
+
+// console connects the streams of `mezzo run` to its tasks, and prints what happens to them. It is safe for concurrent use.
+type console struct {
+	d  cmdutil.Deps
+	op *cmdutil.Operator // prints no progress, because the run reports outages itself
+
+	json, quiet           bool // print JSON; print only problems
+	interactive, terminal bool // stdin goes to the task; the task has a terminal
+	labelled              bool // each line of output begins with the name of its task
+
+	failures chan error  // gets the first error in writing output or forwarding input; the run must then kill its tasks
+	outputMu sync.Mutex  // held while a labelled line is written
+	attached atomic.Bool // the keyboard is connected to the task's terminal, so print no progress
+}
+
+// fail reports an error to c.failures, unless another one waits there.
+func (c *console) fail(err error) {
+	select {
+	case c.failures <- err:
+	default:
+	}
+}
+
+// copyOutput starts a goroutine that copies m's output, from its terminal if possible and otherwise from
+// its sandbox. The goroutine closes m.outputCopied when it is done.
+func (c *console) copyOutput(ctx context.Context, m *runTask) {
+	go func() {
+		defer close(m.outputCopied)
+		err := errNotAttached
+		if c.terminal {
+			err = c.attachTerminal(ctx, m)
+		}
+		if errors.Is(err, errNotAttached) {
+			err = c.copyFiles(ctx, m)
+		}
+		var writeErr *sandbox.WriteError
+		switch {
+		case errors.As(err, &writeErr):
+			c.fail(writeErr)
+		case err != nil && ctx.Err() == nil:
+			c.warn("can't read the output of task %s: %v", m.id, err)
+		}
+	}()
+}
+
+// copyFiles copies stdout and stderr from m's sandbox until m has ended. In a task group, it
+// prefixes each line with the task's name.
+func (c *console) copyFiles(ctx context.Context, m *runTask) error {
+	ctx, cancel := m.drainContext(ctx)
+	defer cancel()
+	s, err := c.sandboxOf(ctx, m)
+	if err != nil {
+		return err
+	}
+	if !c.labelled {
+		return s.Output(m.output(c.d.Stdout), m.output(c.d.Stderr)).Follow(ctx, m.ended)
+	}
+	name := m.name
+	stdout := output.LabelledLines(name, &c.outputMu, c.d.Stdout)
+	stderr := output.LabelledLines(name, &c.outputMu, c.d.Stderr)
+	err = s.Output(m.output(stdout), m.output(stderr)).Follow(ctx, m.ended)
+	return errors.Join(err, stdout.Flush(), stderr.Flush())
+}
+
+// sandboxOf returns m's sandbox. It waits for an agent that is restarting or unreachable.
+func (c *console) sandboxOf(ctx context.Context, m *runTask) (*sandbox.Sandbox, error) {
+	retry := liveness.NewRetry(backoff.Cluster)
+	notice := cmdutil.RemindAfter(cmdutil.ElectionTime, c.warn)
+	for {
+		var s *sandbox.Sandbox
+		a, err := c.agentOf(ctx, m)
+		if err == nil {
+			s, err = sandbox.Find(ctx, c.op.AgentHTTP(a), a, m.framework, m.id)
+		}
+		if err == nil {
+			m.steps.Add(1)
+			s.Answered = func() { m.steps.Add(1) }
+			resolve.FollowAgent(s, c.op, m.agent, c.warn)
+			return s, nil
+		}
+		if !client.IsTransient(err) || pause.For(ctx, retry.Next()) != nil {
+			return nil, err
+		}
+		notice.Remind("can't read the output of task %s; retrying: %v", m.id, err)
+	}
+}
+
+// agentOf returns the agent on which m runs, or ran. It waits for the end of a failover.
+func (c *console) agentOf(ctx context.Context, m *runTask) (*views.Agent, error) {
+	retry := liveness.NewRetry(backoff.Cluster)
+	for {
+		a, err := resolve.RegisteredAgent(ctx, c.op, m.agent)
+		if !client.IsTransient(err) || pause.For(ctx, retry.Next()) != nil {
+			return a, err
+		}
+	}
+}
+
+// printStatus prints a status update as text.
+func (c *console) printStatus(s *v1.TaskStatus) {
+	text := ""
+	if s.GetMessage() != "" {
+		text = ": " + output.OneLine(s.GetMessage())
+	}
+	print := c.progress
+	if isProblem(s) {
+		print = c.warn
+	}
+	print("task %s: %s%s%s", s.GetTaskId().GetValue(), output.StateName(s.GetState()), output.HealthSuffix(s), text)
+}
+
+// progress prints a progress message, except with --quiet, -o json, or once the keyboard is connected to the
+// task's terminal.
+func (c *console) progress(format string, args ...any) {
+	if !c.quiet && !c.json && !c.attached.Load() {
+		c.warn(format, args...)
+	}
+}
+
+// warn prints a message even with --quiet. With -o json, where each line of stderr is an object, it
+// prints {"warning": message}.
+func (c *console) warn(format string, args ...any) {
+	if !c.json {
+		fmt.Fprintf(c.d.Stderr, "mezzo: "+format+"\n", args...)
+		return
+	}
+	_ = json.NewEncoder(c.d.Stderr).Encode(map[string]string{"warning": fmt.Sprintf(format, args...)}) // nowhere to report an error
+}

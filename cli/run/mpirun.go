@@ -1,0 +1,209 @@
+package run
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/cli/internal/cmdutil"
+	"mezzo/cli/internal/resolve"
+	"mezzo/client/scheduler/mpich"
+)
+
+const mpirunLong = `Run an MPI program on as many agents as it needs, and wait until it ends. The output of
+all ranks appears here. The exit code is the program's, 125 if it could not run, or 130 if
+you interrupted it.
+
+The ranks are a gang of your team: they start together when there is room for all, and
+mezzo queue shows why they wait.
+
+You need MPICH:
+  on this machine   mpiexec
+  on the agents     hydra_pmi_proxy, and the program at the same path as here
+
+Agents must be able to connect to this machine by its host name, or by --address.`
+
+const mpirunExample = `  mezzo mpirun -n 3 ./hello
+  mezzo mpirun -n 64 --ppn 16 --mem 2GiB /opt/solver/bin/solve --input case.dat
+  mezzo mpirun -n 8 --address 10.0.0.5 --wdir /data ./program`
+
+// mpiSpec holds the flags and arguments of `mezzo mpirun`, not validated yet.
+type mpiSpec struct {
+	ranks, perAgent int
+	cpus, mem       string
+	user            string
+	address, wdir   string
+	mpiexec         string
+	quiet           bool
+	program         []string
+}
+
+// MPIRunCommand returns `mezzo mpirun`.
+func MPIRunCommand(d cmdutil.Deps) *cobra.Command {
+	s := mpiSpec{cpus: "1", mem: "128"}
+	var o cmdutil.Options
+	cmd := &cobra.Command{
+		Use:     "mpirun [flags] -n RANKS PROGRAM [ARG]...",
+		Short:   "Run an MPI program on several agents and wait until it ends",
+		Long:    mpirunLong,
+		Example: mpirunExample,
+	}
+	o.AddFlags(cmd, d)
+	f := cmd.Flags()
+	f.SetInterspersed(false) // flags after the program belong to the program
+	f.IntVarP(&s.ranks, "ranks", "n", 1, "`number` of ranks")
+	f.IntVar(&s.perAgent, "ppn", 0, "`number` of ranks on each agent, where they share memory (default: each rank goes wherever it fits)")
+	f.StringVar(&s.cpus, "cpus", s.cpus, "`number` of CPUs for each rank")
+	f.StringVar(&s.mem, "mem", s.mem, "`amount` of memory for each rank, in MiB or with a unit (64, 64MiB, 1GiB)")
+	f.StringVarP(&s.user, "user", "u", "", "`name` of the user to run as (default: the agent's user)")
+	f.StringVar(&s.address, "address", "", "`host` name or address at which agents reach this machine (default: its host name)")
+	f.StringVar(&s.wdir, "wdir", "", "working `directory` on the agents (default: the same as here)")
+	f.StringVar(&s.mpiexec, "mpiexec", "", "`path` of MPICH's mpiexec (default: mpiexec.hydra in PATH)")
+	f.BoolVarP(&s.quiet, "quiet", "q", false, "print only the program's output")
+	cmd.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
+		return &cmdutil.ExitError{Code: cmdutil.CodeNotRun, Err: cmdutil.FlagError(c, err)}
+	})
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		s.program = args
+		code, err := mpirun(cmd.Context(), d, &o, &s)
+		switch {
+		case err != nil:
+			return &cmdutil.ExitError{Code: cmdutil.CodeNotRun, Err: err}
+		case code != 0:
+			return &cmdutil.ExitError{Code: code}
+		}
+		return nil
+	}
+	return cmd
+}
+
+// submission checks s, and returns a gang without its command. It also returns how many MPI ranks each task starts.
+func (s *mpiSpec) submission() (sub *services.OneOffSubmission, ranks []int, err error) {
+	cpus, cpusErr := cmdutil.ParseCPUs("--cpus", s.cpus)
+	mem, memErr := cmdutil.ParseMiB("--mem", s.mem)
+	problems := []error{cpusErr, memErr}
+	if len(s.program) == 0 {
+		problems = append(problems, errors.New("missing PROGRAM"))
+	}
+	each := max(min(s.perAgent, s.ranks), 1)
+	if s.ranks < 1 {
+		problems = append(problems, fmt.Errorf("-n %d: want at least 1 rank", s.ranks))
+	} else if (s.ranks-1)/each >= services.MaxGang {
+		problems = append(problems, fmt.Errorf("-n %d: that needs more than %d tasks; raise --ppn", s.ranks, services.MaxGang))
+	}
+	if s.perAgent < 0 {
+		problems = append(problems, fmt.Errorf("--ppn %d: want at least 1 rank", s.perAgent))
+	}
+	if err := errors.Join(problems...); err != nil {
+		return nil, nil, err
+	}
+	for left := s.ranks; left > 0; left -= each {
+		ranks = append(ranks, min(left, each))
+	}
+	milli, mb := int64(math.Round(1000*cpus*float64(each))), int64(math.Ceil(mem*float64(each)))
+	job := spec.OneOff{Name: taskName(&taskSpec{command: s.program}), Task: spec.Task{
+		HostFiles: true, NetworkMode: spec.HostNetwork, StopGrace: spec.Duration(defaultKillGrace),
+		Size:   spec.Size{CPUMilli: milli, CPULimitMilli: milli, MemMB: mb, MemLimitMB: mb},
+		Mounts: []spec.Mount{{Kind: spec.HostMount, Source: "/tmp", Target: "/tmp"}}, // The working directory may be there.
+	}}
+	if s.user != "" {
+		job.Task.Options = []spec.Option{{Key: "user", Value: s.user}}
+	}
+	job.Placement.MaxPerAgent = min(s.perAgent, 1)
+	terms := services.Terms{Gang: len(ranks)}
+	return &services.OneOffSubmission{ID: resolve.NewTaskID(job.Name), Job: job, Attached: true, Terms: terms}, ranks, nil
+}
+
+// mpirun starts MPICH's mpiexec on this machine, and submits a gang. Each task of the gang is a proxy that connects back to
+// mpiexec and starts its ranks (see package mpich). mpirun returns the exit code.
+func mpirun(ctx context.Context, d cmdutil.Deps, o *cmdutil.Options, s *mpiSpec) (int, error) {
+	sub, ranks, err := s.submission()
+	if err := cmp.Or(o.Check(), err); err != nil {
+		return 0, err
+	}
+	if strings.Contains(s.program[0], "/") { // a relative path means nothing on the agents
+		if s.program[0], err = filepath.Abs(s.program[0]); err != nil {
+			return 0, err
+		}
+	}
+	op, err := cmdutil.NewOperator(o.ClusterFlags, d)
+	if err != nil {
+		return 0, err
+	}
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	mpiexec, err := mpich.Start(ctx, mpich.Config{
+		Mpiexec: s.mpiexec, Ranks: ranks, Address: s.address, WorkDir: s.wdir, Program: s.program, Stdout: d.Stdout, Stderr: d.Stderr,
+	})
+	if err != nil {
+		return 0, err
+	}
+	program := startOutcome(mpiexec.Wait)
+	defer func() {
+		stop()
+		<-program.done
+	}()
+	command, err := mpiexec.CommandFor("$MEZZO_RANK")
+	if err != nil {
+		return 0, err
+	}
+	sub.Job.Task.Command = []string{"/bin/sh", "-c", "exec " + command}
+	c := &console{d: d, op: op.Silenced(), quiet: s.quiet, labelled: true, failures: make(chan error, 1)}
+	r := &jobRun{console: c, spec: &runSpec{masterTimeout: cmdutil.DefaultMasterTimeout}, sub: sub}
+	proxies := startOutcome(func() (int, error) { return r.run(ctx) })
+
+	// When mpiexec exits, the proxies usually exit too, and vice versa. But either side may also wait forever.
+	select {
+	case <-program.done:
+		if !proxies.endsSoon() {
+			_ = r.killQuickly(ctx, nil) // otherwise the cluster ends the gang, because it has lost its client
+			stop()
+			<-proxies.done
+		}
+	case <-proxies.done:
+	}
+	switch {
+	case r.interrupts > 0:
+		return cmdutil.CodeInterrupted, nil
+	case proxies.err != nil && ctx.Err() == nil:
+		return 0, proxies.err
+	case !program.endsSoon():
+		return 0, errors.New("the ranks have ended, but mpiexec still waits for them; check that the agents reach this machine (--address)")
+	}
+	return program.code, program.err
+}
+
+// outcome is the result of a function that runs in the background.
+type outcome struct {
+	done chan struct{} // closed when code and err are set
+	code int
+	err  error
+}
+
+func startOutcome(f func() (int, error)) *outcome {
+	o := &outcome{done: make(chan struct{})}
+	go func() {
+		defer close(o.done)
+		o.code, o.err = f()
+	}()
+	return o
+}
+
+// endsSoon reports whether the function returns within drainTimeout.
+func (o *outcome) endsSoon() bool {
+	select {
+	case <-o.done:
+		return true
+	case <-time.After(drainTimeout):
+		return false
+	}
+}

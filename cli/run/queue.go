@@ -1,0 +1,217 @@
+package run
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"mezzo/api/readable"
+	"mezzo/api/reasons"
+	"mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/cli/internal/cmdutil"
+	"mezzo/cli/internal/output"
+	"mezzo/client"
+)
+
+// queueFlags are the flags of `mezzo run` that say when a job may start, and how often.
+type queueFlags struct {
+	services.Terms
+	after, afterAny []string
+	expire          time.Duration
+	perAgent        int
+}
+
+func (q *queueFlags) add(f *pflag.FlagSet) {
+	f.IntVar(&q.Array, "array", 0, "with --detach: submit this `number` of jobs, each with its own $MEZZO_ARRAY_INDEX, from 0")
+	f.IntVar(&q.Parallel, "parallel", 0, "with --array: run at most this `number` of elements at one time")
+	f.IntVar(&q.Gang, "gang", 0, "run this `number` of ranks that start, fail and restart together, each with its own $MEZZO_RANK, from 0")
+	f.IntVar(&q.perAgent, "per-agent", 0, "with --gang: put at most this `number` of ranks on one agent")
+	f.IntVar(&q.Priority, "priority", 0, "start before your team's jobs with a lower `number`; from -1000 to 1000")
+	f.StringArrayVar(&q.after, "after", nil, "start only after the job or array with this `ID` has succeeded; can be repeated")
+	f.StringArrayVar(&q.afterAny, "after-any", nil, "start only after the job or array with this `ID` has ended; can be repeated")
+	f.IntVar(&q.Retries, "retries", 0, "with --detach: after a failure, start the command again, up to this `number` of times")
+	f.BoolVar(&q.Preemptible, "preemptible", false,
+		"with --detach: also use room that is kept for a gang; the task is killed when the gang starts, and then runs again")
+	f.DurationVar(&q.expire, "expire", 0, "drop the job if it has not started within this `time` (default: never)")
+}
+
+// checkCounts refuses a count of 0. The API would take it as not set, so `--array $n` would run one job for an empty list.
+func checkCounts(f *pflag.FlagSet) error {
+	for _, name := range []string{"array", "parallel", "gang", "per-agent"} {
+		if n, err := f.GetInt(name); err == nil && n == 0 && f.Changed(name) {
+			return fmt.Errorf("--%s 0: it must be at least 1", name)
+		}
+	}
+	return nil
+}
+
+func (q *queueFlags) terms() services.Terms {
+	t := q.Terms
+	t.Expire = spec.Duration(q.expire)
+	for _, id := range q.after {
+		t.After = append(t.After, services.Prerequisite{ID: jobOf(id)})
+	}
+	for _, id := range q.afterAny {
+		t.After = append(t.After, services.Prerequisite{ID: jobOf(id), AnyEnd: true})
+	}
+	return t
+}
+
+// jobOf returns the job ID for id, which is either a job ID or the task ID of a retry.
+func jobOf(id string) string {
+	job, _ := services.JobOf(id)
+	return job
+}
+
+// QueueCommand returns `mezzo queue`, which lists one-off jobs, and its subcommands.
+func QueueCommand(d cmdutil.Deps) *cobra.Command {
+	cmd := cmdutil.OperatorCommand(d, &cobra.Command{
+		Use:   "queue [ID]",
+		Short: "List the jobs of mezzo run that wait or run, and why they wait",
+		Long: "List your team's jobs of `mezzo run` that wait or run, in the order in which they get room.\n" +
+			"An array or a gang is one row. With its ID, list its elements or ranks, also those that have ended.\n" +
+			"With the ID of another job, show that job, even if it has ended in the last hour.",
+		Example: "  id=$(mezzo run -d --array 100 --retries 2 upload://render)\n" +
+			"  mezzo run -d --after $id upload://encode\n  mezzo queue\n  mezzo queue $id\n  mezzo queue wait $id",
+		Args: cmdutil.ArgCount("", 0, 1),
+	}, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
+		q, err := op.Services().Queue(ctx, "", append(args, "")[0])
+		if err != nil {
+			return fmt.Errorf("list the queue: %w", err)
+		}
+		explainRoom(ctx, op, q.Jobs)
+		if o.JSON() {
+			return op.PrintAny(q)
+		}
+		return printQueue(d, op, q)
+	})
+	cmd.AddCommand(queueWaitCommand(d), queueKillCommand(d))
+	return cmd
+}
+
+// maxExplainedJobs limits the requests of explainRoom. A job that never fits rises to the first rows, so it is explained in the end.
+const maxExplainedJobs = 10
+
+// explainRoom adds the cause to the first jobs that wait only for room. The queue does not know the cause, which may be a
+// quota, or a size that no agent has.
+func explainRoom(ctx context.Context, op *cmdutil.Operator, jobs []services.OneOff) {
+	for i, left := 0, maxExplainedJobs; i < len(jobs) && left > 0; i++ {
+		if job := &jobs[i]; job.WaitReason == reasons.NoRoom {
+			why, err := whyWaiting(ctx, op, job.ID)
+			if err != nil {
+				return // The master may not answer, and each further request would wait as long.
+			}
+			job.WaitsFor += output.OrEmpty(why != "", ": "+why)
+			left--
+		}
+	}
+}
+
+func printQueue(d cmdutil.Deps, op *cmdutil.Operator, q *services.Queue) error {
+	t := output.NewTable(d.Stdout, "ID", "USER", "PRIORITY", "STATE", "AGE", "PLACE", "DETAILS")
+	for i := range q.Jobs {
+		job, place := &q.Jobs[i], ""
+		if job.Place > 0 {
+			place = strconv.Itoa(job.Place)
+		}
+		t.Row(job.ID, job.User, strconv.Itoa(job.Priority), output.StateWord(job.State), readable.Age(time.Now(), job.Submitted), place,
+			jobDetails(job))
+	}
+	if q.Omitted > 0 {
+		defer op.Progress("%d more jobs are not shown", q.Omitted)
+	}
+	return t.Flush()
+}
+
+// jobDetails returns how far a job or an array has got, and what it waits for.
+func jobDetails(job *services.OneOff) string {
+	var text string
+	switch a := job.Array; {
+	case job.Gang:
+		text = gangDetails(job)
+	case a.Count > 0 && job.Ended.IsZero():
+		text = fmt.Sprintf("of %d: %d succeeded, %d failed, %d running", a.Count, a.Succeeded, len(a.Failed), a.Launched)
+	case a.Count > 0 && job.Succeeded():
+		text = fmt.Sprintf("all %d elements succeeded", a.Count)
+	case job.Ended.IsZero() && job.Host != "":
+		text = "task " + services.TaskOf(job.ID, job.Retried) + " on " + job.Host
+	default:
+		text = job.Message
+	}
+	switch {
+	case job.WaitsFor == "":
+		return text
+	case text == "":
+		return "waits for " + job.WaitsFor
+	}
+	return "waits for " + job.WaitsFor + "; " + text
+}
+
+func queueWaitCommand(d cmdutil.Deps) *cobra.Command {
+	return cmdutil.OperatorCommand(d, &cobra.Command{
+		Use:   "wait ID",
+		Short: "Wait until a job, an array or a gang has ended",
+		Long: "Wait until a job, an array or a gang has ended. The exit code is that of the job, as for `mezzo run`.\n" +
+			"For an array it is 0 if all elements have succeeded, and otherwise 1. Ctrl-C leaves the job alone.",
+		Example: "  id=$(mezzo run -d --array 100 upload://render)\n  mezzo queue wait $id",
+		Args:    cmdutil.ArgCount("the ID of a job", 1, 1),
+	}, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
+		var job *services.OneOff
+		notice := cmdutil.RemindAfter(client.ElectionTime, op.Progress)
+		err := watchJob(ctx, op, jobOf(args[0]), false /* attach */, func(next *services.OneOff) error {
+			job = next
+			return nil
+		}, func(err error) { notice.Remind("%v; retrying", err) })
+		if err != nil {
+			return &cmdutil.ExitError{Code: cmdutil.CodeNotRun, Err: fmt.Errorf("wait for %s: %w", args[0], err)}
+		}
+		if err := printJob(d, op, o, job, output.StateWord(job.State)); err != nil || job.Succeeded() {
+			return err
+		}
+		if job.Array.Count > 0 && !job.Gang {
+			return &cmdutil.ExitError{Code: 1}
+		}
+		return &cmdutil.ExitError{Code: exitCode(statusOf(job))}
+	})
+}
+
+func queueKillCommand(d cmdutil.Deps) *cobra.Command {
+	return cmdutil.OperatorCommand(d, &cobra.Command{
+		Use:   "kill ID...",
+		Short: "End jobs, gangs, whole arrays, or single elements",
+		Long: "End jobs, gangs, whole arrays, or single elements for good, whether they wait or run. They are not retried.\n" +
+			"The command returns when that is saved; `mezzo queue wait` waits for the end.",
+		Example: "  mezzo queue kill render-5be0c1d27a43.17\n  mezzo queue kill render-5be0c1d27a43",
+		Args:    cmdutil.ArgCount("the ID of a job", 1, math.MaxInt),
+	}, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
+		var problems []error
+		for _, id := range args {
+			if job, err := op.Services().KillOneOff(ctx, services.OneOffKill{ID: id}); err != nil {
+				problems = append(problems, fmt.Errorf("kill %s: %w", id, err))
+			} else {
+				state := output.StateWord(job.State)
+				if job.Ended.IsZero() {
+					state = "KILLING"
+				}
+				problems = append(problems, printJob(d, op, o, job, state))
+			}
+		}
+		return errors.Join(problems...)
+	})
+}
+
+// printJob prints the state of a job on one line.
+func printJob(d cmdutil.Deps, op *cmdutil.Operator, o *cmdutil.Options, job *services.OneOff, state string) error {
+	if o.JSON() {
+		return op.PrintAny(job)
+	}
+	_, err := fmt.Fprintf(d.Stdout, "%s\t%s\t%s\n", output.OneLine(job.ID), state, output.OneLine(jobDetails(job)))
+	return err
+}

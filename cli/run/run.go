@@ -1,0 +1,333 @@
+package run
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/cli/internal/cmdutil"
+	"mezzo/cli/internal/resolve"
+)
+
+const runLong = `Run a command in a container, somewhere in the cluster, and wait until it ends.
+
+The task's stdout and stderr appear on yours. The exit code is the task's, or:
+  125  the task could not run
+  126  the command exists but can't be executed
+  127  the command does not exist
+  130  you interrupted the task
+
+Ctrl-C ends the task: SIGTERM first, SIGKILL after its grace period. A second Ctrl-C
+kills it at once.
+
+As with docker run, flags go before the image. The words after the image replace its CMD,
+and are passed to its ENTRYPOINT if it has one. The command starts in the image's WORKDIR.
+
+With a SERVICE of the Compose file in this directory, the task has that service's image,
+variables, secrets, volumes and networks, as with docker compose run. It has neither its
+ports nor its names. The services that it depends on start first, and the task gets your
+input and your terminal. PROJECT/SERVICE needs no file, and uses the running version.
+If an image has the same name as a service, add its tag.
+
+With --host-files there is no image: the command sees the files of the agent on which it
+runs, and runs as the agent's user, usually root, unless you set --user. It has its own
+/tmp; use -v /tmp:/tmp for the agent's.
+
+The task is a job of your team, and runs at most once. It has the volumes, the network, the
+options and the size of a service: unless you name a size, it reserves 0.1 CPUs and 256MiB,
+and may use any idle CPU and 4GiB. It survives a failover of the master. If no master leads
+for --master-timeout, the command exits with 125. --retries repeats it after a failure.
+--array, --after and --priority queue many jobs, and mezzo queue lists them.
+
+With --gang, several ranks start together or not at all, and if one fails, all stop. Each
+has $MEZZO_RANK, $MEZZO_RANKS, $MEZZO_PEERS and the variables that torchrun reads. With
+--detach, a gang starts again after a drain or a preemption, even without --retries.
+
+The task has an address of its own, and your team's other tasks in its network reach it by
+its --service or --name. With --network shop_default it reaches the services of project shop.
+-v shop_data:/data mounts that project's volume, and runs the task on the volume's agent.
+
+With -it the task gets a terminal. All keys go to the task, Ctrl-C too.
+
+With --detach, the command prints the task's ID when the task runs, or after --wait if it
+still waits for room. The cluster keeps the task either way: use mezzo ps, logs and kill.
+Without --detach, the cluster kills the task a minute after it has lost this command.
+
+With -o json, the states of the task go to stderr, one JSON object per line. So do
+warnings, as {"warning": TEXT}. With --detach, the last state goes to stdout instead of
+the ID.`
+
+// runMore is the part of the help that needs the words of Mesos.
+const runMore = `Each task has a sandbox: a directory on its agent, at $MESOS_SANDBOX, that keeps its output.
+Without a WORKDIR the command starts in /; with --uri, or with --image and a command, in the
+sandbox. A --secret without a PATH is the file $MESOS_SANDBOX/secrets/NAME.
+
+With --group, the tasks of a file run together on one agent, in the foreground. Each line of output starts
+with the name of its task. The exit code is that of the first task that fails. The file
+is a TaskGroupInfo of the Mesos API:
+
+  {"tasks": [
+    {"name": "web", "command": {"value": "httpd -f"}, "container": {"type": "MESOS",
+     "mesos": {"image": {"type": "DOCKER", "docker": {"name": "busybox:1.36"}}}}},
+    {"name": "log", "command": {"value": "while :; do date; sleep 1; done"}, "container": {"type": "MESOS",
+     "mesos": {"image": {"type": "DOCKER", "docker": {"name": "busybox:1.36"}}}},
+     "resources": [{"name": "mem", "type": "SCALAR", "scalar": {"value": 16}}]}]}`
+
+const runExample = `  mezzo run busybox:1.36 echo hello
+  mezzo run web ./manage.py migrate
+  mezzo run --no-deps db psql -h db < dump.sql
+  mezzo run --cpus 0.5 --mem 64 --name app file:///images/app.tar
+  mezzo run --pull always --entrypoint nginx nginx:latest -v
+  mezzo run --host-files --cpus 2 --cpu-limit 4 --mem 1GiB -- make test
+  mezzo run -it busybox:1.36 sh
+  mezzo run -i busybox:1.36 wc -l < names.txt
+  mezzo run -d --name web --health-http 80/index.html nginx:1.27
+  mezzo run --secret db-password=MYSQL_ROOT_PASSWORD mysql:8
+  mezzo run --bundle ./conf:/etc/web upload://web:1.2
+  mezzo run -d --mem 256 -v cache:/data redis:7
+  mezzo run -v shop_data:/data:ro busybox:1.36 tar cz /data > data.tar.gz
+  mezzo run -d -p 8080:80 --service web nginx:1.27
+  mezzo run --network shop_default busybox:1.36 wget -qO- http://web
+  mezzo run --gpus 1 ubuntu:24.04 nvidia-smi
+  mezzo run -d --array 100 --parallel 10 --retries 2 upload://render
+  mezzo run --gang 4 --gpus 1 upload://train torchrun train.py
+  mezzo run --group pod.json`
+
+// Command returns `mezzo run`, which runs the task or task group that the flags describe.
+func Command(d cmdutil.Deps) *cobra.Command {
+	var s runSpec
+	var o cmdutil.Options
+	cmd := &cobra.Command{
+		Use:     "run [flags] IMAGE|SERVICE [COMMAND] [ARG]...",
+		Short:   "Run a command in a container and wait until it ends",
+		Long:    runLong,
+		Example: runExample,
+	}
+	o.AddFlags(cmd, d)
+	f := cmd.Flags()
+	var common []string
+	f.VisitAll(func(flag *pflag.Flag) { common = append(common, flag.Name) })
+	f.SetInterspersed(false) // flags after the image belong to the command
+	f.StringVar(&s.image, "image", "",
+		"another way to give IMAGE: a `reference` like busybox:1.36 or upload://web, or file:///path of an archive on the agent")
+	entrypoint := f.String("entrypoint", "", "`program` to run instead of the image's ENTRYPOINT and CMD; empty to run COMMAND itself")
+	f.StringVar(&s.pull, "pull", "missing", "`when` to ask the registry for the image: missing, or always, for a tag that moves")
+	withInit := f.Bool("init", true, "run the command under a small init, unless it is a well-known init itself; false makes it PID 1")
+	f.Bool("rm", false, "has no effect: agents remove the containers of ended tasks by themselves")
+	f.BoolVar(&s.hostFiles, "host-files", false, "run without an image, on the agent's own files")
+	f.StringVar(&s.name, "name", "", "`name` of the task; with --detach, it must not be in use (default: taken from the image or the command)")
+	f.StringVar(&s.cpus, "cpus", "", "`number` of CPUs reserved; also the limit unless --cpu-limit is set (default: automatic)")
+	f.StringVar(&s.mem, "mem", "",
+		"`amount` of memory reserved, in MiB or with a unit (64, 64MiB, 1GiB); also the limit unless --mem-limit is set\n"+
+			"(default: automatic)")
+	f.StringVar(&s.disk, "disk", "", "`amount` of disk reserved, and the limit; written like --mem")
+	f.StringVar(&s.cpuLimit, "cpu-limit", "", "maximum CPUs that the task may use: a `number`, or none for no limit")
+	f.StringVar(&s.memLimit, "mem-limit", "", "maximum memory that the task may use: an `amount` like --mem, or none for no limit")
+	f.StringArrayVarP(&s.env, "env", "e", nil, "set an environment variable, `KEY=VALUE`; KEY alone copies yours; can be repeated")
+	f.StringArrayVarP(&s.labels, "label", "l", nil, "give the task a label, `KEY=VALUE`; can be repeated")
+	f.StringArrayVarP(&s.volumes, "volume", "v", nil,
+		"mount a volume, `SOURCE:/path[:ro]`. SOURCE is a path on the agent, or the name of a volume of your team,\n"+
+			"which is created on first use. Can be repeated")
+	addDockerFlags(f)
+	f.StringArrayVar(&s.bundles.flags, "bundle", nil,
+		"upload a file or directory of this machine and mount it read-only: `SOURCE:TARGET`. With :seed, copy it\n"+
+			"into the volume at TARGET instead, if that is new. Can be repeated")
+	s.devices.addFlags(f)
+	s.network.addFlags(f)
+	f.StringVar(&s.pullSecret, "pull-secret", "", "`NAME` of a secret with the login for the image's registry, as in docker's config.json")
+	f.StringArrayVar(&s.secrets, "secret", nil,
+		"give the task a stored secret, as a file in memory or as a variable: `NAME[:PATH|=VARIABLE]`. Can be repeated")
+	f.StringArrayVar(&s.uris, "uri", nil,
+		"`URI` to fetch into the sandbox before the command starts; archives are unpacked. Add #sha256:HEX to\n"+
+			"check the content. Can be repeated")
+	f.StringVarP(&s.user, "user", "u", "", "user to run as, `name or uid[:gid]` (default: the image's)")
+	f.StringVar(&s.groupFile, "group", "", "run the task group in this JSON `file` on one agent; --help-all shows the format")
+	f.BoolVar(&s.revocable, "revocable", false,
+		"use idle CPUs or memory of other tasks; the agent may end this task at any time to take them back")
+	f.DurationVar(&s.grace, "kill-grace", 0, "time between SIGTERM and SIGKILL when the task is killed (default 3s)")
+	f.DurationVar(&s.timeout, "timeout", 0, "kill the task after it has run for this long (default: never)")
+	s.health.addFlags(f)
+	f.BoolVarP(&s.interactive, "stdin", "i", false,
+		"connect your stdin to the command; without --tty, the image must contain sh, mkfifo and cat")
+	f.BoolVarP(&s.tty, "tty", "t", false, "give the task a terminal and connect yours to it")
+	f.BoolVarP(&s.detach, "detach", "d", false, "print the task's ID and leave the task running")
+	f.DurationVar(&s.wait, "wait", defaultWait, "with --detach: `time` after which to return although the task still waits for room")
+	f.DurationVar(&s.masterTimeout, "master-timeout", cmdutil.DefaultMasterTimeout,
+		"give up if the run loses the leading master and finds none for this `time`; 0 waits forever")
+	f.BoolVarP(&s.quiet, "quiet", "q", false, "print only the task's output, and problems")
+	s.serviceFlags.add(f)
+	s.queue.add(f)
+	cmdutil.AcceptFlags(cmd, "build", "remove-orphans") // it always builds the image of a service
+	f.SetNormalizeFunc(cmdutil.TerminalFlagNames)
+	cmdutil.AddMoreHelp(cmd, runMore, "uri", "revocable")
+	cmd.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
+		return &cmdutil.ExitError{Code: cmdutil.CodeNotRun, Err: cmdutil.FlagError(c, err)}
+	})
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		s.setArguments(f, args)
+		s.readDockerFlags(f)
+		if err := s.chooseService(cmd.Context(), d, &o, f, args); errors.As(err, new(*cmdutil.ExitError)) {
+			return err
+		} else if err != nil {
+			return &cmdutil.ExitError{Code: cmdutil.CodeNotRun, Err: err}
+		}
+		if f.Changed("init") {
+			s.env = append(s.env, fmt.Sprintf("MEZZO_CONTAINER_INIT=%t", *withInit)) // the agent reads it
+		}
+		if f.Changed("entrypoint") {
+			s.entrypoint = entrypoint
+		}
+		if err := errors.Join(o.Check(), s.check(f, common), s.checkTerminal(d)); err != nil {
+			return &cmdutil.ExitError{Code: cmdutil.CodeNotRun, Err: err}
+		}
+		code, err := run(cmd.Context(), d, &o, &s)
+		var exit *cmdutil.ExitError
+		switch {
+		case errors.As(err, &exit):
+			return err
+		case err != nil:
+			return &cmdutil.ExitError{Code: cmdutil.CodeNotRun, Err: err}
+		case code != 0:
+			return &cmdutil.ExitError{Code: code}
+		}
+		return nil
+	}
+	return cmd
+}
+
+// runSpec is the command line of `mezzo run`, not parsed yet.
+type runSpec struct {
+	taskSpec
+	serviceFlags
+	service       *serviceRun // nil unless the first argument names a service
+	queue         queueFlags
+	groupFile     string
+	quiet, detach bool
+	wait          time.Duration // how long a detached run watches a task that waits
+	masterTimeout time.Duration // how long the run survives without a leader; 0 means forever
+	hostFiles     bool          // run on the agent's own files if there is no image
+}
+
+// groupFlags lists the flags of `mezzo run` itself that also apply to a task group.
+var groupFlags = []string{"group", "host-files", "network", "publish", "service", "alias", "revocable", "quiet", "master-timeout", "rm"}
+
+// check rejects flags that contradict each other, and a command without an image. common has the flags of all commands.
+func (s *runSpec) check(flags *pflag.FlagSet, common []string) (err error) {
+	if err := checkCounts(flags); err != nil {
+		return err
+	}
+	switch {
+	case flags.Changed("wait") && (!s.detach || s.wait < 0):
+		return errors.New("--wait needs --detach and a non-negative duration; without --detach, mezzo run waits until you interrupt it")
+	case s.masterTimeout < 0:
+		return fmt.Errorf("--master-timeout %v: can't be negative", s.masterTimeout)
+	case !s.detach && s.groupFile == "" && (s.queue.Array != 0 || s.queue.Retries != 0 || s.queue.Preemptible):
+		return errors.New("--array, --retries and --preemptible need --detach, because they start several tasks; " +
+			"`mezzo queue wait ID` waits for the end")
+	case s.queue.perAgent != 0 && s.queue.Gang == 0:
+		return errors.New("--per-agent needs --gang")
+	case s.queue.Gang != 0 && (s.tty || flags.Changed("stdin")):
+		return errors.New("--gang can't be combined with --stdin or --tty; `mezzo exec -it ID.RANK sh` enters a rank")
+	case s.groupFile == "":
+		return s.checkImageGiven(flags)
+	case s.detach:
+		return errors.New("--detach can't be combined with --group, which runs in the foreground; " +
+			"the cluster keeps the services of a Compose file, and those that share a volume run on one agent")
+	case len(s.command) > 0:
+		return fmt.Errorf("unexpected argument %q: the commands of a group are in %s", s.command[0], s.groupFile)
+	}
+	flags.Visit(func(f *pflag.Flag) {
+		if !slices.Contains(groupFlags, f.Name) && !slices.Contains(common, f.Name) && err == nil {
+			err = fmt.Errorf("--%s can't be combined with --group: %s describes the tasks", f.Name, s.groupFile)
+		}
+	})
+	return err
+}
+
+// run runs the tasks of s and returns the exit code.
+func run(ctx context.Context, d cmdutil.Deps, o *cmdutil.Options, s *runSpec) (int, error) {
+	c := &console{d: d, json: o.JSON(), quiet: s.quiet, interactive: s.interactive, terminal: s.tty, failures: make(chan error, 1)}
+	connect := func() error {
+		op, err := cmdutil.NewOperator(o.ClusterFlags, d)
+		if err == nil {
+			c.op = op.Silenced()
+		}
+		return err
+	}
+	if s.groupFile != "" {
+		g, err := s.group()
+		if err := cmp.Or(err, connect()); err != nil {
+			return 0, err
+		}
+		c.labelled = true
+		return (&groupRun{console: c, spec: s, group: g}).run(ctx)
+	}
+	job, err := s.job(d.Env)
+	if err := cmp.Or(err, connect()); err != nil {
+		return 0, err
+	}
+	if len(s.bundles.archives) > 0 {
+		if err := cmdutil.Interruptibly(ctx, d, func(ctx context.Context) error { return s.bundles.upload(ctx, c.op) }); err != nil {
+			return 0, err
+		}
+	}
+	if s.service != nil {
+		if err := cmdutil.Interruptibly(ctx, d, func(ctx context.Context) error { return s.service.prepare(ctx, c, job) }); err != nil {
+			return 0, err
+		}
+	}
+	// The user names a detached task in order to refer to it later.
+	sub := &services.OneOffSubmission{ID: resolve.NewTaskID(job.Name), Job: *job, Attached: !s.detach, UniqueName: s.detach && s.name != ""}
+	sub.Terms, sub.Job.Placement.MaxPerAgent = s.queue.terms(), s.queue.perAgent
+	if sub.Terms.Gang > 0 {
+		c.labelled, c.interactive = true, false
+	}
+	r := &jobRun{console: c, spec: s, sub: sub}
+	code, err := r.run(ctx)
+	if err == nil && s.service != nil && s.service.guessedInput && r.interrupts == 0 && lacksShell(r.job) {
+		c.warn("the image has no sh, so the task runs without your input")
+		c.interactive = false
+		sub.ID = resolve.NewTaskID(job.Name)
+		sub.Job.Task.Options = slices.DeleteFunc(job.Task.Options, func(o spec.Option) bool { return o.Key == "wrapper" })
+		return (&jobRun{console: c, spec: s, sub: sub}).run(ctx)
+	}
+	return code, err
+}
+
+// taskName returns the name of a task for which the user set none: busybox for
+// docker.io/library/busybox:1.36, app for file:///images/app.tar, make for /usr/bin/make.
+func taskName(s *taskSpec) string {
+	name := s.image
+	if name == "" {
+		name = s.command[0]
+	}
+	// Strip the digest, the directories, the tag and an archive's extensions, in that order.
+	name, _, _ = strings.Cut(name, "@")
+	name = name[strings.LastIndex(name, "/")+1:]
+	name, _, _ = strings.Cut(name, ":")
+	if strings.HasPrefix(s.image, "file://") {
+		name, _, _ = strings.Cut(name, ".")
+	}
+	name = strings.Map(func(r rune) rune {
+		if r < 0x80 && (r == '-' || r == '_' || r == '.' || r >= '0' && r <= '9' || r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z') {
+			return r
+		}
+		return '-'
+	}, name)
+	if name = strings.TrimLeft(name, ".-_"); name == "" {
+		return "task"
+	}
+	return name[:min(len(name), 40)]
+}
+
+// noOfferAfter is how long a command waits for an offer before it prints why none came.
+const noOfferAfter = 3 * time.Second

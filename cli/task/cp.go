@@ -1,0 +1,106 @@
+package task
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"mezzo/api/readable"
+	"mezzo/cli/internal/cmdutil"
+	"mezzo/cli/internal/output"
+	"mezzo/internal/tasktool"
+	"mezzo/internal/tenantfs/tarball"
+)
+
+const cpLong = `Copy a file or a directory from a running task to this machine, or the other way.
+
+If TARGET is a directory, the copy is put into it; otherwise the copy is named TARGET.
+DIR/. copies only the content of DIR. Existing files are replaced. A relative path in a
+task begins at its working directory.
+
+The copy runs in the task's container, as its user, and needs the same permission as
+mezzo exec. The image needs no shell and no tar. Copies belong to the user that receives them.
+Symlinks that lead out of a copy from a task are skipped, unless you pass --all-links.
+
+TASK is an ID, the beginning of an ID, a name, or a service, as for mezzo exec.
+Write a local name that has a colon as ./NAME.`
+
+// copied is the result of `mezzo cp -o json`.
+type copied struct {
+	Bytes int64 `json:"bytes"` // the content of all files
+}
+
+// CpCommand returns `mezzo cp`, which copies files between a running task and this machine.
+func CpCommand(d cmdutil.Deps) *cobra.Command {
+	var user string
+	var allLinks bool
+	cmd := &cobra.Command{
+		Use:   "cp [TASK:]SOURCE [TASK:]TARGET",
+		Short: "Copy files from or into a running task",
+		Long:  cpLong,
+		Example: `  mezzo cp web:/etc/nginx/nginx.conf .
+  mezzo cp db:/var/log/postgresql logs
+  mezzo cp site/. web.2:/usr/share/nginx/html`,
+		Args: cmdutil.ArgCount("SOURCE or TARGET", 2, 2),
+	}
+	cmd.Flags().StringVarP(&user, "user", "u", "", "user in the task, `name or uid[:gid]` (default: the task's)")
+	cmd.Flags().BoolVar(&allLinks, "all-links", false, "also create symlinks on this machine that lead out of the copy")
+	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
+		fromTask, source := splitTaskPath(args[0])
+		toTask, target := splitTaskPath(args[1])
+		if (fromTask == "") == (toTask == "") || source == "" || target == "" {
+			return errors.New("exactly one of SOURCE and TARGET must be TASK:PATH, as in `mezzo cp web:/etc/hosts .`")
+		}
+		if _, err := os.Stat(source); toTask != "" && err != nil {
+			return fmt.Errorf("%s: %w", source, errors.Unwrap(err))
+		}
+		client, container, err := runningContainer(ctx, d, op, fromTask+toTask)
+		if err != nil {
+			return err
+		}
+		var result copied
+		reported := time.Now()
+		options := tarball.Options{
+			Skipped: func(name, why string) {
+				op.Progress("skipped %s: %s", output.OneLine(tasktool.ShownName(name)), output.OneLine(why))
+			},
+			Progress: func(bytes int64) {
+				result.Bytes = bytes
+				if time.Since(reported) >= cmdutil.UploadProgressInterval {
+					reported = time.Now()
+					op.Progress("copied %s", readable.Bytes(float64(bytes)))
+				}
+			},
+		}
+		tool := toolRun{client: client, container: container, user: user, warn: op.Progress}
+		if toTask != "" {
+			tool.args = []string{tasktool.UnpackVerb, target, tasktool.NameOf(source)}
+			err = tool.run(ctx, func(_ io.Reader, stdin io.Writer) error { return tasktool.Pack(stdin, source, options) })
+		} else {
+			tool.args = []string{tasktool.PackVerb, source}
+			err = tool.run(ctx, func(stdout io.Reader, _ io.Writer) error {
+				return tasktool.Unpack(stdout, target, tasktool.NameOf(source), allLinks, options)
+			})
+		}
+		if err != nil || !o.JSON() {
+			return output.Untrusted(err)
+		}
+		return op.PrintAny(result)
+	})
+}
+
+// splitTaskPath splits TASK:PATH. task is empty for a local path. A service is named PROJECT/SERVICE, so only a slash or a
+// dot at the beginning marks a path with a colon as local.
+func splitTaskPath(arg string) (task, path string) {
+	task, path, found := strings.Cut(arg, ":")
+	if !found || task == "" || task[0] == '/' || task[0] == '.' {
+		return "", arg
+	}
+	return task, path
+}

@@ -1,0 +1,199 @@
+package volume
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/cli/compose"
+	"mezzo/cli/internal/cmdutil"
+	"mezzo/cli/internal/output"
+)
+
+const precedenceHelp = `A command for one volume overrides its Compose file, and the file overrides the team's default.`
+
+// policyFlags are the flags of `mezzo volumes protect`.
+type policyFlags struct {
+	set                   *pflag.FlagSet
+	every, keep, maxPause string
+	failover, all, reset  bool
+}
+
+// change returns a policy with the flags that are set, and the rest from old, which may be nil.
+func (f *policyFlags) change(old *spec.SnapshotPolicy) (p spec.SnapshotPolicy, err error) {
+	if old != nil && !old.Off {
+		p = *old
+	}
+	if f.set.Changed("every") {
+		if p.Every, err = compose.ParseInterval(f.every); err != nil {
+			return p, fmt.Errorf("--every: %w", err)
+		}
+	}
+	if f.set.Changed("max-pause") {
+		if p.MaxPause, err = compose.ParseInterval(f.maxPause); err != nil {
+			return p, fmt.Errorf("--max-pause: %w", err)
+		}
+	}
+	if f.set.Changed("keep") {
+		p.Keep = f.keep
+		if _, err := spec.ParseKeep(f.keep); err != nil {
+			return p, fmt.Errorf("--%w", err)
+		}
+	}
+	if f.set.Changed("failover") {
+		p.Failover = f.failover
+	}
+	return p, nil
+}
+
+func protectCommand(d cmdutil.Deps) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "protect [VOLUME...]",
+		Short: "Take snapshots of volumes on a schedule",
+		Long: `Take snapshots of volumes on a schedule, while their services run. The first one is taken at once.
+They go to the cluster's bucket, or else to another machine. A flag that you leave out keeps its present value.
+
+--all sets the default for all volumes of your team, also for future ones.
+` + precedenceHelp + `
+
+--keep 3,24h,7d,4w keeps the last 3 snapshots, and the last one of each of 24 hours, 7 days and 4 weeks
+that have one; mo stands for months. docs/guides/snapshots.md has the details.`,
+		Example: `  mezzo volumes protect shop_data
+  mezzo volumes protect shop_data --every 15m --keep 8,24h,7d,6mo
+  mezzo volumes protect --all --every 1d
+  mezzo volumes protect --reset shop_data`,
+		Args: cobra.ArbitraryArgs,
+	}
+	f := policyFlags{set: cmd.Flags()}
+	f.set.BoolVarP(&f.all, "all", "a", false, "set the default for all volumes of the team")
+	f.set.StringVar(&f.every, "every", spec.DefaultEvery.Short(), "`time` between two snapshots, from 1m to 31d")
+	f.set.StringVar(&f.keep, "keep", spec.DefaultKeep, "`list` of the snapshots that retention keeps")
+	f.set.StringVar(&f.maxPause, "max-pause", spec.DefaultMaxPause.Short(), "longest `time` for which a snapshot may freeze the writers")
+	f.set.BoolVar(&f.failover, "failover", false, "restore the volume elsewhere when its machine is lost; the latest writes are lost then")
+	f.set.BoolVar(&f.reset, "reset", false, "undo protect and unprotect, so that the file or the team's default applies again")
+	for _, name := range []string{"every", "keep", "max-pause", "failover"} {
+		cmd.MarkFlagsMutuallyExclusive("reset", name)
+	}
+	cmd.ValidArgsFunction = cmdutil.CompleteArguments(d, spec.MaxVolumes, catalogueNames)
+	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
+		if _, err := f.change(nil); err != nil {
+			return err
+		}
+		if err := checkVolumesOrAll(f.all, args); err != nil {
+			return err
+		}
+		commands := []services.SnapshotCommand{{Verb: services.ResetPolicy, Volumes: args, All: f.all}}
+		if !f.reset {
+			var err error
+			if commands, err = f.commands(ctx, op, args); err != nil {
+				return err
+			}
+		}
+		return setPolicies(ctx, d, op, o, commands)
+	})
+}
+
+func checkVolumesOrAll(all bool, names []string) error {
+	if all == (len(names) > 0) {
+		return errors.New("name some volumes, or else add --all; `mezzo volumes` lists them")
+	}
+	return nil
+}
+
+// commands returns one command for each policy that the volumes get.
+func (f *policyFlags) commands(ctx context.Context, op *cmdutil.Operator, names []string) (all []services.SnapshotCommand, err error) {
+	catalogue, err := op.Services().Snapshots(ctx, "", "")
+	if err != nil {
+		return nil, err
+	}
+	if f.all {
+		p, err := f.change(catalogue.Default)
+		return []services.SnapshotCommand{{Verb: services.Protect, All: true, Policy: &p}}, err
+	}
+	for _, name := range names {
+		v := volumeIn(catalogue, name)
+		if v == nil {
+			return nil, fmt.Errorf("team %s has no volume %q; `mezzo volumes` lists them", catalogue.Team, name)
+		}
+		p, err := f.change(v.Protection.Policy)
+		if err != nil {
+			return nil, err
+		}
+		if i := slices.IndexFunc(all, func(c services.SnapshotCommand) bool { return *c.Policy == p }); i >= 0 {
+			all[i].Volumes = append(all[i].Volumes, name)
+		} else {
+			all = append(all, services.SnapshotCommand{Verb: services.Protect, Volumes: []string{name}, Policy: &p})
+		}
+	}
+	return all, nil
+}
+
+func unprotectCommand(d cmdutil.Deps) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "unprotect [VOLUME...]",
+		Short: "Stop the scheduled snapshots of volumes",
+		Long: `Stop the scheduled snapshots of volumes. Their snapshots stay until you remove them with mezzo volumes snapshots rm.
+
+--all removes only the team's default.
+` + precedenceHelp,
+		Example: "  mezzo volumes unprotect shop_cache\n  mezzo volumes unprotect --all",
+		Args:    cobra.ArbitraryArgs,
+	}
+	all := cmd.Flags().BoolP("all", "a", false, "remove the default of the team")
+	cmd.ValidArgsFunction = cmdutil.CompleteArguments(d, spec.MaxVolumes, catalogueNames)
+	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
+		if err := checkVolumesOrAll(*all, args); err != nil {
+			return err
+		}
+		return setPolicies(ctx, d, op, o, []services.SnapshotCommand{{Verb: services.Unprotect, Volumes: args, All: *all}})
+	})
+}
+
+// setPolicies sends commands, and prints the policies that are in force afterwards.
+func setPolicies(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, o *cmdutil.Options, commands []services.SnapshotCommand) error {
+	result := services.Catalogue{Volumes: []services.VolumeSnapshots{}}
+	for _, c := range commands {
+		answer, err := op.Services().DoSnapshots(ctx, c)
+		if err != nil {
+			return err
+		}
+		result.Team, result.Default = answer.Team, answer.Default
+		result.Volumes = append(result.Volumes, answer.Volumes...)
+	}
+	if commands[0].Verb == services.Protect {
+		defer cmdutil.WarnAboutRepository(ctx, op.Client, d.Stderr)
+	}
+	if o.JSON() {
+		return op.PrintAny(result)
+	}
+	if commands[0].All {
+		fmt.Fprintf(d.Stdout, "The default of team %s: %s.\n", result.Team, cmp.Or(result.Default.Describe(), "no snapshots"))
+	}
+	if slices.ContainsFunc(commands, func(c services.SnapshotCommand) bool { return c.Policy != nil && c.Policy.Failover }) {
+		op.Progress("With failover, losing the masters stops the services that write to a volume. " +
+			"It takes effect with their next tasks; `mezzo restart SERVICE` replaces them.")
+	}
+	if len(result.Volumes) == 0 {
+		return nil
+	}
+	w := output.NewTable(d.Stdout, "VOLUME", "SNAPSHOTS", "SET BY")
+	for _, v := range result.Volumes {
+		w.Row(v.Name, cmp.Or(v.Protection.Policy.Describe(), "none"), string(v.Protection.Source))
+	}
+	return w.Flush()
+}
+
+// volumeIn returns the part of a catalogue for one volume, or nil.
+func volumeIn(c *services.Catalogue, name string) *services.VolumeSnapshots {
+	if i := slices.IndexFunc(c.Volumes, func(v services.VolumeSnapshots) bool { return v.Name == name }); i >= 0 {
+		return &c.Volumes[i]
+	}
+	return nil
+}
