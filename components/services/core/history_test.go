@@ -23,6 +23,7 @@ import (
 
 // TestHistories plays the stories in testdata in a world. Each block is "play NAME" for a new world or "then", a
 // script, and what happened. `go test -run TestHistories -rewrite` updates the results; read them before you commit.
+// verbs_test.go has more verbs, and says how a file adds its own.
 //
 //	agents HOST… [zone=Z] [cpus=4] [mem=8192]
 //	up [prune] [nodeps] [keep=SERVICE] [if=REVISION] [project=NAME] SERVICE KEY=VALUE… [, SERVICE KEY=VALUE…]   see parseService
@@ -170,7 +171,11 @@ func parseService(text string) spec.Service {
 			"overlap":     func() { s.Job.Overlap = spec.Overlap(value) },
 			"missed":      func() { s.Job.Missed = spec.Missed(value) },
 		}
-		actions[key]()
+		if set := serviceKeys[key]; set != nil {
+			set(&s, value)
+		} else {
+			actions[key]()
+		}
 	}
 	return s
 }
@@ -208,6 +213,10 @@ func (w *world) printPlan(plan api.Plan, err error) {
 // play performs one line of a script.
 func (w *world) play(line []string) {
 	verb, args := line[0], line[1:]
+	if perform := verbs[verb]; perform != nil {
+		perform(w, args)
+		return
+	}
 	words, options := split(args)
 	first := ""
 	if len(words) > 0 {

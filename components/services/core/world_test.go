@@ -50,6 +50,7 @@ type world struct {
 	backup   map[string][]byte // the records at the last backup
 	restored time.Time         // see Config.Restored
 	log      []string
+	traced   []string // see the verb "trace"
 	registry registry
 	disks    disks
 
@@ -109,7 +110,7 @@ type process struct {
 	needs           resources.Quantities
 	state           v1.TaskState
 	healthy, killed bool
-	resized         bool
+	resized, hangs  bool
 	written         bool   // its VOLUME has data
 	mounted         bool   // it has started with a VOLUME that it keeps
 	digest          string // of the image "tag", once its agent has that
@@ -263,7 +264,7 @@ func (w *world) end(p *process, state v1.TaskState, reason v1.TaskStatus_Reason,
 		return
 	}
 	w.scribble(p)
-	w.tasks = slices.DeleteFunc(w.tasks, func(other *process) bool { return other == p })
+	w.dropTask(p)
 	s := statusOf(p.Task, p.agent.id, state)
 	s.Reason, s.Message = &reason, &message
 	if !p.orphan {
@@ -326,7 +327,7 @@ func (w *world) launch(l effect.Launch, m *machine) {
 
 func (w *world) start(p *process) {
 	image, _, _ := strings.Cut(p.Spec.Task.Image.Name, ":")
-	if p.killed || !slices.Contains(w.tasks, p) {
+	if p.killed || p.hangs || !slices.Contains(w.tasks, p) {
 		return
 	}
 	if image == "tag" {
@@ -522,9 +523,11 @@ func (w *world) flush(offers map[string]*machine, arrived []update) {
 		return
 	}
 	w.wake = fx.Wake
+	w.trace(&fx)
 	w.performSnapshots(&fx)
 	for _, ev := range fx.Events {
-		if ev.Kind != api.TaskEvent && !strings.HasPrefix(ev.Message, "is ") && !strings.HasSuffix(ev.Message, " begins") {
+		routine := ev.Kind == api.TaskEvent || strings.HasPrefix(ev.Message, "is ") || strings.HasSuffix(ev.Message, " begins")
+		if !routine && !slices.Contains(w.traced, "events") {
 			w.logf("%s: %s", cmp.Or(ev.Service, "tenant"), ev.Message)
 		}
 	}
