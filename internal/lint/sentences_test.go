@@ -31,9 +31,6 @@ func TestNoDecisionReadsSentences(t *testing.T) {
 		if strings.Contains(p.relPath()+"/", "test/") { // tests and their fixtures do read messages
 			continue
 		}
-		if strings.HasPrefix(p.relPath(), "components/services/") { // the scheduler does not follow the rule yet
-			continue
-		}
 		for _, path := range p.files(p.GoFiles) {
 			f, err := parser.ParseFile(fset, path, nil, parser.ParseComments|parser.SkipObjectResolution)
 			if err != nil {
