@@ -69,7 +69,10 @@ func TestHistories(t *testing.T) {
 			for line := range strings.Lines(d.Input) {
 				w.play(strings.Fields(line))
 				w.pass(0)
+				w.checkIndexes()
+				w.checkNothingIsLeft()
 			}
+			w.checkAllIsSaved()
 			out := strings.Join(w.log, "\n")
 			w.log = nil
 			return out
