@@ -158,8 +158,8 @@ func slotFor(s *state.Service, v *state.Version, f Found) *state.Slot {
 		}
 	}
 	sl := s.AddSlot(f.Slot, agent)
-	sl.Edit().Run = run
-	sl.Edit().Retired = f.Stopping
+	record := sl.Edit()
+	record.Run, record.Retired = run, f.Stopping
 	if f.Run == 0 && agent == "" {
 		s.Edit().Replicas = max(s.Replicas, len(slices.DeleteFunc(slices.Clone(s.Slots), func(sl *state.Slot) bool { return sl.Retired })))
 	}
@@ -175,8 +175,8 @@ func runFor(j *state.Service, v *state.Version, f Found) *state.Run {
 	} else {
 		j.Edit().Job.LastRun = max(j.Job.LastRun, f.Run-1)
 		r = j.AddRun(time.Time{})
-		r.Edit().Version = v.Number
-		r.Edit().StandsFor = f.Run
+		record := r.Edit()
+		record.Version, record.StandsFor = v.Number, f.Run
 	}
 	if v.Template == j.Current.Template {
 		j.Edit().Job.Template = v.Template // It must not run again.

@@ -30,40 +30,40 @@ type feasibility struct {
 }
 
 // begin starts the searches of one Flush. It resets the work budget, so that placements can't starve them.
-func (v *feasibilityCache) begin(budget *state.WorkBudget) {
+func (c *feasibilityCache) begin(budget *state.WorkBudget) {
 	budget.Reset()
-	v.previous = v.latest
-	v.latest = map[*job]*feasibility{}
-	v.skipped = false
+	c.previous = c.latest
+	c.latest = map[*job]*feasibility{}
+	c.skipped = false
 }
 
 // agents returns the result of find for a job, which may be that of an earlier call. known is false if there is none yet.
 // volatile means that the result can change although no agent does. If the result is outdated, agents requests another Flush.
-func (v *feasibilityCache) agents(s *job, volatile bool, find func() []string) (ids []string, known bool) {
-	found := v.previous[s]
+func (c *feasibilityCache) agents(o *job, volatile bool, find func() []string) (ids []string, known bool) {
+	found := c.previous[o]
 	due := found == nil
-	if !due && found.round != v.round {
-		due = volatile || found.changes != v.changes
+	if !due && found.round != c.round {
+		due = volatile || found.changes != c.changes
 	}
-	if due && !s.Store.Budget.Spent() {
-		found = &feasibility{agents: find(), changes: v.changes, round: v.round}
+	if due && !o.Store.Budget.Spent() {
+		found = &feasibility{agents: find(), changes: c.changes, round: c.round}
 		due = false
 	}
-	v.skipped = v.skipped || due
-	if due || found.changes != v.changes {
-		s.RequeueAt(s.Store.Now.Add(time.Millisecond))
+	c.skipped = c.skipped || due
+	if due || found.changes != c.changes {
+		o.RequeueAt(o.Store.Now.Add(time.Millisecond))
 	}
 	if found == nil {
 		return nil, false
 	}
-	v.latest[s] = found
+	c.latest[o] = found
 	return found.agents, true
 }
 
 // end begins the next round, unless a job still waits for its turn.
-func (v *feasibilityCache) end() {
-	v.previous = nil
-	if !v.skipped {
-		v.round++
+func (c *feasibilityCache) end() {
+	c.previous = nil
+	if !c.skipped {
+		c.round++
 	}
 }

@@ -81,9 +81,9 @@ func (q *Queue) Rescind(offer string) {
 
 // find returns rank 0 of the gang whose ask has an ID, or nil.
 func (g *gangScheduler) find(id string) *job {
-	for s, a := range g.asks {
+	for o, a := range g.asks {
 		if a.ID == id {
-			return s
+			return o
 		}
 	}
 	return nil
@@ -114,30 +114,30 @@ func (q *Queue) RequestGangs() {
 	var list []effect.GangRequest
 	asks, agents, repeat := map[*job]*ask{}, 0, false
 	unsearched := false // the agents of an earlier gang are not known yet, and no new request may overtake that gang
-	for _, s := range q.gangsInTurn() {
-		whole := s.array()
-		r := effect.GangRequest{Count: whole.Shown.Array.Count, Needs: s.Current.Needs(g.waiting[s]), PerAgent: whole.Gang.PerAgent}
-		if placement.Selective(s.Current) {
+	for _, o := range q.gangsInTurn() {
+		whole := o.array()
+		r := effect.GangRequest{Count: whole.Shown.Array.Count, Needs: o.Current.Needs(g.waiting[o]), PerAgent: whole.Gang.PerAgent}
+		if placement.Selective(o.Current) {
 			var known bool
-			r.Agents, known = g.feasible.agents(s, false /* volatile */, func() []string {
-				return q.placer.EligibleAgents(s.Current, maxAgentsOfGang)
+			r.Agents, known = g.feasible.agents(o, false /* volatile */, func() []string {
+				return q.placer.EligibleAgents(o.Current, maxAgentsOfGang)
 			})
 			unsearched = unsearched || !known
 			if agents += len(r.Agents); len(r.Agents) == 0 || agents > maxGangAgents {
 				continue
 			}
 		}
-		a := g.asks[s]
+		a := g.asks[o]
 		if a == nil && unsearched {
 			continue
 		}
-		repeat = !g.repeatAt.IsZero() && s.DueOrRequeue(g.repeatAt)
+		repeat = !g.repeatAt.IsZero() && o.DueOrRequeue(g.repeatAt)
 		if a == nil {
 			g.made++
-			a = &ask{GangRequest: effect.GangRequest{ID: s.OneOff.Entry.Array + "#" + strconv.Itoa(g.made)}}
+			a = &ask{GangRequest: effect.GangRequest{ID: o.OneOff.Entry.Array + "#" + strconv.Itoa(g.made)}}
 		}
 		r.ID = a.ID
-		a.GangRequest, asks[s] = r, a
+		a.GangRequest, asks[o] = r, a
 		list = append(list, r)
 	}
 	g.asks = asks
@@ -153,18 +153,18 @@ func (q *Queue) RequestGangs() {
 func (q *Queue) gangsInTurn() (first []*job) {
 	g := &q.gangs
 	g.ahead = ""
-	var higher []*job // the jobs before s that wait for room, and are not examined yet
-	for _, s := range q.jobs {
-		if _, waits := g.waiting[s]; waits {
-			for ; len(higher) > 0 && higher[0].OneOff.Shown.Priority > s.OneOff.Shown.Priority; higher = higher[1:] {
+	var higher []*job // the jobs before o that wait for room, and are not examined yet
+	for _, o := range q.jobs {
+		if _, waits := g.waiting[o]; waits {
+			for ; len(higher) > 0 && higher[0].OneOff.Shown.Priority > o.OneOff.Shown.Priority; higher = higher[1:] {
 				if q.lacksOnlyRoom(higher[0]) {
 					g.ahead = higher[0].Name
 					return first
 				}
 			}
-			first = append(first, s)
-		} else if len(higher) < maxGangRequests && q.store.Wanting[s.Service] {
-			higher = append(higher, s)
+			first = append(first, o)
+		} else if len(higher) < maxGangRequests && q.store.Wanting[o.Service] {
+			higher = append(higher, o)
 		}
 		if len(first) == min(len(g.waiting), maxGangRequests) {
 			break
@@ -210,10 +210,10 @@ func (q *Queue) UseMarkedOffers() {
 	g := &q.gangs
 	for _, id := range sorted.Keys(g.answers) {
 		q.store.AddOffers(g.answers[id])
-		if s := g.find(id); s != nil {
-			delete(g.asks, s)
-			if size, waits := g.waiting[s]; waits && !q.store.Journal.Full() {
-				q.ranksOf(s.array()).launch(size)
+		if o := g.find(id); o != nil {
+			delete(g.asks, o)
+			if size, waits := g.waiting[o]; waits && !q.store.Journal.Full() {
+				q.ranksOf(o.array()).launch(size)
 			}
 		}
 		q.store.AnswerOffers(true /* marked */)

@@ -52,22 +52,22 @@ type reservation struct {
 }
 
 // keepFor withholds the offers of each agent on which a job will fit once the tenant's other jobs there have ended.
-func (k *reservation) keepFor(o *job) {
+func (r *reservation) keepFor(o *job) {
 	sl := o.Slots[0]
 	if !sl.Wants() {
 		return
 	}
 	needs := sl.Want.Version.Needs(sl.Want.Size)
-	for _, n := range k.cluster.Offered {
-		if len(n.Free) > 0 && n.Free.Add(k.heldOn(n)).Contains(needs) && !o.queue.placer.Check(sl, sl.Want, n).Rejects() {
+	for _, n := range r.cluster.Offered {
+		if len(n.Free) > 0 && n.Free.Add(r.heldOn(n)).Contains(needs) && !o.queue.placer.Check(sl, sl.Want, n).Rejects() {
 			n.Take(n.Free)
 			o.keepsRoom = true
 		}
 	}
 }
 
-func (k *reservation) heldOn(n *state.Node) resources.Quantities {
-	held, known := k.held[n]
+func (r *reservation) heldOn(n *state.Node) resources.Quantities {
+	held, known := r.held[n]
 	if known {
 		return held
 	}
@@ -76,9 +76,9 @@ func (k *reservation) heldOn(n *state.Node) resources.Quantities {
 			held = held.Add(t.Needs)
 		}
 	}
-	if k.held == nil {
-		k.held = map[*state.Node]resources.Quantities{}
+	if r.held == nil {
+		r.held = map[*state.Node]resources.Quantities{}
 	}
-	k.held[n] = held
+	r.held[n] = held
 	return held
 }

@@ -21,8 +21,8 @@ import (
 	"mezzo/internal/spell"
 )
 
-// MaxOneOffs limits the one-off jobs of a tenant that wait or run.
-const MaxOneOffs = 20_000
+// maxOneOffs limits the one-off jobs of a tenant that wait or run.
+const maxOneOffs = 20_000
 
 // maxArrayBytes limits the memory of one array. Its records take at most half as much.
 const maxArrayBytes = 9 << 20
@@ -84,7 +84,7 @@ func (q *Queue) Plan(sub *api.OneOffSubmission) (*spec.Service, error) {
 	if sub.UniqueName {
 		q.checkNameIsFree(p, next.Name)
 	}
-	p.CheckLimit("one-off jobs", len(q.store.OneOffs.Services)+max(sub.Terms.Count(), 1), MaxOneOffs)
+	p.CheckLimit("one-off jobs", len(q.store.OneOffs.Services)+max(sub.Terms.Count(), 1), maxOneOffs)
 	p.CheckNewVolumes(len(q.newVolumes(next)))
 	volume.CheckSecondServer(p, next)
 	admission.CheckService(p, next, nil)
@@ -244,8 +244,9 @@ func (q *Queue) add(by state.Author, next *spec.Service, all ...*state.OneOffRec
 		s.Edit().OneOff = r
 		s.SetCurrent(s.AddVersion(by, data, next.Task.Image.Resolved, patterns, false))
 		if earlier := q.results.byHash[s.Current.Hash]; earlier != nil {
-			s.Edit().Profile = earlier.Profile
-			s.Edit().Profile.Days = slices.Clone(s.Profile.Days)
+			profile := earlier.Profile
+			profile.Days = slices.Clone(profile.Days)
+			s.Edit().Profile = profile
 		}
 	}
 }

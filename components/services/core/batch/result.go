@@ -90,7 +90,8 @@ func (q *Queue) expire(list []*result) []*result {
 	all := &q.results
 	for len(list) > 0 {
 		r := list[0]
-		if expiry := r.Shown.Ended.Add(api.OneOffRetention); len(list) <= maxResults && expiry.After(q.store.Now) || q.store.Journal.Full() {
+		expiry := r.Shown.Ended.Add(api.OneOffRetention)
+		if stays := len(list) <= maxResults && expiry.After(q.store.Now); stays || q.store.Journal.Full() {
 			q.store.WakeAt(state.Latest(expiry, q.store.Now))
 			return list
 		}

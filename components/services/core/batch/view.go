@@ -26,9 +26,9 @@ func (q *Queue) Get(id string) (api.OneOff, bool) {
 
 // Unknown returns the text of the error for an ID that Get does not know. Users often give the name of a job instead.
 func (q *Queue) Unknown(id string) string {
-	for _, s := range q.jobs {
-		if r := s.OneOff; r.Shown.Name == id {
-			return fmt.Sprintf("%q is a name, and not an ID; did you mean %s?", id, cmp.Or(r.Entry.Array, s.Name))
+	for _, o := range q.jobs {
+		if r := o.OneOff; r.Shown.Name == id {
+			return fmt.Sprintf("%q is a name, and not an ID; did you mean %s?", id, cmp.Or(r.Entry.Array, o.Name))
 		}
 	}
 	return fmt.Sprintf("the team has no job %.130q, or it ended more than %v ago; `mezzo queue` lists the jobs", id, api.OneOffRetention)

@@ -137,7 +137,8 @@ func (g *Gang) Excused() bool { return g.CauseEnd.excuses() }
 // Note records the end of a rank, and reports whether g has changed. The first bad end is the cause. But a rank often fails
 // because its peer is drained, and may be the first to report. So an end that excuses the gang replaces one that does not.
 func (g *Gang) Note(end End, description string, exitCode *int) bool {
-	if end == Succeeded || g.CauseEnd != "" && (g.Excused() || !end.excuses()) {
+	isCause := g.CauseEnd == "" || end.excuses() && !g.Excused()
+	if end == Succeeded || !isCause {
 		return false
 	}
 	g.Cause, g.CauseEnd, g.ExitCode = description, end, exitCode

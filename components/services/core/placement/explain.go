@@ -14,8 +14,8 @@ import (
 const (
 	// lookingForRoom is the text of a wait that should be short.
 	lookingForRoom = "looking for room"
-	// Unexplained is the text for a waiting task once the call has spent its work budget.
-	Unexplained = "too many tasks of the team wait to explain each; `mezzo describe SERVICE` explains one"
+	// unexplained is the text for a waiting task once the call has spent its work budget.
+	unexplained = "too many tasks of the team wait to explain each; `mezzo describe SERVICE` explains one"
 )
 
 // Explanation says why a task waits.
@@ -30,7 +30,7 @@ func (p *Placer) Explain(sl *state.Slot) Explanation {
 		return Explanation{Text: explainTwin(t)}
 	}
 	if p.store.Budget.Spent() {
-		return Explanation{Text: Unexplained}
+		return Explanation{Text: unexplained}
 	}
 	r, anchor := p.requestOf(sl, true /* mayGrow */)
 	if anchor != nil {
@@ -44,7 +44,7 @@ func (p *Placer) Explain(sl *state.Slot) Explanation {
 	tally := Tally{}
 	for _, n := range nodes {
 		if p.store.Budget.Spent() {
-			return Explanation{Text: Unexplained}
+			return Explanation{Text: unexplained}
 		}
 		why := p.checkAll(r, n)
 		if !why.Rejects() {
@@ -108,7 +108,7 @@ func (p *Placer) Waiting(sl state.Slot) api.WaitingTask {
 	v := sl.Want.Version
 	w := api.WaitingTask{Image: v.Spec.Task.Image.Name, Revocable: v.Spec.Task.Size.Revocable, Want: AmountsOf(v.Needs(sl.Want.Size))}
 	if s.Blocked() != "" || p.store.Budget.Spent() {
-		w.Why = cmp.Or(s.Blocked(), Unexplained)
+		w.Why = cmp.Or(s.Blocked(), unexplained)
 		return w
 	}
 	r, anchor := p.requestOf(&sl, true /* mayGrow */)

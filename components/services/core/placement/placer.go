@@ -94,7 +94,8 @@ func (x *search) placeSlots() {
 // if the offer overtakes the task's last status.
 func keepsItsRoom(sl *state.Slot) bool {
 	replaces := sl.Busy && !sl.Retired && sl.Agent == ""
-	return replaces && len(sl.Tasks) > 0 && !slices.ContainsFunc(sl.Tasks, func(t *state.Task) bool { return !t.Stopping || t.Lost() })
+	freesNothing := func(t *state.Task) bool { return !t.Stopping || t.Lost() }
+	return replaces && len(sl.Tasks) > 0 && !slices.ContainsFunc(sl.Tasks, freesNothing)
 }
 
 // placeTask gives a slot what it wants, if an offer allows that.
@@ -189,7 +190,7 @@ func demand(sl *state.Slot, mayGrow bool) (needs resources.Quantities, members [
 	if len(sl.Volumes(w.Version)) == 0 {
 		return one, nil, nil
 	}
-	members, anchor = volume.Group(sl, w.Version, mayGrow) // If group gives up, members is empty, so needs stays nil.
+	members, anchor = volume.Group(sl, w.Version, mayGrow) // If it gives up, members is empty, so needs stays nil.
 	if anchor != nil {
 		return one, nil, anchor
 	}
@@ -297,7 +298,7 @@ func (p *Placer) Unbalanced(s *state.Service) (tasks []*state.Task, receivers ma
 		suits := Eligible(v, n) && n.Total.Contains(needs)
 		c.Excluded = c.Excluded || c.LastResort || !suits
 	}
-	excess := Excess(v.Spec.Placement.Spread, candidates, v.Spec.Placement.MaxPerAgent)
+	excess := excessOf(v.Spec.Placement.Spread, candidates, v.Spec.Placement.MaxPerAgent)
 	for _, sl := range slices.Backward(s.Slots) {
 		mayMove := sl.Want.Old == nil && len(sl.Kept(v)) == 0
 		if t := sl.Staying(); t != nil && mayMove && excess[t.Agent] > 0 {
@@ -305,7 +306,7 @@ func (p *Placer) Unbalanced(s *state.Service) (tasks []*state.Task, receivers ma
 			tasks = append(tasks, t)
 		}
 	}
-	return tasks, Receivers(candidates)
+	return tasks, receiversOf(candidates)
 }
 
 // FirstAgent returns one agent that would take what a slot wants if it were empty, or nil.

@@ -134,9 +134,9 @@ func (g *group) update(accepted bool) {
 	g.findBest()
 }
 
-// Excess returns how many replicas must leave each agent, by ID, so that the service is spread evenly. maxPerAgent is
+// excessOf returns how many replicas must leave each agent, by ID, so that the service is spread evenly. maxPerAgent is
 // 0 for no limit. Replicas on excluded agents stay. It changes candidates.
-func Excess(fields []string, candidates []Candidate, maxPerAgent int) map[string]int {
+func excessOf(fields []string, candidates []Candidate, maxPerAgent int) map[string]int {
 	// Place all replicas again. Among equals, prefer the agent that has the most replicas left to keep.
 	excess := map[string]int{}
 	total := 0
@@ -165,9 +165,9 @@ func Excess(fields []string, candidates []Candidate, maxPerAgent int) map[string
 	return excess
 }
 
-// Receivers returns the IDs of the agents that may take the replicas that Excess moves: those that get some, and those
-// that have no more than one of them, and can stand in for it. candidates must be as Excess has left them.
-func Receivers(candidates []Candidate) map[string]bool {
+// receiversOf returns the IDs of the agents that may take the replicas that excessOf moves: those that get some, and those
+// that have no more than one of them, and can stand in for it. candidates must be as excessOf has left them.
+func receiversOf(candidates []Candidate) map[string]bool {
 	most := -1 // of the replicas that a receiver has now
 	for _, c := range candidates {
 		if !c.Excluded && c.Rank[0] > 0 {

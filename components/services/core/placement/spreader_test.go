@@ -82,8 +82,34 @@ func TestExcess(t *testing.T) {
 		for i, n := range tc.replicas {
 			all = append(all, Candidate{Agent: &constraint.Agent{ID: "abc"[i : i+1], Zone: tc.zones[i : i+1]}, Replicas: n})
 		}
-		if got := Excess(nil, all, 0); !maps.Equal(got, tc.want) {
+		if got := excessOf(nil, all, 0); !maps.Equal(got, tc.want) {
 			t.Errorf("%v in zones %s: got %v, want %v", tc.replicas, tc.zones, got, tc.want)
+		}
+	}
+}
+
+func TestReceivers(t *testing.T) {
+	for rule, tc := range map[string]struct {
+		replicas        []int // on agents a, b, c and d
+		zones, excluded string
+		limit           int
+		want            string // what leaves, and where it may go
+	}{
+		"an even service stays":              {[]int{1, 1, 1, 0}, "1111", "", 0, "map[] []"},
+		"an equal agent can stand in":        {[]int{2, 1, 0, 0}, "1111", "", 0, "map[a:1] [c d]"},
+		"an excluded agent gets nothing":     {[]int{3, 1, 0, 0}, "1111", "d", 0, "map[a:1] [c]"},
+		"an excluded agent keeps its own":    {[]int{2, 1, 0, 5}, "1111", "d", 0, "map[a:1] [c]"},
+		"an agent that gives takes nothing":  {[]int{1, 1, 1, 1}, "1112", "", 0, "map[c:1] [a b d]"},
+		"the maximum comes before the zones": {[]int{1, 1, 1, 1}, "1112", "", 1, "map[] []"},
+		"an agent is filled to its maximum":  {[]int{1, 1, 1, 0}, "1112", "", 1, "map[c:1] [d]"},
+	} {
+		var all []Candidate
+		for i, n := range tc.replicas {
+			a := &constraint.Agent{ID: "abcd"[i : i+1], Zone: tc.zones[i : i+1]}
+			all = append(all, Candidate{Agent: a, Replicas: n, Excluded: a.ID == tc.excluded, Rank: [4]int{1}})
+		}
+		if got := fmt.Sprint(excessOf(nil, all, tc.limit), slices.Sorted(maps.Keys(receiversOf(all)))); got != tc.want {
+			t.Errorf("%s: got %s, want %s", rule, got, tc.want)
 		}
 	}
 }
