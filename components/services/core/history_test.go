@@ -39,7 +39,7 @@ import (
 //	lose_unseen HOST                                 its updates don't arrive, but the master has not noticed
 //	suspect HOST [lost] | answer HOST                the master suspects it, and may think it lost; it speaks again
 //	await HOST                                       likewise, and a new leader says nothing about its tasks
-//	backup | restore | resume | use VOLUME HOST [force] | copy VOLUME HOST
+//	backup | restore [OUTAGE] | resume | use VOLUME HOST [force] | copy VOLUME HOST
 //	lose_resize                                      the next one does not reach its agent
 //	lend HOST cpus=N mem=N                           the agent has these revocable resources too
 //	evict SERVICE                                    the agent of its first task takes them back

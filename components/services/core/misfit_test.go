@@ -7,13 +7,18 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/resources"
+	"mezzo/api/services/spec"
+	"mezzo/api/shares"
 	"mezzo/components/services/core/placement"
 )
 
 func TestMisfits(t *testing.T) {
 	agents := &master.Response_GetAgents{}
 	project := submission("p", "automatic", "fits mem=8192", "huge mem=65536", "neither cpus=8 mem=8192",
-		"nowhere on=c", "pinned on=b mem=2048", "spread replicas=3 max=1", "stopped replicas=0 mem=65536", "two replicas=2 max=1").Project
+		"nowhere on=c", "pinned on=b mem=2048", "spread replicas=3 max=1", "stopped replicas=0 mem=65536", "two replicas=2 max=1",
+		"everywhere global on=c", "batch job replicas=3 max=1", "job job replicas=0 on=c", "limited max=1 mem=65536",
+		"many replicas=3", "pair replicas=2 own=data", "trio replicas=3 own=data", "shared").Project
+	project.Services[len(project.Services)-1].Task.Mounts = []spec.Mount{{Kind: spec.ShareMount, Source: shares.PathPrefix + "/nfs"}}
 	if got := placement.Unschedulable(&project, agents); got != nil {
 		t.Errorf("a cluster without agents gives %q", got)
 	}
@@ -28,6 +33,12 @@ func TestMisfits(t *testing.T) {
 		"nowhere fits no agent, and will wait: none meets its constraints; a fails hostname like c",
 		"pinned is larger than every agent that meets its constraints, and will wait: it reserves 2GiB mem, and the largest agent has 1GiB mem",
 		"spread has 3 replicas, but the agents may run only 2, at most 1 on each; the others will wait",
+		"everywhere fits no agent, and will wait: none meets its constraints; a fails hostname like c",
+		"job fits no agent, and will wait: none meets its constraints; a fails hostname like c",
+		"limited is larger than every agent, and will wait: it reserves 64GiB mem, and the largest agent has 8GiB mem",
+		"trio has 3 replicas with their own volumes, but fits only 2 of the agents; those that share one stay there, " +
+			"and fail together. `max_replicas_per_node: 1` makes them wait for more agents",
+		"shared fits no agent, and will wait: a lacks /nfs in its --shared_paths",
 	}
 	if got := placement.Unschedulable(&project, agents); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)

@@ -2,6 +2,7 @@ package core
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strconv"
@@ -20,6 +21,7 @@ import (
 //	job submit ID [attached] [unique] [name=NAME] [network=NAME] [of=SERVICE] [command] KEY=VALUE…   the keys are those of parseService
 //	job submit ID [array=N] [parallel=N] [priority=N] [retries=N] [expire=DURATION] [after=ID+…] [after_any=ID+…] …
 //	job submit ID [gang=N] [per_agent=N] [limit=DURATION] [preemptible] …
+//	job submit ID … [JSON] [elsewhere=VOLUME]   JSON sets more of the api.OneOffSubmission; team "ops" has that volume too
 //	job queue [ARRAY]
 //	job kill ID | clients ID N | show ID… | waiting | volumes
 //	job lose_launch                the next launch does not reach its agent
@@ -90,7 +92,7 @@ func (w *world) playOneOff(verb string, args []string) {
 func (w *world) submitOneOff(id string, args []string) {
 	_, options := split(args)
 	sub := &api.OneOffSubmission{ID: id, Attached: slices.Contains(args, "attached"), UniqueName: slices.Contains(args, "unique")}
-	const own = "name network of array parallel priority retries expire after after_any gang per_agent limit"
+	const own = "name network of array parallel priority retries expire after after_any gang per_agent limit elsewhere"
 	keys := slices.DeleteFunc(slices.Clone(args), func(a string) bool {
 		key, _, ok := strings.Cut(a, "=")
 		return !ok || slices.Contains(strings.Fields(own), key)
@@ -108,6 +110,13 @@ func (w *world) submitOneOff(id string, args []string) {
 	if slices.Contains(args, "command") {
 		sub.Job.Task.Command = []string{"backup"}
 	}
+	if i := slices.IndexFunc(args, func(a string) bool { return a[0] == '{' }); i >= 0 {
+		decoder := json.NewDecoder(strings.NewReader(args[i]))
+		decoder.DisallowUnknownFields()
+		if err := decoder.Decode(sub); err != nil {
+			w.fatalf("%v", err)
+		}
+	}
 	if _, known := w.core.OneOffs().Get(id); known {
 		w.print("%s is known", id)
 		return
@@ -117,7 +126,7 @@ func (w *world) submitOneOff(id string, args []string) {
 		w.print("refused: %v", err)
 		return
 	}
-	w.core.OneOffs().Submit(w.now, sub, next, state.Author{Name: "ann"}, nil)
+	w.core.OneOffs().Submit(w.now, sub, next, state.Author{Name: "ann"}, map[string]string{options["elsewhere"]: "ops"})
 }
 
 func parseTerms(options map[string]string) api.Terms {

@@ -22,21 +22,12 @@ func (w *world) playRestore(verb string, args []string) {
 	case "restore":
 		w.logf("restore")
 		w.records, w.restored = maps.Clone(w.backup), w.now
-		w.failover(time.Second)
+		w.failover(duration(append(args, "1s")[0]))
 		w.pass(0)
 		w.adoptTasks()
 	case "resume":
 		w.adoptTasks()
-		inventory := adoption.Inventory{Asked: map[string]bool{}, Volumes: map[string][]volumes.Place{}}
-		for _, m := range slices.DeleteFunc(slices.Clone(w.agents), func(m *machine) bool { return m.lost }) {
-			inventory.Asked[m.id] = true
-			for _, name := range sorted.Keys(m.volumes) {
-				inventory.Volumes[name] = append(inventory.Volumes[name], volumes.Place{Agent: m.id, Host: m.host})
-			}
-		}
-		for _, f := range w.core.Review(w.now, inventory, true) {
-			w.print("review: %s: %s", f.Name, f.Message)
-		}
+		w.reviewBackup(true /* final */)
 		w.flush(nil, nil)
 		w.logf("resume")
 		w.restored = time.Time{}
@@ -48,6 +39,38 @@ func (w *world) playRestore(verb string, args []string) {
 		w.printPlan(w.core.UseVolume(w.now, api.Command{Volume: args[0], Force: len(args) > 2}, volumes.Place{Agent: m.id, Host: m.host}))
 		w.wake = w.now
 	}
+}
+
+// These verbs perform single steps of the pause:
+//
+//	review_backup            shows what the end of the pause would do
+//	adopt_tasks              as after the return of an agent
+//	adopt_unheard ID HOST    the master lists a one-off job of which no status has arrived
+//	erase_copy VOLUME HOST   undoes "copy"
+func init() {
+	addVerbs(map[string]verb{
+		"review_backup": func(w *world, _ []string) { w.reviewBackup(false /* final */) },
+		"adopt_tasks":   func(w *world, _ []string) { w.adoptTasks() },
+		"adopt_unheard": func(w *world, args []string) {
+			found := adoption.Found{Task: args[0], Agent: w.machine(args[1]).id, Host: args[1], Spec: new(parseService(args[0]))}
+			w.print("not adopted yet: %d", w.core.Adopt(w.now, []adoption.Found{found}))
+		},
+		"erase_copy": func(w *world, args []string) { delete(w.machine(args[1]).volumes, args[0]) },
+	})
+}
+
+func (w *world) reviewBackup(final bool) {
+	inventory := adoption.Inventory{Asked: map[string]bool{}, Volumes: map[string][]volumes.Place{}}
+	for _, m := range slices.DeleteFunc(slices.Clone(w.agents), func(m *machine) bool { return m.lost }) {
+		inventory.Asked[m.id] = true
+		for _, name := range sorted.Keys(m.volumes) {
+			inventory.Volumes[name] = append(inventory.Volumes[name], volumes.Place{Agent: m.id, Host: m.host})
+		}
+	}
+	for _, f := range w.core.Review(w.now, inventory, final) {
+		w.print("review: %s: %s", f.Name, f.Message)
+	}
+	w.wake = w.now
 }
 
 // adoptTasks shows the core the tasks of the connected agents, by way of their real TaskInfos.

@@ -75,6 +75,8 @@ type world struct {
 	losesLaunch bool            // the next launch of one does not
 	losesResize bool            // the next resize does not reach its agent
 
+	followed map[string][]string // see the verb "job_follow"
+
 	desk  gangDesk
 	vault *vault // nil unless the history is about snapshots
 }
@@ -524,6 +526,7 @@ func (w *world) flush(offers map[string]*machine, arrived []update) {
 	}
 	w.wake = fx.Wake
 	w.trace(&fx)
+	w.logFollowed(fx.OneOffs)
 	w.performSnapshots(&fx)
 	for _, ev := range fx.Events {
 		routine := ev.Kind == api.TaskEvent || strings.HasPrefix(ev.Message, "is ") || strings.HasSuffix(ev.Message, " begins")

@@ -10,8 +10,8 @@ import (
 
 // Each rank of each attempt has a valid name of its own, whatever the ID of its gang.
 func TestHostname(t *testing.T) {
-	seen := map[string]bool{}
-	for _, id := range []string{"train", "Train", "train.py", "train_py", strings.Repeat("a", maxStem), strings.Repeat("a", 124)} {
+	seen, long := map[string]bool{}, strings.Repeat("a", 124)
+	for _, id := range []string{"train", "Train", "train.py", "train_py", long[:maxStem], long[:60], long} {
 		for _, rank := range []int{0, api.MaxGang - 1} {
 			for _, restarts := range []int{0, 1, api.MaxRestarts} {
 				name := Hostname(id, rank, restarts)
@@ -21,5 +21,12 @@ func TestHostname(t *testing.T) {
 				seen[name] = true
 			}
 		}
+	}
+}
+
+func TestHostnameKeepsTheLongestStem(t *testing.T) {
+	id := strings.Repeat("a", maxStem)
+	if got := Hostname(id, 3, 0); got != id+"-3" {
+		t.Errorf("got %q", got)
 	}
 }
