@@ -648,6 +648,12 @@ func (w *world) measure(service string, cpuMilli float64, memMB uint64, d time.D
 
 // up submits services as the project "p".
 func (w *world) up(sub api.Submission) (api.Plan, error) {
+	w.wake = w.now
+	return w.core.Submit(w.now, w.complete(sub), state.Author{})
+}
+
+// complete does what the client and the shell do with a submission before the core gets it.
+func (w *world) complete(sub api.Submission) api.Submission {
 	sub.Project.Name = cmp.Or(sub.Project.Name, "p")
 	volumes := map[string]bool{}
 	for _, s := range sub.Project.Services {
@@ -676,8 +682,7 @@ func (w *world) up(sub api.Submission) (api.Plan, error) {
 		}
 	}
 	sub.Project.Seal([]byte("key"))
-	w.wake = w.now
-	return w.core.Submit(w.now, sub, state.Author{})
+	return sub
 }
 
 func (w *world) command(cmd api.Command) (api.Plan, error) {
