@@ -275,8 +275,8 @@ func proposeRollback(p *proposal.Proposal, selected []*state.Service, number uin
 		earlier := &state.Granted{Project: s.Project, Spec: v.Spec, Grant: v.Grant()}
 		p.Rewrites = append(p.Rewrites, proposal.Rewrite{Service: s.Name, Earlier: earlier})
 		p.Add(change, func() {
-			v.Edit().RolledBack = s.Store.Now
-			v.Edit().RolledBackBy = p.Author.Name
+			r := v.Edit()
+			r.RolledBack, r.RolledBackBy = s.Store.Now, p.Author.Name
 			rollout.Revert(s, v)
 			if v.Spec.Job != nil {
 				s.Edit().Job.Template = v.Template

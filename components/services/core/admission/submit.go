@@ -39,7 +39,7 @@ func New(store *state.Store, volumes *volume.Manager, placer *placement.Placer, 
 // Submit makes a project the desired state. The project must have passed SetDefaults, Validate and Seal. The core
 // keeps no part of it. Answer the user after the records of the next Flush are saved.
 //
-// Errors: *Refusal.
+// Errors: *proposal.Refusal.
 func (pl *Planner) Submit(sub api.Submission, by state.Author) (api.Plan, error) {
 	plan, err := pl.ProposeSubmission(sub).ApplyAs(by)
 	if err == nil {
@@ -231,8 +231,8 @@ func proposeService(p *proposal.Proposal, next *spec.Service, data []byte, repla
 			}
 			rollout.Begin(s, v, v.Spec.Update)
 		}
-		s.Edit().Replicas = replicas
-		s.Edit().Rollout.Submission = p.Submission
+		r := s.Edit()
+		r.Replicas, r.Rollout.Submission = replicas, p.Submission
 		workload.Retry(s)
 	})
 }
@@ -320,7 +320,6 @@ func noteRunTwice(p *proposal.Proposal, specs []spec.Service) {
 		names = append(names[:most-1], fmt.Sprintf("%d more", len(names)-most+1))
 	}
 	if len(names) > 0 {
-		p.Plan.Notes = append(p.Plan.Notes,
-			"if a machine falls silent, "+strings.Join(names, ", ")+" may briefly run twice; x-mezzo.at_most_once forbids that")
+		p.Note("if a machine falls silent, %s may briefly run twice; x-mezzo.at_most_once forbids that", strings.Join(names, ", "))
 	}
 }

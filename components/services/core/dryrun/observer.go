@@ -42,7 +42,7 @@ type observer struct {
 // Errors: that of d.Abort.
 func Run(now time.Time, from Scheduler, d Drain) (plan api.DrainPlan, err error) {
 	s := newSimulator(now, from, d)
-	a := newObserver(s)
+	o := newObserver(s)
 	s.begin()
 	limit := now.Add(aftermath)
 	for range maxTicks {
@@ -54,25 +54,25 @@ func Run(now time.Time, from Scheduler, d Drain) (plan api.DrainPlan, err error)
 		for _, at := range s.kills {
 			limit = state.Latest(limit, at.Add(tick))
 		}
-		for _, w := range a.tasks {
+		for _, w := range o.tasks {
 			if s.Store.Tasks[w.ID] != nil && !w.Stopping {
 				w.lasted = s.now.Sub(now)
 			}
 		}
-		s.step(limit, a.killing)
-		if len(s.kills) > 0 || a.copying() {
+		s.step(limit, o.killing)
+		if len(s.kills) > 0 || o.copying() {
 			limit = s.now.Add(aftermath)
 		}
-		if final := a.look(); final || !s.now.Before(limit) {
+		if final := o.look(); final || !s.now.Before(limit) {
 			break
 		}
 	}
 	s.Flush(s.now)
-	return a.plan(), nil
+	return o.plan(), nil
 }
 
 func newObserver(s *simulator) *observer {
-	a := &observer{simulator: s, volumes: map[*state.Volume]*state.Node{}, before: map[*state.Service]int{}, fewest: map[*state.Service]int{}}
+	o := &observer{simulator: s, volumes: map[*state.Volume]*state.Node{}, before: map[*state.Service]int{}, fewest: map[*state.Service]int{}}
 	store := s.Store
 	for _, id := range sorted.Keys(store.Tasks) {
 		t := store.Tasks[id]
@@ -86,18 +86,18 @@ func newObserver(s *simulator) *observer {
 		for _, name := range t.Volumes() {
 			w.volumes = append(w.volumes, store.Volumes[name])
 		}
-		a.tasks = append(a.tasks, w)
-		if service := t.Service(); service.OneOff == nil && t.Slot.Run == 0 && a.before[service] == 0 {
-			a.before[service] = readyReplicas(service)
-			a.fewest[service] = a.before[service]
+		o.tasks = append(o.tasks, w)
+		if service := t.Service(); service.OneOff == nil && t.Slot.Run == 0 && o.before[service] == 0 {
+			o.before[service] = readyReplicas(service)
+			o.fewest[service] = o.before[service]
 		}
 	}
 	for _, v := range store.Volumes {
 		if n := store.Cluster.Home(v); v.Agent != "" && n != nil && slices.Contains(s.Agents, n.ID) {
-			a.volumes[v] = n
+			o.volumes[v] = n
 		}
 	}
-	return a
+	return o
 }
 
 // readyReplicas counts the replicas of a service that have a ready task.
@@ -111,38 +111,38 @@ func readyReplicas(s *state.Service) (n int) {
 }
 
 // killing records why the master has to kill a task.
-func (a *observer) killing(t *state.Task) {
-	i := slices.IndexFunc(a.tasks, func(w *watched) bool { return w.Task == t })
-	tooShort := a.Grace != nil && *a.Grace/2 < placement.DrainNotice(t)
+func (o *observer) killing(t *state.Task) {
+	i := slices.IndexFunc(o.tasks, func(w *watched) bool { return w.Task == t })
+	tooShort := o.Grace != nil && *o.Grace/2 < placement.DrainNotice(t)
 	switch {
 	case i < 0 || placement.DrainNotice(t) == 0 || t.Stopping:
-	case tooShort && (!t.Slot.Wants() || a.Placer.Explain(t.Slot).Pending):
-		a.tasks[i].stuck = "the grace period is too short to replace it first"
+	case tooShort && (!t.Slot.Wants() || o.Placer.Explain(t.Slot).Pending):
+		o.tasks[i].stuck = "the grace period is too short to replace it first"
 	case !t.Slot.Wants():
-		a.tasks[i].stuck = "its turn does not come in time, because other replicas are not ready"
+		o.tasks[i].stuck = "its turn does not come in time, because other replicas are not ready"
 	default:
-		a.tasks[i].stuck = "no replacement can start while it runs: " + a.Placer.Explain(t.Slot).Text
+		o.tasks[i].stuck = "no replacement can start while it runs: " + o.Placer.Explain(t.Slot).Text
 	}
 }
 
 // look records the state after a tick. It reports whether the outcomes are final.
-func (a *observer) look() (final bool) {
-	final = len(a.kills)+len(a.Volumes.Transfers.Active()) == 0 && !a.busy() && !a.Store.HasDirty()
-	for _, w := range a.tasks {
+func (o *observer) look() (final bool) {
+	final = len(o.kills)+len(o.Volumes.Transfers.Active()) == 0 && !o.busy() && !o.Store.HasDirty()
+	for _, w := range o.tasks {
 		if !w.Slot.Available() {
 			w.gap = true
 			final = final && w.final()
 		}
 	}
-	for s, n := range a.fewest {
-		a.fewest[s] = min(n, readyReplicas(s))
+	for s, n := range o.fewest {
+		o.fewest[s] = min(n, readyReplicas(s))
 	}
 	return final
 }
 
 // copying reports whether an agent works on a transfer.
-func (a *observer) copying() bool {
-	return slices.ContainsFunc(a.Volumes.Transfers.Active(), func(t *transfer.Transfer) bool { return len(t.State.Steps) > 0 })
+func (o *observer) copying() bool {
+	return slices.ContainsFunc(o.Volumes.Transfers.Active(), func(t *transfer.Transfer) bool { return len(t.State.Steps) > 0 })
 }
 
 // final reports whether the task's slot starts no further task.
@@ -151,15 +151,15 @@ func (w *watched) final() bool {
 }
 
 // plan describes the end of the dry run.
-func (a *observer) plan() (plan api.DrainPlan) {
+func (o *observer) plan() (plan api.DrainPlan) {
 	outages := map[*state.Service]string{}
-	for s := range a.before {
-		if why := a.outage(s); why != "" {
+	for s := range o.before {
+		if why := o.outage(s); why != "" {
 			outages[s] = why
 		}
 	}
 	plan.Outages = len(outages)
-	for _, w := range a.tasks {
+	for _, w := range o.tasks {
 		s := w.Service()
 		row := api.DrainedTask{
 			Scope: s.Scope(), Task: w.ID, Name: fmt.Sprintf("%s.%d", s.Title(), w.Slot.Number), Slot: w.Slot.Number,
@@ -168,7 +168,7 @@ func (a *observer) plan() (plan api.DrainPlan) {
 		if s.OneOff != nil {
 			row.Scope, row.Name, row.Slot = api.Scope{}, cmp.Or(s.OneOff.Shown.Name, s.Name), 0
 		}
-		row.Outcome, row.Detail = a.outcome(w)
+		row.Outcome, row.Detail = o.outcome(w)
 		if next := w.Slot.Staying(); row.Outcome.Returns() && next != nil { // A one-off job may have to wait for room.
 			row.To = next.Host
 		}
@@ -181,14 +181,14 @@ func (a *observer) plan() (plan api.DrainPlan) {
 		row.Detail = readable.Cut(strings.Trim(row.Detail+"; "+outages[s], "; "), state.MaxLongMessageBytes)
 		plan.Tasks = append(plan.Tasks, row)
 	}
-	for _, name := range sorted.Keys(a.Store.Volumes) {
-		v := a.Store.Volumes[name]
-		if from := a.volumes[v]; from != nil && !v.IsHostPaths() {
+	for _, name := range sorted.Keys(o.Store.Volumes) {
+		v := o.Store.Volumes[name]
+		if from := o.volumes[v]; from != nil && !v.IsHostPaths() {
 			row := api.DrainedVolume{Scope: api.Scope{Project: v.Project}, Name: name, AgentID: from.ID, Host: from.Host}
 			if !v.On(from) {
 				row.To = v.Host
 			} else if len(v.Users) == 0 { // Otherwise its tasks have the reason.
-				row.Detail = a.Mover.WhyVolumeStays(v)
+				row.Detail = o.Mover.WhyVolumeStays(v)
 			}
 			plan.Volumes = append(plan.Volumes, row)
 		}
@@ -197,9 +197,9 @@ func (a *observer) plan() (plan api.DrainPlan) {
 }
 
 // outage returns why the drain takes a whole service down, or "" if it does not.
-func (a *observer) outage(s *state.Service) string {
+func (o *observer) outage(s *state.Service) string {
 	const smallestQuorum = 3
-	before, fewest, members := a.before[s], a.fewest[s], s.Counts.Slots
+	before, fewest, members := o.before[s], o.fewest[s], s.Counts.Slots
 	shouldRun := !s.Removed && !s.Stopped()
 	hasQuorum := volume.HasMembers(s) && members >= smallestQuorum
 	switch {
@@ -212,12 +212,12 @@ func (a *observer) outage(s *state.Service) string {
 }
 
 // outcome returns what the drain did to a task's slot, and why.
-func (a *observer) outcome(w *watched) (api.DrainOutcome, string) {
+func (o *observer) outcome(w *watched) (api.DrainOutcome, string) {
 	sl, s := w.Slot, w.Service()
 	next := sl.Staying()
 	var moved []string
 	for _, v := range w.volumes {
-		if from := a.volumes[v]; from != nil && !v.IsHostPaths() && !v.On(from) {
+		if from := o.volumes[v]; from != nil && !v.IsHostPaths() && !v.On(from) {
 			moved = append(moved, v.Title())
 		}
 	}
@@ -232,7 +232,7 @@ func (a *observer) outcome(w *watched) (api.DrainOutcome, string) {
 		return api.DrainRestarts, "it begins again, and uses up one retry"
 	case next != nil && !w.gap:
 		return api.DrainMoves, ""
-	case next != nil && a.sick[sl]:
+	case next != nil && o.sick[sl]:
 		return api.DrainRestarts, "it is not healthy now"
 	case next != nil:
 		return api.DrainRestarts, cmp.Or(w.stuck, whyStopsFirst(w.Task))
@@ -245,9 +245,9 @@ func (a *observer) outcome(w *watched) (api.DrainOutcome, string) {
 	case sl.Done != "":
 		return api.DrainDown, "its restart policy starts no further task; `mezzo restart` does"
 	case sl.Wants():
-		return api.DrainDown, a.whyStays(sl)
+		return api.DrainDown, o.whyStays(sl)
 	}
-	return api.DrainDown, a.Status.Explain(s)
+	return api.DrainDown, o.Status.Explain(s)
 }
 
 // whyStopsFirst returns why the core stops a task before it starts the replacement.
@@ -259,11 +259,11 @@ func whyStopsFirst(t *state.Task) string {
 }
 
 // whyStays returns why no other agent takes a slot's task.
-func (a *observer) whyStays(sl *state.Slot) string {
-	if _, anchor := volume.Group(sl, sl.Want.Version, !a.Store.Budget.Spent()); anchor != nil {
-		if n := a.Store.Cluster.Home(anchor); n != nil && n.State == state.Draining {
-			return cmp.Or(a.Mover.WhyVolumeStays(anchor), anchor.Title()+" stays on "+n.Host)
+func (o *observer) whyStays(sl *state.Slot) string {
+	if _, anchor := volume.Group(sl, sl.Want.Version, !o.Store.Budget.Spent()); anchor != nil {
+		if n := o.Store.Cluster.Home(anchor); n != nil && n.State == state.Draining {
+			return cmp.Or(o.Mover.WhyVolumeStays(anchor), anchor.Title()+" stays on "+n.Host)
 		}
 	}
-	return "no agent can take it: " + a.Placer.Explain(sl).Text
+	return "no agent can take it: " + o.Placer.Explain(sl).Text
 }

@@ -256,8 +256,8 @@ func (s *simulator) step(limit time.Time, killing func(*state.Task)) {
 			s.launch(a.Agent, l)
 		}
 	}
-	for _, w := range effects.Operations {
-		s.next = append(s.next, func() { s.Handle(s.now, Success(s.now, w)) })
+	for _, op := range effects.Operations {
+		s.next = append(s.next, func() { s.Handle(s.now, Success(s.now, op)) })
 	}
 	wake := timers.Earliest(effects.Wake, limit)
 	var due []*state.Task
@@ -288,15 +288,15 @@ func (s *simulator) step(limit time.Time, killing func(*state.Task)) {
 func (s *simulator) busy() bool { return len(s.next) > 0 || s.offering && s.fresh }
 
 // Success returns the result of an operation that has succeeded.
-func Success(now time.Time, w effect.Operation) event.OperationResult {
+func Success(now time.Time, op effect.Operation) event.OperationResult {
 	report := volumes.Report{Ended: true}
-	switch step := w.Step; {
+	switch step := op.Step; {
 	case step.Take != nil:
 		for _, r := range step.Take.Volumes {
-			report.Snapshots = append(report.Snapshots, volumes.Snapshot{ID: w.ID + r.Volume, Point: step.Take.Point, Time: now})
+			report.Snapshots = append(report.Snapshots, volumes.Snapshot{ID: op.ID + r.Volume, Point: step.Take.Point, Time: now})
 		}
 	case step.Fetch != nil:
 		report.Snapshots = []volumes.Snapshot{{ID: step.Fetch.Snapshot, Time: now}}
 	}
-	return event.OperationResult{ID: w.ID, Report: report}
+	return event.OperationResult{ID: op.ID, Report: report}
 }

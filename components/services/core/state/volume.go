@@ -151,7 +151,7 @@ func (st *Store) ForgetVolume(v *Volume) {
 	st.Journal.Put("volume/"+v.Name, nil)
 	st.VolumesChanged.Notify()
 	v.RetryUsers()
-	for _, s := range SortedServices(v.Users) { // Only an anonymous volume has users. Its replica can start elsewhere now.
+	for _, s := range SortedServices(v.Users) { // Only a replica's own volume has users. That replica can start elsewhere now.
 		s.ClaimVolumes()
 		st.ReviveOffers()
 	}

@@ -80,18 +80,16 @@ func TaskEnded(t *state.Task, cause restart.Cause) {
 func Bind(store *state.Store, name string, at volumes.Place) *state.Volume {
 	isNew := store.Volumes[name] == nil
 	v := store.EnsureVolume(name, api.ProjectOfVolume(name))
+	r := v.Edit()
 	if isNew {
-		v.Edit().Unclaimed = true
-		v.Edit().Owned = false
+		r.Unclaimed, r.Owned = true, false
 	}
 	if v.Agent != at.Agent {
 		e := api.Event{Kind: api.VolumeEvent, Scope: api.Scope{Project: v.Project}, Message: fmt.Sprintf("%s is on %s", v.Title(), at.Host)}
 		store.Report(store.AboutVolumes(e, name))
 	}
-	record := v.Edit()
-	record.Location = state.Location{Agent: at.Agent, Host: at.Host, Port: at.Port, Touched: true}
-	record.Exists = true
-	record.Copies = nil
+	r.Location = state.Location{Agent: at.Agent, Host: at.Host, Port: at.Port, Touched: true}
+	r.Exists, r.Copies = true, nil
 	v.RetryUsers()
 	store.ReviveOffers()
 	return v
@@ -108,8 +106,8 @@ func RecordOwnership(store *state.Store, project *spec.Project) {
 			external := declaredExternal[v.Name] || v.External && v.Touched
 			changed := v.External != external || v.Owned == external
 			if v.Project == project.Name && changed {
-				v.Edit().External = external
-				v.Edit().Owned = !external
+				r := v.Edit()
+				r.External, r.Owned = external, !external
 			}
 		}
 	}

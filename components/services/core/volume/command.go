@@ -20,16 +20,13 @@ func ProposeExternal(p *proposal.Proposal, project *spec.Project) {
 		if v.External && store.Volumes[v.Name] == nil && len(project.Services) > 0 {
 			p.Warn("no project has made the external volume %s; name the agent that has it in a constraint", v.Name)
 			p.Do(func() {
-				added := store.EnsureVolume(v.Name, project.Name)
-				record := added.Edit()
-				record.Exists = true
-				record.External = true
-				record.Owned = false
+				r := store.EnsureVolume(v.Name, project.Name).Edit()
+				r.Exists, r.External, r.Owned = true, true, false
 			})
 		} else if known := store.Volumes[v.Name]; !v.External && neverFound(known) && known.Project == project.Name {
 			p.Do(func() { // It is no longer external, and was never found.
-				known.Edit().Exists = false
-				known.Edit().External = false
+				r := known.Edit()
+				r.Exists, r.External = false, false
 			})
 		}
 	}
@@ -72,13 +69,13 @@ func (m *Manager) ProposeRemove(p *proposal.Proposal, cmd api.Command) {
 	if stem, _ := spec.AnonymousOwner(v.Name); stopping == nil && len(users) == 1 && stem != "" {
 		users = slices.DeleteFunc(users, func(name string) bool { return spec.AnonymousStem(v.Project, name) == stem })
 	}
-	first := state.SortedServices(v.Users)
+	mounting := state.SortedServices(v.Users)
 	// One member of a database may start over without the others having to stop.
-	own := len(first) > 0 && len(first) == len(users) &&
-		!slices.ContainsFunc(first, func(s *state.Service) bool { return s.Current.NumberIn(v.Name) == 0 })
+	own := len(mounting) > 0 && len(mounting) == len(users) &&
+		!slices.ContainsFunc(mounting, func(s *state.Service) bool { return s.Current.NumberIn(v.Name) == 0 })
 	switch {
-	case len(first) > 0 && first[0].OneOff != nil:
-		p.Refuse(errs.Conflict, "", "volume %s is in use by task %s; wait for it, or run `mezzo kill %[2]s`", v.Name, first[0].Name)
+	case len(mounting) > 0 && mounting[0].OneOff != nil:
+		p.Refuse(errs.Conflict, "", "volume %s is in use by task %s; wait for it, or run `mezzo kill %[2]s`", v.Name, mounting[0].Name)
 	case own && stopping != nil:
 		p.Refuse(errs.Conflict, "", "volume %s is used by a task of %s; scale it down, or drain %s first",
 			v.Name, stopping.Service().Name, v.Host)
@@ -100,9 +97,6 @@ func (m *Manager) ProposeRemove(p *proposal.Proposal, cmd api.Command) {
 			m.store.DropOrigins(v.Project)
 			e := api.Event{Kind: api.VolumeEvent, Scope: api.Scope{Project: v.Project}, Message: "volume " + v.Name + " is removed"}
 			m.store.Report(m.store.AboutVolumes(e, v.Name))
-			for _, s := range first {
-				startEmpty(s, v.Name)
-			}
 		})
 	}
 }
@@ -125,7 +119,7 @@ func (m *Manager) ProposePin(p *proposal.Proposal, name string, pinned bool) {
 
 // Use performs the command api.UseVolume, or only checks it if that is a dry run. at is its agent.
 //
-// Errors: *Refusal.
+// Errors: *proposal.Refusal.
 func (m *Manager) Use(now time.Time, cmd api.Command, at volumes.Place) (api.Plan, error) {
 	m.store.SetNow(now)
 	p := proposal.New(m.store, cmd.Project)

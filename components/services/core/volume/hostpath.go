@@ -22,21 +22,21 @@ func ChooseHost(s *state.Service) {
 	if v == nil || vol == nil || slices.Equal(vol.Constraints, v.Spec.Placement.Constraints) {
 		return
 	}
-	if vol.Former != nil {
-		vol.Edit().Location = *vol.Former
-		vol.Edit().Former = nil
+	r := vol.Edit()
+	if r.Former != nil {
+		r.Location, r.Former = *r.Former, nil
 	}
 	if vol.Agent != "" && !slices.Equal(vol.Constraints, v.Spec.Placement.Constraints) && rulesOut(&s.Store.Cluster, v, vol) {
-		vol.Edit().Former = new(vol.Location)
-		vol.Edit().Location = state.Location{}
+		r.Former = new(r.Location)
+		r.Location = state.Location{}
 	}
-	vol.Edit().Constraints = v.Spec.Placement.Constraints
+	r.Constraints = v.Spec.Placement.Constraints
 	s.Store.ReviveOffers()
 }
 
 // rulesOut reports whether the agent of a volume fails a constraint of a version.
-func rulesOut(k *state.Cluster, v *state.Version, vol *state.Volume) bool {
-	if n := k.Home(vol); n != nil {
+func rulesOut(cluster *state.Cluster, v *state.Version, vol *state.Volume) bool {
+	if n := cluster.Home(vol); n != nil {
 		return v.Constraints.Unmet(&n.Agent) != ""
 	}
 	// Of an agent that is away, only the ID and the host name are known.

@@ -59,7 +59,7 @@ func (m *Manager) NoteLeases(p *proposal.Proposal, project *spec.Project, specs 
 		}
 	}
 	if len(names) > 0 {
-		p.Plan.Notes = append(p.Plan.Notes, fmt.Sprintf("losing the masters for %v stops %s, because failover needs a lease; "+
-			"tasks start again when the masters are back", m.store.Config.Lease, strings.Join(names, ", ")))
+		p.Note("losing the masters for %v stops %s, because failover needs a lease; "+
+			"tasks start again when the masters are back", m.store.Config.Lease, strings.Join(names, ", "))
 	}
 }

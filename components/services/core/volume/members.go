@@ -79,15 +79,3 @@ func NewOwnVolumes(p *proposal.Proposal, s *state.Service, next *spec.Service, r
 	both := slices.Compact(slices.Sorted(slices.Values(slices.Concat(own, stable))))
 	return len(slices.DeleteFunc(state.ForSlots(both, count), p.Store.HasVolume))
 }
-
-// startEmpty gives a replica a new volume in place of its own, which was removed.
-func startEmpty(s *state.Service, volume string) {
-	s.ClaimVolumes()
-	for _, sl := range s.Slots {
-		if !sl.Retired && sl.Number == s.Current.NumberIn(volume) {
-			sl.Retry()
-		}
-	}
-	s.MarkDirty()
-	s.Store.ReviveOffers()
-}

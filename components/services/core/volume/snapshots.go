@@ -36,10 +36,10 @@ func (m *Manager) ProposePolicies(p *proposal.Proposal, project *spec.Project) {
 // StoredOn returns the volumes, also removed ones, that have snapshots on some agents. The result lacks the name of the team.
 func (m *Manager) StoredOn(agents []string) (all []api.DrainedVolume) {
 	for _, name := range m.Snapshots.Owned() {
-		snapshots := m.Snapshots.Snapshots(name)
+		taken := m.Snapshots.Snapshots(name)
 		for _, id := range agents {
 			n := m.store.Cluster.Nodes[id]
-			if n != nil && slices.ContainsFunc(snapshots, func(s api.Snapshot) bool {
+			if n != nil && slices.ContainsFunc(taken, func(s api.Snapshot) bool {
 				return s.Store.Agent == id || s.Store.Host == n.Host && s.Store.Port == n.Port
 			}) {
 				scope := api.Scope{Project: m.store.ProjectOf(name)}
@@ -53,38 +53,37 @@ func (m *Manager) StoredOn(agents []string) (all []api.DrainedVolume) {
 // snapshotCluster implements snapshots.Cluster.
 type snapshotCluster struct{ store *state.Store }
 
-func (k snapshotCluster) Now() time.Time { return k.store.Now }
+func (c snapshotCluster) Now() time.Time { return c.store.Now }
 
-func (k snapshotCluster) NewStepID() string { return k.store.NewOperationID() }
+func (c snapshotCluster) NewStepID() string { return c.store.NewOperationID() }
 
-func (k snapshotCluster) Save(key string, value any) { k.store.Journal.Put(key, value) }
+func (c snapshotCluster) Save(key string, value any) { c.store.Journal.Put(key, value) }
 
-func (k snapshotCluster) Full() bool { return k.store.Journal.Full() }
+func (c snapshotCluster) Full() bool { return c.store.Journal.Full() }
 
-func (k snapshotCluster) Report(e api.Event, volume string) {
-	k.store.Report(k.store.AboutVolumes(e, volume))
+func (c snapshotCluster) Report(e api.Event, volume string) {
+	c.store.Report(c.store.AboutVolumes(e, volume))
 }
 
-func (k snapshotCluster) Start(id string, on volumes.Place, step volumes.Step) {
-	k.store.Effects.Operations = append(k.store.Effects.Operations, effect.Operation{ID: id, Agent: on, Step: step})
+func (c snapshotCluster) Start(id string, on volumes.Place, step volumes.Step) {
+	c.store.Effects.Operations = append(c.store.Effects.Operations, effect.Operation{ID: id, Agent: on, Step: step})
 }
 
-func (k snapshotCluster) Cancel(id string) {
-	k.store.Effects.Cancel = append(k.store.Effects.Cancel, id)
+func (c snapshotCluster) Cancel(id string) {
+	c.store.Effects.Cancel = append(c.store.Effects.Cancel, id)
 }
 
-func (k snapshotCluster) HasService(project, name string) bool {
+func (c snapshotCluster) HasService(project, name string) bool {
 	if name == "" {
-		return k.store.Projects[project] != nil
+		return c.store.Projects[project] != nil
 	}
-	s := k.store.Service(project, name)
-	return s.Exists()
+	return c.store.Service(project, name).Exists()
 }
 
-func (k snapshotCluster) Hooks(names []string) (all []volumes.Hook) {
+func (c snapshotCluster) Hooks(names []string) (all []volumes.Hook) {
 	seen := map[*state.Task]bool{}
 	for _, name := range names {
-		for t := range k.store.Volumes[name].Tasks {
+		for t := range c.store.Volumes[name].Tasks {
 			writes := t.Runs() && !t.Frozen && slices.Contains(t.Writes(), name)
 			if h := t.Spec().SnapshotHook; h != nil && writes && !seen[t] {
 				seen[t] = true
@@ -96,7 +95,7 @@ func (k snapshotCluster) Hooks(names []string) (all []volumes.Hook) {
 	return all
 }
 
-func (k snapshotCluster) Facts() snapshots.Facts { return SnapshotFacts(k.store) }
+func (c snapshotCluster) Facts() snapshots.Facts { return SnapshotFacts(c.store) }
 
 // SnapshotFacts describes the named volumes and the agents for package snapshots.
 func SnapshotFacts(store *state.Store) (f snapshots.Facts) {
