@@ -1,0 +1,34 @@
+package core
+
+import (
+	"fmt"
+	"strings"
+
+	"mezzo/api/labels"
+	"mezzo/components/services/core/state"
+)
+
+// These verbs are for stories about volumes.
+//
+//	list_volumes [project=NAME] FIELD…   of each api.Volume
+//	has_volume NAME                      whether the core knows it, and knows that an agent has it
+//	claims TASK [REPLICA [SUFFIX]]       a running task reports data in the VOLUME of a replica, or reports no VOLUME
+func init() {
+	addVerbs(map[string]verb{
+		"list_volumes": func(w *world, args []string) {
+			fields, options := split(args)
+			printEach(w, "volume", w.core.Volumes(options["project"]), fields)
+		},
+		"has_volume": func(w *world, args []string) {
+			w.print("volume %s: known %t, exists %t", args[0], w.core.HasVolume(args[0]), w.core.VolumeExists(args[0]))
+		},
+		"claims": func(w *world, args []string) {
+			line := []string{args[0], "running"}
+			if len(args) > 1 {
+				reported := labels.Volume{Name: anonymousName(args[1]) + strings.Join(args[2:], ""), Target: "/store", Written: true}
+				line = append(line, fmt.Sprintf("%s=%s", labels.Volumes, state.Encode([]labels.Volume{reported})))
+			}
+			w.send(line)
+		},
+	})
+}
