@@ -29,7 +29,7 @@ type Cluster struct {
 	Largest resources.Quantities
 	Offered []*Node // the nodes that have offers
 	Silent  []*Node // the nodes whose field silence is set
-	Unheard []*Node // the nodes that were away in the last list of agents, with a verdict other than present; sorted by ID
+	Unheard []*Node // the nodes that were away in the last list of agents, with a verdict other than Present; sorted by ID
 	Quota   event.Quota
 	// Growing has the tasks whose resize waits for an offer of their agent.
 	Growing map[*Task]bool
@@ -59,11 +59,11 @@ type Node struct {
 	Port    int32   // of its HTTP API; with Host, it identifies the agent across IDs
 	State   NodeState
 	Total   resources.Quantities // at least what it has ever offered
-	HasGPUs bool                 // total has some
+	HasGPUs bool                 // Total has some
 	// DiskMB and Closed are the results of roomFor.
 	DiskMB int64
 	Closed bool
-	// Down and Up are the start and the end of its maintenance. down is zero if there is none, up if it has no end.
+	// Down and Up are the start and the end of its maintenance. Down is zero if there is none, Up if it has no end.
 	Down, Up time.Time
 	// NoNetwork says why it has no cluster network. That counts until NoNetworkUntil. Package batch sets both.
 	NoNetwork      string

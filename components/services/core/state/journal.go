@@ -41,30 +41,30 @@ type Journal struct {
 }
 
 // Put saves the JSON that value has at the next Flush. nil deletes the record. Other packages use it only for their own records.
-func (s *Journal) Put(key string, value any) {
-	if s.changed == nil {
-		s.changed = map[string]any{}
+func (j *Journal) Put(key string, value any) {
+	if j.changed == nil {
+		j.changed = map[string]any{}
 	}
-	if _, ok := s.changed[key]; !ok {
-		s.bytes += sizeOf(value)
+	if _, ok := j.changed[key]; !ok {
+		j.bytes += sizeOf(value)
 	}
-	s.changed[key] = value
+	j.changed[key] = value
 }
 
 // Full reports whether further changes must wait for the next Flush, so that the records fit into one entry of the log, and
 // the launches into the leader's memory.
-func (s *Journal) Full() bool {
-	return s.bytes >= MaxChangedSlots*recordBytes || s.launchBytes >= maxLaunchBytes
+func (j *Journal) Full() bool {
+	return j.bytes >= MaxChangedSlots*recordBytes || j.launchBytes >= maxLaunchBytes
 }
 
 // maxLaunchBytes limits the launches of one Flush. Replicas share their spec, but the shell makes a copy of it for each task.
 const maxLaunchBytes = 16 << 20
 
 // AddLaunch counts the launch of a task of a version.
-func (s *Journal) AddLaunch(v *Version, l *effect.Launch) {
-	s.launchBytes += len(v.SpecJSON)
+func (j *Journal) AddLaunch(v *Version, l *effect.Launch) {
+	j.launchBytes += len(v.SpecJSON)
 	for _, name := range l.ProjectNames {
-		s.launchBytes += len(name)
+		j.launchBytes += len(name)
 	}
 }
 
@@ -91,15 +91,15 @@ func sizeOf(value any) int {
 	return recordBytes
 }
 
-func (s *Journal) take() (records []effect.Record) {
-	for _, key := range sorted.Keys(s.changed) {
+func (j *Journal) take() (records []effect.Record) {
+	for _, key := range sorted.Keys(j.changed) {
 		r := effect.Record{Key: key}
-		if value := s.changed[key]; value != nil {
+		if value := j.changed[key]; value != nil {
 			r.Value = Encode(value)
 		}
 		records = append(records, r)
 	}
-	*s = Journal{}
+	*j = Journal{}
 	return records
 }
 

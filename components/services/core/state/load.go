@@ -78,7 +78,7 @@ func (st *Store) loadRecord(kind, name string, data []byte) error {
 		st.origins[name] = origins
 		return err
 	case "project":
-		return json.Unmarshal(data, st.EnsureProject(name))
+		return json.Unmarshal(data, st.ensureProject(name))
 	case "volume":
 		r := &st.addVolume(VolumeRecord{Name: name}).VolumeRecord
 		err := json.Unmarshal(data, r)

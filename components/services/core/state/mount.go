@@ -73,15 +73,15 @@ func (s *Service) VolumesWith(v *Version) []string {
 	if v.Spec.Job != nil { // It has no slots between its runs.
 		return append(names, ForSlots(v.Own, v.Spec.MostNumbers())...)
 	}
-	for _, sl := range s.WantedSlots() {
+	for _, sl := range s.wantedSlots() {
 		names = append(names, sl.OwnVolumes(v)...)
 	}
 	return names
 }
 
-// WantedSlots returns the slots of a service that is not a job, without those that are retired or surplus. Surplus slots remain
+// wantedSlots returns the slots of a service that is not a job, without those that are retired or surplus. Surplus slots remain
 // until the service is reconciled and not halted. No limit covers the volumes that they would have with the current version.
-func (s *Service) WantedSlots() []*Slot {
+func (s *Service) wantedSlots() []*Slot {
 	all := slices.DeleteFunc(slices.Clone(s.Slots), func(sl *Slot) bool { return sl.Retired })
 	if s.Current.Spec.Global || len(all) <= s.Replicas {
 		return all
@@ -94,7 +94,7 @@ func (s *Service) WantedSlots() []*Slot {
 func (s *Service) ReplicaSlots() (all []*Slot) {
 	count := 1
 	if v := s.Current; v.Spec.Job == nil {
-		all = s.WantedSlots()
+		all = s.wantedSlots()
 	} else if len(v.Own) > 0 {
 		count = v.Spec.MostNumbers()
 	}

@@ -29,7 +29,7 @@ func (t *Task) Remember(outcome api.Outcome) {
 	r.Ran[t.Version.command()] = outcome
 }
 
-// EarlierEnd returns slot.Done for a slot that returns to a version. asked is set if a user has named this rollback: then a
+// EarlierEnd returns Slot.Done for a slot that returns to a version. asked is set if a user has named this rollback: then a
 // task that an update has stopped starts again, because it is probably a server.
 func (sl *Slot) EarlierEnd(v *Version, asked bool) api.Outcome {
 	outcome := sl.Ran[v.command()]

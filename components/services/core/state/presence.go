@@ -77,28 +77,28 @@ func (st *Store) noteAwaited(list *master.Response_GetAgents, verdicts map[strin
 }
 
 // judge records a verdict, and reports whether it is new.
-func (a *presence) judge(now time.Time, v Verdict) bool {
-	before := a.Verdict
-	a.Verdict = v
+func (p *presence) judge(now time.Time, v Verdict) bool {
+	before := p.Verdict
+	p.Verdict = v
 	switch {
 	case v >= Missing && before < Missing:
-		if now.Sub(a.back) >= 2*a.SteadyAt().Sub(a.back) {
-			a.losses = 0
+		if now.Sub(p.back) >= 2*p.SteadyAt().Sub(p.back) {
+			p.losses = 0
 		}
-		a.losses++
-	case v < Missing && (before >= Missing || a.back.IsZero()):
-		a.back = now
+		p.losses++
+	case v < Missing && (before >= Missing || p.back.IsZero()):
+		p.back = now
 	}
 	return v != before
 }
 
 // SteadyAt returns the time from which replicas may move back to the agent.
-func (a *presence) SteadyAt() time.Time {
-	return a.back.Add(steadyTime << min(max(a.losses-1, 0), maxDoublings))
+func (p *presence) SteadyAt() time.Time {
+	return p.back.Add(steadyTime << min(max(p.losses-1, 0), maxDoublings))
 }
 
 // Flaps reports whether the agent has gone missing repeatedly, and is not steady yet.
-func (a *presence) Flaps(now time.Time) bool { return a.losses > 1 && now.Before(a.SteadyAt()) }
+func (p *presence) Flaps(now time.Time) bool { return p.losses > 1 && now.Before(p.SteadyAt()) }
 
 // Unsure reports whether an agent may be back in a moment, as after an election.
 func (k *Cluster) Unsure() bool {

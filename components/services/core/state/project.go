@@ -23,8 +23,8 @@ type Project struct {
 	Waiting  map[*Service]bool   `json:"-"` // those that wait for their dependencies
 }
 
-// EnsureProject returns the project with a name, and adds it if it is unknown. The empty name stands for Store.OneOffs.
-func (st *Store) EnsureProject(name string) *Project {
+// ensureProject returns the project with a name, and adds it if it is unknown. The empty name stands for Store.OneOffs.
+func (st *Store) ensureProject(name string) *Project {
 	if name == "" {
 		return st.OneOffs
 	}
@@ -36,7 +36,7 @@ func (st *Store) EnsureProject(name string) *Project {
 
 // NextRevision raises the revision of a project, which it adds if needed, and returns the new one.
 func (st *Store) NextRevision(name string) uint64 {
-	p := st.EnsureProject(name)
+	p := st.ensureProject(name)
 	p.Revision++
 	st.Journal.Put("project/"+name, p)
 	return p.Revision

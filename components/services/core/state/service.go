@@ -98,9 +98,9 @@ type ReplicaCounts struct {
 	Running int // have a task of the current version that runs
 	Ready   int // have one that is ready
 	Proven  int // have one that has proven itself, and no other; or have completed
-	// Outdated Slots have a task of another version, and are not known to fail with the current one.
+	// Outdated slots have a task of another version, and are not known to fail with the current one.
 	Outdated int
-	// InFlight Slots use up Update.Parallelism: their new task has not proven itself yet.
+	// InFlight slots use up Update.Parallelism: their new task has not proven itself yet.
 	InFlight          int
 	Failed            int // in the current rollout
 	Stranded          int // slots of a global service whose agent is missing
@@ -124,7 +124,7 @@ func (st *Store) Service(project, name string) *Service {
 // NewService adds a service. The caller must give it a version with SetCurrent.
 func (st *Store) NewService(project, name string) *Service {
 	s := &Service{
-		ServiceRecord: ServiceRecord{Project: project, Name: name}, Store: st, Parent: st.EnsureProject(project),
+		ServiceRecord: ServiceRecord{Project: project, Name: name}, Store: st, Parent: st.ensureProject(project),
 		Stem: spec.AnonymousStem(project, name), recordKey: "service/" + project + "/" + name,
 	}
 	s.Parent.Services[name] = s

@@ -66,7 +66,7 @@ type Store struct {
 
 	origins   map[string][]api.Origin // by project; they outlive it while it has volumes
 	tags      map[tagKey]*tag
-	scouts    map[tagKey]*Task // the task that finds out the digest; an entry may have ended
+	scouts    map[tagKey]*Task // the task that finds out the digest
 	anonymous anonymousIndex
 
 	newController func(*Service) Controller // see New

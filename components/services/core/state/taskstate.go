@@ -51,7 +51,7 @@ func (t *TaskRecord) IsOrphan() bool { return !t.Orphaned.IsZero() }
 // Unreachable reports whether the master has said that the task's agent is out of reach. The task may still run.
 func (t *TaskRecord) Unreachable() bool { return IsLost(t.State) }
 
-// Serving reports whether the task was ready at its last status, and is not about to stop. See also available.
+// Serving reports whether the task was ready at its last status, and is not about to stop. See also Task.Available.
 func (t *TaskRecord) Serving() bool { return !t.Ready.IsZero() && !t.Stopping }
 
 // IsFenced reports whether the task's lease has certainly run out. It will not run again, even if its agent returns.
@@ -119,7 +119,7 @@ func (t *Task) Movable(v *Version) bool {
 	return v.Movable() && t.Version.Movable() && len(t.Slot.Kept(v)) == 0
 }
 
-// KeepsData is like version.KeepsData, and counts the anonymous volumes with data. The agent spares such a task by itself.
+// KeepsData is like Version.KeepsData, and counts the anonymous volumes with data. The agent spares such a task by itself.
 func (t *Task) KeepsData() bool { return t.Kept != "" || t.Version.KeepsData() }
 
 // Initializing returns a task of the current version that may be halfway through setting up its data, or nil.

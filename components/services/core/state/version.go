@@ -101,7 +101,7 @@ func (v *Version) prepare(s *Service) (err error) {
 		}
 	}
 	for _, m := range v.Spec.Task.Mounts {
-		if m.Kind == spec.VolumeMount && !m.ReadOnly {
+		if WritesToVolume(m) {
 			v.Writes = append(v.Writes, m.Source)
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	api "mezzo/api/services"
@@ -214,7 +213,7 @@ func (v *Volume) LostTasks() (lost []*Task, other *Task) {
 			other = t
 		}
 	}
-	slices.SortFunc(lost, func(a, b *Task) int { return strings.Compare(a.ID, b.ID) })
+	slices.SortFunc(lost, CompareTasks)
 	return lost, other
 }
 
@@ -233,8 +232,8 @@ func (s *Service) ClaimVolumes() {
 	for _, name := range s.VolumesWith(s.Current) {
 		v := s.Store.EnsureMounted(s.Current, name, project)
 		if v.Unclaimed && s.OneOff == nil {
-			v.Edit().Project = s.Project
-			v.Edit().Unclaimed = false
+			r := v.Edit()
+			r.Project, r.Unclaimed = s.Project, false
 		}
 		v.Users[s] = true
 		if s.OneOff == nil {
