@@ -35,7 +35,7 @@ func TestPage(t *testing.T) {
 }
 
 // TestRelayWithoutCertificates checks sessions in a cluster without tokens. Its agents can't identify callers, so the
-// master relays only for those that may do everything. test/logins has the same for a closed cluster.
+// master relays only for those that may do everything. test/integration/logins has the same for a closed cluster.
 func TestRelayWithoutCertificates(t *testing.T) {
 	var rules []string
 	for _, action := range []string{"view_frameworks", "view_tasks", "view_executors", "access_sandboxes"} {

@@ -25,7 +25,7 @@
 #              cgroups v1; `bin/peersbench -h` lists all names); only if it is named
 #   volumes    PostgreSQL with 1 GiB under pgbench: pauses, downtime and bytes sent (ONLY=ext4, SCALE=68); only if it is named
 #   page       the web page's API with 10,000 simulated agents: first answers, 100 open pages
-#              (AGENTS=1000; STAY=1 keeps an open cluster running for a browser, or for test/browser/measure.mjs)
+#              (AGENTS=1000; STAY=1 keeps an open cluster running for a browser, or for test/integration/browser/measure.mjs)
 set -euo pipefail
 cd "$(dirname "$0")/.."
 bench() { # bench TIME PACKAGE…
@@ -55,7 +55,7 @@ for name in ${*:-allocator parts replog launch api scale services sharing securi
 	peers) test/deps.sh peers && CGO_ENABLED=0 go build -o bin/peersbench ./test/bench/peers && programs=$(test/bench/peers/programs.sh) &&
 		bin/peersbench -programs "$programs" ${ONLY:+-only "$ONLY"} ${ROWS:+-rows "$ROWS"} -replicas "${REPLICAS:-50}" -rounds "${ROUNDS:-2}" \
 			-image "${IMAGE_MIB:-256}" ${NO_LIMITS:+-no_limits} ${KEEP:+-keep} ;;
-	volumes) test/deps.sh native long && MEZZO_TEST_LONG=1 MEZZO_TEST_REQUIRED=1 MEZZO_BIN=$PWD/bin/mezzo go test ./test/volumes -v -count=1 -timeout 0 \
+	volumes) test/deps.sh native long && MEZZO_TEST_LONG=1 MEZZO_TEST_REQUIRED=1 MEZZO_BIN=$PWD/bin/mezzo go test ./test/integration/volumes -v -count=1 -timeout 0 \
 		-run "TestMeasure/${ONLY:-}" -measure "${SCALE:-68}" | tee bin/volumes.log | sed -n 's/.* FIGURE //p; /^ok\|FAIL/p' &&
 		bench 1x ./agent/volume/snapshot ;;
 	page) go build -o bin/scalebench ./test/bench/scale && bin/scalebench -agents "${AGENTS:-10000}" -only page -window 30s $([ -n "${STAY:-}" ] && echo -stay || echo -closed) ;;

@@ -5,7 +5,7 @@
 //
 //	go test ./api/openapi -update
 //
-// operations_test.go lists the paths, and test/openapi checks the answers of a real cluster against the result.
+// operations_test.go lists the paths, and test/integration/openapi checks the answers of a real cluster against the result.
 package openapi
 
 import _ "embed" // for Description

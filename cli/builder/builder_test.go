@@ -10,7 +10,7 @@ import (
 	"mezzo/api/errs"
 )
 
-// The flags are those of docker-build(1), podman-build(1) and buildah-build(1). test/uploads runs buildah.
+// The flags are those of docker-build(1), podman-build(1) and buildah-build(1). test/integration/uploads runs buildah.
 func TestArguments(t *testing.T) {
 	build := Build{
 		Context: "-app", Dockerfile: "sub/Dockerfile", Target: "prod", Args: map[string]string{"B": "", "A": "1 2"},

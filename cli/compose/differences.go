@@ -9,7 +9,7 @@ import (
 // difference is one way in which a service behaves otherwise than under Docker Compose, although all its keys are
 // honoured.
 type difference struct {
-	// id names the row in plans, in docs/reference/compose.md and in test/conformance/testdata/differences.txt.
+	// id names the row in plans, in docs/reference/compose.md and in test/compat/conformance/testdata/differences.txt.
 	id     string
 	reason reason
 	// docker and mezzo say what each does. The plan prints mezzo, so it must make sense alone and fit on a line.

@@ -51,7 +51,7 @@ func TestDifferencesAreComplete(t *testing.T) {
 	}
 }
 
-// notCompared lists the honoured keys that no story of test/conformance has, by the reason. A key covers those below it.
+// notCompared lists the honoured keys that no story of test/compat/conformance has, by the reason. A key covers those below it.
 var notCompared = map[string]string{
 	"Docker Compose has no such key, or ignores it": "x-mezzo jobs triggers deploy.mode deploy.endpoint_mode deploy.placement " +
 		"volumes.*.x-mezzo deploy.update_config deploy.rollback_config deploy.labels deploy.restart_policy.window " +
@@ -68,7 +68,7 @@ var notCompared = map[string]string{
 func TestHonouredKeysAreCompared(t *testing.T) {
 	services, file := newKeyTree(serviceRules), newKeyTree(fileRules)
 	compared := map[*keyTree]bool{}
-	names, _ := filepath.Glob("../../test/conformance/testdata/*/*.yaml")
+	names, _ := filepath.Glob("../../test/compat/conformance/testdata/*/*.yaml")
 	for _, name := range names {
 		var document map[string]any
 		data, _ := os.ReadFile(name)
@@ -89,7 +89,7 @@ func TestHonouredKeysAreCompared(t *testing.T) {
 			for key := range strings.FieldsSeq(r.keys) {
 				isExcused := slices.ContainsFunc(excused, func(e string) bool { return strings.HasPrefix(key+".", e+".") })
 				if r.outcome == Honoured && !isExcused && !compared[tree.find(strings.Split(key, "."))] {
-					t.Errorf("%s counts as honoured, but no story of test/conformance has it", key)
+					t.Errorf("%s counts as honoured, but no story of test/compat/conformance has it", key)
 				}
 			}
 		}

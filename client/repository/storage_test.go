@@ -26,7 +26,7 @@ import (
 	api "mezzo/api/repository"
 	"mezzo/api/volumes"
 	"mezzo/internal/testenv"
-	"mezzo/test/s3"
+	"mezzo/test/harness/s3"
 )
 
 // buffer implements blob.OutputBuffer.

@@ -16,7 +16,7 @@ import (
 var commandLinePattern = regexp.MustCompile(`(?m)^ {4}(?: *\w*\$ )?(?:sudo )?(?:bin/)?mezzo (.*)$`)
 
 // TestDocs checks that the mezzo command lines in the README and the docs parse. It does not run
-// them; test/commands runs some.
+// them; test/integration/commands runs some.
 func TestDocs(t *testing.T) {
 	pages, err := filepath.Glob("../../docs/*.md")
 	if err != nil {

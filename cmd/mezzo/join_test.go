@@ -21,7 +21,7 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// testMachine is a machine without systemd, whose /etc/mezzo and /var/lib/mezzo are in dir. test/join has real ones.
+// testMachine is a machine without systemd, whose /etc/mezzo and /var/lib/mezzo are in dir. test/integration/join has real ones.
 type testMachine struct {
 	*setup.Machine
 	t         *testing.T

@@ -15,7 +15,7 @@ var forApplications = strings.Fields("up down services jobs scale restart rollba
 	"run ps top describe logs attach exec cp port-forward kill login logout whoami context team local")
 
 // TestHelpHasNoMesosWords checks the help of these commands, and of all commands below them. TestNoMesosWords in
-// test/services checks what they print.
+// test/integration/services checks what they print.
 func TestHelpHasNoMesosWords(t *testing.T) {
 	check := func(line string) {
 		_, help := output(line)

@@ -198,7 +198,7 @@ func (q *request) isTrue(parameter string) bool {
 func discoveryPage(path string) any {
 	type fields = map[string]any
 	switch path {
-	case "/version": // that of the kube-apiserver with which test/pods compares the answers
+	case "/version": // that of the kube-apiserver with which test/integration/pods compares the answers
 		return fields{
 			"major": "1", "minor": "34", "gitVersion": "v1.34.0+mezzo", "gitCommit": "", "gitTreeState": "", "buildDate": "",
 			"goVersion": "", "compiler": "", "platform": "",

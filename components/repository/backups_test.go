@@ -21,7 +21,7 @@ import (
 	api "mezzo/api/repository"
 	"mezzo/replog"
 	"mezzo/replog/state"
-	"mezzo/test/s3"
+	"mezzo/test/harness/s3"
 )
 
 // soleMaster is a cluster of one master, which leads.

@@ -13,7 +13,7 @@ import (
 	api "mezzo/api/repository"
 	"mezzo/api/volumes"
 	"mezzo/replog/state"
-	"mezzo/test/s3"
+	"mezzo/test/harness/s3"
 )
 
 var noon = time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)

@@ -23,7 +23,7 @@ import (
 	"mezzo/doctor"
 )
 
-// fake is a cluster with the masters m1 to m3, and agents whose names are their addresses. test/doctor has a real one,
+// fake is a cluster with the masters m1 to m3, and agents whose names are their addresses. test/integration/doctor has a real one,
 // whose clocks, releases and number of agents can't differ like this.
 type fake struct {
 	agents  []string

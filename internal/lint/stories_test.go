@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestStories checks that the table of capabilities in CONTRIBUTING.md names exactly the tests that begin with
+// TestStories checks that the table of capabilities in test/README.md names exactly the tests that begin with
 // testenv.Story. A capability thus can't lose its story unnoticed, and `make test` can't grow unnoticed.
 func TestStories(t *testing.T) {
 	find := func(path, pattern string) [][]string {
@@ -18,7 +18,7 @@ func TestStories(t *testing.T) {
 		return regexp.MustCompile(pattern).FindAllStringSubmatch(string(text), -1)
 	}
 	var listed, marked []string
-	for _, m := range find("../../CONTRIBUTING.md", "`(test/\\S+\\.Test\\w+)`") {
+	for _, m := range find("../../test/README.md", "`(test/\\S+\\.Test\\w+)`") {
 		listed = append(listed, m[1])
 	}
 	for _, p := range packages(t) {
@@ -30,12 +30,12 @@ func TestStories(t *testing.T) {
 	}
 	for _, name := range marked {
 		if !slices.Contains(listed, name) {
-			t.Errorf("the table of stories in CONTRIBUTING.md lacks `%s`", name)
+			t.Errorf("the table of stories in test/README.md lacks `%s`", name)
 		}
 	}
 	for _, name := range listed {
 		if !slices.Contains(marked, name) {
-			t.Errorf("CONTRIBUTING.md lists the story %s, but no such test begins with testenv.Story(t)", name)
+			t.Errorf("test/README.md lists the story %s, but no such test begins with testenv.Story(t)", name)
 		}
 	}
 }

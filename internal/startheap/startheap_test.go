@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// TestDefaultReturns checks that a daemon does not keep the large heap. test/commands checks the delay itself.
+// TestDefaultReturns checks that a daemon does not keep the large heap. test/integration/commands checks the delay itself.
 func TestDefaultReturns(t *testing.T) {
 	if os.Getenv("GOGC") != "" {
 		return // the package does nothing then

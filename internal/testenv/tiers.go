@@ -9,7 +9,7 @@ import (
 
 // The messages with which a test is left for a later tier. test/runner looks for them.
 const (
-	RestReason = "needs root, a daemon or a program, and is no story: run `make test-all`"
+	RestReason = "is costly or needs root, a daemon or a program, and is no story: run `make test-all`"
 	LongReason = "takes minutes: run `make test-long`"
 )
 
@@ -17,7 +17,7 @@ const (
 var stories sync.Map
 
 // Story marks the test as the one end-to-end story of a capability, which `make test` runs although it needs root,
-// daemons or programs. It must be the test's first statement, and CONTRIBUTING.md must list the test. The group
+// daemons or programs. It must be the test's first statement, and test/README.md must list the test. The group
 // "stories" of test/deps.sh must have the packages that it needs.
 func Story(t testing.TB) { stories.Store(t.Name(), true) }
 
@@ -28,6 +28,13 @@ func leaveForRest(t testing.TB) {
 	if _, isStory := stories.Load(top); !isStory && os.Getenv("MEZZO_TEST_QUICK") != "" {
 		t.Skip(RestReason)
 	}
+}
+
+// Costly leaves the test for `make test-all`. It marks long random runs, tests of cost or size, and long waits that can't
+// have a fake clock. Unlike NotShort, it keeps the test in `go test -short`, and so in `make race` and `make mutate`.
+func Costly(t testing.TB) {
+	t.Helper()
+	leaveForRest(t)
 }
 
 // NotShort skips the test under `go test -short`, and in `make test` unless it is a story. Tests that start a daemon
@@ -41,8 +48,8 @@ func NotShort(t testing.TB, why string) {
 	leaveForRest(t)
 }
 
-// Long skips the test unless MEZZO_TEST_LONG is set. It must be the test's first statement, because that is how
-// `make test-long` finds the tests that `make test-all` leaves out.
+// Long skips the test unless MEZZO_TEST_LONG is set. The test function itself must call it, because test/runner
+// looks for the call there.
 func Long(t testing.TB) {
 	t.Helper()
 	if os.Getenv("MEZZO_TEST_LONG") == "" {

@@ -18,7 +18,9 @@ func Until(t testing.TB, what string, ok func() bool) {
 	deadline := time.After(Timeout)
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
-	for !ok() {
+	for start := time.Now(); !ok(); start = time.Now() {
+		// Many conditions run a command. Without a pause they would keep a CPU busy for the whole wait.
+		time.Sleep(min(time.Since(start), 100*time.Millisecond))
 		select {
 		case <-tick.C:
 		case <-deadline:

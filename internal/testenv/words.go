@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// mesosWord matches the words of Mesos, and the role * in a cell of a table. test/browser/specs/words.spec.ts has the same list.
+// mesosWord matches the words of Mesos, and the role * in a cell of a table.
+// test/integration/browser/specs/words.spec.ts has the same list.
 var mesosWord = regexp.MustCompile(`(?i:framework|\boffer|principal|\brole|executor|sandbox|mesos|slave|revocable)|` +
 	`TASK_|REASON_|1\.11\.0|  \*(  |$)`)
 

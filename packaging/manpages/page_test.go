@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"mezzo/test/native"
+	"mezzo/test/harness/native"
 )
 
 // TestRealHelp writes the pages of the built program. Each flag that a help text lists must be an option of its page.

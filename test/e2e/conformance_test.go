@@ -9,11 +9,11 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// TestLimitsAsInDocker plays the story of test/conformance that needs cgroups v2. The expected lines are those that
+// TestLimitsAsInDocker plays the story of test/compat/conformance that needs cgroups v2. The expected lines are those that
 // real Docker Compose has printed for the same file.
 func TestLimitsAsInDocker(t *testing.T) {
 	testenv.Long(t)
-	const story = "../conformance/testdata/limits/"
+	const story = "../compat/conformance/testdata/limits/"
 	s := setup(t)
 	text, err := os.ReadFile(story + "compose.yaml")
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"mezzo/internal/testenv"
-	"mezzo/test/native"
+	"mezzo/test/harness/native"
 )
 
 // javaDir is the directory on the node (the test VM) for a JVM and the executor's classes.

@@ -31,7 +31,7 @@ func (s *suite) mountQuotas(t *testing.T, dir string) {
 }
 
 // TestProjectQuotas checks that a file system with project quotas stops a task before it has filled the disk, and that a task
-// is frozen, stays so across a restart, and can be killed, under cgroups v2. test/diskspace has the tests without quotas.
+// is frozen, stays so across a restart, and can be killed, under cgroups v2. test/integration/diskspace has the tests without quotas.
 func TestProjectQuotas(t *testing.T) {
 	testenv.Long(t)
 	s := setup(t).secondCluster(t, "quotas")

@@ -1,9 +1,12 @@
-// Command runner runs tests for the Makefile, and summarizes their results. docs/design/046-test-tiers.md describes
+// Command runner selects and runs tests for the Makefile, and summarizes their results. docs/design/046-test-tiers.md describes
 // how the parts fit together.
 //
-//	go test -json … | runner report [-rest FILE]   summarize; list in FILE the tests that were left for `make test-all`
-//	runner rest FILE…                              run exactly the tests that the files list
-//	runner flakes [flags] PACKAGE…                 repeat tests in random order under load
+//	runner quick -rest FILE SET [FLAG…]   run a set's part of `make test` with flags of go test, and list the other tests in FILE
+//	runner rest FILE…                     run exactly the tests that the files list
+//	runner flakes [flags] PACKAGE…        repeat tests in random order under load
+//	runner list SET                       print the packages of a set; sets.go defines them
+//	runner long SET                       print the -run pattern for the long tests of a set
+//	go test -json … | runner report       summarize
 //
 // A summary has one line for each package, the whole output of failed and unfinished tests, the skipped tests with
 // their reasons, the slowest packages and tests, and a count. The command fails if a test failed, if no test ran, or
@@ -24,7 +27,7 @@ import (
 
 func main() {
 	if len(os.Args) < 2 {
-		fmt.Fprintln(os.Stderr, "usage: runner report|rest|flakes [-h]")
+		fmt.Fprintln(os.Stderr, "usage: runner quick|rest|flakes|list|long|report [-h]")
 		os.Exit(2)
 	}
 	if err := dispatch(os.Args[1], os.Args[2:]); err != nil {
@@ -36,7 +39,7 @@ func main() {
 func dispatch(command string, args []string) error {
 	flags := flag.NewFlagSet(command, flag.ExitOnError)
 	skips := flags.String("skips", "test/skips.txt", `file with the tests that may be skipped, one "package.Test" a line; # starts a comment`)
-	rest := flags.String("rest", "", "report: file in which to list the tests that were left for `make test-all`")
+	rest := flags.String("rest", "", "quick: file in which to list the tests that were left for `make test-all`")
 	var f flakes
 	flags.IntVar(&f.rounds, "rounds", 3, "flakes: how often to run each test")
 	flags.Uint64Var(&f.seed, "seed", 0, "flakes: seed of the first round (default: from the time)")
@@ -52,12 +55,31 @@ func dispatch(command string, args []string) error {
 	switch command {
 	case "report":
 		t.read(os.Stdin)
-		if *rest != "" {
-			err = writeRest(*rest, t.left)
-		} else if len(t.left) > 0 {
-			err = fmt.Errorf("%d tests were left for `make test-all`, but no -rest file lists them", len(t.left))
+		if len(t.left) > 0 {
+			err = fmt.Errorf("%d tests were left for `make test-all`, because MEZZO_TEST_QUICK is set", len(t.left))
 		}
 		return errors.Join(t.finish(), err)
+	case "quick":
+		packages, err := selectPackages(flags.Arg(0))
+		if err != nil {
+			return err
+		}
+		return runQuick(t, packages, *rest, flags.Args()[1:])
+	case "list":
+		packages, err := selectPackages(flags.Arg(0))
+		for _, p := range packages {
+			fmt.Println(p.path())
+		}
+		return err
+	case "long":
+		packages, err := selectPackages(flags.Arg(0))
+		var names []string
+		for _, p := range packages {
+			names = append(names, p.marked("Long")...)
+		}
+		// The pattern passes through make, which would expand a dollar sign.
+		fmt.Printf("^(%s)\\b\n", strings.Join(names, "|"))
+		return err
 	case "rest":
 		return runRest(t, flags.Args())
 	case "flakes":

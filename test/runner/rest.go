@@ -12,7 +12,7 @@ import (
 	"sync"
 )
 
-// writeRest lists tests in a file, one "package Test" a line.
+// writeRest lists tests in a file, one "package Test" a line. A package alone stands for all its tests.
 func writeRest(path string, tests []test) error {
 	var text strings.Builder
 	for _, x := range tests {
@@ -37,8 +37,11 @@ func readRest(paths []string) (map[string][]string, error) {
 	return names, nil
 }
 
-// exactly returns the -run pattern for tests and subtests with these names.
+// exactly returns the -run pattern for tests and subtests with these names. The empty name selects all.
 func exactly(names []string) string {
+	if slices.Contains(names, "") {
+		return ""
+	}
 	var patterns []string
 	for _, name := range names {
 		patterns = append(patterns, "^"+strings.ReplaceAll(regexp.QuoteMeta(name), "/", "$/^")+"$")
@@ -47,7 +50,10 @@ func exactly(names []string) string {
 }
 
 // slowest are the packages that start first, so that none of them runs alone at the end.
-var slowest = []string{"mezzo/test/failover", "mezzo/test/faults", "mezzo/test/robust", "mezzo/test/browser", "mezzo/test/services"}
+var slowest = []string{
+	"mezzo/test/chaos/failover", "mezzo/test/chaos/faults", "mezzo/test/chaos/hostile",
+	"mezzo/test/integration/browser", "mezzo/test/integration/services", "mezzo/test/compat/jvm",
+}
 
 // runRest runs the tests that the files list. It fails unless each of them has a result.
 func runRest(t *tally, paths []string) error {

@@ -13,7 +13,7 @@ import (
 	"mezzo/agent/volume/snapshot/kopiarepo"
 	"mezzo/api/volumes"
 	repoclient "mezzo/client/repository"
-	"mezzo/test/s3"
+	"mezzo/test/harness/s3"
 )
 
 // TestInterruptedErase interrupts Erase after its first write or deletion, then after its second, and so on. Each time, List

@@ -1,4 +1,4 @@
-"""The Go package test/python runs these tests, as the member of the team shop of a closed cluster."""
+"""The Go package test/integration/python runs these tests, as the member of the team shop of a closed cluster."""
 
 import os
 import time

@@ -34,7 +34,7 @@ func text(t *testing.T, v any) string {
 	return strings.ReplaceAll(string(b), `"`, "")
 }
 
-// TestTraefik follows the page "Docker" of Traefik's routing reference. A real Traefik reads the result in test/services.
+// TestTraefik follows the page "Docker" of Traefik's routing reference. A real Traefik reads the result in test/integration/services.
 func TestTraefik(t *testing.T) {
 	for _, c := range []struct{ name, labels, want string }{
 		{"switched off", "traefik.enable=false\ntraefik.http.routers.r.rule=R", "{}"},

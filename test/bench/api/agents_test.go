@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"mezzo/test/native"
+	"mezzo/test/harness/native"
 )
 
 // TestAttach checks that the master accepts more simulated agents than fit into one connection.

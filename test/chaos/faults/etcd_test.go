@@ -1,0 +1,211 @@
+package faults
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"mezzo/images/imagetest"
+	"mezzo/internal/testenv"
+	"mezzo/test/harness/netns"
+)
+
+// TestEtcd runs the file of docs/guides/replicas.md with Debian's etcd, on three machines that are each a master and an agent.
+// A client writes all the time. After each event, every acknowledged key must be there.
+func TestEtcd(t *testing.T) {
+	testenv.Long(t)
+	testenv.NeedProgram(t, "etcd")
+	testenv.NeedProgram(t, "etcdctl")
+	t.Parallel()
+	netns.Run(t, func(n *netns.Network) {
+		e := &etcd{t: t, image: etcdImage(t, n.Dir), Cluster: netns.StartCluster(n, netns.Options{Combined: true})}
+		e.succeeds(e.up("v1"))
+		homes := e.members(e.Agents)
+		repeat(t, 50*time.Millisecond, e.put)
+		e.keepsKeys("the first start")
+
+		dead := e.etcdLeader()
+		rest := netns.Without(e.Agents, dead)
+		dead.PowerOff()
+		e.keepsKeys("the loss of the machine of etcd's leader")
+
+		// An update would cost the quorum now, so it must wait.
+		processes := func() string { return rest[0].Processes("^etcd$") + rest[1].Processes("^etcd$") }
+		e.shows("services", `store/etcd +degraded +2/3`)
+		before := processes()
+		update := e.up("v2")
+		e.shows("describe store/etcd", `the update waits with 1 replica down`)
+		e.keepsKeys("an update that waits")
+		if after := processes(); after != before || strings.Count(after, "etcd") != 2 {
+			t.Fatalf("the members were\n%sand are\n%s", before, after)
+		}
+
+		dead.Boot()
+		dead.StartMaster()
+		dead.Start()
+		e.succeeds(update)
+		e.shows("services", `store/etcd +healthy +3/3 +2 `)
+		e.keepsKeys("the machine's return, and the update")
+		if got := e.members(e.Agents); !slices.Equal(got, homes) {
+			t.Fatalf("the machines had the members %q, and have %q", homes, got)
+		}
+
+		// The member that was away must have caught up, and count for the quorum.
+		rest[0].PowerOff()
+		e.keepsKeys("the loss of another machine")
+
+		// The user gives up that member's volume. The member is then free to start on a new machine, and the others stay.
+		e.shows("describe store/etcd", `which is away`)
+		number := strings.TrimPrefix(homes[slices.Index(e.Agents, rest[0])], "store-etcd-")
+		e.Mezzo("volumes", "rm", "store_data-"+number, "--force")
+		e.shows("describe store/etcd", `has the maximum of 1 replica \(2 agents\)`)
+		e.keepsKeys("the removal of a lost member's volume")
+	})
+}
+
+// etcd is a cluster of etcd, and its client's view of it.
+type etcd struct {
+	*netns.Cluster
+	t        *testing.T
+	image    string
+	attempts int // the number of writes that were tried; only put uses it
+
+	mu           sync.Mutex // guards acknowledged
+	acknowledged []string   // keys
+}
+
+func etcdImage(t *testing.T, dir string) string {
+	image, err := imagetest.WithPrograms(filepath.Join(dir, "etcd"), "/usr/bin/etcd", "/usr/bin/etcdctl")
+	check(t, err)
+	archive := filepath.Join(dir, "etcd-image.tar")
+	check(t, imagetest.WriteFile(archive, imagetest.Named{Image: image}))
+	return "file://" + archive
+}
+
+// up starts `mezzo up` for a version. A second file names the image, and publishes the port.
+func (e *etcd) up(version string) *netns.Process {
+	page, err := os.ReadFile("../../../docs/guides/replicas.md")
+	check(e.t, err)
+	file := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindSubmatch(page)[1]
+	override := fmt.Sprintf(`services: {etcd: {image: %q, ports: ["2379:2379"], environment: {VERSION: %s}}}`, e.image, version)
+	return e.SpawnMezzo("up", "-f", e.Write("store/compose.yaml", string(file)), "-f", e.Write("store/test.yaml", override))
+}
+
+func (e *etcd) succeeds(up *netns.Process) {
+	e.t.Helper()
+	if code := up.Wait(); code != 0 {
+		e.t.Fatalf("mezzo up: exit code %d\n%s", code, up.Output())
+	}
+}
+
+// shows waits until the output of a command matches a pattern.
+func (e *etcd) shows(command, pattern string) {
+	e.t.Helper()
+	e.Until(fmt.Sprintf("mezzo %s shows %q", command, pattern), func() bool {
+		p := e.SpawnMezzo(strings.Fields(command)...)
+		p.Wait()
+		return regexp.MustCompile(pattern).MatchString(p.Output())
+	})
+}
+
+// members returns the host name of the one member on each machine.
+func (e *etcd) members(machines []*netns.Host) (names []string) {
+	e.t.Helper()
+	for _, h := range machines {
+		name := strings.Fields(h.Sh(`for p in $(pgrep -x etcd); do nsenter -u -t $p hostname; done`))
+		if len(name) != 1 || !strings.HasPrefix(name[0], "store-etcd-") {
+			e.t.Fatalf("%s has the members %q, want one", h, name)
+		}
+		names = append(names, name[0])
+	}
+	return names
+}
+
+// etcdLeader returns the machine of the member that leads.
+func (e *etcd) etcdLeader() (leader *netns.Host) {
+	e.t.Helper()
+	e.Until("a member leads", func() bool {
+		for i, name := range e.members(e.Agents) {
+			status := e.Mezzo("exec", "store/etcd."+strings.TrimPrefix(name, "store-etcd-"), "etcdctl", "endpoint", "status")
+			if fields := strings.Split(status, ", "); len(fields) > 4 && fields[4] == "true" {
+				leader = e.Agents[i]
+			}
+		}
+		return leader != nil
+	})
+	return leader
+}
+
+// call sends a request to etcd's JSON gateway, through the published port of a machine.
+func (e *etcd) call(ctx context.Context, h *netns.Host, method string, request, response any) error {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	body, err := json.Marshal(request)
+	if err != nil {
+		return err
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+h.IP+":2379/v3/kv/"+method, bytes.NewReader(body))
+	if err != nil {
+		return err
+	}
+	req.Close = true
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return fmt.Errorf("%s: %s", method, resp.Status)
+	}
+	return json.NewDecoder(resp.Body).Decode(response)
+}
+
+// put writes a new key, through each machine in turn.
+func (e *etcd) put(ctx context.Context) {
+	e.attempts++
+	key := fmt.Sprint("key", e.attempts)
+	if e.call(ctx, e.Agents[e.attempts%len(e.Agents)], "put", map[string][]byte{"key": []byte(key)}, &struct{}{}) == nil {
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		e.acknowledged = append(e.acknowledged, key)
+	}
+}
+
+func (e *etcd) acknowledgedKeys() []string {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return slices.Clone(e.acknowledged)
+}
+
+// keepsKeys checks that etcd takes new keys, and has all that it has acknowledged.
+func (e *etcd) keepsKeys(event string) {
+	e.t.Helper()
+	earlier := len(e.acknowledgedKeys())
+	e.Until("etcd acknowledges writes after "+event, func() bool { return len(e.acknowledgedKeys()) >= earlier+10 })
+	want := e.acknowledgedKeys()
+	var got struct{ Kvs []struct{ Key []byte } }
+	all := map[string][]byte{"key": []byte("key"), "range_end": []byte("kez")}
+	e.Until("etcd lists its keys", func() bool {
+		return slices.ContainsFunc(e.Agents, func(h *netns.Host) bool { return e.call(e.t.Context(), h, "range", all, &got) == nil })
+	})
+	has := map[string]bool{}
+	for _, kv := range got.Kvs {
+		has[string(kv.Key)] = true
+	}
+	for _, key := range want {
+		if !has[key] {
+			e.t.Fatalf("%s is lost after %s", key, event)
+		}
+	}
+	e.Logf("all %d acknowledged keys are there after %s", len(want), event)
+}

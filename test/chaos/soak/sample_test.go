@@ -1,0 +1,162 @@
+package soak
+
+import (
+	"fmt"
+	"io"
+	"math"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"mezzo/test/harness/netns"
+)
+
+// The tolerances hold for the rise between two levels that are half a phase apart: 15 minutes by default.
+var (
+	memory      = measure{"memory, MiB", tolerance{6, 0.15}} // anonymous and resident
+	heap        = measure{"live heap, MiB", tolerance{1.5, 0.1}}
+	goroutines  = measure{"goroutines", tolerance{amount: 8}}
+	descriptors = measure{"descriptors", tolerance{amount: 6}}
+	processes   = measure{"processes", tolerance{amount: 6}}
+	mounts      = measure{"mounts", tolerance{amount: 4}}
+	devices     = measure{"network devices", tolerance{amount: 2}}
+	disk        = measure{"disk, MiB", tolerance{amount: 2}}
+	inodes      = measure{"files", tolerance{amount: 60}}
+
+	// The other processes of an agent's host come and go with its replicas, whose number varies.
+	otherMemory      = measure{"memory of other processes, MiB", tolerance{10, 0.3}}
+	otherDescriptors = measure{"descriptors of other processes", tolerance{40, 0.3}}
+)
+
+// sample measures all hosts, and adds the readings to a phase and to the file of samples.
+func (s *soak) sample(p *phase) {
+	for _, h := range slices.Concat(s.Masters, s.Agents) {
+		for _, r := range slices.Concat(s.readProcesses(h), s.readHost(h)) {
+			r.value = math.Round(r.value*100) / 100
+			p.add(r)
+			_, err := fmt.Fprintf(s.samples, "%.0f\t%s\t%s\t%s\t%d\t%s\t%g\n",
+				time.Since(s.began).Seconds(), p.name, r.host, r.process, r.pid, r.measure.name, r.value)
+			check(s.t, err)
+		}
+	}
+	if *samplesPath != os.DevNull && s.rounds%profileEvery == 0 {
+		s.saveHeap(fmt.Sprintf("%s.heap.%d", strings.TrimSuffix(*samplesPath, ".tsv"), s.rounds))
+	}
+}
+
+// profileEvery is the number of rounds between two heap profiles.
+const profileEvery = 10
+
+// saveHeap writes a heap profile of the leader. The difference between two of them shows where a leak is.
+func (s *soak) saveHeap(path string) {
+	f, err := os.Create(path)
+	check(s.t, err)
+	defer f.Close()
+	err = s.get(time.Minute, "https://"+s.Masters[0].IP+":5050/debug/pprof/heap", func(r io.Reader) error {
+		_, err := io.Copy(f, r)
+		return err
+	})
+	if err != nil {
+		s.Logf("no heap profile: %v", err)
+	}
+}
+
+// readProcesses measures a host's daemon and its containerd. It adds up the others: shims, loggers and tasks.
+func (s *soak) readProcesses(h *netns.Host) (readings []reading) {
+	dirs, err := filepath.Glob(h.Path("/proc/[0-9]*"))
+	check(s.t, err)
+	var count, restMemory, restDescriptors float64
+	for _, dir := range dirs {
+		// A process that has just ended has none of these files, and counts as zero.
+		commandLine, _ := os.ReadFile(dir + "/cmdline")
+		status, _ := os.ReadFile(dir + "/status")
+		open, _ := os.ReadDir(dir + "/fd")
+		kib, _ := numberAfter(string(status), "RssAnon:")
+		pid, _ := strconv.Atoi(filepath.Base(dir))
+		add := func(process string, m measure, value float64) {
+			readings = append(readings, reading{h.Name, process, pid, m, value})
+		}
+		count++
+		argv := strings.Split(string(commandLine), "\x00")
+		switch {
+		case slices.Contains(argv, "--ip="+h.IP):
+			metrics := s.metrics(h)
+			add(argv[1], memory, kib/1024)
+			add(argv[1], heap, s.metric(metrics, "go_gc_heap_live_bytes")/(1<<20))
+			add(argv[1], goroutines, s.metric(metrics, "go_goroutines"))
+			add(argv[1], descriptors, float64(len(open)))
+		case filepath.Base(argv[0]) == "containerd":
+			add("containerd", memory, kib/1024)
+			add("containerd", descriptors, float64(len(open)))
+		default:
+			restMemory += kib / 1024
+			restDescriptors += float64(len(open))
+		}
+	}
+	if !slices.ContainsFunc(readings, func(r reading) bool { return r.measure == goroutines }) {
+		s.t.Fatalf("%s runs no daemon", h)
+	}
+	if s.isAgent(h) {
+		readings = append(readings, reading{h.Name, "", 0, processes, count},
+			reading{h.Name, "", 0, otherMemory, restMemory}, reading{h.Name, "", 0, otherDescriptors, restDescriptors})
+	}
+	return readings
+}
+
+// readHost measures what outlives the processes of a host.
+func (s *soak) readHost(h *netns.Host) []reading {
+	var fs syscall.Statfs_t
+	check(s.t, syscall.Statfs(h.Path(h.Disk), &fs))
+	readings := []reading{
+		{h.Name, "", 0, disk, float64(fs.Blocks-fs.Bfree) * float64(fs.Bsize) / (1 << 20)},
+		{h.Name, "", 0, inodes, float64(fs.Files - fs.Ffree)},
+	}
+	if !s.isAgent(h) {
+		return readings
+	}
+	countLines := func(path, word string) float64 {
+		text, err := os.ReadFile(h.Path(path))
+		check(s.t, err)
+		return float64(strings.Count(string(text), word))
+	}
+	return append(readings, reading{h.Name, "", 0, mounts, countLines("/proc/1/mounts", "\n")},
+		reading{h.Name, "", 0, devices, countLines("/proc/1/net/dev", ":")})
+}
+
+// metrics returns the text of a daemon's /metrics.
+func (s *soak) metrics(h *netns.Host) (text string) {
+	port := ":5050"
+	if s.isAgent(h) {
+		port = ":5051"
+	}
+	s.Until(h.Name+" serves its metrics", func() bool {
+		var body strings.Builder
+		err := s.get(10*time.Second, "https://"+h.IP+port+"/metrics", func(r io.Reader) error {
+			_, err := io.Copy(&body, r)
+			return err
+		})
+		text = body.String()
+		return err == nil
+	})
+	return text
+}
+
+func (s *soak) metric(metrics, name string) float64 {
+	value, err := numberAfter(metrics, name)
+	check(s.t, err)
+	return value
+}
+
+// numberAfter returns the number in the line of text that begins with the word key.
+func numberAfter(text, key string) (float64, error) {
+	m := regexp.MustCompile(`(?m)^` + key + `\s+(\S+)`).FindStringSubmatch(text)
+	if m == nil {
+		return 0, fmt.Errorf("no line begins with %s", key)
+	}
+	return strconv.ParseFloat(m[1], 64)
+}

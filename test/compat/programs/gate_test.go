@@ -1,0 +1,100 @@
+package programs
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"sync"
+	"testing"
+	"time"
+
+	"mezzo/internal/pause"
+	"mezzo/test/harness/netns"
+)
+
+// The steps of a program's work, in their order.
+const (
+	stepBegin = "begin" // the driver runs, and has no work yet; only Spark reports it
+	stepTask  = "task"  // a task runs
+	stepEnd   = "end"   // the driver has printed the result; only Spark reports it
+)
+
+// gate is an HTTP server. GET /TEAM/STEP/N reports a step, and returns N. GET /files/NAME returns a file of testdata.
+type gate struct {
+	url string
+
+	mu    sync.Mutex
+	steps map[string]*step // by "TEAM/STEP"
+}
+
+// step is one step of one team's program.
+type step struct {
+	open    chan struct{} // requests wait until it is closed; nil: they don't
+	delay   time.Duration // how long each request then takes
+	waiting int           // the requests that have no answer yet
+}
+
+func startGate(t *testing.T, n *netns.Network) *gate {
+	g := &gate{steps: map[string]*step{}}
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /{team}/{step}/{n}", g.pass)
+	mux.HandleFunc("GET /files/{name}", func(w http.ResponseWriter, r *http.Request) {
+		http.ServeFile(w, r, "testdata/"+r.PathValue("name"))
+	})
+	server := &httptest.Server{Listener: n.Client.Listen(n.Client.IP + ":0"), Config: &http.Server{Handler: mux}}
+	server.Start()
+	t.Cleanup(func() {
+		server.CloseClientConnections()
+		server.Close()
+	})
+	g.url = server.URL
+	return g
+}
+
+// change calls f with a step, under the lock.
+func (g *gate) change(team, name string, f func(*step)) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	key := team + "/" + name
+	if g.steps[key] == nil {
+		g.steps[key] = &step{}
+	}
+	f(g.steps[key])
+}
+
+func (g *gate) pass(w http.ResponseWriter, r *http.Request) {
+	team, name := r.PathValue("team"), r.PathValue("step")
+	var rules step
+	g.change(team, name, func(s *step) {
+		s.waiting++
+		rules = *s
+	})
+	defer g.change(team, name, func(s *step) { s.waiting-- })
+	if rules.open != nil {
+		select {
+		case <-rules.open:
+		case <-r.Context().Done():
+		}
+	}
+	if pause.For(r.Context(), rules.delay) == nil {
+		fmt.Fprint(w, r.PathValue("n"))
+	}
+}
+
+// hold makes the requests of a step wait until the returned function is called.
+func (g *gate) hold(team, name string) (release func()) {
+	open := make(chan struct{})
+	g.change(team, name, func(s *step) { s.open = open })
+	return func() { close(open) }
+}
+
+// slow makes each task of a team take some time.
+func (g *gate) slow(team string, delay time.Duration) {
+	g.change(team, stepTask, func(s *step) { s.delay = delay })
+}
+
+// waiting returns how many requests of a step have no answer yet.
+func (g *gate) waiting(team, name string) (n int) {
+	g.change(team, name, func(s *step) { n = s.waiting })
+	return n
+}

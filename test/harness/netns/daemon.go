@@ -1,0 +1,103 @@
+package netns
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"mezzo/internal/testenv"
+	"mezzo/test/harness/native"
+)
+
+// Start runs `mezzo args…` as the host's daemon, with the host's address and WorkDir. Without
+// arguments it uses those of the last Start.
+func (h *Host) Start(args ...string) {
+	if len(args) > 0 {
+		h.args = args
+	} else {
+		h.net.Logf("HEAL  the daemon of %s starts", h)
+	}
+	h.Daemon = h.startDaemon(h.Name, h.WorkDir(), h.args)
+}
+
+// StartMaster is like Start, for a master that runs beside the host's Daemon.
+func (h *Host) StartMaster(args ...string) {
+	if len(args) > 0 {
+		h.masterArgs = args
+	} else {
+		h.net.Logf("HEAL  the master of %s starts", h)
+	}
+	h.Master = h.startDaemon(h.Name+"-master", h.masterDir(), h.masterArgs)
+}
+
+// startDaemon runs `mezzo args…`, and appends its output to the log with this name.
+func (h *Host) startDaemon(name, workDir string, args []string) *Process {
+	log, err := os.OpenFile(h.net.logPath(name), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
+	check(h.net.t, err)
+	defer log.Close()
+	p := &Process{}
+	p.start(h, log, log, slices.Concat([]string{h.Binary}, args, []string{"--ip=" + h.IP, "--work_dir=" + workDir}))
+	return p
+}
+
+// Kill ends the daemon with SIGKILL. The kernel closes its connections, and its tasks keep running.
+func (h *Host) Kill() {
+	h.net.Logf("FAULT the daemon of %s is killed", h)
+	h.Daemon.Signal(syscall.SIGKILL)
+	h.Daemon.Wait()
+}
+
+// Freeze stops the daemon until Thaw. The kernel still accepts connections and acknowledges data for it.
+func (h *Host) Freeze() {
+	h.net.Logf("FAULT the daemon of %s freezes", h)
+	h.Daemon.Signal(syscall.SIGSTOP)
+	// On a busy machine, the other threads go on until the one that got the signal has run.
+	testenv.Until(h.net.t, "all threads of the daemon have stopped", func() bool {
+		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", h.Daemon.cmd.Process.Pid))
+		return !slices.ContainsFunc(threads, func(path string) bool {
+			status, _ := os.ReadFile(path) // a thread that has ended has none
+			return strings.Contains(string(status), "State:\tR") || strings.Contains(string(status), "State:\tS")
+		})
+	})
+}
+
+// Thaw lets a frozen daemon continue.
+func (h *Host) Thaw() {
+	h.net.Logf("HEAL  the daemon of %s continues", h)
+	h.Daemon.Signal(syscall.SIGCONT)
+}
+
+// WorkDir returns the daemon's --work_dir, as the host sees it.
+func (h *Host) WorkDir() string { return filepath.Join(h.Disk, "work") }
+
+// masterDir returns the --work_dir of the host's master.
+func (h *Host) masterDir() string {
+	if h.masterArgs == nil {
+		return h.WorkDir()
+	}
+	return filepath.Join(h.Disk, "master")
+}
+
+// Log returns the output of all daemons that have run on the host, those of StartMaster first.
+func (h *Host) Log() string {
+	master, _ := os.ReadFile(h.net.logPath(h.Name + "-master")) // a log does not exist before the first start
+	daemon, _ := os.ReadFile(h.net.logPath(h.Name))
+	return string(master) + string(daemon)
+}
+
+func (n *Network) logPath(name string) string { return filepath.Join(n.Dir, name+".log") }
+
+// checkLog fails the test if a daemon of the host has crashed. It prints the end of the log if the test has failed.
+func (h *Host) checkLog() {
+	t, log := h.net.t, h.Log()
+	if crash := native.FindCrash([]byte(log)); crash != "" {
+		t.Errorf("the log of %s shows a crash: %s", h, crash)
+	}
+	if t.Failed() {
+		lines := strings.SplitAfter(log, "\n")
+		t.Logf("the log of %s ends with:\n%s", h, strings.Join(lines[max(0, len(lines)-12):], ""))
+	}
+}

@@ -1,0 +1,198 @@
+package commands
+
+import (
+	"cmp"
+	"encoding/json"
+	"net/http"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"mezzo/containerizer/daemon/daemontest"
+	"mezzo/internal/testenv"
+	"mezzo/test/harness/native"
+)
+
+// spareAgent describes an additional agent for a `mezzo local` cluster. It runs in its own process,
+// so it can shut down and be restarted while the master keeps running.
+type spareAgent struct {
+	c          *native.Cluster
+	dir        string // contains the work directory, which survives restarts
+	containerd string // the address of containerd's socket
+	host       string // the host name; defaults to "spare"
+}
+
+// start starts the agent's process, which is stopped when the test ends.
+func (s *spareAgent) start(t *testing.T) *process {
+	t.Helper()
+	proc := start(t, s.c, "agent", "--join="+s.c.JoinToken(t), "--ip=127.0.0.1", "--port=0",
+		"--hostname="+cmp.Or(s.host, "spare"), "--work_dir="+filepath.Join(s.dir, "agent"),
+		"--isolation=none", "--containerd="+s.containerd, "--resources=cpus:2;mem:512;disk:512;ports:[32000-32010]")
+	t.Cleanup(func() {
+		if proc.ProcessState == nil { // the test has not waited for it
+			_ = proc.Process.Signal(syscall.SIGTERM)
+			_ = proc.Wait()
+		}
+		if t.Failed() {
+			t.Logf("log of the agent:\n%s%s", &proc.stdout, tail(proc.stderr.String()))
+		}
+	})
+	return proc
+}
+
+// join starts the agent, waits until it is active, and returns its process and agent ID.
+func (s *spareAgent) join(t *testing.T) (proc *process, id string) {
+	t.Helper()
+	proc = s.start(t)
+	testenv.Until(t, "the agent is active", func() bool {
+		// The columns are HOST ADDRESS STATE … AGENT.
+		f := strings.Fields(rowOf(run(t, s.c, "agents").stdout, cmp.Or(s.host, "spare")))
+		if len(f) < 3 || f[2] != "ACTIVE" {
+			return false
+		}
+		id = f[len(f)-1]
+		return true
+	})
+	return proc, id
+}
+
+// startTask starts a long-running task, waits until it runs, and returns its `mezzo run` process.
+func (s *spareAgent) startTask(t *testing.T, name string) *process {
+	t.Helper()
+	proc := start(t, s.c, "run", "--name="+name, "--cpus=1", "--mem=32", "--image="+s.c.Image, "--", "sh", "-c", "echo up; sleep 1000")
+	testenv.Until(t, name+" runs", func() bool { return proc.stdout.String() == "up\n" })
+	return proc
+}
+
+// checkRunsTask checks that a short task runs successfully.
+func (s *spareAgent) checkRunsTask(t *testing.T) {
+	t.Helper()
+	if got := mustRun(t, s.c, "run", "--cpus=1", "--mem=32", "--image="+s.c.Image, "--", "echo", "hi"); got != "hi\n" {
+		t.Errorf("a task printed %q", got)
+	}
+}
+
+// TestMaintenance uses only the CLI to take a machine down for maintenance and bring it back, and
+// then to drain its agent and mark it gone. The built-in agent of `mezzo local` is deactivated, so
+// that all tasks run on a spareAgent.
+func TestMaintenance(t *testing.T) {
+	testenv.Story(t)
+	c := native.Start(t)
+	spare := &spareAgent{c: c, dir: t.TempDir(), containerd: daemontest.Start(t).Address()}
+	mustRun(t, c, "agents", "deactivate", soleAgent(t, c))
+	agent, _ := spare.join(t)
+	t.Run("invalid commands", func(t *testing.T) {
+		for _, row := range []struct{ command, wantErr string }{
+			{"maintenance start spare", "machine spare/127.0.0.1: is not scheduled; schedule it with `mezzo maintenance schedule spare`"},
+			{"maintenance stop spare", "is not scheduled"},
+			{"maintenance schedule spaer", "not scheduled; to schedule it anyway, add --force"},
+			{"maintenance schedule spare --start=yesterday", "want a time"},
+			// Both agents have this IP address.
+			{"maintenance schedule spare 127.0.0.1", `machine "127.0.0.1": matches several: `},
+			{"drain spaer", `agent "spaer": no such agent; ` + "`mezzo agents`"},
+			{"drain spare --grace=-1s", "can't be negative"},
+		} {
+			r := run(t, c, strings.Fields(row.command)...)
+			if r.code != 1 || !strings.Contains(r.stderr, row.wantErr) {
+				t.Errorf("mezzo %s: exit code %d, want 1 and an error containing %q:\n%s", row.command, r.code, row.wantErr, r.stderr)
+			}
+		}
+	})
+
+	// Schedule maintenance while a task is running.
+	task := spare.startTask(t, "moved")
+	if got := mustRun(t, c, "maintenance", "schedule", "spare", "--start=1h",
+		"--duration=30m"); !strings.Contains(got, "30m0s  spare/127.0.0.1\n") {
+		t.Errorf("schedule printed\n%s", got)
+	}
+	testenv.Until(t, "the task's framework has an inverse offer", func() bool {
+		// The row ends with the duration, the numbers of agents and tasks, and each framework's
+		// response to its inverse offer. A run can't move, so the built-in scheduler declines.
+		row := rowOf(run(t, c, "maintenance", "status").stdout, "spare/127.0.0.1")
+		return strings.HasPrefix(row, "spare/127.0.0.1 DRAINING ") && strings.HasSuffix(row, " 30m0s 1 1 services: DECLINE")
+	})
+	for _, verb := range []string{"status", "schedule"} {
+		if got := mustRun(t, c, "maintenance", verb, "-o", "json"); !json.Valid([]byte(got)) || !strings.Contains(got, `"hostname": "spare"`) {
+			t.Errorf("%s -o json:\n%s", verb, got)
+		}
+	}
+	// __complete is the hidden command that shell completion calls. "" is the word to complete.
+	if got := mustRun(t, c, "__complete",
+		"maintenance", "start", "--master="+c.Master, ""); !strings.HasPrefix(got, "spare/127.0.0.1\tDRAINING\n") {
+		t.Errorf("completions of maintenance start:\n%s", got)
+	}
+
+	// Starting maintenance ends the task and the agent, which cannot rejoin until maintenance stops.
+	if got := mustRun(t, c, "maintenance", "start", "spare"); got != "spare/127.0.0.1\tDOWN\n" {
+		t.Errorf("start printed %q", got)
+	}
+	if r := wait(t, task); r.code == 0 || !strings.Contains(r.stderr, "maintenance of its machine started") {
+		t.Errorf("the task: exit code %d\n%s", r.code, r.stderr)
+	}
+	wait(t, agent)
+	if row := rowOf(mustRun(t, c, "maintenance", "status"), "spare/127.0.0.1"); !strings.HasPrefix(row, "spare/127.0.0.1 DOWN ") ||
+		!strings.HasSuffix(row, " 0 0 -") { // no agents, tasks or responses
+		t.Errorf("status: %s", row)
+	}
+	if r := wait(t, spare.start(t)); r.code == 0 || !strings.Contains(r.stdout+r.stderr, "is down for maintenance") {
+		t.Errorf("an agent should be refused while its machine is down, got %+v", r)
+	}
+	if r := run(t, c, "maintenance", "clear", "spare"); r.code != 1 ||
+		!strings.Contains(r.stderr, "`mezzo maintenance stop` ends maintenance") {
+		t.Errorf("clear should be refused while the machine is down, got %+v", r)
+	}
+
+	// Stopping maintenance removes the machine from the schedule and lets the agent join again.
+	if got := mustRun(t, c, "maintenance", "stop", "spare"); got != "spare/127.0.0.1\tUP\n" {
+		t.Errorf("stop printed %q", got)
+	}
+	if got := mustRun(t, c, "maintenance", "status"); strings.Count(got, "\n") != 1 {
+		t.Errorf("status should print only its header, got\n%s", got)
+	}
+	agent, id := spare.join(t)
+	spare.checkRunsTask(t)
+
+	// Maintenance that has not started can be cleared.
+	mustRun(t, c, "maintenance", "schedule", "spare")
+	if got := mustRun(t, c, "maintenance", "clear", "--all"); got != "spare/127.0.0.1\tCLEARED\n" {
+		t.Errorf("clear printed %q", got)
+	}
+
+	// Drain the agent and reactivate it, then drain it permanently, which only the API can.
+	task = spare.startTask(t, "drained")
+	if got := mustRun(t, c, "drain", "spare", "--grace=1s"); got != id+"\tspare\tDRAINED\n" {
+		t.Errorf("drain printed %q", got)
+	}
+	if r := wait(t, task); r.code != exitSIGKILL && r.code != exitSIGTERM {
+		t.Errorf("the task: exit code %d\n%s", r.code, r.stderr)
+	}
+	if row := rowOf(mustRun(t, c, "agents"), "spare"); !strings.Contains(row, " DRAINED 0/2 ") { // 0 of 2 CPUs allocated
+		t.Errorf("agents: %s", row)
+	}
+	if got := mustRun(t, c, "agents", "reactivate", "spare"); got != id+"\tspare\tACTIVE\n" {
+		t.Errorf("reactivate printed %q", got)
+	}
+	spare.checkRunsTask(t)
+	call := `{"type":"DRAIN_AGENT","drain_agent":{"agent_id":{"value":"` + id + `"},"mark_gone":true}}`
+	resp, err := http.Post("http://"+c.Master+"/api/v1", "application/json", strings.NewReader(call))
+	if err != nil || resp.Body.Close() != nil || resp.StatusCode != http.StatusOK {
+		t.Fatalf("DRAIN_AGENT: %v, %v", resp, err)
+	}
+	if r := wait(t, agent); r.code == 0 || !strings.Contains(r.stdout+r.stderr, "was marked gone") {
+		t.Errorf("the agent should fail because it was marked gone, got %+v", r)
+	}
+}
+
+// soleAgent returns the ID of the cluster's only agent.
+func soleAgent(t *testing.T, c *native.Cluster) string {
+	t.Helper()
+	f := strings.Fields(mustRun(t, c, "agents"))
+	return f[len(f)-1] // the ID is the last column
+}
+
+// isAgentState reports whether out is one line with this ID, a host name and this state.
+func isAgentState(out, id, state string) bool {
+	fields := strings.Fields(out)
+	return len(fields) == 3 && fields[0] == id && fields[2] == state
+}

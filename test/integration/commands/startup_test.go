@@ -1,0 +1,44 @@
+package commands
+
+import (
+	"os"
+	"os/exec"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+
+	"mezzo/test/harness/native"
+)
+
+// TestStartupIsCheap limits what a package allocates before main runs. Every command pays for that, and
+// so does each step of a fetch. The largest package needs about 0.4 MB, apart from the one named below.
+func TestStartupIsCheap(t *testing.T) {
+	cmd := exec.CommandContext(t.Context(), native.Binary(t), "version")
+	cmd.Env = append(os.Environ(), "GODEBUG=inittrace=1,gctrace=1", "GOGC=")
+	out, err := cmd.CombinedOutput()
+	inits := regexp.MustCompile(`(?m)^init (\S+) .* (\d+) bytes`).FindAllStringSubmatch(string(out), -1)
+	if err != nil || len(inits) == 0 {
+		t.Fatalf("got no trace: %v\n%s", err, out)
+	}
+	if gc := regexp.MustCompile(`gc \d+ @.*`).Find(out); gc != nil {
+		t.Errorf("the command has collected garbage, which package startheap should prevent: %s", gc)
+	}
+	// compose-go imports this library, which compiles five schemas: 1.7 MB and about 10 ms. The logger of each
+	// container must take over before that.
+	const schemas, logger = "github.com/santhosh-tekuri/jsonschema/v6", "mezzo/containerizer/logger"
+	afterLogger := false
+	for _, m := range inits {
+		afterLogger = afterLogger || m[1] == logger
+		limit := 1 << 20
+		if strings.HasPrefix(m[1], "mezzo/") {
+			limit = 256 << 10
+		}
+		if m[1] == schemas && afterLogger {
+			limit = 2 << 20
+		}
+		if n, _ := strconv.Atoi(m[2]); n > limit {
+			t.Errorf("package %s allocates %d bytes at every start; use package api/lazy", m[1], n)
+		}
+	}
+}

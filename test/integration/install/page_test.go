@@ -1,0 +1,46 @@
+package install
+
+import (
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"mezzo/internal/testenv"
+)
+
+// readPage returns the named code blocks of the first guide and of docs/operation/install.md.
+func readPage(t *testing.T) map[string]string {
+	blocks := testenv.Blocks(t, "../../../docs/guides/first-week/1-cluster.md")
+	maps.Copy(blocks, testenv.Blocks(t, "../../../docs/operation/install.md"))
+	return blocks
+}
+
+// TestPageHasTheBlocks checks without a VM that the page has each block that the steps use, and no other.
+func TestPageHasTheBlocks(t *testing.T) {
+	files, err := filepath.Glob("*_test.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	page := readPage(t)
+	used := make(map[string]bool)
+	for _, file := range files {
+		source, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range regexp.MustCompile(`s\.page\["([^"]+)"\]`).FindAllStringSubmatch(string(source), -1) {
+			used[m[1]] = true
+			if strings.TrimSpace(page[m[1]]) == "" {
+				t.Errorf("%s uses the block %q, which neither page has", file, m[1])
+			}
+		}
+	}
+	for name := range page {
+		if !used[name] {
+			t.Errorf("no step uses the block %q", name)
+		}
+	}
+}

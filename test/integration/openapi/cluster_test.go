@@ -1,0 +1,260 @@
+package openapi
+
+import (
+	"archive/tar"
+	"bytes"
+	"compress/gzip"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"mezzo/access/openid/openidtest"
+	"mezzo/api/views"
+	"mezzo/internal/httpserve"
+	"mezzo/internal/testenv"
+	"mezzo/test/harness/native"
+)
+
+// betweenMachines are the paths with which masters and agents enroll, share logins and work on snapshots.
+// They are no API for clients.
+var betweenMachines = []string{"/repositories", "/volumes/steps", "/join", "/renew", "/trust", "/access/"}
+
+// onlyRefused are the operations whose success needs more than one process on the loopback interface.
+var onlyRefused = map[string]string{
+	"cancel_transfer": "a move needs a second agent; test/integration/volumes cancels one",
+	"remove_machine":  "it needs a dead machine; test/integration/services removes one",
+	"change_voters":   "it needs a second master", "try_tunnel": "it opens the tunnel's port", "try_tunnel_at_agent": "it does too",
+}
+
+// TestAnswers sends each described operation to a closed cluster, so that it succeeds and so that it is refused.
+func TestAnswers(t *testing.T) {
+	cluster := native.Start(t)
+	c := newChecker(t, get(t, "http://"+cluster.Master+"/openapi.json"))
+	c.master, c.agent = "http://"+cluster.Master, "http://"+cluster.Agents[0]
+	c.checkServedPaths()
+	task := c.useServices(cluster)
+	c.useOneOffs(cluster)
+	c.useViews(task)
+	c.useAgent(task)
+	c.succeed("GET /machines/removal?machine=" + task.Agent)
+	c.expect(http.StatusConflict, "POST /machines/removal?machine="+task.Agent, "")
+	c.useAccounts()
+	c.useSignOn()
+	c.useCluster(cluster)
+
+	for _, methods := range c.Paths {
+		for _, op := range methods {
+			c.expect(http.StatusUnauthorized, op.method+" "+placeholder.ReplaceAllString(op.path, "x"), "", "Authorization", "Bearer wrong")
+			if !op.refused || !op.succeeded && onlyRefused[op.OperationID] == "" {
+				t.Errorf("no %s %s has succeeded: add one to this test", op.method, op.path)
+			}
+		}
+	}
+}
+
+func get(t *testing.T, url string) string {
+	resp, err := http.Get(url)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	if err != nil || resp.StatusCode != http.StatusOK {
+		t.Fatalf("%s: %s, %v", url, resp.Status, err)
+	}
+	return string(text)
+}
+
+// checkServedPaths checks that the description has each path of mezzo's own API that the servers list, or one below it.
+// api/openapi checks the paths below /services, /views and /backup.
+func (c *checker) checkServedPaths() {
+	for _, list := range []string{c.master + "/help", c.agent + "/help", c.master + "/debug", c.agent + "/debug"} {
+		for _, path := range strings.Split(get(c.t, list), "\n") {
+			isMachines := slices.ContainsFunc(betweenMachines, func(prefix string) bool { return strings.HasPrefix(path, prefix) })
+			if !strings.HasPrefix(path, "/") || !httpserve.IsOwnPath(path) || isMachines {
+				continue
+			}
+			if !slices.ContainsFunc(slices.Collect(maps.Keys(c.Paths)), func(described string) bool {
+				described, _, isPattern := strings.Cut(strings.TrimSuffix(described, ".json"), "{profile}")
+				return strings.HasPrefix(described+"/", path+"/") || isPattern && strings.HasPrefix(path, described)
+			}) {
+				c.t.Errorf("%s lists %s: describe it in api/openapi/operations_test.go", list, path)
+			}
+		}
+	}
+}
+
+// succeed sends requests without a body, which must get the status 200.
+func (c *checker) succeed(requests ...string) {
+	c.t.Helper()
+	for _, r := range requests {
+		c.expect(http.StatusOK, r, "")
+	}
+}
+
+// awaitTask returns a task that matches a query of /views/tasks.
+func (c *checker) awaitTask(query string) views.Task {
+	var list views.List[views.Task]
+	testenv.Until(c.t, "a task has "+query, func() bool {
+		_, text := c.send("GET /views/tasks?"+query, "")
+		return json.Unmarshal(text, &list) == nil && len(list.Items) > 0
+	})
+	return list.Items[0]
+}
+
+// useServices deploys a service that runs, one that waits, and a job that fails. It returns the task that runs.
+func (c *checker) useServices(cluster *native.Cluster) views.Task {
+	shop := func(cpus int) string {
+		return fmt.Sprintf(`{"project": {"name": "shop", "volumes": [{"name": "shop_data"}], "services": [
+			{"name": "web", "replicas": 1, "labels": {"prometheus.io/port": "80", "traefik.enable": "true"}, "task": {
+				"image": {"name": %[1]q}, "network_mode": "host", "command": ["sh", "-c", "echo hello; exec sleep 1000"], "stop_grace": "1s",
+				"mounts": [{"kind": "volume", "source": "shop_data", "target": "/data"}]}},
+			{"name": "huge", "replicas": 1, "task": {"image": {"name": %[1]q}, "network_mode": "none", "size": {"cpu_milli": %[2]d000}}},
+			{"name": "once", "replicas": 1, "job": {}, "task": {"image": {"name": %[1]q}, "network_mode": "none", "command": ["false"]}}]}}`,
+			cluster.Image, cpus)
+	}
+	testenv.Until(c.t, "the services answer", func() bool {
+		status, _ := c.send("POST /services/plan", shop(100))
+		return status != http.StatusServiceUnavailable
+	})
+	c.expect(http.StatusOK, "POST /services/submit", shop(100))
+	c.expect(http.StatusOK, "POST /services/submit", shop(200))
+	if c.t.Failed() {
+		c.t.FailNow()
+	}
+	task := c.awaitTask("service=web&state=running")
+	c.succeed("GET /views/task?id=" + c.awaitTask("service=once&state=ended").ID)
+	c.expect(http.StatusOK, "POST /services/command", `{"project": "shop", "service": "huge", "verb": "scale", "replicas": 2}`)
+	for _, path := range []string{"", "/runs", "/volumes", "/events", "/traefik", "/prometheus", "/metrics"} {
+		c.succeed("GET /services" + path + "?project=shop")
+	}
+	c.succeed("GET /services/drain?grace=30s&agent=" + task.Agent)
+	c.succeed("GET /services/drain/progress?agent=" + task.Agent)
+	c.expect(http.StatusOK, "POST /services/transfers/start", `{"kind": "recover", "agent": "none", "dry_run": true}`)
+	c.expect(http.StatusConflict, "POST /services/transfers/start", `{"kind": "move", "volume": "shop_data"}`)
+	c.succeed("GET /services/transfers")
+	c.expect(http.StatusOK, "POST /services/snapshots/command", `{"verb": "protect", "volumes": ["shop_data"], "policy": {"every": "2h"}}`)
+	c.expect(http.StatusNotFound, "POST /services/snapshots/command", `{"verb": "snapshot", "volumes": ["none"]}`)
+	c.succeed("GET /services/snapshots?volume=shop_data")
+	c.succeed("GET /services/versions?project=shop&service=huge", "GET /services/events?last=100")
+	c.expect(http.StatusBadRequest, "POST /services/submit", `{"project": {"name": "shop", "services": [{"name": "?"}, {"name": "!"}]}}`)
+	c.expect(http.StatusRequestEntityTooLarge, "POST /services/plan", `{"keep": [`+strings.Repeat(`"",`, 100_000)+`""]}`)
+	c.expect(http.StatusNotFound, "POST /services/command", `{"project": "none", "verb": "down"}`)
+	c.expect(http.StatusConflict, "POST /services/command", `{"project": "shop", "verb": "down", "if_revision": 99}`)
+	return task
+}
+
+// useOneOffs runs a job to its end.
+func (c *checker) useOneOffs(cluster *native.Cluster) {
+	c.expect(http.StatusOK, "POST /services/one-offs/submit", fmt.Sprintf(`{"id": "hi-1", "job": {"name": "hi",
+		"task": {"image": {"name": %q}, "network_mode": "none", "command": ["true"]}}}`, cluster.Image))
+	c.awaitTask("q=hi-1&state=ended")
+	c.succeed("GET /services/one-offs/watch?id=hi-1", "GET /services/one-offs?id=hi-1", "GET /services/one-offs/queue")
+	c.expect(http.StatusOK, "POST /services/one-offs/kill", `{"id": "hi-1", "grace": "1s"}`)
+	c.expect(http.StatusNotFound, "POST /services/one-offs/kill", `{"id": "none"}`)
+}
+
+func (c *checker) useViews(task views.Task) {
+	for _, view := range []string{
+		"me", "overview", "attention", "search?q=web", "map", "map/layout", "tasks", "tasks?archive=true", "lookup?ref=" + task.ID,
+		"lookup?ref=none", "executors", "agents", "frameworks", "roles", "volumes", "masters", "services", "task?id=" + task.ID,
+		"agent?id=" + task.Agent, "framework?id=" + task.Framework, "role?id=" + task.Role, "explain?id=" + task.Framework, "history",
+		"history?task=" + task.ID, "shares", "watch?get=overview", "watch?get=none", "watch",
+	} {
+		c.succeed("GET /views/" + view)
+	}
+	c.expect(http.StatusNotFound, "GET /views/agent?id=none", "")
+	// The refusal of an unknown parameter lists those that the view has.
+	for path, methods := range c.Paths {
+		if !strings.HasPrefix(path, "/views/") || path == "/views/watch" {
+			continue
+		}
+		_, list, _ := strings.Cut(string(c.expect(http.StatusBadRequest, "GET "+path+"?unknown=1", "")), "which has [")
+		list, _, _ = strings.Cut(list, "]")
+		var described []string
+		for _, p := range methods["get"].Parameters {
+			described = append(described, p.Name)
+		}
+		if served := slices.Sorted(strings.FieldsSeq(list)); !slices.Equal(served, described) {
+			c.t.Errorf("%s has the parameters %v, but the description has %v", path, served, described)
+		}
+	}
+}
+
+func (c *checker) useAgent(task views.Task) {
+	of := "?framework=" + task.Framework + "&task=" + task.ID
+	for _, way := range []string{"", "/relay/" + task.Agent} {
+		get := "GET " + way + "/task"
+		c.succeed(get+"/log"+of+"&follow=true", get+"/log"+of+"&download=true&stream=stdout", get+"/files"+of, get+"/file"+of+"&path=stdout")
+		c.expect(http.StatusSwitchingProtocols, get+"/terminal"+of+"&command=true&columns=80&rows=24", "", "Connection", "Upgrade",
+			"Upgrade", "websocket", "Sec-WebSocket-Version", "13", "Sec-WebSocket-Key", base64.StdEncoding.EncodeToString(make([]byte, 16)))
+		c.expect(http.StatusNotFound, get+"/file"+of+"&path=none", "")
+		c.expect(http.StatusBadRequest, "POST "+way+"/debug/tunnel", "{}")
+	}
+	c.expect(http.StatusNotFound, "GET /relay/none/task/files"+of, "")
+
+	var archive bytes.Buffer
+	compressed := gzip.NewWriter(&archive)
+	files := tar.NewWriter(compressed)
+	c.must(files.WriteHeader(&tar.Header{Name: "empty", Mode: 0o600}))
+	c.must(files.Close())
+	c.must(compressed.Close())
+	const volume = " /volumes/archive?name=copy&role=eng&principal=ann"
+	c.expect(http.StatusOK, "PUT"+volume, archive.String())
+	c.expect(http.StatusConflict, "PUT"+volume, archive.String())
+	c.succeed("GET" + volume)
+}
+
+func (c *checker) useAccounts() {
+	const secret = "a secret that is long enough"
+	c.expect(http.StatusOK, "POST /users", `{"do": "add", "name": "vi", "access": "viewer"}`)
+	c.expect(http.StatusConflict, "POST /users", `{"do": "add", "name": "vi", "access": "viewer"}`)
+	c.expect(http.StatusOK, "POST /password", fmt.Sprintf(`{"name": "vi", "secret": %q}`, secret))
+	c.expect(http.StatusOK, "POST /acls", `{"do": "deny", "principal": "vi", "action": "view_flags"}`)
+	c.expect(http.StatusOK, "POST /acls/test", `{"principal": "vi", "action": "view_flags"}`)
+	c.expect(http.StatusOK, "POST /teams", `{"do": "add", "name": "payments", "members": ["vi"]}`)
+	c.expect(http.StatusConflict, "POST /teams", `{"do": "add", "name": "payments"}`)
+	c.succeed("GET /teams", "GET /services?team=payments")
+	c.succeed("GET /whoami", "GET /users", "GET /acls", "POST /login", "GET /session", "POST /session/ticket")
+	vi := []string{"Authorization", "Basic " + base64.StdEncoding.EncodeToString([]byte("vi:"+secret))}
+	c.expect(http.StatusForbidden, "GET /users", "", vi...)
+	c.expect(http.StatusForbidden, "GET /machines/removal?machine=none", "", vi...)
+	c.expect(http.StatusOK, "POST /login/agent?host=127.0.0.1", "", vi...)
+	c.expect(http.StatusBadRequest, "POST /login/agent", "", vi...)
+	c.expect(http.StatusOK, "POST /session", fmt.Sprintf(`{"principal": "vi", "secret": %q}`, secret))
+	c.expect(http.StatusNoContent, "DELETE /session", "", vi...)
+}
+
+// useSignOn starts a master of its own, because `mezzo local` has no single sign-on.
+func (c *checker) useSignOn() {
+	c.expect(http.StatusBadRequest, "GET /login/oidc", "")
+	provider := openidtest.Start(c.t)
+	m := native.StartMaster(c.t, "127.0.0.1", `{"principal": "vi", "secret": "s", "access": "viewer"}`,
+		"--oidc_issuer="+provider.URL, "--oidc_client_id="+openidtest.ClientID, "--oidc_access=dev=viewer")
+	defer func(first string) { c.master = first }(c.master)
+	c.master = "http://" + m.Addr
+	c.succeed("GET /login/oidc")
+	c.expect(http.StatusOK, "POST /login/oidc", "id_token="+provider.Token(nil))
+	c.expect(http.StatusOK, "POST /session/sso", fmt.Sprintf(`{"redirect_uri": "%s/"}`, c.master))
+}
+
+func (c *checker) useCluster(cluster *native.Cluster) {
+	native.NewUser(c.t, cluster.Master).Must(c.t, "image", "push", strings.TrimPrefix(cluster.Image, "file://"), "box:1")
+	c.succeed("GET /cluster", "GET /openapi.json", "GET /network", "GET /limits", "GET /log/status", "POST /backup", "GET /backup/status",
+		"POST /backup/resume?dry_run=true", "GET /v2/_uploads",
+		"GET /debug/facts", "GET /debug/log", "GET /debug/pprof/heap", "GET /debug/pprof/goroutine?debug=1")
+	c.expect(http.StatusOK, "POST /debug/probe", fmt.Sprintf("[%q]", cluster.Agents[0]))
+	c.expect(http.StatusAccepted, "DELETE /v2/box/manifests/1", "")
+	c.expect(http.StatusNotFound, "DELETE /v2/box/manifests/1", "")
+	c.expect(http.StatusBadRequest, "POST /log/members", "")
+	c.expect(http.StatusOK, "POST /repository/key", `{}`)
+	c.expect(http.StatusOK, "POST /repository", `{"unset": true}`)
+	c.expect(http.StatusBadRequest, "POST /repository", `{}`)
+	c.succeed("GET /repository")
+}

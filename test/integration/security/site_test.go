@@ -1,0 +1,144 @@
+package security
+
+// The tests in this file check that a site (the organization that runs a cluster) can use its
+// existing accounts and certificate authority, as docs/operation/security.md describes. The identity provider
+// and the authority are fakes in the test process.
+
+import (
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"mezzo/access/openid/openidtest"
+	"mezzo/access/site"
+	"mezzo/access/site/sitetest"
+	"mezzo/client/mesoshttp"
+	"mezzo/internal/testenv"
+	"mezzo/test/harness/daemons"
+	"mezzo/test/harness/native"
+)
+
+// TestSingleSignOn checks logins through an OpenID Connect provider, with --sso and with an ID
+// token, and that the user's group determines the access level.
+func TestSingleSignOn(t *testing.T) {
+	t.Parallel()
+	provider := openidtest.Start(t)
+	m := native.StartMaster(t, "127.0.0.1", "",
+		"--oidc_issuer="+provider.URL, "--oidc_client_id="+openidtest.ClientID, "--oidc_access=dev=viewer,ops=operator")
+	ann := native.NewUser(t, m.Addr)
+	caFlag := "--ca_cert=" + m.Authority
+	// The fake provider approves every sign-in as ann@example.org in the group dev, which makes her
+	// a viewer: she may list tasks but not set quota. In each call, the first argument is text
+	// that the output must contain, and the rest is a mezzo command line.
+	ann.Succeeds(t, openidtest.UserCode, "login", caFlag, "--sso")
+	ann.Succeeds(t, "", "ps")
+	ann.Fails(t, "ann@example.org may not update_quotas", "quota", "set", "ads", "--limit=cpus:1")
+
+	// ID tokens with other groups: ops makes her an operator, and sales has no access level.
+	for group, want := range map[string]string{"ops": "logged in as ann@example.org", "sales": "is in no group"} {
+		out, _ := ann.Typing(provider.Token(map[string]any{"groups": group})).Output(t, "login", caFlag, "--id_token=/dev/stdin")
+		if !strings.Contains(out, want) {
+			t.Errorf("in the group %s: %s", group, out)
+		}
+	}
+	// The failed login changes nothing, so she is now an operator, whatever the order of the map.
+	ann.Succeeds(t, "", "quota", "set", "ads", "--limit=cpus:1")
+
+	// A lock ends her token, and keeps her out although the provider still knows her.
+	root := native.NewUser(t, m.Addr)
+	root.Succeeds(t, "is locked out", "user", "lock", "ann@example.org")
+	ann.Fails(t, "locked out", "ps")
+	ann.Fails(t, "locked out", "login", caFlag, "--sso")
+	root.Succeeds(t, "may log in again", "user", "unlock", "ann@example.org")
+	ann.Fails(t, "mezzo login", "ps")
+	ann.Succeeds(t, "logged in as ann@example.org", "login", caFlag, "--sso")
+	ann.Succeeds(t, "", "ps")
+}
+
+// withCert appends the flags that select the certificate files f to args.
+func withCert(f site.Files, args ...string) []string {
+	return append(args, "--ca_cert="+f.Authority, "--cert="+f.Certificate, "--key="+f.Key)
+}
+
+// TestSiteAuthority checks that masters, agents and users can authenticate with certificates from
+// the site's authority. Certificates that are foreign, revoked or not listed in the credentials are
+// rejected.
+func TestSiteAuthority(t *testing.T) {
+	t.Parallel()
+	dir, archive := daemons.Workspace(t)
+	// The cluster trusts only siteCA. Issue(kind, name) creates a certificate for a machine,
+	// or for a user if kind is empty.
+	siteCA, foreignCA := sitetest.New(t), sitetest.New(t)
+	credentials := filepath.Join(dir, "credentials.json")
+	if err := os.WriteFile(credentials, []byte(`{"credentials": [{"principal": "ann", "certificate": true, "access": "admin"},
+		{"principal": "bob", "secret": "b"}]}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	m := &daemons.Masters{T: t, Addrs: daemons.FreeAddrs(2)}
+	masterList := strings.Join(m.Addrs, ",")
+	for i, name := range []string{"m1", "m2"} { // no join token is needed
+		args := append(m.Args(m.Addrs[i], filepath.Join(dir, name)), "--no-insecure", "--masters="+masterList, "--credentials="+credentials)
+		native.Launch(t, withCert(siteCA.Issue("master", name), args...)...)
+	}
+	agentArgs := func(work, masters string) []string {
+		return withCert(siteCA.Issue("agent", "h1"), "agent", "--no-insecure", "--ip=127.0.0.1", "--port=0", "--master="+masters,
+			"--work_dir="+filepath.Join(dir, work), "--isolation=none", "--containerd=private", "--resources=cpus:4;mem:1024")
+	}
+	agent := native.Launch(t, agentArgs("a", masterList)...)
+	t.Cleanup(func() { daemons.StopAgentAndContainerd(t, agent, filepath.Join(dir, "a")) })
+	leader := m.Addrs[m.AwaitLeader()]
+
+	// Logins fail with a certificate from the foreign authority, and for bob, whose credentials allow
+	// only a secret.
+	ann := native.NewUser(t, masterList)
+	forged := foreignCA.Issue("", "ann")
+	forged.Authority = siteCA.File // the client must still trust the masters
+	ann.Fails(t, "log in", withCert(forged, "login")...)
+	ann.Fails(t, "a certificate that has a login", withCert(siteCA.Issue("", "bob"), "login")...)
+	ann.Succeeds(t, "logged in as ann", withCert(siteCA.Issue("", "ann"), "login")...)
+	ann.Succeeds(t, "hello", "run", "--image=file://"+archive, "--", "echo", "hello")
+	testenv.Until(t, "the leader knows the agent's machine", func() bool {
+		out, _ := ann.Output(t, "authority")
+		// Machines are listed as NAME.KIND.
+		return strings.Contains(out, "h1.agent")
+	})
+
+	// Direct HTTPS requests. login is the "user:password@" part of the URL, if any.
+	for _, row := range []struct {
+		cert             site.Files
+		login, path, why string
+		status           int
+	}{
+		{siteCA.Issue("", "ann"), "", "/state", "a certificate needs no token", http.StatusOK},
+		{siteCA.Issue("", "eve"), "ann:@", "/state", "a missing secret is not an empty secret", http.StatusUnauthorized},
+		{siteCA.Issue("", "ann"), "", "/join", "a user's certificate cannot join a machine", http.StatusForbidden},
+		{siteCA.Issue("master", "m3"), "", "/renew", "the cluster does not renew a site's certificate", http.StatusForbidden},
+	} {
+		if status := postWithCert(t, row.cert, "https://"+row.login+leader+row.path); status != row.status {
+			t.Errorf("%s: status %d, want %d", row.why, status, row.status)
+		}
+	}
+
+	// Once h1 is revoked, an agent with that name fails, even with a newly issued certificate.
+	ann.Succeeds(t, "is revoked", "authority", "revoke", "h1.agent")
+	ann.Fails(t, "was revoked", agentArgs("again", leader)...)
+}
+
+// postWithCert posts an empty JSON object with the client certificate f and returns the HTTP
+// status. It trusts only the site's authority.
+func postWithCert(t *testing.T, f site.Files, url string) int {
+	t.Helper()
+	env := map[string]string{"ENABLED": "1", "CA_FILE": f.Authority, "CERT_FILE": f.Certificate, "KEY_FILE": f.Key}
+	tlsConfig, err := mesoshttp.TLSFromEnv(func(name string) string { return env[strings.TrimPrefix(name, "LIBPROCESS_SSL_")] })
+	if err != nil {
+		t.Fatal(err)
+	}
+	resp, err := mesoshttp.NewHTTP(tlsConfig, nil).Post(url, "application/json", strings.NewReader("{}"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	return resp.StatusCode
+}

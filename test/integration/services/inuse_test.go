@@ -1,0 +1,50 @@
+package services
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+
+	"mezzo/client"
+	"mezzo/test/harness/native"
+)
+
+// TestRemovalInUse checks that the leader keeps the secrets and tags that a service needs, whichever client asks.
+func TestRemovalInUse(t *testing.T) {
+	t.Parallel()
+	c := &company{Cluster: native.Start(t), t: t, secrets: map[string]string{}}
+	c.root = native.NewUser(t, c.Master)
+	c.ci = c.add("ci", "in the team default")
+	c.root.Must(t, "team", "add", "payments")
+	archive := strings.TrimPrefix(c.Image, "file://")
+	for _, team := range []string{"--team=default", "--team=payments"} {
+		c.root.Must(t, "image", "push", team, archive, "box")
+		c.root.Typing("x").Must(t, "secret", "put", team, "key")
+	}
+	pushed, _, err := c.ci.Run(t, "image", "push", archive, "alias")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, digest, _ := strings.Cut(strings.TrimSpace(pushed), "@")
+	c.ci.Must(t, "up", c.file("shop", "web: secrets: [key]"))
+
+	const inUse = "shop/web could start no new tasks"
+	for _, r := range []client.Request{
+		{Path: "/api/v1", JSON: map[string]any{"type": "REMOVE_SECRET", "remove_secret": map[string]string{"name": "key"}}},
+		{Method: http.MethodDelete, Path: "/v2/box/manifests/latest"},
+		{Method: http.MethodDelete, Path: "/v2/alias/manifests/" + digest}, // would remove all tags of the image
+	} {
+		err := client.Daemon{Addr: c.Master, HTTP: http.DefaultClient}.Do(t.Context(), r, nil)
+		if client.StatusOf(err) != http.StatusConflict || !strings.Contains(err.Error(), inUse) {
+			t.Fatalf("%s: got %v, want 409 with %q", r.Path, err, inUse)
+		}
+	}
+	c.ci.Must(t, "image", "rm", "alias")
+	c.root.Must(t, "acl", "deny", "ci", "view_services")
+	for noun, name := range map[string]string{"secret": "key", "image": "box"} {
+		c.root.Fails(t, inUse, noun, "rm", name, "--login=team:default")
+		c.root.Must(t, noun, "rm", name, "--team=payments")
+		c.ci.Fails(t, ": services that you may not see could start", noun, "rm", name)
+		c.ci.Must(t, noun, "rm", name, "--force")
+	}
+}

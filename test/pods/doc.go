@@ -1,3 +1,0 @@
-// Package pods tests Kubernetes's API for pods on a closed cluster (test/netns). A long test compares its answers with those of a
-// real kube-apiserver.
-package pods

@@ -1,0 +1,76 @@
+# The targets that each run one suite or tool, outside the tiers.
+.PHONY: release-check install-test frameworks vagrant-test conformance shop faults leaks soak upgrade bench sim mutate fuzz
+
+SUITE := MEZZO_TEST_REQUIRED=1 MEZZO_BIN=$(CURDIR)/bin/mezzo go test -v -count=1 -timeout 0
+
+release-check: ## run all checks of a release on this commit, for many hours; it continues where it stopped, and PARTS="a b" selects some
+	@test/release-check.sh $(PARTS)
+
+install-test: ## follow docs/operation/install.md on three fresh VMs; DEB=FILE uses a ready package, STEPS=a,b continues on VMs that KEEP=1 kept
+	$(if $(DEB),,$(MAKE) dist ARCHS=amd64 MACOS=)
+	test/e2e/vm/host-deps.sh
+	$(if $(STEPS),,go run ./test/e2e/vm up -fresh -n 3 -cpus 1 -memory 1536)
+	rc=0; MEZZO_E2E_REQUIRED=1 go test ./test/integration/install -v -count=1 -timeout 0 -run 'TestInstall//$(FAULT)' \
+		-deb $(or $(abspath $(DEB)),$$PWD/dist/*_amd64.deb) -steps '$(STEPS)' || rc=$$?; \
+	$(if $(KEEP)$(STEPS),,go run ./test/e2e/vm down;) exit $$rc
+
+frameworks: build ## run Spark, MPI, Java and more on one shared cluster, and compare it with a cluster for each; FLAGS=-h lists options
+	@test/deps.sh native libmesos
+	client/libmesos/build.sh bin/libmesos.so
+	go run ./test/bench/frameworks $(FLAGS)
+
+vagrant-test: build ## run all end-to-end tests, also the long ones, on NODES (3) machines from the Vagrantfile; RUN=PATTERN selects some
+	@test/e2e/vm/host-deps.sh
+	@test/deps.sh vagrant
+	MEZZO_NODES=$(or $(NODES),3) MEZZO_TEST_LONG=1 test/e2e/vagrant/run.sh $(MAKE) e2e TIMEOUT=6h
+
+conformance: build ## run the same Compose files under real Docker Compose and mezzo, and compare what they see; VM=no leaves out the limits
+	@test/deps.sh stories
+	docker=$$(test/compat/conformance/docker.sh); \
+	$(TESTENV) go test ./test/compat/conformance -vet=off -count=1 -timeout 0 -run TestDocker -docker "$$docker"
+	@git --no-pager diff --stat -- 'test/compat/conformance/testdata/*/docker.txt'
+	$(TESTENV) go test ./test/compat/conformance -vet=off -count=1 -timeout 0 -run TestMezzo
+	$(if $(filter no,$(VM)),,MEZZO_TEST_LONG=1 $(MAKE) e2e RUN=TestLimitsAsInDocker)
+
+shop: build ## run nginx, an app, redis and PostgreSQL from a Compose file through updates, a drain and a lost leader
+	@test/deps.sh native
+	$(SUITE) ./test/integration/services -run TestShop -shop
+
+faults: build ## inject all faults into clusters of network namespaces, and SEEDS (3) random mixes from seed FIRST (1); FAULT=NAME selects some
+	@test/deps.sh native
+	rc=0; $(SUITE) ./test/chaos/faults $(if $(FAULT),-run '^(TestFaults|TestApplication)$$/($(FAULT))') \
+		-all -seeds $(or $(SEEDS),3) -first $(or $(FIRST),1) | tee bin/faults.log || rc=$$?; \
+	echo; sed -n 's/.* RECOVERY //p' bin/faults.log | sort; echo; sed -n 's/.* USERS //p' bin/faults.log | sort; exit $$rc
+
+leaks: build ## start STARTS (500) tasks in the cluster network while their agent is killed at random, and look for leftovers
+	@test/deps.sh native
+	$(SUITE) ./test/integration/network -run TestNoLeaks \
+		-starts $(or $(STARTS),500) -kill-seed $(or $(FIRST),1)
+
+soak: build ## run mixed load with random faults for DURATION (1h), and check that memory, descriptors and disk stay flat; RATE (40), SEED (1)
+	@test/deps.sh native
+	cp --remove-destination bin/mezzo bin/mezzo-soak
+	MEZZO_TEST_REQUIRED=1 MEZZO_BIN=$(CURDIR)/bin/mezzo-soak go test ./test/chaos/soak -v -count=1 -timeout 0 -run TestSoak \
+		-duration $(or $(DURATION),1h) -rate $(or $(RATE),40) -seed $(or $(SEED),1) -samples $(CURDIR)/bin/soak.tsv | tee bin/soak.log
+
+upgrade: build ## upgrade a busy cluster from the latest release, one machine at a time, and roll it back
+	@test/deps.sh native
+	release=$$(test/last-release.sh) && \
+	$(SUITE) ./test/chaos/faults -run TestLastRelease -release "$$release"
+
+BENCH ?=
+bench: build ## run benchmarks; BENCH=allocator, parts, replog, launch, run, api, scale, services, queue, sharing, security, agent, network, isolation, peers, volumes or page selects one; MARKDOWN=1 prints tables for docs/reference/performance.md
+	@test/bench.sh $(BENCH)
+
+FUZZTIME ?= 20s
+sim: ## simulate 10,000 histories of the replicated log, and FAULTS (1000000) faults of whole clusters; or SEEDS of each, from seed FIRST (1)
+	go test ./replog/paxos -run TestSim -timeout 0 -seeds $(or $(SEEDS),10000) -first $(or $(FIRST),1)
+	go test ./test/sim -v -count=1 -run TestRandomStories -timeout 0 $(if $(SEEDS),-seeds $(SEEDS),-faults $(or $(FAULTS),1000000)) -first $(or $(FIRST),1)
+
+mutate: ## list the small changes of PKG that no test notices; TESTS, RUN, SKIP, FILES, OPS, N, SEED, RETRY, OUT, JOBS
+	@go build -o bin/mutate ./test/tools/mutate
+	@bin/mutate -pkg '$(PKG)' -tests '$(TESTS)' -run '$(value RUN)' -skip '$(value SKIP)' -files '$(FILES)' -ops '$(OPS)' -retry '$(RETRY)' \
+		-out '$(or $(OUT),bin/mutants$(if $(RETRY),-retry).tsv)' $(if $(N),-n $(N)) $(if $(SEED),-seed $(SEED)) $(if $(JOBS),-jobs $(JOBS))
+
+fuzz: ## run each fuzz test for FUZZTIME (20s)
+	@test/fuzz.sh $(FUZZTIME)
