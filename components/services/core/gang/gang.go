@@ -36,7 +36,7 @@ const (
 type Rank struct {
 	End     End
 	HasTask bool // it has a task that is not known to have ended
-	Lost    bool // the agent of that task is unreachable
+	Lost    bool // it has such a task, and its agent is unreachable
 	Killed  bool // the job must end for good
 }
 
@@ -98,7 +98,7 @@ func (g *Gang) Next(ranks []Rank, restarts int) Step {
 	for _, r := range ranks {
 		killed = killed || r.Killed
 		switch {
-		case r.HasTask && r.Lost:
+		case r.Lost:
 			tasks++
 			lost++
 		case r.HasTask:
