@@ -2,6 +2,7 @@ package core
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 
 	v1 "mezzo/api/mesos/v1"
@@ -9,6 +10,7 @@ import (
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/components/services/core/event"
+	"mezzo/components/services/core/state"
 )
 
 // These verbs show what the clients of one-off jobs see, and control the order of events:
@@ -21,8 +23,11 @@ import (
 //	job_forget_results             as when the team is removed
 //	offer_only HOST[/CPUS][:GAP]… [gang=ID] [rescind=HOST]   offers what the team's tasks leave free, even on an occupied agent
 //	in_one_flush LINE ; LINE…
-//	add_gpu HOST
+//	fill_journal                   the next Flush has no room for further changes
+//	job_rows FIELD…                of each row of the queue
+//	add_gpu HOST                   the key "one_gpu" asks for it
 func init() {
+	serviceKeys["one_gpu"] = func(s *spec.Service, _ string) { s.Task.Size.Scalars = map[string]int64{"gpus": 1} }
 	addVerbs(map[string]verb{
 		"job_fields": func(w *world, args []string) {
 			job, _ := w.core.OneOffs().Get(args[0])
@@ -54,6 +59,13 @@ func init() {
 		},
 		"job_forget_results": func(w *world, _ []string) {
 			w.core.OneOffs().ForgetResults()
+			w.wake = w.now
+		},
+		"job_rows": func(w *world, args []string) { printEach(w, "queue", w.core.OneOffs().List(w.now, "").Jobs, args) },
+		"fill_journal": func(w *world, _ []string) {
+			for i := range state.MaxChangedSlots {
+				w.core.store.Journal.Put("filler/"+strconv.Itoa(i), nil)
+			}
 			w.wake = w.now
 		},
 		"offer_only": (*world).offerOnly,

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
 	"mezzo/components/services/core/event"
 	"mezzo/components/services/core/state"
@@ -14,7 +15,7 @@ import (
 // costlyPattern makes a job pay over 3000 steps for each agent. All agents lack the attribute, so they pass, and the test is fast.
 const costlyPattern = `{"job":{"placement":{"constraints":[{"field":"rack","operator":"unlike","value":"(.*){30}"}]}}}`
 
-// crowd returns a world with agents that make no offers.
+// crowd returns a world with equal agents. They make offers only in world.pass.
 func crowd(t *testing.T, agents int) *world {
 	w := newWorld(t, time.Unix(1e9, 0))
 	w.addAgent("model", "", 4, 8192)
@@ -94,10 +95,12 @@ func TestExplanationsAreBounded(t *testing.T) {
 	w.flushLater(0)
 	const exact, general = "too small for 9 cpus (500 agents)", "too many tasks of the team wait"
 	waiting := w.core.Waiting(w.now)
-	if !strings.Contains(waiting[10].Why, exact) || !strings.Contains(waiting[20].Why, general) || w.core.store.Budget > state.MaxSteps+10_000 {
+	overspent := w.core.store.Budget > state.MaxSteps+10_000
+	if !strings.Contains(waiting[10].Why, exact) || !strings.Contains(waiting[20].Why, general) || overspent {
 		t.Errorf("after %d steps, the reasons are %q and %q", w.core.store.Budget, waiting[10].Why, waiting[20].Why)
 	}
-	if rows := w.core.OneOffs().List(w.now, "").Jobs; !strings.Contains(rows[1].WaitsFor, exact) || !strings.Contains(rows[10].WaitsFor, general) {
+	rows := w.core.OneOffs().List(w.now, "").Jobs
+	if !strings.Contains(rows[1].WaitsFor, exact) || !strings.Contains(rows[10].WaitsFor, general) {
 		t.Errorf("the queue has the reasons %q and %q", rows[1].WaitsFor, rows[10].WaitsFor)
 	}
 }
@@ -129,5 +132,99 @@ func TestJobCannotTakeTheIDOfATask(t *testing.T) {
 	}
 	if strings.Count(fmt.Sprint(w.log), "can't be used") != 2 {
 		t.Errorf("got %q", w.log)
+	}
+}
+
+// Only the first hundred jobs that wait for room can hold up a gang. Jobs that wait for something else don't count.
+func TestGangLooksAtFewJobs(t *testing.T) {
+	for options, requests := range map[string]int{"cpus=9": 1, "after=urgent0000": 0} {
+		w := crowd(t, 1)
+		w.submitJobs("urgent", 1, "priority=1")
+		w.submitJobs("ahead", 1, "priority=2 array=100 "+options)
+		w.submitJobs("g", 1, "gang=1")
+		w.flushLater(0)
+		w.flushLater(state.UnplacedTime)
+		if len(w.desk.requests) != requests {
+			t.Errorf("%s: there are %d requests, want %d", options, len(w.desk.requests), requests)
+		}
+	}
+}
+
+// An offer that is too small costs one search for all tasks that are alike, and so no allocation for each.
+func TestEqualTasksShareOneSearch(t *testing.T) {
+	const tasks = 100
+	for kind, submit := range map[string]func(w *world){
+		"elements": func(w *world) { w.submitJobs("a", 1, "array=100 cpus=9 on=model") },
+		"jobs":     func(w *world) { w.submitJobs("j", tasks, "name=j cpus=9") },
+		"replicas": func(w *world) { must(w.up(submission("p", "web replicas=100 cpus=9 volume=data"))) },
+	} {
+		w := crowd(t, 1)
+		submit(w)
+		w.pass(time.Second)
+		offer := w.offer(w.agents[0], w.agents[0].total)
+		if n := testing.AllocsPerRun(3, func() {
+			w.handle(event.Offers{Offers: []*v1.Offer{offer}})
+			w.core.Flush(w.now)
+		}); n >= tasks {
+			t.Errorf("%s: an offer takes %v allocations", kind, n)
+		}
+	}
+}
+
+// Evictions are free, but must leave room for the retries within api.MaxRestarts.
+func TestEvictionsAreBounded(t *testing.T) {
+	w := crowd(t, 1)
+	w.submitOneOff("j", []string{"preemptible"})
+	for range api.MaxRestarts {
+		if w.pass(200 * time.Millisecond); len(w.tasks) > 0 {
+			w.playGang("evict", []string{w.tasks[0].Task})
+		}
+	}
+	if job, _ := w.core.OneOffs().Get("j"); job.Ended.IsZero() || job.Retried != api.MaxRestarts-api.MaxRetries {
+		t.Errorf("the job is %s after %d restarts", job.State, job.Retried)
+	}
+}
+
+// The shell may ask about a task or a request that the core has forgotten.
+func TestForgottenIDsAreHarmless(t *testing.T) {
+	w := crowd(t, 1)
+	w.handle(event.GangStatus{ID: "old#1", Message: "it gathers"})
+	if grace := w.core.OneOffs().GraceOf("stray"); grace != nil {
+		t.Errorf("a stray has the grace period %v", grace)
+	}
+}
+
+// Other packages ask the Placer about agents that a search would never try.
+func TestPlacerAnswers(t *testing.T) {
+	w := newWorld(t, time.Unix(1e9, 0))
+	for _, line := range []string{"agents a b", "up mon global, once once on=a|b, web on=b", "pass 1m"} {
+		w.play(strings.Fields(line))
+	}
+	p, b := w.core.placer, w.core.store.Cluster.Nodes["id-b"]
+	slot := func(service string) (*state.Slot, state.Want) {
+		s := w.core.store.Service("p", service)
+		return s.Slots[0], s.Fill(s.Current)
+	}
+	if sl, want := slot("mon"); p.Check(sl, want, b).Text != "not its agent" {
+		t.Errorf("a global replica on another agent: %+v", p.Check(sl, want, b))
+	}
+	w.setLost(w.machine("a"), true)
+	w.pass(time.Second)
+	sl, want := slot("once")
+	if why := p.Check(sl, want, b); !strings.HasSuffix(why.Text, "may still run on a") {
+		t.Errorf("a second copy: %+v", why)
+	}
+	if want.Kind, want.WithData = state.WantRoom, true; p.Check(sl, want, b).Rejects() {
+		t.Error("a recovery can't look for room while the old task may run")
+	}
+	if sl, want = slot("web"); !p.AnyAgent(sl, want, nil) || p.AnyAgent(sl, want, b) {
+		t.Error("web must suit b, and no other agent")
+	}
+	if want.Move, want.Old = true, sl.Tasks[0]; !p.Check(sl, want, b).Rejects() {
+		t.Error("a task may move to its own agent")
+	}
+	w.addAgent("c", "", 4, 8192)
+	if _, want = slot("mon"); len(p.EligibleAgents(want.Version, 1)) != 1 {
+		t.Error("the list of agents exceeds its limit")
 	}
 }

@@ -16,7 +16,7 @@ func TestMisfits(t *testing.T) {
 	agents := &master.Response_GetAgents{}
 	project := submission("p", "automatic", "fits mem=8192", "huge mem=65536", "neither cpus=8 mem=8192",
 		"nowhere on=c", "pinned on=b mem=2048", "spread replicas=3 max=1", "stopped replicas=0 mem=65536", "two replicas=2 max=1",
-		"everywhere global on=c", "batch job replicas=3 max=1", "job job replicas=0 on=c", "limited max=1 mem=65536",
+		"everywhere global on=c", "batch job replicas=3 max=1", "job job replicas=0 on=c", "limited max=1 own=data mem=65536",
 		"many replicas=3", "pair replicas=2 own=data", "trio replicas=3 own=data", "shared").Project
 	project.Services[len(project.Services)-1].Task.Mounts = []spec.Mount{{Kind: spec.ShareMount, Source: shares.PathPrefix + "/nfs"}}
 	if got := placement.Unschedulable(&project, agents); got != nil {

@@ -45,13 +45,13 @@ func (w *world) playRestore(verb string, args []string) {
 //
 //	review_backup            shows what the end of the pause would do
 //	adopt_tasks              as after the return of an agent
-//	adopt_unheard ID HOST    the master lists a one-off job of which no status has arrived
+//	adopt_listed ID HOST     the master lists only this one-off job, which must not be adopted yet
 //	erase_copy VOLUME HOST   undoes "copy"
 func init() {
 	addVerbs(map[string]verb{
 		"review_backup": func(w *world, _ []string) { w.reviewBackup(false /* final */) },
 		"adopt_tasks":   func(w *world, _ []string) { w.adoptTasks() },
-		"adopt_unheard": func(w *world, args []string) {
+		"adopt_listed": func(w *world, args []string) {
 			found := adoption.Found{Task: args[0], Agent: w.machine(args[1]).id, Host: args[1], Spec: new(parseService(args[0]))}
 			w.print("not adopted yet: %d", w.core.Adopt(w.now, []adoption.Found{found}))
 		},

@@ -37,3 +37,25 @@ func TestKnowsAllSince(t *testing.T) {
 		}
 	}
 }
+
+// The results of elements push out each other, the oldest first, but not those of other jobs. One Flush deletes a limited number.
+func TestResultsAreBounded(t *testing.T) {
+	store := state.New(state.Config{}, nil)
+	store.SetNow(time.Unix(1e9, 0))
+	jobs := &Queue{store: store}
+	for i := range maxResults + 2 {
+		jobs.results.add(&result{Shown: api.OneOff{ID: fmt.Sprint(i), Ended: store.Now}, Element: i > 0})
+	}
+	jobs.ExpireResults()
+	if saved := store.TakeEffects().Save; len(saved) != 1 || saved[0].Key != "result/1" {
+		t.Errorf("got %v, want the deletion of the first element", saved)
+	}
+	if !jobs.KnowsAllSince(store.Now, store.Now) {
+		t.Error("the loss of an element casts doubt on other jobs")
+	}
+	store.SetNow(store.Now.Add(api.OneOffRetention))
+	jobs.ExpireResults()
+	if fx := store.TakeEffects(); len(fx.Save) != state.MaxChangedSlots || !fx.Wake.Equal(store.Now) {
+		t.Errorf("one Flush deletes %d results, and asks for the next at %v", len(fx.Save), fx.Wake)
+	}
+}

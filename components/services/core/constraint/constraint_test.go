@@ -12,6 +12,7 @@ func TestConstraints(t *testing.T) {
 	for c, want := range map[spec.Constraint]bool{
 		{Field: "disk", Operator: spec.Equal, Value: "ssd"}:                true,
 		{Field: "disk", Operator: spec.NotEqual, Value: "ssd"}:             false,
+		{Field: "disk", Operator: spec.Equal, Value: "hdd"}:                false,
 		{Field: "gpu", Operator: spec.Equal, Value: ""}:                    false,
 		{Field: "gpu", Operator: spec.NotEqual, Value: "x"}:                true,
 		{Field: spec.FieldZone, Operator: spec.Like, Value: ".*"}:          false,

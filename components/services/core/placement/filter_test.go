@@ -22,3 +22,27 @@ func TestSharedPort(t *testing.T) {
 		}
 	}
 }
+
+// The attributes of an agent that is away are not known, so its tasks must not move for them.
+func TestMisplaced(t *testing.T) {
+	ssd := []spec.Constraint{{Field: "disk", Operator: spec.Equal, Value: "ssd"}}
+	v := state.Draft(&spec.Service{Placement: spec.Placement{Constraints: ssd}})
+	for is, want := range map[state.NodeState]bool{state.Active: true, state.Away: false} {
+		if got := Misplaced(v, &state.Node{State: is}); got != want {
+			t.Errorf("on an agent that is %s: got %t", is, got)
+		}
+	}
+}
+
+// The budget pays for the other members of a group, and for the tasks of an agent only if a filter looks at them.
+func TestSteps(t *testing.T) {
+	plain, limited := state.Draft(&spec.Service{}), state.Draft(&spec.Service{Placement: spec.Placement{MaxPerAgent: 1}})
+	empty, busy := &state.Node{}, &state.Node{Tasks: map[*state.Task]bool{{}: true}}
+	least := stepsOn(empty, plain, nil)
+	if stepsOn(busy, plain, nil) != least || stepsOn(busy, limited, nil) <= least {
+		t.Error("the tasks of an agent must count for a maximum per agent, and not otherwise")
+	}
+	if stepsOn(empty, plain, []*state.Service{{Current: plain}}) <= least {
+		t.Error("the members of a group are free")
+	}
+}
