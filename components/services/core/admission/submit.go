@@ -186,7 +186,7 @@ func proposeService(p *proposal.Proposal, next *spec.Service, data []byte, repla
 	case replaced || follows != "":
 		change.Action = api.Update
 		change.Notes = updateNotes(next, follows)
-	case s.Current.Hash != next.Hash() && s.Resizes(next):
+	case !same && s.Current.Hash != next.Hash() && s.Resizes(next):
 		change.Action, change.Notes = api.Resize, []string{resizeNote}
 		if slices.ContainsFunc(s.LiveTasks(), func(t *state.Task) bool { return t.Version.Family != s.Current.Family }) {
 			change.Action, change.Notes = api.Update, updateNotes(next, "")
@@ -308,10 +308,13 @@ func noteRunTwice(p *proposal.Proposal, specs []spec.Service) {
 	var names []string
 	for i := range specs {
 		s := &specs[i]
+		if !started[s.Name] {
+			continue
+		}
 		repeats := s.Job == nil || s.Job.Retries > 0 || s.Job.Schedule != ""
 		hasData := s.KeepsVolumes() && p.Store.HasAnonymous(p.Plan.Project, s.Name)
 		byDefault := s.AtMostOnce == nil && s.MayRunTwice() && !hasData
-		if started[s.Name] && repeats && byDefault {
+		if repeats && byDefault {
 			names = append(names, s.Name)
 		}
 	}

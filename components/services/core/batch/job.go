@@ -40,7 +40,8 @@ type controller interface {
 type job struct {
 	*state.Service
 	queue *Queue
-	rules controller // embeds this job
+	rules controller   // embeds this job
+	whole *queue.Array // nil unless it is an element
 
 	clients   int         // those that are attached now
 	alone     time.Time   // since when it has had no client; zero if that was before this leader
@@ -84,7 +85,7 @@ func (o *job) task() *state.Task {
 func (o *job) taskID() string { return api.TaskOf(o.Name, o.OneOff.Shown.Retried) }
 
 // array returns the array of an element, or nil.
-func (o *job) array() *queue.Array { return o.queue.arrays[o.OneOff.Entry.Array] }
+func (o *job) array() *queue.Array { return o.whole }
 
 // setLaunched sets OneOffRecord.Launched, and keeps the count of its array.
 func (o *job) setLaunched(launched bool) {

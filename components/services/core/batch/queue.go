@@ -54,7 +54,7 @@ func (q *Queue) Enter(s *state.Service) state.Controller {
 		rules = &rank{}
 	}
 	o := rules.base()
-	*o = job{Service: s, queue: q, rules: rules, alone: q.store.Now}
+	*o = job{Service: s, queue: q, rules: rules, whole: a, alone: q.store.Now}
 	i, _ := slices.BinarySearchFunc(q.jobs, o, compareJobs)
 	q.jobs = slices.Insert(q.jobs, i, o)
 	if a != nil && s.OneOff.Launched {

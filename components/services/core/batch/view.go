@@ -148,7 +148,7 @@ func (q *Queue) Waiting() (all []api.WaitingTask) {
 // AfterDrain describes what has become of a one-off job whose task a drain has ended.
 func AfterDrain(s *state.Service) (api.DrainOutcome, string) {
 	switch g := jobOf(s).gang(); {
-	case g != nil && !g.Attached:
+	case g != nil && !g.Attached && !s.Removed:
 		return api.DrainRestarts, "its whole gang stops, and begins again when there is room for all ranks"
 	case s.OneOff.Shown.Retried > 0 && !s.Removed:
 		return api.DrainRestarts, "it begins again, and uses up one retry"

@@ -25,6 +25,8 @@ type Placer struct {
 	store   *state.Store
 	volumes *volume.Manager
 	turns   groupTurns
+	// candidates is the result of the last call of Candidates. Thousands of services may each need one in the same Flush.
+	candidates []Candidate
 }
 
 // New returns the Placer of a team.
@@ -45,6 +47,7 @@ func (p *Placer) UseOffers(others func()) {
 		}
 	}
 	others()
+	p.candidates = nil
 	if unfinished := p.turns.end(); unfinished {
 		p.store.ReviveOffers()
 	}
@@ -249,7 +252,8 @@ func (r *request) worthWaitingFor(n *state.Node, replicas int) bool {
 	return len(n.Launches) == 0 && n.Total.Contains(n.Used.Add(r.needs)) && r.passes(n, availability|suitability)
 }
 
-// Candidates returns all agents in the order of their IDs, with the replicas of a service that stay on them.
+// Candidates returns all agents in the order of their IDs, with the replicas of a service that stay on them. The result is valid
+// until the next call.
 func (p *Placer) Candidates(s *state.Service, needs resources.Quantities) []Candidate {
 	replicas := map[*state.Node]int{}
 	shunned := map[string]int{} // agents on which a replica keeps failing
@@ -264,7 +268,8 @@ func (p *Placer) Candidates(s *state.Service, needs resources.Quantities) []Cand
 		}
 	}
 	now, nodes := p.store.Now, p.store.Cluster.Sorted()
-	all := make([]Candidate, len(nodes))
+	p.candidates = slices.Grow(p.candidates[:0], len(nodes))[:len(nodes)]
+	all := p.candidates
 	noGPUs := needs.Get("gpus") == 0
 	for i, n := range nodes {
 		c := &all[i]

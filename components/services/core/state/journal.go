@@ -2,6 +2,7 @@ package state
 
 import (
 	"encoding/json"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -45,10 +46,11 @@ func (j *Journal) Put(key string, value any) {
 	if j.changed == nil {
 		j.changed = map[string]any{}
 	}
-	if _, ok := j.changed[key]; !ok {
+	before := len(j.changed)
+	j.changed[key] = value
+	if len(j.changed) > before {
 		j.bytes += sizeOf(value)
 	}
-	j.changed[key] = value
 }
 
 // Full reports whether further changes must wait for the next Flush, so that the records fit into one entry of the log, and
@@ -92,6 +94,7 @@ func sizeOf(value any) int {
 }
 
 func (j *Journal) take() (records []effect.Record) {
+	records = slices.Grow(records, len(j.changed))
 	for _, key := range sorted.Keys(j.changed) {
 		r := effect.Record{Key: key}
 		if value := j.changed[key]; value != nil {

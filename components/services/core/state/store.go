@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	api "mezzo/api/services"
@@ -215,7 +216,11 @@ func (st *Store) Report(ev api.Event) {
 		return // One-off jobs are so many that they would push out the events of services.
 	}
 	ev.Time = st.Now
-	st.Effects.Events = append(st.Effects.Events, ev)
+	events := st.Effects.Events
+	if len(events) == cap(events) { // append alone grows a long list by only a quarter, and so copies it many times.
+		events = slices.Grow(events, len(events))
+	}
+	st.Effects.Events = append(events, ev)
 }
 
 // NewOperationID returns an ID for an effect.Operation.
