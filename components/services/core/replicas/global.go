@@ -110,7 +110,7 @@ func (c *global) matchNumbers() {
 	if len(awaited) > 0 { // Check again soon: a change of a volume reconciles only the services that mount it, and this one may not.
 		s.RequeueAt(s.Store.Now.Add(state.UnplacedTime))
 	}
-	wanted := len(awaited) > 0 || len(wrong) > 0 && s.Rollout.InProgress()
+	wanted := len(awaited) > 0 || s.Rollout.InProgress()
 	held := s.Held() || s.Rollout.Held()
 	mustWait := held || numbers.unsure || slices.ContainsFunc(wrong, keepsNumber)
 	if !wanted || mustWait || s.Postponed() {
@@ -147,7 +147,9 @@ func (c *global) newAgentNumbers(changeable map[*state.Slot]bool) *agentNumbers 
 	s := c.service
 	a := &agentNumbers{used: map[int]bool{}, reserved: map[int]bool{}, had: map[*state.Node]int{}}
 	for _, sl := range s.Slots {
-		a.used[sl.Number] = a.used[sl.Number] || !sl.Retired && !changeable[sl]
+		if !sl.Retired && !changeable[sl] {
+			a.used[sl.Number] = true
+		}
 	}
 	reserve := func(number int, vol *state.Volume) {
 		a.reserved[number] = true

@@ -176,8 +176,8 @@ func (p *pass) keep(sl *state.Slot, current, old *state.Task, v *state.Version) 
 	}
 	if p.needsResize(current) {
 		resize.ToOwnVersion(current)
-	} else if old == nil && sl.Busy && current.Resize != nil {
-		resize.Withdraw(current) // It was for an update that is abandoned.
+	} else if old == nil && sl.Busy {
+		resize.Withdraw(current) // Any resize was for an update that is abandoned.
 	}
 	if !good {
 		return state.Want{}

@@ -51,7 +51,9 @@ func (c *replicated) FitSlots() {
 func freeNumbers(s *state.Service) func() int {
 	taken := map[int]bool{}
 	for _, sl := range s.Slots {
-		taken[sl.Number] = taken[sl.Number] || !sl.Retired
+		if !sl.Retired {
+			taken[sl.Number] = true
+		}
 	}
 	last := 0
 	return func() int {

@@ -93,8 +93,7 @@ func (p *pass) noAgentLeft(sl *state.Slot, v *state.Version) bool {
 		w := state.Want{Kind: state.WantSurge, Version: v}
 		none := !p.placer.AnyAgent(sl, w, nil)
 		stopping := slices.ContainsFunc(p.Slots, func(other *state.Slot) bool { return len(other.Tasks) > 1 })
-		none = none && !stopping
-		p.roomless = &none
+		p.roomless = new(none && !stopping)
 	}
 	return *p.roomless
 }
@@ -120,8 +119,8 @@ func (p *pass) giveTurns() {
 		if p.Postponed() {
 			return
 		}
-		sl.Edit().Turn = r.ID
-		sl.Edit().Busy = true
+		record := sl.Edit()
+		record.Turn, record.Busy = r.ID, true
 		p.MarkDirty()
 	}
 }

@@ -60,10 +60,11 @@ func replaces(s *state.Service, v *state.Version) bool {
 
 // EndStop lets a stopped service run again. A job does not make up for the runs that were due meanwhile.
 func EndStop(s *state.Service) {
-	if !s.StoppedAt.IsZero() {
-		s.Edit().Job.Scheduled = state.Latest(s.Job.Scheduled, s.Store.Now)
+	r := s.Edit()
+	if !r.StoppedAt.IsZero() {
+		r.Job.Scheduled = state.Latest(r.Job.Scheduled, s.Store.Now)
 	}
-	s.Edit().StoppedAt = time.Time{}
+	r.StoppedAt = time.Time{}
 }
 
 // AwaitDependencies releases the rollout once its dependencies are met. The rollout fails if one of them fails.

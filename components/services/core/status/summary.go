@@ -58,25 +58,30 @@ func summarizeReplicas(s *state.Service) api.State {
 }
 
 func summarizeJob(j *state.Service) api.State {
-	last, active := j.LastRun(), len(j.ActiveRuns()) > 0
+	switch {
+	case len(j.ActiveRuns()) > 0:
+		return summarizeActiveJob(j)
+	case j.Current.Schedule != nil:
+		return api.Scheduled
+	case j.LastRun().GaveUp():
+		return api.Failed
+	}
+	return api.Completed
+}
+
+func summarizeActiveJob(j *state.Service) api.State {
 	has := func(is func(*state.Task) bool) bool {
 		return slices.ContainsFunc(j.Slots, func(sl *state.Slot) bool { return sl.Staying() != nil && is(sl.Staying()) })
 	}
 	switch {
-	case active && idle(j):
+	case idle(j):
 		return api.Waiting
-	case active && has((*state.Task).Unknown):
+	case has((*state.Task).Unknown):
 		return api.Degraded
-	case active && has(func(t *state.Task) bool { return t.State == v1.TaskState_TASK_RUNNING }):
+	case has(func(t *state.Task) bool { return t.State == v1.TaskState_TASK_RUNNING }):
 		return api.Running
-	case active:
-		return api.Starting
-	case j.Current.Schedule != nil:
-		return api.Scheduled
-	case last.GaveUp():
-		return api.Failed
 	}
-	return api.Completed
+	return api.Starting
 }
 
 // idle reports whether the service has no task that is starting or running, and not because they keep failing.

@@ -15,7 +15,7 @@ const orderTime = 5 * time.Minute
 // Remove begins to take a service down.
 func Remove(s *state.Service) {
 	s.MarkRemoved()
-	KindOf(s).Interrupt("removed")
+	kindOf(s).Interrupt("removed")
 	for _, sl := range s.Slots {
 		sl.DropPull()
 		sl.ClearWant()

@@ -30,7 +30,7 @@ func reconcileHalted(s *state.Service) {
 	s.Counts = state.ReplicaCounts{}
 	waits := waitsForStopped(s)
 	if !waits && !s.Held() {
-		KindOf(s).Interrupt("stopped")
+		kindOf(s).Interrupt("stopped")
 	}
 	for _, sl := range s.Slots {
 		if sl.Retired || s.Postponed() {
@@ -79,9 +79,11 @@ func waitsForStopped(s *state.Service) bool {
 	}
 	dependents := map[string][]*state.Service{}
 	for _, other := range s.Parent.Services {
-		for i := 0; other.Stopped() && other != s && i < len(other.Current.Spec.DependsOn); i++ {
-			name := other.Current.Spec.DependsOn[i].Service
-			dependents[name] = append(dependents[name], other)
+		if !other.Stopped() {
+			continue
+		}
+		for _, d := range other.Current.Spec.DependsOn {
+			dependents[d.Service] = append(dependents[d.Service], other)
 		}
 	}
 	for todo := []*state.Service{s}; len(todo) > 0; todo = todo[1:] {

@@ -44,8 +44,8 @@ type Controller struct {
 // New returns the controller of a workload of some kind.
 func New(s *state.Service, kind Kind) *Controller { return &Controller{s, kind} }
 
-// KindOf returns the rules of a service or a job of a project.
-func KindOf(s *state.Service) Kind { return s.Controller.(*Controller).kind }
+// kindOf returns the rules of a service or a job of a project.
+func kindOf(s *state.Service) Kind { return s.Controller.(*Controller).kind }
 
 // Reconcile implements state.Controller, as do the next methods.
 func (c *Controller) Reconcile() {
