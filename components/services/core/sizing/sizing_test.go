@@ -75,3 +75,51 @@ func TestScaler(t *testing.T) {
 		}
 	}
 }
+
+func TestCoolDownBeginsBelowTheTolerance(t *testing.T) {
+	rule := &spec.Autoscale{Min: 1, Max: 100, CPUPercent: 100}
+	for name, c := range map[string]struct {
+		current       int
+		first, second float64 // the load of all replicas together, before and after CoolDown
+		want          int
+	}{
+		"a tenth too little":          {20, 18, 18, 20},
+		"less than that":              {20, 17, 17, 17},
+		"a tenth too much":            {20, 22, 22, 20},
+		"more than that":              {20, 20, 23, 23},
+		"too little only for a while": {20, 10, 20, 20},
+	} {
+		var s Scaler
+		loads := make([]float64, c.current)
+		loads[0] = c.first
+		s.Replicas(start, rule, c.current, loads)
+		loads[0] = c.second
+		if got := s.Replicas(start.Add(CoolDown), rule, c.current, loads); got != c.want {
+			t.Errorf("%s: got %d replicas, want %d", name, got, c.want)
+		}
+	}
+}
+
+func TestEachShrinkHasItsOwnCoolDown(t *testing.T) {
+	rule := &spec.Autoscale{Min: 1, Max: 10, CPUPercent: 100}
+	var s Scaler
+	for _, step := range []struct {
+		minute, current int
+		load            float64 // of all replicas together
+		want            int
+	}{
+		{0, 6, 5.1, 6}, // five would not do
+		{1, 6, 5, 6},
+		{6, 6, 5, 5},
+		{7, 5, 4, 5},
+		{12, 5, 4, 4},
+		{13, 4, 3, 4},
+		{18, 2, 1, 2}, // a user has scaled it down meanwhile
+	} {
+		loads := make([]float64, step.current)
+		loads[0] = step.load
+		if got := s.Replicas(start.Add(time.Duration(step.minute)*time.Minute), rule, step.current, loads); got != step.want {
+			t.Errorf("minute %d: got %d replicas, want %d", step.minute, got, step.want)
+		}
+	}
+}
