@@ -70,14 +70,14 @@ func (b budget) spendOnRequest(account string, start time.Time) {
 }
 
 // hasUnread reports whether news of tasks or agents wait for the tenant.
-func hasUnread(t *tenant) bool {
+func (t *tenant) hasUnread() bool {
 	return len(t.observed) > 0 || t.framework != nil && len(t.framework.inbox) > 0
 }
 
 // isStale reports whether a rest has kept the tenant from reading its news, so that its core may be out of date.
-func isStale(t *tenant) bool {
+func (t *tenant) isStale() bool {
 	const tolerance = time.Second
-	return !t.behind.IsZero() && time.Since(t.behind) > tolerance && hasUnread(t)
+	return !t.behind.IsZero() && time.Since(t.behind) > tolerance && t.hasUnread()
 }
 
 // Lag returns how long a team's scheduler has gone without checking for task updates, because it is in a step, rests or has failed.
@@ -98,12 +98,12 @@ func (s *Scheduler) Lag(team string) time.Duration {
 }
 
 // projectsOf returns the state of the projects in a scope, for users.
-func projectsOf(t *tenant, scope api.Scope) []api.Project {
+func (t *tenant) projectsOf(scope api.Scope) []api.Project {
 	all := t.core.Projects(time.Now(), scope.Project, scope.Service)
 	for i := range all {
 		all[i].Team, all[i].FrameworkID, all[i].Blocked = t.team, t.header.Framework, t.blocked.Reason
 	}
-	if isStale(t) {
+	if t.isStale() {
 		for _, p := range all {
 			for i := range p.Services {
 				markUnknown(&p.Services[i])
@@ -148,7 +148,7 @@ func (t *tenant) checkSpace() error {
 
 // isFull reports whether the team's account pays for twice the memory that it may have. The history of jobs, autoscaling and
 // anonymous volumes grow without a request that checkSpace could refuse, so the core must then start nothing.
-func isFull(t *tenant) bool {
+func (t *tenant) isFull() bool {
 	if t.blocked.Full && time.Since(t.measured) >= measureInterval { // A blocked core may have no further Flush.
 		t.measure()
 	}

@@ -11,7 +11,7 @@ import (
 	api "mezzo/api/services"
 	"mezzo/components/services/core"
 	"mezzo/components/services/core/state"
-	"mezzo/components/services/steps"
+	"mezzo/components/services/operations"
 )
 
 // tenantsWith returns two tenants without services, whose loops don't run.
@@ -21,7 +21,7 @@ func tenantsWith(limits ledger.Settings) (greedy, modest *tenant) {
 	add := func(team string) *tenant {
 		one := newTenant(&term{Scheduler: s}, team)
 		one.records = &records{}
-		one.steps = steps.New(context.Background(), steps.Config{})
+		one.operations = operations.New(context.Background(), operations.Config{})
 		one.core, _ = core.New(state.Config{}, nil)
 		return one
 	}
@@ -138,7 +138,7 @@ func TestRestingTeamIsUnknown(t *testing.T) {
 			time.AfterFunc(d, func() { one.requests <- &request{} })
 			for {
 				if r, _ := one.await(t.Context()); r != nil {
-					return isStale(one)
+					return one.isStale()
 				}
 			}
 		}

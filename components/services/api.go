@@ -37,11 +37,11 @@ func endpointAt(path string) (e endpoint, ok bool) {
 	case api.CommandPath:
 		return endpoint{http.MethodPost, (*term).serveCommand}, true
 	case api.TransfersPath:
-		return endpoint{http.MethodGet, serveTransfers}, true
+		return endpoint{http.MethodGet, (*term).serveTransfers}, true
 	case api.TransferStartPath:
-		return endpoint{http.MethodPost, serveTransferStart}, true
+		return endpoint{http.MethodPost, (*term).serveTransferStart}, true
 	case api.TransferCancelPath:
-		return endpoint{http.MethodPost, serveTransferCancel}, true
+		return endpoint{http.MethodPost, (*term).serveTransferCancel}, true
 	case api.OneOffPath:
 		return endpoint{http.MethodGet, (*term).serveOneOff}, true
 	case api.OneOffSubmitPath:
@@ -49,7 +49,7 @@ func endpointAt(path string) (e endpoint, ok bool) {
 	case api.OneOffKillPath:
 		return endpoint{http.MethodPost, (*term).serveOneOffKill}, true
 	case api.OneOffQueuePath:
-		return endpoint{http.MethodGet, serveQueue}, true
+		return endpoint{http.MethodGet, (*term).serveQueue}, true
 	case api.OneOffWatchPath:
 		return endpoint{http.MethodGet, (*term).serveOneOffWatch}, true
 	case api.VersionsPath:
@@ -59,13 +59,13 @@ func endpointAt(path string) (e endpoint, ok bool) {
 	case api.VolumesPath:
 		return endpoint{http.MethodGet, (*term).serveVolumes}, true
 	case api.DrainPath:
-		return endpoint{http.MethodGet, serveDrain}, true
+		return endpoint{http.MethodGet, (*term).serveDrain}, true
 	case api.DrainProgressPath:
-		return endpoint{http.MethodGet, serveDrainProgress}, true
+		return endpoint{http.MethodGet, (*term).serveDrainProgress}, true
 	case api.SnapshotsPath:
-		return endpoint{http.MethodGet, serveSnapshots}, true
+		return endpoint{http.MethodGet, (*term).serveSnapshots}, true
 	case api.SnapshotCommandPath:
-		return endpoint{http.MethodPost, serveSnapshotCommand}, true
+		return endpoint{http.MethodPost, (*term).serveSnapshotCommand}, true
 	case api.EventsPath:
 		return endpoint{http.MethodGet, (*term).serveEvents}, true
 	case api.TraefikPath:
@@ -248,11 +248,11 @@ func (t *term) serveCommand(w http.ResponseWriter, r *http.Request) (any, error)
 	case api.RemoveVolume:
 		remove := t.removeVolume
 		if strings.Contains(command.Volume, "@") {
-			remove = transferAPI{t}.removeOldCopy
+			remove = t.removeOldCopy
 		}
 		plan, err = remove(r.Context(), c, command)
 	case api.PinVolume, api.UnpinVolume:
-		plan, err = transferAPI{t}.pin(r.Context(), c, command)
+		plan, err = t.pinVolume(r.Context(), c, command)
 	case api.UseVolume:
 		plan, err = t.useVolume(r.Context(), c, command)
 	default:

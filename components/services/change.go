@@ -72,7 +72,7 @@ func (t *tenant) submit(ctx context.Context, c access.Caller, s *api.Submission,
 	if len(s.Only) > 0 && len(invalid) == 0 {
 		narrow(s, &found)
 	}
-	if err := useSharedPaths(ctx, t, s.Project.Name, s.Project.Services); err != nil {
+	if err := t.useSharedPaths(ctx, s.Project.Name, s.Project.Services); err != nil {
 		return api.Plan{}, err
 	}
 	hasVolumesOnAll := func(s spec.Service) bool { return s.Global && len(s.Task.Volumes()) > 0 }
@@ -112,26 +112,26 @@ func (t *tenant) submit(ctx context.Context, c access.Caller, s *api.Submission,
 	} else if full != nil {
 		s.Origin = nil // It would take memory too.
 	}
-	found.add("", reviewPolicies(t, c, &s.Project, plan))
-	t.powers().reviewRewrites(c, s.Project.Name, rewrites, &found)
-	t.reviewer().review(ctx, c, s.Project.Name, changed, values, &found)
-	t.reviewer().reviewPorts(ctx, c, s.Project.Name, changed, &found)
+	found.add("", t.reviewPolicies(c, &s.Project, plan))
+	t.reviewRewrites(c, s.Project.Name, rewrites, &found)
+	t.review(ctx, c, s.Project.Name, changed, values, &found)
+	t.reviewPorts(ctx, c, s.Project.Name, changed, &found)
 	if !dryRun { // a client plans before it uploads
-		t.reviewer().keepUploads(ctx, changed, &found)
+		t.keepUploads(ctx, changed, &found)
 	}
 	if err := found.err(); err != nil {
 		return api.Plan{}, err
 	}
 	warnings := t.warnings(&s.Project, changed, values)
 	if !dryRun {
-		if err := t.secrets().store(ctx, values); err != nil {
+		if err := t.storeSecrets(ctx, values); err != nil {
 			return api.Plan{}, err
 		}
 		if plan, err = t.core.Submit(time.Now(), *s, t.author(c)); err != nil {
 			return api.Plan{}, err
 		}
 		t.recordPlan(c, "", plan)
-		recordPolicies(t, c, plan)
+		t.recordPolicies(c, plan)
 		t.resume()
 	}
 	plan.Warnings = append(plan.Warnings, warnings...)
@@ -170,14 +170,9 @@ func (t *tenant) complete(p api.Plan) api.Plan {
 	return p
 }
 
-// reviewer checks the services of a request for problems that the core can't find.
-type reviewer struct{ *tenant }
-
-func (t *tenant) reviewer() reviewer { return reviewer{t} }
-
 // review adds the reasons why c may not submit the services, or why their tasks could not be launched. values has the
 // secrets that are about to be stored.
-func (t reviewer) review(
+func (t *tenant) review(
 	ctx context.Context, c access.Caller, project string, services []*spec.Service, values map[string][]byte, found *problems,
 ) {
 	if len(services) > 0 {
@@ -185,7 +180,7 @@ func (t reviewer) review(
 	}
 	framework, policy := t.frameworkInfo(), t.term.guard.Policy()
 	powersReview := sync.OnceValues(func() (*powers.Review, error) {
-		index, err := t.powers().fullIndex()
+		index, err := t.fullPowerIndex()
 		return index.Review(policy, c), err
 	})
 	var vault map[string]bool // nil until it is needed
@@ -214,7 +209,7 @@ func (t reviewer) review(
 }
 
 // closedGateway returns a warning if a service has a name for its machine, but the team reaches no port there.
-func (t reviewer) closedGateway(s *spec.Service) string {
+func (t *tenant) closedGateway(s *spec.Service) string {
 	namesGateway := func(o spec.Option) bool { return o.Key == "add-host" && strings.HasSuffix(o.Value, "host-gateway") }
 	if s.Task.NetworkMode != "" || !slices.ContainsFunc(s.Task.Options, namesGateway) {
 		return ""
@@ -227,7 +222,7 @@ func (t reviewer) closedGateway(s *spec.Service) string {
 }
 
 // keepUploads protects the uploads of services from garbage collection, and adds a problem for each one that is missing.
-func (t reviewer) keepUploads(ctx context.Context, services []*spec.Service, found *problems) {
+func (t *tenant) keepUploads(ctx context.Context, services []*spec.Service, found *problems) {
 	for _, s := range services {
 		for _, ref := range taskinfo.Uploads(s) {
 			found.add(s.Name, t.term.deps.Keep(ctx, uploads.Use{Owner: t.principal(), Ref: ref}))
@@ -236,7 +231,7 @@ func (t reviewer) keepUploads(ctx context.Context, services []*spec.Service, fou
 }
 
 // reviewSecret returns why c may not give a secret to a task, or nil. It fills vault if it needs the list.
-func (t reviewer) reviewSecret(
+func (t *tenant) reviewSecret(
 	ctx context.Context, c access.Caller, ref *v1.Secret_Reference, values map[string][]byte, vault *map[string]bool,
 ) (err error) {
 	owner, name := secrets.Split(ref.GetName(), t.principal())
@@ -245,7 +240,7 @@ func (t reviewer) reviewSecret(
 		return t.require(t.self(), use)
 	}
 	value, isNew := values[name]
-	if r, stored := t.secrets().stored(name); isNew || stored {
+	if r, stored := t.storedSecret(name); isNew || stored {
 		if !t.term.deps.HasVault {
 			return secrets.CheckValue(value)
 		}
@@ -258,7 +253,7 @@ func (t reviewer) reviewSecret(
 		return err
 	}
 	if *vault == nil {
-		if *vault, err = t.secrets().vaultNames(ctx); err != nil {
+		if *vault, err = t.vaultNames(ctx); err != nil {
 			return err
 		}
 	}
@@ -279,7 +274,7 @@ func (t *tenant) warnings(p *spec.Project, changed []*spec.Service, values map[s
 			p.Name, api.TraefikPath))
 	}
 	for _, s := range changed {
-		if warning := t.reviewer().closedGateway(s); warning != "" {
+		if warning := t.closedGateway(s); warning != "" {
 			all = append(all, warning)
 		}
 	}
@@ -292,11 +287,11 @@ func (t *tenant) warnings(p *spec.Project, changed []*spec.Service, values map[s
 func (t *tenant) command(ctx context.Context, c access.Caller, command api.Command) (api.Plan, error) {
 	var found problems
 	rewrites, launched := t.core.CommandRewrites(command), t.launchedBy(command)
-	t.powers().reviewRewrites(c, command.Project, rewrites, &found)
+	t.reviewRewrites(c, command.Project, rewrites, &found)
 	if len(launched) > 0 && slices.Contains([]api.Verb{api.Restart, api.Scale, api.Rollback, api.RunNow}, command.Verb) {
 		found.add("", t.checkSpace())
 	}
-	t.reviewer().review(ctx, t.self(), command.Project, launched, nil, &found) // the versions have their grants already
+	t.review(ctx, t.self(), command.Project, launched, nil, &found) // the versions have their grants already
 	if err := found.err(); err != nil {
 		return api.Plan{}, err
 	}
@@ -309,7 +304,7 @@ func (t *tenant) command(ctx context.Context, c access.Caller, command api.Comma
 	}
 	t.recordPlan(c, command.Verb, plan)
 	if command.Verb == api.RemoveVolume {
-		recordVolumes(t, c, command.Project, "volume "+command.Volume+" removed", command.Volume)
+		t.recordVolumes(c, command.Project, "volume "+command.Volume+" removed", command.Volume)
 	}
 	if len(launched) > 0 {
 		t.resume()

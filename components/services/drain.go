@@ -25,16 +25,12 @@ import (
 	"mezzo/components/services/core/dryrun"
 )
 
-// maxRehearsal limits the time for which one team can keep an operator waiting for a plan.
-const maxRehearsal = 20 * time.Second
-
-// drainPlanner makes the plans of drains.
-type drainPlanner struct{ *term }
+// maxDryRun limits the time for which one team can keep an operator waiting for a plan.
+const maxDryRun = 20 * time.Second
 
 // serveDrain returns the plan of a drain. Only a caller that may drain the agents gets it, because it counts the tasks of
 // all teams.
-func serveDrain(of *term, w http.ResponseWriter, r *http.Request) (any, error) {
-	t := drainPlanner{of}
+func (t *term) serveDrain(w http.ResponseWriter, r *http.Request) (any, error) {
 	ctx, c := r.Context(), guard.Caller(r.Context())
 	drain, done, err := t.beginDrainRequest(r)
 	if err != nil {
@@ -43,7 +39,7 @@ func serveDrain(of *term, w http.ResponseWriter, r *http.Request) (any, error) {
 	defer done()
 	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // a large plan may outlast it
 	plan := api.DrainPlan{Tasks: []api.DrainedTask{}, Volumes: []api.DrainedVolume{}}
-	if err := t.addTeams(ctx, drain, &plan); err != nil {
+	if err := t.addTeamsToDrain(ctx, drain, &plan); err != nil {
 		return nil, err
 	}
 	for _, agent := range drain.Agents {
@@ -59,19 +55,18 @@ func serveDrain(of *term, w http.ResponseWriter, r *http.Request) (any, error) {
 }
 
 // serveDrainProgress counts the volumes of all teams on some agents, for a caller that may drain those.
-func serveDrainProgress(of *term, _ http.ResponseWriter, r *http.Request) (any, error) {
-	t := drainPlanner{of}
+func (t *term) serveDrainProgress(_ http.ResponseWriter, r *http.Request) (any, error) {
 	drain, done, err := t.beginDrainRequest(r)
 	if err != nil {
 		return nil, err
 	}
 	defer done()
 	c := guard.Caller(r.Context())
-	parts, unknown, err := gather(r.Context(), of, anyTeam, func(one *tenant) (p api.DrainProgress) {
+	parts, unknown, err := gather(r.Context(), t, anyTeam, func(one *tenant) (p api.DrainProgress) {
 		p.HiddenVolumes, p.Leaving, p.Moving = one.core.CountVolumesOn(drain.Agents)
 		return p
 	})
-	progress := api.DrainProgress{Unknown: t.hide(c, unknown)}
+	progress := api.DrainProgress{Unknown: t.hideTeams(c, unknown)}
 	for _, p := range parts {
 		progress.Leaving += p.value.Leaving
 		progress.Moving += p.value.Moving
@@ -82,8 +77,8 @@ func serveDrainProgress(of *term, _ http.ResponseWriter, r *http.Request) (any, 
 	return progress, err
 }
 
-// hide returns the teams that have not answered, without the names that c may not see.
-func (t drainPlanner) hide(c access.Caller, teams []string) api.Unknown {
+// hideTeams returns the teams that have not answered, without the names that c may not see.
+func (t *term) hideTeams(c access.Caller, teams []string) api.Unknown {
 	for i, team := range teams {
 		if !t.sees(c, api.Scope{Team: api.AllTeams}, team) {
 			teams[i] = api.HiddenTeam
@@ -94,10 +89,10 @@ func (t drainPlanner) hide(c access.Caller, teams []string) api.Unknown {
 }
 
 // beginDrainRequest waits for the turn of a request, and returns its drain. done ends the turn. Requests take turns, because a
-// rehearsal copies a tenant, and drainOf reads all agents even for a caller without the permission.
+// dry run copies a tenant, and drainOf reads all agents even for a caller without the permission.
 //
 // Errors: those of drainOf.
-func (t drainPlanner) beginDrainRequest(r *http.Request) (d dryrun.Drain, done func(), err error) {
+func (t *term) beginDrainRequest(r *http.Request) (d dryrun.Drain, done func(), err error) {
 	intake.EndTurn(r.Context()) // a plan takes long
 	if done, err = t.bodies.Enter(r.Context(), guard.Account(r.Context())); err != nil {
 		return d, nil, fmt.Errorf("%w: %w", err, errs.Unavailable)
@@ -112,7 +107,7 @@ func (t drainPlanner) beginDrainRequest(r *http.Request) (d dryrun.Drain, done f
 // drainOf returns the drain that a request names, with the present state of the agents.
 //
 // Errors: errs.Invalid; errs.Forbidden; errs.Unavailable.
-func (t drainPlanner) drainOf(r *http.Request) (d dryrun.Drain, err error) {
+func (t *term) drainOf(r *http.Request) (d dryrun.Drain, err error) {
 	q := r.URL.Query()
 	d = dryrun.Drain{Agents: slices.Compact(slices.Sorted(slices.Values(q["agent"]))), Taken: map[string]resources.Quantities{}}
 	if len(d.Agents) == 0 || len(d.Agents) > api.MaxDrainedAgents {
@@ -148,51 +143,51 @@ func (t drainPlanner) drainOf(r *http.Request) (d dryrun.Drain, err error) {
 
 // drainedTeam holds one team's input to a drain plan.
 type drainedTeam struct {
-	scene   *core.Copy // nil if the team does not use the agents
+	copied  *core.Copy // nil if the team does not use the agents
 	stored  []api.DrainedVolume
 	volumes []api.Volume // those on the agents
 }
 
-// addTeams adds the parts of all teams to a plan, and names the teams whose part is unknown.
+// addTeamsToDrain adds the parts of all teams to a plan, and names the teams whose part is unknown.
 //
 // Errors: errs.Unavailable; that of ctx.
-func (t drainPlanner) addTeams(ctx context.Context, d dryrun.Drain, plan *api.DrainPlan) error {
-	parts, unknown, err := gather(ctx, t.term, anyTeam, func(one *tenant) drainedTeam {
+func (t *term) addTeamsToDrain(ctx context.Context, d dryrun.Drain, plan *api.DrainPlan) error {
+	parts, unknown, err := gather(ctx, t, anyTeam, func(one *tenant) drainedTeam {
 		team := drainedTeam{stored: one.core.StoredOn(d.Agents)}
 		if one.core.UsesAgents(d.Agents) {
-			team.volumes = slices.DeleteFunc(volumesOf(one, api.Scope{}), func(v api.Volume) bool { return !slices.Contains(d.Agents, v.AgentID) })
-			team.scene = new(one.core.Copy(one.records.below(one.records.core)))
+			team.volumes = slices.DeleteFunc(one.volumesOf(api.Scope{}), func(v api.Volume) bool { return !slices.Contains(d.Agents, v.AgentID) })
+			team.copied = new(one.core.Copy(one.records.below(one.records.core)))
 		}
 		return team
 	})
 	c := guard.Caller(ctx)
 	for _, p := range parts {
 		var share api.DrainPlan
-		if scene := p.value.scene; scene != nil {
+		if copied := p.value.copied; copied != nil {
 			var known bool
-			if share, known = t.rehearse(ctx, p.tenant, d, func(d dryrun.Drain) (api.DrainPlan, error) {
-				return scene.DryRun(time.Now(), d)
+			if share, known = t.dryRun(ctx, p.tenant, d, func(d dryrun.Drain) (api.DrainPlan, error) {
+				return copied.DryRun(time.Now(), d)
 			}); !known {
 				unknown = append(unknown, p.tenant.team)
 			}
-			t.addBytes(ctx, &share, p.value.volumes)
+			t.addBytesToDrain(ctx, &share, p.value.volumes)
 		}
 		share.Volumes = append(share.Volumes, p.value.stored...)
 		addToPlan(plan, share, p.tenant.team, t.sees(c, api.Scope{Team: api.AllTeams}, p.tenant.team))
 	}
-	plan.Unknown = t.hide(c, unknown)
+	plan.Unknown = t.hideTeams(c, unknown)
 	return cmp.Or(err, ctx.Err())
 }
 
-// rehearse returns the result of play, which is one team's part of the plan, and updates d.Taken. It returns false if play fails
-// or takes too long. play checks for a timeout only between steps, so the team gets no further rehearsal until play returns.
-func (t drainPlanner) rehearse(
+// dryRun returns the result of play, which is one team's part of the plan, and updates d.Taken. It returns false if play fails
+// or takes too long. play checks for a timeout only between steps, so the team gets no further dry run until play returns.
+func (t *term) dryRun(
 	ctx context.Context, of *tenant, d dryrun.Drain, play func(dryrun.Drain) (api.DrainPlan, error),
 ) (_ api.DrainPlan, known bool) {
 	if of.overdue.Load() > 0 || ctx.Err() != nil {
 		return api.DrainPlan{}, false
 	}
-	ctx, cancel := context.WithTimeout(ctx, maxRehearsal)
+	ctx, cancel := context.WithTimeout(ctx, maxDryRun)
 	defer cancel()
 	own, ended := d, make(chan struct{})
 	own.Taken, own.Abort = maps.Clone(d.Taken), ctx.Err
@@ -228,9 +223,9 @@ func (t drainPlanner) rehearse(
 	return plan, true
 }
 
-// addBytes sets the sizes of the volumes in one team's part of a plan.
-func (t drainPlanner) addBytes(ctx context.Context, plan *api.DrainPlan, volumes []api.Volume) {
-	awaitSizes(ctx, t.term, volumes)
+// addBytesToDrain sets the sizes of the volumes in one team's part of a plan.
+func (t *term) addBytesToDrain(ctx context.Context, plan *api.DrainPlan, volumes []api.Volume) {
+	t.awaitSizes(ctx, volumes)
 	sizes := map[string]int64{}
 	for _, v := range volumes {
 		if v.UsedBytes != nil {
@@ -280,7 +275,7 @@ func addTask(plan *api.DrainPlan, task api.DrainedTask, seen bool) {
 // addOtherTasks adds the tasks that other frameworks have on an agent.
 //
 // Errors: errs.Unavailable.
-func (t drainPlanner) addOtherTasks(ctx context.Context, c access.Caller, agent string, plan *api.DrainPlan) error {
+func (t *term) addOtherTasks(ctx context.Context, c access.Caller, agent string, plan *api.DrainPlan) error {
 	all, err := t.otherTasks(ctx, observerCaller, agent)
 	if err != nil || len(all) == 0 {
 		return err
@@ -299,7 +294,7 @@ func (t drainPlanner) addOtherTasks(ctx context.Context, c access.Caller, agent 
 }
 
 // otherTasks returns the active tasks on an agent that c sees, without those of this scheduler.
-func (t drainPlanner) otherTasks(ctx context.Context, c access.Caller, agent string) (all []views.Task, err error) {
+func (t *term) otherTasks(ctx context.Context, c access.Caller, agent string) (all []views.Task, err error) {
 	q := url.Values{"agent": {agent}, "state": {"active"}, "sort": {"name"}, "current": {"true"}, "limit": {strconv.Itoa(views.MaxLimit)}}
 	for {
 		var list views.List[views.Task]

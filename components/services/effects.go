@@ -78,7 +78,7 @@ func (t *tenant) callMaster(ctx context.Context, calls *calls, e *effect.Effects
 	refused := make([][]event.Refused, len(e.Accept))
 	for i, a := range e.Accept {
 		var infos []*v1.TaskInfo
-		infos, refused[i] = messages.Tasks(a, t.secrets().forTask)
+		infos, refused[i] = messages.Tasks(a, t.secretForTask)
 		grants := map[string]*grant.Grant{}
 		for _, l := range a.Launches {
 			grants[l.Task] = l.Grant

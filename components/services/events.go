@@ -158,7 +158,8 @@ func (l *eventLog) after(id string) page {
 	text, ours := strings.CutPrefix(id, l.epoch)
 	n, err := strconv.ParseUint(text, 10, 64)
 	p := page{more: l.added}
-	if !ours || err != nil || n < forgotten || n > l.last {
+	kept := n >= forgotten && n <= l.last
+	if !ours || err != nil || !kept {
 		p.gap, n = id != "", forgotten
 	}
 	p.from = l.id(n)

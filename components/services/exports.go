@@ -27,7 +27,7 @@ func (t *term) exported(r *http.Request) ([]export.Service, api.Unknown, error) 
 		if scope.Team == api.AllTeams {
 			tenant = map[string]string{"team": one.team}
 		}
-		for _, p := range projectsOf(one, scope) {
+		for _, p := range one.projectsOf(scope) {
 			for _, s := range p.Services {
 				if current := one.core.Spec(p.Name, s.Name); current != nil {
 					all = append(all, export.Service{Project: p.Name, Spec: current, Tasks: s.Tasks, Tenant: tenant})
@@ -65,7 +65,7 @@ func (t *term) serveMetrics(w http.ResponseWriter, r *http.Request) (any, error)
 		volumes  []api.Volume
 	}
 	parts, missing, err := view(t, r, func(one *tenant, scope api.Scope) []state {
-		return []state{{projectsOf(one, scope), runsOf(one, scope), volumesOf(one, scope)}}
+		return []state{{one.projectsOf(scope), one.runsOf(scope), one.volumesOf(scope)}}
 	})
 	if err != nil {
 		return nil, err
@@ -74,7 +74,7 @@ func (t *term) serveMetrics(w http.ResponseWriter, r *http.Request) (any, error)
 	for _, p := range parts {
 		all = state{append(all.projects, p.projects...), append(all.runs, p.runs...), append(all.volumes, p.volumes...)}
 	}
-	addSizes(t, all.volumes)
+	t.addSizes(all.volumes)
 	series := slices.Concat(export.Metrics(all.projects, all.runs), export.VolumeMetrics(all.volumes), export.UnknownMetrics(missing))
 	prom.ServeOnly(w, r, series)
 	return nil, nil

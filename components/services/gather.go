@@ -61,7 +61,7 @@ func gather[T any](
 		pending++
 		go func() {
 			a := answer{part: part[T]{tenant: one}}
-			a.err = ask(asking, one, account, func(*tenant) error {
+			a.err = one.ask(asking, account, func(*tenant) error {
 				defer t.budget.chargeReader(ctx, time.Now())
 				a.value = read(one)
 				return nil

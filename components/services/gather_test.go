@@ -141,14 +141,14 @@ func TestCostlyTenantSparesTheReader(t *testing.T) {
 	})
 }
 
-// TestEndlessRehearsal checks, on a fake clock, that the plan of a drain does not wait for a step of a rehearsal, and that
+// TestEndlessDryRun checks, on a fake clock, that the plan of a drain does not wait for a step of a dry run, and that
 // such steps don't pile up.
-func TestEndlessRehearsal(t *testing.T) {
+func TestEndlessDryRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, one := newServer(t)
 		d, plays := dryrun.Drain{Taken: map[string]resources.Quantities{}}, 0
 		rehearse := func(takes time.Duration) bool {
-			_, known := drainPlanner{one.term}.rehearse(t.Context(), one, d, func(d dryrun.Drain) (api.DrainPlan, error) {
+			_, known := one.term.dryRun(t.Context(), one, d, func(d dryrun.Drain) (api.DrainPlan, error) {
 				plays++
 				d.Taken[takes.String()] = nil
 				<-time.After(takes)
@@ -158,12 +158,12 @@ func TestEndlessRehearsal(t *testing.T) {
 		}
 		began := time.Now()
 		first, second := rehearse(time.Hour), rehearse(time.Hour)
-		if first || second || time.Since(began) != maxRehearsal || len(d.Taken) > 0 {
+		if first || second || time.Since(began) != maxDryRun || len(d.Taken) > 0 {
 			t.Errorf("two plans took %v, and have taken %v", time.Since(began), d.Taken)
 		}
 		<-time.After(time.Hour)
 		if !rehearse(time.Second) || plays != 2 || len(d.Taken) != 1 {
-			t.Errorf("after %d rehearsals, the plan has taken %v", plays, d.Taken)
+			t.Errorf("after %d dry runs, the plan has taken %v", plays, d.Taken)
 		}
 	})
 }
@@ -190,7 +190,7 @@ func TestMoveNeedsSpace(t *testing.T) {
 		shop.term.budget = newBudget(ledger.New(ledger.Settings{"service_memory": 1}))
 		addTenant(t, shop.term, "full", 0)
 		r := httptest.NewRequestWithContext(guard.ActingAs(t.Context(), access.Caller{Principal: "ann"}), http.MethodPost, "/", nil)
-		err := transferAPI{shop.term}.start(r, "full", api.TransferRequest{Kind: api.Move, Volume: "x"}, &observation{}, &api.Transfers{})
+		err := shop.term.startTransfers(r, "full", api.TransferRequest{Kind: api.Move, Volume: "x"}, &observation{}, &api.Transfers{})
 		if !errors.Is(err, errs.Exhausted) {
 			t.Errorf("got %v, want a refusal for the limit", err)
 		}

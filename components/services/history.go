@@ -35,7 +35,7 @@ type storedEvent struct {
 	api.Event
 }
 
-// record notes what c has done. The next settle saves and publishes it. service is empty for the whole project.
+// record notes what c has done. The next flush saves and publishes it. service is empty for the whole project.
 func (t *tenant) record(c access.Caller, project, service string, version uint64, message string) {
 	t.recorded = append(t.recorded, api.Event{
 		Time: time.Now(), Kind: api.ChangeEvent, Scope: api.Scope{Project: project, Service: service},
@@ -45,7 +45,7 @@ func (t *tenant) record(c access.Caller, project, service string, version uint64
 }
 
 // recordVolumes is like record for a change of some volumes.
-func recordVolumes(t *tenant, c access.Caller, project, message string, volumes ...string) {
+func (t *tenant) recordVolumes(c access.Caller, project, message string, volumes ...string) {
 	t.record(c, project, "", 0, message)
 	last := &t.recorded[len(t.recorded)-1]
 	*last = t.core.AboutVolumes(*last, volumes...)

@@ -28,7 +28,7 @@ func (s *Scheduler) CheckChange(ctx context.Context, c access.Caller, in access.
 		return fmt.Errorf("secret %.200s belongs to a version of a service; change it in the file, and run `mezzo up`: %w",
 			in.Name, errs.Forbidden)
 	}
-	return s.check(ctx, in.Team, func(one *tenant) error { return one.powers().checkInputs(c, in.Kind, in.Name) })
+	return s.check(ctx, in.Team, func(one *tenant) error { return one.checkInputs(c, in.Kind, in.Name) })
 }
 
 // CheckContainer implements guard.Holdings.
@@ -37,7 +37,7 @@ func (s *Scheduler) CheckContainer(ctx context.Context, c access.Caller, team st
 		return nil
 	}
 	return s.check(ctx, team, func(one *tenant) error {
-		return one.powers().checkInputs(c, access.VolumeInput, powers.Written(container, one.core.VolumeExists)...)
+		return one.checkInputs(c, access.VolumeInput, powers.Written(container, one.core.VolumeExists)...)
 	})
 }
 
@@ -55,18 +55,18 @@ func (s *Scheduler) check(ctx context.Context, team string, f func(*tenant) erro
 // checkInputs returns an error unless c has the powers of all tasks that some inputs of the team reach.
 //
 // Errors: errs.Forbidden; errs.Unavailable.
-func (t powerGuard) checkInputs(c access.Caller, kind access.InputKind, names ...string) error {
-	index, err := t.fullIndex()
+func (t *tenant) checkInputs(c access.Caller, kind access.InputKind, names ...string) error {
+	index, err := t.fullPowerIndex()
 	if err != nil {
 		return err
 	}
 	return index.CheckInputs(t.term.guard.Policy(), c, kind, names...)
 }
 
-// fullIndex is like index, with the tasks of the members' own frameworks.
+// fullPowerIndex is like index, with the tasks of the members' own frameworks.
 //
 // Errors: errs.Unavailable.
-func (t powerGuard) fullIndex() (*powers.Index, error) {
+func (t *tenant) fullPowerIndex() (*powers.Index, error) {
 	var others []powers.Holder
 	err := t.term.master.Tasks(func(f *v1.FrameworkInfo) bool {
 		return f.GetPrincipal() == t.principal() && !strings.HasPrefix(f.GetId().GetValue(), api.FrameworkPrefix)
@@ -77,7 +77,7 @@ func (t powerGuard) fullIndex() (*powers.Index, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list the tasks of the team: %s: %w", errs.Text(err), errs.Unavailable)
 	}
-	return t.index(others...), nil
+	return t.powerIndex(others...), nil
 }
 
 // Release implements guard.Holdings. It forgets the team's events and ended runs, so that a later team of that name
@@ -103,8 +103,8 @@ func (s *Scheduler) Release(ctx context.Context, c access.Caller, team string) e
 		for _, v := range one.core.Volumes("") {
 			owned = append(owned, "volume "+v.Name)
 		}
-		keeper := one.core.Snapshots(time.Now())
-		for _, name := range keeper.Owned() { // A later team of that name would get the same key.
+		controller := one.core.Snapshots(time.Now())
+		for _, name := range controller.Owned() { // A later team of that name would get the same key.
 			owned = append(owned, "snapshots of "+name+" (`mezzo volumes snapshots rm --all` deletes them)")
 		}
 		if len(owned) > 0 {
@@ -113,7 +113,7 @@ func (s *Scheduler) Release(ctx context.Context, c access.Caller, team string) e
 			return fmt.Errorf("the team %s still owns %.500s; remove each with `mezzo down`, `mezzo kill` or the `rm` of its kind, "+
 				"and --team %[1]s: %[3]w", team, strings.Join(owned, ", "), errs.Conflict)
 		}
-		keeper.Forget()
+		controller.Forget()
 		one.core.OneOffs().ForgetResults()
 		one.dirty = true
 		var events []effect.Record

@@ -52,7 +52,7 @@ func TestReaderCannotFillVolume(t *testing.T) {
 	review := func(m spec.Mount) error {
 		var found problems
 		ann := access.Caller{Principal: "ann", Level: access.Member}
-		one.reviewer().review(t.Context(), ann, "", []*spec.Service{new(service("r", m))}, nil, &found)
+		one.review(t.Context(), ann, "", []*spec.Service{new(service("r", m))}, nil, &found)
 		return found.err()
 	}
 	if err := review(jobs); !errors.Is(err, errs.Forbidden) {
@@ -96,8 +96,8 @@ func TestCostOfSharedVolumesInAReview(t *testing.T) {
 		return testing.AllocsPerRun(1, func() {
 			var found problems
 			ann := access.Caller{Principal: "ann", Level: access.Member}
-			one.powers().reviewRewrites(ann, "p", rewrites, &found)
-			if one.reviewer().review(t.Context(), ann, "p", all, nil, &found); found.err() != nil {
+			one.reviewRewrites(ann, "p", rewrites, &found)
+			if one.review(t.Context(), ann, "p", all, nil, &found); found.err() != nil {
 				t.Fatal(found.err())
 			}
 		})

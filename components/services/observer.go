@@ -4,15 +4,19 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/access"
+	"mezzo/api/errs"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/resources"
 	"mezzo/api/usage"
+	"mezzo/api/volumes"
 	"mezzo/components/services/core/event"
 	"mezzo/internal/pause"
 )
@@ -177,7 +181,9 @@ func (m *measurement) quota(role string) event.Quota {
 		for name, amount := range m.quotas[role].Limit {
 			limit, limitErr := resources.ScalarOf(amount)
 			consumed, err := resources.ScalarOf(m.quotas[role].Consumed[name])
-			if tightest, known := q.Limit[name]; limitErr == nil && err == nil && (!known || limit-consumed < tightest-q.Consumed[name]) {
+			tightest, known := q.Limit[name]
+			tighter := !known || limit-consumed < tightest-q.Consumed[name]
+			if limitErr == nil && err == nil && tighter {
 				q.Limit[name], q.Consumed[name] = limit, consumed
 			}
 		}
@@ -187,7 +193,7 @@ func (m *measurement) quota(role string) event.Quota {
 
 // observe passes to the core what is new in the observer's knowledge.
 func (t *tenant) observe() {
-	observeBucket(t)
+	t.observeBucket()
 	now := t.term.observer.latest.Load()
 	if now == nil {
 		return
@@ -212,4 +218,23 @@ func (t *tenant) observeAgents(agents *master.Response_GetAgents) {
 		t.seen.agents = agents
 		t.term.observer.hurry()
 	}
+}
+
+// locate returns "HOST:PORT" of a registered agent. If the ID is unknown, it takes the agent with the same host and port.
+//
+// Errors: errs.Unavailable.
+func (o *observer) locate(ctx context.Context, p volumes.Place) (string, error) {
+	var found *master.Response_GetAgents_Agent
+	for _, a := range o.agents(ctx).GetAgents() {
+		at := placeOf(a)
+		sameAddress := at.Host == p.Host && at.Port == p.Port
+		if at.Agent == p.Agent || found == nil && sameAddress {
+			found = a
+		}
+	}
+	if found == nil {
+		return "", fmt.Errorf("it is not registered: %w", errs.Unavailable)
+	}
+	_, addr, _ := strings.Cut(found.GetPid(), "@")
+	return addr, nil
 }

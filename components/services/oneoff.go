@@ -65,7 +65,7 @@ func (t *tenant) submitOneOff(
 	ctx context.Context, c access.Caller, s *api.OneOffSubmission, elsewhere map[string]string, found *problems,
 ) error {
 	// This changes the mounts in place.
-	if err := useSharedPaths(ctx, t, s.Job.Project, []spec.Service{{Name: s.Job.Task.Service, Task: s.Job.Task}}); err != nil {
+	if err := t.useSharedPaths(ctx, s.Job.Project, []spec.Service{{Name: s.Job.Task.Service, Task: s.Job.Task}}); err != nil {
 		return err
 	}
 	job, err := t.core.OneOffs().Plan(s)
@@ -75,9 +75,9 @@ func (t *tenant) submitOneOff(
 	if err == nil {
 		// Seal changes the job in place. Its secrets get the same names as those of its service.
 		values = (&spec.Project{Name: s.Job.Project, Services: []spec.Service{*job}}).Seal(t.header.Salt)
-		t.reviewer().review(ctx, c, "", []*spec.Service{job}, values, found)
-		t.reviewer().reviewPorts(ctx, c, "", []*spec.Service{job}, found)
-		t.reviewer().keepUploads(ctx, []*spec.Service{job}, found)
+		t.review(ctx, c, "", []*spec.Service{job}, values, found)
+		t.reviewPorts(ctx, c, "", []*spec.Service{job}, found)
+		t.keepUploads(ctx, []*spec.Service{job}, found)
 	}
 	if err := found.err(); err != nil {
 		for i := range found.refusal.Problems {
@@ -89,7 +89,7 @@ func (t *tenant) submitOneOff(
 		return nil
 	}
 	if len(values) > 0 {
-		if err := t.secrets().store(ctx, values); err != nil {
+		if err := t.storeSecrets(ctx, values); err != nil {
 			return err
 		}
 	}
@@ -116,7 +116,8 @@ func (t *term) checkPersistent(ctx context.Context, c access.Caller, team string
 	for _, a := range resp.GetGetAgents().GetAgents() {
 		for _, r := range a.GetTotalResources() {
 			p := r.GetDisk().GetPersistence()
-			if p == nil || !slices.Contains(names, p.GetId()) || p.GetPrincipal() != c.Owner() && p.GetPrincipal() != teams.Principal(team) {
+			foreign := p.GetPrincipal() != c.Owner() && p.GetPrincipal() != teams.Principal(team)
+			if p == nil || !slices.Contains(names, p.GetId()) || foreign {
 				continue
 			}
 			return fmt.Errorf("%[1]s could mean two volumes: you have a persistent volume of that name on %[2]s, which a run can't mount. "+
@@ -154,14 +155,14 @@ func (t *tenant) oneOff(id string) (api.OneOff, bool) {
 }
 
 // unknownJob returns the error for an ID that the tenant does not know.
-func unknownJob(t *tenant, id string) error {
+func (t *tenant) unknownJob(id string) error {
 	return fmt.Errorf("team %s: %s: %w", t.team, t.core.OneOffs().Unknown(id), errs.NotFound)
 }
 
 // withJobs checks that the caller of r may do something with the services of one team, and calls f with its tenant.
 //
 // Errors: those of authorize and with.
-func withJobs(t *term, r *http.Request, team string, a access.Action, f func(*tenant) error) error {
+func (t *term) withJobs(r *http.Request, team string, a access.Action, f func(*tenant) error) error {
 	scope := api.Scope{Team: team}
 	if err := t.authorize(r, &scope, a); err != nil {
 		return err
@@ -176,10 +177,10 @@ func withJobs(t *term, r *http.Request, team string, a access.Action, f func(*te
 //
 // Errors: those of authorize and with; errs.NotFound.
 func (t *term) withOneOff(r *http.Request, team, id string, a access.Action, f func(*tenant, api.OneOff)) error {
-	return withJobs(t, r, team, a, func(one *tenant) error {
+	return t.withJobs(r, team, a, func(one *tenant) error {
 		job, known := one.oneOff(id)
 		if !known {
-			return unknownJob(one, id)
+			return one.unknownJob(id)
 		}
 		f(one, job)
 		return nil
@@ -194,7 +195,7 @@ func (t *term) serveOneOff(_ http.ResponseWriter, r *http.Request) (any, error) 
 	if err != nil && q.Has("submitted_since") {
 		return nil, fmt.Errorf("?submitted_since= wants a time such as 2026-01-31T12:00:00Z: %w", errs.Invalid)
 	}
-	err = withJobs(t, r, q.Get("team"), access.ViewServices, func(one *tenant) error {
+	err = t.withJobs(r, q.Get("team"), access.ViewServices, func(one *tenant) error {
 		var known bool
 		switch answer, known = one.oneOff(id); {
 		case known:
@@ -203,17 +204,17 @@ func (t *term) serveOneOff(_ http.ResponseWriter, r *http.Request) (any, error) 
 			return fmt.Errorf("team %s may have had the job %.130q, but has forgotten some jobs of that time; "+
 				"`mezzo ps -a` may still list its task: %w", one.team, id, errs.Conflict)
 		}
-		return unknownJob(one, id)
+		return one.unknownJob(id)
 	})
 	return answer, err
 }
 
-func serveQueue(t *term, _ http.ResponseWriter, r *http.Request) (any, error) {
+func (t *term) serveQueue(_ http.ResponseWriter, r *http.Request) (any, error) {
 	var answer api.Queue
 	array := r.URL.Query().Get("array")
-	err := withJobs(t, r, r.URL.Query().Get("team"), access.ViewServices, func(one *tenant) error {
+	err := t.withJobs(r, r.URL.Query().Get("team"), access.ViewServices, func(one *tenant) error {
 		if _, known := one.oneOff(array); array != "" && !known {
-			return unknownJob(one, array)
+			return one.unknownJob(array)
 		}
 		answer = one.core.OneOffs().List(time.Now(), array)
 		for i := range answer.Jobs {
@@ -277,11 +278,11 @@ func (t *term) serveOneOffWatch(w http.ResponseWriter, r *http.Request) (any, er
 	begin := func(one *tenant, first api.OneOff) {
 		owner = one
 		watch.updates <- &first
-		one.watches().set(id, append(one.watchers[id], watch))
+		one.setWatchers(id, append(one.watchers[id], watch))
 	}
 	if id == api.AnyOneOff {
 		watch = &watcher{prefix: q.Get("prefix"), updates: make(chan *api.OneOff, 128)}
-		err = withJobs(t, r, q.Get("team"), access.ViewServices, func(one *tenant) error {
+		err = t.withJobs(r, q.Get("team"), access.ViewServices, func(one *tenant) error {
 			begin(one, api.OneOff{})
 			return nil
 		})
@@ -293,7 +294,7 @@ func (t *term) serveOneOffWatch(w http.ResponseWriter, r *http.Request) (any, er
 	}
 	defer func() {
 		go owner.do(t.ctx, func(one *tenant) error { //nolint:errcheck // a tenant that fails forgets its watchers
-			one.watches().set(id, slices.DeleteFunc(one.watchers[id], func(other *watcher) bool { return other == watch }))
+			one.setWatchers(id, slices.DeleteFunc(one.watchers[id], func(other *watcher) bool { return other == watch }))
 			return nil
 		})
 	}()
@@ -320,19 +321,15 @@ func (t *term) serveOneOffWatch(w http.ResponseWriter, r *http.Request) (any, er
 		case <-r.Context().Done():
 			return nil, nil
 		}
-		if lines.Encode(line) != nil || control.Flush() != nil || id != api.AnyOneOff && line.Job != nil && !line.Job.Ended.IsZero() {
+		isLast := id != api.AnyOneOff && line.Job != nil && !line.Job.Ended.IsZero()
+		if lines.Encode(line) != nil || control.Flush() != nil || isLast {
 			return nil, nil
 		}
 	}
 }
 
-// watchList keeps the watchers of a tenant's one-off jobs.
-type watchList struct{ *tenant }
-
-func (t *tenant) watches() watchList { return watchList{t} }
-
-// set replaces the watchers of a job, and informs the core.
-func (t watchList) set(id string, list []*watcher) {
+// setWatchers replaces the watchers of a job, and informs the core.
+func (t *tenant) setWatchers(id string, list []*watcher) {
 	t.watchers[id] = list
 	if len(list) == 0 {
 		delete(t.watchers, id)
@@ -346,8 +343,8 @@ func (t watchList) set(id string, list []*watcher) {
 	t.handle(event.Attendance{Job: id, Clients: clients})
 }
 
-// notify sends saved states of jobs to their watchers.
-func (t watchList) notify(jobs []api.OneOff) {
+// notifyWatchers sends saved states of jobs to their watchers.
+func (t *tenant) notifyWatchers(jobs []api.OneOff) {
 	for _, job := range jobs {
 		job.Team, job.FrameworkID = t.team, t.header.Framework
 		for _, id := range []string{job.ID, api.AnyOneOff} {
@@ -359,15 +356,15 @@ func (t watchList) notify(jobs []api.OneOff) {
 				case w.updates <- &job:
 				default:
 					close(w.updates)
-					t.set(id, slices.DeleteFunc(t.watchers[id], func(other *watcher) bool { return other == w }))
+					t.setWatchers(id, slices.DeleteFunc(t.watchers[id], func(other *watcher) bool { return other == w }))
 				}
 			}
 		}
 	}
 }
 
-// drop ends all watches.
-func (t watchList) drop() {
+// dropWatchers ends all watches.
+func (t *tenant) dropWatchers() {
 	for _, list := range t.watchers {
 		for _, w := range list {
 			close(w.updates)

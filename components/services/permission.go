@@ -41,7 +41,7 @@ func (t *tenant) require(c access.Caller, n access.Need) error {
 }
 
 // requireSomeUser returns an errs.Forbidden if the rules let c run no task at all. Only an agent knows the user of an image.
-func (t reviewer) requireSomeUser(c access.Caller) error {
+func (t *tenant) requireSomeUser(c access.Caller) error {
 	nobody := func(p *grant.Permission) bool { return !p.GetOthersAllowed() && len(p.GetAllowed()) == 0 }
 	if slices.ContainsFunc(t.term.guard.Policy().Grant(c).GetUsers(), nobody) {
 		return t.require(c, access.Need{Action: access.RunTasks})
@@ -53,7 +53,7 @@ func (t reviewer) requireSomeUser(c access.Caller) error {
 func (t *tenant) recheck() {
 	var block event.Blocked
 	switch {
-	case isFull(t): // first, because it also stops the schedules of jobs
+	case t.isFull(): // first, because it also stops the schedules of jobs
 		block.Full = true
 		block.Reason = "the team uses twice its service_memory; remove services or jobs with `mezzo down`, and see `mezzo limits ls`"
 	case t.header.TornDown:
@@ -80,13 +80,8 @@ func sampleTask(project string, s *spec.Service) (*v1.TaskInfo, error) {
 	})
 }
 
-// powerGuard keeps the members of a team from getting powers over the host through the team's services.
-type powerGuard struct{ *tenant }
-
-func (t *tenant) powers() powerGuard { return powerGuard{t} }
-
-// holder describes a version.
-func (t powerGuard) holder(v state.Granted) powers.Holder {
+// powerHolder describes a version.
+func (t *tenant) powerHolder(v state.Granted) powers.Holder {
 	h, known := t.holders[v.Spec]
 	if !known {
 		info, _ := sampleTask(v.Project, v.Spec) // review reports the problems
@@ -96,11 +91,11 @@ func (t powerGuard) holder(v state.Granted) powers.Holder {
 	return h
 }
 
-// index returns the versions that are in use, and others.
-func (t powerGuard) index(others ...powers.Holder) *powers.Index {
+// powerIndex returns the versions that are in use, and others.
+func (t *tenant) powerIndex(others ...powers.Holder) *powers.Index {
 	known := map[*spec.Service]powers.Holder{}
 	for _, v := range t.core.InUse() {
-		known[v.Spec] = t.holder(v)
+		known[v.Spec] = t.powerHolder(v)
 		others = append(others, known[v.Spec])
 	}
 	t.holders = known
@@ -109,17 +104,17 @@ func (t powerGuard) index(others ...powers.Holder) *powers.Index {
 
 // reviewRewrites adds a problem for each service that c may not replace or remove. A removal needs the service's powers too,
 // because it ends the protection of its secrets, tags and volumes.
-func (t powerGuard) reviewRewrites(c access.Caller, project string, rewrites []proposal.Rewrite, found *problems) {
+func (t *tenant) reviewRewrites(c access.Caller, project string, rewrites []proposal.Rewrite, found *problems) {
 	policy := t.term.guard.Policy()
 	if len(rewrites) == 0 || policy.HasAllPowers(c) {
 		return
 	}
-	index := t.index()
+	index := t.powerIndex()
 	review := index.Review(policy, c)
 	for _, r := range rewrites {
 		controlled := slices.Clip(index.Named(project + "/" + r.Service))
 		if r.Earlier != nil {
-			controlled = append(controlled, new(t.holder(*r.Earlier)))
+			controlled = append(controlled, new(t.powerHolder(*r.Earlier)))
 		}
 		found.add(r.Service, review.Holders("this change", controlled...))
 	}

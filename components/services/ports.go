@@ -16,7 +16,7 @@ import (
 
 // reviewPorts adds a problem for each port that a service newly publishes although it is reserved or held. The core
 // compares the tenant's own services. The master has the last word at the launch, also about ports of single agents.
-func (t reviewer) reviewPorts(ctx context.Context, c access.Caller, project string, services []*spec.Service, found *problems) {
+func (t *tenant) reviewPorts(ctx context.Context, c access.Caller, project string, services []*spec.Service, found *problems) {
 	var listing *routes.Listing // read only if it is needed, because it lists all tasks too
 	for _, s := range services {
 		current := t.core.Spec(project, s.Name)
@@ -56,10 +56,12 @@ func reservedPort(p spec.Port, reserved []routes.ReservedPorts) error {
 }
 
 // portConflict returns an errs.Conflict if p is among the held ports. It names the holder only if c may see that.
-func (t reviewer) portConflict(c access.Caller, p spec.Port, held []routes.ListedPort) error {
+func (t *tenant) portConflict(c access.Caller, p spec.Port, held []routes.ListedPort) error {
 	for _, h := range held {
 		ownService := h.Team == t.team && h.Role == t.team && h.Service != ""
-		if int(h.Port) != p.Published || (h.Protocol == "udp") != p.UDP || ownService || p.Local && h.AgentID != "" {
+		samePort := int(h.Port) == p.Published && (h.Protocol == "udp") == p.UDP
+		bothLocal := p.Local && h.AgentID != ""
+		if !samePort || ownService || bothLocal {
 			continue
 		}
 		holder := "another team"

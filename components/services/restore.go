@@ -55,7 +55,7 @@ func (t *term) adoptTasks(ctx context.Context) (agents *master.Response_GetAgent
 	}
 	found := foundTasks(resp.GetGetState())
 	failures, err := t.visit(ctx, sorted.Keys(found), func(one *tenant) {
-		obstacles = append(obstacles, adoptInto(one, found[one.team])...)
+		obstacles = append(obstacles, one.adoptInto(found[one.team])...)
 	})
 	return resp.GetGetState().GetGetAgents(), append(obstacles, failures...), err
 }
@@ -146,7 +146,7 @@ func sizeOf(t *v1.Task) sizing.Size {
 
 // adoptInto adopts the tasks of the tenant's frameworks, which are keyed by ID, and returns the remaining work. A tenant
 // gets a new framework whenever it has had no services, so the backup may name an earlier one, or none.
-func adoptInto(t *tenant, frameworks map[string][]adoption.Found) (obstacles []string) {
+func (t *tenant) adoptInto(frameworks map[string][]adoption.Found) (obstacles []string) {
 	ids := sorted.Keys(frameworks)
 	if len(frameworks[t.header.Framework]) == 0 {
 		t.log.Info("the tenant continues with a framework that the backup lacks", "framework_id", ids[0])
@@ -277,7 +277,8 @@ func (t *term) findVolumes(
 			for _, v := range resp.GetGetVolumes().GetVolumes() {
 				// A task of a service has shown its volumes already, and those of other tasks belong to other frameworks.
 				team := teams.Of(v.GetPrincipal())
-				if len(v.GetUsedBy()) == 0 && team == v.GetRole() && teams.CheckName(team) == nil && taskinfo.CheckVolumeName(v.GetName()) == nil {
+				validNames := teams.CheckName(team) == nil && taskinfo.CheckVolumeName(v.GetName()) == nil
+				if len(v.GetUsedBy()) == 0 && team == v.GetRole() && validNames {
 					if found[team] == nil {
 						found[team] = map[string][]volumes.Place{}
 					}

@@ -93,7 +93,7 @@ func TestTermEndsDespiteBusyTenant(t *testing.T) {
 		}
 		busy.term.running.Wait()
 		busy.dirty = true
-		if err := busy.settle(ctx); !errors.Is(err, errNotLeading) {
+		if err := busy.flush(ctx); !errors.Is(err, errNotLeading) {
 			t.Errorf("the tenant goes on after its term: %v", err)
 		}
 		_, err := busy.term.call(ctx, access.Caller{}, &master.Call{Type: master.Call_REMOVE_SECRET.Enum()})

@@ -26,20 +26,15 @@ type secretRecord struct {
 	Value []byte `json:"value,omitempty"`
 }
 
-// secretStore keeps the secrets of a tenant's submissions.
-type secretStore struct{ *tenant }
-
-func (t *tenant) secrets() secretStore { return secretStore{t} }
-
-// stored returns the record of a secret, and whether the tenant has stored it.
-func (t secretStore) stored(name string) (r secretRecord, ok bool) {
+// storedSecret returns the record of a secret, and whether the tenant has stored it.
+func (t *tenant) storedSecret(name string) (r secretRecord, ok bool) {
 	v, ok := t.records.saved[t.records.secret+name]
 	return r, ok && json.Unmarshal(v.Value(), &r) == nil
 }
 
-// forTask returns how a task gets a secret of its service.
-func (t secretStore) forTask(s spec.Secret) *v1.Secret {
-	if r, _ := t.stored(s.Name); r.Plain {
+// secretForTask returns how a task gets a secret of its service.
+func (t *tenant) secretForTask(s spec.Secret) *v1.Secret {
+	if r, _ := t.storedSecret(s.Name); r.Plain {
 		if value, err := secrets.Pick(r.Value, s.Key); err == nil { // otherwise the master reports that it is missing
 			return &v1.Secret{Type: v1.Secret_VALUE.Enum(), Value: &v1.Secret_Value{Data: append([]byte{}, value...)}}
 		}
@@ -50,7 +45,7 @@ func (t secretStore) forTask(s spec.Secret) *v1.Secret {
 // vaultNames returns the names of the team's secrets in the vault.
 //
 // Errors: errs.Unavailable.
-func (t secretStore) vaultNames(ctx context.Context) (map[string]bool, error) {
+func (t *tenant) vaultNames(ctx context.Context) (map[string]bool, error) {
 	names := map[string]bool{}
 	resp, err := t.term.call(ctx, t.self(), &master.Call{Type: master.Call_GET_SECRETS.Enum()})
 	if err != nil {
@@ -62,18 +57,18 @@ func (t secretStore) vaultNames(ctx context.Context) (map[string]bool, error) {
 	return names, nil
 }
 
-// store stores the values of a submission. If the submission then fails, the next
+// storeSecrets stores the values of a submission. If the submission then fails, the next
 // sweep removes them. A value from before the masters had a vault stays in its record until the vault has it.
 //
 // Errors: errNotSaved; those of PUT_SECRET.
-func (t secretStore) store(ctx context.Context, values map[string][]byte) error {
+func (t *tenant) storeSecrets(ctx context.Context, values map[string][]byte) error {
 	var added, moved []effect.Record
 	for name, value := range values {
 		r := secretRecord{}
 		if !t.term.deps.HasVault {
 			r = secretRecord{Plain: true, Value: value}
 		}
-		switch old, ok := t.stored(name); {
+		switch old, ok := t.storedSecret(name); {
 		case old.Plain && !r.Plain:
 			moved = append(moved, effect.Record{Key: t.records.secret + name, Value: encode(r)})
 		case !ok || old.Plain != r.Plain:
@@ -100,11 +95,11 @@ func (t secretStore) store(ctx context.Context, values map[string][]byte) error 
 	return t.commit(ctx, moved)
 }
 
-// sweep removes the secrets that the tenant has stored and no kept version names. One that can't be
+// sweepSecrets removes the secrets that the tenant has stored and no kept version names. One that can't be
 // removed now stays for the next sweep.
 //
 // Errors: errNotSaved.
-func (t secretStore) sweep(ctx context.Context) error {
+func (t *tenant) sweepSecrets(ctx context.Context) error {
 	if !t.sweepIsDue {
 		return nil
 	}
@@ -120,7 +115,7 @@ func (t secretStore) sweep(ctx context.Context) error {
 	}
 	var removed []effect.Record
 	for _, name := range sorted.Keys(unused) {
-		if err := t.remove(ctx, name); err == nil || errors.Is(err, errs.NotFound) {
+		if err := t.removeSecret(ctx, name); err == nil || errors.Is(err, errs.NotFound) {
 			removed = append(removed, effect.Record{Key: t.records.secret + name})
 		}
 	}
@@ -128,8 +123,8 @@ func (t secretStore) sweep(ctx context.Context) error {
 	return t.records.commit(ctx, removed)
 }
 
-func (t secretStore) remove(ctx context.Context, name string) error {
-	if r, _ := t.stored(name); r.Plain && !t.term.deps.HasVault { // a move that has failed may have left a copy
+func (t *tenant) removeSecret(ctx context.Context, name string) error {
+	if r, _ := t.storedSecret(name); r.Plain && !t.term.deps.HasVault { // a move that has failed may have left a copy
 		return nil
 	}
 	// Without Force, the master would ask this tenant, which is waiting for the answer.

@@ -50,9 +50,9 @@ func TestSecretMovesIntoVault(t *testing.T) {
 	one := &tenant{term: &term{Scheduler: &Scheduler{master: m}}}
 	one.records = &records{store: agreeableStore{}, header: "header", secret: "secret/", saved: map[string]state.Variable{}}
 	store := func() error {
-		return one.secrets().store(t.Context(), map[string][]byte{"up.p.1": []byte("password")})
+		return one.storeSecrets(t.Context(), map[string][]byte{"up.p.1": []byte("password")})
 	}
-	plain := func() string { return string(one.secrets().forTask(spec.Secret{Name: "up.p.1"}).GetValue().GetData()) }
+	plain := func() string { return string(one.secretForTask(spec.Secret{Name: "up.p.1"}).GetValue().GetData()) }
 	if err := store(); err != nil || plain() != "password" {
 		t.Fatalf("without a vault: %v, %q", err, plain())
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // useSharedPaths lets the services of a submitted project mount the agents' shared paths as shares.
-func useSharedPaths(ctx context.Context, t *tenant, project string, services []spec.Service) error {
+func (t *tenant) useSharedPaths(ctx context.Context, project string, services []spec.Service) error {
 	if !slices.ContainsFunc(services, func(s spec.Service) bool { return s.Task.HostPaths() }) {
 		return nil
 	}

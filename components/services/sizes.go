@@ -63,7 +63,8 @@ func (s *volumeSizes) fill(now time.Time, volumes []api.Volume) (ask []string) {
 			v.UsedBytes, v.Measured = &bytes, a.measured
 			life = min(max(a.measured.Sub(v.Created), newSizeLife), sizeLife) // A young volume grows quickly.
 		}
-		if !a.busy && !v.Lost && s.measuring < maxMeasuring && now.Sub(a.asked) >= max(life, a.rest) {
+		due := !a.busy && now.Sub(a.asked) >= max(life, a.rest)
+		if due && !v.Lost && s.measuring < maxMeasuring {
 			a.busy = true
 			s.measuring++
 			ask = append(ask, v.AgentID)
@@ -94,10 +95,10 @@ func (s *volumeSizes) record(id string, began, now time.Time, answer *agent.Resp
 }
 
 // addSizes sets the known sizes of volumes, and renews old ones in the background. It closes the returned channel after that.
-func addSizes(t *term, volumes []api.Volume) <-chan struct{} {
+func (t *term) addSizes(volumes []api.Volume) <-chan struct{} {
 	var asked sync.WaitGroup
 	for _, id := range t.sizes.fill(time.Now(), volumes) {
-		asked.Go(func() { measureVolumes(t.ctx, t, id) })
+		asked.Go(func() { t.measureVolumes(t.ctx, id) })
 	}
 	done := make(chan struct{})
 	go func() {
@@ -108,17 +109,17 @@ func addSizes(t *term, volumes []api.Volume) <-chan struct{} {
 }
 
 // awaitSizes is like addSizes, but waits a moment for the new sizes.
-func awaitSizes(ctx context.Context, t *term, volumes []api.Volume) {
+func (t *term) awaitSizes(ctx context.Context, volumes []api.Volume) {
 	select {
-	case <-addSizes(t, volumes):
-		addSizes(t, volumes)
+	case <-t.addSizes(volumes):
+		t.addSizes(volumes)
 	case <-time.After(sizePatience):
 	case <-ctx.Done():
 	}
 }
 
 // measureVolumes asks an agent for the sizes of its volumes.
-func measureVolumes(ctx context.Context, t *term, id string) {
+func (t *term) measureVolumes(ctx context.Context, id string) {
 	var resp *agent.Response
 	a, err := t.findAgent(ctx, id)
 	began := time.Now()

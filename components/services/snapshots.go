@@ -12,12 +12,13 @@ import (
 	"mezzo/api/errs"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
+	"mezzo/components/services/core/event"
 	"mezzo/components/services/powers"
 	"mezzo/components/services/taskinfo"
 )
 
 // serveSnapshots returns the catalogue of one team.
-func serveSnapshots(t *term, _ http.ResponseWriter, r *http.Request) (any, error) {
+func (t *term) serveSnapshots(_ http.ResponseWriter, r *http.Request) (any, error) {
 	scope, err := t.scopeOf(r)
 	if err != nil {
 		return nil, err
@@ -42,7 +43,7 @@ func serveSnapshots(t *term, _ http.ResponseWriter, r *http.Request) (any, error
 
 // serveSnapshotCommand changes policies or snapshots. A snapshot copies a volume, freezes its writers and runs their hooks. So
 // the caller needs the permissions for an export and an import.
-func serveSnapshotCommand(t *term, w http.ResponseWriter, r *http.Request) (any, error) {
+func (t *term) serveSnapshotCommand(w http.ResponseWriter, r *http.Request) (any, error) {
 	var command api.SnapshotCommand
 	done, err := t.readChange(w, r, &command)
 	if err != nil {
@@ -70,17 +71,17 @@ func serveSnapshotCommand(t *term, w http.ResponseWriter, r *http.Request) (any,
 	var what string
 	err = t.with(r.Context(), scope.Team, func(one *tenant) (err error) {
 		one.observeAgents(current.agents)
-		keeper := one.core.Snapshots(time.Now())
-		if err := allowSnapshotCommand(one, c, command, keeper.Concerned(command)); err != nil {
+		controller := one.core.Snapshots(time.Now())
+		if err := one.allowSnapshotCommand(c, command, controller.Concerned(command)); err != nil {
 			return err
 		}
-		if what, err = keeper.Command(command); err != nil {
+		if what, err = controller.Command(command); err != nil {
 			return err
 		}
 		if what != "" {
-			recordVolumes(one, c, projectOfVolumes(one, command.Volumes), what, command.Volumes...)
+			one.recordVolumes(c, one.projectOfVolumes(command.Volumes), what, command.Volumes...)
 		}
-		answer = keeper.Catalogue(command.Volumes...)
+		answer = controller.Catalogue(command.Volumes...)
 		return nil
 	})
 	if err == nil && what != "" {
@@ -91,7 +92,7 @@ func serveSnapshotCommand(t *term, w http.ResponseWriter, r *http.Request) (any,
 }
 
 // projectOfVolumes returns the project that all the volumes belong to, or "".
-func projectOfVolumes(t *tenant, names []string) (project string) {
+func (t *tenant) projectOfVolumes(names []string) (project string) {
 	for i, name := range names {
 		if next := t.core.ProjectOf(name); i == 0 {
 			project = next
@@ -105,16 +106,16 @@ func projectOfVolumes(t *tenant, names []string) (project string) {
 // allowSnapshotCommand returns an error unless c may give a command that concerns some volumes.
 //
 // Errors: errs.Forbidden; errs.Exhausted; errs.Unavailable.
-func allowSnapshotCommand(t *tenant, c access.Caller, command api.SnapshotCommand, concerned []string) error {
+func (t *tenant) allowSnapshotCommand(c access.Caller, command api.SnapshotCommand, concerned []string) error {
 	shortened := func() []string { return t.core.Snapshots(time.Now()).ShortenedByCommand(command) }
 	var err error
 	switch command.Verb {
 	case api.RemoveSnapshots:
-		err = allowDestroy(t, c)
+		err = t.allowDestroy(c)
 	case api.Protect:
-		err = cmp.Or(allowRetention(t, c, shortened), t.checkSpace())
+		err = cmp.Or(t.allowRetention(c, shortened), t.checkSpace())
 	case api.Unprotect, api.ResetPolicy:
-		err = allowRetention(t, c, shortened)
+		err = t.allowRetention(c, shortened)
 	case api.TakeSnapshot, api.ScanSnapshots:
 		err = t.checkSpace()
 	case api.VerifySnapshots:
@@ -122,18 +123,18 @@ func allowSnapshotCommand(t *tenant, c access.Caller, command api.SnapshotComman
 	if err != nil {
 		return err
 	}
-	return allowSnapshots(t, c, concerned)
+	return t.allowSnapshots(c, concerned)
 }
 
 // allowDestroy returns an error unless c may delete the team's volumes and snapshots.
-func allowDestroy(t *tenant, c access.Caller) error {
+func (t *tenant) allowDestroy(c access.Caller) error {
 	return t.require(c, access.Need{Action: access.DestroyVolumes, Object: access.Object{Value: t.principal(), Owner: t.principal()}})
 }
 
 // allowRetention returns an error if a change of policies would delete snapshots sooner, and c may not delete them. shortened
 // returns the volumes of those snapshots.
-func allowRetention(t *tenant, c access.Caller, shortened func() []string) error {
-	refusal := allowDestroy(t, c)
+func (t *tenant) allowRetention(c access.Caller, shortened func() []string) error {
+	refusal := t.allowDestroy(c)
 	if refusal == nil {
 		return nil
 	}
@@ -145,7 +146,7 @@ func allowRetention(t *tenant, c access.Caller, shortened func() []string) error
 }
 
 // allowSnapshots returns an error unless c may export the volumes, and has the powers of the services that they reach.
-func allowSnapshots(t *tenant, c access.Caller, names []string) error {
+func (t *tenant) allowSnapshots(c access.Caller, names []string) error {
 	for _, need := range access.VolumeArchive(t.team, t.principal()) {
 		if err := t.require(c, need); err != nil {
 			return err
@@ -154,11 +155,11 @@ func allowSnapshots(t *tenant, c access.Caller, names []string) error {
 	if t.term.guard.Policy().HasAllPowers(c) {
 		return nil
 	}
-	return t.powers().checkInputs(c, access.VolumeInput, names...)
+	return t.checkInputs(c, access.VolumeInput, names...)
 }
 
 // reviewPolicies returns an error unless c may make the changes of policies in the plan of a submission.
-func reviewPolicies(t *tenant, c access.Caller, project *spec.Project, plan api.Plan) error {
+func (t *tenant) reviewPolicies(c access.Caller, project *spec.Project, plan api.Plan) error {
 	if len(plan.Snapshots) == 0 {
 		return nil
 	}
@@ -167,16 +168,27 @@ func reviewPolicies(t *tenant, c access.Caller, project *spec.Project, plan api.
 		names = append(names, spec.ForSlot(d.Field, powers.AnySlot))
 	}
 	shortened := func() []string { return t.core.Snapshots(time.Now()).ShortenedByFile(project) }
-	return cmp.Or(allowSnapshots(t, c, names), allowRetention(t, c, shortened))
+	return cmp.Or(t.allowSnapshots(c, names), t.allowRetention(c, shortened))
 }
 
 // recordPolicies records the changes of policies in a submission that was applied.
-func recordPolicies(t *tenant, c access.Caller, plan api.Plan) {
+func (t *tenant) recordPolicies(c access.Caller, plan api.Plan) {
 	for _, d := range plan.Snapshots {
 		if d.New == "" {
 			t.record(c, plan.Project, "", 0, "snapshots of "+d.Field+" removed from the file")
 		} else {
 			t.record(c, plan.Project, "", 0, "snapshots of "+d.Field+" set to "+d.New)
 		}
+	}
+}
+
+// observeBucket passes the bucket for new snapshots to the core, if it has changed.
+func (t *tenant) observeBucket() {
+	if t.term.deps.Repositories == nil {
+		return
+	}
+	if bucket := t.term.deps.Repositories.Bucket(); bucket != t.bucket {
+		t.bucket = bucket
+		t.handle(event.Bucket{S3: bucket})
 	}
 }

@@ -83,16 +83,16 @@ func TestLowerRetentionNeedsPermission(t *testing.T) {
 			if _, err := shop.core.Submit(time.Now(), *file(c.line, nil), state.Author{Name: "root", Grant: grant.Everything()}); err != nil {
 				t.Fatal(err)
 			}
-			keeper := shop.core.Snapshots(time.Now())
+			controller := shop.core.Snapshots(time.Now())
 			for _, command := range c.before {
-				if _, err := keeper.Command(command); err != nil {
+				if _, err := controller.Command(command); err != nil {
 					t.Fatal(err)
 				}
 			}
 			try := func(login string) error {
 				caller := access.Caller{Principal: login}
 				if c.file == nil {
-					return allowSnapshotCommand(shop, caller, c.command, keeper.Concerned(c.command))
+					return shop.allowSnapshotCommand(caller, c.command, controller.Concerned(c.command))
 				}
 				_, err := shop.submit(t.Context(), caller, c.file, nil, true /* dryRun */)
 				return err

@@ -26,8 +26,8 @@ import (
 	"mezzo/components/services/core/effect"
 	"mezzo/components/services/core/event"
 	"mezzo/components/services/core/state"
+	"mezzo/components/services/operations"
 	"mezzo/components/services/powers"
-	"mezzo/components/services/steps"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
 )
@@ -45,10 +45,10 @@ type tenant struct {
 	observed chan struct{} // has a value if the observer has something new
 	gone     chan struct{} // closed when the loop has ended
 
-	mayWait atomic.Bool                       // the result of core.MayWait at the last settle
+	mayWait atomic.Bool                       // the result of core.MayWait at the last flush
 	waiting atomic.Pointer[[]api.WaitingTask] // the result of the last listWaiting
 	listing atomic.Bool                       // askWaiting runs
-	overdue atomic.Int32                      // the rehearsals that still run although their requests have given up
+	overdue atomic.Int32                      // the dry runs that still run although their requests have given up
 	deaf    atomic.Pointer[time.Time]         // when the loop stopped listening for task updates; nil while it listens
 
 	memory // belongs to the loop's goroutine
@@ -56,16 +56,16 @@ type tenant struct {
 
 // memory is the part of a tenant that load builds from the log, also after a failed commit.
 type memory struct {
-	records   *records // what the log has
-	header    header   // differs from the log only until the next settle
-	core      *core.Core
-	framework *framework    // nil until the core has something to do, and knows the agents
-	steps     *steps.Runner // follows the core's steps on volumes
-	bucket    string        // of the core's last Bucket event
+	records    *records // what the log has
+	header     header   // differs from the log only until the next flush
+	core       *core.Core
+	framework  *framework         // nil until the core has something to do, and knows the agents
+	operations *operations.Runner // follows the core's steps on volumes
+	bucket     string             // of the core's last Bucket event
 
-	dirty      bool             // the core or the header has changed since the last settle
+	dirty      bool             // the core or the header has changed since the last flush
 	wake       time.Time        // when the core wants the next Flush; zero: never
-	unacked    []*v1.TaskStatus // what the core has handled since the last settle
+	unacked    []*v1.TaskStatus // what the core has handled since the last flush
 	blocked    event.Blocked    // the last that the core has got
 	seen       observation      // what the core has got from the observer
 	sweepIsDue bool             // some of the tenant's secrets may be unused
@@ -73,7 +73,7 @@ type memory struct {
 	measured   time.Time        // when charged was set
 	behind     time.Time        // when it began a rest, if it has had unread input ever since; see isStale
 
-	recorded []api.Event                     // what users have done since the last settle
+	recorded []api.Event                     // what users have done since the last flush
 	holders  map[*spec.Service]powers.Holder // the versions that the last index had, to spare describing them again
 	watchers map[string][]*watcher           // by the ID of a one-off job
 }
@@ -105,11 +105,11 @@ func newTenant(t *term, team string) *tenant {
 //
 // Errors: errTenantGone, or errs.Unavailable if ctx ends, in both cases before f has begun.
 func (t *tenant) do(ctx context.Context, f func(*tenant) error) error {
-	return ask(ctx, t, guard.Account(ctx), f)
+	return t.ask(ctx, guard.Account(ctx), f)
 }
 
 // ask is like tenant.do, and charges the time of f to an account.
-func ask(ctx context.Context, t *tenant, account string, f func(*tenant) error) error {
+func (t *tenant) ask(ctx context.Context, account string, f func(*tenant) error) error {
 	r := newRequest(account, f)
 	select {
 	case t.requests <- r:
@@ -169,8 +169,8 @@ func (t *tenant) serve(ctx context.Context, r *request) (err error) {
 			r.done <- err
 		}
 		t.stopFramework()
-		t.steps.Close()
-		t.watches().drop()
+		t.operations.Close()
+		t.dropWatchers()
 		t.chargeMemory(0)
 	}()
 	if err := t.load(); err != nil {
@@ -178,7 +178,7 @@ func (t *tenant) serve(ctx context.Context, r *request) (err error) {
 	}
 	for {
 		t.recheck()
-		if err := t.settle(ctx); err != nil {
+		if err := t.flush(ctx); err != nil {
 			return err
 		}
 		if r != nil { // a request sees nothing that is not saved
@@ -189,7 +189,7 @@ func (t *tenant) serve(ctx context.Context, r *request) (err error) {
 				return result
 			}
 			t.recheck()
-			if err := t.settle(ctx); err != nil {
+			if err := t.flush(ctx); err != nil {
 				return err
 			}
 			r.done <- result
@@ -219,7 +219,7 @@ func (t *tenant) serve(ctx context.Context, r *request) (err error) {
 // load builds the tenant's memory from the log.
 func (t *tenant) load() (err error) {
 	t.memory = memory{records: loadRecords(t.term, t.team), sweepIsDue: true, watchers: map[string][]*watcher{}}
-	t.steps = newRunner(t.term, t.team)
+	t.operations = newRunner(t.term, t.team)
 	t.header = header{Team: t.team, Salt: []byte(rand.Text())}
 	if t.records.exists() {
 		if t.header, err = decodeHeader(t.records.saved[t.records.header].Value()); err != nil {
@@ -238,8 +238,8 @@ func (t *tenant) load() (err error) {
 	if err != nil {
 		return err
 	}
-	for _, aside := range t.core.Quarantined() {
-		t.log.Warn("stored record set aside", "record", "service "+aside[0], "reason", aside[1])
+	for _, quarantined := range t.core.Quarantined() {
+		t.log.Warn("stored record set aside", "record", "service "+quarantined[0], "reason", quarantined[1])
 	}
 	t.dirty = t.records.exists()
 	t.observe()
@@ -260,9 +260,9 @@ func (t *tenant) await(ctx context.Context) (*request, error) {
 	}
 	t.term.budget.writes.Spend(time.Now(), t.principal(), t.records.uncharged)
 	t.records.uncharged = 0
-	observed, reports := t.observed, t.steps.Reports()
+	observed, reports := t.observed, t.operations.Reports()
 	var rested <-chan time.Time
-	if !hasUnread(t) {
+	if !t.hasUnread() {
 		t.behind = time.Time{}
 	}
 	if delay := t.term.budget.delay(t.principal()); delay > 0 { // over its budget: the scheduler pauses, but answers requests
@@ -278,7 +278,7 @@ func (t *tenant) await(ctx context.Context) (*request, error) {
 		return nil, errNotLeading
 	case r := <-t.requests:
 		stopWaiting()
-		observeBucket(t) // a snapshot that follows `mezzo repository set` must go to that bucket
+		t.observeBucket() // a snapshot that follows `mezzo repository set` must go to that bucket
 		return r, nil
 	case <-rested:
 	case <-wake:
@@ -286,11 +286,11 @@ func (t *tenant) await(ctx context.Context) (*request, error) {
 	case <-observed:
 		stopWaiting()
 		t.observe()
-		return nil, t.secrets().sweep(ctx)
+		return nil, t.sweepSecrets(ctx)
 	case news := <-reports:
 		stopWaiting()
-		if worked, ok := t.steps.Take(news); ok {
-			t.handle(worked)
+		if result, ok := t.operations.Take(news); ok {
+			t.handle(result)
 		}
 	case apply := <-inbox:
 		stopWaiting()
@@ -311,10 +311,10 @@ func (t *tenant) handle(e event.Event) {
 	t.dirty = true
 }
 
-// settle saves what has changed, and then performs the core's effects.
+// flush saves what has changed, and then performs the core's effects.
 //
 // Errors: errNotSaved; errNotLeading.
-func (t *tenant) settle(ctx context.Context) error {
+func (t *tenant) flush(ctx context.Context) error {
 	for t.dirty { // perform may report refused launches to the core
 		t.dirty = false
 		start := time.Now()
@@ -342,8 +342,8 @@ func (t *tenant) settle(ctx context.Context) error {
 		t.sweepIsDue = t.sweepIsDue || len(changes) > 0
 		t.term.events.publish(t.team, events)
 		t.mayWait.Store(t.core.MayWait())
-		t.watches().notify(effects.OneOffs)
-		t.steps.Perform(&effects)
+		t.notifyWatchers(effects.OneOffs)
+		t.operations.Perform(&effects)
 		t.perform(ctx, &effects)
 	}
 	return nil
@@ -384,7 +384,7 @@ func (t *tenant) retire(ctx context.Context) error {
 // Errors: errNotSaved.
 func (t *tenant) dissolve(ctx context.Context) error {
 	t.sweepIsDue = true
-	if err := t.secrets().sweep(ctx); err != nil {
+	if err := t.sweepSecrets(ctx); err != nil {
 		return err
 	}
 	var all []effect.Record

@@ -16,10 +16,7 @@ import (
 	"mezzo/components/services/taskinfo"
 )
 
-// transferAPI serves the paths for moves and restores.
-type transferAPI struct{ *term }
-
-func serveTransfers(t *term, _ http.ResponseWriter, r *http.Request) (any, error) {
+func (t *term) serveTransfers(_ http.ResponseWriter, r *http.Request) (any, error) {
 	id := r.URL.Query().Get("id")
 	transfers, missing, err := view(t, r, func(one *tenant, scope api.Scope) (all []api.Transfer) {
 		for _, found := range one.core.Transfers(scope.Project) {
@@ -32,19 +29,18 @@ func serveTransfers(t *term, _ http.ResponseWriter, r *http.Request) (any, error
 	return api.Transfers{Transfers: transfers, Unknown: missing}, err
 }
 
-func serveTransferStart(t *term, w http.ResponseWriter, r *http.Request) (any, error) {
+func (t *term) serveTransferStart(w http.ResponseWriter, r *http.Request) (any, error) {
 	var req api.TransferRequest
 	done, err := t.readChange(w, r, &req)
 	if err != nil {
 		return nil, err
 	}
 	defer done()
-	x := transferAPI{t}
-	if err := x.check(guard.Caller(r.Context()), req); err != nil {
+	if err := t.checkTransfer(guard.Caller(r.Context()), req); err != nil {
 		return nil, err
 	}
 	answer := api.Transfers{Transfers: []api.Transfer{}}
-	teams, err := x.teams(r, req, &answer)
+	teams, err := t.teamsOfTransfer(r, req, &answer)
 	if err != nil {
 		return nil, err
 	}
@@ -52,28 +48,28 @@ func serveTransferStart(t *term, w http.ResponseWriter, r *http.Request) (any, e
 	if err := t.observer.readAgents(r.Context(), &current); err != nil {
 		return nil, err
 	}
-	if rehearsal := req; len(teams) > 1 && !req.DryRun { // no team may start if another one would refuse
-		rehearsal.DryRun = true
+	if dry := req; len(teams) > 1 && !req.DryRun { // no team may start if another one would refuse
+		dry.DryRun = true
 		for _, team := range teams {
-			if err := x.start(r, team, rehearsal, &current, &api.Transfers{}); err != nil {
+			if err := t.startTransfers(r, team, dry, &current, &api.Transfers{}); err != nil {
 				return nil, err
 			}
 		}
 	}
 	for _, team := range teams {
-		if err := x.start(r, team, req, &current, &answer); err != nil {
+		if err := t.startTransfers(r, team, req, &current, &answer); err != nil {
 			return nil, err
 		}
 	}
 	return answer, nil
 }
 
-// check returns an error if a request is malformed, or if it needs an operator and c is not one.
+// checkTransfer returns an error if a request is malformed, or if it needs an operator and c is not one.
 //
 // Errors: errs.Invalid; errs.Forbidden.
-func (x transferAPI) check(c access.Caller, req api.TransferRequest) error {
+func (t *term) checkTransfer(c access.Caller, req api.TransferRequest) error {
 	if req.Kind == api.Recover || req.Kind == api.Return {
-		if d := x.guard.Policy().Decide(c, access.Need{Action: access.MarkAgentsGone}); !d.Allowed {
+		if d := t.guard.Policy().Decide(c, access.Need{Action: access.MarkAgentsGone}); !d.Allowed {
 			return fmt.Errorf("this gives up writes, so it needs an operator: %s: %w", d.Refusal(), errs.Forbidden)
 		}
 	}
@@ -88,22 +84,22 @@ func (x transferAPI) check(c access.Caller, req api.TransferRequest) error {
 	return cmp.Or(taskinfo.CheckVolumeName(req.Volume), taskinfo.CheckVolumeName(cmp.Or(req.As, req.Volume)))
 }
 
-// teams returns the teams for which a request acts. It adds a note to answer if it leaves some out.
+// teamsOfTransfer returns the teams for which a request acts. It adds a note to answer if it leaves some out.
 //
 // Errors: those of authorize.
-func (x transferAPI) teams(r *http.Request, req api.TransferRequest, answer *api.Transfers) (all []string, err error) {
+func (t *term) teamsOfTransfer(r *http.Request, req api.TransferRequest, answer *api.Transfers) (all []string, err error) {
 	if req.Team != api.AllTeams || req.Kind != api.Recover {
 		scope := api.Scope{Team: req.Team}
-		err := x.authorize(r, &scope, access.ManageServices)
+		err := t.authorize(r, &scope, access.ManageServices)
 		if err == nil {
-			err = x.cfg.checkTeam(scope.Team)
+			err = t.cfg.checkTeam(scope.Team)
 		}
 		return []string{scope.Team}, err
 	}
-	policy, c := x.guard.Policy(), guard.Caller(r.Context())
+	policy, c := t.guard.Policy(), guard.Caller(r.Context())
 	manages := func(team string) bool { return policy.Allows(c, access.OnTeam(access.ManageServices, team)) }
-	others := len(x.list(func(team string) bool { return !manages(team) }))
-	ready, busy, err := gather(r.Context(), x.term, manages, func(one *tenant) string { return one.team })
+	others := len(t.list(func(team string) bool { return !manages(team) }))
+	ready, busy, err := gather(r.Context(), t, manages, func(one *tenant) string { return one.team })
 	if err != nil {
 		return nil, err
 	}
@@ -119,25 +115,25 @@ func (x transferAPI) teams(r *http.Request, req api.TransferRequest, answer *api
 	return all, nil
 }
 
-// start performs a request for one team, and adds the result to answer.
-func (x transferAPI) start(r *http.Request, team string, req api.TransferRequest, current *observation, answer *api.Transfers) error {
+// startTransfers performs a request for one team, and adds the result to answer.
+func (t *term) startTransfers(r *http.Request, team string, req api.TransferRequest, current *observation, answer *api.Transfers) error {
 	c := guard.Caller(r.Context())
 	var result api.Transfers
-	err := x.with(r.Context(), team, func(one *tenant) (err error) {
+	err := t.with(r.Context(), team, func(one *tenant) (err error) {
 		one.observeAgents(current.agents)
 		if req.Kind == api.Restore || req.Kind == api.Move { // The other kinds need an operator.
 			if err := one.checkSpace(); err != nil {
 				return err
 			}
 		}
-		result, err = one.core.StartTransfers(time.Now(), req, userName(c), volumeChecker(one, c))
+		result, err = one.core.StartTransfers(time.Now(), req, userName(c), one.volumeChecker(c))
 		if err != nil || req.DryRun {
 			return err
 		}
 		one.dirty = true
 		for _, started := range result.Transfers {
 			if started.ID != "" {
-				recordTransfer(one, c, started, describeTransfer(started))
+				one.recordTransfer(c, started, describeTransfer(started))
 			}
 		}
 		return nil
@@ -149,7 +145,7 @@ func (x transferAPI) start(r *http.Request, team string, req api.TransferRequest
 		one.Team = team
 		answer.Transfers = append(answer.Transfers, one)
 		if !req.DryRun && one.ID != "" {
-			x.guard.AuditChange(r, fmt.Sprintf("%.1000s in team %s", describeTransfer(one), team))
+			t.guard.AuditChange(r, fmt.Sprintf("%.1000s in team %s", describeTransfer(one), team))
 		}
 	}
 	answer.Notes = append(answer.Notes, result.Notes...)
@@ -157,12 +153,12 @@ func (x transferAPI) start(r *http.Request, team string, req api.TransferRequest
 }
 
 // recordTransfer records that c has started or cancelled a transfer.
-func recordTransfer(one *tenant, c access.Caller, t api.Transfer, message string) {
+func (t *tenant) recordTransfer(c access.Caller, transfer api.Transfer, message string) {
 	var names []string
-	for _, v := range t.Volumes {
+	for _, v := range transfer.Volumes {
 		names = append(names, v.Name)
 	}
-	recordVolumes(one, c, one.core.ProjectOf(names[0]), message, names...)
+	t.recordVolumes(c, t.core.ProjectOf(names[0]), message, names...)
 }
 
 // describeTransfer returns a text such as "move of volume shop_data from n1 to n2".
@@ -180,7 +176,7 @@ func describeTransfer(t api.Transfer) string {
 	return text + " on " + t.To
 }
 
-func serveTransferCancel(t *term, w http.ResponseWriter, r *http.Request) (any, error) {
+func (t *term) serveTransferCancel(w http.ResponseWriter, r *http.Request) (any, error) {
 	var req api.TransferCancel
 	done, err := t.readChange(w, r, &req)
 	if err != nil {
@@ -193,9 +189,9 @@ func serveTransferCancel(t *term, w http.ResponseWriter, r *http.Request) (any, 
 	}
 	var ended api.Transfer
 	err = t.with(r.Context(), scope.Team, func(one *tenant) (err error) {
-		ended, err = one.core.CancelTransfer(time.Now(), req.ID, userName(c), volumeChecker(one, c))
+		ended, err = one.core.CancelTransfer(time.Now(), req.ID, userName(c), one.volumeChecker(c))
 		if err == nil {
-			recordTransfer(one, c, ended, "cancelled the "+describeTransfer(ended))
+			one.recordTransfer(c, ended, "cancelled the "+describeTransfer(ended))
 		}
 		return err
 	})
@@ -207,9 +203,9 @@ func serveTransferCancel(t *term, w http.ResponseWriter, r *http.Request) (any, 
 	return api.Transfers{Transfers: []api.Transfer{ended}}, nil
 }
 
-// pin performs the commands api.PinVolume and api.UnpinVolume.
-func (x transferAPI) pin(ctx context.Context, c access.Caller, command api.Command) (plan api.Plan, err error) {
-	err = x.with(ctx, command.Team, func(one *tenant) (err error) {
+// pinVolume performs the commands api.PinVolume and api.UnpinVolume.
+func (t *term) pinVolume(ctx context.Context, c access.Caller, command api.Command) (plan api.Plan, err error) {
+	err = t.with(ctx, command.Team, func(one *tenant) (err error) {
 		if err := one.checkVolume(c, command.Volume); err != nil {
 			return err
 		}
@@ -217,7 +213,7 @@ func (x transferAPI) pin(ctx context.Context, c access.Caller, command api.Comma
 			plan, err = one.core.PlanCommand(command)
 		} else if plan, err = one.core.Command(time.Now(), command, one.author(c)); err == nil {
 			verb := strings.TrimSuffix(string(command.Verb), "_volume")
-			recordVolumes(one, c, one.core.ProjectOf(command.Volume), "volume "+command.Volume+" "+verb+"ned", command.Volume)
+			one.recordVolumes(c, one.core.ProjectOf(command.Volume), "volume "+command.Volume+" "+verb+"ned", command.Volume)
 		}
 		plan.Team = one.team
 		return err
@@ -228,13 +224,13 @@ func (x transferAPI) pin(ctx context.Context, c access.Caller, command api.Comma
 // removeOldCopy deletes a copy that was set aside, and then lets the core forget it.
 //
 // Errors: errs.NotFound; errs.Forbidden; errs.Conflict.
-func (x transferAPI) removeOldCopy(ctx context.Context, c access.Caller, command api.Command) (api.Plan, error) {
+func (t *term) removeOldCopy(ctx context.Context, c access.Caller, command api.Command) (api.Plan, error) {
 	plan := api.Plan{Team: command.Team, Project: command.Project, Changes: []api.Change{}}
 	volume, _, _ := strings.Cut(command.Volume, "@")
 	var old api.OldCopy
 	var agent string
-	err := x.with(ctx, command.Team, func(one *tenant) error {
-		if err := cmp.Or(allowDestroy(one, c), one.checkVolume(c, volume)); err != nil {
+	err := t.with(ctx, command.Team, func(one *tenant) error {
+		if err := cmp.Or(one.allowDestroy(c), one.checkVolume(c, volume)); err != nil {
 			return err
 		}
 		var found bool
@@ -247,7 +243,7 @@ func (x transferAPI) removeOldCopy(ctx context.Context, c access.Caller, command
 	if err != nil || command.DryRun {
 		return plan, err
 	}
-	switch err := x.deleteOnAgent(ctx, c, api.Volume{Scope: command.Scope, Name: old.Name, AgentID: agent}); {
+	switch err := t.deleteOnAgent(ctx, c, api.Volume{Scope: command.Scope, Name: old.Name, AgentID: agent}); {
 	case err == nil || errors.Is(err, errs.NotFound):
 	case errors.Is(err, errs.Unavailable) && command.Force:
 		plan.Warnings = append(plan.Warnings, fmt.Sprintf("the data of %s may still be on %s", old.Name, old.Host))
@@ -257,9 +253,9 @@ func (x transferAPI) removeOldCopy(ctx context.Context, c access.Caller, command
 	default:
 		return plan, fmt.Errorf("agent %s: %w", old.Host, err)
 	}
-	return plan, x.with(ctx, command.Team, func(one *tenant) error {
+	return plan, t.with(ctx, command.Team, func(one *tenant) error {
 		one.core.ForgetOldCopy(time.Now(), old)
-		recordVolumes(one, c, one.core.ProjectOf(volume), fmt.Sprintf("old copy %s on %s removed", old.Name, old.Host), volume)
+		one.recordVolumes(c, one.core.ProjectOf(volume), fmt.Sprintf("old copy %s on %s removed", old.Name, old.Host), volume)
 		return nil
 	})
 }

@@ -65,7 +65,7 @@ func (t *term) serveStatus(_ http.ResponseWriter, r *http.Request) (any, error) 
 		return nil, err
 	}
 	status.Projects, status.Unknown, err = view(t, r, func(one *tenant, scope api.Scope) []api.Project {
-		all := projectsOf(one, scope)
+		all := one.projectsOf(scope)
 		for _, p := range all {
 			for i := range p.Services {
 				p.Services[i].Tasks = filter.apply(p.Services[i].Tasks)
@@ -122,12 +122,12 @@ func compareVersions(versions []api.Version, against string) error {
 }
 
 func (t *term) serveRuns(_ http.ResponseWriter, r *http.Request) (any, error) {
-	runs, missing, err := view(t, r, runsOf)
+	runs, missing, err := view(t, r, (*tenant).runsOf)
 	return api.Runs{Runs: runs, Unknown: missing}, err
 }
 
 // runsOf returns the runs of the jobs in a scope.
-func runsOf(t *tenant, scope api.Scope) []api.Run {
+func (t *tenant) runsOf(scope api.Scope) []api.Run {
 	all := t.core.Runs(scope.Project, scope.Service)
 	for i := range all {
 		all[i].Team = t.team
@@ -136,7 +136,7 @@ func runsOf(t *tenant, scope api.Scope) []api.Run {
 }
 
 // volumesOf returns the volumes of the projects in a scope, without their sizes.
-func volumesOf(t *tenant, scope api.Scope) []api.Volume {
+func (t *tenant) volumesOf(scope api.Scope) []api.Volume {
 	t.core.Snapshots(time.Now()) // so that the ages of snapshots are current
 	all := t.core.Volumes(scope.Project)
 	for i := range all {
@@ -147,14 +147,14 @@ func volumesOf(t *tenant, scope api.Scope) []api.Volume {
 
 func (t *term) serveVolumes(_ http.ResponseWriter, r *http.Request) (any, error) {
 	parts, missing, err := view(t, r, func(one *tenant, scope api.Scope) []api.Volumes {
-		return []api.Volumes{{Volumes: volumesOf(one, scope), Origins: one.core.Origins(scope.Project)}}
+		return []api.Volumes{{Volumes: one.volumesOf(scope), Origins: one.core.Origins(scope.Project)}}
 	})
 	answer := api.Volumes{Volumes: []api.Volume{}, Unknown: missing}
 	for _, p := range parts {
 		answer.Volumes = append(answer.Volumes, p.Volumes...)
 		answer.Origins = append(answer.Origins, p.Origins...)
 	}
-	addSizes(t, answer.Volumes)
+	t.addSizes(answer.Volumes)
 	return answer, err
 }
 

@@ -40,7 +40,7 @@ func (t *term) removeVolume(ctx context.Context, c access.Caller, command api.Co
 	}
 	err = t.with(ctx, command.Team, func(one *tenant) error {
 		one.observeAgents(current.agents)
-		if err := cmp.Or(allowDestroy(one, c), one.checkVolume(c, command.Volume)); err != nil {
+		if err := cmp.Or(one.allowDestroy(c), one.checkVolume(c, command.Volume)); err != nil {
 			return err
 		}
 		volumes := one.core.Volumes(command.Project)
@@ -113,7 +113,7 @@ func (t *term) useVolume(ctx context.Context, c access.Caller, command api.Comma
 			return err
 		}
 		if !command.DryRun {
-			recordVolumes(one, c, command.Project, fmt.Sprintf("volume %s tied to %s", command.Volume, placeOf(a).Host), command.Volume)
+			one.recordVolumes(c, command.Project, fmt.Sprintf("volume %s tied to %s", command.Volume, placeOf(a).Host), command.Volume)
 		}
 		plan = one.complete(plan)
 		return nil
@@ -122,11 +122,11 @@ func (t *term) useVolume(ctx context.Context, c access.Caller, command api.Comma
 }
 
 // checkVolume returns an error unless c has the powers of the services that a volume reaches.
-func (t *tenant) checkVolume(c access.Caller, name string) error { return volumeChecker(t, c)(name) }
+func (t *tenant) checkVolume(c access.Caller, name string) error { return t.volumeChecker(c)(name) }
 
 // volumeChecker is like checkVolume for the volumes of one request. It lists the team's tasks only once.
-func volumeChecker(t *tenant, c access.Caller) func(name string) error {
-	policy, list := t.term.guard.Policy(), sync.OnceValues(t.powers().fullIndex)
+func (t *tenant) volumeChecker(c access.Caller) func(name string) error {
+	policy, list := t.term.guard.Policy(), sync.OnceValues(t.fullPowerIndex)
 	return func(name string) error {
 		if policy.HasAllPowers(c) {
 			return nil

@@ -22,7 +22,7 @@ func (s *Scheduler) Waiting(ctx context.Context) (all []api.WaitingTask) {
 		if one.mayWait.Load() && one.listing.CompareAndSwap(false, true) {
 			answered := make(chan struct{})
 			asked = append(asked, answered)
-			go askWaiting(current.ctx, one, answered)
+			go one.askWaiting(current.ctx, answered)
 		}
 	}
 	for _, answered := range asked {
@@ -43,7 +43,7 @@ func (s *Scheduler) Waiting(ctx context.Context) (all []api.WaitingTask) {
 const slowListing = 250 * time.Millisecond
 
 // askWaiting has a tenant renew its list, closes answered, and clears t.listing, which the caller has set.
-func askWaiting(ctx context.Context, t *tenant, answered chan struct{}) {
+func (t *tenant) askWaiting(ctx context.Context, answered chan struct{}) {
 	var took time.Duration
 	_ = t.do(ctx, func(*tenant) error { // after an error, the last list counts
 		began := time.Now()

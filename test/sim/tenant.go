@@ -140,7 +140,7 @@ func (t *tenant) work() {
 		}
 	}
 	if t.dirty {
-		t.settle()
+		t.flush()
 		return
 	}
 	t.busy = false
@@ -162,8 +162,8 @@ func (t *tenant) followCore() bool {
 	return false
 }
 
-// settle saves what has changed, and then performs the core's effects.
-func (t *tenant) settle() {
+// flush saves what has changed, and then performs the core's effects.
+func (t *tenant) flush() {
 	w, f := t.w, &t.framework
 	t.dirty, t.shown = false, nil
 	effects := t.core.Flush(w.now)

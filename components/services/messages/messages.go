@@ -94,7 +94,9 @@ func Tasks(a effect.Accept, secret func(spec.Secret) *v1.Secret) (tasks []*v1.Ta
 // isEndless reports whether a task is a server. A one-off job counts as one if it publishes a port and has no time limit.
 func isEndless(l *effect.Launch) bool {
 	t := &l.Spec.Task
-	return !l.Pull && (l.Spec.Job == nil || l.OneOff && len(t.Ports) > 0 && t.TimeLimit == 0 && l.Member == nil && !l.Preemptible)
+	runsOn := t.TimeLimit == 0 && l.Member == nil && !l.Preemptible
+	isServer := l.OneOff && len(t.Ports) > 0 && runsOn
+	return !l.Pull && (l.Spec.Job == nil || isServer)
 }
 
 // Resizes returns the operations that resize tasks.

@@ -1,8 +1,8 @@
-// Package steps sends agents the steps on volumes that a team's core wants, and returns their reports. It adds
+// Package operations sends agents the steps on volumes that a team's core wants, and returns their reports. It adds
 // the keys, which the core never sees, and asks again until a step has ended.
 //
 // It is a shell: it does I/O and uses the clock.
-package steps
+package operations
 
 import (
 	"context"
@@ -58,7 +58,7 @@ type Runner struct {
 	ended   []*step          // the steps whose last report has reached the core since the last Perform
 }
 
-// step is one Work, with the goroutine that follows it.
+// step is one effect.Operation, with the goroutine that follows it.
 type step struct {
 	effect.Operation
 	release context.CancelFunc // makes the goroutine delete the step on the agent, and end
