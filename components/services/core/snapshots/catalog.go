@@ -2,6 +2,7 @@ package snapshots
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
@@ -12,16 +13,16 @@ import (
 	"mezzo/internal/liveness/backoff"
 )
 
-// The bounds of the catalog. A full one refuses new snapshots, and deletes none.
+// The bounds of the catalogs. A full one refuses new snapshots, and deletes none.
 const (
-	MaxManual     = 30     // snapshots of one volume that a user has asked for
-	MaxSnapshots  = 250    // of one volume; more than spec.MaxKept and MaxManual together, for those of former volumes
-	MaxCatalogue  = 50_000 // snapshots of one team
-	MaxCatalogs      = 10_000 // volumes of one team that have a policy or snapshots, removed ones included
-	maxErrorBytes = 500
+	maxManual        = 30     // snapshots of one volume that a user has asked for
+	MaxSnapshots     = 250    // of one volume; more than spec.MaxKept and maxManual together, for those of former volumes
+	maxTeamSnapshots = 50_000 // snapshots of one team
+	maxCatalogs      = 10_000 // volumes of one team that have a policy or snapshots, removed ones included
+	maxErrorBytes    = 500
 )
 
-// catalog is what the catalog knows of one volume's name.
+// catalog is what the Controller knows of one volume's name.
 type catalog struct {
 	Policy  *spec.SnapshotPolicy `json:"policy,omitempty"` // from a command
 	Keep    string               `json:"keep,omitempty"`   // what retention has last applied
@@ -44,10 +45,10 @@ type catalog struct {
 	Avoid    map[string]time.Time `json:"avoid,omitempty"`
 	Requests []*request           `json:"requests,omitempty"` // the oldest first
 
-	controller  *Controller  // has it in catalogs
-	name    string   // of the volume
-	entries []*entry // the newest first
-	step    *step    // nil unless one runs
+	controller *Controller // has it in catalogs
+	name       string      // of the volume
+	entries    []*entry    // the newest first
+	step       *step       // nil unless one runs
 
 	retained string    // the Keep that retention has applied since the entries last changed
 	missed   time.Time // since when the agent of Current does not answer
@@ -117,46 +118,58 @@ func (t *trouble) add(now time.Time, failure volumes.Failure, text string, most 
 func (t *trouble) waits(now time.Time) bool { return now.Before(t.Retry) && !now.Before(t.Time) }
 
 // catalog returns the catalog of a volume, and adds it if there is none.
-func (k *Controller) catalog(name string) *catalog {
-	if k.catalogs[name] == nil {
-		b := &catalog{controller: k, name: name}
-		if v := k.look().volumes[name]; v != nil {
-			b.Created = v.Created
+func (c *Controller) catalog(name string) *catalog {
+	if c.catalogs[name] == nil {
+		cat := &catalog{controller: c, name: name}
+		if v := c.view().volumes[name]; v != nil {
+			cat.Created = v.Created
 		}
-		k.catalogs[name] = b
-		b.save()
+		c.catalogs[name] = cat
+		cat.save()
 	}
-	return k.catalogs[name]
+	return c.catalogs[name]
 }
 
-func (b *catalog) now() time.Time { return b.controller.cluster.Now() }
+func (cat *catalog) now() time.Time { return cat.controller.cluster.Now() }
 
-func (b *catalog) save() { b.controller.cluster.Save(Prefix+"book/"+b.name, b) }
+func (cat *catalog) save() { cat.controller.cluster.Save(catalogPrefix+cat.name, cat) }
+
+// volume returns the volume that has the catalog's name now, or nil.
+func (cat *catalog) volume() *volume { return cat.controller.view().volumes[cat.name] }
+
+// report publishes an event about the volume.
+func (cat *catalog) report(severity api.Severity, format string, args ...any) {
+	e := api.Event{Kind: api.SnapshotEvent, Severity: severity, Message: fmt.Sprintf(format, args...)}
+	if v := cat.volume(); v != nil {
+		e.Project = v.Project
+	}
+	cat.controller.cluster.Report(e, cat.name)
+}
 
 // drop removes a catalog that has no entries.
-func (b *catalog) drop() {
-	if b.step != nil {
-		b.controller.cancel(b.step)
+func (cat *catalog) drop() {
+	if cat.step != nil {
+		cat.controller.cancel(cat.step)
 	}
-	delete(b.controller.catalogs, b.name)
-	b.controller.cluster.Save(Prefix+"book/"+b.name, nil)
+	delete(cat.controller.catalogs, cat.name)
+	cat.controller.cluster.Save(catalogPrefix+cat.name, nil)
 }
 
-func (b *catalog) sort() {
-	slices.SortFunc(b.entries, func(x, y *entry) int { return cmp.Or(y.Taken.Compare(x.Taken), cmp.Compare(x.ID, y.ID)) })
+func (cat *catalog) sort() {
+	slices.SortFunc(cat.entries, func(x, y *entry) int { return cmp.Or(y.Taken.Compare(x.Taken), cmp.Compare(x.ID, y.ID)) })
 }
 
 // first returns the newest entry that matches, or nil.
-func (b *catalog) first(match func(*entry) bool) *entry {
-	if i := slices.IndexFunc(b.entries, match); i >= 0 {
-		return b.entries[i]
+func (cat *catalog) first(match func(*entry) bool) *entry {
+	if i := slices.IndexFunc(cat.entries, match); i >= 0 {
+		return cat.entries[i]
 	}
 	return nil
 }
 
 // all returns the entries that match, the newest first.
-func (b *catalog) all(match func(*entry) bool) (found []*entry) {
-	for _, e := range b.entries {
+func (cat *catalog) all(match func(*entry) bool) (found []*entry) {
+	for _, e := range cat.entries {
 		if match(e) {
 			found = append(found, e)
 		}
@@ -164,88 +177,91 @@ func (b *catalog) all(match func(*entry) bool) (found []*entry) {
 	return found
 }
 
-func (b *catalog) entry(id string) *entry { return b.first(func(e *entry) bool { return e.ID == id }) }
+func (cat *catalog) entry(id string) *entry {
+	return cat.first(func(e *entry) bool { return e.ID == id })
+}
 
 // in returns the entries of a repository.
-func (b *catalog) in(r *repository) []*entry {
+func (cat *catalog) in(r *repository) []*entry {
 	key := keyOf(r.Store)
-	return b.all(func(e *entry) bool { return e.Store == key })
+	return cat.all(func(e *entry) bool { return e.Store == key })
 }
 
-func (b *catalog) saveEntry(e *entry) {
-	b.retained = ""
-	b.controller.cluster.Save(Prefix+"snapshot/"+b.name+"/"+e.ID, e)
+func (cat *catalog) saveEntry(e *entry) {
+	cat.retained = ""
+	cat.controller.cluster.Save(Prefix+"snapshot/"+cat.name+"/"+e.ID, e)
 }
 
-func (b *catalog) addEntry(e *entry) {
-	b.entries = append(b.entries, e)
-	b.controller.entries++
-	b.sort()
-	b.saveEntry(e)
+func (cat *catalog) addEntry(e *entry) {
+	cat.entries = append(cat.entries, e)
+	cat.controller.entries++
+	cat.sort()
+	cat.saveEntry(e)
 }
 
-func (b *catalog) dropEntry(e *entry) {
-	b.entries = slices.DeleteFunc(b.entries, func(other *entry) bool { return other == e })
-	b.controller.entries--
-	b.controller.cluster.Save(Prefix+"snapshot/"+b.name+"/"+e.ID, nil)
+func (cat *catalog) dropEntry(e *entry) {
+	cat.entries = slices.DeleteFunc(cat.entries, func(other *entry) bool { return other == e })
+	cat.controller.entries--
+	cat.controller.cluster.Save(Prefix+"snapshot/"+cat.name+"/"+e.ID, nil)
 }
 
 // repository returns the repository in the store with a key, or nil.
-func (b *catalog) repository(key string) *repository {
-	if i := slices.IndexFunc(b.Repositories, func(r *repository) bool { return keyOf(r.Store) == key }); i >= 0 {
-		return b.Repositories[i]
+func (cat *catalog) repository(key string) *repository {
+	if i := slices.IndexFunc(cat.Repositories, func(r *repository) bool { return keyOf(r.Store) == key }); i >= 0 {
+		return cat.Repositories[i]
 	}
 	return nil
 }
 
 // addRepository adds the repository in a store, unless the catalog has it.
-func (b *catalog) addRepository(store volumes.Store) {
-	if b.repository(keyOf(store)) == nil {
-		b.Repositories = append(b.Repositories, &repository{Store: store})
-		b.save()
+func (cat *catalog) addRepository(store volumes.Store) {
+	if cat.repository(keyOf(store)) == nil {
+		cat.Repositories = append(cat.Repositories, &repository{Store: store})
+		cat.save()
 	}
 }
 
 // dropRepository forgets a repository with its entries.
-func (b *catalog) dropRepository(r *repository) {
-	for _, e := range b.in(r) {
-		b.dropEntry(e)
+func (cat *catalog) dropRepository(r *repository) {
+	for _, e := range cat.in(r) {
+		cat.dropEntry(e)
 	}
-	b.Repositories = slices.DeleteFunc(b.Repositories, func(other *repository) bool { return other == r })
-	b.save()
+	cat.Repositories = slices.DeleteFunc(cat.Repositories, func(other *repository) bool { return other == r })
+	cat.save()
 }
 
 // markDamaged records damage, and marks the other snapshots of the repository as unverified, because they share data.
-func (b *catalog) markDamaged(e *entry, why string) {
+func (cat *catalog) markDamaged(e *entry, why string) {
 	if e.State == api.Deleting {
 		return
 	}
-	now, r, before := b.now(), b.repository(e.Store), e.State
+	now, r, before := cat.now(), cat.repository(e.Store), e.State
 	e.State, e.Error, e.Verified, e.Check = api.Damaged, readable.Cut(why, maxErrorBytes), now, false
-	b.saveEntry(e)
+	cat.saveEntry(e)
 	if before == api.Damaged {
 		return
 	}
-	b.controller.report(api.SeverityError, b.name, "snapshot %s of %s in %s is damaged: %s", short(e.ID), b.name, where(r.Store), e.Error)
+	cat.report(api.SeverityError, "snapshot %s of %s in %s is damaged: %s", short(e.ID), cat.name, where(r.Store), e.Error)
 	if before == api.Good {
-		for _, other := range b.in(r) {
+		for _, other := range cat.in(r) {
 			if other.State == api.Good {
 				other.State = api.Unverified
-				b.saveEntry(other)
+				cat.saveEntry(other)
 			}
 		}
 	}
-	isReplacement := e.Taken.After(b.damagedSince(e))
-	if before == api.Good || b.in(r)[0] == e && (r.Damages == 0 || isReplacement) {
+	isReplacement := e.Taken.After(cat.damagedSince(e))
+	isNewDamage := cat.in(r)[0] == e && (r.Damages == 0 || isReplacement)
+	if before == api.Good || isNewDamage {
 		r.Damages++
-		b.avoid(e.Store)
-		b.Soon = b.Soon || e.Store == b.Current
-		if r.Damages > 1 && e.Store == b.Current {
-			b.Trouble.Count = r.Damages - 1
-			b.Trouble.add(now, volumes.Damaged, e.Error, lastRetry)
+		cat.avoid(e.Store)
+		cat.Soon = cat.Soon || e.Store == cat.Current
+		if r.Damages > 1 && e.Store == cat.Current {
+			cat.Trouble.Count = r.Damages - 1
+			cat.Trouble.add(now, volumes.Damaged, e.Error, lastRetry)
 		}
 	}
-	b.save()
+	cat.save()
 }
 
 // short returns the beginning of a snapshot's ID, as people see it.

@@ -53,3 +53,6 @@ type Agent struct {
 	Accepts   bool  // it is active, and no drain or maintenance is near
 	DiskBytes int64 // that are not reserved for others
 }
+
+// usable reports whether the agent can perform steps for any volume of the team.
+func (a *Agent) usable() bool { return a.Answers && a.Open }

@@ -13,8 +13,8 @@ import (
 )
 
 // Concerned returns the names of the volumes whose data, tasks or snapshots a command can affect.
-func (k *Controller) Concerned(cmd api.SnapshotCommand) (names []string) {
-	s := k.look()
+func (c *Controller) Concerned(cmd api.SnapshotCommand) (names []string) {
+	s := c.view()
 	if cmd.All && len(cmd.Volumes) == 0 {
 		return s.names
 	}
@@ -36,8 +36,8 @@ func (k *Controller) Concerned(cmd api.SnapshotCommand) (names []string) {
 // for a repetition. The caller has checked the syntax of the volumes' names.
 //
 // Errors: errs.Invalid; errs.NotFound; errs.Conflict; errs.Exhausted. Nothing has changed then.
-func (k *Controller) Command(cmd api.SnapshotCommand) (done string, err error) {
-	k.seen = nil
+func (c *Controller) Command(cmd api.SnapshotCommand) (done string, err error) {
+	c.seen = nil
 	switch {
 	case cmd.Policy != nil && cmd.Verb != api.Protect:
 		return "", fmt.Errorf("only the verb %s takes a policy: %w", api.Protect, errs.Invalid)
@@ -47,14 +47,14 @@ func (k *Controller) Command(cmd api.SnapshotCommand) (done string, err error) {
 	}
 	switch cmd.Verb {
 	case api.Protect, api.Unprotect, api.ResetPolicy:
-		done, err = k.setPolicy(cmd)
+		done, err = c.setPolicy(cmd)
 	case api.TakeSnapshot, api.VerifySnapshots, api.RemoveSnapshots, api.ScanSnapshots:
-		done, err = k.ask(cmd)
+		done, err = c.ask(cmd)
 	default:
 		err = fmt.Errorf("the verb %.40q is unknown; docs/guides/snapshots.md lists the verbs: %w", cmd.Verb, errs.Invalid)
 	}
 	if done != "" {
-		k.hurry()
+		c.hurry()
 	}
 	return done, err
 }
@@ -74,32 +74,33 @@ func policyOf(cmd api.SnapshotCommand) *spec.SnapshotPolicy {
 }
 
 // policyAfter returns the catalog's Policy after a command that names its volume.
-func (b *catalog) policyAfter(cmd api.SnapshotCommand) *spec.SnapshotPolicy {
+func (cat *catalog) policyAfter(cmd api.SnapshotCommand) *spec.SnapshotPolicy {
 	p := policyOf(cmd)
-	if p != nil && !p.Off && (cmd.Policy == nil || cmd.Policy.Keep == "") { // A default must not delete what an earlier policy has kept.
-		p.Keep = cmp.Or(b.Keep, p.Keep)
+	keepsDefault := cmd.Policy == nil || cmd.Policy.Keep == ""
+	if isOn(p) && keepsDefault { // A default must not delete what an earlier policy has kept.
+		p.Keep = cmp.Or(cat.Keep, p.Keep)
 	}
 	return p
 }
 
 // ShortenedByCommand returns the volumes that would lose snapshots sooner after a command that changes policies.
-func (k *Controller) ShortenedByCommand(cmd api.SnapshotCommand) []string {
+func (c *Controller) ShortenedByCommand(cmd api.SnapshotCommand) []string {
 	if policyOf(cmd).Check() != nil { // Command refuses it.
 		return nil
 	}
-	return k.shortened(func(b *catalog) *spec.SnapshotPolicy {
-		own, fallback := b.Policy, k.fallback
+	return c.shortened(func(cat *catalog) *spec.SnapshotPolicy {
+		own, fallback := cat.Policy, c.fallback
 		if cmd.All {
 			fallback = policyOf(cmd)
-		} else if slices.Contains(cmd.Volumes, b.name) {
-			own = b.policyAfter(cmd)
+		} else if slices.Contains(cmd.Volumes, cat.name) {
+			own = cat.policyAfter(cmd)
 		}
-		next, _ := winner(own, k.rules.match(b.name), fallback)
+		next, _ := winner(own, c.rules.match(cat.name), fallback)
 		return next
 	})
 }
 
-func (k *Controller) setPolicy(cmd api.SnapshotCommand) (done string, err error) {
+func (c *Controller) setPolicy(cmd api.SnapshotCommand) (done string, err error) {
 	p, result := policyOf(cmd), "reset"
 	if p != nil {
 		result = "set to " + p.Describe()
@@ -111,102 +112,102 @@ func (k *Controller) setPolicy(cmd api.SnapshotCommand) (done string, err error)
 		return "", fmt.Errorf("name some volumes, or ask for all: %w", errs.Invalid)
 	}
 	if cmd.All {
-		if p != nil && p.Off {
+		if isOff(p) {
 			p = nil
 		}
-		k.setDefault(p)
-		k.Retry("")
+		c.setDefault(p)
+		c.Retry("")
 		return "the team's default for snapshots " + result, nil
 	}
-	s := k.look()
+	s := c.view()
 	for _, name := range cmd.Volumes {
-		if k.catalogs[name] == nil && s.volumes[name] == nil {
+		if c.catalogs[name] == nil && s.volumes[name] == nil {
 			return "", noVolume(name)
 		}
-		if k.catalogs[name] == nil && len(k.catalogs)+len(cmd.Volumes) > MaxCatalogs {
+		if c.catalogs[name] == nil && len(c.catalogs)+len(cmd.Volumes) > maxCatalogs {
 			return "", errTooManyCatalogs
 		}
 	}
 	for _, name := range cmd.Volumes {
-		b := k.catalog(name)
-		b.Policy = b.policyAfter(cmd)
-		b.Trouble.Retry = time.Time{} // A longer pause may be what it needed.
-		b.save()
+		cat := c.catalog(name)
+		cat.Policy = cat.policyAfter(cmd)
+		cat.Trouble.Retry = time.Time{} // A longer pause may be what it needed.
+		cat.save()
 	}
 	return fmt.Sprintf("snapshots of %.300s %s", strings.Join(cmd.Volumes, ", "), result), nil
 }
 
 var errTooManyCatalogs = fmt.Errorf("at most %d volumes of a team can have snapshots; remove those of old volumes with "+
-	"`mezzo volumes snapshots rm`: %w", MaxCatalogs, errs.Exhausted)
+	"`mezzo volumes snapshots rm`: %w", maxCatalogs, errs.Exhausted)
 
 // ask handles the verbs that add a request.
-func (k *Controller) ask(cmd api.SnapshotCommand) (done string, err error) {
+func (c *Controller) ask(cmd api.SnapshotCommand) (done string, err error) {
 	if len(cmd.Volumes) != 1 {
 		return "", fmt.Errorf("name exactly one volume: %w", errs.Invalid)
 	}
 	name := cmd.Volumes[0]
-	b := k.catalogs[name]
+	cat := c.catalogs[name]
 	switch {
-	case b != nil && slices.ContainsFunc(b.Requests, func(q *request) bool { return q.ID == cmd.ID }):
+	case cat != nil && slices.ContainsFunc(cat.Requests, func(q *request) bool { return q.ID == cmd.ID }):
 		return "", nil
-	case k.paused:
+	case c.paused:
 		return "", fmt.Errorf("%s: %w", pausedText, errs.Conflict)
-	case b == nil && len(k.catalogs) >= MaxCatalogs:
+	case cat == nil && len(c.catalogs) >= maxCatalogs:
 		return "", errTooManyCatalogs
-	case b != nil && len(b.open("")) >= maxRequests:
+	case cat != nil && len(cat.open("")) >= maxRequests:
 		return "", fmt.Errorf("%d commands for %s are under way; wait for them: %w", maxRequests, name, errs.Conflict)
 	}
 	switch cmd.Verb {
 	case api.TakeSnapshot:
-		done, err = "snapshot of "+name+" requested", k.checkTake(name)
+		done, err = "snapshot of "+name+" requested", c.checkTake(name)
 	case api.ScanSnapshots:
-		done, err = "scan for snapshots of "+name+" requested", k.beginScan(name, cmd.Host)
+		done, err = "scan for snapshots of "+name+" requested", c.beginScan(name, cmd.Host)
 	case api.VerifySnapshots:
-		done, err = "verification of snapshots of "+name+" requested", k.beginVerify(name, cmd)
+		done, err = "verification of snapshots of "+name+" requested", c.beginVerify(name, cmd)
 	default:
-		done, err = k.beginRemove(name, cmd)
+		done, err = c.beginRemove(name, cmd)
 	}
 	if err != nil {
 		return "", err
 	}
-	k.catalog(name).addRequest(cmp.Or(cmd.ID, k.cluster.NewStepID()), cmd.Verb)
+	c.catalog(name).addRequest(cmp.Or(cmd.ID, c.cluster.NewStepID()), cmd.Verb)
 	return done, nil
 }
 
-func (k *Controller) checkTake(name string) error {
-	v := k.look().volumes[name]
+func (c *Controller) checkTake(name string) error {
+	v := c.view().volumes[name]
 	if v == nil {
 		return noVolume(name)
 	}
-	if why := cmp.Or(k.whyNotNow(name), k.whyNoTake(v.group, true /* manual */, 0)); why != "" {
+	if why := cmp.Or(c.whyNotNow(name), c.whyNoTake(v.group, true /* manual */, 0)); why != "" {
 		return fmt.Errorf("can't take a snapshot of %s: %s: %w", name, why, errs.Conflict)
 	}
 	return nil
 }
 
-func (k *Controller) beginScan(name, host string) error {
+func (c *Controller) beginScan(name, host string) error {
 	fits := func(a Agent) bool { return a.Answers && (host == "" || a.Host == host) }
-	if !slices.ContainsFunc(k.look().agents, fits) {
+	if !slices.ContainsFunc(c.view().agents, fits) {
 		return fmt.Errorf("no agent %.100sanswers; `mezzo agents` lists them: %w", strings.TrimLeft(host+" ", " "), errs.Conflict)
 	}
-	k.catalog(name).scan(host)
+	c.catalog(name).scan(host)
 	return nil
 }
 
 // selected returns the entries that a command names, or all of them.
-func (k *Controller) selected(name string, cmd api.SnapshotCommand) (all []*entry, err error) {
-	b := k.catalogs[name]
-	if b == nil || len(b.entries) == 0 {
+func (c *Controller) selected(name string, cmd api.SnapshotCommand) (all []*entry, err error) {
+	cat := c.catalogs[name]
+	if cat == nil || len(cat.entries) == 0 {
 		return nil, noSnapshots(name)
 	}
 	if cmd.All && len(cmd.Snapshots) > 0 {
 		return nil, fmt.Errorf("name some snapshots, or ask for all, but not both: %w", errs.Invalid)
 	}
 	if len(cmd.Snapshots) == 0 {
-		return slices.Clone(b.entries), nil
+		return slices.Clone(cat.entries), nil
 	}
 	for _, id := range cmd.Snapshots {
-		e, err := b.find(id)
+		e, err := cat.find(id)
 		if err != nil {
 			return nil, err
 		}
@@ -223,26 +224,26 @@ func noSnapshots(name string) error {
 }
 
 // find returns the entry whose ID begins with a text.
-func (b *catalog) find(id string) (*entry, error) {
-	if e := b.entry(id); e != nil {
+func (cat *catalog) find(id string) (*entry, error) {
+	if e := cat.entry(id); e != nil {
 		return e, nil
 	}
-	found := b.all(func(e *entry) bool { return id != "" && strings.HasPrefix(e.ID, id) })
+	found := cat.all(func(e *entry) bool { return id != "" && strings.HasPrefix(e.ID, id) })
 	switch len(found) {
 	case 0:
-		return nil, fmt.Errorf("%s has no snapshot %.70q; `mezzo volumes snapshots %[1]s` lists them: %[3]w", b.name, id, errs.NotFound)
+		return nil, fmt.Errorf("%s has no snapshot %.70q; `mezzo volumes snapshots %[1]s` lists them: %[3]w", cat.name, id, errs.NotFound)
 	case 1:
 		return found[0], nil
 	}
-	return nil, fmt.Errorf("%d snapshots of %s begin with %.70q; give more of the ID: %w", len(found), b.name, id, errs.Invalid)
+	return nil, fmt.Errorf("%d snapshots of %s begin with %.70q; give more of the ID: %w", len(found), cat.name, id, errs.Invalid)
 }
 
-func (k *Controller) beginVerify(name string, cmd api.SnapshotCommand) error {
-	entries, err := k.selected(name, cmd)
+func (c *Controller) beginVerify(name string, cmd api.SnapshotCommand) error {
+	entries, err := c.selected(name, cmd)
 	if err != nil {
 		return err
 	}
-	b := k.catalogs[name]
+	cat := c.catalogs[name]
 	if entries = slices.DeleteFunc(entries, func(e *entry) bool { return !wanted(e) }); len(entries) == 0 {
 		return fmt.Errorf("these snapshots of %s are being deleted: %w", name, errs.Conflict)
 	}
@@ -250,41 +251,42 @@ func (k *Controller) beginVerify(name string, cmd api.SnapshotCommand) error {
 		entries = entries[:1]
 	}
 	for _, e := range entries {
-		if store := b.repository(e.Store).Store; !k.reachable(store) && !cmd.All {
+		if store := cat.repository(e.Store).Store; !c.reachable(store) && !cmd.All {
 			return fmt.Errorf("snapshot %s is in %s, which can't be reached: %w", short(e.ID), where(store), errs.Conflict)
 		}
 	}
 	for _, e := range entries {
 		e.Check = true
-		b.saveEntry(e)
+		cat.saveEntry(e)
 	}
 	return nil
 }
 
-func (k *Controller) beginRemove(name string, cmd api.SnapshotCommand) (done string, err error) {
+func (c *Controller) beginRemove(name string, cmd api.SnapshotCommand) (done string, err error) {
 	if !cmd.All && len(cmd.Snapshots) == 0 {
 		return "", fmt.Errorf("name some snapshots, or ask for all: %w", errs.Invalid)
 	}
-	entries, err := k.selected(name, cmd)
+	entries, err := c.selected(name, cmd)
 	if err != nil {
 		return "", err
 	}
-	b := k.catalogs[name]
-	if k.look().held[name] {
+	cat := c.catalogs[name]
+	if c.view().held[name] {
 		return "", fmt.Errorf("a move or a restore uses %s; wait until it has ended: %w", name, errs.Conflict)
 	}
 	for _, e := range entries {
-		if !b.reachable(e) && !cmd.Force {
+		if !cat.reachable(e) && !cmd.Force {
 			return "", fmt.Errorf("snapshot %s is in %s, which can't be reached; add --force to forget it, and leave its data there: %w",
-				short(e.ID), where(b.repository(e.Store).Store), errs.Conflict)
+				short(e.ID), where(cat.repository(e.Store).Store), errs.Conflict)
 		}
 	}
 	for _, e := range entries {
-		if cmd.Force && (!b.reachable(e) || !wanted(e) && b.repository(e.Store).Trouble.Count > 0) {
-			b.dropEntry(e)
-			b.repository(e.Store).Listed = false // see invariant 3
+		stuck := !wanted(e) && cat.repository(e.Store).Trouble.Count > 0
+		if cmd.Force && (!cat.reachable(e) || stuck) {
+			cat.dropEntry(e)
+			cat.repository(e.Store).Listed = false // see invariant 3
 		} else {
-			b.markDeleting(e)
+			cat.markDeleting(e)
 		}
 	}
 	return fmt.Sprintf("%s of %s removed", snapshotsText(len(entries)), name), nil

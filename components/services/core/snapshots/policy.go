@@ -32,65 +32,69 @@ type ruleSet struct {
 }
 
 // put adds or replaces a rule, or removes it if r is nil.
-func (x *ruleSet) put(key string, r *rule) {
-	at, listed := slices.BinarySearch(x.patterns, key)
+func (rs *ruleSet) put(key string, r *rule) {
+	at, listed := slices.BinarySearch(rs.patterns, key)
 	if r == nil {
-		delete(x.byKey, key)
+		delete(rs.byKey, key)
 		if listed {
-			x.patterns = slices.Delete(x.patterns, at, at+1)
+			rs.patterns = slices.Delete(rs.patterns, at, at+1)
 		}
 		return
 	}
-	x.byKey[key] = r
+	rs.byKey[key] = r
 	if !listed && spec.PerReplica(key) {
-		x.patterns = slices.Insert(x.patterns, at, key)
+		rs.patterns = slices.Insert(rs.patterns, at, key)
 	}
 }
 
 // match returns the rule of a volume, or nil.
-func (x *ruleSet) match(volume string) *rule {
-	if r := x.byKey[volume]; r != nil {
+func (rs *ruleSet) match(volume string) *rule {
+	if r := rs.byKey[volume]; r != nil {
 		return r
 	}
 	if stem, _ := spec.AnonymousOwner(volume); stem != "" {
-		return x.byKey[anonymousMark+stem]
+		return rs.byKey[anonymousMark+stem]
 	}
-	for _, pattern := range x.patterns {
+	for _, pattern := range rs.patterns {
 		if spec.SlotOf(pattern, volume) > 0 {
-			return x.byKey[pattern]
+			return rs.byKey[pattern]
 		}
 	}
 	return nil
 }
 
-func (k *Controller) setRule(key string, r *rule) {
-	k.rules.put(key, r)
+func (c *Controller) setRule(key string, r *rule) {
+	c.rules.put(key, r)
 	if r == nil {
-		k.cluster.Save(Prefix+"rule/"+key, nil)
+		c.cluster.Save(Prefix+"rule/"+key, nil)
 	} else {
-		k.cluster.Save(Prefix+"rule/"+key, r)
+		c.cluster.Save(Prefix+"rule/"+key, r)
 	}
-	k.hurry()
+	c.hurry()
 }
 
-func (k *Controller) setDefault(p *spec.SnapshotPolicy) {
+func (c *Controller) setDefault(p *spec.SnapshotPolicy) {
 	if p != nil {
-		k.cluster.Save(defaultKey, p)
-	} else if k.fallback != nil {
-		k.cluster.Save(defaultKey, nil)
+		c.cluster.Save(defaultKey, p)
+	} else if c.fallback != nil {
+		c.cluster.Save(defaultKey, nil)
 	}
-	k.fallback = p
-	k.hurry()
+	c.fallback = p
+	c.hurry()
 }
 
 // Policy returns the policy that a command, a file or the team gives to a volume, or nil. The caller must not change it.
-func (k *Controller) Policy(volume string) (*spec.SnapshotPolicy, api.PolicySource) {
+func (c *Controller) Policy(volume string) (*spec.SnapshotPolicy, api.PolicySource) {
 	var own *spec.SnapshotPolicy
-	if b := k.catalogs[volume]; b != nil {
-		own = b.Policy
+	if cat := c.catalogs[volume]; cat != nil {
+		own = cat.Policy
 	}
-	return winner(own, k.rules.match(volume), k.fallback)
+	return winner(own, c.rules.match(volume), c.fallback)
 }
+
+// isOn reports whether a policy has a schedule, and isOff whether it forbids one. Both are false for nil.
+func isOn(p *spec.SnapshotPolicy) bool  { return p != nil && !p.Off }
+func isOff(p *spec.SnapshotPolicy) bool { return p != nil && p.Off }
 
 // winner returns the policy in force, given those of a command, a file and the team. Each may be nil.
 func winner(own *spec.SnapshotPolicy, r *rule, fallback *spec.SnapshotPolicy) (*spec.SnapshotPolicy, api.PolicySource) {
@@ -116,29 +120,26 @@ type FilePlan struct {
 }
 
 // ShortenedByFile returns the volumes that would lose snapshots sooner with the policies in a submitted project.
-func (k *Controller) ShortenedByFile(p *spec.Project) []string {
-	rules := ruleSet{byKey: maps.Clone(k.rules.byKey), patterns: slices.Clone(k.rules.patterns)}
-	for key, r := range k.PlanFile(p).changes {
+func (c *Controller) ShortenedByFile(p *spec.Project) []string {
+	rules := ruleSet{byKey: maps.Clone(c.rules.byKey), patterns: slices.Clone(c.rules.patterns)}
+	for key, r := range c.PlanFile(p).changes {
 		rules.put(key, r)
 	}
-	return k.shortened(func(b *catalog) *spec.SnapshotPolicy {
-		next, _ := winner(b.Policy, rules.match(b.name), k.fallback)
+	return c.shortened(func(cat *catalog) *spec.SnapshotPolicy {
+		next, _ := winner(cat.Policy, rules.match(cat.name), c.fallback)
 		return next
 	})
 }
 
 // PlanFile compares the policies in a submitted project with those in force. It leaves alone the volumes that the
 // project's services don't mount, and those to which another project or a service outside the submission gives a policy.
-func (k *Controller) PlanFile(p *spec.Project) FilePlan {
+func (c *Controller) PlanFile(p *spec.Project) FilePlan {
 	wanted, titles := rulesOf(p)
-	plan, changes := FilePlan{Rules: len(k.rules.byKey)}, map[string]*rule{}
+	plan, changes := FilePlan{Rules: len(c.rules.byKey)}, map[string]*rule{}
 	for _, key := range sorted.Keys(wanted) {
-		old, next := k.rules.byKey[key], wanted[key]
-		foreign := old != nil && (old.Project != p.Name || old.Service != "" && p.Service(old.Service) == nil)
-		if foreign && k.cluster.HasService(old.Project, old.Service) && (next == nil || next.Service != "") {
-			continue
-		}
-		if old == nil && next == nil || old != nil && next != nil && *old == *next {
+		old, next := c.rules.byKey[key], wanted[key]
+		onVolume := next != nil && next.Service == ""
+		if sameRule(old, next) || c.isForeign(old, p) && !onVolume {
 			continue
 		}
 		changes[key] = next
@@ -155,15 +156,31 @@ func (k *Controller) PlanFile(p *spec.Project) FilePlan {
 			plan.Differences = append(plan.Differences, d)
 		}
 	}
-	plan.Warnings, plan.changes = k.overridden(wanted), changes
+	plan.Warnings, plan.changes = c.overridden(wanted), changes
 	if len(changes) > 0 {
 		plan.Apply = func() {
 			for _, key := range sorted.Keys(changes) {
-				k.setRule(key, changes[key])
+				c.setRule(key, changes[key])
 			}
 		}
 	}
 	return plan
+}
+
+// isForeign reports whether a rule belongs to a project or a service that exists, and is not part of a submission. r may be nil.
+func (c *Controller) isForeign(r *rule, p *spec.Project) bool {
+	if r == nil {
+		return false
+	}
+	submitted := r.Project == p.Name && (r.Service == "" || p.Service(r.Service) != nil)
+	return !submitted && c.cluster.HasService(r.Project, r.Service)
+}
+
+func sameRule(x, y *rule) bool {
+	if x == nil || y == nil {
+		return x == y
+	}
+	return *x == *y
 }
 
 // rulesOf returns the rule, or nil, for each key that a project's services use, and the names under which a plan shows the keys.
@@ -181,7 +198,7 @@ func rulesOf(p *spec.Project) (rules map[string]*rule, titles map[string]string)
 		}
 		for _, key := range keys {
 			r := rules[key]
-			if next := s.Snapshots; next != nil && (r == nil || !next.Off && (r.Policy.Off || next.Every < r.Policy.Every)) {
+			if next := s.Snapshots; next != nil && (r == nil || moreFrequent(next, &r.Policy)) {
 				r = &rule{Project: p.Name, Service: s.Name, Policy: *next} // Of several services, the most frequent policy wins.
 			}
 			rules[key] = r
@@ -195,15 +212,19 @@ func rulesOf(p *spec.Project) (rules map[string]*rule, titles map[string]string)
 	return rules, titles
 }
 
+func moreFrequent(p, than *spec.SnapshotPolicy) bool {
+	return !p.Off && (than.Off || p.Every < than.Every)
+}
+
 // overridden returns a warning for each volume whose policy in a file has no effect, because a command has set another.
-func (k *Controller) overridden(rules map[string]*rule) (warnings []string) {
+func (c *Controller) overridden(rules map[string]*rule) (warnings []string) {
 	const most = 10
 	file := ruleSet{byKey: map[string]*rule{}}
 	for key, r := range rules {
 		file.put(key, r)
 	}
-	for _, name := range sorted.Keys(k.catalogs) {
-		if p := k.catalogs[name].Policy; p != nil && len(warnings) < most {
+	for _, name := range sorted.Keys(c.catalogs) {
+		if p := c.catalogs[name].Policy; p != nil && len(warnings) < most {
 			if r := file.match(name); r != nil && r.Policy != *p {
 				warnings = append(warnings, "a command has set the snapshots of "+name+" ("+p.Describe()+"), and that wins over the file; "+
 					"to follow the file, run `mezzo volumes protect --reset "+name+"`")
@@ -214,13 +235,13 @@ func (k *Controller) overridden(rules map[string]*rule) (warnings []string) {
 }
 
 // dropRules removes the rules that match no volume, and never will.
-func (k *Controller) dropRules(s *clusterView) {
-	for _, key := range sorted.Keys(k.rules.byKey) {
-		r := k.rules.byKey[key]
+func (c *Controller) dropRules(s *clusterView) {
+	for _, key := range sorted.Keys(c.rules.byKey) {
+		r := c.rules.byKey[key]
 		future := spec.PerReplica(key) || strings.HasPrefix(key, anonymousMark)
-		if !s.ruled[r] && (!future || !k.cluster.HasService(r.Project, r.Service)) {
-			k.rules.put(key, nil)
-			k.cluster.Save(Prefix+"rule/"+key, nil)
+		if !s.ruled[r] && (!future || !c.cluster.HasService(r.Project, r.Service)) {
+			c.rules.put(key, nil)
+			c.cluster.Save(Prefix+"rule/"+key, nil)
 		}
 	}
 }

@@ -22,8 +22,8 @@ type request struct {
 }
 
 // open returns the requests with a verb that have not ended. The empty verb stands for all.
-func (b *catalog) open(verb api.SnapshotVerb) (all []*request) {
-	for _, q := range b.Requests {
+func (cat *catalog) open(verb api.SnapshotVerb) (all []*request) {
+	for _, q := range cat.Requests {
 		if !q.Ended && (verb == "" || q.Verb == verb) {
 			all = append(all, q)
 		}
@@ -32,54 +32,54 @@ func (b *catalog) open(verb api.SnapshotVerb) (all []*request) {
 }
 
 // snapshotAsked reports whether a user waits for a snapshot.
-func (b *catalog) snapshotAsked() bool { return len(b.open(api.TakeSnapshot)) > 0 }
+func (cat *catalog) snapshotAsked() bool { return len(cat.open(api.TakeSnapshot)) > 0 }
 
 // addRequest adds a request, which gets a new try at once. The catalog must have fewer than maxRequests open ones.
-func (b *catalog) addRequest(id string, verb api.SnapshotVerb) {
-	if len(b.Requests) >= maxRequests {
-		at := slices.IndexFunc(b.Requests, func(q *request) bool { return q.Ended })
-		b.Requests = slices.Delete(b.Requests, at, at+1)
+func (cat *catalog) addRequest(id string, verb api.SnapshotVerb) {
+	if len(cat.Requests) >= maxRequests {
+		at := slices.IndexFunc(cat.Requests, func(q *request) bool { return q.Ended })
+		cat.Requests = slices.Delete(cat.Requests, at, at+1)
 	}
-	b.Requests = append(b.Requests, &request{api.SnapshotRequest{ID: id, Verb: verb}, b.now()})
-	for _, r := range b.Repositories {
+	cat.Requests = append(cat.Requests, &request{api.SnapshotRequest{ID: id, Verb: verb}, cat.now()})
+	for _, r := range cat.Repositories {
 		r.Trouble.Retry = time.Time{}
 	}
-	b.save()
+	cat.save()
 }
 
-func (b *catalog) endRequest(q *request, failure string) {
-	q.Ended, q.Error, q.Time = true, cmp.Or(q.Error, failure), b.now()
-	b.save()
+func (cat *catalog) endRequest(q *request, failure string) {
+	q.Ended, q.Error, q.Time = true, cmp.Or(q.Error, failure), cat.now()
+	cat.save()
 }
 
-func (b *catalog) endRequests(verb api.SnapshotVerb, failure string) {
-	for _, q := range b.open(verb) {
-		b.endRequest(q, failure)
+func (cat *catalog) endRequests(verb api.SnapshotVerb, failure string) {
+	for _, q := range cat.open(verb) {
+		cat.endRequest(q, failure)
 	}
 }
 
 // reconcileRequests ends the requests that have nothing left to wait for, and forgets old ones.
-func (s *syncPass) reconcileRequests(b *catalog) {
-	for _, q := range b.open("") {
+func (s *syncPass) reconcileRequests(cat *catalog) {
+	for _, q := range cat.open("") {
 		if q.Verb == api.TakeSnapshot {
-			if why := s.controller.whyNotNow(b.name); why != "" && q.Point == "" && !s.waitUntil(q.Time.Add(patience)) {
-				b.endRequest(q, why)
+			if why := s.controller.whyNotNow(cat.name); why != "" && q.Point == "" && !s.waitUntil(q.Time.Add(patience)) {
+				cat.endRequest(q, why)
 			}
-		} else if waits, obstacle := s.progressOf(b, q.Verb); !waits {
-			b.endRequest(q, obstacle)
+		} else if waits, obstacle := s.progressOf(cat, q.Verb); !waits {
+			cat.endRequest(q, obstacle)
 		}
 	}
-	count := len(b.Requests)
-	b.Requests = slices.DeleteFunc(b.Requests, func(q *request) bool { return q.Ended && !s.waitUntil(q.Time.Add(keepRequestFor)) })
-	if len(b.Requests) != count {
-		b.save()
+	count := len(cat.Requests)
+	cat.Requests = slices.DeleteFunc(cat.Requests, func(q *request) bool { return q.Ended && !s.waitUntil(q.Time.Add(keepRequestFor)) })
+	if len(cat.Requests) != count {
+		cat.save()
 	}
 }
 
 // progressOf reports whether some repository still works on the requests with a verb. obstacle is why some repository can't.
-func (s *syncPass) progressOf(b *catalog, verb api.SnapshotVerb) (waits bool, obstacle string) {
-	for _, r := range b.Repositories {
-		entries := b.in(r)
+func (s *syncPass) progressOf(cat *catalog, verb api.SnapshotVerb) (waits bool, obstacle string) {
+	for _, r := range cat.Repositories {
+		entries := cat.in(r)
 		var left bool
 		switch verb {
 		case api.VerifySnapshots:
@@ -87,8 +87,8 @@ func (s *syncPass) progressOf(b *catalog, verb api.SnapshotVerb) (waits bool, ob
 		case api.ScanSnapshots:
 			left = !r.Listed
 		default: // The last snapshot is gone only with its repository, unless that is in use.
-			erasing := len(entries) == 0 && (!r.Listed || s.deleteStep(b, r) != volumes.Step{})
-			left = s.controller.reachable(r.Store) && (len(b.deletions(r)) > 0 || erasing)
+			erasing := len(entries) == 0 && (!r.Listed || s.deleteStep(cat, r) != volumes.Step{})
+			left = s.controller.reachable(r.Store) && (len(cat.deletions(r)) > 0 || erasing)
 		}
 		switch {
 		case !left:
@@ -96,7 +96,7 @@ func (s *syncPass) progressOf(b *catalog, verb api.SnapshotVerb) (waits bool, ob
 			obstacle = where(r.Store) + " can't be reached"
 		case r.Trouble.waits(s.now):
 			obstacle = r.Trouble.Error
-		case s.worker(b, r) == nil:
+		case s.worker(cat, r) == nil:
 			obstacle = "no agent answers; see `mezzo agents`"
 		default:
 			waits = true
@@ -106,10 +106,10 @@ func (s *syncPass) progressOf(b *catalog, verb api.SnapshotVerb) (waits bool, ob
 }
 
 // whyNotNow returns why no snapshot of a volume can begin, or "".
-func (k *Controller) whyNotNow(name string) string {
-	s := k.look()
+func (c *Controller) whyNotNow(name string) string {
+	s := c.view()
 	switch v := s.volumes[name]; {
-	case k.paused:
+	case c.paused:
 		return pausedText
 	case v == nil:
 		return "the volume was removed"

@@ -45,38 +45,42 @@ func kept(keep spec.Keep, times []time.Time) []bool {
 }
 
 // retain marks the snapshots for deletion that a policy no longer wants.
-func (b *catalog) retain(p *spec.SnapshotPolicy) {
+func (cat *catalog) retain(p *spec.SnapshotPolicy) {
 	keep, err := spec.ParseKeep(p.Keep)
-	if b.retained == p.Keep && b.Every == p.Every || err != nil { // Only a later release could have stored such a text.
+	if cat.retained == p.Keep && cat.Every == p.Every || err != nil { // Only a later release could have stored such a text.
 		return
 	}
-	good := b.all(func(e *entry) bool { return scheduled(e) && e.State == api.Good })
+	good := cat.all(func(e *entry) bool { return scheduled(e) && e.State == api.Good })
 	times := make([]time.Time, len(good))
 	for i, e := range good {
 		times[i] = cmp.Or(e.Dated, e.Taken)
 	}
 	// Snapshots on the volume's own machine must not push out the last one elsewhere, even while its store is silent.
-	v := b.controller.look().volumes[b.name]
-	elsewhere := b.first(func(e *entry) bool {
-		return !e.Former && e.State == api.Good && !sameMachine(b.repository(e.Store).Store, v)
+	v := cat.volume()
+	elsewhere := cat.first(func(e *entry) bool {
+		return !e.Former && e.State == api.Good && !sameMachine(cat.repository(e.Store).Store, v)
 	})
-	safe := b.first(func(e *entry) bool { return !e.Former && e.State == api.Good && b.safe(e) })
+	safe := cat.first(func(e *entry) bool { return !e.Former && e.State == api.Good && cat.safe(e) })
 	for i, stays := range kept(keep, times) {
-		if e := good[i]; !stays && e != elsewhere && e != safe && !e.Check {
-			b.markDeleting(e)
+		e := good[i]
+		needed := e == elsewhere || e == safe || e.Check
+		if !stays && !needed {
+			cat.markDeleting(e)
 		}
 	}
 	// Most files of a damaged snapshot may still be readable with kopia, so only a newer good one replaces it.
-	for i, e := range b.all(func(e *entry) bool { return scheduled(e) && e.State == api.Damaged }) {
+	for i, e := range cat.all(func(e *entry) bool { return scheduled(e) && e.State == api.Damaged }) {
 		replaced := safe != nil && safe.Taken.After(e.Taken)
-		if replaced && b.now().Sub(e.Verified) > keepDamagedFor || i >= keptDamaged && (replaced || e.Taken.After(b.damagedSince(e))) {
-			b.markDeleting(e)
+		expired := replaced && cat.now().Sub(e.Verified) > keepDamagedFor
+		surplus := i >= keptDamaged && (replaced || e.Taken.After(cat.damagedSince(e)))
+		if expired || surplus {
+			cat.markDeleting(e)
 		}
 	}
-	b.retained = p.Keep
-	if b.Keep != p.Keep || b.Every != p.Every {
-		b.Keep, b.Every = p.Keep, p.Every
-		b.save()
+	cat.retained = p.Keep
+	if cat.Keep != p.Keep || cat.Every != p.Every {
+		cat.Keep, cat.Every = p.Keep, p.Every
+		cat.save()
 	}
 }
 
@@ -94,8 +98,8 @@ func (s series) span() time.Duration { return time.Duration(s.count) * s.spacing
 // seriesOf returns one series for each unit. ok is false if keep can't be read.
 func seriesOf(keep string, every spec.Duration) (all []series, ok bool) {
 	const day = 24 * time.Hour
-	k, err := spec.ParseKeep(keep)
-	all = []series{{k.Last, 0}, {k.Hours, time.Hour}, {k.Days, day}, {k.Weeks, 7 * day}, {k.Months, 31 * day}}
+	n, err := spec.ParseKeep(keep)
+	all = []series{{n.Last, 0}, {n.Hours, time.Hour}, {n.Days, day}, {n.Weeks, 7 * day}, {n.Months, 31 * day}}
 	for i := range all {
 		all[i].spacing = max(all[i].spacing, every.D())
 	}
@@ -104,8 +108,8 @@ func seriesOf(keep string, every spec.Duration) (all []series, ok bool) {
 
 // shortenedBy reports whether a schedule would delete snapshots sooner than the one that retention has last applied. A lower
 // number does that. So does a shorter interval: "30" covers a month with a snapshot each day, and half an hour with one each minute.
-func (b *catalog) shortenedBy(keep string, every spec.Duration) bool {
-	before, known := seriesOf(b.Keep, b.Every)
+func (cat *catalog) shortenedBy(keep string, every spec.Duration) bool {
+	before, known := seriesOf(cat.Keep, cat.Every)
 	after, _ := seriesOf(keep, every)
 	for i, old := range before {
 		replaces := func(s series) bool { return s.spacing <= old.spacing && s.span() >= old.span() }
@@ -117,12 +121,14 @@ func (b *catalog) shortenedBy(keep string, every spec.Duration) bool {
 }
 
 // shortened returns the volumes that would lose snapshots sooner if next returned their policies. The names are sorted.
-func (k *Controller) shortened(next func(*catalog) *spec.SnapshotPolicy) (names []string) {
-	for _, name := range sorted.Keys(k.catalogs) {
-		b := k.catalogs[name]
-		now, _ := k.Policy(name)
-		if p := next(b); p != nil && !p.Off && (now == nil || *now != *p) && b.shortenedBy(p.Keep, p.Every) &&
-			b.first(func(e *entry) bool { return scheduled(e) && wanted(e) }) != nil {
+func (c *Controller) shortened(next func(*catalog) *spec.SnapshotPolicy) (names []string) {
+	for _, name := range sorted.Keys(c.catalogs) {
+		cat := c.catalogs[name]
+		now, _ := c.Policy(name)
+		p := next(cat)
+		changes := isOn(p) && (now == nil || *now != *p)
+		mayExpire := func(e *entry) bool { return scheduled(e) && wanted(e) }
+		if changes && cat.shortenedBy(p.Keep, p.Every) && slices.ContainsFunc(cat.entries, mayExpire) {
 			names = append(names, name)
 		}
 	}
@@ -130,9 +136,9 @@ func (k *Controller) shortened(next func(*catalog) *spec.SnapshotPolicy) (names 
 }
 
 // damagedSince returns when the first damage in the repository of an entry was found.
-func (b *catalog) damagedSince(e *entry) time.Time {
+func (cat *catalog) damagedSince(e *entry) time.Time {
 	since := e.Verified
-	for _, other := range b.entries {
+	for _, other := range cat.entries {
 		if other.Store == e.Store && other.State == api.Damaged && other.Verified.Before(since) {
 			since = other.Verified
 		}
@@ -140,7 +146,7 @@ func (b *catalog) damagedSince(e *entry) time.Time {
 	return since
 }
 
-func (b *catalog) markDeleting(e *entry) {
+func (cat *catalog) markDeleting(e *entry) {
 	e.State, e.Check = api.Deleting, false
-	b.saveEntry(e)
+	cat.saveEntry(e)
 }

@@ -24,27 +24,27 @@ type search struct {
 	Stores []volumes.Store `json:"stores,omitempty"`
 }
 
-func (k *Controller) setSearch(x *search) {
+func (c *Controller) setSearch(x *search) {
 	if x != nil {
-		k.cluster.Save(searchKey, x)
-	} else if k.search != nil {
-		k.cluster.Save(searchKey, nil)
+		c.cluster.Save(searchKey, x)
+	} else if c.search != nil {
+		c.cluster.Save(searchKey, nil)
 	}
-	k.search = x
+	c.search = x
 }
 
 // extendSearch adds the agents that answer for the first time, or ends the search.
 func (s *syncPass) extendSearch() {
-	k, x := s.controller, s.controller.search
+	c, x := s.controller, s.controller.search
 	if x == nil {
 		return
 	}
 	if x.Until.IsZero() {
 		x.Until = s.now.Add(searchFor)
-		k.setSearch(x)
+		c.setSearch(x)
 	}
 	if !s.waitUntil(x.Until) {
-		k.setSearch(nil)
+		c.setSearch(nil)
 		return
 	}
 	known := map[string]bool{}
@@ -52,37 +52,37 @@ func (s *syncPass) extendSearch() {
 		known[keyOf(store)] = true
 	}
 	for _, a := range s.agents {
-		if store := (volumes.Store{Host: a.Host, Port: a.Port}); a.Answers && a.Open && !known[keyOf(store)] && len(x.Stores) < maxSearched {
+		if store := (volumes.Store{Host: a.Host, Port: a.Port}); a.usable() && !known[keyOf(store)] && len(x.Stores) < maxSearched {
 			known[keyOf(store)] = true
 			x.Stores = append(x.Stores, store)
-			k.setSearch(x)
+			c.setSearch(x)
 		}
 	}
 }
 
 // continueSearch makes a catalog list its repository on the next agents of the search, up to maxScanned at a time.
-func (s *syncPass) continueSearch(b *catalog) {
+func (s *syncPass) continueSearch(cat *catalog) {
 	x := s.controller.search
-	if !b.Searches {
+	if !cat.Searches {
 		return
 	}
 	if x == nil {
-		b.Searches, b.Asked = false, 0
-		for _, r := range b.Repositories {
+		cat.Searches, cat.Asked = false, 0
+		for _, r := range cat.Repositories {
 			r.Owed = false
 		}
-		b.save()
+		cat.save()
 		return
 	}
 	busy := func(r *repository) bool { return r.Owed && r.Trouble.Count == 0 && s.controller.reachable(r.Store) }
-	if b.Asked >= maxScanned && slices.ContainsFunc(b.Repositories, busy) {
+	if cat.Asked >= maxScanned && slices.ContainsFunc(cat.Repositories, busy) {
 		return
 	}
-	for end := min(len(x.Stores), b.Asked+maxScanned); b.Asked < end; b.Asked++ {
-		b.addRepository(x.Stores[b.Asked])
-		r := b.repository(keyOf(x.Stores[b.Asked]))
+	for end := min(len(x.Stores), cat.Asked+maxScanned); cat.Asked < end; cat.Asked++ {
+		cat.addRepository(x.Stores[cat.Asked])
+		r := cat.repository(keyOf(x.Stores[cat.Asked]))
 		// In a large cluster, recoveries must not wait until all agents were asked.
-		r.Listed, r.Owed, r.Sought = false, true, r.Sought || b.Asked < maxScanned
-		b.save()
+		r.Listed, r.Owed, r.Sought = false, true, r.Sought || cat.Asked < maxScanned
+		cat.save()
 	}
 }

@@ -32,7 +32,9 @@ func keyOf(s volumes.Store) string {
 func where(s volumes.Store) string { return cmp.Or(s.S3, s.Host) }
 
 // reachable reports whether steps can try a store. The masters keep the credentials of earlier buckets.
-func (k *Controller) reachable(s volumes.Store) bool { return s.S3 != "" || k.look().answering(s) != nil }
+func (c *Controller) reachable(s volumes.Store) bool {
+	return s.S3 != "" || c.view().answering(s) != nil
+}
 
 // sameMachine reports whether a store would be lost with a volume, which may be nil.
 func sameMachine(s volumes.Store, v *volume) bool {
@@ -40,22 +42,22 @@ func sameMachine(s volumes.Store, v *volume) bool {
 }
 
 // reachable reports whether a restore can get at a snapshot. An earlier bucket that fails may be gone, or forgotten.
-func (b *catalog) reachable(e *entry) bool {
-	r := b.repository(e.Store)
-	earlier := r.Store.S3 != "" && r.Store.S3 != b.controller.bucket
-	return b.controller.reachable(r.Store) && (!earlier || r.Trouble.Count == 0)
+func (cat *catalog) reachable(e *entry) bool {
+	r := cat.repository(e.Store)
+	earlier := r.Store.S3 != "" && r.Store.S3 != cat.controller.bucket
+	return cat.controller.reachable(r.Store) && (!earlier || r.Trouble.Count == 0)
 }
 
 // safe reports whether a snapshot would survive the loss of its volume's machine.
-func (b *catalog) safe(e *entry) bool {
-	return b.reachable(e) && !sameMachine(b.repository(e.Store).Store, b.controller.look().volumes[b.name])
+func (cat *catalog) safe(e *entry) bool {
+	return cat.reachable(e) && !sameMachine(cat.repository(e.Store).Store, cat.volume())
 }
 
-func (b *catalog) avoid(key string) {
-	if b.Avoid == nil {
-		b.Avoid = map[string]time.Time{}
+func (cat *catalog) avoid(key string) {
+	if cat.Avoid == nil {
+		cat.Avoid = map[string]time.Time{}
 	}
-	b.Avoid[key] = b.now().Add(avoidFor)
+	cat.Avoid[key] = cat.now().Add(avoidFor)
 }
 
 // rank orders the agents as stores for a volume. The lowest is the best.
@@ -69,7 +71,7 @@ const (
 	unfit
 )
 
-func (b *catalog) rank(a *Agent, v *volume) rank {
+func (cat *catalog) rank(a *Agent, v *volume) rank {
 	switch key := keyOf(a.Store()); {
 	case !a.Answers:
 		return unfit
@@ -79,7 +81,7 @@ func (b *catalog) rank(a *Agent, v *volume) rank {
 		return unfit
 	case !a.Accepts:
 		return leaving
-	case b.now().Before(b.Avoid[key]):
+	case cat.now().Before(cat.Avoid[key]):
 		return avoided
 	}
 	return fit
@@ -87,53 +89,53 @@ func (b *catalog) rank(a *Agent, v *volume) rank {
 
 // chooseStore returns the store for the next snapshot of a volume whose agent answers. It returns false while the
 // present one is silent, and may yet return.
-func (s *syncPass) chooseStore(b *catalog, v *volume) (store volumes.Store, ok bool) {
+func (s *syncPass) chooseStore(cat *catalog, v *volume) (store volumes.Store, ok bool) {
 	if s.controller.bucket != "" {
 		store = volumes.Store{S3: s.controller.bucket}
-	} else if a := s.chooseAgent(b, v); a != nil {
+	} else if a := s.chooseAgent(cat, v); a != nil {
 		store = a.Store()
 	} else {
 		return store, false
 	}
-	if key := keyOf(store); key != b.Current {
-		if b.Current != "" {
-			s.controller.report(api.SeverityInfo, b.name, "the snapshots of %s go to %s from now on", b.name, where(store))
+	if key := keyOf(store); key != cat.Current {
+		if cat.Current != "" {
+			cat.report(api.SeverityInfo, "the snapshots of %s go to %s from now on", cat.name, where(store))
 		}
-		b.Current = key
-		b.Trouble.Retry = time.Time{}
-		b.save()
+		cat.Current = key
+		cat.Trouble.Retry = time.Time{}
+		cat.save()
 		s.stored()[key] += leastBytes
 	}
 	return store, true
 }
 
-func (s *syncPass) chooseAgent(b *catalog, v *volume) *Agent {
-	current := s.byStore[b.Current]
-	if r := b.repository(b.Current); r != nil && r.Store.S3 == "" && !sameMachine(r.Store, v) && s.answering(r.Store) == nil {
-		b.missed = cmp.Or(b.missed, s.now)
-		if s.waitUntil(b.missed.Add(patience)) {
+func (s *syncPass) chooseAgent(cat *catalog, v *volume) *Agent {
+	current := s.byStore[cat.Current]
+	if r := cat.repository(cat.Current); r != nil && !sameMachine(r.Store, v) && !s.controller.reachable(r.Store) {
+		cat.missed = cmp.Or(cat.missed, s.now)
+		if s.waitUntil(cat.missed.Add(patience)) {
 			return nil
 		}
 	}
-	b.missed = time.Time{}
-	if current != nil && b.rank(current, v) == fit {
+	cat.missed = time.Time{}
+	if current != nil && cat.rank(current, v) == fit {
 		return current
 	}
 	home := s.answering(v.Home.Store())
 	// A later merit decides only between agents that are equal in all earlier ones.
 	merits := func(a *Agent) []int64 {
 		key := keyOf(a.Store())
-		hasMate := slices.ContainsFunc(v.group[:min(len(v.group), MaxGroup)], func(mate *volume) bool {
+		hasMate := slices.ContainsFunc(v.group[:min(len(v.group), maxGroup)], func(mate *volume) bool {
 			return s.controller.catalogs[mate.Name] != nil && s.controller.catalogs[mate.Name].Current == key
 		})
 		return []int64{
-			-int64(b.rank(a, v)), one(a == current), one(hasMate), one(a.Zone != home.Zone), one(b.repository(key) != nil),
+			-int64(cat.rank(a, v)), one(a == current), one(hasMate), one(a.Zone != home.Zone), one(cat.repository(key) != nil),
 			a.DiskBytes - s.stored()[key], int64(hash(v.Name + " " + key)),
 		}
 	}
 	best, bestMerits := home, merits(home)
 	for i := range s.agents {
-		if a := &s.agents[i]; b.rank(a, v) < own {
+		if a := &s.agents[i]; cat.rank(a, v) < own {
 			if m := merits(a); slices.Compare(m, bestMerits) > 0 {
 				best, bestMerits = a, m
 			}
@@ -146,19 +148,20 @@ func (s *syncPass) chooseAgent(b *catalog, v *volume) *Agent {
 func (s *syncPass) stored() map[string]int64 {
 	if s.bytes == nil {
 		s.bytes = map[string]int64{}
-		for _, b := range s.controller.catalogs {
+		for _, cat := range s.controller.catalogs {
 			bytes := int64(leastBytes)
-			if len(b.entries) > 0 {
-				bytes = max(bytes, b.entries[0].Bytes)
+			if len(cat.entries) > 0 {
+				bytes = max(bytes, cat.entries[0].Bytes)
 			}
-			s.bytes[b.Current] += bytes
+			s.bytes[cat.Current] += bytes
 		}
 	}
 	return s.bytes
 }
 
-func one(b bool) int64 {
-	if b {
+// one returns 1 for true, and 0 for false.
+func one(is bool) int64 {
+	if is {
 		return 1
 	}
 	return 0

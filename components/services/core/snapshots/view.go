@@ -12,29 +12,29 @@ import (
 	"mezzo/internal/sorted"
 )
 
-func (b *catalog) show(e *entry) api.Snapshot {
-	store := b.repository(e.Store).Store
-	if a := b.controller.look().answering(store); a != nil {
+func (cat *catalog) show(e *entry) api.Snapshot {
+	store := cat.repository(e.Store).Store
+	if a := cat.controller.view().answering(store); a != nil {
 		store.Agent = a.Agent
 	}
 	return api.Snapshot{
-		Snapshot: e.Snapshot, Volume: b.name, Store: store, Where: where(store), State: e.State, Verified: e.Verified, Error: e.Error,
-		Manual: e.Manual, Former: e.Former || b.replaced(), Unreachable: !b.reachable(e),
-		SameMachine: sameMachine(store, b.controller.look().volumes[b.name]),
+		Snapshot: e.Snapshot, Volume: cat.name, Store: store, Where: where(store), State: e.State, Verified: e.Verified, Error: e.Error,
+		Manual: e.Manual, Former: e.Former || cat.replaced(), Unreachable: !cat.reachable(e),
+		SameMachine: sameMachine(store, cat.volume()),
 	}
 }
 
 // replaced reports whether another volume has the catalog's name, and no sync pass has recorded that yet.
-func (b *catalog) replaced() bool {
-	v := b.controller.look().volumes[b.name]
-	return v != nil && !v.Created.Equal(b.Created)
+func (cat *catalog) replaced() bool {
+	v := cat.volume()
+	return v != nil && !v.Created.Equal(cat.Created)
 }
 
 // Newest returns the newest snapshot of a volume that is not known to be damaged, and whose store can be reached.
-func (k *Controller) Newest(volume string) (api.Snapshot, bool) {
-	if b := k.catalogs[volume]; b != nil {
-		if e := b.first(func(e *entry) bool { return e.usable() && b.reachable(e) }); e != nil {
-			return b.show(e), true
+func (c *Controller) Newest(volume string) (api.Snapshot, bool) {
+	if cat := c.catalogs[volume]; cat != nil {
+		if e := cat.first(func(e *entry) bool { return e.usable() && cat.reachable(e) }); e != nil {
+			return cat.show(e), true
 		}
 	}
 	return api.Snapshot{}, false
@@ -42,9 +42,9 @@ func (k *Controller) Newest(volume string) (api.Snapshot, bool) {
 
 // TakenAt returns when a snapshot of a volume began by the leader's clock, which its agent can't falsify. The result is zero if
 // the snapshot is unknown.
-func (k *Controller) TakenAt(volume, id string) time.Time {
-	if b := k.catalogs[volume]; b != nil {
-		if e := b.first(func(e *entry) bool { return e.ID == id }); e != nil {
+func (c *Controller) TakenAt(volume, id string) time.Time {
+	if cat := c.catalogs[volume]; cat != nil {
+		if e := cat.entry(id); e != nil {
 			return e.Taken
 		}
 	}
@@ -52,65 +52,66 @@ func (k *Controller) TakenAt(volume, id string) time.Time {
 }
 
 // Scans reports whether a scan is under way, so that Newest may soon have a newer result.
-func (k *Controller) Scans(volume string) bool {
-	b := k.catalogs[volume]
-	if b == nil || k.paused {
+func (c *Controller) Scans(volume string) bool {
+	cat := c.catalogs[volume]
+	if cat == nil || c.paused {
 		return false
 	}
-	return b.Scan || slices.ContainsFunc(b.Repositories, func(r *repository) bool { return r.Sought && !r.Listed && k.reachable(r.Store) })
+	pending := func(r *repository) bool { return r.Sought && !r.Listed && c.reachable(r.Store) }
+	return cat.Scan || slices.ContainsFunc(cat.Repositories, pending)
 }
 
 // Find returns the snapshot of a volume whose ID begins with a text, in any state.
 //
 // Errors: errs.NotFound; errs.Invalid if several match.
-func (k *Controller) Find(volume, id string) (api.Snapshot, error) {
-	b := k.catalogs[volume]
-	if b == nil {
+func (c *Controller) Find(volume, id string) (api.Snapshot, error) {
+	cat := c.catalogs[volume]
+	if cat == nil {
 		return api.Snapshot{}, noSnapshots(volume)
 	}
-	e, err := b.find(id)
+	e, err := cat.find(id)
 	if err != nil {
 		return api.Snapshot{}, err
 	}
-	return b.show(e), nil
+	return cat.show(e), nil
 }
 
 // AtPoint returns the snapshots of one point in time that are not being deleted, sorted by volume.
-func (k *Controller) AtPoint(point string) (all []api.Snapshot) {
-	for _, name := range sorted.Keys(k.catalogs) {
-		b := k.catalogs[name]
-		if e := b.first(func(e *entry) bool { return e.Point == point && wanted(e) }); e != nil {
-			all = append(all, b.show(e))
+func (c *Controller) AtPoint(point string) (all []api.Snapshot) {
+	for _, name := range sorted.Keys(c.catalogs) {
+		cat := c.catalogs[name]
+		if e := cat.first(func(e *entry) bool { return e.Point == point && wanted(e) }); e != nil {
+			all = append(all, cat.show(e))
 		}
 	}
 	return all
 }
 
 // Snapshots returns all snapshots of a volume, the newest first.
-func (k *Controller) Snapshots(volume string) []api.Snapshot {
+func (c *Controller) Snapshots(volume string) []api.Snapshot {
 	all := []api.Snapshot{}
-	if b := k.catalogs[volume]; b != nil {
-		for _, e := range b.entries {
-			all = append(all, b.show(e))
+	if cat := c.catalogs[volume]; cat != nil {
+		for _, e := range cat.entries {
+			all = append(all, cat.show(e))
 		}
 	}
 	return all
 }
 
 // Catalogue returns the policies and snapshots of some volumes, or of all if names is empty. The result has no Team.
-func (k *Controller) Catalogue(names ...string) api.Catalogue {
-	k.seen = nil
-	s, out := k.look(), api.Catalogue{Default: k.fallback, Volumes: []api.VolumeSnapshots{}}
+func (c *Controller) Catalogue(names ...string) api.Catalogue {
+	c.seen = nil
+	s, out := c.view(), api.Catalogue{Default: c.fallback, Volumes: []api.VolumeSnapshots{}}
 	if len(names) == 0 {
-		names = slices.Concat(s.names, k.Owned())
+		names = slices.Concat(s.names, c.Owned())
 	}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
-		b := k.catalogs[name]
-		if b == nil && s.volumes[name] == nil {
+		cat := c.catalogs[name]
+		if cat == nil && s.volumes[name] == nil {
 			continue
 		}
-		v := api.VolumeSnapshots{Name: name, Removed: s.volumes[name] == nil, Protection: k.Protection(name), Snapshots: k.Snapshots(name)}
-		for _, q := range cmp.Or(b, &catalog{}).Requests {
+		v := api.VolumeSnapshots{Name: name, Removed: s.volumes[name] == nil, Protection: c.Protection(name), Snapshots: c.Snapshots(name)}
+		for _, q := range cmp.Or(cat, &catalog{}).Requests {
 			v.Requests = append(v.Requests, q.SnapshotRequest)
 		}
 		out.Volumes = append(out.Volumes, v)
@@ -119,41 +120,41 @@ func (k *Controller) Catalogue(names ...string) api.Catalogue {
 }
 
 // Protection returns the state of a volume's protection.
-func (k *Controller) Protection(name string) api.Protection {
-	v := k.look().volumes[name]
-	b := cmp.Or(k.catalogs[name], &catalog{controller: k, name: name})
+func (c *Controller) Protection(name string) api.Protection {
+	v := c.view().volumes[name]
+	cat := cmp.Or(c.catalogs[name], &catalog{controller: c, name: name})
 	var p api.Protection
 	if v != nil {
 		p.Policy, p.Source = v.policy, v.source
 	}
-	good := func(e *entry) bool { return e.State == api.Good && !e.Former && !b.replaced() }
-	safe := b.first(func(e *entry) bool { return good(e) && b.safe(e) })
-	newest := b.first(good)
+	good := func(e *entry) bool { return e.State == api.Good && !e.Former && !cat.replaced() }
+	safe := cat.first(func(e *entry) bool { return good(e) && cat.safe(e) })
+	newest := cat.first(good)
 	if e := cmp.Or(safe, newest); e != nil {
-		p.Last = new(b.show(e))
+		p.Last = new(cat.show(e))
 	}
-	p.Count = len(b.all(wanted))
-	p.Damaged = len(b.all(func(e *entry) bool { return e.State == api.Damaged }))
-	t := b.Trouble
-	for _, r := range b.Repositories {
-		if t.Count == 0 && len(b.in(r)) > 0 {
+	p.Count = len(cat.all(wanted))
+	p.Damaged = len(cat.all(func(e *entry) bool { return e.State == api.Damaged }))
+	t := cat.Trouble
+	for _, r := range cat.Repositories {
+		if t.Count == 0 && len(cat.in(r)) > 0 {
 			t = r.Trouble
 		}
 	}
 	p.Error, p.Failure, p.Failed = t.Error, t.Failure, t.Time
-	if st := b.step; st != nil {
+	if st := cat.step; st != nil {
 		p.Activity = &api.Activity{
 			Step: nameOf(st.Step), Phase: st.progress.Phase, Started: st.Started,
 			DoneBytes: st.progress.DoneBytes, TotalBytes: st.progress.TotalBytes,
 		}
 	}
-	if v.scheduled() && !b.Since.IsZero() {
-		p.Next = b.dueAt(v)
-		if b.Trouble.Retry.After(p.Next) {
-			p.Next = b.Trouble.Retry
+	if v.scheduled() && !cat.Since.IsZero() {
+		p.Next = cat.dueAt(v)
+		if cat.Trouble.Retry.After(p.Next) {
+			p.Next = cat.Trouble.Retry
 		}
 	}
-	p.State, p.Message = b.judge(v, safe, newest)
+	p.State, p.Message = cat.judge(v, safe, newest)
 	return p
 }
 
@@ -171,27 +172,28 @@ func nameOf(s volumes.Step) string {
 
 // judge returns the state of a volume, which may be nil. newest is its newest good snapshot, and safe is the newest that
 // is also safe. Both may be nil.
-func (b *catalog) judge(v *volume, safe, newest *entry) (api.ProtectionState, string) {
+func (cat *catalog) judge(v *volume, safe, newest *entry) (api.ProtectionState, string) {
 	switch {
 	case v == nil:
 		return api.Unprotected, "no volume has this name now"
 	case v.policy == nil:
-		return api.Unprotected, "it has no schedule of snapshots; run `mezzo volumes protect " + b.name + "`"
+		return api.Unprotected, "it has no schedule of snapshots; run `mezzo volumes protect " + cat.name + "`"
 	case v.policy.Off:
-		return api.Unprotected, "its snapshots are turned off; run `mezzo volumes protect " + b.name + "`"
+		return api.Unprotected, "its snapshots are turned off; run `mezzo volumes protect " + cat.name + "`"
 	case !v.HasData && newest == nil:
 		return api.Pending, "it has no data yet"
-	case b.controller.catalogs[b.name] == nil && len(b.controller.catalogs) >= MaxCatalogs:
-		return api.Overdue, b.controller.whyNoTake(v.group, false, 0)
+	case cat.controller.catalogs[cat.name] == nil && len(cat.controller.catalogs) >= maxCatalogs:
+		return api.Overdue, cat.controller.whyNoTake(v.group, false, 0)
 	}
-	now, every := b.now(), v.policy.Every.D()
-	late := !b.Since.IsZero() && !now.Before(b.overdueAt(v))
+	now, every := cat.now(), v.policy.Every.D()
+	late := !cat.Since.IsZero() && !now.Before(cat.overdueAt(v))
 	fresh := safe != nil && now.Sub(safe.Taken) < every+max(every, leastSlack)
-	why := cmp.Or(b.controller.whyNotNow(b.name), b.Trouble.Error)
-	if why == "" && b.controller.look().held[b.name] {
+	why := cmp.Or(cat.controller.whyNotNow(cat.name), cat.Trouble.Error)
+	if why == "" && cat.controller.view().held[cat.name] {
 		why = "a move or a restore is under way"
 	}
-	present := b.first(func(e *entry) bool { return wanted(e) && !e.Former && !b.replaced() })
+	present := cat.first(func(e *entry) bool { return wanted(e) && !e.Former && !cat.replaced() })
+	predatesSchedule := newest != nil && newest == safe && newest.Taken.Before(cat.Since)
 	switch {
 	case fresh:
 		return api.Protected, ""
@@ -199,18 +201,19 @@ func (b *catalog) judge(v *volume, safe, newest *entry) (api.ProtectionState, st
 		return api.Overdue, "it has no snapshot yet: " + cmp.Or(why, "the first one is under way")
 	case late && newest != nil:
 		return api.Overdue, fmt.Sprintf("its last good snapshot is %s old: %s", age(now, newest), cmp.Or(why, "the next one is under way"))
-	case present == nil || newest != nil && newest == safe && newest.Taken.Before(b.Since):
+	case present == nil || predatesSchedule:
 		return api.Pending, cmp.Or(why, "its first snapshot on this schedule is under way")
 	case present.State != api.Good:
 		return api.AtRisk, fmt.Sprintf("its newest snapshot is %s; %s", present.State, cmp.Or(why, "mezzo verifies or replaces it"))
-	case !b.reachable(present):
-		return api.AtRisk, fmt.Sprintf("its snapshots are in %s, which can't be reached; %s", where(b.repository(present.Store).Store),
+	case !cat.reachable(present):
+		return api.AtRisk, fmt.Sprintf("its snapshots are in %s, which can't be reached; %s", where(cat.repository(present.Store).Store),
 			cmp.Or(why, "the next one goes elsewhere"))
-	case b.safe(present):
+	case cat.safe(present):
 		return api.AtRisk, fmt.Sprintf("its last good snapshot is %s old: %s", age(now, present), cmp.Or(why, "the next one is under way"))
 	}
 	const exposed = "its snapshots are on its own machine, and would be lost with it; "
-	if b.controller.bucket != "" || slices.ContainsFunc(b.controller.look().agents, func(a Agent) bool { return b.rank(&a, v) < own }) {
+	better := func(a Agent) bool { return cat.rank(&a, v) < own }
+	if cat.controller.bucket != "" || slices.ContainsFunc(cat.controller.view().agents, better) {
 		return api.AtRisk, exposed + cmp.Or(why, "the next one goes elsewhere")
 	}
 	return api.AtRisk, exposed + "add a machine, or run `mezzo repository set`"

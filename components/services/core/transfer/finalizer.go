@@ -44,123 +44,128 @@ type finalizer struct {
 	parked    bool      // it waits for its agent
 }
 
+// retiresOn reports whether the finalizer sets aside the copy on an agent.
+func (f *finalizer) retiresOn(at volumes.Place) bool { return f.Step.Retire != nil && f.Agent.Is(at) }
+
 // finalizers has the finalizers of a Tracker.
 type finalizers struct {
 	all      []*finalizer // the oldest first
 	byVolume map[string][]*finalizer
 }
 
-func (cs *finalizers) add(c *finalizer) {
-	cs.all = append(cs.all, c)
-	cs.byVolume[c.Volume] = append(cs.byVolume[c.Volume], c)
+func (fs *finalizers) add(f *finalizer) {
+	fs.all = append(fs.all, f)
+	fs.byVolume[f.Volume] = append(fs.byVolume[f.Volume], f)
 }
 
-func (b *Tracker) loadFinalizer(data []byte) error {
-	c := &finalizer{}
-	if err := json.Unmarshal(data, c); err != nil {
+func (tr *Tracker) loadFinalizer(data []byte) error {
+	f := &finalizer{}
+	if err := json.Unmarshal(data, f); err != nil {
 		return err
 	}
-	if c.Step.Retire != nil {
-		b.generation = max(b.generation, c.Step.Retire.Generation)
+	if f.Step.Retire != nil {
+		tr.generation = max(tr.generation, f.Step.Retire.Generation)
 	}
-	b.finalizers.add(c)
+	tr.finalizers.add(f)
 	return nil
 }
 
-func (b *Tracker) addFinalizer(t *Transfer, item Item, c *finalizer) {
-	c.ID, c.Transfer, c.Volume, c.Created = b.world.NewID(), t.ID, item.Name, b.now
-	b.finalizers.add(c)
-	b.world.Save(finalizerPrefix+c.ID, c)
+func (tr *Tracker) addFinalizer(t *Transfer, item Item, f *finalizer) {
+	f.ID, f.Transfer, f.Volume, f.Created = tr.world.NewID(), t.ID, item.Name, tr.now
+	tr.finalizers.add(f)
+	tr.world.Save(finalizerPrefix+f.ID, f)
 }
 
-func (b *Tracker) removeFinalizer(c *finalizer) {
-	if s := c.running; s != nil && !s.report.Ended {
-		delete(b.steps, s.ID)
-		b.world.Cancel(s.ID)
+func (tr *Tracker) removeFinalizer(f *finalizer) {
+	if s := f.running; s != nil && !s.report.Ended {
+		delete(tr.steps, s.ID)
+		tr.world.Cancel(s.ID)
 	}
-	is := func(other *finalizer) bool { return other == c }
-	cs := &b.finalizers
-	cs.all = slices.DeleteFunc(cs.all, is)
-	cs.byVolume[c.Volume] = slices.DeleteFunc(cs.byVolume[c.Volume], is)
-	if len(cs.byVolume[c.Volume]) == 0 {
-		delete(cs.byVolume, c.Volume)
+	is := func(other *finalizer) bool { return other == f }
+	fs := &tr.finalizers
+	fs.all = slices.DeleteFunc(fs.all, is)
+	fs.byVolume[f.Volume] = slices.DeleteFunc(fs.byVolume[f.Volume], is)
+	if len(fs.byVolume[f.Volume]) == 0 {
+		delete(fs.byVolume, f.Volume)
 	}
-	b.world.Save(finalizerPrefix+c.ID, nil)
+	tr.world.Save(finalizerPrefix+f.ID, nil)
 }
 
 // hasFinalizers reports whether the target of t has a finalizer for one of its volumes, which could undo the work of t.
-func (b *Tracker) hasFinalizers(t *Transfer) bool {
+func (tr *Tracker) hasFinalizers(t *Transfer) bool {
 	return slices.ContainsFunc(t.Items, func(item Item) bool {
-		return slices.ContainsFunc(b.finalizers.byVolume[item.Name], func(c *finalizer) bool { return c.Agent.Is(t.To) })
+		return slices.ContainsFunc(tr.finalizers.byVolume[item.Name], func(f *finalizer) bool { return f.Agent.Is(t.To) })
 	})
 }
 
 // Spare keeps the copy of a volume on an agent from being set aside, because a user has chosen it.
-func (b *Tracker) Spare(volume string, at volumes.Place) {
-	for _, c := range slices.Clone(b.finalizers.byVolume[volume]) {
-		if c.Step.Retire != nil && c.Agent.Is(at) {
-			b.removeFinalizer(c)
+func (tr *Tracker) Spare(volume string, at volumes.Place) {
+	for _, f := range slices.Clone(tr.finalizers.byVolume[volume]) {
+		if f.retiresOn(at) {
+			tr.removeFinalizer(f)
 		}
 	}
 }
 
 // AgentsChanged makes the next Advance look for the agents that finalizers wait for.
-func (b *Tracker) AgentsChanged() {
-	for _, c := range b.finalizers.all {
-		c.parked = false
-		if c.tries > 0 {
-			c.notBefore = time.Time{}
+func (tr *Tracker) AgentsChanged() {
+	for _, f := range tr.finalizers.all {
+		f.parked = false
+		if f.tries > 0 {
+			f.notBefore = time.Time{}
 		}
 	}
 }
 
-func (b *Tracker) doFinalizers() {
+func (tr *Tracker) runFinalizers() {
 	running := 0
-	for _, c := range slices.Clone(b.finalizers.all) {
-		switch s := c.running; {
+	for _, f := range slices.Clone(tr.finalizers.all) {
+		switch s := f.running; {
 		case s != nil && s.report.Ended:
-			b.endFinalizer(c)
+			tr.endFinalizer(f)
 		case s != nil:
 			running++
-		case b.now.Sub(c.Created) > finalizerLimit:
-			b.removeFinalizer(c)
+		case tr.now.Sub(f.Created) > finalizerLimit:
+			tr.removeFinalizer(f)
 		}
 	}
-	for _, c := range b.finalizers.all {
-		if c.running != nil || c.parked || running >= maxFinalizers || !b.reached(c.notBefore) {
+	for _, f := range tr.finalizers.all {
+		idle := f.running == nil && !f.parked
+		if !idle || running >= maxFinalizers || !tr.dueOrRequeue(f.notBefore) {
 			continue
 		}
-		at, presence := b.world.Locate(c.Agent)
-		c.parked = presence != Connected
-		if !c.parked {
+		at, presence := tr.world.Locate(f.Agent)
+		f.parked = presence != Connected
+		if !f.parked {
 			running++
-			c.running = &step{ID: b.world.NewID(), Agent: at}
-			b.steps[c.running.ID] = c.running
-			b.world.Begin(c.running.ID, at, c.Step)
+			f.running = &step{ID: tr.world.NewID(), Agent: at}
+			tr.steps[f.running.ID] = f.running
+			tr.world.Begin(f.running.ID, at, f.Step)
 		}
 	}
 }
 
-func (b *Tracker) endFinalizer(c *finalizer) {
-	s := c.running
-	c.running = nil
-	if f := s.report.Failure; f != "" && f != volumes.Missing && f != volumes.Outdated {
-		c.tries++
-		c.notBefore = b.now.Add(finalizerBackoff.Ceiling(c.tries))
+func (tr *Tracker) endFinalizer(f *finalizer) {
+	s := f.running
+	f.running = nil
+	needless := s.report.Failure == volumes.Missing || s.report.Failure == volumes.Outdated
+	if s.report.Failure != "" && !needless {
+		f.tries++
+		f.notBefore = tr.now.Add(finalizerBackoff.Ceiling(f.tries))
 		return
 	}
 	if s.report.Aside != nil {
-		old := b.oldCopy(c.Transfer, s.Agent, s.report.Aside)
-		old.Newer, old.Unused = c.Lost && old.Written.After(c.Data), c.Unused
-		b.world.RetainCopy(c.Volume, old, c.Used)
+		old := tr.oldCopy(f.Transfer, s.Agent, s.report.Aside)
+		old.Newer, old.Unused = f.Lost && old.Written.After(f.Data), f.Unused
+		tr.world.RetainCopy(f.Volume, old, f.Used)
 	}
-	b.removeFinalizer(c)
-	b.reached(b.now.Add(time.Millisecond)) // A transfer may have waited for it.
+	tr.removeFinalizer(f)
+	tr.dueOrRequeue(tr.now.Add(time.Millisecond)) // A transfer may have waited for it.
 }
 
 // oldCopy describes a copy that an agent has set aside. The result is empty, apart from the agent, if aside is nil.
-func (b *Tracker) oldCopy(transfer string, at volumes.Place, aside *volumes.Aside) api.OldCopy {
-	old := api.OldCopy{AgentID: at.Agent, Host: at.Host, SetAside: b.now, Transfer: transfer}
+func (tr *Tracker) oldCopy(transfer string, at volumes.Place, aside *volumes.Aside) api.OldCopy {
+	old := api.OldCopy{AgentID: at.Agent, Host: at.Host, SetAside: tr.now, Transfer: transfer}
 	if aside != nil {
 		old.Name, old.Bytes, old.Written = readable.Cut(aside.Name, 255), aside.Bytes, aside.Written
 	}

@@ -49,8 +49,8 @@ func (r run) advance() bool {
 	case len(s.Steps) > 0:
 		return r.follow()
 	case s.Round != "":
-		return r.reached(s.NotBefore) && r.beginRound()
-	case r.reached(s.Since.Add(waitLimit)):
+		return r.dueOrRequeue(s.NotBefore) && r.beginRound()
+	case r.dueOrRequeue(s.Since.Add(waitLimit)):
 		r.abort("it has given up after an hour: it " + t.Message)
 		return false
 	case t.Phase == api.Placing:
@@ -61,9 +61,6 @@ func (r run) advance() bool {
 	return r.halt()
 }
 
-// irreversible reports whether the agent may have replaced the data already, so that the transfer can only go on.
-func (r run) irreversible() bool { return r.t.InPlace() && r.t.State.Generation != 0 }
-
 // broken returns why the transfer must fail, or "".
 func (r run) broken() string {
 	t := r.t
@@ -71,7 +68,7 @@ func (r run) broken() string {
 	_, source := r.world.Locate(t.From)
 	_, target := r.world.Locate(t.To)
 	switch {
-	case r.irreversible():
+	case t.irreversible():
 		return ""
 	case t.Kind == api.Recover && source == Connected:
 		return t.From.Host + " is back, with newer data than the snapshots"
@@ -137,7 +134,8 @@ func (r run) prepare() bool {
 		r.say(why)
 		return false
 	}
-	if t.Kind == api.Move && !s.Passes.CaughtUp && r.now.Sub(s.Since) > stalePass && r.world.Runs(t) {
+	stale := !s.Passes.CaughtUp && r.now.Sub(s.Since) > stalePass
+	if t.Kind == api.Move && stale && r.world.Runs(t) {
 		s.Passes.CaughtUp = true
 		r.enter(api.Copying, take)
 		return true
@@ -325,16 +323,20 @@ func (r run) retry(failed *step) {
 		why += "; run the command again to get an older snapshot"
 	}
 	s.Tries++
-	silent := report.Failure == volumes.Unreachable
-	// A silent agent has had a minute already. Stopped services don't wait for another.
-	passing := report.Failure == volumes.InUse || silent && t.Phase == api.Copying && s.Tries < 3
-	switch {
-	case r.irreversible() && silent, (passing || r.irreversible()) && s.Tries < maxTries:
-		s.NotBefore = r.now.Add(firstRetry << min(s.Tries-1, maxTries))
-		r.say("tries again; " + why)
-	default:
+	if !t.mayRetry(report.Failure) {
 		r.abort(why)
+		return
 	}
+	s.NotBefore = r.now.Add(firstRetry << min(s.Tries-1, maxTries))
+	r.say("tries again; " + why)
+}
+
+// mayRetry reports whether a round gets another try after a failure.
+func (t *Transfer) mayRetry(failure volumes.Failure) bool {
+	if failure == volumes.Unreachable { // A silent agent has had a minute already. Stopped services don't wait for another.
+		return t.irreversible() || t.Phase == api.Copying && t.State.Tries < 3
+	}
+	return (t.irreversible() || failure == volumes.InUse) && t.State.Tries < maxTries
 }
 
 // endRound goes on after a round whose steps have succeeded.
@@ -362,7 +364,9 @@ func (r run) endRound(steps []*step) {
 func (p *passes) pays(now time.Time) bool {
 	before := p.Took
 	p.Took = now.Sub(p.Began)
-	return !p.CaughtUp && p.Count < maxPasses && p.Took > shortPass && (before == 0 || p.Took < before*3/4)
+	allowed := !p.CaughtUp && p.Count < maxPasses
+	shrinks := before == 0 || p.Took < before*3/4
+	return allowed && shrinks && p.Took > shortPass
 }
 
 func (r run) commit() {
@@ -387,7 +391,7 @@ func (r run) resume() {
 	switch {
 	case why == "":
 		r.end(api.Done, "")
-	case failed || r.reached(t.State.Since.Add(resumeLimit)):
+	case failed || r.dueOrRequeue(t.State.Since.Add(resumeLimit)):
 		why = fmt.Sprintf("the data is on %s, but %s. The scheduler keeps trying; `mezzo logs` shows more", t.To.Host, why)
 		if name := t.Items[0].Name; t.Kind == api.Move {
 			why += fmt.Sprintf(". `mezzo volumes move %s %s` takes the data back", name, t.From.Host)
@@ -409,11 +413,11 @@ func (r run) abort(why string) {
 			break
 		}
 		if t.State.Generation != 0 && !t.InPlace() { // The target may have installed a copy, or may still do so.
-			c := &finalizer{Agent: t.To, Step: volumes.Step{Retire: &volumes.Retire{Volume: item.Name, Generation: t.LastGeneration()}}}
-			if c.Unused = t.Kind != api.Return; !c.Unused {
-				c.Used = item.Snapshot
+			f := &finalizer{Agent: t.To, Step: volumes.Step{Retire: &volumes.Retire{Volume: item.Name, Generation: t.LastGeneration()}}}
+			if f.Unused = t.Kind != api.Return; !f.Unused {
+				f.Used = item.Snapshot
 			}
-			r.addFinalizer(t, item, c)
+			r.addFinalizer(t, item, f)
 		}
 		if t.Kind != api.Return {
 			r.addFinalizer(t, item, &finalizer{Agent: t.To, Step: volumes.Step{Discard: &volumes.Discard{Volume: item.Name}}, notBefore: later})

@@ -26,7 +26,7 @@ const (
 // The prefixes of the keys of a Tracker's records.
 const (
 	transferPrefix  = "transfer/"
-	finalizerPrefix = "chore/"
+	finalizerPrefix = "chore/" // the name of finalizers in 0.1.0
 )
 
 // Tracker has the transfers of one team. It is not safe for concurrent use.
@@ -48,26 +48,26 @@ type Tracker struct {
 //
 // Errors: errs.Corrupt.
 func Load(w World, records map[string][]byte) (*Tracker, error) {
-	b := &Tracker{world: w, byVolume: map[string]*Transfer{}, steps: map[string]*step{}}
-	b.finalizers.byVolume = map[string][]*finalizer{}
+	tr := &Tracker{world: w, byVolume: map[string]*Transfer{}, steps: map[string]*step{}}
+	tr.finalizers.byVolume = map[string][]*finalizer{}
 	for _, key := range sorted.Keys(records) {
 		var err error
 		switch {
 		case strings.HasPrefix(key, transferPrefix):
-			err = b.loadTransfer(records[key])
+			err = tr.loadTransfer(records[key])
 		case strings.HasPrefix(key, finalizerPrefix):
-			err = b.loadFinalizer(records[key])
+			err = tr.loadFinalizer(records[key])
 		}
 		if err != nil {
 			return nil, fmt.Errorf("record %s of services: %w: %w", key, err, errs.Corrupt)
 		}
 	}
-	slices.SortStableFunc(b.active, func(x, y *Transfer) int { return x.Started.Compare(y.Started) })
-	slices.SortStableFunc(b.ended, func(x, y *Transfer) int { return x.Ended.Compare(y.Ended) })
-	return b, nil
+	slices.SortStableFunc(tr.active, func(x, y *Transfer) int { return x.Started.Compare(y.Started) })
+	slices.SortStableFunc(tr.ended, func(x, y *Transfer) int { return x.Ended.Compare(y.Ended) })
+	return tr, nil
 }
 
-func (b *Tracker) loadTransfer(data []byte) error {
+func (tr *Tracker) loadTransfer(data []byte) error {
 	t := &Transfer{}
 	if err := json.Unmarshal(data, t); err != nil {
 		return err
@@ -75,88 +75,87 @@ func (b *Tracker) loadTransfer(data []byte) error {
 	if len(t.Items) == 0 {
 		return errs.Invalid
 	}
-	b.generation = max(b.generation, t.LastGeneration())
+	tr.generation = max(tr.generation, t.LastGeneration())
 	if t.Phase.Active() {
-		b.active = append(b.active, t)
-		b.index(t)
+		tr.active = append(tr.active, t)
+		tr.index(t)
 	} else {
-		b.ended = append(b.ended, t)
+		tr.ended = append(tr.ended, t)
 	}
 	return nil
 }
 
-func (b *Tracker) index(t *Transfer) {
+func (tr *Tracker) index(t *Transfer) {
 	for _, item := range t.Items {
-		b.byVolume[item.Name] = t
+		tr.byVolume[item.Name] = t
 	}
 }
 
-func (b *Tracker) save(t *Transfer) { b.world.Save(transferPrefix+t.ID, t) }
+func (tr *Tracker) save(t *Transfer) { tr.world.Save(transferPrefix+t.ID, t) }
 
 // Start begins a planned transfer. It ends the earlier transfers of its volumes. Only a recovery may replace an open one.
-func (b *Tracker) Start(now time.Time, t *Transfer) {
-	b.now = now
+func (tr *Tracker) Start(now time.Time, t *Transfer) {
+	tr.now = now
 	for _, item := range t.Items {
-		if earlier := b.byVolume[item.Name]; earlier != nil && earlier.Open() {
-			run{b, earlier}.abort("its machine is lost, and the volume is recovered")
+		if earlier := tr.byVolume[item.Name]; earlier != nil && earlier.Open() {
+			run{tr, earlier}.abort("its machine is lost, and the volume is recovered")
 		} else if earlier != nil {
 			earlier.Stops = nil // Its downtime is unknown.
-			run{b, earlier}.end(api.Done, "another transfer began before the services were ready")
+			run{tr, earlier}.end(api.Done, "another transfer began before the services were ready")
 		}
 	}
-	id := b.world.NewID()
+	id := tr.world.NewID()
 	t.ID, t.Started = id[max(len(id)-10, 0):], now
-	b.active = append(b.active, t)
-	b.index(t)
-	run{b, t}.enter(api.Placing, "")
+	tr.active = append(tr.active, t)
+	tr.index(t)
+	run{tr, t}.enter(api.Placing, "")
 }
 
 // Cancel ends an open transfer.
 //
 // Errors: errs.Conflict.
-func (b *Tracker) Cancel(now time.Time, t *Transfer, why string) error {
-	b.now = now
-	r := run{b, t}
+func (tr *Tracker) Cancel(now time.Time, t *Transfer, why string) error {
+	tr.now = now
 	if !t.Open() {
 		return fmt.Errorf("%s has ended, or has changed the volume already; `mezzo volumes transfers` shows its state: %w",
 			t.Title(), errs.Conflict)
 	}
-	if _, presence := b.world.Locate(t.To); r.irreversible() && presence != Lost {
+	if _, presence := tr.world.Locate(t.To); t.irreversible() && presence != Lost {
 		return fmt.Errorf("%s is replacing the data, and ends soon; the old data is set aside: %w", t.Title(), errs.Conflict)
 	}
-	r.abort(why)
+	run{tr, t}.abort(why)
 	return nil
 }
 
 // Disown ends all active transfers without any further step, because the records may be older than the volumes.
-func (b *Tracker) Disown(now time.Time, why string) {
-	b.now = now
-	for _, t := range slices.Clone(b.active) {
-		run{b, t}.end(api.Aborted, why)
+func (tr *Tracker) Disown(now time.Time, why string) {
+	tr.now = now
+	for _, t := range slices.Clone(tr.active) {
+		run{tr, t}.end(api.Aborted, why)
 	}
 }
 
 // Record records the report of a step. It ignores steps that the Tracker did not begin.
-func (b *Tracker) Record(id string, report volumes.Report) {
-	if s := b.steps[id]; s != nil {
+func (tr *Tracker) Record(id string, report volumes.Report) {
+	if s := tr.steps[id]; s != nil {
 		s.report = report
 		if report.Ended {
-			delete(b.steps, id)
+			delete(tr.steps, id)
 		}
 	}
 }
 
 // Advance takes all steps that are due. It returns when to call it again if nothing happens before; zero means never.
-func (b *Tracker) Advance(now time.Time) (wake time.Time) {
-	b.now, b.wake = now, time.Time{}
+func (tr *Tracker) Advance(now time.Time) (wake time.Time) {
+	tr.now, tr.wake = now, time.Time{}
 	busy := 0
-	for _, t := range b.active {
-		if t.Phase != api.Placing && t.Phase != api.Preparing && t.Open() {
+	for _, t := range tr.active {
+		if t.hasTurn() {
 			busy++
 		}
 	}
-	for _, t := range slices.Clone(b.active) {
-		r := run{b, t}
+	for _, t := range slices.Clone(tr.active) {
+		r := run{tr, t}
 		if t.Phase == api.Placing {
 			if busy >= maxCopying {
 				r.say("waits until other transfers have ended")
@@ -166,52 +165,65 @@ func (b *Tracker) Advance(now time.Time) (wake time.Time) {
 		}
 		for t.Phase.Active() && r.advance() {
 		}
-		if t.Phase == api.Preparing && t.State.Since.Equal(now) || !t.Open() && (t.Committed.Equal(now) || t.Ended.Equal(now)) {
-			b.reached(now.Add(time.Millisecond)) // Another one can have its turn.
+		if t.turnEndedAt(now) {
+			tr.dueOrRequeue(now.Add(time.Millisecond)) // Another one can have its turn.
 		}
 	}
-	b.doFinalizers()
-	b.expire()
-	return b.wake
+	tr.runFinalizers()
+	tr.expire()
+	return tr.wake
 }
 
-// reached reports whether a time has come. If not, Advance wants to be called then.
-func (b *Tracker) reached(t time.Time) bool {
-	if t.After(b.now) && (b.wake.IsZero() || t.Before(b.wake)) {
-		b.wake = t
+// hasTurn reports whether t counts against maxCopying.
+func (t *Transfer) hasTurn() bool {
+	return t.Open() && t.Phase != api.Placing && t.Phase != api.Preparing
+}
+
+// turnEndedAt reports whether t has stopped copying at that time.
+func (t *Transfer) turnEndedAt(now time.Time) bool {
+	if t.Open() {
+		return t.Phase == api.Preparing && t.State.Since.Equal(now)
 	}
-	return !t.After(b.now)
+	return t.Committed.Equal(now) || t.Ended.Equal(now)
+}
+
+// dueOrRequeue reports whether a time has come. If not, Advance wants to be called then.
+func (tr *Tracker) dueOrRequeue(t time.Time) bool {
+	if t.After(tr.now) && (tr.wake.IsZero() || t.Before(tr.wake)) {
+		tr.wake = t
+	}
+	return !t.After(tr.now)
 }
 
 // expire forgets old transfers. It asks for no wake-up, so that an idle team stays idle.
-func (b *Tracker) expire() {
-	for len(b.ended) > 0 {
-		t, kept := b.ended[0], keptTime
-		if len(b.ended) > manyKept {
+func (tr *Tracker) expire() {
+	for len(tr.ended) > 0 {
+		t, kept := tr.ended[0], keptTime
+		if len(tr.ended) > manyKept {
 			kept = briefTime
 		}
-		if len(b.ended) <= mostKept && b.now.Before(t.Ended.Add(kept)) {
+		if len(tr.ended) <= mostKept && tr.now.Before(t.Ended.Add(kept)) {
 			return
 		}
-		b.world.Save(transferPrefix+t.ID, nil)
-		b.ended = b.ended[1:]
+		tr.world.Save(transferPrefix+t.ID, nil)
+		tr.ended = tr.ended[1:]
 	}
 }
 
 // nextGeneration returns a generation above all earlier ones. It follows the clock, because the records may be from a backup.
 // It also reserves the next generation, with which a failed transfer sets aside the copies that it has installed.
-func (b *Tracker) nextGeneration(t *Transfer) int64 {
-	g := max(b.generation+1, b.world.Generation(t)+1, b.now.UnixMilli())
-	b.generation = g + 1
+func (tr *Tracker) nextGeneration(t *Transfer) int64 {
+	g := max(tr.generation+1, tr.world.Generation(t)+1, tr.now.UnixMilli())
+	tr.generation = g + 1
 	return g
 }
 
 // Active returns the active transfers, the oldest first. The caller must not change the result.
-func (b *Tracker) Active() []*Transfer { return b.active }
+func (tr *Tracker) Active() []*Transfer { return tr.active }
 
 // All returns the active and the kept transfers, the oldest first.
-func (b *Tracker) All() []*Transfer {
-	all := slices.Concat(b.ended, b.active)
+func (tr *Tracker) All() []*Transfer {
+	all := slices.Concat(tr.ended, tr.active)
 	slices.SortStableFunc(all, func(x, y *Transfer) int {
 		return cmp.Or(x.Started.Compare(y.Started), cmp.Compare(x.Items[0].Name, y.Items[0].Name))
 	})
@@ -219,23 +231,25 @@ func (b *Tracker) All() []*Transfer {
 }
 
 // Of returns the active transfer of a volume, or nil.
-func (b *Tracker) Of(volume string) *Transfer { return b.byVolume[volume] }
+func (tr *Tracker) Of(volume string) *Transfer { return tr.byVolume[volume] }
 
 // Open returns the open transfer of a volume, or nil.
-func (b *Tracker) Open(volume string) *Transfer {
-	if t := b.byVolume[volume]; t != nil && t.Open() {
+func (tr *Tracker) Open(volume string) *Transfer {
+	if t := tr.byVolume[volume]; t != nil && t.Open() {
 		return t
 	}
 	return nil
 }
 
 // Blocks returns why no task may start with a volume on an agent, or "". job is set if the task can't be interrupted.
-func (b *Tracker) Blocks(volume string, at volumes.Place, job bool) string {
-	if t := b.Open(volume); t != nil && (t.Halts() || job && t.State.Exclusive) {
+func (tr *Tracker) Blocks(volume string, at volumes.Place, job bool) string {
+	if t := tr.Open(volume); t != nil && t.blocks(job) {
 		return "waits for " + t.Title()
 	}
-	if slices.ContainsFunc(b.finalizers.byVolume[volume], func(c *finalizer) bool { return c.Step.Retire != nil && c.Agent.Is(at) }) {
+	if slices.ContainsFunc(tr.finalizers.byVolume[volume], func(f *finalizer) bool { return f.retiresOn(at) }) {
 		return "still has an old copy of volume " + volume
 	}
 	return ""
 }
+
+func (t *Transfer) blocks(job bool) bool { return t.Halts() || job && t.State.Exclusive }

@@ -120,19 +120,26 @@ func (t *Transfer) InPlace() bool { return t.From.Is(t.To) }
 // Unfinished returns the volumes that may still have their old data, if t has begun to replace several volumes in place
 // and has not committed. No task may get them beside the others.
 func (t *Transfer) Unfinished() []Item {
-	if !t.InPlace() || t.State.Generation == 0 || !t.Committed.IsZero() || len(t.Items) < 2 {
+	if !t.irreversible() || !t.Committed.IsZero() || len(t.Items) < 2 {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(t.Items), func(item Item) bool { return item.Installed })
 }
 
+// irreversible reports whether the agent may have replaced the data already, so that the transfer can only go on.
+func (t *Transfer) irreversible() bool { return t.InPlace() && t.State.Generation != 0 }
+
 // Open reports whether t is active, and has not changed its volumes yet.
 func (t *Transfer) Open() bool { return t.Phase.Active() && t.Committed.IsZero() }
+
+// AutomaticMove reports whether the transfer is a move that a drain or a maintenance has caused, and no user.
+func (t *Transfer) AutomaticMove() bool { return t.Kind == api.Move && t.User == "" }
 
 // Halts reports whether no task may start with the volumes now.
 func (t *Transfer) Halts() bool {
 	unusable := t.Kind == api.Recover || t.From.Agent == "" // a task would write to data that is about to be replaced
-	return t.Open() && (unusable || t.Phase == api.Halting || t.Phase == api.Finishing || t.Phase == api.Installing)
+	switching := t.Phase == api.Halting || t.Phase == api.Finishing || t.Phase == api.Installing
+	return t.Open() && (unusable || switching)
 }
 
 // Show returns what users see of t, without its team.
@@ -223,6 +230,3 @@ type World interface {
 	// Cancel stops asking for a step. It may still take effect.
 	Cancel(id string)
 }
-
-// AutomaticMove reports whether the transfer is a move that a drain or a maintenance has caused, and no user.
-func (t *Transfer) AutomaticMove() bool { return t.Kind == api.Move && t.User == "" }
