@@ -46,7 +46,7 @@ func (m *Mover) leavesWithVolumes(t *state.Task) bool {
 	return m.volumes.Transfers.Open(v.Name) != nil || m.groupOf(v.Name).planEviction(v).Phase == api.Planned
 }
 
-// UsesAgents reports whether a drain of some agents concerns a task or a volume of c.
+// UsesAgents reports whether a drain of some agents concerns a task or a volume of the team.
 func (m *Mover) UsesAgents(agents []string) bool {
 	return slices.ContainsFunc(agents, func(id string) bool {
 		n := m.store.Cluster.Nodes[id]

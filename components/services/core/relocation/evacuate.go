@@ -2,7 +2,6 @@ package relocation
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -55,7 +54,6 @@ func (m *Mover) noteSetback(t *transfer.Transfer) {
 		if s, ok := m.setbacks[name]; ok && t.Committed.IsZero() {
 			s.failures++
 			s.retry, s.why = m.store.Now.Add(setbackBackoff.Ceiling(s.failures)), t.Title()+" has failed: "+t.Message
-			s.shunned = maps.Clone(s.shunned)
 			if s.shunned == nil {
 				s.shunned = map[string]bool{}
 			}

@@ -150,9 +150,8 @@ func (g *group) needs() resources.Quantities {
 	return sum.Add(job)
 }
 
-// describe sets the Services and Stops of a transfer, which users see.
+// describe sets the Services and Stops of a new plan, which users see.
 func (g *group) describe(t *transfer.Transfer) {
-	t.Services, t.Stops = nil, nil
 	for _, s := range g.services() {
 		t.Services = append(t.Services, s.Title())
 	}

@@ -27,10 +27,10 @@ func (m *Mover) markMixed(t *transfer.Transfer) {
 	}
 }
 
-// warnOfPartialReturn warns of each volume of a group that keeps its data while the others return to old copies.
+// warnOfPartialReturn warns of each of the named volumes of a group that keeps its data while the others return to old copies.
 func warnOfPartialReturn(t *transfer.Transfer, members []*state.Volume) {
 	for _, v := range members {
-		if !v.IsHostPaths() && !slices.Contains(t.Names(), v.Name) {
+		if !slices.Contains(t.Names(), v.Name) {
 			t.Warnings = append(t.Warnings, "volume "+v.Name+" has no old copy from that moment, and keeps its present data")
 		}
 	}

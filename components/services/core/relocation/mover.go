@@ -432,8 +432,8 @@ func (m *Mover) Explain(s *state.Service) (text string, halts bool) {
 			text, halts = strings.TrimSuffix(fmt.Sprintf("%s is %s: %s", t.Title(), t.Phase, t.Message), ": "), t.Halts()
 		} else if v.Mixed != "" && !halts {
 			text, halts = volume.WhyMixed(v), true
-		} else if why := m.setbacks[v.Name].why; why != "" && text == "" {
-			text = why
+		} else if text == "" {
+			text = m.WhyVolumeStays(v)
 		}
 	}
 	return text, halts

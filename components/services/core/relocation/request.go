@@ -308,7 +308,7 @@ func (r requester) release(n *state.Node) {
 	r.Plan.Notes = slices.Compact(r.Plan.Notes)
 }
 
-// CancelTransfer ends the open transfer with an ID, or that of a volume. allowed is as for StartTransfers.
+// CancelTransfer ends the open transfer with an ID, or that of a volume. allowed is as for Start.
 //
 // Errors: errs.NotFound; errs.Conflict; that of allowed.
 func (m *Mover) CancelTransfer(now time.Time, id, user string, allowed func(volume string) error) (api.Transfer, error) {
