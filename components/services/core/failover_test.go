@@ -7,9 +7,7 @@ import (
 	"testing"
 	"time"
 
-	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
-	"mezzo/components/services/core/event"
 )
 
 // TestFailoverNeedsRecentSnapshot loses a machine whose hourly snapshots have failed for some time.
@@ -26,20 +24,7 @@ func TestFailoverNeedsRecentSnapshot(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w, do := newScriptWorld(t)
 			do("agents a b c; up db volume=x; pass 1m; protect x failover; restart db; pass 5m; " + c.before)
-			do("occupy b; occupy c; power_off a")
-			for range 2 {
-				list := w.agentList()
-				for _, a := range list.GetUnreachableAgents() {
-					a.SilentSince = &v1.TimeInfo{Nanoseconds: new(int64(1))}
-				}
-				for _, a := range list.GetSuspectAgents() {
-					a.SilentSince = &v1.TimeInfo{Nanoseconds: new(int64(1))}
-				}
-				w.core.Handle(w.now, event.Agents{Agents: list})
-				w.pass(time.Minute)
-				w.core.Handle(w.now, event.StillSilent{Asked: w.now})
-				w.wake = w.now
-			}
+			do("occupy b; occupy c; power_off a; outlast_leases")
 			do("pass 1m; " + c.after + "; pass 15m")
 			if moved := w.core.store.Volumes["x"].Host != "a"; moved != c.automatic {
 				w.fatalf("the volume is recovered: %t, want %t; the status is %q", moved, c.automatic, w.statusOfDB().Message)

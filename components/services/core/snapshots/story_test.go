@@ -159,8 +159,9 @@ func (w *world) call(l line) {
 	switch l.verb {
 	case "answer":
 		var report volumes.Report
+		point := strings.Repeat("p", number(l.options["point"]))
 		for _, id := range l.words {
-			report.Snapshots = append(report.Snapshots, volumes.Snapshot{ID: id, Time: w.now, Point: strings.Repeat("p", number(l.options["point"]))})
+			report.Snapshots = append(report.Snapshots, volumes.Snapshot{ID: id, Time: w.now, Point: point})
 		}
 		w.answer(w.running[0], report)
 	case "progress":
@@ -211,7 +212,8 @@ func (w *world) call(l line) {
 
 func (w *world) command(l line) {
 	cmd := api.SnapshotCommand{
-		Verb: api.SnapshotVerb(l.verb), ID: l.options["id"], Volumes: l.words, Host: l.options["host"], All: l.has("all"), Force: l.has("force"),
+		Verb: api.SnapshotVerb(l.verb), ID: l.options["id"], Volumes: l.words, Host: l.options["host"],
+		All: l.has("all"), Force: l.has("force"),
 	}
 	p := spec.SnapshotPolicy{Keep: l.options["keep"]}
 	p.Every, p.MaxPause = spec.Duration(duration(l.options["every"])), spec.Duration(duration(l.options["pause"]))

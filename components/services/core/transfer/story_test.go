@@ -169,7 +169,8 @@ func describe(s volumes.Step) []string {
 	case s.Fetch != nil:
 		return []string{"fetch", s.Fetch.Volume, "from", s.Fetch.From.Store.Host}
 	case s.Install != nil:
-		return []string{"install", s.Install.Volume, cmp.Or(s.Install.Snapshot, "copy "+s.Install.Aside), fmt.Sprint("#", s.Install.Generation)}
+		data := cmp.Or(s.Install.Snapshot, "copy "+s.Install.Aside)
+		return []string{"install", s.Install.Volume, data, fmt.Sprint("#", s.Install.Generation)}
 	case s.Retire != nil:
 		return []string{"retire", s.Retire.Volume, fmt.Sprint("#", s.Retire.Generation)}
 	case s.Discard != nil:
