@@ -310,7 +310,7 @@ func (g *group) spreader(t *transfer.Transfer, needs resources.Quantities) *plac
 		}
 		for _, other := range g.bound(n, t) {
 			one.Rank[2]++
-			if len(g.slots) > 0 && slices.Contains(other.Services, s.Title()) {
+			if slices.Contains(other.Services, s.Title()) {
 				one.Replicas++
 			}
 		}

@@ -196,7 +196,7 @@ func (m *Mover) Waits(t *transfer.Transfer) string {
 		case !g.mounts(t, task) || task.Stopping:
 		case !task.Version.Interruptible:
 			return "waits for the end of task " + task.ID
-		case volume.HasMembers(s) && task.Available() && volume.MembersDown(s) > 0:
+		case task.Available() && volume.MembersDown(s) > 0:
 			return fmt.Sprintf("waits until all replicas of %s are ready, because each has its own data", s.Title())
 		case volume.HasMembers(s) && isUnheard(s):
 			return fmt.Sprintf("waits for the states of the replicas of %s", s.Title())
@@ -303,7 +303,7 @@ func (m *Mover) Changed(t *transfer.Transfer) {
 	case t.Phase == api.Aborted:
 		message = t.Title() + " has failed: " + t.Message
 		m.noteSetback(t)
-	case t.Phase == api.Done && shown.DowntimeSeconds > 0:
+	case shown.DowntimeSeconds > 0:
 		message = fmt.Sprintf("%s has succeeded; downtime of %s: %.1fs", t.Title(), strings.Join(t.Stops, ", "), shown.DowntimeSeconds)
 	case t.Phase == api.Done:
 		message = t.Title() + " has succeeded"
