@@ -28,7 +28,6 @@ import (
 //	old_copy NAME [AGENT] [forget]   looks for it, as the shell does before it deletes one
 //	spoil_snapshot, delete_snapshot VOLUME ID
 //	drain_progress HOST | held_back HOST | call_off_drain HOST
-//	take_off_list HOST               the master no longer lists it
 //	second_agent HOST                the machine gets another agent
 //	outlast_leases                   the lost agents stay silent for two minutes
 func init() {
@@ -80,10 +79,6 @@ func init() {
 		"held_back": (*world).showHeldBack,
 		"call_off_drain": func(w *world, args []string) {
 			w.machine(args[0]).draining = false
-			w.listAgents()
-		},
-		"take_off_list": func(w *world, args []string) {
-			w.agents = slices.DeleteFunc(w.agents, func(m *machine) bool { return m.host == args[0] })
 			w.listAgents()
 		},
 		"second_agent": func(w *world, args []string) {
