@@ -19,7 +19,7 @@ import (
 // Differences lists the fields in which two specs differ. It shows neither the values nor the names of secrets.
 func Differences(old, next *spec.Service) (all []api.Difference) {
 	a, b := fieldsOf(old), fieldsOf(next)
-	if was, is := old.Task.Image, next.Task.Image; was.Name == is.Name && was.Resolved != is.Resolved {
+	if was, is := old.Task.Image, next.Task.Image; was.Name == is.Name {
 		a["image"], b["image"] = field{text: showImage(was)}, field{text: showImage(is)}
 	}
 	both := maps.Clone(a)

@@ -200,10 +200,9 @@ func (o *observer) plan() (plan api.DrainPlan) {
 func (o *observer) outage(s *state.Service) string {
 	const smallestQuorum = 3
 	before, fewest, members := o.before[s], o.fewest[s], s.Counts.Slots
-	shouldRun := !s.Removed && !s.Stopped()
 	hasQuorum := volume.HasMembers(s) && members >= smallestQuorum
 	switch {
-	case before > 0 && readyReplicas(s) == 0 && shouldRun:
+	case before > 0 && readyReplicas(s) == 0 && !s.Stopped():
 		return "no replica is left"
 	case hasQuorum && fewest < before && fewest <= members/2:
 		return fmt.Sprintf("the service may lose its quorum, with only %d of %s running", fewest, state.ReplicasText(members))

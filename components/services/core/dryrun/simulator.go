@@ -108,7 +108,7 @@ func newSimulator(now time.Time, from Scheduler, d Drain) *simulator {
 	for _, id := range sorted.Keys(store.Tasks) {
 		t := store.Tasks[id]
 		lifecycle.Confirm(t)
-		if !t.Serving() && !t.Stopping && t.InContact() {
+		if !t.Serving() && t.InContact() {
 			s.next = append(s.next, func() { s.start(t.ID) })
 		}
 	}

@@ -66,7 +66,7 @@ func (m *Manager) ProposeRemove(p *proposal.Proposal, cmd api.Command) {
 	lost, stopping := v.LostTasks()
 	away := len(lost) > 0 || v.Agent != "" && m.store.Cluster.Home(v) == nil
 	// A replica does not need its anonymous volume. So a user may delete one that no task mounts, as after the loss of its agent.
-	if stem, _ := spec.AnonymousOwner(v.Name); stopping == nil && len(users) == 1 && stem != "" {
+	if stem, _ := spec.AnonymousOwner(v.Name); stopping == nil && len(users) == 1 {
 		users = slices.DeleteFunc(users, func(name string) bool { return spec.AnonymousStem(v.Project, name) == stem })
 	}
 	mounting := state.SortedServices(v.Users)
