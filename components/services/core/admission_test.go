@@ -119,6 +119,8 @@ func TestLastVolumeOfATeam(t *testing.T) {
 	fill(state.MaxVolumes)
 	expect(errs.Exhausted, addOne())
 	expect(nil, map[string]error{"an update": file("app path=/srv volume=data cmd=x"), "a known volume": use("v100")})
+	fill(state.MaxVolumes + 1) // Agents report anonymous volumes without regard to the limit.
+	must(w.command(api.Command{Scope: api.Scope{Service: "app"}, Verb: api.Rollback, Version: 1}))
 }
 
 // TestGrantOfARepeatedFile checks that a version gets the permissions of another user only if it has failed, and is submitted again.
@@ -146,5 +148,32 @@ func TestNoRollbackToASpecThatExceedsABound(t *testing.T) {
 	w := worldGiven(t, "agents a", "up web on=a|costly", "stored_pattern costly", "up web")
 	if _, err := w.command(api.Command{Scope: api.Scope{Service: "web"}, Verb: api.Rollback, Version: 1}); !errors.Is(err, errs.Invalid) {
 		t.Errorf("got %v, want a refusal", err)
+	}
+}
+
+func TestEmptyFileAddsNoVolume(t *testing.T) {
+	w := worldGiven(t)
+	project := spec.Project{Name: "p", Volumes: []spec.Volume{{Name: "data", External: true}}}
+	if must(w.core.Submit(w.now, api.Submission{Project: project}, state.Author{})); w.core.HasVolume("data") {
+		t.Error("a project without services has a volume")
+	}
+}
+
+func TestUseOfAMountedVolumeNamesItsService(t *testing.T) {
+	w := worldGiven(t, "agents a b", "up db volume=data")
+	_, err := w.core.UseVolume(w.now, api.Command{Volume: "data", Force: true}, volumes.Place{Agent: "id-b", Host: "b"})
+	if !errors.Is(err, errs.Conflict) || !strings.Contains(err.Error(), "`mezzo down p/db`") {
+		t.Errorf("got %v", err)
+	}
+}
+
+// TestWhichMountsAreShared declares /etc as shared. Volumes and the time zone must stay as they are.
+func TestWhichMountsAreShared(t *testing.T) {
+	s := parseService("app path=/etc/app mount=/etc/localtime:/etc/localtime:ro volume=data")
+	worldGiven(t).core.UseSharedPaths("p", &s, "/etc")
+	for i, want := range []spec.MountKind{spec.ShareMount, spec.HostMount, spec.VolumeMount} {
+		if m := s.Task.Mounts[i]; m.Kind != want {
+			t.Errorf("%s has the kind %s, want %s", m.Target, m.Kind, want)
+		}
 	}
 }

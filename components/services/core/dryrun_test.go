@@ -13,6 +13,14 @@ import (
 	"mezzo/components/services/core/event"
 )
 
+// The verb "quota_used MIB" gives the team a quota of memory, which it has used up.
+func init() {
+	addVerbs(map[string]verb{"quota_used": func(w *world, args []string) {
+		mem := map[string]resources.Scalar{"mem": must(resources.ParseScalar(args[0]))}
+		w.handle(event.Quota{Limit: mem, Consumed: mem})
+	}})
+}
+
 func drainOfA(w *world) dryrun.Drain {
 	return dryrun.Drain{Agents: []string{"id-a"}, Cluster: w.agentList(), Taken: map[string]resources.Quantities{}}
 }
@@ -90,5 +98,11 @@ func TestDrainPlanEnds(t *testing.T) {
 				t.Errorf("after %d ticks, got %v and the error %v, want the error %v", ticks, plan.Tasks, err, c.want)
 			}
 		})
+	}
+}
+
+func TestUnknownAgentStoresNothing(t *testing.T) {
+	if got := worldGiven(t, "agents a b", "up db volume=data", "snapshot data").core.StoredOn([]string{"id-z"}); len(got) > 0 {
+		t.Errorf("got %v", got)
 	}
 }

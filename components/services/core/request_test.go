@@ -25,12 +25,14 @@ import (
 //	list_versions SERVICE FIELD…   of each api.Version
 //
 // The options of a file are prune=1, id=, keep=SERVICE+… and external=VOLUME. Those of a command are replicas=, version=, volume=,
-// agent=HOST, force=1 and if=REVISION. Both have project=, user=, and show=FIELD for a field of the api.Plan or for "rewrites".
+// force=1, if=REVISION, and agent=HOST, with host= and port= if its address is another.
+// Both have project=, user=, and show=FIELD for a field of the api.Plan or for "rewrites".
 //
 // These keys describe a service:
 //
 //	mount=SOURCE:TARGET[:ro|SUBPATH]   SOURCE is a volume, a /path of the host, an nfs/export, or empty for an anonymous volume
 //	cmd=WORD | entry=WORD              its command and its entrypoint
+//	resolved=IMAGE                     the client has found that the image "tag" stands for this one
 //	publish=NUMBER:TARGET[:udp]        0 leaves the number to the scheduler
 //	fails_over | may_repeat            x-mezzo.failover; x-mezzo.at_most_once: false
 func init() {
@@ -51,6 +53,7 @@ func init() {
 		},
 	})
 	serviceKeys["mount"] = func(s *spec.Service, value string) { s.Task.Mounts = append(s.Task.Mounts, parseMount(value)) }
+	serviceKeys["resolved"] = func(s *spec.Service, value string) { s.Task.Image.Resolved = digestOf(value) }
 	serviceKeys["cmd"] = func(s *spec.Service, value string) { s.Task.Command = []string{value} }
 	serviceKeys["entry"] = func(s *spec.Service, value string) { s.Task.Entrypoint = []string{value} }
 	serviceKeys["fails_over"] = func(s *spec.Service, _ string) { s.Task.Failover = true }
@@ -127,7 +130,8 @@ func (w *world) requestCommand(verb string, args []string) {
 	switch {
 	case cmd.Verb == api.UseVolume:
 		m := w.machine(options["agent"])
-		plan, err = w.core.UseVolume(w.now, cmd, volumes.Place{Agent: m.id, Host: m.host})
+		port := int32(must(strconv.Atoi(cmp.Or(options["port"], "5051"))))
+		plan, err = w.core.UseVolume(w.now, cmd, volumes.Place{Agent: m.id, Host: cmp.Or(options["host"], m.host), Port: port})
 	case cmd.DryRun:
 		plan, err = w.core.PlanCommand(cmd)
 	default:

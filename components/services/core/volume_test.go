@@ -2,6 +2,7 @@ package core
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"mezzo/api/labels"
@@ -11,6 +12,7 @@ import (
 // These verbs are for stories about volumes.
 //
 //	list_volumes [project=NAME] FIELD…   of each api.Volume
+//	outlive HOST                         a lost agent returns with a new ID, and nobody reports the end of its tasks
 //	has_volume NAME                      whether the core knows it, and knows that an agent has it
 //	claims TASK [REPLICA [SUFFIX]]       a running task reports data in the VOLUME of a replica, or reports no VOLUME
 func init() {
@@ -18,6 +20,16 @@ func init() {
 		"list_volumes": func(w *world, args []string) {
 			fields, options := split(args)
 			printEach(w, "volume", w.core.Volumes(options["project"]), fields)
+		},
+		"outlive": func(w *world, args []string) {
+			m := w.machine(args[0])
+			for _, p := range w.on(m) {
+				w.dropTask(p)
+			}
+			w.updates = slices.DeleteFunc(w.updates, func(u update) bool { return u.agent == m })
+			former := *m
+			w.agents = append(w.agents, &former)
+			w.renew(m)
 		},
 		"has_volume": func(w *world, args []string) {
 			w.print("volume %s: known %t, exists %t", args[0], w.core.HasVolume(args[0]), w.core.VolumeExists(args[0]))
