@@ -210,8 +210,10 @@ func TestSteadyHog(t *testing.T) {
 	t.Parallel()
 	m := newMachine(t)
 	m.startDatabase()
+	m.start("large", "sleep 1000", "--disk=170") // more than the hog's team must leave to others anyway
 	m.startHog("hog", "while :; do head -c 2000000 /dev/zero >>/data/junk; sleep 0.1; done", "-v", "junk:/data")
 	m.await("RUNNING (frozen)", "ps")
+	m.sh("large", "fallocate -l 140M /table")
 	m.sh("db", `for i in $(seq 20); do
 		until [ $(stat -f -c %a /data) -gt 1500 ]; do sleep 0.1; done
 		head -c 4000000 /dev/zero >/data/table$i || exit
