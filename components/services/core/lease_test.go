@@ -3,6 +3,7 @@ package core
 import (
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -116,5 +117,20 @@ func TestShareHasOneWriter(t *testing.T) {
 	w.pass(time.Minute)
 	if len(w.tasks) != 1 || w.tasks[0].Spec.Name != "renamed" {
 		t.Errorf("want only a task of the renamed service:\n%q", w.log)
+	}
+}
+
+func TestFencedTaskIsNeverReadyAgain(t *testing.T) {
+	w := newLeaseWorld(t, true, spec.Mount{Kind: spec.VolumeMount, Source: "data", Target: "/data"})
+	w.traced = []string{"events"}
+	for range 3 {
+		w.observe(1, 0)
+		w.pass(time.Minute)
+	}
+	w.send([]string{"db", "running"}) // from before its end
+	w.answer(w.machine("a"))
+	w.pass(0)
+	if events := strings.Count(strings.Join(w.log, "\n"), "no longer runs"); events != 1 || w.statusOfDB().Ready != 0 {
+		w.fatalf("got %d events about the lease, and %d ready tasks", events, w.statusOfDB().Ready)
 	}
 }

@@ -42,3 +42,14 @@ func TestGoodRunForgivesFailures(t *testing.T) {
 		}
 	}
 }
+
+func TestWhatACauseImplies(t *testing.T) {
+	for cause, want := range map[Cause]struct{ noContainer, hidesResult bool }{
+		Refused: {noContainer: true}, LaunchFailed: {noContainer: true}, Dropped: {noContainer: true}, Failed: {}, Vanished: {},
+		Drained: {hidesResult: true}, Gone: {hidesResult: true}, GoneEarly: {hidesResult: true},
+	} {
+		if cause.NoContainer() != want.noContainer || cause.HidesResult() != want.hidesResult {
+			t.Errorf("cause %d: want %+v", cause, want)
+		}
+	}
+}

@@ -93,3 +93,12 @@ func TestLoadOldRecords(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestStoredFactsCountBeforeTexts(t *testing.T) {
+	x := newTeam(t)
+	x.oneOff("j").Edit().OneOff = &OneOffRecord{Killed: "a sentence of a later release", KilledBy: ByUser}
+	x.EnsureVolume("v", "p").Edit().Kind = HostPaths
+	x = x.reload()
+	x.expect("killed by", x.Service("", "j").OneOff.KilledBy, ByUser)
+	x.expect("kind", x.Volumes["v"].Kind, HostPaths)
+}

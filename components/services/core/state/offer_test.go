@@ -93,6 +93,7 @@ func TestRevivesAreSpaced(t *testing.T) {
 	x.expect("for a person it waits", wait(), "1ms")
 	x.pass(-time.Hour)
 	x.expect("after the clock is set back it waits", wait(), "0s")
+	x.expect("a new need ends the suppression", x.after(func() { x.AskForOffers(false) }).Revive, true)
 }
 
 func TestOverQuota(t *testing.T) {
@@ -101,4 +102,18 @@ func TestOverQuota(t *testing.T) {
 	x.Cluster.Quota = event.Quota{Limit: map[string]resources.Scalar{"cpus": 3000}, Consumed: map[string]resources.Scalar{"cpus": 1000}}
 	x.expect("all that is left", x.Cluster.OverQuota(cpus(2)), "")
 	x.expect("more", x.Cluster.OverQuota(cpus(3)), "cpus")
+}
+
+func TestLaunchWithRevocableCPUs(t *testing.T) {
+	x := newTeam(t)
+	lent := scalar("cpus", 1)
+	lent.Revocable = &v1.Resource_RevocableInfo{}
+	x.AddOffers([]*v1.Offer{{AgentId: &v1.AgentID{Value: new("a")}, Resources: []*v1.Resource{lent}}})
+	task := x.run(x.up("s"), "a")
+	task.Needs = resources.Quantities{{Name: RevocableCPUs, Amount: 500}}
+	task.Node.AddLaunch(task)
+	x.AnswerOffers(false)
+	for _, r := range []*v1.Resource{lent, x.flush().Accept[0].Launches[0].Resources[0]} {
+		x.expect("the offer and the launch have the master's form", r.GetName() == "cpus" && r.Revocable != nil, true)
+	}
 }

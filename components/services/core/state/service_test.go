@@ -158,3 +158,21 @@ func TestEventsAboutVolumes(t *testing.T) {
 	x.expect("the longest list", len(about("p", "v")), maxEventServices)
 	x.expect("a longer one is left out", about("", "v") == nil, true)
 }
+
+func TestOnlyANewScheduleForgetsMissedTimes(t *testing.T) {
+	x := newTeam(t)
+	at := func(schedule string) option { return func(s *spec.Service) { s.Job = &spec.Job{Schedule: schedule} } }
+	began := x.Now
+	x.up("s", at("0 * * * *"))
+	x.pass(time.Hour)
+	x.expect("with a new image it counts from", x.up("s", at("0 * * * *"), image("new")).Job.Scheduled, began)
+	x.expect("with a new schedule from", x.up("s", at("5 * * * *")).Job.Scheduled, x.Now)
+}
+
+func TestDeletion(t *testing.T) {
+	x := newTeam(t)
+	x.expect("events for a service", len(x.after(x.up("s").Delete).Events), 1)
+	o := x.after(x.oneOff("j").Delete)
+	x.expect("events for a one-off job", o.Events, "[]")
+	x.expect("its writes", o.Save, "[{service//j []} {version//j/1 []}]")
+}

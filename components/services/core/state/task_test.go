@@ -49,6 +49,8 @@ func TestAtMostOnceLastsWhileItsVersionMayLaunch(t *testing.T) {
 	x.expect("in an update", replica.AtMostOnce(), false)
 	db.Rollout.Phase = Paused
 	x.expect("in a paused update", replica.AtMostOnce(), true)
+	x.list("a:lost")
+	x.expect("it is replaced then", replica.Lost(), false)
 	succeed(db)
 	x.expect("if the stable version allows two", replica.AtMostOnce(), false)
 
@@ -201,4 +203,18 @@ func TestRetry(t *testing.T) {
 		sl.Retry()
 		x.expect("a replica that "+name+" starts at once", sl.Done == "" && sl.NotBefore.IsZero(), c.want)
 	}
+}
+
+func TestNewSubscriptionDoubtsOldTasks(t *testing.T) {
+	x := newTeam(t)
+	s := x.up("s")
+	old := x.run(s, "a")
+	old.Ready = x.Now
+	x.expect("asks about", x.after(x.Subscribe).Reconcile, "[{s.1 a}]")
+	x.expect("the old task may have ended", old.Unheard() && !old.ConfirmedReady(), true)
+	x.expect("so may a new one", s.AddSlot(2, "").AddTask(TaskRecord{}, s.Current, old.Node).Unheard(), false)
+	old.Orphaned = x.Now
+	x.expect("live tasks, without the orphan", len(s.LiveTasks()), 1)
+	old.Kill()
+	x.expect("a killed task counts as running", old.Runs(), false)
 }

@@ -157,3 +157,37 @@ func TestWhoTakesADigest(t *testing.T) {
 	fresh.LearnDigest("latest")
 	x.expect("from the registry", digests(), "latest,cached,latest,older,")
 }
+
+func TestWhoNeedsNoScout(t *testing.T) {
+	x := newTeam(t)
+	known := x.up("known")
+	known.Current.SetDigest("digest")
+	x.run(x.up("scout"), "a").StartScouting()
+	for _, s := range []*Service{known, x.oneOff("j"), x.up("pinned", image("app@sha256:"+strings.Repeat("0", 64)))} {
+		task := x.run(s, "a")
+		task.StartScouting()
+		x.expect(s.Name+" is or awaits a scout", task.ByTag || s.ScoutFor(s.Current) != nil, false)
+	}
+}
+
+func TestWhichAdoptedTasksStay(t *testing.T) {
+	for _, c := range []struct {
+		found, submitted string // digests
+		want             bool
+	}{{"a", "a", true}, {"", "a", true}, {"a", "", true}, {"a", "b", false}} {
+		x := newTeam(t)
+		s := x.NewService("p", "s")
+		found := s.AddPlaceholder(specOf().Hash(), 1, specOf())
+		found.SetDigest(c.found)
+		s.SetCurrent(found)
+		task := x.run(s, "a")
+		x.up("s", image("other"))
+		s.SetCurrent(s.AddVersion(Author{}, Encode(specOf()), c.submitted, spec.Patterns{}, false))
+		x.expect(fmt.Sprint(c), found.IsCurrent(), c.want)
+		task.Forget()
+		x.expect("it runs without a task", s.RunningPlaceholder(found.Hash) != nil, false)
+	}
+	x := newTeam(t)
+	next := x.up("s").AddVersion(Author{}, Encode(specOf()), "a", spec.Patterns{}, false)
+	x.expect("other tasks with an unknown digest stay", next.IsCurrent(), false)
+}
