@@ -20,6 +20,7 @@ import (
 // TestCostOfCalls checks that the longest, deepest and most numerous values of each field of both APIs cost an agent little,
 // and that it refuses larger ones. agent/core has the tests for tasks and their updates.
 func TestCostOfCalls(t *testing.T) {
+	testenv.Costly(t)
 	testenv.NotShort(t, "sends the largest calls, which takes minutes under the race detector")
 	a := startAgent(t, "127.0.0.1:1", nil)
 	samples := boundstest.Samples{"executor.Call": "type: HEARTBEAT", "agent.Call": "type: GET_HEALTH"}

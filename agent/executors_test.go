@@ -66,6 +66,7 @@ func TestCanceledSubscribe(t *testing.T) {
 
 // TestUnreadLaunchesAreBounded lets an executor subscribe again and again without reading. Each stream gets copies of its tasks.
 func TestUnreadLaunchesAreBounded(t *testing.T) {
+	testenv.Costly(t)
 	var n byte
 	c := core.New(core.Config{
 		Agent: &v1.AgentInfo{}, WorkDir: "/work", CheckURIs: fetch.Check, ExecutorRegistrationTimeout: time.Minute,

@@ -13,11 +13,13 @@ import (
 	"time"
 
 	"mezzo/internal/deadline"
+	"mezzo/internal/testenv"
 )
 
 // TestFloodOfConnections checks that the agent closes the oldest connection of a client that has too many, or whose
 // unfinished headers are too large. The flood must not end a request in progress.
 func TestFloodOfConnections(t *testing.T) {
+	testenv.Costly(t)
 	const (
 		health = "GET /health HTTP/1.1\r\nHost: x\r\n"
 		noBody = health + "Content-Length: 9\r\n\r\n"
@@ -85,6 +87,7 @@ func TestManyHeaders(t *testing.T) {
 // TestFloodInsideOneNetwork checks that an executor's flood closes its own connections, but neither one with an admitted
 // request nor those in another network, although all have the same address.
 func TestFloodInsideOneNetwork(t *testing.T) {
+	testenv.Costly(t)
 	l := newInsideListener(deadline.NewIdle(4))
 	defer func() { _ = l.Close() }()
 	connect := func(network string) net.Conn {

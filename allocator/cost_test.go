@@ -11,6 +11,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/api/resources"
+	"mezzo/internal/testenv"
 )
 
 const costlyAgents = 200
@@ -54,6 +55,7 @@ func checkAllocations(t *testing.T, f func()) {
 }
 
 func TestCostOfCheckingRequests(t *testing.T) {
+	testenv.Costly(t)
 	a := withManyRoles(t, nil)
 	checkAllocations(t, func() {
 		if err := a.SetRequests("f", slices.Repeat([]Request{{Amount: quantities("disk:1")}}, 20)); err != nil {
@@ -63,6 +65,7 @@ func TestCostOfCheckingRequests(t *testing.T) {
 }
 
 func TestCostOfPendingRequests(t *testing.T) {
+	testenv.Costly(t)
 	a := withManyRoles(t, nil)
 	a.setPending(a.frameworks["f"], slices.Repeat([]Request{{Amount: quantities("cpus:5")}}, 50))
 	checkAllocations(t, func() {
@@ -77,6 +80,7 @@ func TestCostOfPendingRequests(t *testing.T) {
 }
 
 func TestCostOfExplanation(t *testing.T) {
+	testenv.Costly(t)
 	a := withManyRoles(t, nil)
 	if _, err := a.Explain(time.Unix(0, 0), "f", "", ""); !errors.Is(err, errs.Invalid) {
 		t.Errorf("all roles: got %v, want a refusal", err)
@@ -89,6 +93,7 @@ func TestCostOfExplanation(t *testing.T) {
 // TestCostlyCycleIsDivided gives thousands of clients many minima that no agent meets. Both frameworks have one
 // account. Later cycles must offer the other agents.
 func TestCostlyCycleIsDivided(t *testing.T) {
+	testenv.Costly(t)
 	a := withManyRoles(t, slices.Repeat(resources.Alternatives{quantities("cpus:5")}, 100))
 	if err := a.AddFramework(Framework{ID: "g", Roles: []string{"g"}}); err != nil {
 		t.Fatal(err)
@@ -107,6 +112,7 @@ func TestCostlyCycleIsDivided(t *testing.T) {
 
 // TestCostOfClearingRefusals ends the refusals of many roles, each of which has refused other resources.
 func TestCostOfClearingRefusals(t *testing.T) {
+	testenv.Costly(t)
 	const roles = 200
 	for name, end := range map[string]func(*Allocator) error{
 		"revive":     func(a *Allocator) error { return a.Suppress("f", nil, false) },

@@ -12,6 +12,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/api/resources"
+	"mezzo/internal/testenv"
 )
 
 // The promises of gangs are tested in master/core, together with tasks and lending. These tests are about their cost.
@@ -101,6 +102,7 @@ func TestCostlyGangsStarveNobody(t *testing.T) {
 
 // TestOffersForGangsCount has 1000 frameworks of one account. Each wants a tiny part of each agent, where it has many reservations.
 func TestOffersForGangsCount(t *testing.T) {
+	testenv.Costly(t)
 	const agents, reservations = 5, 1500
 	total, _ := reservedToRoles(reservations, "")
 	a, now := withAgents(t, agents, func(int) string { return total }), time.Unix(0, 0)

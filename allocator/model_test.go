@@ -23,6 +23,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/api/resources"
+	"mezzo/internal/testenv"
 )
 
 // world is the model: the state that follows from the calls so far.
@@ -887,6 +888,7 @@ func (p *pair) check(t *rapid.T) {
 // twice, limits and guarantees hold, no eligible client is left without an offer, Explain is
 // correct, and identical calls produce identical offers.
 func TestAgainstModel(t *testing.T) {
+	testenv.Costly(t)
 	rapid.Check(t, func(t *rapid.T) {
 		cfg := Config{
 			Seed: rapid.Uint64().Draw(t, "seed"), WholeAgents: rapid.Bool().Draw(t, "whole"), Region: "local",

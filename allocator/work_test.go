@@ -10,6 +10,7 @@ import (
 
 	"mezzo/api/ids"
 	"mezzo/api/resources"
+	"mezzo/internal/testenv"
 )
 
 // withAgents returns an allocator with n agents, whose host names are their numbers.
@@ -32,6 +33,7 @@ func withAgents(t *testing.T, n int, total func(int) string) *Allocator {
 // TestHonestClusterFitsIntoOneCycle has 10,000 agents and 300 frameworks of one account. The last framework must get all agents
 // that the others don't want.
 func TestHonestClusterFitsIntoOneCycle(t *testing.T) {
+	testenv.Costly(t)
 	const agents, frameworks = 10_000, 300
 	for _, row := range []struct {
 		name                            string

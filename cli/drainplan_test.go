@@ -72,8 +72,7 @@ func TestDrainAwaitsHiddenVolumes(t *testing.T) {
 		"without a plan":   {"no JSON", `{"leaving": 1}`, `{}`},
 		"an unknown team":  {`{}`, `{"unknown_teams": ["ann"]}`, `{}`},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		t.Run(name, withFakeClock(func(t *testing.T) {
 			c := maintenanceCluster(t)
 			var polls atomic.Int32
 			c.drainPlan = tc.plan
@@ -85,7 +84,7 @@ func TestDrainAwaitsHiddenVolumes(t *testing.T) {
 			if tc.plan == plan && !strings.Contains(r.stderr, "Volumes that you may not see: 3, of which 2 will move.") {
 				t.Errorf("the plan lacks the volumes:\n%s", r.stderr)
 			}
-		})
+		}))
 	}
 }
 
@@ -95,8 +94,7 @@ func TestDrainSaysWhyTaskStillRuns(t *testing.T) {
 		"moves": "waiting for task web-1 to move; it runs on host1 until",
 		"ends":  "waiting for task web-1 on host1 to end",
 	} {
-		t.Run(outcome, func(t *testing.T) {
-			t.Parallel()
+		t.Run(outcome, withFakeClock(func(t *testing.T) {
 			c := maintenanceCluster(t)
 			c.drainPlan = `{"tasks": [{"task": "web-1", "name": "web", "host": "host1", "outcome": "` + outcome + `"}]}`
 			c.set(master.Call_GET_STATE, drainState("DRAINING"))
@@ -112,6 +110,6 @@ func TestDrainSaysWhyTaskStillRuns(t *testing.T) {
 			if r := executeWith(t, cli.Deps{Stderr: stderr}, "drain", "host1", "--yes", "--master="+c.addr()); r.err != nil {
 				t.Error(r.err)
 			}
-		})
+		}))
 	}
 }

@@ -102,7 +102,7 @@ func newCluster(t *testing.T) *cluster {
 	mux.HandleFunc("GET /state", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, c.agentState) })
 	mux.HandleFunc("GET /files/download", c.download)
 	c.serveOneOffs(mux)
-	c.server = httptest.NewServer(mux)
+	c.server = startServer(t, mux)
 	t.Cleanup(func() {
 		c.server.CloseClientConnections()
 		c.server.Close()
@@ -308,7 +308,7 @@ func executeWith(t *testing.T, d cli.Deps, args ...string) result {
 	if d.Now == nil {
 		d.Now = func() time.Time { return time.Unix(now, 0) }
 	}
-	d.Logins = &login.Transport{Base: &http.Transport{}, Now: d.Now}
+	d.Logins = &login.Transport{Base: transportFor(t), Now: d.Now}
 	d.HTTP = &http.Client{Transport: d.Logins}
 	root.AddCommand(cli.Commands(d)...)
 	root.SetArgs(args)

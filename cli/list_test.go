@@ -30,6 +30,7 @@ import (
 	"mezzo/api/usage"
 	"mezzo/api/views"
 	"mezzo/cli"
+	"mezzo/internal/testenv"
 	"mezzo/master/core"
 	"mezzo/master/workload"
 )
@@ -173,6 +174,7 @@ func (c *largeCluster) must(line string) result {
 }
 
 func TestLargeCluster(t *testing.T) {
+	testenv.Costly(t)
 	c := newLargeCluster(t)
 	t.Run("commands fetch little", func(t *testing.T) { testFetchedBytes(t, c) })
 	t.Run("lists say what they lack", func(t *testing.T) { testLongList(t, c) })

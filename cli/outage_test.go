@@ -151,21 +151,24 @@ func TestTaskThatOnlyItsSchedulerKnows(t *testing.T) {
 func TestRunGivesUp(t *testing.T) {
 	t.Parallel()
 	for _, timeout := range []string{"0", "2s"} {
-		t.Run(timeout, func(t *testing.T) {
-			t.Parallel()
+		t.Run(timeout, withFakeClock(func(t *testing.T) {
 			c := newCluster(t)
-			proxy := testenv.NewProxy(t, c.addr())
 			warned, warn := context.WithCancel(t.Context())
 			defer warn()
-			var watches atomic.Int64
-			c.play = func(j *fakeJob) {
-				if watches.Add(1) > 1 {
-					j.launch().send("finished", nil)
-					return
+			var frozen atomic.Bool // from the first watch until the warning
+			mux := c.server.Config.Handler
+			c.server.Config.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if frozen.Load() {
+					<-warned.Done()
 				}
-				proxy.Freeze()
-				<-warned.Done()
-				proxy.Thaw()
+				if r.Context().Err() == nil {
+					mux.ServeHTTP(w, r)
+				}
+			})
+			c.play = func(j *fakeJob) {
+				if frozen.Swap(true) {
+					j.launch().send("finished", nil)
+				}
 			}
 			stderr := writerFunc(func(p []byte) (int, error) {
 				if bytes.Contains(p, []byte("no leading master for ")) && json.Valid(p) {
@@ -173,12 +176,12 @@ func TestRunGivesUp(t *testing.T) {
 				}
 				return len(p), nil
 			})
-			r := executeWith(t, cli.Deps{Stderr: stderr}, "run", "--master="+proxy.Addr(), "--master-timeout="+timeout, "-o=json", "--image=x")
+			r := executeWith(t, cli.Deps{Stderr: stderr, LeaderTimeout: 5 * time.Second}, "run", "--master="+c.addr(), "--master-timeout="+timeout, "-o=json", "--image=x")
 			gaveUp := r.code == codeNotRun && strings.Contains(r.err.Error(), "no leading master for 2s")
 			if timeout == "0" && r.err != nil || timeout != "0" && !gaveUp {
 				t.Errorf("exit code %d: %v", r.code, r.err)
 			}
-		})
+		}))
 	}
 }
 

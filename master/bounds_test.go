@@ -110,6 +110,7 @@ func rawSubscribe(t *testing.T, m *master.Master) *rawSubscriber {
 // TestInvalidCallFlood checks that a task runs to completion while other clients flood both APIs
 // with invalid calls.
 func TestInvalidCallFlood(t *testing.T) {
+	testenv.Costly(t)
 	m := startMaster(t, nil)
 	a := registerAgent(t, m, "a1", "cpus:4;mem:4096")
 	var flooders sync.WaitGroup

@@ -64,6 +64,7 @@ func measureCall(t *testing.T, m *master.Master, path, stream string, call proto
 
 // TestCostOfSchedulerCalls checks that the longest, deepest and most numerous values of each field cost a master little.
 func TestCostOfSchedulerCalls(t *testing.T) {
+	testenv.Costly(t)
 	testenv.NotShort(t, "sends the largest calls, which takes minutes under the race detector")
 	statuses := map[int]int{}
 	for _, c := range boundstest.Messages(&scheduler.Call{}) {
@@ -101,6 +102,7 @@ func TestCostOfSchedulerCalls(t *testing.T) {
 
 // TestCostOfOperatorCalls is TestCostOfSchedulerCalls for the operator API, and so for the legacy endpoints.
 func TestCostOfOperatorCalls(t *testing.T) {
+	testenv.Costly(t)
 	testenv.NotShort(t, "sends the largest calls, which takes minutes under the race detector")
 	for _, c := range boundstest.Messages(&masterapi.Call{}) {
 		t.Run(c.Name, func(t *testing.T) {

@@ -20,6 +20,7 @@ import (
 	"mezzo/api/intake/intaketest"
 	"mezzo/api/ledger"
 	"mezzo/internal/liveness"
+	"mezzo/internal/testenv"
 	"mezzo/master"
 	"mezzo/master/httpapi"
 )
@@ -130,6 +131,7 @@ var carelessHandlers = map[string]http.HandlerFunc{
 
 // TestStalledRequests checks on every path that an account's limits bound the memory of its stalled requests.
 func TestStalledRequests(t *testing.T) {
+	testenv.Costly(t)
 	path := filepath.Join(t.TempDir(), "credentials")
 	if err := os.WriteFile(path, []byte(`{"credentials": [{"principal": "a", "secret": "a", "access": "admin"}]}`), 0o600); err != nil {
 		t.Fatal(err)

@@ -24,6 +24,7 @@ import (
 // master, produce an unexpected status, or leak memory. The calls are generated from the protobuf
 // descriptors, and some use the ID and stream of a subscribed framework.
 func TestRandomCalls(t *testing.T) {
+	testenv.Costly(t)
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
 	m := startMaster(t, nil)

@@ -21,6 +21,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
 	"mezzo/api/secrets"
+	"mezzo/internal/testenv"
 	"mezzo/master"
 )
 
@@ -226,6 +227,7 @@ func TestSecretsOfGroups(t *testing.T) {
 
 // TestCostOfSecrets checks that short references to large secrets count with the size of their values.
 func TestCostOfSecrets(t *testing.T) {
+	testenv.Costly(t)
 	m := startMaster(t, withLogins(t, `{"use_host": [{"principals": {"type": "ANY"}, "features": {"type": "ANY"}}]}`),
 		withSealKey(t, &syncBuffer{}))
 	a := registerAgent(t, m, "a1", "cpus:2000;mem:4096")

@@ -115,6 +115,7 @@ func watcherCount(t testing.TB, m *master.Master) int {
 // read. It checks that the others receive all updates in order, and that one more watcher evicts the
 // oldest.
 func TestManyWatchers(t *testing.T) {
+	testenv.Costly(t)
 	const numWatchers, idle, updates = 1000, 100, 100
 	m := startMaster(t, nil)
 	agent := registerAgent(t, m, "a1", "cpus:4;mem:4096")
@@ -189,6 +190,7 @@ func sendUpdate(a *testAgent, framework *v1.FrameworkID, message string) {
 // TestSlowWatcher checks that a watcher that does not read is dropped, without affecting another
 // watcher.
 func TestSlowWatcher(t *testing.T) {
+	testenv.Costly(t)
 	m := startMaster(t, nil)
 	agent := registerAgent(t, m, "a1", "cpus:4;mem:4096")
 	s := subscribe(t, m, codec.Protobuf, &v1.FrameworkInfo{})

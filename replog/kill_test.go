@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc"
 
 	api "mezzo/api/replog"
+	"mezzo/internal/testenv"
 )
 
 var killsFlag = flag.Int("kills", 12, "how many times TestKill kills or pauses replicas")
@@ -88,6 +89,7 @@ type replicaProcess struct {
 // replica processes append while the test randomly kills, pauses and restarts them. At the end, it
 // compares the acknowledgements that they printed with the contents of their disks.
 func TestKill(t *testing.T) {
+	testenv.Costly(t)
 	rng := rand.New(rand.NewPCG(uint64(time.Now().UnixNano()), 1))
 	addrs := freeAddrs(t, 3)
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}

@@ -9,6 +9,7 @@ import (
 
 	"mezzo/access/authority"
 	"mezzo/api/errs"
+	"mezzo/internal/testenv"
 )
 
 // TestRotation checks that masters and agents can connect during every step of a root rotation, even
@@ -80,8 +81,8 @@ func TestRotation(t *testing.T) {
 	}
 }
 
-// TestRevoked checks that a revoked machine is rejected both as client and as server, that it gets
-// no new certificate, and that the revocation list is bounded.
+// TestRevoked checks that a revoked machine is rejected both as client and as server, and that it gets
+// no new certificate.
 func TestRevoked(t *testing.T) {
 	now := time.Now()
 	before := newAuthority(t)
@@ -122,8 +123,14 @@ func TestRevoked(t *testing.T) {
 	if _, err := after.Revoke("stolen", now); !errors.Is(err, errs.Conflict) {
 		t.Errorf("revoked twice: got %v, want errs.Conflict", err)
 	}
-	// A full list drops its oldest entry only after that machine's certificate has expired (90 days).
-	a := before
+}
+
+// TestRevokedIsBounded checks that a full list drops its oldest entry only after that machine's certificate has expired (90 days).
+func TestRevokedIsBounded(t *testing.T) {
+	testenv.Costly(t)
+	now := time.Now()
+	a := newAuthority(t)
+	var err error
 	for i := range 10_000 { // the capacity of the list, maxRevoked
 		if a, err = a.Revoke(fmt.Sprint("x", i), now); err != nil {
 			t.Fatal(err)

@@ -11,10 +11,12 @@ import (
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/internal/testenv"
 )
 
 // One step ends all tasks of an executor. Its cost for each task must not grow with their number.
 func TestCostOfManyTasks(t *testing.T) {
+	testenv.Costly(t)
 	bytesPerTask := func(n int, removedFirst bool) uint64 {
 		c, f := newAttachedCore(), frameworkOf("greedy", 0)
 		container := subscribeExecutor(t, c, f)

@@ -9,6 +9,7 @@ import (
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/internal/testenv"
 )
 
 var (
@@ -28,6 +29,7 @@ func newCostCore() *Core {
 // TestCostOfLaunches checks that the longest, deepest and most numerous values of each field of a task or a group cost the
 // agent's loop little.
 func TestCostOfLaunches(t *testing.T) {
+	testenv.Costly(t)
 	for _, tc := range append(boundstest.Messages(&v1.TaskInfo{}), boundstest.Messages(&v1.Offer_Operation_LaunchGroup{})...) {
 		t.Run(tc.Name, func(t *testing.T) {
 			boundstest.Check(t, func(scale boundstest.Scale) boundstest.Cost {
@@ -55,6 +57,7 @@ func TestCostOfLaunches(t *testing.T) {
 
 // TestCostOfUpdates is TestCostOfLaunches for the updates of executors.
 func TestCostOfUpdates(t *testing.T) {
+	testenv.Costly(t)
 	for _, tc := range boundstest.Messages(&v1.TaskStatus{}) {
 		t.Run(tc.Name, func(t *testing.T) {
 			boundstest.Check(t, func(scale boundstest.Scale) boundstest.Cost {

@@ -41,6 +41,7 @@ func shutdownOf(f *v1.FrameworkInfo) Message {
 
 // TestCostOfLongQueue counts the saved bytes and the lines in the log while a framework acknowledges late.
 func TestCostOfLongQueue(t *testing.T) {
+	testenv.Costly(t)
 	const count = 1000
 	c, f := newAttachedCore(), frameworkOf("p", 0)
 	container := subscribeExecutor(t, c, f)
@@ -68,6 +69,7 @@ func TestCostOfLongQueue(t *testing.T) {
 
 // TestUpdatesLeaveMemory checks that updates are freed once they no longer count against a limit.
 func TestUpdatesLeaveMemory(t *testing.T) {
+	testenv.Costly(t)
 	for _, end := range []string{"acknowledged", "framework removed"} {
 		c, before := newAttachedCore(), testenv.LiveBytes()
 		c.cfg.MaxCompletedFrameworks, c.cfg.MaxCompletedTasksPerFramework = 10, 10

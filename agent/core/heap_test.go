@@ -12,6 +12,7 @@ import (
 	"mezzo/api/ids"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/internal/testenv"
 )
 
 func liveHeap() int64 {
@@ -89,6 +90,7 @@ func failExecutors(t *testing.T, c *Core, frameworkName, executorData int) {
 
 // TestHeapOfOneAccount lowers the limits to 1 MiB, lets one account fill them, and measures the memory that the core keeps.
 func TestHeapOfOneAccount(t *testing.T) {
+	testenv.Costly(t)
 	defer func(completed int, each int64) { maxCompletedBytes, statusLimit.Each = completed, each }(maxCompletedBytes, statusLimit.Each)
 	maxCompletedBytes, statusLimit.Each = bounds.MiB, bounds.MiB
 	for name, attack := range map[string]func(*testing.T, *Core){

@@ -18,6 +18,7 @@ import (
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/executor"
+	"mezzo/internal/testenv"
 )
 
 // world simulates everything around a core for TestRandomWorld: the master, frameworks, executors,
@@ -280,6 +281,7 @@ func takeRandom(t *rapid.T, list *[]ids.ContainerID) ids.ContainerID {
 // must then have received exactly one terminal state, as the last, unless the framework was shut down.
 // Nothing may be left over.
 func TestRandomWorld(t *testing.T) {
+	testenv.Costly(t)
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld()
 		w.attach(t)

@@ -12,6 +12,7 @@ import (
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/resources"
+	"mezzo/internal/testenv"
 	"mezzo/isolator"
 )
 
@@ -112,6 +113,7 @@ func TestResizeWithoutAcknowledgements(t *testing.T) {
 // TestRandomResizes crashes the agent at any point of its resizes. Its Hello must always have the last size that it has
 // received, with the proof. In the end the cgroup and the framework must have that size too.
 func TestRandomResizes(t *testing.T) {
+	testenv.Costly(t)
 	rapid.Check(t, func(t *rapid.T) {
 		w := newResizeWorld(t)
 		w.resize(t, 256)

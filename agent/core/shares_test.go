@@ -16,6 +16,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/secrets"
+	"mezzo/internal/testenv"
 )
 
 func newAttachedCore() *Core {
@@ -181,6 +182,7 @@ func TestElementsOfUpdatesCount(t *testing.T) {
 
 // TestCostOfRepeatedUpdates checks that the updates in a subscription neither count all pending ones again, nor fill the log.
 func TestCostOfRepeatedUpdates(t *testing.T) {
+	testenv.Costly(t)
 	allocations := func(frameworks int) float64 {
 		c := newAttachedCore()
 		var ev ExecutorSubscribed

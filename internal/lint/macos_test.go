@@ -13,6 +13,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"mezzo/internal/testenv"
 )
 
 type importerFunc func(path string) (*types.Package, error)
@@ -22,6 +24,7 @@ func (f importerFunc) Import(path string) (*types.Package, error) { return f(pat
 // TestMacOS checks that cmd/mezzo-macos still compiles for a Mac. A real build takes minutes, so the test only checks types,
 // and skips the bodies of functions outside this module.
 func TestMacOS(t *testing.T) {
+	testenv.Costly(t)
 	cmd := exec.Command("go", "list", "-deps", "-json=Dir,ImportPath,GoFiles,ImportMap", "./cmd/mezzo-macos")
 	cmd.Dir, cmd.Stderr = "../..", t.Output()
 	cmd.Env = append(os.Environ(), "GOOS=darwin", "GOARCH=arm64", "CGO_ENABLED=0")

@@ -11,6 +11,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/api/resources"
+	"mezzo/internal/testenv"
 	"mezzo/master/constraint"
 )
 
@@ -27,6 +28,7 @@ func (c counted) Allows(agent *allocator.Agent) bool {
 
 // TestCostlyPatternsInACycle gives each framework of one account an expression that takes half a millisecond for each agent.
 func TestCostlyPatternsInACycle(t *testing.T) {
+	testenv.Costly(t)
 	const agents, frameworks = 1000, 10
 	a, err := allocator.New(allocator.Config{WholeAgents: true})
 	if err != nil {

@@ -16,6 +16,7 @@ import (
 	"mezzo/api/mesos/v1/scheduler"
 	"mezzo/api/resources"
 	"mezzo/api/resources/quota"
+	"mezzo/internal/testenv"
 	"mezzo/master/core"
 )
 
@@ -101,6 +102,7 @@ func launchOf(tasks ...*v1.TaskInfo) *v1.Offer_Operation {
 // TestCostOfLargeStates checks that the cost of each event that walks an agent's tasks is linear, although the number of
 // different resources grows with the number of tasks.
 func TestCostOfLargeStates(t *testing.T) {
+	testenv.Costly(t)
 	for _, row := range []struct {
 		name    string
 		event   func(*largeState) core.Event
@@ -164,6 +166,7 @@ func TestCostOfLargeStates(t *testing.T) {
 
 // A DESTROY searches all tasks of the agent for users of the volume, so one call may have only few if there are many tasks.
 func TestOperationsBesideManyTasks(t *testing.T) {
+	testenv.Costly(t)
 	s := newLargeState(t, 1)
 	for n := range 2000 {
 		task := proto.CloneOf(s.hello.Tasks[0])
@@ -182,6 +185,7 @@ func TestOperationsBesideManyTasks(t *testing.T) {
 
 // Each of a framework's roles can have a part of each reservation, so the product is bounded.
 func TestResourcesOfManyRoles(t *testing.T) {
+	testenv.Costly(t)
 	s := newLargeState(t, 100)
 	for role := range 90 {
 		task := proto.CloneOf(s.hello.Tasks[0])

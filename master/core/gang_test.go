@@ -13,6 +13,7 @@ import (
 	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/internal/testenv"
 )
 
 // These tests check the promises of docs/design/075-gathering.md, with the programs of gangyard_test.go.
@@ -52,6 +53,7 @@ func (y *yard) verdict(c *crew, limit int) scheduler.Event_Gangs_Status_State {
 // TestGangsAgainstModel runs random gangs beside services and streams of small tasks. Ranks wait for each other, so a
 // deadlock shows as a gang that never finishes.
 func TestGangsAgainstModel(t *testing.T) {
+	testenv.Costly(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		cpus, total := randomAgents(t)
@@ -187,6 +189,7 @@ func TestGangsKeepFairShares(t *testing.T) {
 
 // TestHostileGangsWasteAQuarter has a tenant that keeps requesting gangs, and does no work with them.
 func TestHostileGangsWasteAQuarter(t *testing.T) {
+	testenv.Costly(t)
 	t.Parallel()
 	for _, row := range []struct {
 		name            string
@@ -284,6 +287,7 @@ func (l lendingCase) check(t tester) (y *yard, borrower *tenant) {
 
 // TestLendingWithGangs plays random cases.
 func TestLendingWithGangs(t *testing.T) {
+	testenv.Costly(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		var l lendingCase

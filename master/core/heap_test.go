@@ -15,6 +15,7 @@ import (
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/internal/testenv"
 	"mezzo/master/core"
 )
 
@@ -134,6 +135,7 @@ func addStatuses(t *testing.T, h *hoard, labels int) {
 
 // TestHeapOfOneAccount lets one account exhaust limits of about 1 MiB, and measures the memory that the core retains.
 func TestHeapOfOneAccount(t *testing.T) {
+	testenv.Costly(t)
 	for name, attack := range map[string]func(*testing.T, *hoard){
 		"filters": func(t *testing.T, h *hoard) { declineChanging(t, h, func() {}) },
 		"revived filters": func(t *testing.T, h *hoard) {

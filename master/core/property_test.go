@@ -15,6 +15,7 @@ import (
 	"mezzo/api/mesos/v1/scheduler"
 	"mezzo/api/resources"
 	"mezzo/api/usage"
+	"mezzo/internal/testenv"
 	"mezzo/master/core"
 )
 
@@ -25,6 +26,7 @@ import (
 // Each core runs in a world (script_test.go), whose step method checks the invariants. Further
 // actions are in propertyaccept_test.go, policy_test.go and maintenance_test.go.
 func TestRandomHistories(t *testing.T) {
+	testenv.Costly(t)
 	cfg := core.Config{OfferTimeout: 7 * time.Second, MaxTaskMemory: 5 << 10} // room for a few completed tasks
 	cfg.ShareByUser, cfg.ContendedOfferTimeout, cfg.Allocator.EarmarkFor = true, 3*time.Second, 5*time.Second
 	rapid.Check(t, func(t *rapid.T) {

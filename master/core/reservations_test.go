@@ -12,6 +12,7 @@ import (
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/internal/testenv"
 	"mezzo/master/core"
 )
 
@@ -215,6 +216,7 @@ func closedScript(t *testing.T) func(line, input string) string {
 // TestFloodOfOperations lets one tenant make and end reservations for many roles, while the agent confirms nothing.
 // The agent must still be able to return with a reservation whose UNRESERVE it never got.
 func TestFloodOfOperations(t *testing.T) {
+	testenv.Costly(t)
 	const kinds = 50
 	var all []string
 	for i := range kinds {

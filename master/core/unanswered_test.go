@@ -11,6 +11,7 @@ import (
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/internal/testenv"
 	"mezzo/master/core"
 )
 
@@ -102,6 +103,7 @@ func rolesBelow(parent string, n int) (roles []string) {
 // TestUnansweredOffersAreBounded collects offers over many cycles. One disconnection would release them all, and each release
 // goes through all reservations of its agent.
 func TestUnansweredOffersAreBounded(t *testing.T) {
+	testenv.Costly(t)
 	const agents, reservations = 3, 1500
 	total, roles := mustResources(t, "cpus:4;mem:4096"), rolesBelow("hostile", reservations)
 	for _, role := range append(roles, "honest") {

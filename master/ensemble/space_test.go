@@ -22,6 +22,7 @@ import (
 	"mezzo/api/ledger"
 	"mezzo/api/preface"
 	api "mezzo/api/replog"
+	"mezzo/internal/testenv"
 	"mezzo/master/ensemble"
 	vars "mezzo/replog/state"
 	"mezzo/replog/state/remote"
@@ -109,6 +110,7 @@ func TestWritesOfOneToken(t *testing.T) {
 
 // TestCostOfStateCalls checks that neither a call nor its answer takes far more memory than a call may have.
 func TestCostOfStateCalls(t *testing.T) {
+	testenv.Costly(t)
 	s := startTenants(t, nil)
 	var stale vars.Txn
 	for _, name := range []string{"a/1", "a/2"} {

@@ -11,6 +11,7 @@ import (
 	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/network/request"
+	"mezzo/internal/testenv"
 	"mezzo/master/routing"
 )
 
@@ -36,6 +37,7 @@ func sharingPorts(w *world, principal string, n, groupSize, ports int, form stri
 
 // TestCostOfSharedPorts checks that the launch of a task does not go through the other tasks that have its ports.
 func TestCostOfSharedPorts(t *testing.T) {
+	testenv.Costly(t)
 	for name, groupSize := range map[string]int{"single tasks": 1, "one group": 1000} {
 		allocations := func(tasks int) int {
 			w := newWorld(t, 1, "10.0.0.0/16")

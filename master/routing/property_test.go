@@ -13,12 +13,14 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/network/request"
+	"mezzo/internal/testenv"
 	"mezzo/master/roster"
 )
 
 // TestRandomHistories runs random launches, kills, lost streams and failovers. Whenever all is calm again, each agent must
 // have exactly what a naive model derives from the tasks, and one more failover must send nothing.
 func TestRandomHistories(t *testing.T) {
+	testenv.Costly(t)
 	for seed := range uint64(60) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			w, random := newWorld(t, 4, "10.64.0.0/16"), rand.New(rand.NewPCG(seed, 0))

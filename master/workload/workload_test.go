@@ -14,6 +14,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
 	"mezzo/api/resources"
+	"mezzo/internal/testenv"
 	"mezzo/master/roster"
 	"mezzo/master/workload"
 )
@@ -170,6 +171,7 @@ func TestReconcileEndedTask(t *testing.T) {
 // TestRandomHistories applies random operations to a Tracker with small limits, and checks its
 // invariants after each operation.
 func TestRandomHistories(t *testing.T) {
+	testenv.Costly(t)
 	states := []v1.TaskState{v1.TaskState_TASK_STARTING, v1.TaskState_TASK_RUNNING, v1.TaskState_TASK_FAILED}
 	rapid.Check(t, func(t *rapid.T) {
 		tracker := workload.New(workload.Config{MaxCompleted: 2, MaxUnreachable: 2, MaxMemory: 5 << 10}) // room for four tasks of just over 1 KiB

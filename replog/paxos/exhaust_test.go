@@ -8,6 +8,8 @@ import (
 	"maps"
 	"slices"
 	"testing"
+
+	"mezzo/internal/testenv"
 )
 
 var statesFlag = flag.Int("states", 15_000, "how many states TestExhaust explores")
@@ -19,11 +21,15 @@ var statesFlag = flag.Int("states", 15_000, "how many states TestExhaust explore
 // There are no clocks. A lease may expire at any moment, because the choice of entries must not
 // depend on time. Writes are durable at once; TestSim covers the loss of unsynced writes. A run with
 // -states=500000 took 100 s and found no violation.
-func TestExhaust(t *testing.T) { exhaust(t, newWorld(t, 3)) }
+func TestExhaust(t *testing.T) {
+	testenv.Costly(t)
+	exhaust(t, newWorld(t, 3))
+}
 
 // TestExhaustRecovery checks that no acknowledged entry is lost when one of two replicas is
 // recovered as the only member, whatever the other replica does. It works like TestExhaust.
 func TestExhaustRecovery(t *testing.T) {
+	testenv.Costly(t)
 	w := newWorld(t, 2)
 	w.recoveries = 1
 	exhaust(t, w)

@@ -11,6 +11,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"mezzo/internal/testenv"
 )
 
 var (
@@ -584,6 +586,7 @@ func (s *sim) String() string {
 //
 //	go test ./replog/paxos -run TestSim -seed N
 func TestSim(t *testing.T) {
+	testenv.Costly(t)
 	if *seedFlag != 0 {
 		simulate(t, *seedFlag, func(format string, args ...any) { fmt.Printf(format+"\n", args...) })
 		return

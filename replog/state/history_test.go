@@ -218,6 +218,7 @@ func dump(s *State) (all []string) {
 // contain exactly the chosen changes, and that the log stays short. It makes random changes and
 // compares the result with a map. Each leader may lose some of its pending writes.
 func TestRandomHistories(t *testing.T) {
+	testenv.Costly(t)
 	for seed := range uint64(testenv.Rounds(60)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { runHistory(t, rand.New(rand.NewPCG(seed, 2))) })
 	}

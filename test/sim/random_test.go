@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"mezzo/internal/testenv"
 	"mezzo/test/sim"
 )
 
@@ -74,6 +75,7 @@ func (y *tally) String() string {
 // TestRandomStories plays random stories on all CPUs. It goes on after a failure, shrinks the first story of each
 // kind of violation, and ends with the failing seeds by kind.
 func TestRandomStories(t *testing.T) {
+	testenv.Costly(t)
 	y := &tally{began: time.Now(), failed: map[sim.Kind][]uint64{}}
 	var workers sync.WaitGroup
 	for range runtime.GOMAXPROCS(0) {

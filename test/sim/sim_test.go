@@ -11,6 +11,7 @@ import (
 
 	"mezzo/api/link"
 	operator "mezzo/api/mesos/v1/master"
+	"mezzo/internal/testenv"
 	"mezzo/master"
 	"mezzo/test/sim"
 )
@@ -93,6 +94,7 @@ func TestStory(t *testing.T) {
 // TestFindsOldDefects takes the fixes of two defects out. Their saved stories must fail again, and so must a random one.
 // The bounds are raised for the other promises that the defects break.
 func TestFindsOldDefects(t *testing.T) {
+	testenv.Costly(t)
 	const never = 24 * time.Hour
 	for _, defect := range []struct {
 		story   string
@@ -159,6 +161,7 @@ func TestGangWaitsForLease(t *testing.T) {
 
 // TestShrink checks that a failing story loses its needless steps.
 func TestShrink(t *testing.T) {
+	testenv.Costly(t)
 	story := parse(t, `seed 1 machines 4
 		up web replicas=2 check port=8080
 		await start

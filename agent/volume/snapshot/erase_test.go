@@ -13,6 +13,7 @@ import (
 	"mezzo/agent/volume/snapshot/kopiarepo"
 	"mezzo/api/volumes"
 	repoclient "mezzo/client/repository"
+	"mezzo/internal/testenv"
 	"mezzo/test/harness/s3"
 )
 
@@ -20,6 +21,7 @@ import (
 // must return no snapshots and no error. If List reported a missing or damaged repository, the scheduler would never retry the
 // Erase.
 func TestInterruptedErase(t *testing.T) {
+	testenv.Costly(t)
 	if testing.Short() {
 		t.Skip("it opens the repository after each interruption, which is too slow with the race detector")
 	}

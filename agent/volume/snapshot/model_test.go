@@ -152,6 +152,7 @@ func playHistory(f *fixture, seed uint64, rounds int) {
 }
 
 func TestHistories(t *testing.T) {
+	testenv.Costly(t)
 	playHistory(newFixture(t), 0, 5)
 }
 

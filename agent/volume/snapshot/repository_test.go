@@ -91,6 +91,7 @@ func flip(m memory, id blob.ID, at int) {
 
 // TestDamageHeals damages the packs that both snapshots need. The volume does not change, so the next Take would skip all files.
 func TestDamageHeals(t *testing.T) {
+	testenv.Costly(t)
 	f, _, s, _, want := twoSnapshots(t)
 	good := f.memory
 	pack, directories := good.named("p")[0], good.named("q")[0]
@@ -137,6 +138,7 @@ func TestDamagedIndex(t *testing.T) {
 // TestLostIndex removes the only blob that the index has after a Prune. The repository must not seem empty, whichever call
 // comes first: the scheduler would erase it, and a Prune would delete its packs.
 func TestLostIndex(t *testing.T) {
+	testenv.Costly(t)
 	f, old, s, _, want := twoSnapshots(t)
 	f.check(kopiarepo.Prune(t.Context(), f.repo, []string{old.ID}))
 	lost := f.memory
@@ -186,6 +188,7 @@ func TestDamagedManifest(t *testing.T) {
 // TestPruneKeepsUnreadableSnapshots checks that a snapshot with a temporarily missing blob survives a Prune of other snapshots,
 // whether those are already deleted or also damaged.
 func TestPruneKeepsUnreadableSnapshots(t *testing.T) {
+	testenv.Costly(t)
 	for _, kind := range []string{"q", "n"} { // the pack of a manifest, and its index
 		t.Run(kind, func(t *testing.T) {
 			f, old, s, _, want := twoSnapshots(t)
@@ -331,6 +334,7 @@ func interrupt(f *fixture, run func(kopiarepo.Repository) error, meanwhile func(
 // TestInterruptions stops Take and Prune before each of their changes: for ever, as a crash does, or until another
 // writer has done its work, as on a machine that was given up.
 func TestInterruptions(t *testing.T) {
+	testenv.Costly(t)
 	testenv.Long(t)
 	for _, crash := range []bool{true, false} {
 		t.Run(map[bool]string{true: "crash", false: "late"}[crash]+" prune", func(t *testing.T) {
@@ -396,6 +400,7 @@ func TestPruneDuringFetch(t *testing.T) {
 }
 
 func TestInterruptedFetch(t *testing.T) {
+	testenv.Costly(t)
 	if testing.Short() {
 		t.Skip("it opens the repository after each interruption, which is too slow with the race detector")
 	}

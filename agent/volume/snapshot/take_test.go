@@ -20,6 +20,7 @@ import (
 	"mezzo/agent/volume/snapshot/kopiarepo"
 	"mezzo/api/volumes"
 	"mezzo/internal/tenantfs"
+	"mezzo/internal/testenv"
 )
 
 func TestMmap(t *testing.T) { testMmap(newFixture(t)) }
@@ -315,6 +316,7 @@ func TestDeepTree(t *testing.T) {
 
 // TestLargeDirectory checks a directory of many chunks, and that one more file sends few of them.
 func TestLargeDirectory(t *testing.T) {
+	testenv.Costly(t)
 	f := newFixture(t)
 	f.write("first", nil)
 	for i := range 4000 {

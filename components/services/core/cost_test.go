@@ -11,6 +11,7 @@ import (
 	"mezzo/api/bounds/boundstest"
 	api "mezzo/api/services"
 	"mezzo/components/services/core/state"
+	"mezzo/internal/testenv"
 )
 
 var costSamples = boundstest.Samples{
@@ -33,6 +34,7 @@ var costSamples = boundstest.Samples{
 
 // TestCostOfRequests checks that the longest, deepest and most numerous values of each field cost the services scheduler little.
 func TestCostOfRequests(t *testing.T) {
+	testenv.Costly(t)
 	now, applied := time.Unix(1e9, 0), 0
 	for _, root := range []any{api.Submission{}, api.OneOffSubmission{}, api.Command{}} {
 		for _, tc := range boundstest.Values(root) {

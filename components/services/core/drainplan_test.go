@@ -17,6 +17,7 @@ import (
 	"mezzo/components/services/core/dryrun"
 	"mezzo/components/services/core/relocation"
 	"mezzo/components/services/core/volume"
+	"mezzo/internal/testenv"
 )
 
 func (w *world) idsOf(hosts []string) (ids []string) {
@@ -53,6 +54,7 @@ func (w *world) showDrainPlan(hosts []string, grace string) {
 // TestDrainPlanAgrees plans a drain in random clusters, and then performs it. The world is a separate model of the master
 // and the agents, and its processes show the outcome.
 func TestDrainPlanAgrees(t *testing.T) {
+	testenv.Costly(t)
 	seen := map[api.DrainOutcome]int{}
 	for seed := range uint64(50) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

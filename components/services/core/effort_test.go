@@ -13,11 +13,13 @@ import (
 	"mezzo/components/services/core/effect"
 	"mezzo/components/services/core/event"
 	"mezzo/components/services/core/state"
+	"mezzo/internal/testenv"
 )
 
 // TestEachGroupGetsItsTurn checks that services which share volumes start, although the search for an earlier group takes all
 // the effort of a Flush and finds no room. The core must then stop asking for offers.
 func TestEachGroupGetsItsTurn(t *testing.T) {
+	testenv.Costly(t)
 	l := newLarge(1)
 	l.offers = l.offers[:1]
 	sub := submission("p", append(numbered(300, "cpus=1"+manyVolumes()), "y volume=pair image=other", "z volume=pair")...)

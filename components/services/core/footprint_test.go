@@ -18,6 +18,7 @@ import (
 	"mezzo/components/services/core/event"
 	"mezzo/components/services/core/state"
 	"mezzo/internal/sorted"
+	"mezzo/internal/testenv"
 )
 
 // hoarder is a team that tries to make its core keep memory for which it does not pay. It repeats a few commands, each round
@@ -236,6 +237,7 @@ func checkFootprint(t *testing.T, rounds int, steps ...func(*hoarder)) {
 // TestFootprintCoversTheHeap compares the memory of a core with what its team pays: after each growth, after its end, after
 // hours without a command, and after random commands. Use -seeds for a longer search.
 func TestFootprintCoversTheHeap(t *testing.T) {
+	testenv.Costly(t)
 	// The results of one-off jobs would pay for what those leave behind.
 	forget := func(h *hoarder) { h.core.OneOffs().ForgetResults() }
 	for _, name := range sorted.Keys(growths) {

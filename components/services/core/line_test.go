@@ -31,6 +31,7 @@ func (l *large) submitArray(id string, bytes int, terms api.Terms) error {
 // TestLargestArrays checks that the records of each Flush fit into the 8 MiB of a transaction, and that a failure reaches
 // all that waits for it, although it ends more jobs than the core keeps results of.
 func TestLargestArrays(t *testing.T) {
+	testenv.Costly(t)
 	l := newLarge(1)
 	l.offers = nil
 	fits := func(fx effect.Effects) {
@@ -106,6 +107,7 @@ func TestWaitingJobsAreCheap(t *testing.T) {
 
 // TestResumeWithManyJobs checks that the jobs of a backup end in transactions that fit, and that they push out no other result.
 func TestResumeWithManyJobs(t *testing.T) {
+	testenv.Costly(t)
 	l, records := newLarge(1), map[string][]byte{}
 	plain := &api.OneOffSubmission{ID: "plain", Job: spec.OneOff{Name: "a", Task: parseService("a").Task}}
 	l.OneOffs().Submit(l.now, plain, must(l.OneOffs().Plan(plain)), state.Author{}, nil)

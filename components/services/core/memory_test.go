@@ -21,6 +21,7 @@ import (
 	"mezzo/components/services/core/state"
 	"mezzo/components/services/core/transfer"
 	"mezzo/components/services/core/volume"
+	"mezzo/internal/testenv"
 )
 
 // allocated returns how many bytes f allocates.
@@ -144,6 +145,7 @@ func TestMemoryOfAGroup(t *testing.T) {
 // TestCostOfSharedVolumes checks that no call goes through all services and volumes of a group for each of its services. Another
 // service of the team must still start.
 func TestCostOfSharedVolumes(t *testing.T) {
+	testenv.Costly(t)
 	l := newLarge(1)
 	l.offers = l.offers[:1]
 	sub := submission("p", append(numbered(500, "cpus=1"+manyVolumes()), "z volume=own")...)

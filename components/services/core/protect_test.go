@@ -20,6 +20,7 @@ import (
 	"mezzo/components/services/core/snapshots"
 	"mezzo/components/services/core/state"
 	"mezzo/internal/sorted"
+	"mezzo/internal/testenv"
 )
 
 // vault is a naive model of the repositories, and of the steps of package protection. Each step takes 2 s.
@@ -272,6 +273,7 @@ func (w *world) showSnapshots(verb string, names []string) {
 // TestSnapshotsUnderFaults plays random faults, during which the leader may die at any commit. No step may delete a snapshot
 // that retention must keep. After the faults, each volume is protected, and the catalogue equals the repositories.
 func TestSnapshotsUnderFaults(t *testing.T) {
+	testenv.Costly(t)
 	for seed := range uint64(40) {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 1))

@@ -15,6 +15,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
 	"mezzo/components/services/core/state"
+	"mezzo/internal/testenv"
 )
 
 var (
@@ -31,6 +32,7 @@ var (
 //     first task may have run unseen needs a command.
 //   - A new leader then shows the same state and does nothing, and `down` leaves only the volumes.
 func TestRandomHistories(t *testing.T) {
+	testenv.Costly(t)
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { playRandom(t, rand.New(rand.NewPCG(uint64(seed), 0))) })
 	}

@@ -18,6 +18,7 @@ import (
 	"mezzo/components/services/core/effect"
 	"mezzo/components/services/core/event"
 	"mezzo/components/services/core/state"
+	"mezzo/internal/testenv"
 )
 
 // disks models the data of volumes, and the agents' steps on them. The data of a copy is the number of its writes. A step
@@ -292,6 +293,7 @@ func (w *world) playTransfer(verb string, words []string, options map[string]str
 // agent is cut off at each half second. The world checks that no task of a move misses a write. Each transfer must end, the
 // service must run on the one agent that has its volumes, and a mere failover must not change the result.
 func TestTransfersSurviveFaults(t *testing.T) {
+	testenv.Costly(t)
 	for _, c := range []struct{ script, home string }{
 		{"move x b", "b"}, {"drain a", "b"}, {"restore_volume x replace", "a"}, {"restore_volume x b replace", "b"},
 		{"move x b, pass 1m, return_volume x", "a"}, {"power_off a, pass 1s, recover a", "b"},

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"mezzo/api/errs"
+	"mezzo/internal/testenv"
 )
 
 // layerOf returns an archive with these headers, and without the content of its last file.
@@ -41,6 +42,7 @@ func (c *byteCounter) Write(p []byte) (int, error) {
 
 // TestCostlyLayers checks that each kind of bomb is refused, and after little work.
 func TestCostlyLayers(t *testing.T) {
+	testenv.Costly(t)
 	file := func(name string, size int64) tar.Header {
 		return tar.Header{Typeflag: tar.TypeReg, Name: name, Size: size}
 	}
@@ -82,6 +84,7 @@ func TestCostlyLayers(t *testing.T) {
 
 // TestMemoryOfLayer checks the layers that fit a disk, but for which containerd would need too much memory.
 func TestMemoryOfLayer(t *testing.T) {
+	testenv.Costly(t)
 	entry := func(h tar.Header) []byte { return layerOf(t, h) }
 	long := strings.Repeat("x", 4000)
 	records := map[string]string{}
@@ -113,6 +116,7 @@ func TestMemoryOfLayer(t *testing.T) {
 }
 
 func TestCostOfLayer(t *testing.T) {
+	testenv.Costly(t)
 	layer := layerOf(t, tar.Header{Typeflag: tar.TypeDir, Name: "/usr/"}, tar.Header{Typeflag: tar.TypeReg, Name: "./usr/bin/a"},
 		tar.Header{Typeflag: tar.TypeReg, Name: "usr/bin/b", Size: 512})
 	layer = append(layer, make([]byte, 10240)...)
