@@ -71,3 +71,10 @@ func TestRelayWithoutCertificates(t *testing.T) {
 		}
 	}
 }
+
+func TestHelpNamesTheDaemon(t *testing.T) {
+	m := startMaster(t, withLogins(t, ""))
+	if resp, _ := do(t, http.MethodGet, "http://"+m.Addr()+"/help", nil, nil); resp.Header.Get("Mezzo-Daemon") != "master" {
+		t.Errorf("got the headers %v, want Mezzo-Daemon: master", resp.Header)
+	}
+}

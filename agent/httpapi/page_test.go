@@ -17,3 +17,9 @@ func TestPage(t *testing.T) {
 		t.Errorf("other client: got %d %s, want a 404 that points to /help", w.Code, w.Body)
 	}
 }
+
+func TestHelpNamesTheDaemon(t *testing.T) {
+	if got := do(newTestServer(t), http.MethodGet, "/help", nil, nil).Header().Get("Mezzo-Daemon"); got != "agent" {
+		t.Errorf("got %q, want agent", got)
+	}
+}

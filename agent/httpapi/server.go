@@ -20,6 +20,7 @@ import (
 	"mezzo/agent/volume/operation"
 	"mezzo/api/backup"
 	"mezzo/api/condition"
+	"mezzo/api/discovery"
 	"mezzo/api/history"
 	"mezzo/api/ids"
 	"mezzo/api/intake"
@@ -245,6 +246,7 @@ func (s *Server) debug(w http.ResponseWriter, r *http.Request) {
 
 // help answers /help with the list of all paths.
 func (s *Server) help(w http.ResponseWriter, _ *http.Request) {
+	w.Header().Set(discovery.DaemonHeader, "agent")
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	// The write fails only if the client is gone.
 	_, _ = fmt.Fprintf(w, "Endpoints of this mezzo agent. Each also accepts the prefix /slave(1) and the suffix .json.\n%s\n",

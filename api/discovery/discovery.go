@@ -16,6 +16,9 @@ import (
 // Path is where each master serves its Cluster as JSON. It needs no login.
 const Path = "/cluster"
 
+// DaemonHeader is a header of the answer to /help. Its value is "master" or "agent".
+const DaemonHeader = "Mezzo-Daemon"
+
 // Limits of a Cluster. Clients ignore what exceeds them.
 const (
 	MaxBytes      = 64 << 10 // size of the JSON

@@ -86,6 +86,9 @@ type Service struct {
 	LastOutcome Outcome `json:"last_outcome,omitempty"`
 }
 
+// IsJob reports whether s is a job, with or without a schedule.
+func (s *Service) IsJob() bool { return s.Mode == "job" || s.Mode == "global-job" }
+
 // AnonymousVolume is an anonymous volume to which a replica has written. It pins the replica to its agent.
 type AnonymousVolume struct {
 	Name   string `json:"name"`             // as in Volume

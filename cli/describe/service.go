@@ -69,7 +69,7 @@ func (x *describer) service(ctx context.Context, sel resolve.Selection) error {
 	out.addFact("Mode", s.Mode)
 	out.addFact("State", strings.TrimSuffix(output.StateText(s.State)+": "+s.Message, ": "))
 	out.addFact("Blocked", sel.Project.Blocked)
-	if !output.IsJob(s) {
+	if !s.IsJob() {
 		out.addFact("Replicas", fmt.Sprintf("%d of %d ready, %d in version %d", s.Ready, s.Desired, s.UpToDate, s.Version))
 	}
 	if r := s.Rollout; r != nil {

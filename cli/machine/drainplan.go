@@ -189,7 +189,7 @@ func (f *drainFollower) lookAtOtherVolumes(ctx context.Context, state *drainStat
 }
 
 func (f *drainFollower) lookAtReplica(planned *services.DrainedTask, s *services.Service, state *drainState) {
-	isJob := strings.HasSuffix(s.Mode, "job")
+	isJob := s.IsJob()
 	if isJob && s.State != services.Waiting || !isJob && s.Desired == 0 {
 		return
 	}

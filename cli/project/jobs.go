@@ -43,7 +43,7 @@ func JobsCommand(d cmdutil.Deps) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if s.Service != nil && !output.IsJob(s.Service) {
+			if s.Service != nil && !s.Service.IsJob() {
 				return fmt.Errorf("%s is not a job; `mezzo describe %s` shows it", s, s)
 			}
 			*scope = s.Scope()
@@ -66,7 +66,7 @@ func printJobs(d cmdutil.Deps, projects []services.Project, runs []services.Run)
 	t := output.NewTable(d.Stdout, "JOB", "STATE", "LAST RUN", "AGO", "NEXT RUN", "MESSAGE")
 	for _, p := range projects {
 		for _, s := range p.Services {
-			if !output.IsJob(&s) {
+			if !s.IsJob() {
 				continue
 			}
 			var last services.Run

@@ -231,7 +231,7 @@ func judgeChange(c services.Change, s *services.Service) (verdict, string) {
 		return failed, "another request has started it again"
 	}
 	text := output.StateText(s.State)
-	if s.Desired > 0 && !output.IsJob(s) && s.State != services.Removing && s.State != services.Completed {
+	if s.Desired > 0 && !s.IsJob() && s.State != services.Removing && s.State != services.Completed {
 		text += fmt.Sprintf(", %d of %d ready", min(s.Ready, s.Desired), s.Desired)
 	}
 	if s.State == services.Updating {

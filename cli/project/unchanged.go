@@ -47,7 +47,7 @@ func judgeUnchanged(s *services.Service, idle bool, waited time.Duration) verdic
 		return pending
 	case s.State == services.Failed || crashing && !rolling:
 		return failed
-	case rolling || output.IsJob(s) || s.Ready > 0 || s.Desired == 0 || s.State == services.Completed:
+	case rolling || s.IsJob() || s.Ready > 0 || s.Desired == 0 || s.State == services.Completed:
 		return succeeded
 	case starting && !idle:
 		return succeeded

@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/labels"
 	"mezzo/api/mesos/v1"
 	wire "mezzo/api/mesos/v1/scheduler"
 	"mezzo/api/mesosjson"
@@ -89,6 +90,7 @@ func (g *groupRun) initClient(ctx context.Context) (err error) {
 		User: proto.String(""), // use the image's user, or the agent's
 		Name: proto.String("mezzo run " + g.group.name), Hostname: &hostname, Roles: []string{resources.DefaultRole},
 		FailoverTimeout: proto.Float64(failoverSeconds), Checkpoint: proto.Bool(true),
+		Labels: &v1.Labels{Labels: []*v1.Label{{Key: new(labels.GroupRun), Value: new("true")}}},
 	}
 	add := func(wanted bool, capabilities ...v1.FrameworkInfo_Capability_Type) {
 		for i := 0; wanted && i < len(capabilities); i++ {

@@ -95,7 +95,7 @@ func taskToKill(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, ref s
 		return ref, l, nil
 	case s.Service == nil:
 		return "", nil, fmt.Errorf("%s is a project; `mezzo stop %s` stops it, and keeps its data", s, s)
-	case s.Slot < 0 && !output.IsJob(s.Service):
+	case s.Slot < 0 && !s.Service.IsJob():
 		return "", nil, fmt.Errorf("%s is a service; `mezzo stop %[1]s` stops it, and `mezzo restart %[1]s` replaces its tasks", s)
 	}
 	switch live := s.Tasks(*s.Service, false /* ended */); len(live) {

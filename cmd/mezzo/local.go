@@ -326,7 +326,7 @@ func (l *local) printGreeting(addr string) {
 	}
 	fmt.Fprintf(l.p.stdout, "mezzo is up at http://%s with %d agent(s). In another terminal:\n\n", addr, l.agents)
 	if addr != cli.DefaultMaster || l.hasOtherContext() {
-		fmt.Fprintf(l.p.stdout, "  export MEZZO_MASTER=%s\n", addr)
+		fmt.Fprintf(l.p.stdout, "  export MEZZO_MASTER=%s\n", addr) // libmesos reads this line
 	}
 	fmt.Fprint(l.p.stdout, "  mezzo run busybox echo hello\n  mezzo ps\n  mezzo top\n\n"+
 		"Ctrl-C ends the cluster and all its tasks.\n")

@@ -160,7 +160,7 @@ func (t *term) fetchServices() (all []catalog.Service, bytes int) {
 	for _, p := range status.Projects {
 		for _, s := range p.Services {
 			ref := api.Ref{Kind: api.KindService, ID: s.Name, Name: p.Name + "/" + s.Name, Team: p.Team, Project: p.Name}
-			if strings.Contains(s.Mode, "job") {
+			if s.IsJob() {
 				ref.Kind = api.KindJob
 			}
 			message := readable.Cut(cmp.Or(s.Message, p.Blocked), maxMessageBytes)

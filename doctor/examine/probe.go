@@ -18,6 +18,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"mezzo/api/discovery"
 	"mezzo/api/reasons"
 	"mezzo/api/reasons/oldpeer"
 	"mezzo/doctor"
@@ -87,7 +88,7 @@ func connect(ctx context.Context, addr string) (net.Conn, error) {
 // answer is the result of a request. A closed daemon refuses plain HTTP, which is an answer too.
 type answer struct {
 	connected bool
-	text      string // the beginning of the body
+	role      doctor.Role // only /help has it
 	reason    reasons.Code
 	offset    *doctor.Offset
 }
@@ -121,8 +122,8 @@ func ask(ctx context.Context, addr, path string, secure *tls.Config) (a answer, 
 		a.offset = doctor.OffsetOf(asked, date.Add(time.Second), date, time.Now())
 	}
 	body, _ := io.ReadAll(resp.Body) // its beginning is enough
-	a.text = string(body)
-	a.reason = cmp.Or(reasons.Code(resp.Header.Get(reasons.Header)), oldpeer.Refusal(resp.StatusCode, a.text))
+	a.role = doctor.Role(cmp.Or(resp.Header.Get(discovery.DaemonHeader), oldpeer.Daemon(string(body))))
+	a.reason = cmp.Or(reasons.Code(resp.Header.Get(reasons.Header)), oldpeer.Refusal(resp.StatusCode, string(body)))
 	return a, nil
 }
 
@@ -154,7 +155,7 @@ func listenerAt(ctx context.Context, addr string, role doctor.Role) doctor.Liste
 		return doctor.NoListener
 	case errors.Is(err, errSilent):
 		return doctor.Frozen
-	case strings.Contains(a.text, "mezzo "+string(role)), a.reason == reasons.TLSRequired:
+	case a.role == role, a.reason == reasons.TLSRequired:
 		return doctor.Ours
 	}
 	return doctor.Other

@@ -3,9 +3,9 @@ package framework
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"mezzo/allocator"
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/resources"
 	"mezzo/internal/assert"
@@ -54,21 +54,16 @@ func (f *Member) ForAllocator(byUser bool) allocator.Framework {
 	return out
 }
 
-// runPrefix begins the name of each framework that `mezzo run --group` starts.
-const runPrefix = "mezzo run "
-
 // groups returns the groups in which the framework competes. The outer one is its user: its principal or,
-// if it has none, its Unix user. Within that, all such commands form one group, so that a hundred
+// if it has none, its Unix user. Within that, all frameworks of `mezzo run --group` form one group, so that a hundred
 // commands don't crowd out the same user's Spark job.
-//
-//mezzo:readstext of a framework's name, which is no message
 func (f *Framework) groups() []string {
 	user := "principal " + f.Info.GetPrincipal()
 	if f.Info.GetPrincipal() == "" {
 		user = "user " + f.Info.GetUser()
 	}
-	if strings.HasPrefix(f.Info.GetName(), runPrefix) {
-		return []string{user, runPrefix}
+	if labels.IsGroupRun(f.Info) {
+		return []string{user, labels.GroupRun}
 	}
 	return []string{user}
 }

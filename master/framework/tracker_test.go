@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"mezzo/api/ids"
+	"mezzo/api/labels"
 	"mezzo/api/ledger"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/master/framework"
@@ -154,4 +155,19 @@ func TestTracker(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestGroupRunsCompeteAsOne(t *testing.T) {
+	for _, row := range []struct{ name, label, want string }{
+		{"any name", labels.GroupRun, "[principal p mezzo.group_run]"},
+		{"mezzo run web", "other", "[principal p mezzo.group_run]"}, // release 0.1.0
+		{"Spark", "other", "[principal p]"},
+	} {
+		d, tracker := describe("f"), newTracker(1)
+		d.Info.Name, d.Info.Labels = &row.name, &v1.Labels{Labels: []*v1.Label{{Key: &row.label}}}
+		tracker.Add(framework.New(time.Unix(1, 0), d, workload.New(workload.Config{}).AddFramework(d.Info)))
+		if got := fmt.Sprint(tracker.Get("f").ForAllocator(true).Groups); got != row.want {
+			t.Errorf("%s: got the groups %s, want %s", row.name, got, row.want)
+		}
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"mezzo/access/enroll"
+	"mezzo/api/discovery"
 	"mezzo/api/intake"
 	"mezzo/api/ledger"
 	"mezzo/internal/httpserve"
@@ -198,6 +199,7 @@ func (s *Server) registrarHandler(answer func(*enroll.Registrar, http.ResponseWr
 
 // help serves GET /help: the list of all paths.
 func (s *Server) help(w http.ResponseWriter, _ *http.Request) {
+	w.Header().Set(discovery.DaemonHeader, "master")
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	fmt.Fprintln(w, "The paths of a mezzo master. All are served below /master too, and with .json at their end.")
 	for _, path := range slices.Sorted(maps.Keys(s.handlers)) {

@@ -126,3 +126,17 @@ func KilledByUser(why string) bool { return why == "it was killed before it star
 
 // IsHostPaths reports whether the scheduler's record of a volume stands for the paths of the host that a service mounts.
 func IsHostPaths(volume string) bool { return strings.Contains(volume, "/") }
+
+// IsGroupRun reports whether a framework's name is one that `mezzo run --group` has chosen.
+func IsGroupRun(name string) bool { return strings.HasPrefix(name, "mezzo run ") }
+
+// Daemon returns the value of discovery.DaemonHeader for the text of /help, or "".
+func Daemon(help string) string {
+	switch {
+	case strings.HasPrefix(help, "The paths of a mezzo master."):
+		return "master"
+	case strings.HasPrefix(help, "Endpoints of this mezzo agent."):
+		return "agent"
+	}
+	return ""
+}

@@ -20,7 +20,7 @@ func PrintServices(out io.Writer, projects []services.Project, owners bool) erro
 		for i := range p.Services {
 			s := &p.Services[i]
 			ready := fmt.Sprintf("%d/%d", s.Ready, s.Desired)
-			if IsJob(s) {
+			if s.IsJob() {
 				ready = ""
 			}
 			hidden["RESTARTS"] = hidden["RESTARTS"] && s.Restarts == 0
@@ -71,6 +71,3 @@ func Addresses(s *services.Service) (list []string) {
 	}
 	return list
 }
-
-// IsJob reports whether s is a job, with or without a schedule.
-func IsJob(s *services.Service) bool { return strings.Contains(s.Mode, "job") || s.Mode == "cron" }

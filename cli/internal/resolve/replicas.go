@@ -8,7 +8,6 @@ import (
 	"mezzo/api/mesos/v1"
 	"mezzo/api/services"
 	"mezzo/cli/internal/cmdutil"
-	"mezzo/cli/internal/output"
 )
 
 // Replica is a task of a service.
@@ -42,7 +41,7 @@ func (s Selection) Replicas(previous bool) (list []Replica) {
 
 // AddJobTasks adds to each job of p the ended tasks of its latest run that has any. A status has only the live ones.
 func AddJobTasks(ctx context.Context, op *cmdutil.Operator, p *services.Project) error {
-	if !slices.ContainsFunc(p.Services, func(s services.Service) bool { return output.IsJob(&s) }) {
+	if !slices.ContainsFunc(p.Services, func(s services.Service) bool { return s.IsJob() }) {
 		return nil
 	}
 	scope := Selection{Project: p}.Scope()

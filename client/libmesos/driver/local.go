@@ -24,8 +24,8 @@ const (
 	localMaster = "local"
 	// localTimeout limits how long that cluster may take to start or stop.
 	localTimeout = time.Minute
-	// localGreeting is the text that `mezzo local` prints before its master's address.
-	localGreeting = "mezzo is up at http://"
+	// masterAssignment precedes the master's address in the shell command that `mezzo local` prints once it is up.
+	masterAssignment = "export MEZZO_MASTER="
 )
 
 // newDetector returns a detector for a framework's master address, and a cleanup function to call
@@ -54,8 +54,6 @@ type localCluster struct {
 }
 
 // startLocal starts `mezzo local` and waits until it prints its master's address.
-//
-//mezzo:readstext of `mezzo local`, whose greeting is its interface
 func startLocal(ctx context.Context) (*localCluster, error) {
 	program, err := exec.LookPath("mezzo")
 	if err != nil {
@@ -106,8 +104,8 @@ func startLocal(ctx context.Context) (*localCluster, error) {
 		defer close(addrCh)
 		defer stdoutR.Close()
 		for lines := bufio.NewScanner(stdoutR); lines.Scan(); {
-			if rest, ok := strings.CutPrefix(lines.Text(), localGreeting); ok {
-				addrCh <- strings.Fields(rest + " ")[0]
+			if addr, ok := strings.CutPrefix(strings.TrimSpace(lines.Text()), masterAssignment); ok {
+				addrCh <- addr
 				break
 			}
 		}

@@ -29,7 +29,7 @@ func TestLocal(t *testing.T) {
 	if _, _, err := newDetector(t.Context(), "local"); err == nil || !strings.Contains(err.Error(), "no containerd") {
 		t.Errorf("after mezzo exited: got %v, want an error with its log", err)
 	}
-	fakeMezzo("trap 'exit 0' TERM; echo; echo 'mezzo is up at http://127.0.0.1:4321 with 1 agent(s).'; while :; do /bin/sleep 0.1; done")
+	fakeMezzo("trap 'exit 0' TERM; echo Hello; echo '  export MEZZO_MASTER=127.0.0.1:4321'; while :; do /bin/sleep 0.1; done")
 	d, cleanup, err := newDetector(t.Context(), "local")
 	if err != nil {
 		t.Fatal(err)
