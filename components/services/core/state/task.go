@@ -265,6 +265,13 @@ func (t *Task) Spec() *spec.Service {
 	if t.Version.IsCurrent() {
 		return t.Service().Current.Spec
 	}
+	stable := t.Service().Stable()
+	if stable == nil || stable.Template != t.Version.Template {
+		return t.Version.Spec
+	}
+	if superseded := t.Version.Good || t.VersionNumber < stable.Number; superseded {
+		return stable.Spec
+	}
 	return t.Version.Spec
 }
 
