@@ -48,8 +48,10 @@ func (r Reason) AboutService() string {
 }
 
 // requirement is a rule that only a change of the spec, or of the agent's settings, can satisfy.
+// Its check is called for every version, also for a state.Draft, which has only Spec and Constraints.
+// If it reads a field that the spec's Hash leaves out, change FollowsFromHash too.
 type requirement struct {
-	applies func(*state.Version) bool // if not, every agent passes
+	applies func(*state.Version) bool // if not, check must pass every agent
 	check   func(*state.Version, *state.Node) Reason
 }
 

@@ -1,7 +1,8 @@
 // Package restart decides what follows the end of a task. One table has a row for each cause and a column for each policy, and
 // the controllers of all kinds of workload perform the action that they find there. docs/reference/restarts.md shows the table.
 //
-// To add a policy, give it a constant, a column, and a case in PolicyOf.
+// To add a policy, give it a constant, a column, and a case in PolicyOf. If it never repeats a command, add it to
+// spec.Service.OneShot too, so that no move or rollback does.
 //
 //mezzo:pure package
 package restart
