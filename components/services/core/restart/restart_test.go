@@ -14,7 +14,7 @@ var update = flag.Bool("update", false, "write the table in docs/reference/resta
 func TestDocs(t *testing.T) {
 	const page = "../../../../docs/reference/restarts.md"
 	columns := [policies]string{
-		Always: "service", OnFailure: "`on-failure`", Never: "`\"no\"`", Job: "job of a project", OneOff: "`mezzo run`", Gang: "gang",
+		Always: "`always`", OnFailure: "`on-failure`", Never: "`\"no\"`", Job: "job of a project", OneOff: "`mezzo run`", Gang: "gang",
 	}
 	rows := [len(table)]string{
 		Succeeded: "exits with 0", Failed: "fails, or becomes unhealthy", OutOfMemory: "runs out of memory", Killed: "is killed by a user",
