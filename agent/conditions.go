@@ -65,6 +65,7 @@ func (c *conditions) watch(v *health.Reader) {
 		r.FrozenTasks = guarded.Filling
 		if guarded.Short && len(r.Disks) > 0 && r.Disks[0].Dir == v.WorkDir { // reserved space is no room for new tasks
 			r.Disks[0].FreeBytes -= min(r.Disks[0].FreeBytes, uint64(guarded.PromisedBytes))
+			r.Disks[0].Reserved = guarded.PromisedBytes > 0
 		}
 		if r.WriteErr == nil && isRoomy(r) {
 			_ = health.FillBallast(v.WorkDir) // the next reading shows a fault of the disk, or tries again

@@ -35,6 +35,18 @@ func TestRules(t *testing.T) {
 	}
 }
 
+// TestAdviceNamesReservations checks that the advice makes sense to somebody whose df shows more free space than it asks for.
+func TestAdviceNamesReservations(t *testing.T) {
+	const advice = "the disk of /w is full: delete files until 256MiB are free"
+	for reserved, want := range map[bool]string{false: advice, true: advice + ", beyond what tasks have reserved"} {
+		r := onDisk(diskspace.Space{Bytes: 200 << 30})
+		r.Disks[0].Reserved = reserved
+		if got := diskFull(r, false); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
 // TestHysteresis follows a large disk, which is full below 128 MiB and heals after 5 s with 256 MiB.
 func TestHysteresis(t *testing.T) {
 	var tracker Tracker

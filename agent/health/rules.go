@@ -28,6 +28,7 @@ type Reading struct {
 type Disk struct {
 	Dir string
 	diskspace.Space
+	Reserved bool // FreeBytes leaves out free space that tasks have reserved, which df counts
 }
 
 // rules has one entry for each type of condition. fault describes what is wrong, or returns "". Its
@@ -50,7 +51,11 @@ func diskFull(r Reading, sick bool) string {
 	for _, d := range r.Disks {
 		bytes, inodes := d.Minimum()
 		if d.FreeBytes < factor*bytes {
-			return fmt.Sprintf("the disk of %s is full: delete files until %s are free", d.Dir, readable.Bytes(float64(diskspace.RoomFactor*bytes)))
+			text := fmt.Sprintf("the disk of %s is full: delete files until %s are free", d.Dir, readable.Bytes(float64(diskspace.RoomFactor*bytes)))
+			if d.Reserved {
+				text += ", beyond what tasks have reserved"
+			}
+			return text
 		}
 		if d.FreeInodes < factor*inodes {
 			return fmt.Sprintf("the disk of %s is full: delete files until %d inodes are free", d.Dir, diskspace.RoomFactor*inodes)
