@@ -2,7 +2,6 @@ package export
 
 import (
 	"maps"
-	"strings"
 
 	api "mezzo/api/services"
 	"mezzo/internal/prom"
@@ -87,7 +86,7 @@ func Metrics(projects []api.Project, runs []api.Run) (series []prom.Series) {
 		withState["state"] = string(m.State)
 		add("service_state", "1, with the service's state as a label", withState, 1)
 		for _, g := range gauges {
-			if !g.onlyJobs || strings.HasSuffix(m.Mode, "job") {
+			if !g.onlyJobs || m.IsJob() {
 				add(g.name, g.help, m.labels, g.value(m))
 			}
 		}

@@ -120,7 +120,9 @@ type reason struct {
 // maxReasonWork limits the agents that one answer visits to explain demands.
 const maxReasonWork = 100_000
 
-func newExplainer(c *Catalog, vis *Visibility) *explainer { return &explainer{c, vis, map[string]reason{}} }
+func newExplainer(c *Catalog, vis *Visibility) *explainer {
+	return &explainer{c, vis, map[string]reason{}}
+}
 
 // show converts t, and explains what it waits for.
 func (r *explainer) show(t *task) api.Task {

@@ -102,3 +102,17 @@ func TestStoredFactsCountBeforeTexts(t *testing.T) {
 	x.expect("killed by", x.Service("", "j").OneOff.KilledBy, ByUser)
 	x.expect("kind", x.Volumes["v"].Kind, HostPaths)
 }
+
+// TestFreezeKeepsQuarantine checks that the review after a restore, which repeats the reason of a frozen service, keeps its cause.
+func TestFreezeKeepsQuarantine(t *testing.T) {
+	s := New(Config{}, nil).NewService("p", "big")
+	s.Frozen, s.Quarantine = "set aside: too long", "too long"
+	s.Freeze(s.Frozen)
+	if !s.IsQuarantined() {
+		t.Error("the same reason has ended the quarantine")
+	}
+	s.Freeze("the backup lacks it")
+	if s.IsQuarantined() {
+		t.Error("the service shows its quarantine instead of the new reason")
+	}
+}

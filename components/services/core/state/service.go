@@ -243,7 +243,9 @@ func (s *Service) independentOfBackup() bool {
 // Freeze makes the service keep its tasks until it is submitted again, because a restored backup describes it wrongly.
 func (s *Service) Freeze(why string) {
 	r := s.Edit()
-	r.Frozen, r.Quarantine = why, ""
+	if why != r.Frozen {
+		r.Frozen, r.Quarantine = why, ""
+	}
 	r.StableNumber = 0 // A failed update must not return to a version that is older than the data.
 }
 
