@@ -115,11 +115,11 @@ func (h Helper) command(o Options) *exec.Cmd {
 func (h Helper) Start(o Options) (*Process, error) {
 	// The pipes of package exec would close at the exit, before the caller has read all.
 	inRead, inWrite, inErr := os.Pipe()
-	defer inRead.Close()
 	outRead, outWrite, outErr := os.Pipe()
-	defer outWrite.Close()
 	p := &Process{Stdin: inWrite, Stdout: outRead, cmd: h.command(o), exited: make(chan struct{})}
 	p.cmd.Stdin, p.cmd.Stdout = inRead, outWrite
+	defer inRead.Close() // After an error it is nil, which Close accepts.
+	defer outWrite.Close()
 	err := errors.Join(inErr, outErr)
 	if err == nil {
 		started := make(chan error)

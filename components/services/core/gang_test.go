@@ -90,7 +90,7 @@ func (w *world) playGang(verb string, args []string) {
 	case "rescind":
 		w.desk.rescinds = true
 	case "status":
-		w.core.Handle(w.now, event.GangStatus{w.desk.requests[0].ID, strings.Join(args, " ")})
+		w.core.Handle(w.now, event.GangStatus{ID: w.desk.requests[0].ID, Message: strings.Join(args, " ")})
 	case "refuse":
 		w.desk.requests = nil
 		w.core.Handle(w.now, event.GangsRefused{Reason: "too many gangs"})

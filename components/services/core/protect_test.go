@@ -96,7 +96,7 @@ func (w *world) performSnapshots(fx *effect.Effects) {
 
 func (w *world) report(id string, report volumes.Report) {
 	if w.core != nil {
-		w.core.Handle(w.now, event.OperationResult{id, report})
+		w.core.Handle(w.now, event.OperationResult{ID: id, Report: report})
 		w.wake = w.now
 	}
 }

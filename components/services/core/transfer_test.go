@@ -124,7 +124,7 @@ func (w *world) performSteps(fx *effect.Effects) {
 				w.logf("%s", strings.TrimSuffix(fmt.Sprintf("%s %s on %s: %s", kind, volume, m.host, report.Failure), ": "))
 			}
 			if w.core == asker && d.asked[work.ID] {
-				w.core.Handle(w.now, event.OperationResult{work.ID, report})
+				w.core.Handle(w.now, event.OperationResult{ID: work.ID, Report: report})
 				w.wake = w.now
 			}
 		})
