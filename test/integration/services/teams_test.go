@@ -175,6 +175,9 @@ func (c *company) addSecondTeam(shop string) {
 	c.root.Fails(t, "secret key", "team", "rm", "payments")
 	bob.Must(t, "secret", "rm", "key")
 	c.op.Must(t, "team", "use", "default")
+	bob.Must(t, "image", "push", strings.TrimPrefix(c.Image, "file://"), "box")
+	bob.Must(t, "run", c.group("true", volumeField("shop_data", "RO")))
+	bob.Must(t, "image", "rm", "box")
 	c.root.Fails(t, "still owns volume shop_data", "team", "rm", "payments") // bob's run has made one of his own
 	bob.Must(t, "volumes", "rm", c.agent(), "shop_data")
 	c.root.Must(t, "team", "rm", "payments")
