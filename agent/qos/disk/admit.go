@@ -158,7 +158,9 @@ func (m *Manager) balanceOf(t *ticket, held space.Use) (b balance, err error) {
 	}
 	b.shared = space.Use{Bytes: freeOf(disk.FreeBytes, disk.Bytes), Files: freeOf(disk.FreeInodes, disk.Inodes)}.Minus(b.promised)
 	for _, other := range m.work.needs {
-		if other.device != t.device {
+		// A registry can declare any size and send nothing, which must not stop the snapshots of other tenants.
+		onlyDeclared := other.Purpose == space.ForImage && t.Purpose != space.ForImage && other.Principal != t.Principal
+		if other.device != t.device || onlyDeclared {
 			continue
 		}
 		b.shared = b.shared.Minus(other.Need)

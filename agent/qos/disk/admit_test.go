@@ -157,3 +157,19 @@ func TestCopiesShareOneFloor(t *testing.T) {
 		expect("hog", false)
 	})
 }
+
+// TestSlowPullStopsNoSnapshot checks that a layer which a registry declares, and never sends, holds up only other pulls.
+func TestSlowPullStopsNoSnapshot(t *testing.T) {
+	m := New(Config{WorkDir: testenv.SmallDisk(t, 64), Share: true, Headroom: 0.5})
+	if _, err := m.Admit(t.Context(), pull("greedy", 35*mib)); err != nil {
+		t.Fatal(err)
+	}
+	for _, principal := range []string{"ann", ""} { // the masters' backups have none
+		if err := m.Check(t.Context(), Request{Principal: principal, Purpose: space.ForSnapshot}); err != nil {
+			t.Errorf("a snapshot of %q: %v", principal, err)
+		}
+	}
+	if err := m.Check(t.Context(), pull("ann", 35*mib)); !errors.Is(err, errs.Exhausted) {
+		t.Errorf("a second pull that does not fit beside the first: %v", err)
+	}
+}
