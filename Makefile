@@ -17,7 +17,7 @@ UI_MODULES := ui/node_modules/.package-lock.json
 
 include test/tiers.mk test/suites.mk
 
-.PHONY: help build ui libmesos dist demo lint lint-go lint-ui gen clean distclean
+.PHONY: help build ui libmesos dist demo test test-all lint lint-go lint-ui gen clean distclean
 
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sort | awk -F':.*## ' '{printf "  make %-12s %s\n", $$1, $$2}'
@@ -49,6 +49,14 @@ dist: build ## build a release into dist/: packages for Linux on ARCHS (amd64 ar
 demo: build ## start a cluster, show the limits of three tasks, and deploy a Compose file; STAY=1 keeps the cluster running
 	@test/deps.sh demo
 	go run ./test/tools/demo $(if $(STAY),-stay)
+
+# test/tiers.mk has the phases of the next two targets.
+test: ## run the unit tests, and one end-to-end story for each capability, also in a VM
+	@rm -f bin/phases.txt bin/rest-*.txt
+	@$(call timed,phase-unit phase-stories phase-vm-stories)
+
+test-all: test ## run `make test`, then all other tests but the long ones, lint, and the race detector
+	@$(call timed,phase-rest phase-vm-rest phase-race phase-lint)
 
 GOLANGCI_VERSION := v2.15.0
 GOLANGCI_PACKAGE := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI_VERSION)

@@ -1,5 +1,5 @@
 # The tiers of tests, from `make check` to `make test-long`. README.md describes them, and runner/sets.go selects their packages.
-.PHONY: check test test-all unit e2e flakes test-long vm race race-packages deps
+.PHONY: check unit e2e flakes test-long vm race race-packages deps
 
 # The libmesos.so that tests use. It is built outside the checkout because the checkout may be
 # under /tmp, and tasks cannot see the host's /tmp.
@@ -27,10 +27,7 @@ OWN_VM = $(if $(MEZZO_E2E_CLUSTER)$(wildcard .e2e/vagrant/*.json),,yes)
 VM_UP = $(if $(OWN_VM),test/e2e/vm/host-deps.sh && go run ./test/e2e/vm up $(if $(NODES),-n $(NODES)),true)
 VM_DOWN = $(if $(KEEP)$(MEZZO_E2E_CLUSTER),true,go run ./test/e2e/vm down)
 
-test: ## run the unit tests, and one end-to-end story for each capability, also in a VM
-	@rm -f bin/phases.txt bin/rest-*.txt
-	@$(call timed,phase-unit phase-stories phase-vm-stories)
-
+# The phases of `make test`.
 phase-packages:
 	$(PHASE) 'test/deps.sh stories; $(if $(OWN_VM),test/e2e/vm/host-deps.sh)'
 phase-modules:
@@ -47,9 +44,7 @@ phase-stories: phase-build phase-packages
 phase-vm-stories: phase-build phase-vm-image
 	$(PHASE) '$(VM_UP); $(TESTENV) $(RUNNER) quick -rest bin/rest-vm.txt vm -count=1 -timeout $(or $(TIMEOUT),60m)'
 
-test-all: test ## run `make test`, then all other tests but the long ones, lint, and the race detector
-	@$(call timed,phase-rest phase-vm-rest phase-race phase-lint)
-
+# The phases of `make test-all`.
 phase-all-packages:
 	$(PHASE) '$(MAKE) --no-print-directory deps $(UI_MODULES)'
 # A download can time out at a low priority, so this phase fetches the linter's modules. The installation reports errors.
