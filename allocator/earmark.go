@@ -90,7 +90,8 @@ func (m *earmarks) addForOvertaken(now time.Time, launcher *client, filled *agen
 	for c := range m.a.sampleClients() {
 		// A client with a minimum of its own waits without ever declining.
 		waits := c.hasDeclined(now, nil) || c.minima != nil
-		if !waits || c == launcher || now.Before(c.cooldownEnd) || c.compare(launcher, m.a.roleOrder) > 0 || m.has(c.framework) {
+		mayAsk := waits && c != launcher && !now.Before(c.cooldownEnd)
+		if !mayAsk || c.compare(launcher, m.a.roleOrder) > 0 || m.has(c.framework) {
 			continue
 		}
 		e := m.best(now, c, overtaker{launcher.framework.ID, launcher.framework.Groups, launcher.role.path}, filled)

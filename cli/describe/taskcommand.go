@@ -37,7 +37,7 @@ func (x *describer) whatRuns(ctx context.Context, t *resolve.KnownTask) string {
 // task's ID and command. executorOf returns nil if the agent is away, and warns if it does not answer.
 func (x *describer) executorOf(ctx context.Context, t *resolve.KnownTask) *v1.ExecutorInfo {
 	a := t.AgentView
-	if t.HasEnded() || a == nil || a.Address == "" || !a.IsConnected() || a.State == views.AgentSick {
+	if t.HasEnded() || !mayAnswer(a) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, commandTimeout, fmt.Errorf("%w within %v", liveness.ErrSilent, commandTimeout))
@@ -67,4 +67,12 @@ func commandText(c *v1.CommandInfo, container *v1.ContainerInfo) string {
 		return strings.TrimSpace(c.GetValue() + " " + args)
 	}
 	return args
+}
+
+// mayAnswer reports whether an agent is worth asking. a may be nil.
+func mayAnswer(a *views.Agent) bool {
+	if a == nil || a.Address == "" {
+		return false
+	}
+	return a.IsConnected() && a.State != views.AgentSick
 }

@@ -40,6 +40,7 @@ func judgeUnchanged(s *services.Service, idle bool, waited time.Duration) verdic
 	starting := slices.ContainsFunc(s.Tasks, func(t services.Task) bool {
 		return t.State == "TASK_STAGING" || t.State == "TASK_STARTING" || t.State == "TASK_RUNNING"
 	})
+	needsNoReplica := s.IsJob() || s.Desired == 0 || s.State == services.Completed
 	switch {
 	case !s.NextRun.IsZero():
 		return succeeded
@@ -47,7 +48,7 @@ func judgeUnchanged(s *services.Service, idle bool, waited time.Duration) verdic
 		return pending
 	case s.State == services.Failed || crashing && !rolling:
 		return failed
-	case rolling || s.IsJob() || s.Ready > 0 || s.Desired == 0 || s.State == services.Completed:
+	case rolling || needsNoReplica || s.Ready > 0:
 		return succeeded
 	case starting && !idle:
 		return succeeded

@@ -132,13 +132,15 @@ func (s *taskSpec) applySecrets(t *spec.Task) error {
 	for _, flag := range s.secrets {
 		name, variable, isVariable := strings.Cut(flag, "=")
 		mountPath := ""
+		validTarget := variable != ""
 		if !isVariable {
 			name, mountPath, _ = strings.Cut(flag, ":")
+			validTarget = mountPath == "" || path.IsAbs(mountPath)
 		}
 		// NAME may have the form PRINCIPAL/NAME. Only the last part is validated and used as the
 		// file name.
 		base := name[strings.LastIndexByte(name, '/')+1:]
-		if secrets.CheckName(base) != nil || isVariable && variable == "" || mountPath != "" && !path.IsAbs(mountPath) {
+		if secrets.CheckName(base) != nil || !validTarget {
 			return fmt.Errorf("--secret %q: want NAME, NAME:/path/in/container or NAME=VARIABLE", flag)
 		}
 		if isVariable {

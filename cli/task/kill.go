@@ -89,9 +89,11 @@ func taskToKill(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, ref s
 	if err != nil || s == nil {
 		return ref, l, err
 	}
-	switch t := l.Task; {
+	t := l.Task
+	launched := t != nil && !t.HasEnded() && t.State != views.TaskWaiting
+	switch {
 	// The only task of shop/db has that name too. A task whose ID merely begins with ref does not count.
-	case t != nil && t.Name == ref && t.Framework == s.Project.FrameworkID && !t.HasEnded() && t.State != views.TaskWaiting:
+	case launched && t.Name == ref && t.Framework == s.Project.FrameworkID:
 		return ref, l, nil
 	case s.Service == nil:
 		return "", nil, fmt.Errorf("%s is a project; `mezzo stop %s` stops it, and keeps its data", s, s)

@@ -159,10 +159,10 @@ func askAgentsForVolumes(
 			isOldCopy := slices.ContainsFunc(list.Items, func(o views.Volume) bool {
 				return o.Team == row.Team && slices.ContainsFunc(o.OldCopies, func(old views.OldCopy) bool { return old.Name == row.Name })
 			})
+			selected := others && !team.Hides(row.Principal) && !slices.ContainsFunc(strings.Fields(strings.ToLower(filter)), lacks)
 			if at >= 0 && row.UsedBytes != nil {
 				list.Items[at].UsedBytes, list.Items[at].Measured = row.UsedBytes, time.Now()
-			} else if at < 0 && !isOldCopy && others && !team.Hides(row.Principal) &&
-				!slices.ContainsFunc(strings.Fields(strings.ToLower(filter)), lacks) {
+			} else if at < 0 && !isOldCopy && selected {
 				list.Items = append(list.Items, row)
 				list.Total++
 				list.States[string(row.State)]++

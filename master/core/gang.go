@@ -146,12 +146,14 @@ func (g *gangTracker) clearWay() {
 			return len(reclaim.Only(reclaim.Amount(res), h.Need.Minus(h.Held))) > 0
 		}
 		for _, o := range c.agents[id].offers.Sorted() {
-			if o.Owner == "" && (o.Backfill > 0 && g.Due() || c.now.Sub(o.CreatedAt) >= gang.AnswerTime) && inTheWay(o.Resources) {
+			expired := o.Backfill > 0 && g.Due() || c.now.Sub(o.CreatedAt) >= gang.AnswerTime
+			if o.Owner == "" && expired && inTheWay(o.Resources) {
 				c.rescind(o)
 			}
 		}
 		for _, f := range g.backfillTasks[id] {
-			if g.Due() && !f.killed && !c.now.Before(f.safeTo) && c.agents[id].work.IsLive(f.task) && inTheWay(f.task.Resources) {
+			overdue := g.Due() && !f.killed && !c.now.Before(f.safeTo)
+			if overdue && c.agents[id].work.IsLive(f.task) && inTheWay(f.task.Resources) {
 				f.killed = true
 				c.preemptTask(f.task, backfillGrace, "Preempted because it ran in a gap, and the gang needs the resources now")
 			}

@@ -57,21 +57,25 @@ func ReportCheck(d Deps, r *compose.Result, full, asJSON bool) error {
 // PrintNotes prints the notes with one outcome under a heading, if there are any. A note that several services
 // share takes one line, and so do all keys of a service that need no explanation.
 func PrintNotes(w io.Writer, r *compose.Result, outcome compose.Outcome) {
+	// topic is what the notes of one line have in common: a service, or else a key with its message.
+	type topic struct{ service, key, message string }
 	type line struct {
+		topic
 		services, keys []string
-		message        string
 	}
 	var lines []line
 	for _, n := range r.Notes {
 		if n.Outcome != outcome {
 			continue
 		}
-		i := slices.IndexFunc(lines, func(l line) bool {
-			return l.message == n.Message && (n.Message == "" && l.services[0] == n.Service || n.Message != "" && l.keys[0] == n.Key)
-		})
+		about := topic{service: n.Service}
+		if n.Message != "" {
+			about = topic{key: n.Key, message: n.Message}
+		}
+		i := slices.IndexFunc(lines, func(l line) bool { return l.topic == about })
 		switch {
 		case i < 0:
-			lines = append(lines, line{[]string{n.Service}, []string{n.Key}, n.Message})
+			lines = append(lines, line{about, []string{n.Service}, []string{n.Key}})
 		case n.Message == "":
 			lines[i].keys = append(lines[i].keys, n.Key)
 		default:
