@@ -63,7 +63,7 @@ func (t *tenant) checkInputs(c access.Caller, kind access.InputKind, names ...st
 	return index.CheckInputs(t.term.guard.Policy(), c, kind, names...)
 }
 
-// fullPowerIndex is like index, with the tasks of the members' own frameworks.
+// fullPowerIndex is like powerIndex, with the tasks of the members' own frameworks.
 //
 // Errors: errs.Unavailable.
 func (t *tenant) fullPowerIndex() (*powers.Index, error) {

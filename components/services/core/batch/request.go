@@ -35,7 +35,7 @@ const killedByUser = "it was killed before it started"
 
 // Plan checks a submission whose ID the core does not know, and returns the job as a service, for Submit.
 //
-// Errors: *Refusal.
+// Errors: *proposal.Refusal.
 func (q *Queue) Plan(sub *api.OneOffSubmission) (*spec.Service, error) {
 	p := proposal.New(q.store, "")
 	var networks map[string]bool // nil until it is needed
