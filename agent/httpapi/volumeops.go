@@ -48,7 +48,7 @@ func (s *Server) volumeOperation(w http.ResponseWriter, r *http.Request) {
 	var err error
 	switch {
 	case s.VolumeOps == nil:
-		err = fmt.Errorf("this agent performs no volumeOps: %w", errs.Unsupported)
+		err = fmt.Errorf("this agent performs no steps: %w", errs.Unsupported)
 	case r.Method == http.MethodPut:
 		err = s.putOperation(w, r, id)
 	case r.Method == http.MethodDelete:
