@@ -252,7 +252,8 @@ func (s *Server) importVolume(w http.ResponseWriter, r *http.Request, v backup.V
 	defer grant.Release()
 	err = s.Volumes.Import(r.Context(), owner, name, func(dir string) error {
 		s.Disk.PrepareCopy(dir)
-		return tarball.UnpackVolume(r.Context(), steadyBody{r, http.NewResponseController(w)}, dir, tarball.Cost(grant.MinFree))
+		minFree := func() tarball.Cost { return tarball.Cost(grant.MinFree()) }
+		return tarball.UnpackVolume(r.Context(), steadyBody{r, http.NewResponseController(w)}, dir, minFree)
 	})
 	if err == nil {
 		s.Guard.AuditChange(r, "imported "+describeVolume(v))

@@ -32,12 +32,22 @@ type Request struct {
 
 // Grant is the permission to write.
 type Grant struct {
-	// MinFree is the free space, as statfs reports it, at which an import or a copy must stop.
-	MinFree tenantfs.Use
 	// Context is that of the request. For a launch that writes too much, it is canceled with an errs.Exhausted as its cause.
 	Context context.Context
 	// Release must be called when the work is over. It is idempotent.
 	Release func()
+
+	floor  space.Use      // of an import or a copy
+	status func() *Status // nil unless that work is on the disk of the reservations
+}
+
+// MinFree returns the free space, as statfs reports it, at which an import or a copy must stop. It changes with the reservations.
+func (g Grant) MinFree() tenantfs.Use {
+	free := tenantfs.Use(g.floor)
+	if g.status != nil {
+		free.Bytes += g.status().PromisedBytes
+	}
+	return free
 }
 
 // Cache stores files that tenants have brought to the machine, and that only the agent removes. They count when the agent writes
@@ -141,8 +151,7 @@ func (m *Manager) newTicket(r Request) *ticket {
 
 // balance is the state of a disk, as one request finds it.
 type balance struct {
-	promised space.Use // the free space that belongs to reservations
-	shared   space.Use // the free space that neither they nor grants need; negative after an overdraft
+	shared   space.Use // the free space that neither reservations nor grants need; negative after an overdraft
 	floor    space.Use // the part of shared that the work must leave
 	forTasks space.Use // what floor would be without the tenant's share
 }
@@ -153,10 +162,10 @@ func (m *Manager) balanceOf(t *ticket, held space.Use) (b balance, err error) {
 	if err != nil {
 		return b, err
 	}
+	b.shared = space.Use{Bytes: freeOf(disk.FreeBytes, disk.Bytes), Files: freeOf(disk.FreeInodes, disk.Inodes)}
 	if t.local {
-		b.promised.Bytes = m.Status().PromisedBytes
+		b.shared.Bytes -= m.Status().PromisedBytes
 	}
-	b.shared = space.Use{Bytes: freeOf(disk.FreeBytes, disk.Bytes), Files: freeOf(disk.FreeInodes, disk.Inodes)}.Minus(b.promised)
 	for _, other := range m.work.needs {
 		// A registry can declare any size and send nothing, which must not stop the snapshots of other tenants.
 		onlyDeclared := other.Purpose == space.ForImage && t.Purpose != space.ForImage && other.Principal != t.Principal
@@ -286,9 +295,13 @@ func (m *Manager) admitUntilFloor(ctx context.Context, r Request) (Grant, error)
 		}
 	}
 	m.work.floors = append(m.work.floors, t)
-	return Grant{MinFree: tenantfs.Use(b.floor.Plus(b.promised)), Context: ctx, Release: func() {
+	grant := Grant{floor: b.floor, Context: ctx, Release: func() {
 		m.work.mu.Lock()
 		defer m.work.mu.Unlock()
 		t.endedAt = time.Now()
-	}}, nil
+	}}
+	if t.local {
+		grant.status = m.Status
+	}
+	return grant, nil
 }

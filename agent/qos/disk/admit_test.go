@@ -65,8 +65,8 @@ func TestReservationsAreNotAdmitted(t *testing.T) {
 	if disk, _ := diskspace.Of(dir); disk.FreeBytes < 45*mib {
 		t.Errorf("df shows only %d MiB", disk.FreeBytes/mib)
 	}
-	if grant, err := m.Admit(t.Context(), Request{Purpose: space.ForCopy}); err != nil || grant.MinFree.Bytes < 36*mib {
-		t.Errorf("a copy must leave %+v (%v)", grant.MinFree, err)
+	if grant, err := m.Admit(t.Context(), Request{Purpose: space.ForCopy}); err != nil || grant.MinFree().Bytes < 36*mib {
+		t.Errorf("a copy must leave %+v (%v)", grant.MinFree(), err)
 	}
 	first, err := m.Admit(t.Context(), pull("", 15*mib))
 	if second := m.Check(t.Context(), pull("", 15*mib)); err != nil || !errors.Is(second, errs.Exhausted) {
@@ -104,8 +104,8 @@ func TestOneSum(t *testing.T) {
 		for _, purpose := range []space.Purpose{space.ForImage, space.ForBundle, space.ForImport, space.ForCopy, space.ForSnapshot} {
 			for _, principal := range []string{"greedy", "modest"} {
 				grant, err := m.Admit(t.Context(), Request{Principal: principal, Purpose: purpose})
-				if mayWrite := err == nil && grant.MinFree.Bytes < int64(disk.FreeBytes); mayWrite != (principal == "modest") {
-					t.Errorf("%s, purpose %d: %s must leave %+v (%v)", kind, purpose, principal, grant.MinFree, err)
+				if mayWrite := err == nil && grant.MinFree().Bytes < int64(disk.FreeBytes); mayWrite != (principal == "modest") {
+					t.Errorf("%s, purpose %d: %s must leave %+v (%v)", kind, purpose, principal, grant.MinFree(), err)
 				}
 			}
 		}
@@ -143,8 +143,8 @@ func TestCopiesShareOneFloor(t *testing.T) {
 		first := admit("hog")
 		expect := func(principal string, same bool) {
 			t.Helper()
-			if got := admit(principal).MinFree; (got == first.MinFree) != same {
-				t.Errorf("%s must leave %+v, and the first copy %+v", principal, got, first.MinFree)
+			if got := admit(principal).MinFree(); (got == first.MinFree()) != same {
+				t.Errorf("%s must leave %+v, and the first copy %+v", principal, got, first.MinFree())
 			}
 		}
 		allocate(t, dir, 0, 20*mib)
@@ -171,5 +171,20 @@ func TestSlowPullStopsNoSnapshot(t *testing.T) {
 	}
 	if err := m.Check(t.Context(), pull("ann", 35*mib)); !errors.Is(err, errs.Exhausted) {
 		t.Errorf("a second pull that does not fit beside the first: %v", err)
+	}
+}
+
+// TestImportLeavesLaterReservations checks that a tenant gains nothing by beginning an import early, and sending its files late.
+func TestImportLeavesLaterReservations(t *testing.T) {
+	m := New(Config{WorkDir: t.TempDir()})
+	grant, err := m.Admit(t.Context(), Request{Purpose: space.ForImport})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, promised := range []int64{36 * mib, 0} {
+		m.status.Store(&Status{PromisedBytes: promised})
+		if got := grant.MinFree().Bytes; got != promised {
+			t.Errorf("the import must leave %d bytes, but %d are reserved", got, promised)
+		}
 	}
 }

@@ -93,7 +93,7 @@ func (w *work) runWorker(ctx context.Context, job Job, f *freeze) ([]volumes.Sna
 		return nil, err
 	}
 	defer grant.Release()
-	job.MinFree = grant.MinFree
+	job.MinFree = grant.MinFree()
 	group, err := w.newCgroup(ctx, "worker", workerLimits)
 	if err != nil {
 		return nil, err

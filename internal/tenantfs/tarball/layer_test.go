@@ -146,7 +146,7 @@ func TestVolumeWithEndlessTail(t *testing.T) {
 	z := gzip.NewWriter(&member)
 	_, err := z.Write(make([]byte, 1<<20))
 	must(t, err, z.Close())
-	if err := UnpackVolume(t.Context(), bytes.NewReader(bytes.Repeat(member.Bytes(), 100)), t.TempDir(), Cost{}); !errors.Is(err, errs.Exhausted) {
+	if err := UnpackVolume(t.Context(), bytes.NewReader(bytes.Repeat(member.Bytes(), 100)), t.TempDir(), leaving(0)); !errors.Is(err, errs.Exhausted) {
 		t.Errorf("got %v, want errs.Exhausted", err)
 	}
 }

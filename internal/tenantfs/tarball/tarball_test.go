@@ -164,7 +164,7 @@ func TestHostileArchives(t *testing.T) {
 			want = errs.Invalid
 		}
 		err := attack(t, func(dir string) error {
-			return UnpackVolume(t.Context(), compress(t, archiveOf(t, entries)), dir, Cost{})
+			return UnpackVolume(t.Context(), compress(t, archiveOf(t, entries)), dir, leaving(0))
 		})
 		if !errors.Is(err, want) {
 			t.Errorf("%s, as a volume: %v, want %v", entries, err, want)

@@ -46,10 +46,10 @@ const maxVolumeHoles = 1 << 40
 var volumeLimits = Limits{Entries: 1 << 30, Time: 24 * time.Hour}
 
 // UnpackVolume fills dir from a .tar.gz, and syncs it. dir must be an empty directory that no task can reach. UnpackVolume
-// leaves minFree free on the disk. After an error, the caller removes dir.
+// keeps asking minFree what it must leave free on the disk. After an error, the caller removes dir.
 //
 // Errors: errs.Invalid if the archive is damaged or has a forbidden entry; errs.Exhausted; those of r and of the file system.
-func UnpackVolume(ctx context.Context, r io.Reader, dir string, minFree Cost) error {
+func UnpackVolume(ctx context.Context, r io.Reader, dir string, minFree func() Cost) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return err
@@ -95,7 +95,7 @@ func isDamage(err error) bool {
 // headroom keeps some bytes and inodes of a disk free.
 type headroom struct {
 	dir     string
-	minFree Cost
+	minFree func() Cost
 	credit  int // the bytes that may be written before the next look at the disk
 }
 
@@ -109,10 +109,11 @@ func (h *headroom) reserve(bytes int) error {
 		return nil
 	}
 	h.credit = checkBytes
+	least := h.minFree()
 	space, err := diskspace.Of(h.dir)
-	if err == nil && (space.FreeBytes < uint64(h.minFree.Bytes) || space.FreeInodes < uint64(h.minFree.Files)) {
+	if err == nil && (space.FreeBytes < uint64(least.Bytes) || space.FreeInodes < uint64(least.Files)) {
 		return fmt.Errorf("the volume would leave less than %s or %d inodes of the agent's disk free: choose another agent: %w",
-			readable.Bytes(float64(h.minFree.Bytes)), h.minFree.Files, errs.Exhausted)
+			readable.Bytes(float64(least.Bytes)), least.Files, errs.Exhausted)
 	}
 	return err
 }

@@ -39,7 +39,7 @@ func TestVolumeRoundTrip(t *testing.T) {
 	if err := PackVolume(&archive, openRoot(t, from), true /* live */); err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(os.WriteFile(outside+"/a.tgz", archive.Bytes(), 0o600), UnpackVolume(t.Context(), &archive, to, Cost{})); err != nil {
+	if err := errors.Join(os.WriteFile(outside+"/a.tgz", archive.Bytes(), 0o600), UnpackVolume(t.Context(), &archive, to, leaving(0))); err != nil {
 		t.Fatal(err)
 	}
 	sh(t, gnu, "tar xpzf "+outside+"/a.tgz --numeric-owner")
@@ -97,18 +97,20 @@ func TestVolumeOfGNUTar(t *testing.T) {
 	archive := sh(t, from, `mkdir -p late implied/d; chmod 751 late; touch late/su implied/d/f; chmod 6755 late/su; truncate -s 1M sparse
 		ln -s late l; ln -P l l2; mkfifo pipe
 		tar czS --no-recursion late/su implied/d/f sparse l l2 pipe late late/su`)
-	must(t, UnpackVolume(t.Context(), strings.NewReader(archive), to, Cost{}))
+	must(t, UnpackVolume(t.Context(), strings.NewReader(archive), to, leaving(0)))
 	got := sh(t, to, "stat -c %a late late/su implied; stat -c %s sparse; stat -c %h l2; ls")
 	if want := "751 755 755 1048576 2 implied l l2 late sparse"; strings.Join(strings.Fields(got), " ") != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
+func leaving(free int64) func() Cost { return func() Cost { return Cost{Bytes: free} } }
+
 func TestVolumeErrors(t *testing.T) {
 	archive := archiveOf(t, "a, b")
 	whole, _ := io.ReadAll(compress(t, archive))
-	unpack := func(r io.Reader) error { return UnpackVolume(t.Context(), r, t.TempDir(), Cost{}) }
-	if err := UnpackVolume(t.Context(), bytes.NewReader(whole), t.TempDir(), Cost{Bytes: 1 << 60}); !errors.Is(err, errs.Exhausted) {
+	unpack := func(r io.Reader) error { return UnpackVolume(t.Context(), r, t.TempDir(), leaving(0)) }
+	if err := UnpackVolume(t.Context(), bytes.NewReader(whole), t.TempDir(), leaving(1<<60)); !errors.Is(err, errs.Exhausted) {
 		t.Errorf("without room: got %v", err)
 	}
 	for n := range len(whole) {
