@@ -45,7 +45,7 @@ const maxVolumeHoles = 1 << 40
 // volumeLimits are those of an import. The disk limits its size.
 var volumeLimits = Limits{Entries: 1 << 30, Time: 24 * time.Hour}
 
-// UnpackVolume fills dir from a .tar.gz, and syncs it. dir must be an empty directory that no task can reach. UnpackVolume
+// UnpackVolume fills dir from a .tar.gz, and does not sync it. dir must be an empty directory that no task can reach. UnpackVolume
 // keeps asking minFree what it must leave free on the disk. After an error, the caller removes dir.
 //
 // Errors: errs.Invalid if the archive is damaged or has a forbidden entry; errs.Exhausted; those of r and of the file system.
@@ -60,15 +60,9 @@ func UnpackVolume(ctx context.Context, r io.Reader, dir string, minFree func() C
 		return fmt.Errorf("the agent's disk is full: choose another agent: %w", errs.Exhausted)
 	case isDamage(err):
 		return fmt.Errorf("the archive is damaged, or is not a .tar.gz of a volume: %s: %w", errs.Text(err), errs.Invalid)
-	case err != nil:
+	default:
 		return err
 	}
-	f, err := root.Open(".")
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	return syncFileSystem(f)
 }
 
 func unpackCompressed(ctx context.Context, r io.Reader, root *os.Root, room *headroom) error {
