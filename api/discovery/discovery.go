@@ -34,8 +34,10 @@ const LeaderName = "leader.mesos"
 const (
 	// RemovalRules is the revision from which a master protects secrets and images that are in use, and removes machines.
 	RemovalRules = 1
+	// DataClaims is the revision from which a master asks before a plan changes data, and keeps deleted volumes for some days.
+	DataClaims = 2
 	// APIRevision is the revision of this release.
-	APIRevision = RemovalRules
+	APIRevision = DataClaims
 )
 
 // Cluster is what one master knows about its cluster.

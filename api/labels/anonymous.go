@@ -26,6 +26,7 @@ type Volume struct {
 	Name    string `json:"name"`
 	Target  string `json:"target"` // the mount point, cut if it is long
 	Written bool   `json:"written,omitempty"`
+	ID      string `json:"id,omitempty"` // of its data, which the agent has created or found; see volumes.Identity
 }
 
 // VolumesOf returns the value of the label Volumes, or nil if l has no valid one.

@@ -5,6 +5,8 @@ package services
 type Origin struct {
 	Host string `json:"host"` // the name of the client's machine
 	Dir  string `json:"dir"`  // the absolute path of the directory with the Compose file
+	// Instance is set if the user has named the project apart from the file, as for a second copy of the application.
+	Instance bool `json:"instance,omitempty"`
 
 	// The other fields are empty unless Dir is in a Git checkout.
 

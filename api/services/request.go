@@ -34,6 +34,8 @@ type Submission struct {
 	// Only, unless it is empty, names the services of Project to apply. They don't wait for their dependencies, and the
 	// other services of Project stay as they are.
 	Only []string `json:"only,omitempty"`
+	// Data answers Plan.Questions.
+	Data DataChoice `json:"data,omitzero"`
 	// IfRevision, unless nil, refuses the submission with status 409 if the project's revision is another one.
 	// Set it to Plan.Revision of an earlier plan to get exactly that plan.
 	IfRevision *uint64 `json:"if_revision,omitempty"`
@@ -53,7 +55,8 @@ const (
 	Start        Verb = "start"         // starts stopped services, and those that they depend on
 	Down         Verb = "down"          // stops and removes services; their volumes stay
 	RunNow       Verb = "run"           // starts a run of a job
-	RemoveVolume Verb = "remove_volume" // deletes a volume that no service uses, with its data
+	RemoveVolume Verb = "remove_volume" // removes a volume that no service uses; its data stays as a Deleted copy
+	PurgeVolume  Verb = "purge_volume"  // frees the room of the Deleted copy with a name, or of all that a volume's name has
 	UseVolume    Verb = "use_volume"    // ties a volume that no task uses to an agent that has its data, as after an import
 	PinVolume    Verb = "pin_volume"    // keeps a volume on its agent when that is drained
 	UnpinVolume  Verb = "unpin_volume"  // undoes PinVolume
@@ -69,6 +72,8 @@ type Command struct {
 	Agent    string `json:"agent,omitempty"`    // for UseVolume: the ID of a registered agent; for an old copy: optionally that of its agent
 	// Force lets RemoveVolume and UseVolume give up a volume although its agent can't be reached. The data stays on that agent.
 	Force bool `json:"force,omitempty"`
+	// Data answers Plan.Questions.
+	Data DataChoice `json:"data,omitzero"`
 	// DryRun returns the plan, or the refusal, that the command would get, and changes nothing.
 	DryRun bool `json:"dry_run,omitempty"`
 	// IfRevision is as in a Submission. Set it to Plan.Revision of a dry run.
@@ -91,6 +96,9 @@ type Plan struct {
 	Changes  []Change `json:"changes"`            // sorted by service
 	Warnings []string `json:"warnings,omitempty"` // about things that will not work as the user may expect
 	Notes    []string `json:"notes,omitempty"`    // what else the user should know about the changes
+	// Questions has the changes of data that need consent, also those that the request has answered. Only a plan or a dry run
+	// succeeds with open ones.
+	Questions []DataQuestion `json:"questions,omitempty"`
 	// Snapshots has the changes of the policies that the file gives to volumes. Field is the name of the volume.
 	Snapshots []Difference `json:"snapshots,omitempty"`
 }

@@ -5,6 +5,7 @@ import (
 
 	"mezzo/api/reasons"
 	"mezzo/api/services/spec"
+	"mezzo/api/volumes"
 )
 
 // Status is the state of the selected projects.
@@ -188,6 +189,8 @@ type Run struct {
 type Volumes struct {
 	Unknown
 	Volumes []Volume `json:"volumes"`
+	// Copies has the copies whose name no volume has: deleted volumes, and what agents report beyond the records.
+	Copies []OldCopy `json:"copies,omitempty"`
 	// Origins is set if the request names a project. They are kept until the project is down and has no volume.
 	Origins []Origin `json:"origins,omitempty"`
 }
@@ -211,8 +214,18 @@ type Volume struct {
 	OldCopies []OldCopy `json:"old_copies,omitempty"` // the oldest first
 	// External means that the project has declared the volume external. `mezzo down --volumes` keeps it.
 	External bool `json:"external,omitempty"`
-	// Owned means that the project has created the volume or declared it as its own. Release 0.1.0 did not record that.
+	// Owned means that the project has created the volume, and that its latest file declares it as its own. Only such a volume
+	// goes with `mezzo down --volumes`. For a volume of release 0.1.0 it is set by the next `mezzo up`.
 	Owned bool `json:"owned,omitempty"`
+	// Directory is the relative directory that it stands for, such as "./data". `mezzo down --volumes` keeps such a volume.
+	Directory string `json:"directory,omitempty"`
+
+	// Data is the identity of its data. Aliases has the further names under which files mount it.
+	Data    volumes.Identity `json:"data,omitzero"`
+	Aliases []string         `json:"aliases,omitempty"`
+	// Claims has the mounts that get it, at most 20. Writers has the services that may write to it together, as PROJECT/SERVICE.
+	Claims  []VolumeClaim `json:"claims,omitempty"`
+	Writers []string      `json:"writers,omitempty"`
 
 	Protection Protection `json:"protection,omitzero"`
 }

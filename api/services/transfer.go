@@ -1,6 +1,10 @@
 package services
 
-import "time"
+import (
+	"time"
+
+	"mezzo/api/volumes"
+)
 
 // The paths for transfers, which bring the data of volumes to an agent. docs/guides/moving-data.md describes them for users.
 const (
@@ -14,10 +18,11 @@ type TransferKind string
 
 // The kinds of transfers.
 const (
-	Move    TransferKind = "move"    // from the volumes' agent; no write is lost
-	Restore TransferKind = "restore" // from snapshots
-	Recover TransferKind = "recover" // from the last snapshots of all volumes of a lost machine; only for operators
-	Return  TransferKind = "return"  // from copies that were set aside; only for operators
+	Move     TransferKind = "move"     // from the volumes' agent; no write is lost
+	Restore  TransferKind = "restore"  // from snapshots
+	Recover  TransferKind = "recover"  // from the last snapshots of all volumes of a lost machine; only for operators
+	Return   TransferKind = "return"   // from copies that were set aside; only for operators
+	Undelete TransferKind = "undelete" // only in a request: a Return to a Deleted copy, which any member may start
 )
 
 // TransferRequest starts transfers. Only Recover can start more than one.
@@ -128,15 +133,21 @@ func (v TransferVolume) Confirmation(team string) string {
 	return team + "/" + v.Name + "=" + v.Snapshot
 }
 
-// OldCopy is a former copy of a volume that an agent has set aside. It stays until a user removes it.
+// OldCopy is a copy of a volume that no service gets. It stays until a user removes it, or until it Expires.
 type OldCopy struct {
-	Name     string    `json:"name"` // "VOLUME@NUMBER"
-	AgentID  string    `json:"agent_id"`
-	Host     string    `json:"host"`
-	Bytes    int64     `json:"bytes"`
-	Written  time.Time `json:"written,omitzero"` // the newest change of any of its files
-	SetAside time.Time `json:"set_aside"`
-	Transfer string    `json:"transfer"` // the ID of the transfer that has replaced it
+	Name string   `json:"name"`           // "VOLUME@NUMBER"; only "VOLUME" for the kind Unclaimed
+	Kind CopyKind `json:"kind,omitempty"` // a master of release 0.1.0 leaves it empty for Replaced
+	// Team and Project are set in Volumes.Copies. Project is empty if it is unknown.
+	Team     string           `json:"team,omitempty"`
+	Project  string           `json:"project,omitempty"`
+	Data     volumes.Identity `json:"data,omitzero"`
+	Expires  time.Time        `json:"expires,omitzero"` // when the room of a Deleted copy is freed
+	AgentID  string           `json:"agent_id"`
+	Host     string           `json:"host"`
+	Bytes    int64            `json:"bytes"`
+	Written  time.Time        `json:"written,omitzero"` // the newest change of any of its files
+	SetAside time.Time        `json:"set_aside"`
+	Transfer string           `json:"transfer"` // the ID of the transfer that has replaced it
 	// Newer is set if it is from a lost machine, and has writes that the recovered volume lacks.
 	Newer bool `json:"newer,omitempty"`
 	// Unused is set if a failed transfer has left it, and no task has ever had it.

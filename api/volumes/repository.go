@@ -3,9 +3,9 @@ package volumes
 // Store says where a repository is. It has no secrets, so the scheduler's records and answers may have it. With
 // a team and the name of a volume, it identifies a repository: each volume has its own.
 type Store struct {
-	// Agent, Host and Port name the agent that has the repository on its disk. All are empty for S3. An agent
-	// that has got a new ID is found by Host and Port.
+	// Agent, Disk, Host and Port are the Place of the agent that has the repository on its disk. All are empty for S3.
 	Agent string `json:"agent,omitempty"`
+	Disk  string `json:"disk,omitempty"`
 	Host  string `json:"host,omitempty"`
 	Port  int32  `json:"port,omitempty"`
 	// S3 names a bucket and a prefix that the operator has configured, as "s3://BUCKET/PREFIX".
@@ -14,20 +14,33 @@ type Store struct {
 	Scratch bool `json:"scratch,omitempty"`
 }
 
-// Place names an agent. One with the same Host and Port stands in for an agent whose ID is gone, as after a maintenance.
+// Place names an agent, and the disk with its volumes. An agent gets a new ID in a maintenance, and keeps that disk.
 type Place struct {
 	Agent string `json:"agent,omitempty"` // its ID
-	Host  string `json:"host,omitempty"`
-	Port  int32  `json:"port,omitempty"`
+	// Disk is the random ID that the agent has stored beside its volumes. It is empty for an agent or a record of release 0.1.0.
+	Disk string `json:"disk,omitempty"`
+	Host string `json:"host,omitempty"`
+	Port int32  `json:"port,omitempty"`
 }
 
-// Is reports whether two places are the same machine.
+// Is reports whether two places have the same disk. Host and Port decide only if release 0.1.0 has left the disk of one unknown.
 func (p Place) Is(other Place) bool {
-	return p.Agent != "" && (p.Agent == other.Agent || p.Host == other.Host && p.Port == other.Port)
+	switch {
+	case p.Agent == "":
+		return false
+	case p.Agent == other.Agent:
+		return true
+	case p.Disk != "" && other.Disk != "":
+		return p.Disk == other.Disk
+	}
+	return p.Host == other.Host && p.Port == other.Port
 }
 
 // Store returns the store on the agent's disk.
-func (p Place) Store() Store { return Store{Agent: p.Agent, Host: p.Host, Port: p.Port} }
+func (p Place) Store() Store { return Store{Agent: p.Agent, Disk: p.Disk, Host: p.Host, Port: p.Port} }
+
+// Place returns the agent that has the store. It is empty for S3.
+func (s Store) Place() Place { return Place{Agent: s.Agent, Disk: s.Disk, Host: s.Host, Port: s.Port} }
 
 // Repository names one kopia repository.
 type Repository struct {

@@ -28,6 +28,7 @@ type Step struct {
 	Fetch   *Fetch   `json:"fetch,omitempty"`
 	Install *Install `json:"install,omitempty"`
 	Retire  *Retire  `json:"retire,omitempty"`
+	Purge   *Purge   `json:"purge,omitempty"`
 	Discard *Discard `json:"discard,omitempty"`
 	Verify  *Verify  `json:"verify,omitempty"`
 	Prune   *Prune   `json:"prune,omitempty"`
@@ -105,6 +106,8 @@ type Install struct {
 	Volume     string `json:"volume"`
 	Snapshot   string `json:"snapshot"`
 	Generation int64  `json:"generation"` // grows with each Install, also across a restore of the masters
+	// ID is the Identity.ID of the new copy. If it is empty, a retained copy keeps its own, and an incoming one gets a random one.
+	ID string `json:"id,omitempty"`
 	// Aside, in place of Snapshot, is the Aside.Name of a former copy of the volume. The step returns to that copy.
 	Aside string `json:"aside,omitempty"`
 }
@@ -114,7 +117,12 @@ type Install struct {
 type Retire struct {
 	Volume     string `json:"volume"`
 	Generation int64  `json:"generation"`
+	ID         string `json:"id,omitempty"` // unless it is empty, a copy with another Identity.ID stays as it is
 }
+
+// Purge does a Retire, and then deletes the copy that this has set aside, now or earlier. It succeeds if there is none.
+// An agent of release 0.1.0 refuses it.
+type Purge struct{ Retire }
 
 // Discard removes the incoming copy of a volume.
 type Discard struct {
@@ -185,6 +193,10 @@ type Snapshot struct {
 	Files     int64         `json:"files"`
 	SentBytes int64         `json:"sent_bytes,omitempty"` // what it has added to the repository
 	Pause     time.Duration `json:"pause,omitempty"`      // how long the writers were frozen
+	// Data is that of the copy that it was taken of. Parent is the ID of the snapshot that this copy had last been equal to.
+	// Both are empty if they are unknown.
+	Data   Identity `json:"data,omitzero"`
+	Parent string   `json:"parent,omitempty"`
 	// Unreadable is set by a List that can't read the snapshot's manifest. Only ID and Time are known then.
 	Unreadable bool `json:"unreadable,omitempty"`
 }

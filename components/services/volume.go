@@ -141,7 +141,7 @@ func (t *tenant) volumeChecker(c access.Caller) func(name string) error {
 
 func placeOf(a *master.Response_GetAgents_Agent) volumes.Place {
 	info := a.GetAgentInfo()
-	return volumes.Place{Agent: info.GetId().GetValue(), Host: info.GetHostname(), Port: info.GetPort()}
+	return volumes.Place{Agent: info.GetId().GetValue(), Disk: a.GetDiskId(), Host: info.GetHostname(), Port: info.GetPort()}
 }
 
 var errNotRegistered = fmt.Errorf("the agent is not registered: %w", errs.Unavailable)

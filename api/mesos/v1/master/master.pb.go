@@ -4137,9 +4137,15 @@ type Response_GetAgents_Agent struct {
 	Unavailability *v1.Unavailability `protobuf:"bytes,1001,opt,name=unavailability" json:"unavailability,omitempty"`
 	// A mezzo extension: what is wrong with the agent. It is not active while it has a
 	// condition. Empty while it is disconnected.
-	Conditions    []*condition.Condition `protobuf:"bytes,1010,rep,name=conditions" json:"conditions,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Conditions []*condition.Condition `protobuf:"bytes,1010,rep,name=conditions" json:"conditions,omitempty"`
+	// A mezzo extension: the ID of the disk with its named volumes, which outlives the
+	// agent's ID. An agent of release 0.1.0 has none.
+	DiskId *string `protobuf:"bytes,1020,opt,name=disk_id,json=diskId" json:"disk_id,omitempty"`
+	// A mezzo extension: a number that changes with the named volumes on that disk. It is
+	// 0 if the disk has none.
+	VolumesRevision *uint64 `protobuf:"varint,1021,opt,name=volumes_revision,json=volumesRevision" json:"volumes_revision,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Response_GetAgents_Agent) Reset() {
@@ -4282,6 +4288,20 @@ func (x *Response_GetAgents_Agent) GetConditions() []*condition.Condition {
 		return x.Conditions
 	}
 	return nil
+}
+
+func (x *Response_GetAgents_Agent) GetDiskId() string {
+	if x != nil && x.DiskId != nil {
+		return *x.DiskId
+	}
+	return ""
+}
+
+func (x *Response_GetAgents_Agent) GetVolumesRevision() uint64 {
+	if x != nil && x.VolumesRevision != nil {
+		return *x.VolumesRevision
+	}
+	return 0
 }
 
 // UnreachableAgent is an agent that did not answer in time. It may come back.
@@ -5863,7 +5883,7 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\rGET_AUTHORITY\x10\xf2\a\x12\x15\n" +
 	"\x10ROTATE_AUTHORITY\x10\xf3\a\x12\x13\n" +
 	"\x0eREVOKE_MACHINE\x10\xf4\a\x12\x16\n" +
-	"\x11ROTATE_JOIN_TOKEN\x10\xf5\a\"\xf6I\n" +
+	"\x11ROTATE_JOIN_TOKEN\x10\xf5\a\"\xbcJ\n" +
 	"\bResponse\x122\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x1e.mesos.v1.master.Response.TypeR\x04type\x12B\n" +
 	"\n" +
@@ -5925,12 +5945,12 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\rget_executors\x18\x02 \x01(\v2&.mesos.v1.master.Response.GetExecutorsR\fgetExecutors\x12N\n" +
 	"\x0eget_frameworks\x18\x03 \x01(\v2'.mesos.v1.master.Response.GetFrameworksR\rgetFrameworks\x12B\n" +
 	"\n" +
-	"get_agents\x18\x04 \x01(\v2#.mesos.v1.master.Response.GetAgentsR\tgetAgents\x1a\xdb\x0e\n" +
+	"get_agents\x18\x04 \x01(\v2#.mesos.v1.master.Response.GetAgentsR\tgetAgents\x1a\xa1\x0f\n" +
 	"\tGetAgents\x12A\n" +
 	"\x06agents\x18\x01 \x03(\v2).mesos.v1.master.Response.GetAgents.AgentR\x06agents\x12>\n" +
 	"\x10recovered_agents\x18\x02 \x03(\v2\x13.mesos.v1.AgentInfoR\x0frecoveredAgents\x12d\n" +
 	"\x12unreachable_agents\x18\xe9\a \x03(\v24.mesos.v1.master.Response.GetAgents.UnreachableAgentR\x11unreachableAgents\x12X\n" +
-	"\x0esuspect_agents\x18\xea\a \x03(\v20.mesos.v1.master.Response.GetAgents.SuspectAgentR\rsuspectAgents\x1a\xc1\b\n" +
+	"\x0esuspect_agents\x18\xea\a \x03(\v20.mesos.v1.master.Response.GetAgents.SuspectAgentR\rsuspectAgents\x1a\x87\t\n" +
 	"\x05Agent\x122\n" +
 	"\n" +
 	"agent_info\x18\x01 \x02(\v2\x13.mesos.v1.AgentInfoR\tagentInfo\x12\x16\n" +
@@ -5952,7 +5972,9 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\x0eunavailability\x18\xe9\a \x01(\v2\x18.mesos.v1.UnavailabilityR\x0eunavailability\x12>\n" +
 	"\n" +
 	"conditions\x18\xf2\a \x03(\v2\x1d.mezzo.condition.v1.ConditionR\n" +
-	"conditions\x1a\xa5\x01\n" +
+	"conditions\x12\x18\n" +
+	"\adisk_id\x18\xfc\a \x01(\tR\x06diskId\x12*\n" +
+	"\x10volumes_revision\x18\xfd\a \x01(\x04R\x0fvolumesRevision\x1a\xa5\x01\n" +
 	"\x10ResourceProvider\x12T\n" +
 	"\x16resource_provider_info\x18\x01 \x02(\v2\x1e.mesos.v1.ResourceProviderInfoR\x14resourceProviderInfo\x12;\n" +
 	"\x0ftotal_resources\x18\x02 \x03(\v2\x12.mesos.v1.ResourceR\x0etotalResources\x1a\xbc\x02\n" +

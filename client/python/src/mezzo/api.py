@@ -723,6 +723,7 @@ class ServicesCommand(TypedDict):
     """Command changes a project that exists. Scope.Project is required; Scope.Service too for Scale and RunNow."""
 
     agent: NotRequired[str]
+    data: NotRequired[ServicesDataChoice]
     dry_run: NotRequired[bool]
     force: NotRequired[bool]
     if_revision: NotRequired[int]
@@ -733,6 +734,29 @@ class ServicesCommand(TypedDict):
     verb: ServicesVerb
     version: NotRequired[int]
     volume: NotRequired[str]
+
+
+ServicesCopyKind: TypeAlias = 'Literal["replaced", "deleted", "unclaimed"]'
+
+
+class ServicesDataChoice(TypedDict):
+    """DataChoice answers the questions of a Plan. A request fails with status 409 if one of its questions has no answer."""
+
+    keep: NotRequired[bool]
+    leave: NotRequired[bool]
+    share: NotRequired[bool]
+
+
+class ServicesDataQuestion(TypedDict):
+    """DataQuestion is a change of data for which a request needs the user's consent."""
+
+    keep: NotRequired[str]
+    kind: ServicesQuestionKind
+    leave: NotRequired[str]
+    service: NotRequired[str]
+    share: NotRequired[str]
+    text: str
+    volume: str
 
 
 class ServicesDifference(TypedDict):
@@ -829,14 +853,19 @@ class ServicesEvents(TypedDict):
 
 
 class ServicesOldCopy(TypedDict):
-    """OldCopy is a former copy of a volume that an agent has set aside. It stays until a user removes it."""
+    """OldCopy is a copy of a volume that no service gets. It stays until a user removes it, or until it Expires."""
 
     agent_id: str
     bytes: int
+    data: NotRequired[VolumesIdentity]
+    expires: NotRequired[str]
     host: str
+    kind: NotRequired[ServicesCopyKind]
     name: str
     newer: NotRequired[bool]
+    project: NotRequired[str]
     set_aside: str
+    team: NotRequired[str]
     transfer: str
     unused: NotRequired[bool]
     written: NotRequired[str]
@@ -908,6 +937,7 @@ class ServicesOrigin(TypedDict):
 
     dir: str
     host: str
+    instance: NotRequired[bool]
     path: NotRequired[str]
     remote: NotRequired[str]
     root_commit: NotRequired[str]
@@ -922,6 +952,7 @@ class ServicesPlan(TypedDict):
     changes: NotRequired[list[ServicesChange] | None]
     notes: NotRequired[list[str]]
     project: str
+    questions: NotRequired[list[ServicesDataQuestion]]
     revision: int
     snapshots: NotRequired[list[ServicesDifference]]
     team: str
@@ -974,6 +1005,9 @@ class ServicesPull(TypedDict):
 
     placement: NotRequired[SpecPlacement]
     project: NotRequired[str]
+
+
+ServicesQuestionKind: TypeAlias = 'Literal["starts_empty", "leaves_data", "needs_move", "second_writer"]'
 
 
 class ServicesQueue(TypedDict):
@@ -1064,11 +1098,13 @@ class ServicesSnapshot(TypedDict):
     """Snapshot is one entry of the catalogue."""
 
     bytes: int
+    data: NotRequired[VolumesIdentity]
     error: NotRequired[str]
     files: int
     former: NotRequired[bool]
     id: str
     manual: NotRequired[bool]
+    parent: NotRequired[str]
     pause: NotRequired[int]
     point: str
     same_machine: NotRequired[bool]
@@ -1127,6 +1163,7 @@ class ServicesStatus(TypedDict):
 class ServicesSubmission(TypedDict):
     """Submission is the desired state of one project."""
 
+    data: NotRequired[ServicesDataChoice]
     id: NotRequired[str]
     if_revision: NotRequired[int]
     keep: NotRequired[list[str]]
@@ -1202,7 +1239,7 @@ class ServicesTransferCancel(TypedDict):
     team: NotRequired[str]
 
 
-ServicesTransferKind: TypeAlias = 'Literal["move", "restore", "recover", "return"]'
+ServicesTransferKind: TypeAlias = 'Literal["move", "restore", "recover", "return", "undelete"]'
 
 
 ServicesTransferPhase: TypeAlias = 'Literal["planned", "impossible", "placing", "copying", "preparing", "stopping", "finishing", "installing", "starting", "done", "failed"]'
@@ -1243,7 +1280,7 @@ class ServicesTransfers(TypedDict):
     unknown_teams: NotRequired[list[str]]
 
 
-ServicesVerb: TypeAlias = 'Literal["scale", "restart", "retry", "rebalance", "rollback", "stop", "start", "down", "run", "remove_volume", "use_volume", "pin_volume", "unpin_volume"]'
+ServicesVerb: TypeAlias = 'Literal["scale", "restart", "retry", "rebalance", "rollback", "stop", "start", "down", "run", "remove_volume", "purge_volume", "use_volume", "pin_volume", "unpin_volume"]'
 
 
 class ServicesVersion(TypedDict):
@@ -1269,7 +1306,11 @@ class ServicesVolume(TypedDict):
     """Volume is a directory on one agent that outlives its tasks."""
 
     agent_id: NotRequired[str]
+    aliases: NotRequired[list[str]]
+    claims: NotRequired[list[ServicesVolumeClaim]]
     created: NotRequired[str]
+    data: NotRequired[VolumesIdentity]
+    directory: NotRequired[str]
     external: NotRequired[bool]
     host: NotRequired[str]
     lost: NotRequired[bool]
@@ -1286,6 +1327,19 @@ class ServicesVolume(TypedDict):
     transfer: NotRequired[ServicesTransfer]
     used_by: NotRequired[list[str]]
     used_bytes: NotRequired[int]
+    writers: NotRequired[list[str]]
+
+
+class ServicesVolumeClaim(TypedDict):
+    """VolumeClaim is a mount that gets the data of a volume."""
+
+    down: NotRequired[bool]
+    machine: NotRequired[bool]
+    project: str
+    replica: NotRequired[int]
+    service: str
+    target: str
+    writes: NotRequired[bool]
 
 
 class ServicesVolumeSnapshots(TypedDict):
@@ -1301,6 +1355,7 @@ class ServicesVolumeSnapshots(TypedDict):
 class ServicesVolumes(TypedDict):
     """Volumes has the volumes of the selected projects, also of those that are down."""
 
+    copies: NotRequired[list[ServicesOldCopy]]
     origins: NotRequired[list[ServicesOrigin]]
     unknown_teams: NotRequired[list[str]]
     volumes: NotRequired[list[ServicesVolume] | None]
@@ -2418,11 +2473,19 @@ ViewsVolumeState: TypeAlias = 'Literal["in_use", "unused", "lost"]'
 VolumesFailure: TypeAlias = 'Literal["unreachable", "full", "wrong_key", "damaged", "missing", "long_pause", "hook", "in_use", "outdated", "other"]'
 
 
+class VolumesIdentity(TypedDict):
+    """Identity says which data a copy of a volume has. An agent stores it beside the files. docs/design/085-data.md gives the reasons."""
+
+    generation: NotRequired[int]
+    id: NotRequired[str]
+
+
 class VolumesStore(TypedDict):
     """Store says where a repository is. It has no secrets, so the scheduler's records and answers may have it. With a team and the name of
     a volume, it identifies a repository: each volume has its own."""
 
     agent: NotRequired[str]
+    disk: NotRequired[str]
     host: NotRequired[str]
     port: NotRequired[int]
     s3: NotRequired[str]

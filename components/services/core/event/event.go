@@ -91,6 +91,13 @@ type OperationResult struct {
 	Report volumes.Report
 }
 
+// Inventory has the team's part of what an agent holds. Send it for each agent that has or had copies of the team, after the
+// Agents that lists it, and again when its revision has changed. It may be older than the latest OperationResult.
+type Inventory struct {
+	Agent  volumes.Place
+	Copies []volumes.Copy
+}
+
 // Bucket reports where the operator wants new snapshots: "s3://BUCKET/PREFIX", or "" for other agents. A new Core
 // gets it before all other events.
 type Bucket struct{ S3 string }
@@ -112,4 +119,5 @@ func (Quota) isEvent()           {}
 func (Blocked) isEvent()         {}
 func (Refused) isEvent()         {}
 func (OperationResult) isEvent() {}
+func (Inventory) isEvent()       {}
 func (Bucket) isEvent()          {}

@@ -321,8 +321,8 @@ func (m *Mover) Changed(t *transfer.Transfer) {
 // noteGeneration records the highest generation that the agents may have seen for the volumes of a transfer.
 func (m *Mover) noteGeneration(t *transfer.Transfer) {
 	for _, name := range t.Names() {
-		if v := m.store.Volumes[name]; v != nil && v.Generation < t.LastGeneration() {
-			v.Edit().Generation = t.LastGeneration()
+		if v := m.store.Volumes[name]; v != nil && v.LastGeneration < t.LastGeneration() {
+			v.Edit().LastGeneration = t.LastGeneration()
 		}
 	}
 }
@@ -330,7 +330,7 @@ func (m *Mover) noteGeneration(t *transfer.Transfer) {
 func (m *Mover) Generation(t *transfer.Transfer) (highest int64) {
 	for _, name := range t.Names() {
 		if v := m.store.Volumes[name]; v != nil {
-			highest = max(highest, v.Generation)
+			highest = max(highest, v.LastGeneration)
 		}
 	}
 	return highest

@@ -38,10 +38,11 @@ type Facts struct {
 // Volume is a named volume of the team.
 type Volume struct {
 	Name, Project string
-	Created       time.Time     // differs for each volume that has had this name
-	Home          volumes.Place // its agent; empty until it is placed
-	HasData       bool          // its agent has it, no restore has failed halfway, and no other agent has a copy that may be newer
-	Starting      bool          // a writer that has a hook is not ready yet, but may soon be
+	Created       time.Time        // differs for each volume that has had this name
+	Data          volumes.Identity // its ID is empty while it is unknown
+	Home          volumes.Place    // its agent; empty until it is placed
+	HasData       bool             // its agent has it, no restore has failed halfway, and no other agent has a copy that may be newer
+	Starting      bool             // a writer that has a hook is not ready yet, but may soon be
 }
 
 // Agent is a registered agent.

@@ -56,7 +56,8 @@ type Node struct {
 	constraint.Agent
 	presence
 	silence silence // tells when the leases of its tasks end
-	Port    int32   // of its HTTP API; with Host, it identifies the agent across IDs
+	Port    int32   // of its HTTP API
+	Disk    string  // see volumes.Place; it identifies the agent across IDs, and is empty until the master lists the agent
 	State   NodeState
 	Total   resources.Quantities // at least what it has ever offered
 	HasGPUs bool                 // Total has some
@@ -121,7 +122,9 @@ func (n *Node) Registered() bool { return n.State != Away && n.State != Unlisted
 func (n *Node) TakesTasks() bool { return n != nil && n.State == Active && n.Verdict == Present }
 
 // Place returns the agent as the location of a volume.
-func (n *Node) Place() volumes.Place { return volumes.Place{Agent: n.ID, Host: n.Host, Port: n.Port} }
+func (n *Node) Place() volumes.Place {
+	return volumes.Place{Agent: n.ID, Disk: n.Disk, Host: n.Host, Port: n.Port}
+}
 
 // describe sets the facts of the agent, and reports whether one has changed.
 func (n *Node) describe(a constraint.Agent, port int32, state NodeState, u *v1.Unavailability) bool {
@@ -166,6 +169,7 @@ func (st *Store) SetAgents(list *master.Response_GetAgents) {
 		}
 		n.Total = Plain(a.GetTotalResources())
 		n.DiskMB, n.Closed = roomFor(st.Config.Role, a.GetTotalResources())
+		n.Disk = a.GetDiskId()
 		n.HasGPUs = n.Total.Get("gpus") > 0
 		k.Largest = k.Largest.Max(n.Total)
 		facts := constraint.NewAgent(n.ID, info.GetHostname(), info.GetDomain(), info.GetAttributes())

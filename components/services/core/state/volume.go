@@ -50,8 +50,10 @@ type VolumeRecord struct {
 	// Pinned keeps it on its agent in a drain.
 	Pinned    bool          `json:"pinned,omitempty"`
 	OldCopies []api.OldCopy `json:"old_copies,omitempty"` // the oldest first; replaced, never changed in place
-	// Generation is the highest that a transfer has used for it. The next one is higher, also if the clock was wrong then.
-	Generation int64 `json:"generation,omitempty"`
+	// Data is what the copy on its agent must have. Its ID is empty until that agent has reported data that release 0.1.0 has made.
+	Data volumes.Identity `json:"data,omitzero"`
+	// LastGeneration is the highest that a transfer has used for it. The next one is higher, also if the clock was wrong then.
+	LastGeneration int64 `json:"generation,omitempty"`
 }
 
 // Volume is data that binds services to one agent. Only a user's command deletes one that an agent has created.

@@ -115,7 +115,7 @@ func SnapshotFacts(store *state.Store) (f snapshots.Facts) {
 		}
 		inDoubt := len(v.Copies) > 0 || v.Mixed != ""
 		out := snapshots.Volume{
-			Name: name, Project: v.Project, Created: v.Created, Home: v.Place(),
+			Name: name, Project: v.Project, Created: v.Created, Data: v.Data, Home: v.Place(),
 			HasData: v.Exists && v.Agent != "" && !inDoubt,
 		}
 		if n := store.Cluster.Nodes[v.Agent]; n != nil && n.Registered() {

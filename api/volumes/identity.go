@@ -1,0 +1,38 @@
+package volumes
+
+import "time"
+
+// Identity says which data a copy of a volume has. An agent stores it beside the files. docs/design/085-data.md gives the reasons.
+type Identity struct {
+	// ID is random, and is the same for all copies and snapshots of the data. It is empty if it is unknown, as for data that
+	// release 0.1.0 has made.
+	ID string `json:"id,omitempty"`
+	// Generation tells the copies with one ID apart. It is 0 for the first, and each Install makes it higher.
+	Generation int64 `json:"generation,omitempty"`
+}
+
+// MaxIDBytes limits Identity.ID and Place.Disk, which consist of letters and digits.
+const MaxIDBytes = 64
+
+// InventoryPath is the agent's path for its Inventory. Only the masters may GET it.
+const InventoryPath = "/volumes/inventory"
+
+// Inventory has the named volumes of teams that one agent holds, with their retained copies. It leaves out the anonymous volumes
+// without data.
+type Inventory struct {
+	Disk     string `json:"disk"`     // see Place.Disk
+	Revision uint64 `json:"revision"` // changes with Copies; the agent also reports it to the master
+	Copies   []Copy `json:"copies"`   // sorted by team and name
+}
+
+// Copy is one directory of an Inventory.
+type Copy struct {
+	Team string   `json:"team"`
+	Name string   `json:"name"` // of a volume, or a result of AsideName
+	Data Identity `json:"data"`
+	// Snapshot is the ID of the snapshot that an Install has made it from, if any.
+	Snapshot string `json:"snapshot,omitempty"`
+	// Bytes and Written are as in Aside, at some earlier time. They are zero if the agent has not measured the copy.
+	Bytes   int64     `json:"bytes,omitempty"`
+	Written time.Time `json:"written,omitzero"`
+}
