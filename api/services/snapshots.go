@@ -70,10 +70,14 @@ type Snapshot struct {
 	// Verified is when all of it was last read back.
 	Verified time.Time `json:"verified,omitzero"`
 	Error    string    `json:"error,omitempty"` // what is damaged
-	// Manual is set if a user has asked for it. Former is set if it is of an earlier volume with the same name. Retention
-	// deletes neither kind.
+	// Manual is set if a user has asked for it. Former is set if it is of an earlier volume with the same name, or lacks the ID
+	// that would tell. Spared is set if the policy may not be meant for it, as after a restore of the masters, until a user sets
+	// the policy again. Retention deletes none of these kinds.
 	Manual bool `json:"manual,omitempty"`
 	Former bool `json:"former,omitempty"`
+	Spared bool `json:"spared,omitempty"`
+	// Discarded is set if a restore has gone back to an earlier snapshot. A recovery never chooses it.
+	Discarded bool `json:"discarded,omitempty"`
 	// Unreachable is set if its store is lost. SameMachine is set if it is on the volume's own machine. It is no protection then.
 	Unreachable bool `json:"unreachable,omitempty"`
 	SameMachine bool `json:"same_machine,omitempty"`
@@ -96,6 +100,10 @@ type Catalogue struct {
 	// Default is the policy of the team's volumes that have no other.
 	Default *spec.SnapshotPolicy `json:"default,omitempty"`
 	Volumes []VolumeSnapshots    `json:"volumes"` // sorted by name
+	// The answer to a scan for all volumes has the two fields below. OtherTeams has the teams that the stores also have
+	// snapshots of, as far as the caller may see them. Warnings names the stores that could not be listed.
+	OtherTeams []string `json:"other_teams,omitempty"`
+	Warnings   []string `json:"warnings,omitempty"`
 }
 
 // VolumeSnapshots is the part of a Catalogue for one volume.
@@ -104,6 +112,8 @@ type VolumeSnapshots struct {
 	Removed    bool       `json:"removed,omitempty"` // the volume no longer exists
 	Protection Protection `json:"protection"`
 	Snapshots  []Snapshot `json:"snapshots"` // the newest first
+	// Scanning is set while the masters look for further snapshots of it.
+	Scanning bool `json:"scanning,omitempty"`
 	// Requests has the latest commands that need an agent, the oldest first.
 	Requests []SnapshotRequest `json:"requests,omitempty"`
 }
@@ -128,7 +138,7 @@ const (
 	TakeSnapshot    SnapshotVerb = "snapshot"  // takes a snapshot of the volume, and of the other volumes of its tasks
 	VerifySnapshots SnapshotVerb = "verify"    // reads snapshots back: the named ones, all, or else the newest
 	RemoveSnapshots SnapshotVerb = "remove"    // deletes the named snapshots, or all
-	ScanSnapshots   SnapshotVerb = "scan"      // rebuilds the volume's catalogue from the bucket and the agents
+	ScanSnapshots   SnapshotVerb = "scan"      // rebuilds the volume's catalogue from the bucket and the agents; with All, finds all volumes
 )
 
 // SnapshotCommand changes the policies or the snapshots of a team's volumes.

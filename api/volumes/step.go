@@ -79,6 +79,8 @@ type Take struct {
 	Hooks    []Hook        `json:"hooks,omitempty"`     // for Frozen
 	// ReadBack reads all that the step has uploaded from the repository, before it reports success.
 	ReadBack bool `json:"read_back,omitempty"`
+	// Descents is empty, or has an entry for each volume, which its snapshot stores. An agent of release 0.1.0 ignores it.
+	Descents []Descent `json:"descents,omitempty"`
 }
 
 // Hook has commands that run inside a task, as its user. If Before fails, the snapshot fails. After runs in any case.
@@ -193,12 +195,27 @@ type Snapshot struct {
 	Files     int64         `json:"files"`
 	SentBytes int64         `json:"sent_bytes,omitempty"` // what it has added to the repository
 	Pause     time.Duration `json:"pause,omitempty"`      // how long the writers were frozen
-	// Data is that of the copy that it was taken of. Parent is the ID of the snapshot that this copy had last been equal to.
-	// Both are empty if they are unknown.
-	Data   Identity `json:"data,omitzero"`
-	Parent string   `json:"parent,omitempty"`
+	// Data is that of the copy that it was taken of. Its ID is empty if it is unknown.
+	Data Identity `json:"data,omitzero"`
+	Descent
+	// NewRepository is set by a Take that has had to create the repository.
+	NewRepository bool `json:"new_repository,omitempty"`
 	// Unreadable is set by a List that can't read the snapshot's manifest. Only ID and Time are known then.
 	Unreadable bool `json:"unreadable,omitempty"`
+}
+
+// Descent places a snapshot in the history of its volume. The manifests of release 0.1.0 have none.
+type Descent struct {
+	Parent string `json:"parent,omitempty"` // the ID of the latest snapshot that its data descends from, if there was one
+	// Sequence is higher than that of each earlier snapshot with the volume's name, whatever the clocks say.
+	Sequence int64 `json:"sequence,omitempty"`
+	Fork     Fork  `json:"fork,omitzero"` // the latest one in its history
+}
+
+// Fork says that a volume has gone back to earlier data. The snapshots whose Sequence is between the two numbers were discarded.
+type Fork struct {
+	From int64 `json:"from"`
+	To   int64 `json:"to"`
 }
 
 // Aside is a former copy of a volume, which stays on its agent until a user removes it.

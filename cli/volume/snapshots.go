@@ -204,7 +204,10 @@ func printSnapshots(d cmdutil.Deps, op *cmdutil.Operator, v *services.VolumeSnap
 	w := output.NewTable(d.Stdout, "SNAPSHOT", "TAKEN", "AGE", "STATE", "SIZE", "SENT", "PAUSE", "WHERE", "VERIFIED", "NOTE")
 	for _, s := range v.Snapshots {
 		notes := []string{
-			output.OrEmpty(s.Manual, "manual"), output.OrEmpty(s.Former, "of an earlier volume"), output.OrEmpty(s.Unreachable, "can't be reached"),
+			output.OrEmpty(s.Manual, "manual"), output.OrEmpty(s.Former && s.Data.ID != "", "of an earlier volume"),
+			output.OrEmpty(s.Former && s.Data.ID == "", "of an earlier volume, or of release 0.1.0"),
+			output.OrEmpty(s.Discarded, "discarded by a restore"), output.OrEmpty(s.Spared, "kept until the policy is set again"),
+			output.OrEmpty(s.Unreachable, "can't be reached"),
 			output.OrEmpty(s.SameMachine, "on the volume's own machine"), output.Clip(s.Error, 80),
 		}
 		w.Row(shortSnapshotID(s), s.Time.In(d.Now().Location()).Format(time.DateTime), readable.Age(d.Now(), s.Time), string(s.State),

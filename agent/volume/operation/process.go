@@ -31,8 +31,9 @@ type Job struct {
 
 // Place has the directories of one copy of a volume.
 type Place struct {
-	Dir      string // its files
-	StateDir string // what the worker remembers for the next operation
+	Dir      string           // its files
+	StateDir string           // what the worker remembers for the next operation
+	Data     volumes.Identity // of the files; it is set for a Take
 }
 
 // Message is a line that a worker writes to its stdout, as JSON. The last one has a Report that has ended.

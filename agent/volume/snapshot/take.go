@@ -19,6 +19,9 @@ type Source struct {
 	// StateDir keeps a listing of Dir between calls. Only root may enter it. It takes about 150 bytes for each file, and
 	// 256 KiB for each GiB, twice.
 	StateDir string
+	// Data and Descent are stored with the snapshot.
+	Data    volumes.Identity
+	Descent volumes.Descent
 }
 
 // TakeOptions say how Take deals with the tasks that write.
@@ -221,7 +224,7 @@ func (t *taking) freeze(ctx context.Context) error {
 
 // commit writes a volume's directories and its manifest.
 func (t *taking) commit(ctx context.Context, v *volume) (volumes.Snapshot, error) {
-	about := volumes.Snapshot{Point: t.Point, Time: t.time.UTC().Round(0), Pause: t.pause}
+	about := volumes.Snapshot{Point: t.Point, Time: t.time.UTC().Round(0), Pause: t.pause, Data: v.Data, Descent: v.Descent}
 	s, err := v.to.Commit(ctx, v.listing.each, about, t.Consistency == volumes.Live)
 	if err == nil {
 		v.listing.save(v.statePath)

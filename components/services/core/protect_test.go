@@ -83,10 +83,14 @@ func (w *world) performSnapshots(fx *effect.Effects) {
 			}
 		}
 		v.running[work.ID] = work
+		var data []volumes.Identity // of the volumes of a Take
+		for _, r := range work.Step.Repositories() {
+			data = append(data, cmp.Or(w.core.store.Volumes[r.Volume], &state.Volume{}).Data)
+		}
 		w.after(2*time.Second, func() {
 			if _, ok := v.running[work.ID]; ok {
 				delete(v.running, work.ID)
-				v.ended[work.ID] = w.endSnapshotStep(work)
+				v.ended[work.ID] = w.endSnapshotStep(work, data)
 				w.report(work.ID, v.ended[work.ID])
 			}
 		})
@@ -101,7 +105,7 @@ func (w *world) report(id string, report volumes.Report) {
 	}
 }
 
-func (w *world) endSnapshotStep(work effect.Operation) volumes.Report {
+func (w *world) endSnapshotStep(work effect.Operation, data []volumes.Identity) volumes.Report {
 	v, step := w.vault, work.Step
 	failed := func(f volumes.Failure) volumes.Report {
 		return volumes.Report{Ended: true, Failure: f, Error: "(" + string(f) + ")"}
@@ -131,9 +135,10 @@ func (w *world) endSnapshotStep(work effect.Operation) volumes.Report {
 		if len(keys) > 1 || len(step.Take.Hooks) > 0 {
 			w.logf("step   on %s takes %s, with %d hooks", work.Agent.Host, strings.Join(keys, " "), len(step.Take.Hooks))
 		}
-		for _, key := range keys {
+		for i, key := range keys {
 			v.taken++
 			s := volumes.Snapshot{ID: fmt.Sprint("s", v.taken), Point: step.Take.Point, Time: w.now, Pause: 100 * time.Millisecond}
+			s.Data, s.Descent = data[i], step.Take.Descents[i]
 			v.stored[key] = slices.Insert(v.stored[key], 0, s)
 			report.Snapshots = append(report.Snapshots, s)
 		}

@@ -137,7 +137,11 @@ func (w *worker) perform(ctx context.Context) ([]volumes.Snapshot, error) {
 func (w *worker) take(ctx context.Context, t *volumes.Take, repositories []kopiarepo.Repository) ([]volumes.Snapshot, error) {
 	var sources []snapshot.Source
 	for i, p := range w.Places {
-		sources = append(sources, snapshot.Source{Dir: p.Dir, StateDir: p.StateDir, Repository: repositories[i]})
+		source := snapshot.Source{Dir: p.Dir, StateDir: p.StateDir, Repository: repositories[i], Data: p.Data}
+		if i < len(t.Descents) {
+			source.Descent = t.Descents[i]
+		}
+		sources = append(sources, source)
 	}
 	options := snapshot.TakeOptions{
 		Consistency: t.Consistency, Point: t.Point, ReadBack: t.ReadBack,

@@ -30,19 +30,28 @@ const (
 	pointTag = "tag:mezzo-point"
 	sentTag  = "tag:mezzo-sent-bytes"
 	pauseTag = "tag:mezzo-pause"
+	// originTag has the JSON of an origin. The manifests of release 0.1.0 lack it.
+	originTag = "tag:mezzo-origin"
 )
+
+// origin says which data a snapshot is of.
+type origin struct {
+	Data volumes.Identity `json:"data,omitzero"`
+	volumes.Descent
+}
 
 // Records calls visit for each file of a snapshot, in the order of ComparePaths.
 type Records func(visit func(*Record) error) error
 
-// Commit makes a snapshot of files whose chunks were put. s has its Point, Time and Pause, and the result has the rest too.
-// live says that tasks wrote meanwhile.
+// Commit makes a snapshot of files whose chunks were put. s has its Point, Time, Pause, Data and Descent, and the result has the
+// rest too. live says that tasks wrote meanwhile.
 func (u *Uploader) Commit(ctx context.Context, files Records, s volumes.Snapshot, live bool) (volumes.Snapshot, error) {
 	root, totals, err := u.putTree(ctx, files)
 	if err != nil {
 		return volumes.Snapshot{}, err
 	}
 	s.Bytes, s.Files = totals.Bytes, totals.Files
+	s.NewRepository = u.created
 	return u.putManifest(ctx, root, s, live)
 }
 
@@ -58,6 +67,11 @@ func (u *Uploader) putManifest(ctx context.Context, root *kopia.DirEntry, s volu
 		Tags:  map[string]string{pointTag: s.Point, sentTag: strconv.FormatInt(s.SentBytes, 10), pauseTag: s.Pause.String()},
 		Pins:  []string{"mezzo"}, // so that the program kopia never expires the snapshot
 	}
+	about, err := json.Marshal(origin{s.Data, s.Descent})
+	if err != nil {
+		return s, err
+	}
+	m.Tags[originTag] = string(about)
 	if live {
 		m.IncompleteReason = "read while tasks wrote"
 	}
@@ -149,9 +163,13 @@ func (s *session) catalog(ctx context.Context) (c catalog, err error) {
 		point, ours := m.Tags[pointTag]
 		sent, _ := strconv.ParseInt(m.Tags[sentTag], 10, 64) // both are only displayed
 		pause, _ := time.ParseDuration(m.Tags[pauseTag])
+		var from origin
+		if json.Unmarshal([]byte(m.Tags[originTag]), &from) != nil {
+			from = origin{}
+		}
 		c.snapshots = append(c.snapshots, stored{
 			Snapshot: volumes.Snapshot{ID: e.ID, Point: point, Time: m.StartTime.ToTime().UTC(), Bytes: m.Stats.TotalFileSize,
-				Files: int64(m.Stats.TotalFileCount), SentBytes: sent, Pause: pause},
+				Files: int64(m.Stats.TotalFileCount), SentBytes: sent, Pause: pause, Data: from.Data, Descent: from.Descent},
 			root: m.RootEntry, live: m.IncompleteReason != "", foreign: !ours, chunk: e.chunk, alone: e.alone,
 		})
 	}

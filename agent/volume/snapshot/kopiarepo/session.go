@@ -366,7 +366,8 @@ const flushEvery = 50_000
 // Uploader adds chunks to a repository.
 type Uploader struct {
 	*session
-	sound keys // the chunks that the repository had at the start, without those that are known to be missing or damaged
+	created bool // the repository did not exist
+	sound   keys // the chunks that the repository had at the start, without those that are known to be missing or damaged
 
 	mu    sync.RWMutex
 	added map[Key]struct{}
@@ -380,7 +381,8 @@ func NewUploader(ctx context.Context, r Repository, readBack bool) (_ *Uploader,
 			return nil, err
 		}
 	}
-	if FailureOf(err) == volumes.Missing {
+	created := FailureOf(err) == volumes.Missing
+	if created {
 		if err := create(ctx, r); err != nil {
 			return nil, err
 		}
@@ -407,7 +409,7 @@ func NewUploader(ctx context.Context, r Repository, readBack bool) (_ *Uploader,
 	sound, err := s.keysWhere(ctx, func(info content.Info) bool {
 		return !info.Deleted && int64(info.PackOffset)+int64(info.PackedLength) <= s.guard.packs[info.PackBlobID]
 	})
-	return &Uploader{session: s, sound: sound, added: map[Key]struct{}{}}, err
+	return &Uploader{session: s, created: created, sound: sound, added: map[Key]struct{}{}}, err
 }
 
 // Has reports whether the repository has a sound copy of a chunk, or will have it after a flush.

@@ -705,8 +705,10 @@ class ServicesCatalogue(TypedDict):
     """Catalogue has the snapshots of a team."""
 
     default: NotRequired[SpecSnapshotPolicy]
+    other_teams: NotRequired[list[str]]
     team: str
     volumes: NotRequired[list[ServicesVolumeSnapshots] | None]
+    warnings: NotRequired[list[str]]
 
 
 class ServicesChange(TypedDict):
@@ -1099,16 +1101,21 @@ class ServicesSnapshot(TypedDict):
 
     bytes: int
     data: NotRequired[VolumesIdentity]
+    discarded: NotRequired[bool]
     error: NotRequired[str]
     files: int
+    fork: NotRequired[VolumesFork]
     former: NotRequired[bool]
     id: str
     manual: NotRequired[bool]
+    new_repository: NotRequired[bool]
     parent: NotRequired[str]
     pause: NotRequired[int]
     point: str
     same_machine: NotRequired[bool]
     sent_bytes: NotRequired[int]
+    sequence: NotRequired[int]
+    spared: NotRequired[bool]
     state: ServicesSnapshotState
     store: VolumesStore
     time: str
@@ -1349,6 +1356,7 @@ class ServicesVolumeSnapshots(TypedDict):
     protection: ServicesProtection
     removed: NotRequired[bool]
     requests: NotRequired[list[ServicesSnapshotRequest]]
+    scanning: NotRequired[bool]
     snapshots: NotRequired[list[ServicesSnapshot] | None]
 
 
@@ -2471,6 +2479,12 @@ ViewsVolumeState: TypeAlias = 'Literal["in_use", "unused", "lost"]'
 
 
 VolumesFailure: TypeAlias = 'Literal["unreachable", "full", "wrong_key", "damaged", "missing", "long_pause", "hook", "in_use", "outdated", "other"]'
+
+
+VolumesFork = TypedDict("VolumesFork", {
+    "from": "int",
+    "to": "int"
+})
 
 
 class VolumesIdentity(TypedDict):

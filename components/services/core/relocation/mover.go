@@ -268,6 +268,9 @@ func (m *Mover) Commit(t *transfer.Transfer) {
 		for s := range v.Users {
 			s.ExtendDeadline(time.Minute)
 		}
+		if t.Kind != api.Move {
+			m.volumes.Snapshots.Installed(item.Name, item.Snapshot)
+		}
 		m.volumes.Snapshots.Soon(item.Name)
 	}
 	m.store.HurryOffers()

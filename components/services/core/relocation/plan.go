@@ -124,6 +124,7 @@ func (g *group) planRecovery(v *state.Volume, empty bool) *transfer.Transfer {
 	if !together {
 		t.Warnings = append(t.Warnings, "the snapshots of its volumes are from different times")
 	}
+	other := g.anyUsable(lacking)
 	none := "there is no snapshot of " + strings.Join(lacking, ", ")
 	if slices.ContainsFunc(lacking, func(name string) bool { return len(g.volumes.Snapshots.Snapshots(name)) > 0 }) {
 		none = "no snapshot of " + strings.Join(lacking, ", ") + " can be read now"
@@ -132,12 +133,27 @@ func (g *group) planRecovery(v *state.Volume, empty bool) *transfer.Transfer {
 	case t.Phase == api.Impossible:
 	case len(found) == 0 && len(g.slots) == 0:
 		forbid(t, "%s, and no service needs the data", none)
+	case len(lacking) > 0 && !empty && other.ID != "":
+		forbid(t, "the data of %s is not known to descend from any snapshot that can be read; "+
+			"`mezzo volumes restore %[1]s --snapshot %.12[2]s --replace` takes the latest other one", other.Volume, other.ID)
 	case len(lacking) > 0 && !empty:
 		forbid(t, "%s; `mezzo recover %s --empty` starts without that data", none, v.Host)
 	case len(lacking) > 0:
 		t.Warnings = append(t.Warnings, none+"; the services start without that data")
 	}
 	return g.complete(t, nil)
+}
+
+// anyUsable returns a snapshot of one of some volumes that can be restored, even a former or a discarded one. Its ID may be empty.
+func (m *Mover) anyUsable(names []string) api.Snapshot {
+	for _, name := range names {
+		for _, s := range m.volumes.Snapshots.Snapshots(name) {
+			if whyUnusable(s) == "" {
+				return s
+			}
+		}
+	}
+	return api.Snapshot{}
 }
 
 // warnOfOldCopy warns if another machine has an old copy of a volume that is newer than what a recovery gives it.
@@ -155,7 +171,7 @@ func (m *Mover) warnOfOldCopy(t *transfer.Transfer, item transfer.Item) {
 // It ignores the snapshots on the volume's own machine if that is lost.
 func (m *Mover) awayStore(volume string, lost bool) (newest api.Snapshot, away bool) {
 	for _, s := range m.volumes.Snapshots.Snapshots(volume) {
-		usable := s.State != api.Damaged && s.State != api.Deleting && !s.Former
+		usable := s.State != api.Damaged && s.State != api.Deleting && !s.Former && !s.Discarded
 		if usable && (!s.SameMachine || !lost) {
 			return s, s.Unreachable
 		}
@@ -167,6 +183,10 @@ func (m *Mover) awayStore(volume string, lost bool) (newest api.Snapshot, away b
 func (m *Mover) checkStore(t *transfer.Transfer, volume string) {
 	if m.volumes.Snapshots.Scans(volume) {
 		forbid(t, "the masters still look for newer snapshots of %s; try again in a moment", volume)
+	}
+	if s, _ := m.volumes.Snapshots.Newest(volume); s.Spared && s.Data.ID == "" {
+		t.Warnings = append(t.Warnings, fmt.Sprintf("snapshot %.12s of %s is from release 0.1.0, so it may be of an earlier volume with that name",
+			s.ID, volume))
 	}
 	s, away := m.awayStore(volume, t.Kind == api.Recover)
 	_, presence := m.Locate(volumes.Place{Agent: s.Store.Agent, Host: s.Store.Host, Port: s.Store.Port})

@@ -27,12 +27,15 @@ type catalog struct {
 	Policy  *spec.SnapshotPolicy `json:"policy,omitempty"` // from a command
 	Keep    string               `json:"keep,omitempty"`   // what retention has last applied
 	Every   spec.Duration        `json:"every,omitempty"`  // the interval that went with Keep
-	Created time.Time            `json:"created,omitzero"` // of the volume that the entries without Former belong to
+	Created time.Time            `json:"created,omitzero"` // see migrate.go
 	Since   time.Time            `json:"since,omitzero"`   // since when the volume has had both data and a schedule
 	Checked time.Time            `json:"checked,omitzero"` // when its last routine verification began
 	Soon    bool                 `json:"soon,omitempty"`   // a snapshot is due ahead of the schedule
 	Scan    bool                 `json:"scan,omitempty"`   // any store may have snapshots that the catalog lacks
 	Trouble trouble              `json:"trouble,omitzero"` // of taking snapshots
+
+	Forks   []fork   `json:"forks,omitempty"`   // the newest first; see descent.go
+	Renames []rename `json:"renames,omitempty"` // the oldest first; see Identify
 
 	// Searches is set while the catalog takes part in the search after a restore. It has added the first Asked of search.Stores.
 	Searches bool `json:"searches,omitempty"`
@@ -47,7 +50,7 @@ type catalog struct {
 
 	controller *Controller // has it in catalogs
 	name       string      // of the volume
-	entries    []*entry    // the newest first
+	entries    []*entry    // by Sequence, the newest first
 	step       *step       // nil unless one runs
 
 	retained string    // the Keep that retention has applied since the entries last changed
@@ -79,14 +82,15 @@ type repository struct {
 type entry struct {
 	volumes.Snapshot
 	Store    string            `json:"store"`          // the key
-	Taken    time.Time         `json:"taken"`          // when its step began, by the leader's clock; it orders the entries
+	Taken    time.Time         `json:"taken"`          // when its step began, by the leader's clock
 	Dated    time.Time         `json:"dated,omitzero"` // what Taken was before the clock was set back; retention goes by it
 	State    api.SnapshotState `json:"state"`
 	Verified time.Time         `json:"verified,omitzero"` // when a Verify last ended, with success or damage
 	Error    string            `json:"error,omitempty"`
 	Manual   bool              `json:"manual,omitempty"`
-	Former   bool              `json:"former,omitempty"`
-	Check    bool              `json:"check,omitempty"` // a Verify is due
+	Former   bool              `json:"former,omitempty"` // see migrate.go, and use catalog.former
+	Spared   bool              `json:"spared,omitempty"` // see api.Snapshot
+	Check    bool              `json:"check,omitempty"`  // a Verify is due
 }
 
 // usable reports whether a restore may try the snapshot. A restore checks all that it reads.
@@ -156,7 +160,7 @@ func (cat *catalog) drop() {
 }
 
 func (cat *catalog) sort() {
-	slices.SortFunc(cat.entries, func(x, y *entry) int { return cmp.Or(y.Taken.Compare(x.Taken), cmp.Compare(x.ID, y.ID)) })
+	slices.SortFunc(cat.entries, func(x, y *entry) int { return cmp.Or(cmp.Compare(y.Sequence, x.Sequence), cmp.Compare(x.ID, y.ID)) })
 }
 
 // first returns the newest entry that matches, or nil.
@@ -197,6 +201,9 @@ func (cat *catalog) addEntry(e *entry) {
 	cat.controller.entries++
 	cat.sort()
 	cat.saveEntry(e)
+	if cat.addFork(fork{e.Fork, e.Data}) {
+		cat.save()
+	}
 }
 
 func (cat *catalog) dropEntry(e *entry) {

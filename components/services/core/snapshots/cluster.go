@@ -38,7 +38,7 @@ type Facts struct {
 // Volume is a named volume of the team.
 type Volume struct {
 	Name, Project string
-	Created       time.Time        // differs for each volume that has had this name
+	Created       time.Time        // of its record; only migrate.go reads it
 	Data          volumes.Identity // its ID is empty while it is unknown
 	Home          volumes.Place    // its agent; empty until it is placed
 	HasData       bool             // its agent has it, no restore has failed halfway, and no other agent has a copy that may be newer

@@ -47,7 +47,11 @@ func (c *Controller) Command(cmd api.SnapshotCommand) (done string, err error) {
 	}
 	switch cmd.Verb {
 	case api.Protect, api.Unprotect, api.ResetPolicy:
-		done, err = c.setPolicy(cmd)
+		if done, err = c.setPolicy(cmd); err == nil {
+			for _, cat := range c.released(cmd) {
+				cat.spare(false)
+			}
+		}
 	case api.TakeSnapshot, api.VerifySnapshots, api.RemoveSnapshots, api.ScanSnapshots:
 		done, err = c.ask(cmd)
 	default:
@@ -88,7 +92,7 @@ func (c *Controller) ShortenedByCommand(cmd api.SnapshotCommand) []string {
 	if policyOf(cmd).Check() != nil { // Command refuses it.
 		return nil
 	}
-	return c.shortened(func(cat *catalog) *spec.SnapshotPolicy {
+	names := c.shortened(func(cat *catalog) *spec.SnapshotPolicy {
 		own, fallback := cat.Policy, c.fallback
 		if cmd.All {
 			fallback = policyOf(cmd)
@@ -98,6 +102,10 @@ func (c *Controller) ShortenedByCommand(cmd api.SnapshotCommand) []string {
 		next, _ := winner(own, c.rules.match(cat.name), fallback)
 		return next
 	})
+	for _, cat := range c.released(cmd) {
+		names = append(names, cat.name)
+	}
+	return slices.Compact(slices.Sorted(slices.Values(names)))
 }
 
 func (c *Controller) setPolicy(cmd api.SnapshotCommand) (done string, err error) {

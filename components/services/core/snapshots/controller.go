@@ -68,7 +68,7 @@ func New(cluster Cluster, records map[string][]byte, paused bool) (*Controller, 
 		}
 	}
 	for _, cat := range c.catalogs {
-		cat.sort()
+		cat.number()
 	}
 	return c, nil
 }

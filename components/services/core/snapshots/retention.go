@@ -58,19 +58,20 @@ func (cat *catalog) retain(p *spec.SnapshotPolicy) {
 	// Snapshots on the volume's own machine must not push out the last one elsewhere, even while its store is silent.
 	v := cat.volume()
 	elsewhere := cat.first(func(e *entry) bool {
-		return !e.Former && e.State == api.Good && !sameMachine(cat.repository(e.Store).Store, v)
+		return cat.ancestor(e) && e.State == api.Good && !sameMachine(cat.repository(e.Store).Store, v)
 	})
-	safe := cat.first(func(e *entry) bool { return !e.Former && e.State == api.Good && cat.safe(e) })
+	safe := cat.first(func(e *entry) bool { return cat.ancestor(e) && e.State == api.Good && cat.safe(e) })
+	parent := cat.first(func(e *entry) bool { return cat.ancestor(e) && e.State == api.Good })
 	for i, stays := range kept(keep, times) {
 		e := good[i]
-		needed := e == elsewhere || e == safe || e.Check
+		needed := e == parent || e == elsewhere || e == safe || e.Check
 		if !stays && !needed {
 			cat.markDeleting(e)
 		}
 	}
 	// Most files of a damaged snapshot may still be readable with kopia, so only a newer good one replaces it.
 	for i, e := range cat.all(func(e *entry) bool { return scheduled(e) && e.State == api.Damaged }) {
-		replaced := safe != nil && safe.Taken.After(e.Taken)
+		replaced := safe != nil && safe.Sequence > e.Sequence
 		expired := replaced && cat.now().Sub(e.Verified) > keepDamagedFor
 		surplus := i >= keptDamaged && (replaced || e.Taken.After(cat.damagedSince(e)))
 		if expired || surplus {
@@ -84,8 +85,32 @@ func (cat *catalog) retain(p *spec.SnapshotPolicy) {
 	}
 }
 
-// scheduled reports whether retention applies to a snapshot.
-func scheduled(e *entry) bool { return !e.Manual && !e.Former }
+// scheduled reports whether retention applies to a snapshot. It needs a catalog that is settled.
+func scheduled(e *entry) bool { return !e.Manual && !e.Former && !e.Spared }
+
+// spare exempts the scheduled snapshots from retention, or ends that. After a restore of the masters, the policy that the backup
+// has may keep fewer of them than the one that a user has set last.
+func (cat *catalog) spare(spared bool) {
+	for _, e := range cat.entries {
+		if e.Spared != spared && !e.Manual && wanted(e) {
+			e.Spared = spared
+			cat.saveEntry(e)
+		}
+	}
+}
+
+// released returns the catalogs whose spared snapshots a command hands back to retention, because it confirms their policy.
+func (c *Controller) released(cmd api.SnapshotCommand) (all []*catalog) {
+	for _, name := range sorted.Keys(c.catalogs) {
+		cat := c.catalogs[name]
+		named := cmd.Verb != api.Unprotect && slices.Contains(cmd.Volumes, name)
+		byDefault := cmd.Verb == api.Protect && cmd.All && cat.Policy == nil && c.rules.match(name) == nil
+		if (named || byDefault) && slices.ContainsFunc(cat.entries, func(e *entry) bool { return e.Spared }) {
+			all = append(all, cat)
+		}
+	}
+	return all
+}
 
 // series is one number of a policy's Keep: count snapshots, which are spacing apart.
 type series struct {

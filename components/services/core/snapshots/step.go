@@ -85,7 +85,7 @@ func (c *Controller) Record(id string, report volumes.Report) {
 	}
 	addresses := st.Step.Repositories()
 	invalid := slices.ContainsFunc(report.Snapshots, func(s volumes.Snapshot) bool {
-		return !spec.IsID(s.ID) || len(s.Point) > spec.MaxIDBytes
+		return !spec.IsID(s.ID) || len(s.Point) > spec.MaxIDBytes || !validDescent(s)
 	})
 	incomplete := st.Step.Take != nil && len(report.Snapshots) != len(addresses)
 	if report.Failure == "" && (invalid || incomplete) {
@@ -99,7 +99,7 @@ func (c *Controller) Record(id string, report volumes.Report) {
 		case st.Step.Take == nil:
 			cat.endUpkeep(r, st.Step, report)
 		case report.Failure == "":
-			cat.endTake(r, st, report.Snapshots[i])
+			cat.endTake(r, st, i, report.Snapshots[i])
 		default:
 			r.Listed = false // The snapshot may be there all the same.
 			cat.failTake(report.Failure, report.Error)
@@ -113,8 +113,21 @@ func (c *Controller) Record(id string, report volumes.Report) {
 	}
 }
 
-func (cat *catalog) endTake(r *repository, st *step, s volumes.Snapshot) {
+// endTake records the snapshot of the volume with index i in a Take.
+func (cat *catalog) endTake(r *repository, st *step, i int, s volumes.Snapshot) {
 	s.Point = st.Step.Take.Point
+	if descents := st.Step.Take.Descents; i < len(descents) {
+		s.Descent = descents[i]
+	} else { // A master of release 0.1.0 has begun the step.
+		s.Descent = cat.nextDescent()
+	}
+	if v := cat.volume(); v != nil && s.Data.ID == "" {
+		s.Data = v.Data
+	}
+	if s.NewRepository {
+		cat.markLost(r)
+	}
+	s.NewRepository = false
 	e := &entry{Snapshot: s, Store: keyOf(r.Store), Taken: st.Started, State: api.Good, Manual: strings.HasPrefix(s.Point, manualMark)}
 	if r.Damages > 0 {
 		e.State = api.Unverified
@@ -132,6 +145,17 @@ func (cat *catalog) endTake(r *repository, st *step, s volumes.Snapshot) {
 	r.Trouble.Retry = time.Time{}
 	cat.report(api.SeverityInfo, "snapshot %s of %s is in %s; the writers paused for %s", short(s.ID), cat.name, where(r.Store),
 		s.Pause.Round(time.Millisecond))
+}
+
+// markLost handles a repository that a Take has not found, and has made again. A List then drops the snapshots that it has lost.
+func (cat *catalog) markLost(r *repository) {
+	for _, e := range cat.in(r) {
+		r.Listed = false
+		if e.State == api.Good {
+			e.State = api.Unverified
+			cat.saveEntry(e)
+		}
+	}
 }
 
 func (cat *catalog) failTake(failure volumes.Failure, text string) {
@@ -276,10 +300,7 @@ func (cat *catalog) reconcile(r *repository, found []volumes.Snapshot) {
 			r.Partial = true
 		default:
 			added++
-			cat.addEntry(&entry{
-				Snapshot: s, Store: keyOf(r.Store), Taken: s.Time, State: api.Unverified,
-				Manual: strings.HasPrefix(s.Point, manualMark) || s.Unreadable, Former: s.Time.Before(cat.Created),
-			})
+			cat.addFound(r, s)
 		}
 		// The entry stays, because a Prune frees no room until it gets this ID or can read the snapshot again.
 		e := cat.entry(s.ID)
@@ -296,6 +317,21 @@ func (cat *catalog) reconcile(r *repository, found []volumes.Snapshot) {
 		cat.report(api.SeverityWarning,
 			"the catalogue loses %s of %s, which %s no longer has", snapshotsText(lost), cat.name, where(r.Store))
 	}
+}
+
+// addFound adds a snapshot that a List has found.
+func (cat *catalog) addFound(r *repository, s volumes.Snapshot) {
+	e := &entry{
+		Snapshot: s, Store: keyOf(r.Store), Taken: s.Time, State: api.Unverified,
+		Manual: strings.HasPrefix(s.Point, manualMark) || s.Unreadable,
+	}
+	e.Sequence = cmp.Or(s.Sequence, min(max(s.Time.UnixMicro(), 1), maxSequence/2))
+	e.Data.ID = cat.renamed(s.Data.ID)
+	if v := cat.volume(); v != nil {
+		e.Former = e.Data.ID != v.Data.ID
+	}
+	e.Spared = r.Owed && !e.Manual || e.Data.ID == "" && !e.Former
+	cat.addEntry(e)
 }
 
 // nearlyFull reports whether the catalog has no room for the snapshots that a List finds.

@@ -22,14 +22,16 @@ import (
 // The stories that need tasks are in ../testdata.
 //
 //	agent ID… [+silent] [+closed] [+drained] [host=H] [port=N] [zone=Z] [disk=GIB]   adds or replaces them
-//	volume NAME… [on=AGENT] [+empty] [+starting] [+new] [project=P] | rm VOLUME | together VOLUME… | hooks N
+//	volume NAME… [on=AGENT] [+empty] [+starting] [+new] [project=P] [data=ID|none] | rm VOLUME | together VOLUME… | hooks N
+//	install VOLUME [SNAPSHOT|VOLUME@GENERATION|moved] | identify VOLUME ID
 //	protect, unprotect, reset VOLUME…|+all [every=D] [keep=K] [pause=D] | snapshot, scan VOLUME [host=H] [id=ID]
 //	verify, remove VOLUME [ID…] [+all] [+force]
 //	file [project=P] SERVICE:VOLUME[:POLICY]… [VOLUME=POLICY] | services PROJECT/SERVICE…   a POLICY is off or EVERY[/KEEP]
-//	put STORE/VOLUME ID… [age=D] [gib=N] [+manual] [+unreadable] | lose STORE/VOLUME ID… | damage ID…   behind the Controller's back
+//	put STORE/VOLUME ID… [age=D] [gib=N] [+manual] [+unreadable] [data=ID|none]
+//	lose STORE/VOLUME ID… | destroy STORE/VOLUME | damage ID…   behind the Controller's back
 //	fail KIND|STORE [FAILURE] | slow D               from now on
 //	answer [ID…] [point=LENGTH] | progress           what the agent of the oldest step reports
-//	pass D | quietly D | clock D | failover [+paused] | commits LIMIT | verbose
+//	pass D | quietly D | clock D | failover [+paused] [+blank] | commits LIMIT | verbose
 //	bucket [NAME] | hold VOLUME… | release | soon VOLUME | retry PROJECT | unreadable VOLUME ID | suspend | forget
 //	state, list, requests, policies [VOLUME…] | newest VOLUME | find VOLUME ID | records | running | wake
 func TestStories(t *testing.T) {
@@ -102,9 +104,11 @@ func (w *world) changeWorld(l line) {
 				Name: name, Project: cmp.Or(l.options["project"], "p"), Created: cmp.Or(w.volumes[name].Created, w.now),
 				Home: w.agents[cmp.Or(l.options["on"], "a")].Place, HasData: !l.has("empty"), Starting: l.has("starting"),
 			}
+			v.Data = cmp.Or(w.volumes[name].Data, volumes.Identity{ID: w.newDataID()})
 			if l.has("new") {
-				v.Created = w.now
+				v.Created, v.Data = w.now, volumes.Identity{ID: w.newDataID()}
 			}
+			v.Data.ID = strings.TrimPrefix(cmp.Or(l.options["data"], v.Data.ID), "none")
 			w.volumes[name] = v
 		}
 		w.c.Changed()
@@ -124,10 +128,14 @@ func (w *world) changeWorld(l line) {
 		for _, id := range l.words[1:] {
 			s := volumes.Snapshot{ID: id, Point: pointOf(id, l.has("manual")), Time: w.now.Add(-duration(l.options["age"]))}
 			s.Bytes, s.Unreadable = int64(number(l.options["gib"]))<<30, l.has("unreadable")
+			_, name, _ := strings.Cut(l.first, "/")
+			s.Data.ID = strings.TrimPrefix(cmp.Or(l.options["data"], w.volumes[name].Data.ID), "none")
 			w.stored[l.first] = append(w.stored[l.first], s)
 		}
 	case "lose":
 		w.lose(l.first, l.words)
+	case "destroy":
+		delete(w.stored, l.first)
 	case "damage":
 		clear(w.damaged)
 		for _, id := range l.words {
@@ -145,6 +153,10 @@ func (w *world) changeWorld(l line) {
 	case "clock":
 		w.now = w.now.Add(duration(l.first))
 	case "failover":
+		if l.has("blank") { // a new cluster
+			clear(w.records)
+			clear(w.volumes)
+		}
 		w.lead(l.has("paused"))
 	case "commits":
 		w.commitLimit = number(l.first)
@@ -174,6 +186,11 @@ func (w *world) call(l line) {
 		w.c.Hold("move", l.words...)
 	case "release":
 		w.c.Release("move")
+	case "install":
+		w.install(l.first, cmp.Or(l.words[1:]...))
+	case "identify":
+		w.changeWorld(parse("volume " + l.first + " data=" + l.words[1]))
+		w.c.Identify(l.first, l.words[1])
 	case "soon":
 		w.c.Soon(l.first)
 	case "retry":
@@ -207,6 +224,27 @@ func (w *world) call(l line) {
 		w.print("wakes: %s", clock(w.wake))
 	default:
 		w.command(l)
+	}
+}
+
+func (w *world) newDataID() string {
+	w.dataIDs++
+	return fmt.Sprint("d", w.dataIDs)
+}
+
+// install gives a volume the next generation and the data of a source, as the commit of a transfer does.
+func (w *world) install(name, source string) {
+	v := w.volumes[name]
+	v.Data.Generation++
+	if s, err := w.c.Find(name, source); err == nil {
+		v.Data.ID = cmp.Or(s.Data.ID, w.newDataID())
+	} else if source == "" {
+		v.Data.ID = w.newDataID()
+	}
+	w.volumes[name] = v
+	w.c.Changed()
+	if source != "moved" {
+		w.c.Installed(name, source)
 	}
 }
 
@@ -305,7 +343,7 @@ func (w *world) show(verb string, v api.VolumeSnapshots) {
 	case "list":
 		for _, s := range v.Snapshots {
 			w.print("  %s in %s: %s", s.ID, s.Where, join(string(s.State), when(s.Manual, "manual"), when(s.Former, "former"),
-				when(s.Unreachable, "unreachable"), when(s.SameMachine, "same machine")))
+				when(s.Discarded, "discarded"), when(s.Spared, "spared"), when(s.Unreachable, "unreachable"), when(s.SameMachine, "same machine")))
 		}
 	case "requests":
 		var all []string

@@ -144,6 +144,7 @@ func (s *syncPass) distrust() {
 	for _, name := range sorted.Keys(c.catalogs) {
 		if cat := c.catalogs[name]; !cat.Scan {
 			cat.Scan = true
+			cat.spare(true)
 			cat.endRequests("", "the masters were restored from a backup")
 			cat.save()
 		}
@@ -162,8 +163,8 @@ func (cat *catalog) taking() bool { return cat.step != nil && cat.step.Step.Take
 // review brings a catalog up to date with its volume and the agents.
 func (s *syncPass) review(cat *catalog) {
 	v := s.volumes[cat.name]
-	if v != nil && !v.Created.Equal(cat.Created) {
-		cat.beginVolume(v.Created)
+	if v != nil {
+		cat.settle(v)
 	}
 	if runs := v.active(); runs == cat.Since.IsZero() || cat.Since.After(s.now) {
 		cat.Since = time.Time{}
@@ -214,25 +215,12 @@ func (s *syncPass) review(cat *catalog) {
 	}
 }
 
-// beginVolume records that another volume has the catalog's name now. Retention leaves the snapshots of the earlier one alone.
-func (cat *catalog) beginVolume(created time.Time) {
-	if cat.taking() {
-		cat.controller.cancel(cat.step)
-	}
-	for _, e := range cat.all(func(e *entry) bool { return !e.Former }) {
-		e.Former = true
-		cat.saveEntry(e)
-	}
-	cat.Created, cat.Since, cat.Trouble = created, time.Time{}, trouble{}
-	cat.save()
-}
-
 // dueAt returns when the next scheduled snapshot is due. That is at once if the current store has none.
 //
 // The times of a schedule are Every apart, at an offset that follows from the name of the group. So the snapshots of many
 // volumes spread, and a late one does not shift those after it.
 func (cat *catalog) dueAt(v *volume) time.Time {
-	last := cat.first(func(e *entry) bool { return e.usable() && !e.Former && e.Store == cat.Current })
+	last := cat.first(func(e *entry) bool { return e.usable() && !e.Former && !cat.discarded(e) && e.Store == cat.Current })
 	if last == nil || cat.Soon {
 		return cat.Since
 	}
@@ -245,7 +233,7 @@ func (cat *catalog) dueAt(v *volume) time.Time {
 func (cat *catalog) overdueAt(v *volume) time.Time {
 	every := v.policy.Every.D()
 	due := cat.Since
-	if e := cat.first(func(e *entry) bool { return e.usable() && !e.Former }); e != nil && e.Taken.Add(every).After(due) {
+	if e := cat.first(func(e *entry) bool { return e.usable() && cat.ancestor(e) }); e != nil && e.Taken.Add(every).After(due) {
 		due = e.Taken.Add(every)
 	}
 	return due.Add(max(every, leastSlack))
@@ -353,6 +341,7 @@ func (s *syncPass) take(group []*volume) {
 	for _, r := range take.Volumes {
 		cat := c.catalogs[r.Volume]
 		cat.addRepository(r.Store)
+		take.Descents = append(take.Descents, cat.nextDescent())
 		for _, q := range cat.open(api.TakeSnapshot) {
 			q.Point = take.Point
 			cat.save()

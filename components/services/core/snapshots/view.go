@@ -19,21 +19,17 @@ func (cat *catalog) show(e *entry) api.Snapshot {
 	}
 	return api.Snapshot{
 		Snapshot: e.Snapshot, Volume: cat.name, Store: store, Where: where(store), State: e.State, Verified: e.Verified, Error: e.Error,
-		Manual: e.Manual, Former: e.Former || cat.replaced(), Unreachable: !cat.reachable(e),
-		SameMachine: sameMachine(store, cat.volume()),
+		Manual: e.Manual, Former: cat.former(e), Spared: e.Spared, Discarded: cat.discarded(e),
+		Unreachable: !cat.reachable(e), SameMachine: sameMachine(store, cat.volume()),
 	}
 }
 
-// replaced reports whether another volume has the catalog's name, and no sync pass has recorded that yet.
-func (cat *catalog) replaced() bool {
-	v := cat.volume()
-	return v != nil && !v.Created.Equal(cat.Created)
-}
-
-// Newest returns the newest snapshot of a volume that is not known to be damaged, and whose store can be reached.
+// Newest returns the latest snapshot that a volume descends from, is not known to be damaged, and whose store can be reached. If
+// there is none, it returns such a snapshot of an earlier volume with the name. It never returns a discarded one.
 func (c *Controller) Newest(volume string) (api.Snapshot, bool) {
 	if cat := c.catalogs[volume]; cat != nil {
-		if e := cat.first(func(e *entry) bool { return e.usable() && cat.reachable(e) }); e != nil {
+		fits := func(e *entry) bool { return e.usable() && cat.reachable(e) && !cat.discarded(e) }
+		if e := cmp.Or(cat.first(func(e *entry) bool { return fits(e) && !cat.former(e) }), cat.first(fits)); e != nil {
 			return cat.show(e), true
 		}
 	}
@@ -127,7 +123,7 @@ func (c *Controller) Protection(name string) api.Protection {
 	if v != nil {
 		p.Policy, p.Source = v.policy, v.source
 	}
-	good := func(e *entry) bool { return e.State == api.Good && !e.Former && !cat.replaced() }
+	good := func(e *entry) bool { return e.State == api.Good && cat.ancestor(e) }
 	safe := cat.first(func(e *entry) bool { return good(e) && cat.safe(e) })
 	newest := cat.first(good)
 	if e := cmp.Or(safe, newest); e != nil {
@@ -192,7 +188,7 @@ func (cat *catalog) judge(v *volume, safe, newest *entry) (api.ProtectionState, 
 	if why == "" && cat.controller.view().held[cat.name] {
 		why = "a move or a restore is under way"
 	}
-	present := cat.first(func(e *entry) bool { return wanted(e) && !e.Former && !cat.replaced() })
+	present := cat.first(func(e *entry) bool { return wanted(e) && cat.ancestor(e) })
 	predatesSchedule := newest != nil && newest == safe && newest.Taken.Before(cat.Since)
 	switch {
 	case fresh:

@@ -44,6 +44,7 @@ type world struct {
 	damaged    map[string]bool               // by ID
 	failures   map[string]volumes.Failure    // by the kind of step, or by store
 	ids, taken int
+	dataIDs    int
 }
 
 type order struct {
@@ -247,10 +248,14 @@ func (w *world) perform(o order) (report volumes.Report) {
 	switch {
 	case report.Failure != "":
 	case kind == "take":
-		for _, key := range keys {
+		for i, key := range keys {
 			w.taken++
-			s := volumes.Snapshot{ID: fmt.Sprint("s", w.taken), Point: o.step.Take.Point, Time: w.now}
-			w.stored[key], report.Snapshots, ids = append(w.stored[key], s), append(report.Snapshots, s), append(ids, s.ID)
+			s := volumes.Snapshot{ID: fmt.Sprint("s", w.taken), Point: o.step.Take.Point, Time: w.now, Descent: o.step.Take.Descents[i]}
+			s.Data = w.volumes[o.step.Take.Volumes[i].Volume].Data
+			_, exists := w.stored[key]
+			reported := s
+			reported.NewRepository = !exists
+			w.stored[key], report.Snapshots, ids = append(w.stored[key], s), append(report.Snapshots, reported), append(ids, s.ID)
 		}
 		if w.verbose {
 			ids = append(ids, "pausing up to "+o.step.Take.MaxPause.String())
