@@ -22,13 +22,6 @@ func makeVolumes(ctx context.Context, s *Spec, root rootfs, acct account) error 
 		if !m.CreateSource {
 			continue
 		}
-		_, err := os.Lstat(m.Source)
-		if err == nil {
-			continue // the volume already exists
-		}
-		if !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("volume %q: %w", m.Source, err)
-		}
 		create := s.CreateVolume
 		if temporary := m.Anonymous && s.VolumeManager == nil; temporary || create == nil {
 			create = s.createTemporary
@@ -56,6 +49,9 @@ func fillVolume(ctx context.Context, dir string, m Mount, root rootfs, acct acco
 
 // createTemporary is like Spec.CreateVolume for a volume that ends with its container, and so needs no sync.
 func (s *Spec) createTemporary(source string, fill func(dir string) error) error {
+	if _, err := os.Lstat(source); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
 	tmp := source + "." + string(s.ID)
 	if err := tenantfs.RemoveAll(tmp); err != nil { // an earlier attempt may have left it
 		return err

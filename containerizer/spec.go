@@ -97,8 +97,8 @@ type Spec struct {
 	// BeforeStart, if not nil, is called when the container's first process exists, and before it runs the command.
 	BeforeStart func(ctx context.Context, pid uint32) error `json:"-"`
 
-	// CreateVolume creates the missing source of a volume that outlives the container, from the directory that fill creates. If it is
-	// nil, such a volume is made like a temporary one, and may not survive a loss of power.
+	// CreateVolume is called for each volume that outlives the container, and may refuse it. It creates a missing source from the
+	// directory that fill creates. If it is nil, such a volume is made like a temporary one, and may not survive a loss of power.
 	CreateVolume func(source string, fill func(dir string) error) error `json:"-"`
 	// VolumeManager, if not nil, has the data of the image's VOLUMEs and of the mounts with Anonymous. Otherwise that is removed
 	// with the container.

@@ -3,7 +3,6 @@ package core
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -12,7 +11,6 @@ import (
 	"mezzo/agent/core/updates"
 	"mezzo/agent/launch"
 	"mezzo/agent/probe"
-	"mezzo/agent/workdir"
 	"mezzo/api/bounds"
 	"mezzo/api/grant"
 	"mezzo/api/ids"
@@ -212,26 +210,8 @@ func (c *Core) launchTask(e *taskEntry) {
 	lease, _ := labels.LeaseOf(e.info.GetLabels()) // the master has checked it
 	c.emit(Launch{
 		Container: e.container.id, Owner: e.owner(), Run: e.sandbox(), Plan: *p, DiskBytes: diskBytes(e.info.GetResources()),
-		After: orphansSharing(c.frameworks, e, p.NamedVolumes), Lease: lease, LeaseFrom: e.container.leaseFrom,
+		After: predecessors(c.live, e, p), Lease: lease, LeaseFrom: e.container.leaseFrom,
 	})
-}
-
-// orphansSharing returns the containers of removed frameworks' tasks that still use one of e's named volumes. The master
-// has forgotten these tasks, so e's framework can't wait for them.
-func orphansSharing(frameworks []*framework, e *taskEntry, volumes []string) (all []ids.ContainerID) {
-	ownerOf := func(t *taskEntry) workdir.Owner { return workdir.OwnerOf(t.framework.info, t.info.GetResources()) }
-	shared := func(name string) bool { return slices.Contains(volumes, name) }
-	for _, f := range frameworks {
-		if !f.removed || f == e.framework || len(volumes) == 0 {
-			continue
-		}
-		for _, t := range f.tasks {
-			if t.container.exists && ownerOf(t) == ownerOf(e) && slices.ContainsFunc(launch.NamedVolumes(t.info.GetContainer()), shared) {
-				all = append(all, t.container.id)
-			}
-		}
-	}
-	return all
 }
 
 // owner identifies the task as the owner of its container. Tasks of custom executors have no

@@ -188,7 +188,7 @@ type (
 		Plan      launch.Plan
 		DiskBytes int64 // disk space that the sandbox may use; 0: no limit
 		// After lists the containers that must be gone before this one starts.
-		After []ids.ContainerID
+		After []Predecessor
 		// Lease is the length of the task's lease, or 0. It counts from the uptime LeaseFrom, which is 0 after a restart.
 		Lease, LeaseFrom time.Duration
 	}

@@ -9,6 +9,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/grant"
 	"mezzo/api/ids"
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/network/request"
 	"mezzo/api/secrets"
@@ -92,6 +93,8 @@ type Plan struct {
 	NamedDir     string   // directory of the named volumes; empty if the container can't have any
 	// ExistingVolumes are those of NamedVolumes that the agent must not create.
 	ExistingVolumes []string
+	// Claims has the entries of the label labels.Data, by the names of their volumes. See CheckData.
+	Claims map[string]labels.DataClaim
 	// AnonymousPrefix is set if the task keeps its anonymous volumes; see labels.KeepVolumes. ExistingVolumes has those with data too.
 	AnonymousPrefix string
 	KeepUnwritten   bool // see labels.KeepUnwritten
@@ -169,6 +172,9 @@ func buildPlan(t Task, limits isolator.Limits) (Plan, error) {
 		return Plan{}, err
 	}
 	if err := p.keepVolumes(t); err != nil {
+		return Plan{}, err
+	}
+	if err := p.claimData(t.Info.GetLabels()); err != nil {
 		return Plan{}, err
 	}
 	if err := p.addPersistentVolumes(t); err != nil {

@@ -18,8 +18,8 @@ type predecessorHook struct {
 }
 
 func (h predecessorHook) prepare(l *launch) error {
-	for _, id := range l.After {
-		if err := h.awaitGone(l, id); err != nil {
+	for _, p := range l.After {
+		if err := h.awaitGone(l, p); err != nil {
 			return err
 		}
 	}
@@ -31,12 +31,12 @@ func (h predecessorHook) prepare(l *launch) error {
 	return nil
 }
 
-func (h predecessorHook) awaitGone(l *launch, id ids.ContainerID) error {
+func (h predecessorHook) awaitGone(l *launch, p core.Predecessor) error {
 	for {
-		if exists, err := h.exists(l.ctx, id); err != nil || !exists {
+		if exists, err := h.exists(l.ctx, p.Container); err != nil || !exists {
 			return err
 		}
-		l.progress(volume.OrphanProgress)
+		l.progress(p.Why)
 		if err := pause.For(l.ctx, retryPause/4); err != nil {
 			return err
 		}

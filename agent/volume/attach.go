@@ -31,13 +31,13 @@ type Attachment struct {
 	store  *Store
 	req    Request
 	leaves []func() // of the gate
-	named  []string // the directories of the volumes that the launch may create
+	named  []string // the directories of its named and anonymous volumes
 }
 
 // Attach readies the persistent and the named volumes of a launch. The caller must first call Persistent.Await, and must call Close
 // unless there is an error.
 //
-// Errors: errs.NotFound if a volume must have data, and has none; errs.Exhausted.
+// Errors: those of launch.Plan.CheckData; errs.Exhausted.
 func (s *Store) Attach(ctx context.Context, req Request) (*Attachment, error) {
 	a := &Attachment{store: s, req: req}
 	if err := a.attach(ctx); err != nil {
@@ -84,13 +84,31 @@ func (a *Attachment) enter(ctx context.Context, keys ...string) error {
 	return err
 }
 
-// reserve makes sure that a named volume exists or may be created.
+// check returns an error unless the launch may use or create the volume in a directory.
+func (a *Attachment) check(dir string) (exists bool, err error) {
+	p, v := a.req.Plan, Named{a.store, dir}
+	current, err := stateOf(dir)
+	needsID := p.Claims[v.Name()].Data.ID != ""
+	if err != nil && (needsID || !current.exists) {
+		return false, err
+	}
+	found := launch.Found{Exists: current.exists, Data: current.identity()}
+	if needsID && !current.exists {
+		if found.Retained, err = v.retainedIDs(); err != nil {
+			return false, err
+		}
+	}
+	return current.exists, p.CheckData(v.Name(), found)
+}
+
+// reserve makes sure that a named volume has the right data, or may be created.
 func (a *Attachment) reserve(name string) error {
 	p := a.req.Plan
-	if slices.Contains(p.ExistingVolumes, name) {
-		return checkNamed(p.NamedDir, name)
+	dir := filepath.Join(p.NamedDir, name)
+	if _, err := a.check(dir); err != nil {
+		return err
 	}
-	a.named = append(a.named, filepath.Join(p.NamedDir, name))
+	a.named = append(a.named, dir)
 	return a.store.reserveNamed(p.NamedDir, name, a.store.cfg.Admit)
 }
 
@@ -116,16 +134,29 @@ func (a *Attachment) AddAnonymous(ctx context.Context, target string) (source st
 }
 
 // Create makes the missing data of an attached volume, from the directory that fill creates. If two launches do so at once, the
-// first to finish wins.
+// first to finish wins. Call it for each volume just before the mount: another launch or an import may have made other data since Attach.
 //
-// Errors: errs.NotFound if the launch may not create this volume.
+// Errors: those of launch.Plan.CheckData.
 func (a *Attachment) Create(source string, fill func(dir string) error) error {
 	dir := filepath.Dir(source)
 	if !slices.Contains(a.named, dir) {
-		return errMissing(filepath.Base(dir))
+		return CheckExists(source)
 	}
+	if exists, err := a.check(dir); exists || err != nil {
+		return err
+	}
+	v := Named{a.store, dir}
 	// The files are staged in the volume's own directory, which has its project quota.
-	return create(a.store.cfg.WorkDir, filepath.Join(dir, stagingPrefix+rand.Text()), dataOf(dir), keepExisting, fill)
+	err := create(filepath.Join(dir, stagingPrefix+rand.Text()), fill, func(staged string) error {
+		return v.publish(staged, a.req.Plan.Claims[v.Name()].Data)
+	})
+	if err != nil {
+		return err
+	}
+	if exists, err := a.check(dir); exists || err != nil {
+		return err
+	}
+	return CheckExists(source)
 }
 
 // Close ends the launch. It gives up the names of the volumes that the launch has not created, which would count against their owner.
@@ -138,7 +169,7 @@ func (a *Attachment) Close() {
 			continue
 		}
 		if open, ok := a.store.gate.TryClose(dir); ok { // otherwise another launch may be about to create it
-			_ = os.Remove(dir) // only if it is empty
+			dropReservation(dir)
 			a.store.pruneOwner(filepath.Dir(dir))
 			open()
 		}

@@ -36,7 +36,7 @@ func TestLaunchesShareNewVolume(t *testing.T) {
 	fast.Close()
 	slow.Close()
 	expect(t, v, "db=")
-	if left, err := os.ReadDir(v.Dir); len(left) != 1 {
+	if left, err := os.ReadDir(v.Dir); len(left) != 2 {
 		t.Errorf("the volume's directory has %v, %v", left, err)
 	}
 }

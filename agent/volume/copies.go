@@ -12,12 +12,13 @@ import (
 
 	"mezzo/agent/workdir"
 	"mezzo/api/errs"
+	"mezzo/api/volumes"
 	"mezzo/internal/atomicfile"
 	"mezzo/internal/tenantfs"
 )
 
 // Named has the paths of the copies of one named volume. The copies need not exist. A change has reached the disk when its
-// method returns. The caller runs one method at a time for each volume, and holds Store.Lock during Install and Retire.
+// method returns. The caller runs one method at a time for each volume, and holds Store.Lock during Install, Retire and Purge.
 type Named struct {
 	store *Store
 	Dir   string // has the directory "data"; it is also the volume's key for Store.Lock
@@ -92,11 +93,16 @@ func (v Named) Stat() (fs.FileInfo, error) {
 
 // label is the content of a copy's labelFile.
 type label struct {
+	ID         string `json:"id,omitempty"` // empty only in an incoming copy, or if Open could not write it
 	Snapshot   string `json:"snapshot,omitempty"`
 	Generation int64  `json:"generation,omitempty"`
 }
 
 const labelFile = "copy.json"
+
+func (l label) identity() volumes.Identity {
+	return volumes.Identity{ID: l.ID, Generation: l.Generation}
+}
 
 // state describes the directory of a copy.
 type state struct {

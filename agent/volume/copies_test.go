@@ -65,7 +65,7 @@ func TestGenerations(t *testing.T) {
 	refused(volumes.Install{Snapshot: "other", Generation: 5}, errs.NotFound)
 	for range 2 {
 		must(t, v.Install(volumes.Install{Snapshot: "new", Generation: 5}))
-		must(t, v.Retire(5))
+		must(t, v.Retire(volumes.Retire{Generation: 5}))
 		expect(t, v, "db=new db@5=old")
 	}
 	fill(t, v, "late")
@@ -73,14 +73,14 @@ func TestGenerations(t *testing.T) {
 
 	must(t, v.Install(volumes.Install{Aside: "db@5", Generation: 6}))
 	expect(t, v, "db=old db@6=new")
-	must(t, v.Retire(8))
+	must(t, v.Retire(volumes.Retire{Generation: 8}))
 	expect(t, v, "db@6=new db@8=old")
 	refused(volumes.Install{Snapshot: "late", Generation: 7}, ErrOutdated)
 
 	// A repeated Retire leaves a new volume of the same name alone, also after the user has removed the former copy.
 	must(t, v.store.deleteNamed(v.retainedDir(8)))
 	must(t, put(v.Data(), "another"))
-	must(t, v.Retire(8))
+	must(t, v.Retire(volumes.Retire{Generation: 8}))
 	expect(t, v, "db=another db@6=new")
 
 	// A Fetch that fails may have changed any file.
@@ -99,7 +99,9 @@ func TestInterruptedInstall(t *testing.T) {
 		retained := v.retainedDir(5)
 		for _, change := range []func() error{
 			func() error { return v.save(seen{Generation: 5}) },
-			func() error { return write(filepath.Join(v.Path(Incoming), labelFile), label{"new", 5}) },
+			func() error {
+				return write(filepath.Join(v.Path(Incoming), labelFile), label{ID: "X", Snapshot: "new", Generation: 5})
+			},
 			func() error { return os.Mkdir(retained, 0o700) },
 			func() error { return v.rename(v.Path(Incoming), retained) },
 			func() error { return v.exchange(retained) },
@@ -117,7 +119,7 @@ func TestInterruptedInstall(t *testing.T) {
 
 func TestSweep(t *testing.T) {
 	v := newVolume(t)
-	must(t, errors.Join(put(v.Path(Scratch), "x"), v.Retire(3), v.Sweep(time.Now())))
+	must(t, errors.Join(put(v.Path(Scratch), "x"), v.Retire(volumes.Retire{Generation: 3}), v.Sweep(time.Now())))
 	if _, err := os.Stat(v.Path(Scratch)); err == nil || !v.HasIncoming() {
 		t.Error("Sweep must remove the scratch room, and keep a recent incoming copy")
 	}

@@ -1,6 +1,8 @@
 package volume
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"io"
 	"io/fs"
@@ -9,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"mezzo/api/volumes"
 	"mezzo/internal/atomicfile"
 	"mezzo/internal/pristine"
 	"mezzo/internal/tenantfs"
@@ -19,7 +22,8 @@ import (
 //	stage     fill a directory that no task can see, and write it to disk
 //	publish   give it the volume's name with one rename, and write that to disk
 //
-// So a crash or a loss of power leaves the whole volume, or none. A restore stages over many calls; see Named.Fill.
+// A named volume's ID is on disk before that rename, and means nothing until then. So a crash or a loss of power leaves the whole
+// volume with its ID, or none. A restore stages over many calls; see Named.Fill.
 
 // stage calls fill, and returns when dir and its files are on disk.
 func stage(dir string, fill func(dir string) error) error {
@@ -61,13 +65,29 @@ func publish(root, staged, path string, rule onConflict) error {
 	return nil
 }
 
+// publish makes a staged directory the data of a reserved volume. Without an ID, the data gets a random one.
+//
+// Errors: fs.ErrExist if the volume has data, which keeps its identity.
+func (v Named) publish(staged string, data volumes.Identity) error {
+	unlock, _ := v.store.publishing.Close(context.Background(), nil, v.Dir) // only its context can make it fail
+	defer unlock()
+	if _, err := os.Lstat(v.Data()); errors.Is(err, fs.ErrNotExist) {
+		if err := write(filepath.Join(v.Dir, labelFile), label{ID: cmp.Or(data.ID, newID()), Generation: data.Generation}); err != nil {
+			return err
+		}
+	} else if err != nil {
+		return err
+	}
+	return publish(v.store.cfg.WorkDir, staged, v.Data(), keepExisting)
+}
+
 // create stages and publishes a volume, and leaves nothing at staging. It is no error if another caller was faster.
-func create(root, staging, path string, rule onConflict, fill func(dir string) error) (err error) {
+func create(staging string, fill, publish func(dir string) error) (err error) {
 	defer func() { err = errors.Join(err, tenantfs.RemoveAll(staging)) }()
 	if err := stage(staging, fill); err != nil {
 		return err
 	}
-	if err := publish(root, staging, path, rule); !errors.Is(err, fs.ErrExist) {
+	if err := publish(staging); !errors.Is(err, fs.ErrExist) {
 		return err
 	}
 	return nil

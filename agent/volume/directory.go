@@ -30,7 +30,7 @@ func makePersistent(path string) (foundData bool, err error) {
 	if _, err = os.Lstat(path); err == nil {
 		err = syncUpTo(root, filepath.Dir(path)) // an earlier attempt may have ended just before that
 	} else { // Only the loop creates these, and the file system of a PATH disk may not support keepExisting.
-		err = create(root, trashBeside(path), path, replaceEmpty, makePristine)
+		err = create(trashBeside(path), makePristine, func(staged string) error { return publish(root, staged, path, replaceEmpty) })
 	}
 	if err != nil {
 		return false, fmt.Errorf("make volume %q: %w", path, err)

@@ -10,7 +10,7 @@
 // # On disk
 //
 //	volumes/roles/ROLE/ID/                         a persistent volume; a MOUNT disk is a volume as a whole
-//	volumes/named/@role/@principal/NAME/           a named volume: data/, and copy.json if an Install has made it
+//	volumes/named/@role/@principal/NAME/           a named volume: data/, and copy.json with its volumes.Identity
 //	volumes/named/@role/@principal/NAME@7/         the retained copy: what the operation of generation 7 has replaced
 //	volumes/named/steps/@role/@principal/NAME/     what only operations use:
 //	    seen.json                                  the latest generation that an operation has named
@@ -18,12 +18,13 @@
 //	    fetched/  taken/                           what the last Fetch and the last Take remember; it may be lost
 //	    scratch/                                   the room of a running Take
 //
-// A copy's generation is in its own directory, so one rename changes both. No launch accepts a name with "@".
+// A copy's identity is in its own directory, so one rename changes both. No launch accepts a name with "@".
 //
 // # Invariants
 //
-//  1. A volume gets its name only when all its files are on disk, and that name is on disk before a task or a caller learns of it.
-//     See create.go.
+//  1. A volume gets its name only when all its files and its ID are on disk, and that name is on disk before a task or a caller
+//     learns of it. See create.go.
 //  2. Nothing new replaces data. An Install retains the former copy.
 //  3. Launches, imports and removals wait while an operation has locked their volume.
+//  4. A launch gets only the data that it names. See launch.Plan.CheckData.
 package volume

@@ -13,6 +13,7 @@ import (
 	"mezzo/agent/workdir"
 	"mezzo/api/backup"
 	"mezzo/api/errs"
+	"mezzo/api/volumes"
 	"mezzo/internal/tenantfs"
 )
 
@@ -52,7 +53,7 @@ func (s *Store) Import(ctx context.Context, o workdir.Owner, name string, fill f
 	if err := s.reserveNamed(ownerDir, name, nil /* fill has checked the space */); err != nil {
 		return err
 	}
-	if err := publish(workDir, data, path, keepExisting); !errors.Is(err, fs.ErrExist) {
+	if err := s.Named(o, name).publish(data, volumes.Identity{}); !errors.Is(err, fs.ErrExist) {
 		return err
 	}
 	return exists
@@ -76,7 +77,7 @@ func adoptImport(workDir string, o workdir.Owner, id string) (adopted bool, err 
 	if err != nil && !errors.Is(err, unix.EEXIST) && !errors.Is(err, unix.ENOENT) {
 		return false, fmt.Errorf("move the imported data to volume %q: %w", path, err)
 	}
-	_ = os.Remove(named) // only if it is empty
+	dropReservation(named)
 	return err == nil, nil
 }
 

@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -96,8 +97,12 @@ func (v Named) Install(in volumes.Install) error {
 	if err := errors.Join(v.save(s), tenantfs.RemoveAll(v.Path(Taken))); err != nil {
 		return err
 	}
-	labelPath := filepath.Join(source, labelFile)
-	if err := write(labelPath, label{Snapshot: in.Snapshot, Generation: in.Generation}); err != nil {
+	before, err := stateOf(source)
+	if err != nil {
+		return err
+	}
+	installed := label{ID: cmp.Or(in.ID, before.ID, newID()), Snapshot: in.Snapshot, Generation: in.Generation}
+	if err := write(filepath.Join(source, labelFile), installed); err != nil {
 		return err
 	}
 	if !current.exists {
@@ -193,20 +198,27 @@ func (v Named) recover() error {
 }
 
 // MustRetire reports whether Retire would rename the volume.
-func (v Named) MustRetire(generation int64) (bool, error) {
+func (v Named) MustRetire(r volumes.Retire) (bool, error) {
 	current, s, err := v.load()
-	// After an earlier Retire, a copy without a generation is a new volume with the same name.
-	return current.exists && current.Generation < generation && s.Retired < generation, err
+	if err != nil || !current.isMeant(r) || current.Generation >= r.Generation {
+		return false, err
+	}
+	retained, err := stateOf(v.retainedDir(r.Generation))
+	// Without an ID, only an earlier Retire shows that the copy is a new volume with the same name.
+	return !retained.isMeant(r) && (r.ID != "" || s.Retired < r.Generation), err
 }
 
-// Retire turns the volume into a retained copy if its generation is lower than this one, and refuses lower ones from now on.
-func (v Named) Retire(generation int64) error {
-	must, err := v.MustRetire(generation)
+// isMeant reports whether a copy has the data that a Retire names.
+func (s state) isMeant(r volumes.Retire) bool { return s.exists && (r.ID == "" || r.ID == s.ID) }
+
+// Retire turns the volume into a retained copy if it has the step's ID and a lower generation, and refuses lower ones from now on.
+func (v Named) Retire(r volumes.Retire) error {
+	must, err := v.MustRetire(r)
 	if err != nil {
 		return err
 	}
 	if must {
-		if err := v.rename(v.Dir, v.retainedDir(generation)); err != nil {
+		if err := v.rename(v.Dir, v.retainedDir(r.Generation)); err != nil {
 			return err
 		}
 		_ = tenantfs.RemoveAll(v.Path(Taken)) // Sweep tries again
@@ -217,7 +229,24 @@ func (v Named) Retire(generation int64) error {
 	if err != nil {
 		return err
 	}
-	return v.save(seen{Generation: max(s.Generation, generation), Retired: max(s.Retired, generation)})
+	return v.save(seen{Generation: max(s.Generation, r.Generation), Retired: max(s.Retired, r.Generation)})
+}
+
+// RetainedKey returns the key of Store.Lock for the copy that the operation of a generation retains.
+func (v Named) RetainedKey(generation int64) string { return v.retainedDir(generation) }
+
+// Purge removes the copy that a Retire has retained, if there is one. The caller must run deleteData, which can be slow and needs no lock.
+func (v Named) Purge(r volumes.Retire) (deleteData func() error, err error) {
+	dir := v.retainedDir(r.Generation)
+	retained, err := stateOf(dir)
+	if err != nil || !retained.isMeant(r) {
+		return func() error { return nil }, err
+	}
+	if deleteData, err = v.store.trashNamed(dir); err != nil {
+		return nil, err
+	}
+	// A loss of power must not bring back a copy that lacks some of its files.
+	return deleteData, atomicfile.SyncDir(existingPart(filepath.Dir(dir)))
 }
 
 // RetainedCopy describes the copy that the operation of a generation has retained. It returns nil if there is none.

@@ -85,20 +85,6 @@ func (s *Store) reserveNamed(ownerDir, name string, admit func() error) error {
 	return nil
 }
 
-// checkNamed returns errs.NotFound unless a named volume exists. ownerDir is as for reserveNamed.
-func checkNamed(ownerDir, name string) error {
-	_, err := os.Lstat(filepath.Join(ownerDir, name, "data"))
-	if errors.Is(err, fs.ErrNotExist) {
-		return errMissing(name)
-	}
-	return err
-}
-
-func errMissing(name string) error {
-	return fmt.Errorf("volume %q is missing on this agent, and the task must not start with an empty one; "+
-		"restore it, or remove it with `mezzo volumes rm`: %w", name, errs.NotFound)
-}
-
 // Listed is an existing named volume.
 type Listed struct {
 	workdir.Owner
@@ -172,6 +158,14 @@ func (s *Store) trashNamed(volumeDir string) (deleteData func() error, err error
 	}
 	s.pruneOwner(filepath.Dir(volumeDir))
 	return func() error { return tenantfs.RemoveAll(trash) }, nil
+}
+
+// dropReservation removes the directory of a named volume that has no data, unless a launch is staging some in it.
+func dropReservation(volumeDir string) {
+	if _, err := os.Lstat(dataOf(volumeDir)); errors.Is(err, fs.ErrNotExist) {
+		_ = os.Remove(filepath.Join(volumeDir, labelFile)) // it means nothing without data
+		_ = os.Remove(volumeDir)                           // only if it is empty
+	}
 }
 
 // pruneOwner removes the directories of a principal and its role, if they are empty.

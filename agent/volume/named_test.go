@@ -43,9 +43,6 @@ func TestNamed(t *testing.T) {
 			t.Errorf("owner %q has the directory %q, which is not two levels below volumes/named", o, ownerDir)
 		}
 		seen[ownerDir] = true
-		if err := checkNamed(ownerDir, "db"); !errors.Is(err, errs.NotFound) {
-			t.Errorf("checkNamed before the volume exists: got %v, want not found", err)
-		}
 		for range 2 { // reserveNamed is idempotent
 			if err := s.reserveNamed(ownerDir, "db", nil); err != nil {
 				t.Fatal(err)
@@ -53,9 +50,6 @@ func TestNamed(t *testing.T) {
 		}
 		if err := os.WriteFile(filepath.Join(ownerDir, "db", "data"), []byte("x"), 0o600); err != nil {
 			t.Fatal(err)
-		}
-		if err := checkNamed(ownerDir, "db"); err != nil {
-			t.Error(err)
 		}
 	}
 	if st, err := os.Stat(filepath.Join(dir, "volumes", "named")); err != nil || st.Mode().Perm() != 0o700 {

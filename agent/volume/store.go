@@ -32,20 +32,29 @@ type Store struct {
 
 	cfg  Config
 	gate gate
+	// publishing is closed for a Named.Dir while that volume gets its first data and its ID.
+	publishing gate
 	// namedMu is held from the count of the named volumes until a new one exists, and while their owners' directories are removed.
 	namedMu sync.Mutex
 }
 
-// Open returns the Store of a work_dir, and completes the Installs that a crash has interrupted.
+// Open returns the Store of a work_dir. It completes the Installs that a crash has interrupted, and gives each copy an ID.
 func Open(cfg Config) *Store {
 	s := &Store{cfg: cfg}
 	s.Persistent = &Persistent{inbox: cfg.Inbox, log: cfg.Log, workDir: cfg.WorkDir, journal: cfg.Journal, all: map[string]*directory{}}
-	s.Anonymous = anonymous.New(anonymous.Config{WorkDir: cfg.WorkDir, Log: cfg.Log, Gone: cfg.Gone, Delete: s.deleteNamed})
+	s.Anonymous = anonymous.New(anonymous.Config{
+		WorkDir: cfg.WorkDir, Log: cfg.Log, Gone: cfg.Gone, Delete: s.deleteNamed,
+		ID: func(dir string) string {
+			data, _ := Named{s, dir}.Identity() // empty if it is unknown
+			return data.ID
+		},
+	})
 	for _, v := range s.WithOperationFiles() {
 		if err := v.recover(); err != nil {
 			cfg.Log.Error("can't complete the restore or the move of a volume", "path", v.Dir, "err", err)
 		}
 	}
+	s.migrate()
 	return s
 }
 

@@ -37,6 +37,9 @@ type Format struct{ known []Feature }
 // own. An agent that ignored those records would lose the updates. The first release knows this feature.
 const UpdateRecords = "update-records"
 
+// DiskReports is the message link.Disk, which an agent sends only to a master that understands it.
+const DiskReports = "disk-reports"
+
 // The formats. The first release defines their original form.
 var (
 	// AgentFiles is an agent's work_dir/meta: tasks.db and identity.json.
@@ -50,7 +53,7 @@ var (
 	// Replicas is the protocol between replicas of the log.
 	Replicas = newFormat()
 	// Link is the protocol between an agent and the master.
-	Link = newFormat()
+	Link = newFormat(Feature{Name: DiskReports})
 )
 
 // Understands reports whether the peer that sent s knows a feature. If it does not, it

@@ -144,6 +144,7 @@ type FromAgent struct {
 	//	*FromAgent_Beat
 	//	*FromAgent_Restart
 	//	*FromAgent_Renew
+	//	*FromAgent_Disk
 	//	*FromAgent_Routes
 	Message isFromAgent_Message `protobuf_oneof:"message"`
 	// The machine's uptime (CLOCK_BOOTTIME) just before the message was sent. The master only returns it: see Renewed.
@@ -315,6 +316,15 @@ func (x *FromAgent) GetRenew() *Renew {
 	return nil
 }
 
+func (x *FromAgent) GetDisk() *Disk {
+	if x != nil {
+		if x, ok := x.Message.(*FromAgent_Disk); ok {
+			return x.Disk
+		}
+	}
+	return nil
+}
+
 func (x *FromAgent) GetRoutes() *routes.Report {
 	if x != nil {
 		if x, ok := x.Message.(*FromAgent_Routes); ok {
@@ -391,6 +401,10 @@ type FromAgent_Renew struct {
 	Renew *Renew `protobuf:"bytes,43,opt,name=renew,proto3,oneof"`
 }
 
+type FromAgent_Disk struct {
+	Disk *Disk `protobuf:"bytes,70,opt,name=disk,proto3,oneof"`
+}
+
 type FromAgent_Routes struct {
 	Routes *routes.Report `protobuf:"bytes,160,opt,name=routes,proto3,oneof"`
 }
@@ -422,6 +436,8 @@ func (*FromAgent_Beat) isFromAgent_Message() {}
 func (*FromAgent_Restart) isFromAgent_Message() {}
 
 func (*FromAgent_Renew) isFromAgent_Message() {}
+
+func (*FromAgent_Disk) isFromAgent_Message() {}
 
 func (*FromAgent_Routes) isFromAgent_Message() {}
 
@@ -812,6 +828,8 @@ type Hello struct {
 	UptimeMillis int64 `protobuf:"varint,44,opt,name=uptime_millis,json=uptimeMillis,proto3" json:"uptime_millis,omitempty"`
 	// What is wrong with the agent; empty if it is healthy.
 	Conditions []*condition.Condition `protobuf:"bytes,60,rep,name=conditions,proto3" json:"conditions,omitempty"`
+	// Unset if the agent is of release 0.1.0.
+	Disk *Disk `protobuf:"bytes,70,opt,name=disk,proto3" json:"disk,omitempty"`
 	// The version of the Access that the agent has saved; 0 if it has none.
 	AccessVersion uint64 `protobuf:"varint,100,opt,name=access_version,json=accessVersion,proto3" json:"access_version,omitempty"`
 	// Unset if the agent has never been in the cluster network.
@@ -949,6 +967,13 @@ func (x *Hello) GetUptimeMillis() int64 {
 func (x *Hello) GetConditions() []*condition.Condition {
 	if x != nil {
 		return x.Conditions
+	}
+	return nil
+}
+
+func (x *Hello) GetDisk() *Disk {
+	if x != nil {
+		return x.Disk
 	}
 	return nil
 }
@@ -1711,6 +1736,61 @@ func (x *Conditions) GetConditions() []*condition.Condition {
 	return nil
 }
 
+// Disk describes the disk with the agent's named volumes. It replaces earlier reports, including the
+// Hello's. As a message of its own, it needs the feature "disk-reports".
+type Disk struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in Inventory of package api/volumes.
+	Id              string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	VolumesRevision uint64 `protobuf:"varint,2,opt,name=volumes_revision,json=volumesRevision,proto3" json:"volumes_revision,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *Disk) Reset() {
+	*x = Disk{}
+	mi := &file_link_link_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Disk) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Disk) ProtoMessage() {}
+
+func (x *Disk) ProtoReflect() protoreflect.Message {
+	mi := &file_link_link_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Disk.ProtoReflect.Descriptor instead.
+func (*Disk) Descriptor() ([]byte, []int) {
+	return file_link_link_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *Disk) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Disk) GetVolumesRevision() uint64 {
+	if x != nil {
+		return x.VolumesRevision
+	}
+	return 0
+}
+
 // RunTask launches a task of a framework that the agent may not know yet.
 type RunTask struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -1732,7 +1812,7 @@ type RunTask struct {
 
 func (x *RunTask) Reset() {
 	*x = RunTask{}
-	mi := &file_link_link_proto_msgTypes[19]
+	mi := &file_link_link_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1744,7 +1824,7 @@ func (x *RunTask) String() string {
 func (*RunTask) ProtoMessage() {}
 
 func (x *RunTask) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[19]
+	mi := &file_link_link_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1757,7 +1837,7 @@ func (x *RunTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTask.ProtoReflect.Descriptor instead.
 func (*RunTask) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{19}
+	return file_link_link_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RunTask) GetFramework() *v1.FrameworkInfo {
@@ -1814,7 +1894,7 @@ type Secret struct {
 
 func (x *Secret) Reset() {
 	*x = Secret{}
-	mi := &file_link_link_proto_msgTypes[20]
+	mi := &file_link_link_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1826,7 +1906,7 @@ func (x *Secret) String() string {
 func (*Secret) ProtoMessage() {}
 
 func (x *Secret) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[20]
+	mi := &file_link_link_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1839,7 +1919,7 @@ func (x *Secret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Secret.ProtoReflect.Descriptor instead.
 func (*Secret) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{20}
+	return file_link_link_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Secret) GetKey() string {
@@ -1874,7 +1954,7 @@ type RunTaskGroup struct {
 
 func (x *RunTaskGroup) Reset() {
 	*x = RunTaskGroup{}
-	mi := &file_link_link_proto_msgTypes[21]
+	mi := &file_link_link_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1886,7 +1966,7 @@ func (x *RunTaskGroup) String() string {
 func (*RunTaskGroup) ProtoMessage() {}
 
 func (x *RunTaskGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[21]
+	mi := &file_link_link_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1899,7 +1979,7 @@ func (x *RunTaskGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTaskGroup.ProtoReflect.Descriptor instead.
 func (*RunTaskGroup) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{21}
+	return file_link_link_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RunTaskGroup) GetFramework() *v1.FrameworkInfo {
@@ -1958,7 +2038,7 @@ type Proofs struct {
 
 func (x *Proofs) Reset() {
 	*x = Proofs{}
-	mi := &file_link_link_proto_msgTypes[22]
+	mi := &file_link_link_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1970,7 +2050,7 @@ func (x *Proofs) String() string {
 func (*Proofs) ProtoMessage() {}
 
 func (x *Proofs) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[22]
+	mi := &file_link_link_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1983,7 +2063,7 @@ func (x *Proofs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Proofs.ProtoReflect.Descriptor instead.
 func (*Proofs) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{22}
+	return file_link_link_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Proofs) GetTasks() [][]byte {
@@ -2014,7 +2094,7 @@ type ShutdownExecutor struct {
 
 func (x *ShutdownExecutor) Reset() {
 	*x = ShutdownExecutor{}
-	mi := &file_link_link_proto_msgTypes[23]
+	mi := &file_link_link_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2026,7 +2106,7 @@ func (x *ShutdownExecutor) String() string {
 func (*ShutdownExecutor) ProtoMessage() {}
 
 func (x *ShutdownExecutor) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[23]
+	mi := &file_link_link_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2039,7 +2119,7 @@ func (x *ShutdownExecutor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShutdownExecutor.ProtoReflect.Descriptor instead.
 func (*ShutdownExecutor) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{23}
+	return file_link_link_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ShutdownExecutor) GetFrameworkId() *v1.FrameworkID {
@@ -2082,7 +2162,7 @@ type ExecutorMessage struct {
 
 func (x *ExecutorMessage) Reset() {
 	*x = ExecutorMessage{}
-	mi := &file_link_link_proto_msgTypes[24]
+	mi := &file_link_link_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2094,7 +2174,7 @@ func (x *ExecutorMessage) String() string {
 func (*ExecutorMessage) ProtoMessage() {}
 
 func (x *ExecutorMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[24]
+	mi := &file_link_link_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2107,7 +2187,7 @@ func (x *ExecutorMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorMessage.ProtoReflect.Descriptor instead.
 func (*ExecutorMessage) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{24}
+	return file_link_link_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ExecutorMessage) GetFrameworkId() *v1.FrameworkID {
@@ -2146,7 +2226,7 @@ type ExecutorExited struct {
 
 func (x *ExecutorExited) Reset() {
 	*x = ExecutorExited{}
-	mi := &file_link_link_proto_msgTypes[25]
+	mi := &file_link_link_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2158,7 +2238,7 @@ func (x *ExecutorExited) String() string {
 func (*ExecutorExited) ProtoMessage() {}
 
 func (x *ExecutorExited) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[25]
+	mi := &file_link_link_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2171,7 +2251,7 @@ func (x *ExecutorExited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorExited.ProtoReflect.Descriptor instead.
 func (*ExecutorExited) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{25}
+	return file_link_link_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ExecutorExited) GetFrameworkId() *v1.FrameworkID {
@@ -2211,7 +2291,7 @@ type KillTask struct {
 
 func (x *KillTask) Reset() {
 	*x = KillTask{}
-	mi := &file_link_link_proto_msgTypes[26]
+	mi := &file_link_link_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2223,7 +2303,7 @@ func (x *KillTask) String() string {
 func (*KillTask) ProtoMessage() {}
 
 func (x *KillTask) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[26]
+	mi := &file_link_link_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2236,7 +2316,7 @@ func (x *KillTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillTask.ProtoReflect.Descriptor instead.
 func (*KillTask) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{26}
+	return file_link_link_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *KillTask) GetFrameworkId() *v1.FrameworkID {
@@ -2291,7 +2371,7 @@ type ResizeTask struct {
 
 func (x *ResizeTask) Reset() {
 	*x = ResizeTask{}
-	mi := &file_link_link_proto_msgTypes[27]
+	mi := &file_link_link_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2303,7 +2383,7 @@ func (x *ResizeTask) String() string {
 func (*ResizeTask) ProtoMessage() {}
 
 func (x *ResizeTask) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[27]
+	mi := &file_link_link_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2316,7 +2396,7 @@ func (x *ResizeTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeTask.ProtoReflect.Descriptor instead.
 func (*ResizeTask) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{27}
+	return file_link_link_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ResizeTask) GetFrameworkId() *v1.FrameworkID {
@@ -2366,7 +2446,7 @@ type Acknowledge struct {
 
 func (x *Acknowledge) Reset() {
 	*x = Acknowledge{}
-	mi := &file_link_link_proto_msgTypes[28]
+	mi := &file_link_link_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2378,7 +2458,7 @@ func (x *Acknowledge) String() string {
 func (*Acknowledge) ProtoMessage() {}
 
 func (x *Acknowledge) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[28]
+	mi := &file_link_link_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2391,7 +2471,7 @@ func (x *Acknowledge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Acknowledge.ProtoReflect.Descriptor instead.
 func (*Acknowledge) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{28}
+	return file_link_link_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Acknowledge) GetFrameworkId() *v1.FrameworkID {
@@ -2427,7 +2507,7 @@ type ResendUpdates struct {
 
 func (x *ResendUpdates) Reset() {
 	*x = ResendUpdates{}
-	mi := &file_link_link_proto_msgTypes[29]
+	mi := &file_link_link_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2439,7 +2519,7 @@ func (x *ResendUpdates) String() string {
 func (*ResendUpdates) ProtoMessage() {}
 
 func (x *ResendUpdates) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[29]
+	mi := &file_link_link_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2452,7 +2532,7 @@ func (x *ResendUpdates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResendUpdates.ProtoReflect.Descriptor instead.
 func (*ResendUpdates) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{29}
+	return file_link_link_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ResendUpdates) GetFrameworkId() *v1.FrameworkID {
@@ -2472,7 +2552,7 @@ type ShutdownFramework struct {
 
 func (x *ShutdownFramework) Reset() {
 	*x = ShutdownFramework{}
-	mi := &file_link_link_proto_msgTypes[30]
+	mi := &file_link_link_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2484,7 +2564,7 @@ func (x *ShutdownFramework) String() string {
 func (*ShutdownFramework) ProtoMessage() {}
 
 func (x *ShutdownFramework) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[30]
+	mi := &file_link_link_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2497,7 +2577,7 @@ func (x *ShutdownFramework) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShutdownFramework.ProtoReflect.Descriptor instead.
 func (*ShutdownFramework) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{30}
+	return file_link_link_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ShutdownFramework) GetFrameworkId() *v1.FrameworkID {
@@ -2518,7 +2598,7 @@ type Shutdown struct {
 
 func (x *Shutdown) Reset() {
 	*x = Shutdown{}
-	mi := &file_link_link_proto_msgTypes[31]
+	mi := &file_link_link_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2530,7 +2610,7 @@ func (x *Shutdown) String() string {
 func (*Shutdown) ProtoMessage() {}
 
 func (x *Shutdown) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[31]
+	mi := &file_link_link_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2543,7 +2623,7 @@ func (x *Shutdown) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shutdown.ProtoReflect.Descriptor instead.
 func (*Shutdown) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{31}
+	return file_link_link_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Shutdown) GetMessage() string {
@@ -2571,7 +2651,7 @@ type ApplyOperation struct {
 
 func (x *ApplyOperation) Reset() {
 	*x = ApplyOperation{}
-	mi := &file_link_link_proto_msgTypes[32]
+	mi := &file_link_link_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2583,7 +2663,7 @@ func (x *ApplyOperation) String() string {
 func (*ApplyOperation) ProtoMessage() {}
 
 func (x *ApplyOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[32]
+	mi := &file_link_link_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2596,7 +2676,7 @@ func (x *ApplyOperation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyOperation.ProtoReflect.Descriptor instead.
 func (*ApplyOperation) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{32}
+	return file_link_link_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ApplyOperation) GetFrameworkId() *v1.FrameworkID {
@@ -2649,7 +2729,7 @@ type OperationUpdate struct {
 
 func (x *OperationUpdate) Reset() {
 	*x = OperationUpdate{}
-	mi := &file_link_link_proto_msgTypes[33]
+	mi := &file_link_link_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2661,7 +2741,7 @@ func (x *OperationUpdate) String() string {
 func (*OperationUpdate) ProtoMessage() {}
 
 func (x *OperationUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[33]
+	mi := &file_link_link_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2674,7 +2754,7 @@ func (x *OperationUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationUpdate.ProtoReflect.Descriptor instead.
 func (*OperationUpdate) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{33}
+	return file_link_link_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *OperationUpdate) GetFrameworkId() *v1.FrameworkID {
@@ -2709,7 +2789,7 @@ type AcknowledgeOperation struct {
 
 func (x *AcknowledgeOperation) Reset() {
 	*x = AcknowledgeOperation{}
-	mi := &file_link_link_proto_msgTypes[34]
+	mi := &file_link_link_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2721,7 +2801,7 @@ func (x *AcknowledgeOperation) String() string {
 func (*AcknowledgeOperation) ProtoMessage() {}
 
 func (x *AcknowledgeOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[34]
+	mi := &file_link_link_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2734,7 +2814,7 @@ func (x *AcknowledgeOperation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcknowledgeOperation.ProtoReflect.Descriptor instead.
 func (*AcknowledgeOperation) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{34}
+	return file_link_link_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *AcknowledgeOperation) GetFrameworkId() *v1.FrameworkID {
@@ -2763,7 +2843,7 @@ type HistoryQuery struct {
 
 func (x *HistoryQuery) Reset() {
 	*x = HistoryQuery{}
-	mi := &file_link_link_proto_msgTypes[35]
+	mi := &file_link_link_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2775,7 +2855,7 @@ func (x *HistoryQuery) String() string {
 func (*HistoryQuery) ProtoMessage() {}
 
 func (x *HistoryQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[35]
+	mi := &file_link_link_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2788,7 +2868,7 @@ func (x *HistoryQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryQuery.ProtoReflect.Descriptor instead.
 func (*HistoryQuery) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{35}
+	return file_link_link_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *HistoryQuery) GetNumber() uint64 {
@@ -2821,7 +2901,7 @@ type HistoryAnswer struct {
 
 func (x *HistoryAnswer) Reset() {
 	*x = HistoryAnswer{}
-	mi := &file_link_link_proto_msgTypes[36]
+	mi := &file_link_link_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2833,7 +2913,7 @@ func (x *HistoryAnswer) String() string {
 func (*HistoryAnswer) ProtoMessage() {}
 
 func (x *HistoryAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_link_link_proto_msgTypes[36]
+	mi := &file_link_link_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2846,7 +2926,7 @@ func (x *HistoryAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryAnswer.ProtoReflect.Descriptor instead.
 func (*HistoryAnswer) Descriptor() ([]byte, []int) {
-	return file_link_link_proto_rawDescGZIP(), []int{36}
+	return file_link_link_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *HistoryAnswer) GetNumber() uint64 {
@@ -2885,7 +2965,7 @@ const file_link_link_proto_rawDesc = "" +
 	"\x11FindLeaderRequest\"?\n" +
 	"\x0fFindLeaderReply\x12\x16\n" +
 	"\x06leader\x18\x01 \x01(\tR\x06leader\x12\x14\n" +
-	"\x05leads\x18\x02 \x01(\bR\x05leads\"\xb3\a\n" +
+	"\x05leads\x18\x02 \x01(\bR\x05leads\"\xde\a\n" +
 	"\tFromAgent\x12,\n" +
 	"\x05hello\x18\x01 \x01(\v2\x14.mezzo.link.v1.HelloH\x00R\x05hello\x12)\n" +
 	"\x04pong\x18\x02 \x01(\v2\x13.mezzo.link.v1.PongH\x00R\x04pong\x12B\n" +
@@ -2903,7 +2983,8 @@ const file_link_link_proto_rawDesc = "" +
 	"conditions\x12)\n" +
 	"\x04beat\x18) \x01(\v2\x13.mezzo.link.v1.BeatH\x00R\x04beat\x122\n" +
 	"\arestart\x18* \x01(\v2\x16.mezzo.link.v1.RestartH\x00R\arestart\x12,\n" +
-	"\x05renew\x18+ \x01(\v2\x14.mezzo.link.v1.RenewH\x00R\x05renew\x122\n" +
+	"\x05renew\x18+ \x01(\v2\x14.mezzo.link.v1.RenewH\x00R\x05renew\x12)\n" +
+	"\x04disk\x18F \x01(\v2\x13.mezzo.link.v1.DiskH\x00R\x04disk\x122\n" +
 	"\x06routes\x18\xa0\x01 \x01(\v2\x17.mezzo.routes.v1.ReportH\x00R\x06routes\x12#\n" +
 	"\ruptime_millis\x18, \x01(\x03R\fuptimeMillisB\t\n" +
 	"\amessage\"\xd1\t\n" +
@@ -2930,7 +3011,7 @@ const file_link_link_proto_rawDesc = "" +
 	"\arenewed\x18+ \x01(\v2\x16.mezzo.link.v1.RenewedH\x00R\arenewed\x12/\n" +
 	"\x06access\x18d \x01(\v2\x15.mezzo.link.v1.AccessH\x00R\x06access\x122\n" +
 	"\x06routes\x18\xa0\x01 \x01(\v2\x17.mezzo.routes.v1.UpdateH\x00R\x06routesB\t\n" +
-	"\amessage\"\xb5\x06\n" +
+	"\amessage\"\xde\x06\n" +
 	"\x05Hello\x12)\n" +
 	"\x05agent\x18\x01 \x01(\v2\x13.mesos.v1.AgentInfoR\x05agent\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x18\n" +
@@ -2953,7 +3034,8 @@ const file_link_link_proto_rawDesc = "" +
 	"\ruptime_millis\x18, \x01(\x03R\fuptimeMillis\x12=\n" +
 	"\n" +
 	"conditions\x18< \x03(\v2\x1d.mezzo.condition.v1.ConditionR\n" +
-	"conditions\x12%\n" +
+	"conditions\x12'\n" +
+	"\x04disk\x18F \x01(\v2\x13.mezzo.link.v1.DiskR\x04disk\x12%\n" +
 	"\x0eaccess_version\x18d \x01(\x04R\raccessVersion\x120\n" +
 	"\x06routes\x18\xa0\x01 \x01(\v2\x17.mezzo.routes.v1.ResumeR\x06routes\x12C\n" +
 	"\x10machine_networks\x18\xa1\x01 \x03(\v2\x17.mezzo.routes.v1.PrefixR\x0fmachineNetworks\x120\n" +
@@ -3000,7 +3082,10 @@ const file_link_link_proto_rawDesc = "" +
 	"Conditions\x12=\n" +
 	"\n" +
 	"conditions\x18\x01 \x03(\v2\x1d.mezzo.condition.v1.ConditionR\n" +
-	"conditions\"\xa1\x02\n" +
+	"conditions\"A\n" +
+	"\x04Disk\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12)\n" +
+	"\x10volumes_revision\x18\x02 \x01(\x04R\x0fvolumesRevision\"\xa1\x02\n" +
 	"\aRunTask\x125\n" +
 	"\tframework\x18\x01 \x01(\v2\x17.mesos.v1.FrameworkInfoR\tframework\x12&\n" +
 	"\x04task\x18\x02 \x01(\v2\x12.mesos.v1.TaskInfoR\x04task\x12-\n" +
@@ -3103,7 +3188,7 @@ func file_link_link_proto_rawDescGZIP() []byte {
 	return file_link_link_proto_rawDescData
 }
 
-var file_link_link_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
+var file_link_link_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
 var file_link_link_proto_goTypes = []any{
 	(*FindLeaderRequest)(nil),       // 0: mezzo.link.v1.FindLeaderRequest
 	(*FindLeaderReply)(nil),         // 1: mezzo.link.v1.FindLeaderReply
@@ -3124,55 +3209,56 @@ var file_link_link_proto_goTypes = []any{
 	(*Usage)(nil),                   // 16: mezzo.link.v1.Usage
 	(*Oversubscribed)(nil),          // 17: mezzo.link.v1.Oversubscribed
 	(*Conditions)(nil),              // 18: mezzo.link.v1.Conditions
-	(*RunTask)(nil),                 // 19: mezzo.link.v1.RunTask
-	(*Secret)(nil),                  // 20: mezzo.link.v1.Secret
-	(*RunTaskGroup)(nil),            // 21: mezzo.link.v1.RunTaskGroup
-	(*Proofs)(nil),                  // 22: mezzo.link.v1.Proofs
-	(*ShutdownExecutor)(nil),        // 23: mezzo.link.v1.ShutdownExecutor
-	(*ExecutorMessage)(nil),         // 24: mezzo.link.v1.ExecutorMessage
-	(*ExecutorExited)(nil),          // 25: mezzo.link.v1.ExecutorExited
-	(*KillTask)(nil),                // 26: mezzo.link.v1.KillTask
-	(*ResizeTask)(nil),              // 27: mezzo.link.v1.ResizeTask
-	(*Acknowledge)(nil),             // 28: mezzo.link.v1.Acknowledge
-	(*ResendUpdates)(nil),           // 29: mezzo.link.v1.ResendUpdates
-	(*ShutdownFramework)(nil),       // 30: mezzo.link.v1.ShutdownFramework
-	(*Shutdown)(nil),                // 31: mezzo.link.v1.Shutdown
-	(*ApplyOperation)(nil),          // 32: mezzo.link.v1.ApplyOperation
-	(*OperationUpdate)(nil),         // 33: mezzo.link.v1.OperationUpdate
-	(*AcknowledgeOperation)(nil),    // 34: mezzo.link.v1.AcknowledgeOperation
-	(*HistoryQuery)(nil),            // 35: mezzo.link.v1.HistoryQuery
-	(*HistoryAnswer)(nil),           // 36: mezzo.link.v1.HistoryAnswer
-	nil,                             // 37: mezzo.link.v1.ResizeTask.LimitsEntry
-	(*routes.Report)(nil),           // 38: mezzo.routes.v1.Report
-	(*routes.Update)(nil),           // 39: mezzo.routes.v1.Update
-	(*v1.AgentInfo)(nil),            // 40: mesos.v1.AgentInfo
-	(*v1.AgentInfo_Capability)(nil), // 41: mesos.v1.AgentInfo.Capability
-	(*v1.Task)(nil),                 // 42: mesos.v1.Task
-	(*v1.FrameworkInfo)(nil),        // 43: mesos.v1.FrameworkInfo
-	(*v1.ExecutorInfo)(nil),         // 44: mesos.v1.ExecutorInfo
-	(*features.Set)(nil),            // 45: mezzo.features.v1.Set
-	(*condition.Condition)(nil),     // 46: mezzo.condition.v1.Condition
-	(*routes.Resume)(nil),           // 47: mezzo.routes.v1.Resume
-	(*routes.Prefix)(nil),           // 48: mezzo.routes.v1.Prefix
-	(*routes.Tunnel)(nil),           // 49: mezzo.routes.v1.Tunnel
-	(*v1.AgentID)(nil),              // 50: mesos.v1.AgentID
-	(*v1.MasterInfo)(nil),           // 51: mesos.v1.MasterInfo
-	(*v1.FrameworkID)(nil),          // 52: mesos.v1.FrameworkID
-	(*v1.TaskStatus)(nil),           // 53: mesos.v1.TaskStatus
-	(*usage.NodeUsage)(nil),         // 54: mezzo.usage.v1.NodeUsage
-	(*usage.ContainerUsage)(nil),    // 55: mezzo.usage.v1.ContainerUsage
-	(*v1.Resource)(nil),             // 56: mesos.v1.Resource
-	(*v1.TaskInfo)(nil),             // 57: mesos.v1.TaskInfo
-	(*grant.Grant)(nil),             // 58: mezzo.grant.v1.Grant
-	(*v1.TaskGroupInfo)(nil),        // 59: mesos.v1.TaskGroupInfo
-	(*v1.ExecutorID)(nil),           // 60: mesos.v1.ExecutorID
-	(*v1.TaskID)(nil),               // 61: mesos.v1.TaskID
-	(*v1.KillPolicy)(nil),           // 62: mesos.v1.KillPolicy
-	(*v1.OperationID)(nil),          // 63: mesos.v1.OperationID
-	(*v1.OperationStatus)(nil),      // 64: mesos.v1.OperationStatus
-	(*history.Query)(nil),           // 65: mezzo.history.v1.Query
-	(*history.Record)(nil),          // 66: mezzo.history.v1.Record
-	(*v1.Value_Scalar)(nil),         // 67: mesos.v1.Value.Scalar
+	(*Disk)(nil),                    // 19: mezzo.link.v1.Disk
+	(*RunTask)(nil),                 // 20: mezzo.link.v1.RunTask
+	(*Secret)(nil),                  // 21: mezzo.link.v1.Secret
+	(*RunTaskGroup)(nil),            // 22: mezzo.link.v1.RunTaskGroup
+	(*Proofs)(nil),                  // 23: mezzo.link.v1.Proofs
+	(*ShutdownExecutor)(nil),        // 24: mezzo.link.v1.ShutdownExecutor
+	(*ExecutorMessage)(nil),         // 25: mezzo.link.v1.ExecutorMessage
+	(*ExecutorExited)(nil),          // 26: mezzo.link.v1.ExecutorExited
+	(*KillTask)(nil),                // 27: mezzo.link.v1.KillTask
+	(*ResizeTask)(nil),              // 28: mezzo.link.v1.ResizeTask
+	(*Acknowledge)(nil),             // 29: mezzo.link.v1.Acknowledge
+	(*ResendUpdates)(nil),           // 30: mezzo.link.v1.ResendUpdates
+	(*ShutdownFramework)(nil),       // 31: mezzo.link.v1.ShutdownFramework
+	(*Shutdown)(nil),                // 32: mezzo.link.v1.Shutdown
+	(*ApplyOperation)(nil),          // 33: mezzo.link.v1.ApplyOperation
+	(*OperationUpdate)(nil),         // 34: mezzo.link.v1.OperationUpdate
+	(*AcknowledgeOperation)(nil),    // 35: mezzo.link.v1.AcknowledgeOperation
+	(*HistoryQuery)(nil),            // 36: mezzo.link.v1.HistoryQuery
+	(*HistoryAnswer)(nil),           // 37: mezzo.link.v1.HistoryAnswer
+	nil,                             // 38: mezzo.link.v1.ResizeTask.LimitsEntry
+	(*routes.Report)(nil),           // 39: mezzo.routes.v1.Report
+	(*routes.Update)(nil),           // 40: mezzo.routes.v1.Update
+	(*v1.AgentInfo)(nil),            // 41: mesos.v1.AgentInfo
+	(*v1.AgentInfo_Capability)(nil), // 42: mesos.v1.AgentInfo.Capability
+	(*v1.Task)(nil),                 // 43: mesos.v1.Task
+	(*v1.FrameworkInfo)(nil),        // 44: mesos.v1.FrameworkInfo
+	(*v1.ExecutorInfo)(nil),         // 45: mesos.v1.ExecutorInfo
+	(*features.Set)(nil),            // 46: mezzo.features.v1.Set
+	(*condition.Condition)(nil),     // 47: mezzo.condition.v1.Condition
+	(*routes.Resume)(nil),           // 48: mezzo.routes.v1.Resume
+	(*routes.Prefix)(nil),           // 49: mezzo.routes.v1.Prefix
+	(*routes.Tunnel)(nil),           // 50: mezzo.routes.v1.Tunnel
+	(*v1.AgentID)(nil),              // 51: mesos.v1.AgentID
+	(*v1.MasterInfo)(nil),           // 52: mesos.v1.MasterInfo
+	(*v1.FrameworkID)(nil),          // 53: mesos.v1.FrameworkID
+	(*v1.TaskStatus)(nil),           // 54: mesos.v1.TaskStatus
+	(*usage.NodeUsage)(nil),         // 55: mezzo.usage.v1.NodeUsage
+	(*usage.ContainerUsage)(nil),    // 56: mezzo.usage.v1.ContainerUsage
+	(*v1.Resource)(nil),             // 57: mesos.v1.Resource
+	(*v1.TaskInfo)(nil),             // 58: mesos.v1.TaskInfo
+	(*grant.Grant)(nil),             // 59: mezzo.grant.v1.Grant
+	(*v1.TaskGroupInfo)(nil),        // 60: mesos.v1.TaskGroupInfo
+	(*v1.ExecutorID)(nil),           // 61: mesos.v1.ExecutorID
+	(*v1.TaskID)(nil),               // 62: mesos.v1.TaskID
+	(*v1.KillPolicy)(nil),           // 63: mesos.v1.KillPolicy
+	(*v1.OperationID)(nil),          // 64: mesos.v1.OperationID
+	(*v1.OperationStatus)(nil),      // 65: mesos.v1.OperationStatus
+	(*history.Query)(nil),           // 66: mezzo.history.v1.Query
+	(*history.Record)(nil),          // 67: mezzo.history.v1.Record
+	(*v1.Value_Scalar)(nil),         // 68: mesos.v1.Value.Scalar
 }
 var file_link_link_proto_depIdxs = []int32{
 	4,  // 0: mezzo.link.v1.FromAgent.hello:type_name -> mezzo.link.v1.Hello
@@ -3180,105 +3266,107 @@ var file_link_link_proto_depIdxs = []int32{
 	15, // 2: mezzo.link.v1.FromAgent.status_update:type_name -> mezzo.link.v1.StatusUpdate
 	16, // 3: mezzo.link.v1.FromAgent.usage:type_name -> mezzo.link.v1.Usage
 	17, // 4: mezzo.link.v1.FromAgent.oversubscribed:type_name -> mezzo.link.v1.Oversubscribed
-	25, // 5: mezzo.link.v1.FromAgent.executor_exited:type_name -> mezzo.link.v1.ExecutorExited
-	24, // 6: mezzo.link.v1.FromAgent.executor_message:type_name -> mezzo.link.v1.ExecutorMessage
-	33, // 7: mezzo.link.v1.FromAgent.operation_update:type_name -> mezzo.link.v1.OperationUpdate
-	36, // 8: mezzo.link.v1.FromAgent.history_answer:type_name -> mezzo.link.v1.HistoryAnswer
+	26, // 5: mezzo.link.v1.FromAgent.executor_exited:type_name -> mezzo.link.v1.ExecutorExited
+	25, // 6: mezzo.link.v1.FromAgent.executor_message:type_name -> mezzo.link.v1.ExecutorMessage
+	34, // 7: mezzo.link.v1.FromAgent.operation_update:type_name -> mezzo.link.v1.OperationUpdate
+	37, // 8: mezzo.link.v1.FromAgent.history_answer:type_name -> mezzo.link.v1.HistoryAnswer
 	5,  // 9: mezzo.link.v1.FromAgent.hello_part:type_name -> mezzo.link.v1.HelloPart
 	18, // 10: mezzo.link.v1.FromAgent.conditions:type_name -> mezzo.link.v1.Conditions
 	10, // 11: mezzo.link.v1.FromAgent.beat:type_name -> mezzo.link.v1.Beat
 	11, // 12: mezzo.link.v1.FromAgent.restart:type_name -> mezzo.link.v1.Restart
 	12, // 13: mezzo.link.v1.FromAgent.renew:type_name -> mezzo.link.v1.Renew
-	38, // 14: mezzo.link.v1.FromAgent.routes:type_name -> mezzo.routes.v1.Report
-	6,  // 15: mezzo.link.v1.FromMaster.welcome:type_name -> mezzo.link.v1.Welcome
-	7,  // 16: mezzo.link.v1.FromMaster.ping:type_name -> mezzo.link.v1.Ping
-	19, // 17: mezzo.link.v1.FromMaster.run_task:type_name -> mezzo.link.v1.RunTask
-	26, // 18: mezzo.link.v1.FromMaster.kill_task:type_name -> mezzo.link.v1.KillTask
-	28, // 19: mezzo.link.v1.FromMaster.acknowledge:type_name -> mezzo.link.v1.Acknowledge
-	30, // 20: mezzo.link.v1.FromMaster.shutdown_framework:type_name -> mezzo.link.v1.ShutdownFramework
-	31, // 21: mezzo.link.v1.FromMaster.shutdown:type_name -> mezzo.link.v1.Shutdown
-	21, // 22: mezzo.link.v1.FromMaster.run_task_group:type_name -> mezzo.link.v1.RunTaskGroup
-	23, // 23: mezzo.link.v1.FromMaster.shutdown_executor:type_name -> mezzo.link.v1.ShutdownExecutor
-	24, // 24: mezzo.link.v1.FromMaster.executor_message:type_name -> mezzo.link.v1.ExecutorMessage
-	32, // 25: mezzo.link.v1.FromMaster.apply_operation:type_name -> mezzo.link.v1.ApplyOperation
-	34, // 26: mezzo.link.v1.FromMaster.acknowledge_operation:type_name -> mezzo.link.v1.AcknowledgeOperation
-	29, // 27: mezzo.link.v1.FromMaster.resend_updates:type_name -> mezzo.link.v1.ResendUpdates
-	27, // 28: mezzo.link.v1.FromMaster.resize_task:type_name -> mezzo.link.v1.ResizeTask
-	35, // 29: mezzo.link.v1.FromMaster.history_query:type_name -> mezzo.link.v1.HistoryQuery
-	9,  // 30: mezzo.link.v1.FromMaster.heartbeat:type_name -> mezzo.link.v1.Heartbeat
-	13, // 31: mezzo.link.v1.FromMaster.renewed:type_name -> mezzo.link.v1.Renewed
-	8,  // 32: mezzo.link.v1.FromMaster.access:type_name -> mezzo.link.v1.Access
-	39, // 33: mezzo.link.v1.FromMaster.routes:type_name -> mezzo.routes.v1.Update
-	40, // 34: mezzo.link.v1.Hello.agent:type_name -> mesos.v1.AgentInfo
-	41, // 35: mezzo.link.v1.Hello.capabilities:type_name -> mesos.v1.AgentInfo.Capability
-	42, // 36: mezzo.link.v1.Hello.tasks:type_name -> mesos.v1.Task
-	43, // 37: mezzo.link.v1.Hello.frameworks:type_name -> mesos.v1.FrameworkInfo
-	44, // 38: mezzo.link.v1.Hello.executors:type_name -> mesos.v1.ExecutorInfo
-	33, // 39: mezzo.link.v1.Hello.operations:type_name -> mezzo.link.v1.OperationUpdate
-	45, // 40: mezzo.link.v1.Hello.features:type_name -> mezzo.features.v1.Set
-	46, // 41: mezzo.link.v1.Hello.conditions:type_name -> mezzo.condition.v1.Condition
-	47, // 42: mezzo.link.v1.Hello.routes:type_name -> mezzo.routes.v1.Resume
-	48, // 43: mezzo.link.v1.Hello.machine_networks:type_name -> mezzo.routes.v1.Prefix
-	49, // 44: mezzo.link.v1.Hello.tunnel:type_name -> mezzo.routes.v1.Tunnel
-	4,  // 45: mezzo.link.v1.HelloPart.hello:type_name -> mezzo.link.v1.Hello
-	50, // 46: mezzo.link.v1.Welcome.agent_id:type_name -> mesos.v1.AgentID
-	51, // 47: mezzo.link.v1.Welcome.master:type_name -> mesos.v1.MasterInfo
-	45, // 48: mezzo.link.v1.Welcome.features:type_name -> mezzo.features.v1.Set
-	52, // 49: mezzo.link.v1.StatusUpdate.framework_id:type_name -> mesos.v1.FrameworkID
-	53, // 50: mezzo.link.v1.StatusUpdate.status:type_name -> mesos.v1.TaskStatus
-	53, // 51: mezzo.link.v1.StatusUpdate.latest:type_name -> mesos.v1.TaskStatus
-	54, // 52: mezzo.link.v1.Usage.node:type_name -> mezzo.usage.v1.NodeUsage
-	55, // 53: mezzo.link.v1.Usage.containers:type_name -> mezzo.usage.v1.ContainerUsage
-	56, // 54: mezzo.link.v1.Oversubscribed.resources:type_name -> mesos.v1.Resource
-	46, // 55: mezzo.link.v1.Conditions.conditions:type_name -> mezzo.condition.v1.Condition
-	43, // 56: mezzo.link.v1.RunTask.framework:type_name -> mesos.v1.FrameworkInfo
-	57, // 57: mezzo.link.v1.RunTask.task:type_name -> mesos.v1.TaskInfo
-	22, // 58: mezzo.link.v1.RunTask.proofs:type_name -> mezzo.link.v1.Proofs
-	20, // 59: mezzo.link.v1.RunTask.secrets:type_name -> mezzo.link.v1.Secret
-	58, // 60: mezzo.link.v1.RunTask.grant:type_name -> mezzo.grant.v1.Grant
-	43, // 61: mezzo.link.v1.RunTaskGroup.framework:type_name -> mesos.v1.FrameworkInfo
-	44, // 62: mezzo.link.v1.RunTaskGroup.executor:type_name -> mesos.v1.ExecutorInfo
-	59, // 63: mezzo.link.v1.RunTaskGroup.group:type_name -> mesos.v1.TaskGroupInfo
-	22, // 64: mezzo.link.v1.RunTaskGroup.proofs:type_name -> mezzo.link.v1.Proofs
-	20, // 65: mezzo.link.v1.RunTaskGroup.secrets:type_name -> mezzo.link.v1.Secret
-	58, // 66: mezzo.link.v1.RunTaskGroup.grant:type_name -> mezzo.grant.v1.Grant
-	52, // 67: mezzo.link.v1.ShutdownExecutor.framework_id:type_name -> mesos.v1.FrameworkID
-	60, // 68: mezzo.link.v1.ShutdownExecutor.executor_id:type_name -> mesos.v1.ExecutorID
-	52, // 69: mezzo.link.v1.ExecutorMessage.framework_id:type_name -> mesos.v1.FrameworkID
-	60, // 70: mezzo.link.v1.ExecutorMessage.executor_id:type_name -> mesos.v1.ExecutorID
-	52, // 71: mezzo.link.v1.ExecutorExited.framework_id:type_name -> mesos.v1.FrameworkID
-	60, // 72: mezzo.link.v1.ExecutorExited.executor_id:type_name -> mesos.v1.ExecutorID
-	52, // 73: mezzo.link.v1.KillTask.framework_id:type_name -> mesos.v1.FrameworkID
-	61, // 74: mezzo.link.v1.KillTask.task_id:type_name -> mesos.v1.TaskID
-	62, // 75: mezzo.link.v1.KillTask.kill_policy:type_name -> mesos.v1.KillPolicy
-	52, // 76: mezzo.link.v1.ResizeTask.framework_id:type_name -> mesos.v1.FrameworkID
-	61, // 77: mezzo.link.v1.ResizeTask.task_id:type_name -> mesos.v1.TaskID
-	56, // 78: mezzo.link.v1.ResizeTask.resources:type_name -> mesos.v1.Resource
-	37, // 79: mezzo.link.v1.ResizeTask.limits:type_name -> mezzo.link.v1.ResizeTask.LimitsEntry
-	22, // 80: mezzo.link.v1.ResizeTask.proofs:type_name -> mezzo.link.v1.Proofs
-	52, // 81: mezzo.link.v1.Acknowledge.framework_id:type_name -> mesos.v1.FrameworkID
-	61, // 82: mezzo.link.v1.Acknowledge.task_id:type_name -> mesos.v1.TaskID
-	52, // 83: mezzo.link.v1.ResendUpdates.framework_id:type_name -> mesos.v1.FrameworkID
-	52, // 84: mezzo.link.v1.ShutdownFramework.framework_id:type_name -> mesos.v1.FrameworkID
-	52, // 85: mezzo.link.v1.ApplyOperation.framework_id:type_name -> mesos.v1.FrameworkID
-	63, // 86: mezzo.link.v1.ApplyOperation.operation_id:type_name -> mesos.v1.OperationID
-	56, // 87: mezzo.link.v1.ApplyOperation.from:type_name -> mesos.v1.Resource
-	56, // 88: mezzo.link.v1.ApplyOperation.to:type_name -> mesos.v1.Resource
-	52, // 89: mezzo.link.v1.OperationUpdate.framework_id:type_name -> mesos.v1.FrameworkID
-	64, // 90: mezzo.link.v1.OperationUpdate.status:type_name -> mesos.v1.OperationStatus
-	52, // 91: mezzo.link.v1.AcknowledgeOperation.framework_id:type_name -> mesos.v1.FrameworkID
-	65, // 92: mezzo.link.v1.HistoryQuery.query:type_name -> mezzo.history.v1.Query
-	66, // 93: mezzo.link.v1.HistoryAnswer.records:type_name -> mezzo.history.v1.Record
-	67, // 94: mezzo.link.v1.ResizeTask.LimitsEntry.value:type_name -> mesos.v1.Value.Scalar
-	2,  // 95: mezzo.link.v1.AgentLink.Attach:input_type -> mezzo.link.v1.FromAgent
-	0,  // 96: mezzo.link.v1.AgentLink.FindLeader:input_type -> mezzo.link.v1.FindLeaderRequest
-	3,  // 97: mezzo.link.v1.AgentLink.Attach:output_type -> mezzo.link.v1.FromMaster
-	1,  // 98: mezzo.link.v1.AgentLink.FindLeader:output_type -> mezzo.link.v1.FindLeaderReply
-	97, // [97:99] is the sub-list for method output_type
-	95, // [95:97] is the sub-list for method input_type
-	95, // [95:95] is the sub-list for extension type_name
-	95, // [95:95] is the sub-list for extension extendee
-	0,  // [0:95] is the sub-list for field type_name
+	19, // 14: mezzo.link.v1.FromAgent.disk:type_name -> mezzo.link.v1.Disk
+	39, // 15: mezzo.link.v1.FromAgent.routes:type_name -> mezzo.routes.v1.Report
+	6,  // 16: mezzo.link.v1.FromMaster.welcome:type_name -> mezzo.link.v1.Welcome
+	7,  // 17: mezzo.link.v1.FromMaster.ping:type_name -> mezzo.link.v1.Ping
+	20, // 18: mezzo.link.v1.FromMaster.run_task:type_name -> mezzo.link.v1.RunTask
+	27, // 19: mezzo.link.v1.FromMaster.kill_task:type_name -> mezzo.link.v1.KillTask
+	29, // 20: mezzo.link.v1.FromMaster.acknowledge:type_name -> mezzo.link.v1.Acknowledge
+	31, // 21: mezzo.link.v1.FromMaster.shutdown_framework:type_name -> mezzo.link.v1.ShutdownFramework
+	32, // 22: mezzo.link.v1.FromMaster.shutdown:type_name -> mezzo.link.v1.Shutdown
+	22, // 23: mezzo.link.v1.FromMaster.run_task_group:type_name -> mezzo.link.v1.RunTaskGroup
+	24, // 24: mezzo.link.v1.FromMaster.shutdown_executor:type_name -> mezzo.link.v1.ShutdownExecutor
+	25, // 25: mezzo.link.v1.FromMaster.executor_message:type_name -> mezzo.link.v1.ExecutorMessage
+	33, // 26: mezzo.link.v1.FromMaster.apply_operation:type_name -> mezzo.link.v1.ApplyOperation
+	35, // 27: mezzo.link.v1.FromMaster.acknowledge_operation:type_name -> mezzo.link.v1.AcknowledgeOperation
+	30, // 28: mezzo.link.v1.FromMaster.resend_updates:type_name -> mezzo.link.v1.ResendUpdates
+	28, // 29: mezzo.link.v1.FromMaster.resize_task:type_name -> mezzo.link.v1.ResizeTask
+	36, // 30: mezzo.link.v1.FromMaster.history_query:type_name -> mezzo.link.v1.HistoryQuery
+	9,  // 31: mezzo.link.v1.FromMaster.heartbeat:type_name -> mezzo.link.v1.Heartbeat
+	13, // 32: mezzo.link.v1.FromMaster.renewed:type_name -> mezzo.link.v1.Renewed
+	8,  // 33: mezzo.link.v1.FromMaster.access:type_name -> mezzo.link.v1.Access
+	40, // 34: mezzo.link.v1.FromMaster.routes:type_name -> mezzo.routes.v1.Update
+	41, // 35: mezzo.link.v1.Hello.agent:type_name -> mesos.v1.AgentInfo
+	42, // 36: mezzo.link.v1.Hello.capabilities:type_name -> mesos.v1.AgentInfo.Capability
+	43, // 37: mezzo.link.v1.Hello.tasks:type_name -> mesos.v1.Task
+	44, // 38: mezzo.link.v1.Hello.frameworks:type_name -> mesos.v1.FrameworkInfo
+	45, // 39: mezzo.link.v1.Hello.executors:type_name -> mesos.v1.ExecutorInfo
+	34, // 40: mezzo.link.v1.Hello.operations:type_name -> mezzo.link.v1.OperationUpdate
+	46, // 41: mezzo.link.v1.Hello.features:type_name -> mezzo.features.v1.Set
+	47, // 42: mezzo.link.v1.Hello.conditions:type_name -> mezzo.condition.v1.Condition
+	19, // 43: mezzo.link.v1.Hello.disk:type_name -> mezzo.link.v1.Disk
+	48, // 44: mezzo.link.v1.Hello.routes:type_name -> mezzo.routes.v1.Resume
+	49, // 45: mezzo.link.v1.Hello.machine_networks:type_name -> mezzo.routes.v1.Prefix
+	50, // 46: mezzo.link.v1.Hello.tunnel:type_name -> mezzo.routes.v1.Tunnel
+	4,  // 47: mezzo.link.v1.HelloPart.hello:type_name -> mezzo.link.v1.Hello
+	51, // 48: mezzo.link.v1.Welcome.agent_id:type_name -> mesos.v1.AgentID
+	52, // 49: mezzo.link.v1.Welcome.master:type_name -> mesos.v1.MasterInfo
+	46, // 50: mezzo.link.v1.Welcome.features:type_name -> mezzo.features.v1.Set
+	53, // 51: mezzo.link.v1.StatusUpdate.framework_id:type_name -> mesos.v1.FrameworkID
+	54, // 52: mezzo.link.v1.StatusUpdate.status:type_name -> mesos.v1.TaskStatus
+	54, // 53: mezzo.link.v1.StatusUpdate.latest:type_name -> mesos.v1.TaskStatus
+	55, // 54: mezzo.link.v1.Usage.node:type_name -> mezzo.usage.v1.NodeUsage
+	56, // 55: mezzo.link.v1.Usage.containers:type_name -> mezzo.usage.v1.ContainerUsage
+	57, // 56: mezzo.link.v1.Oversubscribed.resources:type_name -> mesos.v1.Resource
+	47, // 57: mezzo.link.v1.Conditions.conditions:type_name -> mezzo.condition.v1.Condition
+	44, // 58: mezzo.link.v1.RunTask.framework:type_name -> mesos.v1.FrameworkInfo
+	58, // 59: mezzo.link.v1.RunTask.task:type_name -> mesos.v1.TaskInfo
+	23, // 60: mezzo.link.v1.RunTask.proofs:type_name -> mezzo.link.v1.Proofs
+	21, // 61: mezzo.link.v1.RunTask.secrets:type_name -> mezzo.link.v1.Secret
+	59, // 62: mezzo.link.v1.RunTask.grant:type_name -> mezzo.grant.v1.Grant
+	44, // 63: mezzo.link.v1.RunTaskGroup.framework:type_name -> mesos.v1.FrameworkInfo
+	45, // 64: mezzo.link.v1.RunTaskGroup.executor:type_name -> mesos.v1.ExecutorInfo
+	60, // 65: mezzo.link.v1.RunTaskGroup.group:type_name -> mesos.v1.TaskGroupInfo
+	23, // 66: mezzo.link.v1.RunTaskGroup.proofs:type_name -> mezzo.link.v1.Proofs
+	21, // 67: mezzo.link.v1.RunTaskGroup.secrets:type_name -> mezzo.link.v1.Secret
+	59, // 68: mezzo.link.v1.RunTaskGroup.grant:type_name -> mezzo.grant.v1.Grant
+	53, // 69: mezzo.link.v1.ShutdownExecutor.framework_id:type_name -> mesos.v1.FrameworkID
+	61, // 70: mezzo.link.v1.ShutdownExecutor.executor_id:type_name -> mesos.v1.ExecutorID
+	53, // 71: mezzo.link.v1.ExecutorMessage.framework_id:type_name -> mesos.v1.FrameworkID
+	61, // 72: mezzo.link.v1.ExecutorMessage.executor_id:type_name -> mesos.v1.ExecutorID
+	53, // 73: mezzo.link.v1.ExecutorExited.framework_id:type_name -> mesos.v1.FrameworkID
+	61, // 74: mezzo.link.v1.ExecutorExited.executor_id:type_name -> mesos.v1.ExecutorID
+	53, // 75: mezzo.link.v1.KillTask.framework_id:type_name -> mesos.v1.FrameworkID
+	62, // 76: mezzo.link.v1.KillTask.task_id:type_name -> mesos.v1.TaskID
+	63, // 77: mezzo.link.v1.KillTask.kill_policy:type_name -> mesos.v1.KillPolicy
+	53, // 78: mezzo.link.v1.ResizeTask.framework_id:type_name -> mesos.v1.FrameworkID
+	62, // 79: mezzo.link.v1.ResizeTask.task_id:type_name -> mesos.v1.TaskID
+	57, // 80: mezzo.link.v1.ResizeTask.resources:type_name -> mesos.v1.Resource
+	38, // 81: mezzo.link.v1.ResizeTask.limits:type_name -> mezzo.link.v1.ResizeTask.LimitsEntry
+	23, // 82: mezzo.link.v1.ResizeTask.proofs:type_name -> mezzo.link.v1.Proofs
+	53, // 83: mezzo.link.v1.Acknowledge.framework_id:type_name -> mesos.v1.FrameworkID
+	62, // 84: mezzo.link.v1.Acknowledge.task_id:type_name -> mesos.v1.TaskID
+	53, // 85: mezzo.link.v1.ResendUpdates.framework_id:type_name -> mesos.v1.FrameworkID
+	53, // 86: mezzo.link.v1.ShutdownFramework.framework_id:type_name -> mesos.v1.FrameworkID
+	53, // 87: mezzo.link.v1.ApplyOperation.framework_id:type_name -> mesos.v1.FrameworkID
+	64, // 88: mezzo.link.v1.ApplyOperation.operation_id:type_name -> mesos.v1.OperationID
+	57, // 89: mezzo.link.v1.ApplyOperation.from:type_name -> mesos.v1.Resource
+	57, // 90: mezzo.link.v1.ApplyOperation.to:type_name -> mesos.v1.Resource
+	53, // 91: mezzo.link.v1.OperationUpdate.framework_id:type_name -> mesos.v1.FrameworkID
+	65, // 92: mezzo.link.v1.OperationUpdate.status:type_name -> mesos.v1.OperationStatus
+	53, // 93: mezzo.link.v1.AcknowledgeOperation.framework_id:type_name -> mesos.v1.FrameworkID
+	66, // 94: mezzo.link.v1.HistoryQuery.query:type_name -> mezzo.history.v1.Query
+	67, // 95: mezzo.link.v1.HistoryAnswer.records:type_name -> mezzo.history.v1.Record
+	68, // 96: mezzo.link.v1.ResizeTask.LimitsEntry.value:type_name -> mesos.v1.Value.Scalar
+	2,  // 97: mezzo.link.v1.AgentLink.Attach:input_type -> mezzo.link.v1.FromAgent
+	0,  // 98: mezzo.link.v1.AgentLink.FindLeader:input_type -> mezzo.link.v1.FindLeaderRequest
+	3,  // 99: mezzo.link.v1.AgentLink.Attach:output_type -> mezzo.link.v1.FromMaster
+	1,  // 100: mezzo.link.v1.AgentLink.FindLeader:output_type -> mezzo.link.v1.FindLeaderReply
+	99, // [99:101] is the sub-list for method output_type
+	97, // [97:99] is the sub-list for method input_type
+	97, // [97:97] is the sub-list for extension type_name
+	97, // [97:97] is the sub-list for extension extendee
+	0,  // [0:97] is the sub-list for field type_name
 }
 
 func init() { file_link_link_proto_init() }
@@ -3301,6 +3389,7 @@ func file_link_link_proto_init() {
 		(*FromAgent_Beat)(nil),
 		(*FromAgent_Restart)(nil),
 		(*FromAgent_Renew)(nil),
+		(*FromAgent_Disk)(nil),
 		(*FromAgent_Routes)(nil),
 	}
 	file_link_link_proto_msgTypes[3].OneofWrappers = []any{
@@ -3324,14 +3413,14 @@ func file_link_link_proto_init() {
 		(*FromMaster_Access)(nil),
 		(*FromMaster_Routes)(nil),
 	}
-	file_link_link_proto_msgTypes[26].OneofWrappers = []any{}
+	file_link_link_proto_msgTypes[27].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_link_link_proto_rawDesc), len(file_link_link_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   38,
+			NumMessages:   39,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

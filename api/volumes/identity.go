@@ -1,6 +1,9 @@
 package volumes
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // Identity says which data a copy of a volume has. An agent stores it beside the files. docs/design/085-data.md gives the reasons.
 type Identity struct {
@@ -13,6 +16,15 @@ type Identity struct {
 
 // MaxIDBytes limits Identity.ID and Place.Disk, which consist of letters and digits.
 const MaxIDBytes = 64
+
+// ValidID reports whether id may be an Identity.ID or a Place.Disk. An empty one is valid.
+func ValidID(id string) bool {
+	isOther := func(c rune) bool { return (c < '0' || c > '9') && (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') }
+	return len(id) <= MaxIDBytes && !strings.ContainsFunc(id, isOther)
+}
+
+// Valid reports whether an identity from outside is well-formed.
+func (i Identity) Valid() bool { return ValidID(i.ID) && i.Generation >= 0 }
 
 // InventoryPath is the agent's path for its Inventory. Only the masters may GET it.
 const InventoryPath = "/volumes/inventory"

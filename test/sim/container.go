@@ -63,7 +63,7 @@ func launch(a *agent, e core.Launch) {
 	c.beginLease(e)
 	l := launcher{c, a, e}
 	gone := func() bool {
-		return !slices.ContainsFunc(e.After, func(id ids.ContainerID) bool { return a.host.container(id) != nil })
+		return !slices.ContainsFunc(e.After, func(p core.Predecessor) bool { return a.host.container(p.Container) != nil })
 	}
 	l.await(gone, time.Hour, l.pull)
 }

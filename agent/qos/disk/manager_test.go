@@ -259,3 +259,21 @@ func TestLeftoversOfEarlierRelease(t *testing.T) {
 		return err == nil && len(left) == 0
 	})
 }
+
+// TestRetainedCopyCounts checks that the data of a deleted volume counts against its team until it is purged.
+func TestRetainedCopyCounts(t *testing.T) {
+	dir, owner := t.TempDir(), workdir.Owner{Role: "shop", Principal: "team:shop"}
+	data := filepath.Join(workdir.NamedVolumesDir(dir, owner), "db@7", "data")
+	if err := errors.Join(os.MkdirAll(data, 0o700), os.WriteFile(filepath.Join(data, "rows"), make([]byte, mib), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	m := New(Config{WorkDir: dir, Interval: 10 * time.Millisecond, Enforce: true, Share: true})
+	var running sync.WaitGroup
+	running.Go(func() { m.watchIdleVolumes(t.Context()) })
+	t.Cleanup(running.Wait)
+	testenv.Until(t, "the copy counts", func() bool { return m.idle.byTenant()[owner.Principal].Bytes >= mib })
+	if err := os.RemoveAll(filepath.Dir(data)); err != nil {
+		t.Fatal(err)
+	}
+	testenv.Until(t, "its room is free", func() bool { return m.idle.byTenant()[owner.Principal].Bytes == 0 })
+}

@@ -58,6 +58,8 @@ type Config struct {
 	Gone func(context.Context, ids.ContainerID) bool
 	// Delete removes the volume in a directory with its data, if it exists.
 	Delete func(dir string) error
+	// ID returns the ID of the data of the volume in a directory, or "" if it has none.
+	ID func(dir string) string
 }
 
 // Manager tracks the anonymous volumes of an agent's containers. Its methods may be called concurrently.
@@ -245,14 +247,14 @@ func (m *Manager) Volumes(id ids.ContainerID) []labels.Volume {
 		return nil
 	}
 	defer r.mu.Unlock()
-	return r.describe()
+	return m.describe(r)
 }
 
-func (r *record) describe() []labels.Volume {
+func (m *Manager) describe(r *record) []labels.Volume {
 	all := make([]labels.Volume, len(r.Volumes))
 	for i, v := range r.Volumes {
 		target := strings.ToValidUTF8(readable.Cut(v.Target, maxTargetBytes), "?")
-		all[i] = labels.Volume{Name: filepath.Base(v.Dir), Target: target, Written: v.written()}
+		all[i] = labels.Volume{Name: filepath.Base(v.Dir), Target: target, Written: v.written(), ID: m.cfg.ID(m.path(v.Dir))}
 	}
 	return all
 }
@@ -294,7 +296,7 @@ func (m *Manager) Watch(ctx context.Context, id ids.ContainerID, report func([]l
 		}
 		began := time.Now()
 		err := m.check(ctx, id, r)
-		all, took := r.describe(), time.Since(began)
+		all, took := m.describe(r), time.Since(began)
 		r.mu.Unlock()
 		if err == nil && !slices.Equal(all, reported) {
 			reported = all
@@ -336,7 +338,7 @@ func (m *Manager) Finish(ctx context.Context, id ids.ContainerID) []labels.Volum
 	defer m.mu.Unlock()
 	delete(m.records, id)
 	maps.DeleteFunc(m.holders, func(_ string, holder ids.ContainerID) bool { return holder == id })
-	return r.describe()
+	return m.describe(r)
 }
 
 // FinishIfGone calls Finish if the container is known to be gone. Otherwise Run does that later.

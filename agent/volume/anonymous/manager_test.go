@@ -24,7 +24,7 @@ type machine struct {
 
 func newMachine(t *testing.T) *machine {
 	m := &machine{t: t, gone: map[ids.ContainerID]bool{}}
-	cfg := Config{WorkDir: t.TempDir(), Log: slog.New(slog.DiscardHandler), Delete: os.RemoveAll}
+	cfg := Config{WorkDir: t.TempDir(), Log: slog.New(slog.DiscardHandler), Delete: os.RemoveAll, ID: filepath.Base}
 	cfg.Gone = func(_ context.Context, id ids.ContainerID) bool { return m.gone[id] }
 	m.Manager = New(cfg)
 	m.data = filepath.Join(workdir.NamedRoot(cfg.WorkDir), "@role/@team/db/data")
@@ -78,7 +78,7 @@ func TestOnlyVolumesWithDataStay(t *testing.T) {
 			m.start("first", "one")
 			m.Manager = New(m.cfg) // the agent restarts
 			m.must(c.run(m.data))
-			want := labels.Volume{Name: "db", Target: "/db", Written: c.written}
+			want := labels.Volume{Name: "db", Target: "/db", Written: c.written, ID: "db"}
 			if got := m.Finish(t.Context(), "first"); len(got) != 1 || got[0] != want {
 				t.Errorf("got %v, want %v", got, want)
 			}

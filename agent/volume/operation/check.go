@@ -1,6 +1,7 @@
 package operation
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -35,7 +36,7 @@ func invalid(format string, args ...any) error {
 func kindOf(s volumes.Step) (kind string) {
 	for name, isSet := range map[string]bool{
 		"take": s.Take != nil, "fetch": s.Fetch != nil, "install": s.Install != nil, "retire": s.Retire != nil, "discard": s.Discard != nil,
-		"verify": s.Verify != nil, "prune": s.Prune != nil, "list": s.List != nil, "erase": s.Erase != nil,
+		"verify": s.Verify != nil, "prune": s.Prune != nil, "list": s.List != nil, "erase": s.Erase != nil, "purge": s.Purge != nil,
 	} {
 		if isSet && kind != "" {
 			return ""
@@ -59,6 +60,8 @@ func localVolumes(s volumes.Step) (names []string) {
 		names = []string{s.Install.Volume}
 	case s.Retire != nil:
 		names = []string{s.Retire.Volume}
+	case s.Purge != nil:
+		names = []string{s.Purge.Volume}
 	case s.Discard != nil:
 		names = []string{s.Discard.Volume}
 	}
@@ -99,14 +102,32 @@ func checkOrder(id string, o volumes.Order) error {
 		return checkSnapshot(s.Fetch.Snapshot)
 	case s.Verify != nil:
 		return checkSnapshot(s.Verify.Snapshot)
-	case s.Install != nil && s.Install.Generation <= 0, s.Retire != nil && s.Retire.Generation <= 0:
-		return invalid("a generation must be above 0")
-	case s.Install != nil && s.Install.Aside == "":
-		return checkSnapshot(s.Install.Snapshot)
 	case s.Install != nil:
-		if of, _, ok := volumes.ParseAside(s.Install.Aside); !ok || of != s.Install.Volume || s.Install.Snapshot != "" {
-			return invalid("%.150q is not a former copy of volume %q, or the step also names a snapshot", s.Install.Aside, s.Install.Volume)
-		}
+		return cmp.Or(checkIdentity(s.Install.ID, s.Install.Generation), checkSource(s.Install))
+	case s.Retire != nil:
+		return checkIdentity(s.Retire.ID, s.Retire.Generation)
+	case s.Purge != nil:
+		return checkIdentity(s.Purge.ID, s.Purge.Generation)
+	}
+	return nil
+}
+
+func checkIdentity(id string, generation int64) error {
+	switch {
+	case generation <= 0:
+		return invalid("a generation must be above 0")
+	case !volumes.ValidID(id):
+		return invalid("%.80q is not the ID of data: use at most %d letters and digits", id, volumes.MaxIDBytes)
+	}
+	return nil
+}
+
+func checkSource(in *volumes.Install) error {
+	if in.Aside == "" {
+		return checkSnapshot(in.Snapshot)
+	}
+	if of, _, ok := volumes.ParseAside(in.Aside); !ok || of != in.Volume || in.Snapshot != "" {
+		return invalid("%.150q is not a former copy of volume %q, or the step also names a snapshot", in.Aside, in.Volume)
 	}
 	return nil
 }

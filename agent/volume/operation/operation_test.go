@@ -91,6 +91,10 @@ func TestInvalidOrders(t *testing.T) {
 		`"step":{"discard":{"volume":"a@1"}}`,
 		`"step":{"discard":{"volume":"a"}},"team":""`,
 		`"step":{"retire":{"volume":"a"}}`,
+		`"step":{"retire":{"volume":"a","generation":1,"id":"../x"}}`,
+		`"step":{"purge":{"volume":"a"}}`,
+		`"step":{"purge":{"volume":"../a","generation":1}}`,
+		`"step":{"install":{"volume":"a","generation":1,"snapshot":"s","id":"a b"}}`,
 		`"step":{"install":{"volume":"a","generation":1}}`,
 		`"step":{"install":{"volume":"a","generation":2,"aside":"b@1"}}`,
 		`"step":{"install":{"volume":"a","generation":2,"aside":"a@import"}}`,
@@ -161,6 +165,38 @@ func TestStepsAreShared(t *testing.T) {
 		}
 		if host.sweeps.Load() == 0 {
 			t.Error("the runner has not looked for abandoned moves")
+		}
+	})
+}
+
+// TestPurgeWaitsForTasks purges a volume that a task has, and a retained copy beside it.
+func TestPurgeWaitsForTasks(t *testing.T) {
+	dir, owner := t.TempDir(), workdir.Owner{Role: "shop", Principal: "team:shop"}
+	exists := func(name string) bool {
+		return volume.CheckExists(workdir.NamedVolumesDir(dir, owner)+"/"+name+"/data") == nil
+	}
+	for _, name := range []string{"db", "db@1"} {
+		if err := os.MkdirAll(workdir.NamedVolumesDir(dir, owner)+"/"+name+"/data", 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	synctest.Test(t, func(t *testing.T) {
+		store := volume.Open(volume.Config{WorkDir: dir})
+		r := New(Config{Log: slog.New(slog.DiscardHandler), Host: busyHost{sweeps: new(atomic.Int32)}, Volumes: store})
+		go r.Run(t.Context())
+		purge := func(generation int64) volumes.Report {
+			step := volumes.Step{Purge: &volumes.Purge{Retire: volumes.Retire{Volume: "db", Generation: generation}}}
+			report, err := r.Put(t.Context(), fmt.Sprint(generation), volumes.Order{Team: "shop", Step: step}, 2*time.Second)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return report
+		}
+		if report := purge(1); !report.Ended || report.Failure != "" || exists("db@1") {
+			t.Errorf("the retained copy stays: %+v", report)
+		}
+		if report := purge(2); report.Ended || !exists("db") {
+			t.Errorf("the step has not waited for the task: %+v", report)
 		}
 	})
 }

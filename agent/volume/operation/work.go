@@ -181,7 +181,11 @@ func (w *work) perform(ctx context.Context) (report volumes.Report, err error) {
 	case s.Install != nil:
 		report.Aside, err = w.install(ctx, w.volumes[0], *s.Install)
 	case s.Retire != nil:
-		report.Aside, err = w.retire(ctx, w.volumes[0], s.Retire.Generation)
+		if err = w.retire(ctx, w.volumes[0], *s.Retire); err == nil {
+			report.Aside, err = w.volumes[0].RetainedCopy(ctx, s.Retire.Generation)
+		}
+	case s.Purge != nil:
+		err = w.purge(ctx, w.volumes[0], s.Purge.Retire)
 	case s.Discard != nil:
 		err = w.volumes[0].Discard()
 	default:
@@ -263,32 +267,46 @@ func (w *work) install(ctx context.Context, v volume.Named, in volumes.Install) 
 	return v.RetainedCopy(ctx, in.Generation)
 }
 
-func (w *work) retire(ctx context.Context, v volume.Named, generation int64) (*volumes.Aside, error) {
+func (w *work) retire(ctx context.Context, v volume.Named, r volumes.Retire) error {
 	for {
-		open, err := w.claimToRetire(ctx, v, generation)
+		open, err := w.claimToRetire(ctx, v, r)
 		if err == nil {
-			err = v.Retire(generation)
+			err = v.Retire(r)
 			open()
 		}
-		switch {
-		case err == nil:
-			return v.RetainedCopy(ctx, generation)
-		case failureOf(err) != volumes.InUse:
-			return nil, err
+		if err == nil || failureOf(err) != volumes.InUse {
+			return err
 		}
 		w.progress("waiting until no task has the volume", 0, 0)
 		if err := pause.For(ctx, 5*pollInterval); err != nil {
-			return nil, err
+			return err
 		}
 	}
 }
 
+func (w *work) purge(ctx context.Context, v volume.Named, r volumes.Retire) error {
+	if err := w.retire(ctx, v, r); err != nil {
+		return err
+	}
+	open, err := w.r.cfg.Volumes.Lock(ctx, nil, v.RetainedKey(r.Generation))
+	if err != nil {
+		return err
+	}
+	deleteData, err := v.Purge(r)
+	open()
+	if err != nil {
+		return err
+	}
+	w.progress("deleting", 0, 0)
+	return deleteData()
+}
+
 // claimToRetire closes the gate. The containers of a copy that stays don't matter.
-func (w *work) claimToRetire(ctx context.Context, v volume.Named, generation int64) (open func(), err error) {
+func (w *work) claimToRetire(ctx context.Context, v volume.Named, r volumes.Retire) (open func(), err error) {
 	if open, err = w.closeGate(ctx, nil); err != nil {
 		return nil, err
 	}
-	must, err := v.MustRetire(generation)
+	must, err := v.MustRetire(r)
 	if err == nil && !must {
 		return open, nil
 	}

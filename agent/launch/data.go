@@ -1,0 +1,67 @@
+package launch
+
+import (
+	"fmt"
+	"slices"
+
+	"mezzo/api/errs"
+	"mezzo/api/labels"
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/volumes"
+)
+
+// claimData applies the label labels.Data.
+func (p *Plan) claimData(l *v1.Labels) error {
+	claims, err := labels.DataOf(l)
+	if err != nil {
+		return err
+	}
+	for _, c := range claims.Volumes {
+		if _, twice := p.Claims[c.Name]; twice || !c.Data.Valid() {
+			return invalid("the label %s names volume %.130q twice, or with a malformed ID or generation", labels.Data, c.Name)
+		}
+		if p.Claims == nil {
+			p.Claims = map[string]labels.DataClaim{}
+		}
+		p.Claims[c.Name] = c
+	}
+	return nil
+}
+
+// Found is what an agent has under the name of a volume.
+type Found struct {
+	Exists bool             // the volume has data
+	Data   volumes.Identity // of that data
+	// Retained has the IDs of the volume's retained copies. They matter only if the volume has no data.
+	Retained []string
+}
+
+// CheckData returns an error unless the launch may use a named or anonymous volume. If it may, and the volume has no data, the launch
+// creates that with the identity of its claim.
+//
+// An order to create is void once the agent has set that data aside: the new volume would be empty, and have the ID of the user's rows.
+//
+// Errors: errs.NotFound if the data is missing; errs.Conflict if the volume has other data.
+func (p *Plan) CheckData(name string, found Found) error {
+	claim, claimed := p.Claims[name]
+	want := claim.Data
+	switch {
+	case found.Exists && (want.ID == "" || want == found.Data):
+		return nil
+	case found.Exists:
+		return fmt.Errorf("volume %q has other data on this agent: it has %s, and the task needs %s; `mezzo volumes` lists the copies, "+
+			"`mezzo volumes use AGENT %s` takes one, and `mezzo volumes restore` brings back a snapshot: %w",
+			name, describeData(found.Data), describeData(want), name, errs.Conflict)
+	case claimed && !claim.Create, slices.Contains(p.ExistingVolumes, name), want.ID != "" && slices.Contains(found.Retained, want.ID):
+		return fmt.Errorf("volume %q is missing on this agent, and the task must not start with an empty one; `mezzo volumes` lists the "+
+			"copies: take one with `mezzo volumes use AGENT %s`, restore it, or remove it with `mezzo volumes rm`: %w", name, name, errs.NotFound)
+	}
+	return nil
+}
+
+func describeData(data volumes.Identity) string {
+	if data.ID == "" {
+		return "no ID"
+	}
+	return fmt.Sprintf("ID %s of generation %d", data.ID, data.Generation)
+}

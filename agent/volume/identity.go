@@ -1,0 +1,53 @@
+package volume
+
+import (
+	"crypto/rand"
+	"os"
+	"path/filepath"
+
+	"mezzo/api/volumes"
+)
+
+// newID returns a random ID for data or a disk.
+func newID() string { return rand.Text() }
+
+// Identity returns the identity of the volume's data.
+//
+// Errors: errs.NotFound; errs.Corrupt.
+func (v Named) Identity() (volumes.Identity, error) {
+	if _, err := v.Stat(); err != nil {
+		return volumes.Identity{}, err
+	}
+	s, err := stateOf(v.Dir)
+	return s.identity(), err
+}
+
+// retainedIDs returns the IDs of the volume's retained copies.
+func (v Named) retainedIDs() (all []string, err error) {
+	entries, err := os.ReadDir(filepath.Dir(v.Dir))
+	for _, e := range entries {
+		if of, generation, ok := volumes.ParseAside(e.Name()); ok && of == v.Name() {
+			if s, _ := stateOf(v.retainedDir(generation)); s.exists { // an unreadable copy has no ID
+				all = append(all, s.ID)
+			}
+		}
+	}
+	return all, ignoreMissing(err)
+}
+
+// migrate gives a random ID to each copy that release 0.1.0 has made. That release ignores the ID, so an agent can return to it.
+// A copy that can't get its ID now, as on a full disk, still serves the launches that name none.
+func (s *Store) migrate() {
+	all, _ := ListNamed(s.cfg.WorkDir) // only a malformed pattern is an error
+	for _, v := range all {
+		dir := filepath.Dir(v.Path)
+		found, err := stateOf(dir)
+		if err == nil && found.exists && found.ID == "" {
+			found.ID = newID()
+			err = write(filepath.Join(dir, labelFile), found.label)
+		}
+		if err != nil {
+			s.cfg.Log.Error("can't read or write the ID of a volume's data; the agent's next start tries again", "path", dir, "err", err)
+		}
+	}
+}

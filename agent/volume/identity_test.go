@@ -1,0 +1,209 @@
+package volume
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"mezzo/agent/launch"
+	"mezzo/agent/workdir"
+	"mezzo/api/backup"
+	"mezzo/api/errs"
+	"mezzo/api/labels"
+	"mezzo/api/volumes"
+)
+
+var team = workdir.Owner{Role: "shop", Principal: "team:shop"}
+
+func newStore(t *testing.T) (*Store, Named) {
+	s := openStore(t.TempDir())
+	return s, s.Named(team, "db")
+}
+
+// claim begins a launch that claims the data of a volume.
+func claim(t *testing.T, v Named, c labels.DataClaim) (*Attachment, error) {
+	return v.store.Attach(t.Context(), Request{Plan: &launch.Plan{
+		NamedDir: filepath.Dir(v.Dir), NamedVolumes: []string{v.Name()}, Claims: map[string]labels.DataClaim{v.Name(): c},
+	}})
+}
+
+// start does a whole launch, whose image has a file with a text.
+func start(t *testing.T, v Named, c labels.DataClaim, text string) error {
+	a, err := claim(t, v, c)
+	if err != nil {
+		return err
+	}
+	defer a.Close()
+	return a.Create(v.Data(), func(dir string) error { return put(dir, text) })
+}
+
+func order(id string) labels.DataClaim {
+	return labels.DataClaim{Data: volumes.Identity{ID: id}, Create: true}
+}
+
+func identityOf(t *testing.T, v Named) volumes.Identity {
+	t.Helper()
+	data, err := v.Identity()
+	must(t, err)
+	if data.ID == "" || !data.Valid() {
+		t.Fatalf("%s has the identity %+v", v.Name(), data)
+	}
+	return data
+}
+
+func wantIdentity(t *testing.T, v Named, id string, generation int64) {
+	t.Helper()
+	if got := identityOf(t, v); got != (volumes.Identity{ID: id, Generation: generation}) {
+		t.Fatalf("%s has %+v, want ID %s of generation %d", v.Name(), got, id, generation)
+	}
+}
+
+func wantError(t *testing.T, err, want error) {
+	t.Helper()
+	if !errors.Is(err, want) {
+		t.Fatalf("got %v, want %v", err, want)
+	}
+}
+
+func TestLaunchGetsOnlyItsData(t *testing.T) {
+	_, v := newStore(t)
+	x := volumes.Identity{ID: "X"}
+	wantError(t, start(t, v, labels.DataClaim{Data: x}, "empty"), errs.NotFound)
+	wantError(t, start(t, v, labels.DataClaim{}, "empty"), errs.NotFound)
+	must(t, start(t, v, order("X"), "rows"))
+	for _, c := range []labels.DataClaim{order("X"), {Data: x}, {}} {
+		must(t, start(t, v, c, "empty"))
+	}
+	for _, c := range []labels.DataClaim{order("Y"), {Data: volumes.Identity{ID: "Y"}}, {Data: volumes.Identity{ID: "X", Generation: 3}}} {
+		wantError(t, start(t, v, c, "empty"), errs.Conflict)
+	}
+	wantIdentity(t, v, "X", 0)
+
+	// A late order must not give the ID of the rows to an empty volume.
+	must(t, v.Retire(volumes.Retire{Generation: 4, ID: "X"}))
+	wantError(t, start(t, v, order("X"), "empty"), errs.NotFound)
+	expect(t, v, "db@4=rows")
+}
+
+// TestOtherDataArrivesDuringLaunch imports a volume while one launch pulls its image, and another one copies the image's files.
+func TestOtherDataArrivesDuringLaunch(t *testing.T) {
+	s, v := newStore(t)
+	pulling, err := claim(t, v, order("X"))
+	must(t, err)
+	copying, err := claim(t, v, order("X"))
+	must(t, err)
+	wantError(t, copying.Create(v.Data(), func(dir string) error {
+		must(t, s.Import(t.Context(), team, "db", func(dir string) error { return put(dir, "imported") }))
+		return put(dir, "image")
+	}), errs.Conflict)
+	wantError(t, pulling.Create(v.Data(), makePristine), errs.Conflict)
+	expect(t, v, "db=imported")
+	if identityOf(t, v).ID == "X" {
+		t.Error("the launch has given its ID to the imported data")
+	}
+}
+
+// TestCrashBeforePublish restarts an agent that has written the ID of a volume, but has not renamed its files.
+func TestCrashBeforePublish(t *testing.T) {
+	for name, create := range map[string]func(v Named) error{
+		"launch": func(v Named) error { return start(t, v, order("Y"), "next") },
+		"import": func(v Named) error {
+			return v.store.Import(t.Context(), team, "db", func(dir string) error { return put(dir, "next") })
+		},
+		"install": func(v Named) error {
+			fill(t, v, "next")
+			return v.Install(volumes.Install{Snapshot: "next", Generation: 1})
+		},
+	} {
+		s, v := newStore(t)
+		must(t, s.reserveNamed(filepath.Dir(v.Dir), "db", nil))
+		wantError(t, v.publish(filepath.Join(v.Dir, "missing"), volumes.Identity{ID: "X"}), os.ErrNotExist)
+		v = openStore(s.cfg.WorkDir).Named(team, "db")
+		_, err := v.Identity()
+		wantError(t, err, errs.NotFound)
+		must(t, create(v))
+		expect(t, v, "db=next")
+		if identityOf(t, v).ID == "X" {
+			t.Errorf("%s: the new data has the ID of the interrupted launch", name)
+		}
+	}
+}
+
+// TestNoDataWithoutID makes the write of the ID fail.
+func TestNoDataWithoutID(t *testing.T) {
+	_, v := newStore(t)
+	must(t, put(filepath.Join(v.Dir, labelFile), "in the way"))
+	if err := start(t, v, order("X"), "rows"); err == nil || CheckExists(v.Data()) == nil {
+		t.Errorf("the volume has data, or the error is lost: %v", err)
+	}
+}
+
+func TestAdoptedImportLeavesNothing(t *testing.T) {
+	s, _ := newStore(t)
+	must(t, s.Import(t.Context(), team, backup.ImportName("v"), func(dir string) error { return put(dir, "rows") }))
+	adopted, err := adoptImport(s.cfg.WorkDir, team, "v")
+	if left, _ := ListNamed(s.cfg.WorkDir); !adopted || len(left) > 0 {
+		t.Errorf("adopted: %t, %v; left: %v", adopted, err, left)
+	}
+}
+
+// TestMigration opens the files of release 0.1.0, in which only an installed copy has a label.
+func TestMigration(t *testing.T) {
+	s, v := newStore(t)
+	retained, damaged := s.Named(team, "db@5"), s.Named(team, "damaged")
+	must(t, errors.Join(put(v.Data(), "new"), put(retained.Data(), "old"), put(damaged.Data(), "rows")))
+	must(t, os.WriteFile(filepath.Join(v.Dir, labelFile), []byte(`{"snapshot":"s1","generation":5}`), 0o600))
+	must(t, os.WriteFile(filepath.Join(damaged.Dir, labelFile), []byte(`{`), 0o600))
+	openStore(s.cfg.WorkDir)
+	first := identityOf(t, v)
+	openStore(s.cfg.WorkDir)
+	wantIdentity(t, v, first.ID, 5)
+	if found, _ := stateOf(v.Dir); found.Snapshot != "s1" || identityOf(t, retained).ID == first.ID {
+		t.Errorf("the label has lost its snapshot, or two copies have one ID: %+v", found)
+	}
+	must(t, start(t, damaged, labels.DataClaim{}, "empty"))
+	wantError(t, start(t, damaged, order("X"), "empty"), errs.Corrupt)
+	expect(t, v, "damaged=rows db=new db@5=old")
+}
+
+func TestDeletion(t *testing.T) {
+	s, v := newStore(t)
+	purge := func(r volumes.Retire) {
+		t.Helper()
+		must(t, v.Retire(r))
+		deleteData, err := v.Purge(r)
+		must(t, err)
+		must(t, deleteData())
+	}
+	must(t, start(t, v, order("X"), "rows"))
+	must(t, v.Retire(volumes.Retire{Generation: 2, ID: "other"}))
+	expect(t, v, "db=rows")
+	must(t, v.Retire(volumes.Retire{Generation: 2, ID: "X"}))
+	expect(t, v, "db@2=rows")
+
+	must(t, v.Install(volumes.Install{Aside: "db@2", Generation: 3}))
+	must(t, v.Retire(volumes.Retire{Generation: 2, ID: "X"}))
+	expect(t, v, "db=rows")
+	wantIdentity(t, v, "X", 3)
+
+	// The agent crashes after the rename of a Retire, and a new volume gets the name.
+	must(t, v.rename(v.Dir, v.retainedDir(4)))
+	must(t, start(t, v, order("Y"), "second"))
+	for _, late := range []volumes.Retire{{Generation: 4}, {Generation: 4, ID: "X"}, {Generation: 9, ID: "X"}} {
+		must(t, v.Retire(late))
+	}
+	purge(volumes.Retire{Generation: 4, ID: "other"})
+	expect(t, v, "db=second db@4=rows")
+	for range 2 {
+		purge(volumes.Retire{Generation: 4, ID: "X"})
+		expect(t, v, "db=second")
+	}
+
+	fill(t, v, "restored")
+	must(t, v.Install(volumes.Install{Snapshot: "restored", Generation: 10, ID: "Z"}))
+	wantIdentity(t, v, "Z", 10)
+	wantIdentity(t, s.Named(team, "db@10"), "Y", 0)
+	purge(volumes.Retire{Generation: 11, ID: "Z"})
+	expect(t, v, "db@10=second")
+}
