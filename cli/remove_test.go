@@ -56,10 +56,10 @@ func newDeadMachine(t *testing.T) *deadMachine {
 		  {"id": "earlier", "agent_id": "m-S1", "state": "TASK_FAILED", "ended": "2027-01-15T07:00:00Z"},
 		  {"id": "elsewhere", "agent_id": "m-S0", "state": "TASK_RUNNING"}]}]}]}`)
 	})
-	mux.HandleFunc("GET "+services.VolumesPath, func(w http.ResponseWriter, _ *http.Request) {
-		_, _ = io.WriteString(w, `{"volumes": [{"team": "eng", "name": "plain"},
-		  {"team": "eng", "name": "shop_data", "protection": {"last": {"store": {"agent": "m-S1", "host": "127.0.0.9"}}}},
-		  {"team": "eng", "name": "shop_media", "protection": {"last": {"store": {"agent": "m-S0", "host": "alive"}}}}]}`)
+	mux.HandleFunc("GET "+services.VolumesPath, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Query().Get("stored_on") == "m-S1" {
+			_, _ = io.WriteString(w, `{"volumes": [{"team": "eng", "name": "shop_data"}]}`)
+		}
 	})
 	mux.HandleFunc("GET "+discovery.Path, func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprintf(w, `{"api_revision": %d}`, discovery.APIRevision)
@@ -104,8 +104,9 @@ func TestRemoveMachine(t *testing.T) {
 	c.expect(impatient, "alive --yes", "alive is not dead: its agent answers", "")
 	c.expect(impatient, "m2 --yes", "m2 is not dead: its master answers", "")
 	c.expect(cli.Deps{}, "127.0.0.8 --yes", "no such machine; `mezzo agents`", "")
-	c.expect(typing("y\n"), "127.0.0.9", "nothing has changed", "")
-	c.expect(cli.Deps{}, "127.0.0.9", `This removes 127.0.0.9 for good:
+	c.expect(cli.Deps{}, "127.0.0.9 --yes", "has the only copy of some snapshots, such as those of volume shop_data", "")
+	c.expect(typing("y\n"), "127.0.0.9 --lose-snapshots", "nothing has changed", "")
+	c.expect(cli.Deps{}, "127.0.0.9 --lose-snapshots", `This removes 127.0.0.9 for good:
   master       127.0.0.9:1, with its vote
   agent        127.0.0.9 (m-S1), unreachable for 10m
   certificate  c9
@@ -123,11 +124,11 @@ nothing has changed; to remove 127.0.0.9, add --yes`, "")
 	const markGone = `type: MARK_AGENT_GONE mark_agent_gone { agent_id { value: "m-S1" } }`
 	c.set(master.Call_REVOKE_MACHINE, `{"type":"REVOKE_MACHINE","revoke_machine":{"machine":{"id":"c9"}}}`)
 	c.refuse[master.Call_MARK_AGENT_GONE] = "409 interrupted"
-	c.expect(typing("yes\n"), "127.0.0.9", "repeat the command to finish the removal", "127.0.0.9:1")
+	c.expect(typing("yes\n"), "127.0.0.9 --lose-snapshots", "repeat the command to finish the removal", "127.0.0.9:1")
 	c.wantCalls(revoke, markGone)
 	clear(c.refuse)
 	c.setCertificate(true)
-	c.expect(cli.Deps{}, "127.0.0.9 --yes", "127.0.0.9 is removed.\nSome volumes have lost snapshots.", "127.0.0.9:1")
+	c.expect(cli.Deps{}, "127.0.0.9 --yes --lose-snapshots", "127.0.0.9 is removed.\nSome volumes have lost snapshots.", "127.0.0.9:1")
 	c.wantCalls(markGone)
 }
 

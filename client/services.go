@@ -99,6 +99,13 @@ func (s *Services) Volumes(ctx context.Context, scope services.Scope) (*services
 	return complete(fetch[services.Volumes](ctx, s.c, Request{Path: services.VolumesPath, Query: query(scope)}))
 }
 
+// VolumesStoredOn returns the scopes and names of the volumes of all teams that have snapshots on the agents with these IDs.
+func (s *Services) VolumesStoredOn(ctx context.Context, agents []string) (*services.Volumes, error) {
+	q := query(services.Scope{Team: services.AllTeams})
+	q["stored_on"] = agents
+	return complete(fetch[services.Volumes](ctx, s.c, Request{Path: services.VolumesPath, Query: q}))
+}
+
 // DrainPlan returns what a drain of the agents with these IDs would do. grace is its max_grace_period, or nil.
 func (s *Services) DrainPlan(ctx context.Context, agents []string, grace *time.Duration) (*services.DrainPlan, error) {
 	q := url.Values{"agent": agents}

@@ -13,7 +13,8 @@ import (
 )
 
 // RemovalPath answers GET with a Plan. POST removes the machine, and returns the Plan that it has carried out. Both take the
-// parameters machine and keep_master. With if_tag, POST fails unless the plan still has that Tag.
+// parameters machine and keep_master. With if_tag, POST fails unless the plan still has that Tag. Without lose_snapshots, POST
+// fails if the machine stores snapshots.
 const RemovalPath = "/machines/removal"
 
 // Removal lists what is removed of one machine, and what is lost with it.
@@ -26,7 +27,7 @@ type Removal struct {
 	Tasks        []views.Task   `json:"tasks"`        // the tasks that were last seen running on the machine
 	Removed      bool           `json:"removed"`      // true once nothing is left of the machine
 
-	// Snapshots lists the volumes whose last snapshot is stored on the machine.
+	// Snapshots lists the volumes, also removed ones, of which the machine stores snapshots. Each has only its scope and its name.
 	Snapshots []services.Volume `json:"snapshots"`
 }
 
@@ -71,6 +72,16 @@ func (p *Plan) CheckDead() error {
 		}
 	}
 	return fmt.Errorf("%s is not dead: its %s answers at %s. %s", p.Removal.Machine, kind, p.Daemons[i].Address, advice)
+}
+
+// CheckSnapshots returns an error if the machine has the only copy of some snapshots.
+func (p *Plan) CheckSnapshots() error {
+	if len(p.Removal.Snapshots) == 0 {
+		return nil
+	}
+	v := &p.Removal.Snapshots[0]
+	return fmt.Errorf("%s has the only copy of some snapshots, such as those of volume %s of team %s. To keep them, start it and run "+
+		"`mezzo drain %[1]s`, which moves them. If it is lost for good, add --lose-snapshots", p.Removal.Machine, v.Name, v.Team)
 }
 
 // RemainingVoters returns how many masters vote after the removal, and those of them that don't answer.

@@ -24,6 +24,10 @@ type DrainProgress struct {
 	Leaving int `json:"leaving"`
 	// Moving counts those of them whose move has found room, and is under way.
 	Moving int `json:"moving"`
+	// Snapshots counts the volumes of all teams whose snapshots the scheduler still moves off the agents. SnapshotsFailed counts those
+	// of them whose last try has failed.
+	Snapshots       int `json:"snapshots,omitempty"`
+	SnapshotsFailed int `json:"snapshots_failed,omitempty"`
 	// HiddenVolumes counts all that the caller may not see, also those that stay.
 	HiddenVolumes int `json:"hidden_volumes"`
 }
@@ -66,10 +70,10 @@ type DrainedVolume struct {
 	Name    string `json:"name"`
 	AgentID string `json:"agent_id"` // of that agent
 	Host    string `json:"host"`
-	To      string `json:"to,omitempty"`     // the host that would get the data; empty if it stays
+	To      string `json:"to,omitempty"`     // the host or bucket that would get the data; empty if it stays
 	Detail  string `json:"detail,omitempty"` // why it stays, if no service uses it
 	Bytes   int64  `json:"bytes,omitempty"`  // its size when it was last measured; 0 if that is unknown
-	Stored  bool   `json:"stored,omitempty"` // the agent has its snapshots, and not its data; they stay there
+	Stored  bool   `json:"stored,omitempty"` // the agent has its snapshots, and the other fields are about those
 }
 
 // MaxDrainedAgents limits the agents of one DrainPlan.

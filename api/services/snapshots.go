@@ -33,11 +33,11 @@ type ProtectionState string
 
 // The states of protection. Only Protected is good.
 const (
-	Protected   ProtectionState = "protected"   // a recent, good snapshot is in a bucket or on another machine
+	Protected   ProtectionState = "protected"   // a recent, good snapshot is elsewhere, and a dry run of a recovery succeeds
 	Pending     ProtectionState = "pending"     // it has a policy, and its first snapshot is not late yet
 	Unprotected ProtectionState = "unprotected" // it has no policy; it may have older snapshots
 	Overdue     ProtectionState = "overdue"     // the last good snapshot is older than the policy allows
-	AtRisk      ProtectionState = "at_risk"     // its snapshots are on its own machine, in a store that is lost, or damaged
+	AtRisk      ProtectionState = "at_risk"     // its snapshots are on its own machine, lost or damaged, or a recovery would fail
 )
 
 // PolicySource says where a volume's policy comes from.
@@ -53,7 +53,7 @@ const (
 
 // Activity is the progress of a step.
 type Activity struct {
-	Step       string    `json:"step"`            // "snapshot", "verify", "delete" or "scan"
+	Step       string    `json:"step"`            // "snapshot", "verify", "delete", "move" or "scan"
 	Phase      string    `json:"phase,omitempty"` // such as "uploading"
 	Started    time.Time `json:"started"`
 	DoneBytes  int64     `json:"done_bytes,omitempty"`

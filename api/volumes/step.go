@@ -34,6 +34,8 @@ type Step struct {
 	Prune   *Prune   `json:"prune,omitempty"`
 	List    *List    `json:"list,omitempty"`
 	Erase   *Erase   `json:"erase,omitempty"`
+
+	Copy *CopySnapshots `json:"copy,omitempty"`
 }
 
 // Repositories returns the repositories that s opens.
@@ -51,6 +53,8 @@ func (s Step) Repositories() []Repository {
 		return []Repository{s.List.In}
 	case s.Erase != nil:
 		return []Repository{s.Erase.Repository}
+	case s.Copy != nil:
+		return []Repository{s.Copy.From, s.Copy.To}
 	}
 	return nil
 }
@@ -151,6 +155,14 @@ type List struct {
 // Erase deletes a repository with all its snapshots.
 type Erase struct {
 	Repository Repository `json:"repository"`
+}
+
+// CopySnapshots adds snapshots to another repository, which it creates if necessary. They keep their IDs. Its Report has those that it
+// has read back from there, and lacks those that are missing or damaged in the source. An agent of release 0.1.0 refuses it.
+type CopySnapshots struct {
+	From      Repository `json:"from"`
+	To        Repository `json:"to"`
+	Snapshots []string   `json:"snapshots"` // the IDs
 }
 
 // Report is the state of a step.

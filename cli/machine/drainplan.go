@@ -39,8 +39,11 @@ func printDrainPlan(w io.Writer, plan *services.DrainPlan) error {
 	for _, v := range plan.Volumes {
 		name := v.Name + " of team " + v.Team + output.OrEmpty(v.Bytes > 0, " ("+readable.Bytes(float64(v.Bytes))+")")
 		text := fmt.Sprintf("Volume %s stays on %s%s.", name, v.Host, output.OrEmpty(v.Detail != "", ": "+v.Detail))
-		if v.Stored {
-			text = fmt.Sprintf("The snapshots of volume %s stay on %s. No restore can use them while it is off.", name, v.Host)
+		if v.Stored && v.To != "" {
+			text = fmt.Sprintf("The snapshots of volume %s move from %s to %s.", name, v.Host, v.To)
+		} else if v.Stored {
+			text = fmt.Sprintf("The snapshots of volume %s stay on %s%s. No restore can use them while it is off.", name, v.Host,
+				output.OrEmpty(v.Detail != "", ": "+v.Detail))
 		} else if v.To != "" {
 			text = fmt.Sprintf("Volume %s moves from %s to %s.", name, v.Host, v.To)
 		}
@@ -126,7 +129,7 @@ func (f *drainFollower) look(ctx context.Context) (state drainState, err error) 
 func (f *drainFollower) lookAtVolumes(ctx context.Context, state *drainState) error {
 	teams := map[string][]services.Volume{}
 	for _, planned := range f.plan.Volumes {
-		if planned.To == "" {
+		if planned.To == "" || planned.Stored {
 			continue
 		}
 		if _, known := teams[planned.Team]; !known {
@@ -170,6 +173,7 @@ func (f *drainFollower) lookAtOtherVolumes(ctx context.Context, state *drainStat
 		return fmt.Errorf("find out whether all volumes have left: %w", err)
 	}
 	state.moving = state.moving || progress.Moving > 0
+	defer f.lookAtSnapshots(progress, state)
 	text := ""
 	switch late := progress.HiddenVolumes - (f.plan.HiddenVolumes - f.plan.HiddenMoves); {
 	case len(progress.UnknownTeams) > 0:
@@ -186,6 +190,17 @@ func (f *drainFollower) lookAtOtherVolumes(ctx context.Context, state *drainStat
 	f.print("other volumes", text)
 	state.missing = append(state.missing, text+"; the members of their teams can see why with `mezzo volumes transfers`")
 	return nil
+}
+
+// lookAtSnapshots adds the snapshots that have not left the agents yet.
+func (f *drainFollower) lookAtSnapshots(progress *services.DrainProgress, state *drainState) {
+	if progress.Snapshots == 0 {
+		return
+	}
+	state.moving = state.moving || progress.Snapshots > progress.SnapshotsFailed
+	text := fmt.Sprintf("volumes whose snapshots have not moved yet: %d", progress.Snapshots)
+	f.print("snapshots", text)
+	state.missing = append(state.missing, text+"; `mezzo drain --dry-run -o json` says why")
 }
 
 func (f *drainFollower) lookAtReplica(planned *services.DrainedTask, s *services.Service, state *drainState) {

@@ -23,7 +23,8 @@ and its certificates. The command first shows the volumes and tasks that are los
 and asks. It deletes no data. Only admins may use it.
 
 It refuses a machine that answers. To retire one, drain it and switch it off first. It waits
-until the agent is UNREACHABLE. After an interruption, repeat the command.
+until the agent is UNREACHABLE. It also refuses a machine that still stores snapshots, which a
+drain would have moved, unless you add --lose-snapshots. After an interruption, repeat the command.
 
 MACHINE is a host name, an IP address, the address of a master, or the whole ID of an agent.`
 
@@ -38,6 +39,7 @@ func removeMachineCommand(d cmdutil.Deps) *cobra.Command {
 	}
 	yes := cmd.Flags().Bool("yes", false, "don't ask; without this flag and without a terminal, the command only shows what it would remove")
 	keepMaster := cmd.Flags().Bool("keep-master", false, "remove only the agent, because the machine stays a master")
+	loseSnapshots := cmd.Flags().Bool("lose-snapshots", false, "remove it although it has the only copy of some snapshots")
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
 		m := remover{d: d, op: op, ref: args[0], keepMaster: *keepMaster}
 		p, err := m.prepare(ctx)
@@ -51,11 +53,14 @@ func removeMachineCommand(d cmdutil.Deps) *cobra.Command {
 				shown = d.Stderr
 			}
 			printRemoval(shown, p, d.Now())
-			if !*yes {
+			if !*loseSnapshots {
+				err = p.CheckSnapshots()
+			}
+			if err == nil && !*yes {
 				err = m.confirm(ctx, p)
 			}
 			if err == nil {
-				_, err = op.Client.RemoveMachine(ctx, m.ref, m.keepMaster, p.Tag)
+				_, err = op.Client.RemoveMachine(ctx, m.ref, m.keepMaster, *loseSnapshots, p.Tag)
 			}
 		}
 		r.Removed = err == nil

@@ -106,18 +106,18 @@ func (m *remover) addLosses(ctx context.Context, p *plan) error {
 }
 
 func (m *remover) addSnapshots(ctx context.Context, p *plan) error {
-	r := &p.Removal
-	all, err := m.client.Services().Volumes(ctx, services.Scope{Team: services.AllTeams})
+	var ids []string
+	for _, a := range p.Removal.Agents {
+		ids = append(ids, a.ID)
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	all, err := m.client.Services().VolumesStoredOn(ctx, ids)
 	if p.warnIfIncomplete(err) != nil {
 		return err
 	}
-	for _, v := range all.Volumes {
-		last := v.Protection.Last
-		storesIt := func(a views.Agent) bool { return a.ID == last.Store.Agent || a.Host == last.Store.Host }
-		if last != nil && slices.ContainsFunc(r.Agents, storesIt) {
-			r.Snapshots = append(r.Snapshots, v)
-		}
-	}
+	p.Removal.Snapshots = append(p.Removal.Snapshots, all.Volumes...)
 	return nil
 }
 

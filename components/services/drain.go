@@ -64,12 +64,22 @@ func (t *term) serveDrainProgress(_ http.ResponseWriter, r *http.Request) (any, 
 	c := guard.Caller(r.Context())
 	parts, unknown, err := gather(r.Context(), t, anyTeam, func(one *tenant) (p api.DrainProgress) {
 		p.HiddenVolumes, p.Leaving, p.Moving = one.core.CountVolumesOn(drain.Agents)
+		for _, v := range one.core.StoredOn(drain.Agents) {
+			if v.To != "" {
+				p.Snapshots++
+			}
+			if v.To != "" && v.Detail != "" {
+				p.SnapshotsFailed++
+			}
+		}
 		return p
 	})
 	progress := api.DrainProgress{Unknown: t.hideTeams(c, unknown)}
 	for _, p := range parts {
 		progress.Leaving += p.value.Leaving
 		progress.Moving += p.value.Moving
+		progress.Snapshots += p.value.Snapshots
+		progress.SnapshotsFailed += p.value.SnapshotsFailed
 		if !t.sees(c, api.Scope{Team: api.AllTeams}, p.tenant.team) {
 			progress.HiddenVolumes += p.value.HiddenVolumes
 		}

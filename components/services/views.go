@@ -145,7 +145,26 @@ func (t *tenant) volumesOf(scope api.Scope) []api.Volume {
 	return all
 }
 
+// serveStoredVolumes lists the volumes, also removed ones, that have snapshots on some agents.
+func (t *term) serveStoredVolumes(r *http.Request, agents []string) (any, error) {
+	if len(agents) > api.MaxDrainedAgents {
+		return nil, fmt.Errorf("name at most %d agents with ?stored_on=: %w", api.MaxDrainedAgents, errs.Invalid)
+	}
+	found, missing, err := view(t, r, func(one *tenant, scope api.Scope) (all []api.Volume) {
+		for _, v := range one.core.StoredOn(agents) {
+			if scope.Project == "" || scope.Project == v.Project {
+				all = append(all, api.Volume{Scope: api.Scope{Team: one.team, Project: v.Project}, Name: v.Name})
+			}
+		}
+		return all
+	})
+	return api.Volumes{Volumes: append([]api.Volume{}, found...), Unknown: missing}, err
+}
+
 func (t *term) serveVolumes(_ http.ResponseWriter, r *http.Request) (any, error) {
+	if agents := r.URL.Query()["stored_on"]; len(agents) > 0 {
+		return t.serveStoredVolumes(r, agents)
+	}
 	parts, missing, err := view(t, r, func(one *tenant, scope api.Scope) []api.Volumes {
 		return []api.Volumes{{Volumes: one.volumesOf(scope), Origins: one.core.Origins(scope.Project)}}
 	})

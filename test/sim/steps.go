@@ -189,6 +189,8 @@ func (s *step) apply() (name string, f volumes.Failure) {
 		return "erase " + key.volume, ""
 	case all[key] == nil:
 		return "open " + key.volume, volumes.Missing
+	case s.Copy != nil:
+		return "copy " + key.volume, s.copy(all[key])
 	case s.Prune != nil:
 		all[key] = slices.DeleteFunc(all[key], func(one *snapshot) bool { return slices.Contains(s.Prune.Delete, one.ID) })
 		return "prune " + key.volume, ""
@@ -199,6 +201,22 @@ func (s *step) apply() (name string, f volumes.Failure) {
 		}
 	}
 	return "list " + key.volume, ""
+}
+
+// copy adds those of the source's snapshots that the step names to its target.
+func (s *step) copy(source []*snapshot) volumes.Failure {
+	all, key := s.open(s.Copy.To)
+	for _, one := range source {
+		if !slices.Contains(s.Copy.Snapshots, one.ID) {
+			continue
+		}
+		s.report.Snapshots = append(s.report.Snapshots, one.Snapshot)
+		if !slices.Contains(all[key], one) {
+			s.noteWrite(&s.agent.w.machine(s.Copy.To.Store.Host).disk.store, key, all[key] != nil)
+			all[key] = append(all[key], one)
+		}
+	}
+	return ""
 }
 
 func (s *step) take() volumes.Failure {

@@ -18,6 +18,7 @@ const (
 	MaxOrderBytes = 4 << 20
 	maxVolumes    = 64
 	maxHooks      = 256
+	maxCopied     = 1000 // snapshots
 
 	defaultPause, longestPause = 10 * time.Second, 10 * time.Minute
 	defaultHook, longestHook   = time.Minute, time.Hour
@@ -37,6 +38,7 @@ func kindOf(s volumes.Step) (kind string) {
 	for name, isSet := range map[string]bool{
 		"take": s.Take != nil, "fetch": s.Fetch != nil, "install": s.Install != nil, "retire": s.Retire != nil, "discard": s.Discard != nil,
 		"verify": s.Verify != nil, "prune": s.Prune != nil, "list": s.List != nil, "erase": s.Erase != nil, "purge": s.Purge != nil,
+		"copy": s.Copy != nil,
 	} {
 		if isSet && kind != "" {
 			return ""
@@ -100,6 +102,8 @@ func checkOrder(id string, o volumes.Order) error {
 		return checkTake(s.Take, localVolumes(s))
 	case s.Fetch != nil:
 		return checkSnapshot(s.Fetch.Snapshot)
+	case s.Copy != nil && (s.Copy.From == s.Copy.To || len(s.Copy.Snapshots) > maxCopied):
+		return invalid("a copy needs two repositories, and at most %d snapshots", maxCopied)
 	case s.Verify != nil:
 		return checkSnapshot(s.Verify.Snapshot)
 	case s.Install != nil:

@@ -144,6 +144,10 @@ func (w *world) endSnapshotStep(work effect.Operation, data []volumes.Identity) 
 		}
 	case !exists:
 		return failed(volumes.Missing)
+	case step.Copy != nil:
+		w.logf("step   on %s copies %s from %s to %s", work.Agent.Host, strings.Join(step.Copy.Snapshots, " "), keys[0], keys[1])
+		report.Snapshots = copySnapshots(step.Copy, has)
+		v.stored[keys[1]] = append(v.stored[keys[1]], report.Snapshots...)
 	case step.List != nil:
 		report.Snapshots = slices.Clone(has)
 	case step.Verify != nil && v.damaged[step.Verify.Snapshot]:
@@ -491,4 +495,9 @@ func TestReasonsForRisk(t *testing.T) {
 	w.core.volumes.Snapshots.Changed()
 	play("quietly 3h")
 	expect("old: no agent is known to have its data")
+}
+
+// copySnapshots returns those of a repository's snapshots that a step copies.
+func copySnapshots(step *volumes.CopySnapshots, has []volumes.Snapshot) []volumes.Snapshot {
+	return slices.DeleteFunc(slices.Clone(has), func(s volumes.Snapshot) bool { return !slices.Contains(step.Snapshots, s.ID) })
 }

@@ -164,6 +164,11 @@ func (w *world) applyStep(m *machine, s volumes.Step, report *volumes.Report) {
 				report.Failure = volumes.InUse
 			}
 		}
+	case s.Copy != nil:
+		from, to := s.Copy.From, s.Copy.To
+		from.Store.Agent, to.Store.Agent = "", ""
+		report.Snapshots = copySnapshots(s.Copy, d.stored[from])
+		d.stored[to] = append(d.stored[to], report.Snapshots...)
 	case s.List != nil:
 		r := s.List.In
 		r.Store.Agent = ""

@@ -214,7 +214,7 @@ func (r *Runner) access(ctx context.Context, repository volumes.Repository) (vol
 func (r *Runner) locateStore(ctx context.Context, store volumes.Store) (string, error) {
 	retry := liveness.NewRetry(backoff.Cluster)
 	for began := time.Now(); ; {
-		addr, err := r.cfg.Locate(ctx, volumes.Place{Agent: store.Agent, Host: store.Host, Port: store.Port})
+		addr, err := r.cfg.Locate(ctx, store.Place())
 		if err == nil {
 			return addr, nil
 		}

@@ -126,6 +126,8 @@ func (w *worker) perform(ctx context.Context) ([]volumes.Snapshot, error) {
 		return one(snapshot.Fetch(ctx, r, s.Fetch.Snapshot, w.Places[0].Dir, options))
 	case s.Verify != nil:
 		return one(kopiarepo.Verify(ctx, r, s.Verify.Snapshot, w.progress))
+	case s.Copy != nil:
+		return kopiarepo.Copy(ctx, r, repositories[1], s.Copy.Snapshots, w.progress)
 	case s.Prune != nil:
 		w.progress("removing old snapshots", 0, 0)
 		return nil, kopiarepo.Prune(ctx, r, s.Prune.Delete)

@@ -12,6 +12,7 @@
 //	bytes.go             object.Writer        can't hash a chunk without uploading it, as a pause must
 //	session.go: create   repo.Initialize      turns on epochs, which remember each chunk that ever existed
 //	manifest.go          ListSnapshots        fails for all snapshots if one manifest is damaged
+//	copy.go              SaveSnapshot         gives each manifest a new ID
 //	prune.go             maintenance.Run      frees room only after days, and never in a full repository
 //	repair.go            repo.Open            fails at a damaged blob of the index
 //

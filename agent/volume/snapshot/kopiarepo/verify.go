@@ -29,11 +29,9 @@ func Verify(ctx context.Context, r Repository, id string, progress pipeline.Prog
 	found, err := s.find(ctx, id)
 	if err == nil {
 		m.Begin("verifying", found.Bytes)
-		err = s.verify(ctx, found, m)
-	}
-	if isDamage(err) {
-		m.Begin("looking for more damage", 0)
-		err = errors.Join(err, s.markDamage(ctx, func(blob.ID) bool { return true }))
+		err = s.verifyOrMark(ctx, m, found)
+	} else if isDamage(err) {
+		err = s.markAllDamage(ctx, m, err)
 	}
 	if err != nil {
 		return volumes.Snapshot{}, err
@@ -41,12 +39,27 @@ func Verify(ctx context.Context, r Repository, id string, progress pipeline.Prog
 	return found.Snapshot, nil
 }
 
-func (s *session) verify(ctx context.Context, snapshot stored, m *pipeline.Meter) error {
+// verifyOrMark reads some snapshots, and each chunk of them once. If it finds damage, it marks all damaged chunks.
+func (s *session) verifyOrMark(ctx context.Context, m *pipeline.Meter, snapshots ...stored) error {
 	all, err := s.keysWhere(ctx, func(content.Info) bool { return true })
-	if err != nil {
-		return err
-	}
 	checked := make([]bool, len(all))
+	for i := 0; i < len(snapshots) && err == nil; i++ {
+		err = s.verify(ctx, snapshots[i], m, all, checked)
+	}
+	if isDamage(err) {
+		return s.markAllDamage(ctx, m, err)
+	}
+	return err
+}
+
+// markAllDamage checks the whole repository after some damage was found, and returns that error.
+func (s *session) markAllDamage(ctx context.Context, m *pipeline.Meter, found error) error {
+	m.Begin("looking for more damage", 0)
+	return errors.Join(found, s.markDamage(ctx, func(blob.ID) bool { return true }))
+}
+
+// verify reads a snapshot. checked is set for those of all chunks that were read already.
+func (s *session) verify(ctx context.Context, snapshot stored, m *pipeline.Meter, all keys, checked []bool) error {
 	r := reader{session: s}
 	return pipeline.Run(ctx, func(p *pipeline.Pipeline) error {
 		return r.readTree(p.Ctx, snapshot.root.ObjectID, func(file *Record) error {

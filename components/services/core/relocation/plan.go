@@ -189,7 +189,7 @@ func (m *Mover) checkStore(t *transfer.Transfer, volume string) {
 			s.ID, volume))
 	}
 	s, away := m.awayStore(volume, t.Kind == api.Recover)
-	_, presence := m.Locate(volumes.Place{Agent: s.Store.Agent, Host: s.Store.Host, Port: s.Store.Port})
+	_, presence := m.Locate(s.Store.Place())
 	if away && presence == transfer.Silent {
 		forbid(t, "the newest snapshot of %s is on %s, which may be back in a moment", volume, s.Where)
 	} else if away {

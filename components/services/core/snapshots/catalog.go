@@ -74,6 +74,7 @@ type repository struct {
 	// with an old one, and its read-back covers only what it has added.
 	Damages int     `json:"damages,omitempty"`
 	Trouble trouble `json:"trouble,omitzero"` // of its upkeep
+	Moving  trouble `json:"moving,omitzero"`  // of the move of its snapshots off a drained agent
 
 	doubted bool // a Prune has met damage, and no List has shown yet that the Prune still deleted its snapshots
 }

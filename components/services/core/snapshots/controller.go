@@ -11,7 +11,6 @@ import (
 	"mezzo/api/errs"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
-	"mezzo/api/volumes"
 	"mezzo/internal/sorted"
 )
 
@@ -216,6 +215,7 @@ type clusterView struct {
 	names   []string          // the keys of volumes, sorted
 	agents  []Agent           // sorted by ID
 	byStore map[string]*Agent // by the key of their store
+	byDisk  map[string]*Agent // by the ID of their disk, if they have one
 	held    map[string]bool   // by the volume's name
 	ruled   map[*rule]bool    // the rules that match a volume
 }
@@ -243,12 +243,15 @@ func (c *Controller) view() *clusterView {
 	facts := c.cluster.Facts()
 	s := &clusterView{
 		volumes: make(map[string]*volume, len(facts.Volumes)), agents: facts.Agents, byStore: make(map[string]*Agent, len(facts.Agents)),
-		held: map[string]bool{}, ruled: map[*rule]bool{},
+		byDisk: make(map[string]*Agent, len(facts.Agents)), held: map[string]bool{}, ruled: map[*rule]bool{},
 	}
 	for i := range s.agents {
 		a := &s.agents[i]
 		if key := keyOf(a.Store()); s.byStore[key] == nil || a.Answers {
 			s.byStore[key] = a
+		}
+		if a.Disk != "" && (s.byDisk[a.Disk] == nil || a.Answers) {
+			s.byDisk[a.Disk] = a
 		}
 	}
 	for _, f := range facts.Volumes {
@@ -288,7 +291,7 @@ func (s *clusterView) group(together [][]string, catalogs map[string]*catalog) {
 				continue
 			}
 			first = cmp.Or(first, v)
-			if x, y := root(first), root(v); x != y && keyOf(x.Home.Store()) == keyOf(y.Home.Store()) {
+			if x, y := root(first), root(v); x != y && x.Home.Is(y.Home) {
 				parent[y] = x
 			}
 		}
@@ -314,12 +317,4 @@ func (s *clusterView) group(together [][]string, catalogs map[string]*catalog) {
 			}
 		}
 	}
-}
-
-// answering returns the agent of a store if it answers, or nil.
-func (s *clusterView) answering(store volumes.Store) *Agent {
-	if a := s.byStore[keyOf(store)]; a != nil && a.Answers {
-		return a
-	}
-	return nil
 }

@@ -38,6 +38,7 @@ func (s *syncPass) start(id string, a *Agent, what volumes.Step) {
 	c.steps[id] = st
 	for _, r := range what.Repositories() {
 		cat := c.catalogs[r.Volume]
+		cat.addRepository(r.Store)
 		cat.step, cat.tookLast = st, what.Take != nil
 	}
 	s.count(st)
@@ -92,6 +93,10 @@ func (c *Controller) Record(id string, report volumes.Report) {
 		report = volumes.Report{Failure: volumes.Other, Error: "agent " + st.Agent.Host + " has sent an invalid report; upgrade it"}
 	}
 	report.Error = readable.Cut(cmp.Or(report.Error, string(report.Failure)), maxErrorBytes)
+	if st.Step.Copy != nil {
+		c.catalogs[addresses[0].Volume].endCopy(st.Step.Copy, report)
+		return
+	}
 	for i, address := range addresses {
 		cat := c.catalogs[address.Volume]
 		r := cat.repository(keyOf(address.Store))

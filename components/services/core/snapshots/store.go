@@ -20,7 +20,7 @@ const (
 	leastBytes = 1 << 30
 )
 
-// keyOf identifies a store.
+// keyOf returns the name of a store in the records. See disk.go.
 func keyOf(s volumes.Store) string {
 	if s.S3 != "" {
 		return s.S3
@@ -34,11 +34,6 @@ func where(s volumes.Store) string { return cmp.Or(s.S3, s.Host) }
 // reachable reports whether steps can try a store. The masters keep the credentials of earlier buckets.
 func (c *Controller) reachable(s volumes.Store) bool {
 	return s.S3 != "" || c.view().answering(s) != nil
-}
-
-// sameMachine reports whether a store would be lost with a volume, which may be nil.
-func sameMachine(s volumes.Store, v *volume) bool {
-	return v != nil && s.S3 == "" && s.Host == v.Home.Host
 }
 
 // reachable reports whether a restore can get at a snapshot. An earlier bucket that fails may be gone, or forgotten.
@@ -75,9 +70,9 @@ func (cat *catalog) rank(a *Agent, v *volume) rank {
 	switch key := keyOf(a.Store()); {
 	case !a.Answers:
 		return unfit
-	case key == keyOf(v.Home.Store()):
+	case v.Home.Is(a.Place):
 		return own
-	case a.Host == v.Home.Host || !a.Open:
+	case sameMachine(a.Store(), v) || !a.Open:
 		return unfit
 	case !a.Accepts:
 		return leaving
@@ -121,7 +116,12 @@ func (s *syncPass) chooseAgent(cat *catalog, v *volume) *Agent {
 	if current != nil && cat.rank(current, v) == fit {
 		return current
 	}
-	home := s.answering(v.Home.Store())
+	return cmp.Or(s.bestAgent(cat, v, own), s.answering(v.Home.Store()))
+}
+
+// bestAgent returns the best store for a volume among the agents whose rank is below a limit, or nil.
+func (s *syncPass) bestAgent(cat *catalog, v *volume, limit rank) (best *Agent) {
+	current, home := s.byStore[cat.Current], cmp.Or(s.answering(v.Home.Store()), &Agent{})
 	// A later merit decides only between agents that are equal in all earlier ones.
 	merits := func(a *Agent) []int64 {
 		key := keyOf(a.Store())
@@ -133,9 +133,9 @@ func (s *syncPass) chooseAgent(cat *catalog, v *volume) *Agent {
 			a.DiskBytes - s.stored()[key], int64(hash(v.Name + " " + key)),
 		}
 	}
-	best, bestMerits := home, merits(home)
+	var bestMerits []int64
 	for i := range s.agents {
-		if a := &s.agents[i]; cat.rank(a, v) < own {
+		if a := &s.agents[i]; cat.rank(a, v) < limit {
 			if m := merits(a); slices.Compare(m, bestMerits) > 0 {
 				best, bestMerits = a, m
 			}

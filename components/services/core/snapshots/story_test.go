@@ -21,9 +21,10 @@ import (
 // happened. `go test -rewrite` updates the results. A semicolon or a new line ends a command. "v*3" means "v1 v2 v3".
 // The stories that need tasks are in ../testdata.
 //
-//	agent ID… [+silent] [+closed] [+drained] [host=H] [port=N] [zone=Z] [disk=GIB]   adds or replaces them
 //	volume NAME… [on=AGENT] [+empty] [+starting] [+new] [project=P] [data=ID|none] | rm VOLUME | together VOLUME… | hooks N
 //	install VOLUME [SNAPSHOT|VOLUME@GENERATION|moved] | identify VOLUME ID
+//	agent ID… [+silent] [+closed] [+drained] [+emptied] [host=H] [port=N] [zone=Z] [disk=GIB] [id=DISK]   adds or replaces them
+//	gone ID | stored ID…                             the master no longer lists an agent; what a drain of some would do
 //	protect, unprotect, reset VOLUME…|+all [every=D] [keep=K] [pause=D] | snapshot, scan VOLUME [host=H] [id=ID]
 //	verify, remove VOLUME [ID…] [+all] [+force]
 //	file [project=P] SERVICE:VOLUME[:POLICY]… [VOLUME=POLICY] | services PROJECT/SERVICE…   a POLICY is off or EVERY[/KEEP]
@@ -92,9 +93,9 @@ func (w *world) changeWorld(l line) {
 	case "agent":
 		for _, id := range l.words {
 			w.agents[id] = Agent{
-				Place: volumes.Place{Agent: id, Host: cmp.Or(l.options["host"], id), Port: int32(number(l.options["port"]))},
+				Place: volumes.Place{Agent: id, Disk: l.options["id"], Host: cmp.Or(l.options["host"], id), Port: int32(number(l.options["port"]))},
 				Zone:  l.options["zone"], DiskBytes: int64(number(l.options["disk"])) << 30,
-				Answers: !l.has("silent"), Open: !l.has("closed"), Accepts: !l.has("drained"),
+				Answers: !l.has("silent"), Open: !l.has("closed"), Accepts: !l.has("drained") && !l.has("emptied"), Drained: l.has("emptied"),
 			}
 		}
 		w.c.Changed()
@@ -112,6 +113,17 @@ func (w *world) changeWorld(l line) {
 			w.volumes[name] = v
 		}
 		w.c.Changed()
+	case "gone":
+		delete(w.agents, l.first)
+		w.c.Changed()
+	case "stored":
+		var places []volumes.Place
+		for _, id := range l.words {
+			places = append(places, cmp.Or(w.agents[id].Place, volumes.Place{Agent: id}))
+		}
+		for _, s := range w.c.StoredOn(places) {
+			w.print("%s", join(s.Volume+" on "+s.On.Agent, when(s.To != "", "to "+s.To), s.Why))
+		}
 	case "rm":
 		delete(w.volumes, l.first)
 		w.c.Changed()

@@ -175,7 +175,7 @@ func (s *syncPass) review(cat *catalog) {
 		}
 		cat.save()
 	}
-	if cat.taking() && (v == nil || keyOf(v.Home.Store()) != keyOf(cat.step.Agent.Store())) {
+	if cat.taking() && (v == nil || !v.Home.Is(cat.step.Agent)) {
 		s.controller.cancel(cat.step)
 	}
 	maps.DeleteFunc(cat.Avoid, func(_ string, until time.Time) bool { return !until.After(s.now) })
@@ -193,13 +193,10 @@ func (s *syncPass) review(cat *catalog) {
 		}
 	}
 	s.continueSearch(cat)
+	s.followDisks(cat)
 	for _, r := range cat.Repositories {
 		if r.Store.S3 != "" && keyOf(r.Store) == cat.Current && r.Store.S3 != s.controller.bucket { // It may have been forgotten too.
 			cat.Current, r.Listed = "", false
-			cat.save()
-		}
-		if a := s.answering(r.Store); a != nil && a.Agent != r.Store.Agent { // Its disk may be new too.
-			r.Store.Agent, r.Listed = a.Agent, false
 			cat.save()
 		}
 	}
@@ -340,7 +337,6 @@ func (s *syncPass) take(group []*volume) {
 	take.Point = pointOf(id, manual)
 	for _, r := range take.Volumes {
 		cat := c.catalogs[r.Volume]
-		cat.addRepository(r.Store)
 		take.Descents = append(take.Descents, cat.nextDescent())
 		for _, q := range cat.open(api.TakeSnapshot) {
 			q.Point = take.Point

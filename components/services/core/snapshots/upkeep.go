@@ -19,20 +19,24 @@ const (
 	maxIdle = 4
 )
 
-// upkeep begins a catalog's next List, Verify, Prune or Erase, if one is due.
+// upkeep begins a catalog's next List, Copy, Verify, Prune or Erase, if one is due.
 func (s *syncPass) upkeep(cat *catalog) {
 	if s.busy(cat.name) {
 		return
 	}
 	s.planChecks(cat)
 	s.forgetIdle(cat)
-	for _, next := range []func(*catalog, *repository) volumes.Step{listStep, verifyStep, s.deleteStep} {
+	for _, next := range []func(*catalog, *repository) volumes.Step{listStep, s.moveStep, verifyStep, s.deleteStep} {
 		for _, r := range cat.Repositories {
 			if !s.controller.reachable(r.Store) || s.waitFor(&r.Trouble) {
 				continue
 			}
 			if step := next(cat, r); step != (volumes.Step{}) {
-				if a := s.worker(cat, r); a != nil && s.hasRoomForUpkeep(a) {
+				a := s.worker(cat, r)
+				if step.Copy != nil {
+					a = s.copier(step.Copy)
+				}
+				if a != nil && s.hasRoomForUpkeep(a) {
 					s.start(s.controller.cluster.NewStepID(), a, step)
 				}
 				return

@@ -162,6 +162,8 @@ func nameOf(s volumes.Step) string {
 		return "verify"
 	case s.List != nil:
 		return "scan"
+	case s.Copy != nil:
+		return "move"
 	}
 	return "delete"
 }

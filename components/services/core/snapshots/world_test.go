@@ -233,6 +233,8 @@ func kindOf(s volumes.Step) (kind string, snapshots []string) {
 		return "prune", s.Prune.Delete
 	case s.List != nil:
 		return "list", nil
+	case s.Copy != nil:
+		return "copy", s.Copy.Snapshots
 	}
 	return "erase", nil
 }
@@ -262,6 +264,10 @@ func (w *world) perform(o order) (report volumes.Report) {
 		}
 	case !exists:
 		report.Failure = volumes.Missing
+	case kind == "copy":
+		report.Snapshots = slices.DeleteFunc(slices.Clone(has), func(s volumes.Snapshot) bool { return !slices.Contains(ids, s.ID) || w.damaged[s.ID] })
+		w.lose(keys[1], ids)
+		w.stored[keys[1]] = append(w.stored[keys[1]], report.Snapshots...)
 	case kind == "list":
 		report.Snapshots = slices.Clone(has)
 	case kind == "verify" && w.damaged[ids[0]]:

@@ -35,17 +35,18 @@ func (m *Manager) ProposePolicies(p *proposal.Proposal, project *spec.Project) {
 
 // StoredOn returns the volumes, also removed ones, that have snapshots on some agents. The result lacks the name of the team.
 func (m *Manager) StoredOn(agents []string) (all []api.DrainedVolume) {
-	for _, name := range m.Snapshots.Owned() {
-		taken := m.Snapshots.Snapshots(name)
-		for _, id := range agents {
-			n := m.store.Cluster.Nodes[id]
-			if n != nil && slices.ContainsFunc(taken, func(s api.Snapshot) bool {
-				return s.Store.Agent == id || s.Store.Host == n.Host && s.Store.Port == n.Port
-			}) {
-				scope := api.Scope{Project: m.store.ProjectOf(name)}
-				all = append(all, api.DrainedVolume{Scope: scope, Name: name, AgentID: id, Host: n.Host, Stored: true})
-			}
+	places := make([]volumes.Place, len(agents))
+	for i, id := range agents {
+		places[i].Agent = id
+		if n := m.store.Cluster.Nodes[id]; n != nil {
+			places[i] = n.Place()
 		}
+	}
+	for _, s := range m.Snapshots.StoredOn(places) {
+		all = append(all, api.DrainedVolume{
+			Scope: api.Scope{Project: m.store.ProjectOf(s.Volume)}, Name: s.Volume, AgentID: s.On.Agent, Host: s.On.Host,
+			To: s.To, Detail: s.Why, Stored: true,
+		})
 	}
 	return all
 }
@@ -104,6 +105,7 @@ func SnapshotFacts(store *state.Store) (f snapshots.Facts) {
 			f.Agents = append(f.Agents, snapshots.Agent{
 				Place: n.Place(), Zone: n.Zone, Answers: n.Verdict == state.Present,
 				Open: !n.Closed, Accepts: n.State == state.Active && !n.Leaving(store.Now), DiskBytes: n.DiskMB << 20,
+				Drained: n.State == state.Draining,
 			})
 		}
 	}

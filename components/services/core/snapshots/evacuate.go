@@ -1,0 +1,139 @@
+package snapshots
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	api "mezzo/api/services"
+	"mezzo/api/volumes"
+	"mezzo/internal/sorted"
+)
+
+// A drain moves the snapshots that its agent stores, because the machine may never return. A maintenance keeps the disk, and moves none.
+//
+// One Copy adds them to the volume's repository in another store, and reads them back. Their entries then name that store, and the
+// ordinary upkeep erases the repository that they have left. They never go to their volume's own machine: that would leave a single
+// copy of everything, although the drained machine may be back in some minutes.
+
+// moveStep returns the Copy that takes the snapshots of a repository off a drained agent, if it has some and a store can take them.
+func (s *syncPass) moveStep(cat *catalog, r *repository) (step volumes.Step) {
+	if a := s.answering(r.Store); a == nil || !a.Drained || !s.hasRoomForUpkeep(a) || s.waitFor(&r.Moving) {
+		return step
+	}
+	var ids []string
+	for _, e := range cat.movable(r) {
+		ids = append(ids, e.ID)
+	}
+	if len(ids) == 0 {
+		return step
+	}
+	if to, ok := s.refuge(cat); ok {
+		step.Copy = &volumes.CopySnapshots{From: cat.address(r), To: volumes.Repository{Store: to, Volume: cat.name}, Snapshots: ids}
+	}
+	return step
+}
+
+// movable returns the entries of a repository that are worth a copy.
+func (cat *catalog) movable(r *repository) []*entry {
+	return slices.DeleteFunc(cat.in(r), func(e *entry) bool { return !e.usable() })
+}
+
+// refuge returns the store for the snapshots that leave a drained agent. It returns false if there is none.
+func (s *syncPass) refuge(cat *catalog) (volumes.Store, bool) {
+	if s.controller.bucket != "" {
+		return volumes.Store{S3: s.controller.bucket}, true
+	}
+	v := cmp.Or(s.volumes[cat.name], &volume{Volume: Volume{Name: cat.name}})
+	if a := s.bestAgent(cat, v, leaving); a != nil {
+		return a.Store(), true
+	}
+	return volumes.Store{}, false
+}
+
+// copier returns the agent for a Copy: the target, which spares the data one hop, or else the source. An agent of release 0.1.0 has
+// no ID of its disk, and does not know the step.
+func (s *syncPass) copier(step *volumes.CopySnapshots) *Agent {
+	from, to := s.answering(step.From.Store), s.answering(step.To.Store)
+	if to == nil || to.Disk == "" && from.Disk != "" {
+		return from
+	}
+	return to
+}
+
+// endCopy records the end of a Copy.
+func (cat *catalog) endCopy(step *volumes.CopySnapshots, report volumes.Report) {
+	from, to := cat.repository(keyOf(step.From.Store)), cat.repository(keyOf(step.To.Store))
+	from.Listed, to.Listed = false, false // Each may have snapshots whose entries name the other; see invariant 3.
+	defer cat.save()
+	if report.Failure != "" {
+		text := fmt.Sprintf("can't move the snapshots of %s from %s to %s: %s", cat.name, where(from.Store), where(to.Store), report.Error)
+		before := from.Moving.Error
+		from.Moving.add(cat.now(), report.Failure, text, lastRetry)
+		if from.Moving.Error != before {
+			cat.report(api.SeverityError, "%s", text)
+		}
+		cat.avoid(keyOf(to.Store))
+		return
+	}
+	from.Moving = trouble{}
+	moved := 0
+	for _, e := range cat.movable(from) {
+		if slices.ContainsFunc(report.Snapshots, func(s volumes.Snapshot) bool { return s.ID == e.ID }) {
+			e.Store, e.State, e.Verified, e.Check = keyOf(to.Store), api.Good, cat.now(), false
+			cat.saveEntry(e)
+			moved++
+		}
+	}
+	for _, e := range cat.movable(from) {
+		if slices.Contains(step.Snapshots, e.ID) {
+			cat.markDamaged(e, "it could not be read for a move to another store")
+		}
+	}
+	if moved > 0 {
+		cat.report(api.SeverityInfo, "moved %s of %s from %s to %s", snapshotsText(moved), cat.name, where(from.Store), where(to.Store))
+	}
+}
+
+// Stored describes the snapshots of one volume that an agent stores.
+type Stored struct {
+	Volume string
+	On     volumes.Place // as the caller has named the agent
+	To     string        // the host or the bucket to which a drain moves them; empty if they stay
+	Why    string        // why they stay, or why the last try has failed
+}
+
+// StoredOn returns the volumes, also removed ones, that have usable snapshots on some agents, and what a drain of all these agents
+// does to the snapshots. Of an agent that is away, the ID is enough.
+func (c *Controller) StoredOn(agents []volumes.Place) (all []Stored) {
+	c.seen = nil
+	defer func() { c.seen = nil }() // This view pretends that the agents are drained.
+	s := &syncPass{controller: c, clusterView: c.view(), now: c.cluster.Now()}
+	for _, p := range agents {
+		if a := s.answering(p.Store()); a != nil {
+			a.Accepts = false
+		}
+	}
+	for _, name := range sorted.Keys(c.catalogs) {
+		cat := c.catalogs[name]
+		for _, r := range cat.Repositories {
+			i := slices.IndexFunc(agents, func(p volumes.Place) bool { return r.Store.S3 == "" && p.Is(r.Store.Place()) })
+			if i < 0 || len(cat.movable(r)) == 0 {
+				continue
+			}
+			one := Stored{Volume: name, On: agents[i], Why: cmp.Or(r.Moving.Error, r.Trouble.Error)}
+			switch to, ok := s.refuge(cat); {
+			case c.paused:
+				one.Why = pausedText
+			case !c.reachable(r.Store):
+				one.Why = where(r.Store) + " does not answer"
+			case !ok:
+				one.Why = "no other machine can store them apart from their volume; add one, or run `mezzo repository set`"
+			default:
+				one.To = where(to)
+			}
+			all = append(all, one)
+		}
+	}
+	return all
+}
