@@ -183,7 +183,8 @@ var kinds = map[string]struct{ consequence, fix string }{
 		fixVolumeError},
 	"volume.at_risk": {
 		"If its machine dies, its recent data may be lost, or all of it.",
-		"If the message names an agent or a bucket, make it answer again. If a snapshot is damaged or unverified, " +
+		"If the message says why `mezzo recover` would fail, it also names the fix. " +
+			"If it names an agent or a bucket that does not answer, make that answer again. If a snapshot is damaged or unverified, " +
 			"`mezzo volumes snapshots verify VOLUME --all --team TEAM` shows which ones are good. " + fixSnapshot},
 	"volume.newer_copy": {
 		"The service runs without the writes that the lost machine made after its last snapshot.",

@@ -32,7 +32,7 @@ func (t *term) serveSnapshots(_ http.ResponseWriter, r *http.Request) (any, erro
 	}
 	answer := api.Catalogue{Volumes: []api.VolumeSnapshots{}}
 	found, _, err := view(t, r, func(one *tenant, _ api.Scope) []api.Catalogue {
-		return []api.Catalogue{one.core.Snapshots(time.Now()).Catalogue(names...)}
+		return []api.Catalogue{one.core.Catalogue(time.Now(), names...)}
 	})
 	if len(found) > 0 {
 		answer = found[0]
@@ -81,7 +81,7 @@ func (t *term) serveSnapshotCommand(w http.ResponseWriter, r *http.Request) (any
 		if what != "" {
 			one.recordVolumes(c, one.projectOfVolumes(command.Volumes), what, command.Volumes...)
 		}
-		answer = controller.Catalogue(command.Volumes...)
+		answer = one.core.Catalogue(time.Now(), command.Volumes...)
 		return nil
 	})
 	if err == nil && what != "" {

@@ -254,7 +254,7 @@ func (w *world) showSnapshots(verb string, names []string) {
 		}
 		return
 	}
-	for _, v := range w.core.Snapshots(w.now).Catalogue(names...).Volumes {
+	for _, v := range w.core.Catalogue(w.now, names...).Volumes {
 		p := v.Protection
 		line := fmt.Sprintf("state: %s %s, %d snapshots", v.Name, p.State, p.Count)
 		if p.Policy != nil {

@@ -82,6 +82,8 @@ func kindOf(s volumes.Step) (kind, volume string) {
 		return "retire", s.Retire.Volume
 	case s.Discard != nil:
 		return "discard", s.Discard.Volume
+	case s.Copy != nil:
+		return "copy", s.Copy.From.Volume
 	case s.Erase != nil:
 		return "erase", s.Erase.Repository.Volume
 	}

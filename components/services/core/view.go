@@ -68,7 +68,24 @@ func (c *Core) Waiting(now time.Time) []api.WaitingTask {
 func (c *Core) SilentTasks() []api.WaitingTask { return c.status.SilentTasks() }
 
 // Volumes returns the volumes that a project has made or uses, sorted by name.
-func (c *Core) Volumes(project string) []api.Volume { return c.volumes.List(project) }
+func (c *Core) Volumes(project string) []api.Volume {
+	all, protections := c.volumes.List(project), map[string]*api.Protection{}
+	for i := range all {
+		protections[all[i].Name] = &all[i].Protection
+	}
+	c.mover.Rehearse(protections)
+	return all
+}
+
+// Catalogue returns the policies and snapshots of some volumes, or of all if names is empty.
+func (c *Core) Catalogue(now time.Time, names ...string) api.Catalogue {
+	all, protections := c.Snapshots(now).Catalogue(names...), map[string]*api.Protection{}
+	for i := range all.Volumes {
+		protections[all.Volumes[i].Name] = &all.Volumes[i].Protection
+	}
+	c.mover.Rehearse(protections)
+	return all
+}
 
 // HasVolume reports whether the core knows a volume.
 func (c *Core) HasVolume(name string) bool { return c.store.HasVolume(name) }

@@ -13,7 +13,8 @@ import (
 	"mezzo/components/services/core/state"
 )
 
-// Unschedulable returns a warning for each service of a project whose replicas would not all find an agent even in an empty cluster.
+// Unschedulable returns a warning for each service of a project whose replicas would not all find an agent even in an empty cluster,
+// and for each whose constraints would prevent the recovery of its protected volumes.
 // It is not a method of Placer, because the core of a team's first project has not seen the agents yet.
 func Unschedulable(project *spec.Project, agents *master.Response_GetAgents) (warnings []string) {
 	var nodes []*state.Node
@@ -28,15 +29,24 @@ func Unschedulable(project *spec.Project, agents *master.Response_GetAgents) (wa
 		if len(nodes) == 0 || !hasTasks {
 			continue
 		}
-		if why := whyUnschedulable(s, nodes); why != "" {
+		if why := whyUnschedulable(s, nodes, isProtected(project, s)); why != "" {
 			warnings = append(warnings, s.Name+" "+why)
 		}
 	}
 	return warnings
 }
 
+// isProtected reports whether a project's file gives a schedule of snapshots to a volume of a service.
+func isProtected(project *spec.Project, s *spec.Service) bool {
+	isOn := func(p *spec.SnapshotPolicy) bool { return p != nil && !p.Off }
+	mounted := s.Task.Volumes()
+	return isOn(s.Snapshots) || slices.ContainsFunc(project.Volumes, func(v spec.Volume) bool {
+		return isOn(v.Snapshots) && slices.Contains(mounted, v.Name)
+	})
+}
+
 // whyUnschedulable returns the end of the warning about a service, or "" if it needs none. nodes is not empty.
-func whyUnschedulable(s *spec.Service, nodes []*state.Node) string {
+func whyUnschedulable(s *spec.Service, nodes []*state.Node, protected bool) string {
 	v := state.Draft(s)
 	needs := v.Needs(sizing.Size{CPUMilli: s.Task.Size.CPUMilli, MemMB: s.Task.Size.MemMB})
 	needs = slices.DeleteFunc(needs, func(q resources.Quantity) bool { return q.Amount == 0 }) // an automatic size shrinks to fit
@@ -66,6 +76,9 @@ func whyUnschedulable(s *spec.Service, nodes []*state.Node) string {
 	case someReplicasFit && s.Replicas > fitting && len(state.OwnVolumes(s)) > 0:
 		return fmt.Sprintf("has %d replicas with their own volumes, but fits only %d of the agents; those that share one stay there, "+
 			"and fail together. `max_replicas_per_node: 1` makes them wait for more agents", s.Replicas, fitting)
+	case fitting > 0 && protected && allowed == 1 && unmet.Code == Constraint && !s.Global:
+		return fmt.Sprintf("has snapshots, but only one agent meets its constraint %s, so `mezzo recover` could not bring it back; "+
+			"allow a second agent. A volume keeps its service on one machine without a constraint", unmet.Need)
 	case fitting > 0:
 		return ""
 	}

@@ -117,7 +117,7 @@ func (m *Mover) Prove(t *transfer.Transfer) (to volumes.Place, why string) {
 	}
 	waited := m.store.Now.Sub(a.asked)
 	for i, n := range targets {
-		offersRoom := !n.OfferedAt.Before(a.asked) && n.Free.Contains(needs.Add(m.promised(n, t)))
+		offersRoom := !n.OfferedAt.Before(a.asked) && n.Free.Contains(needs.Add(g.promised(n, t)))
 		if offersRoom && (i == 0 || waited >= placement.PatienceTime) {
 			a.proven = m.store.Now
 			return choose(n)

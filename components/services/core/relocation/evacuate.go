@@ -266,6 +266,7 @@ func (m *Mover) WhyVolumeStays(v *state.Volume) string { return m.setbacks[v.Nam
 // planEach returns the open transfer, or else a plan, for the group of each selected volume.
 func (m *Mover) planEach(selected func(*state.Volume) bool, plan func(*group, *state.Volume) *transfer.Transfer) []*transfer.Transfer {
 	var all []*transfer.Transfer
+	m.planned = map[string]*promise{}
 	defer func() { m.planned = nil }()
 	seen := map[string]bool{}
 	for _, name := range sorted.Keys(m.store.Volumes) {
@@ -273,11 +274,12 @@ func (m *Mover) planEach(selected func(*state.Volume) bool, plan func(*group, *s
 		if seen[name] || !transferable(v) || !selected(v) {
 			continue
 		}
-		t := plan(m.groupOf(name), v)
+		g := m.groupOf(name)
+		t := plan(g, v)
 		if open := m.volumes.Transfers.Open(name); open != nil && open.Kind == t.Kind {
 			t = open
 		} else if t.Phase == api.Planned {
-			m.planned = append(m.planned, t)
+			g.promise(t)
 		}
 		for _, name := range t.Names() {
 			seen[name] = true

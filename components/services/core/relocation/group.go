@@ -27,6 +27,8 @@ type group struct {
 	// slots has the replicas of services and jobs. One that does not exist now, as between a job's runs, gets a temporary slot.
 	slots []*state.Slot
 	tasks []*state.Task // also of one-off jobs and lost ones, sorted by ID
+	// rehearsed is set if its machine is only assumed to be off. See rehearsal.go.
+	rehearsed bool
 }
 
 // groupOf returns the group of some volumes.
@@ -194,13 +196,26 @@ func (g *group) whyBound() string {
 	for _, sl := range g.slots {
 		s := sl.Service
 		if s.Current.Spec.Global {
-			return s.Title() + " has one replica on each agent"
+			return s.Title() + " has one replica on each agent, and each volume stays with its machine; " +
+				"`mezzo volumes restore --as` makes a copy elsewhere"
 		}
-		if s.Current.HostPaths != "" {
-			return s.Title() + " also mounts paths of the host, which can't move; use volumes instead"
+		if i := slices.IndexFunc(s.Current.Spec.Task.Mounts, state.WritesToPath); i >= 0 && s.Current.HostPaths != "" {
+			return fmt.Sprintf("%s also writes to the host's path %s, which can't move; use a volume instead, or mount it read-only",
+				s.Title(), s.Current.Spec.Task.Mounts[i].Source)
 		}
 	}
 	return ""
+}
+
+// takeHostPaths binds the services that read paths of the host to the target of a transfer, which is being committed.
+func (g *group) takeHostPaths(t *transfer.Transfer) {
+	for _, s := range g.services() {
+		v := g.store.Volumes[s.Current.HostPaths]
+		if v != nil && v.Agent != "" && !v.Place().Is(t.To) && !slices.ContainsFunc(s.Current.Spec.Task.Mounts, state.WritesToPath) {
+			r := v.Edit()
+			r.Agent, r.Host, r.Port, r.Former = t.To.Agent, t.To.Host, t.To.Port, nil
+		}
+	}
 }
 
 // whyApart returns which volume of the group would not be on an agent after a transfer to it, or "".
@@ -229,7 +244,7 @@ func (g *group) whyNotOn(n *state.Node, t *transfer.Transfer, needs resources.Qu
 	if why := g.whyApart(n, t); why != "" {
 		return why
 	}
-	stays := g.store.Cluster.Find(t.From) == n
+	stays := t.From.Is(n.Place())
 	switch {
 	case n.Verdict != state.Present:
 		return "does not answer"
@@ -271,23 +286,46 @@ func (g *group) targets(t *transfer.Transfer) (all []*state.Node, why string) {
 		}
 		return []*state.Node{n}, ""
 	}
-	tally := placement.Tally{}
-	g.spreader(t, needs).Pick(func(candidate *placement.Candidate) bool {
-		n := g.store.Cluster.Nodes[candidate.Agent.ID]
+	tally, constrained := placement.Tally{}, false
+	g.visitAgents(t, func(n *state.Node) bool {
 		if why := g.whyNotOn(n, t, needs); why == "" {
 			all = append(all, n)
-		} else if !g.store.Cluster.Same(n.Place(), t.From) {
+		} else if !t.From.Is(n.Place()) {
 			tally[why]++
+			constrained = constrained || g.failsConstraint(n)
 		}
-		return false
+		return g.rehearsed && len(all) > 0
 	})
+	why = "no other agent can take it: " + tally.String()
+	if len(tally) == 0 {
+		why = "there is no other agent"
+	}
 	switch {
 	case len(all) > 0:
 		return all, ""
+	case t.Kind != api.Recover:
+	case constrained && g.rehearsed:
+		why += "; allow another agent in the file, and run `mezzo up`"
+	case constrained:
+		why += "; allow another agent in the file, run `mezzo up -d`, and recover again"
 	case len(tally) == 0:
-		return nil, "there is no other agent"
+		why += "; add a machine"
+	default:
+		why += "; add a machine, or make one of these fit"
 	}
-	return nil, "no other agent can take it: " + tally.String()
+	return nil, why
+}
+
+// failsConstraint reports whether an agent fails a constraint of one of the group's services.
+func (g *group) failsConstraint(n *state.Node) bool {
+	return slices.ContainsFunc(g.slots, func(sl *state.Slot) bool {
+		return placement.Ineligible(sl.Service.Current, n).Code == placement.Constraint
+	})
+}
+
+// visitInOrder calls visit for the registered agents, in the order of spreader, until visit returns true.
+func (g *group) visitInOrder(t *transfer.Transfer, visit func(*state.Node) bool) {
+	g.spreader(t, g.needs()).Pick(func(c *placement.Candidate) bool { return visit(g.store.Cluster.Nodes[c.Agent.ID]) })
 }
 
 // spreader orders the agents as for a new replica of the group's first service.
@@ -297,18 +335,18 @@ func (g *group) spreader(t *transfer.Transfer, needs resources.Quantities) *plac
 		s = g.slots[0].Service
 	}
 	candidates := g.placer.Candidates(s, needs)
-	store, _ := g.volumes.Snapshots.Newest(t.Items[0].Name)
+	store, _ := g.newest(t.Items[0].Name)
 	for i, n := range g.store.Cluster.Sorted() {
 		one := &candidates[i]
 		one.Excluded = !n.Registered()
-		one.Rank[1], one.Rank[3] = 0, 0 // They depend on the offers of the moment, and the plan should come true.
-		if store.Store.Agent == n.ID {  // One machine would have both the volume and its snapshots.
+		one.Rank[1], one.Rank[3] = 0, 0        // They depend on the offers of the moment, and the plan should come true.
+		if store.Store.Place().Is(n.Place()) { // One machine would have both the volume and its snapshots.
 			one.Rank[1] = 1
 		}
 		if g.setbacks[t.Items[0].Name].shunned[n.ID] {
 			one.Rank[0] += 2
 		}
-		for _, other := range g.bound(n, t) {
+		for _, other := range slices.Concat(g.bound(n, t), cmp.Or(g.planned[n.ID], &promise{}).transfers) {
 			one.Rank[2]++
 			if slices.Contains(other.Services, s.Title()) {
 				one.Replicas++
@@ -318,10 +356,42 @@ func (g *group) spreader(t *transfer.Transfer, needs resources.Quantities) *plac
 	return placement.NewSpreader(s.Current.Spec.Placement.Spread, candidates)
 }
 
-// promised returns the resources that the transfers before t will need on an agent.
-func (m *Mover) promised(n *state.Node, t *transfer.Transfer) (sum resources.Quantities) {
-	for _, other := range m.bound(n, t) {
-		sum = sum.Add(m.groupOf(other.Names()...).needs())
+// promise has the transfers of a plan that go to one agent, and the resources that they need there.
+type promise struct {
+	transfers []*transfer.Transfer
+	needs     resources.Quantities
+}
+
+// promise adds the group's transfer to the plan that is being made.
+func (g *group) promise(t *transfer.Transfer) {
+	p := cmp.Or(g.planned[t.To.Agent], &promise{})
+	p.transfers, p.needs = append(p.transfers, t), p.needs.Add(g.needs())
+	g.planned[t.To.Agent] = p
+}
+
+// bound returns the active transfers before t that will bring a group to an agent. A rehearsal ignores them.
+func (g *group) bound(n *state.Node, t *transfer.Transfer) (all []*transfer.Transfer) {
+	if g.rehearsed {
+		return nil
+	}
+	for _, other := range g.volumes.Transfers.Active() {
+		if other == t {
+			break
+		}
+		if other.To.Agent == n.ID && other.Committed.IsZero() && !other.InPlace() {
+			all = append(all, other)
+		}
+	}
+	return all
+}
+
+// promised returns the resources that the transfers before t, and those of the plan, will need on an agent.
+func (g *group) promised(n *state.Node, t *transfer.Transfer) (sum resources.Quantities) {
+	if p := g.planned[n.ID]; p != nil {
+		sum = p.needs
+	}
+	for _, other := range g.bound(n, t) {
+		sum = sum.Add(g.groupOf(other.Names()...).needs())
 	}
 	return sum
 }
@@ -334,6 +404,11 @@ func (g *group) warn(t *transfer.Transfer, to *state.Node) {
 		}
 		if volume.HasMembers(s) && !t.InPlace() && slices.ContainsFunc(s.Slots, beside) {
 			t.Warnings = append(t.Warnings, fmt.Sprintf("%s has another replica of %s, and one failure would stop both", to.Host, s.Title()))
+		}
+	}
+	for _, s := range g.services() {
+		if s.Current.HostPaths != "" && t.From.Agent != "" && !t.InPlace() {
+			t.Warnings = append(t.Warnings, fmt.Sprintf("%s reads paths of the host, and will get those of %s", s.Title(), to.Host))
 		}
 	}
 	for _, task := range g.tasks {

@@ -35,8 +35,9 @@ type Mover struct {
 	placer  *placement.Placer
 
 	arrivals map[*transfer.Transfer]*arrival // of open transfers
-	// planned has the transfers of the plan that is being made, so that they don't count on the same room.
-	planned []*transfer.Transfer
+	// planned has the transfers of the plan that is being made, by the ID of their target, so that they don't count on the same room.
+	planned   map[string]*promise
+	rehearsal rehearsal
 
 	// setbacks has the volumes that should leave their agent and have not, by name. See evacuate.go.
 	setbacks map[string]setback
@@ -83,19 +84,6 @@ func (m *Mover) Advance(informed bool) (wake time.Time) {
 	return wake
 }
 
-// bound returns the transfers before t that will bring a group to an agent.
-func (m *Mover) bound(n *state.Node, t *transfer.Transfer) (all []*transfer.Transfer) {
-	for _, other := range slices.Concat(m.volumes.Transfers.Active(), m.planned) {
-		if other == t {
-			break
-		}
-		if other.To.Agent == n.ID && other.Committed.IsZero() && !other.InPlace() {
-			all = append(all, other)
-		}
-	}
-	return all
-}
-
 // holdSnapshots suspends snapshots, retention and deletions for the volumes that an open transfer reads or writes.
 func (m *Mover) holdSnapshots(t *transfer.Transfer) {
 	if !t.Open() {
@@ -138,7 +126,7 @@ func (m *Mover) Locate(p volumes.Place) (volumes.Place, transfer.Presence) {
 	case n.State == state.Away || n.Verdict == state.Suspect:
 		return p, transfer.Silent
 	}
-	return volumes.Place{Agent: n.ID, Host: n.Host, Port: cmp.Or(n.Port, p.Port)}, transfer.Connected
+	return volumes.Place{Agent: n.ID, Disk: cmp.Or(n.Disk, p.Disk), Host: n.Host, Port: cmp.Or(n.Port, p.Port)}, transfer.Connected
 }
 
 func (m *Mover) Damaged(volume, snapshot, why string) {
@@ -243,7 +231,9 @@ func (m *Mover) Stop(t *transfer.Transfer) (ended bool) {
 }
 
 func (m *Mover) Commit(t *transfer.Transfer) {
-	tasks := m.groupOf(t.Names()...).tasks
+	g := m.groupOf(t.Names()...)
+	g.takeHostPaths(t)
+	tasks := g.tasks
 	for _, item := range t.Items {
 		for _, task := range tasks { // Only those of a lost machine are left.
 			if m.store.Tasks[task.ID] == task && slices.Contains(task.Volumes(), item.Name) {

@@ -76,7 +76,9 @@ func (g *group) complete(t *transfer.Transfer, to *state.Node) *transfer.Transfe
 		return t
 	}
 	t.To = targets[0].Place()
-	g.warn(t, targets[0])
+	if !g.rehearsed {
+		g.warn(t, targets[0])
+	}
 	return t
 }
 
@@ -104,14 +106,19 @@ func (g *group) planRecovery(v *state.Volume, empty bool) *transfer.Transfer {
 	var found []api.Snapshot
 	var lacking []string
 	for _, member := range g.on(v.Place()) {
-		g.checkStore(t, member.Name)
-		if s, ok := g.volumes.Snapshots.Newest(member.Name); ok && !s.Former {
+		if !g.rehearsed {
+			g.checkStore(t, member.Name)
+		}
+		if s, ok := g.newest(member.Name); ok && !s.Former {
 			found = append(found, s)
 		} else {
 			lacking = append(lacking, member.Name)
 		}
 	}
-	found, together := g.onePoint(found)
+	together := true
+	if !g.rehearsed { // It reads all catalogs, and makes no recovery impossible.
+		found, together = g.onePoint(found)
+	}
 	for _, s := range found {
 		t.Items = append(t.Items, restoreItem(s.Volume, s))
 	}
@@ -131,6 +138,8 @@ func (g *group) planRecovery(v *state.Volume, empty bool) *transfer.Transfer {
 	}
 	switch {
 	case t.Phase == api.Impossible:
+	case len(lacking) > 0 && g.rehearsed:
+		forbid(t, "it also needs volume %s, which has no snapshot on another machine; run `mezzo volumes protect %[1]s`", lacking[0])
 	case len(found) == 0 && len(g.slots) == 0:
 		forbid(t, "%s, and no service needs the data", none)
 	case len(lacking) > 0 && !empty && other.ID != "":

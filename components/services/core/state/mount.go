@@ -54,6 +54,11 @@ func (sl *Slot) Volumes(v *Version) []string {
 	return withKept(ForSlot(v.Volumes, sl.Number), sl.Kept(v))
 }
 
+// Writes returns those of its volumes that a task of a version can change.
+func (sl *Slot) Writes(v *Version) []string {
+	return withKept(ForSlot(v.Writes, sl.Number), sl.Kept(v))
+}
+
 // Volumes returns the names of the volumes that the task mounts.
 func (t *Task) Volumes() []string {
 	return withKept(ForSlot(t.Version.Volumes, t.Slot.Number), strings.Fields(t.Kept))

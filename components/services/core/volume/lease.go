@@ -19,10 +19,18 @@ func (m *Manager) FailsOver(volume string) bool {
 
 // LeaseFor returns the lease that the data of the slot's next task needs, or 0.
 func (m *Manager) LeaseFor(sl *state.Slot, v *state.Version) time.Duration {
-	if v.Spec.Task.Failover || slices.ContainsFunc(state.ForSlot(v.Writes, sl.Number), m.FailsOver) {
+	writes := sl.Writes(v)
+	// An anonymous volume has no record until its first write, and then gets the policy of its service.
+	awaited := len(writes) == 0 && anonymousFailOver(sl.Service.Current.Spec)
+	if v.Spec.Task.Failover || awaited || slices.ContainsFunc(writes, m.FailsOver) {
 		return m.store.Config.Lease
 	}
 	return 0
+}
+
+// anonymousFailOver reports whether a service's file lets its anonymous volumes opt in to failover.
+func anonymousFailOver(s *spec.Service) bool {
+	return s.KeepsVolumes() && s.Snapshots != nil && s.Snapshots.Failover
 }
 
 // MissingLease returns a sentence if a task of the service started before its volume opted in to failover, and otherwise "".
@@ -54,7 +62,7 @@ func (m *Manager) NoteLeases(p *proposal.Proposal, project *spec.Project, specs 
 	}
 	var names []string
 	for i := range specs {
-		if s := &specs[i]; s.Task.Failover || slices.ContainsFunc(s.Task.Mounts, optsIn) {
+		if s := &specs[i]; s.Task.Failover || anonymousFailOver(s) || slices.ContainsFunc(s.Task.Mounts, optsIn) {
 			names = append(names, s.Name)
 		}
 	}

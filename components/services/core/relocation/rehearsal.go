@@ -1,0 +1,194 @@
+package relocation
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	api "mezzo/api/services"
+	"mezzo/components/services/core/state"
+	"mezzo/components/services/core/transfer"
+)
+
+// A volume is protected only if `mezzo recover` would bring it back. A rehearsal finds that out: it calls planRecovery for each
+// volume, as if its machine were off. The volumes of one machine compete for room, as in a real recovery. A rehearsal ignores what
+// passes by itself, so that the status does not flap: scans, and the room that transfers under way will take.
+//
+// Rehearsals run when somebody reads the status, and each read has a budget. A small team gets a whole round for each read. The round
+// of a large team takes several reads, and its verdicts then last for restTime. A volume without a verdict is not shown as protected.
+
+const (
+	// readSteps is the budget of one read, in the steps of state.WorkBudget. A round with fewer than cheapSteps is always repeated.
+	readSteps  = state.MaxSteps / 2
+	cheapSteps = state.MaxSteps / 50
+	restTime   = 10 * time.Second
+	// The costs of a plan: for each of its volumes, for each replica of its services, and for each filter that it runs on an agent.
+	volumeSteps, replicaSteps, filterSteps = 500, 5, 25
+	// With more than fewAgents agents, a rehearsal takes the first agent that fits instead of the best one.
+	fewAgents = 64
+)
+
+// rehearsal is the state of the rounds. None of it is stored.
+type rehearsal struct {
+	verdicts map[string]verdict // by the name of the volume
+
+	// The fields below belong to the latest round.
+	todo    []*state.Volume     // the volumes that it has not reached, sorted by agent and name; empty after its end
+	done    map[string]bool     // the names of the volumes that it has judged
+	agent   string              // has the volume that it has reached last
+	planned map[string]*promise // see Mover.planned; for the volumes of that agent
+	next    int                 // the index of the agent at which the search for a target begins
+	steps   state.WorkBudget    // that it has taken
+	ended   time.Time
+}
+
+// verdict is the state of a volume whose snapshots are in order.
+type verdict struct {
+	state   api.ProtectionState
+	message string
+}
+
+// Rehearse corrects the protection of some volumes, by name, for which a recovery would fail despite their snapshots.
+func (m *Mover) Rehearse(all map[string]*api.Protection) {
+	advanced := false
+	for name, p := range all { // The order does not matter.
+		if p.State != api.Protected {
+			continue
+		}
+		if !advanced {
+			m.advanceRehearsal()
+			advanced = true
+		}
+		v := cmp.Or(m.rehearsal.verdicts[name], verdict{api.Pending, "its recovery has not been rehearsed yet; look again in a moment"})
+		p.State, p.Message = v.state, v.message
+	}
+}
+
+// advanceRehearsal goes on with the round, or begins one, until the budget of a read is spent.
+func (m *Mover) advanceRehearsal() {
+	r := &m.rehearsal
+	if len(r.todo) == 0 {
+		if rested := m.store.Now.Sub(r.ended); r.steps > cheapSteps && rested >= 0 && rested < restTime {
+			return
+		}
+		m.beginRound()
+	}
+	defer func() { m.planned = nil }()
+	for limit := r.steps + readSteps; len(r.todo) > 0 && r.steps < limit; r.todo = r.todo[1:] {
+		v := r.todo[0]
+		if r.done[v.Name] || m.store.Volumes[v.Name] != v || !transferable(v) {
+			continue
+		}
+		if v.Agent != r.agent {
+			r.agent, r.planned = v.Agent, map[string]*promise{}
+		}
+		m.planned = r.planned
+		m.rehearseGroup(v)
+	}
+	if len(r.todo) == 0 {
+		r.todo, r.done, r.planned, r.ended = nil, nil, nil, m.store.Now
+	}
+}
+
+func (m *Mover) beginRound() {
+	r := rehearsal{verdicts: map[string]verdict{}, done: map[string]bool{}}
+	for name, v := range m.store.Volumes {
+		if !transferable(v) {
+			continue
+		}
+		r.todo = append(r.todo, v)
+		if last, known := m.rehearsal.verdicts[name]; known {
+			r.verdicts[name] = last
+		}
+	}
+	slices.SortFunc(r.todo, func(a, b *state.Volume) int {
+		return cmp.Or(cmp.Compare(a.Agent, b.Agent), cmp.Compare(a.Name, b.Name))
+	})
+	m.rehearsal = r
+}
+
+// rehearseGroup sets the verdicts of the volumes that a recovery would restore together with v.
+func (m *Mover) rehearseGroup(v *state.Volume) {
+	r, g := &m.rehearsal, m.groupOf(v.Name)
+	g.rehearsed = true
+	t := g.planRecovery(v, false /* empty */)
+	r.steps.Add(volumeSteps * len(g.members))
+	for _, s := range g.services() {
+		r.steps.Add(replicaSteps * len(s.Slots) * len(g.members))
+	}
+	if n := m.store.Cluster.Nodes[v.Agent]; n == nil || !n.Registered() { // Each search for its machine has visited all agents.
+		r.steps.Add(filterSteps * len(m.store.Cluster.Nodes))
+	}
+	result := verdict{state: api.Protected}
+	if t.Phase == api.Planned {
+		g.promise(t)
+	} else {
+		result = verdict{api.AtRisk, fmt.Sprintf("`mezzo recover %s` would fail: %s", v.Host, t.Message)}
+	}
+	if t.Phase != api.Planned && m.awaitsFirstSnapshots(t) {
+		result.state = api.Pending
+	}
+	for _, name := range t.Names() {
+		r.done[name] = true
+		if t.Phase == api.Planned || !m.store.Cluster.Unsure() { // A new leader has not heard of all agents yet.
+			r.verdicts[name] = result
+		}
+	}
+}
+
+// awaitsFirstSnapshots reports whether some volumes of a plan lack a snapshot, and all of those will soon have their first.
+func (m *Mover) awaitsFirstSnapshots(t *transfer.Transfer) (awaits bool) {
+	for _, item := range t.Items {
+		if item.Snapshot == "" && m.volumes.Snapshots.Protection(item.Name).State != api.Pending {
+			return false
+		}
+		awaits = awaits || item.Snapshot == ""
+	}
+	return awaits
+}
+
+// newest returns the snapshot that a recovery gives to a volume. In a rehearsal, those on the volume's machine are lost with it.
+func (g *group) newest(name string) (api.Snapshot, bool) {
+	s, ok := g.volumes.Snapshots.Newest(name)
+	if !g.rehearsed || !s.SameMachine {
+		return s, ok
+	}
+	if last := g.volumes.Snapshots.Protection(name).Last; last != nil && !last.SameMachine && !last.Unreachable {
+		return *last, true
+	}
+	return api.Snapshot{}, false
+}
+
+// visitAgents calls visit for the agents that a transfer may go to, the best first, until visit returns true.
+func (g *group) visitAgents(t *transfer.Transfer, visit func(*state.Node) bool) {
+	r, nodes := &g.rehearsal, g.store.Cluster.Sorted()
+	if !g.rehearsed {
+		g.visitInOrder(t, visit)
+		return
+	}
+	steps := filterSteps
+	for _, sl := range g.slots {
+		steps += filterSteps + len(sl.Service.Current.Constraints) + sl.Service.Current.Patterns.Cost.Steps
+	}
+	home := g.store.Cluster.Find(t.From)
+	try := func(n *state.Node) bool {
+		r.steps.Add(steps + len(n.Tasks))
+		isOff := home != nil && n.Host == home.Host // also another agent on that machine
+		return n.Registered() && !isOff && visit(n)
+	}
+	if len(nodes) <= fewAgents {
+		r.steps.Add(filterSteps * len(nodes))
+		for _, p := range g.planned {
+			r.steps.Add(len(p.transfers))
+		}
+		g.visitInOrder(t, try)
+		return
+	}
+	for range nodes {
+		if r.next %= len(nodes); try(nodes[r.next]) {
+			return
+		}
+		r.next++
+	}
+}
