@@ -217,7 +217,7 @@ var parameters = map[string]parameter{
 	"upload.force":   {"bool", "remove it although a service needs it; a master without an api_revision in /cluster always does"},
 	"machine":        {"string", "a host name, an IP address, the address of a master, or the whole ID of an agent"},
 	"keep_master":    {"bool", "remove only the agent, because the machine stays a master"},
-	"lose_snapshots": {"boolean", "remove the machine although it has the only copy of some snapshots"},
+	"lose_snapshots": {"bool", "remove the machine although it has the only copy of some snapshots"},
 	"stored_on":      {"string", "list only the names of the volumes that have snapshots on the agent with this ID; may be repeated"},
 	"if_tag":         {"string", "answer with 409 unless the plan still has this tag"},
 

@@ -73,7 +73,7 @@ func (c *Core) Volumes(project string) []api.Volume {
 	for i := range all {
 		protections[all[i].Name] = &all[i].Protection
 	}
-	c.mover.Rehearse(protections)
+	c.mover.CheckRecoveries(protections)
 	return all
 }
 
@@ -83,7 +83,7 @@ func (c *Core) Catalogue(now time.Time, names ...string) api.Catalogue {
 	for i := range all.Volumes {
 		protections[all.Volumes[i].Name] = &all.Volumes[i].Protection
 	}
-	c.mover.Rehearse(protections)
+	c.mover.CheckRecoveries(protections)
 	return all
 }
 

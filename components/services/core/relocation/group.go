@@ -27,8 +27,8 @@ type group struct {
 	// slots has the replicas of services and jobs. One that does not exist now, as between a job's runs, gets a temporary slot.
 	slots []*state.Slot
 	tasks []*state.Task // also of one-off jobs and lost ones, sorted by ID
-	// rehearsed is set if its machine is only assumed to be off. See rehearsal.go.
-	rehearsed bool
+	// assumedOff is set if its machine is only assumed to be off. See protection.go.
+	assumedOff bool
 }
 
 // groupOf returns the group of some volumes.
@@ -294,7 +294,7 @@ func (g *group) targets(t *transfer.Transfer) (all []*state.Node, why string) {
 			tally[why]++
 			constrained = constrained || g.failsConstraint(n)
 		}
-		return g.rehearsed && len(all) > 0
+		return g.assumedOff && len(all) > 0
 	})
 	why = "no other agent can take it: " + tally.String()
 	if len(tally) == 0 {
@@ -304,7 +304,7 @@ func (g *group) targets(t *transfer.Transfer) (all []*state.Node, why string) {
 	case len(all) > 0:
 		return all, ""
 	case t.Kind != api.Recover:
-	case constrained && g.rehearsed:
+	case constrained && g.assumedOff:
 		why += "; allow another agent in the file, and run `mezzo up`"
 	case constrained:
 		why += "; allow another agent in the file, run `mezzo up -d`, and recover again"
@@ -369,9 +369,9 @@ func (g *group) promise(t *transfer.Transfer) {
 	g.planned[t.To.Agent] = p
 }
 
-// bound returns the active transfers before t that will bring a group to an agent. A rehearsal ignores them.
+// bound returns the active transfers before t that will bring a group to an agent. The dry run for a status ignores them.
 func (g *group) bound(n *state.Node, t *transfer.Transfer) (all []*transfer.Transfer) {
-	if g.rehearsed {
+	if g.assumedOff {
 		return nil
 	}
 	for _, other := range g.volumes.Transfers.Active() {

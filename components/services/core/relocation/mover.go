@@ -36,8 +36,8 @@ type Mover struct {
 
 	arrivals map[*transfer.Transfer]*arrival // of open transfers
 	// planned has the transfers of the plan that is being made, by the ID of their target, so that they don't count on the same room.
-	planned   map[string]*promise
-	rehearsal rehearsal
+	planned map[string]*promise
+	dryRuns dryRuns
 
 	// setbacks has the volumes that should leave their agent and have not, by name. See evacuate.go.
 	setbacks map[string]setback

@@ -76,7 +76,7 @@ func (g *group) complete(t *transfer.Transfer, to *state.Node) *transfer.Transfe
 		return t
 	}
 	t.To = targets[0].Place()
-	if !g.rehearsed {
+	if !g.assumedOff {
 		g.warn(t, targets[0])
 	}
 	return t
@@ -106,7 +106,7 @@ func (g *group) planRecovery(v *state.Volume, empty bool) *transfer.Transfer {
 	var found []api.Snapshot
 	var lacking []string
 	for _, member := range g.on(v.Place()) {
-		if !g.rehearsed {
+		if !g.assumedOff {
 			g.checkStore(t, member.Name)
 		}
 		if s, ok := g.newest(member.Name); ok && !s.Former {
@@ -116,7 +116,7 @@ func (g *group) planRecovery(v *state.Volume, empty bool) *transfer.Transfer {
 		}
 	}
 	together := true
-	if !g.rehearsed { // It reads all catalogs, and makes no recovery impossible.
+	if !g.assumedOff { // It reads all catalogs, and makes no recovery impossible.
 		found, together = g.onePoint(found)
 	}
 	for _, s := range found {
@@ -138,7 +138,7 @@ func (g *group) planRecovery(v *state.Volume, empty bool) *transfer.Transfer {
 	}
 	switch {
 	case t.Phase == api.Impossible:
-	case len(lacking) > 0 && g.rehearsed:
+	case len(lacking) > 0 && g.assumedOff:
 		forbid(t, "it also needs volume %s, which has no snapshot on another machine; run `mezzo volumes protect %[1]s`", lacking[0])
 	case len(found) == 0 && len(g.slots) == 0:
 		forbid(t, "%s, and no service needs the data", none)

@@ -11,11 +11,11 @@ import (
 	"mezzo/components/services/core/transfer"
 )
 
-// A volume is protected only if `mezzo recover` would bring it back. A rehearsal finds that out: it calls planRecovery for each
-// volume, as if its machine were off. The volumes of one machine compete for room, as in a real recovery. A rehearsal ignores what
+// A volume is protected only if `mezzo recover` would bring it back. A dry run finds that out: it calls planRecovery for each
+// volume, as if its machine were off. The volumes of one machine compete for room, as in a real recovery. A dry run ignores what
 // passes by itself, so that the status does not flap: scans, and the room that transfers under way will take.
 //
-// Rehearsals run when somebody reads the status, and each read has a budget. A small team gets a whole round for each read. The round
+// These dry runs happen when somebody reads the status, and each read has a budget. A small team gets a whole round for each read. The round
 // of a large team takes several reads, and its verdicts then last for restTime. A volume without a verdict is not shown as protected.
 
 const (
@@ -25,12 +25,12 @@ const (
 	restTime   = 10 * time.Second
 	// The costs of a plan: for each of its volumes, for each replica of its services, and for each filter that it runs on an agent.
 	volumeSteps, replicaSteps, filterSteps = 500, 5, 25
-	// With more than fewAgents agents, a rehearsal takes the first agent that fits instead of the best one.
+	// With more than fewAgents agents, a dry run takes the first agent that fits instead of the best one.
 	fewAgents = 64
 )
 
-// rehearsal is the state of the rounds. None of it is stored.
-type rehearsal struct {
+// dryRuns is the state of the rounds. None of it is stored.
+type dryRuns struct {
 	verdicts map[string]verdict // by the name of the volume
 
 	// The fields below belong to the latest round.
@@ -49,25 +49,25 @@ type verdict struct {
 	message string
 }
 
-// Rehearse corrects the protection of some volumes, by name, for which a recovery would fail despite their snapshots.
-func (m *Mover) Rehearse(all map[string]*api.Protection) {
+// CheckRecoveries corrects the protection of some volumes, by name, for which a recovery would fail despite their snapshots.
+func (m *Mover) CheckRecoveries(all map[string]*api.Protection) {
 	advanced := false
 	for name, p := range all { // The order does not matter.
 		if p.State != api.Protected {
 			continue
 		}
 		if !advanced {
-			m.advanceRehearsal()
+			m.advanceRound()
 			advanced = true
 		}
-		v := cmp.Or(m.rehearsal.verdicts[name], verdict{api.Pending, "its recovery has not been rehearsed yet; look again in a moment"})
+		v := cmp.Or(m.dryRuns.verdicts[name], verdict{api.Pending, "its recovery has had no dry run yet; look again in a moment"})
 		p.State, p.Message = v.state, v.message
 	}
 }
 
-// advanceRehearsal goes on with the round, or begins one, until the budget of a read is spent.
-func (m *Mover) advanceRehearsal() {
-	r := &m.rehearsal
+// advanceRound goes on with the round, or begins one, until the budget of a read is spent.
+func (m *Mover) advanceRound() {
+	r := &m.dryRuns
 	if len(r.todo) == 0 {
 		if rested := m.store.Now.Sub(r.ended); r.steps > cheapSteps && rested >= 0 && rested < restTime {
 			return
@@ -84,7 +84,7 @@ func (m *Mover) advanceRehearsal() {
 			r.agent, r.planned = v.Agent, map[string]*promise{}
 		}
 		m.planned = r.planned
-		m.rehearseGroup(v)
+		m.checkGroup(v)
 	}
 	if len(r.todo) == 0 {
 		r.todo, r.done, r.planned, r.ended = nil, nil, nil, m.store.Now
@@ -92,26 +92,26 @@ func (m *Mover) advanceRehearsal() {
 }
 
 func (m *Mover) beginRound() {
-	r := rehearsal{verdicts: map[string]verdict{}, done: map[string]bool{}}
+	r := dryRuns{verdicts: map[string]verdict{}, done: map[string]bool{}}
 	for name, v := range m.store.Volumes {
 		if !transferable(v) {
 			continue
 		}
 		r.todo = append(r.todo, v)
-		if last, known := m.rehearsal.verdicts[name]; known {
+		if last, known := m.dryRuns.verdicts[name]; known {
 			r.verdicts[name] = last
 		}
 	}
 	slices.SortFunc(r.todo, func(a, b *state.Volume) int {
 		return cmp.Or(cmp.Compare(a.Agent, b.Agent), cmp.Compare(a.Name, b.Name))
 	})
-	m.rehearsal = r
+	m.dryRuns = r
 }
 
-// rehearseGroup sets the verdicts of the volumes that a recovery would restore together with v.
-func (m *Mover) rehearseGroup(v *state.Volume) {
-	r, g := &m.rehearsal, m.groupOf(v.Name)
-	g.rehearsed = true
+// checkGroup sets the verdicts of the volumes that a recovery would restore together with v.
+func (m *Mover) checkGroup(v *state.Volume) {
+	r, g := &m.dryRuns, m.groupOf(v.Name)
+	g.assumedOff = true
 	t := g.planRecovery(v, false /* empty */)
 	r.steps.Add(volumeSteps * len(g.members))
 	for _, s := range g.services() {
@@ -148,10 +148,10 @@ func (m *Mover) awaitsFirstSnapshots(t *transfer.Transfer) (awaits bool) {
 	return awaits
 }
 
-// newest returns the snapshot that a recovery gives to a volume. In a rehearsal, those on the volume's machine are lost with it.
+// newest returns the snapshot that a recovery gives to a volume. For a status, those on the volume's machine are lost with it.
 func (g *group) newest(name string) (api.Snapshot, bool) {
 	s, ok := g.volumes.Snapshots.Newest(name)
-	if !g.rehearsed || !s.SameMachine {
+	if !g.assumedOff || !s.SameMachine {
 		return s, ok
 	}
 	if last := g.volumes.Snapshots.Protection(name).Last; last != nil && !last.SameMachine && !last.Unreachable {
@@ -162,8 +162,8 @@ func (g *group) newest(name string) (api.Snapshot, bool) {
 
 // visitAgents calls visit for the agents that a transfer may go to, the best first, until visit returns true.
 func (g *group) visitAgents(t *transfer.Transfer, visit func(*state.Node) bool) {
-	r, nodes := &g.rehearsal, g.store.Cluster.Sorted()
-	if !g.rehearsed {
+	r, nodes := &g.dryRuns, g.store.Cluster.Sorted()
+	if !g.assumedOff {
 		g.visitInOrder(t, visit)
 		return
 	}

@@ -60,9 +60,9 @@ func TestWarningOfUnrecoverable(t *testing.T) {
 	}
 }
 
-// TestCostOfRehearsals checks that the round for 2,000 volumes on 10,000 agents takes several reads if some volumes fit on no other
+// TestCostOfProtection checks that the round for 2,000 volumes on 10,000 agents takes several reads if some volumes fit on no other
 // agent, that it ends, and that no volume is shown as protected before its turn.
-func TestCostOfRehearsals(t *testing.T) {
+func TestCostOfProtection(t *testing.T) {
 	testenv.Costly(t)
 	const free, bound = 1960, 40
 	l, agents := newLarge(1), &master.Response_GetAgents{}
@@ -89,7 +89,7 @@ func TestCostOfRehearsals(t *testing.T) {
 		for name := range l.store.Volumes {
 			protections[name] = &api.Protection{State: api.Protected}
 		}
-		l.mover.Rehearse(protections)
+		l.mover.CheckRecoveries(protections)
 		count := map[api.ProtectionState]int{}
 		for _, p := range protections {
 			count[p.State]++
