@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -48,6 +49,9 @@ func (t *term) serveTransferStart(w http.ResponseWriter, r *http.Request) (any, 
 	if err := t.observer.readAgents(r.Context(), &current); err != nil {
 		return nil, err
 	}
+	if len(teams) > 1 {
+		teams = t.teamsWithLosses(r, teams, req, &current)
+	}
 	if dry := req; len(teams) > 1 && !req.DryRun { // no team may start if another one would refuse
 		dry.DryRun = true
 		for _, team := range teams {
@@ -62,6 +66,19 @@ func (t *term) serveTransferStart(w http.ResponseWriter, r *http.Request) (any, 
 		}
 	}
 	return answer, nil
+}
+
+// teamsWithLosses leaves out the teams for which the machine of a recovery counts as connected, unless that is so for all. A new
+// machine may have the name of a lost one, on which only some teams had volumes.
+func (t *term) teamsWithLosses(r *http.Request, teams []string, req api.TransferRequest, current *observation) []string {
+	req.DryRun, req.Confirmed = true, nil // Such a request has no other conflict.
+	rest := slices.DeleteFunc(slices.Clone(teams), func(team string) bool {
+		return errors.Is(t.startTransfers(r, team, req, current, &api.Transfers{}), errs.Conflict)
+	})
+	if len(rest) == 0 {
+		return teams
+	}
+	return rest
 }
 
 // checkTransfer returns an error if a request is malformed, or if it needs an operator and c is not one.
