@@ -679,7 +679,7 @@ class ServicesActivity(TypedDict):
     done_bytes: NotRequired[int]
     phase: NotRequired[str]
     started: str
-    step: Literal["snapshot", "verify", "delete", "scan"]
+    step: Literal["snapshot", "verify", "delete", "move", "scan"]
     total_bytes: NotRequired[int]
 
 
@@ -792,6 +792,8 @@ class ServicesDrainProgress(TypedDict):
     hidden_volumes: int
     leaving: int
     moving: int
+    snapshots: NotRequired[int]
+    snapshots_failed: NotRequired[int]
     unknown_teams: NotRequired[list[str]]
 
 
@@ -2682,9 +2684,9 @@ class Operations:
         request = Request("GET", "/machines/removal", query={"machine": machine, "keep_master": keep_master})
         return cast('MachinesPlan', self.transport.json(request))
 
-    def remove_machine(self, machine: str, *, keep_master: bool | None = None, if_tag: str | None = None) -> MachinesPlan:
+    def remove_machine(self, machine: str, *, keep_master: bool | None = None, lose_snapshots: bool | None = None, if_tag: str | None = None) -> MachinesPlan:
         """Remove a dead machine, with its master and its certificates."""
-        request = Request("POST", "/machines/removal", query={"machine": machine, "keep_master": keep_master, "if_tag": if_tag})
+        request = Request("POST", "/machines/removal", query={"machine": machine, "keep_master": keep_master, "lose_snapshots": lose_snapshots, "if_tag": if_tag})
         return cast('MachinesPlan', self.transport.json(request))
 
     def get_network(self) -> RoutesListing:
@@ -2857,9 +2859,9 @@ class Operations:
         request = Request("GET", "/services/versions", query={"team": team, "project": project, "service": service, "against": against})
         return cast('ServicesVersions', self.transport.json(request))
 
-    def list_project_volumes(self, *, team: str | None = None, project: str | None = None, service: str | None = None) -> ServicesVolumes:
+    def list_project_volumes(self, *, team: str | None = None, project: str | None = None, service: str | None = None, stored_on: str | None = None) -> ServicesVolumes:
         """List the volumes of projects."""
-        request = Request("GET", "/services/volumes", query={"team": team, "project": project, "service": service})
+        request = Request("GET", "/services/volumes", query={"team": team, "project": project, "service": service, "stored_on": stored_on})
         return cast('ServicesVolumes', self.transport.json(request))
 
     def end_session(self) -> None:

@@ -49,7 +49,7 @@ func checkHome(p *proposal.Proposal, next *spec.Service, volumes []string) {
 		}
 	}
 	if first != nil {
-		if n := p.Store.Cluster.Home(first); n == nil {
+		if n := p.Store.Cluster.Home(first); n == nil || n.Verdict >= state.Missing {
 			p.Warn("%s will wait: its volume %s is on %s, which is away", next.Name, first.Name, first.Host)
 		} else if unmet := placement.Ineligible(state.Draft(next), n); unmet.Rejects() {
 			advice := "move the volume, or change the agent's settings"
@@ -81,7 +81,7 @@ func checkAnonymous(p *proposal.Proposal, next *spec.Service, s *state.Service) 
 			}
 		}
 		why := ""
-		if n := store.Cluster.Home(v); n != nil && !next.Global {
+		if n := store.Cluster.Home(v); n != nil && n.Verdict < state.Missing && !next.Global {
 			if unmet := placement.Ineligible(state.Draft(next), n); unmet.Rejects() {
 				why = "which " + unmet.Text
 			}
