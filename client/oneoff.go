@@ -14,6 +14,9 @@ import (
 // SubmitOneOff asks the cluster to run a task once. It returns when the job is saved, before its task has started. It can be
 // repeated with the same ID until services.OneOffRetention after the job's end, unless 10,000 more jobs end; see OneOffSince.
 func (s *Services) SubmitOneOff(ctx context.Context, sub *services.OneOffSubmission) (*services.OneOff, error) {
+	if err := s.checkChoice(ctx, sub.Data); err != nil {
+		return nil, err
+	}
 	return fetch[services.OneOff](ctx, s.c, Request{Path: services.OneOffSubmitPath, JSON: sub, Repeatable: true})
 }
 

@@ -41,19 +41,29 @@ func complete[T interface{ Describe() string }](list *T, err error) (*T, error) 
 
 // Plan returns what Submit would change.
 func (s *Services) Plan(ctx context.Context, sub *services.Submission) (*services.Plan, error) {
+	sub, err := s.forLeader(ctx, *sub)
+	if err != nil {
+		return nil, err
+	}
 	return fetch[services.Plan](ctx, s.c, Request{Path: services.PlanPath, JSON: sub, Repeatable: true})
 }
 
 // Submit makes sub the desired state of its project. It returns when that is saved, before the tasks have changed.
 // It chooses an ID if sub has none.
 func (s *Services) Submit(ctx context.Context, sub *services.Submission) (*services.Plan, error) {
-	named := *sub
+	named, err := s.forLeader(ctx, *sub)
+	if err != nil {
+		return nil, err
+	}
 	named.ID = cmp.Or(sub.ID, rand.Text())
-	return fetch[services.Plan](ctx, s.c, Request{Path: services.SubmitPath, JSON: &named, Repeatable: sub.IfRevision == nil})
+	return fetch[services.Plan](ctx, s.c, Request{Path: services.SubmitPath, JSON: named, Repeatable: sub.IfRevision == nil})
 }
 
 // Do sends a command. It returns when the command is saved, before the tasks have changed.
 func (s *Services) Do(ctx context.Context, command services.Command) (*services.Plan, error) {
+	if err := s.checkChoice(ctx, command.Data); err != nil {
+		return nil, err
+	}
 	repeatable := command.Verb == services.Scale || command.Verb == services.Retry || command.Verb == services.Rebalance
 	return fetch[services.Plan](ctx, s.c, Request{Path: services.CommandPath, JSON: command, Repeatable: repeatable})
 }

@@ -189,6 +189,10 @@ var kinds = map[string]struct{ consequence, fix string }{
 	"volume.newer_copy": {
 		"The service runs without the writes that the lost machine made after its last snapshot.",
 		"Save what you need with `mezzo volumes export HOST COPY FILE`. Then remove the copy with `mezzo volumes rm HOST COPY`."},
+	"volume.second_copy": {
+		"No service gets this copy. It may have writes that exist nowhere else, and it takes room.",
+		"Look at it with `mezzo volumes export HOST COPY FILE`. Then take it with `mezzo volumes use HOST COPY`, " +
+			"or remove it with `mezzo volumes rm HOST COPY`."},
 	"record.set_aside": {
 		"An earlier release stored it, and it exceeds a bound. What runs goes on, but nothing new can use it.",
 		"Replace or remove it, as the message says. docs/reference/limits.md lists the bounds."},

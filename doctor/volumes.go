@@ -8,16 +8,17 @@ import (
 	"mezzo/internal/sorted"
 )
 
-// volumes judges the snapshots of volumes. Each team gets one finding for all its volumes without snapshots.
+// volumes judges the snapshots and the copies of volumes. Each team gets one finding for all its volumes without snapshots.
 func (j *judge) volumes(all []views.Volume) {
 	unprotected := map[string][]string{} // by team
 	placed, protected := 0, 0
 	for _, v := range all {
-		if v.Agent == "" { // it has no data yet
+		title := v.Name + " of team " + v.Team
+		j.copies(title, &v)
+		if v.Agent == "" || v.Copy != nil { // it has no data yet, or it is no volume
 			continue
 		}
 		placed++
-		title := v.Name + " of team " + v.Team
 		switch v.Protection {
 		case views.VolumeProtected:
 			protected++
@@ -33,11 +34,6 @@ func (j *judge) volumes(all []views.Volume) {
 		default:
 			j.add(Warning, "check.incomplete", "", v.ID, "the snapshots of the volume %s: their state is unknown", title)
 		}
-		for _, old := range v.OldCopies {
-			if old.Newer {
-				j.add(Warning, "volume.newer_copy", old.Host, v.ID+old.Name, "the copy %s has newer data than %s", old.Name, title)
-			}
-		}
 	}
 	for _, team := range sorted.Keys(unprotected) {
 		names := unprotected[team]
@@ -45,6 +41,21 @@ func (j *judge) volumes(all []views.Volume) {
 	}
 	if placed > 0 {
 		j.saw("volume", "%d of %d protected", protected, placed)
+	}
+}
+
+// copies reports the copies with data that a service may miss. A copy that belongs to no project is left out, because a framework may
+// use it.
+func (j *judge) copies(title string, v *views.Volume) {
+	if old := v.Copy; old != nil && old.Kind == views.CopyUnclaimed && v.Project != "" {
+		j.add(Warning, "volume.second_copy", old.Host, v.ID, "it has data of project %s that no service gets: %s", v.Project, title)
+	}
+	for _, old := range v.OldCopies {
+		if old.Newer {
+			j.add(Warning, "volume.newer_copy", old.Host, v.ID+old.Name, "the copy %s has newer data than %s", old.Name, title)
+		} else if old.Kind == views.CopyUnclaimed {
+			j.add(Warning, "volume.second_copy", old.Host, v.ID+old.Name, "it has a second copy of %s, named %s", title, old.Name)
+		}
 	}
 }
 

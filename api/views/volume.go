@@ -13,9 +13,12 @@ const (
 	VolumeInUse  VolumeState = "in_use"
 	VolumeUnused VolumeState = "unused"
 	VolumeLost   VolumeState = "lost" // its agent is unreachable or gone
+	// The item is no volume, but a copy whose name no volume has: see Volume.Copy.
+	VolumeDeleted   VolumeState = "deleted"
+	VolumeUnclaimed VolumeState = "unclaimed"
 )
 
-// Volume is an item of GET /views/volumes: a persistent volume, or the volume of a project.
+// Volume is an item of GET /views/volumes: a persistent volume, the volume of a project, or a copy that no volume has.
 type Volume struct {
 	ID        string      `json:"id"` // opaque; ?id= selects it
 	Name      string      `json:"name"`
@@ -50,6 +53,31 @@ type Volume struct {
 	Moving    bool      `json:"moving,omitempty"`
 	Pinned    bool      `json:"pinned,omitempty"`     // it stays on its agent in a drain
 	OldCopies []OldCopy `json:"old_copies,omitempty"` // the oldest first
+	// Copy is set if the item is only a copy. It then has no snapshots, and no users.
+	Copy *OldCopy `json:"copy,omitempty"`
+
+	Data      VolumeData    `json:"data,omitzero"`
+	Aliases   []string      `json:"aliases,omitempty"`   // the further names under which files mount it
+	Directory string        `json:"directory,omitempty"` // the relative directory that it stands for, such as "./data"
+	Claims    []VolumeClaim `json:"claims,omitempty"`
+	Writers   []string      `json:"writers,omitempty"` // the services that may write to it together, as PROJECT/SERVICE
+}
+
+// VolumeData says which data a volume or a copy has.
+type VolumeData struct {
+	ID         string `json:"id,omitempty"`         // the same for all copies of the data; empty if it is unknown
+	Generation int64  `json:"generation,omitempty"` // tells these copies apart
+}
+
+// VolumeClaim is a mount that gets the data of a volume.
+type VolumeClaim struct {
+	Project string `json:"project"`
+	Service string `json:"service"`
+	Target  string `json:"target"`            // the mount point
+	Replica int    `json:"replica,omitempty"` // set if the volume is for only that replica
+	Machine bool   `json:"machine,omitempty"` // the volume is for the replica of a global service on its agent
+	Writes  bool   `json:"writes,omitempty"`
+	Down    bool   `json:"down,omitempty"` // the service is removed, and gets the data again with the next `mezzo up`
 }
 
 // VolumeProtection says whether a volume's data would survive the loss of its machine.
@@ -66,14 +94,41 @@ const (
 	VolumeUnknown     VolumeProtection = "unknown"     // the scheduler has not reported it
 )
 
-// OldCopy is a former copy of a volume, which an agent keeps until a user removes it.
+// CopyKind says why no service gets a copy of a volume.
+type CopyKind string
+
+// The kinds of copies.
+const (
+	CopyReplaced  CopyKind = "replaced"  // a move, a restore or a recovery has set it aside
+	CopyDeleted   CopyKind = "deleted"   // a user has removed its volume
+	CopyUnclaimed CopyKind = "unclaimed" // its agent reports it, and the masters' records lack it
+)
+
+// OldCopy is a copy of a volume that no service gets. An agent keeps it until a user removes it, or until it Expires.
 type OldCopy struct {
-	Name     string    `json:"name"` // "VOLUME@NUMBER"
-	Agent    string    `json:"agent"`
-	Host     string    `json:"host"`
-	Bytes    float64   `json:"bytes"`
-	SetAside time.Time `json:"set_aside"`
-	Newer    bool      `json:"newer,omitempty"` // it is from a lost machine, and has writes that the volume lacks
+	Name     string     `json:"name"`           // "VOLUME@NUMBER"; an unclaimed copy may have the name of its volume
+	Kind     CopyKind   `json:"kind,omitempty"` // a master of release 0.1.0 leaves it empty for CopyReplaced
+	Agent    string     `json:"agent"`
+	Host     string     `json:"host"`
+	Data     VolumeData `json:"data,omitzero"`
+	Bytes    float64    `json:"bytes"`            // 0 if its agent has not measured it
+	Written  time.Time  `json:"written,omitzero"` // the newest change of any of its files
+	SetAside time.Time  `json:"set_aside,omitzero"`
+	Expires  time.Time  `json:"expires,omitzero"` // when the room of a deleted copy is freed
+	Newer    bool       `json:"newer,omitempty"`  // it is from a lost machine, and has writes that the volume lacks
+}
+
+// Words returns the kind of a copy for people. hasVolume is set for one of Volume.OldCopies.
+func (c *OldCopy) Words(hasVolume bool) string {
+	switch {
+	case c.Kind == CopyDeleted:
+		return "deleted"
+	case c.Kind == CopyUnclaimed && hasVolume:
+		return "second copy"
+	case c.Kind == CopyUnclaimed:
+		return "unclaimed"
+	}
+	return "old copy"
 }
 
 // Failing reports whether the volume should have a good snapshot elsewhere, and has none.

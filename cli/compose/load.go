@@ -18,6 +18,8 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"mezzo/api/errs"
+	"mezzo/api/services/spec"
+	"mezzo/internal/sorted"
 )
 
 // maxFileBytes limits a Compose file, an env file and a file of labels.
@@ -56,7 +58,7 @@ func Load(ctx context.Context, o Options) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &Result{Place: Place{Dir: filepath.Dir(files[0].Filename), Named: true}}
+	r := &Result{Place: Place{Dir: filepath.Dir(files[0].Filename), Named: true, Instance: o.Name != ""}}
 	for _, f := range files {
 		r.Files = append(r.Files, relativeTo(o.Dir, f.Filename))
 	}
@@ -69,7 +71,7 @@ func Load(ctx context.Context, o Options) (*Result, error) {
 	if err := vars.readEnvFiles(o, dir); err != nil {
 		return nil, err
 	}
-	r.Place.Named = o.names(vars, files)
+	r.Place.Named, r.Place.Instance = o.names(vars, files), o.namesApart(vars)
 	t := &translator{reporter: reporter{result: r}, dir: dir, vars: vars, named: o.Services}
 	if err := t.load(ctx, o, files); err != nil {
 		t.refuseFile(err, files)
@@ -89,11 +91,18 @@ func ProjectName(ctx context.Context, o Options) string {
 type Place struct {
 	Dir   string // the absolute directory of the first file
 	Named bool   // the user or a file has chosen the name; otherwise it is that of Dir
+	// Instance is set if the name comes from a flag or a variable, as for a second copy of the application.
+	Instance bool
+}
+
+// namesApart reports whether a flag or a variable names the project. Call it before compose-go sets that variable.
+func (o *Options) namesApart(vars *variables) bool {
+	return o.Name != "" || vars.values["COMPOSE_PROJECT_NAME"] != ""
 }
 
 // names reports whether a flag, a variable or a file names the project. Call it before compose-go sets that variable.
 func (o *Options) names(vars *variables, files []types.ConfigFile) bool {
-	return o.Name != "" || vars.values["COMPOSE_PROJECT_NAME"] != "" || slices.ContainsFunc(files, func(f types.ConfigFile) bool {
+	return o.namesApart(vars) || slices.ContainsFunc(files, func(f types.ConfigFile) bool {
 		var top struct{ Name string }
 		return yaml.Unmarshal(f.Content, &top) == nil && top.Name != ""
 	})
@@ -116,7 +125,7 @@ func Locate(ctx context.Context, o Options) (string, Place) {
 	if vars.readEnvFiles(o, t.dir) != nil {
 		return "", place // the name may be in that file
 	}
-	place = Place{Dir: t.dir, Named: o.names(vars, files)}
+	place = Place{Dir: t.dir, Named: o.names(vars, files), Instance: o.namesApart(vars)}
 	_ = callLoader(func() error { // compose-go sets the variable before it looks at the rest
 		_, err := loader.LoadModelWithContext(ctx, types.ConfigDetails{WorkingDir: t.dir, ConfigFiles: files, Environment: vars.values},
 			t.configure(o))
@@ -192,12 +201,10 @@ func (t *translator) load(ctx context.Context, o Options, files []types.ConfigFi
 			return err
 		}
 	}
-	for _, v := range t.project.Volumes {
-		if v.External {
-			t.result.ExternalVolumes = append(t.result.ExternalVolumes, v.Name)
-		}
+	for _, key := range sorted.Keys(t.project.Volumes) {
+		v := t.project.Volumes[key]
+		t.result.Declared = append(t.result.Declared, spec.Volume{Name: v.Name, External: bool(v.External)})
 	}
-	slices.Sort(t.result.ExternalVolumes)
 	t.translate()
 	t.reportKeys(model)
 	if t.result.Count(Refused) > 0 {

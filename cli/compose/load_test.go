@@ -143,7 +143,7 @@ func TestPlace(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, place := Locate(t.Context(), o); place != r.Place || place != (Place{o.Dir, c.named}) {
+		if _, place := Locate(t.Context(), o); place != r.Place || place != (Place{o.Dir, c.named, c.flag+c.variable != ""}) {
 			t.Errorf("%+v: Locate returns %+v, and Load %+v", c, place, r.Place)
 		}
 		if got := r.MaskNames("./postgres hunter2") + " " + r.Mask("postgres"); got != "./postgres *** ***" {

@@ -226,11 +226,6 @@ func whyNotUploaded(err error) string {
 	return why
 }
 
-// IsDirectoryVolume reports whether name is a result of DirectoryVolume for a project.
-func IsDirectoryVolume(project, name string) bool {
-	return strings.HasPrefix(name+".", project+"_dir.") || strings.HasPrefix(name, project+"_outside.")
-}
-
 // DirectoryVolume returns the name of the volume for a directory such as "./data/db": "PROJECT_dir.data.db". The
 // name for a directory, followed by a dot, begins the names for the directories below it.
 func DirectoryVolume(project, origin string) string {

@@ -26,8 +26,8 @@ type Result struct {
 	Unseeded []Unseeded `json:"-"`
 	// Inactive lists the services that the file has, but that no active profile selects, or that Select has left out.
 	Inactive []string `json:"inactive,omitempty"`
-	// ExternalVolumes has the names of the volumes that the files declare external, also if no service mounts them.
-	ExternalVolumes []string `json:"-"`
+	// Declared has the name of each top-level volume of the files, and whether it is external, also if no active service mounts it.
+	Declared []spec.Volume `json:"-"`
 
 	hidden []string        // values of variables that look like passwords
 	common map[string]bool // those of them that the files or a path also contain

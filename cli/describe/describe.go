@@ -20,18 +20,19 @@ import (
 	"mezzo/cli/internal/resolve"
 )
 
-const describeLong = `Show the details of a service, a task or an agent, and what happened to it.
+const describeLong = `Show the details of a service, a task, an agent or a volume, and what happened to it.
 
 For a task that has ended, this shows why it ended, its exit code, the resources that it
 used and its last output. Agents keep these records for some days.
 
 NAME is an ID, the beginning of an ID, or a name. The name of an agent is its host name.
 ` + resolve.FullIDHelp + `
-If you don't say which kind you mean, tasks are searched first, then services and agents.`
+If you don't say which kind you mean, tasks are searched first, then services and agents. A volume needs its kind.`
 
 const describeExample = `  mezzo describe web
   mezzo describe web.2
-  mezzo describe agent host1`
+  mezzo describe agent host1
+  mezzo describe volume shop_data`
 
 // describeKinds are what the command can describe besides services, in the order in which it searches for a name.
 var describeKinds = []string{"task", "agent", "framework"}
@@ -39,13 +40,13 @@ var describeKinds = []string{"task", "agent", "framework"}
 // Command returns `mezzo describe`.
 func Command(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "describe [service|task|agent] NAME",
+		Use:     "describe [service|task|agent|volume] NAME",
 		Short:   "Show the details and the history of a service, a task or an agent",
 		Long:    describeLong,
 		Example: describeExample,
 		Args: func(c *cobra.Command, args []string) error {
-			if len(args) == 2 && !slices.Contains(describeKinds, args[0]) && args[0] != "service" {
-				return fmt.Errorf("%q: want one of %s, service; usage: %s", args[0], strings.Join(describeKinds, ", "), c.UseLine())
+			if len(args) == 2 && !slices.Contains(describeKinds, args[0]) && args[0] != "service" && args[0] != "volume" {
+				return fmt.Errorf("%q: want one of %s, service, volume; usage: %s", args[0], strings.Join(describeKinds, ", "), c.UseLine())
 			}
 			return cmdutil.ArgCount("NAME: `mezzo services`, `mezzo ps` and `mezzo agents` list them", 1, 2)(c, args)
 		},
@@ -81,6 +82,8 @@ func Command(d cmdutil.Deps) *cobra.Command {
 				err = x.namedService(ctx, ref)
 			case "agent":
 				err = x.agent(ctx, ref)
+			case "volume":
+				err = x.volume(ctx, o, ref)
 			case "framework":
 				err = x.framework(ctx, ref)
 			}

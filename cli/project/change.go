@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"mezzo/api/services"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/resolve"
+	"mezzo/client"
 )
 
 // changeCommand makes cmd send the commands that prepare returns, and wait for their results. prepare looks up
@@ -47,7 +49,7 @@ func change(
 	}
 	var plans []*services.Plan // one for each run of commands on the same project
 	for _, command := range commands {
-		plan, err := op.Services().Do(ctx, command)
+		plan, err := send(ctx, d, op, command)
 		if err != nil {
 			return explainRefusal(err)
 		}
@@ -58,6 +60,7 @@ func change(
 			}
 			plans[last].Changes = append(plans[last].Changes, slices.DeleteFunc(plan.Changes, isRepeated)...)
 			plans[last].Warnings = append(plans[last].Warnings, plan.Warnings...)
+			plans[last].Questions = append(plans[last].Questions, plan.Questions...)
 		} else {
 			plans = append(plans, plan)
 		}
@@ -69,6 +72,35 @@ func change(
 		err = errors.Join(err, wait.finish(ctx, d, op, plan, o.JSON()))
 	}
 	return err
+}
+
+// send performs a command. If the master refuses it for an open question, send asks the user, and tries again.
+func send(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, command services.Command) (*services.Plan, error) {
+	answers := consent{flags: command.Data}
+	done, refusal := op.Services().Do(ctx, command)
+	if refusal == nil {
+		answers.print(d.Stderr, done.Questions)
+	}
+	if client.StatusOf(refusal) != http.StatusConflict {
+		return done, refusal
+	}
+	for {
+		command.Data, command.DryRun = answers.choice(), true
+		plan, err := op.Services().Do(ctx, command)
+		if len(answers.agreed) == 0 && (err != nil || !slices.ContainsFunc(plan.Questions, answers.isOpen)) {
+			return nil, refusal
+		} else if err != nil {
+			return nil, err
+		}
+		answers.print(d.Stderr, plan.Questions)
+		answered, err := answers.ask(ctx, d, plan.Questions)
+		if err != nil {
+			return nil, err
+		} else if !answered {
+			command.DryRun, command.IfRevision = false, &plan.Revision
+			return op.Services().Do(ctx, command)
+		}
+	}
 }
 
 // forEach returns a prepare function of changeCommand that applies the verb to each named project or service.
@@ -98,6 +130,8 @@ func ScaleCommand(d cmdutil.Deps) *cobra.Command {
   mezzo scale shop/web=2 shop/worker=0`,
 		Args: cmdutil.ArgCount("SERVICE=REPLICAS: `mezzo services` lists the services", 1, math.MaxInt),
 	}
+	var data services.DataChoice
+	AddDataFlags(cmd.Flags(), &data)
 	return changeCommand(d, cmd, func(c *resolve.Catalog, args []string) (commands []services.Command, err error) {
 		if len(args) == 2 && !strings.Contains(args[0]+args[1], "=") {
 			args = []string{args[0] + "=" + args[1]} // mezzo scale web 5
@@ -112,7 +146,7 @@ func ScaleCommand(d cmdutil.Deps) *cobra.Command {
 			if err != nil {
 				return nil, err
 			}
-			commands = append(commands, services.Command{Scope: s.Scope(), Verb: services.Scale, Replicas: &n})
+			commands = append(commands, services.Command{Scope: s.Scope(), Verb: services.Scale, Replicas: &n, Data: data})
 		}
 		return commands, nil
 	})
@@ -162,11 +196,13 @@ volumes stays as it is. Ten versions are kept; ` + "`mezzo describe SERVICE` lis
 		Args: cmdutil.ArgCount(resolve.MissingService, 1, 1),
 	}
 	cmd.Flags().Uint64Var(&version, "to", 0, "the `version` to return to (default: the one before the current one)")
+	var data services.DataChoice
+	AddDataFlags(cmd.Flags(), &data)
 	return changeCommand(d, cmd, func(c *resolve.Catalog, args []string) ([]services.Command, error) {
 		s, err := c.FindService(args[0])
 		if err != nil {
 			return nil, err
 		}
-		return []services.Command{{Scope: s.Scope(), Verb: services.Rollback, Version: version}}, nil
+		return []services.Command{{Scope: s.Scope(), Verb: services.Rollback, Version: version, Data: data}}, nil
 	})
 }

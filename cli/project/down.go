@@ -1,6 +1,7 @@
 package project
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"mezzo/api/discovery"
+	"mezzo/api/errs"
 	"mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/cli/compose"
@@ -21,15 +24,19 @@ import (
 // DownCommand returns `mezzo down`.
 func DownCommand(d cmdutil.Deps) *cobra.Command {
 	var load compose.Options
-	var volumes bool
+	var volumes, yes bool
+	var how volume.Removal
 	cmd := &cobra.Command{
 		Use:   "down [PROJECT|PROJECT/SERVICE]",
 		Short: "Stop and remove the services of a project; volumes stay",
 		Long: `Stop and remove the services of a project, or one of them. Without an argument, the project is
 that of the Compose file.
 
-Volumes stay, and the next ` + "`mezzo up`" + ` finds their data. Only --volumes deletes them.
-As under Docker Compose, it keeps external volumes, and the data of a directory such as ./data.`,
+Volumes stay, and the next ` + "`mezzo up`" + ` finds their data. Only --volumes deletes them: those that
+the project has created, and still declares as its own. As under Docker Compose, it keeps external
+volumes, and the data of a directory such as ./data. In a terminal, it asks first.
+
+For seven days, mezzo volumes undelete brings a deleted volume back. Until then it takes room.`,
 		Example: `  mezzo down
   mezzo down shop/worker
   mezzo down shop --volumes      # also deletes its volumes`,
@@ -39,12 +46,17 @@ As under Docker Compose, it keeps external volumes, and the data of a directory 
 	cmd.Flags().StringArrayVarP(&load.Files, "file", "f", nil, "take the project's name from this Compose `file`")
 	cmd.Flags().StringVarP(&load.Name, "project", "p", "", "`name` of the project")
 	cmd.Flags().BoolVarP(&volumes, "volumes", "v", false, "also delete the project's volumes, with their data")
+	cmd.Flags().BoolVar(&how.Purge, "purge", false, "with --volumes: free their room at once; this can't be undone")
+	cmd.Flags().BoolVar(&yes, "yes", false, "with --volumes: don't ask")
 	cmdutil.AcceptFlags(cmd, "prune") // it removes all services of the project, whatever the file has
 	cmd.Flags().SetNormalizeFunc(cmdutil.ComposeFlagNames)
 	scope, wait := &services.Scope{}, addWaitFlags(cmd)
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) (err error) {
 		if volumes && wait.detach {
 			return errors.New("--volumes can't be combined with --detach: a volume can be deleted only after its tasks have ended; leave out -d")
+		}
+		if how.Purge && !volumes {
+			return errors.New("--purge needs --volumes; `mezzo volumes purge` frees the room of volumes that are deleted already")
 		}
 		if load, err = d.ComposeOptions(load); err != nil {
 			return err
@@ -66,75 +78,168 @@ As under Docker Compose, it keeps external volumes, and the data of a directory 
 		case volumes && scope.Service != "":
 			return errors.New("--volumes needs a whole project; `mezzo volumes rm VOLUME` deletes a single volume")
 		}
-		if err := down(ctx, d, op, *scope, wait, o.JSON()); err != nil && (!volumes || !errors.Is(err, resolve.ErrUnknown)) {
+		catalog, err := resolve.LoadCatalog(ctx, d, op, services.Scope{})
+		if err != nil {
 			return err
 		}
-		return downVolumes(ctx, op, *scope, load, volumes)
+		selected, unknown := findToRemove(catalog, *scope)
+		if unknown != nil && (!volumes || !errors.Is(unknown, resolve.ErrUnknown)) {
+			return unknown
+		}
+		x := &deletion{d: d, op: op, project: scope.Project, how: how}
+		if volumes {
+			if err := x.prepare(ctx, load, d.Keyboard != nil && !yes); err != nil {
+				return err
+			}
+		}
+		if unknown == nil {
+			plan, err := op.Services().Do(ctx, services.Command{Scope: selected.Scope(), Verb: services.Down})
+			if err != nil {
+				return explainRefusal(err)
+			}
+			if err := wait.finish(ctx, d, op, plan, o.JSON()); err != nil {
+				return err
+			}
+		}
+		return x.finish(ctx)
 	})
 }
 
-// down removes the selected services. Errors: resolve.ErrUnknown if there are none.
-func down(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, scope services.Scope, wait *waitFlags, asJSON bool) error {
-	c, err := resolve.LoadCatalog(ctx, d, op, services.Scope{})
-	if err != nil {
-		return err
-	}
+// findToRemove returns the selected services. Errors: resolve.ErrUnknown if there are none.
+func findToRemove(c *resolve.Catalog, scope services.Scope) (resolve.Selection, error) {
 	s, err := c.FindWhole(scope.Project + "/" + scope.Service)
 	if err != nil {
 		if near, nearErr := c.FindService(scope.Project); nearErr == nil {
-			return fmt.Errorf("%s is a service, not a project; to remove it, run `mezzo down %s`", scope.Project, near)
+			return s, fmt.Errorf("%s is a service, not a project; to remove it, run `mezzo down %s`", scope.Project, near)
 		}
-		return err
 	}
-	plan, err := op.Services().Do(ctx, services.Command{Scope: s.Scope(), Verb: services.Down})
-	if err != nil {
-		return explainRefusal(err)
-	}
-	return wait.finish(ctx, d, op, plan, asJSON)
+	return s, err
 }
 
-// ownsVolume reports whether it is certain that a volume is a project's own. file is the project's Compose file, or empty.
-// It may have changed since the last `mezzo up`, and it decides for a volume whose owner the masters have not recorded.
-func ownsVolume(project string, file *compose.Result, v services.Volume) bool {
-	if v.Project != project || v.External || slices.Contains(file.ExternalVolumes, v.Name) {
+// deletion is what `mezzo down` does about a project's volumes. Without a call of prepare, it deletes none.
+type deletion struct {
+	d       cmdutil.Deps
+	op      *cmdutil.Operator
+	project string
+	how     volume.Removal
+
+	wanted    bool              // prepare has succeeded
+	undoable  bool              // the leader keeps deleted volumes, and knows their owners
+	file      *compose.Result   // the project's Compose file; nil if there is none here
+	confirmed []services.Volume // what the user has agreed to; nil if the command has not asked
+}
+
+// prepare says which volumes will be deleted, and asks if ask is set. It changes nothing.
+func (x *deletion) prepare(ctx context.Context, load compose.Options, ask bool) error {
+	if err := x.loadFile(ctx, load); err != nil {
+		return fmt.Errorf("nothing has changed: the Compose file may protect some volumes, but it can't be loaded: %w\n"+
+			"Fix it, or run `mezzo down %s --volumes` in a directory without it", err, x.project)
+	}
+	cluster, revision, err := cmdutil.DescribeCluster(ctx, x.op)
+	if err != nil {
+		return err
+	}
+	list, err := x.op.Services().Volumes(ctx, services.Scope{Project: x.project})
+	if err != nil {
+		return err
+	}
+	x.wanted, x.undoable = true, revision >= discovery.DataClaims
+	doomed := slices.DeleteFunc(list.Volumes, func(v services.Volume) bool { return !x.deletes(v) })
+	if ask {
+		x.confirmed = append([]services.Volume{}, doomed...)
+	}
+	if len(doomed) == 0 {
+		return nil
+	}
+	var rows [][2]string
+	for _, v := range doomed {
+		size := *cmp.Or(v.UsedBytes, new(int64))
+		rows = append(rows, [2]string{strings.Join(resolve.VolumeNames(v), ", also named "), volume.Whereabouts(v.Host, size)})
+	}
+	fmt.Fprintf(x.d.Stderr, "This deletes %s of project %s in team %s, in %s%s:\n%s", output.Counted(len(doomed), "volume"),
+		x.project, doomed[0].Team, cluster, output.OrEmpty(x.how.Purge, ", for good"), output.Indented(rows))
+	if ask {
+		return cmdutil.AskYes(ctx, x.d, "Remove the project, and delete this data?")
+	}
+	return nil
+}
+
+// loadFile sets x.file. It fails if a file that may be the project's has problems.
+func (x *deletion) loadFile(ctx context.Context, load compose.Options) error {
+	file, err := compose.Load(ctx, load)
+	if err == nil && file.Count(compose.Refused) == 0 {
+		if file.Project.Name == x.project {
+			x.file = file
+		}
+		return nil
+	}
+	name, place := compose.Locate(ctx, load)
+	isForeign := place.Named && name != "" && name != x.project // A broken file may hide its name.
+	if errors.Is(err, errs.NotFound) || isForeign {
+		return nil
+	}
+	return cmp.Or(err, errors.New("`mezzo up --check` lists its problems"))
+}
+
+// deletes reports whether a volume goes with the project. The masters' record must allow it. The local file, which may have changed
+// since the last `mezzo up`, can only keep more.
+func (x *deletion) deletes(v services.Volume) bool {
+	foreign := func(c services.VolumeClaim) bool { return c.Project != x.project && !c.Down }
+	if !x.wanted || !x.undoable || v.Project != x.project || !v.Owned || v.External || v.Directory != "" ||
+		slices.ContainsFunc(v.Claims, foreign) {
 		return false
 	}
-	_, anonymousReplica := spec.AnonymousOwner(v.Name)
-	return v.Owned || anonymousReplica > 0 || slices.ContainsFunc(file.Project.Volumes, func(declared spec.Volume) bool {
-		return declared.Name == v.Name || spec.SlotOf(declared.Name, v.Name) > 0
-	})
+	if x.file == nil {
+		return true
+	}
+	own := false
+	for _, name := range resolve.VolumeNames(v) {
+		_, anonymousReplica := spec.AnonymousOwner(name) // a file can't declare such a volume
+		own = own || anonymousReplica > 0
+		for _, declared := range slices.Concat(x.file.Declared, x.file.Project.Volumes) {
+			matches := declared.Name == name || spec.SlotOf(declared.Name, name) > 0
+			if matches && (declared.External || declared.Origin != "") {
+				return false
+			}
+			own = own || matches
+		}
+	}
+	return own
 }
 
-// downVolumes deletes the volumes that a project owns if remove is set, except those that stand for directories.
-// It names the volumes that stay, and that no service uses.
-func downVolumes(ctx context.Context, op *cmdutil.Operator, scope services.Scope, load compose.Options, remove bool) error {
-	scope.Service = ""
-	list, err := op.Services().Volumes(ctx, scope)
+// finish deletes the volumes once the services are gone. It names the volumes that stay.
+func (x *deletion) finish(ctx context.Context) error {
+	list, err := x.op.Services().Volumes(ctx, services.Scope{Project: x.project})
 	if err != nil {
 		return err
 	}
-	file := &compose.Result{}
-	if remove { // The command needs no file.
-		if local, err := compose.Load(ctx, load); err == nil && local.Project.Name == scope.Project {
-			file = local
-		}
-	}
+	var doomed []services.Volume
 	var kept []string
 	for _, v := range list.Volumes {
+		// A volume that had no data when the user saw it has no ID yet.
+		isSame := func(seen services.Volume) bool {
+			return seen.Name == v.Name && (seen.Data.ID == "" || seen.Data.ID == v.Data.ID)
+		}
 		switch {
-		case len(v.UsedBy) > 0 && !remove:
-		case !remove, len(v.UsedBy) > 0, !ownsVolume(scope.Project, file, v), compose.IsDirectoryVolume(v.Project, v.Name):
+		case len(v.UsedBy) == 0 && x.deletes(v) && (x.confirmed == nil || slices.ContainsFunc(x.confirmed, isSame)):
+			doomed = append(doomed, v)
+		case len(v.UsedBy) == 0 || x.wanted:
 			kept = append(kept, v.Name)
-		default:
-			if removeErr := volume.Remove(ctx, op, v, false /* force */); removeErr != nil {
-				err = errors.Join(err, fmt.Errorf("delete volume %s: %w", v.Name, removeErr))
-			} else {
-				op.Progress("deleted volume %s", v.Name)
-			}
 		}
 	}
+	err = volume.Remove(ctx, x.op, doomed, x.how)
 	if len(kept) > 0 {
-		op.Progress("these volumes keep their data: %s; `mezzo volumes rm VOLUME` deletes one", output.Abridged(slices.Compact(kept), 8))
+		x.op.Progress("these volumes keep their data: %s; `mezzo volumes rm VOLUME` deletes one", output.Abridged(slices.Compact(kept), 8))
+	}
+	isUnmarked := func(v services.Volume) bool {
+		return v.Project == x.project && !v.Owned && !v.External && v.Directory == ""
+	}
+	switch {
+	case len(kept) == 0 || !x.wanted:
+	case !x.undoable:
+		x.op.Progress("the masters run an earlier release, which does not know the owner of a volume; there, a deletion can't be undone")
+	case slices.ContainsFunc(list.Volumes, isUnmarked):
+		x.op.Progress("--volumes deletes only what the project has created, and what its last `mezzo up` with this release has declared")
 	}
 	return err
 }

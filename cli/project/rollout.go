@@ -19,6 +19,7 @@ import (
 	"mezzo/cli/internal/output"
 	"mezzo/cli/internal/resolve"
 	"mezzo/cli/logs"
+	"mezzo/cli/volume"
 	"mezzo/client"
 	"mezzo/internal/pause"
 )
@@ -96,6 +97,9 @@ func (r *rollout) await(ctx context.Context, timeout time.Duration) error {
 	r.began = time.Now()
 	r.changed = r.began
 	for wait := 50 * time.Millisecond; ; wait = min(wait*5/4, time.Second) {
+		if err := r.awaitData(ctx, timeout); err != nil {
+			return err
+		}
 		status, err := r.op.Services().Status(ctx, services.Scope{Team: r.plan.Team, Project: r.plan.Project})
 		switch {
 		case err == nil:
@@ -118,6 +122,28 @@ func (r *rollout) await(ctx context.Context, timeout time.Duration) error {
 			return err
 		}
 	}
+}
+
+// awaitData follows the moves and the restores with which the plan keeps data, if there are any now. They may begin later than
+// the rollout. It returns nil at the timeout.
+func (r *rollout) awaitData(ctx context.Context, timeout time.Duration) error {
+	kept := keptVolumes(r.plan)
+	if len(kept) == 0 {
+		return nil
+	}
+	if timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, r.began.Add(timeout))
+		defer cancel()
+	}
+	followed, err := volume.AwaitTransfers(ctx, r.d, r.op, r.plan.Team, kept)
+	if followed {
+		r.changed = time.Now()
+	}
+	if ctx.Err() != nil {
+		return nil
+	}
+	return err
 }
 
 // judge prints what has changed, and reports whether the waiting is over. The error names the failed services.

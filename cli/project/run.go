@@ -11,6 +11,7 @@ import (
 	"mezzo/api/services/spec"
 	"mezzo/cli/compose"
 	"mezzo/cli/internal/cmdutil"
+	"mezzo/cli/internal/resolve"
 	"mezzo/client"
 	"mezzo/internal/pause"
 )
@@ -31,7 +32,7 @@ func PrepareService(
 
 // StartDependencies submits the services that s depends on, and removes all others from file.
 func StartDependencies(
-	ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, file *compose.Result, s *spec.Service,
+	ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, file *compose.Result, s *spec.Service, data services.DataChoice,
 ) (*services.Plan, error) {
 	var names []string
 	for _, dependency := range s.DependsOn {
@@ -40,7 +41,7 @@ func StartDependencies(
 	if err := file.Select(names, true /* withDependencies */); err != nil {
 		return nil, err
 	}
-	others := upper{d: d, op: op, file: file, terse: true, pull: PullPolicy}
+	others := upper{d: d, op: op, file: file, terse: true, pull: PullPolicy, consent: consent{flags: data}}
 	return others.apply(ctx)
 }
 
@@ -52,7 +53,7 @@ func (u *upper) prepareRun(ctx context.Context) error {
 	}
 	mounted := u.file.Project.Service(u.only[0]).Task.Volumes()
 	for _, v := range u.file.Project.Volumes {
-		isKnown := slices.ContainsFunc(existing.Volumes, func(other services.Volume) bool { return other.Name == v.Name })
+		isKnown := slices.ContainsFunc(existing.Volumes, func(other services.Volume) bool { return resolve.NamesVolume(other, v.Name) })
 		if v.External && !isKnown && slices.Contains(mounted, v.Name) {
 			return fmt.Errorf("the external volume %s does not exist; `mezzo volumes import` creates one", v.Name)
 		}

@@ -19,6 +19,7 @@ import (
 	"mezzo/cli/compose"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
+	"mezzo/cli/internal/resolve"
 	"mezzo/cli/origin"
 	"mezzo/client"
 	"mezzo/client/push"
@@ -34,6 +35,9 @@ replica. Ctrl-C only stops the waiting.
 Without -f it reads compose.yaml or docker-compose.yml, and their override file. It reads
 Marathon's JSON for an app too. Variables and files are resolved on this machine.
 
+If a service would start without its data, if data would be left behind, or if a volume would get
+a second writer, it says so and asks. Without a terminal it fails, and names the flag that answers.
+
 With SERVICE it runs only these services and those that they depend on. The others stay as they are.`
 
 const upExample = `  mezzo up
@@ -42,6 +46,7 @@ const upExample = `  mezzo up
   mezzo up --pull                # with the newest image of each tag
   mezzo up --no-deps web         # only web
   mezzo up --plan                # what would change
+  mezzo up --keep-data           # after you have renamed a volume, a service or the project
   mezzo up --strict --plan --exit-code   # for a pipeline: 0 no changes, 2 changes, 1 an error
   mezzo up -f compose.yaml -f production.yaml --team web`
 
@@ -60,10 +65,11 @@ func UpCommand(d cmdutil.Deps) *cobra.Command {
 	noDeps := f.Bool("no-deps", false, "with SERVICE: leave the services that it depends on as they are, and don't wait for them")
 	f.BoolVar(&check, "check", false, "only check the file; this needs no cluster")
 	f.BoolVar(&u.planOnly, "plan", false, "only show what would change; this builds images, but uploads nothing")
-	f.BoolVar(&u.exitCode, "exit-code", false, "with --plan: exit with 2 if something would change")
+	f.BoolVar(&u.exitCode, "exit-code", false, "with --plan: exit with 2 if something would change, or if the plan has a question")
 	f.BoolVar(&load.Strict, "strict", false, "fail if a variable without a default is not set, or is empty")
 	f.BoolVar(&u.prune, "prune", false, "remove the project's services that the file lacks; their volumes stay")
 	f.BoolVar(&u.noBuild, "no-build", false, "pull the image of services that have both image and build")
+	AddDataFlags(f, &u.consent.flags)
 	cmdutil.AcceptFlags(cmd, "build", "wait") // it does both by default
 	u.wait = addWaitFlags(cmd)
 	cmd.MarkFlagsMutuallyExclusive("check", "plan")
@@ -119,10 +125,13 @@ type upper struct {
 	pull                           string            // the value of --pull
 	only                           []string          // see services.Submission.Only
 	terse                          bool              // print no plan that changes nothing
+	consent                        consent           // the answers to the plan's questions
 
 	file   *compose.Result // what to submit
 	origin services.Origin // of file; checkVolumes sets it
 	images []builtImage    // not uploaded yet
+
+	shownPlan, shownQuestions string // the texts of the last plan
 }
 
 // builtImage is an image on this machine, with the name to upload it under.
@@ -131,17 +140,18 @@ type builtImage struct {
 	name uploads.Image
 }
 
-// checkVolumes fails if a service would get an empty volume where the user has data.
+// checkVolumes fails if the project is another application's, or if a directory must be imported first.
 func (u *upper) checkVolumes(ctx context.Context) error {
 	volumes, err := u.op.Services().Volumes(ctx, services.Scope{Project: u.file.Project.Name})
 	if err != nil {
 		return err
 	}
 	u.origin = origin.Of(ctx, u.file.Place.Dir)
+	u.origin.Instance = u.file.Place.Instance
 	if err := checkOrigin(ctx, u.op, u.file, u.origin, volumes.Origins); err != nil {
 		return err
 	}
-	return cmp.Or(checkNesting(u.file.Project.Volumes, volumes.Volumes), checkImported(u.file, volumes.Volumes))
+	return checkImported(u.file, volumes.Volumes)
 }
 
 func (u *upper) closeImages() {
@@ -183,7 +193,7 @@ func (u *upper) run(ctx context.Context) error {
 			return err
 		}
 	}
-	if u.exitCode && (!isIdle(plan) || len(plan.Snapshots) > 0) {
+	if u.exitCode && (!isIdle(plan) || len(plan.Snapshots)+len(plan.Questions) > 0) {
 		return &cmdutil.ExitError{Code: codeChanges}
 	}
 	return nil
@@ -192,35 +202,44 @@ func (u *upper) run(ctx context.Context) error {
 // codeChanges is the exit code of `mezzo up --plan --exit-code` for a plan that changes something. Errors have the code 1.
 const codeChanges = 2
 
-// submit prints the plan and, unless u.planOnly, carries out exactly that plan. If another request changes the
-// project in between, it plans again.
+// submit prints the plan, gets the answers to its questions and, unless u.planOnly, carries out exactly that plan. If another
+// request changes the project in between, it plans again.
 func (u *upper) submit(ctx context.Context) (*services.Plan, error) {
 	s := &services.Submission{Project: u.file.Project, Prune: u.prune}
 	s.Keep, s.Only = u.file.Inactive, u.only
 	s.Origin = &u.origin
-	const maxPlans = 5
-	for attempt := 1; ; attempt++ {
-		s.IfRevision = nil
+	const maxConflicts = 4
+	conflicts, uploaded := 0, false
+	for {
+		s.IfRevision, s.Data = nil, u.consent.choice()
 		plan, err := u.op.Services().Plan(ctx, s)
 		if err != nil {
 			return nil, explainRefusal(err)
 		}
 		annotatePlan(plan, u.file)
-		if attempt == 1 && !u.terse {
-			cmdutil.PrintDifferences(u.d.Stderr, u.file, plan)
-		}
-		if !u.json && (!u.terse || !isIdle(plan)) {
-			printPlan(u.d.Stdout, plan)
-		}
+		u.show(plan)
 		if u.planOnly {
 			return plan, nil
 		}
-		if err := u.upload(ctx); err != nil {
+		answered, err := u.consent.ask(ctx, u.d, plan.Questions)
+		if err != nil {
 			return nil, err
+		} else if answered {
+			continue
+		}
+		if !uploaded {
+			if err := u.upload(ctx); err != nil {
+				return nil, err
+			}
+			uploaded = true
+			if len(u.consent.agreed) > 0 { // Data can change during a long upload, and the project's revision does not show that.
+				continue
+			}
 		}
 		s.IfRevision = &plan.Revision
 		done, err := u.op.Services().Submit(ctx, s)
-		if e := (*client.Error)(nil); errors.As(err, &e) && e.Status == http.StatusConflict && attempt < maxPlans {
+		if client.StatusOf(err) == http.StatusConflict && conflicts < maxConflicts {
+			conflicts++
 			u.op.Progress("project %s has changed since the plan; planning again", plan.Project)
 			continue
 		}
@@ -232,27 +251,31 @@ func (u *upper) submit(ctx context.Context) (*services.Plan, error) {
 	}
 }
 
-// checkNesting fails if the file now mounts a directory above or below one that has a volume already. On one
-// machine the service would find its data there. Here it would get a new, empty volume.
-func checkNesting(wanted []spec.Volume, existing []services.Volume) error {
-	for _, w := range wanted {
-		if w.Origin == "" || slices.ContainsFunc(existing, func(v services.Volume) bool { return v.Name == w.Name }) {
-			continue
-		}
-		for _, v := range existing {
-			if v.AgentID != "" && (strings.HasPrefix(v.Name, w.Name+".") || strings.HasPrefix(w.Name, v.Name+".")) {
-				return fmt.Errorf("%s would become a new, empty volume, but the volume %s has data of a directory above or below it. "+
-					"Mount the same directories as before, or delete that data with `mezzo volumes rm %s`", w.Origin, v.Name, v.Name)
-			}
-		}
+// show prints the changes and the questions of a plan, each unless the last plan had the same.
+func (u *upper) show(plan *services.Plan) {
+	if u.shownPlan == "" && !u.terse {
+		cmdutil.PrintDifferences(u.d.Stderr, u.file, plan)
 	}
-	return nil
+	var changes, questions strings.Builder
+	printPlan(&changes, plan)
+	u.consent.print(&questions, plan.Questions)
+	if changes.String() != u.shownPlan && !u.json && (!u.terse || !isIdle(plan)) {
+		fmt.Fprint(u.d.Stdout, changes.String())
+	}
+	out := u.d.Stdout
+	if u.json || u.terse {
+		out = u.d.Stderr
+	}
+	if questions.String() != u.shownQuestions {
+		fmt.Fprint(out, questions.String())
+	}
+	u.shownPlan, u.shownQuestions = changes.String(), questions.String()
 }
 
 // checkImported fails if the file mounts a directory that can't be uploaded, and its volume does not exist yet.
 func checkImported(file *compose.Result, existing []services.Volume) (err error) {
 	for _, w := range file.Unseeded {
-		if !slices.ContainsFunc(existing, func(v services.Volume) bool { return v.Name == w.Volume && v.AgentID != "" }) {
+		if !slices.ContainsFunc(existing, func(v services.Volume) bool { return resolve.NamesVolume(v, w.Volume) && v.AgentID != "" }) {
 			err = errors.Join(err, fmt.Errorf("%s can't be uploaded with the file: %s. Stop what writes to it, and copy it to an agent with "+
 				"`mezzo volumes import AGENT %s %[1]s`; `mezzo volumes adopt AGENT` copies all data of a project from Docker",
 				w.Origin, w.Why, w.Volume))

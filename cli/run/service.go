@@ -32,6 +32,7 @@ import (
 type serviceFlags struct {
 	noDeps, noTTY, ports, aliases bool
 	index                         int
+	data                          services.DataChoice // Share also concerns any other run
 }
 
 func (s *serviceFlags) add(f *pflag.FlagSet) {
@@ -40,6 +41,10 @@ func (s *serviceFlags) add(f *pflag.FlagSet) {
 	f.IntVar(&s.index, "index", 1, "with SERVICE: `number` of the replica whose own volumes and variables the task gets")
 	f.BoolVar(&s.ports, "service-ports", false, "with SERVICE: publish its ports; it must be down")
 	f.BoolVar(&s.aliases, "use-aliases", false, "with SERVICE: answer to its names in its networks")
+	project.AddDataFlags(f, &s.data)
+	for _, name := range []string{"keep-data", "leave-data"} {
+		f.Lookup(name).Usage = "with SERVICE: as for mezzo up, when it starts the services that it depends on"
+	}
 }
 
 // serviceRun is the service that the first argument of `mezzo run` names.
@@ -110,7 +115,7 @@ func (s *runSpec) chooseService(ctx context.Context, d cmdutil.Deps, o *cmdutil.
 		})
 	}
 	if err != nil || s.service == nil {
-		for _, name := range []string{"no-deps", "index", "service-ports", "use-aliases"} {
+		for _, name := range []string{"no-deps", "index", "service-ports", "use-aliases", "keep-data", "leave-data"} {
 			if flags.Changed(name) && err == nil {
 				err = fmt.Errorf("--%s needs a service, but no Compose file in this directory has one of that name", name)
 			}
@@ -183,7 +188,7 @@ func (r *serviceRun) checkIndex(ctx context.Context, op *cmdutil.Operator, s *sp
 	}
 	for _, name := range own {
 		name = spec.ForSlot(name, r.index)
-		if !slices.ContainsFunc(existing.Volumes, func(v services.Volume) bool { return v.Name == name }) {
+		if !slices.ContainsFunc(existing.Volumes, func(v services.Volume) bool { return resolve.NamesVolume(v, name) }) {
 			return fmt.Errorf("--index %d: %s has no such replica, and no volume %s exists; `mezzo volumes` lists them", r.index, r.name, name)
 		}
 	}
@@ -222,7 +227,7 @@ func (r *serviceRun) fromFile(
 	if r.noDeps || len(s.DependsOn) == 0 {
 		return s, nil, nil
 	}
-	plan, err := project.StartDependencies(ctx, d, op, file, s)
+	plan, err := project.StartDependencies(ctx, d, op, file, s, r.data)
 	return s, plan, err
 }
 

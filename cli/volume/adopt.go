@@ -188,7 +188,7 @@ func withoutExisting(ctx context.Context, op *cmdutil.Operator, copies []volumeC
 	}
 	var existing []string
 	copies = slices.DeleteFunc(copies, func(c volumeCopy) bool {
-		exists := slices.ContainsFunc(list.Volumes, func(v services.Volume) bool { return v.Name == c.volume && v.AgentID != "" })
+		exists := slices.ContainsFunc(list.Volumes, func(v services.Volume) bool { return resolve.NamesVolume(v, c.volume) && v.AgentID != "" })
 		if exists {
 			existing = append(existing, c.volume)
 		}

@@ -146,8 +146,8 @@ func volumeToExport(
 	name := args[len(args)-1]
 	var found []backup.Volume
 	if len(args) == 1 {
-		owned := projectVolumes(ctx, op, services.Scope{})
-		owned = slices.DeleteFunc(owned, func(v services.Volume) bool { return v.Name != name || v.AgentID == "" })
+		owned := projectVolumes(ctx, op, services.Scope{}).Volumes
+		owned = slices.DeleteFunc(owned, func(v services.Volume) bool { return !resolve.NamesVolume(v, name) || v.AgentID == "" })
 		if len(owned) == 0 {
 			return nil, v, fmt.Errorf("no project of your team has a volume %q; for others, name the agent that `mezzo volumes` shows", name)
 		}
@@ -155,7 +155,7 @@ func volumeToExport(
 			return nil, v, fmt.Errorf("volume %s is on %s, which is away", name, owned[0].Host)
 		}
 		for _, one := range owned {
-			found = append(found, backup.Volume{Name: name, Role: one.Team, Principal: teams.Principal(one.Team)})
+			found = append(found, backup.Volume{Name: one.Name, Role: one.Team, Principal: teams.Principal(one.Team)})
 		}
 		a, err = resolve.FindAgent(ctx, op, owned[0].AgentID)
 	} else if a, err = resolve.FindAgent(ctx, op, args[0]); err == nil {
@@ -285,7 +285,7 @@ func (i *volumeImport) project(ctx context.Context, force bool) error {
 	if err != nil {
 		return err
 	}
-	i.Role, i.Principal = plan.Team, teams.Principal(plan.Team)
+	i.Name, i.Role, i.Principal = command.Volume, plan.Team, teams.Principal(plan.Team) // an agent knows only a volume's first name
 	if err := i.send(ctx); err != nil {
 		return err
 	}
@@ -351,10 +351,10 @@ func useCommand(ctx context.Context, op *cmdutil.Operator, a *views.Agent, name 
 	if err != nil {
 		return services.Command{}, err
 	}
-	known := slices.DeleteFunc(list.Volumes, func(v services.Volume) bool { return v.Name != name })
+	known := slices.DeleteFunc(list.Volumes, func(v services.Volume) bool { return !resolve.NamesVolume(v, name) })
 	scope.Project = services.ProjectOfVolume(name)
 	if len(known) == 1 {
-		scope = known[0].Scope
+		scope, name = known[0].Scope, known[0].Name
 	}
 	return services.Command{Scope: scope, Verb: services.UseVolume, Volume: name, Agent: a.ID}, nil
 }

@@ -14,7 +14,6 @@ import (
 
 	"mezzo/api/readable"
 	"mezzo/api/services"
-	"mezzo/api/views"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
 	"mezzo/cli/internal/resolve"
@@ -57,7 +56,7 @@ The old agent keeps its copy until you remove it; ` + "`mezzo volumes transfers`
 		if req.Agent, err = targetOf(ctx, op, strings.Join(args[1:], "")); err != nil {
 			return err
 		}
-		return transferRun{d, op, o, f}.run(ctx, req, "")
+		return transferRun{d: d, op: op, o: o, transferFlags: f}.run(ctx, req, "")
 	})
 }
 
@@ -90,7 +89,7 @@ that volume then gets the data. The restore goes on if you interrupt this comman
 		if req.Agent, err = targetOf(ctx, op, req.Agent); err != nil {
 			return err
 		}
-		return transferRun{d, op, o, f}.run(ctx, req, "")
+		return transferRun{d: d, op: op, o: o, transferFlags: f}.run(ctx, req, "")
 	})
 }
 
@@ -118,7 +117,7 @@ To go back with all writes, use ` + "`mezzo volumes move`" + `.`,
 		if req.Agent, err = targetOf(ctx, op, strings.Join(args[1:], "")); err != nil {
 			return err
 		}
-		return transferRun{d, op, o, f}.run(ctx, req, "Return to the old copy?")
+		return transferRun{d: d, op: op, o: o, transferFlags: f}.run(ctx, req, "Return to the old copy?")
 	})
 }
 
@@ -161,7 +160,7 @@ HOST is a host name, or the whole ID of an agent.`,
 		if err != nil {
 			return err
 		}
-		return transferRun{d, op, o, f}.run(ctx, req, fmt.Sprintf("Is %s switched off?", output.OneLine(args[0])))
+		return transferRun{d: d, op: op, o: o, transferFlags: f}.run(ctx, req, fmt.Sprintf("Is %s switched off?", output.OneLine(args[0])))
 	})
 }
 
@@ -254,16 +253,19 @@ An old copy takes room on its agent until ` + "`mezzo volumes rm COPY`" + ` dele
 		if cmdutil.WarnIfIncomplete(op, err) != nil {
 			return err
 		}
-		wanted := func(name string) bool { return len(args) == 0 || args[0] == name }
+		name := strings.Join(args, "")
+		if i := slices.IndexFunc(volumes.Volumes, func(v services.Volume) bool { return resolve.NamesVolume(v, name) }); i >= 0 {
+			name = volumes.Volumes[i].Name
+		}
 		list := transferList{Transfers: []services.Transfer{}, OldCopies: []services.OldCopy{}}
 		for _, t := range found.Transfers {
-			if slices.ContainsFunc(t.Volumes, func(v services.TransferVolume) bool { return wanted(v.Name) }) {
+			if slices.ContainsFunc(t.Volumes, func(v services.TransferVolume) bool { return name == "" || v.Name == name }) {
 				list.Transfers = append(list.Transfers, t)
 			}
 		}
-		for _, v := range volumes.Volumes {
-			if wanted(v.Name) {
-				list.OldCopies = append(list.OldCopies, v.OldCopies...)
+		for _, old := range allCopies(volumes) {
+			if old.Kind != services.Deleted && old.Kind != services.Unclaimed && (len(args) == 0 || isCopyOf(old, name)) {
+				list.OldCopies = append(list.OldCopies, old)
 			}
 		}
 		if o.JSON() {
@@ -289,24 +291,4 @@ func (l transferList) print(d cmdutil.Deps) error {
 		w.Row(old.Name, old.Host, readable.Bytes(float64(old.Bytes)), readable.Ago(now, old.Written), details)
 	}
 	return w.Flush()
-}
-
-// removeOldCopy deletes a copy that was set aside, if one of the volumes has a copy with that name. Unless on is nil, the copy
-// must be on that agent.
-func removeOldCopy(
-	ctx context.Context, op *cmdutil.Operator, of []services.Volume, name string, on *views.Agent, force bool,
-) (known bool, err error) {
-	matches := func(old services.OldCopy) bool {
-		return old.Name == name && (on == nil || old.AgentID == on.ID || old.Host == on.Host) // The agent may have a new ID.
-	}
-	for _, v := range of {
-		if slices.ContainsFunc(v.OldCopies, matches) {
-			command := services.Command{Scope: v.Scope, Verb: services.RemoveVolume, Volume: name, Force: force}
-			if on != nil {
-				command.Agent = on.ID
-			}
-			return true, commandVolume(ctx, op, command)
-		}
-	}
-	return false, nil
 }

@@ -22,6 +22,7 @@ type transferRun struct {
 	op *cmdutil.Operator
 	o  *cmdutil.Options
 	transferFlags
+	undeletes bool // its transfers have the kind Return, but the user has asked for an Undelete
 }
 
 // run shows the plan of a request, asks question unless it is empty, starts the transfers, and follows them until they end.
@@ -51,7 +52,7 @@ func (r transferRun) run(ctx context.Context, req services.TransferRequest, ques
 		}
 	}
 	req.DryRun = false
-	if req.Kind == services.Restore || req.Kind == services.Return { // Use the plan's snapshot, even if a newer one exists by now.
+	if req.Kind != services.Move && req.Kind != services.Recover { // Use the plan's snapshot, even if a newer one exists by now.
 		own := func(v services.TransferVolume) bool { return v.Name == cmp.Or(req.As, req.Volume) }
 		if i := slices.IndexFunc(plan.Transfers[0].Volumes, own); i >= 0 {
 			req.Snapshot = plan.Transfers[0].Volumes[i].Snapshot
@@ -64,6 +65,7 @@ func (r transferRun) run(ctx context.Context, req services.TransferRequest, ques
 	if err != nil {
 		return err
 	}
+	r.undeletes = req.Kind == services.Undelete
 	if r.detach {
 		r.op.Progress("started; `mezzo volumes transfers` shows the progress")
 	} else if err := r.follow(ctx, started.Transfers); ctx.Err() != nil {
@@ -73,6 +75,29 @@ func (r transferRun) run(ctx context.Context, req services.TransferRequest, ques
 		return err
 	}
 	return r.finish(started)
+}
+
+// AwaitTransfers follows a team's active transfers that write one of the volumes, or read its snapshots, until they have ended.
+// It reports whether there were any.
+func AwaitTransfers(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, team string, volumes []string) (followed bool, err error) {
+	var found *services.Transfers
+	if err := op.Outlast(ctx, func() (err error) {
+		found, err = op.Services().Transfers(ctx, services.Scope{Team: team}, "")
+		return err
+	}); err != nil {
+		return false, err
+	}
+	isWanted := func(v services.TransferVolume) bool {
+		return slices.Contains(volumes, v.Name) || slices.Contains(volumes, v.Source)
+	}
+	found.Transfers = slices.DeleteFunc(found.Transfers, func(t services.Transfer) bool {
+		return !t.Phase.Active() || !slices.ContainsFunc(t.Volumes, isWanted)
+	})
+	r := transferRun{d: d, op: op, o: &cmdutil.Options{}}
+	if err := r.follow(ctx, found.Transfers); err != nil {
+		return true, err
+	}
+	return len(found.Transfers) > 0, r.finish(found)
 }
 
 // confirmations returns the data that a plan gives to volumes. The result is never nil.
@@ -233,6 +258,9 @@ func (r transferRun) finish(result *services.Transfers) error {
 		case services.Done:
 			verb := map[services.TransferKind]string{services.Move: "moved %s to %s", services.Restore: "restored %s on %s",
 				services.Recover: "recovered %s on %s", services.Return: "returned %s to its old copy on %s"}[t.Kind]
+			if r.undeletes {
+				verb = "brought %s back on %s"
+			}
 			text := fmt.Sprintf(verb+" in %v", names, output.OneLine(t.To), t.Ended.Sub(t.Started).Round(100*time.Millisecond))
 			r.op.Progress("%s", strings.TrimSuffix(text+"; "+transferDetails(t), "; "))
 			if t.From != "" && t.Kind != services.Recover {

@@ -27,7 +27,7 @@ import (
 func Command(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "volumes",
-		Short: "List the volumes on agents; move, restore, export or remove one",
+		Short: "List the volumes on agents; move, restore, export, remove or undelete one",
 		Long: `List the volumes on agents, with their size, the age of their last good snapshot, and the
 tasks that use them. SNAPSHOT says "unprotected", "overdue", "at risk" or "only on its own
 machine" if a volume could not be restored as it should. NOTE has errors and running moves.
@@ -35,6 +35,9 @@ machine" if a volume could not be restored as it should. NOTE has errors and run
 Volumes come from mezzo up and mezzo run -v NAME:/path. They remain after the tasks have
 ended, until you remove them. Of an agent that is away, only the volumes of your projects
 are listed. docs/guides/volumes.md describes the other kinds, which other schedulers create.
+
+The list also has each copy that no service gets: deleted volumes, old copies of moves and restores,
+and what an agent has beyond the masters' records. docs/guides/data.md says what to do with them.
 
 --all adds the other teams that you may see, unless --team names one. It also asks every agent
 for the Docker volumes that belong to no project.`,
@@ -45,6 +48,7 @@ for the Docker volumes that belong to no project.`,
 		Args: cmdutil.NoArgs,
 	}
 	cmd.AddCommand(removeVolumeCommand(d), exportVolumeCommand(d), importVolumeCommand(d), useVolumeCommand(d), adoptVolumesCommand(d))
+	cmd.AddCommand(undeleteVolumeCommand(d), purgeVolumeCommand(d))
 	cmd.AddCommand(snapshotCommands(d)...)
 	cmd.AddCommand(transferCommands(d)...)
 	var rows cmdutil.ListFlags
@@ -88,14 +92,20 @@ func volumesTable(d cmdutil.Deps, volumes []views.Volume) error {
 			users = append(users, user.ID)
 		}
 		unseen := output.OrEmpty(v.State == views.VolumeInUse, "(in use)") // by an executor, or by a task that the user may not see
+		if v.Copy != nil {
+			rows = append(rows, []string{
+				v.Host, v.Name, v.Team, v.Copy.Words(false /* hasVolume */), amount, "", strings.Join(users, ", "), copyNote(d.Now(), v.Copy, v.Name),
+			})
+			continue
+		}
 		rows = append(rows, []string{
 			v.Host + output.OrEmpty(v.State == views.VolumeLost, " (away)"), v.Name,
 			cmp.Or(v.Team, output.TenantText(v.Principal, v.Role)), kind, amount,
 			snapshotCell(d.Now(), &v), cmp.Or(strings.Join(users, ", "), unseen), volumeNote(&v),
 		})
 		for _, old := range v.OldCopies {
-			note := "set aside " + readable.Ago(d.Now(), old.SetAside) + output.OrEmpty(old.Newer, "; has NEWER DATA than "+v.Name)
-			rows = append(rows, []string{old.Host, old.Name, v.Team, "old copy", readable.Bytes(old.Bytes), "", "", note})
+			size := output.OrEmpty(old.Bytes > 0, readable.Bytes(old.Bytes))
+			rows = append(rows, []string{old.Host, old.Name, v.Team, old.Words(true /* hasVolume */), size, "", "", copyNote(d.Now(), &old, v.Name)})
 		}
 	}
 	titles := []string{"HOST", "VOLUME", "TEAM", "KIND", "SIZE", "SNAPSHOT", "USED BY", "NOTE"}
@@ -107,6 +117,18 @@ func volumesTable(d cmdutil.Deps, volumes []views.Volume) error {
 		w.Row(cells[:len(titles)]...)
 	}
 	return w.Flush()
+}
+
+// copyNote returns what the user should know about a copy of a volume.
+func copyNote(now time.Time, old *views.OldCopy, volume string) string {
+	switch old.Kind {
+	case views.CopyDeleted:
+		return "can be undeleted until " + output.TimestampText(old.Expires)
+	case views.CopyUnclaimed:
+		return "no service gets it" + output.OrEmpty(!old.Written.IsZero(), "; last written "+readable.Ago(now, old.Written))
+	default:
+		return "set aside " + readable.Ago(now, old.SetAside) + output.OrEmpty(old.Newer, "; has NEWER DATA than "+volume)
+	}
 }
 
 // snapshotCell returns the age of a volume's last good snapshot. It begins with the volume's protection, unless that is good.
@@ -125,7 +147,9 @@ func volumeNote(v *views.Volume) string {
 	advice := output.OrEmpty(v.Failing(), v.Advice)
 	failure := output.OrEmpty(v.Error != "" && !strings.Contains(advice, v.Error), "last error: "+v.Error)
 	pinned := output.OrEmpty(v.Pinned, "pinned: it stays in a drain")
-	return strings.Join(slices.DeleteFunc([]string{pinned, v.Activity, advice, failure}, func(s string) bool { return s == "" }), "; ")
+	aliases := output.OrEmpty(len(v.Aliases) > 0, "also named "+output.Abridged(v.Aliases, 3))
+	notes := []string{aliases, pinned, v.Activity, advice, failure}
+	return strings.Join(slices.DeleteFunc(notes, func(s string) bool { return s == "" }), "; ")
 }
 
 // askAgentsForVolumes sets the sizes of the projects' volumes in list. If others is set, it also adds the other Docker volumes
@@ -157,9 +181,13 @@ func askAgentsForVolumes(
 			text := strings.ToLower(strings.Join([]string{row.Name, row.Host, row.Role, string(row.State)}, " "))
 			lacks := func(word string) bool { return !strings.Contains(text, word) }
 			isOldCopy := slices.ContainsFunc(list.Items, func(o views.Volume) bool {
-				return o.Team == row.Team && slices.ContainsFunc(o.OldCopies, func(old views.OldCopy) bool { return old.Name == row.Name })
+				isIt := func(old views.OldCopy) bool { return old.Name == row.Name && (old.Agent == a.ID || old.Host == a.Host) }
+				return o.Team == row.Team && (slices.ContainsFunc(o.OldCopies, isIt) || o.Copy != nil && isIt(*o.Copy))
 			})
 			selected := others && !team.Hides(row.Principal) && !slices.ContainsFunc(strings.Fields(strings.ToLower(filter)), lacks)
+			if at >= 0 && list.Items[at].Copy != nil { // a framework's task may use it
+				list.Items[at].UsedBy = row.UsedBy
+			}
 			if at >= 0 && row.UsedBytes != nil {
 				list.Items[at].UsedBytes, list.Items[at].Measured = row.UsedBytes, time.Now()
 			} else if at < 0 && !isOldCopy && selected {
@@ -216,20 +244,26 @@ func removeVolumeCommand(d cmdutil.Deps) *cobra.Command {
 	var f volumeFlags
 	cmd := &cobra.Command{
 		Use:   "rm [AGENT] VOLUME",
-		Short: "Remove an unused volume and its data",
-		Long: `Remove a volume and its data. No task may use it.
+		Short: "Remove an unused volume, or a copy of one",
+		Long: `Remove a volume. No task may use it.
 
-AGENT is an ID, the beginning of an ID, or a host name. The volume of a project or a run needs none.`,
-		Example: "  mezzo volumes rm shop_data\n  mezzo volumes rm host1 mysql --login=marathon",
+The data of a project's or a run's volume stays for seven days, and mezzo volumes undelete brings it back.
+--purge frees its room at once. Other volumes, and copies that no service gets, are always deleted at once.
+
+AGENT is an ID, the beginning of an ID, or a host name. The volume of a project or a run needs none.
+If AGENT has a second copy of a volume, only that copy is deleted.`,
+		Example: "  mezzo volumes rm shop_data\n  mezzo volumes rm shop_data --purge\n  mezzo volumes rm host1 mysql --login=marathon",
 		Args:    cmdutil.ArgCount("AGENT or VOLUME: `mezzo volumes` lists them", 1, 2),
 	}
 	f.addOwner(cmd)
 	cmd.Flags().StringVar(&f.kind, "kind", "", "`kind` of the volume, persistent or docker; needed only if both have the name")
-	force := cmd.Flags().Bool("force", false,
+	var how Removal
+	cmd.Flags().BoolVar(&how.Purge, "purge", false, "free the room at once; this can't be undone")
+	cmd.Flags().BoolVar(&how.Force, "force", false,
 		"forget a volume whose agent is away, or delete that of a replica that is down; its tasks then start with an empty one")
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, _ *cmdutil.Options, args []string) error {
 		if len(args) == 1 {
-			return removeByName(ctx, op, args[0], *force)
+			return removeByName(ctx, op, args[0], how)
 		}
 		a, err := resolve.FindAgent(ctx, op, args[0])
 		if err != nil {
@@ -240,9 +274,12 @@ AGENT is an ID, the beginning of an ID, or a host name. The volume of a project 
 			return err
 		}
 		owned := projectVolumes(ctx, op, services.Scope{})
-		ofOther := func(v services.Volume) bool { return v.Team != role || v.Team != teams.Of(principal) }
-		if known, err := removeOldCopy(ctx, op, slices.DeleteFunc(slices.Clone(owned), ofOther), args[1], a, *force); known {
-			return err
+		copies := slices.DeleteFunc(allCopies(owned), func(old services.OldCopy) bool {
+			isThere := old.AgentID == a.ID || old.Host == a.Host // The agent may have a new ID.
+			return old.Name != args[1] || !isThere || old.Team != role || old.Team != teams.Of(principal)
+		})
+		if len(copies) > 0 && copies[0].Kind != services.Unclaimed {
+			return removeCopy(ctx, op, copies[0], a.ID, how.Force)
 		}
 		ref := &agent.Call_RemoveVolume{Name: &args[1], Role: &role, Principal: &principal}
 		persistent, err := persistentToRemove(ctx, op, a, ref, f.kind)
@@ -253,8 +290,8 @@ AGENT is an ID, the beginning of an ID, or a host name. The volume of a project 
 			return destroyPersistent(ctx, op, persistent)
 		}
 		// Its project must forget the volume too, or its services would wait for it forever.
-		if own := findProjectVolume(owned, a.ID, role, principal, args[1]); own != nil {
-			return Remove(ctx, op, *own, *force)
+		if own := findProjectVolume(owned.Volumes, a.ID, role, principal, args[1]); own != nil && len(copies) == 0 {
+			return Remove(ctx, op, []services.Volume{*own}, how)
 		}
 		_, err = op.AgentClient(a).Call(ctx, &agent.Call{Type: agent.Call_REMOVE_VOLUME.Enum(), RemoveVolume: ref})
 		return err
@@ -262,17 +299,17 @@ AGENT is an ID, the beginning of an ID, or a host name. The volume of a project 
 }
 
 // projectVolumes returns the volumes of projects. It returns none if the master has no services, or the user may not see them.
-func projectVolumes(ctx context.Context, op *cmdutil.Operator, scope services.Scope) []services.Volume {
+func projectVolumes(ctx context.Context, op *cmdutil.Operator, scope services.Scope) *services.Volumes {
 	list, err := op.Services().Volumes(ctx, scope)
 	if cmdutil.WarnIfIncomplete(op, err) != nil {
-		return nil
+		return &services.Volumes{}
 	}
-	return list.Volumes
+	return list
 }
 
 func findProjectVolume(list []services.Volume, agentID, role, principal, name string) *services.Volume {
 	for i, v := range list {
-		if v.AgentID == agentID && v.Team == role && v.Team == teams.Of(principal) && v.Name == name {
+		if v.AgentID == agentID && v.Team == role && v.Team == teams.Of(principal) && resolve.NamesVolume(v, name) {
 			return &list[i]
 		}
 	}
@@ -280,25 +317,33 @@ func findProjectVolume(list []services.Volume, agentID, role, principal, name st
 }
 
 // removeByName deletes the volume of a project, or an old copy of one.
-func removeByName(ctx context.Context, op *cmdutil.Operator, name string, force bool) error {
+func removeByName(ctx context.Context, op *cmdutil.Operator, name string, how Removal) error {
 	list, err := op.Services().Volumes(ctx, services.Scope{})
 	if err != nil {
 		return err
 	}
-	if known, err := removeOldCopy(ctx, op, list.Volumes, name, nil /* on */, force); known {
-		return err
+	copies := slices.DeleteFunc(allCopies(list), func(old services.OldCopy) bool { return old.Name != name })
+	found := slices.DeleteFunc(slices.Clone(list.Volumes), func(v services.Volume) bool { return !resolve.NamesVolume(v, name) })
+	switch {
+	case len(found) == 1:
+		return Remove(ctx, op, found, how)
+	case len(found) > 1:
+		return fmt.Errorf("volume %s exists in the teams %s and %s; choose one with --team", name, found[0].Team, found[1].Team)
+	case len(copies) > 0 && copies[0].Kind == services.Unclaimed:
+		return fmt.Errorf("%s is an unclaimed copy; `mezzo volumes rm %s %[1]s` deletes it for good", name, output.ShellWord(copies[0].Host))
+	case len(copies) > 0:
+		return removeCopy(ctx, op, copies[0], "", how.Force)
+	case slices.ContainsFunc(deletedCopies(list), func(old services.OldCopy) bool { return isCopyOf(old, name) }):
+		return fmt.Errorf("volume %s is deleted already; `mezzo volumes purge %[1]s` frees its room", name)
 	}
-	found := slices.DeleteFunc(list.Volumes, func(v services.Volume) bool { return v.Name != name })
-	switch len(found) {
-	case 0:
-		return fmt.Errorf("your team has no volume %q; for other volumes, name the agent first. `mezzo volumes` lists all", name)
-	case 1:
-		return Remove(ctx, op, found[0], force)
-	}
-	return fmt.Errorf("volume %s exists in the teams %s and %s; choose one with --team", name, found[0].Team, found[1].Team)
+	return fmt.Errorf("your team has no volume %q; for other volumes, name the agent first. `mezzo volumes` lists all", name)
 }
 
-// Remove deletes a project's volume, with its data.
-func Remove(ctx context.Context, op *cmdutil.Operator, v services.Volume, force bool) error {
-	return commandVolume(ctx, op, services.Command{Scope: v.Scope, Verb: services.RemoveVolume, Volume: v.Name, Force: force})
+// removeCopy deletes a copy that the masters have set aside. agent is the ID of its agent, or empty.
+func removeCopy(ctx context.Context, op *cmdutil.Operator, old services.OldCopy, agent string, force bool) error {
+	if old.Kind == services.Deleted && !force {
+		return purge(ctx, op, []services.OldCopy{old}, false /* detach */)
+	}
+	scope := services.Scope{Team: old.Team, Project: old.Project}
+	return commandVolume(ctx, op, services.Command{Scope: scope, Verb: services.RemoveVolume, Volume: old.Name, Agent: agent, Force: force})
 }

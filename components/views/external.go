@@ -185,6 +185,9 @@ func (t *term) fetchVolumes() (all []api.Volume, bytes int) {
 	for _, v := range list.Volumes {
 		all = append(all, volumeOf(&v))
 	}
+	for _, old := range list.Copies {
+		all = append(all, loneCopyOf(&old))
+	}
 	return all, bytes
 }
 

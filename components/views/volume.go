@@ -10,7 +10,7 @@ import (
 	api "mezzo/api/views"
 )
 
-// maxUsers is how many services, and how many runs, a volume lists. Each takes several times the bytes of its mount.
+// maxUsers is how many services, runs, names, claims and writers a volume lists. Each takes several times the bytes of its mount.
 const maxUsers = 100
 
 // volumeOf converts the volume of a project or a run.
@@ -18,6 +18,12 @@ func volumeOf(v *services.Volume) api.Volume {
 	out := api.Volume{
 		ID: strings.Join([]string{v.Team, v.Project, v.Name}, "/"), Name: v.Name, State: api.VolumeUnused,
 		Project: v.Project, Team: v.Team, Role: v.Team, Agent: v.AgentID, Host: v.Host, UsedBy: []api.Ref{}, Pinned: v.Pinned,
+		Data: api.VolumeData(v.Data), Directory: readable.Cut(v.Directory, maxMessageBytes),
+		Aliases: v.Aliases[:min(len(v.Aliases), maxUsers)], Writers: v.Writers[:min(len(v.Writers), maxUsers)],
+	}
+	for _, claim := range v.Claims[:min(len(v.Claims), maxUsers)] {
+		claim.Target = readable.Cut(claim.Target, maxMessageBytes)
+		out.Claims = append(out.Claims, api.VolumeClaim(claim))
 	}
 	for _, name := range v.UsedBy[:min(len(v.UsedBy), maxUsers)] {
 		out.State = api.VolumeInUse
@@ -44,9 +50,31 @@ func volumeOf(v *services.Volume) api.Volume {
 		out.Activity = progressText(what, cmp.Or(t.Message, string(t.Phase)), t.DoneBytes, t.TotalBytes)
 	}
 	for _, old := range v.OldCopies {
-		out.OldCopies = append(out.OldCopies, api.OldCopy{
-			Name: old.Name, Agent: old.AgentID, Host: old.Host, Bytes: float64(old.Bytes), SetAside: old.SetAside, Newer: old.Newer,
-		})
+		out.OldCopies = append(out.OldCopies, copyOf(&old))
+	}
+	return out
+}
+
+func copyOf(old *services.OldCopy) api.OldCopy {
+	return api.OldCopy{
+		Name: old.Name, Kind: api.CopyKind(cmp.Or(old.Kind, services.Replaced)), Agent: old.AgentID, Host: old.Host,
+		Data: api.VolumeData(old.Data), Bytes: float64(old.Bytes), Written: old.Written, SetAside: old.SetAside, Expires: old.Expires,
+		Newer: old.Newer,
+	}
+}
+
+// loneCopyOf converts a copy whose name no volume has. Several agents may have one with the same name.
+func loneCopyOf(old *services.OldCopy) api.Volume {
+	out := api.Volume{
+		ID: strings.Join([]string{old.Team, old.Project, old.Name, old.AgentID}, "/"), Name: old.Name, State: api.VolumeUnclaimed,
+		Project: old.Project, Team: old.Team, Role: old.Team, Agent: old.AgentID, Host: old.Host, UsedBy: []api.Ref{},
+		Data: api.VolumeData(old.Data), Protection: api.VolumeUnprotected, Waived: true, Copy: new(copyOf(old)),
+	}
+	if old.Kind == services.Deleted {
+		out.State = api.VolumeDeleted
+	}
+	if old.Bytes > 0 {
+		out.UsedBytes = new(float64(old.Bytes))
 	}
 	return out
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"mezzo/api/errs"
@@ -13,20 +14,39 @@ import (
 
 // AskYes asks a question at the terminal, and returns an error unless the user answers "yes".
 func AskYes(ctx context.Context, d Deps, question string) error {
-	fmt.Fprintf(d.Stderr, "%s (yes/no) ", question)
+	_, err := ask(ctx, d, question+" (yes/no) ", []string{"yes"})
+	return err
+}
+
+// AskChoice asks a question at the terminal, and returns the index of the word that the user has typed. Any other answer cancels
+// the command with an error.
+func AskChoice(ctx context.Context, d Deps, question string, words []string) (int, error) {
+	return ask(ctx, d, fmt.Sprintf("%s (%s/cancel) ", question, strings.Join(words, "/")), words)
+}
+
+func ask(ctx context.Context, d Deps, prompt string, words []string) (int, error) {
+	fmt.Fprint(d.Stderr, prompt)
 	answer := make(chan string, 1)
-	go func() {
-		line, _ := bufio.NewReader(d.Stdin).ReadString('\n') // an error means no
-		answer <- strings.TrimSpace(line)
-	}()
+	go func() { answer <- strings.ToLower(strings.TrimSpace(readLine(d.Stdin))) }()
 	select {
 	case <-ctx.Done():
-		return context.Cause(ctx)
+		return 0, context.Cause(ctx)
 	case line := <-answer:
-		if !strings.EqualFold(line, "yes") {
-			return errors.New("nothing has changed")
+		if i := slices.Index(words, line); i >= 0 {
+			return i, nil
 		}
-		return nil
+		return 0, errors.New("nothing has changed")
+	}
+}
+
+// readLine returns the next line, or what comes before an error. It leaves the rest for the next question, or for a task.
+func readLine(in io.Reader) string {
+	var line []byte
+	for key := make([]byte, 1); ; {
+		if _, err := io.ReadFull(in, key); err != nil || key[0] == '\n' {
+			return string(line)
+		}
+		line = append(line, key[0])
 	}
 }
 

@@ -1,9 +1,12 @@
 package cmdutil
 
 import (
+	"context"
 	"errors"
 
 	"github.com/spf13/cobra"
+
+	"mezzo/cli/internal/output"
 )
 
 // Cluster lets a command outside this package choose its cluster as the others do: by --master, --context,
@@ -26,4 +29,10 @@ func (c *Cluster) Select(d Deps) ([]string, error) {
 		return nil, err
 	}
 	return d.Logins.Masters(), nil
+}
+
+// DescribeCluster returns a text such as "the cluster prod at 10.0.0.1:5050", and the revision of the leader's API.
+func DescribeCluster(ctx context.Context, op *Operator) (text string, revision int, err error) {
+	cluster, leader, err := op.Client.Cluster(ctx)
+	return output.OneLine("the cluster " + output.OrEmpty(cluster.Name != "", cluster.Name+" ") + "at " + leader), cluster.APIRevision, err
 }

@@ -72,14 +72,15 @@ var volumeOrder = order[*volume]{
 
 func (v *volume) matches(q *Query) bool {
 	return len(q.Words) == 0 ||
-		q.matches(strings.ToLower(v.Name), strings.ToLower(v.Host), strings.ToLower(v.Role), string(v.State), v.Protection.Words())
+		q.matches(strings.ToLower(v.Name), strings.ToLower(strings.Join(v.Aliases, " ")), strings.ToLower(v.Host), strings.ToLower(v.Role),
+			string(v.State), v.Protection.Words())
 }
 
 // Volumes returns a page of the persistent volumes and those of projects.
 //
 // Errors: errs.Invalid.
 func (c *Catalog) Volumes(vis *Visibility, q *Query, ofProjects []api.Volume) (api.List[api.Volume], error) {
-	states := []api.VolumeState{api.VolumeInUse, api.VolumeUnused, api.VolumeLost}
+	states := []api.VolumeState{api.VolumeInUse, api.VolumeUnused, api.VolumeLost, api.VolumeDeleted, api.VolumeUnclaimed}
 	return listOf(vis, q, volumeOrder, c.volumes(vis, ofProjects), states, func(v *volume) (api.VolumeState, bool) {
 		return v.State, selects(q.ID, v.ID) && selects(q.Agent, v.Agent) && selects(q.Role, v.Role) &&
 			selects(q.Project, v.Project) && q.selectsTeam(v.Team) && v.matches(q)

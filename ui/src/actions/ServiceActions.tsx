@@ -131,7 +131,8 @@ function Planned({ subject, me, label, command, words, name, flags, onClose, chi
     command ? post<Plan>("services/command", { ...body, dry_run: true }) : undefined,
   );
   const changes = data?.changes.filter((change) => change.action !== "unchanged") ?? [];
-  const run = data && changes.length && !pending ? () => post("services/command", { ...body, if_revision: data.revision }) : undefined;
+  const ready = changes.length > 0 && !pending && !data?.questions?.length;
+  const run = data && ready ? () => post("services/command", { ...body, if_revision: data.revision }) : undefined;
   // The user's shell may have chosen another team, unless there is only one.
   const team = me.teams.length === 1 && me.team === subject.scope.team ? undefined : subject.scope.team;
   const line = commandLine(words, [name], { ...flags, team });
@@ -139,6 +140,11 @@ function Planned({ subject, me, label, command, words, name, flags, onClose, chi
     <Confirm title={`${label}: ${fullName(subject)}`} verb={label} command={line} run={run} onClose={onClose}>
       {children}
       {error !== undefined && <Notice title="The master would refuse this">{messageOf(error)}</Notice>}
+      {data?.questions?.map(({ text }) => (
+        <Notice key={text} tone="bad" title="This changes data, so use the command, which asks">
+          {text}
+        </Notice>
+      ))}
       {data?.warnings?.map((warning) => (
         <Notice key={warning}>{warning}</Notice>
       ))}

@@ -146,6 +146,7 @@ export interface Plan {
   revision: number;
   changes: Change[];
   warnings?: string[];
+  questions?: { text: string }[];
 }
 
 export interface Change {

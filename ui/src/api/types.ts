@@ -731,9 +731,11 @@ export interface Event {
 export type VolumeState =
   | "in_use"
   | "unused"
-  | "lost";
+  | "lost"
+  | "deleted"
+  | "unclaimed";
 
-/** Volume is an item of GET /views/volumes: a persistent volume, or the volume of a project. */
+/** Volume is an item of GET /views/volumes: a persistent volume, the volume of a project, or a copy that no volume has. */
 export interface Volume {
   /** opaque; ?id= selects it */
   id: string;
@@ -780,6 +782,39 @@ export interface Volume {
   pinned?: boolean;
   /** the oldest first */
   old_copies?: OldCopy[];
+  /** Copy is set if the item is only a copy. It then has no snapshots, and no users. */
+  copy?: OldCopy;
+  data?: VolumeData;
+  /** the further names under which files mount it */
+  aliases?: string[];
+  /** the relative directory that it stands for, such as "./data" */
+  directory?: string;
+  claims?: VolumeClaim[];
+  /** the services that may write to it together, as PROJECT/SERVICE */
+  writers?: string[];
+}
+
+/** VolumeData says which data a volume or a copy has. */
+export interface VolumeData {
+  /** the same for all copies of the data; empty if it is unknown */
+  id?: string;
+  /** tells these copies apart */
+  generation?: number;
+}
+
+/** VolumeClaim is a mount that gets the data of a volume. */
+export interface VolumeClaim {
+  project: string;
+  service: string;
+  /** the mount point */
+  target: string;
+  /** set if the volume is for only that replica */
+  replica?: number;
+  /** the volume is for the replica of a global service on its agent */
+  machine?: boolean;
+  writes?: boolean;
+  /** the service is removed, and gets the data again with the next `mezzo up` */
+  down?: boolean;
 }
 
 /** VolumeProtection says whether a volume's data would survive the loss of its machine. */
@@ -792,14 +827,28 @@ export type VolumeProtection =
   | "at_risk"
   | "unknown";
 
-/** OldCopy is a former copy of a volume, which an agent keeps until a user removes it. */
+/** CopyKind says why no service gets a copy of a volume. */
+export type CopyKind =
+  | "replaced"
+  | "deleted"
+  | "unclaimed";
+
+/** OldCopy is a copy of a volume that no service gets. An agent keeps it until a user removes it, or until it Expires. */
 export interface OldCopy {
-  /** "VOLUME@NUMBER" */
+  /** "VOLUME@NUMBER"; an unclaimed copy may have the name of its volume */
   name: string;
+  /** a master of release 0.1.0 leaves it empty for CopyReplaced */
+  kind?: CopyKind;
   agent: string;
   host: string;
+  data?: VolumeData;
+  /** 0 if its agent has not measured it */
   bytes: number;
-  set_aside: string;
+  /** the newest change of any of its files */
+  written?: string;
+  set_aside?: string;
+  /** when the room of a deleted copy is freed */
+  expires?: string;
   /** it is from a lost machine, and has writes that the volume lacks */
   newer?: boolean;
 }

@@ -1,9 +1,8 @@
 import { useLive } from "../api/live";
 import type { Catalogue, Snapshot } from "../api/services";
-import type { OldCopy, Volume, VolumeProtection } from "../api/types";
+import type { Volume, VolumeProtection } from "../api/types";
 import { Age, type Column, Empty, Loaded, Notice, Prose, Section, Status, Table, type Tone } from "../components";
-import { bytes, capital, count, dateTime, none, shell } from "../lib/format";
-import { to } from "../lib/router";
+import { bytes, capital, count, none, shell } from "../lib/format";
 
 const protections: Record<VolumeProtection, [Tone, string]> = {
   protected: ["ok", "protected"],
@@ -20,6 +19,7 @@ const protectionOf = (v: Volume): [Tone, string] =>
 
 /** Protection shows whether a volume would survive its machine, and the age of its last good snapshot. */
 export function Protection({ volume }: { volume: Volume }) {
+  if (volume.copy) return <>{none}</>;
   const [tone, label] = protectionOf(volume);
   return (
     <>
@@ -93,24 +93,6 @@ export function Snapshots({ volume }: { volume: Volume }) {
           )
         }
       </Loaded>
-    </Section>
-  );
-}
-
-const copyColumns: Column<OldCopy>[] = [
-  { title: "Name", cell: (old) => old.name },
-  { title: "Agent", cell: (old) => <a href={to.agent(old.agent)}>{old.host}</a> },
-  { title: "Size", kind: "number", cell: (old) => bytes(old.bytes) },
-  { title: "Set aside", cell: (old) => dateTime(old.set_aside) },
-  { title: "Note", kind: "text", cell: (old) => old.newer && <Status state="newer" tone="bad" label="newer data" /> },
-];
-
-/** OldCopies lists the copies that moves and restores have set aside. */
-export function OldCopies({ volume }: { volume: Volume }) {
-  if (!volume.old_copies) return null;
-  return (
-    <Section title="Old copies" aside="they take room until you remove them">
-      <Table label="old copies" columns={copyColumns} rows={volume.old_copies} rowKey={(old) => `${old.agent} ${old.name}`} />
     </Section>
   );
 }

@@ -1,10 +1,11 @@
 import { useLive } from "../api/live";
 import type { List, Volume } from "../api/types";
 import { Age, type Column, Empty, Facts, LiveTable, Loaded, Notice, Page, Prose, Section, Status } from "../components";
-import { bytes, capital, none, plural } from "../lib/format";
+import { bytes, capital, none } from "../lib/format";
 import { href, linkTo, type SectionProps, to } from "../lib/router";
 import { useTeam } from "../lib/team";
-import { OldCopies, Protection, ProtectionNotices, Snapshots } from "./Snapshots";
+import { Claims, CopyNotice, copyNote, dataText, OldCopies, secondCopy } from "./Copies";
+import { Protection, ProtectionNotices, Snapshots } from "./Snapshots";
 
 const agentOf = (v: Volume) => (v.agent ? <a href={to.agent(v.agent)}>{v.host || v.agent}</a> : <span class="muted">not placed yet</span>);
 const usersOf = (v: Volume) => v.used_by.map((user, i) => [i > 0 && ", ", <a href={linkTo(user)}>{user.name}</a>]);
@@ -12,7 +13,8 @@ const sizeOf = (v: Volume) => (v.size_bytes ? `${bytes(v.size_bytes)} reserved` 
 
 function noteOf(v: Volume) {
   if (v.old_copies?.some((old) => old.newer)) return <Status state="newer" tone="bad" label="an old copy has newer data" />;
-  return <Prose text={v.activity ?? v.error ?? (v.old_copies ? plural(v.old_copies.length, "old copy", "old copies") : "")} />;
+  if (secondCopy(v)) return <Status state="second" tone="warn" label="it has a second copy" />;
+  return <Prose text={v.activity ?? v.error ?? (copyNote(v) || (v.aliases ? `also named ${v.aliases.join(", ")}` : ""))} />;
 }
 
 const columns: Column<Volume>[] = [
@@ -76,13 +78,21 @@ function VolumePage({ id }: { id: string }) {
             )}
             {v.activity && <Notice tone="busy">{capital(v.activity)}</Notice>}
             {v.pinned && <Notice>It is pinned, so it stays on its agent in a drain.</Notice>}
+            <CopyNotice volume={v} />
             <ProtectionNotices volume={v} />
             <Section title="Details">
               <Facts
                 items={[
-                  ["Kind", v.project ? "volume of a project" : v.resource ? "persistent volume" : "volume of a run"],
+                  [
+                    "Kind",
+                    v.copy ? "copy of a volume" : v.project ? "volume of a project" : v.resource ? "persistent volume" : "volume of a run",
+                  ],
                   ["Project", v.project && <a href={to.project(v.team ?? "", v.project)}>{v.project}</a>],
+                  ["Also named", v.aliases?.join(", ")],
+                  ["Directory", v.directory],
                   ["Agent", agentOf(v)],
+                  ["Data", dataText(v.data)],
+                  ["Writers", v.writers?.join(", ")],
                   ["Used by", v.used_by.length > 0 ? usersOf(v) : "nothing"],
                   [
                     "Size",
@@ -95,7 +105,8 @@ function VolumePage({ id }: { id: string }) {
                 ]}
               />
             </Section>
-            {!v.resource && <Snapshots volume={v} />}
+            <Claims volume={v} />
+            {!v.resource && !v.copy && <Snapshots volume={v} />}
             <OldCopies volume={v} />
           </Page>
         ) : (

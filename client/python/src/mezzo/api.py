@@ -920,6 +920,7 @@ class ServicesOneOffSubmission(TypedDict):
     """OneOffSubmission asks the cluster to run a task once, as `mezzo run` does."""
 
     attached: NotRequired[bool]
+    data: NotRequired[ServicesDataChoice]
     dry_run: NotRequired[bool]
     id: str
     job: SpecOneOff
@@ -1846,6 +1847,9 @@ class ViewsCondition(TypedDict):
     type: str
 
 
+ViewsCopyKind: TypeAlias = 'Literal["replaced", "deleted", "unclaimed"]'
+
+
 class ViewsDominant(TypedDict):
     """Dominant is the resource of which a role has the largest part. Its amounts are in the units of Quota."""
 
@@ -2082,14 +2086,18 @@ class ViewsMasterList(TypedDict):
 
 
 class ViewsOldCopy(TypedDict):
-    """OldCopy is a former copy of a volume, which an agent keeps until a user removes it."""
+    """OldCopy is a copy of a volume that no service gets. An agent keeps it until a user removes it, or until it Expires."""
 
     agent: str
     bytes: float
+    data: NotRequired[ViewsVolumeData]
+    expires: NotRequired[str]
     host: str
+    kind: NotRequired[ViewsCopyKind]
     name: str
     newer: NotRequired[bool]
-    set_aside: str
+    set_aside: NotRequired[str]
+    written: NotRequired[str]
 
 
 class ViewsOverview(TypedDict):
@@ -2433,11 +2441,16 @@ ViewsValues: TypeAlias = 'list[float | None]'
 
 
 class ViewsVolume(TypedDict):
-    """Volume is an item of GET /views/volumes: a persistent volume, or the volume of a project."""
+    """Volume is an item of GET /views/volumes: a persistent volume, the volume of a project, or a copy that no volume has."""
 
     activity: NotRequired[str]
     advice: NotRequired[str]
     agent: NotRequired[str]
+    aliases: NotRequired[list[str]]
+    claims: NotRequired[list[ViewsVolumeClaim]]
+    copy: NotRequired[ViewsOldCopy]
+    data: NotRequired[ViewsVolumeData]
+    directory: NotRequired[str]
     error: NotRequired[str]
     host: NotRequired[str]
     id: str
@@ -2461,6 +2474,26 @@ class ViewsVolume(TypedDict):
     used_by: list[ViewsRef]
     used_bytes: NotRequired[float]
     waived: NotRequired[bool]
+    writers: NotRequired[list[str]]
+
+
+class ViewsVolumeClaim(TypedDict):
+    """VolumeClaim is a mount that gets the data of a volume."""
+
+    down: NotRequired[bool]
+    machine: NotRequired[bool]
+    project: str
+    replica: NotRequired[int]
+    service: str
+    target: str
+    writes: NotRequired[bool]
+
+
+class ViewsVolumeData(TypedDict):
+    """VolumeData says which data a volume or a copy has."""
+
+    generation: NotRequired[int]
+    id: NotRequired[str]
 
 
 class ViewsVolumeList(TypedDict):
@@ -2477,7 +2510,7 @@ class ViewsVolumeList(TypedDict):
 ViewsVolumeProtection: TypeAlias = 'Literal["protected", "pending", "unprotected", "overdue", "own_machine", "at_risk", "unknown"]'
 
 
-ViewsVolumeState: TypeAlias = 'Literal["in_use", "unused", "lost"]'
+ViewsVolumeState: TypeAlias = 'Literal["in_use", "unused", "lost", "deleted", "unclaimed"]'
 
 
 VolumesFailure: TypeAlias = 'Literal["unreachable", "full", "wrong_key", "damaged", "missing", "long_pause", "hook", "in_use", "outdated", "other"]'

@@ -1,0 +1,229 @@
+package cli_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"mezzo/api/discovery"
+	"mezzo/api/mesos/v1/master"
+	"mezzo/api/services"
+	"mezzo/cli"
+)
+
+// dataCluster is a fake master that keeps volumes and asks questions. Commands send one request at a time.
+type dataCluster struct {
+	*cluster
+	revision  int
+	volumes   services.Volumes
+	questions func(plans int, choice services.DataChoice) []services.DataQuestion // plans counts from 1
+	plans     int
+	purges    int      // the reads of the volumes after which a purged copy is gone
+	changes   []string // the requests that have changed something
+	origin    services.Origin
+}
+
+func newDataCluster(t *testing.T, volumes string) *dataCluster {
+	c := &dataCluster{cluster: maintenanceCluster(t), revision: discovery.DataClaims}
+	if err := json.Unmarshal([]byte(volumes), &c.volumes); err != nil {
+		t.Fatal(err)
+	}
+	mux := c.server.Config.Handler.(*http.ServeMux)
+	serve := func(path string, answer func(decode func(any)) any) {
+		mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
+			_ = json.NewEncoder(w).Encode(answer(func(request any) { _ = json.NewDecoder(r.Body).Decode(request) }))
+		})
+	}
+	serve("/services/", func(func(any)) any { return struct{}{} })
+	serve("GET "+discovery.Path, func(func(any)) any { return discovery.Cluster{Name: "prod", APIRevision: c.revision} })
+	serve("GET "+services.VolumesPath, func(func(any)) any {
+		if c.purges--; c.purges == 0 {
+			c.volumes.Copies = slices.DeleteFunc(c.volumes.Copies, func(old services.OldCopy) bool {
+				return slices.Contains(c.changes, "purge_volume "+old.Name)
+			})
+		}
+		return c.volumes
+	})
+	serve("POST "+services.PlanPath, func(decode func(any)) any {
+		var s services.Submission
+		decode(&s)
+		c.plans++
+		c.origin = *s.Origin
+		return services.Plan{Project: s.Project.Name, Questions: c.questions(c.plans, s.Data)}
+	})
+	serve("POST "+services.SubmitPath, func(decode func(any)) any {
+		var s services.Submission
+		decode(&s)
+		c.changes = append(c.changes, fmt.Sprint("submit ", s.Data))
+		return services.Plan{Project: s.Project.Name}
+	})
+	serve("POST "+services.CommandPath, func(decode func(any)) any {
+		var command services.Command
+		decode(&command)
+		c.changes = append(c.changes, fmt.Sprint(command.Verb, " ", command.Volume))
+		if command.Verb == services.RemoveVolume {
+			c.volumes.Volumes = slices.DeleteFunc(c.volumes.Volumes, func(v services.Volume) bool { return v.Name == command.Volume })
+			deleted := services.OldCopy{Name: command.Volume + "@9", Kind: services.Deleted, Expires: time.Unix(now, 0)}
+			c.volumes.Copies = append(c.volumes.Copies, deleted)
+		}
+		c.purges = 2
+		return services.Plan{}
+	})
+	return c
+}
+
+// expect runs a command, in a terminal unless typed is empty. It checks a part of the output, and the changes.
+func (c *dataCluster) expect(line, typed, want string, changes ...string) {
+	c.t.Helper()
+	var d cli.Deps
+	if typed != "" {
+		d = cli.Deps{Keyboard: silentKeyboard{}, Stdin: strings.NewReader(typed)}
+	}
+	c.plans, c.changes = 0, nil
+	r := executeWith(c.t, d, append(strings.Fields(line), "--master="+c.addr())...)
+	if got := fmt.Sprintf("%s%s%v, code %d", r.stdout, r.stderr, r.err, r.code); !strings.Contains(got, want) || !slices.Equal(c.changes, changes) {
+		c.t.Errorf("mezzo %s, typed %q: changes %q, want %q; got\n%s\nwant %q", line, typed, c.changes, changes, got, want)
+	}
+}
+
+func writeComposeFile(t *testing.T, text string) {
+	t.Chdir(t.TempDir())
+	if err := os.WriteFile("compose.yaml", []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestUpAsks checks that a submission carries an answer only if the user has given it for each question that it would answer.
+func TestUpAsks(t *testing.T) {
+	writeComposeFile(t, "name: shop\nservices: {db: {image: 'file:///db.tar'}}")
+	c := newDataCluster(t, "{}")
+	empty := services.DataQuestion{Volume: "a", Text: "db would start EMPTY", Keep: "keep a", Leave: "start empty"}
+	other := services.DataQuestion{Volume: "b", Text: "b would stay behind", Keep: "keep b", Leave: "leave b"}
+	move := services.DataQuestion{Volume: "c", Text: "c must move", Keep: "move c"}
+	writer := services.DataQuestion{Volume: "a", Text: "a would get two writers", Share: "share a"}
+	ask := func(all ...services.DataQuestion) {
+		c.questions = func(int, services.DataChoice) []services.DataQuestion { return all }
+	}
+	const none, keep, leave = "submit {false false false}", "submit {true false false}", "submit {false true false}"
+
+	ask()
+	c.expect("up -d", "", "code 0", none)
+	ask(empty)
+	c.expect("up -d", "", "db would start EMPTY; to go on, add --keep-data or --leave-data, code 1")
+	c.expect("up -d --share-data", "", "nothing has changed")
+	c.expect("up --plan", "keep\n", "Data: db would start EMPTY\n  --keep-data   keep a\n  --leave-data  start empty\n<nil>")
+	c.expect("up --plan --exit-code", "", "code 2")
+	c.expect("up -d --keep-data", "", "chosen: --keep-data  keep a", keep)
+	c.expect("up -d", "\n", "(keep/leave/cancel) nothing has changed")
+	c.expect("up -d", "leave\n", "code 0", leave)
+
+	ask(empty, move) // Keep would also decide the first question.
+	c.expect("up -d", "leave\nkeep\n", "c must move; to go on, add --keep-data")
+
+	c.questions = func(_ int, choice services.DataChoice) []services.DataQuestion { // An answer raises a question.
+		if choice.Keep {
+			return []services.DataQuestion{empty, writer}
+		}
+		return []services.DataQuestion{empty}
+	}
+	c.expect("up -d", "keep\nshare\n", "(share/cancel)", "submit {true false true}")
+
+	c.questions = func(plans int, _ services.DataChoice) []services.DataQuestion { // A question comes up during the upload.
+		return []services.DataQuestion{empty, other}[:min(2, max(1, plans-1))]
+	}
+	c.expect("up -d", "leave\n", "b would stay behind")
+	c.expect("up -d", "leave\nleave\n", "code 0", leave)
+
+	ask()
+	for _, c.revision = range []int{discovery.DataClaims, 0} { // Release 0.1.0 refuses fields that it does not know.
+		c.expect("up -d -p second", "", "code 0", none)
+		if c.origin.Instance != (c.revision > 0) {
+			t.Errorf("a master of revision %d gets the origin %+v", c.revision, c.origin)
+		}
+	}
+	c.expect("up -d --keep-data", "", "runs an earlier release")
+}
+
+// TestDownVolumes checks which volumes `mezzo down --volumes` deletes.
+func TestDownVolumes(t *testing.T) {
+	const volumes = `{"volumes": [
+	  {"project": "shop", "name": "own", "owned": true}, {"project": "shop", "name": "external", "external": true},
+	  {"project": "shop", "name": "external_now", "owned": true}, {"project": "blog", "name": "foreign", "owned": true},
+	  {"project": "shop", "name": "first", "aliases": ["renamed"], "owned": true}, {"project": "shop", "name": "each_2", "owned": true},
+	  {"project": "shop", "name": "undeclared", "owned": true}, {"project": "shop", "name": "unmarked"},
+	  {"project": "shop", "name": "data", "owned": true, "directory": "./data"},
+	  {"project": "shop", "name": "lent", "owned": true, "claims": [{"project": "blog"}]}]}`
+	const rest = `
+services:
+  db: {image: db, volumes: ["one:/a", "two:/b", "each:/c"]}
+volumes:
+  one: {name: renamed}
+  two: {name: unmarked}
+  each: {name: "each_{{.Task.Slot}}"}
+  unmounted: {name: own}
+  external_now: {external: true}
+`
+	removal := func(names string) (changes []string) {
+		for name := range strings.FieldsSeq(names) {
+			changes = append(changes, "remove_volume "+name)
+		}
+		return changes
+	}
+	const down = "down --volumes shop"
+	writeComposeFile(t, "name: shop"+rest)
+	newDataCluster(t, volumes).expect(down, "", "undelete own` brings it back until 2027-01-15T08:00:00Z", removal("own first each_2")...)
+	newDataCluster(t, volumes).expect(down, "no\n", "3 volumes of project shop in team , in the cluster prod at ")
+	newDataCluster(t, volumes).expect(down, "yes\n", "keep their data: external, ", removal("own first each_2")...)
+	old := newDataCluster(t, volumes)
+	old.revision = 0
+	old.expect(down, "", "a deletion can't be undone")
+	for _, file := range []string{"name: other" + rest, "name: other\nservices: {db: {imag: db}}"} {
+		writeComposeFile(t, file)
+		newDataCluster(t, volumes).expect(down+" --yes", "no\n", "code 0", removal("own external_now first each_2 undeclared")...)
+	}
+	for _, file := range []string{"name: shop\nservices: {db: {imag: db}}", "name: ["} {
+		writeComposeFile(t, file)
+		newDataCluster(t, volumes).expect(down, "", "can't be loaded")
+	}
+}
+
+const volumesWithCopies = `{
+  "volumes": [{"team": "ann", "name": "db", "aliases": ["pg"], "agent_id": "m-S1", "host": "host2", "data": {"id": "d1", "generation": 3},
+    "claims": [{"project": "shop", "service": "db", "target": "/data", "writes": true}],
+    "old_copies": [{"name": "db", "kind": "unclaimed", "agent_id": "m-S0", "host": "host1"}]}],
+  "copies": [{"team": "ann", "name": "db@7", "kind": "deleted", "host": "host1", "expires": "2027-01-20T00:00:00Z"},
+    {"team": "ann", "name": "web@8", "kind": "deleted", "host": "host1"}, {"team": "ann", "name": "stray", "kind": "unclaimed", "host": "host1"}]}`
+
+// TestRemoveCopies checks that each command deletes only the data that it names.
+func TestRemoveCopies(t *testing.T) {
+	fresh := func() *dataCluster { return newDataCluster(t, volumesWithCopies) }
+	fresh().expect("volumes rm pg", "", "undelete db", "remove_volume db")
+	fresh().expect("volumes rm db --purge", "", "purged 1 deleted volume", "remove_volume db", "purge_volume db@9")
+	fresh().expect("volumes purge db", "", "purged 1 deleted volume", "purge_volume db@7")
+	fresh().expect("volumes purge --all", "yes\n", "purged 2 deleted volumes", "purge_volume db@7", "purge_volume web@8")
+	c := fresh()
+	c.expect("volumes purge --all", "no\n", "nothing has changed")
+	c.expect("volumes purge db stray", "", `no deleted volume "stray"`)
+	c.expect("volumes rm stray", "", "`mezzo volumes rm host1 stray` deletes it")
+	c.expect("volumes rm host1 db --login=team:ann", "", "") // It calls only the agent.
+}
+
+// TestListCopies checks that all copies and names are shown. The real read API converts the scheduler's answer.
+func TestListCopies(t *testing.T) {
+	c := newDataCluster(t, volumesWithCopies)
+	c.set(master.Call_GET_STATE, `{"type":"GET_STATE"}`)
+	list := strings.Join(strings.Fields(c.run("volumes").stdout+c.run("describe", "volume", "pg").stdout), " ")
+	for _, want := range []string{
+		"also named pg", "host1 db ann second copy", "host1 stray ann unclaimed", "db@7 ann deleted - - - can be undeleted until 2027-01-20",
+		"Data: d1, generation 3", "shop/db all replicas /data writes up",
+	} {
+		if strings.Count(list, want) != 1 {
+			t.Errorf("want %q once in %s", want, list)
+		}
+	}
+}
