@@ -136,9 +136,10 @@ var AgentPaths = map[string]Path{
 	"/task/file":      {Area: Read},
 	"/task/terminal":  {Area: Write}, // authorized like a session with input; see AgentCall
 
-	"/volumes/archive": {Area: Write},  // the handler checks VolumeArchive
-	"/volumes/steps":   {Area: Public}, // the handler asks for a master's certificate
-	"/repositories":    {Area: Public}, // the handler requires a ticket from the masters
+	"/volumes/archive":   {Area: Write},  // the handler checks VolumeArchive
+	"/volumes/inventory": {Area: Public}, // the handler asks for a master's certificate
+	"/volumes/steps":     {Area: Public}, // likewise
+	"/repositories":      {Area: Public}, // the handler requires a ticket from the masters
 
 	"/debug":            DebugPath,
 	"/flags":            readPath(ViewFlags),

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"mezzo/agent/qos/disk"
+	"mezzo/agent/volume"
 	"mezzo/agent/workdir"
 	"mezzo/api/errs"
 	"mezzo/api/resources"
@@ -78,6 +79,10 @@ func minusSystemReserve(total, system uint64) uint64 {
 // diskBytes returns how much of its disk an agent has for tasks. Call it before the checkpoint is opened.
 func diskBytes(workDir string) (uint64, error) {
 	_, err := os.Lstat(journalPath(workDir))
-	volumes, _ := os.ReadDir(filepath.Dir(workdir.NamedRoot(workDir))) // they outlive the checkpoint
-	return disk.Capacity(workDir, errors.Is(err, fs.ErrNotExist) && len(volumes) == 0)
+	// Volumes outlive the checkpoint. The root of the named ones always exists, because it has the disk's ID.
+	root := workdir.NamedRoot(workDir)
+	kinds, _ := os.ReadDir(filepath.Dir(root))
+	named, _ := volume.ListNamed(workDir)
+	hasVolumes := len(named) > 0 || slices.ContainsFunc(kinds, func(e fs.DirEntry) bool { return e.Name() != filepath.Base(root) })
+	return disk.Capacity(workDir, errors.Is(err, fs.ErrNotExist) && !hasVolumes)
 }

@@ -53,6 +53,7 @@ type loop struct {
 	disk       *diskWatch         // disk space of containers
 	sandboxes  *collector         // removal of old sandboxes
 	volumes    *volume.Store      // all volumes
+	diskReport *diskReport        // tells the master which disk has them
 	volumeOps  *operation.Manager // snapshots, restores and moves of named volumes; it has locks of its own
 	conditions *conditions        // whether the agent is sick
 	records    *recorder          // records of ended tasks

@@ -12,6 +12,7 @@ import (
 	"mezzo/agent/volume"
 	"mezzo/agent/volume/operation"
 	"mezzo/api/ids"
+	"mezzo/api/link"
 	"mezzo/api/network/reach"
 	"mezzo/isolator"
 )
@@ -33,9 +34,11 @@ func (l *loop) openParts(d Deps, rules func(role, principal string) reach.Rules)
 	if l.leases, err = openLeases(l.cfg.WorkDir); err != nil {
 		return err
 	}
+	l.diskReport = &diskReport{master: l.master, current: func() *link.Disk { return l.volumes.Disk() }, due: make(chan struct{}, 1)}
 	l.volumes = volume.Open(volume.Config{
 		WorkDir: l.cfg.WorkDir, Log: l.log, Inbox: l.Inbox, Journal: l, Admit: func() error { return l.disk.admitVolume() },
-		Gone: func(ctx context.Context, id ids.ContainerID) bool { return l.runner.Gone(ctx, id) },
+		Gone:    func(ctx context.Context, id ids.ContainerID) bool { return l.runner.Gone(ctx, id) },
+		Changed: l.diskReport.changed,
 	})
 	l.disk = newDiskWatch(l, d, l.log)
 	l.volumeOps = operation.New(operation.Config{Log: l.log, Host: operationHost{l}, Volumes: l.volumes, Cgroups: d.Workers})
@@ -58,6 +61,7 @@ func (l *loop) openParts(d Deps, rules func(role, principal string) reach.Rules)
 // startWorkers starts the background work of the parts. Call it after recover, and before run. images may be nil.
 func (l *loop) startWorkers(vitals *health.Reader, images Images) {
 	l.volumes.Start()
+	l.Go(func() { l.diskReport.watch(l.Inbox) })
 	l.Go(func() { l.disk.manager.Run(l.Context()) })
 	l.Go(func() { l.volumeOps.Run(l.Context()) })
 	l.conditions.watch(vitals)

@@ -58,6 +58,7 @@ func (l *loop) hello(ctx context.Context) (*link.Hello, error) {
 	}
 	h, err := inbox.Ask(ctx, l.Inbox, func() *link.Hello {
 		h := l.conditions.addTo(l.core.Hello())
+		l.diskReport.addTo(h)
 		h.Routes = l.routes.resume()
 		return h
 	})
@@ -87,6 +88,7 @@ func (l *loop) attached(ctx context.Context, w *link.Welcome, stream *outbox) er
 		l.master.stream = stream
 		go l.leases.renewOn(stream, l.isAlive) // ends with the stream
 		l.conditions.attached()
+		l.diskReport.attached(w)
 		l.routes.attached()
 		l.usage.reports = pace{every: millis(w.GetUsageIntervalMillis())}
 		l.step(core.Attached{Welcome: w})

@@ -147,21 +147,22 @@ func (s *Server) routes() map[string]http.HandlerFunc {
 		})
 	}
 	table := map[string]http.HandlerFunc{
-		"":                 read(s.page), // for browsers only
-		"/api/v1":          s.operator,
-		"/api/v1/executor": s.executorAPI,
-		"/files/download":  s.handler(s.download),
-		web.LogPath:        s.handler(s.taskLog),
-		web.FilesPath:      read(s.taskFiles),
-		web.FilePath:       s.handler(s.taskFile),
-		web.TerminalPath:   s.taskTerminal,
-		"/debug":           s.debug,
-		backup.VolumePath:  s.volumeArchive,
-		volumes.StepsPath:  s.volumeOperation,
-		"/health":          s.health,
-		"/help":            s.help,
-		"/logging/toggle":  s.Guard.LogLevel(s.LogLevel),
-		"/metrics":         read(s.prometheus),
+		"":                    read(s.page), // for browsers only
+		"/api/v1":             s.operator,
+		"/api/v1/executor":    s.executorAPI,
+		"/files/download":     s.handler(s.download),
+		web.LogPath:           s.handler(s.taskLog),
+		web.FilesPath:         read(s.taskFiles),
+		web.FilePath:          s.handler(s.taskFile),
+		web.TerminalPath:      s.taskTerminal,
+		"/debug":              s.debug,
+		backup.VolumePath:     s.volumeArchive,
+		volumes.StepsPath:     s.volumeOperation,
+		volumes.InventoryPath: s.volumeInventory,
+		"/health":             s.health,
+		"/help":               s.help,
+		"/logging/toggle":     s.Guard.LogLevel(s.LogLevel),
+		"/metrics":            read(s.prometheus),
 	}
 	if s.Blobs != nil {
 		table[repository.BlobsAt] = s.Blobs.ServeHTTP

@@ -26,8 +26,9 @@ func fromMaster(r *http.Request) bool {
 	return channel.From(r.Context()).Machine.Kind == authority.Master
 }
 
-// allowOperation reports whether the caller of r may order or cancel an operation. If not, it writes the error response. An agent without
-// a certificate can't recognize a master, and requires an admin instead. In an open cluster, each caller is an admin.
+// allowOperation reports whether the caller of r may order or cancel an operation, or read the inventory. If not, it writes the error
+// response. An agent without a certificate can't recognize a master, and requires an admin instead. In an open cluster, each caller is
+// an admin.
 func (s *Server) allowOperation(w http.ResponseWriter, r *http.Request) bool {
 	switch {
 	case fromMaster(r):
@@ -89,4 +90,18 @@ func (s *Server) putOperation(w http.ResponseWriter, r *http.Request, id string)
 		return err
 	}
 	return httpserve.JSON(w, r, report)
+}
+
+// volumeInventory serves volumes.InventoryPath.
+func (s *Server) volumeInventory(w http.ResponseWriter, r *http.Request) {
+	if !s.allowOperation(w, r) {
+		return
+	}
+	all, err := s.Volumes.Inventory()
+	if err == nil {
+		err = httpserve.JSON(w, r, all)
+	}
+	if err != nil {
+		s.fail(w, r, err)
+	}
 }

@@ -71,6 +71,7 @@ func publish(root, staged, path string, rule onConflict) error {
 func (v Named) publish(staged string, data volumes.Identity) error {
 	unlock, _ := v.store.publishing.Close(context.Background(), nil, v.Dir) // only its context can make it fail
 	defer unlock()
+	defer v.store.changed()
 	if _, err := os.Lstat(v.Data()); errors.Is(err, fs.ErrNotExist) {
 		if err := write(filepath.Join(v.Dir, labelFile), label{ID: cmp.Or(data.ID, newID()), Generation: data.Generation}); err != nil {
 			return err

@@ -10,6 +10,7 @@
 // # On disk
 //
 //	volumes/roles/ROLE/ID/                         a persistent volume; a MOUNT disk is a volume as a whole
+//	volumes/named/disk.json                        the ID of the disk; see inventory.go
 //	volumes/named/@role/@principal/NAME/           a named volume: data/, and copy.json with its volumes.Identity
 //	volumes/named/@role/@principal/NAME@7/         the retained copy: what the operation of generation 7 has replaced
 //	volumes/named/steps/@role/@principal/NAME/     what only operations use:

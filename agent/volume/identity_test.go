@@ -1,9 +1,12 @@
 package volume
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"mezzo/agent/launch"
@@ -11,6 +14,7 @@ import (
 	"mezzo/api/backup"
 	"mezzo/api/errs"
 	"mezzo/api/labels"
+	"mezzo/api/services/spec"
 	"mezzo/api/volumes"
 )
 
@@ -206,4 +210,58 @@ func TestDeletion(t *testing.T) {
 	wantIdentity(t, s.Named(team, "db@10"), "Y", 0)
 	purge(volumes.Retire{Generation: 11, ID: "Z"})
 	expect(t, v, "db@10=second")
+}
+
+func TestInventory(t *testing.T) {
+	s, v := newStore(t)
+	seen := map[uint64]string{0: ""}
+	expectCopies := func(s *Store, want string) {
+		t.Helper()
+		if len(s.inventory.stale) > 0 { // as the worker does
+			<-s.inventory.stale
+			s.rescan()
+		}
+		reported := s.Disk()
+		all, err := s.Inventory()
+		must(t, err)
+		got := ""
+		for _, c := range all.Copies {
+			got += fmt.Sprintf("%s/%s=%.1s ", c.Team, c.Name, c.Data.ID)
+		}
+		if before, known := seen[all.Revision]; strings.TrimSpace(got) != want || known && before != want || s.Disk() != reported {
+			t.Fatalf("got %q with revision %d after the report %v, want %q", got, all.Revision, reported, want)
+		}
+		seen[all.Revision] = want
+	}
+	must(t, start(t, s.Named(workdir.Owner{Role: "shop", Principal: "spark"}, "db"), order("S"), "no team's"))
+	expectCopies(s, "")
+	must(t, start(t, v, order("X"), "rows"))
+	expectCopies(s, "shop/db=X")
+	must(t, v.Retire(volumes.Retire{Generation: 2}))
+	expectCopies(s, "shop/db@2=X")
+
+	name := spec.AnonymousName("p.", "/data")
+	a, err := s.Attach(t.Context(), Request{
+		Container: "c", Added: func(context.Context, string) error { return nil },
+		Plan: &launch.Plan{NamedDir: filepath.Dir(v.Dir), AnonymousPrefix: "p.", Claims: map[string]labels.DataClaim{name: order("A")}},
+	})
+	must(t, err)
+	source, err := a.AddAnonymous(t.Context(), "/data")
+	must(t, errors.Join(err, a.Create(source, makePristine), s.Anonymous.Starting(t.Context(), "c")))
+	a.Close()
+	expectCopies(s, "shop/db@2=X")
+
+	must(t, os.RemoveAll(filepath.Join(s.cfg.WorkDir, "meta")))
+	next := openStore(s.cfg.WorkDir)
+	expectCopies(next, "shop/db@2=X")
+	must(t, put(source, "rows"))
+	if got := next.Anonymous.Finish(t.Context(), "c"); len(got) != 1 || got[0].ID != "A" {
+		t.Errorf("the status has %+v", got)
+	}
+	expectCopies(next, "shop/db@2=X shop/"+name+"=A")
+
+	must(t, os.RemoveAll(workdir.NamedRoot(s.cfg.WorkDir)))
+	if id := s.Disk().GetId(); id == "" || next.Disk().GetId() != id || openStore(s.cfg.WorkDir).Disk().GetId() == id {
+		t.Errorf("the disk's ID %q must survive a restart, and be lost with the volumes", id)
+	}
 }

@@ -50,6 +50,7 @@ func (s *Store) Import(ctx context.Context, o workdir.Owner, name string, fill f
 		return err
 	}
 	defer leave()
+	defer s.rescan() // the caller's next plan must find the volume
 	if err := s.reserveNamed(ownerDir, name, nil /* fill has checked the space */); err != nil {
 		return err
 	}

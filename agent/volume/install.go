@@ -79,6 +79,7 @@ func (v Named) Installed(generation int64) (bool, error) {
 //
 // Errors: ErrOutdated; errs.NotFound; errs.Exhausted if the owner has too many volumes.
 func (v Named) Install(in volumes.Install) error {
+	defer v.store.changed()
 	if done, err := v.Installed(in.Generation); done || err != nil {
 		return err
 	}
@@ -213,6 +214,7 @@ func (s state) isMeant(r volumes.Retire) bool { return s.exists && (r.ID == "" |
 
 // Retire turns the volume into a retained copy if it has the step's ID and a lower generation, and refuses lower ones from now on.
 func (v Named) Retire(r volumes.Retire) error {
+	defer v.store.changed()
 	must, err := v.MustRetire(r)
 	if err != nil {
 		return err

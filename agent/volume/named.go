@@ -132,6 +132,7 @@ func (s *Store) Remove(ctx context.Context, o workdir.Owner, name string, checkU
 		return err
 	}
 	leave()
+	s.rescan() // the caller's next plan must not find the volume
 	s.cfg.Log.Info("volume removed", "volume", name, "role", o.Role, "principal", o.Principal)
 	return deleteData()
 }
@@ -157,6 +158,7 @@ func (s *Store) trashNamed(volumeDir string) (deleteData func() error, err error
 		return nil, errors.Join(err, tenantfs.RemoveAll(trash))
 	}
 	s.pruneOwner(filepath.Dir(volumeDir))
+	s.changed()
 	return func() error { return tenantfs.RemoveAll(trash) }, nil
 }
 

@@ -19,6 +19,8 @@ type Config struct {
 	Admit func() error
 	// Gone reports whether a container is known to exist no longer, and not to be launched either.
 	Gone func(context.Context, ids.ContainerID) bool
+	// Changed is called when Store.Disk has a new result. It must not block, and may be nil.
+	Changed func()
 
 	// Persistent volumes change together with the agent's resources, and so on its loop.
 	Inbox   *inbox.Inbox
@@ -30,8 +32,9 @@ type Store struct {
 	Persistent *Persistent
 	Anonymous  *anonymous.Manager
 
-	cfg  Config
-	gate gate
+	cfg       Config
+	gate      gate
+	inventory inventory
 	// publishing is closed for a Named.Dir while that volume gets its first data and its ID.
 	publishing gate
 	// namedMu is held from the count of the named volumes until a new one exists, and while their owners' directories are removed.
@@ -40,10 +43,10 @@ type Store struct {
 
 // Open returns the Store of a work_dir. It completes the Installs that a crash has interrupted, and gives each copy an ID.
 func Open(cfg Config) *Store {
-	s := &Store{cfg: cfg}
+	s := &Store{cfg: cfg, inventory: inventory{stale: make(chan struct{}, 1)}}
 	s.Persistent = &Persistent{inbox: cfg.Inbox, log: cfg.Log, workDir: cfg.WorkDir, journal: cfg.Journal, all: map[string]*directory{}}
 	s.Anonymous = anonymous.New(anonymous.Config{
-		WorkDir: cfg.WorkDir, Log: cfg.Log, Gone: cfg.Gone, Delete: s.deleteNamed,
+		WorkDir: cfg.WorkDir, Log: cfg.Log, Gone: cfg.Gone, Delete: s.deleteNamed, Changed: s.changed,
 		ID: func(dir string) string {
 			data, _ := Named{s, dir}.Identity() // empty if it is unknown
 			return data.ID
@@ -55,11 +58,12 @@ func Open(cfg Config) *Store {
 		}
 	}
 	s.migrate()
+	s.rescan()
 	return s
 }
 
-// Start starts the workers that clean up after the agent's earlier process. Call it after Persistent.Recover, and before the loop
-// and the API can change volumes.
+// Start starts the workers that clean up after the agent's earlier process, and keep Disk current. Call it after Persistent.Recover,
+// and before the loop and the API can change volumes.
 func (s *Store) Start() {
 	workers, trash := s.cfg.Inbox, listTrash(s.cfg.WorkDir, s.Persistent.atStart)
 	workers.Go(func() {
@@ -70,6 +74,7 @@ func (s *Store) Start() {
 		}
 	})
 	workers.Go(func() { s.Anonymous.Run(workers.Context()) })
+	workers.Go(func() { s.watchInventory(workers.Context()) })
 }
 
 // Lock waits for the launches, imports and removals that use one of the keys, and holds back further ones until the caller calls

@@ -8,6 +8,7 @@
 //	volumes/roles/<role>/<id>                                                      persistent volumes
 //	volumes/reservations                                                           backup of the list of reservations and volumes
 //	volumes/named/@<role>/@<principal>/<name>/data                                 named volumes
+//	volumes/named/disk.json                                                        the ID of the disk that has them
 //	repositories/volumes/<team>/<name>                                             snapshots of other agents' volumes
 //
 // The first line is Mesos's layout, which tools rely on. A command task is its own

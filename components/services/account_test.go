@@ -19,7 +19,7 @@ func tenantsWith(limits ledger.Settings) (greedy, modest *tenant) {
 	s := New(Default(), Deps{Log: slog.New(slog.DiscardHandler)})
 	s.budget = newBudget(ledger.New(limits))
 	add := func(team string) *tenant {
-		one := newTenant(&term{Scheduler: s}, team)
+		one := newTenant(&term{Scheduler: s, inventories: &inventories{}}, team)
 		one.records = &records{}
 		one.operations = operations.New(context.Background(), operations.Config{})
 		one.core, _ = core.New(state.Config{}, nil)

@@ -212,6 +212,7 @@ func (t *term) serveSubmission(w http.ResponseWriter, r *http.Request, dryRun bo
 	}
 	s.Project.SetDefaults()
 	invalid := s.Project.Validate()
+	t.refreshInventories(r.Context())
 	var plan api.Plan
 	err = t.with(r.Context(), scope.Team, func(one *tenant) (err error) {
 		plan, err = one.submit(t.ctx, guard.Caller(r.Context()), &s, invalid, dryRun)

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"mezzo/access"
 	"mezzo/access/guard"
@@ -30,6 +31,7 @@ func newServer(t *testing.T) (serve func(w http.ResponseWriter, login, method, t
 	s := New(Default(), Deps{Log: log})
 	s.guard, s.budget = g, newBudget(ledger.New(nil))
 	current := &term{Scheduler: s, ctx: t.Context(), events: newEventLog()}
+	current.inventories = &inventories{asked: time.Now().AddDate(1, 0, 0)} // recent, so that no request calls the master
 	one = newTenant(current, "shop")
 	current.tenants = map[string]*tenant{"shop": one}
 	s.current.Store(current)

@@ -52,7 +52,7 @@ type roleQuota struct {
 	Consumed map[string]float64 `json:"consumed"`
 }
 
-// observer reads the agents, the usage and the quota for all tenants together. It runs only while there are tenants.
+// observer reads the agents, their inventories, the usage and the quota for all tenants together. It runs only while there are tenants.
 type observer struct {
 	term   *term
 	latest atomic.Pointer[observation] // nil until the first round has ended
@@ -141,6 +141,7 @@ func (o *observer) readAgents(ctx context.Context, into *observation) error {
 	if !proto.Equal(into.agents, resp.GetGetAgents()) {
 		into.agents = resp.GetGetAgents()
 	}
+	o.term.inventories.update(into.agents, asked)
 	return nil
 }
 
@@ -194,8 +195,9 @@ func (m *measurement) quota(role string) event.Quota {
 // observe passes to the core what is new in the observer's knowledge.
 func (t *tenant) observe() {
 	t.observeBucket()
+	defer t.observeInventories() // after the agents that have them
 	now := t.term.observer.latest.Load()
-	if now == nil {
+	if now == nil || now.asked.Before(t.seenCopies.asked) { // An older list may lack an agent whose inventory the core has.
 		return
 	}
 	if now.agents != t.seen.agents && now.agents != nil {
@@ -220,15 +222,14 @@ func (t *tenant) observeAgents(agents *master.Response_GetAgents) {
 	}
 }
 
-// locate returns "HOST:PORT" of a registered agent. If the ID is unknown, it takes the agent with the same host and port.
+// locate returns "HOST:PORT" of a registered agent. If the ID is unknown, it takes the agent with the same disk.
 //
 // Errors: errs.Unavailable.
 func (o *observer) locate(ctx context.Context, p volumes.Place) (string, error) {
 	var found *master.Response_GetAgents_Agent
 	for _, a := range o.agents(ctx).GetAgents() {
 		at := placeOf(a)
-		sameAddress := at.Host == p.Host && at.Port == p.Port
-		if at.Agent == p.Agent || found == nil && sameAddress {
+		if at.Agent == p.Agent || found == nil && at.Is(p) {
 			found = a
 		}
 	}

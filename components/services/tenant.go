@@ -68,6 +68,7 @@ type memory struct {
 	unacked    []*v1.TaskStatus // what the core has handled since the last flush
 	blocked    event.Blocked    // the last that the core has got
 	seen       observation      // what the core has got from the observer
+	seenCopies seenInventories  // what it has got from the inventories
 	sweepIsDue bool             // some of the tenant's secrets may be unused
 	charged    int64            // the bytes of memory that the team's account pays for
 	measured   time.Time        // when charged was set
@@ -173,6 +174,9 @@ func (t *tenant) serve(ctx context.Context, r *request) (err error) {
 		t.dropWatchers()
 		t.chargeMemory(0)
 	}()
+	if r != nil && t.term.observer.latest.Load() == nil { // Nothing has kept the inventories current.
+		t.term.refreshInventories(ctx)
+	}
 	if err := t.load(); err != nil {
 		return err
 	}
@@ -279,6 +283,7 @@ func (t *tenant) await(ctx context.Context) (*request, error) {
 	case r := <-t.requests:
 		stopWaiting()
 		t.observeBucket() // a snapshot that follows `mezzo repository set` must go to that bucket
+		t.observeInventories()
 		return r, nil
 	case <-rested:
 	case <-wake:

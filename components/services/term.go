@@ -18,11 +18,12 @@ import (
 // term is one period in which this master leads. Nothing of it outlives the period, except what is in the log.
 type term struct {
 	*Scheduler
-	ctx      context.Context // ends with the term
-	store    state.Store
-	events   *eventLog
-	observer *observer
-	sizes    volumeSizes
+	ctx         context.Context // ends with the term
+	store       state.Store
+	events      *eventLog
+	observer    *observer
+	sizes       volumeSizes
+	inventories *inventories
 	// unreadable is set if the log has a tenant that this release can't identify. It never changes after startTerm.
 	unreadable error
 	restored   time.Time // the result of Deps.Restored; never changed
@@ -36,6 +37,7 @@ type term struct {
 func startTerm(ctx context.Context, s *Scheduler, store state.Store) *term {
 	t := &term{Scheduler: s, ctx: ctx, store: store, events: newEventLog(), tenants: map[string]*tenant{}}
 	t.observer = newObserver(t)
+	t.inventories = newInventories(ctx, t.fetchInventory, t.inventoryFetched)
 	if s.deps.Restored != nil {
 		t.restored = s.deps.Restored()
 	}

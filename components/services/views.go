@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"mezzo/access"
@@ -56,6 +57,30 @@ func view[T any](t *term, r *http.Request, read func(*tenant, api.Scope) []T) (a
 		all = append(all, p.value...)
 	}
 	return all, api.Unknown{UnknownTeams: unknown}, err
+}
+
+// viewWithCopies is like view with fresh inventories. At the end, it adds the teams that have copies on agents, but no tenant.
+func viewWithCopies[T any](t *term, r *http.Request, read func(*tenant, api.Scope) []T) (all []T, missing api.Unknown, err error) {
+	scope, err := t.scopeOf(r)
+	if err != nil {
+		return nil, missing, err
+	}
+	t.refreshInventories(r.Context())
+	var answered sync.Map // by team
+	all, missing, err = view(t, r, func(one *tenant, scope api.Scope) []T {
+		answered.Store(one.team, true)
+		return read(one, scope)
+	})
+	for _, team := range t.inventories.teams() {
+		_, done := answered.Load(team)
+		if err == nil && !done && !slices.Contains(missing.UnknownTeams, team) && t.sees(guard.Caller(r.Context()), scope, team) {
+			err = t.with(r.Context(), team, func(one *tenant) error {
+				all = append(all, read(one, scope)...)
+				return nil
+			})
+		}
+	}
+	return all, missing, err
 }
 
 func (t *term) serveStatus(_ http.ResponseWriter, r *http.Request) (any, error) {
@@ -165,7 +190,7 @@ func (t *term) serveVolumes(_ http.ResponseWriter, r *http.Request) (any, error)
 	if agents := r.URL.Query()["stored_on"]; len(agents) > 0 {
 		return t.serveStoredVolumes(r, agents)
 	}
-	parts, missing, err := view(t, r, func(one *tenant, scope api.Scope) []api.Volumes {
+	parts, missing, err := viewWithCopies(t, r, func(one *tenant, scope api.Scope) []api.Volumes {
 		return []api.Volumes{{Volumes: one.volumesOf(scope), Origins: one.core.Origins(scope.Project)}}
 	})
 	answer := api.Volumes{Volumes: []api.Volume{}, Unknown: missing}

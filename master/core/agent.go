@@ -16,6 +16,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/resources"
 	"mezzo/api/usage"
+	"mezzo/api/volumes"
 	"mezzo/internal/timers"
 	"mezzo/master/maintenance"
 	"mezzo/master/offer"
@@ -38,6 +39,8 @@ type Agent struct {
 
 	// Conditions are the faults that the agent reports; empty while it is disconnected. Replaced, never changed.
 	Conditions []*condition.Condition
+	// Disk is the agent's latest report about the disk with its volumes; nil if it has sent none. Replaced, never changed.
+	Disk *link.Disk
 
 	// The operators' decisions about the agent, copied from Core.roster.
 
@@ -165,11 +168,21 @@ func (c *Core) agentMessage(ev AgentMessage) {
 		c.updateRevocable(a, m.Oversubscribed)
 	case *link.FromAgent_Conditions:
 		c.setConditions(a, m.Conditions.GetConditions())
+	case *link.FromAgent_Disk:
+		a.Disk = checkedDisk(m.Disk)
 	case *link.FromAgent_Routes:
 		c.reportRoutes(a, m.Routes)
 	default:
 		c.trace(Warn, "agent message ignored", "agent_id", string(a.ID))
 	}
+}
+
+// checkedDisk returns the known fields of a report, or nil if it has no valid ID.
+func checkedDisk(d *link.Disk) *link.Disk {
+	if d.GetId() == "" || !volumes.ValidID(d.GetId()) {
+		return nil
+	}
+	return &link.Disk{Id: d.GetId(), VolumesRevision: d.GetVolumesRevision()}
 }
 
 // sendAgent sends m to a. The message is dropped if a is disconnected.

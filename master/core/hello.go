@@ -212,6 +212,7 @@ func (c *Core) attach(a *agent, conn ConnID, h *hello) bool {
 	before := c.roster.Get(a.ID)
 	c.connectAgent(a, conn, h)
 	c.setConditions(a, h.GetConditions())
+	a.Disk = checkedDisk(h.GetDisk())
 	c.moveInSchedule(a, maintenance.NewHost(before.Info.GetHostname(), before.IP))
 	c.applySchedule(a)  // the maintenance schedule
 	if isNew || moved { // The API has no other event that carries an agent's address.

@@ -258,7 +258,7 @@ func (h *operatorAPI) flagList() []*v1.Flag {
 }
 
 func showAgent(a *core.Agent) *master.Response_GetAgents_Agent {
-	return &master.Response_GetAgents_Agent{
+	shown := &master.Response_GetAgents_Agent{
 		AgentInfo:          a.Info,
 		Active:             proto.Bool(a.Active()),
 		Version:            &a.Version,
@@ -276,6 +276,10 @@ func showAgent(a *core.Agent) *master.Response_GetAgents_Agent {
 		Unavailability:          a.Unavailability,
 		Conditions:              a.Conditions,
 	}
+	if a.Disk != nil {
+		shown.DiskId, shown.VolumesRevision = &a.Disk.Id, &a.Disk.VolumesRevision
+	}
+	return shown
 }
 
 func showUnreachable(a *roster.Agent) *master.Response_GetAgents_UnreachableAgent {

@@ -60,15 +60,18 @@ type Config struct {
 	Delete func(dir string) error
 	// ID returns the ID of the data of the volume in a directory, or "" if it has none.
 	ID func(dir string) string
+	// Changed is called when the result of Unwritten may have changed. It must not block.
+	Changed func()
 }
 
 // Manager tracks the anonymous volumes of an agent's containers. Its methods may be called concurrently.
 type Manager struct {
 	cfg Config
 
-	mu      sync.Mutex
-	records map[ids.ContainerID]*record
-	holders map[string]ids.ContainerID // by the directory of a volume; each has a record
+	mu        sync.Mutex
+	records   map[ids.ContainerID]*record
+	holders   map[string]ids.ContainerID   // by the directory of a volume; each has a record
+	unwritten map[ids.ContainerID][]string // the directories of each record's volumes without data; it needs no record's lock
 }
 
 // record has the volumes of one container. It is stored as JSON.
@@ -91,7 +94,10 @@ func (v *volume) written() bool { return !v.New && v.Unchanged == nil }
 
 // New returns a Manager with the records of the agent's earlier process. It ignores unreadable ones, so their volumes stay.
 func New(cfg Config) *Manager {
-	m := &Manager{cfg: cfg, records: map[ids.ContainerID]*record{}, holders: map[string]ids.ContainerID{}}
+	m := &Manager{
+		cfg: cfg, records: map[ids.ContainerID]*record{}, holders: map[string]ids.ContainerID{},
+		unwritten: map[ids.ContainerID][]string{},
+	}
 	files, _ := os.ReadDir(m.path(recordsDir)) // it is missing until the first volume
 	for _, f := range files {
 		name, isRecord := strings.CutSuffix(f.Name(), ".json")
@@ -105,6 +111,7 @@ func New(cfg Config) *Manager {
 			continue
 		}
 		m.records[id] = r
+		m.noteUnwritten(id, r)
 		for _, v := range r.Volumes {
 			m.holders[v.Dir] = id
 		}
@@ -121,7 +128,28 @@ func (m *Manager) path(parts ...string) string {
 
 func (m *Manager) file(id ids.ContainerID) string { return m.path(recordsDir, string(id)+".json") }
 
+// noteUnwritten brings Unwritten up to date. The caller holds r.mu.
+func (m *Manager) noteUnwritten(id ids.ContainerID, r *record) {
+	defer m.cfg.Changed()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	delete(m.unwritten, id)
+	for _, v := range r.Volumes {
+		if !v.written() && !r.finished {
+			m.unwritten[id] = append(m.unwritten[id], m.path(v.Dir))
+		}
+	}
+}
+
+// Unwritten returns the directories of the volumes that no task has written to, in any order.
+func (m *Manager) Unwritten() []string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Concat(slices.Collect(maps.Values(m.unwritten))...)
+}
+
 func (m *Manager) save(id ids.ContainerID, r *record) error {
+	m.noteUnwritten(id, r)
 	data, err := json.Marshal(r)
 	if err == nil {
 		err = os.MkdirAll(m.path(recordsDir), 0o700)
@@ -334,6 +362,7 @@ func (m *Manager) Finish(ctx context.Context, id ids.ContainerID) []labels.Volum
 		m.cfg.Log.Warn("can't remove the unused anonymous volumes of a container", "container_id", id, "err", err)
 	}
 	r.finished = true
+	m.noteUnwritten(id, r)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.records, id)

@@ -24,7 +24,7 @@ type machine struct {
 
 func newMachine(t *testing.T) *machine {
 	m := &machine{t: t, gone: map[ids.ContainerID]bool{}}
-	cfg := Config{WorkDir: t.TempDir(), Log: slog.New(slog.DiscardHandler), Delete: os.RemoveAll, ID: filepath.Base}
+	cfg := Config{WorkDir: t.TempDir(), Log: slog.New(slog.DiscardHandler), Delete: os.RemoveAll, ID: filepath.Base, Changed: func() {}}
 	cfg.Gone = func(_ context.Context, id ids.ContainerID) bool { return m.gone[id] }
 	m.Manager = New(cfg)
 	m.data = filepath.Join(workdir.NamedRoot(cfg.WorkDir), "@role/@team/db/data")

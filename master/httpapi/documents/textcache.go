@@ -186,7 +186,7 @@ func sameAgent(a, b *core.Agent) bool {
 	return a.ID == b.ID && a.Info == b.Info && a.Version == b.Version && a.Address == b.Address && a.IP == b.IP &&
 		slices.Equal(a.Capabilities, b.Capabilities) && a.Connected == b.Connected && a.Suspect == b.Suspect &&
 		a.Deactivated == b.Deactivated && a.Drain == b.Drain && a.DrainStarted.Equal(b.DrainStarted) &&
-		a.Unavailability == b.Unavailability &&
+		a.Unavailability == b.Unavailability && a.Disk == b.Disk &&
 		a.Registered.Equal(b.Registered) && a.Reregistered.Equal(b.Reregistered) && slices.Equal(a.Conditions, b.Conditions) &&
 		a.Total.Equal(b.Total) && a.Used.Equal(b.Used) && a.Offered.Equal(b.Offered)
 }

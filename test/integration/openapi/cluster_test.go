@@ -23,7 +23,7 @@ import (
 
 // betweenMachines are the paths with which masters and agents enroll, share logins and work on snapshots.
 // They are no API for clients.
-var betweenMachines = []string{"/repositories", "/volumes/steps", "/join", "/renew", "/trust", "/access/"}
+var betweenMachines = []string{"/repositories", "/volumes/inventory", "/volumes/steps", "/join", "/renew", "/trust", "/access/"}
 
 // onlyRefused are the operations whose success needs more than one process on the loopback interface.
 var onlyRefused = map[string]string{

@@ -1,0 +1,57 @@
+package agent
+
+import (
+	"mezzo/agent/inbox"
+	"mezzo/api/features"
+	"mezzo/api/link"
+)
+
+// diskReport is the part of the loop that reports the ID of the disk and the revision of its volumes to the master.
+type diskReport struct {
+	master  *uplink
+	current func() *link.Disk
+	due     chan struct{} // has a value if current has a new result
+
+	understood bool       // the latest master knows the message
+	reported   *link.Disk // what the master has
+}
+
+// changed asks for a report. Any goroutine may call it, also before the loop runs.
+func (d *diskReport) changed() {
+	select {
+	case d.due <- struct{}{}:
+	default:
+	}
+}
+
+// watch has the loop report each change, until the agent stops. It runs in a worker.
+func (d *diskReport) watch(loop *inbox.Inbox) {
+	for {
+		select {
+		case <-d.due:
+			loop.PostResult(d.report)
+		case <-loop.Context().Done():
+			return
+		}
+	}
+}
+
+// addTo adds the disk to h. A master of release 0.1.0 ignores that field.
+func (d *diskReport) addTo(h *link.Hello) {
+	d.reported = d.current()
+	h.Disk = d.reported
+}
+
+// attached reports what has changed since the Hello.
+func (d *diskReport) attached(w *link.Welcome) {
+	d.understood = w.GetFeatures().Understands(features.DiskReports)
+	d.report()
+}
+
+// report sends the disk unless the master has it.
+func (d *diskReport) report() {
+	if now := d.current(); d.master.stream != nil && d.understood && now != d.reported {
+		d.reported = now
+		d.master.send(&link.FromAgent{Message: &link.FromAgent_Disk{Disk: now}})
+	}
+}

@@ -1,0 +1,157 @@
+package volume
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"mezzo/agent/workdir"
+	"mezzo/api/errs"
+	"mezzo/api/link"
+	"mezzo/api/teams"
+	"mezzo/api/volumes"
+	"mezzo/containerizer/dockerrun"
+	"mezzo/internal/pause"
+)
+
+const (
+	// diskFile has the ID of the disk. It is in workdir.NamedRoot, so it outlives the agent's ID, and is lost with the volumes.
+	diskFile = "disk.json"
+	// rescanInterval is how soon the Store notices a change that it has not made itself.
+	rescanInterval = time.Minute
+	// rescanRestFactor limits the scans to a tenth of the time, however often the volumes change.
+	rescanRestFactor = 10
+)
+
+// inventory is what a Store knows about its disk as a whole.
+type inventory struct {
+	mu     sync.Mutex                // held during a scan, so that latest never goes back
+	diskID string                    // empty until it is on disk
+	latest atomic.Pointer[link.Disk] // of the last scan that succeeded
+	stale  chan struct{}             // has a value if the volumes may have changed since the last scan began
+}
+
+// Disk returns the ID of the disk and the revision of its inventory, or nil while they are unknown. It does no I/O, and returns the same
+// pointer until Config.Changed is due.
+func (s *Store) Disk() *link.Disk { return s.inventory.latest.Load() }
+
+// changed asks for a scan.
+func (s *Store) changed() {
+	select {
+	case s.inventory.stale <- struct{}{}:
+	default:
+	}
+}
+
+// Inventory reads the copies of all teams' volumes from the disk, and brings Disk up to date.
+func (s *Store) Inventory() (volumes.Inventory, error) {
+	i := &s.inventory
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if i.diskID == "" {
+		id, err := loadDiskID(s.cfg.WorkDir)
+		if err != nil {
+			return volumes.Inventory{}, fmt.Errorf("read or create the ID of the disk: %w", err)
+		}
+		i.diskID = id
+	}
+	copies := s.listCopies()
+	all := volumes.Inventory{Disk: i.diskID, Revision: revisionOf(copies), Copies: copies}
+	if before := s.Disk(); before == nil || before.GetVolumesRevision() != all.Revision {
+		i.latest.Store(&link.Disk{Id: all.Disk, VolumesRevision: all.Revision})
+		if s.cfg.Changed != nil {
+			s.cfg.Changed()
+		}
+	}
+	return all, nil
+}
+
+// loadDiskID returns the ID of the disk, and creates it at the first call.
+func loadDiskID(workDir string) (string, error) {
+	var disk struct {
+		ID string `json:"id"`
+	}
+	root := workdir.NamedRoot(workDir)
+	path := filepath.Join(root, diskFile)
+	switch err := read(path, &disk); {
+	case err != nil:
+		return "", err
+	case !volumes.ValidID(disk.ID):
+		return "", fmt.Errorf("%s has no valid ID: %w", path, errs.Corrupt)
+	case disk.ID == "":
+		disk.ID = newID()
+		if err := cmp.Or(makeNamedRoot(workDir), write(path, disk)); err != nil {
+			return "", err
+		}
+	}
+	return disk.ID, syncUpTo(workDir, root) // an earlier attempt may have ended just before that
+}
+
+func (s *Store) listCopies() []volumes.Copy {
+	unwritten := s.Anonymous.Unwritten()
+	named, _ := ListNamed(s.cfg.WorkDir) // only a malformed pattern is an error
+	found := map[string]volumes.Copy{}
+	for _, v := range named {
+		of, _, _ := volumes.ParseAside(v.Name)
+		if v.Principal != teams.Principal(v.Role) || teams.CheckName(v.Role) != nil || dockerrun.CheckVolumeName(of) != nil {
+			continue
+		}
+		dir := filepath.Dir(v.Path)
+		if state, _ := stateOf(dir); state.exists { // a copy with an unreadable label has no ID
+			found[dir] = volumes.Copy{Team: v.Role, Name: v.Name, Data: state.identity(), Snapshot: state.Snapshot}
+		}
+	}
+	for _, dir := range append(unwritten, s.Anonymous.Unwritten()...) { // a task may have begun or ended during the scan
+		delete(found, dir)
+	}
+	all := make([]volumes.Copy, 0, len(found))
+	for _, c := range found {
+		all = append(all, c)
+	}
+	slices.SortFunc(all, func(a, b volumes.Copy) int {
+		return cmp.Or(strings.Compare(a.Team, b.Team), strings.Compare(a.Name, b.Name))
+	})
+	return all
+}
+
+// revisionOf returns a hash of the copies, or 0 for none. Unlike a counter, it can't repeat with other copies after a restart, a rollback
+// to release 0.1.0, or a change by hand.
+func revisionOf(copies []volumes.Copy) uint64 {
+	if len(copies) == 0 {
+		return 0
+	}
+	text, _ := json.Marshal(copies) // strings and numbers can't fail
+	sum := sha256.Sum256(text)
+	return max(binary.BigEndian.Uint64(sum[:])>>11, 1) // 53 bits, which each reader of JSON keeps exact
+}
+
+// rescan brings Disk up to date.
+func (s *Store) rescan() {
+	if _, err := s.Inventory(); err != nil {
+		s.cfg.Log.Error("can't report this agent's volumes to the masters; retrying", "err", err)
+	}
+}
+
+// watchInventory keeps Disk up to date until ctx ends.
+func (s *Store) watchInventory(ctx context.Context) {
+	for took := time.Duration(0); pause.For(ctx, rescanRestFactor*took) == nil; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.inventory.stale:
+		case <-time.After(rescanInterval):
+		}
+		began := time.Now()
+		s.rescan()
+		took = min(time.Since(began), time.Second)
+	}
+}
