@@ -88,6 +88,37 @@ func TestDrainAwaitsHiddenVolumes(t *testing.T) {
 	}
 }
 
+// TestDrainDeadline checks that `mezzo drain` shows the turns, and cancels a drain that waits too long for a replica with data.
+func TestDrainDeadline(t *testing.T) {
+	withFakeClock(func(t *testing.T) {
+		c := maintenanceCluster(t)
+		c.drainPlan = `{"tasks": [{"team": "ann", "project": "kv", "name": "kv/c.1", "outcome": "waits", "detail": "kv/b.1 will not be ready"},
+			{"team": "ann", "project": "kv", "name": "kv/b.1", "outcome": "down", "turn": 2},
+			{"team": "ann", "project": "kv", "name": "kv/a.1", "outcome": "moves_data", "turn": 1}]}`
+		c.wantErrors([][2]string{{"drain|host1", "kv/c.1 would hold up the drain (kv/b.1 will not be ready), so nothing has changed"}})
+		c.wantCalls()
+
+		var polls atomic.Int32
+		c.drainProgress = func() string {
+			return fmt.Sprintf(`{"waits": [{"team": "ann", "project": "kv", "service": "b", "name": "kv/c.1", "awaited": "kv/b.1", "seconds": %d}]}`,
+				60*polls.Add(1))
+		}
+		c.set(master.Call_GET_STATE, drainState("DRAINING"))
+		r := c.run("drain", "host1", "--yes")
+		if want := "kv/b.1 is not ready after 5m0s, so kv/c.1 keeps running. `mezzo describe kv/b --team ann`"; polls.Load() != 5 ||
+			!strings.Contains(fmt.Sprint(r.err), want) {
+			t.Errorf("after %d polls: %v, want %q after 5", polls.Load(), r.err, want)
+		}
+		for _, want := range []string{"stop in turn: kv/a.1, then kv/b.1.", "kv/c.1 keeps running until kv/b.1 is ready"} {
+			if !strings.Contains(r.stderr, want) {
+				t.Errorf("the output lacks %q:\n%s", want, r.stderr)
+			}
+		}
+		c.wantCalls(`type: DRAIN_AGENT drain_agent { agent_id { value: "m-S0" } }`,
+			`type: REACTIVATE_AGENT reactivate_agent { agent_id { value: "m-S0" } cancel_drain: true }`)
+	})(t)
+}
+
 // TestDrainSaysWhyTaskStillRuns checks that `mezzo drain` says whether it waits for a task to move or to end.
 func TestDrainSaysWhyTaskStillRuns(t *testing.T) {
 	for outcome, want := range map[string]string{

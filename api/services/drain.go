@@ -30,7 +30,22 @@ type DrainProgress struct {
 	SnapshotsFailed int `json:"snapshots_failed,omitempty"`
 	// HiddenVolumes counts all that the caller may not see, also those that stay.
 	HiddenVolumes int `json:"hidden_volumes"`
+	// Waits has, for each project in which the drain waits, one task with data that must keep running. It is cut at MaxDrainWaits.
+	Waits []DrainWait `json:"waits,omitempty"`
 }
+
+// DrainWait is a task with data that a drain does not stop, because another replica with data of its project is not ready.
+type DrainWait struct {
+	Scope          // of the replica that is not ready. It is empty if the caller may not see the team, and so are Name and Awaited
+	AgentID string `json:"agent_id"`          // has the task that must keep running
+	Name    string `json:"name,omitempty"`    // of that task, as in DrainedTask
+	Awaited string `json:"awaited,omitempty"` // the name of the replica that is not ready
+	// Seconds is how long the drain has waited for that replica, without the time in which its volumes were on their way.
+	Seconds float64 `json:"seconds"`
+}
+
+// MaxDrainWaits limits DrainProgress.Waits for one team.
+const MaxDrainWaits = 100
 
 // DrainOutcome is what a drain does to a task.
 type DrainOutcome string
@@ -38,6 +53,7 @@ type DrainOutcome string
 // The outcomes of a drain, the gravest first.
 const (
 	DrainDown      DrainOutcome = "down"       // nothing takes its place until the agent is reactivated, or until the cause is gone
+	DrainWaits     DrainOutcome = "waits"      // it has data and keeps running, because another replica with data will not be ready
 	DrainEnds      DrainOutcome = "ends"       // it is a run, a job or a task of another framework, and mezzo does not start it again
 	DrainMovesData DrainOutcome = "moves_data" // its volumes move, and it is briefly down
 	DrainRestarts  DrainOutcome = "restarts"   // it stops, and then starts on another agent
@@ -62,6 +78,7 @@ type DrainedTask struct {
 	To      string       `json:"to,omitempty"`     // the host that would get it; the drain may choose an equally good one
 	Detail  string       `json:"detail,omitempty"` // why it has this outcome, or which data moves
 	Outage  bool         `json:"outage,omitempty"` // its service counts in DrainPlan.Outages
+	Turn    int          `json:"turn,omitempty"`   // from 1: when it stops among its project's tasks with data, if there are several turns
 }
 
 // DrainedVolume is a volume whose data or snapshots are on an agent that is to be drained.

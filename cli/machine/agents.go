@@ -40,9 +40,7 @@ until the fault is over.`,
 		activationCommand(d, "deactivate", "Keep new tasks away from agents; running tasks continue", func(id *v1.AgentID) *master.Call {
 			return &master.Call{Type: master.Call_DEACTIVATE_AGENT.Enum(), DeactivateAgent: &master.Call_DeactivateAgent{AgentId: id}}
 		}),
-		activationCommand(d, "reactivate", "Let agents take new tasks again", func(id *v1.AgentID) *master.Call {
-			return &master.Call{Type: master.Call_REACTIVATE_AGENT.Enum(), ReactivateAgent: &master.Call_ReactivateAgent{AgentId: id}}
-		}),
+		reactivateCommand(d),
 		removeMachineCommand(d),
 	)
 	var rows cmdutil.ListFlags
@@ -86,6 +84,24 @@ func agentsTable(d cmdutil.Deps, op *cmdutil.Operator, agents []views.Agent) err
 		}
 	}
 	return nil
+}
+
+func reactivateCommand(d cmdutil.Deps) *cobra.Command {
+	var cancelDrain bool
+	cmd := activationCommand(d, "reactivate", "Let agents take new tasks again", func(id *v1.AgentID) *master.Call {
+		return reactivation(id, cancelDrain)
+	})
+	cmd.Flags().BoolVar(&cancelDrain, "cancel-drain", false, "also end a drain that is not complete; the remaining tasks keep running")
+	return cmd
+}
+
+// reactivation returns the call REACTIVATE_AGENT.
+func reactivation(id *v1.AgentID, cancelDrain bool) *master.Call {
+	call := &master.Call_ReactivateAgent{AgentId: id}
+	if cancelDrain {
+		call.CancelDrain = &cancelDrain
+	}
+	return &master.Call{Type: master.Call_REACTIVATE_AGENT.Enum(), ReactivateAgent: call}
 }
 
 // activationCommand returns the command `mezzo agents VERB`. For each agent that the user names, the

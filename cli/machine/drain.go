@@ -35,8 +35,13 @@ tasks, and wait until that is done. Each task has its own grace period, or 3s if
 
 The command first shows the scheduler's plan for each task, and asks you to confirm if a
 task will be down or end. Without a terminal, it needs --yes if a service would lose its last
-replica or its quorum. It fails if a service does not move as planned. With --grace, a task
-that has not moved after half of that time is stopped, even while its volume is being copied.
+replica or its quorum, or if the drain would not finish. It fails if a service does not move
+as planned.
+
+In each project, the tasks with data stop one at a time, and only while the others are ready.
+If one is not ready within --deadline, the command cancels the drain of the agents that are not
+empty yet, and names that task. --grace overrides this: a task that has not moved after half of
+that time is stopped, even while its volume is being copied or another one is down.
 
 The drain continues if you interrupt this command, and while an agent is unreachable.
 ` + "`mezzo agents`" + ` shows the agent as DRAINING, then as DRAINED. To offer a drained agent
@@ -51,17 +56,25 @@ AGENT is an ID, the beginning of an ID, or a host name.`,
 		ValidArgsFunction: cmdutil.CompleteArguments(d, math.MaxInt, resolve.AgentIDs),
 	}
 	grace := cmd.Flags().Duration("grace", 0, "longest time between SIGTERM and SIGKILL, even if a task has a longer grace period")
+	deadline := cmd.Flags().Duration("deadline", 5*time.Minute, "cancel the drain if a task with data is not ready for this long; 0: never")
 	detach := cmd.Flags().BoolP("detach", "d", false, "return at once instead of waiting until the agents are empty")
 	dryRun := cmd.Flags().Bool("dry-run", false, "only show the plan")
 	yes := cmd.Flags().Bool("yes", false, "don't ask, even if a service will be down")
 	_ = cmd.RegisterFlagCompletionFunc("grace", cobra.NoFileCompletions)
+	_ = cmd.RegisterFlagCompletionFunc("deadline", cobra.NoFileCompletions)
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
 		if *grace < 0 {
 			return fmt.Errorf("--grace %v: can't be negative", *grace)
 		}
-		r := drainer{d: d, op: op, detach: *detach}
+		if *deadline < 0 {
+			return fmt.Errorf("--deadline %v: can't be negative", *deadline)
+		}
+		r := drainer{d: d, op: op, detach: *detach, deadline: *deadline}
 		if cmd.Flags().Changed("grace") {
 			r.grace = grace
+		}
+		if r.grace != nil && !cmd.Flags().Changed("deadline") { // The user wants the drain to end in any case.
+			r.deadline = 0
 		}
 		targets, err := resolve.FindAgents(ctx, op, args)
 		if err != nil {
@@ -96,10 +109,11 @@ AGENT is an ID, the beginning of an ID, or a host name.`,
 
 // drainer drains agents.
 type drainer struct {
-	d      cmdutil.Deps
-	op     *cmdutil.Operator
-	grace  *time.Duration // nil: each task has its own
-	detach bool
+	d        cmdutil.Deps
+	op       *cmdutil.Operator
+	grace    *time.Duration // nil: each task has its own
+	detach   bool
+	deadline time.Duration // as in drainFollower
 	// unplanned is set if the masters gave no plan.
 	unplanned bool
 }
@@ -109,6 +123,8 @@ func (r drainer) drain(ctx context.Context, o *cmdutil.Options, targets []string
 	results := make([]*views.Agent, len(targets))
 	problems := make([]error, len(targets))
 	var agents, follower sync.WaitGroup
+	waiting, giveUp := context.WithCancel(ctx)
+	defer giveUp()
 	for i, id := range targets {
 		call := &master.Call_DrainAgent{AgentId: &v1.AgentID{Value: &id}}
 		if r.grace != nil {
@@ -119,16 +135,22 @@ func (r drainer) drain(ctx context.Context, o *cmdutil.Options, targets []string
 				problems[i] = fmt.Errorf("drain agent %s: %w", id, err)
 				return
 			}
-			results[i], problems[i] = awaitDrained(ctx, r.op, id, plan, r.detach)
+			results[i], problems[i] = awaitDrained(waiting, r.op, id, plan, r.detach)
 		})
 	}
 	following, stop := context.WithCancel(ctx)
 	defer stop()
 	drained := make(chan struct{})
 	var unmoved error
+	var overdue *overdueError
 	if !r.detach {
-		f := drainFollower{op: r.op, agents: targets, plan: plan, unplanned: r.unplanned, printed: map[string]string{}}
-		follower.Go(func() { unmoved = f.follow(following, drained) })
+		f := drainFollower{op: r.op, agents: targets, plan: plan, unplanned: r.unplanned, deadline: r.deadline, printed: map[string]string{}}
+		follower.Go(func() {
+			unmoved = f.follow(following, drained)
+			if errors.As(unmoved, &overdue) {
+				giveUp()
+			}
+		})
 	}
 	agents.Wait()
 	close(drained)
@@ -136,6 +158,9 @@ func (r drainer) drain(ctx context.Context, o *cmdutil.Options, targets []string
 		stop()
 	}
 	follower.Wait()
+	if overdue != nil {
+		return errors.Join(overdue, r.cancel(ctx, o, targets))
+	}
 	if cmp.Or(problems...) != nil {
 		unmoved = nil
 	}
@@ -145,6 +170,26 @@ func (r drainer) drain(ctx context.Context, o *cmdutil.Options, targets []string
 		}
 	}
 	return errors.Join(append(problems, unmoved)...)
+}
+
+// cancel ends the drains of the agents that still have tasks, so that the master does not kill those later. It prints all states.
+func (r drainer) cancel(ctx context.Context, o *cmdutil.Options, targets []string) error {
+	var problems []error
+	for _, id := range targets {
+		a, err := resolve.FindAgent(ctx, r.op, id)
+		if err == nil && a.Drain != "" && a.Drain != views.AgentDrained {
+			if _, err = r.op.Call(ctx, reactivation(&v1.AgentID{Value: &id}, true /* cancelDrain */)); err == nil {
+				a, err = resolve.FindAgent(ctx, r.op, id)
+			}
+		}
+		if err != nil {
+			problems = append(problems, fmt.Errorf("cancel the drain of agent %s: %w; the master kills its tasks 12 hours after the start "+
+				"of the drain, unless `mezzo agents reactivate --cancel-drain %[1]s` succeeds", id, err))
+			continue
+		}
+		problems = append(problems, printAgentState(r.d, r.op, o, a))
+	}
+	return errors.Join(problems...)
 }
 
 // awaitDrained polls the master until the agent is drained, and returns the agent. With detach, it polls only once.

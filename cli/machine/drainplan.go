@@ -20,6 +20,7 @@ import (
 var drainOutcomes = map[services.DrainOutcome]string{
 	services.DrainDown: "WILL BE DOWN", services.DrainEnds: "ends", services.DrainMovesData: "moves with its data, briefly down",
 	services.DrainRestarts: "restarts, briefly down", services.DrainMoves: "moves without a gap", services.DrainLeaves: "stops here",
+	services.DrainWaits: "HOLDS UP THE DRAIN",
 }
 
 // printDrainPlan shows what a drain would do. It prints nothing for agents without tasks and volumes.
@@ -33,6 +34,7 @@ func printDrainPlan(w io.Writer, plan *services.DrainPlan) error {
 			return err
 		}
 	}
+	printTurns(w, plan)
 	if plan.Hidden > 0 {
 		fmt.Fprintf(w, "Tasks that you may not see: %d, of which %d will be down or end.\n", plan.Hidden, plan.HiddenDown)
 	}
@@ -58,8 +60,32 @@ func printDrainPlan(w io.Writer, plan *services.DrainPlan) error {
 	return nil
 }
 
+// printTurns shows the order in which each project's tasks with data stop.
+func printTurns(w io.Writer, plan *services.DrainPlan) {
+	tasks := slices.DeleteFunc(slices.Clone(plan.Tasks), func(t services.DrainedTask) bool { return t.Turn == 0 })
+	slices.SortStableFunc(tasks, func(a, b services.DrainedTask) int {
+		return cmp.Or(cmp.Compare(a.Team, b.Team), cmp.Compare(a.Project, b.Project), cmp.Compare(a.Turn, b.Turn))
+	})
+	line := ""
+	for i, t := range tasks {
+		switch {
+		case line == "":
+			line = "Tasks with data of team " + t.Team + " stop in turn: " + t.Name
+		case t.Turn == tasks[i-1].Turn:
+			line += " with " + t.Name
+		default:
+			line += ", then " + t.Name
+		}
+		if i+1 == len(tasks) || tasks[i+1].Team != t.Team || tasks[i+1].Project != t.Project {
+			fmt.Fprintln(w, output.OneLine(line)+".")
+			line = ""
+		}
+	}
+}
+
 // confirmDrain returns an error unless the user accepts what a plan takes down. A script needs --yes only for the outage of
-// a whole service, or for a team whose state is unknown, because a drain is meant to end tasks.
+// a whole service, for a drain that would not finish, or for a team whose state is unknown, because a drain is meant to end
+// tasks.
 func confirmDrain(ctx context.Context, d cmdutil.Deps, plan *services.DrainPlan) error {
 	stops := func(t services.DrainedTask) bool {
 		return t.Outcome == services.DrainDown || t.Outcome == services.DrainEnds
@@ -69,6 +95,9 @@ func confirmDrain(ctx context.Context, d cmdutil.Deps, plan *services.DrainPlan)
 		risks = append(risks, "1 service would be down or lose its quorum")
 	} else if plan.Outages > 1 {
 		risks = append(risks, fmt.Sprintf("%d services would be down or lose their quorum", plan.Outages))
+	}
+	if i := slices.IndexFunc(plan.Tasks, func(t services.DrainedTask) bool { return t.Outcome == services.DrainWaits }); i >= 0 {
+		risks = append(risks, output.OneLine(plan.Tasks[i].Name+" would hold up the drain ("+plan.Tasks[i].Detail+")"))
 	}
 	if unknown := plan.Describe(); unknown != "" {
 		risks = append(risks, output.OneLine(unknown))
@@ -91,6 +120,7 @@ type drainFollower struct {
 	agents    []string // their IDs
 	plan      *services.DrainPlan
 	unplanned bool              // the masters gave no plan, so plan is empty
+	deadline  time.Duration     // how long the drain may wait for one replica with data; 0: no limit
 	printed   map[string]string // the last line about each service or volume
 }
 
@@ -232,6 +262,50 @@ func (f *drainFollower) lookAtReplica(planned *services.DrainedTask, s *services
 	}
 }
 
+// overdueError reports that a drain has waited for a replica with data until its deadline.
+type overdueError struct {
+	wait     services.DrainWait
+	deadline time.Duration
+}
+
+func (e *overdueError) Error() string {
+	w := e.wait
+	if w.Awaited == "" {
+		return fmt.Sprintf("the drain has stopped: a task with data that you may not see is not ready after %v, so the next one keeps running; "+
+			"ask its team to repair it, or end all tasks with --grace", e.deadline)
+	}
+	service := w.Project + "/" + w.Service + " --team " + w.Team
+	return output.OneLine(fmt.Sprintf("the drain has stopped: %s is not ready after %v, so %s keeps running. `mezzo describe %s` says why. "+
+		"Repair it, or reactivate its agent, and drain again; `mezzo stop %[4]s` lets the drain go on without it",
+		w.Awaited, e.deadline, w.Name, service))
+}
+
+// lookAtWaits prints which replicas with data the drain waits for.
+//
+// Errors: *overdueError.
+func (f *drainFollower) lookAtWaits(ctx context.Context) error {
+	var progress *services.DrainProgress
+	err := f.op.Outlast(ctx, func() (err error) {
+		progress, err = f.op.Services().DrainProgress(ctx, f.agents)
+		return err
+	})
+	if f.unplanned && errors.Is(err, errs.NotFound) { // These masters have no scheduler for services.
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("find out what the drain waits for: %w", err)
+	}
+	for _, w := range progress.Waits {
+		if f.deadline > 0 && w.Seconds >= f.deadline.Seconds() {
+			return &overdueError{w, f.deadline}
+		}
+		if w.Awaited != "" {
+			f.print(w.Team+" turn in "+w.Project, w.Name+" keeps running until "+w.Awaited+" is ready")
+		}
+	}
+	return nil
+}
+
 // print prints a line of progress, unless it was the last one about its subject.
 func (f *drainFollower) print(subject, line string) {
 	if f.printed[subject] != line {
@@ -246,7 +320,7 @@ const drainPatience = 2 * time.Minute
 // follow prints the progress of the moves until they have ended and drained is closed. It then reports what is still down.
 func (f *drainFollower) follow(ctx context.Context, drained <-chan struct{}) error {
 	var state drainState
-	for active := time.Now(); ; {
+	for active, first := time.Now(), true; ; first = false {
 		over := false
 		select {
 		case <-drained:
@@ -262,6 +336,11 @@ func (f *drainFollower) follow(ctx context.Context, drained <-chan struct{}) err
 		})
 		if err != nil {
 			return err
+		}
+		if !over && !first {
+			if err := f.lookAtWaits(ctx); err != nil {
+				return err
+			}
 		}
 		if !over || state.moving {
 			active = time.Now()

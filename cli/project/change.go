@@ -176,9 +176,11 @@ func retryCommand(d cmdutil.Deps) *cobra.Command {
 
 func rebalanceCommand(d cmdutil.Deps) *cobra.Command {
 	return changeCommand(d, &cobra.Command{
-		Use:     "rebalance [SERVICE|PROJECT]...",
-		Short:   "Spread replicas evenly again, such as onto a new agent",
-		Long:    "Move replicas until they are spread evenly over the agents that may run them, and wait until\nthey have moved.",
+		Use:   "rebalance [SERVICE|PROJECT]...",
+		Short: "Spread replicas evenly again, such as onto a new agent",
+		Long: "Move replicas until they are spread evenly over the agents that may run them, and wait until\nthey have moved. " +
+			"Replicas with data that share a machine move with their volumes, one at a time.\n" +
+			"So do services with data that drains have brought together.",
 		Example: "  mezzo services rebalance web",
 	}, forEach(services.Rebalance))
 }

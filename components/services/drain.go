@@ -47,7 +47,9 @@ func (t *term) serveDrain(w http.ResponseWriter, r *http.Request) (any, error) {
 			return nil, err
 		}
 	}
-	order := []api.DrainOutcome{api.DrainDown, api.DrainEnds, api.DrainMovesData, api.DrainRestarts, api.DrainMoves, api.DrainLeaves}
+	order := []api.DrainOutcome{
+		api.DrainDown, api.DrainWaits, api.DrainEnds, api.DrainMovesData, api.DrainRestarts, api.DrainMoves, api.DrainLeaves,
+	}
 	slices.SortStableFunc(plan.Tasks, func(a, b api.DrainedTask) int {
 		return cmp.Compare(slices.Index(order, a.Outcome), slices.Index(order, b.Outcome))
 	})
@@ -72,6 +74,7 @@ func (t *term) serveDrainProgress(_ http.ResponseWriter, r *http.Request) (any, 
 				p.SnapshotsFailed++
 			}
 		}
+		p.Waits = one.core.DrainWaits(time.Now(), drain.Agents)
 		return p
 	})
 	progress := api.DrainProgress{Unknown: t.hideTeams(c, unknown)}
@@ -80,8 +83,16 @@ func (t *term) serveDrainProgress(_ http.ResponseWriter, r *http.Request) (any, 
 		progress.Moving += p.value.Moving
 		progress.Snapshots += p.value.Snapshots
 		progress.SnapshotsFailed += p.value.SnapshotsFailed
-		if !t.sees(c, api.Scope{Team: api.AllTeams}, p.tenant.team) {
+		seen := t.sees(c, api.Scope{Team: api.AllTeams}, p.tenant.team)
+		if !seen {
 			progress.HiddenVolumes += p.value.HiddenVolumes
+		}
+		for _, w := range p.value.Waits {
+			w.Team = p.tenant.team
+			if !seen {
+				w = api.DrainWait{AgentID: w.AgentID, Seconds: w.Seconds}
+			}
+			progress.Waits = append(progress.Waits, w)
 		}
 	}
 	return progress, err

@@ -1,6 +1,7 @@
 package core_test
 
 import (
+	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -13,6 +14,7 @@ import (
 
 	"mezzo/api/features"
 	"mezzo/api/ids"
+	"mezzo/api/labels"
 	"mezzo/api/link"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
@@ -410,7 +412,7 @@ func operatorCommand(w *world, d *datadriven.TestData) {
 // updateCommand sends a status update from an agent. "known" marks an update that the agent has
 // already sent on this connection.
 //
-//	update a1 s1 t1 TASK_RUNNING u1 [latest=TASK_FINISHED] [known] [framework=M-0000]
+//	update a1 s1 t1 TASK_RUNNING u1 [latest=TASK_FINISHED] [known] [framework=M-0000] [written]
 func updateCommand(w *world, d *datadriven.TestData) {
 	a := argsOf(w, d)
 	state := v1.TaskState(v1.TaskState_value[d.CmdArgs[3].Key])
@@ -426,6 +428,10 @@ func updateCommand(w *world, d *datadriven.TestData) {
 		u.Status.Uuid = uuidOf(d.CmdArgs[4].Key)
 	}
 	u.Known = a.has("known")
+	if a.has("written") { // The task has written to an anonymous volume.
+		text, _ := json.Marshal([]labels.Volume{{Name: "anonymous", Written: true}})
+		u.Status.Labels = &v1.Labels{Labels: []*v1.Label{{Key: new(labels.Volumes), Value: new(string(text))}}}
+	}
 	if l := a.text("latest", ""); l != "" {
 		u.Latest = &v1.TaskStatus{TaskId: u.Status.TaskId, State: v1.TaskState(v1.TaskState_value[l]).Enum()}
 	}

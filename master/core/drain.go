@@ -3,6 +3,7 @@ package core
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"mezzo/allocator"
@@ -36,7 +37,7 @@ func (c *Core) setDeactivated(ev SetDeactivated) error {
 		return err
 	}
 	if !ev.On {
-		return c.reactivate(ev.Agent)
+		return c.reactivate(ev.Agent, ev.CancelDrain)
 	}
 	c.roster.Deactivate(ev.Agent)
 	c.withdrawOffers(ev.Agent)
@@ -58,9 +59,9 @@ func (c *Core) withdrawOffers(id ids.AgentID) {
 }
 
 // reactivate lets a deactivated or drained agent be offered again. It fails while a drain is still
-// in progress.
-func (c *Core) reactivate(id ids.AgentID) error {
-	if entry := c.roster.Get(id); entry.Draining() {
+// in progress, as in Mesos, unless cancelDrain is set.
+func (c *Core) reactivate(id ids.AgentID, cancelDrain bool) error {
+	if entry := c.roster.Get(id); entry.Draining() && !cancelDrain {
 		return invalid("agent %s is still draining: %s", id, c.whyDraining(c.agents[id]))
 	}
 	c.roster.Reactivate(id)
@@ -68,6 +69,7 @@ func (c *Core) reactivate(id ids.AgentID) error {
 	if a == nil || !a.Deactivated {
 		return nil
 	}
+	c.timers.Stop(a.drainTimer)
 	c.syncOperatorState(a, a.Info.GetHostname())
 	c.cycle.Request(c.now, id)
 	c.trace(Info, "agent reactivated", "agent_id", string(id))
@@ -125,7 +127,7 @@ func (c *Core) killTasksForDrain(a *agent, repeatKills bool) {
 		if !t.Live() || alreadyKilled && !repeatKills {
 			continue
 		}
-		notice, config := roster.DrainNotice(a.Drain.GetConfig(), labels.DrainNoticeOf(t.Info.GetLabels()))
+		notice, config := roster.DrainNotice(a.Drain.GetConfig(), askedNotice(t))
 		left := min(notice, a.DrainStarted.Add(notice).Sub(c.now))
 		if left > 0 && !alreadyKilled {
 			if f := c.frameworks.Get(t.Framework); f != nil && f.Connected {
@@ -149,6 +151,17 @@ func (c *Core) killTasksForDrain(a *agent, repeatKills bool) {
 		})
 	}
 	c.queueIfDrained(a)
+}
+
+// askedNotice returns the notice of a drain that a task asks for. A task that asks for any gets the longest once it has written to an
+// anonymous volume. Its framework could not know that at the launch, and must now move the data too.
+func askedNotice(t *workload.Task) time.Duration {
+	asked := labels.DrainNoticeOf(t.Info.GetLabels())
+	written := func(v labels.Volume) bool { return v.Written }
+	if asked > 0 && slices.ContainsFunc(labels.VolumesOf(t.Latest().GetLabels()), written) {
+		return roster.MaxDrainNotice
+	}
+	return asked
 }
 
 // isDrained reports whether an agent is ready to go from DRAINING to DRAINED: all its tasks and

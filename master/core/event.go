@@ -114,6 +114,8 @@ type (
 	SetDeactivated struct {
 		Agent ids.AgentID
 		On    bool
+		// CancelDrain lets a reactivation end a drain that is not finished. Mesos does not have that.
+		CancelDrain bool
 	}
 
 	// DrainAgent deactivates an agent and ends its tasks.

@@ -36,6 +36,9 @@ func init() {
 		"whitelist":  whitelistCommand,
 		"deactivate": func(w *world, d *datadriven.TestData) { w.deactivate(firstArg(d), true) },
 		"reactivate": func(w *world, d *datadriven.TestData) { w.deactivate(firstArg(d), false) },
+		"canceldrain": func(w *world, d *datadriven.TestData) {
+			w.step(core.SetDeactivated{Agent: ids.AgentID(w.agentID(firstArg(d)).GetValue()), CancelDrain: true})
+		},
 	})
 }
 

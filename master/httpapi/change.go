@@ -101,5 +101,6 @@ func reactivateAgent(call *master.Call) (core.Event, error) {
 	if call.ReactivateAgent == nil {
 		return nil, fmt.Errorf("reactivate_agent is missing: %w", errs.Invalid)
 	}
-	return core.SetDeactivated{Agent: ids.AgentID(call.GetReactivateAgent().GetAgentId().GetValue()), On: false}, nil
+	r := call.GetReactivateAgent()
+	return core.SetDeactivated{Agent: ids.AgentID(r.GetAgentId().GetValue()), On: false, CancelDrain: r.GetCancelDrain()}, nil
 }

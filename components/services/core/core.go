@@ -45,7 +45,7 @@ func New(cfg state.Config, records map[string][]byte) (c *Core, err error) {
 		return nil, err
 	}
 	c.status = status.New(c.store, c.volumes, c.placer, c.mover)
-	c.planner = admission.New(c.store, c.volumes, c.placer, c.status)
+	c.planner = admission.New(c.store, c.volumes, c.placer, c.mover, c.status)
 	if c.queue, err = batch.NewQueue(c.store, c.placer, records); err != nil {
 		return nil, err
 	}

@@ -17,6 +17,11 @@ func (c *Core) CountVolumesOn(agents []string) (all, leaving, moving int) {
 	return c.mover.CountVolumesOn(agents)
 }
 
+// DrainWaits returns api.DrainProgress.Waits for some drained agents, without the team.
+func (c *Core) DrainWaits(now time.Time, agents []string) []api.DrainWait {
+	return c.mover.DrainWaits(now, agents)
+}
+
 // StoredOn returns the volumes, also removed ones, that have snapshots on some agents.
 func (c *Core) StoredOn(agents []string) []api.DrainedVolume { return c.volumes.StoredOn(agents) }
 

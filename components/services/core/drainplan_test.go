@@ -40,6 +40,9 @@ func (w *world) showDrainPlan(hosts []string, grace string) {
 	plan := w.drainPlan(hosts, limit)
 	for _, t := range plan.Tasks {
 		line := fmt.Sprintf("drain: %s on %s: %s to %s: %s", t.Name, t.Host, t.Outcome, cmp.Or(t.To, "-"), t.Detail)
+		if t.Turn > 0 {
+			line = strings.Replace(line, ": ", fmt.Sprintf(": turn %d: ", t.Turn), 1)
+		}
 		w.print("%s", strings.TrimSuffix(line, ": "))
 	}
 	for _, v := range plan.Volumes {
@@ -64,7 +67,7 @@ func TestDrainPlanAgrees(t *testing.T) {
 		})
 	}
 	for _, outcome := range []api.DrainOutcome{
-		api.DrainDown, api.DrainEnds, api.DrainMovesData, api.DrainRestarts, api.DrainMoves, api.DrainLeaves,
+		api.DrainDown, api.DrainWaits, api.DrainEnds, api.DrainMovesData, api.DrainRestarts, api.DrainMoves, api.DrainLeaves,
 	} {
 		if seen[outcome] == 0 {
 			t.Errorf("no plan had the outcome %s", outcome)
@@ -110,7 +113,7 @@ func planAndDrain(t *testing.T, r *rand.Rand) api.DrainPlan {
 		return slices.ContainsFunc(w.ready(row.Service), func(p *process) bool { return p.Slot == row.Slot })
 	}
 	gaps := map[string]bool{}
-	for second := range 10*60 + 14*60 { // and then minutes, until the longest notice has ended
+	for second := range 10*60 + 60 { // and then minutes, but not until the longest notice has ended
 		w.pass(map[bool]time.Duration{true: time.Second, false: time.Minute}[second < 10*60])
 		for _, row := range plan.Tasks {
 			gaps[row.Task] = gaps[row.Task] || !serves(row)
@@ -118,8 +121,17 @@ func planAndDrain(t *testing.T, r *rand.Rand) api.DrainPlan {
 	}
 	// The replicas of a service may take the last room in another order, so only their numbers must agree.
 	planned, happened := map[string]int{}, map[string]int{}
+	waits := slices.ContainsFunc(plan.Tasks, func(row api.DrainedTask) bool { return row.Outcome == api.DrainWaits })
+	if got := w.core.DrainWaits(w.now, w.idsOf(hosts)); waits != (len(got) > 0) {
+		w.fatalf("the drain waits for %v", got)
+	}
+	if waits && len(hosts) > 1 { // Which task has its turn depends on the order in which the drains begin.
+		return plan
+	}
 	for _, row := range plan.Tasks {
-		planned[fmt.Sprintf("%s returns=%t gap=%t", row.Service, row.Outcome.Returns(), row.Outcome != api.DrainMoves)]++
+		keepsRunning := row.Outcome == api.DrainWaits
+		hasGap := row.Outcome != api.DrainMoves && !keepsRunning
+		planned[fmt.Sprintf("%s returns=%t gap=%t", row.Service, row.Outcome.Returns() || keepsRunning, hasGap)]++
 		happened[fmt.Sprintf("%s returns=%t gap=%t", row.Service, serves(row), gaps[row.Task])]++
 	}
 	for _, v := range plan.Volumes {

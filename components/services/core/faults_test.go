@@ -13,7 +13,7 @@ func (w *world) drain(m *machine) {
 	m.draining = true
 	for _, p := range w.on(m) {
 		kill := func() {
-			if slices.Contains(w.tasks, p) {
+			if slices.Contains(w.tasks, p) && m.draining {
 				w.kill(p, "drain kills", v1.TaskStatus_REASON_AGENT_DRAINING)
 			}
 		}
@@ -24,7 +24,11 @@ func (w *world) drain(m *machine) {
 		s := p.status()
 		s.Reason = v1.TaskStatus_REASON_AGENT_DRAINING.Enum()
 		w.updates = append(w.updates, update{nil, s})
-		w.after(p.DrainNotice, kill)
+		if p.written { // The master then gives the longest notice.
+			w.after(12*time.Hour, kill)
+		} else {
+			w.after(p.DrainNotice, kill)
+		}
 	}
 	w.listAgents()
 }

@@ -77,6 +77,19 @@ func init() {
 			w.print("%s: used %t, %d volumes, %d leaving, %d moving", args[0], w.core.UsesAgents(ids), all, leaving, moving)
 		},
 		"held_back": (*world).showHeldBack,
+		"drain_waits": func(w *world, args []string) {
+			for _, one := range w.core.DrainWaits(w.now, w.idsOf(args)) {
+				w.print("%s waits for %s since %.0fs", one.Name, one.Awaited, one.Seconds)
+			}
+		},
+		// stops DURATION passes the time, and shows only when tasks stop and start.
+		"stops": func(w *world, args []string) {
+			before := len(w.log)
+			w.pass(duration(args[0]))
+			w.log = append(w.log[:before], slices.DeleteFunc(w.log[before:], func(line string) bool {
+				return !strings.Contains(line, " kill") && !strings.Contains(line, " launch") || strings.Contains(line, "pull for")
+			})...)
+		},
 		"call_off_drain": func(w *world, args []string) {
 			w.machine(args[0]).draining = false
 			w.listAgents()

@@ -73,15 +73,93 @@ func TestEtcd(t *testing.T) {
 	})
 }
 
+// TestEtcdInDrains drains and reactivates the three machines of an etcd in turn, as for a new kernel, while a client writes. First
+// the members can't move, and then they can. etcd must lose neither a write nor its quorum.
+func TestEtcdInDrains(t *testing.T) {
+	testenv.Long(t)
+	testenv.NeedProgram(t, "etcd")
+	testenv.NeedProgram(t, "etcdctl")
+	t.Parallel()
+	netns.Run(t, func(n *netns.Network) {
+		e := &etcd{t: t, image: etcdImage(t, n.Dir), Cluster: netns.StartCluster(n, netns.Options{Combined: true})}
+		e.succeeds(e.up("v1"))
+		repeat(t, 50*time.Millisecond, e.put)
+		e.keepsKeys("the first start")
+		drainAll := func() {
+			for _, h := range e.Agents { // The next drain does not wait for the member that has just come back.
+				e.keepsQuorum("drain", h.Name)
+				e.Mezzo("agents", "reactivate", h.Name)
+			}
+			e.shows("services", `store/etcd +healthy +3/3`)
+		}
+		drainAll()
+		e.keepsKeys("drains without a move")
+
+		// The second member must keep running, because the first one stays down.
+		drain := e.SpawnMezzo("drain", e.Agents[0].Name, e.Agents[1].Name, "--yes", "--deadline=3s")
+		e.watch(drain)
+		if drain.Wait() == 0 || !regexp.MustCompile(`store/etcd\.\d is not ready after 3s`).MatchString(drain.Output()) {
+			t.Fatalf("a drain of two members' machines has not stopped at its deadline:\n%s", drain.Output())
+		}
+		e.Mezzo("agents", "reactivate", e.Agents[0].Name, e.Agents[1].Name)
+		e.shows("services", `store/etcd +healthy +3/3`)
+
+		e.perMachine = 3
+		e.succeeds(e.up("v1"))
+		drainAll()
+		e.shows("services", `etcd\.\d and etcd\.\d share`)
+		e.keepsQuorum("services", "rebalance", "store")
+		e.members(e.Agents)
+		e.keepsKeys("drains with moves, and a rebalance")
+
+		// An election takes one or two seconds, and a request waits for three. Without a quorum, etcd acknowledges nothing.
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		e.Logf("the longest time without an acknowledged write was %v", e.longestPause)
+		if e.longestPause > 12*time.Second {
+			t.Errorf("etcd has acknowledged no write for %v", e.longestPause)
+		}
+	})
+}
+
+// keepsQuorum runs a command, which must succeed, and must leave two members running at all times.
+func (e *etcd) keepsQuorum(args ...string) {
+	e.t.Helper()
+	p := e.SpawnMezzo(args...)
+	e.watch(p)
+	if code := p.Wait(); code != 0 {
+		e.t.Fatalf("mezzo %s: exit code %d\n%s", args[0], code, p.Output())
+	}
+	e.Logf("mezzo %s:\n%s", strings.Join(args, " "), p.Output())
+}
+
+// watch checks that at least two members run, until a command has ended.
+func (e *etcd) watch(p *netns.Process) {
+	e.t.Helper()
+	e.Until("the command has ended", func() bool {
+		ended, running := p.Ended(), ""
+		for _, h := range e.Agents {
+			running += h.Processes("^etcd$")
+		}
+		if strings.Count(running, "etcd") < 2 {
+			e.t.Fatalf("the only members are %q:\n%s", running, p.Output())
+		}
+		return ended
+	})
+}
+
 // etcd is a cluster of etcd, and its client's view of it.
 type etcd struct {
 	*netns.Cluster
-	t        *testing.T
-	image    string
-	attempts int // the number of writes that were tried; only put uses it
+	t          *testing.T
+	image      string
+	attempts   int // the number of writes that were tried; only put uses it
+	perMachine int // replaces the file's max_replicas_per_node, unless it is 0
 
-	mu           sync.Mutex // guards acknowledged
-	acknowledged []string   // keys
+	mu           sync.Mutex    // guards the next fields
+	acknowledged []string      // keys
+	lastWrite    time.Time     // when the last of them was acknowledged
+	longestPause time.Duration // between two of them
 }
 
 func etcdImage(t *testing.T, dir string) string {
@@ -97,7 +175,8 @@ func (e *etcd) up(version string) *netns.Process {
 	page, err := os.ReadFile("../../../docs/guides/replicas.md")
 	check(e.t, err)
 	file := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindSubmatch(page)[1]
-	override := fmt.Sprintf(`services: {etcd: {image: %q, ports: ["2379:2379"], environment: {VERSION: %s}}}`, e.image, version)
+	override := fmt.Sprintf(`services: {etcd: {image: %q, ports: ["2379:2379"], environment: {VERSION: %s},
+  deploy: {placement: {max_replicas_per_node: %d}}}}`, e.image, version, max(e.perMachine, 1))
 	return e.SpawnMezzo("up", "-f", e.Write("store/compose.yaml", string(file)), "-f", e.Write("store/test.yaml", override))
 }
 
@@ -178,6 +257,10 @@ func (e *etcd) put(ctx context.Context) {
 		e.mu.Lock()
 		defer e.mu.Unlock()
 		e.acknowledged = append(e.acknowledged, key)
+		if !e.lastWrite.IsZero() {
+			e.longestPause = max(e.longestPause, time.Since(e.lastWrite))
+		}
+		e.lastWrite = time.Now()
 	}
 }
 

@@ -2354,8 +2354,11 @@ func (x *Call_DeactivateAgent) GetAgentId() *v1.AgentID {
 
 // ReactivateAgent ends DRAIN_AGENT and DEACTIVATE_AGENT.
 type Call_ReactivateAgent struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	AgentId       *v1.AgentID            `protobuf:"bytes,1,req,name=agent_id,json=agentId" json:"agent_id,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	AgentId *v1.AgentID            `protobuf:"bytes,1,req,name=agent_id,json=agentId" json:"agent_id,omitempty"`
+	// A mezzo extension: also ends a drain that is not complete. The tasks that the
+	// drain has not killed yet keep running.
+	CancelDrain   *bool `protobuf:"varint,1001,opt,name=cancel_drain,json=cancelDrain" json:"cancel_drain,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2395,6 +2398,13 @@ func (x *Call_ReactivateAgent) GetAgentId() *v1.AgentID {
 		return x.AgentId
 	}
 	return nil
+}
+
+func (x *Call_ReactivateAgent) GetCancelDrain() bool {
+	if x != nil && x.CancelDrain != nil {
+		return *x.CancelDrain
+	}
+	return false
 }
 
 // KillTask kills one task.
@@ -5695,7 +5705,7 @@ var File_mesos_v1_master_master_proto protoreflect.FileDescriptor
 
 const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\n" +
-	"\x1cmesos/v1/master/master.proto\x12\x0fmesos.v1.master\x1a\x19condition/condition.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x15history/history.proto\x1a\x16mesos/v1/command.proto\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a&mesos/v1/maintenance/maintenance.proto\x1a\x13mesos/v1/node.proto\x1a\x14mesos/v1/offer.proto\x1a\x1amesos/v1/quota/quota.proto\x1a\x17mesos/v1/resource.proto\x1a\"mesos/v1/scheduler/scheduler.proto\x1a\x13mesos/v1/task.proto\x1a\x14mesos/v1/value.proto\x1a\x11usage/usage.proto\"\xcc/\n" +
+	"\x1cmesos/v1/master/master.proto\x12\x0fmesos.v1.master\x1a\x19condition/condition.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x15history/history.proto\x1a\x16mesos/v1/command.proto\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a&mesos/v1/maintenance/maintenance.proto\x1a\x13mesos/v1/node.proto\x1a\x14mesos/v1/offer.proto\x1a\x1amesos/v1/quota/quota.proto\x1a\x17mesos/v1/resource.proto\x1a\"mesos/v1/scheduler/scheduler.proto\x1a\x13mesos/v1/task.proto\x1a\x14mesos/v1/value.proto\x1a\x11usage/usage.proto\"\xf0/\n" +
 	"\x04Call\x12.\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x1a.mesos.v1.master.Call.TypeR\x04type\x12A\n" +
 	"\vget_metrics\x18\x02 \x01(\v2 .mesos.v1.master.Call.GetMetricsR\n" +
@@ -5802,9 +5812,10 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\x10max_grace_period\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x0emaxGracePeriod\x12\"\n" +
 	"\tmark_gone\x18\x03 \x01(\b:\x05falseR\bmarkGone\x1a?\n" +
 	"\x0fDeactivateAgent\x12,\n" +
-	"\bagent_id\x18\x01 \x02(\v2\x11.mesos.v1.AgentIDR\aagentId\x1a?\n" +
+	"\bagent_id\x18\x01 \x02(\v2\x11.mesos.v1.AgentIDR\aagentId\x1ac\n" +
 	"\x0fReactivateAgent\x12,\n" +
-	"\bagent_id\x18\x01 \x02(\v2\x11.mesos.v1.AgentIDR\aagentId\x1a\xa6\x01\n" +
+	"\bagent_id\x18\x01 \x02(\v2\x11.mesos.v1.AgentIDR\aagentId\x12\"\n" +
+	"\fcancel_drain\x18\xe9\a \x01(\bR\vcancelDrain\x1a\xa6\x01\n" +
 	"\bKillTask\x128\n" +
 	"\fframework_id\x18\x01 \x02(\v2\x15.mesos.v1.FrameworkIDR\vframeworkId\x12)\n" +
 	"\atask_id\x18\x02 \x02(\v2\x10.mesos.v1.TaskIDR\x06taskId\x125\n" +

@@ -769,7 +769,7 @@ class ServicesDifference(TypedDict):
     old: NotRequired[str]
 
 
-ServicesDrainOutcome: TypeAlias = 'Literal["down", "ends", "moves_data", "restarts", "moves", "leaves"]'
+ServicesDrainOutcome: TypeAlias = 'Literal["down", "waits", "ends", "moves_data", "restarts", "moves", "leaves"]'
 
 
 class ServicesDrainPlan(TypedDict):
@@ -795,6 +795,19 @@ class ServicesDrainProgress(TypedDict):
     snapshots: NotRequired[int]
     snapshots_failed: NotRequired[int]
     unknown_teams: NotRequired[list[str]]
+    waits: NotRequired[list[ServicesDrainWait]]
+
+
+class ServicesDrainWait(TypedDict):
+    """DrainWait is a task with data that a drain does not stop, because another replica with data of its project is not ready."""
+
+    agent_id: str
+    awaited: NotRequired[str]
+    name: NotRequired[str]
+    project: NotRequired[str]
+    seconds: float
+    service: NotRequired[str]
+    team: NotRequired[str]
 
 
 class ServicesDrainedTask(TypedDict):
@@ -812,6 +825,7 @@ class ServicesDrainedTask(TypedDict):
     task: str
     team: NotRequired[str]
     to: NotRequired[str]
+    turn: NotRequired[int]
 
 
 class ServicesDrainedVolume(TypedDict):

@@ -1,6 +1,7 @@
 package admission
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"mezzo/components/services/core/rollout"
 	"mezzo/components/services/core/state"
 	"mezzo/components/services/core/status"
+	"mezzo/components/services/core/transfer"
 	"mezzo/components/services/core/volume"
 	"mezzo/components/services/core/workload"
 )
@@ -78,8 +80,10 @@ func (pl *Planner) ProposeCommand(cmd api.Command) *proposal.Proposal {
 			})
 		}
 	case cmd.Verb == api.Rebalance:
-		for _, s := range slices.DeleteFunc(selected, (*state.Service).Stopped) {
-			pl.proposeRebalance(p, s)
+		running := slices.DeleteFunc(selected, (*state.Service).Stopped)
+		moves := pl.mover.PlanSeparation(running)
+		for _, s := range running {
+			pl.proposeRebalance(p, s, moves[s])
 		}
 	case cmd.Verb == api.Down:
 		for _, s := range selected {
@@ -295,14 +299,22 @@ func proposeRollback(p *proposal.Proposal, selected []*state.Service, number uin
 	}
 }
 
-func (pl *Planner) proposeRebalance(p *proposal.Proposal, s *state.Service) {
+// proposeRebalance spreads the replicas of a service. moves are those of its replicas with data.
+func (pl *Planner) proposeRebalance(p *proposal.Proposal, s *state.Service, moves []*transfer.Transfer) {
 	tasks, receivers := pl.placer.Unbalanced(s)
-	if len(tasks) == 0 {
+	var notes []string
+	if len(tasks) > 0 {
+		notes = append(notes, "moves "+state.ReplicasText(len(tasks)))
+	}
+	for _, t := range moves {
+		notes = append(notes, fmt.Sprintf("moves volume %s from %s to %s, with a short stop", t.Items[0].Name, t.From.Host, t.To.Host))
+	}
+	if len(notes) == 0 {
 		p.Add(api.Change{Service: s.Name, Action: api.Unchanged, Version: s.CurrentNumber}, nil)
 		return
 	}
-	note := "moves " + state.ReplicasText(len(tasks))
-	p.Add(api.Change{Service: s.Name, Action: api.Adjust, Version: s.CurrentNumber, Notes: []string{note}}, func() {
+	p.Add(api.Change{Service: s.Name, Action: api.Adjust, Version: s.CurrentNumber, Notes: notes}, func() {
 		replicas.Rebalance(s, tasks, receivers)
+		pl.mover.StartSeparation(moves, p.Author.Name)
 	})
 }

@@ -16,6 +16,7 @@ import (
 	"mezzo/api/services/spec"
 	"mezzo/components/services/core/placement"
 	"mezzo/components/services/core/proposal"
+	"mezzo/components/services/core/relocation"
 	"mezzo/components/services/core/rollout"
 	"mezzo/components/services/core/state"
 	"mezzo/components/services/core/status"
@@ -28,12 +29,15 @@ type Planner struct {
 	store   *state.Store
 	volumes *volume.Manager
 	placer  *placement.Placer
+	mover   *relocation.Mover
 	status  *status.Reporter
 }
 
 // New returns the Planner of a team.
-func New(store *state.Store, volumes *volume.Manager, placer *placement.Placer, reporter *status.Reporter) *Planner {
-	return &Planner{store, volumes, placer, reporter}
+func New(
+	store *state.Store, volumes *volume.Manager, placer *placement.Placer, mover *relocation.Mover, reporter *status.Reporter,
+) *Planner {
+	return &Planner{store, volumes, placer, mover, reporter}
 }
 
 // Submit makes a project the desired state. The project must have passed SetDefaults, Validate and Seal. The core

@@ -21,10 +21,13 @@ import (
 // watched is a task on a drained agent, with what happened to its slot in the dry run.
 type watched struct {
 	*state.Task
-	volumes []*state.Volume // those that it mounts
-	gap     bool            // its slot has had no ready task at some time
-	lasted  time.Duration   // how long it has run on after the start of the drain
-	stuck   string          // why it had no replacement when the master killed it; empty if the core has stopped it
+	volumes  []*state.Volume // those that it mounts
+	gap      bool            // its slot has had no ready task at some time
+	lasted   time.Duration   // how long it has run on after the start of the drain
+	stuck    string          // why it had no replacement when the master killed it; empty if the core has stopped it
+	stopped  time.Time       // when it was first seen stopping or ended; zero if it still runs
+	awaited  *state.Slot     // the replica with data that was not ready when its notice ended, or nil
+	warnings []string        // of the move of its volumes
 }
 
 // observer watches a dry run.
@@ -110,9 +113,16 @@ func readyReplicas(s *state.Service) (n int) {
 	return n
 }
 
-// killing records why the master has to kill a task.
-func (o *observer) killing(t *state.Task) {
+// killing records why the master has to kill a task. It returns false for one that waits for its turn, because `mezzo drain` stops
+// at its deadline long before, unless the drain has a grace period.
+func (o *observer) killing(t *state.Task) (kills bool) {
 	i := slices.IndexFunc(o.tasks, func(w *watched) bool { return w.Task == t })
+	if i >= 0 {
+		o.tasks[i].awaited = o.Mover.Awaited(t)
+		if o.tasks[i].awaited != nil && o.Grace == nil {
+			return false
+		}
+	}
 	tooShort := o.Grace != nil && *o.Grace/2 < placement.DrainNotice(t)
 	switch {
 	case i < 0 || placement.DrainNotice(t) == 0 || t.Stopping:
@@ -123,12 +133,21 @@ func (o *observer) killing(t *state.Task) {
 	default:
 		o.tasks[i].stuck = "no replacement can start while it runs: " + o.Placer.Explain(t.Slot).Text
 	}
+	return true
 }
 
 // look records the state after a tick. It reports whether the outcomes are final.
 func (o *observer) look() (final bool) {
 	final = len(o.kills)+len(o.Volumes.Transfers.Active()) == 0 && !o.busy() && !o.Store.HasDirty()
 	for _, w := range o.tasks {
+		if w.stopped.IsZero() && (w.Stopping || o.Store.Tasks[w.ID] == nil) {
+			w.stopped = o.now
+		}
+		for _, v := range w.volumes {
+			if t := o.Volumes.Transfers.Open(v.Name); t != nil {
+				w.warnings = t.Warnings
+			}
+		}
 		if !w.Slot.Available() {
 			w.gap = true
 			final = final && w.final()
@@ -158,12 +177,18 @@ func (o *observer) plan() (plan api.DrainPlan) {
 			outages[s] = why
 		}
 	}
+	for _, w := range o.tasks {
+		if s := w.Service(); w.awaited != nil && o.Grace != nil && outages[s] == "" && volume.BelongApart(w.Slot, w.awaited) {
+			outages[s] = "the grace period ends it while " + volume.ReplicaName(w.awaited) + " is down, which may cost a quorum"
+		}
+	}
 	plan.Outages = len(outages)
+	turns := o.turns()
 	for _, w := range o.tasks {
 		s := w.Service()
 		row := api.DrainedTask{
 			Scope: s.Scope(), Task: w.ID, Name: fmt.Sprintf("%s.%d", s.Title(), w.Slot.Number), Slot: w.Slot.Number,
-			AgentID: w.Agent, Host: w.Host, Outage: outages[s] != "",
+			AgentID: w.Agent, Host: w.Host, Outage: outages[s] != "", Turn: turns[w],
 		}
 		if s.OneOff != nil {
 			row.Scope, row.Name, row.Slot = api.Scope{}, cmp.Or(s.OneOff.Shown.Name, s.Name), 0
@@ -175,7 +200,10 @@ func (o *observer) plan() (plan api.DrainPlan) {
 		if left := readyReplicas(s); row.Outcome == api.DrainDown && left > 0 && !row.Outage {
 			row.Detail += fmt.Sprintf("; %d of %s still serve", left, state.ReplicasText(s.Counts.Slots))
 		}
-		if w.lasted > aftermath && !w.Unknown() {
+		if row.Outcome == api.DrainMovesData && len(w.warnings) > 0 {
+			row.Detail += "; " + strings.Join(w.warnings, "; ")
+		}
+		if w.lasted > aftermath && !w.Unknown() && row.Outcome != api.DrainWaits {
 			row.Detail += "; the drain waits " + spec.Duration(w.lasted.Round(time.Minute)).Short() + " before it stops the task"
 		}
 		row.Detail = readable.Cut(strings.Trim(row.Detail+"; "+outages[s], "; "), state.MaxLongMessageBytes)
@@ -196,11 +224,36 @@ func (o *observer) plan() (plan api.DrainPlan) {
 	return plan
 }
 
+// turns returns api.DrainedTask.Turn for each task that has one.
+func (o *observer) turns() map[*watched]int {
+	byProject := map[*state.Project][]*watched{}
+	for _, w := range o.tasks {
+		if !w.stopped.IsZero() && volume.HasData(w.Task) {
+			byProject[w.Service().Parent] = append(byProject[w.Service().Parent], w)
+		}
+	}
+	turns := map[*watched]int{}
+	for _, all := range byProject {
+		slices.SortStableFunc(all, func(a, b *watched) int { return a.stopped.Compare(b.stopped) })
+		if all[0].stopped.Equal(all[len(all)-1].stopped) {
+			continue
+		}
+		turn := 0
+		for i, w := range all {
+			if i == 0 || w.stopped.After(all[i-1].stopped) {
+				turn++
+			}
+			turns[w] = turn
+		}
+	}
+	return turns
+}
+
 // outage returns why the drain takes a whole service down, or "" if it does not.
 func (o *observer) outage(s *state.Service) string {
 	const smallestQuorum = 3
 	before, fewest, members := o.before[s], o.fewest[s], s.Counts.Slots
-	hasQuorum := volume.HasMembers(s) && members >= smallestQuorum
+	hasQuorum := !s.Current.Spec.Global && slices.ContainsFunc(s.Slots, volume.HasOwnData) && members >= smallestQuorum
 	switch {
 	case before > 0 && readyReplicas(s) == 0 && !s.Stopped():
 		return "no replica is left"
@@ -223,6 +276,8 @@ func (o *observer) outcome(w *watched) (api.DrainOutcome, string) {
 	switch {
 	case s.OneOff != nil:
 		return batch.AfterDrain(s)
+	case next == w.Task && w.awaited != nil:
+		return api.DrainWaits, volume.ReplicaName(w.awaited) + " will not be ready, and replicas with data stop one at a time"
 	case next != nil && next.Node.State == state.Draining:
 		return api.DrainDown, "its agent does not answer, so the task can't be stopped"
 	case next != nil && len(moved) > 0:

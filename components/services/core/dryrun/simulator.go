@@ -240,8 +240,8 @@ func (s *simulator) launch(agent string, l effect.Launch) {
 }
 
 // step lets the core decide once, and then goes on to the next time at which something happens, but not beyond limit. It calls
-// killing before the master kills a task.
-func (s *simulator) step(limit time.Time, killing func(*state.Task)) {
+// killing before the master kills a task, and spares the task if that returns false.
+func (s *simulator) step(limit time.Time, killing func(*state.Task) bool) {
 	if s.offering && s.fresh {
 		s.offer()
 	}
@@ -269,8 +269,9 @@ func (s *simulator) step(limit time.Time, killing func(*state.Task)) {
 	slices.SortFunc(due, state.CompareTasks)
 	for _, t := range due {
 		delete(s.kills, t)
-		killing(t)
-		s.end(t.ID, v1.TaskStatus_REASON_AGENT_DRAINING.Enum())
+		if killing(t) {
+			s.end(t.ID, v1.TaskStatus_REASON_AGENT_DRAINING.Enum())
+		}
 	}
 	if s.busy() {
 		wake = s.now

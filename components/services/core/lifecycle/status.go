@@ -88,9 +88,6 @@ func Confirm(t *state.Task) {
 	}
 }
 
-// CancelDrain forgets the master's notice that it will kill the task.
-func CancelDrain(t *state.Task) { t.Drained = false }
-
 // copyStatus copies what a status says about a live task.
 func copyStatus(r *state.TaskRecord, status *v1.TaskStatus) {
 	if r.Unreachable() {

@@ -53,13 +53,14 @@ func (p *Placer) placePull(sl *state.Slot) {
 	sl.Service.MarkDirty()
 }
 
-// A drain waits for drainNotice while the core moves a task, and for moveNotice if the core must copy its volumes first.
+// A drain waits for drainNotice while the core moves a task, and for moveNotice if the task has data: the core must copy
+// its volumes first, and it must wait for its turn.
 const drainNotice, moveNotice = 5 * time.Minute, 12 * time.Hour
 
 // DrainNotice returns how long a drain waits before it kills a task.
 func DrainNotice(t *state.Task) time.Duration {
 	switch {
-	case volume.MovesWithData(t):
+	case volume.MovesWithData(t), volume.HasData(t):
 		return moveNotice
 	case t.Movable(t.Version):
 		return drainNotice

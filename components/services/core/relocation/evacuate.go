@@ -22,6 +22,7 @@ import (
 //	the agent is lost, and its volumes have opted in   they are recovered, once each writer's lease has ended
 //
 // A task with a volume asks the master for a long notice of a drain. So the core must stop the task if the volume can't move.
+// turns.go says when tasks may stop.
 
 const (
 	// reviewInterval is the least time between two reviews, unless an agent has changed.
@@ -41,11 +42,13 @@ var setbackBackoff = backoff.Policy{Min: 10 * time.Second, Max: 10 * time.Minute
 
 // setback is what the core knows about a volume that should leave its agent. It is not stored.
 type setback struct {
-	since    time.Time       // when the core noticed that the volume should leave
-	why      string          // a sentence: why the volume is still there
-	failures int             // how many of its transfers have failed
-	retry    time.Time       // when the next transfer may begin
-	shunned  map[string]bool // the IDs of the targets of the failed transfers
+	since    time.Time // when the core noticed that the volume should leave
+	why      string    // a sentence: why the volume is still there
+	failures int       // how many of its transfers have failed
+	retry    time.Time // when the next transfer may begin
+	// impossible is set if the last review has found no way to move it.
+	impossible bool
+	shunned    map[string]bool // the IDs of the targets of the failed transfers
 }
 
 // noteSetback records a failed transfer, and delays the next automatic transfer of its volumes.
@@ -86,7 +89,8 @@ func (m *Mover) reviewVolumes() {
 			due = append(due, v)
 		}
 	}
-	m.watching = len(due) > 0
+	stuck := m.boundGroups()
+	m.watching = len(due)+len(stuck) > 0
 	seen := map[*state.Volume]bool{}
 	for _, v := range due {
 		if seen[v] || m.volumes.Transfers.Open(v.Name) != nil && m.setbacks[v.Name].failures < drainTries {
@@ -96,8 +100,30 @@ func (m *Mover) reviewVolumes() {
 		for _, member := range g.on(v.Place()) {
 			seen[member] = true
 		}
-		g.evacuate(v)
+		if stays := g.evacuate(v); stays {
+			stuck = append(stuck, g)
+		}
 	}
+	moving := m.projectsWithMoves(due)
+	for _, g := range stuck {
+		g.stopDrained(moving)
+	}
+}
+
+// projectsWithMoves returns the projects with a task that still has to stop for the move of one of some volumes.
+func (m *Mover) projectsWithMoves(due []*state.Volume) map[*state.Project]bool {
+	all := map[*state.Project]bool{}
+	for _, v := range due {
+		if s := m.setbacks[v.Name]; s.impossible || s.failures >= drainTries {
+			continue
+		}
+		for t := range v.Tasks {
+			if volume.HasData(t) && !t.Stopping && t.InContact() {
+				all[t.Service().Parent] = true
+			}
+		}
+	}
+	return all
 }
 
 // shouldLeave reports whether the core should take a volume off its agent.
@@ -115,12 +141,13 @@ func (m *Mover) shouldLeave(v *state.Volume) bool {
 	return n.Leaving(m.store.Now) && (n.State == state.Draining || len(v.Users) > 0) // A maintenance keeps the disk.
 }
 
-// evacuate starts the transfer of a volume that should leave its agent, or records why it can't.
-func (g *group) evacuate(v *state.Volume) {
+// evacuate starts the transfer of a volume that should leave its agent, or records why it can't. It reports whether a drain
+// must stop the group's tasks without a move.
+func (g *group) evacuate(v *state.Volume) (stays bool) {
 	s := g.setbacks[v.Name]
 	_, presence := g.Locate(v.Place())
 	if presence != transfer.Lost && s.failures < drainTries && len(g.volumes.Transfers.Active()) >= MaxAutomatic {
-		return // It must wait anyway, and a plan for each of a thousand volumes in each second would take seconds.
+		return false // It must wait anyway, and a plan for each of a thousand volumes in each second would take seconds.
 	}
 	var t *transfer.Transfer
 	if presence == transfer.Lost {
@@ -141,30 +168,17 @@ func (g *group) evacuate(v *state.Volume) {
 		why = ""
 		g.volumes.Transfers.Start(g.store.Now, t)
 	}
+	impossible := t.Phase == api.Impossible && g.volumes.Transfers.Open(v.Name) == nil && !g.store.Cluster.Unsure()
 	for _, member := range g.on(v.Place()) {
 		if own, ok := g.setbacks[member.Name]; ok {
-			own.why = why
+			own.why, own.impossible = why, impossible
 			g.setbacks[member.Name] = own
 		}
 	}
 	if why != s.why && why != "" {
 		g.report("", why, v.Name)
 	}
-	impossible := t.Phase == api.Impossible && g.volumes.Transfers.Open(v.Name) == nil && !g.store.Cluster.Unsure()
-	if t.Kind == api.Move && (impossible || s.failures >= drainTries) {
-		g.stopDrained()
-	}
-}
-
-// stopDrained stops the tasks of a group that can't leave a draining agent in time.
-func (g *group) stopDrained() {
-	for _, t := range g.tasks {
-		// The master does not repeat its notice for a new subscription.
-		hasNotice := t.Drained || t.Launched.Before(g.store.Subscribed)
-		if t.Node.State == state.Draining && t.Version.Interruptible && hasNotice {
-			t.Stop("its agent is drained")
-		}
-	}
+	return t.Kind == api.Move && (impossible || s.failures >= drainTries)
 }
 
 // planEviction plans the move of a volume's group off an agent that is drained.

@@ -334,7 +334,7 @@ func (g *group) spreader(t *transfer.Transfer, needs resources.Quantities) *plac
 	if len(g.slots) > 0 {
 		s = g.slots[0].Service
 	}
-	candidates := g.placer.Candidates(s, needs)
+	candidates, neighbours := g.placer.Candidates(s, needs), g.neighbours(t)
 	store, _ := g.newest(t.Items[0].Name)
 	for i, n := range g.store.Cluster.Sorted() {
 		one := &candidates[i]
@@ -343,6 +343,7 @@ func (g *group) spreader(t *transfer.Transfer, needs resources.Quantities) *plac
 		if store.Store.Place().Is(n.Place()) { // One machine would have both the volume and its snapshots.
 			one.Rank[1] = 1
 		}
+		one.Rank[1] += 2 * len(neighbours[n].others)
 		if g.setbacks[t.Items[0].Name].shunned[n.ID] {
 			one.Rank[0] += 2
 		}
@@ -398,14 +399,7 @@ func (g *group) promised(n *state.Node, t *transfer.Transfer) (sum resources.Qua
 
 // warn adds warnings about side effects to a planned transfer.
 func (g *group) warn(t *transfer.Transfer, to *state.Node) {
-	for _, s := range g.services() {
-		beside := func(sl *state.Slot) bool {
-			return !sl.Retired && !slices.Contains(g.slots, sl) && sl.Home(s.Current) == to
-		}
-		if volume.HasMembers(s) && !t.InPlace() && slices.ContainsFunc(s.Slots, beside) {
-			t.Warnings = append(t.Warnings, fmt.Sprintf("%s has another replica of %s, and one failure would stop both", to.Host, s.Title()))
-		}
-	}
+	g.warnOfNeighbours(t, to)
 	for _, s := range g.services() {
 		if s.Current.HostPaths != "" && t.From.Agent != "" && !t.InPlace() {
 			t.Warnings = append(t.Warnings, fmt.Sprintf("%s reads paths of the host, and will get those of %s", s.Title(), to.Host))

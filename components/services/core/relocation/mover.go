@@ -41,16 +41,17 @@ type Mover struct {
 
 	// setbacks has the volumes that should leave their agent and have not, by name. See evacuate.go.
 	setbacks map[string]setback
-	watching bool      // the last review has found such a volume
-	review   time.Time // when to look for such volumes again; zero: only after a change
-	reviewed time.Time // when the last review ran
+	waits    map[*state.Task]wait // of the tasks that wait for their turn to stop; see turns.go
+	watching bool                 // the last review has found such a volume
+	review   time.Time            // when to look for such volumes again; zero: only after a change
+	reviewed time.Time            // when the last review ran
 }
 
 // New returns a Mover that goes on with the transfers of records.
 //
 // Errors: errs.Corrupt.
 func New(store *state.Store, manager *volume.Manager, placer *placement.Placer, records map[string][]byte) (*Mover, error) {
-	m := &Mover{store: store, volumes: manager, placer: placer, arrivals: map[*transfer.Transfer]*arrival{}}
+	m := &Mover{store: store, volumes: manager, placer: placer, arrivals: map[*transfer.Transfer]*arrival{}, waits: map[*state.Task]wait{}}
 	if err := manager.LoadTransfers(m, records); err != nil {
 		return nil, err
 	}
@@ -77,7 +78,9 @@ func (m *Mover) Advance(informed bool) (wake time.Time) {
 		return time.Time{}
 	}
 	m.reviewVolumes()
-	wake = timers.Earliest(m.volumes.Transfers.Advance(m.store.Now), m.review)
+	wake = m.volumes.Transfers.Advance(m.store.Now)
+	wake = timers.Earliest(wake, m.review)
+	m.forgetWaits()
 	for _, a := range m.arrivals {
 		wake = timers.Earliest(wake, a.wake(m.store.Now))
 	}
@@ -153,9 +156,6 @@ func (m *Mover) Check(t *transfer.Transfer) string {
 	early := t.Phase == api.Placing || t.Phase == api.Copying || t.Phase == api.Preparing
 	mayCallOff := early && t.AutomaticMove()
 	if n := m.store.Cluster.Find(t.From); mayCallOff && n != nil && !n.Leaving(m.store.Now) {
-		for _, task := range g.tasks {
-			lifecycle.CancelDrain(task)
-		}
 		return n.Host + " is no longer drained"
 	}
 	late := t.Phase == api.Finishing || t.Phase == api.Installing
@@ -179,26 +179,17 @@ func (m *Mover) Runs(t *transfer.Transfer) bool {
 func (m *Mover) Waits(t *transfer.Transfer) string {
 	g := m.groupOf(t.Names()...)
 	for _, task := range g.tasks {
-		s := task.Service()
-		switch {
-		case !g.mounts(t, task) || task.Stopping:
-		case !task.Version.Interruptible:
+		if g.mounts(t, task) && !task.Stopping && !task.Version.Interruptible {
 			return "waits for the end of task " + task.ID
-		case task.Available() && volume.MembersDown(s) > 0:
-			return fmt.Sprintf("waits until all replicas of %s are ready, because each has its own data", s.Title())
-		case volume.HasMembers(s) && isUnheard(s):
-			return fmt.Sprintf("waits for the states of the replicas of %s", s.Title())
 		}
+	}
+	if why := g.whyOutOfTurn(t); why != "" {
+		return why
 	}
 	if a := m.arrivals[t]; a != nil {
 		return a.pullText(t.To.Host)
 	}
 	return ""
-}
-
-// isUnheard reports whether a task of a service may have ended while no master led.
-func isUnheard(s *state.Service) bool {
-	return slices.ContainsFunc(s.LiveTasks(), func(t *state.Task) bool { return !t.Confirmed })
 }
 
 func (m *Mover) Stop(t *transfer.Transfer) (ended bool) {
@@ -231,6 +222,7 @@ func (m *Mover) Stop(t *transfer.Transfer) (ended bool) {
 }
 
 func (m *Mover) Commit(t *transfer.Transfer) {
+	m.noteDisplacement(t)
 	g := m.groupOf(t.Names()...)
 	g.takeHostPaths(t)
 	tasks := g.tasks
@@ -415,6 +407,8 @@ func (m *Mover) holdsDrain(s *v1.TaskStatus) bool {
 	})
 }
 
+func (m *Mover) isMoving(volume string) bool { return m.volumes.Transfers.Open(volume) != nil }
+
 // Explain returns what a transfer does to a service, or why its volume stays. halts is set if the transfer blocks its tasks.
 func (m *Mover) Explain(s *state.Service) (text string, halts bool) {
 	if s.Removed || s.Stopped() {
@@ -427,6 +421,11 @@ func (m *Mover) Explain(s *state.Service) (text string, halts bool) {
 			text, halts = volume.WhyMixed(v), true
 		} else if text == "" {
 			text = m.WhyVolumeStays(v)
+		}
+	}
+	for _, t := range s.AllTasks() {
+		if why := m.waits[t]; m.stillWaits(t) && !slices.ContainsFunc(t.Volumes(), m.isMoving) {
+			return strings.TrimPrefix(text+"; the drain of "+t.Host+" "+why.text(), "; "), halts
 		}
 	}
 	return text, halts

@@ -170,7 +170,7 @@ func (p *pass) keep(sl *state.Slot, current, old *state.Task, v *state.Version) 
 	if old != nil && (good || p.forbidsOverlap(old, current)) {
 		old.Stop("it is replaced")
 	}
-	if current.Drained && !current.Serving() && !p.Held() {
+	if current.Drained && !current.Serving() && !p.Held() && !volume.HasData(current) { // One with data waits for its turn.
 		current.Stop("its agent is drained")
 		p.MarkDirty()
 	}

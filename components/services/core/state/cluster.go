@@ -59,6 +59,7 @@ type Node struct {
 	Port    int32   // of its HTTP API
 	Disk    string  // see volumes.Place; it identifies the agent across IDs, and is empty until the master lists the agent
 	State   NodeState
+	drained bool                 // the last list of agents had its drain; State may be newer
 	Total   resources.Quantities // at least what it has ever offered
 	HasGPUs bool                 // Total has some
 	// DiskMB and Closed are the results of roomFor.
@@ -167,6 +168,7 @@ func (st *Store) SetAgents(list *master.Response_GetAgents) {
 		} else if !a.GetActive() || a.GetDeactivated() {
 			state = Inactive
 		}
+		n.noteDrain(state == Draining)
 		n.Total = Plain(a.GetTotalResources())
 		n.DiskMB, n.Closed = roomFor(st.Config.Role, a.GetTotalResources())
 		n.Disk = a.GetDiskId()
@@ -258,6 +260,16 @@ func (t *Task) masterKnowsMore() bool {
 	returned := t.Unreachable() && t.Node.State != Away
 	judged := t.Node.Verdict == Unreachable && !t.Confirmed
 	return returned || judged || t.IsOrphan()
+}
+
+// noteDrain records whether a list of agents has a drain of the agent. If the drain was cancelled, its notices no longer count.
+func (n *Node) noteDrain(drained bool) {
+	if n.drained && !drained {
+		for t := range n.Tasks {
+			t.Drained = false
+		}
+	}
+	n.drained = drained
 }
 
 // SetDraining records that an agent is drained.

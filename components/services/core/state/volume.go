@@ -45,6 +45,9 @@ type VolumeRecord struct {
 	Mixed string `json:"mixed,omitempty"`
 	// Unclaimed is set while Project is only a guess from the name, because no service has mounted the volume.
 	Unclaimed bool `json:"unclaimed,omitempty"`
+	// DisplacedFrom is the agent that had it before drains and rebalances moved it. It is empty if they have not, and after a user
+	// has chosen its neighbours with a move. See volume.BelongApart.
+	DisplacedFrom volumes.Place `json:"displaced_from,omitzero"`
 	// Target is the mount point of an anonymous volume, once a task of its replica has reported it.
 	Target string `json:"target,omitempty"`
 	// Pinned keeps it on its agent in a drain.

@@ -17,6 +17,8 @@ import (
 type Transfers interface {
 	// Explain returns what a transfer does to a service, or why its volume stays. halts is set if the transfer blocks its tasks.
 	Explain(s *state.Service) (text string, halts bool)
+	// Separates reports whether a rebalance is moving the volumes of a task.
+	Separates(t *state.Task) bool
 }
 
 // Reporter describes the services of one team.

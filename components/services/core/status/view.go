@@ -66,6 +66,9 @@ func (rep *Reporter) show(s *state.Service) api.Service {
 	var pinned string
 	out.AnonymousVolumes, pinned = volume.ShowAnonymous(s)
 	if out.State == api.Healthy {
+		if transfer, _ := rep.mover.Explain(s); transfer == "" { // A transfer may be about to separate the replicas.
+			out.Message = join(out.Message, volume.DescribeSharing(s))
+		}
 		out.Message = cmp.Or(out.Message, pinned)
 	}
 	if v.Spec.Global || v.Spec.Job != nil {
@@ -100,7 +103,7 @@ func (rep *Reporter) show(s *state.Service) api.Service {
 			shown := showTask(t, sl.Number, sl.Restarts)
 			// The time of a rebalance limits only the wait for room.
 			rebalances := !t.Rebalance.IsZero() && (t.Rebalance.After(rep.store.Now) || sl.Staying() != t)
-			shown.Moving = t.Available() && rebalances
+			shown.Moving = t.Available() && (rebalances || rep.mover.Separates(t))
 			current := t.Version.Template == v.Template
 			if current {
 				shown.Version = s.CurrentNumber

@@ -39,6 +39,8 @@ type Transfer struct {
 	To      volumes.Place    `json:"to,omitzero"`       // only a guess until the phase Placing is over, unless Fixed is set
 	Fixed   bool             `json:"fixed,omitempty"`   // no other target will do
 
+	Rebalance bool `json:"rebalance,omitempty"` // it is a move that separates replicas with data
+
 	Services []string `json:"services,omitempty"` // as in api.Transfer
 	Stops    []string `json:"stops,omitempty"`    // as in api.Transfer
 	Warnings []string `json:"warnings,omitempty"` // as in api.Transfer
@@ -134,6 +136,9 @@ func (t *Transfer) Open() bool { return t.Phase.Active() && t.Committed.IsZero()
 
 // AutomaticMove reports whether the transfer is a move that a drain or a maintenance has caused, and no user.
 func (t *Transfer) AutomaticMove() bool { return t.Kind == api.Move && t.User == "" }
+
+// ChosenByScheduler reports whether the transfer is a move for a drain, a maintenance or a rebalance.
+func (t *Transfer) ChosenByScheduler() bool { return t.AutomaticMove() || t.Rebalance }
 
 // Halts reports whether no task may start with the volumes now.
 func (t *Transfer) Halts() bool {

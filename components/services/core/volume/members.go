@@ -12,9 +12,9 @@ import (
 )
 
 // Replicas with volumes of their own are usually the members of a database, which survives only while most of them run. So they
-// wait longer for an agent of their own, and neither an update nor a move stops one of them while another one is down.
+// wait longer for an agent of their own, and an update stops none of them while another one is down. For drains, see quorum.go.
 
-// HasMembers reports whether the replicas of a service may be the members of a database.
+// HasMembers reports whether the file gives each replica of a service a volume of its own.
 func HasMembers(s *state.Service) bool {
 	return !s.Current.Spec.Global && slices.ContainsFunc(s.Current.Writes, spec.PerReplica)
 }
