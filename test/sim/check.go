@@ -23,6 +23,7 @@ type Kind string
 const (
 	TwoWriters    Kind = "two writers"
 	SecondCopy    Kind = "a second copy despite at_most_once"
+	TwoMembers    Kind = "a drain has stopped two tasks with data at once"
 	RanTwice      Kind = "a job ran twice"
 	OutOfTurn     Kind = "a job started against its terms"
 	PartOfGang    Kind = "a part of a gang runs"

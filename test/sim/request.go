@@ -165,6 +165,7 @@ type drainage struct {
 	asked    *term    // the leader that has a call; nil if none has
 	accepted bool     // the drain is acknowledged
 	over     bool     // it is time to reactivate
+	turn     turn     // of the task with data that it has stopped last
 }
 
 // drain drains a machine for a time, unless another drain is under way.

@@ -177,6 +177,7 @@ func (t *tenant) flush() {
 		t.wake.set(effects.Wake)
 		for _, e := range effects.Events {
 			w.logf("services: %s %s %s", e.Service, e.Task, e.Message)
+			w.user.draining.checkTurn(t, e)
 		}
 		t.asker.perform(&effects)
 		f.perform(&effects, unacked, t.work)
