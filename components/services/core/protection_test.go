@@ -52,7 +52,8 @@ func TestWarningOfUnrecoverable(t *testing.T) {
 		"db volume=x snapshots=1h on=a": true, "db volume=y on=a": true,
 		"db volume=x snapshots=1h on=a|b": false, "db volume=x on=a": false, "db volume=x snapshots=1h": false,
 	} {
-		project := spec.Project{Services: []spec.Service{parseService(text)}, Volumes: []spec.Volume{{Name: "y", Snapshots: &spec.SnapshotPolicy{}}}}
+		project := spec.Project{Services: []spec.Service{parseService(text)}}
+		project.Volumes = []spec.Volume{{Name: "y", Snapshots: &spec.SnapshotPolicy{}}}
 		got := placement.Unschedulable(&project, w.agentList())
 		if (len(got) == 1 && strings.Contains(got[0], "`mezzo recover` could not")) != want {
 			t.Errorf("%s: got %q", text, got)

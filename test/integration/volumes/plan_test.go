@@ -54,6 +54,13 @@ func TestDrainPlan(t *testing.T) {
 		admin.Succeeds("mezzo drain --dry-run "+store.Name, "The snapshots of volume shop_data of team shop stay on "+store.Name)
 		out, _ = admin.Run("mezzo doctor cluster")
 		n.Expect("the doctor", out, `volume +ok +2 of 2 protected`, `^tunnel +ok +6 paths`) // two agents are idle
+
+		// With another machine to take them, the snapshots leave their store, and can be restored while that is off.
+		first := s.snapshots("shop_data").Snapshots[0]
+		admin.Succeeds("mezzo agents reactivate " + from.Name)
+		admin.Succeeds("mezzo drain --yes "+store.Name, "The snapshots of volume shop_data of team shop move from "+store.Name+" to "+from.Name)
+		store.PowerOff()
+		s.member.Succeeds("mezzo volumes restore shop_data --as copy_data --snapshot " + first.ID)
 	})
 }
 

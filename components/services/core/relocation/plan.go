@@ -194,8 +194,8 @@ func (m *Mover) checkStore(t *transfer.Transfer, volume string) {
 		forbid(t, "the masters still look for newer snapshots of %s; try again in a moment", volume)
 	}
 	if s, _ := m.volumes.Snapshots.Newest(volume); s.Spared && s.Data.ID == "" {
-		t.Warnings = append(t.Warnings, fmt.Sprintf("snapshot %.12s of %s is from release 0.1.0, so it may be of an earlier volume with that name",
-			s.ID, volume))
+		t.Warnings = append(t.Warnings, fmt.Sprintf(
+			"snapshot %.12s of %s is from release 0.1.0, so it may be of an earlier volume with that name", s.ID, volume))
 	}
 	s, away := m.awayStore(volume, t.Kind == api.Recover)
 	_, presence := m.Locate(s.Store.Place())

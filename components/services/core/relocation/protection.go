@@ -15,8 +15,8 @@ import (
 // volume, as if its machine were off. The volumes of one machine compete for room, as in a real recovery. A dry run ignores what
 // passes by itself, so that the status does not flap: scans, and the room that transfers under way will take.
 //
-// These dry runs happen when somebody reads the status, and each read has a budget. A small team gets a whole round for each read. The round
-// of a large team takes several reads, and its verdicts then last for restTime. A volume without a verdict is not shown as protected.
+// These dry runs happen when somebody reads the status, and each read has a budget. A small team gets a whole round for each read.
+// The round of a large team takes several reads, and its verdicts then last for restTime. A volume without one is shown as pending.
 
 const (
 	// readSteps is the budget of one read, in the steps of state.WorkBudget. A round with fewer than cheapSteps is always repeated.

@@ -265,7 +265,8 @@ func (w *world) perform(o order) (report volumes.Report) {
 	case !exists:
 		report.Failure = volumes.Missing
 	case kind == "copy":
-		report.Snapshots = slices.DeleteFunc(slices.Clone(has), func(s volumes.Snapshot) bool { return !slices.Contains(ids, s.ID) || w.damaged[s.ID] })
+		stays := func(s volumes.Snapshot) bool { return !slices.Contains(ids, s.ID) || w.damaged[s.ID] }
+		report.Snapshots = slices.DeleteFunc(slices.Clone(has), stays)
 		w.lose(keys[1], ids)
 		w.stored[keys[1]] = append(w.stored[keys[1]], report.Snapshots...)
 	case kind == "list":
