@@ -164,8 +164,7 @@ func (t *term) drainOf(r *http.Request) (d dryrun.Drain, err error) {
 
 // drainedTeam holds one team's input to a drain plan.
 type drainedTeam struct {
-	copied  *core.Copy // nil if the team does not use the agents
-	stored  []api.DrainedVolume
+	copied  *core.Copy   // nil if the team does not use the agents
 	volumes []api.Volume // those on the agents
 }
 
@@ -174,8 +173,8 @@ type drainedTeam struct {
 // Errors: errs.Unavailable; that of ctx.
 func (t *term) addTeamsToDrain(ctx context.Context, d dryrun.Drain, plan *api.DrainPlan) error {
 	parts, unknown, err := gather(ctx, t, anyTeam, func(one *tenant) drainedTeam {
-		team := drainedTeam{stored: one.core.StoredOn(d.Agents)}
-		if one.core.UsesAgents(d.Agents) {
+		var team drainedTeam
+		if one.core.UsesAgents(d.Agents) || len(one.core.StoredOn(d.Agents)) > 0 {
 			team.volumes = slices.DeleteFunc(one.volumesOf(api.Scope{}), func(v api.Volume) bool { return !slices.Contains(d.Agents, v.AgentID) })
 			team.copied = new(one.core.Copy(one.records.below(one.records.core)))
 		}
@@ -193,7 +192,6 @@ func (t *term) addTeamsToDrain(ctx context.Context, d dryrun.Drain, plan *api.Dr
 			}
 			t.addBytesToDrain(ctx, &share, p.value.volumes)
 		}
-		share.Volumes = append(share.Volumes, p.value.stored...)
 		addToPlan(plan, share, p.tenant.team, t.sees(c, api.Scope{Team: api.AllTeams}, p.tenant.team))
 	}
 	plan.Unknown = t.hideTeams(c, unknown)
@@ -256,7 +254,9 @@ func (t *term) addBytesToDrain(ctx context.Context, plan *api.DrainPlan, volumes
 		}
 	}
 	for i := range plan.Volumes {
-		plan.Volumes[i].Bytes = sizes[plan.Volumes[i].Name]
+		if v := &plan.Volumes[i]; !v.Stored {
+			v.Bytes = sizes[v.Name]
+		}
 	}
 }
 

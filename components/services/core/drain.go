@@ -31,14 +31,15 @@ type Copy struct {
 	records map[string][]byte
 	block   event.Blocked
 	quota   event.Quota
+	bucket  string
 }
 
 // Copy returns the state of c, given its records as for New.
 func (c *Core) Copy(records map[string][]byte) Copy {
-	return Copy{cfg: c.store.Config, records: records, block: c.store.Block, quota: c.store.Cluster.Quota}
+	return Copy{cfg: c.store.Config, records: records, block: c.store.Block, quota: c.store.Cluster.Quota, bucket: c.volumes.Snapshots.Bucket()}
 }
 
-// DryRun returns what a drain would do to the tasks and volumes.
+// DryRun returns what a drain would do to the tasks, the volumes and the stored snapshots.
 //
 // Errors: those of New and of d.Abort.
 func (from Copy) DryRun(now time.Time, d dryrun.Drain) (api.DrainPlan, error) {
@@ -47,8 +48,11 @@ func (from Copy) DryRun(now time.Time, d dryrun.Drain) (api.DrainPlan, error) {
 	if err != nil {
 		return api.DrainPlan{}, err
 	}
-	return dryrun.Run(now, dryrun.Scheduler{
+	c.volumes.Snapshots.SetBucket(from.bucket)
+	plan, err := dryrun.Run(now, dryrun.Scheduler{
 		Handle: c.Handle, Flush: c.Flush, Store: c.store, Volumes: c.volumes, Placer: c.placer, Mover: c.mover, Status: c.status,
 		Block: from.block, Quota: from.quota,
 	}, d)
+	plan.Volumes = append(plan.Volumes, c.StoredOn(d.Agents)...)
+	return plan, err
 }

@@ -46,10 +46,8 @@ func (w *world) showDrainPlan(hosts []string, grace string) {
 		w.print("%s", strings.TrimSuffix(line, ": "))
 	}
 	for _, v := range plan.Volumes {
-		w.print("%s", strings.TrimSuffix(fmt.Sprintf("drain: volume %s on %s goes to %s: %s", v.Name, v.Host, cmp.Or(v.To, "-"), v.Detail), ": "))
-	}
-	for _, v := range w.core.StoredOn(w.idsOf(hosts)) {
-		w.print("drain: volume %s has snapshots on %s", v.Name, v.Host)
+		name := map[bool]string{false: "volume ", true: "repository of "}[v.Stored] + v.Name
+		w.print("%s", strings.TrimSuffix(fmt.Sprintf("drain: %s on %s goes to %s: %s", name, v.Host, cmp.Or(v.To, "-"), v.Detail), ": "))
 	}
 	w.print("drain: %d outages", plan.Outages)
 }

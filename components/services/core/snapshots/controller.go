@@ -116,6 +116,9 @@ func (c *Controller) SetBucket(s3 string) {
 	c.Changed()
 }
 
+// Bucket returns the argument of SetBucket.
+func (c *Controller) Bucket() string { return c.bucket }
+
 // Suspend makes the Controller start no step from now on, as a copy for a dry run should.
 func (c *Controller) Suspend() { c.suspended = true }
 
