@@ -50,7 +50,7 @@ func (l *loop) openParts(d Deps, rules func(role, principal string) reach.Rules)
 	l.runner = runner.New(runner.Config{
 		Inbox: l.Inbox, Log: l.log, WorkDir: l.cfg.WorkDir, Runtime: d.Containers, Step: l.step, Refusal: l.conditions.tracker.Refusal,
 		OnExit: func(id ids.ContainerID, c *runner.Container, u isolator.Usage) { l.usage.reportFinal(id, c, u) },
-		Leases: l.leases.Table, Volumes: l.volumes, Disk: l.disk, Fetcher: l.fetcher,
+		Leases: l.leases.Table, Volumes: l.volumes, Mounters: l.mounters, Disk: l.disk, Fetcher: l.fetcher,
 		Network: runner.Network{
 			Reach: rules, ClusterRange: d.ClusterRange, Announce: l.routes.announce, Serve: l.inside.open, StopServing: l.inside.close,
 		},

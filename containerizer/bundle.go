@@ -49,30 +49,61 @@ func (b bundleStore) seedAll(ctx context.Context, s *Spec, acct account) error {
 		if m.Seed == "" {
 			continue
 		}
-		if err := b.seedOne(ctx, s.Principal, m, acct); err != nil {
+		if err := b.seedOne(ctx, s, m, acct); err != nil {
 			return fmt.Errorf("fill the volume at %q from %s: %w", m.Target, m.Seed, err)
 		}
 	}
 	return nil
 }
 
+// SeedKeeper remembers which bundle has filled a volume, and can replace its files. Calls for one volume never overlap.
+type SeedKeeper interface {
+	// Refill is called first, before the container has opened the volume. It may replace the directory m.Source.
+	Refill(ctx context.Context, m Mount, unpack Unpack) error
+	// Filling is called before the files in a directory fill the empty volume.
+	Filling(ctx context.Context, m Mount, files string) error
+}
+
+// Unpack calls use with a temporary directory that has the files of a bundle of the container's principal.
+type Unpack func(ctx context.Context, reference string, use func(files string) error) error
+
 // seedOne fills one volume, unless a task has used it. It fetches the bundle only if needed.
-func (b bundleStore) seedOne(ctx context.Context, owner string, m Mount, acct account) error {
-	ref, err := uploads.ParseBundle(m.Seed)
-	if err != nil {
-		return err
+func (b bundleStore) seedOne(ctx context.Context, s *Spec, m Mount, acct account) error {
+	unpack := func(ctx context.Context, reference string, use func(files string) error) error {
+		return b.unpack(ctx, s.Principal, reference, acct, use)
 	}
 	release, err := b.seeding.Enter(ctx, m.Source)
 	if err != nil {
 		return err
 	}
 	defer release()
+	if s.SeedKeeper != nil {
+		if err := s.SeedKeeper.Refill(ctx, m, unpack); err != nil {
+			return err
+		}
+	}
 	volume, err := os.OpenRoot(m.Source)
 	if err != nil {
 		return err
 	}
 	defer volume.Close()
 	if wanted, err := seed.Wanted(volume, acct.UID, acct.GID); err != nil || !wanted {
+		return err
+	}
+	return unpack(ctx, m.Seed, func(files string) error {
+		if s.SeedKeeper != nil {
+			if err := s.SeedKeeper.Filling(ctx, m, files); err != nil {
+				return err
+			}
+		}
+		return seed.Fill(ctx, volume, files)
+	})
+}
+
+// unpack is like Unpack. The files belong to the container's user.
+func (b bundleStore) unpack(ctx context.Context, owner, reference string, acct account, use func(files string) error) error {
+	ref, err := uploads.ParseBundle(reference)
+	if err != nil {
 		return err
 	}
 	return b.Copy(ctx, owner, ref.Digest, func(dir string) error {
@@ -88,7 +119,7 @@ func (b bundleStore) seedOne(ctx context.Context, owner string, m Mount, acct ac
 		if !found {
 			return invalid("the bundle has no directory %q", ref.Path)
 		}
-		return seed.Fill(ctx, volume, from)
+		return use(from)
 	})
 }
 

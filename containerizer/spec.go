@@ -100,6 +100,8 @@ type Spec struct {
 	// CreateVolume is called for each volume that outlives the container, and may refuse it. It creates a missing source from the
 	// directory that fill creates. If it is nil, such a volume is made like a temporary one, and may not survive a loss of power.
 	CreateVolume func(source string, fill func(dir string) error) error `json:"-"`
+	// SeedKeeper, if not nil, is called for each mount with a Seed.
+	SeedKeeper SeedKeeper `json:"-"`
 	// VolumeManager, if not nil, has the data of the image's VOLUMEs and of the mounts with Anonymous. Otherwise that is removed
 	// with the container.
 	VolumeManager VolumeManager `json:"-"`

@@ -147,7 +147,7 @@ func (e *taskEntry) launched(c *Core, ev Launched) {
 	e.container.pid = ev.PID
 	e.container.user = ev.User
 	e.container.networks = ev.Networks
-	e.container.image = imageNotes{digest: ev.ImageDigest, volumes: ev.Volumes}
+	e.container.image = imageNotes{digest: ev.ImageDigest, volumes: ev.Volumes, stale: ev.Stale}
 	c.markUnsaved(e)
 	e.imageCheck = launch.ImageHealthCheck(e.info, ev.Healthcheck)
 	e.setUpProbes()

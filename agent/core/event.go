@@ -68,6 +68,7 @@ type (
 		Healthcheck *images.Healthcheck
 		ImageDigest string          // empty without an image
 		Volumes     []labels.Volume // as in VolumesChecked
+		Stale       string          // the value of the label labels.Stale, or ""
 	}
 
 	// Progressed reports the progress of a launch as human-readable text.

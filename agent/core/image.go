@@ -22,6 +22,7 @@ type imageNotes struct {
 	digest  string          // empty before the launch
 	volumes []labels.Volume // the anonymous volumes that it keeps
 	final   bool            // volumes is the state after the task's exit
+	stale   string          // the value of the label labels.Stale, or ""
 }
 
 // VolumesChecked is the event with the state of the anonymous volumes of a running container, if its task keeps them.
@@ -65,6 +66,9 @@ func (n *imageNotes) describe(t *v1.TaskInfo, s *v1.TaskStatus) {
 	if n.digest != "" && (labels.Value(t.GetLabels(), labels.Project) != "" || isPullOnly(t)) {
 		addLabel(s, labels.Image, n.digest)
 	}
+	if n.stale != "" {
+		addLabel(s, labels.Stale, n.stale)
+	}
 	if len(n.volumes) > 0 && (n.final || !task.Terminal(s.GetState())) {
 		text, _ := json.Marshal(n.volumes) // strings and a bool can't fail
 		addLabel(s, labels.Volumes, string(text))
@@ -74,6 +78,7 @@ func (n *imageNotes) describe(t *v1.TaskInfo, s *v1.TaskStatus) {
 // restore reads the notes from a task's newest saved status.
 func (n *imageNotes) restore(newest *v1.TaskStatus) {
 	n.digest = labels.Value(newest.GetLabels(), labels.Image)
+	n.stale = labels.Value(newest.GetLabels(), labels.Stale)
 	n.volumes = labels.VolumesOf(newest.GetLabels())
 }
 

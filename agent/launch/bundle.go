@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/uploads"
 	"mezzo/containerizer"
@@ -61,6 +62,21 @@ func (p *Plan) applySeeds() error {
 				mounts[j].Seed, mounts[j].CopyFromImage = s.bundle, false
 			}
 		}
+	}
+	return nil
+}
+
+// orderRefill sets p.Refill.
+func (p *Plan) orderRefill(l *v1.Labels) (err error) {
+	if p.Refill, err = labels.RefillOf(l); err != nil {
+		return err
+	}
+	for i, digest := range p.Refill {
+		d, err := uploads.ParseDigest(digest)
+		if err != nil {
+			return fmt.Errorf("the label %s: %w", labels.Refill, err)
+		}
+		p.Refill[i] = uploads.Bundle{Digest: d}.String()
 	}
 	return nil
 }

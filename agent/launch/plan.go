@@ -95,6 +95,8 @@ type Plan struct {
 	ExistingVolumes []string
 	// Claims has the entries of the label labels.Data, by the names of their volumes. See CheckData.
 	Claims map[string]labels.DataClaim
+	// Refill has the references of the bundles in the label labels.Refill. It is nil only if the task lacks that label.
+	Refill []string
 	// AnonymousPrefix is set if the task keeps its anonymous volumes; see labels.KeepVolumes. ExistingVolumes has those with data too.
 	AnonymousPrefix string
 	KeepUnwritten   bool // see labels.KeepUnwritten
@@ -184,6 +186,9 @@ func buildPlan(t Task, limits isolator.Limits) (Plan, error) {
 		return Plan{}, err
 	}
 	if err := p.applySeeds(); err != nil {
+		return Plan{}, err
+	}
+	if err := p.orderRefill(t.Info.GetLabels()); err != nil {
 		return Plan{}, err
 	}
 	if err := p.addDevices(t); err != nil {

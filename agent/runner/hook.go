@@ -45,7 +45,7 @@ func (r *Runner) newHooks() []hook {
 		predecessorHook{c.Volumes.Persistent, r.tracks}, // before the slot, because it may wait for minutes
 		slotHook{active: lanes.New(MaxLaunches), open: lanes.New(MaxOpenLaunches)},
 		sandboxHook{c.WorkDir},
-		volumeHook{c.Volumes, c.Disk, r.report},
+		volumeHook{c.Volumes, c.Disk, r.report, c.Mounters},
 		diskHook{c.Disk}, // after the directories exist, and before anything fills them
 		fetchHook{c.Fetcher, c.WorkDir, c.Runtime, c.Network, c.Log},
 		networkHook{c.Network, c.Runtime, c.Log},

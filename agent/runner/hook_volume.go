@@ -6,6 +6,7 @@ import (
 	"mezzo/agent/core"
 	"mezzo/agent/volume"
 	"mezzo/agent/volume/anonymous"
+	"mezzo/agent/workdir"
 	"mezzo/api/ids"
 	"mezzo/api/labels"
 	"mezzo/internal/pause"
@@ -45,9 +46,10 @@ func (h predecessorHook) awaitGone(l *launch, p core.Predecessor) error {
 
 // volumeHook attaches a container's volumes, and reports which of its anonymous volumes have data.
 type volumeHook struct {
-	store  *volume.Store
-	disk   Disk
-	report func(core.Event)
+	store    *volume.Store
+	disk     Disk
+	report   func(core.Event)
+	mounters func(ctx context.Context, o workdir.Owner, name string) ([]volume.Mounter, error)
 }
 
 func (h volumeHook) prepare(l *launch) error {
@@ -66,6 +68,20 @@ func (h volumeHook) prepare(l *launch) error {
 	if l.Plan.AnonymousPrefix != "" {
 		l.Plan.Spec.VolumeManager = anonymousVolumes{l, attached, h.store.Anonymous}
 	}
+	return h.keepSeeds(l, attached)
+}
+
+// keepSeeds lets the store record which bundles fill the launch's volumes, and replace their files.
+func (h volumeHook) keepSeeds(l *launch, attached *volume.Attachment) error {
+	mounters := func(ctx context.Context, name string) ([]volume.Mounter, error) {
+		return h.mounters(ctx, workdir.Owner{Role: l.Plan.Role, Principal: l.Plan.Principal}, name)
+	}
+	seeds, err := attached.Seeds(l.ctx, mounters, func() { l.attaches.Store(true) })
+	if err != nil {
+		return err
+	}
+	l.Plan.Spec.SeedKeeper = seeds
+	l.atEnd(func() { l.launched.Stale = seeds.Stale() })
 	return nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"mezzo/agent/core"
@@ -24,6 +25,7 @@ type launch struct {
 
 	ctx      context.Context   // ends when the launch is killed; a hook may narrow it
 	progress func(what string) // shows the user what the launch waits for
+	attaches *atomic.Bool      // that of its Container
 	slot     *launchSlot       // nil before the slotHook
 	deferred []func()          // see atEnd
 
@@ -43,6 +45,7 @@ func (r *Runner) Launch(e core.Launch) {
 	c := &Container{Owner: e.Owner, abort: abort}
 	r.all[id] = c
 	l := &launch{Launch: e, ctx: ctx, progress: func(what string) { r.ReportProgress(id, what) }, err: r.cfg.Refusal()}
+	l.attaches = &c.attaches
 	r.loop.Go(func() {
 		defer abort()
 		if l.err == nil {

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"mezzo/agent/inbox"
 	"mezzo/agent/masterlink/lease"
 	"mezzo/agent/volume"
+	"mezzo/agent/workdir"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/containerizer"
@@ -64,6 +66,8 @@ type Config struct {
 	Disk    Disk
 	Fetcher *fetch.Fetcher
 	Network Network
+	// Mounters returns the containers that have a named volume, except those for which Container.MayHaveVolumes is false.
+	Mounters func(ctx context.Context, o workdir.Owner, name string) ([]volume.Mounter, error)
 }
 
 // Runner launches, watches and removes the containers of an agent. Only the loop's goroutine may call its methods, unless their
@@ -84,10 +88,14 @@ type Container struct {
 	LastSample *isolator.Usage
 
 	abort         context.CancelFunc // cancels the launch
+	attaches      atomic.Bool        // see MayHaveVolumes
 	resizing      sync.Mutex         // held by the worker that changes the limits
 	resizeWaits   bool               // a worker has started, but has not read the limits yet
 	throttleMilli int64              // see Throttle
 }
+
+// MayHaveVolumes is false until the container's launch has attached its volumes.
+func (c *Container) MayHaveVolumes() bool { return c.attaches.Load() }
 
 // Name returns a name for logs and messages: the task ID if there is one, or else the container ID.
 func (c *Container) Name(id ids.ContainerID) string {
@@ -151,6 +159,7 @@ func (r *Runner) Recover(ctx context.Context, known []ids.ContainerID) (adopted,
 // Adopt starts to track a container that the previous agent process launched.
 func (r *Runner) Adopt(e core.Adopt) {
 	c := &Container{Owner: e.Owner, abort: func() {}, Running: true}
+	c.attaches.Store(true)
 	r.all[e.Container] = c
 	for _, h := range only[adoptHook](r.hooks) {
 		h.adopt(e)

@@ -8,6 +8,7 @@ import (
 	"mezzo/agent/inbox"
 	"mezzo/agent/volume/anonymous"
 	"mezzo/api/ids"
+	"mezzo/internal/lanes"
 	"mezzo/internal/tenantfs"
 )
 
@@ -37,6 +38,7 @@ type Store struct {
 	inventory inventory
 	// publishing is closed for a Named.Dir while that volume gets its first data and its ID.
 	publishing gate
+	refills    refills
 	// namedMu is held from the count of the named volumes until a new one exists, and while their owners' directories are removed.
 	namedMu sync.Mutex
 }
@@ -44,6 +46,7 @@ type Store struct {
 // Open returns the Store of a work_dir. It completes the Installs that a crash has interrupted, and gives each copy an ID.
 func Open(cfg Config) *Store {
 	s := &Store{cfg: cfg, inventory: inventory{stale: make(chan struct{}, 1)}}
+	s.refills.lanes = lanes.New(1)
 	s.Persistent = &Persistent{inbox: cfg.Inbox, log: cfg.Log, workDir: cfg.WorkDir, journal: cfg.Journal, all: map[string]*directory{}}
 	s.Anonymous = anonymous.New(anonymous.Config{
 		WorkDir: cfg.WorkDir, Log: cfg.Log, Gone: cfg.Gone, Delete: s.deleteNamed, Changed: s.changed,

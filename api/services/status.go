@@ -83,12 +83,21 @@ type Service struct {
 	Tasks       []Task    `json:"tasks,omitempty"`   // the live tasks, and the last one that ended in each slot
 	// AnonymousVolumes lists those of the replicas' anonymous volumes, with their image's VOLUMEs, that have data.
 	AnonymousVolumes []AnonymousVolume `json:"anonymous_volumes,omitempty"`
+	// StaleMounts lists the mounts whose volumes have not got the local files of Version.
+	StaleMounts []StaleMount `json:"stale_mounts,omitempty"`
 	// LastOutcome is that of a job's latest run that has succeeded or failed.
 	LastOutcome Outcome `json:"last_outcome,omitempty"`
 }
 
 // IsJob reports whether s is a job, with or without a schedule.
 func (s *Service) IsJob() bool { return s.Mode == "job" || s.Mode == "global-job" }
+
+// StaleMount is a mount of a local directory whose edits did not arrive in its volume.
+type StaleMount struct {
+	Target  string       `json:"target"` // the mount point
+	Reason  reasons.Code `json:"reason"`
+	Message string       `json:"message"` // why, and how to go on
+}
 
 // AnonymousVolume is an anonymous volume to which a replica has written. It pins the replica to its agent.
 type AnonymousVolume struct {

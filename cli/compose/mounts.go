@@ -22,7 +22,7 @@ import (
 //
 //	./nginx.conf           a file that exists       uploaded; part of the version
 //	./html with :ro        a directory that exists  uploaded; part of the version
-//	./data                 any other directory      a volume, filled once with the files that are there
+//	./data                 any other directory      a volume with those files, and their edits until a task changes it
 //	./data/db and ./data   nested directories       one volume, so that both see the same files
 //	/srv/media             an absolute path         that path on the agent
 
@@ -210,10 +210,10 @@ func (s *service) mountDirectory(m spec.Mount, name, root string) {
 		s.adapt("volumes", "%s becomes the volume %s, which keeps the service on one agent", origin, m.Source)
 	case m.ReadOnly:
 		m.Bundle = seed.digest
-		s.adapt("volumes", "%s becomes the volume %s, filled once from here, because another mount writes there", origin, m.Source)
+		s.adapt("volumes", "%s becomes the volume %s, because another mount writes there; edits arrive until a task changes it", origin, m.Source)
 	default:
 		m.Bundle = seed.digest
-		s.adapt("volumes", "%s becomes the volume %s, filled once from here; add :ro if it is config and edits should roll out", origin, m.Source)
+		s.adapt("volumes", "%s becomes the volume %s; edits arrive until a task changes it", origin, m.Source)
 	}
 	s.task.Mounts = append(s.task.Mounts, m)
 }

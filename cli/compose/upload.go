@@ -84,7 +84,7 @@ func (s *service) mountPoints(dir string, others []spec.Mount) bundle.Options {
 // isRepository reports whether a path is Git's own directory, which is large and changes with every commit.
 func isRepository(name string) bool { return path.Base(name) == ".git" }
 
-// seed is the first content of the volume for a local directory.
+// seed is the content for the volume for a local directory.
 type seed struct {
 	digest string // empty if the directory is empty or does not exist
 	err    error

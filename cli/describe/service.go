@@ -79,6 +79,9 @@ func (x *describer) service(ctx context.Context, sel resolve.Selection) error {
 	out.addFact("Next run", output.OptionalTime(s.NextRun))
 	out.addFact("Image", strings.TrimSuffix(s.Image+"@"+s.Digest, "@"))
 	out.addFact("Pinned by data", anonymousText(s))
+	for _, m := range s.StaleMounts {
+		out.addFact("Stale files", "local edits did not arrive in "+m.Target+": "+m.Message)
+	}
 	out.addFact("Addresses", output.Abridged(output.Addresses(s), 20))
 	out.addFact("Size", sizeText(s.Size))
 	if s.Recommended != nil {

@@ -44,6 +44,7 @@ func (w *waitFlags) finish(ctx context.Context, d cmdutil.Deps, op *cmdutil.Oper
 	var err error
 	if !w.detach {
 		err = r.await(ctx, w.timeout)
+		defer warnOfStaleFiles(d.Stderr, plan, r.project)
 	}
 	switch {
 	case ctx.Err() != nil:

@@ -67,12 +67,12 @@ func TestPlanHidesPasswordsAndWarnsOfSeeds(t *testing.T) {
 	plan := &services.Plan{Project: "shop", Changes: []services.Change{{Service: "cache", Action: services.Update, Version: 2,
 		Differences: []services.Difference{
 			{Field: "command", Old: "--requirepass hunter1", New: "--requirepass hunter2"},
-			{Field: "mounts./conf.bundle", Old: "sha256:1", New: "sha256:2"},
+			{Field: "mounts./conf.bundle", Old: "sha256:1"},
 		}}}}
 	annotatePlan(plan, file)
 	var out bytes.Buffer
 	printPlan(&out, plan)
-	if text := out.String(); strings.Contains(text, "hunter") || !strings.Contains(text, "its volume is filled only once") {
+	if text := out.String(); strings.Contains(text, "hunter") || !strings.Contains(text, "its volume stays as it is") {
 		t.Errorf("got\n%s\nwant a warning about ./conf, and neither password", text)
 	}
 }

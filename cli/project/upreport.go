@@ -25,9 +25,9 @@ func annotatePlan(plan *services.Plan, file *compose.Result) {
 			}
 			if s := file.Project.Service(c.Service); s != nil {
 				for _, m := range s.Task.Mounts {
-					if m.Kind == spec.VolumeMount && d.Field == "mounts."+m.Target+".bundle" && d.New != "" {
+					if m.Kind == spec.VolumeMount && d.Field == "mounts."+m.Target+".bundle" && d.New == "" {
 						plan.Warnings = append(plan.Warnings, fmt.Sprintf(
-							"the local files for %s of %s have changed, but its volume is filled only once; mount them with :ro to roll out edits",
+							"the local directory for %s of %s has no files to upload any more, so its volume stays as it is",
 							m.Target, c.Service))
 					}
 				}

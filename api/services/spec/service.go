@@ -43,19 +43,28 @@ type Service struct {
 }
 
 // Hash identifies s.Task, in 16 hex digits. Running tasks must be replaced or resized exactly if it or Image.Resolved
-// changes. It leaves out the latter, which a version may learn after its first launch. Call it
-// after SetDefaults and Seal. Fields that are not set don't count, so a new field keeps old hashes valid.
+// changes, or if they lack edits; see LacksEditsOf. It leaves out Image.Resolved, which a version may learn after its first
+// launch. Call it after SetDefaults and Seal. Fields that are not set don't count, so a new field keeps old hashes valid.
 func (s *Service) Hash() string {
 	t := s.Task
 	t.Image.Resolved = ""
 	t.Mounts = slices.Clone(t.Mounts)
 	for i := range t.Mounts {
 		if t.Mounts[i].Kind == VolumeMount {
-			t.Mounts[i].Bundle = "" // it has no effect on the volume of a running task
+			t.Mounts[i].Bundle = "" // as in release 0.1.0; see LacksEditsOf
 		}
 	}
 	sum := sha256.Sum256(encode(&t))
 	return hex.EncodeToString(sum[:8])
+}
+
+// LacksEditsOf reports whether next has another bundle for a volume that s mounts too. Only new tasks can get those files.
+func (s *Service) LacksEditsOf(next *Service) bool {
+	return slices.ContainsFunc(next.Task.Mounts, func(m Mount) bool {
+		return m.Kind == VolumeMount && m.Bundle != "" && slices.ContainsFunc(s.Task.Mounts, func(own Mount) bool {
+			return own.Kind == VolumeMount && own.Source == m.Source && own.Target == m.Target && own.Bundle != m.Bundle
+		})
+	})
 }
 
 // HashWithoutSize is like Hash, but ignores the amounts of CPUs and memory, which can change while a task runs.

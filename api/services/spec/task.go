@@ -191,7 +191,8 @@ type Mount struct {
 	// for a ShareMount, and otherwise empty.
 	Source string `json:"source,omitempty"`
 	// Bundle is the digest "sha256:…" of uploaded files. A BundleMount shows them. For a VolumeMount it is
-	// optional: the files fill the volume once, if it is empty, in place of the image's files.
+	// optional: the files fill an empty volume, in place of the image's files. In a project, another bundle replaces the tasks, and
+	// also the files if the volume is unchanged.
 	Bundle string `json:"bundle,omitempty"`
 	// Subpath is a clean relative path within the volume or, for a BundleMount, the bundle. It is mounted
 	// instead of the whole. In a volume it is a directory that is created if needed.

@@ -102,6 +102,7 @@ type machine struct {
 	awaited        bool          // it is lost, but the master still waits for it, and answers nothing about its tasks
 	down           time.Time     // the start of its maintenance
 	volumes        map[string]bool
+	conf           confVolume
 	refused        resources.Quantities
 	refusedUntil   time.Time
 }
@@ -116,6 +117,7 @@ type process struct {
 	written         bool   // its VOLUME has data
 	mounted         bool   // it has started with a VOLUME that it keeps
 	digest          string // of the image "tag", once its agent has that
+	stale           string // its label labels.Stale
 	usedMB          uint64
 	waiting         *effect.Resize // the agent repeats it once the task uses less
 	orphan          bool           // its framework was torn down, so the master does not know it
@@ -255,6 +257,7 @@ func (p *process) status() *v1.TaskStatus {
 	}
 	p.describeImage(s)
 	p.describeVolume(s)
+	p.describeFiles(s)
 	return s
 }
 
@@ -363,6 +366,7 @@ func (w *world) start(p *process) {
 	if image == "vol" && !w.mountAnonymous(p) {
 		return
 	}
+	w.refill(p)
 	p.state = v1.TaskState_TASK_RUNNING
 	w.scribble(p)
 	p.healthy = p.Spec.Task.Health == nil

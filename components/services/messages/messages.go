@@ -6,6 +6,7 @@ package messages
 
 import (
 	"cmp"
+	"encoding/json"
 	"math"
 	"slices"
 	"time"
@@ -67,6 +68,10 @@ func Tasks(a effect.Accept, secret func(spec.Secret) *v1.Secret) (tasks []*v1.Ta
 		}
 		if l.DrainNotice > 0 {
 			launch.Labels[labels.DrainNotice] = l.DrainNotice.String()
+		}
+		if l.Refill != nil {
+			text, _ := json.Marshal(l.Refill) // strings can't fail
+			launch.Labels[labels.Refill] = string(text)
 		}
 		if l.Lease > 0 {
 			launch.Labels[labels.Lease] = l.Lease.String()

@@ -427,7 +427,7 @@ class OpenidClient(TypedDict):
     scopes: NotRequired[list[str] | None]
 
 
-ReasonsCode: TypeAlias = 'Literal["tls_required", "unknown_path", "not_subscribed", "command_not_found", "command_not_executable", "no_cluster_network", "not_listening", "listens_elsewhere", "retrying", "set_aside", "no_room", "agent_silent"]'
+ReasonsCode: TypeAlias = 'Literal["tls_required", "unknown_path", "not_subscribed", "command_not_found", "command_not_executable", "no_cluster_network", "not_listening", "listens_elsewhere", "retrying", "set_aside", "volume_written", "volume_differs", "volume_in_use", "filled_once", "no_room", "agent_silent"]'
 
 
 class Refusal(TypedDict):
@@ -1094,6 +1094,7 @@ class ServicesService(TypedDict):
     rollout: NotRequired[ServicesRollout]
     running: int
     size: ServicesSize
+    stale_mounts: NotRequired[list[ServicesStaleMount]]
     state: ServicesState
     tasks: NotRequired[list[ServicesTask]]
     up_to_date: int
@@ -1171,6 +1172,14 @@ ServicesSnapshotState: TypeAlias = 'Literal["good", "unverified", "damaged", "de
 
 
 ServicesSnapshotVerb: TypeAlias = 'Literal["protect", "unprotect", "reset", "snapshot", "verify", "remove", "scan"]'
+
+
+class ServicesStaleMount(TypedDict):
+    """StaleMount is a mount of a local directory whose edits did not arrive in its volume."""
+
+    message: str
+    reason: ReasonsCode
+    target: str
 
 
 ServicesState: TypeAlias = 'Literal["waiting", "starting", "running", "updating", "rolling_back", "healthy", "degraded", "scheduled", "completed", "failing", "failed", "stopping", "stopped", "removing"]'

@@ -103,7 +103,7 @@ func (pl *Planner) ProposeSubmission(sub api.Submission) *proposal.Proposal {
 		specs[i].Task.Image.Resolved = digests[i]
 		s := pl.store.Service(name, specs[i].Name)
 		if s.Exists() && (!bytes.Equal(s.Current.SpecJSON, data[i]) || s.Current.Digest != digests[i]) {
-			differs := s.Current.Hash != specs[i].Hash() || s.Current.Digest != digests[i]
+			differs := s.Current.Hash != specs[i].Hash() || s.Current.Digest != digests[i] || s.Current.Spec.LacksEditsOf(&specs[i])
 			replaced[s.Name] = differs && s.RunningPlaceholder(specs[i].Hash()) == nil && !s.Resizes(&specs[i])
 		}
 	}
@@ -190,6 +190,9 @@ func proposeService(p *proposal.Proposal, next *spec.Service, data []byte, repla
 	case replaced || follows != "":
 		change.Action = api.Update
 		change.Notes = updateNotes(next, follows)
+		if s.Current.Spec.LacksEditsOf(next) {
+			change.Notes = append(change.Notes, editsNote)
+		}
 	case !same && s.Current.Hash != next.Hash() && s.Resizes(next):
 		change.Action, change.Notes = api.Resize, []string{resizeNote}
 		if slices.ContainsFunc(s.LiveTasks(), func(t *state.Task) bool { return t.Version.Family != s.Current.Family }) {
@@ -240,6 +243,9 @@ func proposeService(p *proposal.Proposal, next *spec.Service, data []byte, repla
 		workload.Retry(s)
 	})
 }
+
+// editsNote says in a plan how the edits of a writable directory arrive.
+const editsNote = "the edits arrive unless a task has changed the volume; its tasks stop together for that"
 
 // resizeNote says in a plan how the tasks get a new size.
 const resizeNote = "its tasks keep running; one is replaced only if its agent has no room"

@@ -8,6 +8,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
+	"mezzo/components/services/core/edits"
 	"mezzo/components/services/core/lifecycle"
 	"mezzo/components/services/core/placement"
 	"mezzo/components/services/core/restart"
@@ -94,7 +95,7 @@ func (c *controller) reconcileRun(r *state.Run) {
 		} else if agentHasLeft(sl) {
 			sl.Retire()
 			j.MarkDirty()
-		} else if !waits && j.DueOrRequeue(sl.NotBefore) {
+		} else if !waits && j.DueOrRequeue(sl.NotBefore) && edits.MakeWay(sl, v) {
 			w = state.Want{Kind: state.WantFill, Version: v, Size: size}
 		}
 		sl.SetWant(w)

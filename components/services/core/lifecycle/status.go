@@ -12,6 +12,7 @@ import (
 	"mezzo/api/readable"
 	"mezzo/api/reasons"
 	api "mezzo/api/services"
+	"mezzo/components/services/core/edits"
 	"mezzo/components/services/core/resize"
 	"mezzo/components/services/core/restart"
 	"mezzo/components/services/core/state"
@@ -32,6 +33,7 @@ func Handle(store *state.Store, status *v1.TaskStatus) {
 	default:
 		volume.NoteAnonymous(t, status)
 		noteImage(t, status)
+		edits.Note(t, status)
 		if live {
 			resize.NoteSize(t, status)
 		}

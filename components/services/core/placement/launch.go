@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"mezzo/api/labels"
+	"mezzo/components/services/core/edits"
 	"mezzo/components/services/core/effect"
 	"mezzo/components/services/core/sizing"
 	"mezzo/components/services/core/state"
@@ -27,6 +28,7 @@ func (p *Placer) Launch(sl *state.Slot, v *state.Version, size sizing.Size, n *s
 	l := n.AddLaunch(t)
 	l.Run, l.Lease = sl.Run, t.Lease
 	l.Existing = volume.TaskLaunched(t)
+	l.Refill = edits.Order(s, v)
 	l.DrainNotice = DrainNotice(t)
 	l.Patience = startPatience(s, v)
 	s.Controller.PrepareLaunch(t, l)

@@ -5,6 +5,7 @@ import (
 
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
+	"mezzo/components/services/core/edits"
 	"mezzo/components/services/core/placement"
 	"mezzo/components/services/core/resize"
 	"mezzo/components/services/core/rollout"
@@ -150,7 +151,7 @@ func (p *pass) earlierEnd(sl *state.Slot, v *state.Version) api.Outcome {
 func (p *pass) fill(sl *state.Slot, v *state.Version) state.Want {
 	mustEndFirst := func(t *state.Task) bool { return !t.Lost() && p.stopsFirst(t, v) }
 	switch {
-	case slices.ContainsFunc(sl.Tasks, mustEndFirst) || !p.DueOrRequeue(sl.NotBefore):
+	case slices.ContainsFunc(sl.Tasks, mustEndFirst) || !p.DueOrRequeue(sl.NotBefore) || !edits.MakeWay(sl, v):
 		return state.Want{}
 	case sl.Busy:
 		return p.wantFor(state.WantResume, v, nil, false /* move */)

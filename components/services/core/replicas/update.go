@@ -6,6 +6,7 @@ import (
 
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
+	"mezzo/components/services/core/edits"
 	"mezzo/components/services/core/resize"
 	"mezzo/components/services/core/rollout"
 	"mezzo/components/services/core/state"
@@ -73,7 +74,7 @@ func (p *pass) stopsFirst(t *state.Task, v *state.Version) bool {
 	exclusive := v.Spec.Update.Order == spec.StopFirst && v.Spec.Task.Exclusive() && t.Version.Spec.Task.Exclusive()
 	writes := slices.ContainsFunc(t.Writes(), func(name string) bool { return slices.Contains(t.Slot.Volumes(v), name) })
 	sharesData := writes || t.HasAnonymous() && v.Spec.KeepsVolumes()
-	return order == spec.StopFirst || exclusive || sharesData
+	return order == spec.StopFirst || exclusive || sharesData || edits.Blocks(t, v)
 }
 
 // roomTime returns how long an update waits for room beside an old task.

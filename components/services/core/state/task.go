@@ -39,6 +39,8 @@ type TaskRecord struct {
 	// NotListening is the value of the label labels.NotListening in its agent's latest status, and PortReason is its code.
 	NotListening string       `json:"not_listening,omitempty"`
 	PortReason   reasons.Code `json:"port_reason,omitempty"`
+	// Stale is the value of the label labels.Stale, unless that lists no mount. See package edits.
+	Stale string `json:"stale,omitempty"`
 	// Kept has the names of its anonymous volumes that have data, with spaces between them. Unwritten is set if it has others.
 	Kept      string `json:"kept,omitempty"`
 	Unwritten bool   `json:"unwritten,omitempty"`

@@ -188,7 +188,7 @@ func (s *Service) AddVersion(by Author, data []byte, digest string, patterns spe
 		v.Family = s.Current.Family
 	}
 	for _, other := range []*Version{s.Stable(), s.Current, s.RunningPlaceholder(v.Hash)} {
-		if other != nil && other.Hash == v.Hash && other.mayHave(digest) {
+		if other != nil && other.Hash == v.Hash && other.mayHave(digest) && (other.IsPlaceholder() || !other.Spec.LacksEditsOf(v.Spec)) {
 			v.Template, v.Family = other.Template, cmp.Or(other.Family, v.Family)
 		}
 	}
@@ -217,7 +217,7 @@ func (s *Service) hasSpec() bool { return s.Exists() && s.Current != nil && !s.C
 
 // Resizes reports whether the service's tasks can take the new spec without a restart. A job runs again instead. s may be nil.
 func (s *Service) Resizes(next *spec.Service) bool {
-	if !s.hasSpec() || s.Current.Family == "" || next.Job != nil {
+	if !s.hasSpec() || s.Current.Family == "" || next.Job != nil || s.Current.Spec.LacksEditsOf(next) {
 		return false
 	}
 	return s.Current.Spec.HashWithoutSize() == next.HashWithoutSize() && s.Current.Digest == next.Task.Image.Resolved

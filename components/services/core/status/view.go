@@ -9,6 +9,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
+	"mezzo/components/services/core/edits"
 	"mezzo/components/services/core/state"
 	"mezzo/components/services/core/volume"
 	"mezzo/internal/sorted"
@@ -87,6 +88,7 @@ func (rep *Reporter) show(s *state.Service) api.Service {
 		out.Recommended = &recommended
 	}
 	out.Ports = ShowPorts(v.Spec.Task.Ports)
+	out.StaleMounts = edits.Show(s)
 	out.LastOutcome = lastOutcome(s)
 	for _, sl := range s.Slots {
 		if sl.Last != nil && !sl.Retired {

@@ -1,0 +1,65 @@
+package services
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"mezzo/test/harness/native"
+	"mezzo/test/harness/netns"
+)
+
+// editsFile has two services that share ./conf. The other mounts of app leave a directory and an empty file in that volume.
+const editsFile = `
+x-common: &common
+  image: ${IMAGE}
+  command: [sleep, "100000"]
+  stop_grace_period: 1ms
+  healthcheck: {disable: true}
+services:
+  app:
+    <<: *common
+    user: "1000"
+    volumes: ["./conf:/conf", "./conf/cache:/cache", "./compose.yaml:/conf/file.yaml:ro"]
+    deploy: {update_config: {monitor: 200ms}}
+  web:
+    <<: *common
+    volumes: ["./conf:/conf:ro"]
+    depends_on: [app]
+    deploy: {replicas: 2, update_config: {monitor: 200ms}}
+`
+
+// TestEditsArrive edits a directory that is mounted without :ro, before and after a task has written to it.
+func TestEditsArrive(t *testing.T) {
+	t.Parallel()
+	netns.Run(t, func(n *netns.Network) {
+		u := &terminal{Cluster: netns.StartCluster(n, netns.Options{Masters: 1, Agents: 1}), t: t, dir: filepath.Join(n.Dir, "shop")}
+		bin, _ := filepath.Abs(native.Binary(t))
+		for _, err := range []error{
+			os.MkdirAll(filepath.Join(u.dir, "conf"), 0o755),
+			os.Symlink(bin, filepath.Join(u.dir, "mezzo")),
+			os.WriteFile(filepath.Join(u.dir, "compose.yaml"), []byte(editsFile), 0o644),
+			os.WriteFile(filepath.Join(u.dir, ".env"), []byte("IMAGE="+busybox(t, n)+"\n"), 0o644),
+		} {
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		const both = "mezzo exec app cat /conf/text; mezzo exec web.2 cat /conf/text"
+		u.expect("echo one | tee conf/text conf/old; mezzo up", 0, "!did not arrive")
+		u.expect("echo two > conf/text; rm conf/old; mezzo up", 0, "the files have changed", "!did not arrive")
+		u.expect(both+"; mezzo exec app ls /conf", 0, "^two\ntwo\ncache\nfile.yaml\ntext\n$")
+
+		// Without its record, the volume is like one of release 0.1.0, or one that has moved.
+		u.Agents[0].Sh("rm " + u.Agents[0].WorkDir() + "/volumes/named/*/*/shop_dir.conf/seed.json")
+		u.expect("echo three > conf/text; mezzo up", 0, "!did not arrive")
+		u.expect(both, 0, "^three\nthree\n$")
+
+		u.expect("mezzo exec app sh -c 'echo row > /conf/rows'", 0)
+		u.expect("mezzo up", 0, "no changes", "!did not arrive")
+		u.expect("echo four > conf/text; mezzo up", 0, "edits did not arrive in .*/conf of web: a task has changed.*volumes rm shop_dir.conf")
+		u.expect(both+"; mezzo exec app cat /conf/rows", 0, "^three\nthree\nrow\n$")
+		u.expect("mezzo up", 0, "no changes", "!did not arrive")
+		u.expect("mezzo describe shop/web", 0, "did not arrive in /conf")
+	})
+}
