@@ -40,6 +40,9 @@ const UpdateRecords = "update-records"
 // DiskReports is the message link.Disk, which an agent sends only to a master that understands it.
 const DiskReports = "disk-reports"
 
+// VolumeAliases is in use while a volume of the tenant has a further name. Release 0.1.0 would start its services empty.
+const VolumeAliases = "volume-aliases"
+
 // The formats. The first release defines their original form.
 var (
 	// AgentFiles is an agent's work_dir/meta: tasks.db and identity.json.
@@ -47,7 +50,7 @@ var (
 	// Registry is the masters' registry, in the replicated log.
 	Registry = newFormat()
 	// Services is the state of one tenant's services, in the replicated log.
-	Services = newFormat()
+	Services = newFormat(Feature{Name: VolumeAliases, Required: true})
 	// Log is the directory of a replica of the replicated log.
 	Log = newFormat()
 	// Replicas is the protocol between replicas of the log.

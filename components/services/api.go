@@ -184,7 +184,7 @@ func (t *term) namesakes(ctx context.Context, c access.Caller, scope api.Scope) 
 	ctx, cancel := context.WithTimeout(ctx, usesPatience)
 	defer cancel()
 	_ = t.each(ctx, others, func(one *tenant) error { // another team's trouble must not fail the request
-		if len(one.core.Projects(time.Now(), scope.Project, "")) > 0 || len(one.core.Volumes(scope.Project)) > 0 {
+		if len(one.core.Projects(time.Now(), scope.Project, "")) > 0 || len(one.core.Volumes(scope.Project))+len(one.core.Copies(scope.Project)) > 0 {
 			all = append(all, fmt.Sprintf("team %s has a project %s too, and this is a second one, with its own data; to change that one, "+
 				"add --team %[1]s", one.team, scope.Project))
 		}
@@ -246,12 +246,8 @@ func (t *term) serveCommand(w http.ResponseWriter, r *http.Request) (any, error)
 	c := guard.Caller(r.Context())
 	var plan api.Plan
 	switch command.Verb {
-	case api.RemoveVolume:
-		remove := t.removeVolume
-		if strings.Contains(command.Volume, "@") {
-			remove = t.removeOldCopy
-		}
-		plan, err = remove(r.Context(), c, command)
+	case api.RemoveVolume, api.PurgeVolume:
+		plan, err = t.removeVolume(r.Context(), c, command)
 	case api.PinVolume, api.UnpinVolume:
 		plan, err = t.pinVolume(r.Context(), c, command)
 	case api.UseVolume:

@@ -306,6 +306,9 @@ func (t *tenant) command(ctx context.Context, c access.Caller, command api.Comma
 	if command.Verb == api.RemoveVolume {
 		t.recordVolumes(c, command.Project, "volume "+command.Volume+" removed", command.Volume)
 	}
+	if command.Verb == api.PurgeVolume {
+		t.recordVolumes(c, command.Project, "deleted volume "+command.Volume+" purged")
+	}
 	if len(launched) > 0 {
 		t.resume()
 	}
@@ -324,7 +327,7 @@ func (t *tenant) planCommand(command api.Command) (api.Plan, error) {
 
 // launchedBy returns the descriptions from which a command could launch tasks.
 func (t *tenant) launchedBy(command api.Command) (all []*spec.Service) {
-	if command.Verb == api.Down || command.Verb == api.Stop || command.Verb == api.RemoveVolume {
+	if slices.Contains([]api.Verb{api.Down, api.Stop, api.RemoveVolume, api.PurgeVolume}, command.Verb) {
 		return nil
 	}
 	for _, p := range t.core.Projects(time.Now(), command.Project, command.Service) {

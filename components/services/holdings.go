@@ -103,6 +103,11 @@ func (s *Scheduler) Release(ctx context.Context, c access.Caller, team string) e
 		for _, v := range one.core.Volumes("") {
 			owned = append(owned, "volume "+v.Name)
 		}
+		for _, old := range one.core.Copies("") {
+			if old.Kind == api.Deleted {
+				owned = append(owned, "the deleted volume "+old.Name+" (`mezzo volumes purge` frees it)")
+			}
+		}
 		controller := one.core.Snapshots(time.Now())
 		for _, name := range controller.Owned() { // A later team of that name would get the same key.
 			owned = append(owned, "snapshots of "+name+" (`mezzo volumes snapshots rm --all` deletes them)")

@@ -99,6 +99,9 @@ func (t *tenant) powerIndex(others ...powers.Holder) *powers.Index {
 		others = append(others, known[v.Spec])
 	}
 	t.holders = known
+	for _, names := range t.core.Aliases() {
+		others = append(others, powers.Link(names))
+	}
 	return powers.NewIndex(others)
 }
 
@@ -111,7 +114,12 @@ func (t *tenant) reviewRewrites(c access.Caller, project string, rewrites []prop
 	}
 	index := t.powerIndex()
 	review := index.Review(policy, c)
+	checkVolume := t.volumeChecker(c)
 	for _, r := range rewrites {
+		if r.Volume != "" {
+			found.add("", checkVolume(r.Volume))
+			continue
+		}
 		controlled := slices.Clip(index.Named(project + "/" + r.Service))
 		if r.Earlier != nil {
 			controlled = append(controlled, new(t.powerHolder(*r.Earlier)))

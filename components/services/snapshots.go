@@ -32,7 +32,7 @@ func (t *term) serveSnapshots(_ http.ResponseWriter, r *http.Request) (any, erro
 	}
 	answer := api.Catalogue{Volumes: []api.VolumeSnapshots{}}
 	found, _, err := view(t, r, func(one *tenant, _ api.Scope) []api.Catalogue {
-		return []api.Catalogue{one.core.Catalogue(time.Now(), names...)}
+		return []api.Catalogue{one.core.Catalogue(time.Now(), one.core.ResolveAll(names)...)}
 	})
 	if len(found) > 0 {
 		answer = found[0]
@@ -71,6 +71,7 @@ func (t *term) serveSnapshotCommand(w http.ResponseWriter, r *http.Request) (any
 	var what string
 	err = t.with(r.Context(), scope.Team, func(one *tenant) (err error) {
 		one.observeAgents(current.agents)
+		command.Volumes = one.core.ResolveAll(command.Volumes)
 		controller := one.core.Snapshots(time.Now())
 		if err := one.allowSnapshotCommand(c, command, controller.Concerned(command)); err != nil {
 			return err

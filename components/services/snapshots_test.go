@@ -36,7 +36,7 @@ func TestLowerRetentionNeedsPermission(t *testing.T) {
 			},
 		}}}
 		p.SetDefaults()
-		return &api.Submission{Project: p}
+		return &api.Submission{Data: api.DataChoice{Leave: true}, Project: p}
 	}
 	type commands = []api.SnapshotCommand
 	one := func(verb api.SnapshotVerb, p *spec.SnapshotPolicy) api.SnapshotCommand {

@@ -10,6 +10,7 @@ import (
 	"hash/fnv"
 	"log/slog"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -340,6 +341,7 @@ func (t *tenant) flush(ctx context.Context) error {
 		}
 		events := causesFirst(t.recorded, effects.Events)
 		t.recorded = nil
+		t.noteFeatures()
 		if err := t.commit(ctx, append(changes, t.eventRecords(events)...)); err != nil {
 			return err
 		}
@@ -352,6 +354,18 @@ func (t *tenant) flush(ctx context.Context) error {
 		t.perform(ctx, &effects)
 	}
 	return nil
+}
+
+// noteFeatures lists in the header what an earlier release must not ignore, for as long as the core uses it.
+func (t *tenant) noteFeatures() {
+	if t.core.HasAliases() == slices.Contains(t.header.Features.GetRequired(), features.VolumeAliases) {
+		return
+	}
+	var used []string
+	if t.core.HasAliases() {
+		used = append(used, features.VolumeAliases)
+	}
+	t.header.Features = features.Services.Merge(features.Services.Using(t.term.deps.Release, used...), t.header.Features)
 }
 
 // commit saves changes, together with the header if that has changed. A new tenant is saved only with other changes.

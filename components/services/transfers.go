@@ -91,7 +91,7 @@ func (t *term) checkTransfer(c access.Caller, req api.TransferRequest) error {
 		}
 	}
 	switch {
-	case req.Kind != api.Restore && (req.As != "" || req.Alone || req.Replace):
+	case req.Kind != api.Restore && (req.As != "" || req.Alone || req.Replace && req.Kind != api.Undelete):
 		return fmt.Errorf("only a restore has as, alone and replace: %w", errs.Invalid)
 	case req.Kind == api.Recover && (req.Agent == "" || req.Volume != "" || req.Snapshot != ""):
 		return fmt.Errorf("a recovery names an agent, and neither a volume nor a snapshot: %w", errs.Invalid)

@@ -191,11 +191,16 @@ func (t *term) serveVolumes(_ http.ResponseWriter, r *http.Request) (any, error)
 		return t.serveStoredVolumes(r, agents)
 	}
 	parts, missing, err := viewWithCopies(t, r, func(one *tenant, scope api.Scope) []api.Volumes {
-		return []api.Volumes{{Volumes: one.volumesOf(scope), Origins: one.core.Origins(scope.Project)}}
+		copies := one.core.Copies(scope.Project)
+		for i := range copies {
+			copies[i].Team = one.team
+		}
+		return []api.Volumes{{Volumes: one.volumesOf(scope), Copies: copies, Origins: one.core.Origins(scope.Project)}}
 	})
 	answer := api.Volumes{Volumes: []api.Volume{}, Unknown: missing}
 	for _, p := range parts {
 		answer.Volumes = append(answer.Volumes, p.Volumes...)
+		answer.Copies = append(answer.Copies, p.Copies...)
 		answer.Origins = append(answer.Origins, p.Origins...)
 	}
 	t.addSizes(answer.Volumes)

@@ -27,52 +27,33 @@ import (
 	"mezzo/components/services/taskinfo"
 )
 
-// removeVolume deletes a volume's data as c, and then lets the core forget the volume. In this order a crash never
-// leaves data behind that nothing lists. The agent's answer is not awaited on the tenant's goroutine, because deleting
-// can take long. If a task starts to use the volume in between, the agent or the core refuses.
+// removeVolume performs the commands api.RemoveVolume and api.PurgeVolume. The core has the agent set the data aside, or delete it.
 //
-// Errors: those of the core's check; errs.Forbidden; errs.Conflict if the agent did not delete the data.
+// Errors: those of the core; errs.Forbidden.
 func (t *term) removeVolume(ctx context.Context, c access.Caller, command api.Command) (plan api.Plan, err error) {
-	var volume api.Volume
 	var current observation // the observer may still take a returned agent for away, and the core would then advise --force
 	if err := t.observer.readAgents(ctx, &current); err != nil {
 		return plan, err
 	}
+	isCopy := false
 	err = t.with(ctx, command.Team, func(one *tenant) error {
 		one.observeAgents(current.agents)
-		if err := cmp.Or(one.allowDestroy(c), one.checkVolume(c, command.Volume)); err != nil {
+		volume, _, retained := volumes.ParseAside(command.Volume)
+		if one.core.IsDeleted(command.Volume) {
+			command.Verb = api.PurgeVolume
+		}
+		if isCopy = command.Verb == api.RemoveVolume && (retained || command.Agent != ""); isCopy {
+			return nil
+		}
+		if err := cmp.Or(one.allowDestroy(c), one.checkVolume(c, volume)); err != nil {
 			return err
 		}
-		volumes := one.core.Volumes(command.Project)
-		if i := slices.IndexFunc(volumes, func(v api.Volume) bool { return v.Name == command.Volume }); i >= 0 {
-			volume = volumes[i]
-			volume.Team = one.team
-		}
-		plan, err = one.planCommand(command)
-		return err
-	})
-	if err != nil || command.DryRun {
-		return plan, err
-	}
-	command.IfRevision = nil // once the data is deleted, the core must forget the volume
-	var warnings []string
-	if volume.AgentID != "" {
-		switch err := t.deleteOnAgent(ctx, c, volume); {
-		case err == nil || errors.Is(err, errs.NotFound):
-		case command.Force && errors.Is(err, errs.Unavailable):
-			warnings = append(warnings, fmt.Sprintf("the data of %s may still be on %s: %s", volume.Name, volume.Host, errs.Text(err)))
-		case errors.Is(err, errs.Unavailable):
-			return api.Plan{}, fmt.Errorf("can't delete the data on %s: %s; try again, or use --force to forget the volume: %w",
-				volume.Host, errs.Text(err), errs.Conflict)
-		default:
-			return api.Plan{}, fmt.Errorf("agent %s: %w", volume.Host, err)
-		}
-	}
-	err = t.with(ctx, command.Team, func(one *tenant) (err error) {
 		plan, err = one.command(ctx, c, command)
 		return err
 	})
-	plan.Warnings = append(plan.Warnings, warnings...)
+	if isCopy {
+		return t.removeOldCopy(ctx, c, command)
+	}
 	return plan, err
 }
 

@@ -10,6 +10,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
+	"mezzo/components/services/core/effect"
 	"mezzo/components/services/core/state"
 )
 
@@ -23,12 +24,13 @@ func (p *process) replica() string { return fmt.Sprint(p.Spec.Name, ".", p.Slot)
 
 // mountAnonymous gives a task its VOLUME as an agent does, and reports whether the task can start.
 func (w *world) mountAnonymous(p *process) bool {
-	if !p.Spec.KeepsVolumes() {
+	covers := func(m spec.Mount) bool { return m.Target == "/store" && m.Kind == spec.VolumeMount }
+	isMounted := slices.ContainsFunc(p.Volumes, func(v effect.Volume) bool { return v.Target != "" })
+	if !p.Spec.KeepsVolumes() || isMounted || slices.ContainsFunc(p.Spec.Task.Mounts, covers) {
 		return true
 	}
 	name := anonymousName(p.replica())
-	if !p.agent.volumes[name] && slices.Contains(p.Existing, name) {
-		w.end(p, v1.TaskState_TASK_FAILED, v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED, "the volume is missing")
+	if !w.admit(p, name) {
 		return false
 	}
 	for _, other := range w.on(p.agent) {

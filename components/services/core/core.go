@@ -117,6 +117,8 @@ func (c *Core) Handle(now time.Time, ev event.Event) {
 
 	case event.Bucket:
 		c.volumes.Snapshots.SetBucket(ev.S3)
+	case event.Inventory:
+		c.volumes.SetInventory(ev.Agent, ev.Copies)
 	case event.OperationResult:
 		c.volumes.Transfers.Record(ev.ID, ev.Report)
 		c.volumes.Snapshots.Record(ev.ID, ev.Report)

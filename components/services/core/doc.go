@@ -10,6 +10,7 @@
 //	adoption, dryrun        catch up after a restore; try a drain on a copy
 //	batch                   controllers of one-off jobs and gangs, and their queue
 //	admission               turns a file or a command into a plan
+//	claims                  finds what a request would do to data, and asks
 //	replicas, jobs          controllers of replicated and global services; of a project's jobs
 //	workload                what those share: dependencies, stop, start, removal
 //	rollout, relocation     the phases of an update; moves and restores of volumes
@@ -27,7 +28,7 @@
 //  1. A task is saved before it is launched, and a kill before it is sent. So a task that the records lack is not
 //     wanted, and a new Core goes on where the last one stopped. Only pulls are not saved; they are repeated.
 //     A restore from a backup is the exception; see package adoption.
-//  2. A volume is bound to an agent before its first task starts. A task that writes to a volume is replaced only
+//  2. A volume gets its disk and its ID before its first task starts. A task that writes to a volume is replaced only
 //     when it is known to have ended.
 //  3. A ready task stops for an update or a move only if its replacement is ready, or has room to start.
 //  4. The framework is suppressed unless a slot, a resize or a transfer waits for an offer.

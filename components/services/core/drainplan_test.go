@@ -14,6 +14,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/resources"
 	api "mezzo/api/services"
+	"mezzo/api/volumes"
 	"mezzo/components/services/core/dryrun"
 	"mezzo/components/services/core/relocation"
 	"mezzo/components/services/core/volume"
@@ -153,17 +154,17 @@ func planAndDrain(t *testing.T, r *rand.Rand) api.DrainPlan {
 func TestCostOfDrainPlan(t *testing.T) {
 	w := newWorld(t, time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC))
 	w.play(strings.Fields("agents a b c d e f g h"))
-	cost := func(volumes int) float64 {
-		for i := range volumes {
-			volume.Bind(w.core.store, fmt.Sprint("v", i), w.core.store.Cluster.Nodes["id-a"].Place())
+	cost := func(count int) float64 {
+		for i := range count {
+			volume.Bind(w.core.store, fmt.Sprint("v", i), w.core.store.Cluster.Nodes["id-a"].Place(), volumes.Identity{})
 		}
 		w.wake = w.now
 		w.pass(time.Second)
 		return testing.AllocsPerRun(1, func() {
-			if plan := w.drainPlan([]string{"a"}, nil); len(plan.Volumes) != volumes || plan.Volumes[volumes-1].To == "" {
+			if plan := w.drainPlan([]string{"a"}, nil); len(plan.Volumes) != count || plan.Volumes[count-1].To == "" {
 				t.Fatalf("the plan has %v", plan.Volumes)
 			}
-		}) / float64(volumes)
+		}) / float64(count)
 	}
 	if few, many := cost(relocation.MaxAutomatic), cost(4*relocation.MaxAutomatic); many > 3*few {
 		t.Errorf("each of few volumes takes %.0f allocations, and each of many %.0f", few, many)

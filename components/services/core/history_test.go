@@ -208,6 +208,10 @@ func (w *world) printPlan(plan api.Plan, err error) {
 	for _, d := range plan.Snapshots {
 		w.print("plan: snapshots of %s: %s -> %s", d.Field, cmp.Or(d.Old, "none"), cmp.Or(d.New, "none"))
 	}
+	for _, q := range plan.Questions {
+		ways := slices.DeleteFunc([]string{q.Keep, q.Leave, q.Share}, func(way string) bool { return way == "" })
+		w.print("question: %s [%s]", q.Text, strings.Join(ways, " | "))
+	}
 	for _, warning := range plan.Warnings {
 		w.print("warning: %s", warning)
 	}
@@ -231,10 +235,10 @@ func (w *world) play(line []string) {
 			w.addAgent(host, options["zone"], must(strconv.Atoi(cmp.Or(options["cpus"], "4"))), must(strconv.Atoi(cmp.Or(options["mem"], "8192"))))
 		}
 	case "up", "notes":
-		sub := api.Submission{Prune: first == "prune", Project: spec.Project{Name: options["project"]}}
-		sub.Keep = strings.Fields(options["keep"])
+		sub := api.Submission{Prune: slices.Contains(args[:min(2, len(args))], "prune"), Project: spec.Project{Name: options["project"]}}
+		sub.Keep, sub.Data = strings.Fields(options["keep"]), parseChoice(options["data"])
 		if slices.Contains(args, "nodeps") { // the first service
-			args = slices.DeleteFunc(args, func(a string) bool { return a == "nodeps" })
+			args = slices.DeleteFunc(args, func(a string) bool { return a == "nodeps" || strings.HasPrefix(a, "data=") })
 			sub.Only = []string{parseService(strings.Split(strings.Join(args, " "), ",")[0]).Name}
 		}
 		if name, ok := options["external"]; ok {
@@ -245,7 +249,8 @@ func (w *world) play(line []string) {
 			sub.IfRevision = new(must(strconv.ParseUint(revision, 10, 64)))
 		}
 		args = slices.DeleteFunc(args, func(a string) bool {
-			return a == "prune" || strings.HasPrefix(a, "if=") || strings.HasPrefix(a, "project=") || strings.HasPrefix(a, "keep=")
+			key, _, isOption := strings.Cut(a, "=")
+			return a == "prune" || isOption && slices.Contains([]string{"if", "project", "keep", "data"}, key)
 		})
 		for text := range strings.SplitSeq(strings.Join(args, " "), ",") {
 			sub.Project.Services = append(sub.Project.Services, parseService(text))
@@ -267,7 +272,10 @@ func (w *world) play(line []string) {
 	case "gang":
 		w.playGang(first, args[1:])
 	case "scale":
-		w.printPlan(w.command(api.Command{Scope: api.Scope{Service: first}, Verb: api.Scale, Replicas: new(must(strconv.Atoi(words[1])))}))
+		w.printPlan(w.command(api.Command{
+			Scope: api.Scope{Service: first}, Verb: api.Scale, Replicas: new(must(strconv.Atoi(words[1]))),
+			Data: parseChoice(options["data"]),
+		}))
 	case "restart", "retry", "rebalance", "rollback", "run", "stop", "start", "down":
 		w.printPlan(w.command(api.Command{Scope: api.Scope{Service: first}, Verb: api.Verb(verb)}))
 	case "remove_volume":
@@ -384,6 +392,8 @@ func (w *world) changeAgent(verb string, m *machine, args []string) {
 		w.drain(m)
 	case "wipe":
 		clear(m.volumes)
+		clear(m.labels)
+		m.disk += "2"
 		w.updates = slices.DeleteFunc(w.updates, func(u update) bool { return u.agent == m })
 		w.renew(m)
 	case "renew":

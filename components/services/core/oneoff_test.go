@@ -107,6 +107,7 @@ func (w *world) submitOneOff(id string, args []string) {
 	if service := options["of"]; service != "" {
 		sub.Job.Project, sub.Job.Service = "p", service
 	}
+	sub.Data.Share = slices.Contains(args, "share")
 	if slices.Contains(args, "command") {
 		sub.Job.Task.Command = []string{"backup"}
 	}

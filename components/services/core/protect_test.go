@@ -122,6 +122,10 @@ func (w *world) endSnapshotStep(work effect.Operation, data []volumes.Identity) 
 		}
 	}
 	report := volumes.Report{Ended: true}
+	if step.Retire != nil || step.Purge != nil {
+		w.applyStep(w.machine(work.Agent.Host), step, &report)
+		return report
+	}
 	has, exists := v.stored[keys[0]]
 	remove := func(s volumes.Snapshot) bool {
 		goes := step.Erase != nil || slices.Contains(step.Prune.Delete, s.ID)

@@ -45,7 +45,7 @@ func randomFile(r *rand.Rand) string {
 		return " image=" + pick(r, "ok:1", "ok:1", "ok:1", "ok:2", "ok:3", "crash", "late", "absent", "sick", "hog") +
 			pick(r, "", "", " mem=128", " mem=512", " mem=3000")
 	}
-	return "up " + pick(r, "", "prune ") + strings.Join([]string{
+	return "up data=leave " + pick(r, "", "prune ") + strings.Join([]string{
 		"web replicas=3 check" + image() + pick(r, "", " parallel=2", " delay=10s", " ratio=40", " failure=pause", " after=db:healthy"),
 		"db volume=data" + image() + pick(r, "", " check", " failure=pause", " restart=none", " replicas=0"),
 		fmt.Sprint("any replicas=", r.IntN(5), image(), pick(r, "", " max=1", " on=a|b", " order=stop-first", " cpus=3",
@@ -147,7 +147,7 @@ func playRandom(t *testing.T, r *rand.Rand) {
 	}
 	do("down once")
 	// A replica of "any" must fit beside the others, and an automatic size would keep the last one.
-	const good = "up prune web replicas=3 check image=ok:9 after=db:healthy , db volume=data image=ok:9 , " +
+	const good = "up prune data=leave web replicas=3 check image=ok:9 after=db:healthy , db volume=data image=ok:9 , " +
 		"any replicas=2 max=1 mem=400 , mon global"
 	do(good)
 	do("pass 30m")
@@ -175,7 +175,7 @@ func playRandom(t *testing.T, r *rand.Rand) {
 	do("down")
 	do("pass 1m")
 	keys := slices.DeleteFunc(slices.Collect(maps.Keys(w.records)), func(key string) bool {
-		return strings.HasPrefix(key, "volume/") || strings.HasPrefix(key, "transfer/")
+		return strings.HasPrefix(key, "volume/") || strings.HasPrefix(key, "claims/") || strings.HasPrefix(key, "transfer/")
 	})
 	if len(keys) > 0 || len(w.tasks) > 0 || !w.core.Empty() {
 		w.fatalf("%d tasks and the records %v remain after down", len(w.tasks), keys)

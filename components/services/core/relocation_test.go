@@ -12,6 +12,7 @@ import (
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
+	"mezzo/api/volumes"
 	"mezzo/components/services/core/event"
 	"mezzo/components/services/core/relocation"
 	"mezzo/components/services/core/state"
@@ -171,7 +172,7 @@ func (w *world) showHeldBack(args []string) {
 // addUnusedVolumes puts the volumes v0, v1 and so on on the agent a.
 func (w *world) addUnusedVolumes(count int) {
 	for i := range count {
-		volume.Bind(w.core.store, fmt.Sprint("v", i), w.core.store.Cluster.Nodes["id-a"].Place())
+		volume.Bind(w.core.store, fmt.Sprint("v", i), w.core.store.Cluster.Nodes["id-a"].Place(), volumes.Identity{})
 	}
 }
 

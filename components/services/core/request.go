@@ -49,7 +49,7 @@ func (c *Core) CommandRewrites(cmd api.Command) []proposal.Rewrite {
 	return c.planner.ProposeCommand(cmd).Rewrites
 }
 
-// Command changes a project or one of its services. For RemoveVolume it only forgets the volume: the shell deletes the data first.
+// Command changes a project or one of its services.
 func (c *Core) Command(now time.Time, cmd api.Command, by state.Author) (api.Plan, error) {
 	c.store.SetNow(now)
 	return c.planner.ProposeCommand(cmd).ApplyAs(by)

@@ -17,7 +17,7 @@ import (
 
 // These verbs are for stories about the answers to requests.
 //
-//	given LINE…               performs a line, which must not be refused, and passes a minute. It shows nothing
+//	given LINE…               performs a line, which must not be refused, and passes a minute. It shows nothing. Its `up` leaves data
 //	plan [OPTION…] SERVICE…   repeats its line, and shows the answer to a dry run of `up`
 //	submit [OPTION…] SERVICE…   the same, but not as a dry run
 //	try VERB [SERVICE] [OPTION…], do VERB [SERVICE] [OPTION…]   likewise for a command
@@ -84,6 +84,9 @@ func parseMount(text string) spec.Mount {
 
 func (w *world) given(line []string) {
 	shown := len(w.log)
+	if line[0] == "up" {
+		line = append([]string{"up", "data=leave"}, line[1:]...)
+	}
 	w.play(line)
 	if slices.ContainsFunc(w.log[shown:], func(text string) bool { return strings.HasPrefix(text, "refused") }) {
 		w.fatalf("%q is refused", line)
@@ -101,6 +104,10 @@ func (w *world) requestFile(verb string, args []string) {
 	if name := options["external"]; name != "" {
 		sub.Project.Volumes = []spec.Volume{{Name: name, External: true}}
 	}
+	sub.Data = parseChoice(options["data"])
+	if dir, instance, _ := strings.Cut(options["dir"], ":"); dir != "" {
+		sub.Origin = &api.Origin{Host: "desk", Dir: dir, Instance: instance != ""}
+	}
 	sub = w.complete(sub)
 	rewrites := w.core.SubmissionRewrites(sub)
 	plan, err := w.core.Plan(sub)
@@ -116,7 +123,7 @@ func (w *world) requestCommand(verb string, args []string) {
 	cmd := api.Command{
 		Scope: api.Scope{Project: cmp.Or(options["project"], "p"), Service: strings.Join(words[1:], "")}, Verb: api.Verb(words[0]),
 		Version: must(strconv.ParseUint(cmp.Or(options["version"], "0"), 10, 64)),
-		Volume:  options["volume"], Force: options["force"] != "", DryRun: verb == "try",
+		Volume:  options["volume"], Force: options["force"] != "", DryRun: verb == "try", Data: parseChoice(options["data"]),
 	}
 	if n, ok := options["replicas"]; ok {
 		cmd.Replicas = new(must(strconv.Atoi(n)))
@@ -131,7 +138,7 @@ func (w *world) requestCommand(verb string, args []string) {
 	case cmd.Verb == api.UseVolume:
 		m := w.machine(options["agent"])
 		port := int32(must(strconv.Atoi(cmp.Or(options["port"], "5051"))))
-		plan, err = w.core.UseVolume(w.now, cmd, volumes.Place{Agent: m.id, Host: cmp.Or(options["host"], m.host), Port: port})
+		plan, err = w.core.UseVolume(w.now, cmd, volumes.Place{Agent: m.id, Disk: m.diskID(), Host: cmp.Or(options["host"], m.host), Port: port})
 	case cmd.DryRun:
 		plan, err = w.core.PlanCommand(cmd)
 	default:

@@ -36,7 +36,7 @@ func (w *world) playRestore(verb string, args []string) {
 		w.machine(args[1]).volumes[args[0]] = true
 	case "use":
 		m := w.machine(args[1])
-		w.printPlan(w.core.UseVolume(w.now, api.Command{Volume: args[0], Force: len(args) > 2}, volumes.Place{Agent: m.id, Host: m.host}))
+		w.printPlan(w.core.UseVolume(w.now, api.Command{Volume: args[0], Force: len(args) > 2}, m.place()))
 		w.wake = w.now
 	}
 }
@@ -64,7 +64,7 @@ func (w *world) reviewBackup(final bool) {
 	for _, m := range slices.DeleteFunc(slices.Clone(w.agents), func(m *machine) bool { return m.lost }) {
 		inventory.Asked[m.id] = true
 		for _, name := range sorted.Keys(m.volumes) {
-			inventory.Volumes[name] = append(inventory.Volumes[name], volumes.Place{Agent: m.id, Host: m.host})
+			inventory.Volumes[name] = append(inventory.Volumes[name], m.place())
 		}
 	}
 	for _, f := range w.core.Review(w.now, inventory, final) {
@@ -82,7 +82,7 @@ func (w *world) adoptTasks() {
 		}
 		info := must(taskinfo.Build(taskinfo.Launch{
 			Task: p.Task, Agent: p.agent.id, Project: p.Project, Service: p.Spec, Version: p.Version, Slot: p.Slot, Run: p.Run,
-			OneOff: p.OneOff,
+			OneOff: p.OneOff, Volumes: p.Volumes,
 		}))
 		d, ok := taskinfo.Describe(&v1.Task{
 			TaskId: info.TaskId, Name: info.Name, Labels: info.Labels, Container: info.Container, KillPolicy: info.KillPolicy,

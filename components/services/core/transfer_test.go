@@ -17,7 +17,6 @@ import (
 	"mezzo/api/volumes"
 	"mezzo/components/services/core/effect"
 	"mezzo/components/services/core/event"
-	"mezzo/components/services/core/state"
 	"mezzo/internal/testenv"
 )
 
@@ -33,6 +32,7 @@ type disks struct {
 	failures  map[string]volumes.Failure // of the next step of a kind
 	takes     []time.Duration            // of the next steps of the kind "take"
 	stuck     string                     // "KIND VOLUME" of the steps that always fail
+	minted    int                        // the IDs that agents have made
 	mayLose   bool                       // a script has asked for older data
 }
 
@@ -44,7 +44,7 @@ func newDisks() disks {
 }
 
 func (p *process) mounts() []string {
-	names := state.ForSlot(p.Spec.Task.Volumes(), p.Slot)
+	names := p.namedVolumes()
 	if p.written {
 		names = append(slices.Clip(names), anonymousName(p.replica()))
 	}
@@ -80,6 +80,8 @@ func kindOf(s volumes.Step) (kind, volume string) {
 		return "install", s.Install.Volume
 	case s.Retire != nil:
 		return "retire", s.Retire.Volume
+	case s.Purge != nil:
+		return "purge", s.Purge.Volume
 	case s.Discard != nil:
 		return "discard", s.Discard.Volume
 	case s.Copy != nil:
@@ -143,6 +145,9 @@ func (w *world) applyStep(m *machine, s volumes.Step, report *volumes.Report) {
 		if m.volumes[name] && d.seen[key] < generation {
 			d.copies[m.host+"/"+aside] = d.copies[key]
 			delete(m.volumes, name)
+			m.labels[aside] = m.labels[name]
+			delete(m.labels, name)
+			d.copies[m.host+"/"+volumes.AsideName(name, generation)] = d.copies[key]
 		}
 		if _, ok := d.copies[m.host+"/"+aside]; ok {
 			report.Aside = &volumes.Aside{Name: aside, Written: w.now}
@@ -157,7 +162,7 @@ func (w *world) applyStep(m *machine, s volumes.Step, report *volumes.Report) {
 		for _, r := range s.Take.Volumes {
 			id := fmt.Sprint("s", len(d.snapshots)+1)
 			d.snapshots[id] = d.copies[m.host+"/"+r.Volume]
-			report.Snapshots = append(report.Snapshots, volumes.Snapshot{ID: id, Point: s.Take.Point, Time: w.now})
+			report.Snapshots = append(report.Snapshots, volumes.Snapshot{ID: id, Point: s.Take.Point, Time: w.now, Data: m.labels[r.Volume]})
 			r.Store.Agent = "" // A store outlives the ID of its agent.
 			d.stored[r] = append(d.stored[r], report.Snapshots[len(report.Snapshots)-1])
 			if !m.volumes[r.Volume] {
@@ -191,7 +196,9 @@ func (w *world) applyStep(m *machine, s volumes.Step, report *volumes.Report) {
 		name := s.Install.Volume
 		setAside(name, s.Install.Generation)
 		m.volumes[name] = true
+		m.label(s.Install)
 		d.copies[m.host+"/"+name] = cmp.Or(d.snapshots[s.Install.Snapshot], d.copies[m.host+"/"+s.Install.Aside])
+	case s.Retire != nil && s.Retire.ID != "" && m.volumes[s.Retire.Volume] && s.Retire.ID != m.labels[s.Retire.Volume].ID:
 	case s.Retire != nil:
 		setAside(s.Retire.Volume, s.Retire.Generation)
 	}

@@ -87,12 +87,27 @@ func (c *Core) Catalogue(now time.Time, names ...string) api.Catalogue {
 	return all
 }
 
+// Copies returns the copies whose name no volume has. With a project, it returns only its deleted volumes.
+func (c *Core) Copies(project string) []api.OldCopy { return c.volumes.ListCopies(project) }
+
+// ResolveAll returns the own names of the volumes that some names lead to. The result must not be changed.
+func (c *Core) ResolveAll(names []string) []string { return c.store.ResolveAll(names) }
+
+// Aliases returns all names of each volume that has several.
+func (c *Core) Aliases() [][]string { return c.store.Aliases() }
+
+// HasAliases reports whether a volume has several names, which release 0.1.0 does not understand.
+func (c *Core) HasAliases() bool { return c.store.HasAliases() }
+
+// IsDeleted reports whether a retained copy is that of a deleted volume.
+func (c *Core) IsDeleted(name string) bool { return c.store.Trash[name] != nil }
+
 // HasVolume reports whether the core knows a volume.
 func (c *Core) HasVolume(name string) bool { return c.store.HasVolume(name) }
 
 // VolumeExists reports whether an agent is known to have a named volume, so that no task creates it.
 func (c *Core) VolumeExists(name string) bool {
-	v := c.store.Volumes[name]
+	v := c.store.Lookup(name)
 	return v != nil && v.Exists && v.Touched
 }
 

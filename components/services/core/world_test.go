@@ -20,6 +20,7 @@ import (
 	"mezzo/api/services/spec"
 	"mezzo/api/shares"
 	"mezzo/api/usage"
+	"mezzo/api/volumes"
 	"mezzo/components/services/core/constraint"
 	"mezzo/components/services/core/effect"
 	"mezzo/components/services/core/event"
@@ -103,6 +104,10 @@ type machine struct {
 	down           time.Time     // the start of its maintenance
 	volumes        map[string]bool
 	conf           confVolume
+	disk           string
+	labels         map[string]volumes.Identity // of its copies, also the retained ones
+	legacy         bool                        // it runs 0.1.0
+	reported       string                      // its latest inventory
 	refused        resources.Quantities
 	refusedUntil   time.Time
 }
@@ -191,7 +196,10 @@ func (w *world) machine(host string) *machine {
 
 func (w *world) addAgent(host, zone string, cpus, mem int) {
 	total := resources.Quantities{{Name: "cpus", Amount: resources.Scalar(1000 * cpus)}, {Name: "mem", Amount: resources.Scalar(1000 * mem)}}
-	w.agents = append(w.agents, &machine{id: "id-" + host, host: host, zone: zone, total: total, volumes: map[string]bool{}})
+	w.agents = append(w.agents, &machine{
+		id: "id-" + host, host: host, zone: zone, total: total, volumes: map[string]bool{},
+		disk: "disk" + host, labels: map[string]volumes.Identity{},
+	})
 	w.listAgents()
 }
 
@@ -233,7 +241,7 @@ func (w *world) agentList() *master.Response_GetAgents {
 		a := &master.Response_GetAgents_Agent{
 			AgentInfo: &v1.AgentInfo{Id: id, Hostname: &m.host, Port: w.vault.portOf(), Attributes: m.attributes()}, Active: new(!m.lost),
 			TotalResources: resourcesOf(m.total), AllocatedResources: resourcesOf(m.total.Minus(w.free(m))),
-			Unavailability: m.unavailability(),
+			Unavailability: m.unavailability(), DiskId: new(m.diskID()),
 		}
 		if m.draining {
 			a.DrainInfo = &v1.DrainInfo{}
@@ -350,9 +358,8 @@ func (w *world) start(p *process) {
 		w.after(takes, func() { w.end(p, v1.TaskState_TASK_FINISHED, 0, pulled) })
 		return
 	}
-	for _, name := range state.ForSlot(p.Spec.Task.Volumes(), p.Slot) {
-		if !p.agent.volumes[name] && slices.Contains(p.Existing, name) {
-			w.end(p, v1.TaskState_TASK_FAILED, v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED, "the volume is missing")
+	for _, name := range p.namedVolumes() {
+		if !w.admit(p, name) {
 			return
 		}
 		if !p.agent.volumes[name] {
@@ -500,6 +507,7 @@ func (w *world) offer(m *machine, q resources.Quantities) *v1.Offer {
 // flush performs the effects of one Flush, unless the leader dies.
 func (w *world) flush(offers map[string]*machine, arrived []update) {
 	w.markRepeatable()
+	w.reportInventories()
 	fx := w.core.Flush(w.now)
 	for _, ev := range fx.Events {
 		if ev.Kind == api.SnapshotEvent || ev.Kind == api.TransferEvent {

@@ -61,6 +61,15 @@ func NewHolder(team string, t *v1.TaskInfo, g *grant.Grant) Holder {
 	return h
 }
 
+// Link returns a holder without powers that joins the names of one volume. A change under any of them reaches the users of all.
+func Link(names []string) Holder {
+	h := Holder{writes: names}
+	for _, name := range names {
+		h.inputs = append(h.inputs, access.Input{Kind: access.VolumeInput, Name: name})
+	}
+	return h
+}
+
 // mounts returns the named volumes of a container, in all the forms that an agent accepts.
 func mounts(c *v1.ContainerInfo) (all []dockerrun.Volume) {
 	seeds := false

@@ -20,6 +20,7 @@ import (
 	"mezzo/api/network/request"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
+	"mezzo/components/services/core/effect"
 	"mezzo/components/services/core/gang"
 	"mezzo/containerizer/dockerrun"
 	"mezzo/internal/sorted"
@@ -55,7 +56,8 @@ type Launch struct {
 
 	Resources []*v1.Resource    // taken from offers
 	Size      api.Size          // only its limits are used
-	Existing  []string          // the volumes that the agent must not create
+	Volumes   []effect.Volume   // the data that it must get; without an entry, a volume has the name in the spec
+	Writer    string            // as in effect.Launch
 	Labels    map[string]string // further labels of the task
 
 	ProjectNames []string // as in request.Naming
@@ -87,7 +89,7 @@ func Build(l Launch) (*v1.TaskInfo, error) {
 	}
 	image, imageErr := imageName(t.Image)
 	volumes, volumesErr := l.volumes()
-	options := slices.Concat(healthOptions(t.Health, l.OneOff), anonymousOptions(t.Mounts), l.options())
+	options := slices.Concat(healthOptions(t.Health, l.OneOff), l.anonymousOptions(), l.options())
 	if len(t.Entrypoint) > 0 {
 		options = append(options, spec.Option{Key: "entrypoint", Value: t.Entrypoint[0]})
 	}
@@ -156,6 +158,7 @@ func (l *Launch) labels() *v1.Labels {
 		add(LabelRun, strconv.FormatUint(l.Run, 10))
 	}
 	l.labelAnonymous(add)
+	l.labelData(add)
 	if l.Service.Global {
 		add(LabelGlobal, "true")
 	}

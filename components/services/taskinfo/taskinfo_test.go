@@ -9,9 +9,12 @@ import (
 	"google.golang.org/protobuf/encoding/prototext"
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
+	"mezzo/api/volumes"
+	"mezzo/components/services/core/effect"
 )
 
 var digest = "sha256:" + strings.Repeat("a", 64)
@@ -30,8 +33,9 @@ func service(t *testing.T, task string) *spec.Service {
 
 func build(s *spec.Service) (*v1.TaskInfo, error) {
 	return Build(Launch{
-		Task: "t", Agent: "a", Project: "shop", Service: s, Version: 2, Slot: 1, Size: api.Size{MemLimitMB: 64}, Existing: []string{"old"},
-		Secret: Reference,
+		Task: "t", Agent: "a", Project: "shop", Service: s, Version: 2, Slot: 1, Size: api.Size{MemLimitMB: 64},
+		Volumes: []effect.Volume{{DataClaim: labels.DataClaim{Name: "old"}, Existing: true}},
+		Secret:  Reference,
 	})
 }
 
@@ -146,11 +150,13 @@ func TestReplica(t *testing.T) {
 		{"name": "B", "value": "{{.Task.Slot}}"}], "mounts": [{"kind": "volume", "source": "d-{{.Task.Slot}}", "target": "/d"}]`)
 	l := Launch{
 		Task: "shop.Web.2.abc", Agent: "S1", Host: "n1", Project: "shop", Service: s, Slot: 2, Replicas: 3,
-		Existing: []string{"d-2"}, Secret: Reference,
+		Volumes: []effect.Volume{{DataClaim: labels.DataClaim{Name: "d-2", Data: volumes.Identity{ID: "x"}}, Existing: true}},
+		Writer:  "shop/Web", Secret: Reference,
 	}
 	info, err := Build(l)
 	for _, want := range []string{
 		`hostname:"shop-web-2"`, `value:"2 abc S1"`, `name:"B" value:"{{.Task.Slot}}"`, `name:"d-2"`, `key:"create" value:"false"`,
+		`key:"mezzo.data" value:"{\"writer\":\"shop/Web\",\"volumes\":[{\"name\":\"d-2\",\"data\":{\"id\":\"x\"}}]}"`,
 		`name:"MEZZO_REPLICA" value:"2"`, `name:"MEZZO_REPLICAS" value:"3"`,
 	} {
 		if err != nil || !strings.Contains(words(info), want) {

@@ -2,6 +2,7 @@ package taskinfo
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
 	"path"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"mezzo/api/services/spec"
 	"mezzo/api/shares"
 	"mezzo/api/uploads"
+	"mezzo/components/services/core/effect"
 	"mezzo/containerizer/dockerrun"
 )
 
@@ -24,7 +26,7 @@ func (l *Launch) volumes() (all []*v1.Volume, err error) {
 		}
 		switch m.Kind {
 		case spec.VolumeMount:
-			m.Source = spec.ForSlot(m.Source, l.Slot)
+			m.Source = l.volumeName(m.Source)
 			v.Source = l.namedVolume(m)
 			all = append(all, v)
 			err = errors.Join(err, inField(m.Target, dockerrun.CheckVolumeName(m.Source)))
@@ -49,12 +51,37 @@ func (l *Launch) volumes() (all []*v1.Volume, err error) {
 			all = append(all, b.Seed(m.Target))
 		}
 	}
+	for _, data := range l.Volumes {
+		if data.Target != "" {
+			all = append(all, &v1.Volume{ContainerPath: &data.Target, Mode: v1.Volume_RW.Enum(), Source: l.namedVolume(spec.Mount{Source: data.Name})})
+		}
+	}
 	for _, f := range l.Service.Task.SecretFiles {
 		all = append(all, &v1.Volume{ContainerPath: &f.Target, Mode: v1.Volume_RO.Enum(), Source: &v1.Volume_Source{
 			Type: v1.Volume_Source_SECRET.Enum(), Secret: l.Secret(f.Secret),
 		}})
 	}
 	return all, err
+}
+
+// volumeName returns the name of the volume that the task gets for one in its spec.
+func (l *Launch) volumeName(source string) string {
+	if i := slices.IndexFunc(l.Volumes, func(v effect.Volume) bool { return v.Source == source }); i >= 0 {
+		return l.Volumes[i].Name
+	}
+	return spec.ForSlot(source, l.Slot)
+}
+
+// labelData adds the label that names the data of the task's volumes.
+func (l *Launch) labelData(add func(key, value string)) {
+	claims := labels.DataClaims{Writer: l.Writer}
+	for _, v := range l.Volumes {
+		claims.Volumes = append(claims.Volumes, v.DataClaim)
+	}
+	if len(claims.Volumes) > 0 {
+		text, _ := json.Marshal(claims) // It has nothing that JSON can't encode.
+		add(labels.Data, string(text))
+	}
 }
 
 // CheckVolumeName returns an errs.Invalid unless agents accept the name of a volume.
@@ -71,7 +98,7 @@ func (l *Launch) namedVolume(m spec.Mount) *v1.Volume_Source {
 	if m.Subpath != "" {
 		add("subpath", m.Subpath)
 	}
-	if slices.Contains(l.Existing, m.Source) {
+	if slices.ContainsFunc(l.Volumes, func(v effect.Volume) bool { return v.Name == m.Source && v.Existing }) {
 		add("create", "false")
 	}
 	return &v1.Volume_Source{
@@ -90,8 +117,8 @@ func (l *Launch) labelAnonymous(add func(key, value string)) {
 		add(labels.KeepUnwritten, "true")
 	}
 	var kept []string
-	for _, name := range l.Existing {
-		if rest, ok := strings.CutPrefix(name, prefix); ok {
+	for _, v := range l.Volumes {
+		if rest, ok := strings.CutPrefix(v.Name, prefix); ok && v.Existing {
 			kept = append(kept, rest)
 		}
 	}
@@ -101,9 +128,9 @@ func (l *Launch) labelAnonymous(add func(key, value string)) {
 }
 
 // anonymousOptions returns the options for the anonymous volumes. The agent fills a new one from the image.
-func anonymousOptions(mounts []spec.Mount) (options []spec.Option) {
-	for _, m := range mounts {
-		if m.Kind != spec.AnonymousMount {
+func (l *Launch) anonymousOptions() (options []spec.Option) {
+	for _, m := range l.Service.Task.Mounts {
+		if m.Kind != spec.AnonymousMount || slices.ContainsFunc(l.Volumes, func(v effect.Volume) bool { return v.Target == m.Target }) {
 			continue
 		}
 		record := `type=volume,"target=` + strings.ReplaceAll(m.Target, `"`, `""`) + `"` // CSV, in which a path may have commas

@@ -9,6 +9,7 @@ import (
 	"mezzo/api/errs"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
+	"mezzo/components/services/core/claims"
 	"mezzo/components/services/core/jobs"
 	"mezzo/components/services/core/proposal"
 	"mezzo/components/services/core/replicas"
@@ -23,11 +24,16 @@ import (
 // ProposeCommand returns what a command would do.
 func (pl *Planner) ProposeCommand(cmd api.Command) *proposal.Proposal {
 	p := proposal.New(pl.store, cmd.Project)
+	p.Choice = cmd.Data
 	if !p.CheckRevision(cmd.IfRevision) {
 		return p
 	}
 	if cmd.Verb == api.RemoveVolume {
 		pl.volumes.ProposeRemove(p, cmd)
+		return p
+	}
+	if cmd.Verb == api.PurgeVolume {
+		pl.volumes.ProposePurge(p, cmd.Volume)
 		return p
 	}
 	if cmd.Verb == api.PinVolume || cmd.Verb == api.UnpinVolume {
@@ -63,13 +69,13 @@ func (pl *Planner) ProposeCommand(cmd api.Command) *proposal.Proposal {
 	case cmd.Verb == api.Start:
 		proposeStart(p, all, selected)
 	case cmd.Verb == api.Scale:
-		proposeScale(p, selected[0], cmd.Replicas)
+		pl.proposeScale(p, selected[0], cmd.Replicas)
 	case cmd.Verb == api.RunNow:
 		pl.proposeRun(p, selected[0])
 	case cmd.Verb == api.Restart:
 		pl.proposeRestart(p, all, selected, cmd.Service != "")
 	case cmd.Verb == api.Rollback:
-		proposeRollback(p, selected, cmd.Version)
+		pl.proposeRollback(p, selected, cmd.Version)
 	case cmd.Verb == api.Retry:
 		for _, s := range slices.DeleteFunc(selected, (*state.Service).Stopped) {
 			p.Add(api.Change{Service: s.Name, Action: api.Adjust, Version: s.CurrentNumber, Notes: []string{"tries again now"}}, func() {
@@ -91,11 +97,6 @@ func (pl *Planner) ProposeCommand(cmd api.Command) *proposal.Proposal {
 		}
 	default:
 		p.Refuse(errs.Invalid, "", "the verb %.40q is unknown", cmd.Verb)
-	}
-	for _, change := range p.Plan.Changes {
-		if s := pl.store.Service(cmd.Project, change.Service); s.Stopped() && cmd.Verb != api.Stop && cmd.Verb != api.Down {
-			volume.CheckFirstServer(p, s.Current.Spec)
-		}
 	}
 	noteStarts(p)
 	return p
@@ -133,11 +134,9 @@ func proposeStart(p *proposal.Proposal, all, selected []*state.Service) {
 	}
 }
 
-func proposeScale(p *proposal.Proposal, s *state.Service, replicas *int) {
-	most := max(state.MaxReplicas-s.Store.Claims()+s.Claim(), s.Replicas)
+func (pl *Planner) proposeScale(p *proposal.Proposal, s *state.Service, replicas *int) {
+	most := max(state.MaxReplicas-s.Store.Allowances()+s.Allowance(), s.Replicas)
 	a := s.Current.Spec.Autoscale
-	shared := state.ForSlot(s.Current.Writes, 0)
-	addsWriter := replicas != nil && *replicas > max(s.Replicas, 1) && state.MostReplicas(s.Current.Spec, s.Current.Spec.Replicas) < 2
 	switch {
 	case s.Current.Spec.Global || s.Current.Spec.Job != nil:
 		p.Refuse(errs.Invalid, s.Name, "its mode is %s; only replicated services can be scaled", state.ModeOf(s.Current.Spec))
@@ -145,18 +144,13 @@ func proposeScale(p *proposal.Proposal, s *state.Service, replicas *int) {
 		p.Refuse(errs.Invalid, s.Name, "give a number of replicas from 0 to %d", most)
 	case a != nil && (*replicas < a.Min || *replicas > a.Max):
 		p.Refuse(errs.Invalid, s.Name, "its replicas follow their CPU usage, from %d to %d; change that range in the file", a.Min, a.Max)
-	case addsWriter && len(shared) > 0 && !volume.SharesOnPurpose(s, shared):
-		p.Refuse(errs.Conflict, s.Name, "all replicas would write to %s, which can destroy a database; if that is safe, set replicas in the file",
-			s.Store.Volumes[shared[0]].Title())
-	case addsWriter && state.SoleShare(s.Current.Spec) != "":
-		p.Refuse(errs.Conflict, s.Name, "all replicas would write to %s, which can destroy a database; if that is safe, set replicas in the file",
-			state.SoleShare(s.Current.Spec))
 	case *replicas == s.Replicas && !s.Stopped():
 		p.Add(api.Change{Service: s.Name, Action: api.Unchanged, Version: s.CurrentNumber}, nil)
 	default:
 		if *replicas > s.Replicas {
 			p.CheckNewVolumes(volume.NewOwnVolumes(p, s, s.Current.Spec, *replicas))
 		}
+		pl.claims.Scale(p, s, *replicas)
 		d := api.Difference{Field: "replicas", Old: strconv.Itoa(s.Replicas), New: strconv.Itoa(*replicas)}
 		p.Add(api.Change{Service: s.Name, Action: api.Adjust, Version: s.CurrentNumber, Differences: []api.Difference{d}}, func() {
 			s.Edit().Replicas = *replicas
@@ -245,19 +239,27 @@ func hasCompleted(s *state.Service) bool {
 }
 
 // proposeRollback returns a service to an earlier version. For a whole project, it undoes the latest change.
-func proposeRollback(p *proposal.Proposal, selected []*state.Service, number uint64) {
+func (pl *Planner) proposeRollback(p *proposal.Proposal, selected []*state.Service, number uint64) {
 	var latest uint64
-	growth, newVolumes := 0, 0 // growth is the increase in the tenant's claims
+	growth, newVolumes := 0, 0 // growth is the increase in the tenant's allowances
 	for _, s := range selected {
 		latest = max(latest, s.Current.Revision)
 	}
+	targets, request := map[*state.Service]*state.Version{}, claims.Request{}
 	for _, s := range selected {
 		v := s.Previous()
 		if number != 0 {
 			v = s.Version(number)
 		}
 		canReturn := v != nil && !v.IsPlaceholder() && state.ModeOf(v.Spec) == state.ModeOf(s.Current.Spec)
-		if s.Current.Revision != latest || !canReturn {
+		if s.Current.Revision == latest && canReturn {
+			targets[s], request.Next = v, append(request.Next, v.Spec)
+		}
+	}
+	difference := pl.claims.Compare(p, request)
+	for _, s := range selected {
+		v := targets[s]
+		if v == nil {
 			continue
 		}
 		change := api.Change{Service: s.Name, Action: api.Update, Version: v.Number, Differences: Differences(s.Current.Spec, v.Spec)}
@@ -274,7 +276,7 @@ func proposeRollback(p *proposal.Proposal, selected []*state.Service, number uin
 			continue
 		}
 		CheckService(p, v.Spec, s)
-		growth += s.ClaimWith(v.Spec, v.Spec.Replicas) - s.Claim()
+		growth += s.AllowanceWith(v.Spec, v.Spec.Replicas) - s.Allowance()
 		newVolumes += volume.NewOwnVolumes(p, s, v.Spec, s.ReplicasWith(v))
 		earlier := &state.Granted{Project: s.Project, Spec: v.Spec, Grant: v.Grant()}
 		p.Rewrites = append(p.Rewrites, proposal.Rewrite{Service: s.Name, Earlier: earlier})
@@ -288,9 +290,10 @@ func proposeRollback(p *proposal.Proposal, selected []*state.Service, number uin
 			}
 		})
 	}
+	difference.Finish()
 	p.CheckNewVolumes(newVolumes)
 	if growth > 0 {
-		p.CheckLimit("replicas", selected[0].Store.Claims()+growth, state.MaxReplicas)
+		p.CheckLimit("replicas", selected[0].Store.Allowances()+growth, state.MaxReplicas)
 	}
 	if len(p.Plan.Changes) == 0 && number != 0 {
 		p.Refuse(errs.NotFound, selected[0].Name, "version %d is not kept; `mezzo describe` lists the versions", number)

@@ -14,6 +14,7 @@ import (
 	"mezzo/api/errs"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
+	"mezzo/components/services/core/claims"
 	"mezzo/components/services/core/placement"
 	"mezzo/components/services/core/proposal"
 	"mezzo/components/services/core/relocation"
@@ -31,13 +32,14 @@ type Planner struct {
 	placer  *placement.Placer
 	mover   *relocation.Mover
 	status  *status.Reporter
+	claims  claims.Planner
 }
 
 // New returns the Planner of a team.
 func New(
 	store *state.Store, volumes *volume.Manager, placer *placement.Placer, mover *relocation.Mover, reporter *status.Reporter,
 ) *Planner {
-	return &Planner{store, volumes, placer, mover, reporter}
+	return &Planner{store, volumes, placer, mover, reporter, claims.Planner{Volumes: volumes, Mover: mover}}
 }
 
 // Submit makes a project the desired state. The project must have passed SetDefaults, Validate and Seal. The core
@@ -47,7 +49,7 @@ func New(
 func (pl *Planner) Submit(sub api.Submission, by state.Author) (api.Plan, error) {
 	plan, err := pl.ProposeSubmission(sub).ApplyAs(by)
 	if err == nil {
-		volume.RecordOwnership(pl.store, &sub.Project)
+		claims.RecordFile(pl.store, &sub)
 		pl.store.AddOrigin(sub.Project.Name, sub.Origin)
 		pl.volumes.Snapshots.Retry(sub.Project.Name)
 	}
@@ -58,6 +60,7 @@ func (pl *Planner) Submit(sub api.Submission, by state.Author) (api.Plan, error)
 func (pl *Planner) ProposeSubmission(sub api.Submission) *proposal.Proposal {
 	name := sub.Project.Name
 	p := proposal.New(pl.store, name)
+	p.Choice = sub.Data
 	if !p.CheckRevision(sub.IfRevision) {
 		return p
 	}
@@ -90,9 +93,11 @@ func (pl *Planner) ProposeSubmission(sub api.Submission) *proposal.Proposal {
 	})
 	specs := assignPorts(p, sub.Project.Services, others)
 	checkLimits(p, &sub.Project, others)
-	inFile := func(s *state.Service) bool { return s.Project == name && kept[s.Name] } // so the new service is not it, renamed
-	volume.CheckRenames(p, &sub.Project, slices.DeleteFunc(slices.Clone(others), inFile))
-	volume.ProposeExternal(p, &sub.Project)
+	request := claims.Request{File: &sub}
+	for i := range specs {
+		request.Next = append(request.Next, &specs[i])
+	}
+	difference := pl.claims.Compare(p, request)
 	pl.volumes.ProposePolicies(p, &sub.Project)
 
 	digests := TakeDigests(p, specs)
@@ -109,12 +114,10 @@ func (pl *Planner) ProposeSubmission(sub api.Submission) *proposal.Proposal {
 	}
 	restarted := followers(specs, replaced)
 	for i := range specs {
-		if s := pl.store.Service(name, specs[i].Name); !s.Exists() || s.Stopped() {
-			volume.CheckFirstServer(p, &specs[i])
-		}
 		volume.CheckFailover(p, &specs[i])
 		proposeService(p, &specs[i], data[i], replaced[specs[i].Name], restarted[specs[i].Name])
 	}
+	difference.Finish()
 	noteRunTwice(p, specs)
 	pl.volumes.NoteLeases(p, &sub.Project, specs)
 	noteStarts(p)

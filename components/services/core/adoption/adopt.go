@@ -25,6 +25,7 @@ import (
 	"mezzo/api/labels"
 	"mezzo/api/services/spec"
 	"mezzo/api/uploads"
+	"mezzo/api/volumes"
 	"mezzo/components/services/core/batch"
 	"mezzo/components/services/core/effect"
 	"mezzo/components/services/core/rollout"
@@ -97,18 +98,40 @@ func adopt(store *state.Store, queue *batch.Queue, f Found) {
 // adoptInto puts a found task of a version into a slot.
 func adoptInto(sl *state.Slot, v *state.Version, f Found) {
 	store := sl.Service.Store
+	adoptNumbers(sl, v, f)
 	t := sl.AddTask(f.record(), v, store.Cluster.EnsureNode(f.Agent, f.Host))
 	sl.Edit().Done = ""
 	volume.RecordAnonymous(t, f.Volumes, true /* live */)
 	for _, name := range t.Volumes() { // The data is where the task is, whatever the backup says.
 		vol := store.Volumes[name].Edit()
-		vol.Location = state.Location{Agent: f.Agent, Host: f.Host, Port: t.Node.Port, Touched: true, Constraints: vol.Constraints}
+		vol.Location = state.Location{Touched: true, Constraints: vol.Constraints}
+		vol.SetPlace(t.Place())
+		vol.Data = volumes.Identity{} // Its agent reports it after the pause.
+		vol.Machine = v.Spec.Global
 		vol.Former = nil
 		vol.Copies = nil
 		vol.Mixed = ""
 	}
 	t.Ask()
 	t.Report("is adopted: it was launched after the backup")
+}
+
+// adoptNumbers records which per-replica volumes a found task of a global service has.
+func adoptNumbers(sl *state.Slot, v *state.Version, f Found) {
+	for _, m := range v.Spec.Task.Mounts {
+		i := slices.IndexFunc(f.Spec.Task.Mounts, func(found spec.Mount) bool { return found.Target == m.Target })
+		if sl.Agent == "" || !spec.PerReplica(m.Source) || len(sl.Tasks) > 0 && sl.Numbers[m.Source] > 0 {
+			continue
+		}
+		number := 0
+		if i >= 0 {
+			if vol := sl.Service.Store.Lookup(f.Spec.Task.Mounts[i].Source); vol != nil {
+				number = v.NumberIn(vol)
+			}
+			number = cmp.Or(number, spec.SlotOf(m.Source, f.Spec.Task.Mounts[i].Source))
+		}
+		sl.SetNumber(m.Source, cmp.Or(number, f.Slot))
+	}
 }
 
 // addFoundService adds the service of a task, or replaces the one that had its name at the time of the backup.

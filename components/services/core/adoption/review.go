@@ -49,6 +49,9 @@ func Review(store *state.Store, queue *batch.Queue, inventory Inventory, final b
 	names := slices.Concat(sorted.Keys(store.Volumes), sorted.Keys(inventory.Volumes))
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
+		if store.Resolve(name) != name {
+			continue
+		}
 		if message := reviewVolume(store, name, inventory, final); message != "" {
 			all = append(all, backup.Finding{Name: "volume " + name, Message: message})
 		}
@@ -84,6 +87,11 @@ func reviewVolume(store *state.Store, name string, inventory Inventory, final bo
 			return ""
 		}
 	}
+	data := v.Data
+	own, found := latestCopy(store, v, places)
+	if found {
+		places, data = []volumes.Place{own.At}, own.Data
+	}
 	home := store.Cluster.Home(v)
 	knownAbsent := v.Agent == "" || home != nil && inventory.Asked[home.ID]
 	expected := v.Exists && !v.IsHostPaths() && v.Agent != ""
@@ -96,7 +104,7 @@ func reviewVolume(store *state.Store, name string, inventory Inventory, final bo
 		return ""
 	case len(places) == 1 && hasHome && home.ID == places[0].Agent:
 		places[0].Port = v.Port
-	case len(places) == 1 && knownAbsent:
+	case len(places) == 1 && (knownAbsent || data.Generation > v.Data.Generation):
 		message = "it is on " + places[0].Host + ", and will be used there"
 	default:
 		for _, p := range places {
@@ -108,9 +116,34 @@ func reviewVolume(store *state.Store, name string, inventory Inventory, final bo
 		slices.Sort(copies)
 		message = volume.WhichCopy(name, copies)
 	}
+	c, reported := store.Inventory.Live(name, places[0])
+	if other := reported && data.ID != "" && c.Data.ID != data.ID; other && copies == nil && v.HasData() {
+		return fmt.Sprintf("%s has other data under its name, and its services fail until `mezzo volumes use %[1]s %s` takes that", c.At.Host, name)
+	}
+	if !v.HasData() || !found && !v.Place().Is(places[0]) {
+		data = volumes.Identity{} // The agent reports it after the pause.
+	}
 	if final {
-		v = volume.Bind(store, name, places[0])
+		v = volume.Bind(store, name, places[0], data)
 		v.Edit().Copies = copies
 	}
 	return message
+}
+
+// latestCopy returns the copy with the highest generation, if all places have reported a volume's own data, and that copy is no
+// older than the record.
+func latestCopy(store *state.Store, v *state.Volume, places []volumes.Place) (latest state.Copy, found bool) {
+	ties := 0
+	for _, at := range places {
+		switch c, ok := store.Inventory.Live(v.Name, at); {
+		case !ok || c.Data.ID != v.Data.ID: // A user may have chosen that copy after the backup.
+			return latest, false
+		case c.Data.Generation < v.Data.Generation:
+		case ties == 0 || c.Data.Generation > latest.Data.Generation:
+			latest, ties = c, 1
+		case c.Data.Generation == latest.Data.Generation:
+			ties++
+		}
+	}
+	return latest, ties == 1
 }

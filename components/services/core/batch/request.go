@@ -11,12 +11,12 @@ import (
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/components/services/core/admission"
+	"mezzo/components/services/core/claims"
 	"mezzo/components/services/core/event"
 	"mezzo/components/services/core/gang"
 	"mezzo/components/services/core/proposal"
 	"mezzo/components/services/core/queue"
 	"mezzo/components/services/core/state"
-	"mezzo/components/services/core/volume"
 	"mezzo/internal/sorted"
 	"mezzo/internal/spell"
 )
@@ -38,6 +38,7 @@ const killedByUser = "it was killed before it started"
 // Errors: *proposal.Refusal.
 func (q *Queue) Plan(sub *api.OneOffSubmission) (*spec.Service, error) {
 	p := proposal.New(q.store, "")
+	p.Choice = sub.Data
 	var networks map[string]bool // nil until it is needed
 	inUse := func(name string) bool {
 		if networks == nil {
@@ -86,7 +87,8 @@ func (q *Queue) Plan(sub *api.OneOffSubmission) (*spec.Service, error) {
 	}
 	p.CheckLimit("one-off jobs", len(q.store.OneOffs.Services)+max(sub.Terms.Count(), 1), maxOneOffs)
 	p.CheckNewVolumes(len(q.newVolumes(next)))
-	volume.CheckSecondServer(p, next)
+	claims.CheckOneOff(p, &sub.Job, next)
+	p.RequireAnswers()
 	admission.CheckService(p, next, nil)
 	_, err := p.Result()
 	return next, err
@@ -117,10 +119,10 @@ func (q *Queue) checkArray(p *proposal.Proposal, sub *api.OneOffSubmission, next
 			break
 		}
 	}
-	if task := &next.Task; t.Array > 1 && t.Parallel != 1 && len(task.Command)+len(task.Entrypoint) == 0 {
+	if task := &next.Task; t.Array > 1 && t.Parallel != 1 && !sub.Data.Share && len(task.Command)+len(task.Entrypoint) == 0 {
 		if i := slices.IndexFunc(task.Mounts, state.WritesToVolume); i >= 0 {
 			p.Refuse(errs.Conflict, "", "the elements would run the same image on volume %s, and two writers can destroy its data; "+
-				"add :ro, a command or --parallel=1", task.Mounts[i].Source)
+				"add :ro, a command, --parallel=1 or %s", task.Mounts[i].Source, api.ShareDataFlag)
 		}
 	}
 }
@@ -195,6 +197,7 @@ func (q *Queue) Submit(now time.Time, sub *api.OneOffSubmission, next *spec.Serv
 		Shown:    api.OneOff{ID: sub.ID, Name: next.Name, User: by.Name, State: api.OneOffWaiting, Submitted: now, Priority: sub.Terms.Priority},
 		Entry:    queue.NewEntry(now, sub.Terms),
 		Attached: sub.Attached, Project: sub.Job.Project, Service: sub.Job.Service,
+		Shares:     claims.Shares(q.store, &sub.Job, next, sub.Data),
 		AnyNetwork: !namesNetwork && !acceptsTraffic,
 	}
 	if sub.Pull != nil {

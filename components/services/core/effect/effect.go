@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mezzo/api/grant"
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/resources"
 	api "mezzo/api/services"
@@ -106,9 +107,10 @@ type Launch struct {
 
 	Resources []*v1.Resource // taken from the offers
 	Size      api.Size       // has the limits
-	// Existing has the real names of the volumes that have been used before. The agent must not create them: give them the
-	// driver option create=false.
-	Existing []string
+	// Volumes has the data of its named volumes, and of those anonymous ones that have data.
+	Volumes []Volume
+	// Writer is labels.DataClaims.Writer. It is empty if the task may write beside any other.
+	Writer string
 	// ProjectNames are the short names that its project has in its networks. It is empty if all those are the project's own.
 	ProjectNames []string
 	// Refill is the list for the label labels.Refill. It is nil if the task gets no such label.
@@ -129,6 +131,17 @@ type Launch struct {
 	Preemptible bool
 	// Member is set for a rank of a gang.
 	Member *gang.Member
+}
+
+// Volume is the data that a task gets.
+type Volume struct {
+	labels.DataClaim
+	// Source is the name in the task's spec, with its placeholder. It is empty for an anonymous volume.
+	Source string
+	// Target is set for an anonymous volume that has another name than the agent would give it, so that it needs a mount.
+	Target string
+	// Existing is set if the agent must not create it. That is all that an agent of release 0.1.0 checks.
+	Existing bool
 }
 
 // Operation is a step on a volume that the core wants from an agent. event.OperationResult answers it.

@@ -3,6 +3,7 @@ package placement
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"mezzo/api/readable"
 	"mezzo/api/resources"
@@ -83,7 +84,11 @@ func (p *Placer) explainAtVolume(r *request, v *state.Volume) Explanation {
 	if s, ok := p.volumes.Snapshots.Newest(v.Name); ok && !s.Former {
 		wayOn = "or for `mezzo recover " + v.Host + "`"
 	}
-	return Explanation{Text: fmt.Sprintf("%s is on %s, which is away; the task waits for it, %s", v.Title(), v.Host, wayOn)}
+	where := v.Host + ", which is away"
+	if slices.ContainsFunc(p.store.Cluster.Sorted(), func(n *state.Node) bool { return n.Registered() && n.Host == v.Host && n.Port == v.Port }) {
+		where = "the former disk of " + v.Host
+	}
+	return Explanation{Text: fmt.Sprintf("%s is on %s; the task waits for it, %s", v.Title(), where, wayOn)}
 }
 
 // largestNote names the largest agent if no agent is large enough for a task, and is empty otherwise.

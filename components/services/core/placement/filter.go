@@ -240,16 +240,11 @@ func (r *request) checkVolumes(n *state.Node) Reason {
 	return conflict(r.volumes.Blocks(r.slot, r.Version, n))
 }
 
-// checkWriters rejects an agent on which the task could write to the wrong data, or beside an earlier writer.
+// checkWriters rejects an agent on which the task could write beside an earlier writer.
 func (r *request) checkWriters(n *state.Node) Reason {
 	sl, v, k := r.slot, r.Version, &r.store().Cluster
-	switch {
-	case r.Kind == state.WantRoom: // It starts no task yet.
+	if r.Kind == state.WantRoom { // It starts no task yet.
 		return Reason{}
-	case sl.AwaitsNumber(v) && r.Kind != state.WantPull:
-		return conflict("has the volume of another number")
-	case sl.Agent != "" && len(v.Own) > 0 && !k.Known: // Its controller has not checked its number since the failover.
-		return conflict("the list of agents has not arrived yet")
 	}
 	if t := volume.EarlierWriter(sl, v, n); t != nil {
 		return conflict("task " + t.ID + " may still write to its volume")

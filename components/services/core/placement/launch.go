@@ -27,7 +27,7 @@ func (p *Placer) Launch(sl *state.Slot, v *state.Version, size sizing.Size, n *s
 	t.Report("starts")
 	l := n.AddLaunch(t)
 	l.Run, l.Lease = sl.Run, t.Lease
-	l.Existing = volume.TaskLaunched(t)
+	l.Volumes, l.Writer = volume.TaskLaunched(t), volume.WriterOf(s)
 	l.Refill = edits.Order(s, v)
 	l.DrainNotice = DrainNotice(t)
 	l.Patience = startPatience(s, v)

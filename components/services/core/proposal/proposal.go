@@ -29,18 +29,21 @@ func (r *Refusal) Unwrap() []error { return []error{&api.Refusal{Problems: r.Pro
 // Rewrite is a service whose spec a request replaces, or that it creates or removes.
 type Rewrite struct {
 	Service string
+	Volume  string         // set in place of the others if the request keeps, moves or restores that volume
 	Earlier *state.Granted // the version that a rollback returns to; nil for other requests
 }
 
 // Proposal is a checked request: what it would change, and the steps that do so.
 type Proposal struct {
 	Store      *state.Store
-	Author     state.Author // zero in a dry run
-	Submission string       // Submission.ID; empty for a command
+	Author     state.Author   // zero in a dry run
+	Submission string         // Submission.ID; empty for a command
+	Choice     api.DataChoice // the user's answers
 	Plan       api.Plan
 	Rewrites   []Rewrite
 
 	refusal Refusal
+	open    []api.Problem // one for each question without an answer
 	steps   []func()
 }
 
@@ -72,6 +75,38 @@ func (p *Proposal) Warn(format string, args ...any) {
 // Note adds a note to the plan.
 func (p *Proposal) Note(format string, args ...any) {
 	p.Plan.Notes = append(p.Plan.Notes, fmt.Sprintf(format, args...))
+}
+
+// maxQuestions limits the questions that a plan shows. The others need an answer too.
+const maxQuestions = 100
+
+// Ask adds a question, and returns what Choice does about it: q.Keep, q.Leave, q.Share, or "" if it is open.
+func (p *Proposal) Ask(q api.DataQuestion) (answer string) {
+	answer = q.Answer(p.Choice)
+	if answer != "" && answer == q.Keep {
+		p.Rewrites = append(p.Rewrites, Rewrite{Volume: q.Volume})
+	}
+	if answer == "" && len(p.open) < api.MaxProblems {
+		text := q.Text
+		for _, way := range [][2]string{{api.KeepDataFlag, q.Keep}, {api.LeaveDataFlag, q.Leave}, {api.ShareDataFlag, q.Share}} {
+			if way[1] != "" {
+				text += fmt.Sprintf("; pass %s to %s", way[0], way[1])
+			}
+		}
+		p.open = append(p.open, api.Problem{Message: text})
+	}
+	if shown := len(p.Plan.Questions); shown < maxQuestions || answer == "" && shown < 2*maxQuestions {
+		p.Plan.Questions = append(p.Plan.Questions, q)
+	}
+	return answer
+}
+
+// RequireAnswers refuses the request if a question is open. Apply calls it.
+func (p *Proposal) RequireAnswers() {
+	for _, problem := range p.open {
+		p.Refuse(errs.Conflict, "", "%s", problem.Message)
+	}
+	p.open = nil
 }
 
 // Do adds a step for Apply.
@@ -119,7 +154,11 @@ func (p *Proposal) CheckLimit(what string, n, limit int) {
 // CheckNewVolumes refuses a request that adds more volumes than the tenant has room for.
 func (p *Proposal) CheckNewVolumes(added int) {
 	if added > 0 {
-		p.CheckLimit("volumes", len(p.Store.Volumes)+added, state.MaxVolumes)
+		what := "volumes"
+		if len(p.Store.Trash) > 0 {
+			what = "volumes, with the deleted ones that `mezzo volumes purge` frees,"
+		}
+		p.CheckLimit(what, len(p.Store.Volumes)+len(p.Store.Trash)+added, state.MaxVolumes)
 	}
 }
 
@@ -136,6 +175,7 @@ func (p *Proposal) Result() (api.Plan, error) {
 
 // Apply is like Result, but first performs the steps of a request that is not refused.
 func (p *Proposal) Apply() (api.Plan, error) {
+	p.RequireAnswers()
 	if !p.Refused() && len(p.steps) > 0 {
 		if len(p.Plan.Changes) > 0 {
 			p.Plan.Revision = p.Store.NextRevision(p.Plan.Project)

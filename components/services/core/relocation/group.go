@@ -92,7 +92,10 @@ func volumesAfterRollback(sl *state.Slot, v *state.Version) []string {
 	if v.Spec.Job != nil && number > v.Spec.MostNumbers() {
 		number = 0
 	}
-	return state.ForSlot(v.Spec.Task.Volumes(), number)
+	if sl.Agent != "" {
+		return sl.Resolve(v.Spec.Task.Volumes())
+	}
+	return sl.Service.Store.ResolveAll(state.ForSlot(v.Spec.Task.Volumes(), number))
 }
 
 // absentOwner returns a temporary slot for the replica that has a volume for itself, if that replica does not exist now, as after
@@ -101,12 +104,8 @@ func (m *Mover) absentOwner(v *state.Volume) *state.Slot {
 	if len(v.Users) > 0 || m.store.Projects[v.Project] == nil {
 		return nil
 	}
-	stem, owner := spec.AnonymousOwner(v.Name)
 	for _, s := range m.store.Projects[v.Project].Sorted() {
-		number := s.Current.NumberIn(v.Name)
-		if s.Stem == stem {
-			number = owner
-		}
+		number := max(s.Current.NumberIn(v), s.AnonymousNumber(v))
 		if number > 0 && !s.Removed {
 			return &state.Slot{Service: s, SlotRecord: state.SlotRecord{Number: number}}
 		}
@@ -193,6 +192,11 @@ func (g *group) whyHeld() string {
 
 // whyBound returns why the group can't leave its agent, or "".
 func (g *group) whyBound() string {
+	for _, v := range g.members {
+		if v.Machine && len(g.slots) == 0 {
+			return fmt.Sprintf("volume %s belongs to the replica of a global service on %s", v.Name, v.Host)
+		}
+	}
 	for _, sl := range g.slots {
 		s := sl.Service
 		if s.Current.Spec.Global {

@@ -45,6 +45,7 @@ type Mover struct {
 	watching bool                 // the last review has found such a volume
 	review   time.Time            // when to look for such volumes again; zero: only after a change
 	reviewed time.Time            // when the last review ran
+	follow   time.Time            // when followConstraints looks at the volumes again; zero: only after a change
 }
 
 // New returns a Mover that goes on with the transfers of records.
@@ -64,7 +65,7 @@ func New(store *state.Store, manager *volume.Manager, placer *placement.Placer, 
 
 // reviewSoon makes the next Advance look for volumes that should leave their agents.
 func (m *Mover) reviewSoon() {
-	m.review = m.store.Now
+	m.review, m.follow = m.store.Now, m.store.Now
 	m.volumes.Transfers.AgentsChanged()
 }
 
@@ -78,7 +79,8 @@ func (m *Mover) Advance(informed bool) (wake time.Time) {
 		return time.Time{}
 	}
 	m.reviewVolumes()
-	wake = m.volumes.Transfers.Advance(m.store.Now)
+	wake = timers.Earliest(m.followConstraints(), m.volumes.EmptyTrash())
+	wake = timers.Earliest(wake, m.volumes.Transfers.Advance(m.store.Now))
 	wake = timers.Earliest(wake, m.review)
 	m.forgetWaits()
 	for _, a := range m.arrivals {
@@ -108,6 +110,8 @@ func (m *Mover) Save(key string, value any) { m.store.Journal.Put(key, value) }
 
 func (m *Mover) NewID() string { return m.store.NewOperationID() }
 
+func (m *Mover) NewDataID() string { return m.store.NewDataID() }
+
 func (m *Mover) Begin(id string, at volumes.Place, s volumes.Step) {
 	m.store.Effects.Operations = append(m.store.Effects.Operations, effect.Operation{ID: id, Agent: at, Step: s})
 }
@@ -129,11 +133,15 @@ func (m *Mover) Locate(p volumes.Place) (volumes.Place, transfer.Presence) {
 	case n.State == state.Away || n.Verdict == state.Suspect:
 		return p, transfer.Silent
 	}
-	return volumes.Place{Agent: n.ID, Disk: cmp.Or(n.Disk, p.Disk), Host: n.Host, Port: cmp.Or(n.Port, p.Port)}, transfer.Connected
+	return volumes.Place{Agent: n.ID, Disk: n.Disk, Host: n.Host, Port: cmp.Or(n.Port, p.Port)}, transfer.Connected
 }
 
 func (m *Mover) Damaged(volume, snapshot, why string) {
 	m.volumes.Snapshots.MarkDamaged(volume, snapshot, why)
+}
+
+func (m *Mover) Deleted(what volumes.Retire, at volumes.Place, kept *volumes.Aside) {
+	m.volumes.Deleted(what, at, kept)
 }
 
 func (m *Mover) Check(t *transfer.Transfer) string {
@@ -233,7 +241,14 @@ func (m *Mover) Commit(t *transfer.Transfer) {
 			}
 		}
 		owner := volume.SlotWithout(m.store, item.Name)
-		v := volume.Bind(m.store, item.Name, t.To)
+		if !t.InPlace() {
+			m.store.Inventory.Drop(t.From, item.Name)
+		}
+		m.store.Inventory.Drop(t.To, item.Name)
+		v := volume.Bind(m.store, item.Name, t.To, t.Data(item))
+		if t.Kind == api.Return {
+			m.volumes.Undeleted(v, item.Snapshot)
+		}
 		if t.Kind != api.Move {
 			v.Edit().Mixed = ""
 		}
@@ -280,6 +295,7 @@ func (m *Mover) Changed(t *transfer.Transfer) {
 		m.dropArrival(t)
 		m.noteGeneration(t)
 		m.markMixed(t)
+		m.forgetIdentities(t)
 	}
 	message := ""
 	switch shown := t.Show(); {
@@ -303,6 +319,19 @@ func (m *Mover) Changed(t *transfer.Transfer) {
 	}
 }
 
+// forgetIdentities lets the agent say which data it has, if a transfer has failed while it may have replaced that.
+func (m *Mover) forgetIdentities(t *transfer.Transfer) {
+	if !t.Committed.IsZero() || !t.InPlace() || t.LastGeneration() == 0 {
+		return
+	}
+	for _, name := range t.Names() {
+		if v := m.store.Volumes[name]; v != nil {
+			v.Edit().Data = volumes.Identity{}
+			m.volumes.Compare(v)
+		}
+	}
+}
+
 // noteGeneration records the highest generation that the agents may have seen for the volumes of a transfer.
 func (m *Mover) noteGeneration(t *transfer.Transfer) {
 	for _, name := range t.Names() {
@@ -315,8 +344,9 @@ func (m *Mover) noteGeneration(t *transfer.Transfer) {
 func (m *Mover) Generation(t *transfer.Transfer) (highest int64) {
 	for _, name := range t.Names() {
 		if v := m.store.Volumes[name]; v != nil {
-			highest = max(highest, v.LastGeneration)
+			highest = max(highest, v.LastGeneration, v.Data.Generation)
 		}
+		highest = max(highest, m.volumes.HighestGeneration(name))
 	}
 	return highest
 }
@@ -336,15 +366,15 @@ func (m *Mover) markUsersDirty(name string) {
 
 // report publishes an event about the given volumes, in the first volume's project.
 func (m *Mover) report(severity api.Severity, message string, volumes ...string) {
-	project := api.ProjectOfVolume(volumes[0])
-	if v := m.store.Volumes[volumes[0]]; v != nil {
-		project = v.Project
-	}
+	project := m.store.ProjectOf(volumes[0])
 	e := api.Event{Kind: api.TransferEvent, Severity: severity, Scope: api.Scope{Project: project}, Message: message}
 	m.store.Report(m.store.AboutVolumes(e, volumes...))
 }
 
 func (m *Mover) RetainCopy(name string, old api.OldCopy, used string) {
+	if used != "" {
+		m.store.Inventory.Drop(volumes.Place{Agent: old.AgentID}, used)
+	}
 	v := m.store.Volumes[name]
 	if v == nil && old.Name != "" { // The agent had a volume of that name, which no service of the team has used.
 		m.report("", fmt.Sprintf("%s keeps its former volume %s as %s", old.Host, name, old.Name), name)

@@ -23,20 +23,23 @@ func forbid(t *transfer.Transfer, format string, args ...any) {
 // itemOf returns a volume as part of a move, with the size from its last snapshot.
 func (m *Mover) itemOf(v *state.Volume) transfer.Item {
 	last, _ := m.volumes.Snapshots.Newest(v.Name)
-	return transfer.Item{TransferVolume: api.TransferVolume{Name: v.Name, Bytes: last.Bytes}, Doubtful: m.isDoubtful(v)}
+	return transfer.Item{TransferVolume: api.TransferVolume{Name: v.Name, Bytes: last.Bytes}, ID: v.Data.ID, Doubtful: m.isDoubtful(v)}
 }
 
 // isDoubtful reports whether the agent may never have created a volume, so that a move may find it missing. It is false for
-// an agent with a new ID, which may have lost the volume with its disk.
+// an agent of 0.1.0 with a new ID, which may have lost the volume with its disk.
 func (m *Mover) isDoubtful(v *state.Volume) bool {
 	n := m.store.Cluster.Home(v)
-	return !v.Exists && n != nil && n.ID == v.Agent
+	return !v.Exists && n != nil && (n.ID == v.Agent || v.Disk != "" && v.Disk == n.Disk)
 }
 
+// restoreItem returns the item that gives a volume a snapshot. A copy under another name is other data from then on.
 func restoreItem(name string, s api.Snapshot) transfer.Item {
 	item := transfer.Item{Store: s.Store, TransferVolume: api.TransferVolume{Name: name, Snapshot: s.ID, Time: s.Time, Bytes: s.Bytes}}
 	if s.Volume != name {
 		item.Source = s.Volume
+	} else {
+		item.ID = s.Data.ID
 	}
 	return item
 }

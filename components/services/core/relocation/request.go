@@ -36,6 +36,7 @@ func (m *Mover) Start(now time.Time, req api.TransferRequest, user string, allow
 	m.store.SetNow(now)
 	tracker := m.volumes.Transfers
 	var out api.Transfers
+	req.Volume, req.As = m.store.Resolve(req.Volume), m.store.Resolve(req.As)
 	for _, t := range tracker.All() {
 		if req.ID != "" && t.Request == req.ID && t.Kind != api.Recover {
 			return api.Transfers{Transfers: []api.Transfer{t.Show()}}, nil
@@ -110,6 +111,10 @@ func (r requester) planAll() []*transfer.Transfer {
 	case r.Refused():
 	case r.Kind == api.Restore:
 		t = r.planRestore(to)
+	case r.Kind == api.Undelete:
+		t = r.planUndelete()
+	case r.Kind == api.Return && (v == nil || v.Agent == ""):
+		t = r.planReturn(&state.Volume{VolumeRecord: state.VolumeRecord{Name: r.Volume}}, to)
 	case r.Kind != api.Move && r.Kind != api.Return:
 		r.Refuse(errs.Invalid, "", "the kind %.40q is unknown", r.Kind)
 	case v == nil || v.IsHostPaths():
@@ -210,14 +215,15 @@ func (r requester) planRestore(to *state.Node) *transfer.Transfer {
 
 func (r requester) planReturn(v *state.Volume, to *state.Node) *transfer.Transfer {
 	var old *api.OldCopy
-	for i, o := range v.OldCopies {
+	copies := r.retainedCopies(v.Name)
+	for i, o := range copies {
 		meant := o.Name == r.Snapshot || r.Snapshot == "" && !o.Unused
 		if (to == nil || o.Host == to.Host) && meant {
-			old = &v.OldCopies[i]
+			old = &copies[i]
 		}
 	}
 	if old == nil {
-		r.Refuse(errs.NotFound, "", "volume %s has no such old copy; `mezzo volumes transfers` lists those that are set aside", v.Name)
+		r.Refuse(errs.NotFound, "", "volume %s has no such old copy; `mezzo volumes` lists those that are set aside", v.Name)
 		return nil
 	}
 	if to = r.oldCopyAgent(*old); to == nil {
@@ -226,20 +232,64 @@ func (r requester) planReturn(v *state.Volume, to *state.Node) *transfer.Transfe
 	}
 	t := &transfer.Transfer{Kind: api.Return, Phase: api.Planned, From: v.Place()}
 	members := r.groupOf(v.Name).on(v.Place())
+	if v.Agent == "" {
+		members = []*state.Volume{v}
+		r.Proposal.CheckNewVolumes(1)
+	}
 	for _, member := range members {
-		for _, o := range member.OldCopies {
+		for _, o := range r.retainedCopies(member.Name) {
 			sameMoment := o.Transfer == old.Transfer && o.Host == old.Host
 			meant := member != v || o.Name == old.Name
 			if sameMoment && meant && !slices.Contains(t.Names(), member.Name) {
 				t.Items = append(t.Items, restoreItem(member.Name, api.Snapshot{
-					Volume: member.Name, Snapshot: volumes.Snapshot{ID: o.Name, Time: o.Written, Bytes: o.Bytes},
+					Volume: member.Name, Snapshot: volumes.Snapshot{ID: o.Name, Time: o.Written, Bytes: o.Bytes, Data: o.Data},
 				}))
 			}
 		}
 	}
 	warnOfPartialReturn(t, members)
-	t.Warnings = append(t.Warnings, "the old copy lacks all writes since it was replaced; the present data is set aside on "+v.Host)
+	if v.Agent != "" {
+		t.Warnings = append(t.Warnings, "the old copy lacks all writes since it was replaced; the present data is set aside on "+v.Host)
+	}
 	return r.groupOf(t.Names()...).complete(t, to)
+}
+
+// retainedCopies returns the copies that transfers have set aside for a volume.
+func (m *Mover) retainedCopies(name string) []api.OldCopy {
+	return slices.DeleteFunc(m.volumes.CopiesOf(name, nil), func(c api.OldCopy) bool {
+		return c.Kind != api.Replaced || m.store.Trash[c.Name] != nil
+	})
+}
+
+// planUndelete plans the return to a deleted volume.
+func (r requester) planUndelete() *transfer.Transfer {
+	all := slices.DeleteFunc(r.store.DeletedAs(r.Volume), func(d *state.Deleted) bool {
+		return d.Purging || r.Snapshot != "" && d.Name() != r.Snapshot
+	})
+	if len(all) == 0 {
+		r.Refuse(errs.NotFound, "", "there is no deleted volume %.130q in this team; `mezzo volumes` lists them", r.Volume)
+		return nil
+	}
+	d := all[len(all)-1]
+	name, to := d.Volume.Name, r.store.Cluster.Find(d.Volume.Place())
+	t := &transfer.Transfer{Kind: api.Return, Phase: api.Planned, Items: []transfer.Item{restoreItem(name, api.Snapshot{
+		Volume: name, Snapshot: volumes.Snapshot{ID: d.Name(), Time: d.Removed, Bytes: d.Bytes, Data: d.Volume.Data},
+	})}}
+	switch v := r.store.Lookup(name); {
+	case to == nil:
+		forbid(t, "its data is on %s, which is away", d.Volume.Host)
+	case v != nil && v.Name != name:
+		forbid(t, "its name now leads to volume %s; remove that first", v.Name)
+	case v.HasData() && !r.Replace:
+		forbid(t, "there is a new volume with that name on %s; --replace sets that data aside", v.Host)
+	case v.HasData():
+		t.From = v.Place()
+	}
+	if sl := volume.SlotWithout(r.store, name); sl != nil && sl.HasReachableTask() {
+		forbid(t, "replica %d of %s runs with an empty volume, and may write to it at any moment; run `mezzo stop %[2]s` first",
+			sl.Number, sl.Service.Title())
+	}
+	return r.groupOf(name).complete(t, to)
 }
 
 // oldCopyAgent returns the registered agent that has an old copy, or nil. Its ID may have changed.
@@ -314,7 +364,7 @@ func (r requester) release(n *state.Node) {
 func (m *Mover) CancelTransfer(now time.Time, id, user string, allowed func(volume string) error) (api.Transfer, error) {
 	m.store.SetNow(now)
 	tracker := m.volumes.Transfers
-	t := tracker.Of(id)
+	t := tracker.Of(m.store.Resolve(id))
 	for _, other := range tracker.All() {
 		if other.ID == id {
 			t = other
@@ -337,13 +387,11 @@ func (m *Mover) CancelTransfer(now time.Time, id, user string, allowed func(volu
 // agent that has it now, or "" if that is away.
 func (m *Mover) FindOldCopy(name, on string) (old api.OldCopy, agent string, found bool) {
 	volume, _, _ := strings.Cut(name, "@")
-	if v := m.store.Volumes[volume]; v != nil {
-		for _, o := range v.OldCopies {
-			n := m.oldCopyAgent(o)
-			isThere := on == o.AgentID || n != nil && n.ID == on
-			if o.Name == name && (on == "" || isThere) {
-				old, found = o, true
-			}
+	for _, o := range m.volumes.CopiesOf(volume, nil) {
+		n := m.oldCopyAgent(o)
+		isThere := on == o.AgentID || n != nil && n.ID == on
+		if o.Name == name && (on == "" || isThere) {
+			old, found = o, true
 		}
 	}
 	if n := m.oldCopyAgent(old); n != nil && found {
@@ -356,5 +404,5 @@ func (m *Mover) FindOldCopy(name, on string) (old api.OldCopy, agent string, fou
 func (m *Mover) ForgetOldCopy(now time.Time, old api.OldCopy) {
 	m.store.SetNow(now)
 	volume, _, _ := strings.Cut(old.Name, "@")
-	m.RetainCopy(volume, api.OldCopy{Host: old.Host}, old.Name)
+	m.RetainCopy(volume, api.OldCopy{AgentID: old.AgentID, Host: old.Host}, old.Name)
 }

@@ -51,7 +51,7 @@ func WhyOutdated(s *state.Service) string {
 		}
 	}
 	for _, vol := range s.Volumes {
-		if !slices.Contains(state.ForSlot(v.Writes, v.NumberIn(vol.Name)), vol.Name) {
+		if !v.Mounts(v.Writes, vol) {
 			continue
 		}
 		for t := range vol.Tasks {

@@ -58,6 +58,7 @@ type Node struct {
 	silence silence // tells when the leases of its tasks end
 	Port    int32   // of its HTTP API
 	Disk    string  // see volumes.Place; it identifies the agent across IDs, and is empty until the master lists the agent
+	Listed  bool    // the master's list of agents has had it, so Disk is known
 	State   NodeState
 	drained bool                 // the last list of agents had its drain; State may be newer
 	Total   resources.Quantities // at least what it has ever offered
@@ -171,11 +172,12 @@ func (st *Store) SetAgents(list *master.Response_GetAgents) {
 		n.noteDrain(state == Draining)
 		n.Total = Plain(a.GetTotalResources())
 		n.DiskMB, n.Closed = roomFor(st.Config.Role, a.GetTotalResources())
-		n.Disk = a.GetDiskId()
+		sameDisk := n.Listed && n.Disk == a.GetDiskId()
+		n.Disk, n.Listed = a.GetDiskId(), true
 		n.HasGPUs = n.Total.Get("gpus") > 0
 		k.Largest = k.Largest.Max(n.Total)
 		facts := constraint.NewAgent(n.ID, info.GetHostname(), info.GetDomain(), info.GetAttributes())
-		if n.describe(facts, info.GetPort(), state, a.GetUnavailability()) {
+		if n.describe(facts, info.GetPort(), state, a.GetUnavailability()) || !sameDisk {
 			changed = append(changed, n)
 		}
 	}
@@ -204,6 +206,7 @@ func (st *Store) SetAgents(list *master.Response_GetAgents) {
 			changed = append(changed, n)
 		}
 		if state == Unlisted && len(n.Tasks) == 0 {
+			st.Inventory.remove(n.ID)
 			delete(k.Nodes, n.ID)
 			k.list = nil
 		}

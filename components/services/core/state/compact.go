@@ -57,6 +57,9 @@ func (st *Store) CompactIfDue(others func(*Compaction)) {
 	}
 	ShrinkMap(x, &st.Projects)
 	ShrinkMap(x, &st.Volumes)
+	ShrinkMap(x, &st.Trash)
+	ShrinkMap(x, &st.aliases)
+	ShrinkMap(x, &st.downClaims)
 	ShrinkMap(x, &st.Tasks)
 	ShrinkMap(x, &st.Wanting)
 	others(x)

@@ -65,8 +65,8 @@ func (st *Store) Footprint() (bytes int64) {
 	}
 	for _, p := range st.Projects {
 		for _, s := range p.Services {
-			// A service that is removed, or waits for its start, keeps slots beyond its claim.
-			bytes += slotBytes*int64(max(s.Claim(), len(s.Slots))) + useBytes*int64(s.volumeUses())
+			// A service that is removed, or waits for its start, keeps slots beyond its allowance.
+			bytes += slotBytes*int64(max(s.Allowance(), len(s.Slots))) + useBytes*int64(s.volumeUses())
 			for _, v := range s.Versions {
 				bytes += v.bytes
 			}
@@ -109,17 +109,17 @@ func (k *Cluster) MostSlots(s *spec.Service, replicas int) int {
 	return n
 }
 
-// Claim returns how many slots a service can have without a further request.
-func (s *Service) Claim() int {
+// Allowance returns how many slots a service can have without a further request.
+func (s *Service) Allowance() int {
 	if s.Removed {
 		return 0
 	}
-	return s.ClaimWith(s.Current.Spec, s.Replicas)
+	return s.AllowanceWith(s.Current.Spec, s.Replicas)
 }
 
-// ClaimWith returns the claim if next were the current version. Runs keep their slots through an update, and a failed
+// AllowanceWith returns the allowance if next were the current version. Runs keep their slots through an update, and a failed
 // update returns to the replicas of the stable version.
-func (s *Service) ClaimWith(next *spec.Service, replicas int) int {
+func (s *Service) AllowanceWith(next *spec.Service, replicas int) int {
 	n := s.Store.Cluster.MostSlots(next, replicas)
 	if next.Job != nil {
 		return max(n, len(s.Slots))
@@ -130,11 +130,11 @@ func (s *Service) ClaimWith(next *spec.Service, replicas int) int {
 	return n
 }
 
-// Claims returns the sum of the claims of all services.
-func (st *Store) Claims() (n int) {
+// Allowances returns the sum of the allowances of all services.
+func (st *Store) Allowances() (n int) {
 	for _, p := range st.Projects {
 		for _, s := range p.Services {
-			n += s.Claim()
+			n += s.Allowance()
 		}
 	}
 	return n

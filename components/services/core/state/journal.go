@@ -21,6 +21,8 @@ import (
 //	slot/PROJECT/SERVICE/ID         with its tasks; a slot that never had one is not stored
 //	run/PROJECT/SERVICE/NUMBER
 //	volume/NAME
+//	deleted/NAME@GENERATION         a removed volume whose data is kept
+//	claims/PROJECT/SERVICE          of a service that is down
 //	tag/PROJECT/HASH                the digest of an image
 //	result/ID                       of a one-off job; until its end it is a service whose PROJECT is empty
 //	array/ID                        see package queue
@@ -73,6 +75,9 @@ func (j *Journal) AddLaunch(v *Version, l *effect.Launch) {
 // recordBytes is about the most that a slot, a service or one attempt of a run takes in the log.
 const recordBytes = 1500
 
+// mountRecordBytes is what a mount takes in a record, apart from its texts.
+const mountRecordBytes = 80
+
 // PrerequisiteBytes is the most that one prerequisite adds to the record of a one-off job.
 const PrerequisiteBytes = spec.MaxIDBytes + 30
 
@@ -87,6 +92,12 @@ func sizeOf(value any) int {
 		if v.OneOff != nil {
 			return recordBytes + PrerequisiteBytes*len(v.OneOff.Entry.After)
 		}
+	case *Claims:
+		bytes := recordBytes
+		for _, m := range v.Mounts {
+			bytes += mountRecordBytes + len(m.Source) + len(m.Subpath) + len(m.Target)
+		}
+		return bytes
 	case *queue.Array:
 		return recordBytes + len("999,")*v.Shown.Array.Count
 	}

@@ -29,13 +29,13 @@ func TestClaims(t *testing.T) {
 		x := newTeam(t)
 		succeed(x.up("s", c.stable...))
 		s := x.up("s", c.current...)
-		x.expect(name, x.Claims(), c.want)
+		x.expect(name, x.Allowances(), c.want)
 		s.MarkRemoved()
-		x.expect(name+", removed", x.Claims(), 0)
+		x.expect(name+", removed", x.Allowances(), 0)
 	}
 	x := newTeam(t)
 	succeed(x.up("s", replicas(9))).Edit().Replicas = 2
-	x.expect("scaled down", x.Claims(), 2)
+	x.expect("scaled down", x.Allowances(), 2)
 }
 
 // TestTeamPaysForAllThatItAdds is the quick counterpart of the test in package core that measures the heap.

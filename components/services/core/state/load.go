@@ -19,7 +19,8 @@ func (st *Store) Load(records map[string][]byte) error {
 	st.Cluster.awaiting = records[awaitingKey] != nil
 	st.Cluster.wasAwaiting = st.Cluster.awaiting
 	// Each kind refers only to the kinds before it.
-	err := EachRecord(records, st.loadRecord, "abandoned", "tag", "origin", "project", "volume", "service", "version", "run", "slot")
+	err := EachRecord(records, st.loadRecord,
+		"abandoned", "tag", "origin", "project", "volume", "deleted", "claims", "service", "version", "run", "slot")
 	if err != nil {
 		return err
 	}
@@ -36,6 +37,9 @@ func (st *Store) Load(records map[string][]byte) error {
 		s.ClaimVolumes()
 		s.quarantine()
 	})
+	if err == nil {
+		st.upgradeVolumes()
+	}
 	return err
 }
 
@@ -80,9 +84,18 @@ func (st *Store) loadRecord(kind, name string, data []byte) error {
 	case "project":
 		return json.Unmarshal(data, st.ensureProject(name))
 	case "volume":
-		r := &st.addVolume(VolumeRecord{Name: name}).VolumeRecord
-		err := json.Unmarshal(data, r)
+		r := VolumeRecord{Name: name}
+		err := json.Unmarshal(data, &r)
 		r.upgrade()
+		st.addVolume(r)
+		return err
+	case "deleted":
+		st.Trash[name] = &Deleted{store: st}
+		return json.Unmarshal(data, &st.Trash[name].DeletedRecord)
+	case "claims":
+		c := &Claims{}
+		err := json.Unmarshal(data, c)
+		st.addDownClaims(c)
 		return err
 	}
 	path := strings.Split(name, "/")
@@ -126,6 +139,7 @@ func (s *Service) loadPart(kind string, data []byte) error {
 			return fmt.Errorf("version %d: %w", t.VersionNumber, errs.NotFound)
 		}
 		t.upgrade()
+		sl.upgrade(v)
 		t.attach(sl, v, s.Store.Cluster.EnsureNode(t.Agent, t.Host))
 	}
 	return nil

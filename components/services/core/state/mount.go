@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -11,7 +12,9 @@ import (
 
 // A replica keeps its number for as long as it has its slot, unless package replicas changes it. A volume whose name has
 // spec.SlotPlaceholder is one volume for each number: with three replicas, "data-{{.Task.Slot}}" stands for data-1, data-2 and data-3.
-// A version has the name with the placeholder. Slots and tasks have the real names, and each of those is an ordinary volume.
+// The replica of a global service gets the volume on its agent, whatever its number: see SlotRecord.Numbers.
+//
+// A version has the names of the file. Slots and tasks have the own names of the volumes that these lead to.
 
 // ForSlot returns the real names of a version's volumes for the replica with a number. For the number 0 it returns
 // those that all replicas share. The result must not be changed.
@@ -28,6 +31,49 @@ func ForSlot(names []string, number int) []string {
 	return filled
 }
 
+// ResolveAll returns the own names of the volumes that some names lead to. The result must not be changed.
+func (st *Store) ResolveAll(names []string) []string {
+	if len(st.aliases) == 0 {
+		return names
+	}
+	own := make([]string, len(names))
+	for i, name := range names {
+		own[i] = st.Resolve(name)
+	}
+	return own
+}
+
+// Resolve returns the own names of the volumes that the slot gets for some names of a version. It leaves out the per-replica
+// volumes for which the slot of a global service has no number yet. The result must not be changed.
+func (sl *Slot) Resolve(sources []string) []string {
+	if sl.Agent == "" {
+		return sl.Service.Store.ResolveAll(ForSlot(sources, sl.Number))
+	}
+	var names []string
+	for _, source := range sources {
+		names = append(names, ForSlot([]string{source}, sl.Numbers[source])...)
+	}
+	return sl.Service.Store.ResolveAll(names)
+}
+
+// SetNumber sets an entry of Numbers, which no task of the slot may depend on.
+func (sl *Slot) SetNumber(source string, number int) {
+	numbers := map[string]int{}
+	maps.Copy(numbers, sl.Numbers)
+	numbers[source] = number
+	sl.Edit().Numbers = numbers
+}
+
+// Unnumbered returns a per-replica volume of a version for which the slot of a global service has no number yet, or "".
+func (sl *Slot) Unnumbered(v *Version) string {
+	for _, source := range v.Own {
+		if sl.Agent != "" && sl.Numbers[source] == 0 {
+			return source
+		}
+	}
+	return ""
+}
+
 // ForSlots returns the real names of volumes for the replicas from 1 to count. They may repeat.
 func ForSlots(names []string, count int) (all []string) {
 	for number := 1; number <= count; number++ {
@@ -42,16 +88,18 @@ func OwnVolumes(s *spec.Service) []string {
 }
 
 // NumberIn returns the number of the replica that has a volume for itself with a version, or 0.
-func (v *Version) NumberIn(name string) (number int) {
+func (v *Version) NumberIn(vol *Volume) (number int) {
 	for _, own := range v.Own {
-		number = max(number, spec.SlotOf(own, name))
+		for _, name := range vol.Names() {
+			number = max(number, spec.SlotOf(own, name))
+		}
 	}
 	return number
 }
 
 // Volumes returns the names of the volumes that a task of a version mounts in this slot.
 func (sl *Slot) Volumes(v *Version) []string {
-	return withKept(ForSlot(v.Volumes, sl.Number), sl.Kept(v))
+	return withKept(sl.Resolve(v.Volumes), sl.Kept(v))
 }
 
 // Writes returns those of its volumes that a task of a version can change.
@@ -61,22 +109,22 @@ func (sl *Slot) Writes(v *Version) []string {
 
 // Volumes returns the names of the volumes that the task mounts.
 func (t *Task) Volumes() []string {
-	return withKept(ForSlot(t.Version.Volumes, t.Slot.Number), strings.Fields(t.Kept))
+	return withKept(t.Slot.Resolve(t.Version.Volumes), strings.Fields(t.Kept))
 }
 
 // Writes returns those of its volumes that the task can change.
 func (t *Task) Writes() []string {
-	return withKept(ForSlot(t.Version.Writes, t.Slot.Number), strings.Fields(t.Kept))
+	return withKept(t.Slot.Resolve(t.Version.Writes), strings.Fields(t.Kept))
 }
 
 // VolumesWith returns the real names of the volumes that the service needs with a version. They may repeat.
 func (s *Service) VolumesWith(v *Version) []string {
 	if len(v.Own)+len(s.AnonymousVolumes()) == 0 {
-		return v.Volumes
+		return s.Store.ResolveAll(v.Volumes)
 	}
-	names := slices.Clip(ForSlot(v.Volumes, 0))
+	names := slices.Clip(s.Store.ResolveAll(ForSlot(v.Volumes, 0)))
 	if v.Spec.Job != nil { // It has no slots between its runs.
-		return append(names, ForSlots(v.Own, v.Spec.MostNumbers())...)
+		return append(names, s.Store.ResolveAll(ForSlots(v.Own, v.Spec.MostNumbers()))...)
 	}
 	for _, sl := range s.wantedSlots() {
 		names = append(names, sl.OwnVolumes(v)...)
@@ -114,7 +162,7 @@ func (s *Service) HasOwnVolumes() bool { return len(s.Current.Own)+len(s.Anonymo
 
 // OwnVolumes returns the names of the volumes that only this replica mounts with a version.
 func (sl *Slot) OwnVolumes(v *Version) []string {
-	return withKept(ForSlot(v.Own, sl.Number), sl.Kept(v))
+	return withKept(sl.Resolve(v.Own), sl.Kept(v))
 }
 
 // Home returns the registered agent that has a volume of the slot's own, or nil.
@@ -126,12 +174,6 @@ func (sl *Slot) Home(v *Version) *Node {
 		}
 	}
 	return nil
-}
-
-// AwaitsNumber reports whether the slot must get its AwaitedNumber before it starts a task of a version.
-func (sl *Slot) AwaitsNumber(v *Version) bool {
-	own := sl.Service.Current.Own
-	return sl.AwaitedNumber > 0 && slices.ContainsFunc(v.Own, func(name string) bool { return slices.Contains(own, name) })
 }
 
 // WritesToVolume reports whether a mount lets a task change a named volume.
@@ -156,13 +198,13 @@ func SoleShare(s *spec.Service) string {
 	return ""
 }
 
-// anonymousIndex has the sorted names of the core's anonymous volumes, by the stem of their service and by replica.
+// anonymousIndex has the sorted names of the core's anonymous volumes, which may be aliases, by the stem of their service and by replica.
 type anonymousIndex map[string]map[int][]string
 
 // add lists a volume, if it is an anonymous one.
 func (x anonymousIndex) add(name string) {
 	stem, number := spec.AnonymousOwner(name)
-	if number == 0 {
+	if number == 0 || slices.Contains(x[stem][number], name) {
 		return
 	}
 	if x[stem] == nil {
@@ -194,7 +236,7 @@ func (st *Store) EachAnonymous(project, service string, f func(number int, v *Vo
 	byReplica := st.anonymous[spec.AnonymousStem(project, service)]
 	for _, number := range sorted.Keys(byReplica) {
 		for _, name := range byReplica[number] {
-			if v := st.Volumes[name]; v.Agent != "" {
+			if v := st.Lookup(name); v.Agent != "" {
 				f(number, v)
 			}
 		}
@@ -211,7 +253,7 @@ func (sl *Slot) Kept(v *Version) []string {
 	if !v.Spec.KeepsVolumes() {
 		return nil
 	}
-	return sl.Service.AnonymousVolumes()[sl.Number]
+	return sl.Service.Store.ResolveAll(sl.Service.AnonymousVolumes()[sl.Number])
 }
 
 // withKept returns the names of some volumes, followed by those of the anonymous ones that are not among them.

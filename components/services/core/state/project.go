@@ -104,6 +104,21 @@ func (p *Project) NamesFor(t *spec.Task) (names []string) {
 // Origins returns the directories from which a project was submitted, the first one first. The caller must not change them.
 func (st *Store) Origins(project string) []api.Origin { return st.origins[project] }
 
+// ProjectsFrom returns the projects that were submitted from the directory of an origin, or from the same place in a clone of its
+// repository. It maps each to whether a user has named it apart from its file.
+func (st *Store) ProjectsFrom(o *api.Origin) (instance map[string]bool) {
+	instance = map[string]bool{}
+	for project, origins := range st.origins {
+		for _, known := range origins {
+			sameClone := o.Remote != "" && known.Remote == o.Remote && known.Path == o.Path
+			if sameClone || known.Host == o.Host && known.Dir == o.Dir {
+				instance[project] = instance[project] || known.Instance
+			}
+		}
+	}
+	return instance
+}
+
 // AddOrigin records where an accepted submission came from. o may be nil.
 func (st *Store) AddOrigin(project string, o *api.Origin) {
 	known := st.origins[project]

@@ -40,6 +40,12 @@ type ServiceRecord struct {
 	// Quarantine describes the bound that its spec exceeds, if that is the cause. Otherwise the cause is a restore.
 	Frozen     string `json:"frozen,omitempty"`
 	Quarantine string `json:"quarantine,omitempty"`
+	// Unclaimed is set if it is removed, and a user has agreed to leave its data behind. It keeps no claims then.
+	Unclaimed bool `json:"unclaimed,omitempty"`
+	// Companions has the titles of the other services in its latest file that write to its per-replica volumes. They count as
+	// Volume.Writers of each, also of those that are made later.
+	Companions []string `json:"companions,omitempty"`
+
 	// OneOff is set for a one-off job, whose Project is empty and whose Name is its ID; see package batch.
 	OneOff *OneOffRecord `json:"one_off,omitempty"`
 }
@@ -304,9 +310,13 @@ func (s *Service) SetCurrent(v *Version) {
 	s.Current, r.CurrentNumber = v, v.Number
 	if first { // No later version may change the kind.
 		s.Controller = s.Store.newController(s)
+		s.Store.ReleaseClaims(s.Project, s.Name)
 	}
 	s.DependencyStatus = DependencyStatus{Working: true}
 	s.ClaimVolumes()
+	if slices.ContainsFunc(s.Volumes, func(v *Volume) bool { return v.Follows != "" }) {
+		s.Store.VolumeMayLeave.Notify()
+	}
 	s.TrimVersions()
 	s.MarkDirty()
 }
@@ -317,6 +327,11 @@ func (s *Service) MarkRemoved() {
 	r.Removed, r.RemovedAt = true, s.Store.Now
 	s.DependencyStatus = DependencyStatus{}
 	s.SetWaiting(false)
+	for _, v := range s.Volumes {
+		if slices.Contains(v.Writers, s.Title()) {
+			v.Edit().Writers = slices.DeleteFunc(slices.Clone(v.Writers), func(title string) bool { return title == s.Title() })
+		}
+	}
 	s.ClaimVolumes()
 }
 
@@ -331,13 +346,14 @@ func (s *Service) StartOver() {
 	r := s.Edit()
 	r.Removed, r.StoppedAt = false, time.Time{}
 	r.StableNumber = 0
-	r.Job.Template = ""
+	r.Job.Template, r.Unclaimed = "", false
 	s.Current = nil
 }
 
 // Delete forgets a removed service that has no task left.
 func (s *Service) Delete() {
 	st := s.Store
+	s.keepClaims()
 	for _, v := range s.Versions {
 		st.Journal.Put(s.key("version", v.Number), nil)
 	}

@@ -15,6 +15,9 @@ type SlotRecord struct {
 	Number int    `json:"number"`          // of the replica; a retired slot may have the same
 	Agent  string `json:"agent,omitempty"` // the only agent that it may use; set for global services
 	Run    uint64 `json:"run,omitempty"`   // the number of its run; set for jobs
+	// Numbers has the number of each per-replica volume of a global service on Agent, by the name with the placeholder.
+	// It is replaced, never changed in place.
+	Numbers map[string]int `json:"numbers,omitempty"`
 	// Retired slots only wait for their tasks to end.
 	Retired bool        `json:"retired,omitempty"`
 	Tasks   []*Task     `json:"tasks,omitempty"` // the oldest first; replaced, never changed in place
@@ -56,9 +59,6 @@ type Slot struct {
 	Drops int       // launches in a row that have started nothing
 	// SearchedIn is the latest round in which package placement has searched for its group. Rounds count from 1.
 	SearchedIn int
-	// AwaitedNumber is the number that a replica of a global service needs in order to mount the volume on its agent. It is 0
-	// unless the slot waits for that number.
-	AwaitedNumber int
 
 	key    string // of its record
 	stored bool   // it has a record

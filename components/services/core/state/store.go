@@ -47,13 +47,15 @@ type Store struct {
 	Subscribed time.Time     // when the subscription began; zero while there is none
 	Block      event.Blocked // the last such event
 
-	Projects map[string]*Project // those that have a service
-	OneOffs  *Project            // has the one-off jobs that wait or run, by ID; its name is empty
-	Tasks    map[string]*Task    // by ID: all tasks of all slots
-	Pulls    map[string]*Pull    // by the ID of their task: those that are under way
-	Volumes  map[string]*Volume  // by name
-	Wanting  map[*Service]bool   // the services that have a slot that waits for an offer
-	Cluster  Cluster
+	Projects  map[string]*Project // those that have a service
+	OneOffs   *Project            // has the one-off jobs that wait or run, by ID; its name is empty
+	Tasks     map[string]*Task    // by ID: all tasks of all slots
+	Pulls     map[string]*Pull    // by the ID of their task: those that are under way
+	Volumes   map[string]*Volume  // by name
+	Trash     map[string]*Deleted // by the name of the retained copy
+	Wanting   map[*Service]bool   // the services that have a slot that waits for an offer
+	Cluster   Cluster
+	Inventory Inventory
 
 	Journal    Journal        // the records that have changed since the last Flush
 	Effects    effect.Effects // collected since the last Flush; every package adds to them
@@ -64,11 +66,15 @@ type Store struct {
 	AgentsChanged  Signal // an agent has come, gone or changed
 	VolumesChanged Signal // the record of a volume has changed
 	VolumeMayLeave Signal // a volume may have to leave its agent now
+	// VolumeEmpty is called with each new volume, and again if its first task has not started. It is never nil.
+	VolumeEmpty func(*Volume)
 
-	origins   map[string][]api.Origin // by project; they outlive it while it has volumes
-	tags      map[tagKey]*tag
-	scouts    map[tagKey]*Task // the task that finds out the digest
-	anonymous anonymousIndex
+	aliases    map[string]*Volume            // by alias
+	downClaims map[string]map[string]*Claims // by project and service; no inner map is empty
+	origins    map[string][]api.Origin       // by project; they outlive it while it has volumes
+	tags       map[tagKey]*tag
+	scouts     map[tagKey]*Task // the task that finds out the digest
+	anonymous  anonymousIndex
 
 	newController func(*Service) Controller // see New
 	dirty         []*Service                // the services whose field dirty is set, in the order in which they were marked
@@ -76,6 +82,7 @@ type Store struct {
 	alarms        timers.Queue              // at most one for each service, and none for a deleted one
 	demand        demand                    // for offers
 	random        *rand.Rand                // for IDs
+	dataRandom    *rand.Rand                // for those of data
 }
 
 // Signal reports a kind of change to the packages above this one.
@@ -102,16 +109,21 @@ func New(cfg Config, newController func(*Service) Controller) *Store {
 		Tasks:    map[string]*Task{},
 		Pulls:    map[string]*Pull{},
 		Volumes:  map[string]*Volume{},
+		Trash:    map[string]*Deleted{},
 		Wanting:  map[*Service]bool{},
 		Cluster: Cluster{
 			Nodes: map[string]*Node{}, Growing: map[*Task]bool{}, Strays: map[string]map[string]bool{}, Abandoned: map[string]string{},
 		},
+		VolumeEmpty:   func(*Volume) {},
+		aliases:       map[string]*Volume{},
+		downClaims:    map[string]map[string]*Claims{},
 		origins:       map[string][]api.Origin{},
 		tags:          map[tagKey]*tag{},
 		scouts:        map[tagKey]*Task{},
 		anonymous:     anonymousIndex{},
 		newController: newController,
 		random:        rand.New(rand.NewPCG(cfg.Seed, 0)),
+		dataRandom:    rand.New(rand.NewPCG(cfg.Seed, 1)),
 	}
 }
 
@@ -226,6 +238,11 @@ func (st *Store) Report(ev api.Event) {
 // NewOperationID returns an ID for an effect.Operation.
 func (st *Store) NewOperationID() string {
 	return fmt.Sprintf("%x-%016x", st.Now.Unix(), st.random.Uint64())
+}
+
+// NewDataID returns a value for volumes.Identity.ID.
+func (st *Store) NewDataID() string {
+	return fmt.Sprintf("%016x%016x", st.dataRandom.Uint64(), st.dataRandom.Uint64())
 }
 
 // ReplicasText returns a text such as "1 replica" or "2 replicas".

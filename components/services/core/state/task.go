@@ -13,6 +13,7 @@ import (
 	"mezzo/api/resources"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
+	"mezzo/api/volumes"
 	"mezzo/components/services/core/effect"
 	"mezzo/components/services/core/sizing"
 )
@@ -93,6 +94,11 @@ func (t *Task) Service() *Service { return t.Slot.Service }
 
 // Store returns the store that has the task.
 func (t *Task) Store() *Store { return t.Slot.Service.Store }
+
+// Place returns the task's agent.
+func (t *Task) Place() volumes.Place {
+	return volumes.Place{Agent: t.Agent, Disk: t.Node.Disk, Host: t.Host, Port: t.Node.Port}
+}
 
 // CompareTasks orders tasks by their IDs.
 func CompareTasks(a, b *Task) int { return cmp.Compare(a.ID, b.ID) }

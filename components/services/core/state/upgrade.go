@@ -2,9 +2,11 @@ package state
 
 import (
 	"cmp"
+	"slices"
 
 	"mezzo/api/reasons"
 	"mezzo/api/reasons/oldpeer"
+	"mezzo/internal/sorted"
 )
 
 // upgrade adds the facts that a record of 0.1.0 has only in its texts.
@@ -16,6 +18,39 @@ func (r *ServiceRecord) upgrade() {
 		o.KilledBy = ByScheduler
 		if oldpeer.KilledByUser(o.Killed) {
 			o.KilledBy = ByUser
+		}
+	}
+}
+
+// volumeFormat marks the record of a volume that has the facts of docs/design/085-data.md. Release 0.1.0 drops the mark and those
+// facts when it rewrites a record, so the migration runs again after a master of that release has led.
+const volumeFormat = 1
+
+// upgradeVolumes migrates the records of 0.1.0. The services that write to a volume become its writers, and the volumes of global
+// services belong to their machines. The identity and the disk stay unknown until the agent reports them; see package volume.
+func (st *Store) upgradeVolumes() {
+	for _, name := range sorted.Keys(st.Volumes) {
+		v := st.Volumes[name]
+		if v.Format >= volumeFormat {
+			continue
+		}
+		r := v.Edit()
+		r.Format, r.Foreign = volumeFormat, r.Unclaimed
+		for _, s := range SortedServices(v.Services) {
+			if s.WritesTo(v) && !v.IsHostPaths() {
+				r.Writers = append(r.Writers, s.Title())
+			}
+			r.Machine = r.Machine || s.Current.Spec.Global
+		}
+		slices.Sort(r.Writers)
+	}
+}
+
+// upgrade adds the numbers of the volumes of a global service's task, which in 0.1.0 were that of its slot.
+func (sl *Slot) upgrade(v *Version) {
+	for _, source := range v.Own {
+		if sl.Agent != "" && sl.Numbers[source] == 0 {
+			sl.SetNumber(source, sl.Number)
 		}
 	}
 }

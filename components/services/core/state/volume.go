@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	api "mezzo/api/services"
@@ -28,22 +29,39 @@ func HostPathsName(project, service string) string { return project + "/" + serv
 type VolumeRecord struct {
 	Name    string     `json:"name"`
 	Kind    VolumeKind `json:"kind"`
-	Project string     `json:"project"` // empty if a one-off job has made it
+	Project string     `json:"project"` // empty if a one-off job has made it, or if it is Unclaimed
 	Created time.Time  `json:"created,omitzero"`
+	// Aliases has the further names that lead to it. It is replaced, never changed in place, and so is Writers.
+	Aliases []string `json:"aliases,omitempty"`
 	Location
-	Exists bool `json:"exists,omitempty"` // a task was seen running with it, or it is external
+	// Exists is set if no launch may create it: a task was seen running with it, or its data comes from elsewhere.
+	Exists bool `json:"exists,omitempty"`
+	// Machine is set while it belongs to the replica of a global service on its agent. Nothing moves it then.
+	Machine bool `json:"machine,omitempty"`
+
+	// Foreign is set if Project has not created it: it was imported, restored, or found on an agent.
+	Foreign bool `json:"foreign,omitempty"`
 	// External is set if Project has declared it external. It stays set once the volume may have data.
 	External bool `json:"external,omitempty"`
-	// Owned is set if Project has created it or declared it as its own, and External is not set. A record of 0.1.0 may
-	// have neither, also for an external volume, until its project is submitted again.
+	// Owned is set if it is neither Foreign nor External, and the latest file of Project has it. A record of 0.1.0 lacks it until
+	// its project is submitted again.
 	Owned bool `json:"owned,omitempty"`
+	// Directory is the spec.Volume.Origin of the latest file that has it.
+	Directory string `json:"directory,omitempty"`
+	// Writers has the titles of the services that may write to it together, sorted.
+	Writers []string `json:"writers,omitempty"`
+	// Follows is the user who has agreed that it moves whenever the constraints of its services rule out its agent.
+	Follows string `json:"follows,omitempty"`
+	// Format is volumeFormat, unless release 0.1.0 has written the record. See upgrade.go.
+	Format int `json:"format,omitempty"`
+
 	// Former is where a volume of host paths was before a constraint moved it. It is nil once a task has worked on the new agent.
 	Former *Location `json:"former,omitempty"`
-	// Copies has the hosts on which a restore has found the volume, if it can't tell which is current. No task starts then.
+	// Copies has the hosts on which the volume was found, if the core can't tell which is current. No task starts then.
 	Copies []string `json:"copies,omitempty"`
 	// Mixed is the command that completes a transfer which has failed halfway. No task starts while it is set.
 	Mixed string `json:"mixed,omitempty"`
-	// Unclaimed is set while Project is only a guess from the name, because no service has mounted the volume.
+	// Unclaimed is set until a service mounts a volume that a user has imported or restored.
 	Unclaimed bool `json:"unclaimed,omitempty"`
 	// DisplacedFrom is the agent that had it before drains and rebalances moved it. It is empty if they have not, and after a user
 	// has chosen its neighbours with a move. See volume.BelongApart.
@@ -71,16 +89,45 @@ type Volume struct {
 
 // Location says which agent has a volume.
 type Location struct {
-	// Agent is empty until the first task is launched. An agent gets a new ID in a maintenance, and keeps its volumes.
-	// So an agent with the same Host and Port may run the tasks too. Its disk may be new, so it must not create a
-	// volume that may have data.
+	// These fields are a volumes.Place. They are empty until the first task is launched.
 	Agent string `json:"agent,omitempty"`
+	Disk  string `json:"disk,omitempty"`
 	Host  string `json:"host,omitempty"`
 	Port  int32  `json:"port,omitempty"`
 	// Touched is set if a task may have run with the volume. Until then a failed launch frees it from its agent.
 	Touched bool `json:"touched,omitempty"`
 	// Constraints are the ones that the location of a volume of host paths was last checked against.
 	Constraints []spec.Constraint `json:"constraints,omitempty"`
+}
+
+// Place returns the agent. It is empty until the first launch.
+func (l *Location) Place() volumes.Place {
+	return volumes.Place{Agent: l.Agent, Disk: l.Disk, Host: l.Host, Port: l.Port}
+}
+
+// SetPlace changes the agent.
+func (l *Location) SetPlace(p volumes.Place) {
+	l.Agent, l.Disk, l.Host, l.Port = p.Agent, p.Disk, p.Host, p.Port
+}
+
+// Names returns its name, and then its aliases.
+func (r *VolumeRecord) Names() []string { return append([]string{r.Name}, r.Aliases...) }
+
+// HasName reports whether a name is its own, or an alias.
+func (r *VolumeRecord) HasName(name string) bool {
+	return r.Name == name || slices.Contains(r.Aliases, name)
+}
+
+// HasData reports whether a task may have written to the volume, or may do so now. v may be nil.
+func (v *Volume) HasData() bool { return v != nil && (v.Touched || len(v.Tasks) > 0) }
+
+// HiddenBy reports whether one of some mounts takes the place of an anonymous volume.
+func (v *Volume) HiddenBy(mounts []spec.Mount) bool {
+	own := func(m spec.Mount) bool { return m.Kind == spec.AnonymousMount && m.Target == v.Target }
+	covers := func(m spec.Mount) bool {
+		return m.Kind != spec.AnonymousMount && strings.HasPrefix(v.Target+"/", m.Target+"/")
+	}
+	return !slices.ContainsFunc(mounts, own) && slices.ContainsFunc(mounts, covers)
 }
 
 // Edit returns the record for a change. The store saves it.
@@ -110,15 +157,68 @@ func (v *Volume) RetryUsers() {
 func (st *Store) addVolume(r VolumeRecord) *Volume {
 	v := &Volume{VolumeRecord: r, store: st, Users: map[*Service]bool{}, Services: map[*Service]bool{}, Tasks: map[*Task]bool{}}
 	st.Volumes[v.Name] = v
-	st.anonymous.add(v.Name)
+	st.indexNames(v)
 	return v
 }
 
+func (st *Store) indexNames(v *Volume) {
+	for _, name := range v.Aliases {
+		st.aliases[name] = v
+	}
+	for _, name := range v.Names() {
+		st.anonymous.add(name)
+	}
+}
+
+// Lookup returns the volume that has a name, as its own or as an alias, or nil.
+func (st *Store) Lookup(name string) *Volume { return cmp.Or(st.Volumes[name], st.aliases[name]) }
+
+// Resolve returns the own name of the volume that has an alias. It returns any other name as it is.
+func (st *Store) Resolve(name string) string {
+	if v := st.aliases[name]; v != nil {
+		return v.Name
+	}
+	return name
+}
+
+// HasAliases reports whether a volume has an alias.
+func (st *Store) HasAliases() bool { return len(st.aliases) > 0 }
+
+// Aliases returns all names of each volume that has an alias.
+func (st *Store) Aliases() (all [][]string) {
+	for _, name := range sorted.Keys(st.aliases) {
+		if v := st.aliases[name]; v.Aliases[0] == name {
+			all = append(all, v.Names())
+		}
+	}
+	return all
+}
+
+// MaxAliases limits the aliases of one volume.
+const MaxAliases = 16
+
+// AddAlias lets a name lead to the volume. A volume that has the name now must have no data, and is forgotten.
+func (v *Volume) AddAlias(name string) {
+	st := v.store
+	var users []*Service
+	if empty := st.Lookup(name); empty != nil {
+		users = SortedServices(empty.Users)
+		st.dropVolume(empty)
+	}
+	v.Edit().Aliases = append(slices.Clip(v.Aliases), name)
+	st.indexNames(v)
+	for _, s := range users {
+		s.ClaimVolumes()
+		s.MarkDirty()
+	}
+}
+
 func (st *Store) ensureVolume(kind VolumeKind, name, project string) *Volume {
-	v := st.Volumes[name]
+	v := st.Lookup(name)
 	if v == nil {
-		v = st.addVolume(VolumeRecord{Name: name, Kind: kind, Project: project, Owned: project != ""})
+		v = st.addVolume(VolumeRecord{Name: name, Kind: kind, Project: project, Owned: project != "", Format: volumeFormat})
 		v.Edit().Created = st.Now
+		st.VolumeEmpty(v)
 	}
 	return v
 }
@@ -137,23 +237,31 @@ func (st *Store) EnsureMounted(by *Version, name, project string) *Volume {
 }
 
 // HasVolume reports whether the core knows a volume.
-func (st *Store) HasVolume(name string) bool { return st.Volumes[name] != nil }
+func (st *Store) HasVolume(name string) bool { return st.Lookup(name) != nil }
 
 // ProjectOf returns the project that has made a volume, or "".
 func (st *Store) ProjectOf(volume string) string {
-	if v := st.Volumes[volume]; v != nil {
+	if v := st.Lookup(volume); v != nil {
 		return v.Project
 	}
 	return ""
 }
 
-// ForgetVolume deletes the record of a volume that no task mounts.
-func (st *Store) ForgetVolume(v *Volume) {
+func (st *Store) dropVolume(v *Volume) {
 	delete(st.Volumes, v.Name)
 	st.Compaction.Removed(5)
-	st.anonymous.remove(v.Name)
+	for _, name := range v.Names() {
+		delete(st.aliases, name)
+		st.anonymous.remove(name)
+	}
 	st.Journal.Put("volume/"+v.Name, nil)
 	st.VolumesChanged.Notify()
+}
+
+// ForgetVolume deletes the record of a volume that no task mounts.
+func (st *Store) ForgetVolume(v *Volume) {
+	st.dropVolume(v)
+	st.ReleaseEmptyClaims(v.Project)
 	v.RetryUsers()
 	for _, s := range SortedServices(v.Users) { // Only a replica's own volume has users. That replica can start elsewhere now.
 		s.ClaimVolumes()
@@ -163,11 +271,6 @@ func (st *Store) ForgetVolume(v *Volume) {
 
 // IsHostPaths reports whether the volume represents paths of the host.
 func (v *Volume) IsHostPaths() bool { return v.Kind == HostPaths }
-
-// Place returns the agent of the volume. It is empty until the first launch.
-func (v *Volume) Place() volumes.Place {
-	return volumes.Place{Agent: v.Agent, Host: v.Host, Port: v.Port}
-}
 
 // Title returns the subject of a sentence about the volume.
 func (v *Volume) Title() string {
@@ -181,27 +284,29 @@ func (v *Volume) Title() string {
 }
 
 // On reports whether the volume is, or may be, on an agent.
-func (v *Volume) On(n *Node) bool { return v.Agent == n.ID || v.Host == n.Host && v.Port == n.Port }
+func (v *Volume) On(n *Node) bool { return v.Place().Is(n.Place()) }
 
 // Home returns the registered agent that has the volume, or nil.
-func (k *Cluster) Home(v *Volume) *Node {
-	if n := k.Nodes[v.Agent]; n != nil && n.Registered() {
-		return n
-	}
-	for _, n := range k.Sorted() {
-		if n.Registered() && v.On(n) {
-			return n
-		}
-	}
-	return nil
-}
+func (k *Cluster) Home(v *Volume) *Node { return k.Find(v.Place()) }
 
 // Find returns the registered agent at a place, or nil.
 func (k *Cluster) Find(p volumes.Place) *Node {
 	if p.Agent == "" {
 		return nil
 	}
-	return k.Home(&Volume{VolumeRecord: VolumeRecord{Location: Location{Agent: p.Agent, Host: p.Host, Port: p.Port}}})
+	own := k.Nodes[p.Agent]
+	if own != nil && !own.Registered() {
+		own = nil
+	}
+	if own != nil && (own.State != Inactive && own.Verdict == Present || p.Disk == "") {
+		return own
+	}
+	for _, n := range k.Sorted() { // The master may list an earlier ID of the disk for a while.
+		if n.Registered() && p.Is(n.Place()) && (own == nil || n.TakesTasks()) {
+			return n
+		}
+	}
+	return own
 }
 
 // Same reports whether two places are one machine.
@@ -220,32 +325,6 @@ func (v *Volume) LostTasks() (lost []*Task, other *Task) {
 	}
 	slices.SortFunc(lost, CompareTasks)
 	return lost, other
-}
-
-// ClaimVolumes makes the service a user of the volumes of its current version, and of no others.
-func (s *Service) ClaimVolumes() {
-	for _, v := range s.Volumes {
-		delete(v.Users, s)
-		delete(v.Services, s)
-	}
-	s.Store.Compaction.Removed(2 * len(s.Volumes))
-	s.Volumes = nil
-	if s.Removed {
-		return
-	}
-	project, _ := s.Origin()
-	for _, name := range s.VolumesWith(s.Current) {
-		v := s.Store.EnsureMounted(s.Current, name, project)
-		if v.Unclaimed && s.OneOff == nil {
-			r := v.Edit()
-			r.Project, r.Unclaimed = s.Project, false
-		}
-		v.Users[s] = true
-		if s.OneOff == nil {
-			v.Services[s] = true
-		}
-		s.Volumes = append(s.Volumes, v)
-	}
 }
 
 // maxEventServices limits api.Event.Services.

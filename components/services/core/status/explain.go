@@ -119,7 +119,6 @@ func explainHalt(s *state.Service) (text string, halted bool) {
 type findings struct {
 	slots, complete                  int
 	unplaced, failing                []*state.Slot
-	misnumbered                      *state.Slot
 	pulling                          *state.Pull
 	unready, lost, unknown, tooLarge *state.Task
 }
@@ -139,8 +138,6 @@ func examine(s *state.Service) (f findings) {
 		switch {
 		case sl.Pull != nil && !sl.Pull.Done:
 			f.pulling = cmp.Or(f.pulling, sl.Pull)
-		case sl.Wants() && sl.AwaitsNumber(sl.Want.Version):
-			f.misnumbered = cmp.Or(f.misnumbered, sl)
 		case sl.Wants():
 			f.unplaced = append(f.unplaced, sl)
 		case failing(sl, s.Store.Now):
@@ -165,9 +162,6 @@ func (f *findings) explainMissingTask(s *state.Service, placer *placement.Placer
 		return say("%s stopped for good; %s; `mezzo restart` starts it again", state.ReplicasText(len(f.failing)), LastFailure(s))
 	case len(f.failing) > 0:
 		return retrying(s, "next attempt in "+f.failing[0].NotBefore.Sub(s.Store.Now).Round(time.Second).String())
-	case f.misnumbered != nil:
-		return say("replica %d waits for the number %d, which the volume on its agent has; if that lasts although all agents answer, "+
-			"run `mezzo stop %s`, and then `mezzo up`", f.misnumbered.Number, f.misnumbered.AwaitedNumber, s.Title())
 	case len(f.unplaced) > 0:
 		return Message{Text: unplacedText(f.unplaced, placer.Explain(f.unplaced[0]))}
 	case f.pulling != nil:

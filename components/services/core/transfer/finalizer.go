@@ -38,6 +38,8 @@ type finalizer struct {
 	Unused bool      `json:"unused,omitempty"` // see api.OldCopy
 	Used   string    `json:"used,omitempty"`   // its former name, if a failed return has installed it
 
+	Deletion bool `json:"deletion,omitempty"` // a user has removed the volume, and Transfer is empty
+
 	running   *step     // nil unless the agent is asked
 	tries     int       // the tries that have failed
 	notBefore time.Time // the earliest time of the next try
@@ -46,6 +48,14 @@ type finalizer struct {
 
 // retiresOn reports whether the finalizer sets aside the copy on an agent.
 func (f *finalizer) retiresOn(at volumes.Place) bool { return f.Step.Retire != nil && f.Agent.Is(at) }
+
+// retire returns the Retire that the step is or begins with, or nil.
+func (f *finalizer) retire() *volumes.Retire {
+	if f.Step.Purge != nil {
+		return &f.Step.Purge.Retire
+	}
+	return f.Step.Retire
+}
 
 // finalizers has the finalizers of a Tracker.
 type finalizers struct {
@@ -63,8 +73,8 @@ func (tr *Tracker) loadFinalizer(data []byte) error {
 	if err := json.Unmarshal(data, f); err != nil {
 		return err
 	}
-	if f.Step.Retire != nil {
-		tr.generation = max(tr.generation, f.Step.Retire.Generation)
+	if retire := f.retire(); retire != nil {
+		tr.generation = max(tr.generation, retire.Generation)
 	}
 	tr.finalizers.add(f)
 	return nil
@@ -94,8 +104,42 @@ func (tr *Tracker) removeFinalizer(f *finalizer) {
 // hasFinalizers reports whether the target of t has a finalizer for one of its volumes, which could undo the work of t.
 func (tr *Tracker) hasFinalizers(t *Transfer) bool {
 	return slices.ContainsFunc(t.Items, func(item Item) bool {
-		return slices.ContainsFunc(tr.finalizers.byVolume[item.Name], func(f *finalizer) bool { return f.Agent.Is(t.To) })
+		return slices.ContainsFunc(tr.finalizers.byVolume[item.Name], func(f *finalizer) bool { return f.Agent.Is(t.To) && f.Step.Purge == nil })
 	})
+}
+
+// Delete has an agent set the data of a removed volume aside, and returns the generation of that copy. id is as in volumes.Retire,
+// and last is the highest generation that the volume has had.
+func (tr *Tracker) Delete(now time.Time, volume string, at volumes.Place, id string, last int64) (generation int64) {
+	tr.now = now
+	generation = tr.nextGeneration(last)
+	tr.addDeletion(volume, at, volumes.Step{Retire: &volumes.Retire{Volume: volume, Generation: generation, ID: id}})
+	return generation
+}
+
+// Purge has an agent delete the copy of an earlier Delete.
+func (tr *Tracker) Purge(now time.Time, at volumes.Place, what volumes.Retire) {
+	tr.now = now
+	tr.addDeletion(what.Volume, at, volumes.Step{Purge: &volumes.Purge{Retire: what}})
+}
+
+func (tr *Tracker) addDeletion(volume string, at volumes.Place, s volumes.Step) {
+	tr.addFinalizer(&Transfer{}, Item{TransferVolume: api.TransferVolume{Name: volume}}, &finalizer{Agent: at, Step: s, Deletion: true})
+}
+
+// Retires reports whether an agent has yet to set its copy of a volume aside.
+func (tr *Tracker) Retires(volume string, at volumes.Place) bool {
+	return slices.ContainsFunc(tr.finalizers.byVolume[volume], func(f *finalizer) bool { return f.retiresOn(at) })
+}
+
+// Deleting returns the removed volumes that an agent has yet to set aside.
+func (tr *Tracker) Deleting(at volumes.Place) (names []string) {
+	for _, f := range tr.finalizers.all {
+		if f.Deletion && f.retiresOn(at) {
+			names = append(names, f.Volume)
+		}
+	}
+	return names
 }
 
 // Spare keeps the copy of a volume on an agent from being set aside, because a user has chosen it.
@@ -103,6 +147,9 @@ func (tr *Tracker) Spare(volume string, at volumes.Place) {
 	for _, f := range slices.Clone(tr.finalizers.byVolume[volume]) {
 		if f.retiresOn(at) {
 			tr.removeFinalizer(f)
+			if f.Deletion {
+				tr.world.Deleted(*f.retire(), volumes.Place{}, nil)
+			}
 		}
 	}
 }
@@ -154,7 +201,12 @@ func (tr *Tracker) endFinalizer(f *finalizer) {
 		f.notBefore = tr.now.Add(finalizerBackoff.Ceiling(f.tries))
 		return
 	}
-	if s.report.Aside != nil {
+	switch {
+	case f.Deletion && f.Step.Purge != nil:
+		tr.world.Deleted(*f.retire(), s.Agent, nil)
+	case f.Deletion:
+		tr.world.Deleted(*f.retire(), s.Agent, s.report.Aside)
+	case s.report.Aside != nil:
 		old := tr.oldCopy(f.Transfer, s.Agent, s.report.Aside)
 		old.Newer, old.Unused = f.Lost && old.Written.After(f.Data), f.Unused
 		tr.world.RetainCopy(f.Volume, old, f.Used)

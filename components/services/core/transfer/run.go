@@ -187,7 +187,15 @@ func (r run) beginRound() bool {
 		s.Steps = append(s.Steps, &step{ID: r.world.NewID(), Agent: at, Step: what})
 	}
 	if s.Round == install && s.Generation == 0 {
-		s.Generation = r.nextGeneration(t)
+		s.Generation = r.nextGeneration(r.world.Generation(t))
+		for i, item := range t.Items {
+			switch {
+			case t.To.Disk == "": // An agent of 0.1.0 stores no ID.
+				t.Items[i].ID = ""
+			case item.Source != "":
+				t.Items[i].ID = r.world.NewDataID()
+			}
+		}
 	}
 	if s.Round == take {
 		r.addTakes()
@@ -204,9 +212,9 @@ func (r run) beginRound() bool {
 			}
 			add(t.To, volumes.Step{Fetch: &volumes.Fetch{From: from, Snapshot: item.Snapshot, Volume: item.Name}})
 		case t.Kind == api.Return:
-			add(t.To, volumes.Step{Install: &volumes.Install{Volume: item.Name, Aside: item.Snapshot, Generation: s.Generation}})
+			add(t.To, volumes.Step{Install: &volumes.Install{Volume: item.Name, Aside: item.Snapshot, Generation: s.Generation, ID: item.ID}})
 		default:
-			add(t.To, volumes.Step{Install: &volumes.Install{Volume: item.Name, Snapshot: item.Snapshot, Generation: s.Generation}})
+			add(t.To, volumes.Step{Install: &volumes.Install{Volume: item.Name, Snapshot: item.Snapshot, Generation: s.Generation, ID: item.ID}})
 		}
 	}
 	r.save(t)

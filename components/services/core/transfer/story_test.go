@@ -366,3 +366,7 @@ func TestLongListsAreCut(t *testing.T) {
 		}
 	}
 }
+
+func (w *world) Deleted(volumes.Retire, volumes.Place, *volumes.Aside) {}
+
+func (w *world) NewDataID() string { return "new" }

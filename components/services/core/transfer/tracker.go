@@ -210,10 +210,10 @@ func (tr *Tracker) expire() {
 	}
 }
 
-// nextGeneration returns a generation above all earlier ones. It follows the clock, because the records may be from a backup.
-// It also reserves the next generation, with which a failed transfer sets aside the copies that it has installed.
-func (tr *Tracker) nextGeneration(t *Transfer) int64 {
-	g := max(tr.generation+1, tr.world.Generation(t)+1, tr.now.UnixMilli())
+// nextGeneration returns a generation above last and all that the tracker knows. It follows the clock, because the records
+// may be from a backup. It also reserves the next one, with which a failed transfer sets aside the copies that it has installed.
+func (tr *Tracker) nextGeneration(last int64) int64 {
+	g := max(tr.generation+1, last+1, tr.now.UnixMilli())
 	tr.generation = g + 1
 	return g
 }
@@ -246,7 +246,7 @@ func (tr *Tracker) Blocks(volume string, at volumes.Place, job bool) string {
 	if t := tr.Open(volume); t != nil && t.blocks(job) {
 		return "waits for " + t.Title()
 	}
-	if slices.ContainsFunc(tr.finalizers.byVolume[volume], func(f *finalizer) bool { return f.retiresOn(at) }) {
+	if tr.Retires(volume, at) {
 		return "still has an old copy of volume " + volume
 	}
 	return ""

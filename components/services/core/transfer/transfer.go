@@ -22,6 +22,8 @@ const (
 type Item struct {
 	api.TransferVolume
 	Store volumes.Store `json:"store,omitzero"` // has the snapshot
+	// ID is the volumes.Identity.ID of the new copy. If it is empty, the agent reports it later.
+	ID string `json:"data_id,omitempty"`
 	// Doubtful is set in a move if no task was seen running with the volume, so that its agent may never have created it.
 	Doubtful bool `json:"doubtful,omitempty"`
 	// Installed is set once the target has reported that the new copy is the volume.
@@ -114,6 +116,14 @@ func (t *Transfer) LastGeneration() int64 {
 		return 0
 	}
 	return t.State.Generation + 1
+}
+
+// Data returns the identity that an item has after the commit.
+func (t *Transfer) Data(item Item) volumes.Identity {
+	if item.Snapshot == "" {
+		return volumes.Identity{}
+	}
+	return volumes.Identity{ID: item.ID, Generation: t.State.Generation}
 }
 
 // InPlace reports whether the volumes stay on their agent.
@@ -223,6 +233,8 @@ type World interface {
 
 	// RetainCopy records an old copy of a volume, unless its Name is empty. It forgets that agent's copy whose name is used.
 	RetainCopy(volume string, old api.OldCopy, used string)
+	// Deleted reports the end of a step of Tracker.Delete or Purge. kept is the copy that the agent has now, or nil.
+	Deleted(what volumes.Retire, at volumes.Place, kept *volumes.Aside)
 	// Damaged reports that a snapshot of the catalogue can't be read.
 	Damaged(volume, snapshot, why string)
 
@@ -230,6 +242,8 @@ type World interface {
 	Save(key string, value any)
 	// NewID returns an ID that is unique for all time.
 	NewID() string
+	// NewDataID returns a random volumes.Identity.ID.
+	NewDataID() string
 	// Begin asks an agent for a step after the next commit. Tracker.Record takes the answer.
 	Begin(id string, at volumes.Place, s volumes.Step)
 	// Cancel stops asking for a step. It may still take effect.

@@ -12,6 +12,7 @@ import (
 	"mezzo/api/readable"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
+	"mezzo/api/volumes"
 	"mezzo/components/services/core/proposal"
 	"mezzo/components/services/core/state"
 )
@@ -29,7 +30,7 @@ const DisposableKey = "x-mezzo.disposable_volumes"
 // SlotWithout returns the replica that would get an anonymous volume of which the core has no record, or nil.
 func SlotWithout(store *state.Store, name string) (found *state.Slot) {
 	stem, number := spec.AnonymousOwner(name)
-	if number == 0 || store.Volumes[name] != nil {
+	if number == 0 || store.HasVolume(name) {
 		return nil
 	}
 	store.EachService(func(s *state.Service) {
@@ -57,7 +58,10 @@ func RecordAnonymous(t *state.Task, reported []labels.Volume, live bool) {
 	if !t.Version.Spec.KeepsVolumes() {
 		return
 	}
-	var kept []string
+	// The agent knows a volume that has kept its data under a new name as an ordinary one, and does not report it.
+	kept := slices.DeleteFunc(strings.Fields(t.Kept), func(name string) bool {
+		return slices.Contains(s.AnonymousVolumes()[t.Slot.Number], name)
+	})
 	unwritten := false
 	for _, r := range reported {
 		switch stem, _ := spec.AnonymousOwner(r.Name); {
@@ -67,7 +71,7 @@ func RecordAnonymous(t *state.Task, reported []labels.Volume, live bool) {
 		case pin(t, r):
 			kept = append(kept, r.Name)
 		default:
-			v := s.Store.Volumes[r.Name]
+			v := s.Store.Lookup(r.Name)
 			if !t.Stopping || !live {
 				s.Report(api.VolumeEvent, "%s has a second copy on %s, which is not used; the replica keeps the one on %s", v.Title(), t.Host, v.Host)
 			}
@@ -84,8 +88,10 @@ func RecordAnonymous(t *state.Task, reported []labels.Volume, live bool) {
 func pin(t *state.Task, r labels.Volume) bool {
 	s := t.Service()
 	store := s.Store
+	isKnown := store.HasVolume(r.Name)
 	v := store.EnsureVolume(r.Name, s.Project)
-	if v.Agent != "" && !v.On(t.Node) && !store.Paused() { // After a restore, the task is newer than the record.
+	elsewhere := isKnown && v.Agent != "" && !v.On(t.Node) && !store.Paused() // After a restore, the task is newer than the record.
+	if elsewhere || v.Name != r.Name {
 		return false
 	}
 	if v.Target != "" && v.Agent == t.Agent && v.Exists {
@@ -94,8 +100,15 @@ func pin(t *state.Task, r labels.Volume) bool {
 	isNew := v.Target == ""
 	record := v.Edit()
 	record.Target = cmp.Or(readable.Cut(r.Target, state.MaxMessageBytes), "?")
-	record.Location = state.Location{Agent: t.Agent, Host: t.Host, Port: cmp.Or(t.Node.Port, v.Port), Touched: true}
-	record.Exists = true
+	if !isKnown || !v.Exists || !v.On(t.Node) {
+		record.Data, record.Foreign, record.Owned, record.Copies = volumes.Identity{}, false, true, nil
+		if !isKnown && !store.Paused() && validID.MatchString(r.ID) { // Only the inventory shows a generation.
+			c, _ := store.Inventory.Live(r.Name, t.Place())
+			record.Data = volumes.Identity{ID: r.ID, Generation: c.Data.Generation}
+		}
+	}
+	record.Location = state.Location{Agent: t.Agent, Disk: t.Node.Disk, Host: t.Host, Port: cmp.Or(t.Node.Port, v.Port), Touched: true}
+	record.Exists, record.Machine = true, t.Version.Spec.Global
 	if t.Node.Leaving(store.Now) {
 		store.VolumeMayLeave.Notify()
 	}
@@ -116,15 +129,6 @@ func pin(t *state.Task, r labels.Volume) bool {
 	return true
 }
 
-// Hides reports whether a mount of a spec takes the place of an anonymous volume.
-func Hides(s *spec.Service, v *state.Volume) bool {
-	own := func(m spec.Mount) bool { return m.Kind == spec.AnonymousMount && m.Target == v.Target }
-	covers := func(m spec.Mount) bool {
-		return m.Kind != spec.AnonymousMount && strings.HasPrefix(v.Target+"/", m.Target+"/")
-	}
-	return !slices.ContainsFunc(s.Task.Mounts, own) && slices.ContainsFunc(s.Task.Mounts, covers)
-}
-
 // DescribeAnonymous adds to the changes of a plan what anonymous volumes mean for them. specs has the new spec of each service.
 func DescribeAnonymous(p *proposal.Proposal, specs []spec.Service) {
 	byName := map[string]*spec.Service{}
@@ -139,7 +143,7 @@ func DescribeAnonymous(p *proposal.Proposal, specs []spec.Service) {
 		}
 		var targets []string
 		p.Store.EachAnonymous(p.Plan.Project, next.Name, func(number int, v *state.Volume) {
-			if (next.Global || number <= next.MostNumbers()) && !Hides(next, v) {
+			if (next.Global || number <= next.MostNumbers()) && !v.HiddenBy(next.Task.Mounts) {
 				targets = append(targets, cmp.Or(v.Target, v.Name))
 			}
 		})
@@ -187,3 +191,6 @@ func ShowAnonymous(s *state.Service) (all []api.AnonymousVolume, text string) {
 
 // validName matches the names that the core accepts from an agent.
 var validName = regexp.MustCompile(`^[\w.-]+$`)
+
+// validID matches the IDs of data that the core accepts from an agent.
+var validID = regexp.MustCompile(fmt.Sprintf(`^[a-zA-Z0-9]{1,%d}$`, volumes.MaxIDBytes))

@@ -5,34 +5,76 @@ import (
 	"fmt"
 	"slices"
 
+	"mezzo/api/labels"
 	api "mezzo/api/services"
-	"mezzo/api/services/spec"
 	"mezzo/api/volumes"
+	"mezzo/components/services/core/effect"
 	"mezzo/components/services/core/restart"
 	"mezzo/components/services/core/state"
 )
 
-// TaskLaunched binds the volumes of a new task to its agent, and returns the names of those that must exist there.
-func TaskLaunched(t *state.Task) (existing []string) {
-	store := t.Store()
-	for _, name := range t.Volumes() {
+// TaskLaunched binds the volumes of a new task to its agent, and returns the data that the task must get there.
+func TaskLaunched(t *state.Task) (all []effect.Volume) {
+	store, sl, writes := t.Store(), t.Slot, t.Writes()
+	add := func(name string, mount effect.Volume) {
 		v := store.Volumes[name]
-		if v.Agent == "" {
-			r := v.Edit()
-			r.Agent, r.Host, r.Port = t.Agent, t.Host, t.Node.Port
-			store.Report(api.Event{Kind: api.VolumeEvent, Scope: t.Service().Scope(), Message: fmt.Sprintf("%s is on %s", v.Title(), v.Host)})
-			store.ReviveOffers() // The other services of its group need that agent now.
+		bindFirst(v, t)
+		if v.IsHostPaths() {
+			return
 		}
-		// A task of the agent's earlier ID may have run unseen. With the same ID, the agent still has the same work_dir.
-		unseen := v.Touched && v.Agent != t.Agent
-		for other := range v.Tasks {
-			unseen = unseen || other.Agent != t.Agent
+		mount.Existing = v.Exists || mayHaveLostData(v, t)
+		mount.DataClaim = labels.DataClaim{Name: name, Data: v.Data, Create: !mount.Existing}
+		if slices.Contains(writes, name) {
+			mount.Writers = listWriters(t, v)
 		}
-		if !v.IsHostPaths() && (v.Exists || unseen) {
-			existing = append(existing, name)
+		all = append(all, mount)
+	}
+	for _, source := range t.Version.Volumes {
+		for _, name := range sl.Resolve([]string{source}) {
+			add(name, effect.Volume{Source: source})
 		}
 	}
-	return existing
+	if t.Kept == "" {
+		return all
+	}
+	for _, name := range sl.Service.AnonymousVolumes()[sl.Number] {
+		switch v := store.Lookup(name); {
+		case slices.ContainsFunc(all, func(mount effect.Volume) bool { return mount.Name == v.Name }):
+		case v.Name == name:
+			add(name, effect.Volume{})
+		case !v.HiddenBy(t.Version.Spec.Task.Mounts):
+			add(v.Name, effect.Volume{Target: v.Target})
+		}
+	}
+	return all
+}
+
+// bindFirst gives a volume that no task has had the agent of a task, and the ID with which that agent creates it.
+func bindFirst(v *state.Volume, t *state.Task) {
+	store := t.Store()
+	if v.Agent == "" {
+		v.Edit().SetPlace(t.Place())
+		store.Report(api.Event{Kind: api.VolumeEvent, Scope: t.Service().Scope(), Message: fmt.Sprintf("%s is on %s", v.Title(), v.Host)})
+		store.ReviveOffers() // The other services of its group need that agent now.
+	}
+	switch isNew := !v.Exists && !v.Touched && len(v.Tasks) == 1 && !v.IsHostPaths(); {
+	case isNew && t.Node.Disk == "" && v.Data.ID != "": // An agent of 0.1.0 stores no ID.
+		v.Edit().Data = volumes.Identity{}
+	case isNew && t.Node.Disk != "" && v.Data.ID == "":
+		v.Edit().Data = volumes.Identity{ID: store.NewDataID()}
+	}
+}
+
+// mayHaveLostData reports whether a task may have run unseen with a volume, on another disk than that of t.
+func mayHaveLostData(v *state.Volume, t *state.Task) bool {
+	if v.Disk != "" && v.Disk == t.Node.Disk {
+		return false
+	}
+	unseen := v.Touched && v.Agent != t.Agent // With the same ID, the agent still has the same work_dir.
+	for other := range v.Tasks {
+		unseen = unseen || other.Agent != t.Agent
+	}
+	return unseen
 }
 
 // TaskRuns records that a task runs, which proves that its volumes are on its agent.
@@ -44,7 +86,7 @@ func TaskRuns(t *state.Task) {
 			continue
 		}
 		r := v.Edit()
-		r.Agent, r.Host, r.Port = t.Agent, t.Host, cmp.Or(t.Node.Port, r.Port)
+		r.Agent, r.Disk, r.Host, r.Port = t.Agent, cmp.Or(t.Node.Disk, r.Disk), t.Host, cmp.Or(t.Node.Port, r.Port)
 		r.Touched, r.Exists = true, true
 		// Lost tasks of the agent's earlier ID have ended: an agent kills them before it takes a new one.
 		var earlier []*state.Task
@@ -70,47 +112,32 @@ func TaskEnded(t *state.Task, cause restart.Cause) {
 		case !cause.NoContainer():
 			v.Edit().Touched = true
 		case len(v.Tasks) == 0:
-			r := v.Edit()
-			r.Agent, r.Host, r.Port = "", "", 0
+			if !v.Machine {
+				v.Edit().SetPlace(volumes.Place{})
+			}
+			store.VolumeEmpty(v)
 		}
 	}
 }
 
-// Bind records that an agent has the data of a named volume. No task will create that volume.
-func Bind(store *state.Store, name string, at volumes.Place) *state.Volume {
+// Bind records that an agent has some data of a named volume. No task will create that volume.
+func Bind(store *state.Store, name string, at volumes.Place, data volumes.Identity) *state.Volume {
 	isNew := store.Volumes[name] == nil
-	v := store.EnsureVolume(name, api.ProjectOfVolume(name))
+	v := store.EnsureVolume(name, "")
 	r := v.Edit()
 	if isNew {
-		r.Unclaimed, r.Owned = true, false
+		r.Unclaimed, r.Foreign = true, true
 	}
 	if v.Agent != at.Agent {
 		e := api.Event{Kind: api.VolumeEvent, Scope: api.Scope{Project: v.Project}, Message: fmt.Sprintf("%s is on %s", v.Title(), at.Host)}
 		store.Report(store.AboutVolumes(e, name))
 	}
-	r.Location = state.Location{Agent: at.Agent, Host: at.Host, Port: at.Port, Touched: true}
-	r.Exists, r.Copies = true, nil
+	r.Location = state.Location{Touched: true}
+	r.SetPlace(at)
+	r.Exists, r.Copies, r.Data = true, nil, data
 	v.RetryUsers()
 	store.ReviveOffers()
 	return v
-}
-
-// RecordOwnership stores which of its volumes a project that was just submitted owns, and which are external.
-func RecordOwnership(store *state.Store, project *spec.Project) {
-	declaredExternal := map[string]bool{}
-	for _, v := range project.Volumes {
-		declaredExternal[v.Name] = v.External
-	}
-	for i := range project.Services {
-		for _, v := range store.Service(project.Name, project.Services[i].Name).Volumes {
-			external := declaredExternal[v.Name] || v.External && v.Touched
-			changed := v.External != external || v.Owned == external
-			if v.Project == project.Name && changed {
-				r := v.Edit()
-				r.External, r.Owned = external, !external
-			}
-		}
-	}
 }
 
 // MovesWithData reports whether the core moves a task off a draining agent together with its volumes, if there is a target.

@@ -7,42 +7,19 @@ import (
 
 	"mezzo/api/errs"
 	api "mezzo/api/services"
-	"mezzo/api/services/spec"
 	"mezzo/api/volumes"
 	"mezzo/components/services/core/proposal"
 	"mezzo/components/services/core/state"
 )
 
-// ProposeExternal adds the external volumes that the core does not know. The agent will refuse to create them.
-func ProposeExternal(p *proposal.Proposal, project *spec.Project) {
-	store := p.Store
-	for _, v := range project.Volumes {
-		if v.External && store.Volumes[v.Name] == nil && len(project.Services) > 0 {
-			p.Warn("no project has made the external volume %s; name the agent that has it in a constraint", v.Name)
-			p.Do(func() {
-				r := store.EnsureVolume(v.Name, project.Name).Edit()
-				r.Exists, r.External, r.Owned = true, true, false
-			})
-		} else if known := store.Volumes[v.Name]; !v.External && neverFound(known) && known.Project == project.Name {
-			p.Do(func() { // It is no longer external, and was never found.
-				r := known.Edit()
-				r.Exists, r.External = false, false
-			})
-		}
-	}
-}
-
-// neverFound reports whether a volume was declared to exist, but no task has had it. v may be nil.
-func neverFound(v *state.Volume) bool { return v != nil && v.Exists && !v.Touched }
-
-// ProposeRemove forgets a volume that nothing needs. The shell deletes its data.
+// ProposeRemove forgets a volume that nothing needs, and puts its data into the trash.
 func (m *Manager) ProposeRemove(p *proposal.Proposal, cmd api.Command) {
-	v := m.store.Volumes[cmd.Volume]
+	v := m.store.Lookup(cmd.Volume)
 	if v == nil {
 		p.Refuse(errs.NotFound, "", "there is no volume %.130q in this team; `mezzo volumes` lists them, and --team names another", cmd.Volume)
 		return
 	}
-	if v.Project != cmd.Project {
+	if v.Project != cmd.Project && !v.Unclaimed {
 		if v.Project == "" {
 			p.Refuse(errs.NotFound, "", "volume %s belongs to no project; name none, or use `mezzo volumes rm %[1]s`", v.Name)
 		} else {
@@ -66,13 +43,16 @@ func (m *Manager) ProposeRemove(p *proposal.Proposal, cmd api.Command) {
 	lost, stopping := v.LostTasks()
 	away := len(lost) > 0 || v.Agent != "" && m.store.Cluster.Home(v) == nil
 	// A replica does not need its anonymous volume. So a user may delete one that no task mounts, as after the loss of its agent.
-	if stem, _ := spec.AnonymousOwner(v.Name); stopping == nil && len(users) == 1 {
-		users = slices.DeleteFunc(users, func(name string) bool { return spec.AnonymousStem(v.Project, name) == stem })
-	}
 	mounting := state.SortedServices(v.Users)
+	if stopping == nil && len(users) == 1 {
+		s := m.store.Service(v.Project, users[0])
+		if s != nil && s.HasAnonymous(v) && !s.Current.Mounts(s.Current.Volumes, v) {
+			users = nil
+		}
+	}
 	// One member of a database may start over without the others having to stop.
 	own := len(mounting) > 0 && len(mounting) == len(users) &&
-		!slices.ContainsFunc(mounting, func(s *state.Service) bool { return s.Current.NumberIn(v.Name) == 0 })
+		!slices.ContainsFunc(mounting, func(s *state.Service) bool { return s.Current.NumberIn(v) == 0 })
 	switch {
 	case len(mounting) > 0 && mounting[0].OneOff != nil:
 		p.Refuse(errs.Conflict, "", "volume %s is in use by task %s; wait for it, or run `mezzo kill %[2]s`", v.Name, mounting[0].Name)
@@ -93,24 +73,21 @@ func (m *Manager) ProposeRemove(p *proposal.Proposal, cmd api.Command) {
 			for _, t := range lost {
 				t.Abandon()
 			}
-			m.store.ForgetVolume(v)
-			m.store.DropOrigins(v.Project)
-			e := api.Event{Kind: api.VolumeEvent, Scope: api.Scope{Project: v.Project}, Message: "volume " + v.Name + " is removed"}
-			m.store.Report(m.store.AboutVolumes(e, v.Name))
+			m.discard(v)
 		})
 	}
 }
 
 // ProposePin sets whether a volume stays on its agent in a drain.
 func (m *Manager) ProposePin(p *proposal.Proposal, name string, pinned bool) {
-	v := m.store.Volumes[name]
+	v := m.store.Lookup(name)
 	if v == nil || v.IsHostPaths() {
 		p.Refuse(errs.NotFound, "", "there is no volume %.130q in this team; `mezzo volumes` lists them, and --team names another", name)
 		return
 	}
 	p.Do(func() {
 		v.Edit().Pinned = pinned
-		if t := m.Transfers.Open(name); pinned && t != nil && t.AutomaticMove() {
+		if t := m.Transfers.Open(v.Name); pinned && t != nil && t.AutomaticMove() {
 			_ = m.Transfers.Cancel(m.store.Now, t, "volume "+name+" is pinned") // A move can always be cancelled.
 		}
 		m.store.VolumeMayLeave.Notify()
@@ -124,6 +101,7 @@ func (m *Manager) Use(now time.Time, cmd api.Command, at volumes.Place) (api.Pla
 	m.store.SetNow(now)
 	p := proposal.New(m.store, cmd.Project)
 	var lost []*state.Task
+	cmd.Volume = m.store.Resolve(cmd.Volume)
 	if v := m.store.Volumes[cmd.Volume]; !m.isTransferred(p, cmd.Volume) && v != nil {
 		var running *state.Task
 		lost, running = v.LostTasks()
@@ -136,7 +114,7 @@ func (m *Manager) Use(now time.Time, cmd api.Command, at volumes.Place) (api.Pla
 		case len(lost) > 0 && !cmd.Force:
 			p.Refuse(errs.Conflict, "", "a task on %s, which is away, may still write to volume %s; add --force to give up that copy",
 				lost[0].Host, v.Name)
-		case v.Agent != "" && v.Agent != at.Agent:
+		case v.Agent != "" && !v.Place().Is(at):
 			p.Warn("the copy of %s on %s is no longer used; `mezzo volumes rm` deletes it", v.Name, v.Host)
 		}
 	}
@@ -151,10 +129,27 @@ func (m *Manager) Use(now time.Time, cmd api.Command, at volumes.Place) (api.Pla
 			t.Abandon()
 		}
 		m.Transfers.Spare(cmd.Volume, at)
-		Bind(m.store, cmd.Volume, at).Edit().Mixed = ""
+		found, _ := m.store.Inventory.Live(cmd.Volume, at) // Without one, the next report brings the identity.
+		v := m.store.Volumes[cmd.Volume]
+		sameData := v != nil && v.HasData() && (v.Data.ID == found.Data.ID || v.Data.ID == "")
+		r := Bind(m.store, cmd.Volume, at, found.Data).Edit()
+		r.Mixed = ""
+		r.LastGeneration = max(r.LastGeneration, m.HighestGeneration(cmd.Volume)) // No other copy counts as a later one.
+		if !sameData {
+			r.Foreign, r.Owned = true, false
+		}
 		m.Snapshots.Soon(cmd.Volume) // Its snapshots have other data.
 	})
 	return p.Apply()
+}
+
+// HighestGeneration returns that of the reported copies of a volume.
+func (m *Manager) HighestGeneration(name string) (highest int64) {
+	for _, c := range m.store.Inventory.Of(name) {
+		_, aside, _ := volumes.ParseAside(c.Name)
+		highest = max(highest, c.Data.Generation, aside)
+	}
+	return highest
 }
 
 // isTransferred refuses a command for a volume that has an open transfer.

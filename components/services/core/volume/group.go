@@ -38,7 +38,7 @@ func Group(sl *state.Slot, v *state.Version, mayGrow bool) (members []*state.Ser
 		store.Budget.Add(len(vol.Services))
 		for _, other := range members[known:] {
 			store.Budget.Add(memberSteps + len(other.Current.Volumes))
-			todo.Add(state.ForSlot(other.Current.Volumes, other.Current.NumberIn(vol.Name))...)
+			todo.Add(store.ResolveAll(state.ForSlot(other.Current.Volumes, other.Current.NumberIn(vol)))...)
 		}
 	}
 	return members, nil

@@ -35,7 +35,9 @@ func NewManager(store *state.Store, records map[string][]byte) (*Manager, error)
 	store.AgentsListed.Watch(controller.Changed)
 	store.AgentsChanged.Watch(controller.Changed)
 	store.VolumesChanged.Watch(controller.Changed)
-	return &Manager{Snapshots: controller, store: store}, nil
+	m := &Manager{Snapshots: controller, store: store}
+	store.VolumeEmpty = m.Compare
+	return m, nil
 }
 
 // LoadTransfers reads the transfers of records. world performs their steps.
@@ -51,23 +53,43 @@ func (m *Manager) Blocks(sl *state.Slot, v *state.Version, n *state.Node) string
 	if t := m.awaitedRestore(sl); t != nil {
 		return "waits for " + t.Title()
 	}
+	if why := m.WhyUnnumbered(sl, v, n); why != "" {
+		return why
+	}
+	if v.Spec.KeepsVolumes() && m.awaitsDeletion(sl, n) {
+		return "still has a deleted volume of the replica"
+	}
 	for _, name := range sl.Volumes(v) {
 		if why := m.Transfers.Blocks(name, n.Place(), !v.Interruptible); why != "" {
 			return why
 		}
-		switch vol := m.store.EnsureMounted(v, name, sl.Service.Project); {
+		vol := m.store.EnsureMounted(v, name, sl.Service.Project)
+		switch {
 		case len(vol.Copies) > 0:
 			return WhichCopy(name, vol.Copies)
 		case vol.Mixed != "":
 			return WhyMixed(vol)
 		case vol.Agent != "" && !vol.On(n):
 			return fmt.Sprintf("%s is on %s", vol.Title(), vol.Host)
+		case vol.Agent == "" && vol.Exists && !vol.External && !vol.IsHostPaths():
+			return fmt.Sprintf("volume %s waits for its data; `mezzo volumes restore %[1]s` brings it, and `mezzo up %s` starts empty",
+				name, api.LeaveDataFlag)
+		case !n.Listed && !vol.IsHostPaths():
+			return "the list of agents has not arrived yet"
 		}
-		if heir := heirOf(sl.Service, v, name); heir != nil {
-			return fmt.Sprintf("%s writes to volume %s now; `mezzo down %s` frees it", heir.Name, name, heir.Name)
+		if other := rightfulWriter(sl, v, vol); other != nil {
+			return fmt.Sprintf("%s writes to volume %s now; `mezzo down %s` frees it", other.Name, name, other.Title())
 		}
 	}
 	return ""
+}
+
+// awaitsDeletion reports whether an agent has yet to set aside a removed anonymous volume of the slot. A task would find that data.
+func (m *Manager) awaitsDeletion(sl *state.Slot, n *state.Node) bool {
+	return slices.ContainsFunc(m.Transfers.Deleting(n.Place()), func(name string) bool {
+		stem, number := spec.AnonymousOwner(name)
+		return stem == sl.Service.Stem && number == sl.Number
+	})
 }
 
 // awaitedRestore returns the transfer that will give the slot an anonymous volume of which the core has no record, or nil.
@@ -102,6 +124,7 @@ func WhyMixed(v *state.Volume) string {
 
 // List returns the volumes that a project has made or uses, sorted by name.
 func (m *Manager) List(project string) (all []api.Volume) {
+	deleted, down := m.deletedByName(), map[string]map[*state.Volume][]api.VolumeClaim{}
 	for _, name := range sorted.Keys(m.store.Volumes) {
 		v := m.store.Volumes[name]
 		used := slices.ContainsFunc(state.SortedServices(v.Users), func(s *state.Service) bool { return s.Project == project })
@@ -118,7 +141,14 @@ func (m *Manager) List(project string) (all []api.Volume) {
 			}
 		}
 		out.Project = v.Project
-		out.External, out.Owned = v.External, v.Owned
+		out.External, out.Owned, out.Directory = v.External, v.Owned, v.Directory
+		out.Data, out.Aliases, out.Writers = v.Data, v.Aliases, v.Writers[:min(len(v.Writers), maxShownClaims)]
+		if down[v.Project] == nil {
+			down[v.Project] = m.downClaims(v.Project)
+		}
+		out.Claims = append(claimsOn(v), down[v.Project][v]...)
+		out.Claims = out.Claims[:min(len(out.Claims), maxShownClaims)]
+		out.OldCopies = m.CopiesOf(name, deleted[name])
 		out.Protection = m.Snapshots.Protection(name)
 		m.showTransfer(v, &out)
 		if v.Agent != "" {
@@ -133,9 +163,61 @@ func (m *Manager) List(project string) (all []api.Volume) {
 	return all
 }
 
+// maxShownClaims limits api.Volume.Claims and Writers.
+const maxShownClaims = 20
+
+// claimsOn returns the first mounts of services that get a volume.
+func claimsOn(v *state.Volume) (all []api.VolumeClaim) {
+	for _, s := range state.SortedServices(v.Services) {
+		if len(all) >= maxShownClaims {
+			break
+		}
+		c := api.VolumeClaim{Project: s.Project, Service: s.Name, Machine: s.Current.Spec.Global}
+		for _, mount := range s.Current.Spec.Task.Mounts {
+			if mount.Kind == spec.VolumeMount && s.Current.Mounts([]string{mount.Source}, v) {
+				c.Target, c.Replica, c.Writes = mount.Target, s.Current.NumberIn(v), !mount.ReadOnly
+				all = append(all, c)
+			}
+		}
+		if number := s.AnonymousNumber(v); number > 0 && !v.HiddenBy(s.Current.Spec.Task.Mounts) {
+			c.Target, c.Replica, c.Writes = v.Target, number, true
+			all = append(all, c)
+		}
+	}
+	return all
+}
+
+// downClaims returns the mounts of a project's services that are down, by their volumes.
+func (m *Manager) downClaims(project string) map[*state.Volume][]api.VolumeClaim {
+	byVolume := map[*state.Volume][]api.VolumeClaim{}
+	for _, claims := range m.store.DownClaims(project) {
+		for _, c := range m.store.Expand(claims) {
+			v := m.store.Lookup(c.Name)
+			byVolume[v] = append(byVolume[v], api.VolumeClaim{
+				Project: project, Service: c.Service, Target: c.Mount.Target, Replica: c.Replica, Machine: c.Global, Writes: !c.Mount.ReadOnly,
+				Down: true,
+			})
+		}
+	}
+	return byVolume
+}
+
+// ListCopies returns the copies whose name no volume has, sorted by name. With a project, it returns only its deleted volumes.
+func (m *Manager) ListCopies(project string) (all []api.OldCopy) {
+	deleted := m.deletedByName()
+	names := slices.Concat(sorted.Keys(deleted), m.store.Inventory.Names())
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		if m.store.Volumes[name] == nil {
+			all = append(all, m.CopiesOf(name, deleted[name])...)
+		}
+	}
+	return slices.DeleteFunc(all, func(c api.OldCopy) bool { return project != "" && c.Project != project })
+}
+
 // showTransfer completes the status of a volume.
 func (m *Manager) showTransfer(v *state.Volume, out *api.Volume) {
-	out.Pinned, out.OldCopies = v.Pinned, slices.Clone(v.OldCopies)
+	out.Pinned = v.Pinned
 	if t := m.Transfers.Of(v.Name); t != nil {
 		out.Transfer = new(t.ShowBriefly())
 	}
@@ -146,9 +228,4 @@ func usedBy(v *state.Volume) (names []string) {
 		names = append(names, s.Name)
 	}
 	return names
-}
-
-// InFlux reports whether a volume is in a transfer, or it is not known which of its copies counts.
-func (m *Manager) InFlux(v *state.Volume) bool {
-	return len(v.Copies) > 0 || v.Mixed != "" || m.Transfers.Open(v.Name) != nil
 }

@@ -1,16 +1,15 @@
-package volume
+package state
 
 import (
 	"testing"
 
 	"mezzo/api/services/spec"
-	"mezzo/components/services/core/state"
 )
 
-func TestHides(t *testing.T) {
+func TestHiddenBy(t *testing.T) {
 	named := func(target string) spec.Mount { return spec.Mount{Kind: spec.VolumeMount, Target: target} }
 	anonymous := func(target string) spec.Mount { return spec.Mount{Kind: spec.AnonymousMount, Target: target} }
-	data := &state.Volume{VolumeRecord: state.VolumeRecord{Target: "/app/data"}}
+	data := &Volume{VolumeRecord: VolumeRecord{Target: "/app/data"}}
 	for name, c := range map[string]struct {
 		mounts []spec.Mount
 		want   bool
@@ -21,7 +20,7 @@ func TestHides(t *testing.T) {
 		"the file declares it too":      {[]spec.Mount{named("/app"), anonymous("/app/data")}, false},
 		"the file declares another one": {[]spec.Mount{named("/app"), anonymous("/app/cache")}, true},
 	} {
-		if got := Hides(&spec.Service{Task: spec.Task{Mounts: c.mounts}}, data); got != c.want {
+		if got := data.HiddenBy(c.mounts); got != c.want {
 			t.Errorf("%s: got %t, want %t", name, got, c.want)
 		}
 	}

@@ -1,0 +1,249 @@
+package claims
+
+import (
+	"cmp"
+	"slices"
+
+	"mezzo/api/errs"
+	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/components/services/core/proposal"
+	"mezzo/components/services/core/relocation"
+	"mezzo/components/services/core/state"
+	"mezzo/components/services/core/volume"
+	"mezzo/internal/sorted"
+)
+
+// Planner compares claims for one team.
+type Planner struct {
+	Volumes *volume.Manager
+	Mover   *relocation.Mover
+}
+
+// Request describes the services of a project after a request.
+type Request struct {
+	Next []*spec.Service // the services that get a spec
+	// File is nil for a command, which leaves all other services in the file.
+	File *api.Submission
+}
+
+// Change is the difference that one request makes.
+type Change struct {
+	Planner
+	*proposal.Proposal
+	Request
+
+	after       []*state.Claims          // of Next, in that order
+	claimsAfter map[string]*state.Claims // the same, by name
+	specs       map[string]*spec.Service // Next, by name
+	aliases     map[string]*state.Volume // those that the request adds
+	mounts      map[*state.Volume]string // a name by which the project's file mounts each volume afterwards
+	asked       map[string]bool          // the names for which there is a question about their data
+	later       []func()                 // the steps that need the services
+}
+
+// Compare adds the questions of a request to its proposal, and the steps that must come before the changes of services. Call
+// Finish after those.
+func (pl Planner) Compare(p *proposal.Proposal, r Request) *Change {
+	c := &Change{Planner: pl, Proposal: p, Request: r, specs: map[string]*spec.Service{}, aliases: map[string]*state.Volume{}}
+	c.asked, c.claimsAfter = map[string]bool{}, map[string]*state.Claims{}
+	for _, next := range r.Next {
+		c.specs[next.Name] = next
+		c.claimsAfter[next.Name] = state.ClaimsOf(p.Plan.Project, next, next.Replicas)
+		c.after = append(c.after, c.claimsAfter[next.Name])
+	}
+	c.findMounts()
+	c.compareMounts()
+	if len(c.aliases) > 0 {
+		c.findMounts()
+	}
+	c.askAboutSnapshots()
+	if r.File != nil {
+		c.declareExternal()
+	}
+	for _, next := range r.Next {
+		mayHaveData := len(next.Task.Mounts)+len(c.aliases) > 0 || c.Store.HasAnonymous(c.project(), next.Name)
+		if mayHaveData && !c.isUnchanged(next) {
+			c.checkHomes(next)
+		}
+	}
+	c.compareWriters()
+	return c
+}
+
+// Finish adds the steps that follow the changes of services.
+func (c *Change) Finish() {
+	for _, step := range c.later {
+		c.Do(step)
+	}
+}
+
+func (c *Change) project() string { return c.Plan.Project }
+
+// lookup is like Store.Lookup after the request.
+func (c *Change) lookup(name string) *state.Volume {
+	return cmp.Or(c.aliases[name], c.Store.Lookup(name))
+}
+
+// inFile reports whether the project's file has a service, also if the request leaves it as it is.
+func (c *Change) inFile(name string) bool {
+	return c.specs[name] != nil || c.File == nil || slices.Contains(c.File.Keep, name)
+}
+
+// stays reports whether a service keeps its present claims.
+func (c *Change) stays(s *state.Service) bool {
+	if s.Project != c.project() || s.OneOff != nil {
+		return true
+	}
+	return c.specs[s.Name] == nil && (c.inFile(s.Name) || !c.File.Prune)
+}
+
+// isUnchanged reports whether a service exists, and keeps its task, its number of replicas and its constraints.
+func (c *Change) isUnchanged(next *spec.Service) bool {
+	s := c.Store.Service(c.project(), next.Name)
+	if !s.Exists() || s.Current.IsPlaceholder() || s.Current.Hash != next.Hash() ||
+		!slices.Equal(s.Current.Spec.Placement.Constraints, next.Placement.Constraints) {
+		return false
+	}
+	before, after := s.Claims(), c.claimsAfter[next.Name]
+	return sameMounts(before, after) && after.Replicas <= before.Replicas
+}
+
+func sameMounts(a, b *state.Claims) bool {
+	return slices.Equal(a.Mounts, b.Mounts) && a.KeepsAnonymous == b.KeepsAnonymous && a.Global == b.Global
+}
+
+// rows returns the rows of one of c.after, with the anonymous volumes that the request gives it.
+func (c *Change) rows(claims *state.Claims) []state.Claim {
+	all := c.Store.Expand(claims)
+	stem := ""
+	for _, name := range sorted.Keys(c.aliases) {
+		stem = cmp.Or(stem, spec.AnonymousStem(claims.Project, claims.Service))
+		if owner, number := spec.AnonymousOwner(name); owner == stem {
+			all = append(all, state.Claim{Claims: claims, Mount: spec.Mount{Kind: spec.AnonymousMount}, Replica: number, Name: name})
+		}
+		for _, m := range claims.Mounts {
+			number := spec.SlotOf(m.Source, name)
+			if number > claims.Replicas && c.Store.Lookup(name) == nil {
+				all = append(all, state.Claim{Claims: claims, Mount: m, Replica: number, Name: name})
+			}
+		}
+	}
+	return all
+}
+
+// keptClaims returns those of the file's services that the request leaves as they are.
+func (c *Change) keptClaims() (all []*state.Claims) {
+	if project := c.Store.Projects[c.project()]; project != nil {
+		for _, s := range project.Sorted() {
+			if !s.Removed && c.specs[s.Name] == nil && c.inFile(s.Name) && len(s.Volumes) > 0 {
+				all = append(all, s.Claims())
+			}
+		}
+	}
+	return all
+}
+
+// findMounts fills c.mounts. It refuses a file that has two names for one volume, because its user takes them for two.
+func (c *Change) findMounts() {
+	c.mounts = map[*state.Volume]string{}
+	for _, claims := range slices.Concat(c.after, c.keptClaims()) {
+		for _, row := range c.rows(claims) {
+			v := c.lookup(row.Name)
+			if other := c.mounts[v]; v != nil && other != "" && other != row.Name && c.File != nil && !c.Refused() {
+				c.Refuse(errs.Conflict, row.Service, "%s and %s are two names of one volume, because it has kept its data through a rename; "+
+					"use one of them, and another name for new data", other, row.Name)
+			}
+			c.mounts[v] = row.Name
+		}
+	}
+	delete(c.mounts, nil)
+}
+
+// declareExternal adds the external volumes that the core does not know. No launch will create them.
+func (c *Change) declareExternal() {
+	project := &c.File.Project
+	for _, declared := range project.Volumes {
+		v := c.lookup(declared.Name)
+		switch {
+		case declared.External && v == nil && len(project.Services) > 0:
+			if len(c.Volumes.Found(declared.Name)) == 0 {
+				c.Warn("no project has made the external volume %s; name the agent that has it in a constraint", declared.Name)
+			}
+			c.Do(func() {
+				r := c.Store.EnsureVolume(declared.Name, project.Name).Edit()
+				r.Exists, r.External, r.Foreign, r.Owned = true, true, true, false
+			})
+		case !declared.External && isAwaited(v) && v.External && v.Project == project.Name && !c.asked[declared.Name]:
+			c.Do(func() { startEmpty(v) })
+		}
+	}
+}
+
+// isAwaited reports whether a volume should get its data from elsewhere, and has not. v may be nil.
+func isAwaited(v *state.Volume) bool { return v != nil && v.Exists && !v.Touched }
+
+// startEmpty lets a launch create a volume that was awaited.
+func startEmpty(v *state.Volume) {
+	r := v.Edit()
+	r.Exists, r.External, r.Foreign = false, false, false
+	v.RetryUsers()
+	v.MarkUsersDirty()
+}
+
+// RecordFile stores what a file that was just submitted says about the volumes of its project.
+func RecordFile(store *state.Store, sub *api.Submission) {
+	project, keep := &sub.Project, sub.Keep
+	declared := map[string]spec.Volume{}
+	for _, v := range project.Volumes {
+		declared[v.Name] = v
+	}
+	rows := map[*state.Volume]state.Claim{}
+	for _, s := range cmp.Or(store.Projects[project.Name], &state.Project{}).Sorted() {
+		if s.Removed {
+			continue
+		}
+		for _, row := range store.Expand(s.Claims()) {
+			if v := store.Lookup(row.Name); v != nil && (project.Service(s.Name) != nil || rows[v].Claims == nil) {
+				rows[v] = row
+			}
+		}
+	}
+	down := map[*state.Volume]bool{}
+	for _, c := range store.DownClaims(project.Name) {
+		for _, row := range store.Expand(c) {
+			down[store.Lookup(row.Name)] = slices.Contains(keep, c.Service)
+		}
+	}
+	for _, name := range sorted.Keys(store.Volumes) {
+		v := store.Volumes[name]
+		row, mounted := rows[v]
+		next := v.VolumeRecord
+		isDeclared := slices.ContainsFunc(v.Names(), func(name string) bool { return declared[name].Name != "" })
+		switch {
+		case v.IsHostPaths(), mounted && project.Service(row.Service) == nil:
+			continue
+		case mounted && v.Project == project.Name:
+			next.External = declared[row.Mount.Source].External || v.External && v.Touched
+			next.Owned, next.Directory = !next.External && !v.Foreign, declared[row.Mount.Source].Origin
+		case v.Project == project.Name && !isDeclared && !down[v]:
+			next.Owned = false
+		}
+		if mounted {
+			next.Machine = row.Global
+		}
+		if next.External != v.External || next.Owned != v.Owned || next.Directory != v.Directory || next.Machine != v.Machine {
+			*v.Edit() = next
+		}
+	}
+}
+
+// Scale is like Compare and Finish for a service that only gets another number of replicas. Call it before that change is added.
+func (pl Planner) Scale(p *proposal.Proposal, s *state.Service, replicas int) {
+	askToScale(p, s, replicas)
+	if replicas > s.Replicas && s.Current.Spec.Autoscale == nil {
+		next := *s.Current.Spec
+		next.Replicas = replicas
+		pl.Compare(p, Request{Next: []*spec.Service{&next}}).Finish()
+	}
+}

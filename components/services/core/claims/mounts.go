@@ -1,0 +1,345 @@
+package claims
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/components/services/core/state"
+	"mezzo/internal/sorted"
+)
+
+// loss is a row with data that does not survive a request as it is.
+type loss struct {
+	was  state.Claim
+	data *state.Volume
+	// heirs has the rows that take its place. There is none if its mount point goes away, and there are several if the request
+	// adds several services that may be its service under a new name.
+	heirs []state.Claim
+}
+
+// compareMounts asks about each mount point whose data changes.
+func (c *Change) compareMounts() {
+	var all []loss
+	for _, before := range c.changedClaims() {
+		all = append(all, c.lossesOf(before)...)
+	}
+	all = append(all, c.lossesOfOtherProjects()...)
+	rivals := map[string]map[*state.Volume]bool{} // by a new name: the data that it could mean
+	for _, l := range all {
+		for _, heir := range l.heirs {
+			if rivals[heir.Name] == nil {
+				rivals[heir.Name] = map[*state.Volume]bool{}
+			}
+			rivals[heir.Name][l.data] = true
+		}
+	}
+	seen := map[*state.Volume]bool{}
+	for _, withHeirs := range []bool{true, false} { // Several services may have had the volume, and one question is enough.
+		for _, l := range all {
+			if len(l.heirs) > 0 == withHeirs && !seen[l.data] {
+				seen[l.data] = true
+				c.ask(l, len(l.heirs) == 1 && len(rivals[l.heirs[0].Name]) == 1)
+			}
+		}
+	}
+	if c.File != nil {
+		c.releaseReplaced()
+	}
+}
+
+// changedClaims returns the present claims of the project's services that get other mounts, or that the file lacks.
+func (c *Change) changedClaims() (all []*state.Claims) {
+	for _, before := range c.claimsOf(c.project()) {
+		next := c.specs[before.Service]
+		if !c.inFile(before.Service) || next != nil && !sameMounts(before, c.claimsAfter[next.Name]) {
+			all = append(all, before)
+		}
+	}
+	return all
+}
+
+// claimsOf returns the claims of a project's services, also of those that are down.
+func (c *Change) claimsOf(project string) (all []*state.Claims) {
+	if p := c.Store.Projects[project]; p != nil {
+		for _, s := range p.Sorted() {
+			all = append(all, s.Claims())
+		}
+	}
+	for _, down := range c.Store.DownClaims(project) {
+		if c.Store.Service(project, down.Service) == nil {
+			all = append(all, down)
+		}
+	}
+	return all
+}
+
+// lossesOf returns the losses of one of changedClaims.
+func (c *Change) lossesOf(before *state.Claims) (all []loss) {
+	s, next := c.Store.Service(before.Project, before.Service), c.specs[before.Service]
+	for _, was := range c.Store.Expand(before) {
+		l := loss{was: was, data: c.Store.Lookup(was.Name)}
+		if !l.data.HasData() {
+			continue
+		}
+		if next != nil {
+			l.heirs = c.heirInSameService(was, next)
+		}
+		if len(l.heirs) == 0 && c.mounts[l.data] == "" {
+			l.heirs = c.heirsInNewServices(was, next == nil)
+		}
+		unchanged := func(heir state.Claim) bool {
+			return c.lookup(heir.Name) == l.data && heir.Mount.Subpath == was.Mount.Subpath
+		}
+		ours := l.data.Project == c.project() && !l.data.External
+		goesNow := next != nil || s.Exists() && !c.stays(s)
+		switch {
+		case slices.ContainsFunc(l.heirs, unchanged):
+		case len(l.heirs) > 0, goesNow && ours && c.mounts[l.data] == "":
+			all = append(all, l)
+		}
+	}
+	return all
+}
+
+// heirAt returns the row that a mount of a service has for the replica of an earlier row. A shared volume counts as that of replica 1.
+func heirAt(claims *state.Claims, m spec.Mount, was state.Claim) (state.Claim, bool) {
+	heir := state.Claim{Claims: claims, Mount: m, Replica: max(was.Replica, 1)}
+	switch {
+	case m.Kind == spec.AnonymousMount && claims.KeepsAnonymous:
+		prefix := spec.AnonymousPrefix(claims.Project, claims.Service, heir.Replica)
+		heir.Name = spec.AnonymousName(prefix, m.Target)
+		if was.Mount.Kind == spec.AnonymousMount { // Its Target may be cut or unknown.
+			heir.Name = prefix + strings.TrimPrefix(was.Name, spec.AnonymousPrefix(was.Project, was.Service, was.Replica))
+		}
+	case m.Kind != spec.VolumeMount:
+		return heir, false
+	case spec.PerReplica(m.Source):
+		heir.Name = spec.ForSlot(m.Source, heir.Replica)
+	case heir.Replica > 1:
+		return heir, false
+	default:
+		heir.Name, heir.Replica = m.Source, 0
+	}
+	return heir, true
+}
+
+// heirIn returns the row of a service that has the mount point of an earlier row, if there is one. With image set, it assumes that
+// the service's image has the same VOLUME.
+func heirIn(claims *state.Claims, was state.Claim, image bool) []state.Claim {
+	m := spec.Mount{Kind: spec.AnonymousMount, Target: was.Mount.Target}
+	if i := slices.IndexFunc(claims.Mounts, func(other spec.Mount) bool { return other.Target == m.Target }); i >= 0 {
+		m = claims.Mounts[i]
+	} else if hidden := (&state.Volume{VolumeRecord: state.VolumeRecord{Target: m.Target}}).HiddenBy(claims.Mounts); hidden ||
+		!image || was.Mount.Kind != spec.AnonymousMount {
+		return nil
+	}
+	if heir, ok := heirAt(claims, m, was); ok {
+		return []state.Claim{heir}
+	}
+	return nil
+}
+
+// heirInSameService returns the row that takes the place of one of a service's rows: that with its mount point, or else the
+// service's only new mount if the data would be left behind.
+func (c *Change) heirInSameService(was state.Claim, next *spec.Service) []state.Claim {
+	claims := c.claimsAfter[next.Name]
+	if heirs := heirIn(claims, was, true); len(heirs) > 0 || c.mounts[c.Store.Lookup(was.Name)] != "" {
+		return heirs
+	}
+	var added []state.Claim
+	for _, m := range claims.Mounts {
+		known := func(old spec.Mount) bool { return old.Target == m.Target || old.Source == m.Source }
+		if heir, ok := heirAt(claims, m, was); ok && m.Kind == spec.VolumeMount && !slices.ContainsFunc(was.Mounts, known) {
+			added = append(added, heir)
+		}
+	}
+	if len(added) == 1 && !c.lookup(added[0].Name).HasData() {
+		return added
+	}
+	return nil
+}
+
+// heirsInNewServices returns the rows without data that new services have at the mount point of an earlier row. gone is set if
+// the file lacks that row's service, so that a new one may have its image.
+func (c *Change) heirsInNewServices(was state.Claim, gone bool) (all []state.Claim) {
+	for _, claims := range c.after {
+		if c.isNew(claims.Service) {
+			all = append(all, heirIn(claims, was, gone)...)
+		}
+	}
+	all = slices.DeleteFunc(all, func(heir state.Claim) bool { return c.lookup(heir.Name).HasData() })
+	named := slices.DeleteFunc(slices.Clone(all), func(heir state.Claim) bool { return heir.Mount.Kind == spec.AnonymousMount })
+	if len(named) > 0 {
+		all = named
+	}
+	return slices.CompactFunc(all, func(a, b state.Claim) bool { return a.Name == b.Name })
+}
+
+// isNew reports whether the project has no claims of a service.
+func (c *Change) isNew(service string) bool {
+	return c.Store.Service(c.project(), service) == nil && !c.Store.HasDownClaims(c.project(), service)
+}
+
+// lossesOfOtherProjects returns the losses of a project that was submitted from the same directory, and may be this one under
+// its earlier name. A user who has named either project apart from the file wants both, and gets only a warning.
+func (c *Change) lossesOfOtherProjects() (all []loss) {
+	if c.File == nil || c.File.Origin == nil || len(c.claimsOf(c.project())) > 0 {
+		return nil
+	}
+	others := c.Store.ProjectsFrom(c.File.Origin)
+	for _, project := range sorted.Keys(others) {
+		var found []loss
+		for _, before := range c.claimsOf(project) {
+			next := c.specs[before.Service]
+			if next == nil {
+				continue
+			}
+			for _, was := range c.Store.Expand(before) {
+				l := loss{was, c.Store.Lookup(was.Name), heirIn(c.claimsAfter[next.Name], was, true)}
+				if l.data.HasData() && len(l.heirs) > 0 && !c.lookup(l.heirs[0].Name).HasData() {
+					found = append(found, l)
+				}
+			}
+		}
+		if len(found) > 0 && (others[project] || c.File.Origin.Instance) {
+			c.Warn("project %s comes from this directory too, and keeps its data; %s starts with empty volumes", project, c.project())
+		} else {
+			all = append(all, found...)
+		}
+	}
+	return all
+}
+
+// ask adds the question about a loss. certain is set if its one heir has no other predecessor.
+func (c *Change) ask(l loss, certain bool) {
+	where := fmt.Sprintf("volume %s on %s", l.data.Name, l.data.Host)
+	q := api.DataQuestion{Kind: api.LeavesData, Service: l.was.Service, Volume: l.data.Name, Leave: "leave that data where it is"}
+	q.Text = fmt.Sprintf("%s would no longer get its data in %s, which stays in %s", c.title(l.was), cmp.Or(l.was.Mount.Target, "a VOLUME"), where)
+	var heir state.Claim
+	if len(l.heirs) > 0 {
+		heir = l.heirs[0]
+		q.Service = heir.Service
+		owner := "its data"
+		if l.was.Title() != heir.Title() {
+			owner = "the data of " + c.title(l.was)
+		}
+		target := cmp.Or(heir.Mount.Target, "its VOLUME")
+		switch v := c.lookup(heir.Name); {
+		case len(l.heirs) > 1:
+			q.Kind, q.Leave = api.StartsEmpty, "start empty, and leave that data where it is"
+			q.Text = fmt.Sprintf("several new services may start EMPTY in %s; %s stays in %s. To keep it, rename one service at a time",
+				target, owner, where)
+		case v == l.data:
+			q.Kind, q.Leave = api.StartsEmpty, "mount the other directory"
+			q.Text = fmt.Sprintf("%s would get another directory of %s in %s, which may be EMPTY", c.title(heir), where, target)
+		case v.HasData() || len(c.Volumes.Found(heir.Name)) > 0:
+			q.Text = fmt.Sprintf("%s would get the other data of volume %s in %s; %s stays in %s", c.title(heir), heir.Name, target, owner, where)
+		default:
+			q.Kind, q.Leave = api.StartsEmpty, "start empty, and leave that data where it is"
+			q.Text = fmt.Sprintf("%s would start EMPTY in %s; %s stays in %s", c.title(heir), target, owner, where)
+			q.Keep, q.Text = c.offerAlias(l, certain, q.Text)
+		}
+	}
+	if c.File == nil && q.Kind == api.LeavesData { // That is what a rollback is for.
+		c.Warn("%s", q.Text)
+		return
+	}
+	for _, one := range l.heirs {
+		c.asked[one.Name] = true
+	}
+	switch answer := c.Ask(q); answer {
+	case "":
+	case q.Keep:
+		c.keep(l.data, heir)
+	case q.Leave:
+		c.leave(l)
+	}
+}
+
+// maxTargetBytes is the longest mount point of an anonymous volume that an agent certainly reports uncut.
+const maxTargetBytes = 90
+
+// offerAlias returns DataQuestion.Keep for a loss whose heir has no data. If there is no offer, it adds the reason to text.
+func (c *Change) offerAlias(l loss, certain bool, text string) (keep, _ string) {
+	heir := l.heirs[0]
+	switch {
+	case !certain:
+		return "", text + ". Several mounts could be meant; to keep the data, rename one thing at a time"
+	case heir.Mount.Subpath != l.was.Mount.Subpath:
+		return "", text + ". The new volume is a directory above or below it; to keep the data, mount the same directories as before"
+	case c.mounts[l.data] != "" || c.Volumes.Transfers.Open(heir.Name) != nil:
+		return "", text
+	case len(l.data.Aliases) >= state.MaxAliases:
+		return "", text + ". That volume can't have more names; to keep the data, give the new one `name: " + l.data.Name + "`"
+	case heir.Mount.Kind != spec.AnonymousMount:
+		return "keep the data under the name " + heir.Name, text
+	case !strings.HasPrefix(heir.Mount.Target, "/") || len(heir.Mount.Target) > maxTargetBytes:
+		return "", text + ". To keep the data, mount that volume by its name"
+	}
+	return "give the data to " + c.title(heir), text
+}
+
+// title returns how a question names the holder of a row, such as "db", "db.2" or "shop/db".
+func (c *Change) title(row state.Claim) string {
+	name := row.Service
+	if row.Project != c.project() {
+		name = row.Title()
+	}
+	if row.Replica > 1 || row.Replica == 1 && row.Replicas != 1 {
+		return fmt.Sprintf("%s.%d", name, row.Replica)
+	}
+	return name
+}
+
+// keep lets the name of a row lead to a volume.
+func (c *Change) keep(v *state.Volume, heir state.Claim) {
+	c.aliases[heir.Name] = v
+	c.Do(func() {
+		v.AddAlias(heir.Name)
+		r, former := v.Edit(), v.Project
+		if heir.Mount.Kind == spec.AnonymousMount {
+			r.Target = heir.Mount.Target
+		}
+		if former != c.project() && len(v.Services) == 0 {
+			r.Project = c.project()
+			c.Store.ReleaseEmptyClaims(former)
+		}
+		c.Store.Report(api.Event{Kind: api.VolumeEvent, Scope: api.Scope{Project: c.project(), Service: heir.Service},
+			Message: fmt.Sprintf("volume %s has the further name %s", v.Name, heir.Name)})
+	})
+}
+
+// leave records that a user has given up the claim on some data.
+func (c *Change) leave(l loss) {
+	c.Do(func() {
+		if l.was.Project == c.project() && c.mounts[l.data] == "" && l.data.Machine {
+			l.data.Edit().Machine = false
+		}
+		if l.was.Project != c.project() {
+			return
+		}
+		if s := c.Store.Service(l.was.Project, l.was.Service); s != nil && c.specs[s.Name] == nil && (s.Removed || !c.stays(s)) {
+			s.Edit().Unclaimed = true
+		}
+		c.Store.ReleaseClaims(l.was.Project, l.was.Service)
+	})
+}
+
+// releaseReplaced forgets the claims of the services that are down, if the file mounts all their data.
+func (c *Change) releaseReplaced() {
+	for _, down := range c.Store.DownClaims(c.project()) {
+		c.later = append(c.later, func() {
+			unused := func(row state.Claim) bool {
+				v := c.Store.Lookup(row.Name)
+				return v.HasData() && c.mounts[v] == ""
+			}
+			if !c.inFile(down.Service) && !slices.ContainsFunc(c.Store.Expand(down), unused) {
+				c.Store.ReleaseClaims(down.Project, down.Service)
+			}
+		})
+	}
+}

@@ -1,0 +1,102 @@
+package claims
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/components/services/core/state"
+)
+
+// askAboutSnapshots asks about each name without data that the request begins to mount, if it has snapshots. It notes the other
+// earlier data that such a name has.
+func (c *Change) askAboutSnapshots() {
+	deleted := map[string]*state.Deleted{}
+	for _, d := range c.Store.Trash { // The order does not matter.
+		if latest := deleted[d.Volume.Name]; !d.Purging && (latest == nil || d.Generation > latest.Generation) {
+			deleted[d.Volume.Name] = d
+		}
+	}
+	orphans := slices.DeleteFunc(c.Volumes.Snapshots.Owned(), func(name string) bool { return c.lookup(name).HasData() })
+	for _, claims := range c.after {
+		for _, row := range c.emptyRows(claims, orphans) {
+			found := c.Volumes.Found(row.Name)
+			switch d := deleted[row.Name]; {
+			case c.asked[row.Name] || c.Volumes.Transfers.Open(row.Name) != nil:
+			case len(found) == 1:
+				c.Note("%s gets the data that %s has in volume %s", c.title(row), found[0].At.Host, row.Name)
+			case len(found) > 1:
+				c.Warn("%s will wait: several agents have a volume %s; choose one with `mezzo volumes use AGENT %[2]s`", c.title(row), row.Name)
+			case len(c.Volumes.Snapshots.Snapshots(row.Name)) > 0 || isAwaited(c.lookup(row.Name)) && !c.lookup(row.Name).External:
+				c.askToRestore(row, d)
+			case d != nil:
+				c.Note("%s starts with a new volume %s; `mezzo volumes undelete %[2]s --replace` brings the deleted one back", c.title(row), row.Name)
+			}
+			c.asked[row.Name] = c.asked[row.Name] || len(found) > 0 || deleted[row.Name] != nil
+		}
+	}
+}
+
+// emptyRows returns the rows without data that a service gains, or for which it still waits. orphans has the names that have
+// snapshots and no data. They stand for the anonymous volumes and those of machines, which the file alone does not show.
+func (c *Change) emptyRows(claims *state.Claims, orphans []string) []state.Claim {
+	all := c.Store.Expand(claims)
+	if len(orphans) > 0 {
+		stem := spec.AnonymousStem(claims.Project, claims.Service)
+		for _, name := range orphans {
+			owner, number := spec.AnonymousOwner(name)
+			if owner == stem && claims.KeepsAnonymous && (claims.Global || number <= claims.Replicas) {
+				all = append(all, state.Claim{Claims: claims, Mount: spec.Mount{Kind: spec.AnonymousMount}, Replica: number, Name: name})
+			}
+			for _, m := range claims.Mounts {
+				if number := spec.SlotOf(m.Source, name); claims.Global && number > 0 {
+					all = append(all, state.Claim{Claims: claims, Mount: m, Replica: number, Name: name})
+				}
+			}
+		}
+	}
+	s := c.Store.Service(claims.Project, claims.Service)
+	return slices.DeleteFunc(all, func(row state.Claim) bool {
+		v := c.lookup(row.Name)
+		if v.HasData() || !s.Exists() || isAwaited(v) {
+			return v.HasData()
+		}
+		had := func(m spec.Mount) bool { return m.Kind == spec.VolumeMount && m.Source == row.Mount.Source }
+		hadMount := row.Mount.Kind == spec.AnonymousMount || slices.ContainsFunc(s.Current.Spec.Task.Mounts, had)
+		return hadMount && (claims.Global || row.Replica <= s.Replicas || v != nil && v.Users[s])
+	})
+}
+
+// askToRestore asks about a row without data whose name has snapshots. deleted is the latest deleted volume with that name, or nil.
+func (c *Change) askToRestore(row state.Claim, deleted *state.Deleted) {
+	c.asked[row.Name] = true
+	q := api.DataQuestion{Kind: api.StartsEmpty, Service: row.Service, Volume: row.Name, Leave: "start empty"}
+	q.Text = fmt.Sprintf("%s would start EMPTY in volume %s, although its earlier data has snapshots", c.title(row), row.Name)
+	request := api.TransferRequest{Kind: api.Restore, Volume: row.Name}
+	switch latest, usable := c.Volumes.Snapshots.Newest(row.Name); {
+	case deleted != nil && c.Store.Cluster.Find(deleted.Volume.Place()) != nil:
+		request.Kind = api.Undelete
+		q.Keep = "bring back the volume that was deleted on " + deleted.Removed.UTC().Format(time.DateOnly)
+	case row.Global:
+		q.Text += fmt.Sprintf(". To keep the data, first run `mezzo volumes restore %s --agent AGENT`", row.Name)
+	case usable:
+		q.Keep = fmt.Sprintf("restore snapshot %.12s of %s", latest.ID, latest.Time.UTC().Format(time.DateTime))
+	default:
+		q.Text += fmt.Sprintf(". None of them can be read now; see `mezzo volumes snapshots %s`", row.Name)
+	}
+	switch answer := c.Ask(q); answer {
+	case "":
+	case q.Keep:
+		c.Do(func() { // No task starts empty then, also if the transfer fails.
+			r := c.Store.EnsureVolume(row.Name, c.project()).Edit()
+			r.Exists, r.Foreign, r.Owned = true, true, false
+		})
+		c.later = append(c.later, func() { c.Mover.Bring(request, c.Author.Name) })
+	case q.Leave:
+		if v := c.lookup(row.Name); isAwaited(v) && !v.External {
+			c.Do(func() { startEmpty(v) })
+		}
+	}
+}

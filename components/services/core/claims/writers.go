@@ -1,0 +1,209 @@
+package claims
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	api "mezzo/api/services"
+	"mezzo/api/services/spec"
+	"mezzo/components/services/core/proposal"
+	"mezzo/components/services/core/state"
+	"mezzo/components/services/core/volume"
+	"mezzo/internal/sorted"
+)
+
+const shareText = "let them write to it together"
+
+// compareWriters asks about each volume that would have writers which the file does not name together, and records the writers.
+func (c *Change) compareWriters() {
+	byVolume := map[string][]string{} // the titles of the services in c.after that write to each volume
+	for _, claims := range c.after {
+		for _, row := range c.rows(claims) {
+			name := row.Name
+			if v := c.lookup(name); v != nil {
+				name = v.Name
+			}
+			if !row.Mount.ReadOnly {
+				byVolume[name] = append(byVolume[name], claims.Title())
+			}
+		}
+	}
+	for _, name := range sorted.Keys(byVolume) {
+		c.compareWritersOf(name, byVolume[name])
+	}
+	if c.File != nil {
+		c.recordCompanions()
+	}
+}
+
+// compareWritersOf compares the writers of one volume. next has those that get a spec.
+func (c *Change) compareWritersOf(name string, next []string) {
+	v, all := c.Store.Volumes[name], slices.Clone(next)
+	if v != nil {
+		c.warnOfJobs(v, next)
+		isNew := func(title string) bool {
+			_, known := slices.BinarySearch(v.Writers, title)
+			return !known
+		}
+		if !slices.ContainsFunc(next, isNew) {
+			return
+		}
+		var strangers []*state.Service
+		for _, s := range state.SortedServices(v.Services) {
+			if !c.stays(s) || !s.WritesTo(v) {
+				continue
+			}
+			all = append(all, s.Title())
+			namedTogether := c.File != nil && s.Project == c.project() && c.inFile(s.Name)
+			if !namedTogether && !slices.Contains(s.Companions, next[0]) {
+				strangers = append(strangers, s)
+			}
+		}
+		if len(strangers) > 0 && c.Ask(c.secondWriter(v, next, strangers[0])) == "" {
+			return
+		}
+	}
+	slices.Sort(all)
+	c.later = append(c.later, func() {
+		if v := c.Store.Volumes[name]; v != nil {
+			v.Edit().Writers = slices.Compact(all)
+			v.MarkUsersDirty()
+			c.Store.ReviveOffers()
+		}
+	})
+}
+
+func (c *Change) secondWriter(v *state.Volume, next []string, other *state.Service) api.DataQuestion {
+	i := slices.IndexFunc(next, func(title string) bool { return !slices.Contains(v.Writers, title) })
+	service := strings.TrimPrefix(next[i], c.project()+"/")
+	advice := fmt.Sprintf("If %s takes its place, run `mezzo down %s` first", service, other.Title())
+	if c.File != nil && other.Project == c.project() {
+		advice = fmt.Sprintf("If %s takes its place, add --prune", service)
+	}
+	return api.DataQuestion{
+		Kind: api.SecondWriter, Service: service, Volume: v.Name, Share: shareText,
+		Text: fmt.Sprintf("%s would write to volume %s beside %s, and two writers can destroy a database. %s", service, v.Name, other.Title(), advice),
+	}
+}
+
+// warnOfJobs warns if a service that starts must wait for a one-off job that writes to its volume.
+func (c *Change) warnOfJobs(v *state.Volume, next []string) {
+	if len(v.Users) == len(v.Services) {
+		return
+	}
+	for _, s := range state.SortedServices(v.Users) {
+		if s.OneOff != nil && volume.WriterOf(s) != "" && s.WritesTo(v) {
+			c.Warn("task %s writes to volume %s, so new tasks of %s wait for its end; `mezzo kill %[1]s` ends it", s.Name, v.Name, next[0])
+			return
+		}
+	}
+}
+
+// recordCompanions stores which services of the file write to the same per-replica volumes.
+func (c *Change) recordCompanions() {
+	bySource := map[string][]string{}
+	sources := func(claims *state.Claims) (all []string) {
+		for _, m := range claims.Mounts {
+			if state.WritesToVolume(m) && spec.PerReplica(m.Source) {
+				all = append(all, m.Source)
+			}
+		}
+		return all
+	}
+	for _, claims := range slices.Concat(c.after, c.keptClaims()) {
+		for _, source := range sources(claims) {
+			bySource[source] = append(bySource[source], claims.Title())
+		}
+	}
+	for _, claims := range slices.Concat(c.after, c.keptClaims()) {
+		var others []string
+		for _, source := range sources(claims) {
+			others = append(others, bySource[source][:min(len(bySource[source]), maxCompanions)]...)
+		}
+		slices.Sort(others)
+		others = slices.DeleteFunc(slices.Compact(others), func(title string) bool { return title == claims.Title() })
+		others = others[:min(len(others), maxCompanions)]
+		if s := c.Store.Service(claims.Project, claims.Service); len(others) > 0 && s == nil || s != nil && !slices.Equal(s.Companions, others) {
+			c.later = append(c.later, func() { c.Store.Service(claims.Project, claims.Service).Edit().Companions = others })
+		}
+	}
+}
+
+// maxCompanions limits Service.Companions. Further ones get only the volumes that exist at the submission.
+const maxCompanions = 20
+
+// askToScale asks before a service gets a second replica that would write to the same files as the first.
+func askToScale(p *proposal.Proposal, s *state.Service, replicas int) {
+	if replicas < 2 || s.Replicas > 1 || state.MostReplicas(s.Current.Spec, s.Current.Spec.Replicas) > 1 {
+		return
+	}
+	q := api.DataQuestion{Kind: api.SecondWriter, Service: s.Name, Share: shareText}
+	what := state.SoleShare(s.Current.Spec)
+	if shared := state.ForSlot(s.Current.Writes, 0); len(shared) > 0 {
+		v := p.Store.Lookup(shared[0])
+		q.Volume, what = v.Name, v.Title()
+	}
+	if what != "" {
+		q.Text = fmt.Sprintf("all replicas of %s would write to %s, which can destroy a database", s.Name, what)
+		p.Ask(q)
+	}
+}
+
+// CheckOneOff checks that a one-off job can run where its volumes are, and asks if it would be a second writer.
+func CheckOneOff(p *proposal.Proposal, job *spec.OneOff, next *spec.Service) {
+	var placed []*state.Volume
+	for _, name := range state.ForSlot(next.Task.Volumes(), 1) {
+		if v := p.Store.Lookup(name); v != nil && v.Agent != "" {
+			placed = append(placed, v)
+		}
+	}
+	if len(placed) > 0 {
+		if unmet := checkHome(p, state.Draft(next), placed); unmet.Rejects() {
+			refuseHome(p, next, placed[0], unmet)
+		}
+	}
+	if Shares(p.Store, job, next, p.Choice) {
+		return
+	}
+	for _, m := range next.Task.Mounts {
+		v := p.Store.Lookup(spec.ForSlot(m.Source, 1))
+		if !state.WritesToVolume(m) || v == nil {
+			continue
+		}
+		if other := activeWriter(v, next); other != nil {
+			p.Ask(api.DataQuestion{
+				Kind: api.SecondWriter, Volume: v.Name, Share: shareText,
+				Text: fmt.Sprintf("%s writes to volume %s, and two writers can destroy a database. Stop it first, or add :ro", other.Title(), v.Name),
+			})
+		}
+	}
+}
+
+// Shares reports whether a one-off job may write beside any other writer. It may if its user has agreed, or if it runs a command of
+// its own in a service, as `mezzo exec` could.
+func Shares(store *state.Store, job *spec.OneOff, next *spec.Service, choice api.DataChoice) bool {
+	if choice.Share || job.Project == "" || !volume.HasCommand(&next.Task) {
+		return choice.Share
+	}
+	s := store.Service(job.Project, job.Service)
+	if !s.Exists() || s.Current.Spec.OneShot() {
+		return true
+	}
+	own := &s.Current.Spec.Task
+	return !slices.Equal(next.Task.Command, own.Command) || !slices.Equal(next.Task.Entrypoint, own.Entrypoint)
+}
+
+// activeWriter returns a workload that writes to a volume, or will, and beside which a one-off job with a spec may not.
+func activeWriter(v *state.Volume, next *spec.Service) (first *state.Service) {
+	for s := range v.Users {
+		idle := (s.Stopped() || s.Replicas == 0 && !s.Current.Spec.Global || s.Current.Spec.OneShot()) && len(s.AllTasks()) == 0
+		if s.OneOff != nil {
+			idle = s.OneOff.Shares || volume.HasCommand(&s.Current.Spec.Task) && volume.HasCommand(&next.Task)
+		}
+		if !idle && (first == nil || state.CompareServices(s, first) < 0) && s.WritesTo(v) {
+			first = s
+		}
+	}
+	return first
+}

@@ -1,0 +1,158 @@
+package core
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	v1 "mezzo/api/mesos/v1"
+	api "mezzo/api/services"
+	"mezzo/api/volumes"
+	"mezzo/components/services/core/effect"
+	"mezzo/components/services/core/event"
+	"mezzo/internal/sorted"
+)
+
+// These verbs are for stories about the identity of data.
+//
+//	legacy HOST | upgrade HOST   the agent is one of 0.1.0, which has no disk ID and no inventory; it is upgraded
+//	records_of_0.1               the volumes' records lose what 0.1.0 does not know, as when such a master has led
+//	copies                       shows each copy that no service gets
+//	mounts                       shows the volumes of each task, and how many writes each has had
+//	undelete VOLUME [replace]
+//
+// `plan`, `submit`, `try`, `do` and `up` take data=keep+leave+share, and `plan` and `submit` take dir=DIRECTORY[:instance].
+func init() {
+	addVerbs(map[string]verb{
+		"legacy":  func(w *world, args []string) { w.setLegacy(w.machine(args[0]), true) },
+		"upgrade": func(w *world, args []string) { w.setLegacy(w.machine(args[0]), false) },
+		"records_of_0.1": func(w *world, _ []string) {
+			for key, record := range w.records {
+				if strings.HasPrefix(key, "volume/") {
+					w.records[key] = withoutFields(record, "format", "data", "disk", "writers", "machine", "foreign", "owned", "directory")
+				}
+			}
+			w.failover(0)
+		},
+		"copies": func(w *world, _ []string) {
+			all := w.core.Copies("")
+			for _, v := range w.core.Volumes("") {
+				all = append(all, v.OldCopies...)
+			}
+			for _, c := range all {
+				name, _, _ := strings.Cut(c.Name, "@")
+				w.print("copy: %s %s on %s", c.Kind, name, c.Host)
+			}
+		},
+		"mounts": func(w *world, _ []string) {
+			var all []string
+			for _, p := range w.tasks {
+				all = append(all, fmt.Sprintf("%s has %s", p.name(), strings.Join(p.mounts(), " and ")))
+			}
+			slices.Sort(all)
+			w.print("mounts: %s", strings.Join(all, ", "))
+		},
+		"undelete": func(w *world, args []string) { w.playTransfer("undelete", args, nil) },
+	})
+}
+
+func withoutFields(record []byte, names ...string) []byte {
+	var fields map[string]json.RawMessage
+	if err := json.Unmarshal(record, &fields); err != nil {
+		panic(err)
+	}
+	for _, name := range names {
+		delete(fields, name)
+	}
+	return must(json.Marshal(fields))
+}
+
+func parseChoice(text string) api.DataChoice {
+	has := func(word string) bool { return strings.Contains(text, word) }
+	return api.DataChoice{Keep: has("keep"), Leave: has("leave"), Share: has("share")}
+}
+
+func (w *world) setLegacy(m *machine, legacy bool) {
+	m.legacy = legacy
+	w.listAgents()
+}
+
+func (m *machine) diskID() string {
+	if m.legacy {
+		return ""
+	}
+	return m.disk
+}
+
+func (m *machine) place() volumes.Place {
+	return volumes.Place{Agent: m.id, Disk: m.diskID(), Host: m.host}
+}
+
+// identity returns that of a copy. As a real agent does, the machine gives an ID to one that lacks it.
+func (w *world) identity(m *machine, name string) volumes.Identity {
+	data := m.labels[name]
+	if data.ID == "" && !m.legacy {
+		w.disks.minted++
+		data.ID = fmt.Sprint("minted", w.disks.minted)
+		m.labels[name] = data
+	}
+	return data
+}
+
+// reportInventories sends the inventory of each agent that has changed, and reports whether there was one.
+func (w *world) reportInventories() (sent bool) {
+	for _, m := range w.agents {
+		if m.lost || m.legacy || w.core == nil || len(m.volumes) == 0 && m.reported == "" {
+			continue
+		}
+		var all []volumes.Copy
+		for _, name := range sorted.Keys(m.volumes) {
+			all = append(all, volumes.Copy{Name: name, Data: w.identity(m, name)})
+		}
+		if text := fmt.Sprint(w.terms, m.id, all); text != m.reported {
+			m.reported, sent = text, true
+			w.core.Handle(w.now, event.Inventory{Agent: m.place(), Copies: all})
+		}
+	}
+	return sent
+}
+
+// namedVolumes returns the volumes that the agent mounts by name.
+func (p *process) namedVolumes() (names []string) {
+	for _, v := range p.Volumes {
+		if v.Source != "" || v.Target != "" {
+			names = append(names, v.Name)
+		}
+	}
+	return names
+}
+
+// admit checks a volume of a task as an agent does, and reports whether the task can start.
+func (w *world) admit(p *process, name string) bool {
+	m := p.agent
+	i := slices.IndexFunc(p.Volumes, func(v effect.Volume) bool { return v.Name == name })
+	if i < 0 {
+		return true
+	}
+	why := ""
+	switch claim := p.Volumes[i]; {
+	case !m.volumes[name] && claim.Existing:
+		why = "the volume is missing"
+	case m.legacy:
+	case !m.volumes[name]:
+		m.labels[name] = claim.Data
+	case claim.Data.ID != "" && claim.Data != w.identity(m, name):
+		why = "the volume has other data"
+	}
+	if why != "" {
+		w.end(p, v1.TaskState_TASK_FAILED, v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED, why)
+	}
+	return why == ""
+}
+
+// label writes the identity of a copy that an Install has made.
+func (m *machine) label(in *volumes.Install) {
+	m.labels[in.Volume] = volumes.Identity{ID: cmp.Or(in.ID, m.labels[in.Aside].ID), Generation: in.Generation}
+}

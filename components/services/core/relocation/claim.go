@@ -1,0 +1,72 @@
+package relocation
+
+import (
+	"time"
+
+	"mezzo/api/errs"
+	api "mezzo/api/services"
+	"mezzo/components/services/core/placement"
+	"mezzo/components/services/core/state"
+	"mezzo/internal/sorted"
+	"mezzo/internal/timers"
+)
+
+// This file has the transfers to which a user has agreed in the plan of a project.
+
+// followInterval is the time between two tries to move a volume that follows the constraints of its services.
+const followInterval = 30 * time.Second
+
+// Bring starts a restore or an undelete of a volume that has no data, unless that of another volume has included it.
+func (m *Mover) Bring(req api.TransferRequest, user string) {
+	if m.volumes.Transfers.Open(req.Volume) != nil || m.store.Lookup(req.Volume).HasData() {
+		return
+	}
+	anyone := func(string) error { return nil }
+	if latest, ok := m.volumes.Snapshots.Newest(req.Volume); ok {
+		for _, other := range m.volumes.Snapshots.AtPoint(latest.Point) { // The user has agreed only for the volumes that wait.
+			v := m.store.Volumes[other.Volume]
+			req.Alone = req.Alone || v == nil || !v.Exists || v.HasData() || m.volumes.Transfers.Open(v.Name) != nil
+		}
+	}
+	if _, err := m.Start(m.store.Now, req, user, anyone); err != nil {
+		m.report(api.SeverityError, errs.Text(err), req.Volume)
+	}
+}
+
+// followConstraints moves the volumes that follow their services, if a current version rules out their agent. That also takes a
+// volume back after a rollback. It returns when to call it again, or zero.
+func (m *Mover) followConstraints() time.Time {
+	if m.follow.IsZero() || m.follow.After(m.store.Now) {
+		return m.follow
+	}
+	m.follow = time.Time{}
+	for _, name := range sorted.Keys(m.store.Volumes) {
+		v := m.store.Volumes[name]
+		if v.Follows == "" || !m.isMisplaced(v) {
+			continue
+		}
+		m.follow = timers.Earliest(m.follow, m.store.Now.Add(followInterval))
+		last := m.volumes.Transfers.Of(name)
+		if last != nil && last.Open() || len(m.volumes.Transfers.Active()) >= MaxAutomatic {
+			continue
+		}
+		if t := m.groupOf(name).planMove(v, nil); t.Phase == api.Planned {
+			t.User = v.Follows
+			m.volumes.Transfers.Start(m.store.Now, t)
+		} else {
+			m.report(api.SeverityWarning, v.Title()+" can't move: "+t.Message, name)
+		}
+	}
+	return m.follow
+}
+
+// isMisplaced reports whether the current version of one of a volume's services can't run on its agent.
+func (m *Mover) isMisplaced(v *state.Volume) bool {
+	n := m.store.Cluster.Home(v)
+	for s := range v.Services {
+		if n != nil && !s.Current.Spec.Global && placement.Misplaced(s.Current, n) {
+			return true
+		}
+	}
+	return false
+}

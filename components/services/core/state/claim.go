@@ -1,0 +1,215 @@
+package state
+
+import (
+	"slices"
+
+	"mezzo/api/services/spec"
+	"mezzo/internal/sorted"
+)
+
+// The table of claims says which mount gets which data. It has two parts:
+//
+//	mount ──▶ name    the Claims of each service: from its current version, or from a record if the service is down
+//	name  ──▶ data    the record of the volume that has the name, as its own or as an alias
+//
+// The kinds of volumes differ only in how a mount becomes a name. A named or directory volume has it in the file, a per-replica
+// volume has the replica's number in it, and an anonymous volume gets it from the service, the replica and the mount point.
+
+// Claims is what one service mounts. It is stored as JSON once the service is down, for as long as it has data.
+type Claims struct {
+	Project string       `json:"project"`
+	Service string       `json:"service"`
+	Mounts  []spec.Mount `json:"mounts,omitempty"` // of all kinds, because each can hide an anonymous volume
+	// Replicas is how many replicas or completions it has. It is 0 for a global service, whose volumes belong to machines.
+	Replicas int  `json:"replicas,omitempty"`
+	Global   bool `json:"global,omitempty"`
+	// KeepsAnonymous is the result of spec.Service.KeepsVolumes.
+	KeepsAnonymous bool `json:"keeps_anonymous,omitempty"`
+}
+
+// Claim is one row of the table.
+type Claim struct {
+	*Claims
+	Mount   spec.Mount // that of an image's VOLUME has only Kind and Target
+	Replica int        // the number in Name; 0 if all replicas share the volume
+	Name    string     // see Store.Lookup
+}
+
+// ClaimsOf returns the claims that a service would have with a spec and a number of replicas.
+func ClaimsOf(project string, s *spec.Service, replicas int) *Claims {
+	c := &Claims{Project: project, Service: s.Name, Global: s.Global, KeepsAnonymous: s.KeepsVolumes()}
+	if !s.Global {
+		c.Replicas = max(MostReplicas(s, replicas), s.MostNumbers())
+	}
+	for _, m := range s.Task.Mounts {
+		c.Mounts = append(c.Mounts, spec.Mount{Kind: m.Kind, Source: m.Source, Subpath: m.Subpath, Target: m.Target, ReadOnly: m.ReadOnly})
+	}
+	return c
+}
+
+// Claims returns those of the current version.
+func (s *Service) Claims() *Claims { return ClaimsOf(s.Project, s.Current.Spec, s.Replicas) }
+
+// Title returns PROJECT/SERVICE.
+func (c *Claims) Title() string { return c.Project + "/" + c.Service }
+
+// Expand returns the rows of a service. They include the volumes of the replicas that it had before a scale down. A global service
+// has a row for each volume that exists, and any service has one for each anonymous volume that exists.
+func (st *Store) Expand(c *Claims) (all []Claim) {
+	for _, m := range c.Mounts {
+		switch {
+		case m.Kind != spec.VolumeMount:
+		case !spec.PerReplica(m.Source):
+			all = append(all, Claim{c, m, 0, m.Source})
+		case c.Global:
+			for _, number := range st.NumbersOf(m.Source) {
+				all = append(all, Claim{c, m, number, spec.ForSlot(m.Source, number)})
+			}
+		default:
+			for number := 1; number <= c.Replicas || st.Lookup(spec.ForSlot(m.Source, number)) != nil; number++ {
+				all = append(all, Claim{c, m, number, spec.ForSlot(m.Source, number)})
+			}
+		}
+	}
+	if !c.KeepsAnonymous || len(st.anonymous) == 0 {
+		return all
+	}
+	byReplica := st.anonymous[spec.AnonymousStem(c.Project, c.Service)]
+	for _, number := range sorted.Keys(byReplica) {
+		for _, name := range byReplica[number] {
+			if v := st.Lookup(name); !v.HiddenBy(c.Mounts) {
+				all = append(all, Claim{c, spec.Mount{Kind: spec.AnonymousMount, Target: v.Target}, number, name})
+			}
+		}
+	}
+	return all
+}
+
+// NumbersOf returns the numbers for which a per-replica volume exists, sorted.
+func (st *Store) NumbersOf(source string) (numbers []int) {
+	for _, names := range []map[string]*Volume{st.Volumes, st.aliases} {
+		for name := range names {
+			if number := spec.SlotOf(source, name); number > 0 {
+				numbers = append(numbers, number)
+			}
+		}
+	}
+	slices.Sort(numbers)
+	return numbers
+}
+
+// DownClaims returns the claims of a project's services that are down, sorted by service. The caller must not change them.
+func (st *Store) DownClaims(project string) (all []*Claims) {
+	for _, name := range sorted.Keys(st.downClaims[project]) {
+		all = append(all, st.downClaims[project][name])
+	}
+	return all
+}
+
+func (st *Store) addDownClaims(c *Claims) {
+	if st.downClaims[c.Project] == nil {
+		st.downClaims[c.Project] = map[string]*Claims{}
+	}
+	st.downClaims[c.Project][c.Service] = c
+}
+
+// keepClaims saves the claims of a service that is being deleted, if its project has data there.
+func (s *Service) keepClaims() {
+	if s.OneOff != nil || s.Current == nil || s.Unclaimed {
+		return
+	}
+	unused := func(row Claim) bool { // Another service of the project may have taken its place.
+		v := s.Store.Lookup(row.Name)
+		return v.HasData() && v.Project == s.Project && !slices.ContainsFunc(SortedServices(v.Services), s.sameProject)
+	}
+	if c := s.Claims(); slices.ContainsFunc(s.Store.Expand(c), unused) {
+		s.Store.addDownClaims(c)
+		s.Store.Journal.Put("claims/"+c.Title(), c)
+	}
+}
+
+func (s *Service) sameProject(other *Service) bool { return other.Project == s.Project }
+
+func (st *Store) hasOwnData(c *Claims) bool {
+	return slices.ContainsFunc(st.Expand(c), func(row Claim) bool {
+		v := st.Lookup(row.Name)
+		return v.HasData() && v.Project == c.Project
+	})
+}
+
+// HasDownClaims reports whether a service is down, and has claims.
+func (st *Store) HasDownClaims(project, service string) bool {
+	return st.downClaims[project][service] != nil
+}
+
+// ReleaseEmptyClaims forgets the claims of a project's services that are down, and no longer have data of that project.
+func (st *Store) ReleaseEmptyClaims(project string) {
+	for _, c := range st.DownClaims(project) {
+		if !st.hasOwnData(c) {
+			st.ReleaseClaims(c.Project, c.Service)
+		}
+	}
+}
+
+// ReleaseClaims forgets the claims of a service that is down, if it has some. Its data stays.
+func (st *Store) ReleaseClaims(project, service string) {
+	if st.downClaims[project][service] == nil {
+		return
+	}
+	delete(st.downClaims[project], service)
+	if len(st.downClaims[project]) == 0 {
+		delete(st.downClaims, project)
+	}
+	st.Journal.Put("claims/"+project+"/"+service, nil)
+}
+
+// ClaimVolumes makes the service a user of the volumes of its current version, and of no others.
+func (s *Service) ClaimVolumes() {
+	for _, v := range s.Volumes {
+		delete(v.Users, s)
+		delete(v.Services, s)
+	}
+	s.Store.Compaction.Removed(2 * len(s.Volumes))
+	s.Volumes = nil
+	if s.Removed {
+		return
+	}
+	project, _ := s.Origin()
+	for _, name := range s.VolumesWith(s.Current) {
+		v := s.Store.EnsureMounted(s.Current, name, project)
+		if v.Unclaimed && s.OneOff == nil {
+			r := v.Edit()
+			r.Project, r.Unclaimed = s.Project, false
+		}
+		v.Users[s] = true
+		if s.OneOff == nil {
+			v.Services[s] = true
+		}
+		s.Volumes = append(s.Volumes, v)
+	}
+}
+
+// WritesTo reports whether the current version of a service writes to one of its volumes.
+func (s *Service) WritesTo(v *Volume) bool {
+	return s.Current.Mounts(s.Current.Writes, v) || s.Current.Spec.KeepsVolumes() && s.HasAnonymous(v) && !v.HiddenBy(s.Current.Spec.Task.Mounts)
+}
+
+// Mounts reports whether one of some names in the version's spec leads to a volume, for any replica.
+func (v *Version) Mounts(sources []string, vol *Volume) bool {
+	return slices.ContainsFunc(vol.Names(), func(name string) bool {
+		return slices.ContainsFunc(sources, func(source string) bool { return source == name || spec.SlotOf(source, name) > 0 })
+	})
+}
+
+// HasAnonymous reports whether a volume is an anonymous one of the service.
+func (s *Service) HasAnonymous(v *Volume) bool { return s.AnonymousNumber(v) > 0 }
+
+// AnonymousNumber returns the number of the service's replica that has a volume as an anonymous one, or 0.
+func (s *Service) AnonymousNumber(v *Volume) int {
+	for _, name := range v.Names() {
+		if stem, number := spec.AnonymousOwner(name); stem == s.Stem {
+			return number
+		}
+	}
+	return 0
+}

@@ -1,0 +1,124 @@
+package volume
+
+import (
+	"fmt"
+	"slices"
+
+	api "mezzo/api/services"
+	"mezzo/api/volumes"
+	"mezzo/components/services/core/state"
+)
+
+// Agents report the copies that they hold. The core compares each with the record that has its name:
+//
+//	the record                   the copy                               the core
+//	has no data                  is the only one                        takes it, so that no service starts empty beside it
+//	has no data                  is one of several                      asks the user
+//	has no ID, as from 0.1.0     is on its disk                         takes the copy's identity
+//	has an ID                    has that ID, and a later generation    follows it: the records are from a backup
+//
+// It lists any other copy for the user, and never deletes one.
+
+// SetInventory records what an agent holds.
+func (m *Manager) SetInventory(at volumes.Place, copies []volumes.Copy) {
+	m.store.Inventory.Set(at, copies)
+	for _, c := range copies {
+		if v := m.store.Volumes[c.Name]; v != nil {
+			m.Compare(v)
+		}
+	}
+}
+
+// Found returns the copies that a volume without data could take. Those that wait to be set aside don't count.
+func (m *Manager) Found(name string) (all []state.Copy) {
+	for _, c := range m.store.Inventory.Of(name) {
+		if !c.Retained() && !m.Transfers.Retires(name, c.At) {
+			all = append(all, c)
+		}
+	}
+	return all
+}
+
+// Compare brings the record of a volume up to date with the copies that agents have reported.
+func (m *Manager) Compare(v *state.Volume) {
+	found := m.Found(v.Name)
+	if len(found) == 0 || m.store.Paused() || m.Transfers.Open(v.Name) != nil {
+		return
+	}
+	if !v.HasData() {
+		m.takeFound(v, found)
+		return
+	}
+	for _, c := range found {
+		atHome := v.Place().Is(c.At)
+		later := c.Data.Generation > max(v.Data.Generation, v.LastGeneration)
+		switch {
+		case atHome && v.Data.ID == "" && c.Data.Generation >= v.Data.Generation && len(v.Copies) == 0:
+			r := v.Edit()
+			r.Data, r.Disk = c.Data, c.At.Disk
+			m.Snapshots.Identify(v.Name, c.Data.ID)
+		case c.Data.ID == v.Data.ID && later && (atHome || !hasLiveTask(v)):
+			Bind(m.store, v.Name, c.At, c.Data)
+		}
+	}
+}
+
+func hasLiveTask(v *state.Volume) bool {
+	_, live := v.LostTasks()
+	return live != nil
+}
+
+// takeFound gives a volume without data the only copy that it can mean.
+func (m *Manager) takeFound(v *state.Volume, found []state.Copy) {
+	var hosts []string
+	found = slices.DeleteFunc(found, func(c state.Copy) bool {
+		unused := c.Data.ID == v.Data.ID // A launch has created it, and has then failed.
+		return unused || v.Machine && !v.Place().Is(c.At)
+	})
+	for _, c := range found {
+		hosts = append(hosts, c.At.Host)
+	}
+	slices.Sort(hosts)
+	switch {
+	case len(found) == 1:
+		r := Bind(m.store, v.Name, found[0].At, found[0].Data).Edit()
+		r.Foreign, r.Owned = true, false
+	case len(found) > 1 && !slices.Equal(hosts, v.Copies):
+		v.Edit().Copies = hosts
+	}
+}
+
+// CopiesOf returns the copies with a name that no service gets: those that transfers have replaced, the deleted ones, and those
+// that only the agents know.
+func (m *Manager) CopiesOf(name string, deleted []*state.Deleted) (all []api.OldCopy) {
+	v := m.store.Volumes[name]
+	if v != nil {
+		all = slices.Clone(v.OldCopies)
+	}
+	for i := range all {
+		all[i].Kind = api.Replaced
+	}
+	for _, d := range deleted {
+		all = append(all, showDeleted(d))
+	}
+	for _, c := range m.store.Inventory.Of(name) {
+		listed := func(old api.OldCopy) bool { return old.Name == c.Name && old.Host == c.At.Host }
+		current := v != nil && v.Place().Is(c.At) && (v.Data.ID == "" || v.Data == c.Data)
+		passing := m.Transfers.Retires(name, c.At) || m.Transfers.Open(name) != nil
+		switch i := slices.IndexFunc(all, listed); {
+		case i >= 0:
+			all[i].Data = c.Data
+		case c.Retained() || !current && !passing:
+			all = append(all, showCopy(c))
+		}
+	}
+	return all
+}
+
+func showCopy(c state.Copy) api.OldCopy {
+	out := api.OldCopy{Name: c.Name, Kind: api.Unclaimed, Data: c.Data, AgentID: c.At.Agent, Host: c.At.Host, Bytes: c.Bytes, Written: c.Written}
+	if _, generation, retained := volumes.ParseAside(c.Name); retained {
+		out.Kind, out.Transfer = api.Replaced, fmt.Sprint(generation) // The volumes of one transfer have the same.
+	}
+	return out
+}
