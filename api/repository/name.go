@@ -28,12 +28,17 @@ const (
 // teamSeparator replaces the "/" in the name of a team. Otherwise the volume "ml" of eng would contain those of eng/ml.
 const teamSeparator = "~"
 
+// IsIndex reports whether n is no repository, but the directory with those of a team, or with the teams if Team is empty.
+func (n Name) IsIndex() bool {
+	return n.Kind == Volumes && n.Volume == "" && (n.Team == "" || teams.CheckName(n.Team) == nil)
+}
+
 // String returns n as a relative path.
 func (n Name) String() string {
 	if n.Kind == Masters {
 		return string(Masters)
 	}
-	return string(n.Kind) + "/" + strings.ReplaceAll(n.Team, "/", teamSeparator) + "/" + n.Volume
+	return strings.TrimRight(string(n.Kind)+"/"+strings.ReplaceAll(n.Team, "/", teamSeparator)+"/"+n.Volume, "/")
 }
 
 var validPart = lazy.Regexp(`^[a-zA-Z0-9_][a-zA-Z0-9_.-]{0,199}$`)

@@ -10,6 +10,7 @@ import "time"
 //	PUT    BlobsAt/NAME?blob=ID    stores or replaces it, atomically and durably
 //	DELETE BlobsAt/NAME?blob=ID    deletes it, if it exists
 //	DELETE BlobsAt/NAME?all=true   deletes the repository
+//	GET    BlobsAt/volumes/TEAM    the names of the team's volumes that have a repository; release 0.1.0 refuses it
 //
 // An agent without room answers 429, and a busy one 503.
 const BlobsAt = "/repositories"
@@ -25,6 +26,9 @@ const (
 	MaxBlobBytes = 256 << 20 // except for Masters. kopia writes about 20 MB at once.
 	MaxBlobs     = 250_000   // that is about 5 TB
 )
+
+// MaxIndex limits the names in the list of a team's volumes.
+const MaxIndex = 20_000
 
 // Blob describes one stored file.
 type Blob struct {

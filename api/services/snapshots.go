@@ -100,10 +100,11 @@ type Catalogue struct {
 	// Default is the policy of the team's volumes that have no other.
 	Default *spec.SnapshotPolicy `json:"default,omitempty"`
 	Volumes []VolumeSnapshots    `json:"volumes"` // sorted by name
-	// The answer to a scan for all volumes has the two fields below. OtherTeams has the teams that the stores also have
-	// snapshots of, as far as the caller may see them. Warnings names the stores that could not be listed.
+	// OtherTeams is set in the answer to a scan for all volumes. It has the teams that the bucket also has snapshots of, as far as
+	// the caller may see them.
 	OtherTeams []string `json:"other_teams,omitempty"`
-	Warnings   []string `json:"warnings,omitempty"`
+	// Warnings names stores and repositories that could not be listed, so that Volumes may lack their snapshots.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // VolumeSnapshots is the part of a Catalogue for one volume.

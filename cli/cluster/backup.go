@@ -301,6 +301,8 @@ func printBackupStatus(op *cmdutil.Operator, o *cmdutil.Options, s backup.Status
 	if s.Paused {
 		end = "\nThe cluster is paused: services launch no task until you run `mezzo backup resume`.\n"
 	}
+	end += "Retention spares the snapshots from before the restore, because the backup's policies may be outdated.\n" +
+		"Check each policy with `mezzo volumes snapshots`, and confirm it with `mezzo volumes protect VOLUME`.\n"
 	_, err := fmt.Fprint(op.Out, end)
 	return err
 }

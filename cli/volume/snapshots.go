@@ -163,21 +163,28 @@ and the removed volumes that still have snapshots.`,
 		case volume != "":
 			return printSnapshots(d, op, &catalogue.Volumes[0])
 		}
-		w := output.NewTable(d.Stdout, "VOLUME", "STATE", "SNAPSHOTS", "LAST GOOD", "WHERE", "POLICY", "SET BY")
-		for _, v := range catalogue.Volumes {
-			p, last, where := v.Protection, "", ""
-			if p.Last != nil {
-				last, where = readable.Ago(d.Now(), p.Last.Time), p.Last.Where
-			}
-			count := strconv.Itoa(p.Count) + output.OrEmpty(p.Damaged > 0, fmt.Sprintf(" (%d damaged)", p.Damaged))
-			w.Row(v.Name, protectionWord(&v), count, last, where, p.Policy.Describe(), string(p.Source))
-		}
-		err = w.Flush()
-		for _, v := range catalogue.Volumes {
-			explainProtection(op, &v)
-		}
-		return err
+		return printCatalogue(d, op, catalogue)
 	})
+}
+
+func printCatalogue(d cmdutil.Deps, op *cmdutil.Operator, catalogue *services.Catalogue) error {
+	w := output.NewTable(d.Stdout, "VOLUME", "STATE", "SNAPSHOTS", "LAST GOOD", "WHERE", "POLICY", "SET BY")
+	for _, v := range catalogue.Volumes {
+		p, last, where := v.Protection, "", ""
+		if p.Last != nil {
+			last, where = readable.Ago(d.Now(), p.Last.Time), p.Last.Where
+		}
+		count := strconv.Itoa(p.Count) + output.OrEmpty(p.Damaged > 0, fmt.Sprintf(" (%d damaged)", p.Damaged))
+		w.Row(v.Name, protectionWord(&v), count, last, where, p.Policy.Describe(), string(p.Source))
+	}
+	err := w.Flush()
+	for _, v := range catalogue.Volumes {
+		explainProtection(op, &v)
+	}
+	for _, warning := range catalogue.Warnings {
+		op.Progress("warning: %s", output.OneLine(warning))
+	}
+	return err
 }
 
 func protectionWord(v *services.VolumeSnapshots) string {
@@ -228,18 +235,22 @@ func requestCommand(d cmdutil.Deps, cmd *cobra.Command, build func(volume, ids [
 		if err != nil {
 			return err
 		}
-		v, _, err := requestSnapshots(ctx, d, op, command)
-		switch {
-		case v == nil:
-		case o.JSON():
-			err = cmp.Or(err, op.PrintAny(v))
-		case len(v.Snapshots) > 0:
-			err = cmp.Or(err, printSnapshots(d, op, v))
-		case err == nil:
-			fmt.Fprintf(d.Stdout, "%s has no snapshots.\n", v.Name)
-		}
-		return err
+		return runRequest(ctx, d, op, o, command)
 	})
+}
+
+func runRequest(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, o *cmdutil.Options, command services.SnapshotCommand) error {
+	v, _, err := requestSnapshots(ctx, d, op, command)
+	switch {
+	case v == nil:
+	case o.JSON():
+		err = cmp.Or(err, op.PrintAny(v))
+	case len(v.Snapshots) > 0:
+		err = cmp.Or(err, printSnapshots(d, op, v))
+	case err == nil:
+		fmt.Fprintf(d.Stdout, "%s has no snapshots.\n", v.Name)
+	}
+	return err
 }
 
 // maxNamedSnapshots is more than a volume can have.
@@ -282,15 +293,35 @@ A volume with a schedule gets a new snapshot at once if it has none left.`,
 
 func scanSnapshotsCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "scan VOLUME",
-		Short: "Find the snapshots of a volume that the masters don't know",
-		Long: `Look for the snapshots of a volume in the bucket and on up to 64 agents, and add them to the catalogue.
-The volume need not exist. Use it in a new cluster that has the key of a lost one.`,
-		Example: "  mezzo volumes snapshots scan shop_data\n  mezzo volumes snapshots scan shop_data --agent host2",
-		Args:    cmdutil.ArgCount("VOLUME: the name that the volume had", 1, 1),
+		Use:   "scan [VOLUME]",
+		Short: "Find the snapshots that the masters don't know",
+		Long: `Look for snapshots in the bucket and on the agents, and add them to the catalogue. Without VOLUME, find all volumes
+of your team, and name the other teams that the bucket has. With VOLUME, ask up to 64 agents.
+The volumes need not exist. Use it in a new cluster that has the key of a lost one.`,
+		Example:           "  mezzo volumes snapshots scan\n  mezzo volumes snapshots scan shop_data --agent host2",
+		Args:              cmdutil.ArgCount("", 0, 1),
+		ValidArgsFunction: cmdutil.CompleteArguments(d, 1, catalogueNames),
 	}
 	host := cmd.Flags().String("agent", "", "look only on the agent with this `host` name, and in the known places")
-	return requestCommand(d, cmd, func(volume, _ []string) (services.SnapshotCommand, error) {
-		return services.SnapshotCommand{Verb: services.ScanSnapshots, Volumes: volume, Host: *host}, nil
+	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
+		if len(args) > 0 {
+			return runRequest(ctx, d, op, o, services.SnapshotCommand{Verb: services.ScanSnapshots, Volumes: args, Host: *host})
+		}
+		catalogue, err := scanAll(ctx, op, *host)
+		switch {
+		case err != nil:
+			return err
+		case o.JSON():
+			err = op.PrintAny(catalogue)
+		default:
+			err = printCatalogue(d, op, catalogue)
+		}
+		if slices.ContainsFunc(catalogue.Volumes, restorable) {
+			op.Progress("`mezzo volumes restore --all` brings back all removed volumes, and `mezzo up --keep-data` those of one project")
+		}
+		if err == nil && len(catalogue.Warnings) > 0 {
+			return errors.New("some snapshots may be missing from this list; see the warnings")
+		}
+		return err
 	})
 }

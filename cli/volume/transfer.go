@@ -3,6 +3,7 @@ package volume
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"net/http"
@@ -64,7 +65,7 @@ func restoreVolumeCommand(d cmdutil.Deps) *cobra.Command {
 	var f transferFlags
 	req := services.TransferRequest{Kind: services.Restore}
 	cmd := &cobra.Command{
-		Use:   "restore VOLUME",
+		Use:   "restore VOLUME|--all",
 		Short: "Restore a volume from a snapshot, in place or as a copy",
 		Long: `Restore a volume from a snapshot, together with the other volumes of that point in time.
 
@@ -72,24 +73,39 @@ A volume that exists is replaced only with --replace. Its services keep running 
 copy is complete. Then they stop, and start with that copy. The replaced data is set aside.
 
 With --as, the snapshot becomes another volume, and nothing stops. A project or a run that names
-that volume then gets the data. The restore goes on if you interrupt this command.`,
+that volume then gets the data. The restore goes on if you interrupt this command.
+
+With --all, it looks for snapshots in the bucket and on the agents, and restores each volume of your team
+that has some and does not exist. Use that in a new cluster that has the key of a lost one.`,
 		Example: `  mezzo volumes restore shop_data --replace
   mezzo volumes restore shop_data --snapshot 4f1c09 --replace --agent host2
-  mezzo volumes restore shop_data --as staging_data`,
-		Args: cmdutil.ArgCount(missingVolume, 1, 1),
+  mezzo volumes restore shop_data --as staging_data
+  mezzo volumes restore --all --dry-run`,
+		Args: cmdutil.ArgCount("", 0, 1),
 	}
 	f.add(cmd)
-	cmd.Flags().StringVar(&req.Snapshot, "snapshot", "", "`ID` of the snapshot, or its beginning (default: the newest good one)")
+	cmd.Flags().StringVar(&req.Snapshot, "snapshot", "", "`ID` of the snapshot, or its beginning (default: the latest one that the data descends from)")
 	cmd.Flags().StringVar(&req.Agent, "agent", "", "`agent` that gets the volume (default: its own, or one that the scheduler chooses)")
 	cmd.Flags().StringVar(&req.As, "as", "", "restore into the volume with this `name` instead")
 	cmd.Flags().BoolVar(&req.Replace, "replace", false, "replace the data of a volume that exists, and set that data aside")
 	cmd.Flags().BoolVar(&req.Alone, "alone", false, "leave out the other volumes of the same point in time")
+	all := cmd.Flags().BoolP("all", "a", false, "restore all volumes that have snapshots and don't exist")
+	for _, other := range []string{"snapshot", "as", "replace"} {
+		cmd.MarkFlagsMutuallyExclusive("all", other)
+	}
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) (err error) {
-		req.Volume = args[0]
+		if *all == (len(args) > 0) {
+			return errors.New("name one volume, or else add --all; `mezzo volumes snapshots` lists them")
+		}
 		if req.Agent, err = targetOf(ctx, op, req.Agent); err != nil {
 			return err
 		}
-		return transferRun{d: d, op: op, o: o, transferFlags: f}.run(ctx, req, "")
+		run := transferRun{d: d, op: op, o: o, transferFlags: f}
+		if *all {
+			return run.restoreAll(ctx, req)
+		}
+		req.Volume = args[0]
+		return run.run(ctx, req, "")
 	})
 }
 

@@ -135,6 +135,14 @@ func (p *peer) list(ctx context.Context, prefix string) (all []api.Blob, err err
 	return all, err
 }
 
+func (p *peer) index(ctx context.Context) (names []string, err error) {
+	err = p.call(ctx, httpcall.Request{}, "prefix", "", &names)
+	if e, ok := errors.AsType[*Error](err); ok && e.failure == volumes.Other {
+		return nil, failure(volumes.Other, "%v; if that agent has release 0.1.0, upgrade it, or scan for each volume by its name", err)
+	}
+	return names, err
+}
+
 func (p *peer) put(ctx context.Context, id string, content io.Reader, size int64) error {
 	return p.call(ctx, httpcall.Request{Method: http.MethodPut, Stream: content, Size: max(size, 0)}, "blob", id, nil)
 }

@@ -134,6 +134,24 @@ func (b *bucket) list(ctx context.Context, prefix string) (all []api.Blob, err e
 	return all, ctx.Err() // the iterator ends silently with the context, and a partial list must not pass for the whole
 }
 
+func (b *bucket) index(ctx context.Context) (names []string, err error) {
+	seen := 0
+	for o := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: b.prefix}) {
+		if err := b.explain(o.Err); errors.Is(err, blob.ErrBlobNotFound) {
+			break
+		} else if err != nil {
+			return nil, err
+		}
+		if name, isDir := strings.CutSuffix(strings.TrimPrefix(o.Key, b.prefix), "/"); isDir && name != "" {
+			names = append(names, name)
+		}
+		if seen++; len(names) > api.MaxIndex || seen > maxObjects {
+			break
+		}
+	}
+	return names, ctx.Err()
+}
+
 func (b *bucket) put(ctx context.Context, id string, content io.Reader, size int64) error {
 	o := minio.PutObjectOptions{ContentType: "application/octet-stream", DisableContentSha256: true}
 	seeker, canSeek := content.(io.Seeker)

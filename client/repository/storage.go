@@ -29,6 +29,7 @@ type server interface {
 	get(ctx context.Context, id string, offset, length int64) (io.ReadCloser, error)
 	stat(ctx context.Context, id string) (api.Blob, error)
 	list(ctx context.Context, prefix string) ([]api.Blob, error)
+	index(ctx context.Context) ([]string, error)
 	// put reads content to its end. size is negative if it is unknown.
 	put(ctx context.Context, id string, content io.Reader, size int64) error
 	remove(ctx context.Context, id string) error
@@ -78,6 +79,20 @@ func Erase(ctx context.Context, a volumes.Access) error {
 		return err
 	}
 	return s.retry(ctx, func() error { return s.server.erase(ctx) })
+}
+
+// Index returns the names in a directory for which api.Name.IsIndex holds. It makes one attempt.
+func Index(ctx context.Context, a volumes.Access) ([]string, error) {
+	s, err := New(a)
+	if err != nil {
+		return nil, err
+	}
+	defer s.Close(ctx)
+	names, err := s.server.index(ctx)
+	if len(names) > api.MaxIndex {
+		return nil, failure(volumes.Full, "%s has more than %d volumes of the team: scan for each by its name", s.server, api.MaxIndex)
+	}
+	return names, err
 }
 
 // markErased replaces the format of a repository by api.Erased. If the store is too full for that, it deletes the format.

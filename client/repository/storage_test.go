@@ -105,6 +105,11 @@ func checkContract(t *testing.T, at func(name string) volumes.Access, stock func
 	if got := ids(t, s, "p"); !slices.Equal(got, []blob.ID{pack}) {
 		t.Errorf("the packs are %v", got)
 	}
+	for dir, want := range map[string][]string{"volumes/shop": {"db", "db2"}, "volumes/sho": nil} {
+		if got, err := Index(ctx, at(dir)); err != nil || !slices.Equal(slices.Sorted(slices.Values(got)), want) {
+			t.Errorf("the index of %s: %v, %v; want %v", dir, got, err, want)
+		}
+	}
 	theirs, err := stock("volumes/shop/db")
 	must(t, err)
 	must(t, theirs.GetBlob(ctx, pack, 0, -1, &out))

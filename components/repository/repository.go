@@ -22,6 +22,7 @@ import (
 	"mezzo/api/errs"
 	api "mezzo/api/repository"
 	"mezzo/api/volumes"
+	repoclient "mezzo/client/repository"
 	"mezzo/replog/state"
 )
 
@@ -102,6 +103,47 @@ func (s *Server) Access(ctx context.Context, team string, r volumes.Repository, 
 		a.FormerPasswords = append(a.FormerPasswords, api.TeamKey(k.Text, team))
 	}
 	return a, nil
+}
+
+// Stored returns the names of the team's volumes that have a repository in a store, or of the teams in a bucket if team is empty.
+// addr is as for Access. It needs no key, and creates none.
+//
+// Errors: errs.Invalid; those of Access and of the store.
+func (s *Server) Stored(ctx context.Context, team string, store volumes.Store, addr string) (names []string, err error) {
+	dir := api.Name{Kind: api.Volumes, Team: team}
+	if !dir.IsIndex() {
+		return nil, fmt.Errorf("%.300q is not the name of a team: %w", team, errs.Invalid)
+	}
+	all, err := s.read()
+	if err != nil {
+		return nil, err
+	}
+	a, err := s.reach(ctx, all, dir, store.S3, addr)
+	if err != nil {
+		return nil, err
+	}
+	found, err := repoclient.Index(ctx, a)
+	for _, part := range found {
+		switch n, err := api.ParseName(dir.String() + "/" + part); {
+		case team == "" && n.IsIndex() && n.Team != "":
+			names = append(names, n.Team)
+		case team != "" && err == nil:
+			names = append(names, n.Volume)
+		}
+	}
+	return names, err
+}
+
+// Keyring returns the fingerprints of the cluster's keys.
+func (s *Server) Keyring() (text string) {
+	all, err := s.read()
+	if err != nil {
+		return "" // Access reports it
+	}
+	for _, k := range all.Keys {
+		text += api.Fingerprint(k.Text) + " "
+	}
+	return text
 }
 
 // reach returns the Access, without a password, for a repository in the bucket at url. If url is empty, the repository is

@@ -213,9 +213,16 @@ func (t *term) serveSubmission(w http.ResponseWriter, r *http.Request, dryRun bo
 	s.Project.SetDefaults()
 	invalid := s.Project.Validate()
 	t.refreshInventories(r.Context())
+	unlisted, err := t.surveyBucket(r.Context(), scope.Team)
+	if err != nil {
+		return nil, err
+	}
 	var plan api.Plan
 	err = t.with(r.Context(), scope.Team, func(one *tenant) (err error) {
 		plan, err = one.submit(t.ctx, guard.Caller(r.Context()), &s, invalid, dryRun)
+		if slices.ContainsFunc(plan.Changes, func(c api.Change) bool { return c.Action != api.Unchanged }) {
+			plan.Warnings = slices.Concat(plan.Warnings, unlisted, one.core.Snapshots(time.Now()).Unlisted())
+		}
 		return err
 	})
 	if err == nil && dryRun {

@@ -18,7 +18,6 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/uploads"
 	corestate "mezzo/components/services/core/state"
-	"mezzo/components/services/operations"
 	"mezzo/components/services/taskinfo"
 	"mezzo/internal/lanes"
 	"mezzo/internal/liveness"
@@ -77,7 +76,7 @@ type Deps struct {
 	// Scheduler calls it when a term begins. It may be nil.
 	Restored func() time.Time
 	// Repositories has the places and keys for snapshots. It may be nil.
-	Repositories operations.Repositories
+	Repositories Repositories
 }
 
 // Master is the master beside which a Scheduler runs.

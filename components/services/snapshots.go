@@ -85,6 +85,9 @@ func (t *term) serveSnapshotCommand(w http.ResponseWriter, r *http.Request) (any
 		answer = one.core.Catalogue(time.Now(), command.Volumes...)
 		return nil
 	})
+	if err == nil && command.Verb == api.ScanSnapshots && command.All {
+		answer, err = t.scanAll(r.Context(), c, scope.Team, command.Host, current.agents)
+	}
 	if err == nil && what != "" {
 		t.guard.AuditChange(r, what+" in team "+scope.Team)
 	}

@@ -24,6 +24,7 @@ type term struct {
 	observer    *observer
 	sizes       volumeSizes
 	inventories *inventories
+	surveys     bucketSurveys
 	// unreadable is set if the log has a tenant that this release can't identify. It never changes after startTerm.
 	unreadable error
 	restored   time.Time // the result of Deps.Restored; never changed

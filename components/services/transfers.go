@@ -52,6 +52,11 @@ func (t *term) serveTransferStart(w http.ResponseWriter, r *http.Request) (any, 
 	if len(teams) > 1 {
 		teams = t.teamsWithLosses(r, teams, req, &current)
 	}
+	for _, team := range teams {
+		if err := t.findSnapshots(r, team, req, &current); err != nil {
+			return nil, err
+		}
+	}
 	if dry := req; len(teams) > 1 && !req.DryRun { // no team may start if another one would refuse
 		dry.DryRun = true
 		for _, team := range teams {
@@ -79,6 +84,22 @@ func (t *term) teamsWithLosses(r *http.Request, teams []string, req api.Transfer
 		return teams
 	}
 	return rest
+}
+
+// findSnapshots looks for the snapshots that a restore or a recovery may need, and that the catalogue may lack.
+func (t *term) findSnapshots(r *http.Request, team string, req api.TransferRequest, current *observation) error {
+	if req.Kind != api.Restore && req.Kind != api.Recover {
+		return nil
+	}
+	if _, err := t.surveyBucket(r.Context(), team); err != nil || req.Kind == api.Restore {
+		return err
+	}
+	var plan api.Transfers
+	req.DryRun, req.Confirmed = true, nil
+	if err := t.startTransfers(r, team, req, current, &plan); err != nil {
+		return err
+	}
+	return t.surveyAgents(r.Context(), team, req.Agent, plan, current.agents)
 }
 
 // checkTransfer returns an error if a request is malformed, or if it needs an operator and c is not one.

@@ -44,7 +44,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if !s.allow(w, r, name) {
 		return
 	}
-	if err == nil {
+	if err == nil || name.IsIndex() && r.Method == http.MethodGet {
 		err = s.serve(w, r, name)
 	}
 	if err != nil {
@@ -85,6 +85,8 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, name repository.N
 	id := query.Get("blob") + query.Get("stat")
 	var answer any
 	switch {
+	case name.IsIndex():
+		answer, err = s.store.Volumes(name.Team)
 	case r.Method == http.MethodGet && query.Has("prefix"):
 		answer, err = s.store.List(name, query.Get("prefix"))
 	case r.Method == http.MethodDelete && query.Get("all") == "true":

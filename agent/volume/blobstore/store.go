@@ -111,6 +111,23 @@ func (s *Store) Use() map[string]space.Use {
 	return sums
 }
 
+// Volumes returns the sorted names of a team's volumes that have a repository of snapshots here.
+func (s *Store) Volumes(team string) ([]string, error) {
+	if err := s.load(); err != nil {
+		return nil, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	names := []string{}
+	for name := range s.sizes {
+		if name.Kind == repository.Volumes && name.Team == team {
+			names = append(names, name.Volume)
+		}
+	}
+	slices.Sort(names)
+	return names, nil
+}
+
 // List returns the blobs whose IDs begin with a prefix. A repository that does not exist has none.
 func (s *Store) List(n repository.Name, prefix string) ([]repository.Blob, error) {
 	entries, err := os.ReadDir(s.dir(n))

@@ -64,8 +64,12 @@ func (w *work) read(ctx context.Context, f *freeze) (snapshots []volumes.Snapsho
 		if err != nil {
 			return nil, err
 		}
+		data, err := v.Identity()
+		if err != nil {
+			return nil, err
+		}
 		dirs = append(dirs, info)
-		job.Places = append(job.Places, Place{Dir: v.Data(), StateDir: stateDir})
+		job.Places = append(job.Places, Place{Dir: v.Data(), StateDir: stateDir, Data: data})
 	}
 	if f == nil {
 		return w.runWorker(ctx, job, nil)

@@ -41,6 +41,23 @@ func (f *fixture) allCalls(id string) []error {
 	return []error{take, list, f.tryFetch(id), f.verify(id), kopiarepo.Prune(f.Context(), f.repo, []string{id})}
 }
 
+func TestManifestHasOrigin(t *testing.T) {
+	f := newFixture(t)
+	source := f.source()
+	source.Data = volumes.Identity{ID: "data", Generation: 7}
+	source.Descent = volumes.Descent{Parent: "p", Sequence: 9, Fork: volumes.Fork{From: 2, To: 5}}
+	taken, err := Take(f.Context(), []Source{source}, whileStopped)
+	f.check(err)
+	if second := f.take(whileStopped); !taken[0].NewRepository || second.NewRepository {
+		t.Errorf("only the first Take has made the repository: got %+v and %+v", taken[0], second)
+	}
+	listed, err := kopiarepo.List(f.Context(), f.repo)
+	f.check(err)
+	if got := listed[1]; got.Data != source.Data || got.Descent != source.Descent {
+		t.Errorf("listed %+v, want %+v and %+v", got, source.Data, source.Descent)
+	}
+}
+
 func TestFailures(t *testing.T) {
 	f, _, s, _, want := twoSnapshots(t)
 	good := f.memory

@@ -64,8 +64,8 @@ func TestMastersAreLost(t *testing.T) {
 		}
 		fresh.member.Fails("mezzo volumes snapshots scan shop_data", "key")
 		n.Client.Shell().Succeeds("mezzo repository key --import <" + key)
-		fresh.member.Succeeds("mezzo volumes snapshots scan shop_data")
-		fresh.member.Succeeds("mezzo volumes restore shop_data", last.ID[:12])
+		fresh.member.Succeeds("mezzo volumes snapshots scan", "shop_data")
+		fresh.member.Succeeds("mezzo volumes restore --all", last.ID[:12])
 		fresh.up("shop", fmt.Sprintf(ledgerFile, s.Busybox(), "{x-mezzo: {snapshots: 1h}}"))
 		(&client{site: fresh, server: ledger, committed: before}).hasRows(before, "a restore in a new cluster")
 		fresh.member.Succeeds("mezzo volumes snapshot shop_data")

@@ -150,6 +150,9 @@ var errTooManyCatalogs = fmt.Errorf("at most %d volumes of a team can have snaps
 
 // ask handles the verbs that add a request.
 func (c *Controller) ask(cmd api.SnapshotCommand) (done string, err error) {
+	if cmd.Verb == api.ScanSnapshots && cmd.All {
+		return c.checkScanAll(cmd)
+	}
 	if len(cmd.Volumes) != 1 {
 		return "", fmt.Errorf("name exactly one volume: %w", errs.Invalid)
 	}
@@ -191,6 +194,17 @@ func (c *Controller) checkTake(name string) error {
 		return fmt.Errorf("can't take a snapshot of %s: %s: %w", name, why, errs.Conflict)
 	}
 	return nil
+}
+
+// checkScanAll checks a scan for all volumes. The caller lists the stores, and passes the names to Found.
+func (c *Controller) checkScanAll(cmd api.SnapshotCommand) (done string, err error) {
+	switch {
+	case len(cmd.Volumes) > 0:
+		return "", fmt.Errorf("name one volume, or ask for all, but not both: %w", errs.Invalid)
+	case c.paused:
+		return "", fmt.Errorf("%s: %w", pausedText, errs.Conflict)
+	}
+	return "scan for the snapshots of all volumes requested", nil
 }
 
 func (c *Controller) beginScan(name, host string) error {

@@ -12,10 +12,12 @@
 // A sync pass visits all catalogs, and starts the steps that are due. It runs when something has changed or a time has come, so
 // most calls of Flush cost nothing.
 //
+// descent.go says which volume a snapshot is of, and which one is the latest.
+//
 // # Invariants
 //
 //  1. A catalog has at most one step, and none while it is held or the cluster is paused.
-//  2. Retention deletes only scheduled snapshots of the present volume, and never the newest good one.
+//  2. Retention deletes only scheduled snapshots of the present volume, and never the latest good one that it descends from.
 //  3. A repository is erased only if a List has shown that it has no snapshot that the catalog lacks or wants. The
 //     catalog may be older than the repository, as after a restore of the masters.
 //

@@ -22,7 +22,7 @@ import (
 // The stories that need tasks are in ../testdata.
 //
 //	volume NAME… [on=AGENT] [+empty] [+starting] [+new] [project=P] [data=ID|none] | rm VOLUME | together VOLUME… | hooks N
-//	install VOLUME [SNAPSHOT|VOLUME@GENERATION|moved] | identify VOLUME ID
+//	install VOLUME [SNAPSHOT|VOLUME@GENERATION|moved] | identify VOLUME ID | found BUCKET VOLUME… [+again] | unlisted
 //	agent ID… [+silent] [+closed] [+drained] [+emptied] [host=H] [port=N] [zone=Z] [disk=GIB] [id=DISK]   adds or replaces them
 //	gone ID | stored ID…                             the master no longer lists an agent; what a drain of some would do
 //	protect, unprotect, reset VOLUME…|+all [every=D] [keep=K] [pause=D] | snapshot, scan VOLUME [host=H] [id=ID]
@@ -203,6 +203,12 @@ func (w *world) call(l line) {
 	case "identify":
 		w.changeWorld(parse("volume " + l.first + " data=" + l.words[1]))
 		w.c.Identify(l.first, l.words[1])
+	case "found":
+		if err := w.c.Found(volumes.Store{S3: l.first}, l.words[1:], l.has("again")); err != nil {
+			w.print("%v", err)
+		}
+	case "unlisted":
+		w.print("unlisted: %q", w.c.Unlisted())
 	case "soon":
 		w.c.Soon(l.first)
 	case "retry":

@@ -99,7 +99,8 @@ func (c *Controller) Catalogue(names ...string) api.Catalogue {
 	c.seen = nil
 	s, out := c.view(), api.Catalogue{Default: c.fallback, Volumes: []api.VolumeSnapshots{}}
 	if len(names) == 0 {
-		names = slices.Concat(s.names, c.Owned())
+		sought := slices.DeleteFunc(sorted.Keys(c.catalogs), func(name string) bool { return !c.Scans(name) })
+		names, out.Warnings = slices.Concat(s.names, c.Owned(), sought), c.Unlisted()
 	}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 		cat := c.catalogs[name]
@@ -107,6 +108,7 @@ func (c *Controller) Catalogue(names ...string) api.Catalogue {
 			continue
 		}
 		v := api.VolumeSnapshots{Name: name, Removed: s.volumes[name] == nil, Protection: c.Protection(name), Snapshots: c.Snapshots(name)}
+		v.Scanning = c.Scans(name)
 		for _, q := range cmp.Or(cat, &catalog{}).Requests {
 			v.Requests = append(v.Requests, q.SnapshotRequest)
 		}
