@@ -6,7 +6,9 @@ package services
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"net/http"
 	"slices"
@@ -45,7 +47,7 @@ type inventories struct {
 	fetched            func(place volumes.Place, err error) // called after each fetch, without mu
 	fetches, refetches chan struct{}                        // each has a value for each running fetch
 
-	mu      sync.Mutex
+	mu      sync.Mutex                 // protects the fields below, and all entries of agents
 	list    *master.Response_GetAgents // the latest; it lists each entry of agents
 	asked   time.Time                  // when the request for list began
 	took    time.Duration              // of that request
@@ -267,10 +269,16 @@ func (t *term) fetchInventory(ctx context.Context, addr string) (all volumes.Inv
 
 // inventoryFetched wakes the tenants after a fetch.
 func (t *term) inventoryFetched(from volumes.Place, err error) {
+	log := t.deps.Log.With("agent_id", from.Agent, "hostname", from.Host)
 	if err != nil {
-		t.deps.Log.Debug("can't read the inventory of an agent's volumes; retrying", "agent_id", from.Agent, "hostname", from.Host, "err", err)
+		level := slog.LevelDebug // the master reports a silent agent
+		if errors.Is(err, errs.Corrupt) || errors.Is(err, errs.Forbidden) {
+			level = slog.LevelWarn
+		}
+		log.Log(t.ctx, level, "can't read the inventory of an agent's volumes; retrying", "err", err)
 		return
 	}
+	log.Debug("read the inventory of an agent's volumes")
 	for _, one := range t.list(anyTeam) {
 		signal(one.observed)
 	}

@@ -1,0 +1,32 @@
+package master_test
+
+import (
+	"fmt"
+	"testing"
+
+	"mezzo/api/link"
+	masterapi "mezzo/api/mesos/v1/master"
+	"mezzo/internal/testenv"
+)
+
+// TestDiskInAgents checks that GET_AGENTS follows an agent's reports about its disk, and shows no malformed one.
+func TestDiskInAgents(t *testing.T) {
+	m := startMaster(t, nil)
+	hello := newHello(t, "a1", "cpus:1")
+	hello.Disk = &link.Disk{Id: "D"}
+	a := attachAgent(t, m, hello)
+	a.mustNext()
+	shows := func(want string) {
+		t.Helper()
+		testenv.Until(t, "the agent has the disk "+want, func() bool {
+			resp, _ := callOperator(t, m, &masterapi.Call{Type: masterapi.Call_GET_AGENTS.Enum()})
+			all := resp.GetGetAgents().GetAgents()
+			return len(all) == 1 && fmt.Sprint(all[0].GetDiskId(), "@", all[0].GetVolumesRevision()) == want
+		})
+	}
+	shows("D@0")
+	a.send(&link.FromAgent{Message: &link.FromAgent_Disk{Disk: &link.Disk{Id: "D", VolumesRevision: 7}}})
+	shows("D@7")
+	a.send(&link.FromAgent{Message: &link.FromAgent_Disk{Disk: &link.Disk{Id: "../D", VolumesRevision: 8}}})
+	shows("@0")
+}
