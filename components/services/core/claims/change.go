@@ -230,9 +230,13 @@ func RecordFile(store *state.Store, sub *api.Submission) {
 			next.Owned = false
 		}
 		if mounted {
-			next.Machine = row.Global
+			next.Machine, next.Mounted = row.Global, ""
 		}
-		if next.External != v.External || next.Owned != v.Owned || next.Directory != v.Directory || next.Machine != v.Machine {
+		if mounted && row.Name != v.Name {
+			next.Mounted = row.Name
+		}
+		sameOwner := next.External == v.External && next.Owned == v.Owned && next.Directory == v.Directory
+		if !sameOwner || next.Machine != v.Machine || next.Mounted != v.Mounted {
 			*v.Edit() = next
 		}
 	}

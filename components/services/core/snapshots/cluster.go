@@ -13,6 +13,8 @@ type Cluster interface {
 	Facts() Facts
 	// HasService reports whether a service exists. An empty service stands for any of the project.
 	HasService(project, service string) bool
+	// NameInFile returns the name under which the latest file mounts a volume. It is the volume's own, unless that has an alias.
+	NameInFile(volume string) string
 	// Hooks returns the hooks of the running tasks that write to some of the volumes.
 	Hooks(names []string) []volumes.Hook
 	NewStepID() string

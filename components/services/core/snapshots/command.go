@@ -99,7 +99,7 @@ func (c *Controller) ShortenedByCommand(cmd api.SnapshotCommand) []string {
 		} else if slices.Contains(cmd.Volumes, cat.name) {
 			own = cat.policyAfter(cmd)
 		}
-		next, _ := winner(own, c.rules.match(cat.name), fallback)
+		next, _ := winner(own, c.rules.match(c.cluster.NameInFile(cat.name)), fallback)
 		return next
 	})
 	for _, cat := range c.released(cmd) {

@@ -104,7 +104,7 @@ func (sl *Slot) Volumes(v *Version) []string {
 
 // Writes returns those of its volumes that a task of a version can change.
 func (sl *Slot) Writes(v *Version) []string {
-	return withKept(ForSlot(v.Writes, sl.Number), sl.Kept(v))
+	return withKept(sl.Resolve(v.Writes), sl.Kept(v))
 }
 
 // Volumes returns the names of the volumes that the task mounts.

@@ -33,6 +33,8 @@ type VolumeRecord struct {
 	Created time.Time  `json:"created,omitzero"`
 	// Aliases has the further names that lead to it. It is replaced, never changed in place, and so is Writers.
 	Aliases []string `json:"aliases,omitempty"`
+	// Mounted is the alias under which the latest file mounts it, or "".
+	Mounted string `json:"mounted,omitempty"`
 	Location
 	// Exists is set if no launch may create it: a task was seen running with it, or its data comes from elsewhere.
 	Exists bool `json:"exists,omitempty"`

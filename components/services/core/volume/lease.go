@@ -13,7 +13,7 @@ import (
 
 // FailsOver reports whether a volume has opted in to an automatic restore after the loss of its machine.
 func (m *Manager) FailsOver(volume string) bool {
-	p, _ := m.Snapshots.Policy(volume)
+	p, _ := m.Snapshots.Policy(m.store.Resolve(volume))
 	return p != nil && p.Failover
 }
 

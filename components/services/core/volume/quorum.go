@@ -25,7 +25,7 @@ func DataOf(sl *state.Slot) (all []*state.Volume) {
 	if sl.Retired || s.Removed || !s.Current.Interruptible {
 		return nil
 	}
-	for _, name := range slices.Concat(state.ForSlot(s.Current.Writes, sl.Number), sl.Kept(s.Current)) {
+	for _, name := range slices.Concat(sl.Resolve(s.Current.Writes), sl.Kept(s.Current)) {
 		if v := s.Store.Volumes[name]; v != nil && v.Agent != "" {
 			all = append(all, v)
 		}

@@ -81,6 +81,13 @@ func (c snapshotCluster) HasService(project, name string) bool {
 	return c.store.Service(project, name).Exists()
 }
 
+func (c snapshotCluster) NameInFile(volume string) string {
+	if v := c.store.Volumes[volume]; v != nil && v.Mounted != "" {
+		return v.Mounted
+	}
+	return volume
+}
+
 func (c snapshotCluster) Hooks(names []string) (all []volumes.Hook) {
 	seen := map[*state.Task]bool{}
 	for _, name := range names {
@@ -137,7 +144,7 @@ func SnapshotFacts(store *state.Store) (f snapshots.Facts) {
 		f.Together = append(f.Together, t.Volumes())
 	}
 	for s := range users {
-		f.Together = append(f.Together, state.ForSlot(s.Current.Volumes, 0))
+		f.Together = append(f.Together, store.ResolveAll(state.ForSlot(s.Current.Volumes, 0)))
 		if !s.HasOwnVolumes() {
 			continue
 		}

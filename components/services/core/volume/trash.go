@@ -113,6 +113,9 @@ func (m *Manager) Undeleted(v *state.Volume, name string) {
 			v.AddAlias(alias)
 		}
 	}
+	if v.HasName(was.Mounted) {
+		r.Mounted = was.Mounted
+	}
 	d.Forget()
 }
 
