@@ -217,7 +217,8 @@ func (g *group) takeHostPaths(t *transfer.Transfer) {
 		v := g.store.Volumes[s.Current.HostPaths]
 		if v != nil && v.Agent != "" && !v.Place().Is(t.To) && !slices.ContainsFunc(s.Current.Spec.Task.Mounts, state.WritesToPath) {
 			r := v.Edit()
-			r.Agent, r.Host, r.Port, r.Former = t.To.Agent, t.To.Host, t.To.Port, nil
+			r.SetPlace(t.To)
+			r.Former = nil
 		}
 	}
 }
