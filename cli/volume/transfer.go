@@ -84,7 +84,7 @@ that has some and does not exist. Use that in a new cluster that has the key of 
 		Args: cmdutil.ArgCount("", 0, 1),
 	}
 	f.add(cmd)
-	cmd.Flags().StringVar(&req.Snapshot, "snapshot", "", "`ID` of the snapshot, or its beginning (default: the latest one that the data descends from)")
+	cmd.Flags().StringVar(&req.Snapshot, "snapshot", "", "`ID` of the snapshot, or its beginning (default: the latest good one)")
 	cmd.Flags().StringVar(&req.Agent, "agent", "", "`agent` that gets the volume (default: its own, or one that the scheduler chooses)")
 	cmd.Flags().StringVar(&req.As, "as", "", "restore into the volume with this `name` instead")
 	cmd.Flags().BoolVar(&req.Replace, "replace", false, "replace the data of a volume that exists, and set that data aside")

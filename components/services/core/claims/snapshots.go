@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"mezzo/api/errs"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/components/services/core/state"
@@ -19,7 +20,8 @@ func (c *Change) askAboutSnapshots() {
 			deleted[d.Volume.Name] = d
 		}
 	}
-	orphans := slices.DeleteFunc(c.Volumes.Snapshots.Owned(), func(name string) bool { return c.lookup(name).HasData() })
+	orphans := slices.Concat(c.Volumes.Snapshots.Owned(), c.Volumes.Snapshots.Sought())
+	orphans = slices.DeleteFunc(orphans, func(name string) bool { return c.lookup(name).HasData() })
 	for _, claims := range c.after {
 		for _, row := range c.emptyRows(claims, orphans) {
 			found := c.Volumes.Found(row.Name)
@@ -29,6 +31,10 @@ func (c *Change) askAboutSnapshots() {
 				c.Note("%s gets the data that %s has in volume %s", c.title(row), found[0].At.Host, row.Name)
 			case len(found) > 1:
 				c.Warn("%s will wait: several agents have a volume %s; choose one with `mezzo volumes use AGENT %[2]s`", c.title(row), row.Name)
+			case c.Volumes.Snapshots.Scans(row.Name) && (c.Choice.Keep || !c.Choice.Leave):
+				c.asked[row.Name] = true
+				c.Refuse(errs.Unavailable, row.Service, "the masters still look for snapshots of %s; try again in a moment, "+
+					"or pass --leave-data to start empty", row.Name)
 			case len(c.Volumes.Snapshots.Snapshots(row.Name)) > 0 || isAwaited(c.lookup(row.Name)) && !c.lookup(row.Name).External:
 				c.askToRestore(row, d)
 			case d != nil:

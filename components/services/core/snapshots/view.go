@@ -57,6 +57,11 @@ func (c *Controller) Scans(volume string) bool {
 	return cat.Scan || slices.ContainsFunc(cat.Repositories, pending)
 }
 
+// Sought returns the sorted names for which Scans is true.
+func (c *Controller) Sought() []string {
+	return slices.DeleteFunc(sorted.Keys(c.catalogs), func(name string) bool { return !c.Scans(name) })
+}
+
 // Find returns the snapshot of a volume whose ID begins with a text, in any state.
 //
 // Errors: errs.NotFound; errs.Invalid if several match.
@@ -99,8 +104,7 @@ func (c *Controller) Catalogue(names ...string) api.Catalogue {
 	c.seen = nil
 	s, out := c.view(), api.Catalogue{Default: c.fallback, Volumes: []api.VolumeSnapshots{}}
 	if len(names) == 0 {
-		sought := slices.DeleteFunc(sorted.Keys(c.catalogs), func(name string) bool { return !c.Scans(name) })
-		names, out.Warnings = slices.Concat(s.names, c.Owned(), sought), c.Unlisted()
+		names, out.Warnings = slices.Concat(s.names, c.Owned(), c.Sought()), c.Unlisted()
 	}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 		cat := c.catalogs[name]
