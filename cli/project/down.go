@@ -231,15 +231,15 @@ func (x *deletion) finish(ctx context.Context) error {
 	if len(kept) > 0 {
 		x.op.Progress("these volumes keep their data: %s; `mezzo volumes rm VOLUME` deletes one", output.Abridged(slices.Compact(kept), 8))
 	}
-	isUnmarked := func(v services.Volume) bool {
-		return v.Project == x.project && !v.Owned && !v.External && v.Directory == ""
+	isUnexpected := func(v services.Volume) bool {
+		return slices.Contains(kept, v.Name) && v.Project == x.project && !v.External && v.Directory == ""
 	}
 	switch {
 	case len(kept) == 0 || !x.wanted:
 	case !x.undoable:
 		x.op.Progress("the masters run an earlier release, which does not know the owner of a volume; there, a deletion can't be undone")
-	case slices.ContainsFunc(list.Volumes, isUnmarked):
-		x.op.Progress("--volumes deletes only what the project has created, and what its last `mezzo up` with this release has declared")
+	case slices.ContainsFunc(list.Volumes, isUnexpected):
+		x.op.Progress("--volumes deletes only what the project has created, and what both its last `mezzo up` and its file declare")
 	}
 	return err
 }

@@ -127,7 +127,7 @@ func copyNote(now time.Time, old *views.OldCopy, volume string) string {
 	case views.CopyUnclaimed:
 		return "no service gets it" + output.OrEmpty(!old.Written.IsZero(), "; last written "+readable.Ago(now, old.Written))
 	default:
-		return "set aside " + readable.Ago(now, old.SetAside) + output.OrEmpty(old.Newer, "; has NEWER DATA than "+volume)
+		return strings.TrimSpace("set aside "+readable.Ago(now, old.SetAside)) + output.OrEmpty(old.Newer, "; has NEWER DATA than "+volume)
 	}
 }
 
