@@ -158,7 +158,7 @@ func TestQuotasStopHostileTeam(t *testing.T) {
 
 		c.do("mezzo kill --team=evil " + id + " || true") // it may have ended
 		for _, volume := range []string{"a", "b", "c", "imported"} {
-			c.awaitOutput("removed", "mezzo volumes rm --team=evil stolen "+volume+" && echo removed")
+			c.awaitOutput("removed", "mezzo volumes rm --purge --team=evil stolen "+volume+" && echo removed")
 		}
 		c.awaitOutput("room", "[ "+freePercent+" -gt 70 ] && "+run+" --team=evil -- echo room")
 	}

@@ -71,8 +71,8 @@ func TestNamedVolume(t *testing.T) {
 		c.Mezzo(run("grep precious /db/row; ! touch /other/x", "-v", "other:/other:ro")...)
 
 		c.Until("no run is left", func() bool { return !strings.Contains(c.Mezzo("ps"), host.Name) })
-		c.Mezzo("volumes", "rm", "db")
-		c.Mezzo("volumes", "rm", host.Name, "other")
+		c.Mezzo("volumes", "rm", "db", "--purge")
+		c.Mezzo("volumes", "rm", host.Name, "other", "--purge")
 		if left := c.Mezzo("volumes", "--all"); strings.Contains(left, host.Name) {
 			t.Errorf("volumes are left:\n%s", left)
 		}

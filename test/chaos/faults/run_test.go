@@ -30,7 +30,7 @@ func runFails(c *netns.Cluster, want string, args ...string) {
 }
 
 func runsShareWithServices(t *testing.T, c *netns.Cluster, image string) {
-	out := c.Mezzo("run", "-q", "-v", "shop_data:/data", "--network=shop_default", "--shm-size=8m", "--ulimit=nofile=100", image,
+	out := c.Mezzo("run", "-q", "-v", "shop_data:/data:ro", "--network=shop_default", "--shm-size=8m", "--ulimit=nofile=100", image,
 		"sh", "-c", "cat /data/index.html; wget -qO- http://db; ulimit -n; grep /dev/shm /proc/mounts")
 	c.Expect("a run with the volume and the network of a project", out, `^precious\nprecious\n100\n.*size=8192k`)
 	runFails(c, `did you mean shop_default\?`, "--network=shop_defaulr", image, "true")

@@ -72,7 +72,7 @@ func (s *soak) deploy(round int) (finish func()) {
 		up(file, 0)
 		return func() {
 			s.eventually("the guest has come and gone", func() error {
-				return errors.Join(s.expect(0, "", "up", "-f", file), s.expect(0, "", "down", "--volumes", "-f", file))
+				return errors.Join(s.expect(0, "", "up", "-f", file), s.expect(0, "", "down", "--volumes", "--purge", "-f", file))
 			})
 		}
 	}

@@ -237,7 +237,7 @@ func (u *terminal) remove() {
 	u.expect("cp ../busybox.tar next.tar; IMAGE=file://$PWD/next.tar mezzo up store", 0, `store +healthy`)
 	u.expect("mezzo describe pull:shop/store", 0, "FINISHED", "!FAILED")
 	u.expect("mezzo down -v --remove-orphans", 0, "keep their data: shop_dir.data", "!deleted volume shop_dir")
-	u.expect("mezzo volumes rm shop_dir.data", 0)
+	u.expect("mezzo volumes rm shop_dir.data --purge", 0)
 	u.expect("mezzo volumes --all", 0, "!shop_dir")
 	if code := follower.Wait(); code != 0 {
 		u.t.Errorf("logs -f ended with %d after its services were removed: %s", code, follower.Output())

@@ -119,7 +119,7 @@ func (u *terminal) runService() {
 	u.expect("mezzo volumes", 0, "!shop_own")
 	u.expect("mezzo up", 0, `shop/app +healthy`, "!shop/tool")
 	u.expect("cd /; mezzo run -q shop/app sh -c 'echo $PASSWORD $MODE; ls /media'", 0, "^hunter2 old\napp.conf\nmade\n$")
-	u.expect(". ./.env; mezzo run -q --network shop_default -v shop_data:/d $IMAGE sh -c 'wget -qO- http://db/rows; find /d -type f'", 0,
+	u.expect(". ./.env; mezzo run -q --network shop_default -v shop_data:/d:ro $IMAGE sh -c 'wget -qO- http://db/rows; find /d -type f'", 0,
 		"^12 rows\n/d/rows\n$")
 }
 

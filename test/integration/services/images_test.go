@@ -66,7 +66,7 @@ func TestImages(t *testing.T) {
 		user.Succeeds("mezzo down && mezzo up", "gets its earlier data")
 		user.Succeeds(read, "two,one,ab.")
 
-		user.Succeeds("mezzo down --volumes")
+		user.Succeeds("mezzo down --volumes --purge")
 		if left := agent.Find(agent.WorkDir(), "-name '*.anon.*'"); left != "" {
 			t.Errorf("volumes are left:\n%s", left)
 		}

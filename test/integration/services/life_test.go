@@ -289,8 +289,7 @@ func (l *life) remove() {
 		l.t.Fatal("the volume's data is gone after down")
 	}
 	l.ann.do(removal)
-	if found := data(); found != "" {
-		l.t.Errorf("the removed volume still has %s", found)
-	}
+	l.ann.do(api.Command{Scope: shop, Verb: api.PurgeVolume, Volume: "shop_data"})
+	l.Until("the purged volume has no data", func() bool { return data() == "" })
 	l.Until("no framework and no secret is left", func() bool { return len(l.frameworks())+l.secrets() == 0 })
 }

@@ -179,7 +179,7 @@ func (c *company) addSecondTeam(shop string) {
 	bob.Must(t, "run", c.group("true", volumeField("shop_data", "RO")))
 	bob.Must(t, "image", "rm", "box")
 	c.root.Fails(t, "still owns volume shop_data", "team", "rm", "payments") // bob's run has made one of his own
-	bob.Must(t, "volumes", "rm", c.agent(), "shop_data")
+	bob.Must(t, "volumes", "rm", c.agent(), "shop_data", "--purge")
 	c.root.Must(t, "team", "rm", "payments")
 	bob.Fails(t, "(the login of bob was changed or removed): run `mezzo login`", "services")
 	c.root.Fails(t, "would get its quota, its rules, and the logs", "team", "add", "payments")

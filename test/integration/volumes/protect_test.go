@@ -85,7 +85,7 @@ func TestProtection(t *testing.T) {
 
 		s.Logf("snapshots outlive their volumes, and keep their team")
 		for _, project := range []string{"app", "shop"} {
-			s.Mezzo("down", "--team=shop", "--volumes", project)
+			s.Mezzo("down", "--team=shop", "--volumes", "--purge", project)
 		}
 		s.member.Succeeds("mezzo volumes snapshots", "removed")
 		admin := s.AddUser(n.Client, "ada", "--access=admin", "--no-team")

@@ -16,6 +16,7 @@ func TestTransfers(t *testing.T) {
 	testenv.Story(t)
 	netns.Run(t, func(n *netns.Network) {
 		s := startSite(t, n, netns.Options{})
+		s.editsKeepData()
 		db := s.startLedger("{}")
 		first := db.home()
 		to := netns.Without(s.Agents, first)[0]
@@ -51,7 +52,7 @@ func TestTransfers(t *testing.T) {
 		s.member.Fails("mezzo volumes restore shop_data", "--replace")
 		s.member.Succeeds("mezzo volumes restore shop_data --as test_data", "restored test_data")
 		s.member.Succeeds("mezzo run -v test_data:/data " + s.Busybox() + " grep -x " + before[len(before)-1].row + " /data/rows")
-		s.member.Succeeds("mezzo volumes rm test_data")
+		s.member.Succeeds("mezzo volumes rm test_data --purge")
 		s.member.Succeeds("mezzo volumes restore shop_data --replace", "restored shop_data")
 		db.wentBack(before, "a restore")
 
