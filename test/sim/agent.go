@@ -25,6 +25,8 @@ type agent struct {
 	wake   alarm
 	steps  map[string]*step // on volumes, by ID
 
+	reported uint64 // the revision of the inventory that it has last sent to a master
+
 	changes    []change      // the records to write
 	waiting    []core.Effect // the effects that wait until the records are written
 	committing bool          // the loop waits for the disk
@@ -194,6 +196,7 @@ func (a *agent) hello() *link.Hello {
 	h := a.core.Hello()
 	h.Routes, h.Features, h.Generation = a.routes.resume(), features.Link.Handshake(""), 1
 	h.Beats, h.UptimeMillis = true, a.host.uptime().Milliseconds()
+	h.Disk, a.reported = a.host.describeDisk(), a.host.disk.revision
 	if change := a.w.options.Hello; change != nil {
 		change(h)
 	}
@@ -204,6 +207,7 @@ func (a *agent) attached(at *attempt, w *link.Welcome) {
 	a.host.disk.agentID, a.host.disk.boot = proto.CloneOf(w.GetAgentId()), a.host.boots
 	a.post(func() {
 		a.uplink = at
+		a.reportDisk()
 		a.routes.attached()
 		a.step(core.Attached{Welcome: w})
 	})

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -9,11 +10,14 @@ import (
 
 	"mezzo/agent/core"
 	"mezzo/agent/core/task"
+	agentlaunch "mezzo/agent/launch"
 	"mezzo/agent/probe"
 	"mezzo/agent/traffic"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/volumes"
 	"mezzo/components/services/taskinfo"
+	"mezzo/internal/sorted"
 	"mezzo/network/view"
 )
 
@@ -94,16 +98,10 @@ func (l launcher) fail(err error, exitCode *int) {
 
 // pull prepares the volumes, and gets the image.
 func (l launcher) pull() {
-	plan, volumes := &l.effect.Plan, l.host.disk.volumes
-	for _, name := range plan.NamedVolumes {
-		found, exists := volumes[name]
-		if !exists && slices.Contains(plan.ExistingVolumes, name) {
-			l.fail(fmt.Errorf("volume %s is missing", name), nil)
-			return
-		}
-		volumes[name] = found
+	if !l.checkData(l.effect.Plan.NamedVolumes) {
+		return
 	}
-	l.mounted = plan.NamedVolumes
+	l.mounted = l.effect.Plan.NamedVolumes
 	l.agent.after(l.host.chance.between(20*time.Millisecond, 2*time.Second), func() {
 		if l.task.label(taskinfo.LabelPullOnly) != "" {
 			l.fail(errors.New("no such command"), new(127))
@@ -116,6 +114,39 @@ func (l launcher) pull() {
 		l.await(func() bool { return l.agent.routes.view.Config().Subnet.IsValid() }, view.SubnetPatience, l.connect)
 	})
 }
+
+// checkData fails the launch, and returns false, unless it may use or create some volumes.
+func (l launcher) checkData(names []string) bool {
+	d := &l.host.disk
+	for _, name := range names {
+		dir, exists := d.volumes[name]
+		found := agentlaunch.Found{Exists: exists, Data: dir.data}
+		for _, retained := range sorted.Keys(d.aside) {
+			if of, _, _ := volumes.ParseAside(retained); of == name {
+				found.Retained = append(found.Retained, d.aside[retained].data.ID)
+			}
+		}
+		if err := l.effect.Plan.CheckData(name, found); err != nil {
+			l.fail(err, nil)
+			return false
+		}
+	}
+	return true
+}
+
+// createVolumes creates those of the container's volumes that the disk lacks.
+func (l launcher) createVolumes() {
+	for _, name := range l.mounted {
+		if _, exists := l.host.disk.volumes[name]; !exists {
+			data := l.effect.Plan.Claims[name].Data
+			data.ID = cmp.Or(data.ID, l.host.newDataID())
+			l.host.disk.volumes[name] = directory{data: data}
+			l.host.volumesChanged()
+		}
+	}
+}
+
+func (m *machine) newDataID() string { return fmt.Sprintf("%016x", m.chance.Uint64()) }
 
 // connect gives the container an address, and waits until the other agents know it.
 func (l launcher) connect() {
@@ -150,6 +181,10 @@ func (l launcher) start() {
 		l.fail(errors.New("its lease has run out"), nil)
 		return
 	}
+	if !l.checkData(c.mounted) {
+		return
+	}
+	l.createVolumes()
 	c.started, c.running = true, true
 	w.logf("%s starts on %s", c.task.id, c.host.name)
 	w.checks.started(c, l.effect.Plan.NamedVolumes)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	api "mezzo/api/services"
+	"mezzo/api/volumes"
 	"mezzo/components/services/core"
 	"mezzo/internal/sorted"
 )
@@ -20,14 +21,22 @@ type content struct {
 	older bool
 }
 
+// directory is one copy of a volume.
+type directory struct {
+	content
+	data     volumes.Identity
+	snapshot string // the ID of the snapshot that an Install has made it from, if any
+}
+
 // store has the volumes of one machine. All changes are synced.
 type store struct {
-	volumes  map[string]content
-	incoming map[string]string  // the ID of the snapshot in each incoming copy
-	aside    map[string]content // by "VOLUME@GENERATION"
-	// generation is that of each volume's copy, and seen is the highest that a step has named.
-	generation, seen map[string]int64
-	repositories     map[repository][]*snapshot
+	revision uint64 // grows with each change of the inventory
+	volumes  map[string]directory
+	incoming map[string]string    // the ID of the snapshot in each incoming copy
+	aside    map[string]directory // by "VOLUME@GENERATION"
+	// seen has the highest generation of each volume that a step has named, and retired the highest of a Retire.
+	seen, retired map[string]int64
+	repositories  map[repository][]*snapshot
 	// late marks the incoming copies (by volume) and the repositories that a step created after the scheduler had cancelled it or
 	// received its report. A real agent removes them after one or two days, which is longer than a story.
 	late map[any]bool
@@ -35,8 +44,8 @@ type store struct {
 
 func newStore() store {
 	return store{
-		volumes: map[string]content{}, incoming: map[string]string{}, aside: map[string]content{},
-		generation: map[string]int64{}, seen: map[string]int64{}, repositories: map[repository][]*snapshot{}, late: map[any]bool{},
+		volumes: map[string]directory{}, incoming: map[string]string{}, aside: map[string]directory{},
+		retired: map[string]int64{}, seen: map[string]int64{}, repositories: map[repository][]*snapshot{}, late: map[any]bool{},
 	}
 }
 
@@ -69,7 +78,8 @@ func (l *ledger) write(c *container) {
 		}
 		l.writes++
 		l.latest[name] = l.writes
-		c.host.disk.volumes[name] = content{write: l.writes}
+		found.content = content{write: l.writes}
+		c.host.disk.volumes[name] = found
 	}
 }
 

@@ -89,7 +89,7 @@ func parseService(name string, options []string, a arguments) *spec.Service {
 	return s
 }
 
-// up submits a service or a job, as a file that has only this one.
+// up submits a service or a job, as a file that has only this one. It never takes the place of another.
 func up(w *world, a arguments) { submit(w, parseService(a.word(0), a.step[2:], a), a) }
 
 // update changes some options of a service.
@@ -121,7 +121,7 @@ func submit(w *world, s *spec.Service, a arguments) {
 	w.user.submissions++
 	id := fmt.Sprint("up", w.user.submissions)
 	w.user.change(s.Name, "", p.Services[0].Clone(), func(c *core.Core) error {
-		_, err := c.Submit(w.now, api.Submission{ID: id, Project: p}, author)
+		_, err := c.Submit(w.now, api.Submission{ID: id, Project: p, Data: api.DataChoice{Leave: true}}, author)
 		return err
 	})
 }

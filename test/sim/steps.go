@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -85,8 +86,8 @@ type step struct {
 	id        string
 	agent     *agent
 	disk      *store
-	read      []content // by a Take
-	disturbed bool      // a container had one of its volumes when it began
+	read      []directory // by a Take
+	disturbed bool        // a container had one of its volumes when it began
 	cancelled bool
 	report    volumes.Report
 }
@@ -118,7 +119,7 @@ func (s *step) end() {
 	if s.cancelled {
 		return
 	}
-	if s.Retire != nil && s.disk.generation[s.Retire.Volume] < s.Retire.Generation && m.mounts(s.Retire.Volume) {
+	if r := s.retirement(); r != nil && s.disk.mustRetire(*r) && m.mounts(r.Volume) {
 		s.agent.after(time.Second, s.end)
 		return
 	}
@@ -173,9 +174,9 @@ func (s *step) apply() (name string, f volumes.Failure) {
 		return "fetch " + s.Fetch.Volume, f
 	case s.Install != nil:
 		return "install " + s.Install.Volume, s.install()
-	case s.Retire != nil:
-		s.setAside(s.Retire.Volume, s.Retire.Generation)
-		return "retire " + s.Retire.Volume, ""
+	case s.retirement() != nil:
+		s.retire(*s.retirement())
+		return "retire " + s.retirement().Volume, ""
 	case s.Discard != nil:
 		delete(s.disk.incoming, s.Discard.Volume)
 		return "discard " + s.Discard.Volume, ""
@@ -231,54 +232,96 @@ func (s *step) take() volumes.Failure {
 		}
 	}
 	for i, r := range s.Take.Volumes {
-		one := &snapshot{content: s.read[i], live: s.Take.Consistency == volumes.Live}
-		one.Snapshot = volumes.Snapshot{ID: fmt.Sprintf("%012x", len(w.ledger.snapshots)+1), Point: s.Take.Point, Time: w.now}
+		one := &snapshot{content: s.read[i].content, live: s.Take.Consistency == volumes.Live}
+		one.Snapshot = volumes.Snapshot{ID: fmt.Sprintf("%012x", len(w.ledger.snapshots)+1), Point: s.Take.Point, Time: w.now, Data: s.read[i].data}
+		if len(s.Take.Descents) > 0 {
+			one.Descent = s.Take.Descents[i]
+		}
 		one.older = one.older || !r.Store.Scratch // only a restore or a recovery reads it
 		all, key := s.open(r)
 		s.noteWrite(&w.machine(r.Store.Host).disk.store, key, all[key] != nil)
+		reported := one.Snapshot
+		reported.NewRepository = all[key] == nil
 		all[key] = append(all[key], one)
 		w.ledger.snapshots[one.ID] = one
-		s.report.Snapshots = append(s.report.Snapshots, one.Snapshot)
+		s.report.Snapshots = append(s.report.Snapshots, reported)
 	}
 	return ""
 }
 
 func (s *step) install() volumes.Failure {
-	d, what := s.disk, s.Install
+	d, what, m := s.disk, s.Install, s.agent.host
 	name := what.Volume
 	next, kept := d.aside[what.Aside]
 	switch {
-	case d.generation[name] == what.Generation && d.seen[name] == what.Generation:
-		s.setAside(name, what.Generation) // for the report
-		return ""
 	case d.seen[name] > what.Generation:
 		return volumes.Outdated
-	case s.agent.host.mounts(name):
+	case d.volumes[name].data.Generation == what.Generation:
+		s.reportAside(name, what.Generation)
+		return ""
+	case m.mounts(name):
 		return volumes.InUse
 	case what.Aside != "" && kept:
 		next.older = true
 	case what.Aside != "" || d.incoming[name] != what.Snapshot:
 		return volumes.Missing
 	default:
-		next = s.agent.w.ledger.snapshots[what.Snapshot].content
+		next.content = m.w.ledger.snapshots[what.Snapshot].content
 		delete(d.incoming, name)
 	}
-	s.setAside(name, what.Generation)
+	next.data, next.snapshot = volumes.Identity{ID: cmp.Or(what.ID, next.data.ID, m.newDataID()), Generation: what.Generation}, what.Snapshot
+	d.setAside(name, what.Generation)
 	delete(d.aside, what.Aside)
-	d.volumes[name], d.generation[name] = next, what.Generation
+	d.volumes[name], d.seen[name] = next, what.Generation
+	m.volumesChanged()
+	s.reportAside(name, what.Generation)
 	return ""
 }
 
-// setAside sets the copy of a volume aside if it is older than a generation.
-func (s *step) setAside(name string, generation int64) {
-	d, aside := s.disk, fmt.Sprint(name, "@", generation)
-	d.seen[name] = max(d.seen[name], generation)
-	if old, exists := d.volumes[name]; exists && d.generation[name] < generation {
-		d.aside[aside] = old
-		delete(d.volumes, name)
-		delete(d.generation, name)
+// retirement returns the Retire of the step, which may be a part of a Purge, or nil.
+func (s *step) retirement() *volumes.Retire {
+	if s.Purge != nil {
+		return &s.Purge.Retire
 	}
-	if _, exists := d.aside[aside]; exists {
+	return s.Retire
+}
+
+// isMeant reports whether a place has a copy with the data that a Retire names.
+func isMeant(copies map[string]directory, name string, r volumes.Retire) bool {
+	dir, exists := copies[name]
+	return exists && (r.ID == "" || r.ID == dir.data.ID)
+}
+
+// mustRetire reports whether a Retire sets the volume aside.
+func (d *store) mustRetire(r volumes.Retire) bool {
+	isOlder := isMeant(d.volumes, r.Volume, r) && d.volumes[r.Volume].data.Generation < r.Generation
+	return isOlder && !isMeant(d.aside, volumes.AsideName(r.Volume, r.Generation), r) && (r.ID != "" || d.retired[r.Volume] < r.Generation)
+}
+
+func (s *step) retire(r volumes.Retire) {
+	d, aside := s.disk, volumes.AsideName(r.Volume, r.Generation)
+	if d.mustRetire(r) {
+		d.setAside(r.Volume, r.Generation)
+	}
+	d.seen[r.Volume], d.retired[r.Volume] = max(d.seen[r.Volume], r.Generation), max(d.retired[r.Volume], r.Generation)
+	if s.Purge != nil && isMeant(d.aside, aside, r) {
+		delete(d.aside, aside)
+	}
+	s.agent.host.volumesChanged()
+	s.reportAside(r.Volume, r.Generation)
+}
+
+// setAside retains the copy of a volume, if there is one, for the step of a generation.
+func (d *store) setAside(name string, generation int64) {
+	if old, exists := d.volumes[name]; exists {
+		d.aside[volumes.AsideName(name, generation)] = old
+		delete(d.volumes, name)
+	}
+}
+
+func (s *step) reportAside(name string, generation int64) {
+	aside := volumes.AsideName(name, generation)
+	if _, exists := s.disk.aside[aside]; exists {
 		s.report.Aside = &volumes.Aside{Name: aside}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	v1 "mezzo/api/mesos/v1"
+	operator "mezzo/api/mesos/v1/master"
 	api "mezzo/api/services"
 	"mezzo/components/services/core"
 	"mezzo/components/services/core/event"
@@ -36,8 +37,11 @@ type tenant struct {
 	unacked  []*v1.TaskStatus // the updates that it has handled since then
 	answers  []func()         // tell users that their requests are saved
 	observer alarm
-	informed bool   // the core has got the agents
-	seen     []byte // as it last got them
+	informed bool      // the core has got the agents
+	seen     []byte    // as it last got them
+	seenAt   time.Time // when the master made that list
+
+	revisions map[string]uint64 // of the inventories that the core has, by the ID of the agent
 
 	shown []api.Project // the status that users see; nil until it is needed, and after each Flush
 }
@@ -57,7 +61,7 @@ func startTenant(leader *term, team string) *tenant {
 	if w.log.services[team] == nil {
 		w.log.services[team] = map[string][]byte{}
 	}
-	t := &tenant{term: leader, team: team, dirty: true}
+	t := &tenant{term: leader, team: team, dirty: true, revisions: map[string]uint64{}}
 	t.framework = framework{tenant: t, id: w.log.frameworks[team]}
 	t.asker = asker{tenant: t, wanted: map[string]*machine{}}
 	var err error
@@ -71,30 +75,43 @@ func startTenant(leader *term, team string) *tenant {
 	return t
 }
 
-// observe gives the core the list of agents, if that has changed.
-func (t *tenant) observe() {
-	agents, asked := t.agents(), t.w.now.Add(t.w.options.ClockError)
+// listAgents returns the answer to GET_AGENTS, without what changes all the time.
+func (t *tenant) listAgents() *operator.Response_GetAgents {
+	agents := t.agents()
 	for _, a := range agents.GetAgents() {
 		a.AllocatedResources, a.OfferedResources = nil, nil
 	}
 	if change := t.w.options.Agents; change != nil {
 		change(agents)
 	}
-	answer := t.w.encode(agents)
+	return agents
+}
+
+// observe asks for the list of agents, and repeats that.
+func (t *tenant) observe() {
+	agents, asked := t.listAgents(), t.w.now
 	t.pass(func() {
 		if t.observer.due.IsZero() {
 			t.observer.setAfter(observeInterval)
 		}
-		t.post(func() {
-			if !t.informed || !bytes.Equal(answer, t.seen) {
-				t.informed, t.seen = true, answer
-				t.handle(event.Agents{Agents: transfer(t.w, agents)})
-			}
-			if len(agents.GetSuspectAgents())+len(agents.GetUnreachableAgents()) > 0 {
-				t.handle(event.StillSilent{Asked: asked})
-			}
-		})
+		t.post(func() { t.inform(agents, asked, !t.informed) })
 	})
+}
+
+// inform gives the core a list of agents, if that is new, and their inventories. wait is as for fetchInventories.
+func (t *tenant) inform(agents *operator.Response_GetAgents, asked time.Time, wait bool) {
+	if asked.Before(t.seenAt) {
+		return
+	}
+	t.seenAt = asked
+	if answer := t.w.encode(agents); !t.informed || !bytes.Equal(answer, t.seen) {
+		t.informed, t.seen = true, answer
+		t.handle(event.Agents{Agents: transfer(t.w, agents)})
+	}
+	if len(agents.GetSuspectAgents())+len(agents.GetUnreachableAgents()) > 0 {
+		t.handle(event.StillSilent{Asked: asked.Add(t.w.options.ClockError)})
+	}
+	t.fetchInventories(agents, wait)
 }
 
 // status returns the status of the services. It asks the core once after each Flush, because which tasks are ready

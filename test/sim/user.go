@@ -85,6 +85,7 @@ func (u *user) ask() {
 		if u.asked != t {
 			return
 		}
+		tenant.inform(tenant.listAgents(), u.w.now, true /* wait */)
 		// An earlier attempt may have removed the service.
 		if err := r.apply(tenant.core); r.attempts == 0 || !errors.Is(err, errs.NotFound) {
 			u.w.must(err)
