@@ -151,7 +151,14 @@ func (u *upper) checkVolumes(ctx context.Context) error {
 	if err := checkOrigin(ctx, u.op, u.file, u.origin, volumes.Origins); err != nil {
 		return err
 	}
-	return checkImported(u.file, volumes.Volumes)
+	if len(u.file.Unseeded) == 0 {
+		return nil
+	}
+	ofTeam, err := u.op.Services().Volumes(ctx, services.Scope{}) // An imported volume may belong to no project yet.
+	if err != nil {
+		return err
+	}
+	return checkImported(u.file, ofTeam.Volumes)
 }
 
 func (u *upper) closeImages() {

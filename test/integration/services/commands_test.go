@@ -158,7 +158,7 @@ func (u *terminal) change() {
 	}
 	u.expect("mezzo restart store", 0, `store +healthy +1/1 +2`)
 	u.expect("mezzo logs store", 0, "^start 2\n$")
-	u.expect("DATA=./data/store mezzo up", 1, "would become a new, empty volume")
+	u.expect("DATA=./data/store mezzo up", 1, "store would start EMPTY")
 	u.expect("PORT=5050 mezzo up", 1, "port 5050/tcp is reserved for the masters", "!Plan for")
 	u.expect("PORT=31005 mezzo up --plan", 1, "agents offer to other tasks, 31000 to 32000")
 	u.expect("mezzo down web", 1, "run `mezzo down shop/web`")

@@ -160,5 +160,5 @@ func (u *terminal) stopAndStart() {
 	u.expect("mezzo start", 0, `shop/db +healthy +1/1 +1`)
 	u.expect("mezzo exec app sh -c 'echo $MODE; wget -qO- http://db/rows'", 0, "^new\n12 rows\n$")
 	u.expect("mezzo down -v -d", 1, "leave out -d")
-	u.expect("mezzo down -v", 0, "deleted volume shop_media")
+	u.expect("mezzo down -v", 0, "keep their data: shop_data", "!deleted volume") // They are imported, so the project has not created them.
 }

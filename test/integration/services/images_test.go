@@ -67,7 +67,7 @@ func TestImages(t *testing.T) {
 		user.Succeeds(read, "two,one,ab.")
 
 		user.Succeeds("mezzo down --volumes --purge")
-		if left := agent.Find(agent.WorkDir(), "-name '*.anon.*'"); left != "" {
+		if left := agent.Find(agent.WorkDir(), "-name '*.anon.*' -not -path '*/steps/*'"); left != "" {
 			t.Errorf("volumes are left:\n%s", left)
 		}
 		user.Succeeds("mezzo up")
