@@ -36,7 +36,9 @@ type Copy struct {
 
 // Copy returns the state of c, given its records as for New.
 func (c *Core) Copy(records map[string][]byte) Copy {
-	return Copy{cfg: c.store.Config, records: records, block: c.store.Block, quota: c.store.Cluster.Quota, bucket: c.volumes.Snapshots.Bucket()}
+	return Copy{
+		cfg: c.store.Config, records: records, block: c.store.Block, quota: c.store.Cluster.Quota, bucket: c.volumes.Snapshots.Bucket(),
+	}
 }
 
 // DryRun returns what a drain would do to the tasks, the volumes and the stored snapshots.

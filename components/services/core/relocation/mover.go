@@ -30,14 +30,14 @@ const maxOldCopies = 20
 
 // Mover is the transfer.World of a team. None of its own state is stored.
 type Mover struct {
-	store   *state.Store
-	volumes *volume.Manager
-	placer  *placement.Placer
+	store   *state.Store      // of the team
+	volumes *volume.Manager   // has its transfers and snapshots
+	placer  *placement.Placer // judges the targets
 
 	arrivals map[*transfer.Transfer]*arrival // of open transfers
 	// planned has the transfers of the plan that is being made, by the ID of their target, so that they don't count on the same room.
 	planned map[string]*promise
-	dryRuns dryRuns
+	dryRuns dryRuns // of recoveries; see protection.go
 
 	// setbacks has the volumes that should leave their agent and have not, by name. See evacuate.go.
 	setbacks map[string]setback
