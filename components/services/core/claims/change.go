@@ -115,7 +115,7 @@ func sameMounts(a, b *state.Claims) bool {
 
 // rows returns the rows of one of c.after, with the anonymous volumes that the request gives it.
 func (c *Change) rows(claims *state.Claims) []state.Claim {
-	all := c.Store.Expand(claims)
+	all := slices.DeleteFunc(c.Store.Expand(claims), c.dropsMount)
 	stem := ""
 	for _, name := range sorted.Keys(c.aliases) {
 		stem = cmp.Or(stem, spec.AnonymousStem(claims.Project, claims.Service))
@@ -130,6 +130,20 @@ func (c *Change) rows(claims *state.Claims) []state.Claim {
 		}
 	}
 	return all
+}
+
+// dropsMount reports whether the request takes the mount point of a row's anonymous volume out of its service. The core then does
+// not assume that the image has a VOLUME there.
+func (c *Change) dropsMount(row state.Claim) bool {
+	after := c.claimsAfter[row.Service]
+	if row.Mount.Kind != spec.AnonymousMount || after == nil {
+		return false
+	}
+	declares := func(claims *state.Claims) bool {
+		isIt := func(m spec.Mount) bool { return m.Target == row.Mount.Target }
+		return claims != nil && slices.ContainsFunc(claims.Mounts, isIt)
+	}
+	return !declares(after) && declares(c.Store.ClaimsOfService(c.project(), row.Service))
 }
 
 // keptClaims returns those of the file's services that the request leaves as they are.

@@ -94,7 +94,7 @@ func (c *Change) lossesOf(before *state.Claims) (all []loss) {
 		unchanged := func(heir state.Claim) bool {
 			return c.lookup(heir.Name) == l.data && heir.Mount.Subpath == was.Mount.Subpath
 		}
-		ours := l.data.Project == c.project() && !l.data.External
+		ours := was.HasOwn(l.data) && !l.data.External
 		goesNow := next != nil || s.Exists() && !c.stays(s)
 		switch {
 		case slices.ContainsFunc(l.heirs, unchanged):
@@ -147,7 +147,7 @@ func heirIn(claims *state.Claims, was state.Claim, image bool) []state.Claim {
 // service's only new mount if the data would be left behind.
 func (c *Change) heirInSameService(was state.Claim, next *spec.Service) []state.Claim {
 	claims := c.claimsAfter[next.Name]
-	if heirs := heirIn(claims, was, true); len(heirs) > 0 || c.mounts[c.Store.Lookup(was.Name)] != "" {
+	if heirs := heirIn(claims, was, !c.dropsMount(was)); len(heirs) > 0 || c.mounts[c.Store.Lookup(was.Name)] != "" {
 		return heirs
 	}
 	var added []state.Claim
@@ -329,17 +329,26 @@ func (c *Change) leave(l loss) {
 	})
 }
 
-// releaseReplaced forgets the claims of the services that are down, if the file mounts all their data.
+// releaseReplaced forgets the claims of the services that the file lacks, and that are down or going, if it mounts all their data.
 func (c *Change) releaseReplaced() {
-	for _, down := range c.Store.DownClaims(c.project()) {
+	for _, before := range c.claimsOf(c.project()) {
+		s := c.Store.Service(before.Project, before.Service)
+		noClaims := s != nil && (s.Unclaimed || len(c.Store.Expand(before)) == 0)
+		if c.inFile(before.Service) || s.Exists() && c.stays(s) || noClaims {
+			continue
+		}
 		c.later = append(c.later, func() {
 			unused := func(row state.Claim) bool {
 				v := c.Store.Lookup(row.Name)
 				return v.HasData() && c.mounts[v] == ""
 			}
-			if !c.inFile(down.Service) && !slices.ContainsFunc(c.Store.Expand(down), unused) {
-				c.Store.ReleaseClaims(down.Project, down.Service)
+			if slices.ContainsFunc(c.Store.Expand(before), unused) {
+				return
 			}
+			if s != nil {
+				s.Edit().Unclaimed = true
+			}
+			c.Store.ReleaseClaims(before.Project, before.Service)
 		})
 	}
 }

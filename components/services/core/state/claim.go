@@ -35,6 +35,12 @@ type Claim struct {
 	Name    string     // see Store.Lookup
 }
 
+// HasOwn reports whether the row's volume has data of the row's project. That includes data which the project has kept under a
+// further name while another one still used it. v may be nil.
+func (c Claim) HasOwn(v *Volume) bool {
+	return v.HasData() && (v.Project == c.Project || v.Name != c.Name)
+}
+
 // ClaimsOf returns the claims that a service would have with a spec and a number of replicas.
 func ClaimsOf(project string, s *spec.Service, replicas int) *Claims {
 	c := &Claims{Project: project, Service: s.Name, Global: s.Global, KeepsAnonymous: s.KeepsVolumes()}
@@ -118,23 +124,22 @@ func (s *Service) keepClaims() {
 	if s.OneOff != nil || s.Current == nil || s.Unclaimed {
 		return
 	}
-	unused := func(row Claim) bool { // Another service of the project may have taken its place.
-		v := s.Store.Lookup(row.Name)
-		return v.HasData() && v.Project == s.Project && !slices.ContainsFunc(SortedServices(v.Services), s.sameProject)
-	}
-	if c := s.Claims(); slices.ContainsFunc(s.Store.Expand(c), unused) {
+	if c := s.Claims(); s.Store.hasOwnData(c) {
 		s.Store.addDownClaims(c)
 		s.Store.Journal.Put("claims/"+c.Title(), c)
 	}
 }
 
-func (s *Service) sameProject(other *Service) bool { return other.Project == s.Project }
-
 func (st *Store) hasOwnData(c *Claims) bool {
-	return slices.ContainsFunc(st.Expand(c), func(row Claim) bool {
-		v := st.Lookup(row.Name)
-		return v.HasData() && v.Project == c.Project
-	})
+	return slices.ContainsFunc(st.Expand(c), func(row Claim) bool { return row.HasOwn(st.Lookup(row.Name)) })
+}
+
+// ClaimsOfService returns the claims of a service, also if it is down, or nil.
+func (st *Store) ClaimsOfService(project, service string) *Claims {
+	if s := st.Service(project, service); s != nil {
+		return s.Claims()
+	}
+	return st.downClaims[project][service]
 }
 
 // HasDownClaims reports whether a service is down, and has claims.

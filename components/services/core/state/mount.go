@@ -253,7 +253,12 @@ func (sl *Slot) Kept(v *Version) []string {
 	if !v.Spec.KeepsVolumes() {
 		return nil
 	}
-	return sl.Service.Store.ResolveAll(sl.Service.AnonymousVolumes()[sl.Number])
+	store := sl.Service.Store
+	all := store.ResolveAll(sl.Service.AnonymousVolumes()[sl.Number])
+	if hidden := func(name string) bool { return store.Volumes[name].HiddenBy(v.Spec.Task.Mounts) }; slices.ContainsFunc(all, hidden) {
+		return slices.DeleteFunc(slices.Clone(all), hidden)
+	}
+	return all
 }
 
 // withKept returns the names of some volumes, followed by those of the anonymous ones that are not among them.

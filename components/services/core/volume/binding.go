@@ -40,9 +40,10 @@ func TaskLaunched(t *state.Task) (all []effect.Volume) {
 	for _, name := range sl.Service.AnonymousVolumes()[sl.Number] {
 		switch v := store.Lookup(name); {
 		case slices.ContainsFunc(all, func(mount effect.Volume) bool { return mount.Name == v.Name }):
+		case v.HiddenBy(t.Version.Spec.Task.Mounts):
 		case v.Name == name:
 			add(name, effect.Volume{})
-		case !v.HiddenBy(t.Version.Spec.Task.Mounts):
+		default:
 			add(v.Name, effect.Volume{Target: v.Target})
 		}
 	}
