@@ -3,7 +3,6 @@ package sim
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -34,6 +33,9 @@ const (
 	WrongVictim   Kind = "a task was preempted against its terms"
 	WrongShare    Kind = "a team has the wrong share"
 	Lost          Kind = "something acknowledged is lost"
+	WrongData     Kind = "a task lacks its predecessor's rows"
+	Undeleted     Kind = "a task has removed data"
+	Discarded     Kind = "the latest snapshot is one that the user has discarded"
 	NoCopy        Kind = "no complete copy of a volume"
 	FalseReady    Kind = "false ready"
 	FalseRoute    Kind = "traffic to a dead task"
@@ -90,10 +92,12 @@ type launched struct {
 	id, service string        // the task's ID, and the name of its service or job
 	info        *v1.TaskInfo  // as the leader has first sent it
 	container   *container    // nil until its program starts
+	placed      time.Duration // when a leader first sent it, since the beginning of the story
 	began       time.Duration // when its program started, since the beginning of the story
 	ended       time.Duration // when the program ended
 	succeeded   bool          // it exited with 0
 	killed      bool          // a leader has decided to kill it
+	abandoned   bool          // the user has removed its volume
 
 	reportedTo *term         // the last leader that has got a message with its end; nil if none has
 	reported   time.Duration // when that leader first got one
@@ -166,10 +170,10 @@ func (c *checks) placed(t *term, m *machine, info *v1.TaskInfo) {
 	w, id := c.w, info.GetTaskId().GetValue()
 	task := c.tasks[id]
 	if task == nil { // a one-off job keeps its ID when it is launched again
-		task = &launched{id: id, service: strings.TrimPrefix(info.GetName(), project+"/"), info: info}
+		task = &launched{id: id, service: strings.TrimPrefix(info.GetName(), project+"/"), info: info, placed: w.elapsed}
 		c.tasks[id] = task
 	}
-	if task.label(labelEvery) == "" {
+	if task.label(labelEvery) == "" && !failsOnPurpose(task) {
 		c.placings++
 	}
 	if t != w.log.leader {
@@ -185,21 +189,14 @@ func (c *checks) placed(t *term, m *machine, info *v1.TaskInfo) {
 	}
 }
 
-// started checks a program that has just started, and writes to the volumes.
-func (c *checks) started(started *container, volumes []string) {
+// started checks a program that has just started, and lets it write.
+func (c *checks) started(started *container) {
 	w, t := c.w, started.task
 	if t.container != nil {
 		w.fail(RanTwice, "%s has started on %s, and now on %s", t.id, t.container.host.name, started.host.name)
 	}
-	t.container, t.began, started.volumes = started, w.elapsed, volumes
-	for _, name := range volumes {
-		for _, other := range w.running() {
-			if other != started && slices.Contains(other.volumes, name) {
-				w.fail(TwoWriters, "%s on %s and %s on %s write to %s", other.task.id, other.host.name, t.id, started.host.name, name)
-			}
-		}
-	}
-	w.ledger.write(started)
+	t.container, t.began = started, w.elapsed
+	w.ledger.started(started)
 	checkTerms(w, t)
 	for _, other := range w.running() {
 		o := other.task
@@ -234,10 +231,10 @@ func (c *checks) whyNotReady(id string) string {
 	// An agent that returns from a silence counts as present before it has reported all that happened meanwhile.
 	k := c.contacts[t.container.host.index]
 	excused := now-k.since <= bound && (t.reportedTo != c.w.log.leader || now-t.reported <= reactionTime)
-	if dead := now - t.ended; !t.container.running && dead > bound && !excused {
+	if dead := now - max(t.ended, c.w.backups.led); !t.container.running && dead > bound && !excused {
 		return fmt.Sprintf("it ended %v ago", dead.Round(time.Millisecond))
 	}
-	if silence := now - k.last; silence > bound {
+	if silence := now - max(k.last, c.w.backups.led); silence > bound {
 		return fmt.Sprintf("%s has been silent for %v", t.container.host.name, silence.Round(time.Millisecond))
 	}
 	return ""
@@ -266,6 +263,9 @@ func (c *checks) checkReady() {
 // checkRoutes checks the views of the agents that have been in touch with the leader for some time.
 func (c *checks) checkRoutes() {
 	w := c.w
+	if w.backups.restores > 0 { // restored masters hold the routes back until the agents have returned
+		return
+	}
 	for _, m := range w.machines {
 		if m.agent == nil || m.agent.frozen || m.agent.uplink == nil || !c.inTouch(m, w.options.Bounds.Ready) {
 			continue

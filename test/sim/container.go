@@ -14,7 +14,9 @@ import (
 	"mezzo/agent/probe"
 	"mezzo/agent/traffic"
 	"mezzo/api/ids"
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/services/spec"
 	"mezzo/api/volumes"
 	"mezzo/components/services/taskinfo"
 	"mezzo/internal/sorted"
@@ -23,15 +25,17 @@ import (
 
 // container is a model of a container. The labels of its task say what its program does; see parseService.
 type container struct {
-	id       ids.ContainerID // the agent has chosen it
-	host     *machine        // its machine
-	task     *launched       // what it runs
-	memBytes int64           // its limit
-	address  netip.Addr      // invalid until it has joined the cluster network
-	networks []*v1.NetworkInfo
-	mounted  []string // the volumes that it has, until it is removed
-	volumes  []string // the volumes that its program writes to
-	lease    lease
+	id        ids.ContainerID // the agent has chosen it
+	host      *machine        // its machine
+	task      *launched       // what it runs
+	memBytes  int64           // its limit
+	address   netip.Addr      // invalid until it has joined the cluster network
+	networks  []*v1.NetworkInfo
+	mounted   []string        // the volumes that it has, until it is removed
+	volume    string          // the one that its program writes to; empty if none, or if the user has removed it
+	anonymous bool            // the agent has chosen the name of that volume
+	reported  []labels.Volume // its anonymous volume, once its program has started and so has written to it
+	lease     lease
 
 	aborted          bool   // the agent has given up the launch
 	started, running bool   // its program has started, and has not ended
@@ -69,7 +73,33 @@ func launch(a *agent, e core.Launch) {
 	gone := func() bool {
 		return !slices.ContainsFunc(e.After, func(p core.Predecessor) bool { return a.host.container(p.Container) != nil })
 	}
-	l.await(gone, time.Hour, l.pull)
+	l.await(gone, time.Hour, l.findVolume)
+}
+
+// target returns the directory that the program writes to.
+func (l launcher) target() string {
+	return cmp.Or(l.host.w.ledger.layouts[l.task.number(labelLayout)].target, "/data")
+}
+
+// findVolume finds the volume that the program will write to. If that is an anonymous one, it waits until no other container has it.
+func (l launcher) findVolume() {
+	plan := &l.effect.Plan
+	for _, m := range plan.Spec.Mounts {
+		named := slices.IndexFunc(plan.NamedVolumes, func(name string) bool { return m.Source == agentlaunch.NamedPath(plan.NamedDir, name) })
+		switch {
+		case m.Target != l.target():
+		case m.Anonymous:
+			l.volume, l.anonymous = spec.AnonymousName(plan.AnonymousPrefix, m.Target), true
+		case named >= 0:
+			l.volume = plan.NamedVolumes[named]
+		}
+	}
+	if !l.anonymous {
+		l.pull()
+		return
+	}
+	holds := func(c *container) bool { return c.anonymous && slices.Contains(c.mounted, l.volume) }
+	l.await(func() bool { return !slices.ContainsFunc(l.host.containers, holds) }, time.Hour, l.pull)
 }
 
 // await calls next when a condition holds, or after a time. An aborted launch fails instead.
@@ -98,10 +128,12 @@ func (l launcher) fail(err error, exitCode *int) {
 
 // pull prepares the volumes, and gets the image.
 func (l launcher) pull() {
-	if !l.checkData(l.effect.Plan.NamedVolumes) {
+	if l.mounted = l.effect.Plan.NamedVolumes; l.anonymous {
+		l.mounted = append(slices.Clip(l.mounted), l.volume)
+	}
+	if !l.checkData(l.mounted) {
 		return
 	}
-	l.mounted = l.effect.Plan.NamedVolumes
 	l.agent.after(l.host.chance.between(20*time.Millisecond, 2*time.Second), func() {
 		if l.task.label(taskinfo.LabelPullOnly) != "" {
 			l.fail(errors.New("no such command"), new(127))
@@ -185,9 +217,12 @@ func (l launcher) start() {
 		return
 	}
 	l.createVolumes()
+	if c.anonymous {
+		c.reported = []labels.Volume{{Name: c.volume, Target: l.target(), Written: true, ID: c.host.disk.volumes[c.volume].data.ID}}
+	}
 	c.started, c.running = true, true
 	w.logf("%s starts on %s", c.task.id, c.host.name)
-	w.checks.started(c, l.effect.Plan.NamedVolumes)
+	w.checks.started(c)
 	if takes, err := time.ParseDuration(c.task.label(labelTakes)); c.task.label(labelRanks) != "" {
 		w.gangs.started(c.task, takes)
 	} else if err == nil {
@@ -196,7 +231,7 @@ func (l launcher) start() {
 	c.guard()
 	w.notice("start", c.host)
 	l.agent.after(c.host.chance.between(time.Millisecond, 50*time.Millisecond), func() {
-		l.agent.tell(core.Launched{Container: c.id, PID: 1, User: "0", Networks: c.networks, ImageDigest: imageDigest})
+		l.agent.tell(core.Launched{Container: c.id, PID: 1, User: "0", Networks: c.networks, ImageDigest: imageDigest, Volumes: c.reported})
 		c.watch(l.agent)
 	})
 }
@@ -205,7 +240,7 @@ func (l launcher) start() {
 func (c *container) watch(a *agent) {
 	if c.watcher = a; !c.running {
 		a.after(time.Millisecond, func() {
-			a.tell(core.Exited{Container: c.id, Exit: task.Exited{Code: c.exitCode, LeaseEnd: c.leaseEnd()}})
+			a.tell(core.Exited{Container: c.id, Exit: task.Exited{Code: c.exitCode, LeaseEnd: c.leaseEnd()}, Volumes: c.reported})
 		})
 	}
 }

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -10,16 +11,6 @@ import (
 	"mezzo/components/services/core"
 	"mezzo/internal/sorted"
 )
-
-// writeInterval is the time between two writes of a program to each of its volumes. It also writes when it starts and ends.
-const writeInterval = 700 * time.Millisecond
-
-// content is a model of the files of a volume.
-type content struct {
-	write int // the number of its last write, unique in the story; 0 if it is empty
-	// older is set if a user has asked for this data although it may lack writes, and no task has had it since.
-	older bool
-}
 
 // directory is one copy of a volume.
 type directory struct {
@@ -49,65 +40,19 @@ func newStore() store {
 	}
 }
 
-// ledger knows what programs have written. Each write counts as acknowledged.
-type ledger struct {
-	w         *world
-	writes    int
-	latest    map[string]int       // the last write to each volume
-	snapshots map[string]*snapshot // all that were ever taken, by ID
-	closed    map[string]bool      // the IDs of the steps that a scheduler has cancelled, or whose report it has got
-}
-
-func newLedger(w *world) *ledger {
-	l := &ledger{w: w, latest: map[string]int{}, snapshots: map[string]*snapshot{}, closed: map[string]bool{}}
-	w.outside.every(writeInterval, func() {
-		for _, c := range w.running() {
-			l.write(c)
-		}
-	})
-	w.outside.every(11*time.Second, l.checkCopies)
-	return l
-}
-
-// write lets a program write to its volumes, which must have all earlier writes.
-func (l *ledger) write(c *container) {
-	for _, name := range c.volumes {
-		found := c.host.disk.volumes[name]
-		if found.write != l.latest[name] && !found.older {
-			l.w.fail(Lost, "%s on %s finds write %d in %s, but the last one was %d", c.task.id, c.host.name, found.write, name, l.latest[name])
-		}
-		l.writes++
-		l.latest[name] = l.writes
-		found.content = content{write: l.writes}
-		c.host.disk.volumes[name] = found
-	}
-}
-
-// checkCopies checks that the agent which the leader names for a volume has all its writes, or the data that a user has asked for.
-func (l *ledger) checkCopies() {
-	t := l.w.leader()
-	if t == nil || t.tenant.busy { // the core may be ahead of the log
-		return
-	}
-	for _, v := range t.tenant.core.Volumes("") {
-		if m := l.w.machine(v.Host); m != nil {
-			if found := m.disk.volumes[v.Name]; found.write != l.latest[v.Name] && !found.older {
-				l.w.fail(NoCopy, "%s is on %s, which has write %d and not %d", v.Name, m.name, found.write, l.latest[v.Name])
-			}
-		}
-	}
-}
-
 // whyTransferring returns why the volumes are not at rest, or "".
 func (w *world) whyTransferring(t *tenant) string {
 	for _, one := range t.core.Transfers("") {
-		if one.Phase.Active() {
+		if one.Phase.Active() && (one.Phase != api.Resuming || !w.file.blocksDrains) {
 			return "the " + string(one.Kind) + " of " + one.Volumes[0].Name + " is " + string(one.Phase) + ": " + one.Message
 		}
 	}
+	if w.backups.restores > 0 { // The masters no longer know what the lost ones have begun.
+		return ""
+	}
 	for _, v := range t.core.Volumes("") {
 		for _, m := range w.machines {
-			if m.name != v.Host && m.disk.volumes[v.Name].write != 0 {
+			if one := m.disk.volumes[v.Name].lineage(); m.name != v.Host && one != nil && one.known != 0 {
 				return m.name + " has not set its copy of " + v.Name + " aside"
 			}
 		}
@@ -139,15 +84,22 @@ func (u *user) try(what string, apply func(*core.Core) error) {
 
 func anyVolume(string) error { return nil }
 
-// startTransfer returns the operation that asks for a transfer of a volume, to a host if the step names one.
+// startTransfer returns the operation that asks for a transfer of a volume, to a host if the step names one. A restore with the
+// argument "first" takes the oldest snapshot.
 func startTransfer(kind api.TransferKind) func(*world, arguments) {
 	return func(w *world, a arguments) {
-		req := api.TransferRequest{Kind: kind, ID: fmt.Sprint(w.chance.Uint64()), Volume: a.word(0), Replace: kind == api.Restore}
-		if len(a.step) > 2 && len(a.hosts(1)) == 1 {
+		req := api.TransferRequest{Kind: kind, ID: fmt.Sprint(w.chance.Uint64()), Replace: kind == api.Restore || kind == api.Undelete}
+		first := slices.Contains(a.step, "first")
+		if len(a.step) > 2 && !first && len(a.hosts(1)) == 1 {
 			req.Agent = a.hosts(1)[0].name
 		}
 		w.user.try(a.step.String(), func(c *core.Core) error {
-			_, err := c.StartTransfers(w.now, req, author.Name, anyVolume)
+			req.Volume = cmp.Or(req.Volume, w.volumeName(a.word(0)))
+			if all := c.Snapshots(w.now).Snapshots(req.Volume); first && len(all) > 0 {
+				req.Snapshot = slices.MinFunc(all, func(a, b api.Snapshot) int { return a.Time.Compare(b.Time) }).ID
+			}
+			plan, err := c.StartTransfers(w.now, req, author.Name, anyVolume)
+			w.ledger.planned(plan.Transfers, first)
 			return err
 		})
 	}
@@ -155,14 +107,15 @@ func startTransfer(kind api.TransferKind) func(*world, arguments) {
 
 func cancelTransfer(w *world, a arguments) {
 	w.user.try(a.step.String(), func(c *core.Core) error {
-		_, err := c.CancelTransfer(w.now, a.word(0), author.Name, anyVolume)
+		_, err := c.CancelTransfer(w.now, w.volumeName(a.word(0)), author.Name, anyVolume)
 		return err
 	})
 }
 
 func takeSnapshot(w *world, a arguments) {
-	cmd := api.SnapshotCommand{Verb: api.TakeSnapshot, ID: fmt.Sprint(w.chance.Uint64()), Volumes: []string{a.word(0)}}
+	cmd := api.SnapshotCommand{Verb: api.TakeSnapshot, ID: fmt.Sprint(w.chance.Uint64())}
 	w.user.try(a.step.String(), func(c *core.Core) error {
+		cmd.Volumes = []string{w.volumeName(a.word(0))}
 		_, err := c.Snapshots(w.now).Command(cmd)
 		return err
 	})
@@ -183,7 +136,8 @@ func recoverMachine(w *world, a arguments) {
 		w.after(after, func() {
 			w.user.try("recover "+m.name, func(c *core.Core) error {
 				req := api.TransferRequest{Kind: api.Recover, Agent: m.name, Off: m.faults.off > 0}
-				_, err := c.StartTransfers(w.now, req, author.Name, anyVolume)
+				plan, err := c.StartTransfers(w.now, req, author.Name, anyVolume)
+				w.ledger.planned(plan.Transfers, false /* chosenByUser */)
 				return err
 			})
 		})

@@ -1,8 +1,11 @@
 package sim
 
 import (
+	"maps"
 	"slices"
 	"time"
+
+	"mezzo/agent/core"
 )
 
 // strike increments some fault counters for a time.
@@ -67,6 +70,18 @@ func restartAgent(w *world, a arguments) {
 	for _, m := range a.hosts(0) {
 		if m.agent != nil && !m.agent.frozen {
 			m.agent.stop(func() { w.strike(d, &m.faults.agentDown) })
+		}
+	}
+}
+
+// renewAgent kills an agent, and removes its ID as an operator may. It starts again after the duration, with the same volumes.
+func renewAgent(w *world, a arguments) {
+	for _, m := range a.hosts(0) {
+		if w.user.draining == nil || w.user.draining.host != m {
+			w.strike(a.duration(1), &m.faults.agentDown)
+			d := &m.disk
+			d.agentID, d.routes, d.olderRoutes = nil, nil, nil
+			maps.DeleteFunc(d.records, func(key core.Key, _ []byte) bool { return key.Kind != core.ConvertedRecord })
 		}
 	}
 }

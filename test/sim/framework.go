@@ -127,6 +127,7 @@ func (f *framework) perform(e *effect.Effects, unacked []*v1.TaskStatus, done fu
 	f.tenant.w.gangs.checkLaunches(e)
 	calls := f.callsFor(e)
 	for _, s := range unacked {
+		f.tenant.w.ledger.saved(s)
 		if len(s.GetUuid()) > 0 {
 			ack := &wire.Call_Acknowledge{AgentId: s.GetAgentId(), TaskId: s.GetTaskId(), Uuid: s.GetUuid()}
 			calls = append(calls, &wire.Call{Type: wire.Call_ACKNOWLEDGE.Enum(), Acknowledge: ack})

@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 )
@@ -19,6 +20,9 @@ type generator struct {
 // contestEvery says which seeds give a story about teams that compete. Such a story costs more than twice as much as others.
 const contestEvery = 10
 
+// editsEvery says which seeds give a story about edits of a file: 3, 8, 13 and so on.
+const editsEvery = 5
+
 // Generate returns the story of a seed.
 func Generate(seed uint64) Story {
 	g := &generator{random: newRandom(seed, "story"), story: Story{Seed: seed}}
@@ -26,6 +30,10 @@ func Generate(seed uint64) Story {
 	g.pace = pick(g.random, 3*time.Second, 10*time.Second, 10*time.Second, 40*time.Second)
 	if seed%contestEvery == 0 {
 		g.addContest()
+		return g.story
+	}
+	if seed%editsEvery == editsEvery-2 {
+		g.addEdits()
 		return g.story
 	}
 	for _, o := range operations {
@@ -109,6 +117,59 @@ func (g *generator) addContest() {
 	}
 }
 
+// editSteps has the kinds of steps for addEdits. Semicolons separate the steps of one kind.
+var editSteps = []string{
+	"edit DATABASE EDIT ANSWERS", "edit DATABASE EDIT ANSWERS", "edit DATABASE EDIT ANSWERS", "edit DATABASE EDIT EDIT ANSWERS",
+	"edit DATABASE service=NUMBER image=NUMBER ANSWERS", "edit DATABASE ANSWERS",
+	"db-down DATABASE", "db-down a; wait MOMENT; edit a EDIT ANSWERS", "db-down a; wait MOMENT; edit a mode=MODE ANSWERS",
+	"db-scale DATABASE NUMBER ANSWERS", "db-rollback DATABASE ANSWERS",
+	"remove SEAT force", "db-down a; wait MOMENT; remove SEAT", "isolate HOST OUTAGE; wait 15s; remove SEAT force",
+	"undelete SEAT", "purge SEAT",
+	"snapshot SEAT", "restore SEAT", "move SEAT", "return SEAT", "recover HOST OUTAGE",
+	"snapshot a.1; wait 8s; snapshot a.1; wait 8s; restore a.1 first; wait 20s",
+	"drain HOST OUTAGE", "new-id HOST DURATION",
+	"back-up", "back-up; edit DATABASE EDIT ANSWERS; wait MOMENT; restore-masters", "restore-masters",
+	"power-off HOST DURATION", "power-off all DURATION", "kill-master leader DURATION", "kill-agent HOST DURATION", "isolate HOST DURATION",
+}
+
+// addEdits adds the steps of a user who edits a file with one or two databases, and answers the plans' questions at random.
+func (g *generator) addEdits() {
+	kinds := []string{editSteps[0]}
+	for _, kind := range editSteps {
+		kinds = append(kinds, slices.Repeat([]string{kind}, pick(g.random, 0, 0, 1, 2))...)
+	}
+	g.add("edit a SHAPE")
+	g.add("wait MOMENT")
+	for range 8 + g.IntN(20) {
+		for usage := range strings.SplitSeq(pick(g.random, kinds...), ";") {
+			g.add(usage)
+		}
+		g.add(pick(g.random, "await EVENT", "wait MOMENT", "wait MOMENT", "wait 15s"))
+	}
+}
+
+// fillEdit is like fill for the words of addEdits.
+func (g *generator) fillEdit(word string) string {
+	switch word {
+	case "DATABASE":
+		return pick(g.random, "a", "a", "a", "b")
+	case "SEAT":
+		return g.fill("DATABASE") + pick(g.random, ".1", ".1", ".2", ".3")
+	case "MODE":
+		return pick(g.random, "global", "replicated")
+	case "SHAPE":
+		return pick(g.random, "kind=named", "kind=named", "kind=own replicas=2", "kind=own mode=global", "kind=anonymous replicas=2",
+			"kind=anonymous mode=global")
+	case "ANSWERS":
+		return pick(g.random, "", "keep", "keep", "leave", "keep leave", "share", "keep share", "keep leave share") + pick(g.random, "", " prune")
+	case "EDIT":
+		return placeholder.ReplaceAllStringFunc(pick(g.random, "service=NUMBER", "volume=vNUMBER", "volume=vNUMBER", "volume=DATABASE", "project",
+			"image=NUMBER", "image=bad", "kind="+pick(g.random, namedKind, ownKind, anonymousKind), "target="+pick(g.random, "/data", "/var/db"),
+			"replicas="+pick(g.random, "1", "2", "3"), "host="+pick(g.random, "h1", "h2", "h3", "any", "any")), g.fill)
+	}
+	panic("no value for " + word)
+}
+
 // choose returns the usage of a random operation.
 func (g *generator) choose() string {
 	for {
@@ -181,7 +242,7 @@ func (g *generator) fill(word string) string {
 	case "PROGRAM":
 		return "takes=" + g.duration(100*time.Millisecond, 20*time.Second) + some("", "", "", "exit=1") + some("", "", "", "stubborn")
 	}
-	panic("no value for " + word)
+	return g.fillEdit(word)
 }
 
 func (g *generator) duration(low, high time.Duration) string {

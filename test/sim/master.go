@@ -28,6 +28,7 @@ type term struct {
 	rival    *rival     // nil unless it has subscribed
 	reuser   *reuser    // nil unless the reuser has subscribed
 	wake     alarm      // when the core wants the next Tick
+	paused   bool       // it has begun in the pause after a restore
 
 	stores, saved int      // how many Store effects there were, and how many are committed
 	held          []output // the outputs that wait for a commit or for the lease, in order
@@ -58,7 +59,7 @@ func startTerm(m *machine, number int) *term {
 	w := m.w
 	t := &term{
 		process: m.master.part(), w: w, host: m, chance: newRandom(w.story.Seed, fmt.Sprint("term ", number)),
-		streams: map[core.ConnID]*stream{},
+		streams: map[core.ConnID]*stream{}, paused: w.log.paused(),
 	}
 	w.terms = append(slices.DeleteFunc(w.terms, func(old *term) bool { return old.dead }), t)
 	w.logf("%s leads", m.name)

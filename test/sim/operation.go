@@ -53,7 +53,19 @@ var operations = []operation{
 	{"cancel VOLUME", 1, cancelTransfer},
 	{"recover HOST OUTAGE", 2, recoverMachine},
 
+	// What users do with the databases of a file; see addEdits.
+	{"edit DATABASE EDIT ANSWERS", 0, submitFile},
+	{"db-down DATABASE", 0, commandFile(api.Down)},
+	{"db-scale DATABASE NUMBER ANSWERS", 0, commandFile(api.Scale)},
+	{"db-rollback DATABASE ANSWERS", 0, commandFile(api.Rollback)},
+	{"remove SEAT", 0, removeVolume},
+	{"undelete SEAT", 0, startTransfer(api.Undelete)},
+	{"purge SEAT", 0, purgeVolume},
+	{"back-up", 0, backUp},
+
 	// Faults.
+	{"restore-masters", 0, restoreMasters},
+	{"new-id HOST DURATION", 0, renewAgent},
 	{"power-off HOST DURATION", 8, powerOff},
 	{"power-off all DURATION", 1, powerOff},
 	{"kill-agent HOST DURATION", 6, onHosts(func(f *faults) *int { return &f.agentDown })},

@@ -21,19 +21,20 @@ func (d *drainage) checkTurn(t *tenant, e api.Event) {
 	}
 	w := d.w
 	task := w.checks.tasks[e.Task]
-	if task == nil || task.container == nil || len(task.container.volumes) == 0 {
+	// The check does not follow the edits of the user's file.
+	if task == nil || task.container == nil || task.container.volume == "" || task.number(labelLayout) > 0 {
 		return
 	}
 	now, before := task.container, d.turn.stopped
 	byDrain := func(move api.Transfer) bool {
-		has := func(v api.TransferVolume) bool { return v.Name == now.volumes[0] }
+		has := func(v api.TransferVolume) bool { return v.Name == now.volume }
 		return move.Phase.Active() && move.User == "" && slices.ContainsFunc(move.Volumes, has)
 	}
 	if !slices.ContainsFunc(t.core.Transfers(""), byDrain) {
 		return
 	}
 	unchanged := before != nil && w.user.services[before.task.service] == d.turn.promise && len(w.user.requests) == 0
-	if unchanged && before.volumes[0] != now.volumes[0] && !hasSuccessor(w, before) {
+	if unchanged && before.volume != now.volume && !hasSuccessor(w, before) {
 		w.fail(TwoMembers, "%s stops, and no task has followed %s", task.id, before.task.id)
 	}
 	d.turn = turn{now, w.user.services[task.service]}
@@ -42,7 +43,7 @@ func (d *drainage) checkTurn(t *tenant, e api.Event) {
 // hasSuccessor reports whether a later program has started with the volume of a container.
 func hasSuccessor(w *world, c *container) bool {
 	for _, t := range w.checks.tasks {
-		if t.container != nil && t.began > c.task.began && slices.Contains(t.container.volumes, c.volumes[0]) {
+		if t.container != nil && t.began > c.task.began && t.container.volume == c.volume {
 			return true
 		}
 	}

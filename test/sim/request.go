@@ -24,6 +24,7 @@ const (
 	labelJob      = "job"          // differs for each step that describes a job
 	labelFailover = "failover"     // its volumes get a snapshot each minute, and fail over
 	labelEvery    = "every"        // its job has a schedule
+	labelLayout   = "layout"       // the index in ledger.layouts of a database of the user's file
 
 	labelPreemptible = "preemptible" // as in its job
 	labelTeam        = "team"        // the team of its one-off job, if that is not mainTeam
@@ -171,7 +172,7 @@ type drainage struct {
 // drain drains a machine for a time, unless another drain is under way.
 func drain(w *world, a arguments) {
 	hosts := a.hosts(0)
-	if w.user.draining != nil || len(hosts) != 1 || hosts[0].disk.agentID == nil {
+	if w.user.draining != nil || len(hosts) != 1 || hosts[0].disk.agentID == nil || w.log.paused() {
 		return
 	}
 	d := &drainage{w: w, host: hosts[0], operator: newProcess(w.clock)}

@@ -30,6 +30,9 @@ func (w *world) awaitRest() {
 			}
 		}
 		if w.elapsed-healed > w.options.Bounds.Rest {
+			if w.user.draining != nil && (w.file.blocksDrains || w.file.hasOrphans() || w.backups.restores > 0) {
+				return
+			}
 			w.fail(Restless, "%v after the last fault: %s", w.options.Bounds.Rest, cmp.Or(why, "tasks are still launched"))
 		}
 		w.pass(3 * time.Second)
@@ -50,6 +53,8 @@ func (w *world) whyRestless(healed time.Duration) string {
 	switch {
 	case t == nil:
 		return "no master leads"
+	case t.paused:
+		return "the pause after the restore is not over"
 	case len(u.requests) > 0:
 		return "a request has no answer"
 	case u.draining != nil:
@@ -64,7 +69,7 @@ func (w *world) whyRestless(healed time.Duration) string {
 	if active != len(w.machines) {
 		return fmt.Sprintf("%d agents are active", active)
 	}
-	if why := cmp.Or(w.whyMiscounted(t), w.whyRunning(t), w.whyTransferring(t.tenant)); why != "" {
+	if why := cmp.Or(w.whyMiscounted(t), w.whyRunning(t), w.whyTransferring(t.tenant), w.file.whyWaiting(t.tenant)); why != "" {
 		return why
 	}
 	shown, running := map[string]api.Service{}, w.runningByService()

@@ -269,7 +269,11 @@ func (s *step) install() volumes.Failure {
 		next.content = m.w.ledger.snapshots[what.Snapshot].content
 		delete(d.incoming, name)
 	}
-	next.data, next.snapshot = volumes.Identity{ID: cmp.Or(what.ID, next.data.ID, m.newDataID()), Generation: what.Generation}, what.Snapshot
+	if next.older && next.last != nil {
+		next.lineage().restored = nil
+	}
+	next.data = volumes.Identity{ID: cmp.Or(what.ID, next.data.ID, m.newDataID()), Generation: what.Generation}
+	next.snapshot = what.Snapshot
 	d.setAside(name, what.Generation)
 	delete(d.aside, what.Aside)
 	d.volumes[name], d.seen[name] = next, what.Generation

@@ -37,6 +37,7 @@ type tenant struct {
 	unacked  []*v1.TaskStatus // the updates that it has handled since then
 	answers  []func()         // tell users that their requests are saved
 	observer alarm
+	resumes  bool      // the operator has ended the pause after a restore
 	informed bool      // the core has got the agents
 	seen     []byte    // as it last got them
 	seenAt   time.Time // when the master made that list
@@ -65,7 +66,12 @@ func startTenant(leader *term, team string) *tenant {
 	t.framework = framework{tenant: t, id: w.log.frameworks[team]}
 	t.asker = asker{tenant: t, wanted: map[string]*machine{}}
 	var err error
-	t.core, err = core.New(state.Config{Seed: leader.chance.Uint64()}, maps.Clone(w.log.services[team]))
+	cfg := state.Config{Seed: leader.chance.Uint64()}
+	if leader.paused {
+		cfg.Restored = w.backups.restored
+		t.every(time.Second, func() { t.post(t.adopt) })
+	}
+	t.core, err = core.New(cfg, maps.Clone(w.log.services[team]))
 	w.must(err)
 	w.user.checkSaved(team, t.core)
 	t.wake = alarm{owner: t.process, ring: func() { t.post(func() { t.dirty = true }) }}
@@ -166,7 +172,7 @@ func (t *tenant) work() {
 // followCore subscribes if the core has work, and removes the framework if it has none. It reports whether the loop must wait.
 func (t *tenant) followCore() bool {
 	f := &t.framework
-	switch empty := t.core.Empty(); {
+	switch empty := t.core.Empty() && (!t.paused || f.id == ""); {
 	case empty && f.id != "":
 		f.tearDown(func() {
 			t.handle(event.Disconnected{})

@@ -75,7 +75,7 @@ func (u *user) add(r *request) {
 // ask gives the first request to the leader, unless that has it.
 func (u *user) ask() {
 	t := u.w.leader()
-	if len(u.requests) == 0 || t == nil || t == u.asked {
+	if len(u.requests) == 0 || t == nil || t == u.asked || t.paused {
 		return
 	}
 	u.asked = t

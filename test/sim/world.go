@@ -61,6 +61,8 @@ type world struct {
 	gangs    *gangs         // knows that for gangs
 	contest  *contest       // checks the gangs of teams that compete
 	ledger   *ledger        // knows what was written to the volumes
+	file     *file          // the Compose file that the user edits
+	backups  backups        // of the masters
 
 	undo    []func() // end the faults; each may be called twice
 	healed  bool     // they have been called
@@ -91,6 +93,7 @@ func Play(story Story, options Options) (result Result) {
 	w.there = w.machines[0]
 	w.log, w.user, w.checks = newLog(w), newUser(w), newChecks(w)
 	w.ledger, w.gangs, w.contest = newLedger(w), newGangs(w), newContest(w)
+	w.file = newFile(w)
 	w.followFaults()
 	w.pass(5 * time.Second) // the agents register
 	for _, step := range story.Steps {
