@@ -6,6 +6,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/components/services/core/admission"
 	"mezzo/components/services/core/batch"
+	"mezzo/components/services/core/claims"
 	"mezzo/components/services/core/effect"
 	"mezzo/components/services/core/event"
 	"mezzo/components/services/core/jobs"
@@ -46,7 +47,7 @@ func New(cfg state.Config, records map[string][]byte) (c *Core, err error) {
 	}
 	c.status = status.New(c.store, c.volumes, c.placer, c.mover)
 	c.planner = admission.New(c.store, c.volumes, c.placer, c.mover, c.status)
-	if c.queue, err = batch.NewQueue(c.store, c.placer, records); err != nil {
+	if c.queue, err = batch.NewQueue(c.store, c.placer, claims.Planner{Volumes: c.volumes, Mover: c.mover}, records); err != nil {
 		return nil, err
 	}
 	if err := c.store.Load(records); err != nil {

@@ -21,7 +21,7 @@ import (
 func TestEachGroupGetsItsTurn(t *testing.T) {
 	testenv.Costly(t)
 	l := newLarge(1)
-	l.offers = l.offers[:1]
+	l.keepOneAgent()
 	sub := submission("p", append(numbered(300, "cpus=1"+manyVolumes()), "y volume=pair image=other", "z volume=pair")...)
 	sub.Project.SetDefaults()
 	must(l.Submit(l.now, sub, state.Author{}))

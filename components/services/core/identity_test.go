@@ -19,6 +19,7 @@ import (
 //
 //	legacy HOST | upgrade HOST   the agent is one of 0.1.0, which has no disk ID and no inventory; it is upgraded
 //	records_of_0.1               the volumes' records lose what 0.1.0 does not know, as when such a master has led
+//	backup_without_ids           like backup, but as 0.1.0 would make it
 //	copies                       shows each copy that no service gets
 //	mounts                       shows the volumes of each task, and how many writes each has had
 //	undelete VOLUME [replace]
@@ -35,6 +36,15 @@ func init() {
 				}
 			}
 			w.failover(0)
+		},
+		"backup_without_ids": func(w *world, _ []string) {
+			w.backup = map[string][]byte{}
+			for key, record := range w.records {
+				w.backup[key] = record
+				if strings.HasPrefix(key, "volume/") || strings.HasPrefix(key, "protect/snapshot/") {
+					w.backup[key] = withoutFields(record, "format", "data", "disk")
+				}
+			}
 		},
 		"copies": func(w *world, _ []string) {
 			all := w.core.Copies("")

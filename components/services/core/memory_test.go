@@ -147,7 +147,7 @@ func TestMemoryOfAGroup(t *testing.T) {
 func TestCostOfSharedVolumes(t *testing.T) {
 	testenv.Costly(t)
 	l := newLarge(1)
-	l.offers = l.offers[:1]
+	l.keepOneAgent()
 	sub := submission("p", append(numbered(500, "cpus=1"+manyVolumes()), "z volume=own")...)
 	sub.Project.SetDefaults()
 	must(l.Submit(l.now, sub, state.Author{}))

@@ -8,6 +8,7 @@ import (
 
 	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mesos/v1/master"
 	"mezzo/api/resources"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
@@ -43,6 +44,15 @@ func newLarge(services int) *large {
 	}
 	l.Handle(l.now, event.Subscribed{})
 	return l
+}
+
+// keepOneAgent drops the other agents, and lists that one. A volume needs a listed agent.
+func (l *large) keepOneAgent() {
+	l.offers = l.offers[:1]
+	o := l.offers[0]
+	l.Handle(l.now, event.Agents{Agents: &master.Response_GetAgents{Agents: []*master.Response_GetAgents_Agent{{
+		AgentInfo: &v1.AgentInfo{Id: o.AgentId, Hostname: o.Hostname, Attributes: o.Attributes}, Active: new(true), TotalResources: o.Resources,
+	}}}})
 }
 
 // run flushes until the core is at rest, and passes the effects to each. All agents are offered after a REVIVE.

@@ -53,7 +53,8 @@ func (l *Launch) volumes() (all []*v1.Volume, err error) {
 	}
 	for _, data := range l.Volumes {
 		if data.Target != "" {
-			all = append(all, &v1.Volume{ContainerPath: &data.Target, Mode: v1.Volume_RW.Enum(), Source: l.namedVolume(spec.Mount{Source: data.Name})})
+			source := l.namedVolume(spec.Mount{Source: data.Name})
+			all = append(all, &v1.Volume{ContainerPath: &data.Target, Mode: v1.Volume_RW.Enum(), Source: source})
 		}
 	}
 	for _, f := range l.Service.Task.SecretFiles {

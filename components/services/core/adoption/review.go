@@ -121,7 +121,8 @@ func reviewVolume(store *state.Store, name string, inventory Inventory, final bo
 	}
 	c, reported := store.Inventory.Live(name, places[0])
 	if other := reported && data.ID != "" && c.Data.ID != data.ID; other && copies == nil && v.HasData() {
-		return fmt.Sprintf("%s has other data under its name, and its services fail until `mezzo volumes use %[1]s %s` takes that", c.At.Host, name)
+		return fmt.Sprintf("%s has other data under its name, and its services fail until `mezzo volumes use %[1]s %s` takes that",
+			c.At.Host, name)
 	}
 	if !v.HasData() || !found && !v.Place().Is(places[0]) {
 		data = volumes.Identity{} // The agent reports it after the pause.

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	api "mezzo/api/services"
+	"mezzo/components/services/core/claims"
 	"mezzo/components/services/core/placement"
 	"mezzo/components/services/core/queue"
 	"mezzo/components/services/core/sizing"
@@ -15,6 +16,7 @@ import (
 type Queue struct {
 	store  *state.Store
 	placer *placement.Placer
+	claims claims.Planner
 
 	jobs    []*job                             // all that wait or run, sorted by compareJobs
 	arrays  map[string]*queue.Array            // by ID: those that have an element in jobs
@@ -26,8 +28,9 @@ type Queue struct {
 // NewQueue returns a Queue with the arrays and the results of records. Its jobs enter when the store is loaded.
 //
 // Errors: errs.Corrupt.
-func NewQueue(store *state.Store, placer *placement.Placer, records map[string][]byte) (*Queue, error) {
-	q := &Queue{store: store, placer: placer, arrays: map[string]*queue.Array{}, waiters: map[string]map[*state.Service]bool{}}
+func NewQueue(store *state.Store, placer *placement.Placer, planner claims.Planner, records map[string][]byte) (*Queue, error) {
+	q := &Queue{store: store, placer: placer, claims: planner}
+	q.arrays, q.waiters = map[string]*queue.Array{}, map[string]map[*state.Service]bool{}
 	q.gangs.waiting = map[*job]sizing.Size{}
 	store.AgentsChanged.Watch(func() { q.gangs.feasible.changes++ })
 	var ended []*result

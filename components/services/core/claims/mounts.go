@@ -218,7 +218,8 @@ func (c *Change) lossesOfOtherProjects() (all []loss) {
 func (c *Change) ask(l loss, certain bool) {
 	where := fmt.Sprintf("volume %s on %s", l.data.Name, l.data.Host)
 	q := api.DataQuestion{Kind: api.LeavesData, Service: l.was.Service, Volume: l.data.Name, Leave: "leave that data where it is"}
-	q.Text = fmt.Sprintf("%s would no longer get its data in %s, which stays in %s", c.title(l.was), cmp.Or(l.was.Mount.Target, "a VOLUME"), where)
+	q.Text = fmt.Sprintf("%s would no longer get its data in %s, which stays in %s",
+		c.title(l.was), cmp.Or(l.was.Mount.Target, "a VOLUME"), where)
 	var heir state.Claim
 	if len(l.heirs) > 0 {
 		heir = l.heirs[0]
@@ -237,7 +238,8 @@ func (c *Change) ask(l loss, certain bool) {
 			q.Kind, q.Leave = api.StartsEmpty, "mount the other directory"
 			q.Text = fmt.Sprintf("%s would get another directory of %s in %s, which may be EMPTY", c.title(heir), where, target)
 		case v.HasData() || len(c.Volumes.Found(heir.Name)) > 0:
-			q.Text = fmt.Sprintf("%s would get the other data of volume %s in %s; %s stays in %s", c.title(heir), heir.Name, target, owner, where)
+			q.Text = fmt.Sprintf("%s would get the other data of volume %s in %s; %s stays in %s",
+				c.title(heir), heir.Name, target, owner, where)
 		default:
 			q.Kind, q.Leave = api.StartsEmpty, "start empty, and leave that data where it is"
 			q.Text = fmt.Sprintf("%s would start EMPTY in %s; %s stays in %s", c.title(heir), target, owner, where)

@@ -38,7 +38,8 @@ func (c *Change) askAboutSnapshots() {
 			case len(c.Volumes.Snapshots.Snapshots(row.Name)) > 0 || isAwaited(c.lookup(row.Name)) && !c.lookup(row.Name).External:
 				c.askToRestore(row, d)
 			case d != nil:
-				c.Note("%s starts with a new volume %s; `mezzo volumes undelete %[2]s --replace` brings the deleted one back", c.title(row), row.Name)
+				c.Note("%s starts with a new volume %s; `mezzo volumes undelete %[2]s --replace` brings the deleted one back",
+					c.title(row), row.Name)
 			}
 			c.asked[row.Name] = c.asked[row.Name] || len(found) > 0 || deleted[row.Name] != nil
 		}

@@ -1,10 +1,12 @@
 package claims
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 
+	"mezzo/api/errs"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
 	"mezzo/components/services/core/proposal"
@@ -83,7 +85,8 @@ func (c *Change) secondWriter(v *state.Volume, next []string, other *state.Servi
 	}
 	return api.DataQuestion{
 		Kind: api.SecondWriter, Service: service, Volume: v.Name, Share: shareText,
-		Text: fmt.Sprintf("%s would write to volume %s beside %s, and two writers can destroy a database. %s", service, v.Name, other.Title(), advice),
+		Text: fmt.Sprintf("%s would write to volume %s beside %s, and two writers can destroy a database. %s",
+			service, v.Name, other.Title(), advice),
 	}
 }
 
@@ -124,7 +127,7 @@ func (c *Change) recordCompanions() {
 		slices.Sort(others)
 		others = slices.DeleteFunc(slices.Compact(others), func(title string) bool { return title == claims.Title() })
 		others = others[:min(len(others), maxCompanions)]
-		if s := c.Store.Service(claims.Project, claims.Service); len(others) > 0 && s == nil || s != nil && !slices.Equal(s.Companions, others) {
+		if s := cmp.Or(c.Store.Service(claims.Project, claims.Service), &state.Service{}); !slices.Equal(s.Companions, others) {
 			c.later = append(c.later, func() { c.Store.Service(claims.Project, claims.Service).Edit().Companions = others })
 		}
 	}
@@ -151,7 +154,10 @@ func askToScale(p *proposal.Proposal, s *state.Service, replicas int) {
 }
 
 // CheckOneOff checks that a one-off job can run where its volumes are, and asks if it would be a second writer.
-func CheckOneOff(p *proposal.Proposal, job *spec.OneOff, next *spec.Service) {
+func (pl Planner) CheckOneOff(p *proposal.Proposal, job *spec.OneOff, next *spec.Service) {
+	if job.Project != "" && job.Service != "" {
+		pl.checkNewNames(p, job, next)
+	}
 	var placed []*state.Volume
 	for _, name := range state.ForSlot(next.Task.Volumes(), 1) {
 		if v := p.Store.Lookup(name); v != nil && v.Agent != "" {
@@ -174,8 +180,31 @@ func CheckOneOff(p *proposal.Proposal, job *spec.OneOff, next *spec.Service) {
 		if other := activeWriter(v, next); other != nil {
 			p.Ask(api.DataQuestion{
 				Kind: api.SecondWriter, Volume: v.Name, Share: shareText,
-				Text: fmt.Sprintf("%s writes to volume %s, and two writers can destroy a database. Stop it first, or add :ro", other.Title(), v.Name),
+				Text: fmt.Sprintf("%s writes to volume %s, and two writers can destroy a database. Stop it first, or add :ro",
+					other.Title(), v.Name),
 			})
+		}
+	}
+}
+
+// checkNewNames refuses a job that is made from a file, if it would create a volume about which the plan of that file would ask.
+// The plan could then no longer keep the data under that name.
+func (pl Planner) checkNewNames(p *proposal.Proposal, job *spec.OneOff, next *spec.Service) {
+	if !slices.ContainsFunc(next.Task.Volumes(), func(name string) bool { return !p.Store.Lookup(spec.ForSlot(name, 1)).HasData() }) {
+		return
+	}
+	asService := *next
+	asService.Name, asService.Job, asService.Replicas = job.Service, nil, 1
+	asService.Task.DisposableVolumes = true
+	trial := proposal.New(p.Store, job.Project)
+	file := &api.Submission{Project: spec.Project{Name: job.Project}}
+	for _, s := range cmp.Or(p.Store.Projects[job.Project], &state.Project{}).Sorted() {
+		file.Keep = append(file.Keep, s.Name)
+	}
+	pl.Compare(trial, Request{Next: []*spec.Service{&asService}, File: file})
+	for _, q := range trial.Plan.Questions {
+		if q.Kind == api.StartsEmpty {
+			p.Refuse(errs.Conflict, "", "%s. Run `mezzo up` first, which offers the ways on", q.Text)
 		}
 	}
 }

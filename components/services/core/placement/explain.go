@@ -85,7 +85,8 @@ func (p *Placer) explainAtVolume(r *request, v *state.Volume) Explanation {
 		wayOn = "or for `mezzo recover " + v.Host + "`"
 	}
 	where := v.Host + ", which is away"
-	if slices.ContainsFunc(p.store.Cluster.Sorted(), func(n *state.Node) bool { return n.Registered() && n.Host == v.Host && n.Port == v.Port }) {
+	hasItsAddress := func(n *state.Node) bool { return n.Registered() && n.Host == v.Host && n.Port == v.Port }
+	if slices.ContainsFunc(p.store.Cluster.Sorted(), hasItsAddress) {
 		where = "the former disk of " + v.Host
 	}
 	return Explanation{Text: fmt.Sprintf("%s is on %s; the task waits for it, %s", v.Title(), where, wayOn)}

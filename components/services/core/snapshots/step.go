@@ -333,7 +333,8 @@ func (cat *catalog) addFound(r *repository, s volumes.Snapshot) {
 	e.Sequence = cmp.Or(s.Sequence, min(max(s.Time.UnixMicro(), 1), maxSequence/2))
 	e.Data.ID = cat.renamed(s.Data.ID)
 	if v := cat.volume(); v != nil {
-		e.Former = e.Data.ID != v.Data.ID
+		unknown := v.Data.ID == "" && v.HasData // as in a backup from before its agent has reported the ID
+		e.Former = e.Data.ID != v.Data.ID && !unknown
 	}
 	e.Spared = r.Owed && !e.Manual || e.Data.ID == "" && !e.Former
 	cat.addEntry(e)

@@ -196,7 +196,8 @@ func (s *Service) ClaimVolumes() {
 
 // WritesTo reports whether the current version of a service writes to one of its volumes.
 func (s *Service) WritesTo(v *Volume) bool {
-	return s.Current.Mounts(s.Current.Writes, v) || s.Current.Spec.KeepsVolumes() && s.HasAnonymous(v) && !v.HiddenBy(s.Current.Spec.Task.Mounts)
+	anonymous := s.Current.Spec.KeepsVolumes() && s.HasAnonymous(v) && !v.HiddenBy(s.Current.Spec.Task.Mounts)
+	return anonymous || s.Current.Mounts(s.Current.Writes, v)
 }
 
 // Mounts reports whether one of some names in the version's spec leads to a volume, for any replica.

@@ -116,7 +116,9 @@ func (m *Manager) CopiesOf(name string, deleted []*state.Deleted) (all []api.Old
 }
 
 func showCopy(c state.Copy) api.OldCopy {
-	out := api.OldCopy{Name: c.Name, Kind: api.Unclaimed, Data: c.Data, AgentID: c.At.Agent, Host: c.At.Host, Bytes: c.Bytes, Written: c.Written}
+	out := api.OldCopy{
+		Name: c.Name, Kind: api.Unclaimed, Data: c.Data, AgentID: c.At.Agent, Host: c.At.Host, Bytes: c.Bytes, Written: c.Written,
+	}
 	if _, generation, retained := volumes.ParseAside(c.Name); retained {
 		out.Kind, out.Transfer = api.Replaced, fmt.Sprint(generation) // The volumes of one transfer have the same.
 	}
