@@ -233,7 +233,8 @@ func (s *step) take() volumes.Failure {
 	}
 	for i, r := range s.Take.Volumes {
 		one := &snapshot{content: s.read[i].content, live: s.Take.Consistency == volumes.Live}
-		one.Snapshot = volumes.Snapshot{ID: fmt.Sprintf("%012x", len(w.ledger.snapshots)+1), Point: s.Take.Point, Time: w.now, Data: s.read[i].data}
+		one.Snapshot = volumes.Snapshot{Point: s.Take.Point, Time: w.now, Data: s.read[i].data}
+		one.ID = fmt.Sprintf("%012x", len(w.ledger.snapshots)+1)
 		if len(s.Take.Descents) > 0 {
 			one.Descent = s.Take.Descents[i]
 		}

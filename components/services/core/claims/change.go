@@ -244,7 +244,7 @@ func RecordFile(store *state.Store, sub *api.Submission) {
 			next.Owned = false
 		}
 		if mounted {
-			next.Machine, next.Mounted = row.Global, ""
+			next.Machine, next.Mounted = v.Machine && row.Global, ""
 		}
 		if mounted && row.Name != v.Name {
 			next.Mounted = row.Name

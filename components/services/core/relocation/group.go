@@ -106,7 +106,7 @@ func (m *Mover) absentOwner(v *state.Volume) *state.Slot {
 	}
 	for _, s := range m.store.Projects[v.Project].Sorted() {
 		number := max(s.Current.NumberIn(v), s.AnonymousNumber(v))
-		if number > 0 && !s.Removed {
+		if number > 0 && !s.Removed && !s.Current.Spec.Global { // A machine's volume says so itself.
 			return &state.Slot{Service: s, SlotRecord: state.SlotRecord{Number: number}}
 		}
 	}
@@ -193,8 +193,8 @@ func (g *group) whyHeld() string {
 // whyBound returns why the group can't leave its agent, or "".
 func (g *group) whyBound() string {
 	for _, v := range g.members {
-		if v.Machine && len(g.slots) == 0 {
-			return fmt.Sprintf("volume %s belongs to the replica of a global service on %s", v.Name, v.Host)
+		if v.Machine {
+			return fmt.Sprintf("it belongs to the replica of a global service on %s; `mezzo volumes restore --as` makes a copy elsewhere", v.Host)
 		}
 	}
 	for _, sl := range g.slots {

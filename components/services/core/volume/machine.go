@@ -23,6 +23,9 @@ type Machines struct {
 type machineVolumes struct {
 	on    map[*state.Node][]int // the numbers of the volumes on each registered agent
 	taken map[int]bool          // the numbers that have a volume, a slot or snapshots
+
+	searched bool        // crowded is known
+	crowded  *state.Node // see Machines.crowded
 }
 
 // Machines returns the volumes of a global service as they are now.
@@ -92,7 +95,7 @@ func (x *Machines) Claim(sl *state.Slot, v *state.Version) {
 		}
 		found, number := x.NumbersOn(source, n), sl.Number
 		switch {
-		case len(found) > 1:
+		case len(found) > 1, len(found) == 0 && x.crowded(source) != nil:
 			x.service.RequeueAt(store.Now.Add(state.UnplacedTime)) // It is no user of those volumes, so their changes don't reach it.
 			continue
 		case len(found) == 1:
@@ -116,6 +119,24 @@ func (x *Machines) Claim(sl *state.Slot, v *state.Version) {
 	}
 }
 
+// crowded returns an agent whose replica waits because several volumes with a name are there, or nil. One of those may be the
+// data of another machine, as after a drain in 0.1.0, so no machine gets a new volume meanwhile.
+func (x *Machines) crowded(source string) *state.Node {
+	found := x.of(source)
+	if found.searched {
+		return found.crowded
+	}
+	found.searched = true
+	for _, sl := range x.service.Slots {
+		n := x.service.Store.Cluster.Nodes[sl.Agent]
+		if n != nil && !sl.Retired && sl.Numbers[source] == 0 && len(x.NumbersOn(source, n)) > 1 {
+			found.crowded = n
+			break
+		}
+	}
+	return found.crowded
+}
+
 // hasVolume reports whether a slot has the number of a volume on its agent. A user can move one away while no version mounts it.
 func hasVolume(sl *state.Slot, source string, n *state.Node) bool {
 	number := sl.Numbers[source]
@@ -130,13 +151,17 @@ func (m *Manager) WhyUnnumbered(sl *state.Slot, v *state.Version, n *state.Node)
 	if source == "" {
 		return ""
 	}
-	var names []string
-	for _, number := range m.Machines(sl.Service).NumbersOn(source, n) {
-		names = append(names, spec.ForSlot(source, number))
+	x := m.Machines(sl.Service)
+	if len(x.NumbersOn(source, n)) < 2 {
+		n = x.crowded(source)
 	}
-	if len(names) < 2 {
+	if n == nil {
 		return "the list of agents has not arrived yet"
 	}
-	return fmt.Sprintf("has the volumes %s, and its replica can get only one; move or remove the others",
-		strings.Join(names[:min(len(names), 5)], ", "))
+	var names []string
+	for _, number := range x.NumbersOn(source, n) {
+		names = append(names, spec.ForSlot(source, number))
+	}
+	return fmt.Sprintf("%s has the volumes %s, and its replica can get only one; move the others to their machines, or remove them",
+		n.Host, strings.Join(names[:min(len(names), 5)], ", "))
 }

@@ -53,7 +53,7 @@ func (m *Manager) Blocks(sl *state.Slot, v *state.Version, n *state.Node) string
 	if t := m.awaitedRestore(sl); t != nil {
 		return "waits for " + t.Title()
 	}
-	if why := m.WhyUnnumbered(sl, v, n); why != "" {
+	if why := m.WhyUnnumbered(sl, v, n); why != "" { // Only the slot's own agent gets here.
 		return why
 	}
 	if v.Spec.KeepsVolumes() && m.awaitsDeletion(sl, n) {
