@@ -119,6 +119,15 @@ func (f *policyFlags) commands(ctx context.Context, op *cmdutil.Operator, names 
 	}
 	for _, name := range names {
 		v := volumeIn(catalogue, name)
+		if v == nil { // The masters find a volume by an alias too.
+			named, err := op.Services().Snapshots(ctx, "", name)
+			if err != nil {
+				return nil, err
+			}
+			if len(named.Volumes) == 1 {
+				v = &named.Volumes[0]
+			}
+		}
 		if v == nil {
 			return nil, fmt.Errorf("team %s has no volume %q; `mezzo volumes` lists them", catalogue.Team, name)
 		}

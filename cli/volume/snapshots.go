@@ -93,8 +93,14 @@ func requestSnapshots(
 	name, shown, shownAt := command.Volumes[0], "", d.Now()
 	catalogue, err := op.Services().DoSnapshots(ctx, command)
 	for wait := firstPoll; err == nil; wait = min(2*wait, lastPoll) {
-		v := cmp.Or(volumeIn(catalogue, name), &services.VolumeSnapshots{})
-		at := slices.IndexFunc(v.Requests, func(r services.SnapshotRequest) bool { return r.ID == command.ID })
+		isOurs := func(r services.SnapshotRequest) bool { return r.ID == command.ID }
+		v := &services.VolumeSnapshots{}
+		for i, listed := range catalogue.Volumes { // The catalogue has a volume under its own name, and not under an alias.
+			if slices.ContainsFunc(listed.Requests, isOurs) {
+				v = &catalogue.Volumes[i]
+			}
+		}
+		at := slices.IndexFunc(v.Requests, isOurs)
 		if at < 0 {
 			return nil, services.SnapshotRequest{}, fmt.Errorf("the result is no longer known; see `mezzo volumes snapshots %s`", name)
 		}

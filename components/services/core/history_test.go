@@ -281,7 +281,7 @@ func (w *world) play(line []string) {
 	case "remove_volume":
 		plan, err := w.command(api.Command{Verb: api.RemoveVolume, Volume: first, Force: len(words) > 1})
 		if err == nil {
-			delete(w.created, first)
+			delete(w.created, w.core.store.Resolve(first))
 		}
 		w.printPlan(plan, err)
 	case "owners":

@@ -161,17 +161,26 @@ func (c *Change) keptClaims() (all []*state.Claims) {
 // findMounts fills c.mounts. It refuses a file that has two names for one volume, because its user takes them for two.
 func (c *Change) findMounts() {
 	c.mounts = map[*state.Volume]string{}
+	byOwnName := map[string]string{}
 	for _, claims := range slices.Concat(c.after, c.keptClaims()) {
 		for _, row := range c.rows(claims) {
-			v := c.lookup(row.Name)
-			if other := c.mounts[v]; v != nil && other != "" && other != row.Name && c.File != nil && !c.Refused() {
+			own := c.resolve(row.Name)
+			if other := byOwnName[own]; other != "" && other != row.Name && c.File != nil && !c.Refused() {
 				c.Refuse(errs.Conflict, row.Service, "%s and %s are two names of one volume, because it has kept its data through a rename; "+
 					"use one of them, and another name for new data", other, row.Name)
 			}
-			c.mounts[v] = row.Name
+			byOwnName[own], c.mounts[c.lookup(row.Name)] = row.Name, row.Name
 		}
 	}
 	delete(c.mounts, nil)
+}
+
+// resolve is like Store.Resolve after the request.
+func (c *Change) resolve(name string) string {
+	if v := c.aliases[name]; v != nil {
+		return v.Name
+	}
+	return c.Store.Resolve(name)
 }
 
 // declareExternal adds the external volumes that the core does not know. No launch will create them.

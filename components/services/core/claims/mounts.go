@@ -100,6 +100,9 @@ func (c *Change) lossesOf(before *state.Claims) (all []loss) {
 		case slices.ContainsFunc(l.heirs, unchanged):
 		case len(l.heirs) > 0, goesNow && ours && c.mounts[l.data] == "":
 			all = append(all, l)
+		case next != nil && was.Mount.Kind == spec.VolumeMount && !was.Mount.ReadOnly && was.Replica <= 1:
+			c.Warn("%s no longer gets volume %s in %s; if its program still writes there, it starts EMPTY", was.Service, was.Name,
+				was.Mount.Target)
 		}
 	}
 	return all
@@ -272,7 +275,8 @@ func (c *Change) offerAlias(l loss, certain bool, text string) (keep, _ string) 
 	case !certain:
 		return "", text + ". Several mounts could be meant; to keep the data, rename one thing at a time"
 	case heir.Mount.Subpath != l.was.Mount.Subpath:
-		return "", text + ". The new volume is a directory above or below it; to keep the data, mount the same directories as before"
+		return "", text + ". The new volume is a directory above or below it; to keep the data, mount the same directories as before, " +
+			"or copy it with `mezzo volumes export` and `import`"
 	case c.mounts[l.data] != "" || c.Volumes.Transfers.Open(heir.Name) != nil:
 		return "", text
 	case len(l.data.Aliases) >= state.MaxAliases:

@@ -3,6 +3,7 @@ package claims
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"mezzo/api/errs"
@@ -22,11 +23,15 @@ func (c *Change) askAboutSnapshots() {
 	}
 	orphans := slices.Concat(c.Volumes.Snapshots.Owned(), c.Volumes.Snapshots.Sought())
 	orphans = slices.DeleteFunc(orphans, func(name string) bool { return c.lookup(name).HasData() })
+	mounted := map[string]bool{} // the names without data
 	for _, claims := range c.after {
 		for _, row := range c.emptyRows(claims, orphans) {
+			answered := c.asked[row.Name]
+			row.Name = c.resolve(row.Name)
+			mounted[row.Name] = true
 			found := c.Volumes.Found(row.Name)
 			switch d := deleted[row.Name]; {
-			case c.asked[row.Name] || c.Volumes.Transfers.Open(row.Name) != nil:
+			case answered || c.asked[row.Name] || c.Volumes.Transfers.Open(row.Name) != nil:
 			case len(found) == 1:
 				c.Note("%s gets the data that %s has in volume %s", c.title(row), found[0].At.Host, row.Name)
 			case len(found) > 1:
@@ -42,6 +47,22 @@ func (c *Change) askAboutSnapshots() {
 					c.title(row), row.Name)
 			}
 			c.asked[row.Name] = c.asked[row.Name] || len(found) > 0 || deleted[row.Name] != nil
+		}
+	}
+	c.warnOfOrphans(orphans, mounted)
+}
+
+// warnOfOrphans warns if a new project starts with empty volumes, and others that look like its own have only snapshots. A repository
+// has a volume's first name, and no alias.
+func (c *Change) warnOfOrphans(orphans []string, mounted map[string]bool) {
+	if len(mounted) == 0 || len(c.claimsOf(c.project())) > 0 {
+		return
+	}
+	for _, name := range orphans {
+		if !mounted[name] && strings.HasPrefix(name, c.project()+"_") && c.Volumes.Snapshots.Has(name) {
+			c.Warn("volume %s has snapshots, and the file lacks it; if it has been renamed, mount it with `name: %[1]s`, "+
+				"or else the services start EMPTY", name)
+			return
 		}
 	}
 }

@@ -22,11 +22,7 @@ func (c *Change) compareWriters() {
 	byVolume := map[string][]string{} // the titles of the services in c.after that write to each volume
 	for _, claims := range c.after {
 		for _, row := range c.rows(claims) {
-			name := row.Name
-			if v := c.lookup(name); v != nil {
-				name = v.Name
-			}
-			if !row.Mount.ReadOnly {
+			if name := c.resolve(row.Name); !row.Mount.ReadOnly {
 				byVolume[name] = append(byVolume[name], claims.Title())
 			}
 		}
@@ -155,7 +151,7 @@ func askToScale(p *proposal.Proposal, s *state.Service, replicas int) {
 
 // CheckOneOff checks that a one-off job can run where its volumes are, and asks if it would be a second writer.
 func (pl Planner) CheckOneOff(p *proposal.Proposal, job *spec.OneOff, next *spec.Service) {
-	if job.Project != "" && job.Service != "" {
+	if job.Project != "" && job.Service != "" && !p.Choice.Leave {
 		pl.checkNewNames(p, job, next)
 	}
 	var placed []*state.Volume
@@ -199,28 +195,38 @@ func (pl Planner) checkNewNames(p *proposal.Proposal, job *spec.OneOff, next *sp
 	trial := proposal.New(p.Store, job.Project)
 	file := &api.Submission{Project: spec.Project{Name: job.Project}}
 	for _, s := range cmp.Or(p.Store.Projects[job.Project], &state.Project{}).Sorted() {
-		file.Keep = append(file.Keep, s.Name)
+		if p.Store.Service(job.Project, job.Service) != nil { // Otherwise any of them may be the job's service under its former name.
+			file.Keep = append(file.Keep, s.Name)
+		}
 	}
 	pl.Compare(trial, Request{Next: []*spec.Service{&asService}, File: file})
 	for _, q := range trial.Plan.Questions {
 		if q.Kind == api.StartsEmpty {
-			p.Refuse(errs.Conflict, "", "%s. Run `mezzo up` first, which offers the ways on", q.Text)
+			p.Refuse(errs.Conflict, "", "%s. Run `mezzo up` first, which can keep the data, or pass %s", q.Text, api.LeaveDataFlag)
 		}
 	}
 }
 
 // Shares reports whether a one-off job may write beside any other writer. It may if its user has agreed, or if it runs a command of
-// its own in a service, as `mezzo exec` could.
+// its own beside a running service of its project, as `mezzo exec` could. A service that starts later waits for any other job.
 func Shares(store *state.Store, job *spec.OneOff, next *spec.Service, choice api.DataChoice) bool {
 	if choice.Share || job.Project == "" || !volume.HasCommand(&next.Task) {
 		return choice.Share
 	}
-	s := store.Service(job.Project, job.Service)
-	if !s.Exists() || s.Current.Spec.OneShot() {
-		return true
+	if s := store.Service(job.Project, job.Service); s.Exists() && !s.Current.Spec.OneShot() {
+		own := &s.Current.Spec.Task
+		if slices.Equal(next.Task.Command, own.Command) && slices.Equal(next.Task.Entrypoint, own.Entrypoint) {
+			return false
+		}
 	}
-	own := &s.Current.Spec.Task
-	return !slices.Equal(next.Task.Command, own.Command) || !slices.Equal(next.Task.Entrypoint, own.Entrypoint)
+	return slices.ContainsFunc(next.Task.Mounts, func(m spec.Mount) bool {
+		v := store.Lookup(spec.ForSlot(m.Source, 1))
+		if !state.WritesToVolume(m) || v == nil {
+			return false
+		}
+		other := activeWriter(v, next)
+		return other != nil && other.Project == job.Project
+	})
 }
 
 // activeWriter returns a workload that writes to a volume, or will, and beside which a one-off job with a spec may not.

@@ -88,6 +88,11 @@ func (c *Controller) AtPoint(point string) (all []api.Snapshot) {
 	return all
 }
 
+// Has reports whether a volume has snapshots.
+func (c *Controller) Has(volume string) bool {
+	return c.catalogs[volume] != nil && len(c.catalogs[volume].entries) > 0
+}
+
 // Snapshots returns all snapshots of a volume, the newest first.
 func (c *Controller) Snapshots(volume string) []api.Snapshot {
 	all := []api.Snapshot{}

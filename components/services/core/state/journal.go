@@ -22,6 +22,7 @@ import (
 //	run/PROJECT/SERVICE/NUMBER
 //	volume/NAME
 //	deleted/NAME@GENERATION         a removed volume whose data is kept
+//	alias/NAME                      the own name of a removed volume
 //	claims/PROJECT/SERVICE          of a service that is down
 //	tag/PROJECT/HASH                the digest of an image
 //	result/ID                       of a one-off job; until its end it is a service whose PROJECT is empty

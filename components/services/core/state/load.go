@@ -20,7 +20,7 @@ func (st *Store) Load(records map[string][]byte) error {
 	st.Cluster.wasAwaiting = st.Cluster.awaiting
 	// Each kind refers only to the kinds before it.
 	err := EachRecord(records, st.loadRecord,
-		"abandoned", "tag", "origin", "project", "volume", "deleted", "claims", "service", "version", "run", "slot")
+		"abandoned", "tag", "origin", "project", "volume", "alias", "deleted", "claims", "service", "version", "run", "slot")
 	if err != nil {
 		return err
 	}
@@ -88,6 +88,15 @@ func (st *Store) loadRecord(kind, name string, data []byte) error {
 		err := json.Unmarshal(data, &r)
 		r.upgrade()
 		st.addVolume(r)
+		return err
+	case "alias":
+		var own string
+		err := json.Unmarshal(data, &own)
+		if st.Volumes[name] == nil && st.Volumes[own] == nil { // A master of 0.1.0 may have used either name since.
+			st.unusedAliases[name] = own
+		} else {
+			st.Journal.Put("alias/"+name, nil)
+		}
 		return err
 	case "deleted":
 		st.Trash[name] = &Deleted{store: st}

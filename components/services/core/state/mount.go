@@ -33,7 +33,7 @@ func ForSlot(names []string, number int) []string {
 
 // ResolveAll returns the own names of the volumes that some names lead to. The result must not be changed.
 func (st *Store) ResolveAll(names []string) []string {
-	if len(st.aliases) == 0 {
+	if len(st.aliases)+len(st.unusedAliases) == 0 {
 		return names
 	}
 	own := make([]string, len(names))

@@ -69,12 +69,13 @@ type Store struct {
 	// VolumeEmpty is called with each new volume, and again if its first task has not started. It is never nil.
 	VolumeEmpty func(*Volume)
 
-	aliases    map[string]*Volume            // by alias
-	downClaims map[string]map[string]*Claims // by project and service; no inner map is empty
-	origins    map[string][]api.Origin       // by project; they outlive it while it has volumes
-	tags       map[tagKey]*tag
-	scouts     map[tagKey]*Task // the task that finds out the digest
-	anonymous  anonymousIndex
+	aliases       map[string]*Volume            // by alias
+	unusedAliases map[string]string             // the own names, by the aliases of removed volumes
+	downClaims    map[string]map[string]*Claims // by project and service; no inner map is empty
+	origins       map[string][]api.Origin       // by project; they outlive it while it has volumes
+	tags          map[tagKey]*tag
+	scouts        map[tagKey]*Task // the task that finds out the digest
+	anonymous     anonymousIndex
 
 	newController func(*Service) Controller // see New
 	dirty         []*Service                // the services whose field dirty is set, in the order in which they were marked
@@ -116,6 +117,7 @@ func New(cfg Config, newController func(*Service) Controller) *Store {
 		},
 		VolumeEmpty:   func(*Volume) {},
 		aliases:       map[string]*Volume{},
+		unusedAliases: map[string]string{},
 		downClaims:    map[string]map[string]*Claims{},
 		origins:       map[string][]api.Origin{},
 		tags:          map[tagKey]*tag{},

@@ -172,53 +172,12 @@ func (st *Store) indexNames(v *Volume) {
 	}
 }
 
-// Lookup returns the volume that has a name, as its own or as an alias, or nil.
-func (st *Store) Lookup(name string) *Volume { return cmp.Or(st.Volumes[name], st.aliases[name]) }
-
-// Resolve returns the own name of the volume that has an alias. It returns any other name as it is.
-func (st *Store) Resolve(name string) string {
-	if v := st.aliases[name]; v != nil {
-		return v.Name
-	}
-	return name
-}
-
-// HasAliases reports whether a volume has an alias.
-func (st *Store) HasAliases() bool { return len(st.aliases) > 0 }
-
-// Aliases returns all names of each volume that has an alias.
-func (st *Store) Aliases() (all [][]string) {
-	for _, name := range sorted.Keys(st.aliases) {
-		if v := st.aliases[name]; v.Aliases[0] == name {
-			all = append(all, v.Names())
-		}
-	}
-	return all
-}
-
-// MaxAliases limits the aliases of one volume.
-const MaxAliases = 16
-
-// AddAlias lets a name lead to the volume. A volume that has the name now must have no data, and is forgotten.
-func (v *Volume) AddAlias(name string) {
-	st := v.store
-	var users []*Service
-	if empty := st.Lookup(name); empty != nil {
-		users = SortedServices(empty.Users)
-		st.dropVolume(empty)
-	}
-	v.Edit().Aliases = append(slices.Clip(v.Aliases), name)
-	st.indexNames(v)
-	for _, s := range users {
-		s.ClaimVolumes()
-		s.MarkDirty()
-	}
-}
-
 func (st *Store) ensureVolume(kind VolumeKind, name, project string) *Volume {
 	v := st.Lookup(name)
 	if v == nil {
-		v = st.addVolume(VolumeRecord{Name: name, Kind: kind, Project: project, Owned: project != "", Format: volumeFormat})
+		r := VolumeRecord{Name: st.Resolve(name), Kind: kind, Project: project, Owned: project != "", Format: volumeFormat}
+		r.Aliases = st.DropUnusedAliases(func(_, own string) bool { return own == r.Name })
+		v = st.addVolume(r)
 		v.Edit().Created = st.Now
 		st.VolumeEmpty(v)
 	}
@@ -263,6 +222,7 @@ func (st *Store) dropVolume(v *Volume) {
 // ForgetVolume deletes the record of a volume that no task mounts.
 func (st *Store) ForgetVolume(v *Volume) {
 	st.dropVolume(v)
+	st.keepAliases(v)
 	st.ReleaseEmptyClaims(v.Project)
 	v.RetryUsers()
 	for _, s := range SortedServices(v.Users) { // Only a replica's own volume has users. That replica can start elsewhere now.

@@ -101,7 +101,12 @@ func (m *Manager) Use(now time.Time, cmd api.Command, at volumes.Place) (api.Pla
 	m.store.SetNow(now)
 	p := proposal.New(m.store, cmd.Project)
 	var lost []*state.Task
-	cmd.Volume = m.store.Resolve(cmd.Volume)
+	_, hasCopy := m.store.Inventory.Live(cmd.Volume, at)
+	if v := m.store.Lookup(cmd.Volume); v != nil && v.Name != cmd.Volume && hasCopy {
+		p.Refuse(errs.Conflict, "", "%s is a further name of volume %s; import the data under that name, or another one", cmd.Volume, v.Name)
+	} else if v != nil {
+		cmd.Volume = v.Name
+	}
 	if v := m.store.Volumes[cmd.Volume]; !m.isTransferred(p, cmd.Volume) && v != nil {
 		var running *state.Task
 		lost, running = v.LostTasks()
@@ -129,6 +134,7 @@ func (m *Manager) Use(now time.Time, cmd api.Command, at volumes.Place) (api.Pla
 			t.Abandon()
 		}
 		m.Transfers.Spare(cmd.Volume, at)
+		m.store.DropUnusedAliases(func(alias, _ string) bool { return alias == cmd.Volume })
 		found, _ := m.store.Inventory.Live(cmd.Volume, at) // Without one, the next report brings the identity.
 		v := m.store.Volumes[cmd.Volume]
 		sameData := v != nil && v.HasData() && (v.Data.ID == found.Data.ID || v.Data.ID == "")

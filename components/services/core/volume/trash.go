@@ -34,7 +34,7 @@ func (m *Manager) discard(v *state.Volume) {
 
 // ProposePurge frees the room of the deleted copy with a name, or of all deleted volumes that had that name.
 func (m *Manager) ProposePurge(p *proposal.Proposal, name string) {
-	all := m.store.DeletedAs(name)
+	all := m.store.DeletedAs(m.store.Resolve(name))
 	if d := m.store.Trash[name]; d != nil {
 		all = append(all, d)
 	}
@@ -65,7 +65,9 @@ func (m *Manager) purge(d *state.Deleted) {
 // EmptyTrash purges the deleted volumes whose time is over. It returns when the next one is due, or zero.
 func (m *Manager) EmptyTrash() (next time.Time) {
 	var due []string
+	deleted := map[string]bool{}
 	for name, d := range m.store.Trash { // The order does not matter.
+		deleted[d.Volume.Name] = true
 		switch {
 		case d.Expires.After(m.store.Now) && !d.Purging:
 			next = timers.Earliest(next, d.Expires)
@@ -77,6 +79,7 @@ func (m *Manager) EmptyTrash() (next time.Time) {
 	for _, name := range due {
 		m.purge(m.store.Trash[name])
 	}
+	m.store.DropUnusedAliases(func(_, own string) bool { return !deleted[own] && !m.Snapshots.Has(own) })
 	return next
 }
 

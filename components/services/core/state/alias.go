@@ -1,0 +1,78 @@
+package state
+
+import (
+	"cmp"
+	"slices"
+
+	"mezzo/api/services/spec"
+	"mezzo/internal/sorted"
+)
+
+// An alias is a further name of a volume. It outlives the volume while that has deleted data or snapshots, which go by the own name.
+// So a file that still has the alias finds those, and a new volume for it gets the own name again.
+
+// MaxAliases limits the aliases of one volume.
+const MaxAliases = 16
+
+// Lookup returns the volume that has a name, as its own or as an alias, or nil.
+func (st *Store) Lookup(name string) *Volume { return cmp.Or(st.Volumes[name], st.aliases[name]) }
+
+// Resolve returns the own name that an alias leads to, which no volume may have now. It returns any other name as it is.
+func (st *Store) Resolve(name string) string {
+	if v := st.aliases[name]; v != nil {
+		return v.Name
+	}
+	return cmp.Or(st.unusedAliases[name], name)
+}
+
+// HasAliases reports whether a volume has an alias.
+func (st *Store) HasAliases() bool { return len(st.aliases) > 0 }
+
+// Aliases returns all names of each volume that has an alias.
+func (st *Store) Aliases() (all [][]string) {
+	for _, name := range sorted.Keys(st.aliases) {
+		if v := st.aliases[name]; v.Aliases[0] == name {
+			all = append(all, v.Names())
+		}
+	}
+	return all
+}
+
+// AddAlias lets a name lead to the volume. A volume that has the name now must have no data, and is forgotten.
+func (v *Volume) AddAlias(name string) {
+	st := v.store
+	var users []*Service
+	if empty := st.Lookup(name); empty != nil {
+		users = SortedServices(empty.Users)
+		st.dropVolume(empty)
+	}
+	st.DropUnusedAliases(func(alias, own string) bool { return alias == name || own == name })
+	v.Edit().Aliases = append(slices.Clip(v.Aliases), name)
+	st.indexNames(v)
+	for _, s := range users {
+		s.ClaimVolumes()
+		s.MarkDirty()
+	}
+}
+
+// keepAliases keeps those of a volume that is being forgotten. An agent creates an anonymous volume under the replica's name.
+func (st *Store) keepAliases(v *Volume) {
+	for _, alias := range v.Aliases {
+		if _, replica := spec.AnonymousOwner(alias); replica == 0 {
+			st.unusedAliases[alias] = v.Name
+			st.Journal.Put("alias/"+alias, v.Name)
+		}
+	}
+}
+
+// DropUnusedAliases forgets the selected aliases of the volumes that were removed, and returns them.
+func (st *Store) DropUnusedAliases(selected func(alias, own string) bool) (dropped []string) {
+	for _, alias := range sorted.Keys(st.unusedAliases) {
+		if selected(alias, st.unusedAliases[alias]) {
+			delete(st.unusedAliases, alias)
+			st.Journal.Put("alias/"+alias, nil)
+			dropped = append(dropped, alias)
+		}
+	}
+	return dropped
+}
