@@ -22,6 +22,7 @@ import (
 //	backup_without_ids           like backup, but as 0.1.0 would make it
 //	copies                       shows each copy that no service gets
 //	mounts                       shows the volumes of each task, and how many writes each has had
+//	features                     shows whether release 0.1.0 must refuse the records
 //	undelete VOLUME [replace]
 //
 // `plan`, `submit`, `try`, `do` and `up` take data=keep+leave+share, and `plan` and `submit` take dir=DIRECTORY[:instance].
@@ -64,6 +65,7 @@ func init() {
 			slices.Sort(all)
 			w.print("mounts: %s", strings.Join(all, ", "))
 		},
+		"features": func(w *world, _ []string) { w.print("needs volume-aliases: %t", w.core.HasAliases()) },
 		"undelete": func(w *world, args []string) { w.playTransfer("undelete", args, nil) },
 	})
 }

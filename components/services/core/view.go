@@ -96,7 +96,7 @@ func (c *Core) ResolveAll(names []string) []string { return c.store.ResolveAll(n
 // Aliases returns all names of each volume that has several.
 func (c *Core) Aliases() [][]string { return c.store.Aliases() }
 
-// HasAliases reports whether a volume has several names, which release 0.1.0 does not understand.
+// HasAliases reports whether a mount leads to a volume with another name, which release 0.1.0 does not understand.
 func (c *Core) HasAliases() bool { return c.store.HasAliases() }
 
 // IsDeleted reports whether a retained copy is that of a deleted volume.

@@ -25,8 +25,8 @@ func (st *Store) Resolve(name string) string {
 	return cmp.Or(st.unusedAliases[name], name)
 }
 
-// HasAliases reports whether a volume has an alias.
-func (st *Store) HasAliases() bool { return len(st.aliases) > 0 }
+// HasAliases reports whether a volume has an alias, or serves a replica with another number than its own.
+func (st *Store) HasAliases() bool { return len(st.aliases)+len(st.renumbered) > 0 }
 
 // Aliases returns all names of each volume that has an alias.
 func (st *Store) Aliases() (all [][]string) {

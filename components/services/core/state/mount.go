@@ -62,6 +62,16 @@ func (sl *Slot) SetNumber(source string, number int) {
 	maps.Copy(numbers, sl.Numbers)
 	numbers[source] = number
 	sl.Edit().Numbers = numbers
+	sl.indexNumbers()
+}
+
+func (sl *Slot) indexNumbers() {
+	delete(sl.Service.Store.renumbered, sl)
+	for _, number := range sl.Numbers {
+		if number != sl.Number {
+			sl.Service.Store.renumbered[sl] = true
+		}
+	}
 }
 
 // Unnumbered returns a per-replica volume of a version for which the slot of a global service has no number yet, or "".

@@ -81,6 +81,7 @@ func (sl *Slot) Edit() *SlotRecord {
 }
 
 func (sl *Slot) deleteRecord() {
+	delete(sl.Service.Store.renumbered, sl)
 	if sl.stored {
 		sl.Service.Store.Journal.Put(sl.key, nil)
 	}

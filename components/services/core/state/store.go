@@ -71,6 +71,7 @@ type Store struct {
 
 	aliases       map[string]*Volume            // by alias
 	unusedAliases map[string]string             // the own names, by the aliases of removed volumes
+	renumbered    map[*Slot]bool                // the slots with an entry of Numbers that differs from their own number
 	downClaims    map[string]map[string]*Claims // by project and service; no inner map is empty
 	origins       map[string][]api.Origin       // by project; they outlive it while it has volumes
 	tags          map[tagKey]*tag
@@ -118,6 +119,7 @@ func New(cfg Config, newController func(*Service) Controller) *Store {
 		VolumeEmpty:   func(*Volume) {},
 		aliases:       map[string]*Volume{},
 		unusedAliases: map[string]string{},
+		renumbered:    map[*Slot]bool{},
 		downClaims:    map[string]map[string]*Claims{},
 		origins:       map[string][]api.Origin{},
 		tags:          map[tagKey]*tag{},
