@@ -45,8 +45,12 @@ func (m *Manager) ProposePurge(p *proposal.Proposal, name string) {
 		if m.isTransferred(p, d.Volume.Name) {
 			return
 		}
-		if m.store.Cluster.Find(d.Volume.Place()) == nil {
+		switch n := m.store.Cluster.Find(d.Volume.Place()); {
+		case n == nil:
 			p.Warn("%s is away, and deletes %s when it is back", d.Volume.Host, d.Name())
+		case n.Disk == "":
+			p.Refuse(errs.Conflict, "", "%s runs release 0.1.0, which can't purge; upgrade it, and run `mezzo volumes purge %s`", n.Host, d.Name())
+			return
 		}
 		p.Do(func() { m.purge(d) })
 	}
