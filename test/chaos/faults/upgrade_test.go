@@ -32,7 +32,7 @@ type upgrade struct {
 const residentProcess = "^sleep 4242424"
 
 // TestLastRelease follows docs/operation/upgrades.md: it upgrades a busy cluster that an older mezzo has created, one
-// machine at a time, rolls it back, and upgrades it again. No step may end a task.
+// machine at a time, rolls it back, and upgrades it again. No step may end a task. In each phase, each kind of volume keeps its data.
 func TestLastRelease(t *testing.T) {
 	if *older == "" {
 		t.Skip("needs an older mezzo: run `make upgrade`")
@@ -43,23 +43,53 @@ func TestLastRelease(t *testing.T) {
 		u := &upgrade{workload: w, newer: native.Binary(t), image: n.Busybox()}
 		u.Mezzo("secret", "put", "password", "--file="+u.Write("password", "opensesame"))
 		u.addResidents(*older, "first")
+		k := startKinds(u)
 
 		u.replaceMasters(u.newer)
-		for _, a := range u.Agents {
+		k.findsData(u.newer, "new masters and old agents")
+		k.cannotPurge()
+		u.replace(u.newer, u.Agents[0])
+		k.move(u.newer, u.Agents[0])
+		k.move(u.newer, u.Agents[1])
+		for _, a := range u.Agents[1:] {
 			u.replace(u.newer, a)
 		}
+		k.purge()
+		ids := k.awaitIDs()
+		k.findsData(u.newer, "the new release")
 		u.addData()
+		k.run(u.newer, "volumes", "rm", "spare")
 
 		for _, a := range u.Agents {
 			u.replace(*older, a)
 		}
+		k.findsData(*older, "agents that were rolled back")
 		u.replaceMasters(*older)
 		u.addResidents(*older, "third")
+		k.findsData(*older, "the old release")
 
 		u.replaceMasters(u.newer)
 		u.replace(u.newer, u.Agents...)
 		u.newDataIsBack()
+		k.undeleteSpare()
+		k.keepsIDs(ids)
+		k.findsData(u.newer, "the second upgrade")
+		k.goBack()
 
+		k.rename()
+		u.replaceMasters(*older)
+		k.isRefused()
+		u.replaceMasters(u.newer)
+		k.expectSame("the return of the new masters")
+		k.dropAlias()
+
+		u.replaceMasters(*older)
+		k.findsData(*older, "old masters and new agents")
+		k.move(*older, netns.Without(u.Agents, k.holders[movingHolder].host)[0])
+		u.replaceMasters(u.newer)
+		k.findsData(u.newer, "new masters again")
+
+		k.run(u.newer, "down", "--volumes", "kinds")
 		u.removeResidents()
 		u.finish()
 		u.checkNoTaskWasEnded()
@@ -187,7 +217,7 @@ func (u *upgrade) addData() {
 	u.retry(u.newer, "up", "-f",
 		u.compose("store", "network_mode: host, volumes: ['data:/data']", "echo started >>/data/starts; sleep 4242424; true"))
 	u.awaitResidents(before + 2)
-	u.command(u.newer, "user", "add", "ann")
+	u.command(u.newer, "user", "add", "ann", "--no-team")
 	u.retry(u.newer, "quota", "set", "lender", "--guarantee=cpus:1", "--lend")
 }
 
