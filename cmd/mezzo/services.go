@@ -40,7 +40,7 @@ func (f *servicesFeature) start(roles []string, u *uploadsFeature, m *enroll.Mac
 	f.cfg.Roles = roles
 	repositories := addRepositories(u, addBackup(u, f, ens, d), ens, d)
 	deps := services.Deps{
-		Log: d.Log, Ensemble: ens, Prefix: ensemble.ComponentPrefix + "services/", Release: d.Version.GetVersion(), HasVault: d.SealKey != nil,
+		Log: d.Log, Ensemble: ens, Prefix: ensemble.ComponentPrefix + "services/", Release: d.Version.GetGitTag(), HasVault: d.SealKey != nil,
 		Restored: func() time.Time { return backup.Paused(ens.State()).Time() },
 		Keep:     u.store.Keep, MasterTLS: tlsToMasters(m), Repositories: repositories,
 	}
