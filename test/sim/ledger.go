@@ -172,8 +172,10 @@ func (l *ledger) started(c *container) {
 	want, got := y.expected(seat, t.placed), found.lineage()
 	switch {
 	case found.older && got != nil:
-		if want != nil {
-			want.givenUp = true
+		for _, replaced := range []*lineage{want, l.byName[c.volume]} {
+			if replaced != nil {
+				replaced.givenUp = true
+			}
 		}
 		got.givenUp, got.removed, got.restored = false, 0, found.last
 	case found.older:

@@ -58,8 +58,12 @@ func (f *Found) record() state.TaskRecord {
 // a status of each, because the list may be older than the task's end.
 func Adopt(store *state.Store, queue *batch.Queue, all []Found) (pending int) {
 	for _, f := range all {
-		switch {
-		case store.Tasks[f.Task] != nil || !store.Paused() || store.Cluster.Abandoned[f.Task] != "":
+		switch t := store.Tasks[f.Task]; {
+		case !store.Paused() || store.Cluster.Abandoned[f.Task] != "":
+		case t != nil:
+			if len(f.Volumes) > 0 { // The lost masters have acknowledged the report of its first write.
+				volume.RecordAnonymous(t, f.Volumes, true /* live */)
+			}
 		case !store.Cluster.Strays[f.Agent][f.Task] || store.Journal.Full():
 			pending++
 		default:

@@ -39,6 +39,7 @@ type Change struct {
 	aliases     map[string]*state.Volume // those that the request adds
 	mounts      map[*state.Volume]string // a name by which the project's file mounts each volume afterwards
 	asked       map[string]bool          // the names for which there is a question about their data
+	globals     []*state.Service         // all global services of the team; nil until servicesOf needs them
 	later       []func()                 // the steps that need the services
 }
 

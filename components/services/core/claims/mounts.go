@@ -80,7 +80,7 @@ func (c *Change) claimsOf(project string) (all []*state.Claims) {
 // lossesOf returns the losses of one of changedClaims.
 func (c *Change) lossesOf(before *state.Claims) (all []loss) {
 	s, next := c.Store.Service(before.Project, before.Service), c.specs[before.Service]
-	for _, was := range c.Store.Expand(before) {
+	for _, was := range c.Store.ExpandAll(before) {
 		l := loss{was: was, data: c.Store.Lookup(was.Name)}
 		if !l.data.HasData() {
 			continue
@@ -201,7 +201,7 @@ func (c *Change) lossesOfOtherProjects() (all []loss) {
 			if next == nil {
 				continue
 			}
-			for _, was := range c.Store.Expand(before) {
+			for _, was := range c.Store.ExpandAll(before) {
 				l := loss{was, c.Store.Lookup(was.Name), heirIn(c.claimsAfter[next.Name], was, true)}
 				if l.data.HasData() && len(l.heirs) > 0 && !c.lookup(l.heirs[0].Name).HasData() {
 					found = append(found, l)

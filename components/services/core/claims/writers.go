@@ -48,7 +48,7 @@ func (c *Change) compareWritersOf(name string, next []string) {
 			return
 		}
 		var strangers []*state.Service
-		for _, s := range state.SortedServices(v.Services) {
+		for _, s := range c.servicesOf(v) {
 			if !c.stays(s) || !s.WritesTo(v) {
 				continue
 			}
@@ -70,6 +70,28 @@ func (c *Change) compareWritersOf(name string, next []string) {
 			c.Store.ReviveOffers()
 		}
 	})
+}
+
+// servicesOf returns the services that may mount a volume. A global service is no user of it while its machine is away or drained.
+func (c *Change) servicesOf(v *state.Volume) []*state.Service {
+	all := state.SortedServices(v.Services)
+	if !v.Machine {
+		return all
+	}
+	if c.globals == nil {
+		c.globals = []*state.Service{}
+		c.Store.EachService(func(s *state.Service) {
+			if !s.Removed && s.Current.Spec.Global {
+				c.globals = append(c.globals, s)
+			}
+		})
+	}
+	for _, s := range c.globals {
+		if !v.Services[s] {
+			all = append(all, s)
+		}
+	}
+	return all
 }
 
 func (c *Change) secondWriter(v *state.Volume, next []string, other *state.Service) api.DataQuestion {

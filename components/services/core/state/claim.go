@@ -91,6 +91,26 @@ func (st *Store) Expand(c *Claims) (all []Claim) {
 	return all
 }
 
+// ExpandAll is like Expand, but also has the volumes of former replicas above one that was removed. It looks at all volumes.
+func (st *Store) ExpandAll(c *Claims) []Claim {
+	all := st.Expand(c)
+	for _, m := range c.Mounts {
+		if c.Global || m.Kind != spec.VolumeMount || !spec.PerReplica(m.Source) {
+			continue
+		}
+		last := c.Replicas
+		for st.Lookup(spec.ForSlot(m.Source, last+1)) != nil {
+			last++
+		}
+		for _, number := range st.NumbersOf(m.Source) {
+			if number > last {
+				all = append(all, Claim{c, m, number, spec.ForSlot(m.Source, number)})
+			}
+		}
+	}
+	return all
+}
+
 // NumbersOf returns the numbers for which a per-replica volume exists, sorted.
 func (st *Store) NumbersOf(source string) (numbers []int) {
 	for _, names := range []map[string]*Volume{st.Volumes, st.aliases} {

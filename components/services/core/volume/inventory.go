@@ -57,6 +57,8 @@ func (m *Manager) Compare(v *state.Volume) {
 			r := v.Edit()
 			r.Data, r.Disk = c.Data, c.At.Disk
 			m.Snapshots.Identify(v.Name, c.Data.ID)
+		case v.Disk == "" && v.Data.ID != "" && c.Data == v.Data: // A task has reported it before the list of agents had its disk.
+			v.Edit().Disk = c.At.Disk
 		case c.Data.ID == v.Data.ID && later && (atHome || !hasLiveTask(v)):
 			Bind(m.store, v.Name, c.At, c.Data)
 		}
