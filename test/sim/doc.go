@@ -17,11 +17,11 @@
 // # Where to start reading
 //
 //   - operation.go lists the steps. request.go has those of users, and fault.go the faults.
-//   - check.go and rest.go have the promises. data.go has the steps and the promises about the data of volumes, and
-//     gang.go those about gangs. contest.go has the promises to teams that compete, and rival.go is a greedy framework.
-//     reuse.go has a framework that reuses its IDs and makes reservations.
-//   - master.go, tenant.go, framework.go, agent.go, link.go, router.go and steps.go stand in for the shells. Update them
-//     when a shell changes what it passes between two cores.
+//   - check.go and rest.go have the promises. ledger.go has those about data, and data.go and file.go the steps that change
+//     data. gang.go has the promises about gangs. contest.go has the promises to teams that compete, and rival.go is a greedy
+//     framework. reuse.go has a framework that reuses its IDs and makes reservations.
+//   - master.go, tenant.go, framework.go, agent.go, link.go, router.go, steps.go, inventory.go and backup.go stand in for the shells.
+//     Update them when a shell changes what it passes between two cores.
 //   - clock.go, network.go, log.go, machine.go, disk.go, container.go and lease.go are the models.
 //
 //mezzo:pure package
