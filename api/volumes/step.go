@@ -218,6 +218,8 @@ type Snapshot struct {
 
 // Descent places a snapshot in the history of its volume. The manifests of release 0.1.0 have none.
 type Descent struct {
+	// Alias is the name under which a file has mounted the volume, if that was not its own.
+	Alias  string `json:"alias,omitempty"`
 	Parent string `json:"parent,omitempty"` // the ID of the latest snapshot that its data descends from, if there was one
 	// Sequence is higher than that of each earlier snapshot with the volume's name, whatever the clocks say.
 	Sequence int64 `json:"sequence,omitempty"`

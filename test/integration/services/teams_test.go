@@ -229,7 +229,8 @@ func (c *company) protectPowers() {
 	cron := "cron: image: 'upload://tool', x-mezzo: {schedule: '0 3 1 1 *'}, volumes: ['data:/data', " + hostPath + "]"
 	c.ci.Fails(t, "mezzo acl allow ci use_host paths", "up", c.file("tools", runner))
 	// This task writes to the volume before any service with powers reads it.
-	c.ci.Must(t, "run", "-d", "--wait=1h", "--kill-grace=1ms", "--name=early", "-v", "tools_jobs:/v", "upload://box", "sleep", "1000")
+	c.ci.Must(t, "run", "-d", "--wait=1h", "--kill-grace=1ms", "--name=early", "--share-data",
+		"-v", "tools_jobs:/v", "upload://box", "sleep", "1000")
 	c.ci.Must(t, "exec", "early", "--", "true")
 	c.root.Must(t, "up", c.file("tools", runner+", environment: {V: '1'}", feeder, cron))
 	tools := c.file("tools", runner, feeder, cron)
@@ -264,7 +265,7 @@ func (c *company) protectPowers() {
 		{"up", "--prune", c.file("tools", "other: image: 'upload://box'")},
 		{"up", c.file("mine", "writer: volumes: ['jobs:/jobs']")},
 		{"run", c.group("true", volumeField("tools_jobs", "RW"))},
-		{"run", "-v", "tools_jobs:/v", "upload://box", "true"},
+		{"run", "--share-data", "-v", "tools_jobs:/v", "upload://box", "true"},
 		{"exec", "once", "--", "true"},
 		{"image", "push", archive, "once"},
 		{"rollback", "tools/runner"},

@@ -1117,6 +1117,7 @@ class ServicesSize(TypedDict):
 class ServicesSnapshot(TypedDict):
     """Snapshot is one entry of the catalogue."""
 
+    alias: NotRequired[str]
     bytes: int
     data: NotRequired[VolumesIdentity]
     discarded: NotRequired[bool]

@@ -306,6 +306,7 @@ func (c *Change) keep(v *state.Volume, heir state.Claim) {
 	c.aliases[heir.Name] = v
 	c.Do(func() {
 		v.AddAlias(heir.Name)
+		c.Volumes.Snapshots.Soon(v.Name) // A new cluster learns the alias only from a snapshot.
 		r, former := v.Edit(), v.Project
 		if heir.Mount.Kind == spec.AnonymousMount {
 			r.Target = heir.Mount.Target

@@ -23,6 +23,8 @@ func (c *Change) askAboutSnapshots() {
 	}
 	orphans := slices.Concat(c.Volumes.Snapshots.Owned(), c.Volumes.Snapshots.Sought())
 	orphans = slices.DeleteFunc(orphans, func(name string) bool { return c.lookup(name).HasData() })
+	// The snapshots of an unknown volume may show that it has one of these names as an alias.
+	searching := slices.ContainsFunc(c.Volumes.Snapshots.Sought(), func(name string) bool { return !c.Store.HasVolume(name) })
 	mounted := map[string]bool{} // the names without data
 	for _, claims := range c.after {
 		for _, row := range c.emptyRows(claims, orphans) {
@@ -36,7 +38,7 @@ func (c *Change) askAboutSnapshots() {
 				c.Note("%s gets the data that %s has in volume %s", c.title(row), found[0].At.Host, row.Name)
 			case len(found) > 1:
 				c.Warn("%s will wait: several agents have a volume %s; choose one with `mezzo volumes use AGENT %[2]s`", c.title(row), row.Name)
-			case c.Volumes.Snapshots.Scans(row.Name) && (c.Choice.Keep || !c.Choice.Leave):
+			case (searching || c.Volumes.Snapshots.Scans(row.Name)) && (c.Choice.Keep || !c.Choice.Leave):
 				c.asked[row.Name] = true
 				c.Refuse(errs.Unavailable, row.Service, "the masters still look for snapshots of %s; try again in a moment, "+
 					"or pass --leave-data to start empty", row.Name)
@@ -52,8 +54,8 @@ func (c *Change) askAboutSnapshots() {
 	c.warnOfOrphans(orphans, mounted)
 }
 
-// warnOfOrphans warns if a new project starts with empty volumes, and others that look like its own have only snapshots. A repository
-// has a volume's first name, and no alias.
+// warnOfOrphans warns if a new project starts with empty volumes, and others that look like its own have only snapshots. Those
+// may be from before the volume got its alias.
 func (c *Change) warnOfOrphans(orphans []string, mounted map[string]bool) {
 	if len(mounted) == 0 || len(c.claimsOf(c.project())) > 0 {
 		return

@@ -15,6 +15,8 @@ type Cluster interface {
 	HasService(project, service string) bool
 	// NameInFile returns the name under which the latest file mounts a volume. It is the volume's own, unless that has an alias.
 	NameInFile(volume string) string
+	// FoundAlias reports that a snapshot in a repository has an alias of a volume.
+	FoundAlias(alias, volume string)
 	// Hooks returns the hooks of the running tasks that write to some of the volumes.
 	Hooks(names []string) []volumes.Hook
 	NewStepID() string

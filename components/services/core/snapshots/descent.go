@@ -2,6 +2,7 @@ package snapshots
 
 import (
 	"cmp"
+	"regexp"
 	"slices"
 
 	"mezzo/api/volumes"
@@ -33,10 +34,14 @@ type fork struct {
 // concerns reports whether the fork may be in the history of the data with an ID.
 func (f fork) concerns(id string) bool { return f.Data.ID == id || f.Data.ID == "" || id == "" }
 
+var aliasPattern = regexp.MustCompile(`^\w[\w.-]{0,199}$`)
+
 // validDescent reports whether the numbers and names of a snapshot that an agent has reported are within their bounds.
 func validDescent(s volumes.Snapshot) bool {
 	numbers := []int64{s.Sequence, s.Fork.From, s.Fork.To}
-	return max(len(s.Data.ID), len(s.Parent)) <= volumes.MaxIDBytes && slices.Min(numbers) >= 0 && slices.Max(numbers) < maxSequence
+	validAlias := s.Alias == "" || aliasPattern.MatchString(s.Alias)
+	return validAlias && max(len(s.Data.ID), len(s.Parent)) <= volumes.MaxIDBytes &&
+		slices.Min(numbers) >= 0 && slices.Max(numbers) < maxSequence
 }
 
 // addFork adds a fork, unless it is empty or the catalog has it.
@@ -64,6 +69,9 @@ func (cat *catalog) nextSequence() int64 {
 // nextDescent returns the place of a new snapshot in the history of the present volume.
 func (cat *catalog) nextDescent() volumes.Descent {
 	d, id := volumes.Descent{Sequence: cat.nextSequence()}, cat.presentID()
+	if name := cat.controller.cluster.NameInFile(cat.name); name != cat.name {
+		d.Alias = name
+	}
 	if e := cat.first(func(e *entry) bool { return wanted(e) && cat.ancestor(e) }); e != nil {
 		d.Parent = e.ID
 	}

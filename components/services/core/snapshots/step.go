@@ -337,6 +337,9 @@ func (cat *catalog) addFound(r *repository, s volumes.Snapshot) {
 		e.Former = e.Data.ID != v.Data.ID && !unknown
 	}
 	e.Spared = r.Owed && !e.Manual || e.Data.ID == "" && !e.Former
+	if s.Alias != "" {
+		cat.controller.cluster.FoundAlias(s.Alias, cat.name)
+	}
 	cat.addEntry(e)
 }
 

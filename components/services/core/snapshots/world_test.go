@@ -112,6 +112,8 @@ func (w *world) Facts() Facts {
 
 func (w *world) NameInFile(volume string) string { return volume }
 
+func (w *world) FoundAlias(string, string) {}
+
 func (w *world) HasService(project, service string) bool {
 	return slices.ContainsFunc(w.services, func(s string) bool { return strings.HasPrefix(s, project+"/"+service) })
 }

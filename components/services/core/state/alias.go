@@ -55,13 +55,32 @@ func (v *Volume) AddAlias(name string) {
 	}
 }
 
-// keepAliases keeps those of a volume that is being forgotten. An agent creates an anonymous volume under the replica's name.
+// keepAliases keeps those of a volume that is being forgotten.
 func (st *Store) keepAliases(v *Volume) {
 	for _, alias := range v.Aliases {
-		if _, replica := spec.AnonymousOwner(alias); replica == 0 {
-			st.unusedAliases[alias] = v.Name
-			st.Journal.Put("alias/"+alias, v.Name)
+		st.RecallAlias(alias, v.Name)
+	}
+}
+
+// RecallAlias lets an alias lead to an own name again, as the snapshots in a new cluster have it. It changes nothing if either
+// name leads elsewhere, and nothing for an anonymous volume, which an agent creates under the name of the replica.
+func (st *Store) RecallAlias(alias, own string) {
+	_, replica := spec.AnonymousOwner(alias)
+	free := st.Lookup(alias) == nil && st.Resolve(alias) == alias && st.Resolve(own) == own && alias != own
+	count := 0
+	for _, other := range st.unusedAliases { // The order does not matter.
+		free = free && other != alias
+		if other == own {
+			count++
 		}
+	}
+	switch v := st.Volumes[own]; {
+	case replica > 0 || !free || count >= MaxAliases:
+	case v == nil:
+		st.unusedAliases[alias] = own
+		st.Journal.Put("alias/"+alias, own)
+	case len(v.Aliases) < MaxAliases:
+		v.AddAlias(alias)
 	}
 }
 

@@ -88,6 +88,8 @@ func (c snapshotCluster) NameInFile(volume string) string {
 	return volume
 }
 
+func (c snapshotCluster) FoundAlias(alias, volume string) { c.store.RecallAlias(alias, volume) }
+
 func (c snapshotCluster) Hooks(names []string) (all []volumes.Hook) {
 	seen := map[*state.Task]bool{}
 	for _, name := range names {
