@@ -88,9 +88,11 @@ func TestSteps(t *testing.T) {
 			t.Errorf("export the copy: %v, %v", resp, err)
 		}
 		a.order(volumes.Step{Install: &volumes.Install{Volume: "a", Aside: "a@1000", Generation: 1001}}).ends(t, "")
-		if got := a.Run(t, "-v", "a:/a", a.Image, "sh", "-c", "wc -l </a/log"); strings.TrimSpace(got) != fmt.Sprint(newest) {
-			t.Errorf("a task finds %q lines, want %d", got, newest)
+		if got := a.lines(t, "a"); got != newest {
+			t.Errorf("the volume has %d lines, want %d", got, newest)
 		}
+		// This test has ordered the steps, so the masters still name the first generation, and the agent refuses it.
+		a.user.Fails(t, "of generation 1001, and the task needs", "run", "-v", "a:/a", a.Image, "true")
 	})
 
 	resp, err := http.Get("http://" + a.Agents[0] + "/metrics")

@@ -5,7 +5,7 @@ services:
     image: ${IMAGES}/plain
     command: server "of the other project"
     deploy: {update_config: {monitor: 200ms}}
-    volumes: ["borrowed:/borrowed"]
+    volumes: ["borrowed:/borrowed:ro"]
     networks:
       shared: {aliases: [guest]}
 networks:
