@@ -252,10 +252,12 @@ func commandFile(verb api.Verb) func(*world, arguments) {
 				return err
 			}
 			w.file.look(c)
-			if verb == api.Scale {
+			switch verb {
+			case api.Scale:
 				w.ledger.answered(plan, cmd.Data, nil)
-			} else if verb == api.Rollback {
+			case api.Rollback:
 				w.ledger.answered(plan, cmd.Data, []*layout{w.file.layouts[a.word(0)]})
+			default: // the other verbs take no answer about data
 			}
 			return nil
 		})

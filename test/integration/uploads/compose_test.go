@@ -40,16 +40,16 @@ func compose(ann, _ user) {
 	expectData(ann, "web", "second\nport=1\n")
 	expectData(ann, "db/rows", "seed\nstarted\n")
 
+	// An edit of the seed restarts the tasks that mount it, and never overwrites what a task has changed.
+	ann.Succeeds("echo other >shop/data/db/rows; " + up)
+	expectData(ann, "db/rows", "seed\nstarted\nstarted\n")
+
 	// An edit of the file rolls only its user. The build is unchanged.
 	out := ann.Succeeds("echo port=2 >shop/web.conf; " + up)
 	if strings.Contains(out, "uploaded upload://") {
 		ann.t.Errorf("the unchanged build was uploaded again:\n%s", out)
 	}
 	expectData(ann, "web", "second\nport=2\n")
-	expectData(ann, "db/rows", "seed\nstarted\n")
-
-	// An edit of the seed restarts the tasks that mount it, and never overwrites what a task has changed.
-	ann.Succeeds("echo other >shop/data/db/rows; " + up)
 	expectData(ann, "db/rows", "seed\nstarted\nstarted\n")
 }
 

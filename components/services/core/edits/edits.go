@@ -204,6 +204,7 @@ func explain(s *state.Service, v *state.Version, host string, stale labels.Stale
 		return fmt.Sprintf("another task had the volume %s. When no job uses it, run `mezzo up` for all services, and then `mezzo restart`", name)
 	case reasons.FilledOnce:
 		return fmt.Sprintf("release 0.1.0 fills a volume only once. Upgrade the masters and %s, and run `mezzo restart %s`", host, s.Name)
+	default:
+		return fmt.Sprintf("its volume has other files, which a task may have written. "+ways, name)
 	}
-	return fmt.Sprintf("its volume has other files, which a task may have written. "+ways, name)
 }
