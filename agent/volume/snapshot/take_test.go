@@ -197,9 +197,10 @@ func TestOnePointInTime(t *testing.T) {
 	a.wantCopy(all[0], wantA)
 	b.wantCopy(all[1], wantB)
 	if !slices.Equal(events, []string{"prepare", "freeze", "thaw"}) ||
-		all[0].Time != all[1].Time || all[1].Point != "now" || all[1].Pause <= 0 {
+		all[0].Time != all[1].Time || all[1].Point != "now" || all[1].Pause <= 0 || !all[1].NewRepository {
 		t.Errorf("got %v and %+v", events, all)
 	}
+	all[1].NewRepository = false // only the report of a Take has it
 	if listed, err := kopiarepo.List(t.Context(), b.repo); err != nil || !slices.Equal(listed, all[1:]) {
 		t.Errorf("listed %+v, %v; want %+v", listed, err, all[1])
 	}
