@@ -1,7 +1,7 @@
 package volumes
 
 import (
-	"strings"
+	"regexp"
 	"time"
 )
 
@@ -19,9 +19,10 @@ const MaxIDBytes = 64
 
 // ValidID reports whether id may be an Identity.ID or a Place.Disk. An empty one is valid.
 func ValidID(id string) bool {
-	isOther := func(c rune) bool { return (c < '0' || c > '9') && (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') }
-	return len(id) <= MaxIDBytes && !strings.ContainsFunc(id, isOther)
+	return len(id) <= MaxIDBytes && idPattern.MatchString(id)
 }
+
+var idPattern = regexp.MustCompile(`^[0-9A-Za-z]*$`)
 
 // Valid reports whether an identity from outside is well-formed.
 func (i Identity) Valid() bool { return ValidID(i.ID) && i.Generation >= 0 }

@@ -185,8 +185,9 @@ func (x *deletion) loadFile(ctx context.Context, load compose.Options) error {
 // since the last `mezzo up`, can only keep more.
 func (x *deletion) deletes(v services.Volume) bool {
 	foreign := func(c services.VolumeClaim) bool { return c.Project != x.project && !c.Down }
-	if !x.wanted || !x.undoable || v.Project != x.project || !v.Owned || v.External || v.Directory != "" ||
-		slices.ContainsFunc(v.Claims, foreign) {
+	created := v.Project == x.project && v.Owned && !v.External
+	kept := v.Directory != "" || slices.ContainsFunc(v.Claims, foreign)
+	if !x.wanted || !x.undoable || !created || kept {
 		return false
 	}
 	if x.file == nil {

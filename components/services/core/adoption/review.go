@@ -120,7 +120,8 @@ func reviewVolume(store *state.Store, name string, inventory Inventory, final bo
 		message = volume.WhichCopy(name, copies)
 	}
 	c, reported := store.Inventory.Live(name, places[0])
-	if other := reported && data.ID != "" && c.Data.ID != data.ID; other && copies == nil && v.HasData() {
+	otherData := reported && data.ID != "" && c.Data.ID != data.ID
+	if otherData && copies == nil && v.HasData() {
 		return fmt.Sprintf("%s has other data under its name, and its services fail until `mezzo volumes use %[1]s %s` takes that",
 			c.At.Host, name)
 	}

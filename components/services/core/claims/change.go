@@ -198,7 +198,7 @@ func (c *Change) declareExternal() {
 				r := c.Store.EnsureVolume(declared.Name, project.Name).Edit()
 				r.Exists, r.External, r.Foreign, r.Owned = true, true, true, false
 			})
-		case !declared.External && isAwaited(v) && v.External && v.Project == project.Name && !c.asked[declared.Name]:
+		case !declared.External && isAwaitedAsExternal(v, project.Name) && !c.asked[declared.Name]:
 			c.Do(func() { startEmpty(v) })
 		}
 	}
@@ -206,6 +206,11 @@ func (c *Change) declareExternal() {
 
 // isAwaited reports whether a volume should get its data from elsewhere, and has not. v may be nil.
 func isAwaited(v *state.Volume) bool { return v != nil && v.Exists && !v.Touched }
+
+// isAwaitedAsExternal reports whether the project has declared the volume external, and its data has not come. v may be nil.
+func isAwaitedAsExternal(v *state.Volume, project string) bool {
+	return isAwaited(v) && v.External && v.Project == project
+}
 
 // startEmpty lets a launch create a volume that was awaited.
 func startEmpty(v *state.Volume) {

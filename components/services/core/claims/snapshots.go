@@ -95,7 +95,8 @@ func (c *Change) emptyRows(claims *state.Claims, orphans []string) []state.Claim
 		}
 		had := func(m spec.Mount) bool { return m.Kind == spec.VolumeMount && m.Source == row.Mount.Source }
 		hadMount := row.Mount.Kind == spec.AnonymousMount || slices.ContainsFunc(s.Current.Spec.Task.Mounts, had)
-		return hadMount && (claims.Global || row.Replica <= s.Replicas || v != nil && v.Users[s])
+		hadReplica := claims.Global || row.Replica <= s.Replicas || v != nil && v.Users[s]
+		return hadMount && hadReplica
 	})
 }
 
