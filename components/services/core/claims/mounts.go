@@ -29,21 +29,34 @@ func (c *Change) compareMounts() {
 	}
 	all = append(all, c.lossesOfOtherProjects()...)
 	rivals := map[string]map[*state.Volume]bool{} // by a new name: the data that it could mean
+	names := map[*state.Volume]map[string]bool{}  // by data: the new names that could mean it
 	for _, l := range all {
 		for _, heir := range l.heirs {
 			if rivals[heir.Name] == nil {
 				rivals[heir.Name] = map[*state.Volume]bool{}
 			}
 			rivals[heir.Name][l.data] = true
+			if names[l.data] == nil {
+				names[l.data] = map[string]bool{}
+			}
+			names[l.data][heir.Name] = true
 		}
 	}
-	seen := map[*state.Volume]bool{}
-	for _, withHeirs := range []bool{true, false} { // Several services may have had the volume, and one question is enough.
-		for _, l := range all {
-			if len(l.heirs) > 0 == withHeirs && !seen[l.data] {
-				seen[l.data] = true
-				c.ask(l, len(l.heirs) == 1 && len(rivals[l.heirs[0].Name]) == 1)
-			}
+	type question struct {
+		data *state.Volume
+		heir string
+	}
+	seen := map[question]bool{} // Several services may have had the volume, and one question for each new name is enough.
+	for _, l := range all {
+		if len(l.heirs) > 0 && !seen[question{l.data, l.heirs[0].Name}] {
+			seen[question{l.data, l.heirs[0].Name}] = true
+			c.ask(l, len(l.heirs) == 1 && len(names[l.data]) == 1 && len(rivals[l.heirs[0].Name]) == 1)
+		}
+	}
+	for _, l := range all {
+		if len(names[l.data]) == 0 && !seen[question{data: l.data}] {
+			seen[question{data: l.data}] = true
+			c.ask(l, false)
 		}
 	}
 	if c.File != nil {
