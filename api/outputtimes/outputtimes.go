@@ -4,6 +4,11 @@
 // such as .stdout.times. That file is a list of marks, and is rotated by its own size. A mark is written before the output that
 // it describes, so a reader that reads the output first finds its mark.
 //
+// The marks also give the order between the two streams. Several marks may have the same offset. The last of them has the time of the
+// output, and the greatest of their times is its rank. The writer adds a mark whenever the stream changes, and each rank is greater than
+// all earlier ones of both streams. The rank is usually the time, so one mark is enough. While the clock is behind an earlier rank,
+// because it was set back, the writer puts a mark with the rank before the one with the time.
+//
 // The package imports nothing, because the logger must start before most other packages are initialized.
 package outputtimes
 

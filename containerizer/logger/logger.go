@@ -59,11 +59,12 @@ func run(arg string) int {
 		}
 	}
 	rotation, path := parseArgument(arg)
-	dir, err := syscall.Open(path, syscall.O_RDONLY|syscall.O_DIRECTORY|syscall.O_NOFOLLOW|syscall.O_CLOEXEC, 0)
+	out, err := Open(path, rotation)
 	if err != nil {
-		os.Stderr.WriteString("mezzo logger: open " + path + ": " + err.Error() + "\n")
+		os.Stderr.WriteString("mezzo logger: " + err.Error() + "\n")
 		return 1
 	}
+	defer out.Close()
 	// Ignore these signals, because the shim sends them while output may still be in the pipes. The
 	// logger exits when both pipes reach EOF.
 	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP} {
@@ -74,17 +75,12 @@ func run(arg string) int {
 		name string
 		fd   int
 	}{{Stdout, StdoutFD}, {Stderr, StderrFD}} {
-		out, err := openRotating(dir, path, s.name, rotation.MaxBytes, rotation.Files-1) // Files includes the current file
-		if err == nil {
-			err = syscall.SetNonblock(s.fd, true)
-		}
-		if err != nil {
+		if err := syscall.SetNonblock(s.fd, true); err != nil {
 			os.Stderr.WriteString("mezzo logger: " + err.Error() + "\n")
 			return 1
 		}
-		out.times = &timesFile{}
 		in := os.NewFile(uintptr(s.fd), s.name)
-		wg.Go(func() { copyAll(out, in) })
+		wg.Go(func() { copyAll(out, Stream(s.name), in) })
 	}
 	// Signal readiness. containerd 1.6 waits for EOF on this pipe, and 2.4 waits for a byte.
 	ready := os.NewFile(readyFD, "ready")
@@ -107,27 +103,30 @@ const bufferBytes = 64 << 10
 // copyAll copies a non-blocking pipe to an output file until EOF. It holds the Busy lock from before
 // each read until after the write, but not while it waits for data. So if the agent finds the pipe
 // empty and Busy unlocked, all output is in the file.
-func copyAll(out *rotatingFile, in *os.File) {
+func copyAll(out *Output, s Stream, in *os.File) {
 	pipe, err := in.SyscallConn()
 	if err != nil {
 		return
 	}
-	w := lossyWriter{out: out}
+	setBusy := func(busy bool) {
+		out.mu.Lock()
+		defer out.mu.Unlock()
+		out.files(s).file.setBusy(busy)
+	}
 	buf := make([]byte, bufferBytes)
 	for open := true; open; {
 		err := pipe.Read(func(fd uintptr) (done bool) {
-			out.setBusy(true)
-			defer out.setBusy(false)
+			setBusy(true)
+			defer setBusy(false)
 			n, err := syscall.Read(int(fd), buf)
 			switch {
 			case err == syscall.EAGAIN:
 				return false // pipe.Read waits for data and calls this function again
 			case err == syscall.EINTR: // the outer loop retries
 			case n <= 0: // EOF or an error
-				w.close()
 				open = false
 			default:
-				w.write(buf[:n])
+				out.Write(s, buf[:n])
 			}
 			return true
 		})

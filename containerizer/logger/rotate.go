@@ -35,14 +35,17 @@ type rotatingFile struct {
 // openRotating opens an existing output file in the sandbox and takes its Present lock. dir and path
 // are the sandbox's file descriptor and path.
 func openRotating(dir int, path, name string, maxBytes int64, keep int) (*rotatingFile, error) {
-	f, err := os.OpenFile(path+"/"+name, OpenFlags, 0)
+	fd, err := syscall.Openat(dir, name, OpenFlags|syscall.O_CLOEXEC, 0)
 	if err != nil {
-		return nil, err
+		return nil, &os.PathError{Op: "open", Path: path + "/" + name, Err: err}
 	}
-	r := &rotatingFile{dir: dir, name: name, f: f, maxBytes: maxBytes, keep: keep, exchange: exchange}
-	if info, err := f.Stat(); err == nil {
-		r.size = info.Size()
+	var st syscall.Stat_t
+	if syscall.Fstat(fd, &st) != nil || st.Mode&syscall.S_IFMT != syscall.S_IFREG { // a write to a FIFO could wait forever
+		syscall.Close(fd)
+		return nil, &os.PathError{Op: "open regular file", Path: path + "/" + name, Err: syscall.EINVAL}
 	}
+	f := os.NewFile(uintptr(fd), name)
+	r := &rotatingFile{dir: dir, name: name, f: f, size: st.Size, maxBytes: maxBytes, keep: max(keep, 0), exchange: exchange}
 	setLock(f, Present, syscall.F_WRLCK)
 	return r, nil
 }

@@ -8,7 +8,7 @@ import (
 	"mezzo/api/outputtimes"
 )
 
-// markInterval is the shortest time between two marks for one output file.
+// markInterval is the shortest time between two marks, while all output goes to one file.
 const markInterval = time.Millisecond
 
 const (
@@ -22,24 +22,40 @@ const (
 // output the time of the last mark that was written. To prevent that, the last mark that fits into a disk block has no time. If the disk
 // has room, a second mark for the same offset follows with the real time, and overrides the first.
 type timesFile struct {
-	out  *rotatingFile // nil until there is output
-	file *os.File      // the output file of the last mark
-	last time.Time     // of that mark
+	out   *rotatingFile // nil until there is output
+	order *order        // shared with the other stream
+}
+
+// order is the latest mark of a container, in either stream.
+type order struct {
+	file *os.File  // the output file that it describes
+	at   time.Time // when it was written
+	rank int64     // greater than that of all earlier marks; see package outputtimes
 }
 
 // mark records that output is about to be appended to the current file of a stream.
 func (t *timesFile) mark(stream *rotatingFile) {
-	now := time.Now()
-	var st syscall.Stat_t
-	if t.file == stream.f && now.Sub(t.last) < markInterval || syscall.Fstat(int(stream.f.Fd()), &st) != nil || !t.open(stream) {
+	now, last := time.Now(), t.order
+	if last.file == stream.f && now.Sub(last.at) < markInterval { // Sub uses the monotonic clock
 		return
 	}
-	t.file = stream.f
-	t.last = now
-	if lastByte := t.out.size + outputtimes.MarkBytes - 1; lastByte/blockBytes != (lastByte+outputtimes.MarkBytes)/blockBytes {
-		t.write(outputtimes.Mark{Inode: st.Ino, Offset: st.Size})
+	*last = order{file: stream.f, at: now, rank: max(now.UnixNano(), last.rank+1)}
+	var st syscall.Stat_t // the task and the fetcher can also change the size
+	if syscall.Fstat(int(stream.f.Fd()), &st) != nil || !t.open(stream) {
+		return
 	}
-	t.write(outputtimes.Mark{Inode: st.Ino, Offset: st.Size, UnixNanos: now.UnixNano()})
+	if last.rank != now.UnixNano() {
+		t.add(outputtimes.Mark{Inode: st.Ino, Offset: st.Size, UnixNanos: last.rank})
+	}
+	t.add(outputtimes.Mark{Inode: st.Ino, Offset: st.Size, UnixNanos: now.UnixNano()})
+}
+
+// add writes m. If m would be the last mark in a disk block, a mark without a time goes first.
+func (t *timesFile) add(m outputtimes.Mark) {
+	if lastByte := t.out.size + outputtimes.MarkBytes - 1; lastByte/blockBytes != (lastByte+outputtimes.MarkBytes)/blockBytes {
+		t.write(outputtimes.Mark{Inode: m.Inode, Offset: m.Offset})
+	}
+	t.write(m)
 }
 
 func (t *timesFile) write(m outputtimes.Mark) {

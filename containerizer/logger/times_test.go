@@ -31,10 +31,10 @@ func TestTimesOnFullDisk(t *testing.T) {
 		out, err := openRotating(int(sandbox.Fd()), dir, Stdout, maxBytes, 1)
 		must(err)
 		defer out.f.Close()
-		out.times = &timesFile{}
+		out.times = &timesFile{order: &order{}}
 		var written []int64 // the time before each line, which has one byte
 		write := func() {
-			out.times.last = time.Time{} // as after a pause
+			out.times.order.at = time.Time{} // as after a pause
 			written = append(written, time.Now().UnixNano())
 			_, err := out.Write([]byte("\n"))
 			must(err)
