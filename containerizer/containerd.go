@@ -129,7 +129,7 @@ func (e *containerdEngine) snapshots() snapshots.Snapshotter {
 // ctr.staging while runc works. The caller must release ctr.staging, also after an error.
 func (e *containerdEngine) create(ctx context.Context, ctr createRequest) (uint32, program, error) {
 	ctx = e.context(ctx)
-	root, err := e.stage(ctx, ctr)
+	root, err := e.stage(ctr)
 	if err != nil {
 		return 0, "", err
 	}
@@ -168,7 +168,7 @@ func (e *containerdEngine) create(ctx context.Context, ctr createRequest) (uint3
 			return 0, "", err
 		}
 	}
-	req.Rootfs = mount.ToProto(tenantfs.AsRoot(root))
+	req.Rootfs = mount.ToProto(tenantfs.AsRoot(root.volatile()))
 	resp, err := e.createTask(ctx, req)
 	if err != nil {
 		return 0, "", explainRuntime(errgrpc.ToNative(err), ctr.spec.Process.Args[0])
@@ -206,15 +206,11 @@ func (e *containerdEngine) create(ctx context.Context, ctr createRequest) (uint3
 
 // stage writes the container's init, and fills its staging directory. It returns the mounts of the root file system,
 // which are nil without an image.
-func (e *containerdEngine) stage(ctx context.Context, ctr createRequest) (root []mount.Mount, err error) {
+func (e *containerdEngine) stage(ctr createRequest) (root snapshot, err error) {
 	if err := e.cfg.initDir(ctr.id).install(ctr.spec.Process); err != nil {
 		return nil, err
 	}
-	if ctr.image != "" {
-		if root, err = e.snapshots().Mounts(ctx, string(ctr.id)); err != nil {
-			return nil, fmt.Errorf("mount snapshot: %w", classify(err))
-		}
-	}
+	root, _ = ctr.root.(snapshot)
 	if err := ctr.staging.bind(ctr.sources); err != nil {
 		return nil, err
 	}
@@ -239,6 +235,9 @@ func (e *containerdEngine) createTask(ctx context.Context, req *tasks.CreateTask
 	const maxCleanups = 3
 	deadline := time.Now().Add(createRetryTimeout)
 	for cleanups := 0; ; {
+		if err := snapshot(mount.FromProto(req.Rootfs)).allowMount(); err != nil {
+			return nil, err
+		}
 		r, err := e.client.TaskService().Create(ctx, req)
 		wait := retryMin
 		switch {

@@ -221,6 +221,39 @@ func TestDestroyCancelsLaunch(t *testing.T) {
 	})
 }
 
+// TestCanceledStart checks that a command never begins twice if the agent stops during its start. containerd may have
+// started the command although the call was canceled.
+func TestCanceledStart(t *testing.T) {
+	for _, begins := range []bool{true, false} {
+		c, e := newFake(t)
+		s := fakeSpec(t, "c1")
+		ctx, stopAgent := context.WithCancel(t.Context())
+		begun := 0
+		e.fail = func(call string) error {
+			if call != "start" {
+				return nil
+			}
+			if ctx.Err() != nil { // the next agent process
+				begun++
+				return nil
+			}
+			if begins {
+				begun++
+				e.containers[s.ID].state = running
+			}
+			stopAgent()
+			return ctx.Err()
+		}
+		if _, err := c.Launch(ctx, s); !errors.Is(err, context.Canceled) {
+			t.Errorf("the canceled launch: %v", err)
+		}
+		stopAgent()
+		if _, err := c.Launch(t.Context(), s); err != nil || begun != 1 {
+			t.Errorf("the first start arrives: %v; the command began %d times, %v; want once", begins, begun, err)
+		}
+	}
+}
+
 // TestDestroyRetry checks that a failed Destroy can be retried, even with a canceled context.
 func TestDestroyRetry(t *testing.T) {
 	iso := isolatortest.NewFake("fake")

@@ -79,6 +79,7 @@ type createRequest struct {
 	labels map[string]string
 	output string // URI of the logger program to which the shim pipes stdout and stderr
 
+	root    rootfs       // as prepare returned it
 	users   *userMapping // the container's user mapping; nil if it has the host's users
 	sources sources      // the files and directories to mount, already opened
 	staging stagingDir   // where to bind-mount the sources; the mounts in spec point there

@@ -31,8 +31,8 @@ const undoTimeout = time.Minute
 // errDestroyed is the error of a Launch that was canceled by Destroy.
 var errDestroyed = fmt.Errorf("the container was destroyed during its launch: %w", errs.Conflict)
 
-// errStartUncertain means that containerd became unreachable during the start, so the command may or
-// may not be running.
+// errStartUncertain means that containerd became unreachable during the start, or that the launch was canceled then. The
+// command may or may not be running.
 var errStartUncertain = errors.New("the command may have started; retry the launch to find out")
 
 // errStuckMark means that a container's process was suspended before its command began, but the mark
@@ -41,9 +41,9 @@ var errStartUncertain = errors.New("the command may have started; retry the laun
 var errStuckMark = errors.New("cannot record that the command never began")
 
 // Launch starts a container and returns once its process runs. If it fails, it removes everything
-// that it created, with one exception: if containerd becomes unreachable during the start, it is not
-// known whether the process runs. The container then stays, and the next Launch or Recover finds
-// out.
+// that it created, with one exception: if containerd becomes unreachable or ctx ends during the start, it is not
+// known whether the process runs. The container then stays. The next Launch or Recover finds
+// out, or Destroy removes it.
 //
 // Launch may be retried with the same Spec, for instance after the agent has crashed. If the
 // container is already running, Launch leaves it alone and returns it. If it was never started,
@@ -87,13 +87,15 @@ func (c *Containerizer) lockAndLaunch(ctx context.Context, s *Spec) (l Launched,
 	if err != nil || !needsLaunch {
 		return l, err
 	}
-	// Roll back after a failure. If the command may be running, keep the container instead, unless
-	// the launch was also canceled.
-	if l, err = c.launchWhileMountsChange(ctx, s); err == nil || errors.Is(err, errStartUncertain) && ctx.Err() == nil {
-		return l, err
+	if l, err = c.launchWhileMountsChange(ctx, s); err == nil {
+		return l, nil
 	}
 	if cause := context.Cause(ctx); errors.Is(cause, errDestroyed) {
 		err = cause
+	}
+	// Only the container and its mark keep the next Launch from running the command again.
+	if errors.Is(err, errStartUncertain) {
+		return Launched{}, err
 	}
 	undoCtx, done := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 	defer done()
@@ -248,6 +250,7 @@ func (c *Containerizer) launchOn(ctx context.Context, s *Spec, base *launchBase)
 	}
 	ctr := createRequest{
 		id: s.ID, image: base.img.Ref, spec: spec, users: users, sources: opened, staging: c.cfg.stagingDir(s.ID), labels: labels,
+		root:   base.root,
 		output: logURI(c.cfg.Logger, logger.InCgroup(logger.Argument(c.cfg.Rotation, s.Sandbox), helpers)),
 	}
 	ctr.final = withInit(ctr)
@@ -396,7 +399,7 @@ func (c *Containerizer) isolate(ctx context.Context, s *Spec, base *launchBase, 
 // createAndStart creates a container whose process waits, writes its mark (see marks), and starts the
 // command.
 //
-// Errors: errStartUncertain if containerd became unreachable during the start.
+// Errors: errStartUncertain if containerd became unreachable or ctx ended during the start.
 func (c *Containerizer) createAndStart(ctx context.Context, ctr createRequest, s *Spec, shares *sharemount.Launch) (uint32, error) {
 	type process struct {
 		pid     uint32
@@ -432,7 +435,7 @@ func (c *Containerizer) createAndStart(ctx context.Context, ctr createRequest, s
 	}
 	// Nobody waits for the exit yet. Even a quick one is not missed, because the shim keeps the exit status.
 	err = c.engine.start(ctx, ctr.id)
-	if errors.Is(err, errs.Unavailable) {
+	if errors.Is(err, errs.Unavailable) || err != nil && ctx.Err() != nil {
 		return 0, fmt.Errorf("%w; %w", err, errStartUncertain)
 	}
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/containerd/containerd/v2/core/mount"
@@ -59,6 +60,34 @@ func (s snapshot) upperDir() string {
 		}
 	}
 	return ""
+}
+
+// volatile returns s with the overlay option that omits all syncs. Without it, the last unmount of a layer writes out the whole
+// file system below, with the data of all other tasks, just before the layer is deleted. No container outlives a crash of the
+// machine, so its layer need not either. Volumes and the sandbox are other mounts, and stay durable.
+//
+// Linux has the option since 5.10, and each launch needs mount_setattr(2) of 5.12.
+func (s snapshot) volatile() snapshot {
+	s = slices.Clone(s)
+	for i, m := range s {
+		if m.Type == "overlay" {
+			s[i].Options = append(slices.Clip(m.Options), "volatile")
+		}
+	}
+	return s
+}
+
+// allowMount removes the note that a volatile mount leaves in its work directory. Linux refuses another mount while the note
+// exists, since a crash may have damaged the layer. But prepare has made this layer for the current launch.
+func (s snapshot) allowMount() error {
+	for _, m := range s {
+		for _, option := range m.Options {
+			if dir, ok := strings.CutPrefix(option, "workdir="); ok {
+				return tenantfs.RemoveAll(filepath.Join(dir, "work", "incompat"))
+			}
+		}
+	}
+	return nil
 }
 
 // examine calls use with a path to the snapshot's files, which ends with a slash. No other process can reach them.

@@ -161,3 +161,13 @@ func (b *testbed) oomScore() string {
 	}
 	return "0"
 }
+
+// runtimePath returns the path of the testbed's runtime.
+func (b *testbed) runtimePath(t testing.TB) string {
+	t.Helper()
+	path, err := exec.LookPath(cmp.Or(b.runtime.Path, b.runtime.Name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return path
+}

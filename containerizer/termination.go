@@ -179,7 +179,8 @@ func (c *Containerizer) remove(ctx context.Context, id ids.ContainerID, entry *l
 	if err != nil && !errors.Is(err, errs.NotFound) {
 		return errors.Join(killErr, err)
 	}
-	if rec.state != absent { // absent, the zero value, means that there is no process
+	// Wait calls in progress need the exit of a stopped container too.
+	if rec.state != absent && (rec.state != stopped || c.awaited(entry)) {
 		if err := c.killAndWait(ctx, id, entry); err != nil {
 			return errors.Join(killErr, err)
 		}
@@ -202,9 +203,14 @@ func (c *Containerizer) killAndWait(ctx context.Context, id ids.ContainerID, ent
 	if err != nil {
 		return fmt.Errorf("wait for exit: %w", err)
 	}
-	if entry != nil && c.locks.hasWaiters(entry) {
+	if c.awaited(entry) {
 		end := c.termination(ctx, id, x)
 		c.locks.setTermination(entry, &end)
 	}
 	return nil
+}
+
+// awaited reports whether a Wait call is in progress for the container of entry, which may be nil.
+func (c *Containerizer) awaited(entry *lockEntry) bool {
+	return entry != nil && c.locks.hasWaiters(entry)
 }

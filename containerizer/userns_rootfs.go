@@ -199,7 +199,7 @@ func probeUserNamespaces(stateDir string, log *slog.Logger) error {
 		"lowerdir=" + dir + "/layer", "upperdir=" + dir + "/upper", "workdir=" + dir + "/work",
 	}}}, u)
 	if err == nil {
-		err = mount.All(image, dir+"/root")
+		err = mount.All(image.volatile(), dir+"/root")
 	}
 	if err != nil {
 		return fmt.Errorf("an overlay of idmapped mounts needs Linux 5.19 or later, and a file system such as ext4, xfs or btrfs: %w", err)

@@ -111,13 +111,16 @@ func (r *Runner) launchWithRetry(ctx context.Context, spec containerizer.Spec) (
 
 // fail reports a failed launch, and cleans up after it.
 func (r *Runner) fail(l *launch) {
+	if r.ctx.Err() != nil {
+		return // The next agent process continues the launch, and the container tells it whether the command has begun.
+	}
 	report := func() { r.launchFailed(l.Container, l.err) }
 	if l.Owner.Nested {
 		defer r.loop.PostResult(report) // The API's caller may use the ID again as soon as it has the report.
 	} else {
 		r.loop.PostResult(report) // The cleanup may wait long for containerd.
 	}
-	// The Runtime leaves a container behind only if containerd became unavailable during the launch.
+	// The Runtime leaves a container behind only if containerd became unavailable, or the launch was killed during the start.
 	if l.mayExist && r.remove(r.ctx, l.Container) != nil {
 		r.loop.Go(func() { r.retryRemoval(l.Container) })
 	}

@@ -32,7 +32,7 @@ const retryPause = time.Second
 
 // Runtime runs containers. *containerizer.Containerizer implements it.
 type Runtime interface {
-	// Launch creates and starts a container. If ctx is canceled first, it leaves nothing behind.
+	// Launch creates and starts a container. After an error, the container remains if its command may have begun.
 	Launch(ctx context.Context, s containerizer.Spec) (containerizer.Launched, error)
 	Wait(ctx context.Context, id ids.ContainerID) (containerizer.Termination, error)
 	Signal(ctx context.Context, id ids.ContainerID, sig syscall.Signal) error

@@ -165,11 +165,10 @@ func (m *machine) Wait(ctx context.Context, _ ids.ContainerID) (containerizer.Te
 	return containerizer.Termination{}, ctx.Err()
 }
 
-func (m *machine) Destroy(ctx context.Context, _ ids.ContainerID) error {
-	if ctx.Err() == nil {
-		m.held.Delete("container")
-	}
-	return ctx.Err()
+// Destroy ignores the end of its context, as the containerizer does.
+func (m *machine) Destroy(context.Context, ids.ContainerID) error {
+	m.held.Delete("container")
+	return nil
 }
 
 func (m *machine) User(context.Context, ids.ContainerID) (string, error) {
@@ -287,7 +286,11 @@ func TestLaunchLeavesNothing(t *testing.T) {
 			wantFailure(m, context.Canceled)
 		})
 		run("loses its agent", func(m *machine, _ chan<- error) {
+			_, existed := m.held.Load("container")
 			m.stop()
+			if _, exists := m.held.Load("container"); existed && !exists {
+				m.t.Error("the container is gone, so the next process can't know whether its command began")
+			}
 			if _, err := os.Stat(m.dir + "/leases/c"); i > 0 && err != nil {
 				m.t.Errorf("the next process could not continue the launch: %v", err)
 			}
