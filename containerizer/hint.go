@@ -3,12 +3,12 @@ package containerizer
 import (
 	"encoding/json"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	specs "github.com/opencontainers/runtime-spec/specs-go"
 
+	"mezzo/api/lazy"
 	"mezzo/containerizer/imagescan"
 	"mezzo/containerizer/logger"
 	"mezzo/internal/tenantfs/files"
@@ -33,7 +33,7 @@ func restrictionsLabel(o *specs.Spec, programs []imagescan.Program) string {
 		for _, name := range p.Capabilities {
 			withheld := o.Process.Capabilities != nil && !slices.Contains(o.Process.Capabilities.Permitted, name)
 			mayLack := withheld || r.NotRoot && r.Programs[p.Name] == ""
-			if mayLack && programName.FindString(p.Name) == p.Name && len(r.Programs) < maxPrograms {
+			if mayLack && programName().FindString(p.Name) == p.Name && len(r.Programs) < maxPrograms {
 				r.Programs[p.Name] = strings.TrimPrefix(name, "CAP_")
 			}
 		}
@@ -43,9 +43,9 @@ func restrictionsLabel(o *specs.Spec, programs []imagescan.Program) string {
 }
 
 var (
-	programName     = regexp.MustCompile(`[\w.+-]{1,64}`)
-	deniedMessage   = regexp.MustCompile(`(?i)not permitted|permission denied|as root|privilege|capabilit`)
-	unmappedMessage = regexp.MustCompile(`(?i)(chown|chgrp|ownership|set\w*[ug]id|groups|switching to).*invalid argument`)
+	programName     = lazy.Regexp(`[\w.+-]{1,64}`)
+	deniedMessage   = lazy.Regexp(`(?i)not permitted|permission denied|as root|privilege|capabilit`)
+	unmappedMessage = lazy.Regexp(`(?i)(chown|chgrp|ownership|set\w*[ug]id|groups|switching to).*invalid argument`)
 )
 
 // highIDAdvice explains which IDs a container in a user namespace has.
@@ -59,13 +59,13 @@ func hintFor(rec record) string {
 		return ""
 	}
 	for line := range strings.Lines(lastErrors(rec)) {
-		if r.UserNamespace && unmappedMessage.MatchString(line) {
+		if r.UserNamespace && unmappedMessage().MatchString(line) {
 			return highIDAdvice
 		}
-		if !deniedMessage.MatchString(line) {
+		if !deniedMessage().MatchString(line) {
 			continue
 		}
-		for _, word := range programName.FindAllString(line, -1) {
+		for _, word := range programName().FindAllString(line, -1) {
 			if name := r.Programs[word]; name != "" {
 				return r.capabilityAdvice(word, name)
 			}

@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
+
+	"mezzo/api/lazy"
 )
 
 // This file rewords the errors of compose-go and its YAML parser, which speak of tokens and Go's functions.
@@ -25,7 +27,7 @@ func (t *translator) refuseFile(err error, files []types.ConfigFile) {
 		return
 	}
 	text := strings.Join(strings.Fields(err.Error()), " ")
-	if m := syntaxPattern.FindStringSubmatch(text); m != nil {
+	if m := syntaxPattern().FindStringSubmatch(text); m != nil {
 		var content []byte // stays empty for a file that another one includes
 		if i := slices.IndexFunc(files, func(f types.ConfigFile) bool { return f.Filename == m[1] }); i >= 0 {
 			content = files[i].Content
@@ -34,13 +36,13 @@ func (t *translator) refuseFile(err error, files []types.ConfigFile) {
 		t.refuse("file", "%s line %d: %s", relativeTo(t.dir, m[1]), line, problem)
 		return
 	}
-	if m := castPattern.FindStringSubmatch(text); m != nil {
+	if m := castPattern().FindStringSubmatch(text); m != nil {
 		t.refuseAt(strings.Split(m[1], "."), explainValue(m[2]))
 		return
 	}
-	undecoded := decodePattern.FindAllStringSubmatch(err.Error(), -1)
+	undecoded := decodePattern().FindAllStringSubmatch(err.Error(), -1)
 	for _, m := range undecoded {
-		t.refuseAt(pathPartPattern.FindAllString(m[1], -1), explainValue(m[2]))
+		t.refuseAt(pathPartPattern().FindAllString(m[1], -1), explainValue(m[2]))
 	}
 	if len(undecoded) == 0 {
 		t.refuse("file", "%s", strings.ReplaceAll(text, t.dir+"/", ""))
@@ -48,12 +50,12 @@ func (t *translator) refuseFile(err error, files []types.ConfigFile) {
 }
 
 var (
-	syntaxPattern = regexp.MustCompile(`failed to parse (.*?): yaml: (.*)`)
-	castPattern   = regexp.MustCompile(`error while interpolating (.*?): failed to cast to expected type: (.*)`)
-	decodePattern = regexp.MustCompile(`(?m)^'(\w+\[\S*)' (.*)$`) // such as 'services[web].volumes[0].tmpfs.size' …
+	syntaxPattern = lazy.Regexp(`failed to parse (.*?): yaml: (.*)`)
+	castPattern   = lazy.Regexp(`error while interpolating (.*?): failed to cast to expected type: (.*)`)
+	decodePattern = lazy.Regexp(`(?m)^'(\w+\[\S*)' (.*)$`) // such as 'services[web].volumes[0].tmpfs.size' …
 
-	pathPartPattern = regexp.MustCompile(`[^.\[\]]+`)
-	linePattern     = regexp.MustCompile(`line (\d+)(?:, column \d+)?: `)
+	pathPartPattern = lazy.Regexp(`[^.\[\]]+`)
+	linePattern     = lazy.Regexp(`line (\d+)(?:, column \d+)?: `)
 )
 
 // refuseAt refuses the value at a path such as {"services", "web", "ports", "0", "target"}.
@@ -84,24 +86,24 @@ const (
 
 // valueErrors says what a value must be that caused an error. The pattern captures the value, if the error has it.
 var valueErrors = []struct {
-	pattern *regexp.Regexp
+	pattern func() *regexp.Regexp
 	want    string
 }{
-	{regexp.MustCompile(`strconv\.\w+: parsing "(.*)": value out of range`), "a smaller number"},
-	{regexp.MustCompile(`strconv\.ParseFloat: parsing "(.*)"`), wantNumber},
-	{regexp.MustCompile(`strconv\.\w+: parsing "(.*)"`), wantWhole},
-	{regexp.MustCompile(`invalid boolean: (.*)`), wantBoolean},
-	{regexp.MustCompile(`invalid size: '(.*)'`), wantSize},
-	{regexp.MustCompile(`invalid suffix`), wantSize},
-	{regexp.MustCompile(`time: .*duration "(.*)"`), wantDuration},
-	{regexp.MustCompile(`expected type 'u?int\d*'`), wantWhole},
-	{regexp.MustCompile(`invalid command line string`), "a command whose quotes are closed"},
+	{lazy.Regexp(`strconv\.\w+: parsing "(.*)": value out of range`), "a smaller number"},
+	{lazy.Regexp(`strconv\.ParseFloat: parsing "(.*)"`), wantNumber},
+	{lazy.Regexp(`strconv\.\w+: parsing "(.*)"`), wantWhole},
+	{lazy.Regexp(`invalid boolean: (.*)`), wantBoolean},
+	{lazy.Regexp(`invalid size: '(.*)'`), wantSize},
+	{lazy.Regexp(`invalid suffix`), wantSize},
+	{lazy.Regexp(`time: .*duration "(.*)"`), wantDuration},
+	{lazy.Regexp(`expected type 'u?int\d*'`), wantWhole},
+	{lazy.Regexp(`invalid command line string`), "a command whose quotes are closed"},
 }
 
 // explainValue returns what a value must be, given the error that reading it caused.
 func explainValue(cause string) string {
 	for _, e := range valueErrors {
-		switch m := e.pattern.FindStringSubmatch(cause); len(m) {
+		switch m := e.pattern().FindStringSubmatch(cause); len(m) {
 		case 1:
 			return "must be " + e.want
 		case 2:
@@ -126,7 +128,7 @@ func isFromParser(err error) bool {
 func explainSyntax(message string, fromZero bool, lines []string) (line int, problem string) {
 	start, line := 0, 0 // where the enclosing element starts, and where the library gave up
 	problem = message
-	for i, m := range linePattern.FindAllStringSubmatchIndex(message, -1) {
+	for i, m := range linePattern().FindAllStringSubmatchIndex(message, -1) {
 		line, _ = strconv.Atoi(message[m[2]:m[3]])
 		problem = message[m[1]:]
 		if i == 0 && !strings.Contains(message, "<unknown position>") {

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"maps"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -14,6 +13,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"mezzo/api/errs"
+	"mezzo/api/lazy"
 	"mezzo/internal/sorted"
 )
 
@@ -124,11 +124,11 @@ func (v *variables) substitute(text string, lookup template.Mapping) (string, er
 // in which each use with a default has defaultMark before the variable's name.
 const defaultMark = "_mezzo_default_"
 
-var useWithDefault = regexp.MustCompile(`\$\{(\w+[:+?-])`)
+var useWithDefault = lazy.Regexp(`\$\{(\w+[:+?-])`)
 
 // markDefaults puts defaultMark before the name in each use that handles a missing value, such as ${NAME:-default} or ${NAME:?error}.
 func markDefaults(text string) string {
-	return useWithDefault.ReplaceAllString(text, "$${"+defaultMark+"${1}")
+	return useWithDefault().ReplaceAllString(text, "$${"+defaultMark+"${1}")
 }
 
 // watchBare wraps lookup for a text from markDefaults. The wrapper calls missing for each use that has neither a value nor a default.

@@ -2,11 +2,11 @@ package run
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/spf13/pflag"
 
+	"mezzo/api/lazy"
 	"mezzo/api/mesos/v1"
 	"mezzo/cli/internal/output"
 )
@@ -14,7 +14,7 @@ import (
 // imageLike matches words that can be an image's reference: "busybox",
 // "nginx:1.27", "registry:5000/team/app@sha256:…", "file:///images/app.tar". Many
 // commands match too.
-var imageLike = regexp.MustCompile(`^(file:.*|[A-Za-z0-9\[][A-Za-z0-9._:@/\]-]*)$`)
+var imageLike = lazy.Regexp(`^(file:.*|[A-Za-z0-9\[][A-Za-z0-9._:@/\]-]*)$`)
 
 // setArguments takes the image and the command from the arguments of `mezzo run`. The first argument
 // is the image, unless a flag says what to run or the arguments follow "--".
@@ -22,7 +22,7 @@ func (s *runSpec) setArguments(flags *pflag.FlagSet, args []string) {
 	s.command = args
 	// Fetched files are in the sandbox. Scripts that use `--image IMAGE -- COMMAND` rely on starting there too.
 	s.inSandbox = len(s.uris) > 0 || s.image != "" && len(args) > 0
-	if s.image != "" || s.hostFiles || s.groupFile != "" || flags.ArgsLenAtDash() == 0 || len(args) == 0 || !imageLike.MatchString(args[0]) {
+	if s.image != "" || s.hostFiles || s.groupFile != "" || flags.ArgsLenAtDash() == 0 || len(args) == 0 || !imageLike().MatchString(args[0]) {
 		return
 	}
 	s.image = args[0]
@@ -47,7 +47,7 @@ func (s *runSpec) checkImageGiven(flags *pflag.FlagSet) error {
 		return nil // a run with neither an image nor a command is left for job to reject
 	}
 	onHost := commandLine(flags, "--host-files", s.command)
-	if !imageLike.MatchString(s.command[0]) {
+	if !imageLike().MatchString(s.command[0]) {
 		return fmt.Errorf("missing image: add --image=IMAGE, or run %s on the agent's own files: `%s`", s.command[0], onHost)
 	}
 	return fmt.Errorf("missing image. To run in the image %s: `%s`. To run the program %s on the agent's own files: `%s`",

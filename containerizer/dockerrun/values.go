@@ -5,7 +5,6 @@ import (
 	"math"
 	"net/netip"
 	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"github.com/docker/go-units"
 	"github.com/moby/sys/signal"
 
+	"mezzo/api/lazy"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/network/request"
 	"mezzo/containerizer/settings"
@@ -105,11 +105,11 @@ func parseCPUShares(o *Options, value string) error {
 	return nil
 }
 
-var cpuSetPattern = regexp.MustCompile(`^(\d+(-\d+)?(,\d+(-\d+)?)*)?$`)
+var cpuSetPattern = lazy.Regexp(`^(\d+(-\d+)?(,\d+(-\d+)?)*)?$`)
 
 // parseCPUSet checks only the form of a list of CPUs. The kernel of the agent checks the rest.
 func parseCPUSet(o *Options, value string) error {
-	if len(value) > 1024 || !cpuSetPattern.MatchString(value) {
+	if len(value) > 1024 || !cpuSetPattern().MatchString(value) {
 		return invalid("%.40q is not a list of CPUs, such as 0-3,8", value)
 	}
 	o.CPUs = value

@@ -3,13 +3,13 @@ package speccheck
 import (
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
 	specs "github.com/opencontainers/runtime-spec/specs-go"
 
 	"mezzo/api/grant"
+	"mezzo/api/lazy"
 )
 
 // The files of the kernel that only a privileged container may read (mustMask) or write (mustProtect).
@@ -133,10 +133,10 @@ func (c checker) idMaps() error {
 // ipcSysctl matches the kernel parameters that belong to an IPC namespace.
 //
 // Source: ipc_namespaces(7).
-var ipcSysctl = regexp.MustCompile(`^(kernel\.(msgmax|msgmnb|msgmni|sem|shmall|shmmax|shmmni|shm_rmid_forced)|fs\.mqueue\.[a-z_]+)$`)
+var ipcSysctl = lazy.Regexp(`^(kernel\.(msgmax|msgmnb|msgmni|sem|shmall|shmmax|shmmni|shm_rmid_forced)|fs\.mqueue\.[a-z_]+)$`)
 
 // IsIPCSysctl reports whether a kernel parameter belongs to an IPC namespace.
-func IsIPCSysctl(name string) bool { return ipcSysctl.MatchString(name) }
+func IsIPCSysctl(name string) bool { return ipcSysctl().MatchString(name) }
 
 // sysctls checks that each kernel parameter belongs to a namespace of the container.
 func (c checker) sysctls() error {

@@ -3,10 +3,10 @@ package catalog
 import (
 	"cmp"
 	"iter"
-	"regexp"
 	"slices"
 	"strings"
 
+	"mezzo/api/lazy"
 	"mezzo/internal/spell"
 )
 
@@ -23,20 +23,20 @@ const (
 
 // fullAgentID matches the end of an agent's ID. Such an ID never counts as a prefix: if the agent …-S1 is gone, a command
 // for it must not act on …-S10.
-var fullAgentID = regexp.MustCompile(`-S\d+$`)
+var fullAgentID = lazy.Regexp(`-S\d+$`)
 
 // fullNumber matches the number that ends the ID of an array element (".1") or a retry ("~2"). moreDigits matches a suffix that
 // turns such an ID into a different one, as "0" turns a.1 into a.10.
 var (
-	fullNumber = regexp.MustCompile(`[.~]\d+$`)
-	moreDigits = regexp.MustCompile(`^\d{1,2}(~\d+)?$`)
+	fullNumber = lazy.Regexp(`[.~]\d+$`)
+	moreDigits = lazy.Regexp(`^\d{1,2}(~\d+)?$`)
 )
 
 // isPrefix reports whether ref abbreviates id. A command for the element a.1 must not act on a.10.
 func isPrefix(ref, id string) bool {
 	rest, ok := strings.CutPrefix(id, ref)
-	return ok && (!strings.Contains(ref, "-S") || !fullAgentID.MatchString(ref)) &&
-		(!strings.ContainsAny(ref, ".~") || !fullNumber.MatchString(ref) || !moreDigits.MatchString(rest))
+	return ok && (!strings.Contains(ref, "-S") || !fullAgentID().MatchString(ref)) &&
+		(!strings.ContainsAny(ref, ".~") || !fullNumber().MatchString(ref) || !moreDigits().MatchString(rest))
 }
 
 func rankOf(ref, id, name string) rank {

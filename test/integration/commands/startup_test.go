@@ -42,3 +42,30 @@ func TestStartupIsCheap(t *testing.T) {
 		}
 	}
 }
+
+// TestStartupAllocations limits the allocations of all packages before main runs. The libraries made 34,900 when the limits
+// were set, and mezzo's own packages 2,800; docs/design/091-idle.md says why the libraries' share stays.
+func TestStartupAllocations(t *testing.T) {
+	const maxOwn, maxLibraries = 3500, 36500
+	cmd := exec.CommandContext(t.Context(), native.Binary(t), "version")
+	cmd.Env = append(os.Environ(), "GODEBUG=inittrace=1")
+	out, err := cmd.CombinedOutput()
+	own, libraries := 0, 0
+	for _, m := range regexp.MustCompile(`(?m)^init (\S+) .* (\d+) allocs`).FindAllStringSubmatch(string(out), -1) {
+		if n, _ := strconv.Atoi(m[2]); strings.HasPrefix(m[1], "mezzo/") {
+			own += n
+		} else {
+			libraries += n
+		}
+	}
+	if err != nil || own == 0 {
+		t.Fatalf("got no trace: %v\n%s", err, out)
+	}
+	const advice = "`GODEBUG=inittrace=1 mezzo version` shows each package"
+	if own > maxOwn {
+		t.Errorf("mezzo's packages make %d allocations at every start, want at most %d; use package api/lazy; %s", own, maxOwn, advice)
+	}
+	if libraries > maxLibraries {
+		t.Errorf("the libraries make %d allocations at every start, want at most %d; %s", libraries, maxLibraries, advice)
+	}
+}

@@ -2,9 +2,9 @@ package snapshots
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 
+	"mezzo/api/lazy"
 	"mezzo/api/volumes"
 )
 
@@ -34,12 +34,12 @@ type fork struct {
 // concerns reports whether the fork may be in the history of the data with an ID.
 func (f fork) concerns(id string) bool { return f.Data.ID == id || f.Data.ID == "" || id == "" }
 
-var aliasPattern = regexp.MustCompile(`^\w[\w.-]{0,199}$`)
+var aliasPattern = lazy.Regexp(`^\w[\w.-]{0,199}$`)
 
 // validDescent reports whether the numbers and names of a snapshot that an agent has reported are within their bounds.
 func validDescent(s volumes.Snapshot) bool {
 	numbers := []int64{s.Sequence, s.Fork.From, s.Fork.To}
-	validAlias := s.Alias == "" || aliasPattern.MatchString(s.Alias)
+	validAlias := s.Alias == "" || aliasPattern().MatchString(s.Alias)
 	return validAlias && max(len(s.Data.ID), len(s.Parent)) <= volumes.MaxIDBytes &&
 		slices.Min(numbers) >= 0 && slices.Max(numbers) < maxSequence
 }

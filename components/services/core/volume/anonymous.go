@@ -3,11 +3,11 @@ package volume
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"mezzo/api/labels"
+	"mezzo/api/lazy"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/readable"
 	api "mezzo/api/services"
@@ -65,7 +65,7 @@ func RecordAnonymous(t *state.Task, reported []labels.Volume, live bool) {
 	unwritten := false
 	for _, r := range reported {
 		switch stem, _ := spec.AnonymousOwner(r.Name); {
-		case stem != s.Stem || !validName.MatchString(r.Name):
+		case stem != s.Stem || !validName().MatchString(r.Name):
 		case !r.Written:
 			unwritten = true
 		case pin(t, r):
@@ -102,7 +102,7 @@ func pin(t *state.Task, r labels.Volume) bool {
 	record.Target = cmp.Or(readable.Cut(r.Target, state.MaxMessageBytes), "?")
 	if !isKnown || !v.Exists || !v.On(t.Node) {
 		record.Data, record.Foreign, record.Owned, record.Copies = volumes.Identity{}, false, true, nil
-		if !isKnown && !store.Paused() && validID.MatchString(r.ID) { // Only the inventory shows a generation.
+		if !isKnown && !store.Paused() && validID().MatchString(r.ID) { // Only the inventory shows a generation.
 			c, _ := store.Inventory.Live(r.Name, t.Place())
 			record.Data = volumes.Identity{ID: r.ID, Generation: c.Data.Generation}
 		}
@@ -190,7 +190,7 @@ func ShowAnonymous(s *state.Service) (all []api.AnonymousVolume, text string) {
 }
 
 // validName matches the names that the core accepts from an agent.
-var validName = regexp.MustCompile(`^[\w.-]+$`)
+var validName = lazy.Regexp(`^[\w.-]+$`)
 
 // validID matches the IDs of data that the core accepts from an agent.
-var validID = regexp.MustCompile(fmt.Sprintf(`^[a-zA-Z0-9]{1,%d}$`, volumes.MaxIDBytes))
+var validID = lazy.Regexp(fmt.Sprintf(`^[a-zA-Z0-9]{1,%d}$`, volumes.MaxIDBytes))
