@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"time"
 
@@ -21,14 +20,15 @@ import (
 	"github.com/containerd/errdefs/pkg/errgrpc"
 	"github.com/containerd/typeurl/v2"
 
-	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/containerizer/ociruntime"
+	"mezzo/containerizer/shim"
 	"mezzo/images"
 	"mezzo/internal/pause"
 	"mezzo/internal/tenantfs"
 	"mezzo/isolator"
 	"mezzo/isolator/cgroups1"
+	"mezzo/isolator/cgroups2"
 	"mezzo/isolator/freezer"
 )
 
@@ -40,14 +40,11 @@ type containerdEngine struct {
 	cfg      Config
 	client   *containerd.Client
 	images   *images.Store
-	runcRoot string // where runc keeps its state; empty: defaultRuncRoot
-	address  string // containerd's socket
+	runcRoot string // where runc keeps its state; empty: shim.DefaultRoot
+	shims    *shim.Groups
 }
 
 var _ engine = (*containerdEngine)(nil)
-
-// shimName is the shim that containerd starts for each container. It drives crun as well as runc.
-const shimName = "io.containerd.runc.v2"
 
 // context returns ctx with containerd's namespace.
 func (e *containerdEngine) context(ctx context.Context) context.Context {
@@ -153,7 +150,7 @@ func (e *containerdEngine) create(ctx context.Context, ctr createRequest) (uint3
 	}
 	rec := containers.Container{
 		ID: string(ctr.id), Labels: ctr.labels, Image: ctr.image, Spec: spec,
-		Runtime: containers.RuntimeInfo{Name: shimName, Options: runcOptions},
+		Runtime: containers.RuntimeInfo{Name: e.shims.Runtime(), Options: runcOptions},
 	}
 	if ctr.image != "" {
 		rec.Snapshotter, rec.SnapshotKey = e.cfg.Snapshotter, string(ctr.id)
@@ -161,15 +158,15 @@ func (e *containerdEngine) create(ctx context.Context, ctr createRequest) (uint3
 	if _, err := e.client.ContainerService().Create(ctx, rec); err != nil {
 		return 0, "", fmt.Errorf("create record: %w", classify(err))
 	}
-	req := &tasks.CreateTaskRequest{ContainerID: string(ctr.id), Stdout: ctr.output, Stderr: ctr.output}
+	req := &tasks.CreateTaskRequest{ContainerID: string(ctr.id), Stdout: ctr.output.URI()}
 	if ctr.spec.Process.Terminal {
-		req.Terminal, req.Stderr = true, "" // a terminal has only one output stream
+		req.Terminal = true
 		if req.Stdin, err = e.createInputFIFO(ctr.id); err != nil {
 			return 0, "", err
 		}
 	}
 	req.Rootfs = mount.ToProto(tenantfs.AsRoot(root.volatile()))
-	resp, err := e.createTask(ctx, req)
+	resp, err := e.createTask(ctx, req, ctr.shimGroup)
 	if err != nil {
 		return 0, "", explainRuntime(errgrpc.ToNative(err), ctr.spec.Process.Args[0])
 	}
@@ -190,11 +187,6 @@ func (e *containerdEngine) create(ctx context.Context, ctr createRequest) (uint3
 	if ctr.users != nil {
 		if err := ctr.users.finishSetup(resp.Pid, ctr.spec.Process); err != nil {
 			return 0, "", err
-		}
-	}
-	if e.cfg.Runtime.Name == ociruntime.Crun {
-		if err := exposeShim(resp.Pid); err != nil {
-			return 0, "", fmt.Errorf("set the shim's OOM score: %w", err)
 		}
 	}
 	if err := shareOutput(resp.Pid); err != nil {
@@ -231,11 +223,16 @@ const createRetryTimeout = time.Minute
 
 // createTask creates a container's process. The unfinished launch of an agent or containerd that was
 // killed may be in the way, so it retries. That is safe, because only start runs the command.
-func (e *containerdEngine) createTask(ctx context.Context, req *tasks.CreateTaskRequest) (*tasks.CreateTaskResponse, error) {
+func (e *containerdEngine) createTask(
+	ctx context.Context, req *tasks.CreateTaskRequest, shimGroup string,
+) (*tasks.CreateTaskResponse, error) {
 	const maxCleanups = 3
 	deadline := time.Now().Add(createRetryTimeout)
 	for cleanups := 0; ; {
 		if err := snapshot(mount.FromProto(req.Rootfs)).allowMount(); err != nil {
+			return nil, err
+		}
+		if err := e.shims.Join(ids.ContainerID(req.ContainerID), shimGroup); err != nil {
 			return nil, err
 		}
 		r, err := e.client.TaskService().Create(ctx, req)
@@ -271,28 +268,9 @@ func (e *containerdEngine) halt(ctx context.Context, rec record, waiting program
 	return halt(ctx, rec.pid, waiting)
 }
 
-// defaultRuncRoot is where containerd's shim lets runc keep its state by default.
-const defaultRuncRoot = "/run/containerd/runc"
-
-// startInterrupted reports whether runc has not completed the start of a container. The process
-// waits for its start on a FIFO, which runc removes when the start completes.
-//
-// If containerd dies during a start, the shim kills the runc command that was performing it, and the
-// FIFO remains. Depending on the timing, the container's process then keeps waiting, exits, or execs
-// the command.
-func (e *containerdEngine) startInterrupted(id ids.ContainerID) bool {
-	_, err := os.Lstat(e.startPipe(id))
-	return err == nil
-}
-
-// startPipe returns the path of the FIFO on which a container's process waits for its start.
-func (e *containerdEngine) startPipe(id ids.ContainerID) string {
-	return filepath.Join(e.runtimeDir(), string(id), "exec.fifo")
-}
-
-// runtimeDir returns the directory in which runc or crun keeps a subdirectory for each container.
+// runtimeDir returns the directory in which runc or crun keeps its state.
 func (e *containerdEngine) runtimeDir() string {
-	return filepath.Join(cmp.Or(e.runcRoot, defaultRuncRoot), e.cfg.Namespace)
+	return filepath.Join(cmp.Or(e.runcRoot, shim.DefaultRoot), e.cfg.Namespace)
 }
 
 // remove undoes create and prepare. It skips whatever does not exist.
@@ -300,6 +278,9 @@ func (e *containerdEngine) remove(ctx context.Context, id ids.ContainerID) error
 	ctx = e.context(ctx)
 	if err := e.deleteTask(ctx, id); err != nil {
 		return fmt.Errorf("delete task: %w", err)
+	}
+	if err := e.shims.Leave(id); err != nil { // before the record goes, by which a later agent finds the container
+		return err
 	}
 	if err := ignoreNotFound(e.client.ContainerService().Delete(ctx, string(id))); err != nil {
 		return fmt.Errorf("delete record: %w", err)
@@ -343,9 +324,6 @@ func (e *containerdEngine) deleteTask(ctx context.Context, id ids.ContainerID) e
 		_, err := e.client.TaskService().Delete(ctx, &tasks.DeleteTaskRequest{ContainerID: string(id)})
 		err = errgrpc.ToNative(err)
 		if errdefs.IsNotFound(err) {
-			// containerd does not know the task, but an interrupted deletion may have leaked its
-			// shim.
-			killShim(id, e.cfg.Namespace, e.address)
 			return e.deleteOrphan(ctx, id)
 		}
 		if err = ignoreNotFound(err); err == nil || n == tries {
@@ -377,18 +355,18 @@ func ignoreNotFound(err error) error {
 	return classify(err)
 }
 
-// usage reads the cgroup that the runtime has made for a container. It reads a v1 cgroup at the usual path directly,
-// and otherwise asks the shim.
-func (e *containerdEngine) usage(ctx context.Context, id ids.ContainerID) (isolator.Usage, error) {
-	if u, err := cgroups1.Usage(cgroups1.MountPoint, filepath.Join("/", e.cfg.Namespace, string(id))); err == nil {
+// drain waits until the output of a container that has exited is in its files. containerd's own shim, which has the containers of
+// 0.1.0, answers at once, and completes the output when the container is removed.
+func (e *containerdEngine) drain(ctx context.Context, id ids.ContainerID) error {
+	_, err := e.client.TaskService().CloseIO(e.context(ctx), &tasks.CloseIORequest{ContainerID: string(id), Stdin: true})
+	return classify(errgrpc.ToNative(err))
+}
+
+// usage reads the cgroup that the runtime has made for a container.
+func (e *containerdEngine) usage(_ context.Context, id ids.ContainerID) (isolator.Usage, error) {
+	path := filepath.Join("/", e.cfg.Namespace, string(id))
+	if u, err := cgroups1.Usage(cgroups1.MountPoint, path); err == nil {
 		return u, nil
 	}
-	r, err := e.client.TaskService().Metrics(e.context(ctx), &tasks.MetricsRequest{Filters: []string{"id==" + string(id)}})
-	if err != nil {
-		return isolator.Usage{}, fmt.Errorf("get metrics: %w", classify(errgrpc.ToNative(err)))
-	}
-	if len(r.Metrics) == 0 || r.Metrics[0].Data == nil {
-		return isolator.Usage{}, fmt.Errorf("metrics of container %s: %w", id, errs.NotFound)
-	}
-	return decodeMetrics(r.Metrics[0], time.Now())
+	return cgroups2.ReadUsage(path)
 }

@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"os"
 	"os/exec"
-	"path/filepath"
 
 	"github.com/containerd/containerd/api/types/runc/options"
 	"github.com/containerd/typeurl/v2"
@@ -19,13 +17,6 @@ import (
 // task. That happens if containerd dies while it cleans up after a dead shim. On an agent without cgroups, nothing
 // else would end the container's processes.
 func (e *containerdEngine) deleteOrphan(ctx context.Context, id ids.ContainerID) error {
-	exists := func() bool {
-		_, err := os.Lstat(filepath.Join(e.runtimeDir(), string(id)))
-		return err == nil
-	}
-	if !exists() {
-		return nil
-	}
 	// The agent may have had another runtime when it created the container.
 	rec, err := e.client.ContainerService().Get(ctx, string(id))
 	if err != nil {
@@ -37,7 +28,7 @@ func (e *containerdEngine) deleteOrphan(ctx context.Context, id ids.ContainerID)
 	}
 	program := cmp.Or(used.BinaryName, ociruntime.Runc)
 	out, err := exec.CommandContext(ctx, program, "--root", e.runtimeDir(), "delete", "--force", string(id)).CombinedOutput()
-	if err != nil && exists() { // containerd's own cleanup may have been faster
+	if err != nil { // with --force, a container that does not exist is no error
 		return fmt.Errorf("%s delete: %w: %.500s", program, err, out)
 	}
 	return nil

@@ -27,9 +27,8 @@ const (
 // container is gone, since containerd may just have restarted. So after an error, wait queries the
 // container's state, and retries unless the container has exited or does not exist.
 //
-// If the shim dies, the exit status is lost. This also happens if the container exits while
-// containerd is down: since 1.7, a starting containerd treats a shim without processes as a leftover
-// and terminates it (seen with 2.4.2, not with 1.6.20).
+// If the shim dies, the exit status is lost. A container that 0.1.0 has started also loses it if it exits while containerd 1.7 or
+// later is down.
 func (e *containerdEngine) wait(ctx context.Context, id ids.ContainerID) (exit, error) {
 	ctx = e.context(ctx)
 	for delay := retryMin; ; delay = min(2*delay, retryMax) {
@@ -90,9 +89,8 @@ func (e *containerdEngine) inspect(ctx context.Context, id ids.ContainerID) (rec
 	return rec, r.Process, err
 }
 
-// actualState returns the real state of a container that containerd reports as created. After an
-// interrupted start, containerd keeps reporting "created" even if the command has begun (see
-// program.go).
+// actualState returns the real state of a container that containerd reports as created. During a
+// start, the shim reports "created" although the command may have begun (see program.go).
 func (e *containerdEngine) actualState(rec record) (state, error) {
 	// The container's marker file says whether the agent has requested the start, and whether that
 	// succeeded.

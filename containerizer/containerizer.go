@@ -21,6 +21,7 @@ import (
 	"mezzo/containerizer/logger"
 	"mezzo/containerizer/ociruntime"
 	"mezzo/containerizer/sharemount"
+	"mezzo/containerizer/shim"
 	"mezzo/containerizer/tasknet"
 	"mezzo/images"
 	"mezzo/images/bundles"
@@ -39,9 +40,8 @@ type Config struct {
 	// containers as belonging to this Containerizer, so agents that share a containerd must use
 	// different paths.
 	StateDir string
-	// Logger is the program that the shim runs to receive a container's output; it must have package
-	// containerizer/logger linked in. Default: this program.
-	Logger string
+	// Shim is the program that containerd runs as the shim; it must have this package linked in. Default: this program.
+	Shim string
 	// Hidden lists directories that containers can neither see nor mount. StateDir and containerd's
 	// directories are always hidden. A Mount with CreateSource, Secret or Bundle may still have its source
 	// there, because the agent itself chose that path.
@@ -66,10 +66,10 @@ func (c *Config) SetDefaults() error {
 	if c.UserNamespaces == "" {
 		c.UserNamespaces = UsersOff
 	}
-	if c.Logger == "" {
+	if c.Shim == "" {
 		var err error
-		if c.Logger, err = os.Executable(); err != nil {
-			return fmt.Errorf("find this program, which also receives the containers' output: %w", err)
+		if c.Shim, err = os.Executable(); err != nil {
+			return fmt.Errorf("find this program, which is also the containers' shim: %w", err)
 		}
 	}
 	return nil
@@ -78,7 +78,7 @@ func (c *Config) SetDefaults() error {
 // Validate returns all problems of c.
 func (c *Config) Validate() error {
 	var all error
-	for name, p := range map[string]string{"state directory": c.StateDir, "logger": c.Logger} {
+	for name, p := range map[string]string{"state directory": c.StateDir, "shim": c.Shim} {
 		if !cleanAbs(p) {
 			all = errors.Join(all, invalid("%s %q is not a clean absolute path", name, p))
 		}
@@ -100,6 +100,11 @@ func (c *Config) stagingDir(id ids.ContainerID) stagingDir {
 
 // networksDir returns the directory in which the network namespaces of containers are pinned.
 func (c *Config) networksDir() string { return filepath.Join(daemon.RunDir, "networks", c.hash()) }
+
+// ShimsDir returns the directory of the shims of the Containerizer with this Config.StateDir.
+func ShimsDir(stateDir string) string {
+	return filepath.Join(daemon.RunDir, "shims", (&Config{StateDir: stateDir}).hash())
+}
 
 func (c *Config) hash() string {
 	sum := sha256.Sum256([]byte(c.StateDir))
@@ -161,11 +166,14 @@ func New(cfg Config, d Deps) (*Containerizer, error) {
 	if err := os.MkdirAll(filepath.Clean(cfg.StateDir), 0o711); err != nil {
 		return nil, fmt.Errorf("containerizer's state: %w", err)
 	}
+	shims, err := shim.NewGroups(ShimsDir(cfg.StateDir), cfg.Shim)
+	if err != nil {
+		return nil, err
+	}
 	c := newContainerizer(cfg, d, &containerdEngine{
-		cfg: cfg, client: d.Daemon.Client(), images: d.Images, runcRoot: d.Daemon.RuncRoot(), address: d.Daemon.Address(),
+		cfg: cfg, client: d.Daemon.Client(), images: d.Images, runcRoot: d.Daemon.RuncRoot(), shims: shims,
 	})
 	c.hidden = withSymlinkTargets(append(c.hidden, d.Daemon.Hidden()...))
-	var err error
 	c.hostIDs, err = openHostIDs(cfg, c.log)
 	return c, err
 }

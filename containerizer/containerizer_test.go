@@ -40,7 +40,7 @@ func newFake(t *testing.T, isolators ...isolator.Isolator) (*Containerizer, *fak
 	e := newFakeEngine()
 	log := slog.New(slog.NewTextHandler(io.Discard, nil))
 	return newContainerizer(Config{
-		Namespace: "mezzo", StateDir: t.TempDir(), Logger: "/logger",
+		Namespace: "mezzo", StateDir: t.TempDir(), Shim: "/shim",
 	}, Deps{Isolators: set, Log: log}, e), e
 }
 
@@ -396,45 +396,5 @@ func TestWaitTimeout(t *testing.T) {
 	defer cancel()
 	if _, err := c.Wait(ctx, "c1"); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("got %v; want context.DeadlineExceeded", err)
-	}
-}
-
-// TestUnstartedTermination checks that Wait reports a command as never started only if three
-// conditions hold: the start was never confirmed, the FIFO on which runc waits for the start still
-// exists, and the exit code is one that runc itself uses.
-func TestUnstartedTermination(t *testing.T) {
-	c, e := newFake(t)
-	for _, row := range []struct {
-		id                  ids.ContainerID
-		confirmed, fifoLeft bool
-		code                int // runc itself exits with 1 or, since version 1.2, with 255
-		wantUnstarted       bool
-	}{
-		{id: "ran", confirmed: true, code: 1},
-		{id: "ran-fifo-left", confirmed: true, fifoLeft: true, code: 1},
-		{id: "unconfirmed", code: 1},
-		{id: "interrupted", fifoLeft: true, code: 1, wantUnstarted: true},
-		{id: "interrupted-newer-runc", fifoLeft: true, code: 255, wantUnstarted: true},
-		{id: "finished-fifo-left", fifoLeft: true, code: 0},
-		{id: "failed-fifo-left", fifoLeft: true, code: 7},
-	} {
-		if _, err := c.Launch(t.Context(), fakeSpec(t, row.id)); err != nil {
-			t.Fatal(err)
-		}
-		if !row.confirmed {
-			if err := c.marks.setRequested(row.id, fakeWaitingProgram); err != nil {
-				t.Fatal(err)
-			}
-		}
-		e.mu.Lock()
-		if e.interrupted == nil {
-			e.interrupted = map[ids.ContainerID]bool{}
-		}
-		e.interrupted[row.id] = row.fifoLeft
-		e.mu.Unlock()
-		e.end(row.id, exit{code: row.code, at: time.Now()})
-		if end, err := c.Wait(t.Context(), row.id); err != nil || end.Unstarted != row.wantUnstarted || end.Code != row.code {
-			t.Errorf("%s: Wait = %+v, %v; want code %d and Unstarted %t", row.id, end, err, row.code, row.wantUnstarted)
-		}
 	}
 }

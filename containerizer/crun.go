@@ -42,20 +42,6 @@ func adaptToCrun(r ociruntime.Runtime, ctr createRequest) (*specs.Spec, error) {
 	return &spec, ctr.staging.share(spec.Mounts, ctr.users)
 }
 
-// exposeShim ends the protection from the OOM killer for the shim of the container whose first process is pid. crun
-// sets no OOM score for an exec or a check, so these inherit the shim's. The shim is small, and stays an unlikely victim.
-func exposeShim(pid uint32) error {
-	fields, err := statOf(fmt.Sprint("/proc/", pid))
-	if err != nil || fields == nil {
-		return err
-	}
-	err = os.WriteFile("/proc/"+fields[parentPID]+"/oom_score_adj", []byte("0"), 0)
-	if errors.Is(err, os.ErrPermission) { // its score is above 0, and may not be lowered
-		return nil
-	}
-	return err
-}
-
 // restrictingOptions are the options of a mount that limit what a container can do with its files.
 var restrictingOptions = []string{"ro", "nosuid", "nodev", "noexec"}
 

@@ -7,6 +7,7 @@ import (
 	specs "github.com/opencontainers/runtime-spec/specs-go"
 
 	"mezzo/api/ids"
+	"mezzo/containerizer/shim"
 	"mezzo/images"
 	"mezzo/isolator"
 )
@@ -35,9 +36,8 @@ type engine interface {
 	// can never begin. A command that has already begun keeps running, and halt returns false. The
 	// fingerprint must be the one that create returned.
 	halt(ctx context.Context, rec record, fingerprint program) (halted bool, err error)
-	// startInterrupted reports whether the runtime never completed the start of a container. It is
-	// called after the container has exited.
-	startInterrupted(id ids.ContainerID) bool
+	// drain waits until the output of a container that has exited is in its sandbox.
+	drain(ctx context.Context, id ids.ContainerID) error
 	// kill signals the container's main process. It is not an error if the process has exited.
 	kill(ctx context.Context, id ids.ContainerID, sig int) error
 	// exec starts another process in a running container. describe receives the OCI spec of the
@@ -77,7 +77,9 @@ type createRequest struct {
 	spec   *specs.Spec // describes the command
 	final  *specs.Spec // spec with the init. It has passed the check of the grant, and containerd gets it unchanged.
 	labels map[string]string
-	output string // URI of the logger program to which the shim pipes stdout and stderr
+	output shim.Log
+	// shimGroup is the same for all containers that may share a shim. It is empty if the container needs its own.
+	shimGroup string
 
 	root    rootfs       // as prepare returned it
 	users   *userMapping // the container's user mapping; nil if it has the host's users

@@ -3,6 +3,7 @@ package containerizer
 import (
 	"context"
 	"log/slog"
+	"path/filepath"
 
 	specs "github.com/opencontainers/runtime-spec/specs-go"
 
@@ -31,7 +32,7 @@ type interceptor struct {
 }
 
 func (i *interceptor) start(_ context.Context, id ids.ContainerID) error {
-	return i.startFunc(i.startPipe(id))
+	return i.startFunc(filepath.Join(i.runtimeDir(), string(id), "exec.fifo"))
 }
 
 // StagingDirOf returns the directory in which a container's mount sources are bind-mounted during its launch.
@@ -91,7 +92,7 @@ func LaunchDry(ctx context.Context, stateDir string, s Spec, user, passwd string
 	}
 	e := dryEngine{newFakeEngine(), passwd}
 	e.config.User, e.config.Cmd = user, []string{"sh"}
-	c := newContainerizer(Config{Namespace: "mezzo", StateDir: stateDir, Logger: "/logger"},
+	c := newContainerizer(Config{Namespace: "mezzo", StateDir: stateDir, Shim: "/shim"},
 		Deps{Isolators: set, Log: slog.New(slog.DiscardHandler)}, e)
 	if _, err := c.Launch(ctx, s); err != nil {
 		return DryRun{}, err

@@ -32,10 +32,9 @@ type fakeEngine struct {
 	fail   func(call string) error // returns the error to inject into the named method; may block
 	config ocispec.ImageConfig     // configuration of every image
 
-	mu          sync.Mutex
-	prepared    map[ids.ContainerID]bool // containers that have a root file system
-	containers  map[ids.ContainerID]*fakeContainer
-	interrupted map[ids.ContainerID]bool // containers whose start is reported as never completed
+	mu         sync.Mutex
+	prepared   map[ids.ContainerID]bool // containers that have a root file system
+	containers map[ids.ContainerID]*fakeContainer
 }
 
 type fakeContainer struct {
@@ -175,11 +174,7 @@ func (e *fakeEngine) end(id ids.ContainerID, x exit) {
 	}
 }
 
-func (e *fakeEngine) startInterrupted(id ids.ContainerID) bool {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.interrupted[id]
-}
+func (*fakeEngine) drain(context.Context, ids.ContainerID) error { return nil }
 
 func (e *fakeEngine) kill(_ context.Context, id ids.ContainerID, sig int) error {
 	if _, err := e.get(id); err != nil {

@@ -13,8 +13,8 @@ import (
 	specs "github.com/opencontainers/runtime-spec/specs-go"
 
 	"mezzo/api/errs"
-	"mezzo/containerizer/logger"
 	"mezzo/containerizer/sharemount"
+	"mezzo/containerizer/shim"
 	"mezzo/containerizer/speccheck"
 	"mezzo/containerizer/tasknet"
 	"mezzo/images"
@@ -251,7 +251,7 @@ func (c *Containerizer) launchOn(ctx context.Context, s *Spec, base *launchBase)
 	ctr := createRequest{
 		id: s.ID, image: base.img.Ref, spec: spec, users: users, sources: opened, staging: c.cfg.stagingDir(s.ID), labels: labels,
 		root:   base.root,
-		output: logURI(c.cfg.Logger, logger.InCgroup(logger.Argument(c.cfg.Rotation, s.Sandbox), helpers)),
+		output: shim.Log{Sandbox: s.Sandbox, Rotation: c.cfg.Rotation, Cgroup: helpers}, shimGroup: shimGroup(s),
 	}
 	ctr.final = withInit(ctr)
 	if err := c.authorize(s, base, ctr); err != nil {
@@ -263,6 +263,15 @@ func (c *Containerizer) launchOn(ctx context.Context, s *Spec, base *launchBase)
 	}
 	c.log.Info("container started", "container_id", s.ID, "image", base.img.Ref, "pid", pid)
 	return Launched{PID: pid, ImageDigest: base.img.Digest.String(), User: base.user, Healthcheck: base.img.Healthcheck}, nil
+}
+
+// shimGroup returns s.ShimGroup, or "" if the container can write to a volume. Such a container should not end with another's shim.
+func shimGroup(s *Spec) string {
+	isVolume := func(m Mount) bool { return m.Persistent || !m.Secret && !within(m.Source, s.Sandbox) }
+	if slices.ContainsFunc(s.Mounts, func(m Mount) bool { return !m.ReadOnly && isVolume(m) }) {
+		return ""
+	}
+	return s.ShimGroup
 }
 
 // openMounts has the opened sources of a launch. The zero value has none.

@@ -93,7 +93,8 @@ func (b *testbed) newArchive(t testing.TB, o imagetest.Options) (ref string) {
 	return "file://" + path
 }
 
-// spec returns a Spec that runs a shell command in the busybox image, with a new ID and sandbox.
+// spec returns a Spec that runs a shell command in the busybox image, with a new ID and sandbox. The ID names a cgroup
+// of the host, so it differs between processes.
 func (b *testbed) spec(t testing.TB, command string) containerizer.Spec {
 	t.Helper()
 	sandbox, err := os.MkdirTemp(b.dir, "sandbox-")
@@ -102,7 +103,7 @@ func (b *testbed) spec(t testing.TB, command string) containerizer.Spec {
 	}
 	b.seq++
 	return containerizer.Spec{
-		ID: ids.ContainerID(fmt.Sprintf("c%d", b.seq)), Tenant: "role somebody", Image: b.archive, Shell: true, Value: command, Sandbox: sandbox,
+		ID: ids.ContainerID(fmt.Sprintf("c%d-%d", os.Getpid(), b.seq)), Tenant: "role somebody", Image: b.archive, Shell: true, Value: command, Sandbox: sandbox,
 		Terms: containerizer.Terms{Grant: grant.Everything()},
 	}
 }

@@ -15,9 +15,8 @@ import (
 )
 
 // containerd does not always know whether a container's command has begun. The runtime creates a process
-// that waits for the start, and then becomes the command by execve(2). If containerd, its call to the shim
-// or the agent dies during the start, containerd reports CREATED forever, whether the process still waits
-// or has become the command.
+// that waits for the start, and then becomes the command by execve(2). If containerd or the agent dies during
+// the start, the request may be lost, or may still be on its way. containerd reports CREATED in both cases.
 //
 // The process itself reveals the answer, because it runs a different program after execve. So the
 // agent records the waiting program before the start (see marks) and later compares it with the

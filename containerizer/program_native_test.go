@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"mezzo/api/errs"
@@ -111,10 +110,7 @@ func TestCrashDuringStart(t *testing.T) {
 			}
 			openGate()
 			end, err := agent.Wait(t.Context(), s.ID)
-			// containerd versions after 1.6 lose the status of containers that exit while containerd
-			// is down.
-			mayLoseStatus := tt.ended && !strings.HasPrefix(b.daemon.Version(), "1.6.")
-			if err != nil || end.Code != 0 || end.Unstarted || (end.Unknown && !mayLoseStatus) {
+			if err != nil || end.Code != 0 || end.Unknown {
 				t.Errorf("Wait = %+v, %v; want code 0", end, err)
 			}
 			if got := readRunLog(s); got != "run\n" {

@@ -74,6 +74,10 @@ type Spec struct {
 	// root in the container is root of the host.
 	Tenant string
 
+	// ShimGroup is the same for containers that may share a shim, and so end together if that is killed. It must differ between
+	// tenants. A container has a shim of its own if this is empty, or if it has a writable volume.
+	ShimGroup string
+
 	// Terms say what the container may use. CheckUsers are the users that the task's checks will ask Exec
 	// for; Launch fails if the grant forbids one.
 	Terms      Terms
@@ -176,7 +180,6 @@ type Termination struct {
 	Code       int                  // exit code; 128 + the signal's number if a signal ended it
 	At         time.Time            // when it ended, by the shim's clock
 	Unknown    bool                 // the exit code was lost with the shim: ignore Code
-	Unstarted  bool                 // the start was interrupted before the command began; Code is the runtime's
 	Limitation *isolator.Limitation // the limit that ended it; nil if none did
 	Hint       string               // names a setting that may have made the command fail; usually empty
 	Usage      isolator.Usage       // measured after the exit; zero if that failed

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"syscall"
 	"time"
 
@@ -16,8 +15,8 @@ import (
 	"mezzo/internal/tenantfs"
 )
 
-// drainTimeout bounds the wait for a container's remaining output after it has exited. The logger
-// normally needs a few milliseconds, but a disk may hang.
+// drainTimeout bounds the wait for a container's remaining output after it has exited. That
+// normally takes a few milliseconds, but a disk may hang.
 const drainTimeout = 2 * time.Second
 
 // Wait blocks until a container has exited. It returns the exit code, the resource limit that caused
@@ -57,11 +56,11 @@ func (c *Containerizer) Wait(ctx context.Context, id ids.ContainerID) (Terminati
 // regardless.
 func (c *Containerizer) termination(ctx context.Context, id ids.ContainerID, x exit) Termination {
 	log := c.log.With("container_id", id)
-	end := Termination{Code: x.code, At: x.at, Unknown: x.unknown, Unstarted: c.startFailed(id, x)}
+	end := Termination{Code: x.code, At: x.at, Unknown: x.unknown}
 	if err := c.isolators.ReleaseHelpers(id); err != nil {
 		log.Debug("cannot remove the limits of the logger", "err", err)
 	}
-	if err := c.drain(ctx, id); err != nil {
+	if err := c.drain(ctx, id); err != nil && !x.unknown {
 		log.Warn("output may be incomplete", "err", err)
 	}
 	if end.Code != 0 {
@@ -76,37 +75,15 @@ func (c *Containerizer) termination(ctx context.Context, id ids.ContainerID, x e
 	if end.Usage, err = c.Usage(ctx, id); err != nil {
 		log.Debug("cannot measure the container's last usage", "err", err)
 	}
-	log.Info("container ended",
-		"code", end.Code, "unknown", end.Unknown, "unstarted", end.Unstarted, "limitation", end.Limitation)
+	log.Info("container ended", "code", end.Code, "unknown", end.Unknown, "limitation", end.Limitation)
 	return end
-}
-
-// runcInitExitCodes are the exit codes of runc's init process when it fails to exec the command.
-//
-// Source: runc's init.go, before 1.2 and since.
-var runcInitExitCodes = []int{1, 255}
-
-// startFailed reports whether a container ended because its start was interrupted, before its
-// command began.
-//
-// If the start was interrupted, but the command did begin and exited with one of runc's codes,
-// startFailed mistakes that for a failed start. The task has failed either way.
-func (c *Containerizer) startFailed(id ids.ContainerID, x exit) bool {
-	m, err := c.marks.read(id)
-	// All must hold: the marker file records no successful start, the exit code is known and is one of
-	// runc's, and runc did not finish starting.
-	return err == nil && !m.started && !x.unknown && slices.Contains(runcInitExitCodes, x.code) && c.engine.startInterrupted(id)
 }
 
 // drain waits until the container's output is in its files.
 func (c *Containerizer) drain(ctx context.Context, id ids.ContainerID) error {
-	rec, err := c.engine.find(ctx, id)
-	if err != nil {
-		return err
-	}
 	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
-	return awaitOutput(ctx, rec.labels[labelSandbox], rec.labels[labelTerminal] != "")
+	return c.engine.drain(ctx, id)
 }
 
 // stopSignal returns the signal that asks a container to end: the Spec's, or the image's

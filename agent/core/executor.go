@@ -289,7 +289,7 @@ func (x *executor) exited(c *Core, exit task.Exited) {
 	c.stepExecutor(x, task.ExecutorExited, 0)
 	x.attached = false
 	x.exitStatus = -1
-	if !exit.Unknown && !exit.Unstarted {
+	if !exit.Unknown {
 		x.exitStatus = task.WaitStatus(exit.Code)
 	}
 	end := exit.Verdict()

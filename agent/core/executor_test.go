@@ -29,10 +29,10 @@ func startCustomExecutor(t *testing.T, executorResources []*v1.Resource) (*Core,
 	return c, id
 }
 
-// TestUnstartedExecutor checks that an executor whose process never started is not reported as successful.
-func TestUnstartedExecutor(t *testing.T) {
+// TestLostExecutor checks that an executor whose exit code was lost is not reported as successful.
+func TestLostExecutor(t *testing.T) {
 	c, id := startCustomExecutor(t, nil)
-	c.Step(epoch, Exited{Container: id, Exit: task.Exited{Unstarted: true}})
+	c.Step(epoch, Exited{Container: id, Exit: task.Exited{Unknown: true}})
 	// The master is notified once the container is destroyed. The status -1 means unknown.
 	var exited *link.ExecutorExited
 	for _, e := range c.Step(epoch, Destroyed{Container: id}) {

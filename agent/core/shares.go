@@ -13,7 +13,7 @@ import (
 )
 
 var (
-	// Nested containers need no resources of their own, but each has a shim and a logger.
+	// Nested containers need no resources of their own, but each takes room in a shim.
 	nestedLimit = ledger.Limit{
 		What: "nested containers on this agent", Each: ledger.Unlimited, Total: 2048, OpenToAnonymous: true,
 		Fix: "remove those that ended with REMOVE_CONTAINER",

@@ -2,6 +2,7 @@ package launch
 
 import (
 	"mezzo/agent/workdir"
+	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/network/request"
 	"mezzo/containerizer/speccheck"
@@ -17,6 +18,14 @@ func (p *Plan) tenantOf(f *v1.FrameworkInfo, role string) string {
 		return ""
 	}
 	return request.Tenant(role, f.GetPrincipal())
+}
+
+// shimGroupOf returns containerizer.Spec.ShimGroup. A gang's rank has a shim of its own, because its end is that of the whole gang.
+func shimGroupOf(t Task) string {
+	if labels.Value(t.Info.GetLabels(), labels.Gang) != "" {
+		return ""
+	}
+	return request.Tenant(roleOf(t), t.Framework.GetPrincipal())
 }
 
 // roleOf returns the role for which a task runs: that of its parent container (t.Role), or else that of

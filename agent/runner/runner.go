@@ -181,7 +181,7 @@ func (r *Runner) watch(id ids.ContainerID) {
 			return // the agent is shutting down
 		}
 		exited := core.Exited{Container: id, Exit: task.Exited{
-			Code: t.Code, Unknown: t.Unknown, Unstarted: t.Unstarted, Limitation: t.Limitation, Hint: t.Hint,
+			Code: t.Code, Unknown: t.Unknown, Limitation: t.Limitation, Hint: t.Hint,
 		}}
 		for _, h := range slices.Backward(only[exitHook](r.hooks)) {
 			h.exited(r.ctx, &exited)

@@ -6,8 +6,8 @@
 //	mezzo version | completion | help
 //
 // When invoked as mesos-master, mesos-agent, mesos-slave or mesos-local, it runs that
-// daemon directly. The same binary also serves as each container's logger process: the init function
-// of package containerizer/logger then takes over before main runs. In containers it runs as package internal/tasktool.
+// daemon directly. The same binary is also containerd's shim, and a logger: the init functions of packages containerizer/shim and
+// containerizer/logger then take over before main runs. In containers it runs as package internal/tasktool.
 // An agent starts it as package agent/volume/operation/worker for each snapshot or restore.
 //
 // This package only wires the others together: it turns flags into the Config of each

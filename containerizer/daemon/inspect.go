@@ -11,7 +11,7 @@ import (
 	"mezzo/api/errs"
 )
 
-// ErrNotInstalled means that a private containerd is needed, but one of its programs is missing.
+// ErrNotInstalled means that a private containerd is needed, but its program is missing.
 var ErrNotInstalled = fmt.Errorf("is not installed: %w", errs.NotFound)
 
 // Inspection describes the containerd that Connect would choose.
@@ -37,16 +37,9 @@ func Inspect(ctx context.Context, cfg Config, inUse bool) (Inspection, error) {
 	case last != "" || inUse || probe(SystemAddress) == nil:
 		return inspect(ctx, cmp.Or(last, SystemAddress))
 	}
-	const shim = "containerd-shim-runc-v2"
 	binary := cmp.Or(cfg.Binary, "containerd")
-	path, err := exec.LookPath(binary)
-	if err != nil {
+	if _, err := exec.LookPath(binary); err != nil {
 		return Inspection{}, fmt.Errorf("%s %w", binary, ErrNotInstalled)
-	}
-	if _, err := exec.LookPath(filepath.Join(filepath.Dir(path), shim)); err != nil {
-		if _, err := exec.LookPath(shim); err != nil {
-			return Inspection{}, fmt.Errorf("%s %w", shim, ErrNotInstalled)
-		}
 	}
 	if !inUse && probe(p.socket) != nil {
 		return Inspection{}, nil

@@ -207,17 +207,14 @@ func start(binary string, p paths) (*process, error) {
 	}
 	defer logFile.Close()
 
-	// containerd and its shims must outlive the agent's unit. The loggers of containers ignore SIGTERM, and the short timeout keeps
+	// containerd and its shims must outlive the agent's unit. Shims and loggers ignore SIGTERM, and the short timeout keeps
 	// them from holding up a shutdown of the machine. The kernel never reclaims MemoryMin, whatever the tasks do.
 	scope := reexec.Scope("containerd", "TasksMax=infinity", "TimeoutStopSec=10s", "MemoryMin=128M")
 	args := append(scope, path, "--config", p.config)
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Stdout, cmd.Stderr, cmd.Dir = logFile, logFile, "/"
-	// containerd looks up its shim in PATH. Search containerd's own directory first, since the
-	// matching shim is there.
+	// A shim looks up runc in PATH. Search containerd's own directory first, since the matching one is there.
 	cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(path)+":"+os.Getenv("PATH"))
-	// For each extra process, a shim writes a file to this directory, or else to /tmp, whose disk may be full.
-	cmd.Env = append(cmd.Env, "XDG_RUNTIME_DIR="+p.run)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("start %s: %w", path, err)

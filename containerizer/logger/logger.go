@@ -2,169 +2,144 @@ package logger
 
 import (
 	"os"
-	"runtime"
-	"sync"
 	"syscall"
+	"time"
 	"unsafe"
 )
 
-// Command is the first argument that makes this program a logger.
-const Command = "logger"
+// Name is the name of a logger process, as ps shows it.
+const Name = "mezzo-logger"
 
-// Names of the files in the sandbox.
+// A logger's descriptors.
 const (
-	Stdout = "stdout"
-	Stderr = "stderr"
+	stdoutFD    = 3 + iota // the source of stdout
+	stderrFD               // that of stderr
+	sandboxFD              // Output.dir
+	firstFileFD            // for stdout and then for stderr: the output file, and the file with its marks
 )
 
-// containerd's shim starts one logger per container (see the package comment). It passes these file
-// descriptors, and the container's ID in this environment variable.
+// A logger's arguments. All but the last are numbers.
 const (
-	StdoutFD     = 3
-	StderrFD     = 4
-	readyFD      = 5
-	containerEnv = "CONTAINER_ID"
+	maxBytesArg      = 1 + iota // Rotation.MaxBytes
+	filesArg                    // Rotation.Files
+	rankArg                     // order.rank
+	droppedStdoutArg            // lossyWriter.dropped
+	droppedStderrArg
+	cgroupArg // the directory of the cgroup to join; may be empty
+	argCount
 )
 
-// Offsets of the bytes that the logger locks in each output file, so that the agent can observe its
-// state.
-const (
-	Present = 0 // locked while the logger lives
-	Busy    = 1 // locked while the logger holds output that is not in the file
-)
+// Handover returns the command line and the descriptors, from 3 on, of a logger that continues o. The logger reads stdout and stderr
+// as a Reader does, and exits when both have ended. It joins the cgroup in the given directory, unless that is empty. null is a
+// descriptor of /dev/null.
+//
+// The caller starts its own program with them, and then calls Abandon. The logger gets open files and no paths, because the running task
+// can replace any file in its sandbox.
+func (o *Output) Handover(stdout, stderr, null int, cgroup string) (args []string, fds []uintptr) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	first := o.stdout.file
+	args = []string{Name, decimal(first.maxBytes), decimal(first.keep + 1), decimal(o.order.rank)}
+	fds = []uintptr{uintptr(stdout), uintptr(stderr), uintptr(o.dir)}
+	for _, name := range streams {
+		s, marks := o.files(name), uintptr(null)
+		if s.times.out != nil {
+			marks = s.times.out.f.Fd()
+		}
+		s.lossy.reportDropped()
+		args, fds = append(args, decimal(s.lossy.dropped)), append(fds, s.file.f.Fd(), marks)
+	}
+	return append(args, cgroup), fds
+}
 
-// OpenFlags are the flags for opening an output file in the sandbox. The task may have replaced the
-// file, so the open must neither follow a symlink nor block on a FIFO.
-const OpenFlags = os.O_WRONLY | os.O_APPEND | syscall.O_NOFOLLOW | syscall.O_NONBLOCK
+// Abandon closes o after a logger has taken over. That logger reports the dropped output.
+func (o *Output) Abandon() {
+	o.mu.Lock()
+	o.stdout.lossy.dropped, o.stderr.lossy.dropped = 0, 0
+	o.mu.Unlock()
+	o.Close()
+}
 
-func init() { Run() }
+// resume returns the Output that Handover has described to this process.
+func resume(args []string) *Output {
+	o := &Output{dir: sandboxFD, order: order{rank: number(args[rankArg])}}
+	for i, name := range streams {
+		fd := firstFileFD + 2*i
+		size, _ := sizeOf(fd)
+		s := o.attach(name, &rotatingFile{
+			dir: o.dir, name: string(name), f: os.NewFile(uintptr(fd), string(name)), size: size,
+			maxBytes: number(args[maxBytesArg]), keep: int(number(args[filesArg])) - 1, exchange: exchange,
+		})
+		s.lossy.dropped, s.lossy.cause = int(number(args[droppedStdoutArg+i])), syscall.ENOSPC
+		if size, isFile := sizeOf(fd + 1); isFile {
+			s.times.out = marksOf(s.file)
+			s.times.out.f, s.times.out.size = os.NewFile(uintptr(fd+1), "marks"), size
+		}
+	}
+	return o
+}
 
-// Run turns this process into a logger if the shim started it as one; it then does not return.
-// Programs need not call it: the package's init function does.
-func Run() {
-	if len(os.Args) == 3 && os.Args[1] == Command && os.Getenv(containerEnv) != "" {
-		avoidHugePages()
-		os.Exit(run(os.Args[2]))
+func init() {
+	if len(os.Args) == argCount && os.Args[0] == Name {
+		os.Exit(run(os.Args))
 	}
 }
 
-// run copies output until the container has closed its ends of the pipes, and returns the exit
-// code.
-func run(arg string) int {
-	runtime.GOMAXPROCS(2) // one for each stream; this bounds the threads, which count in the container's cgroup
-	arg, cgroup := cutCgroup(arg)
-	if cgroup != "" {
-		if err := enterCgroup(cgroup); err != nil { // the output matters more than its accounting
-			os.Stderr.WriteString("mezzo logger: join the container's cgroup: " + err.Error() + "\n")
-		}
-	}
-	rotation, path := parseArgument(arg)
-	out, err := Open(path, rotation)
-	if err != nil {
-		os.Stderr.WriteString("mezzo logger: " + err.Error() + "\n")
-		return 1
-	}
-	defer out.Close()
-	// Ignore these signals, because the shim sends them while output may still be in the pipes. The
-	// logger exits when both pipes reach EOF.
+// run is the main function of a logger. It returns the exit code.
+func run(args []string) int {
+	// When the machine shuts down, all processes get SIGTERM at once. The logger must still copy the container's last output.
 	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP} {
 		ignore(sig)
 	}
-	var wg sync.WaitGroup
-	for _, s := range []struct {
-		name string
-		fd   int
-	}{{Stdout, StdoutFD}, {Stderr, StderrFD}} {
-		if err := syscall.SetNonblock(s.fd, true); err != nil {
-			os.Stderr.WriteString("mezzo logger: " + err.Error() + "\n")
-			return 1
+	if args[cgroupArg] != "" {
+		if err := enterCgroup(args[cgroupArg]); err != nil { // the output matters more than its accounting
+			os.Stderr.WriteString(Name + ": join the container's cgroup: " + err.Error() + "\n")
 		}
-		in := os.NewFile(uintptr(s.fd), s.name)
-		wg.Go(func() { copyAll(out, Stream(s.name), in) })
 	}
-	// Signal readiness. containerd 1.6 waits for EOF on this pipe, and 2.4 waits for a byte.
-	ready := os.NewFile(readyFD, "ready")
-	ready.Write([]byte{0})
-	ready.Close()
-	wg.Wait()
+	in, err := NewReader(stdoutFD, stderrFD)
+	if err != nil {
+		os.Stderr.WriteString(Name + ": " + err.Error() + "\n")
+		return 1
+	}
+	out := resume(args)
+	defer out.Close()
+	dirty := 0
+	in.CopyTo(out, func(n int) bool {
+		if dirty += n; dirty >= maxDirtyBytes {
+			dirty = 0
+			start := time.Now()
+			out.writeBack()
+			time.Sleep(min(time.Since(start), maxPause)) // the disk is free for others about half of the time
+		}
+		return true
+	})
 	return 0
 }
 
-// setLock locks (kind F_WRLCK) or unlocks (F_UNLCK) one byte of f. It ignores errors, because the
-// lock is only informational and a process in the container may be holding it.
-func setLock(f *os.File, offset int64, kind int16) {
-	l := syscall.Flock_t{Type: kind, Start: offset, Len: 1}
-	syscall.FcntlFlock(f.Fd(), syscall.F_SETLK, &l)
-}
+const (
+	// maxDirtyBytes is how much output a logger leaves in the page cache before it waits for the disk. The kernel would write many MiB at
+	// once, and each commit of a neighbour would wait for all that the disk has accepted.
+	maxDirtyBytes = 128 << 10
+	maxPause      = 100 * time.Millisecond
+)
 
-// bufferBytes is the capacity of a pipe, so that one read empties it.
-const bufferBytes = 64 << 10
-
-// copyAll copies a non-blocking pipe to an output file until EOF. It holds the Busy lock from before
-// each read until after the write, but not while it waits for data. So if the agent finds the pipe
-// empty and Busy unlocked, all output is in the file.
-func copyAll(out *Output, s Stream, in *os.File) {
-	pipe, err := in.SyscallConn()
-	if err != nil {
-		return
-	}
-	setBusy := func(busy bool) {
-		out.mu.Lock()
-		defer out.mu.Unlock()
-		out.files(s).file.setBusy(busy)
-	}
-	buf := make([]byte, bufferBytes)
-	for open := true; open; {
-		err := pipe.Read(func(fd uintptr) (done bool) {
-			setBusy(true)
-			defer setBusy(false)
-			n, err := syscall.Read(int(fd), buf)
-			switch {
-			case err == syscall.EAGAIN:
-				return false // pipe.Read waits for data and calls this function again
-			case err == syscall.EINTR: // the outer loop retries
-			case n <= 0: // EOF or an error
-				open = false
-			default:
-				out.Write(s, buf[:n])
-			}
-			return true
-		})
-		open = open && err == nil
+// writeBack writes the output files to the disk, and waits for that. It neither commits the journal nor flushes the disk's cache.
+func (o *Output) writeBack() {
+	const writeAndWait = 1 | 2 | 4 // SYNC_FILE_RANGE_WAIT_BEFORE, _WRITE and _WAIT_AFTER
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, name := range streams {
+		syscall.SyncFileRange(int(o.files(name).file.f.Fd()), 0, 0, writeAndWait) // after an error, the kernel writes them later
 	}
 }
 
-// lossyWriter writes output to a file and drops whatever can't be written, so that a full disk never
-// blocks the container. Once writes succeed again, it inserts a note with the number of dropped
-// bytes.
-type lossyWriter struct {
-	out     interface{ Write([]byte) (int, error) }
-	dropped int   // bytes dropped since the last note
-	cause   error // error of the last failed write
-}
-
-// write writes p, or drops what can't be written.
-func (w *lossyWriter) write(p []byte) {
-	w.reportDropped()
-	if w.dropped == 0 { // otherwise the note could not be written, so drop p as well
-		var n int
-		n, w.cause = w.out.Write(p)
-		p = p[n:]
+// enterCgroup moves this process to the cgroup in dir. When a container runs out of memory, the kernel kills all
+// processes in its cgroups, except those with the lowest OOM score. So the logger takes that score first.
+func enterCgroup(dir string) error {
+	if err := os.WriteFile("/proc/self/oom_score_adj", []byte("-1000"), 0); err != nil {
+		return err
 	}
-	w.dropped += len(p)
-}
-
-func (w *lossyWriter) close() { w.reportDropped() }
-
-// reportDropped tries to write the note about dropped bytes, if there are any.
-func (w *lossyWriter) reportDropped() {
-	if w.dropped == 0 {
-		return
-	}
-	text := "\n[mezzo: " + decimal(w.dropped) + " bytes of output dropped: " + w.cause.Error() + "]\n"
-	if n, err := w.out.Write([]byte(text)); err == nil || n > 0 { // don't repeat a partly written note
-		w.dropped = 0
-	}
+	return os.WriteFile(dir+"/cgroup.procs", []byte("0"), 0)
 }
 
 // ignore is like signal.Ignore. This package avoids imports such as os/signal so that its init
@@ -177,9 +152,17 @@ func ignore(sig syscall.Signal) {
 }
 
 // decimal is like strconv.Itoa for n >= 0, and avoids that import for the same reason.
-func decimal(n int) string {
+func decimal[N int | int64](n N) string {
 	if n < 10 {
 		return string(rune('0' + n))
 	}
 	return decimal(n/10) + decimal(n%10)
+}
+
+// number is the inverse of decimal.
+func number(digits string) (n int64) {
+	for _, d := range digits {
+		n = 10*n + int64(d-'0')
+	}
+	return n
 }

@@ -12,27 +12,39 @@ import (
 	"syscall"
 	"testing"
 
-	"mezzo/internal/testenv"
+	"mezzo/api/outputtimes"
 )
 
 // The tests run their own binary as the logger process. The package's init function takes over
 // before any test starts.
 
-// TestProcess checks that a logger process appends all output to the existing files, even after
-// SIGTERM.
-func TestProcess(t *testing.T) {
+// emptySandbox returns a directory with empty output files.
+func emptySandbox(t *testing.T) string {
+	t.Helper()
 	dir := t.TempDir()
-	for _, name := range []string{Stdout, Stderr} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte("before\n"), 0o600); err != nil {
+	for _, name := range streams {
+		if err := os.WriteFile(filepath.Join(dir, string(name)), nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	l := startLogger(t, dir)
-	for range 100 {
+	return dir
+}
+
+// TestHandover checks that a logger continues the files and the marks of an Output, even after SIGTERM. The task has meanwhile put a
+// symlink in the place of one file.
+func TestHandover(t *testing.T) {
+	dir := emptySandbox(t)
+	outside := filepath.Join(emptySandbox(t), Stderr)
+	l := startLogger(t, dir, Rotation{}, func(o *Output) {
+		o.Write(Stdout, []byte("before\n"))
+		if err := errors.Join(os.Rename(dir+"/stderr", dir+"/moved"), os.Symlink(outside, dir+"/stderr")); err != nil {
+			t.Fatal(err)
+		}
+	})
+	for range 100 { // more than the pipes hold, so the logger runs by the end
 		io.WriteString(l.stdout, strings.Repeat("o", 10_000))
 		io.WriteString(l.stderr, strings.Repeat("e", 1_000))
 	}
-	// The shim may send SIGTERM before the pipes are drained. No output may be lost.
 	if err := l.cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
@@ -42,41 +54,16 @@ func TestProcess(t *testing.T) {
 	if err := l.cmd.Wait(); err != nil {
 		t.Error(err)
 	}
-	want := map[string]string{
-		Stdout: "before\n" + strings.Repeat("o", 1_000_000) + "last",
-		Stderr: "before\n" + strings.Repeat("e", 100_000),
-	}
-	for name, text := range want {
-		got, err := os.ReadFile(filepath.Join(dir, name))
-		if err != nil || string(got) != text {
-			t.Errorf("%s has %d bytes, %v; want %d", name, len(got), err, len(text))
+	for path, text := range map[string]string{
+		dir + "/stdout": "before\n" + strings.Repeat("o", 1_000_000) + "last", dir + "/moved": strings.Repeat("e", 100_000), outside: "",
+	} {
+		if got, err := os.ReadFile(path); err != nil || string(got) != text {
+			t.Errorf("%s has %d bytes, %v; want %d", path, len(got), err, len(text))
 		}
 	}
-}
-
-// TestNoHugePages checks that a logger refuses huge pages on a machine that gives them to all processes, and still works.
-func TestNoHugePages(t *testing.T) {
-	testenv.NeedRoot(t, "it covers a file in /sys")
-	testenv.NeedProgram(t, "unshare", "mount")
-	dir := t.TempDir()
-	for name, text := range map[string]string{Stdout: "", Stderr: "", "mode": "[always] madvise never\n"} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	l := startLogger(t, dir, "unshare", "--mount", "/bin/sh", "-ec", `mount -n --bind "$0" `+hugePagesFile+`; exec "$@"`, dir+"/mode")
-	status, err := os.ReadFile("/proc/" + decimal(l.cmd.Process.Pid) + "/status")
-	if !bytes.Contains(status, []byte("THP_enabled:\t0")) {
-		t.Errorf("the logger accepts huge pages: %v\n%s", err, status)
-	}
-	io.WriteString(l.stdout, "hello")
-	l.stdout.Close()
-	l.stderr.Close()
-	if err := l.cmd.Wait(); err != nil {
-		t.Error(err)
-	}
-	if got, err := os.ReadFile(filepath.Join(dir, Stdout)); string(got) != "hello" {
-		t.Errorf("stdout has %q, %v; want hello", got, err)
+	marks, err := os.ReadFile(filepath.Join(dir, outputtimes.FileName(Stdout)))
+	if err != nil || len(marks) < 2*outputtimes.MarkBytes || outputtimes.ParseMark(marks).Offset != 0 {
+		t.Errorf("%d bytes of marks, %v; want the one from before the handover, and more", len(marks), err)
 	}
 }
 
@@ -86,33 +73,28 @@ type process struct {
 	stdout, stderr *os.File
 }
 
-// startLogger starts a logger as the shim does, and waits until it is ready. dir is the sandbox,
-// optionally with rotation settings in front: "<max bytes>:<files>:<sandbox>".
-// wrapper is a command that executes its further arguments.
-func startLogger(t *testing.T, dir string, wrapper ...string) process {
+// startLogger opens the output of a sandbox, calls before, and then hands it to a logger, as the shim does.
+func startLogger(t *testing.T, dir string, r Rotation, before func(*Output)) process {
 	t.Helper()
-	self, err := os.Executable()
+	o, err := Open(dir, r)
+	null, nullErr := os.Open(os.DevNull)
+	if err := errors.Join(err, nullErr); err != nil {
+		t.Fatal(err)
+	}
+	defer null.Close()
+	before(o)
+	outR, outW := pipe(t)
+	errR, errW := pipe(t)
+	defer outR.Close()
+	defer errR.Close()
+	args, fds := o.Handover(int(outR.Fd()), int(errR.Fd()), int(null.Fd()), "")
+	defer o.Abandon()
+	pid, err := syscall.ForkExec("/proc/self/exe", args, &syscall.ProcAttr{Files: append([]uintptr{0, 1, 2}, fds...)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	outR, outW := pipe(t)
-	errR, errW := pipe(t)
-	readyR, readyW := pipe(t)
-	args := slices.Concat(wrapper, []string{self, Command, dir})
-	cmd := exec.Command(args[0], args[1:]...)
-	cmd.Env = []string{containerEnv + "=c1"}
-	cmd.ExtraFiles = []*os.File{outR, errR, readyW} // StdoutFD, StderrFD and readyFD
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	for _, f := range cmd.ExtraFiles {
-		f.Close()
-	}
-	// The logger signals readiness by writing one byte and closing the pipe.
-	if b, err := io.ReadAll(readyR); err != nil || len(b) != 1 {
-		t.Fatalf("ready: %q, %v", b, err)
-	}
-	return process{cmd, outW, errW}
+	p, _ := os.FindProcess(pid) // never fails on Linux
+	return process{&exec.Cmd{Process: p}, outW, errW}
 }
 
 func pipe(t *testing.T) (r, w *os.File) {
@@ -124,22 +106,51 @@ func pipe(t *testing.T) (r, w *os.File) {
 	return r, w
 }
 
-// TestNoFollow checks that the logger fails if an output file has been replaced with a symlink.
-func TestNoFollow(t *testing.T) {
-	dir := t.TempDir()
-	other := filepath.Join(dir, "other")
-	if err := errors.Join(os.WriteFile(other, nil, 0o600), os.Symlink(other, filepath.Join(dir, Stdout))); err != nil {
-		t.Fatal(err)
-	}
-	self, err := os.Executable()
+// TestReaderOrder checks that a Reader that is late still takes the streams in the order in which they got output.
+func TestReaderOrder(t *testing.T) {
+	o, err := Open(emptySandbox(t), Rotation{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command(self, Command, dir)
-	cmd.Env = []string{containerEnv + "=c1"}
-	out, err := cmd.CombinedOutput()
-	if err == nil || !strings.Contains(string(out), Stdout) {
-		t.Errorf("got %v, output %q; want a failure that names the file", err, out)
+	defer o.Close()
+	outR, outW := pipe(t)
+	errR, errW := pipe(t)
+	defer outR.Close()
+	defer errR.Close()
+	in, err := NewReader(int(outR.Fd()), int(errR.Fd()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer in.Close()
+	// The length of a write is its position. Each pair is written before the Reader sees either part.
+	pairs := [][2]*os.File{{errW, outW}, {outW, errW}, {errW, outW}, {errW, outW}}
+	var got []int
+	writePair := func() {
+		if i := len(got) / 2; i < len(pairs) {
+			pairs[i][0].Write(make([]byte, len(got)+1))
+			pairs[i][1].Write(make([]byte, len(got)+2))
+		}
+	}
+	writePair()
+	in.CopyTo(o, func(n int) bool {
+		if got = append(got, n); len(got)%2 == 0 {
+			writePair()
+		}
+		return len(got) < 2*len(pairs)
+	})
+	if !slices.IsSorted(got) {
+		t.Errorf("the writes were read in the order %v", got)
+	}
+}
+
+// TestNoFollow checks that Open fails if an output file has been replaced with a symlink.
+func TestNoFollow(t *testing.T) {
+	dir := emptySandbox(t)
+	if err := errors.Join(os.Remove(dir+"/stdout"), os.Symlink(dir+"/stderr", dir+"/stdout")); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Open(dir, Rotation{}); !errors.Is(err, syscall.ELOOP) {
+		t.Errorf("got %v, want ELOOP", err)
 	}
 }
 

@@ -9,6 +9,16 @@ import (
 // Stream is Stdout or Stderr.
 type Stream string
 
+// Names of the files in the sandbox.
+const (
+	Stdout = "stdout"
+	Stderr = "stderr"
+)
+
+// OpenFlags are the flags for opening an output file in the sandbox. The task may have replaced the
+// file, so the open must neither follow a symlink nor block on a FIFO.
+const OpenFlags = os.O_WRONLY | os.O_APPEND | syscall.O_NOFOLLOW | syscall.O_NONBLOCK
+
 // Output writes the output of one container to the files in its sandbox. It rotates them, and records the time and the order of
 // the writes (see package outputtimes). It is safe for concurrent use, and has no goroutine and no timer.
 //
@@ -34,17 +44,23 @@ func Open(sandbox string, r Rotation) (*Output, error) {
 		return nil, &os.PathError{Op: "open", Path: sandbox, Err: err}
 	}
 	o := &Output{dir: dir}
-	for _, name := range []Stream{Stdout, Stderr} {
-		s := o.files(name)
-		if s.file, err = openRotating(dir, sandbox, string(name), r.MaxBytes, r.Files-1); err != nil { // Files includes the current file
+	for _, name := range streams {
+		file, err := openRotating(dir, sandbox, string(name), r.MaxBytes, r.Files-1) // Files includes the current file
+		if err != nil {
 			o.Close()
 			return nil, err
 		}
-		s.times.order = &o.order
-		s.file.times = &s.times
-		s.lossy.out = s.file
+		o.attach(name, file)
 	}
 	return o, nil
+}
+
+// attach makes file the output file of a stream.
+func (o *Output) attach(name Stream, file *rotatingFile) *streamFiles {
+	s := o.files(name)
+	s.file, s.times.order, s.lossy.out = file, &o.order, file
+	file.times = &s.times
+	return s
 }
 
 func (o *Output) files(s Stream) *streamFiles {
@@ -83,4 +99,37 @@ func (o *Output) Close() {
 	}
 	syscall.Close(o.dir)
 	o.dir = -1
+}
+
+// lossyWriter writes output to a file and drops whatever can't be written, so that a full disk never
+// blocks the container. Once writes succeed again, it inserts a note with the number of dropped
+// bytes.
+type lossyWriter struct {
+	out     interface{ Write([]byte) (int, error) }
+	dropped int   // bytes dropped since the last note
+	cause   error // error of the last failed write
+}
+
+// write writes p, or drops what can't be written.
+func (w *lossyWriter) write(p []byte) {
+	w.reportDropped()
+	if w.dropped == 0 { // otherwise the note could not be written, so drop p as well
+		var n int
+		n, w.cause = w.out.Write(p)
+		p = p[n:]
+	}
+	w.dropped += len(p)
+}
+
+func (w *lossyWriter) close() { w.reportDropped() }
+
+// reportDropped tries to write the note about dropped bytes, if there are any.
+func (w *lossyWriter) reportDropped() {
+	if w.dropped == 0 {
+		return
+	}
+	text := "\n[mezzo: " + decimal(w.dropped) + " bytes of output dropped: " + w.cause.Error() + "]\n"
+	if n, err := w.out.Write([]byte(text)); err == nil || n > 0 { // don't repeat a partly written note
+		w.dropped = 0
+	}
 }

@@ -12,9 +12,6 @@ import (
 // The task can rename or replace these files at any time. Rotation works relative to the sandbox's
 // file descriptor and never follows symlinks, so the task can lose its own output but can't affect
 // files elsewhere.
-//
-// The agent observes the logger through two locks on the current file: Present is held while the
-// logger lives, and Busy while it has output that is not written yet.
 type rotatingFile struct {
 	dir      int      // descriptor of the sandbox
 	name     string   // "stdout" or "stderr"
@@ -22,7 +19,6 @@ type rotatingFile struct {
 	size     int64    // bytes in f
 	maxBytes int64    // f is full when a write would exceed this; 0: never
 	keep     int      // how many old files are kept
-	busy     bool     // f has the Busy lock
 
 	times *timesFile // gets the time of each write; may be nil
 
@@ -32,32 +28,26 @@ type rotatingFile struct {
 	exchange func(dir int, a, b string) error // swaps two names; tests replace it
 }
 
-// openRotating opens an existing output file in the sandbox and takes its Present lock. dir and path
-// are the sandbox's file descriptor and path.
+// openRotating opens an existing output file in the sandbox. dir and path are the sandbox's file descriptor and path.
 func openRotating(dir int, path, name string, maxBytes int64, keep int) (*rotatingFile, error) {
 	fd, err := syscall.Openat(dir, name, OpenFlags|syscall.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, &os.PathError{Op: "open", Path: path + "/" + name, Err: err}
 	}
-	var st syscall.Stat_t
-	if syscall.Fstat(fd, &st) != nil || st.Mode&syscall.S_IFMT != syscall.S_IFREG { // a write to a FIFO could wait forever
+	size, isFile := sizeOf(fd)
+	if !isFile { // a write to a FIFO could wait forever
 		syscall.Close(fd)
 		return nil, &os.PathError{Op: "open regular file", Path: path + "/" + name, Err: syscall.EINVAL}
 	}
 	f := os.NewFile(uintptr(fd), name)
-	r := &rotatingFile{dir: dir, name: name, f: f, size: st.Size, maxBytes: maxBytes, keep: max(keep, 0), exchange: exchange}
-	setLock(f, Present, syscall.F_WRLCK)
-	return r, nil
+	return &rotatingFile{dir: dir, name: name, f: f, size: size, maxBytes: maxBytes, keep: max(keep, 0), exchange: exchange}, nil
 }
 
-// setBusy takes or releases the Busy lock.
-func (r *rotatingFile) setBusy(busy bool) {
-	r.busy = busy
-	if busy {
-		setLock(r.f, Busy, syscall.F_WRLCK)
-	} else {
-		setLock(r.f, Busy, syscall.F_UNLCK)
-	}
+// sizeOf returns the size of an open file, and whether it is a regular one.
+func sizeOf(fd int) (size int64, isFile bool) {
+	var st syscall.Stat_t
+	err := syscall.Fstat(fd, &st)
+	return st.Size, err == nil && st.Mode&syscall.S_IFMT == syscall.S_IFREG
 }
 
 // Write writes p to the file, rotating first if p would not fit. An empty file is never rotated.
@@ -142,8 +132,7 @@ func (r *rotatingFile) rotate() {
 	r.f = fresh
 }
 
-// create creates the next file under a temporary name, with the owner, mode and locks of the current
-// file.
+// create creates the next file under a temporary name, with the owner and the mode of the current file.
 func (r *rotatingFile) create() (*os.File, error) {
 	var st syscall.Stat_t
 	if err := syscall.Fstat(int(r.f.Fd()), &st); err != nil {
@@ -160,10 +149,6 @@ func (r *rotatingFile) create() (*os.File, error) {
 		return nil, err
 	}
 	syscall.Fchmod(fd, st.Mode&0o777) // can't fail: the file is new
-	setLock(f, Present, syscall.F_WRLCK)
-	if r.busy {
-		setLock(f, Busy, syscall.F_WRLCK)
-	}
 	return f, nil
 }
 
@@ -196,40 +181,4 @@ func exchange(dir int, a, b string) error {
 type Rotation struct {
 	MaxBytes int64 // size at which a file is rotated; 0: never
 	Files    int   // number of files kept per stream, including the current one
-}
-
-// Argument returns the second command-line argument of the logger process: "<max
-// bytes>:<files>:<sandbox>", or just the sandbox if files are never rotated.
-func Argument(r Rotation, sandbox string) string {
-	if r.MaxBytes <= 0 {
-		return sandbox
-	}
-	return decimal64(r.MaxBytes) + ":" + decimal(max(1, r.Files)) + ":" + sandbox
-}
-
-// parseArgument is the inverse of Argument.
-func parseArgument(arg string) (r Rotation, sandbox string) {
-	var numbers [2]int64
-	rest := arg
-	for i := range numbers {
-		j := 0
-		// Parse by hand to keep the imports few (see the package comment). 18 digits always fit in an int64.
-		for j < len(rest) && rest[j] >= '0' && rest[j] <= '9' && j < 18 {
-			numbers[i] = numbers[i]*10 + int64(rest[j]-'0')
-			j++
-		}
-		if j == 0 || j == len(rest) || rest[j] != ':' {
-			return Rotation{}, arg
-		}
-		rest = rest[j+1:]
-	}
-	return Rotation{MaxBytes: numbers[0], Files: int(numbers[1])}, rest
-}
-
-// decimal64 formats n, which must not be negative, in base 10.
-func decimal64(n int64) string {
-	if n < 10 {
-		return string(rune('0' + n))
-	}
-	return decimal64(n/10) + string(rune('0'+n%10))
 }

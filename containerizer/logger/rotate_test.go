@@ -15,29 +15,6 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// TestArgument checks that parseArgument reverses Argument, and treats an argument without a valid
-// "<max bytes>:<files>:" prefix as a plain path.
-func TestArgument(t *testing.T) {
-	for _, row := range []struct {
-		r   Rotation
-		dir string
-	}{
-		{Rotation{}, "/a"},
-		{Rotation{MaxBytes: 16 << 20, Files: 4}, "/a/b:c"},
-		{Rotation{MaxBytes: 1, Files: 1}, "/1:2:3"},
-	} {
-		r, dir := parseArgument(Argument(row.r, row.dir))
-		if r != row.r || dir != row.dir {
-			t.Errorf("%+v became %+v, %q", row, r, dir)
-		}
-	}
-	for _, arg := range []string{"/a", "1:/a", "x:1:/a", "", "1", "1:2"} {
-		if r, dir := parseArgument(arg); r != (Rotation{}) || dir != arg {
-			t.Errorf("parseArgument(%q) = %+v, %q; want no rotation and the unchanged path", arg, r, dir)
-		}
-	}
-}
-
 // TestRotation checks that a real logger process keeps the most recent output, in order, in files
 // that respect the size limit. It also checks that rotation does not follow symlinks that a task has
 // planted.
@@ -60,7 +37,7 @@ func TestRotation(t *testing.T) {
 		t.Fatal(err)
 	}
 	const maxBytes = 100_000
-	l := startLogger(t, Argument(Rotation{MaxBytes: maxBytes, Files: 3}, dir))
+	l := startLogger(t, dir, Rotation{MaxBytes: maxBytes, Files: 3}, func(*Output) {})
 	// Write about 320 kB, more than the three files can hold.
 	var all strings.Builder
 	for i := range 30_000 {

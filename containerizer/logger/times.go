@@ -72,10 +72,7 @@ func (t *timesFile) open(stream *rotatingFile) bool {
 	if t.out != nil {
 		return true
 	}
-	out := &rotatingFile{dir: stream.dir, name: outputtimes.FileName(stream.name), f: stream.f, keep: stream.keep, exchange: exchange}
-	if stream.maxBytes > 0 {
-		out.maxBytes = max(stream.maxBytes/4/wholeBytes, 1) * wholeBytes
-	}
+	out := marksOf(stream)
 	f, err := out.create()
 	if err != nil {
 		return false
@@ -87,4 +84,13 @@ func (t *timesFile) open(stream *rotatingFile) bool {
 	out.f = f
 	t.out = out
 	return true
+}
+
+// marksOf describes the file with the marks of a stream. The caller must replace its f, which is the stream's.
+func marksOf(stream *rotatingFile) *rotatingFile {
+	out := &rotatingFile{dir: stream.dir, name: outputtimes.FileName(stream.name), f: stream.f, keep: stream.keep, exchange: exchange}
+	if stream.maxBytes > 0 {
+		out.maxBytes = max(stream.maxBytes/4/wholeBytes, 1) * wholeBytes
+	}
+	return out
 }

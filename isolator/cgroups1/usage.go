@@ -1,8 +1,5 @@
 // Package cgroups1 reads a container's usage on a host with cgroups v1, where no isolator limits or measures it.
 //
-// The container's shim reports the same counters. But asking it once a second takes ten times the CPU time, and makes
-// each shim keep 1 MB more.
-//
 // Source: kernel Documentation/admin-guide/cgroup-v1.
 package cgroups1
 

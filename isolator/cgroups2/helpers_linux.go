@@ -78,7 +78,7 @@ func killExceptHelpers(ctx context.Context, dir string) error {
 }
 
 // killHelpers kills the helpers of the domain in dir and of the domains nested in it. Normally there are none left,
-// because a logger exits when the shim closes its pipes.
+// because a logger exits when the container has closed its pipes.
 func killHelpers(ctx context.Context, dir string) error {
 	if err := kill(ctx, filepath.Join(dir, helpersName)); err != nil {
 		return err

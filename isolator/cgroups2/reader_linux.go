@@ -105,6 +105,19 @@ func openReader(dir string) (*reader, error) {
 	return r, nil
 }
 
+// ReadUsage takes one sample of a cgroup that no Isolator has made. path is relative to the mount point.
+//
+// Errors: errs.NotFound if there is no such cgroup, or if it lacks the controller for memory or processes.
+func ReadUsage(path string) (u isolator.Usage, err error) {
+	r, err := openReader(filepath.Join(cgroupRoot, path))
+	if err != nil {
+		return u, fmt.Errorf("%w: %w", err, errs.NotFound)
+	}
+	defer r.close()
+	err = r.read(&u)
+	return u, err
+}
+
 // open opens a file for reading and returns its file descriptor. It retries on EINTR.
 func open(path string) (int, error) {
 	for {

@@ -23,7 +23,7 @@ func TestContainerd2(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The script prints the path of a containerd 2.x binary. The shim is in the same directory.
+	// The script prints the path of a containerd 2.x binary.
 	binaryPath, err := exec.CommandContext(t.Context(), filepath.Join(root, "test", "containerd2.sh")).Output()
 	if err != nil {
 		t.Fatal(err)

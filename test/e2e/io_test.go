@@ -21,15 +21,16 @@ import (
 func TestLoggerIsCharged(t *testing.T) {
 	s := setup(t)
 	task := s.startTask(t, "flood", []string{"--cpus=1", "--mem=16"}, "sh", "-c",
-		`dd if=/dev/zero bs=64k count=32 && cd $MESOS_SANDBOX && touch flooded; until [ -e go ]; do sleep 0.5; done
+		`dd if=/dev/zero bs=64k count=64 && cd $MESOS_SANDBOX && touch flooded; until [ -e go ]; do sleep 0.5; done
 		echo last words >&2; dd if=/dev/zero of=/dev/null bs=128M count=1`)
 	cg, sandbox := s.cgroup(t, task), s.sandbox(t, task)
 	s.sh(t, "until [ -e "+sandbox+"/flooded ]; do sleep 0.5; done")
-	// The pipe holds only 64 KiB, so the logger has written nearly all of the 2 MiB.
+	// The pipe holds only 64 KiB, so the logger has written nearly all that the shim has left to it: 3 MiB, less what the
+	// shim copies for free in the meantime.
 	if cached := stat(t, s.sh(t, "cat "+cg+"/memory.stat"), "file"); cached < 1<<20 {
 		t.Errorf("the task has %d bytes of page cache, want its log to count", cached)
 	}
-	logger := s.sh(t, "pgrep -f '^[^ ]* logger .*"+sandbox+"'")
+	logger := s.sh(t, "pgrep -f '^mezzo-logger .*"+cg+"/'")
 	if got := cgroupRoot + strings.TrimPrefix(s.sh(t, "cat /proc/"+logger+"/cgroup"), "0::"); !strings.HasPrefix(got, cg+"/") {
 		t.Fatalf("the logger is in %s, and not below %s", got, cg)
 	}

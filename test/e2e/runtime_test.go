@@ -40,7 +40,7 @@ func TestCrun(t *testing.T) {
 	start("--oci_runtime=" + crun)
 	fresh := s.startTask(t, "by-crun", small, "sleep", "3600")
 	// The shim writes the name of its runtime into its directory.
-	if got := s.sh(t, "cat /run/mezzo/*/state/*/mezzo/"+filepath.Base(s.cgroup(t, fresh))+"/runtime"); got != crun {
+	if got := s.sh(t, "head -1 /run/mezzo/*/state/*/mezzo/"+filepath.Base(s.cgroup(t, fresh))+"/runtime"); got != crun {
 		t.Errorf("the new container's runtime is %q, want %s", got, crun)
 	}
 	if now := s.sh(t, processes); now != before || before == "" {

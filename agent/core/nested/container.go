@@ -110,14 +110,13 @@ type End struct {
 	Message string
 }
 
-// endOf describes the exit of a container to callers. There is no exit status if it was lost
-// (Unknown), or if containerd exited while starting the container (Unstarted).
+// endOf describes the exit of a container to callers. There is no exit status if it was lost.
 func endOf(exit task.Exited) End {
 	end := End{Message: exit.Describe()}
-	if !exit.Unknown && !exit.Unstarted {
+	if !exit.Unknown {
 		end.Status = proto.Int32(task.WaitStatus(exit.Code))
 	}
-	if exit.Limitation != nil || exit.Unstarted {
+	if exit.Limitation != nil {
 		end.Reason = exit.Verdict().Reason
 	}
 	return end

@@ -86,7 +86,6 @@ type (
 		Code       int                  // exit code, or 128 plus the number of the signal that killed it
 		Unknown    bool                 // the exit code was lost; Code has no meaning
 		Hint       string               // names a setting that may have made the command fail; usually empty
-		Unstarted  bool                 // containerd exited while starting the container; Code has no meaning
 		Limitation *isolator.Limitation // the limit that caused the exit, if any
 		LeaseEnd   string               // how the task's lease caused the exit; usually empty
 	}

@@ -27,9 +27,6 @@ func (t *Task) exitUpdate(e Exited) Update {
 			u.Reason = v1.TaskStatus_REASON_CONTAINER_LIMITATION_MEMORY.Enum()
 			u.Limitation = []*v1.Resource{resourceInMiB("mem", t.cfg.MemLimitBytes)}
 		}
-	case e.Unstarted: // containerd exited while it was starting the container
-		u.Source = byAgent
-		u.Reason = v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED.Enum()
 	case e.Unknown: // the exit status was lost
 		u.Source = byAgent
 		u.Reason = v1.TaskStatus_REASON_EXECUTOR_TERMINATED.Enum()
@@ -99,7 +96,7 @@ func resourceInMiB(name string, bytes int64) *v1.Resource {
 
 // code returns the exit code; nil if it is not known.
 func (e Exited) code() *int {
-	if e.Unknown || e.Unstarted {
+	if e.Unknown {
 		return nil
 	}
 	return &e.Code
@@ -131,8 +128,6 @@ func WaitStatus(code int) int32 {
 func (e Exited) Describe() string {
 	var status string
 	switch sig, signalled := signalNames[e.Code-128]; {
-	case e.Unstarted:
-		status = "containerd exited while it was starting the container"
 	case e.Unknown:
 		status = "Command's exit status was lost"
 	case signalled:

@@ -71,7 +71,7 @@ func TestManyTasks(t *testing.T) {
 	restartAgent()
 	testenv.Until(t, "half of the tasks are running", func() bool { return countReached(v1.TaskState_TASK_RUNNING) >= n/2 })
 	testenv.Until(t, "all tasks are running", func() bool { return countReached(v1.TaskState_TASK_RUNNING) == n })
-	if got := len(daemons.ShimPIDs(s.Work)); got != n { // one containerd shim per container
+	if got := daemons.Containers(s.Work); got != n {
 		t.Errorf("%d containers for %d tasks", got, n)
 	}
 

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"math/rand/v2"
+	"path/filepath"
 	"syscall"
 	"testing"
 	"time"
@@ -34,12 +35,20 @@ func ContainerdPIDs(work string) []int {
 	return testenv.Processes("containerd", work+"/containerd/config.toml")
 }
 
-// ShimPIDs finds the containerd shims, one per container, of the agent whose work_dir is work.
-// Their command line names containerd's socket path, which contains a hash of containerd's
-// directory.
-func ShimPIDs(work string) []int {
+// runDir returns the directory in which the private containerd of the agent whose work_dir is work has its socket and its state.
+func runDir(work string) string {
 	sum := sha256.Sum256([]byte(work + "/containerd"))
-	return testenv.Processes("containerd-shim", "/run/mezzo/"+hex.EncodeToString(sum[:6]))
+	return "/run/mezzo/" + hex.EncodeToString(sum[:6])
+}
+
+// ShimPIDs finds the shims of the agent whose work_dir is work. Their command line names containerd's socket. A shim exits soon
+// after its last container is removed.
+func ShimPIDs(work string) []int { return testenv.Processes("containerd-shim", runDir(work)) }
+
+// Containers returns how many containers of the agent whose work_dir is work have a shim.
+func Containers(work string) int {
+	bundles, _ := filepath.Glob(runDir(work) + "/state/*/*/*/config.json") // the pattern is valid
+	return len(bundles)
 }
 
 func KillContainerd(t *testing.T, work string) {

@@ -24,17 +24,19 @@ func TestStartupIsCheap(t *testing.T) {
 	if gc := regexp.MustCompile(`gc \d+ @.*`).Find(out); gc != nil {
 		t.Errorf("the command has collected garbage, which package startheap should prevent: %s", gc)
 	}
-	// compose-go imports this library, which compiles five schemas: 1.7 MB and about 10 ms. The logger of each
-	// container must take over before that.
-	const schemas, logger = "github.com/santhosh-tekuri/jsonschema/v6", "mezzo/containerizer/logger"
-	afterLogger := false
+	// containerd runs the bootstrap twice for each container. It and a logger must take over before protobuf and gRPC are initialized.
+	early := map[string]bool{"mezzo/containerizer/logger": true, "mezzo/containerizer/shim/bootstrap": true}
+	// compose-go imports this library, which compiles five schemas: 1.7 MB and about 10 ms.
+	const schemas = "github.com/santhosh-tekuri/jsonschema/v6"
 	for _, m := range inits {
-		afterLogger = afterLogger || m[1] == logger
+		if delete(early, m[1]); len(early) > 0 && strings.HasPrefix(m[1], "google.golang.org/") {
+			t.Fatalf("%s is initialized before %v, which must import less", m[1], early)
+		}
 		limit := 1 << 20
 		if strings.HasPrefix(m[1], "mezzo/") {
 			limit = 256 << 10
 		}
-		if m[1] == schemas && afterLogger {
+		if m[1] == schemas {
 			limit = 2 << 20
 		}
 		if n, _ := strconv.Atoi(m[2]); n > limit {

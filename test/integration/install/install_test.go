@@ -218,7 +218,9 @@ func (s *site) reboot(t *testing.T) {
 func (s *site) keepsTasks(t *testing.T, change func()) {
 	t.Helper()
 	// List containerd only on machines with containers: an agent without any stops its containerd on shutdown.
-	const processes = `if pgrep -f '^(httpd |\S*containerd-shim)'; then pgrep -f '^\S*containerd --config /var/lib/mezzo'; fi`
+	// Likewise list only shims with containers.
+	const processes = `for shim in $(pgrep -f '^\S*containerd-shim'); do if pgrep -P $shim >/dev/null; then echo $shim; fi; done
+		if pgrep -f '^httpd '; then pgrep -f '^\S*containerd --config /var/lib/mezzo'; fi`
 	starts := s.starts(t)
 	s.awaitServices(t, func(now string) bool { return now == starts })
 	before := s.everywhere(t, processes)

@@ -77,8 +77,7 @@ func TestDrain(t *testing.T) {
 		}
 	}
 	// Draining leaves the custom executor running. Shutting it down is up to its framework.
-	// There is one containerd shim per container.
-	testenv.Until(t, "only the executor is left", func() bool { return len(daemons.ShimPIDs(s.Work)) == 1 })
+	testenv.Until(t, "only the executor is left", func() bool { return daemons.Containers(s.Work) == 1 })
 
 	// The reactivated agent runs tasks again.
 	mezzo("agents", "reactivate", agent)

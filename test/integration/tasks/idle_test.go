@@ -48,7 +48,8 @@ func TestIdleAgent(t *testing.T) {
 		return daemons.Get(s.AgentAddr, "/containers", &all) == http.StatusOK && len(all) == 0
 	})
 	stop()
-	if left := append(daemons.ContainerdPIDs(s.Work), daemons.ShimPIDs(s.Work)...); len(left) > 0 {
-		t.Errorf("without a task, containerd or shims are left: %v", left)
+	if left := daemons.ContainerdPIDs(s.Work); len(left) > 0 {
+		t.Errorf("without a task, containerd is left: %v", left)
 	}
+	testenv.Until(t, "the shim has exited", func() bool { return len(daemons.ShimPIDs(s.Work)) == 0 })
 }

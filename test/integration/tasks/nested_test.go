@@ -57,8 +57,8 @@ func TestNested(t *testing.T) {
 	if result := wait(nestedID("quick")); result["exit_status"] != 2*256.0 {
 		t.Errorf("container quick: %v, want exit status 512", result)
 	}
-	// Each container has one containerd shim. The parent and three others are still running.
-	if n := len(daemons.ShimPIDs(s.Work)); n < 4 {
+	// The parent and three others are still running.
+	if n := daemons.Containers(s.Work); n < 4 {
 		t.Errorf("%d containers, want at least 4", n)
 	}
 

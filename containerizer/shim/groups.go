@@ -1,0 +1,156 @@
+package shim
+
+import (
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+
+	"mezzo/api/ids"
+	"mezzo/containerizer/shim/bootstrap"
+)
+
+// MaxContainers is how many containers share a shim at most. They all end if it is killed.
+const MaxContainers = 32
+
+// Groups assigns containers to shims. A group is the containers of one shim. Its state is all in files (see package bootstrap), so it
+// survives the agent.
+//
+// A shim exits only after it has removed the directory of its group, which works only while that is empty. No name is used twice. So
+// a container never joins a shim that is about to exit.
+//
+// Concurrency: safe. Only one process may use a directory.
+type Groups struct {
+	dir, program string
+
+	mu sync.Mutex
+}
+
+// NewGroups returns the Groups in dir, whose new shims run program. That must be the absolute path of a program that has this package.
+func NewGroups(dir, program string) (*Groups, error) {
+	g := &Groups{dir: dir, program: program}
+	if err := g.link(); err != nil {
+		return nil, fmt.Errorf("prepare the directory of the shims: %w", err)
+	}
+	return g, nil
+}
+
+// Runtime returns the name of the shim for containerd.
+func (g *Groups) Runtime() string { return filepath.Join(g.dir, bootstrap.Program) }
+
+// link points g.Runtime to the program. containerd 2.x forgets a running container if that path is missing when it starts. So the link
+// is replaced atomically, and also serves the containers of an earlier release, whose program may be gone.
+func (g *Groups) link() error {
+	if to, _ := os.Readlink(g.Runtime()); to == g.program {
+		return nil
+	}
+	if err := os.MkdirAll(filepath.Dir(g.dir), 0o711); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(g.dir, 0o700); err != nil {
+		return err
+	}
+	next := g.Runtime() + ".next"
+	_ = os.Remove(next) // if it stays, Symlink fails
+	if err := os.Symlink(g.program, next); err != nil {
+		return err
+	}
+	return os.Rename(next, g.Runtime())
+}
+
+// Join assigns a container to a shim. It shares that only with containers of the same tenant, and of the same file of the program: after
+// an upgrade, new containers get new shims. If tenant is empty, the container gets a shim of its own. Join replaces an earlier assignment.
+func (g *Groups) Join(id ids.ContainerID, tenant string) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if err := errors.Join(g.link(), g.leave(id), g.join(id, tenant)); err != nil {
+		return fmt.Errorf("assign the container to a shim: %w", err)
+	}
+	return nil
+}
+
+func (g *Groups) join(id ids.ContainerID, tenant string) error {
+	prefix := "own-"
+	if tenant != "" {
+		var st syscall.Stat_t
+		if err := syscall.Stat(g.program, &st); err != nil {
+			return &fs.PathError{Op: "stat", Path: g.program, Err: err}
+		}
+		sum := sha256.Sum256(fmt.Appendln(nil, st.Dev, st.Ino, st.Mtim.Nano(), tenant))
+		prefix = hex.EncodeToString(sum[:16]) + "-" // too long for a tenant to find a name that collides
+		entries, err := os.ReadDir(g.dir)
+		if err != nil {
+			return err
+		}
+		for _, e := range entries {
+			if e.IsDir() && strings.HasPrefix(e.Name(), prefix) && addMember(filepath.Join(g.dir, e.Name()), id) == nil {
+				return nil
+			}
+		}
+	}
+	group := filepath.Join(g.dir, prefix+rand.Text()[:12])
+	if err := os.Mkdir(group, 0o700); err != nil {
+		return err
+	}
+	return addMember(group, id)
+}
+
+var errFull = errors.New("the shim is full")
+
+// addMember adds a container to a group. It fails if that is full, or if its shim has just removed it.
+func addMember(group string, id ids.ContainerID) error {
+	members, err := os.ReadDir(group)
+	if err != nil {
+		return err
+	}
+	if len(members) >= MaxContainers {
+		return errFull
+	}
+	return os.WriteFile(filepath.Join(group, string(id)), nil, 0o600)
+}
+
+// Leave undoes Join, once containerd no longer has the container. A container without a shim is not an error.
+func (g *Groups) Leave(id ids.ContainerID) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if err := g.leave(id); err != nil {
+		return fmt.Errorf("release the container's shim: %w", err)
+	}
+	return nil
+}
+
+func (g *Groups) leave(id ids.ContainerID) error {
+	group, err := bootstrap.Group(g.dir, string(id))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if group == "" {
+		return err
+	}
+	if err := os.Remove(filepath.Join(group, string(id))); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if rest, err := os.ReadDir(group); err == nil && len(rest) == 0 && !bootstrap.Listens(group) { // otherwise its shim does this
+		removeGroup(group)
+	}
+	return nil
+}
+
+// removeGroup removes the files of a group that has no containers, and reports whether the group is gone. A log with content stays.
+func removeGroup(group string) bool {
+	if err := syscall.Rmdir(group); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return false
+	}
+	_ = os.Remove(group + bootstrap.SocketSuffix) // it is missing if the shim has never started
+	if st, err := os.Stat(group + bootstrap.LogSuffix); err == nil && st.Size() == 0 {
+		_ = os.Remove(group + bootstrap.LogSuffix) // the agent and the shim may both try
+	}
+	return true
+}

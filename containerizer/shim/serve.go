@@ -1,0 +1,100 @@
+package shim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/signal"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	taskapi "github.com/containerd/containerd/api/runtime/task/v2"
+	"github.com/containerd/ttrpc"
+
+	"mezzo/containerizer/shim/bootstrap"
+)
+
+func init() {
+	if _, ok := bootstrap.Dir(os.Args); ok { // the bootstrap has exited for all other command lines
+		if err := serve(os.Args[len(os.Args)-1]); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
+		os.Exit(0)
+	}
+}
+
+const (
+	// linger is how long a shim without running containers waits for the next one. A series of short tasks then needs only one shim.
+	linger = 2 * time.Second
+	// gcPercent keeps the heap near 2 MB. Go's default would let it grow to 4 MB before each collection.
+	gcPercent = 50
+)
+
+// serve is the main function of a shim. It returns when its group has no more containers.
+func serve(group string) error {
+	debug.SetGCPercent(gcPercent)
+	// When the machine shuts down, all processes get SIGTERM at once. Children would inherit a signal that is ignored, so catch it.
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGPIPE)
+	file := os.NewFile(bootstrap.ListenerFD, "listener")
+	listener, err := net.FileListener(file)
+	if err = errors.Join(err, file.Close()); err != nil {
+		return err
+	}
+	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	children, err := newReaper()
+	if err != nil {
+		return err
+	}
+	server, err := ttrpc.NewServer(ttrpc.WithServerHandshaker(ttrpc.UnixSocketRequireSameUser()))
+	if err != nil {
+		return err
+	}
+	s := &service{
+		host:       &host{children: children, null: null, env: runtimeEnvironment(os.Environ()), group: group},
+		containers: map[string]*container{}, changed: make(chan struct{}, 1),
+	}
+	taskapi.RegisterTTRPCTaskService(server, s)
+	failed := make(chan error, 1)
+	go func() { failed <- server.Serve(context.Background(), listener) }()
+	for settled := time.NewTimer(linger); ; {
+		select {
+		case err := <-failed:
+			return err
+		case <-s.changed:
+			settled.Reset(linger)
+		case <-settled.C:
+			if s.anyRuns() {
+				debug.FreeOSMemory() // the shim now sleeps until a container writes or exits
+			} else if removeGroup(group) {
+				return nil
+			} else {
+				settled.Reset(linger) // the agent still has a container here, and tells nobody when it lets go
+			}
+		}
+	}
+}
+
+// runtimeEnvironment returns a shim's environment without what is meant only for the shim or for containerd. With NOTIFY_SOCKET, runc
+// would give a container the socket of containerd's systemd unit.
+func runtimeEnvironment(env []string) []string {
+	return slices.DeleteFunc(env, func(kv string) bool {
+		return slices.Contains(bootstrap.Environment, kv) || strings.HasPrefix(kv, "NOTIFY_SOCKET=") || strings.HasPrefix(kv, "LISTEN_")
+	})
+}
+
+// host is what all containers of a shim use. It never changes.
+type host struct {
+	children *reaper
+	null     *os.File // /dev/null
+	env      []string // of the runtime
+	group    string   // the directory of the shim's group
+}

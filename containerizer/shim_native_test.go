@@ -1,0 +1,165 @@
+package containerizer_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"mezzo/containerizer"
+	"mezzo/containerizer/logger"
+	"mezzo/internal/testenv"
+)
+
+// awaitGate is a shell command that returns once openGate was called for its container.
+const awaitGate = `until [ -e gate ]; do sleep 0.05; done; `
+
+func openGate(t *testing.T, s containerizer.Spec) {
+	t.Helper()
+	if err := os.WriteFile(filepath.Join(s.Sandbox, "gate"), nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// member is a running container, with its first process and its shim.
+type member struct {
+	containerizer.Spec
+	pid, shim int
+}
+
+// launchIn launches a command in a group of containers that may share a shim.
+func (b *testbed) launchIn(t *testing.T, group, command string, mounts ...containerizer.Mount) member {
+	t.Helper()
+	s := b.spec(t, command)
+	s.ShimGroup, s.Mounts = group, mounts
+	l, err := b.Launch(t.Context(), s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	shim, err := parentPID(int(l.PID))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return member{s, int(l.PID), shim}
+}
+
+// end waits for a container's exit, and destroys it.
+func (b *testbed) end(t *testing.T, m member) containerizer.Termination {
+	t.Helper()
+	end, err := b.Wait(t.Context(), m.ID)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := b.Destroy(t.Context(), m.ID); err != nil {
+		t.Fatal(err)
+	}
+	return end
+}
+
+// hasEnded reports whether a process has exited. Nobody may have reaped it yet.
+func hasEnded(pid int) bool {
+	line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
+	return len(line) == 0
+}
+
+// TestShimDeath checks what the death of a shim costs: its own containers end without an exit code, and keep their earlier output.
+// Another tenant's container runs on, and so does the same tenant's container with a volume. The next container gets a new shim.
+func TestShimDeath(t *testing.T) {
+	b := newTestbed(t)
+	defer b.wantNothingLeft(t)
+	const command = "echo hello; " + awaitGate + "exit 7"
+	one, two := b.launchIn(t, "a", command), b.launchIn(t, "a", command)
+	other := b.launchIn(t, "b", command)
+	database := b.launchIn(t, "a", command, containerizer.Mount{Source: filepath.Join(b.dir, "volume"), Target: "/data", CreateSource: true})
+	if one.shim != two.shim {
+		t.Fatalf("two containers of a tenant have the shims %d and %d", one.shim, two.shim)
+	}
+	testenv.Until(t, "both have written", func() bool { return output(t, one.Spec, "stdout")+output(t, two.Spec, "stdout") == "hello\nhello\n" })
+	if err := syscall.Kill(one.shim, syscall.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+	testenv.Until(t, "the shim's containers have ended", func() bool { return hasEnded(one.pid) && hasEnded(two.pid) })
+	next := b.launchIn(t, "a", command)
+	for _, m := range []member{one, two} {
+		if end := b.end(t, m); !end.Unknown {
+			t.Errorf("%s ended with %+v, want an unknown code", m.ID, end)
+		}
+	}
+	for _, m := range []member{other, database, next} {
+		openGate(t, m.Spec)
+		if end := b.end(t, m); end.Unknown || end.Code != 7 {
+			t.Errorf("%s ended with %+v, want the code 7", m.ID, end)
+		}
+	}
+	testenv.Until(t, "the shims have exited, and have left only the link to their program", func() bool {
+		left, _ := os.ReadDir(containerizer.ShimsDir(filepath.Join(b.dir, "state")))
+		return len(left) == 1 && hasEnded(other.shim) && hasEnded(database.shim) && hasEnded(next.shim)
+	})
+}
+
+// TestShimAlone checks that a shim needs neither containerd nor the agent. While both are down, one container writes so much that a
+// logger takes over, and another exits. No line and no exit code may be lost.
+func TestShimAlone(t *testing.T) {
+	b := newTestbed(t)
+	defer b.wantNothingLeft(t)
+	const lines = 400_000 // 2.7 MB
+	writer := b.launchIn(t, "a", fmt.Sprintf("seq 1 10; %s seq 11 %d; echo done >&2; rm gate; %s exit 3", awaitGate, lines, awaitGate))
+	quiet := b.launchIn(t, "a", awaitGate+"echo last words; exit 5")
+	b.daemon.Crash(t)
+	openGate(t, writer.Spec)
+	openGate(t, quiet.Spec)
+	testenv.Until(t, "one has written all, and the other has exited", func() bool {
+		_, err := os.Stat(filepath.Join(writer.Sandbox, "gate"))
+		return output(t, writer.Spec, "stderr") == "done\n" && err != nil && hasEnded(quiet.pid)
+	})
+	isOurs := func(pid int) bool { parent, _ := parentPID(pid); return parent == writer.shim }
+	if loggers := slices.DeleteFunc(testenv.Processes(logger.Name), func(pid int) bool { return !isOurs(pid) }); len(loggers) != 1 {
+		t.Errorf("the shim has the loggers %v, want one, for the container that writes much", loggers)
+	}
+	openGate(t, writer.Spec)
+	testenv.Until(t, "the writer has exited", func() bool { return hasEnded(writer.pid) })
+	b.daemon.Revive(t)
+	b.Containerizer = b.restart(t)
+
+	if end := b.end(t, quiet); end.Unknown || end.Code != 5 || output(t, quiet.Spec, "stdout") != "last words\n" {
+		t.Errorf("got %+v and %q, want the code 5 and its last words", end, output(t, quiet.Spec, "stdout"))
+	}
+	if end := b.end(t, writer); end.Unknown || end.Code != 3 {
+		t.Errorf("got %+v, want the code 3", end)
+	}
+	got := strings.Fields(output(t, writer.Spec, "stdout"))
+	for i := range lines {
+		if i >= len(got) || got[i] != fmt.Sprint(i+1) {
+			t.Fatalf("line %d of %d is missing", i+1, len(got))
+		}
+	}
+}
+
+// TestFloodSlowsOnlyItsWriter stops the logger of a container that floods, as its cgroup would. A container of the same shim must still
+// start, write and end, and the flooding one must still be removable.
+func TestFloodSlowsOnlyItsWriter(t *testing.T) {
+	b := newTestbed(t)
+	defer b.wantNothingLeft(t)
+	hog := b.launchIn(t, "a", "yes")
+	var stopped int
+	testenv.Until(t, "a logger has taken over", func() bool {
+		for _, stopped = range testenv.Processes(logger.Name) {
+			if parent, _ := parentPID(stopped); parent == hog.shim {
+				return syscall.Kill(stopped, syscall.SIGSTOP) == nil
+			}
+		}
+		return false
+	})
+	s := b.spec(t, "seq 3")
+	s.ShimGroup = "a"
+	if _, stdout, _ := b.run(t, s); stdout != "1\n2\n3\n" {
+		t.Errorf("the neighbour has written %q", stdout)
+	}
+	if err := b.Destroy(t.Context(), hog.ID); err != nil {
+		t.Error(err)
+	}
+	testenv.Until(t, "the logger has ended", func() bool { return hasEnded(stopped) })
+}
