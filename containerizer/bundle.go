@@ -58,7 +58,7 @@ func (b bundleStore) seedAll(ctx context.Context, s *Spec, acct account) error {
 
 // SeedKeeper remembers which bundle has filled a volume, and can replace its files. Calls for one volume never overlap.
 type SeedKeeper interface {
-	// Refill is called first, before the container has opened the volume. It may replace the directory m.Source.
+	// Refill is called first, before the container has mounted the volume. It may replace the directory m.Source.
 	Refill(ctx context.Context, m Mount, unpack Unpack) error
 	// Filling is called before the files in a directory fill the empty volume.
 	Filling(ctx context.Context, m Mount, files string) error
@@ -77,6 +77,9 @@ func (b bundleStore) seedOne(ctx context.Context, s *Spec, m Mount, acct account
 		return err
 	}
 	defer release()
+	if err := resumeFill(m.Source); err != nil { // Its files may be of another bundle, so the keeper must see them.
+		return err
+	}
 	if s.SeedKeeper != nil {
 		if err := s.SeedKeeper.Refill(ctx, m, unpack); err != nil {
 			return err
@@ -98,6 +101,15 @@ func (b bundleStore) seedOne(ctx context.Context, s *Spec, m Mount, acct account
 		}
 		return seed.Fill(ctx, volume, files)
 	})
+}
+
+func resumeFill(dir string) error {
+	volume, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer volume.Close()
+	return seed.Resume(volume)
 }
 
 // unpack is like Unpack. The files belong to the container's user.

@@ -83,6 +83,19 @@ func Fill(ctx context.Context, volume *os.Root, from string) error {
 			return err
 		}
 	}
+	return finish(volume, info)
+}
+
+// Resume completes a Fill that was interrupted after it had copied all files. It does nothing for any other volume.
+func Resume(volume *os.Root) error {
+	if info, err := volume.Lstat(copied); err == nil && info.IsDir() {
+		return finish(volume, info)
+	}
+	return nil
+}
+
+// finish performs step 3. info has the owner and the mode of the directory that was copied.
+func finish(volume *os.Root, info fs.FileInfo) error {
 	if err := moveUp(volume); err != nil {
 		return err
 	}
