@@ -1,6 +1,7 @@
 package cli_test
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -14,6 +15,7 @@ import (
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/services"
 	"mezzo/cli"
+	"mezzo/cli/origin"
 )
 
 // dataCluster is a fake master that keeps volumes and asks questions. Commands send one request at a time.
@@ -26,6 +28,7 @@ type dataCluster struct {
 	purges    int      // the reads of the volumes after which a purged copy is gone
 	changes   []string // the requests that have changed something
 	origin    services.Origin
+	refusal   int // the status with which a read of the volumes fails; 0 if it succeeds
 }
 
 func newDataCluster(t *testing.T, volumes string) *dataCluster {
@@ -36,6 +39,10 @@ func newDataCluster(t *testing.T, volumes string) *dataCluster {
 	mux := c.server.Config.Handler.(*http.ServeMux)
 	serve := func(path string, answer func(decode func(any)) any) {
 		mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == services.VolumesPath && c.refusal != 0 {
+				http.Error(w, "the list has failed", c.refusal)
+				return
+			}
 			_ = json.NewEncoder(w).Encode(answer(func(request any) { _ = json.NewDecoder(r.Body).Decode(request) }))
 		})
 	}
@@ -186,6 +193,17 @@ volumes:
 		writeComposeFile(t, file)
 		newDataCluster(t, volumes).expect(down+" --yes", "no\n", "code 0", removal("own external_now first each_2 undeclared")...)
 	}
+	writeComposeFile(t, "name: other"+rest) // shop is a second instance of this file
+	second := newDataCluster(t, volumes)
+	second.volumes.Origins = []services.Origin{origin.Of(t.Context(), t.TempDir())}
+	second.volumes.Origins[0].Instance = true
+	second.expect(down, "", "code 0", removal("own first each_2")...)
+	renamed := newDataCluster(t, volumes)
+	here, _ := os.Getwd()
+	renamed.volumes.Origins = []services.Origin{origin.Of(t.Context(), here)}
+	renamed.expect(down, "", "code 0", removal("own first each_2")...)
+	newDataCluster(t, volumes).expect(down+" -f compose.yaml", "", "code 0", removal("own first each_2")...)
+	newDataCluster(t, "{}").expect(down, "", "project shop has no volumes to delete")
 	for _, file := range []string{"name: shop\nservices: {db: {imag: db}}", "name: ["} {
 		writeComposeFile(t, file)
 		newDataCluster(t, volumes).expect(down, "", "can't be loaded")
@@ -196,7 +214,7 @@ const volumesWithCopies = `{
   "volumes": [{"team": "ann", "name": "db", "aliases": ["pg"], "agent_id": "m-S1", "host": "host2", "data": {"id": "d1", "generation": 3},
     "claims": [{"project": "shop", "service": "db", "target": "/data", "writes": true}],
     "old_copies": [{"name": "db", "kind": "unclaimed", "agent_id": "m-S0", "host": "host1"}]}],
-  "copies": [{"team": "ann", "name": "db@7", "kind": "deleted", "host": "host1", "expires": "2027-01-20T00:00:00Z"},
+  "copies": [{"team": "ann", "name": "db@7", "aliases": ["old"], "kind": "deleted", "host": "host1", "expires": "2027-01-20T00:00:00Z"},
     {"team": "ann", "name": "web@8", "kind": "deleted", "host": "host1"}, {"team": "ann", "name": "stray", "kind": "unclaimed", "host": "host1"}]}`
 
 // TestRemoveCopies checks that each command deletes only the data that it names.
@@ -205,12 +223,33 @@ func TestRemoveCopies(t *testing.T) {
 	fresh().expect("volumes rm pg", "", "undelete db", "remove_volume db")
 	fresh().expect("volumes rm db --purge", "", "purged 1 deleted volume", "remove_volume db", "purge_volume db@9")
 	fresh().expect("volumes purge db", "", "purged 1 deleted volume", "purge_volume db@7")
+	fresh().expect("volumes purge old", "", "purged 1 deleted volume", "purge_volume db@7")
 	fresh().expect("volumes purge --all", "yes\n", "purged 2 deleted volumes", "purge_volume db@7", "purge_volume web@8")
 	c := fresh()
 	c.expect("volumes purge --all", "no\n", "nothing has changed")
 	c.expect("volumes purge db stray", "", `no deleted volume "stray"`)
 	c.expect("volumes rm stray", "", "`mezzo volumes rm host1 stray` deletes it")
 	c.expect("volumes rm host1 db --login=team:ann", "", "") // It calls only the agent.
+}
+
+// TestRemoveNeedsTheList checks that `mezzo volumes rm` never takes a volume that the masters have not listed for one that they lack.
+// The agent would delete it for good.
+func TestRemoveNeedsTheList(t *testing.T) {
+	for _, status := range []int{http.StatusInternalServerError, http.StatusForbidden} {
+		c := newDataCluster(t, volumesWithCopies)
+		c.refusal = status
+		c.expect("volumes rm host1 db --login=team:ann", "", "the list has failed")
+		c.expect("volumes export db -", "", "the list has failed")
+	}
+	c := maintenanceCluster(t)
+	team := ""
+	c.server.Config.Handler.(*http.ServeMux).HandleFunc("GET "+services.VolumesPath, func(w http.ResponseWriter, r *http.Request) {
+		team = cmp.Or(team, r.URL.Query().Get("team"), "own")
+		_ = json.NewEncoder(w).Encode(services.Volumes{})
+	})
+	if c.run("volumes", "rm", "host1", "db", "--login=team:bob"); team != "bob" {
+		t.Errorf("the command has looked for bob's volume in the team %q", team)
+	}
 }
 
 // TestListCopies checks that all copies and names are shown. The real read API converts the scheduler's answer.

@@ -29,10 +29,12 @@ type deadMachine struct {
 	mu      sync.Mutex
 	voters  string   // as JSON
 	removed []string // the masters that requests have removed
+	stored  string   // the volumes with snapshots on the machine, as JSON
 }
 
 func newDeadMachine(t *testing.T) *deadMachine {
 	c := &deadMachine{cluster: newCluster(t), voters: `"m1:1", "m2:1", "127.0.0.9:1"`}
+	c.stored = `{"volumes": [{"team": "eng", "name": "shop_data"}]}`
 	c.set(master.Call_GET_AGENTS, `{"type":"GET_AGENTS","get_agents":{
 	  "agents":[{"agent_info":{"hostname":"alive","id":{"value":"m-S0"}},"active":true,"version":"1","pid":"slave(1)@AGENT"}],
 	  "unreachable_agents":[{"agent_id":{"value":"m-S1"},"hostname":"127.0.0.9","unreachable_time":{"nanoseconds":1799999400000000000}}]}}`)
@@ -58,7 +60,7 @@ func newDeadMachine(t *testing.T) *deadMachine {
 	})
 	mux.HandleFunc("GET "+services.VolumesPath, func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Query().Get("stored_on") == "m-S1" {
-			_, _ = io.WriteString(w, `{"volumes": [{"team": "eng", "name": "shop_data"}]}`)
+			_, _ = io.WriteString(w, c.stored)
 		}
 	})
 	mux.HandleFunc("GET "+discovery.Path, func(w http.ResponseWriter, _ *http.Request) {
@@ -151,6 +153,8 @@ func TestLeaderRefusesRemoval(t *testing.T) {
 	expect("admin", "127.0.0.9&if_tag=earlier", http.StatusConflict, "has changed meanwhile")
 	expect("admin", "127.0.0.9&keep-master=true", http.StatusBadRequest, "unknown parameter")
 	expect("admin", "127.0.0.9&keep_master=yes", http.StatusBadRequest, "true or false")
+	c.stored = `{"volumes": [], "unknown_teams": ["eng"]}`
+	expect("admin", "127.0.0.9", http.StatusConflict, "may have the only copy of some snapshots")
 	c.voters = `"m1:1", "silent:1", "127.0.0.9:1"`
 	expect("admin", "127.0.0.9", http.StatusConflict, "no quorum")
 	c.voters = `"m1:1", "m2:1", "` + c.addr + `"` // the log does not hear this master, but its port answers

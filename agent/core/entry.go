@@ -40,6 +40,8 @@ type taskEntry struct {
 	probes    probe.Probes    // its health check and general check, with their newest results
 	// imageCheck is the health check that the task got from its image at the launch; nil if it got none.
 	imageCheck *v1.HealthCheck
+	// cachedWriting is the result of the writing method; nil until a later launch needs it.
+	cachedWriting *writing
 
 	stream      updates.Stream   // status updates that the framework has not acknowledged
 	statuses    []*v1.TaskStatus // past statuses, oldest first; a status replaces its predecessor if both have the same state

@@ -53,21 +53,41 @@ func whyWait(earlier *taskEntry, p *launch.Plan) string {
 	if len(p.Claims) == 0 {
 		return ""
 	}
-	other, _ := labels.DataOf(earlier.info.GetLabels()) // a task with an invalid label has no container
-	if other.Writer == "" {
-		return ""
-	}
-	written := launch.WritableVolumes(earlier.info.GetContainer())
-	for _, c := range other.Volumes {
-		if c.Writers != nil { // its container does not name an anonymous volume
-			written = append(written, c.Name)
-		}
-	}
-	for _, name := range written {
+	other := earlier.writing()
+	for _, name := range other.volumes {
 		allowed := p.Claims[name].Writers
-		if allowed != nil && !slices.Contains(allowed, other.Writer) && !slices.Contains(allowed, labels.AnyWriter) {
-			return fmt.Sprintf("Waiting until %.200s (task %.200s) has stopped writing to the volume %.200s", other.Writer, earlier.id(), name)
+		if allowed != nil && !slices.Contains(allowed, other.writer) && !slices.Contains(allowed, labels.AnyWriter) {
+			return fmt.Sprintf("Waiting until %.200s (task %.200s) has stopped writing to the volume %.200s", other.writer, earlier.id(), name)
 		}
 	}
 	return ""
+}
+
+// writing is what later launches need to know of a task's label labels.Data.
+type writing struct {
+	writer  string   // as in labels.DataClaims
+	volumes []string // those that the task writes to, and does not share with all writers
+}
+
+// writing returns the volumes for which other writers must wait for the task. It reads the label only once.
+func (e *taskEntry) writing() *writing {
+	if e.cachedWriting != nil {
+		return e.cachedWriting
+	}
+	claims, _ := labels.DataOf(e.info.GetLabels()) // a task with an invalid label has no container
+	w := &writing{writer: claims.Writer}
+	e.cachedWriting = w
+	if w.writer == "" {
+		return w
+	}
+	w.volumes = launch.WritableVolumes(e.info.GetContainer())
+	shared := map[string]bool{}
+	for _, c := range claims.Volumes {
+		shared[c.Name] = slices.Contains(c.Writers, labels.AnyWriter)
+		if c.Writers != nil { // its container does not name an anonymous volume
+			w.volumes = append(w.volumes, c.Name)
+		}
+	}
+	w.volumes = slices.DeleteFunc(w.volumes, func(name string) bool { return shared[name] })
+	return w
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"mezzo/agent/launch"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/api/labels"
@@ -54,12 +55,17 @@ func TestWritersWait(t *testing.T) {
 	run("renamed", "shop", "shop/postgres", v1.Volume_RW, []string{"shop/postgres"}, "db1 db2")
 	run("agreed", "shop", "shop/tool", v1.Volume_RW, []string{"shop/db"}, "renamed")
 	run("any", "shop", "shop/shell", v1.Volume_RW, []string{labels.AnyWriter}, "")
+	run("last", "shop", "shop/db", v1.Volume_RW, []string{"shop/db", "shop/tool"}, "renamed")
 
 	// A restarted agent launches db2 again, when the later tasks are known too.
 	db1, db2 := c.live[2], c.live[4]
 	p, err := c.planTask(db2, nil)
 	if after := predecessors(c.live, db2, &p); err != nil || len(after) != 1 || after[0].Container != db1.container.id {
 		t.Errorf("db2 waits for %v, %v", after, err)
+	}
+	other := launch.Plan{Claims: map[string]labels.DataClaim{"other": {Writers: []string{}}}}
+	if n := testing.AllocsPerRun(1, func() { whyWait(db1, &other) }); n > 0 {
+		t.Errorf("each launch reads the label of each earlier task again, with %v allocations", n)
 	}
 	c.Step(epoch, LaunchFailed{Container: db1.container.id, Err: errs.NotFound})
 	if after := predecessors(c.live, db2, &p); len(after) > 0 {

@@ -10,11 +10,18 @@ import (
 	"mezzo/api/volumes"
 )
 
+// The limits of the label labels.Data. An agent has no more named volumes, and the scheduler of services lists no more writers.
+const maxClaims, maxWriters = 1000, 100
+
 // claimData applies the label labels.Data.
 func (p *Plan) claimData(l *v1.Labels) error {
 	claims, err := labels.DataOf(l)
 	if err != nil {
 		return err
+	}
+	hasTooMany := func(c labels.DataClaim) bool { return len(c.Writers) > maxWriters }
+	if len(claims.Volumes) > maxClaims || slices.ContainsFunc(claims.Volumes, hasTooMany) {
+		return invalid("the label %s may name at most %d volumes, with %d writers each", labels.Data, maxClaims, maxWriters)
 	}
 	for _, c := range claims.Volumes {
 		if _, twice := p.Claims[c.Name]; twice || !c.Data.Valid() {

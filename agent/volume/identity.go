@@ -2,6 +2,7 @@ package volume
 
 import (
 	"crypto/rand"
+	"fmt"
 	"os"
 	"path/filepath"
 
@@ -22,12 +23,17 @@ func (v Named) Identity() (volumes.Identity, error) {
 	return s.identity(), err
 }
 
-// retainedIDs returns the IDs of the volume's retained copies.
+// retainedIDs returns the IDs of the volume's retained copies. It fails if it can't read one, which may have any ID.
 func (v Named) retainedIDs() (all []string, err error) {
 	entries, err := os.ReadDir(filepath.Dir(v.Dir))
 	for _, e := range entries {
 		if of, generation, ok := volumes.ParseAside(e.Name()); ok && of == v.Name() {
-			if s, _ := stateOf(v.retainedDir(generation)); s.exists { // an unreadable copy has no ID
+			s, err := stateOf(v.retainedDir(generation))
+			if err != nil {
+				return nil, fmt.Errorf("can't tell whether the copy %s has this volume's data; repair the disk, or remove that copy "+
+					"with `mezzo volumes rm`: %w", e.Name(), err)
+			}
+			if s.exists {
 				all = append(all, s.ID)
 			}
 		}
@@ -38,7 +44,7 @@ func (v Named) retainedIDs() (all []string, err error) {
 // migrate gives a random ID to each copy that release 0.1.0 has made. That release ignores the ID, so an agent can return to it.
 // A copy that can't get its ID now, as on a full disk, still serves the launches that name none.
 func (s *Store) migrate() {
-	all, _ := ListNamed(s.cfg.WorkDir) // only a malformed pattern is an error
+	all, _ := ListNamed(s.cfg.WorkDir) // the first scan logs the error
 	for _, v := range all {
 		dir := filepath.Dir(v.Path)
 		found, err := stateOf(dir)

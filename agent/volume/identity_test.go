@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -263,5 +264,44 @@ func TestInventory(t *testing.T) {
 	must(t, os.RemoveAll(workdir.NamedRoot(s.cfg.WorkDir)))
 	if id := s.Disk().GetId(); id == "" || next.Disk().GetId() != id || openStore(s.cfg.WorkDir).Disk().GetId() == id {
 		t.Errorf("the disk's ID %q must survive a restart, and be lost with the volumes", id)
+	}
+}
+
+// TestUnreadableIsNotAbsent damages copies and their directories. A symbolic link to itself can't be read even by root.
+func TestUnreadableIsNotAbsent(t *testing.T) {
+	s, v := newStore(t)
+	must(t, start(t, v, order("X"), "rows"))
+	must(t, v.Retire(volumes.Retire{Generation: 4, ID: "X"}))
+	must(t, os.WriteFile(filepath.Join(v.retainedDir(4), labelFile), []byte(`{`), 0o600))
+	if err := start(t, v, order("X"), "empty"); !errors.Is(err, errs.Corrupt) {
+		t.Errorf("a late order has ignored the retained copy: %v", err)
+	}
+
+	must(t, os.Symlink("loop", s.Named(team, "loop").Dir))
+	if all, err := s.Inventory(); err != nil || !slices.Contains(all.Copies, volumes.Copy{Team: "shop", Name: "loop"}) {
+		t.Errorf("the inventory lacks an unreadable copy: %+v, %v", all, err)
+	}
+
+	must(t, os.Symlink("@web", filepath.Join(workdir.NamedRoot(s.cfg.WorkDir), "@web")))
+	next := openStore(s.cfg.WorkDir)
+	if all, err := next.Inventory(); err == nil {
+		t.Errorf("the inventory lacks the copies of a team: %+v", all)
+	}
+	if disk := next.Disk(); disk.GetId() != s.Disk().GetId() || disk.GetVolumesRevision() == 0 {
+		t.Errorf("the agent reports no disk, or one without copies: %v", disk)
+	}
+}
+
+// TestRemovalNeedsNoRoom checks that a removal creates no directory, which would fail on a full disk.
+func TestRemovalNeedsNoRoom(t *testing.T) {
+	s, v := newStore(t)
+	must(t, start(t, v, order("X"), "rows"))
+	before, err := os.Stat(v.Dir)
+	must(t, err)
+	_, err = s.trashNamed(v.Dir)
+	must(t, err)
+	after, err := os.Stat(listTrash(s.cfg.WorkDir, s.Persistent.atStart)[0])
+	if err != nil || !os.SameFile(before, after) {
+		t.Errorf("the trash is a new directory: %v", err)
 	}
 }

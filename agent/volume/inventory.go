@@ -30,13 +30,16 @@ const (
 	rescanInterval = time.Minute
 	// rescanRestFactor limits the scans to a tenth of the time, however often the volumes change.
 	rescanRestFactor = 10
+	// unknownRevision is the revision of a disk whose copies can't be listed. The masters ask for its inventory, get the error, and keep
+	// what they know.
+	unknownRevision = 1
 )
 
 // inventory is what a Store knows about its disk as a whole.
 type inventory struct {
 	mu     sync.Mutex                // held during a scan, so that latest never goes back
 	diskID string                    // empty until it is on disk
-	latest atomic.Pointer[link.Disk] // of the last scan that succeeded
+	latest atomic.Pointer[link.Disk] // of the last scan
 	stale  chan struct{}             // has a value if the volumes may have changed since the last scan began
 }
 
@@ -64,15 +67,24 @@ func (s *Store) Inventory() (volumes.Inventory, error) {
 		}
 		i.diskID = id
 	}
-	copies := s.listCopies()
+	copies, err := s.listCopies()
+	if err != nil {
+		s.setDisk(unknownRevision)
+		return volumes.Inventory{}, fmt.Errorf("list the volumes: %w", err)
+	}
 	all := volumes.Inventory{Disk: i.diskID, Revision: revisionOf(copies), Copies: copies}
-	if before := s.Disk(); before == nil || before.GetVolumesRevision() != all.Revision {
-		i.latest.Store(&link.Disk{Id: all.Disk, VolumesRevision: all.Revision})
+	s.setDisk(all.Revision)
+	return all, nil
+}
+
+// setDisk sets the result of Disk. The caller holds inventory.mu.
+func (s *Store) setDisk(revision uint64) {
+	if before := s.Disk(); before == nil || before.GetVolumesRevision() != revision {
+		s.inventory.latest.Store(&link.Disk{Id: s.inventory.diskID, VolumesRevision: revision})
 		if s.cfg.Changed != nil {
 			s.cfg.Changed()
 		}
 	}
-	return all, nil
 }
 
 // loadDiskID returns the ID of the disk, and creates it at the first call.
@@ -96,9 +108,12 @@ func loadDiskID(workDir string) (string, error) {
 	return disk.ID, syncUpTo(workDir, root) // an earlier attempt may have ended just before that
 }
 
-func (s *Store) listCopies() []volumes.Copy {
+func (s *Store) listCopies() ([]volumes.Copy, error) {
 	unwritten := s.Anonymous.Unwritten()
-	named, _ := ListNamed(s.cfg.WorkDir) // only a malformed pattern is an error
+	named, err := ListNamed(s.cfg.WorkDir)
+	if err != nil {
+		return nil, err
+	}
 	found := map[string]volumes.Copy{}
 	for _, v := range named {
 		of, _, _ := volumes.ParseAside(v.Name)
@@ -106,7 +121,7 @@ func (s *Store) listCopies() []volumes.Copy {
 			continue
 		}
 		dir := filepath.Dir(v.Path)
-		if state, _ := stateOf(dir); state.exists { // a copy with an unreadable label has no ID
+		if state, err := stateOf(dir); state.exists || err != nil { // an unreadable copy is listed without an ID
 			found[dir] = volumes.Copy{Team: v.Role, Name: v.Name, Data: state.identity(), Snapshot: state.Snapshot}
 		}
 	}
@@ -120,7 +135,7 @@ func (s *Store) listCopies() []volumes.Copy {
 	slices.SortFunc(all, func(a, b volumes.Copy) int {
 		return cmp.Or(strings.Compare(a.Team, b.Team), strings.Compare(a.Name, b.Name))
 	})
-	return all
+	return all, nil
 }
 
 // revisionOf returns a hash of the copies, or 0 for none. Unlike a counter, it can't repeat with other copies after a restart, a rollback
@@ -131,7 +146,7 @@ func revisionOf(copies []volumes.Copy) uint64 {
 	}
 	text, _ := json.Marshal(copies) // strings and numbers can't fail
 	sum := sha256.Sum256(text)
-	return max(binary.BigEndian.Uint64(sum[:])>>11, 1) // 53 bits, which each reader of JSON keeps exact
+	return max(binary.BigEndian.Uint64(sum[:])>>11, unknownRevision+1) // 53 bits, which each reader of JSON keeps exact
 }
 
 // rescan brings Disk up to date.

@@ -92,17 +92,26 @@ type Listed struct {
 	Path string // directory of its data
 }
 
-// ListNamed returns all named volumes. Very long roles and principals are shortened (see
-// workdir.NamedOwner).
+// ListNamed returns all named volumes. Very long roles and principals are shortened (see workdir.NamedOwner). If it can't read some
+// directory, it returns the other volumes with the error.
 func ListNamed(workDir string) (all []Listed, err error) {
-	volumeDirs, err := fs.Glob(os.DirFS(workdir.NamedRoot(workDir)), namedPattern)
-	for _, volumeDir := range volumeDirs {
-		parts := strings.Split(volumeDir, "/") // @role, @principal, name
-		all = append(all, Listed{
-			Owner: workdir.NamedOwner(parts[0], parts[1]),
-			Name:  parts[2],
-			Path:  filepath.Join(workdir.NamedRoot(workDir), volumeDir, "data"),
-		})
+	list := func(dir, prefix string) (names []string) {
+		entries, readErr := os.ReadDir(dir)
+		err = errors.Join(err, ignoreMissing(readErr))
+		for _, e := range entries {
+			if strings.HasPrefix(e.Name(), prefix) {
+				names = append(names, e.Name())
+			}
+		}
+		return names
+	}
+	root := workdir.NamedRoot(workDir)
+	for _, role := range list(root, "@") {
+		for _, principal := range list(filepath.Join(root, role), "@") {
+			for _, name := range list(filepath.Join(root, role, principal), "") {
+				all = append(all, Listed{workdir.NamedOwner(role, principal), name, dataOf(filepath.Join(root, role, principal, name))})
+			}
+		}
 	}
 	return all, err
 }
@@ -148,14 +157,11 @@ func (s *Store) deleteNamed(volumeDir string) error {
 	return deleteData()
 }
 
-// trashNamed renames the directory of a volume, and returns the function that deletes it.
+// trashNamed renames the directory of a volume, and returns the function that deletes it. It creates nothing, because the disk may be full.
 func (s *Store) trashNamed(volumeDir string) (deleteData func() error, err error) {
-	trash, err := os.MkdirTemp(workdir.NamedRoot(s.cfg.WorkDir), trashPrefix) // not matched by namedPattern
-	if err == nil {
-		err = os.Rename(volumeDir, filepath.Join(trash, "data"))
-	}
-	if err != nil {
-		return nil, errors.Join(err, tenantfs.RemoveAll(trash))
+	trash := filepath.Join(workdir.NamedRoot(s.cfg.WorkDir), trashPrefix+newID()) // not matched by namedPattern
+	if err := os.Rename(volumeDir, trash); err != nil {
+		return nil, err
 	}
 	s.pruneOwner(filepath.Dir(volumeDir))
 	s.changed()

@@ -14,7 +14,7 @@ import (
 
 // RemovalPath answers GET with a Plan. POST removes the machine, and returns the Plan that it has carried out. Both take the
 // parameters machine and keep_master. With if_tag, POST fails unless the plan still has that Tag. Without lose_snapshots, POST
-// fails if the machine stores snapshots.
+// fails if the machine stores snapshots, or may.
 const RemovalPath = "/machines/removal"
 
 // Removal lists what is removed of one machine, and what is lost with it.
@@ -49,6 +49,8 @@ type Plan struct {
 	Silent   []string `json:"silent,omitempty"`   // the voters that don't answer
 	Standby  bool     `json:"standby"`            // a standby master on another machine answers, and can take a free vote
 	Warnings []string `json:"warnings,omitempty"` // why the losses may be incomplete
+	// UnknownTeams lists the teams that have not said whether the machine stores their snapshots.
+	UnknownTeams []string `json:"unknown_teams,omitempty"`
 }
 
 // Daemon is an agent or a master of the machine.
@@ -74,8 +76,12 @@ func (p *Plan) CheckDead() error {
 	return fmt.Errorf("%s is not dead: its %s answers at %s. %s", p.Removal.Machine, kind, p.Daemons[i].Address, advice)
 }
 
-// CheckSnapshots returns an error if the machine has the only copy of some snapshots.
+// CheckSnapshots returns an error if the machine has the only copy of some snapshots, or if that is unknown.
 func (p *Plan) CheckSnapshots() error {
+	if len(p.Removal.Snapshots) == 0 && len(p.UnknownTeams) > 0 {
+		return fmt.Errorf("%s may have the only copy of some snapshots: %s. Try again, or add --lose-snapshots",
+			p.Removal.Machine, services.Unknown{UnknownTeams: p.UnknownTeams}.Describe())
+	}
 	if len(p.Removal.Snapshots) == 0 {
 		return nil
 	}

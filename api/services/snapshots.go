@@ -76,6 +76,8 @@ type Snapshot struct {
 	Manual bool `json:"manual,omitempty"`
 	Former bool `json:"former,omitempty"`
 	Spared bool `json:"spared,omitempty"`
+	// Unproven is set if it is from release 0.1.0, and only its name ties it to the volume. Retention keeps it, too.
+	Unproven bool `json:"unproven,omitempty"`
 	// Discarded is set if a restore has gone back to an earlier snapshot. A recovery never chooses it.
 	Discarded bool `json:"discarded,omitempty"`
 	// Unreachable is set if its store is lost. SameMachine is set if it is on the volume's own machine. It is no protection then.

@@ -152,4 +152,6 @@ type OldCopy struct {
 	Newer bool `json:"newer,omitempty"`
 	// Unused is set if a failed transfer has left it, and no task has ever had it.
 	Unused bool `json:"unused,omitempty"`
+	// Aliases has the further names that the volume of a Deleted copy had.
+	Aliases []string `json:"aliases,omitempty"`
 }

@@ -126,7 +126,7 @@ type Retire struct {
 	ID         string `json:"id,omitempty"` // unless it is empty, a copy with another Identity.ID stays as it is
 }
 
-// Purge does a Retire, and then deletes the copy that this has set aside, now or earlier. It succeeds if there is none.
+// Purge deletes the copy that a Retire has set aside, and succeeds if there is none. It never touches the volume that has the name now.
 // An agent of release 0.1.0 refuses it.
 type Purge struct{ Retire }
 

@@ -18,6 +18,7 @@ import (
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
 	"mezzo/cli/internal/resolve"
+	"mezzo/cli/origin"
 	"mezzo/cli/volume"
 )
 
@@ -131,15 +132,18 @@ type deletion struct {
 
 // prepare says which volumes will be deleted, and asks if ask is set. It changes nothing.
 func (x *deletion) prepare(ctx context.Context, load compose.Options, ask bool) error {
+	list, err := x.op.Services().Volumes(ctx, services.Scope{Project: x.project})
+	if err != nil {
+		return err
+	}
+	if len(load.Files) > 0 || comesFromHere(ctx, load, list.Origins) {
+		load.Name = x.project // The file is the project's, whatever name it has.
+	}
 	if err := x.loadFile(ctx, load); err != nil {
 		return fmt.Errorf("nothing has changed: the Compose file may protect some volumes, but it can't be loaded: %w\n"+
 			"Fix it, or run `mezzo down %s --volumes` in a directory without it", err, x.project)
 	}
 	cluster, revision, err := cmdutil.DescribeCluster(ctx, x.op)
-	if err != nil {
-		return err
-	}
-	list, err := x.op.Services().Volumes(ctx, services.Scope{Project: x.project})
 	if err != nil {
 		return err
 	}
@@ -162,6 +166,17 @@ func (x *deletion) prepare(ctx context.Context, load compose.Options, ask bool) 
 		return cmdutil.AskYes(ctx, x.d, "Remove the project, and delete this data?")
 	}
 	return nil
+}
+
+// comesFromHere reports whether a project with some origins was deployed from the local Compose file. The name in a file says nothing
+// about a second instance, so any file that may be its own counts. That is safe, because a file can only keep more volumes.
+func comesFromHere(ctx context.Context, load compose.Options, origins []services.Origin) bool {
+	if len(origins) == 0 {
+		return false
+	}
+	_, place := compose.Locate(ctx, load)
+	verdict, there := origin.Judge(origin.Of(ctx, place.Dir), origins)
+	return verdict == origin.Same || verdict == origin.Unsure && there.Instance
 }
 
 // loadFile sets x.file. It fails if a file that may be the project's has problems.
@@ -236,6 +251,8 @@ func (x *deletion) finish(ctx context.Context) error {
 		return slices.Contains(kept, v.Name) && v.Project == x.project && !v.External && v.Directory == ""
 	}
 	switch {
+	case x.wanted && len(list.Volumes) == 0:
+		x.op.Progress("project %s has no volumes to delete", x.project)
 	case len(kept) == 0 || !x.wanted:
 	case !x.undoable:
 		x.op.Progress("the masters run an earlier release, which does not know the owner of a volume; there, a deletion can't be undone")

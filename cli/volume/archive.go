@@ -146,8 +146,11 @@ func volumeToExport(
 	name := args[len(args)-1]
 	var found []backup.Volume
 	if len(args) == 1 {
-		owned := projectVolumes(ctx, op, services.Scope{}).Volumes
-		owned = slices.DeleteFunc(owned, func(v services.Volume) bool { return !resolve.NamesVolume(v, name) || v.AgentID == "" })
+		var list *services.Volumes
+		if list, err = op.Services().Volumes(ctx, services.Scope{}); err != nil {
+			return nil, v, err
+		}
+		owned := slices.DeleteFunc(list.Volumes, func(v services.Volume) bool { return !resolve.NamesVolume(v, name) || v.AgentID == "" })
 		if len(owned) == 0 {
 			return nil, v, fmt.Errorf("no project of your team has a volume %q; for others, name the agent that `mezzo volumes` shows", name)
 		}

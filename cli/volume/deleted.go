@@ -34,10 +34,10 @@ func deletedCopies(list *services.Volumes) []services.OldCopy {
 	return slices.DeleteFunc(allCopies(list), func(old services.OldCopy) bool { return old.Kind != services.Deleted })
 }
 
-// isCopyOf reports whether name is that of a copy, or of its volume.
+// isCopyOf reports whether name is that of a copy, or one of its volume's.
 func isCopyOf(old services.OldCopy, name string) bool {
 	volume, _, _ := volumes.ParseAside(old.Name)
-	return name == old.Name || name == volume
+	return name == old.Name || name == volume || slices.Contains(old.Aliases, name)
 }
 
 // hasCopy reports whether a list has a copy with the name of old.

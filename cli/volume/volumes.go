@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -273,7 +274,10 @@ If AGENT has a second copy of a volume, only that copy is deleted.`,
 		if err != nil {
 			return err
 		}
-		owned := projectVolumes(ctx, op, services.Scope{})
+		owned, err := volumesOfOwner(ctx, op, role, principal)
+		if err != nil {
+			return fmt.Errorf("nothing has changed, because the masters have not said whether %s is the volume of a project: %w", args[1], err)
+		}
 		copies := slices.DeleteFunc(allCopies(owned), func(old services.OldCopy) bool {
 			isThere := old.AgentID == a.ID || old.Host == a.Host // The agent may have a new ID.
 			return old.Name != args[1] || !isThere || old.Team != role || old.Team != teams.Of(principal)
@@ -298,13 +302,17 @@ If AGENT has a second copy of a volume, only that copy is deleted.`,
 	})
 }
 
-// projectVolumes returns the volumes of projects. It returns none if the master has no services, or the user may not see them.
-func projectVolumes(ctx context.Context, op *cmdutil.Operator, scope services.Scope) *services.Volumes {
-	list, err := op.Services().Volumes(ctx, scope)
-	if cmdutil.WarnIfIncomplete(op, err) != nil {
-		return &services.Volumes{}
+// volumesOfOwner returns what the masters know of an owner's volumes. That is nothing unless the owner is a team, and the masters run
+// services.
+func volumesOfOwner(ctx context.Context, op *cmdutil.Operator, role, principal string) (*services.Volumes, error) {
+	if teams.Of(principal) != role {
+		return &services.Volumes{}, nil
 	}
-	return list
+	list, err := op.Services().Volumes(ctx, services.Scope{Team: role})
+	if client.StatusOf(err) == http.StatusNotFound {
+		return &services.Volumes{}, nil
+	}
+	return list, err
 }
 
 func findProjectVolume(list []services.Volume, agentID, role, principal, name string) *services.Volume {

@@ -118,6 +118,7 @@ func (m *remover) addSnapshots(ctx context.Context, p *plan) error {
 		return err
 	}
 	p.Removal.Snapshots = append(p.Removal.Snapshots, all.Volumes...)
+	p.UnknownTeams = all.UnknownTeams
 	return nil
 }
 

@@ -18,9 +18,12 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/mesos/v1/master"
+	api "mezzo/api/services"
 	"mezzo/api/teams"
 	"mezzo/api/volumes"
 	"mezzo/components/services/core/event"
+	"mezzo/components/services/core/state"
+	"mezzo/components/services/core/volume"
 	"mezzo/components/services/taskinfo"
 	"mezzo/internal/httpcall"
 )
@@ -217,6 +220,23 @@ func (s *inventories) teams() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Sorted(maps.Keys(s.holders))
+}
+
+// copiesOf returns the copies of a team that has no records, sorted by name.
+func (s *inventories) copiesOf(team string) (all []api.OldCopy) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for id := range s.holders[team] {
+		for _, c := range s.agents[id].copies[team] {
+			shown := volume.ShowCopy(state.Copy{Copy: c, At: s.agents[id].place})
+			shown.Team = team
+			all = append(all, shown)
+		}
+	}
+	slices.SortFunc(all, func(a, b api.OldCopy) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.AgentID, b.AgentID))
+	})
+	return all
 }
 
 // seenInventories is what one core has got from the inventories. The zero value is nothing.

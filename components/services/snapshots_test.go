@@ -1,8 +1,11 @@
 package services
 
 import (
+	"context"
 	"errors"
 	"log/slog"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -11,8 +14,10 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/errs"
 	"mezzo/api/grant"
+	"mezzo/api/mesos/v1/master"
 	api "mezzo/api/services"
 	"mezzo/api/services/spec"
+	"mezzo/api/volumes"
 	"mezzo/components/services/core"
 	"mezzo/components/services/core/state"
 )
@@ -105,5 +110,29 @@ func TestLowerRetentionNeedsPermission(t *testing.T) {
 				t.Errorf("without the permission: got %v; allowed: %t", err, c.allowed)
 			}
 		})
+	}
+}
+
+// downBucket is a bucket that fails.
+type downBucket struct{ Repositories }
+
+func (downBucket) Bucket() string  { return "s3://b" }
+func (downBucket) Keyring() string { return "" }
+func (downBucket) Stored(context.Context, string, volumes.Store, string) ([]string, error) {
+	return nil, errs.Unavailable
+}
+
+// TestSurveysReportSilentStores checks that the plan of a restore or a recovery learns of each store that may have further snapshots.
+func TestSurveysReportSilentStores(t *testing.T) {
+	_, shop := newServer(t)
+	shop.term.deps.Repositories = downBucket{}
+	r := httptest.NewRequest(http.MethodPost, api.TransferStartPath, nil)
+	if got, err := shop.term.findSnapshots(r, "shop", api.TransferRequest{Kind: api.Restore}, nil); len(got) != 1 || err != nil {
+		t.Errorf("the bucket: got %q, %v", got, err)
+	}
+	plan := api.Transfers{Transfers: []api.Transfer{{Volumes: []api.TransferVolume{{Name: "x"}}}}}
+	agents := &master.Response_GetAgents{Agents: []*master.Response_GetAgents_Agent{{}}}
+	if got, err := shop.term.surveyAgents(t.Context(), "shop", "lost", plan, agents); len(got) != 1 || err != nil {
+		t.Errorf("an agent: got %q, %v", got, err)
 	}
 }

@@ -196,21 +196,24 @@ func (t *term) surveyBucket(ctx context.Context, team string) (warnings []string
 	return warnings, nil
 }
 
-// surveyAgents surveys the other agents before the recovery of one, if its plan leaves a volume without a snapshot.
+// surveyAgents surveys the other agents before the recovery of one, if its plan leaves a volume without a snapshot. It returns
+// the warnings of that survey.
 //
 // Errors: those of term.with.
-func (t *term) surveyAgents(ctx context.Context, team, lost string, plan api.Transfers, agents *master.Response_GetAgents) error {
+func (t *term) surveyAgents(
+	ctx context.Context, team, lost string, plan api.Transfers, agents *master.Response_GetAgents,
+) (warnings []string, err error) {
 	lacks := func(v api.TransferVolume) bool { return v.Snapshot == "" }
 	incomplete := slices.ContainsFunc(plan.Transfers, func(one api.Transfer) bool { return slices.ContainsFunc(one.Volumes, lacks) })
 	if !incomplete || t.deps.Repositories == nil || t.paused() {
-		return nil
+		return nil, nil
 	}
 	others := storesOn(agents, func(p volumes.Place) bool { return p.Agent != lost && p.Host != lost })
-	names, _, err := t.survey(ctx, team, others, false)
+	names, warnings, err := t.survey(ctx, team, others, false)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return t.awaitScans(ctx, team, names)
+	return warnings, t.awaitScans(ctx, team, names)
 }
 
 // scanAll performs a scan that names no volume. It returns before the agents have listed the snapshots. If host is set, it asks only

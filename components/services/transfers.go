@@ -52,8 +52,9 @@ func (t *term) serveTransferStart(w http.ResponseWriter, r *http.Request) (any, 
 	if len(teams) > 1 {
 		teams = t.teamsWithLosses(r, teams, req, &current)
 	}
+	unanswered := map[string][]string{} // by team
 	for _, team := range teams {
-		if err := t.findSnapshots(r, team, req, &current); err != nil {
+		if unanswered[team], err = t.findSnapshots(r, team, req, &current); err != nil {
 			return nil, err
 		}
 	}
@@ -66,7 +67,7 @@ func (t *term) serveTransferStart(w http.ResponseWriter, r *http.Request) (any, 
 		}
 	}
 	for _, team := range teams {
-		if err := t.startTransfers(r, team, req, &current, &answer); err != nil {
+		if err := t.startTransfers(r, team, req, &current, &answer, unanswered[team]...); err != nil {
 			return nil, err
 		}
 	}
@@ -86,20 +87,23 @@ func (t *term) teamsWithLosses(r *http.Request, teams []string, req api.Transfer
 	return rest
 }
 
-// findSnapshots looks for the snapshots that a restore or a recovery may need, and that the catalogue may lack.
-func (t *term) findSnapshots(r *http.Request, team string, req api.TransferRequest, current *observation) error {
+// findSnapshots looks for the snapshots that a restore or a recovery may need, and that the catalogue may lack. It returns a warning
+// for each store that it could not ask.
+func (t *term) findSnapshots(r *http.Request, team string, req api.TransferRequest, current *observation) ([]string, error) {
 	if req.Kind != api.Restore && req.Kind != api.Recover {
-		return nil
+		return nil, nil
 	}
-	if _, err := t.surveyBucket(r.Context(), team); err != nil || req.Kind == api.Restore {
-		return err
+	ofBucket, err := t.surveyBucket(r.Context(), team)
+	if err != nil || req.Kind == api.Restore {
+		return ofBucket, err
 	}
 	var plan api.Transfers
 	req.DryRun, req.Confirmed = true, nil
 	if err := t.startTransfers(r, team, req, current, &plan); err != nil {
-		return err
+		return nil, err
 	}
-	return t.surveyAgents(r.Context(), team, req.Agent, plan, current.agents)
+	ofAgents, err := t.surveyAgents(r.Context(), team, req.Agent, plan, current.agents)
+	return append(ofBucket, ofAgents...), err
 }
 
 // checkTransfer returns an error if a request is malformed, or if it needs an operator and c is not one.
@@ -153,8 +157,10 @@ func (t *term) teamsOfTransfer(r *http.Request, req api.TransferRequest, answer 
 	return all, nil
 }
 
-// startTransfers performs a request for one team, and adds the result to answer.
-func (t *term) startTransfers(r *http.Request, team string, req api.TransferRequest, current *observation, answer *api.Transfers) error {
+// startTransfers performs a request for one team, and adds the result to answer. unanswered is the result of findSnapshots.
+func (t *term) startTransfers(
+	r *http.Request, team string, req api.TransferRequest, current *observation, answer *api.Transfers, unanswered ...string,
+) error {
 	c := guard.Caller(r.Context())
 	var result api.Transfers
 	err := t.with(r.Context(), team, func(one *tenant) (err error) {
@@ -164,7 +170,7 @@ func (t *term) startTransfers(r *http.Request, team string, req api.TransferRequ
 				return err
 			}
 		}
-		result, err = one.core.StartTransfers(time.Now(), req, userName(c), one.volumeChecker(c))
+		result, err = one.core.StartTransfers(time.Now(), req, userName(c), one.volumeChecker(c), unanswered...)
 		if err != nil || req.DryRun {
 			return err
 		}

@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
-	"sync"
 	"time"
 
 	"mezzo/access"
@@ -57,30 +56,6 @@ func view[T any](t *term, r *http.Request, read func(*tenant, api.Scope) []T) (a
 		all = append(all, p.value...)
 	}
 	return all, api.Unknown{UnknownTeams: unknown}, err
-}
-
-// viewWithCopies is like view with fresh inventories. At the end, it adds the teams that have copies on agents, but no tenant.
-func viewWithCopies[T any](t *term, r *http.Request, read func(*tenant, api.Scope) []T) (all []T, missing api.Unknown, err error) {
-	scope, err := t.scopeOf(r)
-	if err != nil {
-		return nil, missing, err
-	}
-	t.refreshInventories(r.Context())
-	var answered sync.Map // by team
-	all, missing, err = view(t, r, func(one *tenant, scope api.Scope) []T {
-		answered.Store(one.team, true)
-		return read(one, scope)
-	})
-	for _, team := range t.inventories.teams() {
-		_, done := answered.Load(team)
-		if err == nil && !done && !slices.Contains(missing.UnknownTeams, team) && t.sees(guard.Caller(r.Context()), scope, team) {
-			err = t.with(r.Context(), team, func(one *tenant) error {
-				all = append(all, read(one, scope)...)
-				return nil
-			})
-		}
-	}
-	return all, missing, err
 }
 
 func (t *term) serveStatus(_ http.ResponseWriter, r *http.Request) (any, error) {
@@ -190,18 +165,37 @@ func (t *term) serveVolumes(_ http.ResponseWriter, r *http.Request) (any, error)
 	if agents := r.URL.Query()["stored_on"]; len(agents) > 0 {
 		return t.serveStoredVolumes(r, agents)
 	}
-	parts, missing, err := viewWithCopies(t, r, func(one *tenant, scope api.Scope) []api.Volumes {
+	scope, err := t.scopeOf(r)
+	if err != nil {
+		return nil, err
+	}
+	t.refreshInventories(r.Context())
+	type ofTeam struct {
+		team string
+		api.Volumes
+	}
+	parts, missing, err := view(t, r, func(one *tenant, scope api.Scope) []ofTeam {
 		copies := one.core.Copies(scope.Project)
 		for i := range copies {
 			copies[i].Team = one.team
 		}
-		return []api.Volumes{{Volumes: one.volumesOf(scope), Copies: copies, Origins: one.core.Origins(scope.Project)}}
+		return []ofTeam{{one.team, api.Volumes{Volumes: one.volumesOf(scope), Copies: copies, Origins: one.core.Origins(scope.Project)}}}
 	})
-	answer := api.Volumes{Volumes: []api.Volume{}, Unknown: missing}
+	answer, hasTenant := api.Volumes{Volumes: []api.Volume{}, Unknown: missing}, map[string]bool{}
+	for _, team := range missing.UnknownTeams {
+		hasTenant[team] = true
+	}
 	for _, p := range parts {
-		answer.Volumes = append(answer.Volumes, p.Volumes...)
+		hasTenant[p.team] = true
+		answer.Volumes = append(answer.Volumes, p.Volumes.Volumes...)
 		answer.Copies = append(answer.Copies, p.Copies...)
 		answer.Origins = append(answer.Origins, p.Origins...)
+	}
+	// A team without a tenant has no records, so its copies belong to no project. Agents can invent teams, so none gets a tenant here.
+	for _, team := range t.inventories.teams() {
+		if scope.Project == "" && !hasTenant[team] && t.sees(guard.Caller(r.Context()), scope, team) {
+			answer.Copies = append(answer.Copies, t.inventories.copiesOf(team)...)
+		}
 	}
 	t.addSizes(answer.Volumes)
 	return answer, err

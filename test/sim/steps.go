@@ -119,7 +119,7 @@ func (s *step) end() {
 	if s.cancelled {
 		return
 	}
-	if r := s.retirement(); r != nil && s.disk.mustRetire(*r) && m.mounts(r.Volume) {
+	if r := s.Retire; r != nil && s.disk.mustRetire(*r) && m.mounts(r.Volume) {
 		s.agent.after(time.Second, s.end)
 		return
 	}
@@ -174,9 +174,12 @@ func (s *step) apply() (name string, f volumes.Failure) {
 		return "fetch " + s.Fetch.Volume, f
 	case s.Install != nil:
 		return "install " + s.Install.Volume, s.install()
-	case s.retirement() != nil:
-		s.retire(*s.retirement())
-		return "retire " + s.retirement().Volume, ""
+	case s.Retire != nil:
+		s.retire(*s.Retire)
+		return "retire " + s.Retire.Volume, ""
+	case s.Purge != nil:
+		s.purge(s.Purge.Retire)
+		return "purge " + s.Purge.Volume, ""
 	case s.Discard != nil:
 		delete(s.disk.incoming, s.Discard.Volume)
 		return "discard " + s.Discard.Volume, ""
@@ -283,14 +286,6 @@ func (s *step) install() volumes.Failure {
 	return ""
 }
 
-// retirement returns the Retire of the step, which may be a part of a Purge, or nil.
-func (s *step) retirement() *volumes.Retire {
-	if s.Purge != nil {
-		return &s.Purge.Retire
-	}
-	return s.Retire
-}
-
 // isMeant reports whether a place has a copy with the data that a Retire names.
 func isMeant(copies map[string]directory, name string, r volumes.Retire) bool {
 	dir, exists := copies[name]
@@ -304,16 +299,20 @@ func (d *store) mustRetire(r volumes.Retire) bool {
 }
 
 func (s *step) retire(r volumes.Retire) {
-	d, aside := s.disk, volumes.AsideName(r.Volume, r.Generation)
+	d := s.disk
 	if d.mustRetire(r) {
 		d.setAside(r.Volume, r.Generation)
 	}
 	d.seen[r.Volume], d.retired[r.Volume] = max(d.seen[r.Volume], r.Generation), max(d.retired[r.Volume], r.Generation)
-	if s.Purge != nil && isMeant(d.aside, aside, r) {
-		delete(d.aside, aside)
-	}
 	s.agent.host.volumesChanged()
 	s.reportAside(r.Volume, r.Generation)
+}
+
+func (s *step) purge(r volumes.Retire) {
+	if aside := volumes.AsideName(r.Volume, r.Generation); isMeant(s.disk.aside, aside, r) {
+		delete(s.disk.aside, aside)
+		s.agent.host.volumesChanged()
+	}
 }
 
 // setAside retains the copy of a volume, if there is one, for the step of a generation.

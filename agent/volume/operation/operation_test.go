@@ -169,8 +169,8 @@ func TestStepsAreShared(t *testing.T) {
 	})
 }
 
-// TestPurgeWaitsForTasks purges a volume that a task has, and a retained copy beside it.
-func TestPurgeWaitsForTasks(t *testing.T) {
+// TestPurgeSparesTheVolume purges copies without an ID, beside a later volume with their name. As on a full disk, it can write no file.
+func TestPurgeSparesTheVolume(t *testing.T) {
 	dir, owner := t.TempDir(), workdir.Owner{Role: "shop", Principal: "team:shop"}
 	exists := func(name string) bool {
 		return volume.CheckExists(workdir.NamedVolumesDir(dir, owner)+"/"+name+"/data") == nil
@@ -179,6 +179,9 @@ func TestPurgeWaitsForTasks(t *testing.T) {
 		if err := os.MkdirAll(workdir.NamedVolumesDir(dir, owner)+"/"+name+"/data", 0o700); err != nil {
 			t.Fatal(err)
 		}
+	}
+	if err := os.WriteFile(workdir.NamedRoot(dir)+"/steps", nil, 0o600); err != nil {
+		t.Fatal(err)
 	}
 	synctest.Test(t, func(t *testing.T) {
 		store := volume.Open(volume.Config{WorkDir: dir})
@@ -195,8 +198,8 @@ func TestPurgeWaitsForTasks(t *testing.T) {
 		if report := purge(1); !report.Ended || report.Failure != "" || exists("db@1") {
 			t.Errorf("the retained copy stays: %+v", report)
 		}
-		if report := purge(2); report.Ended || !exists("db") {
-			t.Errorf("the step has not waited for the task: %+v", report)
+		if report := purge(2); !report.Ended || report.Failure != "" || !exists("db") {
+			t.Errorf("the purge of a missing copy has gone for the volume: %+v", report)
 		}
 	})
 }

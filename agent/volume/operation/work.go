@@ -285,9 +285,6 @@ func (w *work) retire(ctx context.Context, v volume.Named, r volumes.Retire) err
 }
 
 func (w *work) purge(ctx context.Context, v volume.Named, r volumes.Retire) error {
-	if err := w.retire(ctx, v, r); err != nil {
-		return err
-	}
 	open, err := w.r.cfg.Volumes.Lock(ctx, nil, v.RetainedKey(r.Generation))
 	if err != nil {
 		return err

@@ -265,7 +265,7 @@ func (w *world) play(line []string) {
 	case "write", "data", "remove_anonymous":
 		w.playAnonymous(verb, words)
 	case "move", "restore_volume", "return_volume", "recover", "cancel", "pin", "unpin", "snapshot", "protect", "fail", "passes", "power_off",
-		"volumes", "unprotect", "snapshots", "snapshot_ages", "stuck":
+		"volumes", "unprotect", "snapshots", "snapshot_ages", "stuck", "found":
 		w.playTransfer(verb, words, options)
 	case "job":
 		w.playOneOff(first, args[1:])

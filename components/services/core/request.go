@@ -69,9 +69,11 @@ func (c *Core) UseVolume(now time.Time, cmd api.Command, at volumes.Place) (api.
 	return c.volumes.Use(now, cmd, at)
 }
 
-// StartTransfers starts the moves or restores of a request, or only plans them if that is a dry run.
-func (c *Core) StartTransfers(now time.Time, req api.TransferRequest, user string, allowed func(string) error) (api.Transfers, error) {
-	return c.mover.Start(now, req, user, allowed)
+// StartTransfers starts the moves or restores of a request, or only plans them if that is a dry run. See relocation.Mover.Start.
+func (c *Core) StartTransfers(
+	now time.Time, req api.TransferRequest, user string, allowed func(string) error, unanswered ...string,
+) (api.Transfers, error) {
+	return c.mover.Start(now, req, user, allowed, unanswered)
 }
 
 // CancelTransfer ends the open transfer with an ID, or that of a volume.

@@ -207,8 +207,10 @@ func (w *world) applyStep(m *machine, s volumes.Step, report *volumes.Report) {
 // playTransfer performs a line of a script about the data of volumes:
 //
 //	move VOLUME [HOST] | restore_volume VOLUME [HOST] [replace] [alone] [as=NAME] | return_volume VOLUME | recover HOST [empty] [unsure]
+//	restore_volume, recover … silent=STORE   that store has not answered the survey
 //	cancel, pin, unpin, snapshot, unprotect VOLUME | protect VOLUME [failover]
 //	snapshots VOLUME        counts them
+//	found VOLUME…           a survey has found their repositories in a bucket
 //	snapshot_ages           shows how old the data of the active transfers is
 //	fail KIND FAILURE       the next step of a kind, such as "fetch", fails
 //	stuck [KIND VOLUME]     all such steps fail from now on; without arguments, none does
@@ -244,6 +246,8 @@ func (w *world) playTransfer(verb string, words []string, options map[string]str
 		_, err = w.command(api.Command{Verb: api.Verb(verb + "_volume"), Volume: words[0]})
 	case "snapshot":
 		_, err = w.core.Snapshots(w.now).Command(api.SnapshotCommand{Verb: api.TakeSnapshot, ID: w.core.store.NewOperationID(), Volumes: words})
+	case "found":
+		err = w.core.Snapshots(w.now).Found(volumes.Store{S3: "s3://b"}, words, false)
 	case "protect":
 		policy := &spec.SnapshotPolicy{Failover: has("failover")}
 		_, err = w.core.Snapshots(w.now).Command(api.SnapshotCommand{Verb: api.Protect, Volumes: words[:1], Policy: policy})
@@ -289,7 +293,11 @@ func (w *world) playTransfer(verb string, words []string, options map[string]str
 			clear(w.created)
 		}
 		var out api.Transfers
-		out, err = w.core.StartTransfers(w.now, req, "ann", anyone)
+		var unanswered []string
+		if store := options["silent"]; store != "" {
+			unanswered = []string{store + " has not answered"}
+		}
+		out, err = w.core.StartTransfers(w.now, req, "ann", anyone, unanswered...)
 		for _, t := range out.Transfers {
 			line := fmt.Sprintf("plan: %s %d volumes to %s, stops %v", t.Kind, len(t.Volumes), cmp.Or(t.To, "nowhere"), t.Stops)
 			w.print("%s", strings.TrimSuffix(strings.Join(append(append([]string{line}, t.Warnings...), t.Message), "; "), "; "))

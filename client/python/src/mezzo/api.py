@@ -402,6 +402,7 @@ class MachinesPlan(TypedDict):
     silent: NotRequired[list[str]]
     standby: bool
     tag: str
+    unknown_teams: NotRequired[list[str]]
     voters: NotRequired[list[str]]
     warnings: NotRequired[list[str]]
 
@@ -874,6 +875,7 @@ class ServicesOldCopy(TypedDict):
     """OldCopy is a copy of a volume that no service gets. It stays until a user removes it, or until it Expires."""
 
     agent_id: str
+    aliases: NotRequired[list[str]]
     bytes: int
     data: NotRequired[VolumesIdentity]
     expires: NotRequired[str]
@@ -1138,6 +1140,7 @@ class ServicesSnapshot(TypedDict):
     state: ServicesSnapshotState
     store: VolumesStore
     time: str
+    unproven: NotRequired[bool]
     unreachable: NotRequired[bool]
     unreadable: NotRequired[bool]
     verified: NotRequired[str]

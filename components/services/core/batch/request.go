@@ -197,7 +197,7 @@ func (q *Queue) Submit(now time.Time, sub *api.OneOffSubmission, next *spec.Serv
 		Shown:    api.OneOff{ID: sub.ID, Name: next.Name, User: by.Name, State: api.OneOffWaiting, Submitted: now, Priority: sub.Terms.Priority},
 		Entry:    queue.NewEntry(now, sub.Terms),
 		Attached: sub.Attached, Project: sub.Job.Project, Service: sub.Job.Service,
-		Shares:     claims.Shares(q.store, &sub.Job, next, sub.Data),
+		Shares: sub.Data.Share, Joins: claims.Joins(q.store, &sub.Job, next),
 		AnyNetwork: !namesNetwork && !acceptsTraffic,
 	}
 	if sub.Pull != nil {

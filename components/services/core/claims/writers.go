@@ -114,7 +114,7 @@ func (c *Change) warnOfJobs(v *state.Volume, next []string) {
 		return
 	}
 	for _, s := range state.SortedServices(v.Users) {
-		if s.OneOff != nil && volume.WriterOf(s) != "" && s.WritesTo(v) {
+		if s.OneOff != nil && !volume.SharesWithAll(s, v) && s.WritesTo(v) {
 			c.Warn("task %s writes to volume %s, so new tasks of %s wait for its end; `mezzo kill %[1]s` ends it", s.Name, v.Name, next[0])
 			return
 		}
@@ -187,12 +187,13 @@ func (pl Planner) CheckOneOff(p *proposal.Proposal, job *spec.OneOff, next *spec
 			refuseHome(p, next, placed[0], unmet)
 		}
 	}
-	if Shares(p.Store, job, next, p.Choice) {
+	if p.Choice.Share {
 		return
 	}
+	joins := Joins(p.Store, job, next)
 	for _, m := range next.Task.Mounts {
 		v := p.Store.Lookup(spec.ForSlot(m.Source, 1))
-		if !state.WritesToVolume(m) || v == nil {
+		if !state.WritesToVolume(m) || v == nil || slices.Contains(joins, v.Name) {
 			continue
 		}
 		if other := activeWriter(v, next); other != nil {
@@ -229,26 +230,29 @@ func (pl Planner) checkNewNames(p *proposal.Proposal, job *spec.OneOff, next *sp
 	}
 }
 
-// Shares reports whether a one-off job may write beside any other writer. It may if its user has agreed, or if it runs a command of
-// its own beside a running service of its project, as `mezzo exec` could. A service that starts later waits for any other job.
-func Shares(store *state.Store, job *spec.OneOff, next *spec.Service, choice api.DataChoice) bool {
-	if choice.Share || job.Project == "" || !volume.HasCommand(&next.Task) {
-		return choice.Share
+// Joins returns the volumes to which a one-off job may write beside any other writer, without its user's consent. Those are the ones
+// to which a running service of its project writes, if the job runs a command of its own, as `mezzo exec` could. On any other volume,
+// a service that starts later waits for the job.
+func Joins(store *state.Store, job *spec.OneOff, next *spec.Service) (names []string) {
+	if job.Project == "" || !volume.HasCommand(&next.Task) {
+		return nil
 	}
 	if s := store.Service(job.Project, job.Service); s.Exists() && !s.Current.Spec.OneShot() {
 		own := &s.Current.Spec.Task
 		if slices.Equal(next.Task.Command, own.Command) && slices.Equal(next.Task.Entrypoint, own.Entrypoint) {
-			return false
+			return nil
 		}
 	}
-	return slices.ContainsFunc(next.Task.Mounts, func(m spec.Mount) bool {
+	for _, m := range next.Task.Mounts {
 		v := store.Lookup(spec.ForSlot(m.Source, 1))
 		if !state.WritesToVolume(m) || v == nil {
-			return false
+			continue
 		}
-		other := activeWriter(v, next)
-		return other != nil && other.Project == job.Project
-	})
+		if other := activeWriter(v, next); other != nil && other.Project == job.Project {
+			names = append(names, v.Name)
+		}
+	}
+	return names
 }
 
 // activeWriter returns a workload that writes to a volume, or will, and beside which a one-off job with a spec may not.
@@ -256,7 +260,7 @@ func activeWriter(v *state.Volume, next *spec.Service) (first *state.Service) {
 	for s := range v.Users {
 		idle := (s.Stopped() || s.Replicas == 0 && !s.Current.Spec.Global || s.Current.Spec.OneShot()) && len(s.AllTasks()) == 0
 		if s.OneOff != nil {
-			idle = s.OneOff.Shares || volume.HasCommand(&s.Current.Spec.Task) && volume.HasCommand(&next.Task)
+			idle = volume.SharesWithAll(s, v) || volume.HasCommand(&s.Current.Spec.Task) && volume.HasCommand(&next.Task)
 		}
 		if !idle && (first == nil || state.CompareServices(s, first) < 0) && s.WritesTo(v) {
 			first = s

@@ -144,6 +144,8 @@ func (m *Mover) Deleted(what volumes.Retire, at volumes.Place, kept *volumes.Asi
 	m.volumes.Deleted(what, at, kept)
 }
 
+func (m *Mover) Purged(what volumes.Retire, at volumes.Place) { m.volumes.Purged(what, at) }
+
 func (m *Mover) Check(t *transfer.Transfer) string {
 	g := m.groupOf(t.Names()...)
 	if t.Halts() {

@@ -1,6 +1,7 @@
 package relocation
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -104,7 +105,8 @@ func (g *group) planMove(v *state.Volume, to *state.Node) *transfer.Transfer {
 }
 
 // planRecovery plans the restore of the group's volumes that are on the agent of v. With empty, a volume may lack a snapshot.
-func (g *group) planRecovery(v *state.Volume, empty bool) *transfer.Transfer {
+// unanswered is as for Start.
+func (g *group) planRecovery(v *state.Volume, empty bool, unanswered ...string) *transfer.Transfer {
 	t := &transfer.Transfer{Kind: api.Recover, Phase: api.Planned, From: v.Place()}
 	var found []api.Snapshot
 	var lacking []string
@@ -139,6 +141,8 @@ func (g *group) planRecovery(v *state.Volume, empty bool) *transfer.Transfer {
 	if slices.ContainsFunc(lacking, func(name string) bool { return len(g.volumes.Snapshots.Snapshots(name)) > 0 }) {
 		none = "no snapshot of " + strings.Join(lacking, ", ") + " can be read now"
 	}
+	doubt := g.doubtOf(lacking, unanswered)
+	none = cmp.Or(doubt, none)
 	switch {
 	case t.Phase == api.Impossible:
 	case len(lacking) > 0 && g.assumedOff:
@@ -148,12 +152,24 @@ func (g *group) planRecovery(v *state.Volume, empty bool) *transfer.Transfer {
 	case len(lacking) > 0 && !empty && other.ID != "":
 		forbid(t, "the data of %s is not known to descend from any snapshot that can be read; "+
 			"`mezzo volumes restore %[1]s --snapshot %.12[2]s --replace` takes the latest other one", other.Volume, other.ID)
+	case doubt != "" && !empty:
+		forbid(t, "%s; run `mezzo recover %s` when that store can be read", doubt, v.Host)
 	case len(lacking) > 0 && !empty:
 		forbid(t, "%s; `mezzo recover %s --empty` starts without that data", none, v.Host)
 	case len(lacking) > 0:
 		t.Warnings = append(t.Warnings, none+"; the services start without that data")
 	}
 	return g.complete(t, nil)
+}
+
+// doubtOf returns why one of some volumes may have a snapshot that the catalogue lacks, or "". unanswered is as for Start.
+func (m *Mover) doubtOf(names, unanswered []string) string {
+	for _, name := range names {
+		if why := cmp.Or(m.volumes.Snapshots.WhyUnlisted(name), cmp.Or(unanswered...)); why != "" {
+			return fmt.Sprintf("%.130s may have a snapshot that the masters don't know (%s)", name, why)
+		}
+	}
+	return ""
 }
 
 // anyUsable returns a snapshot of one of some volumes that can be restored, even a former or a discarded one. Its ID may be empty.
@@ -196,7 +212,7 @@ func (m *Mover) checkStore(t *transfer.Transfer, volume string) {
 	if m.volumes.Snapshots.Scans(volume) {
 		forbid(t, "the masters still look for newer snapshots of %s; try again in a moment", volume)
 	}
-	if s, _ := m.volumes.Snapshots.Newest(volume); s.Spared && s.Data.ID == "" {
+	if s, _ := m.volumes.Snapshots.Newest(volume); s.Unproven {
 		t.Warnings = append(t.Warnings, fmt.Sprintf(
 			"snapshot %.12s of %s is from release 0.1.0, so it may be of an earlier volume with that name", s.ID, volume))
 	}

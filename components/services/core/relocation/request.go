@@ -26,13 +26,17 @@ type requester struct {
 	*Mover
 	*proposal.Proposal
 	api.TransferRequest
+	unanswered []string // see Start
 }
 
 // Start starts the transfers of a request, or only plans them if that is a dry run. The results have no team.
-// allowed returns an error if the user must not read or write a volume.
+// allowed returns an error if the user must not read or write a volume. unanswered has a sentence for each store that has not
+// said which volumes it has snapshots of, so that the catalogue may lack some.
 //
 // Errors: *Refusal; that of allowed.
-func (m *Mover) Start(now time.Time, req api.TransferRequest, user string, allowed func(volume string) error) (api.Transfers, error) {
+func (m *Mover) Start(
+	now time.Time, req api.TransferRequest, user string, allowed func(volume string) error, unanswered []string,
+) (api.Transfers, error) {
 	m.store.SetNow(now)
 	tracker := m.volumes.Transfers
 	var out api.Transfers
@@ -42,7 +46,7 @@ func (m *Mover) Start(now time.Time, req api.TransferRequest, user string, allow
 			return api.Transfers{Transfers: []api.Transfer{t.Show()}}, nil
 		}
 	}
-	r := requester{m, proposal.New(m.store, ""), req}
+	r := requester{m, proposal.New(m.store, ""), req, unanswered}
 	plan := r.planAll()
 	for _, t := range plan {
 		for _, item := range t.Items {
@@ -158,6 +162,9 @@ func (r requester) planRestore(to *state.Node) *transfer.Transfer {
 			r.Refuse(errs.NotFound, "", "%s", errs.Text(err))
 			return nil
 		}
+	} else if doubt := r.doubtOf([]string{r.Volume}, r.unanswered); !ok && doubt != "" {
+		r.Refuse(errs.Conflict, "", "%s; repeat the command when that store can be read", doubt)
+		return nil
 	} else if !ok {
 		r.Refuse(errs.NotFound, "", "volume %.130q has no snapshot that can be restored; `mezzo volumes snapshots` lists them", r.Volume)
 		return nil
@@ -315,7 +322,7 @@ func (r requester) planRecover() []*transfer.Transfer {
 		return named(p) && presence != transfer.Connected
 	}
 	plan := r.planEach(func(v *state.Volume) bool { return silent(v.Place()) },
-		func(g *group, v *state.Volume) *transfer.Transfer { return g.planRecovery(v, r.Empty) })
+		func(g *group, v *state.Volume) *transfer.Transfer { return g.planRecovery(v, r.Empty, r.unanswered...) })
 	found := len(plan) > 0
 	for _, n := range r.store.Cluster.Sorted() {
 		if named(n.Place()) && n.State == state.Away && n.Verdict == state.Present {

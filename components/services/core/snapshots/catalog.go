@@ -89,9 +89,10 @@ type entry struct {
 	Verified time.Time         `json:"verified,omitzero"` // when a Verify last ended, with success or damage
 	Error    string            `json:"error,omitempty"`
 	Manual   bool              `json:"manual,omitempty"`
-	Former   bool              `json:"former,omitempty"` // see migrate.go, and use catalog.former
-	Spared   bool              `json:"spared,omitempty"` // see api.Snapshot
-	Check    bool              `json:"check,omitempty"`  // a Verify is due
+	Former   bool              `json:"former,omitempty"`   // see migrate.go, and use catalog.former
+	Spared   bool              `json:"spared,omitempty"`   // see api.Snapshot
+	Unproven bool              `json:"unproven,omitempty"` // see migrate.go; it has no ID
+	Check    bool              `json:"check,omitempty"`    // a Verify is due
 }
 
 // usable reports whether a restore may try the snapshot. A restore checks all that it reads.

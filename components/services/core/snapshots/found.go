@@ -33,10 +33,27 @@ func (c *Controller) Unlisted() (reasons []string) {
 	for _, name := range sorted.Keys(c.catalogs) {
 		cat := c.catalogs[name]
 		for _, r := range cat.Repositories {
-			if !r.Listed && r.Trouble.Error != "" && len(reasons) < most && len(cat.in(r)) == 0 {
+			if cat.unlisted(r) && len(reasons) < most {
 				reasons = append(reasons, r.Trouble.Error)
 			}
 		}
 	}
 	return reasons
+}
+
+// WhyUnlisted is like Unlisted for one volume, and returns one reason or "". It ignores a repository on the volume's own machine.
+func (c *Controller) WhyUnlisted(volume string) string {
+	if cat := c.catalogs[volume]; cat != nil {
+		for _, r := range cat.Repositories {
+			if cat.unlisted(r) && !sameMachine(r.Store, cat.volume()) {
+				return r.Trouble.Error
+			}
+		}
+	}
+	return ""
+}
+
+// unlisted reports whether the catalog has no snapshot of a repository, and has failed to list it.
+func (cat *catalog) unlisted(r *repository) bool {
+	return !r.Listed && r.Trouble.Error != "" && len(cat.in(r)) == 0
 }

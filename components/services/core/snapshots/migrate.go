@@ -10,17 +10,14 @@ import (
 // unless the snapshot is of the volume whose record has catalog.Created.
 //
 // A snapshot without an ID that a List finds may be of any volume with that name. If the present volume has an ID, the snapshot
-// counts as former, and no recovery chooses it. Otherwise it is spared: it gets no ID, and each plan that uses it has a warning.
-// Retention keeps it in both cases.
+// counts as former, and no recovery chooses it. Otherwise it is unproven: it gets no ID, and each plan that uses it has a warning.
+// Retention keeps it in both cases. Only a restore makes it a snapshot of the present volume.
 
 // formerWithoutID is catalog.former if the snapshot or the volume lacks an ID.
 func (cat *catalog) formerWithoutID(e *entry) bool {
 	v := cat.volume()
 	return e.Former || v != nil && !v.Created.Equal(cat.Created)
 }
-
-// unproven reports whether only its name ties a snapshot to a volume.
-func (e *entry) unproven() bool { return e.Spared && e.Data.ID == "" }
 
 // number gives a sequence number to the entries that lack one, and sorts the entries.
 func (cat *catalog) number() {
@@ -51,7 +48,7 @@ func (c *Controller) Identify(volume, id string) {
 	}
 	for _, e := range cat.entries {
 		next := cat.renamed(e.Data.ID)
-		if !cat.formerWithoutID(e) && !e.unproven() {
+		if !cat.formerWithoutID(e) && !e.Unproven {
 			next = id
 		}
 		if next != e.Data.ID {
@@ -89,7 +86,7 @@ func (cat *catalog) adoptRestored(v *volume, restored *entry) {
 	if cat.formerWithoutID(restored) {
 		cat.beginVolume(v)
 	}
-	restored.Former = false
+	restored.Former, restored.Unproven = false, false
 	if v.Data.ID != "" {
 		restored.Data.ID = v.Data.ID
 	}
@@ -116,7 +113,7 @@ func (cat *catalog) settle(v *volume) {
 	}
 	for _, e := range cat.entries {
 		former := cat.former(e)
-		lacksID := !former && e.Data.ID == "" && v.Data.ID != "" && !e.unproven()
+		lacksID := !former && e.Data.ID == "" && v.Data.ID != "" && !e.Unproven
 		if lacksID {
 			e.Data.ID = v.Data.ID
 		}

@@ -86,7 +86,7 @@ func (cat *catalog) retain(p *spec.SnapshotPolicy) {
 }
 
 // scheduled reports whether retention applies to a snapshot. It needs a catalog that is settled.
-func scheduled(e *entry) bool { return !e.Manual && !e.Former && !e.Spared }
+func scheduled(e *entry) bool { return !e.Manual && !e.Former && !e.Spared && !e.Unproven }
 
 // spare exempts the scheduled snapshots from retention, or ends that. After a restore of the masters, the policy that the backup
 // has may keep fewer of them than the one that a user has set last.

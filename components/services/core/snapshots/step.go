@@ -336,7 +336,8 @@ func (cat *catalog) addFound(r *repository, s volumes.Snapshot) {
 		unknown := v.Data.ID == "" && v.HasData // as in a backup from before its agent has reported the ID
 		e.Former = e.Data.ID != v.Data.ID && !unknown
 	}
-	e.Spared = r.Owed && !e.Manual || e.Data.ID == "" && !e.Former
+	e.Spared = r.Owed && !e.Manual
+	e.Unproven = e.Data.ID == "" && !e.Former
 	if s.Alias != "" {
 		cat.controller.cluster.FoundAlias(s.Alias, cat.name)
 	}

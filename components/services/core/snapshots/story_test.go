@@ -361,7 +361,8 @@ func (w *world) show(verb string, v api.VolumeSnapshots) {
 	case "list":
 		for _, s := range v.Snapshots {
 			w.print("  %s in %s: %s", s.ID, s.Where, join(string(s.State), when(s.Manual, "manual"), when(s.Former, "former"),
-				when(s.Discarded, "discarded"), when(s.Spared, "spared"), when(s.Unreachable, "unreachable"), when(s.SameMachine, "same machine")))
+				when(s.Discarded, "discarded"), when(s.Spared, "spared"), when(s.Unproven, "unproven"),
+				when(s.Unreachable, "unreachable"), when(s.SameMachine, "same machine")))
 		}
 	case "requests":
 		var all []string

@@ -19,7 +19,7 @@ func (cat *catalog) show(e *entry) api.Snapshot {
 	}
 	return api.Snapshot{
 		Snapshot: e.Snapshot, Volume: cat.name, Store: store, Where: where(store), State: e.State, Verified: e.Verified, Error: e.Error,
-		Manual: e.Manual, Former: cat.former(e), Spared: e.Spared, Discarded: cat.discarded(e),
+		Manual: e.Manual, Former: cat.former(e), Spared: e.Spared, Unproven: e.Unproven, Discarded: cat.discarded(e),
 		Unreachable: !cat.reachable(e), SameMachine: sameMachine(store, cat.volume()),
 	}
 }

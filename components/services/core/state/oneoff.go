@@ -15,8 +15,9 @@ type OneOffRecord struct {
 	// Project and Service name the service from which the job was made; both are empty for any other job.
 	Project string `json:"project,omitempty"`
 	Service string `json:"service,omitempty"`
-	// Shares is set if it may write to its volumes beside any other writer.
-	Shares bool `json:"shares,omitempty"`
+	// Shares is set if it may write to all its volumes beside any other writer. Otherwise Joins has the volumes for which that holds.
+	Shares bool     `json:"shares,omitempty"`
+	Joins  []string `json:"joins,omitempty"`
 	// AnyNetwork is set if the job has asked nothing of the network, so that the host's will do where there is no other.
 	AnyNetwork bool `json:"any_network,omitempty"`
 	// PullOnly is set if the job only pulls its image, and PullFor if a project then takes the digest; see api.Pull.

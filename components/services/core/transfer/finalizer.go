@@ -44,12 +44,13 @@ type finalizer struct {
 	tries     int       // the tries that have failed
 	notBefore time.Time // the earliest time of the next try
 	parked    bool      // it waits for its agent
+	early     bool      // its last try is a Purge that has begun before the end of its Retire
 }
 
 // retiresOn reports whether the finalizer sets aside the copy on an agent.
 func (f *finalizer) retiresOn(at volumes.Place) bool { return f.Step.Retire != nil && f.Agent.Is(at) }
 
-// retire returns the Retire that the step is or begins with, or nil.
+// retire returns the Retire that the step is, or whose copy it deletes. It returns nil for other steps.
 func (f *finalizer) retire() *volumes.Retire {
 	if f.Step.Purge != nil {
 		return &f.Step.Purge.Retire
@@ -117,7 +118,8 @@ func (tr *Tracker) Delete(now time.Time, volume string, at volumes.Place, id str
 	return generation
 }
 
-// Purge has an agent delete the copy of an earlier Delete.
+// Purge has an agent delete the copy of an earlier Delete, once it has set that aside. If the Delete fails, the agent deletes the copy
+// meanwhile, if there is one: on a full disk, only that makes room for its record of the Delete.
 func (tr *Tracker) Purge(now time.Time, at volumes.Place, what volumes.Retire) {
 	tr.now = now
 	tr.addDeletion(what.Volume, at, volumes.Step{Purge: &volumes.Purge{Retire: what}})
@@ -125,6 +127,16 @@ func (tr *Tracker) Purge(now time.Time, at volumes.Place, what volumes.Retire) {
 
 func (tr *Tracker) addDeletion(volume string, at volumes.Place, s volumes.Step) {
 	tr.addFinalizer(&Transfer{}, Item{TransferVolume: api.TransferVolume{Name: volume}}, &finalizer{Agent: at, Step: s, Deletion: true})
+}
+
+// awaitedBy returns the open Retire whose copy a Purge must delete, or nil.
+func (tr *Tracker) awaitedBy(purge *finalizer) *finalizer {
+	for _, f := range tr.finalizers.byVolume[purge.Volume] {
+		if purge.Step.Purge != nil && f.Step.Retire != nil && f.Step.Retire.Generation == purge.Step.Purge.Generation {
+			return f
+		}
+	}
+	return nil
 }
 
 // Retires reports whether an agent has yet to set its copy of a volume aside.
@@ -181,6 +193,11 @@ func (tr *Tracker) runFinalizers() {
 		if !idle || running >= maxFinalizers || !tr.dueOrRequeue(f.notBefore) {
 			continue
 		}
+		retire := tr.awaitedBy(f)
+		if retire != nil && retire.tries == 0 {
+			continue
+		}
+		f.early = retire != nil
 		at, presence := tr.world.Locate(f.Agent)
 		f.parked = presence != Connected
 		if !f.parked {
@@ -196,14 +213,14 @@ func (tr *Tracker) endFinalizer(f *finalizer) {
 	s := f.running
 	f.running = nil
 	needless := s.report.Failure == volumes.Missing || s.report.Failure == volumes.Outdated
-	if s.report.Failure != "" && !needless {
+	if s.report.Failure != "" && !needless || f.early {
 		f.tries++
 		f.notBefore = tr.now.Add(finalizerBackoff.Ceiling(f.tries))
 		return
 	}
 	switch {
 	case f.Deletion && f.Step.Purge != nil:
-		tr.world.Deleted(*f.retire(), s.Agent, nil)
+		tr.world.Purged(*f.retire(), s.Agent)
 	case f.Deletion:
 		tr.world.Deleted(*f.retire(), s.Agent, s.report.Aside)
 	case s.report.Aside != nil:

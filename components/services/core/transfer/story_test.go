@@ -368,5 +368,6 @@ func TestLongListsAreCut(t *testing.T) {
 }
 
 func (w *world) Deleted(volumes.Retire, volumes.Place, *volumes.Aside) {}
+func (w *world) Purged(volumes.Retire, volumes.Place)                  {}
 
 func (w *world) NewDataID() string { return "new" }

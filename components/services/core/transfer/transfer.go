@@ -233,8 +233,10 @@ type World interface {
 
 	// RetainCopy records an old copy of a volume, unless its Name is empty. It forgets that agent's copy whose name is used.
 	RetainCopy(volume string, old api.OldCopy, used string)
-	// Deleted reports the end of a step of Tracker.Delete or Purge. kept is the copy that the agent has now, or nil.
+	// Deleted reports the end of a step of Tracker.Delete. kept is the copy that the agent has now, or nil.
 	Deleted(what volumes.Retire, at volumes.Place, kept *volumes.Aside)
+	// Purged reports the end of a step of Tracker.Purge.
+	Purged(what volumes.Retire, at volumes.Place)
 	// Damaged reports that a snapshot of the catalogue can't be read.
 	Damaged(volume, snapshot, why string)
 

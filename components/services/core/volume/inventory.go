@@ -111,13 +111,14 @@ func (m *Manager) CopiesOf(name string, deleted []*state.Deleted) (all []api.Old
 		case i >= 0:
 			all[i].Data = c.Data
 		case c.Retained() || !current && !passing:
-			all = append(all, showCopy(c))
+			all = append(all, ShowCopy(c))
 		}
 	}
 	return all
 }
 
-func showCopy(c state.Copy) api.OldCopy {
+// ShowCopy describes a copy that the records lack.
+func ShowCopy(c state.Copy) api.OldCopy {
 	out := api.OldCopy{
 		Name: c.Name, Kind: api.Unclaimed, Data: c.Data, AgentID: c.At.Agent, Host: c.At.Host, Bytes: c.Bytes, Written: c.Written,
 	}

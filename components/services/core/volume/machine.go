@@ -89,6 +89,11 @@ func (x *Machines) Taken(source string, number int) bool { return x.of(source).t
 func (x *Machines) Claim(sl *state.Slot, v *state.Version) {
 	store := x.service.Store
 	n := store.Cluster.Nodes[sl.Agent]
+	for _, name := range sl.Kept(v) { // The service may have made its anonymous volumes before it became global.
+		if vol := store.Volumes[name]; v.Spec.Global && !vol.Machine && n != nil && vol.On(n) {
+			vol.Edit().Machine = true
+		}
+	}
 	for _, source := range v.Own {
 		if n == nil || !n.Listed || !n.Registered() || hasVolume(sl, source, n) || x.service.Postponed() {
 			continue

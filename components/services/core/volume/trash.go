@@ -87,7 +87,7 @@ func (m *Manager) EmptyTrash() (next time.Time) {
 	return next
 }
 
-// Deleted records that an agent has done a step of a deletion. kept is the copy that it has set aside, or nil if none remains.
+// Deleted records that an agent has set the data of a removed volume aside. kept is that copy, or nil if it has found no data.
 func (m *Manager) Deleted(step volumes.Retire, at volumes.Place, kept *volumes.Aside) {
 	name := volumes.AsideName(step.Volume, step.Generation)
 	if c, ok := m.store.Inventory.Live(step.Volume, at); ok && c.Data.Generation < step.Generation && (step.ID == "" || step.ID == c.Data.ID) {
@@ -95,13 +95,19 @@ func (m *Manager) Deleted(step volumes.Retire, at volumes.Place, kept *volumes.A
 	}
 	switch d := m.store.Trash[name]; {
 	case kept == nil:
-		m.store.Inventory.Drop(at, name)
-		if d != nil {
-			d.Forget()
-		}
+		m.Purged(step, at)
 	case d != nil:
 		r := d.Edit()
 		r.Bytes, r.Written = kept.Bytes, kept.Written
+	}
+}
+
+// Purged records that an agent no longer has the copy of a deletion.
+func (m *Manager) Purged(step volumes.Retire, at volumes.Place) {
+	name := volumes.AsideName(step.Volume, step.Generation)
+	m.store.Inventory.Drop(at, name)
+	if d := m.store.Trash[name]; d != nil {
+		d.Forget()
 	}
 }
 
@@ -140,6 +146,6 @@ func showDeleted(d *state.Deleted) api.OldCopy {
 	v := &d.Volume
 	return api.OldCopy{
 		Name: d.Name(), Kind: api.Deleted, Project: v.Project, Data: v.Data, AgentID: v.Agent, Host: v.Host,
-		Bytes: d.Bytes, Written: d.Written, SetAside: d.Removed, Expires: d.Expires, Transfer: d.Name(),
+		Bytes: d.Bytes, Written: d.Written, SetAside: d.Removed, Expires: d.Expires, Transfer: d.Name(), Aliases: v.Aliases,
 	}
 }

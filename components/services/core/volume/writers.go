@@ -10,12 +10,12 @@ import (
 )
 
 // Several workloads write to one volume at the same time only if a file names them together, or if a user has agreed. Package
-// claims records that in Volume.Writers and OneOffRecord.Shares. This file enforces it when a task starts, and so does the agent.
+// claims records that in Volume.Writers and in the OneOffRecord. This file enforces it when a task starts, and so does the agent.
 
 // jobsWriter is the writer of the one-off jobs that have a command of their own. They may share a volume with each other.
 const jobsWriter = "jobs"
 
-// maxListedWriters limits the writers that a launch names. With more, only the scheduler enforces them.
+// maxListedWriters limits the writers that a launch names. With more, only the scheduler enforces them. Agents refuse more.
 const maxListedWriters = 100
 
 // WriterOf returns the name under which the tasks of a workload write, or "" if they may write beside any other.
@@ -29,6 +29,11 @@ func WriterOf(s *state.Service) string {
 		return jobsWriter
 	}
 	return jobsWriter + ":" + s.Name // It runs the image's own program, which may be a server.
+}
+
+// SharesWithAll reports whether a workload may write to a volume beside any other writer.
+func SharesWithAll(s *state.Service, v *state.Volume) bool {
+	return s.OneOff != nil && (s.OneOff.Shares || slices.Contains(s.OneOff.Joins, v.Name))
 }
 
 // HasCommand reports whether a task replaces the command of its image.
@@ -45,7 +50,7 @@ func writersFor(s *state.Service, v *state.Volume) []string {
 // mayShare reports whether the tasks of two workloads may write to a volume at the same time.
 func mayShare(a, b *state.Service, v *state.Volume) bool {
 	first, second := WriterOf(a), WriterOf(b)
-	if first == "" || second == "" || first == second || v.IsHostPaths() {
+	if SharesWithAll(a, v) || SharesWithAll(b, v) || first == second || v.IsHostPaths() {
 		return true
 	}
 	writers := writersFor(a, v)
@@ -58,6 +63,9 @@ func listWriters(t *state.Task, v *state.Volume) []string {
 	own := WriterOf(s)
 	if own == "" {
 		return nil
+	}
+	if SharesWithAll(s, v) {
+		return []string{labels.AnyWriter}
 	}
 	all := []string{}
 	if writers := writersFor(s, v); slices.Contains(writers, own) {
