@@ -54,6 +54,8 @@ const (
 	applyRetry = 5 * time.Second
 	// savePauseFactor limits the time spent on saving the view: a save that took d is followed by a pause of that many d.
 	savePauseFactor = 20
+	// shortestSavePause lets the changes of many short tasks share one save.
+	shortestSavePause = 100 * time.Millisecond
 )
 
 // router is the part of the loop that keeps the agent in the cluster network. It reports the agent's endpoints to the
@@ -246,7 +248,7 @@ func (r *router) startWorker(now time.Time) {
 		saved = r.export()
 		u.unsaved = false
 		u.encrypted = change.Config.Encrypted
-		u.nextSave = now.Add(savePauseFactor * time.Since(start))
+		u.nextSave = now.Add(max(shortestSavePause, savePauseFactor*time.Since(start)))
 	}
 	u.busy, u.changed = true, false
 	u.received = 0

@@ -42,6 +42,7 @@ type containerdEngine struct {
 	images   *images.Store
 	runcRoot string // where runc keeps its state; empty: shim.DefaultRoot
 	shims    *shim.Groups
+	filters  filterCache
 }
 
 var _ engine = (*containerdEngine)(nil)
@@ -100,14 +101,11 @@ func (e *containerdEngine) hostRoot(id ids.ContainerID) string {
 }
 
 func (e *containerdEngine) layerDir(ctx context.Context, id ids.ContainerID) (string, error) {
-	c, err := e.client.ContainerService().Get(e.context(ctx), string(id))
-	if err != nil {
+	mounts, err := e.snapshots().Mounts(e.context(ctx), string(id))
+	if errdefs.IsNotFound(err) { // the container is gone, or has no image and writes to the host's file system
+		_, err := e.client.ContainerService().Get(e.context(ctx), string(id))
 		return "", classify(err)
 	}
-	if c.SnapshotKey == "" {
-		return "", nil // without an image, the container writes to the host's file system
-	}
-	mounts, err := e.snapshots().Mounts(e.context(ctx), c.SnapshotKey)
 	if err != nil {
 		return "", fmt.Errorf("mounts of snapshot: %w", classify(err))
 	}
@@ -130,10 +128,13 @@ func (e *containerdEngine) create(ctx context.Context, ctr createRequest) (uint3
 	if err != nil {
 		return 0, "", err
 	}
-	final := ctr.final
+	final, learnFilter := ctr.final, func(string) {}
 	if e.cfg.Runtime.Name == ociruntime.Crun {
 		if final, err = adaptToCrun(e.cfg.Runtime, ctr); err != nil {
 			return 0, "", err
+		}
+		if e.cfg.Runtime.RecompilesSeccomp() {
+			learnFilter = e.filters.reuse(final)
 		}
 	}
 	spec, err := typeurl.MarshalAny(final)
@@ -170,6 +171,7 @@ func (e *containerdEngine) create(ctx context.Context, ctr createRequest) (uint3
 	if err != nil {
 		return 0, "", explainRuntime(errgrpc.ToNative(err), ctr.spec.Process.Args[0])
 	}
+	learnFilter(filepath.Join(e.runtimeDir(), string(ctr.id)))
 	if err := lookUpCommand(resp.Pid, ctr.spec.Process); err != nil {
 		return 0, "", err
 	}
@@ -341,7 +343,11 @@ func (e *containerdEngine) deleteTask(ctx context.Context, id ids.ContainerID) e
 // thaw thaws the cgroup of a container that was killed while it was frozen. While the cgroup is frozen, runc
 // considers the container paused and refuses to delete it.
 func (e *containerdEngine) thaw(ctx context.Context, id ids.ContainerID) {
-	if spec, err := e.loadSpec(ctx, id); err == nil && spec.Linux != nil && spec.Linux.CgroupsPath != "" {
+	stored, err := e.client.ContainerService().Get(ctx, string(id))
+	if err != nil {
+		return
+	}
+	if spec, err := decodeSpec(stored.Spec.GetValue()); err == nil && spec.Linux != nil && spec.Linux.CgroupsPath != "" {
 		c := freezer.At(spec.Linux.CgroupsPath)
 		_, _ = c.Set(false), c.Resume() // if that fails, the deletion fails again
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -58,7 +59,7 @@ func (e *containerdEngine) exec(
 	ctx context.Context, rec record, describe func(*specs.Spec) (*specs.Process, error), streams Streams,
 ) (process, error) {
 	ctx = e.context(ctx)
-	spec, err := e.loadSpec(ctx, rec.id)
+	spec, err := decodeSpec(rec.spec)
 	if err != nil {
 		return nil, err
 	}
@@ -115,21 +116,16 @@ func (e *containerdEngine) exec(
 	return p, nil
 }
 
-// loadSpec returns the OCI spec from which a container was created.
-func (e *containerdEngine) loadSpec(ctx context.Context, id ids.ContainerID) (*specs.Spec, error) {
-	c, err := e.client.ContainerService().Get(ctx, string(id))
-	if err != nil {
-		return nil, classify(err)
-	}
-	v, err := typeurl.UnmarshalAny(c.Spec)
-	if err != nil {
+// decodeSpec decodes record.spec.
+func decodeSpec(encoded []byte) (*specs.Spec, error) {
+	var spec specs.Spec
+	if err := json.Unmarshal(encoded, &spec); err != nil {
 		return nil, fmt.Errorf("decode spec: %w", err)
 	}
-	spec, ok := v.(*specs.Spec)
-	if !ok || spec.Process == nil {
-		return nil, fmt.Errorf("stored OCI spec (%T) has no process: %w", v, errs.Corrupt)
+	if spec.Process == nil {
+		return nil, fmt.Errorf("the stored OCI spec has no process: %w", errs.Corrupt)
 	}
-	return spec, nil
+	return &spec, nil
 }
 
 // newExecID returns a random ID for an extra process.

@@ -75,7 +75,7 @@ func (e *containerdEngine) inspect(ctx context.Context, id ids.ContainerID) (rec
 	if err != nil {
 		return record{}, nil, fmt.Errorf("container %s: %w", id, classify(err))
 	}
-	rec := record{id: id, labels: c.Labels}
+	rec := record{id: id, labels: c.Labels, spec: c.Spec.GetValue()}
 	r, err := e.client.TaskService().Get(ctx, &tasks.GetRequest{ContainerID: string(id)})
 	if err := classify(errgrpc.ToNative(err)); errors.Is(err, errs.NotFound) {
 		return rec, nil, nil

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/moby/sys/mountinfo"
 	specs "github.com/opencontainers/runtime-spec/specs-go"
@@ -27,11 +28,8 @@ func adaptToCrun(r ociruntime.Runtime, ctr createRequest) (*specs.Spec, error) {
 		process.OOMScoreAdj = new(1) // otherwise the container would inherit the shim's protection from the OOM killer
 		spec.Process = &process
 	}
-	table, err := mountinfo.GetMounts(nil)
-	if err != nil {
-		return nil, fmt.Errorf("read the host's mounts: %w", err)
-	}
-	if err := keepRestrictions(spec.Mounts, table); err != nil || ctr.users == nil {
+	table := mountTable(sync.OnceValues(func() ([]*mountinfo.Info, error) { return mountinfo.GetMounts(nil) }))
+	if err := ctr.staging.keepRestrictions(spec.Mounts, table); err != nil || ctr.users == nil {
 		return &spec, err
 	}
 	if r.DropsSubmounts() {
@@ -47,35 +45,59 @@ var restrictingOptions = []string{"ro", "nosuid", "nodev", "noexec"}
 
 // keepRestrictions adds the restrictions of its source to each bind mount that names none. runc leaves such a mount as
 // it is. crun remounts it with exactly the given options, which would make a read-only volume writable.
-func keepRestrictions(mounts []specs.Mount, table []*mountinfo.Info) error {
-	isRestriction := func(option string) bool { return slices.Contains(restrictingOptions, option) }
+func (d stagingDir) keepRestrictions(mounts []specs.Mount, table mountTable) error {
 	for i, m := range mounts {
 		if m.Type != "bind" || slices.ContainsFunc(m.Options, isRestriction) {
 			continue
 		}
-		var st unix.Statx_t
-		const flags = unix.AT_NO_AUTOMOUNT | unix.AT_STATX_DONT_SYNC // unlike statfs, don't wait for a file server
-		if err := unix.Statx(unix.AT_FDCWD, m.Source, flags, unix.STATX_MNT_ID, &st); err != nil {
-			return fmt.Errorf("mount %q: %w", m.Source, err)
+		options, err := d.restrictionsOf(m.Source, table)
+		if err != nil {
+			return err
 		}
-		at := slices.IndexFunc(table, func(info *mountinfo.Info) bool { return uint64(info.ID) == st.Mnt_id })
-		if at < 0 {
-			return fmt.Errorf("mount %q: %w", m.Source, errMountVanished)
-		}
-		for option := range strings.SplitSeq(table[at].Options, ",") {
-			if isRestriction(option) {
-				mounts[i].Options = append(slices.Clip(mounts[i].Options), option)
-			}
-		}
+		mounts[i].Options = slices.Concat(m.Options, options)
 	}
 	return nil
 }
 
+func isRestriction(option string) bool { return slices.Contains(restrictingOptions, option) }
+
+// mountTable returns the host's mounts. There are several for each container, so an ordinary launch does not read them.
+type mountTable func() ([]*mountinfo.Info, error)
+
+// restrictionsOf returns the restricting options of the mount at path. statfs(2) has them, but waits for a file server
+// that hangs. So it is used only for block devices and for /sys.
+func (d stagingDir) restrictionsOf(path string, table mountTable) ([]string, error) {
+	var st unix.Statx_t
+	if err := unix.Statx(unix.AT_FDCWD, path, unix.AT_NO_AUTOMOUNT|unix.AT_STATX_DONT_SYNC, unix.STATX_MNT_ID, &st); err != nil {
+		return nil, fmt.Errorf("mount %q: %w", path, err)
+	}
+	if st.Dev_major != 0 || path == d.sys() {
+		return lockedMountOptions(path)
+	}
+	all, err := table()
+	if err != nil {
+		return nil, fmt.Errorf("read the host's mounts: %w", err)
+	}
+	at := slices.IndexFunc(all, func(info *mountinfo.Info) bool { return uint64(info.ID) == st.Mnt_id })
+	if at < 0 {
+		return nil, fmt.Errorf("mount %q: %w", path, errMountVanished)
+	}
+	return slices.DeleteFunc(strings.Split(all[at].Options, ","), func(option string) bool { return !isRestriction(option) }), nil
+}
+
 // refuseSubmounts returns an error if one of the staged sources has another mount below it.
-func (d stagingDir) refuseSubmounts(all sources, table []*mountinfo.Info) error {
+func (d stagingDir) refuseSubmounts(all sources, table mountTable) error {
 	for i, source := range all {
 		dir := d.mountPoint(i)
-		if slices.ContainsFunc(table, func(m *mountinfo.Info) bool { return isBelow(m.Mountpoint, dir) }) {
+		// The first call with MNT_EXPIRE unmounts nothing. It fails with EAGAIN only if the mount is unused, and has none below it.
+		if errors.Is(unix.Unmount(dir, unix.MNT_EXPIRE|unix.UMOUNT_NOFOLLOW), unix.EAGAIN) {
+			continue
+		}
+		mounts, err := table()
+		if err != nil {
+			return fmt.Errorf("read the host's mounts: %w", err)
+		}
+		if slices.ContainsFunc(mounts, func(m *mountinfo.Info) bool { return isBelow(m.Mountpoint, dir) }) {
 			return invalid("%q has mounts below it, which crun before 1.9 leaves out in a user namespace: "+
 				"upgrade crun on the agent, or run the agent with --oci_runtime=runc", source.Source)
 		}

@@ -93,6 +93,7 @@ type record struct {
 	labels map[string]string // nil if the container was prepared but never created
 	state  state
 	pid    uint32 // ID of its first process on the host; 0 if absent
+	spec   []byte // the OCI spec from which it was created, in JSON; only engine.exec reads it
 }
 
 // state is the state of a container's first process.

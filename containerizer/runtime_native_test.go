@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/containerd/containerd/v2/pkg/namespaces"
 	"golang.org/x/sys/unix"
 
 	"mezzo/api/errs"
@@ -43,7 +44,7 @@ func TestCrun(t *testing.T) {
 	}
 	testenv.NeedContainerd(t)
 	testenv.NeedProgram(t, ociruntime.Crun)
-	tests := cmp.Or(os.Getenv("MEZZO_TEST_CRUN"), "^Test(SwitchRuntime|Orphan|Submounts|Restrictions|LaunchRejectsSpec)$")
+	tests := cmp.Or(os.Getenv("MEZZO_TEST_CRUN"), "^Test(SwitchRuntime|Orphan|Submounts|Restrictions|LaunchRejectsSpec|CompiledFilter|LayerIsNotSynced)$")
 	cmd := exec.CommandContext(t.Context(), "sh", "-c", `umount /sys/fs/cgroup/unified 2>/dev/null; exec "$@"`, "sh",
 		os.Args[0], "-test.run="+tests)
 	cmd.Env = append(os.Environ(), runtimeVariable+"="+ociruntime.Crun)
@@ -151,6 +152,42 @@ func TestRestrictions(t *testing.T) {
 				t.Errorf("%s: %s is not mounted ro,nosuid,nodev:\n%s", name, path, stdout)
 			}
 		}
+	}
+}
+
+// TestCompiledFilter checks that a container gets exactly the filter that crun compiles from its own profile, and that
+// an old crun compiles each profile once. Capabilities change the default profile.
+func TestCompiledFilter(t *testing.T) {
+	if os.Getenv(runtimeVariable) == "" {
+		return
+	}
+	b := newMappedTestbed(t)
+	compiled := map[string]string{} // by capability
+	for _, capability := range []string{"CAP_NET_RAW", "CAP_SYS_ADMIN", "CAP_NET_RAW", "CAP_SYS_ADMIN"} {
+		s := b.spec(t, "exec sleep 1000")
+		s.Capabilities = []string{capability}
+		b.launchUntilCleanup(t, s)
+		const try = "grep Seccomp: /proc/1/status /proc/self/status | grep -c 2; busybox unshare -U true"
+		code, stdout, stderr := execTestbed{b, t.Context(), s.ID}.run(t, shellExec(try), nil)
+		if allowed := code == 0; stdout != "2\n" || allowed != (capability == "CAP_SYS_ADMIN") {
+			t.Errorf("%s: code %d, %q, %q; want two confined processes, and unshare only with SYS_ADMIN", capability, code, stdout, stderr)
+		}
+		if !b.runtime.RecompilesSeccomp() {
+			continue
+		}
+		filter, err := os.ReadFile(filepath.Join(b.daemon.RuncRoot(), "mezzo", string(s.ID), "seccomp.bpf"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		stored, err := b.daemon.Client().ContainerService().Get(namespaces.WithNamespace(t.Context(), "mezzo"), string(s.ID))
+		if err != nil {
+			t.Fatal(err)
+		}
+		first, known := compiled[capability]
+		if given := strings.Contains(string(stored.Spec.GetValue()), "seccomp_bpf_data"); given != known || known && first != string(filter) {
+			t.Errorf("%s: compiled before: %v, given to crun: %v, the same filter: %v", capability, known, given, first == string(filter))
+		}
+		compiled[capability] = string(filter)
 	}
 }
 

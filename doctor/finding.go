@@ -99,7 +99,8 @@ var kinds = map[string]struct{ consequence, fix string }{
 		"Install your distribution's runc, or set --oci_runtime to a runtime that works."},
 	"runtime.vulnerable": {
 		"A hostile image can take over the machine.",
-		"Upgrade the runtime, or install crun 1.28 or later and restart the agent. If your distribution has fixed these holes in its " +
+		"Upgrade the runtime, or install crun 1.28 or later and restart the agent. https://github.com/containers/crun/releases has it " +
+			"as one static program: copy that to /usr/local/bin/crun. If your distribution has fixed these holes in its " +
 			"version, pass --ignore runtime.vulnerable."},
 	"userns.unavailable": {
 		"Root in a container is root on the host. If the agent started with user namespaces or requires them, tasks with an image fail.",

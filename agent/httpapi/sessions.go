@@ -65,11 +65,7 @@ func (s *containerCalls) startSession(ctx context.Context, call *agent.Call) (*s
 	if err := ids.Validate("container", id.GetValue()); err != nil {
 		return nil, nil, err
 	}
-	snap, err := s.snapshot(ctx)
-	if err != nil {
-		return nil, nil, err
-	}
-	parent, err := snap.findProcess(id.GetParent())
+	parent, err := s.findProcess(ctx, id.GetParent())
 	if err != nil {
 		return nil, nil, err
 	}
@@ -81,6 +77,22 @@ func (s *containerCalls) startSession(ctx context.Context, call *agent.Call) (*s
 		return nil, nil, err
 	}
 	return s.sessions.Launch(ctx, accountIn(ctx), sessionKey(id), parent.id, spec)
+}
+
+// findProcess is like Snapshot.findProcess. It needs no full snapshot for the container of a live task or executor.
+func (s *containerCalls) findProcess(ctx context.Context, id *v1.ContainerID) (listedContainer, error) {
+	view, err := s.viewOf(ctx, ids.ContainerID(id.GetValue()))
+	if err != nil {
+		return listedContainer{}, err
+	}
+	if c, err := (&Snapshot{View: view}).findProcess(id); err == nil {
+		return c, nil
+	}
+	snap, err := s.snapshot(ctx)
+	if err != nil {
+		return listedContainer{}, err
+	}
+	return snap.findProcess(id)
 }
 
 // closeSession ends a session whose caller is done with it.

@@ -38,7 +38,7 @@ func TestSessionNeedsItsParent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	calls := &containerCalls{snapshot: s.Snapshot, sessions: session.New(runExited), grant: s.grantFor, log: s.Log}
+	calls := &containerCalls{snapshot: s.Snapshot, viewOf: s.ViewOf, sessions: session.New(runExited), grant: s.grantFor, log: s.Log}
 	tasks := snap.Frameworks[0].Tasks
 	parent := tasks[len(tasks)-1].Container // the last task of newTestServer is the running one
 	id := &v1.ContainerID{Value: new("shell"), Parent: parent.Proto()}

@@ -29,11 +29,7 @@ func (s *containerCalls) findInputSink(ctx context.Context, id *v1.ContainerID) 
 	if !errors.Is(err, errs.NotFound) {
 		return sess, err
 	}
-	snap, err := s.snapshot(ctx)
-	if err != nil {
-		return nil, err
-	}
-	container, err := snap.findProcess(id)
+	container, err := s.findProcess(ctx, id)
 	if err != nil {
 		return nil, err
 	}

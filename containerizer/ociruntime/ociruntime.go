@@ -159,6 +159,12 @@ func (r Runtime) DropsSubmounts() bool { return r.Name == Crun && r.before(1, 9,
 // Source: crun's commit "linux: fix check for oom_score_adj", in 1.9.
 func (r Runtime) IgnoresZeroOOMScore() bool { return r.Name == Crun && r.before(1, 9, 0) }
 
+// RecompilesSeccomp reports whether r is a crun that may compile the seccomp profile for each container. Before 1.14, crun
+// keeps its filters only if it was built with libgcrypt, and Debian's is not.
+//
+// Source: crun's NEWS for 1.7 and 1.14.
+func (r Runtime) RecompilesSeccomp() bool { return r.Name == Crun && r.before(1, 14, 0) }
+
 // Warning describes a known security hole of r; it is empty if there is none. Distributions may have fixed the
 // hole without changing the version.
 //
