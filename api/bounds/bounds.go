@@ -4,7 +4,7 @@
 // table.go lists the bound of every string, list and map in the calls of all APIs. A server applies it in
 // the request's goroutine, with CheckURL and with CheckFields or CheckValue, before anything else reads the call.
 //
-// A limit covers both the size of the protobuf encoding and the number of elements (see Elements),
+// A limit covers both the size of the protobuf encoding and the number of elements (see Size),
 // because an empty message takes two bytes on the wire but about a hundred in memory. A message
 // within the limits fits into one gRPC message between agent and master (link.MaxMessageBytes).
 // Lists that grow with the number of tasks are split over several messages.
@@ -169,7 +169,7 @@ func (l Limit) check(size int, m proto.Message) error {
 		return err
 	}
 	// Each element takes at least two bytes, so counting is unnecessary for a small message.
-	if l.Elements > 0 && size > 2*l.Elements && Elements(m, l.Elements) > l.Elements {
+	if l.Elements > 0 && size > 2*l.Elements && Measure(m, size).Elements > l.Elements {
 		return fmt.Errorf("%s: more than the %d messages and strings allowed in it: %w", l.Name, l.Elements, errs.Invalid)
 	}
 	return nil

@@ -2,6 +2,7 @@ package bounds
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -116,59 +117,50 @@ func (f *Field) checkCount(n int) *excess {
 // CheckFields returns an error if a string, list or map in m exceeds its bound. Its time is linear in the size of m.
 //
 // Errors: errs.Invalid, with the path of the field.
-func CheckFields(m proto.Message) error { return checkMessage(m.ProtoReflect(), MaxNesting).err() }
+func CheckFields(m proto.Message) error {
+	v := reflect.ValueOf(m)
+	return checkMessage(layouts(v.Type()), v, MaxNesting).err()
+}
 
-func checkMessage(m protoreflect.Message, nesting int) (found *excess) {
+func checkMessage(l layout, m reflect.Value, nesting int) *excess {
 	if nesting == 0 {
 		return &excess{why: fmt.Sprintf("is nested in more than %d messages", MaxNesting)}
 	}
-	// Range has no fixed order. The same message must always get the same error, so the lowest field number wins.
-	var first protoreflect.FieldDescriptor
-	m.Range(func(d protoreflect.FieldDescriptor, v protoreflect.Value) bool {
-		if first != nil && first.Number() < d.Number() {
-			return true
-		}
-		if e := checkField(d, v, nesting); e != nil {
-			first, found = d, e.within("."+string(d.Name()))
-		}
-		return true
-	})
-	return found
-}
-
-func checkField(d protoreflect.FieldDescriptor, v protoreflect.Value, nesting int) *excess {
-	if kind := d.Kind(); !d.IsList() && kind != protoreflect.MessageKind && kind != protoreflect.StringKind && kind != protoreflect.BytesKind {
+	if m.IsNil() {
 		return nil
 	}
-	f, _ := FieldOf(string(d.FullName()))
-	switch {
-	case d.IsMap():
-		return f.checkMap(d, v.Map(), nesting)
-	case d.IsList():
-		list := v.List()
-		if e := f.checkCount(list.Len()); e != nil {
-			return e
-		}
-		for i := range list.Len() {
-			if e := f.checkValue(d, list.Get(i), nesting); e != nil {
-				return e.at(i)
+	fields := m.Elem()
+	for i := range l {
+		p := &l[i]
+		if v, isSet := p.in(fields); isSet {
+			if e := p.check(v, nesting); e != nil {
+				return e.within("." + string(p.descriptor.Name()))
 			}
 		}
-		return nil
 	}
-	return f.checkValue(d, v, nesting)
+	return nil
 }
 
-func (f *Field) checkMap(d protoreflect.FieldDescriptor, m protoreflect.Map, nesting int) *excess {
-	if e := f.checkCount(m.Len()); e != nil {
+func (p *place) check(v reflect.Value, nesting int) *excess {
+	if p.form == single {
+		return p.checkValue(v, nesting)
+	}
+	if e := p.checkCount(v.Len()); e != nil {
 		return e
 	}
-	var first firstKey
-	m.Range(func(key protoreflect.MapKey, v protoreflect.Value) bool {
-		first.note(f, key.String(), f.checkValue(d.MapValue(), v, nesting))
-		return true
-	})
-	return first.found
+	if p.form == inMap {
+		var first firstKey
+		for entries := v.MapRange(); entries.Next(); {
+			first.note(&p.Field, entries.Key().String(), p.checkValue(entries.Value(), nesting))
+		}
+		return first.found
+	}
+	for i := range v.Len() {
+		if e := p.checkValue(v.Index(i), nesting); e != nil {
+			return e.at(i)
+		}
+	}
+	return nil
 }
 
 // firstKey finds the excess with the lowest key in a map, which has no order of its own.
@@ -188,14 +180,15 @@ func (k *firstKey) note(f *Field, key string, inValue *excess) {
 	}
 }
 
-func (f *Field) checkValue(d protoreflect.FieldDescriptor, v protoreflect.Value, nesting int) *excess {
-	switch kind := d.Kind(); {
-	case kind == protoreflect.StringKind:
-		return excessIf(f.Text.excess(v.String()))
-	case kind == protoreflect.BytesKind:
-		return f.Text.checkBytes(len(v.Bytes()))
-	case kind == protoreflect.MessageKind && !f.Apart:
-		return checkMessage(v.Message(), nesting-1)
+// checkValue checks the value of a field, or one of its entries.
+func (p *place) checkValue(v reflect.Value, nesting int) *excess {
+	switch {
+	case p.kind == protoreflect.StringKind:
+		return excessIf(p.Text.excess(reflect.Indirect(v).String()))
+	case p.kind == protoreflect.BytesKind:
+		return p.Text.checkBytes(v.Len())
+	case p.kind == protoreflect.MessageKind && !p.Apart:
+		return checkMessage(p.inner(), v, nesting-1)
 	}
 	return nil
 }

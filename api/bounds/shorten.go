@@ -151,10 +151,12 @@ func RecordStatus(list []*v1.TaskStatus, s *v1.TaskStatus) []*v1.TaskStatus {
 
 // StatusBytes estimates the memory of a status: the size of its encoding, plus a charge for each element beyond the usual
 // ones. An empty label has four bytes on the wire, and about a hundred in memory.
-func StatusBytes(s *v1.TaskStatus) int {
+func StatusBytes(s *v1.TaskStatus) int { return SizeOf(s).StatusBytes() }
+
+// StatusBytes is the function StatusBytes for a status that is measured already.
+func (s Size) StatusBytes() int {
 	const usualElements, elementBytes = 32, 64
-	size := proto.Size(s)
-	return size + elementBytes*max(0, Elements(s, size)-usualElements)
+	return s.Bytes + elementBytes*max(0, s.Elements-usualElements)
 }
 
 // OnlyNewest returns a short form of the last status in a history that is not empty. A daemon keeps only this for an account

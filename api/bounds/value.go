@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"mezzo/api/errs"
+	"mezzo/api/lazy"
 )
 
 // CheckValue is CheckFields for the structs of mezzo's own API. It leaves out the fields that JSON does not have.
@@ -57,21 +58,40 @@ func (f *Field) checkSlice(v reflect.Value) *excess {
 	return nil
 }
 
-func checkStruct(v reflect.Value) *excess {
-	for i := range v.NumField() {
-		if v.Field(i).IsZero() {
-			continue
-		}
-		field := v.Type().Field(i)
+// jsonField is a field of a struct that its JSON has.
+type jsonField struct {
+	Field
+	index int
+	step  string // in the path of an error; empty for an embedded struct
+}
+
+// jsonFields returns the fields of a type of struct.
+var jsonFields = lazy.Map(func(t reflect.Type) (all []jsonField) {
+	for i := range t.NumField() {
+		field := t.Field(i)
 		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
 		if !field.IsExported() || name == "-" {
 			continue
 		}
-		f, _ := FieldOf(v.Type().String() + "." + field.Name)
-		if e := f.checkGo(v.Field(i)); e != nil && field.Anonymous {
-			return e
-		} else if e != nil {
-			return e.within("." + cmp.Or(name, field.Name))
+		f := jsonField{index: i}
+		f.Field, _ = FieldOf(t.String() + "." + field.Name)
+		if !field.Anonymous {
+			f.step = "." + cmp.Or(name, field.Name)
+		}
+		all = append(all, f)
+	}
+	return all
+})
+
+func checkStruct(v reflect.Value) *excess {
+	fields := jsonFields(v.Type())
+	for i := range fields {
+		f := &fields[i]
+		if v.Field(f.index).IsZero() {
+			continue
+		}
+		if e := f.checkGo(v.Field(f.index)); e != nil {
+			return e.within(f.step)
 		}
 	}
 	return nil

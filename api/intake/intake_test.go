@@ -57,7 +57,7 @@ func TestManyElements(t *testing.T) {
 	}
 }
 
-// TestElements checks that codec.Elements counts as many elements in the encoding as bounds.Elements
+// TestElements checks that codec.Elements counts as many elements in the encoding as bounds.Measure
 // does in the decoded message.
 func TestElements(t *testing.T) {
 	call := &scheduler.Call{}
@@ -70,7 +70,7 @@ func TestElements(t *testing.T) {
 		t.Fatal(err)
 	}
 	// The call contains 7 messages (reconcile, 2 tasks and 4 IDs) and the 4 strings of the IDs.
-	if wire, decoded := codec.Elements(b, call, 1000), bounds.Elements(call, 1000); wire != decoded || decoded != 11 {
+	if wire, decoded := codec.Elements(b, call, 1000), bounds.SizeOf(call).Elements; wire != decoded || decoded != 11 {
 		t.Errorf("%d on the wire, %d decoded, want 11 for both", wire, decoded)
 	}
 }

@@ -135,11 +135,22 @@ func (l *Limit) use(account string, held, all int64) Use {
 // two bytes there, and about a hundred in memory, so Footprint counts the elements of each message that is not small. It also
 // counts the escapes of its strings, because a daemon keeps and sends such messages as JSON too.
 func Footprint(m proto.Message, size int) int64 {
-	const smallBytes, smallFactor, elementBytes = 1 << 10, 4, 64
 	if size <= smallBytes {
-		return smallFactor * int64(size)
+		return FootprintOfSize(bounds.Size{Bytes: size})
 	}
-	return int64(size+bounds.EscapeBytes(m, size)) + elementBytes*int64(bounds.Elements(m, size))
+	return FootprintOfSize(bounds.Measure(m, size))
+}
+
+// smallBytes is the size up to which only the encoding of a message counts for its footprint.
+const smallBytes = 1 << 10
+
+// FootprintOfSize is Footprint for a message that is measured already.
+func FootprintOfSize(s bounds.Size) int64 {
+	const smallFactor, elementBytes = 4, 64
+	if s.Bytes <= smallBytes {
+		return smallFactor * int64(s.Bytes)
+	}
+	return int64(s.Bytes+s.Escapes) + elementBytes*int64(s.Elements)
 }
 
 // FootprintOf is Footprint for a caller that does not know the size.

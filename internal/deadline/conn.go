@@ -22,11 +22,12 @@ type watchedConn struct {
 // give the new address a method Unwrap() net.Addr.
 func Watch(c net.Conn, client string) net.Conn { return &watchedConn{Conn: c, client: client} }
 
-// watchedAddr is the local address of a watchedConn.
-type watchedAddr struct {
-	net.Addr
-	conn *watchedConn
-}
+// watchedAddr is the local address of a watchedConn. It is only a pointer, so that LocalAddr allocates nothing: each read calls it.
+type watchedAddr struct{ conn *watchedConn }
+
+func (a watchedAddr) Network() string { return a.conn.Conn.LocalAddr().Network() }
+
+func (a watchedAddr) String() string { return a.conn.Conn.LocalAddr().String() }
 
 // watchedAt returns the connection with a local address, or nil if it is not from Watch.
 func watchedAt(local any) *watchedConn {
@@ -39,7 +40,7 @@ func watchedAt(local any) *watchedConn {
 	return nil
 }
 
-func (c *watchedConn) LocalAddr() net.Addr { return watchedAddr{c.Conn.LocalAddr(), c} }
+func (c *watchedConn) LocalAddr() net.Addr { return watchedAddr{c} }
 
 func (c *watchedConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)

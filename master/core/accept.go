@@ -49,11 +49,12 @@ type acceptance struct {
 	shared resources.Tally
 	ports  *allocator.PortShare // what the account uses or has reserved; nil until checkPorts needs it
 
-	grants   map[string]*grant.Grant // see SchedulerCall.Grants
-	secrets  map[*v1.TaskInfo]int    // see SchedulerCall.SecretBytes
-	owner    string                  // the offer.Offer.Owner of a loan offer among the accepted ones, or ""
-	backfill time.Duration           // the offer.Offer.Backfill of a backfill offer among the accepted ones, or 0
-	tally    *lending.Tally          // the other offers; nil until the reclaimer needs it
+	grants   map[string]*grant.Grant      // see SchedulerCall.Grants
+	secrets  map[*v1.TaskInfo]int         // see SchedulerCall.SecretBytes
+	sizes    map[*v1.TaskInfo]bounds.Size // see SchedulerCall.MeasureTasks
+	owner    string                       // the offer.Offer.Owner of a loan offer among the accepted ones, or ""
+	backfill time.Duration                // the offer.Offer.Backfill of a backfill offer among the accepted ones, or 0
+	tally    *lending.Tally               // the other offers; nil until the reclaimer needs it
 	// executors describes each of the framework's executors on the agent, together with its
 	// live tasks; nil until the reclaimer needs it.
 	executors executorLoads
@@ -90,10 +91,11 @@ func (c *Core) accept(f *framework.Member, ev SchedulerCall) {
 		c.refuseAccept(f, call, errs.Text(err))
 		return
 	}
+	ev.MeasureTasks() // only for a caller that has not
 	// Find guarantees at least one offer, and that all have the same agent and role.
 	acc := &acceptance{
 		framework: f, agent: c.agents[offers[0].Agent], role: offers[0].Role, creators: ev.Creators, grant: ev.Grant,
-		routes: c.routes, now: c.now, grants: ev.Grants, secrets: ev.SecretBytes,
+		routes: c.routes, now: c.now, grants: ev.Grants, secrets: ev.SecretBytes, sizes: ev.sizes,
 	}
 	refusal := offer.RefusalTime(call.GetFilters())
 	for _, o := range offers {

@@ -29,6 +29,7 @@ type launch struct {
 	// checkLaunch sets these.
 
 	used        []resources.Resources // the resources of each task
+	sizes       []bounds.Size         // the size of each task
 	runsIn      *workload.Executor    // the master's record of the executor; nil for a command task
 	newExecutor bool                  // runsIn is not on the agent yet
 	claimed     resources.Tally       // the resources of all tasks, and of the executor if it is new
@@ -93,7 +94,7 @@ func (c *Core) launch(acc *acceptance, l *launch, message *link.FromMaster) {
 	tasks := make([]*workload.Task, len(l.infos))
 	for i, info := range l.infos {
 		info.Resources = l.used[i].Proto()
-		t := workload.NewTask(f.ID, info, l.used[i])
+		t := workload.NewTask(f.ID, info, l.sizes[i], l.used[i])
 		t.Bytes += acc.secrets[info]
 		if l.runsIn != nil {
 			t.Info.ExecutorId = l.runsIn.ID.Proto()
@@ -165,6 +166,7 @@ func (acc *acceptance) checkLaunch(c *Core, l *launch) error {
 			return err
 		}
 		l.used = append(l.used, used)
+		l.sizes = append(l.sizes, acc.sizes[info])
 	}
 	var addedExecutor *workload.Executor
 	if l.executor != nil {
@@ -200,7 +202,7 @@ func (acc *acceptance) checkLaunch(c *Core, l *launch) error {
 		return err
 	}
 	// Enforce the limits on the number and total size of the account's tasks.
-	if err := workload.CheckLoad(acc.framework.Work, &acc.agent.work, addedExecutor, acc.secrets[l.infos[0]], l.infos...); err != nil {
+	if err := workload.CheckLoad(acc.framework.Work, &acc.agent.work, addedExecutor, acc.secrets[l.infos[0]], l.sizes); err != nil {
 		return err
 	}
 	return acc.checkRoutes(l)

@@ -18,6 +18,7 @@ import (
 type prepared struct {
 	constraints map[string]*constraint.Constraint // of a SUBSCRIBE or an UPDATE_FRAMEWORK, by role
 	oversized   []oversized                       // the parts that Prepare has taken out of an ACCEPT
+	sizes       map[*v1.TaskInfo]bounds.Size      // of the tasks of an ACCEPT; nil before MeasureTasks
 	requests    []allocator.Request               // of a REQUEST
 	gangs       []gang.Request                    // of a REQUEST
 	requestsErr error                             // why they are invalid; the core counts such calls
@@ -38,6 +39,20 @@ func (ev *SchedulerCall) Prepare() error {
 		return err
 	}
 	return ev.Compile()
+}
+
+// MeasureTasks measures the tasks of an ACCEPT, unless it has done so. The core checks its limits and charges accounts with these
+// numbers. The shell calls it in the request's goroutine, after it has replaced the values of secrets.
+func (ev *SchedulerCall) MeasureTasks() {
+	if ev.sizes != nil || ev.Call.GetAccept() == nil {
+		return
+	}
+	ev.sizes = map[*v1.TaskInfo]bounds.Size{}
+	for _, op := range ev.Call.GetAccept().GetOperations() {
+		for _, t := range tasksOf(op) {
+			ev.sizes[t] = bounds.SizeOf(t)
+		}
+	}
 }
 
 // OfferConstraints returns the constraints of a SUBSCRIBE or an UPDATE_FRAMEWORK, or nil.

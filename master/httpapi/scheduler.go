@@ -97,6 +97,7 @@ func (h *schedulerAPI) serve(w http.ResponseWriter, r *http.Request) {
 			event.Grant, event.Grants = policy.Grant(caller), guard.Grants(r.Context())
 		}
 		event.CheckQuota = h.quotaCheck(r)
+		event.MeasureTasks()
 		err = h.loop().Call(h.calls.limiter.ledger.Account(f.principal), event, values)
 	}
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/bounds"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
@@ -23,7 +24,7 @@ type Executor struct {
 	Framework ids.FrameworkID
 	Agent     ids.AgentID
 	Info      *v1.ExecutorInfo // its framework_id is set
-	Bytes     int              // encoded size of Info
+	Size      bounds.Size      // of Info
 	Resources resources.Resources
 	Usage     *usage.ContainerUsage // includes its tasks; may be nil or stale, so read it through Usages.OfExecutor
 }
@@ -51,7 +52,7 @@ func NewExecutor(f ids.FrameworkID, agentID ids.AgentID, role string, info *v1.E
 	}
 	info = proto.CloneOf(info)
 	info.FrameworkId, info.Resources = f.Proto(), res.Proto()
-	return &Executor{ID: id, Framework: f, Agent: agentID, Info: info, Bytes: proto.Size(info), Resources: res}, nil
+	return &Executor{ID: id, Framework: f, Agent: agentID, Info: info, Resources: res, Size: bounds.SizeOf(info)}, nil
 }
 
 func invalid(format string, args ...any) error {

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"fmt"
 
-	"google.golang.org/protobuf/proto"
-
 	"mezzo/api/bounds"
 	"mezzo/api/ids"
 	"mezzo/api/ledger"
@@ -26,23 +24,22 @@ func (l load) add(o load) load {
 func (l load) negated() load { return load{-l.count, -l.bytes, -l.memory} }
 
 func (t *Task) load() load     { return load{1, t.Bytes + t.escapeBytes, t.infoMemory + t.statusMemory} }
-func (x *Executor) load() load { return loadOf(x.Info, x.Bytes) }
+func (x *Executor) load() load { return loadOf(x.Size) }
 
 // Footprint estimates the bytes of memory that the task takes.
 func (t *Task) Footprint() int64 { return t.load().memory }
 
 // Footprint estimates the bytes of memory that the executor takes.
-func (x *Executor) Footprint() int64 { return ledger.Footprint(x.Info, x.Bytes) }
+func (x *Executor) Footprint() int64 { return x.load().memory }
 
-// loadOf returns the load of one description, whose encoding has that size.
-func loadOf(info proto.Message, size int) load {
-	return load{1, size + bounds.EscapeBytes(info, size), ledger.Footprint(info, size)}
-}
+// loadOf returns the load of one description.
+func loadOf(s bounds.Size) load { return load{1, s.Bytes + s.EscapeBytes(), ledger.FootprintOfSize(s)} }
 
 // statusMemory estimates the memory of a task's statuses.
 func statusMemory(list []*v1.TaskStatus) (bytes int64) {
 	for _, s := range list {
-		bytes += max(ledger.Footprint(s, proto.Size(s)), int64(bounds.StatusBytes(s))) // Footprint omits a short status's elements
+		size := bounds.SizeOf(s)
+		bytes += max(ledger.FootprintOfSize(size), int64(size.StatusBytes())) // Footprint omits a short status's elements
 	}
 	return bytes
 }
@@ -128,15 +125,15 @@ var (
 	}
 )
 
-// CheckLoad returns an error if launching tasks on agent a would take the account of framework f over a limit. x is the new
-// executor that is launched with them, or nil. secretBytes is the size of their secrets, which the agent keeps in memory.
+// CheckLoad returns an error if launching tasks of these sizes on agent a would take the account of framework f over a limit. x is
+// the new executor that is launched with them, or nil. secretBytes is the size of their secrets, which the agent keeps in memory.
 //
 // Errors: errs.Exhausted.
-func CheckLoad(f *Framework, a *Agent, x *Executor, secretBytes int, tasks ...*v1.TaskInfo) error {
+func CheckLoad(f *Framework, a *Agent, x *Executor, secretBytes int, tasks []bounds.Size) error {
 	t := f.tracker
 	delta := load{bytes: secretBytes}
-	for _, info := range tasks {
-		delta = delta.add(loadOf(info, proto.Size(info)))
+	for _, size := range tasks {
+		delta = delta.add(loadOf(size))
 	}
 	if x != nil {
 		delta = delta.add(x.load())

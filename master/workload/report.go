@@ -5,8 +5,6 @@ import (
 	"maps"
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
 	"mezzo/api/bounds"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
@@ -77,17 +75,18 @@ func parseTask(info *v1.Task) (*Task, error) {
 	if slices.ContainsFunc(slices.Collect(res.All()), func(r resources.Resource) bool { return r.AllocatedTo() == "" }) {
 		return nil, invalid("resources are not allocated to a role")
 	}
+	size := bounds.SizeOf(info)
 	t := &Task{
 		ID:        ids.TaskID(info.GetTaskId().GetValue()),
 		Framework: ids.FrameworkID(info.GetFrameworkId().GetValue()),
 		Info:      info,
-		Bytes:     proto.Size(info),
+		Bytes:     size.Bytes,
 		Resources: res,
 		State:     info.GetState(),
 		Statuses:  info.GetStatuses(),
 	}
-	t.infoMemory = ledger.Footprint(info, t.Bytes)
-	t.escapeBytes = bounds.EscapeBytes(info, t.Bytes)
+	t.infoMemory = ledger.FootprintOfSize(size)
+	t.escapeBytes = size.EscapeBytes()
 	if info.StatusUpdateUuid != nil {
 		t.UpdateState = info.GetStatusUpdateState()
 		t.UpdateUUID = info.GetStatusUpdateUuid()

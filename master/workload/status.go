@@ -67,15 +67,20 @@ func (f *Framework) ReasonFor(state v1.TaskState, fallback v1.TaskStatus_Reason)
 }
 
 // Forward converts an agent's status update to the form that the framework understands. It records the update in
-// the task as the one that awaits acknowledgement.
+// the task as the one that awaits acknowledgement. The result may be status itself, so the caller must not change it.
 func (t *Tracker) Forward(now time.Time, f *Framework, a *Agent, status *v1.TaskStatus) *v1.TaskStatus {
 	if task := a.Task(f.id, ids.TaskID(status.GetTaskId().GetValue())); task != nil {
 		sent := *task // tasks are immutable
 		sent.UpdateState, sent.UpdateUUID = status.GetState(), status.GetUuid()
 		t.replace(a, &sent)
 	}
+	state := f.stateFor(status.GetState())
+	complete := status.State != nil && status.Timestamp != nil && status.GetAgentId().GetValue() == string(a.id)
+	if complete && state == status.GetState() {
+		return status
+	}
 	out := proto.CloneOf(status)
-	out.State = f.stateFor(status.GetState()).Enum()
+	out.State = state.Enum()
 	out.AgentId = a.id.Proto()
 	if out.Timestamp == nil {
 		out.Timestamp = proto.Float64(unixSeconds(now))

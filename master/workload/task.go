@@ -40,12 +40,13 @@ type Task struct {
 	Usage *usage.ContainerUsage
 
 	infoMemory, statusMemory int64 // what its account pays for the description, and for Statuses
-	escapeBytes              int   // bounds.EscapeBytes of its description
+	escapeBytes              int   // bounds.Size.EscapeBytes of its description
 }
 
-// NewTask returns a task in TASK_STAGING. The caller must have validated info.
-func NewTask(f ids.FrameworkID, info *v1.TaskInfo, res resources.Resources) *Task {
-	size := proto.Size(info)
+// NewTask returns a task in TASK_STAGING. The caller must have validated info. size is that of info before the master normalized
+// its resources and its executor. That adds few elements, so only the bytes are counted again.
+func NewTask(f ids.FrameworkID, info *v1.TaskInfo, size bounds.Size, res resources.Resources) *Task {
+	size.Bytes = proto.Size(info)
 	return &Task{
 		ID:        ids.TaskID(info.GetTaskId().GetValue()),
 		Framework: f,
@@ -64,9 +65,9 @@ func NewTask(f ids.FrameworkID, info *v1.TaskInfo, res resources.Resources) *Tas
 			KillPolicy:  info.KillPolicy,
 			Limits:      info.Limits,
 		},
-		Bytes:       size,
-		infoMemory:  ledger.Footprint(info, size),
-		escapeBytes: bounds.EscapeBytes(info, size),
+		Bytes:       size.Bytes,
+		infoMemory:  ledger.FootprintOfSize(size),
+		escapeBytes: size.EscapeBytes(),
 		Resources:   res,
 		State:       v1.TaskState_TASK_STAGING,
 	}

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
 
+	"mezzo/api/bounds"
 	"mezzo/api/ids"
 	"mezzo/api/labels"
 	v1 "mezzo/api/mesos/v1"
@@ -32,7 +33,7 @@ func framework(id string, capabilities ...v1.FrameworkInfo_Capability_Type) *v1.
 // task returns a new task in TASK_STAGING that uses one CPU.
 func task(f ids.FrameworkID, agentID ids.AgentID, id ids.TaskID) *workload.Task {
 	info := &v1.TaskInfo{Name: proto.String("n"), TaskId: id.Proto(), AgentId: agentID.Proto()}
-	return workload.NewTask(f, info, resources.MustParse("cpus:1"))
+	return workload.NewTask(f, info, bounds.SizeOf(info), resources.MustParse("cpus:1"))
 }
 
 func status(state v1.TaskState, uuid string) *v1.TaskStatus {
@@ -211,7 +212,8 @@ func TestRandomHistories(t *testing.T) {
 					tracker.RemoveExecutor(x)
 					return
 				}
-				x := &workload.Executor{ID: "x", Framework: drawn.Framework, Agent: drawn.Agent, Bytes: 7, Resources: resources.MustParse("mem:1")}
+				x := &workload.Executor{ID: "x", Framework: drawn.Framework, Agent: drawn.Agent, Resources: resources.MustParse("mem:1")}
+				x.Size.Bytes = 7
 				tracker.AddExecutor(x)
 				if f.IsIdle() {
 					t.Fatal("a framework with an executor is idle")

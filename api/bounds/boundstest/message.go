@@ -221,5 +221,5 @@ func Encode(m proto.Message) (encoded []byte, input int) {
 	if err != nil {
 		panic("boundstest: " + err.Error())
 	}
-	return encoded, Weigh(encoded, bounds.Elements(m, len(encoded)))
+	return encoded, Weigh(encoded, bounds.Measure(m, len(encoded)).Elements)
 }

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/api/bounds"
 	"mezzo/api/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/resources"
@@ -155,10 +156,10 @@ func TestLargeStaleEntriesAreEvicted(t *testing.T) {
 	large := strings.Repeat("x", size)
 	for kind, add := range map[string]func(*core.Snapshot){
 		"task": func(s *core.Snapshot) {
-			s.Frameworks[0].Tasks = []*workload.Task{workload.NewTask("f", &v1.TaskInfo{Name: &large}, resources.Resources{})}
+			s.Frameworks[0].Tasks = []*workload.Task{workload.NewTask("f", &v1.TaskInfo{Name: &large}, bounds.Size{}, resources.Resources{})}
 		},
 		"executor": func(s *core.Snapshot) {
-			s.Executors = []*workload.Executor{{Info: &v1.ExecutorInfo{Name: &large}, Bytes: size}}
+			s.Executors = []*workload.Executor{{Info: &v1.ExecutorInfo{Name: &large}, Size: bounds.Size{Bytes: size}}}
 		},
 	} {
 		f, encoded := countingFormat()
