@@ -88,9 +88,8 @@ func (t *tenant) submit(ctx context.Context, c access.Caller, s *api.Submission,
 	var rewrites []proposal.Rewrite
 	var err error
 	if len(invalid) == 0 {
-		plan, err = t.core.Plan(*s)
+		plan, rewrites, err = t.core.Plan(*s)
 		found.add("", err)
-		rewrites = t.core.SubmissionRewrites(*s)
 	}
 	// A service that keeps its spec keeps its grant too, and needs no permission again.
 	stays, grows := map[string]bool{}, false

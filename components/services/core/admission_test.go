@@ -73,7 +73,7 @@ func TestNoPortIsLeft(t *testing.T) {
 	for port := 20000; port < 30000; port++ {
 		task.Ports = append(task.Ports, spec.Port{Published: port, Target: 81})
 	}
-	if _, err := w.core.Plan(sub); !errors.Is(err, errs.Exhausted) {
+	if _, _, err := w.core.Plan(sub); !errors.Is(err, errs.Exhausted) {
 		t.Errorf("got %v, want a refusal", err)
 	}
 }
@@ -87,7 +87,7 @@ func TestLastVolumeOfATeam(t *testing.T) {
 		}
 	}
 	file := func(text string) error {
-		_, err := w.core.Plan(w.complete(submission("p", text)))
+		_, _, err := w.core.Plan(w.complete(submission("p", text)))
 		return err
 	}
 	command := func(verb api.Verb, replicas int) error {

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
@@ -42,5 +43,25 @@ func TestMisfits(t *testing.T) {
 	}
 	if got := placement.Unschedulable(&project, agents); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// TestCostOfMisfits checks that the warnings allocate for each service and for each agent, but not for each pair of them.
+func TestCostOfMisfits(t *testing.T) {
+	allocations := func(services, agents int) float64 {
+		var texts []string
+		for i := range services {
+			texts = append(texts, fmt.Sprint("s", i, []string{"", " replicas=1000", " mem=65536", " on=c"}[i%4]))
+		}
+		project, all := submission("p", texts...).Project, &master.Response_GetAgents{}
+		for range agents {
+			all.Agents = append(all.Agents, &master.Response_GetAgents_Agent{
+				AgentInfo: &v1.AgentInfo{Hostname: new("a")}, TotalResources: resources.MustParse("cpus:2;mem:8192").Proto(),
+			})
+		}
+		return testing.AllocsPerRun(1, func() { placement.Unschedulable(&project, all) })
+	}
+	if both, sum := allocations(100, 200), allocations(100, 1)+allocations(1, 200); both > 1.2*sum {
+		t.Errorf("100 services and 200 agents take %.0f allocations together, but only %.0f apart", both, sum)
 	}
 }

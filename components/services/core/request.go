@@ -23,14 +23,12 @@ func (c *Core) UseSharedPaths(project string, next *spec.Service, declared strin
 	volume.UseSharedPaths(c.store, project, next, declared)
 }
 
-// Plan returns what Submit would do.
-func (c *Core) Plan(sub api.Submission) (api.Plan, error) {
-	return c.planner.ProposeSubmission(sub).Result()
-}
-
-// SubmissionRewrites returns the services that Submit would rewrite. The others keep their spec and their grant.
-func (c *Core) SubmissionRewrites(sub api.Submission) []proposal.Rewrite {
-	return c.planner.ProposeSubmission(sub).Rewrites
+// Plan returns what Submit would do, and the services that it would rewrite. The others keep their spec and their grant. A refused
+// submission has rewrites too.
+func (c *Core) Plan(sub api.Submission) (api.Plan, []proposal.Rewrite, error) {
+	p := c.planner.ProposeSubmission(sub)
+	plan, err := p.Result()
+	return plan, p.Rewrites, err
 }
 
 // Submit makes a project the desired state.

@@ -109,8 +109,7 @@ func (w *world) requestFile(verb string, args []string) {
 		sub.Origin = &api.Origin{Host: "desk", Dir: dir, Instance: instance != ""}
 	}
 	sub = w.complete(sub)
-	rewrites := w.core.SubmissionRewrites(sub)
-	plan, err := w.core.Plan(sub)
+	plan, rewrites, err := w.core.Plan(sub)
 	if verb == "submit" {
 		plan, err = w.core.Submit(w.now, sub, state.Author{Name: options["user"]})
 	}

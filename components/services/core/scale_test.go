@@ -135,6 +135,8 @@ func BenchmarkPlan(b *testing.B) {
 	l.run(func(effect.Effects) {})
 	l.sub.Project.Services[250].Task.Image.Name = "ok:2"
 	for b.Loop() {
-		must(l.Plan(l.sub))
+		if _, _, err := l.Plan(l.sub); err != nil {
+			b.Fatal(err)
+		}
 	}
 }

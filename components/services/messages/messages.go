@@ -54,7 +54,7 @@ func Tasks(a effect.Accept, secret func(spec.Secret) *v1.Secret) (tasks []*v1.Ta
 		launch := taskinfo.Launch{
 			Task: l.Task, Agent: a.Agent, Host: a.Host, Project: l.Project, Service: l.Spec, Version: l.Version, Slot: l.Slot, Run: l.Run,
 			Replicas: l.Replicas, Resources: l.Resources, Size: l.Size, Volumes: l.Volumes, Writer: l.Writer, OneOff: l.OneOff,
-			Secret: secret, Labels: map[string]string{},
+			Hash: l.Hash, Secret: secret, Labels: map[string]string{},
 		}
 		launch.ProjectNames, launch.Index, launch.Elements = l.ProjectNames, l.Index, l.Elements
 		if launch.Member = l.Member; l.Member != nil {

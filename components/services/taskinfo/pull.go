@@ -25,6 +25,7 @@ func BuildPull(l Launch) (*v1.TaskInfo, error) {
 		// The owner may not be allowed to run tasks as the image's user.
 		Options: slices.DeleteFunc(slices.Clone(t.Options), func(o spec.Option) bool { return o.Key != "user" && o.Key != "u" }),
 	}}
+	l.Hash = "" // It was that of the other service.
 	l.Labels = map[string]string{LabelPullOnly: "true"}
 	info, err := Build(l)
 	info.Name = proto.String("pull:" + info.GetName())

@@ -45,6 +45,7 @@ type Launch struct {
 	Host        string        // the agent's host name
 	Project     string        // its name
 	Service     *spec.Service // with its defaults, and sealed
+	Hash        string        // the result of Service.Hash, if the caller has it
 	Version     uint64        // of the service
 	Slot        int           // the number of the replica, from 1
 	Replicas    int           // how many replicas or completions there are now; 0 for a pull and a one-off job
@@ -143,6 +144,13 @@ func limit(amount float64) *v1.Value_Scalar {
 	return &v1.Value_Scalar{Value: &amount}
 }
 
+func (l *Launch) hash() string {
+	if l.Hash != "" {
+		return l.Hash
+	}
+	return l.Service.Hash()
+}
+
 func (l *Launch) labels() *v1.Labels {
 	labels := &v1.Labels{}
 	add := func(key, value string) { labels.Labels = append(labels.Labels, &v1.Label{Key: &key, Value: &value}) }
@@ -152,7 +160,7 @@ func (l *Launch) labels() *v1.Labels {
 		add(LabelProject, l.Project)
 		add(LabelVersion, strconv.FormatUint(l.Version, 10))
 		add(LabelSlot, strconv.Itoa(l.Slot))
-		add(LabelSpec, l.Service.Hash())
+		add(LabelSpec, l.hash())
 	}
 	if l.Run != 0 {
 		add(LabelRun, strconv.FormatUint(l.Run, 10))

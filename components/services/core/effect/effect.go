@@ -98,6 +98,7 @@ type Launch struct {
 	Task    string // its ID; used again only by a one-off job that has not started
 	Project string
 	Spec    *spec.Service // must not be changed
+	Hash    string        // of the version's spec
 	Version uint64
 	Grant   *grant.Grant // of the version; must not be changed
 	Slot    int          // the number of the replica, or of a job's completion, from 1

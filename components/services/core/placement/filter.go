@@ -48,30 +48,33 @@ func (r Reason) AboutService() string {
 }
 
 // requirement is a rule that only a change of the spec, or of the agent's settings, can satisfy.
-// Its check is called for every version, also for a state.Draft, which has only Spec and Constraints.
+// Its unmet is called for every version, also for a state.Draft, which has only Spec and Constraints.
 // If it reads a field that the spec's Hash leaves out, change FollowsFromHash too.
 type requirement struct {
-	applies func(*state.Version) bool // if not, check must pass every agent
-	check   func(*state.Version, *state.Node) Reason
+	applies func(*state.Version) bool                // if not, every agent must meet it
+	unmet   func(*state.Version, *state.Node) string // returns what the agent lacks, or ""; must not allocate
+	explain func(unmet string) Reason
 }
 
 var requirements = []requirement{
-	{hasConstraints, checkConstraints},
-	{mountsShare, checkSharedPaths},
+	{hasConstraints, unmetConstraint, explainConstraint},
+	{mountsShare, unmetSharedPath, explainSharedPath},
 }
 
 // Ineligible returns the first requirement of a version that a registered agent does not meet.
 func Ineligible(v *state.Version, n *state.Node) Reason {
 	for _, rule := range requirements {
-		if why := rule.check(v, n); why.Rejects() {
-			return why
+		if unmet := rule.unmet(v, n); unmet != "" {
+			return rule.explain(unmet)
 		}
 	}
 	return Reason{}
 }
 
 // Eligible reports whether a registered agent meets all requirements of a version.
-func Eligible(v *state.Version, n *state.Node) bool { return !Ineligible(v, n).Rejects() }
+func Eligible(v *state.Version, n *state.Node) bool {
+	return !slices.ContainsFunc(requirements, func(rule requirement) bool { return rule.unmet(v, n) != "" })
+}
 
 // Misplaced reports whether an agent is known not to be eligible. Nothing is known of one that is away.
 func Misplaced(v *state.Version, n *state.Node) bool { return n.Registered() && !Eligible(v, n) }
@@ -86,25 +89,30 @@ func FollowsFromHash(v *state.Version) bool { return len(v.Volumes) == 0 && !has
 
 func hasConstraints(v *state.Version) bool { return len(v.Constraints) > 0 }
 
-func checkConstraints(v *state.Version, n *state.Node) Reason {
-	if unmet := v.Constraints.Unmet(&n.Agent); unmet != "" {
-		return Reason{Constraint, "fails the constraint " + unmet, unmet}
-	}
-	return Reason{}
+func unmetConstraint(v *state.Version, n *state.Node) string { return v.Constraints.Unmet(&n.Agent) }
+
+func explainConstraint(text string) Reason {
+	return Reason{Constraint, "fails the constraint " + text, text}
 }
 
 func mountsShare(v *state.Version) bool {
 	return slices.ContainsFunc(v.Spec.Task.Mounts, func(m spec.Mount) bool { return m.Kind == spec.ShareMount })
 }
 
-func checkSharedPaths(v *state.Version, n *state.Node) Reason {
+// unmetSharedPath returns the source of the first mount whose shared path the agent lacks.
+func unmetSharedPath(v *state.Version, n *state.Node) string {
 	for i := range v.Spec.Task.Mounts {
-		path, shared := strings.CutPrefix(v.Spec.Task.Mounts[i].Source, shares.PathPrefix)
-		if shared && shares.Root(n.Attributes[shares.Attribute], path) == "" {
-			return Reason{Requirement, "lacks " + path + " in its --shared_paths", "the shared path " + path}
+		source := v.Spec.Task.Mounts[i].Source
+		if path, shared := strings.CutPrefix(source, shares.PathPrefix); shared && shares.Root(n.Attributes[shares.Attribute], path) == "" {
+			return source
 		}
 	}
-	return Reason{}
+	return ""
+}
+
+func explainSharedPath(source string) Reason {
+	path := strings.TrimPrefix(source, shares.PathPrefix)
+	return Reason{Requirement, "lacks " + path + " in its --shared_paths", "the shared path " + path}
 }
 
 // request is a task that looks for an agent.

@@ -1,7 +1,6 @@
 package placement
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
@@ -46,6 +45,7 @@ func isProtected(project *spec.Project, s *spec.Service) bool {
 }
 
 // whyUnschedulable returns the end of the warning about a service, or "" if it needs none. nodes is not empty.
+// It stops once it has found an agent for each replica, and allocates nothing for an agent that it passes.
 func whyUnschedulable(s *spec.Service, nodes []*state.Node, protected bool) string {
 	v := state.Draft(s)
 	needs := v.Needs(sizing.Size{CPUMilli: s.Task.Size.CPUMilli, MemMB: s.Task.Size.MemMB})
@@ -54,14 +54,21 @@ func whyUnschedulable(s *spec.Service, nodes []*state.Node, protected bool) stri
 	var unmet Reason
 	allowed, fitting := 0, 0
 	for _, n := range nodes {
-		if why := Ineligible(v, n); why.Rejects() {
-			unmet = cmp.Or(unmet, why)
+		if !Eligible(v, n) {
+			if !unmet.Rejects() {
+				unmet = Ineligible(v, n)
+			}
 			continue
 		}
 		allowed++
-		largest = largest.Max(n.Total)
-		if n.Total.Contains(needs) {
+		switch {
+		case n.Total.Contains(needs):
 			fitting++
+		case !largest.Contains(n.Total): // It matters only if no agent fits.
+			largest = largest.Max(n.Total)
+		}
+		if fitting >= max(s.Replicas, 2) { // No warning below applies.
+			return ""
 		}
 	}
 	someReplicasFit := fitting > 0 && s.Job == nil

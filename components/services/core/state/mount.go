@@ -255,7 +255,7 @@ func (st *Store) EachAnonymous(project, service string, f func(number int, v *Vo
 
 // HasAnonymous reports whether a replica of a service, which need not exist now, has data in an anonymous volume.
 func (st *Store) HasAnonymous(project, service string) bool {
-	return len(st.anonymous[spec.AnonymousStem(project, service)]) > 0
+	return len(st.anonymous) > 0 && len(st.anonymous[spec.AnonymousStem(project, service)]) > 0
 }
 
 // Kept returns the anonymous volumes with data that a task of a version would get in the slot. The result must not be changed.

@@ -125,8 +125,8 @@ func (n *Node) AddLaunch(t *Task) *effect.Launch {
 	n.Take(t.Needs)
 	n.launched = append(n.launched, t)
 	n.Launches = append(n.Launches, effect.Launch{
-		Task: t.ID, Project: t.Service().Project, Spec: v.Spec, Version: v.Number, Grant: v.Grant(), Slot: t.Slot.Number,
-		Size: ShowSize(t.Size, &v.Spec.Task.Size),
+		Task: t.ID, Project: t.Service().Project, Spec: v.Spec, Version: v.Number, Hash: v.Hash, Grant: v.Grant(),
+		Slot: t.Slot.Number, Size: ShowSize(t.Size, &v.Spec.Task.Size),
 	})
 	return &n.Launches[len(n.Launches)-1]
 }
