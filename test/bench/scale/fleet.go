@@ -153,9 +153,12 @@ func (f *fleet) serve(
 	}
 }
 
-// beat sends signs of life until ctx ends. Unlike a real agent, it does so even if other messages have gone out.
+// beat sends a sign of life whenever nothing else has gone out for an interval, as a real agent does. It returns when ctx ends.
 func beat(ctx context.Context, s *stream, interval time.Duration) {
-	for interval > 0 && pause.For(ctx, interval) == nil {
+	for interval > 0 && pause.For(ctx, interval-s.silence()) == nil {
+		if s.silence() < interval {
+			continue
+		}
 		if s.send(&link.FromAgent{Message: &link.FromAgent_Beat{Beat: &link.Beat{}}}) != nil {
 			return
 		}

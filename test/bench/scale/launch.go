@@ -15,9 +15,39 @@ const totalConnections = 128
 // warmUp is how long launches go on before they are measured.
 const warmUp = 3 * time.Second
 
-// measureLaunches measures the master's launch throughput and latency. Each simulated agent has room
-// for one task and finishes it immediately, so agents are offered and reused as fast as the master
-// allows.
+// launchers are the frameworks that launch tasks. Each simulated agent has room for one task and finishes it immediately, so
+// agents are offered and reused as fast as the master allows.
+type launchers []*launcher
+
+// startLaunches starts the agents and the frameworks. They run until ctx is canceled.
+func startLaunches(ctx context.Context, o options, lead *master) (launchers, error) {
+	agents, err := attach(ctx, lead.allAddrs, lead, o.agents, agentSpec{cpus: 1})
+	if err != nil {
+		return nil, err
+	}
+	n := max(1, o.frameworks/5) // this measurement uses a fifth of -frameworks
+	all := make(launchers, n)
+	for i := range all {
+		if all[i], err = subscribe(ctx, agents, lead, i, max(1, totalConnections/n)); err != nil {
+			return nil, err
+		}
+	}
+	return all, nil
+}
+
+// takeResults returns and resets the counts of all frameworks: the tasks that started, the times
+// from ACCEPT to TASK_RUNNING, and the times from a task's end to the next offer.
+func (all launchers) takeResults() (running int64, toRun, toOffer durations) {
+	for _, l := range all {
+		n, a, b := l.takeResults()
+		running += n
+		toRun = append(toRun, a...)
+		toOffer = append(toOffer, b...)
+	}
+	return running, toRun, toOffer
+}
+
+// measureLaunches measures the master's launch throughput and latency.
 func measureLaunches(ctx context.Context, o options, w *tabwriter.Writer) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -30,40 +60,21 @@ func measureLaunches(ctx context.Context, o options, w *tabwriter.Writer) error 
 	if err != nil {
 		return err
 	}
-	// Start the simulated agents, and wait until they have registered.
-	agents, err := attach(ctx, lead.allAddrs, lead, o.agents, agentSpec{cpus: 1})
+	frameworks, err := startLaunches(ctx, o, lead)
 	if err != nil {
 		return err
-	}
-	n := max(1, o.frameworks/5) // this measurement uses a fifth of -frameworks
-	frameworks := make([]*launcher, n)
-	for i := range frameworks {
-		if frameworks[i], err = subscribe(ctx, agents, lead, i, max(1, totalConnections/n)); err != nil {
-			return err
-		}
-	}
-	// takeResults returns and resets the counts of all frameworks: the tasks that started, the times
-	// from ACCEPT to TASK_RUNNING, and the times from a task's end to the next offer.
-	takeResults := func() (running int64, toRun, toOffer durations) {
-		for _, l := range frameworks {
-			n, a, b := l.takeResults()
-			running = running + n
-			toRun = append(toRun, a...)
-			toOffer = append(toOffer, b...)
-		}
-		return running, toRun, toOffer
 	}
 	fmt.Fprintln(w, "round\tlaunches/s\tACCEPT → RUNNING: p50\tp99\tend → offer: p50\tp99\tCPUs: master\t"+
 		"agents, frameworks\tothers\tmaster CPU per launch\tmemory\t")
 	_ = pause.For(ctx, warmUp)
 	for round := range o.rounds {
-		takeResults() // discard results from before this round
+		frameworks.takeResults() // discard results from before this round
 		baseline := sampleCPU(lead.pid())
 		_ = pause.For(ctx, o.window)
 		// The average number of CPUs used by the master, by this program and by all other processes.
 		master, generator, others := baseline.cpusSince()
 		seconds := time.Since(baseline.start).Seconds()
-		running, toRun, toOffer := takeResults()
+		running, toRun, toOffer := frameworks.takeResults()
 		if running == 0 {
 			return fmt.Errorf("no task reached TASK_RUNNING")
 		}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"net/http"
 	"os"
@@ -13,6 +14,9 @@ import (
 	"time"
 
 	"mezzo/access/authority"
+	"mezzo/api/accounts"
+	"mezzo/api/teams"
+	"mezzo/client"
 	"mezzo/client/mesoshttp"
 	"mezzo/test/bench/closed"
 )
@@ -93,6 +97,18 @@ func (m *master) start() error {
 // client returns a new HTTP client. In a closed cluster it logs in and uses TLS, even for http://
 // URLs.
 func (m *master) client() *http.Client { return mesoshttp.NewHTTP(m.closed.Client()) }
+
+// services returns a client for the services of the default team. In a closed cluster, the login joins that team first.
+func (m *master) services(ctx context.Context) (*client.Services, error) {
+	c := client.New(client.Config{HTTP: m.client(), Team: func() string { return teams.Default }}).At(m.addr)
+	if m.closed != nil {
+		join := accounts.TeamChange{Do: accounts.Join, Name: teams.Default, Members: []string{closed.Principal}}
+		if err := c.Do(ctx, client.Request{Path: "/teams", JSON: join}, &accounts.Team{}); err != nil {
+			return nil, fmt.Errorf("join the default team: %w", err)
+		}
+	}
+	return c.Services(), nil
+}
 
 func (m *master) pid() int { return m.cmd.Process.Pid }
 

@@ -1,11 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"net/http"
 	"os"
 	"path/filepath"
+	"strconv"
+	"strings"
 	"sync"
 	"time"
 )
@@ -42,6 +45,34 @@ func (o options) saveProfile(name string, m *master, path string) {
 	if err != nil {
 		logf("profile %s: %v", name, err)
 	}
+}
+
+// allocations returns how many objects the master has allocated so far.
+func (m *master) allocations() (int64, error) {
+	text, err := m.get("/debug/pprof/heap?debug=1")
+	if err != nil {
+		return 0, fmt.Errorf("read the master's heap profile: %w", err)
+	}
+	_, rest, _ := strings.Cut(string(text), "# Mallocs = ")
+	number, _, _ := strings.Cut(rest, "\n")
+	return strconv.ParseInt(number, 10, 64)
+}
+
+// allocationsOf returns how many objects the master allocates for each operation of work, which returns their number.
+// Unlike a time, that count hardly depends on the machine or on its load.
+func (m *master) allocationsOf(work func() (operations int64, err error)) (int64, error) {
+	first, firstErr := m.allocations()
+	before, err := m.allocations()
+	if err := cmp.Or(firstErr, err); err != nil {
+		return 0, err
+	}
+	operations, err := work()
+	if err != nil {
+		return 0, err
+	}
+	after, err := m.allocations()
+	reading := before - first // the profile itself allocates
+	return (after - before - reading) / operations, err
 }
 
 // get returns the body of the master's answer.

@@ -8,7 +8,6 @@ import (
 
 	"mezzo/api/services"
 	"mezzo/api/services/spec"
-	"mezzo/client"
 	"mezzo/internal/pause"
 )
 
@@ -43,7 +42,10 @@ func queueRound(ctx context.Context, o options, agents int, w *tabwriter.Writer)
 	if _, err := attach(ctx, lead.allAddrs, lead, agents, agentSpec{cpus: cpus}); err != nil {
 		return err
 	}
-	api := client.New(client.Config{HTTP: lead.client()}).At(lead.addr).Services()
+	api, err := lead.services(ctx)
+	if err != nil {
+		return err
+	}
 	submit := func(id string, taskCPUs int) error {
 		task := spec.Task{Image: spec.Image{Name: "registry.example/app:1"}, NetworkMode: spec.NoNetwork}
 		task.Size.CPUMilli, task.Size.MemMB = 1000*int64(taskCPUs), 32

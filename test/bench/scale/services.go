@@ -132,15 +132,8 @@ func servicesRound(ctx context.Context, o options, perNetwork int, w *tabwriter.
 	if err != nil {
 		return err
 	}
-	b := servicesBench{
-		lead: lead, replicas: &replicas{}, api: client.New(client.Config{HTTP: lead.client()}).At(lead.addr).Services(),
-		sub: &services.Submission{Project: benchProject(o.agents, perNetwork)},
-	}
-	agents := agentSpec{cpus: 8, replicas: b.replicas}
-	if perNetwork > 0 {
-		agents.networkOf = o.agents
-	}
-	if b.fleet, err = attach(ctx, lead.allAddrs, lead, o.agents, agents); err != nil {
+	b, err := startServices(ctx, o, lead, perNetwork)
+	if err != nil {
 		return err
 	}
 	atRest := func(window time.Duration) string {
@@ -181,19 +174,40 @@ type servicesBench struct {
 	sub      *services.Submission
 }
 
+// startServices starts the agents, which run until ctx is canceled. It submits nothing yet.
+func startServices(ctx context.Context, o options, lead *master, perNetwork int) (b *servicesBench, err error) {
+	b = &servicesBench{lead: lead, replicas: &replicas{}, sub: &services.Submission{Project: benchProject(o.agents, perNetwork)}}
+	if b.api, err = lead.services(ctx); err != nil {
+		return nil, err
+	}
+	agents := agentSpec{cpus: 8, replicas: b.replicas}
+	if perNetwork > 0 {
+		agents.networkOf = o.agents
+	}
+	b.fleet, err = attach(ctx, lead.allAddrs, lead, o.agents, agents)
+	return b, err
+}
+
 func (b *servicesBench) total() int64 { return int64(20 * len(b.sub.Project.Services)) }
 
-// place submits the project, and waits until it is healthy. It returns the columns about the time until the scheduler has
-// acknowledged that each replica runs.
-func (b *servicesBench) place(ctx context.Context) (columns string, err error) {
-	baseline := sampleCPU(b.lead.pid())
+// submit submits the project, and waits until the scheduler has acknowledged that each replica runs.
+func (b *servicesBench) submit(ctx context.Context) error {
 	if _, err := b.api.Submit(ctx, b.sub); err != nil {
-		return "", err
+		return err
 	}
 	if err := waitFor(ctx, "all replicas", 5*time.Minute, func() bool { return b.replicas.running.Load() >= b.total() }); err != nil {
 		r := b.replicas
-		return "", fmt.Errorf("%w; %d were launched and %d acknowledged, %d updates sent again, and %d agents connected %d times",
+		return fmt.Errorf("%w; %d were launched and %d acknowledged, %d updates sent again, and %d agents connected %d times",
 			err, r.launched.Load(), r.running.Load(), r.resent.Load(), len(b.fleet.agents), b.fleet.attempts.Load())
+	}
+	return nil
+}
+
+// place submits the project, and waits until it is healthy. It returns the columns about the time that submit takes.
+func (b *servicesBench) place(ctx context.Context) (columns string, err error) {
+	baseline := sampleCPU(b.lead.pid())
+	if err := b.submit(ctx); err != nil {
+		return "", err
 	}
 	rate := float64(b.total()) / time.Since(baseline.start).Seconds()
 	master, agents, others := baseline.cpusSince()

@@ -10,6 +10,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"time"
 
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
@@ -25,12 +26,13 @@ import (
 // HTTP/2 frames. The real client runs five goroutines per connection and formats a trace for each
 // connection, so ten thousand of them would use more CPU than the master being measured.
 //
-// Frames are written to an in-memory buffer, so only flush can report an I/O error. Only send may be
-// called concurrently with other methods.
+// Frames are written to an in-memory buffer, so only flush can report an I/O error. Only send and silence
+// may be called concurrently with other methods.
 type stream struct {
 	addr    string
 	conn    net.Conn
-	writing sync.Mutex    // guards out
+	writing sync.Mutex    // guards out and sentAt
+	sentAt  time.Time     // when the latest message went out
 	out     bytes.Buffer  // frames that flush sends
 	frames  *http2.Framer // reads from conn, and writes to out
 	hello   []byte        // the agent's first message, held back until the master's settings arrive
@@ -102,6 +104,7 @@ func (s *stream) attach() {
 }
 
 func (s *stream) write(message []byte) {
+	s.sentAt = time.Now()
 	for part := range slices.Chunk(message, maxFrameBytes) {
 		_ = s.frames.WriteData(streamID, false, part)
 	}
@@ -118,6 +121,13 @@ func (s *stream) send(m *link.FromAgent) error {
 	defer s.writing.Unlock()
 	s.write(b)
 	return s.flush()
+}
+
+// silence returns the time since the agent's latest message.
+func (s *stream) silence() time.Duration {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	return time.Since(s.sentAt)
 }
 
 // recv returns the next message. Once the master has ended the stream, the error is io.EOF.

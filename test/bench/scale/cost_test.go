@@ -1,0 +1,84 @@
+package main
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"mezzo/test/harness/native"
+)
+
+// These tests count what the master of a small closed cluster allocates. Each limit is about a fifth above the count on a busy machine,
+// where more beats fall into the same work. If one fails, `make bench BENCH=scale CLOSED=1 PROFILES=DIR`, or BENCH=services, saves
+// profiles that show the cause.
+const (
+	launchAllocations    = 720
+	placementAllocations = 1050
+	planAllocations      = 20_000
+)
+
+// startMaster returns the leader of a closed cluster, and a context that ends before the master does.
+func startMaster(t *testing.T) (context.Context, *master) {
+	all, err := newMasters(options{bin: native.Binary(t), closed: true}, 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(all.stop)
+	lead, err := all.run(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return t.Context(), lead
+}
+
+func checkAllocations(t *testing.T, m *master, what string, limit int64, work func() (operations int64, err error)) {
+	t.Helper()
+	got, err := m.allocationsOf(work)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Logf("%s takes %d allocations", what, got)
+	if got > limit {
+		t.Errorf("that is more than the limit of %d", limit)
+	}
+}
+
+// TestCostOfLaunch counts a task of a framework from its offer to the acknowledgement of its end.
+func TestCostOfLaunch(t *testing.T) {
+	ctx, lead := startMaster(t)
+	frameworks, err := startLaunches(ctx, options{agents: 100, frameworks: 20}, lead)
+	if err != nil {
+		t.Fatal(err)
+	}
+	launch := func(atLeast int64) (launched int64, err error) {
+		frameworks.takeResults()
+		err = waitFor(ctx, "launches", 5*time.Minute, func() bool {
+			n, _, _ := frameworks.takeResults()
+			launched += n
+			return launched >= atLeast
+		})
+		return launched, err
+	}
+	if _, err := launch(300); err != nil { // opens the connections
+		t.Fatal(err)
+	}
+	checkAllocations(t, lead, "a launch", launchAllocations, func() (int64, error) { return launch(2000) })
+}
+
+// TestCostOfServices counts the placement of 1,000 replicas, and a plan that changes one of their 50 services.
+// TestCostOfMisfits in components/services/core checks how a plan's cost grows.
+func TestCostOfServices(t *testing.T) {
+	ctx, lead := startMaster(t)
+	b, err := startServices(ctx, options{agents: 100}, lead, 0 /* perNetwork */)
+	if err != nil {
+		t.Fatal(err)
+	}
+	checkAllocations(t, lead, "a placement", placementAllocations, func() (int64, error) { return b.total(), b.submit(ctx) })
+	b.sub.Project.Services[0].Task.Image.Name = "registry.example/app:2"
+	checkAllocations(t, lead, "a plan", planAllocations, func() (plans int64, err error) {
+		for ; plans < 50 && err == nil; plans++ {
+			_, err = b.api.Plan(ctx, b.sub)
+		}
+		return plans, err
+	})
+}
