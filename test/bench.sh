@@ -12,6 +12,7 @@
 #              (AGENTS=200, ROUNDS=3, PER_NETWORK=500, CLOSED=1)
 #   queue      an array of 1,000 short tasks, compared with Slurm (SLOTS=16); the same on simulated agents, and
 #              10,000 waiting jobs (AGENTS=1000); only if it is named
+#              (ONLY=runc,crun,base,slurm,tuned chooses rows of the first part, and skips the rest; BASE=/path/to/mezzo, TASKS=1000)
 #   sharing    the workloads of `make frameworks` on 1,000 simulated agents, with simulated time (AGENTS=5)
 #   security   launches, calls and /state with and without TLS, logins and ACLs
 #   agent      1, 10, 100, 500 containers at once (WAVES=…, RUNTIME=crun), recovery, updates, sweeps
@@ -22,7 +23,7 @@
 #              (DEB=FILE for a ready package; ONLY=mezzo, HOGS=io,memory, WINDOW=20s); only if it is named
 #   peers      the same work for mezzo, Docker Swarm, Nomad and the bare runtime, with limits: in a VM unless this machine has cgroups v2
 #              (ONLY=mezzo,swarm, ROWS=idle,start, REPLICAS=50, ROUNDS=2, IMAGE_MIB=256; NO_LIMITS=1 stays on a machine with
-#              cgroups v1; `bin/peersbench -h` lists all names); only if it is named
+#              cgroups v1; BASE=/path/to/mezzo adds another binary; `bin/peersbench -h` lists all names); only if it is named
 #   volumes    PostgreSQL with 1 GiB under pgbench: pauses, downtime and bytes sent (ONLY=ext4, SCALE=68); only if it is named
 #   page       the web page's API with 10,000 simulated agents: first answers, 100 open pages
 #              (AGENTS=1000; STAY=1 keeps an open cluster running for a browser, or for test/integration/browser/measure.mjs)
@@ -43,8 +44,10 @@ for name in ${*:-allocator parts replog launch api scale services sharing securi
 	api) go build -o bin/apibench ./test/bench/api && bin/apibench -agents "${AGENTS:-1000,10000,40000}" $([ "${ONLY:-}" != documents ] || echo -documents) ;;
 	scale) go build -o bin/scalebench ./test/bench/scale && bin/scalebench -agents "${AGENTS:-10000}" -only "${ONLY:-launch,failover,rest}" -rounds "${ROUNDS:-3}" ${CLOSED:+-closed} ${NO_STANDBY:+-no_standby} ${PROFILES:+-profiles "$PROFILES"} ;;
 	services) bench 3x ./components/services/core && go build -o bin/scalebench ./test/bench/scale && bin/scalebench -agents "${AGENTS:-1000}" -only services -rounds "${ROUNDS:-1}" -per_network "${PER_NETWORK:-0,5}" ${CLOSED:+-closed} ${PROFILES:+-profiles "$PROFILES"} ;;
-	queue) test/deps.sh demo queue && go run ./test/bench/queue -slots "${SLOTS:-16}" &&
-		go build -o bin/scalebench ./test/bench/scale && bin/scalebench -agents "${AGENTS:-1000}" -only queue ${CLOSED:+-closed} ;;
+	queue) test/deps.sh demo queue && go run ./test/bench/queue -slots "${SLOTS:-16}" -tasks "${TASKS:-1000}" -base "${BASE:-}" ${ONLY:+-only "$ONLY"} &&
+		if [ -z "${ONLY:-}" ]; then
+			go build -o bin/scalebench ./test/bench/scale && bin/scalebench -agents "${AGENTS:-1000}" -only queue ${CLOSED:+-closed}
+		fi ;;
 	sharing) go run ./test/bench/sharing -agents "${AGENTS:-1000}" ;;
 	security) test/deps.sh native && go run ./test/bench -security -n 100 && go run ./test/bench/scale -agents "${AGENTS:-10000}" -only security ;;
 	agent) test/deps.sh native && go build -o bin/agentbench ./test/bench && bin/agentbench -waves "${WAVES:-1,10,100,500}" -runtime "${RUNTIME:-runc}" && bench 1s -bench Sample ./isolator/cgroups2 ;;
@@ -54,7 +57,7 @@ for name in ${*:-allocator parts replog launch api scale services sharing securi
 		go run ./test/bench/isolation -deb "${DEB:-$(echo dist/*_amd64.deb)}" ${ONLY:+-only "$ONLY"} ${HOGS:+-hogs "$HOGS"} ${WINDOW:+-window "$WINDOW"} ;;
 	peers) test/deps.sh peers && CGO_ENABLED=0 go build -o bin/peersbench ./test/bench/peers && programs=$(test/bench/peers/programs.sh) &&
 		bin/peersbench -programs "$programs" ${ONLY:+-only "$ONLY"} ${ROWS:+-rows "$ROWS"} -replicas "${REPLICAS:-50}" -rounds "${ROUNDS:-2}" \
-			-image "${IMAGE_MIB:-256}" ${NO_LIMITS:+-no_limits} ${KEEP:+-keep} ;;
+			-image "${IMAGE_MIB:-256}" ${BASE:+-base "$BASE"} ${NO_LIMITS:+-no_limits} ${KEEP:+-keep} ;;
 	volumes) test/deps.sh native long && MEZZO_TEST_LONG=1 MEZZO_TEST_REQUIRED=1 MEZZO_BIN=$PWD/bin/mezzo go test ./test/integration/volumes -v -count=1 -timeout 0 \
 		-run "TestMeasure/${ONLY:-}" -measure "${SCALE:-68}" | tee bin/volumes.log | sed -n 's/.* FIGURE //p; /^ok\|FAIL/p' &&
 		bench 1x ./agent/volume/snapshot ;;

@@ -25,7 +25,7 @@ import (
 
 // settings holds the flags.
 type settings struct {
-	mezzo, programs            string
+	mezzo, base, programs      string // paths
 	only, rows                 string // names, separated by commas
 	replicas, rounds, imageMiB int
 	idle, patience             time.Duration
@@ -41,16 +41,20 @@ type subject struct {
 }
 
 const (
-	allRows     = "idle,start,commands,kill,remove,update,cold,loss"
+	peerRows    = "idle,start,commands,kill,remove,update,cold,loss"
+	allRows     = peerRows + ",check"
 	variantRows = "idle,start,commands,remove"
+	runtimeRows = variantRows + ",check"
 	floorRows   = "start,commands,remove"
 )
 
 var subjects = []subject{
 	{"mezzo", allRows, false, func() system { return &mezzo{} }},
-	{"swarm", allRows, false, func() system { return &swarm{} }},
-	{"nomad", allRows, false, func() system { return &nomad{} }},
-	{"mezzo-crun", variantRows, false, func() system { return &mezzo{flags: []string{"--oci_runtime=crun"}} }},
+	{"swarm", peerRows, false, func() system { return &swarm{} }},
+	{"nomad", peerRows, false, func() system { return &nomad{} }},
+	{"mezzo-crun", runtimeRows, false, func() system { return &mezzo{flags: []string{"--oci_runtime=crun"}} }},
+	{"base", allRows, false, func() system { return &mezzo{base: true} }},
+	{"base-crun", runtimeRows, false, func() system { return &mezzo{base: true, flags: []string{"--oci_runtime=crun"}} }},
 	{"runc", floorRows, false, func() system { return &bare{runtime: "runc"} }},
 	{"crun", floorRows, false, func() system { return &bare{runtime: "crun"} }},
 	{"no-tls", variantRows, true, func() system { return &mezzo{open: true} }},
@@ -65,6 +69,7 @@ func main() {
 	}
 	var s settings
 	flag.StringVar(&s.mezzo, "bin", "bin/mezzo", "the binary to measure")
+	flag.StringVar(&s.base, "base", "", "another binary of mezzo, for the systems base and base-crun; without it they are left out")
 	flag.StringVar(&s.programs, "programs", "", "directory with Docker and Nomad, as programs.sh prints it")
 	flag.StringVar(&s.only, "only", strings.Join(names, ","), "systems to measure")
 	flag.StringVar(&s.rows, "rows", allRows, "groups of rows to measure")
@@ -136,7 +141,14 @@ func (s settings) compareInVM(ctx context.Context) error {
 		return err
 	}
 	peers, _ := filepath.Glob(filepath.Join(s.programs, "*"))
-	if err := g.Push(ctx, append(peers, self, s.mezzo)...); err != nil {
+	files, paths := append(peers, self, s.mezzo), []string{"-programs", dir, "-bin", dir + "/" + filepath.Base(s.mezzo)}
+	if s.base != "" {
+		if filepath.Base(s.base) == filepath.Base(s.mezzo) {
+			return errors.New("in a VM, the two binaries need different file names: rename one")
+		}
+		files, paths = append(files, s.base), append(paths, "-base", dir+"/"+filepath.Base(s.base))
+	}
+	if err := g.Push(ctx, files...); err != nil {
 		return err
 	}
 	if err := g.PushPackages(ctx, "crun", "iptables", "libdevmapper1.02.1"); err != nil {
@@ -148,8 +160,7 @@ func (s settings) compareInVM(ctx context.Context) error {
 	if g.Factor > 1 {
 		fmt.Println("The VM's CPU is emulated. That slows some work more than other work, so even the ratios are rough.")
 	}
-	args := slices.Concat([]string{dir + "/" + filepath.Base(self)}, os.Args[1:],
-		[]string{"-programs", dir, "-bin", dir + "/" + filepath.Base(s.mezzo)})
+	args := slices.Concat([]string{dir + "/" + filepath.Base(self)}, os.Args[1:], paths)
 	p, err := g.Node.Start(ctx, cluster.Command{Args: args, Stdout: os.Stdout, Stderr: os.Stderr})
 	if err != nil {
 		return err

@@ -13,6 +13,7 @@ type mezzo struct {
 	flags  []string // of the agents
 	open   bool     // no TLS and no logins
 	noInit bool
+	base   bool // it is the binary of -base
 
 	bin    string
 	first  *machine
@@ -21,6 +22,9 @@ type mezzo struct {
 
 func (z *mezzo) start(o *observer, m *machine) string {
 	z.bin, z.first = o.mezzo, m
+	if z.base {
+		z.bin = o.base
+	}
 	master := []string{z.bin, "master", "--work_dir=/var/lib/mezzo/master", "--advertise_ip=" + m.ip, "--hostname=" + m.ip}
 	if z.open {
 		m.daemon("master", append(master, "--insecure")...)
@@ -54,6 +58,10 @@ func (z *mezzo) composeFile(s service) string {
 	if s.apart {
 		placement = "max_replicas_per_node: 1"
 	}
+	check := "disable: true"
+	if s.checked {
+		check = fmt.Sprintf(`test: [CMD, /bin/sh, -c, "echo >>%s"], interval: 1s, timeout: 1m`, checksFile)
+	}
 	return z.first.file(s.name+".yaml", fmt.Sprintf(`
 name: p%[1]s
 services:
@@ -66,7 +74,8 @@ services:
       placement: {%s}
       resources: {reservations: {cpus: "0.01", memory: %[7]dM}, limits: {memory: %[7]dM}}
       update_config: {order: stop-first, monitor: 1ms}
-`, s.name, s.image, asJSON(replicaCommand(s.mark)), !z.noInit, s.replicas, placement, replicaMiB))
+    healthcheck: {%[8]s}
+`, s.name, s.image, asJSON(replicaCommand(s.mark)), !z.noInit, s.replicas, placement, replicaMiB, check))
 }
 
 func (z *mezzo) deploy(s service, _ bool) []string {

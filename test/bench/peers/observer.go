@@ -35,6 +35,7 @@ type service struct {
 	replicas    int
 	mark        int  // see replicaCommand; an update changes it
 	apart       bool // at most one replica on each machine
+	checked     bool // each second, an exec check adds a byte to checksFile; only mezzo can do that
 }
 
 // system is mezzo, a peer or a bare runtime. The commands that it returns run on the first machine, and don't wait for replicas.
@@ -141,6 +142,12 @@ func (o *observer) measureOneMachine() {
 			o.system.settle(many)
 		}
 		o.remove(o.rowIf("remove", "remove"), many)
+	}
+	if o.wants("check") {
+		checked := o.service("checked", min(o.replicas, 5)) // few enough that no check waits for a CPU
+		checked.checked = true
+		o.measureChecks(o.start("", checked))
+		o.remove("", checked)
 	}
 	if o.wants("update") {
 		old := o.start("", o.service("update", o.updated()))
@@ -285,6 +292,27 @@ func (o *observer) measureCommands(s service) {
 		}
 		o.record(row, median(times))
 	}
+}
+
+// checksFile is the file in which a replica counts its checks.
+const checksFile = "/checks"
+
+// measureChecks records the machine's CPU time for one exec check. That includes a share of what the daemons use at rest.
+func (o *observer) measureChecks(s service) {
+	count := func() (n int) {
+		for _, pid := range o.census.replicas(s.mark) {
+			n += len(read(procFile(pid, "root"+checksFile)))
+		}
+		return n
+	}
+	calm()
+	cpu, before := machineCPU(), count()
+	time.Sleep(o.idle)
+	cpu, checks := machineCPU()-cpu, count()-before
+	if checks == 0 {
+		must(fmt.Errorf("no check of %s has run in %v", s.name, o.idle))
+	}
+	o.record("check", 1000*cpu/float64(checks))
 }
 
 // measureRepair records the time from a fault until a new replica runs. The fault gets the replicas' sleep processes.

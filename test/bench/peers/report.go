@@ -18,7 +18,7 @@ func (s settings) labels() [][2]string {
 		{"cold", fmt.Sprintf("pull %d MiB and start, on 3 machines: s", s.imageMiB)}, {"cold.cpu", "the same: CPU s"},
 		{"kill", "replace after kill -9: s"}, {"loss", "replace after the loss of a machine: s"},
 		{"update", fmt.Sprintf("update %d: s", s.updated())}, {"update.cpu", fmt.Sprintf("update %d: CPU s", s.updated())},
-		{"ps", "ps: ms"}, {"logs", "logs of one replica: ms"}, {"exec", "exec true: ms"},
+		{"ps", "ps: ms"}, {"logs", "logs of one replica: ms"}, {"exec", "exec true: ms"}, {"check", "an exec check: CPU ms"},
 		{"remove", "remove " + n + ": s"}, {"remove.first", "of that, until the first has ended: s"}, {"remove.cpu", "remove " + n + ": CPU s"},
 	}
 }

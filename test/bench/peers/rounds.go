@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -37,7 +38,8 @@ func (s settings) compare(ctx context.Context) (err error) {
 	all := map[string][]sample{}
 	for round := 1; round <= s.rounds; round++ {
 		for _, subject := range subjects {
-			if !listed(s.only, subject.name) || ctx.Err() != nil {
+			lacksBinary := s.base == "" && strings.HasPrefix(subject.name, "base")
+			if !listed(s.only, subject.name) || lacksBinary || ctx.Err() != nil {
 				continue
 			}
 			guest.Progress(fmt.Sprintf("round %d: %s", round, subject.name))
@@ -58,7 +60,8 @@ func (s settings) runObserver(ctx context.Context, name string) (samples []sampl
 	self, err1 := os.Executable()
 	bin, err2 := filepath.Abs(s.mezzo)
 	programs, err3 := filepath.Abs(s.programs)
-	if err := errors.Join(err1, err2, err3); err != nil {
+	base, err4 := filepath.Abs(s.base)
+	if err := errors.Join(err1, err2, err3, err4); err != nil {
 		return nil, err
 	}
 	dir, err := os.MkdirTemp("/var/tmp", "peers")
@@ -68,7 +71,7 @@ func (s settings) runObserver(ctx context.Context, name string) (samples []sampl
 	defer func() {
 		err = errors.Join(err, removeCgroups(context.WithoutCancel(ctx), filepath.Base(dir)), os.RemoveAll(dir))
 	}()
-	cmd := exec.CommandContext(ctx, self, slices.Concat(os.Args[1:], []string{"-observe", name, "-bin", bin})...)
+	cmd := exec.CommandContext(ctx, self, slices.Concat(os.Args[1:], []string{"-observe", name, "-bin", bin, "-base", base})...)
 	cmd.Dir, cmd.Stderr = dir, os.Stderr
 	cmd.Env = []string{"PATH=" + programs + ":/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"}
 	cmd.SysProcAttr = &syscall.SysProcAttr{ // Go makes the mounts private

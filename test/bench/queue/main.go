@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"text/tabwriter"
@@ -36,11 +37,13 @@ type system interface {
 
 func main() {
 	bin := flag.String("bin", "bin/mezzo", "the binary to measure")
+	base := flag.String("base", "", "another binary of mezzo, for the row base; without it that row is left out")
+	only := flag.String("only", allRows, "rows to measure")
 	tasks := flag.Int("tasks", 1000, "elements of the array")
 	slots := flag.Int("slots", 16, "tasks that may run at one time")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := compare(ctx, *bin, load{tasks: *tasks, slots: *slots})
+	err := compare(ctx, *bin, *base, strings.Split(*only, ","), load{tasks: *tasks, slots: *slots})
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
@@ -48,19 +51,30 @@ func main() {
 	}
 }
 
-func compare(ctx context.Context, bin string, l load) error {
+const allRows = "runc,crun,base,slurm,tuned"
+
+func compare(ctx context.Context, bin, base string, only []string, l load) error {
+	for _, key := range only {
+		if !slices.Contains(strings.Split(allRows, ","), key) {
+			return fmt.Errorf("-only: %q is unknown; choose from %s", key, allRows)
+		}
+	}
 	rows := []struct {
-		name  string
-		start func(load) (system, error)
+		key, name string
+		start     func(load) (system, error)
 	}{
-		{"mezzo, with runc", func(l load) (system, error) { return startMezzo(ctx, l, bin, "runc") }},
-		{"mezzo, with crun", func(l load) (system, error) { return startMezzo(ctx, l, bin, "crun") }},
-		{"Slurm, no containers", func(l load) (system, error) { return startSlurm(ctx, l, "") }},
-		{"Slurm, tuned, no containers", func(l load) (system, error) { return startSlurm(ctx, l, tunedSlurm) }},
+		{"runc", "mezzo, with runc", func(l load) (system, error) { return startMezzo(ctx, l, bin, "runc") }},
+		{"crun", "mezzo, with crun", func(l load) (system, error) { return startMezzo(ctx, l, bin, "crun") }},
+		{"base", "the base, with runc", func(l load) (system, error) { return startMezzo(ctx, l, base, "runc") }},
+		{"slurm", "Slurm, no containers", func(l load) (system, error) { return startSlurm(ctx, l, "") }},
+		{"tuned", "Slurm, tuned, no containers", func(l load) (system, error) { return startSlurm(ctx, l, tunedSlurm) }},
 	}
 	w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(w, "%d TASKS, %d AT A TIME\tACCEPTED\tALL ENDED\tTASKS/S\n", l.tasks, l.slots)
 	for _, row := range rows {
+		if !slices.Contains(only, row.key) || row.key == "base" && base == "" {
+			continue
+		}
 		fmt.Fprintln(os.Stderr, "bench:", row.name)
 		accepted, ended, err := measure(ctx, l, row.start)
 		if err != nil {
