@@ -54,6 +54,8 @@ import (
 type Containers interface {
 	runner.Runtime
 	Usage(ctx context.Context, id ids.ContainerID) (isolator.Usage, error)
+	// CPUTime returns only the field CPU of Usage, which is much cheaper.
+	CPUTime(id ids.ContainerID) (time.Duration, error)
 	// PID returns the ID of a running container's first process.
 	PID(ctx context.Context, id ids.ContainerID) (uint32, error)
 	// SweepNetworks releases the addresses that CNI plugins hold for removed containers, until ctx ends.

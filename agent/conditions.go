@@ -14,7 +14,7 @@ import (
 	"mezzo/agent/qos/disk"
 	"mezzo/api/condition"
 	"mezzo/api/link"
-	"mezzo/internal/pause"
+	"mezzo/internal/cadence"
 )
 
 const (
@@ -74,7 +74,7 @@ func (c *conditions) watch(v *health.Reader) {
 	}
 	c.observe(read())
 	c.Go(func() {
-		for pause.For(c.Context(), readingInterval) == nil {
+		for cadence.Wait(c.Context(), readingInterval) == nil {
 			r := read()
 			c.PostResult(func() { c.observe(r) })
 		}
@@ -140,8 +140,6 @@ func (c *conditions) report() {
 func collectImages(ctx context.Context, images Images, interval time.Duration, log *slog.Logger) {
 	collect := time.NewTicker(interval)
 	defer collect.Stop()
-	reclaim := time.NewTicker(reclaimInterval)
-	defer reclaim.Stop()
 	for {
 		var err error
 		select {
@@ -149,7 +147,7 @@ func collectImages(ctx context.Context, images Images, interval time.Duration, l
 			return
 		case <-collect.C:
 			err = images.Collect(ctx)
-		case <-reclaim.C:
+		case <-cadence.After(reclaimInterval):
 			err = images.Reclaim(ctx)
 		}
 		if err != nil && ctx.Err() == nil {

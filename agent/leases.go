@@ -9,6 +9,7 @@ import (
 	"mezzo/agent/masterlink/lease"
 	"mezzo/api/link"
 	"mezzo/containerizer/daemon"
+	"mezzo/internal/cadence"
 )
 
 // The agent renews its leases ten times within the shortest one, but waits at least minRenewPause after each answer. That is
@@ -48,7 +49,7 @@ func (l *leases) renewOn(stream *outbox, isAlive func() bool) {
 		// A task with a shorter lease may arrive meanwhile.
 		for waited := time.Duration(0); waited == 0 || waited < min(shortest, l.Shortest())/renewalsPerLease; waited += minRenewPause {
 			select {
-			case <-time.After(minRenewPause):
+			case <-cadence.After(minRenewPause):
 			case <-stream.done:
 				return
 			}

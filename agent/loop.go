@@ -18,6 +18,7 @@ import (
 	"mezzo/api/checkpoint"
 	"mezzo/api/errs"
 	"mezzo/api/ids"
+	"mezzo/internal/cadence"
 	"mezzo/internal/liveness"
 )
 
@@ -73,8 +74,7 @@ func (l *loop) run(ctx context.Context) error {
 	defer l.Inbox.Close()
 	wake := time.NewTimer(0)
 	defer wake.Stop()
-	sample := time.NewTicker(l.cfg.UsageInterval)
-	defer sample.Stop()
+	sample := cadence.After(l.cfg.UsageInterval)
 	collect := time.NewTicker(l.cfg.DiskWatchInterval)
 	defer collect.Stop()
 	var exitDeadline <-chan time.Time
@@ -101,7 +101,8 @@ func (l *loop) run(ctx context.Context) error {
 		case <-l.journal.retry(): // flush retries the commit
 		case <-wake.C:
 			l.step(core.Tick{})
-		case <-sample.C:
+		case <-sample:
+			sample = cadence.After(l.cfg.UsageInterval)
 			l.pulse.Beat()
 			l.usage.sample()
 		case <-l.disk.due:

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -47,6 +48,8 @@ type usageMeter struct {
 	pool    *poolGuard                          // protects reservations of memory; nil without cgroups
 	io      *ioGuard                            // protects the shares of disks; nil without --io_control=auto
 	stalls  contention.Finder                   // finds the containers that wait because of a neighbour
+
+	sleepers meter.Sleepers // belongs to the worker that takes the samples
 }
 
 // newUsageMeter returns the meter of an agent that offers these resources, with the guards that act on its samples.
@@ -106,8 +109,11 @@ func (m *usageMeter) read(running []ids.ContainerID) samples {
 	ctx, cancel := context.WithTimeout(m.Context(), sampleTimeout)
 	defer cancel()
 	s := samples{containers: make(map[ids.ContainerID]isolator.Usage, len(running))}
+	s.node, s.nodeErr = node.Read(os.DirFS("/proc"))
+	s.node.Used.At = cmp.Or(s.node.Used.At, time.Now()) // it is zero after an error
+	m.sleepers.Begin(s.node.Used)
 	for _, id := range running {
-		u, err := m.daemon.Usage(ctx, id)
+		u, err := m.readContainer(ctx, id)
 		switch {
 		case err == nil:
 			s.containers[id] = u
@@ -118,8 +124,22 @@ func (m *usageMeter) read(running []ids.ContainerID) samples {
 	}
 	m.pool.read(&s)
 	s.ioCaps = m.io.add(s)
-	s.node, s.nodeErr = node.Read(os.DirFS("/proc"))
 	return s
+}
+
+// readContainer returns a sample of one container. For one that sleeps, it reads only the CPU time.
+func (m *usageMeter) readContainer(ctx context.Context, id ids.ContainerID) (isolator.Usage, error) {
+	if u, ok := m.sleepers.Asleep(id); ok {
+		if used, err := m.daemon.CPUTime(id); err == nil && used == u.CPU {
+			u.At = time.Now()
+			return u, nil
+		}
+	}
+	u, err := m.daemon.Usage(ctx, id)
+	if err == nil {
+		m.sleepers.Record(id, u)
+	}
+	return u, err
 }
 
 // handleSamples stores new samples, reports them to the master if a report is due, and updates

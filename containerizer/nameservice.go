@@ -16,7 +16,7 @@ import (
 	"mezzo/containerizer/etcfiles"
 	"mezzo/containerizer/settings"
 	"mezzo/containerizer/tasknet"
-	"mezzo/internal/pause"
+	"mezzo/internal/cadence"
 	"mezzo/network/dns/zone"
 )
 
@@ -154,7 +154,7 @@ const nameServicePoll = time.Second
 // containers, until ctx ends.
 func (c *Containerizer) FollowNameService(ctx context.Context) {
 	failing := false
-	for pause.For(ctx, nameServicePoll) == nil {
+	for cadence.Wait(ctx, nameServicePoll) == nil {
 		err := c.etc.Refresh()
 		if err != nil && !failing {
 			c.log.Warn("can't update /etc/resolv.conf or /etc/hosts of containers; retrying", "err", err)

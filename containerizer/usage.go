@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"time"
 
 	"mezzo/api/errs"
 	"mezzo/api/ids"
 	"mezzo/isolator"
+	"mezzo/isolator/cgroups1"
 )
 
 // Usage returns a container's current resource usage, as measured by the isolators. If no isolator
@@ -29,6 +31,16 @@ func (c *Containerizer) Usage(ctx context.Context, id ids.ContainerID) (isolator
 		c.log.Debug("cannot measure the container's network", "container_id", id, "err", err)
 	}
 	return u, nil
+}
+
+// CPUTime returns the field CPU of a container's Usage. It reads one file, and never asks containerd. After any error, the
+// caller should assume that the container has run.
+func (c *Containerizer) CPUTime(id ids.ContainerID) (time.Duration, error) {
+	used, err := c.isolators.CPUTime(id)
+	if errors.Is(err, errs.Unsupported) {
+		return cgroups1.CPUTime(cgroups1.MountPoint, filepath.Join("/", c.cfg.Namespace, string(id)))
+	}
+	return used, err
 }
 
 // PID returns the ID of a container's first process.

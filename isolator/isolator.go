@@ -2,6 +2,7 @@ package isolator
 
 import (
 	"context"
+	"time"
 
 	specs "github.com/opencontainers/runtime-spec/specs-go"
 
@@ -38,6 +39,10 @@ type (
 	// container it returns errs.NotFound, never zeros.
 	Reporter interface {
 		Usage(ctx context.Context, id ids.ContainerID, u *Usage) error
+	}
+	// CPUReporter returns only Usage.CPU, at a fraction of the cost of a whole sample.
+	CPUReporter interface {
+		CPUTime(id ids.ContainerID) (time.Duration, error)
 	}
 	// Explainer returns the limit that killed a container, or nil if none did. Explain is called
 	// after the container has exited and before Cleanup. The agent may have restarted since Prepare,

@@ -23,14 +23,15 @@ type Set struct {
 	isolators []Isolator // in the order of Prepare
 
 	// For each optional interface, the isolators that implement it, in the same order.
-	starters   []named[Starter]
-	updaters   []named[Updater]
-	reporters  []named[Reporter]
-	explainers []named[Explainer]
-	killers    []named[Killer]
-	recoverers []named[Recoverer]
-	lenders    []named[Lender]
-	chargers   []named[Charger]
+	starters     []named[Starter]
+	updaters     []named[Updater]
+	reporters    []named[Reporter]
+	cpuReporters []named[CPUReporter]
+	explainers   []named[Explainer]
+	killers      []named[Killer]
+	recoverers   []named[Recoverer]
+	lenders      []named[Lender]
+	chargers     []named[Charger]
 }
 
 // named pairs an isolator, as the optional interface T, with its name for error messages.
@@ -53,6 +54,7 @@ func NewSet(isolators ...Isolator) (*Set, error) {
 		s.starters = appendIfImplements(s.starters, i)
 		s.updaters = appendIfImplements(s.updaters, i)
 		s.reporters = appendIfImplements(s.reporters, i)
+		s.cpuReporters = appendIfImplements(s.cpuReporters, i)
 		s.explainers = appendIfImplements(s.explainers, i)
 		s.killers = appendIfImplements(s.killers, i)
 		s.recoverers = appendIfImplements(s.recoverers, i)
@@ -145,6 +147,16 @@ func (s *Set) Usage(ctx context.Context, id ids.ContainerID) (Usage, error) {
 		}
 	}
 	return u, nil
+}
+
+// CPUTime returns the CPU time that the container has used.
+//
+// Errors: errs.Unsupported if no isolator is a CPUReporter.
+func (s *Set) CPUTime(id ids.ContainerID) (time.Duration, error) {
+	if len(s.cpuReporters) == 0 {
+		return 0, errs.Unsupported
+	}
+	return s.cpuReporters[0].impl.CPUTime(id)
 }
 
 // Explain returns the limit that killed the container, or nil if none did. The first isolator that

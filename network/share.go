@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"mezzo/api/ledger"
+	"mezzo/internal/cadence"
 	"mezzo/network/datapath"
 	"mezzo/network/wiring"
 )
@@ -34,7 +35,7 @@ func (n *Network) checkAddresses(tenant string) error {
 // It reads the flows only while the table is half full, and during at most half of the time.
 func (n *Network) keepSharing(ctx context.Context) {
 	var full map[wiring.Share]bool
-	for pause := n.cfg.Period / 5; rest(ctx, pause); {
+	for took := time.Duration(0); rest(ctx, max(cadence.Next(n.round()), took)); {
 		began, before := time.Now(), full
 		flows, size := datapath.FlowTable()
 		size = cmp.Or(n.cfg.MaxFlows, size)
@@ -55,7 +56,7 @@ func (n *Network) keepSharing(ctx context.Context) {
 		if sweep := counts != nil && counts.Orphans > wiring.SmallShare(size); sweep || len(full)+len(before) > 0 {
 			n.setFull(full, sweep)
 		}
-		pause = max(n.cfg.Period/5, time.Since(began))
+		took = time.Since(began)
 	}
 }
 

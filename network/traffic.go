@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"mezzo/internal/cadence"
 	"mezzo/network/datapath"
 	"mezzo/network/wiring"
 )
@@ -21,14 +22,13 @@ func (n *Network) round() time.Duration { return n.cfg.Period / 5 }
 
 // keepReaching pings the peers that are in use, and routes around those that don't answer.
 func (n *Network) keepReaching(ctx context.Context) {
-	tick := time.NewTicker(n.round())
-	defer tick.Stop()
-	for {
+	for tick := cadence.After(n.round()); ; {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-tick:
 		}
+		tick = cadence.After(n.round()) // now, so that a round that waits for its pings does not skip the next
 		own, due := n.peersToPing()
 		var results map[netip.Prefix]wiring.Echo
 		if len(due) > 0 {
@@ -129,7 +129,7 @@ func (n *Network) checkConnections() (v wiring.Verdicts, flows int, err error) {
 func (n *Network) keepRenewing(ctx context.Context) {
 	var last time.Time
 	flows := 0
-	for rest(ctx, n.round()) { // an administrator may shorten the timeouts
+	for cadence.Wait(ctx, n.round()) == nil { // an administrator may shorten the timeouts
 		place, started := n.startedPlace()
 		if !started {
 			continue

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"mezzo/internal/cadence"
 	"mezzo/network/datapath"
 	"mezzo/network/view"
 	"mezzo/network/wiring"
@@ -75,8 +76,7 @@ func rest(ctx context.Context, d time.Duration) bool {
 
 // keepRepaired undoes what other programs do to the network, and retries what has failed.
 func (n *Network) keepRepaired(ctx context.Context) {
-	tick := time.NewTicker(n.cfg.Period)
-	defer tick.Stop()
+	tick := cadence.After(n.cfg.Period)
 	untilCheck := roundsPerCheck
 	for {
 		select {
@@ -86,7 +86,8 @@ func (n *Network) keepRepaired(ctx context.Context) {
 			n.repair(false /* checkRange */)
 			untilCheck = 1
 			rest(ctx, n.cfg.Period/50) // another program may be as stubborn
-		case <-tick.C:
+		case <-tick:
+			tick = cadence.After(n.cfg.Period)
 			if untilCheck == 1 {
 				wake(n.upkeep.firewall)
 			}
@@ -159,7 +160,7 @@ func (n *Network) takeStale() (wiring.Stale, bool) {
 // keepProbing finds out whether the tunnel to other agents works, also for packets of full size.
 func (n *Network) keepProbing(ctx context.Context) {
 	var paths wiring.Paths
-	for rest(ctx, n.cfg.Period) {
+	for cadence.Wait(ctx, n.cfg.Period) == nil {
 		place, peers, mtu := n.activePeers()
 		if due := paths.Next(peers); len(due) > 0 {
 			results, err := datapath.Probe(ctx, place.Subnet, due, mtu, min(n.cfg.Period, 2*time.Second))

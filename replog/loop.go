@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"mezzo/internal/cadence"
 	"mezzo/replog/paxos"
 	"mezzo/replog/wal"
 )
@@ -87,10 +88,10 @@ func (lp *loop) run(ctx context.Context) {
 	sendCtx, cancel := context.WithCancel(context.Background())
 	defer close(lp.log.ended)
 	defer cancel()
-	ticker := time.NewTicker(lp.log.cfg.Tick)
+	ticker := time.NewTicker(lp.log.cfg.Tick) // stopped while the core rests
 	defer ticker.Stop()
-	durableMark := time.NewTicker(markInterval)
-	defer durableMark.Stop()
+	var rest <-chan time.Time // replaces the ticker while the core rests; otherwise nil
+	durableMark := cadence.After(markInterval)
 	// Connect to the peers now: during an election, a new connection would wait behind those of all agents.
 	for _, m := range lp.core.State().Members.Members {
 		if m.Addr != lp.log.cfg.Addr && m.Addr != paxos.UnknownAddr {
@@ -114,7 +115,10 @@ func (lp *loop) run(ctx context.Context) {
 			lp.handleSaved()
 		case <-ticker.C:
 			lp.retry() // resumes saving after the disk was full
-		case <-durableMark.C:
+		case <-rest:
+			rest = cadence.After(paxos.RestTicks * lp.log.cfg.Tick)
+		case <-durableMark:
+			durableMark = cadence.After(markInterval)
 			_ = lp.log.wal.SyncDurableMark() // the WAL reports a failure by Deps.Fatal
 		case <-ctx.Done():
 			lp.shutdown(sendCtx)
@@ -137,6 +141,14 @@ func (lp *loop) run(ctx context.Context) {
 		}
 		lp.tick()
 		lp.processReady(sendCtx)
+		switch resting := lp.core.Resting() && !lp.stalled; {
+		case resting && rest == nil:
+			ticker.Stop()
+			rest = cadence.After(paxos.RestTicks * lp.log.cfg.Tick)
+		case !resting && rest != nil:
+			ticker.Reset(lp.log.cfg.Tick)
+			rest = nil
+		}
 	}
 }
 
@@ -145,9 +157,10 @@ func (lp *loop) tick() { lp.core.Tick(uint64(time.Since(lp.started) / lp.log.cfg
 
 // receive passes a message of another replica to the core. An Accept grants a lease, so it needs the present time. With
 // the time from before a stall of this process, the lease would end while the leader still relies on it. Other messages
-// keep the old time, so that a stalled leader reads the answers of its voters before it gives up on them.
+// keep the old time, so that a stalled leader reads the answers of its voters before it gives up on them. A core that
+// rests has no such voters, and its old time would cut a new replica's trial short.
 func (lp *loop) receive(m paxos.Message) {
-	if m.Type == paxos.Accept {
+	if m.Type == paxos.Accept || lp.core.Resting() {
 		lp.tick()
 	}
 	lp.core.Step(m)

@@ -9,6 +9,7 @@ import (
 
 	"mezzo/access/authority"
 	"mezzo/api/errs"
+	"mezzo/internal/cadence"
 )
 
 // ticksPerInterval is how many times Follow checks for work during the interval between two reports
@@ -58,7 +59,7 @@ func (g *Registrar) Follow(ctx context.Context, l Log) {
 			reportAt = now.Add(wait)
 		}
 		select {
-		case <-time.After(g.cfg.Interval / ticksPerInterval):
+		case <-cadence.After(g.cfg.Interval / ticksPerInterval):
 		case <-ctx.Done():
 			return
 		}

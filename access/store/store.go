@@ -21,6 +21,7 @@ import (
 	"mezzo/access/password"
 	"mezzo/api/errs"
 	"mezzo/internal/atomicfile"
+	"mezzo/internal/cadence"
 	"mezzo/internal/pause"
 )
 
@@ -141,9 +142,9 @@ func (st *Store) Run(ctx context.Context) {
 		defer time.AfterFunc(awaitTimeout/2, st.setReady).Stop()
 	}
 	lastErr := ""
-	for lookedAt := time.Now(); ; {
-		if time.Since(lookedAt) >= fileInterval {
-			lookedAt = time.Now()
+	for lookAt := time.Now().Add(cadence.Next(fileInterval)); ; {
+		if now := time.Now(); !now.Before(lookAt) {
+			lookAt = now.Add(cadence.Next(fileInterval))
 			if st.files.reload() {
 				st.preview()
 			}
@@ -153,7 +154,7 @@ func (st *Store) Run(ctx context.Context) {
 			st.cfg.Log.Warn("the logins and rules can't be stored yet; retrying", "err", err)
 		}
 		lastErr = fmt.Sprint(err)
-		wait := fileInterval
+		wait := time.Until(lookAt)
 		select {
 		case <-st.ready:
 		default:

@@ -12,6 +12,7 @@ import (
 	"mezzo/api/reasons"
 	"mezzo/client/leader"
 	"mezzo/client/mesoshttp"
+	"mezzo/internal/cadence"
 	"mezzo/internal/liveness"
 	"mezzo/internal/pause"
 )
@@ -127,7 +128,7 @@ func (s *session) silentFor(limit time.Duration) bool {
 
 // watch abandons the session when there is evidence that it is dead.
 func (s *session) watch(finder *leader.Finder) {
-	for pause.For(s.ctx, fastHeartbeat/2) == nil && !s.ended.Load() {
+	for cadence.Wait(s.ctx, fastHeartbeat/2) == nil && !s.ended.Load() {
 		if d, _ := s.quiet(); d < min(suspectAfter, s.limits.Load().always) {
 			continue
 		}

@@ -13,6 +13,7 @@ import (
 	"mezzo/api/errs"
 	wire "mezzo/api/mesos/v1/scheduler"
 	"mezzo/client/scheduler/followup"
+	"mezzo/internal/cadence"
 )
 
 const (
@@ -43,13 +44,13 @@ func (c *Client) runSession(ctx context.Context, addr string, h *Handler) (subsc
 	}
 	s := c.open(ctx, addr, body)
 	defer c.leave(s)
-	followUp := time.NewTicker(followUpInterval)
-	defer followUp.Stop()
+	followUp := cadence.After(followUpInterval)
 	followedUp := time.Now()
 	for s.ctx.Err() == nil {
 		select {
 		case <-s.ctx.Done():
-		case <-followUp.C:
+		case <-followUp:
+			followUp = cadence.After(followUpInterval)
 			// Unhandled events may contain the answers, so they come first, but not forever.
 			if subscribed && (len(s.events) == 0 || time.Since(followedUp) > c.cfg.CallTimeout) {
 				c.followUp(ctx, s)

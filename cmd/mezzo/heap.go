@@ -6,7 +6,7 @@ import (
 	"runtime/metrics"
 	"time"
 
-	"mezzo/internal/pause"
+	"mezzo/internal/cadence"
 )
 
 // By default, Go lets a heap double between two garbage collections. A master with a large heap collects after
@@ -25,7 +25,7 @@ func gcPercent(live uint64) int {
 // limitHeapGrowth keeps GOGC at gcPercent until ctx ends.
 func limitHeapGrowth(ctx context.Context) {
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
-	for current := 100; pause.For(ctx, time.Second) == nil; {
+	for current := 100; cadence.Wait(ctx, time.Second) == nil; {
 		metrics.Read(live)
 		if percent := gcPercent(live[0].Value.Uint64()); percent != current { // SetGCPercent stops all goroutines for a moment
 			debug.SetGCPercent(percent)

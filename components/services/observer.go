@@ -18,6 +18,7 @@ import (
 	"mezzo/api/usage"
 	"mezzo/api/volumes"
 	"mezzo/components/services/core/event"
+	"mezzo/internal/cadence"
 	"mezzo/internal/pause"
 )
 
@@ -119,7 +120,7 @@ func (o *observer) run(ctx context.Context) {
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(min(max(minObserveInterval, restFactor*took), maxObserveInterval)):
+		case <-time.After(min(max(cadence.Next(minObserveInterval), restFactor*took), maxObserveInterval)):
 			continue
 		case <-o.urgent:
 		case <-o.term.master.Judged():

@@ -8,6 +8,7 @@ import (
 	"mezzo/api/ledger"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/components/views/catalog"
+	"mezzo/internal/cadence"
 	"mezzo/internal/lanes"
 	"mezzo/internal/pause"
 )
@@ -82,6 +83,8 @@ func (t *term) run() {
 		interval := min(max(minIdleInterval, rows*idleIntervalPerRow), maxIdleInterval)
 		if t.watches.All() > 0 {
 			interval = max(minWatchedInterval, rows*agePerRow)
+		} else if interval == minIdleInterval {
+			interval = cadence.Next(interval)
 		}
 		select {
 		case <-t.ctx.Done():

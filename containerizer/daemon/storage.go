@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"mezzo/api/errs"
+	"mezzo/internal/cadence"
 	"mezzo/internal/diskspace"
-	"mezzo/internal/pause"
 )
 
 // storage is where containerd keeps its data.
@@ -58,6 +58,6 @@ func (s storage) keepReserve(ctx context.Context) {
 				sizes[path] = st.Size()
 			}
 		}
-		_ = pause.For(ctx, reserveInterval)
+		_ = cadence.Wait(ctx, reserveInterval)
 	}
 }

@@ -12,6 +12,8 @@ import (
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"mezzo/internal/cadence"
 )
 
 // No fixed deadline suits both a frozen containerd and a machine that is 60 times slower than usual.
@@ -63,8 +65,7 @@ func (d *Daemon) Silence() time.Duration {
 
 // run pings containerd until ctx ends. One ping is outstanding at a time, and a late answer counts.
 func (w *watchdog) run(ctx context.Context, c *containerd.Client) {
-	tick := time.NewTicker(pingInterval)
-	defer tick.Stop()
+	tick := cadence.After(pingInterval)
 	var pings sync.WaitGroup
 	defer pings.Wait()
 	answer := make(chan error, 1)
@@ -75,7 +76,8 @@ func (w *watchdog) run(ctx context.Context, c *containerd.Client) {
 		case err := <-answer:
 			outstanding = false
 			w.count(err == nil)
-		case <-tick.C:
+		case <-tick:
+			tick = cadence.After(pingInterval)
 			if outstanding {
 				w.count(false)
 				continue

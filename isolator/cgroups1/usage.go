@@ -27,7 +27,7 @@ const tick = time.Second / 100
 //
 // Errors: fs.ErrNotExist if there is no such cgroup, as on a host with cgroups v2.
 func Usage(mountPoint, path string) (isolator.Usage, error) {
-	r := reader{mountPoint: mountPoint, path: path}
+	r := reader{mountPoint: mountPoint, path: path, buf: make([]byte, 4<<10)} // memory.stat has about 1 KiB
 	u := isolator.Usage{At: time.Now()}
 	var user, system, throttled, inactive uint64
 	u.MemPeakBytes = r.number("memory", "memory.max_usage_in_bytes")
@@ -50,11 +50,18 @@ func Usage(mountPoint, path string) (isolator.Usage, error) {
 	return u, nil
 }
 
+// CPUTime reads only Usage.CPU. Its errors are those of Usage.
+func CPUTime(mountPoint, path string) (time.Duration, error) {
+	r := reader{mountPoint: mountPoint, path: path, buf: make([]byte, 32)}
+	used := r.required("cpuacct", "cpuacct.usage")
+	return time.Duration(used), r.err
+}
+
 // reader reads the files of one cgroup.
 type reader struct {
 	mountPoint, path string
-	err              error         // the first failure
-	buf              [4 << 10]byte // holds one file at a time; memory.stat has about 1 KiB
+	err              error  // the first failure
+	buf              []byte // holds one file at a time
 }
 
 // read returns the content of a file, or nil if it is missing or unreadable. It needs half the system calls of os.ReadFile.
@@ -65,7 +72,7 @@ func (r *reader) read(controller, name string) []byte {
 	}
 	n := 0
 	if err == nil {
-		n, err = unix.Read(fd, r.buf[:])
+		n, err = unix.Read(fd, r.buf)
 		unix.Close(fd)
 	}
 	if err != nil {

@@ -222,6 +222,19 @@ func (i *Isolator) Usage(_ context.Context, id ids.ContainerID, u *isolator.Usag
 	return d.usage(u)
 }
 
+// CPUTime reads only the CPU time of a container or of a task group.
+func (i *Isolator) CPUTime(id ids.ContainerID) (time.Duration, error) {
+	d, err := i.findContainerOrGroup(id)
+	if err != nil {
+		return 0, err
+	}
+	r, err := d.open()
+	if err != nil {
+		return 0, err
+	}
+	return r.cpuTime()
+}
+
 // Explain returns a Limitation if the domain's counters show that the container was OOM-killed.
 func (i *Isolator) Explain(_ context.Context, id ids.ContainerID) (*isolator.Limitation, error) {
 	d, err := i.findContainerOrGroup(id)

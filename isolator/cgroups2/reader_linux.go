@@ -157,6 +157,15 @@ func (r *reader) read(u *isolator.Usage) error {
 	return nil
 }
 
+// cpuTime returns Usage.CPU.
+func (r *reader) cpuTime() (time.Duration, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var u isolator.Usage
+	err := r.readFile(cpuStat, &u)
+	return u.CPU, err
+}
+
 // largestSample returns the sample with the highest memory use so far.
 func (r *reader) largestSample() memorySample {
 	r.mu.Lock()

@@ -10,7 +10,7 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/client/election"
-	"mezzo/internal/pause"
+	"mezzo/internal/cadence"
 	"mezzo/master"
 	"mezzo/replog"
 	"mezzo/replog/state"
@@ -87,7 +87,7 @@ func (e *Ensemble) watch(ctx context.Context) {
 
 // watchMasters keeps masters up to date.
 func (e *Ensemble) watchMasters(ctx context.Context) {
-	for pause.For(ctx, time.Second) == nil {
+	for cadence.Wait(ctx, time.Second) == nil {
 		e.readMasters(ctx)
 	}
 }

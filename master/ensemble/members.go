@@ -11,6 +11,7 @@ import (
 	"mezzo/api/errs"
 	api "mezzo/api/replog"
 	"mezzo/internal/atomicfile"
+	"mezzo/internal/cadence"
 	"mezzo/internal/pause"
 	"mezzo/replog"
 )
@@ -59,7 +60,7 @@ func (e *Ensemble) RecordMasters(path string, listed []string) {
 	}
 	record()
 	e.watchers.Go(func() {
-		for pause.For(e.ctx, time.Second) == nil {
+		for cadence.Wait(e.ctx, time.Second) == nil {
 			record()
 		}
 	})

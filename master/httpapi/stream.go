@@ -8,6 +8,7 @@ import (
 
 	"mezzo/api/codec"
 	"mezzo/api/recordio"
+	"mezzo/internal/cadence"
 	"mezzo/master/outbox"
 )
 
@@ -77,7 +78,7 @@ type eventWriter[M any] interface {
 // serve writes events and heartbeats until the queue is closed or the client is gone. It
 // returns the reason with which the queue was closed, or the error of the connection.
 func serve[M any](r *http.Request, events *outbox.Queue[M], s eventWriter[M], interval time.Duration) error {
-	heartbeat := time.NewTicker(interval)
+	heartbeat := time.NewTimer(interval)
 	defer heartbeat.Stop()
 	defer events.Sent()
 	end := func(reason error) error {
@@ -91,6 +92,11 @@ func serve[M any](r *http.Request, events *outbox.Queue[M], s eventWriter[M], in
 		case <-r.Context().Done():
 			return r.Context().Err()
 		case <-heartbeat.C:
+			wait := interval // the slow ones keep the pace that SUBSCRIBED has announced
+			if interval == fastHeartbeat {
+				wait = cadence.Next(interval)
+			}
+			heartbeat.Reset(wait)
 			if err := s.heartbeat(); err != nil {
 				return err
 			}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mezzo/api/errs"
+	"mezzo/internal/cadence"
 	"mezzo/internal/liveness"
 )
 
@@ -45,7 +46,11 @@ func (l *Loop) AwaitStuck(ctx context.Context, limit time.Duration) error {
 		steps := l.steps.Load()
 		check, cancel := context.WithTimeout(ctx, limit/stuckChecks)
 		answered := l.Ping(check) == nil
-		<-check.Done()
+		if answered {
+			_ = cadence.Wait(ctx, limit/stuckChecks) // the switch handles the end of ctx
+		} else {
+			<-check.Done()
+		}
 		cancel()
 		switch {
 		case ctx.Err() != nil:

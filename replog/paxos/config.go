@@ -63,6 +63,9 @@ const (
 	staleTicks = 4 * helloTicks
 	// trialTicks is how long a learner must have been in contact before it can become a voter.
 	trialTicks = 2 * staleTicks
+	// RestTicks is the longest time between two Ticks of a replica that rests (see Core.Resting). Its lease lasts for trialTicks, so
+	// its process may stall for as long as that of any other leader.
+	RestTicks = trialTicks - DefaultLeaseTicks
 	// graceTicks is how long a replica that was paused gets to read its queued messages before it
 	// concludes that the leader has failed.
 	graceTicks = 4

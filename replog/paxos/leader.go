@@ -172,6 +172,9 @@ func (c *Core) LeaseEnd() uint64 {
 	if b, _ := c.Elected(); b == 0 {
 		return 0
 	}
+	if c.Resting() { // a replica that makes contact now gets no vote before the end of its trial
+		return c.now + trialTicks
+	}
 	if c.alone() {
 		return c.now + c.cfg.LeaseTicks - skewTicks
 	}
@@ -179,6 +182,15 @@ func (c *Core) LeaseEnd() uint64 {
 		return s + c.cfg.LeaseTicks - skewTicks
 	}
 	return 0
+}
+
+// Resting reports whether replica c leads a log that has no other replica, and expects none. It then needs a Tick only every
+// RestTicks, to renew its lease, and before each message.
+func (c *Core) Resting() bool {
+	if b, _ := c.Elected(); b == 0 || c.changing || len(c.learners) > 0 {
+		return false
+	}
+	return c.alone() && c.cfg.Voters == 1 && c.state.Members.Members[0].Addr == c.cfg.Addr
 }
 
 // contactEnd returns the tick at which the leader loses contact with its quorum unless more answers

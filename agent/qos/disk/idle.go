@@ -12,6 +12,7 @@ import (
 
 	"mezzo/agent/qos/disk/space"
 	"mezzo/agent/volume"
+	"mezzo/internal/cadence"
 	"mezzo/internal/pause"
 	"mezzo/internal/tenantfs"
 )
@@ -87,7 +88,7 @@ func (v *idleVolumes) update(existing map[string]*idleVolume) map[string]*idleVo
 // watchIdleVolumes measures each named volume, and what steps keep for it, once after each use, until ctx ends. It takes at most
 // a tenth of a CPU.
 func (m *Manager) watchIdleVolumes(ctx context.Context) {
-	for cost := time.Duration(0); pause.For(ctx, max(min(m.cfg.Interval, 2*time.Second), 10*cost)) == nil; {
+	for cost := time.Duration(0); pause.For(ctx, max(cadence.Next(min(m.cfg.Interval, 2*time.Second)), 10*cost)) == nil; {
 		began := time.Now()
 		if m.cfg.Stored != nil {
 			stored := m.cfg.Stored()

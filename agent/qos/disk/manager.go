@@ -31,6 +31,7 @@ import (
 	"mezzo/agent/qos/disk/space"
 	"mezzo/agent/sandbox"
 	"mezzo/api/ids"
+	"mezzo/internal/cadence"
 	"mezzo/internal/diskspace"
 	"mezzo/internal/tenantfs"
 )
@@ -50,6 +51,8 @@ type Config struct {
 
 	// FindLayer returns the directory with a container's changes to the files of its image, or "".
 	FindLayer func(context.Context, ids.ContainerID) (string, error)
+	// CPUTime returns the CPU time that a container has used. It must be quick, and may be nil.
+	CPUTime func(ids.ContainerID) (time.Duration, error)
 	// Stored returns the size of the snapshots that each principal has on this agent. It may be slow, or nil.
 	Stored func() map[string]space.Use
 	// Exceeded is called after each measurement of a container that exceeds its limit.
@@ -158,6 +161,7 @@ type entry struct {
 	Target
 	last      measurement  // zero before the first
 	measuring time.Time    // when the measurement that is under way began; zero if there is none
+	checked   time.Time    // when the Manager last found that it has not run since that measurement
 	mostRoom  int64        // the most bytes that were free since the newest measurement began
 	pledged   bool         // see space.Container
 	extension *extension   // nil unless its files are extended
@@ -257,7 +261,11 @@ func (m *Manager) Run(ctx context.Context) {
 		case found := <-m.measured:
 			m.record(ctx, found)
 		}
-		timer.Reset(m.step(ctx))
+		wait := m.step(ctx)
+		if wait == slowestPace {
+			wait = cadence.Next(wait)
+		}
+		timer.Reset(wait)
 	}
 }
 
@@ -345,13 +353,16 @@ func changesStatus(before, after space.Decision) bool {
 	return isShort || !sameShares || !samePledges
 }
 
+// slowestPace is the longest time between two readings of the free space.
+const slowestPace = time.Second
+
 // pace returns the time between two readings of the free space. The time is short enough to catch the fastest writes to the
 // page cache, and the fastest creation of files. If a container has a reservation and the free space has fallen recently, the
 // time is at most a quarter of a second, because fallocate can fill any disk at once. An idle agent wakes up less often.
 func (m *Manager) pace(now time.Time, disk diskspace.Space) time.Duration {
 	const fastest, quietAfter = 50 * time.Millisecond, 5 * time.Second
 	const bytesPerMilli, filesPerMilli = 4 << 20, 200
-	slowest := time.Second
+	slowest := slowestPace
 	switch {
 	case m.quotas.unfinished:
 		return fastest

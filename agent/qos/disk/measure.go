@@ -17,8 +17,9 @@ import (
 type measurement struct {
 	container    ids.ContainerID
 	began, ended time.Time
-	err          error // why a part is missing
-	limitBytes   int64 // of the target when the measurement began
+	err          error         // why a part is missing
+	limitBytes   int64         // of the target when the measurement began
+	cpu          time.Duration // the target's CPU time when the measurement began; 0 if it is unknown
 
 	total    tenantfs.Use            // what counts towards its limit
 	local    tenantfs.Use            // the part of total that is on the disk of the work_dir
@@ -30,6 +31,7 @@ type measurement struct {
 // measure adds up what a target uses. It runs in a worker.
 func (m *Manager) measure(ctx context.Context, t Target, began time.Time) measurement {
 	found := measurement{container: t.Container, began: began, limitBytes: t.LimitBytes, volumes: make(map[string]tenantfs.Use)}
+	found.cpu = m.cpuTime(t)
 	add := func(use tenantfs.Use, local bool, err error) {
 		found.total = found.total.Plus(use)
 		if local {
@@ -150,11 +152,41 @@ func (m *Manager) startMeasurements(ctx context.Context, now time.Time, room int
 	}
 }
 
+// maxSkipped is the number of intervals after which even a target that has not run is measured, because others can write its files.
+const maxSkipped = 4
+
+// hasChanged reports whether a target has run, or has got a new limit, since its last measurement began. If not, it sets e.checked.
+func (m *Manager) hasChanged(e *entry, now time.Time) bool {
+	if e.last.cpu == 0 || e.last.err != nil || e.last.limitBytes != e.LimitBytes || m.cpuTime(e.Target) != e.last.cpu {
+		return true
+	}
+	e.checked = now
+	return false
+}
+
+// cpuTime returns the CPU time of a target's containers; 0 if it is unknown.
+func (m *Manager) cpuTime(t Target) (sum time.Duration) {
+	if m.cfg.CPUTime == nil || t.IsGroup || len(t.Volumes) > 0 { // other containers write to such directories
+		return 0
+	}
+	for _, member := range t.Members {
+		used, err := m.cfg.CPUTime(member.Container)
+		if err != nil {
+			return 0
+		}
+		sum += used
+	}
+	return sum
+}
+
 // isDue reports whether a target must be measured now. The pause between two measurements grows with their cost.
 func (m *Manager) isDue(e *entry, now time.Time, room int64) bool {
 	cost, idle := e.last.ended.Sub(e.last.began), now.Sub(e.last.ended)
+	routine := max(m.cfg.Interval, 10*cost)
 	switch {
-	case e.last.began.IsZero() || idle >= max(m.cfg.Interval, 10*cost):
+	case e.last.began.IsZero() || idle >= max(maxSkipped*m.cfg.Interval, routine):
+		return true
+	case idle >= routine && now.Sub(e.checked) >= m.cfg.Interval && m.hasChanged(e, now):
 		return true
 	case e.last.began.Before(m.decision.MeasureAfter):
 		return e.stopped || idle >= cost
