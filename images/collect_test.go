@@ -23,8 +23,7 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// smallStore is a Store whose containerd has about 50 MB of disk, with a registry. An image takes twice
-// its size there: once as content, and once unpacked.
+// smallStore is a Store whose containerd has about 50 MB of disk, with a registry.
 type smallStore struct {
 	*images.Store
 	t        *testing.T
@@ -94,9 +93,9 @@ func (s *smallStore) free() float64 {
 func TestCollect(t *testing.T) {
 	s := newSmallStore(t)
 	s.restart(images.Config{Headroom: 0.01, PruneGrace: time.Nanosecond})
-	end := s.start("a", 4)
-	s.start("b", 4)()
-	s.start("c", 4)()
+	end := s.start("a", 8)
+	s.start("b", 8)()
+	s.start("c", 8)()
 	end() // a was pulled first, but used last
 	s.must(s.Collect(t.Context()))
 	s.expect("mezzo", "a b c")
@@ -108,7 +107,7 @@ func TestCollect(t *testing.T) {
 	// An image that fits, but leaves too little for its container, displaces another.
 	needed := s.free() - 0.05
 	s.restart(images.Config{Headroom: 0.01, Roomy: func(d diskspace.Space) bool { return d.Free() > needed }})
-	s.start("d", 4)
+	s.start("d", 8)
 	s.expect("mezzo", "a d")
 }
 
@@ -147,18 +146,18 @@ func TestCollectSpares(t *testing.T) {
 func TestPullMakesRoom(t *testing.T) {
 	s := newSmallStore(t)
 	s.restart(images.Config{Headroom: images.DefaultHeadroom})
-	s.start("old", 9)()
+	s.start("old", 24)()
 	ctx := namespaces.WithNamespace(t.Context(), "mezzo")
 	lease, err := s.daemon.Client().LeasesService().Create(ctx, leases.WithRandomID(), leases.WithLabel("mezzo/fetcher", "agent"))
 	s.must(err)
 	blob := make([]byte, 20<<20)
 	s.must(content.WriteBlob(leases.WithLease(ctx, lease.ID), s.daemon.Client().ContentStore(), "left", bytes.NewReader(blob),
 		ocispec.Descriptor{Digest: digest.FromBytes(blob), Size: int64(len(blob))}))
-	s.start("new", 18)
+	s.start("new", 36)
 	s.expect("mezzo", "new")
 
 	before := s.free()
-	if _, err := s.ensure("huge", 20); !errors.Is(err, errs.Exhausted) {
+	if _, err := s.ensure("huge", 40); !errors.Is(err, errs.Exhausted) {
 		t.Errorf("got %v, want errs.Exhausted", err)
 	}
 	if after := s.free(); after < before-0.05 {

@@ -23,7 +23,7 @@
 //
 // # Invariants
 //
-//  1. An image gets its name only after every byte was checked against its digest.
+//  1. An image gets its name only after every byte was checked against its digest, and is on the disk.
 //  2. There is one fetch per reference, principal and Credentials at a time, and later callers wait for it. A
 //     fetch is cancelled when no caller waits for it any more.
 //  3. containerd deletes content unless an image or a containerd lease refers to it. So each fetch
@@ -31,7 +31,8 @@
 //  4. An image from an archive never replaces one from a registry: their names differ.
 //  5. A Store removes no image between Ensure and Unpin, if Pin follows within Config.PruneGrace.
 //  6. A Requester gets only content that it could have pulled itself, or has pulled earlier (see proof.go).
-//  7. containerd unpacks only layers that the Store has read, and found to be within Config.Unpack (see guard.go).
+//  7. Each entry of a layer is admitted before it is written (see budget.go). A layer gets a snapshot only after it has been
+//     verified and synced (see unpack.go).
 //  8. Each answer of a registry has a bound (see answers.go), and so has all JSON before it is decoded (see shape.go).
 //
 // Each fetch runs in its own goroutine. Package transfer decides when a pull has stalled, and how often

@@ -32,11 +32,15 @@ func classify(err error) error {
 	if class == nil {
 		return err
 	}
-	// After a typo, containerd's text only repeats the name, several times.
-	if (sentence == missingSentence || sentence == deniedSentence) && strings.Contains(err.Error(), "failed to resolve reference") {
+	return fmt.Errorf("%s: %w: %w", sentence, err, class)
+}
+
+// classifyResolve is like classify, for the first request of a pull. After a typo, containerd's text only repeats the name.
+func classifyResolve(err error) error {
+	if sentence, class := explain(err); !hasClass(err) && (sentence == missingSentence || sentence == deniedSentence) {
 		return fmt.Errorf("%s; check its name and tag: %w", sentence, class)
 	}
-	return fmt.Errorf("%s: %w: %w", sentence, err, class)
+	return err
 }
 
 // explain returns the explanation and the class for err. class is nil if the cause is not
@@ -53,8 +57,7 @@ func explain(err error) (sentence string, class error) {
 		return "image storage is full, free some disk space", errs.Exhausted
 	case errdefs.IsResourceExhausted(err): // too many descriptors, or a message beyond gRPC's limit
 		return "the image has more parts than containerd accepts", errs.Invalid
-	case strings.Contains(text, "unexpected commit digest"), strings.Contains(text, "unexpected commit size"),
-		strings.Contains(text, "wrong diff id"), errdefs.IsDataLoss(err):
+	case strings.Contains(text, "unexpected commit digest"), strings.Contains(text, "unexpected commit size"), errdefs.IsDataLoss(err):
 		return "the received data does not match its digest", errs.Corrupt
 	case errors.As(err, &status):
 		return explainStatus(status.StatusCode)

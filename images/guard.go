@@ -1,11 +1,8 @@
 package images
 
-// containerd stores and unpacks whatever it is given, for as long as that takes. So a Store uses a client in which these
-// services are replaced, and every download, import and unpacking passes through one of them:
-//
-//   - guardedContent admits a blob by the size that its manifest declares, and returns only metadata that is cheap to
-//     decode (see shape.go).
-//   - guardedDiff reads each layer itself first, and gives containerd only those that are within the limits.
+// containerd stores whatever it is given, and its client decodes that without a limit. So a Store uses a client whose store of
+// blobs is guardedContent. That admits a blob by its declared size, and returns only metadata that is cheap to decode (see
+// shape.go). Layers have limits of their own (see budget.go).
 //
 // Both find the tenant that pays for the work in their context, and keep it within its share of the disk (see share.go).
 
@@ -13,19 +10,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
-	"strings"
-	"sync"
 	"time"
 
 	containerd "github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/core/content"
-	"github.com/containerd/containerd/v2/core/diff"
-	"github.com/containerd/containerd/v2/core/mount"
 	"github.com/containerd/containerd/v2/core/snapshots"
 	"github.com/opencontainers/go-digest"
-	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"google.golang.org/grpc"
 
 	"mezzo/api/errs"
@@ -39,10 +30,11 @@ var defaultUnpack = tarball.Limits{Bytes: 256 << 30, Entries: 10_000_000, Time: 
 // guard applies the limits of a Store. It is safe for concurrent use.
 type guard struct {
 	limits    tarball.Limits // Config.Unpack
-	unpacking *lanes.Lanes   // by principal
+	maxMemory int64          // bytes for all the layers that one principal is unpacking
+	unpacking *lanes.Lanes   // by principal; see turn
 	shares    *diskShares
 
-	largeMetadata *lanes.Lanes // by principal; see limitMetadata
+	largeMetadata *lanes.Lanes // by principal; see metadata
 	describing    *lanes.Lanes // by principal; see describe
 }
 
@@ -50,13 +42,14 @@ type guard struct {
 func newGuard(cfg Config, d Deps) (*guard, *containerd.Client, error) {
 	c := d.Client
 	g := &guard{limits: cfg.Unpack, unpacking: lanes.New(cfg.MaxPulls), largeMetadata: lanes.New(1), describing: lanes.New(1)}
-	g.shares = &diskShares{blobs: c.ContentStore(), snapshots: c.SnapshotService(cfg.Snapshotter)}
+	g.maxMemory = int64(max(cfg.MaxPulls, maxConcurrentLayers)+1) * tarball.MaxLayerMemory // any one image fits
+	g.shares = &diskShares{blobs: c.ContentStore(), snapshots: c.SnapshotService(cfg.Snapshotter), underWay: map[string]underWay{}}
 	conn, ok := c.Conn().(*grpc.ClientConn)
 	if !ok {
 		return nil, nil, errors.New("images: containerd's client has no gRPC connection")
 	}
 	guarded, err := containerd.NewWithConn(conn, containerd.WithDefaultNamespace(cfg.Namespace), containerd.WithServices(
-		containerd.WithContentStore(guardedContent{c.ContentStore(), g}), containerd.WithDiffService(guardedDiff{c.DiffService(), g}),
+		containerd.WithContentStore(guardedContent{c.ContentStore(), g}),
 		containerd.WithSnapshotters(map[string]snapshots.Snapshotter{
 			cfg.Snapshotter: leasedSnapshots{g.shares.snapshots, cfg.Snapshotter, c.LeasesService()},
 		}),
@@ -68,16 +61,13 @@ func newGuard(cfg Config, d Deps) (*guard, *containerd.Client, error) {
 type payer struct {
 	principal string
 	key       string // stands for the principal in containerd; empty if the principal is
-
-	mu   sync.Mutex
-	left tarball.Limits // what further layers of the image may cost; each field is positive
 }
 
 type payerKey struct{}
 
 // withPayer returns a context in which a principal gets one image.
 func (g *guard) withPayer(ctx context.Context, principal string) context.Context {
-	p := &payer{principal: principal, left: g.limits}
+	p := &payer{principal: principal}
 	if principal != "" {
 		p.key = keyOf(principal)
 	}
@@ -89,25 +79,12 @@ func (g *guard) payerOf(ctx context.Context) *payer {
 	if p, ok := ctx.Value(payerKey{}).(*payer); ok {
 		return p
 	}
-	return &payer{left: g.limits}
+	return &payer{}
 }
 
 // flightID returns the ID of the payer's own fetch. Tenants share no fetch, because it waits for the slots of the one that
 // began it.
 func (g *guard) flightID(ctx context.Context, id string) string { return g.payerOf(ctx).key + " " + id }
-
-func (p *payer) limits() tarball.Limits {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.left
-}
-
-// spend subtracts the cost of a layer from what is left for the image.
-func (p *payer) spend(c tarball.Cost, took time.Duration) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.left = tarball.Limits{Bytes: max(1, p.left.Bytes-c.Bytes), Entries: max(1, p.left.Entries-c.Files), Time: max(1, p.left.Time-took)}
-}
 
 // tooCostly returns the error for an image that exceeds Config.Unpack. Its class is not errs.Exhausted, because removing
 // other images would not help.
@@ -117,73 +94,15 @@ func (g *guard) tooCostly(why string) error {
 		why, l.Bytes>>30, l.Entries, l.Time, errs.Invalid)
 }
 
-// inspect reads a stored layer within the limits that its image has left, and calls use with what it would unpack to. The
-// time of use counts too. uncompressed receives the layer without its compression.
-//
-// Errors: errs.Invalid if the layer is damaged or too costly; those of use.
-func (g *guard) inspect(
-	ctx context.Context, layer ocispec.Descriptor, uncompressed io.Writer, use func(context.Context, tarball.Cost) error,
-) error {
-	p := g.payerOf(ctx)
-	leave, err := g.unpacking.Enter(ctx, p.principal)
-	if err != nil {
-		return err
+// checkBlobSize returns errs.Invalid unless a part of an image may have this many bytes.
+func (g *guard) checkBlobSize(size int64) error {
+	if size < 0 || size > g.limits.Bytes {
+		return g.tooCostly(fmt.Sprintf("a part of the image has %d bytes", size))
 	}
-	defer leave()
-	began, limits := time.Now(), p.limits()
-	tooSlow := g.tooCostly("unpacking takes too long")
-	ctx, cancel := context.WithTimeoutCause(ctx, limits.Time, tooSlow)
-	defer cancel()
-	cost, err := g.readLayer(ctx, layer, tarball.NewBudget(ctx, limits), uncompressed)
-	if err == nil {
-		err = use(ctx, cost)
-	}
-	if err != nil && errors.Is(context.Cause(ctx), tooSlow) {
-		return tooSlow
-	}
-	if err == nil {
-		p.spend(cost, time.Since(began))
-	}
-	return err
+	return nil
 }
 
-func (g *guard) readLayer(ctx context.Context, layer ocispec.Descriptor, b *tarball.Budget, uncompressed io.Writer) (tarball.Cost, error) {
-	stored, err := g.shares.blobs.ReaderAt(ctx, ocispec.Descriptor{Digest: layer.Digest}) // not the manifest's size or data
-	if err != nil {
-		return tarball.Cost{}, err
-	}
-	defer stored.Close()
-	cost, err := tarball.InspectLayer(io.NewSectionReader(stored, 0, stored.Size()), b, uncompressed)
-	if errors.Is(err, errs.Exhausted) {
-		return cost, g.tooCostly(fmt.Sprintf("layer %s: %s", layer.Digest, errs.Text(err)))
-	}
-	return cost, err
-}
-
-// guardedDiff is containerd's service that unpacks layers.
-type guardedDiff struct {
-	containerd.DiffService
-	guard *guard
-}
-
-func (g guardedDiff) Apply(
-	ctx context.Context, layer ocispec.Descriptor, to []mount.Mount, opts ...diff.ApplyOpt,
-) (applied ocispec.Descriptor, err error) {
-	layer.Data = nil // containerd must read the blob that was inspected
-	err = g.guard.inspect(ctx, layer, io.Discard, func(ctx context.Context, cost tarball.Cost) error {
-		release, err := g.guard.shares.reserve(ctx, g.guard.payerOf(ctx), cost)
-		if err != nil {
-			return err
-		}
-		defer release()
-		applied, err = g.DiffService.Apply(ctx, layer, to, opts...)
-		return err
-	})
-	return applied, err
-}
-
-// guardedContent is containerd's store of blobs. Each payer has ingests of its own there: containerd lets one download at
-// a time write to an ingest, so a tenant's registry could otherwise block any layer by sending it slowly.
+// guardedContent is containerd's store of blobs.
 type guardedContent struct {
 	content.Store
 	guard *guard
@@ -196,37 +115,22 @@ func (g guardedContent) Writer(ctx context.Context, opts ...content.WriterOpt) (
 			return nil, err
 		}
 	}
-	if o.Desc.Size > g.guard.limits.Bytes {
-		return nil, g.guard.tooCostly(fmt.Sprintf("a part of the image has %d bytes", o.Desc.Size))
+	if err := g.guard.checkBlobSize(o.Desc.Size); err != nil {
+		return nil, err
 	}
 	p := g.guard.payerOf(ctx)
-	w, err := prefixedIngests{g.Store, p.key}.Writer(ctx, opts...)
+	w, err := g.Store.Writer(ctx, opts...)
 	if err != nil {
 		return nil, err
 	}
-	release, err := g.guard.shares.reserve(ctx, p, tarball.Cost{Bytes: max(o.Desc.Size, 0), Files: 1}) // only now: the blob may exist
+	release, err := g.guard.shares.reserve(ctx, p, tarball.Cost{Bytes: o.Desc.Size, Files: 1}) // only now: the blob may exist
 	if err != nil {
 		return nil, errors.Join(err, w.Close())
 	}
 	return &guardedWriter{Writer: w, payer: p, release: release}, nil
 }
 
-// ListStatuses returns only the payer's ingests.
-func (g guardedContent) ListStatuses(ctx context.Context, filters ...string) ([]content.Status, error) {
-	key := g.guard.payerOf(ctx).key
-	all, err := g.Store.ListStatuses(ctx, filters...)
-	all = slices.DeleteFunc(all, func(st content.Status) bool { return !strings.HasPrefix(st.Ref, key) })
-	for i := range all {
-		all[i].Ref = all[i].Ref[len(key):]
-	}
-	return all, err
-}
-
-func (g guardedContent) Abort(ctx context.Context, ref string) error {
-	return g.Store.Abort(ctx, g.guard.payerOf(ctx).key+ref)
-}
-
-// guardedWriter receives one blob. containerd's client ends a download at its declared size.
+// guardedWriter receives one blob.
 type guardedWriter struct {
 	content.Writer
 	payer   *payer

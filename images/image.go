@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	containerd "github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/core/content"
 	ctdimages "github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/containerd/v2/core/leases"
@@ -72,8 +71,8 @@ func (s *Store) findLocal(ctx context.Context, ref Ref, principal string) (_ Ima
 	return img, public, err
 }
 
-// ensureUnpacked returns the Image for containerd's image record rec, and unpacks its layers if
-// there is no snapshot of them yet.
+// ensureUnpacked returns the Image for containerd's image record rec, and unpacks its stored layers if
+// there is no snapshot of them yet. A pull stores none, so for its image that fails with errs.NotFound.
 func (s *Store) ensureUnpacked(ctx context.Context, rec ctdimages.Image) (Image, error) {
 	img, err := s.describe(ctx, rec)
 	if err != nil {
@@ -86,7 +85,11 @@ func (s *Store) ensureUnpacked(ctx context.Context, rec ctdimages.Image) (Image,
 		return Image{}, classify(err)
 	}
 	err = s.withLease(ctx, func(ctx context.Context) error {
-		return containerd.NewImage(s.client, rec).Unpack(ctx, s.cfg.Snapshotter, s.guard.payerOf(ctx).labelSnapshots)
+		c, err := s.readContents(ctx, s.client.ContentStore(), rec.Target)
+		if err != nil {
+			return err
+		}
+		return s.unpack(ctx, c, storedLayers{s.guard.shares.blobs})
 	})
 	if err != nil {
 		return Image{}, fmt.Errorf("unpack: %w", classify(err))

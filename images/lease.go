@@ -9,8 +9,8 @@ import (
 
 // leasedSnapshots is containerd's store of unpacked layers, in which a fetch keeps each layer that it has looked up.
 //
-// containerd's client skips a layer that is already unpacked, and containerd 1.6 does not add that layer to the lease. If
-// it was left by a failed fetch or a removed image, the garbage collector could take it before the next layer refers to it.
+// A fetch skips a layer that is already unpacked. If that was left by a failed fetch or a removed image, the garbage collector
+// could take it before the next layer refers to it.
 type leasedSnapshots struct {
 	snapshots.Snapshotter
 	name   string // of the snapshotter

@@ -1,6 +1,7 @@
 package images_test
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -24,7 +26,7 @@ import (
 	"mezzo/internal/testenv"
 )
 
-// containerd keeps the list of layers in memory for each mention of a manifest or a configuration.
+// TestRepeatedMetadata checks that a pull follows neither a long chain of indexes nor metadata that is listed as layers.
 func TestRepeatedMetadata(t *testing.T) {
 	t.Parallel()
 	blobs := map[string][]byte{}
@@ -42,16 +44,23 @@ func TestRepeatedMetadata(t *testing.T) {
 			Versioned: specs.Versioned{SchemaVersion: 2}, Config: config, Layers: slices.Repeat([]ocispec.Descriptor{part}, times),
 		})
 	}
+	nested := manifest(config, 0)
+	for range 100 {
+		nested = put(ocispec.MediaTypeImageIndex, ocispec.Index{Manifests: []ocispec.Descriptor{nested}})
+	}
 	tags := map[string]ocispec.Descriptor{
+		"indexes":   nested,
 		"manifests": manifest(manifest(put(ocispec.MediaTypeImageLayer, "layer"), 1), 100),
 		"configs":   manifest(config, 100),
 	}
 	for tag, desc := range tags {
 		blobs[tag] = blobs[desc.Digest.String()]
 	}
+	var requests atomic.Int64
 	registry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		requests.Add(1)
 		data := blobs[path.Base(r.URL.Path)]
-		w.Header().Set("Content-Type", ocispec.MediaTypeImageManifest)
+		w.Header().Set("Content-Type", cmp.Or(tags[path.Base(r.URL.Path)].MediaType, "application/octet-stream"))
 		w.Header().Set("Content-Length", strconv.Itoa(len(data)))
 		_, _ = w.Write(data)
 	}))
@@ -59,8 +68,8 @@ func TestRepeatedMetadata(t *testing.T) {
 	store := newStore(t, daemontest.Start(t).Client(), images.Config{})
 	for tag := range tags {
 		_, err := store.Ensure(t.Context(), registry.Listener.Addr().String()+"/app:"+tag, images.IfAbsent, nobody, nil)
-		if !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), "manifests and configurations") {
-			t.Errorf("%s: the pull ended with %v", tag, err)
+		if n := requests.Swap(0); !errors.Is(err, errs.Invalid) || n > 10 {
+			t.Errorf("%s: the pull ended after %d requests with %v", tag, n, err)
 		}
 	}
 }

@@ -4,52 +4,73 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
-	containerd "github.com/containerd/containerd/v2/client"
 	ctdimages "github.com/containerd/containerd/v2/core/images"
+	"github.com/containerd/containerd/v2/core/remotes"
 	"github.com/containerd/containerd/v2/core/remotes/docker"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"mezzo/api/errs"
 	"mezzo/internal/liveness/transfer"
 	"mezzo/internal/pause"
 )
 
-// maxConcurrentLayers limits how many layers of one image are downloaded in parallel.
-const maxConcurrentLayers = 3
-
 // A pull that receives less than minProgress bytes in yieldAfter gives its slot to the next one. A failed
-// attempt that stored that many new bytes does not count toward the limit of attempts.
+// attempt that received that many new bytes does not count toward the limit of attempts.
 const (
 	minProgress = 64 << 10
 	yieldAfter  = 5 * time.Second
 )
 
-// pullJob is one pull of an image.
+// pullJob describes one pull of an image.
 type pullJob struct {
-	ref      Ref
-	creds    Credentials
-	masters  docker.RegistryHosts // where an uploaded image is; nil for others
-	once     bool                 // don't retry if a server fails, because the caller has a copy to fall back on
-	verifier *digestVerifier      // sees the downloads of all attempts; set by pull
+	ref     Ref
+	creds   Credentials
+	masters docker.RegistryHosts // where an uploaded image is; nil for others
+	once    bool                 // don't retry if a server fails, because the caller has a copy to fall back on
 }
 
 // private reports whether other tenants might be unable to pull the image.
 func (j pullJob) private() bool { return len(j.creds) > 0 || j.ref.isUpload() }
 
+// pull is a pullJob under way, and the layerSource of its image. It is safe for concurrent use.
+type pull struct {
+	pullJob
+	store *Store
+	ctx   context.Context // ends with the pull
+
+	done, total atomic.Int64             // bytes of blobs; total is 0 until the layers are known
+	waiting     atomic.Pointer[Progress] // why there is no attempt; nil during one
+	latest      atomic.Pointer[attempt]  // nil before the first
+
+	retrying sync.Mutex // guards the fields below; held from the failure of an attempt until the next has begun
+	retries  *transfer.Retries
+	doneThen int64 // done, when retries were last reset
+	failed   error // why no further attempt follows
+}
+
+// attempt is the part of a pull between two failures of a server or the network. Downloads that it has begun may outlast it.
+type attempt struct {
+	requests *traffic
+	resolver remotes.Resolver
+	fetcher  remotes.Fetcher // one for all blobs, which then share its connections and its token
+	release  func()          // gives up its slot; idempotent
+}
+
 // pull fetches an image from its registry and unpacks it. If the received data does not match its
 // digest, pull retries once.
 func (s *Store) pull(ctx context.Context, job pullJob, report func(Progress)) (img Image, err error) {
 	ref := job.ref
-	job.verifier = &digestVerifier{}
 	s.log.Info("image pull started", "image", ref.name)
-	// The lease protects the downloads from containerd's garbage collector until the image refers to
-	// them. So each attempt continues where the last one ended.
+	// The lease protects blobs and snapshots from containerd's garbage collector until the image refers to them.
 	err = s.withLease(ctx, func(ctx context.Context) (err error) {
-		img, err = s.pullWithRetries(ctx, job, report)
+		img, err = s.pullOnce(ctx, job, report)
 		if errors.Is(err, errs.Corrupt) {
 			s.log.Warn("image content does not match its digest, fetching it again", "image", ref.name, "err", err)
-			img, err = s.pullWithRetries(ctx, job, report)
+			img, err = s.pullOnce(ctx, job, report)
 		}
 		return err
 	})
@@ -59,110 +80,156 @@ func (s *Store) pull(ctx context.Context, job pullJob, report func(Progress)) (i
 	return img, classify(err)
 }
 
-// pullWithRetries repeats a pull after failures of a server or the network. It discards data that does
-// not match its digest, because containerd would otherwise reuse it in the next pull.
-func (s *Store) pullWithRetries(ctx context.Context, job pullJob, report func(Progress)) (Image, error) {
-	retries := transfer.NewRetries(s.cfg.Backoff)
-	stored := int64(0)
+// pullOnce gets the metadata of an image, then its layers, and then gives it its name.
+func (s *Store) pullOnce(ctx context.Context, job pullJob, report func(Progress)) (Image, error) {
+	p := &pull{pullJob: job, store: s, ctx: ctx, retries: transfer.NewRetries(s.cfg.Backoff)}
+	defer repeat(ctx, p.reporter(report))()
 	requests := &traffic{fence: newFence(ctx, s.clusterRange), upload: job.masters != nil, stall: s.cfg.StallTimeout}
-	for ; ; requests = requests.next() {
-		img, downloads, err := s.pullOnce(ctx, job, requests, report)
-		if refusal := requests.fence.refused(); err != nil && refusal != nil {
-			return Image{}, refusal
-		}
-		if errors.Is(err, errs.Corrupt) {
-			return Image{}, errors.Join(err, downloads.abortPoisoned(ctx))
-		}
-		failure, curable := requests.cause(err)
-		if err == nil || !curable || ctx.Err() != nil {
-			return img, err
-		}
-		p, _ := downloads.progress(ctx) // zero after an error
-		if p.DoneBytes >= stored+minProgress {
-			stored = p.DoneBytes
-			retries.Reset()
-		}
-		wait, again := retries.Next(failure.Failure)
-		if !again || job.once {
-			return Image{}, failure.explained()
-		}
-		s.log.Warn("image pull failed; retrying", "image", job.ref.name, "wait", wait, "err", failure.explained())
-		p.Problem = errs.Text(failure.explained()) + "; retrying"
-		stop := repeat(ctx, func(context.Context) { report(p) })
-		err = pause.For(ctx, wait)
-		stop()
-		if err != nil {
-			return Image{}, err
-		}
+	if err := p.begin(ctx, requests); err != nil {
+		return Image{}, err
 	}
-}
-
-// takeSlot waits until fewer than Config.MaxPulls of the payer's fetches use the registry of ref. release is idempotent.
-func (s *Store) takeSlot(ctx context.Context, ref Ref, report func(Progress)) (release func(), err error) {
-	stop := repeat(ctx, func(context.Context) { report(Progress{Queued: true}) })
-	defer stop()
-	registry, _, _ := strings.Cut(ref.name, "/") // "file:" for all archives
-	return s.slots.Enter(ctx, s.guard.payerOf(ctx).key+" "+registry)
-}
-
-// pullOnce makes one attempt to pull an image. The tracker lists the attempt's downloads. It is
-// returned even on error, so that the caller can discard the corrupt ones.
-func (s *Store) pullOnce(
-	ctx context.Context, job pullJob, requests *traffic, report func(Progress),
-) (img Image, t *tracker, err error) {
-	t = &tracker{store: s.client.ContentStore(), blobs: make(map[string]*trackedBlob)}
-	hosts := job.masters
-	if hosts == nil {
-		if hosts, err = s.registryHosts(ctx, job.creds); err != nil {
-			return Image{}, t, err
-		}
-	}
-
-	release, err := s.takeSlot(ctx, job.ref, report)
+	defer func() { p.latest.Load().release() }()
+	target, err := p.resolve(ctx)
 	if err != nil {
-		return Image{}, t, err
+		return Image{}, err
 	}
-	defer release()
+	metadata := &metadata{pull: p, leave: func() {}}
+	defer func() { metadata.leave() }()
+	c, err := s.readContents(ctx, metadata, target)
+	if err != nil {
+		return Image{}, err
+	}
+	rec := ctdimages.Image{Name: job.ref.name, Target: target, Labels: map[string]string{labelRestricted: "true"}}
+	img, err := s.describe(ctx, rec) // it refuses some images, which then cost no download
+	if err != nil {
+		return Image{}, err
+	}
+	if err := s.unpack(ctx, c, p); err != nil {
+		return Image{}, err
+	}
+	if err := metadata.keep(ctx, target); err != nil {
+		return Image{}, err
+	}
+	_, err = s.saveRecord(ctx, rec)
+	return img, err
+}
 
-	// Report progress in the background, and make way for other pulls if there is hardly any.
-	received, movedAt := int64(0), time.Now()
-	stop := repeat(ctx, func(ctx context.Context) {
-		p, err := t.progress(ctx)
-		if err != nil {
-			return
+// resolve asks the registry for the index or manifest that the reference names.
+func (p *pull) resolve(ctx context.Context) (ocispec.Descriptor, error) {
+	for {
+		a := p.current()
+		_, target, err := a.resolver.Resolve(ctx, p.ref.name)
+		if err == nil {
+			return target, nil
 		}
-		if n := requests.received.Load(); n >= received+minProgress || p.unpacking() {
-			received = n
+		if err := p.retry(ctx, a, classifyResolve(err)); err != nil {
+			return ocispec.Descriptor{}, err
+		}
+	}
+}
+
+// begin waits for a slot, and starts an attempt.
+func (p *pull) begin(ctx context.Context, requests *traffic) (err error) {
+	hosts := p.masters
+	if hosts == nil {
+		if hosts, err = p.store.registryHosts(p.ctx, p.creds); err != nil {
+			return err
+		}
+	}
+	resolver := requests.resolver(hosts)
+	fetcher, err := resolver.Fetcher(p.ctx, p.ref.name)
+	if err != nil {
+		return err
+	}
+	p.waiting.Store(&Progress{Queued: true})
+	release, err := p.store.takeSlot(ctx, p.ref)
+	if err != nil {
+		return err
+	}
+	p.latest.Store(&attempt{requests: requests, resolver: resolver, fetcher: fetcher, release: release})
+	p.waiting.Store(nil)
+	return nil
+}
+
+// current returns the attempt for a new request. During the pause after a failure, it waits for the next one.
+func (p *pull) current() *attempt {
+	p.retrying.Lock()
+	defer p.retrying.Unlock()
+	return p.latest.Load()
+}
+
+// retry is called after a request of attempt a has failed. It returns nil once a later attempt has begun, or else the error
+// of the pull. Requests that fail together count as one failure.
+func (p *pull) retry(ctx context.Context, a *attempt, err error) error {
+	p.retrying.Lock()
+	defer p.retrying.Unlock()
+	if p.failed == nil && a == p.latest.Load() {
+		p.failed = p.replace(ctx, a, classify(err))
+	}
+	return p.failed
+}
+
+// replace pauses and begins the attempt after a, unless that won't help. The caller holds p.retrying.
+func (p *pull) replace(ctx context.Context, a *attempt, err error) error {
+	if refusal := a.requests.fence.refused(); refusal != nil {
+		return refusal
+	}
+	failure, curable := a.requests.cause(err)
+	if !curable || ctx.Err() != nil {
+		return err
+	}
+	if done := p.done.Load(); done >= p.doneThen+minProgress {
+		p.doneThen = done
+		p.retries.Reset()
+	}
+	wait, again := p.retries.Next(failure.Failure)
+	if !again || p.once {
+		return failure.explained()
+	}
+	p.store.log.Warn("image pull failed; retrying", "image", p.ref.name, "wait", wait, "err", failure.explained())
+	p.waiting.Store(&Progress{Problem: errs.Text(failure.explained()) + "; retrying"})
+	a.release()
+	if err := pause.For(ctx, wait); err != nil {
+		return err
+	}
+	return p.begin(ctx, a.requests.next())
+}
+
+// reporter returns a function that reports the progress, and makes way for other pulls if there is hardly any.
+func (p *pull) reporter(report func(Progress)) func(context.Context) {
+	moved, movedAt := int64(0), time.Now()
+	return func(context.Context) {
+		var now Progress
+		waiting, a := p.waiting.Load(), p.latest.Load()
+		if waiting != nil {
+			now = *waiting
+		}
+		now.DoneBytes, now.TotalBytes = p.done.Load(), p.total.Load()
+		if waiting != nil || a == nil || now.unpacking() || now.DoneBytes >= moved+minProgress {
+			moved = now.DoneBytes
 			movedAt = time.Now()
 		}
 		if time.Since(movedAt) >= yieldAfter {
-			release()
-			p.Problem = "waiting for data from the registry"
+			a.release()
+			now.Problem = "waiting for data from the registry"
 		}
-		report(p)
-	})
-	defer stop()
+		report(now)
+	}
+}
 
-	metadata, forget := s.limitMetadata()
-	defer forget()
-	resolver := &verifyingResolver{ResolverWithOptions: requests.resolver(hosts), verifier: job.verifier}
-	pulled, err := s.client.Pull(ctx, job.ref.name,
-		containerd.WithResolver(resolver),
-		containerd.WithPlatformMatcher(s.platform),
-		containerd.WithMaxConcurrentDownloads(maxConcurrentLayers),
-		containerd.WithImageHandler(metadata),
-		containerd.WithImageHandler(ctdimages.HandlerFunc(t.Handle)),
-		containerd.WithPullLabels(map[string]string{labelRestricted: "true"}),
-		containerd.WithPullUnpack,
-		containerd.WithUnpackOpts([]containerd.UnpackOpt{s.guard.payerOf(ctx).labelSnapshots}),
-		containerd.WithPullSnapshotter(s.cfg.Snapshotter),
-	)
-	if err == nil {
-		err = s.prove(ctx, job, resolver)
-	}
-	if err != nil {
-		return Image{}, t, classify(err)
-	}
-	img, err = s.ensureUnpacked(ctx, pulled.Metadata())
-	return img, t, classify(err)
+// name implements layerSource.
+func (p *pull) name() string { return registryOf(p.ref) }
+
+// expect implements layerSource.
+func (p *pull) expect(bytes int64) { p.total.Store(p.done.Load() + bytes) }
+
+// registryOf returns the host in a reference, which is "file:" for all archives.
+func registryOf(ref Ref) string {
+	registry, _, _ := strings.Cut(ref.name, "/")
+	return registry
+}
+
+// takeSlot waits until fewer than Config.MaxPulls of the payer's fetches use the registry of ref. release is idempotent.
+func (s *Store) takeSlot(ctx context.Context, ref Ref) (release func(), err error) {
+	return s.slots.Enter(ctx, s.guard.payerOf(ctx).key+" "+registryOf(ref))
 }

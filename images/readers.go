@@ -27,7 +27,7 @@ type Requester struct {
 }
 
 // labelRestricted on an image's record in containerd means that only the readers in the labels of the record's target
-// may use the image. containerd creates a record before the proof of its pull. Records of archives lack the label.
+// may use the image. 0.1.0 created a record before the proof of its pull. Records of archives lack the label.
 const labelRestricted = "mezzo/restricted"
 
 // A reader label on an image's target, its index or manifest, records a pull that has passed its proof.
@@ -60,38 +60,46 @@ func (s *Store) addReader(ctx context.Context, ref Ref, img Image, who Requester
 	if len(who.Credentials) == 0 && !ref.isUpload() {
 		label = publicReader(ref)
 	}
-	target, err := s.client.ContentStore().Info(ctx, img.Digest)
-	if err != nil {
-		return err
-	}
-	return s.markBlob(ctx, target, label)
+	return s.markBlob(ctx, img.Digest, label)
 }
 
-// maxLabelsOfKind limits the labels of one blob that have the same prefix before their hash. Tenants can make up
+// maxLabelsOfKind limits the labels of one blob or layer that have the same prefix before their hash. Tenants can make up
 // any number of repositories. A missing label grants nothing: the next launch just needs the registry again.
 const maxLabelsOfKind = 256
 
-// markBlob sets a label to "true", unless the blob has maxLabelsOfKind of that kind. Earlier labels stay, so that
-// no tenant can displace another's. Concurrent pulls may exceed the limit by one label each.
-func (s *Store) markBlob(ctx context.Context, blob content.Info, label string) error {
-	if blob.Labels[label] != "" {
-		return nil // writing the label again would wait for the disk
-	}
+// mayLabel reports whether a label is new, and labels has fewer than maxLabelsOfKind of its kind. Earlier labels stay, so
+// that no tenant can displace another's. Concurrent pulls may exceed the limit by one label each.
+func mayLabel(labels map[string]string, label string) bool {
 	kind, _, _ := strings.Cut(label, ".")
 	count := 0
-	for other := range blob.Labels {
+	for other := range labels {
 		if strings.HasPrefix(other, kind+".") {
 			count++
 		}
 	}
-	if count >= maxLabelsOfKind {
-		return nil
-	}
-	return s.labelBlob(ctx, blob.Digest, label, "true")
+	return label != "" && labels[label] == "" && count < maxLabelsOfKind
 }
 
-// labelBlob sets one label of a blob, and keeps the others.
-func (s *Store) labelBlob(ctx context.Context, blob digest.Digest, label, value string) error {
-	_, err := s.client.ContentStore().Update(ctx, content.Info{Digest: blob, Labels: map[string]string{label: value}}, "labels."+label)
+// markBlob sets a label to "true", if mayLabel allows that.
+func (s *Store) markBlob(ctx context.Context, blob digest.Digest, label string) error {
+	info, err := s.client.ContentStore().Info(ctx, blob)
+	if err != nil || !mayLabel(info.Labels, label) {
+		return err
+	}
+	return s.labelBlob(ctx, blob, map[string]string{label: "true"})
+}
+
+// labelBlob sets some labels of a blob, and keeps the others. It writes only changes, because that waits for the disk.
+func (s *Store) labelBlob(ctx context.Context, blob digest.Digest, labels map[string]string) error {
+	info, err := s.client.ContentStore().Info(ctx, blob)
+	var changed []string
+	for label, value := range labels {
+		if info.Labels[label] != value {
+			changed = append(changed, "labels."+label)
+		}
+	}
+	if err == nil && len(changed) > 0 {
+		_, err = s.client.ContentStore().Update(ctx, content.Info{Digest: blob, Labels: labels}, changed...)
+	}
 	return err
 }

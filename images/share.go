@@ -12,7 +12,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	containerd "github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/core/content"
 	"github.com/containerd/containerd/v2/core/snapshots"
 	"github.com/containerd/containerd/v2/pkg/namespaces"
@@ -46,14 +45,36 @@ type diskShares struct {
 	snapshots snapshots.Snapshotter
 
 	layerSizes sync.Map // by a payer's key: the sizes that DiskUse last found, as a map by snapshot that never changes
+
+	mu       sync.Mutex
+	underWay map[string]underWay // by a payer's key; has no zero values
 }
 
-// labelSnapshots is the option that charges the layers of an image to p.
-func (p *payer) labelSnapshots(_ context.Context, c *containerd.UnpackConfig) error {
-	if p.key != "" {
-		c.SnapshotOpts = append(c.SnapshotOpts, snapshots.WithLabels(map[string]string{labelPayer: p.key}))
+// underWay is what the layers take that are being unpacked for a tenant.
+type underWay struct {
+	disk   tarball.Cost // written, but not committed
+	memory int64        // in bytes
+}
+
+// addUnderWay changes what is under way for p, and returns the sum.
+func (d *diskShares) addUnderWay(p *payer, change underWay) underWay {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	sum := d.underWay[p.key]
+	sum = underWay{disk: sum.disk.Plus(change.disk), memory: sum.memory + change.memory}
+	d.underWay[p.key] = sum
+	if sum == (underWay{}) {
+		delete(d.underWay, p.key)
 	}
-	return nil
+	return sum
+}
+
+// labels returns the labels that charge a snapshot to p, in a new map.
+func (p *payer) labels() map[string]string {
+	if p.key == "" {
+		return map[string]string{}
+	}
+	return map[string]string{labelPayer: p.key}
 }
 
 // labelBlob is the option that charges a blob to p.
@@ -99,6 +120,7 @@ func keyOf(principal string) string { return fmt.Sprintf("%x", sha256.Sum256([]b
 func (s *Store) DiskUse(ctx context.Context, principal string) (sum tenantfs.Use, err error) {
 	ctx = namespaces.WithNamespace(ctx, s.cfg.Namespace)
 	d, key := s.guard.shares, keyOf(principal)
+	sum = tenantfs.Use(d.addUnderWay(&payer{key: key}, underWay{}).disk)
 	filter := fmt.Sprintf("labels.%q==%q", labelPayer, key)
 	err = d.blobs.Walk(ctx, func(blob content.Info) error {
 		sum = sum.Plus(tenantfs.Use{Bytes: blob.Size, Files: 1})
@@ -111,7 +133,7 @@ func (s *Store) DiskUse(ctx context.Context, principal string) (sum tenantfs.Use
 	before, _ := cached.(map[string]tenantfs.Use) // nil at first
 	sizes := make(map[string]tenantfs.Use)
 	err = d.snapshots.Walk(ctx, func(ctx context.Context, layer snapshots.Info) error {
-		if layer.Kind != snapshots.KindCommitted { // the Disk still keeps space for it
+		if layer.Kind != snapshots.KindCommitted { // 0.1.0 left it unfinished
 			return nil
 		}
 		size, known := before[layer.Name]

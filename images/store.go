@@ -19,6 +19,7 @@ import (
 	clog "github.com/containerd/log"
 	"github.com/containerd/platforms"
 	"github.com/sirupsen/logrus"
+	"golang.org/x/sys/unix"
 
 	"mezzo/api/errs"
 	"mezzo/internal/diskspace"
@@ -31,7 +32,7 @@ import (
 // Config configures a Store.
 type Config struct {
 	Namespace   string // containerd namespace; default "mezzo"
-	Snapshotter string // default "overlayfs"
+	Snapshotter string // default "overlayfs"; another one must have its directories
 
 	// InsecureRegistries are registries without TLS, as host or host:port. Those on the loopback interface need
 	// not be listed.
@@ -120,6 +121,10 @@ type Store struct {
 	uses     *uses                   // when images were used, and which ones launches are about to pin
 	slots    *lanes.Lanes            // by principal and registry, so that neither a tenant nor a slow registry delays the others
 	guard    *guard                  // limits downloads and unpacking
+	claims   claims                  // the layers that are being unpacked
+
+	syncfs   func(fd int) error // unix.Syncfs, except in tests
+	inflated byteCounter        // the uncompressed bytes of all layers that were read
 
 	dirs     []string      // where containerd stores images
 	leases   sync.Map      // the IDs of the leases of fetches under way
@@ -129,6 +134,14 @@ type Store struct {
 	clusterRange func() netip.Prefix // see Deps
 
 	blobsChecked bool // forgetLostBlobs has run; guarded by removing
+}
+
+// byteCounter is an io.Writer that only counts. It is safe for concurrent use.
+type byteCounter struct{ atomic.Int64 }
+
+func (c *byteCounter) Write(p []byte) (int, error) {
+	c.Add(int64(len(p)))
+	return len(p), nil
 }
 
 // New returns a Store.
@@ -144,6 +157,7 @@ func New(cfg Config, d Deps) (*Store, error) {
 		uses:     newUses(cfg.PruneGrace),
 		dirs:     d.Dirs,
 		slots:    lanes.New(cfg.MaxPulls),
+		syncfs:   unix.Syncfs,
 
 		clusterRange: d.ClusterRange,
 	}
@@ -232,7 +246,9 @@ func (s *Store) ensure(ctx context.Context, ref Ref, p Policy, who Requester, re
 // file has changed.
 func (s *Store) ensureArchive(ctx context.Context, ref Ref, report func(Progress)) (Image, error) {
 	return s.flights.do(ctx, s.guard.flightID(ctx, ref.name), report, func(ctx context.Context, report func(Progress)) (Image, error) {
-		release, err := s.takeSlot(ctx, ref, report)
+		stop := repeat(ctx, func(context.Context) { report(Progress{Queued: true}) })
+		release, err := s.takeSlot(ctx, ref)
+		stop()
 		if err != nil {
 			return Image{}, err
 		}
@@ -258,6 +274,9 @@ func (s *Store) Import(ctx context.Context, name string, r io.Reader) (Image, er
 // leaseTTL is how long the containerd lease of a fetch lasts if the agent crashes before deleting it.
 const leaseTTL = 24 * time.Hour
 
+// cleanupTimeout limits a call that cleans up after a fetch, whose own context may have ended.
+const cleanupTimeout = 10 * time.Second
+
 // withLease runs fn under a containerd lease, which protects the content that fn creates from
 // garbage collection until an image record refers to it. If ctx already has a lease, fn uses that.
 // containerd's client would create such a lease itself, but it leaks the lease when ctx is
@@ -275,7 +294,7 @@ func (s *Store) withLease(ctx context.Context, fn func(context.Context) error) e
 		return err
 	}
 	defer func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 		defer cancel()
 		if err := manager.Delete(ctx, lease); err != nil { // Collect tries again
 			s.log.Warn("can't delete the lease of a fetch", "err", err)

@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/containerd/containerd/v2/core/remotes"
@@ -24,11 +23,10 @@ import (
 // token servers. It ends those that stall. Once a server has failed, all further requests to it fail at
 // once, so that a silent mirror costs one timeout and not one for each layer.
 type traffic struct {
-	fence    *fence
-	upload   bool          // the servers are masters
-	stall    time.Duration // see Config.StallTimeout
-	earlier  []string      // the servers that failed in earlier attempts, the latest last
-	received atomic.Int64  // bytes of all bodies
+	fence   *fence
+	upload  bool          // the servers are masters
+	stall   time.Duration // see Config.StallTimeout
+	earlier []string      // the servers that failed in earlier attempts, the latest last
 
 	mu       sync.Mutex
 	failures []serverFailure // at most one for each server, in the order of time
@@ -208,7 +206,6 @@ func (x *exchange) fail(err error) error {
 
 func (x *exchange) Read(p []byte) (int, error) {
 	n, err := x.reader.Read(p)
-	x.traffic.received.Add(int64(n))
 	if err != nil && !errors.Is(err, io.EOF) {
 		err = x.fail(err)
 	}

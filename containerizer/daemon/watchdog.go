@@ -23,8 +23,7 @@ const (
 	// maxMissedPings is how many ping intervals without an answer end all calls.
 	maxMissedPings = 45
 
-	callTimeout   = 10 * time.Minute
-	unpackTimeout = 2 * time.Hour // for one layer
+	callTimeout = 10 * time.Minute
 )
 
 // Both errors look like those of a containerd that is not running, which all callers handle.
@@ -47,7 +46,7 @@ func newClient(address, namespace string) (*containerd.Client, *watchdog, error)
 	w := &watchdog{}
 	w.alive, w.giveUp = context.WithCancel(context.Background())
 	c, err := containerd.New(address, containerd.WithDefaultNamespace(namespace), containerd.WithExtraDialOpts([]grpc.DialOption{
-		grpc.WithChainUnaryInterceptor(syncLayers, retrySnapshots, w.unary), grpc.WithChainStreamInterceptor(w.stream),
+		grpc.WithChainUnaryInterceptor(retrySnapshots, w.unary), grpc.WithChainStreamInterceptor(w.stream),
 		// With the client's default, a restarted containerd would seem silent for up to 10 s more.
 		grpc.WithConnectParams(grpc.ConnectParams{
 			Backoff: backoff.Config{BaseDelay: pingInterval / 10, Multiplier: 2, MaxDelay: pingInterval}, MinConnectTimeout: 10 * time.Second,
@@ -131,11 +130,7 @@ func (w *watchdog) unary(
 	if name == "Tasks/Wait" { // it lasts as long as the process
 		return invoke(ctx, method, req, reply, cc, opts...)
 	}
-	timeout := callTimeout
-	if name == "Diff/Apply" {
-		timeout = unpackTimeout
-	}
-	ctx, cancel := context.WithTimeoutCause(ctx, timeout, errOverdue)
+	ctx, cancel := context.WithTimeoutCause(ctx, callTimeout, errOverdue)
 	defer cancel()
 	// Pings go on during a silence. So does a start: containerd may still run the command when it wakes
 	// up, and the task must not have been reported as failed by then.
@@ -147,7 +142,7 @@ func (w *watchdog) unary(
 	return explainEnd(ctx, invoke(ctx, method, req, reply, cc, opts...))
 }
 
-// stream is the interceptor for streams, which carry the content of images at the registry's pace.
+// stream is the interceptor for streams, which carry blobs of any size.
 func (w *watchdog) stream(
 	ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption,
 ) (grpc.ClientStream, error) {

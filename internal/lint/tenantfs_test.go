@@ -26,7 +26,7 @@ var fileRules = []struct {
 			`^(syscall|.*/unix)\.(Mount|Fsopen|Fsmount|OpenTree|MoveMount|MountSetattr|SYS_\w*MOUNT\w*)$|^\.Mount\(\)$`)},
 	{"unpack", "package tarball, with a Budget", regexp.MustCompile(
 		`(^archive/(tar|zip)|compress/\w+|/xz|/lzma)\.(New|Open)Reader\w*$|/pkg/archive\.Apply$|\.DecompressStream$`)},
-	{"pull", "images.Store, whose client checks each layer", regexp.MustCompile(
+	{"pull", "images.Store, which limits each layer", regexp.MustCompile(
 		`/v2/client\.(WithPullUnpack|NewImage\w*)$|/v2/core/(unpack|transfer)[./]|/pkg/rootfs\.|^\.(Pull|DiffService|TransferService)\(\)$`)},
 	{"run", "package tenantfs", regexp.MustCompile(`^run (.*/)?(rm|cp|du|find|chown|chmod|mount|tar|unzip|gzip|xz|zstd)$`)},
 	{"hide", "a named import", regexp.MustCompile(`^dot import$`)},
@@ -44,7 +44,6 @@ var ownFiles = []struct {
 	{"remove unpack", []string{"api/backup", "components/backup"}, "an admin restores the masters' own files"},
 	{"unpack", []string{"agent/volume/snapshot/kopiarepo/manifest.go"}, "kopia's manifests, in memory and with a limit"},
 	{"remove", []string{"components/uploads/disk.go", "network/cni/record.go"}, "flat directories that the daemon has written"},
-	{"pull", []string{"images/guard.go", "images/image.go", "images/pull.go"}, "they use the client that checks each layer"},
 	{"mount", []string{"components/services/taskinfo/volume.go"}, "a method that describes a volume"},
 	{"remove", []string{"allocator"}, "a method of a set"},
 	{"walk", []string{"isolator/cgroups2", "isolator/freezer", "ui/serve"}, "cgroups, and the embedded page"},

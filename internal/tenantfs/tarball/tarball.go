@@ -1,6 +1,6 @@
 // Package tarball packs, unpacks and checks tenants' archives. Write and Extract serve `mezzo cp`. PackVolume and
 // UnpackVolume add what the export and import of a volume need: gzip, owners and a check of the disk. The fetcher
-// and package bundle unpack through Extract too. InspectLayer checks a layer of an image before containerd unpacks it.
+// and package bundle unpack through Extract too. UnpackLayer gives containerd's code the same limits for images.
 // A Budget limits the size, the entries and the time of each.
 //
 // Both the tree and the stream may be hostile, and the caller may be root. All access goes through an os.Root, so no symlink

@@ -40,6 +40,15 @@ func (c *byteCounter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
+// readLayer calls UnpackLayer without a directory, and returns the last cost that it has admitted.
+func readLayer(r io.Reader, b *Budget, uncompressed io.Writer) (cost Cost, err error) {
+	err = UnpackLayer(r, b, Layer{Uncompressed: uncompressed, Admit: func(disk Cost, _ int64) error {
+		cost = disk
+		return nil
+	}})
+	return cost, err
+}
+
 // TestCostlyLayers checks that each kind of bomb is refused, and after little work.
 func TestCostlyLayers(t *testing.T) {
 	testenv.Costly(t)
@@ -75,14 +84,14 @@ func TestCostlyLayers(t *testing.T) {
 		"a short text":    {[]byte("sha256:1 sha256:2"), errs.Invalid},
 	} {
 		var read byteCounter
-		_, err := InspectLayer(bytes.NewReader(c.layer), NewBudget(t.Context(), Limits{Bytes: 1 << 30, Entries: 100}), &read)
+		_, err := readLayer(bytes.NewReader(c.layer), NewBudget(t.Context(), Limits{Bytes: 1 << 30, Entries: 100}), &read)
 		if !errors.Is(err, c.want) || read > maxOverhead+1<<20 {
 			t.Errorf("%s: %v, after %d bytes; want %v", name, err, read, c.want)
 		}
 	}
 }
 
-// TestMemoryOfLayer checks the layers that fit a disk, but for which containerd would need too much memory.
+// TestMemoryOfLayer checks the layers that fit a disk, but that would need too much memory.
 func TestMemoryOfLayer(t *testing.T) {
 	testenv.Costly(t)
 	entry := func(h tar.Header) []byte { return layerOf(t, h) }
@@ -109,7 +118,7 @@ func TestMemoryOfLayer(t *testing.T) {
 		for range c.count {
 			parts = append(parts, bytes.NewReader(c.repeated))
 		}
-		if _, err := InspectLayer(io.MultiReader(parts...), NewBudget(t.Context(), Limits{}), io.Discard); !errors.Is(err, c.want) {
+		if _, err := readLayer(io.MultiReader(parts...), NewBudget(t.Context(), Limits{}), io.Discard); !errors.Is(err, c.want) {
 			t.Errorf("%s: got %v, want %v", name, err, c.want)
 		}
 	}
@@ -121,7 +130,7 @@ func TestCostOfLayer(t *testing.T) {
 		tar.Header{Typeflag: tar.TypeReg, Name: "usr/bin/b", Size: 512})
 	layer = append(layer, make([]byte, 10240)...)
 	var seen bytes.Buffer
-	cost, err := InspectLayer(bytes.NewReader(layer), NewBudget(t.Context(), Limits{Bytes: 512, Entries: 4}), &seen)
+	cost, err := readLayer(bytes.NewReader(layer), NewBudget(t.Context(), Limits{Bytes: 512, Entries: 4}), &seen)
 	if want := (Cost{Bytes: 512 + 4*entryBytes, Files: 4}); err != nil || cost != want || !bytes.Equal(seen.Bytes(), layer) {
 		t.Errorf("got %v, %v and %d bytes; want %v and %d", cost, err, seen.Len(), want, len(layer))
 	}
@@ -134,7 +143,7 @@ func TestBudgetEnds(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	for want, b := range map[error]*Budget{errs.Exhausted: late, context.Canceled: NewBudget(ctx, Limits{})} {
-		if _, err := InspectLayer(bytes.NewReader(layer), b, io.Discard); !errors.Is(err, want) {
+		if _, err := readLayer(bytes.NewReader(layer), b, io.Discard); !errors.Is(err, want) {
 			t.Errorf("got %v, want %v", err, want)
 		}
 	}
