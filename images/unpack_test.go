@@ -443,3 +443,22 @@ func TestImagesShareTheirBase(t *testing.T) {
 		t.Errorf("got the files\n%s", files)
 	}
 }
+
+// TestUnfinishedPull lets a new Store find the pull of one that has stopped, as after kill -9.
+func TestUnfinishedPull(t *testing.T) {
+	cfg := images.Config{Owner: "agent", StallTimeout: time.Hour}
+	w := newWorkshop(t, cfg)
+	top := layerOf(file("top", 1<<20))
+	name, release := w.push("app", layerOf(file("base", 1)), top), w.hold(top)
+	stopped := w.start(name, nobody)
+	testenv.Until(t, "both layers are being written", func() bool { return len(w.staged("*")) == 2 })
+	restarted := newStore(t, w.daemon.Client(), cfg)
+	w.must(restarted.Collect(w.ctx))
+	testenv.Until(t, "the files of the stopped pull are gone", func() bool { return len(w.staged("*")) == 0 })
+	release()
+	if err := <-stopped; err == nil || w.committed() > 0 {
+		t.Errorf("a pull that has lost its files: %v, with %d layers", err, w.committed())
+	}
+	_, err := restarted.Ensure(w.ctx, name, images.IfAbsent, nobody, nil)
+	w.must(err)
+}
