@@ -1,0 +1,75 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/usage"
+	"mezzo/containerizer/shim"
+	"mezzo/internal/testenv"
+)
+
+// TestInputAndTerminals sends input to a task and to an extra process, each with and without a terminal.
+func TestInputAndTerminals(t *testing.T) {
+	s := setup(t)
+	s.startTask(t, "entered", []string{"--cpus=0.5", "--mem=32"}, "sleep", "3600")
+	mezzo := hostNetwork + " MEZZO_MASTER=" + s.master + " " + installDir + "/mezzo "
+	const program = ` sh -c 'read word; [ -t 0 ] && where=terminal; echo got $word from ${where:-pipe}'`
+	s.sh(t, "cat >/tmp/program <<'END'\n"+program+"\nEND")
+	for _, command := range []string{"run %s --cpus=0.5 --mem=32 " + plainImage, "exec %s entered --"} {
+		if got := s.sh(t, "echo hello | "+mezzo+fmt.Sprintf(command, "-i")+program); got != "got hello from pipe" {
+			t.Errorf("%s: got %q without a terminal", command, got)
+		}
+		// script(1) gives the command a terminal. Its input stays open until the answer is there.
+		got := s.sh(t, `rm -f /tmp/answer; (echo hello; until grep -qs from /tmp/answer; do sleep 0.2; done) |
+			script -qefc "`+mezzo+fmt.Sprintf(command, "-it")+`$(cat /tmp/program)" /dev/null | tee /tmp/answer`)
+		if !strings.Contains(got, "got hello from terminal") {
+			t.Errorf("%s: got %q with a terminal", command, got)
+		}
+	}
+}
+
+// TestManyKilledAtOnce kills 200 tasks in the same moment. Their shims must report each exit code, and then exit.
+func TestManyKilledAtOnce(t *testing.T) {
+	testenv.Long(t) // the emulated machine needs minutes to start them
+	s := setup(t)
+	const tasks = 200
+	r := s.mezzo(t, "run", "--detach", "--name=many", fmt.Sprint("--array=", tasks), "--cpus=0.005", "--cpu-limit=1", "--mem=4",
+		"--mem-limit=32", plainImage, "sleep", "36000")
+	if r.code != 0 {
+		t.Fatalf("mezzo run: code %d\n%s", r.code, r.stderr)
+	}
+	awaitAll := func(state v1.TaskState) {
+		t.Helper()
+		ctx, cancel := context.WithTimeout(t.Context(), s.ScaleTimeout(10*time.Minute))
+		defer cancel()
+		if err := s.until(ctx, "all tasks are "+state.String(), func(c *usage.Cluster) bool {
+			n := 0
+			for _, task := range c.GetTasks() {
+				if strings.HasPrefix(task.GetName(), "many") && task.GetState() == state {
+					n++
+				}
+			}
+			return n == tasks
+		}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	awaitAll(v1.TaskState_TASK_RUNNING)
+	const shims = `pgrep -fc '^\S*containerd-shim-mezzo' || true`
+	if got, want := s.sh(t, shims), fmt.Sprint((tasks+shim.MaxContainers-1)/shim.MaxContainers); got != want {
+		t.Errorf("%s shims run, want %s", got, want)
+	}
+	s.sh(t, "pkill -KILL -fx 'sleep 36000'")
+	awaitAll(v1.TaskState_TASK_FAILED)
+	got := s.mezzo(t, "queue", "-o", "json", strings.TrimSpace(r.stdout)).stdout
+	if strings.Contains(got, "was lost") || !strings.Contains(got, "137") {
+		t.Errorf("want the exit code 137 for each task:\n%.2000s", got)
+	}
+	s.awaitNoContainers(t)
+	testenv.Until(t, "the shims have exited", func() bool { return s.sh(t, shims) == "0" })
+}
