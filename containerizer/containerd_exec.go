@@ -42,6 +42,7 @@ type containerdProcess struct {
 	pid       uint32        // ID of the process, or of its init, on the host; 0 until it runs
 	started   chan struct{} // closed once the process runs
 	writes    atomic.Int32  // the writes to the caller's streams that are in progress
+	exited    atomic.Bool   // wait has received its exit status
 	mu        sync.Mutex    // guards the field below; held throughout p.remove
 	removed   bool
 	removedCh chan struct{} // closed when removed is set
@@ -241,6 +242,7 @@ func (p *containerdProcess) wait(ctx context.Context) (exit, error) {
 	x := exit{at: time.Now(), unknown: true}
 	if err == nil { // otherwise the shim or containerd was lost, and the exit code with it
 		x = exit{code: int(r.ExitStatus), at: r.ExitedAt.AsTime()}
+		p.exited.Store(true)
 	}
 	// Wait for the remaining output, with a timeout because another process may still hold the pipes
 	// open. The time spent waiting for the caller, such as a pager, does not count.
@@ -281,6 +283,9 @@ func (p *containerdProcess) signal(ctx context.Context, sig syscall.Signal) erro
 	default:
 		awaitInit(ctx, p.pid)
 		sig = throughInit(sig)
+	}
+	if p.exited.Load() {
+		return nil
 	}
 	_, err := p.e.client.TaskService().Kill(p.e.context(ctx), &tasks.KillRequest{
 		ContainerID: string(p.container), ExecID: p.id, Signal: uint32(sig),
