@@ -157,6 +157,11 @@ func testUsage(t *testing.T, open func(t *testing.T) isolator.Isolator) {
 			t.Errorf("Usage: %v", err)
 		}
 	}
+	if cpu, ok := iso.(isolator.CPUReporter); ok { // no process runs, so the counter stands still
+		if used, err := cpu.CPUTime("used"); used != u.CPU || err != nil {
+			t.Errorf("CPUTime: got %v, %v, want %v as in Usage", used, err, u.CPU)
+		}
+	}
 	cleanUp(t, iso, "used")
 	if err := r.Usage(t.Context(), "used", &u); !errors.Is(err, errs.NotFound) {
 		t.Errorf("Usage after Cleanup: got %v, want %v", err, errs.NotFound)

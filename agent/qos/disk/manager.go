@@ -80,6 +80,8 @@ type Target struct {
 	Adopted  bool // an earlier agent process launched it
 	Frozen   bool // its newest status says that it is frozen
 	Stopping bool // it was asked to end
+
+	knownLayers map[ids.ContainerID]string // see measurement.layerDirs; set only for a measurement
 }
 
 // Member is one container of a Target.

@@ -307,3 +307,26 @@ func TestSleeperIsMeasuredRarely(t *testing.T) {
 		}
 	}
 }
+
+// TestLayerIsFoundOnce checks that later measurements cost no call of containerd, and still see the layer grow.
+func TestLayerIsFoundOnce(t *testing.T) {
+	dir, layer := t.TempDir(), t.TempDir()
+	var calls atomic.Int64
+	m := New(Config{
+		Log: slog.New(slog.DiscardHandler), WorkDir: dir, Interval: time.Millisecond,
+		FindLayer: func(context.Context, ids.ContainerID) (string, error) {
+			calls.Add(1)
+			return layer, nil
+		},
+	})
+	m.Set([]Target{{Container: "c", Members: []Member{{Container: "c"}}, Dirs: []string{dir}}})
+	var running sync.WaitGroup
+	running.Go(func() { m.Run(t.Context()) })
+	t.Cleanup(running.Wait)
+	testenv.Until(t, "the task is measured", func() bool { return len(m.Status().Containers) > 0 })
+	allocate(t, layer, 0, mib)
+	testenv.Until(t, "the layer has grown", func() bool { return m.Status().Containers["c"].Used.Bytes >= mib })
+	if n := calls.Load(); n != 1 {
+		t.Errorf("the layer was looked up %d times, want once", n)
+	}
+}

@@ -15,17 +15,20 @@ import (
 
 // measurement is the disk space of a target at one time.
 type measurement struct {
-	container    ids.ContainerID
-	began, ended time.Time
-	err          error         // why a part is missing
-	limitBytes   int64         // of the target when the measurement began
-	cpu          time.Duration // the target's CPU time when the measurement began; 0 if it is unknown
+	container    ids.ContainerID // of the target
+	began, ended time.Time       // zero before the first measurement
+	err          error           // why a part is missing
+	limitBytes   int64           // of the target when the measurement began
+	cpu          time.Duration   // the target's CPU time when the measurement began; 0 if it is unknown
 
 	total    tenantfs.Use            // what counts towards its limit
 	local    tenantfs.Use            // the part of total that is on the disk of the work_dir
 	volumes  map[string]tenantfs.Use // the volumes on that disk, by their directories
 	layers   tenantfs.Use            // the part of total that is in its layers
 	forgiven int64                   // preallocated bytes that volumes includes, but total and local don't (see maxSpare)
+
+	// layerDirs has the results of Config.FindLayer, which asks containerd. The next measurement reuses them.
+	layerDirs map[ids.ContainerID]string
 }
 
 // measure adds up what a target uses. It runs in a worker.
@@ -65,8 +68,10 @@ func (m *Manager) measure(ctx context.Context, t Target, began time.Time) measur
 	found.forgiven = min(spare, maxSpare(t.ReservedBytes))
 	add(tenantfs.Use{Bytes: -found.forgiven}, true, nil)
 
+	found.layerDirs = make(map[ids.ContainerID]string)
 	for _, member := range t.Members {
-		use, err := m.measureLayer(ctx, member.Container)
+		dir, use, err := m.measureLayer(ctx, member.Container, t.knownLayers[member.Container])
+		found.layerDirs[member.Container] = dir
 		found.layers = found.layers.Plus(use)
 		add(tenantfs.Use{}, false, err)
 		roots.Add(fmt.Sprintf("/proc/%d/root", member.PID)) // an overlay has a device of its own
@@ -86,12 +91,15 @@ func (m *Manager) measure(ctx context.Context, t Target, began time.Time) measur
 	return found
 }
 
-func (m *Manager) measureLayer(ctx context.Context, id ids.ContainerID) (tenantfs.Use, error) {
-	dir, err := m.cfg.FindLayer(ctx, id)
+// measureLayer returns the directory of a container's layer, and its size. dir is that directory if it is known, and otherwise "".
+func (m *Manager) measureLayer(ctx context.Context, id ids.ContainerID, dir string) (_ string, use tenantfs.Use, err error) {
 	if dir == "" {
-		return tenantfs.Use{}, err
+		dir, err = m.cfg.FindLayer(ctx, id)
 	}
-	return tenantfs.Size(dir)
+	if dir != "" {
+		use, err = tenantfs.Size(dir)
+	}
+	return dir, use, err
 }
 
 // cgroups returns the cgroups of the target's containers that still run. After an error, the list is incomplete.
@@ -143,6 +151,7 @@ func (m *Manager) startMeasurements(ctx context.Context, now time.Time, room int
 		e.measuring, e.mostRoom = now, room
 		busy[e.Principal]++
 		target := e.Target
+		target.knownLayers = e.last.layerDirs
 		m.workers.Go(func() {
 			select {
 			case m.measured <- m.measure(ctx, target, now):

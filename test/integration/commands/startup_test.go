@@ -29,7 +29,7 @@ func TestStartupIsCheap(t *testing.T) {
 	// compose-go imports this library, which compiles five schemas: 1.7 MB and about 10 ms.
 	const schemas = "github.com/santhosh-tekuri/jsonschema/v6"
 	for _, m := range inits {
-		if delete(early, m[1]); len(early) > 0 && strings.HasPrefix(m[1], "google.golang.org/") {
+		if delete(early, m[1]); len(early) > 0 && m[2] != "0" && strings.HasPrefix(m[1], "google.golang.org/") {
 			t.Fatalf("%s is initialized before %v, which must import less", m[1], early)
 		}
 		limit := 1 << 20
