@@ -1,6 +1,7 @@
 package services
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,11 +13,13 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/access"
+	"mezzo/api/codec"
 	"mezzo/api/errs"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/resources"
 	"mezzo/api/usage"
 	"mezzo/api/volumes"
+	"mezzo/components/inprocess"
 	"mezzo/components/services/core/event"
 	"mezzo/internal/cadence"
 	"mezzo/internal/pause"
@@ -57,6 +60,7 @@ type roleQuota struct {
 type observer struct {
 	term   *term
 	latest atomic.Pointer[observation] // nil until the first round has ended
+	listed atomic.Pointer[agentList]   // the latest answer, or nil
 	urgent chan struct{}               // has a value if the next round should come soon
 	cancel context.CancelFunc          // ends the goroutine; protected by term.mu
 }
@@ -131,19 +135,44 @@ func (o *observer) run(ctx context.Context) {
 
 func (o *observer) readAgents(ctx context.Context, into *observation) error {
 	asked := time.Now()
-	resp, err := o.term.call(ctx, observerCaller, &master.Call{Type: master.Call_GET_AGENTS.Enum()})
+	agents, err := o.listAgents(ctx)
 	if err != nil {
 		return err
+	}
+	into.asked = asked
+	if !proto.Equal(into.agents, agents) {
+		into.agents = agents
+	}
+	o.term.inventories.update(into.agents, asked)
+	return nil
+}
+
+// agentList is an answer to GET_AGENTS. It is immutable.
+type agentList struct {
+	encoded []byte
+	agents  *master.Response_GetAgents // without what is allocated and offered
+}
+
+// listAgents asks the master for the agents. It decodes only an answer that has changed, because each plan calls it.
+//
+// Errors: those of Scheduler.call.
+func (o *observer) listAgents(ctx context.Context) (*master.Response_GetAgents, error) {
+	encoded, err := o.term.readEncoded(ctx, observerCaller, &master.Call{Type: master.Call_GET_AGENTS.Enum()})
+	if err != nil {
+		return nil, err
+	}
+	if last := o.listed.Load(); last != nil && bytes.Equal(last.encoded, encoded) {
+		return last.agents, nil
+	}
+	var resp master.Response
+	if err := codec.Protobuf.Unmarshal(encoded, &resp); err != nil {
+		return nil, inprocess.Plain(err)
 	}
 	for _, a := range resp.GetGetAgents().GetAgents() {
 		a.AllocatedResources, a.OfferedResources = nil, nil
 	}
-	into.asked = asked
-	if !proto.Equal(into.agents, resp.GetGetAgents()) {
-		into.agents = resp.GetGetAgents()
-	}
-	o.term.inventories.update(into.agents, asked)
-	return nil
+	o.listed.Store(&agentList{encoded, resp.GetGetAgents()})
+	return resp.GetGetAgents(), nil
 }
 
 func (o *observer) measure(ctx context.Context, into *observation) error {

@@ -59,12 +59,6 @@ func (l *Launch) options() []spec.Option {
 
 // environment returns the variables of the spec with their placeholders filled in, and those that number the replica, element or rank.
 func (l *Launch) environment() []spec.Variable {
-	env := slices.Clone(l.Service.Task.Env)
-	for i, v := range env {
-		if v.Template {
-			env[i].Value = l.fill(v.Value)
-		}
-	}
 	var defaults []spec.Variable
 	add := func(name string, n int) {
 		defaults = append(defaults, spec.Variable{Name: name, Value: strconv.Itoa(n)})
@@ -79,6 +73,12 @@ func (l *Launch) environment() []spec.Variable {
 	}
 	if l.Member != nil {
 		defaults = append(defaults, l.Member.Variables()...)
+	}
+	env := append(make([]spec.Variable, 0, len(l.Service.Task.Env)+len(defaults)), l.Service.Task.Env...)
+	for i, v := range env {
+		if v.Template {
+			env[i].Value = l.fill(v.Value)
+		}
 	}
 	for _, d := range defaults {
 		if !slices.ContainsFunc(env, func(v spec.Variable) bool { return v.Name == d.Name }) {

@@ -196,10 +196,16 @@ func (l *Launch) command() *v1.CommandInfo {
 	for _, uri := range t.URIs {
 		c.Uris = append(c.Uris, &v1.CommandInfo_URI{Value: &uri})
 	}
-	for _, v := range l.environment() {
-		variable := &v1.Environment_Variable{Name: &v.Name, Value: &v.Value}
-		if v.Secret != nil {
-			variable = &v1.Environment_Variable{Name: &v.Name, Type: v1.Environment_Variable_SECRET.Enum(), Secret: l.Secret(*v.Secret)}
+	env := l.environment()
+	variables := make([]v1.Environment_Variable, len(env)) // one allocation, because each replica has its own
+	c.Environment.Variables = slices.Grow(c.Environment.Variables, len(env))
+	for i := range env {
+		v, variable := &env[i], &variables[i]
+		variable.Name = &v.Name
+		if v.Secret == nil {
+			variable.Value = &v.Value
+		} else {
+			variable.Type, variable.Secret = v1.Environment_Variable_SECRET.Enum(), l.Secret(*v.Secret)
 		}
 		c.Environment.Variables = append(c.Environment.Variables, variable)
 	}
