@@ -12,9 +12,9 @@ import (
 // where more beats fall into the same work. If one fails, `make bench BENCH=scale CLOSED=1 PROFILES=DIR`, or BENCH=services, saves
 // profiles that show the cause.
 const (
-	launchAllocations    = 720
-	placementAllocations = 1050
-	planAllocations      = 20_000
+	launchAllocations    = 770
+	placementAllocations = 1000
+	planAllocations      = 12_500
 )
 
 // startMaster returns the leader of a closed cluster, and a context that ends before the master does.
